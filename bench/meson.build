@@ -314,6 +314,8 @@ if with_bench
   if with_fabric
     bench_failover = executable('failover', 'failover.c', 'method/trio.c', bench_succession,
       dependencies: bench_dep, kwargs: bench_install)
+    executable('idle', 'idle.c', 'method/trio.c', bench_succession,
+      dependencies: bench_dep, kwargs: bench_install)
   endif
 
   executable('load', 'load.c', 'duplex_spsc.c', dependencies: bench_dep, kwargs: bench_install)

@@ -9,6 +9,8 @@
 #include "fabric/seal.h"
 
 #define NAME_BYTES 32u
+/* A busy machine must not look like the loss of a node. */
+#define PATIENT_TIMES "heartbeat_ms = 100\nsuspect_beats = 50\n"
 
 /* The name of a file or process of node @n: "petal.1", "mine-petal.1". */
 static void name_of(const struct petal_trio *trio, const char *what, unsigned n,
@@ -32,14 +34,15 @@ static int write_config(const struct petal_trio *trio, unsigned n)
 	fprintf(file,
 		"[petal]\ncluster = bench\nnode = %u\ndir = %s\n"
 		"key = %s/cluster.key\nprovider = %s\njournal_bytes = %s\n"
-		"journal_engine = %s\npoll_us = %s\n"
-		"heartbeat_ms = 100\nsuspect_beats = 50\n"
+		"journal_engine = %s\npoll_us = %s\n%s"
 		"allow_same_host = yes\nkeep_memory_ms = %u\n",
 		n + 1, trio->dirs[n], nest->dir,
 		trio->provider ? trio->provider : "tcp",
 		trio->journal_bytes ? trio->journal_bytes : "128M",
 		trio->journal_engine ? trio->journal_engine : "auto",
-		trio->poll_us ? trio->poll_us : "auto", trio->keep_memory_ms);
+		trio->poll_us ? trio->poll_us : "auto",
+		trio->times ? trio->times : PATIENT_TIMES,
+		trio->keep_memory_ms);
 	if (trio->relays && n < 2)
 		fprintf(file, "relay_port = %u\n",
 			trio->ports[3 * PETAL_TRIO + n]);

@@ -22,6 +22,7 @@
  * @poll_us: the same
  * @journal_bytes: of petald.conf(5); NULL: 128M
  * @provider: the same; NULL: tcp
+ * @times: lines of petald.conf(5) about heartbeats; NULL: a node may be silent for 5 s
  * @relays: all nodes have "clients", and nodes 1 and 2 have a relay
  * @petald: the program
  * @dirs: of node 1, 2, 3; for petal_node_attach()
@@ -35,6 +36,7 @@ struct petal_trio {
 	const char *poll_us;
 	const char *journal_bytes;
 	const char *provider;
+	const char *times;
 	bool relays;
 	struct petal_nest *nest;
 	char petald[PETAL_NEST_PATH];

@@ -48,6 +48,7 @@ static const struct cli_bench_program programs[] = {
 	{ "engines", "records on two disks, with and without io_uring", false },
 	{ "failover", "time without service after kill -9 of the primary",
 	  false },
+	{ "idle", "CPU time of a node that has nothing to do", false },
 	{ "seal", "what it costs to seal a message, beside bare libsodium",
 	  false },
 	{ "rpc", "round trip through the kernel's sockets", false },

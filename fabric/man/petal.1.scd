@@ -962,7 +962,7 @@ ring. The demo takes about half a minute, and removes all its processes and file
 comparison, the program also measures other products, and the limit of the machine. Without a name,
 the command lists the programs: _rtt_, _load_, _stream_, _fanin_, _fanout_, _actors_, _reach_,
 _wake_, _bell_, _errands_, _gather_, _queue_, _pullers_, _ladder_, _entity_, _replicate_, _polls_,
-_distance_, _afar_, _engines_, _failover_, _seal_, _rpc_ and _rpc_grpc_.
+_distance_, _afar_, _engines_, _failover_, _idle_, _seal_, _rpc_ and _rpc_grpc_.
 
 _OPTION_
 	An option of the program, such as *--json*, *--quick* or *--rounds* _N_. *petal bench*

@@ -65,6 +65,15 @@ fi
 nothing_left 'engines'
 
 # The bench fails unless its openings take the ways that its rows name.
+if [[ -x ${petal%/*}/../bench/idle ]]; then
+	(inside timeout 600 "$petal" bench idle --json --rounds 1 --only patient) \
+		>"$sandbox/rows" 2>"$sandbox/errors" ||
+		fail "idle ended badly: $(cat "$sandbox/errors")"
+	(($(grep -c '"bench":"idle".*"cpu_ns_per_msg":[1-9]' "$sandbox/rows") == 2)) ||
+		fail "idle: rows that make no sense: $(cat "$sandbox/rows")"
+	nothing_left 'idle'
+fi
+
 if [[ -x ${petal%/*}/../bench/afar ]]; then
 	(inside timeout 600 "$petal" bench afar --json --rounds 1 --only rxm) \
 		>"$sandbox/rows" 2>"$sandbox/errors" ||
