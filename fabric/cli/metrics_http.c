@@ -22,6 +22,7 @@
 #include "fabric/cli/cli.h"
 #include "fabric/cli/glance.h"
 #include "fabric/cli/metrics.h"
+#include "fabric/cli/option.h"
 #include "fabric/cli/times.h"
 #include "fabric/config/begin.h"
 #include "fabric/config/host.h"
@@ -232,29 +233,18 @@ static void usage(FILE *to)
 /* -1 to go on, or the exit code. */
 static int read_options(int argc, char **argv, struct server *server)
 {
-	static const struct option options[] = {
-		{ "dir", required_argument, NULL, 'd' },
-		{ "listen", required_argument, NULL, 'l' },
-		{ "help", no_argument, NULL, 'h' },
+	const struct cli_option options[] = {
+		{ "dir", .text = &server->dir },
+		{ "listen", .text = &server->listen },
 		{ 0 },
 	};
-	int option;
+	int code;
 
 	*server = (struct server){ .dir = CLI_DIR_DEFAULT,
 				   .listen = LISTEN_DEFAULT };
-	cli_name_petal(argv);
-	while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
-		if (option == 'd') {
-			server->dir = optarg;
-		} else if (option == 'l') {
-			server->listen = optarg;
-		} else if (option == 'h') {
-			usage(stdout);
-			return 0;
-		} else {
-			return 2;
-		}
-	}
+	code = cli_option_read(argc, argv, options, usage);
+	if (code >= 0)
+		return code;
 	if (optind == argc)
 		return -1;
 	fprintf(stderr,

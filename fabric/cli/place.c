@@ -12,6 +12,7 @@
 
 #include "fabric/cli/ask.h"
 #include "fabric/cli/cli.h"
+#include "fabric/cli/option.h"
 #include "fabric/cli/reshape.h"
 #include "shm/clock.h"
 #include "topology/balance.h"
@@ -61,32 +62,18 @@ static void usage(FILE *to)
 /* -1 to go on, or the exit code. */
 static int read_options(int argc, char **argv, struct place *p)
 {
-	static const struct option options[] = {
-		{ "apply", no_argument, NULL, 'a' },
-		{ "json", no_argument, NULL, 'j' },
-		{ "dir", required_argument, NULL, 'd' },
-		{ "help", no_argument, NULL, 'h' },
+	const struct cli_option options[] = {
+		{ "apply", .flag = &p->applies },
+		{ "json", .flag = &p->as_json },
+		{ "dir", .text = &p->dir },
 		{ 0 },
 	};
-	int option;
+	int code;
 
 	p->dir = CLI_DIR_DEFAULT;
-	optind = 1;
-	cli_name_petal(argv);
-	while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
-		if (option == 'a') {
-			p->applies = true;
-		} else if (option == 'j') {
-			p->as_json = true;
-		} else if (option == 'd') {
-			p->dir = optarg;
-		} else if (option == 'h') {
-			usage(stdout);
-			return 0;
-		} else {
-			return 2;
-		}
-	}
+	code = cli_option_read(argc, argv, options, usage);
+	if (code >= 0)
+		return code;
 	if (optind == argc)
 		return -1;
 	fprintf(stderr, "petal place: '%s' is not expected\n", argv[optind]);

@@ -14,6 +14,7 @@
 
 #include "fabric/cli/ask.h"
 #include "fabric/cli/cli.h"
+#include "fabric/cli/option.h"
 #include "fabric/cli/patience.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -28,53 +29,38 @@ struct recover {
 	bool json;
 };
 
-static void usage(void)
+static void usage(FILE *to)
 {
-	puts("Usage: petal recover [--dir DIR] [--json] [--accept-loss] RING\n"
-	     "       petal recover [--dir DIR] [--accept-loss] --registry\n\n"
-	     "Says for which members a ring without a primary waits. With --registry, the\n"
-	     "command says for which nodes this node waits before it votes in the registry.\n\n"
-	     "  --accept-loss  let the ring continue with the best log of the running members:\n"
-	     "                 records that only other members have are lost. With --registry,\n"
-	     "                 let this node vote without the nodes for which it waits\n"
-	     "  --registry     ask about the vote of this node instead of a ring\n"
-	     "  --json         print one JSON object\n"
-	     "  --dir DIR      directory of the node (default " CLI_DIR_DEFAULT
-	     ")");
+	fputs("Usage: petal recover [--dir DIR] [--json] [--accept-loss] RING\n"
+	      "       petal recover [--dir DIR] [--accept-loss] --registry\n\n"
+	      "Says for which members a ring without a primary waits. With --registry, the\n"
+	      "command says for which nodes this node waits before it votes in the registry.\n\n"
+	      "  --accept-loss  let the ring continue with the best log of the running members:\n"
+	      "                 records that only other members have are lost. With --registry,\n"
+	      "                 let this node vote without the nodes for which it waits\n"
+	      "  --registry     ask about the vote of this node instead of a ring\n"
+	      "  --json         print one JSON object\n"
+	      "  --dir DIR      directory of the node (default " CLI_DIR_DEFAULT
+	      ")\n",
+	      to);
 }
 
 /* -1 to go on, or the exit code. */
 static int read_call(int argc, char **argv, struct recover *call)
 {
-	static const struct option options[] = {
-		{ "accept-loss", no_argument, NULL, 'a' },
-		{ "dir", required_argument, NULL, 'd' },
-		{ "json", no_argument, NULL, 'j' },
-		{ "registry", no_argument, NULL, 'r' },
-		{ "help", no_argument, NULL, 'h' },
+	const struct cli_option options[] = {
+		{ "accept-loss", .flag = &call->accept_loss },
+		{ "dir", .text = &call->dir },
+		{ "json", .flag = &call->json },
+		{ "registry", .flag = &call->registry },
 		{ 0 },
 	};
-	int option;
+	int code;
 
 	*call = (struct recover){ .dir = CLI_DIR_DEFAULT };
-	optind = 1;
-	cli_name_petal(argv);
-	while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
-		if (option == 'a') {
-			call->accept_loss = true;
-		} else if (option == 'd') {
-			call->dir = optarg;
-		} else if (option == 'j') {
-			call->json = true;
-		} else if (option == 'r') {
-			call->registry = true;
-		} else if (option == 'h') {
-			usage();
-			return 0;
-		} else {
-			return 2;
-		}
-	}
+	code = cli_option_read(argc, argv, options, usage);
+	if (code >= 0)
+		return code;
 	if (optind + !call->registry == argc) {
 		call->ring = argv[optind];
 		return -1;

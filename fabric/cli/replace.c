@@ -16,6 +16,7 @@
 
 #include "fabric/cli/ask.h"
 #include "fabric/cli/cli.h"
+#include "fabric/cli/option.h"
 #include "fabric/cli/patience.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -53,26 +54,16 @@ static bool read_node(const char *text, json_int_t *ret_node)
 /* -1 to go on, or the exit code. */
 static int read_options(int argc, char **argv, struct replace *r)
 {
-	static const struct option options[] = {
-		{ "dir", required_argument, NULL, 'd' },
-		{ "help", no_argument, NULL, 'h' },
+	const struct cli_option options[] = {
+		{ "dir", .text = &r->dir },
 		{ 0 },
 	};
-	int option;
+	int code;
 
 	*r = (struct replace){ .dir = CLI_DIR_DEFAULT };
-	optind = 1;
-	cli_name_petal(argv);
-	while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
-		if (option == 'd') {
-			r->dir = optarg;
-		} else if (option == 'h') {
-			usage(stdout);
-			return 0;
-		} else {
-			return 2;
-		}
-	}
+	code = cli_option_read(argc, argv, options, usage);
+	if (code >= 0)
+		return code;
 	if (argc - optind == 2 && read_node(argv[optind], &r->from) &&
 	    read_node(argv[optind + 1], &r->to) && r->from != r->to)
 		return -1;

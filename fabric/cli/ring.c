@@ -155,12 +155,33 @@ static int read_option(struct change *c, int option)
 	}
 }
 
-/* -1 to go on, or the exit code. */
-static int read_change(int argc, char **argv, const struct option *options,
+/*
+ * @letters: the options that the verb has beside --dir and --help
+ *
+ * Return: -1 to go on, or the exit code.
+ */
+static int read_change(int argc, char **argv, const char *letters,
 		       struct change *c)
 {
+	static const struct option all[] = {
+		{ "size", required_argument, NULL, 's' },
+		{ "queue", required_argument, NULL, 'q' },
+		{ "level", required_argument, NULL, 'l' },
+		{ "from", required_argument, NULL, 'f' },
+		{ "to", required_argument, NULL, 't' },
+		{ "primary", required_argument, NULL, 'p' },
+		{ "yes", no_argument, NULL, 'y' },
+		{ "dir", required_argument, NULL, 'd' },
+		{ "help", no_argument, NULL, 'h' },
+		{ 0 },
+	};
+	struct option options[sizeof(all) / sizeof(all[0])] = { 0 };
 	int option, code;
 
+	for (unsigned i = 0, count = 0; all[i].name != NULL; i++) {
+		if (strchr(letters, all[i].val) || strchr("dh", all[i].val))
+			options[count++] = all[i];
+	}
 	*c = (struct change){ .dir = CLI_DIR_DEFAULT,
 			      .bytes = SIZE_DEFAULT,
 			      .level = "mem2" };
@@ -299,16 +320,8 @@ static void print_made(struct change *c)
 
 static int create(int argc, char **argv)
 {
-	static const struct option options[] = {
-		{ "size", required_argument, NULL, 's' },
-		{ "queue", required_argument, NULL, 'q' },
-		{ "level", required_argument, NULL, 'l' },
-		{ "dir", required_argument, NULL, 'd' },
-		{ "help", no_argument, NULL, 'h' },
-		{ 0 },
-	};
 	struct change c;
-	int err, code = read_change(argc, argv, options, &c);
+	int err, code = read_change(argc, argv, "sql", &c);
 
 	if (code >= 0)
 		return code;
@@ -411,15 +424,9 @@ static bool may_delete(struct change *c)
 
 static int delete (int argc, char **argv)
 {
-	static const struct option options[] = {
-		{ "yes", no_argument, NULL, 'y' },
-		{ "dir", required_argument, NULL, 'd' },
-		{ "help", no_argument, NULL, 'h' },
-		{ 0 },
-	};
 	struct change c;
 	json_t *ring;
-	int code = read_change(argc, argv, options, &c);
+	int code = read_change(argc, argv, "y", &c);
 
 	if (code >= 0)
 		return code;
@@ -471,14 +478,8 @@ static int act_resize(const struct change *c, struct cli_reshape *r)
 
 static int resize(int argc, char **argv)
 {
-	static const struct option options[] = {
-		{ "size", required_argument, NULL, 's' },
-		{ "dir", required_argument, NULL, 'd' },
-		{ "help", no_argument, NULL, 'h' },
-		{ 0 },
-	};
 	struct change c;
-	int code = read_change(argc, argv, options, &c);
+	int code = read_change(argc, argv, "s", &c);
 
 	if (code >= 0)
 		return code;
@@ -537,16 +538,8 @@ static int act_move(const struct change *c, struct cli_reshape *r)
 
 static int move(int argc, char **argv)
 {
-	static const struct option options[] = {
-		{ "from", required_argument, NULL, 'f' },
-		{ "to", required_argument, NULL, 't' },
-		{ "primary", required_argument, NULL, 'p' },
-		{ "dir", required_argument, NULL, 'd' },
-		{ "help", no_argument, NULL, 'h' },
-		{ 0 },
-	};
 	struct change c;
-	int code = read_change(argc, argv, options, &c);
+	int code = read_change(argc, argv, "ftp", &c);
 
 	if (code >= 0)
 		return code;

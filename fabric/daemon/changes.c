@@ -70,12 +70,10 @@ static void refuse_room(struct daemon *d, struct daemon_client *client,
 static void decided(struct daemon *d, const struct daemon_swap *swap,
 		    int status)
 {
-	struct daemon_client *client = swap->client;
+	struct daemon_client *client = daemon_swaps_client(swap);
 
-	if (!client->used || client->gone ||
-	    client->generation != swap->client_generation)
+	if (client == NULL)
 		return;
-	client->request_id = swap->client_request_id;
 	daemon_epochs_reconcile(d);
 	if (status == 0 && is_unopened(d, swap))
 		daemon_clients_refuse(
@@ -113,14 +111,6 @@ static void queue_decided(struct daemon *d, const struct daemon_swap *swap,
 	decided(d, swap, status);
 }
 
-/* The end of the swap answers the client's present request. */
-static void await(struct daemon_swap *swap, struct daemon_client *client)
-{
-	swap->client = client;
-	swap->client_generation = client->generation;
-	swap->client_request_id = client->request_id;
-}
-
 static void submit(struct daemon *d, struct daemon_client *client,
 		   enum daemon_swap_kind kind,
 		   const struct petal_ring_config *config)
@@ -148,7 +138,7 @@ static void submit(struct daemon *d, struct daemon_client *client,
 		return;
 	}
 	swap->ring_id = config->id;
-	await(swap, client);
+	daemon_swaps_await(swap, client);
 	if (kind == DAEMON_SWAP_CREATE)
 		daemon_swaps_ask_room(d, swap, config);
 }
@@ -340,7 +330,7 @@ static int add_queue(struct daemon_ring *ring, struct daemon_client *client,
 		return -EAGAIN;
 	}
 	swap->done = queue_decided;
-	await(swap, client);
+	daemon_swaps_await(swap, client);
 	daemon_say(DAEMON_INFO, "ring '%s' gets queue '%s' in epoch %" PRIu32,
 		   config.name, config.queues[config.queue_count - 1].name,
 		   config.epoch);

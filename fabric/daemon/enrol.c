@@ -68,12 +68,10 @@ static void answer(struct daemon *d, struct daemon_client *client,
 static void decided(struct daemon *d, const struct daemon_swap *swap,
 		    int status)
 {
-	struct daemon_client *client = swap->client;
+	struct daemon_client *client = daemon_swaps_client(swap);
 
-	if (!client->used || client->gone ||
-	    client->generation != swap->client_generation)
+	if (client == NULL)
 		return;
-	client->request_id = swap->client_request_id;
 	if (status == 0)
 		answer(d, client, swap->member);
 	else if (status == -PETAL_ECONFLICT)
@@ -212,9 +210,7 @@ static void propose(struct daemon *d, struct daemon_client *client,
 		daemon_clients_refuse(d, client, err, say_failure(err));
 		return;
 	}
-	swap->client = client;
-	swap->client_generation = client->generation;
-	swap->client_request_id = client->request_id;
+	daemon_swaps_await(swap, client);
 	swap->member = node;
 }
 

@@ -168,12 +168,10 @@ static void agree(struct daemon *d, struct daemon_client *client)
 static void decided(struct daemon *d, const struct daemon_swap *swap,
 		    int status)
 {
-	struct daemon_client *client = swap->client;
+	struct daemon_client *client = daemon_swaps_client(swap);
 
-	if (!client->used || client->gone ||
-	    client->generation != swap->client_generation)
+	if (client == NULL)
 		return;
-	client->request_id = swap->client_request_id;
 	if (status == 0)
 		agree(d, client);
 	else
@@ -207,9 +205,7 @@ static void propose(struct daemon *d, struct daemon_client *client,
 				      "too many changes are under way");
 		return;
 	}
-	swap->client = client;
-	swap->client_generation = client->generation;
-	swap->client_request_id = client->request_id;
+	daemon_swaps_await(swap, client);
 }
 
 void daemon_keys_revoke(struct daemon *d, struct daemon_client *client,

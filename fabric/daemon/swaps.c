@@ -170,6 +170,24 @@ void daemon_swaps_step(struct daemon *d)
 	}
 }
 
+void daemon_swaps_await(struct daemon_swap *swap, struct daemon_client *client)
+{
+	swap->client = client;
+	swap->client_generation = client->generation;
+	swap->client_request_id = client->request_id;
+}
+
+struct daemon_client *daemon_swaps_client(const struct daemon_swap *swap)
+{
+	struct daemon_client *client = swap->client;
+
+	if (!client->used || client->gone ||
+	    client->generation != swap->client_generation)
+		return NULL;
+	client->request_id = swap->client_request_id;
+	return client;
+}
+
 uint64_t daemon_swaps_next_ns(const struct daemon *d)
 {
 	uint64_t next_ns = PETAL_CLOCK_NEVER;

@@ -18,6 +18,10 @@ daemon_swaps_add(struct daemon *d, enum daemon_swap_kind kind,
 		 void (*done)(struct daemon *, const struct daemon_swap *, int),
 		 const char *key, uint64_t expected, const char *value,
 		 uint32_t length);
+/* The end of the swap answers the client's present request. */
+void daemon_swaps_await(struct daemon_swap *swap, struct daemon_client *client);
+/* Returns that client, ready for the answer to this request; NULL: the client has gone. */
+struct daemon_client *daemon_swaps_client(const struct daemon_swap *swap);
 void daemon_swaps_step(struct daemon *d);
 /*
  * Asks the members of a new ring or epoch whether they have the memory for it.
