@@ -122,6 +122,33 @@ static int read_roster(const char *path, struct petal_roster *ret_roster,
 	return err;
 }
 
+/* A file without its last line may be half copied, so such a file takes no key away. */
+static int keep_missing(const struct petal_keyring *keyring,
+			struct petal_roster *roster, char *error)
+{
+	int err = 0;
+
+	for (unsigned i = 0; i < keyring->roster.count; i++) {
+		const struct petal_roster_entry *old =
+			&keyring->roster.entries[i];
+
+		if (petal_roster_named(roster, old->name) != NULL ||
+		    petal_roster_owner(roster, old->key) != NULL ||
+		    petal_keyring_is_revoked(keyring->dir, old->key) ||
+		    roster->count == PETAL_ROSTER_MAX)
+			continue;
+		roster->entries[roster->count++] = *old;
+		snprintf(error, PETAL_CONFIG_ERROR_BYTES,
+			 "'%.200s' lacks node %s and may be half copied, "
+			 "expected '" PETAL_ROSTER_END "' as its last line",
+			 keyring->public_keys, old->name);
+		/* The next call reads the file again, and reports the same. */
+		roster->file = keyring->roster.file;
+		err = -PETAL_ECORRUPT;
+	}
+	return err;
+}
+
 int petal_keyring_follow(struct petal_keyring *keyring,
 			 char ret_error[PETAL_CONFIG_ERROR_BYTES])
 {
@@ -139,17 +166,11 @@ int petal_keyring_follow(struct petal_keyring *keyring,
 	    petal_roster_is_same_file(&revoked, &keyring->revoked))
 		return 0;
 	err = read_roster(keyring->public_keys, &roster, ret_error);
-	/* cp and scp empty a file before they fill it. */
-	if (err == 0 && roster.count == 0 && keyring->roster.count > 0) {
-		snprintf(
-			ret_error, PETAL_CONFIG_ERROR_BYTES,
-			"cannot use the public keys '%.200s': the file has no key",
-			keyring->public_keys);
-		err = -PETAL_ECORRUPT;
-	}
 	/* A bad roster must not hold up a revocation. */
 	if (err < 0)
 		roster = keyring->roster;
+	else if (!roster.is_whole)
+		err = keep_missing(keyring, &roster, ret_error);
 	struck = strike_revoked(keyring->dir, &roster);
 	if (struck < 0) {
 		snprintf(ret_error, PETAL_CONFIG_ERROR_BYTES,

@@ -107,7 +107,10 @@ void petal_keyring_fini(struct petal_keyring *keyring);
  * petal_keyring_follow() - read the public keys and the revoked keys again, if they have changed
  * @ret_error: after a failure, one sentence
  *
- * Return: 0, or the error of a file. The old content of that file counts then.
+ * A roster that does not end with PETAL_ROSTER_END adds and replaces keys, but removes none.
+ *
+ * Return: 0, or the error of a file, whose old content counts then. -PETAL_ECORRUPT also: a key
+ * stays although the roster lacks it.
  */
 int petal_keyring_follow(struct petal_keyring *keyring,
 			 char ret_error[PETAL_CONFIG_ERROR_BYTES]);

@@ -80,6 +80,15 @@ void petal_roster_print(const struct petal_roster_entry *entry, FILE *to)
 
 /* Reading. */
 
+/* Whether a file ends with the mark, after one more of its lines. */
+static bool is_marked(const char *line, bool was_marked)
+{
+	if (line[strspn(line, BLANKS)] == '\0')
+		return was_marked;
+	return strcmp(line, PETAL_ROSTER_END "\n") == 0 ||
+	       strcmp(line, PETAL_ROSTER_END "\r\n") == 0;
+}
+
 /* Returns NULL, or the fault of the line. The line may be a secret, so it is not shown. */
 static const char *add_line(struct petal_roster *roster, char *line)
 {
@@ -135,8 +144,10 @@ static int read_lines(FILE *file, struct petal_roster *roster, char *why)
 			      "other users than its owner may write to it "
 			      "(chmod 644)",
 			      why);
-	for (; fault == NULL && getline(&line, &size, file) >= 0; number++)
+	for (; fault == NULL && getline(&line, &size, file) >= 0; number++) {
+		roster->is_whole = is_marked(line, roster->is_whole);
 		fault = add_line(roster, line);
+	}
 	free(line);
 	if (fault == NULL)
 		return feof(file) ? 0 : refuse(-EIO, NULL, why);
@@ -180,19 +191,25 @@ int petal_roster_follow(const char *path, struct petal_roster *roster,
 
 /* Writing. */
 
-static int copy_others(const char *path, const char *name, FILE *to)
+/* Leaves out the mark of the end. @ret_is_whole: the file is new, or ends with this mark. */
+static int copy_others(const char *path, const char *name, FILE *to,
+		       bool *ret_is_whole)
 {
 	FILE *from = fopen(path, "re");
 	char *line = NULL;
 	size_t size = 0;
 	int err;
 
+	*ret_is_whole = from == NULL;
 	if (from == NULL)
 		return errno == ENOENT ? 0 : -errno;
 	while (getline(&line, &size, from) >= 0) {
 		const char *word = line + strspn(line, BLANKS);
 		size_t length = strcspn(word, BLANKS);
 
+		*ret_is_whole = is_marked(line, *ret_is_whole);
+		if (is_marked(line, false))
+			continue;
 		if (length != strlen(name) || memcmp(word, name, length) != 0)
 			fprintf(to, "%.*s\n", (int)strcspn(line, "\n"), line);
 	}
@@ -206,6 +223,7 @@ static int replace(const char *path, const char *name,
 		   const struct petal_roster_entry *entry)
 {
 	char fresh[PATH_MAX + 8];
+	bool is_whole = false;
 	FILE *to;
 	int err;
 
@@ -216,10 +234,13 @@ static int replace(const char *path, const char *name,
 	if (to == NULL)
 		return -errno;
 	/* petald may run as another user, whatever the umask is. */
-	err = fchmod(fileno(to), 0644) < 0 ? -errno
-					   : copy_others(path, name, to);
+	err = fchmod(fileno(to), 0644) < 0
+		      ? -errno
+		      : copy_others(path, name, to, &is_whole);
 	if (entry != NULL)
 		petal_roster_print(entry, to);
+	if (is_whole)
+		fputs(PETAL_ROSTER_END "\n", to);
 	if (err == 0 && (fflush(to) != 0 || fsync(fileno(to)) < 0))
 		err = -errno;
 	if (err == 0 && ferror(to))

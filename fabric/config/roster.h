@@ -14,15 +14,19 @@
  *
  *    # a comment
  *    NAME  64-HEXADECIMAL-DIGITS  NOTE
+ *    # end
  *
  * The name has 1 to 31 letters, digits, '-', '_' or '.'. The note is optional. No name and no key
  * appears twice. The file is no secret, but it decides who is trusted. So only its owner may write
  * to it.
  *
+ * The last line is optional. With this line, a reader knows that a copy of the file is complete.
+ *
  * Threads: one thread at a time for each struct. Crash: petal_roster_put() leaves the old file or
  * the new file.
  */
 
+#define PETAL_ROSTER_END "# end"
 #define PETAL_ROSTER_MAX 256u
 #define PETAL_ROSTER_NAME_BYTES 32u
 #define PETAL_ROSTER_KEY_BYTES 32u
@@ -37,6 +41,7 @@ struct petal_roster_entry {
 
 struct petal_roster {
 	struct stat file; /* as it was when it was read */
+	bool is_whole;    /* the file ends with PETAL_ROSTER_END */
 	unsigned count;
 	struct petal_roster_entry entries[PETAL_ROSTER_MAX];
 };
@@ -86,6 +91,7 @@ void petal_roster_print(const struct petal_roster_entry *entry, FILE *to);
  * @path: the file, which is created if it is missing
  * @entry: the new line; NULL: the line is removed
  *
+ * A new file ends with PETAL_ROSTER_END. Another file does so only if it did before.
  * Several programs may call the function at the same time.
  *
  * Return: 0, or an error of the kernel.

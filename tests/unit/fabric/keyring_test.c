@@ -279,6 +279,36 @@ static void roster__with_a_mistake_is_refused_and_changes_nothing(void **state)
 	assert_true(connects(f, 1, 2));
 }
 
+static void roster__that_is_half_copied_takes_no_key_away(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_keyring_pin pin = petal_keyring_pin(&f->rings[1], 3);
+	FILE *file = fopen(f->roster, "re");
+	char text[1024] = "";
+	size_t length = fread(text, 1, sizeof(text) - 1, file);
+
+	fclose(file);
+	while (length-- > 0) {
+		assert_ok(truncate(f->roster, (off_t)length));
+		assert_true(connects(f, 3, 1));
+		assert_true(connects(f, 1, 2));
+		assert_false(petal_keyring_has_lost(&f->rings[1], &pin));
+	}
+	/* A change of half a file does not make it whole, but a new key counts. */
+	make_pair(f, 2);
+	assert_ok(load(f, 2, PAIRS));
+	assert_true(connects(f, 3, 1));
+	assert_memory_equal(petal_keyring_pin(&f->rings[1], 2).key,
+			    f->entries[2].key, sizeof(pin.key));
+	assert_outcome(petal_keyring_follow(&f->rings[1], f->error),
+		       -PETAL_ECORRUPT);
+	assert_non_null(strstr(f->error, "'# end' as its last line"));
+	strcpy(strstr(text, "\n3 "), "\n# end\r\n\n");
+	write_file(f->roster, text);
+	assert_ok(petal_keyring_follow(&f->rings[1], f->error));
+	assert_true(petal_keyring_has_lost(&f->rings[1], &pin));
+}
+
 static void config__names_a_whole_set_of_key_files(void **state)
 {
 	static const char *const rows[][2] = {
@@ -327,6 +357,7 @@ int main(void)
 		TEST(public_key__of_small_order_gives_no_pair_key),
 		TEST(line__that_is_removed_or_replaced_shuts_the_key_out),
 		TEST(key__that_is_revoked_is_out_whatever_the_roster_says),
+		TEST(roster__that_is_half_copied_takes_no_key_away),
 		TEST(roster__with_a_mistake_is_refused_and_changes_nothing),
 		TEST(config__names_a_whole_set_of_key_files),
 	};
