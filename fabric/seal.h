@@ -45,6 +45,9 @@
  * file's mode must be 0600 or stricter. The file's owner must be root or the user who runs the
  * program. The key file of a queue (fabric/secret.h) may have up to PETAL_SEAL_KEYS_MAX such lines.
  *
+ * A file of root may also be readable by a group of the program (0440 or 0640), as Kubernetes
+ * mounts it. Such a file must have no access control list. For root, the group root does not count.
+ *
  * The integers in the token and in the input of the MAC are little-endian.
  *
  * Threads: any thread may call these functions at any time, but only one thread at a time may use
@@ -147,7 +150,8 @@ int petal_seal_key_create(const char *path);
  * Return: 0, or one of these:
  *
  *    -EPERM             a user other than the owner has some access to the file, or the owner is
- *                       neither this user nor root
+ *                       neither this user nor root. A group of this process may read a file of
+ *                       root, though
  *    -ELOOP             the file is a symbolic link
  *    -EINVAL            the file is not a regular file
  *    -PETAL_ECORRUPT    the content is not 64 hexadecimal digits and a newline
@@ -187,6 +191,8 @@ int petal_seal_keys_load(const char *path, struct petal_seal_keys *ret_keys);
  * petal_seal_keys_store() - replace the keys of a file
  * @path: the file, which then belongs to this user, and has the mode 0600. If @path is a
  *	symbolic link, the call replaces the file to which the link leads
+ *
+ * A file of root that a group may read keeps its owner, group and mode. Only root can replace it.
  *
  * Other programs see either all old keys or all new keys, also after a crash. The call uses the
  * file @path.new for a moment, so only one program at a time may call it for a file.

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <sodium.h>
@@ -318,6 +319,25 @@ static int seal_links_follow(const char *path, char ret_path[PATH_MAX])
 	return -ELOOP;
 }
 
+/* Whether root has given a file to a group, only for reading. */
+static bool seal_is_of_group(const struct stat *stat)
+{
+	return stat->st_uid == 0 &&
+	       (stat->st_mode & (S_IRWXG | S_IRWXO)) == S_IRGRP;
+}
+
+static bool seal_group_trusted(int fd, const struct stat *stat)
+{
+	/* Root needs no group, so 0640 with the group root is only a loose umask. */
+	if (!seal_is_of_group(stat) || (stat->st_gid == 0 && geteuid() == 0))
+		return false;
+	if (stat->st_gid != getegid() && !group_member(stat->st_gid))
+		return false;
+	/* With an access control list, the bits of the group may stand for any user. */
+	return fgetxattr(fd, "system.posix_acl_access", NULL, 0) < 0 &&
+	       (errno == ENODATA || errno == ENOTSUP);
+}
+
 static int seal_file_trusted(int fd)
 {
 	struct stat stat;
@@ -327,7 +347,7 @@ static int seal_file_trusted(int fd)
 	if (!S_ISREG(stat.st_mode))
 		return -EINVAL;
 	if ((stat.st_mode & (S_IRWXG | S_IRWXO)) != 0)
-		return -EPERM;
+		return seal_group_trusted(fd, &stat) ? 0 : -EPERM;
 	return seal_owner_trusted(&stat) ? 0 : -EPERM;
 }
 
@@ -523,6 +543,18 @@ static int seal_keys_write(int fd, const struct petal_seal_keys *keys)
 	return err;
 }
 
+/* The group must be able to read the new keys, too. */
+static int seal_group_keep(const char *path, int fd)
+{
+	struct stat old;
+
+	if (stat(path, &old) < 0 || !seal_is_of_group(&old))
+		return 0;
+	if (fchown(fd, 0, old.st_gid) < 0 || fchmod(fd, old.st_mode & 0777) < 0)
+		return -errno;
+	return 0;
+}
+
 static int seal_keys_replace(const char *path,
 			     const struct petal_seal_keys *keys)
 {
@@ -539,7 +571,9 @@ static int seal_keys_replace(const char *path,
 		  0600);
 	if (fd < 0)
 		return -errno;
-	err = seal_keys_write(fd, keys);
+	err = seal_group_keep(path, fd);
+	if (err == 0)
+		err = seal_keys_write(fd, keys);
 	close(fd);
 	if (err == 0 && rename(fresh, path) < 0)
 		err = -errno;

@@ -12,6 +12,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "fabric/daemon/clients.h"
 #include "fabric/daemon/peers.h"
@@ -43,12 +44,35 @@ static bool has_relative_path(const struct petal_keyring_files *files)
 	return false;
 }
 
+/* The members of "group" use the rings, and must not be able to pose as a node. */
+static int check_group(const struct daemon *d, char *error)
+{
+	const struct petal_keyring_files *files = &d->keys.files;
+	const char *paths[] = { files->key, files->old_key, files->node_key };
+	struct stat file;
+
+	for (unsigned i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
+		if (stat(paths[i], &file) < 0 || file.st_gid != d->group ||
+		    (file.st_mode & S_IRGRP) == 0)
+			continue;
+		snprintf(error, PETAL_CONFIG_ERROR_BYTES,
+			 "cannot use the key '%.250s': the programs of group "
+			 "'%.64s' may read it, expected another group, or mode "
+			 "0600",
+			 paths[i], d->group_name);
+		return -EPERM;
+	}
+	return 0;
+}
+
 int daemon_keys_load(struct daemon *d, struct petal_keyring *keyring)
 {
 	char error[PETAL_CONFIG_ERROR_BYTES];
-	int err = petal_keyring_load(keyring, &d->keys.files, d->config.self,
-				     d->config.dir, error);
+	int err = check_group(d, error);
 
+	if (err == 0)
+		err = petal_keyring_load(keyring, &d->keys.files,
+					 d->config.self, d->config.dir, error);
 	if (err < 0) {
 		d->misconfigured = true;
 		daemon_say(DAEMON_ERROR, "%s%s", error,

@@ -381,7 +381,8 @@ they put into the queue. The workers and *petal take* unseal the messages that t
 example, the results in the queue _bills_ are not sealed, because this queue has no *key*.
 
 The key file must belong to the user who runs the command, or to root, and its mode must be 0600 or
-stricter. Each host on which such a command runs needs a copy of the file.
+stricter. A file of root may also be readable by a group of this user (0440 or 0640). Each host on
+which such a command runs needs a copy of the file.
 
 A worker never gets a message that was not sealed with the queue's key, or that was changed, copied,
 or put into another queue than that for which it was sealed. The worker puts such a message into

@@ -48,6 +48,10 @@ Each section consists of lines _key_ = _value_, with these rules:
 	to root, and no other user may have access to it (mode 0600). *petald* follows symbolic
 	links that belong to its user or to root. Required, unless the node has *node_key*.
 
+	A file of root may also be readable by a group of *petald* (mode 0440 or 0640), if the file
+	has no access control list. This group must not be the one that *group* names. If *petald*
+	runs as root, the group _root_ does not count.
+
 *node_key* = _FILE_
 	The file with this node's own secret key, by which the node proves its identity. The rules
 	for the file of *key* apply to this file, too. *petal init* and *petal key --node* create
@@ -63,6 +67,10 @@ Each section consists of lines _key_ = _value_, with these rules:
 	longer listed. If the changed file has an error, *petald* logs the error, and keeps the
 	previous keys.
 
+	The last line should be _# end_, as in the file of *petal init*. A file without this line
+	may be half copied. So a running *petald* takes new keys from such a file, but keeps the
+	keys of missing lines, and logs a warning.
+
 *old_key* = _FILE_
 	The file with the cluster's key, while the cluster changes to key pairs. With *key* and
 	*node_key*, a node accepts both kinds of keys, and connects to other nodes with the
@@ -74,7 +82,7 @@ Each section consists of lines _key_ = _value_, with these rules:
 	registry of another cluster. Default: _petalith_.
 
 *relay_port* = _PORT_
-	The port of this node's relay, for example 7501. The relay is a separate process, which
+	The port of this node's relay, for example 7601. The relay is a separate process, which
 	listens at the IP address of *fabric*. If two nodes both have a relay, programs of one node
 	reach the rings of the other over the *provider* instead of TCP. Nodes on one host need
 	different ports. The node must also have *clients*. Default: none, so programs use TCP. See

@@ -51,6 +51,24 @@ sed -i "s|^key = .*|key = $sandbox/own-key|; s|^dir = .*|dir = $sandbox/foreign|
 grep -q "error petald: .*group '$GROUP'.*expected a group of user $OWNER" "$sandbox/said" ||
 	fail "it does not say why: $(cat "$sandbox/said")"
 
+# Kubernetes gives a key to root and a group. That must not be the group of the programs.
+install -m 440 -g "$GROUP_ID" "$sandbox/key" "$sandbox/own-key"
+! (inside setpriv --reuid="$OWNER" --groups="$GROUP_ID" timeout "$LIMIT_S" "$petald" \
+	--config "$sandbox/foreign.conf" --allow-same-host) 2>"$sandbox/said" ||
+	fail 'petald starts with a key that its programs may read'
+grep -q "programs of group '$GROUP' may read it" "$sandbox/said" ||
+	fail "it does not say why: $(cat "$sandbox/said")"
+chgrp 4322 "$sandbox/own-key"
+within() {
+	inside setpriv --reuid="$OWNER" --groups="$GROUP_ID,4322" "${@:2}"
+}
+start foreign
+kill -TERM "${pid_of[foreign]}"
+wait "${pid_of[foreign]}"
+within() {
+	inside "${@:2}"
+}
+
 # A group that does not exist.
 sed "s/^group = .*/group = nobody-has-it/" "$sandbox/1.conf" >"$sandbox/none.conf"
 ! (inside timeout "$LIMIT_S" "$petald" --config "$sandbox/none.conf" --allow-same-host) \

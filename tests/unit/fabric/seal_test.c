@@ -10,7 +10,10 @@
 #include "tests/check.h"
 
 #include <fcntl.h>
+#include <grp.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
+#include <sys/xattr.h>
 
 #include "fabric/seal.h"
 
@@ -344,6 +347,57 @@ static void key_file__open_to_others_is_refused(void **state)
 	assert_ok(petal_seal_key_load(f->path, f->key));
 }
 
+/* Whether this user, who is also in @group, can load the key. */
+static bool loads_as(struct fixture *f, uid_t user, gid_t own, gid_t group)
+{
+	pid_t child = fork();
+	int status;
+
+	if (child == 0) {
+		/* The folders above may be closed to that user. */
+		if (chdir(f->dir) < 0 || setgroups(1, &group) < 0 ||
+		    setgid(own) < 0 || setuid(user) < 0)
+			_exit(2);
+		_exit(petal_seal_key_load(basename(f->path), f->key) < 0);
+	}
+	assert_int_equal(waitpid(child, &status, 0), child);
+	assert_true(WIFEXITED(status) && WEXITSTATUS(status) < 2);
+	return WEXITSTATUS(status) == 0;
+}
+
+static void key_file__of_root_may_be_read_by_a_group_of_the_user(void **state)
+{
+	enum { USER = 2001, GROUP = 2002, OTHER = 2003 };
+	static const mode_t modes[] = { 0460, 0450, 0444, 0441, 0442 };
+	/* The owner, user 7, the group and the mask may read; others may not. */
+	static const uint32_t acl[] = { 2, 0x40001, 0, 0x40002, 7, 0x40004,
+					0, 0x40010, 0, 0x00020, 0 };
+	struct fixture *f = *state;
+	struct petal_seal_keys keys = { .count = 1 };
+
+	assert_ok(petal_seal_key_create(f->path));
+	if (geteuid() != 0 || chown(f->path, 0, GROUP) < 0)
+		return; /* Only root has other users and groups. */
+	assert_ok(chmod(f->dir, 0755));
+	for (unsigned i = 0; i < sizeof(modes) / sizeof(modes[0]); i++) {
+		assert_ok(chmod(f->path, modes[i]));
+		assert_false(loads_as(f, USER, USER, GROUP));
+	}
+	assert_ok(chmod(f->path, 0440));
+	assert_true(loads_as(f, USER, USER, GROUP));
+	assert_true(loads_as(f, USER, GROUP, OTHER));
+	assert_true(loads_as(f, 0, 0, GROUP));
+	assert_false(loads_as(f, 0, 0, OTHER));
+	assert_ok(petal_seal_keys_store(f->path, &keys));
+	assert_true(loads_as(f, USER, USER, GROUP));
+	assert_ok(chown(f->path, USER, GROUP));
+	assert_false(loads_as(f, USER, USER, GROUP));
+	assert_ok(chown(f->path, 0, GROUP));
+	if (setxattr(f->path, "system.posix_acl_access", acl, sizeof(acl), 0) ==
+	    0)
+		assert_false(loads_as(f, USER, USER, GROUP));
+}
+
 static void key_file__that_is_none_is_refused(void **state)
 {
 	struct fixture *f = *state;
@@ -449,6 +503,7 @@ int main(int argc, char **argv)
 		TEST(key__purposes_have_different_keys),
 		TEST(key_file__created_is_loaded_and_private),
 		TEST(key_file__open_to_others_is_refused),
+		TEST(key_file__of_root_may_be_read_by_a_group_of_the_user),
 		TEST(key_file__that_is_none_is_refused),
 		TEST(key_file__behind_links_is_followed_and_checked),
 		TEST(key_file__every_other_length_or_digit_is_corrupt),
