@@ -66,6 +66,8 @@ struct doctor_finding {
  * @file: the path of the configuration; "" if there is none
  * @has_config: whether @config was read without an error
  * @keys: the key files of @config
+ * @group: the key "group" of @file, or ""
+ * @relay_port: the key "relay_port" of @file, or 0
  * @said: the error or warning of petal_config_load()
  * @uid: the user who runs petald, or DOCTOR_USER_UNKNOWN
  * @petald: its PID, or DOCTOR_PETALD_*
@@ -85,6 +87,8 @@ struct doctor_host {
 	bool has_config;
 	struct petal_config config;
 	struct petal_keyring_files keys;
+	char group[PETAL_CONFIG_GROUP_BYTES];
+	uint16_t relay_port;
 	char said[PETAL_CONFIG_ERROR_BYTES];
 	uid_t uid;
 	pid_t petald;

@@ -16,7 +16,7 @@
 
 struct ports {
 	unsigned count;
-	unsigned numbers[3];
+	unsigned numbers[4];
 };
 
 static struct ports list_ports(const struct doctor_host *host)
@@ -33,6 +33,10 @@ static struct ports list_ports(const struct doctor_host *host)
 			ports.numbers[ports.count++] =
 				(unsigned)strtoul(colon + 1, NULL, 10);
 	}
+	/* An RDMA adapter bypasses the firewall. */
+	if (host->relay_port != 0 &&
+	    strncmp(host->config.provider, "verbs", strlen("verbs")) != 0)
+		ports.numbers[ports.count++] = host->relay_port;
 	return ports;
 }
 

@@ -192,16 +192,19 @@ static void name_paths(struct doctor_host *host)
 
 static void read_config(struct doctor_host *host, bool is_below_root)
 {
-	char *path;
+	char error[PETAL_CONFIG_ERROR_BYTES], *path;
 
 	if (asprintf(&path, "%s%s", is_below_root ? host->root : "",
 		     host->file) < 0)
 		return;
 	host->has_config = petal_config_load_keys(path, &host->config,
 						  &host->keys, host->said) == 0;
-	free(path);
-	if (host->has_config)
+	if (host->has_config) {
 		name_paths(host);
+		petal_config_group(path, host->group, error);
+		petal_config_relay_port(path, &host->relay_port, error);
+	}
+	free(path);
 }
 
 void doctor_host_open(const char *root, const char *file,

@@ -16,20 +16,40 @@
 #define HEARTBEAT_NS PETAL_MS(20)
 #define BEATS 5u
 
+#define OWN_MAX 4u
+
 struct own {
 	const char *key;
-	const char *address;
+	char address[PETAL_MEMBER_ADDRESS_BYTES];
 };
 
+static struct own make_own(const char *key, const char *address)
+{
+	struct own own = { .key = key };
+
+	snprintf(own.address, sizeof(own.address), "%s", address);
+	return own;
+}
+
 /* Returns how many addresses the node has. */
-static unsigned list_own(const struct doctor_host *host, struct own own[3])
+static unsigned list_own(const struct doctor_host *host,
+			 struct own own[OWN_MAX])
 {
 	const struct petal_config_node *self = doctor_self(host);
+	const char *fabric = self->member.address;
+	const char *colon = strrchr(fabric, ':');
+	unsigned count = 0;
 
-	own[0] = (struct own){ "fabric", self->member.address };
-	own[1] = (struct own){ "registry", self->registry };
-	own[2] = (struct own){ "clients", self->clients };
-	return self->clients[0] == '\0' ? 2 : 3;
+	own[count++] = make_own("fabric", fabric);
+	own[count++] = make_own("registry", self->registry);
+	if (self->clients[0] != '\0')
+		own[count++] = make_own("clients", self->clients);
+	if (host->relay_port == 0 || colon == NULL)
+		return count;
+	own[count].key = "relay_port";
+	snprintf(own[count].address, sizeof(own[count].address), "%.*s:%u",
+		 (int)(colon - fabric), fabric, host->relay_port);
+	return count + 1;
 }
 
 static bool is_any(const struct in6_addr *address)
@@ -97,7 +117,7 @@ static void say_missing(const struct doctor_host *host, const struct own *own,
 static void look_address(const struct doctor_host *host,
 			 struct doctor_finding *finding)
 {
-	struct own own[3];
+	struct own own[OWN_MAX];
 	unsigned count = list_own(host, own);
 
 	if (host->interfaces == NULL) {
@@ -176,7 +196,7 @@ static bool is_taken_in(const struct doctor_host *host, const char *table,
 static void look_port(const struct doctor_host *host,
 		      struct doctor_finding *finding)
 {
-	struct own own[3];
+	struct own own[OWN_MAX];
 	unsigned count = list_own(host, own);
 
 	if (host->petald != DOCTOR_PETALD_NONE) {
@@ -211,13 +231,36 @@ static void look_port(const struct doctor_host *host,
 				   doctor_self(host)->member.node,
 				   own[i].address);
 			doctor_effect(finding, "petald does not start");
-			doctor_mend(finding,
-				    "another port for one of them, in the "
-				    "files of all nodes");
+			doctor_mend(
+				finding, "%s",
+				strcmp(own[i].key, "relay_port") == 0
+					? "another relay_port below [petal]"
+					: "another port for one of them, in "
+					  "the files of all nodes");
 			return;
 		}
 	}
 	doctor_say(finding, DOCTOR_HEALTHY, "the node's ports are free");
+}
+
+static void look_relay(const struct doctor_host *host,
+		       struct doctor_finding *finding)
+{
+	const struct petal_config_node *self = doctor_self(host);
+
+	if (host->relay_port == 0) {
+		doctor_say(finding, DOCTOR_IDLE,
+			   "the node has no relay (relay_port)");
+	} else if (self->clients[0] != '\0') {
+		doctor_say(finding, DOCTOR_HEALTHY,
+			   "the node has 'clients', which its relay needs");
+	} else {
+		doctor_say(finding, DOCTOR_FAULT,
+			   "%s has 'relay_port', and no 'clients' in [node %u]",
+			   host->file, self->member.node);
+		doctor_effect(finding, "petald does not start");
+		doctor_mend(finding, "add 'clients', or remove 'relay_port'");
+	}
 }
 
 /* The list is "7101,7200-7300". */
@@ -242,7 +285,7 @@ static bool is_reserved(const struct doctor_host *host, unsigned port)
 static void look_outgoing(const struct doctor_host *host,
 			  struct doctor_finding *finding)
 {
-	struct own own[3];
+	struct own own[OWN_MAX];
 	unsigned count = list_own(host, own), from, to;
 	char range[64];
 
@@ -346,7 +389,11 @@ static void look_patience(const struct doctor_host *host,
 }
 
 const struct doctor_check doctor_network[] = {
-	{ "address", look_address, true },         { "port", look_port, true },
-	{ "outgoing-ports", look_outgoing, true }, { "link", look_link, true },
-	{ "time-outs", look_patience, true },      { NULL, NULL, false },
+	{ "address", look_address, true },
+	{ "port", look_port, true },
+	{ "outgoing-ports", look_outgoing, true },
+	{ "link", look_link, true },
+	{ "time-outs", look_patience, true },
+	{ "relay", look_relay, true },
+	{ NULL, NULL, false },
 };

@@ -3,7 +3,9 @@
 #include "fabric/doctor/check.h"
 
 #include <errno.h>
+#include <grp.h>
 #include <inttypes.h>
+#include <pwd.h>
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +15,7 @@
 #include "shm/error.h"
 
 #define KEY_BYTES 65 /* of the file: 64 digits and a newline */
+#define GROUPS_MAX 256
 
 static void look_config(const struct doctor_host *host,
 			struct doctor_finding *finding)
@@ -138,6 +141,67 @@ static void look_hosts(const struct doctor_host *host,
 		    host->file);
 }
 
+/* Whether petald surely runs without this group. */
+static bool is_outside(const struct doctor_host *host, gid_t group)
+{
+	char value[DOCTOR_TEXT_BYTES];
+	const struct passwd *user;
+	gid_t groups[GROUPS_MAX];
+	int count = GROUPS_MAX;
+
+	if (host->service == NULL)
+		return host->uid == geteuid() && group != getegid() &&
+		       !group_member(group);
+	if (doctor_setting(host, "Group", value) ||
+	    doctor_setting(host, "SupplementaryGroups", value) ||
+	    (user = getpwuid(host->uid)) == NULL ||
+	    getgrouplist(user->pw_name, user->pw_gid, groups, &count) < 0)
+		return false;
+	while (count > 0 && groups[count - 1] != group)
+		count--;
+	return count == 0;
+}
+
+static void look_group(const struct doctor_host *host,
+		       struct doctor_finding *finding)
+{
+	const struct group *group;
+
+	if (host->group[0] == '\0') {
+		doctor_say(finding, DOCTOR_IDLE,
+			   "the node lets no other users in (group)");
+	} else if ((group = getgrnam(host->group)) == NULL) {
+		doctor_say(finding, DOCTOR_FAULT, "this host has no group '%s'",
+			   host->group);
+		doctor_mend(finding, "addgroup --system %s", host->group);
+	} else if (host->uid != 0 && host->petald == DOCTOR_PETALD_NONE &&
+		   is_outside(host, group->gr_gid)) {
+		doctor_say(finding, DOCTOR_FAULT,
+			   "petald runs as user %u, who is not in group '%s'",
+			   host->uid, host->group);
+		doctor_mend(finding, "adduser $(id -nu %u) %s", host->uid,
+			    host->group);
+	} else {
+		doctor_say(finding, DOCTOR_HEALTHY, "group '%s' exists",
+			   host->group);
+	}
+	doctor_effect(finding, "petald does not start");
+}
+
+/* Whether petald may have a key of root by its group: see petal_seal_key_load(). */
+static bool is_of_group(const struct doctor_host *host, const struct stat *file)
+{
+	const struct group *programs = getgrnam(host->group);
+
+	if (file->st_uid != 0 ||
+	    (file->st_mode & (S_IRWXG | S_IRWXO)) != S_IRGRP ||
+	    (programs != NULL && programs->gr_gid == file->st_gid))
+		return false;
+	if (host->uid == 0 || host->uid == DOCTOR_USER_UNKNOWN)
+		return file->st_gid != 0 && !is_outside(host, file->st_gid);
+	return !is_outside(host, file->st_gid);
+}
+
 /* Says how to get a key file that is missing or damaged. */
 static void mend_key(const struct doctor_host *host, const char *path,
 		     struct doctor_finding *finding)
@@ -155,16 +219,18 @@ static void mend_key(const struct doctor_host *host, const char *path,
 static bool judge_file(const struct doctor_host *host, const char *path,
 		       const struct stat *file, struct doctor_finding *finding)
 {
+	bool by_group = is_of_group(host, file);
+
 	if (!S_ISREG(file->st_mode)) {
 		doctor_say(finding, DOCTOR_FAULT, "the key %s is no plain file",
 			   path);
 		mend_key(host, path, finding);
-	} else if ((file->st_mode & (S_IRWXG | S_IRWXO)) != 0) {
+	} else if (!by_group && (file->st_mode & (S_IRWXG | S_IRWXO)) != 0) {
 		doctor_say(finding, DOCTOR_FAULT,
 			   "other users have access to the key %s (mode %04o)",
 			   path, file->st_mode & 07777);
 		doctor_mend(finding, "chmod 600 %s", path);
-	} else if (host->uid != DOCTOR_USER_UNKNOWN &&
+	} else if (!by_group && host->uid != DOCTOR_USER_UNKNOWN &&
 		   file->st_uid != host->uid) {
 		doctor_say(finding, DOCTOR_FAULT,
 			   "the key %s belongs to user %u, and petald runs as "
@@ -353,7 +419,11 @@ static void look_pairs(const struct doctor_host *host,
 }
 
 const struct doctor_check doctor_setup[] = {
-	{ "config", look_config, false }, { "nodes", look_nodes, true },
-	{ "hosts", look_hosts, true },    { "key", look_key, true },
-	{ "pairs", look_pairs, true },    { NULL, NULL, false },
+	{ "config", look_config, false },
+	{ "nodes", look_nodes, true },
+	{ "hosts", look_hosts, true },
+	{ "key", look_key, true },
+	{ "pairs", look_pairs, true },
+	{ "group", look_group, true },
+	{ NULL, NULL, false },
 };

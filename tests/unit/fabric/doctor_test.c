@@ -12,7 +12,9 @@
 #include "tests/check.h"
 
 #include <arpa/inet.h>
+#include <grp.h>
 #include <net/if.h>
+#include <pwd.h>
 #include <sys/stat.h>
 
 #include "fabric/doctor/doctor.h"
@@ -412,6 +414,17 @@ static void be_down(struct fixture *f)
 	f->interfaces[2].entry.ifa_flags = 0;
 }
 
+static void add_clients(struct fixture *f)
+{
+	strcpy(f->host.config.nodes[0].clients, "10.0.0.1:7301");
+}
+
+static void use_ethernet(struct fixture *f)
+{
+	add_clients(f);
+	strcpy(f->host.config.nodes[0].member.address, "192.0.2.1:7101");
+}
+
 static void open_key(struct fixture *f)
 {
 	set_mode(f, KEY, 0640);
@@ -527,6 +540,7 @@ static const struct plant plants[] = {
 	  .files = { { PAIRS, "" } }, .change = close_pairs },
 	{ "pairs", WARNING, "'key' to 'old_key'", .setting = WITH_PAIRS,
 	  .change = list_own_key },
+	{ "group", FAULT, "addgroup", .setting = "group = nobody-has-it" },
 
 	/* The service. */
 	{ "sandbox", FAULT, "PrivateNetwork=no below [Service] in " UNIT,
@@ -641,6 +655,22 @@ static const struct plant plants[] = {
 	  .files = { { "/proc/net/tcp6",
 		       "   0: 00000000000000000000000000000000:1BBD "
 		       "00000000000000000000000000000000:0000 0A 0:0\n" } } },
+	{ "relay", FAULT, "'clients'", .setting = "relay_port = 7601" },
+	{ "port", FAULT, "ss -ltnp sport = :7601", "relay_port = 7601",
+	  .files = { { "/proc/net/tcp",
+		       "   0: 0100000A:1DB1 00000000:0000 0A 0:0 0:0 0\n" } },
+	  .change = add_clients },
+	{ "port", FAULT, "another relay_port", "relay_port = 7101",
+	  .change = add_clients },
+	{ "outgoing-ports", WARNING, "ip_local_reserved_ports=40000",
+	  "relay_port = 40000", .change = add_clients },
+	{ "firewall", FAULT, "ufw allow 7601/tcp",
+	  "provider = tcp\nrelay_port = 7601",
+	  .files = { { "/etc/ufw/ufw.conf", "ENABLED=yes\n" },
+		     { "/etc/ufw/user.rules",
+		       "### tuple ### allow tcp 7101:7301 0.0.0.0/0 any "
+		       "10.0.0.0/24 in\n" } },
+	  .change = use_ethernet },
 	{ "outgoing-ports", WARNING, "ip_local_reserved_ports=7101",
 	  .files = { { "/proc/sys/net/ipv4/ip_local_port_range",
 		       "1024\t60999\n" },
@@ -819,6 +849,36 @@ static void examine__files_of_another_user_are_found(void **state)
 	close_host(f);
 }
 
+static void examine__a_key_of_root_needs_a_group_of_petald(void **state)
+{
+	const struct passwd *user = getpwnam("nobody");
+	struct fixture *f = *state;
+	char key[PATH_MAX];
+	gid_t group;
+
+	snprintf(key, sizeof(key), "%s" KEY, f->root);
+	/* Only root can give files away. */
+	if (user == NULL || geteuid() != 0 || chown(key, 0, user->pw_gid) < 0)
+		return;
+	group = user->pw_gid;
+	set_mode(f, KEY, 0440);
+	put_files(f, of_roce);
+	open_host(f);
+	f->host.uid = getpwnam("nobody")->pw_uid;
+	examine(f);
+	assert_int_equal(find(f, "key")->state, DOCTOR_HEALTHY);
+	strcpy(f->host.group, getgrgid(group)->gr_name);
+	examine(f);
+	assert_int_equal(find(f, "key")->state, DOCTOR_FAULT);
+	assert_int_equal(find(f, "group")->state, DOCTOR_HEALTHY);
+	strcpy(f->host.group, "root");
+	assert_int_equal(chown(key, 0, group - 1), 0);
+	examine(f);
+	assert_int_equal(find(f, "key")->state, DOCTOR_FAULT);
+	assert_non_null(strstr(find(f, "group")->command, "adduser"));
+	close_host(f);
+}
+
 /* An operator examines the node of another user. */
 static void examine__an_unknown_user_raises_no_alarm(void **state)
 {
@@ -874,6 +934,7 @@ int main(void)
 		TEST(examine__a_node_that_runs_raises_no_alarm),
 		TEST(examine__relative_paths_begin_at_the_configuration),
 		TEST(examine__files_of_another_user_are_found),
+		TEST(examine__a_key_of_root_needs_a_group_of_petald),
 		TEST(examine__an_unknown_user_raises_no_alarm),
 		TEST(examine__open_ports_of_a_firewall_are_seen),
 		cmocka_unit_test(
