@@ -37,6 +37,7 @@ struct order {
 	char name[PETAL_MEMBER_NAME_BYTES];
 	char host[CLI_PORTS_HOST_BYTES];
 	uint16_t ports[PORTS]; /* 0: no ports were named */
+	uint16_t relay_port;   /* 0: that of the node that is asked */
 	struct petal_node node;
 };
 
@@ -247,6 +248,50 @@ static void print_node(const json_t *node)
 		printf("clients = %s\n", clients);
 }
 
+/* Whether the new node is not the only one of its host. */
+static bool has_neighbour(const struct order *order, const json_t *answer)
+{
+	size_t length = strlen(order->host), i;
+	const json_t *node;
+
+	json_array_foreach (json_object_get(answer, "nodes"), i, node) {
+		const char *fabric = cli_ask_text(node, "fabric");
+
+		if (number_of(node) != number_of(answer) &&
+		    strncmp(fabric, order->host, length) == 0 &&
+		    fabric[length] == ':')
+			return true;
+	}
+	return false;
+}
+
+static void print_settings(const struct order *order, const json_t *answer,
+			   bool is_here)
+{
+	const char *key;
+	json_t *value;
+
+	json_object_foreach(json_object_get(answer, "settings"), key, value)
+	{
+		bool is_relay = strcmp(key, "relay_port") == 0;
+		json_int_t number = json_integer_value(value);
+
+		if (is_relay && order->relay_port != 0)
+			number = order->relay_port;
+		else if (is_relay && has_neighbour(order, answer))
+			fputs("petal node: this host has another node, so "
+			      "change relay_port in the new file\n",
+			      stderr);
+		/* On another host, a group of this name may have other members. */
+		if (strcmp(key, "group") == 0 && !is_here)
+			fputs("# ", stdout);
+		if (json_is_string(value))
+			printf("%s = %s\n", key, json_string_value(value));
+		else
+			printf("%s = %" JSON_INTEGER_FORMAT "\n", key, number);
+	}
+}
+
 /* The petald.conf of a new node. */
 static void print_config(const struct order *order, const json_t *answer,
 			 const char *key_lines)
@@ -285,6 +330,7 @@ static void print_config(const struct order *order, const json_t *answer,
 			    value) if (json_integer_value(value) > 0)
 		printf("%s = %" JSON_INTEGER_FORMAT "\n", key,
 		       json_integer_value(value));
+	print_settings(order, answer, is_here);
 	json_array_foreach (json_object_get(answer, "nodes"), i, node)
 		print_node(node);
 }
@@ -297,8 +343,12 @@ static int add(struct order *order)
 	int err = 0;
 
 	if (any) {
-		err = cli_ports_choose(htonl(INADDR_LOOPBACK), order->ports,
-				       PORTS);
+		uint16_t ports[PORTS + 1] = { 0 };
+
+		err = cli_ports_choose(htonl(INADDR_LOOPBACK), ports,
+				       PORTS + 1);
+		memcpy(order->ports, ports, sizeof(order->ports));
+		order->relay_port = ports[PORTS];
 	} else if (order->ports[0] == 0) {
 		order->ports[0] = CLI_PORT_FABRIC;
 		order->ports[1] = CLI_PORT_REGISTRY;

@@ -38,6 +38,37 @@ static json_t *node_json(const struct petal_config_node *node)
 			 "clients", node->clients);
 }
 
+/* The other keys of [petal] that a new node takes over. Keys that are not set are missing. */
+static json_t *settings_json(const struct daemon *d)
+{
+	const struct petal_config *c = &d->config;
+	json_t *keys =
+		json_pack("{s:I, s:I, s:s}", "dial_ms",
+			  (json_int_t)(c->dial_timeout_ns / PETAL_MS(1)),
+			  "stall_ms", (json_int_t)(c->stall_ns / PETAL_MS(1)),
+			  "when_out", petal_ring_config_out_name(c->when_out));
+
+	if (c->keep_memory_ns != 0)
+		json_object_set_new(
+			keys, "keep_memory_ms",
+			json_integer(
+				(json_int_t)(c->keep_memory_ns / PETAL_MS(1))));
+	if (c->poll_us != PETAL_CONFIG_POLL_AUTO)
+		json_object_set_new(keys, "poll_us", json_integer(c->poll_us));
+	if (c->journal_engine != PETAL_JOURNAL_AUTO)
+		json_object_set_new(
+			keys, "journal_engine",
+			json_string(c->journal_engine == PETAL_JOURNAL_POSIX
+					    ? "posix"
+					    : "io_uring"));
+	if (d->tunnel.port != 0)
+		json_object_set_new(keys, "relay_port",
+				    json_integer(d->tunnel.port));
+	if (d->group_name[0] != '\0')
+		json_object_set_new(keys, "group", json_string(d->group_name));
+	return keys;
+}
+
 /* @node: which one was added, or has moved */
 static void answer(struct daemon *d, struct daemon_client *client,
 		   uint32_t node)
@@ -51,12 +82,12 @@ static void answer(struct daemon *d, struct daemon_client *client,
 	daemon_clients_answer(
 		d, client,
 		json_pack("{s:b, s:i, s:s, s:s, s:I, s:b, s:o, "
-			  "s:{s:I, s:I, s:I, s:I}}",
+			  "s:o, s:{s:I, s:I, s:I, s:I}}",
 			  "ok", 1, "node", (int)node, "cluster", c->cluster,
 			  "provider", c->provider, "journal_bytes",
 			  (json_int_t)c->journal_bytes, "allow_same_host",
-			  (int)c->allow_same_host, "nodes", nodes, "timing",
-			  "heartbeat_ms",
+			  (int)c->allow_same_host, "nodes", nodes, "settings",
+			  settings_json(d), "timing", "heartbeat_ms",
 			  (json_int_t)(c->heartbeat_ns / PETAL_MS(1)),
 			  "suspect_beats", (json_int_t)c->suspect_beats,
 			  "election_ms", (json_int_t)c->election_ms,

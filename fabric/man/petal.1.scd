@@ -480,6 +480,9 @@ again.
 	keys to the host of the new node, and start *petald* there. You may also start
 	*petald* before this command. The new node gets its vote in the registry when it runs.
 
+	The file has the settings of this host's node, such as its times and *relay_port*. The key
+	*group* is only a comment, because the group may have other members on the new host.
+
 	If the nodes have key pairs, the command writes the secret key _NAME.node.key_ into the
 	present directory, unless this file exists. In a cluster on one host, the command writes the
 	key into the directory of the public keys instead. The command adds the public key to the
@@ -590,6 +593,9 @@ These are the names of the checks, and the faults that they find:
 |  *pairs*
 :  The file of public keys is damaged, open to other users, or lacks this node. The node's key was
    revoked. The node has a key pair, and still accepts the cluster's key.
+|  *group*, *relay*
+:  The group of the key *group* does not exist, or lacks the user of *petald*. The node has
+   *relay_port* without *clients*.
 |  *sandbox*, *keeper*
 :  The systemd service does not let *petald* use the network or the adapters, or ends the process
    that keeps the memory of the rings.

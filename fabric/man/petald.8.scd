@@ -771,8 +771,8 @@ Only a backup adds _backup_ to a ring:
 
 	Answer: _node_, the number of the node; _cluster_, _provider_, _journal_bytes_ and
 	_allow_same_host_, as in the configuration of this node; _nodes_, a list with the values of
-	all sections *[node* _N_*]*; and _timing_, an object with the times that all nodes must
-	share.
+	all sections *[node* _N_*]*; _timing_, an object with the times that all nodes must
+	share; and _settings_, an object with the other keys of *[petal]* for the new node.
 
 	Errors:
 

@@ -102,12 +102,16 @@ only() {
 }
 
 make_key "$sandbox/key"
+# Node 2 has more keys, which a new node takes over.
+printf '%s\n' 'dial_ms = 2000' 'stall_ms = 1100' 'when_out = replace' 'poll_us = 0' \
+	'journal_engine = posix' 'relay_port = 7602' "group = $(id -gn)" >"$sandbox/more"
 for i in 1 2 3 4 5 6; do
 	write_config "$i"
 done
 for i in 1 2 3; do
 	only 1 2 3 <"$sandbox/$i.conf" >"$sandbox/few"
 	mv "$sandbox/few" "$sandbox/$i.conf"
+	((i != 2)) || sed -i "/^node = /r $sandbox/more" "$sandbox/2.conf"
 	start "$i"
 done
 until_true "$READY_S" ring_is_made || complain 'cannot make a ring'
@@ -153,7 +157,9 @@ must add "${fifth[@]}" --domain rack-5
 wait "${pid_of[1]}" 2>/dev/null || :
 sed -i "s|^dir = .*|dir = $sandbox/5|; s|^key = .*|key = $sandbox/key|" "$sandbox/said"
 grep -q '^member_out_ms = 1000$' "$sandbox/said" || complain 'the times of the cluster are missing'
-cp "$sandbox/said" "$sandbox/5.conf"
+! grep -vxFf "$sandbox/said" "$sandbox/more" || complain 'these keys are missing'
+grep -q 'change relay_port' "$sandbox/errors" || complain 'two relays are to share a port'
+grep -v '^relay_port' "$sandbox/said" >"$sandbox/5.conf"
 start 5
 start 1
 see 'n["up"]' 5 1 2 3 4
