@@ -36,7 +36,7 @@ await() {
 
 declare -A pids
 start() {
-	(inside "${petal}d" --config "$1.conf") 2>>"$1.log" &
+	(inside "${petal}d" --config "$1.conf" "${@:2}") 2>>"$1.log" &
 	pids[$1]=$!
 }
 
@@ -173,6 +173,27 @@ must key --node c.conf
 grep -v '^3 ' with-d.pub | cat - "$sandbox/said" >nodes.pub
 start c
 await is_whole
+
+# A node learns of a revocation while it starts, and before it calls the revoked node. A full pipe
+# holds the start until the registry has the revocation.
+stop c
+key=$(awk '$3 == "a" { print $2 }' nodes.pub)
+cp nodes.pub with-a.pub
+must key --revoke a --dir b
+cp with-a.pub nodes.pub
+mkfifo held
+exec 4<>held
+dd if=/dev/zero of=held bs=4096 oflag=nonblock 2>/dev/null || :
+start c --ready-fd 4
+await python3 -Sc 'import pathlib, sys
+files = pathlib.Path("c/registry").glob("log*/*")
+sys.exit(not any(bytes.fromhex(sys.argv[1]) in file.read_bytes() for file in files))' "$key"
+await is b True
+head -c 4096 <&4 >/dev/null
+await grep -qs "$key" c/revoked
+await is c 's["nodes"][1]["state"] == "up"'
+await is c 's["nodes"][0]["state"] != "up"'
+exec 4<&-
 for node in a b c; do
 	stop "$node"
 done

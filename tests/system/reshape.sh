@@ -134,6 +134,21 @@ are_apart() {
 }
 until_true "$READY_S" are_apart || complain "the rings have one primary"
 
+# While a primary gives up its copy, a member leads that programs of other hosts can reach.
+at 1 rings --json
+read -r primary closed open <<<"$(value '[[r["primary"]] +
+	[m["node"] for m in r["members"] if m["node"] != r["primary"]]
+	for r in a["rings"] if r["name"] == "ring"][0]')"
+killed "$closed"
+NODES_CLIENTS='' write_config "$closed"
+start "$closed"
+await "$primary" whole
+: >"$sandbox/$open.log"
+agreed "from node n$primary" "$primary" ring move ring --from "$primary" \
+	--to $((1 + 2 + 3 + 4 - primary - closed - open))
+until_true "$READY_S" grep -q "'ring': the primary in .* is node $open," "$sandbox/$open.log" ||
+	complain "node $open has not led the ring meanwhile"
+
 # A member that is away may come back with any release, and with too little memory.
 at 1 rings --json
 read -r primary away <<<"$(value '[(r["primary"], m["node"]) for r in a["rings"]
