@@ -21,6 +21,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 MODULES = ("virtio_pci", "virtio_net", "virtio_blk", "9pnet_virtio", "9p", "overlay",
            "crc32c_generic", "ext4", "crc32_generic", "rdma_rxe", "ib_uverbs", "rdma_ucm")
 PACKERS = {b"\xfd7zXZ": "xz", b"\x28\xb5\x2f\xfd": "zstd", b"\x1f\x8b": "gzip"}
+QEMU = "qemu-system-x86_64"
 MEMORY = "1G"
 BOOT_S = 300
 KEPT_LINES = 30
@@ -104,10 +105,9 @@ class Lab:
     """What the guests of a proof share: a kernel, a folder, and a network."""
 
     def __init__(self, root: pathlib.Path) -> None:
-        self.qemu = shutil.which("qemu-system-x86_64")
         if os.uname().machine != "x86_64":
             raise Missing("the guests are for x86-64")
-        if not self.qemu:
+        if not shutil.which(QEMU):
             raise Missing("there is no qemu-system-x86_64 (Debian's qemu-system-x86)")
         for program, package in (("rdma", "iproute2"), ("mke2fs", "e2fsprogs")):
             if not shutil.which(program, path=os.environ.get("PATH", "") + ":/usr/sbin:/sbin"):
@@ -145,49 +145,20 @@ class Lab:
         shutil.rmtree(self.place, ignore_errors=True)
 
 
-class Guest:
-    """One virtual machine. The first one of a lab is the switch, so it has to stay on.
+class Machine:
+    """A virtual machine whose shell listens at the second serial port."""
 
-    @ports: for the switch: the names of the adapters that may connect; for the others: the
-    names of their own adapters
-    """
-
-    def __init__(self, lab: Lab, name: str, ports: list[str],
-                 disk: pathlib.Path | None = None, switch: bool = False) -> None:
+    def __init__(self, name: str, log: pathlib.Path, options: list[str]) -> None:
         self.name = name
-        self.log = lab.place / f"{name}.log"
-        wires: list[str] = []
-        if switch:
-            wires += ["-netdev", "hubport,id=own,hubid=0",
-                      "-device", f"virtio-net-pci,netdev=own,mac={mac(name)}"]
-            for port in ports:
-                wires += ["-netdev", f"stream,id=s-{port},server=on,addr.type=unix,"
-                          f"addr.path={lab.place / port}",
-                          "-netdev", f"hubport,id=h-{port},hubid=0,netdev=s-{port}"]
-        else:
-            for port in ports:
-                wires += ["-netdev", f"stream,id={port},server=off,addr.type=unix,"
-                          f"addr.path={lab.place / port}",
-                          "-device", f"virtio-net-pci,netdev={port},mac={mac(port)}"]
-        if disk:
-            wires += ["-drive", f"file={disk},format=raw,if=virtio"]
-        assert lab.qemu
-        # Two processors, because with one QEMU leaves out what makes instructions atomic.
+        self.log = log
         self.process = subprocess.Popen(
-            [lab.qemu, "-accel", "tcg,thread=multi", "-M", "q35", "-cpu", "max", "-smp", "2",
-             "-m", MEMORY, "-nodefaults", "-display", "none", "-no-reboot",
-             "-kernel", str(lab.place / "kernel"), "-initrd", str(lab.place / "initrd"),
-             "-append", "console=ttyS0 quiet panic=-1 mitigations=off no_timer_check "
-             "tsc=reliable",
-             "-virtfs", "local,path=/,mount_tag=host,security_model=none,readonly=on,"
-             "multidevs=remap",
-             "-serial", f"file:{self.log}", "-serial", "stdio", *wires],
+            [QEMU, "-accel", "tcg,thread=multi", "-M", "q35", "-m", MEMORY, "-nodefaults",
+             "-display", "none", "-serial", f"file:{log}", "-serial", "stdio", *options],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True)
         assert self.process.stdout
         os.set_blocking(self.process.stdout.fileno(), False)
         self.heard = ""
         self.is_greeted = False
-        lab.guests.append(self)
 
     def _answer(self, deadline: float) -> tuple[int, str]:
         assert self.process.stdout
@@ -231,6 +202,40 @@ class Guest:
         """Switches the guest off, as a power cut does."""
         self.process.kill()
         self.process.wait()
+
+
+class Guest(Machine):
+    """A machine of a lab. The first one is the switch, so it has to stay on.
+
+    @ports: for the switch: the names of the adapters that may connect; for the others: the
+    names of their own adapters
+    """
+
+    def __init__(self, lab: Lab, name: str, ports: list[str],
+                 disk: pathlib.Path | None = None, switch: bool = False) -> None:
+        wires: list[str] = []
+        if switch:
+            wires += ["-netdev", "hubport,id=own,hubid=0",
+                      "-device", f"virtio-net-pci,netdev=own,mac={mac(name)}"]
+            for port in ports:
+                wires += ["-netdev", f"stream,id=s-{port},server=on,addr.type=unix,"
+                          f"addr.path={lab.place / port}",
+                          "-netdev", f"hubport,id=h-{port},hubid=0,netdev=s-{port}"]
+        else:
+            for port in ports:
+                wires += ["-netdev", f"stream,id={port},server=off,addr.type=unix,"
+                          f"addr.path={lab.place / port}",
+                          "-device", f"virtio-net-pci,netdev={port},mac={mac(port)}"]
+        if disk:
+            wires += ["-drive", f"file={disk},format=raw,if=virtio"]
+        # Two processors, because with one QEMU leaves out what makes instructions atomic.
+        super().__init__(name, lab.place / f"{name}.log", [
+            "-cpu", "max", "-smp", "2", "-no-reboot",
+            "-kernel", str(lab.place / "kernel"), "-initrd", str(lab.place / "initrd"),
+            "-append", "console=ttyS0 quiet panic=-1 mitigations=off no_timer_check tsc=reliable",
+            "-virtfs", "local,path=/,mount_tag=host,security_model=none,readonly=on,"
+            "multidevs=remap", *wires])
+        lab.guests.append(self)
 
 
 def mac(port: str) -> str:
