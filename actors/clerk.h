@@ -37,7 +37,9 @@ extern "C" {
  *
  * Memory for duplicates: the clerk can remember PETAL_CLERK_SEEN_MAX applied messages whose
  * acknowledgement has not succeeded yet. When no place is left, petal_clerk_run() returns -ENOBUFS,
- * because a forgotten message could be applied twice.
+ * because a forgotten message could be applied twice. The clerk forgets a message when another one
+ * has its slot in the queue. When no place is left, the clerk also forgets a message that has not
+ * come again through PETAL_CLERK_MOVES_MAX calls of petal_clerk_move().
  *
  * Order: the clerk gets new messages in their order in the ring, the log that stores the queue. But
  * if an earlier clerk died before it had acknowledged some messages, the next clerk may get these
@@ -52,6 +54,7 @@ extern "C" {
  */
 
 #define PETAL_CLERK_SEEN_MAX 1024u
+#define PETAL_CLERK_MOVES_MAX 8u
 
 /**
  * apply: change the state by one message.
@@ -114,7 +117,7 @@ struct petal_clerk_seen {
 	uint64_t lsn;     /* number of the message's record in the ring */
 	uint64_t ordinal; /* number of the message in its queue */
 	uint32_t index;   /* place of the message in its record, from 0 on */
-	uint32_t reserved;
+	uint32_t moves; /* calls of petal_clerk_move() since the clerk got it */
 };
 
 struct petal_clerk {

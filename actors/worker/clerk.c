@@ -39,12 +39,9 @@ int petal_clerk_move(struct petal_clerk *clerk, void *port_self)
 	if (err < 0)
 		return err;
 	clerk->options.port_self = port_self;
-	/*
-	 * The new queue numbers its places anew. It has the remembered messages
-	 * in its first ones.
-	 */
+	/* The new queue numbers its messages anew. */
 	for (unsigned i = 0; i < clerk->seen_count; i++)
-		clerk->seen[i].ordinal = 0;
+		clerk->seen[i].moves++;
 	petal_batch_clear(&clerk->batch);
 	return 0;
 }
@@ -69,25 +66,45 @@ static void forget(struct petal_clerk *clerk, struct petal_clerk_seen *seen)
 }
 
 /*
- * Forgets messages that cannot be in the queue any more. Those are a whole
- * queue older than this one.
+ * Forgets the message that had the slot of @message before. The distance of two
+ * ordinals proves nothing, because a leased message may get a later ordinal
+ * (petal_queue_turn()). But such a message keeps its slot.
  */
-static void forget_gone(struct petal_clerk *clerk, uint64_t ordinal)
+static void forget_gone(struct petal_clerk *clerk,
+			const struct petal_message *message)
 {
+	uint64_t slots = 1;
+
+	/* A queue has a power of two of slots, and so divides this number. */
+	while (clerk->seen_count > 0 && slots < clerk->options.queue_slots)
+		slots *= 2;
 	for (unsigned i = clerk->seen_count; i-- > 0;) {
 		struct petal_clerk_seen *seen = &clerk->seen[i];
 
-		if (ordinal > seen->ordinal &&
-		    ordinal - seen->ordinal >= clerk->options.queue_slots)
+		if (seen->moves == 0 && message->ordinal > seen->ordinal &&
+		    ((message->ordinal - seen->ordinal) & (slots - 1)) == 0)
 			forget(clerk, seen);
 	}
 }
 
-static bool has_room(struct petal_clerk *clerk, uint64_t ordinal)
+/*
+ * After a move, the slot of a message is unknown until the message comes again.
+ * A message that is done never does, so the oldest of these make room.
+ */
+static bool make_room(struct petal_clerk *clerk)
 {
-	if (clerk->seen_count == PETAL_CLERK_SEEN_MAX)
-		forget_gone(clerk, ordinal);
-	return clerk->seen_count < PETAL_CLERK_SEEN_MAX;
+	struct petal_clerk_seen *oldest = &clerk->seen[0];
+
+	if (clerk->seen_count < PETAL_CLERK_SEEN_MAX)
+		return true;
+	for (unsigned i = 1; i < clerk->seen_count; i++) {
+		if (clerk->seen[i].moves > oldest->moves)
+			oldest = &clerk->seen[i];
+	}
+	if (oldest->moves < PETAL_CLERK_MOVES_MAX)
+		return false;
+	forget(clerk, oldest);
+	return true;
 }
 
 static void remember(struct petal_clerk *clerk,
@@ -104,13 +121,17 @@ static void remember(struct petal_clerk *clerk,
 
 static int apply(struct petal_clerk *clerk, const struct petal_message *message)
 {
+	struct petal_clerk_seen *seen = find(clerk, message);
 	int err;
 
-	if (find(clerk, message) != NULL) {
+	if (seen != NULL) {
+		seen->ordinal = message->ordinal;
+		seen->moves = 0;
 		clerk->counts.duplicates++;
 		return 0;
 	}
-	if (!has_room(clerk, message->ordinal))
+	forget_gone(clerk, message);
+	if (!make_room(clerk))
 		return -ENOBUFS;
 	err = clerk->options.apply(clerk->options.state, message);
 	if (err < 0) {

@@ -280,6 +280,82 @@ static void seen__forgets_what_cannot_come_again(void **state)
 	assert_applied(f, count);
 }
 
+/* The clerk gets as many more messages as it can remember, and hears of no acknowledgement. */
+static void fill_memory(struct fixture *f)
+{
+	put(f, 2, PETAL_CLERK_SEEN_MAX + 8);
+	do {
+		f->array.script_count = f->array.script_next = 0;
+		array_answer(&f->array, -ETIMEDOUT, true);
+	} while (turn(f) == 0);
+}
+
+static void assert_first_is_known(struct fixture *f)
+{
+	f->array.script_count = f->array.script_next = 0;
+	array_expire(&f->array, IN);
+	turn(f);
+	assert_int_equal(f->array.messages[0].state, ARRAY_DONE);
+	assert_int_equal(f->clerk.counts.duplicates, 1);
+}
+
+/* The first message stays leased, although it was applied. */
+static void leave_first(struct fixture *f, uint32_t queue_slots)
+{
+	f->array.owned[IN] = false;
+	f->options.queue_slots = queue_slots;
+	assert_ok(petal_clerk_init(&f->clerk, &f->options));
+	put(f, 1, 1);
+	array_answer(&f->array, -ETIMEDOUT, false);
+	assert_ok(turn(f));
+}
+
+/* As petal_queue_turn(): the first message keeps slot 0 of 16, and gets its next ordinals. */
+static void turn_first(struct array_port *array)
+{
+	for (unsigned i = 1; i < array->count; i++)
+		array->messages[i].ordinal = i + (i - 1) / 15;
+	array->messages[0].ordinal =
+		array->messages[array->count - 1].ordinal / 16 * 16;
+}
+
+static void seen__keeps_a_message_that_has_moved_in_its_queue(void **state)
+{
+	struct fixture *f = *state;
+
+	leave_first(f, 16);
+	f->array.before_take = turn_first;
+	fill_memory(f);
+	assert_first_is_known(f);
+	assert_applied(f, PETAL_CLERK_SEEN_MAX + 9);
+}
+
+static void seen__keeps_a_message_that_a_failover_has_delayed(void **state)
+{
+	struct fixture *f = *state;
+
+	leave_first(f, 1024);
+	f->array.owned[IN] = false;
+	assert_ok(petal_clerk_move(&f->clerk, &f->array));
+	f->array.messages[0].state = ARRAY_DELAYED;
+	fill_memory(f);
+	assert_first_is_known(f);
+}
+
+static void seen__has_room_after_any_number_of_failovers(void **state)
+{
+	struct fixture *f = *state;
+	unsigned count = PETAL_CLERK_SEEN_MAX + 96;
+
+	put(f, 1, count);
+	for (unsigned i = 0; i * 8 < count; i++) {
+		turn_untold(f);
+		f->array.owned[IN] = false;
+		assert_ok(petal_clerk_move(&f->clerk, &f->array));
+	}
+	assert_applied(f, count);
+}
+
 static void seen__stops_before_it_would_have_to_forget(void **state)
 {
 	struct fixture *f = *state;
@@ -392,6 +468,9 @@ int main(void)
 		TEST(unknown__is_remembered_either_way),
 		TEST(move__what_was_applied_is_known_at_the_next_port),
 		TEST(seen__forgets_what_cannot_come_again),
+		TEST(seen__keeps_a_message_that_has_moved_in_its_queue),
+		TEST(seen__keeps_a_message_that_a_failover_has_delayed),
+		TEST(seen__has_room_after_any_number_of_failovers),
 		TEST(seen__stops_before_it_would_have_to_forget),
 		TEST(refused__ends_the_run),
 		TEST(run__stops_when_told_and_at_the_deadline),
