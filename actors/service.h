@@ -32,7 +32,8 @@ extern "C" {
  * to another replica. A budget limits these retries, so that they cannot overload a slow service
  * (actors/budget.h). If a request cannot be sent to a replica, for example because its inbox is
  * full, the next try does not use the budget. If the client itself was suspended or got no CPU
- * time, it waits for another half of try_ns before it asks another replica.
+ * time, it waits for another half of try_ns before it asks another replica. While the memory of the
+ * client's scheduler is full, a retry waits until the client gets a message and has memory again.
  *
  * Failed replicas: after a failure, a replica gets less work for backoff_ns. After each further
  * successive failure, this back-off doubles, up to backoff_max_ns. During the back-off, each open
@@ -137,7 +138,8 @@ struct petal_service_counts {
 	uint64_t no_budget;
 	uint64_t no_time;
 	/*
-	 * Calls of petal_service_ask() that returned -ENOBUFS, which "requests" does not include.
+	 * Calls of petal_service_ask() that returned -ENOBUFS or -EAGAIN, which "requests" does
+	 * not include.
 	 */
 	uint64_t no_room;
 };
@@ -202,6 +204,7 @@ int petal_service_init(struct petal_service *service, struct petal_sched *sched,
  *
  *    PETAL_SERVICE_NO_REPLICA    all replicas have refused the request
  *    -ENOBUFS                    open_max requests are already open
+ *    -EAGAIN                     the memory of the client's scheduler is full
  *    -EMSGSIZE                   the request is longer than request_bytes
  *    -EINVAL                     the caller is not a behaviour, or @type is reserved
  */

@@ -320,9 +320,9 @@ static uint32_t next_request(struct cell *cell)
 	}
 }
 
-int sched_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
-	      uint32_t type, const void *bytes, uint32_t length,
-	      uint64_t timeout_ns, uint32_t *ret_request)
+int sched_try_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
+		  uint32_t type, const void *bytes, uint32_t length,
+		  uint64_t timeout_ns, uint32_t *ret_request)
 {
 	struct cell *cell = reach(t->sched, &to), *own = own_cell(t);
 	struct petal_letter *letter = NULL, *asked;
@@ -331,10 +331,10 @@ int sched_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
 
 	if (err == 0)
 		err = sched_may_put(t, to, cell);
-	if (err == 0)
-		err = write_message(t, PETAL_SCHED_TIMEOUT, NULL, 0, &asked);
 	if (err < 0)
 		return err;
+	if (write_message(t, PETAL_SCHED_TIMEOUT, NULL, 0, &asked) < 0)
+		return -ENOMEM;
 	/* A request without a time limit is for the actor itself. */
 	awaited_ns = timeout_ns == PETAL_CLOCK_NEVER ? 0 : t->awaited_ns;
 	until_ns = answer_by(now_ns, timeout_ns, awaited_ns);
@@ -345,7 +345,7 @@ int sched_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
 		if (letter != NULL)
 			drop_letter(t, letter);
 		drop_letter(t, asked);
-		return err;
+		return -ENOMEM;
 	}
 	asked->request = next_request(own);
 	asked->deadline_ns = until_ns;
@@ -361,6 +361,16 @@ int sched_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
 	petal_letter_chain(&own->asked, asked);
 	post(t, cell, to, letter);
 	return 0;
+}
+
+int sched_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
+	      uint32_t type, const void *bytes, uint32_t length,
+	      uint64_t timeout_ns, uint32_t *ret_request)
+{
+	int err = sched_try_ask(t, now_ns, to, type, bytes, length, timeout_ns,
+				ret_request);
+
+	return err == -ENOMEM ? -EAGAIN : err;
 }
 
 int petal_sched_ask(struct petal_sched *sched, struct petal_address to,

@@ -514,6 +514,10 @@ int sched_write_with(struct thread *t, const struct petal_trace *trace,
 int sched_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
 	      uint32_t type, const void *bytes, uint32_t length,
 	      uint64_t timeout_ns, uint32_t *ret_request);
+/* The same, but a full memory is -ENOMEM. So -EAGAIN is the receiver's refusal. */
+int sched_try_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
+		  uint32_t type, const void *bytes, uint32_t length,
+		  uint64_t timeout_ns, uint32_t *ret_request);
 /*
  * Closes a request. Return: false: it was not open. @ret_awaited_ns: the
  * deadline of those for whom the actor worked when it asked.

@@ -404,7 +404,10 @@ static void go_on_for(const struct petal_service *service, uint64_t awaited_ns,
 			  petal_trace_is_on(cause) ? cause : NULL);
 }
 
-/* Asks the first replica that does not refuse. */
+/*
+ * Asks the first replica that does not refuse. Return: 0,
+ * PETAL_SERVICE_NO_REPLICA, or -EAGAIN if the client's scheduler has no memory.
+ */
 static int ask_another(struct petal_service *service, uint32_t at,
 		       uint64_t now_ns, uint64_t timeout_ns)
 {
@@ -413,12 +416,16 @@ static int ask_another(struct petal_service *service, uint32_t at,
 
 	while ((number = choose(service, place, now_ns)) <
 	       service->options.replica_count) {
+		int err = sched_try_ask(sched_thread, now_of(sched_thread),
+					replicas_of(service)[number].who,
+					place->type, place->bytes,
+					place->length, timeout_ns, &request);
+
+		if (err == -ENOMEM)
+			return -EAGAIN;
 		place->asked |= UINT64_C(1) << number;
 		service->turn = (number + 1) % service->options.replica_count;
-		if (petal_sched_ask(service->sched,
-				    replicas_of(service)[number].who,
-				    place->type, place->bytes, place->length,
-				    timeout_ns, &request) == 0) {
+		if (err == 0) {
 			note_try(service, at, number, request, now_ns);
 			return 0;
 		}
@@ -488,6 +495,7 @@ static int retry(struct petal_service *service, uint32_t at, uint64_t now_ns)
 {
 	const struct petal_budget before = service->budget;
 	struct place *place = place_at(service, at);
+	int err;
 
 	if (place->until_ns <= now_ns)
 		return PETAL_SERVICE_NO_TIME;
@@ -497,14 +505,16 @@ static int retry(struct petal_service *service, uint32_t at, uint64_t now_ns)
 	if (!petal_budget_spend(&service->budget))
 		return PETAL_SERVICE_NO_BUDGET;
 	go_on_for(service, place->awaited_ns, &place->cause);
-	if (ask_another(service, at, now_ns, place->until_ns - now_ns) != 0) {
-		/* No replica has worked for this retry, so it costs nothing. */
+	err = ask_another(service, at, now_ns, place->until_ns - now_ns);
+	/* No replica has worked for this retry, so it costs nothing. */
+	if (err != 0)
 		service->budget = before;
-		return PETAL_SERVICE_NO_REPLICA;
-	}
-	service->counts.retries++;
+	if (err == PETAL_SERVICE_NO_REPLICA)
+		return err;
+	service->counts.retries += err == 0;
 	leave_line(service, place);
-	join_line(service, at, 0, now_ns + half_of(service));
+	/* Without memory, the request is due again, but not in this call. */
+	join_line(service, at, 0, now_ns + half_of(service) + (err != 0));
 	return 0;
 }
 
@@ -646,8 +656,10 @@ int petal_service_step(struct petal_service *service,
 	if (!mail->is_answer && mail->type == PETAL_SCHED_STOPPED)
 		return hear_stopped(service, mail);
 	if (!mail->is_answer &&
-	    (mail->type != TYPE_DUE || due->service != service))
+	    (mail->type != TYPE_DUE || due->service != service)) {
+		set_alarm(service); /* it may have found no memory */
 		return PETAL_SERVICE_FOREIGN;
+	}
 	/* Numbers of requests have 32 bits, so those of alarms lie above. */
 	now.message = mail->is_answer ? mail->request : due->alarm << 32;
 	if (now.message != said->message) {
@@ -679,6 +691,7 @@ int petal_service_ask(struct petal_service *service, uint64_t context,
 	uint32_t at = service->free, next;
 	struct place *place;
 	uint64_t now_ns;
+	int err;
 
 	if (behaving(service->sched) == NULL || type >= PETAL_RECORD_TYPE_OURS)
 		return -EINVAL;
@@ -701,9 +714,14 @@ int petal_service_ask(struct petal_service *service, uint64_t context,
 		place->cause = *cause;
 	if (length > 0)
 		memcpy(place->bytes, bytes, length);
-	service->counts.requests++;
 	now_ns = now_of(sched_thread);
-	if (ask_another(service, at, now_ns, options->timeout_ns) != 0) {
+	err = ask_another(service, at, now_ns, options->timeout_ns);
+	if (err == -EAGAIN) {
+		service->counts.no_room++;
+		return err;
+	}
+	service->counts.requests++;
+	if (err != 0) {
 		service->counts.no_replica++;
 		return PETAL_SERVICE_NO_REPLICA;
 	}

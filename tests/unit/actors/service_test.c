@@ -47,6 +47,8 @@ struct asker {
 	uint64_t again_context;
 	uint64_t busy_until_ns;   /* answers are heard again until then */
 	struct petal_trace cause; /* of what came of the last outcome */
+	/* It leaves the scheduler no memory between these times. */
+	uint64_t hoards_from_ns, hoards_until_ns;
 };
 
 static struct replica replicas[REPLICAS];
@@ -126,6 +128,17 @@ static bool has_to_try_again(struct asker *a, int outcome, uint64_t context)
 	return true;
 }
 
+/* Fills the scheduler's memory with timers. A first refusal may call letters back. */
+static void hoard(const struct asker *a)
+{
+	unsigned refusals = 0;
+
+	while (now_ns < a->hoards_until_ns && refusals < 2)
+		refusals += petal_sched_after(sched,
+					      a->hoards_until_ns - now_ns, WAKE,
+					      NULL, 0) != 0;
+}
+
 static int hear(struct petal_actor *actor, void *state,
 		const struct petal_mail *mail)
 {
@@ -135,6 +148,8 @@ static int hear(struct petal_actor *actor, void *state,
 	int outcome;
 
 	(void)actor;
+	if (now_ns >= a->hoards_from_ns)
+		hoard(a);
 	if (mail->type == GO) {
 		ask(a, *(const uint64_t *)mail->bytes);
 		return 0;
@@ -178,9 +193,11 @@ make_service(const struct petal_service_options *options)
 	return service;
 }
 
-static void open_shop(const struct petal_service_options *options)
+static void open_shop_with(const struct petal_service_options *options,
+			   uint64_t memory_bytes)
 {
 	open_with((struct petal_sched_options){ .inbox_max = 100,
+						.memory_bytes = memory_bytes,
 						.actors_max = 64 });
 	now_ns = 0;
 	memset(replicas, 0, sizeof(replicas));
@@ -188,6 +205,11 @@ static void open_shop(const struct petal_service_options *options)
 		addresses[i] = spawn(work, &replicas[i], 0);
 	asker = (struct asker){ .service = make_service(options) };
 	asking = spawn(hear, &asker, 0);
+}
+
+static void open_shop(const struct petal_service_options *options)
+{
+	open_shop_with(options, 0);
 }
 
 static void close_shop(void)
@@ -482,6 +504,39 @@ static void ask__all_have_refused(void **state)
 	assert_outcome(asker.refused, PETAL_SERVICE_NO_REPLICA);
 	assert_int_equal(asker.service->counts.no_replica, 1);
 	assert_int_equal(asker.service->counts.refused, REPLICAS);
+	close_shop();
+}
+
+static void ask__a_full_memory_is_no_refusal_of_replicas(void **state)
+{
+	(void)state;
+	open_shop_with(&usual, 1 << 20);
+	asker.hoards_until_ns = TRY_NS;
+	go(1);
+	assert_outcome(asker.refused, -EAGAIN);
+	assert_int_equal(asker.service->counts.refused, 0);
+	assert_int_equal(asker.service->counts.no_replica, 0);
+	assert_int_equal(asker.service->counts.requests, 0);
+	assert_int_equal(asker.service->counts.no_room, 1);
+	run_to_the_end();
+	go(1);
+	assert_int_equal(asker.outcomes[PETAL_SERVICE_ANSWERED], 1);
+	close_shop();
+}
+
+static void step__a_retry_waits_for_memory(void **state)
+{
+	(void)state;
+	open_shop_with(&usual, 1 << 20);
+	silence(1);
+	go(1);
+	asker.hoards_from_ns = TRY_NS * 3 / 4;
+	asker.hoards_until_ns = 2 * TRY_NS;
+	run_to_the_end();
+	assert_int_equal(asker.service->counts.refused, 0);
+	assert_int_equal(asker.outcomes[PETAL_SERVICE_ANSWERED], 1);
+	assert_int_equal(asker.service->counts.retries, 1);
+	assert_true(asker.ended_ns >= asker.hoards_until_ns);
 	close_shop();
 }
 
@@ -1169,6 +1224,8 @@ int main(void)
 		cmocka_unit_test(ask__who_is_slow_gets_less),
 		cmocka_unit_test(ask__who_refuses_costs_nothing),
 		cmocka_unit_test(ask__all_have_refused),
+		cmocka_unit_test(ask__a_full_memory_is_no_refusal_of_replicas),
+		cmocka_unit_test(step__a_retry_waits_for_memory),
 		cmocka_unit_test(step__who_is_silent_is_not_asked_again),
 		cmocka_unit_test(step__when_all_were_asked_it_fails_at_once),
 		cmocka_unit_test(step__no_more_than_tries_work_on_it),
