@@ -15,6 +15,7 @@
 #include <sys/pidfd.h>
 #include <sys/prctl.h>
 #include <sys/random.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "shm/clock.h"
@@ -22,7 +23,16 @@
 #define VARIABLE "PETAL_RUN"
 #define RUN_DIGITS 16
 #define END_NS PETAL_S(1)
+#define EXEC_NS PETAL_US(200) /* between two looks at a process in exec */
+#define OLD_MAX 4u /* an environment may also be unreadable for good */
 #define ROOM_LEAST ((size_t)8 << 10)
+
+enum {
+	STAT_VSIZE = 23,
+	STAT_START_CODE = 26,
+	STAT_ENV_START = 50,
+	STAT_ENV_END = 51,
+};
 
 /* "PETAL_RUN=0123456789abcdef", and room for ".WORKER.START". */
 static char variable[sizeof(VARIABLE) + 1 + RUN_DIGITS + 32];
@@ -98,15 +108,12 @@ static size_t read_file(const char *path, char **ret_text)
 	return length;
 }
 
-/* Whether a process belongs to our run. One that has ended has no environment. */
-static bool read_mark(int pid, struct mark *ret_mark)
+/* Looks for our run in an environment. */
+static bool find_mark(const char *text, size_t length, struct mark *ret_mark)
 {
-	const char *run = own_run();
-	size_t run_length = strlen(run), length;
-	char path[32], *text, *at;
+	const char *run = own_run(), *at;
+	size_t run_length = strlen(run);
 
-	snprintf(path, sizeof(path), "/proc/%d/environ", pid);
-	length = read_file(path, &text);
 	for (size_t i = 0; i < length; i += strlen(at) + 1) {
 		at = text + i;
 		if (strncmp(at, run, run_length) != 0)
@@ -119,8 +126,74 @@ static bool read_mark(int pid, struct mark *ret_mark)
 	return false;
 }
 
+/* Returns a field of /proc/PID/stat by its number in proc(5), from 4 on; or 0. */
+static uint64_t field_of(const char *stat, unsigned number)
+{
+	const char *at = strrchr(stat, ')');
+
+	for (unsigned i = 2; at != NULL && i < number; i++)
+		at = strchr(at + 1, ' ');
+	return at == NULL ? 0 : strtoull(at, NULL, 10);
+}
+
+enum reading {
+	READING_WHOLE,
+	READING_OLD,   /* an exec has ended since */
+	READING_EARLY, /* an exec goes on */
+};
+
+/*
+ * Judges an environment of which @length bytes were read. During exec, a
+ * process has new memory, but the kernel sets the start of the code only after
+ * the environment. For a process of another user, that start reads as 1.
+ */
+static enum reading judge(int pid, size_t length)
+{
+	char path[32], *stat;
+
+	/* A single read(2) gets an environment completely, or not at all. */
+	if (length > 0 && length < ROOM_LEAST - 1)
+		return READING_WHOLE;
+	snprintf(path, sizeof(path), "/proc/%d/stat", pid);
+	if (read_file(path, &stat) == 0 || field_of(stat, STAT_VSIZE) == 0)
+		return READING_WHOLE;
+	if (field_of(stat, STAT_START_CODE) == 0)
+		return READING_EARLY;
+	return field_of(stat, STAT_ENV_END) - field_of(stat, STAT_ENV_START) ==
+			       length
+		       ? READING_WHOLE
+		       : READING_OLD;
+}
+
+/*
+ * Whether a process belongs to our run. One that has ended has no environment.
+ * The call waits for a process that is in exec, until @end_ns at most.
+ */
+static bool read_mark(int pid, uint64_t end_ns, struct mark *ret_mark)
+{
+	const struct timespec pause = petal_clock_timespec(EXEC_NS);
+	char path[32], *text;
+	unsigned old = 0;
+
+	snprintf(path, sizeof(path), "/proc/%d/environ", pid);
+	for (;;) {
+		size_t length = read_file(path, &text);
+		enum reading reading;
+
+		if (find_mark(text, length, ret_mark))
+			return true;
+		reading = judge(pid, length);
+		if (reading == READING_WHOLE ||
+		    (reading == READING_OLD && ++old == OLD_MAX) ||
+		    petal_clock_now_ns() >= end_ns)
+			return false;
+		if (reading == READING_EARLY)
+			nanosleep(&pause, NULL);
+	}
+}
+
 static bool is_meant(const struct mark *mark, enum cli_remains whose,
-		     unsigned start)
+		     unsigned start, uint64_t end_ns)
 {
 	struct mark worker;
 
@@ -129,8 +202,8 @@ static bool is_meant(const struct mark *mark, enum cli_remains whose,
 	if (whose == CLI_REMAINS_WORKER)
 		return mark->worker == getpid() &&
 		       (start == 0 || mark->start == start);
-	return whose == CLI_REMAINS_RUN || !read_mark(mark->worker, &worker) ||
-	       worker.worker != 0;
+	return whose == CLI_REMAINS_RUN ||
+	       !read_mark(mark->worker, end_ns, &worker) || worker.worker != 0;
 }
 
 /* ---- ending ---- */
@@ -146,7 +219,7 @@ static void end_one(int pid, const struct mark *expected, uint64_t end_ns)
 
 	if (ended.fd < 0)
 		return;
-	if (read_mark(pid, &mark) && mark.worker == expected->worker &&
+	if (read_mark(pid, end_ns, &mark) && mark.worker == expected->worker &&
 	    mark.start == expected->start &&
 	    pidfd_send_signal(ended.fd, SIGKILL, NULL, 0) == 0)
 		ppoll(&ended, 1, &left, NULL);
@@ -166,8 +239,9 @@ static unsigned end_all(enum cli_remains whose, unsigned start, uint64_t end_ns)
 				  ? atoi(entry->d_name)
 				  : 0;
 
-		if (pid == 0 || pid == getpid() || !read_mark(pid, &mark) ||
-		    !is_meant(&mark, whose, start))
+		if (pid == 0 || pid == getpid() ||
+		    !read_mark(pid, end_ns, &mark) ||
+		    !is_meant(&mark, whose, start, end_ns))
 			continue;
 		end_one(pid, &mark, end_ns);
 		count++;
@@ -177,8 +251,7 @@ static unsigned end_all(enum cli_remains whose, unsigned start, uint64_t end_ns)
 	return count;
 }
 
-/* A process is without an environment for a moment while it executes a program: so the
- * last look but one may have missed it. */
+/* A process may fork and end during a look, so the last look but one may have missed the child. */
 void cli_remains_end(enum cli_remains whose, unsigned start)
 {
 	uint64_t end_ns = petal_clock_now_ns() + END_NS;

@@ -7,6 +7,8 @@
 
 #include <fcntl.h>
 #include <signal.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
 
 #include "fabric/cli/filter.h"
 #include "fabric/cli/remains.h"
@@ -265,7 +267,53 @@ static void close__leaves_nobody(void **state)
 	assert_false(runs(left));
 }
 
-int main(void)
+/* The kernel takes a while for so many arguments, and shows no environment meanwhile. */
+static _Noreturn void execute_again(void)
+{
+	enum { ARGUMENTS = 150000 };
+	static char *arguments[ARGUMENTS + 1];
+	static char word[] = "x";
+
+	for (unsigned i = 0; i < ARGUMENTS; i++)
+		arguments[i] = word;
+	/* The limit of the stack may allow fewer. */
+	for (unsigned count = ARGUMENTS; count > 1; count /= 2)
+		execv("/proc/self/exe", arguments + ARGUMENTS - count);
+	_exit(1);
+}
+
+static void remains__finds_a_process_during_exec(void **state)
+{
+	const struct timespec pause = petal_clock_timespec(PETAL_US(100));
+
+	(void)state;
+	for (unsigned i = 0; i < 10; i++) {
+		int status, executed[2];
+		char byte;
+		pid_t pid;
+
+		assert_int_equal(pipe2(executed, O_CLOEXEC), 0);
+		cli_remains_mark(1);
+		pid = fork();
+		assert_true(pid >= 0);
+		if (pid == 0) {
+			prctl(PR_SET_PDEATHSIG, SIGKILL);
+			execute_again();
+		}
+		close(executed[1]);
+		assert_int_equal(read(executed[0], &byte, 1), 0);
+		close(executed[0]);
+		for (unsigned looks = 0; looks < 1000 && runs(pid); looks++)
+			nanosleep(&pause, NULL);
+		cli_remains_end(CLI_REMAINS_WORKER, 1);
+		/* The first fatal signal decides the status. */
+		kill(pid, SIGTERM);
+		assert_int_equal(waitpid(pid, &status, 0), pid);
+		assert_int_equal(WTERMSIG(status), SIGKILL);
+	}
+}
+
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(run__gives_each_descriptor_its_output),
@@ -279,8 +327,11 @@ int main(void)
 			wait__time_in_which_nobody_looks_is_not_the_programs),
 		cmocka_unit_test(run__too_late_leaves_nobody),
 		cmocka_unit_test(close__leaves_nobody),
+		cmocka_unit_test(remains__finds_a_process_during_exec),
 	};
 
+	if (argc > 1 && strcmp(argv[1], "x") == 0)
+		execute_again();
 	signal(SIGPIPE, SIG_IGN);
 	cli_remains_name();
 	return cmocka_run_group_tests(tests, NULL, NULL);
