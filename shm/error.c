@@ -1,5 +1,6 @@
 #include "shm/error.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <stddef.h>
 #include <string.h>
@@ -16,8 +17,11 @@ static const struct error_text error_texts[] = {
 	ERROR_TEXT(PETAL_ECORRUPT, "Bytes are damaged"),
 	ERROR_TEXT(PETAL_EVERSION, "Layout version is not known to this build"),
 	ERROR_TEXT(PETAL_EGEOMETRY, "Sizes contradict each other"),
-	ERROR_TEXT(PETAL_EUNKNOWN, "Outcome is unknown"),
-	ERROR_TEXT(PETAL_EFENCED, "Fenced by a later epoch"),
+	ERROR_TEXT(
+		PETAL_EUNKNOWN,
+		"Outcome is unknown, because the ring or its node was lost meanwhile"),
+	ERROR_TEXT(PETAL_EFENCED,
+		   "Fenced by a later epoch: another process has this role now"),
 	ERROR_TEXT(PETAL_EDATALOSS, "Acknowledged data would be lost"),
 	ERROR_TEXT(PETAL_ENOQUORUM, "Too few members can be reached"),
 	ERROR_TEXT(PETAL_ENOTLEADER, "Not the leader of the registry"),
@@ -50,6 +54,45 @@ static const struct error_text *error_find(int err)
 	return &error_texts[err - ERROR_FIRST];
 }
 
+/*
+ * The C library's texts for these codes speak of connections, devices or files,
+ * which our calls do not involve. Each text here must also be true if the
+ * kernel has returned the code.
+ */
+static const char *error_reworded(int err)
+{
+	switch (err) {
+	case EAGAIN:
+		return "Full or not ready at the moment, try again";
+	case EBUSY:
+		return "Already in use";
+	case EMEDIUMTYPE:
+		return "Wrong kind of device";
+	case ENOBUFS:
+		return "Table or buffer is full";
+	case ENODATA:
+		return "Data is not stored, or not any more";
+	case ENOTCONN:
+		return "Not connected";
+	case EPIPE:
+		return "Closed by the other side";
+	case ESHUTDOWN:
+		return "Shut down on request";
+	case ESRCH:
+		return "No such process or actor";
+	case ESTALE:
+		return "Lease, claim or handle is no longer valid";
+	case ETIMEDOUT:
+		return "Time limit was reached";
+	case EUSERS:
+		return "Limit of programs, rings or queues is reached";
+	case EXDEV:
+		return "Belongs to another process, namespace, queue or file system";
+	default:
+		return NULL;
+	}
+}
+
 const char *petal_strerror(int err)
 {
 	const struct error_text *ours;
@@ -59,6 +102,8 @@ const char *petal_strerror(int err)
 	ours = error_find(err);
 	if (ours)
 		return ours->text;
+	if (error_reworded(err))
+		return error_reworded(err);
 
 	/* Unlike strerror(), this function needs no buffer and no locale. */
 	theirs = strerrordesc_np(err);

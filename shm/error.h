@@ -88,7 +88,9 @@ enum petal_error {
  * @err: an error of Petalith or of the kernel, of either sign; 0: success
  *
  * The text is English in every locale, so that the logs of several machines can
- * be compared.
+ * be compared. For some errno codes, the text differs from that of strerror(3),
+ * and says what the code means in Petalith's calls. The texts may change, so a
+ * script should compare the names of petal_error_name().
  *
  * Return: a constant string without a full stop at its end; never NULL.
  */

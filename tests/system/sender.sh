@@ -29,7 +29,7 @@ tell() {
 expect() {
 	local end=$((SECONDS + READY_S))
 	tell "${@:2}"
-	while [[ $answer == 'Connection timed out' && $1 != "$answer" ]] &&
+	while [[ $answer == 'Time limit was reached' && $1 != "$answer" ]] &&
 		((SECONDS < end)); do
 		tell "${@:2}"
 	done
@@ -69,7 +69,7 @@ is_whole() {
 lose_a_backup() {
 	kill -STOP "${pid_of[3]}"
 	expect 0 put 1
-	expect 'Connection timed out' flush
+	expect 'Time limit was reached' flush
 	await 1 'r["levels"]["mem2"] == r["levels"]["local"]'
 }
 
@@ -85,9 +85,9 @@ lose_the_primary() {
 
 # The level is still out of reach, so the caller is told, and goes on.
 put_more() {
-	expect 'Connection timed out' flush
+	expect 'Time limit was reached' flush
 	expect 0 put 4
-	expect 'Connection timed out' flush
+	expect 'Time limit was reached' flush
 	expect 0 put 5
 	start 1
 	until_true "$READY_S" is_whole || complain 'node 1 is not brought up'
@@ -103,8 +103,8 @@ be_forgotten() {
 	killed 1
 	until_true "$READY_S" is_followed || complain 'nobody follows node 1'
 	expect 0 crowd "$CROWD"
-	expect 'No data available' flush
-	expect 'No data available' put 3
+	expect 'Data is not stored, or not any more' flush
+	expect 'Data is not stored, or not any more' put 3
 	expect 2 give-up
 	expect 'No such file or directory' give-up
 	expect 0 put 2

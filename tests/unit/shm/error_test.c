@@ -70,6 +70,25 @@ static void strerror__speaks_for_the_kernel_too(void **state)
 	assert_string_equal(petal_strerror(0), "Success");
 }
 
+static void strerror__names_no_connection_or_device_for_our_calls(void **state)
+{
+	static const int ours[] = { ETIMEDOUT, EBUSY, ESTALE, EPIPE,
+				    ESHUTDOWN, EXDEV, EUSERS };
+	static const char *const words[] = {
+		"connection",  "device",    "pipe",
+		"file handle", "transport", "users"
+	};
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(ours) / sizeof(ours[0]); i++) {
+		for (size_t j = 0; j < sizeof(words) / sizeof(words[0]); j++)
+			assert_null(
+				strcasestr(petal_strerror(-ours[i]), words[j]));
+		assert_string_equal(petal_error_name(-ours[i]),
+				    strerrorname_np(ours[i]));
+	}
+}
+
 static void strerror__of_a_number_nobody_named_is_still_a_string(void **state)
 {
 	static const int strange[] = { INT_MIN, INT_MAX,         -4999,
@@ -103,6 +122,8 @@ int main(void)
 		cmocka_unit_test(strerror__has_words_of_its_own_for_every_code),
 		cmocka_unit_test(strerror__takes_either_sign),
 		cmocka_unit_test(strerror__speaks_for_the_kernel_too),
+		cmocka_unit_test(
+			strerror__names_no_connection_or_device_for_our_calls),
 		cmocka_unit_test(
 			strerror__of_a_number_nobody_named_is_still_a_string),
 		cmocka_unit_test(error_name__is_the_constants_own),
