@@ -151,6 +151,11 @@ struct petal_log_marks {
 	 * full.
 	 */
 	struct petal_u64 foremost_lsn;
+	/*
+	 * Not 0: the primary accepts no records at the moment, because the epoch is about to end
+	 * (fabric/daemon/intake.h).
+	 */
+	struct petal_u32 is_paused;
 
 	/* For each level: all records before this position have reached the level. */
 	alignas(64) struct petal_u64 level_pos[PETAL_LEVEL_COUNT];

@@ -122,13 +122,15 @@ struct petal_ring {
 
 /*
  * A cheap level between none and local, for the calls of this header: the record is in memory that
- * petald holds, so the record survives the death of its producer. On the primary's host, this is
- * true as soon as the record is published, so the caller does not wait for petald. In a far ring,
- * the caller waits as for local.
+ * petald holds. The record survives the death of its producer, a resize or a move of the ring, and
+ * a stop of petald while a backup is up.
  *
- * Unlike local, this level tells neither the lsn nor a refusal. The record is lost if the epoch
- * ends before petald has accepted the record. A producer notices the end of petald only after 2 s,
- * or after twice heartbeat_ms * suspect_beats (petald.conf(5)) if that is longer.
+ * On the primary's host, the caller usually does not wait for petald, and learns neither the lsn
+ * nor a refusal. The caller waits as for local in three cases: the ring is far, the epoch is about
+ * to end, or another producer has not committed an earlier claim.
+ *
+ * The record may be lost if the primary fails. A producer notices the death of petald only after
+ * 2 s, or after twice heartbeat_ms * suspect_beats (petald.conf(5)) if that is longer.
  */
 #define PETAL_LEVEL_HELD ((enum petal_level)(PETAL_LEVEL_COUNT + 1))
 
@@ -353,7 +355,7 @@ uint32_t petal_ring_length_max(const struct petal_ring *ring);
  * @ret_lsn: the record's lsn; may be NULL
  *
  * For PETAL_LEVEL_NONE, the call returns at once, and sets *ret_lsn to 0. On the primary's host,
- * the call does the same for PETAL_LEVEL_HELD, unless the program has lost the ring.
+ * the call usually does the same for PETAL_LEVEL_HELD.
  *
  * Return: one of these:
  *

@@ -236,6 +236,7 @@ epochs_sources = files(
   '../fabric/daemon/epochs.c',
   '../fabric/daemon/gateway.c',
   '../fabric/daemon/had.c',
+  '../fabric/daemon/intake.c',
   '../fabric/daemon/keep.c',
   '../fabric/daemon/locks.c',
   '../fabric/daemon/news.c',

@@ -38,6 +38,7 @@
 #include "fabric/daemon/disks.h"
 #include "fabric/daemon/gateway.h"
 #include "fabric/daemon/had.h"
+#include "fabric/daemon/intake.h"
 #include "fabric/daemon/keep.h"
 #include "fabric/daemon/locks.h"
 #include "fabric/daemon/news.h"
@@ -723,15 +724,20 @@ static void supersede(struct daemon *d, struct daemon_ring *ring,
 		      const struct petal_ring_config *config)
 {
 	struct daemon_ring *journaled = daemon_slots_journaled(ring);
-	bool busy = journaled != NULL && journal_is_busy(journaled);
-	bool outlived = ring->failover.outlived;
+	bool follows_itself = ring->role == DAEMON_PRIMARY &&
+			      config->primary == d->config.self;
+	bool outlived = ring->failover.outlived, busy;
 	struct daemon_ring *speaker, *later;
 	uint32_t before = ring->config.primary;
 
+	/* This comes first, because it may give the journal a batch. */
+	if (follows_itself)
+		daemon_intake_close(ring);
+	busy = journaled != NULL && journal_is_busy(journaled);
 	if (config->primary != ring->config.primary)
 		daemon_gateway_moved(ring);
 	daemon_epochs_fence(ring, config->primary);
-	if (ring->role == DAEMON_PRIMARY && config->primary == d->config.self)
+	if (follows_itself)
 		expel(ring, config->epoch);
 	/*
 	 * The registry may have given this disk a vote that we did not know of.

@@ -27,6 +27,7 @@
 #include "fabric/daemon/epochs.h"
 #include "fabric/daemon/failover.h"
 #include "fabric/daemon/gateway.h"
+#include "fabric/daemon/intake.h"
 #include "fabric/daemon/join.h"
 #include "fabric/daemon/keys.h"
 #include "fabric/daemon/messages.h"
@@ -316,6 +317,8 @@ static int loop(struct daemon *d)
 		d->counts.loops++;
 		err = step_all(d) ? wait_ready(d, 0) : await(d);
 	}
+	while (err >= 0 && daemon_intake_end(d))
+		err = wait_ready(d, step_all(d) ? 0 : PETAL_MS(1));
 	return err < 0 ? err : 0;
 }
 

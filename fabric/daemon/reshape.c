@@ -12,6 +12,9 @@
  *
  * Member: see replace.c.
  *
+ * Each pause begins by accepting the records that producers were told are held
+ * (intake.h).
+ *
  * Failures:
  * - The registry does not answer during a shrink, or the heir does not catch up.
  *   The pause ends, and the ring goes on as before.
@@ -28,6 +31,7 @@
 
 #include "fabric/daemon/disks.h"
 #include "fabric/daemon/epochs.h"
+#include "fabric/daemon/intake.h"
 #include "fabric/daemon/propose.h"
 #include "fabric/daemon/replace.h"
 #include "fabric/daemon/say.h"
@@ -142,7 +146,7 @@ static int check_journal(const struct daemon *d, uint32_t node,
 
 static void pause_ring(struct daemon_ring *ring)
 {
-	ring->primary.is_paused = true;
+	daemon_intake_close(ring);
 	ring->reshape.pause_ns = ring->daemon->now_ns + PAUSE_NS;
 	ring->reshape.rest_ns = ring->reshape.pause_ns + REST_NS;
 }
@@ -196,6 +200,8 @@ static int prepare_shrink(struct daemon_ring *ring, uint64_t data_bytes,
 			  char *ret_why)
 {
 	ring->reshape.asked_ns = ring->daemon->now_ns;
+	/* The held records have to fit, too. */
+	daemon_intake_close(ring);
 	switch (petal_shrink_look(&ring->primary, data_bytes)) {
 	case PETAL_SHRINK_FITS:
 		return 0;
@@ -259,8 +265,10 @@ static void size_decided(struct daemon *d, const struct daemon_swap *swap,
 	if (ring != NULL) {
 		ring->reshape.lacks = swap->lacks;
 		ring->reshape.lacks_journal = swap->lacks_journal;
-		ring->primary.is_paused = false;
 	}
+	/* After a success, further records might not fit into the new size. */
+	if (ring != NULL && status != 0)
+		daemon_intake_open(ring);
 	if (ring != NULL && status == 0)
 		daemon_say(DAEMON_INFO,
 			   "ring '%s' is resized from %" PRIu64 " to %" PRIu64
@@ -311,7 +319,9 @@ int daemon_reshape_size(struct daemon_ring *ring, uint64_t data_bytes,
 		err = check_members(ring, data_bytes, ret_why);
 	if (err == 0)
 		err = check_registry(ring, ret_why);
-	if (err == 0 && data_bytes < ring->config.data_bytes)
+	if (err < 0)
+		return err;
+	if (data_bytes < ring->config.data_bytes)
 		err = prepare_shrink(ring, data_bytes, ret_why);
 	if (err == 0 && !daemon_disks_has_room(ring))
 		err = refuse(
@@ -319,7 +329,11 @@ int daemon_reshape_size(struct daemon_ring *ring, uint64_t data_bytes,
 			"the journal of node '%s' has no room for a second "
 			"copy of the waiting messages",
 			name_of(ring->daemon, ring->config.primary));
-	return err < 0 ? err : propose_size(ring, &config, ret_why);
+	if (err == 0)
+		err = propose_size(ring, &config, ret_why);
+	if (err < 0)
+		daemon_intake_open(ring);
+	return err;
 }
 
 /* Primary. */
@@ -481,7 +495,7 @@ static void step(struct daemon *d, struct daemon_ring *ring)
 	if (reshape->heir != 0 && primary->deposed) {
 		propose_heir(d, ring);
 	} else if (primary->is_paused && d->now_ns >= reshape->pause_ns) {
-		primary->is_paused = false;
+		daemon_intake_open(ring);
 		reshape->heir = 0;
 	}
 }

@@ -5,11 +5,11 @@
  */
 #include "fabric/daemon/rings.h"
 
-#include <inttypes.h>
 #include <string.h>
 
 #include "fabric/daemon/disks.h"
 #include "fabric/daemon/epochs.h"
+#include "fabric/daemon/intake.h"
 #include "fabric/daemon/keep.h"
 #include "fabric/daemon/ports.h"
 #include "fabric/daemon/say.h"
@@ -400,7 +400,6 @@ static void tell_tenure(const struct daemon *d, struct daemon_ring *ring)
 
 static int step_primary(struct daemon *d, struct daemon_ring *ring)
 {
-	bool halted = ring->primary.halted;
 	int more;
 
 	tell_alive(d, ring);
@@ -416,17 +415,10 @@ static int step_primary(struct daemon *d, struct daemon_ring *ring)
 		arm_bell(d, ring);
 	else if (ring->bell_armed)
 		disarm_bell(ring);
-	more = petal_primary_step(&ring->primary, d->now_ns);
+	more = daemon_intake_step(ring);
 	/* The loop does not sleep now, so no process has to wake it. */
 	if (more > 0)
 		disarm_bell(ring);
-	if (more < 0 && !halted) {
-		daemon_ports_signal_all(ring);
-		daemon_say(DAEMON_ERROR,
-			   "ring '%s' is halted: its memory is damaged at "
-			   "position %" PRIu64,
-			   ring->config.name, ring->primary.accepted.pos);
-	}
 	if (ring->primary.damaged)
 		daemon_disks_note_damage(
 			ring, "while a waiting message was moved to the end "

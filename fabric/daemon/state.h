@@ -64,6 +64,7 @@
  *    voices.c          which members have a vote for a ring, by their memory or their disk
  *    news.c            lines about the epochs of rings: who leads, and what may be lost
  *    ports.c           the I/O for which the protocol's primary and backup ask
+ *    intake.c          accepts all held records before a planned end of an epoch
  *    epochs.c          opens a ring in its role, and again when its epoch changes
  *    propose.c         proposes a ring's next epoch or state to the registry
  *    check.c           drops the logs of deleted rings
@@ -382,6 +383,9 @@ struct daemon_disk {
 	uint64_t batch_at; /* daemon.journaled_bytes at its last batch */
 	/* Since when the journal has had no room for it; 0: it has room. */
 	uint64_t full_ns;
+	/* Since when its batches wait for room or for the reserve; 0: none waits. */
+	uint64_t waits_ns;
+	uint64_t refused_ns; /* the last try of such a batch */
 };
 
 struct daemon_open {
@@ -642,6 +646,7 @@ struct daemon {
 	/* The log lines about missing nodes were written. */
 	bool said_missing;
 	bool stopping;
+	uint64_t stop_ns; /* petald waits no longer for backups: see intake.h */
 	/* The cluster refuses this node, and a log line says so. */
 	bool refused;
 	/* A restart would fail in the same way, and a log line says why. */
@@ -679,6 +684,7 @@ struct daemon {
 	unsigned disk_count;
 	/* Batches that the journal had refused as full at the last look. */
 	uint64_t refused_full;
+	uint64_t refused_reserve; /* batches that the reserve has held back */
 	uint64_t journal_look_ns; /* the next look whether it is full */
 	uint64_t journal_full_ns; /* since when it is full; 0: it has room */
 	bool journal_full;        /* a log line says that it is full */

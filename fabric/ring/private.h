@@ -8,6 +8,7 @@
  * DOC: ring_private - the functions that the files of a ring share
  *
  *    ring.c        open, claim, publish, wait
+ *    held.c        decide whether a record is held before the primary accepts it
  *    remote.c      do the same with a ring of another host
  *    take.c        take, forward and release messages, and count them
  *    fate.c        wait until other programs have taken or finished a message
@@ -78,7 +79,13 @@ int ring_local_depths(struct petal_ring *ring,
 		      struct petal_ring_depths *ret_depths,
 		      struct petal_queue_counts *ret_counts);
 
-/* Returns the level for which a call really waits: see PETAL_LEVEL_HELD. */
+/*
+ * Whether no planned end of the epoch can lose the published records before
+ * @end_pos. The ring must be of this host.
+ */
+bool ring_is_held(struct petal_ring *ring, uint64_t end_pos);
+
+/* Returns the level for which a call usually waits: see PETAL_LEVEL_HELD. */
 static inline enum petal_level ring_level(const struct petal_ring *ring,
 					  enum petal_level level)
 {

@@ -488,10 +488,13 @@ int petal_ring_wait(struct petal_ring *ring,
 	uint32_t seen;
 	int err;
 
-	/* Memory that no petald holds any more keeps no record. */
-	if (level == PETAL_LEVEL_HELD && ring->far == NULL &&
-	    (state_of(ring) < 0 || node_is_silent(ring)))
-		return find_over(ring);
+	if (level == PETAL_LEVEL_HELD && ring->far == NULL) {
+		if (!ring_is_held(ring, ticket->end_pos))
+			level = PETAL_LEVEL_LOCAL;
+		/* Memory that no petald holds any more keeps no record. */
+		if (state_of(ring) < 0 || node_is_silent(ring))
+			return find_over(ring);
+	}
 	level = ring_level(ring, level);
 	if ((unsigned)level >= PETAL_LEVEL_COUNT)
 		return -EINVAL;

@@ -6,6 +6,9 @@
  *                            the pid of the primary, which is stopped for every second producer;
  *                            0: the primary is another node than that of DIR
  *   held orphan PETALD DIR   kills the primary, and sends until a call says so
+ *   held behind 0 DIR        sends behind a record that another opening has only claimed
+ *   held follow 0 DIR...     sends in each epoch, until it is killed, and prints a line when an
+ *                            epoch has its first record. The next epoch must have all held records
  */
 #include <signal.h>
 #include <string.h>
@@ -124,14 +127,93 @@ static void outlive(pid_t petald)
 	petal_node_detach(&node);
 }
 
+/* If the claim is never published, the next epoch lacks all records behind it. */
+static void send_behind_claim(void)
+{
+	struct petal_ring_ticket first, second;
+	struct petal_ring_claim claim;
+	struct petal_ring slow, ring;
+	struct petal_node node;
+	int err;
+
+	find(RING, &node, &ring);
+	must("cannot open", petal_ring_open(&node, RING, &slow));
+	must("cannot claim",
+	     petal_ring_claim(&slow, 0, 0, after(WAIT_NS), &claim));
+	must("cannot publish", petal_ring_publish(&ring, 0, "x", 1, &second));
+	err = petal_ring_wait(&ring, &second, PETAL_LEVEL_HELD, 0, NULL);
+	must("a record behind a claim is held",
+	     err == -ETIMEDOUT ? 0 : -EPROTO);
+	must("cannot commit", petal_ring_commit(&slow, &claim, &first));
+	must("a record behind a published one is not held at once",
+	     petal_ring_wait(&ring, &second, PETAL_LEVEL_HELD, 0, NULL));
+	petal_ring_close(&slow);
+	petal_ring_close(&ring);
+	petal_node_detach(&node);
+}
+
+static void find_here(struct petal_node *node, struct petal_ring *ring)
+{
+	for (find(RING, node, ring); petal_ring_is_far(ring);
+	     find(RING, node, ring)) {
+		petal_ring_close(ring);
+		petal_node_detach(node);
+	}
+}
+
+/* Returns the sequence of the last record that was held. */
+static uint64_t send_until_lost(struct petal_ring *ring)
+{
+	uint64_t held = 0;
+	int err;
+
+	while ((err = petal_ring_send(ring, 0, "x", 1, PETAL_LEVEL_HELD,
+				      after(WAIT_NS), NULL)) == 0) {
+		if (held == 0)
+			dprintf(STDOUT_FILENO, "sends\n");
+		held = ring->sequence;
+		usleep(200);
+	}
+	must("cannot send", err == -PETAL_EUNKNOWN ? 0 : err);
+	return held;
+}
+
+static _Noreturn void follow(void)
+{
+	uint64_t session = 0, held = 0;
+	struct petal_node node;
+	struct petal_ring ring;
+
+	for (;;) {
+		int err = 0;
+
+		find_here(&node, &ring);
+		if (held != 0)
+			err = petal_producer_outcome(&ring, session, held,
+						     PETAL_LEVEL_LOCAL,
+						     after(WAIT_NS), NULL);
+		if (err != -PETAL_EUNKNOWN) {
+			must("a held record is lost", err > 0 ? -ENOENT : err);
+			session = ring.session;
+			held = send_until_lost(&ring);
+		}
+		petal_ring_close(&ring);
+		petal_node_detach(&node);
+	}
+}
+
 int main(int argc, char **argv)
 {
-	if (argc != 4)
+	if (argc < 4)
 		return 2;
 	dirs = (const char *const *)&argv[3];
-	dir_count = 1;
+	dir_count = (unsigned)argc - 3;
 	if (strcmp(argv[1], "kill") == 0)
 		kill_producers(atoi(argv[2]));
+	else if (strcmp(argv[1], "behind") == 0)
+		send_behind_claim();
+	else if (strcmp(argv[1], "follow") == 0)
+		follow();
 	else
 		outlive(atoi(argv[2]));
 	return 0;

@@ -1,6 +1,7 @@
 #!/bin/bash
 # A record at the level "held" survives kill -9 of its producer, also if petald was stopped all the
 # time, and also if the producer is on another host. A producer learns that its petald is gone.
+# No held record is lost when a ring is resized or moved, or when its primary is asked to end.
 #
 #   tests/system/held.sh PETAL HELD
 
@@ -10,6 +11,7 @@ petal=${1:?the petal program}
 client=${2:?the program of system/held.c}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 NODES_CLIENTS=yes
+NODES_MORE='stall_ms = 60000'
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
@@ -17,9 +19,47 @@ run() {
 	(inside timeout 300 "$client" "$@") 2>"$sandbox/errors" || complain "'held $*' failed"
 }
 
+# Whether the producer sends in one more epoch than at the last call, or has ended.
+epochs=0
+goes_on() {
+	(($(wc -l <"$sandbox/sends") > epochs)) || ! kill -0 "$producer" 2>/dev/null
+}
+
+# survives COMMAND...: the command ends the epoch in which the producer sends.
+survives() {
+	epochs=$(wc -l <"$sandbox/sends")
+	"$@" || complain "'$*' failed"
+	until_true "$READY_S" goes_on || complain "no epoch follows '$*'"
+	kill -0 "$producer" 2>/dev/null || complain "the producer ends after '$*'"
+}
+
+change() {
+	(inside timeout 300 "$petal" ring "$@" --dir "$sandbox/1") >/dev/null 2>"$sandbox/errors.petal"
+}
+
+stop() {
+	kill -TERM "${pid_of[$1]}"
+	wait "${pid_of[$1]}"
+}
+
 start_all
 run kill "${pid_of[1]}" "$sandbox/1"
 run kill 0 "$sandbox/2"
+run behind 0 "$sandbox/1"
+
+: >"$sandbox/sends"
+(inside "$client" follow 0 "$sandbox"/{1,2,3}) >"$sandbox/sends" 2>"$sandbox/errors" &
+producer=$!
+until_true "$READY_S" goes_on || complain 'the producer does not begin'
+survives change resize held --size 2M
+survives change resize held --size 512K
+survives change move held --primary 2
+survives stop 2
+kill -TERM "$producer"
+wait "$producer" || :
+start 2
+change move held --primary 1 || complain 'the ring does not move back'
+
 run orphan "${pid_of[1]}" "$sandbox/1"
 killed 1
 end 2 3
