@@ -538,6 +538,14 @@ int petal_journal_trim(struct petal_journal *journal, uint64_t ring,
 		       uint64_t pos);
 
 /**
+ * petal_journal_reclaim() - free the space of the batches that no ring needs any more
+ *
+ * The journal frees such space with its next batch, or when it is nearly full. This call is for a
+ * caller that holds its batches back earlier. The space is free after a later petal_journal_poll().
+ */
+void petal_journal_reclaim(struct petal_journal *journal);
+
+/**
  * petal_journal_uuid() - get the identity of the journal
  * @ret_uuid: a random number, which was chosen when the file was made
  */

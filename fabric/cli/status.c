@@ -486,6 +486,11 @@ static void print_journal(const json_t *journal)
 	       json_is_true(json_object_get(journal, "damaged_kept"))
 		       ? "; a DAMAGED journal is kept as journal.damaged"
 		       : "");
+	if (json_is_true(json_object_get(journal, "full")) &&
+	    json_string_length(json_object_get(journal, "oldest_ring")) > 0)
+		printf("         take the messages of ring '%s', which has the "
+		       "oldest ones, or delete that ring\n",
+		       text(journal, "oldest_ring"));
 	/* A petald of before says no reason. */
 	if (json_object_get(journal, "engine_reason"))
 		printf("         %s, because %s\n", text(journal, "engine"),

@@ -14,11 +14,22 @@
  * To avoid that, a ring whose old batches keep the space of others is renewed
  * in time: see fabric/protocol/renewal.h. If the renewal finds a damaged record
  * in memory, the ring needs a new epoch first.
+ *
+ * A renewal needs free space, and a journal without it would stay full even if
+ * most of it is finished. So new batches leave a reserve, and wait instead:
+ *
+ *    the journal has room for all unfinished   the reserve is
+ *    records twice, and for an eighth more     a copy of these records
+ *    less than that                            the same, but a quarter at most
+ *
+ * The reserve does not include the ring with the oldest batch for batches of
+ * that ring. So a single ring can use the whole journal.
  */
 #include "fabric/daemon/disks.h"
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "fabric/daemon/had.h"
 #include "fabric/daemon/say.h"
@@ -43,6 +54,12 @@
 #define FORGET_NS PETAL_MS(100) /* all members hear of it meanwhile */
 /* A renewal leaves so much room, so that other rings go on meanwhile. */
 #define RENEW_ROOM(capacity) ((capacity) / 16)
+/* The reserve, if the journal is too small for a copy of all unfinished records. */
+#define RESERVE_SHORT(capacity) ((capacity) / 4)
+/* While batches wait, a renewal is worth its cost if so much is finished. */
+#define RESERVE_DONE(capacity) ((capacity) / 8)
+/* A waiting batch is tried again sooner, because the loop sleeps 1 s at most. */
+#define RETRY_NS PETAL_S(2)
 /*
  * A batch takes so much besides its records, at most: the header, and a part of
  * a block at both ends.
@@ -326,6 +343,159 @@ static bool leaves_room(struct daemon_ring *ring,
 	       stats.capacity_bytes - stats.used_bytes;
 }
 
+/* The space that a ring's unfinished records take in a journal. */
+static uint64_t live_bytes(const struct daemon_ring *ring)
+{
+	uint64_t bytes = 0, batches;
+
+	if (ring->role == DAEMON_PRIMARY)
+		bytes = ring->primary.accepted.pos - ring->primary.trim_pos;
+	else if (ring->role == DAEMON_BACKUP)
+		bytes = ring->backup.cursor.pos - ring->backup.trim_pos;
+	batches = bytes / PETAL_LOG_BATCH_BYTES + 1;
+	return bytes + batches * RENEW_BATCH_BYTES;
+}
+
+static uint64_t all_live_bytes(const struct daemon *d)
+{
+	uint64_t bytes = 0;
+
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		if (d->rings[i].used && d->rings[i].journaling)
+			bytes += live_bytes(&d->rings[i]);
+	}
+	return bytes;
+}
+
+/*
+ * The ring that has the oldest batch, and so keeps all space behind it. NULL: a
+ * renewal of that ring cannot help.
+ */
+static struct daemon_ring *oldest_ring(struct daemon *d,
+				       const struct petal_journal_stats *stats)
+{
+	uint64_t id = PETAL_RUNS_KEY_RING(stats->oldest_ring);
+	struct daemon_disk *disk = id == 0 ? NULL : find(d, id);
+	struct daemon_ring *ring;
+
+	if (disk == NULL || !disk->runs.whole ||
+	    disk->runs.run != PETAL_RUNS_KEY_RUN(stats->oldest_ring))
+		return NULL;
+	ring = daemon_slots_journaled(daemon_slots_by_id(d, id));
+	return ring != NULL && ring->journaling ? ring : NULL;
+}
+
+static bool fits_again(const struct daemon_ring *ring,
+		       const struct petal_journal_stats *stats)
+{
+	return with_gap(ring, live_bytes(ring)) <=
+	       stats->capacity_bytes - stats->used_bytes;
+}
+
+/*
+ * The space that a batch of @ring has to leave for renewals.
+ *
+ * @ring: NULL: any ring but the one with the oldest batch
+ */
+static uint64_t reserve_bytes(struct daemon *d, const struct daemon_ring *ring,
+			      const struct petal_journal_stats *stats)
+{
+	const struct daemon_ring *oldest = oldest_ring(d, stats);
+	uint64_t all = stats->capacity_bytes, live = all_live_bytes(d);
+	uint64_t copied = live, need = 0;
+
+	if (ring != NULL &&
+	    ring->config.id == PETAL_RUNS_KEY_RING(stats->oldest_ring))
+		copied -= live_bytes(ring) < live ? live_bytes(ring) : live;
+	/* The copies pass the end of the file once, so the largest gap counts. */
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		if (d->rings[i].used && d->rings[i].journaling &&
+		    with_gap(&d->rings[i], copied) > need)
+			need = with_gap(&d->rings[i], copied);
+	}
+	if (need <= RESERVE_SHORT(all) ||
+	    (live + need + RESERVE_DONE(all) <= all && oldest != NULL &&
+	     is_stepped(oldest) && !oldest->damaged &&
+	     fits_again(oldest, stats)))
+		return need;
+	return RESERVE_SHORT(all);
+}
+
+/* Whether the ring has the oldest batch, and needs none of its records. */
+static bool frees_oldest(const struct daemon_ring *ring,
+			 const struct petal_journal_range *range,
+			 const struct petal_journal_stats *stats)
+{
+	uint64_t done_pos = ring->role == DAEMON_PRIMARY
+				    ? ring->primary.trim_pos
+				    : ring->backup.trim_pos;
+
+	return range->ring == stats->oldest_ring &&
+	       done_pos >= stats->oldest_to_pos;
+}
+
+/*
+ * Whether this batch leaves the reserve, or may use it. Batches that free space
+ * may use it: those of a run that replaces another one, and those that finish
+ * the oldest batch.
+ */
+static bool leaves_reserve(struct daemon_ring *ring,
+			   const struct daemon_disk *disk,
+			   const struct petal_journal_range *range)
+{
+	uint64_t bytes = range->to_pos - range->from_pos + RENEW_BATCH_BYTES;
+	struct petal_journal_stats stats;
+	uint64_t reserve;
+
+	if (disk->runs.before != 0 ||
+	    (disk->runs.run != 0 &&
+	     disk->runs.run != PETAL_RUNS_KEY_RUN(range->ring)))
+		return true;
+	petal_journal_stats(ring->daemon->journal, &stats);
+	bytes += stats.used_bytes;
+	if (bytes < RENEW_USED(stats.capacity_bytes) || stats.frozen ||
+	    stats.live_batches == 0 || frees_oldest(ring, range, &stats))
+		return true;
+	reserve = reserve_bytes(ring->daemon, ring, &stats);
+	return reserve == 0 || bytes + reserve <= stats.capacity_bytes;
+}
+
+static bool is_waiting(const struct daemon *d, const struct daemon_disk *disk)
+{
+	return disk->ring != 0 && disk->waits_ns != 0 &&
+	       d->now_ns < disk->refused_ns + RETRY_NS;
+}
+
+static void note_waiting(const struct daemon *d, struct daemon_disk *disk)
+{
+	if (!is_waiting(d, disk))
+		disk->waits_ns = d->now_ns;
+	disk->refused_ns = d->now_ns;
+}
+
+/* Since when a ring waits for room; or PETAL_CLOCK_NEVER. */
+static uint64_t waiting_since_ns(const struct daemon *d)
+{
+	uint64_t since_ns = PETAL_CLOCK_NEVER;
+
+	for (unsigned i = 0; i < d->disk_count; i++) {
+		if (is_waiting(d, &d->disks[i]) &&
+		    d->disks[i].waits_ns < since_ns)
+			since_ns = d->disks[i].waits_ns;
+	}
+	return since_ns;
+}
+
+/* Unlike make_room(), this gives up no record. */
+static void wait_for_reserve(struct daemon *d, struct daemon_disk *disk)
+{
+	d->refused_reserve += !is_waiting(d, disk);
+	note_waiting(d, disk);
+	if (d->now_ns - disk->waits_ns >= FULL_NS)
+		let_last_go(d);
+	petal_journal_reclaim(d->journal);
+}
+
 static int append(struct daemon_ring *ring, struct daemon_disk *disk,
 		  const struct petal_journal_range *range)
 {
@@ -334,9 +504,14 @@ static int append(struct daemon_ring *ring, struct daemon_disk *disk,
 
 	if (!leaves_room(ring, range))
 		return -EAGAIN;
+	if (!leaves_reserve(ring, disk, range)) {
+		wait_for_reserve(d, disk);
+		return -EAGAIN;
+	}
 	err = petal_journal_append(d->journal, range);
 	if (err == 0) {
 		disk->full_ns = 0;
+		disk->waits_ns = 0;
 		d->journaled_bytes += range->to_pos - range->from_pos +
 				      PETAL_JOURNAL_BLOCK_BYTES;
 		disk->batch_at = d->journaled_bytes;
@@ -344,6 +519,7 @@ static int append(struct daemon_ring *ring, struct daemon_disk *disk,
 	if (err != -EAGAIN || refused_full(d) == d->refused_full)
 		return err;
 	d->refused_full = refused_full(d);
+	note_waiting(d, disk);
 	/*
 	 * Usually the journal only has to write a note first that says what is
 	 * free.
@@ -452,48 +628,6 @@ void daemon_disks_durable(struct daemon *d,
 	trim(d, disk);
 }
 
-/* The space that a ring's unfinished records take in a journal. */
-static uint64_t live_bytes(const struct daemon_ring *ring)
-{
-	uint64_t bytes = 0, batches;
-
-	if (ring->role == DAEMON_PRIMARY)
-		bytes = ring->primary.accepted.pos - ring->primary.trim_pos;
-	else if (ring->role == DAEMON_BACKUP)
-		bytes = ring->backup.cursor.pos - ring->backup.trim_pos;
-	batches = bytes / PETAL_LOG_BATCH_BYTES + 1;
-	return bytes + batches * RENEW_BATCH_BYTES;
-}
-
-static uint64_t all_live_bytes(const struct daemon *d)
-{
-	uint64_t bytes = 0;
-
-	for (unsigned i = 0; i < d->slots_end; i++) {
-		if (d->rings[i].used && d->rings[i].journaling)
-			bytes += live_bytes(&d->rings[i]);
-	}
-	return bytes;
-}
-
-/*
- * The ring that has the oldest batch, and so keeps all space behind it. NULL: a
- * renewal of that ring cannot help.
- */
-static struct daemon_ring *oldest_ring(struct daemon *d,
-				       const struct petal_journal_stats *stats)
-{
-	uint64_t id = PETAL_RUNS_KEY_RING(stats->oldest_ring);
-	struct daemon_disk *disk = id == 0 ? NULL : find(d, id);
-	struct daemon_ring *ring;
-
-	if (disk == NULL || !disk->runs.whole ||
-	    disk->runs.run != PETAL_RUNS_KEY_RUN(stats->oldest_ring))
-		return NULL;
-	ring = daemon_slots_journaled(daemon_slots_by_id(d, id));
-	return ring != NULL && ring->journaling ? ring : NULL;
-}
-
 /* Notes it only once, because each look at the log reads all of it. */
 void daemon_disks_note_damage(struct daemon_ring *ring, const char *when)
 {
@@ -536,14 +670,27 @@ static void refresh_old(struct daemon *d, uint64_t used_bytes)
 	}
 }
 
-static bool is_worth_renewing(const struct daemon *d,
-			      const struct daemon_ring *ring,
-			      const struct petal_journal_stats *stats)
+/* Whether batches wait for room, or soon will. */
+static bool is_tight(struct daemon *d, const struct petal_journal_stats *stats)
 {
 	uint64_t all = stats->capacity_bytes;
 
+	return waiting_since_ns(d) != PETAL_CLOCK_NEVER ||
+	       stats->used_bytes + reserve_bytes(d, NULL, stats) +
+			       RENEW_ROOM(all) >
+		       all;
+}
+
+static bool is_worth_renewing(struct daemon *d, const struct daemon_ring *ring,
+			      const struct petal_journal_stats *stats)
+{
+	uint64_t all = stats->capacity_bytes, live = all_live_bytes(d);
+
+	if (live + RESERVE_DONE(all) <= stats->used_bytes &&
+	    fits_again(ring, stats) && is_tight(d, stats))
+		return true;
 	return (is_table_full(stats) ||
-		all_live_bytes(d) + RENEW_DONE(all) <= stats->used_bytes) &&
+		live + RENEW_DONE(all) <= stats->used_bytes) &&
 	       with_gap(ring, live_bytes(ring)) + RENEW_ROOM(all) <=
 		       all - stats->used_bytes;
 }
@@ -553,8 +700,7 @@ bool daemon_disks_has_room(const struct daemon_ring *ring)
 	struct petal_journal_stats stats;
 
 	petal_journal_stats(ring->daemon->journal, &stats);
-	return with_gap(ring, live_bytes(ring)) <=
-	       stats.capacity_bytes - stats.used_bytes;
+	return fits_again(ring, &stats);
 }
 
 /*
@@ -573,7 +719,8 @@ static void forget_ids(struct daemon *d, const struct daemon_ring *oldest,
 
 	if (d->now_ns < d->forget_ns ||
 	    (stats->used_bytes < FORGET_USED(stats->capacity_bytes) &&
-	     stats->table_used < FORGET_USED(stats->table_batches)))
+	     stats->table_used < FORGET_USED(stats->table_batches) &&
+	     waiting_since_ns(d) == PETAL_CLOCK_NEVER))
 		return;
 	d->forget_ns = d->now_ns + FORGET_NS;
 	for (unsigned i = 0; i < d->slots_end; i++) {
@@ -599,7 +746,7 @@ void daemon_disks_renew(struct daemon *d)
 
 	petal_journal_stats(d->journal, &stats);
 	if (stats.used_bytes < RENEW_USED(stats.capacity_bytes) &&
-	    !is_table_full(&stats))
+	    !is_table_full(&stats) && waiting_since_ns(d) == PETAL_CLOCK_NEVER)
 		return;
 	refresh_old(d, stats.used_bytes);
 	if (renewing(d) != NULL)
@@ -623,18 +770,59 @@ void daemon_disks_renew(struct daemon *d)
 	d->counts.renewals++;
 }
 
-void daemon_disks_look(struct daemon *d)
+const char *daemon_disks_oldest(const struct daemon *d)
 {
 	struct petal_journal_stats stats;
-	uint64_t all, used;
 
+	petal_journal_stats(d->journal, &stats);
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		if (d->rings[i].used &&
+		    d->rings[i].config.id ==
+			    PETAL_RUNS_KEY_RING(stats.oldest_ring))
+			return d->rings[i].config.name;
+	}
+	return "";
+}
+
+static void say_full(const struct daemon *d,
+		     const struct petal_journal_stats *stats)
+{
+	const char *name = daemon_disks_oldest(d);
+	char advice[128] = "take messages, or delete rings";
+
+	if (name[0] != '\0')
+		snprintf(advice, sizeof(advice),
+			 "take the messages of ring '%s', which has the oldest "
+			 "ones, or delete that ring",
+			 name);
+	daemon_say(DAEMON_WARNING,
+		   "the journal is full, %" PRIu64 " of %" PRIu64 " MiB and a "
+		   "reserve, so levels disk2 and disk3 wait: %s",
+		   stats->used_bytes >> 20, stats->capacity_bytes >> 20,
+		   advice);
+}
+
+void daemon_disks_look(struct daemon *d)
+{
+	uint64_t since_ns = waiting_since_ns(d), all, used;
+	struct petal_journal_stats stats;
+
+	/* While all batches wait, none ends and begins a renewal. */
+	if (since_ns != PETAL_CLOCK_NEVER)
+		daemon_disks_renew(d);
 	if (d->now_ns < d->journal_look_ns)
 		return;
 	d->journal_look_ns = d->now_ns + LOOK_NS;
 	petal_journal_stats(d->journal, &stats);
 	all = stats.capacity_bytes;
 	used = stats.used_bytes;
-	if (used + RENEW_ROOM(all) <= all) {
+	/* Deleted rings may leave no batch that would free their space. */
+	if (used >= RENEW_USED(all)) {
+		petal_journal_reclaim(d->journal);
+		daemon_disks_renew(d);
+	}
+	if (used + RENEW_ROOM(all) <= all &&
+	    (since_ns == PETAL_CLOCK_NEVER || d->now_ns - since_ns < FULL_NS)) {
 		if (d->journal_full)
 			daemon_say(DAEMON_NOTICE,
 				   "the journal has room again: %" PRIu64
@@ -643,16 +831,12 @@ void daemon_disks_look(struct daemon *d)
 		d->journal_full = false;
 		d->journal_full_ns = 0;
 	} else if (d->journal_full_ns == 0) {
-		d->journal_full_ns = d->now_ns;
+		d->journal_full_ns = since_ns < d->now_ns ? since_ns
+							  : d->now_ns;
 	} else if (!d->journal_full &&
 		   d->now_ns - d->journal_full_ns >= TELL_NS) {
 		d->journal_full = true;
-		daemon_say(DAEMON_WARNING,
-			   "the journal is full, %" PRIu64 " of %" PRIu64
-			   " MiB: levels disk2 and disk3 wait until messages "
-			   "are taken, or until rings are deleted and petald "
-			   "is restarted",
-			   used >> 20, all >> 20);
+		say_full(d, &stats);
 	}
 }
 

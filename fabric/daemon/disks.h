@@ -48,10 +48,12 @@ void daemon_disks_renew(struct daemon *d);
  */
 void daemon_disks_note_damage(struct daemon_ring *ring, const char *when);
 /*
- * Looks once a second, and logs when the journal is full, and when it has room
- * again.
+ * Frees space while no batch ends, and logs when the journal is full, and when
+ * it has room again. Call it in each round of the loop.
  */
 void daemon_disks_look(struct daemon *d);
+/* The name of the ring that has the journal's oldest batch; "": none. */
+const char *daemon_disks_oldest(const struct daemon *d);
 /* Warns if the journal may be too small for all rings and the new one. */
 void daemon_disks_warn(struct daemon *d, const char *name, uint64_t data_bytes);
 /*

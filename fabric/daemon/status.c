@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "fabric/daemon/disks.h"
 #include "fabric/daemon/gateway.h"
 #include "fabric/daemon/recover.h"
 #include "fabric/daemon/rings.h"
@@ -376,19 +377,20 @@ static json_t *journal_json(const struct daemon *d)
 
 	petal_journal_stats(d->journal, &stats);
 	return json_pack("{s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-			 "s:b, s:b, s:b, s:b, s:s}",
+			 "s:b, s:b, s:b, s:b, s:s, s:s}",
 			 "engine", stats.engine, "direct", stats.direct,
 			 "memory_only", stats.memory_only, "refused_full",
-			 (json_int_t)stats.refused_full, "capacity_bytes",
-			 (json_int_t)stats.capacity_bytes, "used_bytes",
-			 (json_int_t)stats.used_bytes, "batches",
+			 (json_int_t)(stats.refused_full + d->refused_reserve),
+			 "capacity_bytes", (json_int_t)stats.capacity_bytes,
+			 "used_bytes", (json_int_t)stats.used_bytes, "batches",
 			 (json_int_t)stats.batches, "copied_bytes",
 			 (json_int_t)stats.copied_bytes, "direct_bytes",
 			 (json_int_t)stats.direct_bytes, "replayed_batches",
 			 (json_int_t)stats.replayed_batches, "by_trail",
 			 stats.by_trail, "full", d->journal_full, "frozen",
 			 stats.frozen, "damaged_kept", keeps_damaged(d),
-			 "engine_reason", d->journal_why);
+			 "engine_reason", d->journal_why, "oldest_ring",
+			 daemon_disks_oldest(d));
 }
 
 static json_t *wire_json(const struct daemon *d)

@@ -32,9 +32,9 @@
 
 /*
  * A new file is written if so much of the journal is in use, and so much would
- * be freed.
+ * be freed. A full journal still has the reserve of disks.c.
  */
-#define TIDY_USED(capacity) ((capacity) / 4 * 3)
+#define TIDY_USED(capacity) ((capacity) / 8 * 5)
 #define TIDY_WON(capacity) ((capacity) / 8)
 /* The size of a batch, if no record is longer. */
 #define TIDY_BATCH_BYTES (UINT64_C(1) << 20)

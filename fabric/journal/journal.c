@@ -482,6 +482,11 @@ static void space_returned(struct petal_journal *journal)
 		space_ask(journal);
 }
 
+void petal_journal_reclaim(struct petal_journal *journal)
+{
+	space_ask(journal);
+}
+
 int petal_journal_trim(struct petal_journal *journal, uint64_t ring_id,
 		       uint64_t pos)
 {

@@ -127,8 +127,9 @@ of the last record, so that the next *petald* knows how many records are lost.
 
 # SIGNALS
 
-After SIGTERM or SIGINT, *petald* first writes to disk the records that are only in its memory,
-which takes at most two seconds. Then *petald* ends.
+After SIGTERM or SIGINT, *petald* first sends the last records of the rings that it leads to a
+backup, which takes at most one second. Next, *petald* writes to disk the records that are only in
+its memory, which takes at most two seconds. Then *petald* ends.
 
 # LOG
 
@@ -177,7 +178,8 @@ _ring 'R': the primary in epoch E is node P; this node is ..._ (info, notice)
 
 _the journal is full, ..._ (warning)
 	No record reaches disk2 or disk3 until the journal has room. Records still reach the other
-	levels, until the memory of their ring is full, too.
+	levels, until the memory of their ring is full, too. The line names the ring with the oldest
+	messages, which keep the space of all later ones.
 
 _the journal has room again: ..._ (notice)
 	Records reach disk2 and disk3 again.
@@ -374,6 +376,8 @@ _journal_:
 :  how often the journal had no room for the next batch
 |  _full_
 :  true if the journal has had no room for some seconds, so that no record reaches disk2 or disk3
+|  _oldest_ring_
+:  the ring that has the oldest batch, and so keeps the space of all later ones; "" if none
 |  _frozen_
 :  true if a write has failed. After that, records can reach disk2 only with the disks of the other
    two members, and cannot reach disk3

@@ -1,8 +1,8 @@
 #!/bin/bash
 # A journal that has no room for what waits in all rings. petald says so, petal ends with 1, and
 # at mem2 messages are taken while their ring has memory. Messages that were taken and rings that
-# were deleted give their room back when petald is started again: disk2 is reached then, and what
-# waits in another ring is there.
+# were deleted give their room back: disk2 is reached then, and the messages of another ring are
+# there. If these are too many for a renewal, petald names their ring, and a restart frees the room.
 #
 #   tests/system/brim.sh PETAL
 
@@ -10,13 +10,12 @@ set -euo pipefail
 
 petal=${1:?the petal program}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-export NODES_JOURNAL=4M
+export NODES_JOURNAL=4160K
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
-LIMIT_S=120  # ends a hang only
-SETTLED_S=10 # then a journal that is full stays so
-RINGS=14    # more than the journal has room for
+LIMIT_S=120 # ends a hang only
+RINGS=12    # more than the journal has room for
 MEMORY=1048576
 LINES_EACH=330 # of 1000 bytes each: as much as a ring takes
 
@@ -36,12 +35,33 @@ asked() {
 	)
 }
 
+# made FIRST LAST: these rings.
+made() {
+	local i requests=()
+	for ((i = $1; i <= $2; i++)); do
+		plan "r$i" mem2
+		requests+=('{"op": "ring-create", "name": "r'"$i"'", "data_bytes": '"$MEMORY"',
+			"queues": [{"name": "left", "lease_ns": 30000000000},
+				{"name": "dead", "lease_ns": 30000000000}]}')
+	done
+	asked 1 "${requests[@]}" || complain 'a ring is not made'
+}
+
+# deleted FIRST LAST: these rings.
+deleted() {
+	local i requests=()
+	for ((i = $1; i <= $2; i++)); do
+		requests+=('{"op": "ring-delete", "name": "r'"$i"'"}')
+	done
+	asked 1 "${requests[@]}" || complain 'a ring stays'
+}
+
 # plan RING LEVEL: its pipeline.
 plan() {
 	cat >"$sandbox/$1.$2" <<-END
 		[pipeline]
 		queues = left
-		memory = 1M
+		memory = $MEMORY
 		nodes = $sandbox/1, $sandbox/2, $sandbox/3
 		ring = $1
 		level = $2
@@ -88,6 +108,8 @@ fill() {
 			complain "node $node does not say that it is full: $(cat "$sandbox/status")"
 		grep -q 'warning petald: the journal is full' "$sandbox/$node.log" ||
 			complain "the log of node $node does not say that it is full"
+		grep -q "messages of ring 'r[0-9]*'" "$sandbox/status" ||
+			complain "node $node names no ring: $(cat "$sandbox/status")"
 	done
 }
 
@@ -107,32 +129,20 @@ restart() {
 have_room() {
 	local node
 	for node in 1 2 3; do
-		until_true "$LIMIT_S" says "$node" ' [01] of 3 MiB' 0 ||
+		until_true "$LIMIT_S" says "$node" ' [0-2] of 4 MiB' 0 ||
 			complain "node $node has no room again: $(cat "$sandbox/status")"
 	done
 }
 
 start_all
-requests=()
-for ((i = 1; i <= RINGS; i++)); do
-	plan "r$i" mem2
-	requests+=('{"op": "ring-create", "name": "r'"$i"'", "data_bytes": '"$MEMORY"',
-		"queues": [{"name": "left", "lease_ns": 30000000000},
-			{"name": "dead", "lease_ns": 30000000000}]}')
-done
-asked 1 "${requests[@]}" || complain 'a ring is not made'
+made 1 "$RINGS"
 grep -q "warning petald: ring 'r$RINGS' .* expected journal_bytes of at least" \
 	"$sandbox/1.log" || complain 'nobody is told that the journal is too small'
 
-# A disk that was full knows of nothing that was taken since, so its node may need a second start.
 fill
 for ((i = 2; i <= RINGS; i++)); do
 	count=$(taken "r$i")
 	((count == LINES_EACH)) || complain "$count messages of ring $i are taken"
-done
-restart 1 2 3
-for node in 1 2 3; do
-	until_true "$SETTLED_S" says "$node" ' [01] of 3 MiB' 0 || restart "$node"
 done
 have_room
 plan "r$RINGS" disk2
@@ -141,17 +151,24 @@ count=$(taken "r$RINGS")
 ((count == LINES_EACH)) || complain "$count messages at disk2 are taken"
 
 fill 2
-requests=()
-for ((i = 2; i <= RINGS; i++)); do
-	requests+=('{"op": "ring-delete", "name": "r'"$i"'"}')
-done
-asked 1 "${requests[@]}" || complain 'a ring stays'
-restart 1 2 3
+deleted 2 "$RINGS"
 have_room
 count=$(taken r1)
 ((count == LINES_EACH)) || complain "$count messages of r1 are left"
-plan r1 disk2
+
+# The journal does not keep room for a second copy of so many messages.
+deleted 1 1
+MEMORY=$((2 * MEMORY)) made 1 1
+LINES_EACH=$((2 * LINES_EACH)) put r1 mem2
+made 2 "$RINGS"
+fill 2
+deleted 2 "$RINGS"
+restart 1 2 3
+have_room
+count=$(LINES_EACH=$((2 * LINES_EACH)) taken r1)
+((count == 2 * LINES_EACH)) || complain "$count messages of r1 are left after the restart"
+MEMORY=$((2 * MEMORY)) plan r1 disk2
 put r1 disk2
 
 end 1 2 3
-echo 'brim: a full journal is told, and has room again when petald is started'
+echo 'brim: a full journal is told, and has room again when messages are taken or deleted'

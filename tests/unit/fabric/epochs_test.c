@@ -557,9 +557,62 @@ static void rest__ids_stay_where_another_ring_holds_the_space(void **state)
 		step_journal(f->d, rings, 3);
 		daemon_disks_renew(f->d);
 		petal_journal_stats(f->d->journal, &stats);
-	} while (stats.used_bytes < stats.capacity_bytes / 8 * 7);
+		assert_int_equal(stats.refused_full, 0);
+	} while (f->d->refused_reserve == 0 && f->d->counts.renewals == 0);
+	f->d->now_ns += PETAL_MS(100);
+	daemon_disks_renew(f->d);
+	assert_true(stats.used_bytes > stats.capacity_bytes / 8 * 5);
 	assert_int_equal(f->d->counts.renewals, 0);
 	assert_int_equal(rings[1]->primary.known[0]->early, 0);
+}
+
+/*
+ * The waiting messages of three rings alternate, so a renewal of one ring frees next to nothing.
+ * A fourth ring finishes its messages at once, and must be able to go on for many laps.
+ */
+static void rest__renewals_keep_room_for_each_other(void **state)
+{
+	static const char bytes[ID_BYTES];
+	const struct petal_output waits = { .queue = 1,
+					    .length = ID_BYTES,
+					    .bytes = bytes };
+	struct daemon_ring *rings[4];
+	struct fixture *f = *state;
+
+	for (unsigned i = 0; i < 4; i++) {
+		rings[i] = open_with_ids(f, RING + i);
+		finish(rings[i]);
+	}
+	for (unsigned n = 0; n < 3 * 5; n++) {
+		publish(rings[n % 3], NULL, &waits);
+		step_journal(f->d, rings, 4);
+	}
+	for (unsigned n = 0; n < 40; n++) {
+		const struct petal_primary *busy = &rings[3]->primary;
+		struct petal_journal_done done;
+
+		for (unsigned i = 0; i < 5; i++)
+			put_done(rings[3], 0);
+		for (unsigned steps = 0; busy->disk_pos < busy->accepted.pos;
+		     steps++) {
+			struct pollfd note = {
+				.fd = petal_journal_fd(f->d->journal),
+				.events = POLLIN,
+			};
+
+			assert_true(steps < 100);
+			step_journal(f->d, rings, 4);
+			while (f->d->journal->note_in_flight) {
+				poll(&note, 1, 10);
+				assert_int_equal(
+					petal_journal_poll(f->d->journal, &done,
+							   1),
+					0);
+			}
+			daemon_disks_renew(f->d);
+		}
+	}
+	assert_true(f->d->counts.renewals > 3);
 }
 
 /* It would clear memory that the journal reads: it waits for another answer. */
@@ -737,6 +790,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			rest__ids_stay_where_another_ring_holds_the_space,
 			setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			rest__renewals_keep_room_for_each_other, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			start__elsewhere_waits_for_the_journal, setup,
 			teardown),
