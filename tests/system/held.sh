@@ -34,7 +34,8 @@ survives() {
 }
 
 change() {
-	(inside timeout 300 "$petal" ring "$@" --dir "$sandbox/1") >/dev/null 2>"$sandbox/errors.petal"
+	(inside timeout 300 "$petal" ring "$@" --dir "$sandbox/1") \
+		>/dev/null 2>"$sandbox/errors.petal"
 }
 
 stop() {
