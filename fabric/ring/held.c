@@ -13,6 +13,7 @@
  *             level has not passed the record, the header was not overwritten
  */
 #include "fabric/ring/private.h"
+#include "rings/mpsc.h"
 #include "rings/waiter.h"
 #include "shm/barrier.h"
 
