@@ -289,6 +289,8 @@ static void print_plan(const struct change *c)
 	for (unsigned k = 0; k < c->queue_count; k++)
 		printf("%s%s", k == 0 ? "" : ", ", c->queues[k]);
 	putchar('\n');
+	if (strcmp(c->level, "mem2") != 0)
+		printf("level = %s\n", c->level);
 	print_nodes(c);
 }
 

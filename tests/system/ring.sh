@@ -63,6 +63,7 @@ await 1 '[q["name"] for q in r["queues"]] == ["in", "out", "dead"]'
 sed -n '/^\[pipeline\]/,$p' "$sandbox/said" >"$sandbox/pairs.pipeline"
 (inside timeout "$LIMIT_S" "$petal" put "$sandbox/pairs.pipeline" out) \
 	<<<one 2>"$sandbox/errors" || complain 'cannot put'
+grep -q ' at mem3$' "$sandbox/errors" || complain "a weaker level: $(cat "$sandbox/errors")"
 until_true "$LIMIT_S" ring 3 list || complain "the list ends with 1: $(cat "$sandbox/said")"
 grep -q '^ring pairs: ' "$sandbox/said" || complain 'it is not listed'
 refused 1 "a ring of this name exists already" create pairs --size 1M
