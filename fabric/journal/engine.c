@@ -12,9 +12,9 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "fabric/journal/private.h"
-#include "shm/error.h"
 
 static int engine_start(struct petal_journal *journal,
 			const struct petal_journal_io_engine *engine)
@@ -43,6 +43,7 @@ static const char *usual_cause(int err)
 	}
 }
 
+/* Quotes the C library's text, which an operator can look up. */
 static void say_refusal(int err, char *ret_why)
 {
 	if (err == -ENOPKG)
@@ -51,7 +52,7 @@ static void say_refusal(int err, char *ret_why)
 	else
 		snprintf(ret_why, PETAL_JOURNAL_WHY_BYTES,
 			 "the kernel refuses io_uring: %s%s",
-			 petal_strerror(err), usual_cause(err));
+			 strerrordesc_np(-err), usual_cause(err));
 }
 
 int petal_journal_engine_open(struct petal_journal *journal,
