@@ -374,15 +374,17 @@ static bool keeps_damaged(const struct daemon *d)
 static json_t *journal_json(const struct daemon *d)
 {
 	struct petal_journal_stats stats;
+	uint64_t refused;
 
 	petal_journal_stats(d->journal, &stats);
+	refused = stats.refused_full + d->refused_reserve;
 	return json_pack("{s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
 			 "s:b, s:b, s:b, s:b, s:s, s:s}",
 			 "engine", stats.engine, "direct", stats.direct,
 			 "memory_only", stats.memory_only, "refused_full",
-			 (json_int_t)(stats.refused_full + d->refused_reserve),
-			 "capacity_bytes", (json_int_t)stats.capacity_bytes,
-			 "used_bytes", (json_int_t)stats.used_bytes, "batches",
+			 (json_int_t)refused, "capacity_bytes",
+			 (json_int_t)stats.capacity_bytes, "used_bytes",
+			 (json_int_t)stats.used_bytes, "batches",
 			 (json_int_t)stats.batches, "copied_bytes",
 			 (json_int_t)stats.copied_bytes, "direct_bytes",
 			 (json_int_t)stats.direct_bytes, "replayed_batches",
