@@ -123,7 +123,7 @@ def gateway():
     """What a process of another host speaks to, and with."""
     parts = ("config/host", "config/turn",
              "gateway/gateway", "gateway/serve", "ring/control",
-             "ring/copies", "ring/fate", "ring/look", "ring/node",
+             "ring/copies", "ring/fate", "ring/held", "ring/look", "ring/node",
              "ring/remote", "ring/remote_line", "ring/ring", "ring/take")
     return [*keyring(), *(f"fabric/{part}.c" for part in parts)]
 
