@@ -64,7 +64,6 @@ else
 fi
 nothing_left 'engines'
 
-# The bench fails unless its openings take the ways that its rows name.
 if [[ -x ${petal%/*}/../bench/idle ]]; then
 	(inside timeout 600 "$petal" bench idle --json --rounds 1 --only patient) \
 		>"$sandbox/rows" 2>"$sandbox/errors" ||
@@ -74,6 +73,7 @@ if [[ -x ${petal%/*}/../bench/idle ]]; then
 	nothing_left 'idle'
 fi
 
+# The bench fails unless its openings take the ways that its rows name.
 if [[ -x ${petal%/*}/../bench/afar ]]; then
 	(inside timeout 600 "$petal" bench afar --json --rounds 1 --only rxm) \
 		>"$sandbox/rows" 2>"$sandbox/errors" ||
