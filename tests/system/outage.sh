@@ -180,7 +180,8 @@ new_disk_has_no_say() {
 	((status == 0)) || complain 'petal recover finds something wrong'
 }
 
-# Flips a byte in the payload of a batch that a later header calls durable.
+# Flips a byte in the payload of a batch that the newest header calls durable and needed. Just after
+# a renewal, only a few batches are needed, and petald does not read the others.
 damage() {
 	python3 - "$1/journal.0" <<'END'
 import struct
@@ -190,12 +191,15 @@ with open(sys.argv[1], "r+b") as file:
     data = file.read()
     headers = []
     for at in range(32768, len(data), 4096):
-        magic, = struct.unpack_from("<Q", data, at)
+        magic, _, is_note = struct.unpack_from("<QII", data, at)
         sequence, = struct.unpack_from("<Q", data, at + 32)
         if magic == 0x6863746162706a11:
-            headers.append((sequence, at))
+            headers.append((sequence, at, is_note))
     headers.sort()
-    sequence, at = headers[-40]
+    durable, oldest = struct.unpack_from("<QQ", data, headers[-1][1] + 72)
+    needed = [(sequence, at) for sequence, at, is_note in headers
+              if oldest <= sequence <= durable and not is_note]
+    sequence, at = needed[len(needed) // 2]
     file.seek(at + 256)
     file.write(bytes([data[at + 256] ^ 1]))
     print(sequence, at)
