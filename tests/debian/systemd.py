@@ -108,6 +108,8 @@ class Host:
         print(f"{user}@{self.name}$ {command}\n{said}".rstrip() + "\n", end="")
         if status:
             print(self.machine.run("journalctl -b -n 40 -o short-monotonic | cat")[1])
+            # Only the console tells if the guest has lost its disk.
+            print(*self.machine.log.read_text(errors="replace").splitlines()[-30:], sep="\n")
             raise Failed(f"status {status} at host {self.name}")
         return said
 
