@@ -273,6 +273,7 @@ petald_sources = files(
   'daemon/say.c',
   'daemon/send.c',
   'daemon/slots.c',
+  'daemon/space.c',
   'daemon/start.c',
   'daemon/status.c',
   'daemon/swaps.c',

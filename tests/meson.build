@@ -247,6 +247,7 @@ epochs_sources = files(
   '../fabric/daemon/room.c',
   '../fabric/config/outlet.c',
   '../fabric/daemon/say.c',
+  '../fabric/daemon/space.c',
   '../fabric/daemon/slots.c',
   '../fabric/daemon/tie.c',
 )
@@ -291,6 +292,7 @@ unit_sources = {
     '../fabric/daemon/restore.c',
     '../fabric/config/outlet.c',
     '../fabric/daemon/say.c',
+    '../fabric/daemon/space.c',
     '../fabric/daemon/tie.c',
     'disk/create.c',
     'disk/life.c',
@@ -324,6 +326,7 @@ unit_sources = {
     '../fabric/daemon/restore.c',
     '../fabric/config/outlet.c',
     '../fabric/daemon/say.c',
+    '../fabric/daemon/space.c',
     '../fabric/daemon/tie.c',
   ),
 }

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "fabric/daemon/clients.h"
-#include "fabric/daemon/disks.h"
+#include "fabric/daemon/space.h"
 #include "fabric/daemon/epochs.h"
 #include "fabric/daemon/opens.h"
 #include "fabric/daemon/place.h"
@@ -247,7 +247,7 @@ void daemon_changes_create(struct daemon *d, struct daemon_client *client,
 	}
 	if (!place(d, client, &config))
 		return;
-	daemon_disks_warn(d, name, config.data_bytes);
+	daemon_space_warn(d, name, config.data_bytes);
 	submit(d, client, DAEMON_SWAP_CREATE, &config);
 }
 

@@ -13,7 +13,7 @@
  */
 #include "fabric/daemon/check.h"
 
-#include "fabric/daemon/disks.h"
+#include "fabric/daemon/space.h"
 #include "fabric/daemon/epochs.h"
 #include "fabric/daemon/keep.h"
 #include "fabric/daemon/restore.h"
@@ -35,7 +35,7 @@ static bool is_note_needed(const struct daemon *d, uint32_t at)
 {
 	return d->promise.rings[at].silent_run != 0 &&
 	       d->promise.count <= PETAL_PROMISE_RINGS_MAX / 2 &&
-	       daemon_disks_is_half_full(d);
+	       daemon_space_is_half_full(d);
 }
 
 /*

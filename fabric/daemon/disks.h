@@ -4,6 +4,8 @@
 
 #include "fabric/daemon/state.h"
 
+/* Finds the entry of a ring. NULL: the ring has none. */
+struct daemon_disk *daemon_disks_find(struct daemon *d, uint64_t id);
 /* Finds or makes the entry of a ring. NULL: the table is full. */
 struct daemon_disk *daemon_disks_of(struct daemon *d, uint64_t id);
 /* Whether the journal has never had a record of the ring. */
@@ -36,31 +38,12 @@ void daemon_disks_durable(struct daemon *d,
 void daemon_disks_trim(struct daemon_ring *ring, uint64_t done_pos,
 		       uint64_t seen_pos, uint64_t disk_pos);
 /*
- * Frees space in the journal if little is left: see fabric/protocol/renewal.h.
- * Call it when a batch is durable.
- */
-void daemon_disks_renew(struct daemon *d);
-/*
  * Notes that a record in this memory is damaged, so that the ring gets a new
  * epoch, which repairs it.
  *
  * @when: how the damage was found, in words that begin with "as"
  */
 void daemon_disks_note_damage(struct daemon_ring *ring, const char *when);
-/*
- * Frees space while no batch ends, and logs when the journal is full, and when
- * it has room again. Call it in each round of the loop.
- */
-void daemon_disks_look(struct daemon *d);
-/* The name of the ring that has the journal's oldest batch; "": none. */
-const char *daemon_disks_oldest(const struct daemon *d);
-/* Warns if the journal may be too small for all rings and the new one. */
-void daemon_disks_warn(struct daemon *d, const char *name, uint64_t data_bytes);
-/*
- * Whether half of the journal is in use. From then on petald notes each deleted
- * ring in the file of promises, so that the next start can drop its records.
- */
-bool daemon_disks_is_half_full(const struct daemon *d);
 /*
  * Lets the journal keep its records of a ring without reading the ring's
  * memory. False: a batch is in flight, so the memory has to stay until it ends.
@@ -71,7 +54,5 @@ bool daemon_disks_retire(struct daemon *d, uint64_t id);
  * False: a batch is in flight, so call it again.
  */
 bool daemon_disks_forget(struct daemon *d, uint64_t id);
-/* Whether the journal has room for the ring's unfinished records once more. */
-bool daemon_disks_has_room(const struct daemon_ring *ring);
 
 #endif

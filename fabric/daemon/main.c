@@ -23,7 +23,7 @@
 #include "fabric/config/signals.h"
 #include "fabric/daemon/check.h"
 #include "fabric/daemon/clients.h"
-#include "fabric/daemon/disks.h"
+#include "fabric/daemon/space.h"
 #include "fabric/daemon/epochs.h"
 #include "fabric/daemon/failover.h"
 #include "fabric/daemon/gateway.h"
@@ -76,7 +76,7 @@ static void poll_journal(struct daemon *d)
 		any |= count > 0;
 	} while (count == PETAL_JOURNAL_INFLIGHT_MAX);
 	if (any)
-		daemon_disks_renew(d);
+		daemon_space_renew(d);
 }
 
 static void poll_registry(struct daemon *d)
@@ -231,7 +231,7 @@ static bool step_all(struct daemon *d)
 
 	daemon_peers_step(d);
 	daemon_refusals_step(d);
-	daemon_disks_look(d);
+	daemon_space_look(d);
 	if (d->journal_ready)
 		poll_journal(d);
 	d->journal_ready = false;

@@ -29,7 +29,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "fabric/daemon/disks.h"
+#include "fabric/daemon/space.h"
 #include "fabric/daemon/epochs.h"
 #include "fabric/daemon/intake.h"
 #include "fabric/daemon/propose.h"
@@ -294,7 +294,7 @@ static int propose_size(struct daemon_ring *ring,
 	if (config->data_bytes < ring->config.data_bytes)
 		pause_ring(ring);
 	else
-		daemon_disks_warn(ring->daemon, config->name,
+		daemon_space_warn(ring->daemon, config->name,
 				  config->data_bytes - ring->config.data_bytes);
 	/* Each member opens the new epoch's log beside the old one. */
 	daemon_swaps_ask_room(ring->daemon, swap, config);
@@ -323,7 +323,7 @@ int daemon_reshape_size(struct daemon_ring *ring, uint64_t data_bytes,
 		return err;
 	if (data_bytes < ring->config.data_bytes)
 		err = prepare_shrink(ring, data_bytes, ret_why);
-	if (err == 0 && !daemon_disks_has_room(ring))
+	if (err == 0 && !daemon_space_has_room(ring))
 		err = refuse(
 			ret_why, -EAGAIN,
 			"the journal of node '%s' has no room for a second "

@@ -7,7 +7,7 @@
 
 #include <errno.h>
 
-#include "fabric/daemon/disks.h"
+#include "fabric/daemon/space.h"
 #include "fabric/daemon/locks.h"
 #include "fabric/daemon/slots.h"
 
@@ -22,5 +22,5 @@ int daemon_room_check(struct daemon *d, uint64_t bytes, uint64_t resized)
 	if (bytes > ring->config.data_bytes &&
 	    !daemon_locks_allow(d, bytes - ring->config.data_bytes))
 		return -ENOMEM;
-	return daemon_disks_has_room(ring) ? 0 : -ENOSPC;
+	return daemon_space_has_room(ring) ? 0 : -ENOSPC;
 }

@@ -53,7 +53,8 @@
  *    views.c           how primaries on other nodes see the members of their rings
  *
  *    promise.c         epochs that this node has promised not to go below
- *    disks.c           the log of each ring in the journal, and room for it
+ *    disks.c           the log of each ring in the journal
+ *    space.c           shares the journal's space among the rings
  *    restore.c         logs that the journal held when petald started
  *    tidy.c            writes a full journal into a new file when petald starts
  *    journal.c         opens the journal

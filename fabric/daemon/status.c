@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "fabric/daemon/disks.h"
+#include "fabric/daemon/space.h"
 #include "fabric/daemon/gateway.h"
 #include "fabric/daemon/recover.h"
 #include "fabric/daemon/rings.h"
@@ -392,7 +392,7 @@ static json_t *journal_json(const struct daemon *d)
 			 stats.by_trail, "full", d->journal_full, "frozen",
 			 stats.frozen, "damaged_kept", keeps_damaged(d),
 			 "engine_reason", d->journal_why, "oldest_ring",
-			 daemon_disks_oldest(d));
+			 daemon_space_oldest(d));
 }
 
 static json_t *wire_json(const struct daemon *d)

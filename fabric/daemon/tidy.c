@@ -32,7 +32,7 @@
 
 /*
  * A new file is written if so much of the journal is in use, and so much would
- * be freed. A full journal still has the reserve of disks.c.
+ * be freed. A full journal still has the reserve of space.h.
  */
 #define TIDY_USED(capacity) ((capacity) / 8 * 5)
 #define TIDY_WON(capacity) ((capacity) / 8)

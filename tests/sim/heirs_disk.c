@@ -317,6 +317,6 @@ void heirs_disk_ends(struct heirs *h, unsigned i)
 	for (int n = 0; n < count; n++)
 		journaled(h, i, &done[n]);
 	if (count > 0)
-		daemon_disks_renew(m->daemon);
+		daemon_space_renew(m->daemon);
 	h->counts->renewals += m->daemon->counts.renewals - renewals;
 }

@@ -110,7 +110,7 @@ def sim(root):
     return [*replica(root), *journal(root), "fabric/daemon/disks.c",
             "fabric/daemon/keep.c", "fabric/daemon/restore.c",
             "fabric/config/outlet.c", "fabric/daemon/say.c",
-            "fabric/daemon/had.c", "fabric/daemon/tie.c",
+            "fabric/daemon/had.c", "fabric/daemon/space.c", "fabric/daemon/tie.c",
             "fabric/daemon/keeper.c", "fabric/daemon/promise.c",
             "fabric/config/ring_config.c",
             "fabric/config/local.c", "topology/member.c",

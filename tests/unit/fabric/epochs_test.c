@@ -412,7 +412,7 @@ static void give_way(struct fixture *f)
 		assert_ok(primary_put(&rings[1]->primary,
 				      PETAL_RECORD_TYPE_PADDING));
 		step_journal(f->d, rings, 2);
-		daemon_disks_renew(f->d);
+		daemon_space_renew(f->d);
 	}
 	petal_journal_stats(f->d->journal, &stats);
 	assert_int_equal(stats.refused_full, 0);
@@ -517,7 +517,7 @@ static void rest__rings_forget_ids_before_the_journal_is_full(void **state)
 		f->d->now_ns += PETAL_MS(100);
 		put_done(rings[n / 100], n + 1);
 		step_journal(f->d, rings, RINGS);
-		daemon_disks_renew(f->d);
+		daemon_space_renew(f->d);
 	}
 	petal_journal_stats(f->d->journal, &stats);
 	assert_int_equal(stats.refused_full, 0);
@@ -555,12 +555,12 @@ static void rest__ids_stay_where_another_ring_holds_the_space(void **state)
 		f->d->now_ns += PETAL_MS(100);
 		put_done(rings[2], 0);
 		step_journal(f->d, rings, 3);
-		daemon_disks_renew(f->d);
+		daemon_space_renew(f->d);
 		petal_journal_stats(f->d->journal, &stats);
 		assert_int_equal(stats.refused_full, 0);
 	} while (f->d->refused_reserve == 0 && f->d->counts.renewals == 0);
 	f->d->now_ns += PETAL_MS(100);
-	daemon_disks_renew(f->d);
+	daemon_space_renew(f->d);
 	assert_true(stats.used_bytes > stats.capacity_bytes / 8 * 5);
 	assert_int_equal(f->d->counts.renewals, 0);
 	assert_int_equal(rings[1]->primary.known[0]->early, 0);
@@ -609,7 +609,7 @@ static void rest__renewals_keep_room_for_each_other(void **state)
 							   1),
 					0);
 			}
-			daemon_disks_renew(f->d);
+			daemon_space_renew(f->d);
 		}
 	}
 	assert_true(f->d->counts.renewals > 3);
