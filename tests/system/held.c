@@ -7,6 +7,7 @@
  *                            0: the primary is another node than that of DIR
  *   held orphan PETALD DIR   kills the primary, and sends until a call says so
  *   held behind 0 DIR        sends behind a record that another opening has only claimed
+ *   held queue 0 DIR         adds a queue to the ring, whose primary is the node of DIR
  *   held follow 0 DIR...     sends in each epoch, until it is killed, and prints a line when an
  *                            epoch has its first record. The next epoch must have all held records
  */
@@ -202,6 +203,21 @@ static _Noreturn void follow(void)
 	}
 }
 
+static void add_queue(void)
+{
+	const struct petal_node_queue queue = { "more", 1024, WAIT_NS, 0, 0 };
+	uint64_t end_ns = after(WAIT_NS);
+	struct petal_node node;
+	int err;
+
+	must("no node", petal_node_attach(dirs[0], &node));
+	while ((err = petal_ring_add_queue(&node, RING, &queue)) == -EAGAIN &&
+	       petal_clock_now_ns() < end_ns)
+		usleep(10000);
+	must("cannot add a queue", err);
+	petal_node_detach(&node);
+}
+
 int main(int argc, char **argv)
 {
 	if (argc < 4)
@@ -212,6 +228,8 @@ int main(int argc, char **argv)
 		kill_producers(atoi(argv[2]));
 	else if (strcmp(argv[1], "behind") == 0)
 		send_behind_claim();
+	else if (strcmp(argv[1], "queue") == 0)
+		add_queue();
 	else if (strcmp(argv[1], "follow") == 0)
 		follow();
 	else

@@ -1,7 +1,8 @@
 #!/bin/bash
 # A record at the level "held" survives kill -9 of its producer, also if petald was stopped all the
 # time, and also if the producer is on another host. A producer learns that its petald is gone.
-# No held record is lost when a ring is resized or moved, or when its primary is asked to end.
+# No held record is lost when a ring is resized or moved, when it gets a new queue or a new member,
+# or when its primary is asked to end.
 #
 #   tests/system/held.sh PETAL HELD
 
@@ -10,10 +11,17 @@ set -euo pipefail
 petal=${1:?the petal program}
 client=${2:?the program of system/held.c}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+ring=held
+NODES_COUNT=4
 NODES_CLIENTS=yes
 NODES_MORE='stall_ms = 60000'
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
+
+# The ring has the nodes 1 and 2, and either 3 or 4.
+domain_of() {
+	echo "rack-$(($1 < 3 ? $1 : 3))"
+}
 
 run() {
 	(inside timeout 300 "$client" "$@") 2>"$sandbox/errors" || complain "'held $*' failed"
@@ -49,11 +57,16 @@ run kill 0 "$sandbox/2"
 run behind 0 "$sandbox/1"
 
 : >"$sandbox/sends"
-(inside "$client" follow 0 "$sandbox"/{1,2,3}) >"$sandbox/sends" 2>"$sandbox/errors" &
+(inside "$client" follow 0 "$sandbox"/{1,2,3,4}) >"$sandbox/sends" 2>"$sandbox/errors" &
 producer=$!
 until_true "$READY_S" goes_on || complain 'the producer does not begin'
 survives change resize held --size 2M
 survives change resize held --size 512K
+survives run queue 0 "$sandbox/1"
+await 1 whole
+old=3 new=4
+ring_is 1 '3 in state' || old=4 new=3
+survives change move held --from "$old" --to "$new"
 survives change move held --primary 2
 survives stop 2
 kill -TERM "$producer"
@@ -63,4 +76,4 @@ change move held --primary 1 || complain 'the ring does not move back'
 
 run orphan "${pid_of[1]}" "$sandbox/1"
 killed 1
-end 2 3
+end 2 3 4
