@@ -17,6 +17,10 @@
  * C-Raft confirms no entry while it truncates. So it is safe to remove the copy, and the leader
  * then asks for the truncation again. A file counts as a copy only if the longer file begins with
  * the same entries, byte by byte. So no entry is lost, whatever has left the two files.
+ *
+ * Limit: C-Raft then removes the later files, the oldest one first, so a kill may leave a gap. The
+ * loss of a file with confirmed entries leaves the same gap. So C-Raft refuses such a log, and an
+ * operator has to rename the node's directory (docs/operations.md).
  */
 
 /**

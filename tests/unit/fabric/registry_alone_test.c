@@ -680,6 +680,35 @@ static void open__takes_back_a_truncation_that_was_killed(void **state)
 	assert_int_equal(access(copy, F_OK), -1);
 }
 
+/* A kill late in a truncation leaves the same files as the loss of a file. */
+static void open__refuses_a_gap_instead_of_forgetting(void **state)
+{
+	struct alone *a = *state;
+	char path[600];
+	glob_t found;
+
+	for (unsigned i = 0; i < 3; i++) {
+		alone_start(a);
+		put_and_wait(a, i < 2 ? "k" : "last");
+		petal_registry_close(a->registry);
+		a->registry = NULL;
+	}
+	snprintf(path, sizeof(path), "%s/log/0*", a->dir);
+	assert_ok(glob(path, 0, NULL, &found));
+	assert_true(found.gl_pathc >= 4);
+	snprintf(path, sizeof(path), "%s/aside", a->cluster->dir);
+	for (size_t i = 0; i < found.gl_pathc - 1; i++) {
+		assert_ok(rename(found.gl_pathv[i], path));
+		assert_outcome(petal_registry_open(&a->options, &a->registry),
+			       -PETAL_ECORRUPT);
+		assert_ok(rename(path, found.gl_pathv[i]));
+	}
+	globfree(&found);
+	alone_start(a);
+	put_and_wait(a, "k");
+	assert_ok(petal_registry_get(a->registry, "last", NULL, 0, NULL, NULL));
+}
+
 static void leave_word(void *path)
 {
 	close(open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
@@ -725,6 +754,7 @@ int main(void)
 		ALONE(open__refuses_a_damaged_log_instead_of_forgetting),
 		ALONE(open__refuses_two_files_for_the_same_entries),
 		ALONE(open__takes_back_a_truncation_that_was_killed),
+		ALONE(open__refuses_a_gap_instead_of_forgetting),
 		ALONE(get__says_what_is_missing_or_too_small),
 		ALONE(close__ends_well_with_changes_under_way),
 		ALONE(disk_error__stops_the_voter_and_says_so),
