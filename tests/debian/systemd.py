@@ -87,7 +87,8 @@ class Host:
             "-append", "root=/dev/nvme0n1 rw console=ttyS0 quiet mitigations=off no_timer_check "
             f"tsc=reliable systemd.hostname={self.name} systemd.wants=shell.service "
             f"systemd.wants=address.service systemd.setenv=at={ADDRESSES[self.name]}/24 "
-            f"systemd.default_timeout_start_sec={LIMIT_S} norandmaps cryptomgr.notests",
+            f"systemd.default_timeout_start_sec={LIMIT_S} norandmaps cryptomgr.notests "
+            f"nvme_core.io_timeout={LIMIT_S}",
             "-drive", f"file={self.disk},format=raw,if=none,id=disk",
             "-device", "nvme,drive=disk,serial=disk",
             "-netdev", "stream,id=net,server=off,addr.type=unix,"
