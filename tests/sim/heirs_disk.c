@@ -13,6 +13,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "fabric/daemon/space.h"
 #include "fabric/journal/private.h"
 #include "tests/disk/platter.h"
 #include "tests/disk/recorder.h"

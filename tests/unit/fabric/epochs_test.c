@@ -5,6 +5,8 @@
  */
 #include "tests/unit/fabric/epochs.h"
 
+#include "fabric/daemon/space.h"
+
 /* A ring of ours that is at rest, and the next petald has its memory. */
 static void outlive(struct fixture *f)
 {
