@@ -12,31 +12,33 @@ static bool is_program(char *path, int length)
 	return length > 0 && length < PATH_MAX && access(path, X_OK) == 0;
 }
 
+/* Looks for FOLDER/NAME, from petal's own directory on. @folder is "", or ends with a slash. */
+static bool is_near(const char *folder, const char *name, char path[PATH_MAX])
+{
+	char self[PATH_MAX] = "";
+	const char *slash = NULL;
+
+	if (readlink("/proc/self/exe", self, sizeof(self) - 1) > 0)
+		slash = strrchr(self, '/');
+	return is_program(path,
+			  snprintf(path, PATH_MAX, "%.*s%s%s",
+				   slash == NULL ? 0 : (int)(slash + 1 - self),
+				   self, folder, name)) &&
+	       slash != NULL;
+}
+
 bool cli_program_beside(const char *name, char path[PATH_MAX])
 {
-	ssize_t length = readlink("/proc/self/exe", path, PATH_MAX - 1);
-
-	if (length < 0)
-		length = 0;
-	path[length] = '\0';
-	length = strrchr(path, '/') == NULL ? 0 : strrchr(path, '/') + 1 - path;
-	return is_program(path,
-			  (int)length + snprintf(path + length,
-						 PATH_MAX - (size_t)length,
-						 "%s", name));
+	return is_near("", name, path);
 }
 
 bool cli_program_find(const char *folder, const char *name, char path[PATH_MAX])
 {
-	char self[PATH_MAX];
-	ssize_t length = readlink("/proc/self/exe", self, sizeof(self) - 1);
+	char built[NAME_MAX + 8];
 
-	if (length < 0)
-		return false;
-	self[length] = '\0';
-	*strrchr(self, '/') = '\0';
-	return is_program(path, snprintf(path, PATH_MAX, "%s/../%s/%s", self,
-					 folder, name)) ||
+	snprintf(built, sizeof(built), "../%s/", folder);
+	return is_near(built, name, path) ||
+	       is_near("../libexec/petalith/", name, path) ||
 	       is_program(path, snprintf(path, PATH_MAX, "%s/%s",
 					 PETAL_LIBEXEC_DIR, name));
 }
@@ -49,7 +51,7 @@ int cli_program_become(const char *folder, const char *name, char **argv)
 		execv(path, argv);
 	else
 		errno = ENOENT;
-	fprintf(stderr, "petal: cannot run %s: %s\n", name,
-		strerrordesc_np(errno));
+	fprintf(stderr, "petal: cannot run %s, expected at '%s': %s\n", name,
+		path, strerrordesc_np(errno));
 	return 1;
 }

@@ -19,8 +19,8 @@ bool cli_program_beside(const char *name, char path[PATH_MAX]);
  * @name: of the program
  * @path: where to write it
  *
- * Below petal's own build, or in the library's own directory when petal was
- * installed.
+ * Below petal's own build, or in libexec when petal was installed. An installed
+ * copy may have been moved.
  *
  * Return: whether there is one.
  */

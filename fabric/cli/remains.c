@@ -266,13 +266,16 @@ void cli_remains_end(enum cli_remains whose, unsigned start)
 
 static char rest_path[PATH_MAX];
 static pid_t rest_parent;
+/* LD_LIBRARY_PATH=..., which petal may need to start; or NULL. */
+static char *rest_libraries;
 
 /* The mark of a program would make this process one that others end. */
 static void on_continue(int number)
 {
 	static char name[] = "petal", command[] = "run-rest";
 	static char *const argv[] = { name, command, NULL };
-	char *const environment[] = { (char *)(uintptr_t)own_run(), NULL };
+	char *const environment[] = { (char *)(uintptr_t)own_run(),
+				      rest_libraries, NULL };
 
 	(void)number;
 	if (getppid() == rest_parent)
@@ -288,10 +291,14 @@ void cli_remains_watch(void)
 {
 	struct sigaction action = { .sa_handler = on_continue,
 				    .sa_flags = SA_RESTART };
+	const char *libraries = getenv("LD_LIBRARY_PATH");
 
 	if (own_run()[0] == '\0' ||
 	    readlink("/proc/self/exe", rest_path, sizeof(rest_path) - 1) < 0)
 		return;
+	if (libraries != NULL &&
+	    asprintf(&rest_libraries, "LD_LIBRARY_PATH=%s", libraries) < 0)
+		rest_libraries = NULL;
 	rest_parent = getppid();
 	sigaction(SIGCONT, &action, NULL);
 	prctl(PR_SET_PDEATHSIG, SIGCONT);
