@@ -21,6 +21,8 @@
 #include "fabric/secret.h"
 #include "shm/error.h"
 
+#define NAME_BYTES 4u
+
 static void usage(FILE *to)
 {
 	fputs("Usage: petal key [--add | --next | --drop] FILE\n"
@@ -32,7 +34,7 @@ static void usage(FILE *to)
 	      "  --add      add a new key at the end: it opens messages, but "
 	      "seals none yet\n"
 	      "  --next     let the last key seal from now on\n"
-	      "  --drop     remove the last key\n"
+	      "  --drop     move the last key to FILE.dropped-NAME\n"
 	      "  --signer NAME\n"
 	      "             print the line of an originator for a queue's 'signers', and make\n"
 	      "             its key FILE if that does not exist\n"
@@ -107,19 +109,65 @@ static const char *change(struct petal_seal_keys *keys, int option)
 	return NULL;
 }
 
+/* The name that sealed messages have for their key: see fabric/secret.h. */
+static const char *name_of(const uint8_t key[PETAL_SEAL_KEY_BYTES],
+			   char ret_name[2 * NAME_BYTES + 1])
+{
+	uint8_t name[PETAL_SEAL_KEY_BYTES];
+
+	petal_seal_key_derive(key, "name", name);
+	return sodium_bin2hex(ret_name, 2 * NAME_BYTES + 1, name, NAME_BYTES);
+}
+
+/* Stores a key in a file of its own, because messages may still need this key. */
+static int keep(const char *path, const uint8_t key[PETAL_SEAL_KEY_BYTES],
+		char ret_kept[PATH_MAX])
+{
+	struct petal_seal_keys one = { .count = 1 };
+	char name[2 * NAME_BYTES + 1];
+	int err = -ENAMETOOLONG;
+
+	memcpy(one.keys[0], key, PETAL_SEAL_KEY_BYTES);
+	if (snprintf(ret_kept, PATH_MAX, "%s.dropped-%s", path,
+		     name_of(key, name)) < PATH_MAX)
+		err = petal_seal_keys_store(ret_kept, &one);
+	sodium_memzero(&one, sizeof(one));
+	return err;
+}
+
+static void print_keys(const struct petal_seal_keys *keys, const char *kept)
+{
+	char name[2 * NAME_BYTES + 1];
+
+	for (unsigned i = 0; i < keys->count; i++)
+		printf(i == 0 ? "key %s seals" : "; key %s only unseals",
+		       name_of(keys->keys[i], name));
+	putchar('\n');
+	if (kept[0] != '\0')
+		printf("the dropped key is in '%s': delete this file when no "
+		       "message needs the key\n",
+		       kept);
+}
+
 static int change_file(const char *path, int option)
 {
 	struct petal_seal_keys keys;
+	char kept[PATH_MAX] = "";
 	const char *why = NULL;
 	int err = petal_seal_keys_load(path, &keys);
 
 	if (err == 0)
 		why = change(&keys, option);
+	if (err == 0 && why == NULL && option == 'd')
+		err = keep(path, keys.keys[keys.count], kept);
 	if (err == 0 && why == NULL)
 		err = petal_seal_keys_store(path, &keys);
+	if (err == 0 && why == NULL)
+		print_keys(&keys, kept);
 	sodium_memzero(&keys, sizeof(keys));
 	if (err == -PETAL_ECORRUPT)
-		why = "expected up to 8 lines, each of 64 hexadecimal digits";
+		why = "expected up to 8 lines, each of 64 hexadecimal digits "
+		      "without a carriage return";
 	if (err == -EPERM)
 		why = "expected a file that belongs to this user or to root, "
 		      "and that others cannot read or write";
