@@ -200,12 +200,17 @@ static int read_change(int argc, char **argv, const char *letters,
 		return 2;
 	}
 	c->name = argv[optind++];
-	if (optind < argc) {
+	if (optind == argc)
+		return -1;
+	if (strchr(letters, 's') &&
+	    petal_config_bytes(argv[optind], &c->bytes) == 0)
+		fprintf(stderr,
+			"petal ring: '%s' has no option, expected --size %s\n",
+			argv[optind], argv[optind]);
+	else
 		fprintf(stderr, "petal ring: '%s' is not expected\n",
 			argv[optind]);
-		return 2;
-	}
-	return -1;
+	return 2;
 }
 
 /* Attaches to the node, or says why not. */
@@ -320,6 +325,29 @@ static void print_made(struct change *c)
 			c->name, PETAL_PIPELINE_QUEUES_MAX);
 }
 
+/* Prints the file of the ring that exists, because the shell may have emptied the first one. */
+static void print_existing(struct change *c)
+{
+	json_t *ring = cli_ask_ring(&c->node, c->name), *queue;
+	size_t i;
+
+	c->level = cli_ask_text(json_object_get(ring, "level"), "least");
+	c->queue_count = 0;
+	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
+		const char *name = cli_ask_text(queue, "name");
+
+		if (strcmp(name, PETAL_PIPELINE_DEAD) != 0 &&
+		    i < PETAL_LOG_QUEUES_MAX)
+			c->queues[c->queue_count++] = name;
+	}
+	if (c->queue_count > 0 && c->queue_count <= PETAL_PIPELINE_QUEUES_MAX) {
+		printf("# ring %s existed before, and is not changed\n",
+		       c->name);
+		print_plan(c);
+	}
+	json_decref(ring);
+}
+
 static int create(int argc, char **argv)
 {
 	struct change c;
@@ -340,6 +368,8 @@ static int create(int argc, char **argv)
 				    "queues", queues_json(&c)));
 	if (err == 0)
 		print_made(&c);
+	else if (err == -EEXIST)
+		print_existing(&c);
 	petal_node_detach(&c.node);
 	return err < 0 ? 1 : 0;
 }
