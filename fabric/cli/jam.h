@@ -17,12 +17,7 @@ struct cli_jam {
 	uint64_t done[PETAL_LOG_QUEUES_MAX]; /* at the last look */
 };
 
-struct cli_jam_queue {
-	uint32_t queue; /* its number, from 1 on; 0: there is none */
-	uint64_t ready;
-};
-
-/** cli_jam_look() - find that queue; a ring that does not answer has none */
-struct cli_jam_queue cli_jam_look(struct cli_jam *jam, struct petal_ring *ring);
+/** cli_jam_look() - the number of that queue, from 1 on; 0: there is none, or no answer */
+uint32_t cli_jam_look(struct cli_jam *jam, struct petal_ring *ring);
 
 #endif

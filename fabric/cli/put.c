@@ -17,6 +17,7 @@
 #include "fabric/cli/call.h"
 #include "fabric/cli/cli.h"
 #include "fabric/cli/input.h"
+#include "fabric/cli/jam.h"
 #include "fabric/cli/secrets.h"
 #include "fabric/cli/teller.h"
 #include "fabric/ring.h"

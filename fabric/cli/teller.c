@@ -77,9 +77,7 @@ static void say_wait(const struct cli_teller *teller, uint64_t *said_ns,
 	else
 		fprintf(stderr,
 			"petal put: waits: the ring is full for this queue, "
-			"because nobody takes the %" PRIu64 " messages of "
-			"queue '%s'\n",
-			get(&teller->jam_ready),
+			"because nobody takes the messages of queue '%s'\n",
 			teller->queues[jam - 1].name[0] == '\0'
 				? "dead"
 				: teller->queues[jam - 1].name);
@@ -164,10 +162,9 @@ void cli_teller_waits(struct cli_teller *teller, enum cli_teller_wait wait)
 		    PETAL_RELAXED);
 }
 
-void cli_teller_jam(struct cli_teller *teller, struct cli_jam_queue jam)
+void cli_teller_jam(struct cli_teller *teller, uint32_t queue)
 {
-	petal_store(&teller->jam_ready, jam.ready, PETAL_RELAXED);
-	petal_store(&teller->jam_queue, jam.queue, PETAL_RELAXED);
+	petal_store(&teller->jam_queue, queue, PETAL_RELAXED);
 }
 
 int cli_teller_signal(const struct cli_teller *teller)

@@ -7,7 +7,6 @@
 #include <stdint.h>
 
 #include "actors/pipeline.h"
-#include "fabric/cli/jam.h"
 #include "shm/atomic.h"
 
 /**
@@ -42,7 +41,6 @@ struct cli_teller {
 	struct petal_u32 wait;     /* enum cli_teller_wait */
 	const struct petal_pipeline_queue *queues;
 	struct petal_u32 jam_queue; /* that leaves no room; 0: none is known */
-	struct petal_u64 jam_ready; /* messages that it has */
 	struct petal_u32 signal;    /* that came; 0: none */
 	int stop_fd;                /* becomes readable with a signal to end */
 	/* Private. */
@@ -63,7 +61,7 @@ int cli_teller_open(struct cli_teller *ret_teller, const char *what,
 void cli_teller_waits(struct cli_teller *teller, enum cli_teller_wait wait);
 
 /** cli_teller_jam() - why there is no room, as far as is known */
-void cli_teller_jam(struct cli_teller *teller, struct cli_jam_queue jam);
+void cli_teller_jam(struct cli_teller *teller, uint32_t queue);
 
 /** cli_teller_signal() - which signal to end has come, or 0 */
 int cli_teller_signal(const struct cli_teller *teller);

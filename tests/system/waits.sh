@@ -144,7 +144,7 @@ called take --remove "$plan" dead >/dev/null || fail "cannot remove: $(tail -n 3
 (inside timeout --foreground "$LIMIT_S" "$petal" put "$plan" idle) \
 	< <(seq -f %0200g 100000) 2>"$sandbox/idle" &
 second_pid=$!
-until_true "$LIMIT_S" grep -q "nobody takes the [0-9]* messages of queue 'idle'" "$sandbox/idle" ||
+until_true "$LIMIT_S" grep -q "nobody takes the messages of queue 'idle'" "$sandbox/idle" ||
 	fail "nobody takes: $(cat "$sandbox/idle")"
 for text in one two three; do
 	called put "$plan" whole <<<"$text" || fail "beside a full queue: $(cat "$sandbox/said")"
