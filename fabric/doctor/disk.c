@@ -46,6 +46,19 @@ static bool is_made_by_service(const struct doctor_host *host)
 	       value[0] != '\0';
 }
 
+/* A first start writes the journal, and then one of these two files. */
+static bool lacks_registry(const struct doctor_host *host)
+{
+	const char *dir = host->config.dir;
+	struct stat file;
+
+	return host->petald == DOCTOR_PETALD_NONE &&
+	       doctor_stat(host, &file, "%s/journal.0", dir) == 0 &&
+	       doctor_stat(host, &file, "%s/registry/identity", dir) ==
+		       -ENOENT &&
+	       doctor_stat(host, &file, "%s/registry/asking", dir) == -ENOENT;
+}
+
 static void look_directory(const struct doctor_host *host,
 			   struct doctor_finding *finding)
 {
@@ -56,6 +69,16 @@ static void look_directory(const struct doctor_host *host,
 
 	if (err < 0 || S_ISLNK(dir.st_mode)) {
 		doctor_say(finding, DOCTOR_HIDDEN, "cannot look at %s", wanted);
+		return;
+	}
+	if (lacks_registry(host)) {
+		doctor_say(finding, DOCTOR_WARNING,
+			   "%s has a journal, but no registry", wanted);
+		doctor_effect(
+			finding,
+			"petald does not start if the journal has records");
+		doctor_mend(finding, "if the other nodes run: mv %s %s.old",
+			    wanted, wanted);
 		return;
 	}
 	doctor_say(finding, DOCTOR_HEALTHY, "petald may use %s", wanted);

@@ -485,6 +485,15 @@ static void free_clock(struct fixture *f)
 	f->host.clock_runs_free = true;
 }
 
+static void lose_registry(struct fixture *f)
+{
+	char path[PATH_MAX];
+
+	put_file(f, "/var/lib/petalith/journal.0", "");
+	snprintf(path, sizeof(path), "%s/var/lib/petalith/journal.0", f->root);
+	assert_ok(truncate(path, 64 << 20));
+}
+
 static void fill_disk(struct fixture *f)
 {
 	f->host.disk_free = 70 << 20;
@@ -627,6 +636,8 @@ static const struct plant plants[] = {
 	{ "directory", FAULT, "install -d -m 0700 /srv/petal/a",
 	  .setting = "dir = /srv/petal/a" },
 	{ "directory", FAULT, "correct 'dir'", .setting = "dir = " KEY },
+	{ "directory", WARNING, "mv /var/lib/petalith /var/lib/petalith.old",
+	  .change = lose_registry },
 	{ "file-system", WARNING, "mount a disk at /var/lib/petalith",
 	  .files = { { "/proc/self/mounts",
 		       "/dev/sda1 / ext4 rw 0 0\n"
@@ -641,7 +652,8 @@ static const struct plant plants[] = {
 	  .files = { { "/proc/self/mounts", "/dev/sda1 / ext4 ro 0 0\n" } } },
 	{ "journal", FAULT, "free space", .change = fill_disk },
 	{ "journal", FAULT, "journal_bytes = 6 in",
-	  .files = { { "/var/lib/petalith/journal.0", "123456" } } },
+	  .files = { { "/var/lib/petalith/journal.0", "123456" },
+		     { "/var/lib/petalith/registry/identity", "" } } },
 
 	/* The network. */
 	{ "address", FAULT, "correct [node 1]", .change = lose_address },
