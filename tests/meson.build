@@ -664,6 +664,13 @@ if with_tests
       timeout: patience * 900)
   endif
 
+  if with_fabric and sanitize == 'none'
+    test('slips-system', find_program('apart'),
+      args: [files('system/slips.sh'), meson.project_build_root()],
+      suite: 'system',
+      timeout: patience * 300)
+  endif
+
   test('linkage', find_program('source/linkage.sh'),
     args: [
       libpetalith,

@@ -87,6 +87,7 @@ static bool add_node(struct cli_cluster *c, const char *file)
 	}
 	snprintf(node->name, sizeof(node->name), "%.*s",
 		 (int)(strlen(file) - strlen(SUFFIX)), file);
+	node->number = config.self;
 	if (config.dir[0] == '/')
 		strcpy(node->dir, config.dir);
 	else if (snprintf(node->dir, sizeof(node->dir), "%s/%s", c->dir,

@@ -30,6 +30,7 @@
 struct cli_cluster_node {
 	char name[NAME_MAX + 1]; /* of its configuration, without .conf */
 	char dir[PATH_MAX];
+	uint32_t number;
 };
 
 struct cli_cluster {

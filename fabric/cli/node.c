@@ -82,10 +82,14 @@ static int read_ports(struct order *order, const char *value)
 			break;
 		order->ports[count++] = (uint16_t)port;
 	}
-	return item == NULL && count == PORTS
+	return item == NULL && count == PORTS &&
+			       order->ports[0] != order->ports[1] &&
+			       order->ports[0] != order->ports[2] &&
+			       order->ports[1] != order->ports[2]
 		       ? 0
-		       : complain("--ports", value,
-				  "three ports, such as 7101,7201,7301");
+		       : complain(
+				 "--ports", value,
+				 "three different ports, such as 7101,7201,7301");
 }
 
 static int read_place(struct order *order, const char *value)
@@ -423,9 +427,11 @@ static int leave(struct order *order)
 	if (answer == NULL)
 		return 1;
 	node = number_of(answer);
-	json_decref(answer);
 	printf("node %s does not belong to the cluster any more\n",
 	       order->name);
+	if (json_is_true(json_object_get(answer, "allow_same_host")))
+		puts("delete its configuration, because petal up would start the node again");
+	json_decref(answer);
 	return has_pairs ? cli_pairs_remove(order->dir, node, order->name) : 0;
 }
 

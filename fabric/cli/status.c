@@ -342,6 +342,23 @@ static bool are_all_in(const json_t *answer)
 	return true;
 }
 
+static bool are_all_up(const json_t *nodes)
+{
+	const json_t *node;
+	size_t i;
+
+	json_array_foreach (nodes, i, node) {
+		if (!json_is_true(json_object_get(node, "up")))
+			return false;
+	}
+	return true;
+}
+
+static bool has_stale_address(const json_t *answer)
+{
+	return json_string_length(json_object_get(answer, "stale_address")) > 0;
+}
+
 /* The exit code, whatever the shape of the answer: 1 when something is wrong. */
 static int judge(const json_t *answer)
 {
@@ -349,15 +366,14 @@ static int judge(const json_t *answer)
 	const json_t *line;
 	size_t i;
 
-	json_array_foreach (json_object_get(answer, "nodes"), i, line) {
-		if (!json_is_true(json_object_get(line, "up")))
-			return 1;
-	}
+	if (!are_all_up(json_object_get(answer, "nodes")))
+		return 1;
 	json_array_foreach (json_object_get(answer, "rings"), i, line) {
 		if (!ring_is_whole(line))
 			return 1;
 	}
-	if (is_unheard(answer) || is_shut(json_object_get(answer, "clients")) ||
+	if (has_stale_address(answer) || is_unheard(answer) ||
+	    is_shut(json_object_get(answer, "clients")) ||
 	    has_deaf_relay(json_object_get(answer, "clients")) ||
 	    is_leaderless(json_object_get(answer, "registry")) ||
 	    has_no_vote(json_object_get(answer, "registry")) ||
@@ -498,7 +514,7 @@ static void print_journal(const json_t *journal)
 }
 
 /* A registry that works needs no line. */
-static void print_registry(const json_t *registry)
+static void print_registry(const json_t *registry, const json_t *nodes)
 {
 	const json_t *awaited = json_object_get(registry, "awaited");
 	json_t *node;
@@ -517,6 +533,9 @@ static void print_registry(const json_t *registry)
 	} else if (has_no_vote(registry)) {
 		puts("registry this node has NO VOTE yet: do not stop another "
 		     "node until it has one");
+	} else if (is_leaderless(registry) && are_all_up(nodes)) {
+		puts("registry NO LEADER, although all nodes are up: if that lasts, check "
+		     "'registry' in petald.conf, and the firewall");
 	} else if (is_leaderless(registry)) {
 		puts("registry NO LEADER: no ring can be created or recovered "
 		     "until most of the voting nodes are up");
@@ -838,7 +857,11 @@ int cli_status(int argc, char **argv)
 		print_strangers(json_object_get(answer, "wire"));
 		print_releases(json_object_get(answer, "nodes"));
 		print_journal(json_object_get(answer, "journal"));
-		print_registry(json_object_get(answer, "registry"));
+		if (has_stale_address(answer))
+			printf("address  WRONG: %s\n",
+			       text(answer, "stale_address"));
+		print_registry(json_object_get(answer, "registry"),
+			       json_object_get(answer, "nodes"));
 		print_clients(json_object_get(answer, "clients"));
 		print_way(answer);
 		print_rings(answer);

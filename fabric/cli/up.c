@@ -30,7 +30,8 @@
 #define LOOK_NS PETAL_MS(50)
 #define SILENCE_NS PETAL_S(2)
 #define LIMIT_NS PETAL_S(60) /* after all nodes have started */
-#define WHY_BYTES 256
+#define WHY_BYTES 384
+#define HOPELESS (-2)
 
 extern char **environ;
 
@@ -103,14 +104,27 @@ static bool start(struct up *up, unsigned i)
 
 /* Wait. */
 
-static bool has_ended(const struct up *up, unsigned i)
+/* Goes on with the petald that an interrupted petal up has started, if that one was faster. */
+static bool adopt(struct up *up, unsigned i)
+{
+	int pidfd = cli_cluster_petald(&up->cluster.nodes[i]);
+
+	if (pidfd <= 0)
+		return false;
+	close(up->pidfds[i]);
+	up->pidfds[i] = pidfd;
+	up->started[i] = 0;
+	return true;
+}
+
+static bool has_ended(struct up *up, unsigned i)
 {
 	struct pollfd end = { .fd = up->pidfds[i], .events = POLLIN };
 	const struct cli_cluster_node *node = &up->cluster.nodes[i];
 	char log[PATH_MAX], error[512];
 	long from = up->logs[i];
 
-	if (poll(&end, 1, 0) != 1)
+	if (poll(&end, 1, 0) != 1 || (up->started[i] != 0 && adopt(up, i)))
 		return false;
 	name_log(&up->cluster, node, log);
 	cli_lastword_read(node->name, log, &from, error, sizeof(error));
@@ -119,8 +133,19 @@ static bool has_ended(const struct up *up, unsigned i)
 	return true;
 }
 
+static bool has_file(const struct cli_cluster *c, const json_t *node)
+{
+	for (unsigned i = 0; i < c->node_count; i++) {
+		if (c->nodes[i].number ==
+		    json_integer_value(json_object_get(node, "node")))
+			return true;
+	}
+	return false;
+}
+
 /* Finds out what a node still lacks. Returns false, with a sentence, if there is something. */
-static bool judge(const json_t *status, char why[WHY_BYTES])
+static bool judge(const struct cli_cluster *c, const json_t *status,
+		  char why[WHY_BYTES])
 {
 	const json_t *registry = json_object_get(status, "registry");
 	const json_t *line;
@@ -129,14 +154,24 @@ static bool judge(const json_t *status, char why[WHY_BYTES])
 	json_array_foreach (json_object_get(status, "nodes"), i, line) {
 		if (json_is_true(json_object_get(line, "up")))
 			continue;
-		snprintf(why, WHY_BYTES, "node '%s' is not connected yet",
-			 cli_ask_text(line, "name"));
+		if (has_file(c, line))
+			snprintf(why, WHY_BYTES,
+				 "node '%s' is not connected yet",
+				 cli_ask_text(line, "name"));
+		else
+			snprintf(
+				why, WHY_BYTES,
+				"node '%s' has no file in '%s': store the file that petal node add "
+				"prints, or remove the node",
+				cli_ask_text(line, "name"), c->called);
 		return false;
 	}
 	if (json_integer_value(json_object_get(registry, "leader")) == 0 ||
 	    json_is_true(json_object_get(registry, "joins")) ||
 	    !json_is_true(json_object_get(status, "complete"))) {
-		snprintf(why, WHY_BYTES, "the registry has no leader yet");
+		snprintf(why, WHY_BYTES,
+			 "node '%s' knows no leader of the registry yet",
+			 cli_ask_text(status, "name"));
 		return false;
 	}
 	json_array_foreach (json_object_get(status, "rings"), i, line) {
@@ -152,9 +187,14 @@ static bool judge(const json_t *status, char why[WHY_BYTES])
 	return true;
 }
 
-/* Returns 1 if the node serves, 0 if it lacks something, and -1 if it has not started yet. */
-static int look(const struct cli_cluster_node *node, char why[WHY_BYTES])
+/*
+ * Returns 1 if the node serves, 0 if it lacks something, and -1 if it has not started yet.
+ * HOPELESS: its configuration is wrong.
+ */
+static int look(struct up *up, unsigned i, char why[WHY_BYTES])
 {
+	const struct cli_cluster_node *node = &up->cluster.nodes[i];
+	const char *stale;
 	struct petal_node attached;
 	json_t *status = NULL;
 	int serves, err = petal_node_attach(node->dir, &attached);
@@ -173,19 +213,29 @@ static int look(const struct cli_cluster_node *node, char why[WHY_BYTES])
 	}
 	petal_node_status(&attached, &status);
 	petal_node_detach(&attached);
-	serves = judge(status, why);
+	serves = judge(&up->cluster, status, why);
+	if (status != NULL &&
+	    json_integer_value(json_object_get(status, "pid")) !=
+		    up->started[i] &&
+	    up->started[i] != 0)
+		adopt(up, i);
+	stale = cli_ask_text(status, "stale_address");
+	if (stale[0] != '\0') {
+		snprintf(why, WHY_BYTES, "%s", stale);
+		serves = HOPELESS;
+	}
 	json_decref(status);
 	return serves;
 }
 
 /* The least of all nodes, and the first reason for it. */
-static int look_at_all(const struct up *up, char why[WHY_BYTES])
+static int look_at_all(struct up *up, char why[WHY_BYTES])
 {
 	char reason[WHY_BYTES];
 	int least = 1;
 
 	for (unsigned i = 0; i < up->cluster.node_count && least >= 0; i++) {
-		int serves = look(&up->cluster.nodes[i], reason);
+		int serves = look(up, i, reason);
 
 		if (serves >= least)
 			continue;
@@ -195,7 +245,7 @@ static int look_at_all(const struct up *up, char why[WHY_BYTES])
 	return least;
 }
 
-static bool has_any_ended(const struct up *up)
+static bool has_any_ended(struct up *up)
 {
 	bool ended = false;
 
@@ -205,10 +255,11 @@ static bool has_any_ended(const struct up *up)
 }
 
 /* Returns whether all nodes serve. Otherwise the reason was said. */
-static bool await(const struct up *up)
+static bool await(struct up *up)
 {
 	const struct timespec pause = petal_clock_timespec(LOOK_NS);
 	uint64_t say_ns = petal_clock_now_ns() + SILENCE_NS, started_ns = 0;
+	uint64_t hope_ns = petal_clock_now_ns();
 	char why[WHY_BYTES] = "", said[WHY_BYTES] = "";
 	int serve;
 
@@ -219,7 +270,11 @@ static bool await(const struct up *up)
 			return false;
 		if (serve == 0 && started_ns == 0)
 			started_ns = now_ns;
-		if (started_ns != 0 && now_ns - started_ns > LIMIT_NS) {
+		if (serve != HOPELESS)
+			hope_ns = now_ns;
+		/* A node that was just moved needs a moment to get the present list of nodes. */
+		if (now_ns - hope_ns > 2 * SILENCE_NS ||
+		    (started_ns != 0 && now_ns - started_ns > LIMIT_NS)) {
 			fprintf(stderr, "petal up: gives up, because %s\n",
 				why);
 			return false;

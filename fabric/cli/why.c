@@ -65,12 +65,12 @@ static bool may_be_made(const json_t *status, char *text)
 			missing = node;
 	}
 	if (up < NODES_LEAST && missing != NULL)
-		snprintf(
-			text, CLI_WHY_BYTES,
-			"a ring needs %u nodes, and %u are up: node %d '%s' at "
-			"%s does not answer",
-			NODES_LEAST, up, number_of(missing, "node"),
-			text_of(missing, "name"), text_of(missing, "address"));
+		snprintf(text, CLI_WHY_BYTES,
+			 "a ring needs %u nodes, and %u %s up: node %d '%s' at "
+			 "%s does not answer",
+			 NODES_LEAST, up, up == 1 ? "is" : "are",
+			 number_of(missing, "node"), text_of(missing, "name"),
+			 text_of(missing, "address"));
 	else if (number_of(json_object_get(status, "registry"), "leader") == 0)
 		snprintf(text, CLI_WHY_BYTES,
 			 "the nodes have not yet agreed on a leader of their "

@@ -107,8 +107,7 @@ static void decided(struct daemon *d, const struct daemon_swap *swap,
 		answer(d, client, swap->member);
 	else if (status == -PETAL_ECONFLICT)
 		daemon_clients_refuse(d, client, -EAGAIN,
-				      "another change of the nodes came first: "
-				      "try again");
+				      "another change of the nodes came first");
 	else
 		daemon_clients_refuse(
 			d, client, -EAGAIN,

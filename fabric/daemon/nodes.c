@@ -11,6 +11,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "fabric/daemon/peers.h"
@@ -99,6 +100,39 @@ static void part(struct daemon *d, const struct petal_nodes *list)
 	}
 }
 
+static void compare_address(struct daemon *d, const char *name, const char *key,
+			    const char *ours, const char *listed)
+{
+	if (ours[0] == '\0' || listed[0] == '\0' || strcmp(ours, listed) == 0 ||
+	    d->stale_address[0] != '\0')
+		return;
+	snprintf(
+		d->stale_address, sizeof(d->stale_address),
+		"petald.conf of node '%s' has '%s = %s', but the cluster looks "
+		"for the node at %s: correct the file, or run petal node move",
+		name, key, ours, listed);
+	daemon_say(DAEMON_WARNING, "%s", d->stale_address);
+}
+
+/*
+ * Notes if this node listens elsewhere than the others expect. The node goes on, because its list
+ * may be outdated. With another 'fabric', the list is outdated, or the other nodes refuse this one.
+ */
+static void compare_addresses(struct daemon *d, const struct petal_nodes *list)
+{
+	const struct petal_config_node *self = find(&d->config, d->config.self);
+	const struct petal_config_node *listed =
+		petal_nodes_find(list, d->config.self);
+
+	d->stale_address[0] = '\0';
+	if (strcmp(self->member.address, listed->member.address) != 0)
+		return;
+	compare_address(d, self->member.name, "registry", self->registry,
+			listed->registry);
+	compare_address(d, self->member.name, "clients", self->clients,
+			listed->clients);
+}
+
 static void take(struct daemon *d, struct petal_nodes *list)
 {
 	const struct petal_config_node *self = find(&d->config, d->config.self);
@@ -147,6 +181,7 @@ void daemon_nodes_look(struct daemon *d)
 			   "petald.conf was written: this node goes by the "
 			   "cluster's own list, which has %u nodes",
 			   list.count);
+	compare_addresses(d, &list);
 	take(d, &list);
 }
 

@@ -638,8 +638,10 @@ struct daemon {
 	uint64_t nodes_version;
 	uint32_t nodes_generation; /* of that list, or 0 */
 	uint32_t nodes_last;       /* the number that it has given out last */
-	uint64_t vote_ns;          /* when this node may ask for a vote again */
-	bool votes_soon; /* it has asked, and waits for the registry */
+	/* How petald.conf differs from that list for this node; "": it does not. */
+	char stale_address[320];
+	uint64_t vote_ns; /* when this node may ask for a vote again */
+	bool votes_soon;  /* it has asked, and waits for the registry */
 	uint64_t next_cookie;
 	uint32_t next_generation;
 	/* Nodes that had not called this one were called, once: see peers.c. */

@@ -498,7 +498,7 @@ json_t *daemon_status_json(struct daemon *d, uint64_t asked_ns)
 {
 	return json_pack(
 		"{s:b, s:i, s:s, s:I, s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:o, "
-		"s:o, s:o, s:b, s:o}",
+		"s:o, s:o, s:s, s:b, s:o}",
 		"ok", 1, "node", (int)d->config.self, "name",
 		petal_member_find(&d->members, d->config.self)->name, "pid",
 		(json_int_t)getpid(), "incarnation", d->inc, "uptime_ns",
@@ -506,8 +506,8 @@ json_t *daemon_status_json(struct daemon *d, uint64_t asked_ns)
 		"members", members_json(d), "wire", wire_json(d), "registry",
 		registry_json(d), "journal", journal_json(d), "memory",
 		memory_json(d), "counts", counts_json(d), "clients",
-		clients_json(d), "complete", d->checked, "rings",
-		daemon_status_rings(d, asked_ns));
+		clients_json(d), "stale_address", d->stale_address, "complete",
+		d->checked, "rings", daemon_status_rings(d, asked_ns));
 }
 
 static json_t *time_json(const struct daemon *d, const struct daemon_ring *ring,

@@ -295,7 +295,8 @@ with status 1.
 *petal ring create* _NAME_ creates a ring, and prints a pipeline file. With this file, *petal put*,
 *petal take* and *petal run* can use the ring. The ring's primary is the node of this host, or
 another node of the same domain that is the primary of fewer rings. You do not need this command for
-a pipeline, because the first *petal run* creates the ring of the pipeline.
+a pipeline, because the first *petal run* creates the ring of the pipeline. If the ring exists, the
+command changes nothing, prints the pipeline file of that ring, and ends with status 1.
 
 *--size* _SIZE_
 	The memory for all messages that are not done, on each of three nodes. The size must be a
@@ -609,7 +610,8 @@ These are the names of the checks, and the faults that they find:
 :  The host, the container or the service has too little memory for a ring.
 |  *directory*, *file-system*, *journal*, *direct-io*
 :  The node's directory cannot be used, or lies in memory, in a container's layer or on a network
-   file system. The disk is full. The journal has another size than *journal_bytes*.
+   file system. The disk is full. The journal has another size than *journal_bytes*. The
+   registry's files are gone.
 |  *address*, *port*, *outgoing-ports*, *link*, *time-outs*, *firewall*
 :  This host does not have the node's address. Another program has its port. The link is down, or
    too slow for the time-outs. ufw or firewalld blocks connections from other nodes.
@@ -761,8 +763,12 @@ The following options change the keys of an existing file, while programs use it
 	Move the last key to the beginning of the file. From now on, this key seals new messages.
 
 *--drop*
-	Remove the last key of the file. Messages that were sealed with this key can no longer be
-	read.
+	Remove the last key of the file, so that programs can no longer read the messages of this
+	key. The command stores the key in _FILE_.dropped-_NAME_. If a message still needs the key,
+	append that file to _FILE_. Otherwise delete that file.
+
+Each of the three options prints the names of the keys, and which key seals. A name has 8
+hexadecimal digits, and is no secret.
 
 *petal key --signer* _NAME_ _FILE_ prints the name and the public key of an originator, which is a
 program that signs messages. Add this line to the file of a queue's *signers* (see *SIGNATURES* in
@@ -1046,6 +1052,7 @@ A record that has reached a level survives these failures:
 	  if this node has not read the list of all rings yet, or has no vote in the registry.
 	- *status*: the registry has no leader or has stopped on this node, or this node has no
 	  vote.
+	- *status*: _petald.conf_ gives this node another address than the cluster's list of nodes.
 	- *status*: the journal is full or frozen, or the file _journal.damaged_ exists.
 	- *status*: programs of other hosts cannot connect, because all listening processes have
 	  failed, or because the relay cannot listen.

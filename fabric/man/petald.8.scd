@@ -264,6 +264,9 @@ The node answers with these keys:
 :  process id of *petald*, and the time since its start
 |  _incarnation_
 :  name of the node's memory
+|  _stale_address_
+:  a sentence if _petald.conf_ gives this node another address than the cluster's list of nodes;
+   otherwise empty
 |  _complete_, _rings_
 :  as in the answer of *rings* below
 
