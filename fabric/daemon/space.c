@@ -201,6 +201,21 @@ static bool frees_oldest(const struct daemon_ring *ring,
 	       done_pos >= stats->oldest_to_pos;
 }
 
+/*
+ * Whether the ring stays closed until this batch is on disks. Nobody can take
+ * the messages of a closed ring, so waiting would free no space. Large batches
+ * of other rings than the oldest one could use up the reserve, and still wait.
+ */
+static bool opens_ring(const struct daemon_ring *ring,
+		       const struct petal_journal_range *range,
+		       const struct petal_journal_stats *stats)
+{
+	return ring->config.recovering &&
+	       petal_ring_config_least(&ring->config) >= PETAL_LEVEL_DISK2 &&
+	       (range->ring == stats->oldest_ring ||
+		range->to_pos - range->from_pos <= PETAL_JOURNAL_BLOCK_BYTES);
+}
+
 bool daemon_space_leaves_reserve(struct daemon_ring *ring,
 				 const struct daemon_disk *disk,
 				 const struct petal_journal_range *range)
@@ -216,7 +231,8 @@ bool daemon_space_leaves_reserve(struct daemon_ring *ring,
 	petal_journal_stats(ring->daemon->journal, &stats);
 	bytes += stats.used_bytes;
 	if (bytes < RENEW_USED(stats.capacity_bytes) || stats.frozen ||
-	    stats.live_batches == 0 || frees_oldest(ring, range, &stats))
+	    stats.live_batches == 0 || frees_oldest(ring, range, &stats) ||
+	    opens_ring(ring, range, &stats))
 		return true;
 	reserve = reserve_bytes(ring->daemon, ring, &stats);
 	return reserve == 0 || bytes + reserve <= stats.capacity_bytes;

@@ -3,6 +3,7 @@
 # at mem2 messages are taken while their ring has memory. Messages that were taken and rings that
 # were deleted give their room back: disk2 is reached then, and the messages of another ring are
 # there. If these are too many for a renewal, petald names their ring, and a restart frees the room.
+# A ring that needs the disks to open does so after a failover, although the journal is full.
 #
 #   tests/system/brim.sh PETAL
 
@@ -169,6 +170,27 @@ count=$(LINES_EACH=$((2 * LINES_EACH)) taken r1)
 ((count == 2 * LINES_EACH)) || complain "$count messages of r1 are left after the restart"
 MEMORY=$((2 * MEMORY)) plan r1 disk2
 put r1 disk2
+
+# With the least level disk2, a ring opens only when the first record of its epoch is on disks.
+deleted 1 1
+for ((i = 1; i <= RINGS; i++)); do
+	plan "r$i" mem2
+	plan "r$i" local
+	(inside timeout "$LIMIT_S" "$petal" ring create "r$i" --size "$MEMORY" --queue left \
+		--level disk2 --dir "$sandbox/1") >/dev/null 2>"$sandbox/errors" ||
+		complain 'a ring is not made'
+done
+put r1 mem2
+for ((i = 2; i < RINGS; i++)); do
+	put "r$i" local
+done
+# Small batches use up what the large ones have left.
+for ((i = 0; i < 40; i++)); do
+	LINES_EACH=1 put "r$RINGS" local
+done
+fill $((RINGS + 1))
+restart 1
+await 2 'r["epoch"] >= 2 and r["state"] == "open"'
 
 end 1 2 3
 echo 'brim: a full journal is told, and has room again when messages are taken or deleted'
