@@ -83,10 +83,12 @@ void petal_roster_print(const struct petal_roster_entry *entry, FILE *to)
 /* Whether a file ends with the mark, after one more of its lines. */
 static bool is_marked(const char *line, bool was_marked)
 {
+	size_t length = strlen(PETAL_ROSTER_END);
+
 	if (line[strspn(line, BLANKS)] == '\0')
 		return was_marked;
-	return strcmp(line, PETAL_ROSTER_END "\n") == 0 ||
-	       strcmp(line, PETAL_ROSTER_END "\r\n") == 0;
+	return strncmp(line, PETAL_ROSTER_END, length) == 0 &&
+	       line[length + strspn(line + length, BLANKS)] == '\0';
 }
 
 /* Returns NULL, or the fault of the line. The line may be a secret, so it is not shown. */

@@ -307,6 +307,12 @@ static void roster__that_is_half_copied_takes_no_key_away(void **state)
 	write_file(f->roster, text);
 	assert_ok(petal_keyring_follow(&f->rings[1], f->error));
 	assert_true(petal_keyring_has_lost(&f->rings[1], &pin));
+	/* Some editors write no newline after the last line. */
+	strcpy(strstr(text, "\n2 "), "\n# end");
+	pin = petal_keyring_pin(&f->rings[1], 2);
+	write_file(f->roster, text);
+	assert_ok(petal_keyring_follow(&f->rings[1], f->error));
+	assert_true(petal_keyring_has_lost(&f->rings[1], &pin));
 }
 
 static void config__names_a_whole_set_of_key_files(void **state)
