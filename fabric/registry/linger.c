@@ -45,6 +45,17 @@
 	__attribute__((noinline, no_stack_protector, \
 		       no_sanitize("address", "thread", "undefined")))
 
+/*
+ * ThreadSanitizer takes each clone() for a fork(), and then damages its own state in the shared
+ * memory. It does not watch the C library's other name for the function.
+ */
+#if defined(__has_feature)
+#if __has_feature(thread_sanitizer)
+int __clone(int (*run)(void *), void *stack, int flags, void *arg, ...);
+#define clone __clone
+#endif
+#endif
+
 /* Closes all descriptors from @from to before @to. */
 BARE static void close_between(unsigned from, unsigned to)
 {
