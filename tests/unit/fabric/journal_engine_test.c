@@ -70,9 +70,11 @@ static void works_as(struct fixture *f, const char *engine)
 
 static bool says(const struct fixture *f, const char *part)
 {
-	if (!strstr(f->why, part))
-		fprintf(stderr, "'%s' does not say '%s'\n", f->why, part);
-	return strstr(f->why, part) != NULL;
+	if (part != NULL && strstr(f->why, part) != NULL)
+		return true;
+	fprintf(stderr, "'%s' does not say '%s'\n", f->why,
+		part == NULL ? "" : part);
+	return false;
 }
 
 /* How the kernel refuses next, for a child. */
