@@ -665,7 +665,8 @@ static int resolve_keys(struct cli_plan *plan, char *error)
 	for (unsigned i = 0; i < pipeline->queue_count; i++) {
 		uint32_t followed = pipeline->queues[i].follows;
 
-		if (followed == 0)
+		/* A queue that follows itself is refused later. */
+		if (followed == 0 || followed == i + 1)
 			continue;
 		strcpy(plan->keys[i], plan->keys[followed - 1]);
 		strcpy(plan->signers[i], plan->signers[followed - 1]);
