@@ -239,9 +239,12 @@ static void await(struct cli_filter *filter, uint64_t deadline_ns)
 static int has_answered(struct cli_filter *filter)
 {
 	struct cli_filter_output *output = &filter->outputs[0];
-	uint8_t *end = memchr(output->bytes, '\n', output->length);
+	uint8_t *end;
 
-	if (!filter->options.kept || end == NULL)
+	if (!filter->options.kept || output->length == 0)
+		return 0;
+	end = memchr(output->bytes, '\n', output->length);
+	if (end == NULL)
 		return 0;
 	if (end != output->bytes + output->length - 1)
 		return -EBADMSG;
