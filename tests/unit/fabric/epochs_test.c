@@ -133,11 +133,12 @@ static void spare__members_only_when_the_ring_is_open(void **state)
 static void spare__members_only_when_the_heir_has_followed(void **state)
 {
 	struct fixture *f = *state;
-	const uint64_t *spared_ns = &f->d->members.peers[0].due_ns;
+	const uint64_t *spared_ns;
 	struct daemon_ring *ring;
 	uint64_t due_ns;
 
 	outlive(f);
+	spared_ns = &f->d->members.peers[0].due_ns;
 	say_ring(f, RING, 2, SELF);
 	daemon_epochs_reconcile(f->d);
 	ring = daemon_slots_by_id(f->d, RING);

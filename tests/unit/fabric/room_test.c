@@ -108,11 +108,13 @@ static void growing_queue__stops_before_it_is_in_the_way(void **state)
 	uint32_t count = 0;
 
 	for (uint32_t n = 0; n < 2000; n++) {
+		uint32_t idle[25] = { count }, work[25] = { n };
 		struct petal_ring_ticket ticket;
 
-		count += petal_ring_publish(&ring, IDLE, &count, 100,
+		count += petal_ring_publish(&ring, IDLE, idle, sizeof(idle),
 					    &ticket) == 0;
-		assert_ok(petal_ring_publish(&ring, WORK, &n, 100, &ticket));
+		assert_ok(petal_ring_publish(&ring, WORK, work, sizeof(work),
+					     &ticket));
 		trio_rest(&f->t);
 		f->source.sequence = ring.sequence;
 		take_next(f, WORK, n);
