@@ -62,6 +62,19 @@ static void fixture_make(struct fixture *f, unsigned input_count,
 			output_count, NUMBER);
 }
 
+/* The struct has padding, so its bytes may differ. */
+static void assert_same_terms(const struct petal_output *given,
+			      const struct petal_output *found)
+{
+	assert_int_equal(found->queue, given->queue);
+	assert_int_equal(found->length, given->length);
+	assert_int_equal(found->after_ns, given->after_ns);
+	assert_int_equal(found->expires_ns, given->expires_ns);
+	assert_int_equal(found->outlives, given->outlives);
+	assert_int_equal(found->key, given->key);
+	assert_int_equal(found->id, given->id);
+}
+
 static void assert_same_trace(const struct petal_output *given,
 			      const struct petal_output *found)
 {
@@ -96,10 +109,7 @@ static void assert_same(const struct fixture *f, const struct petal_txn *txn)
 
 		petal_txn_output(f->bytes, txn, i, &output);
 		assert_same_trace(&f->outputs[i], &output);
-		output.bytes = text;
-		output.trace = f->outputs[i].trace;
-		output.has_span = f->outputs[i].has_span;
-		assert_memory_equal(&output, &f->outputs[i], sizeof(output));
+		assert_same_terms(&f->outputs[i], &output);
 		assert_int_equal(txn->puts[i].queue, f->outputs[i].queue);
 		assert_int_equal(txn->puts[i].length, f->outputs[i].length);
 		assert_memory_equal(f->bytes + txn->puts[i].offset, text,

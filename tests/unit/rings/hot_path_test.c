@@ -69,7 +69,7 @@ static _Noreturn void child_exit(int code)
 {
 	/* _exit() is another call, exit_group. */
 	for (;;)
-		syscall(SYS_exit, code);
+		syscall(WATCHED ? SYS_exit : SYS_exit_group, code);
 }
 
 #if WATCHED
