@@ -22,21 +22,12 @@
 #include "fabric/daemon/tie.h"
 #include "shm/error.h"
 
-struct daemon_disk *daemon_disks_find(struct daemon *d, uint64_t id)
-{
-	for (unsigned i = 0; i < d->disk_count; i++) {
-		if (d->disks[i].ring == id)
-			return &d->disks[i];
-	}
-	return NULL;
-}
-
 struct daemon_disk *daemon_disks_of(struct daemon *d, uint64_t id)
 {
-	struct daemon_disk *disk = daemon_disks_find(d, id);
+	struct daemon_disk *disk = daemon_space_find(d, id);
 
 	if (disk == NULL)
-		disk = daemon_disks_find(d, 0);
+		disk = daemon_space_find(d, 0);
 	if (disk == NULL && d->disk_count < DAEMON_RESTORED_MAX)
 		disk = &d->disks[d->disk_count++];
 	if (disk != NULL && disk->ring != id)
@@ -112,7 +103,7 @@ bool daemon_disks_goes_on(const struct daemon_ring *ring,
 			  const struct petal_record_cursor *journaled_to)
 {
 	const struct daemon_disk *disk =
-		daemon_disks_find(ring->daemon, ring->config.id);
+		daemon_space_find(ring->daemon, ring->config.id);
 	uint32_t next;
 
 	if (disk == NULL)
@@ -126,7 +117,7 @@ void daemon_disks_trim(struct daemon_ring *ring, uint64_t done_pos,
 		       uint64_t seen_pos, uint64_t disk_pos)
 {
 	struct daemon_disk *disk =
-		daemon_disks_find(ring->daemon, ring->config.id);
+		daemon_space_find(ring->daemon, ring->config.id);
 
 	if (disk == NULL || disk->runs.run == 0 ||
 	    !is_of_run(ring, &disk->runs))
@@ -155,7 +146,7 @@ static void let_last_go(struct daemon *d)
 	struct daemon_disk *disk;
 
 	petal_journal_stats(d->journal, &stats);
-	disk = daemon_disks_find(d, PETAL_RUNS_KEY_RING(stats.oldest_ring));
+	disk = daemon_space_find(d, PETAL_RUNS_KEY_RING(stats.oldest_ring));
 	if (stats.oldest_ring == 0 || disk == NULL ||
 	    disk->runs.run != PETAL_RUNS_KEY_RUN(stats.oldest_ring) ||
 	    disk->runs.trim_pos < disk->runs.end.pos)
@@ -304,7 +295,7 @@ int daemon_disks_journal(struct daemon_ring *ring,
 			 uint64_t whole_pos)
 {
 	struct daemon *d = ring->daemon;
-	struct daemon_disk *disk = daemon_disks_find(d, ring->config.id);
+	struct daemon_disk *disk = daemon_space_find(d, ring->config.id);
 	struct petal_journal_range range = {
 		.from_pos = from->pos,
 		.to_pos = to->pos,
@@ -355,7 +346,7 @@ void daemon_disks_durable(struct daemon *d,
 			  const struct petal_journal_done *done)
 {
 	struct daemon_disk *disk =
-		daemon_disks_find(d, PETAL_RUNS_KEY_RING(done->ring));
+		daemon_space_find(d, PETAL_RUNS_KEY_RING(done->ring));
 
 	if (disk == NULL || done->status < 0)
 		return;
@@ -366,21 +357,9 @@ void daemon_disks_durable(struct daemon *d,
 	trim(d, disk);
 }
 
-/* Notes it only once, because each look at the log reads all of it. */
-void daemon_disks_note_damage(struct daemon_ring *ring, const char *when)
-{
-	if (ring->damaged)
-		return;
-	ring->damaged = true;
-	daemon_say(DAEMON_WARNING,
-		   "ring '%s': a record is damaged in this node's memory, "
-		   "found %s: the next epoch repairs it",
-		   ring->config.name, when);
-}
-
 bool daemon_disks_retire(struct daemon *d, uint64_t id)
 {
-	const struct daemon_disk *disk = daemon_disks_find(d, id);
+	const struct daemon_disk *disk = daemon_space_find(d, id);
 
 	return disk == NULL || disk->runs.run == 0 ||
 	       petal_journal_retire(d->journal,
@@ -390,7 +369,7 @@ bool daemon_disks_retire(struct daemon *d, uint64_t id)
 
 bool daemon_disks_forget(struct daemon *d, uint64_t id)
 {
-	struct daemon_disk *disk = daemon_disks_find(d, id);
+	struct daemon_disk *disk = daemon_space_find(d, id);
 	enum daemon_tie tie = daemon_tie_of(d, id);
 	uint64_t keys[2];
 

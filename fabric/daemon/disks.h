@@ -4,8 +4,6 @@
 
 #include "fabric/daemon/state.h"
 
-/* Finds the entry of a ring. NULL: the ring has none. */
-struct daemon_disk *daemon_disks_find(struct daemon *d, uint64_t id);
 /* Finds or makes the entry of a ring. NULL: the table is full. */
 struct daemon_disk *daemon_disks_of(struct daemon *d, uint64_t id);
 /* Whether the journal has never had a record of the ring. */
@@ -37,13 +35,6 @@ void daemon_disks_durable(struct daemon *d,
 /* Lets the journal forget finished records: see petal_runs_trim(). */
 void daemon_disks_trim(struct daemon_ring *ring, uint64_t done_pos,
 		       uint64_t seen_pos, uint64_t disk_pos);
-/*
- * Notes that a record in this memory is damaged, so that the ring gets a new
- * epoch, which repairs it.
- *
- * @when: how the damage was found, in words that begin with "as"
- */
-void daemon_disks_note_damage(struct daemon_ring *ring, const char *when);
 /*
  * Lets the journal keep its records of a ring without reading the ring's
  * memory. False: a batch is in flight, so the memory has to stay until it ends.

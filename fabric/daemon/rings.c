@@ -15,6 +15,7 @@
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/send.h"
 #include "fabric/daemon/slots.h"
+#include "fabric/daemon/space.h"
 #include "fabric/daemon/start.h"
 #include "fabric/daemon/watch.h"
 #include "shm/clock.h"
@@ -420,7 +421,7 @@ static int step_primary(struct daemon *d, struct daemon_ring *ring)
 	if (more > 0)
 		disarm_bell(ring);
 	if (ring->primary.damaged)
-		daemon_disks_note_damage(
+		daemon_space_note_damage(
 			ring, "while a waiting message was moved to the end "
 			      "of the ring");
 	look_at_ages(ring);

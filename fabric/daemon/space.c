@@ -5,7 +5,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "fabric/daemon/disks.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/slots.h"
 #include "shm/error.h"
@@ -36,6 +35,15 @@
  * a block at both ends.
  */
 #define RENEW_BATCH_BYTES (UINT64_C(3) * PETAL_JOURNAL_BLOCK_BYTES)
+
+struct daemon_disk *daemon_space_find(struct daemon *d, uint64_t id)
+{
+	for (unsigned i = 0; i < d->disk_count; i++) {
+		if (d->disks[i].ring == id)
+			return &d->disks[i];
+	}
+	return NULL;
+}
 
 /*
  * The space that so many bytes may take. One of the batches may not fit at the
@@ -142,7 +150,7 @@ static struct daemon_ring *oldest_ring(struct daemon *d,
 				       const struct petal_journal_stats *stats)
 {
 	uint64_t id = PETAL_RUNS_KEY_RING(stats->oldest_ring);
-	struct daemon_disk *disk = id == 0 ? NULL : daemon_disks_find(d, id);
+	struct daemon_disk *disk = id == 0 ? NULL : daemon_space_find(d, id);
 	struct daemon_ring *ring;
 
 	if (disk == NULL || !disk->runs.whole ||
@@ -263,6 +271,18 @@ static uint64_t waiting_since_ns(const struct daemon *d)
 			since_ns = d->disks[i].waits_ns;
 	}
 	return since_ns;
+}
+
+/* Notes it only once, because each look at the log reads all of it. */
+void daemon_space_note_damage(struct daemon_ring *ring, const char *when)
+{
+	if (ring->damaged)
+		return;
+	ring->damaged = true;
+	daemon_say(DAEMON_WARNING,
+		   "ring '%s': a record is damaged in this node's memory, "
+		   "found %s: the next epoch repairs it",
+		   ring->config.name, when);
 }
 
 /* Many small batches may fill the journal's table long before its file. */
@@ -387,7 +407,7 @@ void daemon_space_renew(struct daemon *d)
 	else if (ring->role == DAEMON_BACKUP)
 		err = petal_backup_renew(&ring->backup);
 	if (err == -PETAL_ECORRUPT)
-		daemon_disks_note_damage(
+		daemon_space_note_damage(
 			ring, "while its log was written to the journal again");
 	if (err < 0)
 		return;

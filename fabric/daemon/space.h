@@ -25,6 +25,8 @@
 
 #define DAEMON_SPACE_FULL_NS PETAL_S(1) /* a ring waits so long for room */
 
+/* Finds the entry of a ring. NULL: the ring has none. */
+struct daemon_disk *daemon_space_find(struct daemon *d, uint64_t id);
 /*
  * Whether this batch leaves enough room for the renewal of another ring, which
  * has to end before any space is freed. If not, the batch is tried again when
@@ -51,6 +53,13 @@ void daemon_space_note_waiting(const struct daemon *d,
  * Call it when a batch is durable.
  */
 void daemon_space_renew(struct daemon *d);
+/*
+ * Notes that a copy to free space has found a damaged record in this memory.
+ * The ring then gets a new epoch, which repairs the record.
+ *
+ * @when: how the damage was found, in words that begin with "as"
+ */
+void daemon_space_note_damage(struct daemon_ring *ring, const char *when);
 /*
  * Frees space while no batch ends, and logs when the journal is full, and when
  * it has room again. Call it in each round of the loop.
