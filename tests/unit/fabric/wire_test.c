@@ -271,6 +271,21 @@ static void drop__reports_each_write_before_down(void **state)
 }
 
 /* A long write lands in many pieces: the end comes between two of them. */
+/* Whether a long write is under way. Sometimes a single poll carries all of it. */
+static bool begin_write(struct fixture *f)
+{
+	memset(f->b.memory, 0, MEMORY_BYTES);
+	assert_ok(write_to_b(f, 0, 0, MEMORY_BYTES, 1));
+	while (f->b.memory[0] == 0) {
+		party_poll(&f->a);
+		party_poll(&f->b);
+	}
+	if (f->b.memory[MEMORY_BYTES - 1] == 0)
+		return true;
+	assert_ok(expect(&f->a, &f->b, PETAL_WIRE_WROTE)->status);
+	return false;
+}
+
 static void drop__and_unregister_stop_a_write_that_has_begun(void **state)
 {
 	struct fixture *f = *state;
@@ -279,12 +294,8 @@ static void drop__and_unregister_stop_a_write_that_has_begun(void **state)
 	assert_non_null(before);
 	connect_parties(f);
 	memset(f->a.memory, 0x55, MEMORY_BYTES);
-	assert_ok(write_to_b(f, 0, 0, MEMORY_BYTES, 1));
-	while (f->b.memory[0] == 0) {
-		party_poll(&f->a);
-		party_poll(&f->b);
-	}
-	assert_int_equal(f->b.memory[MEMORY_BYTES - 1], 0);
+	for (unsigned tries = 1; !begin_write(f); tries++)
+		assert_true(tries < 100);
 	assert_ok(petal_wire_drop(f->b.wire, 1));
 	petal_wire_unregister(f->b.region);
 	memcpy(before, f->b.memory, MEMORY_BYTES);
