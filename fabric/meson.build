@@ -401,7 +401,8 @@ petald = executable('petald',
   link_args: ['-Wl,--no-as-needed', absent[0].full_path(), absent[1].full_path(),
     '-Wl,--as-needed'],
   link_depends: absent,
-  install_rpath: absent_dir,
+  # The second folder serves an installed copy that was moved.
+  install_rpath: absent_dir + ':$ORIGIN/../libexec/petalith',
   install: true)
 
 petal = executable('petal',
