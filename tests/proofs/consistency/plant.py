@@ -28,9 +28,12 @@ def fault(ring: str = "ring", rule: str = "") -> Callable[[Spoil], Spoil]:
 
 
 def usual(notes: Notes) -> tuple[Put, list[Take]]:
-    """A message as most are, from the middle of the run, and its takes."""
+    """A message from the middle of the run, not the last of its producer, and its takes."""
+    taken = sorted(take.uid for take in notes.takes if take.queue == "direct")
+    last = {uid >> 32: uid for uid in taken}
     puts = [put for put in notes.puts.values()
-            if put.survives("mem2") and put.queue == "direct" and put.lsn]
+            if put.survives("mem2") and put.queue == "direct" and put.lsn and
+            put.uid < last.get(put.uid >> 32, 0)]
     put = puts[len(puts) // 2]
     return put, [take for take in notes.takes
                  if take.uid == put.uid and take.queue == "direct"]
