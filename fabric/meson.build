@@ -21,6 +21,7 @@ node_sources = files(
   'config/host.c',
   'config/keyring.c',
   'config/local.c',
+  'config/quote.c',
   'config/ring_config.c',
   'config/roster.c',
   'config/seal.c',

@@ -169,6 +169,7 @@ unit_fabric = {
     'registry_truncate': 30,
     'restore': 60,
     'resume': 60,
+    'quote': 30,
     'ring_config': 30,
     'ring_fate': 60,
     'ring_take': 60,
