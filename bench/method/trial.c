@@ -293,9 +293,10 @@ static bool is_in(const struct run *run, unsigned s, unsigned l)
 	return (system->levels >> run->legs[l].level & 1) != 0;
 }
 
+/* The first system is the measure of the others, so it always runs. */
 static bool is_wanted(const struct run *run, unsigned s)
 {
-	return system_of(run, s)->floor ||
+	return s == 0 || system_of(run, s)->floor ||
 	       petal_options_want(run->options.only, system_of(run, s)->impl);
 }
 

@@ -73,6 +73,16 @@ if [[ -x ${petal%/*}/../bench/idle ]]; then
 	nothing_left 'idle'
 fi
 
+# The first row of the ladder is no floor, but runs whatever --only says.
+if [[ -x ${petal%/*}/../bench/ladder ]]; then
+	(inside timeout 600 "$petal" bench ladder --json --quick --rounds 1 --case w1 \
+		--only petal) >"$sandbox/rows" 2>"$sandbox/errors" ||
+		fail "ladder ended badly: $(cat "$sandbox/errors")"
+	(($(grep -c '"bench":"ladder".*"n":[1-9]' "$sandbox/rows") == 9)) ||
+		fail "ladder: rows that make no sense: $(cat "$sandbox/rows")"
+	nothing_left 'ladder'
+fi
+
 # The bench fails unless its openings take the ways that its rows name.
 if [[ -x ${petal%/*}/../bench/afar ]]; then
 	(inside timeout 600 "$petal" bench afar --json --rounds 1 --only rxm) \
