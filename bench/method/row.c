@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <poll.h>
 #include <sched.h>
 #include <string.h>
 #include <sys/utsname.h>
@@ -17,6 +18,9 @@
 #endif
 
 #define BAR_MAX 60u
+#define BUSY_SAMPLE_MS 100
+/* From this share on, other programs disturb a measurement. */
+#define BUSY_PERCENT 25u
 
 struct machine {
 	char cpu[128];
@@ -363,6 +367,46 @@ static bool read_hugepages(void)
 	return any;
 }
 
+/* Adds up the ticks of the CPUs that this process may use. */
+static void read_ticks(uint64_t *ret_all, uint64_t *ret_idle)
+{
+	FILE *file = fopen("/proc/stat", "re");
+	uint64_t user, nice, system, idle, io;
+	char line[256];
+	cpu_set_t set;
+	int cpu;
+
+	*ret_all = *ret_idle = 0;
+	if (!file)
+		return;
+	if (sched_getaffinity(0, sizeof(set), &set) != 0)
+		CPU_ZERO(&set);
+	while (fgets(line, sizeof(line), file) && !strncmp(line, "cpu", 3))
+		if (line[3] != ' ' &&
+		    sscanf(line + 3,
+			   "%d %" SCNu64 " %" SCNu64 " %" SCNu64 " %" SCNu64
+			   " %" SCNu64,
+			   &cpu, &user, &nice, &system, &idle, &io) == 6 &&
+		    CPU_ISSET(cpu, &set)) {
+			*ret_all += user + nice + system + idle + io;
+			*ret_idle += idle + io;
+		}
+	fclose(file);
+}
+
+/* This process sleeps meanwhile, so all CPU time is that of others. */
+static unsigned read_busy_percent(void)
+{
+	uint64_t all[2], idle[2];
+
+	read_ticks(&all[0], &idle[0]);
+	poll(NULL, 0, BUSY_SAMPLE_MS);
+	read_ticks(&all[1], &idle[1]);
+	if (idle[1] < idle[0] || idle[1] - idle[0] >= all[1] - all[0])
+		return 0;
+	return (unsigned)(100 - 100 * (idle[1] - idle[0]) / (all[1] - all[0]));
+}
+
 static void read_machine(struct machine *machine)
 {
 	time_t now = time(NULL);
@@ -382,13 +426,19 @@ int petal_row_machine_print(struct petal_row_sink *sink)
 {
 	struct machine machine;
 	FILE *out = sink->out;
+	bool busy;
 
 	read_machine(&machine);
+	busy = read_busy_percent() >= BUSY_PERCENT;
 	if (!sink->json) {
 		fprintf(out, "%s, %d cpus, Linux %s, hugepages %s, %s, %s\n",
 			machine.cpu, machine.cpus, machine.kernel.release,
 			machine.hugepages ? "yes" : "no", machine.date,
 			PETAL_COMMIT);
+		if (busy)
+			fputs("Other programs use the CPUs, so these figures "
+			      "are worse than on a quiet machine.\n",
+			      out);
 		return flush(out);
 	}
 	fputs("{\"machine\":{\"cpu\":", out);
@@ -396,6 +446,7 @@ int petal_row_machine_print(struct petal_row_sink *sink)
 	print_key_count(out, "cpus", (uint64_t)machine.cpus);
 	print_key_string(out, "kernel", machine.kernel.release);
 	print_key_bool(out, "hugepages", machine.hugepages);
+	print_key_bool(out, "busy", busy);
 	print_key_string(out, "date", machine.date);
 	print_key_string(out, "commit", PETAL_COMMIT);
 	fputs("}}\n", out);

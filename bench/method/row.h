@@ -21,7 +21,7 @@ extern "C" {
  * always there and always in this order, so that a reader needs no schema:
  *
  *    {"machine":{"cpu":"...","cpus":2,"kernel":"...","hugepages":true,
- *     "date":"...","commit":"..."}}
+ *     "busy":false,"date":"...","commit":"..."}}
  *    {"bench":"rpc","case":"","impl":"af_unix","peer":true,"floor":false,
  *     "bytes":256,"producers":1,"consumers":1,"window":1,"wait":"sleep",
  *     "level":"none","rounds":10,"n":4000,"p50_ns":0,"p99_ns":0,"p999_ns":0,
@@ -157,7 +157,8 @@ int petal_row_ticks_print(struct petal_row_sink *sink,
  * @sink: where to
  *
  * cpus counts those that this process may use. hugepages says whether any are
- * set aside. The date is UTC. The commit is the one of the build.
+ * set aside. busy says whether other programs used a quarter of these CPUs during
+ * the 100 ms that this call takes. The date is UTC. The commit is the one of the build.
  *
  * Return: 0, or -errno if the stream did not take it.
  */

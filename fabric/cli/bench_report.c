@@ -94,6 +94,10 @@ static void machine_write(FILE *page, const json_t *line)
 	fputs(", commit ", page);
 	html(page, text_of(machine, "commit"));
 	fputs("</p>\n", page);
+	if (is_true(machine, "busy"))
+		fputs("<p><strong>Other programs used the CPUs, so these figures "
+		      "are worse than on a quiet machine.</strong></p>\n",
+		      page);
 }
 
 static void cell(FILE *page, bool known, const char *format, double value)

@@ -9,11 +9,15 @@
 #include <stdarg.h>
 #include <errno.h>
 #include <math.h>
+#include <sched.h>
+#include <signal.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -224,6 +228,30 @@ static void machine__json_has_every_key_in_order(void **state)
 	assert_int_equal(*at, '\0');
 }
 
+static void machine__names_other_programs_on_its_cpus(void **state)
+{
+	struct fixture *f = *state;
+	cpu_set_t all, one;
+	pid_t other;
+	int err;
+
+	assert_int_equal(sched_getaffinity(0, sizeof(all), &all), 0);
+	CPU_ZERO(&one);
+	CPU_SET(sched_getcpu(), &one);
+	assert_int_equal(sched_setaffinity(0, sizeof(one), &one), 0);
+	other = fork();
+	assert_true(other >= 0);
+	if (other == 0)
+		for (alarm(30);;)
+			;
+	err = petal_row_machine_print(&f->sink);
+	kill(other, SIGKILL);
+	waitpid(other, NULL, 0);
+	sched_setaffinity(0, sizeof(all), &all);
+	assert_int_equal(err, 0);
+	assert_non_null(strstr(f->text, ",\"busy\":true,"));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -238,6 +266,7 @@ int main(void)
 		TEST(print__full_disk_is_reported),
 		TEST(take__histogram_fills_the_five_fields),
 		TEST(machine__json_has_every_key_in_order),
+		TEST(machine__names_other_programs_on_its_cpus),
 	};
 #undef TEST
 
