@@ -1,5 +1,5 @@
 project('petalith', 'c',
-  version: '0.2.0',
+  version: '0.3.0',
   license: 'Apache-2.0',
   meson_version: '>= 1.0.0',
   default_options: [
@@ -17,6 +17,10 @@ project('petalith', 'c',
 cc = meson.get_compiler('c')
 fs = import('fs')
 pkgconfig = import('pkgconfig')
+
+if not cc.has_header_symbol('limits.h', '__GLIBC__')
+  error('Petalith needs the GNU C library (glibc), but this compiler uses another one.')
+endif
 
 add_project_arguments('-D_GNU_SOURCE', language: 'c')
 add_project_arguments(
@@ -40,6 +44,15 @@ soversion = '0'
 # A layout, a wire or a journal is exported under its noun; all else is ours.
 exports_file = files('petalith.map')
 exports = ['-Wl,--version-script=' + meson.current_source_dir() / 'petalith.map']
+
+# Installed programs find their libraries below any prefix, also in a copy that was moved.
+# The loader searches /usr by itself.
+bin_rpath = ''
+libexec_rpath = ''
+if get_option('prefix') != '/usr'
+  bin_rpath = '$ORIGIN/..' / get_option('libdir')
+  libexec_rpath = '$ORIGIN/../..' / get_option('libdir')
+endif
 
 ofi = get_option('ofi')
 uring = get_option('uring')
@@ -169,13 +182,9 @@ endif
 subdir('bench')
 subdir('tests')
 
-# The loader finds a library in /usr/local only after its cache was renewed.
-# Whoever installs without being root sets a path of their own.
-ldconfig = find_program('ldconfig', '/sbin/ldconfig', required: false)
-if ldconfig.found()
-  meson.add_install_script('sh', '-c', ldconfig.full_path() + ' 2>/dev/null || :',
-    skip_if_destdir: true)
-endif
+meson.add_install_script('sh', files('fabric/packaging/installed.sh'),
+  get_option('prefix') / get_option('libdir'),
+  skip_if_destdir: true)
 
 summary({
   'fabric (libfabric, C-Raft)': with_fabric,

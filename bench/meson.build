@@ -60,6 +60,7 @@ peers_wanted = peers.disabled() ? peers : false
 bench_install = {
   'install': true,
   'install_dir': get_option('libexecdir') / 'petalith',
+  'install_rpath': libexec_rpath,
 }
 
 if with_bench

@@ -403,13 +403,14 @@ petald = executable('petald',
     '-Wl,--as-needed'],
   link_depends: absent,
   # The second folder serves an installed copy that was moved.
-  install_rpath: absent_dir + ':$ORIGIN/../libexec/petalith',
+  install_rpath: ':'.join([absent_dir, '$ORIGIN/../libexec/petalith', bin_rpath]).strip(':'),
   install: true)
 
 petal = executable('petal',
   petal_sources,
   c_args: program_args,
   dependencies: [node_dep, cc.find_library('m')],
+  install_rpath: bin_rpath,
   install: true)
 
 # `petal probe`: the one command that needs libfabric.
@@ -417,6 +418,7 @@ petal_probe = executable('petal-probe',
   'cli/probe.c',
   'config/begin.c',
   dependencies: fabric_dep,
+  install_rpath: libexec_rpath,
   install: true,
   install_dir: get_option('libexecdir') / 'petalith')
 
@@ -447,6 +449,7 @@ if microhttpd_dep.found()
     'cli/times.c',
     'config/begin.c',
     dependencies: [node_dep, microhttpd_dep],
+    install_rpath: libexec_rpath,
     install: true,
     install_dir: get_option('libexecdir') / 'petalith')
 endif

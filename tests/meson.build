@@ -264,7 +264,7 @@ unit_sources = {
   'begin': files('../fabric/config/begin.c'),
   'board': files('../fabric/cli/board.c'),
   'crew': files('../fabric/cli/crew.c'),
-  'doctor': doctor_sources,
+  'doctor': get_variable('doctor_sources', []),
   'end': epochs_sources + files('../fabric/daemon/end.c'),
   'epochs': epochs_sources,
   'resized': epochs_sources,

@@ -17,8 +17,6 @@ meson install -C "$build" --no-rebuild --quiet --destdir "$PWD/root" >log 2>&1 |
 	fail "cannot install: $(tail -n 5 log)"
 petal=$(find "$PWD/root" -type f -name petald)
 petal=${petal%d}
-LD_LIBRARY_PATH=$(dirname "$(find "$PWD/root" -name libpetalith.so)")
-export LD_LIBRARY_PATH
 
 petal() {
 	(inside timeout "$LIMIT_S" "$petal" "$@") >said 2>errors
