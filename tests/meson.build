@@ -659,10 +659,13 @@ if with_tests
 
   # It links programs as their users do, who have no sanitizer.
   if with_fabric and with_arena and with_bench and sanitize == 'none'
-    test('compat', find_program('apart'),
-      args: [files('compat/compat.sh'), meson.project_build_root()],
-      suite: 'system',
-      timeout: patience * 900)
+    foreach name, release : {'compat': '1', 'compat-2': '2'}
+      test(name, find_program('apart'),
+        args: [files('compat/compat.sh'), meson.project_build_root(), release],
+        suite: 'system',
+        priority: 300,
+        timeout: patience * 900)
+    endforeach
   endif
 
   if with_fabric and sanitize == 'none'

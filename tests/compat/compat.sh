@@ -2,15 +2,16 @@
 # Programs and files of an earlier release keep working with an installed copy of
 # this build: README.md says which promises are held, and how.
 #
-#   tests/compat/compat.sh BUILD [RECORD]
+#   tests/compat/compat.sh BUILD RELEASE [RECORD]
 #
-# With RECORD, a new file, today's names, headers and examples are stored there
-# instead of being compared.
+# RELEASE is 1 or 2. With RECORD, a new file, today's names, headers and examples
+# are stored there instead of being compared.
 
 set -euo pipefail
 
 build=${1:?the build directory}
-record=${2:+$(realpath "$2")}
+number=${2:?the number of the release}
+record=${3:+$(realpath "$3")}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 for tool in meson pkg-config python3 readelf; do
 	command -v "$tool" >/dev/null || {
@@ -54,7 +55,7 @@ mkdir "$release"
 if [[ -n $record ]]; then
 	cp -r "$here/../examples" "$release"
 else
-	tar -C "$release" -xJf "$here/release-1.tar.xz"
+	tar -C "$release" -xJf "$here/release-$number.tar.xz"
 fi
 
 # --- names ------------------------------------------------------------------
@@ -181,7 +182,10 @@ examples() {
 
 # run_example WAY NAME [ARGUMENT...]
 run_example() {
-	(inside timeout "$LIMIT_S" "$sandbox/$1/$2" "${@:3}") \
+	local -a alone=()
+	# Both ways run at the same time, and would meet in a channel.
+	[[ $2 != *-channel* ]] || alone=(flock "$sandbox/$2.lock")
+	(inside timeout "$LIMIT_S" "${alone[@]}" "$sandbox/$1/$2" "${@:3}") \
 		>"$sandbox/$1/$2.said" 2>&1 ||
 		fail "$2, $1, ends with $?:" \
 			"$(tail -n 5 "$sandbox/$1/$2.said")"
@@ -218,6 +222,7 @@ run_beside_nodes() {
 fill_in() {
 	local i
 	local -a edits=(-e "s#@DIR@#$sandbox#g" -e "s/@NODE@/$2/g")
+	edits+=(-e "s/@GROUP@/$(id -gn)/")
 	for i in "${!ports[@]}"; do
 		edits+=(-e "s/@PORT$((i + 1))@/${ports[i]}/")
 	done
@@ -226,6 +231,8 @@ fill_in() {
 
 write_config() {
 	fill_in petald-1.conf "$1" >"$sandbox/$1.conf"
+	((number == 1)) ||
+		fill_in petald-2.conf "$1" | sed -i '/^\[petal]/r /dev/stdin' "$sandbox/$1.conf"
 }
 
 start_pipeline() {
@@ -275,10 +282,12 @@ if [[ -n $record ]]; then
 fi
 
 # One after the other: each runs nodes of its own, and the machine may be small.
-{
+if ((number == 1)); then
 	"$here/stored.sh" "$petal" && "$here/copied.sh" "$petal" &&
 		"$here/upgraded.sh" "$petal"
-} &
+else
+	"$here/stored-2.sh" "$petal"
+fi &
 stored_pid=$!
 run_alone kept &
 kept_pid=$!
@@ -286,7 +295,7 @@ run_alone rebuilt &
 rebuilt_pid=$!
 
 check_layout "$release/include"
-check_calls "$here/calls-1.txt"
+check_calls "$here/calls-$number.txt"
 start_all
 start_pipeline
 { installed_names; answered_names; } | sort -u >"$sandbox/names"
