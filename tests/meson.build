@@ -668,6 +668,17 @@ if with_tests
     endforeach
   endif
 
+  if with_fabric and with_arena and with_bench and microhttpd_dep.found() and sanitize == 'none'
+    foreach walk : ['clusters', 'embedding', 'others', 'pipelines', 'readme', 'schedulers',
+                    'sources']
+      test('pages-' + walk, find_program('apart'),
+        args: [files('pages/run.py'), walk, meson.project_build_root()],
+        suite: 'system',
+        priority: walk == 'clusters' ? 600 : 300,
+        timeout: patience * 600)
+    endforeach
+  endif
+
   if with_fabric and sanitize == 'none'
     test('slips-system', find_program('apart'),
       args: [files('system/slips.sh'), meson.project_build_root()],

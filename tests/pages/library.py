@@ -1,0 +1,92 @@
+"""The walks through docs/embedding.md."""
+
+import os
+import shutil
+
+from page import ROOT, Page
+from shell import Shell, Skipped, expect
+
+FRESH = "`./dev check installs` runs it in a fresh Debian"
+
+
+def use_install(root):
+    """Lets commands find what `meson install --destdir ROOT` has installed."""
+    packages = next(root.rglob("petalith.pc")).parent
+    programs = [str(path.parent) for path in root.rglob("bin/petal")]
+    os.environ.update(PATH=":".join([*programs, os.environ["PATH"]]),
+                      LD_LIBRARY_PATH=str(packages.parent), PKG_CONFIG_PATH=str(packages),
+                      PKG_CONFIG_SYSROOT_DIR=str(root), PKG_CONFIG_ALLOW_SYSTEM_LIBS="1")
+
+
+def programs(shell, page=None):
+    """The programs that need only the library."""
+    page = page or Page("docs/embedding.md")
+    for file in ("receive.c", "send.c", "hello.c"):
+        shell.write(file, page.block(f"/* {file}"))
+    *before, receive = page.lines("./send one two")
+    shell.do("\n".join(before))
+    shell.start(receive).says("one\ntwo\n").interrupt()
+    shell.do(page.block("cc hello.c"), "1\n2\n3\n")
+    shell.write("hello.cc", page.block("// hello.cc"))
+    shell.do(page.block("c++ -std=c++17 hello.cc") + "./hello")
+    (shell.folder / "tests").symlink_to(ROOT / "tests")
+    shell.do(page.block("07-loan.c") + "./loan")
+    shell.compile(page, "count.c")
+    shell.do("./count")
+    shell.compile(page, "repair.c")
+    shell.do("./repair", "delivered again: 1")
+
+
+def embedding(shell, embedding):
+    page, clusters = embedding, Page("docs/clusters.md")
+    page.leave("the walk `sources` runs it", "meson setup build")
+    page.leave(FRESH, "apt-get install")
+    programs(shell, page)
+
+    shell.do(clusters.block("petal init -n 3") + clusters.block("petal ring create jobs"))
+    shell.write("job.c", page.block("/* job.c"))
+    shell.do(page.block("cc job.c"))
+    shell.compile(page, "secret.c", "petalith-node")
+    shell.do("petal ring create shop --queue orders --dir petalith/a\n"
+             "petal key orders.key\n./secret petalith/a shop orders.key\npetal down")
+
+
+def checkout(folder):
+    """A git repository with the files of this work tree."""
+    if not shutil.which("git"):
+        raise Skipped("there is no git")
+    shell = Shell(folder)
+    shell.do(f"tar -C '{ROOT}' --exclude=./.git --exclude='./build*' -cf - . | tar -xf -\n"
+             "git init -qb main\ngit add .\n"
+             "git -c user.name=test -c user.email=test@localhost commit -qm copy")
+    return shell
+
+
+def subproject(shell):
+    page = Page("docs/embedding.md")
+    source = checkout(shell.folder.with_name("repository"))
+    (shell.folder / "subprojects").mkdir()
+    shell.write("subprojects/petalith.wrap",
+                page.block("[wrap-git]").replace("ADDRESS", f"file://{source.folder}"))
+    shell.write("meson.build", page.block("project('hello'"))
+    shell.write("hello.c", page.block("/* hello.c"))
+    shell.do("meson setup --force-fallback-for=petalith build >log || { tail log; false; }\n"
+             "ninja -C build hello >log || { tail log; false; }\nbuild/hello", "1\n2\n3\n")
+    return source
+
+
+def sources(shell):
+    """The library alone, from the sources. Each other part can be left out, too."""
+    os.environ["CFLAGS"] = "-O0"
+    source = subproject(shell)
+    root = shell.folder.with_name("alone")
+    source.do(f"export DESTDIR='{root}'\n{{\n"
+              f"{Page('docs/embedding.md').block('meson setup build')}}} >log || "
+              "{ tail log; false; }")
+    expect(not list(root.rglob("petald")), "the library without petald")
+    for number, options in enumerate(["-Dofi=disabled",
+                                      "-During=disabled -Darena=disabled -Dmetrics=disabled"]):
+        source.do(f"meson setup build-{number} {options} -Dpeers=disabled >log || "
+                  "{ tail log; false; }")
+    use_install(root)
+    programs(Shell(shell.folder.with_name("programs")))

@@ -1,0 +1,115 @@
+"""The walks through the pages that need one host."""
+
+import collections
+import re
+import shutil
+
+from library import FRESH
+from page import ROOT
+from shell import Shell, expect
+
+MEASURES = "it measures for minutes; other tests run each bench program"
+
+
+def words_of(text):
+    return sorted(" ".join(line.split()) for line in text.splitlines())
+
+
+def shows(said, page, words):
+    """The output has the lines that the page shows, perhaps in another order."""
+    shown = page.block(words, "text")
+    expect(words_of(said) == words_of(shown), f"what {page.name} shows:\n{shown}")
+
+
+def readme(shell, README):
+    page = README
+    page.leave("`./dev check debian12` runs it in a fresh Debian", "./dev run")
+
+    shell.write("receive.c", page.block("/* receive.c"))
+    install, compiles = page.lines("cc receive.c")
+    expect(install.startswith("meson install"), f"the install first: {FRESH}")
+    shell.do(compiles)
+
+    shutil.copy(ROOT / "README.md", shell.folder)
+    shell.write("words.pipeline", page.block("# words.pipeline"))
+    run, *others = page.lines("petal run words.pipeline")
+    job = shell.pipeline(run)
+    word, count = collections.Counter(re.findall("[a-zA-Z]+", page.text)).most_common(1)[0]
+    shell.do("\n".join(others), f" {count} {word}\n")
+    job.interrupt()
+
+    shell.do(page.block("petal init -n 3"))
+    shell.until("petal --dir petalith/c")
+    shell.do("petal down")
+
+
+def first_pipeline(shell, page):
+    shell.write("words.pipeline", page.block("[worker split]"))
+    job = shell.pipeline(page.block("petal run words.pipeline"))
+    shows(shell.do(page.block("to be or not to be")), page, "2 messages done")
+    job.interrupt()
+    shell.do("rm -r words.pipeline.petals")
+
+
+def workers(shell, page):
+    shell.write("price.py", page.block("prices = "))
+    shell.do(page.inline("chmod +x price.py"))
+    shell.write("orders.pipeline", page.block("command = ./price.py"))
+    job = shell.pipeline(page.inline("petal run orders.pipeline"))
+    shows(shell.do(page.block("cake 1")), page, "3 messages done")
+    shell.do(page.block("petal take orders.pipeline dead"), "3 tries: exit status 1", "cake 1\n")
+    shell.do(page.block("--back"))
+    shell.do(page.block("--key ada"))
+    shell.do("petal take --follow --count 4 orders.pipeline bills", "tea 3\n", "tea 12\n")
+    shell.do(page.block("--delay 3000"))
+    shell.do("petal take --follow --count 1 orders.pipeline bills", "tea 3\n")
+    job.interrupt()
+    shell.do("rm -r orders.pipeline.petals")
+
+
+def sealed(shell, page):
+    plain = page.block("command = ./price.py")
+    shell.do(page.block("petal key orders.key"))
+    shell.do(page.block("petal key --signer"))
+    shell.write("orders.pipeline", plain)
+    shell.add("orders.pipeline", page.block("signers = orders.signers"))
+    job = shell.pipeline("petal run orders.pipeline")
+    shell.do(page.block("petal key --add"))
+    shell.do(page.block("--sign shop.key"))
+    # The worker gets the text, which is no order.
+    shell.until("petal take orders.pipeline dead | grep .")
+    shell.do("petal take orders.pipeline dead", "exit status 1", "one tea")
+    job.interrupt()
+    shell.do("rm -r orders.pipeline.petals")
+
+
+def without_workers(shell, page):
+    shell.write("jobs.pipeline", page.block("known_ids = 1000"))
+    job = shell.pipeline("petal run jobs.pipeline")
+    shows(shell.do(page.block("--id monday")), page, "3 duplicates")
+    shell.do(page.block("--follow --count 1 jobs.pipeline"), "1\n")
+    job.interrupt()
+    shell.do("sed -i 's/^queues = .*/&, more/' jobs.pipeline")
+    job = shell.pipeline(page.block("--add-queues"))
+    shell.do("echo new | petal put jobs.pipeline more\npetal take jobs.pipeline jobs", "2\n3\n")
+    job.interrupt()
+
+
+def pipelines(shell, pipelines):
+    for part in (first_pipeline, workers, sealed, without_workers):
+        part(shell, pipelines)
+
+
+def others(shell, architecture, guarantees, latency, performance, rdma, **_):
+    shows(Shell(ROOT).do(architecture.block("grep -r")), architecture, "DOC: place")
+    shell.do(guarantees.block("petal demo"))
+
+    shell.do(latency.block("before.jsonl") + "grep -c petal-doorbell before.jsonl")
+    latency.leave(MEASURES, "--wait spin")
+    performance.leave(MEASURES, "petal bench --report")
+    shell.write("misses.c", performance.block("/* misses.c"))
+    compiles, counts = performance.lines("cc -O2 misses.c")
+    shell.do(f"{compiles}\n{counts[counts.index('./misses'):]}")
+
+    rdma.leave("it needs an adapter; `./dev prove rdma` has guests with soft-RoCE",
+               "--provider verbs", "rdma link add", "arp_ignore")
