@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #include <jansson.h>
 
@@ -19,6 +20,9 @@
 #include "shm/clock.h"
 #include "shm/error.h"
 
+#define FORMER_NS \
+	PETAL_S(10) /* how long a replaced member may take to come back */
+#define AGAIN_NS PETAL_MS(200)
 #define OPEN_NS PETAL_S(30) /* how long to wait until it is */
 
 struct recover {
@@ -102,18 +106,37 @@ static int64_t next_epoch(struct petal_node *node, const char *name)
 	return epoch + was_open;
 }
 
+/* Sends the request, and again while a replaced member comes back. */
+static int request(const struct recover *call, struct petal_node *node,
+		   int64_t *ret_epoch, json_t **ret_answer)
+{
+	const struct timespec pause = petal_clock_timespec(AGAIN_NS);
+	uint64_t end_ns = petal_clock_now_ns() + FORMER_NS;
+	json_t *object = json_pack("{s:s, s:s, s:b}", "op", "ring-recover",
+				   "name", call->ring, "accept_loss",
+				   call->accept_loss);
+	int err = object == NULL ? -EINVAL : -EINPROGRESS;
+
+	for (unsigned n = 0;
+	     err == -EINPROGRESS && petal_clock_now_ns() < end_ns; n++) {
+		if (n == 1)
+			fprintf(stderr, "petal recover: ring '%s': %s\n",
+				call->ring, node->error);
+		if (n > 0)
+			nanosleep(&pause, NULL);
+		*ret_epoch = next_epoch(node, call->ring);
+		err = petal_node_request(node, object, NULL, 0, ret_answer);
+	}
+	json_decref(object);
+	return err;
+}
+
 static int ask(const struct recover *call, struct petal_node *node)
 {
-	int64_t epoch = next_epoch(node, call->ring);
-	json_t *request, *answer, *ring;
-	int err;
+	json_t *answer = NULL, *ring;
+	int64_t epoch = 0;
+	int err = request(call, node, &epoch, &answer);
 
-	request = json_pack("{s:s, s:s, s:b}", "op", "ring-recover", "name",
-			    call->ring, "accept_loss", call->accept_loss);
-	err = request == NULL
-		      ? -EINVAL
-		      : petal_node_request(node, request, NULL, 0, &answer);
-	json_decref(request);
 	if (err < 0) {
 		fprintf(stderr, "petal recover: ring '%s': %s\n", call->ring,
 			node->error[0] != '\0' ? node->error

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * petal replace: of each ring whose primary is here, another node in the place
- * of a member; then wait until that one is in.
+ * of a member; then wait until that one has the log in memory and on disk.
  */
 #include <errno.h>
 #include <getopt.h>
@@ -10,23 +10,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include <jansson.h>
 
 #include "fabric/cli/ask.h"
 #include "fabric/cli/cli.h"
 #include "fabric/cli/option.h"
-#include "fabric/cli/patience.h"
-#include "shm/clock.h"
+#include "fabric/cli/reshape.h"
 #include "shm/error.h"
 #include "topology/member.h"
 
-#define WAIT_NS PETAL_S(120)
-#define LOOK_US 50000
-
 struct replace {
-	struct petal_node node;
+	struct cli_reshape reshape;
 	const char *dir;
 	json_int_t from, to;
 };
@@ -104,53 +99,34 @@ static int request(struct replace *r, const char *name)
 	json_t *object = json_pack("{s:s, s:s, s:I, s:I}", "op", "ring-replace",
 				   "name", name, "from", r->from, "to", r->to);
 	json_t *answer = NULL;
-	int err = petal_node_request(&r->node, object, NULL, 0, &answer);
+	int err =
+		petal_node_request(&r->reshape.node, object, NULL, 0, &answer);
 
 	json_decref(object);
 	if (err == 0)
 		json_decref(answer);
 	else
 		fprintf(stderr, "petal: ring '%s': %s\n", name,
-			r->node.error[0] != '\0' ? r->node.error
-						 : petal_strerror(err));
+			r->reshape.node.error[0] != '\0' ? r->reshape.node.error
+							 : petal_strerror(err));
 	return err;
-}
-
-/* Of one ring: 1 when the new member is in, 0 not yet. */
-static int is_in(struct replace *r, const char *name, int64_t *ret_epoch)
-{
-	json_t *ring = cli_ask_ring(&r->node, name);
-	const char *state = state_of(ring, r->to);
-	int in = state != NULL && strcmp(state, "in") == 0;
-
-	*ret_epoch = json_integer_value(json_object_get(ring, "epoch"));
-	json_decref(ring);
-	return in;
 }
 
 static int await(struct replace *r, const char *name)
 {
-	uint64_t end_ns = petal_clock_now_ns() + WAIT_NS;
-	int64_t epoch = 0;
-	int in = 0;
+	json_t *ring;
 
-	while (in == 0 && petal_clock_now_ns() < end_ns) {
-		usleep(LOOK_US);
-		in = is_in(r, name, &epoch);
-	}
-	if (in == 1) {
-		printf("ring %s: node %" JSON_INTEGER_FORMAT " has replaced "
-		       "node %" JSON_INTEGER_FORMAT " since epoch %" PRId64
-		       "\n",
-		       name, r->to, r->from, epoch);
-		return 0;
-	}
-	fprintf(stderr,
-		"petal: ring '%s': the new member has not caught up within %u "
-		"s: petal rings shows whether petald goes on, and petald's "
-		"log says why not\n",
-		name, (unsigned)(WAIT_NS / PETAL_S(1)));
-	return 1;
+	if (cli_reshape_await(&r->reshape, name, (uint32_t)r->from,
+			      (uint32_t)r->to) < 0)
+		return 1;
+	ring = cli_ask_ring(&r->reshape.node, name);
+	printf("ring %s: node %" JSON_INTEGER_FORMAT " has replaced "
+	       "node %" JSON_INTEGER_FORMAT " since epoch %" JSON_INTEGER_FORMAT
+	       "\n",
+	       name, r->to, r->from,
+	       json_integer_value(json_object_get(ring, "epoch")));
+	json_decref(ring);
+	return 0;
 }
 
 /* The exit code. */
@@ -168,25 +144,19 @@ static int replace_in(struct replace *r, const json_t *ring)
 
 static int replace_all(struct replace *r)
 {
-	json_t *answer, *ring;
+	const json_t *ring;
 	unsigned met = 0;
 	int code = 0;
 	size_t i;
-	int err = petal_ring_list(&r->node, &answer);
 
-	if (err < 0) {
-		fprintf(stderr, "petal: petald does not answer: %s\n",
-			petal_strerror(err));
-		return 1;
-	}
-	json_array_foreach (json_object_get(answer, "rings"), i, ring) {
+	json_array_foreach (json_object_get(r->reshape.status, "rings"), i,
+			    ring) {
 		if (name_of(ring) == NULL || state_of(ring, r->from) == NULL)
 			continue;
 		met++;
 		if (replace_in(r, ring) != 0)
 			code = 1;
 	}
-	json_decref(answer);
 	if (met == 0)
 		printf("node %" JSON_INTEGER_FORMAT " is a member of no ring\n",
 		       r->from);
@@ -195,18 +165,14 @@ static int replace_all(struct replace *r)
 
 int cli_replace(int argc, char **argv)
 {
-	struct cli_patience patience;
 	struct replace r;
 	int code = read_options(argc, argv, &r);
 
 	if (code >= 0)
 		return code;
-	cli_patience_begin(&patience, r.dir);
-	code = cli_ask_attach(r.dir, &r.node);
-	cli_patience_end(&patience);
-	if (code < 0)
+	if (cli_reshape_open(r.dir, &r.reshape) < 0)
 		return 1;
 	code = replace_all(&r);
-	petal_node_detach(&r.node);
+	cli_reshape_close(&r.reshape);
 	return code;
 }

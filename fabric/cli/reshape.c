@@ -16,6 +16,8 @@
 
 #define LOOK_NS PETAL_MS(10)
 #define AWAY_NS PETAL_MS(1500) /* a node may come back within this time */
+#define DISK_NS \
+	PETAL_S(20) /* a disk that hangs may come back within this time */
 #define SAY_NS PETAL_S(2)
 #define BEGIN_NS PETAL_S(15) /* the longest wait until a change begins */
 #define END_NS PETAL_S(300)  /* and until it ends */
@@ -150,33 +152,45 @@ __attribute__((format(printf, 2, 3))) static int tell(const char *ring,
 	return -ECANCELED;
 }
 
-static bool is_worth_repeating(int err, uint64_t waited_ns)
+/* @lasted_ns: for how long the answers have had this error */
+static bool is_worth_repeating(int err, uint64_t lasted_ns, bool has_begun)
 {
 	/* A busy node may be missed for a moment. */
 	if (err == -EHOSTDOWN)
-		return waited_ns < AWAY_NS;
+		return lasted_ns < AWAY_NS;
+	if (err == -PETAL_EDISK)
+		return has_begun && lasted_ns < DISK_NS;
 	return err == 0 || err == -EAGAIN;
 }
 
-/* Repeats a request until the ring has its state. Takes the reference to it. */
-static int insist(struct cli_reshape *r, const char *ring, json_t *request)
+/*
+ * Repeats a request until the ring has its state. Takes the reference to it.
+ *
+ * @begins: how often the change was begun before
+ */
+static int insist(struct cli_reshape *r, const char *ring, unsigned begins,
+		  json_t *request)
 {
 	const struct timespec pause = petal_clock_timespec(LOOK_NS);
 	uint64_t begin_ns = petal_clock_now_ns(), waited_ns = 0;
-	unsigned begins = 0;
+	uint64_t changed_ns = 0; /* waited_ns at the last new outcome */
 	json_int_t epoch;
 	bool said = false, done = false;
-	int err;
+	int err = 0;
 
 	do {
 		json_t *answer = NULL;
+		int before = err;
 
 		err = ask(r, json_incref(request), &answer);
 		done = json_is_true(json_object_get(answer, "done"));
 		epoch = number(answer, "epoch");
 		json_decref(answer);
 		waited_ns = petal_clock_now_ns() - begin_ns;
-		if (done || !is_worth_repeating(err, waited_ns))
+		if (err != before)
+			changed_ns = waited_ns;
+		if (done || !is_worth_repeating(err, waited_ns - changed_ns,
+						begins > 0))
 			break;
 		begins += err == 0;
 		if (err < 0 && !said && waited_ns > SAY_NS) {
@@ -197,6 +211,12 @@ static int insist(struct cli_reshape *r, const char *ring, json_t *request)
 			    "the change was begun %u times, and did not "
 			    "succeed: the primary's log says why",
 			    begins);
+	if (err == -EAGAIN && begins > 0)
+		return tell(
+			ring,
+			"the change is not complete after %u s, because %s: it goes on, "
+			"and petal rings ends with 0 when it is complete",
+			(unsigned)(END_NS / PETAL_S(1)), reason(r, err));
 	if (err == -EAGAIN)
 		return tell(ring, "%s: try again later", reason(r, err));
 	return tell(ring, "%s", reason(r, err));
@@ -204,14 +224,14 @@ static int insist(struct cli_reshape *r, const char *ring, json_t *request)
 
 int cli_reshape_size(struct cli_reshape *r, const char *ring, uint64_t bytes)
 {
-	return insist(r, ring,
+	return insist(r, ring, 0,
 		      json_pack("{s:s, s:s, s:I}", "op", "ring-resize", "name",
 				ring, "data_bytes", (json_int_t)bytes));
 }
 
 int cli_reshape_primary(struct cli_reshape *r, const char *ring, uint32_t node)
 {
-	return insist(r, ring,
+	return insist(r, ring, 0,
 		      json_pack("{s:s, s:s, s:i}", "op", "ring-move", "name",
 				ring, "primary", (int)node));
 }
@@ -223,6 +243,20 @@ static bool is_member(const json_t *ring, uint32_t node)
 
 	json_array_foreach (json_object_get(ring, "members"), i, member) {
 		if (number(member, "node") == node)
+			return true;
+	}
+	return false;
+}
+
+/* Whether an earlier command has begun this move. */
+static bool is_under_way(const json_t *ring, uint32_t from, uint32_t to)
+{
+	const json_t *member;
+	size_t i;
+
+	json_array_foreach (json_object_get(ring, "members"), i, member) {
+		if (number(member, "node") == to &&
+		    number(member, "follows") == from)
 			return true;
 	}
 	return false;
@@ -326,21 +360,32 @@ static uint32_t other_member(struct cli_reshape *r, const json_t *ring,
 	return other;
 }
 
+static json_t *move_request(const char *name, uint32_t from, uint32_t to)
+{
+	return json_pack("{s:s, s:s, s:i, s:i}", "op", "ring-move", "name",
+			 name, "from", (int)from, "to", (int)to);
+}
+
+int cli_reshape_await(struct cli_reshape *r, const char *name, uint32_t from,
+		      uint32_t to)
+{
+	return insist(r, name, 1, move_request(name, from, to));
+}
+
 int cli_reshape_copy(struct cli_reshape *r, const char *name, uint32_t from,
 		     uint32_t to)
 {
 	json_t *ring = cli_ask_ring(&r->node, name);
 	bool leads = number(ring, "primary") == from;
-	int err = ring == NULL ? tell(name, "there is no such ring")
-			       : check_copy(r, ring, from, to);
+	bool has_begun = is_under_way(ring, from, to);
+	int err = ring == NULL ? tell(name, "there is no such ring") : 0;
 
+	if (err == 0 && !has_begun)
+		err = check_copy(r, ring, from, to);
 	if (err == 0 && leads)
 		err = cli_reshape_primary(r, name, other_member(r, ring, from));
 	json_decref(ring);
 	if (err == 0)
-		err = insist(r, name,
-			     json_pack("{s:s, s:s, s:i, s:i}", "op",
-				       "ring-move", "name", name, "from",
-				       (int)from, "to", (int)to));
+		err = insist(r, name, has_begun, move_request(name, from, to));
 	return err == 0 && leads ? cli_reshape_primary(r, name, to) : err;
 }

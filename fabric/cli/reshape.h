@@ -44,4 +44,8 @@ int cli_reshape_primary(struct cli_reshape *reshape, const char *ring,
 int cli_reshape_copy(struct cli_reshape *reshape, const char *ring,
 		     uint32_t from, uint32_t to);
 
+/* Waits until a replacement that has begun is complete: @to has the log in memory and on disk. */
+int cli_reshape_await(struct cli_reshape *reshape, const char *ring,
+		      uint32_t from, uint32_t to);
+
 #endif

@@ -380,7 +380,7 @@ bool daemon_disks_forget(struct daemon *d, uint64_t id)
 	 * The ring goes on without this node, which may become a member again.
 	 * This old log must not speak then.
 	 */
-	if (tie == DAEMON_TIE_LOST && !silence(d, id, disk->runs.highest))
+	if (tie != DAEMON_TIE_NONE && !silence(d, id, disk->runs.highest))
 		return false;
 	/*
 	 * The journal keeps the records for a while, and the next start has to

@@ -17,6 +17,7 @@
 
 #include "fabric/config/host.h"
 #include "fabric/daemon/clients.h"
+#include "fabric/daemon/former.h"
 #include "fabric/daemon/nodes.h"
 #include "fabric/daemon/place.h"
 #include "fabric/daemon/recover.h"
@@ -345,10 +346,12 @@ void daemon_enrol_move(struct daemon *d, struct daemon_client *client,
 		propose(d, client, &list, version, node.member.node);
 }
 
+/* A former member counts, because the ring may still need its copy. */
 static bool has_member(const struct daemon_ring *ring, uint32_t node)
 {
 	return daemon_slots_is_current(ring) &&
-	       petal_ring_config_member(&ring->config, node) >= 0;
+	       (petal_ring_config_member(&ring->config, node) >= 0 ||
+		daemon_former_find(&ring->config, node) >= 0);
 }
 
 /*
@@ -389,6 +392,8 @@ static void vacate(struct daemon *d, uint32_t node)
 static const char *say_obstacle(struct daemon *d,
 				const struct daemon_ring *ring, uint32_t node)
 {
+	if (daemon_former_find(&ring->config, node) >= 0)
+		return "its copy is needed until the new member has the log on its disk";
 	if (daemon_place_spare(d, &ring->config, node) == 0)
 		return "no other node is up in a failure domain of its own: "
 		       "start one, or add one";

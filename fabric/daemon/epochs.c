@@ -36,6 +36,7 @@
 #include <unistd.h>
 
 #include "fabric/daemon/disks.h"
+#include "fabric/daemon/former.h"
 #include "fabric/daemon/gateway.h"
 #include "fabric/daemon/had.h"
 #include "fabric/daemon/intake.h"
@@ -297,6 +298,8 @@ static void shut_deposed_out(struct daemon_ring *ring, uint32_t heir)
 void daemon_epochs_fence(struct daemon_ring *ring, uint32_t heir)
 {
 	shut_deposed_out(ring, heir);
+	if (ring->retains && ring->older != NULL)
+		ring = ring->older;
 	if (ring->role == DAEMON_PRIMARY) {
 		petal_primary_depose(&ring->primary);
 		daemon_ports_signal_all(ring);
@@ -500,6 +503,8 @@ static int recall(struct daemon_ring *ring)
 	older->older = NULL;
 	older->role = DAEMON_BACKUP;
 	older->superseded = true;
+	if (ring->retains)
+		strcpy(older->config.disks[older->self], d->disk);
 	older->config.data_bytes = daemon_restore_bytes(d, &ring->config);
 	/* A backup keeps no ids, and a smaller ring may not allow so many. */
 	for (unsigned i = 0; i < older->config.queue_count; i++)
@@ -510,7 +515,7 @@ static int recall(struct daemon_ring *ring)
 		return err;
 	}
 	/* No other node writes there, and the epoch goes on in @ring. */
-	if (ring->role == DAEMON_BACKUP) {
+	if (ring->role == DAEMON_BACKUP || ring->retains) {
 		unregister(older);
 		older->said_closed = true;
 	}
@@ -525,7 +530,18 @@ static int recall(struct daemon_ring *ring)
 	return 0;
 }
 
-/* Lets a former primary speak by its disk, or notes that this has to wait. */
+/* Whether the registry names this node's journal, as that of a member or of a former member. */
+static bool is_disk_named(const struct daemon_ring *ring)
+{
+	const struct daemon *d = ring->daemon;
+	int i = daemon_former_find(&ring->config, d->config.self);
+
+	return i < 0 ? strcmp(ring->config.disks[ring->self], d->disk) == 0
+		     : daemon_former_has_disk(&ring->config, (unsigned)i,
+					      d->disk);
+}
+
+/* Lets a former primary or member speak by its disk, or notes that this has to wait. */
 static void recall_lost(struct daemon_ring *lost)
 {
 	struct daemon *d = lost->daemon;
@@ -533,7 +549,7 @@ static void recall_lost(struct daemon_ring *lost)
 	/*
 	 * The disk may get its vote later, because our registry may be behind.
 	 */
-	if (strcmp(lost->config.disks[lost->self], d->disk) != 0)
+	if (!is_disk_named(lost))
 		return;
 	lost->unread = recall(lost) < 0;
 	if (lost->unread)
@@ -552,7 +568,7 @@ static bool take_kept(struct daemon_ring *ring)
 	struct daemon *d = ring->daemon;
 	struct daemon_ring *older;
 
-	if (ring->role == DAEMON_NOT_MEMBER) {
+	if (ring->role == DAEMON_NOT_MEMBER && !ring->retains) {
 		daemon_keep_discard(d, ring->config.id);
 		return true;
 	}
@@ -568,7 +584,7 @@ static bool take_kept(struct daemon_ring *ring)
 	older->said_closed = true; /* no other node writes there */
 	daemon_keep_take(d, older);
 	ring->older = older;
-	if (ring->role != DAEMON_BACKUP)
+	if (ring->role != DAEMON_BACKUP && !ring->retains)
 		ring->role = DAEMON_LOST;
 	return true;
 }
@@ -652,6 +668,7 @@ static void open_ring(struct daemon *d, const struct petal_ring_config *config,
 		stay(older);
 		return;
 	}
+	ring->retains = daemon_former_find(config, d->config.self) >= 0;
 	if (kept_epoch > 0 && !take_kept(ring))
 		return;
 	if (ring->role == DAEMON_PRIMARY) {
@@ -675,9 +692,9 @@ static void open_ring(struct daemon *d, const struct petal_ring_config *config,
 		open_failed(ring, err);
 	else if (has_log(ring))
 		spare_members(ring);
-	if (ring->role == DAEMON_NOT_MEMBER)
+	if (ring->role == DAEMON_NOT_MEMBER && !ring->retains)
 		daemon_epochs_drop_older(ring); /* this node was replaced */
-	if (ring->role != DAEMON_LOST)
+	if (ring->role != DAEMON_LOST && !ring->retains)
 		return;
 	if (ring->older == NULL)
 		recall_lost(ring);
@@ -742,7 +759,11 @@ static void supersede(struct daemon *d, struct daemon_ring *ring,
 	/*
 	 * The registry may have given this disk a vote that we did not know of.
 	 */
-	strcpy(ring->config.disks[ring->self], config->disks[ring->self]);
+	if (config->members[ring->self] == d->config.self)
+		strcpy(ring->config.disks[ring->self],
+		       config->disks[ring->self]);
+	else if (daemon_former_has_disk(config, ring->self, d->disk))
+		strcpy(ring->config.disks[ring->self], d->disk);
 	speaker = daemon_epochs_speaker(ring);
 	ring->superseded = true;
 	if (speaker == ring) {
@@ -974,7 +995,8 @@ static bool journal_let_go(struct daemon *d, struct daemon_ring *ring)
 	 * If this node is still a member, the slot of the later epoch takes
 	 * over the journal.
 	 */
-	if (later != NULL && later->role != DAEMON_NOT_MEMBER)
+	if (later != NULL &&
+	    (later->role != DAEMON_NOT_MEMBER || later->retains))
 		return !ring->journaling;
 	/*
 	 * The later epoch may not be open yet, so the records stay on the disk.

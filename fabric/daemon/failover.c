@@ -22,6 +22,7 @@
 
 #include "fabric/daemon/end.h"
 #include "fabric/daemon/epochs.h"
+#include "fabric/daemon/former.h"
 #include "fabric/daemon/mend.h"
 #include "fabric/daemon/opens.h"
 #include "fabric/daemon/out.h"
@@ -38,7 +39,9 @@
 #define CALL_NS PETAL_MS(100)
 #define LOST_SAID_NS PETAL_S(2)
 #define RETRY_NS PETAL_S(1) /* for an heir without memory for the ring */
-#define STARVED_STALLS 10   /* times stall_ns, for a producer without a CPU */
+/* The members get so long to recover a ring without its former member. */
+#define FORMER_NS (PETAL_FAILOVER_COLD_NS + PETAL_S(1))
+#define STARVED_STALLS 10 /* times stall_ns, for a producer without a CPU */
 
 /*
  * The epoch is recovered from disks, so all memory begins anew. Each member
@@ -87,21 +90,13 @@ static void take_heir(const struct daemon_ring *ring,
 		       ring->daemon->peers[config->primary].inc);
 }
 
-static void next_epoch(struct petal_ring_config *config)
-{
-	/* This epoch was never opened, so the next one has the same loss. */
-	if (config->recovering && config->loss.epoch == config->epoch)
-		config->loss.epoch++;
-	config->epoch++;
-}
-
 /* F1: proposes the next epoch to the registry. */
 static void propose_from(struct daemon_ring *ring, uint32_t primary,
 			 enum petal_ring_config_source source)
 {
 	struct petal_ring_config config = ring->config;
 
-	next_epoch(&config);
+	daemon_propose_next(&config);
 	config.primary = primary;
 	config.recovering = true;
 	config.source = source;
@@ -123,6 +118,23 @@ static void propose_from(struct daemon_ring *ring, uint32_t primary,
 static void propose_epoch(struct daemon_ring *ring, uint32_t primary)
 {
 	propose_from(ring, primary, ring->config.source);
+}
+
+/*
+ * Gives a former member its place back, if the ring stays without a primary (former.h). The usual
+ * failover follows. Returns whether an epoch was proposed.
+ */
+static bool propose_former(struct daemon *d, struct daemon_ring *ring)
+{
+	int i;
+
+	if (ring->swapping ||
+	    d->now_ns < ring->failover.suspected_ns + FORMER_NS)
+		return false;
+	i = daemon_former_ready(d, &ring->config);
+	if (i >= 0)
+		daemon_propose_former(ring, (unsigned)i);
+	return i >= 0;
 }
 
 /* F5: opens the epoch, and tells the registry where the older epochs end. */
@@ -269,6 +281,8 @@ static void step_member(struct daemon *d, struct daemon_ring *ring)
 	weigh_members(ring);
 	is_late = daemon_voices_is_late(ring) && !ring->accept_loss;
 	tell_suspicion(d, ring, speaker, is_late);
+	if (propose_former(d, ring))
+		return;
 	if (speaker == NULL && ring->accept_loss)
 		propose_chosen(ring);
 	if (speaker == NULL || is_late || ring->swapping)
@@ -545,7 +559,7 @@ static bool take_size_back(struct daemon_ring *ring, int err)
 	/* The next request for this size is refused: see reshape.c. */
 	ring->reshape.data_bytes = ring->config.data_bytes;
 	ring->reshape.lacks = err == -ENOMEM ? config.primary : 0;
-	next_epoch(&config);
+	daemon_propose_next(&config);
 	daemon_propose(ring, &config);
 	return true;
 }
@@ -642,7 +656,7 @@ static void wait_as_heir(struct daemon *d, struct daemon_ring *ring)
 	uint64_t end_ns = ring->failover.suspected_ns + PETAL_FAILOVER_COLD_NS;
 
 	tell_fence(d, ring);
-	if (ring->swapping)
+	if (ring->swapping || propose_former(d, ring))
 		return;
 	if (ring->accept_loss)
 		propose_chosen(ring);

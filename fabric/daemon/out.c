@@ -28,6 +28,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "fabric/daemon/former.h"
 #include "fabric/daemon/place.h"
 #include "fabric/daemon/propose.h"
 #include "fabric/daemon/replace.h"
@@ -144,9 +145,9 @@ static int first_to_leave(const struct daemon *d,
 
 /*
  * Replaces only one member at a time. The missing members may be alive behind a
- * network failure, with all records, and a member that hears of its replacement
- * drops its log. If this node were lost before the new member has everything,
- * no log would be left.
+ * network failure, with all records. Before release 0.3.0, a member that hears
+ * of its replacement drops its log. If this node were lost before the new
+ * member has everything, no log would be left.
  */
 static void leave_one(struct daemon *d, struct petal_ring_config *config)
 {
@@ -154,11 +155,8 @@ static void leave_one(struct daemon *d, struct petal_ring_config *config)
 	uint32_t spare =
 		i < 0 ? 0 : daemon_place_spare(d, config, config->members[i]);
 
-	if (spare == 0)
-		return;
-	config->members[i] = spare;
-	strcpy(config->incs[i], DAEMON_NO_INCARNATION);
-	strcpy(config->disks[i], DAEMON_NO_INCARNATION);
+	if (spare != 0)
+		daemon_former_replace(d, config, (unsigned)i, spare);
 }
 
 void daemon_out_leave(struct daemon *d, struct petal_ring_config *config)

@@ -284,8 +284,21 @@ static void admitted(struct daemon *d, const struct daemon_swap *swap,
 }
 
 /*
- * Asks the registry to name the present memory of a member, so that the member
- * counts (I10).
+ * Whether a member has a new journal that does not have the log yet. Its memory waits for it, so
+ * that no level counts a disk which a recovery cannot use. See also former.h.
+ */
+static bool awaits_disk(const struct daemon_ring *ring, unsigned i)
+{
+	const struct petal_primary_member *member = &ring->primary.members[i];
+	const char *disk = ring->daemon->peers[ring->config.members[i]].disk;
+
+	return !member->disk_failed && member->disk_pos < member->joined_pos &&
+	       strcmp(disk, ring->config.disks[i]) != 0;
+}
+
+/*
+ * Asks the registry to name the present memory and disk of a member, so that
+ * the member counts (I10).
  */
 static void port_admit(void *self, unsigned member)
 {
@@ -301,12 +314,16 @@ static void port_admit(void *self, unsigned member)
 	 * The epoch has to open first. Two changes of the registry's value at a
 	 * time would collide.
 	 */
-	if (config.recovering && !daemon_voices_needs_more(ring) &&
-	    has_voter(ring)) {
+	if (awaits_disk(ring, member) ||
+	    (config.recovering && !daemon_voices_needs_more(ring) &&
+	     has_voter(ring))) {
 		ring->primary.members[member].asked = false;
 		return;
 	}
 	strcpy(config.incs[member], d->peers[config.members[member]].inc);
+	if (!ring->primary.members[member].disk_failed)
+		strcpy(config.disks[member],
+		       d->peers[config.members[member]].disk);
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", config.name);
 	object = petal_ring_config_json(&config);
 	text = json_dumps(object, JSON_COMPACT);

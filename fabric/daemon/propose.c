@@ -10,6 +10,8 @@
 #include <string.h>
 
 #include "fabric/daemon/epochs.h"
+#include "fabric/daemon/former.h"
+#include "fabric/daemon/say.h"
 #include "fabric/daemon/swaps.h"
 #include "fabric/daemon/voices.h"
 
@@ -64,6 +66,42 @@ void daemon_propose(struct daemon_ring *ring,
 	/* If no swap is free, the next step tries again. */
 	if (daemon_propose_draft(ring, config) != NULL)
 		daemon_swaps_step(ring->daemon);
+}
+
+void daemon_propose_next(struct petal_ring_config *config)
+{
+	/* This epoch was never opened, so the next one has the same loss. */
+	if (config->recovering && config->loss.epoch == config->epoch)
+		config->loss.epoch++;
+	config->epoch++;
+}
+
+static void former_swapped(struct daemon *d, const struct daemon_swap *swap,
+			   int status)
+{
+	if (status == 0)
+		daemon_say(
+			DAEMON_NOTICE,
+			"ring '%s' lost its primary while a member was replaced, so its "
+			"former member comes back with the copy that it has kept",
+			swap->key + strlen(PETAL_RING_CONFIG_PREFIX));
+	daemon_propose_swapped(d, swap, status);
+}
+
+void daemon_propose_former(struct daemon_ring *ring, unsigned i)
+{
+	struct petal_ring_config config = ring->config;
+	struct daemon_swap *swap;
+
+	daemon_propose_next(&config);
+	config.recovering = true;
+	daemon_former_replace(ring->daemon, &config, i,
+			      daemon_former_of(&config, i));
+	swap = daemon_propose_draft(ring, &config);
+	if (swap == NULL)
+		return;
+	swap->done = former_swapped;
+	daemon_swaps_step(ring->daemon);
 }
 
 /*

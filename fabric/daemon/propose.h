@@ -17,6 +17,12 @@ daemon_propose_draft(struct daemon_ring *ring,
 void daemon_propose(struct daemon_ring *ring,
 		    const struct petal_ring_config *config);
 
+/* Moves a configuration on to the next epoch. */
+void daemon_propose_next(struct petal_ring_config *config);
+
+/* Proposes an epoch in which the former member of the place @i is a member again. */
+void daemon_propose_former(struct daemon_ring *ring, unsigned i);
+
 /* The swap is over. This node begins the ring's new epoch or state. */
 void daemon_propose_swapped(struct daemon *d, const struct daemon_swap *swap,
 			    int status);

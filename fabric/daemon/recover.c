@@ -12,6 +12,8 @@
 
 #include "fabric/daemon/end.h"
 #include "fabric/daemon/epochs.h"
+#include "fabric/daemon/former.h"
+#include "fabric/daemon/propose.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/voices.h"
 #include "shm/error.h"
@@ -179,6 +181,69 @@ static void describe_chosen(const struct daemon_ring *ring, int chosen,
 		 node, lsn, words);
 }
 
+static void say_no_log(const struct daemon_ring *ring, char *message,
+		       size_t room)
+{
+	size_t length = (size_t)snprintf(
+		message, room,
+		"no member that is up has the ring on its disk: "
+		"start one that has");
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS && length < room; i++) {
+		uint32_t former = daemon_former_of(&ring->config, i);
+
+		if (former != 0)
+			length += (size_t)snprintf(
+				message + length, room - length,
+				", or node %" PRIu32
+				", which was replaced and keeps its copy",
+				former);
+	}
+}
+
+/*
+ * Brings a former member back first, because its log may be the best one. A former member cannot
+ * tell whether the ring is down or only its own network. So it comes back on an operator's word.
+ *
+ * Return: 0 if there is no such member; or a failure, which @message explains.
+ */
+static int recall_former(struct daemon *d, struct daemon_ring *ring,
+			 bool accept_loss, char *message, size_t room)
+{
+	int i = daemon_former_ready(d, &ring->config);
+	bool is_waiting = ring->role == DAEMON_HEIR ||
+			  (ring->role != DAEMON_PRIMARY &&
+			   daemon_voices_misses_primary(d, ring));
+
+	if (ring->retains && ring->older != NULL)
+		i = daemon_former_find(&ring->config, d->config.self);
+	else if (ring->role == DAEMON_NOT_MEMBER)
+		return 0;
+	if (i < 0 || !is_waiting)
+		return 0;
+	for (unsigned n = 0; ring->retains && n < PETAL_LOG_MEMBERS; n++) {
+		/* That member has the better view. */
+		if (d->peers[ring->config.members[n]].up &&
+		    daemon_former_ready(d, &ring->config) < 0)
+			return 0;
+	}
+	if (ring->retains && !accept_loss) {
+		snprintf(message, room,
+			 "this node was replaced, and keeps its copy: the "
+			 "members bring it back within "
+			 "seconds, if one of them is up; only if all are "
+			 "gone for good, petal recover "
+			 "--accept-loss goes on with this copy");
+		return -PETAL_EDATALOSS;
+	}
+	if (!ring->swapping)
+		daemon_propose_former(ring, (unsigned)i);
+	snprintf(
+		message, room,
+		"a replaced member first comes back, with the copy that it has kept");
+	return -EINPROGRESS;
+}
+
 static int refuse_recovery(const struct daemon *d,
 			   const struct daemon_ring *ring, bool accept_loss,
 			   char *message, size_t room)
@@ -248,9 +313,7 @@ static int refuse_recovery(const struct daemon *d,
 		return -EAGAIN;
 	}
 	if (daemon_recover_chosen(ring) < 0) {
-		snprintf(message, room,
-			 "no member that is up has the ring on its disk: "
-			 "start one that has");
+		say_no_log(ring, message, room);
 		return -ENODATA;
 	}
 	return 0;
@@ -291,11 +354,13 @@ static void describe_need(const struct daemon_ring *ring, int chosen,
 int daemon_recover(struct daemon *d, struct daemon_ring *ring, bool accept_loss,
 		   char *message, size_t room)
 {
-	int err = refuse_recovery(d, ring, accept_loss, message, room);
+	int err = recall_former(d, ring, accept_loss, message, room);
 	struct petal_recovery recovery;
 	char need[256], log[160];
 	int chosen;
 
+	if (err == 0)
+		err = refuse_recovery(d, ring, accept_loss, message, room);
 	if (err < 0)
 		return err;
 	chosen = daemon_recover_chosen(ring);

@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Replaces a member of a ring for good. As soon as this is asked for, the old
- * member's acknowledgements do not count. When the other backup has everything
- * that was acknowledged with their help, an epoch begins in which the new node
- * has the old one's place. It begins like the epoch of a failover. The new
- * member has no vote before its log is whole, like each member that comes
- * without memory.
+ * Replaces a member of a ring for good, in three steps:
+ *
+ * 1. The two members that stay write one record to their disks. The next epoch
+ *    needs a promise on both disks, so a disk that hangs would close the ring.
+ * 2. The old member's acknowledgements stop counting. The other backup gets
+ *    everything that was acknowledged with their help.
+ * 3. An epoch begins in which the new node has the old one's place. It begins
+ *    like the epoch of a failover. The old member keeps its log until the new
+ *    member has the log in memory and on disk (former.h).
  *
  * Failures:
- * - The other backup does not catch up. The primary gives up, and the old
- *   member counts again.
+ * - The other backup does not catch up, or a disk has failed. The primary gives
+ *   up, and the old member counts again.
  * - The primary is lost before the registry has changed. Then nothing has
  *   happened.
  */
@@ -19,6 +22,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "fabric/daemon/former.h"
 #include "fabric/daemon/place.h"
 #include "fabric/daemon/propose.h"
 #include "fabric/daemon/say.h"
@@ -28,6 +32,8 @@
 #include "shm/error.h"
 
 #define GIVE_UP_NS PETAL_S(30)
+/* A disk that has not failed by then is only slow, or its journal is full. */
+#define PROBE_NS PETAL_S(5)
 
 /* Whether a node is in the failure domain of a member that stays. */
 static bool shares_domain(const struct daemon *d,
@@ -83,7 +89,8 @@ int daemon_replace_begin(struct daemon *d, struct daemon_ring *ring,
 	}
 	ring->replace_from = from;
 	ring->replace_to = to;
-	ring->replace_until_ns = d->now_ns + GIVE_UP_NS;
+	ring->replace_ns = d->now_ns;
+	ring->replace_pos = 0;
 	return 0;
 }
 
@@ -130,10 +137,11 @@ static void give_up(struct daemon *d, struct daemon_ring *ring, unsigned i)
 {
 	uint32_t node = ring->replace_from;
 
-	daemon_say(DAEMON_WARNING,
-		   "node %" PRIu32 " of ring '%s' is not replaced: the "
-		   "other backup does not have all that was acknowledged",
-		   node, ring->config.name);
+	daemon_say(
+		DAEMON_WARNING,
+		"node %" PRIu32 " of ring '%s' is not replaced: a member "
+		"that stays lacks acknowledged records, or its disk has failed",
+		node, ring->config.name);
 	/*
 	 * I10: the old member counts only with the memory that the registry
 	 * names.
@@ -145,6 +153,25 @@ static void give_up(struct daemon *d, struct daemon_ring *ring, unsigned i)
 	ring->replace_to = 0;
 }
 
+/* Whether the disks of the members that stay work. */
+static bool do_disks_work(const struct daemon *d,
+			  const struct daemon_ring *ring, unsigned leaves)
+{
+	const struct petal_primary *primary = &ring->primary;
+	uint64_t pos =
+		d->now_ns < ring->replace_ns + PROBE_NS ? ring->replace_pos : 0;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct petal_primary_member *member =
+			&primary->members[i];
+
+		if (i != ring->self && i != leaves &&
+		    (member->disk_failed || member->disk_pos < pos))
+			return false;
+	}
+	return !primary->journal_frozen && primary->disk_pos >= pos;
+}
+
 static void step(struct daemon *d, struct daemon_ring *ring)
 {
 	struct petal_ring_config config = ring->config;
@@ -152,10 +179,14 @@ static void step(struct daemon *d, struct daemon_ring *ring)
 	unsigned i =
 		(unsigned)petal_ring_config_member(&config, ring->replace_from);
 
-	if (d->now_ns >= ring->replace_until_ns) {
+	if (d->now_ns >= ring->replace_ns + GIVE_UP_NS) {
 		give_up(d, ring, i);
 		return;
 	}
+	if (ring->replace_pos == 0)
+		ring->replace_pos = petal_primary_probe(&ring->primary);
+	if (!ring->swapping && !do_disks_work(d, ring, i))
+		return;
 	petal_primary_exclude(&ring->primary, i);
 	if (ring->swapping || !petal_primary_covered(&ring->primary))
 		return;
@@ -163,11 +194,7 @@ static void step(struct daemon *d, struct daemon_ring *ring)
 	config.epoch++;
 	config.primary = d->config.self;
 	config.recovering = true;
-	config.members[i] = ring->replace_to;
-	strcpy(config.incs[i], DAEMON_NO_INCARNATION);
-	strcpy(config.disks[i], DAEMON_NO_INCARNATION);
-	if (config.degraded.node == ring->replace_from)
-		config.degraded.node = ring->replace_to;
+	daemon_former_replace(d, &config, i, ring->replace_to);
 	daemon_propose(ring, &config);
 }
 

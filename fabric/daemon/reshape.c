@@ -67,17 +67,6 @@ static const char *name_of(const struct daemon *d, uint32_t node)
 	return member == NULL ? "?" : member->name;
 }
 
-/* Whether the ring is open, and may begin another epoch. */
-static int check_open(const struct daemon_ring *ring, char *ret_why)
-{
-	if (ring->role != DAEMON_PRIMARY || ring->primary.deposed ||
-	    ring->primary.halted || ring->config.recovering)
-		return refuse(ret_why, -EAGAIN, "the ring is not open yet");
-	if (ring->swapping || ring->replace_to != 0 || ring->primary.is_paused)
-		return refuse(ret_why, -EAGAIN, "the ring is being changed");
-	return 0;
-}
-
 static int check_registry(const struct daemon_ring *ring, char *ret_why)
 {
 	if (petal_registry_leader(ring->daemon->registry) == 0)
@@ -88,15 +77,23 @@ static int check_registry(const struct daemon_ring *ring, char *ret_why)
 	return 0;
 }
 
-/* Whether a member has all records, and counts. */
+/* Whether a member counts, with all records in memory and, unless that has failed, on disk. */
 static int check_in(const struct daemon_ring *ring, unsigned i, char *ret_why)
 {
 	const struct daemon *d = ring->daemon;
 	uint32_t node = ring->config.members[i];
+	enum daemon_view view = daemon_views_see(d, ring, i);
 
-	if (daemon_views_see(d, ring, i) == DAEMON_VIEW_IN)
+	if (view == DAEMON_VIEW_IN)
 		return 0;
-	if (d->peers[node].up)
+	if (view == DAEMON_VIEW_CATCHING_UP &&
+	    daemon_views_unwritten(ring, i) > 0)
+		return refuse(ret_why, -EAGAIN,
+			      "node '%s' has yet to get %" PRIu64
+			      " KiB of the ring onto its disk",
+			      name_of(d, node),
+			      (daemon_views_unwritten(ring, i) + 1023) >> 10);
+	if (i == ring->self || d->peers[node].up)
 		return refuse(ret_why, -EAGAIN,
 			      "node '%s' does not have all records yet",
 			      name_of(d, node));
@@ -106,6 +103,20 @@ static int check_in(const struct daemon_ring *ring, unsigned i, char *ret_why)
 		      name_of(d, node));
 }
 
+/* Whether a member is in, with a disk that works. */
+static int check_copy(const struct daemon_ring *ring, unsigned i, char *ret_why)
+{
+	const struct daemon *d = ring->daemon;
+
+	if (daemon_views_see_disk(d, ring, i) != DAEMON_VIEW_DISK_FAILED)
+		return check_in(ring, i, ret_why);
+	return refuse(
+		ret_why, -PETAL_EDISK,
+		"the disk of node '%s' has failed, or hangs: repair it, or move that "
+		"node's copy to another node",
+		name_of(d, ring->config.members[i]));
+}
+
 /* A change is over when all members that are up have joined its epoch. */
 static int check_joined(const struct daemon_ring *ring, char *ret_why)
 {
@@ -113,6 +124,26 @@ static int check_joined(const struct daemon_ring *ring, char *ret_why)
 		if (check_in(ring, i, ret_why) == -EAGAIN)
 			return -EAGAIN;
 	}
+	return 0;
+}
+
+static bool leads(const struct daemon_ring *ring)
+{
+	return ring->role == DAEMON_PRIMARY && !ring->primary.deposed &&
+	       !ring->primary.halted;
+}
+
+/* Whether the ring is open, and may begin another epoch. */
+static int check_open(const struct daemon_ring *ring, char *ret_why)
+{
+	/* With a high least level, the ring opens only when its members have joined. */
+	if (leads(ring) && ring->config.recovering &&
+	    check_joined(ring, ret_why) < 0)
+		return -EAGAIN;
+	if (!leads(ring) || ring->config.recovering)
+		return refuse(ret_why, -EAGAIN, "the ring is not open yet");
+	if (ring->swapping || ring->replace_to != 0 || ring->primary.is_paused)
+		return refuse(ret_why, -EAGAIN, "the ring is being changed");
 	return 0;
 }
 
@@ -186,7 +217,7 @@ static int check_members(const struct daemon_ring *ring, uint64_t data_bytes,
 	for (unsigned i = 0; err == 0 && i < PETAL_LOG_MEMBERS; i++) {
 		uint32_t node = ring->config.members[i];
 
-		err = check_in(ring, i, ret_why);
+		err = check_copy(ring, i, ret_why);
 		if (err == 0)
 			err = check_release(ring->daemon, node, ret_why);
 		if (err == 0 && data_bytes > ring->config.data_bytes)
@@ -301,6 +332,18 @@ static int propose_size(struct daemon_ring *ring,
 	return 1;
 }
 
+/* A resize is over when all members that are up have written the log again. */
+static int check_resized(const struct daemon_ring *ring, char *ret_why)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		int err = check_copy(ring, i, ret_why);
+
+		if (err < 0 && err != -EHOSTDOWN)
+			return err;
+	}
+	return 0;
+}
+
 int daemon_reshape_size(struct daemon_ring *ring, uint64_t data_bytes,
 			char ret_why[DAEMON_RESHAPE_WHY_BYTES])
 {
@@ -312,7 +355,7 @@ int daemon_reshape_size(struct daemon_ring *ring, uint64_t data_bytes,
 	if (err == 0)
 		err = check_open(ring, ret_why);
 	if (err == 0 && data_bytes == ring->config.data_bytes)
-		return check_joined(ring, ret_why);
+		return check_resized(ring, ret_why);
 	if (err == 0)
 		err = check_memory(ring, data_bytes, ret_why);
 	if (err == 0)
@@ -461,16 +504,16 @@ int daemon_reshape_member(struct daemon_ring *ring, uint32_t from, uint32_t to,
 	int err = check_open(ring, ret_why);
 	const char *why;
 
-	if (err == 0 && leaves < 0 && joins >= 0)
-		return check_in(ring, (unsigned)joins, ret_why);
+	if (leads(ring) && leaves < 0 && joins >= 0)
+		return check_copy(ring, (unsigned)joins, ret_why);
 	if (err == 0 && leaves == (int)ring->self)
 		return refuse(ret_why, -EBUSY,
 			      "node '%s' is the ring's primary: hand the ring "
 			      "to another member first",
 			      name_of(ring->daemon, from));
-	/* Only the two members that stay have the ring meanwhile. */
+	/* Only the two members that stay get new records meanwhile. */
 	for (int i = 0; err == 0 && i < (int)PETAL_LOG_MEMBERS; i++)
-		err = i == leaves ? 0 : check_in(ring, (unsigned)i, ret_why);
+		err = i == leaves ? 0 : check_copy(ring, (unsigned)i, ret_why);
 	if (err == 0)
 		err = check_journal(ring->daemon, to, config->data_bytes,
 				    ret_why);

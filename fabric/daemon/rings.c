@@ -12,6 +12,7 @@
 #include "fabric/daemon/intake.h"
 #include "fabric/daemon/keep.h"
 #include "fabric/daemon/ports.h"
+#include "fabric/daemon/retain.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/send.h"
 #include "fabric/daemon/slots.h"
@@ -490,6 +491,8 @@ int daemon_rings_step(struct daemon *d)
 			more |= step_primary(d, ring);
 		} else if (ring->role == DAEMON_BACKUP) {
 			more |= step_backup(d, ring);
+		} else if (ring->retains) {
+			daemon_retain_step(d, ring);
 		}
 	}
 	return more;

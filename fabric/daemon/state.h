@@ -44,6 +44,7 @@
  *    notify.c          tells the service manager that the node is ready
  *    watch.c           descriptors that wake the loop
  *    slots.c           the table of rings
+ *    former.c          the registry's note of a replaced member that keeps its log
  *    tie.c             whether the registry names this node as a member of a ring
  *    opens.c           rings that processes of this host have open
  *    send.c            control messages to other nodes; message.h has their format
@@ -69,6 +70,7 @@
  *    epochs.c          opens a ring in its role, and again when its epoch changes
  *    propose.c         proposes a ring's next epoch or state to the registry
  *    check.c           drops the logs of deleted rings
+ *    retain.c          keeps the log of a ring in which this node was replaced
  *    rings.c           steps the rings, and takes messages from their other members
  *    room.c            decides whether this node has room for a new or a resized ring
  *    end.c             a note for the next petald: how far the memory had come
@@ -182,12 +184,20 @@ enum daemon_view {
 	DAEMON_VIEWS
 };
 
+/* How it sees the disk of a member. */
+enum daemon_view_disk {
+	DAEMON_VIEW_DISK_UNKNOWN, /* the member is away, or the primary has not said */
+	DAEMON_VIEW_DISK_CATCHING_UP,
+	DAEMON_VIEW_DISK_IN, /* has the log, and the registry names it */
+	DAEMON_VIEW_DISK_FAILED,
+};
+
 /* How it sees all members, as nodes tell each other. */
 struct daemon_views {
 	uint64_t ring;
 	uint32_t epoch;
 	uint8_t of[PETAL_LOG_MEMBERS]; /* enum daemon_view */
-	uint8_t reserved;
+	uint8_t disks; /* enum daemon_view_disk, two bits for each; 0 before release 0.3.0 */
 };
 
 #define DAEMON_PART_BYTES 3840u
@@ -261,6 +271,7 @@ struct daemon_ring {
 	 * the log of this slot is whole.
 	 */
 	struct daemon_ring *older;
+	bool retains; /* this node is a former member: see retain.h */
 	/* Its memory, as the keeper knows it; id 0: the keeper has it not. */
 	struct petal_keep_item kept;
 	/* Its primary has said that it lost the memory of this epoch. */
@@ -302,7 +313,8 @@ struct daemon_ring {
 	bool swapping;  /* our change of its epoch or state is under way */
 	/* The member that leaves, and the node that follows it; 0: none. */
 	uint32_t replace_from, replace_to;
-	uint64_t replace_until_ns;
+	uint64_t replace_ns;  /* when that was asked for */
+	uint64_t replace_pos; /* end of the record that tests the disks */
 	struct daemon_reshape reshape;
 	struct daemon_out out[PETAL_LOG_MEMBERS];
 	uint64_t out_again_ns; /* the next search for a spare node */
@@ -327,6 +339,7 @@ struct daemon_ring {
 	 */
 	int moved_fd;
 	uint8_t views[PETAL_LOG_MEMBERS]; /* enum daemon_view; see views.h */
+	uint8_t views_disks;              /* as in struct daemon_views */
 	uint64_t views_ns;                /* the question that these answer */
 };
 

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "fabric/daemon/space.h"
+#include "fabric/daemon/former.h"
 #include "fabric/daemon/gateway.h"
 #include "fabric/daemon/recover.h"
 #include "fabric/daemon/rings.h"
@@ -118,6 +119,23 @@ static void add_lag(const struct petal_primary *primary, unsigned i,
 		json_integer((json_int_t)(primary->accepted.pos - from_pos)));
 }
 
+static void add_disk(const struct daemon *d, const struct daemon_ring *ring,
+		     unsigned i, uint64_t asked_ns, json_t *member)
+{
+	enum daemon_view_disk disk = DAEMON_VIEW_DISK_UNKNOWN;
+	uint32_t former = daemon_former_of(&ring->config, i);
+
+	if (ring->role == DAEMON_PRIMARY)
+		disk = daemon_views_see_disk(d, ring, i);
+	else if (asked_ns != 0)
+		disk = daemon_views_told_disk(d, ring, i, asked_ns);
+	if (disk != DAEMON_VIEW_DISK_UNKNOWN)
+		json_object_set_new(member, "disk",
+				    json_string(daemon_views_disk_name(disk)));
+	if (former != 0)
+		json_object_set_new(member, "follows", json_integer(former));
+}
+
 /* With asked_ns 0, primaries on other nodes were not asked. */
 static json_t *member_json(const struct daemon *d,
 			   const struct daemon_ring *ring, unsigned i,
@@ -147,6 +165,7 @@ static json_t *member_json(const struct daemon *d,
 						  ring->out[i].since_ns)));
 	if (ring->role == DAEMON_PRIMARY && node != d->config.self)
 		add_lag(&ring->primary, i, object);
+	add_disk(d, ring, i, asked_ns, object);
 	return object;
 }
 

@@ -7,6 +7,8 @@
 
 #include <string.h>
 
+#include "fabric/daemon/former.h"
+
 struct search {
 	uint64_t ring;
 	uint32_t member;
@@ -28,7 +30,9 @@ static int visit_config(void *arg, const char *key, const void *value,
 		search->tie = DAEMON_TIE_MEMBER;
 	else if (config.id == search->ring)
 		search->tie =
-			petal_ring_config_member(&config, search->member) < 0
+			petal_ring_config_member(&config, search->member) < 0 &&
+					daemon_former_find(&config,
+							   search->member) < 0
 				? DAEMON_TIE_LOST
 				: DAEMON_TIE_MEMBER;
 	return search->tie == DAEMON_TIE_MEMBER;

@@ -6,9 +6,9 @@
 
 /* Whether this node is a member of a ring, as its registry says. */
 enum daemon_tie {
-	DAEMON_TIE_NONE, /* there is no such ring */
-	DAEMON_TIE_LOST, /* the ring goes on without this node */
-	DAEMON_TIE_MEMBER,
+	DAEMON_TIE_NONE,   /* there is no such ring */
+	DAEMON_TIE_LOST,   /* the ring goes on without this node */
+	DAEMON_TIE_MEMBER, /* or a former member, which keeps its log */
 };
 
 enum daemon_tie daemon_tie_of(struct daemon *d, uint64_t id);

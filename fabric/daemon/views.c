@@ -6,17 +6,64 @@
 #include "fabric/daemon/send.h"
 #include "fabric/daemon/slots.h"
 
+#define DISK_BITS 2u /* of each member, in struct daemon_views */
+
+/* Whether the registry names the present journal of a member. */
+static bool is_disk_named(const struct daemon *d,
+			  const struct daemon_ring *ring, unsigned i)
+{
+	uint32_t node = ring->config.members[i];
+
+	return strcmp(node == d->config.self ? d->disk : d->peers[node].disk,
+		      ring->config.disks[i]) == 0;
+}
+
+uint64_t daemon_views_unwritten(const struct daemon_ring *ring, unsigned i)
+{
+	const struct petal_primary *primary = &ring->primary;
+	uint64_t from = primary->members[i].disk_pos;
+	uint64_t to = primary->members[i].joined_pos;
+
+	if (i == ring->self) {
+		from = primary->disk_pos;
+		to = primary->start_pos;
+	}
+	if (from >= to)
+		return 0;
+	/* A backup reports its first position only after it has joined. */
+	return from < primary->head.pos && primary->head.pos < to
+		       ? to - primary->head.pos
+		       : to - from;
+}
+
+enum daemon_view_disk daemon_views_see_disk(const struct daemon *d,
+					    const struct daemon_ring *ring,
+					    unsigned i)
+{
+	const struct petal_primary_member *member = &ring->primary.members[i];
+
+	if (i != ring->self && !member->attached)
+		return DAEMON_VIEW_DISK_UNKNOWN;
+	if (i == ring->self ? ring->primary.journal_frozen
+			    : member->disk_failed)
+		return DAEMON_VIEW_DISK_FAILED;
+	return daemon_views_unwritten(ring, i) == 0 && is_disk_named(d, ring, i)
+		       ? DAEMON_VIEW_DISK_IN
+		       : DAEMON_VIEW_DISK_CATCHING_UP;
+}
+
 enum daemon_view daemon_views_see(const struct daemon *d,
 				  const struct daemon_ring *ring, unsigned i)
 {
 	const struct petal_primary_member *member = &ring->primary.members[i];
 
-	if (ring->config.members[i] == d->config.self)
-		return DAEMON_VIEW_IN;
-	if (!member->attached)
+	if (i != ring->self && !member->attached)
 		return DAEMON_VIEW_AWAY;
-	return member->voter && member->whole ? DAEMON_VIEW_IN
-					      : DAEMON_VIEW_CATCHING_UP;
+	if (i != ring->self && !(member->voter && member->whole))
+		return DAEMON_VIEW_CATCHING_UP;
+	return daemon_views_see_disk(d, ring, i) == DAEMON_VIEW_DISK_CATCHING_UP
+		       ? DAEMON_VIEW_CATCHING_UP
+		       : DAEMON_VIEW_IN;
 }
 
 const char *daemon_views_name(enum daemon_view view)
@@ -25,6 +72,17 @@ const char *daemon_views_name(enum daemon_view view)
 		[DAEMON_VIEW_AWAY] = "away",
 		[DAEMON_VIEW_CATCHING_UP] = "catching up",
 		[DAEMON_VIEW_IN] = "in",
+	};
+
+	return names[view];
+}
+
+const char *daemon_views_disk_name(enum daemon_view_disk view)
+{
+	static const char *const names[] = {
+		[DAEMON_VIEW_DISK_CATCHING_UP] = "catching up",
+		[DAEMON_VIEW_DISK_IN] = "in",
+		[DAEMON_VIEW_DISK_FAILED] = "failed",
 	};
 
 	return names[view];
@@ -80,18 +138,36 @@ static enum daemon_view guess(const struct daemon *d,
 						      : DAEMON_VIEW_CATCHING_UP;
 }
 
+enum daemon_view_disk daemon_views_told_disk(const struct daemon *d,
+					     const struct daemon_ring *ring,
+					     unsigned i, uint64_t asked_ns)
+{
+	if (ring->config.primary == d->config.self ||
+	    !d->peers[ring->config.primary].up || ring->views_ns < asked_ns)
+		return DAEMON_VIEW_DISK_UNKNOWN;
+	return (enum daemon_view_disk)(ring->views_disks >> i * DISK_BITS &
+				       ((1u << DISK_BITS) - 1));
+}
+
 enum daemon_view daemon_views_told(const struct daemon *d,
 				   const struct daemon_ring *ring, unsigned i,
 				   uint64_t asked_ns)
 {
 	const struct daemon_peer *primary = &d->peers[ring->config.primary];
+	enum daemon_view view = DAEMON_VIEW_UNKNOWN;
 
 	if (ring->config.primary == d->config.self || !primary->up)
 		return DAEMON_VIEW_UNKNOWN;
 	if (!primary->answers_members)
-		return guess(d, ring, i);
-	return ring->views_ns >= asked_ns ? (enum daemon_view)ring->views[i]
-					  : DAEMON_VIEW_UNKNOWN;
+		view = guess(d, ring, i);
+	else if (ring->views_ns >= asked_ns)
+		view = (enum daemon_view)ring->views[i];
+	/* A primary before release 0.3.0 reports only memory. */
+	if (view == DAEMON_VIEW_IN && !is_disk_named(d, ring, i) &&
+	    daemon_views_told_disk(d, ring, i, asked_ns) ==
+		    DAEMON_VIEW_DISK_UNKNOWN)
+		return DAEMON_VIEW_CATCHING_UP;
+	return view;
 }
 
 /* Answers. */
@@ -109,9 +185,13 @@ void daemon_views_asked(struct daemon *d, uint32_t peer, uint64_t asked_ns)
 			continue;
 		views[count].ring = ring->config.id;
 		views[count].epoch = ring->config.epoch;
-		for (unsigned n = 0; n < PETAL_LOG_MEMBERS; n++)
+		for (unsigned n = 0; n < PETAL_LOG_MEMBERS; n++) {
 			views[count].of[n] =
 				(uint8_t)daemon_views_see(d, ring, n);
+			views[count].disks |=
+				(uint8_t)(daemon_views_see_disk(d, ring, n)
+					  << n * DISK_BITS);
+		}
 		count++;
 	}
 	daemon_send_members(d, peer, asked_ns, views, count);
@@ -128,6 +208,7 @@ void daemon_views_heard(struct daemon *d, uint32_t peer, uint64_t asked_ns,
 		    ring->config.primary != peer)
 			continue;
 		memcpy(ring->views, views[i].of, sizeof(ring->views));
+		ring->views_disks = views[i].disks;
 		ring->views_ns = asked_ns;
 	}
 	d->peers[peer].told_ns = asked_ns;

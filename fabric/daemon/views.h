@@ -14,6 +14,11 @@
  *    process -- "rings", ask_primaries --> this node -- MEMBERS ---------> node that leads rings
  *            <------------- at_primary --            <- MEMBERS_ANSWER --
  *
+ * A member is in when both its memory and its disk have all records that the primary had accepted
+ * when the member joined, and the registry names both. Later records do not matter, so a ring under
+ * load stays whole. A member whose disk has failed is in by its memory, and its disk has a view of
+ * its own.
+ *
  * A question is named by the time at which it was asked. Nothing is remembered for the next one,
  * because a member may have ended since.
  */
@@ -21,6 +26,13 @@
 /* How this node sees a member of a ring that it leads. */
 enum daemon_view daemon_views_see(const struct daemon *d,
 				  const struct daemon_ring *ring, unsigned i);
+
+enum daemon_view_disk daemon_views_see_disk(const struct daemon *d,
+					    const struct daemon_ring *ring,
+					    unsigned i);
+
+/* Bytes that the disk of a member still has to write before it is in. */
+uint64_t daemon_views_unwritten(const struct daemon_ring *ring, unsigned i);
 
 /* Asks each node that leads a ring, at d->now_ns. */
 void daemon_views_ask(struct daemon *d);
@@ -37,8 +49,15 @@ enum daemon_view daemon_views_told(const struct daemon *d,
 				   const struct daemon_ring *ring, unsigned i,
 				   uint64_t asked_ns);
 
+enum daemon_view_disk daemon_views_told_disk(const struct daemon *d,
+					     const struct daemon_ring *ring,
+					     unsigned i, uint64_t asked_ns);
+
 /* "in", "catching up" or "away"; NULL: nobody has said. */
 const char *daemon_views_name(enum daemon_view view);
+
+/* "in", "catching up" or "failed"; NULL: nobody has said. */
+const char *daemon_views_disk_name(enum daemon_view_disk view);
 
 /* A question of another node, and an answer. */
 void daemon_views_asked(struct daemon *d, uint32_t peer, uint64_t asked_ns);

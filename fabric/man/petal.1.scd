@@ -220,9 +220,9 @@ For some queues, *petal rings* adds lines with these values:
 |[ *self*
 :< the member is the node of this host
 |  *in*
-:  the member has all records, and can become the primary
+:  the member has all records in memory and on disk, and can become the primary
 |  *catching up*
-:  the member still lacks records
+:  the member still lacks records, in memory or on disk
 |  *away*
 :  the member cannot be reached
 
@@ -319,7 +319,7 @@ command changes nothing, prints the pipeline file of that ring, and ends with st
 *petal ring resize* _NAME_ *--size* _SIZE_ gives a ring more or less memory, and keeps its messages.
 The command refuses the change, and says why, unless all of this is true:
 
-- All three members are up, and none of them runs release 0.1.0.
+- All three members are up, their disks work, and none of them runs release 0.1.0.
 - Each member has free memory for the new size, in addition to the ring's present memory.
 - Each member may lock enough memory for the new size, if its provider locks memory.
 - Each member's journal is more than twice as large as the new size, and has room for a second copy
@@ -337,9 +337,12 @@ does both. _NODE_ is the name or the number of a node.
 
 *--from* _NODE_ *--to* _NODE_
 	Give the copy of the member *--from* to the node *--to*, which must not be a member yet. The
-	old member need not run, but the two other members must. Only these two members have the
-	ring until the new member has all records. If the old member is the primary, the new member
-	becomes the primary.
+	old member need not run, but the two other members must, and their disks must work. If the
+	old member is the primary, the new member becomes the primary.
+
+	The old member keeps its copy until the new member has all records in memory and on disk.
+	The levels _mem3_ and _disk3_ wait meanwhile. If the ring stays without a primary for three
+	seconds, the old member gets its place back, and the command begins the move again.
 
 *--primary* _NODE_
 	Make this member the primary. The old primary hands the ring over, so no node waits for a
@@ -349,8 +352,11 @@ You can run *resize* and *move* on the host of any node, while programs use the 
 begins a new epoch, so all programs must open the ring again, as after a failover. *petal put*,
 *petal take* and *petal run* do this by themselves. A C program gets the error -PETAL_EUNKNOWN, and
 must call *petal_ring_find()*. Messages that workers have not finished are handed out again.
-*resize* and *move* return when all members that are up have all records. If you interrupt a
-command, the ring keeps working, and *petal rings* shows its state.
+
+*resize* and *move* return when all members that are up have all records in memory and on disk.
+After two seconds, the commands say for which node they wait. They end with 1 if a disk fails, or if
+the change is not complete after five minutes. If you interrupt a command, the change goes on, and
+*petal rings* shows its state. Repeat the command to wait for the end.
 
 *petal ring delete* _NAME_ deletes a ring on all nodes. If messages wait in the ring, the command
 prints their number, and does not delete the ring. The command also does not delete the ring while a
@@ -496,7 +502,8 @@ again.
 *remove* _NAME_
 	Remove a node. First end its *petald*. If the node is a member of rings, the command first
 	puts other nodes in its place, whatever *when_out* says. The command waits up to three
-	minutes for these replacements. At least three nodes must remain. The next new node does not
+	minutes until the disks of these nodes have the rings. Keep the directory of the removed
+	node until then. At least three nodes must remain. The next new node does not
 	get the number of the removed node. If the removed node has a key pair, the command also
 	revokes this pair. If the command is interrupted between the removal and the revocation, run
 	*petal key --revoke* yourself.
@@ -519,7 +526,8 @@ and _NEW_ are numbers of nodes in the configuration. Node _OLD_ need not run. Th
 only rings whose primary is the node of this host.
 
 The ring continues with the new member in a new epoch, as after a failover, and the primary sends
-all records to node _NEW_. The command returns when _NEW_ has all records, or after two minutes.
+all records to node _NEW_. Node _OLD_ keeps its copy until _NEW_ has all records in memory and on
+disk. The command waits for that, as *petal ring move* does.
 
 The command cannot replace the primary of a ring. *petal ring move* can do that, for one ring at a
 time.
@@ -533,6 +541,10 @@ from their disks. So you usually only have to start members until two of them ru
 Two members are not enough if one of them still has its memory, and the other one has lost its
 memory. A message at the level mem2 may have been only in the lost memory, and in the memory of the
 third member. So the ring waits for the third member.
+
+A replaced member keeps its copy until the new member has the ring on its disk. If such a node runs,
+the members give it its place back by themselves. If no member runs, use *--accept-loss* on that
+node.
 
 *--accept-loss*
 	Let the ring continue without the missing members. The ring continues with the best log of

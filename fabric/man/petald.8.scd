@@ -531,7 +531,11 @@ Each ring has:
    _lag_bytes_: the records that the backup has not acknowledged yet, and their size. If a member
    lacks records, the primary adds _out_ns_: the time for which the member has made no progress. If
    this node is not the primary, the state is *self*, *up* or *away*. If the primary was asked and
-   has answered, this node adds _at_primary_: *in*, *catching up* or *away*
+   has answered, this node adds _at_primary_: *in*, *catching up* or *away*. A member is *in* when
+   its memory and its disk have all records that the primary had when the member joined. If the
+   primary is known to reach a member, _disk_ is *in*, *catching up* or *failed*. A member with a
+   failed disk is *in* by its memory alone. _follows_ is the replaced node that keeps its copy until
+   this member's disk is *in*
 
 The _state_ of a ring is one of these:
 
@@ -699,8 +703,8 @@ Only a backup adds _backup_ to a ring:
 	Replace the member _from_ by the node _to_, permanently. Send this request to the primary of
 	the ring. The primary answers when the change has begun, and the request *rings* shows the
 	progress. During the change, the backup that is not replaced must have a complete copy of
-	the ring. If this backup does not have all records within 30 seconds, the primary gives up
-	the change.
+	the ring, and the disks of this backup and of the primary must work. If that is not so
+	within 30 seconds, the primary gives up the change.
 
 	Errors:
 
@@ -724,6 +728,7 @@ Only a backup adds _backup_ to a ring:
 	- EINVAL: the size or a node cannot be used. The message says why.
 	- EAGAIN: the change has to wait, or is in progress. The message says why.
 	- EHOSTDOWN: a member is away.
+	- -5011: the disk of a member has failed.
 	- ENOMEM: a member has too little memory.
 	- ENOSPC, EMSGSIZE: the waiting messages are too many, or too long, for the smaller size.
 	- EBUSY: _from_ is the primary, or an earlier request of this connection has no answer yet.

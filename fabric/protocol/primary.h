@@ -493,6 +493,13 @@ void petal_primary_admitted(struct petal_primary *primary, unsigned member);
 void petal_primary_exclude(struct petal_primary *primary, unsigned member);
 
 /**
+ * petal_primary_probe() - add an empty record, which each disk has to write
+ *
+ * Return: a position that only this record, or a later one, lets a member reach.
+ */
+uint64_t petal_primary_probe(struct petal_primary *primary);
+
+/**
  * petal_primary_covered() - whether another member has every record
  *
  * The member has to count. Its memory has to reach level MEM2, and its disk

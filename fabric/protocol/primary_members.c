@@ -294,14 +294,8 @@ static bool is_prefix(const struct petal_primary *p,
  */
 static uint64_t joined_at(struct petal_primary *p)
 {
-	if (p->trim_pos < p->accepted.pos)
-		return p->accepted.pos;
-	/*
-	 * If this fails, claims fill the ring, so more records will come
-	 * anyway.
-	 */
-	primary_put(p, PETAL_RECORD_TYPE_PADDING);
-	return p->accepted.pos + PETAL_RECORD_ALIGN;
+	return p->trim_pos < p->accepted.pos ? p->accepted.pos
+					     : petal_primary_probe(p);
 }
 
 void petal_primary_join(struct petal_primary *p, unsigned i,
@@ -357,6 +351,13 @@ void petal_primary_exclude(struct petal_primary *p, unsigned i)
 	p->members[i].voter = false;
 	/* So that primary_admit_learners() skips it. */
 	p->members[i].asked = true;
+}
+
+uint64_t petal_primary_probe(struct petal_primary *p)
+{
+	/* If this fails, claims fill the ring, so more records will come anyway. */
+	primary_put(p, PETAL_RECORD_TYPE_PADDING);
+	return p->accepted.pos + PETAL_RECORD_ALIGN;
 }
 
 bool petal_primary_covered(const struct petal_primary *p)

@@ -9,6 +9,7 @@
 #include "fabric/daemon/end.h"
 #include "fabric/daemon/epochs.h"
 #include "fabric/daemon/failover.h"
+#include "fabric/daemon/former.h"
 #include "fabric/daemon/mend.h"
 #include "fabric/daemon/opens.h"
 #include "fabric/daemon/out.h"
@@ -866,10 +867,162 @@ primary__tells_the_members_at_once_that_the_epoch_is_open(void **state)
 	}
 }
 
+/* ---- node 4 takes the place of node 3 ---- */
+
+static void replace_third(struct fixture *f)
+{
+	daemon_former_replace(f->d, &f->ring->config, 2, 4);
+	f->ring->config.epoch = 2;
+}
+
+static void assert_third(uint32_t node, const char *inc, const char *disk)
+{
+	assert_int_equal(proposed.members[2], node);
+	assert_string_equal(proposed.incs[2], inc);
+	assert_string_equal(proposed.disks[2], disk);
+}
+
+/* The epoch that is proposed when the primary has been away for long. */
+static uint32_t proposed_without_primary(struct fixture *f)
+{
+	set_up(f, 2, false);
+	assert_int_equal(proposed_after(f, 0), 0);
+	return proposed_after(f, PETAL_S(5));
+}
+
+static void former__comes_back_only_without_a_primary(void **state)
+{
+	struct fixture *f = *state;
+
+	replace_third(f);
+	assert_int_equal(proposed_after(f, PETAL_S(100)), 0);
+	assert_int_equal(proposed_without_primary(f), 3);
+	assert_third(3, "i3", "d3");
+	assert_true(proposed.recovering);
+}
+
+static void former__speaks_by_its_disk_after_a_restart(void **state)
+{
+	struct fixture *f = *state;
+
+	replace_third(f);
+	strcpy(f->d->peers[3].inc, "new");
+	assert_int_equal(proposed_without_primary(f), 3);
+	assert_third(3, "lost", "d3");
+}
+
+static void former__stays_out_if_away_or_empty(void **state)
+{
+	struct fixture *f = *state;
+
+	replace_third(f);
+	set_up(f, 3, false);
+	assert_int_equal(proposed_without_primary(f), 0);
+	set_up(f, 3, true);
+	strcpy(f->d->peers[3].inc, "new");
+	strcpy(f->d->peers[3].disk, "new");
+	assert_int_equal(proposed_after(f, PETAL_S(5)), 0);
+}
+
+/* Records may be at mem2 by the new member, so the old memory must not vote. */
+static void former__never_stands_in_for_memory_that_counted(void **state)
+{
+	struct fixture *f = *state;
+
+	replace_third(f);
+	strcpy(f->ring->config.incs[2], "i4");
+	assert_int_equal(proposed_without_primary(f), 0);
+	set_up(f, 4, false);
+	assert_int_equal(proposed_after(f, PETAL_S(5)), 0);
+	set_up(f, 4, true);
+	strcpy(f->d->peers[4].inc, "new");
+	assert_int_equal(proposed_after(f, PETAL_S(5)), 3);
+	assert_third(3, "lost", "d3");
+}
+
+static void former__outlasts_a_new_member_that_is_replaced(void **state)
+{
+	struct fixture *f = *state;
+
+	replace_third(f);
+	daemon_former_replace(f->d, &f->ring->config, 2, 5);
+	assert_int_equal(daemon_former_of(&f->ring->config, 2), 3);
+	assert_int_equal(proposed_without_primary(f), 3);
+	assert_third(3, "i3", "d3");
+}
+
+static void former__is_none_once_it_has_another_place(void **state)
+{
+	struct fixture *f = *state;
+
+	replace_third(f);
+	daemon_former_replace(f->d, &f->ring->config, 1, 3);
+	assert_int_equal(daemon_former_find(&f->ring->config, 3), -ENOENT);
+	assert_int_equal(daemon_former_find(&f->ring->config, 2), 1);
+}
+
+static void former__takes_over_the_degraded_place(void **state)
+{
+	struct fixture *f = *state;
+
+	petal_ring_config_promise(&f->ring->config, 3);
+	replace_third(f);
+	assert_int_equal(f->ring->config.degraded.node, 4);
+	assert_int_equal(proposed_without_primary(f), 3);
+	assert_int_equal(proposed.degraded.node, 3);
+}
+
+static void recover__brings_the_former_member_back_first(void **state)
+{
+	struct fixture *f = *state;
+	char message[512];
+
+	replace_third(f);
+	set_up(f, 2, false);
+	assert_int_equal(daemon_recover(f->d, f->ring, true, message,
+					sizeof(message)),
+			 -EINPROGRESS);
+	assert_third(3, "i3", "d3");
+	assert_false(f->ring->accept_loss);
+}
+
+/* Its own network may be the cause, so it never comes back by itself. */
+static void recover__at_a_former_member_needs_consent(void **state)
+{
+	struct fixture *f = *state;
+	char message[512];
+
+	daemon_former_replace(f->d, &f->ring->config, 0, 4);
+	f->ring->role = DAEMON_NOT_MEMBER;
+	f->ring->retains = true;
+	f->ring->older = f->older;
+	for (uint32_t node = 2; node <= 4; node++)
+		set_up(f, node, false);
+	assert_int_equal(proposed_after(f, OUT_NS), 0);
+	assert_int_equal(daemon_recover(f->d, f->ring, false, message,
+					sizeof(message)),
+			 -PETAL_EDATALOSS);
+	assert_int_equal(proposed.epoch, 0);
+	assert_int_equal(daemon_recover(f->d, f->ring, true, message,
+					sizeof(message)),
+			 -EINPROGRESS);
+	assert_int_equal(proposed.members[0], 1);
+	assert_string_equal(proposed.disks[0], "d1");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+		TEST(former__comes_back_only_without_a_primary),
+		TEST(former__speaks_by_its_disk_after_a_restart),
+		TEST(former__stays_out_if_away_or_empty),
+		TEST(former__never_stands_in_for_memory_that_counted),
+		TEST(former__outlasts_a_new_member_that_is_replaced),
+		TEST(former__is_none_once_it_has_another_place),
+		TEST(former__takes_over_the_degraded_place),
+		TEST(recover__brings_the_former_member_back_first),
+		TEST(recover__at_a_former_member_needs_consent),
 		TEST(heir__takes_back_a_size_that_it_cannot_have),
 		TEST(spare__needs_a_journal_that_is_large_enough),
 		TEST(spare__is_the_node_with_the_fewest_bytes),

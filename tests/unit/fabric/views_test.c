@@ -175,6 +175,88 @@ static void asked__a_primary_tells_how_it_sees_each_member(void **state)
 	assert_int_equal(last.of[1], DAEMON_VIEW_AWAY);
 }
 
+/* This node leads, and all three members have joined at position 4096. */
+static struct daemon_ring *lead(struct daemon *d)
+{
+	struct daemon_ring *ring = &d->rings[0];
+
+	ring->role = DAEMON_PRIMARY;
+	ring->config.primary = 1;
+	ring->primary.start_pos = ring->primary.disk_pos = 4096;
+	for (unsigned i = 1; i < 3; i++)
+		ring->primary.members[i] =
+			(struct petal_primary_member){ .attached = true,
+						       .voter = true,
+						       .whole = true,
+						       .joined_pos = 4096,
+						       .disk_pos = 4096 };
+	return ring;
+}
+
+static void assert_seen(const struct daemon *d, unsigned i,
+			enum daemon_view view, enum daemon_view_disk disk)
+{
+	assert_int_equal(daemon_views_see(d, &d->rings[0], i), view);
+	assert_int_equal(daemon_views_see_disk(d, &d->rings[0], i), disk);
+}
+
+static void see__a_member_is_in_only_with_its_disk(void **state)
+{
+	struct daemon *d = *state;
+	struct daemon_ring *ring = lead(d);
+
+	ring->primary.disk_pos = 1024;
+	ring->primary.members[1].disk_pos = 4032;
+	strcpy(d->peers[3].disk, "not named");
+	for (unsigned i = 0; i < 3; i++)
+		assert_seen(d, i, DAEMON_VIEW_CATCHING_UP,
+			    DAEMON_VIEW_DISK_CATCHING_UP);
+	assert_int_equal(daemon_views_unwritten(ring, 0), 3072);
+	assert_int_equal(daemon_views_unwritten(ring, 1), 64);
+}
+
+static void see__disks_that_lag_under_load_are_in(void **state)
+{
+	struct daemon *d = *state;
+
+	lead(d)->primary.accepted.pos = 1 << 20;
+	for (unsigned i = 0; i < 3; i++)
+		assert_seen(d, i, DAEMON_VIEW_IN, DAEMON_VIEW_DISK_IN);
+}
+
+static void told__has_the_disk_of_each_member(void **state)
+{
+	struct daemon *d = *state;
+	struct daemon_ring *ring = lead(d);
+
+	ring->primary.journal_frozen = true;
+	ring->primary.members[2].disk_pos = 0;
+	daemon_views_asked(d, 3, ASKED_NS);
+	ring->role = DAEMON_BACKUP;
+	ring->config.primary = 2;
+	daemon_views_heard(d, 2, ASKED_NS, &last, 1);
+	assert_int_equal(daemon_views_told_disk(d, ring, 0, ASKED_NS),
+			 DAEMON_VIEW_DISK_FAILED);
+	assert_int_equal(daemon_views_told_disk(d, ring, 1, ASKED_NS),
+			 DAEMON_VIEW_DISK_IN);
+	assert_int_equal(daemon_views_told_disk(d, ring, 2, ASKED_NS),
+			 DAEMON_VIEW_DISK_CATCHING_UP);
+	assert_int_equal(daemon_views_told_disk(d, ring, 1, ASKED_NS + 1),
+			 DAEMON_VIEW_DISK_UNKNOWN);
+}
+
+/* A primary of release 0.2.0 says "in" for the memory alone. */
+static void told__an_unnamed_disk_is_not_in(void **state)
+{
+	struct daemon_views views = answer();
+	struct daemon *d = *state;
+
+	strcpy(d->peers[2].disk, "not named");
+	daemon_views_heard(d, 2, ASKED_NS, &views, 1);
+	assert_int_equal(told(d, 0), DAEMON_VIEW_IN);
+	assert_int_equal(told(d, 1), DAEMON_VIEW_CATCHING_UP);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -186,6 +268,10 @@ int main(void)
 		TEST(heard__of_another_epoch_ring_or_node_says_nothing),
 		TEST(told__of_an_older_petald_by_what_the_registry_says),
 		TEST(asked__a_primary_tells_how_it_sees_each_member),
+		TEST(see__a_member_is_in_only_with_its_disk),
+		TEST(see__disks_that_lag_under_load_are_in),
+		TEST(told__has_the_disk_of_each_member),
+		TEST(told__an_unnamed_disk_is_not_in),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
