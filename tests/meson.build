@@ -287,7 +287,9 @@ unit_sources = {
     '../fabric/cli/access.c',
     '../fabric/cli/ask.c',
     '../fabric/cli/folder.c',
+    '../fabric/cli/faults.c',
     '../fabric/cli/glance.c',
+    '../fabric/cli/survey.c',
   ),
   'heirs': files(
     '../fabric/daemon/disks.c',
@@ -465,6 +467,8 @@ system_tests = {
   'mend': 300,
   'metrics': 240,
   'outage': 600,
+  'overview': 300,
+  'service': 180,
   'surroundings': 600,
   'survivor': 300,
   'full': 240,

@@ -12,6 +12,7 @@
 #include "fabric/cli/access.h"
 #include "fabric/cli/cluster.h"
 #include "fabric/cli/folder.h"
+#include "fabric/config/quote.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -28,7 +29,7 @@ static void say_none_runs(const char *dir)
 		fprintf(stderr,
 			"petal: no petald runs in '%s' (for the cluster in this "
 			"folder, add --dir %s)\n",
-			dir, near[0]);
+			dir, PETAL_QUOTED(near[0]));
 	else
 		fprintf(stderr,
 			"petal: no petald runs in '%s' (--dir names another "
@@ -36,22 +37,28 @@ static void say_none_runs(const char *dir)
 			dir);
 }
 
-int cli_ask_attach(const char *dir, struct petal_node *ret_node)
+void cli_ask_say(const char *dir, int err, const char *error)
 {
-	int err = petal_node_attach(dir, ret_node);
 	char reason[CLI_ACCESS_BYTES];
 
 	if (err == -EACCES && cli_access_refused(dir, reason))
 		fprintf(stderr, "petal: %s\n", reason);
 	else if (err == -ENOENT || err == -ECONNREFUSED)
 		say_none_runs(dir);
-	else if (err < 0 && ret_node->error[0] != '\0')
+	else if (err < 0 && error[0] != '\0')
 		fprintf(stderr,
 			"petal: petald in '%s' refuses this process: %s\n", dir,
-			ret_node->error);
+			error);
 	else if (err < 0)
 		fprintf(stderr, "petal: petald in '%s' does not answer: %s\n",
 			dir, petal_strerror(err));
+}
+
+int cli_ask_attach(const char *dir, struct petal_node *ret_node)
+{
+	int err = petal_node_attach(dir, ret_node);
+
+	cli_ask_say(dir, err, ret_node->error);
 	return err;
 }
 

@@ -13,6 +13,9 @@
  */
 int cli_ask_attach(const char *dir, struct petal_node *ret_node);
 
+/** cli_ask_say() - the same sentence for @err, and the node's @error, of another attempt */
+void cli_ask_say(const char *dir, int err, const char *error);
+
 /**
  * cli_ask_ring() - one ring, as the node knows it
  *

@@ -19,6 +19,7 @@ int cli_up(int argc, char **argv);
 int cli_down(int argc, char **argv);
 int cli_status(int argc, char **argv);
 int cli_rings(int argc, char **argv);
+int cli_ready(int argc, char **argv);
 int cli_ring(int argc, char **argv);
 int cli_place(int argc, char **argv);
 int cli_top(int argc, char **argv);

@@ -1,45 +1,127 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * petal down: asks all petalds of a directory to end, and waits until they have written to disk
- * what only their memory had.
+ * what only their memory had. The nodes are not our children, so only their logs say how they
+ * ended.
  */
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include "fabric/cli/cli.h"
 #include "fabric/cli/cluster.h"
+#include "shm/clock.h"
 #include "shm/error.h"
 
-#define SILENCE_MS 2000
-#define LIMIT_MS 60000
+#define LOOK_MS 100
+#define SILENCE_NS PETAL_S(2)
+#define LIMIT_NS PETAL_S(60) /* without a new line about the stop */
 
-static bool has_ended(int pidfd, int limit_ms)
+/* The stop of a node, as its log tells it. */
+struct stop {
+	FILE *log; /* NULL: petal up has not started this node */
+	bool has_begun;
+	int status; /* of petald; -1: not said yet */
+};
+
+/* Before the signal, and as a descriptor, because logrotate may rename the file. */
+static struct stop open_stop(const struct cli_cluster *c,
+			     const struct cli_cluster_node *node)
 {
-	struct pollfd end = { .fd = pidfd, .events = POLLIN };
+	struct stop stop = { .status = -1 };
+	char path[PATH_MAX + NAME_MAX + 8];
 
-	return poll(&end, 1, limit_ms) == 1;
+	snprintf(path, sizeof(path), "%s/%s.log", c->dir, node->name);
+	stop.log = fopen(path, "re");
+	if (stop.log != NULL)
+		fseek(stop.log, 0, SEEK_END);
+	return stop;
 }
 
-static int await(const struct cli_cluster_node *node, int pidfd)
+/* Repeats the new lines about a stop that is slow or fails. Returns whether there were any. */
+static bool read_stop(struct stop *stop, const char *name)
 {
-	if (has_ended(pidfd, SILENCE_MS))
-		return 0;
-	fprintf(stderr, "petal down: waits for node '%s' to end\n", node->name);
-	if (has_ended(pidfd, LIMIT_MS))
-		return 0;
-	fprintf(stderr, "petal down: node '%s' has not ended after %d s\n",
-		node->name, LIMIT_MS / 1000);
-	return 1;
+	static const char program[] = " petald: ", end[] = "end: status ";
+	bool has_news = false;
+	char line[4096];
+
+	if (stop->log == NULL)
+		return false;
+	clearerr(stop->log);
+	while (fgets(line, sizeof(line), stop->log) != NULL) {
+		const char *text = strstr(line, program);
+
+		if (text == NULL)
+			continue;
+		text += strlen(program);
+		if (strncmp(text, end, strlen(end)) == 0) {
+			stop->status =
+				(int)strtol(text + strlen(end), NULL, 10);
+		} else if (strstr(text, "stop: asked to end") == text) {
+			stop->has_begun = true;
+		} else if (strstr(text, "stop: ") == text) {
+			fprintf(stderr, "petal down: node '%s': %s", name,
+				text + strlen("stop: "));
+			has_news = true;
+		}
+	}
+	return has_news;
+}
+
+/* Returns whether the node has ended in order. Otherwise the reason was said. */
+static bool await(const char *name, int pidfd, struct stop *stop)
+{
+	struct pollfd end = { .fd = pidfd, .events = POLLIN };
+	uint64_t news_ns = petal_clock_now_ns();
+	bool has_ended = false, is_said = false;
+
+	while (!has_ended) {
+		uint64_t quiet_ns;
+
+		has_ended = poll(&end, 1, LOOK_MS) == 1;
+		if (read_stop(stop, name))
+			news_ns = petal_clock_now_ns();
+		quiet_ns = petal_clock_now_ns() - news_ns;
+		if (has_ended || quiet_ns < SILENCE_NS)
+			continue;
+		/* A disk that hangs may keep the process, although it has given up. */
+		if (stop->status > 0)
+			break;
+		if (!is_said)
+			fprintf(stderr,
+				"petal down: waits for node '%s' to end\n",
+				name);
+		is_said = true;
+		if (quiet_ns > LIMIT_NS) {
+			fprintf(stderr,
+				"petal down: node '%s' has not ended after %d s\n",
+				name, (int)(LIMIT_NS / PETAL_S(1)));
+			return false;
+		}
+	}
+	if (stop->status > 0)
+		fprintf(stderr,
+			"petal down: the stop of node '%s' has failed, with status %d\n",
+			name, stop->status);
+	else if (stop->status < 0 && stop->has_begun)
+		fprintf(stderr,
+			"petal down: node '%s' has died during its stop, so its disk "
+			"may lack records\n",
+			name);
+	else
+		return true;
+	return false;
 }
 
 int cli_down(int argc, char **argv)
 {
 	static struct cli_cluster cluster;
 	int pidfds[PETAL_MEMBER_MAX] = { 0 };
+	struct stop stops[PETAL_MEMBER_MAX] = { 0 };
 	unsigned count = 0;
 	const char *dir;
 	int code = cli_cluster_read(argc, argv,
@@ -54,6 +136,7 @@ int cli_down(int argc, char **argv)
 	code = 0;
 	/* All are asked at once, so that no ring gets another primary in between. */
 	for (unsigned i = 0; i < cluster.node_count; i++) {
+		stops[i] = open_stop(&cluster, &cluster.nodes[i]);
 		pidfds[i] = cli_cluster_petald(&cluster.nodes[i]);
 		if (pidfds[i] > 0 && syscall(SYS_pidfd_send_signal, pidfds[i],
 					     SIGTERM, NULL, 0) < 0)
@@ -68,12 +151,13 @@ int cli_down(int argc, char **argv)
 		code = 1;
 	}
 	for (unsigned i = 0; i < cluster.node_count; i++) {
-		if (pidfds[i] <= 0)
-			continue;
-		if (await(&cluster.nodes[i], pidfds[i]) == 0)
+		if (pidfds[i] > 0 &&
+		    await(cluster.nodes[i].name, pidfds[i], &stops[i]))
 			count++;
-		else
+		else if (pidfds[i] > 0)
 			code = 1;
+		if (stops[i].log != NULL)
+			fclose(stops[i].log);
 	}
 	if (count > 0)
 		printf("%u node%s of '%s' ha%s ended\n", count,

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "fabric/config/quote.h"
+
 static bool is_node(const char *dir)
 {
 	char config[PATH_MAX + 8];
@@ -42,6 +44,6 @@ bool cli_folder_advise(const char *path)
 		return false;
 	fprintf(stderr,
 		"petal: '%s' is the folder of a cluster, expected one of its nodes: --dir %s\n",
-		path, dirs[0]);
+		path, PETAL_QUOTED(dirs[0]));
 	return true;
 }

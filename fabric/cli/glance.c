@@ -9,6 +9,8 @@
 
 #include "actors/pipeline.h"
 #include "fabric/cli/ask.h"
+#include "fabric/cli/faults.h"
+#include "fabric/cli/survey.h"
 
 #define RATE_NS INT64_C(500000000) /* a rate of less time is a guess */
 #define WAITS_S 1.0                /* no queue is a bottleneck before */
@@ -169,8 +171,8 @@ static bool is_too_early(const json_t *before, int64_t told_ns)
 	return before != NULL && ns >= 0 && ns < RATE_NS;
 }
 
-static void keep_rates(json_t *object, const json_t *before,
-		       const char *const *keys)
+static void copy_keys(json_t *object, const json_t *before,
+		      const char *const *keys)
 {
 	for (; *keys != NULL; keys++) {
 		json_t *value = json_object_get(before, *keys);
@@ -185,6 +187,14 @@ static void keep_rates(json_t *object, const json_t *before,
 static bool is_primary(const json_t *ring)
 {
 	return is_text(ring, "role", "primary");
+}
+
+/* Rates go by the clock of the primary, whose counts they are. */
+static int64_t told_ns_of(const json_t *answer, const json_t *ring)
+{
+	return number(json_object_get(ring, "uptime_ns") != NULL ? ring
+								 : answer,
+		      "uptime_ns");
 }
 
 static const char *state_of(const json_t *ring)
@@ -234,7 +244,7 @@ static json_t *see_backups(const json_t *answer, const json_t *ring)
 		backup = json_pack("{s:s, s:s}", "node",
 				   name_of(answer, number(member, "node")),
 				   "state", state_of_backup(ring, member));
-		keep_rates(backup, member, lags);
+		copy_keys(backup, member, lags);
 		insert_backup(backups, backup);
 	}
 	return backups;
@@ -245,7 +255,8 @@ static json_t *see_ring(const json_t *answer, const json_t *ring,
 {
 	static const char *const rates[] = { "told_ns", "records", "records_s",
 					     NULL };
-	int64_t told_ns = number(answer, "uptime_ns");
+	static const char *const room[] = { "used_bytes", "room_bytes", NULL };
+	int64_t told_ns = told_ns_of(answer, ring);
 	json_t *seen = json_pack("{s:s, s:s, s:I, s:s, s:b, s:I, s:I, s:o}",
 				 "name", cli_ask_text(ring, "name"), "primary",
 				 name_of(answer, number(ring, "primary")),
@@ -256,6 +267,7 @@ static json_t *see_ring(const json_t *answer, const json_t *ring,
 				 "told_ns", (json_int_t)told_ns, "backups",
 				 see_backups(answer, ring));
 
+	copy_keys(seen, ring, room);
 	before = find(json_object_get(before, "rings"), "name",
 		      cli_ask_text(ring, "name"), NULL, NULL);
 	if (number(before, "epoch") != number(ring, "epoch"))
@@ -263,7 +275,7 @@ static json_t *see_ring(const json_t *answer, const json_t *ring,
 	if (!is_primary(ring))
 		return seen;
 	if (is_too_early(before, told_ns))
-		keep_rates(seen, before, rates);
+		copy_keys(seen, before, rates);
 	else
 		add_rate(seen, before, "records", "records_s",
 			 number(json_object_get(ring, "counts"), "accepted"));
@@ -276,7 +288,7 @@ static json_t *see_queue(const json_t *answer, const json_t *ring,
 	static const char *const rates[] = { "told_ns", "enqueued", "done",
 					     "in_s",    "out_s",    NULL };
 	const char *name = cli_ask_text(queue, "name");
-	int64_t told_ns = number(answer, "uptime_ns");
+	int64_t told_ns = told_ns_of(answer, ring);
 	json_t *seen = json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:f, s:I}",
 				 "ring", cli_ask_text(ring, "name"), "name",
 				 name, "ready",
@@ -292,7 +304,7 @@ static json_t *see_queue(const json_t *answer, const json_t *ring,
 	if (number(before, "epoch") != number(ring, "epoch"))
 		before = NULL;
 	if (is_too_early(before, told_ns)) {
-		keep_rates(seen, before, rates);
+		copy_keys(seen, before, rates);
 		return seen;
 	}
 	add_rate(seen, before, "enqueued", "in_s", number(queue, "enqueued"));
@@ -320,6 +332,8 @@ static const json_t *best_of(json_t *const *answers, unsigned count,
 		const json_t *ring = find(json_object_get(answers[a], "rings"),
 					  "name", name, NULL, NULL);
 
+		if (cli_survey_led(ring) != NULL)
+			ring = cli_survey_led(ring);
 		if (ring == NULL ||
 		    (*ret_ring != NULL && !knows_better(ring, *ret_ring)))
 			continue;
@@ -355,7 +369,7 @@ static void see_rings(json_t *glance, json_t *const *answers, unsigned count,
 	}
 }
 
-/* Primaries that were not asked, each once. */
+/* Primaries that have not told their queues, each once. */
 static json_t *see_unasked(const json_t *rings)
 {
 	json_t *unasked = json_array(), *ring, *name;
@@ -377,7 +391,7 @@ static json_t *see_unasked(const json_t *rings)
 /* --- the bottleneck --- */
 
 struct sentence {
-	char text[320];
+	char text[480];
 };
 
 /* Returns true, so that a search can end with it. */
@@ -405,47 +419,22 @@ static bool say_silence(struct sentence *sentence, const char *const *dirs,
 	return false;
 }
 
-static bool say_closed(struct sentence *sentence, const json_t *rings)
+/* The first fault of these kinds that any of the nodes sees. */
+static bool say_fault(struct sentence *sentence, json_t *const *answers,
+		      unsigned count, unsigned kinds)
 {
-	json_t *ring;
-	size_t i;
+	bool is_said = false;
 
-	json_array_foreach (rings, i, ring) {
-		const char *name = cli_ask_text(ring, "name");
+	for (unsigned a = 0; a < count && !is_said; a++) {
+		json_t *faults = cli_faults(answers[a], kinds);
 
-		if (is_text(ring, "state", "closed"))
-			return say(sentence,
-				   "ring %s is closed, because it has no "
-				   "primary: 'petal recover %s' says why",
-				   name, name);
-		if (is_text(ring, "state", "waiting"))
-			return say(sentence,
-				   "ring %s hands out no messages, because no "
-				   "other member answers its primary",
-				   name);
+		if (json_array_size(faults) > 0)
+			is_said = say(
+				sentence, "%s",
+				json_string_value(json_array_get(faults, 0)));
+		json_decref(faults);
 	}
-	return false;
-}
-
-static bool say_journal(struct sentence *sentence, json_t *const *answers,
-			unsigned count)
-{
-	for (unsigned a = 0; a < count; a++) {
-		const json_t *journal = json_object_get(answers[a], "journal");
-		const char *name = cli_ask_text(answers[a], "name");
-
-		if (json_is_true(json_object_get(journal, "frozen")))
-			return say(sentence,
-				   "the journal of node %s has stopped after a "
-				   "write error",
-				   name);
-		if (json_is_true(json_object_get(journal, "full")))
-			return say(sentence,
-				   "the journal of node %s is full, so levels "
-				   "disk2 and disk3 wait",
-				   name);
-	}
-	return false;
+	return is_said;
 }
 
 static bool waits_longer(const json_t *queue, const json_t *than)
@@ -499,14 +488,23 @@ static bool say_queue(struct sentence *sentence, const json_t *queues)
 		   name, ready, count == 1 ? " is" : "s are", leased);
 }
 
-static bool say_node(struct sentence *sentence, const json_t *nodes)
+/* Says why nothing is known of some queues, or of a journal. */
+static bool say_unknown(struct sentence *sentence, const json_t *glance,
+			const json_t *answer)
 {
-	const json_t *first = json_array_get(nodes, 0);
+	const json_t *unasked = json_object_get(glance, "unasked");
+	json_t *unseen = cli_faults_unseen(answer);
+	bool is_said = false;
 
-	if (first == NULL || is_text(first, "state", "up"))
-		return false;
-	return say(sentence, "node %s is %s, so its rings have fewer copies",
-		   cli_ask_text(first, "name"), cli_ask_text(first, "state"));
+	if (json_array_size(unseen) > 0)
+		is_said = say(sentence, "unknown: %s",
+			      json_string_value(json_array_get(unseen, 0)));
+	else if (json_array_size(unasked) > 0)
+		is_said = say(sentence,
+			      "unknown: node %s has not told its queues",
+			      json_string_value(json_array_get(unasked, 0)));
+	json_decref(unseen);
+	return is_said;
 }
 
 static bool say_lag(struct sentence *sentence, const json_t *rings)
@@ -520,16 +518,8 @@ static bool say_lag(struct sentence *sentence, const json_t *rings)
 				    backup) {
 			int64_t lag = number(backup, "lag_bytes");
 
-			if (!is_text(backup, "state", "catching up") &&
-			    lag <= number(ring, "data_bytes") / LAG_PART)
+			if (lag <= number(ring, "data_bytes") / LAG_PART)
 				continue;
-			/* Only the ring's primary knows how many. */
-			if (number(backup, "lag_records") == 0)
-				return say(sentence,
-					   "ring %s: backup %s is still "
-					   "catching up",
-					   cli_ask_text(ring, "name"),
-					   cli_ask_text(backup, "node"));
 			return say(
 				sentence,
 				"ring %s: backup %s still lacks %s records",
@@ -545,20 +535,26 @@ static bool say_lag(struct sentence *sentence, const json_t *rings)
 static void judge(json_t *glance, const char *const *dirs,
 		  json_t *const *answers, unsigned count)
 {
-	const json_t *rings = json_object_get(glance, "rings");
-	const json_t *nodes = json_object_get(glance, "nodes");
-	struct sentence sentence, fault;
+	struct sentence sentence, fault, queue;
 	bool has_stopped = say_silence(&fault, dirs, answers, count) ||
-			   say_closed(&fault, rings) ||
-			   say_journal(&fault, answers, count);
+			   say_fault(&fault, answers, count, CLI_FAULTS_STOP);
+	bool is_crowded = !has_stopped &&
+			  say_fault(&fault, answers, count, CLI_FAULTS_CROWD);
+	bool has_fault = has_stopped || is_crowded ||
+			 say_fault(&fault, answers, count, CLI_FAULTS_ALL);
+	bool waits = say_queue(&queue, json_object_get(glance, "queues"));
 
-	if (has_stopped || say_node(&fault, nodes))
+	if (has_fault)
 		json_object_set_new(glance, "fault", json_string(fault.text));
-	/* Messages still flow while a node is away. */
-	if (has_stopped)
+	/* Messages still flow while a node is away, so a queue comes first. */
+	if (is_crowded && waits)
+		say(&sentence, "%s; %s", fault.text, queue.text);
+	else if (waits && !has_stopped)
+		sentence = queue;
+	else if (has_fault)
 		sentence = fault;
-	else if (!say_queue(&sentence, json_object_get(glance, "queues")) &&
-		 !say_node(&sentence, nodes) && !say_lag(&sentence, rings))
+	else if (!say_lag(&sentence, json_object_get(glance, "rings")) &&
+		 !say_unknown(&sentence, glance, count > 0 ? answers[0] : NULL))
 		say(&sentence, "none: no message waits longer than a second");
 	json_object_set_new(glance, "bottleneck", json_string(sentence.text));
 }

@@ -13,8 +13,7 @@
  *                                  ^                         |
  *                                  +--- the one before ------+
  *
- * The answers are those of the operation "status" in petald(8). Each node knows the
- * queues of the rings that it leads, so the answers of several nodes show more.
+ * The answers are those of survey.h. One is enough, unless nodes are older than 0.3.0.
  * Rates are the difference to the glance before.
  *
  * A glance is a JSON object:
@@ -24,11 +23,11 @@
  *                 queue is no fault
  *    nodes        name, state (up, silent, gone) and, unless petald is of release 0.1.0,
  *                 state_s; those away come first
- *    rings        name, primary, epoch, state (open, waiting, closed), records_s (a rate)
- *                 and backups: node, state (in, catching up, away), and if their primary
- *                 was asked lag_records and lag_bytes
+ *    rings        name, primary, epoch, state (open, waiting, closed), records_s (a rate),
+ *                 used_bytes, room_bytes and backups: node, state (in, catching up, away),
+ *                 and if their primary has answered lag_records and lag_bytes
  *    queues       ring, name, ready, leased, delayed, in_s and out_s (rates), oldest_s
- *    unasked      names of nodes that know more queues
+ *    unasked      names of primaries that have not told their queues
  *
  * A rate is missing until it is known. Other keys are for the next glance.
  */

@@ -25,9 +25,15 @@ static const struct family of_node[] = {
 	{ "petal_node_journal_full",
 	  "1 if disk2 and disk3 wait for room, otherwise 0.", "journal", "full",
 	  NULL },
+	{ "petal_node_journal_refuses",
+	  "1 if new messages wait for room in the journal, otherwise 0.",
+	  "journal", "refuses", NULL },
 	{ "petal_node_journal_frozen",
 	  "1 if the journal stopped after a write error, otherwise 0.",
 	  "journal", "frozen", NULL },
+	{ "petal_node_journal_hung",
+	  "1 if the disk of the journal finishes no write, otherwise 0.",
+	  "journal", "hung", NULL },
 	{ "petal_node_journal_memory_only",
 	  "1 if the journal lies in memory, and nothing is durable, otherwise 0.",
 	  "journal", "memory_only", NULL },
@@ -43,6 +49,17 @@ static const struct family of_node[] = {
 	{ "petal_node_registry_joins",
 	  "1 if this node has no vote in the registry yet, otherwise 0.",
 	  "registry", "joins", NULL },
+	{ "petal_node_programs", "Connections of programs to petald.",
+	  "programs", "open", NULL },
+	{ "petal_node_programs_limit",
+	  "The most connections that petald takes.", "programs", "limit",
+	  NULL },
+	{ "petal_node_remote_programs",
+	  "Programs of other hosts that this node serves.", "clients", "open",
+	  NULL },
+	{ "petal_node_remote_programs_limit",
+	  "The most programs of other hosts that this node serves.", "clients",
+	  "limit", NULL },
 	{ "petal_node_failovers_total",
 	  "Epochs that this node began as the primary.", "counts", "failovers",
 	  NULL },
@@ -73,8 +90,9 @@ static const struct family of_nodes[] = {
 };
 
 static const struct family of_rings[] = {
-	{ "petal_ring_open", "1 if records can be put, otherwise 0.", NULL,
-	  "state", "open" },
+	{ "petal_ring_open",
+	  "1 if the ring has a primary that works, otherwise 0.", NULL, "state",
+	  "open" },
 	{ "petal_ring_primary",
 	  "1 if this node is the ring's primary, otherwise 0.", NULL, "role",
 	  "primary" },
@@ -86,6 +104,19 @@ static const struct family of_rings[] = {
 	  "Size of the ring's memory at each "
 	  "member.",
 	  NULL, "data_bytes", NULL },
+	{ "petal_ring_used_bytes", "Bytes of the ring's memory in use.", NULL,
+	  "used_bytes", NULL },
+	{ "petal_ring_room_bytes",
+	  "Bytes in use from which on producers have to wait.", NULL,
+	  "room_bytes", NULL },
+	{ "petal_ring_full",
+	  "1 if producers have to wait for room, otherwise 0.", NULL, "full",
+	  NULL },
+	{ "petal_ring_programs", "Programs that have the ring open.",
+	  "programs", "open", NULL },
+	{ "petal_ring_programs_limit",
+	  "The most programs that can have the ring open.", "programs", "limit",
+	  NULL },
 	{ "petal_ring_accepted_records_total", "Records accepted.", "counts",
 	  "accepted", NULL },
 	{ "petal_ring_refused_records_total",
@@ -219,15 +250,19 @@ static void print_label(struct out *out, const char *label, const json_t *value)
 }
 
 static void print_number(struct out *out, const struct family *family,
-			 const json_t *value)
+			 const json_t *object, const json_t *value)
 {
 	json_int_t number = json_is_boolean(value) ? json_is_true(value)
 						   : json_integer_value(value);
+	/* The registry still calls a ring open whose primary is lost. */
+	bool is_served = !json_is_false(json_object_get(object, "served")) ||
+			 strcmp(family->name, "petal_ring_open") != 0;
 
 	fputs(out->has_labels ? "} " : " ", out->to);
 	if (family->is != NULL)
 		fprintf(out->to, "%d\n",
-			strcmp(json_string_value(value), family->is) == 0);
+			is_served && strcmp(json_string_value(value),
+					    family->is) == 0);
 	else if (ends_in(family->name, "_seconds"))
 		fprintf(out->to, "%.3f\n", (double)number / 1e9);
 	else
@@ -253,7 +288,7 @@ static void print_sample(struct out *out, const struct family *family,
 	if (kind->list != NULL)
 		print_label(out, kind->label,
 			    json_object_get(object, kind->key));
-	print_number(out, family, value);
+	print_number(out, family, object, value);
 }
 
 /* @owner: the ring that has the objects, or the answer. */
@@ -387,16 +422,16 @@ void cli_metrics_print(FILE *to, enum cli_metrics_form form,
 		       const json_t *answer)
 {
 	struct out out = { .to = to, .form = form };
+	/* "rings" has nothing of the node itself. */
+	bool has_node = json_object_get(answer, "nodes") != NULL;
 
-	if (form == CLI_METRICS_OPEN) {
+	if (has_node || answer == NULL) {
 		print_head(&out, "petal_node_running",
 			   "1 if petald answers, otherwise 0.");
 		fprintf(to, "petal_node_running %d\n", answer != NULL);
 	}
 	for (unsigned i = 0; i < COUNT(kinds); i++) {
-		/* "rings" has nothing of the node itself. */
-		if (!kinds[i].is_of_ring &&
-		    json_object_get(answer, "nodes") == NULL)
+		if (!kinds[i].is_of_ring && !has_node)
 			continue;
 		for (unsigned j = 0; j < kinds[i].count; j++)
 			print_family(&out, &kinds[i].families[j], &kinds[i],

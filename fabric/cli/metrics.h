@@ -25,7 +25,7 @@ enum cli_metrics_form {
 /**
  * cli_metrics_print() - write the metrics
  * @answer: of the operation "rings"; or "status", which also has the node's; or
- *	NULL for OpenMetrics: petald does not answer
+ *	NULL: petald does not answer
  */
 void cli_metrics_print(FILE *to, enum cli_metrics_form form,
 		       const json_t *answer);

@@ -2,10 +2,12 @@
 /*
  * petal metrics: lets Prometheus read the counts of this host's node by HTTP, and
  * people a page. It is a program of its own, so no request from the network reaches
- * petald, and petal loads no library for HTTP. It asks petald anew for each request.
+ * petald, and petal loads no library for HTTP. It asks petald anew for each scrape.
  *
  * libmicrohttpd reads the requests, in one thread. It answers those that make no
- * sense by itself, and limits their size, number and duration.
+ * sense by itself, and limits their size, number and duration. Prometheus gives up after
+ * 10 s, so no request may keep that thread for long: a petald that hangs is awaited
+ * only once, and all browsers share one answer.
  */
 #include <errno.h>
 #include <getopt.h>
@@ -15,26 +17,33 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
+#include <sys/signalfd.h>
+#include <unistd.h>
 
 #include <microhttpd.h>
 
 #include "fabric/cli/access.h"
 #include "fabric/cli/cli.h"
+#include "fabric/cli/faults.h"
 #include "fabric/cli/glance.h"
 #include "fabric/cli/metrics.h"
 #include "fabric/cli/option.h"
-#include "fabric/cli/times.h"
+#include "fabric/cli/survey.h"
 #include "fabric/config/begin.h"
 #include "fabric/config/host.h"
-#include "fabric/config/signals.h"
-#include "fabric/node.h"
+#include "fabric/config/service.h"
+#include "shm/clock.h"
 #include "shm/error.h"
 
 #define LISTEN_DEFAULT "127.0.0.1:7501"
-#define CONNECTIONS_MAX 32u
+#define CONNECTIONS_MAX 256u
 #define SILENCE_S 10u
+#define PATIENCE_NS PETAL_S(2)  /* for an answer of petald */
+#define GLANCE_NS PETAL_MS(500) /* browsers get the same answer so long */
 
 #define OPENMETRICS "application/openmetrics-text; version=1.0.0; charset=utf-8"
+#define PROMETHEUS "text/plain; version=0.0.4; charset=utf-8"
 #define PLAIN "text/plain; charset=utf-8"
 #define HTML "text/html; charset=utf-8"
 #define JSON "application/json"
@@ -47,10 +56,10 @@
 struct server {
 	const char *dir;
 	const char *listen;
-	struct petal_node node;
-	bool is_attached;
-	bool was_there; /* petald, at the last request */
-	json_t *glance; /* the last one, for rates */
+	struct cli_survey survey;
+	bool was_there;     /* petald, at the last request */
+	json_t *glance;     /* the last one, for rates */
+	uint64_t glance_ns; /* when it was complete */
 };
 
 /* page.html, line by line. */
@@ -58,32 +67,12 @@ static const char *const page[] = {
 #include "page.inc"
 };
 
-/*
- * The state of the node, or NULL. Primaries on other nodes know more of their rings,
- * but it may take them a second to say so.
- */
-static json_t *ask(struct server *server, bool with_primaries)
+/* The answer, or NULL. */
+static json_t *ask(struct server *server, enum cli_survey_reach reach)
 {
-	json_t *answer = NULL, *request;
+	json_t *answer = NULL;
 
-	/* petald may have been started anew, which ends the connection. */
-	for (unsigned try = 0; try < 2 && answer == NULL; try++) {
-		if (!server->is_attached)
-			server->is_attached =
-				petal_node_attach(server->dir, &server->node) ==
-				0;
-		if (!server->is_attached)
-			break;
-		request = json_pack("{s:s, s:b}", "op", "status",
-				    "ask_primaries", with_primaries);
-		if (petal_node_request(&server->node, request, NULL, 0,
-				       &answer) < 0) {
-			petal_node_detach(&server->node);
-			server->is_attached = false;
-			answer = NULL;
-		}
-		json_decref(request);
-	}
+	cli_survey_ask(&server->survey, reach, &answer);
 	if (server->was_there != (answer != NULL))
 		fprintf(stderr, "petal metrics: petald in '%s' %s\n",
 			server->dir,
@@ -94,54 +83,126 @@ static json_t *ask(struct server *server, bool with_primaries)
 	return answer;
 }
 
-static void write_metrics(struct server *server, FILE *to)
-{
-	json_t *answer = ask(server, false);
+/* Each of these functions writes a text, and returns the status for HTTP. */
 
-	if (answer != NULL)
-		cli_times_add(&server->node, answer);
-	cli_metrics_print(to, CLI_METRICS_OPEN, answer);
+static unsigned write_form(struct server *server, FILE *to,
+			   enum cli_metrics_form form)
+{
+	json_t *answer = ask(server, CLI_SURVEY_NODE);
+
+	cli_survey_times(&server->survey, answer);
+	cli_metrics_print(to, form, answer);
 	json_decref(answer);
+	return MHD_HTTP_OK;
 }
 
-static void write_glance(struct server *server, FILE *to)
+static unsigned write_open(struct server *server, FILE *to)
 {
-	json_t *answer = ask(server, true);
-	json_t *glance = cli_glance(&server->dir, &answer, 1, server->glance);
-
-	json_decref(answer);
-	json_decref(server->glance);
-	server->glance = glance;
-	json_dumpf(glance, to, JSON_COMPACT | JSON_PRESERVE_ORDER);
+	return write_form(server, to, CLI_METRICS_OPEN);
 }
 
-static void write_page(struct server *server, FILE *to)
+static unsigned write_plain(struct server *server, FILE *to)
+{
+	return write_form(server, to, CLI_METRICS_TEXT);
+}
+
+static unsigned write_ready(struct server *server, FILE *to)
+{
+	json_t *answer = ask(server, CLI_SURVEY_MEMBERS);
+	json_t *faults = cli_faults_own(answer), *fault;
+	bool is_ready = answer != NULL && faults != NULL &&
+			json_array_size(faults) == 0;
+	size_t i;
+
+	if (answer == NULL)
+		fputs("not ready: petald does not answer\n", to);
+	json_array_foreach (faults, i, fault)
+		fprintf(to, "not ready: %s\n", json_string_value(fault));
+	if (is_ready)
+		fputs("ready\n", to);
+	json_decref(faults);
+	json_decref(answer);
+	return is_ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
+}
+
+static unsigned write_glance(struct server *server, FILE *to)
+{
+	if (server->glance == NULL ||
+	    petal_clock_now_ns() - server->glance_ns > GLANCE_NS) {
+		json_t *answer = ask(server, CLI_SURVEY_CLUSTER);
+		json_t *glance =
+			cli_glance(&server->dir, &answer, 1, server->glance);
+
+		json_decref(answer);
+		json_decref(server->glance);
+		server->glance = glance;
+		server->glance_ns = petal_clock_now_ns();
+	}
+	json_dumpf(server->glance, to, JSON_COMPACT | JSON_PRESERVE_ORDER);
+	return MHD_HTTP_OK;
+}
+
+static unsigned write_page(struct server *server, FILE *to)
 {
 	(void)server;
 	for (unsigned i = 0; i < sizeof(page) / sizeof(page[0]); i++)
 		fputs(page[i], to);
+	return MHD_HTTP_OK;
 }
 
+/* The first one that fits is given. */
 static const struct answer {
 	const char *url;
+	const char *accept; /* the request must name this type; or NULL */
 	const char *type;
-	void (*write)(struct server *server, FILE *to);
+	unsigned (*write)(struct server *server, FILE *to);
 } answers[] = {
-	{ "/", HTML, write_page },
-	{ "/glance", JSON, write_glance },
-	{ "/metrics", OPENMETRICS, write_metrics },
+	{ "/", NULL, HTML, write_page },
+	{ "/glance", NULL, JSON, write_glance },
+	{ "/metrics", "application/openmetrics-text", OPENMETRICS, write_open },
+	{ "/metrics", NULL, PROMETHEUS, write_plain },
+	{ "/ready", NULL, PLAIN, write_ready },
 };
+
+/* Whether the header Accept names a type, and not with the weight 0. */
+static bool accepts(struct MHD_Connection *connection, const char *type)
+{
+	const char *at = MHD_lookup_connection_value(
+		connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_ACCEPT);
+
+	while (at != NULL && (at = strcasestr(at, type)) != NULL) {
+		const char *weight = strcasestr(at, "q=");
+
+		at += strcspn(at, ",");
+		if (weight == NULL || weight > at ||
+		    strtod(weight + strlen("q="), NULL) > 0)
+			return true;
+	}
+	return false;
+}
+
+static const struct answer *choose(struct MHD_Connection *connection,
+				   const char *url)
+{
+	for (unsigned i = 0; i < sizeof(answers) / sizeof(answers[0]); i++) {
+		if (strcmp(url, answers[i].url) == 0 &&
+		    (answers[i].accept == NULL ||
+		     accepts(connection, answers[i].accept)))
+			return &answers[i];
+	}
+	return NULL;
+}
 
 /* The text is of malloc(), or NULL. */
 static char *write_text(struct server *server, const struct answer *answer,
-			size_t *ret_length)
+			size_t *ret_length, unsigned *ret_status)
 {
 	char *text = NULL;
 	FILE *to = open_memstream(&text, ret_length);
 
 	if (to == NULL)
 		return NULL;
-	answer->write(server, to);
+	*ret_status = answer->write(server, to);
 	if (fclose(to) == 0)
 		return text;
 	free(text);
@@ -166,6 +227,10 @@ static enum MHD_Result send_text(struct MHD_Connection *connection,
 	if (strcmp(type, HTML) == 0)
 		MHD_add_response_header(response, "Content-Security-Policy",
 					PAGE_NEEDS);
+	/* An open page would keep its connection for ever. */
+	if (strcmp(type, HTML) == 0 || strcmp(type, JSON) == 0)
+		MHD_add_response_header(response, MHD_HTTP_HEADER_CONNECTION,
+					"close");
 	if (status == MHD_HTTP_METHOD_NOT_ALLOWED)
 		MHD_add_response_header(response, MHD_HTTP_HEADER_ALLOW,
 					"GET, HEAD");
@@ -186,7 +251,8 @@ static enum MHD_Result on_request(void *self, struct MHD_Connection *connection,
 				  const char *version, const char *upload,
 				  size_t *upload_bytes, void **state)
 {
-	const struct answer *answer = NULL;
+	const struct answer *answer;
+	unsigned status;
 	size_t length;
 	char *text;
 
@@ -202,19 +268,16 @@ static enum MHD_Result on_request(void *self, struct MHD_Connection *connection,
 		*state = self;
 		return MHD_YES;
 	}
-	for (unsigned i = 0; i < sizeof(answers) / sizeof(answers[0]); i++) {
-		if (strcmp(url, answers[i].url) == 0)
-			answer = &answers[i];
-	}
+	answer = choose(connection, url);
 	if (answer == NULL)
 		return send_words(connection, MHD_HTTP_NOT_FOUND,
 				  "the metrics are at /metrics, and a page for "
 				  "people is at /\n");
-	text = write_text(self, answer, &length);
+	text = write_text(self, answer, &length, &status);
 	if (text == NULL)
 		return send_words(connection, MHD_HTTP_SERVICE_UNAVAILABLE,
 				  "there is no memory for the answer\n");
-	return send_text(connection, MHD_HTTP_OK, answer->type, text, length,
+	return send_text(connection, status, answer->type, text, length,
 			 MHD_RESPMEM_MUST_FREE);
 }
 
@@ -225,8 +288,9 @@ static void usage(FILE *to)
 	      "until SIGTERM.\n\n"
 	      "  --dir DIR         directory of the node (default " CLI_DIR_DEFAULT
 	      ")\n"
-	      "  --listen ADDRESS  address and port where to listen\n"
-	      "                    (default " LISTEN_DEFAULT ")\n",
+	      "  --listen ADDRESS  address and port where to listen (default " LISTEN_DEFAULT
+	      ");\n"
+	      "                    :PORT means all addresses of this host\n",
 	      to);
 }
 
@@ -254,13 +318,35 @@ static int read_options(int argc, char **argv, struct server *server)
 	return 2;
 }
 
-static bool is_loopback(const char *address)
+static bool is_loopback(const struct sockaddr_storage *address)
 {
-	static const struct in6_addr loopback = IN6ADDR_LOOPBACK_INIT;
-	struct in6_addr host;
+	const struct sockaddr_in6 *six = (const void *)address;
+	const struct sockaddr_in *four = (const void *)address;
 
-	return petal_host_of(address, &host) == 0 &&
-	       petal_host_same(&host, &loopback);
+	return address->ss_family == AF_INET6
+		       ? IN6_IS_ADDR_LOOPBACK(&six->sin6_addr)
+		       : ntohl(four->sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
+}
+
+static bool has_ipv6(void)
+{
+	int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+	if (fd >= 0)
+		close(fd);
+	return fd >= 0;
+}
+
+/* ":7501" means all addresses, as for other exporters. */
+static int read_address(const char *text, struct sockaddr_storage *ret_address)
+{
+	char all[32];
+
+	if (text[0] != ':' || strlen(text) > strlen(":65535"))
+		return petal_host_address(text, ret_address);
+	snprintf(all, sizeof(all), "%s%s", has_ipv6() ? "[::]" : "0.0.0.0",
+		 text);
+	return petal_host_address(all, ret_address);
 }
 
 static struct MHD_Daemon *listen_at(struct server *server)
@@ -269,15 +355,16 @@ static struct MHD_Daemon *listen_at(struct server *server)
 	unsigned flags = MHD_USE_AUTO_INTERNAL_THREAD;
 	struct MHD_Daemon *daemon;
 
-	if (petal_host_address(server->listen, &address) < 0) {
+	if (read_address(server->listen, &address) < 0) {
 		fprintf(stderr,
 			"petal metrics: --listen is '%s', expected an address "
-			"such as " LISTEN_DEFAULT "\n",
+			"or a name of this host, and a port, such as " LISTEN_DEFAULT
+			"\n",
 			server->listen);
 		return NULL;
 	}
 	if (address.ss_family == AF_INET6)
-		flags |= MHD_USE_IPv6;
+		flags |= MHD_USE_DUAL_STACK;
 	errno = 0;
 	daemon = MHD_start_daemon(flags, 0, NULL, NULL, on_request, server,
 				  MHD_OPTION_SOCK_ADDR, &address,
@@ -289,7 +376,7 @@ static struct MHD_Daemon *listen_at(struct server *server)
 			server->listen,
 			errno == 0 ? "libmicrohttpd does not start"
 				   : strerrordesc_np(errno));
-	else if (!is_loopback(server->listen))
+	else if (!is_loopback(&address))
 		fprintf(stderr,
 			"petal metrics: whoever reaches %s can read the names "
 			"of rings and queues\n",
@@ -301,9 +388,10 @@ static struct MHD_Daemon *listen_at(struct server *server)
 static int look_once(struct server *server)
 {
 	char reason[CLI_ACCESS_BYTES];
-	int err = petal_node_attach(server->dir, &server->node);
+	int err;
 
-	server->is_attached = err == 0;
+	cli_survey_init(&server->survey, server->dir, PATIENCE_NS);
+	err = cli_survey_attach(&server->survey);
 	server->was_there = true;
 	if (err != -EACCES)
 		return 0;
@@ -314,20 +402,40 @@ static int look_once(struct server *server)
 	return err;
 }
 
+static void await_end(int signal_fd)
+{
+	struct pollfd news = { .fd = signal_fd, .events = POLLIN };
+	struct signalfd_siginfo info;
+
+	while (poll(&news, 1, -1) >= 0 || errno == EINTR) {
+		int err;
+
+		if (read(signal_fd, &info, sizeof(info)) != sizeof(info))
+			continue;
+		if (petal_service_ends((int)info.ssi_signo))
+			return;
+		err = petal_service_reopen();
+		if (err < 0)
+			fprintf(stderr,
+				"petal metrics: cannot open the log again: %s\n",
+				petal_strerror(err));
+	}
+}
+
 static int run(int argc, char **argv)
 {
 	struct server server;
 	struct MHD_Daemon *daemon;
-	struct pollfd end = { .events = POLLIN };
-	int code = read_options(argc, argv, &server);
+	const char *host;
+	int signal_fd, code = read_options(argc, argv, &server);
 
 	if (code >= 0)
 		return code;
 	/* Before the server's thread begins, which inherits the signal mask. */
-	end.fd = petal_signals_open();
-	if (end.fd < 0) {
+	signal_fd = petal_service_open();
+	if (signal_fd < 0) {
 		fprintf(stderr, "petal metrics: cannot wait for signals: %s\n",
-			petal_strerror(end.fd));
+			petal_strerror(signal_fd));
 		return 1;
 	}
 	if (look_once(&server) < 0)
@@ -335,15 +443,14 @@ static int run(int argc, char **argv)
 	daemon = listen_at(&server);
 	if (daemon == NULL)
 		return 1;
-	printf("petal metrics: http://%s/metrics\n"
-	       "petal metrics: http://%s/ is a page for browsers\n",
-	       server.listen, server.listen);
+	host = server.listen[0] == ':' ? "localhost" : "";
+	printf("petal metrics: http://%s%s/metrics\n"
+	       "petal metrics: http://%s%s/ is a page for browsers\n",
+	       host, server.listen, host, server.listen);
 	fflush(stdout);
-	while (poll(&end, 1, -1) < 0 && errno == EINTR)
-		;
+	await_end(signal_fd);
 	MHD_stop_daemon(daemon);
-	if (server.is_attached)
-		petal_node_detach(&server.node);
+	cli_survey_close(&server.survey);
 	json_decref(server.glance);
 	return 0;
 }

@@ -24,6 +24,7 @@
 #include "fabric/cli/verb.h"
 #include "fabric/config.h"
 #include "fabric/ring.h"
+#include "fabric/config/quote.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -265,6 +266,17 @@ static json_t *queues_json(const struct change *c)
 	return queues;
 }
 
+/* Whether the key "nodes" of a pipeline file can name this directory. */
+static bool fits_plan(const char *dir)
+{
+	for (const char *at = dir; *at != '\0'; at++) {
+		if ((unsigned char)*at < ' ' || *at == ',' ||
+		    (at[0] == ' ' && (at[1] == ';' || at[1] == '\0')))
+			return false;
+	}
+	return strlen("nodes = ") + strlen(dir) <= LINE_MOST;
+}
+
 /* With all nodes of a cluster on this host, programs go on when one of these nodes has ended. */
 static void print_nodes(const struct change *c)
 {
@@ -280,11 +292,18 @@ static void print_nodes(const struct change *c)
 	for (unsigned i = 0; i < count; i++)
 		is_among |= strcmp(dirs[i], dir) == 0;
 	for (unsigned i = 0; is_among && i < count; i++) {
-		if (strcmp(dirs[i], dir) != 0 &&
+		if (strcmp(dirs[i], dir) != 0 && fits_plan(dirs[i]) &&
 		    columns + 2 + strlen(dirs[i]) <= LINE_MOST)
 			columns += printf(", %s", dirs[i]);
 	}
 	putchar('\n');
+	if (!fits_plan(dir))
+		fprintf(stderr,
+			"petal: the ring exists, but a pipeline file cannot name "
+			"this directory, whose path is too long, or has a comma, "
+			"a comment or a control character: write the path of a "
+			"link into 'nodes', after ln -s %s LINK\n",
+			PETAL_QUOTED(dir));
 }
 
 static void print_plan(const struct change *c)

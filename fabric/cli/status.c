@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <jansson.h>
@@ -11,13 +12,16 @@
 #include "fabric/cli/access.h"
 #include "fabric/cli/ask.h"
 #include "fabric/cli/cli.h"
+#include "fabric/cli/faults.h"
 #include "fabric/cli/folder.h"
 #include "fabric/cli/metrics.h"
+#include "fabric/cli/option.h"
 #include "fabric/cli/patience.h"
 #include "fabric/cli/petals.h"
 #include "fabric/cli/plan.h"
-#include "fabric/cli/times.h"
+#include "fabric/cli/survey.h"
 #include "fabric/cli/why.h"
+#include "fabric/config/quote.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -27,6 +31,7 @@ struct look {
 	const char *dir;
 	const char *pipeline; /* in its place; or NULL */
 	bool json;
+	bool cluster; /* the JSON has the answers of other nodes */
 	bool metrics;
 };
 
@@ -38,6 +43,7 @@ static int read_look(int argc, char **argv, const char *command,
 		{ "metrics", no_argument, NULL, 'm' }, /* of rings alone */
 		{ "dir", required_argument, NULL, 'd' },
 		{ "json", no_argument, NULL, 'j' },
+		{ "cluster", no_argument, NULL, 'c' },
 		{ "help", no_argument, NULL, 'h' },
 		{ 0 },
 	};
@@ -53,15 +59,18 @@ static int read_look(int argc, char **argv, const char *command,
 			look->dir = optarg;
 		} else if (option == 'j') {
 			look->json = true;
+		} else if (option == 'c') {
+			look->cluster = true;
 		} else if (option == 'm') {
 			look->metrics = true;
 		} else if (option == 'h') {
-			printf("Usage: petal %s [--dir DIR | FILE] [--json%s]\n\n"
+			printf("Usage: petal %s [--dir DIR | FILE] [--json [--cluster]%s]\n\n"
 			       "  --dir DIR   directory of the node (default " CLI_DIR_DEFAULT
 			       ")\n"
 			       "  FILE        file of a running pipeline: ask "
 			       "the primary of its ring instead\n"
 			       "  --json      print one JSON object\n"
+			       "  --cluster   add the answers of the other nodes to it\n"
 			       "%s",
 			       command, has_metrics ? "|--metrics" : "",
 			       has_metrics ? "  --metrics   print metrics for "
@@ -84,7 +93,7 @@ static int read_look(int argc, char **argv, const char *command,
 	return 2;
 }
 
-/* The queues of a ring that another host leads, whose petald we cannot ask. */
+/* The queues of a pipeline's ring that another host leads, of any release. */
 struct far {
 	char name[32];
 	json_t *queues; /* NULL: it is led here */
@@ -140,13 +149,32 @@ static void add_queues(json_t *answer, struct far *far)
 	json_decref(far->queues);
 }
 
-/* The primary of a pipeline's ring is who knows what waits. */
-static int attach_primary(const char *path, struct petal_node *ret_node,
-			  struct far *ret_far)
+/* Connects to the first node of a pipeline that answers. */
+static bool attach_any(const struct cli_plan *plan, struct cli_survey *survey)
+{
+	const char *dirs[CLI_PLAN_NODES_MAX];
+
+	cli_plan_dirs(plan, dirs);
+	for (unsigned i = 0; i < plan->dir_count; i++) {
+		cli_survey_close(survey);
+		cli_survey_init(survey, dirs[i], 2 * PATIENCE_NS);
+		if (cli_survey_attach(survey) == 0)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Connects to the node through which the pipeline's programs use its ring.
+ * Return: 0; 1 if the ring does not open, and a node can say why; or an error.
+ */
+static int attach_pipeline(const char *path, struct cli_survey *survey,
+			   struct far *ret_far)
 {
 	static struct cli_plan plan;
 	char error[PETAL_SETTINGS_ERROR_BYTES], reason[CLI_ACCESS_BYTES];
 	char why[CLI_WHY_BYTES];
+	struct petal_node node = { .fd = -1 };
 	struct petal_ring ring;
 	int err = cli_plan_load(path, &plan, error);
 
@@ -160,65 +188,77 @@ static int attach_primary(const char *path, struct petal_node *ret_node,
 		fprintf(stderr, "petal: %s\n", reason);
 		return -EACCES;
 	}
-	err = cli_plan_find(&plan, petal_clock_now_ns() + PATIENCE_NS, ret_node,
+	err = cli_plan_find(&plan, petal_clock_now_ns() + PATIENCE_NS, &node,
 			    &ring);
 	if (err == 0) {
 		if (petal_ring_is_far(&ring))
 			ret_far->queues = read_queues(&ring);
 		strcpy(ret_far->name, plan.ring);
 		petal_ring_close(&ring);
+		survey->node = node;
 	} else if (plan.own[0] != '\0' && !cli_petals_await(plan.own, 0)) {
 		fprintf(stderr,
 			"petal: '%s' is not running: start it with 'petal "
 			"run' in another terminal\n",
 			path);
 	} else if (err != -EINVAL) {
-		cli_why(&plan, ret_node->error, why);
+		cli_why(&plan, node.error, why);
 		fprintf(stderr, "petal: cannot open the ring of '%s': %s\n",
 			path, why);
+		if (attach_any(&plan, survey))
+			return 1;
 	}
 	return err;
 }
 
-/* With the word of the primaries, because only they know who is in. */
-static int question(struct petal_node *node, const char *op,
-		    json_t **ret_answer)
+/* Control characters in names must not reach a terminal. */
+static void tame(json_t *value) /* NOLINT(misc-no-recursion) */
 {
-	json_t *request = json_pack("{s:s, s:b}", "op", op, "ask_primaries", 1);
-	int err = petal_node_request(node, request, NULL, 0, ret_answer);
+	const char *key;
+	json_t *part;
+	char *copy;
+	size_t i;
 
-	json_decref(request);
-	return err;
+	json_object_foreach(value, key, part) tame(part);
+	json_array_foreach (value, i, part)
+		tame(part);
+	copy = json_is_string(value) ? strdup(json_string_value(value)) : NULL;
+	if (copy == NULL)
+		return;
+	for (char *at = copy; *at != '\0'; at++) {
+		if ((unsigned char)*at < ' ' || *at == 0x7f)
+			*at = '?';
+	}
+	json_string_set(value, copy);
+	free(copy);
 }
 
-static int ask(const struct look *look, const char *op, json_t **ret_answer)
+/* Returns the exit code so far. Without an answer, the reason was said. */
+static int ask(const struct look *look, enum cli_survey_reach reach,
+	       json_t **ret_answer)
 {
 	const char *name = look->pipeline == NULL ? look->dir : look->pipeline;
 	struct cli_patience patience;
 	struct far far = { .queues = NULL };
-	struct petal_node node;
-	int err;
+	struct cli_survey survey;
+	int code = 0, err = 0;
 
+	*ret_answer = NULL;
+	cli_survey_init(&survey, look->dir, PETAL_NODE_REQUEST_NS);
 	cli_patience_begin(&patience, name);
-	err = look->pipeline == NULL
-		      ? cli_ask_attach(look->dir, &node)
-		      : attach_primary(look->pipeline, &node, &far);
-	if (err == 0) {
-		err = question(&node, op, ret_answer);
-		if (err == 0)
-			add_queues(*ret_answer, &far);
-		if (err == 0 && look->metrics)
-			cli_times_add(&node, *ret_answer);
-		petal_node_detach(&node);
-	} else {
-		cli_patience_end(&patience);
-		return 1;
-	}
+	if (look->pipeline != NULL)
+		code = attach_pipeline(look->pipeline, &survey, &far);
+	if (code >= 0)
+		err = cli_survey_ask(&survey, reach, ret_answer);
+	if (look->metrics)
+		cli_survey_times(&survey, *ret_answer);
 	cli_patience_end(&patience);
-	if (err < 0)
-		fprintf(stderr, "petal: petald in '%s' does not answer: %s\n",
-			name, petal_strerror(err));
-	return err < 0 ? 1 : 0;
+	cli_ask_say(name, err, survey.node.error);
+	cli_survey_close(&survey);
+	add_queues(*ret_answer, &far);
+	if (!look->json && !look->metrics)
+		tame(*ret_answer);
+	return code != 0 || err != 0;
 }
 
 static const char *text(const json_t *object, const char *key)
@@ -238,16 +278,6 @@ static bool is_primary(const json_t *ring)
 	return strcmp(text(ring, "role"), "primary") == 0;
 }
 
-/* How the ring's primary sees a member or, if it has not said, this node does. */
-static const char *member_word(const json_t *ring, const json_t *member)
-{
-	return text(member,
-		    is_primary(ring) || json_object_get(member, "at_primary") ==
-						NULL
-			    ? "state"
-			    : "at_primary");
-}
-
 /* Whether only the primary knows who is in, and it has not said. */
 static bool is_untold(const json_t *ring)
 {
@@ -256,34 +286,6 @@ static bool is_untold(const json_t *ring)
 
 	return !is_primary(ring) &&
 	       json_object_get(first, "at_primary") == NULL;
-}
-
-static bool has_member(const json_t *ring, const char *word)
-{
-	const json_t *member;
-	size_t i;
-
-	json_array_foreach (json_object_get(ring, "members"), i, member) {
-		if (strcmp(member_word(ring, member), word) == 0)
-			return true;
-	}
-	return false;
-}
-
-static bool ring_is_whole(const json_t *ring)
-{
-	const json_t *member;
-	size_t i;
-
-	json_array_foreach (json_object_get(ring, "members"), i, member) {
-		if (strcmp(text(member, "state"), "away") == 0)
-			return false;
-	}
-	if (has_member(ring, "away"))
-		return false;
-	return json_object_get(ring, "degraded") == NULL &&
-	       strcmp(text(ring, "role"), "lost") != 0 &&
-	       strcmp(text(ring, "state"), "open") == 0;
 }
 
 /* To processes of other hosts, who are to come. */
@@ -310,13 +312,10 @@ static bool has_stopped(const json_t *registry)
 	return number(registry, "failed") != 0;
 }
 
-/*
- * Its directory was lost, and it joins again.
- * @answer: about the registry, or about rings
- */
-static bool has_no_vote(const json_t *answer)
+/* Its directory was lost, and it joins again. */
+static bool has_no_vote(const json_t *registry)
 {
-	return json_is_true(json_object_get(answer, "joins"));
+	return json_is_true(json_object_get(registry, "joins"));
 }
 
 /* The node knows no ring, because it has still to hear from the registry. */
@@ -324,22 +323,6 @@ static bool is_unheard(const json_t *answer)
 {
 	return json_array_size(json_object_get(answer, "rings")) == 0 &&
 	       json_is_false(json_object_get(answer, "complete"));
-}
-
-/* Whether another node may be stopped, as far as the rings are concerned. */
-static bool are_all_in(const json_t *answer)
-{
-	const json_t *ring;
-	size_t i;
-
-	if (json_is_false(json_object_get(answer, "complete")) ||
-	    has_no_vote(answer))
-		return false;
-	json_array_foreach (json_object_get(answer, "rings"), i, ring) {
-		if (has_member(ring, "catching up") || is_untold(ring))
-			return false;
-	}
-	return true;
 }
 
 static bool are_all_up(const json_t *nodes)
@@ -359,39 +342,17 @@ static bool has_stale_address(const json_t *answer)
 	return json_string_length(json_object_get(answer, "stale_address")) > 0;
 }
 
-/* The exit code, whatever the shape of the answer: 1 when something is wrong. */
-static int judge(const json_t *answer)
+/* Scripts search the text for keys such as "pid", so those of other nodes come only on request. */
+static void print_json(const struct look *look, json_t *answer)
 {
-	const json_t *journal = json_object_get(answer, "journal");
-	const json_t *line;
+	json_t *ring;
 	size_t i;
 
-	if (!are_all_up(json_object_get(answer, "nodes")))
-		return 1;
-	json_array_foreach (json_object_get(answer, "rings"), i, line) {
-		if (!ring_is_whole(line))
-			return 1;
+	if (!look->cluster) {
+		json_object_del(answer, "others");
+		json_array_foreach (json_object_get(answer, "rings"), i, ring)
+			json_object_del(ring, "primary_says");
 	}
-	if (has_stale_address(answer) || is_unheard(answer) ||
-	    is_shut(json_object_get(answer, "clients")) ||
-	    has_deaf_relay(json_object_get(answer, "clients")) ||
-	    is_leaderless(json_object_get(answer, "registry")) ||
-	    has_no_vote(json_object_get(answer, "registry")) ||
-	    has_stopped(json_object_get(answer, "registry")))
-		return 1;
-	return json_is_true(json_object_get(journal, "full")) ||
-			       json_is_true(
-				       json_object_get(journal, "frozen")) ||
-			       json_is_true(
-				       json_object_get(journal, "damaged_kept"))
-		       ? 1
-		       : 0;
-}
-
-static void print_json(json_t *answer)
-{
-	json_object_del(answer, "ok");
-	json_object_del(answer, "id");
 	json_dumpf(answer, stdout, JSON_COMPACT | JSON_PRESERVE_ORDER);
 	putchar('\n');
 }
@@ -482,27 +443,34 @@ static void print_calls(const json_t *members)
 	       number(members, "silences"));
 }
 
+static bool is_true(const json_t *object, const char *key)
+{
+	return json_is_true(json_object_get(object, key));
+}
+
 static void print_journal(const json_t *journal)
 {
 	printf("journal  %s%s, %" PRId64 " of %" PRId64 " MiB in use, %" PRId64
-	       " batches%s%s%s\n",
+	       " batches",
 	       text(journal, "engine"),
-	       json_is_true(json_object_get(journal, "direct"))
-		       ? ""
-		       : " (through the page cache)",
+	       is_true(journal, "direct") ? "" : " (through the page cache)",
 	       number(journal, "used_bytes") >> 20,
 	       number(journal, "capacity_bytes") >> 20,
-	       number(journal, "batches"),
-	       json_is_true(json_object_get(journal, "full"))
-		       ? ", FULL: levels disk2 and disk3 wait"
-		       : "",
-	       json_is_true(json_object_get(journal, "frozen"))
-		       ? ", FROZEN after a write error"
-		       : "",
-	       json_is_true(json_object_get(journal, "damaged_kept"))
-		       ? "; a DAMAGED journal is kept as journal.damaged"
-		       : "");
-	if (json_is_true(json_object_get(journal, "full")) &&
+	       number(journal, "batches"));
+	if (is_true(journal, "full"))
+		printf(", FULL: levels disk2 and disk3 wait");
+	else if (is_true(journal, "refuses"))
+		printf(", FULL: new messages wait until takers have finished "
+		       "others");
+	if (is_true(journal, "hung"))
+		printf(", HUNG: no write has ended for %" PRId64 " s",
+		       number(journal, "hung_ns") / 1000000000);
+	if (is_true(journal, "frozen"))
+		printf(", FROZEN after a write error");
+	if (is_true(journal, "damaged_kept"))
+		printf("; a DAMAGED journal is kept as journal.damaged");
+	putchar('\n');
+	if ((is_true(journal, "full") || is_true(journal, "refuses")) &&
 	    json_string_length(json_object_get(journal, "oldest_ring")) > 0)
 		printf("         take the messages of ring '%s', which has the "
 		       "oldest ones, or delete that ring\n",
@@ -511,6 +479,26 @@ static void print_journal(const json_t *journal)
 	if (json_object_get(journal, "engine_reason"))
 		printf("         %s, because %s\n", text(journal, "engine"),
 		       text(journal, "engine_reason"));
+}
+
+static void print_others(const json_t *others)
+{
+	const char *head = "others";
+	const json_t *other;
+	size_t i;
+
+	json_array_foreach (others, i, other) {
+		const json_t *journal = json_object_get(other, "journal");
+
+		if (journal == NULL)
+			continue;
+		printf("%-8s %s has %" PRId64 " of %" PRId64
+		       " MiB of its journal in use\n",
+		       head, text(other, "name"),
+		       number(journal, "used_bytes") >> 20,
+		       number(journal, "capacity_bytes") >> 20);
+		head = "";
+	}
 }
 
 /* A registry that works needs no line. */
@@ -595,7 +583,7 @@ static void print_members(const json_t *ring)
 
 	json_array_foreach (json_object_get(ring, "members"), i, member) {
 		int64_t out_s = number(member, "out_ns") / 1000000000;
-		const char *word = member_word(ring, member);
+		const char *word = cli_faults_member(ring, member);
 		bool is_self = strcmp(text(member, "state"), "self") == 0;
 
 		printf("%snode %" PRId64 " %s", i == 0 ? "" : ", ",
@@ -603,6 +591,13 @@ static void print_members(const json_t *ring)
 		if (is_self && strcmp(word, "self") != 0 &&
 		    strcmp(word, "in") != 0)
 			printf(" (%s)", word);
+		if (strcmp(word, "catching up") != 0 &&
+		    json_object_get(member, "disk") != NULL &&
+		    strcmp(text(member, "disk"), "in") != 0)
+			printf(" (disk %s)", text(member, "disk"));
+		if (number(member, "follows") > 0)
+			printf(" in place of node %" PRId64,
+			       number(member, "follows"));
 		if (out_s > 0)
 			printf(" for %" PRId64 " s", out_s);
 	}
@@ -787,8 +782,28 @@ static void print_degraded(const json_t *degraded)
 		       number(degraded, "epoch"), number(degraded, "node"));
 }
 
+static void print_room(const json_t *led)
+{
+	int64_t room = number(led, "room_bytes");
+	const json_t *programs = json_object_get(led, "programs");
+
+	if (room > 0)
+		printf("  uses %" PRId64 " of %" PRId64
+		       " KiB for messages%s; %" PRId64 " of %" PRId64
+		       " programs have it open\n",
+		       number(led, "used_bytes") >> 10, room >> 10,
+		       json_is_true(json_object_get(led, "full"))
+			       ? ", and is FULL"
+			       : "",
+		       number(programs, "open"), number(programs, "limit"));
+}
+
 static void print_ring(const json_t *ring)
 {
+	const json_t *led = cli_survey_led(ring);
+
+	if (led == NULL)
+		led = ring;
 	printf("\nring %s: epoch %" PRId64 ", %" PRId64 " KiB, %s, members ",
 	       text(ring, "name"), number(ring, "epoch"),
 	       number(ring, "data_bytes") >> 10,
@@ -799,24 +814,28 @@ static void print_ring(const json_t *ring)
 		printf("  HALTED: record lsn %" PRId64 " is damaged in this "
 		       "node's memory, and the other members are asked for it\n",
 		       number(ring, "damaged_lsn"));
-	if (json_is_false(json_object_get(ring, "hands_out")))
+	if (json_is_false(json_object_get(led, "hands_out")))
 		puts("  WAITS, and hands out no messages: no other member "
-		     "answers this node, so another primary may have taken "
+		     "answers the primary, so another primary may have taken "
 		     "over");
 	print_level(json_object_get(ring, "level"));
 	print_degraded(json_object_get(ring, "degraded"));
 	print_loss(ring);
-	if (json_array_size(json_object_get(ring, "queues")) > 0) {
+	if (strcmp(text(ring, "next_memory"), "lacking") == 0)
+		puts("  this node LACKS the memory for a failover of the ring, so "
+		     "one would be slow, or fail");
+	print_room(led);
+	if (json_array_size(json_object_get(led, "queues")) > 0) {
 		printf("  %-18s %12s %10s %8s %8s %8s %12s %12s\n", "queue",
 		       "enqueued", "ready", "leased", "delayed", "behind",
 		       "done", "redelivered");
-		print_queues(ring);
-		print_followers(ring);
-		print_ages(ring);
-		print_lapsed(ring);
-		print_again(ring);
-		print_late(ring);
-		print_ids(ring);
+		print_queues(led);
+		print_followers(led);
+		print_ages(led);
+		print_lapsed(led);
+		print_again(led);
+		print_late(led);
+		print_ids(led);
 	}
 }
 
@@ -837,6 +856,38 @@ static void print_rings(const json_t *answer)
 		puts("\nthere may be more rings: this node waits for the registry's list");
 }
 
+static void print_sentences(const char *head, const json_t *sentences)
+{
+	const json_t *sentence;
+	size_t i;
+
+	json_array_foreach (sentences, i, sentence)
+		printf("%s%-8s %s\n", i == 0 ? "\n" : "", head,
+		       json_string_value(sentence));
+}
+
+static void print_verdict(const json_t *answer)
+{
+	print_sentences("UNKNOWN", json_object_get(answer, "unseen"));
+	print_sentences("FAULT", json_object_get(answer, "faults"));
+}
+
+static void add_verdict(json_t *answer)
+{
+	json_object_set_new(answer, "unseen", cli_faults_unseen(answer));
+	json_object_set_new(answer, "faults",
+			    cli_faults(answer, CLI_FAULTS_ALL));
+}
+
+static bool has_faults(const json_t *answer, unsigned kinds)
+{
+	json_t *faults = cli_faults(answer, kinds);
+	bool has = faults == NULL || json_array_size(faults) > 0;
+
+	json_decref(faults);
+	return has;
+}
+
 int cli_status(int argc, char **argv)
 {
 	struct look look;
@@ -845,18 +896,20 @@ int cli_status(int argc, char **argv)
 
 	if (code >= 0)
 		return code;
-	code = ask(&look, "status", &answer);
-	if (code != 0)
+	code = ask(&look, CLI_SURVEY_CLUSTER, &answer);
+	if (answer == NULL)
 		return code;
-	code = judge(answer);
+	code |= has_faults(answer, CLI_FAULTS_ALL);
+	add_verdict(answer);
 	if (look.json) {
-		print_json(answer);
+		print_json(&look, answer);
 	} else {
 		print_nodes(json_object_get(answer, "nodes"));
 		print_calls(json_object_get(answer, "members"));
 		print_strangers(json_object_get(answer, "wire"));
 		print_releases(json_object_get(answer, "nodes"));
 		print_journal(json_object_get(answer, "journal"));
+		print_others(json_object_get(answer, "others"));
 		if (has_stale_address(answer))
 			printf("address  WRONG: %s\n",
 			       text(answer, "stale_address"));
@@ -865,36 +918,91 @@ int cli_status(int argc, char **argv)
 		print_clients(json_object_get(answer, "clients"));
 		print_way(answer);
 		print_rings(answer);
+		print_verdict(answer);
 	}
 	json_decref(answer);
 	return code;
 }
 
+/* The keys of the operation "rings" in petald(8), and the verdict. */
+static json_t *rings_of(const json_t *answer)
+{
+	return json_pack("{s:O*, s:b, s:O*, s:O*, s:O*}", "complete",
+			 json_object_get(answer, "complete"), "joins",
+			 has_no_vote(json_object_get(answer, "registry")),
+			 "rings", json_object_get(answer, "rings"), "unseen",
+			 json_object_get(answer, "unseen"), "faults",
+			 json_object_get(answer, "faults"));
+}
+
 int cli_rings(int argc, char **argv)
 {
 	struct look look;
-	json_t *answer;
+	json_t *answer, *rings;
 	int code = read_look(argc, argv, "rings", &look);
 
 	if (code >= 0)
 		return code;
-	code = ask(&look, "rings", &answer);
-	if (code != 0)
+	code = ask(&look, CLI_SURVEY_CLUSTER, &answer);
+	if (answer == NULL)
 		return code;
-	code = judge(answer);
-	/* Scripts wait by this until every member is in. */
-	if (!are_all_in(answer))
-		code = 1;
-	if (has_no_vote(answer))
+	/* Scripts wait by this until they may stop the next node. */
+	code |= has_faults(answer, CLI_FAULTS_COPIES);
+	add_verdict(answer);
+	if (has_no_vote(json_object_get(answer, "registry")))
 		fputs("petal: this node has no vote in the registry yet: do "
 		      "not stop another node until it has one\n",
 		      stderr);
-	if (look.metrics)
-		cli_metrics_print(stdout, CLI_METRICS_TEXT, answer);
-	else if (look.json)
-		print_json(answer);
-	else
-		print_rings(answer);
+	rings = rings_of(answer);
+	if (look.metrics) {
+		cli_metrics_print(stdout, CLI_METRICS_TEXT, rings);
+	} else if (look.json) {
+		print_json(&look, rings);
+	} else {
+		print_rings(rings);
+		print_verdict(rings);
+	}
+	json_decref(rings);
+	json_decref(answer);
+	return code;
+}
+
+static void ready_usage(FILE *to)
+{
+	fputs("Usage: petal ready [--dir DIR]\n\n"
+	      "Ends with 0 if this host's node has its vote and all its records. Faults of\n"
+	      "other nodes do not count.\n\n"
+	      "  --dir DIR   directory of the node (default " CLI_DIR_DEFAULT
+	      ")\n",
+	      to);
+}
+
+int cli_ready(int argc, char **argv)
+{
+	struct look look = { .dir = CLI_DIR_DEFAULT };
+	const struct cli_option options[] = { { "dir", .text = &look.dir },
+					      { 0 } };
+	json_t *answer, *faults, *fault;
+	int code = cli_option_read(argc, argv, options, ready_usage);
+	size_t i;
+
+	if (code >= 0)
+		return code;
+	if (optind < argc) {
+		fprintf(stderr,
+			"petal ready: unexpected argument '%s', expected --dir %s\n",
+			argv[optind], PETAL_QUOTED(argv[optind]));
+		return 2;
+	}
+	if (ask(&look, CLI_SURVEY_MEMBERS, &answer) != 0)
+		return 1;
+	faults = cli_faults_own(answer);
+	code = faults == NULL || json_array_size(faults) > 0;
+	json_array_foreach (faults, i, fault)
+		printf("not ready: %s\n", json_string_value(fault));
+	if (code == 0)
+		printf("node %s is ready\n", text(answer, "name"));
+	json_decref(faults);
 	json_decref(answer);
 	return code;
 }

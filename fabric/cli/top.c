@@ -22,22 +22,22 @@
 #include "fabric/cli/glance.h"
 #include "fabric/cli/patience.h"
 #include "fabric/cli/screen.h"
+#include "fabric/cli/survey.h"
+#include "fabric/config/quote.h"
 #include "fabric/config/signals.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
 #define ROUND_NS PETAL_S(1)
-#define SILENCE_NS PETAL_S(3) /* an older answer does not count */
+#define SILENCE_NS PETAL_S(3) /* a node does not answer after this */
 #define DIRS_MAX 26u
 
 /* A node that is asked. */
 struct source {
-	const char *dir;
-	struct petal_node node; /* its thread's */
-	bool is_attached;
-	pthread_mutex_t lock; /* for the rest */
-	json_t *news;         /* the last answer, until somebody takes it */
-	uint64_t told_ns;
+	struct cli_survey survey; /* its thread's */
+	pthread_mutex_t lock;     /* for the rest */
+	bool has_news;
+	json_t *news; /* the last answer, or NULL if none came */
 	unsigned rounds;
 };
 
@@ -72,39 +72,19 @@ struct top {
 
 /* --- the nodes --- */
 
-static json_t *ask(struct source *source)
-{
-	json_t *request, *answer = NULL;
-
-	if (!source->is_attached)
-		source->is_attached =
-			petal_node_attach(source->dir, &source->node) == 0;
-	if (!source->is_attached)
-		return NULL;
-	request = json_pack("{s:s, s:b}", "op", "status", "ask_primaries", 1);
-	if (petal_node_request(&source->node, request, NULL, 0, &answer) < 0) {
-		petal_node_detach(&source->node);
-		source->is_attached = false;
-		answer = NULL;
-	}
-	json_decref(request);
-	return answer;
-}
-
 static void *follow(void *self)
 {
 	const struct timespec pause = petal_clock_timespec(ROUND_NS);
 	struct source *source = self;
 
 	for (;;) {
-		json_t *answer = ask(source);
+		json_t *answer = NULL;
 
+		cli_survey_ask(&source->survey, CLI_SURVEY_CLUSTER, &answer);
 		pthread_mutex_lock(&source->lock);
-		if (answer != NULL) {
-			json_decref(source->news);
-			source->news = answer;
-			source->told_ns = petal_clock_now_ns();
-		}
+		json_decref(source->news);
+		source->news = answer;
+		source->has_news = true;
 		source->rounds++;
 		pthread_mutex_unlock(&source->lock);
 		nanosleep(&pause, NULL);
@@ -119,14 +99,16 @@ static bool attach_all(struct top *top)
 	bool is_any = false;
 
 	for (unsigned i = 0; i < top->count; i++) {
-		struct source *source = &top->sources[i];
+		struct cli_survey *survey = &top->sources[i].survey;
+		int err;
 
-		source->dir = top->dirs[i];
-		cli_patience_begin(&patience, source->dir);
-		source->is_attached =
-			cli_ask_attach(source->dir, &source->node) == 0;
+		cli_survey_init(survey, top->dirs[i], PETAL_NODE_REQUEST_NS);
+		cli_patience_begin(&patience, survey->dir);
+		err = cli_survey_attach(survey);
 		cli_patience_end(&patience);
-		is_any |= source->is_attached;
+		cli_ask_say(survey->dir, err, survey->node.error);
+		survey->patience_ns = SILENCE_NS;
+		is_any |= err == 0;
 	}
 	return is_any;
 }
@@ -151,7 +133,6 @@ static int follow_all(struct top *top)
 /* Returns how many rounds the slowest node has had. */
 static unsigned look(struct top *top)
 {
-	uint64_t now_ns = petal_clock_now_ns();
 	unsigned rounds = UINT32_MAX;
 	json_t *glance;
 
@@ -159,15 +140,11 @@ static unsigned look(struct top *top)
 		struct source *source = &top->sources[i];
 
 		pthread_mutex_lock(&source->lock);
-		if (source->news != NULL) {
+		if (source->has_news) {
 			json_decref(top->answers[i]);
 			top->answers[i] = source->news;
 			source->news = NULL;
-		}
-		if (top->answers[i] != NULL &&
-		    now_ns > source->told_ns + SILENCE_NS) {
-			json_decref(top->answers[i]);
-			top->answers[i] = NULL;
+			source->has_news = false;
 		}
 		if (source->rounds < rounds)
 			rounds = source->rounds;
@@ -269,7 +246,8 @@ static void draw_ring(struct top *top, const json_t *ring)
 	const json_t *backups = json_object_get(ring, "backups"), *backup;
 	const char *state = cli_ask_text(ring, "state");
 	char count[CLI_GLANCE_BYTES], words[320] = "", one[128];
-	char name[80], primary[80];
+	char name[80], primary[80], used[CLI_GLANCE_BYTES] = "-";
+	int64_t room = number(ring, "room_bytes");
 	bool is_open = strcmp(state, "open") == 0;
 	size_t i;
 
@@ -284,13 +262,16 @@ static void draw_ring(struct top *top, const json_t *ring)
 		 is_open                        ? cli_ask_text(ring, "primary")
 		 : strcmp(state, "closed") == 0 ? "CLOSED"
 						: "WAITS");
+	if (room > 0)
+		snprintf(used, sizeof(used), "%" PRId64 "%%",
+			 100 * number(ring, "used_bytes") / room);
 	fit(top, name, 20);
 	fit(top, primary, 10);
 	cli_screen_line(&top->screen,
 			is_open ? CLI_SCREEN_PLAIN : CLI_SCREEN_BOLD,
-			"%-20s %-10s %6" PRId64 " %10s  %s", name, primary,
+			"%-20s %-10s %6" PRId64 " %10s %5s  %s", name, primary,
 			number(ring, "epoch"), rate(ring, "records_s", count),
-			words);
+			used, words);
 }
 
 static unsigned sort_by; /* for qsort(), which has no argument of ours */
@@ -384,8 +365,9 @@ static void draw_rings(struct top *top, size_t queues)
 	json_t **rows = rows_of(rings);
 
 	cli_screen_line(&top->screen, CLI_SCREEN_REVERSE,
-			"%-20s %-10s %6s %10s  %s", "RING", "PRIMARY", "EPOCH",
-			"RECORDS/S", "BACKUPS: RECORDS BEHIND");
+			"%-20s %-10s %6s %10s %5s  %s", "RING", "PRIMARY",
+			"EPOCH", "RECORDS/S", "USED",
+			"BACKUPS: RECORDS BEHIND");
 	/* The queues get what they need, but not more than two thirds. */
 	room = room_left(top, 3);
 	if (queues > room - room / 3)
@@ -425,8 +407,7 @@ static void draw_end(struct top *top)
 	}
 	if (names[0] != '\0' && room_left(top, top->screen.is_terminal) > 0)
 		cli_screen_line(&top->screen, CLI_SCREEN_PLAIN,
-				"more queues are known to %s: see --dir",
-				names);
+				"the queues of %s are unknown here", names);
 	if (!top->screen.is_terminal)
 		return;
 	while (room_left(top, 1) > 0)
@@ -437,13 +418,12 @@ static void draw_end(struct top *top)
 }
 
 /* A sentence that is longer than a line goes on in the next one. */
-static void draw_bottleneck(struct top *top)
+static void draw_sentence(struct top *top, const char *head, const char *text)
 {
-	const char *text = cli_ask_text(top->glance, "bottleneck");
 	char line[512];
 	size_t width = top->screen.columns, length;
 
-	snprintf(line, sizeof(line), "BOTTLENECK  %s", text);
+	snprintf(line, sizeof(line), "%s  %s", head, text);
 	text = line;
 	while ((length = strlen(text)) > width) {
 		size_t end = width;
@@ -462,10 +442,14 @@ static void draw_bottleneck(struct top *top)
 static int draw(struct top *top)
 {
 	size_t queues = json_array_size(json_object_get(top->glance, "queues"));
+	const char *bottleneck = cli_ask_text(top->glance, "bottleneck");
+	const char *fault = cli_ask_text(top->glance, "fault");
 
 	if (!cli_screen_begin(&top->screen))
 		return -ENOMEM;
-	draw_bottleneck(top);
+	draw_sentence(top, "BOTTLENECK", bottleneck);
+	if (strstr(bottleneck, fault) == NULL)
+		draw_sentence(top, "FAULT", fault);
 	draw_nodes(top);
 	cli_screen_line(&top->screen, CLI_SCREEN_PLAIN, "%s", "");
 	draw_rings(top, queues);
@@ -602,9 +586,8 @@ static void usage(void)
 	puts("Usage: petal top [--dir DIR]... [--once]\n\n"
 	     "Shows nodes, rings, queues and the bottleneck, and refreshes them each second.\n\n"
 	     "  --dir DIR   directory of a node (default " CLI_DIR_DEFAULT
-	     "). To see all\n"
-	     "              queues, give this option once for each node, because only the\n"
-	     "              primary of a ring knows the ring's queues\n"
+	     "). Any node\n"
+	     "              shows the whole cluster. Further nodes add their own views\n"
 	     "  --once      print the tables once, as text, and end\n\n"
 	     "Keys: q ends the command. The left and right arrow keys, and the letters n, r,\n"
 	     "l, d, i, o and a, choose the column by which the queues are sorted.");
@@ -646,7 +629,7 @@ static int read_options(int argc, char **argv, struct top *top)
 		return -1;
 	fprintf(stderr,
 		"petal top: unexpected argument '%s', expected --dir %s\n",
-		argv[optind], argv[optind]);
+		argv[optind], PETAL_QUOTED(argv[optind]));
 	return 2;
 }
 

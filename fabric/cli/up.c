@@ -24,6 +24,7 @@
 #include "fabric/cli/cluster.h"
 #include "fabric/cli/lastword.h"
 #include "fabric/cli/program.h"
+#include "fabric/config/quote.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -72,6 +73,8 @@ static int spawn(const struct up *up, const struct cli_cluster_node *node,
 	posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, log,
 					 O_WRONLY | O_CREAT | O_APPEND, 0600);
 	posix_spawn_file_actions_adddup2(&files, STDOUT_FILENO, STDERR_FILENO);
+	/* A lock or a pipe of our starter must not live as long as the node. */
+	posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
 	err = posix_spawn(&pid, up->petald, &files, &how, argv, environ);
 	posix_spawn_file_actions_destroy(&files);
 	posix_spawnattr_destroy(&how);
@@ -292,6 +295,7 @@ static void print_nodes(const struct up *up)
 {
 	const struct cli_cluster *c = &up->cluster;
 	bool is_default = strcmp(c->called, CLI_CLUSTER_DIR) == 0;
+	const char *first = PETAL_QUOTED(c->nodes[0].dir);
 
 	printf("The cluster in '%s' serves programs of this host. The "
 	       "directories of its nodes:\n\n",
@@ -307,8 +311,8 @@ static void print_nodes(const struct up *up)
 	       "  petal ring create jobs --dir %s   # makes a queue\n"
 	       "  petal --dir %s                    # shows the cluster\n"
 	       "  petal down%s%s\n",
-	       c->nodes[0].dir, c->nodes[0].dir, is_default ? "" : " ",
-	       is_default ? "" : c->called);
+	       first, first, is_default ? "" : " ",
+	       is_default ? "" : PETAL_QUOTED(c->called));
 }
 
 int cli_up(int argc, char **argv)

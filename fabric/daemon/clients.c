@@ -13,6 +13,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -133,6 +134,46 @@ static void turn_away(struct daemon *d, int fd, int err, const char *why)
 	close(fd);
 }
 
+static void refuse_surplus(struct daemon *d, struct daemon_client *client)
+{
+	struct daemon_programs programs = daemon_opens_programs(d);
+	char why[160];
+
+	snprintf(why, sizeof(why),
+		 "petald already serves as many processes as it can: it has %u "
+		 "connections, and process %d has %u of them",
+		 programs.open, programs.most_pid, programs.most);
+	d->counts.bad_requests++;
+	daemon_refusals_say(d, DAEMON_REFUSAL_PROCESS,
+			    "a process of this host: %s", why);
+	client->request_id = 0;
+	daemon_clients_refuse(d, client, -EUSERS, why);
+	forget(d, client);
+}
+
+static bool only_watches(const json_t *request)
+{
+	static const char *const ops[] = { "status", "status-of", "rings",
+					   "ring-of", "times" };
+	const char *op = json_string_value(json_object_get(request, "op"));
+
+	for (size_t i = 0; op != NULL && i < sizeof(ops) / sizeof(*ops); i++) {
+		if (strcmp(op, ops[i]) == 0)
+			return true;
+	}
+	return op != NULL && strcmp(op, "hello") == 0 &&
+	       json_is_true(json_object_get(request, "watches"));
+}
+
+bool daemon_clients_admit(struct daemon *d, struct daemon_client *client,
+			  const json_t *request)
+{
+	if (client < &d->clients[DAEMON_PROGRAMS_MAX] || only_watches(request))
+		return true;
+	refuse_surplus(d, client);
+	return false;
+}
+
 static bool may_connect(struct daemon *d, int fd)
 {
 	char why[160];
@@ -162,15 +203,20 @@ static void accept_spare(struct daemon *d)
 	d->spare_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
 }
 
-static struct daemon_client *free_client(struct daemon *d, unsigned *ret_index)
+/* The index of a free place. If there is none, the oldest watcher has to go. */
+static unsigned make_place(struct daemon *d)
 {
+	unsigned oldest = DAEMON_PROGRAMS_MAX;
+
 	for (unsigned i = 0; i < DAEMON_CLIENTS_MAX; i++) {
-		if (!d->clients[i].used) {
-			*ret_index = i;
-			return &d->clients[i];
-		}
+		if (!d->clients[i].used)
+			return i;
+		if (i > oldest &&
+		    d->clients[i].generation < d->clients[oldest].generation)
+			oldest = i;
 	}
-	return NULL;
+	refuse_surplus(d, &d->clients[oldest]);
+	return oldest;
 }
 
 /*
@@ -207,14 +253,10 @@ void daemon_clients_accept(struct daemon *d)
 		accept_spare(d);
 	if (fd < 0 || !may_connect(d, fd))
 		return;
-	client = free_client(d, &index);
-	if (client == NULL) {
-		turn_away(d, fd, -EUSERS,
-			  "petald already serves as many processes as it can");
-		return;
-	}
 	if (!watch_client(d, fd, &peer))
 		return;
+	index = make_place(d);
+	client = &d->clients[index];
 	setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &room, sizeof(room));
 	*client = (struct daemon_client){
 		.used = true,

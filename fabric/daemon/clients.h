@@ -21,4 +21,14 @@ void daemon_clients_agree(struct daemon *d, struct daemon_client *client);
 void daemon_clients_refuse(struct daemon *d, struct daemon_client *client,
 			   int err, const char *message);
 
+/*
+ * An operator must see a node whose places are all taken. So further connections get the places
+ * behind DAEMON_PROGRAMS_MAX, where each new one pushes out the oldest. Only those stay that say
+ * "watches" in their hello, and they may only ask for the state.
+ *
+ * Return: whether @request may be served. Otherwise the client was refused, and is gone.
+ */
+bool daemon_clients_admit(struct daemon *d, struct daemon_client *client,
+			  const json_t *request);
+
 #endif

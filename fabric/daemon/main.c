@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "fabric/config/begin.h"
+#include "fabric/config/service.h"
 #include "fabric/config/signals.h"
 #include "fabric/daemon/check.h"
 #include "fabric/daemon/clients.h"
@@ -112,12 +113,33 @@ static void poll_registry(struct daemon *d)
 	}
 }
 
+static void reopen_log(const char *name)
+{
+	int outcome = petal_service_reopen();
+
+	if (outcome < 0)
+		daemon_say(DAEMON_WARNING,
+			   "SIG%s: cannot open the log again, so it stays in "
+			   "this file: %s",
+			   name, petal_strerror(outcome));
+	else
+		daemon_say(
+			DAEMON_INFO, "SIG%s: %s", name,
+			outcome > 0
+				? "the log is opened again"
+				: "nothing to do, because the log is no file");
+}
+
 static void on_signal(struct daemon *d)
 {
 	struct signalfd_siginfo info;
 
 	if (read(d->signal_fd, &info, sizeof(info)) != sizeof(info))
 		return;
+	if (!petal_service_ends((int)info.ssi_signo)) {
+		reopen_log(sigabbrev_np((int)info.ssi_signo));
+		return;
+	}
 	if (!d->stopping)
 		daemon_say(DAEMON_INFO,
 			   "stop: asked to end by SIG%s, from "

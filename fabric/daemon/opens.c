@@ -93,3 +93,25 @@ void daemon_opens_signal(struct daemon *d, const struct daemon_ring *ring,
 		}
 	}
 }
+
+struct daemon_programs daemon_opens_programs(const struct daemon *d)
+{
+	struct daemon_programs programs = { 0 };
+	int pids[DAEMON_PROGRAMS_MAX];
+
+	for (unsigned i = 0; i < DAEMON_PROGRAMS_MAX; i++) {
+		int pid = (int)d->clients[i].peer.id.pid;
+		unsigned count = 0;
+
+		if (!d->clients[i].used)
+			continue;
+		pids[programs.open++] = pid;
+		for (unsigned j = 0; j < programs.open; j++)
+			count += pids[j] == pid;
+		if (count > programs.most) {
+			programs.most = count;
+			programs.most_pid = pid;
+		}
+	}
+	return programs;
+}

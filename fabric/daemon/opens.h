@@ -31,4 +31,13 @@ bool daemon_opens_have(const struct daemon *d, const struct daemon_ring *ring);
 int daemon_opens_pid(const struct daemon *d, const struct daemon_ring *ring,
 		     uint32_t owner);
 
+/* The connections of programs, and the process that has most of them. */
+struct daemon_programs {
+	unsigned open;
+	unsigned most;
+	int most_pid;
+};
+
+struct daemon_programs daemon_opens_programs(const struct daemon *d);
+
 #endif

@@ -11,10 +11,12 @@
 #include "fabric/daemon/reshape.h"
 #include "fabric/daemon/send.h"
 #include "fabric/daemon/slots.h"
+#include "fabric/daemon/status.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
 #define ANSWER_NS PETAL_S(2)
+#define STATUS_NS PETAL_S(1) /* the same for a status, which a person awaits */
 
 static bool is(const json_t *request, const char *op)
 {
@@ -26,7 +28,8 @@ static bool is(const json_t *request, const char *op)
 bool daemon_proxy_serves(const char *op)
 {
 	return strcmp(op, "ring-resize") == 0 || strcmp(op, "ring-move") == 0 ||
-	       strcmp(op, "load") == 0;
+	       strcmp(op, "load") == 0 || strcmp(op, "status-of") == 0 ||
+	       strcmp(op, "ring-of") == 0;
 }
 
 static json_t *refusal(int err, const char *message)
@@ -75,6 +78,17 @@ static int reshape(struct daemon *d, struct daemon_ring *ring,
 	return -EINVAL;
 }
 
+static json_t *tell_ring(struct daemon *d, struct daemon_ring *ring,
+			 const json_t *request)
+{
+	json_int_t first =
+		json_integer_value(json_object_get(request, "first"));
+
+	if (first < 0 || first > PETAL_LOG_QUEUES_MAX)
+		return refusal(-EINVAL, "expected first to be 0 to 24");
+	return daemon_status_ring(d, ring, (unsigned)first);
+}
+
 /* Serves a request at this node, and returns the answer. */
 static json_t *serve(struct daemon *d, const json_t *request)
 {
@@ -84,10 +98,15 @@ static json_t *serve(struct daemon *d, const json_t *request)
 
 	if (is(request, "load"))
 		return daemon_load_json(d);
-	if (!is(request, "ring-resize") && !is(request, "ring-move"))
+	if (is(request, "status-of"))
+		return daemon_status_node(d);
+	if (!is(request, "ring-resize") && !is(request, "ring-move") &&
+	    !is(request, "ring-of"))
 		return refusal(-EINVAL, "no such operation");
 	if (ring == NULL || ring->config.primary != d->config.self)
 		return refusal(-EAGAIN, "the ring is getting another primary");
+	if (is(request, "ring-of"))
+		return tell_ring(d, ring, request);
 	outcome = reshape(d, ring, request, why);
 	return outcome < 0 ? refusal(outcome, why)
 			   : json_pack("{s:b, s:b, s:I}", "ok", 1, "done",
@@ -112,6 +131,7 @@ static void pass_on(struct daemon *d, struct daemon_client *client,
 {
 	const struct daemon_peer *peer = &d->peers[node];
 	uint64_t cookie = ++d->next_cookie;
+	bool is_status = is(request, "status-of") || is(request, "ring-of");
 	int err = -ENOTCONN;
 
 	if (peer->up && peer->inc[0] != '\0')
@@ -133,7 +153,8 @@ static void pass_on(struct daemon *d, struct daemon_client *client,
 			.node = node,
 			.cookie = cookie,
 			.request_id = client->request_id,
-			.end_ns = d->now_ns + ANSWER_NS,
+			.end_ns =
+				d->now_ns + (is_status ? STATUS_NS : ANSWER_NS),
 		};
 		d->proxies = true;
 	}
@@ -144,17 +165,17 @@ void daemon_proxy_request(struct daemon *d, struct daemon_client *client,
 {
 	const struct daemon_ring *ring = ring_of(d, request);
 	uint32_t node = ring == NULL ? 0 : ring->config.primary;
+	bool names_node = is(request, "load") || is(request, "status-of");
 
-	if (is(request, "load"))
+	if (names_node)
 		node = node_of(d, request, "node");
 	if (client->proxy.node != 0)
 		daemon_clients_refuse(d, client, -EBUSY,
 				      "an earlier request still waits");
 	else if (node == 0)
 		daemon_clients_refuse(d, client, -ENOENT,
-				      is(request, "load")
-					      ? "there is no such node"
-					      : "there is no such ring");
+				      names_node ? "there is no such node"
+						 : "there is no such ring");
 	else if (node == d->config.self)
 		daemon_clients_answer(d, client, serve(d, request), NULL, 0);
 	else

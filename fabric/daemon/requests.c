@@ -36,6 +36,9 @@
 /* And so long a question waits for the primaries of rings. */
 #define ASKED_NS_MAX PETAL_S(1)
 
+static_assert(DAEMON_OPENS_MAX == 8 && PETAL_LOG_OWNERS == 96,
+	      "a refusal below names these limits");
+
 static void open_for(struct daemon *d, struct daemon_client *client,
 		     struct daemon_ring *ring)
 {
@@ -47,8 +50,9 @@ static void open_for(struct daemon *d, struct daemon_client *client,
 	if (open == NULL || owner == 0) {
 		daemon_clients_refuse(
 			d, client, -EUSERS,
-			"too many programs have the ring open, or this "
-			"process has too many rings open");
+			open == NULL
+				? "this process has 8 rings open, which is the limit"
+				: "95 programs have the ring open, which is the limit");
 		return;
 	}
 	open->signal_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
@@ -549,7 +553,8 @@ void daemon_requests_take(struct daemon *d, unsigned index)
 		return;
 	err = petal_control_receive(client->fd, &request, NULL, 0);
 	if (err == 0) {
-		serve_or_hold(d, client, request);
+		if (daemon_clients_admit(d, client, request))
+			serve_or_hold(d, client, request);
 		json_decref(request);
 	} else if (err == -PETAL_ECORRUPT) {
 		d->counts.bad_requests++;

@@ -23,7 +23,7 @@
 #include <unistd.h>
 
 #include "fabric/config/host.h"
-#include "fabric/config/signals.h"
+#include "fabric/config/service.h"
 #include "fabric/daemon/access.h"
 #include "fabric/daemon/clients.h"
 #include "fabric/daemon/end.h"
@@ -425,7 +425,7 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 	 * end the process.
 	 */
 	signal(SIGXFSZ, SIG_IGN);
-	d->signal_fd = petal_signals_open();
+	d->signal_fd = petal_service_open();
 	if (d->signal_fd < 0)
 		return daemon_say_failed("start", "signalfd", d->signal_fd);
 	return open_parts(d);

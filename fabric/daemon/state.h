@@ -87,9 +87,9 @@
  *    peers.c           other nodes: which are up, and whether their identity is right
  *    nodes.c           which nodes the cluster has now, by the registry
  *    load.c            the room and the work of this node, for petal place
+ *    status.c          the state of all this as JSON
  *    proxy.c           requests that another node has to serve
  *    messages.c        events of the wire, and control messages from other nodes
- *    status.c          the state of all this as JSON
  *    access.c          which users of this host may connect
  *    clients.c         the socket for processes of this host
  *    changes.c         their requests to make, delete and change rings
@@ -116,7 +116,9 @@
 #define DAEMON_SLOTS_MAX (3 * DAEMON_RINGS_MAX)
 #define DAEMON_ANSWERS_MAX 64u
 #define DAEMON_RESTORED_MAX 1024u /* PETAL_JOURNAL_RINGS_MAX */
-#define DAEMON_CLIENTS_MAX 192u
+#define DAEMON_PROGRAMS_MAX 192u
+/* Connections that only watch have eight more places: see clients.h. */
+#define DAEMON_CLIENTS_MAX (DAEMON_PROGRAMS_MAX + 8u)
 #define DAEMON_OPENS_MAX 8u /* rings that one client may have open */
 #define DAEMON_SWAPS_MAX 64u
 /* Writes in flight to one member of a ring. */

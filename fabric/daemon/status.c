@@ -9,11 +9,17 @@
 #include "fabric/daemon/space.h"
 #include "fabric/daemon/former.h"
 #include "fabric/daemon/gateway.h"
+#include "fabric/daemon/opens.h"
 #include "fabric/daemon/recover.h"
 #include "fabric/daemon/rings.h"
 #include "fabric/daemon/slots.h"
 #include "fabric/daemon/tunnel.h"
 #include "fabric/daemon/views.h"
+#include "fabric/daemon/voices.h"
+#include "fabric/protocol/room.h"
+
+/* So many queues fit into one message to another node, with their ring. */
+#define QUEUES_TOLD 8u
 
 /*
  * The position of the first message that waits for a slot. It was put aside, or
@@ -216,6 +222,30 @@ static json_t *queues_json(struct daemon_ring *ring)
 	return queues;
 }
 
+/*
+ * New messages may use 3/8 of a ring (fabric/protocol/room.h). Memory is
+ * released in 64ths, so a ring with less room than that counts as full.
+ */
+static void add_room(const struct petal_primary *primary, json_t *object)
+{
+	uint64_t whole = primary->log->geometry.data_bytes;
+	uint64_t room = whole / 8 * 3, next = whole / 64;
+	uint64_t used = primary->accepted.pos - primary->head.pos;
+	int open = 0;
+
+	for (uint32_t i = 1; i < PETAL_LOG_OWNERS; i++)
+		open += primary->owners[i].attached;
+	json_object_update_new(
+		object, json_pack("{s:I, s:I, s:b, s:{s:i, s:i}}", "used_bytes",
+				  (json_int_t)used, "room_bytes",
+				  (json_int_t)room, "full",
+				  used + next > room ||
+					  petal_room_is_closed(primary->log,
+							       UINT32_MAX),
+				  "programs", "open", open, "limit",
+				  (int)PETAL_LOG_OWNERS - 1));
+}
+
 static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 			 uint64_t asked_ns)
 {
@@ -262,7 +292,13 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 		json_object_set_new(
 			object, "loss",
 			petal_ring_config_loss_json(&ring->config.loss));
+	if (ring->role != DAEMON_NOT_MEMBER)
+		json_object_set_new(
+			object, "memory_counts",
+			json_boolean(daemon_voices_of(ring, ring->self) ==
+				     PETAL_FAILOVER_MEMORY));
 	if (ring->role == DAEMON_PRIMARY) {
+		add_room(&ring->primary, object);
 		json_object_set_new(object, "levels", levels_json(&ring->log));
 		json_object_set_new(object, "counts",
 				    primary_json(&ring->primary.counts));
@@ -287,6 +323,23 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 				    json_string(petal_segment_pages_name(
 					    ring->log.segment.pages)));
 	json_object_set_new(object, "queues", queues_json(ring));
+	return object;
+}
+
+json_t *daemon_status_ring(struct daemon *d, struct daemon_ring *ring,
+			   unsigned first_queue)
+{
+	json_t *object = ring_json(d, ring, 0), *part = json_array();
+	const json_t *queues = json_object_get(object, "queues");
+	size_t end = (size_t)first_queue + QUEUES_TOLD;
+
+	for (size_t i = first_queue; i < end; i++)
+		json_array_append(part, json_array_get(queues, i));
+	json_object_update_new(
+		object,
+		json_pack("{s:b, s:I, s:b, s:o}", "ok", 1, "uptime_ns",
+			  (json_int_t)(d->now_ns - d->started_ns), "more",
+			  end < json_array_size(queues), "queues", part));
 	return object;
 }
 
@@ -513,20 +566,38 @@ static json_t *clients_json(const struct daemon *d)
 	return clients;
 }
 
-json_t *daemon_status_json(struct daemon *d, uint64_t asked_ns)
+static json_t *programs_json(const struct daemon *d)
+{
+	struct daemon_programs programs = daemon_opens_programs(d);
+
+	return json_pack("{s:i, s:i, s:i, s:i}", "open", (int)programs.open,
+			 "limit", (int)DAEMON_PROGRAMS_MAX, "most",
+			 (int)programs.most, "most_pid", programs.most_pid);
+}
+
+json_t *daemon_status_node(const struct daemon *d)
 {
 	return json_pack(
 		"{s:b, s:i, s:s, s:I, s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:o, "
-		"s:o, s:o, s:s, s:b, s:o}",
+		"s:o, s:o, s:s, s:b}",
 		"ok", 1, "node", (int)d->config.self, "name",
 		petal_member_find(&d->members, d->config.self)->name, "pid",
 		(json_int_t)getpid(), "incarnation", d->inc, "uptime_ns",
-		(json_int_t)(d->now_ns - d->started_ns), "nodes", nodes_json(d),
-		"members", members_json(d), "wire", wire_json(d), "registry",
-		registry_json(d), "journal", journal_json(d), "memory",
-		memory_json(d), "counts", counts_json(d), "clients",
-		clients_json(d), "stale_address", d->stale_address, "complete",
-		d->checked, "rings", daemon_status_rings(d, asked_ns));
+		(json_int_t)(d->now_ns - d->started_ns), "programs",
+		programs_json(d), "members", members_json(d), "wire",
+		wire_json(d), "registry", registry_json(d), "journal",
+		journal_json(d), "memory", memory_json(d), "counts",
+		counts_json(d), "clients", clients_json(d), "stale_address",
+		d->stale_address, "complete", d->checked);
+}
+
+json_t *daemon_status_json(struct daemon *d, uint64_t asked_ns)
+{
+	json_t *object = daemon_status_node(d);
+
+	json_object_set_new(object, "nodes", nodes_json(d));
+	json_object_set_new(object, "rings", daemon_status_rings(d, asked_ns));
+	return object;
 }
 
 static json_t *time_json(const struct daemon *d, const struct daemon_ring *ring,

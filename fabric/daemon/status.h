@@ -11,6 +11,11 @@
 json_t *daemon_status_json(struct daemon *d, uint64_t asked_ns);
 json_t *daemon_status_rings(struct daemon *d, uint64_t asked_ns);
 
+/* For another node, in one message each: this node without its lists, and a part of a ring. */
+json_t *daemon_status_node(const struct daemon *d);
+json_t *daemon_status_ring(struct daemon *d, struct daemon_ring *ring,
+			   unsigned first_queue);
+
 /* How long the messages of a ring's queues wait, and are worked on. */
 json_t *daemon_status_times(const struct daemon *d,
 			    const struct daemon_ring *ring);

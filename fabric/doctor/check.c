@@ -33,11 +33,15 @@ void doctor_effect(struct doctor_finding *finding, const char *format, ...)
 void doctor_mend(struct doctor_finding *finding, const char *format, ...)
 {
 	va_list arguments;
+	int length;
 
 	va_start(arguments, format);
-	vsnprintf(finding->command, sizeof(finding->command), format,
-		  arguments);
+	length = vsnprintf(finding->command, sizeof(finding->command), format,
+			   arguments);
 	va_end(arguments);
+	/* A part of a path would name another file. */
+	if (length >= (int)sizeof(finding->command))
+		strcpy(finding->command, "(the command is too long to print)");
 }
 
 struct doctor_size doctor_size(uint64_t bytes)

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fabric/config/quote.h"
 #include "fabric/seal.h"
 #include "shm/error.h"
 
@@ -173,14 +174,15 @@ static void look_group(const struct doctor_host *host,
 	} else if ((group = getgrnam(host->group)) == NULL) {
 		doctor_say(finding, DOCTOR_FAULT, "this host has no group '%s'",
 			   host->group);
-		doctor_mend(finding, "addgroup --system %s", host->group);
+		doctor_mend(finding, "addgroup --system %s",
+			    PETAL_QUOTED(host->group));
 	} else if (host->uid != 0 && host->petald == DOCTOR_PETALD_NONE &&
 		   is_outside(host, group->gr_gid)) {
 		doctor_say(finding, DOCTOR_FAULT,
 			   "petald runs as user %u, who is not in group '%s'",
 			   host->uid, host->group);
 		doctor_mend(finding, "adduser $(id -nu %u) %s", host->uid,
-			    host->group);
+			    PETAL_QUOTED(host->group));
 	} else {
 		doctor_say(finding, DOCTOR_HEALTHY, "group '%s' exists",
 			   host->group);
@@ -210,9 +212,11 @@ static void mend_key(const struct doctor_host *host, const char *path,
 		doctor_mend(finding,
 			    "rm -f %s; petal key --node %s, and put that line "
 			    "into %s on all hosts",
-			    path, host->file, host->keys.public_keys);
+			    PETAL_QUOTED(path), PETAL_QUOTED(host->file),
+			    host->keys.public_keys);
 	else
-		doctor_mend(finding, "scp -p OTHER_NODE:%s %s", path, path);
+		doctor_mend(finding, "scp -p OTHER_NODE:%s %s",
+			    PETAL_QUOTED(path), PETAL_QUOTED(path));
 }
 
 /* Looks at the file without reading the key. Returns whether it is at fault. */
@@ -229,14 +233,15 @@ static bool judge_file(const struct doctor_host *host, const char *path,
 		doctor_say(finding, DOCTOR_FAULT,
 			   "other users have access to the key %s (mode %04o)",
 			   path, file->st_mode & 07777);
-		doctor_mend(finding, "chmod 600 %s", path);
+		doctor_mend(finding, "chmod 600 %s", PETAL_QUOTED(path));
 	} else if (!by_group && host->uid != DOCTOR_USER_UNKNOWN &&
 		   file->st_uid != host->uid) {
 		doctor_say(finding, DOCTOR_FAULT,
 			   "the key %s belongs to user %u, and petald runs as "
 			   "user %u",
 			   path, file->st_uid, host->uid);
-		doctor_mend(finding, "chown %u %s", host->uid, path);
+		doctor_mend(finding, "chown %u %s", host->uid,
+			    PETAL_QUOTED(path));
 	} else if (file->st_size != KEY_BYTES) {
 		doctor_say(finding, DOCTOR_FAULT,
 			   "the key %s has %lld bytes, expected 64 hexadecimal "
@@ -349,7 +354,7 @@ static bool judge_own_line(const struct doctor_host *host,
 		doctor_mend(finding,
 			    "petal key --node %s, and put that line into %s on "
 			    "all hosts",
-			    host->file, host->keys.public_keys);
+			    PETAL_QUOTED(host->file), host->keys.public_keys);
 	}
 	return finding->state == DOCTOR_FAULT;
 }
@@ -391,7 +396,8 @@ static void look_pairs(const struct doctor_host *host,
 		doctor_say(finding, DOCTOR_FAULT, "cannot use %s: %s", path,
 			   why);
 		if (err == -EPERM)
-			doctor_mend(finding, "chmod 644 %s", path);
+			doctor_mend(finding, "chmod 644 %s",
+				    PETAL_QUOTED(path));
 		else
 			mend_key(host, path, finding);
 	} else if (judge_own_line(host, &roster, finding)) {

@@ -12,10 +12,12 @@ _SIZE_] [*--keys* _KIND_] [_DIR_]
 *petal* *up* [_DIR_]++
 *petal* *down* [_DIR_]
 
-*petal* [*status*] [*--dir* _DIR_] [*--json*]++
-*petal* *status* [*--json*] _FILE_
+*petal* [*status*] [*--dir* _DIR_] [*--json* [*--cluster*]]++
+*petal* *status* [*--json* [*--cluster*]] _FILE_
 
-*petal* *rings* [*--dir* _DIR_ | _FILE_] [*--json* | *--metrics*]
+*petal* *rings* [*--dir* _DIR_ | _FILE_] [*--json* [*--cluster*] | *--metrics*]
+
+*petal* *ready* [*--dir* _DIR_]
 
 *petal* *ring* *create* [*--size* _SIZE_] [*--queue* _QUEUE_]... [*--level* _LEVEL_] [*--dir*
 _DIR_] _NAME_++
@@ -78,9 +80,11 @@ _QUEUE_
 |  *up*, *down*
 :  start and stop a cluster whose nodes all run on this host
 |  *status*
-:  show the state of this host's node; *petal* without a command does the same
+:  show the state of the cluster; *petal* without a command does the same
 |  *rings*
 :  show the rings, and how many messages wait in their queues
+|  *ready*
+:  say whether this host's node has all its records
 |  *ring*
 :  create, resize, move or delete a ring
 |  *place*
@@ -118,8 +122,9 @@ Answers go to standard output, and errors to standard error. If a command has to
 two seconds, it prints the reason. *TERMS* in *petald*(8) explains words such as node, ring, primary
 and epoch.
 
-*status*, *rings*, *ring*, *place*, *metrics*, *node*, *replace* and *recover* ask the *petald*(8)
-of this host. These commands have the option *--dir*, which you may also write before the command:
+*status*, *rings*, *ready*, *ring*, *place*, *metrics*, *node*, *replace* and *recover* ask the
+*petald*(8) of this host. These commands have the option *--dir*, which you may also write before
+the command:
 
 *--dir* _DIR_
 	The directory of the node, which is _dir_ in *petald.conf*(5). Default: _/var/lib/petalith_.
@@ -162,10 +167,12 @@ all nodes. The command also prints the directory of each node, which other comma
 *--dir*. The first start takes longer, because each node fills its journal with zeros.
 
 The nodes continue to run after the command and its terminal have ended. If a node fails later, run
-*petal up* again to restart it. Each node writes its log to a file such as _DIR/a.log_.
+*petal up* again to restart it. Each node writes its log to a file such as _DIR/a.log_, which it
+opens again after SIGHUP. The nodes inherit no file descriptors from the command.
 
 *petal down* asks all nodes of the cluster to end, and waits until they have written all messages to
-disk.
+disk. If the log of a node says that it could not write everything, *petal down* repeats these
+lines, and ends with status 1. It gives up on a node that says nothing about its stop for a minute.
 
 _DIR_
 	The directory of the cluster. Default: _petalith_.
@@ -174,9 +181,9 @@ _DIR_
 
 *petal status* shows the nodes of the cluster, the connections between them, the journal of this
 node, and how many programs of other hosts use this node. The line _way_ says whether such programs
-use TCP or the cluster's libfabric provider (see *relay_port* in *petald.conf*(5)). The output ends
-with the rings, as *petal rings* shows them. The list of nodes begins with those that cannot be
-reached, which have one of these states:
+use TCP or the cluster's libfabric provider (see *relay_port* in *petald.conf*(5)). The lines
+_others_ show the journals of the other nodes. The rings follow, as *petal rings* shows them. The
+list of nodes begins with those that cannot be reached, which have one of these states:
 
 |[ *SILENT*
 :< The node does not answer, for example because it is slow or cut off.
@@ -186,8 +193,15 @@ reached, which have one of these states:
 For each release of Petalith in the cluster, a line *release* names the nodes that are up and run
 this release.
 
-*petal rings* shows the epoch, the size and the three members of each ring, and the role of this
-node. If this node is the primary of a ring, *petal rings* also shows these numbers for each queue:
+Both commands ask the other nodes through this host's *petald*, and wait at most a second for each.
+The output ends with a line _FAULT_ for each problem of the cluster (see *EXIT STATUS*). A node that
+is up and does not answer is such a problem. A node older than 0.3.0 cannot be asked: it gets a line
+_UNKNOWN_, which does not change the exit status.
+
+*petal rings* shows the epoch, the size and the three members of each ring, the role of this node,
+and how many programs have the ring open. It also shows how much of the room for new messages is in
+use. A ring is FULL if less room than a 64th of the ring is left, or if old messages keep new ones
+from a queue. These numbers are shown for each queue:
 
 |[ *enqueued*
 :< messages that have entered the queue in this epoch
@@ -233,12 +247,22 @@ A ring is CLOSED if it has no primary. *petal recover* says why. A ring is DEGRA
 two members: see *when_out* in *petald.conf*(5).
 
 _FILE_
-	The file of a running pipeline, instead of *--dir*. With _FILE_, *petal* asks the primary of
-	the pipeline's ring, even on another host.
+	The file of a running pipeline, instead of *--dir*. *petal* asks the node through which the
+	pipeline uses its ring. If the ring does not open, *petal* says so, and asks any node of the
+	file.
 
 *--json*
 	Print the answer of *petald* as one JSON object. *petald*(8) describes the keys of this
-	object in the sections *status* and *rings*.
+	object in the sections *status* and *rings*. *petal* adds _faults_ and _unseen_: the
+	sentences of the lines _FAULT_ and _UNKNOWN_.
+
+*--cluster*
+	With *--json*: add the answers of other nodes.
+
+	- _others_, only for *status*: for each other node that is up, its answer to *status-of*.
+	  Without an answer: _node_, _name_, _unknown_ (the reason) and _is_older_.
+	- _primary_says_, in a ring that another node leads: the ring as its primary has it, with
+	  the queues.
 
 *--metrics*
 	Only for *petal rings*: print metrics for Prometheus. Collect the metrics on each node,
@@ -246,10 +270,15 @@ _FILE_
 
 	Metrics with the label _ring_. The full name of each metric has petal_ring\_ before it:
 
-	- open (1 if records can be put)
+	- open (1 if the ring has a primary that works)
 	- primary (1 if this node is the primary)
 	- epoch
 	- memory_bytes (size of the ring's memory at each member)
+	- used_bytes (memory that unfinished messages keep in use)
+	- room_bytes (used_bytes from which on producers wait)
+	- full (1 if the ring is FULL)
+	- programs (that have the ring open)
+	- programs_limit
 	- accepted_records_total
 	- refused_records_total (records that the primary did not accept, such as acknowledgements
 	  after the end of a lease)
@@ -289,6 +318,20 @@ _FILE_
 
 If this node has no vote in the registry, *petal rings* prints a warning on standard error, and ends
 with status 1.
+
+# READY
+
+*petal ready* is the health check of one node, for example the readiness probe of Kubernetes. It
+ends with status 0 if all of this is true, and otherwise prints the reasons:
+
+- *petald* answers, has read the list of rings, and has its vote in the registry.
+- The node has all records of its rings, in memory and on disk. If a ring has no primary, the
+  node's memory must still count for this ring.
+- The node's disk works, and its address is the one in the cluster's list of nodes.
+
+Faults of other nodes do not count. Neither does a full ring or journal, because all members may
+have it at the same time. So *petal ready* does not say that another node may be stopped; *petal
+rings* does.
 
 # RING
 
@@ -399,23 +442,25 @@ lacks *clients* in *petald.conf*(5), because programs of other hosts could not r
 names the bottleneck, which is the first of these problems that exists:
 
 - A *petald* does not answer, a ring hands out no messages, or a journal is full or has failed.
+- A ring is full, or a ring or a node refuses further programs.
 - Messages wait for a second or more in a queue other than _dead_. If there are several such queues,
   the line names the queue whose oldest message has waited longest.
-- A node cannot be reached.
+- A node cannot be reached, or *petal status* has another fault.
 - A backup lacks many records.
+- The queues of a node are unknown, because it is older than 0.3.0.
 
-The next line shows for how long each node has been up or away. Below are these tables:
+A line _FAULT_ follows if a queue is the bottleneck, and something else does not work. The next line
+shows for how long each node has been up or away. Below are these tables:
 
 |[ rings
-:< the primary and the epoch of each ring, and its new records per second. For each backup: the
-   number and size of the records that the backup lacks
+:< the primary and the epoch of each ring, its new records per second, and how much of its room for
+   new messages is used. For each backup: the number and size of the records that the backup lacks
 |  queues
 :  how many messages of each queue are ready, leased and delayed, and how many are put and finished
    per second. Also: how long the oldest message has been ready
 
-Only the primary of a ring knows the ring's queues, and which records the backups lack. *petal top*
-asks only the nodes that you name by *--dir*. If the primary of a ring is another node, *petal top*
-names that node below the tables.
+One node is enough, because it asks the others. *petal top* names a primary that has not told its
+queues below the tables.
 
 *--dir* _DIR_
 	The directory of a node on this host. To ask several nodes, give the option once for each of
@@ -434,13 +479,23 @@ scripts, use *petal rings --json* instead.
 
 # METRICS
 
-*petal metrics* serves the metrics of this host's node at _http://127.0.0.1:7501/metrics_, in the
-text format of OpenMetrics. A page for browsers at _http://127.0.0.1:7501/_ shows the same as
-*petal top* for this node, and refreshes itself every two seconds. The command runs until SIGTERM or
-SIGINT. Run the command as the user of *petald*, or as root. Run *petal metrics* on each host,
-because only the primary of a ring knows the ring's queues.
+*petal metrics* serves these paths at _http://127.0.0.1:7501_:
 
-While *petald* does not answer, petal_node_running is 0, and the other metrics are missing.
+|[ _/metrics_
+:< the metrics of this host's node: as OpenMetrics 1.0.0 if the header Accept names this format,
+   otherwise in the text format 0.0.4 of Prometheus
+|  _/_
+:  a page for browsers, which shows the whole cluster like *petal top*, and refreshes itself every
+   two seconds
+|  _/ready_
+:  a health check: status 200 if *petal ready* would succeed, otherwise 503 and the reasons
+
+Run the command as the user of *petald*, or as root. Run it on each host, because each node has
+only the metrics of the queues that it leads, so that no queue is counted twice. The command runs
+until SIGTERM or SIGINT. It treats SIGHUP and SIGUSR1 as *petald*(8) does.
+
+If *petald* does not answer within two seconds, petal_node_running is 0, and the other metrics are
+missing. Later requests do not wait again until *petald* has answered.
 
 The command serves the metrics of *petal rings --metrics*, and the following metrics of the node.
 The full name of each metric has petal_node\_ before it:
@@ -450,6 +505,8 @@ The full name of each metric has petal_node\_ before it:
 - journal_used_bytes
 - journal_capacity_bytes
 - journal_full (1 if the journal has no room, so that no record reaches disk2 or disk3)
+- journal_refuses (1 if new messages wait until takers have made room in the journal)
+- journal_hung (1 if the disk of the journal finishes no write)
 - journal_frozen (1 if a write to the journal has failed, so that *petald* writes nothing more to
   it)
 - journal_memory_only (1 if the journal is on a file system in memory, so that no record is durable)
@@ -457,6 +514,10 @@ The full name of each metric has petal_node\_ before it:
 - registry_leader (number of the node that leads the registry; 0 if no node does)
 - registry_failed (the error that has stopped the registry on this node; 0 if it works)
 - registry_joins (1 if this node has no vote yet)
+- programs (connections to *petald*)
+- programs_limit
+- remote_programs (programs of other hosts that this node serves)
+- remote_programs_limit
 - failovers_total (epochs that this node has begun as the primary of a ring)
 - no_spare_total (how often a ring needed a new member, but no node could become this member)
 - given_up_total (records of this node that were discarded, because their ring had continued without
@@ -471,8 +532,9 @@ The section *status* in *petald*(8) explains these values in more detail.
 
 *--listen* _ADDRESS_
 	The address and port where to listen. Default: _127.0.0.1:7501_, which only this host can
-	reach. The command uses neither a password nor encryption. So if other hosts can reach the
-	address, anybody on these hosts can read the names and the numbers of rings and queues.
+	reach. _:7501_ and _[::]:7501_ mean all addresses of this host, of IPv4 and IPv6. The
+	command uses neither a password nor encryption. So if other hosts can reach the address,
+	anybody on these hosts can read the names and the numbers of rings and queues.
 
 This command needs a build with libmicrohttpd.
 
@@ -1058,23 +1120,24 @@ A record that has reached a level survives these failures:
 *1*
 	The command has failed, or has found a problem. In particular:
 
-	- *status*: no *petald* runs in the directory, or a node is away.
-	- *status* and *rings*: a member is away, or a ring is closed, recovering or degraded.
-	- *rings*: a member is catching up, or a primary does not answer. *rings* also ends with 1
-	  if this node has not read the list of all rings yet, or has no vote in the registry.
-	- *status*: the registry has no leader or has stopped on this node, or this node has no
-	  vote.
-	- *status*: _petald.conf_ gives this node another address than the cluster's list of nodes.
-	- *status*: the journal is full or frozen, or the file _journal.damaged_ exists.
-	- *status*: programs of other hosts cannot connect, because all listening processes have
-	  failed, or because the relay cannot listen.
+	- *status* and *rings*: no *petald* runs in the directory. A ring is closed, recovering or
+	  degraded. A member is away, is catching up or does not answer, or its journal is full,
+	  hangs or is frozen. A node has no vote, or has not read the list of rings yet. So *rings*
+	  ends with 0 only if a node may be stopped.
+	- *status*: any line _FAULT_. Besides the problems above: a node is away. A ring is full, or
+	  hands out no messages. A ring or a node refuses further programs. The registry has no
+	  leader, or has stopped on a node. The _petald.conf_ of a node has another address than the
+	  cluster's list of nodes. The file _journal.damaged_ exists. Programs of other hosts cannot
+	  connect to a node. Messages that wait for a worker are no fault.
+	- *ready*: the node is not ready.
+	- *down*: a node has not ended, or could not write everything to its disk.
 	- *take*: the key of the queue does not open a message.
 	- *run*: a worker has died again and again. With *--until-done* also: the pipeline has given
 	  up a message.
 	- *demo*: the demo could not run, was interrupted, or has lost or repeated a record.
 	- *doctor*: the host has a fault.
-	- *top*: no *petald* runs in the directories. With *--once* also: a node, ring or journal
-	  does not work. Queues with waiting messages do not change the exit status.
+	- *top*: no *petald* runs in the directories. With *--once* also: each problem for which
+	  *status* ends with 1.
 	- *probe*: the other host does not answer, or a provider is missing or fails a check that
 	  the levels need. Only the providers of *--provider* count, or without that option the
 	  provider in the configuration.

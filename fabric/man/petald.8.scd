@@ -131,6 +131,11 @@ After SIGTERM or SIGINT, *petald* first sends the last records of the rings that
 backup, which takes at most one second. Next, *petald* writes to disk the records that are only in
 its memory, which takes at most two seconds. Then *petald* ends.
 
+After SIGHUP or SIGUSR1, *petald* goes on. If standard error is a file, *petald* opens the name that
+this file had at the start, so that *logrotate*(8) can rename the log. The name must not be a
+symbolic link. *petald* does not read its configuration again. Only if standard error is a terminal,
+SIGHUP ends *petald* like SIGTERM.
+
 # LOG
 
 *petald* writes one line for each event to standard error, with the time in UTC and the severity of
@@ -252,6 +257,10 @@ their queues.
 	A program that speaks several versions names the newest one in _version_, and the oldest
 	one in _least_. Then _version_ in the answer is the newest version that both sides speak.
 
+	While programs have all 192 connections, eight more are open to programs that add
+	_watches_: true. They may only send *status*, *rings*, *status-of*, *ring-of* and *times*. A
+	ninth connection ends the oldest of them.
+
 ## status
 
 *{"op": "status"}*
@@ -267,6 +276,9 @@ The node answers with these keys:
 |  _stale_address_
 :  a sentence if _petald.conf_ gives this node another address than the cluster's list of nodes;
    otherwise empty
+|  _programs_
+:  _open_: connections of programs; _limit_: the most that *petald* takes; _most_pid_: the process
+   with most of them; _most_: their number
 |  _complete_, _rings_
 :  as in the answer of *rings* below
 
@@ -523,6 +535,8 @@ Each ring has:
 |  _damaged_lsn_
 :  only if this node is an *heir*: the lsn of the damaged record that it requests from the other
    members
+|  _memory_counts_
+:  only for a member: whether the registry says that its memory has the ring's records
 |  _pages_
 :  kind of the pages of the ring's memory, such as huge pages
 |  _members_
@@ -570,6 +584,12 @@ Only the primary adds these keys to a ring:
 |[ _hands_out_
 :< whether the ring hands out messages. This value is false while no other member receives the
    heartbeats of this node, because another node may have become the primary
+|  _used_bytes_, _room_bytes_
+:  memory that is in use, and the part of _data_bytes_ that new messages may use
+|  _full_
+:  whether producers have to wait for room: see FULL in *petal*(1)
+|  _programs_
+:  _open_: programs that have the ring open; _limit_: the most that can
 |  _levels_
 :  for each level, the position up to which all records have reached it, in bytes since the ring
    began
@@ -930,6 +950,15 @@ Only a backup adds _backup_ to a ring:
 	taken several times, the last time counts, so _waiting_ includes delays and earlier tries.
 	_working_ is the time from this last take until the acknowledgement. The error is -5009 if
 	another node is the primary.
+
+*{"op": "status-of", "node": N}*
+	Ask a node for its answer to *status*, without _nodes_ and _rings_. Errors: EAGAIN, the node
+	is away, or has not answered within a second; EINVAL or -5001, a node is older than 0.3.0.
+
+*{"op": "ring-of", "name": S, "first": N}*
+	Ask the primary of a ring for its object in the answer to *rings*, with up to eight queues
+	from the index _first_ on. The answer also has the primary's _uptime_ns_, and _more_:
+	whether further queues follow. The errors are those of *status-of*.
 
 # LIMITS
 

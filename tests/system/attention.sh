@@ -25,11 +25,11 @@ answers() {
 		registry = {"awaited": [], "joins": 0, "leader": 1, "failed": 0}
 		members = [{"node": 1, "state": "self"}, {"node": 2, "state": "in"},
 		           {"node": 3, "state": "in"}]
-		role = "primary"
+		role, name = "primary", "a"
 		exec(sys.argv[2])
 		ring = {"name": "r", "role": role, "primary": 1, "state": "open",
 		        "served": True, "epoch": 1, "members": members, "queues": []}
-		node = {"node": 1, "name": "a", "domain": "x", "address": "y", "up": True}
+		node = {"node": 1, "name": name, "domain": "x", "address": "y", "up": True}
 		answer = {"ok": True, "node": 1, "name": "a", "nodes": [node], "members": {},
 		          "wire": {}, "registry": registry, "journal": journal,
 		          "complete": True, "rings": [ring]}
@@ -42,9 +42,6 @@ answers() {
 		    one = server.accept()[0]
 		    while request := one.recv(65536):
 		        request = json.loads(request)
-		        if request["op"] == "rings":
-		            for key in "nodes", "registry", "journal":
-		                answer.pop(key, None)
 		        answer["id"] = request["id"]
 		        one.send(json.dumps(answer).encode())
 	END
@@ -71,11 +68,19 @@ expect() {
 answers pass
 expect 0 0 '1 of 63 MiB in use, 5 batches'
 answers 'journal["full"] = True'
-expect 1 0 '5 batches, FULL: levels disk2 and disk3 wait'
-answers 'registry.update(failed=-28, joins=1, leader=0)'
-expect 1 0 'registry STOPPED on this node: No space left on device'
+expect 1 1 '5 batches, FULL: levels disk2 and disk3 wait'
+answers 'journal["refuses"] = True'
+expect 1 1 '5 batches, FULL: new messages wait'
+answers 'journal.update(hung=True, hung_ns=12 * 10 ** 9)'
+expect 1 1 '5 batches, HUNG: no write has ended for 12 s'
+answers 'members[1]["disk"] = "failed"'
+expect 1 1 'node 2 in (disk failed)'
+answers 'name = "a\x1b[2Jb"'
+expect 0 0 'a?[2Jb'
+answers 'registry.update(failed=-28, joins=True, leader=0)'
+expect 1 1 'registry STOPPED on this node: No space left on device'
 answers 'members[2]["state"] = "catching up"'
-expect 0 1 '3 catching up'
+expect 1 1 '3 catching up'
 answers 'members[2]["state"] = "away"'
 expect 1 1 '3 away'
 
@@ -88,13 +93,13 @@ seen='for member in members: member["at_primary"] = "in"
 answers "$backup$seen"
 expect 0 0 'members node 1 self, node 2 in, node 3 in'
 answers "$backup${seen}members[2]['at_primary'] = 'catching up'"
-expect 0 1 'members node 1 self, node 2 in, node 3 catching up'
+expect 1 1 'members node 1 self, node 2 in, node 3 catching up'
 answers "$backup${seen}members[0]['at_primary'] = 'catching up'"
-expect 0 1 'members node 1 self (catching up), node 2 in, node 3 in'
+expect 1 1 'members node 1 self (catching up), node 2 in, node 3 in'
 answers "$backup${seen}members[2]['at_primary'] = 'away'"
 expect 1 1 'members node 1 self, node 2 in, node 3 away'
 answers "$backup"
-expect 0 1 'node 1 is the primary, and has not said yet which members are in'
+expect 1 1 'node 1 is the primary, and has not said yet which members are in'
 
 nothing_left 'the end'
 echo 'attention: petal says what is wrong, and ends with 1'

@@ -5,6 +5,10 @@
     metrics.py between ADDRESS SAMPLE LOW HIGH
     metrics.py misuse ADDRESS               requests that make no sense, or never end
     metrics.py page ADDRESS TEXT            the page needs no other host, and its data has the text
+    metrics.py forms ADDRESS                each client gets the format that it asks for
+    metrics.py ready ADDRESS STATUS         the health check has this status
+    metrics.py crowd ADDRESS                a scrape is answered beside many open pages
+    metrics.py rules ADDRESS PAGE           the alert rules of a page name only metrics that exist
 """
 import http.client
 import json
@@ -15,17 +19,20 @@ from collections.abc import Callable
 
 SAMPLE = re.compile(r'([a-z_]+)(\{[a-z]+="[^"]*"(?:,[a-z]+="[^"]*")*\})? (-?[0-9.]+)$')
 ENDS = {"counter": ("_total",), "gauge": ("",), "summary": ("", "_count", "_sum")}
-CONNECTIONS = 40  # more than petal metrics has at a time
+CONNECTIONS = 300  # more than petal metrics has at a time
+OPEN = "application/openmetrics-text; version=1.0.0; charset=utf-8"
+TEXT = "text/plain; version=0.0.4; charset=utf-8"
+PROMETHEUS = {"Accept": "application/openmetrics-text;version=1.0.0,text/plain;version=0.0.4;q=0.5"}
+SCRAPE_S = 10  # Prometheus gives up then
 
 
 def fetch(address: str) -> str:
     connection = http.client.HTTPConnection(address, timeout=30)
-    connection.request("GET", "/metrics")
+    connection.request("GET", "/metrics", headers=PROMETHEUS)
     answer = connection.getresponse()
     text = answer.read().decode()
     assert answer.status == 200, answer.status
-    assert answer.getheader("Content-Type") == \
-        "application/openmetrics-text; version=1.0.0; charset=utf-8"
+    assert answer.getheader("Content-Type") == OPEN
     # The connection serves the next request, too.
     connection.request("HEAD", "/metrics")
     assert connection.getresponse().read() == b""
@@ -95,6 +102,46 @@ def between(address: str, sample: str, low: str, high: str) -> None:
         sys.exit(f"{sample} is {found}, expected {low} to {high}")
 
 
+def forms(address: str) -> None:
+    for accept, kind in ((None, TEXT), ("*/*", TEXT), ("text/html,*/*;q=0.8", TEXT),
+                         ("application/openmetrics-text;q=0,text/plain", TEXT),
+                         ("text/plain;q=0,Application/OpenMetrics-Text; q=0.5", OPEN)):
+        connection = http.client.HTTPConnection(address, timeout=30)
+        connection.request("GET", "/metrics", headers={"Accept": accept} if accept else {})
+        answer = connection.getresponse()
+        text = answer.read().decode()
+        connection.close()
+        assert answer.getheader("Content-Type") == kind, accept
+        assert text.endswith("# EOF\n") == (kind == OPEN), accept
+        assert ("# TYPE petal_node_stalls_total counter\n" in text) == (kind == TEXT), accept
+        assert "\npetal_node_running 1\n" in text, accept
+
+
+def ready(address: str, wanted: str) -> None:
+    status = status_of(address, b"GET /ready HTTP/1.1\r\nHost: a\r\n\r\n")
+    assert status == int(wanted), status
+
+
+def crowd(address: str) -> None:
+    pages = [dial(address) for _ in range(40)]
+    for one in pages:
+        one.sendall(b"GET /glance HTTP/1.1\r\nHost: a\r\n\r\n")
+    connection = http.client.HTTPConnection(address, timeout=SCRAPE_S)
+    connection.request("GET", "/metrics")
+    assert b"\npetal_node_running " in connection.getresponse().read()
+    for one in pages:
+        assert b"\r\nConnection: close\r\n" in one.recv(1 << 16)
+
+
+def rules(address: str, path: str) -> None:
+    with open(path) as file:
+        alerts = re.search(r"```yaml\ngroups:.*?```", file.read(), re.DOTALL)
+    assert alerts
+    text = get(address, "/metrics", TEXT)
+    for name in re.findall(r"\bpetal_\w+", alerts[0]):
+        assert f"# TYPE {name} " in text, name
+
+
 def dial(address: str) -> socket.socket:
     host, port = address.rsplit(":", 1)
     return socket.create_connection((host, int(port)), timeout=30)
@@ -135,7 +182,8 @@ def misuse(address: str) -> None:
 
 COMMANDS: dict[str, Callable[..., None]] = {
     "text": lambda address: print(fetch(address), end=""), "value": value,
-    "between": between, "misuse": misuse, "page": page}
+    "between": between, "misuse": misuse, "page": page, "forms": forms, "ready": ready,
+    "crowd": crowd, "rules": rules}
 
 if __name__ == "__main__":
     COMMANDS[sys.argv[1]](*sys.argv[2:])

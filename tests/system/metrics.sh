@@ -9,6 +9,7 @@ set -euo pipefail
 
 petal=${1:?the petal program}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+NODES_CLIENTS=yes
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
@@ -50,6 +51,7 @@ metrics=$!
 until_true "$READY_S" grep -q "^petal metrics: http://$at/metrics$" "$sandbox/told" ||
 	fail 'petal metrics does not listen'
 soon value "$at" petal_node_running 0
+scrape ready "$at" 503
 scrape page "$at" "petald in '$sandbox/1' does not answer"
 browser_shows "petald in '$sandbox/1' does not answer" || complain "$(cat "$sandbox/shown")"
 
@@ -64,6 +66,9 @@ soon value "$at" "petal_queue_ready_messages{ring=\"$ring\",queue=\"work\"}" 0
 scrape text "$at" >"$sandbox/metrics"
 python3 "$here/manual.py" metrics "$here/../../fabric/man" "$sandbox/metrics" ||
 	fail 'the manual of petal differs'
+soon ready "$at" 200
+soon forms "$at"
+scrape rules "$at" "$here/../../docs/operations.md"
 
 # Three messages come at once to a worker that needs 0.3 s for each.
 cat >"$sandbox/shop.pipeline" <<END
@@ -100,12 +105,34 @@ scrape misuse "$at"
 soon value "$at" petal_node_running 1
 (($(counted 1 bad_requests) == 0)) || complain 'petald was disturbed'
 
+# petald hangs. The test's limit is that of Prometheus.
+kill -STOP "${pid_of[1]}"
+scrape crowd "$at"
+scrape value "$at" petal_node_running 0
+kill -CONT "${pid_of[1]}"
+soon value "$at" petal_node_running 1
+
+# logrotate
+mv "$sandbox/errors.metrics" "$sandbox/errors.metrics.1"
+kill -HUP "$metrics"
+until_true "$READY_S" test -e "$sandbox/errors.metrics" || fail 'no new log after SIGHUP'
+
 # A petald that is started again answers the next request.
 killed 1
 scrape value "$at" petal_node_running 0
 start 1
 scrape value "$at" petal_node_running 1
+grep -q 'does not answer' "$sandbox/errors.metrics" || fail 'the new log is not used'
 
 kill -TERM "$metrics"
 wait "$metrics" || fail "petal metrics ended with $?"
+
+# Each of these addresses includes 127.0.0.1.
+for address in :7501 0.0.0.0:7501; do
+	(inside "$petal" metrics --dir "$sandbox/1" --listen "$address") >/dev/null 2>&1 &
+	metrics=$!
+	soon value "$at" petal_node_running 1
+	kill -TERM "$metrics"
+	wait "$metrics"
+done
 end 1 2 3

@@ -26,7 +26,7 @@ is_served() {
 
 make_key "$sandbox/key"
 write_config 1
-for signal in INT TERM HUP; do
+for signal in INT TERM; do
 	: >"$log"
 	start 1
 	until_true "$LIMIT_S" is_served || complain 'nobody serves other hosts'
@@ -37,5 +37,20 @@ for signal in INT TERM HUP; do
 	! grep -E ' (warning|error) petald' "$log" | grep -v 'this node waits for node' ||
 		fail "petald warns, and was ended in order by SIG$signal"
 done
+
+# Only with a terminal does SIGHUP mean the end.
+(inside python3 - "$petald" --config "$sandbox/1.conf" --allow-same-host <<-'END'
+	import os, pty, signal, sys
+	child, terminal = pty.fork()
+	if child == 0:
+	    signal.signal(signal.SIGHUP, signal.SIG_DFL)
+	    os.execv(sys.argv[1], sys.argv[1:])
+	said = b""
+	while b"ready: " not in said:
+	    said += os.read(terminal, 4096)
+	os.close(terminal)
+	sys.exit(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
+END
+) || complain "without its terminal, petald ends with $?"
 nothing_left 'the end'
 echo 'stopped: petald ends in silence, whoever else gets the signal'

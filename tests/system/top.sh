@@ -53,7 +53,7 @@ all_is_well() {
 		grep -q '^BOTTLENECK  none: ' "$sandbox/said" &&
 		grep -qE '^NODES  n[123] up [0-9]+ s   n[123] up [0-9]+ s   n[123] up [0-9]+ s$' \
 			"$sandbox/said" &&
-		grep -qE "^$ring +n1 +1 +[0-9]+  n2 0, n3 0$" "$sandbox/said"
+		grep -qE "^$ring +n1 +1 +[0-9]+ +[0-9]+%  n2 0, n3 0$" "$sandbox/said"
 }
 until_true "$READY_S" all_is_well || complain "$(cat "$sandbox/said")"
 
@@ -62,9 +62,9 @@ seq 3 | (inside timeout "$READY_S" "$petal" put "$sandbox/$ring.pipeline" in) \
 also="^$ring/in +2 +1 +0 +[0-9]+ +[0-9]+ +[0-9]+ s$" \
 	expect '^BOTTLENECK  queue in: 2 messages are ready, and its workers are busy with 1$' \
 	"${dirs[@]}"
-# Only the primary knows the queues.
-also="^$ring +n1 +1 +-  n2 in, n3 in$" \
-	expect '^more queues are known to n1: see --dir$' --dir "$sandbox/2"
+# Another node shows the same.
+also="^$ring +n1 +1 +[0-9]+ +[0-9]+%  n2 0, n3 0$" \
+	expect '^BOTTLENECK  queue in: 2 messages are ready' --dir "$sandbox/2"
 
 # The reader of a pipe may stop.
 (inside timeout "$READY_S" "$petal" top "${dirs[@]}") 2>"$sandbox/errors.pipe" | head -n 30 \
@@ -99,7 +99,8 @@ read -r after lag <<<"$(accepted)"
 	complain "node 3 lacks $lag records, expected those from $there to $after"
 shows_lag() {
 	read -r _ lag <<<"$(accepted)"
-	shows "^$ring +n1 +1 +[0-9]+  n2 0, n3 $lag \\([0-9]+ (B|KiB)\\)$" --dir "$sandbox/1"
+	shows "^$ring +n1 +1 +[0-9]+ +[0-9]+%  n2 0, n3 $lag \\([0-9]+ (B|KiB)\\)$" \
+		--dir "$sandbox/1"
 }
 until_true "$READY_S" shows_lag || complain "not that node 3 lacks $lag: $(cat "$sandbox/said")"
 expect "^BOTTLENECK  petald in '$sandbox/3' does not answer" "${dirs[@]}"
@@ -108,7 +109,7 @@ kill -CONT "${pid_of[3]}"
 
 # Another one is gone. The others are still shown.
 killed 2
-also="^$ring +n1 +1 +[0-9]+  n2 away, n3 [0-9]" \
+also="^$ring +n1 +1 +[0-9]+ +[0-9]+%  n2 away, n3 [0-9]" \
 	expect '^NODES  n2 GONE [0-9]+ s ' --dir "$sandbox/1" --dir "$sandbox/3"
 status=0
 (inside timeout "$READY_S" "$petal" top --once --dir "$sandbox/1") >/dev/null || status=$?

@@ -6,6 +6,7 @@
 #include "tests/check.h"
 
 #include "fabric/cli/ask.h"
+#include "fabric/cli/faults.h"
 #include "fabric/cli/glance.h"
 
 #define NODES_MAX 3u
@@ -141,6 +142,97 @@ static void test_names_the_bottleneck(void **state)
 		NULL, "petald in '/a' does not answer: is it running?", false);
 }
 
+/* Node b is a backup of a ring that node a leads. */
+#define BACKUP(ring, own, others, more)                                               \
+	"{'node': 2, 'name': 'b', " NODES(                                            \
+		C_UP) ", 'others': [" others "]," more                                \
+		      " 'rings': [{'name': 'r', 'primary': 1, 'role': 'backup'," ring \
+		      " 'state': 'open', 'members': [{'node': 1, 'state': 'up',"      \
+		      " 'at_primary': 'in'}, {'node': 2, 'state': 'self', " own       \
+		      "}]}]}"
+#define SAYS(what)                                                                \
+	"'primary_says': {'name': 'r', 'role': 'primary', 'state': 'open', " what \
+	"},"
+#define WELL SAYS("'full': false")
+#define IN "'at_primary': 'in'"
+#define OF_A(what) "{'node': 1, 'name': 'a', " what "}"
+
+static void test_sees_other_nodes(void **state)
+{
+	(void)state;
+	assert_bottleneck(BACKUP(WELL, IN, OF_A("'pid': 1"), ""),
+			  "none: no message waits longer than a second", true);
+	assert_bottleneck(
+		BACKUP(SAYS("'full': true, 'queues': [" QUEUE(
+			       "work", "2", "0", "3000000000", "0", "0") "]"),
+		       IN, "", ""),
+		"ring r is full, so its producers wait; queue work: 2 messages "
+		"are ready, and no worker takes messages",
+		false);
+	assert_bottleneck(BACKUP(WELL, IN, OF_A("'journal': {'full': true}"),
+				 ""),
+			  "the journal of node a is full, so levels disk2 and "
+			  "disk3 wait",
+			  false);
+	assert_bottleneck(
+		BACKUP(WELL, IN,
+		       OF_A("'clients': {'open': 96, 'limit': 96, 'minders': 2}"),
+		       ""),
+		"node a refuses further programs of other hosts, because it "
+		"serves 96",
+		false);
+	assert_bottleneck(BACKUP("", IN, OF_A("'pid': 1"), ""),
+			  "ring r: its queues are unknown, because its primary "
+			  "a has not told them",
+			  false);
+	assert_bottleneck(BACKUP("", IN, OF_A("'unknown': 'it hangs'"), ""),
+			  "the state of node a is unknown, because it hangs",
+			  false);
+	/* A rolling upgrade is no fault. */
+	assert_bottleneck(
+		BACKUP("", IN, OF_A("'unknown': 'it is old', 'is_older': true"),
+		       ""),
+		"unknown: the journal and the queues of node a, because it is "
+		"old: run petal on that host",
+		true);
+}
+
+static bool is_ready(const char *text)
+{
+	json_t *answer = parse(text), *faults = cli_faults_own(answer);
+	size_t count = json_array_size(faults);
+
+	json_decref(faults);
+	json_decref(answer);
+	return count == 0;
+}
+
+static void test_readiness_judges_only_this_node(void **state)
+{
+	(void)state;
+	assert_true(is_ready(BACKUP(WELL, IN, "", "")));
+	assert_true(is_ready(BACKUP(WELL, IN "}, {'node': 3, 'state': 'away'",
+				    OF_A("'journal': {'hung': true}"), "")));
+	assert_true(is_ready(BACKUP(
+		SAYS("'full': true"), IN, "",
+		"'journal': {'full': true}, 'registry': {'leader': 0},")));
+	assert_true(is_ready(BACKUP("'served': false, 'memory_counts': true,",
+				    "'x': 0", "", "")));
+
+	assert_false(is_ready(BACKUP("'served': false, 'memory_counts': false,",
+				     "'x': 0", "", "")));
+	assert_false(
+		is_ready(BACKUP(WELL, "'at_primary': 'catching up'", "", "")));
+	assert_false(is_ready(FOLLOWED)); /* its primary has not answered */
+	assert_false(is_ready(BACKUP(WELL, "'at_primary': 'away'", "", "")));
+	assert_false(is_ready(BACKUP(WELL, IN ", 'disk': 'failed'", "", "")));
+	assert_false(is_ready(BACKUP(WELL, IN, "", "'complete': false,")));
+	assert_false(
+		is_ready(BACKUP(WELL, IN, "", "'registry': {'joins': true},")));
+	assert_false(
+		is_ready(BACKUP(WELL, IN, "", "'journal': {'hung': true},")));
+}
+
 static void test_adds_rates(void **state)
 {
 	const char *first = LED("1000000000", "100", "", NO_LAG,
@@ -247,6 +339,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_names_the_bottleneck),
+		cmocka_unit_test(test_sees_other_nodes),
+		cmocka_unit_test(test_readiness_judges_only_this_node),
 		cmocka_unit_test(test_adds_rates),
 		cmocka_unit_test(test_joins_the_views_of_nodes),
 		cmocka_unit_test(test_reads_any_answer),

@@ -1,0 +1,348 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/cli/faults.h"
+
+#include <stdarg.h>
+#include <stdbool.h>
+#include <string.h>
+
+#include "fabric/cli/ask.h"
+#include "fabric/cli/survey.h"
+#include "shm/error.h"
+
+/* Added to the kind of a fault that makes the node itself not ready. */
+#define OWN (CLI_FAULTS_ALL + 1u)
+
+struct verdict {
+	const json_t *answer;
+	unsigned kinds; /* those that are wanted */
+	json_t *sentences;
+};
+
+__attribute__((format(printf, 3, 4))) static void
+say(struct verdict *v, unsigned kinds, const char *format, ...)
+{
+	va_list arguments;
+
+	if ((v->kinds & kinds) == 0)
+		return;
+	va_start(arguments, format);
+	json_array_append_new(v->sentences, json_vsprintf(format, arguments));
+	va_end(arguments);
+}
+
+static long long number(const json_t *object, const char *key)
+{
+	return json_integer_value(json_object_get(object, key));
+}
+
+static bool is_true(const json_t *object, const char *key)
+{
+	return json_is_true(json_object_get(object, key));
+}
+
+/* A key that an older petald lacks is neither true nor false. */
+static bool is_false(const json_t *object, const char *key)
+{
+	return json_is_false(json_object_get(object, key));
+}
+
+static bool is_text(const json_t *object, const char *key, const char *text)
+{
+	return strcmp(cli_ask_text(object, key), text) == 0;
+}
+
+static const json_t *find_node(const json_t *list, long long node)
+{
+	const json_t *object;
+	size_t i;
+
+	json_array_foreach (list, i, object) {
+		if (number(object, "node") == node)
+			return object;
+	}
+	return NULL;
+}
+
+static const char *name_of(const struct verdict *v, long long node)
+{
+	const json_t *line =
+		find_node(json_object_get(v->answer, "nodes"), node);
+
+	return line == NULL ? "?" : cli_ask_text(line, "name");
+}
+
+static bool has_no_place(const json_t *places)
+{
+	return number(places, "limit") > 0 &&
+	       number(places, "open") >= number(places, "limit");
+}
+
+/* --- rings --- */
+
+const char *cli_faults_member(const json_t *ring, const json_t *member)
+{
+	bool is_told = !is_text(ring, "role", "primary") &&
+		       json_object_get(member, "at_primary") != NULL;
+
+	return cli_ask_text(member, is_told ? "at_primary" : "state");
+}
+
+static bool is_closed(const json_t *ring)
+{
+	return !is_text(ring, "state", "open") || is_false(ring, "served") ||
+	       is_text(ring, "role", "lost");
+}
+
+static bool is_untold(const json_t *ring)
+{
+	return !is_text(ring, "role", "primary") &&
+	       json_object_get(json_array_get(json_object_get(ring, "members"),
+					      0),
+			       "at_primary") == NULL;
+}
+
+static void judge_member(struct verdict *v, const json_t *ring,
+			 const json_t *member)
+{
+	const char *word = cli_faults_member(ring, member);
+	const char *name = cli_ask_text(ring, "name");
+	const char *node = name_of(v, number(member, "node"));
+	unsigned kinds = CLI_FAULTS_COPIES;
+
+	if (is_text(member, "state", "self"))
+		kinds |= OWN;
+	if (strcmp(word, "away") == 0 || is_text(member, "state", "away"))
+		say(v, kinds, "ring %s: member %s is away", name, node);
+	else if (strcmp(word, "catching up") == 0)
+		say(v, kinds, "ring %s: member %s is still catching up", name,
+		    node);
+	else if (is_text(member, "disk", "failed"))
+		say(v, kinds, "ring %s: the disk of member %s has failed", name,
+		    node);
+	else if (is_text(member, "disk", "catching up"))
+		say(v, kinds,
+		    "ring %s: the disk of member %s is still catching up", name,
+		    node);
+}
+
+static void judge_copies(struct verdict *v, const json_t *ring)
+{
+	const char *name = cli_ask_text(ring, "name");
+	const json_t *member;
+	size_t i;
+
+	json_array_foreach (json_object_get(ring, "members"), i, member)
+		judge_member(v, ring, member);
+	if (json_object_get(ring, "degraded") != NULL)
+		say(v, CLI_FAULTS_COPIES,
+		    "ring %s is degraded, and has only two members", name);
+	if (is_untold(ring) && !is_closed(ring))
+		say(v,
+		    CLI_FAULTS_COPIES |
+			    (is_text(ring, "role", "none") ? 0 : OWN),
+		    "ring %s: its primary %s has not said which members have "
+		    "all records",
+		    name, name_of(v, number(ring, "primary")));
+	/* Without a primary, the registry says whose memory has all records. */
+	if (is_closed(ring) && is_false(ring, "memory_counts"))
+		say(v, OWN,
+		    "ring %s has no primary, which could send this node its "
+		    "records",
+		    name);
+}
+
+static void judge_ring(struct verdict *v, const json_t *ring)
+{
+	const char *name = cli_ask_text(ring, "name");
+	const json_t *led = cli_survey_led(ring);
+	const json_t *programs = json_object_get(led, "programs");
+	const json_t *primary = find_node(json_object_get(v->answer, "others"),
+					  number(ring, "primary"));
+
+	if (is_closed(ring))
+		say(v, CLI_FAULTS_STOP | CLI_FAULTS_COPIES,
+		    "ring %s is closed, because it has no primary: "
+		    "'petal recover %s' says why",
+		    name, name);
+	else if (is_false(led, "hands_out"))
+		say(v, CLI_FAULTS_STOP,
+		    "ring %s hands out no messages, because no other member "
+		    "answers its primary",
+		    name);
+	else if (led == NULL && primary != NULL &&
+		 json_object_get(primary, "unknown") == NULL)
+		say(v, CLI_FAULTS_OTHER,
+		    "ring %s: its queues are unknown, because its primary %s "
+		    "has not told them",
+		    name, cli_ask_text(primary, "name"));
+	if (is_true(led, "full"))
+		say(v, CLI_FAULTS_CROWD,
+		    "ring %s is full, so its producers wait", name);
+	if (has_no_place(programs))
+		say(v, CLI_FAULTS_CROWD,
+		    "ring %s refuses further programs, because %lld have it "
+		    "open",
+		    name, number(programs, "open"));
+	judge_copies(v, ring);
+}
+
+/* --- nodes --- */
+
+/* A node without rings has no copy that could be missing. */
+static unsigned copies_of(const struct verdict *v, const json_t *node)
+{
+	const json_t *ring;
+	size_t i;
+
+	json_array_foreach (json_object_get(v->answer, "rings"), i, ring) {
+		if (find_node(json_object_get(ring, "members"),
+			      number(node, "node")) != NULL)
+			return CLI_FAULTS_COPIES;
+	}
+	return 0;
+}
+
+static void judge_journal(struct verdict *v, const json_t *node)
+{
+	const json_t *journal = json_object_get(node, "journal");
+	const char *name = cli_ask_text(node, "name");
+	unsigned kinds = CLI_FAULTS_STOP | copies_of(v, node);
+
+	if (is_true(journal, "hung"))
+		say(v, kinds | OWN,
+		    "the disk of node %s hangs: it has finished no write for "
+		    "%lld s",
+		    name, number(journal, "hung_ns") / 1000000000);
+	else if (is_true(journal, "frozen"))
+		say(v, kinds | OWN,
+		    "the journal of node %s has stopped after a write error",
+		    name);
+	if (is_true(journal, "full"))
+		say(v, kinds,
+		    "the journal of node %s is full, so levels disk2 and "
+		    "disk3 wait",
+		    name);
+	else if (is_true(journal, "refuses"))
+		say(v, CLI_FAULTS_CROWD | copies_of(v, node),
+		    "the journal of node %s is full, so new messages wait "
+		    "until takers have finished others",
+		    name);
+	if (is_true(journal, "damaged_kept"))
+		say(v, CLI_FAULTS_OTHER,
+		    "node %s keeps a damaged journal as journal.damaged", name);
+}
+
+static void judge_registry(struct verdict *v, const json_t *node)
+{
+	const json_t *registry = json_object_get(node, "registry");
+	const char *name = cli_ask_text(node, "name");
+
+	if (number(registry, "failed") != 0)
+		say(v, CLI_FAULTS_OTHER | OWN,
+		    "the registry has stopped on node %s: %s", name,
+		    petal_strerror((int)number(registry, "failed")));
+	if (is_true(registry, "joins"))
+		say(v, CLI_FAULTS_COPIES | OWN,
+		    "node %s has no vote in the registry yet: do not stop "
+		    "another node until it has one",
+		    name);
+	if (node == v->answer && json_is_object(registry) &&
+	    number(registry, "leader") == 0)
+		say(v, CLI_FAULTS_OTHER,
+		    "the registry has no leader, so no ring can be created or "
+		    "recovered");
+	if (is_false(node, "complete"))
+		say(v, CLI_FAULTS_COPIES | OWN,
+		    "node %s has not read the registry's list of rings yet",
+		    name);
+	if (!is_text(node, "stale_address", ""))
+		say(v, CLI_FAULTS_OTHER | OWN,
+		    "node %s has a wrong address: %s", name,
+		    cli_ask_text(node, "stale_address"));
+}
+
+static void judge_programs(struct verdict *v, const json_t *node)
+{
+	const json_t *programs = json_object_get(node, "programs");
+	const json_t *clients = json_object_get(node, "clients");
+	const char *name = cli_ask_text(node, "name");
+
+	if (has_no_place(programs))
+		say(v, CLI_FAULTS_CROWD,
+		    "node %s refuses further programs, because it has %lld "
+		    "connections; process %lld has %lld of them",
+		    name, number(programs, "open"),
+		    number(programs, "most_pid"), number(programs, "most"));
+	if (has_no_place(clients))
+		say(v, CLI_FAULTS_CROWD,
+		    "node %s refuses further programs of other hosts, because "
+		    "it serves %lld",
+		    name, number(clients, "open"));
+	if (json_is_object(clients) && number(clients, "minders") == 0)
+		say(v, CLI_FAULTS_CROWD,
+		    "programs of other hosts cannot connect to node %s: "
+		    "restart its petald",
+		    name);
+	if (is_false(json_object_get(clients, "relay"), "listens"))
+		say(v, CLI_FAULTS_CROWD,
+		    "the relay of node %s cannot listen: its log says why",
+		    name);
+}
+
+static void judge_node(struct verdict *v, const json_t *node)
+{
+	if (json_object_get(node, "unknown") != NULL &&
+	    !is_true(node, "is_older"))
+		say(v, CLI_FAULTS_OTHER | copies_of(v, node),
+		    "the state of node %s is unknown, because %s",
+		    cli_ask_text(node, "name"), cli_ask_text(node, "unknown"));
+	judge_journal(v, node);
+	judge_registry(v, node);
+	judge_programs(v, node);
+}
+
+json_t *cli_faults(const json_t *answer, unsigned kinds)
+{
+	struct verdict v = { answer, kinds, json_array() };
+	const json_t *object;
+	size_t i;
+
+	json_array_foreach (json_object_get(answer, "nodes"), i, object) {
+		if (!is_true(object, "up"))
+			say(&v, CLI_FAULTS_OTHER,
+			    "node %s is %s, so its rings have fewer copies",
+			    cli_ask_text(object, "name"),
+			    is_text(object, "state", "silent") ? "silent"
+							       : "gone");
+	}
+	json_array_foreach (json_object_get(answer, "rings"), i, object)
+		judge_ring(&v, object);
+	judge_node(&v, answer);
+	v.kinds &= ~OWN;
+	json_array_foreach (json_object_get(answer, "others"), i, object)
+		judge_node(&v, object);
+	return v.sentences;
+}
+
+json_t *cli_faults_own(const json_t *answer)
+{
+	return cli_faults(answer, OWN);
+}
+
+json_t *cli_faults_unseen(const json_t *answer)
+{
+	json_t *sentences = json_array(), *other;
+	size_t i;
+
+	json_array_foreach (json_object_get(answer, "others"), i, other) {
+		if (is_true(other, "is_older"))
+			json_array_append_new(
+				sentences,
+				json_sprintf("the journal and the queues of "
+					     "node %s, because %s: run petal "
+					     "on that host",
+					     cli_ask_text(other, "name"),
+					     cli_ask_text(other, "unknown")));
+	}
+	return sentences;
+}

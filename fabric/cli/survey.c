@@ -1,0 +1,270 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/cli/survey.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "fabric/cli/ask.h"
+#include "fabric/config/local.h"
+#include "fabric/ring/control.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+/* After this time, no more questions go to other nodes. */
+#define OTHERS_NS PETAL_S(3)
+
+static json_int_t number(const json_t *object, const char *key)
+{
+	return json_integer_value(json_object_get(object, key));
+}
+
+/* --- the connection --- */
+
+void cli_survey_init(struct cli_survey *survey, const char *dir,
+		     uint64_t patience_ns)
+{
+	*survey = (struct cli_survey){ .dir = dir,
+				       .patience_ns = patience_ns,
+				       .node.fd = -1 };
+}
+
+void cli_survey_close(struct cli_survey *survey)
+{
+	if (survey->node.fd >= 0)
+		petal_node_detach(&survey->node);
+	survey->is_late = false;
+}
+
+static bool has_news(const struct cli_survey *survey, uint64_t wait_ns)
+{
+	struct pollfd news = { .fd = survey->node.fd, .events = POLLIN };
+	int count;
+
+	do
+		count = poll(&news, 1, (int)(wait_ns / PETAL_MS(1)));
+	while (count < 0 && errno == EINTR);
+	return count > 0;
+}
+
+static int receive(struct cli_survey *survey, json_t **ret_answer)
+{
+	json_t *answer;
+	int err;
+
+	survey->is_late = !has_news(survey, survey->patience_ns);
+	if (survey->is_late)
+		return -ETIMEDOUT;
+	err = petal_control_receive(survey->node.fd, &answer, NULL, 0);
+	/* A node that refuses a program says why, and then closes the socket. */
+	if (err == -EPIPE)
+		err = petal_control_receive(survey->node.fd, &answer, NULL, 0);
+	if (err < 0)
+		return err;
+	if (json_is_true(json_object_get(answer, "ok"))) {
+		json_object_del(answer, "ok");
+		json_object_del(answer, "id");
+		*ret_answer = answer;
+		return 0;
+	}
+	snprintf(survey->node.error, sizeof(survey->node.error), "%s",
+		 cli_ask_text(answer, "message"));
+	err = (int)number(answer, "error");
+	json_decref(answer);
+	return err < 0 ? err : -PETAL_ECORRUPT;
+}
+
+/* petal_node_request() with the survey's patience. Releases @question. */
+static int request(struct cli_survey *survey, json_t *question,
+		   json_t **ret_answer)
+{
+	int err = -ETIMEDOUT;
+
+	survey->node.error[0] = '\0';
+	if (!survey->is_late)
+		err = petal_node_tell(&survey->node, question);
+	json_decref(question);
+	return err == 0 || err == -EPIPE ? receive(survey, ret_answer) : err;
+}
+
+static int dial(struct cli_survey *survey)
+{
+	struct petal_local local;
+	int fd, err = petal_local_open(survey->dir, PETAL_NODE_SOCKET, &local);
+
+	if (err < 0)
+		return err;
+	fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	/* EAGAIN: petald has accepted nobody for a long time. */
+	if (fd < 0 || connect(fd, (const struct sockaddr *)&local.address,
+			      sizeof(local.address)) < 0)
+		err = errno == EAGAIN ? -ETIMEDOUT : -errno;
+	petal_local_close(&local);
+	survey->node.fd = fd;
+	return err;
+}
+
+int cli_survey_attach(struct cli_survey *survey)
+{
+	json_t *answer = NULL;
+	int err;
+
+	survey->node.error[0] = '\0';
+	/* News without a question is a late answer, or the end of petald. */
+	if (survey->node.fd >= 0 && !has_news(survey, 0))
+		return survey->is_late ? -ETIMEDOUT : 0;
+	cli_survey_close(survey);
+	err = dial(survey);
+	if (err == 0)
+		err = request(survey,
+			      json_pack("{s:s, s:i, s:b}", "op", "hello",
+					"version", PETAL_CONTROL_VERSION,
+					"watches", 1),
+			      &answer);
+	json_decref(answer);
+	if (err < 0 && !survey->is_late)
+		cli_survey_close(survey);
+	return err;
+}
+
+/* --- other nodes --- */
+
+static json_t *ask_node(struct cli_survey *survey, const json_t *node,
+			uint64_t end_ns)
+{
+	json_t *other = NULL;
+	bool is_older;
+	int err = -ETIMEDOUT;
+
+	if (petal_clock_now_ns() < end_ns)
+		err = request(survey,
+			      json_pack("{s:s, s:I}", "op", "status-of", "node",
+					number(node, "node")),
+			      &other);
+	if (err == 0)
+		return other;
+	is_older = err == -EINVAL || err == -PETAL_EVERSION;
+	return json_pack("{s:I, s:s, s:s, s:b}", "node", number(node, "node"),
+			 "name", cli_ask_text(node, "name"), "unknown",
+			 is_older ? "its petald or this one is older than 0.3.0"
+				  : "it does not answer",
+			 "is_older", is_older);
+}
+
+/* Each answer has some queues of the ring. Returns NULL unless all have come. */
+static json_t *ask_ring(struct cli_survey *survey, const json_t *ring,
+			uint64_t end_ns)
+{
+	json_t *queues = json_array(), *led = NULL;
+	bool has_more = true;
+
+	while (has_more && petal_clock_now_ns() < end_ns &&
+	       json_array_size(queues) < PETAL_LOG_QUEUES_MAX) {
+		size_t had = json_array_size(queues);
+
+		json_decref(led);
+		led = NULL;
+		if (request(survey,
+			    json_pack("{s:s, s:s, s:i}", "op", "ring-of",
+				      "name", cli_ask_text(ring, "name"),
+				      "first", (int)had),
+			    &led) < 0 ||
+		    strcmp(cli_ask_text(led, "role"), "primary") != 0)
+			break;
+		json_array_extend(queues, json_object_get(led, "queues"));
+		has_more = json_is_true(json_object_get(led, "more")) &&
+			   json_array_size(queues) > had;
+	}
+	json_object_del(led, "more");
+	json_object_set_new(led, "queues", queues);
+	if (!has_more)
+		return led;
+	json_decref(led);
+	return NULL;
+}
+
+static void ask_others(struct cli_survey *survey, json_t *answer)
+{
+	uint64_t end_ns = petal_clock_now_ns() + OTHERS_NS;
+	json_t *others = json_array(), *node, *ring;
+	size_t i, j;
+
+	json_array_foreach (json_object_get(answer, "nodes"), i, node) {
+		json_t *other;
+
+		if (!json_is_true(json_object_get(node, "up")) ||
+		    number(node, "node") == number(answer, "node"))
+			continue;
+		other = ask_node(survey, node, end_ns);
+		if (json_array_append_new(others, other) < 0 ||
+		    json_object_get(other, "unknown") != NULL)
+			continue;
+		json_array_foreach (json_object_get(answer, "rings"), j, ring) {
+			if (number(ring, "primary") == number(node, "node"))
+				json_object_set_new(ring, "primary_says",
+						    ask_ring(survey, ring,
+							     end_ns));
+		}
+	}
+	json_object_set_new(answer, "others", others);
+}
+
+int cli_survey_ask(struct cli_survey *survey, enum cli_survey_reach reach,
+		   json_t **ret_answer)
+{
+	int err = cli_survey_attach(survey);
+
+	if (err == 0)
+		err = request(survey,
+			      json_pack("{s:s, s:b}", "op", "status",
+					"ask_primaries",
+					reach != CLI_SURVEY_NODE),
+			      ret_answer);
+	if (err == 0 && reach == CLI_SURVEY_CLUSTER)
+		ask_others(survey, *ret_answer);
+	return err;
+}
+
+const json_t *cli_survey_led(const json_t *ring)
+{
+	return strcmp(cli_ask_text(ring, "role"), "primary") == 0
+		       ? ring
+		       : json_object_get(ring, "primary_says");
+}
+
+/* --- times --- */
+
+/* Both lists have all queues of the ring, in the same order. */
+static void add_times(json_t *ring, const json_t *times)
+{
+	const json_t *from = json_object_get(times, "queues");
+	json_t *queue;
+	size_t i;
+
+	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
+		json_t *its = json_array_get(from, i);
+
+		if (strcmp(cli_ask_text(queue, "name"),
+			   cli_ask_text(its, "name")) == 0)
+			json_object_update_missing(queue, its);
+	}
+}
+
+void cli_survey_times(struct cli_survey *survey, json_t *answer)
+{
+	json_t *ring, *times = NULL;
+	size_t i;
+
+	json_array_foreach (json_object_get(answer, "rings"), i, ring) {
+		if (cli_survey_led(ring) != ring ||
+		    request(survey,
+			    json_pack("{s:s, s:s}", "op", "times", "name",
+				      cli_ask_text(ring, "name")),
+			    &times) < 0)
+			continue;
+		add_times(ring, times);
+		json_decref(times);
+	}
+}

@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_CLI_SURVEY_H
+#define PETAL_CLI_SURVEY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+#include "fabric/node.h"
+
+/**
+ * DOC: survey - the state of the whole cluster, through the node of this host
+ *
+ *    "status" ------------> this node
+ *    "status-of" node N --> this node --> node N                 for each node that is up
+ *    "ring-of" ring R ----> this node --> the primary of R       for each ring led elsewhere
+ *
+ * The result is the answer to "status" of petald(8), with two more keys:
+ *
+ *    others                 an object for each other node that is up: its answer. If there is
+ *                           none: node, name, unknown (the reason), and is_older if a petald
+ *                           is too old for the question
+ *    rings[].primary_says   the ring as its primary has it, with all queues, and the primary's
+ *                           uptime_ns. Missing if this node is the primary, or nobody answers
+ *
+ * Each wait has a limit, and a node that has not answered is not asked again in the same survey.
+ * A survey also gets in while programs have all places of petald.
+ *
+ * Threads: one for each struct cli_survey.
+ */
+
+struct cli_survey {
+	const char *dir;
+	uint64_t patience_ns;   /* for each answer of this host's node */
+	struct petal_node node; /* fd -1: not connected */
+	bool is_late;           /* petald still owes an answer */
+};
+
+void cli_survey_init(struct cli_survey *survey, const char *dir,
+		     uint64_t patience_ns);
+
+/**
+ * cli_survey_attach() - connect, unless the survey is connected
+ *
+ * Return: as petal_node_attach(). After -ETIMEDOUT, this function and the next one fail at once
+ * until petald has answered or ended.
+ */
+int cli_survey_attach(struct cli_survey *survey);
+
+enum cli_survey_reach {
+	CLI_SURVEY_NODE,    /* only what this node knows */
+	CLI_SURVEY_MEMBERS, /* also how the primaries see the members */
+	CLI_SURVEY_CLUSTER, /* also others and primary_says */
+};
+
+/**
+ * cli_survey_ask() - get the state, and connect first if that is needed
+ * @ret_answer: to be released by json_decref()
+ *
+ * Return: 0, or an error of cli_survey_attach() or petal_node_request().
+ */
+int cli_survey_ask(struct cli_survey *survey, enum cli_survey_reach reach,
+		   json_t **ret_answer);
+
+/** cli_survey_times() - add the times of messages to the queues that this node leads */
+void cli_survey_times(struct cli_survey *survey, json_t *answer);
+
+/** cli_survey_led() - a ring of an answer as its primary has it; NULL: that is not known */
+const json_t *cli_survey_led(const json_t *ring);
+
+/** cli_survey_close() - end the connection; the next question makes a new one */
+void cli_survey_close(struct cli_survey *survey);
+
+#endif
