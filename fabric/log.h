@@ -127,7 +127,7 @@ enum petal_log_state {
 	PETAL_LOG_HALTED = 2,
 };
 
-/* Only the replicator writes these fields, except for the two doorbells and "asked". */
+/* Only the replicator writes these fields, except for the doorbells, is_wanted and asked. */
 struct petal_log_marks {
 	struct petal_u32 state; /* enum petal_log_state */
 	/*
@@ -156,6 +156,8 @@ struct petal_log_marks {
 	 * (fabric/daemon/intake.h).
 	 */
 	struct petal_u32 is_paused;
+	/* Not 0: a producer has found no memory for a new message. */
+	struct petal_u32 is_wanted;
 
 	/* For each level: all records before this position have reached the level. */
 	alignas(64) struct petal_u64 level_pos[PETAL_LEVEL_COUNT];
@@ -299,6 +301,8 @@ static_assert(sizeof(struct petal_log_orders) == 64, "layout");
 static_assert(sizeof(struct petal_log_owner) == 128 + 8 * PETAL_LOG_WINDOW,
 	      "layout");
 
+struct petal_copies;
+
 /*
  * The pointers by which one process uses a log in shared memory.
  */
@@ -311,7 +315,12 @@ struct petal_log {
 	struct petal_log_noted *noted;  /* two copies */
 	struct petal_log_owner *owners; /* PETAL_LOG_OWNERS */
 	uint8_t *data;                  /* the data area */
-	uint64_t noted_turn; /* for petald: turn of the newest copy in noted */
+	union {
+		/* For petald: the turn of the newest copy in noted. */
+		uint64_t noted_turn;
+		/* For a program: its copies of taken messages; NULL: none. */
+		struct petal_copies *copies;
+	};
 	/*
 	 * Whether the memory survives the end of petald. If so, petald keeps copies of the session
 	 * table in this memory.

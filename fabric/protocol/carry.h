@@ -51,10 +51,14 @@
  * writes as much as is needed to free their finished messages. It stops when
  * the log has only copies.
  *
+ * Slow messages may be so long that half is never freed. So while producers
+ * wait, the primary carries the oldest messages for a small gain, too, if takers
+ * have had them for a while, or if they wait for a time or for their key.
+ *
  * Two kinds of messages are not carried, so they keep everything that was put
  * after them:
  *
- * - A taker reads a long message in place while it has the lease
+ * - A taker that got no memory for a copy reads its message in place
  *   (fabric/ring/copies.c).
  * - A late queue has yet to be given its messages, unless they are put aside
  *   (fabric/protocol/aside.h).
@@ -101,6 +105,8 @@ struct petal_carry {
 	uint64_t released;
 	/* In a jam, all messages before it are carried at any cost. */
 	uint64_t jam_pos;
+	uint64_t wanted_ns; /* when a producer last found no memory */
+	bool is_wanted;     /* that was a moment ago */
 	/*
 	 * Bytes that the messages of each part would need in their new place.
 	 */
@@ -130,6 +136,16 @@ static inline bool petal_carry_is_short(uint64_t size, uint64_t used)
 static inline uint64_t petal_carry_gain(uint64_t freed, uint64_t cost)
 {
 	return cost > 0 && cost < freed / 2 ? freed - 2 * cost : 0;
+}
+
+/**
+ * petal_carry_small_gain() - the same for a ring that has to win room
+ *
+ * The primary writes at most eight times as much as it wins.
+ */
+static inline uint64_t petal_carry_small_gain(uint64_t freed, uint64_t cost)
+{
+	return cost > 0 && freed > cost + cost / 8 ? freed - cost : 0;
 }
 
 /**

@@ -19,6 +19,8 @@
 #define LOOK_NS PETAL_MS(1)
 /* How many messages that will soon be done one look may skip. */
 #define PASSED_MAX 64u
+/* How many slow messages one look may visit. */
+#define SLOW_MAX 8192u
 /*
  * If new work has stopped, and nothing is freed for this time, the ring is
  * jammed.
@@ -33,7 +35,9 @@
 
 static bool is_short(const struct petal_primary *p)
 {
-	return petal_carry_is_short(p->log->geometry.data_bytes,
+	/* A long message finds no room long before a short one. */
+	return p->carry.is_wanted ||
+	       petal_carry_is_short(p->log->geometry.data_bytes,
 				    p->accepted.pos - p->trim_pos);
 }
 
@@ -514,6 +518,67 @@ static uint64_t end_of_jam(struct petal_primary *p, uint64_t now_ns)
 	return carry->jam_pos;
 }
 
+/*
+ * Returns the position up to which slow messages are carried for a small gain,
+ * or 0. Only those at the beginning of the log are: a ready message would be
+ * followed by a backlog, which takers free by themselves.
+ */
+static uint64_t end_of_slow(const struct petal_primary *p, uint64_t now_ns)
+{
+	/* A lease that is extended often always looks new. */
+	bool is_stuck = now_ns >= p->carry.trim_ns + SOON_NS;
+	uint64_t given_pos = primary_all_given_pos(p);
+	/* The header of a record must not look like a gain. */
+	uint64_t most = petal_room_own_bytes(&p->log->geometry);
+	uint64_t cost = 0, best_pos = 0, passed = 0;
+	struct petal_queue_found found;
+	struct walk walk;
+	uint32_t slot;
+
+	if (!p->carry.is_wanted || primary_held_pos(p) > p->trim_pos)
+		return 0;
+	begin(p, &walk);
+	for (unsigned n = 0; n < SLOW_MAX; n++) {
+		int i = next(p, &walk, &slot);
+		unsigned at = (unsigned)i;
+		const struct petal_hold *hold =
+			i < 0 ? NULL
+			      : petal_holds_at(primary_holds_at(p, at), slot);
+		uint64_t pos = hold == NULL || hold->pos > given_pos
+				       ? given_pos
+				       : hold->pos;
+		uint64_t gain = petal_carry_small_gain(pos - p->trim_pos, cost);
+
+		if (gain > most) {
+			most = gain;
+			best_pos = pos;
+		}
+		if (hold == NULL || pos == given_pos ||
+		    look(p, at, slot, &found) < 0 ||
+		    petal_queue_state(&found.lease) == PETAL_QUEUE_READY ||
+		    (at % 2 == 1 && found.due_ns <= now_ns) ||
+		    (!is_stuck && is_soon(p, at / 2, &found, now_ns, &passed)))
+			break;
+		cost += hold->bytes;
+	}
+	return best_pos;
+}
+
+/* Takes note of waiting producers. They ask again every few milliseconds. */
+static void note_wanted(struct petal_primary *p, uint64_t now_ns)
+{
+	struct petal_u32 *mark = &p->log->marks->is_wanted;
+	struct petal_carry *carry = &p->carry;
+
+	if (carry->is_wanted && now_ns < carry->wanted_ns + SOON_NS)
+		return;
+	carry->is_wanted = petal_load(mark, PETAL_RELAXED) != 0;
+	if (!carry->is_wanted)
+		return;
+	petal_store(mark, 0, PETAL_RELAXED);
+	carry->wanted_ns = now_ns;
+}
+
 uint64_t primary_carry_ns(const struct petal_primary *p)
 {
 	if (p->trim_pos < petal_shrink_clear_pos(p) &&
@@ -600,6 +665,7 @@ int primary_carry(struct petal_primary *p, uint64_t now_ns)
 {
 	int moved;
 
+	note_wanted(p, now_ns);
 	if (now_ns < primary_carry_ns(p) ||
 	    p->dispatched_pos < p->carry.end_pos)
 		return 0;
@@ -608,7 +674,8 @@ int primary_carry(struct petal_primary *p, uint64_t now_ns)
 	moved = put_late_aside(p, now_ns);
 	if (moved != 0)
 		return moved;
-	if (carry_some(p, end_of_jam(p, now_ns), true, now_ns))
+	if (carry_some(p, end_of_jam(p, now_ns), true, now_ns) ||
+	    carry_some(p, end_of_slow(p, now_ns), true, now_ns))
 		return 1;
 	rest(&p->carry, p->accepted.pos, now_ns);
 	return 0;

@@ -5,6 +5,8 @@
  */
 #include "fabric/protocol/primary_private.h"
 
+#include <errno.h>
+
 #include "fabric/protocol/room.h"
 
 void primary_note_feeds(struct petal_primary *p, const struct petal_txn *txn)
@@ -41,6 +43,30 @@ static uint64_t bytes_of(const struct petal_primary *p, unsigned i)
 {
 	return p->holds[i].bytes + p->aside[i].holds.bytes +
 	       p->waiting_bytes[i];
+}
+
+/* Returns the bytes of the messages that takers have. */
+static uint64_t taken_bytes(const struct petal_primary *p, uint32_t queues)
+{
+	struct petal_queue_found found;
+	struct petal_holds_walk walk;
+	uint64_t bytes = 0;
+	uint32_t slot;
+
+	for (; queues != 0; queues &= queues - 1) {
+		unsigned i = (unsigned)__builtin_ctz(queues);
+		const struct petal_holds *holds = &p->holds[i];
+
+		petal_holds_begin(holds, &walk);
+		while (petal_holds_peek(holds, &walk, &slot) != UINT64_MAX) {
+			if (petal_queue_look(&p->log->queues[i], slot,
+					     &found) != -ENOENT &&
+			    petal_queue_lease_owner(&found.lease) != 0)
+				bytes += petal_holds_at(holds, slot)->bytes;
+			petal_holds_step(holds, &walk, slot);
+		}
+	}
+	return bytes;
 }
 
 /*
@@ -92,6 +118,7 @@ bool primary_tell_room(struct petal_primary *p)
 {
 	const struct petal_log_geometry *geometry = &p->log->geometry;
 	uint64_t own_bytes = petal_room_own_bytes(geometry), stale_bytes = 0;
+	uint64_t stale_max = geometry->data_bytes / 32 * 5;
 	uint32_t all = (uint32_t)((UINT64_C(1) << geometry->queue_count) - 1);
 	uint32_t not_little = 0, stale = 0;
 	bool is_new;
@@ -106,7 +133,8 @@ bool primary_tell_room(struct petal_primary *p)
 		stale |= (uint32_t)is_stale << i;
 		stale_bytes += is_stale ? bytes_of(p, i) : 0;
 	}
-	if (stale_bytes <= geometry->data_bytes / 32 * 5)
+	if (stale_bytes <= stale_max ||
+	    stale_bytes - taken_bytes(p, stale) <= stale_max)
 		stale = 0;
 	is_new = tell(&p->log->marks->with_much, upstream(p, stale));
 	/* While the common part has room, nobody needs this mark. */

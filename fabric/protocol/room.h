@@ -30,7 +30,8 @@
  * 24/64 of the ring's records, have a limit. When such queues together have
  * more than 5/32 of the ring, they get no new work. Queues whose takers put
  * into them get none either. If the rest of the ring is idle, a queue may fill
- * the whole common part.
+ * the whole common part. Messages that takers have do not count for this limit,
+ * because one slow message must not close its queue.
  *
  * These limits never stop what takers put, because the same takers may be
  * needed for another queue.
@@ -113,6 +114,19 @@ void petal_room_ask(struct petal_log *log, uint32_t owner,
  */
 bool petal_room_asked(struct petal_log *log, uint32_t owner,
 		      unsigned *ret_queue, uint64_t *ret_ordinal);
+
+/**
+ * petal_room_want() - tell the primary that a producer found no memory
+ *
+ * Return: whether the caller has to wake the primary.
+ */
+static inline bool petal_room_want(struct petal_log *log)
+{
+	if (petal_load(&log->marks->is_wanted, PETAL_RELAXED) != 0)
+		return false;
+	petal_store(&log->marks->is_wanted, 1, PETAL_RELAXED);
+	return true;
+}
 
 /**
  * petal_room_is_closed() - whether old messages keep new work from a queue

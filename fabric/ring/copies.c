@@ -1,210 +1,199 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Copies short messages when this process takes them. A lease may last for
- * hours. If the taker read the message in place, the ring would have to keep
- * all memory from there on. A copied message can be carried forward
+ * Copies each message that this process takes. A lease may last for hours. If
+ * the taker read the message in place, the ring would have to keep all memory
+ * from there on. A copied message can be carried forward
  * (fabric/protocol/carry.h).
  *
- *    ring->shown    [ the log's memory | copies ][ copies ]
- *                     read-only                   writable, for this library
+ * A copy lies in a cell. There is a pool of cells for each power of two, and a
+ * pool uses its cells in turn. A cell is free again when its lease has ended.
+ * If leases keep more than half of the cells, the pool doubles. So a take looks
+ * at two cells on average, at most.
  *
- * Both views of the copies are the same pages, and end with the segment. There
- * are many short cells and a few long ones. A long cell takes memory when it is
- * first used. If a message is too long, or no cell or memory is free, it is
- * read in place.
+ *    [ read-only view: the taker ]     [ writable view: this library ]
+ *                  \_______ the same pages _______/
+ *
+ * The memory stays until the ring is closed, because a taker may still read a
+ * message whose lease has ended without its knowledge. If the kernel gives no
+ * memory, the message is read in place.
  */
 #include <errno.h>
-#include <fcntl.h>
-#include <stdalign.h>
-#include <stddef.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <unistd.h>
 
 #include "fabric/ring/private.h"
 #include "fabric/txn.h"
-#include "shm/segment.h"
 
-/* A worker has at most as many messages at once (actors/batch.h). */
-#define CELLS 64u
-#define CELL_BYTES 4096u
-#define LONG_CELLS 8u
-#define LONG_BYTES (64u << 10)
 /* The payload begins at a cache line, and the trace is in front of it. */
 #define BEFORE_BYTES 64u
-#define TRIES 4u
+#define CELL_SHIFT_MIN 8u
+#define CELL_SHIFT_MAX 24u
+#define POOLS (CELL_SHIFT_MAX - CELL_SHIFT_MIN + 1)
+/* A worker has at most as many messages at once (actors/batch.h). */
+#define FIRST_CELLS 64u
+/* A pool of long cells begins with fewer, but with one at least. */
+#define FIRST_BYTES (512u << 10)
+
+static_assert(PETAL_LOG_RECORD_BYTES_MAX <= UINT64_C(1) << CELL_SHIFT_MAX &&
+		      BEFORE_BYTES <= PETAL_RECORD_DURABLE_BYTES,
+	      "the longest message has a cell");
 
 struct cell {
-	uint32_t queue;
-	uint32_t reserved;
-	struct petal_queue_lease lease; /* word 0: the cell is free */
+	uint8_t *bytes;
+	uint8_t *shown; /* the read-only view */
+	struct petal_queue_lease lease;
+	uint32_t queue; /* 0: the cell was never used */
+	/* The number of cells in the mapping that begins here; 0: none begins. */
+	uint32_t mapped;
 };
 
-struct copies {
+struct pool {
+	struct cell *cells;
+	uint32_t count;
 	uint32_t next;
-	uint32_t next_long;
-	/* First the short ones, then the long ones. */
-	struct cell cells[CELLS + LONG_CELLS];
-	alignas(CELL_BYTES) uint8_t bytes[CELLS][CELL_BYTES];
-	uint8_t long_bytes[LONG_CELLS][LONG_BYTES];
+	uint32_t held; /* cells that the present turn has skipped */
 };
 
-/* Returns the writable view; NULL: this ring has no copies. */
-static struct copies *copies_of(const struct petal_ring *ring)
-{
-	uint64_t log_bytes = ring->log.segment.total_bytes;
+struct petal_copies {
+	struct pool pools[POOLS];
+};
 
-	if (ring->shown.total_bytes != log_bytes + 2 * sizeof(struct copies))
-		return NULL;
-	return (void *)((uint8_t *)ring->shown.base + log_bytes +
-			sizeof(struct copies));
+/*
+ * Returns a read-only view. Some emulators cannot make a second view, and the
+ * taker then gets the writable one.
+ */
+static uint8_t *show(uint8_t *memory, size_t bytes)
+{
+	uint8_t *shown = mremap(memory, 0, bytes, MREMAP_MAYMOVE);
+
+	if (shown == MAP_FAILED)
+		return memory;
+	mprotect(shown, bytes, PROT_READ);
+	return shown;
 }
 
-/* Maps both views of new memory behind the log. */
-static int map_copies(uint8_t *at)
+static uint32_t first_count(unsigned shift)
 {
-	int fd = memfd_create("petalith-copies", MFD_CLOEXEC);
-	uint64_t bytes = sizeof(struct copies);
-	uint64_t used_bytes = offsetof(struct copies, long_bytes);
-	int err = fd < 0 || ftruncate(fd, (off_t)bytes) < 0
-			  ? -errno
-			  : -posix_fallocate(fd, 0, (off_t)used_bytes);
+	uint32_t count = FIRST_BYTES >> shift;
 
-	if (err == 0 && (mmap(at, bytes, PROT_READ, MAP_SHARED | MAP_FIXED, fd,
-			      0) == MAP_FAILED ||
-			 mmap(at + bytes, bytes, PROT_READ | PROT_WRITE,
-			      MAP_SHARED | MAP_FIXED, fd, 0) == MAP_FAILED))
-		err = -errno;
-	if (fd >= 0)
-		close(fd);
-	return err;
+	if (count > FIRST_CELLS)
+		return FIRST_CELLS;
+	return count == 0 ? 1 : count;
+}
+
+static int grow(struct pool *pool, unsigned shift)
+{
+	uint32_t more = pool->count == 0 ? first_count(shift) : pool->count;
+	size_t bytes = (size_t)more << shift;
+	struct cell *cells = reallocarray(
+		pool->cells, (size_t)pool->count + more, sizeof(*cells));
+	uint8_t *memory, *shown;
+
+	if (cells == NULL)
+		return -ENOMEM;
+	pool->cells = cells;
+	memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE,
+		      MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	if (memory == MAP_FAILED)
+		return -ENOMEM;
+	shown = show(memory, bytes);
+	for (size_t i = 0; i < more; i++)
+		cells[pool->count + i] = (struct cell){
+			.bytes = memory + (i << shift),
+			.shown = shown + (i << shift),
+			.mapped = i == 0 ? more : 0,
+		};
+	pool->count += more;
+	return 0;
+}
+
+/* Returns NULL if the pool has to grow, and there is no memory for that. */
+static struct cell *free_cell(struct petal_log *log, unsigned shift)
+{
+	struct pool *pool = &log->copies->pools[shift - CELL_SHIFT_MIN];
+
+	for (;; pool->held++) {
+		struct cell *cell;
+
+		if (pool->next == pool->count) {
+			bool is_short = pool->count == 0 ||
+					pool->held > pool->count / 2;
+
+			pool->held = 0;
+			if (!is_short) {
+				pool->next = 0;
+			} else if (grow(pool, shift) < 0) {
+				pool->next = 0;
+				return NULL;
+			}
+		}
+		cell = &pool->cells[pool->next++];
+		if (cell->queue == 0 ||
+		    !petal_queue_is_held(&log->queues[cell->queue - 1],
+					 &cell->lease))
+			return cell;
+	}
+}
+
+/* Returns the power of two of the smallest cell for a message. */
+static unsigned shift_of(uint32_t length)
+{
+	uint64_t last = ((uint64_t)length + BEFORE_BYTES - 1) |
+			((1u << CELL_SHIFT_MIN) - 1);
+
+	return 64 - (unsigned)__builtin_clzll(last);
 }
 
 void ring_copies_open(struct petal_ring *ring)
 {
-	struct petal_segment *shown = &ring->shown;
-	uint64_t log_bytes = shown->total_bytes;
-	uint64_t bytes = log_bytes + 2 * sizeof(struct copies);
-	void *base;
-
-	/* Huge pages need another alignment. */
-	if (shown->pages != PETAL_SEGMENT_PAGES_PLAIN ||
-	    log_bytes % CELL_BYTES != 0)
-		return;
-	base = mmap(NULL, bytes, PROT_NONE,
-		    MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-	if (base == MAP_FAILED)
-		return;
-	if (map_copies((uint8_t *)base + log_bytes) < 0 ||
-	    mremap(shown->base, log_bytes, log_bytes,
-		   MREMAP_MAYMOVE | MREMAP_FIXED, base) == MAP_FAILED) {
-		munmap(base, bytes);
-		return;
-	}
-	shown->base = base;
-	shown->total_bytes = bytes;
-}
-
-/*
- * Finds a free cell. Some cells may belong to messages that are still held, so
- * several are tried.
- */
-static int free_cell(const struct petal_ring *ring, struct copies *copies,
-		     bool is_long)
-{
-	uint32_t *next = is_long ? &copies->next_long : &copies->next;
-
-	for (unsigned i = 0; i < TRIES; i++) {
-		uint32_t at = is_long ? CELLS + (*next)++ % LONG_CELLS
-				      : (*next)++ % CELLS;
-		const struct cell *cell = &copies->cells[at];
-
-		if (cell->lease.word == 0 ||
-		    !petal_queue_is_held(&ring->log.queues[cell->queue - 1],
-					 &cell->lease))
-			return (int)at;
-	}
-	return -EAGAIN;
-}
-
-/* Returns where to write a copy; NULL: no cell or no memory is free. */
-static uint8_t *find_place(const struct petal_ring *ring, struct copies *copies,
-			   uint32_t length, int *ret_at)
-{
-	bool is_long = length > CELL_BYTES - BEFORE_BYTES;
-	uint8_t *place;
-
-	if (length > LONG_BYTES - BEFORE_BYTES)
-		return NULL;
-	*ret_at = free_cell(ring, copies, is_long);
-	if (*ret_at < 0)
-		return NULL;
-	if (!is_long)
-		return copies->bytes[*ret_at] + BEFORE_BYTES;
-	place = copies->long_bytes[*ret_at - (int)CELLS];
-	/*
-	 * Get the memory here. If a later write found none, the kernel would
-	 * end the process.
-	 */
-	return madvise(place, LONG_BYTES, MADV_POPULATE_WRITE) < 0
-		       ? NULL
-		       : place + BEFORE_BYTES;
+	ring->log.copies = calloc(1, sizeof(*ring->log.copies));
 }
 
 void ring_copy(struct petal_ring *ring, struct petal_message *message)
 {
 	const struct petal_queue_lease lease = { message->ordinal,
 						 message->lease };
-	struct copies *copies = copies_of(ring);
+	unsigned shift = shift_of(message->length);
+	struct cell *cell;
 	uint8_t *to;
-	int at;
 
-	if (copies == NULL)
+	if (ring->log.copies == NULL || shift > CELL_SHIFT_MAX)
 		return;
-	to = find_place(ring, copies, message->length, &at);
-	if (to == NULL)
+	cell = free_cell(&ring->log, shift);
+	if (cell == NULL)
 		return;
+	to = cell->bytes + BEFORE_BYTES;
 	memcpy(to, message->bytes, message->length);
 	if (message->trace != NULL)
 		memcpy(to - sizeof(*message->trace), message->trace,
 		       sizeof(*message->trace));
 	if (!petal_queue_leave(&ring->log.queues[message->queue - 1], &lease))
 		return;
-	copies->cells[at] =
-		(struct cell){ .queue = message->queue, .lease = lease };
-	/* The taker gets the address in the read-only view. */
-	message->bytes = to - sizeof(*copies);
+	cell->queue = message->queue;
+	cell->lease = lease;
+	message->bytes = cell->shown + BEFORE_BYTES;
 	if (message->trace != NULL)
 		message->trace = petal_txn_trace(message->bytes);
 }
 
-/*
- * Finds the cell of a copy by its distance from the first one; NULL: it is not
- * a copy.
- */
-static struct cell *cell_at(struct copies *copies, uint64_t offset)
+static void close_pool(struct pool *pool, unsigned shift)
 {
-	if (offset < sizeof(copies->bytes))
-		return &copies->cells[offset / CELL_BYTES];
-	offset -= sizeof(copies->bytes);
-	return offset < sizeof(copies->long_bytes)
-		       ? &copies->cells[CELLS + offset / LONG_BYTES]
-		       : NULL;
+	for (uint32_t i = 0; i < pool->count; i += pool->cells[i].mapped) {
+		const struct cell *cell = &pool->cells[i];
+		size_t bytes = (size_t)cell->mapped << shift;
+
+		if (cell->shown != cell->bytes)
+			munmap(cell->shown, bytes);
+		munmap(cell->bytes, bytes);
+	}
+	free(pool->cells);
 }
 
-void ring_copies_drop(struct petal_ring *ring,
-		      const struct petal_message *messages, unsigned count)
+void ring_copies_close(struct petal_ring *ring)
 {
-	struct copies *copies = copies_of(ring);
-
-	for (unsigned i = 0; copies != NULL && i < count; i++) {
-		uint64_t offset =
-			(uint64_t)((const uint8_t *)messages[i].bytes -
-				   (uint8_t *)copies + sizeof(*copies)) -
-			offsetof(struct copies, bytes);
-		struct cell *cell = cell_at(copies, offset);
-
-		if (cell != NULL)
-			cell->lease.word = 0;
-	}
+	for (unsigned i = 0; ring->log.copies != NULL && i < POOLS; i++)
+		close_pool(&ring->log.copies->pools[i], CELL_SHIFT_MIN + i);
+	free(ring->log.copies);
+	ring->log.copies = NULL;
 }

@@ -12,7 +12,7 @@
  *    remote.c      do the same with a ring of another host
  *    take.c        take, forward and release messages, and count them
  *    fate.c        wait until other programs have taken or finished a message
- *    copies.c      copy short messages that a taker may keep for long
+ *    copies.c      copy messages, because a taker may keep them for long
  *    look.c        look for a moment before a sleep
  */
 
@@ -142,14 +142,12 @@ int ring_sleep(struct petal_ring *ring, struct petal_doorbell *bell,
 int ring_check_leases(struct petal_ring *ring,
 		      const struct petal_message *inputs, unsigned input_count);
 
-/* Gets memory for copies of messages, if there is some. */
+/* Prepares for copies of messages. Without this call, takers read in place. */
 void ring_copies_open(struct petal_ring *ring);
 
-/* Copies a message that was just taken, if there is room. */
+/* Copies a message that was just taken, if there is memory. */
 void ring_copy(struct petal_ring *ring, struct petal_message *message);
 
-/* Frees the copies of these messages. */
-void ring_copies_drop(struct petal_ring *ring,
-		      const struct petal_message *messages, unsigned count);
+void ring_copies_close(struct petal_ring *ring);
 
 #endif

@@ -210,6 +210,7 @@ static void local_close(struct petal_ring *ring)
 	bool is_silent = node_is_silent(ring);
 	json_t *answer;
 
+	ring_copies_close(ring);
 	petal_segment_close(&ring->shown);
 	petal_log_close(&ring->log);
 	close(ring->bell_fd);
@@ -375,9 +376,11 @@ static int claim(struct petal_ring *ring, uint32_t length, uint64_t share,
 		return -EAGAIN;
 	length += PETAL_RECORD_ENVELOPE_BYTES;
 	err = petal_mpsc_claim_within(&ring->log.ring, length, share, claim);
-	return err == -EAGAIN && queues != 0
-		       ? claim_own(ring, length, queues, claim)
-		       : err;
+	if (err != -EAGAIN || queues == 0)
+		return err;
+	if (petal_room_want(&ring->log))
+		ring_wake_node(ring);
+	return claim_own(ring, length, queues, claim);
 }
 
 static uint8_t *payload_of(const struct petal_mpsc_claim *claim)
@@ -796,11 +799,8 @@ int petal_ring_pass(struct petal_ring *ring, const struct petal_message *inputs,
 	petal_txn_write(payload_of(&room), inputs, input_count, outputs,
 			output_count,
 			petal_txn_number(ring->span_seed, ring->sequence + 1));
-	err = publish(ring, &room, PETAL_RECORD_TYPE_TXN, 0, length,
-		      ret_ticket);
-	if (err == 0)
-		ring_copies_drop(ring, inputs, input_count);
-	return err;
+	return publish(ring, &room, PETAL_RECORD_TYPE_TXN, 0, length,
+		       ret_ticket);
 }
 
 int petal_ring_put(struct petal_ring *ring, const struct petal_output *output,

@@ -940,6 +940,7 @@ static void long_lease__others_go_on_beside_it(void **state)
 	trio_rest(&f->t);
 	assert_int_equal(counts_of(f, WORK).done, 1003);
 	assert_int_equal(f->t.primary.trim_pos, end_of(f));
+	ring_copies_close(&ring);
 	petal_segment_close(&ring.shown);
 }
 
@@ -1009,7 +1010,6 @@ static void pass_batch(struct duo *f)
 	rest_soon(f);
 }
 
-/* The holder has more long messages than there are cells for these. */
 static void long_lease__long_messages_stop_nobody(void **state)
 {
 	enum { LONG = 65472, HELD = 8 };
@@ -1047,11 +1047,12 @@ static void long_lease__long_messages_stop_nobody(void **state)
 	}
 	rest_soon(f);
 	assert_int_equal(f->t.primary.trim_pos, end_of(f));
+	ring_copies_close(&ring);
 	petal_segment_close(&ring.shown);
 	teardown(state);
 }
 
-/* The holder has more messages than there are cells for copies. */
+/* The holder has more messages than a pool has cells at first. */
 static void long_lease__many_are_read_whole(void **state)
 {
 	enum { HELD = 100 };
@@ -1069,6 +1070,7 @@ static void long_lease__many_are_read_whole(void **state)
 	work(f, 100);
 	for (unsigned i = 0; i < HELD; i++)
 		assert_int_equal(*(const uint8_t *)messages[i].bytes, i + 1);
+	ring_copies_close(&ring);
 	petal_segment_close(&ring.shown);
 }
 
@@ -1212,6 +1214,7 @@ static void hour__changes_neither_room_nor_rate(void **state)
 	trio_rest(&f->t);
 	assert_ok(trio_take(&f->worker, WORK, &held));
 	assert_int_equal(held.redelivered, 1);
+	ring_copies_close(&ring);
 	petal_segment_close(&ring.shown);
 	teardown(state);
 }
