@@ -181,10 +181,16 @@ struct petal_log_marks {
 	/*
 	 * The monotonic time until which no other node can be the primary
 	 * (fabric/protocol/tenure.h). Takers get messages only until this time, because later
-	 * another node may hand out the same messages. 0: the ring has just opened. This word has
-	 * its own cache line, because takers read it for each message.
+	 * another node may hand out the same messages. 0: the ring has just opened. This word
+	 * begins a cache line, because takers read it for each message.
 	 */
 	alignas(64) struct petal_u64 tenure_ns;
+	/* The following three marks seldom change. Not 0: the journal of a member is full. */
+	struct petal_u32 is_journal_full;
+	/* Not 0: takers wait with their results, because the primary frees space in a journal. */
+	struct petal_u32 is_compacting;
+	/* One bit for each queue that gets no results which are longer than their inputs. */
+	struct petal_u32 without_growth;
 
 	/*
 	 * For each queue: the number of waiting messages that have no slot in the lease table yet
@@ -216,6 +222,11 @@ struct petal_log_marks {
 	 * Not 0: some takers cannot acknowledge their messages yet, because the ring has no room.
 	 */
 	struct petal_u32 asked;
+	/*
+	 * For the sake of the journals, new messages must begin before this position
+	 * (fabric/protocol/quota.h); 0: no limit.
+	 */
+	struct petal_u64 window_pos;
 };
 
 /*

@@ -318,6 +318,21 @@ static void print_plan(const struct change *c)
 	print_nodes(c);
 }
 
+static void warn_of_journal(const struct change *c, const json_t *ring)
+{
+	const json_t *node =
+		json_array_get(json_object_get(ring, "small_journals"), 0);
+
+	if (node != NULL)
+		fprintf(stderr,
+			"petal ring: warning: with ring '%s', the rings of "
+			"node %" JSON_INTEGER_FORMAT
+			" can fill its journal, and all their producers wait "
+			"then: expected journal_bytes of four times their "
+			"memory\n",
+			c->name, json_integer_value(node));
+}
+
 static void print_made(struct change *c)
 {
 	json_t *ring = cli_ask_ring(&c->node, c->name), *member;
@@ -332,6 +347,7 @@ static void print_made(struct change *c)
 				: " and ",
 		       json_integer_value(json_object_get(member, "node")));
 	putchar('\n');
+	warn_of_journal(c, ring);
 	json_decref(ring);
 	if (c->queue_count <= PETAL_PIPELINE_QUEUES_MAX)
 		print_plan(c);

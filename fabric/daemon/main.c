@@ -37,6 +37,7 @@
 #include "fabric/daemon/peers.h"
 #include "fabric/daemon/refusals.h"
 #include "fabric/daemon/proxy.h"
+#include "fabric/daemon/quota.h"
 #include "fabric/daemon/replace.h"
 #include "fabric/daemon/requests.h"
 #include "fabric/daemon/reshape.h"
@@ -230,6 +231,7 @@ static bool step_rings(struct daemon *d)
 	for (unsigned i = 0; i < NEWS_ROUNDS; i++) {
 		bool more = daemon_rings_step(d) > 0;
 
+		daemon_quota_step(d);
 		daemon_failover_step(d);
 		daemon_replace_step(d);
 		daemon_reshape_step(d);

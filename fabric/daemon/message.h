@@ -45,6 +45,7 @@ enum message_type {
 	MESSAGE_PROXY,  /* only to nodes with MESSAGE_KNOWS_RESHAPE */
 	MESSAGE_PROXY_ANSWER,
 	MESSAGE_TUNNEL, /* only between nodes with MESSAGE_KNOWS_TUNNEL */
+	MESSAGE_QUOTA,  /* only to nodes with MESSAGE_KNOWS_QUOTA */
 };
 
 struct message_head {
@@ -57,6 +58,7 @@ struct message_head {
 #define MESSAGE_KNOWS_NODES 2u      /* changes of the list of nodes */
 #define MESSAGE_KNOWS_ABOUT 0x80u   /* the message ABOUT */
 #define MESSAGE_KNOWS_RESHAPE 0x10u /* PROXY, and resized rings */
+#define MESSAGE_KNOWS_QUOTA 0x08u   /* the message QUOTA */
 #define MESSAGE_KNOWS_TUNNEL 0x40u  /* it has the key relay_port */
 
 struct message_hello {
@@ -99,6 +101,12 @@ struct message_leaves {
 struct message_tunnel {
 	struct message_head head;
 	uint64_t port;
+};
+
+/* How much new work the sender's journal takes: see quota.h. */
+struct message_quota {
+	struct message_head head;
+	struct petal_quota quota;
 };
 
 struct message_beat {

@@ -16,6 +16,7 @@
 #include "fabric/daemon/refusals.h"
 #include "fabric/daemon/replace.h"
 #include "fabric/daemon/proxy.h"
+#include "fabric/daemon/quota.h"
 #include "fabric/daemon/rings.h"
 #include "fabric/daemon/room.h"
 #include "fabric/daemon/send.h"
@@ -57,6 +58,7 @@ static bool on_hello(struct daemon *d, uint32_t peer, const void *bytes,
 	memcpy(hello.disk, message.disk, sizeof(hello.disk));
 	memcpy(hello.address, message.address, sizeof(hello.address));
 	hello.host = message.host;
+	daemon_quota_greeted(d, peer, message.knows & MESSAGE_KNOWS_QUOTA);
 	hello.answers_room = message.answers_room != 0;
 	hello.answers_members = message.knows & MESSAGE_KNOWS_MEMBERS;
 	hello.reshapes = message.knows & MESSAGE_KNOWS_RESHAPE;
@@ -388,6 +390,9 @@ static bool take(struct daemon *d, const struct petal_wire_event *event)
 	case MESSAGE_PROXY:
 	case MESSAGE_PROXY_ANSWER:
 		return daemon_proxy_heard(d, event->peer, event->bytes,
+					  event->length);
+	case MESSAGE_QUOTA:
+		return daemon_quota_heard(d, event->peer, event->bytes,
 					  event->length);
 	case MESSAGE_TUNNEL:
 		return on_tunnel(d, event->peer, event->bytes, event->length);

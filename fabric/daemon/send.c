@@ -27,6 +27,7 @@ void daemon_send_hello(struct daemon *d, uint32_t peer)
 	message.answers_room = 1;
 	message.knows = MESSAGE_KNOWS_ABOUT | MESSAGE_KNOWS_MEMBERS |
 			MESSAGE_KNOWS_NODES;
+	message.knows |= MESSAGE_KNOWS_QUOTA;
 	if (d->tunnel.port != 0)
 		message.knows |= MESSAGE_KNOWS_TUNNEL;
 	message.journal_kib = (uint32_t)(journal.capacity_bytes >> 10);

@@ -46,11 +46,11 @@ struct daemon_disk *daemon_space_find(struct daemon *d, uint64_t id)
 }
 
 /*
- * The space that so many bytes may take. One of the batches may not fit at the
- * end of the file, and leave that unused. A batch has at least one whole
+ * The space that a copy of so many bytes may leave unused, because one of its
+ * batches does not fit at the end of the file. A batch has at least one whole
  * record, which may be long.
  */
-static uint64_t with_gap(const struct daemon_ring *ring, uint64_t bytes)
+static uint64_t gap_bytes(const struct daemon_ring *ring, uint64_t bytes)
 {
 	uint64_t gap = ring->config.data_bytes / 4 + PETAL_RECORD_ALIGN;
 
@@ -58,7 +58,12 @@ static uint64_t with_gap(const struct daemon_ring *ring, uint64_t bytes)
 		gap = PETAL_LOG_RECORD_BYTES_MAX;
 	if (gap < PETAL_LOG_BATCH_BYTES)
 		gap = PETAL_LOG_BATCH_BYTES;
-	return bytes + (bytes < gap ? bytes : gap);
+	return bytes < gap ? bytes : gap;
+}
+
+static uint64_t with_gap(const struct daemon_ring *ring, uint64_t bytes)
+{
+	return bytes + gap_bytes(ring, bytes);
 }
 
 /* The space that a renewal still needs in the journal. */
@@ -118,17 +123,49 @@ bool daemon_space_leaves_room(struct daemon_ring *ring,
 	       stats.capacity_bytes - stats.used_bytes;
 }
 
-/* The space that a ring's unfinished records take in a journal. */
+/* The bytes from a ring's oldest unfinished record to the end of its log. */
+static uint64_t kept_bytes(const struct daemon_ring *ring)
+{
+	if (ring->role == DAEMON_PRIMARY)
+		return ring->primary.accepted.pos - ring->primary.trim_pos;
+	return ring->role == DAEMON_BACKUP
+		       ? ring->backup.cursor.pos - ring->backup.trim_pos
+		       : 0;
+}
+
+/* The space that these bytes take in a journal. */
 static uint64_t live_bytes(const struct daemon_ring *ring)
 {
-	uint64_t bytes = 0, batches;
+	uint64_t bytes = kept_bytes(ring);
 
-	if (ring->role == DAEMON_PRIMARY)
-		bytes = ring->primary.accepted.pos - ring->primary.trim_pos;
-	else if (ring->role == DAEMON_BACKUP)
-		bytes = ring->backup.cursor.pos - ring->backup.trim_pos;
-	batches = bytes / PETAL_LOG_BATCH_BYTES + 1;
-	return bytes + batches * RENEW_BATCH_BYTES;
+	return bytes + (bytes / PETAL_LOG_BATCH_BYTES + 1) * RENEW_BATCH_BYTES;
+}
+
+struct petal_quota_journal daemon_space_load(const struct daemon *d)
+{
+	struct petal_quota_journal journal = { .is_blocked = d->journal_full };
+	struct petal_journal_stats stats;
+	uint64_t gap = 0;
+
+	petal_journal_stats(d->journal, &stats);
+	journal.capacity_bytes = stats.capacity_bytes;
+	for (unsigned i = 0; i < d->slots_end && !stats.frozen; i++) {
+		const struct daemon_ring *ring = &d->rings[i];
+		uint64_t bytes;
+
+		if (!ring->used || !ring->journaling)
+			continue;
+		/* Empty rings must not fill a small journal by their headers. */
+		bytes = kept_bytes(ring);
+		bytes = bytes < RENEW_BATCH_BYTES ? bytes : live_bytes(ring);
+		if (gap_bytes(ring, bytes) > gap)
+			gap = gap_bytes(ring, bytes);
+		journal.load_bytes += 2 * bytes;
+		journal.memory_bytes += ring->config.data_bytes;
+		journal.ring_count++;
+	}
+	journal.load_bytes += gap;
+	return journal;
 }
 
 static uint64_t all_live_bytes(const struct daemon *d)
@@ -177,17 +214,20 @@ static uint64_t reserve_bytes(struct daemon *d, const struct daemon_ring *ring,
 {
 	const struct daemon_ring *oldest = oldest_ring(d, stats);
 	uint64_t all = stats->capacity_bytes, live = all_live_bytes(d);
-	uint64_t copied = live, need = 0;
+	uint64_t copied = live, gap = 0, need;
 
 	if (ring != NULL &&
 	    ring->config.id == PETAL_RUNS_KEY_RING(stats->oldest_ring))
 		copied -= live_bytes(ring) < live ? live_bytes(ring) : live;
 	/* The copies pass the end of the file once, so the largest gap counts. */
 	for (unsigned i = 0; i < d->slots_end; i++) {
-		if (d->rings[i].used && d->rings[i].journaling &&
-		    with_gap(&d->rings[i], copied) > need)
-			need = with_gap(&d->rings[i], copied);
+		const struct daemon_ring *one = &d->rings[i];
+
+		if (one->used && one->journaling &&
+		    gap_bytes(one, live_bytes(one)) > gap)
+			gap = gap_bytes(one, live_bytes(one));
 	}
+	need = copied + (copied < gap ? copied : gap);
 	if (need <= RESERVE_SHORT(all) ||
 	    (live + need + RESERVE_DONE(all) <= all && oldest != NULL &&
 	     is_stepped(oldest) && !oldest->damaged &&
@@ -359,11 +399,14 @@ static void forget_ids(struct daemon *d, const struct daemon_ring *oldest,
 		       const struct petal_journal_stats *stats)
 {
 	uint64_t shared = RENEW_DONE(stats->capacity_bytes);
-	bool is_one = stats->table_used < FORGET_USED(stats->table_batches) &&
+	bool refuses = d->quota.stage >= PETAL_QUOTA_FULL;
+	bool is_one = !refuses &&
+		      stats->table_used < FORGET_USED(stats->table_batches) &&
 		      all_live_bytes(d) + shared <= stats->used_bytes;
 
 	if (d->now_ns < d->forget_ns ||
-	    (stats->used_bytes < FORGET_USED(stats->capacity_bytes) &&
+	    (!refuses &&
+	     stats->used_bytes < FORGET_USED(stats->capacity_bytes) &&
 	     stats->table_used < FORGET_USED(stats->table_batches) &&
 	     waiting_since_ns(d) == PETAL_CLOCK_NEVER))
 		return;
@@ -447,6 +490,26 @@ static void say_full(const struct daemon *d,
 		   advice);
 }
 
+/* A busy journal may refuse for a moment, which is not worth a line. */
+static void say_refusal(struct daemon *d)
+{
+	if (d->quota.stage < PETAL_QUOTA_FULL) {
+		if (d->said_refuses)
+			daemon_say(DAEMON_NOTICE,
+				   "the journal takes new messages again");
+		d->said_refuses = false;
+		d->refuses_ns = 0;
+	} else if (d->refuses_ns == 0) {
+		d->refuses_ns = d->now_ns;
+	} else if (!d->said_refuses && d->now_ns - d->refuses_ns >= TELL_NS) {
+		d->said_refuses = true;
+		daemon_say(DAEMON_WARNING,
+			   "the journal is full for new messages, so producers "
+			   "wait: let takers finish messages, or raise "
+			   "journal_bytes");
+	}
+}
+
 void daemon_space_look(struct daemon *d)
 {
 	uint64_t since_ns = waiting_since_ns(d), all, used;
@@ -455,9 +518,14 @@ void daemon_space_look(struct daemon *d)
 	/* While all batches wait, none ends and begins a renewal. */
 	if (since_ns != PETAL_CLOCK_NEVER)
 		daemon_space_renew(d);
+	if (d->quota.stage >= PETAL_QUOTA_FULL && d->now_ns >= d->forget_ns) {
+		petal_journal_stats(d->journal, &stats);
+		forget_ids(d, NULL, &stats);
+	}
 	if (d->now_ns < d->journal_look_ns)
 		return;
 	d->journal_look_ns = d->now_ns + LOOK_NS;
+	say_refusal(d);
 	petal_journal_stats(d->journal, &stats);
 	all = stats.capacity_bytes;
 	used = stats.used_bytes;
@@ -486,24 +554,59 @@ void daemon_space_look(struct daemon *d)
 	}
 }
 
-void daemon_space_warn(struct daemon *d, const char *name, uint64_t data_bytes)
+/* The memory of the rings of which a node is a member. */
+struct memory {
+	uint64_t bytes;
+	uint64_t largest_bytes;
+};
+
+static struct memory memory_of(const struct daemon *d, uint32_t node,
+			       uint64_t more_bytes)
 {
-	struct petal_journal_stats stats;
+	struct memory memory = { more_bytes, more_bytes };
 
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		const struct daemon_ring *ring = &d->rings[i];
 
-		if (ring->used && !ring->closing && !ring->superseded &&
-		    ring->role != DAEMON_NOT_MEMBER)
-			data_bytes += ring->config.data_bytes;
+		if (!ring->used || ring->closing || ring->superseded ||
+		    petal_ring_config_member(&ring->config, node) < 0)
+			continue;
+		memory.bytes += ring->config.data_bytes;
+		if (ring->config.data_bytes > memory.largest_bytes)
+			memory.largest_bytes = ring->config.data_bytes;
 	}
-	petal_journal_stats(d->journal, &stats);
-	if (data_bytes > stats.capacity_bytes)
+	return memory;
+}
+
+static bool is_small(const struct daemon *d, uint32_t node,
+		     struct memory memory)
+{
+	uint64_t bytes = (uint64_t)d->peers[node].journal_kib << 10;
+	struct petal_journal_stats stats;
+
+	if (node == d->config.self) {
+		petal_journal_stats(d->journal, &stats);
+		bytes = stats.capacity_bytes;
+	}
+	return bytes != 0 &&
+	       petal_quota_is_small(bytes, memory.bytes, memory.largest_bytes);
+}
+
+bool daemon_space_is_small(const struct daemon *d, uint32_t node)
+{
+	return is_small(d, node, memory_of(d, node, 0));
+}
+
+void daemon_space_warn(struct daemon *d, const char *name, uint64_t data_bytes)
+{
+	struct memory memory = memory_of(d, d->config.self, data_bytes);
+
+	if (is_small(d, d->config.self, memory))
 		daemon_say(DAEMON_WARNING,
 			   "ring '%s' may fill the journal, because all rings "
 			   "together have %" PRIu64 " MiB of memory: expected "
-			   "journal_bytes of at least that",
-			   name, data_bytes >> 20);
+			   "journal_bytes of at least four times that",
+			   name, memory.bytes >> 20);
 }
 
 bool daemon_space_is_half_full(const struct daemon *d)

@@ -21,6 +21,9 @@
  *
  * The reserve does not include the ring with the oldest batch for batches of that ring. So a single
  * ring can use the whole journal.
+ *
+ * Only in the first case can the journal always free space. So quotas stop new messages before the
+ * second case begins: see fabric/protocol/quota.h.
  */
 
 #define DAEMON_SPACE_FULL_NS PETAL_S(1) /* a ring waits so long for room */
@@ -67,6 +70,10 @@ void daemon_space_note_damage(struct daemon_ring *ring, const char *when);
 void daemon_space_look(struct daemon *d);
 /* The name of the ring that has the journal's oldest batch; "": none. */
 const char *daemon_space_oldest(const struct daemon *d);
+/* Measures the journal for its quota. */
+struct petal_quota_journal daemon_space_load(const struct daemon *d);
+/* Whether new messages may fill a node's journal before they fill its rings. */
+bool daemon_space_is_small(const struct daemon *d, uint32_t node);
 /* Warns if the journal may be too small for all rings and the new one. */
 void daemon_space_warn(struct daemon *d, const char *name, uint64_t data_bytes);
 /*

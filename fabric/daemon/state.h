@@ -515,6 +515,9 @@ struct daemon_peer {
 	char release[DAEMON_RELEASE_BYTES]; /* "" until it has said so */
 	uint16_t version; /* of the messages, as agreed; 0 until then */
 	struct petal_window window;
+	bool knows_quota;              /* it knows the message QUOTA */
+	struct petal_quota quota;      /* of its journal */
+	struct petal_quota told_quota; /* ours, as it was last sent */
 };
 
 /* The identity that a peer claims. */
@@ -704,6 +707,11 @@ struct daemon {
 	uint64_t refused_full;
 	uint64_t refused_reserve; /* batches that the reserve has held back */
 	uint64_t journal_look_ns; /* the next look whether it is full */
+	struct petal_quota quota; /* of this journal: see quota.h */
+	uint64_t quota_ns;        /* when it has changed */
+	bool is_quota_due;        /* a peer may not know it yet */
+	uint64_t refuses_ns; /* since when it refuses new messages; 0: it does not */
+	bool said_refuses;        /* a log line says so */
 	uint64_t journal_full_ns; /* since when it is full; 0: it has room */
 	bool journal_full;        /* a log line says that it is full */
 	uint64_t journaled_bytes; /* bytes of all rings since the start */

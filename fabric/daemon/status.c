@@ -10,6 +10,7 @@
 #include "fabric/daemon/former.h"
 #include "fabric/daemon/gateway.h"
 #include "fabric/daemon/opens.h"
+#include "fabric/daemon/quota.h"
 #include "fabric/daemon/recover.h"
 #include "fabric/daemon/rings.h"
 #include "fabric/daemon/slots.h"
@@ -280,6 +281,7 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 				  (json_int_t)ring->config.degraded.node));
 	json_object_set_new(object, "served",
 			    json_boolean(daemon_recover_serves(d, ring)));
+	daemon_quota_add_json(d, ring, object);
 	if (ring->mend.active)
 		json_object_set_new(
 			object, "damaged_lsn",
@@ -451,7 +453,7 @@ static json_t *journal_json(const struct daemon *d)
 	petal_journal_stats(d->journal, &stats);
 	refused = stats.refused_full + d->refused_reserve;
 	return json_pack("{s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-			 "s:b, s:b, s:b, s:b, s:s, s:s}",
+			 "s:b, s:b, s:b, s:b, s:b, s:s, s:s}",
 			 "engine", stats.engine, "direct", stats.direct,
 			 "memory_only", stats.memory_only, "refused_full",
 			 (json_int_t)refused, "capacity_bytes",
@@ -461,10 +463,11 @@ static json_t *journal_json(const struct daemon *d)
 			 (json_int_t)stats.copied_bytes, "direct_bytes",
 			 (json_int_t)stats.direct_bytes, "replayed_batches",
 			 (json_int_t)stats.replayed_batches, "by_trail",
-			 stats.by_trail, "full", d->journal_full, "frozen",
-			 stats.frozen, "damaged_kept", keeps_damaged(d),
-			 "engine_reason", d->journal_why, "oldest_ring",
-			 daemon_space_oldest(d));
+			 stats.by_trail, "refuses",
+			 daemon_quota_refuses(d, d->config.self), "full",
+			 d->journal_full, "frozen", stats.frozen,
+			 "damaged_kept", keeps_damaged(d), "engine_reason",
+			 d->journal_why, "oldest_ring", daemon_space_oldest(d));
 }
 
 static json_t *wire_json(const struct daemon *d)

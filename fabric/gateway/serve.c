@@ -137,13 +137,15 @@ static int send_news(struct visit *v, const struct petal_far_news *news)
  */
 static uint64_t unasked_bytes(const struct visit *v)
 {
-	uint64_t whole = v->ring.log.geometry.data_bytes;
+	const struct petal_log *log = &v->ring.log;
+	uint64_t whole = log->geometry.data_bytes;
+	uint64_t window = petal_room_window(log);
 
-	if (petal_room_is_closed(&v->ring.log, UINT32_MAX))
+	if (petal_room_is_closed(log, UINT32_MAX) ||
+	    petal_room_is_journal_full(log) ||
+	    petal_mpsc_used(&log->ring) > whole / 16 * 5)
 		return 0;
-	return petal_mpsc_used(&v->ring.log.ring) <= whole / 16 * 5
-		       ? whole / 128 / v->ring.owner
-		       : 0;
+	return (window < whole / 128 ? window : whole / 128) / v->ring.owner;
 }
 
 static struct petal_far_news look(const struct visit *v)

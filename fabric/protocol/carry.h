@@ -55,6 +55,9 @@
  * wait, the primary carries the oldest messages for a small gain, too, if takers
  * have had them for a while, or if they wait for a time or for their key.
  *
+ * The primary also carries messages for the sake of a member's journal, however
+ * empty the ring is (fabric/protocol/quota.h).
+ *
  * Two kinds of messages are not carried, so they keep everything that was put
  * after them:
  *
@@ -106,6 +109,7 @@ struct petal_carry {
 	/* In a jam, all messages before it are carried at any cost. */
 	uint64_t jam_pos;
 	uint64_t wanted_ns; /* when a producer last found no memory */
+	bool is_busy;       /* the last look has found work */
 	bool is_wanted;     /* that was a moment ago */
 	/*
 	 * Bytes that the messages of each part would need in their new place.

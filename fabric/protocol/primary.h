@@ -10,6 +10,7 @@
 #include "fabric/protocol/carry.h"
 #include "fabric/protocol/holds.h"
 #include "fabric/protocol/known.h"
+#include "fabric/protocol/quota.h"
 #include "fabric/protocol/recovery.h"
 #include "fabric/protocol/renewal.h"
 #include "fabric/protocol/shrink.h"
@@ -264,6 +265,7 @@ struct petal_primary {
 	struct petal_renewal renewal;
 	struct petal_carry carry;
 	struct petal_shrink shrink;
+	struct petal_quota quota; /* the lowest of all members */
 	/* Published records wait, because petald is about to end this epoch. */
 	bool is_paused;
 	struct petal_primary_since since;

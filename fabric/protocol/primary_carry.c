@@ -33,10 +33,21 @@
  */
 #define FLOW_PARTS 8u
 
+static bool is_crowded(const struct petal_primary *p)
+{
+	return p->quota.stage >= PETAL_QUOTA_CROWDED;
+}
+
+static bool is_overfull(const struct petal_primary *p)
+{
+	return p->quota.stage == PETAL_QUOTA_OVERFULL;
+}
+
 static bool is_short(const struct petal_primary *p)
 {
 	/* A long message finds no room long before a short one. */
 	return p->carry.is_wanted ||
+	       (is_crowded(p) && p->trim_pos < p->accepted.pos) ||
 	       petal_carry_is_short(p->log->geometry.data_bytes,
 				    p->accepted.pos - p->trim_pos);
 }
@@ -68,9 +79,10 @@ static uint64_t gain_of(const struct petal_primary *p, uint64_t freed,
 {
 	uint64_t least = petal_room_own_bytes(&p->log->geometry);
 
-	if (!is_full(p))
-		return petal_carry_gain(freed, cost);
-	return cost > 0 && freed >= cost + least ? freed - cost : 0;
+	if (is_full(p))
+		return cost > 0 && freed >= cost + least ? freed - cost : 0;
+	return is_overfull(p) ? petal_carry_small_gain(freed, cost)
+			      : petal_carry_gain(freed, cost);
 }
 
 /*
@@ -85,7 +97,7 @@ static uint64_t end_of_way(const struct petal_primary *p)
 	uint64_t cost = 0, most = 0, best_pos = 0;
 
 	if (primary_held_pos(p) > p->trim_pos ||
-	    (is_full(p) && p->trim_pos >= p->carry.work_pos))
+	    ((is_full(p) || is_crowded(p)) && p->trim_pos >= p->carry.work_pos))
 		return 0;
 	for (; end_pos <= limit_pos; end_pos += part_bytes) {
 		uint64_t gain;
@@ -598,7 +610,7 @@ static bool is_for_aside(const struct petal_primary *p, unsigned i)
 {
 	uint64_t used = p->accepted.pos - p->trim_pos;
 
-	if (p->carry.flow[i] + p->carry.done[i] > 0)
+	if (p->carry.flow[i] + p->carry.done[i] > 0 && !is_overfull(p))
 		used /= 4;
 	if ((p->late >> i & 1) == 0)
 		return false;
@@ -666,10 +678,13 @@ int primary_carry(struct petal_primary *p, uint64_t now_ns)
 	int moved;
 
 	note_wanted(p, now_ns);
+	p->carry.is_busy &= is_short(p);
 	if (now_ns < primary_carry_ns(p) ||
 	    p->dispatched_pos < p->carry.end_pos)
 		return 0;
-	if (carry_some(p, end_of_way(p), false, now_ns))
+	p->carry.is_busy = true;
+	/* A journal cannot wait for messages that will soon be done. */
+	if (carry_some(p, end_of_way(p), is_crowded(p), now_ns))
 		return 1;
 	moved = put_late_aside(p, now_ns);
 	if (moved != 0)
@@ -677,6 +692,7 @@ int primary_carry(struct petal_primary *p, uint64_t now_ns)
 	if (carry_some(p, end_of_jam(p, now_ns), true, now_ns) ||
 	    carry_some(p, end_of_slow(p, now_ns), true, now_ns))
 		return 1;
+	p->carry.is_busy = false;
 	rest(&p->carry, p->accepted.pos, now_ns);
 	return 0;
 }

@@ -114,6 +114,54 @@ static bool tell(struct petal_u32 *mark, uint32_t queues)
 	return true;
 }
 
+/*
+ * Returns the queues that have used up their part of a full journal's window:
+ * see fabric/protocol/quota.h.
+ */
+static uint32_t over_quota(const struct petal_primary *p)
+{
+	unsigned count = p->log->geometry.queue_count;
+	uint32_t queues = 0;
+
+	for (unsigned i = 0; p->quota.stage >= PETAL_QUOTA_FULL && i < count;
+	     i++) {
+		if (bytes_of(p, i) * count >= p->quota.window_bytes)
+			queues |= UINT32_C(1) << i;
+	}
+	return queues;
+}
+
+/* Returns all queues whose messages these queues get, too. */
+static uint32_t with_leaders(const struct petal_primary *p, uint32_t queues)
+{
+	uint32_t all = 0;
+
+	for (unsigned i = 0; queues != 0 && i < p->log->geometry.queue_count;
+	     i++)
+		all |= (uint32_t)((p->audiences[i] & queues) != 0) << i;
+	return all;
+}
+
+/* Tells which queues are closed, by a full journal or by their old messages. */
+static bool tell_closed(struct petal_primary *p, uint32_t stale)
+{
+	struct petal_log_marks *marks = p->log->marks;
+	bool is_overfull = p->quota.stage == PETAL_QUOTA_OVERFULL;
+	uint32_t over = over_quota(p), closed = upstream(p, stale | over);
+	bool is_new;
+
+	if (is_overfull &&
+	    p->accepted.pos - p->trim_pos >= p->quota.window_bytes)
+		closed = UINT32_MAX;
+	is_new = tell(&marks->with_much, closed);
+	is_new |= tell(&marks->is_journal_full,
+		       p->quota.stage >= PETAL_QUOTA_FULL);
+	is_new |= tell(&marks->is_compacting, is_overfull && p->carry.is_busy);
+	is_new |= tell(&marks->without_growth,
+		       is_overfull ? with_leaders(p, over) : 0);
+	return is_new;
+}
+
 bool primary_tell_room(struct petal_primary *p)
 {
 	const struct petal_log_geometry *geometry = &p->log->geometry;
@@ -136,7 +184,7 @@ bool primary_tell_room(struct petal_primary *p)
 	if (stale_bytes <= stale_max ||
 	    stale_bytes - taken_bytes(p, stale) <= stale_max)
 		stale = 0;
-	is_new = tell(&p->log->marks->with_much, upstream(p, stale));
+	is_new = tell_closed(p, stale);
 	/* While the common part has room, nobody needs this mark. */
 	if (p->accepted.pos - p->head.pos + own_bytes <=
 	    geometry->data_bytes / 8 * 3)

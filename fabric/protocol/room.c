@@ -59,6 +59,45 @@ uint64_t petal_room_share(const struct petal_log *log, uint32_t owner,
 	return share;
 }
 
+/*
+ * A gateway does not tell the lengths of the inputs, so they come from the
+ * slots. Results for the queue of an input always pass, because that queue
+ * could never become shorter without them.
+ */
+static bool takes_results(const struct petal_log *log,
+			  const struct petal_message *inputs,
+			  unsigned input_count, uint32_t queues,
+			  uint64_t put_bytes)
+{
+	uint64_t done_bytes = 0;
+
+	if (petal_load(&log->marks->is_compacting, PETAL_RELAXED) != 0)
+		return false;
+	queues &= petal_load(&log->marks->without_growth, PETAL_RELAXED);
+	for (unsigned i = 0; i < input_count && queues != 0; i++) {
+		struct petal_queue_found found = { 0 };
+
+		petal_queue_look(&log->queues[inputs[i].queue - 1],
+				 inputs[i].ordinal, &found);
+		done_bytes += petal_room_put_bytes(found.item.length);
+		queues &= ~(UINT32_C(1) << (inputs[i].queue - 1));
+	}
+	return queues == 0 || put_bytes <= done_bytes;
+}
+
+bool petal_room_journals_take(const struct petal_log *log,
+			      const struct petal_message *inputs,
+			      unsigned input_count, uint32_t queues,
+			      uint64_t put_bytes)
+{
+	if (input_count > 0)
+		return queues == 0 || takes_results(log, inputs, input_count,
+						    queues, put_bytes);
+	if (!petal_room_is_journal_full(log))
+		return petal_room_window(log) > 0;
+	return petal_room_window(log) >= put_bytes;
+}
+
 #define QUEUE_SHIFT 56
 
 void petal_room_ask(struct petal_log *log, uint32_t owner,

@@ -116,6 +116,44 @@ bool petal_room_asked(struct petal_log *log, uint32_t owner,
 		      unsigned *ret_queue, uint64_t *ret_ordinal);
 
 /**
+ * petal_room_window() - how many bytes of new work the journals take at the moment
+ *
+ * Return: UINT64_MAX if there is no limit.
+ */
+static inline uint64_t petal_room_window(const struct petal_log *log)
+{
+	uint64_t end_pos = petal_load(&log->marks->window_pos, PETAL_RELAXED);
+	uint64_t tail;
+
+	if (end_pos == 0)
+		return UINT64_MAX;
+	tail = petal_mpsc_tail(&log->ring);
+	return end_pos > tail ? end_pos - tail : 0;
+}
+
+static inline bool petal_room_is_journal_full(const struct petal_log *log)
+{
+	return petal_load(&log->marks->is_journal_full, PETAL_RELAXED) != 0;
+}
+
+/**
+ * petal_room_journals_take() - whether a record keeps the quotas of fabric/protocol/quota.h
+ * @inputs: the messages that it acknowledges; their leases were checked
+ * @queues: a bit for each queue that gets a message of the record
+ * @put_bytes: the sum of petal_room_put_bytes() for these messages
+ */
+bool petal_room_journals_take(const struct petal_log *log,
+			      const struct petal_message *inputs,
+			      unsigned input_count, uint32_t queues,
+			      uint64_t put_bytes);
+
+/* An empty message takes room, too. */
+static inline uint64_t petal_room_put_bytes(uint32_t length)
+{
+	return (uint64_t)length + PETAL_RECORD_DURABLE_BYTES;
+}
+
+/**
  * petal_room_want() - tell the primary that a producer found no memory
  *
  * Return: whether the caller has to wake the primary.

@@ -359,28 +359,46 @@ static int claim_own(struct petal_ring *ring, uint32_t length, uint32_t queues,
 						    end_pos, claim);
 }
 
-/* @queues: a bit for each queue that gets new work; 0: the record has none */
-static int claim(struct petal_ring *ring, uint32_t length, uint64_t share,
-		 uint32_t queues, struct petal_mpsc_claim *claim)
-{
-	int err = state_of(ring);
+/* A record that needs room. */
+struct need {
+	uint32_t length;
+	uint32_t queues;    /* a bit for each queue that gets a message */
+	uint64_t put_bytes; /* see petal_room_journals_take() */
+	const struct petal_message *inputs;
+	unsigned input_count;
+};
 
+static int claim_for(struct petal_ring *ring, const struct need *need,
+		     struct petal_mpsc_claim *claim)
+{
+	uint32_t with_new_work = need->input_count == 0 ? need->queues : 0;
+	uint32_t length = need->length + PETAL_RECORD_ENVELOPE_BYTES;
+	int err = ring_check_leases(ring, need->inputs, need->input_count);
+
+	if (err == 0)
+		err = state_of(ring);
 	if (err < 0)
 		return err;
 	if (ring->claimed)
 		return -EBUSY;
-	if (length > record_length_max(ring))
+	if (need->length > record_length_max(ring))
 		return -EMSGSIZE;
-	if (ring->sequence - accepted_sequence(ring) >= PETAL_LOG_WINDOW ||
-	    (!ring->promised && petal_room_is_closed(&ring->log, queues)))
+	if (ring->sequence - accepted_sequence(ring) >= PETAL_LOG_WINDOW)
 		return -EAGAIN;
-	length += PETAL_RECORD_ENVELOPE_BYTES;
-	err = petal_mpsc_claim_within(&ring->log.ring, length, share, claim);
-	if (err != -EAGAIN || queues == 0)
+	if (!ring->promised &&
+	    (petal_room_is_closed(&ring->log, with_new_work) ||
+	     !petal_room_journals_take(&ring->log, need->inputs,
+				       need->input_count, need->queues,
+				       need->put_bytes)))
+		return -EAGAIN;
+	err = petal_mpsc_claim_within(
+		&ring->log.ring, length,
+		share_of(ring, need->inputs, need->input_count), claim);
+	if (err != -EAGAIN || with_new_work == 0)
 		return err;
 	if (petal_room_want(&ring->log))
 		ring_wake_node(ring);
-	return claim_own(ring, length, queues, claim);
+	return claim_own(ring, length, with_new_work, claim);
 }
 
 static uint8_t *payload_of(const struct petal_mpsc_claim *claim)
@@ -631,52 +649,34 @@ int petal_producer_outcome(struct petal_ring *ring, uint64_t session,
 					      deadline_ns, ret_lsn);
 }
 
-static int claim_for(struct petal_ring *ring, uint32_t length,
-		     const struct petal_message *inputs, unsigned input_count,
-		     uint32_t queues, struct petal_mpsc_claim *room)
-{
-	int err = ring_check_leases(ring, inputs, input_count);
-
-	if (err < 0)
-		return err;
-	return claim(ring, length, share_of(ring, inputs, input_count),
-		     input_count == 0 ? queues : 0, room);
-}
-
 /*
  * Asks for a turn. The primary lets one of the waiting takers go on: see
  * fabric/protocol/room.h.
  */
-static void ask_for_room(struct petal_ring *ring,
-			 const struct petal_message *inputs,
-			 unsigned input_count)
+static void ask_for_room(struct petal_ring *ring, const struct need *need)
 {
-	if (input_count == 0)
+	if (need->input_count == 0)
 		return;
-	petal_room_ask(&ring->log, ring->owner, &inputs[0]);
+	petal_room_ask(&ring->log, ring->owner, &need->inputs[0]);
 	ring_wake_node(ring);
 }
 
 /* Claims room, and waits for it if there is none. */
-static int claim_until(struct petal_ring *ring, uint32_t length,
-		       const struct petal_message *inputs, unsigned input_count,
-		       uint32_t queues, uint64_t deadline_ns,
-		       struct petal_mpsc_claim *room)
+static int claim_until(struct petal_ring *ring, const struct need *need,
+		       uint64_t deadline_ns, struct petal_mpsc_claim *room)
 {
 	struct petal_doorbell *bell = &ring->log.marks->bell;
 	uint32_t seen;
-	int err;
+	int err = claim_for(ring, need, room);
 
-	err = claim_for(ring, length, inputs, input_count, queues, room);
 	if (err == -EAGAIN && deadline_ns == 0)
-		ask_for_room(ring, inputs, input_count);
+		ask_for_room(ring, need);
 	while (err == -EAGAIN && deadline_ns != 0) {
 		seen = petal_doorbell_arm(bell);
-		err = claim_for(ring, length, inputs, input_count, queues,
-				room);
+		err = claim_for(ring, need, room);
 		if (err != -EAGAIN)
 			break;
-		ask_for_room(ring, inputs, input_count);
+		ask_for_room(ring, need);
 		err = ring_sleep(ring, bell, seen, deadline_ns);
 		err = err == 0 ? -EAGAIN : err;
 	}
@@ -686,15 +686,6 @@ static int claim_until(struct petal_ring *ring, uint32_t length,
 static uint32_t bit_of(uint32_t queue)
 {
 	return queue == 0 ? 0 : UINT32_C(1) << (queue - 1) % 32;
-}
-
-static uint32_t bits_of(const struct petal_output *outputs, unsigned count)
-{
-	uint32_t bits = 0;
-
-	for (unsigned i = 0; i < count; i++)
-		bits |= bit_of(outputs[i].queue);
-	return bits;
 }
 
 int petal_ring_claim(struct petal_ring *ring, uint32_t queue, uint32_t length,
@@ -711,8 +702,13 @@ int petal_ring_claim(struct petal_ring *ring, uint32_t queue, uint32_t length,
 		err = petal_far_claim(ring, length, deadline_ns,
 				      &claim.payload);
 	} else {
-		err = claim_until(ring, length, NULL, 0, bit_of(queue),
-				  deadline_ns, &claim.room);
+		const struct need need = {
+			.length = length,
+			.queues = bit_of(queue),
+			.put_bytes = petal_room_put_bytes(length),
+		};
+
+		err = claim_until(ring, &need, deadline_ns, &claim.room);
 		if (err == 0)
 			claim.payload = payload_of(&claim.room);
 	}
@@ -782,24 +778,27 @@ int petal_ring_pass(struct petal_ring *ring, const struct petal_message *inputs,
 		    unsigned output_count, uint64_t deadline_ns,
 		    struct petal_ring_ticket *ret_ticket)
 {
+	struct need need = { .inputs = inputs, .input_count = input_count };
 	struct petal_mpsc_claim room;
-	uint32_t length;
 	int err;
 
 	if (ring->far != NULL)
 		return petal_far_pass(ring, inputs, input_count, outputs,
 				      output_count, deadline_ns, ret_ticket);
-	err = petal_txn_bytes(input_count, outputs, output_count, &length);
-	if (err == 0)
-		err = claim_until(ring, length, inputs, input_count,
-				  bits_of(outputs, output_count), deadline_ns,
-				  &room);
+	err = petal_txn_bytes(input_count, outputs, output_count, &need.length);
+	if (err < 0)
+		return err;
+	for (unsigned i = 0; i < output_count; i++) {
+		need.queues |= bit_of(outputs[i].queue);
+		need.put_bytes += petal_room_put_bytes(outputs[i].length);
+	}
+	err = claim_until(ring, &need, deadline_ns, &room);
 	if (err < 0)
 		return err;
 	petal_txn_write(payload_of(&room), inputs, input_count, outputs,
 			output_count,
 			petal_txn_number(ring->span_seed, ring->sequence + 1));
-	return publish(ring, &room, PETAL_RECORD_TYPE_TXN, 0, length,
+	return publish(ring, &room, PETAL_RECORD_TYPE_TXN, 0, need.length,
 		       ret_ticket);
 }
 

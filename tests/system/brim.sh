@@ -1,15 +1,17 @@
 #!/bin/bash
-# A journal that has no room for what waits in all rings. petald says so, petal ends with 1, and
+# A journal that has no room for what waits in all rings, because a producer has ignored the quotas
+# (backlog.sh has producers that keep them). petald says so, petal ends with 1, and
 # at mem2 messages are taken while their ring has memory. Messages that were taken and rings that
 # were deleted give their room back: disk2 is reached then, and the messages of another ring are
 # there. If these are too many for a renewal, petald names their ring, and a restart frees the room.
 # A ring that needs the disks to open does so after a failover, although the journal is full.
 #
-#   tests/system/brim.sh PETAL
+#   tests/system/brim.sh PETAL OVERFILL
 
 set -euo pipefail
 
 petal=${1:?the petal program}
+overfill=${2:?the program of system/overfill.c}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 export NODES_JOURNAL=4160K
 # shellcheck source=tests/system/nodes.sh
@@ -76,6 +78,12 @@ put() {
 		complain "cannot put into $1: $(cat "$sandbox/errors")"
 }
 
+# cram RING: the same, whatever the journals say.
+cram() {
+	(inside "$overfill" "$1" "$LINES_EACH" "$sandbox"/{1,2,3}) 2>"$sandbox/errors" ||
+		complain "cannot put into $1: $(cat "$sandbox/errors")"
+}
+
 # all_come RING: as many as were put, by now.
 all_come() {
 	(inside timeout "$LIMIT_S" "$petal" take "$sandbox/$1.mem2" left) \
@@ -102,12 +110,12 @@ says() {
 fill() {
 	local i node
 	for ((i = ${1:-1}; i <= RINGS; i++)); do
-		put "r$i" mem2
+		cram "r$i"
 	done
 	for node in 1 2 3; do
-		until_true "$LIMIT_S" says "$node" FULL 1 ||
+		until_true "$LIMIT_S" says "$node" 'FULL: levels' 1 ||
 			complain "node $node does not say that it is full: $(cat "$sandbox/status")"
-		grep -q 'warning petald: the journal is full' "$sandbox/$node.log" ||
+		grep -q 'warning petald: the journal is full,' "$sandbox/$node.log" ||
 			complain "the log of node $node does not say that it is full"
 		grep -q "messages of ring 'r[0-9]*'" "$sandbox/status" ||
 			complain "node $node names no ring: $(cat "$sandbox/status")"
@@ -175,18 +183,17 @@ put r1 disk2
 deleted 1 1
 for ((i = 1; i <= RINGS; i++)); do
 	plan "r$i" mem2
-	plan "r$i" local
 	(inside timeout "$LIMIT_S" "$petal" ring create "r$i" --size "$MEMORY" --queue left \
 		--level disk2 --dir "$sandbox/1") >/dev/null 2>"$sandbox/errors" ||
 		complain 'a ring is not made'
 done
 put r1 mem2
 for ((i = 2; i < RINGS; i++)); do
-	put "r$i" local
+	cram "r$i"
 done
 # Small batches use up what the large ones have left.
 for ((i = 0; i < 40; i++)); do
-	LINES_EACH=1 put "r$RINGS" local
+	LINES_EACH=1 cram "r$RINGS"
 done
 fill $((RINGS + 1))
 restart 1

@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_PROTOCOL_QUOTA_H
+#define PETAL_FABRIC_PROTOCOL_QUOTA_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "fabric/log.h"
+
+/**
+ * DOC: quota - stop new messages while the journal still has room for takers
+ *
+ * A journal cannot tell acknowledgements from new messages: both are in one log,
+ * and must reach the disk in their order. So primaries have to refuse new
+ * messages early, for the sake of each member's journal.
+ *
+ * A journal frees space by writing unfinished records again
+ * (fabric/protocol/renewal.h). Its load is the space for these records, and for
+ * one copy of them. Up to a load of 7/8, the journal can always free space
+ * (fabric/daemon/space.h). The stages keep the load below that:
+ *
+ *    load   stage      the primaries of this journal's rings
+ *    0      ROOMY      limit new work to a window, if the rings can fill the journal
+ *    1/2    CROWDED    also carry messages that keep finished records (carry.h)
+ *    5/8    FULL       also forget ids, and refuse new work, except for queues with little
+ *    3/4    OVERFULL   also carry for a small gain, refuse all new work unless the ring is
+ *                      nearly empty, and hold back results that need more room than their
+ *                      inputs, unless their queue has little
+ *
+ * A stage reaches the producers late. The window limits how much they put
+ * meanwhile: it is each ring's part of half the room up to FULL, and begins at
+ * the end of the member's log. Before FULL, a record only has to begin in the
+ * window. So each ring may exceed its window by one record.
+ *
+ * Always true: a quota never stops a record that only acknowledges.
+ *
+ * The functions do no I/O. Threads: the loop of petald.
+ */
+
+enum petal_quota_stage {
+	PETAL_QUOTA_ROOMY,
+	PETAL_QUOTA_CROWDED,
+	PETAL_QUOTA_FULL,
+	PETAL_QUOTA_OVERFULL,
+};
+
+/* If all is zero, there is no limit. The struct is a part of the message QUOTA. */
+struct petal_quota {
+	uint64_t window_bytes; /* 0: no limit */
+	uint32_t stage;        /* enum petal_quota_stage */
+	uint32_t reserved;
+};
+
+struct petal_quota_journal {
+	uint64_t capacity_bytes;
+	uint64_t load_bytes;
+	uint64_t memory_bytes; /* of all its rings */
+	unsigned ring_count;
+	bool is_blocked; /* it has had no room for a batch for some seconds */
+};
+
+/** petal_quota_of() - the quota that a journal gives to each of its rings */
+struct petal_quota petal_quota_of(const struct petal_quota_journal *journal);
+
+/**
+ * petal_quota_is_small() - whether new messages may fill a journal before they fill its rings
+ * @memory_bytes: of all its rings
+ * @largest_bytes: of the largest one
+ */
+bool petal_quota_is_small(uint64_t capacity_bytes, uint64_t memory_bytes,
+			  uint64_t largest_bytes);
+
+struct petal_primary;
+
+/**
+ * petal_primary_limit() - let the producers keep the quotas of all members
+ * @quotas: by the index of the member. The quota of a member that is away, or whose disk has
+ *	failed, does not count
+ *
+ * Call it after each step, because the windows move with the logs.
+ */
+void petal_primary_limit(struct petal_primary *primary,
+			 const struct petal_quota quotas[PETAL_LOG_MEMBERS]);
+
+#endif
