@@ -451,6 +451,7 @@ system_tests = {
   'clerks': 300,
   'compare': 120,
   'copies': 180,
+  'deleted': 120,
   'demo': 600,
   'doctor': 300,
   'durable': 300,

@@ -20,9 +20,13 @@
 #include "fabric/daemon/queues.h"
 #include "fabric/daemon/replace.h"
 #include "fabric/daemon/say.h"
+#include "fabric/daemon/send.h"
 #include "fabric/daemon/slots.h"
 #include "fabric/daemon/swaps.h"
+#include "shm/clock.h"
 #include "shm/error.h"
+
+#define FRESH_NS PETAL_S(1) /* the longest wait for news of the registry */
 
 /*
  * Whether the ring was made in the registry, but could not be opened here for
@@ -72,6 +76,11 @@ static void decided(struct daemon *d, const struct daemon_swap *swap,
 {
 	struct daemon_client *client = daemon_swaps_client(swap);
 
+	/* The primary's registry may hear of it later. No put may succeed meanwhile. */
+	if (swap->kind == DAEMON_SWAP_DELETE && status == 0 &&
+	    d->peers[swap->ring_primary].up)
+		daemon_send_fence(d, swap->ring_primary, swap->ring_id,
+				  swap->ring_epoch + 1);
 	if (client == NULL)
 		return;
 	daemon_epochs_reconcile(d);
@@ -138,6 +147,8 @@ static void submit(struct daemon *d, struct daemon_client *client,
 		return;
 	}
 	swap->ring_id = config->id;
+	swap->ring_epoch = config->epoch;
+	swap->ring_primary = config->primary;
 	daemon_swaps_await(swap, client);
 	if (kind == DAEMON_SWAP_CREATE)
 		daemon_swaps_ask_room(d, swap, config);
@@ -177,6 +188,66 @@ static bool place(struct daemon *d, struct daemon_client *client,
 		daemon_clients_refuse(d, client, err,
 				      "fewer than three nodes are up");
 	return err == 0;
+}
+
+static void create(struct daemon *d, struct daemon_client *client,
+		   struct petal_ring_config *config)
+{
+	if (daemon_slots_find(d, config->name) != NULL) {
+		daemon_clients_refuse(d, client, -EEXIST,
+				      "a ring of this name exists already");
+		return;
+	}
+	if (daemon_slots_full(d) ||
+	    daemon_slots_queues(d) + config->queue_count > DAEMON_QUEUES_MAX) {
+		daemon_clients_refuse(
+			d, client, -EUSERS,
+			"the cluster has as many rings, or queues, as it can "
+			"have");
+		return;
+	}
+	if (!place(d, client, config))
+		return;
+	daemon_space_warn(d, config->name, config->data_bytes);
+	submit(d, client, DAEMON_SWAP_CREATE, config);
+}
+
+static_assert(sizeof(struct petal_ring_config) <= PETAL_REGISTRY_VALUE_MAX,
+	      "a barrier has room for the ring that waits for it");
+
+static void refreshed(struct daemon *d, const struct daemon_swap *swap,
+		      int status)
+{
+	struct daemon_client *client = daemon_swaps_client(swap);
+	struct petal_ring_config config;
+
+	(void)status; /* without an answer, our own registry has to do */
+	if (client == NULL)
+		return;
+	memcpy(&config, swap->value, sizeof(config));
+	daemon_epochs_reconcile(d);
+	create(d, client, &config);
+}
+
+/*
+ * Another node may just have deleted the ring of this name. So the request waits until our registry
+ * is as far as the leader's, as in check.c. Returns false if that is not possible.
+ */
+static bool refresh(struct daemon *d, struct daemon_client *client,
+		    const struct petal_ring_config *config)
+{
+	struct daemon_swap *swap = NULL;
+
+	if (petal_registry_leader(d->registry) != 0)
+		swap = daemon_swaps_add(d, DAEMON_SWAP_BARRIER, refreshed,
+					"barrier", UINT64_MAX, "", 0);
+	if (swap == NULL)
+		return false;
+	/* The length of the value is 0, so these bytes are not sent. */
+	memcpy(swap->value, config, sizeof(*config));
+	swap->give_up_ns = d->now_ns + FRESH_NS;
+	daemon_swaps_await(swap, client);
+	return true;
 }
 
 void daemon_changes_create(struct daemon *d, struct daemon_client *client,
@@ -232,23 +303,8 @@ void daemon_changes_create(struct daemon *d, struct daemon_client *client,
 			"follows the number of a queue that follows none");
 		return;
 	}
-	if (daemon_slots_find(d, name) != NULL) {
-		daemon_clients_refuse(d, client, -EEXIST,
-				      "a ring of this name exists already");
-		return;
-	}
-	if (daemon_slots_full(d) ||
-	    daemon_slots_queues(d) + config.queue_count > DAEMON_QUEUES_MAX) {
-		daemon_clients_refuse(
-			d, client, -EUSERS,
-			"the cluster has as many rings, or queues, as it can "
-			"have");
-		return;
-	}
-	if (!place(d, client, &config))
-		return;
-	daemon_space_warn(d, name, config.data_bytes);
-	submit(d, client, DAEMON_SWAP_CREATE, &config);
+	if (daemon_slots_find(d, name) == NULL || !refresh(d, client, &config))
+		create(d, client, &config);
 }
 
 /*

@@ -22,6 +22,7 @@
 #include "fabric/daemon/send.h"
 #include "fabric/daemon/start.h"
 #include "fabric/daemon/swaps.h"
+#include "fabric/daemon/tie.h"
 #include "fabric/daemon/views.h"
 
 #define EVENTS_MAX 64
@@ -290,6 +291,10 @@ static bool on_call(struct daemon *d, const uint8_t *bytes, uint32_t length)
 				    message.length, message.version,
 				    &config) < 0)
 		return false;
+	/* A late call must not open a deleted ring again. */
+	if (config.version <= daemon_swaps_revision(d) &&
+	    daemon_tie_of(d, config.id) == DAEMON_TIE_NONE)
+		return true;
 	daemon_epochs_learn(d, &config);
 	daemon_rings_called(d, config.id, config.epoch, message.has_all == 1);
 	return true;

@@ -12,6 +12,7 @@
 #include "fabric/daemon/epochs.h"
 #include "fabric/daemon/former.h"
 #include "fabric/daemon/say.h"
+#include "fabric/daemon/slots.h"
 #include "fabric/daemon/swaps.h"
 #include "fabric/daemon/voices.h"
 
@@ -25,11 +26,12 @@ void daemon_propose_swapped(struct daemon *d, const struct daemon_swap *swap,
 		swap->ring->swapping = false;
 	/*
 	 * Our own registry may get the change later, and nothing has to wait
-	 * for that.
+	 * for that. But the ring may have been deleted since.
 	 */
 	if (status == 0 &&
 	    petal_ring_config_parse(name, swap->value, swap->length,
-				    swap->version, &config) == 0)
+				    swap->version, &config) == 0 &&
+	    daemon_slots_by_id(d, config.id) != NULL)
 		daemon_epochs_learn(d, &config);
 	else
 		daemon_epochs_reconcile(d);

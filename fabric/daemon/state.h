@@ -394,6 +394,7 @@ struct daemon_disk {
 	uint64_t ring; /* 0: free */
 	struct petal_runs runs;
 	uint64_t data_bytes; /* the ring's size in the batches of this run */
+	bool is_resized; /* this run began because the ring got another size */
 	/* The trim position that the journal knows for this run. */
 	uint64_t trimmed_pos;
 	uint64_t batch_at; /* daemon.journaled_bytes at its last batch */
@@ -473,6 +474,7 @@ struct daemon_swap {
 	uint32_t client_generation;
 	json_int_t client_request_id;
 	uint64_t ring_id; /* ring to delete; 0: any ring of that name */
+	uint32_t ring_epoch, ring_primary; /* of that ring */
 	/* Members that have not answered yet whether they have the memory. */
 	unsigned asked;
 	uint32_t lacks;     /* node without the memory; 0: none */
