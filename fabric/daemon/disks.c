@@ -334,8 +334,10 @@ int daemon_disks_journal(struct daemon_ring *ring,
 		petal_journal_detach(d->journal, range.ring);
 	if (err < 0)
 		return err;
-	if (run != before)
+	if (run != before) {
 		disk->trimmed_pos = 0;
+		disk->is_resized |= disk->data_bytes != ring->config.data_bytes;
+	}
 	disk->data_bytes = ring->config.data_bytes;
 	put_away(d, disk, before,
 		 petal_runs_given(&disk->runs, from, to, whole_pos));
@@ -353,6 +355,7 @@ void daemon_disks_durable(struct daemon *d,
 	put_away(d, disk, 0,
 		 petal_runs_durable(&disk->runs, PETAL_RUNS_KEY_RUN(done->ring),
 				    done->to_pos));
+	disk->is_resized &= !disk->runs.whole;
 	/* The batch before this one may be dropped. */
 	trim(d, disk);
 }

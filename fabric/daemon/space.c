@@ -104,6 +104,44 @@ static struct daemon_ring *renewing(struct daemon *d)
 	return d->renewing == 0 ? NULL : ring;
 }
 
+/*
+ * The space that a resized ring still needs to write its log again. It is twice the bytes,
+ * because of headers and the end of the file. Without this space, a disk would give up the old log.
+ */
+static uint64_t resized_bytes(const struct daemon_ring *ring)
+{
+	const struct daemon_disk *disk;
+
+	/* A log that stands still would hold the other rings back for ever. */
+	if (!ring->used || !ring->journaling || !is_stepped(ring) ||
+	    (ring->role == DAEMON_BACKUP && !ring->backup.started))
+		return 0;
+	disk = daemon_space_find(ring->daemon, ring->config.id);
+	if (disk == NULL || !disk->is_resized || disk->runs.before == 0 ||
+	    disk->runs.end.pos >= disk->runs.whole_pos)
+		return 0;
+	return 2 *
+	       (disk->runs.whole_pos - disk->runs.end.pos + RENEW_BATCH_BYTES);
+}
+
+/* Whether a ring may take @bytes of the journal beside the resized rings. */
+static bool spares_resized(const struct daemon_ring *ring, uint64_t bytes)
+{
+	const struct daemon *d = ring->daemon;
+	struct petal_journal_stats stats;
+	uint64_t needed = 0;
+	bool any = false;
+
+	for (unsigned i = 0; i < d->disk_count; i++)
+		any |= d->disks[i].is_resized;
+	for (unsigned i = 0; any && i < d->slots_end; i++)
+		needed += resized_bytes(&d->rings[i]);
+	if (needed == 0 || resized_bytes(ring) != 0)
+		return true;
+	petal_journal_stats(d->journal, &stats);
+	return needed + bytes <= stats.capacity_bytes - stats.used_bytes;
+}
+
 bool daemon_space_leaves_room(struct daemon_ring *ring,
 			      const struct petal_journal_range *range)
 {
@@ -112,6 +150,8 @@ bool daemon_space_leaves_room(struct daemon_ring *ring,
 	struct petal_journal_stats stats;
 	struct daemon_ring *other;
 
+	if (d->renewing != ring->config.id && !spares_resized(ring, bytes))
+		return false;
 	if (d->renewing == 0 || d->renewing == ring->config.id)
 		return true;
 	other = renewing(d);
@@ -385,7 +425,8 @@ bool daemon_space_has_room(const struct daemon_ring *ring)
 	struct petal_journal_stats stats;
 
 	petal_journal_stats(ring->daemon->journal, &stats);
-	return fits_again(ring, &stats);
+	return fits_again(ring, &stats) &&
+	       spares_resized(ring, with_gap(ring, live_bytes(ring)));
 }
 
 /*

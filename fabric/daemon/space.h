@@ -33,7 +33,8 @@ struct daemon_disk *daemon_space_find(struct daemon *d, uint64_t id);
 /*
  * Whether this batch leaves enough room for the renewal of another ring, which
  * has to end before any space is freed. If not, the batch is tried again when
- * the renewal has written another one.
+ * the renewal has written another one. The same holds for a resized ring, which
+ * writes its log again.
  */
 bool daemon_space_leaves_room(struct daemon_ring *ring,
 			      const struct petal_journal_range *range);

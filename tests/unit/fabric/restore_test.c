@@ -13,11 +13,13 @@
 #include "fabric/daemon/disks.h"
 #include "fabric/daemon/end.h"
 #include "fabric/daemon/epochs.h"
+#include "fabric/daemon/former.h"
 #include "fabric/daemon/had.h"
 #include "fabric/daemon/keep.h"
 #include "fabric/daemon/restore.h"
 #include "fabric/daemon/rings.h"
 #include "fabric/daemon/slots.h"
+#include "fabric/daemon/space.h"
 #include "fabric/daemon/swaps.h"
 #include "shm/clock.h"
 
@@ -240,6 +242,25 @@ static void checked__a_ring_in_which_we_were_replaced_goes(void **state)
 	assert_kept(*state, false);
 }
 
+static void checked__the_log_of_a_former_member_stays(void **state)
+{
+	struct fixture *f = *state;
+	char value[] = VALUE("3");
+	struct petal_ring_config config;
+	json_t *object;
+	char *text;
+
+	assert_ok(petal_ring_config_parse("ring", value, sizeof(value) - 1, 1,
+					  &config));
+	daemon_former_replace(f->d, &config, 2, 4);
+	object = petal_ring_config_json(&config);
+	registry = text = json_dumps(object, 0);
+	check(f->d);
+	assert_int_equal(f->d->restored[0].key, PETAL_RUNS_KEY(RING, 1));
+	json_decref(object);
+	free(text);
+}
+
 static void checked__what_cannot_be_read_may_be_ours(void **state)
 {
 	registry = "{}";
@@ -447,6 +468,38 @@ static void journal__a_log_that_was_given_up_is_silent(void **state)
 	petal_log_close(&ring.log);
 }
 
+/* Or the resized ring would find no room, and give up its only complete log. */
+static void journal__keeps_room_for_a_resized_ring(void **state)
+{
+	static struct daemon_ring other;
+	struct fixture *f = *state;
+	struct daemon_ring *ring = &f->d->rings[0];
+	struct petal_record_cursor from = adopt_other(f, ring), to;
+	struct petal_journal_range range = { .to_pos = BATCH };
+	struct daemon_disk *disk = daemon_disks_of(f->d, ring->config.id);
+
+	f->d->slots_end = 1;
+	ring->used = ring->journaling = true;
+	petal_backup_start(&ring->backup, &from, from.pos, NULL);
+	other = (struct daemon_ring){ .daemon = f->d, .config.id = RING };
+	assert_true(daemon_space_leaves_room(&other, &range));
+	disk->data_bytes *= 2;
+	to = from;
+	to.pos += BATCH;
+	to.lsn += BATCH / EXTENT;
+	assert_ok(daemon_disks_journal(ring, &from, &to,
+				       to.pos + PETAL_JOURNAL_BYTES_MIN / 2));
+	assert_false(daemon_space_leaves_room(&other, &range));
+	assert_false(daemon_space_has_room(&other));
+	assert_true(daemon_space_leaves_room(ring, &range));
+	petal_backup_stop(&ring->backup);
+	assert_true(daemon_space_leaves_room(&other, &range));
+	while (petal_journal_poll(f->d->journal,
+				  &(struct petal_journal_done){ 0 }, 1) == 0)
+		;
+	petal_log_close(&ring->log);
+}
+
 /* What a node had as a member that was replaced says nothing when it is one again. */
 static void forget__what_a_replaced_member_had_is_silent(void **state)
 {
@@ -650,7 +703,9 @@ int main(void)
 		TEST(checked__a_ring_of_ours_stays),
 		TEST(checked__a_ring_that_was_deleted_goes),
 		TEST(checked__a_ring_in_which_we_were_replaced_goes),
+		TEST(checked__the_log_of_a_former_member_stays),
 		TEST(checked__what_cannot_be_read_may_be_ours),
+		TEST(journal__keeps_room_for_a_resized_ring),
 		TEST(adopt__what_a_lap_lies_over_was_done),
 		TEST(trim__log_that_began_anew_leaves_the_run_before),
 		TEST(renew__goes_without_a_primary),
