@@ -9,7 +9,7 @@ import subprocess
 import time
 from typing import TextIO
 
-from lab import Lab, directory, wait
+from lab import Lab, wait
 from profiles import CUTS, STOPS, Profile
 
 LENGTHS_S = (0.15, 0.5, 1.5, 4)
@@ -160,11 +160,7 @@ class Failures:
         if is_dead:
             lab.kill(old)
         self.note("to replace", old=old, new=new, asked=primary)
-        self.replacing = subprocess.Popen(
-            [*lab.inside(primary), lab.build / "fabric/petal", "replace",
-             "--dir", directory(primary), str(old), str(new)],
-            stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
-            stderr=subprocess.PIPE, text=True)
+        self.replacing = lab.begin(primary, "replace", str(old), str(new))
 
     def replace(self, _host: int, _other: int) -> float:
         self.begin_replacement(is_dead=False)
@@ -207,6 +203,11 @@ class Failures:
 
     def disk_hang(self, host: int, _other: int) -> None:
         self.lab.hang_disk(host)
+
+    def disk_hang_long(self, host: int, _other: int) -> float:
+        """For so long that the disk counts as failed."""
+        self.lab.hang_disk(host)
+        return self.draw.uniform(4, 8)
 
     def disk_slow(self, host: int, _other: int) -> float:
         if not self.lab.throttle(host, 20):

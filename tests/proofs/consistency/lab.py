@@ -308,6 +308,12 @@ class Lab:
         for host in hosts:
             self.nodes[host].wait()
 
+    def cut_power(self, *hosts: int) -> None:
+        """Kills nodes whose disks may hang. A process ends only when its writes have."""
+        self.signal(signal.SIGKILL, *hosts)
+        self.mend_disks()
+        self.kill(*hosts)
+
     def end(self) -> list[int]:
         """In good order. Returns the hosts whose petald did not end."""
         self.signal(signal.SIGTERM, *self.hosts)
@@ -332,6 +338,12 @@ class Lab:
               timeout: float = 30) -> subprocess.CompletedProcess[str]:
         return sh(*self.inside(host), self.build / "fabric/petal", *args,
                   "--dir", directory(host), check=False, timeout=timeout)
+
+    def begin(self, host: int, *args: str) -> subprocess.Popen[str]:
+        """Starts petal, and does not wait for its end."""
+        return subprocess.Popen(
+            [*self.inside(host), self.build / "fabric/petal", *args, "--dir", directory(host)],
+            stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
 
     def ask(self, host: int, request: dict[str, Any],
             timeout: float = 1) -> dict[str, Any]:
@@ -393,8 +405,8 @@ class Lab:
                    for each in known)
 
     def are_whole(self, names: Iterable[str]) -> bool:
-        """Whether the primary of each ring counts all three members."""
+        """Whether the primary of each ring counts all three members, with their disks."""
         led = self.led()
         return all(name in led and not led[name].get("degraded") and
-                   all(member["state"] in ("self", "in")
+                   all(member["state"] in ("self", "in") and member.get("disk", "in") == "in"
                        for member in led[name]["members"]) for name in names)

@@ -47,7 +47,7 @@ PROFILES = {
                     ("kill_all", "kill_two", "kill_primary", "restart_all",
                      "isolate_primary"), keep_memory_ms=60000),
     "disk": Profile("disks that are full, hang or are slow; kills",
-                    ("disk_full", "disk_hang", "disk_slow", "kill_primary")),
+                    ("disk_full", "disk_hang", "disk_hang_long", "disk_slow", "kill_primary")),
     "clock": Profile("a time of day that jumps, also over a restart; cuts",
                      ("clock", "clock", "isolate_primary", "kill_back"),
                      clocks=True),
@@ -103,7 +103,7 @@ PROFILES = {
                        change="upgrade"),
 }
 
-# The failures of reshapes.py. A seed never gets these profiles either.
+# The failures of reshapes.py. A seed never gets the profiles resize* either.
 RESHAPES = {
     "resize": Profile("rings resized, handed over and moved; one node killed meanwhile",
                       ("resize", "resize_one", "resize_primary", "resize_without", "hand",
@@ -116,6 +116,15 @@ RESHAPES = {
                           ("resize", "resize_all", "resize_all", "resize_two",
                            "resize_without", "hand_all", "kill_all"),
                           keep_memory_ms=60000, hasty=True, rings=("pipe",)),
+    "planned": Profile("moves, resizes and placements beside slow or hung disks; power cuts",
+                       ("move_slow", "move_slow_all", "move_slow_two", "move_hung",
+                        "move_hung_all", "resize_slow_all", "resize_hung", "hand_hung",
+                        "place_slow_all"), survives="disk2", takers="disk2", nodes=5,
+                       rings=("second",), hasty=True),
+    "planned3": Profile("planned, of a ring whose least level is disk3",
+                        ("move_slow", "move_slow_primary", "move_slow_two", "move_slow_all",
+                         "move_hung_two", "resize_slow_all", "resize_hung"), survives="disk2",
+                        takers="disk2", nodes=5, least="disk3", member_out_ms=2000, hasty=True),
 }
 PROFILES.update(RESHAPES)
 
@@ -123,5 +132,5 @@ PROFILES.update(RESHAPES)
 def of_seed(seed: int) -> str:
     """A profile for each seed: all of those without a change, in turn."""
     names = [name for name, profile in PROFILES.items()
-             if not profile.change and name not in RESHAPES]
+             if not profile.change and not name.startswith("resize")]
     return names[seed % len(names)]

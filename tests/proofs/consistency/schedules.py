@@ -133,3 +133,74 @@ def power_and_disk(lab: Lab, failures: Failures) -> None:
     lab.start(b, c)
     time.sleep(5)
     lab.start(a)
+
+
+def begin_move(lab: Lab, failures: Failures, hangs: bool) -> tuple[int, int]:
+    """Moves a backup's copy to a node with a bad disk. Returns the two members that stay."""
+    a = lab.primary()
+    b, c = others(lab, a)
+    d = next(host for host in lab.hosts if host not in (a, b, c))
+    failures.note("move", host=c, other=d)
+    if hangs:
+        lab.hang_disk(d)
+    else:
+        lab.throttle(d, 1)
+    command = lab.begin(a, "ring", "move", "ring", "--from", str(c), "--to", str(d))
+    has_begun = wait(lambda: d in lab.members(), 20)
+    command.kill()
+    command.wait()
+    if not has_begun:
+        raise Trouble("the move does not begin")
+    return a, b
+
+
+def lose_for_good(lab: Lab, failures: Failures, *hosts: int) -> None:
+    """The ring has to open without these hosts. Then they come back with empty disks."""
+    for host in hosts:
+        lab.wipe(host)
+    lab.start(*(host for host in lab.hosts if host not in hosts))
+    if not wait(lambda: "ring" in lab.led(), 60):
+        failures.trouble.append("the ring stays closed")
+
+
+@schedule("planned3")
+def move_loses_two(lab: Lab, failures: Failures) -> None:
+    """During a move to a slow disk, the two other members are lost for good."""
+    stay = begin_move(lab, failures, hangs=False)
+    failures.note("kill_two", host=stay[0], other=stay[1])
+    lab.cut_power(*stay)
+    lose_for_good(lab, failures, *stay)
+
+
+@schedule("planned3")
+def move_loses_power(lab: Lab, failures: Failures) -> None:
+    """During a move to a disk that hangs, the power goes, and two other disks are lost."""
+    stay = begin_move(lab, failures, hangs=True)
+    time.sleep(1)
+    failures.note("kill_all", host=0, other=0)
+    lab.cut_power(*lab.hosts)
+    lose_for_good(lab, failures, *stay)
+
+
+@schedule("planned")
+def moves_then_power(lab: Lab, failures: Failures) -> None:
+    """Each copy moves to a slow disk. The power goes when the last command has succeeded."""
+    for old in lab.members():
+        new = next(host for host in reversed(lab.hosts) if host not in lab.members())
+        failures.note("move", host=old, other=new)
+        lab.throttle(new, 10)
+        lab.petal(new, "ring", "move", "ring", "--from", str(old), "--to", str(new), timeout=120)
+    failures.note("kill_all", host=0, other=0)
+    lab.cut_power(*lab.hosts)
+
+
+@schedule("planned")
+def resize_then_power(lab: Lab, failures: Failures) -> None:
+    """The power goes while slow disks write a resized ring again."""
+    for host in lab.members():
+        lab.throttle(host, 4)
+    failures.note("resize", host=0, other=0)
+    with lab.begin(lab.primary(), "ring", "resize", "ring", "--size", "8M"):
+        wait(lambda: any(ring["data_bytes"] == 8 << 20 for ring in lab.rings(1)), 20)
+        failures.note("kill_all", host=0, other=0)
+        lab.cut_power(*lab.hosts)
