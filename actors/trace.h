@@ -87,6 +87,9 @@ void petal_trace_follow(const struct petal_trace *cause, uint64_t number,
  * @ret_trace: the trace, which can be the @cause of petal_trace_follow(). Its fields sent_ns and
  *	parent are 0
  *
+ * The call also reads later versions of the header, and ignores their additional fields. A trace
+ * keeps no flags, so petal_trace_text() always writes version 00 and only the flag "sampled".
+ *
  * Return: one of these:
  *
  *    0          the request has a trace

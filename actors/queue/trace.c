@@ -79,8 +79,11 @@ int petal_trace_parse(const char *text, struct petal_trace *ret_trace)
 	text = parse_dash(parse_number(text, 16, &trace.id[1]));
 	text = parse_dash(parse_number(text, 16, &trace.span));
 	text = parse_number(text, 2, &flags);
-	if (!text || *text || version != 0 || trace.span == 0 ||
+	if (!text || version == 0xff || trace.span == 0 ||
 	    !petal_trace_is_on(&trace))
+		return -EINVAL;
+	/* A later version may have more fields. */
+	if (*text && (version == 0 || *text != '-'))
 		return -EINVAL;
 	if ((flags & 1) == 0)
 		return 1;

@@ -75,6 +75,23 @@ static void text__is_what_was_parsed(void **state)
 	assert_string_equal(text, EXAMPLE);
 }
 
+static void parse__reads_later_versions(void **state)
+{
+	static const char *const texts[] = {
+		"01-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
+		"cc-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-09-more",
+	};
+	char text[PETAL_TRACE_TEXT_BYTES];
+	struct petal_trace trace;
+
+	(void)state;
+	for (unsigned i = 0; i < sizeof(texts) / sizeof(*texts); i++) {
+		assert_int_equal(petal_trace_parse(texts[i], &trace), 0);
+		petal_trace_text(&trace, text);
+		assert_string_equal(text, EXAMPLE);
+	}
+}
+
 static void parse__refuses_what_is_none(void **state)
 {
 	static const char *const texts[] = {
@@ -82,7 +99,8 @@ static void parse__refuses_what_is_none(void **state)
 		"00-",
 		"00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7",
 		"00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01-",
-		"01-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
+		"ff-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
+		"01-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01x",
 		"00-4BF92F3577B34DA6A3CE929D0E0E4736-00f067aa0ba902b7-01",
 		"00-00000000000000000000000000000000-00f067aa0ba902b7-01",
 		"00-4bf92f3577b34da6a3ce929d0e0e4736-0000000000000000-01",
@@ -107,6 +125,7 @@ int main(void)
 		cmocka_unit_test(follow__each_has_a_span_of_its_own),
 		cmocka_unit_test(follow__the_same_again_is_the_same_span),
 		cmocka_unit_test(text__is_what_was_parsed),
+		cmocka_unit_test(parse__reads_later_versions),
 		cmocka_unit_test(parse__refuses_what_is_none),
 	};
 
