@@ -147,6 +147,8 @@ int petal_seal_key_create(const char *path);
  * petal_seal_key_load() - read a key file
  * @ret_key: the key. The caller should erase it after the last use
  *
+ * The call ignores blanks, ends of lines and a byte-order mark around the key.
+ *
  * Return: 0, or one of these:
  *
  *    -EPERM             a user other than the owner has some access to the file, or the owner is
@@ -154,7 +156,8 @@ int petal_seal_key_create(const char *path);
  *                       root, though
  *    -ELOOP             the file is a symbolic link
  *    -EINVAL            the file is not a regular file
- *    -PETAL_ECORRUPT    the content is not 64 hexadecimal digits and a newline
+ *    -PETAL_ECORRUPT    the content is not 64 hexadecimal digits
+ *    -EILSEQ            the file is in UTF-16
  *    another error      the kernel's error for opening or reading the file
  */
 int petal_seal_key_load(const char *path,

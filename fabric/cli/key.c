@@ -166,8 +166,9 @@ static int change_file(const char *path, int option)
 		print_keys(&keys, kept);
 	sodium_memzero(&keys, sizeof(keys));
 	if (err == -PETAL_ECORRUPT)
-		why = "expected up to 8 lines, each of 64 hexadecimal digits "
-		      "without a carriage return";
+		why = "expected up to 8 lines, each of 64 hexadecimal digits";
+	if (err == -EILSEQ)
+		why = petal_keyring_strerror(err);
 	if (err == -EPERM)
 		why = "expected a file that belongs to this user or to root, "
 		      "and that others cannot read or write";

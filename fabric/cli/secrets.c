@@ -21,9 +21,10 @@ static const char *fault_of(int err)
 		return "expected a file that belongs to this user or to root, "
 		       "and that others cannot read or write: chmod 600";
 	case -PETAL_ECORRUPT:
-		return "expected up to 8 lines, each of 64 hexadecimal digits "
-		       "without a carriage return: "
+		return "expected up to 8 lines, each of 64 hexadecimal digits: "
 		       "petal key makes such a file";
+	case -EILSEQ:
+		return petal_keyring_strerror(err);
 	default:
 		return petal_strerror(err);
 	}

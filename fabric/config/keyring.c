@@ -11,6 +11,7 @@
 
 #include <sodium.h>
 
+#include "fabric/config/text.h"
 #include "shm/error.h"
 
 #define KEY_BYTES PETAL_SEAL_KEY_BYTES
@@ -222,8 +223,10 @@ const char *petal_keyring_strerror(int err)
 		       "the file or a link to it belongs to another user "
 		       "(chown -h)";
 	if (err == -PETAL_ECORRUPT)
-		return "it is not 64 hexadecimal digits and a newline, as "
+		return "it is not 64 hexadecimal digits, as "
 		       "openssl rand -hex 32 writes them";
+	if (err == -EILSEQ)
+		return PETAL_TEXT_UTF16;
 	return petal_strerror(err);
 }
 

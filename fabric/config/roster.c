@@ -13,6 +13,7 @@
 
 #include <sodium.h>
 
+#include "fabric/config/text.h"
 #include "shm/error.h"
 
 #define BLANKS " \t\r\n"
@@ -80,6 +81,36 @@ void petal_roster_print(const struct petal_roster_entry *entry, FILE *to)
 
 /* Reading. */
 
+/*
+ * Reads a line that ends with LF, CRLF or CR, and removes this end and a byte-order mark. Returns
+ * false at the end of the file. The caller must free *@line at last.
+ */
+static bool next_line(FILE *file, char **line)
+{
+	size_t mark;
+	int end;
+
+	free(*line);
+	*line = NULL;
+	if (fscanf(file, "%m[^\r\n]", line) == EOF)
+		return false;
+	if (*line == NULL && (*line = strdup("")) == NULL)
+		return false;
+	if (getc(file) == '\r' && (end = getc(file)) != '\n')
+		ungetc(end, file);
+	mark = petal_text_mark(*line, strlen(*line));
+	memmove(*line, *line + mark, strlen(*line + mark) + 1);
+	return true;
+}
+
+static bool is_utf16(FILE *file)
+{
+	char head[4];
+	ssize_t length = pread(fileno(file), head, sizeof(head), 0);
+
+	return length > 0 && petal_text_is_utf16(head, (size_t)length);
+}
+
 /* Whether a file ends with the mark, after one more of its lines. */
 static bool is_marked(const char *line, bool was_marked)
 {
@@ -133,7 +164,6 @@ static int read_lines(FILE *file, struct petal_roster *roster, char *why)
 	const char *fault = NULL;
 	unsigned number = 0;
 	char *line = NULL;
-	size_t size = 0;
 
 	if (fstat(fileno(file), &roster->file) < 0)
 		return refuse(-errno, NULL, why);
@@ -146,7 +176,9 @@ static int read_lines(FILE *file, struct petal_roster *roster, char *why)
 			      "other users than its owner may write to it "
 			      "(chmod 644)",
 			      why);
-	for (; fault == NULL && getline(&line, &size, file) >= 0; number++) {
+	if (is_utf16(file))
+		return refuse(-PETAL_ECORRUPT, PETAL_TEXT_UTF16, why);
+	for (; fault == NULL && next_line(file, &line); number++) {
 		roster->is_whole = is_marked(line, roster->is_whole);
 		fault = add_line(roster, line);
 	}
@@ -199,13 +231,12 @@ static int copy_others(const char *path, const char *name, FILE *to,
 {
 	FILE *from = fopen(path, "re");
 	char *line = NULL;
-	size_t size = 0;
 	int err;
 
 	*ret_is_whole = from == NULL;
 	if (from == NULL)
 		return errno == ENOENT ? 0 : -errno;
-	while (getline(&line, &size, from) >= 0) {
+	while (next_line(from, &line)) {
 		const char *word = line + strspn(line, BLANKS);
 		size_t length = strcspn(word, BLANKS);
 
@@ -213,7 +244,7 @@ static int copy_others(const char *path, const char *name, FILE *to,
 		if (is_marked(line, false))
 			continue;
 		if (length != strlen(name) || memcmp(word, name, length) != 0)
-			fprintf(to, "%.*s\n", (int)strcspn(line, "\n"), line);
+			fprintf(to, "%s\n", line);
 	}
 	err = feof(from) ? 0 : -EIO;
 	free(line);

@@ -15,13 +15,15 @@
 
 #include <sodium.h>
 
+#include "fabric/config/text.h"
 #include "shm/error.h"
 
 #define SEAL_MAGIC "PTK1"
 #define SEAL_MAC_BYTES 16
-#define SEAL_HEX_BYTES (2 * PETAL_SEAL_KEY_BYTES)
+#define SEAL_HEX_BYTES ((size_t)2 * PETAL_SEAL_KEY_BYTES)
 #define SEAL_LINKS_MAX 40
 #define SEAL_FILE_BYTES (SEAL_HEX_BYTES + 1)
+#define SEAL_TEXT_BYTES 4096 /* of a key file, with its blanks */
 
 /* Offsets of the fields of a token. */
 enum {
@@ -371,45 +373,43 @@ static int seal_file_read(int fd, char *buffer, size_t size, size_t *ret_length)
 	return 0;
 }
 
-static int seal_hex_decode(const char *text, size_t length, uint8_t *ret_key)
+static bool seal_is_blank(char c)
 {
-	uint8_t key[PETAL_SEAL_KEY_BYTES];
-	size_t bytes = 0;
-	const char *end = NULL;
-
-	if (length != SEAL_FILE_BYTES || text[SEAL_HEX_BYTES] != '\n')
-		return -PETAL_ECORRUPT;
-	if (sodium_hex2bin(key, sizeof(key), text, SEAL_HEX_BYTES, NULL, &bytes,
-			   &end) != 0 ||
-	    bytes != sizeof(key) || end != text + SEAL_HEX_BYTES) {
-		sodium_memzero(key, sizeof(key));
-		return -PETAL_ECORRUPT;
-	}
-	memcpy(ret_key, key, sizeof(key));
-	sodium_memzero(key, sizeof(key));
-	return 0;
+	return c == ' ' || c == '\t' || c == '\r' || c == '\n';
 }
 
-static int seal_keys_decode(const char *text, size_t length,
+/* Blanks, ends of lines and byte-order marks may stand around each key. */
+static int seal_keys_decode(const char *text, size_t length, unsigned most,
 			    struct petal_seal_keys *ret_keys)
 {
-	int err = length % SEAL_FILE_BYTES == 0 && length > 0 ? 0
-							      : -PETAL_ECORRUPT;
+	const char *end = text + length;
 
-	ret_keys->count = (unsigned)(length / SEAL_FILE_BYTES);
-	for (unsigned i = 0; err == 0 && i < ret_keys->count; i++)
-		err = seal_hex_decode(text + i * SEAL_FILE_BYTES,
-				      SEAL_FILE_BYTES, ret_keys->keys[i]);
-	return err;
+	if (petal_text_is_utf16(text, length))
+		return -EILSEQ;
+	for (ret_keys->count = 0; text < end;) {
+		size_t left = (size_t)(end - text);
+		size_t skip =
+			seal_is_blank(*text) ? 1 : petal_text_mark(text, left);
+
+		text += skip;
+		if (skip > 0)
+			continue;
+		if (ret_keys->count == most || left < SEAL_HEX_BYTES ||
+		    sodium_hex2bin(ret_keys->keys[ret_keys->count++],
+				   PETAL_SEAL_KEY_BYTES, text, SEAL_HEX_BYTES,
+				   NULL, NULL, NULL) != 0)
+			return -PETAL_ECORRUPT;
+		text += SEAL_HEX_BYTES;
+		if (text < end && !seal_is_blank(*text))
+			return -PETAL_ECORRUPT;
+	}
+	return ret_keys->count > 0 ? 0 : -PETAL_ECORRUPT;
 }
 
 static int seal_keys_read(const char *path, unsigned most,
 			  struct petal_seal_keys *ret_keys)
 {
-	/*
-	 * One byte more than a key file has, so that a longer file is noticed.
-	 */
-	char text[PETAL_SEAL_KEYS_MAX * SEAL_FILE_BYTES + 1];
+	char text[SEAL_TEXT_BYTES];
 	size_t length = 0;
 	int err;
 	/* O_NONBLOCK, because opening a FIFO would wait for a writer. */
@@ -420,10 +420,11 @@ static int seal_keys_read(const char *path, unsigned most,
 		return -errno;
 	err = seal_file_trusted(fd);
 	if (err == 0)
-		err = seal_file_read(fd, text, most * SEAL_FILE_BYTES + 1,
-				     &length);
+		err = seal_file_read(fd, text, sizeof(text), &length);
 	if (err == 0)
-		err = seal_keys_decode(text, length, ret_keys);
+		err = length == sizeof(text)
+			      ? -PETAL_ECORRUPT
+			      : seal_keys_decode(text, length, most, ret_keys);
 	sodium_memzero(text, sizeof(text));
 	close(fd);
 	return err;

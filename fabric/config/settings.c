@@ -9,6 +9,9 @@
 #include <string.h>
 #include <strings.h>
 
+#include "fabric/config/text.h"
+
+#define LINES_MOST 100000u
 #define SAID_MOST 1024u
 #define NAME_BYTES 64u
 
@@ -126,6 +129,9 @@ static void exchange(char *text, char from, char to)
 /* The keys that were read, to find one that comes twice. */
 struct reader {
 	struct petal_settings *settings;
+	/* The first line that has an invisible character, and the name of this character. */
+	unsigned odd_line;
+	const char *odd;
 	unsigned count;
 	uint64_t said[SAID_MOST]; /* a hash of section and key */
 };
@@ -138,11 +144,34 @@ static int refuse_line(struct petal_settings *settings, const char *why)
 	return -EINVAL;
 }
 
-/* Whether the file is in UTF-16, which begins with a mark. */
-static bool is_utf16(const char *text, unsigned line)
+/* Whether the first line shows that the file has no LF, but more than one line. */
+static bool has_bare_returns(const char *text)
 {
-	return line == 1 && (memcmp(text, "\xff\xfe", 2) == 0 ||
-			     memcmp(text, "\xfe\xff", 2) == 0);
+	const char *end = strchr(text, '\r');
+
+	return end != NULL && end[1] != '\0' && strchr(text, '\n') == NULL;
+}
+
+/* Returns why the reader cannot go on with this line, or NULL. */
+static const char *fault_of(const char *text, unsigned line)
+{
+	if (line > LINES_MOST)
+		return "the file has too many lines, expected at most 100000";
+	if (line > 1)
+		return NULL;
+	if (petal_text_is_utf16(text, 4))
+		return PETAL_TEXT_UTF16;
+	return has_bare_returns(text) ? "the lines end with a carriage return "
+					"alone, expected LF or CRLF"
+				      : NULL;
+}
+
+static void note_invisible(struct reader *reader, const char *text)
+{
+	if (reader->odd != NULL || strchr("#;", text[0]) != NULL)
+		return;
+	reader->odd = petal_text_invisible(text);
+	reader->odd_line = reader->settings->line;
 }
 
 /*
@@ -163,18 +192,23 @@ static bool is_value(const char *text)
 static char *read_line(char *text, int size, void *stream)
 {
 	struct petal_settings *settings = ((struct reader *)stream)->settings;
+	const char *fault;
 	char too_long[64];
-	size_t blanks;
+	size_t blanks, mark;
 
+	if (settings->error[0] != '\0')
+		return NULL;
+	/* fault_of() reads four bytes, also of a shorter line. */
+	memset(text, 1, 4);
 	errno = 0;
 	if (fgets(text, size, settings->file) == NULL) {
 		settings->status = ferror(settings->file) ? -errno : 0;
 		return NULL;
 	}
 	settings->line++;
-	if (is_utf16(text, settings->line)) {
-		refuse_line(settings,
-			    "the file is in UTF-16, expected UTF-8 or ASCII");
+	fault = fault_of(text, settings->line);
+	if (fault != NULL) {
+		refuse_line(settings, fault);
 		return NULL;
 	}
 	if (strchr(text, '\n') == NULL && !feof(settings->file)) {
@@ -184,7 +218,10 @@ static char *read_line(char *text, int size, void *stream)
 		refuse_line(settings, too_long);
 		return NULL;
 	}
+	mark = settings->line == 1 ? petal_text_mark(text, strlen(text)) : 0;
+	memmove(text, text + mark, strlen(text + mark) + 1);
 	blanks = strspn(text, " \t");
+	note_invisible(stream, text + blanks);
 	if (text[blanks] == '[' && settings->spare_nodes)
 		settings->strict = strncmp(text + blanks + 1, "node ",
 					   strlen("node ")) != 0;
@@ -319,6 +356,7 @@ static int say_unreadable(struct petal_settings *settings, int err)
 int petal_settings_read(struct petal_settings *settings)
 {
 	struct reader reader = { .settings = settings };
+	size_t length;
 	int line;
 
 	settings->error[0] = '\0';
@@ -331,10 +369,16 @@ int petal_settings_read(struct petal_settings *settings)
 	fclose(settings->file);
 	if (settings->status < 0)
 		return say_unreadable(settings, settings->status);
-	if (line != 0 && settings->error[0] == '\0')
+	if (line != 0 &&
+	    (settings->error[0] == '\0' || settings->line > LINES_MOST))
 		snprintf(settings->error, PETAL_SETTINGS_ERROR_BYTES,
 			 "%s:%d: line %d is neither [section] nor key = value",
 			 settings->path, line, line);
+	length = strlen(settings->error);
+	if (length > 0 && reader.odd != NULL)
+		snprintf(settings->error + length,
+			 PETAL_SETTINGS_ERROR_BYTES - length,
+			 "; line %u has %s", reader.odd_line, reader.odd);
 	petal_settings_clean(settings->error);
 	return settings->error[0] == '\0' ? 0 : -EINVAL;
 }

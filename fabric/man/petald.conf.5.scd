@@ -44,7 +44,7 @@ Each section consists of lines _key_ = _value_, with these rules:
 
 *key* = _FILE_
 	The file with the cluster's key, which is the same at all nodes. The file contains 64
-	lower-case hexadecimal digits and a newline. The file must belong to the user of *petald* or
+	hexadecimal digits, on one line. The file must belong to the user of *petald* or
 	to root, and no other user may have access to it (mode 0600). *petald* follows symbolic
 	links that belong to its user or to root. Required, unless the node has *node_key*.
 

@@ -93,7 +93,9 @@ cat "$dropped" >>in.key
 must take jobs.pipeline in
 [[ $(<said) == early ]] || fail "the message is lost: $(cat said)"
 sed -i 's/$/\r/' "$dropped"
-refused 'carriage return' key --add "$dropped"
+must key --add "$dropped"
+printf '\377\376' >"$dropped"
+refused 'UTF-16' key --add "$dropped"
 
 # The programs of a killed petal run end, too.
 printf '[worker w]\ntake = out\ncommand = sleep 1000 & sleep 1000\n' >>jobs.pipeline

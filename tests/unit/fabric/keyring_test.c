@@ -259,6 +259,9 @@ static void roster__with_a_mistake_is_refused_and_changes_nothing(void **state)
 		{ "1/ " HEX "\n", "line 1 is wrong" },
 		{ "1 " HEX "\n1 " HEX "\n", "line 2 begins like" },
 		{ "1 " HEX "\r\n2 " HEX, "line 2 has the key" },
+		{ "\xff\xfe"
+		  "1",
+		  "UTF-16" },
 		{ "a " HEX "\n", "expected the number" },
 		{ "01 " HEX "\n", "expected the number" },
 		{ "256 " HEX "\n", "expected the number" },
@@ -277,6 +280,35 @@ static void roster__with_a_mistake_is_refused_and_changes_nothing(void **state)
 	assert_ok(unlink(f->roster));
 	assert_outcome(load(f, 3, PAIRS), -ENOENT);
 	assert_true(connects(f, 1, 2));
+}
+
+static void roster__is_the_same_however_it_was_saved(void **state)
+{
+	/* What comes before the first key, between the keys, and behind them. */
+	static const char *const forms[][3] = {
+		{ "\xef\xbb\xbf"
+		  "1 ",
+		  " a\r\n\r\n2 ", "\r\n# end\r\n" },
+		{ "1 ", " a\r\r2 ", "\r# end" },
+	};
+	struct fixture *f = *state;
+	struct petal_roster roster;
+	char text[256], other[] = HEX;
+
+	other[0] = other[0] == 'f' ? 'e' : 'f';
+	for (unsigned i = 0; i < sizeof(forms) / sizeof(forms[0]); i++) {
+		snprintf(text, sizeof(text), "%s" HEX "%s%s%s", forms[i][0],
+			 forms[i][1], other, forms[i][2]);
+		write_file(f->roster, text);
+		assert_ok(petal_roster_read(f->roster, &roster, f->error));
+		assert_int_equal(roster.count, 2);
+		assert_string_equal(roster.entries[0].note, "a");
+		assert_ok(petal_roster_put(f->roster, "1", NULL));
+		assert_ok(petal_roster_read(f->roster, &roster, f->error));
+		assert_int_equal(roster.count, 1);
+		assert_string_equal(roster.entries[0].name, "2");
+		assert_true(roster.is_whole);
+	}
 }
 
 static void roster__that_is_half_copied_takes_no_key_away(void **state)
@@ -363,6 +395,7 @@ int main(void)
 		TEST(public_key__of_small_order_gives_no_pair_key),
 		TEST(line__that_is_removed_or_replaced_shuts_the_key_out),
 		TEST(key__that_is_revoked_is_out_whatever_the_roster_says),
+		TEST(roster__is_the_same_however_it_was_saved),
 		TEST(roster__that_is_half_copied_takes_no_key_away),
 		TEST(roster__with_a_mistake_is_refused_and_changes_nothing),
 		TEST(config__names_a_whole_set_of_key_files),

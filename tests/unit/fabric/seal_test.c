@@ -464,6 +464,8 @@ static void key_file__every_other_length_or_digit_is_corrupt(void **state)
 	memcpy(kept, f->key, sizeof(kept));
 	memset(text, 'a', sizeof(text));
 	for (size_t length = 0; length < sizeof(text); length++) {
+		if (length == 64)
+			continue;
 		write_file(f->path, text, length);
 		assert_outcome(petal_seal_key_load(f->path, f->key),
 			       -PETAL_ECORRUPT);
@@ -479,6 +481,39 @@ static void key_file__every_other_length_or_digit_is_corrupt(void **state)
 	assert_memory_equal(f->key, kept, sizeof(kept));
 	write_file(f->path, text, 65);
 	assert_ok(petal_seal_key_load(f->path, f->key));
+}
+
+#define HEX "000102030405060708090a0b0c0d0e0f101112131415161718191A1B1C1D1E1F"
+
+static void key_file__is_the_same_however_it_was_saved(void **state)
+{
+	static const char *const texts[] = {
+		HEX,
+		HEX "\r\n",
+		HEX "\r",
+		"\n " HEX " \t\n\n",
+		"\xef\xbb\xbf" HEX "\r\n",
+	};
+	static const char two[] = HEX "\r\n\r\n\xef\xbb\xbf" HEX;
+	struct fixture *f = *state;
+	struct petal_seal_keys keys;
+
+	for (unsigned i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+		memset(f->key, 0xff, PETAL_SEAL_KEY_BYTES);
+		write_file(f->path, texts[i], strlen(texts[i]));
+		assert_ok(petal_seal_key_load(f->path, f->key));
+		for (unsigned j = 0; j < PETAL_SEAL_KEY_BYTES; j++)
+			assert_int_equal(f->key[j], j);
+	}
+	write_file(f->path, two, strlen(two));
+	assert_outcome(petal_seal_key_load(f->path, f->key), -PETAL_ECORRUPT);
+	assert_ok(petal_seal_keys_load(f->path, &keys));
+	assert_int_equal(keys.count, 2);
+	write_file(f->path,
+		   "\xff\xfe"
+		   "a\0",
+		   4);
+	assert_outcome(petal_seal_key_load(f->path, f->key), -EILSEQ);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -507,6 +542,7 @@ int main(int argc, char **argv)
 		TEST(key_file__that_is_none_is_refused),
 		TEST(key_file__behind_links_is_followed_and_checked),
 		TEST(key_file__every_other_length_or_digit_is_corrupt),
+		TEST(key_file__is_the_same_however_it_was_saved),
 	};
 
 	if (argc > 1)
