@@ -23,6 +23,8 @@
  */
 
 #define CLI_CREW_MAX PETAL_SUPERVISOR_CHILDREN_MAX
+/* The exit status of a process that has worked, and may have put wrong results. */
+#define CLI_CREW_DOUBTS 3
 
 struct cli_crew {
 	const struct petal_pipeline_worker *worker;
@@ -40,6 +42,7 @@ struct cli_crew {
 		killed_by;  /* the last of these processes, and its signal */
 	unsigned ended;     /* processes, ever */
 	uint64_t parked_ns; /* until then; 0: it is not */
+	bool has_doubts;    /* a process has ended with CLI_CREW_DOUBTS */
 	bool is_spared;     /* by chaos.h */
 };
 

@@ -8,15 +8,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "actors/keys.h"
 #include "actors/route.h"
 #include "actors/seen.h"
-#include "fabric/cli/filter.h"
 #include "fabric/cli/petals.h"
 #include "fabric/config.h"
+#include "fabric/config/text.h"
 #include "shm/clock.h"
 
 #define SLOTS 4096u
@@ -340,6 +341,23 @@ static int read_cpus(struct petal_settings *settings, const char *value,
 	return 1;
 }
 
+static int read_kept(struct petal_settings *settings, const char *value,
+		     struct cli_plan_worker *program)
+{
+	if (strcasecmp(value, "named") == 0)
+		program->kept = CLI_FILTER_KEPT_NAMED;
+	else if (strcasecmp(value, "yes") == 0 ||
+		 strcasecmp(value, "true") == 0)
+		program->kept = CLI_FILTER_KEPT_PLAIN;
+	else if (strcasecmp(value, "no") == 0 ||
+		 strcasecmp(value, "false") == 0)
+		program->kept = CLI_FILTER_KEPT_NO;
+	else
+		return petal_settings_complain(settings, "kept", value,
+					       "named, yes or no");
+	return 1;
+}
+
 static int read_worker(struct petal_settings *settings, const char *section,
 		       const char *name, const char *value)
 {
@@ -371,8 +389,7 @@ static int read_worker(struct petal_settings *settings, const char *section,
 					   program->object,
 					   CLI_PLAN_COMMAND_BYTES);
 	if (strcmp(name, "kept") == 0)
-		return petal_settings_bool(settings, name, value,
-					   &program->kept);
+		return read_kept(settings, value, program);
 	if (strcmp(name, "lines") == 0)
 		return petal_settings_bool(settings, name, value,
 					   &program->lines);
@@ -894,12 +911,25 @@ static bool has_data(const struct cli_plan *plan)
 	       errno != ENOENT;
 }
 
+/* A value that is checked after the reading may look right, and be wrong. */
+static void name_invisible(char *error)
+{
+	const char *odd = petal_text_invisible(error);
+	size_t length = strlen(error);
+
+	if (odd != NULL && strstr(error, "; line ") == NULL)
+		snprintf(error + length, PETAL_SETTINGS_ERROR_BYTES - length,
+			 "; the value has %s", odd);
+}
+
 int cli_plan_load(const char *path, struct cli_plan *ret_plan,
 		  char ret_error[PETAL_SETTINGS_ERROR_BYTES])
 {
 	char error[PETAL_SETTINGS_ERROR_BYTES];
 	int err = load(path, true, ret_plan, ret_error);
 
+	if (err == -EINVAL)
+		name_invisible(ret_error);
 	if (err != -EINVAL || load(path, false, ret_plan, error) < 0 ||
 	    !has_data(ret_plan))
 		return err;
@@ -934,4 +964,16 @@ enum petal_level cli_plan_level(const struct cli_plan *plan,
 	for (unsigned i = 0; i < count; i++)
 		level = both(level, level_of(plan, queues[i]));
 	return level;
+}
+
+enum petal_level cli_plan_worker_level(const struct cli_plan *plan,
+				       unsigned worker)
+{
+	const struct petal_pipeline_worker *its =
+		&plan->pipeline.workers[worker];
+	enum petal_level level =
+		cli_plan_level(plan, its->inputs, its->input_count);
+
+	return plan->workers[worker].once ? both(level, PETAL_LEVEL_DISK2)
+					  : level;
 }

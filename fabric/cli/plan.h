@@ -9,6 +9,7 @@
 
 #include "actors/pipeline.h"
 #include "actors/port.h"
+#include "fabric/cli/filter.h"
 #include "fabric/ring.h"
 #include "fabric/settings.h"
 
@@ -41,11 +42,11 @@ struct cli_plan_worker {
 	char command[CLI_PLAN_COMMAND_BYTES];
 	char object[PATH_MAX]; /* in its place: see object.h; absolute */
 	char sign[PATH_MAX]; /* its key file as an originator, absolute; or "" */
-	bool kept;           /* started once: a line in, a line out */
-	bool lines;          /* each line that it writes is a message */
-	bool spared;         /* by petal run --chaos */
-	bool once;           /* acknowledged before it is worked on */
-	cpu_set_t cpus;      /* where it may run; none: anywhere */
+	enum cli_filter_kept kept;
+	bool lines;     /* each line that it writes is a message */
+	bool spared;    /* by petal run --chaos */
+	bool once;      /* acknowledged before it is worked on */
+	cpu_set_t cpus; /* where it may run; none: anywhere */
 };
 
 /* When a queue has too much to do; 0: never. */
@@ -129,6 +130,16 @@ int cli_plan_check(const struct cli_plan *plan,
  */
 enum petal_level cli_plan_level(const struct cli_plan *plan,
 				const uint32_t *queues, unsigned count);
+
+/**
+ * cli_plan_worker_level() - the level for which a worker's acknowledgements wait
+ * @worker: its place in the plan
+ *
+ * With at-most-once, the level is at least disk2. Otherwise a power cut could lose the
+ * acknowledgement, and the work would be done again.
+ */
+enum petal_level cli_plan_worker_level(const struct cli_plan *plan,
+				       unsigned worker);
 
 /**
  * cli_plan_follow() - take over what the file says by now, while the pipeline runs

@@ -56,6 +56,7 @@
 #define FIT_NS PETAL_MS(500)
 #define START_NS PETAL_S(60)
 #define GRACE_NS PETAL_S(30)
+#define JOIN_NS PETAL_S(2) /* a new worker usually has its place by then */
 #define AWAY_NS PETAL_S(10)
 #define TELL_NS PETAL_S(60)  /* so often of the same trouble */
 #define LINGER_NS PETAL_S(1) /* what was put before a change is there by then */
@@ -69,7 +70,8 @@ struct run {
 	uint64_t keys_ns; /* look at their files then */
 	bool are_keys_bad;
 	bool until_done;
-	bool adds; /* queues that the file has and the ring has not */
+	bool has_doubts; /* a worker may have put wrong results */
+	bool adds;       /* queues that the file has and the ring has not */
 	const char *spans_path;
 	struct cli_spans spans; /* only open: its workers write */
 	char self[PATH_MAX];
@@ -97,6 +99,10 @@ struct run {
 	struct cli_alarm alarms[PETAL_PIPELINE_QUEUES_MAX];
 	uint64_t busy_ns[PETAL_LOG_QUEUES_MAX]; /* or may have been, the last time */
 	uint64_t told_ns;    /* of a petald that ends: not again before */
+	unsigned processes;  /* of all crews, at the last look */
+	uint64_t grown_ns;   /* when that number last rose */
+	uint64_t places_ns;  /* when to look for a free place; 0: not at all */
+	uint64_t crowded_ns; /* no sentence about places before this time */
 	uint64_t settled_ns; /* by then all follow the file as it is */
 };
 
@@ -492,6 +498,7 @@ static int poll_crews(struct run *run)
 			fail("worker '%s' dies again and again, and is not "
 			     "started for 30 s",
 			     crew->worker->name);
+		run->has_doubts |= crew->has_doubts;
 		left += crew->count;
 	}
 	return (int)left;
@@ -772,6 +779,45 @@ static void look_at_keys(struct run *run, uint64_t now_ns)
 	run->are_keys_bad = are_bad;
 }
 
+/*
+ * Workers may take the last places of the ring, of its primary or of this node. So petal run tries
+ * to open the ring as a producer would, a few times after it has started more workers.
+ */
+static void look_at_places(struct run *run, uint64_t now_ns)
+{
+	const char *dirs[CLI_PLAN_NODES_MAX];
+	unsigned before = run->processes;
+	struct petal_node node;
+	struct petal_ring ring;
+	int err;
+
+	run->processes = 0;
+	for (unsigned i = 0; i < run->crew_count; i++)
+		run->processes += run->crews[i].count;
+	if (run->processes > before) {
+		run->grown_ns = now_ns;
+		run->places_ns = now_ns + JOIN_NS;
+	}
+	if (run->places_ns == 0 || now_ns < run->places_ns ||
+	    now_ns < run->crowded_ns)
+		return;
+	run->places_ns = now_ns < run->grown_ns + START_NS
+				 ? 2 * now_ns - run->grown_ns
+				 : 0;
+	cli_plan_dirs(&run->plan, dirs);
+	err = petal_ring_find(dirs, run->plan.dir_count, run->plan.ring, 0,
+			      &node, &ring);
+	if (err == 0) {
+		petal_ring_close(&ring);
+		petal_node_detach(&node);
+	} else if (err == -EUSERS) {
+		fail("no place is left for petal put and petal take, because "
+		     "%s; this run has %u workers: lower 'count'",
+		     node.error, run->processes);
+		run->crowded_ns = now_ns + TELL_NS;
+	}
+}
+
 static int turn(struct run *run)
 {
 	uint64_t now_ns = petal_clock_now_ns();
@@ -809,6 +855,7 @@ static int turn(struct run *run)
 	look_at_alarms(run, now_ns);
 	show(run);
 	err = fit_crews(run, now_ns);
+	look_at_places(run, now_ns);
 	run->idle = is_idle(run) ? run->idle + 1 : 0;
 	return err;
 }
@@ -848,6 +895,9 @@ static int work(struct run *run)
 		err = fail("%" PRIu64 " messages were given up: petal take "
 			   "'%s' dead shows why",
 			   waiting(dead), run->plan.path);
+	if (run->until_done && run->has_doubts)
+		err = fail("some results may be wrong, because a kept program "
+			   "wrote a surplus line");
 	return err < 0 || is_parked ? 1 : 0;
 }
 

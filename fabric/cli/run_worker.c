@@ -22,6 +22,7 @@
 #include "actors/worker.h"
 #include "fabric/cli/board.h"
 #include "fabric/cli/cli.h"
+#include "fabric/cli/crew.h"
 #include "fabric/cli/filter.h"
 #include "fabric/cli/object.h"
 #include "fabric/cli/plan.h"
@@ -57,7 +58,9 @@ struct hand {
 	struct petal_node node;
 	struct cli_filter filter;
 	bool works; /* the filter, on the message that we were given last */
-	struct cli_object object; /* in its place */
+	bool has_doubts; /* a surplus line has come after an answer */
+	char name[CLI_FILTER_NAME_BYTES]; /* of the message in work */
+	struct cli_object object;         /* in its place */
 	struct cli_pulse pulse;
 	struct cli_spans spans;
 	struct petal_segment seen; /* of all workers: struct petal_secret_seen */
@@ -155,12 +158,11 @@ static void let_expire(const struct hand *hand, struct petal_outputs *outputs,
  * The program may want to know what it has seen before. The environment has these very
  * bytes: setenv() would keep each text for ever.
  */
-static void tell(const struct petal_message *message)
+static void tell(const struct hand *hand, const struct petal_message *message)
 {
-	static char name[64] = "PETAL_MESSAGE=", try[32] = "PETAL_TRY=";
+	static char name[16 + sizeof(hand->name)], try[32];
 
-	snprintf(name, sizeof(name), "PETAL_MESSAGE=%" PRIu64 ".%" PRIu32,
-		 message->lsn, message->index);
+	snprintf(name, sizeof(name), "PETAL_MESSAGE=%s", hand->name);
 	snprintf(try, sizeof(try), "PETAL_TRY=%" PRIu32,
 		 message->redelivered + 1);
 	putenv(name);
@@ -214,10 +216,10 @@ static int give_up(struct hand *hand, const char *reason,
 
 	cli_secrets_forget(&hand->secrets, message);
 	fprintf(stderr,
-		"petal run: worker '%s': message %" PRIu64 ".%" PRIu32
-		" is given up after %" PRIu32 " tries: %s\n",
-		hand->worker->name, message->lsn, message->index,
-		message->redelivered + 1, reason);
+		"petal run: worker '%s': message %s is given up after %" PRIu32
+		" tries: %s\n",
+		hand->worker->name, hand->name, message->redelivered + 1,
+		reason);
 	return petal_deadletter_put(outputs,
 				    petal_pipeline_dead(&hand->plan.pipeline),
 				    message, petal_clock_realtime_ns(), reason);
@@ -261,6 +263,31 @@ static int hand_on(struct hand *hand, const struct petal_message *message,
 	return err;
 }
 
+static void say_surplus(struct hand *hand)
+{
+	const char *worker = hand->worker->name;
+
+	if (hand->filter.surplus == CLI_FILTER_SURPLUS_NONE)
+		return;
+	if (hand->filter.surplus == CLI_FILTER_SURPLUS_EARLY)
+		fprintf(stderr,
+			"petal run: worker '%s': its program wrote a line "
+			"before it read a message, and the line is dropped; "
+			"with 'kept = named', standard output is only a log\n",
+			worker);
+	else
+		fprintf(stderr,
+			"petal run: worker '%s': its program wrote a surplus "
+			"line, and is started again; %s\n",
+			worker,
+			hand->program->kept == CLI_FILTER_KEPT_NAMED
+				? "its last result may be incomplete"
+				: "earlier messages may have got wrong "
+				  "results, which 'kept = named' prevents");
+	hand->has_doubts |= hand->filter.surplus == CLI_FILTER_SURPLUS_LATE;
+	hand->filter.surplus = CLI_FILTER_SURPLUS_NONE;
+}
+
 /* As cli_filter_wait(); or the program cannot be started here. */
 static int run_filter(struct hand *hand, const struct petal_message *message)
 {
@@ -269,17 +296,19 @@ static int run_filter(struct hand *hand, const struct petal_message *message)
 
 	if (!hand->works) {
 		until_ns = petal_clock_after_ns(petal_clock_now_ns(), BATCH_NS);
-		tell(message);
+		if (hand->program->kept != CLI_FILTER_KEPT_NAMED)
+			tell(hand, message);
 		if (!hand->program->kept) {
 			tell_left(message);
 			tell_trace(message);
 		}
-		err = cli_filter_begin(&hand->filter, message->bytes,
-				       message->length);
+		err = cli_filter_begin(&hand->filter, hand->name,
+				       message->bytes, message->length);
 	}
 	if (err == 0)
 		err = cli_filter_wait(&hand->filter, until_ns);
 	hand->works = err == CLI_FILTER_WORKS;
+	say_surplus(hand);
 	return err;
 }
 
@@ -379,6 +408,8 @@ static int handle(struct hand *hand, struct petal_message *message,
 	if (hand->works)
 		return attempt(hand, message, outputs);
 	*message = *hand->taken;
+	snprintf(hand->name, sizeof(hand->name), "%" PRIu64 ".%" PRIu32,
+		 message->lsn, message->index);
 	if (deaths_of(hand, message) >= hand->worker->tries ||
 	    (unsigned)message->ends.died + message->ends.late >=
 		    VAIN_TIMES * hand->worker->tries)
@@ -502,12 +533,17 @@ static int find(struct hand *hand)
 	}
 }
 
+static unsigned place_of(const struct hand *hand)
+{
+	return (unsigned)(hand->worker - hand->plan.pipeline.workers);
+}
+
 /* Until it takes the next one, it works on what no queue shows any more. */
 static int take_once(void *self, uint32_t queue, uint64_t deadline_ns,
 		     struct petal_message *ret_message)
 {
 	const struct hand *hand = self;
-	unsigned place = (unsigned)(hand->worker - hand->plan.pipeline.workers);
+	unsigned place = place_of(hand);
 	int err;
 
 	cli_board_say_busy(&hand->board, place, false);
@@ -534,6 +570,8 @@ static int take_messages(struct hand *hand, struct petal_worker *worker)
 		expect(hand, RUN_NS);
 		err = petal_worker_run(worker, &stop,
 				       petal_clock_now_ns() + RUN_NS);
+		cli_filter_idle(&hand->filter);
+		say_surplus(hand);
 		lost = worker->counts.lost - lost;
 		if (lost > 0)
 			fprintf(stderr,
@@ -632,8 +670,7 @@ static int run(struct hand *hand)
 		.state = hand,
 		.say_span = hand->spans.fd < 0 ? NULL : say_span,
 		.queue = hand->worker->inputs[0],
-		.level = cli_plan_level(&hand->plan, hand->worker->inputs,
-					hand->worker->input_count),
+		.level = cli_plan_worker_level(&hand->plan, place_of(hand)),
 		.batch = stays ? BATCH : 1,
 		.batch_ns = BATCH_NS,
 		.fragile = is_object,
@@ -716,6 +753,8 @@ int cli_run_worker(int argc, char **argv)
 	/* What petal run itself belongs to is not what its messages do. */
 	unsetenv("TRACEPARENT");
 	unsetenv("PETAL_ORIGINATOR");
+	unsetenv("PETAL_MESSAGE");
+	unsetenv("PETAL_TRY");
 	if (argc != 3 && argc != 4)
 		return 2;
 	petal_outlet_open("petal run: a worker");
@@ -756,7 +795,7 @@ int cli_run_worker(int argc, char **argv)
 		hand.forward_ns = forward_ns(&hand);
 		err = run(&hand);
 		cli_spans_close(&hand.spans);
-		return err;
+		return hand.has_doubts ? CLI_CREW_DOUBTS : err;
 	}
 	return 2;
 }

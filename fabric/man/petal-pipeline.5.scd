@@ -230,13 +230,26 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	Put each line that the command writes as a separate message, except empty lines. A command
 	may write at most 256 lines for one message. Default: _no_.
 
-*kept* = _yes_ | _no_
+*kept* = _named_ | _yes_ | _no_
 	Start the command only once, and not for each message. The command reads each message as one
-	line, and must answer with one line, which may be empty. A *kept* worker can have at most
-	one queue in *put*. Default: _no_.
+	line, and must answer at once with one line. A *kept* worker can have at most one queue in
+	*put*. Default: _no_.
 
-	- The command must write its answer at once: use *sed -u*, *grep --line-buffered*, or
-	  *fflush()* in *awk* (and *-W interactive* where *awk* is mawk).
+	With _named_, each line of standard input has the name of a message, a blank, and the
+	message. The name is the message's idempotency key: see *PETAL_MESSAGE*. The command answers
+	on descriptor 3, with the same name, a blank, and the result. The name alone puts no result.
+	An answer with another name fails the try. Standard output is only a log.
+
+	With _yes_, the lines have no names, and the command answers on standard output, as
+	*sed -u* and *awk* with *fflush()* do (mawk also needs *-W interactive*). An empty line puts
+	no result. The worker cannot tell an answer from another line, such as a warning, so
+	messages may get wrong results. The worker notices a surplus line that comes between two
+	messages, together with another line, or before the command has read its message.
+
+	- After a surplus line, the worker restarts the command, and *petal run* reports the line.
+	  *petal run --until-done* then ends with status 1. A line that comes before the command
+	  reads its first message is only reported and dropped.
+	- To fail a try, the command exits. The worker starts it again for the next message.
 	- A message may end with a newline, but must not have more than one line. Otherwise the
 	  message goes to _dead_. If the messages are the output of another worker, that worker may
 	  need *lines* = _yes_.
@@ -264,7 +277,8 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 
 	If a process dies, *petal run* starts it again at once, and other processes get its
 	messages. At most 95 programs can use a ring at a time. If 95 programs use the ring already,
-	a new process waits until one of them ends.
+	a new process waits until one of them ends, and *petal put* and *petal take* fail.
+	*petal run* prints a warning when its workers leave no place for these commands.
 
 *cpus* = _LIST_
 	The CPUs on which the processes of the worker and their programs run, such as _0-3, 6_.
@@ -320,10 +334,12 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	With *at-least-once*, the default, another worker handles a message again if the first
 	worker dies. The results of the message are still put only once.
 
-	With *at-most-once*, the worker first acknowledges the message, at _mem2_ or a higher level,
-	and then handles the message. Use this value if work that is done twice is worse than work
-	that is not done at all. *at-most-once* has these consequences:
+	With *at-most-once*, the worker first acknowledges the message, and then handles it. Use
+	this value if work that is done twice is worse than work that is not done at all.
+	*at-most-once* has these consequences:
 
+	- The worker waits for _disk2_, even if the queue has a lower level, so that a power cut
+	  cannot undo the acknowledgement. For a queue with _mem3_, the worker waits for _disk3_.
 	- If the worker dies, the message is lost. If the worker's program fails or does not start,
 	  the message goes to _dead_ after this single try.
 	- While a worker handles a message, another worker may already get the next message with the
@@ -352,7 +368,7 @@ the oldest try. These are the possible reasons:
 |  *EMSGSIZE*
 :  the command wrote more than 256 messages, or too many bytes
 |  *EBADMSG*
-:  the command is *kept*, and its answer was not one line
+:  the command is *kept*, and a message or an answer was not one line, or had a wrong name
 |  another error
 :  the *object* returned this error
 |  *message* ...
@@ -601,7 +617,8 @@ In a container, *petal run* can be process 1.
 
 # ENVIRONMENT
 
-A worker starts its command with these variables:
+A worker starts its command with these variables. With *kept* = _named_, the command gets only
+*PETAL_RUN*. With *kept* = _yes_, *PETAL_MESSAGE* and *PETAL_TRY* describe only the first message.
 
 *PETAL_MESSAGE*
 	The name of the message, which is the same in all its tries. If the command calls another

@@ -6,7 +6,9 @@
 #include "tests/check.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
+#include <sys/ioctl.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 
@@ -16,7 +18,12 @@
 
 enum { BYTES_MAX = 200000 };
 
-static struct cli_filter *open_filter(const char *command, bool kept,
+#define EACH CLI_FILTER_KEPT_NO
+#define PLAIN CLI_FILTER_KEPT_PLAIN
+#define NAMED CLI_FILTER_KEPT_NAMED
+
+static struct cli_filter *open_filter(const char *command,
+				      enum cli_filter_kept kept,
 				      unsigned outputs, uint64_t timeout_ns)
 {
 	static struct cli_filter filter;
@@ -34,7 +41,7 @@ static struct cli_filter *open_filter(const char *command, bool kept,
 
 static int run(struct cli_filter *filter, const void *bytes, uint32_t length)
 {
-	int err = cli_filter_begin(filter, bytes, length);
+	int err = cli_filter_begin(filter, "7.0", bytes, length);
 
 	return err == 0 ? cli_filter_wait(filter, PETAL_CLOCK_NEVER) : err;
 }
@@ -48,8 +55,8 @@ static void wrote(const struct cli_filter_output *output, const char *text)
 static void run__gives_each_descriptor_its_output(void **state)
 {
 	struct cli_filter *filter =
-		open_filter("read -r x; echo \"<$x>\"; printf two >&3", false,
-			    2, PETAL_S(20));
+		open_filter("read -r x; echo \"<$x>\"; printf two >&3", EACH, 2,
+			    PETAL_S(20));
 
 	(void)state;
 	for (unsigned i = 0; i < 3; i++) {
@@ -63,7 +70,7 @@ static void run__gives_each_descriptor_its_output(void **state)
 /* More than any pipe holds, both ways at once. */
 static void run__moves_more_than_a_pipe_holds(void **state)
 {
-	struct cli_filter *filter = open_filter("cat", false, 1, PETAL_S(20));
+	struct cli_filter *filter = open_filter("cat", EACH, 1, PETAL_S(20));
 	static uint8_t bytes[BYTES_MAX];
 
 	(void)state;
@@ -75,8 +82,8 @@ static void run__moves_more_than_a_pipe_holds(void **state)
 	cli_filter_close(filter);
 }
 
-static void fails(const char *command, bool kept, uint64_t timeout_ns, int err,
-		  const char *reason)
+static void fails(const char *command, enum cli_filter_kept kept,
+		  uint64_t timeout_ns, int err, const char *reason)
 {
 	struct cli_filter *filter = open_filter(command, kept, 1, timeout_ns);
 
@@ -92,22 +99,22 @@ static void fails(const char *command, bool kept, uint64_t timeout_ns, int err,
 static void run__says_how_it_failed(void **state)
 {
 	(void)state;
-	fails("exit 3", false, PETAL_S(20), -ECHILD, "exit status 3");
-	fails("kill -SEGV $$", false, PETAL_S(20), -ECHILD,
+	fails("exit 3", EACH, PETAL_S(20), -ECHILD, "exit status 3");
+	fails("kill -SEGV $$", EACH, PETAL_S(20), -ECHILD,
 	      "ended by signal 11");
-	fails("sleep 30 | cat", false, PETAL_MS(200), -ETIMEDOUT,
+	fails("sleep 30 | cat", EACH, PETAL_MS(200), -ETIMEDOUT,
 	      "took longer than 'timeout_ms'");
-	fails("yes", false, PETAL_S(20), -EMSGSIZE, "wrote too much");
-	fails("printf 'a\\nb\\n'; cat", true, PETAL_S(20), -EBADMSG,
+	fails("yes", EACH, PETAL_S(20), -EMSGSIZE, "wrote too much");
+	fails("read -r x; printf 'a\\nb\\n'; cat", PLAIN, PETAL_S(20), -EBADMSG,
 	      "answered with more than one line");
-	fails("true", true, PETAL_S(20), -ECHILD,
+	fails("true", PLAIN, PETAL_S(20), -ECHILD,
 	      "ended, although it is 'kept'");
 }
 
 static void run__takes_no_offence_at_an_unread_message(void **state)
 {
 	struct cli_filter *filter =
-		open_filter("echo done", false, 1, PETAL_S(20));
+		open_filter("echo done", EACH, 1, PETAL_S(20));
 	static uint8_t bytes[BYTES_MAX];
 
 	(void)state;
@@ -119,8 +126,8 @@ static void run__takes_no_offence_at_an_unread_message(void **state)
 static void run__keeps_a_program(void **state)
 {
 	struct cli_filter *filter =
-		open_filter("while read -r x; do echo \"$$ $x\"; done", true, 1,
-			    PETAL_S(20));
+		open_filter("while read -r x; do echo \"$$ $x\"; done", PLAIN,
+			    1, PETAL_S(20));
 	char first[32], again[32];
 
 	(void)state;
@@ -144,7 +151,7 @@ static void run__keeps_a_program(void **state)
 static void run__gives_a_kept_program_one_newline(void **state)
 {
 	struct cli_filter *filter =
-		open_filter("while read -r x; do echo \"<$x>\"; done", true, 1,
+		open_filter("while read -r x; do echo \"<$x>\"; done", PLAIN, 1,
 			    PETAL_S(20));
 
 	(void)state;
@@ -158,17 +165,161 @@ static void run__gives_a_kept_program_one_newline(void **state)
 	cli_filter_close(filter);
 }
 
+static void named__standard_output_is_no_answer(void **state)
+{
+	struct cli_filter *filter =
+		open_filter("while read -r name x; do echo '# a log line';"
+			    " echo $name $x${x:+ of $name} >&3; done",
+			    NAMED, 1, PETAL_S(20));
+
+	(void)state;
+	assert_ok(run(filter, "a b", 3));
+	wrote(&filter->outputs[0], "a b of 7.0");
+	assert_ok(run(filter, "", 0));
+	wrote(&filter->outputs[0], "");
+	assert_int_equal(filter->surplus, CLI_FILTER_SURPLUS_NONE);
+	cli_filter_close(filter);
+}
+
+static void named__the_name_takes_no_room_of_the_result(void **state)
+{
+	struct cli_filter *filter =
+		open_filter("cat >&3", NAMED, 1, PETAL_S(20));
+	static uint8_t bytes[BYTES_MAX + 1];
+
+	(void)state;
+	memset(bytes, 'a', sizeof(bytes));
+	assert_ok(run(filter, bytes, BYTES_MAX));
+	assert_int_equal(filter->outputs[0].length, BYTES_MAX);
+	assert_memory_equal(filter->outputs[0].bytes, bytes, BYTES_MAX);
+	assert_int_equal(run(filter, bytes, BYTES_MAX + 1), 1);
+	assert_int_equal(filter->err, -EMSGSIZE);
+	cli_filter_close(filter);
+}
+
+static void named__another_name_fails_the_try(void **state)
+{
+	static const char *const answers[] = { "", "7", "7.1 x", "7.00 x",
+					       "x" };
+	char command[64];
+
+	(void)state;
+	for (unsigned i = 0; i < sizeof(answers) / sizeof(answers[0]); i++) {
+		snprintf(command, sizeof(command),
+			 "while read -r x; do echo %s >&3; done", answers[i]);
+		fails(command, NAMED, PETAL_S(20), -EBADMSG,
+		      "answer does not begin with the name of its message");
+	}
+}
+
+/* The program answers "stray" with a warning. After SIGUSR1, it runs @then and reads on. */
+static struct cli_filter *open_stray(const char *then)
+{
+	static char command[256];
+	struct cli_filter *filter;
+
+	snprintf(command, sizeof(command),
+		 "trap 'go=1' USR1; while read -r x; do"
+		 " if [ $x = stray ]; then echo warning;"
+		 " until [ $go ]; do sleep 0.01; done; %s;"
+		 " else echo \"<$x>\"; fi; done",
+		 then);
+	filter = open_filter(command, PLAIN, 1, PETAL_S(20));
+	assert_ok(run(filter, "stray", 5));
+	return filter;
+}
+
+static void expect_fresh_start(struct cli_filter *filter)
+{
+	assert_int_equal(filter->surplus, CLI_FILTER_SURPLUS_LATE);
+	assert_ok(run(filter, "next", 4));
+	wrote(&filter->outputs[0], "<next>");
+	cli_filter_close(filter);
+}
+
+static void plain__a_line_between_messages_is_noticed(void **state)
+{
+	struct cli_filter *filter = open_stray("echo late");
+	struct pollfd line = { .fd = filter->outputs[0].fd, .events = POLLIN };
+
+	(void)state;
+	cli_filter_idle(filter);
+	assert_int_equal(filter->surplus, CLI_FILTER_SURPLUS_NONE);
+	kill(filter->pid, SIGUSR1);
+	assert_int_equal(poll(&line, 1, 20000), 1);
+	cli_filter_idle(filter);
+	expect_fresh_start(filter);
+}
+
+/* The program has read the next message, too, before the filter looks again. */
+static void let_go_on(struct cli_filter *filter)
+{
+	const struct timespec pause = petal_clock_timespec(PETAL_MS(1));
+	int unread = 1;
+
+	assert_ok(cli_filter_begin(filter, "8.0", "next", 4));
+	for (unsigned i = 0; i < 2; i++)
+		assert_int_equal(cli_filter_wait(filter, petal_clock_now_ns() +
+								 PETAL_MS(20)),
+				 CLI_FILTER_WORKS);
+	kill(filter->pid, SIGUSR1);
+	while (ioctl(filter->input_fd, FIONREAD, &unread) == 0 && unread > 0)
+		nanosleep(&pause, NULL);
+}
+
+static void plain__a_late_result_is_not_that_of_the_next_message(void **state)
+{
+	struct cli_filter *filter =
+		open_stray("echo late; read -r x; sleep 30");
+
+	(void)state;
+	let_go_on(filter);
+	assert_int_equal(cli_filter_wait(filter, PETAL_CLOCK_NEVER), 1);
+	assert_int_equal(filter->err, -EBADMSG);
+	expect_fresh_start(filter);
+}
+
+static void plain__a_program_may_be_busy_between_messages(void **state)
+{
+	struct cli_filter *filter = open_stray(":");
+
+	(void)state;
+	let_go_on(filter);
+	assert_ok(cli_filter_wait(filter, PETAL_CLOCK_NEVER));
+	wrote(&filter->outputs[0], "<next>");
+	assert_int_equal(filter->surplus, CLI_FILTER_SURPLUS_NONE);
+	cli_filter_close(filter);
+}
+
+static void plain__a_line_before_the_first_message_is_dropped(void **state)
+{
+	struct cli_filter *filter = open_filter(
+		"trap 'exec cat' USR1; echo hello; while sleep 0.01; do :; done",
+		PLAIN, 1, PETAL_S(20));
+
+	(void)state;
+	assert_ok(cli_filter_begin(filter, "7.0", "a", 1));
+	while (filter->surplus != CLI_FILTER_SURPLUS_EARLY)
+		assert_int_equal(cli_filter_wait(filter, petal_clock_now_ns() +
+								 PETAL_MS(5)),
+				 CLI_FILTER_WORKS);
+	kill(filter->pid, SIGUSR1);
+	assert_ok(cli_filter_wait(filter, PETAL_CLOCK_NEVER));
+	wrote(&filter->outputs[0], "a");
+	cli_filter_close(filter);
+}
+
 /* Also when it has answered long ago, and its time is over. */
 static void wait__may_be_ended_and_taken_up_again(void **state)
 {
 	struct cli_filter *filter =
 		open_filter("while read -r x; do sleep 0.2; echo \"$x\"; done",
-			    true, 1, PETAL_S(5));
+			    PLAIN, 1, PETAL_S(5));
 	const struct timespec pause = petal_clock_timespec(PETAL_MS(5100));
 
 	(void)state;
 	for (unsigned i = 0; i < 2; i++) {
-		assert_ok(cli_filter_begin(filter, "a", 1));
+		assert_ok(cli_filter_begin(filter, "7.0", "a", 1));
 		assert_int_equal(cli_filter_wait(filter, 0), CLI_FILTER_WORKS);
 		if (i == 1)
 			nanosleep(&pause, NULL);
@@ -181,13 +332,13 @@ static void wait__may_be_ended_and_taken_up_again(void **state)
 /* More than a pipe holds, so that it cannot go on alone. */
 static void wait__time_in_which_nobody_looks_is_not_the_programs(void **state)
 {
-	struct cli_filter *filter = open_filter("cat", true, 1, PETAL_S(5));
+	struct cli_filter *filter = open_filter("cat", PLAIN, 1, PETAL_S(5));
 	const struct timespec pause = petal_clock_timespec(PETAL_MS(5100));
 	static uint8_t bytes[BYTES_MAX - 1];
 
 	(void)state;
 	memset(bytes, 'a', sizeof(bytes));
-	assert_ok(cli_filter_begin(filter, bytes, sizeof(bytes)));
+	assert_ok(cli_filter_begin(filter, "7.0", bytes, sizeof(bytes)));
 	assert_int_equal(cli_filter_wait(filter, 0), CLI_FILTER_WORKS);
 	nanosleep(&pause, NULL);
 	assert_ok(cli_filter_wait(filter, PETAL_CLOCK_NEVER));
@@ -244,7 +395,7 @@ static bool comes_to_sleep(pid_t pid)
 static void run__too_late_leaves_nobody(void **state)
 {
 	struct cli_filter *filter =
-		open_filter(ESCAPE "; wait", false, 2, PETAL_S(5));
+		open_filter(ESCAPE "; wait", EACH, 2, PETAL_S(5));
 
 	(void)state;
 	assert_int_equal(run(filter, "a", 1), 1);
@@ -256,7 +407,7 @@ static void run__too_late_leaves_nobody(void **state)
 
 static void close__leaves_nobody(void **state)
 {
-	struct cli_filter *filter = open_filter(ESCAPE, false, 2, PETAL_S(20));
+	struct cli_filter *filter = open_filter(ESCAPE, EACH, 2, PETAL_S(20));
 	pid_t left;
 
 	(void)state;
@@ -322,6 +473,15 @@ int main(int argc, char **argv)
 		cmocka_unit_test(run__takes_no_offence_at_an_unread_message),
 		cmocka_unit_test(run__keeps_a_program),
 		cmocka_unit_test(run__gives_a_kept_program_one_newline),
+		cmocka_unit_test(named__standard_output_is_no_answer),
+		cmocka_unit_test(named__the_name_takes_no_room_of_the_result),
+		cmocka_unit_test(named__another_name_fails_the_try),
+		cmocka_unit_test(plain__a_line_between_messages_is_noticed),
+		cmocka_unit_test(
+			plain__a_late_result_is_not_that_of_the_next_message),
+		cmocka_unit_test(plain__a_program_may_be_busy_between_messages),
+		cmocka_unit_test(
+			plain__a_line_before_the_first_message_is_dropped),
 		cmocka_unit_test(wait__may_be_ended_and_taken_up_again),
 		cmocka_unit_test(
 			wait__time_in_which_nobody_looks_is_not_the_programs),

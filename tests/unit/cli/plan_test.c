@@ -125,6 +125,15 @@ static void level__of_several_queues_promises_what_each_does(void **state)
 	assert_int_equal(level("bills", "mails"), PETAL_LEVEL_DISK3);
 }
 
+static void level__of_at_most_once_survives_a_power_cut(void **state)
+{
+	(void)state;
+	assert_ok(load(BEGIN END));
+	assert_int_equal(cli_plan_worker_level(&plan, 0), PETAL_LEVEL_MEM2);
+	assert_ok(load(BEGIN END "delivery = at-most-once\n"));
+	assert_int_equal(cli_plan_worker_level(&plan, 0), PETAL_LEVEL_DISK2);
+}
+
 static void level__that_is_none_is_refused(void **state)
 {
 	(void)state;
@@ -214,14 +223,56 @@ static void take__refuses_other_shares_in_one_sentence(void **state)
 	assert_non_null(strstr(error, "two shares for queue 'mails'"));
 }
 
+static void load__names_what_an_editor_hides(void **state)
+{
+	static const char *const rows[][2] = {
+		{ "[pipeline]\rqueues = a\r", "a carriage return alone" },
+		{ "[pipeline]\nqueues\xc2\xa0= a\n",
+		  "line 2 has a no-break space" },
+		{ "\xc2\xa0[pipeline]\n", "line 1 has a no-break space" },
+		{ BEGIN END "put =\xc2\xa0"
+			    "mails\n",
+		  "has a no-break space" },
+	};
+
+	(void)state;
+	for (unsigned i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+		assert_outcome(load(rows[i][0]), -EINVAL);
+		assert_non_null(strstr(error, rows[i][1]));
+	}
+}
+
+static void load__ends_although_the_text_does_not(void **state)
+{
+	static const char *const rows[][2] = {
+		{ "yes 'a = b'", ":1: a section is" },
+		{ "yes", "line 1 is neither" },
+		{ "yes '# a'", "too many lines" },
+	};
+	char path[32];
+
+	(void)state;
+	for (unsigned i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+		FILE *text = popen(rows[i][0], "re"); /* NOLINT(cert-env33-c) */
+
+		snprintf(path, sizeof(path), "/proc/self/fd/%d", fileno(text));
+		assert_outcome(cli_plan_load(path, &plan, error), -EINVAL);
+		assert_non_null(strstr(error, rows[i][1]));
+		pclose(text);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(arrange__gives_the_numbers_of_the_ring),
+		cmocka_unit_test(load__names_what_an_editor_hides),
+		cmocka_unit_test(load__ends_although_the_text_does_not),
 		cmocka_unit_test(ring__has_a_name_that_no_other_file_has),
 		cmocka_unit_test(level__is_the_queues_own_or_that_of_all),
 		cmocka_unit_test(
 			level__of_several_queues_promises_what_each_does),
+		cmocka_unit_test(level__of_at_most_once_survives_a_power_cut),
 		cmocka_unit_test(level__that_is_none_is_refused),
 		cmocka_unit_test(cpus__are_those_of_the_list),
 		cmocka_unit_test(cpus__that_no_host_has_are_refused),
