@@ -27,6 +27,12 @@
  * Always true, as long as this process lives: the ring gets each message once, and in the order of
  * the petal_sender_put() calls.
  *
+ * A sender may be quiet for any time, while the ring moves or all nodes restart. Its next call
+ * first learns from the old opening of the ring which messages have reached their level, and does
+ * not ask about those. A sender has no thread, so only a call sends a lost message again. A program
+ * that waits for long with messages in flight should call petal_sender_flush() or
+ * petal_sender_poll().
+ *
  * Threads: only one thread at a time may use a struct petal_sender.
  *
  * Crash: after a crash of this process, the next process cannot find out which of the last messages
@@ -52,7 +58,7 @@ struct petal_sender_message {
 	struct petal_ring_ticket ticket;
 	/* The record's number in the ring; 0: not known yet, or the ring has forgotten it. */
 	uint64_t lsn;
-	bool found;   /* after a failover: the message has reached its level */
+	bool found;   /* the message has reached its level */
 	bool in_ring; /* after a failover: the ring has the message */
 	/* After a failover: the ring does not know whether it has the message (-ENODATA). */
 	bool in_doubt;
@@ -84,6 +90,7 @@ struct petal_sender {
 	struct petal_ring ring; /* the caller may pass it to petal_ring_queue() */
 	bool attached; /* the sender has found the ring, and node and ring are open */
 	bool unresolved; /* after a failover: the ring may lack some messages in flight */
+	uint32_t looked_ms; /* when the sender last checked the ring; monotonic, wraps */
 	uint64_t sent;         /* the number of messages put so far */
 	uint64_t acknowledged; /* how many of them are acknowledged */
 	uint64_t again; /* the number of messages sent again after a failover */
@@ -119,6 +126,8 @@ int petal_sender_open(struct petal_sender *sender,
  *    -ETIMEDOUT         the sender could not find out within patience_ns whether the ring has all
  *                       messages in flight
  *    -ENODATA           the ring does not know whether it has a message: see petal_sender_give_up()
+ *    -EIDRM             the ring was deleted, and another ring has its name. The numbers of the
+ *                       queues may differ, so the caller must open a new sender
  *    any other error    an error of petal_ring_find() or petal_producer_outcome()
  */
 int petal_sender_put(struct petal_sender *sender,
@@ -132,6 +141,17 @@ int petal_sender_put(struct petal_sender *sender,
 int petal_sender_flush(struct petal_sender *sender);
 
 /**
+ * petal_sender_poll() - count the messages that are acknowledged by now
+ *
+ * The call does not wait for acknowledgements. If messages are in flight and the ring has lost its
+ * primary, the call waits up to patience_ns for the next one, and sends the missing messages again.
+ * Since 0.3.0.
+ *
+ * Return: the number of messages that are still in flight, or an error of petal_sender_put().
+ */
+int petal_sender_poll(struct petal_sender *sender);
+
+/**
  * petal_sender_give_up() - stop waiting for a message whose outcome is unknown
  * @ret_output: the oldest such message, whose bytes belong to the sender. The bytes are valid until
  *	the next call with this sender
@@ -142,6 +162,8 @@ int petal_sender_flush(struct petal_sender *sender);
  *
  * If an operator shrinks the ring, a message in flight may be too long for the new size. Then both
  * calls return -EMSGSIZE until the caller gives up this message. The ring does not have it.
+ *
+ * After -EIDRM, this call returns the messages that were in flight to the deleted ring.
  *
  * Return: 0, or -ENOENT when the sender knows the outcome of all messages.
  */

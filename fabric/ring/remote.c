@@ -348,10 +348,14 @@ static void far_signal(struct petal_ring *ring,
 static bool far_is_lost(const struct petal_ring *ring)
 {
 	struct petal_far *far = ring->far;
+	bool is_over = has_ended(far);
 
-	if (has_ended(far) || fill(ring) < 0)
+	/* News from before the end still say which records have reached a level. */
+	if (fill(ring) < 0)
 		return true;
 	remind(ring);
+	if (is_over)
+		return true;
 	if (is_overdue(far) || want_level(ring, far->told) < 0)
 		lose(ring);
 	return is_closed(far);

@@ -2,12 +2,17 @@
 #include "fabric/sender.h"
 
 #include <errno.h>
+#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "fabric/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+
+static_assert(offsetof(struct petal_sender, sent) ==
+		      offsetof(struct petal_sender, attached) + 8,
+	      "looked_ms is in the padding of release 0.2.0");
 
 static uint64_t until(const struct petal_sender *sender)
 {
@@ -23,23 +28,37 @@ static struct petal_sender_message *message_of(struct petal_sender *sender,
 
 static void let_go(struct petal_sender *sender)
 {
+	uint64_t id = sender->ring.log.geometry.ring;
+
 	if (!sender->attached)
 		return;
 	petal_ring_close(&sender->ring);
 	petal_node_detach(&sender->node);
 	sender->attached = false;
+	sender->ring.log.geometry.ring = id;
 }
 
+/* Opens the ring. After the first time, it must have the same id. */
 static int find(struct petal_sender *sender)
 {
 	const struct petal_sender_options *options = &sender->options;
+	uint64_t id = sender->ring.log.geometry.ring;
 	int err;
 
 	let_go(sender);
 	err = petal_ring_find(options->dirs, options->dir_count, options->ring,
 			      until(sender), &sender->node, &sender->ring);
-	sender->attached = err == 0;
-	return err;
+	if (err < 0)
+		return err;
+	sender->attached = true;
+	if (id != 0 && id != sender->ring.log.geometry.ring) {
+		let_go(sender);
+		sender->ring.log.geometry.ring = id;
+		return -EIDRM;
+	}
+	/* A far ring then reports this level of each record by itself. */
+	sender->ring.waits_for = options->level;
+	return 0;
 }
 
 int petal_sender_open(struct petal_sender *sender,
@@ -89,16 +108,68 @@ static int publish(struct petal_sender *sender,
  */
 static int is_missing(struct petal_sender *sender,
 		      struct petal_sender_message *message,
-		      enum petal_level level)
+		      enum petal_level level, uint64_t deadline_ns)
 {
 	int err = petal_producer_outcome(&sender->ring, message->session,
 					 message->ticket.sequence, level,
-					 until(sender), &message->lsn);
+					 deadline_ns, &message->lsn);
 
 	message->in_doubt = err == -ENODATA;
 	if (err == -ENOENT)
 		return 1;
 	return err == 1 ? -ETIMEDOUT : err < 0 ? err : 0;
+}
+
+/*
+ * Marks the messages that have reached their level, without waiting. This also works in an opening
+ * that is lost. The next primary may have forgotten this sender, so it must not be asked about
+ * these messages.
+ */
+static void note_levels(struct petal_sender *sender)
+{
+	uint64_t marked = sender->acknowledged;
+
+	for (uint64_t n = marked; n < sender->sent; n++) {
+		struct petal_sender_message *message = message_of(sender, n);
+
+		if (message->found || message->in_ring)
+			continue;
+		if (message->session != sender->ring.session ||
+		    petal_ring_wait(&sender->ring, &message->ticket,
+				    sender->options.level, 0,
+				    &message->lsn) < 0)
+			break;
+		/* The messages of earlier openings lie before this one in the log. */
+		while (marked <= n)
+			message_of(sender, marked++)->found = true;
+	}
+	while (sender->options.until == PETAL_FATE_WAITS &&
+	       sender->acknowledged < sender->sent &&
+	       message_of(sender, sender->acknowledged)->found)
+		sender->acknowledged++;
+}
+
+/* Returns -PETAL_EUNKNOWN if the ring has to be found again. */
+static int look(struct petal_sender *sender)
+{
+	int err;
+
+	if (!sender->attached)
+		return -PETAL_EUNKNOWN;
+	/* In a far ring, this call also reads the news that have arrived. */
+	err = petal_ring_look(&sender->ring);
+	note_levels(sender);
+	return sender->unresolved ? -PETAL_EUNKNOWN : err;
+}
+
+/* Whether a recovery may have lost a message for whose worker the sender still waits. */
+static bool may_be_lost(const struct petal_sender *sender,
+			const struct petal_sender_message *message)
+{
+	return sender->options.until != PETAL_FATE_WAITS && message->lsn != 0 &&
+	       PETAL_SESSION_EPOCH(message->session) <
+		       sender->ring.loss_epoch &&
+	       message->lsn >= sender->ring.loss_lsn;
 }
 
 /*
@@ -112,15 +183,22 @@ static int resolve(struct petal_sender *sender)
 {
 	int err;
 
+	look(sender);
 	sender->unresolved = true;
 	err = find(sender);
+	for (uint64_t n = sender->acknowledged;
+	     err == -EIDRM && n < sender->sent; n++)
+		message_of(sender, n)->in_doubt = true;
 	for (uint64_t n = sender->acknowledged; err >= 0 && n < sender->sent;
 	     n++) {
 		struct petal_sender_message *message = message_of(sender, n);
 
+		if (may_be_lost(sender, message))
+			message->found = false;
 		if (message->found)
 			continue;
-		err = is_missing(sender, message, PETAL_LEVEL_NONE);
+		err = is_missing(sender, message, PETAL_LEVEL_NONE,
+				 until(sender));
 		message->in_ring = err == 0;
 		if (err == 1) {
 			sender->again++;
@@ -134,11 +212,12 @@ static int resolve(struct petal_sender *sender)
 }
 
 /*
- * Waits until other programs have taken or finished the message. There is no
- * limit for that.
+ * Waits until other programs have taken or finished the message. Returns
+ * -ETIMEDOUT at the deadline.
  */
 static int await_others(struct petal_sender *sender,
-			const struct petal_sender_message *message)
+			const struct petal_sender_message *message,
+			uint64_t deadline_ns)
 {
 	int fate;
 
@@ -147,15 +226,18 @@ static int await_others(struct petal_sender *sender,
 		return 0;
 	fate = petal_ring_await(&sender->ring, message->output.queue,
 				message->lsn, 0, sender->options.until,
-				PETAL_CLOCK_NEVER);
-	return fate < 0 ? fate : 0;
+				deadline_ns);
+	if (fate < 0)
+		return fate;
+	return fate < (int)sender->options.until ? -ETIMEDOUT : 0;
 }
 
 /*
  * Waits for the level of a message that is in the ring, or is on its way there.
  */
 static int await_level(struct petal_sender *sender,
-		       struct petal_sender_message *message)
+		       struct petal_sender_message *message,
+		       uint64_t deadline_ns)
 {
 	int err;
 
@@ -163,15 +245,15 @@ static int await_level(struct petal_sender *sender,
 		return 0;
 	if (!message->in_ring)
 		return petal_ring_wait(&sender->ring, &message->ticket,
-				       sender->options.level, until(sender),
+				       sender->options.level, deadline_ns,
 				       &message->lsn);
-	err = is_missing(sender, message, sender->options.level);
+	err = is_missing(sender, message, sender->options.level, deadline_ns);
 	message->found = err == 0;
 	/* It was in the ring, so another primary has followed without it. */
 	return err == 1 ? -PETAL_EUNKNOWN : err;
 }
 
-static int collect_one(struct petal_sender *sender)
+static int collect_one(struct petal_sender *sender, bool waits)
 {
 	struct petal_sender_message *message =
 		message_of(sender, sender->acknowledged);
@@ -179,9 +261,10 @@ static int collect_one(struct petal_sender *sender)
 
 	if (!sender->attached || sender->unresolved)
 		return -PETAL_EUNKNOWN;
-	err = await_level(sender, message);
+	err = await_level(sender, message, waits ? until(sender) : 0);
 	if (err >= 0)
-		err = await_others(sender, message);
+		err = await_others(sender, message,
+				   waits ? PETAL_CLOCK_NEVER : 0);
 	if (err < 0)
 		return err;
 	sender->acknowledged++;
@@ -202,13 +285,33 @@ static bool has_followed(struct petal_sender *sender, int *err)
 	return *err == 0;
 }
 
-static int collect(struct petal_sender *sender)
+/* Waits until at most @most messages are in flight. */
+static int collect(struct petal_sender *sender, uint64_t most)
 {
+	int err = 0;
+
+	while (err == 0 && sender->sent - sender->acknowledged > most) {
+		err = collect_one(sender, true);
+		has_followed(sender, &err);
+	}
+	return err;
+}
+
+/*
+ * The memory of a ring takes records even after its petald was killed. Nobody could say later
+ * whether the ring has such a record. So the sender looks before a put, but only once in a
+ * millisecond, because that needs a system call.
+ */
+static int look_before_put(struct petal_sender *sender)
+{
+	uint32_t now_ms = (uint32_t)(petal_clock_now_ns() / PETAL_MS(1));
 	int err;
 
-	do
-		err = collect_one(sender);
-	while (has_followed(sender, &err));
+	if (now_ms == sender->looked_ms)
+		return 0;
+	sender->looked_ms = now_ms;
+	err = look(sender);
+	has_followed(sender, &err);
 	return err;
 }
 
@@ -257,13 +360,13 @@ int petal_sender_put(struct petal_sender *sender,
 		     const struct petal_output *output)
 {
 	struct petal_sender_message *message = message_of(sender, sender->sent);
-	int err = 0;
+	int err = look_before_put(sender);
 
 	if (sender->attached &&
 	    output->length > petal_ring_length_max(&sender->ring))
 		return -EMSGSIZE;
-	if (sender->sent - sender->acknowledged == PETAL_SENDER_WINDOW)
-		err = collect(sender);
+	if (err == 0)
+		err = collect(sender, PETAL_SENDER_WINDOW - 1);
 	if (err == 0)
 		err = copy(sender, message, output);
 	if (err < 0)
@@ -295,11 +398,23 @@ int petal_sender_give_up(struct petal_sender *sender,
 
 int petal_sender_flush(struct petal_sender *sender)
 {
-	int err = 0;
+	return collect(sender, 0);
+}
 
-	while (err == 0 && sender->acknowledged < sender->sent)
-		err = collect(sender);
-	return err;
+int petal_sender_poll(struct petal_sender *sender)
+{
+	int err = look(sender);
+
+	while (sender->acknowledged < sender->sent) {
+		if (err == 0)
+			err = collect_one(sender, false);
+		if (err == -ETIMEDOUT)
+			break;
+		has_followed(sender, &err);
+		if (err < 0)
+			return err;
+	}
+	return (int)(sender->sent - sender->acknowledged);
 }
 
 void petal_sender_close(struct petal_sender *sender)
