@@ -24,6 +24,15 @@ int cli_call_complain(const struct cli_call *call, const char *what, int err)
 	return 1;
 }
 
+int cli_call_refused(const struct cli_call *call, const struct petal_node *node,
+		     int err)
+{
+	fprintf(stderr, "petal %s: cannot open the pipeline's ring: %s\n",
+		call->name,
+		node->error[0] != '\0' ? node->error : petal_strerror(err));
+	return 1;
+}
+
 /* A user who began both at once is not refused. */
 static bool await_run(const struct cli_call *call)
 {
@@ -59,16 +68,13 @@ int cli_call_find(struct cli_call *call, struct petal_node *node,
 			   ring);
 	if (err == -EINVAL)
 		return 1;
-	if (err < 0 && err != -ETIMEDOUT && node->error[0] != '\0')
-		fprintf(stderr, "petal %s: %s\n", call->name, node->error);
 	if (err == -ETIMEDOUT) {
 		cli_why(&call->plan, node->error, why);
 		fprintf(stderr, "petal %s: gives up: %s\n", call->name, why);
 		return 1;
 	}
 	if (err < 0)
-		return cli_call_complain(
-			call, "cannot open the pipeline's ring", err);
+		return cli_call_refused(call, node, err);
 	call->queue =
 		petal_pipeline_queue(&call->plan.pipeline, call->queue_name);
 	return 0;
@@ -138,6 +144,7 @@ static bool read_option(struct cli_call *call, int option)
 		return true;
 	default:
 		call->whole |= option == 'w';
+		call->raw |= option == 'R';
 		call->follow |= option == 'f';
 		call->back |= option == 'b';
 		call->names |= option == 'n';

@@ -25,6 +25,7 @@ struct cli_call {
 	uint32_t queue;
 	enum petal_level level;
 	bool whole; /* put: all of the input is one message; take: the reverse */
+	bool raw; /* put: lines keep a carriage return and a byte-order mark */
 	bool follow; /* take: wait for more */
 	bool back;   /* take: put back where it was */
 	bool look;   /* take: only show */
@@ -75,6 +76,10 @@ int cli_call_find(struct cli_call *call, struct petal_node *node,
  */
 int cli_call_work(struct petal_ring *ring, uint64_t *ret_done,
 		  uint64_t *ret_held);
+
+/** cli_call_refused() - say why a node did not open the ring; returns 1 */
+int cli_call_refused(const struct cli_call *call, const struct petal_node *node,
+		     int err);
 
 /** cli_call_complain() - "petal NAME: WHAT: the error"; returns 1 */
 int cli_call_complain(const struct cli_call *call, const char *what, int err);

@@ -11,6 +11,7 @@ uint32_t cli_jam_look(struct cli_jam *jam, struct petal_ring *ring)
 
 	if (petal_ring_depths(ring, &depths, counts) < 0)
 		return 0;
+	jam->ready = 0;
 	for (uint32_t i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
 		if (counts[i].ready > most) {
 			most = counts[i].ready;
@@ -18,6 +19,7 @@ uint32_t cli_jam_look(struct cli_jam *jam, struct petal_ring *ring)
 			is_idle = counts[i].leased == 0 &&
 				  counts[i].done == jam->done[i];
 		}
+		jam->ready += counts[i].ready;
 		jam->done[i] = counts[i].done;
 		all += counts[i].ready + counts[i].leased + counts[i].delayed;
 	}

@@ -14,6 +14,7 @@
  */
 
 struct cli_jam {
+	uint64_t ready; /* messages of all queues, at the last look */
 	uint64_t done[PETAL_LOG_QUEUES_MAX]; /* at the last look */
 };
 

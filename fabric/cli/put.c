@@ -28,6 +28,9 @@
 #define SLICE_NS \
 	PETAL_S(1) /* of a wait: then we look who works, and at signals */
 
+#define QUIET_MS \
+	50 /* between two looks at messages in flight, while no input comes */
+
 struct put {
 	struct cli_call call;
 	struct petal_sender sender;
@@ -36,12 +39,15 @@ struct put {
 	struct cli_teller teller;
 	struct cli_secrets secrets; /* of the queue */
 	bool is_unread;             /* some of the input, after an error */
+	bool has_grown;             /* the input file, while it was read */
 	uint64_t line; /* the first of the input that the sender has not, from 1 on */
 	/* When something last went on, or a wait began, and what the queues had done by then. */
 	uint64_t moved_ns;
 	uint64_t done;
 	uint64_t acknowledged;
 	struct cli_jam jam;
+	uint32_t length_max;       /* of the ring, when it was last open */
+	char cause[CLI_WHY_BYTES]; /* of the wait that the command gave up, or "" */
 };
 
 /* What a primary has dropped since its epoch began, because its queue knew the ids. */
@@ -53,12 +59,6 @@ struct drops {
 };
 
 static struct put the_put;
-
-/* Messages of one input are told apart by their place in it. */
-static uint64_t next_id(struct cli_call *call)
-{
-	return call->id == 0 ? 0 : call->id++;
-}
 
 /* They belong to what whoever started us is doing; or each begins a trace. */
 static void begin_traces(struct cli_call *call)
@@ -115,6 +115,8 @@ static bool is_worth_waiting(struct put *put, int err)
 	    (err == -EAGAIN && is_worked_on(put)))
 		put->moved_ns = now_ns;
 	put->acknowledged = put->sender.acknowledged;
+	if (err == -EAGAIN || err == -ETIMEDOUT)
+		cli_teller_cause(&put->teller, put->cause);
 	return (err == -EAGAIN || err == -ETIMEDOUT) &&
 	       cli_teller_signal(&put->teller) == 0 &&
 	       now_ns < put->moved_ns + CLI_CALL_PATIENCE_NS;
@@ -125,21 +127,122 @@ static int flush(struct put *put)
 	int err;
 
 	put->moved_ns = petal_clock_now_ns();
-	do {
-		if (put->call.until != NULL)
-			cli_teller_waits(&put->teller, CLI_TELLER_OTHERS);
+	if (put->call.until != NULL)
+		cli_teller_waits(&put->teller, CLI_TELLER_OTHERS);
+	do
 		err = petal_sender_flush(&put->sender);
-	} while (is_worth_waiting(put, err));
+	while (is_worth_waiting(put, err));
 	return err;
+}
+
+/*
+ * Completes the messages in flight while no input comes, because the ring may not know later
+ * whether it has them. Returns 1 while some are left; 0; or an error.
+ */
+static int look_after(struct put *put)
+{
+	int left = petal_sender_poll(&put->sender);
+
+	if (left < 0 && left != -EAGAIN && left != -ETIMEDOUT)
+		return left;
+	/* The wait has no limit, because no line is held up. */
+	is_worth_waiting(put, left <= 0                 ? left
+			      : put->call.until == NULL ? -ETIMEDOUT
+							: 0);
+	return left != 0;
+}
+
+/* Opening. */
+
+static enum petal_fate until_of(const struct cli_call *call)
+{
+	if (call->until == NULL)
+		return PETAL_FATE_WAITS;
+	return strcmp(call->until, "taken") == 0 ? PETAL_FATE_TAKEN
+						 : PETAL_FATE_DONE;
+}
+
+static bool takes_ids(const struct cli_call *call,
+		      const struct petal_ring *ring)
+{
+	const struct petal_queue_geometry *queue =
+		&ring->log.geometry.queues[call->queue - 1];
+
+	if (call->id == 0 || queue->known_ids > 0)
+		return true;
+	fprintf(stderr,
+		"petal put: queue '%s' cannot use --id, because its ring was "
+		"created without 'known_ids' in [queue %s]\n",
+		queue->name, queue->name);
+	return false;
+}
+
+/* Finds the queue, and opens its key and the sender. Returns the exit status, and says why. */
+static int open_queue(struct put *put)
+{
+	struct petal_sender_options options = {
+		.dirs = put->dirs,
+		.dir_count = put->call.plan.dir_count,
+		.ring = put->call.plan.ring,
+		.level = put->call.level,
+		.until = until_of(&put->call),
+		.patience_ns = CLI_CALL_PATIENCE_NS,
+	};
+	struct petal_node node;
+	struct petal_ring ring;
+	int code = cli_call_find(&put->call, &node, &ring), err;
+
+	if (code != 0)
+		return code;
+	code = takes_ids(&put->call, &ring) ? 0 : 1;
+	err = cli_secrets_open(&put->call.plan, &ring, put->call.queue, NULL,
+			       &put->secrets);
+	if (err == 0)
+		err = cli_secrets_identify(&put->secrets, put->call.sign);
+	if (err < 0)
+		code = cli_call_complain(
+			&put->call, "cannot read the key of the queue", err);
+	petal_ring_close(&ring);
+	petal_node_detach(&node);
+	if (code != 0)
+		return code;
+	cli_plan_dirs(&put->call.plan, put->dirs);
+	err = petal_sender_open(&put->sender, &options);
+	put->sender.options.patience_ns = SLICE_NS;
+	return err < 0 ? cli_call_refused(&put->call, &put->sender.node, err)
+		       : 0;
+}
+
+/* Goes on with the new ring of the same name, if no message depends on the deleted one. */
+static bool opens_again(struct put *put)
+{
+	uint64_t count = put->sender.sent;
+	int code;
+
+	if (put->sender.acknowledged < count)
+		return false;
+	fprintf(stderr,
+		"petal put: ring '%s' was deleted and created again: the next "
+		"messages are for the new ring\n",
+		put->call.plan.ring);
+	petal_sender_close(&put->sender);
+	put->sender = (struct petal_sender){ 0 };
+	cli_secrets_close(&put->secrets);
+	code = open_queue(put);
+	put->sender.sent = put->sender.acknowledged = count;
+	return code == 0;
 }
 
 /* Putting. */
 
 /* A worker's output, and a dead letter, carry more than the message. */
-static uint32_t longest(const struct put *put)
+static uint32_t longest(struct put *put)
 {
-	uint32_t most = petal_ring_length_max(&put->sender.ring);
+	uint32_t most;
 
+	if (put->sender.attached)
+		put->length_max = petal_ring_length_max(&put->sender.ring);
+	most = put->length_max;
 	/* The ring may have grown since the room for a seal was made. */
 	if (put->secrets.room != NULL && most > put->secrets.room_bytes)
 		most = put->secrets.room_bytes;
@@ -158,7 +261,7 @@ static void say_too_long(const struct put *put, uint32_t most)
 		most);
 }
 
-static int put_one(struct put *put, const char *bytes, size_t length)
+static int try_one(struct put *put, const char *bytes, size_t length)
 {
 	struct cli_call *call = &put->call;
 	const struct petal_pipeline_queue *queue =
@@ -172,7 +275,7 @@ static int put_one(struct put *put, const char *bytes, size_t length)
 				      ? call->expire_ms * PETAL_MS(1)
 				      : queue->expires_ns,
 		.key = call->key,
-		.id = next_id(call),
+		.id = call->id,
 	};
 	struct petal_trace own;
 	uint32_t most = longest(put);
@@ -189,9 +292,24 @@ static int put_one(struct put *put, const char *bytes, size_t length)
 		trace_one(call, &output, &own);
 	/* The input may have been silent for long. */
 	put->moved_ns = petal_clock_now_ns();
+	if (call->until != NULL &&
+	    put->sender.sent - put->sender.acknowledged == PETAL_SENDER_WINDOW)
+		cli_teller_waits(&put->teller, CLI_TELLER_OTHERS);
 	do
 		err = petal_sender_put(&put->sender, &output);
 	while (is_worth_waiting(put, err));
+	return err;
+}
+
+static int put_one(struct put *put, const char *bytes, size_t length)
+{
+	int err;
+
+	do
+		err = try_one(put, bytes, length);
+	while (err == -EIDRM && opens_again(put));
+	/* Messages of one input are told apart by their place in it. */
+	put->call.id += put->call.id != 0;
 	return err;
 }
 
@@ -201,13 +319,22 @@ static int put_lines(struct put *put, struct cli_input *input)
 	size_t length;
 	int err;
 
-	while ((err = cli_input_line(input, &line, &length)) == 1) {
-		err = length > 0 ? put_one(put, line, length) : 0;
+	while ((err = cli_input_line(input, &line, &length)) > 0) {
+		if (err == CLI_INPUT_QUIET) {
+			err = look_after(put);
+			input->quiet_ms = err == 0 ? -1 : QUIET_MS;
+		} else {
+			err = length > 0 ? put_one(put, line, length) : 0;
+			put->line += err == 0;
+			input->quiet_ms = QUIET_MS;
+		}
 		if (err < 0)
 			return err;
-		put->line++;
+		/* After a resize, a line that was cut must not pass as a whole one. */
+		input->most = longest(put);
 	}
 	put->is_unread = err < 0;
+	put->has_grown = input->has_grown;
 	return err;
 }
 
@@ -228,6 +355,7 @@ static int put_all(struct put *put)
 
 	cli_input_open(STDIN_FILENO, longest(put), &input);
 	input.stop_fd = put->teller.stop_fd;
+	input.raw = put->call.raw;
 	err = put->call.whole ? put_whole(put, &input) : put_lines(put, &input);
 	cli_input_close(&input);
 	return err;
@@ -308,8 +436,17 @@ static void say_sum(const struct put *put, struct drops before,
 	fputc('\n', stderr);
 }
 
-static void say_failure(const struct put *put, int err, bool is_late)
+static void say_failure(const struct put *put, int err, bool is_cut,
+			bool is_late)
 {
+	const char *reason =
+		(err == -EAGAIN || err == -ETIMEDOUT) && put->cause[0] != '\0'
+			? put->cause
+		: err == -EIDRM  ? "the ring was deleted"
+		: err != -EAGAIN ? petal_strerror(err)
+		: put->jam.ready > 0
+			? "the ring is full, and nobody takes messages"
+			: "the ring has no room";
 	char rest[64] = "the message was not put";
 
 	if (!put->call.whole)
@@ -317,21 +454,26 @@ static void say_failure(const struct put *put, int err, bool is_late)
 			 "the rest, from line %" PRIu64 " on, was not put",
 			 put->line);
 	if (is_late)
-		cli_call_complain(&put->call,
-				  "some messages may be missing from the queue",
-				  err);
+		fprintf(stderr,
+			"petal put: some messages may be missing from the "
+			"queue: %s; the last %" PRIu64
+			" are not confirmed%s%s\n",
+			reason, put->sender.sent - put->sender.acknowledged,
+			is_cut ? ", and " : "", is_cut ? rest : "");
 	else if (err == -ECANCELED || cli_teller_signal(&put->teller) != 0)
 		fprintf(stderr, "petal put: interrupted: %s\n", rest);
-	else if (err == -EAGAIN)
-		fprintf(stderr,
-			"petal put: the ring is full, and nobody takes "
-			"messages: %s\n",
-			rest);
-	else
-		cli_call_complain(&put->call,
-				  put->is_unread ? "cannot read standard input"
-						 : rest,
+	else if (err == -EILSEQ)
+		fputs("petal put: the input is in UTF-16, expected UTF-8: convert "
+		      "it by iconv -f UTF-16 -t UTF-8, or use --raw or --whole "
+		      "for binary data\n",
+		      stderr);
+	else if (put->is_unread)
+		cli_call_complain(&put->call, "cannot read standard input",
 				  err);
+	else if (err == -EAGAIN)
+		fprintf(stderr, "petal put: %s: %s\n", reason, rest);
+	else
+		fprintf(stderr, "petal put: %s: %s\n", rest, reason);
 }
 
 /* What is under way counts, too, also when no more went in. */
@@ -340,93 +482,39 @@ static int send(struct put *put)
 	struct drops before = read_drops(put);
 	int err = put_all(put), late = flush(put);
 	int signal = cli_teller_signal(&put->teller);
+	bool is_cut = err < 0;
 
-	err = err == 0 ? late : err;
+	err = is_cut ? err : late;
 	cli_teller_close(&put->teller);
 	if (put->sender.acknowledged > 0 || !put->is_unread || signal != 0)
 		say_sum(put, before, read_drops(put));
+	if (put->has_grown)
+		fprintf(stderr,
+			"petal put: the input file has grown meanwhile: the new "
+			"lines, from line %" PRIu64 " on, were not put\n",
+			put->line);
 	if (err < 0)
-		say_failure(put, err, late < 0);
+		say_failure(put, err, is_cut, late < 0);
 	return signal != 0 ? 128 + signal : err < 0 ? 1 : 0;
-}
-
-static bool takes_ids(const struct cli_call *call,
-		      const struct petal_ring *ring)
-{
-	const struct petal_queue_geometry *queue =
-		&ring->log.geometry.queues[call->queue - 1];
-
-	if (call->id == 0 || queue->known_ids > 0)
-		return true;
-	fprintf(stderr,
-		"petal put: queue '%s' cannot use --id, because its ring was "
-		"created without 'known_ids' in [queue %s]\n",
-		queue->name, queue->name);
-	return false;
-}
-
-static enum petal_fate until_of(const struct cli_call *call)
-{
-	if (call->until == NULL)
-		return PETAL_FATE_WAITS;
-	return strcmp(call->until, "taken") == 0 ? PETAL_FATE_TAKEN
-						 : PETAL_FATE_DONE;
-}
-
-static int open_sender(struct put *put)
-{
-	const struct petal_sender_options options = {
-		.dirs = put->dirs,
-		.dir_count = put->call.plan.dir_count,
-		.ring = put->call.plan.ring,
-		.level = put->call.level,
-		.until = until_of(&put->call),
-		.patience_ns = CLI_CALL_PATIENCE_NS,
-	};
-	int err;
-
-	cli_plan_dirs(&put->call.plan, put->dirs);
-	err = petal_sender_open(&put->sender, &options);
-	put->sender.options.patience_ns = SLICE_NS;
-	return err;
 }
 
 static int run(struct put *put)
 {
 	static char what[16];
-	struct petal_node node;
-	struct petal_ring ring;
-	int code = cli_call_find(&put->call, &node, &ring), err;
+	int code = open_queue(put), err;
 
-	if (code != 0)
-		return code;
-	code = takes_ids(&put->call, &ring) ? 0 : 1;
-	err = cli_secrets_open(&put->call.plan, &ring, put->call.queue, NULL,
-			       &put->secrets);
-	if (err == 0)
-		err = cli_secrets_identify(&put->secrets, put->call.sign);
-	if (err < 0)
-		code = cli_call_complain(
-			&put->call, "cannot read the key of the queue", err);
-	petal_ring_close(&ring);
-	petal_node_detach(&node);
-	if (code != 0)
-		return code;
-	err = open_sender(put);
-	if (err < 0) {
-		petal_sender_close(&put->sender);
-		return cli_call_complain(&put->call, "cannot open the ring",
-					 err);
-	}
 	snprintf(what, sizeof(what), "%s%s",
 		 put->call.until == NULL ? "at " : "",
 		 put->call.until == NULL ? petal_level_name(put->call.level)
 					 : put->call.until);
 	put->line = 1;
-	err = cli_teller_open(&put->teller, what,
-			      put->call.plan.pipeline.queues);
-	code = err < 0 ? cli_call_complain(&put->call, "cannot start", err)
-		       : send(put);
+	if (code == 0) {
+		err = cli_teller_open(&put->teller, what, &put->call.plan,
+				      put->sender.options.level);
+		code = err < 0 ? cli_call_complain(&put->call, "cannot start",
+						   err)
+			       : send(put);
+	}
 	petal_sender_close(&put->sender);
 	return code;
 }
@@ -468,6 +556,7 @@ int cli_put(int argc, char **argv)
 {
 	static const struct option options[] = {
 		{ "whole", no_argument, NULL, 'w' },
+		{ "raw", no_argument, NULL, 'R' },
 		{ "delay", required_argument, NULL, 'd' },
 		{ "expire", required_argument, NULL, 'e' },
 		{ "key", required_argument, NULL, 'k' },
@@ -479,12 +568,13 @@ int cli_put(int argc, char **argv)
 		{ 0 },
 	};
 	static const char usage[] =
-		"Usage: petal put [--whole] [--delay MS] [--expire MS] [--key KEY]\n"
+		"Usage: petal put [--whole | --raw] [--delay MS] [--expire MS] [--key KEY]\n"
 		"                 [--id ID | --until taken|done] [--sign KEYFILE] [--trace]\n"
 		"                 FILE QUEUE\n\n"
 		"Puts each line of standard input that is not empty into a queue, "
 		"as one message.\n\n"
-		"  --whole      put the whole input as one message\n"
+		"  --whole      put the whole input as one message, and change no byte\n"
+		"  --raw        keep the carriage return of a CRLF, and a byte-order mark\n"
 		"  --delay MS   hand out the messages only after MS milliseconds\n"
 		"  --expire MS  drop each message that no worker has taken within MS milliseconds\n"
 		"  --key KEY    give all messages this key: workers handle messages with the same\n"

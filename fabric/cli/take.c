@@ -22,7 +22,8 @@
 #define ROOM_NS PETAL_S(2) /* a longer wait is told */
 #define SOON_NS PETAL_S(1)
 #define LOOK_NS PETAL_MS(10)
-#define KEEP_NS PETAL_S(60) /* in such a wait */
+#define LETTERS_NS PETAL_MS(100) /* between two looks for dead letters */
+#define KEEP_NS PETAL_S(60)      /* in such a wait */
 
 /* The key of the queue. For the dead, all keys that we may read. */
 static struct cli_secrets secrets;
@@ -340,25 +341,53 @@ static bool has_more(const struct cli_call *call, struct petal_ring *ring)
 		(depths.given >> call->queue & 1) == 0);
 }
 
+static void say_waits(const struct cli_call *call)
+{
+	fprintf(stderr, "petal take: waits for messages of queue '%s'\n",
+		call->queue_name);
+}
+
+/*
+ * Waits until there are enough dead letters to show. It takes none meanwhile, because --back and
+ * --remove could not get those.
+ */
+static int await_letters(const struct cli_call *call, struct petal_ring *ring)
+{
+	const struct timespec pause = petal_clock_timespec(LETTERS_NS);
+	uint64_t wanted = call->count == UINT64_MAX ? 1 : call->count;
+	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX] = { 0 };
+	struct petal_ring_depths depths;
+
+	for (uint64_t looks = 0;; looks++) {
+		if (petal_ring_look(ring) < 0 ||
+		    petal_ring_depths(ring, &depths, counts) < 0)
+			return -PETAL_EUNKNOWN;
+		if (counts[call->queue - 1].ready >= wanted)
+			return 0;
+		if (looks == ROOM_NS / LETTERS_NS)
+			say_waits(call);
+		nanosleep(&pause, NULL);
+	}
+}
+
 /* What was only looked at goes back when the ring is closed. */
 static int take_all(struct cli_call *call, struct petal_ring *ring)
 {
 	struct petal_message messages[PETAL_BATCH_MAX];
 	uint64_t wait_ns = call->follow && !call->look ? PETAL_CLOCK_NEVER : 0;
-	uint64_t soon_ns = petal_clock_now_ns() + SOON_NS;
+	uint64_t soon_ns;
 	bool is_silent = wait_ns != 0; /* nothing has come yet */
 	unsigned count;
-	int err = 0;
+	int err = call->follow && call->look ? await_letters(call, ring) : 0;
 
+	soon_ns = petal_clock_now_ns() + SOON_NS;
 	while (err >= 0 && err != 1 && call->count > 0) {
 		err = take_some(call, ring,
 				is_silent ? petal_clock_now_ns() + ROOM_NS
 					  : wait_ns,
 				messages, &count);
 		if (err == 1 && is_silent) {
-			fprintf(stderr,
-				"petal take: waits for messages of queue '%s'\n",
-				call->queue_name);
+			say_waits(call);
 			err = take_some(call, ring, wait_ns, messages, &count);
 		}
 		is_silent = false;

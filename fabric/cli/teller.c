@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/eventfd.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
@@ -13,6 +14,8 @@
 #include "shm/clock.h"
 
 #define LOOK_MS 500
+#define TEXT_BYTES (CLI_WHY_BYTES + 2)
+#define ASK_NS PETAL_S(2)   /* between two questions to the nodes */
 #define WAIT_NS PETAL_S(2)  /* a longer one is told */
 #define GRACE_NS PETAL_S(2) /* to end in order */
 
@@ -48,41 +51,99 @@ static void show(const struct cli_teller *teller, uint64_t *shown)
 	*shown = done;
 }
 
-/* Once for each wait, and again when it is known which queue is the reason. */
-static void say_wait(const struct cli_teller *teller, uint64_t *said_ns,
-		     uint32_t *said_jam)
+/* The cause of a wait. */
+
+static void *ask(void *arg)
+{
+	const struct timespec pause = petal_clock_timespec(ASK_NS);
+	struct cli_teller *teller = arg;
+	uint64_t since_ns = get(&teller->waits_ns);
+	char cause[CLI_WHY_BYTES];
+
+	cli_why_stalls(teller->plan,
+		       petal_load(&teller->wait, PETAL_RELAXED) ==
+			       CLI_TELLER_ROOM,
+		       teller->level, cause);
+	pthread_mutex_lock(&teller->lock);
+	strcpy(teller->cause, cause);
+	teller->cause_ns = since_ns;
+	pthread_mutex_unlock(&teller->lock);
+	nanosleep(&pause, NULL);
+	pthread_mutex_lock(&teller->lock);
+	teller->asks = false;
+	pthread_mutex_unlock(&teller->lock);
+	return NULL;
+}
+
+static void begin_to_ask(struct cli_teller *teller)
+{
+	pthread_t thread;
+
+	pthread_mutex_lock(&teller->lock);
+	if (!teller->asks && pthread_create(&thread, NULL, ask, teller) == 0) {
+		teller->asks = true;
+		pthread_detach(thread);
+	}
+	pthread_mutex_unlock(&teller->lock);
+}
+
+void cli_teller_cause(struct cli_teller *teller, char ret_cause[CLI_WHY_BYTES])
+{
+	pthread_mutex_lock(&teller->lock);
+	strcpy(ret_cause,
+	       teller->cause_ns == get(&teller->waits_ns) ? teller->cause : "");
+	pthread_mutex_unlock(&teller->lock);
+}
+
+/* Writes the rest of a sentence that begins with "waits". */
+static void describe(struct cli_teller *teller, uint32_t wait, char *text)
 {
 	static const char *const whats[] = {
 		[CLI_TELLER_ROOM] = ": the ring is full, and has room again "
 				    "when messages are done",
-		[CLI_TELLER_ANSWER] = ": the ring does not answer; petal rings "
-				      "FILE says why",
+		[CLI_TELLER_ANSWER] = ": the ring does not answer",
 		[CLI_TELLER_OTHERS] = " until workers have taken the last "
 				      "messages, or are done with them",
 	};
+	uint32_t jam = petal_load(&teller->jam_queue, PETAL_RELAXED);
+	const struct petal_pipeline *pipeline = &teller->plan->pipeline;
+	char cause[CLI_WHY_BYTES];
+
+	cli_teller_cause(teller, cause);
+	if (cause[0] != '\0')
+		snprintf(text, TEXT_BYTES, ": %s", cause);
+	else if (wait == CLI_TELLER_ROOM && jam != 0)
+		snprintf(text, TEXT_BYTES,
+			 ": the ring is full for this queue, because nobody "
+			 "takes the messages of queue '%s'",
+			 jam > pipeline->queue_count
+				 ? PETAL_PIPELINE_DEAD
+				 : pipeline->queues[jam - 1].name);
+	else
+		snprintf(text, TEXT_BYTES, "%s", whats[wait]);
+}
+
+/* Once for each wait, and again when its cause changes. */
+static void say_wait(struct cli_teller *teller, uint64_t *said_ns, char *said)
+{
 	uint32_t wait = petal_load(&teller->wait, PETAL_RELAXED);
 	uint64_t since_ns = get(&teller->waits_ns);
-	uint32_t jam = wait == CLI_TELLER_ROOM
-			       ? petal_load(&teller->jam_queue, PETAL_RELAXED)
-			       : 0;
+	uint64_t now_ns = petal_clock_now_ns();
+	char text[TEXT_BYTES];
 
 	if (wait == CLI_TELLER_NOTHING || since_ns == 0 ||
-	    (since_ns == *said_ns && (jam == 0 || jam == *said_jam)) ||
-	    petal_clock_now_ns() < since_ns + WAIT_NS)
+	    now_ns < since_ns + WAIT_NS / 2)
 		return;
-	if (isatty(STDERR_FILENO))
-		fputs("\r\033[K", stderr);
-	if (jam == 0)
-		fprintf(stderr, "petal put: waits%s\n", whats[wait]);
-	else
-		fprintf(stderr,
-			"petal put: waits: the ring is full for this queue, "
-			"because nobody takes the messages of queue '%s'\n",
-			teller->queues[jam - 1].name[0] == '\0'
-				? "dead"
-				: teller->queues[jam - 1].name);
+	if (wait != CLI_TELLER_OTHERS)
+		begin_to_ask(teller);
+	describe(teller, wait, text);
+	if (now_ns < since_ns + WAIT_NS ||
+	    (since_ns == *said_ns && strcmp(text, said) == 0))
+		return;
+	fprintf(stderr, "%spetal put: waits%s\n",
+		isatty(STDERR_FILENO) ? "\r\033[K" : "", text);
 	*said_ns = since_ns;
-	*said_jam = jam;
+	strcpy(said, text);
 }
 
 static void *run(void *arg)
@@ -93,7 +154,7 @@ static void *run(void *arg)
 		{ .fd = teller->end_fd, .events = POLLIN },
 	};
 	struct signalfd_siginfo info;
-	uint32_t said_jam = 0;
+	char said[TEXT_BYTES] = "";
 	uint64_t shown = 0, said_ns = 0, end_ns = PETAL_CLOCK_NEVER;
 
 	while (poll(wait, 2, LOOK_MS) >= 0 || errno == EINTR) {
@@ -113,7 +174,7 @@ static void *run(void *arg)
 		if (petal_clock_now_ns() >= end_ns)
 			end_now(teller, (int)signal);
 		show(teller, &shown);
-		say_wait(teller, &said_ns, &said_jam);
+		say_wait(teller, &said_ns, said);
 	}
 	if (shown > 0)
 		fputs("\r\033[K", stderr);
@@ -132,14 +193,16 @@ static void close_all(struct cli_teller *teller)
 }
 
 int cli_teller_open(struct cli_teller *ret_teller, const char *what,
-		    const struct petal_pipeline_queue *queues)
+		    const struct cli_plan *plan, enum petal_level level)
 {
 	struct cli_teller *teller = ret_teller;
 	int err;
 
 	*teller = (struct cli_teller){
 		.what = what,
-		.queues = queues,
+		.plan = plan,
+		.level = level,
+		.lock = PTHREAD_MUTEX_INITIALIZER,
 		.stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK),
 		.end_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK),
 		.signal_fd = petal_signals_open(),

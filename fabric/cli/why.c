@@ -160,6 +160,106 @@ void cli_why(const struct cli_plan *plan, const char *refusal,
 	json_decref(status);
 }
 
+/* The ring, with what its primary knows about the members; or NULL. */
+static json_t *ask_ring(struct petal_node *node, const char *name)
+{
+	json_t *request =
+		json_pack("{s:s, s:b}", "op", "rings", "ask_primaries", 1);
+	json_t *answer = NULL, *ring, *found = NULL;
+	size_t i;
+
+	petal_node_request(node, request, NULL, 0, &answer);
+	json_array_foreach (json_object_get(answer, "rings"), i, ring) {
+		if (found == NULL && strcmp(text_of(ring, "name"), name) == 0)
+			found = json_incref(ring);
+	}
+	json_decref(request);
+	json_decref(answer);
+	return found;
+}
+
+static void explain_journal(const json_t *ring, const json_t *status,
+			    char *text)
+{
+	int node = (int)json_integer_value(
+		json_array_get(json_object_get(ring, "full_journals"), 0));
+
+	if (node != 0)
+		snprintf(text, CLI_WHY_BYTES,
+			 "the journal of node %d '%s' is full, and has room "
+			 "again when takers have finished messages",
+			 node, text_of(find_node(status, node), "name"));
+}
+
+/* Why a member does not help to reach a level, or NULL. */
+static const char *fault_of(const json_t *member, const json_t *node,
+			    enum petal_level level)
+{
+	if (!is_up(node))
+		return "does not answer";
+	if (level >= PETAL_LEVEL_DISK2 &&
+	    strcmp(text_of(member, "disk"), "failed") == 0)
+		return "has a disk that fails or hangs";
+	if (strcmp(text_of(member, "at_primary"), "catching up") == 0 ||
+	    strcmp(text_of(member, "state"), "catching up") == 0)
+		return "is catching up";
+	return NULL;
+}
+
+static void explain_members(const json_t *ring, const json_t *status,
+			    enum petal_level level, char *text)
+{
+	const json_t *member;
+	size_t i;
+
+	json_array_foreach (json_object_get(ring, "members"), i, member) {
+		int number = number_of(member, "node");
+		const json_t *node = find_node(status, number);
+		const char *fault = fault_of(member, node, level);
+		size_t at = strlen(text);
+
+		if (fault == NULL)
+			continue;
+		if (at == 0)
+			at = (size_t)snprintf(text, CLI_WHY_BYTES,
+					      "the messages do not reach %s:",
+					      petal_level_name(level));
+		snprintf(text + at, CLI_WHY_BYTES - at, "%s node %d '%s' %s",
+			 text[at - 1] == ':' ? "" : ", and", number,
+			 text_of(node, "name"), fault);
+	}
+	if (text[0] == '\0')
+		snprintf(text, CLI_WHY_BYTES,
+			 "the messages have not reached %s yet, and no node "
+			 "reports a fault",
+			 petal_level_name(level));
+}
+
+void cli_why_stalls(const struct cli_plan *plan, bool wants_room,
+		    enum petal_level level, char ret_text[CLI_WHY_BYTES])
+{
+	json_t *status = NULL, *ring = NULL;
+	struct petal_node node;
+
+	ret_text[0] = '\0';
+	if (attach_any(plan, &node) == 0) {
+		ring = ask_ring(&node, plan->ring);
+		petal_node_status(&node, &status);
+		petal_node_detach(&node);
+	}
+	if (ring == NULL || status == NULL ||
+	    strcmp(text_of(ring, "state"), "open") != 0) {
+		if (!wants_room)
+			cli_why(plan, "", ret_text);
+	} else {
+		explain_journal(ring, status, ret_text);
+		if (ret_text[0] == '\0' && !wants_room)
+			explain_members(ring, status, level, ret_text);
+	}
+	json_decref(ring);
+	json_decref(status);
+}
+
 int cli_why_find(const char *name, struct cli_plan *plan, uint64_t deadline_ns,
 		 struct petal_node *ret_node, struct petal_ring *ret_ring)
 {

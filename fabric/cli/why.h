@@ -27,6 +27,14 @@
 void cli_why(const struct cli_plan *plan, const char *refusal,
 	     char ret_text[CLI_WHY_BYTES]);
 
+/**
+ * cli_why_stalls() - ask the nodes of this host why a producer cannot go on
+ * @wants_room: the ring refuses new messages. Otherwise they do not reach @level
+ * @ret_text: as of cli_why(); "" if the ring is simply full
+ */
+void cli_why_stalls(const struct cli_plan *plan, bool wants_room,
+		    enum petal_level level, char ret_text[CLI_WHY_BYTES]);
+
 /** cli_why_is_ready() - whether there are nodes, and a registry, for a new ring */
 bool cli_why_is_ready(struct petal_node *node);
 

@@ -869,6 +869,12 @@ message. The command returns when all messages have reached the level of the que
 and prints the number of messages. The queue gets each message once, even if the ring loses its
 primary while the command runs.
 
+- A line may end with LF or CRLF, and the last line needs no end. The command removes these bytes,
+  and a byte-order mark before a line. The command refuses an input in UTF-16.
+- If the input is a file that grows meanwhile, the command puts only the lines that the file had at
+  first, and says so. To follow a file, use a pipe from *tail -f*.
+- While the command waits for input, the nodes may restart. If the ring is deleted and created
+  again, the command says so, and puts the next lines into the queue of the same name.
 - If the command ends early, it prints the number of the first line that it has not put.
 - If the ring is full, the command waits until workers have finished older messages. The command
   gives up only if for 20 seconds no worker has a message, and no message waits for its next try.
@@ -878,8 +884,12 @@ primary while the command runs.
   signal, the command ends at once.
 
 *--whole*
-	Put the whole input as one message. If an error interrupts the input, the command puts
-	nothing.
+	Put the whole input as one message, and change no byte. If an error interrupts the input,
+	the command puts nothing.
+
+*--raw*
+	Keep all bytes of each line before its LF, also a carriage return or a byte-order mark, and
+	do not look for UTF-16. Empty lines are still left out.
 
 *--delay* _MS_
 	Hand out the messages only after _MS_ milliseconds. During this time, workers get other
@@ -936,7 +946,8 @@ seconds, the command ends with status 1, and the last printed messages stay in t
 	removes all messages that it has written into the pipe, even if *head* does not read them.
 
 *--follow*
-	Wait for more messages.
+	Wait for more messages. For the queue _dead_ without *--back* or *--remove*, wait until it
+	has one message, or as many as *--count* says. Then print the messages, and end.
 
 *--whole*
 	Print one message without adding a newline.

@@ -1,0 +1,111 @@
+#!/bin/bash
+# A kept program with names gives each message its own result, whatever else it prints. A surplus
+# line of a program without names is reported. petal put reads lines however they were saved.
+#
+#   tests/system/kept.sh PETAL
+
+set -euo pipefail
+
+petal=$(realpath "${1:?the petal program}")
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=tests/system/sandbox.sh
+source "$here/sandbox.sh"
+
+LIMIT_S=120 # ends a hang only
+cd "$sandbox"
+cat >named.sh <<'END'
+while read -r name job; do
+	[ "$job" != bad ] || exit 1
+	echo "warning about $job"
+	echo "$name result of $job" >&3
+	echo "$name${PETAL_MESSAGE-}" >>names
+done
+END
+cat >plain.sh <<'END'
+while read -r job; do
+	echo warning
+	until [ -e go ]; do sleep 0.05; done
+	echo "result of $job"
+done
+END
+cat >jobs.pipeline <<'END'
+[pipeline]
+queues = named, plain, results, twin, lines
+memory = 1M
+
+[queue twin]
+follows = named
+
+[worker named]
+take = named
+put = results
+kept = named
+tries = 1
+command = sh named.sh
+
+[worker plain]
+take = plain
+kept = yes
+command = sh plain.sh
+END
+
+called() {
+	(inside timeout "$LIMIT_S" "$petal" "$@") 2>said
+}
+
+must() {
+	called "$@" || fail "petal $*: $(cat said)"
+}
+
+begin_run errors jobs.pipeline >log
+printf '\357\273\2771\r\n\r\n2\r\n3' | must put --until 'done' jobs.pipeline named
+must take jobs.pipeline results >got
+seq -f 'result of %g' 3 | cmp - got || fail "the results: $(cat got)"
+grep -qx 'warning about 2' log || fail "the log: $(cat log)"
+
+# The dead letter comes while somebody waits for it.
+(inside timeout "$LIMIT_S" "$petal" take --follow jobs.pipeline dead) >got 2>dead &
+until_true "$LIMIT_S" grep -q 'waits for messages' dead || fail "no wait: $(cat dead)"
+must put jobs.pipeline named <<<bad
+wait $! && [[ $(<got) == bad ]] || fail "the dead: $(cat got dead)"
+must take --remove jobs.pipeline dead >/dev/null
+must take --names --count 3 jobs.pipeline twin | cut -f1 | cmp - names ||
+	fail "the names: $(cat names)"
+
+# Bytes that stay.
+printf '\357\273\277a\r\n' >saved
+for option in --raw --whole; do
+	must put "$option" jobs.pipeline lines <saved
+	must take jobs.pipeline lines | cmp - saved || fail "$option changes bytes"
+done
+printf '\377\376a\0\n\0' >saved
+! called put jobs.pipeline lines <saved && grep -q UTF-16 said || fail "UTF-16: $(cat said)"
+[[ -z $(must take jobs.pipeline lines) ]] || fail 'UTF-16 is put'
+
+# The late result comes while no message is in work.
+must put --until 'done' jobs.pipeline plain <<<1
+touch go
+until_true "$LIMIT_S" grep -q "worker 'plain': its program wrote a surplus line" errors ||
+	fail "no report: $(cat errors)"
+
+# A second run, on the same nodes, has only one fault: a surplus line in a first try.
+ln -s jobs.pipeline.petals n
+cat >second.pipeline <<END
+[pipeline]
+queues = lines
+ring = jobs
+nodes = $sandbox/n/a, $sandbox/n/b, $sandbox/n/c
+
+[worker twice]
+take = lines
+kept = yes
+retry_ms = 1
+command = read -r job; echo one; read -r job; printf 'warning\\ntwo\\n'; cat
+END
+must put jobs.pipeline lines < <(seq 2)
+! called run --until-done second.pipeline && grep -q 'some results may be wrong' said ||
+	fail "a run with a surplus line: $(cat said)"
+
+kill -TERM "$run_pid"
+wait "$run_pid" || fail "petal run ends with $?: $(cat errors)"
+nothing_left 'petal run'
