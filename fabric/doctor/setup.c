@@ -15,7 +15,7 @@
 #include "fabric/seal.h"
 #include "shm/error.h"
 
-#define KEY_BYTES 65 /* of the file: 64 digits and a newline */
+#define KEY_BYTES 64 /* of the shortest key file */
 #define GROUPS_MAX 256
 
 static void look_config(const struct doctor_host *host,
@@ -204,16 +204,17 @@ static bool is_of_group(const struct doctor_host *host, const struct stat *file)
 	return !is_outside(host, file->st_gid);
 }
 
-/* Says how to get a key file that is missing or damaged. */
+/* Says how to get a key file that is missing or damaged. A damaged file may still have the key. */
 static void mend_key(const struct doctor_host *host, const char *path,
 		     struct doctor_finding *finding)
 {
 	if (path == host->keys.node_key)
-		doctor_mend(finding,
-			    "rm -f %s; petal key --node %s, and put that line "
-			    "into %s on all hosts",
-			    PETAL_QUOTED(path), PETAL_QUOTED(host->file),
-			    host->keys.public_keys);
+		doctor_mend(
+			finding,
+			"mv -b %s %s.old 2>/dev/null; petal key --node %s, and put that "
+			"line into %s on all hosts",
+			PETAL_QUOTED(path), PETAL_QUOTED(path),
+			PETAL_QUOTED(host->file), host->keys.public_keys);
 	else
 		doctor_mend(finding, "scp -p OTHER_NODE:%s %s",
 			    PETAL_QUOTED(path), PETAL_QUOTED(path));
@@ -242,10 +243,10 @@ static bool judge_file(const struct doctor_host *host, const char *path,
 			   path, file->st_uid, host->uid);
 		doctor_mend(finding, "chown %u %s", host->uid,
 			    PETAL_QUOTED(path));
-	} else if (file->st_size != KEY_BYTES) {
+	} else if (file->st_size < KEY_BYTES) {
 		doctor_say(finding, DOCTOR_FAULT,
 			   "the key %s has %lld bytes, expected 64 hexadecimal "
-			   "digits and a newline",
+			   "digits",
 			   path, (long long)file->st_size);
 		mend_key(host, path, finding);
 	}
@@ -264,7 +265,14 @@ static void name_key(const struct doctor_host *host, const char *path,
 		return;
 	err = petal_seal_key_follow(whole, key);
 	free(whole);
-	if (err == -PETAL_ECORRUPT) {
+	if (err == -EILSEQ) {
+		doctor_say(finding, DOCTOR_FAULT,
+			   "the key %s is in UTF-16, expected ASCII", path);
+		doctor_mend(
+			finding,
+			"LC_ALL=C sed -i --follow-symlinks 's/[^0-9a-fA-F]//g' %s",
+			PETAL_QUOTED(path));
+	} else if (err == -PETAL_ECORRUPT) {
 		doctor_say(finding, DOCTOR_FAULT,
 			   "the key %s is not made of 64 hexadecimal digits",
 			   path);

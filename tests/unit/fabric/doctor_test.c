@@ -540,6 +540,10 @@ static const struct plant plants[] = {
 	{ "key", FAULT, "scp -p",
 	  .files = { { KEY, "zz0102030405060708090a0b0c0d0e0f"
 			    "101112131415161718191a1b1c1d1e1f\n" } } },
+	{ "key", FAULT, "sed -i",
+	  .files = { { KEY, "\xff\xfe"
+			    "000102030405060708090a0b0c0d0e0f"
+			    "101112131415161718191a1b1c1d1e1f" } } },
 	{ "key", FAULT, "chmod 600 " KEY, .change = open_key },
 	{ "key", FAULT, "scp -p", .change = link_key },
 	{ "pairs", FAULT, "scp -p OTHER_NODE:" PAIRS, .setting = WITH_PAIRS },
@@ -861,6 +865,21 @@ static void examine__files_of_another_user_are_found(void **state)
 	close_host(f);
 }
 
+static void examine__a_key_needs_no_newline(void **state)
+{
+	struct fixture *f = *state;
+
+	put_file(f, KEY,
+		 "000102030405060708090a0b0c0d0e0f"
+		 "101112131415161718191a1b1c1d1e1f");
+	set_mode(f, KEY, 0600);
+	put_files(f, of_roce);
+	open_host(f);
+	examine(f);
+	assert_int_equal(find(f, "key")->state, DOCTOR_HEALTHY);
+	close_host(f);
+}
+
 static void examine__a_key_of_root_needs_a_group_of_petald(void **state)
 {
 	const struct passwd *user = getpwnam("nobody");
@@ -946,6 +965,7 @@ int main(void)
 		TEST(examine__a_node_that_runs_raises_no_alarm),
 		TEST(examine__relative_paths_begin_at_the_configuration),
 		TEST(examine__files_of_another_user_are_found),
+		TEST(examine__a_key_needs_no_newline),
 		TEST(examine__a_key_of_root_needs_a_group_of_petald),
 		TEST(examine__an_unknown_user_raises_no_alarm),
 		TEST(examine__open_ports_of_a_firewall_are_seen),
