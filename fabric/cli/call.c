@@ -11,6 +11,7 @@
 #include "fabric/cli/cli.h"
 #include "fabric/cli/petals.h"
 #include "fabric/cli/why.h"
+#include "fabric/config/quote.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -199,7 +200,8 @@ int cli_call_read(int argc, char **argv, const struct option *options,
 	    access(argv[optind + 1], F_OK) == 0) {
 		fprintf(stderr,
 			"petal %s: the file comes first: petal %s %s %s\n",
-			call->name, call->name, argv[optind + 1], argv[optind]);
+			call->name, call->name, PETAL_QUOTED(argv[optind + 1]),
+			PETAL_QUOTED(argv[optind]));
 		return 2;
 	}
 	if (cli_plan_load(argv[optind], &call->plan, error) < 0) {

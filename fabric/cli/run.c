@@ -47,6 +47,7 @@
 #include "fabric/cli/spans.h"
 #include "fabric/cli/why.h"
 #include "fabric/config/outlet.h"
+#include "fabric/config/quote.h"
 #include "fabric/config/signals.h"
 #include "fabric/ring.h"
 #include "shm/clock.h"
@@ -353,10 +354,11 @@ static int greet(struct run *run)
 	if (made->data_bytes != run->plan.memory_bytes)
 		fprintf(stderr,
 			"petal run: the ring keeps the %" PRIu64 " KiB of "
-			"memory that it has; 'petal ring resize %s --size "
-			"%" PRIu64 "K' gives it the size in the file\n",
+			"memory that it has; petal ring resize %s --size "
+			"%" PRIu64 "K --dir %s gives it the size in the file\n",
 			made->data_bytes >> 10, run->plan.ring,
-			run->plan.memory_bytes >> 10);
+			run->plan.memory_bytes >> 10,
+			PETAL_QUOTED(run->plan.dirs[0]));
 	return 0;
 }
 
@@ -871,8 +873,8 @@ static void say_refused(const struct run *run)
 	refused = petal_load(&seen->refused, PETAL_RELAXED);
 	if (refused > 0)
 		fail("sealed messages were refused %" PRIu64
-		     " times: petal take '%s' dead shows why",
-		     refused, run->plan.path);
+		     " times: petal take %s dead shows why",
+		     refused, PETAL_QUOTED(run->plan.path));
 }
 
 static int work(struct run *run)
@@ -893,8 +895,8 @@ static int work(struct run *run)
 	say_refused(run);
 	if (run->until_done && waiting(dead) > 0)
 		err = fail("%" PRIu64 " messages were given up: petal take "
-			   "'%s' dead shows why",
-			   waiting(dead), run->plan.path);
+			   "%s dead shows why",
+			   waiting(dead), PETAL_QUOTED(run->plan.path));
 	if (run->until_done && run->has_doubts)
 		err = fail("some results may be wrong, because a kept program "
 			   "wrote a surplus line");

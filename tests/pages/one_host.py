@@ -67,6 +67,24 @@ def workers(shell, page):
     shell.do("rm -r orders.pipeline.petals")
 
 
+def kept(shell, page):
+    pipeline = page.block("[worker shout]")
+    shell.write("shout.py", page.block("answers = open(3"))
+    shell.write("shout.js", page.block("createInterface"))
+    commands = [re.search("command = (.*)", pipeline)[1], "python3 shout.py"]
+    if shutil.which("node"):
+        commands.append("node shout.js")
+    else:
+        page.leave("Node.js is not installed", "createInterface")
+    for command in commands:
+        shell.write("shout.pipeline", pipeline.replace(commands[0], command))
+        job = shell.pipeline("petal run shout.pipeline")
+        shell.do("printf 'hello\\ngood day\\n' | petal put --until done shout.pipeline words\n"
+                 "petal take shout.pipeline shouts", "\nhello!\ngood day!\n")
+        job.interrupt()
+    shell.do("rm -r shout.pipeline.petals")
+
+
 def sealed(shell, page):
     plain = page.block("command = ./price.py")
     shell.do(page.block("petal key orders.key"))
@@ -96,7 +114,7 @@ def without_workers(shell, page):
 
 
 def pipelines(shell, pipelines):
-    for part in (first_pipeline, workers, sealed, without_workers):
+    for part in (first_pipeline, workers, kept, sealed, without_workers):
         part(shell, pipelines)
 
 
