@@ -38,7 +38,8 @@ start_again() {
 	done
 	await 1 'r["state"] == "open" and r["served"]'
 	ring_is 1 'r["role"] == "primary"' ||
-		until_true "$READY_S" called ring move "$ring" --primary 1 --dir "$sandbox/1" >/dev/null ||
+		until_true "$READY_S" called ring move "$ring" --primary 1 \
+			--dir "$sandbox/1" >/dev/null ||
 		complain 'cannot move the primary'
 }
 

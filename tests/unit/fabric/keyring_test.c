@@ -284,7 +284,7 @@ static void roster__with_a_mistake_is_refused_and_changes_nothing(void **state)
 
 static void roster__is_the_same_however_it_was_saved(void **state)
 {
-	/* What comes before the first key, between the keys, and behind them. */
+	/* The text before the first key, between the keys, and behind them. */
 	static const char *const forms[][3] = {
 		{ "\xef\xbb\xbf"
 		  "1 ",
