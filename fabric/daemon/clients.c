@@ -26,7 +26,10 @@
 #include "fabric/daemon/watch.h"
 #include "fabric/node.h"
 #include "fabric/ring/control.h"
+#include "shm/clock.h"
 #include "shm/error.h"
+
+#define MUTE_NS PETAL_S(2) /* a program has said hello by then */
 
 /* Answers. */
 
@@ -168,6 +171,7 @@ static bool only_watches(const json_t *request)
 bool daemon_clients_admit(struct daemon *d, struct daemon_client *client,
 			  const json_t *request)
 {
+	client->mute_ns = 0;
 	if (client < &d->clients[DAEMON_PROGRAMS_MAX] || only_watches(request))
 		return true;
 	refuse_surplus(d, client);
@@ -203,20 +207,30 @@ static void accept_spare(struct daemon *d)
 	d->spare_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
 }
 
-/* The index of a free place. If there is none, the oldest watcher has to go. */
+/*
+ * The index of a free place. If programs have none, a connection that has never
+ * spoken has to go. If watchers have none either, their oldest one has to go.
+ */
 static unsigned make_place(struct daemon *d)
 {
-	unsigned oldest = DAEMON_PROGRAMS_MAX;
+	unsigned chosen = DAEMON_PROGRAMS_MAX;
 
 	for (unsigned i = 0; i < DAEMON_CLIENTS_MAX; i++) {
-		if (!d->clients[i].used)
+		const struct daemon_client *client = &d->clients[i];
+
+		if (i == DAEMON_PROGRAMS_MAX && chosen < i)
+			break;
+		if (!client->used)
 			return i;
-		if (i > oldest &&
-		    d->clients[i].generation < d->clients[oldest].generation)
-			oldest = i;
+		if (i < DAEMON_PROGRAMS_MAX
+			    ? client->mute_ns != 0 &&
+				      d->now_ns > client->mute_ns + MUTE_NS
+			    : client->generation <
+				      d->clients[chosen].generation)
+			chosen = i;
 	}
-	refuse_surplus(d, &d->clients[oldest]);
-	return oldest;
+	refuse_surplus(d, &d->clients[chosen]);
+	return chosen;
 }
 
 /*
@@ -261,6 +275,7 @@ void daemon_clients_accept(struct daemon *d)
 	*client = (struct daemon_client){
 		.used = true,
 		.fd = fd,
+		.mute_ns = d->now_ns,
 		.generation = ++d->next_generation,
 		.peer = peer,
 	};

@@ -427,6 +427,7 @@ struct daemon_client {
 	bool gone; /* its socket has ended, but its process may live */
 	int fd;
 	uint32_t generation;
+	uint64_t mute_ns;      /* when it connected; 0: it has sent a request */
 	json_int_t request_id; /* the answer repeats it; 0: none */
 	json_t *held;          /* a request that waits: see requests.h */
 	uint64_t held_ns;      /* since when it waits */

@@ -259,7 +259,8 @@ their queues.
 
 	While programs have all 192 connections, eight more are open to programs that add
 	_watches_: true. They may only send *status*, *rings*, *status-of*, *ring-of* and *times*. A
-	ninth connection ends the oldest of them.
+	ninth connection ends the oldest of them. But first, a connection that has sent nothing in
+	its first two seconds loses its place to the new one.
 
 ## status
 

@@ -27,17 +27,17 @@ expect() {
 	until_true "$READY_S" says "$@" || complain "never $*: $(cat "$sandbox/said")"
 }
 
-# hold CONNECTIONS [RING]: a process that keeps so many connections to node 1, as $holder.
+# hold CONNECTIONS [REQUEST]: a process that keeps so many connections to node 1, as $holder.
 hold() {
 	(inside python3 - "$sandbox/1/petald.sock" "$@" <<-'END'
-		import json, signal, socket, sys
+		import signal, socket, sys
 		held = [socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
 		        for _ in range(int(sys.argv[2]))]
 		for one in held:
 		    one.connect(sys.argv[1])
-		    for ring in sys.argv[3:]:
-		        one.send(json.dumps({"op": "ring-open", "name": ring}).encode())
-		        assert json.loads(one.recv(65536))["ok"]
+		    for request in sys.argv[3:]:
+		        one.send(request.encode())
+		        one.recv(65536)
 		signal.pause()
 	END
 	) &
@@ -77,20 +77,25 @@ for bytes in "${sizes[@]}"; do
 	wait "$producer"
 done
 
-hold 95 "$ring"
+hold 95 '{"op": "ring-open", "name": "jobs"}'
 expect 1 '^FAULT +ring jobs refuses further programs, because 95 ' 3 status
 ! (inside "$petal" rings "$plan") >"$sandbox/said" 2>&1 &&
 	grep -q 'refuses further programs' "$sandbox/said" || complain "$(cat "$sandbox/said")"
 let_go
 
 # Idle connections take all places, also those for watchers.
-hold 220
+hold 220 '{"op": "hello", "version": 2, "watches": true}'
 for node in 1 2; do
 	expect 1 "^FAULT +node n1 refuses further programs.* process $holder has 192 " \
 		"$node" status
 done
 expect 0 '^node n1 is ready$' 1 ready
 expect 1 "as many processes as it can.* process $holder has 192 " 1 ring create more
+let_go
+# Connections that never speak make room.
+hold 192
+expect 1 "process $holder has 192 " 2 status
+expect 0 '^ring = more$' 1 ring create more --size 1M
 let_go
 expect 0 '^others ' 2 status
 
