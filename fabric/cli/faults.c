@@ -162,8 +162,8 @@ static void judge_ring(struct verdict *v, const json_t *ring)
 	if (is_closed(ring))
 		say(v, CLI_FAULTS_STOP | CLI_FAULTS_COPIES,
 		    "ring %s is closed, because it has no primary: "
-		    "'petal recover %s' says why",
-		    name, name);
+		    "'petal recover%s %s' says why",
+		    name, cli_ask_text(v->answer, "dir_option"), name);
 	else if (is_false(led, "hands_out"))
 		say(v, CLI_FAULTS_STOP,
 		    "ring %s hands out no messages, because no other member "

@@ -196,6 +196,7 @@ static int attach_pipeline(const char *path, struct cli_survey *survey,
 		strcpy(ret_far->name, plan.ring);
 		petal_ring_close(&ring);
 		survey->node = node;
+		survey->dir = plan.dirs[0];
 	} else if (plan.own[0] != '\0' && !cli_petals_await(plan.own, 0)) {
 		fprintf(stderr,
 			"petal: '%s' is not running: start it with 'petal "
@@ -348,6 +349,7 @@ static void print_json(const struct look *look, json_t *answer)
 	json_t *ring;
 	size_t i;
 
+	json_object_del(answer, "dir_option");
 	if (!look->cluster) {
 		json_object_del(answer, "others");
 		json_array_foreach (json_object_get(answer, "rings"), i, ring)
@@ -502,8 +504,10 @@ static void print_others(const json_t *others)
 }
 
 /* A registry that works needs no line. */
-static void print_registry(const json_t *registry, const json_t *nodes)
+static void print_registry(const json_t *answer)
 {
+	const json_t *registry = json_object_get(answer, "registry");
+	const json_t *nodes = json_object_get(answer, "nodes");
 	const json_t *awaited = json_object_get(registry, "awaited");
 	json_t *node;
 	size_t i;
@@ -517,7 +521,8 @@ static void print_registry(const json_t *registry, const json_t *nodes)
 		json_array_foreach (awaited, i, node)
 			printf("%s node %" PRId64, i == 0 ? "" : " and",
 			       (int64_t)json_integer_value(node));
-		puts(": see petal recover --registry");
+		printf(": see petal recover --registry%s\n",
+		       cli_ask_text(answer, "dir_option"));
 	} else if (has_no_vote(registry)) {
 		puts("registry this node has NO VOTE yet: do not stop another "
 		     "node until it has one");
@@ -745,20 +750,20 @@ static void print_loss(const json_t *ring)
 	       number(json_object_get(ring, "loss"), "epoch"), words);
 }
 
-static void print_closed(const json_t *ring)
+static void print_closed(const json_t *ring, const char *dir_option)
 {
 	bool is_closed = strcmp(text(ring, "state"), "recovering") == 0 ||
 			 json_is_false(json_object_get(ring, "served"));
 
 	if (is_closed && number(ring, "awaits") == 0)
 		printf("  CLOSED until another primary takes over: 'petal "
-		       "recover %s' says what it waits for\n",
-		       text(ring, "name"));
+		       "recover%s %s' says what it waits for\n",
+		       dir_option, text(ring, "name"));
 	if (number(ring, "awaits") > 0)
 		printf("  CLOSED until node %" PRId64 " is back, because it "
 		       "may have records that no other node has: see 'petal "
-		       "recover %s'\n",
-		       number(ring, "awaits"), text(ring, "name"));
+		       "recover%s %s'\n",
+		       number(ring, "awaits"), dir_option, text(ring, "name"));
 }
 
 /* Of most rings there is nothing to say. */
@@ -798,7 +803,7 @@ static void print_room(const json_t *led)
 		       number(programs, "open"), number(programs, "limit"));
 }
 
-static void print_ring(const json_t *ring)
+static void print_ring(const json_t *ring, const char *dir_option)
 {
 	const json_t *led = cli_survey_led(ring);
 
@@ -809,7 +814,7 @@ static void print_ring(const json_t *ring)
 	       number(ring, "data_bytes") >> 10,
 	       role_words(text(ring, "role")));
 	print_members(ring);
-	print_closed(ring);
+	print_closed(ring, dir_option);
 	if (json_object_get(ring, "damaged_lsn") != NULL)
 		printf("  HALTED: record lsn %" PRId64 " is damaged in this "
 		       "node's memory, and the other members are asked for it\n",
@@ -846,7 +851,7 @@ static void print_rings(const json_t *answer)
 	size_t i;
 
 	json_array_foreach (rings, i, ring)
-		print_ring(ring);
+		print_ring(ring, cli_ask_text(answer, "dir_option"));
 	if (is_unheard(answer))
 		puts("\nno rings are KNOWN here yet: this node waits for the "
 		     "registry's list of rings");
@@ -913,8 +918,7 @@ int cli_status(int argc, char **argv)
 		if (has_stale_address(answer))
 			printf("address  WRONG: %s\n",
 			       text(answer, "stale_address"));
-		print_registry(json_object_get(answer, "registry"),
-			       json_object_get(answer, "nodes"));
+		print_registry(answer);
 		print_clients(json_object_get(answer, "clients"));
 		print_way(answer);
 		print_rings(answer);
@@ -959,8 +963,8 @@ int cli_rings(int argc, char **argv)
 	} else if (look.json) {
 		print_json(&look, rings);
 	} else {
-		print_rings(rings);
-		print_verdict(rings);
+		print_rings(answer);
+		print_verdict(answer);
 	}
 	json_decref(rings);
 	json_decref(answer);

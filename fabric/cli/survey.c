@@ -8,7 +8,9 @@
 #include <sys/socket.h>
 
 #include "fabric/cli/ask.h"
+#include "fabric/cli/cli.h"
 #include "fabric/config/local.h"
+#include "fabric/config/quote.h"
 #include "fabric/ring/control.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -222,6 +224,10 @@ int cli_survey_ask(struct cli_survey *survey, enum cli_survey_reach reach,
 					"ask_primaries",
 					reach != CLI_SURVEY_NODE),
 			      ret_answer);
+	if (err == 0 && strcmp(survey->dir, CLI_DIR_DEFAULT) != 0)
+		json_object_set_new(*ret_answer, "dir_option",
+				    json_sprintf(" --dir %s",
+						 PETAL_QUOTED(survey->dir)));
 	if (err == 0 && reach == CLI_SURVEY_CLUSTER)
 		ask_others(survey, *ret_answer);
 	return err;

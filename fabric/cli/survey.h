@@ -16,13 +16,14 @@
  *    "status-of" node N --> this node --> node N                 for each node that is up
  *    "ring-of" ring R ----> this node --> the primary of R       for each ring led elsewhere
  *
- * The result is the answer to "status" of petald(8), with two more keys:
+ * The result is the answer to "status" of petald(8), with these further keys:
  *
  *    others                 an object for each other node that is up: its answer. If there is
  *                           none: node, name, unknown (the reason), and is_older if a petald
  *                           is too old for the question
  *    rings[].primary_says   the ring as its primary has it, with all queues, and the primary's
  *                           uptime_ns. Missing if this node is the primary, or nobody answers
+ *    dir_option             " --dir DIR" for printed commands; missing for the default
  *
  * Each wait has a limit, and a node that has not answered is not asked again in the same survey.
  * A survey also gets in while programs have all places of petald.

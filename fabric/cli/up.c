@@ -147,8 +147,8 @@ static bool has_file(const struct cli_cluster *c, const json_t *node)
 }
 
 /* Finds out what a node still lacks. Returns false, with a sentence, if there is something. */
-static bool judge(const struct cli_cluster *c, const json_t *status,
-		  char why[WHY_BYTES])
+static bool judge(const struct cli_cluster *c, const char *dir,
+		  const json_t *status, char why[WHY_BYTES])
 {
 	const json_t *registry = json_object_get(status, "registry");
 	const json_t *line;
@@ -180,11 +180,14 @@ static bool judge(const struct cli_cluster *c, const json_t *status,
 	json_array_foreach (json_object_get(status, "rings"), i, line) {
 		if (json_is_true(json_object_get(line, "served")))
 			continue;
-		snprintf(why, WHY_BYTES,
-			 "ring '%s' has no primary yet: 'petal recover %s' "
-			 "says why",
-			 cli_ask_text(line, "name"),
-			 cli_ask_text(line, "name"));
+		snprintf(
+			why, WHY_BYTES,
+			"ring '%s' has no primary yet: 'petal recover --dir %s %s' "
+			"says why",
+			cli_ask_text(line, "name"),
+			petal_quote(dir, (char[WHY_BYTES / 2]){ 0 },
+				    WHY_BYTES / 2),
+			cli_ask_text(line, "name"));
 		return false;
 	}
 	return true;
@@ -216,7 +219,7 @@ static int look(struct up *up, unsigned i, char why[WHY_BYTES])
 	}
 	petal_node_status(&attached, &status);
 	petal_node_detach(&attached);
-	serves = judge(&up->cluster, status, why);
+	serves = judge(&up->cluster, node->dir, status, why);
 	if (status != NULL &&
 	    json_integer_value(json_object_get(status, "pid")) !=
 		    up->started[i] &&

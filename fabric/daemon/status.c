@@ -224,8 +224,9 @@ static json_t *queues_json(struct daemon_ring *ring)
 }
 
 /*
- * New messages may use 3/8 of a ring (fabric/protocol/room.h). Memory is
- * released in 64ths, so a ring with less room than that counts as full.
+ * New messages may use 3/8 of a ring (fabric/protocol/room.h). Programs before
+ * 0.3.0 do not say that they wait, so a ring with less than a 64th left counts
+ * as full, too.
  */
 static void add_room(const struct petal_primary *primary, json_t *object)
 {
@@ -237,14 +238,15 @@ static void add_room(const struct petal_primary *primary, json_t *object)
 	for (uint32_t i = 1; i < PETAL_LOG_OWNERS; i++)
 		open += primary->owners[i].attached;
 	json_object_update_new(
-		object, json_pack("{s:I, s:I, s:b, s:{s:i, s:i}}", "used_bytes",
-				  (json_int_t)used, "room_bytes",
-				  (json_int_t)room, "full",
-				  used + next > room ||
-					  petal_room_is_closed(primary->log,
-							       UINT32_MAX),
-				  "programs", "open", open, "limit",
-				  (int)PETAL_LOG_OWNERS - 1));
+		object,
+		json_pack("{s:I, s:I, s:b, s:{s:i, s:i}}", "used_bytes",
+			  (json_int_t)used, "room_bytes", (json_int_t)room,
+			  "full",
+			  primary->carry.is_wanted || used + next > room ||
+				  petal_room_is_closed(primary->log,
+						       UINT32_MAX),
+			  "programs", "open", open, "limit",
+			  (int)PETAL_LOG_OWNERS - 1));
 }
 
 static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,

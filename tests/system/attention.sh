@@ -25,10 +25,10 @@ answers() {
 		registry = {"awaited": [], "joins": 0, "leader": 1, "failed": 0}
 		members = [{"node": 1, "state": "self"}, {"node": 2, "state": "in"},
 		           {"node": 3, "state": "in"}]
-		role, name = "primary", "a"
+		role, name, served = "primary", "a", True
 		exec(sys.argv[2])
 		ring = {"name": "r", "role": role, "primary": 1, "state": "open",
-		        "served": True, "epoch": 1, "members": members, "queues": []}
+		        "served": served, "epoch": 1, "members": members, "queues": []}
 		node = {"node": 1, "name": name, "domain": "x", "address": "y", "up": True}
 		answer = {"ok": True, "node": 1, "name": "a", "nodes": [node], "members": {},
 		          "wire": {}, "registry": registry, "journal": journal,
@@ -75,6 +75,8 @@ answers 'journal.update(hung=True, hung_ns=12 * 10 ** 9)'
 expect 1 1 '5 batches, HUNG: no write has ended for 12 s'
 answers 'members[1]["disk"] = "failed"'
 expect 1 1 'node 2 in (disk failed)'
+answers 'served = False'
+expect 1 1 "'petal recover --dir $dir r' says what"
 answers 'name = "a\x1b[2Jb"'
 expect 0 0 'a?[2Jb'
 answers 'registry.update(failed=-28, joins=True, leader=0)'

@@ -63,9 +63,8 @@ says 0 '"primary_says":.*"ready":7,' 2 rings --json --cluster || complain "$(cat
 ! says 0 '"pid":.*"pid":|"role":"primary"' 2 status --json || complain 'keys of other nodes'
 expect 0 '^BOTTLENECK  queue jobs: 7 messages are ready' 3 top --once
 
-# A producer waits for room.
-sizes=(1000)
-for bytes in "${sizes[@]}"; do
+# A producer waits for room, with small messages and with large ones.
+for bytes in 1000 100000; do
 	(inside "$petal" take "$plan" jobs) >/dev/null
 	expect 0 '^  uses ' 2 status
 	python3 -c "print(('x' * $bytes + '\n') * (500000 // $bytes), end='')" >"$sandbox/lines"
