@@ -73,7 +73,7 @@
  *
  * Ordering: after petal_journal_append(), the caller must not change the appended bytes until
  * petal_journal_poll() has reported the batch. Otherwise the bytes on disk may not match their
- * checksum, and the next replay treats the batch as damaged.
+ * checksum, and the next replay treats the batch as damaged. petal_journal_stall() ends this duty.
  *    [STEP]   a process stores the offset of a batch in the trail (struct petal_journal_trail),
  *             then the trail's field @newest (release)
  *             -> the next process loads @newest (acquire), then the offsets. Without this order,
@@ -522,6 +522,38 @@ int petal_journal_append(struct petal_journal *journal,
  */
 int petal_journal_poll(struct petal_journal *journal,
 		       struct petal_journal_done *done, unsigned int max);
+
+/**
+ * petal_journal_progress() - find out whether the disk makes progress
+ * @ret_bytes: the size of all writes that have ended, as of the last petal_journal_poll()
+ *
+ * Since 0.3.0.
+ *
+ * Return: whether a write is in flight.
+ */
+bool petal_journal_progress(const struct petal_journal *journal,
+			    uint64_t *ret_bytes);
+
+/**
+ * petal_journal_stall() - take the data areas back from batches whose writes hang
+ *
+ * The journal copies the batches in flight. After a success, the caller may change all data areas,
+ * and may replace or retire them. If the disk answers again, the journal writes the batches from
+ * the copies, and petal_journal_poll() reports them as usual. Until then, the journal is stalled,
+ * and petal_journal_append() fails with -EAGAIN or -EBUSY.
+ *
+ * Since 0.3.0.
+ *
+ * Return: 0, or -ENOMEM.
+ */
+int petal_journal_stall(struct petal_journal *journal);
+
+/**
+ * petal_journal_is_stalled() - whether batches from before petal_journal_stall() are in flight
+ *
+ * Since 0.3.0.
+ */
+bool petal_journal_is_stalled(const struct petal_journal *journal);
 
 /**
  * petal_journal_trim() - tell the journal which batches of a ring are not needed any more

@@ -449,7 +449,7 @@ struct petal_log_line {
 /* The size of these words and their checksum. */
 #define PETAL_LOG_LINE_BYTES 32u
 /* The following flags are in the lowest bits of trim_pos in a struct petal_log_ack. */
-/* A write to the member's journal has failed, so disk_pos will never grow again. */
+/* The member's disk has failed or hangs, so nobody may wait for disk_pos. */
 #define PETAL_LOG_DISK_FAILED UINT64_C(1)
 /*
  * The member's journal needs room. So the member asks the primary to forget some message ids, or to

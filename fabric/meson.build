@@ -6,6 +6,7 @@ journal_sources = files(
   'journal/journal.c',
   'journal/replay.c',
   'journal/space.c',
+  'journal/stall.c',
   'journal/trail.c',
 )
 journal_engines = files(
@@ -244,6 +245,7 @@ petald_sources = files(
   'daemon/former.c',
   'daemon/gateway.c',
   'daemon/had.c',
+  'daemon/hang.c',
   'daemon/intake.c',
   'daemon/join.c',
   'daemon/journal.c',
@@ -277,6 +279,7 @@ petald_sources = files(
   'daemon/quota.c',
   'daemon/room.c',
   'daemon/say.c',
+  'daemon/scribe.c',
   'daemon/send.c',
   'daemon/slots.c',
   'daemon/space.c',

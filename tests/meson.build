@@ -132,6 +132,7 @@ unit_fabric = {
     'relay_stream': 120,
     'follow': 60,
     'groups': 60,
+    'hang': 60,
     'heirs': 120,
     'holds': 30,
     'journal': 180,
@@ -214,6 +215,7 @@ unit_trio = [
   'carried',
   'carry',
   'groups',
+  'hang',
   'lapse',
   'mend',
   'primary',
@@ -462,6 +464,7 @@ system_tests = {
   'far': 300,
   'held': 120,
   'hosts': 240,
+  'hung': 240,
   'lostdir': 600,
   'keepers': 240,
   'manual': 60,
@@ -898,7 +901,7 @@ if with_tests and with_fabric
   rogue_wrapped = [
     'petal_wire_poll', 'petal_wire_arm', 'petal_wire_close',
     'petal_wire_write', 'petal_wire_push', 'petal_wire_put',
-    'petal_promise_flush', 'petal_backup_fence', 'petal_backup_step',
+    'petal_promise_try', 'petal_backup_fence', 'petal_backup_step',
     'petal_primary_step', 'petal_recovery_check', 'petal_recovery_copy',
     'petal_log_close', 'petal_wire_unregister',
   ]
@@ -959,6 +962,8 @@ if with_tests and with_fabric
         dependencies: [node_dep, threads_dep])}
     endif
   endforeach
+  slow_disk = shared_module('slow', 'doubles/slow.c', name_prefix: 'lib',
+    dependencies: cc.find_library('dl'))
   foreach name, seconds : system_tests
     example = []
     if name in examples_node
@@ -992,6 +997,9 @@ if with_tests and with_fabric
     if name in ['misfits', 'waits']
       example += jump
     endif
+    if name in ['flushed', 'hung']
+      example += slow_disk
+    endif
     if name == 'sealed'
       example += shared_module('sized', 'doubles/sized.c', name_prefix: '',
         dependencies: libpetalith_dep)
@@ -1008,7 +1016,6 @@ if with_tests and with_fabric
       timeout: patience * seconds)
   endforeach
 
-  slow_disk = shared_module('slow', 'doubles/slow.c', name_prefix: 'lib')
   foreach name, seconds : proofs
     test(name + '-proof', find_program('prove' / name),
       args: ['--quick', '--petal', petal],

@@ -186,7 +186,7 @@ void daemon_epochs_attach_journal(struct daemon_ring *ring)
 {
 	struct daemon *d = ring->daemon;
 
-	if (ring->journaling || journal_is_busy(ring) ||
+	if (ring->journaling || (journal_is_busy(ring) && !d->hang.is_hung) ||
 	    daemon_disks_move(ring) < 0)
 		return;
 	for (unsigned i = 0; i < d->slots_end; i++) {

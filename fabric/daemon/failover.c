@@ -429,7 +429,7 @@ static void give_answers(struct daemon *d)
 	for (unsigned i = 0; i < DAEMON_ANSWERS_MAX; i++)
 		any |= d->answers[i].ring != 0;
 	/* I1: the promise is durable before FENCED is sent. */
-	if (!any || petal_promise_flush(&d->promise) < 0)
+	if (!any || petal_promise_try(&d->promise) < 0)
 		return;
 	for (unsigned i = 0; i < DAEMON_ANSWERS_MAX; i++) {
 		struct daemon_answer answer = d->answers[i];

@@ -20,6 +20,7 @@
 #include "fabric/daemon/keep.h"
 #include "fabric/daemon/restore.h"
 #include "fabric/daemon/say.h"
+#include "fabric/daemon/scribe.h"
 #include "fabric/daemon/tidy.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -293,6 +294,7 @@ int daemon_journal_open(struct daemon *d, const uint8_t cluster[16])
 		err = tidy_journal(d, &options);
 	if (err < 0)
 		return say_journal(d, err);
+	d->hang.scribe = daemon_scribe_open(&d->promise);
 	say_engine(d);
 	name_disk(d);
 	return 0;

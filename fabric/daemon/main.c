@@ -28,6 +28,7 @@
 #include "fabric/daemon/epochs.h"
 #include "fabric/daemon/failover.h"
 #include "fabric/daemon/gateway.h"
+#include "fabric/daemon/hang.h"
 #include "fabric/daemon/intake.h"
 #include "fabric/daemon/join.h"
 #include "fabric/daemon/keys.h"
@@ -197,6 +198,9 @@ static uint64_t sleep_ns(const struct daemon *d)
 	other_ns = daemon_failover_next_ns(d);
 	if (other_ns < wake_ns)
 		wake_ns = other_ns;
+	other_ns = daemon_hang_next_ns(d);
+	if (other_ns < wake_ns)
+		wake_ns = other_ns;
 	if (wake_ns <= d->now_ns)
 		return 0;
 	return wake_ns - d->now_ns < SLEEP_NS_MAX ? wake_ns - d->now_ns
@@ -267,7 +271,8 @@ static bool step_all(struct daemon *d)
 	daemon_proxy_step(d);
 	if (d->held > 0)
 		daemon_requests_release(d);
-	return step_rings(d) || more;
+	more |= step_rings(d);
+	return daemon_hang_step(d) || more;
 }
 
 /* After records have come, look for more. */

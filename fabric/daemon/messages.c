@@ -21,9 +21,11 @@
 #include "fabric/daemon/room.h"
 #include "fabric/daemon/send.h"
 #include "fabric/daemon/start.h"
+#include "fabric/daemon/slots.h"
 #include "fabric/daemon/swaps.h"
 #include "fabric/daemon/tie.h"
 #include "fabric/daemon/views.h"
+#include "shm/error.h"
 
 #define EVENTS_MAX 64
 
@@ -199,7 +201,16 @@ static bool on_start(struct daemon *d, uint32_t peer, const uint8_t *bytes,
 static void answer_swap(struct daemon *d, const struct daemon_swap *swap,
 			int status)
 {
+	size_t prefix = strlen(PETAL_RING_CONFIG_PREFIX);
+	const struct daemon_ring *ring = NULL;
+
 	daemon_send_swapped(d, swap, status, daemon_swaps_revision(d));
+	/* On a hung disk, the other node's registry never gets the newer value. */
+	if (status == -PETAL_ECONFLICT &&
+	    strncmp(swap->key, PETAL_RING_CONFIG_PREFIX, prefix) == 0)
+		ring = daemon_slots_find(d, swap->key + prefix);
+	if (ring != NULL)
+		daemon_send_call(d, swap->from_peer, ring);
 }
 
 static bool on_swap(struct daemon *d, uint32_t peer, const uint8_t *bytes,

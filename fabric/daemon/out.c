@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A backup is out if it is away, or if it is connected and makes no progress.
- * Then the levels mem2 and disk2 go on without it, and mem3 and disk3 wait.
- * After member_out_ms the primary does what the ring's when_out says:
+ * A backup is out if it is away, if it is connected and makes no progress, or if
+ * its disk has failed or hangs. Then the levels mem2 and disk2 go on without it,
+ * and mem3 and disk3 wait for what it lacks. After member_out_ms the primary
+ * does what the ring's when_out says:
  *
  *    replace   another node takes the place of the backup: see replace.c
  *    degrade   an epoch begins in which two members are enough for calls that
@@ -13,6 +14,9 @@
  * The other backup must have all records, because an epoch takes two members.
  * If the ring's least level takes three, the epoch may never open without this.
  * So the primary does it even before the epoch is open.
+ *
+ * A primary without a disk cannot promise an epoch. So after member_out_ms it
+ * hands the ring to a backup, and is then out like any other backup.
  *
  * If one member begins an epoch alone, when_out also applies to the missing
  * members. But they are replaced one after the other.
@@ -32,6 +36,7 @@
 #include "fabric/daemon/place.h"
 #include "fabric/daemon/propose.h"
 #include "fabric/daemon/replace.h"
+#include "fabric/daemon/reshape.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/voices.h"
 #include "shm/clock.h"
@@ -46,24 +51,29 @@ static bool is_there(const struct daemon *d, uint32_t node)
 
 static bool is_in(const struct petal_primary_member *member)
 {
-	return member->attached && member->voter && member->whole;
+	return member->attached && member->voter && member->whole &&
+	       !member->disk_failed;
 }
 
 /*
  * Notes since when a backup makes no progress. A backup that catches up is not
  * out, because a new one would take longer. Nor is a backup out that has all
- * records, and waits until the registry counts it.
+ * records, and waits until the registry counts it. For the primary itself, only
+ * its disk matters.
  */
 static void note(struct daemon *d, struct daemon_ring *ring, unsigned i)
 {
 	const struct petal_primary *primary = &ring->primary;
 	const struct petal_primary_member *member = &primary->members[i];
 	struct daemon_out *out = &ring->out[i];
+	bool works = member->attached && !member->disk_failed;
 
-	if (member->attached && member->memory_pos >= primary->accepted.pos)
+	if (i == ring->self
+		    ? !primary->journal_frozen
+		    : works && member->memory_pos >= primary->accepted.pos)
 		out->since_ns = 0;
 	else if (out->since_ns == 0 ||
-		 (member->attached && member->memory_pos != out->memory_pos))
+		 (works && member->memory_pos != out->memory_pos))
 		out->since_ns = d->now_ns;
 	out->memory_pos = member->memory_pos;
 }
@@ -242,16 +252,35 @@ static void act(struct daemon *d, struct daemon_ring *ring, unsigned i)
 	}
 }
 
+static void hand_over(struct daemon *d, struct daemon_ring *ring)
+{
+	unsigned heir = (ring->self + 1) % PETAL_LOG_MEMBERS;
+	char why[DAEMON_RESHAPE_WHY_BYTES];
+
+	if (d->now_ns >= due_ns(d, ring, ring->self) &&
+	    daemon_reshape_primary(ring, ring->config.members[heir], why) == 1)
+		daemon_say(
+			DAEMON_NOTICE,
+			"ring '%s' gets another primary, because the disk of "
+			"this node does not work",
+			ring->config.name);
+}
+
 void daemon_out_step(struct daemon *d, struct daemon_ring *ring)
 {
 	int i;
 
-	for (i = 0; i < (int)PETAL_LOG_MEMBERS; i++) {
-		if (i != (int)ring->self)
-			note(d, ring, (unsigned)i);
-	}
+	for (i = 0; i < (int)PETAL_LOG_MEMBERS; i++)
+		note(d, ring, (unsigned)i);
 	if (ring->swapping || ring->replace_to != 0 ||
 	    (ring->config.recovering && !daemon_voices_needs_more(ring)))
+		return;
+	if (ring->primary.journal_frozen && all_are_in(ring, -1)) {
+		hand_over(d, ring);
+		return;
+	}
+	/* The next epoch would wait for the promise of this node. */
+	if (d->hang.is_hung)
 		return;
 	i = missing(d, ring);
 	if (i < 0)

@@ -15,7 +15,7 @@
 
 #define PROMISE_MAGIC UINT64_C(0x6573696d6f727031)
 #define PROMISE_VERSION 1u
-#define BLOCK_BYTES 4096u
+#define BLOCK_BYTES PETAL_PROMISE_BLOCK_BYTES
 
 struct promise_head {
 	uint64_t magic;
@@ -72,10 +72,11 @@ static int take_block(struct petal_promise *p, union promise_block *block)
 	return 0;
 }
 
-static int write_block(struct petal_promise *p)
+static int write_block(struct petal_promise *p, bool is_patient)
 {
+	int64_t at = (int64_t)((p->sequence + 1) % 2 * BLOCK_BYTES);
 	union promise_block block;
-	ssize_t n;
+	int err = 0;
 
 	memset(&block, 0, sizeof(block));
 	block.head.magic = PROMISE_MAGIC;
@@ -85,10 +86,12 @@ static int write_block(struct petal_promise *p)
 	block.head.forgetful = p->forgetful;
 	memcpy(block.rings, p->rings, p->count * sizeof(p->rings[0]));
 	block.head.crc = block_crc(&block);
-	n = pwrite(p->fd, block.bytes, sizeof(block.bytes),
-		   (off_t)(block.head.sequence % 2 * BLOCK_BYTES));
-	if (n != (ssize_t)sizeof(block.bytes))
-		return -PETAL_EDISK;
+	if (p->put != NULL)
+		err = p->put(p->put_self, block.bytes, at, is_patient);
+	else if (pwrite(p->fd, block.bytes, BLOCK_BYTES, at) != BLOCK_BYTES)
+		err = -PETAL_EDISK;
+	if (err < 0)
+		return err;
 	p->sequence++;
 	p->dirty = false;
 	return 0;
@@ -147,9 +150,9 @@ static int begin(struct petal_promise *p, const char *dir, const char *path)
 	if (p->fd < 0)
 		return -errno;
 	p->forgetful = true;
-	err = write_block(p);
+	err = write_block(p, true);
 	if (err == 0)
-		err = write_block(p);
+		err = write_block(p, true);
 	if (err == 0 && rename(fresh, path) < 0)
 		err = -errno;
 	if (err == 0)
@@ -249,11 +252,24 @@ int petal_promise_raise(struct petal_promise *p, uint64_t ring, uint32_t epoch)
 	return 0;
 }
 
+static int flush(struct petal_promise *p, bool is_patient)
+{
+	int err = p->failed == 0 && p->dirty ? write_block(p, is_patient)
+					     : p->failed;
+
+	if (err != -EAGAIN)
+		p->failed = err;
+	return err;
+}
+
 int petal_promise_flush(struct petal_promise *p)
 {
-	if (p->failed == 0 && p->dirty)
-		p->failed = write_block(p);
-	return p->failed;
+	return flush(p, true);
+}
+
+int petal_promise_try(struct petal_promise *p)
+{
+	return flush(p, false);
 }
 
 void petal_promise_settle(struct petal_promise *p)

@@ -39,6 +39,7 @@
  */
 
 #define PETAL_PROMISE_FILE "promise"
+#define PETAL_PROMISE_BLOCK_BYTES 4096u
 #define PETAL_PROMISE_RINGS_MAX 128u
 
 struct petal_promise_ring {
@@ -50,6 +51,13 @@ struct petal_promise_ring {
 
 struct petal_promise {
 	int fd;
+	/*
+	 * Writes a block in place of pwrite(), and may give up with -EAGAIN:
+	 * see scribe.h. May be NULL.
+	 */
+	int (*put)(void *self, const void *block, int64_t offset,
+		   bool is_patient);
+	void *put_self;
 	int failed; /* 0, or the error after which nothing is written */
 	bool dirty;
 	bool forgetful; /* the file is new, and may replace a lost one */
@@ -107,9 +115,14 @@ uint32_t petal_promise_silent(const struct petal_promise *promise,
  * petal_promise_flush() - make all promises durable
  *
  * Return: 0; -PETAL_EDISK: a write has failed, now or earlier. Then answer
- * nobody.
+ * nobody. -EAGAIN: the disk hangs.
  */
 int petal_promise_flush(struct petal_promise *promise);
+
+/**
+ * petal_promise_try() - the same, but -EAGAIN comes after some milliseconds
+ */
+int petal_promise_try(struct petal_promise *promise);
 
 /**
  * petal_promise_settle() - lost promises do not matter any more

@@ -69,7 +69,9 @@ static const char *name_of(const struct daemon *d, uint32_t node)
 
 static int check_registry(const struct daemon_ring *ring, char *ret_why)
 {
-	if (petal_registry_leader(ring->daemon->registry) == 0)
+	/* With a hung disk, this node finds the leader by asking: see swaps.c. */
+	if (petal_registry_leader(ring->daemon->registry) == 0 &&
+	    !ring->daemon->hang.is_hung)
 		return refuse(ret_why, -EAGAIN, "the registry has no leader");
 	if (ring->daemon->now_ns < ring->reshape.rest_ns)
 		return refuse(ret_why, -EAGAIN,

@@ -444,7 +444,7 @@ static bool may_offer(const struct daemon *d, const struct daemon_ring *ring)
 	 * promised.
 	 */
 	return !ring->backup.started && !ring->backup.fenced &&
-	       !ring->backup.journal_busy && primary->up &&
+	       (!ring->backup.journal_busy || d->hang.is_hung) && primary->up &&
 	       primary->inc[0] != '\0' &&
 	       petal_promise_epoch(&d->promise, ring->config.id) <=
 		       ring->config.epoch;

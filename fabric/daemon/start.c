@@ -37,6 +37,7 @@
 #include "fabric/daemon/probe.h"
 #include "fabric/daemon/restore.h"
 #include "fabric/daemon/say.h"
+#include "fabric/daemon/scribe.h"
 #include "fabric/daemon/tunnel.h"
 #include "fabric/daemon/watch.h"
 #include "fabric/seal.h"
@@ -455,6 +456,7 @@ void daemon_start_close(struct daemon *d)
 	daemon_epochs_stop(d);
 	petal_wire_close(d->wire);
 	daemon_restore_drop(d);
+	daemon_scribe_close(d->hang.scribe);
 	petal_promise_close(&d->promise);
 	if (d->signal_fd >= 0)
 		close(d->signal_fd);

@@ -13,6 +13,7 @@
 #include "fabric/config/keyring.h"
 #include "fabric/config/turn.h"
 #include "fabric/daemon/about.h"
+#include "fabric/daemon/hang.h"
 #include "fabric/daemon/keeper.h"
 #include "fabric/daemon/promise.h"
 #include "fabric/gateway/gateway.h"
@@ -54,6 +55,8 @@
  *    views.c           how primaries on other nodes see the members of their rings
  *
  *    promise.c         epochs that this node has promised not to go below
+ *    scribe.c          writes these promises in a thread
+ *    hang.c            treats a disk without progress as failed, until it is back
  *    disks.c           the log of each ring in the journal
  *    space.c           shares the journal's space among the rings
  *    restore.c         logs that the journal held when petald started
@@ -462,6 +465,7 @@ struct daemon_swap {
 	 */
 	void (*done)(struct daemon *d, const struct daemon_swap *swap,
 		     int status);
+	unsigned tries; /* nodes that were taken for the leader: see swaps.c */
 	uint32_t at_peer; /* node that has to apply it; 0: this node */
 	uint64_t cookie;
 	uint64_t retry_ns;
@@ -631,6 +635,7 @@ struct daemon {
 	struct petal_journal *journal;
 	/* Why the journal has this engine. */
 	char journal_why[PETAL_JOURNAL_WHY_BYTES];
+	struct daemon_hang hang;
 	struct petal_registry *registry;
 	/* When to log for which nodes the registry waits; 0: that is done. */
 	uint64_t join_say_ns;

@@ -450,12 +450,13 @@ static bool keeps_damaged(const struct daemon *d)
 static json_t *journal_json(const struct daemon *d)
 {
 	struct petal_journal_stats stats;
-	uint64_t refused;
+	uint64_t refused, hung_ns;
 
 	petal_journal_stats(d->journal, &stats);
 	refused = stats.refused_full + d->refused_reserve;
+	hung_ns = d->hang.is_hung ? d->now_ns - d->hang.since_ns : 0;
 	return json_pack("{s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-			 "s:b, s:b, s:b, s:b, s:b, s:s, s:s}",
+			 "s:b, s:b, s:b, s:b, s:b, s:I, s:b, s:s, s:s}",
 			 "engine", stats.engine, "direct", stats.direct,
 			 "memory_only", stats.memory_only, "refused_full",
 			 (json_int_t)refused, "capacity_bytes",
@@ -467,7 +468,8 @@ static json_t *journal_json(const struct daemon *d)
 			 (json_int_t)stats.replayed_batches, "by_trail",
 			 stats.by_trail, "refuses",
 			 daemon_quota_refuses(d, d->config.self), "full",
-			 d->journal_full, "frozen", stats.frozen,
+			 d->journal_full, "frozen", stats.frozen, "hung",
+			 d->hang.is_hung, "hung_ns", (json_int_t)hung_ns,
 			 "damaged_kept", keeps_damaged(d), "engine_reason",
 			 d->journal_why, "oldest_ring", daemon_space_oldest(d));
 }

@@ -83,9 +83,30 @@ static bool is_done(struct daemon *d, struct daemon_swap *swap)
 	       memcmp(value, swap->value, length) == 0;
 }
 
+/*
+ * On a hung disk our registry stands still, and may name an earlier leader. So
+ * the nodes are tried in turn. A node that does not lead says so at once.
+ */
+static uint32_t find_leader(struct daemon *d, struct daemon_swap *swap)
+{
+	if (!d->hang.is_hung || swap->kind == DAEMON_SWAP_FORWARDED)
+		return petal_registry_leader(d->registry);
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		uint32_t node =
+			d->config.nodes[swap->tries++ % d->config.node_count]
+				.member.node;
+
+		if (node == d->config.self
+			    ? petal_registry_leader(d->registry) == node
+			    : d->peers[node].up)
+			return node;
+	}
+	return 0;
+}
+
 static void submit(struct daemon *d, struct daemon_swap *swap)
 {
-	uint32_t leader = petal_registry_leader(d->registry);
+	uint32_t leader = find_leader(d, swap);
 	int err = -PETAL_ENOTLEADER;
 
 	swap->asked = 0;

@@ -190,6 +190,7 @@ static void chain_submit(struct petal_journal *journal,
 	journal->last_is_note = ring == RING_NONE;
 	petal_journal_trail_step(journal, header->sequence,
 				 header->file_offset);
+	journal->slots[write->cookie].write = *write;
 	journal->engine->submit(journal->io, write);
 }
 

@@ -19,8 +19,7 @@
 static int engine_start(struct petal_journal *journal,
 			const struct petal_journal_io_engine *engine)
 {
-	int err = engine->open(SLOTS, AREA_BUFFER + PETAL_JOURNAL_RINGS_MAX,
-			       &journal->io);
+	int err = engine->open(SLOTS, BUFFERS, &journal->io);
 
 	if (!err)
 		journal->engine = engine;

@@ -15,6 +15,7 @@
  *   or note after it.
  * - A write fails. The journal is frozen at the first batch that is not
  *   durable. This batch and all later ones are reported as -PETAL_EDISK.
+ * - A write hangs. The caller may take its memory back (stall.c).
  * - A crash tears the newest batches. Replay drops them, and all batches behind
  *   them (replay.c).
  * - The disk loses or changes a durable batch. Replay stops there, and reports
@@ -282,7 +283,7 @@ int petal_journal_attach(struct petal_journal *journal, uint64_t ring_id,
 	ring = petal_journal_ring_add(journal, ring_id);
 	if (!ring)
 		return -ENOSPC;
-	if (ring->in_flight)
+	if (ring->in_flight && !journal->stalled)
 		return -EBUSY;
 	ring_let_go(journal, ring);
 	ring->attached = true;
@@ -355,7 +356,7 @@ int petal_journal_append(struct petal_journal *journal,
 		journal->stats.refused_busy++;
 		return -EBUSY;
 	}
-	if (!append_has_slot(journal)) {
+	if (journal->stalled || !append_has_slot(journal)) {
 		journal->stats.refused_busy++;
 		return -EAGAIN;
 	}
@@ -381,12 +382,10 @@ static void completions_take(struct petal_journal *journal, bool wait)
 	unsigned int count;
 
 	count = journal->engine->reap(journal->io, written, SLOTS, wait);
-	for (unsigned int i = 0; i < count; i++) {
-		struct journal_slot *slot = &journal->slots[written[i].cookie];
-
-		slot->written = true;
-		slot->status = written[i].status;
-	}
+	for (unsigned int i = 0; i < count; i++)
+		petal_journal_slot_end(journal,
+				       &journal->slots[written[i].cookie],
+				       written[i].status);
 }
 
 static void durable_advance(struct petal_journal *journal)
@@ -412,7 +411,8 @@ static void slot_release(struct petal_journal *journal,
 			 struct journal_slot *slot)
 {
 	slot->used = false;
-	journal->slots_used--;
+	if (--journal->slots_used == 0)
+		journal->stalled = false;
 }
 
 /*
@@ -506,7 +506,7 @@ int petal_journal_retire(struct petal_journal *journal, uint64_t ring_id)
 
 	if (!ring)
 		return -ENOENT;
-	if (ring->in_flight)
+	if (ring->in_flight && !journal->stalled)
 		return -EBUSY;
 	ring_let_go(journal, ring);
 	return 0;
@@ -584,7 +584,8 @@ void petal_journal_flight_wait(struct petal_journal *journal)
 {
 	struct petal_journal_done done;
 
-	for (unsigned int i = 0; i < SLOTS && journal->slots_used; i++) {
+	/* After a stall, a slot may need two writes. */
+	for (unsigned int i = 0; i < 2 * SLOTS && journal->slots_used; i++) {
 		completions_take(journal, true);
 		durable_advance(journal);
 		while (report_due(journal))

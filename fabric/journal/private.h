@@ -20,6 +20,7 @@
  *    replay.c   reads the file once
  *    space.c    has the table of batches, and knows how much room is left
  *    batch.c    puts a batch together
+ *    stall.c    writes a batch again whose first write has hung
  *    trail.c    notes where each batch is
  *
  * This header has the format of the file, and the state in memory. A change of
@@ -45,6 +46,9 @@ enum {
 	 */
 	BOUNCE_BUFFER = 0,
 	AREA_BUFFER = 1,
+	/* The copies of stall.c, which are never registered. */
+	COPY_BUFFER = AREA_BUFFER + PETAL_JOURNAL_RINGS_MAX,
+	BUFFERS = COPY_BUFFER + 1,
 };
 
 struct journal_header {
@@ -123,11 +127,20 @@ struct journal_entry {
 	uint16_t slot;
 };
 
+/* From where the write in flight takes a batch's whole pages: see stall.c. */
+enum journal_source {
+	SOURCE_AREA,
+	SOURCE_DOUBTED, /* from the area, which the caller may have changed */
+	SOURCE_COPY,
+};
+
 struct journal_slot {
 	bool used;
 	bool written;
 	int status;
+	enum journal_source source;
 	uint64_t to_lsn;
+	struct petal_journal_write write;
 };
 
 struct petal_journal {
@@ -141,7 +154,9 @@ struct petal_journal {
 	bool ready;
 	bool damaged;
 	bool frozen;
+	bool stalled;
 	int frozen_status;
+	uint64_t ended_bytes; /* of all writes that have ended */
 	const struct petal_journal_io_engine *engine;
 	struct petal_journal_io *io;
 	struct petal_journal_trail *trail;
@@ -245,6 +260,10 @@ struct journal_ring *petal_journal_ring_add(struct petal_journal *journal,
 
 /* Waits until no write is in flight, and reports none of them. */
 void petal_journal_flight_wait(struct petal_journal *journal);
+
+/* In stall.c: the engine has ended the write of a slot. */
+void petal_journal_slot_end(struct petal_journal *journal,
+			    struct journal_slot *slot, int status);
 
 /* In space.c: adds the batch of @header at "end". */
 void petal_journal_entry_add(struct petal_journal *journal,

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fabric/protocol/pace.h"
 #include "shm/error.h"
 
 void petal_backup_open(struct petal_backup *b, struct petal_log *log,
@@ -317,6 +318,19 @@ void petal_backup_seed(struct petal_backup *b, const struct petal_recovery *r)
 	petal_log_mark_last(b->log, &b->cursor);
 }
 
+/* Whether the journal has yet to read records that may be trimmed. */
+static bool is_renewed(const struct petal_backup *b)
+{
+	return petal_renewal_goes_on(&b->renewal) && !b->journal_frozen;
+}
+
+/* Whether the disk has failed, or has missed records and is catching up. */
+static bool is_disk_out(const struct petal_backup *b)
+{
+	return b->journal_frozen ||
+	       (is_renewed(b) && b->disk_pos < b->trim_pos);
+}
+
 int petal_backup_start(struct petal_backup *b,
 		       const struct petal_record_cursor *start,
 		       uint64_t whole_pos,
@@ -326,7 +340,7 @@ int petal_backup_start(struct petal_backup *b,
 		       start->crc == b->cursor.crc;
 	bool again = !goes_on && b->cursor.lsn != 0;
 
-	if (again && b->journal_busy && petal_renewal_goes_on(&b->renewal))
+	if (again && b->journal_busy && is_renewed(b))
 		return -EBUSY;
 	if (again)
 		clear_from(b, 0, b->log->geometry.data_bytes);
@@ -379,7 +393,8 @@ static void journal(struct petal_backup *b)
 	if (b->journal_busy || b->journal_frozen ||
 	    b->journaled_to.pos == b->cursor.pos)
 		return;
-	to = petal_log_batch(b->log, &b->journaled_to, &b->cursor);
+	to = petal_pace_batch(b->log, &b->journaled_to, &b->cursor,
+			      b->batch_bytes);
 	err = b->port.journal(b->port.self, &b->journaled_to, &to, b->trim_pos);
 	if (err == -EAGAIN || err == -EBUSY)
 		return;
@@ -454,6 +469,22 @@ int petal_backup_renew(struct petal_backup *b)
 	return 0;
 }
 
+void petal_backup_thaw(struct petal_backup *b)
+{
+	struct petal_recovery left;
+
+	if (b->journal_busy || petal_backup_leaves(b, &left) < 0)
+		return;
+	b->journal_frozen = false;
+	if (b->journaled_to.pos >= b->trim_pos && b->disk_pos >= b->trim_pos)
+		return;
+	b->journaled_to = left.journaled_to;
+	petal_renewal_begin(&b->renewal, b->journaled_to.pos, b->cursor.pos);
+	/* A run needs a record, and all may be done. */
+	if (b->trim_pos == b->cursor.pos)
+		b->asks_pos = b->cursor.pos;
+}
+
 void petal_backup_refresh(struct petal_backup *b)
 {
 	if (b->started && b->trim_pos == b->cursor.pos &&
@@ -469,11 +500,11 @@ void petal_backup_forget(struct petal_backup *b)
 
 static uint64_t journal_words(const struct petal_backup *b)
 {
-	if (b->journal_frozen)
-		return PETAL_LOG_DISK_FAILED;
-	return b->asks_pos != 0 && b->asks_pos == b->cursor.pos
-		       ? PETAL_LOG_DISK_ASKS
-		       : 0;
+	bool asks = !b->journal_frozen && b->asks_pos != 0 &&
+		    b->asks_pos == b->cursor.pos;
+
+	return (is_disk_out(b) ? PETAL_LOG_DISK_FAILED : 0) |
+	       (asks ? PETAL_LOG_DISK_ASKS : 0);
 }
 
 /*
@@ -524,8 +555,7 @@ static bool read_orders(const struct petal_backup *b,
 {
 	uint64_t *trim_pos = &ret_line->words[0];
 
-	if (petal_renewal_goes_on(&b->renewal) ||
-	    !petal_log_line_read(b->log->orders, ret_line) ||
+	if (is_renewed(b) || !petal_log_line_read(b->log->orders, ret_line) ||
 	    *trim_pos % PETAL_RECORD_ALIGN != 0)
 		return false;
 	if (*trim_pos > b->cursor.pos)
@@ -602,7 +632,7 @@ int petal_backup_leaves(const struct petal_backup *b,
 		.disk_pos = b->disk_pos,
 		.journal_busy = b->journal_busy,
 		.journal_stale = b->journal_stale,
-		.journal_frozen = b->journal_frozen,
+		.journal_frozen = is_disk_out(b),
 		.exact = b->exact,
 		.sessions = &b->sessions,
 	};

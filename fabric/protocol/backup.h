@@ -91,7 +91,12 @@ struct petal_backup {
 	uint64_t told_words; /* of the journal: PETAL_LOG_DISK_WORDS */
 	bool journal_busy;
 	bool journal_stale; /* the batch in flight belongs to an earlier log */
+	/*
+	 * The journal gets no batch, and reads nothing from this memory. petald
+	 * sets it while the disk hangs: see petal_backup_thaw().
+	 */
 	bool journal_frozen;
+	uint64_t batch_bytes; /* set by petald: see fabric/protocol/pace.h */
 	struct petal_renewal renewal;
 	struct petal_sessions sessions;
 	struct petal_backup_counts counts;
@@ -149,8 +154,8 @@ void petal_backup_seed(struct petal_backup *backup,
  *
  * The primary may write into this memory at once, if the log continues at our
  * end, or if ours is empty. Offer the log only while no batch is in flight
- * (journal_busy). The answer may clear this memory, and the journal reads the
- * batch from there.
+ * (journal_busy), or while the journal is frozen. The answer may clear this
+ * memory, and the journal reads the batch from there.
  *
  * Only the answer to the newest offer counts, because an older one was for
  * another log.
@@ -243,6 +248,18 @@ void petal_backup_unjournal(struct petal_backup *backup, bool busy);
  * -PETAL_ECORRUPT.
  */
 int petal_backup_renew(struct petal_backup *backup);
+
+/**
+ * petal_backup_thaw() - use the disk again after a hang
+ *
+ * If the log still has all records that the disk lacks, the journal goes on
+ * where it was. Otherwise the rest of the log becomes a new run, as in a
+ * renewal. The primary is told that the disk has failed until that run is
+ * complete.
+ *
+ * The call does nothing while a batch is in flight, or if the log is damaged.
+ */
+void petal_backup_thaw(struct petal_backup *backup);
 
 /**
  * petal_backup_refresh() - ask for a record, if all is done and on disk

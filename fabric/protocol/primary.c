@@ -18,6 +18,7 @@
 #include <string.h>
 
 #include "fabric/protocol/owner.h"
+#include "fabric/protocol/pace.h"
 #include "fabric/protocol/primary_private.h"
 #include "fabric/txn.h"
 #include "shm/clock.h"
@@ -274,7 +275,8 @@ static void journal(struct petal_primary *p)
 	if (p->journal_busy || p->journal_frozen ||
 	    p->journaled_to.pos == p->accepted.pos)
 		return;
-	to = petal_log_batch(p->log, &p->journaled_to, &p->accepted);
+	to = petal_pace_batch(p->log, &p->journaled_to, &p->accepted,
+			      p->batch_bytes);
 	err = p->port.journal(p->port.self, &p->journaled_to, &to, p->trim_pos);
 	if (err == -EAGAIN || err == -EBUSY)
 		return;

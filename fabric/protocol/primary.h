@@ -260,8 +260,9 @@ struct petal_primary {
 	unsigned self;          /* this member's index */
 	enum petal_level least; /* NONE: the ring has no least level */
 	bool journal_busy;
-	bool journal_stale; /* the batch in flight belongs to an earlier log */
-	bool journal_frozen;
+	bool journal_stale;  /* the batch in flight belongs to an earlier log */
+	bool journal_frozen; /* as in struct petal_backup */
+	uint64_t batch_bytes; /* set by petald: see fabric/protocol/pace.h */
 	struct petal_renewal renewal;
 	struct petal_carry carry;
 	struct petal_shrink shrink;
@@ -581,6 +582,11 @@ void petal_primary_unjournal(struct petal_primary *primary, bool busy);
  * the journal is frozen; -PETAL_ECORRUPT.
  */
 int petal_primary_renew(struct petal_primary *primary);
+
+/**
+ * petal_primary_thaw() - use our disk again after a hang: see petal_backup_thaw()
+ */
+void petal_primary_thaw(struct petal_primary *primary);
 
 /**
  * petal_primary_refresh() - add a record if everything is done and on our disk

@@ -231,7 +231,10 @@ int petal_primary_acked(struct petal_primary *p, unsigned i)
 	trim_pos = line.words[2] & ~PETAL_LOG_ACK_WORDS;
 	if (trim_pos > member->told_trim_pos)
 		member->told_trim_pos = trim_pos;
-	member->disk_failed = line.words[2] & PETAL_LOG_DISK_FAILED;
+	/* A late line must not call a disk failed whose journal reads again. */
+	member->disk_failed =
+		(line.words[2] & PETAL_LOG_DISK_FAILED) &&
+		(member->disk_failed || trim_pos == member->told_trim_pos);
 	member->disk_asks = line.words[2] & PETAL_LOG_DISK_ASKS;
 	member->reads_names = line.words[2] & PETAL_LOG_READS_NAMES;
 	member->whole |= member->memory_pos >= member->joined_pos;

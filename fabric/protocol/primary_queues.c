@@ -288,14 +288,30 @@ int primary_trim(struct petal_primary *p)
 	return 0;
 }
 
+void petal_primary_thaw(struct petal_primary *p)
+{
+	struct petal_recovery left;
+
+	if (p->journal_busy || petal_primary_leaves(p, &left) < 0)
+		return;
+	p->journal_frozen = false;
+	if (p->journaled_to.pos >= p->trim_pos && p->disk_pos >= p->trim_pos)
+		return;
+	p->journaled_to = left.journaled_to;
+	petal_renewal_begin(&p->renewal, p->journaled_to.pos, p->accepted.pos);
+	/* A run needs a record, and all may be done. */
+	if (p->trim_pos == p->accepted.pos && !p->deposed)
+		primary_put(p, PETAL_RECORD_TYPE_PADDING);
+}
+
 /* Returns the position before which nobody reads this memory any more. */
 static uint64_t releasable_pos(const struct petal_primary *p)
 {
 	uint64_t pos = p->trim_pos;
 
-	if (!p->journal_frozen &&
-	    petal_renewal_read_pos(&p->renewal, p->disk_pos) < pos)
-		pos = petal_renewal_read_pos(&p->renewal, p->disk_pos);
+	if (!p->journal_frozen)
+		pos = lower(pos,
+			    petal_renewal_read_pos(&p->renewal, p->disk_pos));
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		const struct petal_primary_member *member = &p->members[i];
 

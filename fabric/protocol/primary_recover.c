@@ -274,7 +274,10 @@ int petal_primary_leaves(const struct petal_primary *p,
 		.disk_pos = p->disk_pos,
 		.journal_busy = p->journal_busy,
 		.journal_stale = p->journal_stale,
-		.journal_frozen = p->journal_frozen,
+		/* A disk that catches up after a hang is thawed again. */
+		.journal_frozen = p->journal_frozen ||
+				  (petal_renewal_goes_on(&p->renewal) &&
+				   p->disk_pos < p->head.pos),
 		.exact = true,
 		.sessions = &p->sessions,
 	};

@@ -104,8 +104,7 @@ static inline uint64_t petal_renewal_journaled(struct petal_renewal *r,
 static inline uint64_t petal_renewal_read_pos(const struct petal_renewal *r,
 					      uint64_t disk_pos)
 {
-	return r->end_pos != 0 && r->done_pos < disk_pos ? r->done_pos
-							 : disk_pos;
+	return r->end_pos != 0 ? r->done_pos : disk_pos;
 }
 
 #endif

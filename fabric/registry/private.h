@@ -143,6 +143,8 @@ struct petal_registry {
 	int (*append)(struct raft_io *io, struct raft_io_append *req,
 		      const struct raft_entry entries[], unsigned n,
 		      raft_io_append_cb cb);
+	unsigned appends;     /* writes in flight */
+	uint64_t appended_ms; /* the last progress of these, by uv_now() */
 	struct registry_append *failed_appends; /* the newest one comes first */
 	/* See truncate.c: C-Raft's functions, and what is in progress. */
 	int (*truncate)(struct raft_io *io, raft_index index);

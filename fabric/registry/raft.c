@@ -45,6 +45,8 @@
 #define SEGMENT_BYTES (2u << 20)
 /* When a leader sends a snapshot again. It has a few MiB at most. */
 #define SNAPSHOT_AGAIN_MS 5000
+/* The disk hangs if no write to the log has ended for so long. */
+#define HANG_MS 3000
 
 static_assert((SNAPSHOT_THRESHOLD + SNAPSHOT_TRAILING +
 	       2 * PETAL_REGISTRY_INFLIGHT_MAX) *
@@ -190,6 +192,8 @@ static void append_cb(struct raft_io_append *ours, int status)
 	struct registry_append *append = ours->data;
 	struct petal_registry *registry = append->registry;
 
+	registry->appends--;
+	registry->appended_ms = uv_now(&registry->loop);
 	append->status = status;
 	if (status == 0) {
 		registry->truncations_done = append->truncations;
@@ -239,6 +243,8 @@ static int append_watched(struct raft_io *io, struct raft_io_append *req,
 	append->term = n > 0 ? entries[n - 1].term : 0;
 	append->index = raft_last_index(&registry->raft);
 	err = registry->append(io, &append->ours, entries, n, append_cb);
+	if (err == 0 && registry->appends++ == 0)
+		registry->appended_ms = uv_now(&registry->loop);
 	if (err != 0)
 		free(append);
 	else if (n > 0)
@@ -319,6 +325,19 @@ static bool should_abstain(const struct petal_registry *registry,
 	       message->type == RAFT_REQUEST_VOTE;
 }
 
+/*
+ * Whether this member leads or wants to, although its disk hangs. It could
+ * commit nothing, and its heartbeats would prevent an election. So it is silent.
+ */
+static bool leads_without_disk(const struct petal_registry *registry,
+			       const struct raft_message *message)
+{
+	return (message->type == RAFT_APPEND_ENTRIES ||
+		message->type == RAFT_REQUEST_VOTE) &&
+	       registry->appends > 0 &&
+	       uv_now(&registry->loop) - registry->appended_ms >= HANG_MS;
+}
+
 /* The term of a message that only leaders send; otherwise 0. */
 static raft_term leader_term(const struct raft_message *message)
 {
@@ -395,7 +414,8 @@ static int send_watched(struct raft_io *io, struct raft_io_send *req,
 		checked.server_address = address;
 	if (is_for_nobody(&registry->raft, message) ||
 	    needs_a_vote(registry, message) ||
-	    should_abstain(registry, message))
+	    should_abstain(registry, message) ||
+	    leads_without_disk(registry, message))
 		return RAFT_NOCONNECTION;
 	craft_message_plain(&checked);
 	if (craft_keeps_to_raft())

@@ -50,8 +50,8 @@ int __real_petal_wire_put(struct petal_wire *wire, uint32_t peer,
 int __wrap_petal_wire_put(struct petal_wire *wire, uint32_t peer,
 			  const void *bytes, uint32_t length,
 			  const struct petal_wire_key *to, uint64_t offset);
-int __real_petal_promise_flush(struct petal_promise *promise);
-int __wrap_petal_promise_flush(struct petal_promise *promise);
+int __real_petal_promise_try(struct petal_promise *promise);
+int __wrap_petal_promise_try(struct petal_promise *promise);
 
 __attribute__((constructor)) static void open_page(void)
 {
@@ -159,9 +159,9 @@ int __wrap_petal_wire_put(struct petal_wire *wire, uint32_t peer,
 	return err;
 }
 
-int __wrap_petal_promise_flush(struct petal_promise *promise)
+int __wrap_petal_promise_try(struct petal_promise *promise)
 {
 	if (atomic_load(&rogue_page->hold) != 0)
 		return -EAGAIN;
-	return __real_petal_promise_flush(promise);
+	return __real_petal_promise_try(promise);
 }

@@ -17,6 +17,7 @@
 #include "fabric/daemon/propose.h"
 #include "fabric/daemon/recover.h"
 #include "fabric/daemon/replace.h"
+#include "fabric/daemon/reshape.h"
 #include "fabric/daemon/send.h"
 #include "fabric/daemon/slots.h"
 #include "fabric/daemon/swaps.h"
@@ -123,6 +124,17 @@ void daemon_epochs_learn(struct daemon *d,
 void daemon_epochs_reconcile(struct daemon *d)
 {
 	(void)d;
+}
+
+static uint32_t handed_to;
+
+int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
+			   char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+{
+	(void)ring;
+	ret_why[0] = '\0';
+	handed_to = node;
+	return 1;
 }
 
 void daemon_mend_begin(struct daemon_ring *ring)
@@ -511,6 +523,54 @@ static void alone__replaces_the_second_when_the_first_is_in(void **state)
 	out_step(f, 0);
 	assert_int_equal(f->ring->replace_from, f->ring->config.members[3 - i]);
 	assert_true(f->ring->replace_to > 3);
+}
+
+static void lead_all(struct fixture *f)
+{
+	f->ring->role = DAEMON_PRIMARY;
+	f->ring->config.primary = 1;
+	memset(&f->ring->primary, 0, sizeof(f->ring->primary));
+	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++)
+		f->ring->primary.members[i] = (struct petal_primary_member){
+			.attached = true, .voter = true, .whole = true
+		};
+	handed_to = 0;
+}
+
+/* Its memory makes progress all the time. */
+static void out__replaces_a_backup_without_a_disk(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_primary *primary = &f->ring->primary;
+
+	lead_all(f);
+	primary->members[2].disk_failed = true;
+	for (unsigned i = 0; i < 3; i++) {
+		assert_int_equal(f->ring->replace_to, 0);
+		primary->members[1].memory_pos = primary->accepted.pos += 64;
+		primary->members[2].memory_pos += 64;
+		out_step(f, OUT_NS / 2);
+	}
+	assert_int_equal(f->ring->replace_from, 3);
+	assert_true(f->ring->replace_to > 3);
+}
+
+static void out__hands_over_only_to_backups_with_disks(void **state)
+{
+	struct fixture *f = *state;
+
+	lead_all(f);
+	f->ring->primary.journal_frozen = f->d->hang.is_hung = true;
+	out_step(f, 0);
+	assert_int_equal(handed_to, 0);
+	f->ring->primary.members[2].disk_failed = true;
+	out_step(f, OUT_NS);
+	out_step(f, OUT_NS);
+	assert_int_equal(handed_to, 0);
+	assert_int_equal(f->ring->replace_to, 0);
+	f->ring->primary.members[2].disk_failed = false;
+	out_step(f, 0);
+	assert_int_equal(handed_to, 2);
 }
 
 static void alone__a_newcomer_that_is_gone_leaves_first(void **state)
@@ -1033,6 +1093,8 @@ int main(void)
 		TEST(heir__by_consent_waits_less_for_who_is_gone),
 		TEST(alone__replaces_the_second_when_the_first_is_in),
 		TEST(alone__a_newcomer_that_is_gone_leaves_first),
+		TEST(out__replaces_a_backup_without_a_disk),
+		TEST(out__hands_over_only_to_backups_with_disks),
 		TEST(member__with_the_last_memory_waits_for_the_third),
 		TEST(recover__names_the_member_that_may_have_more),
 		TEST(recover__goes_on_with_the_best_log_that_is_here),

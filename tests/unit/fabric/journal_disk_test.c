@@ -342,9 +342,44 @@ static void attach__without_locked_memory_works_unregistered(void **state)
 	in_child(locked_memory, f);
 }
 
+/*
+ * The first write of a stalled batch may put anything on the disk. The test
+ * plays that by taking the write back. The second batch wraps around the area.
+ */
+static void stall__writes_the_batch_again_from_a_copy(void **state)
+{
+	struct fixture *f = *state;
+	struct ring_area *ring = &f->rings[0];
+	uint64_t before, after;
+	uint8_t *image;
+
+	open_expect(f, 0);
+	append_done(f, ring, DATA_BYTES - 3 * BLOCK - 64);
+	assert_false(petal_journal_progress(f->journal, &before));
+	image = image_take(f);
+	assert_ok(append(f, ring, 7 * BLOCK));
+	assert_true(petal_journal_progress(f->journal, &after));
+	assert_int_equal(after, before);
+	assert_ok(petal_journal_stall(f->journal));
+	assert_true(petal_journal_is_stalled(f->journal));
+	assert_outcome(append(f, &f->rings[1], 64), -EAGAIN);
+	assert_ok(petal_journal_retire(f->journal, ring->id));
+	memset(ring->data, 0xee, ring->data_bytes);
+	wait_readable(petal_journal_fd(f->journal));
+	image_put(f, image);
+	free(image);
+	wait_done(f, 1, 0);
+	assert_false(petal_journal_is_stalled(f->journal));
+	assert_false(petal_journal_progress(f->journal, &after));
+	assert_true(after > before);
+	append_done(f, &f->rings[1], 64);
+	reopen_expect(f, 0);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
+		journal_unit_test(stall__writes_the_batch_again_from_a_copy),
 		journal_unit_test(open__full_disk_leaves_no_file),
 		journal_unit_test(
 			open__beyond_the_limit_of_file_size_is_refused),
