@@ -5,8 +5,8 @@
  * found once, and kept in one word. If two threads look at the same time, both
  * store the same value.
  *
- * MFENCE orders CLFLUSHOPT before later loads, but SFENCE does not. So an
- * invalidation ends with MFENCE. A write-back needs only SFENCE.
+ * MFENCE orders CLFLUSHOPT and loads, but SFENCE does not. So an invalidation
+ * begins and ends with MFENCE. A write-back needs only SFENCE.
  */
 #include "shm/cache.h"
 
@@ -87,6 +87,11 @@ static void write_lines_back(enum kind kind, uintptr_t at, uintptr_t end,
 static void drop_lines(enum kind kind, uintptr_t at, uintptr_t end,
 		       uint32_t line_bytes)
 {
+	/*
+	 * Wait for earlier loads, because one of them may be the reason for
+	 * this call.
+	 */
+	_mm_mfence();
 	/* Every CPU with CLWB also has CLFLUSHOPT, which is older. */
 	if (kind == KIND_CLFLUSH)
 		clflush(at, end, line_bytes);
