@@ -43,7 +43,8 @@
  * The file begins with four copies of the superblock, which identifies the journal. In this
  * example, the file has the batches with the sequence numbers s to s + 9. "Old laps" and "older
  * laps" are batches from earlier passes through the file, which no ring needs any more. "Try out"
- * is the block that petal_journal_open() writes and reads as a test.
+ * is the block that petal_journal_open() writes and reads as a test. In the block after it,
+ * petal_journal_close() notes the newest durable batch.
  *
  * A batch is durable when this batch and all earlier batches are on disk. The header of a batch
  * says which earlier batch was the last durable one, and which was the oldest that a ring still
@@ -57,8 +58,8 @@
  *
  * - No later header says that the batch was durable: a crash has probably interrupted the write.
  *   The replay drops this batch and all later batches.
- * - A later header says that the batch was durable: the disk has damaged the batch. In this case,
- *   the replay fails, and reports the place of the batch.
+ * - A later header or the last close says that the batch was durable: the disk has damaged the
+ *   batch. In this case, the replay fails, and reports the place of the batch.
  * - A later header says that no ring needed the batch any more: the replay ignores the batch.
  *
  * Engines: the journal writes by io_uring. If the kernel refuses io_uring, as in many containers,
@@ -345,7 +346,7 @@ int petal_journal_open(const struct petal_journal_options *options,
  * petal_journal_node() - read which node a journal belongs to
  *
  * Return: the node's number, -ENOENT when the directory has no journal, or -PETAL_ECORRUPT when the
- * first superblock is damaged.
+ * superblock is damaged.
  */
 int64_t petal_journal_node(const char *dir);
 
@@ -366,7 +367,7 @@ int petal_journal_open_by(const struct petal_journal_options *options,
 /**
  * petal_journal_open_anew() - make a new journal in an empty file, to replace an old journal
  * @journal: the old journal, which the caller must have replayed
- * @options: the options with which @journal was opened
+ * @options: the options with which @journal was opened, except that the size may differ
  *
  * The new journal has the same uuid, but no batches and no trail. petal_journal_close() removes the
  * new file, unless petal_journal_replace() has replaced the old file by the new one.

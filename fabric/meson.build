@@ -7,6 +7,7 @@ journal_sources = files(
   'journal/replay.c',
   'journal/space.c',
   'journal/stall.c',
+  'journal/superblock.c',
   'journal/trail.c',
 )
 journal_engines = files(
@@ -121,6 +122,7 @@ fabric_sources = journal_sources + journal_engines + files(
   'registry/ask.c',
   'registry/fsm.c',
   'registry/generation.c',
+  'registry/identity.c',
   'registry/join.c',
   'registry/linger.c',
   'registry/match.c',
@@ -285,6 +287,7 @@ petald_sources = files(
   'daemon/space.c',
   'daemon/start.c',
   'daemon/status.c',
+  'daemon/stop.c',
   'daemon/swaps.c',
   'daemon/tidy.c',
   'daemon/tie.c',
@@ -309,6 +312,9 @@ doctor_sources = files(
   'doctor/rdma.c',
   'doctor/service.c',
   'doctor/setup.c',
+  'daemon/promise.c',
+  'journal/superblock.c',
+  'registry/identity.c',
 )
 petal_sources = doctor_sources + files(
   'cli/access.c',

@@ -3,8 +3,8 @@
  * When petald ends, the file "ended" gets a note for the next petald: how far
  * the log of each ring went in memory.
  *
- *    SIGTERM   petald acknowledges nothing more, writes the logs to the disk,
- *              and then writes the file.
+ *    SIGTERM   petald acknowledges nothing more, writes the logs to the disk
+ *              (stop.h), and then writes the file.
  *    SIGKILL   Another process still has petald's memory, and writes the file
  *              (fabric/registry/linger.c).
  *    start     The next petald reads the file, and removes it.
@@ -44,81 +44,25 @@
 #include "fabric/daemon/end.h"
 
 #include <fcntl.h>
-#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "fabric/daemon/disks.h"
-#include "fabric/daemon/epochs.h"
 #include "fabric/daemon/had.h"
-#include "fabric/daemon/rings.h"
 #include "fabric/daemon/slots.h"
-#include "shm/clock.h"
 
 #define ENDED_FILE "ended"
 #define ENDED_VERSION 2u
-#define FLUSH_NS PETAL_S(2) /* the longest wait for the disk */
-#define RING_BYTES 80u      /* text for one ring */
+#define RING_BYTES 80u /* text for one ring */
 
-/* The disk. */
+/* The file. */
 
-/* Whether this disk speaks by a backup's log, as far as it has it. */
-static bool speaks_by(const struct daemon_ring *ring)
+bool daemon_end_speaks_by(const struct daemon_ring *ring)
 {
 	return ring->backup.whole ||
 	       daemon_disks_goes_on(ring, &ring->backup.journaled_to);
 }
-
-/*
- * Whether the disk has all records that the ring's memory has. If not, the
- * journal gets the next ones.
- */
-static bool is_on_disk(struct daemon_ring *ring)
-{
-	struct daemon_ring *log = daemon_slots_journaled(ring);
-
-	/* Memory that has outlived the last petald has no port. The keeper has it. */
-	if (log == NULL ||
-	    (log->role == DAEMON_BACKUP && log->backup.port.journal == NULL))
-		return true;
-	/* A step does this, too, but a new epoch may have had none yet. */
-	daemon_epochs_attach_journal(log);
-	if (log->role == DAEMON_PRIMARY)
-		return petal_primary_flush(&log->primary);
-	return !speaks_by(log) || petal_backup_flush(&log->backup);
-}
-
-static bool all_are_on_disk(struct daemon *d)
-{
-	bool all = true;
-
-	for (unsigned i = 0; i < d->slots_end; i++) {
-		if (daemon_slots_is_current(&d->rings[i]))
-			all &= is_on_disk(&d->rings[i]);
-	}
-	return all;
-}
-
-static void flush(struct daemon *d)
-{
-	struct petal_journal_done done[PETAL_JOURNAL_INFLIGHT_MAX];
-	struct pollfd ready = { .fd = petal_journal_fd(d->journal),
-				.events = POLLIN };
-	uint64_t end_ns = petal_clock_now_ns() + FLUSH_NS;
-
-	while (!all_are_on_disk(d) && petal_clock_now_ns() < end_ns) {
-		int count;
-
-		poll(&ready, 1, 1);
-		count = petal_journal_poll(d->journal, done,
-					   PETAL_JOURNAL_INFLIGHT_MAX);
-		for (int i = 0; i < count; i++)
-			daemon_rings_journaled(d, &done[i]);
-	}
-}
-
-/* The file. */
 
 static bool is_memory(const struct daemon_ring *ring)
 {
@@ -147,7 +91,8 @@ static bool is_beyond(const struct daemon_ring *ring,
 	return ring->role == DAEMON_BACKUP &&
 	       backup->cursor.epoch == ring->config.epoch &&
 	       backup->cursor.epoch > had->epoch &&
-	       backup->disk_pos >= backup->cursor.pos && speaks_by(ring);
+	       backup->disk_pos >= backup->cursor.pos &&
+	       daemon_end_speaks_by(ring);
 }
 
 static struct daemon_had had_of(const struct daemon_ring *log)
@@ -282,7 +227,6 @@ static bool sync_path(const char *path, int flags)
 
 void daemon_end_in_order(struct daemon *d)
 {
-	flush(d);
 	daemon_end_killed(d);
 	/* Without this, a power cut would lose the note. */
 	sync_path(d->ended_path, 0);

@@ -4,14 +4,13 @@
 
 #include "fabric/daemon/state.h"
 
-/*
- * Writes the memory of all rings to the disk, as far as it gets in two seconds,
- * and leaves the note. Call it after the last acknowledgement.
- */
+/* Whether this disk speaks by a backup's log, as far as it has it. */
+bool daemon_end_speaks_by(const struct daemon_ring *ring);
+/* Leaves the note, durably. Call it after daemon_stop_flush(). */
 void daemon_end_in_order(struct daemon *d);
 /*
- * Leaves only the note. petal_registry_last_word() calls it when petald was
- * killed.
+ * Leaves the note without a flush. petal_registry_last_word() calls it when
+ * petald was killed.
  */
 void daemon_end_killed(void *daemon);
 /*

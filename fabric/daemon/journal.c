@@ -12,6 +12,7 @@
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <time.h>
 #include <unistd.h>
@@ -98,9 +99,6 @@ static int say_journal(const struct daemon *d, int err)
 		why = "it was written by another version of petald";
 	else if (err == -PETAL_EAUTH)
 		why = say_whose(d, room, sizeof(room));
-	else if (err == -PETAL_EGEOMETRY)
-		why = "its size differs from journal_bytes of the "
-		      "configuration, and cannot change";
 	else if (err == -ENOSPC && statvfs(d->config.dir, &disk) == 0) {
 		snprintf(room, sizeof(room),
 			 "%s: it needs %" PRIu64
@@ -234,12 +232,36 @@ static int open_promise(struct daemon *d)
 		       : 0;
 }
 
-/* Writes a full journal into a new file, and reads its logs again. */
-static int tidy_journal(struct daemon *d,
-			const struct petal_journal_options *options)
+/* Opens the file with the size that it has, because journal_bytes has changed. */
+static int open_as_it_is(struct daemon *d,
+			 struct petal_journal_options *options)
 {
-	int err = daemon_tidy_is_due(d) ? daemon_tidy(d, options) : 0;
+	char path[PATH_MAX + 16];
+	struct stat file;
 
+	snprintf(path, sizeof(path), "%s/journal.0", d->config.dir);
+	if (stat(path, &file) < 0)
+		return -errno;
+	options->bytes = (uint64_t)file.st_size;
+	return open_file(d, options);
+}
+
+/*
+ * Writes the journal into a new file, if it is full or has the wrong size, and
+ * reads its logs again.
+ */
+static int tidy_journal(struct daemon *d, struct petal_journal_options *options)
+{
+	uint64_t bytes = d->config.journal_bytes;
+	int err = 0;
+
+	if (bytes != options->bytes)
+		err = daemon_tidy_resize(d, options, bytes);
+	if (err > 0)
+		options->bytes = bytes;
+	if (err == 0)
+		err = daemon_tidy(d, options);
+	d->config.journal_bytes = options->bytes;
 	if (err <= 0)
 		return err;
 	daemon_restore_drop(d);
@@ -268,6 +290,8 @@ int daemon_journal_open(struct daemon *d, const uint8_t cluster[16])
 	memcpy(options.cluster, cluster, sizeof(options.cluster));
 	say_long_start(d);
 	err = open_file(d, &options);
+	if (err == -PETAL_EGEOMETRY)
+		err = open_as_it_is(d, &options);
 	if (err < 0)
 		return say_journal(d, err);
 	/*
@@ -286,6 +310,7 @@ int daemon_journal_open(struct daemon *d, const uint8_t cluster[16])
 		daemon_restore_drop(d);
 		petal_journal_close(d->journal);
 		d->journal = NULL;
+		options.bytes = d->config.journal_bytes;
 		err = open_file(d, &options);
 		if (err == 0)
 			err = daemon_restore(d);

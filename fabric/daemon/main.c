@@ -490,7 +490,7 @@ int main(int argc, char **argv)
 	if (err < 0 && d->counts.loops > 0)
 		daemon_say_failed("wait for", "events", err);
 	daemon_start_close(d);
-	code = err < 0 || d->refused ? 1 : 0;
+	code = err < 0 || d->refused || d->stop_failed ? 1 : 0;
 	if (d->misconfigured && daemon_notify_is_asked())
 		code = DAEMON_NOTIFY_MISCONFIGURED;
 	if (d->counts.loops > 0)

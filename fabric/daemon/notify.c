@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -21,9 +22,8 @@ bool daemon_notify_is_asked(void)
 	return socket_name()[0] != '\0';
 }
 
-int daemon_notify_ready(void)
+static int notify(const char *word)
 {
-	static const char word[] = "READY=1";
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
 	const char *name = socket_name();
 	size_t length = strlen(name);
@@ -46,9 +46,22 @@ int daemon_notify_ready(void)
 	 * ends it.
 	 */
 	length += offsetof(struct sockaddr_un, sun_path);
-	if (sendto(fd, word, sizeof(word) - 1, MSG_NOSIGNAL,
+	if (sendto(fd, word, strlen(word), MSG_NOSIGNAL,
 		   (const struct sockaddr *)&address, (socklen_t)length) < 0)
 		err = -errno;
 	close(fd);
 	return err;
+}
+
+int daemon_notify_ready(void)
+{
+	return notify("READY=1");
+}
+
+int daemon_notify_extend(unsigned seconds)
+{
+	char word[48];
+
+	snprintf(word, sizeof(word), "EXTEND_TIMEOUT_USEC=%u000000", seconds);
+	return notify(word);
 }

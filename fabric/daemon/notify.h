@@ -27,4 +27,11 @@ bool daemon_notify_is_asked(void);
  */
 int daemon_notify_ready(void);
 
+/**
+ * daemon_notify_extend() - ask that the stop may take @seconds more from now on
+ *
+ * Return: as for daemon_notify_ready().
+ */
+int daemon_notify_extend(unsigned seconds);
+
 #endif

@@ -224,6 +224,17 @@ void daemon_rings_landed(struct daemon *d, uint32_t peer, uint64_t data)
 		petal_backup_landed(&ring->backup);
 }
 
+static void say_failed_write(const struct daemon *d)
+{
+	struct petal_journal_stats stats;
+
+	petal_journal_stats(d->journal, &stats);
+	daemon_say(DAEMON_ERROR,
+		   "the journal failed (%s): this disk no longer counts for "
+		   "disk2 and disk3",
+		   petal_strerror(stats.frozen_status));
+}
+
 void daemon_rings_journaled(struct daemon *d,
 			    const struct petal_journal_done *done)
 {
@@ -231,10 +242,7 @@ void daemon_rings_journaled(struct daemon *d,
 		daemon_slots_by_id(d, PETAL_RUNS_KEY_RING(done->ring)));
 
 	if (done->status < 0)
-		daemon_say(DAEMON_ERROR,
-			   "the journal failed (%s): this disk no longer "
-			   "counts for disk2 and disk3",
-			   petal_strerror(done->status));
+		say_failed_write(d);
 	daemon_disks_durable(d, done);
 	if (ring == NULL)
 		return;

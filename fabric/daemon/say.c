@@ -18,8 +18,8 @@
 #define HEAD_BYTES 64u
 #define LINE_BYTES (HEAD_BYTES + DAEMON_SAY_BYTES)
 
-static char the_start[LINE_BYTES]; /* not yet written; "": none */
-static uint64_t the_dropped;
+static _Thread_local char the_start[LINE_BYTES]; /* not yet written; "": none */
+static _Thread_local uint64_t the_dropped;
 
 static const char *name_of(enum daemon_level level)
 {

@@ -19,7 +19,7 @@
  * dropped, and the next line says how many. If another process fills a shared
  * pipe at the same moment, SIGALRM ends the write after 5 ms.
  *
- * Threads: the loop's thread, and processes that it has forked.
+ * Threads: the loop's thread, processes that it has forked, and the thread of stop.h.
  */
 
 enum daemon_level {

@@ -38,6 +38,7 @@
 #include "fabric/daemon/restore.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/scribe.h"
+#include "fabric/daemon/stop.h"
 #include "fabric/daemon/tunnel.h"
 #include "fabric/daemon/watch.h"
 #include "fabric/seal.h"
@@ -434,14 +435,17 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 
 void daemon_start_close(struct daemon *d)
 {
+	daemon_stop_begin(d);
 	daemon_gateway_close(d);
 	daemon_clients_close(d);
 	/*
 	 * A failed start leaves a note, too, if it has read and removed the
 	 * last one.
 	 */
-	if (d->ended_path[0] != '\0')
+	if (d->ended_path[0] != '\0') {
+		daemon_stop_flush(d);
 		daemon_end_in_order(d);
+	}
 	/*
 	 * The keeper is left alone before any memory is freed, so it keeps all.
 	 */
@@ -452,11 +456,12 @@ void daemon_start_close(struct daemon *d)
 	 */
 	petal_journal_close(d->journal);
 	d->journal = NULL;
+	daemon_scribe_close(d->hang.scribe);
+	daemon_stop_end();
 	petal_segment_close(&d->trail);
 	daemon_epochs_stop(d);
 	petal_wire_close(d->wire);
 	daemon_restore_drop(d);
-	daemon_scribe_close(d->hang.scribe);
 	petal_promise_close(&d->promise);
 	if (d->signal_fd >= 0)
 		close(d->signal_fd);

@@ -60,7 +60,7 @@
  *    disks.c           the log of each ring in the journal
  *    space.c           shares the journal's space among the rings
  *    restore.c         logs that the journal held when petald started
- *    tidy.c            writes a full journal into a new file when petald starts
+ *    tidy.c            writes the journal into a new file, if it is full or gets another size
  *    journal.c         opens the journal
  *    keeper.c, keep.c  memory that outlives petald
  *    gateway.c         processes of other hosts, and the way to primaries on other hosts
@@ -77,6 +77,7 @@
  *    rings.c           steps the rings, and takes messages from their other members
  *    room.c            decides whether this node has room for a new or a resized ring
  *    end.c             a note for the next petald: how far the memory had come
+ *    stop.c            writes all records before petald ends, or says what is missing
  *    mend.c            fetches damaged records from other members
  *    place.c           chooses the nodes of a ring
  *    queues.c          adds a queue to a ring that exists
@@ -675,6 +676,7 @@ struct daemon {
 	/* The log lines about missing nodes were written. */
 	bool said_missing;
 	bool stopping;
+	bool stop_failed; /* the disk lacks records: see stop.h */
 	uint64_t stop_ns; /* petald waits no longer for backups: see intake.h */
 	/* The cluster refuses this node, and a log line says so. */
 	bool refused;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes a journal that is nearly full into a new file when petald starts.
+ * Writes the journal into a new file when petald starts, if it is nearly full
+ * or if journal_bytes has changed.
  *
  *    before  [ring 1][ring 2, deleted][ring 1, done][ring 3][ring 2, deleted]
  *    after   [ring 1][ring 3][ free ........................................]
@@ -93,7 +94,7 @@ static int write_batch(struct petal_journal *anew,
 }
 
 static int write_log(struct petal_journal *anew,
-		     const struct daemon_restored *r)
+		     const struct daemon_restored *r, uint64_t batch_bytes)
 {
 	struct petal_journal_range range = {
 		.ring = r->key,
@@ -111,9 +112,8 @@ static int write_log(struct petal_journal *anew,
 		range.from_pos = range.to_pos;
 		err = read_record(r, range.from_pos, &record, &next_pos);
 		range.from_lsn = record.lsn;
-		while (err == 0 &&
-		       (range.to_pos == range.from_pos ||
-			next_pos - range.from_pos <= TIDY_BATCH_BYTES)) {
+		while (err == 0 && (range.to_pos == range.from_pos ||
+				    next_pos - range.from_pos <= batch_bytes)) {
 			range.to_pos = next_pos;
 			range.to_lsn = record.lsn;
 			if (next_pos == r->to_pos)
@@ -138,56 +138,57 @@ static int write_log(struct petal_journal *anew,
 static int write_logs(struct daemon *d, struct petal_journal *anew,
 		      bool *ret_replaced)
 {
+	struct petal_journal_stats stats;
+	uint64_t batch_bytes = TIDY_BATCH_BYTES;
 	int err = petal_journal_replay(anew, NULL, NULL);
 
+	petal_journal_stats(anew, &stats);
+	if (batch_bytes > stats.range_bytes_max)
+		batch_bytes = stats.range_bytes_max;
 	for (unsigned i = 0; err == 0 && i < DAEMON_RESTORED_MAX; i++) {
 		if (d->restored[i].key != 0)
-			err = write_log(anew, &d->restored[i]);
+			err = write_log(anew, &d->restored[i], batch_bytes);
 	}
 	return err == 0 ? petal_journal_replace(anew, ret_replaced) : err;
 }
 
-bool daemon_tidy_is_due(const struct daemon *d)
-{
-	struct petal_journal_stats stats;
-	uint64_t left_bytes = 0, pos;
+/* The records that a new file has to hold. */
+struct left {
+	uint64_t bytes;
+	uint64_t ring_bytes; /* the size of the largest ring */
+};
 
-	petal_journal_stats(d->journal, &stats);
-	if (stats.used_bytes < TIDY_USED(stats.capacity_bytes))
-		return false;
+/* False: a log is not in memory, or cannot be read, so it cannot be written. */
+static bool measure(const struct daemon *d, struct left *ret_left)
+{
+	struct left left = { 0 };
+
 	for (unsigned i = 0; i < DAEMON_RESTORED_MAX; i++) {
 		const struct daemon_restored *r = &d->restored[i];
-		uint64_t bytes;
+		uint64_t bytes, pos;
 
 		if (r->key == 0)
 			continue;
-		/*
-		 * A log that is not in memory, or cannot be read, cannot be
-		 * written into a new file.
-		 */
 		if (r->data == NULL || find_left(r, &pos) < 0)
 			return false;
 		bytes = r->to_pos - pos;
-		left_bytes += bytes + (bytes / TIDY_BATCH_BYTES * 2 + 1) *
+		left.bytes += bytes + (bytes / TIDY_BATCH_BYTES * 2 + 1) *
 					      TIDY_HEAD_BYTES;
+		if (r->data_bytes > left.ring_bytes)
+			left.ring_bytes = r->data_bytes;
 	}
-	return left_bytes + TIDY_WON(stats.capacity_bytes) <= stats.used_bytes;
+	*ret_left = left;
+	return true;
 }
 
-int daemon_tidy(struct daemon *d, const struct petal_journal_options *options)
+static int rewrite(struct daemon *d,
+		   const struct petal_journal_options *options)
 {
-	struct petal_journal_stats stats;
 	struct petal_journal *anew;
 	bool is_replaced = false;
-	int err;
+	int err = petal_journal_open_anew(d->journal, options,
+					  d->config.journal_engine, &anew);
 
-	petal_journal_stats(d->journal, &stats);
-	daemon_say(DAEMON_NOTICE,
-		   "the journal has %" PRIu64 " of %" PRIu64 " MiB in use, "
-		   "most of it for messages that are done: petald rewrites it",
-		   stats.used_bytes >> 20, stats.capacity_bytes >> 20);
-	err = petal_journal_open_anew(d->journal, options,
-				      d->config.journal_engine, &anew);
 	if (err == 0) {
 		err = write_logs(d, anew, &is_replaced);
 		petal_journal_close(anew);
@@ -200,4 +201,61 @@ int daemon_tidy(struct daemon *d, const struct petal_journal_options *options)
 		   " MiB",
 		   d->config.dir, petal_strerror(err), options->bytes >> 20);
 	return 0;
+}
+
+int daemon_tidy(struct daemon *d, const struct petal_journal_options *options)
+{
+	struct petal_journal_stats stats;
+	struct left left;
+
+	petal_journal_stats(d->journal, &stats);
+	if (stats.used_bytes < TIDY_USED(stats.capacity_bytes) ||
+	    !measure(d, &left) ||
+	    left.bytes + TIDY_WON(stats.capacity_bytes) > stats.used_bytes)
+		return 0;
+	daemon_say(DAEMON_NOTICE,
+		   "the journal has %" PRIu64 " of %" PRIu64 " MiB in use, "
+		   "most of it for messages that are done: petald rewrites it",
+		   stats.used_bytes >> 20, stats.capacity_bytes >> 20);
+	return rewrite(d, options);
+}
+
+/* Why the journal cannot get this size; NULL: it can. */
+static const char *why_not(const struct daemon *d, uint64_t old_bytes,
+			   uint64_t bytes)
+{
+	struct left left;
+
+	if (!measure(d, &left))
+		return "petald cannot read all its rings into memory";
+	if (bytes > old_bytes)
+		return NULL;
+	if (left.ring_bytes >= bytes / 2)
+		return "each ring must be smaller than half of the journal";
+	return left.bytes > bytes / 4
+		       ? "the waiting messages would fill more than a quarter of it"
+		       : NULL;
+}
+
+int daemon_tidy_resize(struct daemon *d,
+		       const struct petal_journal_options *options,
+		       uint64_t bytes)
+{
+	const char *why = why_not(d, options->bytes, bytes);
+	struct petal_journal_options resized = *options;
+
+	if (why != NULL) {
+		daemon_say(DAEMON_WARNING,
+			   "the journal keeps its %" PRIu64 " KiB, although "
+			   "journal_bytes is %" PRIu64 " KiB, because %s",
+			   options->bytes >> 10, bytes >> 10, why);
+		return 0;
+	}
+	daemon_say(DAEMON_NOTICE,
+		   "the journal has %" PRIu64
+		   " KiB, and journal_bytes is %" PRIu64
+		   " KiB: petald copies it into a file of that size",
+		   options->bytes >> 10, bytes >> 10);
+	resized.bytes = bytes;
+	return rewrite(d, &resized);
 }

@@ -4,14 +4,17 @@
 
 #include "fabric/daemon/state.h"
 
-/* Whether the journal is nearly full, and a new file would need less. */
-bool daemon_tidy_is_due(const struct daemon *d);
 /*
- * Writes the journal into a new file.
+ * Writes the journal into a new file, if it is nearly full and a new file would
+ * need less.
  *
  * Return: 1: open the journal again; 0: the old file stays; negative: the start
  * has to end.
  */
 int daemon_tidy(struct daemon *d, const struct petal_journal_options *options);
+/* The same for a new file of @bytes, which is written in any case. */
+int daemon_tidy_resize(struct daemon *d,
+		       const struct petal_journal_options *options,
+		       uint64_t bytes);
 
 #endif

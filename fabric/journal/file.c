@@ -12,13 +12,14 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
+#include <linux/fs.h>
 #include <linux/magic.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/random.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -31,40 +32,12 @@
 #define FILE_NAME "journal.0"
 #define FILE_NAME_NEW "journal.0.new"
 
-#define SUPERBLOCK_MAGIC UINT64_C(0x306a6c6174657010)
-
 enum {
-	SUPERBLOCK_COPIES = 4,
-	SUPERBLOCK_AGREE = 2,
 	/* Aligned to one block and not more, like the batches. */
 	TRYOUT_OFFSET = 5 * BLOCK,
+	MARK_OFFSET = 6 * BLOCK,
 	OPEN_ATTEMPTS = 8,
 };
-
-/*
- * All formats of the journal have the magic, then the version, and the checksum
- * in the last four bytes of the block. Later formats must keep this, too.
- */
-struct superblock {
-	uint64_t magic;
-	uint32_t version;
-	uint32_t block_bytes;
-	uint8_t uuid[16];
-	uint8_t cluster[16];
-	uint32_t node;
-	uint32_t zero;
-	uint64_t file_bytes;
-	uint64_t area_offset;
-	uint8_t reserved[4020];
-	uint32_t crc;
-};
-
-static_assert(sizeof(struct superblock) == BLOCK, "one block");
-static_assert(offsetof(struct superblock, version) == 8, "kept for ever");
-static_assert(offsetof(struct superblock, uuid) == 16, "no hole");
-static_assert(offsetof(struct superblock, node) == 48, "no hole");
-static_assert(offsetof(struct superblock, file_bytes) == 56, "no hole");
-static_assert(offsetof(struct superblock, crc) == BLOCK - 4, "kept for ever");
 
 int petal_journal_file_read(int fd, void *bytes, uint64_t length,
 			    uint64_t offset)
@@ -98,26 +71,6 @@ static int direct_drop(struct petal_journal *journal)
 		return -errno;
 	journal->direct = false;
 	return 0;
-}
-
-/*
- * Whether the file system says that O_DIRECT does not work. Some do not tell.
- */
-static bool direct_refused(int fd)
-{
-#ifdef STATX_DIOALIGN
-	struct statx status;
-
-	if (statx(fd, "", AT_EMPTY_PATH, STATX_DIOALIGN, &status) ||
-	    !(status.stx_mask & STATX_DIOALIGN))
-		return false;
-	return !status.stx_dio_offset_align ||
-	       status.stx_dio_offset_align > BLOCK ||
-	       status.stx_dio_mem_align > BLOCK;
-#else
-	(void)fd;
-	return false;
-#endif
 }
 
 /*
@@ -205,7 +158,7 @@ static int file_tryout(struct petal_journal *journal)
 
 	if (!block)
 		return -ENOMEM;
-	if (journal->direct && direct_refused(journal->fd))
+	if (journal->direct && !petal_journal_may_be_direct(journal->fd))
 		err = -EINVAL;
 	else
 		err = tryout(journal->fd, block);
@@ -221,84 +174,6 @@ static int file_tryout(struct petal_journal *journal)
 /*
  * Superblocks.
  */
-
-static uint32_t superblock_crc(const struct superblock *superblock)
-{
-	return petal_crc32c(0, superblock, offsetof(struct superblock, crc));
-}
-
-static void superblock_fill(struct superblock *superblock,
-			    const struct petal_journal *journal,
-			    const struct petal_journal_options *options)
-{
-	memset(superblock, 0, sizeof(*superblock));
-	superblock->magic = SUPERBLOCK_MAGIC;
-	superblock->version = PETAL_JOURNAL_VERSION;
-	superblock->block_bytes = BLOCK;
-	memcpy(superblock->uuid, journal->uuid, sizeof(superblock->uuid));
-	memcpy(superblock->cluster, options->cluster,
-	       sizeof(superblock->cluster));
-	superblock->node = options->node;
-	superblock->file_bytes = options->bytes;
-	superblock->area_offset = AREA_OFFSET;
-	superblock->crc = superblock_crc(superblock);
-}
-
-static bool superblock_valid(const struct superblock *superblock)
-{
-	return superblock->magic == SUPERBLOCK_MAGIC &&
-	       superblock->crc == superblock_crc(superblock);
-}
-
-static unsigned int copies_like(const struct superblock *copies,
-				const struct superblock *like)
-{
-	unsigned int count = 0;
-
-	for (unsigned int i = 0; i < SUPERBLOCK_COPIES; i++)
-		count += !memcmp(&copies[i], like, sizeof(*like));
-	return count;
-}
-
-/*
- * Finds the superblock that at least two copies agree on. With two against two,
- * nobody can say which one is right.
- */
-static int superblock_elect(const struct superblock *copies,
-			    const struct superblock **ret_elected)
-{
-	const struct superblock *elected = NULL;
-
-	for (unsigned int i = 0; i < SUPERBLOCK_COPIES; i++) {
-		if (!superblock_valid(&copies[i]) ||
-		    copies_like(copies, &copies[i]) < SUPERBLOCK_AGREE)
-			continue;
-		if (elected && memcmp(elected, &copies[i], sizeof(*elected)))
-			return -PETAL_ECORRUPT;
-		elected = &copies[i];
-	}
-	if (!elected)
-		return -PETAL_ECORRUPT;
-	*ret_elected = elected;
-	return 0;
-}
-
-static int superblock_check(const struct superblock *superblock,
-			    const struct petal_journal_options *options,
-			    uint64_t file_bytes)
-{
-	if (superblock->version != PETAL_JOURNAL_VERSION)
-		return -PETAL_EVERSION;
-	if (memcmp(superblock->cluster, options->cluster,
-		   sizeof(superblock->cluster)) ||
-	    superblock->node != options->node)
-		return -PETAL_EAUTH;
-	if (superblock->block_bytes != BLOCK ||
-	    superblock->area_offset != AREA_OFFSET ||
-	    superblock->file_bytes != file_bytes)
-		return -PETAL_ECORRUPT;
-	return superblock->file_bytes == options->bytes ? 0 : -PETAL_EGEOMETRY;
-}
 
 /*
  * Rewrites bad copies. Otherwise they would go bad one by one, until too few
@@ -361,9 +236,8 @@ static int file_identify(struct petal_journal *journal,
 	else
 		err = superblocks_read(journal, copies);
 	if (!err)
-		err = superblock_elect(copies, &good);
-	if (!err)
-		err = superblock_check(good, options, (uint64_t)status.st_size);
+		err = petal_journal_superblock_check(
+			copies, options, (uint64_t)status.st_size, &good);
 	if (!err) {
 		memcpy(journal->uuid, good->uuid, sizeof(journal->uuid));
 		err = superblock_repair(journal, copies, good);
@@ -372,22 +246,46 @@ static int file_identify(struct petal_journal *journal,
 	return err;
 }
 
-int64_t petal_journal_node(const char *dir)
-{
-	char path[PATH_MAX];
-	struct superblock superblock;
-	ssize_t got;
-	int fd;
+/* The mark of the last close. Releases before 0.3.0 leave its block alone. */
 
-	snprintf(path, sizeof(path), "%s/journal.0", dir);
-	fd = open(path, O_RDONLY | O_CLOEXEC);
-	if (fd < 0)
-		return -errno;
-	got = pread(fd, &superblock, sizeof(superblock), 0);
-	close(fd);
-	return got == sizeof(superblock) && superblock_valid(&superblock)
-		       ? (int64_t)superblock.node
-		       : -PETAL_ECORRUPT;
+struct mark {
+	uint8_t uuid[16];
+	uint64_t sequence;
+	uint32_t crc;
+};
+
+static uint32_t mark_crc(const struct mark *mark)
+{
+	return petal_crc32c(0, mark, offsetof(struct mark, crc));
+}
+
+void petal_journal_file_mark(struct petal_journal *journal, uint64_t sequence)
+{
+	struct mark *mark = petal_journal_pages_alloc(BLOCK);
+
+	if (!mark)
+		return;
+	memcpy(mark->uuid, journal->uuid, sizeof(mark->uuid));
+	mark->sequence = sequence;
+	mark->crc = mark_crc(mark);
+	/* After a failure, the older mark or none is there, and both are true. */
+	if (!file_write(journal->fd, mark, BLOCK, MARK_OFFSET))
+		fsync(journal->fd);
+	petal_journal_pages_free(mark, BLOCK);
+}
+
+uint64_t petal_journal_file_marked(struct petal_journal *journal)
+{
+	struct mark *mark = petal_journal_pages_alloc(BLOCK);
+	uint64_t sequence = 0;
+
+	if (mark &&
+	    !petal_journal_file_read(journal->fd, mark, BLOCK, MARK_OFFSET) &&
+	    mark->crc == mark_crc(mark) &&
+	    !memcmp(mark->uuid, journal->uuid, sizeof(mark->uuid)))
+		sequence = mark->sequence;
+	petal_journal_pages_free(mark, BLOCK);
+	return sequence;
 }
 
 /* Making a new file. */
@@ -405,7 +303,8 @@ static int file_fill(struct petal_journal *journal,
 		length = min_u64(CHUNK_BYTES, options->bytes - at);
 		err = file_write(journal->fd, chunk, length, at);
 	}
-	superblock_fill((struct superblock *)(void *)chunk, journal, options);
+	petal_journal_superblock_fill((struct superblock *)(void *)chunk,
+				      journal->uuid, options);
 	for (unsigned int i = 0; !err && i < SUPERBLOCK_COPIES; i++)
 		err = file_write(journal->fd, chunk, BLOCK, i * BLOCK);
 	petal_journal_pages_free(chunk, CHUNK_BYTES);
@@ -414,11 +313,43 @@ static int file_fill(struct petal_journal *journal,
 	return err;
 }
 
+/*
+ * ext4 takes all free space before fallocate() fails, and other programs would
+ * find the disk full. Some file systems do not tell their size.
+ */
+static bool disk_lacks(int fd, uint64_t bytes)
+{
+	struct statfs disk;
+
+	return !fstatfs(fd, &disk) && disk.f_blocks &&
+	       (geteuid() ? disk.f_bavail : disk.f_bfree) *
+			       (uint64_t)disk.f_frsize <
+		       bytes;
+}
+
+/*
+ * On btrfs, each write needs new blocks, so a full disk would freeze the
+ * journal. Only an empty file can be told to overwrite in place.
+ */
+static void file_keep_blocks(int fd)
+{
+	int flags = 0;
+
+	if (!petal_journal_is_copied_on_write(fd) ||
+	    ioctl(fd, FS_IOC_GETFLAGS, &flags))
+		return;
+	flags = (flags | FS_NOCOW_FL) & ~(FS_COMPR_FL | FS_NOCOMP_FL);
+	ioctl(fd, FS_IOC_SETFLAGS, &flags);
+}
+
 static int file_reserve(struct petal_journal *journal, uint64_t bytes)
 {
 	/* Remove what a crash has left of an earlier try. */
 	if (ftruncate(journal->fd, 0))
 		return -errno;
+	if (disk_lacks(journal->fd, bytes))
+		return -ENOSPC;
+	file_keep_blocks(journal->fd);
 	if (!fallocate(journal->fd, 0, 0, (off_t)bytes))
 		return 0;
 	/*
@@ -467,10 +398,26 @@ static int file_rename(struct petal_journal *journal)
 		       : 0;
 }
 
+/*
+ * The directory may be new, too, and its name is durable only when its parent
+ * is. A parent that this user cannot read, or that is read-only, is left alone.
+ */
+static void parent_flush(int dir_fd)
+{
+	int fd = openat(dir_fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	if (fd < 0)
+		return;
+	fsync(fd);
+	close(fd);
+}
+
 static int file_publish(struct petal_journal *journal)
 {
-	int err = file_rename(journal);
+	int err;
 
+	parent_flush(journal->dir_fd);
+	err = file_rename(journal);
 	if (err)
 		return err;
 	return fsync(journal->dir_fd) ? -errno : 0;

@@ -594,6 +594,20 @@ void petal_journal_flight_wait(struct petal_journal *journal)
 	petal_journal_oldest_advance(journal);
 }
 
+/* A lost note loses no record, so only batches with records are marked. */
+static void newest_mark(struct petal_journal *journal)
+{
+	for (uint64_t i = journal->durable; i > journal->first; i--) {
+		const struct journal_entry *entry =
+			journal_entry_at(journal, i - 1);
+
+		if (entry->ring != RING_NONE) {
+			petal_journal_file_mark(journal, entry->sequence);
+			return;
+		}
+	}
+}
+
 void petal_journal_close(struct petal_journal *journal)
 {
 	if (!journal)
@@ -602,5 +616,7 @@ void petal_journal_close(struct petal_journal *journal)
 	if (journal->ready && !journal->frozen && journal->last_sequence &&
 	    !journal->last_is_note && petal_journal_note_submit(journal, true))
 		petal_journal_flight_wait(journal);
+	if (journal->ready && !journal->frozen)
+		newest_mark(journal);
 	journal_free(journal);
 }

@@ -9,6 +9,7 @@
 
 #include "fabric/journal.h"
 #include "fabric/journal/io.h"
+#include "fabric/journal/superblock.h"
 #include "shm/atomic.h"
 
 /**
@@ -17,6 +18,7 @@
  *    journal.c  the calls of fabric/journal.h
  *    engine.c   chooses how the file is written
  *    file.c     makes, locks and identifies the file
+ *    superblock.c  says whose file it is
  *    replay.c   reads the file once
  *    space.c    has the table of batches, and knows how much room is left
  *    batch.c    puts a batch together
@@ -31,7 +33,6 @@
 
 enum {
 	BLOCK = PETAL_JOURNAL_BLOCK_BYTES,
-	AREA_OFFSET = 8 * BLOCK,
 	CHUNK_BYTES = 1 << 20,
 	/* One more than the caller may have in flight, for a note. */
 	SLOTS = PETAL_JOURNAL_INFLIGHT_MAX + 1,
@@ -251,6 +252,12 @@ int petal_journal_file_open(struct petal_journal *journal,
 void petal_journal_file_close(struct petal_journal *journal);
 int petal_journal_file_replace(struct petal_journal *journal,
 			       bool *ret_replaced);
+/*
+ * Notes in the file that the batch @sequence is durable, and reads that note;
+ * 0: there is none. Headers say the same, but damage may destroy all of them.
+ */
+void petal_journal_file_mark(struct petal_journal *journal, uint64_t sequence);
+uint64_t petal_journal_file_marked(struct petal_journal *journal);
 int petal_journal_file_read(int fd, void *bytes, uint64_t length,
 			    uint64_t offset);
 

@@ -724,6 +724,16 @@ static int file_settle(struct petal_journal *journal)
 	return 0;
 }
 
+/* Finds damage that has destroyed the newest batches together with their headers. */
+static int mark_check(struct petal_journal *journal)
+{
+	uint64_t sequence = petal_journal_file_marked(journal);
+
+	return journal->last_sequence < sequence
+		       ? damage_found(journal, sequence, 0, NULL)
+		       : 0;
+}
+
 static int replay_run(struct replay *replay, petal_journal_visit visit,
 		      void *arg)
 {
@@ -740,6 +750,8 @@ static int replay_run(struct replay *replay, petal_journal_visit visit,
 		if (!err)
 			err = chain_find(replay);
 	}
+	if (!err)
+		err = mark_check(replay->journal);
 	if (!err)
 		err = chain_visit(replay, visit, arg);
 	if (!err)

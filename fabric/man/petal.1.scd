@@ -156,7 +156,7 @@ command writes nothing.
 	The name of the cluster: 1 to 31 letters, digits, - or \_. Default: _petalith_.
 
 *--journal* _SIZE_
-	The size of each node's journal. A later change needs a new journal: see *journal_bytes* in
+	The size of each node's journal. You can change it later: see *journal_bytes* in
 	*petald.conf*(5). Default: 256M.
 
 # UP AND DOWN
@@ -682,10 +682,11 @@ These are the names of the checks, and the faults that they find:
    journal's file.
 |  *memory*, *huge-pages*, *dev-shm*
 :  The host, the container or the service has too little memory for a ring.
-|  *directory*, *file-system*, *journal*, *direct-io*
+|  *directory*, *file-system*, *journal*, *owner*, *direct-io*
 :  The node's directory cannot be used, or lies in memory, in a container's layer or on a network
-   file system. The disk is full. The journal has another size than *journal_bytes*. The
-   registry's files are gone.
+   file system. The disk is full, or its file system does not keep the journal's space. The
+   directory belongs to another node, cluster or list of nodes. Its files are gone, or their heads
+   are damaged.
 |  *address*, *port*, *outgoing-ports*, *link*, *time-outs*, *firewall*
 :  This host does not have the node's address. Another program has its port. The link is down, or
    too slow for the time-outs. ufw or firewalld blocks connections from other nodes.

@@ -129,7 +129,9 @@ of the last record, so that the next *petald* knows how many records are lost.
 
 After SIGTERM or SIGINT, *petald* first sends the last records of the rings that it leads to a
 backup, which takes at most one second. Next, *petald* writes to disk the records that are only in
-its memory, which takes at most two seconds. Then *petald* ends.
+its memory. *petald* waits as long as the disk makes progress, and logs that it waits after two
+seconds. If the disk makes no progress for 10 seconds, has failed, or has no room in the journal,
+*petald* names the rings that it could not write, and ends with status 1.
 
 After SIGHUP or SIGUSR1, *petald* goes on. If standard error is a file, *petald* opens the name that
 this file had at the start, so that *logrotate*(8) can rename the log. The name must not be a
@@ -397,6 +399,11 @@ _journal_:
 |  _frozen_
 :  true if a write has failed. After that, records can reach disk2 only with the disks of the other
    two members, and cannot reach disk3
+|  _hung_
+:  true if no write has ended for three seconds. The effect is that of _frozen_, but the disk counts
+   again when it answers
+|  _hung_ns_
+:  for how long the disk has hung; 0 if it does not hang
 |  _damaged_kept_
 :  whether the file _journal.damaged_ exists
 
@@ -980,11 +987,11 @@ standard error.
 # EXIT STATUS
 
 *0*
-	*petald* was asked to end.
+	*petald* was asked to end, and its disk has all records.
 
 *1*
-	*petald* could not start or continue, or the other nodes refused it. An _error_ on standard
-	error gives the reason.
+	*petald* could not start or continue, the other nodes refused it, or it could not write all
+	records at its end. An _error_ on standard error gives the reason.
 
 *2*
 	An option is wrong or missing.
@@ -1001,7 +1008,8 @@ standard error.
 
 *NOTIFY_SOCKET*
 	The socket of a service manager. *petald* sends *READY=1* to this socket when programs can
-	connect: see *sd_notify*(3). systemd sets the variable for a unit with _Type=notify_.
+	connect: see *sd_notify*(3). While its end waits for the disk, *petald* sends
+	*EXTEND_TIMEOUT_USEC*. systemd sets the variable for a unit with _Type=notify_.
 
 # FILES
 

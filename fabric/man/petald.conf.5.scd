@@ -120,8 +120,12 @@ Each section consists of lines _key_ = _value_, with these rules:
 	memory of all rings together. The memory of each ring must be less than half of the journal.
 
 	At the first start, *petald* fills the whole journal with zeros, which may take some time.
-	You cannot change the size later. To get a journal of another size, start the node with an
-	empty directory. Then the other nodes send all records to this node again.
+
+	To change the size, change this key, and restart the node. *petald* copies all unfinished
+	records into a new file, which then replaces the old one. A kill or a power cut meanwhile
+	loses nothing. The disk needs room for both files. A smaller journal must be more than twice
+	as large as each ring, and four times as large as the waiting messages. Otherwise *petald*
+	logs a warning, and runs with the old size.
 
 *journal_engine* = *auto* | *io_uring* | *posix*
 	The kernel interface by which *petald* writes the journal. *io_uring* and *posix* write the
@@ -224,10 +228,11 @@ Each section consists of lines _key_ = _value_, with these rules:
 	their value.
 
 *member_out_ms* = _N_
-	How long a member may be away, or make no progress, before the ring does what *when_out*
-	says, from 100 to 86400000 milliseconds. This key applies to rings whose primary is this
-	node. The time should be longer than a restart of *petald*. Otherwise each restart makes the
-	rings replace the node, or continue with two members. Default: 30000.
+	How long a member may be away, make no progress, or have a failed or hung disk, before the
+	ring does what *when_out* says, from 100 to 86400000 milliseconds. After this time, a
+	primary with such a disk also hands the ring to a backup. This key applies to rings whose
+	primary is this node. The time should be longer than a restart of *petald*. Otherwise each
+	restart makes the rings replace the node, or continue with two members. Default: 30000.
 
 *stall_ms* = _N_
 	How long a suspended program may block a ring whose primary is this node, from 10 to 60000

@@ -38,7 +38,7 @@ both_fail() {
 	((status != 0 && status != 124)) ||
 		fail "petald works, and petal doctor says: $(cat "$sandbox/said")"
 	printf '%-14s %s\n' "$check" "$(tail -n 1 "$sandbox/said")" >>"$sandbox/seen"
-	rm -rf "${sandbox:?}/1"
+	[[ $check == owner ]] || rm -rf "${sandbox:?}/1"
 }
 
 # with KEY VALUE: the configuration anew, with another line in [petal] or [node 1].
@@ -102,9 +102,32 @@ examine 0
 kill -TERM "${pid_of[1]}"
 wait "${pid_of[1]}" || fail "petald ended with $?"
 with journal_bytes 32M
-examine 1
-grep -q '^fault journal: .*journal_bytes = 16777216 in' "$sandbox/said" ||
-	fail "expected the size of the journal: $(cat "$sandbox/said")"
+examine 0
+
+# The directory belongs to another configuration, or a file in it is damaged or gone.
+with node 1
+for node in 2 3; do
+	NODES_MORE=$MORE write_config "$node"
+	start "$node"
+done
+start 1
+until_true "$READY_S" test -e "$sandbox/1/registry/identity" || complain 'no registry'
+end 1 2 3
+sed -i 's/^\[node 3\]/[node 4]/' "$sandbox/1.conf"
+both_fail owner
+with node 2
+both_fail owner
+with node 1
+for file in journal.0 promise registry/identity; do
+	mv "$sandbox/1/$file" "$sandbox/kept"
+	printf '%020000d' 0 >"$sandbox/1/$file"
+	both_fail owner
+	mv "$sandbox/kept" "$sandbox/1/$file"
+done
+rm -r "$sandbox/1/registry/log"
+both_fail owner
+with cluster another
+both_fail owner
 
 # The same as JSON, and a wrong call.
 (inside "$petal" doctor --json --config "$sandbox/1.conf") >"$sandbox/json" || :
@@ -113,7 +136,7 @@ import json, sys
 answer = json.load(open(sys.argv[1]))
 faults = [check for check in answer["checks"] if check["state"] == "fault"]
 assert not answer["healthy"] and len(answer["checks"]) > 20
-assert [fault["name"] for fault in faults] == ["journal"], faults
+assert [fault["name"] for fault in faults] == ["owner"], faults
 assert all(faults[0][key] for key in ("what", "effect", "command"))
 END
 status=0

@@ -461,8 +461,6 @@ directory_belongs_to_one_node_of_one_cluster() {
 	mistaken 'another cluster' "another cluster than 'other'" \
 		's/^cluster.*/cluster = other/'
 	mistaken 'another node' 'belongs to node 1' 's/^node = 1/node = 2/'
-	mistaken 'another size' journal_bytes \
-		's/^journal_bytes.*/journal_bytes = 32M/'
 	contents | diff "$sandbox/before" - >&2 ||
 		complain 'a refused node changed a file'
 	mistaken 'other nodes' 'another list of nodes' \

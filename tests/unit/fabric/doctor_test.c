@@ -18,6 +18,8 @@
 #include <sys/stat.h>
 
 #include "fabric/doctor/doctor.h"
+#include "fabric/journal/superblock.h"
+#include "fabric/seal.h"
 
 #define ADAPTER "/sys/class/infiniband/mlx5_0"
 #define PORT ADAPTER "/ports/1"
@@ -134,7 +136,7 @@ static void configure(const struct fixture *f, const char *setting)
 static const struct file of_all[] = {
 	{ KEY, "000102030405060708090a0b0c0d0e0f"
 	       "101112131415161718191a1b1c1d1e1f\n" },
-	{ "/var/lib/petalith/promise", "" },
+	{ "/var/lib/petalith/ended", "" },
 	{ "/dev/shm/some", "" },
 	{ "/proc/self/limits",
 	  "Limit                     Soft Limit  Hard Limit  Units\n"
@@ -485,13 +487,48 @@ static void free_clock(struct fixture *f)
 	f->host.clock_runs_free = true;
 }
 
-static void lose_registry(struct fixture *f)
+/* A journal without batches, which takes no room on the disk. */
+static void put_journal(struct fixture *f, uint64_t bytes, uint32_t node)
 {
+	struct petal_journal_options options = { .bytes = bytes, .node = node };
+	struct superblock superblock;
 	char path[PATH_MAX];
+	FILE *file;
 
+	petal_seal_cluster_id(f->host.config.cluster, options.cluster);
+	petal_journal_superblock_fill(&superblock, options.cluster, &options);
 	put_file(f, "/var/lib/petalith/journal.0", "");
 	snprintf(path, sizeof(path), "%s/var/lib/petalith/journal.0", f->root);
-	assert_ok(truncate(path, 64 << 20));
+	file = fopen(path, "we");
+	assert_non_null(file);
+	for (unsigned i = 0; i < SUPERBLOCK_COPIES; i++)
+		assert_int_equal(
+			fwrite(&superblock, sizeof(superblock), 1, file), 1);
+	assert_ok(fclose(file));
+	assert_ok(truncate(path, (off_t)bytes));
+}
+
+static void lose_registry(struct fixture *f)
+{
+	put_journal(f, 64 << 20, 1);
+}
+
+static void have_small_journal(struct fixture *f)
+{
+	put_file(f, "/var/lib/petalith/registry/asking", "");
+	put_journal(f, 32 << 20, 1);
+}
+
+static void lack_room_to_grow(struct fixture *f)
+{
+	have_small_journal(f);
+	f->host.disk_free = 60 << 20;
+}
+
+static void have_journal_of_node_2(struct fixture *f)
+{
+	put_file(f, "/var/lib/petalith/registry/asking", "");
+	put_journal(f, 64 << 20, 2);
 }
 
 static void fill_disk(struct fixture *f)
@@ -652,12 +689,14 @@ static const struct plant plants[] = {
 	  .files = { { "/proc/self/mounts",
 		       "/dev/sda1 / ext4 rw 0 0\n"
 		       "nas:/a /var/lib/petalith nfs4 rw 0 0\n" } } },
+	{ "file-system", WARNING, "mount a disk",
+	  .files = { { "/proc/self/mounts", "tank / zfs rw 0 0\n" } } },
 	{ "file-system", FAULT, "mount -o remount,rw",
 	  .files = { { "/proc/self/mounts", "/dev/sda1 / ext4 ro 0 0\n" } } },
 	{ "journal", FAULT, "free space", .change = fill_disk },
-	{ "journal", FAULT, "journal_bytes = 6 in",
-	  .files = { { "/var/lib/petalith/journal.0", "123456" },
-		     { "/var/lib/petalith/registry/identity", "" } } },
+	{ "journal", ADVICE, "restart petald", .change = have_small_journal },
+	{ "journal", WARNING, "free space", .change = lack_room_to_grow },
+	{ "owner", FAULT, "correct 'node'", .change = have_journal_of_node_2 },
 
 	/* The network. */
 	{ "address", FAULT, "correct [node 1]", .change = lose_address },

@@ -11,9 +11,16 @@
 #include "tests/unit/fabric/epochs.h"
 
 #include "fabric/daemon/end.h"
+#include "fabric/daemon/stop.h"
 
 #define OTHER 2u /* a node that leads the ring */
 #define EXTENT 1024u
+
+/* The registry is a list here, so C-Raft is not linked. */
+void petal_registry_close(struct petal_registry *registry)
+{
+	(void)registry;
+}
 
 /* Memory ends with the process, because there is no keeper. */
 static int setup_alone(void **state)
@@ -70,6 +77,8 @@ static struct daemon_ring *learn_as_another(struct fixture *f, uint32_t epoch,
 static void end_in_order(struct fixture *f)
 {
 	f->rings[0].id = 0;
+	daemon_stop_flush(f->d);
+	assert_false(f->d->stop_failed);
 	daemon_end_in_order(f->d);
 	end_life(f);
 	begin_life(f);

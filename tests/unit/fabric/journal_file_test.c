@@ -6,6 +6,7 @@
 #include "tests/unit/fabric/journal.h"
 
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/wait.h>
 
 #include "shm/crc32c.h"
@@ -15,12 +16,17 @@
  */
 
 static bool fsync_fails;
+static ino_t watched_inode; /* 0 again after its flush */
 
 int __real_fsync(int fd);
 int __wrap_fsync(int fd);
 
 int __wrap_fsync(int fd)
 {
+	struct stat file;
+
+	if (!fstat(fd, &file) && file.st_ino == watched_inode)
+		watched_inode = 0;
 	errno = EIO;
 	return fsync_fails ? -1 : __real_fsync(fd);
 }
@@ -515,6 +521,53 @@ static void replace__keeps_that_batches_were_dropped(void **state)
 	assert_true(stats(f).may_lack);
 }
 
+static void replay__loss_of_all_batches_is_reported_after_a_close(void **state)
+{
+	struct fixture *f = *state;
+	uint8_t *image;
+
+	open_expect(f, 0);
+	for (unsigned int i = 0; i < 3; i++)
+		append_done(f, &f->rings[0], 5000);
+	journal_close(f);
+	image = image_take(f);
+	memset(image + AREA_OFFSET, 0x5a, f->options.bytes - AREA_OFFSET);
+	expect_damage(f, image, 2, false);
+	free(image);
+}
+
+static void open__flushes_the_name_of_a_new_directory(void **state)
+{
+	struct fixture *f = *state;
+	char *parent = path_of(f->dir, "..");
+	struct stat dir;
+
+	assert_ok(stat(parent, &dir));
+	free(parent);
+	watched_inode = dir.st_ino;
+	assert_ok(journal_open(f));
+	assert_int_equal(watched_inode, 0);
+}
+
+/* fallocate() of ext4 takes all free space before it fails. */
+static void open_too_large(struct fixture *f)
+{
+	static const unsigned int calls[] = { SYS_fallocate };
+	struct statvfs disk;
+
+	f->options.bytes = PETAL_JOURNAL_BYTES_MAX;
+	if (statvfs(f->dir, &disk) || !disk.f_blocks ||
+	    disk.f_bfree >= f->options.bytes / 2 / disk.f_frsize)
+		_exit(PETAL_TEST_SKIPPED);
+	calls_refuse(calls, 1, EPERM, 0);
+	child_assert(journal_open(f) == -ENOSPC);
+}
+
+static void open__asks_for_no_more_than_the_disk_has(void **state)
+{
+	in_child(open_too_large, *state);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -525,6 +578,10 @@ int main(int argc, char **argv)
 			replay__header_of_a_torn_batch_names_what_was_durable),
 		journal_unit_test(
 			replay__last_batch_is_guarded_after_a_clean_close),
+		journal_unit_test(
+			replay__loss_of_all_batches_is_reported_after_a_close),
+		journal_unit_test(open__flushes_the_name_of_a_new_directory),
+		journal_unit_test(open__asks_for_no_more_than_the_disk_has),
 		journal_unit_test(open__second_opener_is_refused),
 		journal_unit_test(open__sizes_are_bounded),
 		journal_unit_test(open__anothers_journal_is_refused),
