@@ -95,6 +95,9 @@ static int check_in(const struct daemon_ring *ring, unsigned i, char *ret_why)
 			      " KiB of the ring onto its disk",
 			      name_of(d, node),
 			      (daemon_views_unwritten(ring, i) + 1023) >> 10);
+	if (view == DAEMON_VIEW_CATCHING_UP &&
+	    petal_registry_leader(d->registry) == 0)
+		return refuse(ret_why, -EAGAIN, "the registry has no leader");
 	if (i == ring->self || d->peers[node].up)
 		return refuse(ret_why, -EAGAIN,
 			      "node '%s' does not have all records yet",

@@ -184,12 +184,16 @@ def move_loses_power(lab: Lab, failures: Failures) -> None:
 
 @schedule("planned")
 def moves_then_power(lab: Lab, failures: Failures) -> None:
-    """Each copy moves to a slow disk. The power goes when the last command has succeeded."""
-    for old in lab.members():
-        new = next(host for host in reversed(lab.hosts) if host not in lab.members())
+    """Two copies move to slow disks. The power goes when the second command has succeeded.
+    With a third disk that slow, the registry could elect no leader within election_ms."""
+    members = lab.members()
+    for old, new in zip(members, (host for host in lab.hosts if host not in members)):
         failures.note("move", host=old, other=new)
         lab.throttle(new, 10)
-        lab.petal(new, "ring", "move", "ring", "--from", str(old), "--to", str(new), timeout=120)
+        move = lab.petal(new, "ring", "move", "ring", "--from", str(old), "--to", str(new),
+                         timeout=120)
+        if move.returncode:
+            failures.trouble.append(f"petal ring move failed: {move.stderr}")
     failures.note("kill_all", host=0, other=0)
     lab.cut_power(*lab.hosts)
 
