@@ -492,6 +492,7 @@ system_tests = {
   'turns': 300,
   'brim': 300,
   'backlog': 300,
+  'stuck': 300,
   'late': 120,
   'doubles': 120,
   'attention': 60,

@@ -537,9 +537,14 @@ static int reshape(struct change *c,
 
 static int act_resize(const struct change *c, struct cli_reshape *r)
 {
+	json_t *ring;
+
 	if (cli_reshape_size(r, c->name, c->bytes) < 0)
 		return 1;
 	printf("ring %s has %" PRIu64 " KiB\n", c->name, c->bytes >> 10);
+	ring = cli_ask_ring(&r->node, c->name);
+	warn_of_journal(c, ring);
+	json_decref(ring);
 	return 0;
 }
 
