@@ -246,8 +246,8 @@ int petal_ring_queue(const struct petal_ring *ring, const char *name);
  *
  * Return: 0, or one of these:
  *
- *    -EAGAIN            the ring is full, or the primary has not looked at the last
- *                       PETAL_LOG_WINDOW records of this opening yet
+ *    -EAGAIN            the ring or the journal of a member is full, or the primary has not looked
+ *                       at the last PETAL_LOG_WINDOW records of this opening yet
  *    -EMSGSIZE          @length is more than petal_ring_length_max()
  *    -EINVAL            the queue does not exist
  *    -EBUSY             this opening already has an open claim

@@ -146,8 +146,8 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 	the ids of some 12000 short messages. If there is not enough room for _N_ ids, the queue
 	forgets the oldest ids early, and *petal rings* shows how many.
 
-	The queue may also forget ids early while the journal of a node is more than three quarters
-	full. A larger *journal_bytes* avoids this: see *petald.conf*(5).
+	The queue may also forget ids early while the journal of a node is full or nearly full. A
+	larger *journal_bytes* avoids this: see *petald.conf*(5).
 
 *follows* = _QUEUE_
 	This queue also gets all messages of _QUEUE_: see *GROUPS*. _QUEUE_ itself must not follow
@@ -475,9 +475,10 @@ queues become slower, because only a small part of the memory is left for each o
 if the pipeline has 16M, three queues and _dead_, each of the other queues has only 32K left. A
 message that is longer than the part of its queue waits until the full queue has become shorter.
 
-While a worker handles a message of more than 65472 bytes, the ring cannot free the memory of later
-messages. When these later messages fill three eighths of the memory, *petal put* waits for room in
-all queues.
+A slow message keeps only its own memory, and other messages pass it. If slow messages take more
+than a sixth of the memory, the ring becomes slower, because it has to move them often. They count
+for the three eighths. So while a worker has a message of the largest length, a new message of more
+than an eighth of the memory waits.
 
 # GROUPS
 

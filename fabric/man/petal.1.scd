@@ -344,7 +344,7 @@ command changes nothing, prints the pipeline file of that ring, and ends with st
 *--size* _SIZE_
 	The memory for all messages that are not done, on each of three nodes. The size must be a
 	power of two from 64K to 64G, and less than half of *journal_bytes* in *petald.conf*(5).
-	Default: 16M.
+	Default: 16M. The command warns if all rings of a node can fill its journal.
 
 *--queue* _QUEUE_
 	The name of a queue. Give the option once for each queue, up to 23 times. But *petal run*,

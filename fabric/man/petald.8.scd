@@ -183,6 +183,13 @@ _ring 'R': the primary in epoch E is node P; this node is ..._ (info, notice)
 	The role of this node in the ring has changed, or the ring has another primary. After a
 	failover, the severity is _notice_, and the line names the former primary.
 
+_the journal is full for new messages, ..._ (warning)
+	Waiting messages have taken about three tenths of the journal for some seconds. Producers of
+	this node's rings wait, and takers go on.
+
+_the journal takes new messages again_ (notice)
+	The producers go on.
+
 _the journal is full, ..._ (warning)
 	No record reaches disk2 or disk3 until the journal has room. Records still reach the other
 	levels, until the memory of their ring is full, too. The line names the ring with the oldest
@@ -196,8 +203,8 @@ _the journal has N of M MiB in use, most of it for messages that are done: ..._ 
 	needed into a second file of the same size, which replaces the first file.
 
 _ring 'R' may fill the journal, ..._ (warning)
-	The memory of all rings together is larger than the journal, so waiting messages may fill
-	the journal.
+	The node's rings have so much memory that waiting messages may fill the journal before they
+	fill the rings.
 
 _ring 'R' is deleted_ (info)
 
@@ -394,6 +401,8 @@ _journal_:
 :  how often the journal had no room for the next batch
 |  _full_
 :  true if the journal has had no room for some seconds, so that no record reaches disk2 or disk3
+|  _refuses_
+:  true if the journal is so full that new messages wait, while takers go on
 |  _oldest_ring_
 :  the ring that has the oldest batch, and so keeps the space of all later ones; "" if none
 |  _frozen_
@@ -540,6 +549,10 @@ Each ring has:
 |  _awaits_
 :  only if the ring has no primary: the node that must come back first, because it may have records
    that no other node has
+|  _full_journals_
+:  only if there are any: the members whose journal refuses new messages, by their numbers
+|  _small_journals_
+:  only if there are any: the members whose rings have enough memory to fill their journal
 |  _damaged_lsn_
 :  only if this node is an *heir*: the lsn of the damaged record that it requests from the other
    members

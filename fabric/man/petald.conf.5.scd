@@ -118,6 +118,7 @@ Each section consists of lines _key_ = _value_, with these rules:
 
 	All rings share the journal. So the journal should be at least four times as large as the
 	memory of all rings together. The memory of each ring must be less than half of the journal.
+	When waiting messages take about three tenths of the journal, it refuses new ones.
 
 	At the first start, *petald* fills the whole journal with zeros, which may take some time.
 
