@@ -178,9 +178,9 @@ int petal_config_relay_port(const char *path, uint16_t *ret_port,
  *
  * If two domains were on one host, a failure of this host could destroy two copies of a ring.
  *
- * The call treats two nodes as being on one host if they have the same IP address in the key
- * "fabric", or in the key "registry". All loopback addresses count as equal. petal_config_load()
- * does not make this check.
+ * The call treats two nodes as being on one host if they have the same IP address or host name
+ * in the key "fabric", or in the key "registry". All loopback addresses count as equal. The call
+ * looks up no name. petal_config_load() does not make this check.
  *
  * Return: one of these:
  *

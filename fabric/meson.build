@@ -24,6 +24,7 @@ node_sources = files(
   'config/keyring.c',
   'config/local.c',
   'config/quote.c',
+  'config/replace.c',
   'config/ring_config.c',
   'config/roster.c',
   'config/seal.c',
@@ -87,6 +88,7 @@ node_dep = declare_dependency(
   dependencies: node_deps)
 
 fabric_sources = journal_sources + journal_engines + files(
+  'config/names.c',
   'daemon/keeper.c',
   'daemon/promise.c',
   'gateway/gateway.c',
@@ -256,6 +258,7 @@ petald_sources = files(
   'daemon/load.c',
   'daemon/locks.c',
   'daemon/main.c',
+  'daemon/marks.c',
   'daemon/mend.c',
   'daemon/messages.c',
   'daemon/news.c',
@@ -263,6 +266,7 @@ petald_sources = files(
   'daemon/notify.c',
   'daemon/opens.c',
   'daemon/out.c',
+  'daemon/own.c',
   'daemon/peers.c',
   'daemon/place.c',
   'daemon/ports.c',
@@ -295,6 +299,7 @@ petald_sources = files(
   'daemon/views.c',
   'daemon/voices.c',
   'daemon/watch.c',
+  'daemon/witness.c',
 )
 # The checks of `petal doctor`, which their tests link, too.
 doctor_sources = files(
@@ -312,9 +317,14 @@ doctor_sources = files(
   'doctor/rdma.c',
   'doctor/service.c',
   'doctor/setup.c',
+  'daemon/marks.c',
   'daemon/promise.c',
   'journal/superblock.c',
+  'registry/fsm.c',
   'registry/identity.c',
+  'registry/nodes.c',
+  'registry/segment.c',
+  'registry/stored.c',
 )
 petal_sources = doctor_sources + files(
   'cli/access.c',
@@ -369,6 +379,7 @@ petal_sources = doctor_sources + files(
   'cli/pulse.c',
   'cli/place.c',
   'cli/put.c',
+  'cli/readdress.c',
   'cli/recover.c',
   'cli/remains.c',
   'cli/replace.c',

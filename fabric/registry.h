@@ -44,7 +44,8 @@
  *
  * Threads: any thread may make any call at any time, except for petal_registry_close(), which must
  * be the last call. The registry starts one thread, and libuv starts four more for the disk. These
- * threads block all signals, except for signals of a fault, such as SIGSEGV.
+ * threads block all signals, except for signals of a fault, such as SIGSEGV. Each lookup of another
+ * member's host name has a short-lived thread, too.
  *
  * Fork: a child of a process that has opened a registry must not call any function of this header.
  * The child must end by exec() or _exit(), because exit() would crash in libuv 1.44.
@@ -89,8 +90,9 @@ struct petal_registry;
  * struct petal_registry_member - a member of the registry
  * @node: the member's id, 1 or higher
  * @stands_by: whether the member has no vote
- * @address: the address at which the member listens, such as "192.0.2.7:7201" or
- *	"[2001:db8::7]:7201". The text must be the same at all members
+ * @address: the address at which the member listens, such as "192.0.2.7:7201",
+ *	"[2001:db8::7]:7201" or, from 0.3.0 on, "a.example.org:7201". The text must be the same at
+ *	all members
  */
 struct petal_registry_member {
 	uint32_t node;
@@ -149,8 +151,8 @@ struct petal_registry_options {
  *	member knows no leader. If the leader changes several times between two polls, the caller
  *	gets one event.
  * @PETAL_REGISTRY_FAILED: this member has stopped, and works again only after the program has
- *	closed and opened it. The field status is -PETAL_EDISK, -ENOSPC, -PETAL_ECORRUPT or
- *	-PETAL_EVERSION.
+ *	closed and opened it. The field status is -PETAL_EDISK, -ENOSPC, -PETAL_ECORRUPT,
+ *	-PETAL_EVERSION or -EMEDIUMTYPE.
  */
 enum petal_registry_event_type {
 	PETAL_REGISTRY_APPLIED,
@@ -228,6 +230,7 @@ struct petal_registry_status {
  *    -PETAL_ECORRUPT, -PETAL_EVERSION
  *                          the log, a snapshot or the identity cannot be read
  *    -PETAL_EDISK          an I/O error
+ *    -EMEDIUMTYPE          C-Raft does not work on this file system, which has no O_DIRECT
  *    -EACCES, -EROFS, -ENOTDIR, -ENOSPC
  *                          the kernel's error for the directory
  */

@@ -21,6 +21,7 @@
 #include "fabric/cli/ports.h"
 #include "fabric/config.h"
 #include "fabric/config/keyring.h"
+#include "fabric/config/quote.h"
 #include "fabric/journal.h"
 #include "fabric/seal.h"
 #include "shm/error.h"
@@ -55,7 +56,7 @@ static void usage(FILE *to)
 	      "  -n N            write configurations for N nodes on this host, which petal up\n"
 	      "                  starts (default 3)\n"
 	      "  --nodes LIST    write configurations for nodes on several hosts, such as\n"
-	      "                  a=10.0.0.1,b=10.0.0.2,c=10.0.0.3\n"
+	      "                  a=10.0.0.1,b=10.0.0.2,c=host3.example.org\n"
 	      "  --cluster NAME  name of the cluster (default petalith)\n"
 	      "  --keys KIND     'pairs' for a key pair for each node (default with --nodes),\n"
 	      "                  or 'cluster' for one key that all nodes share\n"
@@ -200,13 +201,17 @@ static int add_host(struct init *init, char *item)
 		return complain("a node", item,
 				"NAME=ADDRESS, such as a=10.0.0.1");
 	*address++ = '\0';
-	if (!is_name(item))
+	if (!cli_ports_is_name(item))
 		return complain("the name of a node", item,
-				"1 to 31 letters, digits, '-' or '_'");
+				CLI_PORTS_NAME_EXPECTED);
 	if (cli_ports_host(address, node->host) < 0)
 		return complain("the address of a node", address,
-				"an address such as 10.0.0.1, and no name or "
-				"port");
+				CLI_PORTS_HOST_EXPECTED);
+	if (cli_ports_is_loopback(node->host) !=
+	    cli_ports_is_loopback(init->nodes[0].host))
+		return complain("--nodes", init->list,
+				"no loopback address beside others, because "
+				"other hosts cannot reach it");
 	strcpy(node->name, item);
 	node->fabric = CLI_PORT_FABRIC;
 	node->registry = CLI_PORT_REGISTRY;
@@ -482,6 +487,8 @@ int cli_init(int argc, char **argv)
 		       "Start them:\n\n  petal up%s%s\n",
 		       init.dir, init.count,
 		       strcmp(init.dir, CLI_CLUSTER_DIR) == 0 ? "" : " ",
-		       strcmp(init.dir, CLI_CLUSTER_DIR) == 0 ? "" : init.dir);
+		       strcmp(init.dir, CLI_CLUSTER_DIR) == 0
+			       ? ""
+			       : PETAL_QUOTED(init.dir));
 	return 0;
 }

@@ -18,11 +18,12 @@
 #include "fabric/cli/ask.h"
 #include "fabric/cli/cli.h"
 #include "fabric/cli/cluster.h"
+#include "fabric/cli/option.h"
 #include "fabric/cli/pairs.h"
 #include "fabric/cli/patience.h"
 #include "fabric/cli/ports.h"
+#include "fabric/cli/readdress.h"
 #include "fabric/cli/verb.h"
-#include "fabric/ring_config.h"
 #include "fabric/settings.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -34,10 +35,11 @@
 struct order {
 	const char *dir;
 	const char *domain; /* NULL: the name of the node */
-	char name[PETAL_MEMBER_NAME_BYTES];
-	char host[CLI_PORTS_HOST_BYTES];
+	struct cli_place place;
 	uint16_t ports[PORTS]; /* 0: no ports were named */
 	uint16_t relay_port;   /* 0: that of the node that is asked */
+	bool leaves;           /* the node is to be removed */
+	bool was_there;        /* the cluster had the node before its removal */
 	struct petal_node node;
 };
 
@@ -45,15 +47,21 @@ static void usage(FILE *to)
 {
 	fputs("Usage: petal node add NAME=ADDRESS [--domain DOMAIN] [--ports F,R,C]\n"
 	      "       petal node move NAME=ADDRESS [--ports F,R,C]\n"
+	      "       petal node move --stopped [NAME=ADDRESS,...] [--config FILE]\n"
 	      "       petal node remove NAME\n\n"
 	      "Changes the nodes of a running cluster. Run the command on any host of the\n"
-	      "cluster.\n\n"
+	      "cluster. ADDRESS is an IP address or a host name.\n\n"
 	      "  add      add a node, and print its petald.conf\n"
 	      "  move     give a node another address. First end its petald\n"
 	      "  remove   remove a node, and replace it in its rings. First end its petald\n\n"
 	      "  --domain DOMAIN  failure domain of the new node (default: the node's name)\n"
 	      "  --ports F,R,C    ports of the node for other nodes, the registry and clients\n"
 	      "                   (default: 7101,7201,7301; for move: the same ports as before)\n"
+	      "  --stopped        move nodes without a majority: end all nodes, and run the\n"
+	      "                   command on each host. Without NAME=ADDRESS, the addresses\n"
+	      "                   come from the configuration\n"
+	      "  --config FILE    with --stopped: the configuration of this host's node\n"
+	      "                   (default " CLI_HOST_CONFIG ")\n"
 	      "  --dir DIR        directory of a node that runs on this host\n"
 	      "                   (default " CLI_DIR_DEFAULT ")\n",
 	      to);
@@ -92,7 +100,7 @@ static int read_ports(struct order *order, const char *value)
 				 "three different ports, such as 7101,7201,7301");
 }
 
-static int read_place(struct order *order, const char *value)
+static int read_place(struct cli_place *place, const char *value)
 {
 	const char *address = strchr(value, '=');
 	int length = address == NULL ? 0 : (int)(address - value);
@@ -100,24 +108,22 @@ static int read_place(struct order *order, const char *value)
 	if (address == NULL)
 		return complain("the node", value,
 				"NAME=ADDRESS, such as d=10.0.0.4");
-	if (snprintf(order->name, sizeof(order->name), "%.*s", length, value) >=
-		    (int)sizeof(order->name) ||
-	    petal_ring_config_name_check(order->name) < 0)
-		return complain("the name in", value,
-				"1 to 31 letters, digits, '-' or '_'");
-	if (cli_ports_host(address + 1, order->host) < 0)
+	if (snprintf(place->name, sizeof(place->name), "%.*s", length, value) >=
+		    (int)sizeof(place->name) ||
+	    !cli_ports_is_name(place->name))
+		return complain("the name in", value, CLI_PORTS_NAME_EXPECTED);
+	if (cli_ports_host(address + 1, place->host) < 0)
 		return complain("the address", address + 1,
-				"an address such as 10.0.0.4, and no name or "
-				"port");
+				CLI_PORTS_HOST_EXPECTED);
 	return 0;
 }
 
 static int read_name(struct order *order, const char *value)
 {
-	if (petal_ring_config_name_check(value) < 0)
+	if (!cli_ports_is_name(value))
 		return complain("the node", value,
 				"the name of a node, without an address");
-	strcpy(order->name, value);
+	strcpy(order->place.name, value);
 	return 0;
 }
 
@@ -159,7 +165,7 @@ static int read_order(int argc, char **argv, bool has_address,
 				    : "NAME of a node");
 		return 2;
 	}
-	code = has_address ? read_place(order, argv[optind])
+	code = has_address ? read_place(&order->place, argv[optind])
 			   : read_name(order, argv[optind]);
 	return code == 0 ? -1 : code;
 }
@@ -173,7 +179,7 @@ static void add_addresses(const struct order *order, json_t *request)
 	char address[CLI_PORTS_HOST_BYTES + 8];
 
 	for (unsigned i = 0; i < PORTS; i++) {
-		snprintf(address, sizeof(address), "%s:%u", order->host,
+		snprintf(address, sizeof(address), "%s:%u", order->place.host,
 			 order->ports[i]);
 		json_object_set_new(request, keys[i], json_string(address));
 	}
@@ -193,6 +199,23 @@ static int ask_once(struct order *order, json_t *request, json_t **ret_answer)
 	return err;
 }
 
+/* Whether the node that is asked knows the node of the order. */
+static bool is_listed(struct order *order)
+{
+	json_t *request = json_pack("{s:s}", "op", "status"), *answer = NULL;
+	const json_t *node;
+	bool is_found = false;
+	size_t i;
+
+	ask_once(order, request, &answer);
+	json_array_foreach (json_object_get(answer, "nodes"), i, node)
+		is_found |= strcmp(cli_ask_text(node, "name"),
+				   order->place.name) == 0;
+	json_decref(answer);
+	json_decref(request);
+	return is_found;
+}
+
 /*
  * Asks until the order is carried out, or refused for good. Returns the answer, or
  * NULL after a sentence.
@@ -209,6 +232,7 @@ static json_t *ask(struct order *order, json_t *request)
 		json_decref(request);
 		return NULL;
 	}
+	order->was_there = order->leaves && is_listed(order);
 	while ((err = ask_once(order, request, &answer)) == -EAGAIN &&
 	       petal_clock_now_ns() < end_ns) {
 		if (strcmp(said, order->node.error) != 0)
@@ -217,11 +241,11 @@ static json_t *ask(struct order *order, json_t *request)
 		strcpy(said, order->node.error);
 		nanosleep(&pause, NULL);
 	}
-	/* The answer to the first try may have been lost. */
-	if (err == -ENOENT && said[0] != '\0')
+	/* The answer to the first removal may have been lost. */
+	if (err == -ENOENT && order->was_there && said[0] != '\0')
 		answer = json_object();
 	else if (err < 0)
-		fprintf(stderr, "petal node: '%s': %s\n", order->name,
+		fprintf(stderr, "petal node: '%s': %s\n", order->place.name,
 			order->node.error);
 	petal_node_detach(&order->node);
 	json_decref(request);
@@ -255,14 +279,14 @@ static void print_node(const json_t *node)
 /* Whether the new node is not the only one of its host. */
 static bool has_neighbour(const struct order *order, const json_t *answer)
 {
-	size_t length = strlen(order->host), i;
+	size_t length = strlen(order->place.host), i;
 	const json_t *node;
 
 	json_array_foreach (json_object_get(answer, "nodes"), i, node) {
 		const char *fabric = cli_ask_text(node, "fabric");
 
 		if (number_of(node) != number_of(answer) &&
-		    strncmp(fabric, order->host, length) == 0 &&
+		    strncmp(fabric, order->place.host, length) == 0 &&
 		    fabric[length] == ':')
 			return true;
 	}
@@ -324,7 +348,7 @@ static void print_config(const struct order *order, const json_t *answer,
 	       "journal_bytes = %" JSON_INTEGER_FORMAT "\n",
 	       json_integer_value(json_object_get(answer, "node")),
 	       cli_ask_text(answer, "cluster"),
-	       is_here ? order->name : CLI_HOST_DIR, key_lines,
+	       is_here ? order->place.name : CLI_HOST_DIR, key_lines,
 	       cli_ask_text(answer, "provider"),
 	       json_integer_value(json_object_get(answer, "journal_bytes")));
 	if (is_here)
@@ -343,7 +367,9 @@ static int add(struct order *order)
 {
 	char key_lines[CLI_PAIRS_LINES_BYTES];
 	json_t *request, *answer;
-	bool any = order->ports[0] == 0 && strncmp(order->host, "127.", 4) == 0;
+	bool any = order->ports[0] == 0 &&
+		   cli_ports_is_loopback(order->place.host) &&
+		   order->place.host[0] != '[';
 	int err = 0;
 
 	if (any) {
@@ -364,8 +390,9 @@ static int add(struct order *order)
 		return 1;
 	}
 	request = json_pack("{s:s, s:s, s:s, s:b}", "op", "node-add", "name",
-			    order->name, "domain",
-			    order->domain == NULL ? order->name : order->domain,
+			    order->place.name, "domain",
+			    order->domain == NULL ? order->place.name
+						  : order->domain,
 			    "any_ports", (int)any);
 	if (request == NULL)
 		return complain("--domain", order->domain, "a text in UTF-8");
@@ -374,7 +401,7 @@ static int add(struct order *order)
 	if (answer == NULL)
 		return 1;
 	err = cli_pairs_add(
-		order->dir, number_of(answer), order->name,
+		order->dir, number_of(answer), order->place.name,
 		json_is_true(json_object_get(answer, "allow_same_host")),
 		key_lines);
 	if (err == 0)
@@ -385,8 +412,8 @@ static int add(struct order *order)
 
 static int move(struct order *order)
 {
-	json_t *request =
-		json_pack("{s:s, s:s}", "op", "node-move", "name", order->name);
+	json_t *request = json_pack("{s:s, s:s}", "op", "node-move", "name",
+				    order->place.name);
 	json_t *answer;
 	const json_t *node;
 	size_t i;
@@ -397,17 +424,19 @@ static int move(struct order *order)
 				"it only for a new node");
 	}
 	if (order->ports[0] == 0)
-		json_object_set_new(request, "host", json_string(order->host));
+		json_object_set_new(request, "host",
+				    json_string(order->place.host));
 	else
 		add_addresses(order, request);
 	answer = ask(order, request);
 	if (answer == NULL)
 		return 1;
-	puts("The cluster looks for the node at its new address. Change its "
-	     "section in its own\n"
-	     "petald.conf, and start its petald:");
+	fputs("The cluster looks for the node at its new address. Change its "
+	      "section in its own\n"
+	      "petald.conf, and start its petald:\n",
+	      stderr);
 	json_array_foreach (json_object_get(answer, "nodes"), i, node) {
-		if (strcmp(cli_ask_text(node, "name"), order->name) == 0)
+		if (strcmp(cli_ask_text(node, "name"), order->place.name) == 0)
 			print_node(node);
 	}
 	json_decref(answer);
@@ -422,17 +451,19 @@ static int leave(struct order *order)
 
 	if (cli_pairs_look(order->dir, &has_pairs) != 0)
 		return 1;
+	order->leaves = true;
 	answer = ask(order, json_pack("{s:s, s:s}", "op", "node-remove", "name",
-				      order->name));
+				      order->place.name));
 	if (answer == NULL)
 		return 1;
 	node = number_of(answer);
 	printf("node %s does not belong to the cluster any more\n",
-	       order->name);
+	       order->place.name);
 	if (json_is_true(json_object_get(answer, "allow_same_host")))
 		puts("delete its configuration, because petal up would start the node again");
 	json_decref(answer);
-	return has_pairs ? cli_pairs_remove(order->dir, node, order->name) : 0;
+	return has_pairs ? cli_pairs_remove(order->dir, node, order->place.name)
+			 : 0;
 }
 
 /* Which command. */
@@ -451,8 +482,47 @@ static int run_add(int argc, char **argv)
 	return run(argc, argv, true, add);
 }
 
+static int read_places(char *list, struct cli_place *places, unsigned *count)
+{
+	int code = 0;
+
+	for (char *item; code == 0 && (item = strsep(&list, ",")) != NULL;) {
+		if (*count == PETAL_MEMBER_MAX)
+			return complain("a node", item, "64 nodes at most");
+		code = read_place(&places[(*count)++], item);
+	}
+	return code;
+}
+
+static int run_stopped(int argc, char **argv)
+{
+	struct cli_place places[PETAL_MEMBER_MAX];
+	const char *config = CLI_HOST_CONFIG;
+	bool is_stopped = false;
+	const struct cli_option options[] = {
+		{ "config", .text = &config },
+		{ "stopped", .flag = &is_stopped },
+		{ 0 },
+	};
+	unsigned count = 0;
+	int code = cli_option_read(argc, argv, options, usage);
+
+	if (code >= 0)
+		return code;
+	for (int i = optind; i < argc; i++) {
+		code = read_places(argv[i], places, &count);
+		if (code != 0)
+			return code;
+	}
+	return cli_readdress(config, places, count);
+}
+
 static int run_move(int argc, char **argv)
 {
+	for (int i = 1; i < argc; i++) {
+		if (strcmp(argv[i], "--stopped") == 0)
+			return run_stopped(argc, argv);
+	}
 	return run(argc, argv, true, move);
 }
 

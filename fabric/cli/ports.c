@@ -5,8 +5,12 @@
 #include <errno.h>
 #include <sodium.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
+
+#include "fabric/config/roster.h"
+#include "topology/member.h"
 
 #define PORT_FIRST 16384u
 #define PORT_COUNT 16384u
@@ -15,14 +19,31 @@
 int cli_ports_host(const char *text, char ret_host[CLI_PORTS_HOST_BYTES])
 {
 	uint8_t address[sizeof(struct in6_addr)];
+	char named[PETAL_HOST_ADDRESS_BYTES];
 
-	if (inet_pton(AF_INET, text, address) == 1)
+	snprintf(named, sizeof(named), "%s:0", text);
+	if (inet_pton(AF_INET, text, address) == 1 ||
+	    (strlen(text) < CLI_PORTS_HOST_BYTES && petal_host_is_name(named)))
 		snprintf(ret_host, CLI_PORTS_HOST_BYTES, "%s", text);
 	else if (inet_pton(AF_INET6, text, address) == 1)
 		snprintf(ret_host, CLI_PORTS_HOST_BYTES, "[%s]", text);
 	else
 		return -EINVAL;
 	return 0;
+}
+
+bool cli_ports_is_name(const char *text)
+{
+	return petal_roster_is_name(text) && text[0] != '.' &&
+	       strlen(text) < PETAL_MEMBER_NAME_BYTES;
+}
+
+bool cli_ports_is_loopback(const char *host)
+{
+	char address[PETAL_HOST_ADDRESS_BYTES];
+
+	snprintf(address, sizeof(address), "%s:0", host);
+	return petal_host_is_loopback(address);
 }
 
 /* The port stays taken until the socket is closed. */

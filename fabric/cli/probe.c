@@ -21,6 +21,7 @@
 #include "fabric/cli/cli.h"
 #include "fabric/config.h"
 #include "fabric/config/begin.h"
+#include "fabric/config/host.h"
 #include "fabric/config/keyring.h"
 #include "fabric/config/signals.h"
 #include "fabric/probe.h"
@@ -481,8 +482,27 @@ static int ask(const struct call *call, const struct petal_config *config,
 	return code;
 }
 
+/* Replaces a host name by numbers. The probe itself refuses any other wrong address. */
+static bool resolve(struct call *call, char numeric[PETAL_HOST_ADDRESS_BYTES])
+{
+	const char **address = call->listen != NULL ? &call->listen
+						    : &call->peer;
+	int err;
+
+	if (!petal_host_is_name(*address))
+		return true;
+	err = petal_host_resolve(*address, call->listen != NULL, numeric);
+	if (err < 0)
+		fprintf(stderr,
+			"petal probe: the name in '%s' has no address%s\n",
+			*address, err == -EADDRNOTAVAIL ? " of this host" : "");
+	*address = numeric;
+	return err == 0;
+}
+
 static int run(int argc, char **argv)
 {
+	char numeric[PETAL_HOST_ADDRESS_BYTES];
 	struct call call = { .seconds = SECONDS_DEFAULT };
 	struct petal_probe_options options = { 0 };
 	struct petal_config config;
@@ -490,7 +510,8 @@ static int run(int argc, char **argv)
 
 	if (code >= 0)
 		return code;
-	if (read_config(&call, &config, &options) < 0)
+	if (!resolve(&call, numeric) ||
+	    read_config(&call, &config, &options) < 0)
 		return 1;
 	signal(SIGPIPE, SIG_IGN);
 	code = call.listen != NULL ? answer(&call, &options)

@@ -431,8 +431,10 @@ static const char *find_fault(const char *address, bool strict)
 	const uint8_t v4_any[16] = { [10] = 0xff, [11] = 0xff };
 	struct in6_addr host;
 
+	if (petal_host_is_name(address) && petal_host_check(address) == 0)
+		return NULL;
 	if (petal_host_of(address, &host) < 0)
-		return "one such as 10.0.0.1:7101, not a host's name";
+		return "one such as 10.0.0.1:7101 or a.example.org:7101";
 	return strict && (IN6_IS_ADDR_UNSPECIFIED(&host) ||
 			  memcmp(&host, v4_any, sizeof(host)) == 0)
 		       ? "the address by which other nodes reach this node"
@@ -499,19 +501,6 @@ static int check_members(struct petal_config *c, const char *path, bool strict,
 	return -EINVAL;
 }
 
-/*
- * Whether two addresses belong to one host. An invalid address belongs to none,
- * and is reported by whoever uses it.
- */
-static bool hosts_same(const char *one, const char *other)
-{
-	struct in6_addr host, other_host;
-
-	return petal_host_of(one, &host) == 0 &&
-	       petal_host_of(other, &other_host) == 0 &&
-	       petal_host_same(&host, &other_host);
-}
-
 static bool domains_same(const struct petal_config_node *one,
 			 const struct petal_config_node *other)
 {
@@ -528,9 +517,9 @@ int petal_config_hosts(const struct petal_config *c, const char *path,
 			const struct petal_config_node *other = &c->nodes[i];
 
 			if (domains_same(one, other) ||
-			    (!hosts_same(one->member.address,
-					 other->member.address) &&
-			     !hosts_same(one->registry, other->registry)))
+			    (!petal_host_alike(one->member.address,
+					       other->member.address) &&
+			     !petal_host_alike(one->registry, other->registry)))
 				continue;
 			snprintf(ret_error, PETAL_CONFIG_ERROR_BYTES,
 				 "%s: nodes %u and %u are on one host (%s, "

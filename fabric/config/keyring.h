@@ -192,9 +192,17 @@ struct petal_registry_options;
 void petal_wire_set_keyring(struct petal_wire *wire,
 			    const struct petal_keyring *keyring);
 
-/** petal_registry_open_keyring() - like petal_registry_open(); @keyring may be NULL */
+/**
+ * petal_registry_open_keyring() - like petal_registry_open(); @keyring may be NULL
+ *
+ * With a keyring, a member that has a log gets entries and votes only from the nodes that
+ * petal_registry_admit() has named. So petald can first ask each node whether that log is an older
+ * copy (fabric/daemon/marks.h).
+ */
 int petal_registry_open_keyring(const struct petal_registry_options *options,
 				const struct petal_keyring *keyring,
 				struct petal_registry **ret_registry);
+
+void petal_registry_admit(struct petal_registry *registry, uint32_t node);
 
 #endif

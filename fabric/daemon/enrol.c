@@ -156,15 +156,27 @@ static uint32_t find_number(const struct petal_nodes *list,
 	return named == NULL ? 0 : named->member.node;
 }
 
-/* A node of an earlier release that is up; 0: there is none. */
-static uint32_t find_old(const struct daemon *d)
+/*
+ * A node whose release cannot read the next list; 0: there is none. For a node that is down, its
+ * last release counts. But it may be lost for good, so it must not keep a node from leaving, or
+ * itself from moving.
+ *
+ * @changed: the node that is added, moved or removed
+ */
+static uint32_t find_old(const struct daemon *d, const struct petal_nodes *list,
+			 uint32_t changed)
 {
+	const struct petal_config_node *fresh = petal_nodes_find(list, changed);
+	bool has_name = fresh != NULL && petal_nodes_has_name(fresh);
+
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		uint32_t node = d->config.nodes[i].member.node;
 		const struct daemon_peer *peer = &d->peers[node];
 
-		if (node != d->config.self && peer->up &&
-		    peer->inc[0] != '\0' && !peer->follows_nodes)
+		if (peer->version == 0 ||
+		    (!peer->up && (fresh == NULL || node == changed)))
+			continue;
+		if (has_name ? !peer->has_marks : !peer->follows_nodes)
 			return node;
 	}
 	return 0;
@@ -199,17 +211,7 @@ static bool begin(struct daemon *d, struct daemon_client *client,
 		  const json_t *request, struct petal_nodes *ret_list,
 		  uint64_t *ret_version, struct petal_config_node *ret_node)
 {
-	char why[160];
-	uint32_t old = find_old(d);
-
-	if (old != 0) {
-		snprintf(
-			why, sizeof(why),
-			"node %" PRIu32 " runs an earlier release, which "
-			"cannot follow a change of the nodes: upgrade it first",
-			old);
-		daemon_clients_refuse(d, client, -PETAL_EVERSION, why);
-	} else if (daemon_nodes_read(d, ret_list, ret_version) < 0) {
+	if (daemon_nodes_read(d, ret_list, ret_version) < 0) {
 		daemon_clients_refuse(d, client, -PETAL_EVERSION,
 				      "a later release has written the list of "
 				      "nodes: run this at a node of that "
@@ -230,8 +232,15 @@ static void propose(struct daemon *d, struct daemon_client *client,
 {
 	char why[PETAL_CONFIG_ERROR_BYTES];
 	struct daemon_swap *swap;
-	int err = check_hosts(d, list, why);
+	uint32_t old = find_old(d, list, node);
+	int err = old != 0 ? -PETAL_EVERSION : check_hosts(d, list, why);
 
+	if (old != 0)
+		snprintf(why, sizeof(why),
+			 "node %" PRIu32 " runs an earlier release, %s, which "
+			 "cannot follow this change of the nodes: upgrade it "
+			 "first",
+			 old, d->peers[old].release);
 	if (err < 0) {
 		daemon_clients_refuse(d, client, err, why);
 		return;
@@ -254,13 +263,10 @@ static bool is_there(const struct petal_nodes *list, const json_t *request,
 {
 	const struct petal_config_node *named =
 		petal_nodes_named(list, node->member.name);
-	struct in6_addr host, other;
 
 	return json_is_true(json_object_get(request, "any_ports")) &&
 	       named != NULL &&
-	       petal_host_of(named->member.address, &host) == 0 &&
-	       petal_host_of(node->member.address, &other) == 0 &&
-	       petal_host_same(&host, &other);
+	       petal_host_alike(named->member.address, node->member.address);
 }
 
 void daemon_enrol_add(struct daemon *d, struct daemon_client *client,
@@ -448,7 +454,7 @@ void daemon_enrol_remove(struct daemon *d, struct daemon_client *client,
 			d, client, -PETAL_ENOQUORUM,
 			"fewer than half of the other voting nodes "
 			"are up: start them first");
-	else if (ring != NULL)
+	else if (ring != NULL && find_old(d, &list, number) == 0)
 		leave_rings(d, client, ring, number);
 	else
 		propose(d, client, &list, version, number);

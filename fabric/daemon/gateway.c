@@ -21,6 +21,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "fabric/config/names.h"
 #include "fabric/daemon/journal.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/watch.h"
@@ -42,7 +43,7 @@ int daemon_gateway_open(struct daemon *d, const uint8_t cluster[16])
 {
 	struct petal_gateway_options options = {
 		.node = d->config.self,
-		.address = address_of(d, d->config.self),
+		.address = d->own.clients,
 		.dir = d->config.dir,
 		.keys = &d->keys.files,
 		.relay = d->tunnel.port != 0 ? petal_relay_run : NULL,
@@ -97,7 +98,7 @@ void daemon_gateway_seal(struct daemon *d, const uint8_t cluster[16],
 }
 
 /* Makes the address of a node's gateway, and a token for one connection. */
-static json_t *make_way(struct daemon *d, uint32_t node)
+static json_t *make_way(struct daemon *d, uint32_t node, const char *address)
 {
 	uint8_t token[PETAL_SEAL_TOKEN_BYTES], answer[PETAL_SEAL_ANSWER_BYTES];
 	char token_hex[2 * sizeof(token) + 1];
@@ -114,7 +115,7 @@ static json_t *make_way(struct daemon *d, uint32_t node)
 	sodium_bin2hex(token_hex, sizeof(token_hex), token, sizeof(token));
 	sodium_bin2hex(answer_hex, sizeof(answer_hex), answer, sizeof(answer));
 	return json_pack("{s:b, s:i, s:s, s:I, s:s, s:s}", "ok", 1, "node",
-			 (int)node, "address", address_of(d, node), "dial_ms",
+			 (int)node, "address", address, "dial_ms",
 			 (json_int_t)(d->config.dial_timeout_ns / PETAL_MS(1)),
 			 "token", token_hex, "answer", answer_hex);
 }
@@ -122,6 +123,8 @@ static json_t *make_way(struct daemon *d, uint32_t node)
 int daemon_gateway_way(struct daemon *d, uint32_t node, json_t **ret_way,
 		       char *message, size_t room)
 {
+	char address[PETAL_HOST_ADDRESS_BYTES];
+
 	if (!d->peers[node].up) {
 		snprintf(message, room,
 			 "the ring's primary is node %" PRIu32 ", which does "
@@ -137,7 +140,15 @@ int daemon_gateway_way(struct daemon *d, uint32_t node, json_t **ret_way,
 			 node, node);
 		return -PETAL_ENOTPRIMARY;
 	}
-	*ret_way = make_way(d, node);
+	if (petal_names_find(address_of(d, node), address) < 0) {
+		snprintf(
+			message, room,
+			"the ring's primary is at '%s', for which the resolver "
+			"has no address yet",
+			address_of(d, node));
+		return -EAGAIN;
+	}
+	*ret_way = make_way(d, node, address);
 	return 0;
 }
 

@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 #include "fabric/daemon/say.h"
+#include "shm/error.h"
 
 static const char *name_of(const struct daemon *d, uint32_t node)
 {
@@ -18,6 +19,15 @@ static const char *name_of(const struct daemon *d, uint32_t node)
 		petal_member_find(&d->members, node);
 
 	return member == NULL ? "?" : member->name;
+}
+
+const char *daemon_join_strerror(int err)
+{
+	if (err == -EMEDIUMTYPE)
+		return "its file system has no O_DIRECT, which C-Raft needs: "
+		       "expected one such as ext4, XFS, ZFS or tmpfs";
+	return err == -PETAL_EDISK ? "an I/O error in its directory"
+				   : petal_strerror(err);
 }
 
 unsigned daemon_join_awaited(struct daemon *d, char text[DAEMON_JOIN_TEXT])

@@ -20,4 +20,7 @@ void daemon_join_step(struct daemon *d);
 int daemon_join_recover(struct daemon *d, bool accept_loss, char *message,
 			size_t room);
 
+/* Describes an error of the registry, as a part of a sentence. */
+const char *daemon_join_strerror(int err);
+
 #endif

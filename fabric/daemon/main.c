@@ -102,7 +102,7 @@ static void poll_registry(struct daemon *d)
 			daemon_peers_removed(d);
 		else if (events[i].type == PETAL_REGISTRY_FAILED)
 			daemon_say(DAEMON_ERROR, "the registry stopped: %s",
-				   petal_strerror(events[i].status));
+				   daemon_join_strerror(events[i].status));
 	}
 	if (changed) {
 		daemon_nodes_look(d);

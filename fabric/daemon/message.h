@@ -78,6 +78,9 @@ static_assert(sizeof(struct message_hello) == 152,
 struct message_about {
 	struct message_head head;
 	struct daemon_about about;
+	/* From 0.3.0 on, which repeats ABOUT after each new mark. */
+	struct daemon_marks_own own;
+	struct daemon_marks_seen seen; /* of the receiver */
 };
 
 /*

@@ -8,6 +8,7 @@
 
 #include <string.h>
 
+#include "fabric/config/host.h"
 #include "fabric/daemon/epochs.h"
 #include "fabric/daemon/failover.h"
 #include "fabric/daemon/mend.h"
@@ -25,6 +26,7 @@
 #include "fabric/daemon/swaps.h"
 #include "fabric/daemon/tie.h"
 #include "fabric/daemon/views.h"
+#include "fabric/daemon/witness.h"
 #include "shm/error.h"
 
 #define EVENTS_MAX 64
@@ -42,7 +44,8 @@ static bool is_address(const char text[PETAL_MEMBER_ADDRESS_BYTES])
 	size_t length = strnlen(text, PETAL_MEMBER_ADDRESS_BYTES);
 
 	return length < PETAL_MEMBER_ADDRESS_BYTES &&
-	       strspn(text, "0123456789abcdefABCDEF.:[]") == length;
+	       (strspn(text, "0123456789abcdefABCDEF.:[]") == length ||
+		petal_host_is_name(text));
 }
 
 static bool on_hello(struct daemon *d, uint32_t peer, const void *bytes,
@@ -141,11 +144,18 @@ static bool on_about(struct daemon *d, uint32_t peer, const uint8_t *bytes,
 		     uint32_t length)
 {
 	uint32_t at = offsetof(struct message_about, about);
-	struct daemon_about about;
+	struct message_about message;
 
-	if (daemon_about_read(bytes + at, length - at, &about) < 0)
+	if (daemon_about_read(bytes + at, length - at, &message.about) < 0)
 		return false;
-	daemon_peers_told(d, peer, &about);
+	d->peers[peer].has_marks = length >= sizeof(message);
+	if (d->peers[peer].has_marks)
+		memcpy(&message, bytes, sizeof(message));
+	if (d->peers[peer].has_marks &&
+	    !daemon_witness_compare(d, peer, &message.own, &message.seen))
+		d->peers[peer].shunned = true;
+	else
+		daemon_peers_told(d, peer, &message.about);
 	return true;
 }
 

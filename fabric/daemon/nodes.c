@@ -50,9 +50,7 @@ static bool is_same(const struct petal_config_node *one,
 {
 	return strcmp(one->member.name, other->member.name) == 0 &&
 	       strcmp(one->member.domain, other->member.domain) == 0 &&
-	       strcmp(one->member.address, other->member.address) == 0 &&
-	       strcmp(one->registry, other->registry) == 0 &&
-	       strcmp(one->clients, other->clients) == 0;
+	       petal_nodes_is_same_place(one, other);
 }
 
 static bool is_in_file(const struct daemon *d, const struct petal_nodes *list)
@@ -125,8 +123,18 @@ static void compare_addresses(struct daemon *d, const struct petal_nodes *list)
 		petal_nodes_find(list, d->config.self);
 
 	d->stale_address[0] = '\0';
-	if (strcmp(self->member.address, listed->member.address) != 0)
+	if (strcmp(self->member.address, listed->member.address) != 0) {
+		if (d->wire == NULL)
+			daemon_say(DAEMON_NOTICE,
+				   "this node listens at %s, and its list of "
+				   "nodes has it at %s: the other nodes accept "
+				   "it only after petal node move, with "
+				   "--stopped on each host if they have no "
+				   "majority",
+				   self->member.address,
+				   listed->member.address);
 		return;
+	}
 	compare_address(d, self->member.name, "registry", self->registry,
 			listed->registry);
 	compare_address(d, self->member.name, "clients", self->clients,
@@ -152,6 +160,17 @@ static void take(struct daemon *d, struct petal_nodes *list)
 	}
 	memcpy(d->config.nodes, list->at, sizeof(list->at));
 	d->config.node_count = list->count;
+}
+
+/*
+ * This node has taken itself for a cluster of its own, so its check of the registry
+ * (check.c) has proved nothing. It may have lost promises in the real cluster.
+ */
+static void check_again(struct daemon *d)
+{
+	d->checked = false;
+	d->checks_late = true;
+	petal_promise_doubt(&d->promise);
 }
 
 void daemon_nodes_look(struct daemon *d)
@@ -181,6 +200,9 @@ void daemon_nodes_look(struct daemon *d)
 			   "petald.conf was written: this node goes by the "
 			   "cluster's own list, which has %u nodes",
 			   list.count);
+	if (d->checked && d->config.node_count < PETAL_LOG_MEMBERS &&
+	    petal_registry_joins(d->registry))
+		check_again(d);
 	compare_addresses(d, &list);
 	take(d, &list);
 }

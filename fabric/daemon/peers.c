@@ -10,16 +10,22 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <sodium.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "fabric/config/names.h"
+#include "fabric/config/notes.h"
+#include "fabric/config/replace.h"
 #include "fabric/daemon/message.h"
 #include "fabric/daemon/refusals.h"
 #include "fabric/daemon/rings.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/send.h"
 #include "fabric/daemon/swaps.h"
+#include "fabric/daemon/witness.h"
+#include "fabric/registry/nodes.h"
 #include "fabric/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -108,6 +114,33 @@ static bool is_elsewhere(struct daemon *d, uint32_t peer, uint64_t host)
 	return false;
 }
 
+static bool has_names(const struct daemon *d)
+{
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		if (petal_nodes_has_name(&d->config.nodes[i]))
+			return true;
+	}
+	return false;
+}
+
+/*
+ * A node of 0.1.0 cannot read a changed list of nodes, and one of 0.2.0 no host
+ * names. It would seem to be up, but have no vote, and learn of no new primary.
+ */
+static bool can_follow(struct daemon *d, uint32_t peer)
+{
+	struct daemon_peer *one = &d->peers[peer];
+
+	if (d->nodes_version == 0 ||
+	    (has_names(d) ? one->has_marks : one->follows_nodes))
+		return true;
+	daemon_refusals_say(d, DAEMON_REFUSAL_MESSAGE,
+			    "node %u, whose release %s cannot read the present "
+			    "list of nodes: upgrade it",
+			    peer, one->release);
+	return false;
+}
+
 void daemon_peers_told(struct daemon *d, uint32_t peer,
 		       const struct daemon_about *about)
 {
@@ -117,16 +150,20 @@ void daemon_peers_told(struct daemon *d, uint32_t peer,
 
 	strcpy(one->release, about->release);
 	one->version = daemon_about_agree(ours, about->messages);
-	if (one->version != 0)
+	if (one->version != 0 && can_follow(d, peer)) {
+		petal_registry_admit(d->registry, peer);
 		return;
+	}
 	/* The node connects again and again, which needs no further lines. */
 	strcpy(one->refuser, one->inc);
-	daemon_refusals_say(d, DAEMON_REFUSAL_MESSAGE,
-			    "node %u, whose release %s speaks versions %u to "
-			    "%u of the messages: expected version %u, so "
-			    "upgrade one release at a time",
-			    peer, about->release, about->messages.least,
-			    about->messages.most, ours.most);
+	if (one->version == 0)
+		daemon_refusals_say(
+			d, DAEMON_REFUSAL_MESSAGE,
+			"node %u, whose release %s speaks versions %u to "
+			"%u of the messages: expected version %u, so "
+			"upgrade one release at a time",
+			peer, about->release, about->messages.least,
+			about->messages.most, ours.most);
 	petal_wire_drop(d->wire, peer);
 }
 
@@ -148,8 +185,10 @@ bool daemon_peers_greeted(struct daemon *d, uint32_t peer,
 
 	if (!is_who_it_says(d, peer, hello->address))
 		return true;
-	if (!is_elsewhere(d, peer, hello->host))
+	if (!is_elsewhere(d, peer, hello->host)) {
+		one->shunned = true;
 		return false;
+	}
 	/*
 	 * A node that refuses this one connects again and again, with the same
 	 * result until one of them is restarted.
@@ -179,12 +218,23 @@ bool daemon_peers_is_stranger(const struct daemon *d, uint32_t peer)
 	       petal_member_find(&d->members, peer) == NULL;
 }
 
+static void name_removed(const struct daemon *d, char path[PATH_MAX + 16])
+{
+	snprintf(path, PATH_MAX + 16, "%s/" PETAL_NOTE_REMOVED, d->config.dir);
+}
+
 void daemon_peers_removed(struct daemon *d)
 {
-	if (!d->refused)
+	static const char text[] = "petalith removed 1\n";
+	char path[PATH_MAX + 16];
+
+	if (!d->refused) {
 		daemon_say(DAEMON_ERROR,
 			   "this node was removed from the cluster (petal node "
 			   "remove), so its petald ends");
+		name_removed(d, path);
+		petal_file_replace(path, text, sizeof(text) - 1);
+	}
 	d->refused = true;
 	d->misconfigured = true;
 	d->stopping = true;
@@ -239,13 +289,14 @@ void daemon_peers_refused(struct daemon *d, uint32_t peer, const char *address)
 	}
 	if (d->now_ns >= one->refusal_ns) {
 		one->refusal_ns = d->now_ns + REFUSAL_NS;
-		daemon_say(DAEMON_ERROR,
-			   "node %u refuses this node, because it knows node "
-			   "%u at '%s', and this node listens at '%s': two "
-			   "nodes have one number, or the configurations "
-			   "differ",
-			   peer, d->config.self, address,
-			   address_of(d, d->config.self));
+		daemon_say(
+			DAEMON_ERROR,
+			"node %u refuses this node, because it knows node "
+			"%u at '%s', and this node listens at '%s': two "
+			"nodes have one number, or the configurations "
+			"differ, or this node has moved (see petal node move)",
+			peer, d->config.self, address,
+			address_of(d, d->config.self));
 	}
 	one->refuses = true;
 	strcpy(one->refuser, one->inc);
@@ -258,9 +309,33 @@ void daemon_peers_refused(struct daemon *d, uint32_t peer, const char *address)
 void daemon_peers_event(struct daemon *d, enum petal_member_event_type type,
 			uint32_t node, int status);
 
+static int dial(struct daemon *d, uint32_t node)
+{
+	char address[PETAL_HOST_ADDRESS_BYTES];
+	int err = petal_names_find(address_of(d, node), address);
+
+	if (err == 0)
+		return petal_wire_connect(d->wire, node, address);
+	d->peers[node].call_err = err;
+	return err;
+}
+
+/* Looks up the names of a node before they are needed. After a new start, it may be elsewhere. */
+static void look_up(const struct daemon *d, uint32_t node)
+{
+	char address[PETAL_HOST_ADDRESS_BYTES];
+
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		if (d->config.nodes[i].member.node != node)
+			continue;
+		petal_names_find(d->config.nodes[i].member.address, address);
+		petal_names_find(d->config.nodes[i].clients, address);
+	}
+}
+
 static void connect_to(struct daemon *d, uint32_t node)
 {
-	int err = petal_wire_connect(d->wire, node, address_of(d, node));
+	int err = dial(d, node);
 
 	/* If there is a connection or an attempt, its end is another event. */
 	if (err < 0 && err != -EALREADY && err != -EISCONN)
@@ -293,13 +368,15 @@ static void carry_out(struct daemon *d, const struct petal_member_action *a)
 	case PETAL_MEMBER_UP:
 		d->peers[a->node].up = true;
 		d->peers[a->node].changed_ns = d->now_ns;
-		d->peers[a->node].shunned = false;
+		d->peers[a->node].shunned = d->witness.is_outdated;
+		d->peers[a->node].has_marks = false;
 		d->peers[a->node].said_clock = false;
 		d->peers[a->node].clock_refusals = 0;
 		d->peers[a->node].inc[0] = '\0';
 		d->peers[a->node].release[0] = '\0';
 		d->peers[a->node].version = 0;
 		petal_tenure_meet(&d->peers[a->node].tenure);
+		look_up(d, a->node);
 		daemon_send_hello(d, a->node);
 		daemon_send_beat(d, a->node);
 		petal_registry_meet(d->registry, a->node);
@@ -379,7 +456,13 @@ static uint64_t hash_host(const struct daemon *d)
 
 void daemon_peers_start(struct daemon *d)
 {
+	char path[PATH_MAX + 16];
+
+	name_removed(d, path);
+	unlink(path);
 	d->host = hash_host(d);
+	for (unsigned i = 0; i < d->config.node_count; i++)
+		look_up(d, d->config.nodes[i].member.node);
 	daemon_peers_event(d, PETAL_MEMBER_START, 0, 0);
 }
 
@@ -414,7 +497,7 @@ static void introduce(struct daemon *d)
 			petal_member_at(&d->members, i);
 
 		if (one->node > d->config.self && !d->peers[one->node].known)
-			petal_wire_connect(d->wire, one->node, one->address);
+			dial(d, one->node);
 	}
 }
 
@@ -459,6 +542,10 @@ static const char *why_missing(const struct daemon *d, uint32_t node)
 	case -ETIMEDOUT:
 	case -ECANCELED:
 		return "it does not answer";
+	case -ENXIO:
+		return "the resolver has no address for this name";
+	case -EINPROGRESS:
+		return "the resolver has not answered yet";
 	default:
 		return petal_strerror(d->peers[node].call_err);
 	}
@@ -474,17 +561,21 @@ static void say_missing(struct daemon *d)
 		const struct petal_member_node *one =
 			petal_member_at(&d->members, i);
 
-		if (one->node != d->config.self && !d->peers[one->node].up &&
-		    !d->peers[one->node].known)
-			daemon_say(DAEMON_WARNING,
-				   "this node waits for node %u '%s' at %s: %s",
-				   one->node, one->name, one->address,
-				   why_missing(d, one->node));
+		if (one->node == d->config.self || d->peers[one->node].up ||
+		    d->peers[one->node].known)
+			continue;
+		daemon_say(DAEMON_WARNING,
+			   "this node waits for node %u '%s' at %s: %s",
+			   one->node, one->name, one->address,
+			   why_missing(d, one->node));
+		/* Its registry says whether this node was removed. */
+		petal_registry_meet(d->registry, one->node);
 	}
 }
 
 void daemon_peers_step(struct daemon *d)
 {
+	daemon_witness_step(d);
 	say_clock(d);
 	say_missing(d);
 	introduce(d);

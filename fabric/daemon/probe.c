@@ -36,7 +36,7 @@ struct ready {
 
 static const char *own_address(const struct daemon *d)
 {
-	return petal_member_find(&d->members, d->config.self)->address;
+	return d->own.member.address;
 }
 
 /*

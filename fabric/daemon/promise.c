@@ -116,6 +116,8 @@ static int read_blocks(struct petal_promise *p)
 			return err;
 		good += err == 0;
 	}
+	/* The other block may have been the newer one, and damaged later. */
+	p->forgetful |= good == 1;
 	return good > 0 ? 0 : -PETAL_ECORRUPT;
 }
 
@@ -276,6 +278,13 @@ void petal_promise_settle(struct petal_promise *p)
 {
 	p->dirty |= p->forgetful;
 	p->forgetful = false;
+	petal_promise_flush(p);
+}
+
+void petal_promise_doubt(struct petal_promise *p)
+{
+	p->dirty |= !p->forgetful;
+	p->forgetful = true;
 	petal_promise_flush(p);
 }
 

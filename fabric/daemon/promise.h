@@ -19,7 +19,7 @@
  *
  * A new file may take the place of a lost one, and its promises are lost, too.
  * So the file says that it is new until petal_promise_settle(), over any number
- * of restarts.
+ * of restarts. A file with one unreadable block counts as new, too.
  *
  *    the file "promise"
  *    byte 0                   4096                  8192
@@ -60,7 +60,7 @@ struct petal_promise {
 	void *put_self;
 	int failed; /* 0, or the error after which nothing is written */
 	bool dirty;
-	bool forgetful; /* the file is new, and may replace a lost one */
+	bool forgetful; /* promises may have been lost */
 	uint32_t count;
 	uint64_t sequence; /* of the newest block */
 	struct petal_promise_ring rings[PETAL_PROMISE_RINGS_MAX];
@@ -132,6 +132,11 @@ int petal_promise_try(struct petal_promise *promise);
  * the file new again.
  */
 void petal_promise_settle(struct petal_promise *promise);
+
+/**
+ * petal_promise_doubt() - undo petal_promise_settle(), because it came too early
+ */
+void petal_promise_doubt(struct petal_promise *promise);
 
 /**
  * petal_promise_forget() - a ring was deleted; the next flush frees its place

@@ -145,7 +145,7 @@ static void on_ring_open(struct daemon *d, struct daemon_client *client,
 
 static void refuse_leaderless(struct daemon *d, struct daemon_client *client)
 {
-	char awaited[DAEMON_JOIN_TEXT], message[DAEMON_JOIN_TEXT + 320];
+	char awaited[DAEMON_JOIN_TEXT], message[DAEMON_JOIN_TEXT + 400];
 	unsigned voters = 0, there = 0, needed;
 
 	for (unsigned i = 0; i < d->config.node_count; i++) {
@@ -179,7 +179,9 @@ static void refuse_leaderless(struct daemon *d, struct daemon_client *client)
 			 "%u %s up: start others, with their directories; if "
 			 "they are lost for good, start new ones, and give "
 			 "them their votes with 'petal recover --registry "
-			 "--accept-loss'",
+			 "--accept-loss'; if a host has another address now, "
+			 "first end all nodes, and run 'petal node move "
+			 "--stopped NAME=ADDRESS' on each host",
 			 needed, voters, there, there == 1 ? "is" : "are");
 	daemon_clients_refuse(d, client, -PETAL_ENOQUORUM, message);
 }

@@ -142,6 +142,8 @@ void daemon_send_about(struct daemon *d, uint32_t peer)
 		.head = head_of(MESSAGE_ABOUT),
 		.about = { { MESSAGE_VERSION_LEAST, MESSAGE_VERSION },
 			   PETAL_VERSION },
+		.own = d->witness.shown,
+		.seen = d->witness.marks.seen[peer],
 	};
 
 	petal_wire_send(d->wire, peer, &message, sizeof(message));

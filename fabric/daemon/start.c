@@ -29,11 +29,13 @@
 #include "fabric/daemon/end.h"
 #include "fabric/daemon/epochs.h"
 #include "fabric/daemon/gateway.h"
+#include "fabric/daemon/join.h"
 #include "fabric/daemon/journal.h"
 #include "fabric/daemon/keep.h"
 #include "fabric/daemon/keys.h"
 #include "fabric/daemon/locks.h"
 #include "fabric/daemon/nodes.h"
+#include "fabric/daemon/own.h"
 #include "fabric/daemon/probe.h"
 #include "fabric/daemon/restore.h"
 #include "fabric/daemon/say.h"
@@ -41,6 +43,7 @@
 #include "fabric/daemon/stop.h"
 #include "fabric/daemon/tunnel.h"
 #include "fabric/daemon/watch.h"
+#include "fabric/daemon/witness.h"
 #include "fabric/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -109,8 +112,7 @@ static void *wake_libfabric(void *arg)
 static int open_wire(struct daemon *d, const uint8_t cluster[16],
 		     const struct petal_keyring *keyring)
 {
-	const char *address =
-		petal_member_find(&d->members, d->config.self)->address;
+	const char *address = d->own.member.address;
 	struct petal_wire_options options = {
 		.node = d->config.self,
 		.provider = d->config.provider,
@@ -132,22 +134,13 @@ static int open_wire(struct daemon *d, const uint8_t cluster[16],
 	return err;
 }
 
-static const char *own_registry(const struct petal_config *config)
-{
-	for (unsigned i = 0; i < config->node_count; i++) {
-		if (config->nodes[i].member.node == config->self)
-			return config->nodes[i].registry;
-	}
-	return "?";
-}
-
 static int say_registry(const struct daemon *d, const char *dir, int err)
 {
-	const char *why = petal_strerror(err);
+	const char *why = daemon_join_strerror(err);
 
 	if (err == -EADDRINUSE || err == -EADDRNOTAVAIL)
 		return daemon_say_failed("listen for the registry at",
-					 own_registry(&d->config), err);
+					 d->own.registry, err);
 	if (err == -EBUSY)
 		why = "another petald holds it";
 	else if (err == -EINVAL)
@@ -230,6 +223,7 @@ static int open_registry(struct daemon *d, const uint8_t cluster[16],
 	 */
 	daemon_end_read(d);
 	petal_registry_last_word(d->registry, daemon_end_killed, d);
+	daemon_witness_begin(d);
 	/* The registry may have another list of nodes than petald.conf. */
 	daemon_nodes_look(d);
 	return open_members(d);
@@ -238,15 +232,13 @@ static int open_registry(struct daemon *d, const uint8_t cluster[16],
 /* The number of nodes that run on this host, by their addresses. */
 static unsigned count_here(const struct daemon *d)
 {
-	struct in6_addr host, other;
+	const char *own =
+		petal_member_find(&d->members, d->config.self)->address;
 	unsigned count = 0;
 
-	petal_host_of(petal_member_find(&d->members, d->config.self)->address,
-		      &host);
 	for (unsigned i = 0; i < d->config.node_count; i++)
-		count += petal_host_of(d->config.nodes[i].member.address,
-				       &other) == 0 &&
-			 petal_host_same(&host, &other);
+		count += petal_host_alike(own,
+					  d->config.nodes[i].member.address);
 	return count;
 }
 
@@ -319,6 +311,8 @@ static int open_parts(struct daemon *d)
 	err = daemon_probe(d, cluster);
 	if (err == 0)
 		err = make_dir(d->config.dir);
+	if (err == 0)
+		err = daemon_witness_open(d);
 	/*
 	 * The next two calls fork processes, which must have neither the key
 	 * nor a copy of much memory.
@@ -366,15 +360,6 @@ static void name_whole_dir(struct petal_config *config)
 	free(here);
 }
 
-static const char *own_name(const struct daemon *d)
-{
-	for (unsigned i = 0; i < d->config.node_count; i++) {
-		if (d->config.nodes[i].member.node == d->config.self)
-			return d->config.nodes[i].member.name;
-	}
-	return "?";
-}
-
 int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 {
 	char error[PETAL_CONFIG_ERROR_BYTES];
@@ -392,6 +377,8 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 	}
 	if (error[0] != '\0')
 		daemon_say(DAEMON_WARNING, "%s", error);
+	d->config.allow_same_host |= call->allow_same_host;
+	daemon_own_find(d);
 	err = daemon_access_find(d, call->config);
 	if (err == 0)
 		err = daemon_tunnel_find(d, call->config);
@@ -402,9 +389,8 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 	name_whole_dir(&d->config);
 	daemon_say_start("start: version " PETAL_VERSION ", node %" PRIu32
 			 " '%s' of cluster '%s', in '%.900s'",
-			 d->config.self, own_name(d), d->config.cluster,
+			 d->config.self, d->own.member.name, d->config.cluster,
 			 d->config.dir);
-	d->config.allow_same_host |= call->allow_same_host;
 	err = petal_config_hosts(&d->config, call->config, error);
 	if (err < 0) {
 		d->misconfigured = true;
@@ -450,6 +436,7 @@ void daemon_start_close(struct daemon *d)
 	 * The keeper is left alone before any memory is freed, so it keeps all.
 	 */
 	daemon_keep_close(d);
+	daemon_witness_close(d);
 	petal_registry_close(d->registry);
 	/*
 	 * The journal may still read the rings' memory, so it is closed first.

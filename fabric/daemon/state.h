@@ -4,6 +4,7 @@
 
 #include <assert.h>
 #include <jansson.h>
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -15,6 +16,7 @@
 #include "fabric/daemon/about.h"
 #include "fabric/daemon/hang.h"
 #include "fabric/daemon/keeper.h"
+#include "fabric/daemon/marks.h"
 #include "fabric/daemon/promise.h"
 #include "fabric/gateway/gateway.h"
 #include "fabric/journal.h"
@@ -42,6 +44,7 @@
  *
  *    say.c             lines on standard error: what has happened
  *    refusals.c        log lines about refused processes and nodes, at most one a minute
+ *    own.c             the addresses of this node, in numbers
  *    notify.c          tells the service manager that the node is ready
  *    watch.c           descriptors that wake the loop
  *    slots.c           the table of rings
@@ -88,6 +91,8 @@
  *    failover.c        detects that a primary is lost, and elects the next one
  *
  *    join.c            a voter of the registry that has lost its log
+ *    marks.c           how nodes recognize an older copy of a directory
+ *    witness.c         exchanges these marks with the other nodes
  *    peers.c           other nodes: which are up, and whether their identity is right
  *    nodes.c           which nodes the cluster has now, by the registry
  *    load.c            the room and the work of this node, for petal place
@@ -515,6 +520,8 @@ struct daemon_peer {
 	bool said_double;
 	bool said_host;
 	bool said_clock;
+	bool said_older;
+	bool has_marks;          /* it runs 0.3.0 or later: see marks.h */
 	int call_err;            /* error of the last connection, or attempt */
 	uint64_t clock_refusals; /* its calls refused for its clock */
 	char inc[33];            /* incarnation; "" until its HELLO */
@@ -577,6 +584,19 @@ struct daemon_keys {
 	bool is_missed[PETAL_MEMBER_NODE_MAX + 1];
 };
 
+/* The marks of this directory and of others: see witness.c. */
+struct daemon_witness {
+	struct daemon_marks marks;
+	struct daemon_marks image; /* the writer's, while it runs */
+	int image_err;
+	struct daemon_marks_own shown; /* those on the disk */
+	pthread_t writer;
+	bool is_writing;
+	bool is_dirty;    /* marks has changed since the last write began */
+	bool is_outdated; /* this directory is an older copy */
+	uint64_t mark_ns; /* the next mark is due then */
+};
+
 /* The relay of this node, and what petald has logged about it. */
 struct daemon_tunnel {
 	uint16_t port; /* 0: this node has no relay */
@@ -628,6 +648,7 @@ struct daemon_counts {
 
 struct daemon {
 	struct petal_config config;
+	struct petal_config_node own; /* its section, with numbers for names */
 	char group_name[PETAL_CONFIG_GROUP_BYTES]; /* see access.h */
 	gid_t group;
 	struct petal_member members;
@@ -739,6 +760,7 @@ struct daemon {
 	struct daemon_tokens tokens;
 	struct daemon_keys keys;
 	struct daemon_tunnel tunnel;
+	struct daemon_witness witness;
 	struct daemon_swap swaps[DAEMON_SWAPS_MAX];
 	unsigned swaps_end; /* no swap from here on is used */
 	struct daemon_counts counts;

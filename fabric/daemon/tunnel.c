@@ -15,6 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fabric/config/names.h"
 #include "fabric/daemon/say.h"
 #include "fabric/gateway/relay.h"
 #include "shm/clock.h"
@@ -36,10 +37,9 @@ static const struct petal_config_node *node_of(const struct daemon *d,
 }
 
 /* A relay listens at the host of "fabric", with a port of its own. */
-static void name_address(const struct petal_config_node *node, unsigned port,
+static void name_address(const char *fabric, unsigned port,
 			 char address[PETAL_MEMBER_ADDRESS_BYTES])
 {
-	const char *fabric = node->member.address;
 	const char *colon = strrchr(fabric, ':');
 
 	snprintf(address, PETAL_MEMBER_ADDRESS_BYTES, "%.*s:%u",
@@ -48,7 +48,7 @@ static void name_address(const struct petal_config_node *node, unsigned port,
 
 int daemon_tunnel_find(struct daemon *d, const char *config)
 {
-	const struct petal_config_node *self = node_of(d, d->config.self);
+	const struct petal_config_node *self = &d->own;
 	char error[PETAL_CONFIG_ERROR_BYTES];
 	int err = petal_config_relay_port(config, &d->tunnel.port, error);
 
@@ -56,7 +56,7 @@ int daemon_tunnel_find(struct daemon *d, const char *config)
 		daemon_say(DAEMON_ERROR, "%s", error);
 	if (err < 0 || d->tunnel.port == 0)
 		return err;
-	name_address(self, d->tunnel.port, d->tunnel.address);
+	name_address(self->member.address, d->tunnel.port, d->tunnel.address);
 	if (self->clients[0] == '\0')
 		daemon_say(DAEMON_ERROR,
 			   "%s: [petal] has 'relay_port', expected 'clients' "
@@ -139,6 +139,7 @@ int daemon_tunnel_way(struct daemon *d, uint32_t node, json_t *way, int *ret_fd,
 {
 	const struct daemon_peer *peer = &d->peers[node];
 	struct petal_relay_call packet = { .node = node };
+	char fabric[PETAL_HOST_ADDRESS_BYTES];
 	bool has_greeted = peer->inc[0] != '\0';
 	int fd;
 
@@ -146,14 +147,15 @@ int daemon_tunnel_way(struct daemon *d, uint32_t node, json_t *way, int *ret_fd,
 		*ret_fd = -1;
 		return 0;
 	}
-	if (!has_greeted || peer->relay_port == 0) {
+	if (!has_greeted || peer->relay_port == 0 ||
+	    petal_names_find(node_of(d, node)->member.address, fabric) < 0) {
 		snprintf(message, room,
-			 "the ring's primary is node %" PRIu32 ", which has "
-			 "not named the port of its relay yet",
+			 "the ring's primary is node %" PRIu32 ", whose "
+			 "relay has no known address and port yet",
 			 node);
 		return -EAGAIN;
 	}
-	name_address(node_of(d, node), peer->relay_port, packet.address);
+	name_address(fabric, peer->relay_port, packet.address);
 	fd = call(d, &packet);
 	if (fd < 0) {
 		snprintf(message, room,

@@ -95,6 +95,9 @@ void doctor_service_find(struct doctor_host *host);
 bool doctor_service_config(const struct doctor_host *host,
 			   char ret_path[PATH_MAX]);
 
+/** doctor_names_find() - look up the host names in host->config, and fill in host->bad_name */
+void doctor_names_find(struct doctor_host *host);
+
 /** doctor_self() - the configuration's section for this node; never NULL */
 const struct petal_config_node *doctor_self(const struct doctor_host *host);
 

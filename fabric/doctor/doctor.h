@@ -20,7 +20,7 @@
  * and a test fills in the members itself.
  *
  * A false alarm costs more than a missed fault. So a check that sees too little
- * says DOCTOR_HIDDEN. Nothing is changed, and no other host is asked.
+ * says DOCTOR_HIDDEN. Nothing is changed, and only the resolver is asked.
  */
 
 #define DOCTOR_FINDINGS_MAX 64u
@@ -65,6 +65,10 @@ struct doctor_finding {
  * @root: comes before the path of each file: "", or the folder of a test
  * @file: the path of the configuration; "" if there is none
  * @has_config: whether @config was read without an error
+ * @config: with numbers in place of the host names that resolve
+ * @written: the section of this node, with its host names
+ * @bad_name: the first host name that cannot be used, and why; or ""
+ * @is_own_name_bad: that name belongs to this node
  * @keys: the key files of @config
  * @group: the key "group" of @file, or ""
  * @relay_port: the key "relay_port" of @file, or 0
@@ -86,6 +90,9 @@ struct doctor_host {
 	char file[PATH_MAX];
 	bool has_config;
 	struct petal_config config;
+	struct petal_config_node written;
+	char bad_name[DOCTOR_TEXT_BYTES];
+	bool is_own_name_bad;
 	struct petal_keyring_files keys;
 	char group[PETAL_CONFIG_GROUP_BYTES];
 	uint16_t relay_port;

@@ -201,6 +201,7 @@ static void read_config(struct doctor_host *host, bool is_below_root)
 						  &host->keys, host->said) == 0;
 	if (host->has_config) {
 		name_paths(host);
+		doctor_names_find(host);
 		petal_config_group(path, host->group, error);
 		petal_config_relay_port(path, &host->relay_port, error);
 	}

@@ -8,7 +8,12 @@
 #include <string.h>
 
 #include "fabric/config/host.h"
+#include "fabric/config/notes.h"
+#include "fabric/config/quote.h"
+#include "fabric/daemon/marks.h"
+#include "fabric/registry/stored.h"
 #include "shm/clock.h"
+#include "shm/error.h"
 
 #define LISTENS 0x0au /* a state in /proc/net/tcp */
 
@@ -50,6 +55,60 @@ static unsigned list_own(const struct doctor_host *host,
 	snprintf(own[count].address, sizeof(own[count].address), "%.*s:%u",
 		 (int)(colon - fabric), fabric, host->relay_port);
 	return count + 1;
+}
+
+static void resolve(struct doctor_host *host, uint32_t node, char *address)
+{
+	bool is_own = node == host->config.self;
+	char numeric[PETAL_HOST_ADDRESS_BYTES];
+	const char *why = NULL;
+
+	if (!petal_host_is_name(address))
+		return;
+	if (is_own)
+		why = petal_host_resolve_own(
+			address, host->config.allow_same_host, numeric);
+	else if (petal_host_resolve(address, false, numeric) < 0)
+		why = "the resolver has no address for the name";
+	if (why == NULL) {
+		strcpy(address, numeric);
+	} else if (host->bad_name[0] == '\0' ||
+		   (is_own && !host->is_own_name_bad)) {
+		snprintf(host->bad_name, sizeof(host->bad_name),
+			 "node %" PRIu32 " is at %s, but %s", node, address,
+			 why);
+		host->is_own_name_bad = is_own;
+	}
+}
+
+void doctor_names_find(struct doctor_host *host)
+{
+	host->written = *doctor_self(host);
+	for (unsigned i = 0; i < host->config.node_count; i++) {
+		struct petal_config_node *node = &host->config.nodes[i];
+
+		resolve(host, node->member.node, node->member.address);
+		resolve(host, node->member.node, node->registry);
+		resolve(host, node->member.node, node->clients);
+	}
+}
+
+static void look_names(const struct doctor_host *host,
+		       struct doctor_finding *finding)
+{
+	if (host->bad_name[0] == '\0') {
+		doctor_say(finding, DOCTOR_HEALTHY,
+			   "each node of the configuration has an address");
+		return;
+	}
+	doctor_say(finding,
+		   host->is_own_name_bad ? DOCTOR_FAULT : DOCTOR_WARNING, "%s",
+		   host->bad_name);
+	doctor_effect(finding, host->is_own_name_bad
+				       ? "petald waits at its start"
+				       : "this node cannot reach that one");
+	doctor_mend(finding, "correct the name in DNS, in /etc/hosts or in %s",
+		    host->file);
 }
 
 static bool is_any(const struct in6_addr *address)
@@ -183,8 +242,8 @@ static bool is_taken_in(const struct doctor_host *host, const char *table,
 
 	if (sockets == NULL)
 		return false;
-	petal_host_of(address, &wanted);
-	while (!is_taken && fgets(line, sizeof(line), sockets))
+	while (!is_taken && petal_host_of(address, &wanted) == 0 &&
+	       fgets(line, sizeof(line), sockets))
 		is_taken = read_socket(line, &its, &port) &&
 			   port == port_of(address) &&
 			   (is_any(&its) || is_any(&wanted) ||
@@ -388,7 +447,82 @@ static void look_patience(const struct doctor_host *host,
 		    4 * message_ns / PETAL_MS(50) + 1);
 }
 
+/* The node may also have moved by the ordinary command, which its directory learns later. */
+static void look_listed(const struct doctor_host *host,
+			struct doctor_finding *finding)
+{
+	const struct petal_config_node *listed = NULL;
+	char dir[2 * PATH_MAX];
+	struct petal_nodes list;
+
+	snprintf(dir, sizeof(dir), "%s%s", host->root, host->config.dir);
+	if (petal_stored_read(dir, &list) == 0)
+		listed = petal_nodes_find(&list, host->config.self);
+	if (listed == NULL ||
+	    petal_nodes_is_same_place(listed, &host->written)) {
+		doctor_say(finding, DOCTOR_HEALTHY,
+			   "the node's directory has no other address for it");
+		return;
+	}
+	doctor_say(finding, DOCTOR_WARNING,
+		   "the list of nodes in the directory has other addresses for "
+		   "this node than the configuration (fabric = %s)",
+		   listed->member.address);
+	doctor_effect(finding, "other nodes refuse this one, unless petal "
+			       "node move has told them");
+	doctor_mend(finding,
+		    "petal node move --stopped --config %s, on each host, if "
+		    "the nodes have no majority",
+		    PETAL_QUOTED(host->file));
+}
+
+static bool has_damaged_votes(const struct doctor_host *host)
+{
+	static struct daemon_marks marks;
+	char dir[2 * PATH_MAX];
+
+	snprintf(dir, sizeof(dir), "%s%s", host->root, host->config.dir);
+	return daemon_marks_read(dir, &marks) == -PETAL_ECORRUPT ||
+	       (host->petald == DOCTOR_PETALD_NONE &&
+		petal_stored_is_damaged(dir));
+}
+
+/* Only other nodes can recognize an older copy or a removal, so petald has noted that. */
+static void look_membership(const struct doctor_host *host,
+			    struct doctor_finding *finding)
+{
+	const char *dir = host->config.dir;
+	struct stat note;
+	bool is_older =
+		doctor_stat(host, &note, "%s/" PETAL_NOTE_OUTDATED, dir) == 0;
+
+	if (is_older || has_damaged_votes(host)) {
+		doctor_say(
+			finding, DOCTOR_FAULT, "%s %s", dir,
+			is_older
+				? "is an older copy of the node's directory"
+				: "has damaged marks, or a damaged log of the registry");
+		doctor_effect(finding, "petald does not start");
+		doctor_mend(finding, "mv %s %s.old", PETAL_QUOTED(dir),
+			    PETAL_QUOTED(dir));
+	} else if (doctor_stat(host, &note, "%s/" PETAL_NOTE_REMOVED, dir) ==
+		   0) {
+		doctor_say(finding, DOCTOR_FAULT,
+			   "the cluster has removed this node");
+		doctor_effect(finding, "petald ends at each start");
+		doctor_mend(finding,
+			    "petal node add, on a host of the cluster, "
+			    "and an empty directory here");
+	} else {
+		doctor_say(finding, DOCTOR_HEALTHY,
+			   "no other node has rejected the node's directory");
+	}
+}
+
 const struct doctor_check doctor_network[] = {
+	{ "membership", look_membership, true },
+	{ "moved", look_listed, true },
+	{ "names", look_names, true },
 	{ "address", look_address, true },
 	{ "port", look_port, true },
 	{ "outgoing-ports", look_outgoing, true },

@@ -35,6 +35,7 @@ _DIR_] _NAME_++
 *petal* *node* *add* [*--domain* _DOMAIN_] [*--ports* _F_,_R_,_C_] [*--dir* _DIR_]
 _NAME_=_ADDRESS_++
 *petal* *node* *move* [*--ports* _F_,_R_,_C_] [*--dir* _DIR_] _NAME_=_ADDRESS_++
+*petal* *node* *move* *--stopped* [*--config* _FILE_] [_NAME_=_ADDRESS_,...]++
 *petal* *node* *remove* [*--dir* _DIR_] _NAME_
 
 *petal* *replace* [*--dir* _DIR_] _OLD_ _NEW_
@@ -142,7 +143,8 @@ command writes nothing.
 
 *--nodes* _NAME_=_ADDRESS_,...
 	Write configurations for nodes on several hosts instead: one node for each _NAME_, at the
-	_ADDRESS_ of its host. Each node has a failure domain of its own, listens at the ports 7101
+	_ADDRESS_ of its host, which may be a host name.
+	Each node has a failure domain of its own, listens at the ports 7101
 	(for other nodes), 7201 (for the registry) and 7301 (for programs of other hosts), and keeps
 	its data in _/var/lib/petalith_. Copy the configuration of each host to
 	_/etc/petalith/petald.conf_ on that host. The command prints where you must copy the keys.
@@ -542,7 +544,7 @@ This command needs a build with libmicrohttpd.
 
 *petal node* changes the nodes of a running cluster. Run the command on any host of the cluster.
 Rings continue to work during the change. If the command was interrupted, run the same command
-again.
+again. _ADDRESS_ is an IP address or a host name.
 
 *add* _NAME_=_ADDRESS_
 	Add a node to the cluster, and print its *petald.conf*(5). Copy this file and the
@@ -559,7 +561,13 @@ again.
 
 *move* _NAME_=_ADDRESS_
 	Give a node another address. First end its *petald*. Then change the node's own section in
-	its *petald.conf*(5), and start *petald* again.
+	its *petald.conf*(5), and start *petald* again. The command prints this section.
+
+*move* *--stopped* [*--config* _FILE_] [_NAME_=_ADDRESS_,...]
+	Give nodes other addresses without a majority. End all nodes, and run the same command for
+	each of them. It writes the addresses into _FILE_, and into the list of nodes in the node's
+	directory. The ports stay. Without _NAME_=_ADDRESS_, the directory gets the addresses and
+	ports of all sections in _FILE_. Default: _/etc/petalith/petald.conf_.
 
 *remove* _NAME_
 	Remove a node. First end its *petald*. If the node is a member of rings, the command first
@@ -687,9 +695,12 @@ These are the names of the checks, and the faults that they find:
    file system. The disk is full, or its file system does not keep the journal's space. The
    directory belongs to another node, cluster or list of nodes. Its files are gone, or their heads
    are damaged.
-|  *address*, *port*, *outgoing-ports*, *link*, *time-outs*, *firewall*
-:  This host does not have the node's address. Another program has its port. The link is down, or
-   too slow for the time-outs. ufw or firewalld blocks connections from other nodes.
+|  *membership*, *moved*, *names*, *address*, *port*, *outgoing-ports*, *link*, *time-outs*,
+   *firewall*
+:  The node was removed, or its directory is an older copy, or has another address for it. A host
+   name has no address. This host does not have the node's address. Another program has its
+   port. The link is down, or too slow for the time-outs. ufw or firewalld blocks connections from
+   other nodes.
 |  *provider*, *rdma-adapter*, *rdma-access*, *rdma-driver*, *rdma-address*, *rdma-port*, *roce*,
    *rdma-unused*
 :  libfabric's provider cannot be used. The adapter is missing, belongs to another network

@@ -295,9 +295,13 @@ primary is the node of this domain that is the primary of the fewest rings.
 	members of a ring are in three different domains, unless *allow_same_host* is _yes_.
 
 *fabric* = _ADDRESS_
-	The address and port at which the node listens for other nodes, such as _10.0.0.1:7101_ or
-	_[2001:db8::1]:7101_. Host names are not allowed. With the provider _tcp_, every node must
-	be able to connect to every other node.
+	The address and port at which the node listens for other nodes, such as _10.0.0.1:7101_,
+	_[2001:db8::1]:7101_ or _a.example.org:7101_, with at most 63 bytes. With the provider
+	_tcp_, every node must be able to connect to every other node.
+
+	*petald* looks up a host name again when a connection fails. At its start, *petald* waits
+	until its own name has an address of this host. A loopback address counts only for
+	_localhost_, or with *allow_same_host*.
 
 *registry* = _ADDRESS_
 	The address and port at which the registry of the node listens, over TCP. The form is the
@@ -311,9 +315,8 @@ primary is the node of this domain that is the primary of the fewest rings.
 	The programs need no key, but a *petald* of the cluster must run on their own host. The data
 	of their connections is not encrypted: see *OTHER HOSTS* in *petald*(8).
 
-To change the address of a node, use *petal node move*: see *petal*(1). If *petal node* has never
-changed the list of nodes, you can instead end *petald* on all nodes, change all files, and start
-*petald* again. The other nodes refuse a node whose file differs from theirs.
+To change the address of a node, use *petal node move*: see *petal*(1). With *--stopped*, the
+command needs no majority. The other nodes refuse a node whose address differs from their list.
 
 # FILES
 
@@ -332,6 +335,15 @@ _DIR/ended_
 
 _DIR/promise_
 	For each ring, the latest epoch in which this node has promised to take part.
+
+_DIR/marks_
+	Random marks, by which the nodes recognize an older copy of a directory.
+
+_DIR/marks.outdated_
+	Another node has found that _DIR_ is an older copy. The node does not start with this file.
+
+_DIR/removed_
+	The last start has found that the node was removed from the cluster.
 
 _DIR/probe_
 	The result of the last successful test of the provider: see *START* in *petald*(8).
@@ -368,7 +380,7 @@ Release 0.1.0 accepted these mistakes:
 - a key that is given twice, and whose values are numbers: the last number counts
 - a name that is not in UTF-8
 - a path in quotes: the quotes become part of the path
-- 0.0.0.0 as an address, or a host name in *clients*
+- 0.0.0.0 as an address, or a text in *clients* that is no address
 
 If the node already has a journal, *petald* still accepts these mistakes, and writes a warning. A
 new node accepts these mistakes only in the sections *[node* _N_*]*, because these sections must be

@@ -108,6 +108,20 @@ static void tell(void *owner, struct registry_report *ret_report)
 	ret_report->last_index = raft_last_index(&registry->raft);
 }
 
+/* A new directory cannot be an older copy. */
+static bool admits(void *owner, uint32_t node)
+{
+	struct petal_registry *registry = owner;
+	bool is_admitted;
+
+	registry_lock(registry);
+	is_admitted =
+		registry->admits_all || registry->began ||
+		(node <= PETAL_MEMBER_NODE_MAX && registry->admitted[node]);
+	registry_unlock(registry);
+	return is_admitted;
+}
+
 static void heard(void *owner, uint32_t node,
 		  const struct registry_report *report)
 {
@@ -324,6 +338,7 @@ void registry_ask_init(struct petal_registry *registry)
 	registry->transport.owner = registry;
 	registry->transport.tell = tell;
 	registry->transport.heard = heard;
+	registry->transport.admits = admits;
 }
 
 /* Copies the options, because the caller's strings and members may go. */

@@ -263,6 +263,17 @@ static void put(struct petal_registry_entry *entry, uint64_t version,
 	memcpy(entry->value, value, length);
 }
 
+void petal_registry_fsm_amend(struct petal_registry_fsm *fsm, const char *key,
+			      const void *value, uint32_t length)
+{
+	uint32_t place = lower_bound(fsm, key);
+	struct petal_registry_entry *entry;
+
+	assert(is_at(fsm, place, key));
+	entry = &fsm->slots[fsm->order[place]];
+	put(entry, entry->version, value, length);
+}
+
 /* Makes the change of a command whose expected version is right. */
 static int change(struct petal_registry_fsm *fsm, uint32_t place, bool exists,
 		  const struct petal_registry_command *command)

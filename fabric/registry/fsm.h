@@ -169,6 +169,15 @@ const struct petal_registry_entry *
 petal_registry_fsm_find(const struct petal_registry_fsm *fsm, const char *key);
 
 /**
+ * petal_registry_fsm_amend() - give a key that exists another value, with the same version
+ * @length: 1 to PETAL_REGISTRY_VALUE_MAX
+ *
+ * No command depends on a value, so the versions of all members still agree. See stored.h.
+ */
+void petal_registry_fsm_amend(struct petal_registry_fsm *fsm, const char *key,
+			      const void *value, uint32_t length);
+
+/**
  * petal_registry_fsm_after() - find the next key in order
  * @fsm: the state
  * @key: where to begin; "" comes before all keys

@@ -29,6 +29,8 @@
 #define LINGER_BEATS 3u
 /* Until the base is asked for again. */
 #define FOLLOW_MS 500u
+/* From so many voters on, a first log was begun together with two other nodes. */
+#define WITNESSED_VOTERS 3u
 
 /*
  * A closed log of C-Raft. Version 0.15 may still use this memory, because it may
@@ -98,9 +100,28 @@ int registry_generation_open(struct petal_registry *registry,
 			own = options->members[i].address;
 	}
 	fill_members(&list, options->node, own, members);
+	registry->transport.last_node = list.last;
 	options->members = members;
 	options->member_count = registry->member_count = list.count;
 	return 0;
+}
+
+int registry_generation_restore(struct petal_registry *registry,
+				const void *bytes, size_t length)
+{
+	const struct petal_registry_entry *entry =
+		petal_registry_fsm_find(&registry->fsm, PETAL_NODES_KEY);
+	struct petal_registry_entry before = { 0 };
+	int err;
+
+	if (entry != NULL)
+		before = *entry;
+	err = petal_registry_fsm_restore(&registry->fsm, bytes, length);
+	entry = petal_registry_fsm_find(&registry->fsm, PETAL_NODES_KEY);
+	if (entry != NULL && entry->version == before.version)
+		petal_registry_fsm_amend(&registry->fsm, PETAL_NODES_KEY,
+					 before.value, before.length);
+	return err;
 }
 
 /* Questions of other members, and to them. */
@@ -133,6 +154,21 @@ void registry_generation_follow(struct petal_registry *registry, uint32_t node,
 	petal_registry_transport_follow(&registry->transport, node, address);
 }
 
+/* Whether this directory remembers all votes of this member: see generation.h. */
+static bool remembers_all(const struct petal_registry *registry)
+{
+	return !registry->asking && registry->floor == 0 &&
+	       !registry_store_is_forgetful(registry) &&
+	       (registry->generation > 1 || registry_ask_has_vote(registry));
+}
+
+/* Whether the log may belong to a cluster of its own: see generation.h. */
+static bool may_be_apart(const struct petal_registry *registry)
+{
+	return registry->generation == 1 &&
+	       registry_ask_count_voters(registry) < WITNESSED_VOTERS;
+}
+
 /* Whether a base is later than what this member has. Called under the lock. */
 static bool is_later(const struct petal_registry *registry, uint32_t generation)
 {
@@ -160,6 +196,7 @@ static void heard_base(void *owner, uint32_t generation, const uint8_t *base,
 		if (is_later(registry, generation)) {
 			registry->fsm = *fsm;
 			registry->sealed = true;
+			registry->asking |= may_be_apart(registry);
 			registry_note_all_changed(registry);
 		}
 		registry_unlock(registry);
@@ -167,11 +204,24 @@ static void heard_base(void *owner, uint32_t generation, const uint8_t *base,
 	free(fsm);
 }
 
+/* This answer has no proof. So it counts only while no node has accepted this one. */
+static void heard_removed(void *owner)
+{
+	struct petal_registry *registry = owner;
+
+	registry_lock(registry);
+	if (memchr(registry->admitted, true, sizeof(registry->admitted)) ==
+	    NULL)
+		registry_note_failed(registry, -EIDRM);
+	registry_unlock(registry);
+}
+
 void registry_generation_init(struct petal_registry *registry)
 {
 	struct petal_registry_transport *transport = &registry->transport;
 
 	transport->generation = registry->generation;
+	transport->removed = heard_removed;
 	transport->later = heard_later;
 	transport->tell_base = tell_base;
 	transport->heard_base = heard_base;
@@ -206,14 +256,6 @@ bool registry_generation_ends(struct petal_registry *registry)
 	/* Its key is needed again. */
 	registry->transport.goes_on = true;
 	return true;
-}
-
-/* Whether this directory remembers all votes of this member: see generation.h. */
-static bool remembers_all(const struct petal_registry *registry)
-{
-	return !registry->asking && registry->floor == 0 &&
-	       !registry_store_is_forgetful(registry) &&
-	       (registry->generation > 1 || registry_ask_has_vote(registry));
 }
 
 /* Writes the base of the generation that begins. */
@@ -280,6 +322,7 @@ static void take_members(struct petal_registry *registry,
 		     transport->members);
 	transport->member_count = list->count;
 	transport->generation = list->generation;
+	transport->last_node = list->last;
 	registry->member_count = registry->begin.member_count = list->count;
 	registry->generation = list->generation;
 	registry->floor = 0;

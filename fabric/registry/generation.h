@@ -35,6 +35,10 @@
  * the loss of its log (join.h). So this voter notes the loss in DIR/forgetful, and
  * asks in the next generation.
  *
+ * An empty directory whose options name only one or two members begins a cluster
+ * of its own, which knows nothing of the real one. So such a first log counts only
+ * if it contains the list that has ended it. After a fetched base, the member asks.
+ *
  * A member that was away does not know the new list. The others connect to it,
  * or it asks them, and they name their generation. Then it fetches the base from
  * them, and goes on there.
@@ -54,6 +58,13 @@ int registry_generation_open(struct petal_registry *registry,
 
 /* Prepares the callbacks of the transport. Called by the loop. */
 void registry_generation_init(struct petal_registry *registry);
+
+/*
+ * Restores a snapshot, but keeps the list of this generation, whose addresses an
+ * operator may have changed (stored.h). Called under the lock.
+ */
+int registry_generation_restore(struct petal_registry *registry,
+				const void *bytes, size_t length);
 
 /* Looks whether the keys end this generation. Called under the lock. */
 void registry_generation_look(struct petal_registry *registry);

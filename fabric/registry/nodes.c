@@ -10,7 +10,6 @@
 
 #include "fabric/config/host.h"
 #include "fabric/config/votes.h"
-#include "fabric/registry/transport.h"
 #include "shm/error.h"
 #include "topology/place.h"
 
@@ -67,6 +66,13 @@ petal_nodes_named(const struct petal_nodes *list, const char *name)
 	return NULL;
 }
 
+bool petal_nodes_has_name(const struct petal_config_node *node)
+{
+	return petal_host_is_name(node->member.address) ||
+	       petal_host_is_name(node->registry) ||
+	       petal_host_is_name(node->clients);
+}
+
 uint32_t petal_nodes_number(const struct petal_nodes *list)
 {
 	for (uint32_t i = 0; i < PETAL_MEMBER_NODE_MAX; i++) {
@@ -88,15 +94,12 @@ static int refuse(int err, char why[PETAL_NODES_WHY_BYTES], const char *text)
 
 static const char *find_fault(const struct petal_config_node *node)
 {
-	struct sockaddr_storage address;
-
-	if (petal_host_address(node->member.address, &address) < 0)
+	if (petal_host_check(node->member.address) < 0)
 		return "the fabric address is no address such as 10.0.0.1:7101";
-	if (petal_registry_address_check(node->registry) < 0)
+	if (petal_host_check(node->registry) < 0)
 		return "the registry address is no address such as "
 		       "10.0.0.1:7201";
-	if (node->clients[0] != '\0' &&
-	    petal_host_address(node->clients, &address) < 0)
+	if (node->clients[0] != '\0' && petal_host_check(node->clients) < 0)
 		return "the address for clients is no address such as "
 		       "10.0.0.1:7301";
 	return NULL;
@@ -194,8 +197,8 @@ static int check_alone(const struct petal_nodes *list,
 	return 0;
 }
 
-static bool is_same_place(const struct petal_config_node *one,
-			  const struct petal_config_node *other)
+bool petal_nodes_is_same_place(const struct petal_config_node *one,
+			       const struct petal_config_node *other)
 {
 	return strcmp(one->member.address, other->member.address) == 0 &&
 	       strcmp(one->registry, other->registry) == 0 &&
@@ -212,7 +215,7 @@ int petal_nodes_add(struct petal_nodes *list,
 	struct petal_config_node fresh = *node;
 	int err;
 
-	if (present != NULL && is_same_place(present, node) &&
+	if (present != NULL && petal_nodes_is_same_place(present, node) &&
 	    strcmp(present->member.name, node->member.name) == 0 &&
 	    strcmp(present->member.domain, node->member.domain) == 0)
 		return refuse(-EALREADY, ret_why, "the cluster has this node");
@@ -244,7 +247,7 @@ int petal_nodes_move(struct petal_nodes *list,
 
 	if (i == list->count)
 		return refuse(-ENOENT, ret_why, "the cluster has no such node");
-	if (is_same_place(moved, node))
+	if (petal_nodes_is_same_place(moved, node))
 		return refuse(-EALREADY, ret_why,
 			      "the node has these addresses");
 	memcpy(moved->member.address, node->member.address,

@@ -206,6 +206,10 @@ struct petal_registry {
 	bool ended;
 	bool closing;
 
+	/* Lock: see petal_registry_admit(). */
+	bool admits_all;
+	bool admitted[PETAL_MEMBER_NODE_MAX + 1];
+
 	/* Lock: the member whose connection has ended; 0: none. */
 	uint32_t gone;
 	/* Lock: a bit for each member whose connection may be dead. */

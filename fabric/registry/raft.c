@@ -47,6 +47,7 @@
 #define SNAPSHOT_AGAIN_MS 5000
 /* The disk hangs if no write to the log has ended for so long. */
 #define HANG_MS 3000
+#define UNSUPPORTED "unsupported file system" /* in an error text of C-Raft */
 
 static_assert((SNAPSHOT_THRESHOLD + SNAPSHOT_TRAILING +
 	       2 * PETAL_REGISTRY_INFLIGHT_MAX) *
@@ -126,8 +127,8 @@ static int fsm_restore(struct raft_fsm *raft_fsm, struct raft_buffer *buf)
 	registry_lock(registry);
 	/* The keys of the next generation are there already. */
 	if (!registry->sealed)
-		err = petal_registry_fsm_restore(&registry->fsm, buf->base,
-						 buf->len);
+		err = registry_generation_restore(registry, buf->base,
+						  buf->len);
 	if (err < 0) {
 		registry_note_failed(registry, err);
 	} else {
@@ -550,6 +551,10 @@ static int raft_err_translate(struct petal_registry *registry, int raft_err)
 	case RAFT_MALFORMED:
 		return -PETAL_ECORRUPT;
 	default:
+		/* C-Raft needs O_DIRECT, except on tmpfs, ZFS and UBIFS. */
+		if (strstr(registry->raft.errmsg, UNSUPPORTED) != NULL ||
+		    strstr(registry->io.errmsg, UNSUPPORTED) != NULL)
+			return -EMEDIUMTYPE;
 		return -PETAL_EDISK;
 	}
 }

@@ -34,6 +34,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fabric/config/host.h"
+
 /* Opening and closing. */
 
 static int options_check(const struct petal_registry_options *options)
@@ -55,7 +57,9 @@ static int options_check(const struct petal_registry_options *options)
 			&options->members[i];
 
 		if (member->node == 0 ||
-		    petal_registry_address_check(member->address) < 0)
+		    strnlen(member->address, sizeof(member->address)) ==
+			    sizeof(member->address) ||
+		    petal_host_check(member->address) < 0)
 			return -EINVAL;
 		us += member->node == options->node;
 		voters += !member->stands_by;
@@ -190,6 +194,7 @@ int petal_registry_open_keyring(const struct petal_registry_options *options,
 		return -ENOMEM;
 	if (keyring != NULL)
 		registry->transport.keyring = *keyring;
+	registry->admits_all = keyring == NULL;
 
 	signals_block(&before);
 	err = open_parts(registry, &sorted, later);
@@ -242,6 +247,13 @@ void petal_registry_meet(struct petal_registry *registry, uint32_t node)
 {
 	registry_lock(registry);
 	note_link(registry, node);
+	registry_unlock(registry);
+}
+
+void petal_registry_admit(struct petal_registry *registry, uint32_t node)
+{
+	registry_lock(registry);
+	registry->admitted[node] = true;
 	registry_unlock(registry);
 }
 

@@ -4,6 +4,8 @@
  *
  *    batch   checksums, 8 | count, 8 | a head for each entry | the data of each entry
  *    head    term, 8 | type, 1 | unused, 3 | length of the data, 4
+ *
+ * The first checksum covers the count and the heads, and the second one the data.
  */
 #include "fabric/registry/segment.h"
 
@@ -26,6 +28,8 @@
 #define HEAD_BYTES 16u
 #define TERM_AND_TYPE_BYTES 9u
 #define LENGTH_AT 12u
+#define SECTOR_BYTES 512u
+#define CRC_POLYNOMIAL 0x04c11db7u
 #define FILE_BYTES_MAX (64 << 20)
 
 /* A file in memory, and the place of its next entry. */
@@ -130,6 +134,136 @@ static bool begin_alike(int log_fd, const char *one, const char *other,
 	free(b.bytes);
 	return alike;
 }
+
+/* Open files. */
+
+/* C-Raft's checksum. */
+static uint32_t crc_of(const uint8_t *bytes, size_t length)
+{
+	uint32_t crc = 0;
+
+	for (size_t i = 0; i < length; i++) {
+		crc ^= (uint32_t)bytes[i] << 24;
+		for (unsigned bit = 0; bit < 8; bit++)
+			crc = crc << 1 ^ (crc >> 31 ? CRC_POLYNOMIAL : 0);
+	}
+	return crc;
+}
+
+/*
+ * Whether the batch at @at has the right checksums.
+ *
+ * @ret_end: the end of the batch, or of its first part that is wrong
+ */
+static bool is_whole(struct reader reader, size_t at, size_t *ret_end)
+{
+	uint64_t sums = word_at(&reader, at);
+	struct entry entry;
+	size_t data_at;
+
+	reader.data_at = at;
+	*ret_end = at + 2 * WORD_BYTES;
+	if (!begin_batch(&reader))
+		return false;
+	*ret_end = data_at = reader.data_at;
+	if (crc_of(reader.bytes + at + WORD_BYTES, data_at - at - WORD_BYTES) !=
+	    (uint32_t)sums)
+		return false;
+	while (reader.left > 0) {
+		if (!read_entry(&reader, &entry))
+			return false;
+	}
+	*ret_end = reader.data_at;
+	return crc_of(reader.bytes + data_at, reader.data_at - data_at) ==
+	       sums >> 32;
+}
+
+/* Whether a sector of a batch still has the zeros with which the file was made. */
+static bool lacks_sector(const struct reader *reader, size_t at, size_t end)
+{
+	static const uint8_t zeros[SECTOR_BYTES];
+
+	while (at < end && at < reader->size) {
+		size_t length = SECTOR_BYTES - at % SECTOR_BYTES;
+
+		if (length > reader->size - at ||
+		    memcmp(reader->bytes + at, zeros, length) == 0)
+			return true;
+		at += length;
+	}
+	return at < end;
+}
+
+/* Whether anything else than an unfinished write follows the whole batches. */
+static bool is_damaged(const struct reader *reader)
+{
+	size_t at = WORD_BYTES, end;
+
+	for (;; at = end) {
+		if (reader->size - at < 2 * WORD_BYTES)
+			return false;
+		if (!is_whole(*reader, at, &end))
+			break;
+	}
+	if (!lacks_sector(reader, at, end))
+		return true;
+	for (at += WORD_BYTES; at + 2 * WORD_BYTES <= reader->size;
+	     at += WORD_BYTES) {
+		if (is_whole(*reader, at, &end))
+			return true;
+	}
+	return false;
+}
+
+static int is_open(const struct dirent *entry)
+{
+	return strncmp(entry->d_name, "open-", strlen("open-")) == 0;
+}
+
+static int check_open(int log_fd)
+{
+	struct dirent **names = NULL;
+	int count = scandirat(log_fd, ".", &names, is_open, alphasort);
+	int err = count < 0 ? -errno : 0;
+
+	for (int i = 0; i < count; i++) {
+		struct reader reader = { 0 };
+
+		/* C-Raft judges a file without a version. */
+		if (reader_open(&reader, log_fd, names[i]->d_name) &&
+		    is_damaged(&reader))
+			err = -PETAL_ECORRUPT;
+		free(reader.bytes);
+		free(names[i]);
+	}
+	free(names);
+	return err;
+}
+
+/* C-Raft writes its term and its vote to these files in turns. */
+static int check_vote(int log_fd)
+{
+	return faccessat(log_fd, "metadata1", F_OK, 0) == 0 ||
+			       faccessat(log_fd, "metadata2", F_OK, 0) == 0
+		       ? 0
+		       : -PETAL_EDATALOSS;
+}
+
+int registry_segments_check(int dir_fd, const char *name)
+{
+	int log_fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	int err;
+
+	if (log_fd < 0)
+		return -errno;
+	err = check_vote(log_fd);
+	if (err == 0)
+		err = check_open(log_fd);
+	close(log_fd);
+	return err;
+}
+
+/* Closed files. */
 
 struct range {
 	uint64_t first;

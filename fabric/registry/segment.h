@@ -21,7 +21,20 @@
  * Limit: C-Raft then removes the later files, the oldest one first, so a kill may leave a gap. The
  * loss of a file with confirmed entries leaves the same gap. So C-Raft refuses such a log, and an
  * operator has to rename the node's directory (docs/operations.md).
+ *
+ * C-Raft cuts an open file at the first batch with a wrong checksum. This is right only if the
+ * write of that batch was not finished. An open file is made of zeros, and a disk writes whole
+ * sectors. So an unfinished batch has a sector of zeros, and no whole batch follows it. Any other
+ * wrong batch may have been confirmed, and the log is refused.
  */
+
+/**
+ * registry_segments_check() - find damage over which C-Raft would pass; writes nothing
+ *
+ * Return: 0; -PETAL_ECORRUPT: an open file is damaged; -PETAL_EDATALOSS: the files with the term
+ * and the vote are missing; -errno.
+ */
+int registry_segments_check(int dir_fd, const char *name);
 
 /**
  * registry_segments_mend() - remove the copies of unfinished truncations from a log

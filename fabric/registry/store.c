@@ -361,9 +361,12 @@ static int unborn_log_clear(int dir_fd, const char *name)
 
 static int log_check(int dir_fd, const char *name)
 {
-	if (faccessat(dir_fd, name, W_OK | X_OK, AT_EACCESS) == 0)
-		return registry_segments_mend(dir_fd, name);
-	return errno == ENOENT ? -PETAL_EDATALOSS : -errno;
+	int err;
+
+	if (faccessat(dir_fd, name, W_OK | X_OK, AT_EACCESS) < 0)
+		return errno == ENOENT ? -PETAL_EDATALOSS : -errno;
+	err = registry_segments_check(dir_fd, name);
+	return err < 0 ? err : registry_segments_mend(dir_fd, name);
 }
 
 static int unborn_log_make(int dir_fd, const char *name)

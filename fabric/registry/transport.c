@@ -25,7 +25,7 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 
-#include "fabric/config/host.h"
+#include "fabric/config/names.h"
 #include "fabric/registry/craft.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -39,6 +39,9 @@
 #define KEEPALIVE_S 10
 #define UNACKED_MS 5000
 #define BACKLOG 64
+#define REMOVED "petalith removed" /* in place of an answer */
+
+static_assert(sizeof(REMOVED) - 1 == PETAL_SEAL_ANSWER_BYTES, "one answer");
 
 struct hello {
 	uint32_t magic;
@@ -102,16 +105,6 @@ struct petal_registry_link {
 static void count(struct petal_u64 *counter)
 {
 	petal_add(counter, 1, PETAL_RELAXED);
-}
-
-int petal_registry_address_check(const char *address)
-{
-	struct sockaddr_storage storage;
-
-	if (strnlen(address, PETAL_REGISTRY_HELLO_ADDRESS_BYTES) ==
-	    PETAL_REGISTRY_HELLO_ADDRESS_BYTES)
-		return -EINVAL;
-	return petal_host_address(address, &storage);
 }
 
 /* The first generation is 0 in all messages, as earlier releases expect. */
@@ -387,6 +380,12 @@ static bool hello_check(struct petal_registry_transport *transport,
 	       memcmp(hello->zero, zero, sizeof(zero)) == 0;
 }
 
+/* A hello has the numbers in place of a longer name. */
+static bool fits_hello(const char *address)
+{
+	return strlen(address) < PETAL_REGISTRY_HELLO_ADDRESS_BYTES;
+}
+
 /* Whether the caller is a member, at the address in our list. */
 static bool is_member(const struct petal_registry_transport *transport,
 		      const struct hello *hello)
@@ -394,7 +393,20 @@ static bool is_member(const struct petal_registry_transport *transport,
 	const struct petal_registry_member *member =
 		member_find(transport, le32toh(hello->from));
 
-	return member != NULL && strcmp(hello->address, member->address) == 0;
+	return member != NULL && (!fits_hello(member->address) ||
+				  strcmp(hello->address, member->address) == 0);
+}
+
+/* Whether the caller seems to be a removed node. Its key is revoked, so it cannot prove that. */
+static bool is_removed(const struct petal_registry_transport *transport,
+		       const struct hello *hello)
+{
+	return transport->keyring.has_pair &&
+	       le32toh(hello->magic) == HELLO_MAGIC &&
+	       le32toh(hello->to) == transport->node &&
+	       generation_read(hello->generation) < transport->generation &&
+	       le32toh(hello->from) <= transport->last_node &&
+	       member_find(transport, le32toh(hello->from)) == NULL;
 }
 
 /* Sends our report, and ends the connection. */
@@ -460,6 +472,10 @@ static void hello_received(struct petal_registry_link *link)
 	struct answer answer = { .standing = 0 };
 
 	if (!hello_check(transport, hello)) {
+		char removed[] = REMOVED;
+
+		if (is_removed(transport, hello))
+			link_write(link, removed, PETAL_SEAL_ANSWER_BYTES);
 		link_fail(link, &transport->counters.refused);
 		return;
 	}
@@ -478,6 +494,11 @@ static void hello_received(struct petal_registry_link *link)
 	}
 	if (le32toh(hello->version) == HELLO_QUESTION) {
 		question_answer(link, &answer);
+		return;
+	}
+	/* The member calls again after a heartbeat. */
+	if (!transport->admits(transport->owner, link->peer)) {
+		link_fail(link, NULL);
 		return;
 	}
 	if (generation != transport->generation ||
@@ -589,6 +610,9 @@ static void read_cb(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
 		return;
 	}
 	link->got += (uint32_t)got;
+	if (!is_accepted(link) && transport->keyring.has_pair &&
+	    memcmp(link->in.bytes, REMOVED, PETAL_SEAL_ANSWER_BYTES) == 0)
+		transport->removed(transport->owner);
 	if (link->got < link->want)
 		return;
 	if (is_accepted(link))
@@ -637,7 +661,10 @@ static bool hello_send(struct petal_registry_link *link)
 	};
 	const char *address = member_find(transport, transport->node)->address;
 
-	memcpy(hello.address, address, strlen(address));
+	if (!fits_hello(address))
+		address = transport->own;
+	memcpy(hello.address, address,
+	       strnlen(address, sizeof(hello.address) - 1));
 	petal_keyring_token_make(
 		&transport->keyring, transport->cluster, link->peer,
 		petal_seal_clock_call(&transport->clock,
@@ -681,8 +708,13 @@ int petal_registry_transport_listen(struct petal_registry_transport *transport)
 
 	if (transport->listening)
 		return 0;
-	err = petal_host_address(
-		member_find(transport, transport->node)->address, &storage);
+	/* Only the first call waits for the resolver, before the loop has its thread. */
+	if (transport->own[0] == '\0')
+		petal_host_resolve(
+			member_find(transport, transport->node)->address, true,
+			transport->own);
+	err = petal_host_address(transport->own, &storage) < 0 ? -EADDRNOTAVAIL
+							       : 0;
 	if (err == 0)
 		err = uv_tcp_bind(&transport->listener,
 				  (struct sockaddr *)&storage, 0);
@@ -705,11 +737,16 @@ static int transport_listen(struct raft_uv_transport *base,
 
 /* Begins a connection. connect_cb() handles later errors. */
 static void link_dial(struct petal_registry_link *link, uint32_t peer,
-		      const struct sockaddr_storage *address)
+		      const char *address)
 {
+	char numeric[PETAL_HOST_ADDRESS_BYTES];
+	struct sockaddr_storage storage;
+
 	link->peer = peer;
-	if (uv_tcp_connect(&link->connect, link->tcp,
-			   (const struct sockaddr *)address, connect_cb) != 0)
+	if (petal_names_find(address, numeric) < 0 ||
+	    petal_host_address(numeric, &storage) < 0 ||
+	    uv_tcp_connect(&link->connect, link->tcp,
+			   (const struct sockaddr *)&storage, connect_cb) != 0)
 		link_fail(link, &link->transport->counters.dial_failed);
 }
 
@@ -717,16 +754,15 @@ static void ask_at(struct petal_registry_transport *transport, uint32_t node,
 		   const char *address, bool follows)
 {
 	struct petal_registry_link *link;
-	struct sockaddr_storage storage;
 
-	if (transport->closing || petal_host_address(address, &storage) < 0)
+	if (transport->closing)
 		return;
 	link = link_new(transport, NULL);
 	if (link == NULL)
 		return;
 	link->asks = true;
 	link->follows = follows;
-	link_dial(link, node, &storage);
+	link_dial(link, node, address);
 }
 
 void petal_registry_transport_ask(struct petal_registry_transport *transport,
@@ -751,19 +787,18 @@ static int transport_connect(struct raft_uv_transport *base,
 {
 	struct petal_registry_transport *transport = base->impl;
 	struct petal_registry_link *link;
-	struct sockaddr_storage storage;
 
 	if (transport->closing)
 		return RAFT_CANCELED;
 	/* C-Raft's own address is the one with which the log began. */
 	address = petal_registry_transport_address(transport, (uint32_t)id);
-	if (address == NULL || petal_host_address(address, &storage) < 0)
+	if (address == NULL)
 		return RAFT_INVALID;
 	link = link_new(transport, req);
 	if (link == NULL)
 		return RAFT_NOMEM;
 	req->cb = cb;
-	link_dial(link, (uint32_t)id, &storage);
+	link_dial(link, (uint32_t)id, address);
 	return 0;
 }
 

@@ -22,7 +22,8 @@
  * later one, the member asks it for the base.
  *
  * The acceptor reads no byte beyond the hello before it has checked it. The
- * address in the hello is only compared with the one in the list of members.
+ * address in the hello is only compared with the one in the list of members. If
+ * an address with a host name is too long, the hello has its numbers instead.
  *
  * A hello of version 2 is a question from a voter without a log (join.h). A
  * report follows the answer, and then the connection ends:
@@ -45,6 +46,9 @@
  * A refused connection is closed without an answer, and counted. The hello
  * proves who has opened the connection, and not who has written the bytes after
  * it (fabric/seal.h). If others can write to the network, it needs a tunnel.
+ *
+ * One refusal has an answer. A removed node with a key pair cannot prove who it is, and gets the
+ * text "petalith removed".
  *
  * A connection ends within a second when the public key of its node is revoked,
  * removed or replaced.
@@ -127,9 +131,11 @@ struct petal_registry_links {
  * @accept_cb: C-Raft's function; NULL before its start
  * @close_cb: C-Raft's function, or NULL
  * @node: this member's id
+ * @own: its address in numbers, once it listens
  * @members: the members that may connect
  * @member_count: their number
  * @generation: of these members
+ * @last_node: the number that their list has given out last
  * @cluster: the cluster's id
  * @keyring: narrowed to these connections
  * @replay: tokens that were used
@@ -137,6 +143,8 @@ struct petal_registry_links {
  * @counters: see struct petal_registry_links
  * @tell: returns our report for a question
  * @heard: gets the answer to our own question
+ * @admits: whether C-Raft may have a connection from this member
+ * @removed: a member says that this one was removed, without a proof
  * @later: a member with a later generation has called
  * @tell_base: returns our base, from malloc(), or NULL
  * @heard_base: gets the base of another member
@@ -158,9 +166,11 @@ struct petal_registry_transport {
 	raft_uv_accept_cb accept_cb;
 	raft_uv_transport_close_cb close_cb;
 	uint32_t node;
+	char own[PETAL_REGISTRY_ADDRESS_BYTES];
 	struct petal_registry_member members[PETAL_REGISTRY_MEMBERS_MAX];
 	unsigned member_count;
 	uint32_t generation;
+	uint32_t last_node;
 	uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES];
 	struct petal_keyring keyring;
 	struct petal_seal_replay replay;
@@ -169,20 +179,14 @@ struct petal_registry_transport {
 	void (*tell)(void *owner, struct registry_report *ret_report);
 	void (*heard)(void *owner, uint32_t node,
 		      const struct registry_report *report);
+	bool (*admits)(void *owner, uint32_t node);
+	void (*removed)(void *owner);
 	void (*later)(void *owner, uint32_t node, const char *address);
 	uint8_t *(*tell_base)(void *owner, size_t *ret_length);
 	void (*heard_base)(void *owner, uint32_t generation,
 			   const uint8_t *base, size_t length);
 	void *owner;
 };
-
-/**
- * petal_registry_address_check() - whether a text is an address with a port
- * @address: "192.0.2.7:7201" or "[2001:db8::7]:7201"
- *
- * Return: 0; -EINVAL, also if the text is too long for a hello.
- */
-int petal_registry_address_check(const char *address);
 
 /**
  * petal_registry_transport_init() - prepare it, without listening

@@ -142,6 +142,9 @@ grep -qx 'fabric = \[2001:db8::3\]:7101' hosts/a.conf || fail 'an address is mis
 grep -qx 'cluster = orders' hosts/b.conf || fail 'the name is missing'
 diff hosts/a.conf hosts/b.conf >"$sandbox/said" || :
 [[ $(grep -c '^[<>]' "$sandbox/said") == 2 ]] || fail 'more than the node differs'
+must init --nodes one.lab=one.lab,b=two,c=10.0.0.3 named
+grep -qx 'registry = one.lab:7201' named/one.lab.conf || fail 'a host name is missing'
+refused 'no loopback address beside others' init --nodes a=127.0.1.1,b=10.0.0.2,c=10.0.0.3 mixed
 refused 'a host of its own' up hosts
 refused 'a host of its own' down hosts
 
@@ -160,8 +163,8 @@ refused "-n is '2', expected a number from 3 to 26" init -n 2 new
 refused "-n is 'x', expected a number from 3 to 26" init -n x new
 refused 'expected three nodes or more' init --nodes a=10.0.0.1,b=10.0.0.2 new
 refused "'b', expected NAME=ADDRESS" init --nodes a=10.0.0.1,b,c=10.0.0.3 new
-refused "'host-b', expected an address such as 10.0.0.1" \
-	init --nodes a=10.0.0.1,b=host-b,c=10.0.0.3 new
+refused "'host-b:7101', expected an address such as 10.0.0.1" \
+	init --nodes a=10.0.0.1,b=host-b:7101,c=10.0.0.3 new
 refused "the address '10.0.0.1' twice" init --nodes a=10.0.0.1,b=10.0.0.1,c=10.0.0.3 new
 refused "the name 'a' twice" init --nodes a=10.0.0.1,a=10.0.0.2,c=10.0.0.3 new
 refused "the name of a node is '../a'" init --nodes ../a=10.0.0.1,b=10.0.0.2,c=10.0.0.3 new

@@ -128,7 +128,7 @@ until_true "$READY_S" grep -q primary "$sandbox/heard" ||
 
 # Mistakes change nothing.
 refused 'expected NAME=ADDRESS' add n4
-refused 'expected an address such as' add n4=host-4
+refused 'expected an address such as' add n4=host-4:7101
 refused "has the name already" add n1=127.0.0.1 --ports 7101,7201,7301
 refused "has the fabric address already" add n4=127.0.0.1 --ports "${ports[0]},7201,7301"
 refused 'is up at its old address' move n3=127.0.0.3

@@ -260,6 +260,7 @@ nodes_that_meet_on_one_host_end() {
 	start there
 	gives_up here "runs on this node's host"
 	gives_up there "runs on this node's host"
+	! grep 'cannot be read' "$sandbox"/{here,there}.log || fail 'a readable message is blamed'
 }
 
 for node in 1 2 3; do

@@ -121,7 +121,7 @@ await grep -q '127.0.0.1:[1-9]' probe.out
 address=$(grep -om1 '127.0.0.1:[0-9]*' probe.out)
 refused 'of this cluster and key' probe --config c.conf --peer a "$address"
 # A busy machine may fail a check of the provider, but the check is made.
-petal probe --config b.conf --peer a --provider tcp "$address" || :
+petal probe --config b.conf --peer a --provider tcp "localhost:${address#*:}" || :
 grep -q 'P1 landed' "$sandbox/said" || fail "no probe: $(cat "$sandbox/said" "$sandbox/errors")"
 kill "$probe"
 wait "$probe" || :
@@ -145,6 +145,13 @@ key=$(awk '$3 == "d" { print $2 }' with-d.pub)
 for node in a b c; do
 	await grep -qs "$key" "$node/revoked"
 done
+# The removed node cannot prove who it is, and still learns why it is refused.
+sed 's/^public_keys = .*/public_keys = with-d.pub/' d.conf >gone.conf
+start gone
+await grep -q 'this node was removed from the cluster' gone.log
+! wait "${pids[gone]}" || fail 'a removed node ends with 0'
+petal doctor --config gone.conf || :
+grep -q '^fault.*has removed this node' "$sandbox/said" || fail "doctor: $(cat "$sandbox/said")"
 
 # The key of a running node is revoked, while one of its programs uses a ring of another node.
 await is_whole
@@ -174,26 +181,16 @@ grep -v '^3 ' with-d.pub | cat - "$sandbox/said" >nodes.pub
 start c
 await is_whole
 
-# A node learns of a revocation while it starts, and before it calls the revoked node. A full pipe
-# holds the start until the registry has the revocation.
+# A node that was down learns of a revocation from the registry, and ends the connection.
 stop c
 key=$(awk '$3 == "a" { print $2 }' nodes.pub)
 cp nodes.pub with-a.pub
 must key --revoke a --dir b
 cp with-a.pub nodes.pub
-mkfifo held
-exec 4<>held
-dd if=/dev/zero of=held bs=4096 oflag=nonblock 2>/dev/null || :
-start c --ready-fd 4
-await python3 -Sc 'import pathlib, sys
-files = pathlib.Path("c/registry").glob("log*/*")
-sys.exit(not any(bytes.fromhex(sys.argv[1]) in file.read_bytes() for file in files))' "$key"
-await is b True
-head -c 4096 <&4 >/dev/null
+start c
 await grep -qs "$key" c/revoked
 await is c 's["nodes"][1]["state"] == "up"'
 await is c 's["nodes"][0]["state"] != "up"'
-exec 4<&-
 for node in a b c; do
 	stop "$node"
 done

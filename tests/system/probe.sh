@@ -214,8 +214,8 @@ usage_is_checked() {
 	refused 'no time' 2 --seconds
 	probe --listen here
 	refused 'listening at no address' 2 "'here'"
-	probe there:7301
-	refused 'asking no address' 2 "'there:7301'"
+	probe 10.0.0.300:7301
+	refused 'asking no address' 2 "'10.0.0.300:7301'"
 	run "$petal" probe --config "$sandbox/none.conf" "$address"
 	refused 'no such file' 1 none.conf
 	run "$petal" probe --help

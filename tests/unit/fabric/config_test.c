@@ -252,13 +252,13 @@ static void load__each_mistake_has_its_sentence(void **state)
 		  "registry = 10.0.0.1:7201\n",
 		  "same registry address" },
 		{ "",
-		  "[node 3]\nname = c\ndomain = d\nfabric = db:7101\n"
+		  "[node 3]\nname = c\ndomain = d\nfabric = d b:7101\n"
 		  "registry = 10.0.0.3:7201\n",
-		  "[node 3] is 'db:7101'" },
+		  "[node 3] is 'd b:7101'" },
 		{ "",
 		  "[node 3]\nname = c\ndomain = d\nfabric = 10.0.0.3:7101\n"
-		  "registry = db:7201\n",
-		  "[node 3] is 'db:7201'" },
+		  "registry = d b:7201\n",
+		  "[node 3] is 'd b:7201'" },
 		{ "", "[node 3]\nname =\n", "name is ''" },
 	};
 	struct fixture *f = *state;
@@ -375,8 +375,8 @@ static void load__nodes_mean_the_same_without_data(void **state)
 		  "registry = 10.0.0.3:7201\nclients = 0.0.0.0:7301\n",
 		  "d", "the address by which other nodes" },
 		{ "domain = d\nfabric = 10.0.0.3:7101\n"
-		  "registry = 10.0.0.3:7201\nclients = db:7301\n",
-		  "d", "is 'db:7301', expected one such as" },
+		  "registry = 10.0.0.3:7201\nclients = d b:7301\n",
+		  "d", "is 'd b:7301', expected one such as" },
 	};
 	static const char own[] = "[petal]\nnode = 1\nkey = k\ndir = /none\n";
 	struct fixture *f = *state;

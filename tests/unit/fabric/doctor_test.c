@@ -710,6 +710,12 @@ static const struct plant plants[] = {
 	  .files = { { "/proc/net/tcp6",
 		       "   0: 00000000000000000000000000000000:1BBD "
 		       "00000000000000000000000000000000:0000 0A 0:0\n" } } },
+	{ "membership", FAULT, "mv /var/lib/petalith /var/lib/petalith.old",
+	  .files = { { "/var/lib/petalith/marks.outdated", "" } } },
+	{ "membership", FAULT, "mv /var/lib/petalith /var/lib/petalith.old",
+	  .files = { { "/var/lib/petalith/marks", "damaged" } } },
+	{ "membership", FAULT, "petal node add",
+	  .files = { { "/var/lib/petalith/removed", "" } } },
 	{ "relay", FAULT, "'clients'", .setting = "relay_port = 7601" },
 	{ "port", FAULT, "ss -ltnp sport = :7601", "relay_port = 7601",
 	  .files = { { "/proc/net/tcp",

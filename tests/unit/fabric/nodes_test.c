@@ -127,7 +127,7 @@ static void add__refuses_what_is_no_node(void **state)
 
 	(void)state;
 	node = node_make(4, "d");
-	strcpy(node.member.address, "host-d:7101");
+	strcpy(node.member.address, "host d:7101");
 	assert_outcome(petal_nodes_add(&list, &node, why), -EINVAL);
 	node = node_make(4, "d");
 	strcpy(node.registry, "10.0.0.4");

@@ -159,16 +159,19 @@ static void torn__the_block_before_counts(void **state)
 	struct fixture *f = *state;
 	uint64_t newest;
 
-	promise(f, 7, 3);
 	promise(f, 7, 4);
+	petal_promise_settle(&f->p);
+	promise(f, 7, 5);
 	newest = f->p.sequence % 2 * BLOCK;
 	for (uint64_t at = 0; at < BLOCK; at += at < 96 ? 1 : 61) {
 		flip(f, newest + at);
 		reopen(f);
-		assert_int_equal(petal_promise_epoch(&f->p, 7), 3);
+		assert_int_equal(petal_promise_epoch(&f->p, 7), 4);
+		assert_true(f->p.forgetful);
 		flip(f, newest + at);
 		reopen(f);
-		assert_int_equal(petal_promise_epoch(&f->p, 7), 4);
+		assert_int_equal(petal_promise_epoch(&f->p, 7), 5);
+		assert_false(f->p.forgetful);
 	}
 }
 

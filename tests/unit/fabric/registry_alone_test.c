@@ -5,6 +5,7 @@
  */
 #include "tests/unit/fabric/cluster.h"
 
+#include <ctype.h>
 #include <dirent.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -446,7 +447,7 @@ static void open__refuses_options_that_contradict_themselves(void **state)
 			"1.2.3.4:x",
 			"1.2.3.4:65536",
 			"::1:7000",
-			"localhost:1",
+			"local host:1",
 			"[127.0.0.1]:1",
 			"1.2.3.4:-1",
 		};
@@ -611,6 +612,112 @@ static void open__refuses_a_damaged_log_instead_of_forgetting(void **state)
 	assert_ok(petal_registry_get(a->registry, "k", NULL, 0, NULL, NULL));
 }
 
+#define OPEN_BYTES 8192 /* of an open file: more than the changes below need */
+
+/* Leaves an open file with three changes, as a kill does. Returns a descriptor of it. */
+static int open_file_make(struct alone *a)
+{
+	char closed[600], path[600], value[1500];
+	glob_t found;
+	int fd;
+
+	alone_start(a);
+	for (char key[] = "a"; key[0] <= 'c'; key[0]++) {
+		memset(value, toupper(key[0]), sizeof(value));
+		assert_ok(petal_registry_cas(a->registry, key, 0, value,
+					     sizeof(value), 0));
+		assert_ok(
+			event_await(a->registry, PETAL_REGISTRY_APPLIED).status);
+	}
+	petal_registry_close(a->registry);
+	a->registry = NULL;
+	snprintf(closed, sizeof(closed), "%s/log/0000000000000002-*", a->dir);
+	snprintf(path, sizeof(path), "%s/log/open-1", a->dir);
+	assert_ok(glob(closed, 0, NULL, &found));
+	assert_ok(rename(found.gl_pathv[0], path));
+	globfree(&found);
+	fd = open(path, O_RDWR | O_CLOEXEC);
+	assert_ok(ftruncate(fd, OPEN_BYTES));
+	return fd;
+}
+
+/* Returns the first sector that has only bytes of one value. */
+static off_t sector_of(int fd, char letter)
+{
+	char sector[512], wanted[512];
+
+	memset(wanted, letter, sizeof(wanted));
+	for (off_t at = 0;; at += 512) {
+		assert_int_equal(pread(fd, sector, 512, at), 512);
+		if (memcmp(sector, wanted, 512) == 0)
+			return at;
+	}
+}
+
+static void assert_refused_with(struct alone *a, int fd, off_t at,
+				const void *bytes, size_t length)
+{
+	char before[512];
+
+	assert_int_equal(pread(fd, before, length, at), length);
+	assert_int_equal(pwrite(fd, bytes, length, at), length);
+	assert_outcome(petal_registry_open(&a->options, &a->registry),
+		       -PETAL_ECORRUPT);
+	assert_int_equal(pwrite(fd, before, length, at), length);
+}
+
+/* C-Raft would cut the file there, and say nothing. */
+static void open__refuses_a_damaged_open_file(void **state)
+{
+	static const char zeros[512];
+	struct alone *a = *state;
+	int fd = open_file_make(a);
+	off_t last = sector_of(fd, 'C');
+
+	/* Checksums, counts, heads and data. */
+	for (off_t at = 8; at <= last; at += at < 128 ? 8 : 200) {
+		char byte;
+
+		assert_int_equal(pread(fd, &byte, 1, at), 1);
+		byte ^= 1;
+		assert_refused_with(a, fd, at, &byte, 1);
+	}
+	assert_refused_with(a, fd, last, "c", 1);
+	assert_refused_with(a, fd, sector_of(fd, 'B'), zeros, sizeof(zeros));
+	close(fd);
+	alone_start(a);
+	assert_ok(petal_registry_get(a->registry, "c", NULL, 0, NULL, NULL));
+}
+
+static void open__drops_an_unfinished_write(void **state)
+{
+	static const char zeros[512];
+	struct alone *a = *state;
+	int fd = open_file_make(a);
+
+	assert_int_equal(pwrite(fd, zeros, 512, sector_of(fd, 'C')), 512);
+	close(fd);
+	alone_start(a);
+	assert_ok(petal_registry_get(a->registry, "b", NULL, 0, NULL, NULL));
+	assert_outcome(petal_registry_get(a->registry, "c", NULL, 0, NULL,
+					  NULL),
+		       -ENOENT);
+}
+
+static void open__refuses_a_log_without_its_vote(void **state)
+{
+	struct alone *a = *state;
+	char path[600];
+
+	close(open_file_make(a));
+	for (unsigned i = 1; i <= 2; i++) {
+		snprintf(path, sizeof(path), "%s/log/metadata%u", a->dir, i);
+		unlink(path);
+	}
+	assert_outcome(petal_registry_open(&a->options, &a->registry),
+		       -PETAL_EDATALOSS);
+}
+
 /* C-Raft would read both files, and apply the second one's entries under wrong indexes. */
 static void open__refuses_two_files_for_the_same_entries(void **state)
 {
@@ -752,6 +859,9 @@ int main(void)
 		ALONE(open__names_a_port_that_is_taken),
 		ALONE(open__refuses_a_directory_of_somebody_else_or_damaged),
 		ALONE(open__refuses_a_damaged_log_instead_of_forgetting),
+		ALONE(open__refuses_a_damaged_open_file),
+		ALONE(open__drops_an_unfinished_write),
+		ALONE(open__refuses_a_log_without_its_vote),
 		ALONE(open__refuses_two_files_for_the_same_entries),
 		ALONE(open__takes_back_a_truncation_that_was_killed),
 		ALONE(open__refuses_a_gap_instead_of_forgetting),

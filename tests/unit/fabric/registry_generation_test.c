@@ -8,7 +8,7 @@
  */
 #include "tests/unit/fabric/voters.h"
 
-#include "fabric/registry/nodes.h"
+#include "fabric/registry/stored.h"
 
 #define NEW VOTERS /* the place of the member that comes later */
 
@@ -238,6 +238,42 @@ static void lost_directory__joins_the_present_generation(void **state)
 	start(c, (lost + 1) % VOTERS);
 }
 
+/* Its options name only itself, so it begins as a cluster of one. */
+static void lost_directory_without_other_members__asks_all(void **state)
+{
+	struct timespec pause = { .tv_nsec = (long)PETAL_MS(20) };
+	uint64_t version, until_ns = petal_clock_now_ns() + PATIENCE_NS;
+	struct cluster *c = *state;
+	struct petal_nodes list = list_of(c, VOTERS);
+	struct petal_registry_options options;
+	char dir[256];
+
+	list.generation = 2;
+	change_surely(c, &list);
+	version = cas_surely(c, "before", "1");
+	for (unsigned i = 0; i < VOTERS; i++)
+		assert_key(c, i, "before", version, "1");
+	kill_hard(c, 0);
+	kill_hard(c, 1);
+	options_fill(c, 0, dir, sizeof(dir), &options);
+	petal_test_tmpdir_remove(strdup(dir));
+	options.members = &c->members[0];
+	options.member_count = 1;
+	start_as(c, 0, &options);
+	while (ask(c, 0, (struct order){ .type = ORDER_AWAITED }).status != 1) {
+		assert_true(petal_clock_now_ns() < until_ns);
+		assert_int_equal(ask(c, 0,
+				     (struct order){ .type = ORDER_LOOK,
+						     .key = "before" })
+					 .status,
+				 -ENOENT);
+		nanosleep(&pause, NULL);
+	}
+	start(c, 1);
+	vote_await(c, 0);
+	assert_key(c, 0, "before", version, "1");
+}
+
 /* Its process is gone, and the next one listens elsewhere. */
 static void moved_member__is_found_at_its_new_address(void **state)
 {
@@ -255,6 +291,45 @@ static void moved_member__is_found_at_its_new_address(void **state)
 	version = cas_surely(c, "while", "2");
 	start(c, moved);
 	assert_key(c, moved, "while", version, "2");
+}
+
+/* The members have snapshots, which contain the list with the old addresses. */
+static void stopped_members__keep_new_addresses(void **state)
+{
+	struct order fill = { .type = ORDER_FILL, .count = 100, .window = 16 };
+	struct cluster *c = *state;
+	struct petal_nodes list = list_of(c, VOTERS), found;
+	char own[256], link[300];
+	uint64_t version;
+
+	list.generation = 2;
+	change_surely(c, &list);
+	cas_surely(c, "first", "1");
+	while (counted(c, 0).snapshots_taken == 0)
+		ask(c, leader_await(c, 0), fill);
+	version = cas_surely(c, "before", "1");
+	for (unsigned i = 0; i < VOTERS; i++)
+		assert_key(c, i, "before", version, "1");
+	for (unsigned i = 0; i < VOTERS; i++)
+		stop(c, i);
+	for (unsigned i = 0; i < VOTERS; i++)
+		snprintf(c->members[i].address, sizeof(c->members[i].address),
+			 "127.0.0.2:%u", port_find());
+	list = list_of(c, VOTERS);
+	list.generation = 2;
+	snprintf(link, sizeof(link), "%s/registry", c->dir);
+	for (unsigned i = 0; i < VOTERS; i++) {
+		snprintf(own, sizeof(own), "%u", i);
+		assert_ok(symlink(own, link));
+		assert_ok(petal_stored_write(c->dir, &list));
+		assert_ok(unlink(link));
+		start(c, i);
+	}
+	cas_surely(c, "after", "2");
+	assert_key(c, 0, "before", version, "1");
+	assert_true(counted(c, 0).snapshots_restored > 0);
+	read_list(c, 0, &found);
+	assert_string_equal(found.at[1].registry, list.at[1].registry);
 }
 
 /*
@@ -369,7 +444,9 @@ int main(void)
 		THREE(new_member__votes_when_a_list_says_so),
 		THREE(member_that_was_away__follows),
 		THREE(lost_directory__joins_the_present_generation),
+		THREE(lost_directory_without_other_members__asks_all),
 		THREE(moved_member__is_found_at_its_new_address),
+		THREE(stopped_members__keep_new_addresses),
 		THREE(change__survives_kills_at_any_moment),
 		THREE(third_voter__makes_up_for_one_that_dies_at_once),
 		THREE(one_of_two_that_lost_its_directory__asks_in_the_next),
