@@ -336,6 +336,9 @@ unsigned petal_queue_quit(struct petal_queue *queue, uint32_t owner);
  * The taker must make this call before the deadline. If the taker is suspended during the call, it
  * may lose the lease although the call returns 0.
  *
+ * If the new deadline is earlier than the old one, petal_queue_due_ns() considers it. The caller
+ * must then wake the keeper, because otherwise the lease may end too late.
+ *
  * Return: 0, or -ESTALE when the lease has ended.
  */
 int petal_queue_extend(struct petal_queue *queue,
@@ -540,6 +543,29 @@ int petal_queue_put_again(struct petal_queue *queue,
 			  const struct petal_queue_history *history);
 
 /**
+ * petal_queue_tries() - find out how often a message was handed out, and how its leases ended
+ * @ordinal: the message's ordinal, or its slot
+ * @ret_history: includes a lease that is in force, and the end that has begun a delay
+ * @ret_due_ns: the end of that delay; 0: the message is not delayed
+ *
+ * Return: true; or false when the message was never handed out, has expired, or is settled.
+ */
+bool petal_queue_tries(const struct petal_queue *queue, uint64_t ordinal,
+		       struct petal_queue_history *ret_history,
+		       uint64_t *ret_due_ns);
+
+/**
+ * petal_queue_put_tried() - add a message that takers of an earlier table have had
+ * @history: from petal_queue_tries() for that table
+ *
+ * The results are those of petal_queue_put(), but @terms must not be NULL.
+ */
+int petal_queue_put_tried(struct petal_queue *queue,
+			  const struct petal_queue_item *item,
+			  const struct petal_queue_terms *terms,
+			  const struct petal_queue_history *history);
+
+/**
  * petal_queue_look() - find a message that is not settled, to move its bytes
  * @ordinal: the message's ordinal, or its slot
  * @ret_found: the message, with due_ns as the time when the message is due, or when its lease ends
@@ -605,7 +631,8 @@ unsigned petal_queue_expire(struct petal_queue *queue, uint64_t now_ns,
 /**
  * petal_queue_due_ns() - the time when the first newly delayed message is due
  *
- * The call considers only messages that were delayed after the last petal_queue_expire().
+ * The call considers only delays that began, and leases that were shortened, after the last
+ * petal_queue_expire().
  *
  * Return: the monotonic time; UINT64_MAX: no message was delayed.
  */

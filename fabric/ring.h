@@ -30,6 +30,7 @@
  *    petal_ring_wait()      waits until the record of a ticket has reached a level
  *    petal_ring_await()     waits until a worker has taken or finished a message
  *    petal_ring_take()      leases a message
+ *    petal_ring_message_name()  gets the idempotency key of a message
  *    petal_ring_forward()   acknowledges messages and puts their results, in one record
  *
  * A program on the primary's host reads and writes records directly in the ring's shared memory,
@@ -61,7 +62,7 @@
  *    3. send each record again that is not in the ring.
  *
  * After a failover, the next primary hands out all unacknowledged messages again, also those that a
- * taker has. Each message keeps its lsn and its index in the record.
+ * taker has. Each message keeps its name, its delay, its expiry and the count of its tries.
  */
 
 struct petal_far;
@@ -305,8 +306,8 @@ int petal_ring_publish(struct petal_ring *ring, uint32_t queue,
  *
  * Expiry (expires_ns): how long the message may wait for a taker, from the moment when the primary
  * accepts it. After this time, the message expires, and no taker gets it any more. A taker that
- * already has the message may finish it. After a failover, the delay and the time until the expiry
- * begin again.
+ * already has the message may finish it. The delay and the time until the expiry go on in later
+ * epochs.
  *
  * Key (key): the queue hands out messages with the same key one at a time, in the order of their
  * lsn. The next message is handed out only when the acknowledgement of the previous message has
@@ -484,6 +485,36 @@ int petal_producer_outcome(struct petal_ring *ring, uint64_t session,
 int petal_ring_take(struct petal_ring *ring, uint32_t queue,
 		    uint64_t deadline_ns, struct petal_message *ret_message);
 
+/* The size of the longest name of a message, with its terminating NUL. */
+#define PETAL_RING_NAME_BYTES 48u
+
+/**
+ * petal_ring_message_name() - get the name of a message, for use as an idempotency key
+ * @message: a message that this opening has taken. If the ring is far, the caller must still have
+ *	the lease, or must not have taken another message since the lease ended
+ * @ret_name: two decimal numbers with a dot between them, such as "17.4830184730184002". The first
+ *	number is the lsn. The second number is below 2^63, and has a random part
+ *
+ * The name is the same in all tries of the message, on all hosts. Other messages have other names,
+ * also in other rings, after a loss of records, and after a backup was restored. A queue that
+ * follows another queue gets the message with the same name.
+ *
+ * A message that was put while a node of the cluster ran a release before 0.3.0 has the name
+ * "lsn.index", as in these releases. Such a name is not unique beyond its ring and its epoch.
+ *
+ * The function is new in 0.3.0. It waits for petald only if messages of more than 128 epochs wait.
+ *
+ * Return: 0, or one of these:
+ *
+ *    -EINVAL            @message is not a message
+ *    -ESTALE            the ring is far, and this opening has forgotten the message
+ *    -PETAL_ECORRUPT    the ring's memory is damaged
+ *    -PETAL_EUNKNOWN    the program has lost the ring
+ */
+int petal_ring_message_name(struct petal_ring *ring,
+			    const struct petal_message *message,
+			    char ret_name[PETAL_RING_NAME_BYTES]);
+
 /**
  * petal_ring_forward() - acknowledge messages and put others, all or nothing
  * @inputs: the messages to acknowledge, which this opening of the ring must have taken
@@ -525,7 +556,7 @@ int petal_ring_pass(struct petal_ring *ring, const struct petal_message *inputs,
 /**
  * petal_ring_release() - give a message back unfinished
  * @after_ns: how long the queue waits before it hands out the message again; 0: the queue hands out
- *	the message again at once. After a failover, the next primary ignores this delay
+ *	the message again at once. The delay goes on in later epochs
  * @reason: the reason why the taker did not finish the message: -errno, or 0. The next taker finds
  *	the reason in message->ends, unless @after_ns is 0
  *

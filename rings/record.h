@@ -73,12 +73,14 @@ enum petal_record_state {
 
 /*
  * Types from PETAL_RECORD_TYPE_OURS on are reserved for Petalith. A TXN record contains a
- * transaction (fabric/txn.h), and an EPOCH_START record is the first record of an epoch.
+ * transaction (fabric/txn.h), and an EPOCH_START record is the first record of an epoch. A MEMO
+ * record has the times and tries of waiting messages, for the next epoch.
  */
 #define PETAL_RECORD_TYPE_OURS UINT32_C(0xffff0000)
 #define PETAL_RECORD_TYPE_PADDING UINT32_C(0xffff0000)
 #define PETAL_RECORD_TYPE_TXN UINT32_C(0xffff0001)
 #define PETAL_RECORD_TYPE_EPOCH_START UINT32_C(0xffff0002)
+#define PETAL_RECORD_TYPE_MEMO UINT32_C(0xffff0003)
 
 struct petal_record {
 	struct petal_u64 commit; /* state, producer and lap: see above */

@@ -130,6 +130,60 @@ void queue_set_history(struct petal_queue *queue, uint64_t ordinal,
 	petal_store(&mark->last, history->last, PETAL_RELAXED);
 }
 
+void queue_set_delayed(struct petal_queue *queue, uint64_t ordinal,
+		       uint64_t generation,
+		       const struct petal_queue_history *history)
+{
+	struct petal_end end = end_of_word(history->last);
+	struct petal_queue_history before = *history;
+
+	if (end.kind == PETAL_END_RETURNED &&
+	    before.ends >> END_RETURNED != 0) {
+		before.ends -= UINT64_C(1) << END_RETURNED;
+		before.last >>= END_BITS;
+		queue_set_reason(queue, ordinal, generation, end.reason);
+	}
+	queue_set_history(queue, ordinal, &before);
+}
+
+bool petal_queue_tries(const struct petal_queue *queue, uint64_t ordinal,
+		       struct petal_queue_history *ret_history,
+		       uint64_t *ret_due_ns)
+{
+	const struct petal_queue_slot *slot = slot_at(queue, ordinal);
+	const struct petal_queue_mark *mark = mark_at(queue, ordinal);
+	/* [BACK] Acquire: a delayed message has its deadline and its reason. */
+	uint64_t word = petal_load(&slot->word, PETAL_ACQUIRE(BACK));
+	uint64_t deadline = petal_load(&slot->deadline, PETAL_RELAXED);
+	enum petal_queue_state state = state_of(word);
+	struct petal_queue_history history = {
+		.deliveries = (uint32_t)generation_of(word) -
+			      petal_load(&slot->put_generation, PETAL_RELAXED),
+	};
+
+	if (history.deliveries == 0 ||
+	    (state != PETAL_QUEUE_READY && state != PETAL_QUEUE_LEASED &&
+	     state != PETAL_QUEUE_BEHIND))
+		return false;
+	if (has_marks(queue)) {
+		history.ends = petal_load(&mark->ends, PETAL_RELAXED);
+		history.last = petal_load(&mark->last, PETAL_RELAXED);
+	}
+	*ret_due_ns = 0;
+	if (state != PETAL_QUEUE_READY && owner_of(word) == NOBODY &&
+	    deadline_is_of(deadline, word)) {
+		int reason = queue_reason(queue, ordinal, generation_of(word));
+
+		if (history.ends >> END_RETURNED < UINT16_MAX)
+			history.ends += UINT64_C(1) << END_RETURNED;
+		history.last = history.last << END_BITS |
+			       end_word(PETAL_END_RETURNED, reason);
+		*ret_due_ns = deadline & ~DEADLINE_MASK;
+	}
+	*ret_history = history;
+	return true;
+}
+
 /* Takers read these cache lines, too, so write only if the value changes. */
 static void clear(struct petal_u64 *word)
 {

@@ -270,6 +270,14 @@ void queue_keep_history(struct petal_queue *queue, uint64_t ordinal,
 void queue_set_history(struct petal_queue *queue, uint64_t ordinal,
 		       const struct petal_queue_history *history);
 
+/*
+ * Restores the history of a message that is still delayed. Its last end is
+ * counted again when the delay is over, so only the reason of that end stays.
+ */
+void queue_set_delayed(struct petal_queue *queue, uint64_t ordinal,
+		       uint64_t generation,
+		       const struct petal_queue_history *history);
+
 /* Clears a slot's mark, so that the next message does not get it. */
 void queue_clear_mark(struct petal_queue *queue, uint64_t ordinal);
 

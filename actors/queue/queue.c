@@ -333,17 +333,6 @@ unsigned petal_queue_quit(struct petal_queue *queue, uint32_t owner)
 	return count;
 }
 
-int petal_queue_extend(struct petal_queue *queue,
-		       const struct petal_queue_lease *lease,
-		       uint64_t deadline_ns)
-{
-	return state_of(lease->word) == PETAL_QUEUE_LEASED &&
-			       deadline_move(slot_at(queue, lease->ordinal),
-					     lease->word, deadline_ns)
-		       ? 0
-		       : -ESTALE;
-}
-
 /*
  * [DUE] Tells the keeper when a delayed message is due. Both sides always swap
  * this word. If the keeper swaps later, it then finds the slot with its
@@ -360,6 +349,22 @@ static void tell_due(struct petal_queue *queue, uint64_t due_ns)
 	while (!petal_cas(told, &seen, next, PETAL_RELEASE(DUE)));
 }
 
+int petal_queue_extend(struct petal_queue *queue,
+		       const struct petal_queue_lease *lease,
+		       uint64_t deadline_ns)
+{
+	struct petal_queue_slot *slot = slot_at(queue, lease->ordinal);
+	uint64_t before_ns = petal_load(&slot->deadline, PETAL_RELAXED);
+
+	if (state_of(lease->word) != PETAL_QUEUE_LEASED ||
+	    !deadline_move(slot, lease->word, deadline_ns))
+		return -ESTALE;
+	/* The keeper has planned its next look for the old deadline. */
+	if (deadline_ns < (before_ns & ~DEADLINE_MASK))
+		tell_due(queue, deadline_ns == 0 ? 1 : deadline_ns);
+	return 0;
+}
+
 int petal_queue_delay(struct petal_queue *queue,
 		      const struct petal_queue_lease *lease, uint64_t until_ns,
 		      int reason)
@@ -369,7 +374,8 @@ int petal_queue_delay(struct petal_queue *queue,
 	uint64_t delayed =
 		word_of(PETAL_QUEUE_LEASED, NOBODY, generation_of(word));
 
-	if (petal_queue_extend(queue, lease, until_ns) < 0)
+	if (state_of(word) != PETAL_QUEUE_LEASED ||
+	    !deadline_move(slot, word, until_ns))
 		return -ESTALE;
 	queue_set_reason(queue, lease->ordinal, generation_of(word), reason);
 	/*
@@ -562,6 +568,24 @@ int petal_queue_put_again(struct petal_queue *queue,
 	again.carried = true;
 	petal_add(&queue->shared->lifted, 1, PETAL_RELAXED);
 	return put_on_terms(queue, end, generation_of(word), item, &again,
+			    history->deliveries);
+}
+
+int petal_queue_put_tried(struct petal_queue *queue,
+			  const struct petal_queue_item *item,
+			  const struct petal_queue_terms *terms,
+			  const struct petal_queue_history *history)
+{
+	uint64_t end = petal_load(&queue->shared->end, PETAL_RELAXED);
+	uint64_t word = petal_load(&slot_at(queue, end)->word, PETAL_RELAXED);
+
+	if (state_of(word) != PETAL_QUEUE_FREE)
+		return -EAGAIN;
+	if (terms->due_ns == 0)
+		queue_set_history(queue, end, history);
+	else
+		queue_set_delayed(queue, end, generation_of(word) + 1, history);
+	return put_on_terms(queue, end, generation_of(word), item, terms,
 			    history->deliveries);
 }
 

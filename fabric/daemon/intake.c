@@ -44,6 +44,9 @@ void daemon_intake_close(struct daemon_ring *ring)
 		if (primary->accepted.pos == before)
 			break;
 	}
+	/* The next epoch goes on with the times and tries of this moment. */
+	petal_primary_note_all(primary);
+	daemon_intake_step(ring);
 	primary->is_paused = true;
 }
 

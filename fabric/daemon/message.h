@@ -59,6 +59,7 @@ struct message_head {
 #define MESSAGE_KNOWS_ABOUT 0x80u   /* the message ABOUT */
 #define MESSAGE_KNOWS_RESHAPE 0x10u /* PROXY, and resized rings */
 #define MESSAGE_KNOWS_QUOTA 0x08u   /* the message QUOTA */
+#define MESSAGE_KNOWS_STAMPS 0x20u  /* fabric/protocol/stamps.h */
 #define MESSAGE_KNOWS_TUNNEL 0x40u  /* it has the key relay_port */
 
 struct message_hello {

@@ -73,6 +73,7 @@ static bool on_hello(struct daemon *d, uint32_t peer, const void *bytes,
 	hello.journal_kib = message.journal_kib;
 	d->peers[peer].has_relay = message.knows & MESSAGE_KNOWS_TUNNEL;
 	d->peers[peer].relay_port = 0;
+	d->peers[peer].lacks_stamps = !(message.knows & MESSAGE_KNOWS_STAMPS);
 	if (d->peers[peer].has_relay && d->tunnel.port != 0)
 		daemon_send_tunnel(d, peer);
 	return daemon_peers_greeted(d, peer, &hello);

@@ -15,6 +15,7 @@
 #include "fabric/daemon/disks.h"
 #include "fabric/daemon/had.h"
 #include "fabric/daemon/keep.h"
+#include "fabric/daemon/memos.h"
 #include "fabric/daemon/opens.h"
 #include "fabric/daemon/swaps.h"
 #include "fabric/daemon/voices.h"
@@ -360,6 +361,8 @@ int daemon_ports_open_primary(struct daemon_ring *ring,
 		.journal = port_journal,
 		.admit = port_admit,
 		.signal = port_signal,
+		.day = daemon_memos_day,
+		.tag = daemon_memos_tag,
 	};
 	int err;
 
@@ -395,6 +398,7 @@ void daemon_ports_open_backup(struct daemon_ring *ring)
 		.acknowledge = port_acknowledge,
 		.journal = port_journal,
 		.whole = port_whole,
+		.now_ns = daemon_memos_now_ns,
 	};
 
 	petal_backup_open(&ring->backup, &ring->log, ring->self, &port);

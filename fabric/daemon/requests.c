@@ -310,6 +310,30 @@ static void on_aside(struct daemon *d, struct daemon_client *client,
 		NULL, 0);
 }
 
+/* The stamp of a record that is too old for the table in shared memory. */
+static void on_stamp(struct daemon *d, struct daemon_client *client,
+		     const char *name, const json_t *request)
+{
+	struct daemon_ring *ring = daemon_slots_find(d, name);
+	json_int_t id = json_integer_value(json_object_get(request, "ring"));
+	json_int_t epoch =
+		json_integer_value(json_object_get(request, "epoch"));
+	uint64_t lsn =
+		(uint64_t)json_integer_value(json_object_get(request, "lsn"));
+
+	if (ring == NULL || ring->role != DAEMON_PRIMARY ||
+	    ring->config.id != (uint64_t)id || ring->config.epoch != epoch) {
+		daemon_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
+				      outcome_words(-PETAL_ENOTPRIMARY));
+		return;
+	}
+	daemon_clients_answer(
+		d, client,
+		json_pack("{s:b, s:I}", "ok", 1, "stamp",
+			  (json_int_t)petal_primary_stamp(&ring->primary, lsn)),
+		NULL, 0);
+}
+
 static void on_times(struct daemon *d, struct daemon_client *client,
 		     const char *name)
 {
@@ -456,6 +480,8 @@ static void serve(struct daemon *d, struct daemon_client *client,
 		on_outcome(d, client, name, request);
 	else if (strcmp(op, "aside") == 0 && name != NULL)
 		on_aside(d, client, name, request);
+	else if (strcmp(op, "stamp") == 0 && name != NULL)
+		on_stamp(d, client, name, request);
 	else if (strcmp(op, "times") == 0 && name != NULL)
 		on_times(d, client, name);
 	else if (strcmp(op, "ring-close") == 0 && name != NULL)

@@ -275,9 +275,16 @@ uint64_t daemon_rings_age_ns(struct daemon_ring *ring, unsigned queue)
 {
 	uint64_t end;
 	uint64_t oldest = petal_queue_oldest(&ring->log.queues[queue], &end);
+	uint64_t now_ns = ring->daemon->now_ns;
+	uint64_t age_ns =
+		petal_age_look(&ring->ages[queue], now_ns, oldest, end);
+	/* The notes begin with the epoch, and the message may be older. */
+	uint64_t waited_ns =
+		oldest == end ? 0
+			      : petal_primary_waited_ns(&ring->primary, queue,
+							oldest, now_ns);
 
-	return petal_age_look(&ring->ages[queue], ring->daemon->now_ns, oldest,
-			      end);
+	return waited_ns > age_ns ? waited_ns : age_ns;
 }
 
 /*

@@ -26,7 +26,7 @@ void daemon_send_hello(struct daemon *d, uint32_t peer)
 	message.host = d->host;
 	message.answers_room = 1;
 	message.knows = MESSAGE_KNOWS_ABOUT | MESSAGE_KNOWS_MEMBERS |
-			MESSAGE_KNOWS_NODES;
+			MESSAGE_KNOWS_NODES | MESSAGE_KNOWS_STAMPS;
 	message.knows |= MESSAGE_KNOWS_QUOTA;
 	if (d->tunnel.port != 0)
 		message.knows |= MESSAGE_KNOWS_TUNNEL;

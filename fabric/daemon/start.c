@@ -34,6 +34,7 @@
 #include "fabric/daemon/keep.h"
 #include "fabric/daemon/keys.h"
 #include "fabric/daemon/locks.h"
+#include "fabric/daemon/memos.h"
 #include "fabric/daemon/nodes.h"
 #include "fabric/daemon/own.h"
 #include "fabric/daemon/probe.h"
@@ -402,6 +403,7 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 		return daemon_say_failed("start", "epoll", -errno);
 	name_incarnation(d);
 	d->now_ns = petal_clock_now_ns();
+	daemon_memos_open(d);
 	d->started_ns = d->now_ns;
 	raise_files();
 	err = open_members(d);

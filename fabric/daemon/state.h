@@ -511,6 +511,7 @@ struct daemon_peer {
 	uint32_t journal_kib; /* size of its journal; 0: unknown */
 	bool has_relay;       /* it has the key relay_port */
 	uint16_t relay_port;  /* 0 until its message TUNNEL */
+	bool lacks_stamps;    /* it runs a release before 0.3.0 */
 	bool reshapes; /* it knows PROXY, and rings that change their size */
 	uint64_t asked_ns; /* the last question for these members */
 	uint64_t told_ns;  /* the last question that it has answered */
@@ -675,6 +676,7 @@ struct daemon {
 	int listen_fd;
 	int spare_fd; /* closed when no other descriptor is left */
 	uint64_t now_ns;
+	int64_t day_offset_ns; /* time of day minus now_ns, at the start */
 	struct petal_poll poll;
 	struct petal_turn turn;
 	uint64_t progress; /* of all rings, at the last look */

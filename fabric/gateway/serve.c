@@ -344,11 +344,14 @@ static int serve_take(struct visit *v, const struct petal_far_ask *ask)
 	uint64_t end_ns = end_of(ask->for_ns);
 	struct petal_message message = { 0 };
 	struct iovec parts[3];
+	uint64_t stamp = 0;
 	int err = petal_ring_take(&v->ring, ask->queue, 0, &message);
 
 	while (err == 1 && goes_on(v, end_ns))
 		err = petal_ring_take(&v->ring, ask->queue, piece_of(end_ns),
 				      &message);
+	if (err == 0)
+		err = petal_ring_stamp(&v->ring, &message, &stamp);
 	if (err != 0)
 		return answer(v, err);
 	parts[0] = (struct iovec){ &message, sizeof(message) };
@@ -365,7 +368,7 @@ static int serve_take(struct visit *v, const struct petal_far_ask *ask)
 	message.lapse_ns =
 		petal_message_left_ns(&message, petal_clock_now_ns());
 	message.trace = NULL;
-	return answer_with(v, 0, 0, parts, 3);
+	return answer_with(v, 0, stamp, parts, 3);
 }
 
 static int serve_await(struct visit *v, const struct petal_far_ask *ask)

@@ -34,7 +34,8 @@ struct petal_aside_message {
 	struct petal_queue_item item; /* lsn 0: the place is free */
 	struct petal_queue_terms terms;
 	struct petal_queue_history history;
-	bool had_slot; /* for petal_queue_lift() */
+	bool had_slot;   /* for petal_queue_lift() */
+	bool lacks_memo; /* the log does not have its history yet */
 };
 
 /* A heap of message places. */

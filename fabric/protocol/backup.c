@@ -113,6 +113,11 @@ static int check_next(struct petal_backup *b, uint64_t to_pos)
 	}
 	petal_sessions_note(&b->sessions, record->session, record->sequence,
 			    next.lsn);
+	/* A memo of an older epoch, or from the disk, may be of any age. */
+	if (record->record.type == PETAL_RECORD_TYPE_MEMO && b->started &&
+	    next.epoch == b->log->geometry.epoch && b->port.now_ns != NULL)
+		petal_memo_hear(&b->clock, record, next.pos - b->cursor.pos,
+				b->port.now_ns(b->port.self));
 	b->cursor = next;
 	if (record->flags & PETAL_LOG_FLAG_DISK)
 		b->hurry_pos = next.pos;
@@ -315,6 +320,7 @@ void petal_backup_seed(struct petal_backup *b, const struct petal_recovery *r)
 	b->seen_pos = r->end.pos;
 	b->exact = r->exact;
 	b->sessions = *r->sessions;
+	b->clock = r->clock;
 	petal_log_mark_last(b->log, &b->cursor);
 }
 
@@ -635,6 +641,7 @@ int petal_backup_leaves(const struct petal_backup *b,
 		.journal_frozen = is_disk_out(b),
 		.exact = b->exact,
 		.sessions = &b->sessions,
+		.clock = b->clock,
 	};
 	return petal_recovery_begin(ret_recovery, b->trim_pos);
 }

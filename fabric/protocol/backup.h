@@ -50,6 +50,8 @@ struct petal_backup_port {
 	 * NULL.
 	 */
 	void (*whole)(void *self);
+	/* Read the monotonic clock, when a memo has come. May be NULL. */
+	uint64_t (*now_ns)(void *self);
 };
 
 struct petal_backup_counts {
@@ -99,6 +101,7 @@ struct petal_backup {
 	uint64_t batch_bytes; /* set by petald: see fabric/protocol/pace.h */
 	struct petal_renewal renewal;
 	struct petal_sessions sessions;
+	struct petal_memo_clock clock;
 	struct petal_backup_counts counts;
 };
 

@@ -79,9 +79,14 @@ static int judge_txn(struct petal_primary *p,
 		return primary_check_carried(p, &txn);
 	if (err == 0)
 		err = primary_settle(p, &txn, view->owner, view->end);
-	if (err == 0)
-		primary_drop_known(p, &txn, view);
-	return err;
+	if (err != 0)
+		return err;
+	primary_drop_known(p, &txn, view);
+	for (unsigned n = 0; n < txn.put_count; n++)
+		p->memos.has_timed |= txn.puts[n].expires_ns != 0 ||
+				      (txn.puts[n].has_terms &&
+				       txn.puts[n].terms.after_ns != 0);
+	return 0;
 }
 
 static int judge_content(struct petal_primary *p,
@@ -192,7 +197,10 @@ static void accept_one(struct petal_primary *p,
 	}
 	record->record.length = length_of(view);
 	clear_rest(record, length_of(view));
+	record->flags = (record->flags & ~PETAL_STAMPS_TAG) | p->stamps.tag;
 	petal_record_stamp(record, &p->accepted);
+	if (view->owner != 0)
+		p->memos.work_pos = view->end;
 	primary_carry_note(p, view);
 	if (record->flags & PETAL_LOG_FLAG_DISK)
 		p->hurry_pos = p->accepted.pos;
@@ -551,6 +559,7 @@ static void free_owner(struct petal_primary *p, uint32_t i)
 			petal_queue_quit(&p->log->queues[q], i);
 		petal_queue_reclaim(&p->log->queues[q], i);
 	}
+	p->memos.wants_look = true;
 	p->owners[i].attached = false;
 	p->owners[i].dead = false;
 }
@@ -590,6 +599,18 @@ static int bury_dead(struct petal_primary *p, uint64_t now_ns)
 
 /* The step. */
 
+/* A memo goes to the backups and to the journal together with its messages. */
+static int accept_with_memos(struct petal_primary *p, uint64_t now_ns)
+{
+	int count = accept_published(p, now_ns), more;
+
+	if (count < 0 || !primary_memo(p))
+		return count;
+	more = accept_published(p, now_ns);
+	primary_memo_puts(p);
+	return more < 0 || more > count ? more : count;
+}
+
 int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
 {
 	int count, dispatched, carried;
@@ -601,9 +622,11 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
 		return 0;
 	petal_times_step(p->times, p->log->queues, p->log->geometry.queue_count,
 			 now_ns);
+	primary_memo_begin(p, now_ns);
+	primary_choose_tag(p, now_ns);
 	count = bury_dead(p, now_ns);
 	if (count == 0)
-		count = accept_published(p, now_ns);
+		count = accept_with_memos(p, now_ns);
 	if (count < 0) {
 		halt(p);
 		return count;
@@ -649,6 +672,8 @@ uint64_t petal_primary_next_ns(const struct petal_primary *p)
 		next_ns = primary_aside_ns(p);
 	if (primary_lapse_ns(p) < next_ns)
 		next_ns = primary_lapse_ns(p);
+	if (primary_memo_ns(p) < next_ns)
+		next_ns = primary_memo_ns(p);
 	if (dead_owners(p, dead) && p->bury_ns < next_ns)
 		next_ns = p->bury_ns;
 	return next_ns;
@@ -695,6 +720,7 @@ static int take_over(struct petal_primary *p, const struct petal_recovery *r)
 	p->trim_pos = r->base.pos;
 	p->dispatched_pos = r->base.pos;
 	p->sessions = *r->sessions;
+	p->memos.clock = r->clock;
 	return primary_recall(p, r->base.pos, r->end.pos);
 }
 
@@ -752,15 +778,19 @@ int petal_primary_open(struct petal_primary *p, struct petal_log *log,
 	err = p->last == NULL ? -ENOMEM : primary_open_ids(p);
 	for (unsigned i = 0; err == 0 && i < log->geometry.queue_count; i++)
 		err = petal_holds_open(&p->holds[i], log->queues[i].slot_count);
+	if (err == 0)
+		err = primary_open_memos(p);
 	if (err == 0 && recovery != NULL)
 		err = take_over(p, recovery);
 	p->accepted.epoch = log->geometry.epoch;
+	p->first_lsn = p->accepted.lsn + 1;
 	if (err == 0)
 		err = put_epoch_start(p);
 	if (err < 0) {
 		petal_primary_close(p);
 		return err;
 	}
+	primary_open_stamps(p);
 	primary_note_sessions(p);
 	note_last(p);
 	petal_store(&log->marks->trim_pos, p->trim_pos, PETAL_RELAXED);

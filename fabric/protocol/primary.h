@@ -10,6 +10,7 @@
 #include "fabric/protocol/carry.h"
 #include "fabric/protocol/holds.h"
 #include "fabric/protocol/known.h"
+#include "fabric/protocol/past.h"
 #include "fabric/protocol/quota.h"
 #include "fabric/protocol/recovery.h"
 #include "fabric/protocol/renewal.h"
@@ -106,6 +107,16 @@ struct petal_primary_port {
 	 * for.
 	 */
 	void (*signal)(void *self, uint32_t owner);
+	/*
+	 * Read the time of day: see fabric/protocol/memo.h. NULL: the primary
+	 * writes and reads no memos.
+	 */
+	struct petal_memo_day (*day)(void *self);
+	/*
+	 * Draw a tag; 0 while a node does not know stamps: see
+	 * fabric/protocol/stamps.h. NULL: always 0.
+	 */
+	uint32_t (*tag)(void *self);
 };
 
 struct petal_primary_member {
@@ -146,7 +157,7 @@ struct petal_primary_owner {
  * for a long time before it is dispatched, and its expiry counts from here.
  */
 struct petal_primary_since {
-	/* The start of this epoch, for messages of older ones. */
+	/* The start of this epoch, for older messages without a memo. */
 	uint64_t start_ns;
 	uint64_t part; /* the newest part; the number never starts again */
 	uint64_t ns[PETAL_PRIMARY_PARTS];
@@ -200,6 +211,41 @@ struct petal_primary_turn {
 	uint64_t end_ns;
 };
 
+/* What the primary knows of a slot, besides the lease table. */
+struct petal_primary_slot {
+	uint64_t noted; /* a hash of the tries that a memo has */
+	/* When a message of an older epoch became ready; may be before 0. */
+	int64_t ready_ns;
+};
+
+/* The state of fabric/protocol/memo.h. Times are monotonic. */
+struct petal_primary_memos {
+	struct petal_memo_clock clock;
+	int64_t day_ns;       /* the time of day minus the monotonic clock */
+	uint64_t now_ns;      /* of this step */
+	uint64_t work_pos;    /* end of the last record of a producer */
+	uint64_t seen_pos;    /* work_pos after the last step */
+	uint64_t accepted_ns; /* of that record */
+	uint64_t due_ns;      /* of the next memo; PETAL_CLOCK_NEVER: none */
+	uint64_t timed_ns;    /* the next memo for a delay is not earlier */
+	uint64_t look_ns;     /* the next look at the tries is not earlier */
+	uint64_t expired_ns;  /* the last look at the leases that was seen */
+	uint64_t count;       /* records MEMO of this epoch */
+	uint32_t lifted;  /* a bit for each queue with unwritten tries aside */
+	unsigned members; /* a bit for each member that has caught up */
+	bool has_timed;   /* a new message has a delay or an expiry */
+	bool wants_look;
+	bool wants_all;
+	struct petal_primary_slot *slots[PETAL_LOG_QUEUES_MAX];
+};
+
+/* The state of fabric/protocol/stamps.h. */
+struct petal_primary_stamps {
+	uint32_t tag;    /* of new records */
+	uint32_t shown;  /* ranges in the shared table */
+	uint64_t ask_ns; /* of the next call of the port's tag */
+};
+
 struct petal_primary {
 	struct petal_log *log;
 	struct petal_primary_port port;
@@ -242,6 +288,7 @@ struct petal_primary {
 	 * End of EPOCH_START; older records do not count before it does (I7).
 	 */
 	uint64_t start_pos;
+	uint64_t first_lsn; /* of EPOCH_START */
 	uint64_t trim_pos;
 	uint64_t ordered_trim_pos;
 	uint64_t disk_pos;
@@ -272,6 +319,9 @@ struct petal_primary {
 	struct petal_primary_since since;
 	struct petal_primary_lapse lapse;
 	struct petal_primary_turn turn;
+	struct petal_primary_memos memos;
+	struct petal_primary_stamps stamps;
+	struct petal_past past;
 	bool halted;
 	bool deposed;
 	/*
@@ -405,6 +455,29 @@ int petal_primary_outcome(const struct petal_primary *primary, uint64_t session,
  */
 uint64_t petal_primary_lsn(const struct petal_primary *primary,
 			   uint64_t session, uint64_t sequence);
+
+/**
+ * petal_primary_stamp() - find the stamp of a record whose message is not done
+ */
+uint64_t petal_primary_stamp(const struct petal_primary *primary, uint64_t lsn);
+
+/**
+ * petal_primary_waited_ns() - how long a message of an older epoch has been ready
+ * @queue: from 0 on
+ * @ordinal: of a ready message
+ *
+ * Return: the time; 0 for a message of this epoch.
+ */
+uint64_t petal_primary_waited_ns(const struct petal_primary *primary,
+				 unsigned queue, uint64_t ordinal,
+				 uint64_t now_ns);
+
+/**
+ * petal_primary_note_all() - let the next step write all times and tries
+ *
+ * Call it before a planned end of the epoch: see fabric/protocol/memo.h.
+ */
+void petal_primary_note_all(struct petal_primary *primary);
 
 /**
  * petal_primary_step() - do all work that is possible now

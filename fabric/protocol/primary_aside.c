@@ -49,7 +49,8 @@ bool primary_needs_no_slot(const struct petal_primary *p, unsigned i,
 
 int primary_put_aside(struct petal_primary *p, unsigned i,
 		      const struct petal_queue_item *item,
-		      const struct petal_queue_terms *terms)
+		      const struct petal_queue_terms *terms,
+		      const struct petal_queue_history *history)
 {
 	uint64_t ordinal;
 	bool behind = is_behind(p, i, terms, &ordinal);
@@ -61,6 +62,8 @@ int primary_put_aside(struct petal_primary *p, unsigned i,
 	err = petal_aside_put(&p->aside[i], item, terms, behind, &place);
 	if (err != 0)
 		return err;
+	if (history != NULL)
+		p->aside[i].messages[place].history = *history;
 	primary_hold(p, &p->aside[i].holds, place, item->pos,
 		     primary_cost(item));
 	if (behind)
@@ -103,6 +106,7 @@ static bool lift(struct petal_primary *p, unsigned i, uint64_t ordinal,
 	aside->messages[place].history = history;
 	aside->messages[place].had_slot = true;
 	aside->lifted++;
+	primary_memo_lifted(p, i, ordinal, &aside->messages[place]);
 	petal_holds_follow(&p->holds[i], ordinal, 0);
 	primary_unhold(p, i, ordinal);
 	primary_hold(p, &aside->holds, place, hold.pos, hold.bytes);

@@ -370,12 +370,14 @@ int primary_put_batch(struct petal_primary *p,
 {
 	struct petal_record_durable *record;
 	struct petal_mpsc_claim claim;
+	struct petal_memo memo;
+	uint32_t memo_bytes = primary_memo_copies(p, batch, &memo);
 	uint32_t length;
 	int err;
 
 	err = petal_txn_bytes(batch->count, batch->copies, batch->copy_count,
 			      &length);
-	length += PETAL_RECORD_ENVELOPE_BYTES;
+	length += PETAL_RECORD_ENVELOPE_BYTES + memo_bytes;
 	if (err == 0)
 		err = petal_mpsc_claim_within(&p->log->ring, length,
 					      share_of(p, batch), &claim);
@@ -385,6 +387,10 @@ int primary_put_batch(struct petal_primary *p,
 	petal_txn_write((uint8_t *)record + PETAL_RECORD_DURABLE_BYTES,
 			batch->old, batch->count, batch->copies,
 			batch->copy_count, 0);
+	if (memo_bytes > 0)
+		petal_memo_write((uint8_t *)record + PETAL_RECORD_HEADER_BYTES +
+					 length - memo_bytes,
+				 &memo);
 	record->record.type = PETAL_RECORD_TYPE_TXN;
 	record->queue = 0;
 	record->session = 0;

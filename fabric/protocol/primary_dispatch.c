@@ -72,16 +72,6 @@ static void be_late(struct petal_primary *p, unsigned i, uint64_t pos,
 	p->places[i] = (struct petal_primary_place){ pos, had_puts, now_ns };
 }
 
-/*
- * Returns the time at which a delay or an expiry ends. It begins when the
- * message is accepted, and begins again with each epoch, because the clock of
- * the last primary means nothing here.
- */
-static uint64_t moment(uint64_t since_ns, uint64_t after_ns)
-{
-	return after_ns == 0 ? 0 : petal_clock_after_ns(since_ns, after_ns);
-}
-
 void primary_count_waiting(struct petal_primary *p, unsigned i,
 			   const struct petal_queue_item *item, bool is_more)
 {
@@ -103,14 +93,25 @@ static void pass_over(struct petal_primary *p, uint32_t queues,
 	}
 }
 
-static int put_into(struct petal_queue *table,
-		    const struct petal_queue_item *item,
-		    const struct petal_queue_terms *terms,
-		    const struct petal_queue_history *history)
+/* A message on its way into a slot. */
+struct entry {
+	const struct petal_queue_item *item;
+	const struct petal_queue_terms *terms;     /* NULL: none */
+	const struct petal_queue_history *history; /* NULL: never tried */
+	/* The message, if it is the first ready one there; or NULL. */
+	const struct petal_aside_message *aside;
+	/* The end of its delay, also if that is over and not in the terms. */
+	uint64_t due_ns;
+};
+
+static int put_into(struct petal_queue *table, const struct entry *e)
 {
-	return history == NULL
-		       ? petal_queue_put(table, item, terms)
-		       : petal_queue_put_again(table, item, terms, history);
+	if (e->aside != NULL && e->aside->had_slot)
+		return petal_queue_put_again(table, e->item, e->terms,
+					     &e->aside->history);
+	return e->history == NULL ? petal_queue_put(table, e->item, e->terms)
+				  : petal_queue_put_tried(table, e->item,
+							  e->terms, e->history);
 }
 
 /*
@@ -120,17 +121,15 @@ static int put_into(struct petal_queue *table,
  * mean that a process has damaged the counts.
  */
 static int find_slot(struct petal_primary *p, unsigned i, struct turn *turn,
-		     const struct petal_queue_item *item,
-		     const struct petal_queue_terms *terms,
-		     const struct petal_queue_history *history)
+		     const struct entry *e)
 {
 	struct petal_queue *table = &p->log->queues[i];
-	int err = put_into(table, item, terms, history);
+	int err = put_into(table, e);
 	uint32_t turns = 0;
 
 	while (err == -EAGAIN && !turn->is_corrupt) {
 		petal_queue_collect(table, primary_visible_pos(p));
-		err = put_into(table, item, terms, history);
+		err = put_into(table, e);
 		if (err == -EAGAIN && petal_queue_turn(table))
 			turn->is_corrupt = ++turns > table->slot_count;
 		else if (err == -EAGAIN && !primary_lift(p, i, turn->clock_ns))
@@ -139,18 +138,13 @@ static int find_slot(struct petal_primary *p, unsigned i, struct turn *turn,
 	return err;
 }
 
-/*
- * Puts a message into a slot. Returns false if there is none.
- * @aside: the message, if it is the first ready one there; or NULL
- */
+/* Puts a message into a slot. Returns false if there is none. */
 static bool put_slot(struct petal_primary *p, unsigned i, struct turn *turn,
-		     const struct petal_queue_item *item,
-		     const struct petal_queue_terms *terms,
-		     const struct petal_aside_message *aside)
+		     const struct entry *e)
 {
-	int err = find_slot(p, i, turn, item, terms,
-			    aside != NULL && aside->had_slot ? &aside->history
-							     : NULL);
+	const struct petal_queue_item *item = e->item;
+	const struct petal_aside_message *aside = e->aside;
+	int err = find_slot(p, i, turn, e);
 	uint64_t slot, pos = item->pos;
 	uint32_t behind = 0;
 
@@ -167,8 +161,12 @@ static bool put_slot(struct petal_primary *p, unsigned i, struct turn *turn,
 	primary_hold(p, &p->holds[i], slot, pos, primary_cost(item));
 	petal_holds_follow(&p->holds[i], slot, behind);
 	turn->woken[i] += err == 0;
-	if (terms != NULL)
-		primary_lapse_at(p, terms->lapse_ns);
+	if (e->terms != NULL)
+		primary_lapse_at(p, e->terms->lapse_ns);
+	if (item->lsn < p->first_lsn || e->history != NULL)
+		primary_memo_slot(
+			p, i, slot, item, e->due_ns,
+			aside != NULL && aside->lacks_memo ? NULL : e->history);
 	return true;
 }
 
@@ -184,14 +182,38 @@ static bool put_ready(struct petal_primary *p, unsigned i, struct turn *turn)
 	while (aside->count > 0 &&
 	       petal_aside_first(aside, turn->clock_ns, &place)) {
 		struct petal_aside_message message = aside->messages[place];
+		const struct entry e = {
+			.item = &message.item,
+			.terms = &message.terms,
+			.history = message.history.deliveries == 0
+					   ? NULL
+					   : &message.history,
+			.aside = &message,
+			.due_ns = message.terms.due_ns,
+		};
 
 		if (message.terms.due_ns <= turn->clock_ns)
 			message.terms.due_ns = 0;
-		if (!put_slot(p, i, turn, &message.item, &message.terms,
-			      &message))
+		if (!put_slot(p, i, turn, &e))
 			return false;
 	}
 	return true;
+}
+
+/*
+ * Gives a message of an older epoch the tries that it had. A delay that is over
+ * leaves the terms, so that the message keeps its place in the queue.
+ */
+static void resume(const struct petal_primary *p, unsigned i, uint64_t now_ns,
+		   struct entry *e, struct petal_queue_terms *terms)
+{
+	*terms = e->terms == NULL ? (struct petal_queue_terms){ 0 } : *e->terms;
+	e->history = primary_recall_tries(p, i, e->item, &terms->due_ns);
+	e->due_ns = terms->due_ns;
+	if (terms->due_ns <= now_ns)
+		terms->due_ns = 0;
+	if (e->terms != NULL || e->history != NULL)
+		e->terms = terms;
 }
 
 /* Puts a message into a slot, or aside. Returns false if there is no slot. */
@@ -199,15 +221,18 @@ static bool put(struct petal_primary *p, unsigned i, struct turn *turn,
 		const struct petal_queue_item *item,
 		const struct petal_queue_terms *terms)
 {
+	struct entry e = { .item = item, .terms = terms };
+	struct petal_queue_terms resumed;
 	bool has_to =
 		turn->to_aside ||
 		(terms != NULL && petal_aside_has(&p->aside[i], terms->key));
 
-	if ((has_to || primary_needs_no_slot(p, i, terms, turn->clock_ns)) &&
-	    primary_put_aside(p, i, item, terms) == 0)
+	if (item->lsn < p->first_lsn)
+		resume(p, i, turn->clock_ns, &e, &resumed);
+	if ((has_to || primary_needs_no_slot(p, i, e.terms, turn->clock_ns)) &&
+	    primary_put_aside(p, i, item, e.terms, e.history) == 0)
 		return true;
-	return !has_to && put_ready(p, i, turn) &&
-	       put_slot(p, i, turn, item, terms, NULL);
+	return !has_to && put_ready(p, i, turn) && put_slot(p, i, turn, &e);
 }
 
 /* Whether message a was put before message b, by their names. */
@@ -229,12 +254,8 @@ static bool put_copies(struct petal_primary *p, unsigned i, struct turn *turn,
 	for (; p->copies_from[i] < p->copies_to[i]; p->copies_from[i]++) {
 		const struct petal_primary_copy *copy =
 			&p->copies[p->copies_from[i]];
-		struct petal_queue_terms terms = {
-			.due_ns =
-				moment(p->since.start_ns, copy->terms.after_ns),
-			.lapse_ns = moment(p->since.start_ns, copy->expires_ns),
-			.key = copy->terms.key,
-		};
+		struct petal_queue_terms terms = { .key = copy->terms.key };
+		int64_t since_ns;
 
 		if (before != NULL && !is_older(&copy->item, before))
 			break;
@@ -242,6 +263,9 @@ static bool put_copies(struct petal_primary *p, unsigned i, struct turn *turn,
 			turn->is_short = true;
 			return false;
 		}
+		since_ns = primary_copied_ns(p, copy);
+		terms.due_ns = primary_moment(since_ns, copy->terms.after_ns);
+		terms.lapse_ns = primary_moment(since_ns, copy->expires_ns);
 		if (!put(p, i, turn, &copy->item, &terms))
 			return false;
 		turn->copies++;
@@ -300,14 +324,15 @@ static void end_copies(struct petal_primary *p, uint64_t pos, struct turn *turn)
 }
 
 static struct petal_queue_terms terms_of(const struct petal_txn *txn,
-					 uint32_t i, uint64_t since_ns)
+					 uint32_t i, int64_t since_ns)
 {
 	struct petal_queue_terms terms = {
-		.lapse_ns = moment(since_ns, txn->puts[i].expires_ns),
+		.lapse_ns = primary_moment(since_ns, txn->puts[i].expires_ns),
 	};
 
 	if (txn->puts[i].has_terms) {
-		terms.due_ns = moment(since_ns, txn->puts[i].terms.after_ns);
+		terms.due_ns =
+			primary_moment(since_ns, txn->puts[i].terms.after_ns);
 		terms.key = txn->puts[i].terms.key;
 	}
 	return terms;
@@ -357,7 +382,7 @@ static void give_put(struct petal_primary *p,
 		.is_traced = txn->puts[n].is_traced,
 	};
 	struct petal_queue_terms terms =
-		terms_of(txn, n, primary_since(p, view->pos, turn->now_ns));
+		terms_of(txn, n, primary_since(p, view, turn->now_ns));
 	bool is_plain = !txn->puts[n].has_terms && txn->puts[n].expires_ns == 0;
 
 	give(p, turn, p->audiences[txn->puts[n].queue - 1], &item, n,

@@ -29,15 +29,17 @@ void primary_since_note(struct petal_primary *p, uint64_t now_ns)
 		p->since.ns[++p->since.part % PETAL_PRIMARY_PARTS] = now_ns;
 }
 
-uint64_t primary_since(const struct petal_primary *p, uint64_t pos,
-		       uint64_t now_ns)
+int64_t primary_since(const struct petal_primary *p,
+		      const struct petal_mpsc_view *view, uint64_t now_ns)
 {
-	uint64_t next = primary_part_of(p, pos) + 1;
+	const struct petal_record_durable *record = (void *)view->record;
+	uint64_t next = primary_part_of(p, view->pos) + 1;
 
-	if (pos < p->start_pos)
-		return p->since.start_ns;
-	return next > p->since.part ? now_ns
-				    : p->since.ns[next % PETAL_PRIMARY_PARTS];
+	if (view->pos < p->start_pos)
+		return primary_accepted_ns(p, record->lsn);
+	if (next > p->since.part)
+		return (int64_t)now_ns;
+	return (int64_t)p->since.ns[next % PETAL_PRIMARY_PARTS];
 }
 
 static bool is_under_way(const struct petal_primary *p)

@@ -4,6 +4,7 @@
 
 #include "fabric/protocol/primary.h"
 #include "fabric/txn.h"
+#include "shm/clock.h"
 
 /**
  * DOC: primary_private - the functions that the files of a primary share
@@ -18,6 +19,8 @@
  *    primary_holds.c    which records the messages need
  *    primary_room.c     queues that may go on in a full ring
  *    primary_lapse.c    messages that expired before a taker came
+ *    primary_memo.c     write times and tries into the log
+ *    primary_stamps.c   the random part of the messages' names
  *    primary_recover.c  read what older epochs have left
  *
  * Threads: the ring's replicator.
@@ -119,6 +122,9 @@ struct petal_primary_copy {
 	struct petal_queue_item item;
 	struct petal_txn_terms terms;
 	uint64_t expires_ns;
+	uint64_t record_lsn; /* of the TXN that has the copy */
+	uint64_t clock_ns;   /* of the TXN's memo, if is_dated */
+	bool is_dated;
 	/*
 	 * The smallest position of this copy and of all later ones of the
 	 * queue.
@@ -214,11 +220,73 @@ int primary_put_batch(struct petal_primary *p,
 /* Notes the time at which the newest records were accepted. */
 void primary_since_note(struct petal_primary *p, uint64_t now_ns);
 /*
- * Returns when a record was accepted, or a little later. If an older epoch has
- * accepted it, returns when this epoch began to dispatch.
+ * Returns when a record was accepted, or a little later. For a record of an
+ * older epoch, this may be before the monotonic clock began.
  */
-uint64_t primary_since(const struct petal_primary *p, uint64_t pos,
-		       uint64_t now_ns);
+int64_t primary_since(const struct petal_primary *p,
+		      const struct petal_mpsc_view *view, uint64_t now_ns);
+
+/*
+ * Returns the time at which a delay or an expiry ends; 0: there is none. A time
+ * before the monotonic clock began becomes 1.
+ */
+static inline uint64_t primary_moment(int64_t since_ns, uint64_t after_ns)
+{
+	uint64_t before_ns = -(uint64_t)since_ns;
+
+	if (after_ns == 0)
+		return 0;
+	if (since_ns >= 0)
+		return petal_clock_after_ns((uint64_t)since_ns, after_ns);
+	return after_ns > before_ns ? after_ns - before_ns : 1;
+}
+
+/* Memos: fabric/protocol/memo.h. Queues are numbered from 0 on. */
+
+/* Returns 0, or -ENOMEM. */
+int primary_open_memos(struct petal_primary *p);
+void primary_close_memos(struct petal_primary *p);
+/* Begins a step. The first one sets the ring's clock. */
+void primary_memo_begin(struct petal_primary *p, uint64_t now_ns);
+/* Notes the time of the records that this step has accepted. */
+void primary_memo_puts(struct petal_primary *p);
+/* Publishes the memos that are due. Returns whether there are any. */
+bool primary_memo(struct petal_primary *p);
+uint64_t primary_memo_ns(const struct petal_primary *p);
+/* Makes the memo for a batch's copies. Returns its bytes; 0: there is none. */
+uint32_t primary_memo_copies(const struct petal_primary *p,
+			     const struct primary_batch *batch,
+			     struct petal_memo *ret_memo);
+/*
+ * Notes that a message of an older epoch, or one that was aside, has got a slot.
+ * @noted: its tries, if a memo has them; or NULL
+ */
+void primary_memo_slot(struct petal_primary *p, unsigned n, uint64_t ordinal,
+		       const struct petal_queue_item *item, uint64_t due_ns,
+		       const struct petal_queue_history *noted);
+/* Notes that a message has lost its slot. */
+void primary_memo_lifted(struct petal_primary *p, unsigned n, uint64_t ordinal,
+			 struct petal_aside_message *message);
+/*
+ * Returns by when a record was accepted. A record of this epoch may look
+ * younger by 1/64 of its age.
+ */
+int64_t primary_accepted_ns(const struct petal_primary *p, uint64_t lsn);
+/* Returns when the delay and the expiry of a copy began. */
+int64_t primary_copied_ns(const struct petal_primary *p,
+			  const struct petal_primary_copy *copy);
+/*
+ * Returns the tries of a message in older epochs, and sets @due_ns to the time
+ * of its next try. NULL: it was not tried.
+ */
+const struct petal_queue_history *
+primary_recall_tries(const struct petal_primary *p, unsigned n,
+		     const struct petal_queue_item *item, uint64_t *due_ns);
+
+/* Tells takers the stamps of older epochs: fabric/protocol/stamps.h. */
+void primary_open_stamps(struct petal_primary *p);
+/* Chooses the tag of the records that this step accepts. */
+void primary_choose_tag(struct petal_primary *p, uint64_t now_ns);
 
 /* Notes when a dispatched message expires; 0: never. */
 static inline void primary_lapse_at(struct petal_primary *p, uint64_t lapse_ns)
@@ -279,10 +347,14 @@ void primary_forget_part(struct petal_primary *p,
 bool primary_needs_no_slot(const struct petal_primary *p, unsigned n,
 			   const struct petal_queue_terms *terms,
 			   uint64_t now_ns);
-/* Puts a message aside. Returns 0, -EAGAIN or -ENOMEM. */
+/*
+ * Puts a message aside. Returns 0, -EAGAIN or -ENOMEM.
+ * @history: its tries in older epochs, or NULL
+ */
 int primary_put_aside(struct petal_primary *p, unsigned n,
 		      const struct petal_queue_item *item,
-		      const struct petal_queue_terms *terms);
+		      const struct petal_queue_terms *terms,
+		      const struct petal_queue_history *history);
 /*
  * Puts all messages of a table aside that were given back for later. Returns
  * false if there is none.

@@ -3,8 +3,8 @@
  * Fills the empty lease tables of a new epoch from the kept log, without the
  * messages that a TXN in this log acknowledges (I14). An acknowledgement comes
  * after its message. So if a message is kept, its acknowledgement is kept, too.
- * The ids that queues know are also read from this log, and the lsns of each
- * session's last records.
+ * The ids that queues know are also read from this log, the lsns of each
+ * session's last records, and the stamps and memos of the messages.
  */
 #include "fabric/protocol/primary_private.h"
 
@@ -60,6 +60,81 @@ void primary_note_lsn(struct petal_primary *p, int place, uint64_t sequence,
 	last->lsns[sequence % PETAL_SESSION_WINDOW] = lsn;
 }
 
+/*
+ * Reads the memo behind the copies of a TXN. Returns false if there is none,
+ * because a node before 0.3.0 has made them.
+ */
+static bool read_copies_memo(const struct petal_mpsc_view *view,
+			     const struct petal_txn *txn,
+			     struct petal_memo *ret_memo)
+{
+	uint32_t last = txn->put_count - 1;
+	uint64_t offset = ((uint64_t)txn->puts[last].offset +
+			   txn->puts[last].length + 7) &
+			  ~UINT64_C(7);
+	uint64_t count = 0;
+
+	if (!petal_memo_read(primary_payload((void *)view->record) + offset,
+			     view->length - PETAL_RECORD_ENVELOPE_BYTES -
+				     offset,
+			     ret_memo))
+		return false;
+	for (unsigned n = 0; n < ret_memo->head.date_count; n++)
+		count += ret_memo->dates[n].which >> PETAL_MEMO_COPIES_SHIFT;
+	return count == txn->put_count && count == txn->ack_count;
+}
+
+static void recall_origins(struct petal_primary *p,
+			   const struct petal_mpsc_view *view,
+			   const struct petal_txn *txn,
+			   const struct petal_memo *memo)
+{
+	const struct petal_record_durable *record = (void *)view->record;
+	uint32_t n = 0;
+
+	if (memo == NULL) {
+		for (; n < txn->put_count && n < txn->ack_count; n++)
+			petal_past_origin(&p->past, txn->acks[n].lsn, NULL,
+					  p->head.lsn + 1);
+		return;
+	}
+	petal_past_memo(&p->past, memo, record->epoch);
+	for (unsigned at = 0; at < memo->head.date_count; at++) {
+		const struct petal_memo_date *date = &memo->dates[at];
+		uint64_t end = n + (date->which >> PETAL_MEMO_COPIES_SHIFT);
+
+		for (; n < end; n++)
+			petal_past_origin(&p->past, txn->acks[n].lsn, date,
+					  p->head.lsn + 1);
+	}
+}
+
+/* Enters the stamp of a producer's record, or the content of a record MEMO. */
+static void recall_past(struct petal_primary *p,
+			const struct petal_mpsc_view *view)
+{
+	const struct petal_record_durable *record = (void *)view->record;
+	struct petal_memo memo;
+
+	if (record->session != 0) {
+		petal_past_stamp(&p->past, record->lsn,
+				 petal_stamps_make(p->log->geometry.ring,
+						   record->epoch,
+						   record->flags));
+		/* The first step dates the records that have no memo. */
+		p->memos.work_pos = view->end;
+		p->memos.has_timed = true;
+	} else if (view->type == PETAL_RECORD_TYPE_MEMO &&
+		   petal_memo_read(primary_payload(record),
+				   view->length - PETAL_RECORD_ENVELOPE_BYTES,
+				   &memo)) {
+		petal_past_memo(&p->past, &memo, record->epoch);
+		for (unsigned n = 0; n < memo.head.date_count; n++)
+			petal_past_date(&p->past, memo.dates[n].which,
+					memo.dates[n].accepted_ns);
+	}
+}
+
 /* How many messages the TXNs acknowledge, and how many of these they carry. */
 struct recall {
 	uint32_t done_count;
@@ -68,8 +143,11 @@ struct recall {
 
 static void recall_copy(struct petal_primary *p,
 			const struct petal_mpsc_view *view,
-			const struct petal_txn *txn, uint32_t n, uint32_t at)
+			const struct petal_txn *txn, uint32_t n, uint32_t at,
+			const struct petal_memo *memo)
 {
+	const struct petal_record_durable *record = (void *)view->record;
+
 	p->copies[at] = (struct petal_primary_copy){
 		.queue = txn->puts[n].queue,
 		.item = { .lsn = txn->acks[n].lsn,
@@ -80,6 +158,9 @@ static void recall_copy(struct petal_primary *p,
 			  .length = txn->puts[n].length,
 			  .is_traced = txn->puts[n].is_traced },
 		.expires_ns = txn->puts[n].expires_ns,
+		.record_lsn = record->lsn,
+		.clock_ns = memo == NULL ? 0 : memo->head.clock_ns,
+		.is_dated = memo != NULL,
 	};
 	if (txn->puts[n].has_terms)
 		p->copies[at].terms = txn->puts[n].terms;
@@ -90,7 +171,13 @@ static void recall_txn(struct petal_primary *p,
 		       const struct petal_txn *txn, struct recall *recall)
 {
 	const struct petal_record_durable *record = (void *)view->record;
+	bool carries = txn->put_count > 0 && primary_is_carried(view, txn, 0);
+	struct petal_memo room;
+	const struct petal_memo *memo =
+		carries && read_copies_memo(view, txn, &room) ? &room : NULL;
 
+	if (carries && p->done == NULL)
+		recall_origins(p, view, txn, memo);
 	for (uint32_t n = 0; n < txn->ack_count; n++, recall->done_count++) {
 		if (p->done != NULL)
 			p->done[recall->done_count] =
@@ -105,7 +192,7 @@ static void recall_txn(struct petal_primary *p,
 		if (!primary_is_carried(view, txn, n))
 			continue;
 		if (p->copies != NULL)
-			recall_copy(p, view, txn, n, recall->copy_count);
+			recall_copy(p, view, txn, n, recall->copy_count, memo);
 		recall->copy_count++;
 	}
 }
@@ -133,6 +220,8 @@ static int read_log(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos,
 					 petal_sessions_place(&p->sessions,
 							      record->session),
 					 record->sequence, record->lsn);
+		if (is_first)
+			recall_past(p, &view);
 		if (view.type != PETAL_RECORD_TYPE_TXN)
 			continue;
 		if (primary_read_txn(p, &view, &txn) < 0)
@@ -197,6 +286,8 @@ int primary_recall(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos)
 	struct recall recall;
 	int err = read_log(p, from_pos, to_pos, &recall);
 
+	if (err == 0)
+		err = petal_past_end(&p->past);
 	if (err < 0 || recall.done_count == 0)
 		return err;
 	p->done = calloc(recall.done_count, sizeof(*p->done));
@@ -233,6 +324,8 @@ bool primary_is_done(const struct petal_primary *p, uint32_t queue,
 
 void primary_forget_done(struct petal_primary *p)
 {
+	if (p->past.tries.at != NULL)
+		petal_past_forget_tries(&p->past);
 	if (p->done == NULL && p->copies == NULL)
 		return;
 	free(p->done);
@@ -247,6 +340,7 @@ void petal_primary_close(struct petal_primary *p)
 {
 	primary_forget_done(p);
 	primary_close_ids(p);
+	primary_close_memos(p);
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
 		petal_holds_close(&p->holds[i]);
 		petal_aside_close(&p->aside[i]);
@@ -280,6 +374,7 @@ int petal_primary_leaves(const struct petal_primary *p,
 				   p->disk_pos < p->head.pos),
 		.exact = true,
 		.sessions = &p->sessions,
+		.clock = p->memos.clock,
 	};
 	return petal_recovery_begin(ret_recovery, p->trim_pos);
 }

@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include "fabric/log.h"
+#include "fabric/protocol/memo.h"
 #include "fabric/sessions.h"
 
 /**
@@ -44,6 +45,7 @@ struct petal_recovery {
 	bool journal_frozen;
 	bool exact; /* sessions has the records up to end, and no others */
 	const struct petal_sessions *sessions;
+	struct petal_memo_clock clock;
 };
 
 /**

@@ -166,7 +166,7 @@ static uint64_t search(struct level *level, uint64_t lsn)
 }
 
 /* Goes from new notes to old ones, as long as these have the record, too. */
-static uint64_t accepted_ns(struct petal_times *times, uint64_t lsn)
+uint64_t petal_times_accepted_ns(struct petal_times *times, uint64_t lsn)
 {
 	uint64_t found_ns = times->now_ns;
 
@@ -316,7 +316,7 @@ void petal_times_done(struct petal_times *times,
 	weight = weigh(&times->paces[i], now_ns);
 	if (weight == 0)
 		return;
-	from_ns = accepted_ns(times, lsn);
+	from_ns = petal_times_accepted_ns(times, lsn);
 	at_ns = taken_ns(times, queue, i, lease);
 	/* The taker's clock may be a little ahead of this step's time. */
 	if (at_ns > now_ns)

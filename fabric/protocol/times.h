@@ -12,8 +12,8 @@
  *    accepted         taken for the last time         acknowledged
  *       |------- waiting -------|------- working -------|
  *
- * A delay and earlier tries belong to the waiting time. After a failover it
- * begins anew, because the new primary does not know when older messages came.
+ * A delay and earlier tries belong to the waiting time. In a new epoch, the
+ * waiting time of these sums begins anew.
  *
  * Messages have no time stamps. Instead the primary notes in each step how far
  * the log goes, so all records up to there were accepted by then. Old notes are
@@ -71,6 +71,9 @@ void petal_times_step(struct petal_times *times,
 
 /** petal_times_accepted() - note that all records up to @lsn are accepted */
 void petal_times_accepted(struct petal_times *times, uint64_t lsn);
+
+/** petal_times_accepted_ns() - by when a record was accepted; @times is not NULL */
+uint64_t petal_times_accepted_ns(struct petal_times *times, uint64_t lsn);
 
 /**
  * petal_times_done() - add a message that was acknowledged in this step

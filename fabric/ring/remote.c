@@ -37,6 +37,7 @@
 struct held {
 	uint64_t until_ns; /* 0: the place is free */
 	uint64_t lsn;
+	uint64_t stamp; /* fabric/protocol/stamps.h */
 	uint32_t queue;
 	uint32_t index;
 	uint32_t room;
@@ -955,7 +956,8 @@ int petal_far_take(struct petal_ring *ring, uint32_t queue,
 	struct petal_far_frame more;
 	uint32_t length, trace_bytes;
 	struct held *held;
-	int err = ask(ring, PETAL_FAR_TAKE, &wish, &more, NULL);
+	uint64_t stamp = 0;
+	int err = ask(ring, PETAL_FAR_TAKE, &wish, &more, &stamp);
 
 	if (err != 0)
 		return err;
@@ -975,6 +977,7 @@ int petal_far_take(struct petal_ring *ring, uint32_t queue,
 	if (length > 0)
 		memcpy(held->bytes, more.body + sizeof(about), length);
 	held->lsn = about.lsn;
+	held->stamp = stamp;
 	held->queue = queue;
 	held->index = about.index;
 	held->until_ns = lease_until_ns(ring, queue);
@@ -985,6 +988,19 @@ int petal_far_take(struct petal_ring *ring, uint32_t queue,
 						      about.lapse_ns);
 	*ret_message = about;
 	return 0;
+}
+
+/* All messages of a record have one stamp, and a free place still knows it. */
+int petal_far_stamp(const struct petal_ring *ring,
+		    const struct petal_message *message, uint64_t *ret_stamp)
+{
+	for (unsigned i = 0; i < ring->far->held_count; i++) {
+		if (ring->far->held[i].lsn == message->lsn) {
+			*ret_stamp = ring->far->held[i].stamp;
+			return 0;
+		}
+	}
+	return -ESTALE;
 }
 
 static int far_extend(struct petal_ring *ring,

@@ -109,5 +109,14 @@ int petal_far_pass(struct petal_ring *ring, const struct petal_message *inputs,
 		   struct petal_ring_ticket *ret_ticket);
 int petal_far_take(struct petal_ring *ring, uint32_t queue,
 		   uint64_t deadline_ns, struct petal_message *ret_message);
+int petal_far_stamp(const struct petal_ring *ring,
+		    const struct petal_message *message, uint64_t *ret_stamp);
+
+/*
+ * Finds the stamp of a message (fabric/protocol/stamps.h), in a ring of any
+ * host. Returns 0, or an error of petal_ring_message_name().
+ */
+int petal_ring_stamp(struct petal_ring *ring,
+		     const struct petal_message *message, uint64_t *ret_stamp);
 
 #endif

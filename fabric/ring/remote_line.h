@@ -125,7 +125,8 @@ struct petal_far_ask {
 struct petal_far_answer {
 	int32_t status; /* the result of the function of fabric/ring.h */
 	uint32_t reserved;
-	uint64_t value; /* for OUTCOME the lsn */
+	/* For OUTCOME the lsn; for TAKE the stamp, which is 0 before 0.3.0. */
+	uint64_t value;
 };
 
 /* The ring, which follows the first answer. */

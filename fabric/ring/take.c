@@ -188,7 +188,7 @@ int ring_local_extend(struct petal_ring *ring,
 {
 	struct petal_queue_lease lease;
 	struct petal_queue *queue;
-	uint64_t now_ns;
+	uint64_t now_ns, until_ns;
 	int err = queue_of(ring, message, &queue, &lease);
 
 	if (err < 0)
@@ -196,8 +196,12 @@ int ring_local_extend(struct petal_ring *ring,
 	now_ns = petal_clock_now_ns();
 	if (!petal_log_hands_out(&ring->log, now_ns))
 		return -PETAL_EUNKNOWN;
-	return petal_queue_extend(queue, &lease,
-				  petal_clock_after_ns(now_ns, for_ns));
+	until_ns = petal_clock_after_ns(now_ns, for_ns);
+	err = petal_queue_extend(queue, &lease, until_ns);
+	/* The lease was shortened, and the primary has to end it in time. */
+	if (err == 0 && petal_queue_due_ns(queue) == until_ns)
+		ring_wake_node(ring);
+	return err;
 }
 
 int petal_ring_extend(struct petal_ring *ring,

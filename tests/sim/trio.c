@@ -240,6 +240,21 @@ static void port_signal(void *self, uint32_t owner)
 	t->signals++;
 }
 
+static struct petal_memo_day port_day(void *self)
+{
+	const struct trio *t = self;
+
+	return t->day;
+}
+
+static uint32_t port_tag(void *self)
+{
+	struct trio *t = self;
+
+	return t->has_old_node ? 0
+			       : (uint32_t)petal_test_random(&t->random) | 2;
+}
+
 /* A backup's port has to know which one it is. */
 struct backup_self {
 	struct trio *trio;
@@ -254,6 +269,13 @@ static int port_acknowledge(void *self)
 	if (flight_count(b->trio, TRIO_ACK, b->member) >= 2)
 		return -EAGAIN;
 	return flight_add(b->trio, TRIO_ACK, b->member) ? 0 : -EAGAIN;
+}
+
+static uint64_t port_now_ns(void *self)
+{
+	const struct backup_self *b = self;
+
+	return b->trio->now_ns + TRIO_BACKUP_AHEAD_NS;
 }
 
 static int port_backup_journal(void *self,
@@ -294,6 +316,7 @@ static void backup_open(struct trio *t, unsigned i,
 		.self = self,
 		.acknowledge = port_acknowledge,
 		.journal = port_backup_journal,
+		.now_ns = port_now_ns,
 	};
 
 	*self = (struct backup_self){ t, i };
@@ -318,6 +341,8 @@ void trio_open(struct trio *t, const struct trio_options *options)
 		.journal = port_journal,
 		.admit = port_admit,
 		.signal = port_signal,
+		.day = options->memos ? port_day : NULL,
+		.tag = options->memos ? port_tag : NULL,
 	};
 	struct petal_log_geometry geometry = geometry_of(options);
 
@@ -325,6 +350,7 @@ void trio_open(struct trio *t, const struct trio_options *options)
 	t->random = options->seed;
 	t->data_bytes = options->data_bytes;
 	t->now_ns = 1;
+	t->day.early_ns = t->day.late_ns = INT64_C(1800000000) * 1000000000;
 	assert_ok(petal_log_open(&geometry, &t->log));
 	assert_ok(petal_primary_open(&t->primary, &t->log, 0, &port, NULL));
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)

@@ -32,6 +32,8 @@
 
 #define TRIO_FLIGHTS 64u
 #define TRIO_LINES 1024u
+/* The monotonic clock of a backup is so far ahead of the primary's. */
+#define TRIO_BACKUP_AHEAD_NS UINT64_C(777000000000)
 
 enum trio_kind {
 	TRIO_WRITE, /* records, to a backup */
@@ -98,6 +100,8 @@ struct trio_member {
 struct trio {
 	uint64_t random;
 	uint64_t now_ns;
+	struct petal_memo_day day; /* of the primary's host */
+	bool has_old_node;         /* so records get no tag */
 	uint64_t data_bytes;
 	struct petal_log log;
 	struct petal_primary primary;
@@ -123,6 +127,7 @@ struct trio_options {
 	uint64_t lease_ns;
 	uint32_t known_ids; /* of the first */
 	bool follows;       /* the second has the messages of the first, too */
+	bool memos;         /* the members have clocks, and records get tags */
 };
 
 /**

@@ -105,7 +105,8 @@ int trio_take(struct trio_actor *actor, uint32_t queue,
 	if (err != 0)
 		return err;
 	assert_true(item.pos + item.offset + item.length <=
-		    trio_level(actor->trio, PETAL_LEVEL_MEM2));
+		    petal_load(&actor->log.marks->level_pos[PETAL_LEVEL_MEM2],
+			       PETAL_RELAXED));
 	*ret_message = (struct petal_message){
 		.bytes = petal_log_at(&actor->log, item.pos) + item.offset,
 		.length = item.length,

@@ -611,6 +611,7 @@ static void world_open(struct world *w, uint64_t seed)
 		.data_bytes = UINT64_C(65536),
 		.slots = seed % 4 ? 64 : 4,
 		.lease_ns = LEASE_NS,
+		.memos = seed % 5 != 0,
 	};
 
 	memset(w, 0, sizeof(*w));

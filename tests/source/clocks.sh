@@ -1,6 +1,7 @@
 #!/bin/bash
-# The time of day decides nothing: outside of shm/clock.c it is read only as an
-# argument of petal_seal_clock_*(), for the tokens of connections (I17), and of
+# The time of day decides nothing about records and epochs (I17). Outside of
+# shm/clock.c it is read only as an argument of petal_seal_clock_*(), for the tokens
+# of connections; of petal_memo_day_*(), for the time that a ring was down; and of
 # petal_trace_*() and petal_span_*(), which people read. First the check is shown to
 # fail on a tree that breaks each rule.
 #
@@ -20,7 +21,7 @@ look='
 		my $text = <$in>;
 		$text =~ s{/\*.*?\*/|//[^\n]*}{}gs;
 		$text =~ s{"(?:[^"\\]|\\.)*"}{""}g;
-		$text =~ s{petal_(?:seal_clock|trace|span)_\w+\([^;]*;}{}g;
+		$text =~ s{petal_(?:seal_clock|memo_day|trace|span)_\w+\([^;]*;}{}g;
 		while ($text =~ /\b(petal_clock_realtime_ns|CLOCK_REALTIME\w*
 				|CLOCK_TAI|gettimeofday|timespec_get|ftime
 				|localtime\w*|gmtime\w*|mktime|uv_gettimeofday
@@ -67,4 +68,4 @@ shown fabric/a.c 'petal_span_end(&s, 0, petal_clock_realtime_ns());' 0
 
 found=$(offences "${1:-$here/../..}")
 [[ -z $found ]] || fail "$found"
-echo 'clocks: the time of day is for tokens and traces alone'
+echo 'clocks: the time of day is for tokens, memos and traces alone'

@@ -18,6 +18,7 @@ static int setup_room(void **state)
 
 	few.data_bytes = DATA_BYTES;
 	few.slots = 16;
+	few.memos = true;
 	setup_with(state, &few);
 	duo_link(*state);
 	return 0;

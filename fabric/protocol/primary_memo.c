@@ -1,0 +1,572 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the ring's clock, and writes memos: see fabric/protocol/memo.h. */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "fabric/protocol/primary_private.h"
+#include "shm/clock.h"
+#include "shm/mix.h"
+
+/*
+ * The pause between two memos that date a delay or an expiry. After a longer
+ * pause, some such memos may follow each other at once.
+ */
+#define TIMED_NS PETAL_MS(10)
+#define BURST_NS PETAL_MS(100)
+/*
+ * Other messages need a date only for their age. It may be too late by a part
+ * of the backlog's age, within these limits.
+ */
+#define AGE_PART 16
+#define AGE_LEAST_NS PETAL_S(1)
+#define AGE_MOST_NS PETAL_S(60)
+/* The shortest pause between two looks at the tries. */
+#define LOOK_NS PETAL_MS(100)
+#define JUMP_NS INT64_C(1000000000)
+
+/* The ring's clock. */
+
+static uint64_t ring_ns(const struct petal_primary *p, int64_t local_ns)
+{
+	return (uint64_t)local_ns + (uint64_t)p->memos.clock.offset_ns;
+}
+
+static int64_t local_ns(const struct petal_primary *p, uint64_t ring_ns)
+{
+	return (int64_t)(ring_ns - (uint64_t)p->memos.clock.offset_ns);
+}
+
+static void begin_clock(struct petal_primary *p, uint64_t now_ns)
+{
+	struct petal_memo_clock *clock = &p->memos.clock;
+	const struct petal_memo_head *last = &p->past.last;
+	struct petal_memo_day day = p->port.day(p->port.self);
+	int64_t least_ns = (int64_t)(last->clock_ns - now_ns);
+
+	if (p->past.last_epoch == 0)
+		clock->offset_ns = 0;
+	else if (clock->epoch < p->past.last_epoch)
+		clock->offset_ns =
+			day.early_ns + (int64_t)(last->clock_ns - last->day_ns);
+	if (clock->offset_ns < least_ns)
+		clock->offset_ns = least_ns;
+	clock->epoch = p->log->geometry.epoch;
+	p->memos.day_ns = day.late_ns;
+	p->memos.accepted_ns = now_ns;
+}
+
+static bool is_on(const struct petal_primary *p)
+{
+	return p->port.day != NULL;
+}
+
+void primary_memo_begin(struct petal_primary *p, uint64_t now_ns)
+{
+	p->memos.now_ns = now_ns;
+	if (is_on(p) && p->memos.clock.epoch != p->log->geometry.epoch)
+		begin_clock(p, now_ns);
+}
+
+int64_t primary_accepted_ns(const struct petal_primary *p, uint64_t lsn)
+{
+	uint64_t ns;
+
+	if (lsn >= p->first_lsn && p->times != NULL)
+		return (int64_t)petal_times_accepted_ns(p->times, lsn);
+	if (lsn >= p->first_lsn)
+		return (int64_t)p->memos.now_ns;
+	return is_on(p) && petal_past_accepted(&p->past, lsn, &ns)
+		       ? local_ns(p, ns)
+		       : (int64_t)p->since.start_ns;
+}
+
+int64_t primary_copied_ns(const struct petal_primary *p,
+			  const struct petal_primary_copy *copy)
+{
+	return is_on(p) && copy->is_dated
+		       ? local_ns(p, copy->clock_ns)
+		       : primary_accepted_ns(p, copy->record_lsn);
+}
+
+const struct petal_queue_history *
+primary_recall_tries(const struct petal_primary *p, unsigned i,
+		     const struct petal_queue_item *item, uint64_t *due_ns)
+{
+	const struct petal_memo_tries *tries =
+		petal_past_tries(&p->past, i + 1, item->lsn, item->index);
+
+	if (!is_on(p) || tries == NULL || tries->history.deliveries == 0)
+		return NULL;
+	*due_ns = primary_moment(local_ns(p, 0), tries->due_ns);
+	return &tries->history;
+}
+
+/* Slots. */
+
+int primary_open_memos(struct petal_primary *p)
+{
+	p->memos.due_ns = PETAL_CLOCK_NEVER;
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		p->memos.slots[i] = calloc(p->log->queues[i].slot_count,
+					   sizeof(*p->memos.slots[i]));
+		if (p->memos.slots[i] == NULL)
+			return -ENOMEM;
+	}
+	return 0;
+}
+
+void primary_close_memos(struct petal_primary *p)
+{
+	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
+		free(p->memos.slots[i]);
+		p->memos.slots[i] = NULL;
+	}
+	petal_past_close(&p->past);
+}
+
+static struct petal_primary_slot *slot_of(const struct petal_primary *p,
+					  unsigned i, uint64_t ordinal)
+{
+	return &p->memos.slots[i][ordinal & (p->log->queues[i].slot_count - 1)];
+}
+
+/*
+ * Returns a hash of a message's tries. The name is a part of it, so a new
+ * message need not clear its slot.
+ */
+static uint64_t hash_of(const struct petal_queue_item *item,
+			const struct petal_queue_history *history)
+{
+	return petal_mix(petal_mix(petal_mix(item->lsn << 8 | item->index) +
+				   history->deliveries) +
+			 history->ends);
+}
+
+void primary_memo_slot(struct petal_primary *p, unsigned i, uint64_t ordinal,
+		       const struct petal_queue_item *item, uint64_t due_ns,
+		       const struct petal_queue_history *noted)
+{
+	struct petal_primary_slot *slot = slot_of(p, i, ordinal);
+
+	slot->noted = noted == NULL ? 0 : hash_of(item, noted);
+	slot->ready_ns = due_ns == 0 || due_ns > INT64_MAX
+				 ? primary_accepted_ns(p, item->lsn)
+				 : (int64_t)due_ns;
+}
+
+void primary_memo_lifted(struct petal_primary *p, unsigned i, uint64_t ordinal,
+			 struct petal_aside_message *message)
+{
+	message->lacks_memo =
+		message->history.deliveries > 0 &&
+		slot_of(p, i, ordinal)->noted !=
+			hash_of(&message->item, &message->history);
+	if (!message->lacks_memo)
+		return;
+	p->memos.lifted |= UINT32_C(1) << i;
+	p->memos.wants_look = true;
+}
+
+uint64_t petal_primary_waited_ns(const struct petal_primary *p, unsigned i,
+				 uint64_t ordinal, uint64_t now_ns)
+{
+	int64_t ready_ns = slot_of(p, i, ordinal)->ready_ns;
+	struct petal_queue_found found;
+
+	if (petal_queue_look(&p->log->queues[i], ordinal, &found) != 0 ||
+	    found.item.lsn >= p->first_lsn || ready_ns > (int64_t)now_ns)
+		return 0;
+	return now_ns - (uint64_t)ready_ns;
+}
+
+/* The content of a memo. */
+
+static void begin(const struct petal_primary *p, struct petal_memo *memo)
+{
+	const struct petal_primary_memos *memos = &p->memos;
+
+	memo->head = (struct petal_memo_head){
+		.magic = PETAL_MEMO_MAGIC,
+		.clock_ns = ring_ns(p, (int64_t)memos->now_ns),
+		.day_ns = memos->now_ns + (uint64_t)memos->day_ns,
+	};
+}
+
+static void add_tries(const struct petal_primary *p, struct petal_memo *memo,
+		      unsigned i, const struct petal_queue_item *item,
+		      uint64_t due_ns,
+		      const struct petal_queue_history *history)
+{
+	uint64_t now_ns = p->memos.now_ns;
+
+	/* A time that has passed says since when the message is ready. */
+	if (due_ns > now_ns)
+		due_ns = petal_clock_after_ns(memo->head.clock_ns,
+					      due_ns - now_ns);
+	else if (due_ns != 0)
+		due_ns = ring_ns(p, (int64_t)due_ns);
+	memo->tries[memo->head.tries_count++] = (struct petal_memo_tries){
+		item->lsn, item->index, i + 1, due_ns, *history,
+	};
+}
+
+static void add_copy(const struct petal_primary *p, struct petal_memo *memo,
+		     const struct petal_message *old)
+{
+	const struct petal_queue_item item = { .lsn = old->lsn,
+					       .index = old->index };
+	unsigned i = old->queue - 1;
+	struct petal_queue_history history = { 0 };
+	uint64_t due_ns = 0;
+
+	/* A message without a lease is aside. */
+	if (old->lease == 0) {
+		history = p->aside[i].messages[old->ordinal].history;
+		due_ns = p->aside[i].messages[old->ordinal].terms.due_ns;
+	} else {
+		petal_queue_tries(&p->log->queues[i], old->ordinal, &history,
+				  &due_ns);
+	}
+	if (history.deliveries > 0)
+		add_tries(p, memo, i, &item, due_ns, &history);
+}
+
+/*
+ * Adds a copy to the last date if they differ by little, because copies must not
+ * take more room than the first records did (fabric/protocol/room.h).
+ * @first_ns: when the first copy of the last date was accepted
+ */
+static void date_copy(const struct petal_primary *p, struct petal_memo *memo,
+		      uint64_t lsn, uint64_t *first_ns)
+{
+	uint64_t ns = ring_ns(p, primary_accepted_ns(p, lsn));
+	uint64_t stamp = petal_primary_stamp(p, lsn);
+	struct petal_memo_date *date = &memo->dates[memo->head.date_count];
+
+	if (date > memo->dates &&
+	    date[-1].which % PETAL_MEMO_ONE_COPY == stamp &&
+	    ns >= date[-1].accepted_ns &&
+	    ns - *first_ns <=
+		    AGE_LEAST_NS + (memo->head.clock_ns - ns) / AGE_PART) {
+		date[-1].which += PETAL_MEMO_ONE_COPY;
+		date[-1].accepted_ns = ns;
+		return;
+	}
+	*date = (struct petal_memo_date){ PETAL_MEMO_ONE_COPY | stamp, ns };
+	*first_ns = ns;
+	memo->head.date_count++;
+}
+
+uint32_t primary_memo_copies(const struct petal_primary *p,
+			     const struct primary_batch *batch,
+			     struct petal_memo *ret_memo)
+{
+	uint64_t first_ns = 0;
+
+	if (!is_on(p) || batch->copy_count == 0)
+		return 0;
+	begin(p, ret_memo);
+	for (unsigned n = 0; n < batch->copy_count; n++) {
+		date_copy(p, ret_memo, batch->old[n].lsn, &first_ns);
+		add_copy(p, ret_memo, &batch->old[n]);
+	}
+	return petal_memo_bytes(&ret_memo->head);
+}
+
+/* Records MEMO. */
+
+static void begin_record(const struct petal_primary *p, struct petal_memo *memo)
+{
+	begin(p, memo);
+	memo->dates[memo->head.date_count++] = (struct petal_memo_date){
+		p->accepted.lsn,
+		ring_ns(p, (int64_t)p->memos.accepted_ns),
+	};
+}
+
+/*
+ * Publishes a memo, and begins the next one. Returns false if there is no room.
+ * Memos may use half of the part "passed" (fabric/protocol/room.h), so that
+ * takers have the other half for their acknowledgements.
+ */
+static bool publish(struct petal_primary *p, struct petal_memo *memo)
+{
+	uint32_t length =
+		PETAL_RECORD_ENVELOPE_BYTES + petal_memo_bytes(&memo->head);
+	struct petal_record_durable *record;
+	struct petal_mpsc_claim claim;
+
+	if (petal_mpsc_claim_within(&p->log->ring, length,
+				    p->log->geometry.data_bytes / 128 * 51,
+				    &claim) != 0)
+		return false;
+	record = (void *)claim.record;
+	petal_memo_write(record + 1, memo);
+	record->record.type = PETAL_RECORD_TYPE_MEMO;
+	record->queue = 0;
+	record->session = 0;
+	record->sequence = 0;
+	record->flags = 0;
+	record->payload_crc = petal_record_payload_crc(record, length);
+	if (petal_mpsc_publish(&p->log->ring, &claim) != 0)
+		return false;
+	p->memos.due_ns = PETAL_CLOCK_NEVER;
+	p->memos.count++;
+	memo->head.tries_count = 0;
+	return true;
+}
+
+/* Tries that are gathered, and the marks to set when they are in the log. */
+struct look {
+	struct petal_memo memo;
+	struct {
+		uint64_t *noted; /* of a slot, or NULL */
+		uint64_t hash;
+		bool *lacks_memo; /* of a message aside, or NULL */
+	} marks[PETAL_MEMO_ENTRIES_MAX];
+};
+
+static bool publish_look(struct petal_primary *p, struct look *look)
+{
+	unsigned count = look->memo.head.tries_count;
+
+	if (count > 0 && !publish(p, &look->memo))
+		return false;
+	for (unsigned n = 0; n < count; n++) {
+		if (look->marks[n].noted != NULL)
+			*look->marks[n].noted = look->marks[n].hash;
+		else
+			*look->marks[n].lacks_memo = false;
+	}
+	return true;
+}
+
+/* Makes room for one more entry. A memo takes a small part of the ring. */
+static bool make_room(struct petal_primary *p, struct look *look)
+{
+	return (look->memo.head.tries_count < PETAL_MEMO_ENTRIES_MAX &&
+		petal_memo_bytes(&look->memo.head) <
+			p->log->geometry.data_bytes / 128) ||
+	       publish_look(p, look);
+}
+
+/*
+ * Whether the tries of a slot belong into a memo. Most first leases end with an
+ * acknowledgement, so such a lease is noted only if two looks find it.
+ */
+static bool is_news(const struct petal_primary *p,
+		    struct petal_primary_slot *slot,
+		    const struct petal_queue_found *found, uint64_t hash,
+		    uint32_t deliveries)
+{
+	if (slot->noted == hash)
+		return false;
+	if (deliveries > 1 || petal_queue_lease_owner(&found->lease) == 0 ||
+	    p->memos.wants_all || slot->noted == ~hash)
+		return true;
+	slot->noted = ~hash;
+	return false;
+}
+
+static bool look_at_slots(struct petal_primary *p, unsigned i,
+			  struct look *look)
+{
+	const struct petal_queue *table = &p->log->queues[i];
+	uint64_t end = petal_queue_end(table), due_ns, hash;
+	struct petal_queue_history history;
+	struct petal_queue_found found;
+
+	for (uint64_t at = end - petal_queue_used(table); at < end; at++) {
+		struct petal_primary_slot *slot = slot_of(p, i, at);
+
+		if (!petal_queue_tries(table, at, &history, &due_ns) ||
+		    petal_queue_look(table, at, &found) == -ENOENT)
+			continue;
+		hash = hash_of(&found.item, &history);
+		if (!is_news(p, slot, &found, hash, history.deliveries))
+			continue;
+		if (!make_room(p, look))
+			return false;
+		if (due_ns != 0 && due_ns <= INT64_MAX)
+			slot->ready_ns = (int64_t)due_ns;
+		look->marks[look->memo.head.tries_count].noted = &slot->noted;
+		look->marks[look->memo.head.tries_count].hash = hash;
+		add_tries(p, &look->memo, i, &found.item, due_ns, &history);
+	}
+	return true;
+}
+
+static bool look_aside(struct petal_primary *p, unsigned i, struct look *look)
+{
+	for (uint32_t place = 0; place < p->aside[i].end; place++) {
+		struct petal_aside_message *message =
+			&p->aside[i].messages[place];
+
+		if (!message->lacks_memo)
+			continue;
+		if (!make_room(p, look))
+			return false;
+		look->marks[look->memo.head.tries_count].noted = NULL;
+		look->marks[look->memo.head.tries_count].lacks_memo =
+			&message->lacks_memo;
+		add_tries(p, &look->memo, i, &message->item,
+			  message->terms.due_ns, &message->history);
+	}
+	return true;
+}
+
+/* Writes the tries that have changed. Without room, a later look goes on. */
+static void look_at_tries(struct petal_primary *p)
+{
+	struct look look;
+	bool fits = true;
+
+	begin_record(p, &look.memo);
+	for (unsigned i = 0; fits && i < p->log->geometry.queue_count; i++)
+		fits = look_at_slots(p, i, &look) &&
+		       ((p->memos.lifted >> i & 1) == 0 ||
+			look_aside(p, i, &look));
+	if (fits && publish_look(p, &look))
+		p->memos.lifted = 0;
+	p->memos.wants_look = false;
+	p->memos.look_ns = p->memos.now_ns + LOOK_NS;
+}
+
+/* When to write. */
+
+static bool any_waits(const struct petal_primary *p)
+{
+	return primary_held_pos(p) != UINT64_MAX || p->late != 0;
+}
+
+static void write_by(struct petal_primary *p, uint64_t due_ns)
+{
+	if (due_ns < p->memos.due_ns)
+		p->memos.due_ns = due_ns;
+}
+
+static uint64_t age_pause_ns(const struct petal_primary *p)
+{
+	const struct petal_record_durable *oldest =
+		(void *)petal_log_at(p->log, p->trim_pos);
+	int64_t pause_ns = ((int64_t)p->memos.now_ns -
+			    primary_accepted_ns(p, oldest->lsn)) /
+			   AGE_PART;
+
+	if (pause_ns < (int64_t)AGE_LEAST_NS)
+		return AGE_LEAST_NS;
+	return pause_ns > (int64_t)AGE_MOST_NS ? AGE_MOST_NS
+					       : (uint64_t)pause_ns;
+}
+
+void primary_memo_puts(struct petal_primary *p)
+{
+	struct petal_primary_memos *memos = &p->memos;
+
+	if (!is_on(p) || memos->work_pos == memos->seen_pos)
+		return;
+	memos->seen_pos = memos->work_pos;
+	memos->accepted_ns = memos->now_ns;
+	if (memos->has_timed)
+		write_by(p, memos->timed_ns);
+	else if (memos->due_ns == PETAL_CLOCK_NEVER)
+		write_by(p, memos->now_ns + age_pause_ns(p));
+	memos->has_timed = false;
+}
+
+/* A member that has caught up learns the ring's clock from a new memo. */
+static void note_members(struct petal_primary *p)
+{
+	unsigned members = 0;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (p->members[i].attached && p->members[i].whole &&
+		    p->members[i].memory_pos >= p->members[i].joined_pos)
+			members |= 1u << i;
+	}
+	if ((members & ~p->memos.members) != 0)
+		write_by(p, 0);
+	p->memos.members = members;
+}
+
+static void note_day(struct petal_primary *p)
+{
+	int64_t day_ns = p->port.day(p->port.self).late_ns;
+
+	if (llabs(day_ns - p->memos.day_ns) < JUMP_NS)
+		return;
+	p->memos.day_ns = day_ns;
+	write_by(p, 0);
+}
+
+/*
+ * Takers count their tries on a cache line that the primary must not read in
+ * each step. So it looks when it has looked at the leases, and while a delay
+ * has begun since then.
+ */
+static void note_leases(struct petal_primary *p)
+{
+	struct petal_primary_memos *memos = &p->memos;
+
+	if (memos->expired_ns != p->expired_ns) {
+		memos->expired_ns = p->expired_ns;
+		memos->wants_look = true;
+		note_day(p);
+	}
+	for (unsigned i = 0;
+	     !memos->wants_look && i < p->log->geometry.queue_count; i++)
+		memos->wants_look = petal_queue_due_ns(&p->log->queues[i]) !=
+				    UINT64_MAX;
+}
+
+static void write_date(struct petal_primary *p)
+{
+	struct petal_memo memo;
+
+	p->memos.due_ns = PETAL_CLOCK_NEVER;
+	if (!any_waits(p) && p->dispatched_pos >= p->memos.work_pos)
+		return;
+	if (p->memos.timed_ns + BURST_NS < p->memos.now_ns)
+		p->memos.timed_ns = p->memos.now_ns - BURST_NS;
+	p->memos.timed_ns += TIMED_NS;
+	begin_record(p, &memo);
+	if (!publish(p, &memo))
+		p->memos.due_ns = p->memos.now_ns + AGE_LEAST_NS;
+}
+
+bool primary_memo(struct petal_primary *p)
+{
+	struct petal_primary_memos *memos = &p->memos;
+	uint64_t count = memos->count;
+
+	if (!is_on(p) || p->is_paused)
+		return false;
+	primary_memo_puts(p);
+	note_members(p);
+	note_leases(p);
+	if (memos->wants_all ||
+	    (memos->wants_look && memos->now_ns >= memos->look_ns))
+		look_at_tries(p);
+	if (memos->now_ns >= memos->due_ns ||
+	    (memos->wants_all && memos->due_ns != PETAL_CLOCK_NEVER))
+		write_date(p);
+	memos->wants_all = false;
+	return memos->count != count;
+}
+
+uint64_t primary_memo_ns(const struct petal_primary *p)
+{
+	const struct petal_primary_memos *memos = &p->memos;
+
+	if (!is_on(p) || p->is_paused)
+		return PETAL_CLOCK_NEVER;
+	if ((memos->wants_look || memos->expired_ns != p->expired_ns) &&
+	    memos->look_ns < memos->due_ns && any_waits(p))
+		return memos->look_ns;
+	return memos->due_ns;
+}
+
+void petal_primary_note_all(struct petal_primary *p)
+{
+	p->memos.wants_all = true;
+}

@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Chooses the tag of new records, and tells takers the stamps: see
+ * fabric/protocol/stamps.h.
+ */
+#include "fabric/protocol/primary_private.h"
+#include "shm/clock.h"
+
+/* So often the primary asks whether an old node has come or gone. */
+#define ASK_NS PETAL_MS(100)
+/* Ranges of older epochs in the shared table. The rest is for this epoch. */
+#define OLDER_MAX 128u
+
+static void show(struct petal_primary *p, uint64_t lsn, uint64_t stamp)
+{
+	struct petal_stamps_range *range =
+		&petal_stamps_table(p->log)[p->stamps.shown++];
+
+	petal_store(&range->stamp, stamp, PETAL_RELAXED);
+	petal_store(&range->lsn, lsn, PETAL_RELAXED);
+}
+
+void primary_open_stamps(struct petal_primary *p)
+{
+	const struct petal_stamps_range *ranges = p->past.stamps.at;
+	uint32_t count = p->past.stamps.count;
+
+	for (uint32_t n = count > OLDER_MAX ? count - OLDER_MAX : 0; n < count;
+	     n++)
+		show(p, petal_load(&ranges[n].lsn, PETAL_RELAXED),
+		     petal_load(&ranges[n].stamp, PETAL_RELAXED));
+	show(p, count == 0 ? 1 : p->first_lsn, 0);
+}
+
+void primary_choose_tag(struct petal_primary *p, uint64_t now_ns)
+{
+	const struct petal_log_geometry *geometry = &p->log->geometry;
+	struct petal_primary_stamps *stamps = &p->stamps;
+	uint32_t tag;
+
+	if (now_ns < stamps->ask_ns || p->port.tag == NULL)
+		return;
+	stamps->ask_ns = now_ns + ASK_NS;
+	tag = p->port.tag(p->port.self) & PETAL_STAMPS_TAG;
+	if ((tag == 0) == (stamps->tag == 0) ||
+	    stamps->shown == PETAL_STAMPS_MAX)
+		return;
+	stamps->tag = tag;
+	show(p, p->accepted.lsn + 1,
+	     petal_stamps_make(geometry->ring, geometry->epoch, tag));
+}
+
+uint64_t petal_primary_stamp(const struct petal_primary *p, uint64_t lsn)
+{
+	uint64_t stamp = 0;
+
+	if (lsn < p->first_lsn)
+		petal_stamps_find(p->past.stamps.at, p->past.stamps.count, lsn,
+				  &stamp);
+	else
+		petal_stamps_find(petal_stamps_table(p->log), p->stamps.shown,
+				  lsn, &stamp);
+	return stamp;
+}
