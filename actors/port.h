@@ -79,8 +79,8 @@ struct petal_end {
 
 /*
  * How often the leases of a message ended without an acknowledgement, and why. No count exceeds
- * 65535. If another node takes over the ring, all these counts begin at 0 again, and so does the
- * message's field "redelivered".
+ * 65535. In a durable ring, these counts and the message's field "redelivered" go on in later
+ * epochs. Only the last moments before a failure of the primary may be missing.
  */
 struct petal_ends {
 	uint16_t returned; /* the taker gave the message back with a delay */

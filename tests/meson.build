@@ -507,6 +507,7 @@ system_tests = {
   'backlog': 300,
   'stuck': 300,
   'late': 120,
+  'timers': 300,
   'doubles': 120,
   'attention': 60,
   'group': 180,

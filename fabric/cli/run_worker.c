@@ -408,8 +408,9 @@ static int handle(struct hand *hand, struct petal_message *message,
 	if (hand->works)
 		return attempt(hand, message, outputs);
 	*message = *hand->taken;
-	snprintf(hand->name, sizeof(hand->name), "%" PRIu64 ".%" PRIu32,
-		 message->lsn, message->index);
+	err = petal_ring_message_name(&hand->ring, message, hand->name);
+	if (err < 0)
+		return err;
 	if (deaths_of(hand, message) >= hand->worker->tries ||
 	    (unsigned)message->ends.died + message->ends.late >=
 		    VAIN_TIMES * hand->worker->tries)

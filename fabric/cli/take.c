@@ -97,15 +97,14 @@ static void print_dead(const struct cli_call *call,
 	fputc('\n', stderr);
 }
 
-static void print_message(const struct cli_call *call,
+static void print_message(const struct cli_call *call, const char *name,
 			  const struct petal_message *message,
 			  const struct petal_output *output)
 {
 	const char *bytes = output->bytes;
 
 	if (call->names)
-		printf("%" PRIu64 ".%" PRIu32 "%s%s%s\t", message->lsn,
-		       message->index, trace_text(message->trace, " "),
+		printf("%s%s%s%s\t", name, trace_text(message->trace, " "),
 		       secrets.origin.name[0] == '\0' ? "" : " by ",
 		       secrets.origin.name);
 	fwrite(bytes, 1, output->length, stdout);
@@ -229,9 +228,13 @@ static int give_up(struct cli_call *call, struct petal_ring *ring,
 	const struct petal_message *message = &refused->message;
 	const char *reason = petal_secret_reason(refused->err);
 	uint32_t bytes = message->length + 2 * PETAL_DEADLETTER_HEAD_BYTES;
-	void *memory = malloc(bytes);
-	int err;
+	char name[PETAL_RING_NAME_BYTES];
+	int err = petal_ring_message_name(ring, message, name);
+	void *memory;
 
+	if (err < 0)
+		return err;
+	memory = malloc(bytes);
 	if (memory == NULL)
 		return -ENOMEM;
 	petal_outputs_init(&outputs, memory, bytes);
@@ -244,9 +247,8 @@ static int give_up(struct cli_call *call, struct petal_ring *ring,
 	if (err < 0)
 		return err;
 	fprintf(stderr,
-		"petal take: message %" PRIu64 ".%" PRIu32
-		" is given up, and in queue 'dead': %s\n",
-		message->lsn, message->index, reason);
+		"petal take: message %s is given up, and in queue 'dead': %s\n",
+		name, reason);
 	call->refused = true;
 	return err;
 }
@@ -289,6 +291,7 @@ static int handle(struct cli_call *call, struct petal_ring *ring,
 	for (unsigned i = 0; i < count; i++) {
 		struct petal_output *output = &outputs[back];
 		struct petal_message message = messages[i];
+		char name[PETAL_RING_NAME_BYTES];
 		bool is_letter;
 
 		err = cli_secrets_unseal(&secrets, &message);
@@ -313,8 +316,12 @@ static int handle(struct cli_call *call, struct petal_ring *ring,
 			unseal_letter(&head, output);
 		output->queue = queue_again(call, output->queue);
 		back += call->back;
-		if (!call->back)
-			print_message(call, &messages[i], output);
+		if (call->back)
+			continue;
+		err = petal_ring_message_name(ring, &messages[i], name);
+		if (err < 0)
+			return err;
+		print_message(call, name, &messages[i], output);
 	}
 	/* An earlier write may have failed, of a message longer than the buffer. */
 	if (fflush(stdout) != 0 || ferror(stdout))

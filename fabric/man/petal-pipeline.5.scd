@@ -294,8 +294,9 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	killed, or the lease ended, the try was only interrupted, and does not count as failed. But
 	after 4 \* _N_ interrupted tries, the worker gives up the message, too. There is one
 	exception: if a worker with the key *object* dies while it has only this message, the try
-	has failed, because the C function has probably crashed. When the ring gets another primary,
-	the numbers of failed and of interrupted tries begin at 0 again.
+	has failed, because the C function has probably crashed. Both numbers go on after planned
+	operations, failovers and restarts. Only the tries of the last moments before a failure of
+	the primary may not be counted.
 
 	The worker puts a message that it gives up into the queue _dead_, with the reason: see *DEAD
 	LETTERS*.
@@ -626,6 +627,12 @@ A worker starts its command with these variables. With *kept* = _named_, the com
 	service, for example for a payment, it should pass this name as an idempotency key. If a
 	queue gets all messages of another queue (*follows*), a message has the same name in both
 	queues. A message that was put back from _dead_ has a new name.
+
+	The name consists of two numbers and a dot, such as _17.4830184730184002_. The first number
+	is the lsn of the message's record. The second number has up to 19 digits and a random part,
+	so messages of other rings and of restored backups have other names. If the message was put
+	while a node of the cluster ran a release before 0.3.0, the second number is only the
+	message's place in its record.
 
 *PETAL_TRY*
 	The number of the try: 1 for the first try.

@@ -905,15 +905,15 @@ primary while the command runs.
 
 *--delay* _MS_
 	Hand out the messages only after _MS_ milliseconds. During this time, workers get other
-	messages, but no later message with the same key. When the ring gets another primary, the
-	delay begins again.
+	messages, but no later message with the same key. The delay goes on through planned
+	operations, failovers and restarts.
 
 *--expire* _MS_
 	Drop each message that no worker has taken within _MS_ milliseconds, for example because no
 	worker was running. *petal rings* shows the number of dropped messages. A worker that has
 	taken a message in time may finish it later. But the results of the message also expire _MS_
-	milliseconds after the message was put. When the ring gets another primary, the time begins
-	again. Default: _expire_ms_ of the queue.
+	milliseconds after the message was put. The time goes on like a delay.
+	Default: _expire_ms_ of the queue.
 
 *--key* _KEY_
 	Give all messages this key, which may be any text. Workers handle messages with the same key
@@ -966,9 +966,10 @@ seconds, the command ends with status 1, and the last printed messages stay in t
 
 *--names*
 	Print the name of each message and a tab before the message. If a message is handed out
-	again, for example after the loss of a *petald*, it has the same name. If the message has a
-	trace, the name is followed by a blank and the _traceparent_ of the message. If the message
-	is signed, the word _by_ and the originator's name come last.
+	again, for example after the loss of a *petald*, it has the same name: see
+	*PETAL_MESSAGE* in *petal-pipeline*(5). If the message has a trace, the name is followed by
+	a blank and the _traceparent_ of the message. If the message is signed, the word _by_ and
+	the originator's name come last.
 
 The queue _dead_ contains the messages that the pipeline has given up. For each message of this
 queue, *petal take* also prints the reason and the results of the last tries on standard error.

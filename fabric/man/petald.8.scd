@@ -955,6 +955,11 @@ Only a backup adds _backup_ to a ring:
 	any message up to _lsn_ waits for a slot. Answer: _waits_. Errors: EINVAL, the queue does
 	not exist; -5009, another node is the primary.
 
+*{"op": "stamp", "name": S, "ring": N, "epoch": N, "lsn": N}*
+	Ask for the random part of the names of a record's messages. The library asks only if
+	messages of more than 128 epochs wait. _ring_ and _epoch_ are the ring's present _id_ and
+	_epoch_. Answer: _stamp_. Error: -5009, another node is the primary, or the epoch has ended.
+
 *{"op": "times", "name": S}*
 	Ask how long messages wait in each queue of a ring, and how long programs work on them.
 	Answer: _queues_, a list of the ring's queues, in the same order as in the answer to the

@@ -1,0 +1,147 @@
+#!/bin/bash
+# A message that always fails keeps its name, its count of tries and its expiry time through a
+# resize, a move, a new queue, a failover and a power cut, on the primary's host and on another one.
+# A waiting message keeps its age. After a backup was restored, a new message gets a new name.
+#
+#   tests/system/timers.sh PETAL
+
+set -euo pipefail
+
+petal=$(realpath "${1:?the petal program}")
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+NODES_COUNT=4
+NODES_CLIENTS=yes
+NODES_BEATS=20
+# shellcheck source=tests/system/nodes.sh
+source "$here/nodes.sh"
+
+LIMIT_S=120 # ends a hang only
+ring=shop
+cd "$sandbox"
+
+called() {
+	(inside timeout "$LIMIT_S" "$petal" "$@") 2>>errors >answer
+}
+
+# must ARGUMENT...: petal, until the ring is ready for it.
+must() {
+	until_true "$READY_S" called "$@" || complain "petal $*"
+}
+
+# write NODE QUEUES
+write() {
+	cat >plan <<-END
+		[pipeline]
+		queues = $2
+		ring = $ring
+		level = disk2
+		nodes = $sandbox/$1
+
+		[worker fails]
+		take = bad
+		tries = 1000
+		retry_ms = 200
+		command = echo "\$PETAL_MESSAGE \$PETAL_TRY \$PETAL_LEFT_MS" >>$sandbox/tries; false
+	END
+}
+
+has_tries() {
+	(($(wc -l <tries) >= $1))
+}
+
+# try COUNT OPTION...: lets the worker fail so often, in a new file "tries".
+try() {
+	local pid
+	: >tries
+	(inside "$petal" run "${@:2}" plan) >/dev/null 2>>errors &
+	pid=$!
+	until_true "$LIMIT_S" has_tries "$1" || complain 'the message is not tried'
+	kill -INT "$pid"
+	wait "$pid" || complain "petal run ends with $?"
+}
+
+# Sets $primary, $members and $oldest_ns.
+look() {
+	for primary in 1 2 3 4; do
+		ring_is "$primary" 'r.get("role") == "primary" and r["state"] == "open"' 2>/dev/null ||
+			continue
+		called rings --json --dir "$sandbox/$primary" || :
+		read -r oldest_ns members < <(python3 -c '
+import json
+r = json.load(open("answer"))["rings"][0]
+print(*(q["oldest_ns"] for q in r["queues"] if q["name"] == "idle"),
+      *(m["node"] for m in r["members"] if m["node"] != r["primary"]))')
+		return 0
+	done
+	return 1
+}
+
+# goes_on WHAT OPTION...: what began again would be behind the fourth try.
+goes_on() {
+	local name_now try_now left_now
+	try 1 "${@:2}"
+	read -r name_now try_now left_now <tries
+	[[ $name_now == "$name" ]] || complain "after $1, $name has the name $name_now"
+	((try_now >= fourth)) || complain "after $1, the try has the number $try_now"
+	((left_now < left_ms)) || complain "after $1, $left_now ms are left, and $left_ms before"
+	until_true "$READY_S" look || complain "no primary after $1"
+	((oldest_ns > aged_ns)) || complain "after $1, the age is $oldest_ns ns, and $aged_ns before"
+}
+
+# Puts a message behind the one that waits, and prints its name.
+put_and_name() {
+	called put plan idle <<<new || complain 'cannot put'
+	called take --names --follow --count 2 plan idle || complain 'cannot take'
+	cut -f1 answer | xargs
+}
+
+start_all
+must ring create "$ring" --size 1M --queue bad --queue idle --dir "$sandbox/1"
+await 1 'r["role"] == "primary" and whole'
+write 1 'bad, idle'
+called put plan idle <<<waits || complain 'cannot put'
+called put --expire 3600000 plan bad <<<fails || complain 'cannot put'
+try 4
+read -r name fourth left_ms < <(sed -n 4p tries)
+[[ $name =~ ^[0-9]+\.[0-9]{4,}$ ]] || complain "the name $name has no random part"
+look
+aged_ns=$oldest_ns
+
+must ring resize "$ring" --size 2M --dir "$sandbox/1"
+goes_on 'a resize'
+
+read -r second third <<<"$members"
+spare=$((2 + 3 + 4 - second - third))
+must ring move "$ring" --from "$third" --to "$spare" --dir "$sandbox/1"
+write 1 'bad, idle, more'
+goes_on 'a move and a new queue' --add-queues
+
+# From here on, the worker's node is no member.
+await 1 whole
+write "$third" 'bad, idle, more'
+killed 1
+goes_on 'a failover'
+
+start 1
+await "$primary" whole
+called put plan more <<<'on the disks' || complain 'cannot put'
+killed 1 2 3 4
+mkdir backup
+for node in 1 2 3 4; do
+	tar -cSf "backup/$node" --exclude='*.sock' "$node"
+	start "$node"
+done
+goes_on 'a power cut'
+read -r waits new <<<"$(put_and_name)"
+
+killed 1 2 3 4
+for node in 1 2 3 4; do
+	rm -r "$node"
+	tar -xf "backup/$node"
+	start "$node"
+done
+goes_on 'a restored backup'
+read -r waits_again new_again <<<"$(put_and_name)"
+[[ $waits_again == "$waits" ]] || complain "the backup has $waits as $waits_again"
+[[ ${new_again#*.} != "${new#*.}" ]] || complain "$new and $new_again have one random part"
+end 1 2 3 4
