@@ -100,7 +100,7 @@ struct petal_memo {
 	struct petal_memo_tries tries[PETAL_MEMO_ENTRIES_MAX];
 };
 
-/* What a member knows of the ring's clock. */
+/* The ring's clock, as a member knows it. */
 struct petal_memo_clock {
 	int64_t offset_ns; /* the ring's clock minus the monotonic clock */
 	uint32_t epoch;    /* in which it has learned that; 0: never */

@@ -211,7 +211,7 @@ struct petal_primary_turn {
 	uint64_t end_ns;
 };
 
-/* What the primary knows of a slot, besides the lease table. */
+/* The primary's private data for a slot of a lease table. */
 struct petal_primary_slot {
 	uint64_t noted; /* a hash of the tries that a memo has */
 	/* When a message of an older epoch became ready; may be before 0. */

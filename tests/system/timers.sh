@@ -63,8 +63,8 @@ try() {
 # Sets $primary, $members and $oldest_ns.
 look() {
 	for primary in 1 2 3 4; do
-		ring_is "$primary" 'r.get("role") == "primary" and r["state"] == "open"' 2>/dev/null ||
-			continue
+		ring_is "$primary" 'r.get("role") == "primary" and r["state"] == "open"' \
+			2>/dev/null || continue
 		called rings --json --dir "$sandbox/$primary" || :
 		read -r oldest_ns members < <(python3 -c '
 import json
@@ -85,7 +85,7 @@ goes_on() {
 	((try_now >= fourth)) || complain "after $1, the try has the number $try_now"
 	((left_now < left_ms)) || complain "after $1, $left_now ms are left, and $left_ms before"
 	until_true "$READY_S" look || complain "no primary after $1"
-	((oldest_ns > aged_ns)) || complain "after $1, the age is $oldest_ns ns, and $aged_ns before"
+	((oldest_ns > aged_ns)) || complain "after $1, the age fell from $aged_ns to $oldest_ns"
 }
 
 # Puts a message behind the one that waits, and prints its name.
