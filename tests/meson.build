@@ -479,6 +479,7 @@ system_tests = {
   'engine': 300,
   'errands': 300,
   'far': 300,
+  'former': 300,
   'flushed': 240,
   'held': 120,
   'hosts': 240,
@@ -1019,7 +1020,7 @@ if with_tests and with_fabric
     if name in ['misfits', 'waits']
       example += jump
     endif
-    if name in ['flushed', 'hung']
+    if name in ['flushed', 'former', 'hung']
       example += slow_disk
     endif
     if name == 'sealed'

@@ -115,6 +115,7 @@ static int request(const struct recover *call, struct petal_node *node,
 	json_t *object = json_pack("{s:s, s:s, s:b}", "op", "ring-recover",
 				   "name", call->ring, "accept_loss",
 				   call->accept_loss);
+	struct cli_patience patience;
 	int err = object == NULL ? -EINVAL : -EINPROGRESS;
 
 	for (unsigned n = 0;
@@ -124,8 +125,10 @@ static int request(const struct recover *call, struct petal_node *node,
 				call->ring, node->error);
 		if (n > 0)
 			nanosleep(&pause, NULL);
+		cli_patience_begin(&patience, call->dir);
 		*ret_epoch = next_epoch(node, call->ring);
 		err = petal_node_request(node, object, NULL, 0, ret_answer);
+		cli_patience_end(&patience);
 	}
 	json_decref(object);
 	return err;
@@ -194,9 +197,11 @@ int cli_recover(int argc, char **argv)
 		cli_patience_end(&patience);
 		return 1;
 	}
-	code = call.registry ? ask_of_registry(&call, &node)
-			     : ask(&call, &node);
-	petal_node_detach(&node);
+	if (call.registry)
+		code = ask_of_registry(&call, &node);
 	cli_patience_end(&patience);
+	if (!call.registry)
+		code = ask(&call, &node);
+	petal_node_detach(&node);
 	return code;
 }
