@@ -146,9 +146,7 @@ static void judge_copies(struct verdict *v, const json_t *ring)
 	/* Without a primary, the registry says whose memory has all records. */
 	if (is_closed(ring) && is_false(ring, "memory_counts"))
 		say(v, OWN,
-		    "ring %s has no primary, which could send this node its "
-		    "records",
-		    name);
+		    "ring %s is closed, and this node lacks its records", name);
 }
 
 static void judge_ring(struct verdict *v, const json_t *ring)
@@ -159,7 +157,12 @@ static void judge_ring(struct verdict *v, const json_t *ring)
 	const json_t *primary = find_node(json_object_get(v->answer, "others"),
 					  number(ring, "primary"));
 
-	if (is_closed(ring))
+	if (is_closed(ring) && led != NULL)
+		say(v, CLI_FAULTS_STOP | CLI_FAULTS_COPIES,
+		    "ring %s is closed until enough members have the records of its "
+		    "primary %s",
+		    name, name_of(v, number(ring, "primary")));
+	else if (is_closed(ring))
 		say(v, CLI_FAULTS_STOP | CLI_FAULTS_COPIES,
 		    "ring %s is closed, because it has no primary: "
 		    "'petal recover%s %s' says why",

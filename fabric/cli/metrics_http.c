@@ -338,15 +338,23 @@ static bool has_ipv6(void)
 }
 
 /* ":7501" means all addresses, as for other exporters. */
-static int read_address(const char *text, struct sockaddr_storage *ret_address)
+static bool read_address(const char *text, struct sockaddr_storage *ret_address)
 {
-	char all[32];
+	char numeric[PETAL_HOST_ADDRESS_BYTES];
+	int err = 0;
 
-	if (text[0] != ':' || strlen(text) > strlen(":65535"))
-		return petal_host_address(text, ret_address);
-	snprintf(all, sizeof(all), "%s%s", has_ipv6() ? "[::]" : "0.0.0.0",
-		 text);
-	return petal_host_address(all, ret_address);
+	if (text[0] == ':' && strlen(text) <= strlen(":65535"))
+		snprintf(numeric, sizeof(numeric), "%s%s",
+			 has_ipv6() ? "[::]" : "0.0.0.0", text);
+	else
+		err = petal_host_resolve(text, true, numeric);
+	if (err == 0 && petal_host_address(numeric, ret_address) == 0)
+		return true;
+	fprintf(stderr, "petal metrics: --listen is '%s', expected %s\n", text,
+		err == -ENXIO || err == -EADDRNOTAVAIL
+			? "a name that stands for an address of this host"
+			: "an address or a name, and a port, such as " LISTEN_DEFAULT);
+	return false;
 }
 
 static struct MHD_Daemon *listen_at(struct server *server)
@@ -355,14 +363,8 @@ static struct MHD_Daemon *listen_at(struct server *server)
 	unsigned flags = MHD_USE_AUTO_INTERNAL_THREAD;
 	struct MHD_Daemon *daemon;
 
-	if (read_address(server->listen, &address) < 0) {
-		fprintf(stderr,
-			"petal metrics: --listen is '%s', expected an address "
-			"or a name of this host, and a port, such as " LISTEN_DEFAULT
-			"\n",
-			server->listen);
+	if (!read_address(server->listen, &address))
 		return NULL;
-	}
 	if (address.ss_family == AF_INET6)
 		flags |= MHD_USE_DUAL_STACK;
 	errno = 0;

@@ -755,7 +755,9 @@ static void print_closed(const json_t *ring, const char *dir_option)
 	bool is_closed = strcmp(text(ring, "state"), "recovering") == 0 ||
 			 json_is_false(json_object_get(ring, "served"));
 
-	if (is_closed && number(ring, "awaits") == 0)
+	if (is_closed && cli_survey_led(ring) != NULL)
+		puts("  CLOSED until enough members have the records of the primary");
+	else if (is_closed && number(ring, "awaits") == 0)
 		printf("  CLOSED until another primary takes over: 'petal "
 		       "recover%s %s' says what it waits for\n",
 		       dir_option, text(ring, "name"));

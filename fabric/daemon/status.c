@@ -568,8 +568,11 @@ static json_t *clients_json(const struct daemon *d)
 {
 	json_t *clients = daemon_gateway_json(d);
 
-	if (json_is_object(clients))
-		json_object_set_new(clients, "relay", daemon_tunnel_json(d));
+	if (!json_is_object(clients))
+		return clients;
+	json_object_set_new(clients, "limit",
+			    json_integer(PETAL_GATEWAY_CLIENTS));
+	json_object_set_new(clients, "relay", daemon_tunnel_json(d));
 	return clients;
 }
 

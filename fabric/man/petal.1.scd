@@ -533,10 +533,10 @@ The full name of each metric has petal_node\_ before it:
 The section *status* in *petald*(8) explains these values in more detail.
 
 *--listen* _ADDRESS_
-	The address and port where to listen. Default: _127.0.0.1:7501_, which only this host can
-	reach. _:7501_ and _[::]:7501_ mean all addresses of this host, of IPv4 and IPv6. The
-	command uses neither a password nor encryption. So if other hosts can reach the address,
-	anybody on these hosts can read the names and the numbers of rings and queues.
+	The address or host name, and the port, where to listen. Default: _127.0.0.1:7501_, which
+	only this host can reach. _:7501_ and _[::]:7501_ mean all addresses of this host, of IPv4
+	and IPv6. The command uses neither a password nor encryption. So if other hosts can reach
+	the address, anybody on these hosts can read the names and the numbers of rings and queues.
 
 This command needs a build with libmicrohttpd.
 

@@ -438,6 +438,8 @@ _clients_ has the counters of programs on other hosts. _clients_ is null if the 
 :  connections that were refused, because the token was wrong, or the program has another version
 |  _silent_
 :  connections that were closed before a token came, after two seconds or to make room for others
+|  _limit_
+:  the most connections that may be open
 |  _full_
 :  connections that were refused, because 96 connections were open
 |  _broken_

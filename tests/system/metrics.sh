@@ -128,7 +128,7 @@ kill -TERM "$metrics"
 wait "$metrics" || fail "petal metrics ended with $?"
 
 # Each of these addresses includes 127.0.0.1.
-for address in :7501 0.0.0.0:7501; do
+for address in :7501 0.0.0.0:7501 localhost:7501; do
 	(inside "$petal" metrics --dir "$sandbox/1" --listen "$address") >/dev/null 2>&1 &
 	metrics=$!
 	soon value "$at" petal_node_running 1

@@ -188,6 +188,10 @@ static void test_sees_other_nodes(void **state)
 	assert_bottleneck(BACKUP("", IN, OF_A("'unknown': 'it hangs'"), ""),
 			  "the state of node a is unknown, because it hangs",
 			  false);
+	assert_bottleneck(
+		BACKUP(WELL "'served': false,", IN, "", ""),
+		"ring r is closed until enough members have the records of its primary a",
+		false);
 	/* A rolling upgrade is no fault. */
 	assert_bottleneck(
 		BACKUP("", IN, OF_A("'unknown': 'it is old', 'is_older': true"),
