@@ -66,6 +66,8 @@ for ((i = 1; i <= RINGS; i++)); do
 done
 until_true "$LIMIT_S" holds "full == [[2, 3]] * $RINGS and not status['journal']['refuses']" ||
 	complain 'the rings do not name the full journals'
+until_true "$LIMIT_S" grep -q 'put: waits: the journal of node [23]' "$sandbox"/r*.said ||
+	complain 'no producer names a journal'
 
 workers=()
 takers=()

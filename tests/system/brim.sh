@@ -6,12 +6,12 @@
 # there. If these are too many for a renewal, petald names their ring, and a restart frees the room.
 # A ring that needs the disks to open does so after a failover, although the journal is full.
 #
-#   tests/system/brim.sh PETAL OVERFILL
+#   tests/system/brim.sh PETAL RUDE
 
 set -euo pipefail
 
 petal=${1:?the petal program}
-overfill=${2:?the program of system/overfill.c}
+rude=${2:?the program of system/rude.c}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 export NODES_JOURNAL=4160K
 # shellcheck source=tests/system/nodes.sh
@@ -80,7 +80,7 @@ put() {
 
 # cram RING: the same, whatever the journals say.
 cram() {
-	(inside "$overfill" "$1" "$LINES_EACH" "$sandbox"/{1,2,3}) 2>"$sandbox/errors" ||
+	(inside "$rude" put "$LINES_EACH" "$1" "$sandbox"/{1,2,3}) 2>"$sandbox/errors" ||
 		complain "cannot put into $1: $(cat "$sandbox/errors")"
 }
 

@@ -4,11 +4,12 @@
 # gets anything done. petal put waits as long for the last messages before an error. petal take
 # --back --follow puts back what comes, too.
 #
-#   tests/system/full.sh PETAL
+#   tests/system/full.sh PETAL RUDE
 
 set -euo pipefail
 
 petal=${1:?the petal program}
+rude=${2:?the program of system/rude.c}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/sandbox.sh
 source "$here/sandbox.sh"
@@ -30,11 +31,6 @@ tries = 1
 
 [queue held]
 lease_ms = 300000
-
-[worker hold]
-take = held
-command = cat >/dev/null; until [ -e $sandbox/free ]; do sleep 0.1; done
-timeout_ms = 200000
 END
 
 # called COMMAND...: petal, with what it says in $sandbox/said.
@@ -118,10 +114,12 @@ said 'petal put: waits: the ring is full'
 called take "$plan" left >"$sandbox/got" || fail "cannot take: $(cat "$sandbox/said")"
 ends 0
 
-# Letters that come again, and again. Somebody has an older message, which is too long to be put
-# again for the sake of its room.
+# Letters that come again, and again. A program reads an older message in place, so the ring cannot
+# move that message for the sake of its room.
 called take "$plan" left >/dev/null || fail "cannot take: $(cat "$sandbox/said")"
 called put "$plan" held < <(printf '%070000d\n' 0) || fail "$(cat "$sandbox/said")"
+(inside "$rude" hold held full "$plan".petals/*/) &
+holder=$!
 until_true "$LIMIT_S" has held 0 1 || fail "it is not held: $(cat "$sandbox/rings")"
 called put "$plan" bad < <(seq -f %01000g "$LETTERS") || fail "$(cat "$sandbox/said")"
 called take --back --follow --count $((LETTERS + MORE)) "$plan" dead ||
@@ -140,7 +138,8 @@ called take --back "$plan" dead || status=$?
 kill -INT "$put_pid"
 ends 130
 said 'petal put: interrupted: the rest, from line '
-touch "$sandbox/free"
+kill "$holder"
+wait "$holder" || :
 
 kill -INT "$run_pid"
 wait "$run_pid" || fail "the run ends with $?: $(cat "$sandbox/run")"
