@@ -126,6 +126,7 @@ unit_fabric = {
     'end': 60,
     'epochs': 60,
     'resized': 60,
+    'retain': 60,
     'shrink': 60,
     'failover': 30,
     'far': 60,
@@ -287,6 +288,7 @@ unit_sources = {
   ),
   'epochs': epochs_sources,
   'resized': epochs_sources,
+  'retain': epochs_sources,
   'filter': files('../fabric/cli/filter.c', '../fabric/cli/remains.c'),
   'follow': files(
     '../fabric/daemon/failover.c',
@@ -377,6 +379,7 @@ unit_link_args = {
   'end': epochs_link_args,
   'epochs': epochs_link_args,
   'resized': epochs_link_args,
+  'retain': epochs_link_args,
   'heirs': disk_link_args,
   'journal_file': '-Wl,--wrap=fsync',
   'say': '-Wl,--wrap=poll',

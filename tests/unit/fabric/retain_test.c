@@ -1,0 +1,172 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Node 4 has replaced this node, which keeps its log until the registry names the disk of node 4.
+ * tests/unit/fabric/epochs.h says what is real here.
+ */
+#include "tests/unit/fabric/epochs.h"
+
+#include "fabric/daemon/former.h"
+#include "fabric/daemon/space.h"
+
+#define NEW 4u
+
+static struct daemon_ring *ring_of(struct fixture *f)
+{
+	struct daemon_ring *ring = daemon_slots_by_id(f->d, RING);
+
+	assert_non_null(ring);
+	return ring;
+}
+
+static void step(struct fixture *f)
+{
+	for (unsigned i = 0; i < 3; i++) {
+		f->d->now_ns += PETAL_MS(2);
+		daemon_rings_step(f->d);
+	}
+}
+
+/* The node hears of the changed value of the ring. */
+static void publish(struct fixture *f)
+{
+	f->rings[0].version = ++f->revision;
+	daemon_epochs_reconcile(f->d);
+	step(f);
+}
+
+static void give_place(struct fixture *f, uint32_t node)
+{
+	f->rings[0].epoch++;
+	f->rings[0].primary = 2;
+	f->rings[0].recovering = true;
+	daemon_former_replace(f->d, &f->rings[0], 0, node);
+	publish(f);
+}
+
+/* The ring has one record on this disk, and then goes on without this node. */
+static void leave(struct fixture *f)
+{
+	answer(f->d, 0);
+	say_ring(f, RING, 1, SELF);
+	publish(f);
+	await_journal(f->d);
+	give_place(f, NEW);
+	assert_int_equal(ring_of(f)->role, DAEMON_NOT_MEMBER);
+}
+
+static void restart(struct fixture *f, bool keeps_memory)
+{
+	if (!keeps_memory)
+		daemon_keep_close(f->d);
+	end_life(f);
+	if (!keeps_memory)
+		petal_keep_end(f->dir);
+	begin_life(f);
+	assert_int_equal(f->d->resumed, keeps_memory);
+	answer(f->d, 0);
+	step(f);
+}
+
+/* The lsn up to which this node has a log, when it has its place back. */
+static uint64_t lsn_after_return(struct fixture *f)
+{
+	const struct daemon_ring *speaker;
+
+	give_place(f, SELF);
+	speaker = daemon_epochs_speaker(ring_of(f));
+	return speaker == NULL ? 0 : daemon_epochs_end(speaker).lsn;
+}
+
+static void log__outlasts_later_epochs(void **state)
+{
+	struct fixture *f = *state;
+
+	leave(f);
+	give_place(f, NEW + 1);
+	assert_int_equal(lsn_after_return(f), 1);
+	assert_string_equal(f->rings[0].incs[0], f->d->inc);
+}
+
+static void log__outlasts_petald_with_its_memory(void **state)
+{
+	struct fixture *f = *state;
+
+	leave(f);
+	restart(f, true);
+	assert_int_equal(lsn_after_return(f), 1);
+	assert_string_equal(f->rings[0].incs[0], f->d->inc);
+}
+
+static void log__outlasts_power_cuts(void **state)
+{
+	struct fixture *f = *state;
+
+	leave(f);
+	restart(f, false);
+	give_place(f, NEW + 1);
+	restart(f, false);
+	assert_int_equal(lsn_after_return(f), 1);
+	assert_string_equal(f->rings[0].disks[0], f->d->disk);
+}
+
+static void assert_dropped(struct fixture *f)
+{
+	assert_null(ring_of(f)->older);
+	assert_null(daemon_space_find(f->d, RING));
+	assert_int_not_equal(petal_promise_silent(&f->d->promise, RING), 0);
+}
+
+static void log__goes_only_when_the_new_disk_is_named(void **state)
+{
+	struct fixture *f = *state;
+
+	leave(f);
+	restart(f, false);
+	strcpy(f->rings[0].incs[0], "memory");
+	publish(f);
+	assert_non_null(ring_of(f)->older);
+	strcpy(f->rings[0].disks[0], "disk");
+	publish(f);
+	assert_dropped(f);
+}
+
+static void log__goes_if_the_copy_has_ended_meanwhile(void **state)
+{
+	struct fixture *f = *state;
+
+	leave(f);
+	strcpy(f->rings[0].disks[0], "disk");
+	f->rings[0].version = ++f->revision;
+	restart(f, false);
+	assert_dropped(f);
+}
+
+static void log__frees_a_full_journal_only_beside_a_primary(void **state)
+{
+	struct fixture *f = *state;
+
+	leave(f);
+	f->d->journal_full = true;
+	step(f);
+	assert_non_null(ring_of(f)->older);
+	f->d->peers[2].up = true;
+	step(f);
+	f->d->peers[2].up = false;
+	step(f);
+	assert_dropped(f);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+		TEST(log__outlasts_later_epochs),
+		TEST(log__outlasts_petald_with_its_memory),
+		TEST(log__outlasts_power_cuts),
+		TEST(log__goes_only_when_the_new_disk_is_named),
+		TEST(log__goes_if_the_copy_has_ended_meanwhile),
+		TEST(log__frees_a_full_journal_only_beside_a_primary),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
