@@ -216,11 +216,15 @@ static void answer_swap(struct daemon *d, const struct daemon_swap *swap,
 	const struct daemon_ring *ring = NULL;
 
 	daemon_send_swapped(d, swap, status, daemon_swaps_revision(d));
-	/* On a hung disk, the other node's registry never gets the newer value. */
-	if (status == -PETAL_ECONFLICT &&
+	/*
+	 * On a hung disk, the other node's registry never gets the newer value.
+	 * A slot with no newer value may be that of a ring that is just deleted.
+	 */
+	if (status == -PETAL_ECONFLICT && swap->expected != 0 &&
+	    swap->length != 0 &&
 	    strncmp(swap->key, PETAL_RING_CONFIG_PREFIX, prefix) == 0)
 		ring = daemon_slots_find(d, swap->key + prefix);
-	if (ring != NULL)
+	if (ring != NULL && ring->config.version > swap->expected)
 		daemon_send_call(d, swap->from_peer, ring);
 }
 
