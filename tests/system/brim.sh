@@ -122,12 +122,24 @@ fill() {
 	done
 }
 
+# stop NODE...: a node ends with 1 if it says that its journal took no more, and otherwise with 0.
+stop() {
+	local node status expected
+	for node in "$@"; do
+		kill -TERM "${pid_of[$node]}"
+		status=0
+		wait "${pid_of[$node]}" || status=$?
+		expected=$(tac "$sandbox/$node.log" | sed -n '1,/stop: asked/p' |
+			grep -c 'stop: cannot write .* the journal takes no more' || :)
+		((status == expected)) || complain "node $node ended with $status"
+	done
+}
+
 # restart NODE...: one after the other.
 restart() {
 	local node
 	for node in "$@"; do
-		kill -TERM "${pid_of[$node]}"
-		wait "${pid_of[$node]}" || complain "node $node ended with $?"
+		stop "$node"
 		start "$node"
 		ring=r1
 		await $((node % 3 + 1)) 'all(s != "away" for s in state.values())'
@@ -199,5 +211,6 @@ fill $((RINGS + 1))
 restart 1
 await 2 'r["epoch"] >= 2 and r["state"] == "open"'
 
-end 1 2 3
+stop 1 2 3
+nothing_left 'the end'
 echo 'brim: a full journal is told, and has room again when messages are taken or deleted'
