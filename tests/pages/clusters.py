@@ -129,7 +129,7 @@ def change_key(hosts, page):
     settle(hosts)
 
 
-def move_and_remove(hosts, page):
+def move(hosts, page):
     a, b, c, d = hosts
     c.do("systemctl stop petald\nip addr del 10.0.0.3/24 dev eth0\n"
          "ip addr add 10.0.0.9/24 dev eth0")
@@ -137,6 +137,10 @@ def move_and_remove(hosts, page):
     c.do(f"sed -i 's/10.0.0.3:/10.0.0.9:/' {CONF}\nsystemctl start petald")
     settle(hosts)
     carries(c, b, "moved")
+
+
+def remove(hosts, page):
+    a, b, c, d = hosts
     a.do("petal ring move orders --primary a")
     if "node 4 " in a.do("petal rings") and "node 3 " not in a.do("petal rings"):
         a.do("petal ring move orders --from d --to c")
@@ -146,6 +150,17 @@ def move_and_remove(hosts, page):
     c.do("systemctl stop petald")
     a.do(page.block("petal node remove c"))
     settle([a, b, d])
+
+
+def change_network(hosts, page):
+    a, b, c, d = hosts
+    a.do("echo stays | petal put orders.pipeline orders")
+    each(hosts, "systemctl stop petald\nip -4 addr flush dev eth0")
+    for number, host in enumerate(hosts, 1):
+        host.do(f"ip addr add 10.2.0.{number}/24 dev eth0")
+    each(hosts, page.block("--stopped").rstrip() + ",d=10.2.0.4\nsystemctl start petald")
+    settle(hosts)
+    d.do("petal take orders.pipeline orders", "stays\n")
 
 
 def back_up(hosts, page):
@@ -198,7 +213,7 @@ def clusters(shell, clusters, operations, formats):
     shows(a.do(formats.block("od -An")), formats, "")
     lose_files(hosts[:3], operations)
     grow(hosts, clusters)
-    for part in (restart, change_key, move_and_remove):
+    for part in (restart, change_key, move, change_network, remove):
         part(hosts, operations)
     back_up([a, b, d], operations)
     lose_two_hosts([a, b, d], operations)
