@@ -197,7 +197,7 @@ has_dropped() {
 		(inside "$petal" rings --dir "${dir%/}") 2>/dev/null || :
 	done >"$sandbox/rings"
 	dropped=$(sed -n "s/.*in remembers $LINES ids, and has dropped \([0-9]*\) .*/\1/p" \
-		"$sandbox/rings")
+		"$sandbox/rings" | sort -n | tail -n 1)
 	((${dropped:-0} >= $1))
 }
 until_true "$LIMIT_S" has_dropped "$LINES" || fail "it is not counted: $(cat "$sandbox/rings")"
