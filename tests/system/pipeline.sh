@@ -478,8 +478,7 @@ kill -INT "$run_pid"
 wait "$run_pid" || fail "behind a dead letter: exit $?"
 
 # The README's own example.
-sed -n '/count = 1 to 4/q;p' "$here/../../README.md" |
-	sed -n '/# words.pipeline/,$s/^    //p' >"$dir/readme.pipeline"
+python3 -B "$here/../pages/page.py" README.md '# words.pipeline' >"$dir/readme.pipeline"
 (inside "$petal" graph "$dir/readme.pipeline") >"$sandbox/graph"
 grep -q 'worker split' "$sandbox/graph" ||
 	fail 'the example of the README is refused'
