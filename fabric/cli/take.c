@@ -22,8 +22,11 @@
 #define ROOM_NS PETAL_S(2) /* a longer wait is told */
 #define SOON_NS PETAL_S(1)
 #define LOOK_NS PETAL_MS(10)
-#define LETTERS_NS PETAL_MS(100) /* between two looks for dead letters */
-#define KEEP_NS PETAL_S(60)      /* in such a wait */
+#define AGAIN_NS PETAL_MS(100) /* between two looks at the depth of a queue */
+#define KEEP_NS PETAL_S(60)    /* in such a wait */
+
+#define WITHHELD \
+	"messages are ready, but the primary hands out none while it is cut off from the other members"
 
 /* The key of the queue. For the dead, all keys that we may read. */
 static struct cli_secrets secrets;
@@ -360,7 +363,7 @@ static void say_waits(const struct cli_call *call)
  */
 static int await_letters(const struct cli_call *call, struct petal_ring *ring)
 {
-	const struct timespec pause = petal_clock_timespec(LETTERS_NS);
+	const struct timespec pause = petal_clock_timespec(AGAIN_NS);
 	uint64_t wanted = call->count == UINT64_MAX ? 1 : call->count;
 	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX] = { 0 };
 	struct petal_ring_depths depths;
@@ -371,10 +374,45 @@ static int await_letters(const struct cli_call *call, struct petal_ring *ring)
 			return -PETAL_EUNKNOWN;
 		if (counts[call->queue - 1].ready >= wanted)
 			return 0;
-		if (looks == ROOM_NS / LETTERS_NS)
+		if (looks == ROOM_NS / AGAIN_NS)
 			say_waits(call);
 		nanosleep(&pause, NULL);
 	}
+}
+
+static bool has_ready(const struct cli_call *call, struct petal_ring *ring)
+{
+	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX] = { 0 };
+	struct petal_ring_depths depths;
+
+	return petal_ring_depths(ring, &depths, counts) < 0 ||
+	       counts[call->queue - 1].ready > 0;
+}
+
+/*
+ * A primary that is cut off from the other members hands out nothing, but its queue is not empty.
+ * Returns as take_some(), or -ENOLINK.
+ */
+static int take_withheld(struct cli_call *call, struct petal_ring *ring,
+			 struct petal_message *messages, unsigned *ret_count)
+{
+	uint64_t begun_ns = petal_clock_now_ns();
+	bool is_said = false;
+	int err = 1;
+
+	while (err == 1 && has_ready(call, ring)) {
+		uint64_t now_ns = petal_clock_now_ns();
+
+		if (now_ns >= begun_ns + CLI_CALL_PATIENCE_NS)
+			return -ENOLINK;
+		if (!is_said && now_ns >= begun_ns + ROOM_NS) {
+			fputs("petal take: waits: " WITHHELD "\n", stderr);
+			is_said = true;
+		}
+		err = take_some(call, ring, now_ns + AGAIN_NS, messages,
+				ret_count);
+	}
+	return err;
 }
 
 /* What was only looked at goes back when the ring is closed. */
@@ -403,6 +441,8 @@ static int take_all(struct cli_call *call, struct petal_ring *ring)
 			err = take_some(call, ring,
 					petal_clock_now_ns() + LOOK_NS,
 					messages, &count);
+		if (err == 1)
+			err = take_withheld(call, ring, messages, &count);
 		if (err == 0)
 			err = handle(call, ring, messages, count);
 		soon_ns = petal_clock_now_ns() + SOON_NS;
@@ -446,6 +486,10 @@ static int take(struct cli_call *call)
 	/* cli_end() says so. */
 	if (ferror(stdout)) {
 		errno = -err;
+		return 1;
+	}
+	if (err == -ENOLINK) {
+		fputs("petal take: gives up: " WITHHELD "\n", stderr);
 		return 1;
 	}
 	if (err == -EAGAIN) {

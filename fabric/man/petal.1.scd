@@ -953,6 +953,9 @@ command waits until workers have finished older messages. If workers finish no o
 seconds, the command ends with status 1, and the last printed messages stay in the queue. With
 *--follow*, the command continues to wait.
 
+A primary that is cut off from the other members hands out no messages. If messages are ready, the
+command then waits for 20 seconds, and ends with status 1.
+
 *--count* _N_
 	Take at most _N_ messages. Do not use a pipe to *head*(1) for this purpose. The command
 	removes all messages that it has written into the pipe, even if *head* does not read them.

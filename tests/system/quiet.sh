@@ -1,7 +1,7 @@
 #!/bin/bash
 # Producers with few messages outlive an end and a crash of all nodes, on the primary's host and on
 # another one. They send no finished message again, and put nothing into the wrong queue of a ring
-# that was created again. petal put names the node for which it waits.
+# that was created again. petal put and petal take say why they wait.
 #
 #   tests/system/quiet.sh PETAL SENDER
 
@@ -139,6 +139,17 @@ produce late "$petal" put 1.pipeline orders
 echo r >>late
 until_true "$LIMIT_S" grep -q "waits: the messages do not reach mem3: node 3 'n3' does not answer" \
 	errors.late || complain 'the wait has no cause'
+
+# A primary without its backups hands out nothing, although the queue is not empty.
+plan 1 mem2 >1.pipeline
+kill -STOP "${pid_of[2]}"
+await 1 'r.get("hands_out") is False'
+(inside timeout "$LIMIT_S" "$petal" take 1.pipeline orders) >got 2>errors.take &
+taker=$!
+until_true "$LIMIT_S" grep -q 'waits: messages are ready' errors.take ||
+	complain 'petal take does not wait'
+kill -CONT "${pid_of[2]}"
 start 3
+wait "$taker" && [[ $(<got) == r ]] || complain "petal take prints '$(<got)'"
 finish late
 end 1 2 3
