@@ -5,6 +5,7 @@
  *    put N      puts the message N, in the format of system/outage.c
  *    long N     the same, but too long for a ring of 64 KiB
  *    flush      waits until all messages are acknowledged
+ *    poll       counts the messages in flight
  *    crowd N    lets N other senders put a message each, from 1000 on
  *    give-up    leaves the message alone whose fate nobody knows
  *
@@ -80,6 +81,8 @@ static int obey(struct petal_sender *sender, const char *line)
 
 	if (strcmp(line, "flush\n") == 0)
 		return petal_sender_flush(sender);
+	if (strcmp(line, "poll\n") == 0)
+		return petal_sender_poll(sender);
 	if (sscanf(line, "put %" SCNu64, &number) == 1)
 		return put(sender, number, RECORD_BYTES);
 	if (sscanf(line, "long %" SCNu64, &number) == 1)

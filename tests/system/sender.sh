@@ -70,6 +70,7 @@ lose_a_backup() {
 	kill -STOP "${pid_of[3]}"
 	expect 0 put 1
 	expect 'Time limit was reached' flush
+	expect 1 poll
 	await 1 'r["levels"]["mem2"] == r["levels"]["local"]'
 }
 
@@ -126,6 +127,7 @@ be_too_long() {
 	until_true "$READY_S" is_followed || complain 'nobody follows node 1'
 	start 1
 	until_true "$READY_S" shrinks || complain 'the ring does not shrink'
+	expect 'Message too long' poll
 	expect 'Message too long' flush
 	expect 1 give-up
 	expect 0 put 3
