@@ -74,7 +74,8 @@ extern "C" {
  * is lost if the worker dies, if behave() fails, or if the ring has no room for the results. With
  * @once, the worker handles one message at a time, and @level is at least PETAL_LEVEL_MEM2. Also,
  * messages with the same key may then overlap: the queue hands out the next one while a worker is
- * still working on the previous one.
+ * still working on the previous one. Below PETAL_LEVEL_DISK2, a power cut can undo the
+ * acknowledgement, so that the work is done again.
  *
  * Traces: if a message belongs to a trace, its results belong to the same trace, unless behave()
  * gives them another trace. The worker calls say_span() for each try of such a message.
