@@ -25,8 +25,9 @@
 #define AGAIN_NS PETAL_MS(100) /* between two looks at the depth of a queue */
 #define KEEP_NS PETAL_S(60)    /* in such a wait */
 
-#define WITHHELD \
-	"messages are ready, but the primary hands out none while it is cut off from the other members"
+#define WITHHELD                                                              \
+	"messages are ready, but the primary hands out none while it is cut " \
+	"off from the other members"
 
 /* The key of the queue. For the dead, all keys that we may read. */
 static struct cli_secrets secrets;
