@@ -42,6 +42,8 @@
  *    - UP says that the peer is connected, and DOWN says that the connection has ended. Exactly one
  *      DOWN follows each UP, unless the caller closes the wire first.
  *    - MESSAGE, WROTE and LANDED come between an UP and its DOWN.
+ *    - The UP after a DOWN comes in a later call. So an answer to a message never leaves by a newer
+ *      connection, if the caller sends it before the next call.
  *    - Each successful call of petal_wire_write() leads to exactly one WROTE. If the connection
  *      ends before the write is complete, the WROTE has a negative status, and comes before DOWN.
  *      In this case, all of the bytes may have arrived, or a part of them, or none.

@@ -372,7 +372,7 @@ disk_link_args = [
 ]
 epochs_link_args = [
   '-Wl,--wrap=petal_wire_register,--wrap=petal_wire_unregister',
-  '-Wl,--wrap=petal_wire_drop',
+  '-Wl,--wrap=petal_wire_drop,--wrap=petal_wire_put',
 ]
 unit_link_args = {
   'bench_change': '-lm',

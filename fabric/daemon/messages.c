@@ -28,8 +28,10 @@
 #include "fabric/daemon/views.h"
 #include "fabric/daemon/witness.h"
 #include "shm/error.h"
+#include "shm/clock.h"
 
 #define EVENTS_MAX 64
+#define ASK_VIEWS_NS PETAL_S(1)
 
 static bool is_hex(const char id[PETAL_RING_CONFIG_INC_BYTES])
 {
@@ -111,6 +113,11 @@ static bool on_beat(struct daemon *d, uint32_t peer, const void *bytes,
 	 */
 	if (is_first)
 		daemon_send_beat(d, peer);
+	/* A backup offers its memory again if its primary sees it as away. */
+	if (d->now_ns >= d->ask_views_ns) {
+		d->ask_views_ns = d->now_ns + ASK_VIEWS_NS;
+		daemon_views_ask(d);
+	}
 	return true;
 }
 

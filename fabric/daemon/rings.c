@@ -108,6 +108,7 @@ void daemon_rings_started(struct daemon *d, uint32_t peer,
 	i = petal_ring_config_member(&ring->config, peer);
 	ring->members[i].lines = start->lines;
 	ring->members[i].keyed = true;
+	ring->start_ns = d->now_ns;
 	if (petal_backup_start(&ring->backup, &start->start, start->whole_pos,
 			       start->exact ? NULL : &start->sessions) == 1)
 		ring->offer_ns = 0;
@@ -465,11 +466,26 @@ static bool may_offer(const struct daemon *d, const struct daemon_ring *ring)
 		       ring->config.epoch;
 }
 
+/*
+ * Whether the primary has given up this backup after it sent START. Such a
+ * primary writes nothing, and waits for another offer. Only a question that was
+ * asked after START counts (messages.c asks once a second).
+ */
+static bool is_forgotten(const struct daemon_ring *ring)
+{
+	return ring->backup.started && ring->views_ns > ring->start_ns &&
+	       ring->views[ring->self] == DAEMON_VIEW_AWAY;
+}
+
 static int step_backup(struct daemon *d, struct daemon_ring *ring)
 {
 	int more;
 
 	daemon_epochs_attach_journal(ring);
+	if (is_forgotten(ring)) {
+		petal_backup_stop(&ring->backup);
+		ring->offer_ns = 0;
+	}
 	if (may_offer(d, ring) && d->now_ns >= ring->offer_ns) {
 		daemon_send_offer(d, ring);
 		ring->offer_ns = d->now_ns + OFFER_NS;

@@ -310,6 +310,7 @@ struct daemon_ring {
 	uint64_t linger_pos;
 	uint64_t linger_ns; /* it waits until then; 0: no batch waits */
 	uint64_t offer_ns;  /* a backup sends its next OFFER then */
+	uint64_t start_ns;  /* when a backup got its last START */
 	/* The producer that stalls the ring lacks a CPU: it has until then. */
 	uint64_t spared_ns;
 	uint64_t sessions; /* number given out in this epoch */
@@ -711,6 +712,7 @@ struct daemon {
 	uint64_t said_version;
 	/* Time for another try to open rings; 0: all are open. */
 	uint64_t reopen_ns;
+	uint64_t ask_views_ns; /* the next question how primaries see this node */
 	struct daemon_restored restored[DAEMON_RESTORED_MAX];
 	struct petal_keep keep;
 	struct daemon_kept kept[PETAL_KEEP_MAX];

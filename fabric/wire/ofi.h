@@ -260,7 +260,7 @@ int wire_link_refuse(struct wire_link *link, uint64_t *counter);
 /* An operation has ended, so a refused one may succeed. */
 void wire_link_relieve(struct wire_link *link);
 
-/* Reports UP, unless an older link of the peer has yet to end. */
+/* Reports UP, unless an older link of the peer ends in this poll or later. */
 unsigned wire_link_rise(struct wire_link *link, struct petal_wire_event *event);
 
 /* Posts a receive. If that fails, the link ends. */

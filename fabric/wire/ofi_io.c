@@ -510,11 +510,26 @@ static unsigned link_bury(struct wire_link *link,
 	return count;
 }
 
+/*
+ * Whether an older link of the peer is left, or has ended in this poll. The
+ * caller has yet to handle its last events. If the newer link were up, the
+ * answers to these events would leave by it, and the DOWN would undo them at
+ * this node only.
+ */
+static bool has_older(const struct wire_link *link)
+{
+	const struct wire_link *dead = link->wire->dead;
+
+	while (dead != NULL && dead->peer != link->peer)
+		dead = dead->next_dead;
+	return dead != NULL || link->wire->current[link->peer] != NULL;
+}
+
 unsigned wire_link_rise(struct wire_link *link, struct petal_wire_event *event)
 {
 	struct petal_wire *wire = link->wire;
 
-	if (wire->current[link->peer] != NULL)
+	if (has_older(link))
 		return 0;
 	wire->coming[link->peer] = NULL;
 	wire->current[link->peer] = link;

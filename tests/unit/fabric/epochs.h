@@ -55,6 +55,7 @@ struct fixture {
 	bool newer;             /* a later release has written its values */
 	bool is_alone;          /* no keeper has its memory */
 	unsigned calls, starts; /* that were sent: CALL and START */
+	unsigned offers;
 };
 
 static struct fixture *the;
@@ -148,6 +149,23 @@ int __wrap_petal_wire_drop(struct petal_wire *wire, uint32_t peer)
 	return -ENOTCONN;
 }
 
+int __wrap_petal_wire_put(struct petal_wire *wire, uint32_t peer,
+			  const void *bytes, uint32_t length,
+			  const struct petal_wire_key *to, uint64_t offset);
+
+int __wrap_petal_wire_put(struct petal_wire *wire, uint32_t peer,
+			  const void *bytes, uint32_t length,
+			  const struct petal_wire_key *to, uint64_t offset)
+{
+	(void)wire;
+	(void)peer;
+	(void)bytes;
+	(void)length;
+	(void)to;
+	(void)offset;
+	return -ENOTCONN;
+}
+
 /* Nobody is up, and no process has a ring open: what petald does then. */
 
 int daemon_send_closed(struct daemon *d, uint32_t peer, uint64_t ring,
@@ -165,6 +183,7 @@ int daemon_send_offer(struct daemon *d, const struct daemon_ring *ring)
 {
 	(void)d;
 	(void)ring;
+	the->offers++;
 	return -ENOTCONN;
 }
 

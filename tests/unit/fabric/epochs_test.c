@@ -646,6 +646,49 @@ static void start__elsewhere_waits_for_the_journal(void **state)
 	assert_int_equal(ring->backup.cursor.lsn, 3);
 }
 
+/* The primary has said how it sees this member, to a question of that time. */
+static void tell_view(struct daemon_ring *ring, enum daemon_view view,
+		      uint64_t asked_ns)
+{
+	ring->views[ring->self] = (uint8_t)view;
+	ring->views_ns = asked_ns;
+	daemon_rings_step(ring->daemon);
+}
+
+static void start__that_the_primary_has_forgotten_is_asked_again(void **state)
+{
+	struct fixture *f = *state;
+	struct daemon *d = f->d;
+	struct daemon_start start = { .ring = RING,
+				      .epoch = 1,
+				      .lines.bytes = 1 << 20 };
+	struct daemon_ring *ring;
+
+	say_ring(f, RING, 1, 2);
+	daemon_epochs_reconcile(d);
+	ring = daemon_slots_by_id(d, RING);
+	d->peers[2].up = true;
+	strcpy(d->peers[2].inc, "b");
+	daemon_rings_step(d);
+	assert_int_equal(f->offers, 1);
+	daemon_rings_started(d, 2, &start);
+	assert_true(ring->backup.started);
+
+	/* This question may have come to the primary before the offer. */
+	tell_view(ring, DAEMON_VIEW_AWAY, d->now_ns);
+	assert_true(ring->backup.started);
+	d->now_ns++;
+	tell_view(ring, DAEMON_VIEW_CATCHING_UP, d->now_ns);
+	assert_true(ring->backup.started);
+	assert_int_equal(f->offers, 1);
+
+	tell_view(ring, DAEMON_VIEW_AWAY, d->now_ns);
+	assert_int_equal(f->offers, 2);
+	daemon_rings_started(d, 2, &start);
+	daemon_rings_step(d);
+	assert_true(ring->backup.started);
+}
+
 /* What the node says on standard error as it becomes the primary; to be freed. */
 static char *inherit_aloud(struct daemon_ring *ring)
 {
@@ -799,6 +842,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			start__elsewhere_waits_for_the_journal, setup,
 			teardown),
+		cmocka_unit_test_setup_teardown(
+			start__that_the_primary_has_forgotten_is_asked_again,
+			setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			survivor__has_all_unless_there_was_a_loss_before, setup,
 			teardown),

@@ -208,6 +208,40 @@ static void connect__newer_one_of_a_peer_wins(void **state)
 }
 
 /*
+ * The caller answers the events of a poll after that poll. An answer to the
+ * older connection must not leave by the newer one. The links take turns in
+ * being the first of a poll, so the connection is replaced several times.
+ */
+static void connect__newer_one_is_not_up_in_the_poll_of_down(void **state)
+{
+	struct fixture *f = *state;
+	struct party *parties = calloc(2, sizeof(*parties));
+
+	assert_non_null(parties);
+	connect_parties(f);
+	for (unsigned i = 0; i < 8; i++) {
+		struct party *again = &parties[i % 2];
+		unsigned logged = f->a.logged;
+
+		party_close(again);
+		party_open(again, 2);
+		assert_ok(petal_wire_connect(again->wire, 1,
+					     petal_wire_address(f->a.wire)));
+		expect(&f->a, again, PETAL_WIRE_DOWN);
+		assert_int_equal(f->a.logged, logged + 1);
+		assert_outcome(petal_wire_send(f->a.wire, 2, "old", 4),
+			       -ENOTCONN);
+		expect(&f->a, again, PETAL_WIRE_UP);
+		expect(again, &f->a, PETAL_WIRE_UP);
+		if (i % 2 == 1)
+			party_poll(&f->a);
+	}
+	party_close(&parties[0]);
+	party_close(&parties[1]);
+	free(parties);
+}
+
+/*
  * Both call at once, in every order of polling. Each side sees one connection,
  * and the call of the higher id is the one that stands.
  */
@@ -382,6 +416,8 @@ int main(void)
 		wire_unit_test(connect__with_a_wrong_key_is_refused),
 		wire_unit_test(connect__to_another_node_than_meant_is_refused),
 		wire_unit_test(connect__newer_one_of_a_peer_wins),
+		wire_unit_test(
+			connect__newer_one_is_not_up_in_the_poll_of_down),
 		wire_unit_test(connect__crossing_calls_become_one_connection),
 		wire_unit_test(drop__reports_each_write_before_down),
 		wire_unit_test(
