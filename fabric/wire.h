@@ -108,9 +108,12 @@
  *                      tcp;ofi_rxm and opx have random keys. verbs;ofi_rxm and efa choose their
  *                      keys themselves, so an attacker may guess them. docs/rdma.md lists other
  *                      protections.
- *    Sleeping          efa and opx have no descriptor that shows completions. With such a provider,
+ *    Sleeping          With an adapter, no descriptor shows the writes of a peer. So
  *                      petal_wire_fd() becomes readable every 0.2 ms while the wire has a
- *                      connection. The same holds for verbs;ofi_rxm.
+ *                      connection.
+ *    Waiting           The end of a connection closes an endpoint. opx may need a second for
+ *                      that, and efa waits for its writes to a dead host. The call that ends the
+ *                      connection waits, too, except after petal_wire_end_aside().
  *
  * The wire does not support the provider cxi, because cxi registers memory for a single endpoint
  * (FI_MR_ENDPOINT), and the wire has an endpoint for each connection.
@@ -134,8 +137,9 @@
  * FI_OFI_RXM_BUFFER_SIZE must be the same at all nodes.
  *
  * Threads: the caller must use a wire, with its regions and peers, from one thread only. Different
- * wires are independent. With verbs and net, petal_wire_connect() starts a thread, and
- * petal_wire_close() waits for that thread.
+ * wires are independent. petal_wire_shares_regions() names an exception.
+ * With verbs and net, petal_wire_connect() starts a thread, and petal_wire_close() waits for that
+ * thread.
  *
  * Crash: if this process dies, its peers get DOWN as soon as the kernel has closed the sockets. If
  * the whole machine dies, its peers get no event. So the caller must send heartbeats, and must call
@@ -261,6 +265,35 @@ const char *petal_wire_provider(const struct petal_wire *wire);
  * Return: true for RDMA adapters; false for tcp.
  */
 bool petal_wire_locks(const struct petal_wire *wire);
+
+/**
+ * petal_wire_shares_regions() - whether other threads may register memory
+ *
+ * An adapter needs time for each page of a region. So with such a provider, any thread may call
+ * petal_wire_register(), and petal_wire_region_key() and petal_wire_unregister() for a region that
+ * no other thread uses. Since 0.3.0.
+ *
+ * Return: false for tcp, where these calls take no time; true for all other providers.
+ */
+bool petal_wire_shares_regions(const struct petal_wire *wire);
+
+/**
+ * petal_wire_end_aside() - let threads close the endpoints of ended connections
+ *
+ * The call has an effect only with reliable datagrams. From now on, the end of a connection starts
+ * a thread, and DOWN does not wait for it. Until the thread ends, the provider may still read the
+ * sources of the connection's writes, and write into regions. So the caller must call
+ * petal_wire_await_ends() before it unregisters a source, or unmaps any region's memory.
+ * petal_wire_close() waits for all these threads. Since 0.3.0.
+ */
+void petal_wire_end_aside(struct petal_wire *wire);
+
+/**
+ * petal_wire_await_ends() - wait until no ended connection uses registered memory
+ *
+ * Any thread may make this call. Since 0.3.0.
+ */
+void petal_wire_await_ends(struct petal_wire *wire);
 
 /**
  * petal_wire_fd() - the descriptor for waiting by poll, select or epoll

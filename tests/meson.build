@@ -196,6 +196,7 @@ unit_fabric = {
     'window': 30,
     'wire': 120,
     'wire_adapter': 120,
+    'wire_close': 120,
     'wire_process': 300,
     'wire_stranger': 180,
     'wire_write': 120,
@@ -756,7 +757,7 @@ if with_tests and with_fabric
 
   # A provider that lies, as libfabric looks for one, and who asks for it.
   liar = shared_module('liar-fi', 'doubles/liar.c', dependencies: libfabric_dep)
-  unit_liar = ['probe', 'wire_adapter']
+  unit_liar = ['probe', 'wire_adapter', 'wire_close']
 
   # Some providers have no connections, and some of these have no descriptors,
   # so that nobody can sleep.

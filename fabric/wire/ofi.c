@@ -9,6 +9,7 @@
 #include "fabric/wire/ofi_rdm.h"
 
 #include <errno.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -78,7 +79,10 @@ static struct fi_info *ofi_hints(const char *provider,
 	hints->mode = FI_CONTEXT | FI_CONTEXT2 | FI_RX_CQ_DATA;
 	hints->ep_attr->type = FI_EP_MSG;
 	hints->domain_attr->mr_mode = OFI_MR_MODES;
-	hints->domain_attr->threading = FI_THREAD_DOMAIN;
+	/* Other threads register memory: petal_wire_shares_regions(). */
+	hints->domain_attr->threading = strcmp(provider, "tcp") == 0
+						? FI_THREAD_DOMAIN
+						: FI_THREAD_SAFE;
 	hints->domain_attr->cq_data_size = needs->notify_bytes;
 	hints->tx_attr->size = PETAL_WIRE_WRITES_MAX + PETAL_WIRE_SENDS_MAX;
 	/*
@@ -191,6 +195,18 @@ int wire_watch(struct petal_wire *wire, int fd, struct wire_link *link)
 	return 0;
 }
 
+int wire_thread_start(pthread_t *thread, void *(*run)(void *), void *arg)
+{
+	sigset_t all, before;
+	int err;
+
+	sigfillset(&all);
+	pthread_sigmask(SIG_SETMASK, &all, &before);
+	err = pthread_create(thread, NULL, run, arg);
+	pthread_sigmask(SIG_SETMASK, &before, NULL);
+	return -err;
+}
+
 static int wire_open_fds(struct petal_wire *wire)
 {
 	int err;
@@ -283,7 +299,6 @@ static int wire_start_rdm(struct petal_wire *wire, const char *provider,
 			  const struct sockaddr *address)
 {
 	const char *name;
-	bool is_rxm;
 	int err = wire_rdm_find(provider, address, &wire->info);
 
 	if (err != 0)
@@ -291,21 +306,18 @@ static int wire_start_rdm(struct petal_wire *wire, const char *provider,
 	/* Notifications come by the control socket. */
 	wire->data_max = UINT64_MAX;
 	/*
-	 * A write over ofi_rxm must not wake its target by a number. If the
-	 * connection ends while a number is unread, ofi_rxm uses freed memory,
-	 * and crashes. Over sockets, the bytes wake the target. Over verbs
-	 * nothing does, so the wire polls.
+	 * No write wakes its target by a number. If the connection ends while a
+	 * number is unread, ofi_rxm uses freed memory, and crashes. Over
+	 * sockets, the bytes wake the target. Over an adapter nothing does, so
+	 * the wire polls.
 	 */
 	name = petal_wire_provider(wire);
-	is_rxm = strstr(name, ";ofi_rxm") != NULL;
-	wire->wakes = is_rxm && strncmp(name, "verbs", 5) != 0;
+	wire->wakes = strstr(name, ";ofi_rxm") != NULL &&
+		      strncmp(name, "verbs", 5) != 0;
 	err = wire_open_fds(wire);
 	if (err == 0)
 		err = wire_door_open(wire, address);
-	if (err != 0)
-		return err;
-	wire->door->must_poll = is_rxm && !wire->wakes;
-	return wire_open_fabric(wire);
+	return err == 0 ? wire_open_fabric(wire) : err;
 }
 
 static int wire_start(struct petal_wire *wire, const char *provider,
@@ -364,6 +376,8 @@ int petal_wire_open(const struct petal_wire_options *options,
 	wire = calloc(1, sizeof(*wire));
 	if (wire == NULL)
 		return -ENOMEM;
+	pthread_mutex_init(&wire->lock, NULL);
+	pthread_cond_init(&wire->ended, NULL);
 	wire->epoll_fd = -1;
 	wire->timer_fd = -1;
 	wire->knock_fd = -1;
@@ -418,7 +432,7 @@ void petal_wire_close(struct petal_wire *wire)
 		if (wire->links[i] != NULL)
 			wire_link_retire(wire->links[i]);
 	}
-	wire_links_reap(wire);
+	wire_links_reap(wire, true);
 	while (wire->regions != NULL)
 		petal_wire_unregister(wire->regions);
 	if (wire->gate.list_fd >= 0)
@@ -441,6 +455,8 @@ void petal_wire_close(struct petal_wire *wire)
 	close_fd(wire->timer_fd);
 	close_fd(wire->epoll_fd);
 	petal_keyring_fini(&wire->keyring);
+	pthread_cond_destroy(&wire->ended);
+	pthread_mutex_destroy(&wire->lock);
 	free(wire);
 }
 
@@ -457,6 +473,11 @@ const char *petal_wire_provider(const struct petal_wire *wire)
 bool petal_wire_locks(const struct petal_wire *wire)
 {
 	return (wire->info->domain_attr->mr_mode & FI_MR_ALLOCATED) != 0;
+}
+
+bool petal_wire_shares_regions(const struct petal_wire *wire)
+{
+	return wire->door != NULL || !wire->wakes;
 }
 
 int petal_wire_fd(struct petal_wire *wire)
@@ -523,8 +544,10 @@ int petal_wire_register(struct petal_wire *wire, void *base, uint64_t bytes,
 		free(region);
 		return err;
 	}
+	pthread_mutex_lock(&wire->lock);
 	region->next = wire->regions;
 	wire->regions = region;
+	pthread_mutex_unlock(&wire->lock);
 	*ret_region = region;
 	return 0;
 }
@@ -535,9 +558,11 @@ void petal_wire_unregister(struct petal_wire_region *region)
 
 	if (region == NULL)
 		return;
+	pthread_mutex_lock(&region->wire->lock);
 	for (at = &region->wire->regions; *at != region; at = &(*at)->next)
 		;
 	*at = region->next;
+	pthread_mutex_unlock(&region->wire->lock);
 	if (region->local != region->remote)
 		close_mr(&region->local);
 	close_mr(&region->remote);
@@ -627,7 +652,7 @@ int petal_wire_poll(struct petal_wire *wire, struct petal_wire_event *events,
 	unsigned count = 0;
 	uint64_t now_ns;
 
-	wire_links_reap(wire);
+	wire_links_reap(wire, false);
 	for (unsigned i = 0; i < wire->link_count; i++)
 		wire_link_take_back(wire->links[i]);
 	wire_look(wire);

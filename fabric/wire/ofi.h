@@ -2,6 +2,7 @@
 #ifndef PETAL_FABRIC_WIRE_OFI_H
 #define PETAL_FABRIC_WIRE_OFI_H
 
+#include <pthread.h>
 #include <rdma/fabric.h>
 #include <rdma/fi_cm.h>
 #include <rdma/fi_domain.h>
@@ -177,6 +178,11 @@ struct petal_wire_region {
  * @closing: no caller is accepted any more
  * @door: where peers call if the provider has no connections; else NULL
  * @timer_ns: the time for which the timer is set; UINT64_MAX: none
+ * @ends_aside: threads close the endpoints: see petal_wire_end_aside()
+ * @lingering: retired links whose endpoints these threads still close
+ * @lock: protects @regions and @ends
+ * @ends: how many of these threads close an endpoint of a link that was up
+ * @ended: signalled when @ends becomes lower
  */
 struct petal_wire {
 	uint32_t node;
@@ -207,6 +213,11 @@ struct petal_wire {
 	unsigned turn;
 	struct wire_link *dead;
 	struct wire_knock *knocks;
+	bool ends_aside;
+	struct wire_link *lingering;
+	pthread_mutex_t lock;
+	unsigned ends;
+	pthread_cond_t ended;
 	struct petal_wire_region *regions;
 	struct petal_wire_counters counters;
 	/* The address of the last caller without a valid token. */
@@ -243,6 +254,9 @@ int wire_getinfo(struct fi_info *hints, const struct sockaddr *address,
  * wire itself.
  */
 int wire_watch(struct petal_wire *wire, int fd, struct wire_link *link);
+
+/* Starts a thread that leaves all signals to the program's own threads. */
+int wire_thread_start(pthread_t *thread, void *(*run)(void *), void *arg);
 
 /* ofi_io.c */
 
@@ -309,6 +323,9 @@ int wire_link_open(struct petal_wire *wire, uint32_t peer,
 		   enum wire_state state, struct fi_info *info,
 		   struct wire_link **ret_link);
 
+/* Sets the deadline of a call. Call it again when its endpoint exists. */
+void wire_link_give_time(struct wire_link *link);
+
 /*
  * Both sides have proved that they know the key. An older link of the same peer
  * has to end first.
@@ -345,12 +362,15 @@ void wire_link_end(struct wire_link *link, int status);
 
 /*
  * Closes everything that libfabric has for a link. The link's memory is freed
- * by the next poll.
+ * by the next poll. If a thread closes the endpoint, the rest waits for it.
  */
 void wire_link_retire(struct wire_link *link);
 
-/* Frees retired links, and closes the gaps in the list. */
-void wire_links_reap(struct petal_wire *wire);
+/*
+ * Frees retired links, and closes the gaps in the list. @waits: also those whose
+ * endpoints are still being closed.
+ */
+void wire_links_reap(struct petal_wire *wire, bool waits);
 
 /* Continues a call whose host was found, or ends it because of @err. */
 void wire_call_go(struct wire_link *link, struct fi_info *info, int err);

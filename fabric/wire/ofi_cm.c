@@ -118,14 +118,15 @@ static void link_free(struct wire_link *link)
 
 /*
  * Closes the endpoint first, because it uses the queue, and its end adds
- * completions there.
+ * completions there. If a thread closes the endpoint, links_linger() calls this
+ * again.
  */
 static void link_close(struct wire_link *link)
 {
 	struct petal_wire *wire = link->wire;
 
-	if (link->rdm != NULL)
-		wire_rdm_close(link);
+	if (link->rdm != NULL && !wire_rdm_close(link))
+		return;
 	if (link->ep != NULL)
 		fi_close(&link->ep->fid);
 	link->ep = NULL;
@@ -212,11 +213,10 @@ static void link_name_ops(struct wire_op *ops, unsigned count,
 }
 
 /*
- * Sets the deadline of a call when its endpoint exists. The first endpoint of a
- * wire may take seconds on a busy machine, because libfabric 2.1 clears 17 MB
- * for it.
+ * The first endpoint of a wire may take seconds on a busy machine, because
+ * libfabric 2.1 clears 17 MB for it.
  */
-static void link_give_time(struct wire_link *link)
+void wire_link_give_time(struct wire_link *link)
 {
 	link->deadline_ns = petal_clock_after_ns(petal_clock_now_ns(),
 						 PETAL_WIRE_CONNECT_NS);
@@ -257,11 +257,10 @@ int wire_link_open(struct petal_wire *wire, uint32_t peer,
 	link->ours = state == WIRE_CALLING;
 	err = link_open_parts(link, info);
 	if (err != 0) {
-		link_close(link);
-		link_free(link);
+		wire_link_retire(link);
 		return err;
 	}
-	link_give_time(link);
+	wire_link_give_time(link);
 	wire->links[wire->link_count++] = link;
 	*ret_link = link;
 	return 0;
@@ -303,11 +302,33 @@ void wire_link_retire(struct wire_link *link)
 	wire->dead = link;
 }
 
-void wire_links_reap(struct petal_wire *wire)
+static bool link_lingers(const struct wire_link *link)
+{
+	return link->rdm != NULL && link->rdm->ended_ep != NULL;
+}
+
+/* Frees the links whose endpoints a thread has closed. */
+static void links_linger(struct petal_wire *wire, bool waits)
+{
+	struct wire_link **at = &wire->lingering;
+	struct wire_link *link;
+
+	while ((link = *at) != NULL) {
+		if (!wire_rdm_join(link, waits)) {
+			at = &link->next_dead;
+			continue;
+		}
+		*at = link->next_dead;
+		link_close(link);
+		link_free(link);
+	}
+}
+
+void wire_links_reap(struct petal_wire *wire, bool waits)
 {
 	unsigned kept = 0;
 
-	if (wire->dead == NULL)
+	if (wire->dead == NULL && wire->lingering == NULL)
 		return;
 	for (unsigned i = 0; i < wire->link_count; i++) {
 		if (wire->links[i] != NULL)
@@ -318,8 +339,14 @@ void wire_links_reap(struct petal_wire *wire)
 		struct wire_link *link = wire->dead;
 
 		wire->dead = link->next_dead;
-		link_free(link);
+		if (link_lingers(link)) {
+			link->next_dead = wire->lingering;
+			wire->lingering = link;
+		} else {
+			link_free(link);
+		}
 	}
+	links_linger(wire, waits);
 }
 
 void wire_link_ready(struct wire_link *link)
@@ -772,7 +799,7 @@ void wire_call_go(struct wire_link *link, struct fi_info *info, int err)
 		return;
 	if (err == 0)
 		err = link_open_endpoint(link, info);
-	link_give_time(link);
+	wire_link_give_time(link);
 	if (err == 0)
 		cm_call_send(link, info);
 	else

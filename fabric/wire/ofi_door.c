@@ -115,7 +115,7 @@ uint64_t wire_door_nap_ns(const struct petal_wire *wire)
 {
 	if (wire->door == NULL || wire->link_count == 0)
 		return UINT64_MAX;
-	if (wire->door->must_poll)
+	if (!wire->wakes)
 		return DOOR_POLL_NS;
 	for (unsigned i = 0; i < wire->link_count; i++) {
 		const struct wire_link *link = wire->links[i];
@@ -354,12 +354,15 @@ int wire_door_call(struct petal_wire *wire, uint32_t peer,
 	return 0;
 }
 
-/* Sends the request as soon as the control socket is connected. */
+/*
+ * Opens the endpoint, and sends the request, as soon as the control socket is
+ * connected.
+ */
 static void shake_dialled(struct wire_link *link)
 {
 	struct wire_rdm *rdm = link->rdm;
 	struct epoll_event event = { .events = EPOLLIN, .data.ptr = link };
-	struct wire_request request = { .name = rdm->own };
+	struct wire_request request = { 0 };
 	struct sockaddr_storage peer;
 	socklen_t peer_size = sizeof(peer);
 	socklen_t size = sizeof(int);
@@ -369,8 +372,12 @@ static void shake_dialled(struct wire_link *link)
 	if (err == 0 &&
 	    getpeername(rdm->sock_fd, (struct sockaddr *)&peer, &peer_size) < 0)
 		return;
+	if (err == 0)
+		err = -wire_rdm_open_endpoint(link);
 	if (err == 0) {
+		wire_link_give_time(link);
 		wire_cm_token(link);
+		request.name = rdm->own;
 		memcpy(request.token, link->token, sizeof(request.token));
 		err = -wire_rdm_say(link, &request, sizeof(request));
 	}

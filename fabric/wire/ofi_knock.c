@@ -18,7 +18,6 @@
 
 #include <errno.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
@@ -89,19 +88,6 @@ static struct wire_knock *knock_left(const struct petal_wire *wire,
 	return knock;
 }
 
-static int knock_start(struct wire_knock *knock)
-{
-	sigset_t all, before;
-	int err;
-
-	/* Block all signals, so that the program's own threads get them. */
-	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	err = pthread_create(&knock->thread, NULL, knock_run, knock);
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	return -err;
-}
-
 int wire_knock(struct wire_link *link, const struct fi_info *info)
 {
 	struct petal_wire *wire = link->wire;
@@ -119,7 +105,7 @@ int wire_knock(struct wire_link *link, const struct fi_info *info)
 	knock->told_fd = wire->knock_fd;
 	knock->info = fi_dupinfo(info);
 	if (knock->info != NULL)
-		err = knock_start(knock);
+		err = wire_thread_start(&knock->thread, knock_run, knock);
 	if (err != 0) {
 		knock_free(knock);
 		return err;

@@ -31,15 +31,34 @@ static struct fi_info *rdm_hints(const char *provider, int mr_mode)
 	hints->mode = FI_CONTEXT | FI_CONTEXT2;
 	hints->ep_attr->type = FI_EP_RDM;
 	hints->domain_attr->mr_mode = mr_mode;
-	hints->domain_attr->threading = FI_THREAD_DOMAIN;
+	hints->domain_attr->threading = FI_THREAD_SAFE;
 	hints->domain_attr->data_progress = FI_PROGRESS_MANUAL;
 	hints->tx_attr->size = WIRE_RDM_OPS;
+	/* efa locks a packet for each receive, and would take thousands. */
+	hints->rx_attr->size = WIRE_RDM_OPS;
 	hints->fabric_attr->prov_name = strdup(provider);
 	if (hints->fabric_attr->prov_name == NULL) {
 		fi_freeinfo(hints);
 		return NULL;
 	}
 	return hints;
+}
+
+/*
+ * From libfabric 2.1 on, efa lists the fabric "efa-direct" first. It has only
+ * what the adapter does by itself, and the wire is written for the fabric "efa".
+ * So such entries are dropped, if another one follows.
+ */
+static void rdm_skip_direct(struct fi_info **list)
+{
+	while ((*list)->next != NULL && (*list)->fabric_attr->name != NULL &&
+	       strcmp((*list)->fabric_attr->name, "efa-direct") == 0) {
+		struct fi_info *first = *list;
+
+		*list = first->next;
+		first->next = NULL;
+		fi_freeinfo(first);
+	}
 }
 
 /*
@@ -60,6 +79,8 @@ static int rdm_info(const char *provider, const struct sockaddr *address,
 			      ? -ENOMEM
 			      : wire_getinfo(hints, address, "0", ret_info);
 	}
+	if (err == 0)
+		rdm_skip_direct(ret_info);
 	return err;
 }
 
@@ -92,44 +113,24 @@ int wire_rdm_find(const char *provider, const struct sockaddr *address,
 
 /* Opening. */
 
-static bool rdm_is_unsupported(int err)
-{
-	return err == -FI_ENOSYS || err == -FI_EINVAL || err == -FI_EOPNOTSUPP;
-}
-
-/*
- * Opens the queue without a descriptor if the provider has none. Then the wire
- * has to look at the queue again and again. efa refuses to open a queue with a
- * descriptor, and opx refuses to return it.
- */
+/* A wire that polls needs no descriptor, and efa and opx may have none. */
 static int rdm_open_queue(struct wire_link *link)
 {
 	struct petal_wire *wire = link->wire;
 	struct fi_cq_attr attr = {
 		.size = 2 * (size_t)WIRE_RDM_OPS,
 		.format = FI_CQ_FORMAT_DATA,
-		.wait_obj = FI_WAIT_FD,
+		.wait_obj = wire->wakes ? FI_WAIT_FD : FI_WAIT_NONE,
 	};
 	int err = fi_cq_open(wire->domain, &attr, &link->cq, link);
 
-	if (rdm_is_unsupported(err)) {
-		attr.wait_obj = FI_WAIT_NONE;
-		err = fi_cq_open(wire->domain, &attr, &link->cq, link);
-		wire->door->must_poll |= err == 0;
+	if (err != 0 || !wire->wakes)
 		return err;
-	}
-	if (err == 0)
-		err = fi_control(&link->cq->fid, FI_GETWAIT, &link->cq_fd);
-	if (err == 0)
-		return wire_watch(wire, link->cq_fd, link);
-	link->cq_fd = -1;
-	if (!rdm_is_unsupported(err))
-		return err;
-	wire->door->must_poll = true;
-	return 0;
+	err = fi_control(&link->cq->fid, FI_GETWAIT, &link->cq_fd);
+	return err == 0 ? wire_watch(wire, link->cq_fd, link) : err;
 }
 
-static int rdm_open_endpoint(struct wire_link *link)
+static int rdm_open_ep(struct wire_link *link)
 {
 	struct petal_wire *wire = link->wire;
 	struct fi_av_attr attr = {
@@ -168,25 +169,29 @@ static int rdm_open_name(struct wire_link *link)
 	return err;
 }
 
-int wire_rdm_open(struct wire_link *link)
+int wire_rdm_open_endpoint(struct wire_link *link)
 {
-	struct wire_rdm *rdm = calloc(1, sizeof(*rdm));
-	int err;
+	struct wire_rdm *rdm = link->rdm;
+	int err = rdm_open_queue(link);
 
-	if (rdm == NULL)
-		return -ENOMEM;
-	rdm->sock_fd = -1;
-	link->rdm = rdm;
-	link->cq_fd = -1;
-	err = rdm_open_queue(link);
 	if (err == 0)
-		err = rdm_open_endpoint(link);
+		err = rdm_open_ep(link);
 	if (err == 0)
 		err = rdm_open_name(link);
 	if (err == 0)
 		err = petal_wire_register(link->wire, rdm->puts,
 					  sizeof(rdm->puts), &rdm->puts_region);
 	return err;
+}
+
+int wire_rdm_open(struct wire_link *link)
+{
+	link->rdm = calloc(1, sizeof(*link->rdm));
+	if (link->rdm == NULL)
+		return -ENOMEM;
+	link->rdm->sock_fd = -1;
+	link->cq_fd = -1;
+	return link->ours ? 0 : wire_rdm_open_endpoint(link);
 }
 
 int wire_rdm_meet(struct wire_link *link, const struct wire_name *name)
@@ -221,29 +226,95 @@ void wire_rdm_hang_up(struct wire_link *link)
 	rdm->sock_fd = -1;
 }
 
-/*
- * Collects first, because the provider forgets completions when the endpoint is
- * closed. After that, the queue must not be waited for, because it may refer to
- * parts of the endpoint (ofi_rxm).
- */
-void wire_rdm_end(struct wire_link *link)
+void petal_wire_end_aside(struct petal_wire *wire)
 {
-	if (link->ep != NULL) {
-		wire_rdm_collect(link);
-		fi_close(&link->ep->fid);
-	}
-	link->ep = NULL;
-	wire_rdm_hang_up(link);
+	wire->ends_aside = true;
 }
 
-void wire_rdm_close(struct wire_link *link)
+void petal_wire_await_ends(struct petal_wire *wire)
+{
+	pthread_mutex_lock(&wire->lock);
+	while (wire->ends > 0)
+		pthread_cond_wait(&wire->ended, &wire->lock);
+	pthread_mutex_unlock(&wire->lock);
+}
+
+/* Only a link that was up can use memory of the caller. */
+static void rdm_count_end(const struct wire_link *link, int more)
+{
+	struct petal_wire *wire = link->wire;
+
+	if (!link->was_up)
+		return;
+	pthread_mutex_lock(&wire->lock);
+	wire->ends += (unsigned)more;
+	pthread_cond_broadcast(&wire->ended);
+	pthread_mutex_unlock(&wire->lock);
+}
+
+static void *rdm_close_ep(void *arg)
+{
+	struct wire_link *link = arg;
+
+	fi_close(&link->rdm->ended_ep->fid);
+	rdm_count_end(link, -1);
+	link->rdm->is_closed = true;
+	return NULL;
+}
+
+/*
+ * After this call, the queue must not be read or waited for, because it may
+ * refer to parts of the endpoint (ofi_rxm).
+ */
+static void rdm_end_ep(struct wire_link *link)
 {
 	struct wire_rdm *rdm = link->rdm;
 
-	if (link->ep != NULL)
-		fi_close(&link->ep->fid);
+	if (link->cq_fd >= 0)
+		epoll_ctl(link->wire->epoll_fd, EPOLL_CTL_DEL, link->cq_fd,
+			  NULL);
+	link->cq_fd = -1;
+	if (link->ep == NULL)
+		return;
+	rdm->ended_ep = link->ep;
 	link->ep = NULL;
+	rdm_count_end(link, 1);
+	if (link->wire->ends_aside &&
+	    wire_thread_start(&rdm->closer, rdm_close_ep, link) == 0)
+		return;
+	rdm_close_ep(link);
+	rdm->ended_ep = NULL;
+}
+
+/*
+ * Collects first, because the provider forgets completions when the endpoint is
+ * closed.
+ */
+void wire_rdm_end(struct wire_link *link)
+{
+	if (link->ep != NULL && link->rdm->posted > 0)
+		wire_rdm_collect(link);
 	wire_rdm_hang_up(link);
+	rdm_end_ep(link);
+}
+
+bool wire_rdm_join(struct wire_link *link, bool waits)
+{
+	if (!waits && !link->rdm->is_closed)
+		return false;
+	pthread_join(link->rdm->closer, NULL);
+	link->rdm->ended_ep = NULL;
+	return true;
+}
+
+bool wire_rdm_close(struct wire_link *link)
+{
+	struct wire_rdm *rdm = link->rdm;
+
+	wire_rdm_hang_up(link);
+	rdm_end_ep(link);
+	if (rdm->ended_ep != NULL)
+		return false;
 	if (rdm->av != NULL)
 		fi_close(&rdm->av->fid);
 	rdm->av = NULL;
@@ -251,4 +322,5 @@ void wire_rdm_close(struct wire_link *link)
 	petal_wire_unregister(rdm->puts_region);
 	rdm->word_region = NULL;
 	rdm->puts_region = NULL;
+	return true;
 }

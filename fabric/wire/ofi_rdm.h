@@ -3,6 +3,7 @@
 #define PETAL_FABRIC_WIRE_OFI_RDM_H
 
 #include "fabric/wire/ofi.h"
+#include "shm/atomic.h"
 
 /**
  * DOC: wire_ofi_rdm - links over reliable datagrams (FI_EP_RDM)
@@ -33,6 +34,12 @@
  * only way to make sure that the provider no longer reads the sources of writes
  * to a dead peer. After a link has ended, the peer cannot write by it any more.
  * And an earlier incarnation of a peer does not know the new endpoint's name.
+ *
+ * Closing an endpoint may take long. opx spins for a second, and efa until its
+ * writes to a dead host have failed. So a calling node opens the endpoint only
+ * when the control socket is connected, and a refused call closes none. After
+ * petal_wire_end_aside(), a thread closes each endpoint. The link keeps its
+ * queue and its memory until that thread has ended.
  *
  * Order: providers may complete writes in any order (efa). So the wire asks for a
  * completion of each write, and counts a write as ended only when all earlier
@@ -142,6 +149,8 @@ enum wire_stage {
  * @is_over: the peer has ended the control socket, and all of it was read
  * @is_full: the control socket had no room at the last send
  * @is_broken: a write failed after the last one that was reported
+ * @ended_ep: the endpoint that @closer closes; NULL: there is no such thread
+ * @is_closed: @closer has done that
  * @to: the peer's endpoint
  * @own: the name of this endpoint
  * @peer_word: where the word goes
@@ -162,6 +171,9 @@ struct wire_rdm {
 	bool is_over;
 	bool is_full;
 	bool is_broken;
+	struct fid_ep *ended_ep;
+	pthread_t closer;
+	petal_flag is_closed;
 	struct fid_av *av;
 	fi_addr_t to;
 	struct wire_name own;
@@ -190,14 +202,11 @@ struct wire_rdm {
  * struct wire_door - where peers call
  * @fd: the listening socket
  * @listen: its address
- * @must_poll: no descriptor shows the completions of this provider, or the
- *	writes of a peer
  * @guests: callers whose request is not complete
  */
 struct wire_door {
 	int fd;
 	struct sockaddr_storage listen;
-	bool must_poll;
 	unsigned count;
 	struct wire_guest {
 		int fd;
@@ -217,8 +226,14 @@ struct wire_door {
 int wire_rdm_find(const char *provider, const struct sockaddr *address,
 		  struct fi_info **ret_info);
 
-/* Opens the endpoint of a link. After an error, wire_rdm_close() follows. */
+/*
+ * Prepares a link, and opens its endpoint unless this node calls. After an
+ * error, wire_rdm_close() follows.
+ */
 int wire_rdm_open(struct wire_link *link);
+
+/* Opens the endpoint of a link. After an error, the link has to end. */
+int wire_rdm_open_endpoint(struct wire_link *link);
 
 /* Lets the endpoint write to that of the peer. */
 int wire_rdm_meet(struct wire_link *link, const struct wire_name *name);
@@ -229,8 +244,14 @@ void wire_rdm_hang_up(struct wire_link *link);
 /* Stops all writes in flight, and ends the control socket. */
 void wire_rdm_end(struct wire_link *link);
 
-/* Closes everything but the completion queue. */
-void wire_rdm_close(struct wire_link *link);
+/*
+ * Closes everything but the completion queue. Returns false if a thread closes
+ * the endpoint. Then call it again after wire_rdm_join().
+ */
+bool wire_rdm_close(struct wire_link *link);
+
+/* Returns whether the thread that closes the endpoint has ended. */
+bool wire_rdm_join(struct wire_link *link, bool waits);
 
 /* ofi_rdm_io.c: these do for a link what petal_wire_send() and so on promise. */
 

@@ -89,9 +89,6 @@ static ssize_t rdm_post(struct wire_link *link,
 	uint64_t flags = FI_COMPLETION | FI_DELIVERY_COMPLETE;
 	ssize_t err = 0;
 
-	/* The number wakes the peer, if anything can, and the bytes do not. */
-	if (!link->wire->wakes && !link->wire->door->must_poll)
-		flags |= FI_REMOTE_CQ_DATA;
 	memset(op, 0, sizeof(*op));
 	op->is_done = length == 0;
 	if (length > 0)
@@ -206,10 +203,7 @@ int wire_rdm_try(struct wire_link *link)
 
 /* Completions. */
 
-/*
- * Returns the write of a completion; NULL: it has none, because it tells of a
- * write by the peer.
- */
+/* Returns the write of a completion; NULL: it has none. */
 static struct wire_rdm_op *rdm_op_of(struct wire_rdm *rdm, const void *context)
 {
 	uintptr_t at = (uintptr_t)context;
@@ -264,7 +258,7 @@ void wire_rdm_collect(struct wire_link *link)
 
 			if (op != NULL)
 				op->is_done = true;
-			else if ((entries[n].flags & FI_REMOTE_CQ_DATA) == 0)
+			else
 				link->wire->counters.stray++;
 		}
 	}
@@ -592,13 +586,14 @@ unsigned wire_rdm_step(struct wire_link *link, struct petal_wire_event *events,
  */
 int wire_rdm_arm(struct wire_link *link)
 {
-	struct fid *fid = &link->cq->fid;
+	struct fid *fid;
 	int err;
 
 	if (link->state == WIRE_UP && rdm_has_more(link->rdm))
 		return -FI_EAGAIN;
 	if (link->cq_fd < 0)
 		return 0;
+	fid = &link->cq->fid;
 	errno = 0;
 	err = fi_trywait(link->wire->fabric, &fid, 1);
 	link->armed = err == 0;

@@ -22,7 +22,10 @@
  *            RLIMIT_MEMLOCK, as an ordinary user may
  *    gone    fi_accept() fails, as with verbs if the caller has given up its call
  *    mute    the adapter has no connections, but reliable datagrams, and no
- *            descriptor tells of a completion, as with efa
+ *            descriptor tells of a completion, as with efa. If PETAL_LIAR_HOLD
+ *            names a file, closing an endpoint waits while that file exists, as
+ *            opx and efa wait. After ten seconds it removes the file
+ *    direct  as mute, but the first fabric is "efa-direct", and does not open
  *
  * It makes tcp's objects and puts tables of its own in the place of some of
  * theirs. One process uses one provider at a time in one way, so that the
@@ -47,6 +50,7 @@
 
 #define SILENT_PORT 9
 #define SILENT_S 2
+#define HOLD_MS 10000
 #define INLINE_MAX 48
 #define LOCKS_MAX 4096
 #define LOCKS_MODE (FI_MR_LOCAL | FI_MR_ALLOCATED)
@@ -56,7 +60,7 @@ static struct fi_ops_fabric *fabric_true, fabric_false;
 static struct fi_ops_domain *domain_true, domain_false;
 static struct fi_ops_rma *rma_true, rma_false;
 static struct fi_ops_cm cm_false;
-static struct fi_ops *mr_true, mr_false;
+static struct fi_ops *mr_true, mr_false, *ep_true, ep_false;
 static struct fi_ops_mr *reg_true, reg_false;
 
 static bool lies(const char *how)
@@ -69,7 +73,7 @@ static bool lies(const char *how)
 /* The provider that does the work. */
 static char *true_name(void)
 {
-	return strdup(lies("mute") ? "tcp;ofi_rxm" : "tcp");
+	return strdup(lies("mute") || lies("direct") ? "tcp;ofi_rxm" : "tcp");
 }
 
 static ssize_t liar_writemsg(struct fid_ep *ep, const struct fi_msg_rma *msg,
@@ -139,7 +143,9 @@ static int liar_mr_close(struct fid *fid)
 {
 	if (lies("open"))
 		return 0;
+	pthread_mutex_lock(&tables);
 	unlock(fid);
+	pthread_mutex_unlock(&tables);
 	return mr_true->close(fid);
 }
 
@@ -147,21 +153,23 @@ static int liar_reg(struct fid *fid, const void *buf, size_t len,
 		    uint64_t access, uint64_t offset, uint64_t key,
 		    uint64_t flags, struct fid_mr **mr, void *context)
 {
-	int err;
+	int err = -FI_ENOMEM;
 
-	if (lies("locks") && !may_lock(len))
-		return -FI_ENOMEM;
-	err = reg_true->reg(fid, buf, len, access, offset, key, flags, mr,
-			    context);
-	if (err != 0 || (!lies("open") && !lies("locks")))
-		return err;
-	if (lies("locks"))
+	pthread_mutex_lock(&tables);
+	if (!lies("locks") || may_lock(len))
+		err = reg_true->reg(fid, buf, len, access, offset, key, flags,
+				    mr, context);
+	if (err == 0 && lies("locks"))
 		lock(&(*mr)->fid, len);
-	mr_true = (*mr)->fid.ops;
-	mr_false = *mr_true;
-	mr_false.close = liar_mr_close;
-	(*mr)->fid.ops = &mr_false;
-	return 0;
+	if (err == 0 && mr_true == NULL) {
+		mr_true = (*mr)->fid.ops;
+		mr_false = *mr_true;
+		mr_false.close = liar_mr_close;
+	}
+	pthread_mutex_unlock(&tables);
+	if (err == 0 && (lies("open") || lies("locks")))
+		(*mr)->fid.ops = &mr_false;
+	return err;
 }
 
 static struct fi_info *true_info(const struct fi_info *info)
@@ -192,6 +200,18 @@ static int liar_accept(struct fid_ep *ep, const void *data, size_t size)
 	return -FI_EINVAL;
 }
 
+static int liar_ep_close(struct fid *fid)
+{
+	const char *hold = getenv("PETAL_LIAR_HOLD");
+
+	for (unsigned ms = 0; access(hold, F_OK) == 0; ms += 10) {
+		if (ms >= HOLD_MS)
+			unlink(hold);
+		usleep(10000);
+	}
+	return ep_true->close(fid);
+}
+
 static int liar_endpoint(struct fid_domain *domain, struct fi_info *info,
 			 struct fid_ep **ep, void *context)
 {
@@ -213,8 +233,13 @@ static int liar_endpoint(struct fid_domain *domain, struct fi_info *info,
 		rma_true = (*ep)->rma;
 		rma_false = *rma_true;
 		rma_false.writemsg = liar_writemsg;
+		ep_true = (*ep)->fid.ops;
+		ep_false = *ep_true;
+		ep_false.close = liar_ep_close;
 	}
 	pthread_mutex_unlock(&tables);
+	if (getenv("PETAL_LIAR_HOLD") != NULL)
+		(*ep)->fid.ops = &ep_false;
 	(*ep)->rma = &rma_false;
 	if (lies("gone")) {
 		cm_false = *(*ep)->cm;
@@ -282,6 +307,8 @@ static int liar_fabric(struct fi_fabric_attr *attr, struct fid_fabric **fabric,
 	struct fi_fabric_attr truly = *attr;
 	int err;
 
+	if (strcmp(attr->name, "efa-direct") == 0)
+		return -FI_ENOSYS;
 	truly.prov_name = true_name();
 	err = fi_fabric(&truly, fabric, context);
 	free(truly.prov_name);
@@ -319,6 +346,18 @@ static bool is_beyond(const struct fi_info *want)
 	       (is_iwarp && want->domain_attr->cq_data_size > 0);
 }
 
+static void put_direct_first(struct fi_info **list)
+{
+	struct fi_info *direct = fi_dupinfo(*list);
+
+	if (direct == NULL)
+		return;
+	free(direct->fabric_attr->name);
+	direct->fabric_attr->name = strdup("efa-direct");
+	direct->next = *list;
+	*list = direct;
+}
+
 static int liar_getinfo(uint32_t version, const char *node, const char *service,
 			uint64_t flags, const struct fi_info *hints,
 			struct fi_info **info)
@@ -345,6 +384,8 @@ static int liar_getinfo(uint32_t version, const char *node, const char *service,
 		if (lies("locks"))
 			one->domain_attr->mr_mode |= LOCKS_MODE;
 	}
+	if (lies("direct"))
+		put_direct_first(info);
 	return 0;
 }
 
