@@ -455,7 +455,7 @@ int petal_journal_fd(const struct petal_journal *journal);
  * batch must begin at the position where the last one ended. To begin again at position 0, the
  * caller must detach the ring first.
  *
- * If the area has at most 1 GiB, and the process may lock that much memory (RLIMIT_MEMLOCK), the
+ * If the area has at most 32 MiB, and the process may lock that much memory (RLIMIT_MEMLOCK), the
  * call registers the area with the kernel, so that writes need less CPU time.
  *
  * Return: 0, or one of these:

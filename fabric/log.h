@@ -362,6 +362,32 @@ int petal_log_open(const struct petal_log_geometry *geometry,
 		   struct petal_log *ret_log);
 
 /**
+ * petal_log_segment_open() - make the segment for a later log
+ * @bytes: petal_log_bytes() of that log, whose data area ends there
+ *
+ * This takes nearly all the time of petal_log_open(). Since 0.3.0.
+ *
+ * Return: 0, or an error of petal_segment_open().
+ */
+int petal_log_segment_open(uint64_t bytes, struct petal_segment *ret_segment);
+
+/**
+ * petal_log_open_in() - make an empty log in a segment of petal_log_segment_open()
+ * @segment: never used before. After a success, it belongs to the log. Since 0.3.0
+ *
+ * Return: 0, or -EINVAL when the geometry is invalid, or the segment is too small.
+ */
+int petal_log_open_in(const struct petal_log_geometry *geometry,
+		      const struct petal_segment *segment,
+		      struct petal_log *ret_log);
+
+/*
+ * A program maps so much of a log at once, and each later page at its first access. Otherwise a
+ * failover would take longer with a larger ring.
+ */
+#define PETAL_LOG_MAPPED_BYTES (UINT64_C(8) << 20)
+
+/**
  * petal_log_attach() - map a log that another process made
  * @fd: the descriptor of the log's segment. The caller keeps the descriptor, and must close it
  * @owner: the number of this opening of the ring, 1 to PETAL_LOG_OWNERS - 1. petald itself uses 0

@@ -297,6 +297,7 @@ petald_sources = files(
   'daemon/space.c',
   'daemon/start.c',
   'daemon/status.c',
+  'daemon/stock.c',
   'daemon/stop.c',
   'daemon/swaps.c',
   'daemon/tidy.c',

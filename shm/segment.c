@@ -50,6 +50,11 @@
 #endif
 
 #define BODY_BYTES_MAX (INT64_MAX / 2 - SEGMENT_HUGE_1G_BYTES)
+/*
+ * The kernel locks a process's mappings while it maps or unmaps pages. So one
+ * call takes only so many bytes, and mmap() in another thread hardly waits.
+ */
+#define STEP_BYTES SEGMENT_HUGE_2M_BYTES
 #define SEALS (F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL)
 
 static uint64_t page_bytes(enum petal_segment_pages pages)
@@ -172,6 +177,21 @@ static int allocate_by_touch(const struct petal_segment *segment)
 	return 0;
 }
 
+/* As madvise() for the first @bytes of the segment, step by step. */
+static int advise(const struct petal_segment *segment, uint64_t bytes,
+		  int advice)
+{
+	uint64_t unit = page_bytes(segment->pages);
+	uint64_t step = unit > STEP_BYTES ? unit : STEP_BYTES;
+
+	for (uint64_t at = 0; at < bytes; at += step) {
+		if (madvise((unsigned char *)segment->base + at,
+			    bytes - at < step ? bytes - at : step, advice))
+			return -1;
+	}
+	return 0;
+}
+
 static int allocate(const struct petal_segment *segment)
 {
 	/*
@@ -184,8 +204,7 @@ static int allocate(const struct petal_segment *segment)
 		return fallocate(segment->fd, 0, 0, (off_t)segment->fixed_bytes)
 			       ? -errno
 			       : 0;
-	if (madvise(segment->base, segment->fixed_bytes, MADV_POPULATE_WRITE) ==
-	    0)
+	if (advise(segment, segment->fixed_bytes, MADV_POPULATE_WRITE) == 0)
 		return 0;
 	/*
 	 * EFAULT means that no page was free. An access would have ended in
@@ -624,19 +643,20 @@ int petal_segment_open(const struct petal_segment_options *options,
 }
 
 /*
- * Touches all pages, so that later first accesses cost nothing. If that fails,
+ * Touches pages, so that later first accesses cost nothing. If that fails,
  * those accesses only take longer, so there is no result.
  */
-static void prefault(const struct petal_segment *segment)
+static void prefault(const struct petal_segment *segment, uint64_t bytes)
 {
 	if (segment->backing != PETAL_SEGMENT_MEMFD)
 		return;
-	madvise(segment->base, segment->fixed_bytes,
-		segment->writable ? MADV_POPULATE_WRITE : MADV_POPULATE_READ);
+	advise(segment,
+	       bytes < segment->fixed_bytes ? bytes : segment->fixed_bytes,
+	       segment->writable ? MADV_POPULATE_WRITE : MADV_POPULATE_READ);
 }
 
 static int attach(int fd, bool writable, const uint32_t *owner_uid,
-		  struct petal_segment *ret_segment)
+		  uint64_t mapped_bytes, struct petal_segment *ret_segment)
 {
 	struct petal_segment segment = { 0 };
 	int outcome = segment_check(fd, writable, owner_uid, &segment);
@@ -651,7 +671,7 @@ static int attach(int fd, bool writable, const uint32_t *owner_uid,
 		close(segment.fd);
 		return outcome;
 	}
-	prefault(&segment);
+	prefault(&segment, mapped_bytes);
 	*ret_segment = segment;
 	return 0;
 }
@@ -659,13 +679,19 @@ static int attach(int fd, bool writable, const uint32_t *owner_uid,
 int petal_segment_attach(int fd, bool writable,
 			 struct petal_segment *ret_segment)
 {
-	return attach(fd, writable, NULL, ret_segment);
+	return attach(fd, writable, NULL, UINT64_MAX, ret_segment);
+}
+
+int petal_segment_attach_first(int fd, bool writable, uint64_t bytes,
+			       struct petal_segment *ret_segment)
+{
+	return attach(fd, writable, NULL, bytes, ret_segment);
 }
 
 int petal_segment_attach_owned(int fd, bool writable, uint32_t owner_uid,
 			       struct petal_segment *ret_segment)
 {
-	return attach(fd, writable, &owner_uid, ret_segment);
+	return attach(fd, writable, &owner_uid, UINT64_MAX, ret_segment);
 }
 
 int petal_segment_attach_path(const char *path, bool writable,
@@ -682,7 +708,7 @@ int petal_segment_attach_path(const char *path, bool writable,
 
 	if (fd < 0)
 		return -errno;
-	outcome = attach(fd, writable, &owner_uid, ret_segment);
+	outcome = attach(fd, writable, &owner_uid, UINT64_MAX, ret_segment);
 	close(fd);
 	return outcome;
 }

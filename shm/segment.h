@@ -404,6 +404,19 @@ int petal_segment_attach(int fd, bool writable,
 			 struct petal_segment *ret_segment);
 
 /**
+ * petal_segment_attach_first() - map a segment, but only its first pages at once
+ * @bytes: how much of the segment needs no page faults later
+ *
+ * The time of petal_segment_attach() grows with the segment's size. The time of
+ * this call does not, and the first access to each later page is a page fault.
+ * Since 0.3.0.
+ *
+ * Return: as petal_segment_attach().
+ */
+int petal_segment_attach_first(int fd, bool writable, uint64_t bytes,
+			       struct petal_segment *ret_segment);
+
+/**
  * petal_segment_attach_owned() - map the segment of a trusted owner
  * @fd: the file, device or memfd. The call duplicates @fd, so the caller must
  *	close its own descriptor.

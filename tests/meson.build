@@ -127,6 +127,7 @@ unit_fabric = {
     'epochs': 60,
     'resized': 60,
     'retain': 60,
+    'stock': 60,
     'shrink': 60,
     'failover': 30,
     'far': 60,
@@ -265,6 +266,7 @@ epochs_sources = files(
   '../fabric/daemon/say.c',
   '../fabric/daemon/space.c',
   '../fabric/daemon/slots.c',
+  '../fabric/daemon/stock.c',
   '../fabric/daemon/tie.c',
 )
 
@@ -290,6 +292,7 @@ unit_sources = {
   'epochs': epochs_sources,
   'resized': epochs_sources,
   'retain': epochs_sources,
+  'stock': epochs_sources,
   'filter': files('../fabric/cli/filter.c', '../fabric/cli/remains.c'),
   'follow': files(
     '../fabric/daemon/failover.c',
@@ -381,6 +384,12 @@ unit_link_args = {
   'epochs': epochs_link_args,
   'resized': epochs_link_args,
   'retain': epochs_link_args,
+  'stock': epochs_link_args + [
+    '-Wl,--wrap=petal_wire_shares_regions,--wrap=petal_wire_region_key',
+    '-Wl,--wrap=petal_wire_end_aside,--wrap=petal_wire_await_ends',
+    '-Wl,--wrap=petal_log_open,--wrap=petal_log_segment_open',
+    '-Wl,--wrap=petal_segment_room',
+  ],
   'heirs': disk_link_args,
   'journal_file': '-Wl,--wrap=fsync',
   'say': '-Wl,--wrap=poll',

@@ -236,6 +236,15 @@ static int request(struct change *c, json_t *object)
 	err = petal_node_request(&c->node, object, NULL, 0, &answer);
 	cli_patience_end(&patience);
 	json_decref(object);
+	if (json_object_get(answer, "short_of_memory") != NULL)
+		fprintf(stderr,
+			"petal ring: warning: with ring '%s', a failover would "
+			"not fit into the memory of node %" JSON_INTEGER_FORMAT
+			": expected twice the size of its rings, 1 MiB for "
+			"each queue, and 128 MiB\n",
+			c->name,
+			json_integer_value(
+				json_object_get(answer, "short_of_memory")));
 	json_decref(answer);
 	if (err < 0)
 		fprintf(stderr, "petal: ring '%s': %s\n", c->name,

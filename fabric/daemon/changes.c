@@ -89,6 +89,12 @@ static void decided(struct daemon *d, const struct daemon_swap *swap,
 			d, client, -ENOMEM,
 			"the ring was created, but this node could not open "
 			"it: petald's log says why; delete the ring");
+	else if (status == 0 && swap->tight != 0)
+		daemon_clients_answer(d, client,
+				      json_pack("{s:b, s:i}", "ok", 1,
+						"short_of_memory",
+						(int)swap->tight),
+				      NULL, 0);
 	else if (status == 0)
 		daemon_clients_agree(d, client);
 	else if (swap->lacks != 0)

@@ -9,6 +9,10 @@
  * epoch, the registry changes only the state of the ring, and which
  * incarnations and disks count.
  *
+ * That memory comes from the stock (stock.h). If a large ring has none there, a
+ * thread makes it. Meanwhile the heir waits, and a backup stays fenced in the
+ * older epoch, as if its registry were behind.
+ *
  * A later epoch may have another size (reshape.c). Then each member writes its
  * log to the journal again, so that all batches of a run have one size. If a
  * log does not fit into a smaller ring, a backup gets the primary's log, and an
@@ -49,6 +53,7 @@
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/send.h"
 #include "fabric/daemon/slots.h"
+#include "fabric/daemon/stock.h"
 #include "fabric/daemon/swaps.h"
 #include "fabric/daemon/tie.h"
 #include "fabric/daemon/voices.h"
@@ -59,7 +64,6 @@
 #define CLOSE_NS PETAL_S(5)  /* how long CLOSED of others is awaited */
 #define REOPEN_NS PETAL_S(1) /* the loop never sleeps longer */
 #define SPARE_NS PETAL_S(1)  /* for others to open their memory */
-#define LINES_BYTES 8192u    /* the acks page and the orders page */
 
 static enum daemon_role role_of(const struct daemon *d,
 				const struct petal_ring_config *config)
@@ -103,23 +107,13 @@ static void spare_members(const struct daemon_ring *ring)
 
 static int open_memory(struct daemon_ring *ring, uint64_t start_pos)
 {
-	struct petal_log_geometry geometry =
-		petal_ring_config_geometry(&ring->config);
-	struct daemon *d = ring->daemon;
-	int err;
+	int err = daemon_stock_take(ring, start_pos);
 
-	geometry.start_pos = start_pos;
-	err = petal_log_open(&geometry, &ring->log);
 	if (err < 0)
 		return err;
-	ring->log.outlives = d->keep.fd >= 0;
+	ring->log.outlives = ring->daemon->keep.fd >= 0;
 	daemon_keep_put(ring);
-	err = petal_wire_register(d->wire, ring->log.data,
-				  ring->config.data_bytes, &ring->data_region);
-	if (err == 0)
-		err = petal_wire_register(d->wire, ring->log.acks, LINES_BYTES,
-					  &ring->lines_region);
-	return err;
+	return 0;
 }
 
 static void unregister(struct daemon_ring *ring)
@@ -138,9 +132,8 @@ static void close_memory(struct daemon_ring *ring)
 		close(ring->bell_fd);
 	}
 	ring->bell_fd = -1;
-	unregister(ring);
 	if (has_log(ring))
-		petal_log_close(&ring->log);
+		daemon_stock_drop(ring);
 	daemon_keep_drop(ring);
 }
 
@@ -248,7 +241,7 @@ int daemon_epochs_leaves(const struct daemon_ring *speaker,
  */
 static bool is_writer(const struct daemon_ring *ring, unsigned i)
 {
-	if (i == ring->self || ring->data_region == NULL)
+	if (i == ring->self || ring->data_region == NULL || ring->is_shut)
 		return false;
 	return ring->role == DAEMON_PRIMARY
 		       ? ring->members[i].keyed
@@ -257,8 +250,8 @@ static bool is_writer(const struct daemon_ring *ring, unsigned i)
 
 /*
  * Makes sure that no other node writes to this memory, even if it believes that
- * it may. The connections have to end first, because a write that has begun
- * would go on. Then the keys are withdrawn.
+ * it may. The connections have to end, because a write that has begun would go
+ * on after the keys are withdrawn.
  */
 static void shut(struct daemon_ring *ring)
 {
@@ -269,7 +262,7 @@ static void shut(struct daemon_ring *ring)
 		    petal_wire_drop(d->wire, ring->config.members[i]) == 0)
 			d->counts.shut_out++;
 	}
-	unregister(ring);
+	ring->is_shut = true;
 }
 
 /*
@@ -285,8 +278,10 @@ static void shut_deposed_out(struct daemon_ring *ring, uint32_t heir)
 
 		if (one->used && one->config.id == ring->config.id &&
 		    one->role == DAEMON_BACKUP && one->data_region != NULL &&
-		    one->config.primary != heir)
+		    one->config.primary != heir) {
 			shut(one);
+			unregister(one);
+		}
 	}
 }
 
@@ -406,6 +401,8 @@ int daemon_epochs_inherit(struct daemon_ring *ring)
 	struct petal_recovery recovery;
 	int err;
 
+	if (daemon_stock_is_coming(ring->daemon, &ring->config))
+		return -EINPROGRESS;
 	err = daemon_epochs_leaves(ring->older, &recovery);
 	if (err == 0 && !fit(ring, &recovery))
 		return -EMSGSIZE;
@@ -734,6 +731,23 @@ static void expel(struct daemon_ring *ring, uint32_t epoch)
 }
 
 /*
+ * Whether this node is a backup of a later epoch, and a thread still makes the
+ * memory for that. Then the present epoch only ends.
+ */
+static bool awaits_memory(struct daemon *d, struct daemon_ring *ring,
+			  const struct petal_ring_config *config)
+{
+	if (role_of(d, config) != DAEMON_BACKUP ||
+	    !daemon_stock_is_coming(d, config))
+		return false;
+	if (config->primary != ring->config.primary)
+		daemon_gateway_moved(ring);
+	daemon_epochs_fence(ring, config->primary);
+	d->reopen_ns = d->now_ns + DAEMON_STOCK_LOOK_NS;
+	return true;
+}
+
+/*
  * Begins a later epoch. The slot of the present one is fenced, and may go on
  * speaking for this member.
  */
@@ -843,7 +857,8 @@ void daemon_epochs_learn(struct daemon *d,
 	/* The configuration may be known already, by another way. */
 	if (config->version > ring->config.version) {
 		if (config->epoch > ring->config.epoch) {
-			supersede(d, ring, config);
+			if (!awaits_memory(d, ring, config))
+				supersede(d, ring, config);
 			return;
 		}
 		update_ring(d, ring, config);
@@ -944,6 +959,7 @@ void daemon_epochs_stop(struct daemon *d)
 		if (d->rings[i].used)
 			close_ring(&d->rings[i]);
 	}
+	daemon_stock_close(d);
 }
 
 /* Closing. */

@@ -34,8 +34,8 @@ void daemon_epochs_fence(struct daemon_ring *ring, uint32_t heir);
 /*
  * Makes the heir the primary. Its log has to be the best one.
  *
- * Return: 0; -EMSGSIZE if the log does not fit into the ring's size; or another
- * failure.
+ * Return: 0; -EINPROGRESS while a thread makes its memory; -EMSGSIZE if the log
+ * does not fit into the ring's size; or another failure.
  */
 int daemon_epochs_inherit(struct daemon_ring *ring);
 /* Closes the older slot that has spoken for this ring, if there is one. */

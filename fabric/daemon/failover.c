@@ -31,6 +31,7 @@
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/send.h"
 #include "fabric/daemon/slots.h"
+#include "fabric/daemon/stock.h"
 #include "fabric/daemon/voices.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -582,6 +583,11 @@ static void inherit(struct daemon *d, struct daemon_ring *ring)
 		d->counts.failovers++;
 		d->counts.replaced += changed;
 		say_degraded(d, ring);
+		return;
+	}
+	if (err == -EINPROGRESS) {
+		ring->tell_ns = d->now_ns + DAEMON_STOCK_LOOK_NS;
+		ring->inherit_ns = ring->tell_ns;
 		return;
 	}
 	if (err == -PETAL_ECORRUPT)

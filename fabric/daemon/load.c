@@ -7,16 +7,18 @@
 
 #include "fabric/daemon/opens.h"
 #include "fabric/daemon/slots.h"
+#include "fabric/daemon/stock.h"
 #include "shm/text.h"
 
 /* An unknown amount is told as this one, which JSON and all readers can hold. */
 #define FREE_BYTES_MAX (UINT64_C(1) << 50)
 
-static uint64_t free_bytes(void)
+static uint64_t free_bytes(const struct daemon *d)
 {
 	uint64_t bytes = petal_segment_room_bytes();
 
-	return bytes < FREE_BYTES_MAX ? bytes : FREE_BYTES_MAX;
+	return bytes < FREE_BYTES_MAX ? bytes + daemon_stock_bytes(d)
+				      : FREE_BYTES_MAX;
 }
 
 static bool is_gateway(int pid)
@@ -71,7 +73,7 @@ json_t *daemon_load_json(const struct daemon *d)
 	petal_journal_stats(d->journal, &stats);
 	return json_pack("{s:b, s:I, s:I, s:I, s:b, s:b, s:o}", "ok", 1,
 			 "now_ns", (json_int_t)d->now_ns, "free_bytes",
-			 (json_int_t)free_bytes(), "journal_bytes",
+			 (json_int_t)free_bytes(d), "journal_bytes",
 			 (json_int_t)stats.capacity_bytes, "clients",
 			 has_clients(d), "allow_same_host",
 			 d->config.allow_same_host, "rings", rings);

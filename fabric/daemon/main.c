@@ -45,6 +45,7 @@
 #include "fabric/daemon/rings.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/start.h"
+#include "fabric/daemon/stock.h"
 #include "fabric/daemon/swaps.h"
 #include "fabric/daemon/watch.h"
 #include "shm/clock.h"
@@ -264,6 +265,7 @@ static bool step_all(struct daemon *d)
 		poll_journal(d);
 	d->journal_ready = false;
 	daemon_swaps_step(d);
+	daemon_stock_step(d);
 	daemon_epochs_reopen(d);
 	daemon_join_step(d);
 	daemon_nodes_step(d);

@@ -204,7 +204,8 @@ struct message_epoch {
 
 /*
  * Asks whether the receiver has memory for @bytes. The answer has the outcome
- * in @err.
+ * in @err; 1: the bytes fit, but a failover would not. Earlier releases take
+ * that for 0.
  */
 struct message_room {
 	struct message_head head;

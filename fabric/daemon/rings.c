@@ -609,7 +609,7 @@ static uint64_t primary_next_ns(const struct daemon_ring *ring)
 
 uint64_t daemon_rings_next_ns(const struct daemon *d)
 {
-	uint64_t next_ns = PETAL_CLOCK_NEVER;
+	uint64_t next_ns = d->reopen_ns != 0 ? d->reopen_ns : PETAL_CLOCK_NEVER;
 
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		const struct daemon_ring *ring = &d->rings[i];

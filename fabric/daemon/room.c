@@ -10,12 +10,13 @@
 #include "fabric/daemon/space.h"
 #include "fabric/daemon/locks.h"
 #include "fabric/daemon/slots.h"
+#include "fabric/daemon/stock.h"
 
 int daemon_room_check(struct daemon *d, uint64_t bytes, uint64_t resized)
 {
 	const struct daemon_ring *ring =
 		resized == 0 ? NULL : daemon_slots_by_id(d, resized);
-	int err = petal_segment_room(bytes);
+	int err = daemon_stock_room(d, bytes);
 
 	if (err < 0 || ring == NULL)
 		return err;

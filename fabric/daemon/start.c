@@ -41,6 +41,7 @@
 #include "fabric/daemon/restore.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/scribe.h"
+#include "fabric/daemon/stock.h"
 #include "fabric/daemon/stop.h"
 #include "fabric/daemon/tunnel.h"
 #include "fabric/daemon/watch.h"
@@ -337,6 +338,7 @@ static int open_parts(struct daemon *d)
 	if (err < 0)
 		return err;
 	daemon_locks_begin(d);
+	daemon_stock_open(d);
 	err = daemon_clients_open(d);
 	if (err < 0)
 		return daemon_say_failed("open a socket in", d->config.dir,

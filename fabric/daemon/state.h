@@ -55,6 +55,7 @@
  *    swaps.c           compare-and-swaps under way in the registry
  *    locks.c           the limit for memory that the provider locks
  *    probe.c           tests the libfabric provider before the start
+ *    stock.c           the memory of each ring's next epoch, which threads make ahead
  *    views.c           how primaries on other nodes see the members of their rings
  *
  *    promise.c         epochs that this node has promised not to go below
@@ -107,8 +108,8 @@
  *    start.c           opens everything, and closes it
  *    main.c            the command line, and the loop
  *
- * Everything happens in the loop's thread, except C-Raft, which has its own threads (see
- * fabric/registry.h). The loop sleeps in epoll while there is nothing to do. After records have
+ * Everything happens in the loop's thread, except C-Raft (fabric/registry.h) and the stock of
+ * memory (stock.h). The loop sleeps in epoll while there is nothing to do. After records have
  * come, the loop first looks for more: see fabric/protocol/poll.h.
  */
 
@@ -289,6 +290,8 @@ struct daemon_ring {
 	uint32_t lost_epoch;
 	/* The journal's log of this ring could not be read for want of room. */
 	bool unread;
+	bool lacks_stock;  /* a log line says that its next memory is lacking */
+	bool is_shut;      /* no other node may write to its memory any more */
 	bool said_closed;  /* the other members were sent CLOSED */
 	uint64_t close_ns; /* a closing slot waits for others until then */
 	struct petal_log log;
@@ -491,6 +494,7 @@ struct daemon_swap {
 	unsigned asked;
 	uint32_t lacks;     /* node without the memory; 0: none */
 	bool lacks_journal; /* that node lacks room in its journal instead */
+	uint32_t tight; /* node without the memory for a failover; 0: none */
 	struct daemon_ring *ring;
 	uint32_t ring_generation;
 	unsigned member;
@@ -627,6 +631,15 @@ struct daemon_refusals {
 	uint64_t unsaid[DAEMON_REFUSALS];   /* refusals since the last line */
 };
 
+/* See stock.h. */
+struct daemon_stock {
+	bool is_open;
+	struct daemon_piece *pieces;
+	uint64_t step_ns;  /* the next look at them */
+	uint64_t quiet_ns; /* no piece is made ahead before */
+	uint64_t room_ns;  /* the next look at the host's free memory */
+};
+
 struct daemon_counts {
 	uint64_t loops;
 	uint64_t looks; /* times that the loop began to look for records */
@@ -714,6 +727,7 @@ struct daemon {
 	uint64_t reopen_ns;
 	uint64_t ask_views_ns; /* the next question how primaries see this node */
 	struct daemon_restored restored[DAEMON_RESTORED_MAX];
+	struct daemon_stock stock;
 	struct petal_keep keep;
 	struct daemon_kept kept[PETAL_KEEP_MAX];
 	struct petal_segment trail; /* of the journal; the keeper has it */

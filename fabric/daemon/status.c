@@ -14,6 +14,7 @@
 #include "fabric/daemon/recover.h"
 #include "fabric/daemon/rings.h"
 #include "fabric/daemon/slots.h"
+#include "fabric/daemon/stock.h"
 #include "fabric/daemon/tunnel.h"
 #include "fabric/daemon/views.h"
 #include "fabric/daemon/voices.h"
@@ -284,6 +285,9 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 	json_object_set_new(object, "served",
 			    json_boolean(daemon_recover_serves(d, ring)));
 	daemon_quota_add_json(d, ring, object);
+	if (ring->role != DAEMON_NOT_MEMBER)
+		json_object_set_new(object, "next_memory",
+				    json_string(daemon_stock_state(ring)));
 	if (ring->mend.active)
 		json_object_set_new(
 			object, "damaged_lsn",

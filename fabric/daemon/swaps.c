@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "fabric/daemon/send.h"
+#include "fabric/daemon/stock.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -135,6 +136,8 @@ void daemon_swaps_room(struct daemon *d, uint32_t node, uint64_t cookie,
 
 		if (!swap->used || swap->cookie != cookie || swap->asked == 0)
 			continue;
+		if (err > 0)
+			swap->tight = node;
 		if (err < 0) {
 			swap->lacks = node;
 			swap->lacks_journal = err == -ENOSPC;
@@ -165,7 +168,8 @@ void daemon_swaps_ask_room(struct daemon *d, struct daemon_swap *swap,
 	/* This node answers, too, so that there is at least one answer. */
 	swap->asked++;
 	swap->retry_ns = d->now_ns + ROOM_NS;
-	daemon_swaps_room(d, d->config.self, cookie, petal_segment_room(bytes));
+	daemon_swaps_room(d, d->config.self, cookie,
+			  daemon_stock_room(d, bytes));
 }
 
 void daemon_swaps_step(struct daemon *d)

@@ -1,18 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Memory for rings. A ring takes huge pages if enough are free, and ordinary
- * ones otherwise. While its epoch changes, there are two copies.
+ * ones otherwise. For a failover, petald needs each ring's memory twice.
  */
 #include "fabric/doctor/check.h"
 
 #include <inttypes.h>
+#include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
 
+#include "fabric/node.h"
 #include "shm/cgroup.h"
 
 #define LEAST_BYTES (2 * DOCTOR_RING_BYTES)
+#define HUGE_BYTES (UINT64_C(2) << 20)
+#define HUGE_PATH "/sys/kernel/mm/hugepages/hugepages-2048kB"
 #define SHM_LEAST_BYTES (UINT64_C(1) << 20)
 
 /* A number of /proc/meminfo, which is in KiB or counts pages; or 0. */
@@ -30,6 +34,27 @@ static uint64_t read_meminfo(const struct doctor_host *host, const char *name)
 	if (file != NULL)
 		fclose(file);
 	return value;
+}
+
+/*
+ * Whether /proc/meminfo and vm.nr_hugepages mean the pages that rings take. On
+ * aarch64 with pages of 64 KiB, they mean pages of 512 MiB.
+ */
+static bool is_usual_huge(const struct doctor_host *host)
+{
+	return read_meminfo(host, "Hugepagesize") << 10 == HUGE_BYTES;
+}
+
+static uint64_t count_huge(const struct doctor_host *host, bool only_free)
+{
+	uint64_t pages = 0;
+
+	if (is_usual_huge(host))
+		return read_meminfo(host, only_free ? "HugePages_Free"
+						    : "HugePages_Total");
+	doctor_number(host, &pages, HUGE_PATH "/%s_hugepages",
+		      only_free ? "free" : "nr");
+	return pages;
 }
 
 /* The least that is left, and what limits it. */
@@ -71,8 +96,7 @@ static uint64_t service_memory(const struct doctor_host *host)
 
 static struct room find_room(const struct doctor_host *host)
 {
-	uint64_t huge = read_meminfo(host, "HugePages_Free") *
-			(read_meminfo(host, "Hugepagesize") << 10);
+	uint64_t huge = count_huge(host, true) * HUGE_BYTES;
 	uint64_t plain = read_meminfo(host, "MemAvailable") << 10;
 	struct room room = { .bytes = UINT64_MAX };
 
@@ -93,6 +117,49 @@ static struct room find_room(const struct doctor_host *host)
 	return room;
 }
 
+/* The size of the rings for which the running petald lacks the next memory. */
+static uint64_t ask_lacking(const struct doctor_host *host)
+{
+	json_t *answer = NULL, *ring;
+	struct petal_node node;
+	uint64_t bytes = 0;
+	size_t i;
+
+	if (petal_node_attach(host->config.dir, &node) < 0)
+		return 0;
+	if (petal_ring_list(&node, &answer) < 0)
+		answer = NULL;
+	petal_node_detach(&node);
+	json_array_foreach (json_object_get(answer, "rings"), i, ring) {
+		const char *state =
+			json_string_value(json_object_get(ring, "next_memory"));
+
+		if (state != NULL && strcmp(state, "lacking") == 0)
+			bytes += (uint64_t)json_integer_value(
+				json_object_get(ring, "data_bytes"));
+	}
+	json_decref(answer);
+	return bytes;
+}
+
+static void look_running(const struct doctor_host *host,
+			 struct doctor_finding *finding)
+{
+	uint64_t bytes = ask_lacking(host);
+
+	if (bytes == 0) {
+		doctor_say(finding, DOCTOR_IDLE,
+			   "petald runs, and its rings have their memory");
+		return;
+	}
+	doctor_say(finding, DOCTOR_WARNING,
+		   "petald lacks the memory for a failover of rings of %s",
+		   doctor_size(bytes).text);
+	doctor_effect(finding, "a failover is slow, or waits for memory");
+	doctor_mend(finding, "give petald twice the size of its rings, 1 MiB "
+			     "for each queue, and 128 MiB");
+}
+
 static void look_memory(const struct doctor_host *host,
 			struct doctor_finding *finding)
 {
@@ -100,8 +167,7 @@ static void look_memory(const struct doctor_host *host,
 	struct room room = find_room(host);
 
 	if (host->petald != DOCTOR_PETALD_NONE) {
-		doctor_say(finding, DOCTOR_IDLE,
-			   "petald runs, and its rings have their memory");
+		look_running(host, finding);
 		return;
 	}
 	if (room.bytes == UINT64_MAX) {
@@ -161,13 +227,13 @@ static bool is_uneven(const struct doctor_host *host, unsigned *ret_with,
 static void look_huge(const struct doctor_host *host,
 		      struct doctor_finding *finding)
 {
-	uint64_t all = read_meminfo(host, "HugePages_Total");
-	uint64_t free_bytes = read_meminfo(host, "HugePages_Free") *
-			      (read_meminfo(host, "Hugepagesize") << 10);
+	uint64_t all = count_huge(host, false);
+	uint64_t free_bytes = count_huge(host, true) * HUGE_BYTES;
 	unsigned with = 0, without = 0;
 
 	if (all == 0) {
-		doctor_say(finding, DOCTOR_IDLE, "no huge pages are reserved");
+		doctor_say(finding, DOCTOR_IDLE,
+			   "no huge pages of 2 MiB are reserved");
 		return;
 	}
 	if (is_uneven(host, &with, &without)) {
@@ -191,8 +257,15 @@ static void look_huge(const struct doctor_host *host,
 			   doctor_size(free_bytes).text,
 			   doctor_size(DOCTOR_RING_BYTES).text);
 		doctor_effect(finding, "rings get ordinary pages");
-		doctor_mend(finding, "sysctl -w vm.nr_hugepages=%" PRIu64,
-			    all + LEAST_BYTES / (2 << 20) + 1);
+		all += LEAST_BYTES / HUGE_BYTES + 1;
+		if (is_usual_huge(host))
+			doctor_mend(finding,
+				    "sysctl -w vm.nr_hugepages=%" PRIu64, all);
+		else
+			doctor_mend(finding,
+				    "echo %" PRIu64 " >" HUGE_PATH
+				    "/nr_hugepages",
+				    all);
 	} else {
 		doctor_say(finding, DOCTOR_HEALTHY, "%s are free in huge pages",
 			   doctor_size(free_bytes).text);

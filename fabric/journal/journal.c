@@ -272,6 +272,12 @@ static void ring_let_go(struct petal_journal *journal,
 	ring->data = NULL;
 }
 
+/*
+ * The kernel pins and unpins each page of a registered area, in the caller's
+ * thread. With a larger area, that would be most of the time of a failover.
+ */
+#define FIXED_BYTES_MAX (UINT64_C(32) << 20)
+
 int petal_journal_attach(struct petal_journal *journal, uint64_t ring_id,
 			 const void *data, uint64_t data_bytes)
 {
@@ -289,9 +295,11 @@ int petal_journal_attach(struct petal_journal *journal, uint64_t ring_id,
 	ring->attached = true;
 	ring->data = data;
 	ring->data_bytes = data_bytes;
-	ring->fixed = buffer_register(
-		journal, AREA_BUFFER + petal_journal_ring_index(journal, ring),
-		data, data_bytes);
+	ring->fixed = data_bytes <= FIXED_BYTES_MAX &&
+		      buffer_register(journal,
+				      AREA_BUFFER + petal_journal_ring_index(
+							    journal, ring),
+				      data, data_bytes);
 	return 0;
 }
 

@@ -534,6 +534,8 @@ Each ring has:
 :  *open*, or the kind of recovery: see below
 |  _served_
 :  whether the ring has a primary that works, as far as this node knows
+|  _next_memory_
+:  only at members: whether the memory for the ring's next epoch is *ready*, *coming* or *lacking*
 |  _role_
 :  role of this node: see below
 |  _level_

@@ -189,11 +189,19 @@ uint64_t petal_log_bytes(const struct petal_log_geometry *geometry)
 	return places_of(geometry).bytes;
 }
 
-int petal_log_open(const struct petal_log_geometry *geometry,
-		   struct petal_log *ret_log)
+int petal_log_segment_open(uint64_t bytes, struct petal_segment *ret_segment)
 {
-	struct petal_log log = { .geometry = *geometry };
-	struct petal_segment_options options = { .name = "petalith-log" };
+	const struct petal_segment_options options = { .name = "petalith-log",
+						       .body_bytes = bytes };
+
+	return petal_segment_open(&options, ret_segment);
+}
+
+int petal_log_open_in(const struct petal_log_geometry *geometry,
+		      const struct petal_segment *segment,
+		      struct petal_log *ret_log)
+{
+	struct petal_log log = { .segment = *segment, .geometry = *geometry };
 	struct log_places places;
 	int err;
 
@@ -201,20 +209,32 @@ int petal_log_open(const struct petal_log_geometry *geometry,
 	if (err < 0)
 		return err;
 	places = places_of(geometry);
-	options.body_bytes = places.bytes;
-	err = petal_segment_open(&options, &log.segment);
-	if (err < 0)
-		return err;
+	if (places.bytes > petal_segment_body_bytes(segment))
+		return -EINVAL;
 	point(&log, &places);
 	err = format_parts(&log, &places);
 	if (err == 0)
 		err = attach_parts(&log, &places, 0);
-	if (err < 0) {
-		petal_segment_close(&log.segment);
+	if (err == 0)
+		*ret_log = log;
+	return err;
+}
+
+int petal_log_open(const struct petal_log_geometry *geometry,
+		   struct petal_log *ret_log)
+{
+	struct petal_segment segment;
+	int err = petal_log_geometry_check(geometry);
+
+	if (err == 0)
+		err = petal_log_segment_open(petal_log_bytes(geometry),
+					     &segment);
+	if (err < 0)
 		return err;
-	}
-	*ret_log = log;
-	return 0;
+	err = petal_log_open_in(geometry, &segment, ret_log);
+	if (err < 0)
+		petal_segment_close(&segment);
+	return err;
 }
 
 /*
@@ -260,7 +280,8 @@ int petal_log_attach(int fd, uint32_t owner, struct petal_log *ret_log)
 
 	if (owner >= PETAL_LOG_OWNERS)
 		return -EINVAL;
-	err = petal_segment_attach(fd, true, &log.segment);
+	err = petal_segment_attach_first(fd, true, PETAL_LOG_MAPPED_BYTES,
+					 &log.segment);
 	if (err < 0)
 		return err;
 	err = read_geometry(&log.segment, &log.geometry);

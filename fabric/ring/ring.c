@@ -46,7 +46,8 @@ static int map_memory(struct petal_ring *ring, int fd)
 
 	if (err < 0)
 		return err;
-	err = petal_segment_attach(fd, false, &ring->shown);
+	err = petal_segment_attach_first(fd, false, PETAL_LOG_MAPPED_BYTES,
+					 &ring->shown);
 	if (err < 0)
 		petal_log_close(&ring->log);
 	else

@@ -670,6 +670,13 @@ static const struct plant plants[] = {
 					"HugePages_Total: 8\n"
 					"HugePages_Free:  2\n"
 					"Hugepagesize:   2048 kB\n" } } },
+	{ "huge-pages", ADVICE, "hugepages-2048kB/nr_hugepages",
+	  .files = { { "/proc/meminfo", "MemAvailable: 16000000 kB\n"
+					"HugePages_Total: 8\n"
+					"HugePages_Free:  8\n"
+					"Hugepagesize: 524288 kB\n" },
+		     { "/sys/kernel/mm/hugepages/hugepages-2048kB/nr_hugepages",
+		       "2\n" } } },
 	{ "dev-shm", WARNING, "/dev/shm",
 	  .files = { { "/dev/shm/some", NULL }, { "/dev/shm", NULL } } },
 

@@ -1,0 +1,504 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Each piece of memory has a thread of its own while it is made or freed. So a
+ * thread that waits for an adapter holds up no other piece. A thread uses only
+ * its piece and the wire's regions, and the loop reads the piece after it has
+ * joined the thread.
+ *
+ *    MAKING --> READY --> (taken by a slot, and dropped) --> USED --> FREEING
+ *       `-----> LACKING
+ */
+#include "fabric/daemon/stock.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+
+#include "fabric/daemon/say.h"
+#include "fabric/daemon/slots.h"
+#include "shm/atomic.h"
+#include "shm/clock.h"
+
+#define LINES_BYTES 8192u /* the acks page and the orders page */
+#define UNMAP_BYTES (UINT64_C(8) << 20)
+
+/* The loop makes so much by itself, well within the silence that others allow. */
+#define AT_ONCE_BYTES (UINT64_C(32) << 20)
+/* A piece is made only if so much is left after it, and given up below the second. */
+#define LEFT_BYTES (UINT64_C(64) << 20)
+#define SHORT_BYTES (UINT64_C(16) << 20)
+
+/* After an epoch has begun, threads leave the CPUs to the failover for so long. */
+#define QUIET_NS PETAL_MS(100)
+#define STEP_NS PETAL_MS(10)
+#define ROOM_NS PETAL_S(1)   /* between two looks at the free memory */
+#define WANTED_NS PETAL_S(5) /* a piece waits for the epoch that asked for it */
+
+enum stage { MAKING, READY, LACKING, USED, FREEING };
+
+struct daemon_piece {
+	struct daemon_piece *next;
+	enum stage stage;
+	uint64_t ring; /* 0: no ring wants it */
+	uint64_t bytes, data_bytes;
+	/*
+	 * MAKING, READY: it is kept until then, although the ring has another
+	 * size. LACKING: the next try. USED: when it is freed.
+	 */
+	uint64_t until_ns;
+	struct petal_segment segment;
+	struct petal_wire *wire; /* NULL: only the loop may register memory */
+	struct petal_wire_region *region;
+	pthread_t thread;
+	petal_flag is_over;
+};
+
+/* The work of the threads. */
+
+static void *make(void *arg)
+{
+	struct daemon_piece *piece = arg;
+	struct petal_wire_key key;
+
+	/*
+	 * A registration that fails is repeated by the loop. A backup needs the
+	 * key, for which an adapter would register the memory once more.
+	 */
+	if (petal_log_segment_open(piece->bytes, &piece->segment) == 0 &&
+	    piece->wire != NULL &&
+	    petal_wire_register(piece->wire,
+				(uint8_t *)petal_segment_body(&piece->segment) +
+					piece->bytes - piece->data_bytes,
+				piece->data_bytes, &piece->region) == 0 &&
+	    petal_wire_region_key(piece->region, &key) < 0) {
+		petal_wire_unregister(piece->region);
+		piece->region = NULL;
+	}
+	piece->is_over = true;
+	return NULL;
+}
+
+static void *unmake(void *arg)
+{
+	struct daemon_piece *piece = arg;
+
+	/* Only the memory of a log can have had writes. */
+	if (piece->wire != NULL && piece->bytes == 0)
+		petal_wire_await_ends(piece->wire);
+	petal_wire_unregister(piece->region);
+	piece->region = NULL;
+	/* One long munmap() would hold up each mmap() of the loop. */
+	for (uint64_t at = 0; at + UNMAP_BYTES <= piece->segment.total_bytes;
+	     at += UNMAP_BYTES)
+		madvise((uint8_t *)piece->segment.base + at, UNMAP_BYTES,
+			MADV_DONTNEED);
+	petal_segment_close(&piece->segment);
+	piece->is_over = true;
+	return NULL;
+}
+
+static bool start(struct daemon_piece *piece, enum stage stage)
+{
+	sigset_t all, before;
+	int err;
+
+	piece->is_over = false;
+	sigfillset(&all);
+	pthread_sigmask(SIG_SETMASK, &all, &before);
+	err = pthread_create(&piece->thread, NULL,
+			     stage == MAKING ? make : unmake, piece);
+	pthread_sigmask(SIG_SETMASK, &before, NULL);
+	if (err == 0)
+		piece->stage = stage;
+	return err == 0;
+}
+
+/* The list. */
+
+static struct daemon_piece *add(struct daemon *d, enum stage stage)
+{
+	struct daemon_piece *piece = calloc(1, sizeof(*piece));
+
+	if (piece == NULL)
+		return NULL;
+	piece->stage = stage;
+	piece->wire = petal_wire_shares_regions(d->wire) ? d->wire : NULL;
+	piece->next = d->stock.pieces;
+	d->stock.pieces = piece;
+	return piece;
+}
+
+static void forget(struct daemon *d, struct daemon_piece *piece)
+{
+	struct daemon_piece **at = &d->stock.pieces;
+
+	while (*at != piece)
+		at = &(*at)->next;
+	*at = piece->next;
+	free(piece);
+}
+
+static struct daemon_piece *piece_of(const struct daemon *d, uint64_t ring)
+{
+	struct daemon_piece *piece = d->stock.pieces;
+
+	while (piece != NULL && piece->ring != ring)
+		piece = piece->next;
+	return piece;
+}
+
+static uint64_t bytes_of(const struct petal_ring_config *config)
+{
+	struct petal_log_geometry geometry = petal_ring_config_geometry(config);
+
+	return petal_log_bytes(&geometry);
+}
+
+static bool suits(const struct daemon_piece *piece,
+		  const struct petal_ring_config *config)
+{
+	return piece != NULL && piece->data_bytes == config->data_bytes &&
+	       piece->bytes == bytes_of(config);
+}
+
+/* Takes the result of a thread that has made a piece. */
+static void join_making(const struct daemon *d, struct daemon_piece *piece)
+{
+	pthread_join(piece->thread, NULL);
+	piece->stage = piece->segment.base != NULL ? READY : LACKING;
+	if (piece->stage == LACKING)
+		piece->until_ns = d->now_ns + ROOM_NS;
+}
+
+/* Frees everything now, and waits for that. Returns whether there was memory. */
+static bool clear(struct daemon *d)
+{
+	struct daemon_piece *piece;
+	bool any = false;
+
+	while ((piece = d->stock.pieces) != NULL) {
+		any |= piece->stage != LACKING;
+		if (piece->stage == MAKING || piece->stage == FREEING)
+			pthread_join(piece->thread, NULL);
+		if (piece->stage != FREEING)
+			unmake(piece);
+		forget(d, piece);
+	}
+	return any;
+}
+
+/* Whether there is room for @bytes, when the threads have made their pieces. */
+static bool has_room(const struct daemon *d, uint64_t bytes)
+{
+	for (const struct daemon_piece *piece = d->stock.pieces; piece != NULL;
+	     piece = piece->next)
+		bytes += piece->stage == MAKING ? piece->bytes : 0;
+	return petal_segment_room(bytes) == 0;
+}
+
+/* Starts to make a piece if @room_bytes are free. Else the piece is LACKING. */
+static struct daemon_piece *order(struct daemon *d,
+				  const struct petal_ring_config *config,
+				  uint64_t room_bytes)
+{
+	struct daemon_piece *piece = piece_of(d, config->id);
+
+	if (piece != NULL)
+		piece->ring = 0;
+	piece = add(d, LACKING);
+	if (piece == NULL)
+		return NULL;
+	piece->ring = config->id;
+	piece->bytes = bytes_of(config);
+	piece->data_bytes = config->data_bytes;
+	if (!has_room(d, room_bytes) || !start(piece, MAKING))
+		piece->until_ns = d->now_ns + ROOM_NS;
+	return piece;
+}
+
+/* For the slots. */
+
+bool daemon_stock_is_coming(struct daemon *d,
+			    const struct petal_ring_config *config)
+{
+	struct daemon_piece *piece = piece_of(d, config->id);
+
+	if (!d->stock.is_open)
+		return false;
+	if (piece != NULL && piece->stage == MAKING && piece->is_over)
+		join_making(d, piece);
+	if (config->data_bytes <= AT_ONCE_BYTES)
+		return false;
+	/* A thread that has just failed is not started again. */
+	if (!suits(piece, config) ||
+	    (piece->stage == LACKING && !piece->is_over))
+		piece = order(d, config, bytes_of(config));
+	if (piece == NULL || piece->stage != MAKING)
+		return false;
+	piece->until_ns = d->now_ns + WANTED_NS;
+	return true;
+}
+
+static void unregister(struct daemon_ring *ring)
+{
+	petal_wire_unregister(ring->data_region);
+	petal_wire_unregister(ring->lines_region);
+	ring->data_region = NULL;
+	ring->lines_region = NULL;
+}
+
+static int open_log(struct daemon_ring *ring,
+		    const struct petal_log_geometry *geometry)
+{
+	struct daemon *d = ring->daemon;
+	struct daemon_piece *piece = piece_of(d, ring->config.id);
+	int err;
+
+	if (!suits(piece, &ring->config) || piece->stage != READY) {
+		if (d->stock.pieces != NULL &&
+		    !has_room(d, petal_log_bytes(geometry)))
+			clear(d);
+		return petal_log_open(geometry, &ring->log);
+	}
+	err = petal_log_open_in(geometry, &piece->segment, &ring->log);
+	if (err < 0)
+		return err;
+	ring->data_region = piece->region;
+	forget(d, piece);
+	return 0;
+}
+
+static int open_regions(struct daemon_ring *ring)
+{
+	struct petal_wire *wire = ring->daemon->wire;
+	int err = 0;
+
+	if (ring->data_region == NULL)
+		err = petal_wire_register(wire, ring->log.data,
+					  ring->config.data_bytes,
+					  &ring->data_region);
+	if (err == 0)
+		err = petal_wire_register(wire, ring->log.acks, LINES_BYTES,
+					  &ring->lines_region);
+	return err;
+}
+
+int daemon_stock_take(struct daemon_ring *ring, uint64_t start_pos)
+{
+	struct petal_log_geometry geometry =
+		petal_ring_config_geometry(&ring->config);
+	struct daemon *d = ring->daemon;
+	int err;
+
+	geometry.start_pos = start_pos;
+	err = open_log(ring, &geometry);
+	if (err == 0)
+		err = open_regions(ring);
+	/* The stock may have the locked memory, or the last descriptor. */
+	if (err < 0 && clear(d)) {
+		err = ring->log.marks == NULL ? open_log(ring, &geometry) : 0;
+		if (err == 0)
+			err = open_regions(ring);
+	}
+	d->stock.quiet_ns = petal_clock_now_ns() + QUIET_NS;
+	return err;
+}
+
+void daemon_stock_drop(struct daemon_ring *ring)
+{
+	struct daemon *d = ring->daemon;
+	struct daemon_piece *piece = d->stock.is_open ? add(d, USED) : NULL;
+
+	if (piece == NULL && d->stock.is_open)
+		petal_wire_await_ends(d->wire);
+	if (piece != NULL && piece->wire != NULL) {
+		piece->region = ring->data_region;
+		ring->data_region = NULL;
+	}
+	unregister(ring);
+	if (piece != NULL) {
+		piece->until_ns = d->now_ns + QUIET_NS;
+		piece->segment = ring->log.segment;
+		ring->log.segment = (struct petal_segment){ .fd = -1 };
+	}
+	petal_log_close(&ring->log);
+}
+
+/* Stepping. */
+
+static bool is_wanted(struct daemon *d, const struct daemon_piece *piece)
+{
+	const struct daemon_ring *ring =
+		piece->ring == 0 ? NULL : daemon_slots_by_id(d, piece->ring);
+
+	return ring != NULL &&
+	       (d->now_ns < piece->until_ns ||
+		(piece->stage == READY && ring->role != DAEMON_NOT_MEMBER &&
+		 suits(piece, &ring->config)));
+}
+
+static void step_piece(struct daemon *d, struct daemon_piece *piece)
+{
+	if (piece->stage == MAKING && piece->is_over)
+		join_making(d, piece);
+	if (piece->stage == READY && !is_wanted(d, piece)) {
+		piece->stage = USED;
+		piece->ring = 0;
+		piece->until_ns = 0;
+	}
+	if (piece->stage == USED && d->now_ns >= piece->until_ns) {
+		if (start(piece, FREEING))
+			return;
+		unmake(piece);
+		forget(d, piece);
+	} else if (piece->stage == FREEING && piece->is_over) {
+		pthread_join(piece->thread, NULL);
+		forget(d, piece);
+	} else if (piece->stage == LACKING && !is_wanted(d, piece)) {
+		forget(d, piece);
+	}
+}
+
+/* Gives up one piece if other programs have taken nearly all memory. */
+static void give_way(struct daemon *d)
+{
+	struct daemon_piece *piece = d->stock.pieces;
+
+	while (piece != NULL && piece->stage != READY)
+		piece = piece->next;
+	if (piece == NULL || d->now_ns < d->stock.room_ns)
+		return;
+	if (petal_segment_room(SHORT_BYTES) == 0)
+		d->stock.room_ns = d->now_ns + ROOM_NS;
+	else
+		piece->ring = 0;
+}
+
+/* Whether memory is being made or freed, or is about to be freed. */
+static bool is_busy(const struct daemon *d)
+{
+	for (const struct daemon_piece *piece = d->stock.pieces; piece != NULL;
+	     piece = piece->next) {
+		if (piece->stage != READY && piece->stage != LACKING)
+			return true;
+	}
+	return false;
+}
+
+/* Whether the ring has the memory of two epochs. */
+static bool has_two(const struct daemon *d, const struct daemon_ring *ring)
+{
+	unsigned count = 0;
+
+	for (unsigned i = 0; i < d->slots_end; i++)
+		count += d->rings[i].used &&
+			 d->rings[i].config.id == ring->config.id &&
+			 d->rings[i].log.marks != NULL;
+	return count > 1;
+}
+
+static void order_next(struct daemon *d, struct daemon_ring *ring)
+{
+	/* The other members may be on this host, and ask at the same time. */
+	unsigned times = d->config.allow_same_host ? PETAL_LOG_MEMBERS : 1;
+	const struct daemon_piece *piece = order(
+		d, &ring->config, times * bytes_of(&ring->config) + LEFT_BYTES);
+
+	if (piece == NULL || piece->stage != LACKING || ring->lacks_stock)
+		return;
+	ring->lacks_stock = true;
+	daemon_say(DAEMON_WARNING,
+		   "ring '%s' has no memory ready for a failover, which is "
+		   "slow then, or waits for memory: expected %" PRIu64
+		   " MiB free",
+		   ring->config.name,
+		   (times * piece->bytes + LEFT_BYTES) >> 20);
+}
+
+void daemon_stock_step(struct daemon *d)
+{
+	struct daemon_piece *next;
+
+	if (!d->stock.is_open || d->now_ns < d->stock.step_ns)
+		return;
+	d->stock.step_ns = d->now_ns + STEP_NS;
+	for (struct daemon_piece *piece = d->stock.pieces; piece != NULL;
+	     piece = next) {
+		next = piece->next;
+		step_piece(d, piece);
+	}
+	if (is_busy(d) || d->now_ns < d->stock.quiet_ns)
+		return;
+	give_way(d);
+	for (unsigned i = 0; i < d->slots_end && !is_busy(d); i++) {
+		struct daemon_ring *ring = &d->rings[i];
+
+		if (daemon_slots_is_current(ring) &&
+		    ring->role != DAEMON_NOT_MEMBER &&
+		    piece_of(d, ring->config.id) == NULL && !has_two(d, ring))
+			order_next(d, ring);
+	}
+}
+
+void daemon_stock_open(struct daemon *d)
+{
+	petal_wire_end_aside(d->wire);
+	d->stock.is_open = true;
+}
+
+void daemon_stock_close(struct daemon *d)
+{
+	clear(d);
+	d->stock.is_open = false;
+}
+
+/* For others. */
+
+uint64_t daemon_stock_bytes(const struct daemon *d)
+{
+	uint64_t bytes = 0;
+
+	for (const struct daemon_piece *piece = d->stock.pieces; piece != NULL;
+	     piece = piece->next) {
+		if (piece->stage == READY || piece->stage == USED)
+			bytes += piece->segment.total_bytes;
+		else if (piece->stage == MAKING)
+			bytes += piece->bytes;
+	}
+	return bytes;
+}
+
+static int room_beyond(const struct daemon *d, uint64_t bytes)
+{
+	uint64_t stock = daemon_stock_bytes(d);
+
+	return bytes <= stock ? 0 : petal_segment_room(bytes - stock);
+}
+
+int daemon_stock_room(const struct daemon *d, uint64_t bytes)
+{
+	uint64_t more_bytes = 2 * bytes + LEFT_BYTES;
+	int err = room_beyond(d, bytes);
+
+	if (err < 0)
+		return err;
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		if (daemon_slots_is_current(&d->rings[i]) &&
+		    d->rings[i].role != DAEMON_NOT_MEMBER)
+			more_bytes += bytes_of(&d->rings[i].config);
+	}
+	return room_beyond(d, more_bytes) < 0;
+}
+
+const char *daemon_stock_state(const struct daemon_ring *ring)
+{
+	const struct daemon_piece *piece =
+		piece_of(ring->daemon, ring->config.id);
+
+	if (!suits(piece, &ring->config) || piece->stage == MAKING)
+		return "coming";
+	return piece->stage == READY ? "ready" : "lacking";
+}

@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_DAEMON_STOCK_H
+#define PETAL_FABRIC_DAEMON_STOCK_H
+
+#include "fabric/daemon/state.h"
+
+/**
+ * DOC: stock - the memory of each ring's next epoch, made ahead
+ *
+ * Each epoch has memory of its own. The kernel needs about a second for each GiB of new memory, and
+ * an adapter needs time to register it. Freeing it takes time, too. So threads do all this, before
+ * and after a failover:
+ *
+ *    a thread makes it --> in stock --> the log of an epoch --> a thread frees it
+ *
+ * Always true: a ring has one piece in stock at most. Its next piece is made only when the memory
+ * of its last epoch is freed. So a node needs twice the size of its rings, as without a stock.
+ *
+ * The stock is never the reason why something does not fit. It is made only if memory is left
+ * after it. It is given up when a ring needs the memory, or when the host runs short.
+ *
+ * Threads: only the loop calls these functions. Until daemon_stock_open(), they start no thread,
+ * and do all work at once.
+ */
+
+/* How often the loop looks whether a thread has made the memory that a ring waits for. */
+#define DAEMON_STOCK_LOOK_NS UINT64_C(5000000)
+
+/* Call it when the wire is open. */
+void daemon_stock_open(struct daemon *d);
+
+/* Waits for all threads, and frees everything. */
+void daemon_stock_close(struct daemon *d);
+
+/* Starts the threads that are due, and takes the results of others. */
+void daemon_stock_step(struct daemon *d);
+
+/*
+ * Whether a ring should wait before it opens the memory of @config, because a thread makes that
+ * now. The call starts such a thread if the ring is large, and its memory is not in stock.
+ */
+bool daemon_stock_is_coming(struct daemon *d,
+			    const struct petal_ring_config *config);
+
+/*
+ * Opens the log of a slot, and registers its memory with the wire. If the memory is not in stock,
+ * the call makes it.
+ *
+ * Return: 0, or an error of petal_log_open() or petal_wire_register().
+ */
+int daemon_stock_take(struct daemon_ring *ring, uint64_t start_pos);
+
+/* Closes the log of a slot. Its memory is unregistered and freed later. */
+void daemon_stock_drop(struct daemon_ring *ring);
+
+/* The bytes that the stock would give up for a ring. */
+uint64_t daemon_stock_bytes(const struct daemon *d);
+
+/*
+ * Whether this node has memory for another log of @bytes. The stock counts as free.
+ *
+ * Return: 0; 1 if the log fits, but a failover of all rings would not; or -ENOMEM.
+ */
+int daemon_stock_room(const struct daemon *d, uint64_t bytes);
+
+/* "ready", "coming" or "lacking": the memory for the ring's next epoch. */
+const char *daemon_stock_state(const struct daemon_ring *ring);
+
+#endif

@@ -1,0 +1,314 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The memory of the next epoch (fabric/daemon/stock.h). The test says how much
+ * memory the host has, and counts the logs in /proc/self/maps. It can hold the
+ * threads back. tests/unit/fabric/epochs.h says what else is real here.
+ */
+#include "tests/unit/fabric/epochs.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "fabric/daemon/room.h"
+#include "fabric/daemon/stock.h"
+
+#define MIB (UINT64_C(1) << 20)
+#define LARGE (64 * MIB) /* the loop does not make so much by itself */
+
+static pthread_t loop_thread;
+static unsigned loop_makes; /* logs whose memory the loop has made */
+static atomic_uint thread_makes;
+static atomic_bool holds_making, holds_ending;
+static uint64_t host_bytes; /* for all logs together */
+
+static uint64_t mapped_bytes(unsigned *ret_count)
+{
+	FILE *maps = fopen("/proc/self/maps", "re");
+	unsigned long from, to;
+	uint64_t bytes = 0;
+	unsigned count = 0;
+	char line[512];
+
+	assert_non_null(maps);
+	while (fgets(line, sizeof(line), maps) != NULL) {
+		if (strstr(line, "petalith-log") == NULL ||
+		    sscanf(line, "%lx-%lx", &from, &to) != 2)
+			continue;
+		bytes += to - from;
+		count++;
+	}
+	fclose(maps);
+	if (ret_count != NULL)
+		*ret_count = count;
+	return bytes;
+}
+
+static unsigned logs(void)
+{
+	unsigned count;
+
+	mapped_bytes(&count);
+	return count;
+}
+
+#define WRAP(type, name, arguments)   \
+	type __real_##name arguments; \
+	type __wrap_##name arguments; \
+	type __wrap_##name arguments
+
+WRAP(int, petal_segment_room, (uint64_t bytes))
+{
+	return mapped_bytes(NULL) + bytes <= host_bytes ? 0 : -ENOMEM;
+}
+
+WRAP(int, petal_log_open,
+     (const struct petal_log_geometry *geometry, struct petal_log *ret_log))
+{
+	int err = __wrap_petal_segment_room(petal_log_bytes(geometry));
+
+	loop_makes += err == 0;
+	return err < 0 ? err : __real_petal_log_open(geometry, ret_log);
+}
+
+WRAP(int, petal_log_segment_open, (uint64_t bytes, struct petal_segment *ret))
+{
+	while (holds_making)
+		poll(NULL, 0, 1);
+	thread_makes += !pthread_equal(pthread_self(), loop_thread);
+	return __real_petal_log_segment_open(bytes, ret);
+}
+
+WRAP(bool, petal_wire_shares_regions, (const struct petal_wire *wire))
+{
+	(void)wire;
+	return true;
+}
+
+WRAP(int, petal_wire_region_key,
+     (struct petal_wire_region * region, struct petal_wire_key *ret_key))
+{
+	(void)region;
+	(void)ret_key;
+	return 0;
+}
+
+WRAP(void, petal_wire_end_aside, (struct petal_wire * wire))
+{
+	(void)wire;
+}
+
+WRAP(void, petal_wire_await_ends, (struct petal_wire * wire))
+{
+	(void)wire;
+	while (holds_ending)
+		poll(NULL, 0, 1);
+}
+
+static int setup_stock(void **state)
+{
+	struct fixture *f;
+
+	setup(state);
+	f = *state;
+	f->d->wire = (struct petal_wire *)f; /* only wrapped calls get it */
+	daemon_stock_open(f->d);
+	loop_thread = pthread_self();
+	loop_makes = thread_makes = 0;
+	host_bytes = 4096 * MIB;
+	return 0;
+}
+
+static int teardown_stock(void **state)
+{
+	holds_making = holds_ending = false;
+	return teardown(state);
+}
+
+/* A round of the loop, a tenth of a second later in the node's time. */
+static void step(struct daemon *d)
+{
+	d->now_ns += PETAL_MS(100);
+	daemon_stock_step(d);
+	daemon_epochs_reopen(d);
+	daemon_rings_step(d);
+}
+
+#define STEP_UNTIL(d, condition)                                   \
+	for (uint64_t end_ns = petal_clock_now_ns() + PETAL_S(10); \
+	     step(d), !(condition); poll(NULL, 0, 1))              \
+	assert_true(petal_clock_now_ns() < end_ns)
+
+static bool is(struct daemon *d, uint64_t id, const char *state)
+{
+	return strcmp(daemon_stock_state(daemon_slots_by_id(d, id)), state) ==
+	       0;
+}
+
+/*
+ * The registry names this node as a backup of node 2 or 3. The older log is not
+ * needed any more, as if the primary had sent all records.
+ */
+static struct daemon_ring *follow(struct fixture *f, uint64_t id,
+				  uint32_t epoch, uint64_t bytes)
+{
+	say_ring(f, id, epoch, 2 + epoch % 2)->data_bytes = bytes;
+	daemon_epochs_reconcile(f->d);
+	if (daemon_slots_by_id(f->d, id) != NULL)
+		daemon_epochs_drop_older(daemon_slots_by_id(f->d, id));
+	return daemon_slots_by_id(f->d, id);
+}
+
+static void epochs__take_their_memory_from_the_stock(void **state)
+{
+	struct fixture *f = *state;
+
+	follow(f, RING, 1, MIB);
+	for (uint32_t epoch = 2; epoch < 5; epoch++) {
+		struct daemon_ring *ring;
+
+		STEP_UNTIL(f->d, is(f->d, RING, "ready"));
+		assert_int_equal(logs(), 2);
+		ring = follow(f, RING, epoch, MIB);
+		assert_int_equal(ring->log.geometry.epoch, epoch);
+		assert_ptr_equal(ring->data_region, ring->log.data);
+		assert_int_equal(logs(), 2);
+	}
+	assert_int_equal(loop_makes, 1);
+	assert_int_equal(thread_makes, 3);
+}
+
+static void backup__stays_fenced_while_a_thread_makes_its_memory(void **state)
+{
+	struct fixture *f = *state;
+	struct daemon_ring *ring;
+
+	follow(f, RING, 1, LARGE);
+	holds_making = true;
+	ring = follow(f, RING, 2, LARGE);
+	step(f->d);
+	assert_int_equal(ring->config.epoch, 1);
+	assert_true(ring->backup.fenced);
+	assert_ptr_equal(daemon_slots_by_id(f->d, RING), ring);
+	holds_making = false;
+	STEP_UNTIL(f->d, daemon_slots_by_id(f->d, RING)->config.epoch == 2);
+	assert_int_equal(loop_makes, 1);
+}
+
+static void heir__waits_while_a_thread_makes_its_memory(void **state)
+{
+	struct fixture *f = *state;
+	struct daemon_ring *ring;
+	int err;
+
+	say_ring(f, RING, 1, SELF)->data_bytes = LARGE;
+	daemon_epochs_reconcile(f->d);
+	holds_making = true;
+	say_ring(f, RING, 2, SELF)->data_bytes = LARGE;
+	daemon_epochs_reconcile(f->d);
+	ring = daemon_slots_by_id(f->d, RING);
+	assert_outcome(daemon_epochs_inherit(ring), -EINPROGRESS);
+	assert_int_equal(ring->role, DAEMON_HEIR);
+	holds_making = false;
+	STEP_UNTIL(f->d, (err = daemon_epochs_inherit(ring)) != -EINPROGRESS);
+	assert_ok(err);
+	assert_int_equal(ring->role, DAEMON_PRIMARY);
+	assert_int_equal(loop_makes, 1);
+}
+
+static void old_memory__stays_until_the_adapter_has_let_go(void **state)
+{
+	struct fixture *f = *state;
+
+	follow(f, RING, 1, MIB);
+	STEP_UNTIL(f->d, is(f->d, RING, "ready"));
+	holds_ending = true;
+	follow(f, RING, 2, MIB);
+	STEP_UNTIL(f->d, f->d->slots_end == 2 && !f->d->rings[0].used);
+	for (unsigned i = 0; i < 20; i++) {
+		step(f->d);
+		poll(NULL, 0, 1);
+	}
+	/* No third copy is made, and the loop goes on. */
+	assert_int_equal(logs(), 2);
+	assert_true(is(f->d, RING, "coming"));
+	holds_ending = false;
+	STEP_UNTIL(f->d, is(f->d, RING, "ready"));
+	assert_int_equal(logs(), 2);
+}
+
+static void little_memory__is_enough_for_failovers_in_a_row(void **state)
+{
+	struct fixture *f = *state;
+
+	host_bytes = 2 * LARGE + 8 * MIB;
+	assert_int_equal(daemon_room_check(f->d, LARGE, 0), 1);
+	follow(f, RING, 1, LARGE);
+	STEP_UNTIL(f->d, is(f->d, RING, "lacking"));
+	assert_int_equal(logs(), 1);
+	for (uint32_t epoch = 2; epoch < 5; epoch++) {
+		follow(f, RING, epoch, LARGE);
+		STEP_UNTIL(f->d, daemon_slots_by_id(f->d, RING)->config.epoch ==
+					 epoch);
+	}
+}
+
+static void stock__gives_way_to_a_new_ring(void **state)
+{
+	struct fixture *f = *state;
+
+	host_bytes = 200 * MIB;
+	assert_ok(daemon_room_check(f->d, LARGE, 0));
+	follow(f, RING, 1, LARGE);
+	STEP_UNTIL(f->d, is(f->d, RING, "ready"));
+	assert_outcome(daemon_room_check(f->d, 256 * MIB, 0), -ENOMEM);
+	assert_int_equal(daemon_room_check(f->d, 128 * MIB, 0), 1);
+	assert_non_null(follow(f, RING + 1, 1, 128 * MIB));
+	assert_int_equal(logs(), 2);
+}
+
+static void stock__gives_way_to_other_programs_and_comes_back(void **state)
+{
+	struct fixture *f = *state;
+
+	follow(f, RING, 1, MIB);
+	STEP_UNTIL(f->d, is(f->d, RING, "ready"));
+	host_bytes = 8 * MIB;
+	STEP_UNTIL(f->d, is(f->d, RING, "lacking") && logs() == 1);
+	host_bytes = 200 * MIB;
+	STEP_UNTIL(f->d, is(f->d, RING, "ready"));
+}
+
+static void stock__follows_the_size_and_the_end_of_a_ring(void **state)
+{
+	struct fixture *f = *state;
+
+	follow(f, RING, 1, MIB);
+	STEP_UNTIL(f->d, is(f->d, RING, "ready"));
+	assert_int_equal(follow(f, RING, 2, 4 * MIB)->log.geometry.data_bytes,
+			 4 * MIB);
+	STEP_UNTIL(f->d, is(f->d, RING, "ready") && logs() == 2);
+	assert_true(mapped_bytes(NULL) > 8 * MIB);
+	f->rings[0].id = 0;
+	f->revision++;
+	daemon_epochs_reconcile(f->d);
+	STEP_UNTIL(f->d, logs() == 0);
+}
+
+#define TEST(name) \
+	cmocka_unit_test_setup_teardown(name, setup_stock, teardown_stock)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(epochs__take_their_memory_from_the_stock),
+		TEST(backup__stays_fenced_while_a_thread_makes_its_memory),
+		TEST(heir__waits_while_a_thread_makes_its_memory),
+		TEST(old_memory__stays_until_the_adapter_has_let_go),
+		TEST(little_memory__is_enough_for_failovers_in_a_row),
+		TEST(stock__gives_way_to_a_new_ring),
+		TEST(stock__gives_way_to_other_programs_and_comes_back),
+		TEST(stock__follows_the_size_and_the_end_of_a_ring),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
