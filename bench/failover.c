@@ -16,6 +16,13 @@
  * before. Where a row has its kills and the other one needs some, the ring is given up for one that
  * is made where its primary is the registry's leader, or is not.
  *
+ * With --bytes N it asks only whether the time grows with the ring's size. The rows primary and
+ * leader are measured at mem2 with a ring of 16 MiB, and then with one of N bytes. The notes of the
+ * second ring have the ratio of the medians. About a thousand records wait in both rings; with
+ * --case full, a quarter of each ring is waiting records.
+ *
+ * A kill waits until each node has the memory of the next epoch ready, or says that it lacks it.
+ *
  * What can go wrong: a petald does not come back or nobody follows, which ends
  * the run with its last words; something acknowledged is missing, twice or out
  * of order, which is in the rows and makes the program fail; a signal.
@@ -40,6 +47,8 @@
 #include "shm/histogram.h"
 
 #define RING "bench"
+#define RING_BYTES (UINT64_C(1) << 20)
+#define SMALL_BYTES (UINT64_C(16) << 20)
 #define READY_NS PETAL_S(30)
 #define LOOK_NS PETAL_MS(1)
 #define IDLE_NS PETAL_S(10)
@@ -68,6 +77,9 @@ struct failover {
 	struct petal_succession succession;
 	struct row rows[KINDS];
 	enum petal_level level;
+	uint64_t ring_bytes;
+	uint64_t small_ns[KINDS]; /* medians with SMALL_BYTES; 0: not measured */
+	char journal_bytes[24];
 	uint64_t acknowledged, unknown, found, again; /* of rings given up */
 	unsigned rings;
 	char words[160];
@@ -88,34 +100,41 @@ static uint32_t number_of(const json_t *object, const char *key)
 enum {
 	CONNECTED = 1, /* to all other members */
 	WHOLE = 2,     /* and their primary, and each holds everything */
+	SETTLED = 4,   /* it makes no memory for the next epoch at the moment */
 };
+
+static bool says(const json_t *object, const char *key, const char *word)
+{
+	const char *text = json_string_value(json_object_get(object, key));
+
+	return text && strcmp(text, word) == 0;
+}
 
 static bool is_state(const json_t *member, const char *state)
 {
-	const char *text = json_string_value(json_object_get(member, "state"));
-
-	return text && strcmp(text, state) == 0;
+	return says(member, "state", state);
 }
 
 static int look_at(struct petal_node *node)
 {
 	json_t *answer = NULL, *ring, *member;
 	unsigned in = 0, away = 0;
-	const char *role;
+	bool is_settled;
 	size_t i;
 
 	if (petal_ring_list(node, &answer) < 0)
 		return 0;
 	ring = json_array_get(json_object_get(answer, "rings"), 0);
-	role = json_string_value(json_object_get(ring, "role"));
+	is_settled = ring && !says(ring, "next_memory", "coming");
 	json_array_foreach (json_object_get(ring, "members"), i, member) {
 		in += is_state(member, "in") || is_state(member, "self");
 		away += is_state(member, "away");
 	}
-	if (!role || strcmp(role, "primary") != 0)
+	if (!says(ring, "role", "primary"))
 		in = 0;
 	json_decref(answer);
-	return (away == 0 ? CONNECTED : 0) | (in == PETAL_TRIO ? WHOLE : 0);
+	return (away == 0 ? CONNECTED : 0) | (in == PETAL_TRIO ? WHOLE : 0) |
+	       (is_settled ? SETTLED : 0);
 }
 
 static uint32_t leader_of(struct petal_node *node)
@@ -144,8 +163,8 @@ static struct view look(const struct failover *run)
 		seen = look_at(&node);
 		leader = leader_of(&node);
 		petal_node_detach(&node);
-		if ((seen & CONNECTED) == 0 || leader == 0 ||
-		    (i > 0 && leader != view.leader))
+		if ((seen & CONNECTED) == 0 || (seen & SETTLED) == 0 ||
+		    leader == 0 || (i > 0 && leader != view.leader))
 			return (struct view){ 0 };
 		if (seen & WHOLE)
 			view.primary = i + 1;
@@ -194,6 +213,12 @@ static void note(struct failover *run, enum kind kind, uint64_t took_ns)
 
 /* Idle and restart. */
 
+static int make_ring(const struct failover *run, uint32_t node)
+{
+	return petal_succession_make_sized(run->trio.dirs[node - 1], RING,
+					   run->ring_bytes);
+}
+
 static int start_ring(struct failover *run)
 {
 	uint64_t end_ns = petal_clock_now_ns() + READY_NS;
@@ -201,7 +226,7 @@ static int start_ring(struct failover *run)
 	int err = petal_trio_start(&run->trio, &run->nest);
 
 	while (err == 0) {
-		err = petal_succession_make(run->trio.dirs[0], RING);
+		err = make_ring(run, 1);
 		if (err == 0 || err == -EEXIST)
 			return await_whole(run, &view);
 		err = petal_clock_now_ns() > end_ns
@@ -306,23 +331,28 @@ static int finish(struct failover *run)
 	return err;
 }
 
+static int remake_ring(struct failover *run, uint32_t at)
+{
+	struct petal_node node;
+	int err = petal_node_attach(run->trio.dirs[at - 1], &node);
+
+	if (err < 0)
+		return err;
+	err = petal_ring_delete(&node, RING);
+	petal_node_detach(&node);
+	return err < 0 ? err : make_ring(run, at);
+}
+
 /* Another ring, whose primary leads the registry if this one's does not. */
 static int move_ring(struct failover *run, const struct view *view)
 {
 	uint32_t to = view->primary == view->leader
 			      ? view->primary % PETAL_TRIO + 1
 			      : view->leader;
-	struct petal_node node;
 	int err = finish(run);
 
 	if (err == 0)
-		err = petal_node_attach(run->trio.dirs[to - 1], &node);
-	if (err < 0)
-		return err;
-	err = petal_ring_delete(&node, RING);
-	petal_node_detach(&node);
-	if (err == 0)
-		err = petal_succession_make(run->trio.dirs[to - 1], RING);
+		err = remake_ring(run, to);
 	return err < 0 ? err : begin(run);
 }
 
@@ -343,11 +373,30 @@ static int kill_primary(struct failover *run, const struct view *view)
 	return petal_trio_restart(&run->trio, view->primary);
 }
 
+/* Lets as many records wait as the comparison of sizes needs. */
+static int await_backlog(struct failover *run)
+{
+	uint64_t record_bytes =
+		PETAL_RECORD_DURABLE_BYTES + PETAL_SUCCESSION_BYTES;
+	uint64_t backlog = run->options.question != NULL
+				   ? run->ring_bytes / 4 / record_bytes
+				   : 1;
+	uint64_t end_ns = petal_clock_now_ns() + 4 * READY_NS;
+	int err = 0;
+
+	while (err == 0 && !petal_succession_pace(&run->succession, backlog))
+		err = petal_clock_now_ns() > end_ns ? -ETIMEDOUT
+						    : pause_for(run, LOOK_NS);
+	return err;
+}
+
 static int kill_one(struct failover *run)
 {
 	struct view view;
-	int err = await_whole(run, &view);
+	int err = run->options.bytes != 0 ? await_backlog(run) : 0;
 
+	if (err == 0)
+		err = await_whole(run, &view);
 	if (err < 0)
 		return err;
 	return is_full(run, view.primary == view.leader ? LEADER : PRIMARY)
@@ -367,6 +416,27 @@ static void describe(const struct failover *run, char *words, size_t size)
 		 run->rings);
 }
 
+/* Adds the ring's size to a row's name, and the ratio to its note. */
+static void compare(struct failover *run, enum kind kind, struct petal_row *row)
+{
+	static char name[32], note[400];
+	uint64_t median_ns =
+		petal_histogram_quantile(&run->rows[kind].samples, 500000);
+
+	snprintf(name, sizeof(name), "%s-%" PRIu64 "M", kind_names[kind],
+		 run->ring_bytes >> 20);
+	row->question = name;
+	if (run->small_ns[kind] == 0) {
+		run->small_ns[kind] = median_ns;
+		return;
+	}
+	snprintf(note, sizeof(note),
+		 "p50 is %.2f times that of %" PRIu64 "M; %s",
+		 (double)median_ns / (double)run->small_ns[kind],
+		 SMALL_BYTES >> 20, row->note);
+	row->note = note;
+}
+
 static int print_row(struct failover *run, enum kind kind, const char *level,
 		     const char *words)
 {
@@ -383,6 +453,8 @@ static int print_row(struct failover *run, enum kind kind, const char *level,
 	row.window = kind >= RESTART ? 0 : PETAL_SUCCESSION_WINDOW;
 	row.rounds = (unsigned)run->rows[kind].samples.count;
 	row.note = words;
+	if (run->options.bytes != 0)
+		compare(run, kind, &row);
 	petal_row_take(&row, &run->rows[kind].samples);
 	err = petal_row_print(&run->sink, &row);
 	if (err == 0)
@@ -467,10 +539,34 @@ static int run_level(struct failover *run, enum petal_level level)
 	return err;
 }
 
+static int run_sizes(struct failover *run)
+{
+	struct view view;
+	int err;
+
+	/* A ring may have half of the journal. */
+	snprintf(run->journal_bytes, sizeof(run->journal_bytes), "%" PRIu64 "M",
+		 (2 * run->options.bytes >> 20) + 64);
+	run->trio.journal_bytes = run->journal_bytes;
+	run->ring_bytes = SMALL_BYTES;
+	err = start_ring(run);
+	if (err == 0)
+		err = run_level(run, PETAL_LEVEL_MEM2);
+	if (err == 0)
+		err = await_whole(run, &view);
+	run->ring_bytes = run->options.bytes;
+	if (err == 0)
+		err = remake_ring(run, view.primary);
+	return err < 0 ? err : run_level(run, PETAL_LEVEL_MEM2);
+}
+
 static int run_all(struct failover *run)
 {
 	int err = petal_nest_open(&run->nest, run->options.dir);
 
+	if (err == 0 && run->options.bytes != 0)
+		return run_sizes(run);
+	run->ring_bytes = RING_BYTES;
 	if (err == 0)
 		err = start_ring(run);
 	if (err == 0 && petal_options_want(run->options.only, "idle"))
@@ -487,10 +583,14 @@ static int run_all(struct failover *run)
 int main(int argc, char **argv)
 {
 	static const struct petal_options_form form = {
+		.bytes_max = PETAL_LOG_DATA_BYTES_MAX,
+		.bytes_help =
+			"compare a ring of so many bytes with one of 16 MiB",
 		.rounds = 100,
 		.quick_rounds = 4,
 		.rounds_help = "kills in each row",
 		.stores = true,
+		.cases = true,
 	};
 	static struct failover run;
 	int err;
@@ -499,6 +599,24 @@ int main(int argc, char **argv)
 	err = petal_options_parse(&form, argc, argv, &run.options);
 	if (err != 0)
 		return err > 0 ? 0 : 2;
+	if (run.options.bytes != 0 &&
+	    (run.options.bytes < RING_BYTES ||
+	     (run.options.bytes & (run.options.bytes - 1)) != 0)) {
+		fprintf(stderr,
+			"failover: --bytes is %" PRIu64 ", expected a power of "
+			"two from 1048576 on, such as 536870912\n",
+			run.options.bytes);
+		return 2;
+	}
+	if (run.options.question != NULL &&
+	    (run.options.bytes == 0 ||
+	     strcmp(run.options.question, "full") != 0)) {
+		fprintf(stderr,
+			"failover: --case is '%s', expected 'full', together "
+			"with --bytes\n",
+			run.options.question);
+		return 2;
+	}
 	run.sink = (struct petal_row_sink){ stdout, run.options.json, false };
 	err = petal_row_machine_print(&run.sink);
 	if (err == 0)

@@ -13,6 +13,7 @@
 
 #define WAIT_NS PETAL_S(120) /* only ends a hang */
 #define TOLD_NS PETAL_S(1)
+#define PACE_RECORDS 1024u
 #define RING_BYTES (UINT64_C(1) << 20)
 #define TAKE_MAX 16u
 
@@ -50,6 +51,12 @@ static int find(struct petal_succession *s, struct petal_node *node,
 
 int petal_succession_make(const char *dir, const char *name)
 {
+	return petal_succession_make_sized(dir, name, RING_BYTES);
+}
+
+int petal_succession_make_sized(const char *dir, const char *name,
+				uint64_t bytes)
+{
 	static const struct petal_node_queue queue = { "q", 4096, PETAL_S(2), 0,
 						       0 };
 	struct petal_node node;
@@ -57,7 +64,7 @@ int petal_succession_make(const char *dir, const char *name)
 
 	if (err < 0)
 		return err;
-	err = petal_ring_create(&node, name, RING_BYTES, &queue, 1);
+	err = petal_ring_create(&node, name, bytes, &queue, 1);
 	petal_node_detach(&node);
 	return err;
 }
@@ -230,9 +237,33 @@ static int recover(struct petal_succession *s)
 	return 0;
 }
 
+static uint64_t waiting(const struct petal_succession *s)
+{
+	uint64_t taken = atomic_load(&s->taken);
+	uint64_t next = atomic_load(&s->book->next);
+
+	return next > taken ? next - taken : 0;
+}
+
+bool petal_succession_pace(struct petal_succession *s, uint64_t backlog)
+{
+	atomic_store(&s->backlog, backlog);
+	return waiting(s) >= backlog;
+}
+
+/* With one record under way, the producer is slower than the taker. */
+static uint64_t window_of(const struct petal_succession *s)
+{
+	uint64_t backlog = atomic_load(&s->backlog);
+
+	return backlog != 0 && waiting(s) > backlog + PACE_RECORDS
+		       ? 1
+		       : PETAL_SUCCESSION_WINDOW;
+}
+
 static int produce_one(struct petal_succession *s)
 {
-	if (under_way(s) == PETAL_SUCCESSION_WINDOW)
+	if (under_way(s) >= window_of(s))
 		return wait_first(s);
 	return atomic_load(&s->book->next) == PETAL_SUCCESSION_NUMBERS
 		       ? -ERANGE
@@ -277,6 +308,7 @@ static int count(struct petal_succession *s,
 	counts->comes_again += *lsn == message->lsn;
 	counts->twice += *lsn != 0 && *lsn != message->lsn;
 	*lsn = *lsn == 0 ? message->lsn : *lsn;
+	atomic_store(&s->taken, number + 1);
 	return 0;
 }
 
@@ -287,6 +319,9 @@ static int take_some(struct petal_succession *s, struct petal_ring *ring)
 	unsigned n = 0;
 	int err;
 
+	while (waiting(s) < atomic_load(&s->backlog) &&
+	       !atomic_load(&s->ending) && !has_failed(s))
+		nanosleep(&(struct timespec){ .tv_nsec = 1000000 }, NULL);
 	err = petal_ring_take(ring, 1, petal_clock_now_ns() + PETAL_MS(50),
 			      &messages[0]);
 	if (err != 0)

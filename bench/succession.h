@@ -116,6 +116,9 @@ struct petal_succession {
 	pthread_t producer, taker;
 	_Atomic bool ending, sent_all;
 	_Atomic int failed;
+	_Atomic uint64_t
+		taken; /* the number after the last one that was taken */
+	_Atomic uint64_t backlog; /* see petal_succession_pace(); 0: any */
 
 	/* Under the lock. */
 	pthread_mutex_t lock;
@@ -133,6 +136,20 @@ struct petal_succession {
  * Return: 0, or what petal_node_attach() and petal_ring_create() return.
  */
 int petal_succession_make(const char *dir, const char *name);
+
+/**
+ * petal_succession_pace() - keep about @backlog records waiting in the ring
+ * @backlog: 1 or more
+ *
+ * Without this call the producer is faster than the taker, and fills the ring.
+ *
+ * Return: whether so many wait now.
+ */
+bool petal_succession_pace(struct petal_succession *s, uint64_t backlog);
+
+/** petal_succession_make_sized() - the same, with @bytes in place of 1 MiB */
+int petal_succession_make_sized(const char *dir, const char *name,
+				uint64_t bytes);
 
 /**
  * petal_succession_open() - find the primary, and begin

@@ -37,4 +37,11 @@ wanted = [("restart", "none")] + [(case, level) for level in ("mem2", "disk2")
                                   for case in ("primary", "leader")]
 sys.exit(not all(rows.get(row, 0) >= kills for row in wanted))
 END
+
+# Rings of this size get their memory from a thread: fabric/daemon/stock.h.
+(inside timeout "$LIMIT_S" "$petal" bench failover --json --rounds 2 \
+	--only primary --bytes $((64 << 20))) >"$sandbox/rows" 2>"$sandbox/errors" ||
+	fail "with --bytes: $(cat "$sandbox/errors")"
+grep -q '"primary-64M".*times that of 16M' "$sandbox/rows" ||
+	fail "no comparison of sizes: $(cat "$sandbox/rows")"
 nothing_left "the end"
