@@ -30,6 +30,9 @@
 #include "shm/clock.h"
 #include "shm/error.h"
 
+#define RENEW_NS PETAL_MS(250)
+#define RENEW_NS_MAX PETAL_S(8)
+
 static const char *address_of(const struct daemon *d, uint32_t node)
 {
 	for (unsigned i = 0; i < d->config.node_count; i++) {
@@ -74,17 +77,44 @@ void daemon_gateway_watch(struct daemon *d)
 
 void daemon_gateway_ended(struct daemon *d, unsigned minder)
 {
-	unsigned left;
-
 	daemon_unwatch(d, d->gateway.minders[minder].fd);
-	left = petal_gateway_reap(&d->gateway, minder);
 	daemon_say(DAEMON_WARNING,
 		   "a process that restarts the listener for other hosts has "
-		   "ended; %u such processes are left%s",
-		   left,
-		   left > 0 ? ""
-			    : ", so programs of other hosts cannot connect "
-			      "until petald is restarted");
+		   "ended; %u such processes are left, and petald starts "
+		   "another one",
+		   petal_gateway_reap(&d->gateway, minder));
+}
+
+/*
+ * If minders end again and again, the pause before the next ones grows. So a
+ * program that cannot start any more does not fill the log.
+ */
+void daemon_gateway_step(struct daemon *d)
+{
+	int err = 0;
+
+	if (d->gateway.counts == NULL || d->now_ns < d->renew_ns ||
+	    petal_gateway_left(&d->gateway) == PETAL_GATEWAY_MINDERS)
+		return;
+	if (d->now_ns >= d->renew_ns + RENEW_NS_MAX || d->renew_pause_ns == 0)
+		d->renew_pause_ns = RENEW_NS;
+	else if (d->renew_pause_ns < RENEW_NS_MAX)
+		d->renew_pause_ns *= 2;
+	d->renew_ns = d->now_ns + d->renew_pause_ns;
+	for (unsigned i = 0; i < PETAL_GATEWAY_MINDERS && err == 0; i++) {
+		if (d->gateway.minders[i].pid > 0)
+			continue;
+		err = petal_gateway_renew(&d->gateway, i);
+		if (err == 0)
+			daemon_watch(d, d->gateway.minders[i].fd,
+				     DAEMON_TAG_GATEWAY, i);
+	}
+	if (err < 0)
+		daemon_say(
+			DAEMON_ERROR,
+			"cannot start a process for programs of other hosts: "
+			"%s",
+			petal_strerror(err));
 }
 
 void daemon_gateway_seal(struct daemon *d, const uint8_t cluster[16],
@@ -185,13 +215,13 @@ json_t *daemon_gateway_json(const struct daemon *d)
 
 	if (c == NULL)
 		return json_null();
-	return json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:i}",
+	return json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:i}",
 			 "address", address_of(d, d->config.self), "open",
 			 counted(&c->open), "admitted", counted(&c->admitted),
 			 "refused", counted(&c->refused), "silent",
-			 counted(&c->silent), "full", counted(&c->full),
-			 "broken", counted(&c->broken), "doors",
-			 counted(&c->doors), "minders",
+			 counted(&c->silent), "full", counted(&c->full), "busy",
+			 counted(&c->busy), "broken", counted(&c->broken),
+			 "doors", counted(&c->doors), "minders",
 			 (int)petal_gateway_left(&d->gateway));
 }
 

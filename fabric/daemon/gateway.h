@@ -13,6 +13,8 @@ int daemon_gateway_open(struct daemon *d, const uint8_t cluster[16]);
 void daemon_gateway_watch(struct daemon *d);
 /* One of the gateway's processes has ended. */
 void daemon_gateway_ended(struct daemon *d, unsigned minder);
+/* Replaces the minders that have ended. */
+void daemon_gateway_step(struct daemon *d);
 /* Keeps what is needed to make tokens. */
 void daemon_gateway_seal(struct daemon *d, const uint8_t cluster[16],
 			 const struct petal_keyring *keyring);

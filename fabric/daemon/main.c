@@ -48,6 +48,7 @@
 #include "fabric/daemon/stock.h"
 #include "fabric/daemon/swaps.h"
 #include "fabric/daemon/watch.h"
+#include "fabric/gateway/relay.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -260,6 +261,7 @@ static bool step_all(struct daemon *d)
 
 	daemon_peers_step(d);
 	daemon_refusals_step(d);
+	daemon_gateway_step(d);
 	daemon_space_look(d);
 	if (d->journal_ready)
 		poll_journal(d);
@@ -469,6 +471,7 @@ int main(int argc, char **argv)
 	struct daemon *d = &the_daemon;
 	int code, err;
 
+	petal_gateway_main(argc, argv, petal_relay_run);
 	petal_begin();
 	petal_signals_reset();
 	code = read_call(argc, argv, &call);

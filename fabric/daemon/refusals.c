@@ -101,9 +101,20 @@ static void look_at_gateway(struct daemon *d)
 				    "version of Petalith");
 	if (has_grown(d, DAEMON_REFUSAL_FULL,
 		      petal_load(&c->full, PETAL_RELAXED)))
-		daemon_refusals_say(d, DAEMON_REFUSAL_FULL,
-				    "a program of another host, because this "
-				    "node already serves as many as it can");
+		daemon_refusals_say(
+			d, DAEMON_REFUSAL_FULL,
+			"a program of another host, because this "
+			"node serves %u such programs, which is its "
+			"limit for all rings together",
+			PETAL_GATEWAY_CLIENTS);
+	if (has_grown(d, DAEMON_REFUSAL_BUSY,
+		      petal_load(&c->busy, PETAL_RELAXED)))
+		daemon_refusals_say(
+			d, DAEMON_REFUSAL_BUSY,
+			"a program of another host, because too many "
+			"have connected: this node admits %u in half "
+			"a minute",
+			PETAL_SEAL_REPLAY_MAX);
 }
 
 void daemon_refusals_step(struct daemon *d)

@@ -619,6 +619,7 @@ enum daemon_refusal {
 	DAEMON_REFUSAL_SILENT,
 	DAEMON_REFUSAL_FAR,
 	DAEMON_REFUSAL_FULL,
+	DAEMON_REFUSAL_BUSY,
 	DAEMON_REFUSAL_PROCESS,
 	DAEMON_REFUSAL_MESSAGE,
 	DAEMON_REFUSALS
@@ -775,6 +776,8 @@ struct daemon {
 	struct daemon_answer answers[DAEMON_ANSWERS_MAX];
 	struct daemon_client clients[DAEMON_CLIENTS_MAX];
 	struct petal_gateway gateway;
+	uint64_t renew_ns; /* no minder of the gateway is replaced before */
+	uint64_t renew_pause_ns; /* the pause until then */
 	struct daemon_tokens tokens;
 	struct daemon_keys keys;
 	struct daemon_tunnel tunnel;

@@ -7,8 +7,12 @@
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
+#include <spawn.h>
 #include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sodium.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
@@ -27,6 +31,7 @@
 /* With 10 ms in between, because an earlier gateway may still be ending. */
 #define LISTEN_TRIES 100
 #define REAP_NS PETAL_S(1)
+#define NODES 256u
 
 struct stranger {
 	int fd;
@@ -57,7 +62,25 @@ struct door {
 	struct petal_keyring keyring;
 	struct petal_seal_clock clock;
 	struct petal_seal_replay replay;
+	/* For each node: the time of its latest token that came to a full door. */
+	uint64_t full_ns[NODES];
 };
+
+/* The options without pointers, and the descriptors. A new minder reads a copy. */
+struct petal_gateway_seed {
+	char version[32]; /* the libraries may have been replaced */
+	int parent;
+	int fds[FDS];
+	int counts_fd;
+	uint32_t node;
+	uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES];
+	char dir[PATH_MAX];
+	char relay_address[256];
+	char provider[256];
+	struct petal_keyring_files keys;
+};
+
+#define SEED_VERSION "petal-gateway 1"
 
 static void count(struct petal_u64 *counter)
 {
@@ -83,18 +106,15 @@ static void close_others(const int *kept, unsigned count)
 }
 
 /*
- * Forks a process that ends with this one, and that keeps only some descriptors
- * besides the standard ones. A terminal and a service manager ask all processes
- * of petald to end. petald then ends in order, and ends these last. So the
- * signals that ask for it are blocked here.
+ * Lets this process end with its parent, and keeps only some descriptors besides
+ * the standard ones. A terminal and a service manager ask all processes of
+ * petald to end. petald then ends in order, and ends these last. So the signals
+ * that ask for it are blocked here.
  */
-static int fork_below(const int *kept, unsigned count)
+static void settle_below(int parent, const int *kept, unsigned count)
 {
-	int parent = getpid(), pid = fork();
 	sigset_t blocked;
 
-	if (pid != 0)
-		return pid < 0 ? -errno : pid;
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (getppid() != parent)
 		_exit(0);
@@ -104,7 +124,15 @@ static int fork_below(const int *kept, unsigned count)
 	sigaddset(&blocked, SIGTERM);
 	sigaddset(&blocked, SIGHUP);
 	sigprocmask(SIG_SETMASK, &blocked, NULL);
-	return 0;
+}
+
+static int fork_below(const int *kept, unsigned count)
+{
+	int parent = getpid(), pid = fork();
+
+	if (pid == 0)
+		settle_below(parent, kept, count);
+	return pid < 0 ? -errno : pid;
 }
 
 /* Callers without a checked token. */
@@ -157,17 +185,42 @@ static void welcome_relayed(struct door *door)
 		add_stranger(door, fd);
 }
 
-static bool may_enter(struct door *door, struct stranger *stranger)
+/*
+ * Checks a caller's token. Programs that find the door full try again and again.
+ * Their tokens would fill the table of used ones, and keep everybody out for a
+ * minute. So a full door notes only the time of each node's latest token, and
+ * admits no token up to that time later.
+ *
+ * Return: 0; -EUSERS if the door is full; -EAGAIN if the token is valid, but may
+ * have been used; or -PETAL_EAUTH.
+ */
+static int judge(struct door *door, struct stranger *stranger)
 {
+	static struct petal_seal_replay none;
 	const struct petal_far_hello *hello = &stranger->hello;
 	struct petal_seal_now now = petal_seal_clock_now(
 		&door->clock, petal_clock_realtime_ns(), petal_clock_now_ns());
+	bool is_full = door->clients == PETAL_GATEWAY_CLIENTS;
+	uint64_t made_ns = petal_seal_token_time_ns(hello->token), *full_ns;
+	int err;
 
-	return hello->magic == PETAL_FAR_MAGIC && hello->reserved == 0 &&
-	       memchr(hello->ring, 0, sizeof(hello->ring)) != NULL &&
-	       petal_keyring_token_check(&door->keyring, door->options.cluster,
-					 hello->token, &now, &door->replay,
-					 &stranger->node) == 0;
+	if (hello->magic != PETAL_FAR_MAGIC || hello->reserved != 0 ||
+	    memchr(hello->ring, 0, sizeof(hello->ring)) == NULL)
+		return -PETAL_EAUTH;
+	if (is_full)
+		memset(&none, 0, sizeof(none));
+	err = petal_keyring_token_check(&door->keyring, door->options.cluster,
+					hello->token, &now,
+					is_full ? &none : &door->replay,
+					&stranger->node);
+	if (err < 0)
+		return err == -EAGAIN ? err : -PETAL_EAUTH;
+	full_ns = &door->full_ns[stranger->node % NODES];
+	if (is_full && made_ns > *full_ns)
+		*full_ns = made_ns;
+	if (is_full)
+		return -EUSERS;
+	return made_ns <= *full_ns ? -EAGAIN : 0;
 }
 
 /* Sends the answer to the token. A new socket has room for it. */
@@ -227,13 +280,21 @@ static bool hear(struct door *door, struct stranger *stranger)
 	struct petal_far_hello *hello = &stranger->hello;
 	ssize_t n = recv(stranger->fd, (uint8_t *)hello + stranger->got,
 			 sizeof(*hello) - stranger->got, 0);
+	char why[160];
+	int err;
 
 	if (n < 0 && (errno == EAGAIN || errno == EINTR))
 		return true;
 	stranger->got += n > 0 ? (uint32_t)n : 0;
 	if (n > 0 && stranger->got < sizeof(*hello))
 		return true;
-	if (n <= 0 || !may_enter(door, stranger)) {
+	/* A health check connects, and ends without a byte. */
+	if (stranger->got == 0) {
+		count(&door->counts->silent);
+		return false;
+	}
+	err = n <= 0 ? -PETAL_EAUTH : judge(door, stranger);
+	if (err == -PETAL_EAUTH) {
 		count(&door->counts->refused);
 		return false;
 	}
@@ -245,11 +306,22 @@ static bool hear(struct door *door, struct stranger *stranger)
 		turn_away(stranger->fd, -PETAL_EVERSION,
 			  "the petald of the ring's primary has another "
 			  "version than this program");
-	} else if (door->clients == PETAL_GATEWAY_CLIENTS) {
+	} else if (err == -EUSERS) {
 		count(&door->counts->full);
-		turn_away(stranger->fd, -EUSERS,
-			  "the ring's primary serves no more processes of "
-			  "other hosts");
+		snprintf(
+			why, sizeof(why),
+			"the ring's primary, node %u, serves %u programs of "
+			"other hosts, which is its limit for all rings together",
+			door->options.node, PETAL_GATEWAY_CLIENTS);
+		turn_away(stranger->fd, err, why);
+	} else if (err < 0) {
+		count(&door->counts->busy);
+		snprintf(
+			why, sizeof(why),
+			"the ring's primary, node %u, has had too many new "
+			"programs of other hosts: it admits %u in half a minute",
+			door->options.node, PETAL_SEAL_REPLAY_MAX);
+		turn_away(stranger->fd, err, why);
 	} else {
 		serve(door, stranger);
 	}
@@ -449,17 +521,138 @@ static int listen_at(const char *address)
 	return err;
 }
 
+static int hold_minder(int pid, struct petal_gateway_minder *minder)
+{
+	minder->pid = pid;
+	minder->fd = (int)syscall(SYS_pidfd_open, pid, 0);
+	return minder->fd < 0 ? -errno : 0;
+}
+
 static int start_minder(struct door *door, struct petal_gateway_minder *minder)
 {
 	int pid = fork_below(door->fds, FDS);
 
 	if (pid == 0)
 		minder_main(door);
-	if (pid < 0)
-		return pid;
-	minder->pid = pid;
-	minder->fd = (int)syscall(SYS_pidfd_open, pid, 0);
-	return minder->fd < 0 ? -errno : 0;
+	return pid < 0 ? pid : hold_minder(pid, minder);
+}
+
+static struct petal_gateway_counts *map_counts(int fd)
+{
+	void *counts = mmap(NULL, sizeof(struct petal_gateway_counts),
+			    PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+
+	return counts == MAP_FAILED ? NULL : counts;
+}
+
+/* Minders that replace others. */
+
+static void fill_seed(struct petal_gateway_seed *seed, const struct door *door)
+{
+	const struct petal_gateway_options *options = &door->options;
+
+	strcpy(seed->version, SEED_VERSION);
+	seed->parent = getpid();
+	memcpy(seed->fds, door->fds, sizeof(seed->fds));
+	seed->node = options->node;
+	memcpy(seed->cluster, options->cluster, sizeof(seed->cluster));
+	snprintf(seed->dir, sizeof(seed->dir), "%s", options->dir);
+	seed->keys = *options->keys;
+	if (options->relay == NULL)
+		return;
+	snprintf(seed->relay_address, sizeof(seed->relay_address), "%s",
+		 options->relay_address);
+	snprintf(seed->provider, sizeof(seed->provider), "%s",
+		 options->provider);
+}
+
+/* The directory among the arguments tells an operator whose process it is. */
+static int spawn(struct petal_gateway_seed *seed, int seed_fd, int *ret_pid)
+{
+	char name[] = "petal-gateway", word[] = PETAL_GATEWAY_ARGUMENT, fd[16];
+	char *argv[] = { name, word, fd, seed->dir, NULL };
+	int kept[FDS + 2] = { [FDS] = seed->counts_fd, seed_fd };
+	posix_spawn_file_actions_t actions;
+	int err = posix_spawn_file_actions_init(&actions);
+
+	if (err != 0)
+		return -err;
+	snprintf(fd, sizeof(fd), "%d", seed_fd);
+	memcpy(kept, seed->fds, sizeof(seed->fds));
+	/* A copy onto itself only clears FD_CLOEXEC. */
+	for (unsigned i = 0; i < FDS + 2 && err == 0; i++) {
+		if (kept[i] >= 0)
+			err = posix_spawn_file_actions_adddup2(
+				&actions, kept[i], kept[i]);
+	}
+	if (err == 0)
+		err = posix_spawn(ret_pid, "/proc/self/exe", &actions, NULL,
+				  argv, environ);
+	posix_spawn_file_actions_destroy(&actions);
+	return -err;
+}
+
+int petal_gateway_renew(struct petal_gateway *gateway, unsigned minder)
+{
+	int fd = memfd_create("petalith-seed", MFD_CLOEXEC), pid = 0;
+	int err = -ENOMEM;
+
+	if (fd < 0)
+		return -errno;
+	if (write(fd, gateway->seed, sizeof(*gateway->seed)) ==
+	    sizeof(*gateway->seed))
+		err = spawn(gateway->seed, fd, &pid);
+	close(fd);
+	if (err < 0)
+		return err;
+	err = hold_minder(pid, &gateway->minders[minder]);
+	if (err < 0) {
+		kill(pid, SIGKILL);
+		petal_gateway_reap(gateway, minder);
+	}
+	return err;
+}
+
+void petal_gateway_main(int argc, char **argv, petal_gateway_relay *relay)
+{
+	static struct petal_gateway_seed seed;
+	static struct door door;
+
+	if (argc != 4 || strcmp(argv[1], PETAL_GATEWAY_ARGUMENT) != 0)
+		return;
+	prctl(PR_SET_DUMPABLE, 0);
+	if (pread((int)strtol(argv[2], NULL, 10), &seed, sizeof(seed), 0) !=
+		    sizeof(seed) ||
+	    memcmp(seed.version, SEED_VERSION, sizeof(SEED_VERSION)) != 0 ||
+	    (door.counts = map_counts(seed.counts_fd)) == NULL ||
+	    sodium_init() < 0)
+		_exit(1);
+	settle_below(seed.parent, seed.fds, FDS);
+	memcpy(door.fds, seed.fds, sizeof(door.fds));
+	door.options = (struct petal_gateway_options){
+		.node = seed.node,
+		.dir = seed.dir,
+		.keys = &seed.keys,
+		.relay = seed.fds[CALLS_FD] >= 0 ? relay : NULL,
+		.relay_address = seed.relay_address,
+		.provider = seed.provider,
+	};
+	memcpy(door.options.cluster, seed.cluster, sizeof(seed.cluster));
+	minder_main(&door);
+}
+
+/* Opening and closing. */
+
+static int open_counts(struct petal_gateway *gateway)
+{
+	int fd = memfd_create("petalith-gateway", MFD_CLOEXEC);
+
+	gateway->seed->counts_fd = fd;
+	if (fd < 0 || ftruncate(fd, sizeof(*gateway->counts)) < 0)
+		return -errno;
+	gateway->counts = map_counts(fd);
+	return gateway->counts == NULL ? -ENOMEM
+				       : open_turn(&gateway->counts->turn);
 }
 
 /* The minders keep these sockets, so packets wait there for the next door or relay. */
@@ -486,17 +679,18 @@ int petal_gateway_open(const struct petal_gateway_options *options,
 	door.fds[LISTEN_FD] = listen_at(options->address);
 	if (door.fds[LISTEN_FD] < 0)
 		return door.fds[LISTEN_FD];
-	door.counts = mmap(NULL, sizeof(*door.counts), PROT_READ | PROT_WRITE,
-			   MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	err = door.counts == MAP_FAILED ? -ENOMEM
-					: open_turn(&door.counts->turn);
-	if (door.counts != MAP_FAILED)
-		gateway.counts = door.counts;
+	gateway.seed = calloc(1, sizeof(*gateway.seed));
+	if (gateway.seed == NULL) {
+		close(door.fds[LISTEN_FD]);
+		return -ENOMEM;
+	}
+	err = open_counts(&gateway);
+	door.counts = gateway.counts;
 	if (err == 0 && options->relay != NULL)
 		err = open_pairs(&door, &gateway.relay_fd);
+	fill_seed(gateway.seed, &door);
 	for (unsigned i = 0; i < PETAL_GATEWAY_MINDERS && err == 0; i++)
 		err = start_minder(&door, &gateway.minders[i]);
-	petal_packet_close(door.fds, FDS);
 	if (err == 0)
 		*ret_gateway = gateway;
 	else
@@ -536,9 +730,13 @@ void petal_gateway_close(struct petal_gateway *gateway)
 		if (gateway->minders[i].pid > 0)
 			petal_gateway_reap(gateway, i);
 	}
-	if (gateway->counts != NULL) {
+	if (gateway->counts != NULL)
 		munmap(gateway->counts, sizeof(*gateway->counts));
+	if (gateway->seed != NULL) {
 		petal_packet_close(&gateway->relay_fd, 1);
+		petal_packet_close(gateway->seed->fds, FDS);
+		petal_packet_close(&gateway->seed->counts_fd, 1);
 	}
+	free(gateway->seed);
 	*gateway = (struct petal_gateway){ 0 };
 }

@@ -22,10 +22,11 @@
  * starts another one, and clients connect again. All of these processes end
  * with petald.
  *
- * PETAL_GATEWAY_MINDERS minders are started at the beginning, because petald
- * soon has too much memory to fork. One of them works, and when it dies, the
- * next one takes over. When none is left, no client gets in until petald is
- * started again. petald reports that.
+ * PETAL_GATEWAY_MINDERS minders are forked at the beginning. One of them works,
+ * and when it dies, the next one takes over. petald replaces each minder that
+ * has ended. By then it has keys, threads and rings, so it cannot fork. It runs
+ * its own program again instead: see petal_gateway_renew(). petald keeps the
+ * listening socket, so callers wait meanwhile.
  *
  * If the node has a relay (relay.h), the minder also starts that, and starts it
  * again when it dies. The door then has callers from the relay, too.
@@ -44,6 +45,8 @@
  */
 #define PETAL_GATEWAY_CLIENTS 96u
 #define PETAL_GATEWAY_MINDERS 3u
+/* The first argument of a program that is to be a minder. */
+#define PETAL_GATEWAY_ARGUMENT "--as-gateway"
 /* The purpose of the tokens, for petal_seal_key_derive(). */
 #define PETAL_GATEWAY_PURPOSE "clients"
 
@@ -87,10 +90,12 @@ struct petal_gateway_counts {
 	struct petal_u64 admitted; /* callers with a valid token */
 	/* Callers without one, or with another version. */
 	struct petal_u64 refused;
-	/* Callers that took too long, or lost their place. */
+	/* Callers that sent nothing, took too long, or lost their place. */
 	struct petal_u64 silent;
 	/* Callers that came when PETAL_GATEWAY_CLIENTS were served. */
 	struct petal_u64 full;
+	/* Callers with a valid token that came when too many had come before. */
+	struct petal_u64 busy;
 	struct petal_u64 broken; /* clients that sent nonsense */
 	struct petal_u64 doors;  /* doors that were started */
 	struct petal_u32 minder; /* the pid of the working minder */
@@ -107,6 +112,7 @@ struct petal_gateway {
 	struct petal_gateway_minder minders[PETAL_GATEWAY_MINDERS];
 	struct petal_gateway_counts *counts; /* NULL: the gateway is not open */
 	int relay_fd; /* for packets to the relay; -1: there is no relay */
+	struct petal_gateway_seed *seed; /* all that a new minder needs */
 };
 
 /**
@@ -136,6 +142,25 @@ int petal_gateway_keyring(const struct petal_gateway_options *options,
  * Return: how many minders are left.
  */
 unsigned petal_gateway_reap(struct petal_gateway *gateway, unsigned minder);
+
+/**
+ * petal_gateway_renew() - replace a minder that petal_gateway_reap() has cleaned up
+ *
+ * The call runs the program of this process again, with PETAL_GATEWAY_ARGUMENT.
+ * Its main() must call petal_gateway_main() first. The minder ends with the
+ * calling thread.
+ *
+ * Return: 0, or an error of the kernel.
+ */
+int petal_gateway_renew(struct petal_gateway *gateway, unsigned minder);
+
+/**
+ * petal_gateway_main() - be a minder, if petal_gateway_renew() has started this program
+ * @relay: as in struct petal_gateway_options; used if the gateway has a relay
+ *
+ * The call returns only if the program has other arguments.
+ */
+void petal_gateway_main(int argc, char **argv, petal_gateway_relay *relay);
 
 /**
  * petal_gateway_left() - how many minders are left

@@ -437,18 +437,21 @@ _clients_ has the counters of programs on other hosts. _clients_ is null if the 
 |  _refused_
 :  connections that were refused, because the token was wrong, or the program has another version
 |  _silent_
-:  connections that were closed before a token came, after two seconds or to make room for others
+:  connections that were closed before a token came: by the caller, after two seconds, or to make
+   room for others
 |  _limit_
 :  the most connections that may be open
 |  _full_
-:  connections that were refused, because 96 connections were open
+:  connections that were refused, because 96 connections were open, for all rings together
+|  _busy_
+:  connections that were refused for now, because 1,024 had come within half a minute
 |  _broken_
 :  connections that were closed, because the program had sent invalid data
 |  _doors_
 :  how often the listening process was started
 |  _minders_
-:  number of processes that can still restart the listening process. If the number is 0, programs
-   cannot connect until you restart *petald*
+:  number of processes that can still restart the listening process. *petald* replaces each one that
+   ends. If the number stays 0, programs cannot connect, and the log says why
 |  _relay_
 :  null without *relay_port*, or else an object: see the next table
 

@@ -187,19 +187,22 @@ END
 run 1 "$distant" take held >/dev/null && complain "nonsense got into the ring"
 run 3 "$distant" fill held || complain "after strangers"
 
-# Who minds the clients is killed, twice: the next one does.
+# The working minder is killed: the next one takes over.
 minder_of() {
 	local pid
 	for pid in $(pgrep -P "${pid_of[$1]}" petal-gateway); do
 		! pgrep -P "$pid" >/dev/null || echo "$pid"
 	done
 }
-for left in 2 1; do
-	kill -KILL "$(minder_of 1)"
-	until_true "$READY_S" grep -q "; $left such processes are left" "$sandbox/1.log" ||
-		complain "node 1 does not say that its minder has ended"
-	run 3 "$distant" fill held || complain "after a minder was killed"
-done
+kill -KILL "$(minder_of 1)"
+until_true "$READY_S" grep -q "; 2 such processes are left" "$sandbox/1.log" ||
+	complain "node 1 does not say that its minder has ended"
+run 3 "$distant" fill held || complain "after a minder was killed"
+
+# All of them are killed at once, and the others end with them: petald starts new ones.
+mapfile -t minders < <(pgrep -P "${pid_of[1]}" petal-gateway)
+kill -KILL "${minders[@]}"
+until_true "$READY_S" run 3 "$distant" fill held || complain "after all minders were killed"
 
 # A pipeline, whose ring was made by a run on another host.
 for node in 1 3; do

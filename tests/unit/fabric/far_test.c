@@ -13,6 +13,7 @@
 #include <signal.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 
 #include "fabric/config.h"
 #include "fabric/config/host.h"
@@ -324,6 +325,105 @@ static void minder__that_is_killed_is_followed_by_the_next(void **state)
 	}
 	assert_int_equal(counted(&f->gateway.counts->doors),
 			 PETAL_GATEWAY_MINDERS);
+}
+
+static void minders__that_are_all_killed_are_replaced(void **state)
+{
+	struct fixture *f = *state;
+
+	for (unsigned round = 0; round < 2; round++) {
+		for (unsigned i = 0; i < PETAL_GATEWAY_MINDERS; i++)
+			kill(f->gateway.minders[i].pid, SIGKILL);
+		for (unsigned i = 0; i < PETAL_GATEWAY_MINDERS; i++)
+			petal_gateway_reap(&f->gateway, i);
+		for (unsigned i = 0; i < PETAL_GATEWAY_MINDERS; i++)
+			assert_ok(petal_gateway_renew(&f->gateway, i));
+		assert_int_equal(petal_gateway_left(&f->gateway),
+				 PETAL_GATEWAY_MINDERS);
+		await_admission(f);
+	}
+}
+
+static void health_check__is_no_wrong_token(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_far_hello hello = hello_of(f, CALLED);
+
+	assert_false(is_admitted(f, &hello, 0));
+	assert_int_equal(counted(&f->gateway.counts->silent), 1);
+	assert_int_equal(counted(&f->gateway.counts->refused), 0);
+}
+
+/* Returns the status with which the door answers, and its sentence. */
+static int refusal_of(const struct fixture *f,
+		      const struct petal_far_hello *hello, char why[256])
+{
+	uint8_t answer[PETAL_SEAL_ANSWER_BYTES];
+	struct petal_far_answer refusal;
+	struct petal_far_frame frame;
+	struct petal_far_line line;
+	int fd = call(f, hello, sizeof(*hello));
+
+	assert_int_equal(recv(fd, answer, sizeof(answer), MSG_WAITALL),
+			 sizeof(answer));
+	petal_far_line_init(&line, fd, PETAL_FAR_MORE_BYTES);
+	assert_ok(
+		petal_far_line_wait(&line, petal_clock_now_ns() + PETAL_S(20)));
+	assert_ok(receive(&line, &frame));
+	memcpy(&refusal, frame.body, sizeof(refusal));
+	snprintf(why, 256, "%.*s", (int)(frame.length - sizeof(refusal)),
+		 (const char *)frame.body + sizeof(refusal));
+	petal_far_line_fini(&line);
+	return refusal.status;
+}
+
+/* Suspends the process of each client, when it asks for its petald. */
+static void fill_door(const struct fixture *f, int pids[PETAL_GATEWAY_CLIENTS])
+{
+	struct sockaddr_un address = { .sun_family = AF_UNIX };
+	int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
+
+	snprintf(address.sun_path, sizeof(address.sun_path), "%s/petald.sock",
+		 f->dir);
+	assert_ok(bind(fd, (struct sockaddr *)&address, sizeof(address)));
+	assert_ok(listen(fd, 2 * PETAL_GATEWAY_CLIENTS));
+	for (unsigned i = 0; i < PETAL_GATEWAY_CLIENTS; i++) {
+		socklen_t size = sizeof(struct ucred);
+		struct ucred client;
+		int client_fd;
+
+		await_admission(f);
+		client_fd = accept4(fd, NULL, NULL, SOCK_CLOEXEC);
+		assert_ok(getsockopt(client_fd, SOL_SOCKET, SO_PEERCRED,
+				     &client, &size));
+		pids[i] = client.pid;
+		assert_ok(kill(pids[i], SIGSTOP));
+		close(client_fd);
+	}
+	close(fd);
+}
+
+static void full_door__names_its_limit_and_opens_again(void **state)
+{
+	struct fixture *f = *state;
+	int pids[PETAL_GATEWAY_CLIENTS], err;
+	struct petal_far_hello hello, turned;
+	char why[256];
+
+	fill_door(f, pids);
+	for (unsigned i = 0; i < PETAL_SEAL_REPLAY_MAX + 1; i++) {
+		turned = hello_of(f, CALLED);
+		assert_outcome(refusal_of(f, &turned, why), -EUSERS);
+	}
+	assert_non_null(strstr(why, "serves 96 programs"));
+	assert_int_equal(counted(&f->gateway.counts->refused), 0);
+	assert_ok(kill(pids[0], SIGKILL));
+	while ((err = refusal_of(f, &turned, why)) == -EUSERS)
+		;
+	/* The token of a caller that was turned away opens nothing later. */
+	assert_outcome(err, -EAGAIN);
+	hello = hello_of(f, CALLED);
+	assert_outcome(refusal_of(f, &hello, why), -ECONNREFUSED);
 }
 
 static void address__that_is_taken_or_none_is_an_error(void **state)
@@ -713,7 +813,7 @@ static void side__that_is_silent_is_lost_and_a_slow_one_is_not(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(frames__come_whole_aligned_and_in_order),
@@ -724,6 +824,9 @@ int main(void)
 		TEST(hello__only_a_fresh_token_for_this_node_gets_in),
 		TEST(client__is_told_that_no_petald_runs),
 		TEST(strangers__the_oldest_makes_room_for_the_newest),
+		TEST(minders__that_are_all_killed_are_replaced),
+		TEST(health_check__is_no_wrong_token),
+		TEST(full_door__names_its_limit_and_opens_again),
 		TEST(minder__that_is_killed_is_followed_by_the_next),
 		TEST(address__that_is_taken_or_none_is_an_error),
 		cmocka_unit_test(open__a_call_is_given_up_when_the_node_says),
@@ -735,5 +838,6 @@ int main(void)
 			side__that_is_silent_is_lost_and_a_slow_one_is_not),
 	};
 
+	petal_gateway_main(argc, argv, NULL);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
