@@ -50,11 +50,6 @@
 #endif
 
 #define BODY_BYTES_MAX (INT64_MAX / 2 - SEGMENT_HUGE_1G_BYTES)
-/*
- * The kernel locks a process's mappings while it maps or unmaps pages. So one
- * call takes only so many bytes, and mmap() in another thread hardly waits.
- */
-#define STEP_BYTES SEGMENT_HUGE_2M_BYTES
 #define SEALS (F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL)
 
 static uint64_t page_bytes(enum petal_segment_pages pages)
@@ -176,6 +171,12 @@ static int allocate_by_touch(const struct petal_segment *segment)
 		byte[at] = 0;
 	return 0;
 }
+
+/*
+ * The kernel locks a process's mappings while it maps or unmaps pages. So one
+ * call takes only so many bytes, and mmap() in another thread hardly waits.
+ */
+#define STEP_BYTES SEGMENT_HUGE_2M_BYTES
 
 /* As madvise() for the first @bytes of the segment, step by step. */
 static int advise(const struct petal_segment *segment, uint64_t bytes,
