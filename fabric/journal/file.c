@@ -35,7 +35,6 @@
 enum {
 	/* Aligned to one block and not more, like the batches. */
 	TRYOUT_OFFSET = 5 * BLOCK,
-	MARK_OFFSET = 6 * BLOCK,
 	OPEN_ATTEMPTS = 8,
 };
 

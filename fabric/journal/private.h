@@ -33,6 +33,7 @@
 
 enum {
 	BLOCK = PETAL_JOURNAL_BLOCK_BYTES,
+	MARK_OFFSET = 6 * BLOCK, /* see petal_journal_file_mark() */
 	CHUNK_BYTES = 1 << 20,
 	/* One more than the caller may have in flight, for a note. */
 	SLOTS = PETAL_JOURNAL_INFLIGHT_MAX + 1,

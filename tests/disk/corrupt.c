@@ -562,7 +562,9 @@ static void key_try(const char *path, const uint8_t *bytes, size_t length,
 	err = petal_seal_key_load(path, key);
 	if (err && err != -PETAL_ECORRUPT)
 		failure("the key file is refused for a wrong reason", err);
-	else if (!err && length != KEY_FILE_BYTES)
+	/* The last newline may be missing. */
+	else if (!err && length != KEY_FILE_BYTES &&
+		 length != KEY_FILE_BYTES - 1)
 		failure("a key file of another length is taken", err);
 	else
 		corrupt.outcomes[err ? OUTCOME_REFUSED

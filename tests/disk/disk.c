@@ -285,6 +285,8 @@ static void state_revert(const struct life *life, struct life *next,
 			       life->map + disk.dirty[depth][i].offset,
 			       disk.dirty[depth][i].length);
 	disk.dirty_count[depth] = 0;
+	/* A close writes this block past the recorder. */
+	memcpy(next->map + MARK_OFFSET, life->map + MARK_OFFSET, BLOCK);
 	for (unsigned int i = 0; i < count; i++)
 		memcpy(next->map + sectors[i].offset,
 		       life->map + sectors[i].offset, SECTOR);

@@ -121,7 +121,7 @@ void life_make(struct life *life, const char *dir)
 
 void life_reset(struct life *life)
 {
-	memset(life->map + AREA_OFFSET, 0, LIFE_BYTES - AREA_OFFSET);
+	memset(life->map + MARK_OFFSET, 0, LIFE_BYTES - MARK_OFFSET);
 	life->count = 0;
 	life->acked = 0;
 	life->version = 0;
@@ -525,11 +525,15 @@ void life_land(struct life *life)
 
 void life_end(struct life *life, bool power)
 {
+	struct platter *before;
+
 	if (!life->journal)
 		return;
 	/* Not ready, it has no last words. */
 	if (power)
 		life->journal->ready = false;
+	before = platter_turn(&life->platter);
 	petal_journal_close(life->journal);
+	platter_turn(before);
 	life->journal = NULL;
 }
