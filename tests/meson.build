@@ -516,6 +516,7 @@ system_tests = {
   'service': 180,
   'surroundings': 600,
   'survivor': 300,
+  'tight': 180,
   'full': 240,
   'turns': 300,
   'brim': 300,
@@ -1009,7 +1010,7 @@ if with_tests and with_fabric
     foreach client : clients_node.get(name, [])
       example += clients[client]
     endforeach
-    if name in ['adapter', 'probe']
+    if name in ['adapter', 'probe', 'tight']
       example += liar
     endif
     if name in ['doctor', 'engine']
