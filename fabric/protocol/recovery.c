@@ -132,24 +132,29 @@ bool petal_recovery_fits(const struct petal_recovery *r, uint64_t bytes)
 			0);
 }
 
-/* Copies one record, and moves the cursor behind it. */
+/*
+ * Copies one record, and moves the cursor behind it. Only the copy is checked,
+ * because the source may change at any time.
+ */
 static int copy_next(const struct petal_recovery *r,
 		     struct petal_record_cursor *at, struct petal_log *to)
 {
-	struct petal_record_cursor next = *at, again = *at;
-	const uint8_t *from = petal_log_at(r->log, at->pos);
-	const struct petal_record *record = (const void *)from;
+	struct petal_record_cursor again = *at;
+	uint8_t *from = petal_log_at(r->log, at->pos);
+	struct petal_record *record = (void *)from;
+	uint64_t bytes = petal_record_extent(
+		petal_load(petal_record_length(record), PETAL_RELAXED));
+	uint64_t end_pos = at->pos + bytes;
 	struct petal_mpsc_claim claim;
-	uint64_t bytes;
 	int err;
 
-	if (check_next(r->log, &next, r->end.pos) != 0)
+	if (bytes < PETAL_RECORD_DURABLE_BYTES ||
+	    bytes > petal_log_run(r->log, at->pos, r->end.pos))
 		return -PETAL_ECORRUPT;
-	bytes = next.pos - at->pos;
 	err = petal_mpsc_claim(&to->ring,
 			       (uint32_t)(bytes - PETAL_RECORD_HEADER_BYTES),
 			       &claim);
-	if (err < 0 || claim.pos != at->pos || claim.end != next.pos)
+	if (err < 0 || claim.pos != at->pos || claim.end != end_pos)
 		return -PETAL_ECORRUPT;
 	/*
 	 * The content of padding has no meaning, so only its header is copied.
@@ -163,8 +168,8 @@ static int copy_next(const struct petal_recovery *r,
 	memcpy((uint8_t *)claim.record + sizeof(record->commit),
 	       from + sizeof(record->commit), bytes - sizeof(record->commit));
 	err = petal_mpsc_publish(&to->ring, &claim);
-	if (err < 0 || check_next(to, &again, next.pos) != 0 ||
-	    again.pos != next.pos)
+	if (err < 0 || check_next(to, &again, end_pos) != 0 ||
+	    again.pos != end_pos)
 		return -PETAL_ECORRUPT;
 	*at = again;
 	return 0;
