@@ -37,6 +37,8 @@ grep -q "error petald: the disk of '$sandbox/$sick' hangs" "$sandbox/$sick.log" 
 await "$other" "r['primary'] != $sick and r['state'] == 'open'"
 put disk2 40
 take 40
+# The next primary has asked this node for a promise, and its loop must not wait for that write.
+[[ $(status_of "$sick" 's["journal"]["hung"]') == True ]] || complain 'the node does not answer'
 
 rm "$sandbox/$sick.hang"
 put disk3 30

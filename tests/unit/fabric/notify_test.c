@@ -102,9 +102,24 @@ static void notify__name_that_leads_nowhere_is_an_error(void **state)
 	assert_outcome(daemon_notify_ready(), -ENAMETOOLONG);
 }
 
+static void extend__asks_for_microseconds(void **state)
+{
+	char name[100], text[64] = "";
+	int fd;
+
+	(void)state;
+	snprintf(name, sizeof(name), "%s/extend", directory);
+	fd = listen_at(name);
+	assert_ok(daemon_notify_extend(30));
+	assert_true(recv(fd, text, sizeof(text) - 1, 0) > 0);
+	assert_string_equal(text, "EXTEND_TIMEOUT_USEC=30000000");
+	close(fd);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(extend__asks_for_microseconds),
 		cmocka_unit_test(notify__path_gets_one_datagram),
 		cmocka_unit_test(notify__abstract_name_gets_one_datagram),
 		cmocka_unit_test(notify__without_a_manager_nothing_is_sent),
