@@ -127,7 +127,7 @@ enum petal_log_state {
 	PETAL_LOG_HALTED = 2,
 };
 
-/* Only the replicator writes these fields, except for the doorbells, is_wanted and asked. */
+/* Only the replicator writes these fields, except for the doorbells and the wishes of programs. */
 struct petal_log_marks {
 	struct petal_u32 state; /* enum petal_log_state */
 	/*
@@ -185,12 +185,16 @@ struct petal_log_marks {
 	 * begins a cache line, because takers read it for each message.
 	 */
 	alignas(64) struct petal_u64 tenure_ns;
-	/* The following three marks seldom change. Not 0: the journal of a member is full. */
+	/* The following marks seldom change. Not 0: the journal of a member is full. */
 	struct petal_u32 is_journal_full;
 	/* Not 0: takers wait with their results, because the primary frees space in a journal. */
 	struct petal_u32 is_compacting;
 	/* One bit for each queue that gets no results which are longer than their inputs. */
 	struct petal_u32 without_growth;
+	/* New messages above this size wait for their ring's turn; 0: none waits. */
+	struct petal_u32 long_bytes;
+	/* Not 0: a producer waits with such a message. */
+	struct petal_u32 is_long_wanted;
 
 	/*
 	 * For each queue: the number of waiting messages that have no slot in the lease table yet

@@ -9,6 +9,8 @@
 
 /* A quota is raised only so often, because each change is a message to each node. */
 #define RAISE_NS PETAL_MS(10)
+/* A ring's turn for long messages, if other rings wait. */
+#define TURN_NS PETAL_MS(20)
 
 static bool is_equal(const struct petal_quota *a, const struct petal_quota *b)
 {
@@ -67,21 +69,42 @@ static struct petal_quota quota_of(const struct daemon *d, uint32_t node)
 				 : (struct petal_quota){ 0 };
 }
 
+static bool is_led(const struct daemon_ring *ring)
+{
+	return daemon_slots_is_current(ring) && ring->role == DAEMON_PRIMARY;
+}
+
+/* If no other ring waits, the turn stays where it is. */
+static void pass_turn(struct daemon *d)
+{
+	for (unsigned n = 1; n <= d->slots_end; n++) {
+		unsigned slot = (d->turn_slot + n) % d->slots_end;
+
+		if (is_led(&d->rings[slot]) &&
+		    petal_primary_wants_turn(&d->rings[slot].primary)) {
+			d->turn_slot = slot;
+			d->turn_ns = d->now_ns;
+			return;
+		}
+	}
+}
+
 void daemon_quota_step(struct daemon *d)
 {
 	look(d);
 	if (d->is_quota_due)
 		tell_peers(d);
+	if (d->now_ns >= d->turn_ns + TURN_NS)
+		pass_turn(d);
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		struct daemon_ring *ring = &d->rings[i];
 		struct petal_quota quotas[PETAL_LOG_MEMBERS];
 
-		if (!daemon_slots_is_current(ring) ||
-		    ring->role != DAEMON_PRIMARY)
+		if (!is_led(ring))
 			continue;
 		for (unsigned n = 0; n < PETAL_LOG_MEMBERS; n++)
 			quotas[n] = quota_of(d, ring->config.members[n]);
-		petal_primary_limit(&ring->primary, quotas);
+		petal_primary_limit(&ring->primary, quotas, i == d->turn_slot);
 	}
 }
 

@@ -759,6 +759,8 @@ struct daemon {
 	uint64_t journal_look_ns; /* the next look whether it is full */
 	struct petal_quota quota; /* of this journal: see quota.h */
 	uint64_t quota_ns;        /* when it has changed */
+	unsigned turn_slot;       /* the ring that may get long messages */
+	uint64_t turn_ns;         /* since when */
 	bool is_quota_due;        /* a peer may not know it yet */
 	uint64_t refuses_ns; /* since when it refuses new messages; 0: it does not */
 	bool said_refuses;        /* a log line says so */

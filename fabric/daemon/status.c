@@ -244,8 +244,9 @@ static void add_room(const struct petal_primary *primary, json_t *object)
 			  (json_int_t)used, "room_bytes", (json_int_t)room,
 			  "full",
 			  primary->carry.is_wanted || used + next > room ||
-				  petal_room_is_closed(primary->log,
-						       UINT32_MAX),
+				  (petal_room_is_closed(primary->log,
+							UINT32_MAX) &&
+				   !petal_room_is_journal_full(primary->log)),
 			  "programs", "open", open, "limit",
 			  (int)PETAL_LOG_OWNERS - 1));
 }

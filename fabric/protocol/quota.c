@@ -66,8 +66,34 @@ static uint64_t window_pos(const struct petal_primary *p, unsigned i)
 						    : p->members[i].memory_pos;
 }
 
+bool petal_primary_wants_turn(const struct petal_primary *p)
+{
+	return p->quota.stage < PETAL_QUOTA_FULL &&
+	       petal_load(&p->log->marks->is_long_wanted, PETAL_RELAXED) != 0;
+}
+
+/* Returns whether the limit for long messages has changed. */
+static bool limit_long(struct petal_primary *p, bool has_turn)
+{
+	struct petal_log_marks *marks = p->log->marks;
+	uint64_t bytes = p->quota.window_bytes;
+
+	if (petal_primary_wants_turn(p) && (has_turn || bytes == 0))
+		petal_store(&marks->is_long_wanted, 0, PETAL_RELAXED);
+	if (bytes > PETAL_LOG_RECORD_BYTES_MAX ||
+	    (has_turn && p->quota.stage < PETAL_QUOTA_FULL) ||
+	    (p->quota.stage == PETAL_QUOTA_ROOMY &&
+	     !petal_primary_wants_turn(p)))
+		bytes = 0;
+	if (petal_load(&marks->long_bytes, PETAL_RELAXED) == bytes)
+		return false;
+	petal_store(&marks->long_bytes, (uint32_t)bytes, PETAL_RELAXED);
+	return true;
+}
+
 void petal_primary_limit(struct petal_primary *p,
-			 const struct petal_quota quotas[PETAL_LOG_MEMBERS])
+			 const struct petal_quota quotas[PETAL_LOG_MEMBERS],
+			 bool has_turn)
 {
 	struct petal_log_marks *marks = p->log->marks;
 	uint64_t before_pos = petal_load(&marks->window_pos, PETAL_RELAXED);
@@ -89,7 +115,7 @@ void petal_primary_limit(struct petal_primary *p,
 	if (least.stage != p->quota.stage)
 		p->carry.look_ns = 0;
 	p->quota = least;
-	if (end_pos == before_pos)
+	if (!limit_long(p, has_turn) && end_pos == before_pos)
 		return;
 	petal_store(&marks->window_pos, end_pos, PETAL_RELAXED);
 	/* Producers that wait for the window sleep on this bell. */

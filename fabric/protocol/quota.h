@@ -29,8 +29,12 @@
  *
  * A stage reaches the producers late. The window limits how much they put
  * meanwhile: it is each ring's part of half the room up to FULL, and begins at
- * the end of the member's log. Before FULL, a record only has to begin in the
- * window. So each ring may exceed its window by one record.
+ * the end of the member's log. A record only has to begin in the window.
+ *
+ * A message may be much longer than the window. When a journal has room again,
+ * all rings would get their waiting long messages at once. So from CROWDED on,
+ * the rings of a node take turns for such messages, and from FULL on no ring has
+ * a turn. Only in a roomy journal can many rings get one at the same moment.
  *
  * Always true: a quota never stops a record that only acknowledges.
  *
@@ -76,10 +80,15 @@ struct petal_primary;
  * petal_primary_limit() - let the producers keep the quotas of all members
  * @quotas: by the index of the member. The quota of a member that is away, or whose disk has
  *	failed, does not count
+ * @has_turn: the ring may get long messages
  *
  * Call it after each step, because the windows move with the logs.
  */
 void petal_primary_limit(struct petal_primary *primary,
-			 const struct petal_quota quotas[PETAL_LOG_MEMBERS]);
+			 const struct petal_quota quotas[PETAL_LOG_MEMBERS],
+			 bool has_turn);
+
+/** petal_primary_wants_turn() - whether a long message waits only for its ring's turn */
+bool petal_primary_wants_turn(const struct petal_primary *primary);
 
 #endif

@@ -93,9 +93,7 @@ bool petal_room_journals_take(const struct petal_log *log,
 	if (input_count > 0)
 		return queues == 0 || takes_results(log, inputs, input_count,
 						    queues, put_bytes);
-	if (!petal_room_is_journal_full(log))
-		return petal_room_window(log) > 0;
-	return petal_room_window(log) >= put_bytes;
+	return petal_room_window(log) > 0;
 }
 
 #define QUEUE_SHIFT 56

@@ -147,6 +147,23 @@ bool petal_room_journals_take(const struct petal_log *log,
 			      unsigned input_count, uint32_t queues,
 			      uint64_t put_bytes);
 
+/**
+ * petal_room_wants_turn() - whether a long new message has to wait for its ring's turn
+ *
+ * If so, the call has asked for the turn, and the caller wakes the primary.
+ */
+static inline bool petal_room_wants_turn(struct petal_log *log,
+					 uint64_t put_bytes)
+{
+	uint32_t long_bytes =
+		petal_load(&log->marks->long_bytes, PETAL_RELAXED);
+
+	if (long_bytes == 0 || put_bytes <= long_bytes)
+		return false;
+	petal_store(&log->marks->is_long_wanted, 1, PETAL_RELAXED);
+	return true;
+}
+
 /* An empty message takes room, too. */
 static inline uint64_t petal_room_put_bytes(uint32_t length)
 {

@@ -386,6 +386,11 @@ static int claim_for(struct petal_ring *ring, const struct need *need,
 		return -EMSGSIZE;
 	if (ring->sequence - accepted_sequence(ring) >= PETAL_LOG_WINDOW)
 		return -EAGAIN;
+	if (!ring->promised && need->input_count == 0 &&
+	    petal_room_wants_turn(&ring->log, need->put_bytes)) {
+		ring_wake_node(ring);
+		return -EAGAIN;
+	}
 	if (!ring->promised &&
 	    (petal_room_is_closed(&ring->log, with_new_work) ||
 	     !petal_room_journals_take(&ring->log, need->inputs,

@@ -49,17 +49,23 @@ static void windows__end_before_the_journal_is_overfull(void **state)
 }
 
 /* Gives one member's quota, and lets the primary act on it. */
-static void limit(struct programs *f, unsigned member,
-		  enum petal_quota_stage stage)
+static void limit_turn(struct programs *f, unsigned member,
+		       enum petal_quota_stage stage, bool has_turn)
 {
 	struct petal_quota quotas[PETAL_LOG_MEMBERS] = { 0 };
 
 	quotas[member] = (struct petal_quota){ .window_bytes = WINDOW_BYTES,
 					       .stage = stage };
 	for (unsigned i = 0; i < 2; i++) {
-		petal_primary_limit(&f->duo.t.primary, quotas);
+		petal_primary_limit(&f->duo.t.primary, quotas, has_turn);
 		programs_tick(f);
 	}
+}
+
+static void limit(struct programs *f, unsigned member,
+		  enum petal_quota_stage stage)
+{
+	limit_turn(f, member, stage, false);
 }
 
 static void put_backlog(struct programs *f, uint32_t queue, unsigned count)
@@ -89,6 +95,26 @@ static void window__ends_a_burst(void **state)
 	f->duo.t.hold[TRIO_ACK][BACKUP] = false;
 	limit(f, BACKUP, PETAL_QUOTA_ROOMY);
 	assert_ok(programs_publish(f, WORK, 10 * WINDOW_BYTES, 0));
+}
+
+/* A message that has waited needs a turn, even if the journal is roomy again. */
+static void long_message__waits_for_a_turn(void **state)
+{
+	struct programs *f = *state;
+	const struct petal_primary *p = &f->duo.t.primary;
+
+	limit_turn(f, BACKUP, PETAL_QUOTA_FULL, true);
+	assert_outcome(programs_publish(f, WORK, WINDOW_BYTES, 0), -EAGAIN);
+	assert_false(petal_primary_wants_turn(p));
+	limit(f, BACKUP, PETAL_QUOTA_ROOMY);
+	assert_true(petal_primary_wants_turn(p));
+	assert_outcome(programs_publish(f, WORK, WINDOW_BYTES, 0), -EAGAIN);
+	assert_ok(programs_put(f, WORK, 1, 0));
+	limit_turn(f, BACKUP, PETAL_QUOTA_CROWDED, true);
+	assert_ok(programs_put(f, WORK, WINDOW_BYTES, 0));
+	assert_false(petal_primary_wants_turn(p));
+	limit(f, BACKUP, PETAL_QUOTA_CROWDED);
+	assert_outcome(programs_publish(f, WORK, WINDOW_BYTES, 0), -EAGAIN);
 }
 
 static void full__refuses_new_messages_for_each_member(void **state)
@@ -199,6 +225,7 @@ int main(void)
 		cmocka_unit_test(large_journal__sets_no_limit),
 		cmocka_unit_test(windows__end_before_the_journal_is_overfull),
 		QUOTA(window__ends_a_burst),
+		QUOTA(long_message__waits_for_a_turn),
 		QUOTA(full__refuses_new_messages_for_each_member),
 		QUOTA(full__does_not_count_for_a_member_that_is_away),
 		QUOTA(full__lets_a_queue_with_little_go_on),
