@@ -14,7 +14,7 @@ source "$here/nodes.sh"
 
 LIMIT_S=120 # ends a hang only
 RINGS=6
-LINES_EACH=180 # of 4000 bytes each: as much as a ring takes
+LINES_EACH=150 # about as much as a ring takes
 
 called() {
 	(inside timeout "$LIMIT_S" "$petal" "$@")
@@ -58,7 +58,11 @@ done
 grep -q 'warning: .* node [23] can fill its journal' "$sandbox/r$RINGS.said" ||
 	complain 'petal ring create does not warn'
 
-seq -f %04000g "$LINES_EACH" >"$sandbox/lines"
+# The last ones are so long that the rings have to take turns.
+{
+	seq -f %04000g $((LINES_EACH - 2))
+	seq -f 1%060000g 2
+} >"$sandbox/lines"
 producers=()
 for ((i = 1; i <= RINGS; i++)); do
 	called put "$sandbox/r$i" in <"$sandbox/lines" 2>"$sandbox/r$i.said" &
