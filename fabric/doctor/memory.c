@@ -5,16 +5,20 @@
  */
 #include "fabric/doctor/check.h"
 
+#include <fcntl.h>
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "fabric/node.h"
 #include "shm/cgroup.h"
 
 #define LEAST_BYTES (2 * DOCTOR_RING_BYTES)
+#define ASK_S 2
 #define HUGE_BYTES (UINT64_C(2) << 20)
 #define HUGE_PATH "/sys/kernel/mm/hugepages/hugepages-2048kB"
 #define SHM_LEAST_BYTES (UINT64_C(1) << 20)
@@ -142,10 +146,33 @@ static uint64_t ask_lacking(const struct doctor_host *host)
 	return bytes;
 }
 
+/* A petald that hangs must not hold up the doctor, so a child process asks it. */
+static uint64_t ask_briefly(const struct doctor_host *host)
+{
+	uint64_t bytes = 0;
+	int fds[2], pid;
+
+	if (pipe2(fds, O_CLOEXEC) < 0)
+		return 0;
+	pid = fork();
+	if (pid == 0) {
+		alarm(ASK_S);
+		bytes = ask_lacking(host);
+		_exit(write(fds[1], &bytes, sizeof(bytes)) < 0);
+	}
+	close(fds[1]);
+	if (read(fds[0], &bytes, sizeof(bytes)) != sizeof(bytes))
+		bytes = 0;
+	close(fds[0]);
+	if (pid > 0)
+		waitpid(pid, NULL, 0);
+	return bytes;
+}
+
 static void look_running(const struct doctor_host *host,
 			 struct doctor_finding *finding)
 {
-	uint64_t bytes = ask_lacking(host);
+	uint64_t bytes = ask_briefly(host);
 
 	if (bytes == 0) {
 		doctor_say(finding, DOCTOR_IDLE,

@@ -113,14 +113,16 @@ static int setup_stock(void **state)
 	f->d->wire = (struct petal_wire *)f; /* only wrapped calls get it */
 	daemon_stock_open(f->d);
 	loop_thread = pthread_self();
-	loop_makes = thread_makes = 0;
+	loop_makes = 0;
+	thread_makes = 0;
 	host_bytes = 4096 * MIB;
 	return 0;
 }
 
 static int teardown_stock(void **state)
 {
-	holds_making = holds_ending = false;
+	holds_making = false;
+	holds_ending = false;
 	return teardown(state);
 }
 
