@@ -32,7 +32,7 @@
  * - within 100 ms after a message was given back for later, and within about two
  *   seconds after another try has begun or ended;
  * - before a planned end of the epoch, if anything is missing;
- * - when a member has joined, or the time of day has jumped.
+ * - within a second after a member has joined, or the time of day has jumped.
  * So a ring in which nothing happens writes nothing. A full ring may have no room
  * for a memo, and the primary tries again later.
  *

@@ -604,7 +604,7 @@ static int accept_with_memos(struct petal_primary *p, uint64_t now_ns)
 {
 	int count = accept_published(p, now_ns), more;
 
-	if (count < 0 || !primary_memo(p))
+	if (count < 0 || primary_memo_rests(p) || !primary_memo(p))
 		return count;
 	more = accept_published(p, now_ns);
 	primary_memo_puts(p);
@@ -622,8 +622,11 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
 		return 0;
 	petal_times_step(p->times, p->log->queues, p->log->geometry.queue_count,
 			 now_ns);
-	primary_memo_begin(p, now_ns);
-	primary_choose_tag(p, now_ns);
+	p->memos.now_ns = now_ns;
+	if (now_ns >= p->stamps.ask_ns) {
+		primary_memo_begin(p, now_ns);
+		primary_choose_tag(p, now_ns);
+	}
 	count = bury_dead(p, now_ns);
 	if (count == 0)
 		count = accept_with_memos(p, now_ns);

@@ -170,11 +170,9 @@ static bool put_slot(struct petal_primary *p, unsigned i, struct turn *turn,
 	return true;
 }
 
-/*
- * Gives slots to messages aside that are ready. Returns false if some find
- * none.
- */
-static bool put_ready(struct petal_primary *p, unsigned i, struct turn *turn)
+/* This is not inlined, because most queues have nothing aside. */
+__attribute__((noinline)) static bool
+put_from_aside(struct petal_primary *p, unsigned i, struct turn *turn)
 {
 	struct petal_aside *aside = &p->aside[i];
 	uint32_t place;
@@ -198,6 +196,15 @@ static bool put_ready(struct petal_primary *p, unsigned i, struct turn *turn)
 			return false;
 	}
 	return true;
+}
+
+/*
+ * Gives slots to messages aside that are ready. Returns false if some find
+ * none.
+ */
+static bool put_ready(struct petal_primary *p, unsigned i, struct turn *turn)
+{
+	return p->aside[i].count == 0 || put_from_aside(p, i, turn);
 }
 
 /*

@@ -310,6 +310,7 @@ void petal_primary_join(struct petal_primary *p, unsigned i,
 	struct petal_record_cursor start = goes_on ? *theirs : p->head;
 	uint64_t joined_pos = joined_at(p);
 
+	p->memos.members &= ~(1u << i);
 	p->members[i] = (struct petal_primary_member){
 		.attached = true,
 		.waiting = !goes_on && theirs->lsn != 0,

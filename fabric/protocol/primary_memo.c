@@ -62,7 +62,6 @@ static bool is_on(const struct petal_primary *p)
 
 void primary_memo_begin(struct petal_primary *p, uint64_t now_ns)
 {
-	p->memos.now_ns = now_ns;
 	if (is_on(p) && p->memos.clock.epoch != p->log->geometry.epoch)
 		begin_clock(p, now_ns);
 }
@@ -429,7 +428,7 @@ static void look_at_tries(struct petal_primary *p)
 	if (fits && publish_look(p, &look))
 		p->memos.lifted = 0;
 	p->memos.wants_look = false;
-	p->memos.look_ns = p->memos.now_ns + LOOK_NS;
+	p->memos.expired_ns = p->expired_ns;
 }
 
 /* When to write. */
@@ -474,7 +473,10 @@ void primary_memo_puts(struct petal_primary *p)
 	memos->has_timed = false;
 }
 
-/* A member that has caught up learns the ring's clock from a new memo. */
+/*
+ * A member that has caught up may have got the memos of this epoch late. So it
+ * learns the ring's clock from a new one.
+ */
 static void note_members(struct petal_primary *p)
 {
 	unsigned members = 0;
@@ -484,7 +486,7 @@ static void note_members(struct petal_primary *p)
 		    p->members[i].memory_pos >= p->members[i].joined_pos)
 			members |= 1u << i;
 	}
-	if ((members & ~p->memos.members) != 0)
+	if ((members & ~p->memos.members) != 0 && p->memos.count > 0)
 		write_by(p, 0);
 	p->memos.members = members;
 }
@@ -500,23 +502,18 @@ static void note_day(struct petal_primary *p)
 }
 
 /*
- * Takers count their tries on a cache line that the primary must not read in
- * each step. So it looks when it has looked at the leases, and while a delay
- * has begun since then.
+ * Whether tries may have changed. Takers count them on a cache line that the
+ * primary must not read in each step. So it looks when it has looked at the
+ * leases, and while a delay has begun since then.
  */
-static void note_leases(struct petal_primary *p)
+static bool wants_look(const struct petal_primary *p)
 {
-	struct petal_primary_memos *memos = &p->memos;
+	bool wants = p->memos.wants_look ||
+		     p->memos.expired_ns != p->expired_ns;
 
-	if (memos->expired_ns != p->expired_ns) {
-		memos->expired_ns = p->expired_ns;
-		memos->wants_look = true;
-		note_day(p);
-	}
-	for (unsigned i = 0;
-	     !memos->wants_look && i < p->log->geometry.queue_count; i++)
-		memos->wants_look = petal_queue_due_ns(&p->log->queues[i]) !=
-				    UINT64_MAX;
+	for (unsigned i = 0; !wants && i < p->log->geometry.queue_count; i++)
+		wants = petal_queue_due_ns(&p->log->queues[i]) != UINT64_MAX;
+	return wants;
 }
 
 static void write_date(struct petal_primary *p)
@@ -542,11 +539,13 @@ bool primary_memo(struct petal_primary *p)
 	if (!is_on(p) || p->is_paused)
 		return false;
 	primary_memo_puts(p);
-	note_members(p);
-	note_leases(p);
-	if (memos->wants_all ||
-	    (memos->wants_look && memos->now_ns >= memos->look_ns))
-		look_at_tries(p);
+	if (memos->wants_all || memos->now_ns >= memos->look_ns) {
+		memos->look_ns = memos->now_ns + LOOK_NS;
+		note_members(p);
+		note_day(p);
+		if (memos->wants_all || wants_look(p))
+			look_at_tries(p);
+	}
 	if (memos->now_ns >= memos->due_ns ||
 	    (memos->wants_all && memos->due_ns != PETAL_CLOCK_NEVER))
 		write_date(p);
@@ -560,8 +559,7 @@ uint64_t primary_memo_ns(const struct petal_primary *p)
 
 	if (!is_on(p) || p->is_paused)
 		return PETAL_CLOCK_NEVER;
-	if ((memos->wants_look || memos->expired_ns != p->expired_ns) &&
-	    memos->look_ns < memos->due_ns && any_waits(p))
+	if (memos->look_ns < memos->due_ns && wants_look(p) && any_waits(p))
 		return memos->look_ns;
 	return memos->due_ns;
 }

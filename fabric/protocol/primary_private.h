@@ -246,10 +246,31 @@ static inline uint64_t primary_moment(int64_t since_ns, uint64_t after_ns)
 /* Returns 0, or -ENOMEM. */
 int primary_open_memos(struct petal_primary *p);
 void primary_close_memos(struct petal_primary *p);
-/* Begins a step. The first one sets the ring's clock. */
+/* Sets the ring's clock, if this is the first step. */
 void primary_memo_begin(struct petal_primary *p, uint64_t now_ns);
 /* Notes the time of the records that this step has accepted. */
 void primary_memo_puts(struct petal_primary *p);
+
+/*
+ * Whether this step has nothing to do for memos, except to note the time of
+ * new records. This is true of nearly all steps of a busy ring.
+ */
+static inline bool primary_memo_rests(struct petal_primary *p)
+{
+	struct petal_primary_memos *memos = &p->memos;
+
+	if (memos->now_ns >= memos->look_ns || memos->now_ns >= memos->due_ns ||
+	    memos->has_timed || memos->wants_all)
+		return false;
+	if (memos->work_pos == memos->seen_pos)
+		return true;
+	if (memos->due_ns == PETAL_CLOCK_NEVER)
+		return false;
+	memos->seen_pos = memos->work_pos;
+	memos->accepted_ns = memos->now_ns;
+	return true;
+}
+
 /* Publishes the memos that are due. Returns whether there are any. */
 bool primary_memo(struct petal_primary *p);
 uint64_t primary_memo_ns(const struct petal_primary *p);

@@ -38,9 +38,9 @@ void primary_choose_tag(struct petal_primary *p, uint64_t now_ns)
 	struct petal_primary_stamps *stamps = &p->stamps;
 	uint32_t tag;
 
-	if (now_ns < stamps->ask_ns || p->port.tag == NULL)
-		return;
 	stamps->ask_ns = now_ns + ASK_NS;
+	if (p->port.tag == NULL)
+		return;
 	tag = p->port.tag(p->port.self) & PETAL_STAMPS_TAG;
 	if ((tag == 0) == (stamps->tag == 0) ||
 	    stamps->shown == PETAL_STAMPS_MAX)
