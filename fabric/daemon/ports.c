@@ -362,6 +362,7 @@ int daemon_ports_open_primary(struct daemon_ring *ring,
 		.admit = port_admit,
 		.signal = port_signal,
 		.day = daemon_memos_day,
+		.now_ns = daemon_memos_now_ns,
 		.tag = daemon_memos_tag,
 	};
 	int err;

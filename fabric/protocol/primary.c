@@ -622,9 +622,10 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
 		return 0;
 	petal_times_step(p->times, p->log->queues, p->log->geometry.queue_count,
 			 now_ns);
-	p->memos.now_ns = now_ns;
+	if (now_ns > p->memos.now_ns)
+		p->memos.now_ns = now_ns;
 	if (now_ns >= p->stamps.ask_ns) {
-		primary_memo_begin(p, now_ns);
+		primary_memo_begin(p);
 		primary_choose_tag(p, now_ns);
 	}
 	count = bury_dead(p, now_ns);

@@ -112,6 +112,8 @@ struct petal_primary_port {
 	 * writes and reads no memos.
 	 */
 	struct petal_memo_day (*day)(void *self);
+	/* Read the monotonic clock. It is needed together with day. */
+	uint64_t (*now_ns)(void *self);
 	/*
 	 * Draw a tag; 0 while a node does not know stamps: see
 	 * fabric/protocol/stamps.h. NULL: always 0.
@@ -222,7 +224,7 @@ struct petal_primary_slot {
 struct petal_primary_memos {
 	struct petal_memo_clock clock;
 	int64_t day_ns;       /* the time of day minus the monotonic clock */
-	uint64_t now_ns;      /* of this step */
+	uint64_t now_ns;      /* of this step, or later */
 	uint64_t work_pos;    /* end of the last record of a producer */
 	uint64_t seen_pos;    /* work_pos after the last step */
 	uint64_t accepted_ns; /* of that record */

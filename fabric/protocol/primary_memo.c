@@ -36,8 +36,19 @@ static int64_t local_ns(const struct petal_primary *p, uint64_t ring_ns)
 	return (int64_t)(ring_ns - (uint64_t)p->memos.clock.offset_ns);
 }
 
-static void begin_clock(struct petal_primary *p, uint64_t now_ns)
+/*
+ * The time of a step is read before the step, and petald may have been stopped
+ * in between. With that time, a delay could end too early in the next epoch.
+ */
+static uint64_t read_clock(struct petal_primary *p)
 {
+	p->memos.now_ns = p->port.now_ns(p->port.self);
+	return p->memos.now_ns;
+}
+
+static void begin_clock(struct petal_primary *p)
+{
+	uint64_t now_ns = read_clock(p);
 	struct petal_memo_clock *clock = &p->memos.clock;
 	const struct petal_memo_head *last = &p->past.last;
 	struct petal_memo_day day = p->port.day(p->port.self);
@@ -60,10 +71,10 @@ static bool is_on(const struct petal_primary *p)
 	return p->port.day != NULL;
 }
 
-void primary_memo_begin(struct petal_primary *p, uint64_t now_ns)
+void primary_memo_begin(struct petal_primary *p)
 {
 	if (is_on(p) && p->memos.clock.epoch != p->log->geometry.epoch)
-		begin_clock(p, now_ns);
+		begin_clock(p);
 }
 
 int64_t primary_accepted_ns(const struct petal_primary *p, uint64_t lsn)
@@ -465,7 +476,7 @@ void primary_memo_puts(struct petal_primary *p)
 	if (!is_on(p) || memos->work_pos == memos->seen_pos)
 		return;
 	memos->seen_pos = memos->work_pos;
-	memos->accepted_ns = memos->now_ns;
+	memos->accepted_ns = memos->has_timed ? read_clock(p) : memos->now_ns;
 	if (memos->has_timed)
 		write_by(p, memos->timed_ns);
 	else if (memos->due_ns == PETAL_CLOCK_NEVER)

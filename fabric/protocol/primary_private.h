@@ -247,7 +247,7 @@ static inline uint64_t primary_moment(int64_t since_ns, uint64_t after_ns)
 int primary_open_memos(struct petal_primary *p);
 void primary_close_memos(struct petal_primary *p);
 /* Sets the ring's clock, if this is the first step. */
-void primary_memo_begin(struct petal_primary *p, uint64_t now_ns);
+void primary_memo_begin(struct petal_primary *p);
 /* Notes the time of the records that this step has accepted. */
 void primary_memo_puts(struct petal_primary *p);
 

@@ -247,6 +247,13 @@ static struct petal_memo_day port_day(void *self)
 	return t->day;
 }
 
+static uint64_t port_now_ns(void *self)
+{
+	const struct trio *t = self;
+
+	return t->now_ns + t->stopped_ns;
+}
+
 static uint32_t port_tag(void *self)
 {
 	struct trio *t = self;
@@ -271,11 +278,11 @@ static int port_acknowledge(void *self)
 	return flight_add(b->trio, TRIO_ACK, b->member) ? 0 : -EAGAIN;
 }
 
-static uint64_t port_now_ns(void *self)
+static uint64_t port_backup_now_ns(void *self)
 {
 	const struct backup_self *b = self;
 
-	return b->trio->now_ns + TRIO_BACKUP_AHEAD_NS;
+	return port_now_ns(b->trio) + TRIO_BACKUP_AHEAD_NS;
 }
 
 static int port_backup_journal(void *self,
@@ -316,7 +323,7 @@ static void backup_open(struct trio *t, unsigned i,
 		.self = self,
 		.acknowledge = port_acknowledge,
 		.journal = port_backup_journal,
-		.now_ns = port_now_ns,
+		.now_ns = port_backup_now_ns,
 	};
 
 	*self = (struct backup_self){ t, i };
@@ -341,6 +348,7 @@ void trio_open(struct trio *t, const struct trio_options *options)
 		.journal = port_journal,
 		.admit = port_admit,
 		.signal = port_signal,
+		.now_ns = port_now_ns,
 		.day = options->memos ? port_day : NULL,
 		.tag = options->memos ? port_tag : NULL,
 	};

@@ -101,7 +101,8 @@ struct trio {
 	uint64_t random;
 	uint64_t now_ns;
 	struct petal_memo_day day; /* of the primary's host */
-	bool has_old_node;         /* so records get no tag */
+	uint64_t stopped_ns; /* the clocks are so far beyond a step's time */
+	bool has_old_node;   /* so records get no tag */
 	uint64_t data_bytes;
 	struct petal_log log;
 	struct petal_primary primary;

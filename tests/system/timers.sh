@@ -35,6 +35,7 @@ write() {
 		queues = $2
 		ring = $ring
 		level = disk2
+		memory = 2M
 		nodes = $sandbox/$1
 
 		[worker fails]
@@ -79,6 +80,7 @@ print(*(q["oldest_ns"] for q in r["queues"] if q["name"] == "idle"),
 # goes_on WHAT OPTION...: what began again would be behind the fourth try.
 goes_on() {
 	local name_now try_now left_now
+	until_true "$READY_S" look || complain "no primary after $1"
 	try 1 "${@:2}"
 	read -r name_now try_now left_now <tries
 	[[ $name_now == "$name" ]] || complain "after $1, $name has the name $name_now"

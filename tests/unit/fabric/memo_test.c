@@ -310,6 +310,18 @@ static void failover__needs_no_time_of_day(void **state)
 	take_after(f, PETAL_S(50));
 }
 
+static void stop_before_a_step__makes_no_delay_shorter(void **state)
+{
+	struct fixture *f = *state;
+
+	f->d.t.stopped_ns = PETAL_S(5);
+	put(f, (struct petal_output){ .after_ns = PETAL_S(60) });
+	f->d.t.stopped_ns = 0;
+	f->d.t.now_ns += PETAL_S(5);
+	reboot(f, PETAL_S(10));
+	take_after(f, PETAL_S(50));
+}
+
 static void restarted_backup__learns_the_clock_of_an_idle_ring(void **state)
 {
 	struct fixture *f = *state;
@@ -717,6 +729,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(delay__goes_on_through_many_epochs),
 		TEST(failover__needs_no_time_of_day),
+		TEST(stop_before_a_step__makes_no_delay_shorter),
 		TEST(restarted_backup__learns_the_clock_of_an_idle_ring),
 		TEST(reboot__counts_the_time_without_power),
 		TEST(clock_behind_at_boot__adds_nothing_to_a_delay),
