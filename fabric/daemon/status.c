@@ -226,13 +226,13 @@ static json_t *queues_json(struct daemon_ring *ring)
 
 /*
  * New messages may use 3/8 of a ring (fabric/protocol/room.h). Programs before
- * 0.3.0 do not say that they wait, so a ring with less than a 64th left counts
+ * 0.3.0 do not say that they wait, so a ring with less than a 256th left counts
  * as full, too.
  */
 static void add_room(const struct petal_primary *primary, json_t *object)
 {
 	uint64_t whole = primary->log->geometry.data_bytes;
-	uint64_t room = whole / 8 * 3, next = whole / 64;
+	uint64_t room = whole / 8 * 3, next = whole / 256;
 	uint64_t used = primary->accepted.pos - primary->head.pos;
 	int open = 0;
 

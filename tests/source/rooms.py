@@ -27,7 +27,7 @@ FREE = re.compile(r"""(__)?(mem(cpy|move|set|cmp|chr)|str(len|cmp|ncmp|nlen)|
 KERNEL = {
     "petal_doorbell_wake": "it wakes takers and producers; it waits for nobody",
     "petal_segment_open": "log.c makes the memory of a ring, before any step",
-    "petal_segment_attach": "the same",
+    "petal_segment_attach_first": "the same",
     "petal_segment_close": "the same, after all steps",
     "petal_segment_body": "it adds to a pointer",
     "petal_segment_body_bytes": "the same",
