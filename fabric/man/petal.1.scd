@@ -202,7 +202,7 @@ _UNKNOWN_, which does not change the exit status.
 
 *petal rings* shows the epoch, the size and the three members of each ring, the role of this node,
 and how many programs have the ring open. It also shows how much of the room for new messages is in
-use. A ring is FULL while a producer waits for room, while less room than a 64th of the ring is
+use. A ring is FULL while a producer waits for room, while less room than a 256th of the ring is
 left, or while old messages keep new ones from a queue. These numbers are shown for each queue:
 
 |[ *enqueued*
