@@ -477,7 +477,7 @@ static int count_waiting(struct change *c, uint64_t *ret_waiting)
 /* Whether the ring may go, by its messages or by the user's word. */
 static bool may_delete(struct change *c)
 {
-	uint64_t waiting;
+	uint64_t waiting = 0;
 	int err;
 
 	if (c->yes)

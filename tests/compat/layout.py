@@ -18,7 +18,7 @@ PRIVATE = re.compile(r'petal_(log_(ack|line|marks|noted|orders|owner)|sessions?)
 # Room for later, and enumerators that count the others, may change.
 SPARE = re.compile(r'\.(reserved|unused)|_(COUNT|MAX|KINDS|TYPES)$')
 
-ENTRY = re.compile(r'\s*<(\d+)><[0-9a-f]+>: Abbrev Number: \d+ \(DW_TAG_(\w+)\)')
+ENTRY = re.compile(r'\s*<(\d+)><([0-9a-f]+)>: Abbrev Number: \d+ \(DW_TAG_(\w+)\)')
 ATTRIBUTE = re.compile(r'\s*<[0-9a-f]+>\s+DW_AT_(\w+)\s*:\s*(.*)')
 
 
@@ -40,32 +40,50 @@ def debug_information(folder: Path) -> str:
                               env={**os.environ, 'LC_ALL': 'C'}).stdout
 
 
+def entries(folder: Path) -> dict[int, dict]:
+    """Each entry by its offset: its tag, its attributes, and its children."""
+    found: dict[int, dict] = {}
+    path: dict[int, dict] = {}
+    last: dict = {}
+    for line in debug_information(folder).splitlines():
+        if entry := ENTRY.match(line):
+            depth = int(entry[1])
+            last = path[depth] = found[int(entry[2], 16)] = {'tag': entry[3], 'children': []}
+            if depth > 0:
+                path[depth - 1]['children'].append(last)
+        elif attribute := ATTRIBUTE.match(line):
+            last[attribute[1]] = attribute[2].split('): ')[-1].strip()
+    return found
+
+
+def number(text: str) -> int:
+    return int(text.split()[0].strip('<>,'), 0)
+
+
+def members(known: dict[int, dict], parent: dict, begin: int) -> dict[str, int]:
+    """The offset of each member. Those of an anonymous union or struct count as the parent's."""
+    found: dict[str, int] = {}
+    for member in parent['children']:
+        if member['tag'] != 'member' or 'data_bit_offset' in member:
+            continue
+        offset = begin + number(member.get('data_member_location', '0'))
+        found |= ({member['name']: offset} if 'name' in member
+                  else members(known, known[number(member['type'])], offset))
+    return found
+
+
 def places(folder: Path) -> dict[str, int]:
     """struct NAME: its size; struct NAME.MEMBER: its offset; NAME: its value."""
     found: dict[str, int] = {}
-    parents: dict[int, str] = {}
-    depth, tag, name = 0, '', ''
-    for line in debug_information(folder).splitlines():
-        if entry := ENTRY.match(line):
-            depth, tag, name = int(entry[1]), entry[2], ''
-            parents[depth] = ''
-            continue
-        attribute = ATTRIBUTE.match(line)
-        if not attribute:
-            continue
-        key, value = attribute[1], attribute[2].split('): ')[-1].strip()
-        if key == 'name':
-            if tag == 'structure_type':
-                name = f'struct {value}'
-                parents[depth] = name
-            elif tag == 'member' and parents[depth - 1]:
-                name = f'{parents[depth - 1]}.{value}'
-            elif tag == 'enumerator':
-                name = value
-        elif name and (tag, key) in {('structure_type', 'byte_size'),
-                                     ('member', 'data_member_location'),
-                                     ('enumerator', 'const_value')}:
-            found[name] = int(value.split()[0], 0)
+    known = entries(folder)
+    for entry in known.values():
+        if entry['tag'] == 'enumerator':
+            found[entry['name']] = number(entry['const_value'])
+        elif entry['tag'] == 'structure_type' and 'name' in entry and 'byte_size' in entry:
+            name = f"struct {entry['name']}"
+            found[name] = number(entry['byte_size'])
+            for member, offset in members(known, entry, 0).items():
+                found[f'{name}.{member}'] = offset
     return {name: place for name, place in found.items()
             if re.match('(struct )?petal_', name, re.I)
             and not PRIVATE.search(name) and not SPARE.search(name)}
