@@ -12,6 +12,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
@@ -208,12 +209,14 @@ bool daemon_witness_compare(struct daemon *d, uint32_t peer,
 void daemon_witness_close(struct daemon *d)
 {
 	struct daemon_witness *w = &d->witness;
-	struct timespec until = petal_clock_timespec(petal_clock_realtime_ns() +
-						     PETAL_S(CLOSE_S));
+	uint64_t end_ns = petal_clock_now_ns() + PETAL_S(CLOSE_S);
 
 	begin_write(d);
-	while (w->is_writing &&
-	       pthread_timedjoin_np(w->writer, NULL, &until) == 0) {
+	while (w->is_writing && petal_clock_now_ns() < end_ns) {
+		if (pthread_tryjoin_np(w->writer, NULL) != 0) {
+			poll(NULL, 0, 1);
+			continue;
+		}
 		w->is_writing = false;
 		begin_write(d);
 	}
