@@ -127,6 +127,10 @@ static void on_ring_open(struct daemon *d, struct daemon_client *client,
 	} else if (ring->role == DAEMON_PRIMARY && !ring->config.recovering &&
 		   !ring->primary.deposed) {
 		open_for(d, client, ring);
+	} else if (ring->role == DAEMON_PRIMARY && !ring->config.recovering) {
+		daemon_clients_refuse(
+			d, client, -EAGAIN,
+			"the ring is getting another epoch, or is being deleted");
 	} else if (ring->role == DAEMON_PRIMARY || ring->role == DAEMON_HEIR) {
 		daemon_clients_refuse(
 			d, client, -EAGAIN,

@@ -440,7 +440,8 @@ static int close_of_the_old_leaves_the_new_alone(const char *other_dir)
 					"again"); /* once it hears of it */
 	} while (err == -ENOENT && petal_clock_now_ns() < end_ns);
 	petal_node_detach(&other);
-	while (err == 0 && petal_clock_now_ns() < end_ns) {
+	/* The primary is fenced before its registry hears that the ring is gone. */
+	while ((err == 0 || err == -EAGAIN) && petal_clock_now_ns() < end_ns) {
 		err = petal_ring_open(&node, "again", &new);
 		if (err == 0)
 			petal_ring_close(&new);
