@@ -63,6 +63,8 @@ until_true "$READY_S" ring_is 1 'r["levels"]["disk3"] == r["levels"]["local"]' |
 stops 2
 fill 2 12
 last=$(last_lsn)
+# The primary may still add a memo with the times of these messages.
+last="($last|$((last + 1)))"
 stops 1
 start 2
 recovers 2 'the ring waits for node 1'
