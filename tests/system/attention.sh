@@ -76,6 +76,8 @@ expect 1 1 '5 batches, HUNG: no write has ended for 12 s'
 answers 'members[1]["disk"] = "failed"'
 expect 1 1 'node 2 in (disk failed)'
 answers 'served = False'
+expect 1 1 'CLOSED until enough members have the records of the primary'
+answers 'role, served = "backup", False'
 expect 1 1 "'petal recover --dir $dir r' says what"
 answers 'name = "a\x1b[2Jb"'
 expect 0 0 'a?[2Jb'
