@@ -34,7 +34,7 @@
 #include "bench/method/options.h"
 #include "bench/method/row.h"
 #include "bench/method/trio.h"
-#include "fabric/config/signals.h"
+#include "fabric/program/signals.h"
 #include "fabric/ring.h"
 #include "shm/clock.h"
 #include "shm/crc32c.h"

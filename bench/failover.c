@@ -41,7 +41,7 @@
 #include "bench/method/row.h"
 #include "bench/method/trio.h"
 #include "bench/succession.h"
-#include "fabric/config/signals.h"
+#include "fabric/program/signals.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/histogram.h"

@@ -19,7 +19,7 @@
 #include "bench/method/row.h"
 #include "bench/method/trio.h"
 #include "bench/succession.h"
-#include "fabric/config/signals.h"
+#include "fabric/program/signals.h"
 #include "shm/clock.h"
 
 #define BEAT_NS PETAL_MS(20) /* the default of heartbeat_ms */

@@ -1,11 +1,10 @@
 # To add a program, add a line. One program answers one question; what they
 # share is how two processes are paired, timed, counted and printed.
 bench_support_sources = files(
-  '../fabric/config/begin.c',
+  '../fabric/program/begin.c',
   'method/contest.c',
   'method/contest_rows.c',
   'method/duplex.c',
-  'peers/duplex_kernel.c',
   'method/flow.c',
   'method/flow_leg.c',
   'method/limit.c',
@@ -19,6 +18,7 @@ bench_support_sources = files(
   'method/scaling.c',
   'method/talk.c',
   'method/usl.c',
+  'peers/duplex_kernel.c',
 )
 
 # Beside failover, tests of failovers have it.
@@ -282,9 +282,9 @@ if with_bench
       'queue_petal.c',
       'peers/queue_redis.c',
       'queue_ring.c',
-      'peers/redis.c',
       'method/trial.c',
       'method/trio.c',
+      'peers/redis.c',
       dependencies: [bench_dep, rabbit_dep], kwargs: bench_install)
   endif
 

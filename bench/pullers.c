@@ -34,7 +34,7 @@
 #include "bench/method/row.h"
 #include "bench/method/scaling.h"
 #include "bench/method/trio.h"
-#include "fabric/config/signals.h"
+#include "fabric/program/signals.h"
 #include "fabric/ring.h"
 #include "rings/doorbell.h"
 #include "shm/clock.h"

@@ -27,7 +27,7 @@
 #include "bench/method/options.h"
 #include "bench/method/ratios.h"
 #include "bench/method/row.h"
-#include "fabric/config/roster.h"
+#include "fabric/auth/roster.h"
 #include "fabric/secret.h"
 #include "shm/clock.h"
 

@@ -10,7 +10,7 @@
 
 #include "bench/method/pair.h"
 #include "bench/method/row.h"
-#include "fabric/config/begin.h"
+#include "fabric/program/begin.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

@@ -21,7 +21,7 @@
 #include "bench/method/ratios.h"
 #include "bench/method/row.h"
 #include "bench/method/trial.h"
-#include "fabric/config/signals.h"
+#include "fabric/program/signals.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/histogram.h"

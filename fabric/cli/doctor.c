@@ -7,8 +7,8 @@
 
 #include <jansson.h>
 
-#include "fabric/cli/cli.h"
 #include "fabric/doctor/doctor.h"
+#include "fabric/program/cli.h"
 
 struct call {
 	const char *config;

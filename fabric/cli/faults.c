@@ -5,8 +5,8 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "fabric/cli/ask.h"
 #include "fabric/cli/survey.h"
+#include "fabric/program/ask.h"
 #include "shm/error.h"
 
 /* Added to the kind of a fault that makes the node itself not ready. */

@@ -8,9 +8,9 @@
 #include <string.h>
 
 #include "actors/pipeline.h"
-#include "fabric/cli/ask.h"
 #include "fabric/cli/faults.h"
 #include "fabric/cli/survey.h"
+#include "fabric/program/ask.h"
 
 #define RATE_NS INT64_C(500000000) /* a rate of less time is a guess */
 #define WAITS_S 1.0                /* no queue is a bottleneck before */

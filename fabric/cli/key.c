@@ -15,9 +15,9 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "fabric/cli/cli.h"
-#include "fabric/cli/pairs.h"
-#include "fabric/config/keyring.h"
+#include "fabric/auth/keyring.h"
+#include "fabric/local/pairs.h"
+#include "fabric/program/cli.h"
 #include "fabric/secret.h"
 #include "shm/error.h"
 

@@ -23,16 +23,16 @@
 
 #include <microhttpd.h>
 
-#include "fabric/cli/access.h"
-#include "fabric/cli/cli.h"
 #include "fabric/cli/faults.h"
 #include "fabric/cli/glance.h"
 #include "fabric/cli/metrics.h"
-#include "fabric/cli/option.h"
 #include "fabric/cli/survey.h"
-#include "fabric/config/begin.h"
 #include "fabric/config/host.h"
-#include "fabric/config/service.h"
+#include "fabric/program/access.h"
+#include "fabric/program/begin.h"
+#include "fabric/program/cli.h"
+#include "fabric/program/option.h"
+#include "fabric/program/service.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

@@ -15,15 +15,15 @@
 
 #include <jansson.h>
 
-#include "fabric/cli/ask.h"
-#include "fabric/cli/cli.h"
-#include "fabric/cli/cluster.h"
-#include "fabric/cli/option.h"
-#include "fabric/cli/pairs.h"
-#include "fabric/cli/patience.h"
-#include "fabric/cli/ports.h"
 #include "fabric/cli/readdress.h"
-#include "fabric/cli/verb.h"
+#include "fabric/local/cluster.h"
+#include "fabric/local/pairs.h"
+#include "fabric/local/ports.h"
+#include "fabric/program/ask.h"
+#include "fabric/program/cli.h"
+#include "fabric/program/option.h"
+#include "fabric/program/patience.h"
+#include "fabric/program/verb.h"
 #include "fabric/settings.h"
 #include "shm/clock.h"
 #include "shm/error.h"

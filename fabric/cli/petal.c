@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fabric/cli/cli.h"
-#include "fabric/cli/program.h"
-#include "fabric/cli/remains.h"
-#include "fabric/config/begin.h"
+#include "fabric/pipeline/remains.h"
+#include "fabric/program/begin.h"
+#include "fabric/program/cli.h"
+#include "fabric/program/program.h"
 #include "fabric/settings.h"
 
 /* A program of its own, for libfabric takes its time to load. */

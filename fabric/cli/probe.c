@@ -18,13 +18,13 @@
 #include <jansson.h>
 #include <sodium.h>
 
-#include "fabric/cli/cli.h"
+#include "fabric/auth/keyring.h"
 #include "fabric/config.h"
-#include "fabric/config/begin.h"
 #include "fabric/config/host.h"
-#include "fabric/config/keyring.h"
-#include "fabric/config/signals.h"
 #include "fabric/probe.h"
+#include "fabric/program/begin.h"
+#include "fabric/program/cli.h"
+#include "fabric/program/signals.h"
 #include "fabric/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"

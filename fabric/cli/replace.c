@@ -13,10 +13,10 @@
 
 #include <jansson.h>
 
-#include "fabric/cli/ask.h"
-#include "fabric/cli/cli.h"
-#include "fabric/cli/option.h"
 #include "fabric/cli/reshape.h"
+#include "fabric/program/ask.h"
+#include "fabric/program/cli.h"
+#include "fabric/program/option.h"
 #include "shm/error.h"
 #include "topology/member.h"
 

@@ -9,8 +9,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "fabric/cli/ask.h"
-#include "fabric/cli/patience.h"
+#include "fabric/program/ask.h"
+#include "fabric/program/patience.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

@@ -15,16 +15,16 @@
 
 #include <jansson.h>
 
-#include "fabric/cli/ask.h"
-#include "fabric/cli/cli.h"
-#include "fabric/cli/folder.h"
-#include "fabric/cli/patience.h"
-#include "fabric/cli/plan.h"
 #include "fabric/cli/reshape.h"
-#include "fabric/cli/verb.h"
 #include "fabric/config.h"
-#include "fabric/ring.h"
 #include "fabric/config/quote.h"
+#include "fabric/pipeline/plan.h"
+#include "fabric/program/ask.h"
+#include "fabric/program/cli.h"
+#include "fabric/program/folder.h"
+#include "fabric/program/patience.h"
+#include "fabric/program/verb.h"
+#include "fabric/ring.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

@@ -9,19 +9,20 @@
 
 #include <jansson.h>
 
-#include "fabric/cli/access.h"
-#include "fabric/cli/ask.h"
-#include "fabric/cli/cli.h"
 #include "fabric/cli/faults.h"
-#include "fabric/cli/folder.h"
 #include "fabric/cli/metrics.h"
-#include "fabric/cli/option.h"
-#include "fabric/cli/patience.h"
-#include "fabric/cli/petals.h"
-#include "fabric/cli/plan.h"
 #include "fabric/cli/survey.h"
-#include "fabric/cli/why.h"
 #include "fabric/config/quote.h"
+#include "fabric/local/petals.h"
+#include "fabric/pipeline/call.h"
+#include "fabric/pipeline/plan.h"
+#include "fabric/pipeline/why.h"
+#include "fabric/program/access.h"
+#include "fabric/program/ask.h"
+#include "fabric/program/cli.h"
+#include "fabric/program/folder.h"
+#include "fabric/program/option.h"
+#include "fabric/program/patience.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -184,7 +185,7 @@ static int attach_pipeline(const char *path, struct cli_survey *survey,
 	}
 	if (error[0] != '\0')
 		fprintf(stderr, "petal: %s\n", error);
-	if (cli_access_plan_refused(&plan, reason)) {
+	if (cli_call_is_denied(&plan, reason)) {
 		fprintf(stderr, "petal: %s\n", reason);
 		return -EACCES;
 	}

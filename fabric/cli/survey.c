@@ -7,10 +7,10 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#include "fabric/cli/ask.h"
-#include "fabric/cli/cli.h"
 #include "fabric/config/local.h"
 #include "fabric/config/quote.h"
+#include "fabric/program/ask.h"
+#include "fabric/program/cli.h"
 #include "fabric/ring/control.h"
 #include "shm/clock.h"
 #include "shm/error.h"

@@ -17,14 +17,14 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fabric/cli/ask.h"
-#include "fabric/cli/cli.h"
 #include "fabric/cli/glance.h"
-#include "fabric/cli/patience.h"
 #include "fabric/cli/screen.h"
 #include "fabric/cli/survey.h"
 #include "fabric/config/quote.h"
-#include "fabric/config/signals.h"
+#include "fabric/program/ask.h"
+#include "fabric/program/cli.h"
+#include "fabric/program/patience.h"
+#include "fabric/program/signals.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

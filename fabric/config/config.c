@@ -11,11 +11,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fabric/auth/keyring.h"
 #include "fabric/config/host.h"
-#include "fabric/config/keyring.h"
 #include "fabric/config/votes.h"
-#include "fabric/settings.h"
 #include "fabric/journal.h"
+#include "fabric/settings.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

@@ -17,12 +17,12 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fabric/config/holder.h"
 #include "fabric/daemon/keep.h"
 #include "fabric/daemon/restore.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/scribe.h"
 #include "fabric/daemon/tidy.h"
+#include "fabric/program/holder.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

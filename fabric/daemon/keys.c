@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Looks after the key pairs of the nodes (fabric/config/keyring.h).
+ * Looks after the key pairs of the nodes (fabric/auth/keyring.h).
  *
  * The registry's key "revoked" has the latest revoked public keys, 32 bytes each. Each node copies
  * them into a file of its directory, and never removes one. The wire, the registry and the gateway

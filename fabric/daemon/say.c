@@ -11,7 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fabric/config/outlet.h"
+#include "fabric/program/outlet.h"
 #include "shm/error.h"
 
 /* Time, level, the program's name, and a newline. */

@@ -23,7 +23,6 @@
 #include <unistd.h>
 
 #include "fabric/config/host.h"
-#include "fabric/config/service.h"
 #include "fabric/daemon/access.h"
 #include "fabric/daemon/clients.h"
 #include "fabric/daemon/end.h"
@@ -46,6 +45,7 @@
 #include "fabric/daemon/tunnel.h"
 #include "fabric/daemon/watch.h"
 #include "fabric/daemon/witness.h"
+#include "fabric/program/service.h"
 #include "fabric/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"

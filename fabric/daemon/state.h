@@ -10,8 +10,8 @@
 #include <sys/types.h>
 
 #include "actors/age.h"
+#include "fabric/auth/keyring.h"
 #include "fabric/config.h"
-#include "fabric/config/keyring.h"
 #include "fabric/config/turn.h"
 #include "fabric/daemon/about.h"
 #include "fabric/daemon/hang.h"

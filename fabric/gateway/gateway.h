@@ -5,7 +5,7 @@
 #include <pthread.h>
 #include <stdint.h>
 
-#include "fabric/config/keyring.h"
+#include "fabric/auth/keyring.h"
 #include "shm/atomic.h"
 
 /**

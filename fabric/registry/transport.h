@@ -3,7 +3,7 @@
  * DOC: registry_transport - TCP between members, closed to strangers
  *
  * C-Raft trusts every connection. So it gets one only after both sides have
- * proved that they have their keys (fabric/config/keyring.h):
+ * proved that they have their keys (fabric/auth/keyring.h):
  *
  *    caller                                 acceptor
  *       |--- hello, 128 bytes ----------------->|  token, member, address
@@ -67,7 +67,7 @@
 #include <raft.h>
 #include <raft/uv.h>
 
-#include "fabric/config/keyring.h"
+#include "fabric/auth/keyring.h"
 #include "fabric/registry.h"
 #include "fabric/registry/fsm.h"
 #include "fabric/registry/join.h"

@@ -14,7 +14,7 @@
 
 #include <sodium.h>
 
-#include "fabric/config/roster.h"
+#include "fabric/auth/roster.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/mix.h"

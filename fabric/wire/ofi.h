@@ -11,7 +11,7 @@
 #include <rdma/fi_errno.h>
 #include <rdma/fi_rma.h>
 
-#include "fabric/config/keyring.h"
+#include "fabric/auth/keyring.h"
 #include "fabric/seal.h"
 #include "fabric/wire.h"
 #include "fabric/wire/gate.h"

@@ -12,7 +12,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 
 # A call may be broken over lines, so each file is looked at as one. Code
-# that talks to people (cli/, fabric/daemon/say.c) may say what time it is.
+# that talks to people (the command petal, fabric/daemon/say.c) may say what time it is.
 # shellcheck disable=SC2016 # The dollars belong to perl.
 look='
 	undef $/;
@@ -35,7 +35,8 @@ look='
 offences() (
 	cd "$1"
 	find fabric topology actors rings -name '*.[ch]' \
-		! -path 'fabric/cli/*' ! -path fabric/daemon/say.c | sort |
+		! -path fabric/daemon/say.c |
+		grep -Ev '^fabric/(cli|demo|local|pipeline|report)/' | sort |
 		xargs -r -d '\n' perl -e "$look"
 )
 

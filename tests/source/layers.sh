@@ -74,7 +74,7 @@ prove_that_it_can_fail() {
 	expect 0 rings/mpsc.c '"shm/error.h"'
 	expect 0 rings/mpsc.c '"rings/record.h"'
 	expect 0 fabric/wire/ofi.c '<rdma/fabric.h>'
-	expect 0 fabric/cli/demo.c '"topology/place.h"'
+	expect 0 fabric/demo/demo.c '"topology/place.h"'
 	expect 1 shm/segment.c '"rings/mpsc.h"'
 	expect 1 rings/mpsc_inl.h '"actors/queue.h"'
 	expect 1 actors/queue/queue.c '"topology/place.h"'

@@ -92,14 +92,14 @@ def disk(root, name):
     own = sorted(str(path.relative_to(root))
                  for path in root.glob("tests/disk/*.c")
                  if path.stem == name or path.stem not in DISK)
-    return [*journal(root), "fabric/config/seal.c", "shm/crc32c.c", "shm/error.c",
+    return [*journal(root), "fabric/auth/seal.c", "shm/crc32c.c", "shm/error.c",
             *own]
 
 
 def replica(root):
     """The protocol without its wire, disk and registry, and the actors."""
     paths = [*root.glob("actors/*/*.c"), *root.glob("fabric/protocol/*.c")]
-    return [*library(root), "fabric/config/seal.c", "fabric/registry/join.c",
+    return [*library(root), "fabric/auth/seal.c", "fabric/registry/join.c",
             "fabric/registry/match.c",
             *sorted(str(path.relative_to(root)) for path in paths)]
 
@@ -109,7 +109,7 @@ def sim(root):
     histories = root.glob("tests/sim/*.c")
     return [*replica(root), *journal(root), "fabric/daemon/disks.c",
             "fabric/daemon/keep.c", "fabric/daemon/restore.c",
-            "fabric/config/outlet.c", "fabric/daemon/say.c",
+            "fabric/program/outlet.c", "fabric/daemon/say.c",
             "fabric/daemon/had.c", "fabric/daemon/space.c", "fabric/daemon/tie.c",
             "fabric/daemon/keeper.c", "fabric/daemon/promise.c",
             "fabric/config/ring_config.c",
@@ -130,8 +130,7 @@ def gateway():
 
 def keyring():
     """The keys with which nodes and gateways check tokens."""
-    return [f"fabric/config/{part}.c"
-            for part in ("keyring", "roster", "settings")]
+    return ["fabric/auth/keyring.c", "fabric/auth/roster.c", "fabric/config/settings.c"]
 
 
 def memory():

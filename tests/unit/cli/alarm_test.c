@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/cli/alarm.h promises: too many messages, or too old a one, is said once,
+ * Tests what fabric/pipeline/alarm.h promises: too many messages, or too old a one, is said once,
  * and so is its end, which is at half of both.
  */
 #include "tests/check.h"
 
 #include "actors/queue.h"
-#include "fabric/cli/alarm.h"
+#include "fabric/pipeline/alarm.h"
 #include "shm/clock.h"
 
 #define SLOTS 64u

@@ -7,7 +7,7 @@
 
 #include <math.h>
 
-#include "fabric/cli/bench_change.h"
+#include "fabric/report/bench_change.h"
 
 #define PAIRS 24
 #define CHANCE 0.001

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/cli/board.h promises of workers at work on what no queue shows: each is
+ * Tests what fabric/pipeline/board.h promises of workers at work on what no queue shows: each is
  * counted at its place, until it says otherwise or dies.
  */
 #include "tests/check.h"
@@ -11,7 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "fabric/cli/board.h"
+#include "fabric/pipeline/board.h"
 
 #define AT 3u /* the place of all of them */
 

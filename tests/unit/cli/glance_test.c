@@ -5,9 +5,9 @@
  */
 #include "tests/check.h"
 
-#include "fabric/cli/ask.h"
 #include "fabric/cli/faults.h"
 #include "fabric/cli/glance.h"
+#include "fabric/program/ask.h"
 
 #define NODES_MAX 3u
 

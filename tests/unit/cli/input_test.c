@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/cli/input.h promises of each message, wherever the input stops.
+ * Tests what fabric/pipeline/input.h promises of each message, wherever the input stops.
  */
 #include "tests/check.h"
 
 #include <sys/mman.h>
 #include <sys/socket.h>
 
-#include "fabric/cli/input.h"
+#include "fabric/pipeline/input.h"
 
 enum { MOST = 100000 };
 

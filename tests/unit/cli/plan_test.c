@@ -5,7 +5,7 @@
  */
 #include "tests/check.h"
 
-#include "fabric/cli/plan.h"
+#include "fabric/pipeline/plan.h"
 
 #define BEGIN "[pipeline]\nqueues = clicks, mails, bills\nnodes = /n\n"
 #define END "[worker count]\ntake = clicks\ncommand = wc\n"

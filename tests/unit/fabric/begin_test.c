@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Covers fabric/config/begin.h, whatever a program's starter left. The program is a
+ * Covers fabric/program/begin.h, whatever a program's starter left. The program is a
  * child of the test; system/surroundings.sh does the same to the real ones.
  */
 #include "tests/check.h"
@@ -11,7 +11,7 @@
 #include <sys/wait.h>
 #include <time.h>
 
-#include "fabric/config/begin.h"
+#include "fabric/program/begin.h"
 
 /* Returns the exit status of a child that has @closed descriptors, a bit for each. */
 static int in_child(unsigned closed, int (*act)(void))

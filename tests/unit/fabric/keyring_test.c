@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The promises of fabric/config/keyring.h and roster.h: which nodes let each other in, with which
+ * The promises of fabric/auth/keyring.h and roster.h: which nodes let each other in, with which
  * keys, and which changes of the files shut a node out.
  */
 #include "tests/check.h"
@@ -8,7 +8,7 @@
 #include <sodium.h>
 #include <sys/stat.h>
 
-#include "fabric/config/keyring.h"
+#include "fabric/auth/keyring.h"
 
 #define NODES 3u
 #define NOW_NS UINT64_C(1800000000000000000)

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A program whose standard error nobody reads goes on (fabric/config/outlet.h), and says how
+ * A program whose standard error nobody reads goes on (fabric/program/outlet.h), and says how
  * much is missing once somebody reads again.
  */
 #include "tests/check.h"
 
 #include <fcntl.h>
 
-#include "fabric/config/outlet.h"
+#include "fabric/program/outlet.h"
 
 enum { PIPE_BYTES = 8192, UNREAD = 3 };
 

@@ -12,7 +12,7 @@
 #include <sys/wait.h>
 #include <time.h>
 
-#include "fabric/config/roster.h"
+#include "fabric/auth/roster.h"
 #include "fabric/secret.h"
 #include "shm/clock.h"
 

@@ -1,0 +1,494 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * petal init: writes the keys and the configurations of a new cluster, whose nodes run on this host
+ * or on hosts of their own. It overwrites nothing, and leaves nothing behind if it fails.
+ */
+#include <arpa/inet.h>
+#include <errno.h>
+#include <getopt.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "fabric/auth/keyring.h"
+#include "fabric/config.h"
+#include "fabric/config/quote.h"
+#include "fabric/journal.h"
+#include "fabric/local/cluster.h"
+#include "fabric/local/pairs.h"
+#include "fabric/local/ports.h"
+#include "fabric/program/cli.h"
+#include "fabric/seal.h"
+#include "shm/error.h"
+
+#define NODES_LEAST 3u
+#define LOCAL_MOST 26u /* a letter for each */
+#define JOURNAL_DEFAULT "256M"
+
+struct init_node {
+	char name[PETAL_MEMBER_NAME_BYTES];
+	char host[CLI_PORTS_HOST_BYTES];
+	unsigned fabric, registry, clients;
+};
+
+struct init {
+	const char *dir;
+	const char *cluster;
+	const char *journal;
+	const char *list; /* of hosts; NULL: all nodes run here */
+	const char *keys; /* the option; NULL: not given */
+	bool has_pairs;
+	unsigned count;
+	struct init_node nodes[PETAL_MEMBER_MAX];
+};
+
+static void usage(FILE *to)
+{
+	fputs("Usage: petal init [-n N] [DIR]\n"
+	      "       petal init --nodes NAME=ADDRESS,... [DIR]\n\n"
+	      "Writes the keys and the configurations of a new cluster into the directory DIR\n"
+	      "(default " CLI_CLUSTER_DIR ").\n\n"
+	      "  -n N            write configurations for N nodes on this host, which petal up\n"
+	      "                  starts (default 3)\n"
+	      "  --nodes LIST    write configurations for nodes on several hosts, such as\n"
+	      "                  a=10.0.0.1,b=10.0.0.2,c=host3.example.org\n"
+	      "  --cluster NAME  name of the cluster (default petalith)\n"
+	      "  --keys KIND     'pairs' for a key pair for each node (default with --nodes),\n"
+	      "                  or 'cluster' for one key that all nodes share\n"
+	      "  --journal SIZE  size of each node's journal, which should be at least four\n"
+	      "                  times the memory of all rings (default " JOURNAL_DEFAULT
+	      ")\n",
+	      to);
+}
+
+/* The command line. */
+
+static int complain(const char *option, const char *value, const char *expected)
+{
+	fprintf(stderr, "petal init: %s is '%s', expected %s\n", option, value,
+		expected);
+	return 2;
+}
+
+static int read_count(struct init *init, const char *value)
+{
+	uint64_t count;
+
+	if (petal_settings_parse(value, LOCAL_MOST, &count) < 0 ||
+	    count < NODES_LEAST)
+		return complain("-n", value, "a number from 3 to 26");
+	init->count = (unsigned)count;
+	return 0;
+}
+
+static int read_journal(struct init *init, const char *value)
+{
+	uint64_t bytes;
+
+	init->journal = value;
+	return petal_config_bytes(value, &bytes) == 0 &&
+			       bytes >= PETAL_JOURNAL_BYTES_MIN &&
+			       bytes <= PETAL_JOURNAL_BYTES_MAX &&
+			       bytes % PETAL_JOURNAL_BLOCK_BYTES == 0
+		       ? 0
+		       : complain("--journal", value,
+				  "a size such as 64M, from 1M to 1T, a "
+				  "multiple of 4K");
+}
+
+static bool is_name(const char *name)
+{
+	return petal_ring_config_name_check(name) == 0;
+}
+
+static int read_cluster(struct init *init, const char *value)
+{
+	init->cluster = value;
+	return is_name(value) ? 0
+			      : complain("--cluster", value,
+					 "1 to 31 letters, digits, '-' or '_'");
+}
+
+static int read_keys(struct init *init, const char *value)
+{
+	init->keys = value;
+	return strcmp(value, "pairs") == 0 || strcmp(value, "cluster") == 0
+		       ? 0
+		       : complain("--keys", value, "pairs or cluster");
+}
+
+/* -1 to go on, or the exit code. */
+static int read_options(int argc, char **argv, struct init *init)
+{
+	static const struct option options[] = {
+		{ "nodes", required_argument, NULL, 'l' },
+		{ "cluster", required_argument, NULL, 'c' },
+		{ "journal", required_argument, NULL, 'j' },
+		{ "keys", required_argument, NULL, 'k' },
+		{ "help", no_argument, NULL, 'h' },
+		{ 0 },
+	};
+	int option, code = 0;
+
+	*init = (struct init){ .dir = CLI_CLUSTER_DIR,
+			       .cluster = "petalith",
+			       .journal = JOURNAL_DEFAULT };
+	optind = 1;
+	cli_name_petal(argv);
+	while (code == 0 &&
+	       (option = getopt_long(argc, argv, "n:", options, NULL)) != -1) {
+		switch (option) {
+		case 'n':
+			code = read_count(init, optarg);
+			break;
+		case 'l':
+			init->list = optarg;
+			break;
+		case 'c':
+			code = read_cluster(init, optarg);
+			break;
+		case 'j':
+			code = read_journal(init, optarg);
+			break;
+		case 'k':
+			code = read_keys(init, optarg);
+			break;
+		case 'h':
+			usage(stdout);
+			return 0;
+		default:
+			return 2;
+		}
+	}
+	if (code != 0)
+		return code;
+	/* On one host, each node could read the secret keys of the others anyway. */
+	init->has_pairs = init->keys == NULL ? init->list != NULL
+					     : strcmp(init->keys, "pairs") == 0;
+	if (optind < argc)
+		init->dir = argv[optind++];
+	if (optind < argc) {
+		fprintf(stderr, "petal init: '%s' is not expected\n",
+			argv[optind]);
+		return 2;
+	}
+	if (init->list == NULL || init->count == 0)
+		return -1;
+	fputs("petal init: expected one of -n and --nodes\n", stderr);
+	return 2;
+}
+
+/* The nodes. */
+
+static int refuse_twice(const char *what, const char *value)
+{
+	fprintf(stderr, "petal init: --nodes has the %s '%s' twice\n", what,
+		value);
+	return 2;
+}
+
+static int add_host(struct init *init, char *item)
+{
+	struct init_node *node = &init->nodes[init->count];
+	char *address = strchr(item, '=');
+
+	if (address == NULL)
+		return complain("a node", item,
+				"NAME=ADDRESS, such as a=10.0.0.1");
+	*address++ = '\0';
+	if (!cli_ports_is_name(item))
+		return complain("the name of a node", item,
+				CLI_PORTS_NAME_EXPECTED);
+	if (cli_ports_host(address, node->host) < 0)
+		return complain("the address of a node", address,
+				CLI_PORTS_HOST_EXPECTED);
+	if (cli_ports_is_loopback(node->host) !=
+	    cli_ports_is_loopback(init->nodes[0].host))
+		return complain("--nodes", init->list,
+				"no loopback address beside others, because "
+				"other hosts cannot reach it");
+	strcpy(node->name, item);
+	node->fabric = CLI_PORT_FABRIC;
+	node->registry = CLI_PORT_REGISTRY;
+	node->clients = CLI_PORT_CLIENTS;
+	for (unsigned i = 0; i < init->count; i++) {
+		if (strcmp(init->nodes[i].name, node->name) == 0)
+			return refuse_twice("name", node->name);
+		if (strcmp(init->nodes[i].host, node->host) == 0)
+			return refuse_twice("address", node->host);
+	}
+	init->count++;
+	return 0;
+}
+
+static int read_hosts(struct init *init)
+{
+	char *list = strdup(init->list), *rest = list, *item;
+	int code = 0;
+
+	while (code == 0 && (item = strsep(&rest, ",")) != NULL) {
+		if (init->count == PETAL_MEMBER_MAX)
+			code = complain("--nodes", init->list,
+					"64 nodes at most");
+		else
+			code = add_host(init, item);
+	}
+	free(list);
+	if (code == 0 && init->count < NODES_LEAST)
+		code = complain("--nodes", init->list, "three nodes or more");
+	return code;
+}
+
+/* All nodes share the loopback address, so each needs ports of its own. */
+static int choose_ports(struct init *init)
+{
+	uint16_t ports[3 * LOCAL_MOST];
+	int err;
+
+	if (init->count == 0)
+		init->count = NODES_LEAST;
+	err = cli_ports_choose(htonl(INADDR_LOOPBACK), ports, 3 * init->count);
+	if (err < 0) {
+		fprintf(stderr, "petal init: cannot find free ports: %s\n",
+			petal_strerror(err));
+		return 1;
+	}
+	for (unsigned i = 0; i < init->count; i++) {
+		struct init_node *node = &init->nodes[i];
+
+		node->name[0] = (char)('a' + i);
+		strcpy(node->host, "127.0.0.1");
+		node->fabric = ports[3 * i];
+		node->registry = ports[3 * i + 1];
+		node->clients = ports[3 * i + 2];
+	}
+	return 0;
+}
+
+/* The files. */
+
+static unsigned count_files(const struct init *init)
+{
+	return init->count * (init->has_pairs ? 2 : 1) + 1;
+}
+
+/* First the configurations, then any secret keys, and last the file that all nodes share. */
+static void name_file(const struct init *init, unsigned i, char path[PATH_MAX])
+{
+	if (i + 1 == count_files(init))
+		snprintf(path, PATH_MAX, "%s/%s", init->dir,
+			 init->has_pairs ? CLI_PAIRS_PUBLIC : CLI_CLUSTER_KEY);
+	else
+		snprintf(
+			path, PATH_MAX, "%s/%s.%s", init->dir,
+			init->nodes[i < init->count ? i : i - init->count].name,
+			i < init->count ? "conf" : CLI_PAIRS_SECRET);
+}
+
+static void write_key_lines(const struct init *init, unsigned self, FILE *file)
+{
+	if (!init->has_pairs)
+		fprintf(file, "key = %s\n",
+			init->list != NULL ? CLI_HOST_KEY : CLI_CLUSTER_KEY);
+	else if (init->list != NULL)
+		fputs("node_key = " CLI_PAIRS_HOST_DIR CLI_PAIRS_SECRET "\n"
+		      "public_keys = " CLI_PAIRS_HOST_DIR CLI_PAIRS_PUBLIC "\n",
+		      file);
+	else
+		fprintf(file,
+			"node_key = %s." CLI_PAIRS_SECRET "\n"
+			"public_keys = " CLI_PAIRS_PUBLIC "\n",
+			init->nodes[self].name);
+}
+
+static void write_petal(const struct init *init, unsigned self, FILE *file)
+{
+	fprintf(file,
+		"# A node of a Petalith cluster. petald.conf(5) describes each "
+		"key.\n\n"
+		"[petal]\n"
+		"node = %u\n"
+		"cluster = %s\n",
+		self + 1, init->cluster);
+	fprintf(file, "dir = %s\n",
+		init->list != NULL ? CLI_HOST_DIR : init->nodes[self].name);
+	write_key_lines(init, self, file);
+	if (init->list == NULL)
+		fputs("allow_same_host = yes\n"
+		      "# A node that gets no CPU for some seconds keeps its "
+		      "connections.\n"
+		      "heartbeat_ms = 100\n"
+		      "suspect_beats = 50\n",
+		      file);
+	fprintf(file,
+		"# At least four times the memory of all rings. A change "
+		"needs a new journal.\n"
+		"journal_bytes = %s\n\n"
+		"# All nodes have the same list. When the cluster has started, "
+		"petal node changes it. A\n"
+		"# domain names what fails together, such as a host or a rack.\n",
+		init->journal);
+}
+
+static int write_config(const struct init *init, unsigned self,
+			const char *path)
+{
+	FILE *file = fopen(path, "wxe");
+	int err = 0;
+
+	if (file == NULL)
+		return -errno;
+	write_petal(init, self, file);
+	for (unsigned i = 0; i < init->count; i++) {
+		const struct init_node *node = &init->nodes[i];
+
+		fprintf(file,
+			"\n[node %u]\n"
+			"name = %s\n"
+			"domain = %s\n"
+			"fabric = %s:%u\n"
+			"registry = %s:%u\n"
+			"clients = %s:%u\n",
+			i + 1, node->name, node->name, node->host, node->fabric,
+			node->host, node->registry, node->host, node->clients);
+	}
+	if (ferror(file) || fflush(file) != 0 || fsync(fileno(file)) < 0)
+		err = errno == 0 ? -EIO : -errno;
+	if (fclose(file) != 0 && err == 0)
+		err = -errno;
+	if (err < 0)
+		unlink(path);
+	return err;
+}
+
+static int write_public_keys(const struct init *init, const char *path)
+{
+	struct petal_roster_entry entry;
+	char secret[PATH_MAX];
+	int err = 0;
+
+	for (unsigned i = 0; err == 0 && i < init->count; i++) {
+		name_file(init, init->count + i, secret);
+		err = petal_keyring_entry(secret, i + 1, init->nodes[i].name,
+					  &entry);
+		if (err == 0)
+			err = petal_roster_put(path, entry.name, &entry);
+	}
+	if (err < 0)
+		unlink(path);
+	return err;
+}
+
+static int write_file(const struct init *init, unsigned i, const char *path)
+{
+	if (i < init->count)
+		return write_config(init, i, path);
+	return init->has_pairs && i + 1 == count_files(init)
+		       ? write_public_keys(init, path)
+		       : petal_seal_key_create(path);
+}
+
+static bool is_free(const struct init *init)
+{
+	char path[PATH_MAX];
+
+	for (unsigned i = 0; i < count_files(init); i++) {
+		name_file(init, i, path);
+		if (access(path, F_OK) < 0)
+			continue;
+		fprintf(stderr,
+			"petal init: '%s' is there already, and nothing was "
+			"written: expected a new or empty directory\n",
+			path);
+		return false;
+	}
+	return true;
+}
+
+/* Returns the exit code. The keys come last, so a cluster without them is not whole. */
+static int write_all(const struct init *init)
+{
+	bool is_new = mkdir(init->dir, 0777) == 0;
+	char path[PATH_MAX];
+	int err = 0;
+
+	if (!is_new && errno != EEXIST) {
+		fprintf(stderr, "petal init: cannot make directory '%s': %s\n",
+			init->dir, strerrordesc_np(errno));
+		return 1;
+	}
+	if (!is_free(init))
+		return 1;
+	for (unsigned i = 0; i < count_files(init); i++) {
+		name_file(init, i, path);
+		err = write_file(init, i, path);
+		if (err == 0)
+			continue;
+		fprintf(stderr, "petal init: cannot write '%s': %s\n", path,
+			petal_strerror(err));
+		while (i-- > 0) {
+			name_file(init, i, path);
+			unlink(path);
+		}
+		if (is_new)
+			rmdir(init->dir);
+		return 1;
+	}
+	return 0;
+}
+
+/* The next steps. */
+
+static void print_hosts(const struct init *init)
+{
+	printf("'%s' has the keys and a configuration for each host. On each of "
+	       "them:\n\n",
+	       init->dir);
+	if (init->has_pairs)
+		printf("1. Copy %s/" CLI_PAIRS_PUBLIC " to " CLI_PAIRS_HOST_DIR
+		       ". Move the host's own %s/NAME." CLI_PAIRS_SECRET "\n"
+		       "   to " CLI_PAIRS_HOST_DIR CLI_PAIRS_SECRET,
+		       init->dir, init->dir);
+	else
+		printf("1. Copy %s/" CLI_CLUSTER_KEY " to " CLI_HOST_KEY,
+		       init->dir);
+	puts(", over a connection that you trust.\n"
+	     "   This key must belong to the user of petald, with mode 0600.\n"
+	     "2. Copy the configuration to " CLI_HOST_CONFIG ":\n");
+	for (unsigned i = 0; i < init->count; i++)
+		printf("     %-16s %s/%s.conf\n", init->nodes[i].host,
+		       init->dir, init->nodes[i].name);
+	puts("\n3. Start petald: systemctl enable --now petald\n\n"
+	     "The cluster begins when its first three nodes are up. petal shows "
+	     "that.");
+}
+
+int cli_init(int argc, char **argv)
+{
+	static struct init init;
+	int code = read_options(argc, argv, &init);
+
+	if (code >= 0)
+		return code;
+	code = init.list != NULL ? read_hosts(&init) : choose_ports(&init);
+	if (code == 0)
+		code = write_all(&init);
+	if (code != 0)
+		return code;
+	if (init.list != NULL)
+		print_hosts(&init);
+	else
+		printf("'%s' has the keys and the configurations of %u nodes. "
+		       "Start them:\n\n  petal up%s%s\n",
+		       init.dir, init.count,
+		       strcmp(init.dir, CLI_CLUSTER_DIR) == 0 ? "" : " ",
+		       strcmp(init.dir, CLI_CLUSTER_DIR) == 0
+			       ? ""
+			       : PETAL_QUOTED(init.dir));
+	return 0;
+}

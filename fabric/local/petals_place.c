@@ -1,0 +1,289 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Where the petalds of a directory listen, and that no two directories come to one place.
+ *
+ * DIR/place names the directory by its device and inode. A copy of the directory, or one
+ * that was restored, has others: it keeps its data, and gets addresses of its own. So does one
+ * whose ports are in use. A directory that was renamed is the same.
+ *
+ * Release 0.1.0 wrote no place, and whole paths into the configurations. In a copy they lead to
+ * the original, which is how a copy is known.
+ *
+ * Crash: each file is whole or as it was. The place is written after the configurations, and
+ * where these differ from each other the next start writes them again.
+ */
+#include "fabric/local/petals.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "fabric/config.h"
+#include "fabric/config/host.h"
+#include "fabric/daemon/marks.h"
+#include "fabric/local/ports.h"
+#include "fabric/seal.h"
+#include "shm/error.h"
+
+/* Each petald has a port for its fabric, and one for its registry. */
+#define PORTS (2 * CLI_PETALS)
+
+/* A file is written under another name first, so that its own name says that it is whole. */
+static FILE *begin_file(const char *path)
+{
+	char young[PATH_MAX];
+
+	snprintf(young, sizeof(young), "%.*s.new", PATH_MAX - 8, path);
+	return fopen(young, "we");
+}
+
+/* Nor may it be empty after a power cut, or one of before. */
+static int end_file(const struct cli_petals *petals, FILE *file,
+		    const char *path)
+{
+	char young[PATH_MAX];
+	int err = 0;
+
+	snprintf(young, sizeof(young), "%.*s.new", PATH_MAX - 8, path);
+	if (fflush(file) != 0 || fsync(fileno(file)) < 0)
+		err = -errno;
+	if (fclose(file) != 0 && err == 0)
+		err = -errno;
+	if (err == 0 && (rename(young, path) < 0 || fsync(petals->lock_fd) < 0))
+		err = -errno;
+	return err;
+}
+
+static int write_config(struct cli_petals *petals, unsigned n, in_addr_t host,
+			const uint16_t ports[PORTS])
+{
+	const char *address = inet_ntoa((struct in_addr){ host });
+	struct cli_petal *petal = &petals->at[n];
+	FILE *file = begin_file(petal->config);
+	int err;
+
+	if (file == NULL)
+		return cli_petals_fail(petals, "cannot write '%s': %s",
+				       petal->config, strerrordesc_np(errno));
+	fprintf(file,
+		"[petal]\n"
+		"cluster = own\n"
+		"node = %u\n"
+		"dir = %s\n"
+		"key = cluster.key\n"
+		"provider = %s\n"
+		"journal_bytes = %" PRIu64 "\n"
+		"heartbeat_ms = 100\n"
+		"suspect_beats = 50\n",
+		n + 1, petal->name, petals->provider, petals->journal_bytes);
+	for (unsigned i = 0; i < CLI_PETALS; i++)
+		fprintf(file,
+			"\n[node %u]\n"
+			"name = %s\n"
+			"domain = rack-%u\n"
+			"fabric = %s:%u\n"
+			"registry = %s:%u\n",
+			i + 1, petals->at[i].name, i + 1, address, ports[2 * i],
+			address, ports[2 * i + 1]);
+	err = end_file(petals, file, petal->config);
+	return err < 0 ? cli_petals_fail(petals, "cannot write '%s': %s",
+					 petal->config, petal_strerror(err))
+		       : 0;
+}
+
+/* This host's loopback has 16 million, and other programs use the first. */
+static in_addr_t choose_host(const struct cli_petals *petals)
+{
+	if (petals->address != NULL)
+		return inet_addr(petals->address);
+	return htonl(INADDR_LOOPBACK + 1 + randombytes_uniform(0xfffffd));
+}
+
+static int write_configs(struct cli_petals *petals)
+{
+	in_addr_t host = choose_host(petals);
+	uint16_t ports[PORTS];
+	int err;
+
+	err = cli_ports_choose(host, ports, PORTS);
+	if (err < 0)
+		return cli_petals_fail(petals,
+				       "cannot find free ports at %s: %s",
+				       inet_ntoa((struct in_addr){ host }),
+				       petal_strerror(err));
+	/* That of the last one says that all is made. */
+	for (unsigned i = 0; i < CLI_PETALS; i++) {
+		if (write_config(petals, i, host, ports) < 0)
+			return -1;
+	}
+	return 0;
+}
+
+static int make(struct cli_petals *petals)
+{
+	char key[PATH_MAX];
+	int err;
+
+	snprintf(key, sizeof(key), "%.*s/cluster.key", PATH_MAX - 16,
+		 petals->dir);
+	/* Of a start that did not get further. */
+	unlink(key);
+	err = petal_seal_key_create(key);
+	return err < 0 ? cli_petals_fail(petals, "cannot write '%s': %s", key,
+					 petal_strerror(err))
+		       : write_configs(petals);
+}
+
+/* The place. */
+
+static void name_place(const struct cli_petals *petals, char path[PATH_MAX],
+		       char text[64])
+{
+	struct stat dir = { 0 };
+
+	fstat(petals->lock_fd, &dir);
+	snprintf(text, 64, "%" PRIu64 " %" PRIu64 "\n", (uint64_t)dir.st_dev,
+		 (uint64_t)dir.st_ino);
+	snprintf(path, PATH_MAX, "%.*s/place", PATH_MAX - 16, petals->dir);
+}
+
+enum place {
+	PLACE_NONE, /* made by a release that wrote none: it is where it was */
+	PLACE_SAME,
+	PLACE_OTHER,
+};
+
+static enum place read_place(const struct cli_petals *petals)
+{
+	char path[PATH_MAX], text[64], found[64] = "";
+	FILE *file;
+
+	name_place(petals, path, text);
+	file = fopen(path, "re");
+	if (file == NULL)
+		return PLACE_NONE;
+	if (fgets(found, sizeof(found), file) == NULL)
+		found[0] = '\0';
+	fclose(file);
+	return strcmp(found, text) == 0 ? PLACE_SAME : PLACE_OTHER;
+}
+
+/* If that fails, as on a full disk, the next start may choose addresses again. */
+static void write_place(const struct cli_petals *petals)
+{
+	char path[PATH_MAX], text[64];
+	FILE *file;
+
+	name_place(petals, path, text);
+	file = begin_file(path);
+	if (file == NULL)
+		return;
+	fputs(text, file);
+	end_file(petals, file, path);
+}
+
+static bool is_taken(const char *address)
+{
+	struct sockaddr_storage storage;
+	const int reuse = 1;
+	bool taken;
+	int fd;
+
+	if (petal_host_address(address, &storage) < 0)
+		return false;
+	fd = socket(storage.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	/* Connections that have ended take no address. */
+	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse, sizeof(reuse));
+	taken = fd >= 0 &&
+		bind(fd, (struct sockaddr *)&storage, sizeof(storage)) < 0 &&
+		errno == EADDRINUSE;
+	if (fd >= 0)
+		close(fd);
+	return taken;
+}
+
+static bool is_any_taken(const struct petal_config *config)
+{
+	for (unsigned i = 0; i < config->node_count; i++) {
+		if (is_taken(config->nodes[i].member.address) ||
+		    is_taken(config->nodes[i].registry))
+			return true;
+	}
+	return false;
+}
+
+/* A path from / on may lead to the directory of which this one is a copy, or to nothing. */
+static bool is_elsewhere(const char *dir, const char *own)
+{
+	struct stat its, ours;
+
+	if (dir[0] != '/' || strcmp(dir, own) == 0)
+		return false;
+	return stat(dir, &its) < 0 || stat(own, &ours) < 0 ||
+	       its.st_dev != ours.st_dev || its.st_ino != ours.st_ino;
+}
+
+static bool have_same_nodes(const struct petal_config *a,
+			    const struct petal_config *b)
+{
+	return a->node_count == b->node_count &&
+	       memcmp(a->nodes, b->nodes, sizeof(a->nodes)) == 0;
+}
+
+/* Return: 1 when the configurations must be written again; 0; or -1 with petals->error. */
+static int look_at_configs(struct cli_petals *petals)
+{
+	char error[PETAL_CONFIG_ERROR_BYTES];
+	struct petal_config first, config;
+	bool is_stale = false;
+
+	for (unsigned i = 0; i < CLI_PETALS; i++) {
+		const struct cli_petal *petal = &petals->at[i];
+
+		if (petal_config_load(petal->config, &config, error) < 0)
+			return cli_petals_fail(petals, "%s", error);
+		if (i == 0)
+			first = config;
+		is_stale |= is_elsewhere(config.dir, petal->dir) ||
+			    !have_same_nodes(&first, &config);
+	}
+	petals->journal_bytes = first.journal_bytes;
+	return is_stale || is_any_taken(&first);
+}
+
+/* A copy of a running pipeline has its three directories from different moments. */
+static void forget_marks(const struct cli_petals *petals)
+{
+	char path[PATH_MAX + 16];
+
+	for (unsigned i = 0; i < CLI_PETALS; i++) {
+		snprintf(path, sizeof(path), "%s/" DAEMON_MARKS_FILE,
+			 petals->at[i].dir);
+		unlink(path);
+	}
+}
+
+int cli_petals_settle(struct cli_petals *petals)
+{
+	enum place place = read_place(petals);
+	int err;
+
+	if (access(petals->at[CLI_PETALS - 1].config, F_OK) < 0) {
+		err = make(petals);
+	} else {
+		err = look_at_configs(petals);
+		if (err == 1 || (err == 0 && place == PLACE_OTHER))
+			err = write_configs(petals);
+	}
+	if (err == 0 && place == PLACE_OTHER)
+		forget_marks(petals);
+	if (err == 0 && place != PLACE_SAME)
+		write_place(petals);
+	return err;
+}

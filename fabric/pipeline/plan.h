@@ -1,0 +1,221 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_PIPELINE_PLAN_H
+#define PETAL_FABRIC_PIPELINE_PLAN_H
+
+#include <limits.h>
+#include <sched.h>
+#include <stdbool.h>
+#include <sys/stat.h>
+
+#include "actors/pipeline.h"
+#include "actors/port.h"
+#include "fabric/pipeline/filter.h"
+#include "fabric/ring.h"
+#include "fabric/settings.h"
+
+/**
+ * DOC: plan - a pipeline as a file says it
+ *
+ * An ini file, whose keys are in petal-pipeline(5):
+ *
+ *    [pipeline]
+ *    queues = lines, words
+ *
+ *    [worker split]
+ *    take = lines
+ *    put = words
+ *    command = tr -cs 'a-z' '\n'
+ *    lines = yes
+ *
+ * A worker that has shares in "put = old 99, new 1" is a route, and needs no program.
+ *
+ * Its queues lie in one ring. That is kept by the nodes whose directories it
+ * names, or by three petald of its own, in a directory beside the file.
+ */
+
+#define CLI_PLAN_NODES_MAX 8u
+#define CLI_PLAN_COMMAND_BYTES 192u /* inih's lines are no longer */
+
+struct cli_plan_worker {
+	char take[CLI_PLAN_COMMAND_BYTES]; /* names, and commas between them */
+	char put[CLI_PLAN_COMMAND_BYTES];
+	char command[CLI_PLAN_COMMAND_BYTES];
+	char object[PATH_MAX]; /* in its place: see object.h; absolute */
+	char sign[PATH_MAX]; /* its key file as an originator, absolute; or "" */
+	enum cli_filter_kept kept;
+	bool lines;     /* each line that it writes is a message */
+	bool spared;    /* by petal run --chaos */
+	bool once;      /* acknowledged before it is worked on */
+	cpu_set_t cpus; /* where it may run; none: anywhere */
+};
+
+/* When a queue has too much to do; 0: never. */
+struct cli_plan_alarm {
+	uint64_t ready; /* messages */
+	uint64_t age_ns;
+};
+
+struct cli_plan {
+	const char *called;  /* the file, as the user did; for what we say */
+	char path[PATH_MAX]; /* absolute; its links may lead elsewhere later */
+	struct stat file;    /* as it was when we read it */
+	char ring[32];
+	/*
+	 * Release 0.1.0 gave some rings another name. old_ring is that one, as long as nobody
+	 * knows whether it is there; "" otherwise. new_ring is what would be the name now, if
+	 * the plan goes on with the old ring; "" otherwise.
+	 */
+	char old_ring[32], new_ring[32];
+	char queues[CLI_PLAN_COMMAND_BYTES];
+	char nodes[CLI_PLAN_COMMAND_BYTES];
+	enum petal_level level;
+	/* Of each queue; PETAL_LEVEL_COUNT: it has none of its own. */
+	enum petal_level levels[PETAL_PIPELINE_QUEUES_MAX];
+	uint64_t memory_bytes;
+	struct petal_pipeline pipeline;
+	struct cli_plan_worker workers[PETAL_PIPELINE_WORKERS_MAX];
+	struct cli_plan_alarm alarms[PETAL_PIPELINE_QUEUES_MAX];
+	/* The key file of each queue, absolute; "": its messages are not sealed. */
+	char keys[PETAL_PIPELINE_QUEUES_MAX][PATH_MAX];
+	/* The file of signers of each queue, absolute; "": its messages are not signed. */
+	char signers[PETAL_PIPELINE_QUEUES_MAX][PATH_MAX];
+	/* Where the nodes are: those of the file, or what petals.h makes. */
+	char own[PATH_MAX]; /* that directory; empty: they are not our own */
+	char dirs[CLI_PLAN_NODES_MAX][PATH_MAX];
+	unsigned dir_count;
+};
+
+/** cli_plan_key() - the key file of a queue; NULL: its messages are not sealed */
+static inline const char *cli_plan_key(const struct cli_plan *plan,
+				       uint32_t queue)
+{
+	return queue > 0 && queue <= plan->pipeline.queue_count &&
+			       plan->keys[queue - 1][0] != '\0'
+		       ? plan->keys[queue - 1]
+		       : NULL;
+}
+
+/** cli_plan_signers() - the file of signers of a queue; NULL: its messages are not signed */
+static inline const char *cli_plan_signers(const struct cli_plan *plan,
+					   uint32_t queue)
+{
+	return cli_plan_key(plan, queue) != NULL &&
+			       plan->signers[queue - 1][0] != '\0'
+		       ? plan->signers[queue - 1]
+		       : NULL;
+}
+
+/**
+ * cli_plan_load() - read a pipeline's file, and check all that it says
+ *
+ * Return: 0, with "" in @ret_error, or a warning of what is only taken because the pipeline
+ * may have data; or -errno, with one sentence there.
+ */
+int cli_plan_load(const char *path, struct cli_plan *ret_plan,
+		  char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
+
+/**
+ * cli_plan_check() - whether its workers can run together
+ *
+ * Return: 0; or -EINVAL, with one sentence in @ret_error.
+ */
+int cli_plan_check(const struct cli_plan *plan,
+		   char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
+
+/**
+ * cli_plan_level() - what an acknowledgement waits for
+ * @queues: from which something was taken, or into which it was put
+ *
+ * Return: the least level that promises as much as that of each queue.
+ */
+enum petal_level cli_plan_level(const struct cli_plan *plan,
+				const uint32_t *queues, unsigned count);
+
+/**
+ * cli_plan_worker_level() - the level for which a worker's acknowledgements wait
+ * @worker: its place in the plan
+ *
+ * With at-most-once, the level is at least disk2. Otherwise a power cut could lose the
+ * acknowledgement, and the work would be done again.
+ */
+enum petal_level cli_plan_worker_level(const struct cli_plan *plan,
+				       unsigned worker);
+
+/**
+ * cli_plan_follow() - take over what the file says by now, while the pipeline runs
+ *
+ * Alarms, the shares of routes, what workers accept, and which workers there are: each
+ * keeps its place, so that whoever points to a worker goes on doing so. One that is gone
+ * leaves (actors/pipeline.h), until cli_plan_free() gives its place to whoever is new.
+ * All else waits for the next start, and of a worker that is said on stderr. A file that is
+ * refused changes nothing.
+ *
+ * Return: 1 when the plan has changed; 0 when it has not; or -errno, once for each
+ * change of the file, with one sentence in @ret_error.
+ */
+int cli_plan_follow(struct cli_plan *plan,
+		    char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
+
+/** cli_plan_free() - nobody works any more for a worker that leaves */
+void cli_plan_free(struct cli_plan *plan, unsigned worker);
+
+/**
+ * cli_plan_arrange() - give its queues the numbers that they have in a ring
+ * @queues: the ring's, of which the plan may name some
+ *
+ * Queues that the plan does not name get a place, and no slots. So does that of the dead, if
+ * others were added behind it.
+ *
+ * Return: NULL; or the name of a queue that the ring has not: nothing has changed then. That of
+ * the dead also stands for any other difference.
+ */
+const char *cli_plan_arrange(struct cli_plan *plan,
+			     const struct petal_queue_geometry *queues,
+			     unsigned count);
+
+/** cli_plan_dirs() - its nodes, as petal_ring_find() wants them */
+void cli_plan_dirs(const struct cli_plan *plan,
+		   const char *ret_dirs[CLI_PLAN_NODES_MAX]);
+
+/**
+ * cli_plan_choose() - find out which name the pipeline's ring has
+ *
+ * The old ring is the pipeline's if there is none of the new name. A ring that this release
+ * made for another file is not: see CLI_PLAN_DEAD_LEASE_NS.
+ *
+ * Return: 1 when it is known; 0 when there is no ring of either name, and one may be made;
+ * -EAGAIN when no node can say so yet.
+ */
+int cli_plan_choose(struct cli_plan *plan);
+
+/*
+ * The lease of the dead in each ring that "petal run" makes. Release 0.1.0 made its rings with
+ * one nanosecond less. So a ring says whether several files may have meant it, and the mark
+ * stays whichever release changes the ring.
+ */
+#define CLI_PLAN_DEAD_LEASE_NS (PETAL_S(60) + 1)
+#define CLI_PLAN_DEAD_SLOTS 16384u
+
+/**
+ * cli_plan_find() - open the pipeline's ring at whichever node is its primary
+ * @plan: its queues are arranged as the ring's, and it has the ring's name
+ * @deadline_ns: tried again until then, also while the ring lacks a queue of the plan, because
+ *	petal run --add-queues may be about to add it
+ *
+ * Return: as petal_ring_find(); -EINVAL, which is said, when it lacks queues of the plan: it
+ * is another pipeline's, or of before the file was changed.
+ */
+int cli_plan_find(struct cli_plan *plan, uint64_t deadline_ns,
+		  struct petal_node *ret_node, struct petal_ring *ret_ring);
+
+/**
+ * cli_plan_await() - cli_plan_find(), which says nothing
+ * @ret_missing: the queue that the ring lacks, or NULL
+ *
+ * Return: as cli_plan_find(); -ENODATA when the queue may still be added.
+ */
+int cli_plan_await(struct cli_plan *plan, uint64_t deadline_ns,
+		   struct petal_node *ret_node, struct petal_ring *ret_ring,
+		   const char **ret_missing);
+
+#endif

@@ -1,0 +1,293 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Finds the ring of a pipeline, and gives the pipeline's queues their numbers in this ring.
+ *
+ * The number of a queue in a ring never changes. But a pipeline's file may list the queues in
+ * another order. And if queues were added to a ring, they come after the queue "dead", which is the
+ * last one in a new ring. So cli_plan_arrange() replaces the numbers in the plan by those of the
+ * ring, before any program uses them.
+ */
+#include "fabric/pipeline/plan.h"
+
+#include <errno.h>
+#include <jansson.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#include "shm/clock.h"
+
+/* Numbers of queues, by those that they had in the plan; 0: the ring has it not. */
+struct moves {
+	uint32_t to[PETAL_PIPELINE_QUEUES_MAX + 2];
+};
+
+static void move_all(const struct moves *moves, uint32_t *queues,
+		     unsigned count)
+{
+	for (unsigned i = 0; i < count; i++)
+		queues[i] = moves->to[queues[i]];
+}
+
+/* A place for each of the ring's queues; what the file says nothing of has no slots. */
+static void place_queues(const struct cli_plan *plan,
+			 const struct petal_queue_geometry *queues,
+			 unsigned count, struct cli_plan *to,
+			 struct moves *moves)
+{
+	const struct petal_pipeline *from = &plan->pipeline;
+
+	for (unsigned i = 0; i < count; i++) {
+		uint32_t old = petal_pipeline_queue(from, queues[i].name);
+		bool is_named = old != 0 && old <= from->queue_count;
+		struct petal_pipeline_queue *queue = &to->pipeline.queues[i];
+
+		moves->to[old] = i + 1;
+		to->alarms[i] = (struct cli_plan_alarm){ 0 };
+		to->levels[i] = PETAL_LEVEL_COUNT;
+		to->keys[i][0] = '\0';
+		to->signers[i][0] = '\0';
+		*queue = (struct petal_pipeline_queue){
+			.lease_ns = queues[i].lease_ns,
+			.follows = queues[i].follows,
+		};
+		strcpy(queue->name, queues[i].name);
+		if (!is_named)
+			continue;
+		*queue = from->queues[old - 1];
+		to->alarms[i] = plan->alarms[old - 1];
+		to->levels[i] = plan->levels[old - 1];
+		strcpy(to->keys[i], plan->keys[old - 1]);
+		strcpy(to->signers[i], plan->signers[old - 1]);
+	}
+	to->pipeline.queue_count = count;
+	moves->to[0] = 0;
+}
+
+static bool follow_the_same(const struct cli_plan *plan,
+			    const struct petal_queue_geometry *queues)
+{
+	for (unsigned i = 0; i < plan->pipeline.queue_count; i++) {
+		if (plan->pipeline.queues[i].follows != queues[i].follows)
+			return false;
+	}
+	return true;
+}
+
+const char *cli_plan_arrange(struct cli_plan *plan,
+			     const struct petal_queue_geometry *queues,
+			     unsigned count)
+{
+	static struct cli_plan to;
+	const struct petal_pipeline *from = &plan->pipeline;
+	uint32_t dead = petal_pipeline_dead(from);
+	struct moves moves = { { 0 } };
+
+	/* Behind all others it has no place of its own. */
+	if (count > 0 &&
+	    strcmp(queues[count - 1].name, PETAL_PIPELINE_DEAD) == 0)
+		moves.to[dead] = count--;
+	if (count > PETAL_PIPELINE_QUEUES_MAX)
+		return PETAL_PIPELINE_DEAD;
+	to = *plan;
+	place_queues(plan, queues, count, &to, &moves);
+	for (uint32_t i = 1; i <= from->queue_count; i++) {
+		if (moves.to[i] == 0)
+			return from->queues[i - 1].name;
+	}
+	if (moves.to[dead] == 0)
+		return PETAL_PIPELINE_DEAD;
+	for (unsigned i = 0; i < count; i++) {
+		if (to.pipeline.queues[i].slots > 0)
+			move_all(&moves, &to.pipeline.queues[i].follows, 1);
+	}
+	if (!follow_the_same(&to, queues))
+		return PETAL_PIPELINE_DEAD;
+	for (unsigned i = 0; i < to.pipeline.worker_count; i++) {
+		struct petal_pipeline_worker *worker = &to.pipeline.workers[i];
+
+		move_all(&moves, worker->inputs, worker->input_count);
+		move_all(&moves, worker->outputs, worker->output_count);
+	}
+	*plan = to;
+	return NULL;
+}
+
+void cli_plan_dirs(const struct cli_plan *plan,
+		   const char *ret_dirs[CLI_PLAN_NODES_MAX])
+{
+	for (unsigned i = 0; i < plan->dir_count; i++)
+		ret_dirs[i] = plan->dirs[i];
+}
+
+/* Which ring. */
+
+static int attach_any(const struct cli_plan *plan, struct petal_node *ret_node)
+{
+	int err = -ENOENT;
+
+	for (unsigned i = 0; err < 0 && i < plan->dir_count; i++)
+		err = petal_node_attach(plan->dirs[i], ret_node);
+	return err;
+}
+
+static bool has_ring(const json_t *status, const char *name)
+{
+	const json_t *ring;
+	size_t i;
+
+	json_array_foreach (json_object_get(status, "rings"), i, ring) {
+		const char *its =
+			json_string_value(json_object_get(ring, "name"));
+
+		if (its != NULL && strcmp(its, name) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* It is there, and whose it is its queues will say. */
+static void try_old(struct cli_plan *plan)
+{
+	strcpy(plan->new_ring, plan->ring);
+	strcpy(plan->ring, plan->old_ring);
+	plan->old_ring[0] = '\0';
+}
+
+int cli_plan_choose(struct cli_plan *plan)
+{
+	struct petal_node node;
+	json_t *status = NULL;
+	bool is_complete;
+
+	if (plan->old_ring[0] == '\0')
+		return 1;
+	if (attach_any(plan, &node) < 0)
+		return -EAGAIN;
+	is_complete = petal_node_status(&node, &status) == 0;
+	petal_node_detach(&node);
+	/* A node that has just begun may know the old one, and not yet the new one. */
+	is_complete &= !json_is_false(json_object_get(status, "complete"));
+	if (is_complete && has_ring(status, plan->ring))
+		plan->old_ring[0] = '\0';
+	else if (is_complete && has_ring(status, plan->old_ring))
+		try_old(plan);
+	json_decref(status);
+	if (!is_complete)
+		return -EAGAIN;
+	return plan->old_ring[0] == '\0';
+}
+
+/* Until one of both is there, or somebody else is to make one. */
+static void await_choice(struct cli_plan *plan, uint64_t deadline_ns)
+{
+	const struct timespec pause = petal_clock_timespec(PETAL_MS(50));
+
+	while (cli_plan_choose(plan) != 1 && petal_clock_now_ns() < deadline_ns)
+		nanosleep(&pause, NULL);
+}
+
+/* Whether release 0.1.0 made a ring for a pipeline: then it may be that of this file. */
+static bool is_old(const struct petal_ring *ring)
+{
+	const struct petal_log_geometry *geometry = &ring->log.geometry;
+
+	for (unsigned i = 0; i < geometry->queue_count; i++) {
+		if (strcmp(geometry->queues[i].name, PETAL_PIPELINE_DEAD) == 0)
+			return geometry->queues[i].lease_ns !=
+			       CLI_PLAN_DEAD_LEASE_NS;
+	}
+	return false;
+}
+
+static int say_other(const struct cli_plan *plan, const char *missing)
+{
+	if (plan->new_ring[0] != '\0')
+		fprintf(stderr,
+			"petal: ring '%s', which release 0.1.0 used for '%s', "
+			"has other queues, and may belong to another "
+			"pipeline: write 'ring = %s' into [pipeline] to use "
+			"it all the same, or 'ring = %s' for a new ring\n",
+			plan->ring, plan->called, plan->ring, plan->new_ring);
+	else if (strcmp(missing, PETAL_PIPELINE_DEAD) == 0)
+		fprintf(stderr,
+			"petal: ring '%s' has other queues than '%s': "
+			"expected the queues with which the ring was created, "
+			"or the name of another ring (ring = NAME)\n",
+			plan->ring, plan->called);
+	else
+		fprintf(stderr,
+			"petal: ring '%s' has other queues than '%s', and no "
+			"'%s': expected the queues with which the ring was "
+			"created, the name of another ring (ring = NAME), or "
+			"petal run --add-queues\n",
+			plan->ring, plan->called, missing);
+	return -EINVAL;
+}
+
+static int find(struct cli_plan *plan, uint64_t deadline_ns,
+		struct petal_node *ret_node, struct petal_ring *ret_ring)
+{
+	const char *dirs[CLI_PLAN_NODES_MAX];
+
+	cli_plan_dirs(plan, dirs);
+	return petal_ring_find(dirs, plan->dir_count, plan->ring, deadline_ns,
+			       ret_node, ret_ring);
+}
+
+/* As cli_plan_find(), and -EINVAL where the ring has no queue *@ret_missing. */
+static int try_find(struct cli_plan *plan, uint64_t deadline_ns,
+		    struct petal_node *ret_node, struct petal_ring *ret_ring,
+		    const char **ret_missing)
+{
+	const struct petal_log_geometry *geometry = &ret_ring->log.geometry;
+	int err;
+
+	*ret_missing = NULL;
+	await_choice(plan, deadline_ns);
+	err = find(plan, deadline_ns, ret_node, ret_ring);
+	if (err == 0 && plan->new_ring[0] != '\0' && !is_old(ret_ring)) {
+		petal_ring_close(ret_ring);
+		petal_node_detach(ret_node);
+		strcpy(plan->ring, plan->new_ring);
+		plan->new_ring[0] = '\0';
+		err = find(plan, deadline_ns, ret_node, ret_ring);
+	}
+	if (err < 0)
+		return err;
+	*ret_missing =
+		cli_plan_arrange(plan, geometry->queues, geometry->queue_count);
+	if (*ret_missing == NULL)
+		return 0;
+	petal_ring_close(ret_ring);
+	petal_node_detach(ret_node);
+	return -EINVAL;
+}
+
+int cli_plan_await(struct cli_plan *plan, uint64_t deadline_ns,
+		   struct petal_node *ret_node, struct petal_ring *ret_ring,
+		   const char **ret_missing)
+{
+	const struct timespec pause = petal_clock_timespec(PETAL_MS(100));
+	int err;
+
+	while ((err = try_find(plan, deadline_ns, ret_node, ret_ring,
+			       ret_missing)) == -EINVAL &&
+	       *ret_missing != NULL && plan->new_ring[0] == '\0' &&
+	       strcmp(*ret_missing, PETAL_PIPELINE_DEAD) != 0) {
+		if (petal_clock_now_ns() >= deadline_ns)
+			return -ENODATA;
+		nanosleep(&pause, NULL);
+	}
+	return err;
+}
+
+int cli_plan_find(struct cli_plan *plan, uint64_t deadline_ns,
+		  struct petal_node *ret_node, struct petal_ring *ret_ring)
+{
+	const char *missing = NULL;
+	int err =
+		cli_plan_await(plan, deadline_ns, ret_node, ret_ring, &missing);
+
+	return missing == NULL ? err : say_other(plan, missing);
+}

@@ -1,0 +1,1037 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * petal run FILE: a pipeline at work.
+ *
+ *    petal run --+-- petald a, b, c            unless the file names nodes
+ *                +-- crew (crew.h) --+-- petal run-worker FILE NAME --+-- COMMAND
+ *                +-- crew ...        +-- ...
+ *
+ * One loop looks at the queues twice a second, fits the crews to them, and finds
+ * the ring again when its primary was lost, here or at another host. Where that one lets
+ * nobody in (clients of petald.conf(5)) it waits. A run on each host is how a pipeline
+ * outlives one. It follows its file, and tells its workers (board.h): those that are new
+ * begin, those that are gone end as soon as no message needs them, and no other stops for it.
+ *
+ * What goes wrong: what the file says is refused before anything starts; a worker that
+ * stands still, or does too little, is started again (pulse.h); a crew that only dies is
+ * parked for a while, which is said, and makes the exit status 1 if it is so in the end; a
+ * ring of that name with other queues ends it.
+ */
+#include <errno.h>
+#include <getopt.h>
+#include <inttypes.h>
+#include <jansson.h>
+#include <libgen.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/signalfd.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "fabric/config/quote.h"
+#include "fabric/local/petals.h"
+#include "fabric/pipeline/alarm.h"
+#include "fabric/pipeline/board.h"
+#include "fabric/pipeline/chaos.h"
+#include "fabric/pipeline/crew.h"
+#include "fabric/pipeline/lookup.h"
+#include "fabric/pipeline/plan.h"
+#include "fabric/pipeline/remains.h"
+#include "fabric/pipeline/secrets.h"
+#include "fabric/pipeline/spans.h"
+#include "fabric/pipeline/why.h"
+#include "fabric/program/ask.h"
+#include "fabric/program/cli.h"
+#include "fabric/program/outlet.h"
+#include "fabric/program/signals.h"
+#include "fabric/ring.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define LOOK_NS PETAL_MS(100)
+#define FIT_NS PETAL_MS(500)
+#define START_NS PETAL_S(60)
+#define GRACE_NS PETAL_S(30)
+#define JOIN_NS PETAL_S(2) /* a new worker usually has its place by then */
+#define AWAY_NS PETAL_S(10)
+#define TELL_NS PETAL_S(60)  /* so often of the same trouble */
+#define LINGER_NS PETAL_S(1) /* what was put before a change is there by then */
+#define IDLE_LOOKS 4u        /* what is between two queues is there by then */
+
+struct run {
+	struct cli_plan plan;
+	struct cli_board board;
+	struct petal_segment
+		seen;     /* struct petal_secret_seen; closed without keys */
+	uint64_t keys_ns; /* look at their files then */
+	bool are_keys_bad;
+	bool until_done;
+	bool has_doubts; /* a worker may have put wrong results */
+	bool adds;       /* queues that the file has and the ring has not */
+	const char *spans_path;
+	struct cli_spans spans; /* only open: its workers write */
+	char self[PATH_MAX];
+	int signal_fd;
+	struct cli_petals petals;
+	struct petal_node node;
+	struct petal_ring ring;
+	bool attached;
+	bool was_attached; /* ever */
+	bool is_made;      /* the ring, perhaps with its primary elsewhere */
+	struct cli_crew crews[PETAL_PIPELINE_WORKERS_MAX];
+	unsigned crew_count;
+	unsigned ended;    /* of their processes, when we last looked */
+	uint64_t begin_ns; /* the petalds answer, and can make a ring */
+	uint64_t seen_ns;  /* the ring, the last time */
+	uint64_t fit_ns;   /* next time */
+	uint64_t why_ns;   /* look then why there is no ring; 0: there is */
+	char why[CLI_WHY_BYTES]; /* as it was told; "": it was not */
+	unsigned idle;           /* looks that found nothing to do */
+	struct cli_chaos chaos;
+	struct petal_ring_depths depths; /* at the last look, as counts */
+	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX];
+	/* Of each worker, those at work on what no queue shows any more. */
+	unsigned unseen[PETAL_PIPELINE_WORKERS_MAX];
+	struct cli_alarm alarms[PETAL_PIPELINE_QUEUES_MAX];
+	uint64_t busy_ns[PETAL_LOG_QUEUES_MAX]; /* or may have been, the last time */
+	uint64_t told_ns;    /* of a petald that ends: not again before */
+	unsigned processes;  /* of all crews, at the last look */
+	uint64_t grown_ns;   /* when that number last rose */
+	uint64_t places_ns;  /* when to look for a free place; 0: not at all */
+	uint64_t crowded_ns; /* no sentence about places before this time */
+	uint64_t settled_ns; /* by then all follow the file as it is */
+};
+
+static struct run the_run;
+
+static int fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+static int fail(const char *format, ...)
+{
+	va_list args;
+
+	if (isatty(STDERR_FILENO))
+		fputs("\r\033[K", stderr);
+	fputs("petal run: ", stderr);
+	va_start(args, format);
+	vfprintf(stderr, format, args);
+	va_end(args);
+	fputc('\n', stderr);
+	return -1;
+}
+
+/*
+ * Something may be on its way to any queue: who took a message before the file changed
+ * puts its outcome where it said then, while the lease lasts.
+ */
+static void expect_messages(struct run *run)
+{
+	const struct petal_pipeline *pipeline = &run->plan.pipeline;
+	uint64_t now_ns = petal_clock_now_ns();
+
+	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++)
+		run->busy_ns[i] = now_ns;
+	run->settled_ns = now_ns;
+	for (unsigned i = 0; i < pipeline->queue_count; i++) {
+		uint64_t end_ns = petal_clock_after_ns(
+			now_ns, pipeline->queues[i].lease_ns);
+
+		if (end_ns > run->settled_ns)
+			run->settled_ns = end_ns;
+	}
+}
+
+/* The ring. */
+
+static int attach_any(const struct run *run, struct petal_node *ret_node)
+{
+	int err = -ENOENT;
+
+	for (unsigned i = 0; err < 0 && i < run->plan.dir_count; i++)
+		err = petal_node_attach(run->plan.dirs[i], ret_node);
+	return err;
+}
+
+static struct petal_node_queue
+node_queue(const struct petal_pipeline_queue *queue)
+{
+	return (struct petal_node_queue){ queue->name, queue->slots,
+					  queue->lease_ns, queue->known_ids,
+					  queue->follows };
+}
+
+/* The first queue of the file that the ring has not, or NULL. */
+static const struct petal_pipeline_queue *
+find_missing(const struct petal_pipeline *pipeline, const json_t *ring)
+{
+	const json_t *queue;
+	size_t j;
+
+	for (unsigned i = 0; i < pipeline->queue_count; i++) {
+		bool is_there = false;
+
+		json_array_foreach (json_object_get(ring, "queues"), j, queue) {
+			const char *name = json_string_value(
+				json_object_get(queue, "name"));
+
+			is_there |= name != NULL &&
+				    strcmp(name, pipeline->queues[i].name) == 0;
+		}
+		if (!is_there)
+			return &pipeline->queues[i];
+	}
+	return NULL;
+}
+
+/* At the ring's primary. Return: 0 when no queue is missing; 1 when one is on its way. */
+static int add_missing(const struct run *run, struct petal_node *node,
+		       const json_t *ring)
+{
+	const struct petal_pipeline_queue *missing =
+		find_missing(&run->plan.pipeline, ring);
+	struct petal_node_queue queue;
+	int err;
+
+	if (missing == NULL)
+		return 0;
+	queue = node_queue(missing);
+	err = petal_ring_add_queue(node, run->plan.ring, &queue);
+	if (err == 0 || err == -EAGAIN || err == -PETAL_ENOTPRIMARY)
+		return 1;
+	return fail("cannot add queue '%s' to ring '%s': %s", missing->name,
+		    run->plan.ring,
+		    node->error[0] ? node->error : petal_strerror(err));
+}
+
+/* Return: as add_missing(); 0 also when there is no ring yet. */
+static int add_queues(const struct run *run)
+{
+	bool is_there = false, is_here = false;
+
+	for (unsigned i = 0; i < run->plan.dir_count; i++) {
+		struct petal_node node;
+		json_t *ring;
+		int err = 0;
+
+		if (petal_node_attach(run->plan.dirs[i], &node) < 0)
+			continue;
+		ring = cli_ask_ring(&node, run->plan.ring);
+		is_there |= ring != NULL;
+		is_here |= json_integer_value(
+				   json_object_get(ring, "primary")) == node.id;
+		if (strcmp(cli_ask_text(ring, "role"), "primary") == 0)
+			err = add_missing(run, &node, ring);
+		petal_node_detach(&node);
+		if (strcmp(cli_ask_text(ring, "role"), "primary") == 0) {
+			json_decref(ring);
+			return err;
+		}
+		json_decref(ring);
+	}
+	/* One of our own petalds leads it, or soon will. */
+	if (!is_there || is_here || run->plan.own[0] != '\0')
+		return is_there;
+	return fail(
+		"cannot add queues to ring '%s' here, because its primary is on "
+		"another host: expected petal run --add-queues there",
+		run->plan.ring);
+}
+
+/* It may be too early, or somebody else's turn: then a later look finds it. */
+static int make_ring(struct run *run)
+{
+	const struct petal_pipeline *pipeline = &run->plan.pipeline;
+	struct petal_node_queue queues[PETAL_PIPELINE_QUEUES_MAX + 1];
+	uint32_t dead = petal_pipeline_dead(pipeline) - 1;
+	struct petal_node node;
+	int err = attach_any(run, &node);
+
+	if (err < 0 && node.error[0] != '\0')
+		return fail("petald refuses this process: %s", node.error);
+	/* Of our own, all may still be filling their journals. */
+	if (err < 0) {
+		run->begin_ns = petal_clock_now_ns();
+		return 0;
+	}
+	/* A request to make one would be held for seconds, and we are to tell why. */
+	if (!cli_why_is_ready(&node) || cli_plan_choose(&run->plan) < 0) {
+		petal_node_detach(&node);
+		return 0;
+	}
+	for (unsigned i = 0; i < pipeline->queue_count; i++)
+		queues[i] = node_queue(&pipeline->queues[i]);
+	queues[dead] = (struct petal_node_queue){ PETAL_PIPELINE_DEAD,
+						  CLI_PLAN_DEAD_SLOTS,
+						  CLI_PLAN_DEAD_LEASE_NS, 0,
+						  0 };
+	err = petal_ring_create(&node, run->plan.ring, run->plan.memory_bytes,
+				queues,
+				dead < pipeline->queue_count
+					? pipeline->queue_count
+					: pipeline->queue_count + 1);
+	petal_node_detach(&node);
+	run->is_made = err == 0 || err == -EEXIST;
+	if (err == -EINVAL || err == -EUSERS || err == -ENOMEM)
+		return fail("cannot make ring '%s': %s", run->plan.ring,
+			    node.error[0] ? node.error : petal_strerror(err));
+	return 0;
+}
+
+static void detach(struct run *run)
+{
+	if (!run->attached)
+		return;
+	petal_ring_close(&run->ring);
+	petal_node_detach(&run->node);
+	run->attached = false;
+	run->idle = 0;
+}
+
+/* The program may come later, so this is no error. */
+static void look_for_programs(const struct run *run)
+{
+	char path[PATH_MAX], word[CLI_LOOKUP_BYTES];
+	const char *dir;
+
+	strcpy(path, run->plan.path);
+	dir = dirname(path);
+	for (unsigned i = 0; i < run->plan.pipeline.worker_count; i++) {
+		if (cli_lookup_lacks(run->plan.workers[i].command, dir, word))
+			fprintf(stderr,
+				"petal run: worker '%s' will fail, because "
+				"its command begins with '%s', and there is "
+				"no such program, or it may not be executed\n",
+				run->plan.pipeline.workers[i].name, word);
+	}
+}
+
+/* Who shares it takes its messages. */
+static void say_ring(const struct run *run)
+{
+	if (run->plan.own[0] == '\0')
+		fprintf(stderr,
+			"petal run: the queues are in ring '%s' of %s; all "
+			"pipelines that use this ring share them\n",
+			run->plan.ring, run->plan.dirs[0]);
+	if (run->plan.new_ring[0] != '\0')
+		fprintf(stderr,
+			"petal run: ring '%s' was named by release 0.1.0, and "
+			"files with similar names may share it: 'ring = %s' "
+			"in [pipeline] names a ring for this file alone\n",
+			run->plan.ring, run->plan.new_ring);
+}
+
+/* A ring stays as it was made, whatever the file says by now. */
+static int greet(struct run *run)
+{
+	const struct petal_log_geometry *made = &run->ring.log.geometry;
+	char error[PETAL_SETTINGS_ERROR_BYTES];
+
+	for (unsigned i = 0; i < run->plan.pipeline.queue_count; i++) {
+		struct petal_pipeline_queue *queue =
+			&run->plan.pipeline.queues[i];
+
+		if (queue->lease_ns == made->queues[i].lease_ns)
+			continue;
+		queue->lease_ns = made->queues[i].lease_ns;
+		fprintf(stderr,
+			"petal run: queue '%s' keeps the lease of %" PRIu64
+			" ms with which it was created: the lease in the file "
+			"needs a new ring (ring = NAME)\n",
+			queue->name, queue->lease_ns / PETAL_MS(1));
+	}
+	if (cli_plan_check(&run->plan, error) < 0)
+		return fail("%s", error);
+	cli_board_post(&run->board, &run->plan);
+	say_ring(run);
+	look_for_programs(run);
+	fprintf(stderr, "petal run: '%s' runs\n", run->plan.path);
+	if (made->data_bytes != run->plan.memory_bytes)
+		fprintf(stderr,
+			"petal run: the ring keeps the %" PRIu64 " KiB of "
+			"memory that it has; petal ring resize %s --size "
+			"%" PRIu64 "K --dir %s gives it the size in the file\n",
+			made->data_bytes >> 10, run->plan.ring,
+			run->plan.memory_bytes >> 10,
+			PETAL_QUOTED(run->plan.dirs[0]));
+	return 0;
+}
+
+static int attach(struct run *run)
+{
+	int err = run->adds && !run->was_attached ? add_queues(run) : 0;
+
+	if (err != 0)
+		return err < 0 ? err : 0;
+	err = cli_plan_find(&run->plan, 0, &run->node, &run->ring);
+
+	if (err == -ETIMEDOUT)
+		return run->is_made ? 0 : make_ring(run);
+	/* Others have all the places at it: we ask again. */
+	if (err == -EUSERS)
+		return 0;
+	/* cli_plan_find() has said what is wrong with it. */
+	if (err == -EINVAL)
+		return -1;
+	if (err < 0)
+		return fail("cannot open ring '%s': %s", run->plan.ring,
+			    petal_strerror(err));
+	run->attached = run->is_made = true;
+	/* Its queues may count anew. */
+	for (unsigned i = 0; i < PETAL_PIPELINE_QUEUES_MAX; i++)
+		run->alarms[i].age = (struct petal_age){ 0 };
+	expect_messages(run);
+	if (!run->was_attached && greet(run) < 0)
+		return -1;
+	run->was_attached = true;
+	return 0;
+}
+
+/* The processes that programs leave. */
+
+static bool is_supervised(const struct run *run, pid_t pid)
+{
+	for (unsigned i = 0; i < run->crew_count; i++) {
+		if (run->crews[i].supervisor != NULL &&
+		    petal_supervisor_has(run->crews[i].supervisor, pid))
+			return true;
+	}
+	return run->petals.supervisor != NULL &&
+	       petal_supervisor_has(run->petals.supervisor, pid);
+}
+
+/* Orphans come to us. A child that a supervisor has still to look at is left to it. */
+static void bury(const struct run *run)
+{
+	siginfo_t info = { 0 };
+
+	while (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) == 0 &&
+	       info.si_pid != 0 && !is_supervised(run, info.si_pid)) {
+		waitpid(info.si_pid, NULL, WNOHANG);
+		info.si_pid = 0;
+	}
+}
+
+/* Processes that its program has started outlive a killed worker. */
+static void end_remains(struct run *run)
+{
+	unsigned ended = 0;
+
+	for (unsigned i = 0; i < run->crew_count; i++)
+		ended += run->crews[i].ended;
+	if (ended != run->ended)
+		cli_remains_end(CLI_REMAINS_DEAD, 0);
+	run->ended = ended;
+	bury(run);
+}
+
+/* The crews. */
+
+/* Of the workers that have none yet. */
+static int open_crews(struct run *run)
+{
+	int err = 0;
+
+	run->crew_count = run->plan.pipeline.worker_count;
+	for (unsigned i = 0; err == 0 && i < run->crew_count; i++) {
+		struct petal_pipeline_worker *worker =
+			&run->plan.pipeline.workers[i];
+
+		if (run->crews[i].supervisor != NULL || worker->name[0] == '\0')
+			continue;
+		err = cli_crew_open(&run->crews[i], worker,
+				    run->board.segment.fd);
+		run->crews[i].is_spared = run->plan.workers[i].spared;
+		if (run->seen.base != NULL)
+			run->crews[i].seen_fd = run->seen.fd;
+	}
+	return err == 0 ? 0
+			: fail("cannot start a supervisor: %s",
+			       petal_strerror(err));
+}
+
+/* What is refused changes nothing. */
+static int follow_file(struct run *run)
+{
+	char error[PETAL_SETTINGS_ERROR_BYTES];
+	int err = cli_plan_follow(&run->plan, error);
+
+	if (err < 0)
+		fail("%s: the pipeline goes on as before", error);
+	if (err != 1)
+		return 0;
+	cli_board_post(&run->board, &run->plan);
+	expect_messages(run);
+	run->fit_ns = 0;
+	fprintf(stderr, "petal run: '%s' has changed, and was read again\n",
+		run->plan.path);
+	return open_crews(run);
+}
+
+static int poll_crews(struct run *run)
+{
+	unsigned left = 0;
+
+	for (unsigned i = 0; i < run->crew_count; i++) {
+		struct cli_crew *crew = &run->crews[i];
+		unsigned silent = crew->silent, slow = crew->slow,
+			 killed = crew->killed;
+		bool is_parked = cli_crew_poll(crew, petal_clock_now_ns()) == 1;
+
+		if (crew->killed > killed)
+			fail("process %d of worker '%s' was ended by signal %d (%s)",
+			     crew->killed_pid, crew->worker->name,
+			     crew->killed_by, strsignal(crew->killed_by));
+		if (crew->silent > silent)
+			fail("worker '%s' does not respond, and is started "
+			     "again",
+			     crew->worker->name);
+		if (crew->slow > slow)
+			fail("worker '%s' finished fewer than %u messages in "
+			     "%" PRIu64 " ms, and is started again",
+			     crew->worker->name, crew->worker->done_least,
+			     crew->worker->silence_ns / PETAL_MS(1));
+		if (is_parked)
+			fail("worker '%s' dies again and again, and is not "
+			     "started for 30 s",
+			     crew->worker->name);
+		run->has_doubts |= crew->has_doubts;
+		left += crew->count;
+	}
+	return (int)left;
+}
+
+/* Of all queues that it takes from, as if they were one. */
+static struct petal_queue_counts
+counts_of(const struct run *run, const struct petal_pipeline_worker *worker)
+{
+	struct petal_queue_counts sum = { 0 };
+
+	for (unsigned i = 0; i < worker->input_count; i++) {
+		const struct petal_queue_counts *counts =
+			&run->counts[worker->inputs[i] - 1];
+
+		sum.ready += counts->ready;
+		sum.leased += counts->leased;
+		sum.delayed += counts->delayed;
+		sum.behind += counts->behind;
+		sum.done += counts->done;
+	}
+	return sum;
+}
+
+/* Nobody who stays takes what it takes, and there was some a moment ago. */
+static bool is_needed(const struct run *run,
+		      const struct petal_pipeline_worker *worker,
+		      uint64_t now_ns)
+{
+	for (unsigned i = 0; i < worker->input_count; i++) {
+		uint32_t queue = worker->inputs[i];
+
+		if ((now_ns < run->settled_ns ||
+		     now_ns < run->busy_ns[queue - 1] + LINGER_NS) &&
+		    !petal_pipeline_stays(&run->plan.pipeline, queue))
+			return true;
+	}
+	return false;
+}
+
+/* When all have ended, somebody new may have its place. */
+static void let_leave(struct run *run, unsigned i)
+{
+	struct cli_crew *crew = &run->crews[i];
+
+	cli_crew_rest(crew);
+	if (crew->count > 0 || crew->supervisor == NULL)
+		return;
+	cli_crew_close(crew);
+	cli_plan_free(&run->plan, i);
+	cli_board_post(&run->board, &run->plan);
+}
+
+static int fit_crews(struct run *run, uint64_t now_ns)
+{
+	const char *argv[] = { run->self, "run-worker",    run->plan.path,
+			       NULL,      run->spans_path, NULL };
+	int err = 0;
+	struct petal_queue_counts counts;
+
+	if (now_ns < run->fit_ns)
+		return 0;
+	run->fit_ns = now_ns + FIT_NS;
+	for (unsigned i = 0; err == 0 && i < run->crew_count; i++) {
+		struct cli_crew *crew = &run->crews[i];
+
+		if (crew->worker->leaves &&
+		    (cli_crew_is_parked(crew) ||
+		     !is_needed(run, crew->worker, now_ns))) {
+			let_leave(run, i);
+			continue;
+		}
+		argv[3] = crew->worker->name;
+		counts = counts_of(run, crew->worker);
+		counts.leased += run->unseen[i];
+		err = cli_crew_fit(crew, now_ns, &counts, argv);
+		/* There may be a process, or memory, the next time. */
+		if (err == -EAGAIN || err == -ENOMEM)
+			err = 0;
+	}
+	return err == 0
+		       ? 0
+		       : fail("cannot start a worker: %s", petal_strerror(err));
+}
+
+/* The ring is elsewhere: who would look for it would do so for nothing. */
+static void rest_crews(struct run *run)
+{
+	for (unsigned i = 0; i < run->crew_count; i++)
+		cli_crew_rest(&run->crews[i]);
+}
+
+/* What is cut short comes again, but not what is acknowledged already. */
+static uint64_t grace_of(const struct run *run)
+{
+	uint64_t longest_ns = 0;
+
+	for (unsigned i = 0; i < run->crew_count; i++) {
+		uint64_t timeout_ns = run->plan.pipeline.workers[i].timeout_ns;
+
+		if (run->plan.workers[i].once && timeout_ns > longest_ns)
+			longest_ns = timeout_ns;
+	}
+	return GRACE_NS + longest_ns;
+}
+
+static void stop_crews(struct run *run)
+{
+	uint64_t grace_ns = grace_of(run);
+	uint64_t end_ns = petal_clock_now_ns() + grace_ns;
+	struct timespec pause = { .tv_nsec = (long)PETAL_MS(20) };
+
+	for (unsigned i = 0; i < run->crew_count; i++)
+		cli_crew_stop(&run->crews[i], grace_ns);
+	while (poll_crews(run) > 0 && petal_clock_now_ns() < end_ns)
+		nanosleep(&pause, NULL);
+	for (unsigned i = 0; i < run->crew_count; i++)
+		cli_crew_close(&run->crews[i]);
+	cli_remains_end(CLI_REMAINS_RUN, 0);
+}
+
+/* Looking. */
+
+static uint64_t waiting(const struct petal_queue_counts *counts)
+{
+	return counts->ready + counts->leased + counts->delayed +
+	       counts->behind;
+}
+
+static void look_at_queues(struct run *run, uint64_t now_ns)
+{
+	uint64_t leased = 0;
+
+	/* Of one that was lost we know what we knew. */
+	petal_ring_depths(&run->ring, &run->depths, run->counts);
+	for (unsigned i = 0; i <= run->plan.pipeline.queue_count; i++) {
+		if (waiting(&run->counts[i]) > 0)
+			run->busy_ns[i] = now_ns;
+		leased += run->counts[i].leased;
+	}
+	/* After the queues: who was done before has put what came of it. */
+	for (unsigned i = 0; i < run->crew_count; i++) {
+		run->unseen[i] = run->plan.workers[i].once
+					 ? cli_board_busy(&run->board, i)
+					 : 0;
+		leased += run->unseen[i];
+	}
+	if (leased == 0 && run->settled_ns > now_ns + LINGER_NS)
+		run->settled_ns = now_ns + LINGER_NS;
+}
+
+static void look_at_alarms(struct run *run, uint64_t now_ns)
+{
+	for (unsigned i = 0; i < run->plan.pipeline.queue_count; i++) {
+		struct cli_alarm *alarm = &run->alarms[i];
+
+		if (cli_alarm_look(alarm, &run->plan.alarms[i], now_ns,
+				   &run->counts[i]))
+			fail("queue '%s' %s: %" PRIu64 " messages are ready, "
+			     "the oldest for %.1f s",
+			     run->plan.pipeline.queues[i].name,
+			     alarm->is_on ? "is above its alarm limits"
+					  : "is below its alarm limits again",
+			     alarm->ready, (double)alarm->age_ns / 1e9);
+	}
+}
+
+/* Nothing waits for this worker, and nothing is on its way to it. */
+static bool has_nothing(const struct run *run,
+			const struct petal_pipeline_worker *worker)
+{
+	for (unsigned i = 0; i < worker->input_count; i++) {
+		uint32_t queue = worker->inputs[i];
+
+		if ((run->depths.given >> queue & 1) == 0 ||
+		    waiting(&run->counts[queue - 1]) > 0)
+			return false;
+	}
+	return true;
+}
+
+static bool is_idle(const struct run *run)
+{
+	for (unsigned i = 0; i < run->crew_count; i++) {
+		if (!cli_crew_is_parked(&run->crews[i]) &&
+		    (run->unseen[i] > 0 ||
+		     !has_nothing(run, run->crews[i].worker)))
+			return false;
+	}
+	return true;
+}
+
+static bool is_any_parked(const struct run *run)
+{
+	for (unsigned i = 0; i < run->crew_count; i++)
+		if (cli_crew_is_parked(&run->crews[i]))
+			return true;
+	return false;
+}
+
+static void show(const struct run *run)
+{
+	const struct petal_pipeline *pipeline = &run->plan.pipeline;
+	unsigned dead = petal_pipeline_dead(pipeline) - 1;
+
+	if (!isatty(STDERR_FILENO))
+		return;
+	fputs("\r\033[K", stderr);
+	for (unsigned i = 0; i < pipeline->queue_count || i == dead; i++) {
+		const struct petal_queue_counts *counts = &run->counts[i];
+
+		/* The dead, and queues of other files, show only messages. */
+		if ((i == dead || pipeline->queues[i].slots == 0) &&
+		    waiting(counts) == 0)
+			continue;
+		fprintf(stderr, "%s%s %" PRIu64 " waiting, %" PRIu64 " done",
+			i == 0 ? "" : " | ",
+			i == dead ? PETAL_PIPELINE_DEAD
+				  : pipeline->queues[i].name,
+			waiting(counts), counts->done);
+	}
+	fflush(stderr);
+}
+
+static bool is_told_to_end(struct run *run)
+{
+	struct pollfd wait = { .fd = run->signal_fd, .events = POLLIN };
+	struct timespec timeout = petal_clock_timespec(LOOK_NS);
+	struct signalfd_siginfo info;
+
+	return ppoll(&wait, 1, &timeout, NULL) == 1 &&
+	       read(run->signal_fd, &info, sizeof(info)) == sizeof(info);
+}
+
+/* One that ends by itself is a failure of the start; after that the others go on. */
+static int look_at_petals(struct run *run, uint64_t now_ns)
+{
+	if (cli_petals_poll(&run->petals) == 0)
+		return 0;
+	if (!run->was_attached)
+		return fail("%s", run->petals.error);
+	if (now_ns >= run->told_ns) {
+		fail("%s: it is started again", run->petals.error);
+		run->told_ns = now_ns + TELL_NS;
+	}
+	return 0;
+}
+
+/* Once for each thing that it waits for. */
+static void say_wait(struct run *run, uint64_t now_ns)
+{
+	char why[CLI_WHY_BYTES];
+
+	if (run->why_ns == 0)
+		run->why_ns = now_ns + CLI_WHY_NS;
+	if (now_ns < run->why_ns)
+		return;
+	run->why_ns = now_ns + CLI_WHY_NS;
+	cli_why(&run->plan, run->node.error, why);
+	if (strcmp(why, run->why) != 0)
+		fail("waits: %s", why);
+	strcpy(run->why, why);
+}
+
+/* Workers keep the keys that they have when a new file is none, and say nothing. */
+static void look_at_keys(struct run *run, uint64_t now_ns)
+{
+	char error[PETAL_SETTINGS_ERROR_BYTES];
+	bool are_bad;
+
+	if (run->seen.base == NULL || now_ns < run->keys_ns)
+		return;
+	run->keys_ns = now_ns + PETAL_S(1);
+	are_bad = cli_secrets_check_all(&run->plan, error) < 0;
+	if (are_bad && !run->are_keys_bad)
+		fail("%s; the workers go on with the keys that they have",
+		     error);
+	run->are_keys_bad = are_bad;
+}
+
+/*
+ * Workers may take the last places of the ring, of its primary or of this node. So petal run tries
+ * to open the ring as a producer would, a few times after it has started more workers.
+ */
+static void look_at_places(struct run *run, uint64_t now_ns)
+{
+	const char *dirs[CLI_PLAN_NODES_MAX];
+	unsigned before = run->processes;
+	struct petal_node node;
+	struct petal_ring ring;
+	int err;
+
+	run->processes = 0;
+	for (unsigned i = 0; i < run->crew_count; i++)
+		run->processes += run->crews[i].count;
+	if (run->processes > before) {
+		run->grown_ns = now_ns;
+		run->places_ns = now_ns + JOIN_NS;
+	}
+	if (run->places_ns == 0 || now_ns < run->places_ns ||
+	    now_ns < run->crowded_ns)
+		return;
+	run->places_ns = now_ns < run->grown_ns + START_NS
+				 ? 2 * now_ns - run->grown_ns
+				 : 0;
+	cli_plan_dirs(&run->plan, dirs);
+	err = petal_ring_find(dirs, run->plan.dir_count, run->plan.ring, 0,
+			      &node, &ring);
+	if (err == 0) {
+		petal_ring_close(&ring);
+		petal_node_detach(&node);
+	} else if (err == -EUSERS) {
+		fail("no place is left for petal put and petal take, because "
+		     "%s; this run has %u workers: lower 'count'",
+		     node.error, run->processes);
+		run->crowded_ns = now_ns + TELL_NS;
+	}
+}
+
+static int turn(struct run *run)
+{
+	uint64_t now_ns = petal_clock_now_ns();
+	int err;
+
+	if (run->plan.own[0] != '\0' && look_at_petals(run, now_ns) < 0)
+		return -1;
+	if (run->attached && petal_ring_look(&run->ring) < 0)
+		detach(run);
+	if (follow_file(run) < 0 || (!run->attached && attach(run) < 0))
+		return -1;
+	look_at_keys(run, now_ns);
+	poll_crews(run);
+	end_remains(run);
+	if (run->attached) {
+		run->seen_ns = now_ns;
+		run->why[0] = '\0';
+		run->why_ns = 0;
+	} else {
+		say_wait(run, now_ns);
+	}
+	if (now_ns - run->seen_ns > AWAY_NS)
+		rest_crews(run);
+	if (!run->attached)
+		return run->was_attached || run->plan.own[0] == '\0' ||
+				       now_ns < run->begin_ns + START_NS
+			       ? 0
+			       : fail("the ring did not open within a minute: "
+				      "see the logs in '%s'",
+				      run->plan.own);
+	cli_chaos_step(&run->chaos, now_ns,
+		       run->plan.own[0] == '\0' ? NULL : &run->petals,
+		       run->crews, run->crew_count);
+	look_at_queues(run, now_ns);
+	look_at_alarms(run, now_ns);
+	show(run);
+	err = fit_crews(run, now_ns);
+	look_at_places(run, now_ns);
+	run->idle = is_idle(run) ? run->idle + 1 : 0;
+	return err;
+}
+
+static void say_refused(const struct run *run)
+{
+	const struct petal_secret_seen *seen;
+	uint64_t refused;
+
+	if (run->seen.base == NULL)
+		return;
+	seen = petal_segment_body(&run->seen);
+	refused = petal_load(&seen->refused, PETAL_RELAXED);
+	if (refused > 0)
+		fail("sealed messages were refused %" PRIu64
+		     " times: petal take %s dead shows why",
+		     refused, PETAL_QUOTED(run->plan.path));
+}
+
+static int work(struct run *run)
+{
+	const struct petal_queue_counts *dead =
+		&run->counts[petal_pipeline_dead(&run->plan.pipeline) - 1];
+	int err = open_crews(run);
+	bool is_parked;
+
+	run->begin_ns = petal_clock_now_ns();
+	while (err == 0 && !(run->until_done && run->idle >= IDLE_LOOKS) &&
+	       !is_told_to_end(run))
+		err = turn(run);
+	is_parked = is_any_parked(run);
+	stop_crews(run);
+	if (isatty(STDERR_FILENO))
+		fputc('\n', stderr);
+	say_refused(run);
+	if (run->until_done && waiting(dead) > 0)
+		err = fail("%" PRIu64 " messages were given up: petal take "
+			   "%s dead shows why",
+			   waiting(dead), PETAL_QUOTED(run->plan.path));
+	if (run->until_done && run->has_doubts)
+		err = fail("some results may be wrong, because a kept program "
+			   "wrote a surplus line");
+	return err < 0 || is_parked ? 1 : 0;
+}
+
+/* Beginning. */
+
+/* A pipeline works without them. */
+static void open_spans(struct run *run)
+{
+	int err = cli_spans_open(run->spans_path, "", &run->spans);
+
+	if (err == 0)
+		return;
+	fail("cannot write spans to '%s', and goes on without them: %s",
+	     run->spans_path, petal_strerror(err));
+	run->spans_path = NULL;
+}
+
+/* So that a worker refuses the copy of a message that another one has had. */
+static int open_seen(struct run *run)
+{
+	const struct petal_segment_options options = {
+		.name = "petal-seen",
+		.body_bytes = sizeof(struct petal_secret_seen),
+		.huge = PETAL_SEGMENT_HUGE_OFF,
+	};
+
+	for (uint32_t i = 1; i <= run->plan.pipeline.queue_count; i++) {
+		if (cli_plan_key(&run->plan, i) != NULL)
+			return petal_segment_open(&options, &run->seen);
+	}
+	return 0;
+}
+
+static int start(struct run *run)
+{
+	ssize_t n = readlink("/proc/self/exe", run->self, PATH_MAX - 1);
+	int err;
+
+	run->signal_fd = petal_signals_open();
+	if (n <= 0 || run->signal_fd < 0)
+		return fail("cannot start: %s", strerrordesc_np(errno));
+	run->self[n] = '\0';
+	cli_remains_name();
+	prctl(PR_SET_CHILD_SUBREAPER, 1);
+	err = cli_board_open(&run->board);
+	if (err == 0)
+		err = open_seen(run);
+	if (err < 0)
+		return fail("cannot start: %s", petal_strerror(err));
+	cli_board_post(&run->board, &run->plan);
+	if (run->plan.own[0] == '\0')
+		return 0;
+	if (mkdir(run->plan.own, 0700) < 0 && errno != EEXIST)
+		return fail("cannot make '%s': %s", run->plan.own,
+			    strerrordesc_np(errno));
+	return cli_petals_open(&run->petals, run->plan.own, "tcp", NULL,
+			       run->plan.memory_bytes) < 0
+		       ? fail("%s", run->petals.error)
+		       : 0;
+}
+
+static void usage(FILE *to)
+{
+	fputs("Usage: petal run [--until-done] [--add-queues] [--spans OUT]\n"
+	      "                 [--chaos SECONDS [--seed N]] FILE\n\n"
+	      "Runs the pipeline that FILE describes: queues, and workers that take and put\n"
+	      "their messages. Meanwhile, you can use petal put, petal take and petal graph in\n"
+	      "other terminals.\n\n"
+	      "  --until-done     end when no message waits for a worker\n"
+	      "  --add-queues     if the ring lacks some queues of FILE, add them\n"
+	      "  --spans OUT      append a span to the file OUT for each handled message that\n"
+	      "                   has a trace, for OpenTelemetry\n"
+	      "  --chaos SECONDS  test the pipeline: kill one of its processes about every\n"
+	      "                   SECONDS seconds, 2 to 3600\n"
+	      "  --seed N         number from which --chaos derives the moments and the order\n"
+	      "                   of the kills\n",
+	      to);
+}
+
+int cli_run(int argc, char **argv)
+{
+	static const struct option options[] = {
+		{ "until-done", no_argument, NULL, 'u' },
+		{ "add-queues", no_argument, NULL, 'a' },
+		{ "spans", required_argument, NULL, 'o' },
+		{ "chaos", required_argument, NULL, 'c' },
+		{ "seed", required_argument, NULL, 's' },
+		{ "help", no_argument, NULL, 'h' },
+		{ 0 },
+	};
+	struct run *run = &the_run;
+	char error[PETAL_SETTINGS_ERROR_BYTES];
+	int option, code = 1;
+
+	cli_name_petal(argv);
+	while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
+		if (option == 'h')
+			usage(stdout);
+		if (option == 'h' || option == '?')
+			return option == 'h' ? 0 : 2;
+		run->until_done |= option == 'u';
+		run->adds |= option == 'a';
+		if (option == 'o')
+			run->spans_path = optarg;
+		if (strchr("uao", option) == NULL &&
+		    !cli_chaos_read(&run->chaos, option, optarg))
+			return 2;
+	}
+	if (optind != argc - 1) {
+		usage(stderr);
+		return 2;
+	}
+	if (cli_plan_load(argv[optind], &run->plan, error) < 0) {
+		fail("%s", error);
+		return 2;
+	}
+	if (error[0] != '\0')
+		fail("%s", error);
+	if (cli_secrets_check_all(&run->plan, error) < 0) {
+		fail("%s", error);
+		return 2;
+	}
+	/* Workers that die are started again, whether anybody reads what we say or not. */
+	petal_outlet_open("petal run");
+	open_spans(run);
+	if (start(run) == 0)
+		code = work(run);
+	detach(run);
+	cli_spans_close(&run->spans);
+	petal_segment_close(&run->board.segment);
+	petal_segment_close(&run->seen);
+	cli_petals_close(&run->petals);
+	bury(run);
+	return code;
+}

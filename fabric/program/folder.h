@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_PROGRAM_FOLDER_H
+#define PETAL_FABRIC_PROGRAM_FOLDER_H
+
+#include <limits.h>
+#include <stdbool.h>
+
+/**
+ * DOC: folder - recognizes the folder of a cluster on one host, to give its user the right paths
+ *
+ * Such a folder has a directory NAME beside each file NAME.conf (fabric/local/cluster.h). These
+ * functions read no configuration, so their results are only good for advice.
+ */
+
+#define CLI_CLUSTER_DIR "petalith" /* the folder where none is named */
+
+/**
+ * cli_folder_nodes() - list the directories of the nodes in a folder
+ * @ret_dirs: room for @most paths, which begin with @folder
+ *
+ * Return: their number; 0: this is no folder of a cluster.
+ */
+unsigned cli_folder_nodes(const char *folder, char (*ret_dirs)[PATH_MAX],
+			  unsigned most);
+
+/**
+ * cli_folder_advise() - tell a user who has named a cluster's folder to name one of its nodes
+ *
+ * Return: whether @path is such a folder. Then one sentence was written to standard error.
+ */
+bool cli_folder_advise(const char *path);
+
+#endif

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_PROGRAM_OPTION_H
+#define PETAL_FABRIC_PROGRAM_OPTION_H
+
+#include <stdbool.h>
+#include <stdio.h>
+
+#define CLI_OPTIONS_MAX 8u
+
+/* A long option of a command. Either @flag or @text is NULL. */
+struct cli_option {
+	const char *name;  /* without "--"; NULL ends a list */
+	bool *flag;        /* becomes true if the option is given */
+	const char **text; /* gets the value of the option */
+};
+
+/**
+ * cli_option_read() - read the options of a command, and answer --help
+ * @options: at most CLI_OPTIONS_MAX
+ *
+ * Return: -1 to go on with the arguments from argv[optind], or the exit code.
+ */
+int cli_option_read(int argc, char **argv, const struct cli_option *options,
+		    void (*usage)(FILE *to));
+
+#endif

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/program/patience.h"
+
+#include <poll.h>
+#include <stdio.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#define SILENCE_MS 2000
+
+static void *run(void *arg)
+{
+	const struct cli_patience *patience = arg;
+	struct pollfd end = { .fd = patience->end_fd, .events = POLLIN };
+
+	if (poll(&end, 1, SILENCE_MS) == 0)
+		fprintf(stderr, "petal: waits for petald in '%s' to answer\n",
+			patience->dir);
+	return NULL;
+}
+
+void cli_patience_begin(struct cli_patience *ret_patience, const char *dir)
+{
+	*ret_patience = (struct cli_patience){
+		.dir = dir,
+		.end_fd = eventfd(0, EFD_CLOEXEC),
+	};
+	if (ret_patience->end_fd < 0 ||
+	    pthread_create(&ret_patience->thread, NULL, run, ret_patience) == 0)
+		return;
+	close(ret_patience->end_fd);
+	ret_patience->end_fd = -1;
+}
+
+void cli_patience_end(struct cli_patience *patience)
+{
+	if (patience->end_fd < 0)
+		return;
+	eventfd_write(patience->end_fd, 1);
+	pthread_join(patience->thread, NULL);
+	close(patience->end_fd);
+}
