@@ -92,7 +92,8 @@ static bool next_line(FILE *file, char **line)
 
 	free(*line);
 	*line = NULL;
-	if (fscanf(file, "%m[^\r\n]", line) == EOF)
+	/* The flag m is of POSIX. */
+	if (__extension__ fscanf(file, "%m[^\r\n]", line) == EOF)
 		return false;
 	if (*line == NULL && (*line = strdup("")) == NULL)
 		return false;
