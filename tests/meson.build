@@ -498,6 +498,8 @@ system_tests = {
   'held': 120,
   'hosts': 240,
   'hung': 240,
+  'handover': 240,
+  'overfill': 180,
   'lostdir': 600,
   'names': 300,
   'oldcopy': 240,
@@ -1035,7 +1037,7 @@ if with_tests and with_fabric
     if name in ['misfits', 'waits']
       example += jump
     endif
-    if name in ['flushed', 'former', 'hung']
+    if name in ['flushed', 'former', 'handover', 'hung']
       example += slow_disk
     endif
     if name == 'sealed'

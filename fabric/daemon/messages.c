@@ -222,7 +222,9 @@ static void answer_swap(struct daemon *d, const struct daemon_swap *swap,
 	size_t prefix = strlen(PETAL_RING_CONFIG_PREFIX);
 	const struct daemon_ring *ring = NULL;
 
-	daemon_send_swapped(d, swap, status, daemon_swaps_revision(d));
+	daemon_send_swapped(d, swap, status,
+			    swap->at_peer == 0 ? daemon_swaps_revision(d)
+					       : swap->revision);
 	/*
 	 * On a hung disk, the other node's registry never gets the newer value.
 	 * A slot with no newer value may be that of a ring that is just deleted.

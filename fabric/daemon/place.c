@@ -10,6 +10,7 @@
 #include <sodium.h>
 #include <string.h>
 
+#include "fabric/daemon/former.h"
 #include "fabric/daemon/slots.h"
 #include "topology/place.h"
 
@@ -116,9 +117,53 @@ static void shut_out(struct petal_place_node *nodes, uint32_t count,
 	}
 }
 
-uint32_t daemon_place_spare(struct daemon *d,
-			    const struct petal_ring_config *config,
-			    uint32_t leaves)
+static uint64_t kept_bytes(const struct daemon_ring *ring)
+{
+	return ring->role == DAEMON_PRIMARY
+		       ? ring->primary.accepted.pos - ring->primary.trim_pos
+		       : 0;
+}
+
+/* Whether a node is about to get the ring, so that its load does not show the ring yet. */
+static bool is_coming(const struct daemon_ring *ring, uint32_t node)
+{
+	int i = petal_ring_config_member(&ring->config, node);
+
+	return ring->replace_to == node ||
+	       (i >= 0 && !ring->primary.members[i].whole);
+}
+
+bool daemon_place_has_room(const struct daemon *d,
+			   const struct petal_ring_config *config,
+			   uint32_t node)
+{
+	const struct daemon_peer *peer = &d->peers[node];
+	uint64_t own_bytes = 0, coming_bytes = 0;
+
+	/* The load of a former member has this ring already. */
+	if (!peer->knows_quota || daemon_former_find(config, node) >= 0)
+		return true;
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		const struct daemon_ring *ring = &d->rings[i];
+
+		if (!daemon_slots_is_current(ring))
+			continue;
+		if (ring->config.id == config->id)
+			own_bytes = kept_bytes(ring);
+		else if (is_coming(ring, node))
+			coming_bytes += kept_bytes(ring);
+	}
+	/* An empty ring needs no room, and a single ring may use the whole journal. */
+	return own_bytes < PETAL_JOURNAL_BLOCK_BYTES ||
+	       (peer->quota.load_parts == 0 && coming_bytes == 0) ||
+	       petal_quota_has_room(&peer->quota,
+				    (uint64_t)peer->journal_kib << 10,
+				    own_bytes + coming_bytes);
+}
+
+static uint32_t find_spare(struct daemon *d,
+			   const struct petal_ring_config *config,
+			   uint32_t leaves, bool needs_room)
 {
 	struct petal_place_node nodes[PETAL_MEMBER_MAX];
 	struct petal_place_policy policy = {
@@ -130,6 +175,11 @@ uint32_t daemon_place_spare(struct daemon *d,
 
 	shut_out(nodes, count, leaves);
 	shut_out_small(d, nodes, count, config->data_bytes, config);
+	for (uint32_t i = 0; needs_room && i < count; i++) {
+		if (petal_ring_config_member(config, nodes[i].node) < 0 &&
+		    !daemon_place_has_room(d, config, nodes[i].node))
+			nodes[i].up = false;
+	}
 	memcpy(policy.keep, config->members, sizeof(policy.keep));
 	if (petal_place_ring(nodes, count, config->id, &policy, members) < 0)
 		return 0;
@@ -138,4 +188,13 @@ uint32_t daemon_place_spare(struct daemon *d,
 			return members[i];
 	}
 	return 0;
+}
+
+uint32_t daemon_place_spare(struct daemon *d,
+			    const struct petal_ring_config *config,
+			    uint32_t leaves)
+{
+	uint32_t spare = find_spare(d, config, leaves, true);
+
+	return spare != 0 ? spare : find_spare(d, config, leaves, false);
 }

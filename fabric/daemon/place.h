@@ -14,7 +14,17 @@
  */
 int daemon_place_ring(struct daemon *d, struct petal_ring_config *config,
 		      uint32_t *ret_small);
-/* A node that could take the place of the member @leaves; 0: there is none. */
+/*
+ * Whether the journal of another node has room for the waiting messages of a ring that this node
+ * leads. Other primaries may choose that node at the same moment, and this node cannot know.
+ */
+bool daemon_place_has_room(const struct daemon *d,
+			   const struct petal_ring_config *config,
+			   uint32_t node);
+/*
+ * A node that could take the place of the member @leaves, if possible one with room; 0: there is
+ * none.
+ */
 uint32_t daemon_place_spare(struct daemon *d,
 			    const struct petal_ring_config *config,
 			    uint32_t leaves);

@@ -14,7 +14,8 @@
 
 static bool is_equal(const struct petal_quota *a, const struct petal_quota *b)
 {
-	return a->stage == b->stage && a->window_bytes == b->window_bytes;
+	return a->stage == b->stage && a->window_bytes == b->window_bytes &&
+	       a->load_parts == b->load_parts;
 }
 
 static bool is_lower(const struct petal_quota *a, const struct petal_quota *b)

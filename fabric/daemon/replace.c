@@ -32,8 +32,6 @@
 #include "shm/error.h"
 
 #define GIVE_UP_NS PETAL_S(30)
-/* A disk that has not failed by then is only slow, or its journal is full. */
-#define PROBE_NS PETAL_S(5)
 
 /* Whether a node is in the failure domain of a member that stays. */
 static bool shares_domain(const struct daemon *d,
@@ -82,6 +80,16 @@ int daemon_replace_begin(struct daemon *d, struct daemon_ring *ring,
 			   "member, and allow_same_host is no";
 	if (**ret_why != '\0')
 		return -EINVAL;
+	/* If a copy is lost, a new one that is only in memory is better than none. */
+	if (ring->primary.members[i].attached &&
+	    !ring->primary.members[i].disk_failed &&
+	    !daemon_place_has_room(d, &ring->config, to)) {
+		*ret_why =
+			"the journal of the new node has no room for "
+			"the waiting messages: "
+			"let workers take them first, or raise its journal_bytes";
+		return -ENOSPC;
+	}
 	if (ring->replace_to != 0 ||
 	    (ring->config.recovering && !daemon_voices_needs_more(ring))) {
 		*ret_why = "the ring's members are being changed: try again";
@@ -158,8 +166,9 @@ static bool do_disks_work(const struct daemon *d,
 			  const struct daemon_ring *ring, unsigned leaves)
 {
 	const struct petal_primary *primary = &ring->primary;
-	uint64_t pos =
-		d->now_ns < ring->replace_ns + PROBE_NS ? ring->replace_pos : 0;
+	uint64_t pos = d->now_ns < ring->replace_ns + DAEMON_REPLACE_PROBE_NS
+			       ? ring->replace_pos
+			       : 0;
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		const struct petal_primary_member *member =

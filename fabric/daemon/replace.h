@@ -3,6 +3,10 @@
 #define PETAL_FABRIC_DAEMON_REPLACE_H
 
 #include "fabric/daemon/state.h"
+#include "shm/clock.h"
+
+/* A probed disk that has not failed by then is only slow, or its journal is full. */
+#define DAEMON_REPLACE_PROBE_NS PETAL_S(5)
 
 /*
  * Begins to replace the member @from by the node @to. Return: 0, or a failure

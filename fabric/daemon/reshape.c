@@ -5,10 +5,11 @@
  * (fabric/protocol/shrink.h), and pauses while the registry decides. epochs.c
  * says how the members take their logs into memory of another size.
  *
- * Primary: the primary pauses until the heir has all records. Then it stops for
- * good, sends CLOSED, and proposes the heir's epoch. Without CLOSED the backups
- * would end their connections to this node (I8), and its other rings would lose
- * their primary, too.
+ * Primary: the primary first probes the registry and the disks, while the ring
+ * goes on. It pauses until the heir has all records. Then it stops for good,
+ * sends CLOSED, and proposes the heir's epoch. Without CLOSED the backups would
+ * end their connections to this node (I8), and its other rings would lose their
+ * primary, too.
  *
  * Member: see replace.c.
  *
@@ -44,7 +45,7 @@
 
 #define PAUSE_NS PETAL_MS(500) /* the longest pause of producers */
 #define REST_NS PETAL_S(1)     /* between two pauses */
-#define ASKED_NS PETAL_S(2)    /* a shrink is prepared so long for a request */
+#define ASKED_NS PETAL_S(2)    /* a change is prepared so long for a request */
 #define CLOSED_NS PETAL_S(2)   /* the longest wait until backups read CLOSED */
 #define PROPOSE_NS PETAL_MS(50)
 
@@ -386,12 +387,88 @@ int daemon_reshape_size(struct daemon_ring *ring, uint64_t data_bytes,
 
 /* Primary. */
 
+static void probe_decided(struct daemon *d, const struct daemon_swap *swap,
+			  int status)
+{
+	struct daemon_ring *ring = ring_of(swap);
+
+	(void)d;
+	if (ring == NULL || ring->reshape.cookie != swap->cookie)
+		return;
+	ring->reshape.cookie = 0;
+	ring->reshape.has_leader = status == 0;
+}
+
+/* Gives the registry and the disks something to write. An idle disk may hang unnoticed. */
+static void probe(struct daemon *d, struct daemon_ring *ring, bool is_new)
+{
+	struct daemon_reshape *reshape = &ring->reshape;
+	struct daemon_swap *swap;
+
+	if (is_new) {
+		reshape->probe_ns = d->now_ns;
+		reshape->probe_pos = petal_primary_probe(&ring->primary);
+		reshape->has_leader = false;
+	}
+	if (reshape->has_leader || reshape->cookie != 0)
+		return;
+	swap = daemon_swaps_add(d, DAEMON_SWAP_PROBE, probe_decided, "barrier",
+				UINT64_MAX, "", 0);
+	if (swap == NULL)
+		return;
+	swap->ring = ring;
+	swap->ring_generation = ring->generation;
+	reshape->cookie = swap->cookie;
+}
+
+static int check_probed(const struct daemon_ring *ring, unsigned i,
+			char *ret_why)
+{
+	const struct daemon *d = ring->daemon;
+	uint64_t pos = i == ring->self ? ring->primary.disk_pos
+				       : ring->primary.members[i].disk_pos;
+	enum daemon_view_disk disk = daemon_views_see_disk(d, ring, i);
+
+	if (disk == DAEMON_VIEW_DISK_FAILED || disk == DAEMON_VIEW_DISK_UNKNOWN)
+		return check_copy(ring, i, ret_why);
+	if (pos >= ring->reshape.probe_pos ||
+	    d->now_ns >= ring->reshape.probe_ns + DAEMON_REPLACE_PROBE_NS)
+		return 0;
+	return refuse(ret_why, -EAGAIN,
+		      "the disk of node '%s' has not answered yet",
+		      name_of(d, ring->config.members[i]));
+}
+
+/*
+ * Whether the heir's epoch can begin: it needs the registry, and a promise on the heir's disk and
+ * on one more. Otherwise the ring would stay closed, because this primary cannot go on again.
+ */
+static int check_heir(const struct daemon_ring *ring, unsigned heir,
+		      char *ret_why)
+{
+	unsigned third = 0;
+	int err;
+
+	while (third == heir || third == ring->self)
+		third++;
+	err = check_probed(ring, heir, ret_why);
+	if (err == 0 && check_probed(ring, ring->self, ret_why) < 0)
+		err = check_probed(ring, third, ret_why);
+	if (err == 0 && !ring->reshape.has_leader)
+		return refuse(ret_why, -EAGAIN, "the registry does not answer");
+	return err;
+}
+
 int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
 			   char ret_why[DAEMON_RESHAPE_WHY_BYTES])
 {
 	int i = petal_ring_config_member(&ring->config, node);
 	int err = check_open(ring, ret_why);
+	struct daemon *d = ring->daemon;
+	bool is_new = d->now_ns >= ring->reshape.probe_end_ns;
 
+	/* A probe counts only for requests that have waited for it since its start. */
+	ring->reshape.probe_end_ns = 0;
 	if (i < 0)
 		return refuse(ret_why, -EINVAL,
 			      "node '%s' is no member of the ring: move a copy "
@@ -400,11 +477,17 @@ int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
 	if (err == 0 && i == (int)ring->self)
 		return check_joined(ring, ret_why);
 	if (err == 0)
-		err = check_in(ring, (unsigned)i, ret_why);
+		err = check_copy(ring, (unsigned)i, ret_why);
 	if (err == 0)
 		err = check_release(ring->daemon, node, ret_why);
 	if (err == 0)
 		err = check_registry(ring, ret_why);
+	if (err < 0)
+		return err;
+	probe(d, ring, is_new);
+	err = check_heir(ring, (unsigned)i, ret_why);
+	if (err == -EAGAIN)
+		ring->reshape.probe_end_ns = d->now_ns + ASKED_NS;
 	if (err < 0)
 		return err;
 	pause_ring(ring);

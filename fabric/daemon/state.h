@@ -262,6 +262,12 @@ struct daemon_reshape {
 	uint64_t rest_ns;    /* the next pause does not begin before */
 	uint64_t closed_ns;  /* the backups were sent CLOSED then; 0: not yet */
 	uint64_t propose_ns; /* the heir is proposed again then */
+	/* The probe before a handover. */
+	uint64_t probe_ns;     /* it has begun then */
+	uint64_t probe_end_ns; /* a later request begins another one */
+	uint64_t probe_pos;    /* a disk that works gets so far */
+	uint64_t cookie;       /* of its swap; 0: none is under way */
+	bool has_leader;       /* the registry has decided that swap */
 };
 
 /* A ring in one epoch. */
@@ -456,8 +462,9 @@ enum daemon_swap_kind {
 	DAEMON_SWAP_EPOCH,     /* a ring's next epoch or state: see propose.c */
 	DAEMON_SWAP_FORWARDED, /* another node has asked for it */
 	DAEMON_SWAP_BARRIER,   /* changes nothing: see check.c */
-	DAEMON_SWAP_NODES,     /* the list of nodes: see enrol.c */
-	DAEMON_SWAP_REVOKE,    /* the revoked keys: see keys.c */
+	DAEMON_SWAP_PROBE,  /* a barrier that does not wait for our registry */
+	DAEMON_SWAP_NODES,  /* the list of nodes: see enrol.c */
+	DAEMON_SWAP_REVOKE, /* the revoked keys: see keys.c */
 };
 
 /* A compare-and-swap of the registry, and the caller that waits for it. */

@@ -105,6 +105,18 @@ static uint32_t find_leader(struct daemon *d, struct daemon_swap *swap)
 	return 0;
 }
 
+/*
+ * A node whose disk hangs does not know the nodes that were added since, and has no connection
+ * to them. So its swap is passed on. New nodes have higher numbers, and a swap that only goes to
+ * higher numbers cannot go in a circle.
+ */
+static bool may_send(const struct daemon *d, const struct daemon_swap *swap,
+		     uint32_t leader)
+{
+	return swap->kind != DAEMON_SWAP_FORWARDED ||
+	       (leader > d->config.self && leader > swap->from_peer);
+}
+
 static void submit(struct daemon *d, struct daemon_swap *swap)
 {
 	uint32_t leader = find_leader(d, swap);
@@ -117,7 +129,7 @@ static void submit(struct daemon *d, struct daemon_swap *swap)
 					 swap->value, swap->length,
 					 swap->cookie);
 		swap->at_peer = 0;
-	} else if (leader != 0 && swap->kind != DAEMON_SWAP_FORWARDED) {
+	} else if (leader != 0 && may_send(d, swap, leader)) {
 		err = daemon_send_swap(d, leader, swap);
 		swap->at_peer = leader;
 	}
@@ -266,8 +278,10 @@ void daemon_swaps_applied(struct daemon *d, uint32_t at_peer, uint64_t cookie,
 		    swap->at_peer != at_peer)
 			continue;
 		swap->version = version;
+		swap->revision = revision;
 		if (status == -PETAL_ECONFLICT &&
-		    (swap->kind == DAEMON_SWAP_BARRIER || is_done(d, swap)))
+		    (swap->kind == DAEMON_SWAP_BARRIER ||
+		     swap->kind == DAEMON_SWAP_PROBE || is_done(d, swap)))
 			status = 0;
 		if (is_to_repeat(d, swap, status)) {
 			swap->submitted = false;
@@ -275,13 +289,13 @@ void daemon_swaps_applied(struct daemon *d, uint32_t at_peer, uint64_t cookie,
 			return;
 		}
 		if (status == 0 && swap->kind != DAEMON_SWAP_FORWARDED &&
-		    swap->kind != DAEMON_SWAP_EPOCH) {
+		    swap->kind != DAEMON_SWAP_EPOCH &&
+		    swap->kind != DAEMON_SWAP_PROBE) {
 			/*
 			 * The caller has to find the change in our own
 			 * registry, so the swap waits until it is there.
 			 */
 			swap->applied = true;
-			swap->revision = revision;
 			swap->retry_ns = d->now_ns;
 			return;
 		}

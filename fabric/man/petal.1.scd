@@ -383,7 +383,8 @@ does both. _NODE_ is the name or the number of a node.
 *--from* _NODE_ *--to* _NODE_
 	Give the copy of the member *--from* to the node *--to*, which must not be a member yet. The
 	old member need not run, but the two other members must, and their disks must work. If the
-	old member is the primary, the new member becomes the primary.
+	old member is the primary, the new member becomes the primary. The command refuses the move
+	of a working copy if the journal of the new member has no room for the waiting messages.
 
 	The old member keeps its copy until the new member has all records in memory and on disk.
 	The levels _mem3_ and _disk3_ wait meanwhile. If the ring stays without a primary for three
@@ -391,7 +392,8 @@ does both. _NODE_ is the name or the number of a node.
 
 *--primary* _NODE_
 	Make this member the primary. The old primary hands the ring over, so no node waits for a
-	time-out.
+	time-out. The handover begins only when the registry answers, and the disks of this member
+	and of one more have written a record. Otherwise the ring keeps its primary.
 
 You can run *resize* and *move* on the host of any node, while programs use the ring. Each change
 begins a new epoch, so all programs must open the ring again, as after a failover. *petal put*,

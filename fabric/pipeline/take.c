@@ -14,6 +14,7 @@
 #include "actors/trace.h"
 #include "fabric/pipeline/call.h"
 #include "fabric/pipeline/secrets.h"
+#include "fabric/pipeline/why.h"
 #include "fabric/program/cli.h"
 #include "fabric/ring.h"
 #include "shm/clock.h"
@@ -152,6 +153,24 @@ static bool is_news(const struct cli_call *call,
 	       letter->lsn > call->back_lsn;
 }
 
+/* Waits until an acknowledgement has reached the queue's level. */
+static int await_level(const struct cli_call *call, struct petal_ring *ring,
+		       const struct petal_ring_ticket *ticket,
+		       uint64_t *ret_lsn)
+{
+	uint64_t begun_ns = petal_clock_now_ns();
+	char why[CLI_WHY_BYTES];
+	int err = petal_ring_wait(ring, ticket, call->level,
+				  begun_ns + CLI_WHY_NS, ret_lsn);
+
+	if (err != -ETIMEDOUT)
+		return err;
+	cli_why_stalls(&call->plan, false, call->level, why);
+	fprintf(stderr, "petal take: waits for its acknowledgement: %s\n", why);
+	return petal_ring_wait(ring, ticket, call->level,
+			       begun_ns + CLI_CALL_PATIENCE_NS, ret_lsn);
+}
+
 /*
  * Acknowledge them, and put those that go back. A ring that is full gives room first to those
  * who work on its oldest messages. Until it is our turn the messages stay ours, for they have
@@ -190,9 +209,7 @@ static int settle(struct cli_call *call, struct petal_ring *ring,
 			return err;
 	}
 	if (err == 0)
-		err = petal_ring_wait(
-			ring, &ticket, call->level,
-			petal_clock_now_ns() + CLI_CALL_PATIENCE_NS, &lsn);
+		err = await_level(call, ring, &ticket, &lsn);
 	if (back > 0 && call->back_lsn == 0)
 		call->back_lsn = lsn;
 	if (err == -PETAL_EUNKNOWN) {

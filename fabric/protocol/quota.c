@@ -8,6 +8,7 @@
 #define CROWDED_BYTES(capacity) ((capacity) / 2)
 #define FULL_BYTES(capacity) ((capacity) / 8 * 5)
 #define OVERFULL_BYTES(capacity) ((capacity) / 4 * 3)
+#define SAFE_BYTES(capacity) ((capacity) / 8 * 7)
 /* The windows of all rings together, from FULL on. */
 #define OWN_BYTES(capacity) ((capacity) / 64)
 #define WINDOW_BYTES_MIN 512u
@@ -32,14 +33,24 @@ bool petal_quota_is_small(uint64_t capacity_bytes, uint64_t memory_bytes,
 	       FULL_BYTES(capacity_bytes);
 }
 
+bool petal_quota_has_room(const struct petal_quota *quota,
+			  uint64_t capacity_bytes, uint64_t kept_bytes)
+{
+	return capacity_bytes / PETAL_QUOTA_PARTS * quota->load_parts +
+		       2 * kept_bytes <=
+	       SAFE_BYTES(capacity_bytes);
+}
+
 struct petal_quota petal_quota_of(const struct petal_quota_journal *j)
 {
 	struct petal_quota quota = { .stage = stage_of(j) };
 	uint64_t all = j->capacity_bytes, bytes = 0;
 
-	if (j->ring_count == 0 ||
-	    (quota.stage == PETAL_QUOTA_ROOMY && j->memory_bytes <= all / 2))
+	if (j->ring_count == 0)
 		return (struct petal_quota){ 0 };
+	quota.load_parts = (uint32_t)(j->load_bytes * PETAL_QUOTA_PARTS / all);
+	if (quota.stage == PETAL_QUOTA_ROOMY && j->memory_bytes <= all / 2)
+		return quota;
 	if (quota.stage < PETAL_QUOTA_FULL)
 		bytes = (FULL_BYTES(all) - j->load_bytes) / LOAD_MAX / 2;
 	if (bytes < OWN_BYTES(all))

@@ -48,11 +48,13 @@ enum petal_quota_stage {
 	PETAL_QUOTA_OVERFULL,
 };
 
+#define PETAL_QUOTA_PARTS 32u /* of a journal; each change is a message */
+
 /* If all is zero, there is no limit. The struct is a part of the message QUOTA. */
 struct petal_quota {
 	uint64_t window_bytes; /* 0: no limit */
 	uint32_t stage;        /* enum petal_quota_stage */
-	uint32_t reserved;
+	uint32_t load_parts;   /* of PETAL_QUOTA_PARTS, rounded down */
 };
 
 struct petal_quota_journal {
@@ -73,6 +75,13 @@ struct petal_quota petal_quota_of(const struct petal_quota_journal *journal);
  */
 bool petal_quota_is_small(uint64_t capacity_bytes, uint64_t memory_bytes,
 			  uint64_t largest_bytes);
+
+/**
+ * petal_quota_has_room() - whether a journal can always free space with more rings
+ * @kept_bytes: the unfinished records of these rings
+ */
+bool petal_quota_has_room(const struct petal_quota *quota,
+			  uint64_t capacity_bytes, uint64_t kept_bytes);
 
 struct petal_primary;
 

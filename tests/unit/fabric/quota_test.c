@@ -48,6 +48,19 @@ static void windows__end_before_the_journal_is_overfull(void **state)
 	assert_int_equal(quota.stage, PETAL_QUOTA_FULL);
 }
 
+static void room__ends_at_seven_eighths(void **state)
+{
+	const uint64_t eighth = JOURNAL_BYTES / 8;
+	struct petal_quota roomy = quota_at(2 * eighth, eighth);
+	struct petal_quota full = quota_at(5 * eighth, JOURNAL_BYTES);
+
+	(void)state;
+	assert_true(petal_quota_has_room(&roomy, JOURNAL_BYTES, 2 * eighth));
+	assert_false(petal_quota_has_room(&roomy, JOURNAL_BYTES, 3 * eighth));
+	assert_true(petal_quota_has_room(&full, JOURNAL_BYTES, eighth));
+	assert_false(petal_quota_has_room(&full, JOURNAL_BYTES, eighth + 1));
+}
+
 /* Gives one member's quota, and lets the primary act on it. */
 static void limit_turn(struct programs *f, unsigned member,
 		       enum petal_quota_stage stage, bool has_turn)
@@ -224,6 +237,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(large_journal__sets_no_limit),
 		cmocka_unit_test(windows__end_before_the_journal_is_overfull),
+		cmocka_unit_test(room__ends_at_seven_eighths),
 		QUOTA(window__ends_a_burst),
 		QUOTA(long_message__waits_for_a_turn),
 		QUOTA(full__refuses_new_messages_for_each_member),

@@ -1,0 +1,80 @@
+#!/bin/bash
+# A ring gets another primary while a disk hangs. A handover that cannot succeed is refused, and
+# the ring keeps its epoch. A primary whose disk hangs reaches a leader of the registry that was
+# added since.
+#
+#   tests/system/handover.sh PETAL SLOW_LIBRARY
+
+set -euo pipefail
+
+petal=$(realpath "${1:?the petal program}")
+slow=$(realpath "${2:?the library of doubles/slow.c}")
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=tests/system/disks.sh
+source "$here/disks.sh"
+
+NODES_MORE+=$'\nmember_out_ms = 600000'
+NODES_ELECTION_MS=1000
+
+# at NODE ARGUMENT...
+at() {
+	(inside timeout "$LIMIT_S" "$petal" "${@:2}" --dir "$sandbox/$1") \
+		>"$sandbox/answer" 2>"$sandbox/errors"
+}
+
+# refused HEIR WORDS
+refused() {
+	! at 1 ring move r --primary "$1" || complain "node $1 has become the primary"
+	grep -qF -- "$2" "$sandbox/errors" || complain "the refusal lacks '$2'"
+	! grep -q 'is handed over' "$sandbox/1.log" || complain 'the primary has stopped'
+	put mem2 1
+}
+
+# Node 4 has the shortest time-out, so that it becomes the leader.
+add_node() {
+	local free
+	read -ra free < <(python3 -c '
+import socket
+held = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]
+print(*(s.getsockname()[1] for s in held))')
+	until_true "$READY_S" at 2 node add n4=127.0.0.1 --ports "${free[0]},${free[1]},${free[2]}" ||
+		complain 'cannot add a node'
+	NODES_ELECTION_MS=300 write_config 4
+	sed -n '/^\[node 4\]/,$p' "$sandbox/answer" >>"$sandbox/4.conf"
+	start 4
+}
+
+has_leader() {
+	(($(status_of 4 's["registry"]["leader"]') > 0))
+}
+
+start_all
+make_ring 1 256K
+put disk3 1
+
+# The ring is idle, so no node has noticed this hang.
+touch "$sandbox/2.hang"
+refused 2 "the disk of node 'n2' has failed, or hangs"
+rm "$sandbox/2.hang"
+put disk3 1
+
+# The next epoch would need a promise on two disks.
+touch "$sandbox/1.hang"
+put disk2 1
+killed 3
+refused 2 "node 'n3' is away"
+rm "$sandbox/1.hang"
+start 3
+put disk3 1
+
+touch "$sandbox/1.hang"
+put disk2 1
+add_node
+until_true "$READY_S" has_leader || complain 'the registry has no leader'
+at 2 ring move r --primary 3 || complain 'cannot move the primary'
+put disk2 1
+rm "$sandbox/1.hang"
+put disk3 1
+take "$sent"
+end 1 2 3 4
+echo 'handover: a hung disk closes no ring'

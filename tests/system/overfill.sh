@@ -1,0 +1,62 @@
+#!/bin/bash
+# A copy does not move to a node whose journal has no room for the waiting messages. The same move
+# succeeds when takers have made room. A taker says why its acknowledgement waits.
+#
+#   tests/system/overfill.sh PETAL
+
+set -euo pipefail
+
+petal=$(realpath "${1:?the petal program}")
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+
+NODES_COUNT=4
+NODES_JOURNAL=32M
+NODES_MORE='member_out_ms = 600000'
+# shellcheck source=tests/system/nodes.sh
+source "$here/nodes.sh"
+
+# ask ARGUMENT...: of node 1.
+ask() {
+	(inside timeout "$READY_S" "$petal" "$@" --dir "$sandbox/1") >/dev/null 2>"$sandbox/errors"
+}
+
+# use RING put|take: the queue of that ring, at disk3.
+use() {
+	printf '[pipeline]\nqueues = q\nlevel = disk3\nnodes = %s\nring = %s\n' \
+		"$sandbox/1" "$1" >"$sandbox/$1.pipeline"
+	(inside timeout "$READY_S" "$petal" "$2" "$sandbox/$1.pipeline" q) 2>"$sandbox/errors.$2"
+}
+
+start_all
+until_true "$READY_S" ask status || complain 'node 1 is not well'
+killed 4
+seq -f '%03999g' 350 >"$sandbox/backlog"
+for ring in r s t; do
+	until_true "$READY_S" ask ring create "$ring" --size 4M --queue q ||
+		complain "cannot make ring $ring"
+	await 1 'whole and set(state) == {1, 2, 3}'
+	use "$ring" put <"$sandbox/backlog" || complain 'cannot put'
+done
+NODES_JOURNAL=9M write_config 4
+start 4
+until_true "$READY_S" all_are_up || complain 'node 1 does not see all nodes'
+
+for ring in r s; do
+	ask ring move "$ring" --from 3 --to 4 || complain "cannot move ring $ring"
+done
+! ask ring move t --from 3 --to 4 || complain 'the third ring has moved, too'
+grep -q 'journal of the new node has no room' "$sandbox/errors" || complain 'another refusal'
+
+use r take | cmp - "$sandbox/backlog" || complain 'cannot take'
+until_true "$READY_S" ask ring move t --from 3 --to 4 || complain 'the journal has no room again'
+
+killed 4
+use t take >"$sandbox/got" &
+take_pid=$!
+until_true "$READY_S" grep -q "waits for its acknowledgement: .*node 4 'n4'" "$sandbox/errors.take" ||
+	complain 'petal take does not say why it waits'
+start 4
+wait "$take_pid" || complain 'cannot take'
+cmp "$sandbox/got" "$sandbox/backlog" || complain 'messages are lost'
+end 1 2 3 4
+echo 'overfill: a move leaves room for takers'
