@@ -247,6 +247,7 @@ petald_sources = files(
   'daemon/enrol.c',
   'daemon/epochs.c',
   'daemon/failover.c',
+  'daemon/flush.c',
   'daemon/former.c',
   'daemon/gateway.c',
   'daemon/had.c',

@@ -500,6 +500,7 @@ system_tests = {
   'hung': 240,
   'handover': 240,
   'overfill': 180,
+  'restored': 120,
   'lostdir': 600,
   'names': 300,
   'oldcopy': 240,
@@ -1037,7 +1038,7 @@ if with_tests and with_fabric
     if name in ['misfits', 'waits']
       example += jump
     endif
-    if name in ['flushed', 'former', 'handover', 'hung']
+    if name in ['flushed', 'former', 'handover', 'hung', 'restored']
       example += slow_disk
     endif
     if name == 'sealed'

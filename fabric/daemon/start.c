@@ -27,6 +27,7 @@
 #include "fabric/daemon/clients.h"
 #include "fabric/daemon/end.h"
 #include "fabric/daemon/epochs.h"
+#include "fabric/daemon/flush.h"
 #include "fabric/daemon/gateway.h"
 #include "fabric/daemon/join.h"
 #include "fabric/daemon/journal.h"
@@ -313,6 +314,8 @@ static int open_parts(struct daemon *d)
 	err = daemon_probe(d, cluster);
 	if (err == 0)
 		err = make_dir(d->config.dir);
+	if (err == 0)
+		err = daemon_flush_dir(d->config.dir);
 	if (err == 0)
 		err = daemon_witness_open(d);
 	/*

@@ -5,15 +5,19 @@
  * Each fdatasync() takes PETAL_SLOW_MS longer. The file PETAL_SLOW_LOG gets a byte for each. In
  * petald only the journal's posix engine calls it, in a thread of its own.
  *
+ * The file PETAL_SLOW_SYNCED gets a line with the path of each fsync().
+ *
  * While the file PETAL_SLOW_HANG exists, the writes of that engine, of the file of promises and of
  * C-Raft's log do not begin. So they read their memory late, as with a real disk.
  */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/aio_abi.h>
 #include <stdarg.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
@@ -21,7 +25,7 @@
 #include <unistd.h>
 
 static long slow_ms;
-static int log_fd = -1;
+static int log_fd = -1, synced_fd = -1;
 static const char *hang_path;
 
 __attribute__((constructor)) static void slow_open(void)
@@ -34,6 +38,10 @@ __attribute__((constructor)) static void slow_open(void)
 	if (path != NULL)
 		log_fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC,
 			      0600);
+	path = getenv("PETAL_SLOW_SYNCED");
+	if (path != NULL)
+		synced_fd = open(
+			path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
 }
 
 static void pause_ms(long ms)
@@ -62,6 +70,18 @@ int fdatasync(int fd)
 	if (log_fd >= 0 && write(log_fd, ".", 1) < 0)
 		log_fd = -1;
 	return err;
+}
+
+int fsync(int fd)
+{
+	char link[32], path[PATH_MAX];
+	ssize_t length;
+
+	snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
+	length = synced_fd < 0 ? -1 : readlink(link, path, sizeof(path));
+	if (length > 0)
+		dprintf(synced_fd, "%.*s\n", (int)length, path);
+	return (int)syscall(SYS_fsync, fd);
 }
 
 ssize_t pwrite(int fd, const void *bytes, size_t length, off_t offset)
