@@ -179,9 +179,17 @@ static void refuse_size(struct daemon *d, struct daemon_client *client,
 static bool place(struct daemon *d, struct daemon_client *client,
 		  struct petal_ring_config *config)
 {
+	struct petal_journal_stats stats;
 	uint32_t small;
-	int err = daemon_place_ring(d, config, &small);
+	int err;
 
+	petal_journal_stats(d->journal, &stats);
+	if (config->data_bytes > stats.capacity_bytes / 2) {
+		refuse_size(d, client, config, d->config.self,
+			    stats.capacity_bytes >> 10);
+		return false;
+	}
+	err = daemon_place_ring(d, config, &small);
 	if (small != 0)
 		refuse_size(d, client, config, small,
 			    d->peers[small].journal_kib);
@@ -262,7 +270,6 @@ void daemon_changes_create(struct daemon *d, struct daemon_client *client,
 	const json_t *out = json_object_get(request, "when_out");
 	const json_t *level = json_object_get(request, "level");
 	struct petal_ring_config config = { 0 };
-	struct petal_journal_stats stats;
 	int err;
 
 	if (petal_ring_config_name_check(name) < 0) {
@@ -291,13 +298,7 @@ void daemon_changes_create(struct daemon *d, struct daemon_client *client,
 			"mem3, disk2 or disk3");
 		return;
 	}
-	petal_journal_stats(d->journal, &stats);
 	err = petal_ring_config_shape(request, &config);
-	if (err == 0 && config.data_bytes > stats.capacity_bytes / 2) {
-		refuse_size(d, client, &config, d->config.self,
-			    stats.capacity_bytes >> 10);
-		return;
-	}
 	if (err < 0) {
 		daemon_clients_refuse(
 			d, client, -EINVAL,

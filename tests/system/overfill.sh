@@ -37,6 +37,10 @@ for ring in r s t; do
 	await 1 'whole and set(state) == {1, 2, 3}'
 	use "$ring" put <"$sandbox/backlog" || complain 'cannot put'
 done
+# petal run asks for the size in its file, and goes on if the ring exists.
+! ask ring create t --size 64M --queue q || complain 'the ring is made twice'
+grep -q 'exists already' "$sandbox/errors" || complain 'a size is checked that no ring gets'
+
 NODES_JOURNAL=9M write_config 4
 start 4
 until_true "$READY_S" all_are_up || complain 'node 1 does not see all nodes'
