@@ -19,8 +19,8 @@ static int flush(int fd)
 }
 
 /*
- * Flushes a file, or a directory and its entries. What cannot be opened is left to the code that
- * needs it, which knows better what to say.
+ * Flushes a file, or a directory and its entries. A file that cannot be opened is left to the
+ * code that needs it, which can say more.
  *
  * @depth: levels of entries below a directory; 0: only the directory itself
  */

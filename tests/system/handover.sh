@@ -33,11 +33,11 @@ refused() {
 # Node 4 has the shortest time-out, so that it becomes the leader.
 add_node() {
 	local free
-	read -ra free < <(python3 -c '
+	free=$(python3 -c '
 import socket
 held = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]
-print(*(s.getsockname()[1] for s in held))')
-	until_true "$READY_S" at 2 node add n4=127.0.0.1 --ports "${free[0]},${free[1]},${free[2]}" ||
+print(*(s.getsockname()[1] for s in held), sep=",")')
+	until_true "$READY_S" at 2 node add n4=127.0.0.1 --ports "$free" ||
 		complain 'cannot add a node'
 	NODES_ELECTION_MS=300 write_config 4
 	sed -n '/^\[node 4\]/,$p' "$sandbox/answer" >>"$sandbox/4.conf"

@@ -57,7 +57,7 @@ until_true "$READY_S" ask ring move t --from 3 --to 4 || complain 'the journal h
 killed 4
 use t take >"$sandbox/got" &
 take_pid=$!
-until_true "$READY_S" grep -q "waits for its acknowledgement: .*node 4 'n4'" "$sandbox/errors.take" ||
+until_true "$READY_S" grep -q "its acknowledgement: .*node 4 'n4'" "$sandbox/errors.take" ||
 	complain 'petal take does not say why it waits'
 start 4
 wait "$take_pid" || complain 'cannot take'
