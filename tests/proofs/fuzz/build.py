@@ -111,7 +111,7 @@ def sim(root):
             "fabric/daemon/keep.c", "fabric/daemon/restore.c",
             "fabric/program/outlet.c", "fabric/daemon/say.c",
             "fabric/daemon/had.c", "fabric/daemon/space.c", "fabric/daemon/tie.c",
-            "fabric/daemon/keeper.c", "fabric/daemon/promise.c",
+            "fabric/daemon/former.c", "fabric/daemon/keeper.c", "fabric/daemon/promise.c",
             "fabric/config/ring_config.c",
             "fabric/config/local.c", "topology/member.c",
             *(f"tests/disk/{part}.c"
@@ -123,7 +123,7 @@ def gateway():
     """What a process of another host speaks to, and with."""
     parts = ("config/host", "config/turn",
              "gateway/gateway", "gateway/serve", "ring/control",
-             "ring/copies", "ring/fate", "ring/held", "ring/look", "ring/node",
+             "ring/copies", "ring/fate", "ring/held", "ring/look", "ring/name", "ring/node",
              "ring/remote", "ring/remote_line", "ring/ring", "ring/take")
     return [*keyring(), *(f"fabric/{part}.c" for part in parts)]
 
