@@ -429,14 +429,24 @@ static int check_probed(const struct daemon_ring *ring, unsigned i,
 				       : ring->primary.members[i].disk_pos;
 	enum daemon_view_disk disk = daemon_views_see_disk(d, ring, i);
 
-	if (disk == DAEMON_VIEW_DISK_FAILED || disk == DAEMON_VIEW_DISK_UNKNOWN)
-		return check_copy(ring, i, ret_why);
-	if (pos >= ring->reshape.probe_pos ||
-	    d->now_ns >= ring->reshape.probe_ns + DAEMON_REPLACE_PROBE_NS)
+	if (disk != DAEMON_VIEW_DISK_FAILED &&
+	    disk != DAEMON_VIEW_DISK_UNKNOWN &&
+	    (pos >= ring->reshape.probe_pos ||
+	     d->now_ns >= ring->reshape.probe_ns + DAEMON_REPLACE_PROBE_NS))
 		return 0;
 	return refuse(ret_why, -EAGAIN,
 		      "the disk of node '%s' has not answered yet",
 		      name_of(d, ring->config.members[i]));
+}
+
+/* The member that is neither this node nor the heir. */
+static unsigned third_of(const struct daemon_ring *ring, unsigned heir)
+{
+	unsigned third = 0;
+
+	while (third == heir || third == ring->self)
+		third++;
+	return third;
 }
 
 /*
@@ -446,14 +456,10 @@ static int check_probed(const struct daemon_ring *ring, unsigned i,
 static int check_heir(const struct daemon_ring *ring, unsigned heir,
 		      char *ret_why)
 {
-	unsigned third = 0;
-	int err;
+	int err = check_probed(ring, heir, ret_why);
 
-	while (third == heir || third == ring->self)
-		third++;
-	err = check_probed(ring, heir, ret_why);
-	if (err == 0 && check_probed(ring, ring->self, ret_why) < 0)
-		err = check_probed(ring, third, ret_why);
+	if (err == 0 && check_probed(ring, third_of(ring, heir), ret_why) < 0)
+		err = check_probed(ring, ring->self, ret_why);
 	if (err == 0 && !ring->reshape.has_leader)
 		return refuse(ret_why, -EAGAIN, "the registry does not answer");
 	return err;
@@ -478,6 +484,8 @@ int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
 		return check_joined(ring, ret_why);
 	if (err == 0)
 		err = check_copy(ring, (unsigned)i, ret_why);
+	if (err == 0 && ring->primary.journal_frozen)
+		err = check_copy(ring, third_of(ring, (unsigned)i), ret_why);
 	if (err == 0)
 		err = check_release(ring->daemon, node, ret_why);
 	if (err == 0)
@@ -486,10 +494,10 @@ int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
 		return err;
 	probe(d, ring, is_new);
 	err = check_heir(ring, (unsigned)i, ret_why);
-	if (err == -EAGAIN)
+	if (err < 0) {
 		ring->reshape.probe_end_ns = d->now_ns + ASKED_NS;
-	if (err < 0)
 		return err;
+	}
 	pause_ring(ring);
 	ring->reshape.heir = node;
 	return 1;
