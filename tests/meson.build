@@ -128,6 +128,7 @@ unit_fabric = {
     'resized': 60,
     'retain': 60,
     'stock': 60,
+    'swaps': 30,
     'shrink': 60,
     'failover': 30,
     'far': 60,
@@ -293,6 +294,7 @@ unit_sources = {
   'resized': epochs_sources,
   'retain': epochs_sources,
   'stock': epochs_sources,
+  'swaps': files('../fabric/daemon/swaps.c'),
   'filter': files('../fabric/pipeline/filter.c', '../fabric/pipeline/remains.c'),
   'follow': files(
     '../fabric/daemon/failover.c',
@@ -393,6 +395,7 @@ unit_link_args = {
   'heirs': disk_link_args,
   'journal_file': '-Wl,--wrap=fsync',
   'say': '-Wl,--wrap=poll',
+  'swaps': '-Wl,--wrap=petal_registry_leader',
   'wire_adapter': '-Wl,--wrap=eventfd_read,--wrap=eventfd_write',
 }
 

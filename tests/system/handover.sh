@@ -1,7 +1,6 @@
 #!/bin/bash
 # A ring gets another primary while a disk hangs. A handover that cannot succeed is refused, and
-# the ring keeps its epoch. A primary whose disk hangs reaches a leader of the registry that was
-# added since.
+# the ring keeps its epoch. A primary whose disk hangs hands over after a node was added.
 #
 #   tests/system/handover.sh PETAL SLOW_LIBRARY
 
@@ -14,7 +13,6 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/disks.sh"
 
 NODES_MORE+=$'\nmember_out_ms = 600000'
-NODES_ELECTION_MS=1000
 
 # at NODE ARGUMENT...
 at() {
@@ -30,7 +28,6 @@ refused() {
 	put mem2 1
 }
 
-# Node 4 has the shortest time-out, so that it becomes the leader.
 add_node() {
 	local free
 	free=$(python3 -c '
@@ -39,7 +36,7 @@ held = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]
 print(*(s.getsockname()[1] for s in held), sep=",")')
 	until_true "$READY_S" at 2 node add n4=127.0.0.1 --ports "$free" ||
 		complain 'cannot add a node'
-	NODES_ELECTION_MS=300 write_config 4
+	write_config 4
 	sed -n '/^\[node 4\]/,$p' "$sandbox/answer" >>"$sandbox/4.conf"
 	start 4
 }
