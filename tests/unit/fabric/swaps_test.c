@@ -39,7 +39,7 @@ int daemon_send_room(struct daemon *daemon, uint32_t peer, uint64_t cookie,
 	return 0;
 }
 
-int daemon_stock_room(struct daemon *daemon, uint64_t bytes)
+int daemon_stock_room(const struct daemon *daemon, uint64_t bytes)
 {
 	(void)daemon, (void)bytes;
 	return 0;
