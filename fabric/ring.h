@@ -187,7 +187,8 @@ static inline bool petal_ring_is_far(const struct petal_ring *ring)
  * petal_ring_find() - open a ring, wherever its primary is
  * @dirs: the directories of the nodes on this host (the key dir in petald.conf(5)). If one of these
  *	nodes is the ring's primary, the call opens the ring there. Otherwise the call opens the
- *	ring at its primary on another host
+ *	ring at its primary on another host. A node that does not answer delays the search among the
+ *	others by half a second at first
  * @deadline_ns: until when to try
  * @ret_node: the connection to the node. The caller must first close the ring, and then end this
  *	connection by petal_node_detach(). After a failure, ret_node->error explains the last

@@ -67,7 +67,8 @@ static pid_t find_petald(const char *dir)
 	if (err < 0)
 		return err == -EACCES ? DOCTOR_PETALD_SECRET
 				      : DOCTOR_PETALD_NONE;
-	fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
+	/* The backlog of a stopped petald may be full. */
+	fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0 || connect(fd, (struct sockaddr *)&local.address,
 			      sizeof(local.address)) < 0)
 		listener.pid = errno == ENOENT || errno == ENOTDIR ||

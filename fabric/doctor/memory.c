@@ -5,20 +5,19 @@
  */
 #include "fabric/doctor/check.h"
 
-#include <fcntl.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
-#include "fabric/node.h"
+#include "fabric/ring/attach.h"
 #include "shm/cgroup.h"
 
 #define LEAST_BYTES (2 * DOCTOR_RING_BYTES)
-#define ASK_S 2
+#define ASK_NS PETAL_S(2)
 #define HUGE_BYTES (UINT64_C(2) << 20)
 #define HUGE_PATH "/sys/kernel/mm/hugepages/hugepages-2048kB"
 #define SHM_LEAST_BYTES (UINT64_C(1) << 20)
@@ -122,15 +121,16 @@ static struct room find_room(const struct doctor_host *host)
 }
 
 /* The size of the rings for which the running petald lacks the next memory. */
-static uint64_t ask_lacking(const struct doctor_host *host)
+static int ask_lacking(const struct doctor_host *host, uint64_t *ret_bytes)
 {
 	json_t *answer = NULL, *ring;
 	struct petal_node node;
 	uint64_t bytes = 0;
 	size_t i;
+	int err = petal_node_attach_within(host->config.dir, ASK_NS, &node);
 
-	if (petal_node_attach(host->config.dir, &node) < 0)
-		return 0;
+	if (err < 0)
+		return err;
 	if (petal_ring_list(&node, &answer) < 0)
 		answer = NULL;
 	petal_node_detach(&node);
@@ -143,37 +143,21 @@ static uint64_t ask_lacking(const struct doctor_host *host)
 				json_object_get(ring, "data_bytes"));
 	}
 	json_decref(answer);
-	return bytes;
-}
-
-/* A petald that hangs must not hold up the doctor, so a child process asks it. */
-static uint64_t ask_briefly(const struct doctor_host *host)
-{
-	uint64_t bytes = 0;
-	int fds[2], pid;
-
-	if (pipe2(fds, O_CLOEXEC) < 0)
-		return 0;
-	pid = fork();
-	if (pid == 0) {
-		alarm(ASK_S);
-		bytes = ask_lacking(host);
-		_exit(write(fds[1], &bytes, sizeof(bytes)) < 0);
-	}
-	close(fds[1]);
-	if (read(fds[0], &bytes, sizeof(bytes)) != sizeof(bytes))
-		bytes = 0;
-	close(fds[0]);
-	if (pid > 0)
-		waitpid(pid, NULL, 0);
-	return bytes;
+	*ret_bytes = bytes;
+	return 0;
 }
 
 static void look_running(const struct doctor_host *host,
 			 struct doctor_finding *finding)
 {
-	uint64_t bytes = ask_briefly(host);
+	uint64_t bytes = 0;
 
+	if (ask_lacking(host, &bytes) == -ETIMEDOUT) {
+		doctor_say(
+			finding, DOCTOR_HIDDEN,
+			"petald does not say whether its rings have their memory");
+		return;
+	}
 	if (bytes == 0) {
 		doctor_say(finding, DOCTOR_IDLE,
 			   "petald runs, and its rings have their memory");

@@ -3,6 +3,7 @@
 #include "fabric/doctor/check.h"
 
 #include <arpa/inet.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <net/if.h>
 #include <string.h>
@@ -12,6 +13,7 @@
 #include "fabric/config/quote.h"
 #include "fabric/daemon/marks.h"
 #include "fabric/registry/stored.h"
+#include "fabric/ring/attach.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -21,6 +23,7 @@
 #define HEARTBEAT_NS PETAL_MS(20)
 #define BEATS 5u
 
+#define ANSWER_NS PETAL_S(2)
 #define OWN_MAX 4u
 
 struct own {
@@ -519,7 +522,55 @@ static void look_membership(const struct doctor_host *host,
 	}
 }
 
+static bool is_stopped(const struct doctor_host *host)
+{
+	char line[256], *state;
+
+	if (host->petald <= 0 ||
+	    !doctor_line(host, line, sizeof(line), "/proc/%d/stat",
+			 (int)host->petald))
+		return false;
+	state = strrchr(line, ')');
+	return state != NULL && strncmp(state, ") T", 3) == 0;
+}
+
+static void look_answer(const struct doctor_host *host,
+			struct doctor_finding *finding)
+{
+	struct petal_node node;
+	int err;
+
+	if (host->petald == DOCTOR_PETALD_NONE) {
+		doctor_say(finding, DOCTOR_IDLE, "petald does not run");
+		return;
+	}
+	if (is_stopped(host)) {
+		doctor_say(finding, DOCTOR_FAULT,
+			   "a signal has suspended petald");
+		doctor_effect(finding, "the node does no work");
+		doctor_mend(finding, "kill -CONT %d", (int)host->petald);
+		return;
+	}
+	err = petal_node_attach_within(host->config.dir, ANSWER_NS, &node);
+	if (err == 0) {
+		petal_node_detach(&node);
+		doctor_say(finding, DOCTOR_HEALTHY, "petald answers");
+	} else if (err == -ETIMEDOUT) {
+		doctor_say(finding, DOCTOR_WARNING,
+			   "petald has not answered within two seconds");
+		doctor_effect(finding,
+			      "other nodes may go on without this one");
+		doctor_mend(
+			finding,
+			"look for a hung disk (dmesg) and for busy CPUs (top)");
+	} else {
+		doctor_say(finding, DOCTOR_HIDDEN, "petald cannot be asked: %s",
+			   petal_strerror(err));
+	}
+}
+
 const struct doctor_check doctor_network[] = {
+	{ "answer", look_answer, true },
 	{ "membership", look_membership, true },
 	{ "moved", look_listed, true },
 	{ "names", look_names, true },

@@ -17,6 +17,7 @@
 #include "fabric/node.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/holder.h"
+#include "fabric/ring/attach.h"
 #include "shm/clock.h"
 #include "shm/peer.h"
 
@@ -180,7 +181,8 @@ int cli_cluster_petald(const struct cli_cluster_node *node)
 	struct petal_peer peer;
 	int err, pid;
 
-	err = petal_node_attach(node->dir, &attached);
+	err = petal_node_attach_within(node->dir, PETAL_NODE_BRIEF_NS,
+				       &attached);
 	if (err == -EACCES)
 		return err;
 	if (err == 0) {

@@ -25,6 +25,7 @@
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/program.h"
+#include "fabric/ring/attach.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -203,7 +204,8 @@ static int look(struct up *up, unsigned i, char why[WHY_BYTES])
 	const char *stale;
 	struct petal_node attached;
 	json_t *status = NULL;
-	int serves, err = petal_node_attach(node->dir, &attached);
+	int serves, err = petal_node_attach_within(node->dir, SILENCE_NS,
+						   &attached);
 
 	if (err == -ETIMEDOUT) {
 		snprintf(why, WHY_BYTES, "node '%s' does not answer",

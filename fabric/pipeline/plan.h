@@ -173,6 +173,9 @@ const char *cli_plan_arrange(struct cli_plan *plan,
 			     const struct petal_queue_geometry *queues,
 			     unsigned count);
 
+/** cli_plan_attach() - connect to one of its nodes; returns as petal_node_attach() */
+int cli_plan_attach(const struct cli_plan *plan, struct petal_node *ret_node);
+
 /** cli_plan_dirs() - its nodes, as petal_ring_find() wants them */
 void cli_plan_dirs(const struct cli_plan *plan,
 		   const char *ret_dirs[CLI_PLAN_NODES_MAX]);

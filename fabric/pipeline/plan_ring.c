@@ -15,6 +15,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "fabric/ring/attach.h"
 #include "shm/clock.h"
 
 /* Numbers of queues, by those that they had in the plan; 0: the ring has it not. */
@@ -120,16 +121,15 @@ void cli_plan_dirs(const struct cli_plan *plan,
 		ret_dirs[i] = plan->dirs[i];
 }
 
-/* Which ring. */
-
-static int attach_any(const struct cli_plan *plan, struct petal_node *ret_node)
+int cli_plan_attach(const struct cli_plan *plan, struct petal_node *ret_node)
 {
-	int err = -ENOENT;
+	const char *dirs[CLI_PLAN_NODES_MAX];
 
-	for (unsigned i = 0; err < 0 && i < plan->dir_count; i++)
-		err = petal_node_attach(plan->dirs[i], ret_node);
-	return err;
+	cli_plan_dirs(plan, dirs);
+	return petal_node_attach_any(dirs, plan->dir_count, ret_node);
 }
+
+/* Which ring. */
 
 static bool has_ring(const json_t *status, const char *name)
 {
@@ -162,7 +162,7 @@ int cli_plan_choose(struct cli_plan *plan)
 
 	if (plan->old_ring[0] == '\0')
 		return 1;
-	if (attach_any(plan, &node) < 0)
+	if (cli_plan_attach(plan, &node) < 0)
 		return -EAGAIN;
 	is_complete = petal_node_status(&node, &status) == 0;
 	petal_node_detach(&node);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "fabric/program/ask.h"
+#include "fabric/program/patience.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -22,16 +23,6 @@ static const char *text_of(const json_t *object, const char *key)
 static int number_of(const json_t *object, const char *key)
 {
 	return (int)json_integer_value(json_object_get(object, key));
-}
-
-/* The first that answers: 0; or why the last does not, with its words or none. */
-static int attach_any(const struct cli_plan *plan, struct petal_node *ret_node)
-{
-	int err = -ENOENT;
-
-	for (unsigned i = 0; err < 0 && i < plan->dir_count; i++)
-		err = petal_node_attach(plan->dirs[i], ret_node);
-	return err;
 }
 
 static const json_t *find_node(const json_t *status, int number)
@@ -131,7 +122,7 @@ void cli_why(const struct cli_plan *plan, const char *refusal,
 {
 	json_t *status = NULL, *ring;
 	struct petal_node node;
-	int err = attach_any(plan, &node);
+	int err = cli_plan_attach(plan, &node);
 
 	if (err < 0) {
 		if (plan->own[0] == '\0')
@@ -242,7 +233,7 @@ void cli_why_stalls(const struct cli_plan *plan, bool wants_room,
 	struct petal_node node;
 
 	ret_text[0] = '\0';
-	if (attach_any(plan, &node) == 0) {
+	if (cli_plan_attach(plan, &node) == 0) {
 		ring = ask_ring(&node, plan->ring);
 		petal_node_status(&node, &status);
 		petal_node_detach(&node);
@@ -265,12 +256,17 @@ int cli_why_find(const char *name, struct cli_plan *plan, uint64_t deadline_ns,
 {
 	uint64_t soon_ns = petal_clock_now_ns() + CLI_WHY_NS;
 	const char *missing = NULL;
+	struct cli_patience patience;
 	char text[CLI_WHY_BYTES];
 	int err;
 
 	if (soon_ns >= deadline_ns)
 		return cli_plan_find(plan, deadline_ns, ret_node, ret_ring);
+	/* A request to a stopped node returns long after the deadline. */
+	cli_patience_begin_late(&patience, plan->dir_count == 1 ? plan->dirs[0]
+								: plan->path);
 	err = cli_plan_await(plan, soon_ns, ret_node, ret_ring, &missing);
+	cli_patience_end(&patience);
 	if (err == -EINVAL)
 		return cli_plan_find(plan, 0, ret_node, ret_ring);
 	if (err == -ENODATA)

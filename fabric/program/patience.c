@@ -7,22 +7,25 @@
 #include <unistd.h>
 
 #define SILENCE_MS 2000
+#define LATE_MS 3000
 
 static void *run(void *arg)
 {
 	const struct cli_patience *patience = arg;
 	struct pollfd end = { .fd = patience->end_fd, .events = POLLIN };
 
-	if (poll(&end, 1, SILENCE_MS) == 0)
+	if (poll(&end, 1, patience->silence_ms) == 0)
 		fprintf(stderr, "petal: waits for petald in '%s' to answer\n",
 			patience->dir);
 	return NULL;
 }
 
-void cli_patience_begin(struct cli_patience *ret_patience, const char *dir)
+static void begin(struct cli_patience *ret_patience, const char *dir,
+		  int silence_ms)
 {
 	*ret_patience = (struct cli_patience){
 		.dir = dir,
+		.silence_ms = silence_ms,
 		.end_fd = eventfd(0, EFD_CLOEXEC),
 	};
 	if (ret_patience->end_fd < 0 ||
@@ -30,6 +33,16 @@ void cli_patience_begin(struct cli_patience *ret_patience, const char *dir)
 		return;
 	close(ret_patience->end_fd);
 	ret_patience->end_fd = -1;
+}
+
+void cli_patience_begin(struct cli_patience *ret_patience, const char *dir)
+{
+	begin(ret_patience, dir, SILENCE_MS);
+}
+
+void cli_patience_begin_late(struct cli_patience *ret_patience, const char *dir)
+{
+	begin(ret_patience, dir, LATE_MS);
 }
 
 void cli_patience_end(struct cli_patience *patience)

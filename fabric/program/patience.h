@@ -15,12 +15,17 @@
 
 struct cli_patience {
 	const char *dir; /* of the petald that is to answer */
+	int silence_ms;  /* until the sentence */
 	int end_fd;      /* -1: there is no thread, and nothing is said */
 	pthread_t thread;
 };
 
 /** cli_patience_begin() - from now on somebody waits; the text stays the caller's */
 void cli_patience_begin(struct cli_patience *ret_patience, const char *dir);
+
+/** cli_patience_begin_late() - the same, for a caller who mostly speaks itself after two seconds */
+void cli_patience_begin_late(struct cli_patience *ret_patience,
+			     const char *dir);
 
 /** cli_patience_end() - nobody does any more */
 void cli_patience_end(struct cli_patience *patience);

@@ -13,15 +13,23 @@
 #include <unistd.h>
 
 #include "fabric/config/local.h"
+#include "fabric/ring/attach.h"
 #include "fabric/ring/control.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/kernel/descriptor.h"
 #include "shm/packet.h"
 
-static int connect_to(const struct sockaddr_un *address)
+static void limit_sends(int fd, uint64_t patience_ns)
 {
-	struct timeval limit = { .tv_sec = PETAL_NODE_REQUEST_NS / PETAL_S(1) };
+	struct timespec time = petal_clock_timespec(patience_ns);
+	struct timeval limit = { time.tv_sec, time.tv_nsec / 1000 };
+
+	setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof(limit));
+}
+
+static int connect_to(const struct sockaddr_un *address, uint64_t patience_ns)
+{
 	int fd = petal_descriptor_raise(
 		socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0));
 	int err;
@@ -29,10 +37,12 @@ static int connect_to(const struct sockaddr_un *address)
 	if (fd < 0)
 		return fd;
 	/* A stopped node neither accepts connections nor reads from them. */
-	setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof(limit));
+	limit_sends(fd, patience_ns);
 	if (connect(fd, (const struct sockaddr *)address, sizeof(*address)) ==
-	    0)
+	    0) {
+		limit_sends(fd, PETAL_NODE_REQUEST_NS);
 		return fd;
+	}
 	err = errno == EAGAIN ? -ETIMEDOUT : -errno;
 	close(fd);
 	return err;
@@ -84,10 +94,10 @@ static bool is_late(const struct petal_node *node, const json_t *answer)
 	       (uint64_t)json_integer_value(id) != node->request_id;
 }
 
-static int receive_answer(struct petal_node *node, int *ret_fds,
-			  unsigned fd_max, json_t **ret_answer)
+static int receive_answer(struct petal_node *node, uint64_t patience_ns,
+			  int *ret_fds, unsigned fd_max, json_t **ret_answer)
 {
-	uint64_t end_ns = petal_clock_now_ns() + PETAL_NODE_REQUEST_NS;
+	uint64_t end_ns = petal_clock_now_ns() + patience_ns;
 	json_t *answer;
 	int err;
 
@@ -117,9 +127,9 @@ int petal_node_tell(struct petal_node *node, struct json_t *request)
 	return err == -EAGAIN ? -ETIMEDOUT : err;
 }
 
-int petal_node_request(struct petal_node *node, struct json_t *request,
-		       int *ret_fds, unsigned fd_max,
-		       struct json_t **ret_answer)
+static int request_within(struct petal_node *node, json_t *request,
+			  uint64_t patience_ns, int *ret_fds, unsigned fd_max,
+			  json_t **ret_answer)
 {
 	json_t *answer = NULL;
 	int err;
@@ -127,13 +137,15 @@ int petal_node_request(struct petal_node *node, struct json_t *request,
 	node->error[0] = '\0';
 	err = petal_node_tell(node, request);
 	if (err == 0)
-		err = receive_answer(node, ret_fds, fd_max, &answer);
+		err = receive_answer(node, patience_ns, ret_fds, fd_max,
+				     &answer);
 	/*
 	 * A node that refuses a program says why, and then closes the socket.
 	 * So read once more.
 	 */
 	if (err == -EPIPE)
-		err = receive_answer(node, ret_fds, fd_max, &answer);
+		err = receive_answer(node, patience_ns, ret_fds, fd_max,
+				     &answer);
 	if (err < 0)
 		return err;
 	err = judge(node, answer);
@@ -144,6 +156,14 @@ int petal_node_request(struct petal_node *node, struct json_t *request,
 	}
 	*ret_answer = answer;
 	return 0;
+}
+
+int petal_node_request(struct petal_node *node, struct json_t *request,
+		       int *ret_fds, unsigned fd_max,
+		       struct json_t **ret_answer)
+{
+	return request_within(node, request, PETAL_NODE_REQUEST_NS, ret_fds,
+			      fd_max, ret_answer);
 }
 
 static int request_and_forget(struct petal_node *node, json_t *request)
@@ -160,7 +180,7 @@ static int request_and_forget(struct petal_node *node, json_t *request)
 	return err;
 }
 
-static int hello(struct petal_node *node)
+static int hello(struct petal_node *node, uint64_t patience_ns)
 {
 	json_t *request = json_pack("{s:s, s:i}", "op", "hello", "version",
 				    PETAL_CONTROL_VERSION);
@@ -168,7 +188,7 @@ static int hello(struct petal_node *node)
 	json_t *answer;
 	int err;
 
-	err = petal_node_request(node, request, NULL, 0, &answer);
+	err = request_within(node, request, patience_ns, NULL, 0, &answer);
 	json_decref(request);
 	if (err < 0)
 		return err;
@@ -180,7 +200,8 @@ static int hello(struct petal_node *node)
 	return 0;
 }
 
-int petal_node_attach(const char *dir, struct petal_node *ret_node)
+int petal_node_attach_within(const char *dir, uint64_t patience_ns,
+			     struct petal_node *ret_node)
 {
 	struct petal_node node = { .fd = -1 };
 	struct petal_local local;
@@ -189,11 +210,11 @@ int petal_node_attach(const char *dir, struct petal_node *ret_node)
 	ret_node->error[0] = '\0';
 	if (err < 0)
 		return err;
-	node.fd = connect_to(&local.address);
+	node.fd = connect_to(&local.address, patience_ns);
 	petal_local_close(&local);
 	if (node.fd < 0)
 		return node.fd;
-	err = hello(&node);
+	err = hello(&node, patience_ns);
 	if (err < 0) {
 		strcpy(ret_node->error, node.error);
 		close(node.fd);
@@ -201,6 +222,24 @@ int petal_node_attach(const char *dir, struct petal_node *ret_node)
 	}
 	*ret_node = node;
 	return 0;
+}
+
+int petal_node_attach(const char *dir, struct petal_node *ret_node)
+{
+	return petal_node_attach_within(dir, PETAL_NODE_REQUEST_NS, ret_node);
+}
+
+int petal_node_attach_any(const char *const *dirs, unsigned dir_count,
+			  struct petal_node *ret_node)
+{
+	int err = -ENOENT;
+
+	for (unsigned i = 0; dir_count > 1 && err < 0 && i < dir_count; i++)
+		err = petal_node_attach_within(dirs[i], PETAL_NODE_BRIEF_NS,
+					       ret_node);
+	for (unsigned i = 0; err < 0 && i < dir_count; i++)
+		err = petal_node_attach(dirs[i], ret_node);
+	return err;
 }
 
 void petal_node_detach(struct petal_node *node)

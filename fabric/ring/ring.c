@@ -13,6 +13,7 @@
 #include "actors/batch.h"
 #include "fabric/protocol/owner.h"
 #include "fabric/protocol/room.h"
+#include "fabric/ring/attach.h"
 #include "fabric/ring/private.h"
 #include "fabric/ring/remote.h"
 #include "fabric/txn.h"
@@ -129,9 +130,10 @@ int petal_ring_open_here(struct petal_node *node, const char *name,
 }
 
 static int find_at(const char *dir, const char *name, bool far,
-		   struct petal_node *ret_node, struct petal_ring *ret_ring)
+		   uint64_t patience_ns, struct petal_node *ret_node,
+		   struct petal_ring *ret_ring)
 {
-	int err = petal_node_attach(dir, ret_node);
+	int err = petal_node_attach_within(dir, patience_ns, ret_node);
 
 	if (err < 0)
 		return err;
@@ -158,33 +160,69 @@ static bool may_change(int err)
 	}
 }
 
+/*
+ * Asks each node once. Returns 0; an error that will not go away; -ETIMEDOUT if
+ * a node has not answered in time; or else -EAGAIN.
+ */
+static int find_at_any(const char *const *dirs, unsigned dir_count,
+		       const char *name, bool far, uint64_t patience_ns,
+		       struct petal_node *ret_node, struct petal_ring *ret_ring)
+{
+	int outcome = -EAGAIN;
+
+	for (unsigned i = 0; i < dir_count; i++) {
+		int err = find_at(dirs[i], name, far, patience_ns, ret_node,
+				  ret_ring);
+
+		if (err == 0 || !may_change(err))
+			return err;
+		if (err == -ETIMEDOUT)
+			outcome = err;
+	}
+	return outcome;
+}
+
+/*
+ * A stopped node must not hide a primary that comes after it in @dirs, so the
+ * nodes are asked briefly at first. But a slow node may be the primary, so
+ * other hosts are tried only after each node has had its full time.
+ */
 int petal_ring_find(const char *const *dirs, unsigned dir_count,
 		    const char *name, uint64_t deadline_ns,
 		    struct petal_node *ret_node, struct petal_ring *ret_ring)
 {
 	struct timespec pause = { .tv_nsec = (long)FIND_NS };
-	int err;
+	uint64_t begin_ns = petal_clock_now_ns();
 
 	if (dir_count == 0)
 		return -EINVAL;
 	ret_node->error[0] = '\0';
 	for (unsigned turn = 0;; turn++) {
-		bool is_last = petal_clock_now_ns() >= deadline_ns;
+		uint64_t now_ns = petal_clock_now_ns();
+		uint64_t spent_ns = now_ns - begin_ns;
+		bool is_last = now_ns >= deadline_ns;
 		bool far = turn < FIND_EAGER || turn % FIND_EVERY == 0 ||
 			   is_last;
+		bool is_patient = is_last || dir_count == 1 ||
+				  spent_ns > PETAL_NODE_REQUEST_NS;
+		uint64_t brief_ns =
+			PETAL_NODE_BRIEF_NS + (is_patient ? 0 : spent_ns / 4);
+		int err = -ETIMEDOUT;
 
-		/*
-		 * First ask whether one of the nodes is the primary. Then try
-		 * to reach the primary by way of any of them.
-		 */
-		for (unsigned i = 0; i < (far ? 2 : 1) * dir_count; i++) {
-			err = find_at(dirs[i % dir_count], name, i >= dir_count,
-				      ret_node, ret_ring);
-			if (err == 0)
-				return 0;
-			if (!may_change(err))
-				return err;
-		}
+		if (dir_count > 1)
+			err = find_at_any(dirs, dir_count, name, false,
+					  brief_ns, ret_node, ret_ring);
+		if (err == -ETIMEDOUT && is_patient)
+			err = find_at_any(dirs, dir_count, name, false,
+					  PETAL_NODE_REQUEST_NS, ret_node,
+					  ret_ring);
+		if (far &&
+		    (err == -EAGAIN || (err == -ETIMEDOUT && is_patient)))
+			err = find_at_any(dirs, dir_count, name, true,
+					  PETAL_NODE_REQUEST_NS, ret_node,
+					  ret_ring);
+		if (err == 0 || !may_change(err))
+			return err;
 		if (is_last)
 			return -ETIMEDOUT;
 		nanosleep(&pause, NULL);
