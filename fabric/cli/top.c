@@ -3,6 +3,7 @@
  * petal top: a cluster on one screen. A thread for each node asks it once a second,
  * so that a petald that hangs holds up neither the others nor the keys.
  */
+#include <assert.h>
 #include <errno.h>
 #include <getopt.h>
 #include <inttypes.h>
@@ -14,10 +15,17 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/signalfd.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "fabric/cli/glance.h"
+#include "fabric/local/petals.h"
+#include "fabric/pipeline/plan.h"
+#include "fabric/program/access.h"
+#include "fabric/program/ask.h"
+#include "fabric/program/cli.h"
+#include "fabric/program/patience.h"
 #include "fabric/cli/screen.h"
 #include "fabric/cli/survey.h"
 #include "fabric/config/quote.h"
@@ -583,14 +591,48 @@ static int show_all(struct top *top)
 
 static void usage(void)
 {
-	puts("Usage: petal top [--dir DIR]... [--once]\n\n"
+	puts("Usage: petal top [--dir DIR]... [--once] [FILE]\n\n"
 	     "Shows nodes, rings, queues and the bottleneck, and refreshes them each second.\n\n"
 	     "  --dir DIR   directory of a node (default " CLI_DIR_DEFAULT
 	     "). Any node\n"
 	     "              shows the whole cluster. Further nodes add their own views\n"
+	     "  FILE        a running pipeline, instead of --dir\n"
 	     "  --once      print the tables once, as text, and end\n\n"
 	     "Keys: q ends the command. The left and right arrow keys, and the letters n, r,\n"
 	     "l, d, i, o and a, choose the column by which the queues are sorted.");
+}
+
+static bool is_folder(const char *path)
+{
+	struct stat file;
+
+	return stat(path, &file) == 0 && S_ISDIR(file.st_mode);
+}
+
+/* Takes the nodes of a pipeline's file. Returns as read_options(). */
+static int read_pipeline(const char *path, struct top *top)
+{
+	static_assert(CLI_PLAN_NODES_MAX <= DIRS_MAX, "room for all nodes");
+	static struct cli_plan plan;
+	char error[PETAL_SETTINGS_ERROR_BYTES], reason[CLI_ACCESS_BYTES];
+
+	if (cli_plan_load(path, &plan, error) < 0) {
+		fprintf(stderr, "petal top: %s\n", error);
+		return 2;
+	}
+	if (cli_access_plan_refused(&plan, reason)) {
+		fprintf(stderr, "petal top: %s\n", reason);
+		return 1;
+	}
+	if (plan.own[0] != '\0' && !cli_petals_await(plan.own, 0)) {
+		fprintf(stderr,
+			"petal top: '%s' is not running: start it with 'petal run' in another terminal\n",
+			path);
+		return 1;
+	}
+	cli_plan_dirs(&plan, top->dirs);
+	top->count = plan.dir_count;
+	return -1;
 }
 
 /* -1 to go on, or the exit code. */
@@ -623,13 +665,17 @@ static int read_options(int argc, char **argv, struct top *top)
 			return 2;
 		}
 	}
+	if (optind + 1 == argc && top->count == 0 && !is_folder(argv[optind]))
+		return read_pipeline(argv[optind], top);
 	if (top->count == 0)
 		top->dirs[top->count++] = CLI_DIR_DEFAULT;
 	if (optind == argc)
 		return -1;
 	fprintf(stderr,
 		"petal top: unexpected argument '%s', expected --dir %s\n",
-		argv[optind], PETAL_QUOTED(argv[optind]));
+		argv[optind],
+		is_folder(argv[optind]) ? PETAL_QUOTED(argv[optind])
+					: "DIR, or one FILE");
 	return 2;
 }
 

@@ -41,7 +41,7 @@ struct cli_petals {
 	char dir[PATH_MAX];
 	const char *provider;
 	const char *address;    /* see cli_petals_open() */
-	uint64_t journal_bytes; /* of each, when it is made */
+	uint64_t journal_bytes; /* of each */
 	char petald[PATH_MAX];
 	struct petal_supervisor *supervisor;
 	int lock_fd; /* of the directory, as long as it is ours */
@@ -54,7 +54,7 @@ struct cli_petals {
  * @dir: there, and writable
  * @provider: libfabric's name of it
  * @address: where they listen from the first start on, IPv4; NULL: a loopback address
- * @ring_bytes: the memory of their ring, for which journals are made at the first start
+ * @ring_bytes: the memory of their ring, for which their journals are made or enlarged
  *
  * Return: 0; -1 with petals->error. Either way cli_petals_close().
  */

@@ -22,6 +22,7 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "fabric/config.h"
@@ -236,6 +237,24 @@ static bool have_same_nodes(const struct petal_config *a,
 	       memcmp(a->nodes, b->nodes, sizeof(a->nodes)) == 0;
 }
 
+/* Each petald writes its larger journal beside the old one. */
+static int check_room(struct cli_petals *petals)
+{
+	uint64_t wanted = CLI_PETALS * petals->journal_bytes, room;
+	struct statvfs disk;
+
+	if (fstatvfs(petals->lock_fd, &disk) < 0)
+		return 0;
+	room = (uint64_t)disk.f_frsize * disk.f_bavail;
+	if (room >= wanted)
+		return 0;
+	return cli_petals_fail(petals,
+			       "the journals for this 'memory' need %" PRIu64
+			       " MiB, but '%.300s' has only %" PRIu64
+			       " MiB free: lower 'memory', or free some space",
+			       wanted >> 20, petals->dir, room >> 20);
+}
+
 /* Return: 1 when the configurations must be written again; 0; or -1 with petals->error. */
 static int look_at_configs(struct cli_petals *petals)
 {
@@ -253,6 +272,8 @@ static int look_at_configs(struct cli_petals *petals)
 		is_stale |= is_elsewhere(config.dir, petal->dir) ||
 			    !have_same_nodes(&first, &config);
 	}
+	if (petals->journal_bytes > first.journal_bytes)
+		return check_room(petals) < 0 ? -1 : 1;
 	petals->journal_bytes = first.journal_bytes;
 	return is_stale || is_any_taken(&first);
 }

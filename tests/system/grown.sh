@@ -1,0 +1,70 @@
+#!/bin/bash
+# The journals of a pipeline's own nodes grow with its memory, and keep the messages. petal top
+# takes the file of the pipeline.
+#
+#   tests/system/grown.sh PETAL
+
+set -euo pipefail
+
+petal=$(realpath "${1:?the petal program}")
+# shellcheck source=tests/system/sandbox.sh
+source "$(dirname "${BASH_SOURCE[0]}")/sandbox.sh"
+
+LIMIT_S=120 # ends a hang only
+mkdir "$sandbox/it's here"
+cd "$sandbox/it's here"
+
+petal() {
+	(inside timeout "$LIMIT_S" "$petal" "$@") >said 2>errors
+}
+
+must() {
+	petal "$@" || fail "petal $* ends with $?: $(cat said errors)"
+}
+
+write_memory() {
+	printf '[pipeline]\nqueues = jobs\nmemory = %s\n' "$1" >p.pipeline
+}
+
+end_run() {
+	kill "$run_pid"
+	wait "$run_pid" || fail "petal run ends with $?: $(cat log)"
+}
+
+journals_have() {
+	[[ $(stat -c %s p.pipeline.petals/?/journal.0 | sort -u) == $(($1 << 20)) ]]
+}
+
+write_memory 1M
+begin_run log p.pipeline
+seq 3 | must put p.pipeline jobs
+petal top --once p.pipeline || :
+grep -q '^p/jobs  *3 ' said || fail "petal top: $(cat said errors)"
+end_run
+! petal top --once p.pipeline || fail 'petal top shows a pipeline that has ended'
+grep -q 'is not running' errors || fail "petal top: $(cat errors)"
+
+# A size for which the disk has no room changes nothing.
+if (($(df --output=avail -B1G . | tail -n 1) < 3 * 4 * 64)); then
+	write_memory 64G
+	! petal run p.pipeline || fail 'petal run accepts journals without room'
+	grep -q "lower 'memory'" errors || fail "no room: $(cat errors)"
+fi
+
+write_memory 32M
+begin_run log p.pipeline
+until_true "$LIMIT_S" journals_have 128 || fail "the journals do not grow: $(cat log)"
+until_true "$LIMIT_S" grep -q 'petal ring resize' log || fail "no command: $(cat log)"
+until_true "$LIMIT_S" petal rings p.pipeline || fail "$(cat said errors)"
+eval "must $(sed -n 's/.*petal \(ring resize .*\) gives it .*/\1/p' log)"
+grep -q 'has 32768 KiB' said || fail "resize: $(cat said)"
+end_run
+
+write_memory 1M
+begin_run log p.pipeline
+must take p.pipeline jobs
+[[ $(<said) == $(seq 3) ]] || fail "the messages are: $(cat said)"
+journals_have 128 || fail 'the journals shrink below the ring'
+end_run
+nothing_left 'the end'
+echo 'grown: the journals follow the memory'
