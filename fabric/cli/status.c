@@ -997,8 +997,8 @@ int cli_ready(int argc, char **argv)
 		return code;
 	if (optind < argc) {
 		fprintf(stderr,
-			"petal ready: unexpected argument '%s', expected --dir %s\n",
-			argv[optind], PETAL_QUOTED(argv[optind]));
+			"petal ready: unexpected argument '%s', expected --dir and the directory of a node\n",
+			argv[optind]);
 		return 2;
 	}
 	if (ask(&look, CLI_SURVEY_MEMBERS, &answer) != 0)

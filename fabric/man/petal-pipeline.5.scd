@@ -99,9 +99,9 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 
 	With *nodes*, the size must be less than half of the *journal_bytes* of these nodes. Without
 	*nodes*, the first *petal run* creates three nodes. The journal of each node is four times
-	as large as *memory*, and at least 64M. A journal cannot grow later. So if you need a
-	*memory* of half the journal or more, first take all messages out of the queues. Then end
-	*petal run*, and remove the directory _FILE.petals_.
+	as large as *memory*, and at least 64M. If you raise *memory*, the next *petal run* enlarges
+	the journals, and prints the command that resizes the ring. The disk needs room for the new
+	journals beside the old ones. The journals do not shrink.
 
 *within_ms* = _N_
 	The longest time that a message, and the results that workers make from it, may take through
@@ -254,7 +254,8 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	  message goes to _dead_. If the messages are the output of another worker, that worker may
 	  need *lines* = _yes_.
 	- If an answer takes longer than *timeout_ms*, the worker restarts the command, and
-	  *petal run* reports the restart.
+	  *petal run* reports the restart. The start of the command counts for the time of its first
+	  answer, so a command that starts slowly needs a longer *timeout_ms*.
 	- If the command hangs between two messages, one try of the next message fails.
 
 *object* = _FILE_
@@ -626,7 +627,7 @@ A worker starts its command with these variables. With *kept* = _named_, the com
 	The name of the message, which is the same in all its tries. If the command calls another
 	service, for example for a payment, it should pass this name as an idempotency key. If a
 	queue gets all messages of another queue (*follows*), a message has the same name in both
-	queues. A message that was put back from _dead_ has a new name.
+	queues. A message gets a new name in _dead_, and again when it is put back.
 
 	The name consists of two numbers and a dot, such as _17.4830184730184002_. The first number
 	is the lsn of the message's record. The second number has up to 19 digits and a random part,

@@ -28,7 +28,7 @@ _DIR_] _NAME_++
 
 *petal* *place* [*--apply*] [*--json*] [*--dir* _DIR_]
 
-*petal* *top* [*--dir* _DIR_]... [*--once*]
+*petal* *top* [*--dir* _DIR_]... [*--once*] [_FILE_]
 
 *petal* *metrics* [*--dir* _DIR_] [*--listen* _ADDRESS_]
 
@@ -56,8 +56,8 @@ _N_]] _FILE_
 *petal* *key* *--node* _CONFIG_++
 *petal* *key* *--revoke* [*--dir* _DIR_] _NODE_
 
-*petal* *put* [*--whole*] [*--delay* _MS_] [*--expire* _MS_] [*--key* _KEY_] [*--id* _ID_ |
-*--until* _taken_|_done_] [*--sign* _KEYFILE_] [*--trace*] _FILE_ _QUEUE_
+*petal* *put* [*--whole* | *--raw*] [*--delay* _MS_] [*--expire* _MS_] [*--id* _ID_ |
+*--until* _taken_|_done_] [*--key* _KEY_] [*--sign* _KEYFILE_] [*--trace*] _FILE_ _QUEUE_
 
 *petal* *take* [*--count* _N_ | *--whole*] [*--follow*] [*--names*] [*--back* | *--remove*] _FILE_
 _QUEUE_
@@ -470,6 +470,9 @@ queues below the tables.
 	The directory of a node on this host. To ask several nodes, give the option once for each of
 	them, up to 26 times. Default: _/var/lib/petalith_.
 
+_FILE_
+	The file of a running pipeline, instead of *--dir*. *petal top* asks the nodes of this file.
+
 *--once*
 	Print the tables once, as text, and end. The command takes about two seconds, because it
 	calculates the rates from two answers of each node.
@@ -697,6 +700,8 @@ These are the names of the checks, and the faults that they find:
    file system. The disk is full, or its file system does not keep the journal's space. The
    directory belongs to another node, cluster or list of nodes. Its files are gone, or their heads
    are damaged.
+|  *answer*
+:  *petald* runs, but is suspended or does not answer.
 |  *membership*, *moved*, *names*, *address*, *port*, *outgoing-ports*, *link*, *time-outs*,
    *firewall*
 :  The node was removed, or its directory is an older copy, or has another address for it. A host

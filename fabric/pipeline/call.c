@@ -105,8 +105,10 @@ static bool read_number(const struct cli_call *call, const char *option,
 	if (petal_settings_parse(optarg, most, ret_number) == 0 &&
 	    *ret_number > 0)
 		return true;
-	fprintf(stderr, "petal %s: --%s is '%s', expected a number from 1 on\n",
-		call->name, option, optarg);
+	fprintf(stderr,
+		"petal %s: --%s is '%s', expected a number%s from 1 on\n",
+		call->name, option, optarg,
+		most == LONGEST_MS ? " of milliseconds" : "");
 	return false;
 }
 

@@ -318,6 +318,16 @@ struct failure {
 	const char *reason; /* for people */
 };
 
+/* The usual causes if a kept program has been silent since its start. */
+static const char *advise_kept(const struct cli_filter *filter)
+{
+	if (filter->has_answered)
+		return "";
+	return filter->options.kept == CLI_FILTER_KEPT_NAMED
+		       ? "; its start counts for this time, and it must write each answer to descriptor 3, and flush it"
+		       : "; its start counts for this time, and it must flush each answer";
+}
+
 /*
  * 0; 1 when it failed, as @ret_failure says; CLI_FILTER_WORKS; or the program cannot be
  * started here.
@@ -341,8 +351,8 @@ static int work_on(struct hand *hand, const struct petal_message *message,
 	if (err == 1 && hand->program->kept && hand->filter.err == -ETIMEDOUT)
 		fprintf(stderr,
 			"petal run: worker '%s': its program took longer than "
-			"'timeout_ms', and is started again\n",
-			hand->worker->name);
+			"'timeout_ms', and is started again%s\n",
+			hand->worker->name, advise_kept(&hand->filter));
 	if (err != 0 || put_all(hand, outputs) == 0)
 		return err;
 	*ret_failure = (struct failure){

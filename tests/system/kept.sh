@@ -31,7 +31,7 @@ done
 END
 cat >jobs.pipeline <<'END'
 [pipeline]
-queues = named, plain, results, twin, lines
+queues = named, plain, results, twin, lines, mute
 memory = 1M
 
 [queue twin]
@@ -48,6 +48,13 @@ command = sh named.sh
 take = plain
 kept = yes
 command = sh plain.sh
+
+[worker mute]
+take = mute
+kept = named
+tries = 1
+timeout_ms = 100
+command = cat
 END
 
 called() {
@@ -88,6 +95,11 @@ must put --until 'done' jobs.pipeline plain <<<1
 touch go
 until_true "$LIMIT_S" grep -q "worker 'plain': its program wrote a surplus line" errors ||
 	fail "no report: $(cat errors)"
+
+# A program that answers on the wrong descriptor gets a hint.
+must put --until 'done' jobs.pipeline mute <<<1
+until_true "$LIMIT_S" grep -q "worker 'mute': .* descriptor 3" errors ||
+	fail "no hint: $(cat errors)"
 
 # A second run, on the same nodes, has only one fault: a surplus line in a first try.
 ln -s jobs.pipeline.petals n
