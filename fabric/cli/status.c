@@ -997,7 +997,8 @@ int cli_ready(int argc, char **argv)
 		return code;
 	if (optind < argc) {
 		fprintf(stderr,
-			"petal ready: unexpected argument '%s', expected --dir and the directory of a node\n",
+			"petal ready: unexpected argument '%s', expected "
+			"--dir and the directory of a node\n",
 			argv[optind]);
 		return 2;
 	}

@@ -626,7 +626,8 @@ static int read_pipeline(const char *path, struct top *top)
 	}
 	if (plan.own[0] != '\0' && !cli_petals_await(plan.own, 0)) {
 		fprintf(stderr,
-			"petal top: '%s' is not running: start it with 'petal run' in another terminal\n",
+			"petal top: '%s' is not running: start it with "
+			"'petal run' in another terminal\n",
 			path);
 		return 1;
 	}

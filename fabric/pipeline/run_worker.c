@@ -324,7 +324,8 @@ static const char *advise_kept(const struct cli_filter *filter)
 	if (filter->has_answered)
 		return "";
 	return filter->options.kept == CLI_FILTER_KEPT_NAMED
-		       ? "; its start counts for this time, and it must write each answer to descriptor 3, and flush it"
+		       ? "; its start counts for this time, and it must "
+			 "write each answer to descriptor 3, and flush it"
 		       : "; its start counts for this time, and it must flush each answer";
 }
 
