@@ -20,15 +20,13 @@
 #include <unistd.h>
 
 #include "fabric/cli/glance.h"
-#include "fabric/local/petals.h"
-#include "fabric/pipeline/plan.h"
-#include "fabric/program/access.h"
-#include "fabric/program/ask.h"
-#include "fabric/program/cli.h"
-#include "fabric/program/patience.h"
 #include "fabric/cli/screen.h"
 #include "fabric/cli/survey.h"
 #include "fabric/config/quote.h"
+#include "fabric/local/petals.h"
+#include "fabric/pipeline/call.h"
+#include "fabric/pipeline/plan.h"
+#include "fabric/program/access.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/patience.h"
@@ -620,7 +618,7 @@ static int read_pipeline(const char *path, struct top *top)
 		fprintf(stderr, "petal top: %s\n", error);
 		return 2;
 	}
-	if (cli_access_plan_refused(&plan, reason)) {
+	if (cli_call_is_denied(&plan, reason)) {
 		fprintf(stderr, "petal top: %s\n", reason);
 		return 1;
 	}
