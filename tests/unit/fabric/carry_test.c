@@ -1290,6 +1290,23 @@ static void stay__what_is_read_in_place(void **state)
 	assert_memory_equal(message.bytes, "stays", 5);
 }
 
+/* The library has no memory for a copy, and the lease lasts for days. */
+static void stay__long_lease_without_a_copy(void **state)
+{
+	struct duo *f = *state;
+	struct petal_ring ring = ring_of(f);
+	struct petal_message message;
+
+	ring_copies_close(&ring);
+	put(f, WORK, "stays");
+	trio_rest(&f->t);
+	assert_ok(petal_ring_take(&ring, WORK, 0, &message));
+	assert_false(work(f, 1000));
+	assert_int_equal(carried(f, WORK), 0);
+	assert_memory_equal(message.bytes, "stays", 5);
+	petal_segment_close(&ring.shown);
+}
+
 /* A copy would get a CRC of its own, and nobody would find out any more. */
 static void stay__bytes_that_went_bad(void **state)
 {
@@ -1389,6 +1406,7 @@ int main(void)
 		cmocka_unit_test(hour__changes_neither_room_nor_rate),
 		cmocka_unit_test(backlog__waits_and_is_worked_off),
 		TEST(stay__what_is_read_in_place),
+		TEST(stay__long_lease_without_a_copy),
 		TEST(stay__bytes_that_went_bad),
 		cmocka_unit_test(
 			late_queue__bad_record_behind_its_place_halts_the_ring),
