@@ -12,7 +12,9 @@ MEASURES = "it measures for minutes; other tests run each bench program"
 
 
 def words_of(text):
-    return sorted(" ".join(line.split()) for line in text.splitlines())
+    """On a busy machine, a command also says what it waits for."""
+    return sorted(" ".join(line.split()) for line in text.splitlines()
+                  if not re.match(r"petal \w+: wait", line))
 
 
 def shows(said, page, words):

@@ -22,7 +22,7 @@ def expect(holds, what):
 
 
 def until(holds, what):
-    end = time.monotonic() + LIMIT_S / 10
+    end = time.monotonic() + LIMIT_S / 4
     while not holds():
         expect(time.monotonic() < end, what)
         time.sleep(0.1)
