@@ -289,6 +289,7 @@ int petal_queue_lapse(struct petal_queue *queue, uint64_t ordinal,
 		*ret_found = (struct petal_queue_found){
 			.item = item_of(slot),
 			.lease = { low, word },
+			.key = petal_queue_key(queue, low),
 			.lapse_ns = lapse_ns,
 		};
 		return 0;

@@ -333,19 +333,30 @@ static void gather(struct petal_primary *p, uint64_t end_pos, bool jammed,
 	}
 }
 
+/* Whether a message of queue @i, in a slot or aside, needs the ring's oldest record. */
+static bool keeps_oldest(const struct petal_primary *p, unsigned i)
+{
+	return petal_holds_pos(primary_holds_at(p, 2 * i)) <= p->trim_pos ||
+	       petal_holds_pos(primary_holds_at(p, 2 * i + 1)) <= p->trim_pos;
+}
+
 /*
- * Whether the ring's oldest record becomes free by this batch. Either the batch
- * has the message of that record, or it frees a slot of a queue that has yet to
- * be given that message.
+ * Whether the ring's oldest record may need this batch to become free. Either
+ * the batch has the message of that record, or it frees a slot of a queue that
+ * has yet to be given that message. Or that message waits for an expired one of
+ * its key, which was carried to a later record.
  */
 static bool lets_oldest_go(const struct petal_primary *p,
 			   const struct primary_batch *batch)
 {
 	bool lets = batch->from_pos == p->trim_pos;
 
-	for (unsigned n = 0; n < batch->count && batch->copy_count == 0; n++)
-		lets |= primary_given_pos(p, batch->old[n].queue - 1) <=
-			p->trim_pos;
+	for (unsigned n = 0; n < batch->count && batch->copy_count == 0; n++) {
+		unsigned i = batch->old[n].queue - 1;
+
+		lets |= primary_given_pos(p, i) <= p->trim_pos ||
+			((batch->keyed >> i & 1) != 0 && keeps_oldest(p, i));
+	}
 	return lets;
 }
 

@@ -7,7 +7,7 @@
  *
  * If the ring has no room for the TXN, the next search takes only the first
  * expired message of each queue. One of them is the oldest message of the ring,
- * for which there is always room.
+ * or holds it up by its key. For such a message there is always room.
  */
 #include "fabric/protocol/primary_private.h"
 

@@ -189,6 +189,7 @@ struct primary_batch {
 	struct petal_message old[PETAL_TXN_ACKS_MAX];
 	struct petal_output copies[PETAL_TXN_ACKS_MAX];
 	unsigned count, copy_count;
+	uint32_t keyed; /* a bit for each queue of which a message has a key */
 };
 
 /*
@@ -204,6 +205,9 @@ static inline void primary_batch_add(struct primary_batch *batch, unsigned i,
 
 	if (batch->count == 0 || pos < batch->from_pos)
 		batch->from_pos = pos;
+	if (batch->count == 0)
+		batch->keyed = 0;
+	batch->keyed |= (uint32_t)(found->key != 0) << i;
 	batch->old[batch->count++] = (struct petal_message){
 		.queue = i + 1,
 		.lsn = item->lsn,

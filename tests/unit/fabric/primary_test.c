@@ -804,6 +804,16 @@ static void run_seed(uint64_t seed)
 	seed_at_work = 0;
 }
 
+/*
+ * In this history, an expired message is carried behind the next one of its key. The ring is then
+ * too full for an ordinary TXN, and only the end of the expired message can free it.
+ */
+static void world__expired_message_lets_its_key_go_in_a_full_ring(void **state)
+{
+	(void)state;
+	run_seed(22843);
+}
+
 static void
 world__nothing_is_lost_or_done_twice_whatever_goes_wrong(void **state)
 {
@@ -873,6 +883,9 @@ int main(void)
 			dispatch__transaction_that_fits_in_part_is_finished_later),
 		TEST(halt__garbage_instead_of_a_record_stops_the_ring),
 		TEST(backup__garbage_in_its_memory_is_never_counted),
+		cmocka_unit_test_teardown(
+			world__expired_message_lets_its_key_go_in_a_full_ring,
+			name_the_seed),
 		cmocka_unit_test_teardown(
 			world__nothing_is_lost_or_done_twice_whatever_goes_wrong,
 			name_the_seed),
