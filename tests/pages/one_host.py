@@ -37,7 +37,8 @@ def readme(shell, README):
     run, *others = page.lines("petal run words.pipeline")
     job = shell.pipeline(run)
     word, count = collections.Counter(re.findall("[a-zA-Z]+", page.text)).most_common(1)[0]
-    shell.do("\n".join(others), f" {count} {word}\n")
+    # `head` may end before `sort`, which then fails.
+    shell.do("\n".join(["set +o pipefail", *others]), f" {count} {word}\n")
     job.interrupt()
 
     shell.do(page.block("petal init -n 3"))
