@@ -94,7 +94,8 @@ answered_names() {
 		{ (inside "$petal" rings --metrics --dir "$sandbox/$node") || :; } |
 			sed -n 's/^\(petal_[a-z_]*\).*/metric \1/p'
 	done
-	(inside bell --json --quick --rounds 1 --only nothing) |
+	# A program of one thread has a result on a busy machine, too.
+	(inside seal --json --quick --rounds 1 --bytes 64 --only unseal) |
 		"$here/keys.py" bench
 }
 
