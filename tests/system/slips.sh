@@ -69,6 +69,11 @@ while read -r dir _ _ _ pid; do
 	until_true "$LIMIT_S" petal status --json --dir "$dir" || fail "$dir: $(cat said errors)"
 	grep -q "\"pid\":$pid," said || fail "process $pid does not run $dir"
 done <started
+# A second petald of a node waits two seconds for the journal, and would take over after a stop.
+only_three() {
+	(($(count_running petald) == 3))
+}
+until_true "$LIMIT_S" only_three || fail 'a node has two petald'
 
 # The shell has emptied the pipeline file before the second command is refused.
 must ring create jobs --size 1M --queue in --queue out --level disk2 --dir petalith/a
