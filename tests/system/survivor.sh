@@ -176,6 +176,10 @@ one_that_was_out_does_not_go_on() {
 	judge 'loss == 0'
 }
 
+is_whole_again() {
+	ring_is "$1" 'r["state"] == "open" and r["epoch"] >= 5 and whole'
+}
+
 one_that_came_back_goes_on() {
 	degraded back mem3 mem2
 	ring_is 1 'r["level"] == {"least": "mem3", "now": "mem2"}' ||
@@ -191,7 +195,9 @@ one_that_came_back_goes_on() {
 	start "$other"
 	await "$last" 'r["state"] == "open" and r["epoch"] >= 4'
 	start "$first"
-	await "$last" 'r["state"] == "open" and r["epoch"] >= 5 and whole'
+	# On a busy machine, another member may open the next epoch.
+	until_true "$READY_S" eval "is_whole_again $first || is_whole_again $other ||
+		is_whole_again $last" || complain 'not whole again'
 	judge 'loss == 0'
 }
 
