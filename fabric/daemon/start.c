@@ -226,6 +226,10 @@ static int open_registry(struct daemon *d, const uint8_t cluster[16],
 	 */
 	daemon_end_read(d);
 	petal_registry_last_word(d->registry, daemon_end_killed, d);
+	/* An earlier petald may have written marks while this one waited for the journal. */
+	err = daemon_witness_open(d);
+	if (err < 0)
+		return err;
 	daemon_witness_begin(d);
 	/* The registry may have another list of nodes than petald.conf. */
 	daemon_nodes_look(d);

@@ -58,6 +58,25 @@ end 1 3
 restore 3 late
 start_each 'with the latest directory'
 
+# Node 3 waits for its journal, while an earlier petald still writes marks.
+end 1 2 3
+mv "$sandbox/3/marks" "$sandbox/marks"
+cp "$sandbox/3.early/marks" "$sandbox/3"
+exec 9<"$sandbox/3/journal.0"
+flock 9
+(inside "$petald" --config "$sandbox/3.conf" --allow-same-host) 9<&- 2>>"$sandbox/3.log" &
+pid_of[3]=$!
+# petald waits two seconds, and some kernels do not say for what.
+latest_us=$((${EPOCHREALTIME//[.,]/} + 1000000))
+until grep -q nanosleep "/proc/${pid_of[3]}/wchan" || ((${EPOCHREALTIME//[.,]/} > latest_us)); do
+	:
+done
+mv "$sandbox/marks" "$sandbox/3"
+exec 9<&-
+start 1
+start 2
+await_well 'after a wait for the journal'
+
 end 1 2 3
 for node in 1 2 3; do restore "$node" early; done
 start_each 'after a restore of all directories'
