@@ -324,7 +324,7 @@ static void look_journal(const struct doctor_host *host,
 	}
 }
 
-/* Whose files they are. These checks call what petald calls at its start. */
+/* The owner of the files. These checks use the functions of the start of petald. */
 
 static int check_journal(const struct doctor_host *host)
 {
