@@ -153,7 +153,7 @@ struct petal_log_marks {
 	struct petal_u64 foremost_lsn;
 	/*
 	 * Not 0: the primary accepts no records at the moment, because the epoch is about to end
-	 * (fabric/daemon/intake.h).
+	 * (fabric/replica/intake.h).
 	 */
 	struct petal_u32 is_paused;
 	/* Not 0: a producer has found no memory for a new message. */

@@ -245,30 +245,14 @@ unit_trio = [
   'shrink',
 ]
 
-epochs_sources = files(
-  '../fabric/daemon/check.c',
-  '../fabric/daemon/disks.c',
-  '../fabric/daemon/epochs.c',
-  '../fabric/daemon/former.c',
-  '../fabric/daemon/gateway.c',
-  '../fabric/daemon/had.c',
-  '../fabric/daemon/intake.c',
-  '../fabric/daemon/keep.c',
+# The world of one node: unit/fabric/lone.h.
+lone_sources = files(
+  '../fabric/daemon/files.c',
   '../fabric/daemon/locks.c',
-  '../fabric/daemon/memos.c',
-  '../fabric/daemon/news.c',
-  '../fabric/daemon/opens.c',
-  '../fabric/daemon/ports.c',
-  '../fabric/daemon/restore.c',
-  '../fabric/daemon/retain.c',
-  '../fabric/daemon/rings.c',
-  '../fabric/daemon/room.c',
   '../fabric/daemon/say.c',
-  '../fabric/daemon/slots.c',
-  '../fabric/daemon/space.c',
-  '../fabric/daemon/stock.c',
-  '../fabric/daemon/tie.c',
+  '../fabric/daemon/trail.c',
   '../fabric/program/outlet.c',
+  'unit/fabric/lone.c',
 )
 
 # What a unit test shares with others, or is too long to be one file.
@@ -283,31 +267,14 @@ unit_sources = {
   'board': files('../fabric/pipeline/board.c'),
   'crew': files('../fabric/pipeline/crew.c'),
   'doctor': get_variable('doctor_sources', []),
-  'end': epochs_sources + files(
-    '../fabric/daemon/end.c',
-    '../fabric/daemon/hang.c',
-    '../fabric/daemon/notify.c',
-    '../fabric/daemon/scribe.c',
-    '../fabric/daemon/stop.c',
-  ),
-  'epochs': epochs_sources,
-  'resized': epochs_sources,
-  'retain': epochs_sources,
-  'stock': epochs_sources,
-  'swaps': files('../fabric/daemon/swaps.c'),
+  'end': lone_sources,
+  'epochs': lone_sources,
+  'resized': lone_sources,
+  'retain': lone_sources,
+  'stock': lone_sources + files('../fabric/daemon/stock.c'),
+  'swaps': lone_sources,
   'filter': files('../fabric/pipeline/filter.c', '../fabric/pipeline/remains.c'),
-  'follow': files(
-    '../fabric/daemon/failover.c',
-    '../fabric/daemon/former.c',
-    '../fabric/daemon/out.c',
-    '../fabric/daemon/place.c',
-    '../fabric/daemon/propose.c',
-    '../fabric/daemon/recover.c',
-    '../fabric/daemon/replace.c',
-    '../fabric/daemon/say.c',
-    '../fabric/daemon/voices.c',
-    '../fabric/program/outlet.c',
-  ),
+  'follow': lone_sources,
   'glance': files(
     '../fabric/cli/faults.c',
     '../fabric/cli/glance.c',
@@ -317,15 +284,6 @@ unit_sources = {
     '../fabric/program/folder.c',
   ),
   'heirs': files(
-    '../fabric/daemon/disks.c',
-    '../fabric/daemon/former.c',
-    '../fabric/daemon/had.c',
-    '../fabric/daemon/keep.c',
-    '../fabric/daemon/restore.c',
-    '../fabric/daemon/say.c',
-    '../fabric/daemon/space.c',
-    '../fabric/daemon/tie.c',
-    '../fabric/program/outlet.c',
     'disk/create.c',
     'disk/life.c',
     'disk/platter.c',
@@ -337,8 +295,8 @@ unit_sources = {
     'sim/heirs_truth.c',
     'sim/heirs_wire.c',
   ),
-  'marks': files('../fabric/daemon/marks.c'),
-  'about': files('../fabric/daemon/about.c'),
+  'marks': files('../fabric/daemon/marks_file.c', '../fabric/replica/marks.c'),
+  'about': files('../fabric/replica/about.c'),
   'bench_change': files('../fabric/report/bench_change.c'),
   'primary': files('sim/world.c'),
   'registry_generation': files(
@@ -355,19 +313,8 @@ unit_sources = {
   'pulse': files('../fabric/pipeline/pulse.c'),
   'say': files('../fabric/program/outlet.c', '../fabric/daemon/say.c'),
   'stanza': files('../fabric/demo/stanza.c'),
-  'views': files('../fabric/daemon/slots.c', '../fabric/daemon/views.c'),
-  'restore': files(
-    '../fabric/daemon/check.c',
-    '../fabric/daemon/disks.c',
-    '../fabric/daemon/end.c',
-    '../fabric/daemon/former.c',
-    '../fabric/daemon/had.c',
-    '../fabric/daemon/restore.c',
-    '../fabric/daemon/say.c',
-    '../fabric/daemon/space.c',
-    '../fabric/daemon/tie.c',
-    '../fabric/program/outlet.c',
-  ),
+  'views': lone_sources,
+  'restore': lone_sources,
 }
 
 # All that reaches a journal, or takes memory for it, goes through platter.c.
@@ -376,17 +323,11 @@ disk_link_args = [
   '-Wl,--wrap=pread64,--wrap=pwrite64,--wrap=mmap64',
   '-Wl,--wrap=mmap,--wrap=munmap,--wrap=renameat',
 ]
-epochs_link_args = [
-  '-Wl,--wrap=petal_wire_register,--wrap=petal_wire_unregister',
-  '-Wl,--wrap=petal_wire_drop,--wrap=petal_wire_put',
-]
 unit_link_args = {
   'bench_change': '-lm',
-  'end': epochs_link_args,
-  'epochs': epochs_link_args,
-  'resized': epochs_link_args,
-  'retain': epochs_link_args,
-  'stock': epochs_link_args + [
+  # The stock lies below the node's table, so its test holds back the library.
+  'stock': [
+    '-Wl,--wrap=petal_wire_register,--wrap=petal_wire_unregister',
     '-Wl,--wrap=petal_wire_shares_regions,--wrap=petal_wire_region_key',
     '-Wl,--wrap=petal_wire_end_aside,--wrap=petal_wire_await_ends',
     '-Wl,--wrap=petal_log_open,--wrap=petal_log_segment_open',
@@ -395,7 +336,6 @@ unit_link_args = {
   'heirs': disk_link_args,
   'journal_file': '-Wl,--wrap=fsync',
   'say': '-Wl,--wrap=poll',
-  'swaps': '-Wl,--wrap=petal_registry_leader',
   'wire_adapter': '-Wl,--wrap=eventfd_read,--wrap=eventfd_write',
 }
 
@@ -806,7 +746,7 @@ if with_tests and with_fabric
         c_args: unit_c_args.get(unit, []),
         link_with: unit in unit_trio ? trio : [],
         link_args: unit_link_args.get(unit, []),
-        dependencies: [fabric_static_dep, cmocka_dep])
+        dependencies: [replica_dep, fabric_static_dep, cmocka_dep])
       other = []
       if unit in unit_liar
         other += meson.current_build_dir()
@@ -912,7 +852,7 @@ if with_tests and with_fabric
     unit_sources['heirs'], unit_sources['primary'],
     link_args: disk_link_args,
     link_with: trio,
-    dependencies: [fabric_static_dep, cmocka_dep])
+    dependencies: [replica_dep, fabric_static_dep, cmocka_dep])
   test('sim-proof', find_program('prove/sim'),
     args: ['--quick', '--build', meson.project_build_root()],
     depends: prove_sim,
@@ -958,7 +898,7 @@ if with_tests and with_fabric
     'proofs/fence/rogue_watch.c',
     c_args: program_args,
     link_args: '-Wl,--wrap=' + ',--wrap='.join(rogue_wrapped),
-    dependencies: fabric_static_dep)
+    dependencies: [replica_dep, fabric_static_dep])
 endif
 
 # Refuses system calls to a command, as the profile of a container does.

@@ -11,7 +11,7 @@
  * DOC: reshape - change the size, the primary or a member of a ring, and wait for the end
  *
  * The node of this host passes each request to the ring's primary. The functions repeat the request
- * until the ring has the wanted state, also across a failover (fabric/daemon/reshape.h).
+ * until the ring has the wanted state, also across a failover (fabric/replica/reshape.h).
  *
  * Return, for the three changes: 0, or a failure that was told on stderr.
  */

@@ -16,27 +16,27 @@ int daemon_access_find(struct daemon *d, const char *config)
 {
 	char error[PETAL_CONFIG_ERROR_BYTES];
 	const struct group *group;
-	int err = petal_config_group(config, d->group_name, error);
+	int err = petal_config_group(config, d->node.group_name, error);
 
 	d->group = DAEMON_ACCESS_NONE;
 	if (err < 0) {
 		daemon_say(DAEMON_ERROR, "%s", error);
 		return err;
 	}
-	if (d->group_name[0] == '\0')
+	if (d->node.group_name[0] == '\0')
 		return 0;
-	group = getgrnam(d->group_name);
+	group = getgrnam(d->node.group_name);
 	if (group == NULL) {
 		daemon_say(DAEMON_ERROR,
 			   "%s: there is no group '%s' on this host", config,
-			   d->group_name);
+			   d->node.group_name);
 		return -EINVAL;
 	}
 	if (geteuid() != 0 && !group_member(group->gr_gid)) {
 		daemon_say(DAEMON_ERROR,
 			   "%s: petald cannot let group '%s' in, expected a "
 			   "group of user %u, who runs it",
-			   config, d->group_name, geteuid());
+			   config, d->node.group_name, geteuid());
 		return -EINVAL;
 	}
 	d->group = group->gr_gid;
@@ -49,13 +49,13 @@ static int open_dir(const struct daemon *d)
 	struct stat dir;
 	mode_t passes;
 
-	if (stat(d->config.dir, &dir) < 0)
+	if (stat(d->node.config.dir, &dir) < 0)
 		return -errno;
 	passes = dir.st_gid == d->group ? S_IXGRP : S_IXOTH;
 	if ((dir.st_mode & passes) != 0)
 		return 0;
-	if (chown(d->config.dir, (uid_t)-1, d->group) < 0 ||
-	    chmod(d->config.dir, (dir.st_mode & 07707) | S_IXGRP) < 0)
+	if (chown(d->node.config.dir, (uid_t)-1, d->group) < 0 ||
+	    chmod(d->node.config.dir, (dir.st_mode & 07707) | S_IXGRP) < 0)
 		return -errno;
 	return 0;
 }
@@ -129,6 +129,6 @@ bool daemon_access_may(const struct daemon *d, int fd, char *ret_why,
 		snprintf(ret_why, room,
 			 "petald serves user %u, who runs it, root, and group "
 			 "'%s', but not user %u",
-			 geteuid(), d->group_name, who.uid);
+			 geteuid(), d->node.group_name, who.uid);
 	return false;
 }

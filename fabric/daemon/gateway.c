@@ -35,9 +35,9 @@
 
 static const char *address_of(const struct daemon *d, uint32_t node)
 {
-	for (unsigned i = 0; i < d->config.node_count; i++) {
-		if (d->config.nodes[i].member.node == node)
-			return d->config.nodes[i].clients;
+	for (unsigned i = 0; i < d->node.config.node_count; i++) {
+		if (d->node.config.nodes[i].member.node == node)
+			return d->node.config.nodes[i].clients;
 	}
 	return "";
 }
@@ -45,13 +45,13 @@ static const char *address_of(const struct daemon *d, uint32_t node)
 int daemon_gateway_open(struct daemon *d, const uint8_t cluster[16])
 {
 	struct petal_gateway_options options = {
-		.node = d->config.self,
+		.node = d->node.config.self,
 		.address = d->own.clients,
-		.dir = d->config.dir,
+		.dir = d->node.config.dir,
 		.keys = &d->keys.files,
-		.relay = d->tunnel.port != 0 ? petal_relay_run : NULL,
+		.relay = d->node.relay_port != 0 ? petal_relay_run : NULL,
 		.relay_address = d->tunnel.address,
-		.provider = d->config.provider,
+		.provider = d->node.config.provider,
 	};
 	int err;
 
@@ -93,14 +93,15 @@ void daemon_gateway_step(struct daemon *d)
 {
 	int err = 0;
 
-	if (d->gateway.counts == NULL || d->now_ns < d->renew_ns ||
+	if (d->gateway.counts == NULL || d->node.now_ns < d->renew_ns ||
 	    petal_gateway_left(&d->gateway) == PETAL_GATEWAY_MINDERS)
 		return;
-	if (d->now_ns >= d->renew_ns + RENEW_NS_MAX || d->renew_pause_ns == 0)
+	if (d->node.now_ns >= d->renew_ns + RENEW_NS_MAX ||
+	    d->renew_pause_ns == 0)
 		d->renew_pause_ns = RENEW_NS;
 	else if (d->renew_pause_ns < RENEW_NS_MAX)
 		d->renew_pause_ns *= 2;
-	d->renew_ns = d->now_ns + d->renew_pause_ns;
+	d->renew_ns = d->node.now_ns + d->renew_pause_ns;
 	for (unsigned i = 0; i < PETAL_GATEWAY_MINDERS && err == 0; i++) {
 		if (d->gateway.minders[i].pid > 0)
 			continue;
@@ -144,10 +145,11 @@ static json_t *make_way(struct daemon *d, uint32_t node, const char *address)
 				  token, answer);
 	sodium_bin2hex(token_hex, sizeof(token_hex), token, sizeof(token));
 	sodium_bin2hex(answer_hex, sizeof(answer_hex), answer, sizeof(answer));
-	return json_pack("{s:b, s:i, s:s, s:I, s:s, s:s}", "ok", 1, "node",
-			 (int)node, "address", address, "dial_ms",
-			 (json_int_t)(d->config.dial_timeout_ns / PETAL_MS(1)),
-			 "token", token_hex, "answer", answer_hex);
+	return json_pack(
+		"{s:b, s:i, s:s, s:I, s:s, s:s}", "ok", 1, "node", (int)node,
+		"address", address, "dial_ms",
+		(json_int_t)(d->node.config.dial_timeout_ns / PETAL_MS(1)),
+		"token", token_hex, "answer", answer_hex);
 }
 
 int daemon_gateway_way(struct daemon *d, uint32_t node, json_t **ret_way,
@@ -155,7 +157,7 @@ int daemon_gateway_way(struct daemon *d, uint32_t node, json_t **ret_way,
 {
 	char address[PETAL_HOST_ADDRESS_BYTES];
 
-	if (!d->peers[node].up) {
+	if (!d->node.peers[node].up) {
 		snprintf(message, room,
 			 "the ring's primary is node %" PRIu32 ", which does "
 			 "not answer",
@@ -189,21 +191,6 @@ int daemon_gateway_follow(struct daemon_ring *ring)
 	return ring->moved_fd;
 }
 
-void daemon_gateway_moved(struct daemon_ring *ring)
-{
-	uint64_t one = 1;
-
-	if (ring->moved_fd < 0)
-		return;
-	/*
-	 * No program reads it, so it stays readable for all of them. If it is
-	 * full, it is readable, too.
-	 */
-	(void)!write(ring->moved_fd, &one, sizeof(one));
-	close(ring->moved_fd);
-	ring->moved_fd = -1;
-}
-
 static json_int_t counted(const struct petal_u64 *counter)
 {
 	return (json_int_t)petal_load(counter, PETAL_RELAXED);
@@ -216,7 +203,7 @@ json_t *daemon_gateway_json(const struct daemon *d)
 	if (c == NULL)
 		return json_null();
 	return json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:i}",
-			 "address", address_of(d, d->config.self), "open",
+			 "address", address_of(d, d->node.config.self), "open",
 			 counted(&c->open), "admitted", counted(&c->admitted),
 			 "refused", counted(&c->refused), "silent",
 			 counted(&c->silent), "full", counted(&c->full), "busy",

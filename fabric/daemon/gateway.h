@@ -29,11 +29,6 @@ int daemon_gateway_way(struct daemon *d, uint32_t node, json_t **ret_way,
  * descriptor is left.
  */
 int daemon_gateway_follow(struct daemon_ring *ring);
-/*
- * Tells these programs that the ring has another primary. Otherwise they would
- * wait for the old one.
- */
-void daemon_gateway_moved(struct daemon_ring *ring);
 json_t *daemon_gateway_json(const struct daemon *d);
 void daemon_gateway_close(struct daemon *d);
 

@@ -9,7 +9,6 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
-#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -17,36 +16,25 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fabric/daemon/keep.h"
-#include "fabric/daemon/restore.h"
+#include "fabric/daemon/trail.h"
+#include "fabric/replica/replica.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/scribe.h"
 #include "fabric/daemon/tidy.h"
 #include "fabric/program/holder.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "fabric/daemon/promise_file.h"
 
 #define DAMAGE_BYTES 1400u
 #define LONG_BYTES (UINT64_C(1) << 30) /* such a journal may take seconds */
 #define LOCK_TRIES 100 /* of 20 ms, for the last writes of a dead petald */
 
-static void name_disk(struct daemon *d)
-{
-	struct petal_journal_stats stats;
-	uint8_t uuid[16];
-
-	petal_journal_uuid(d->journal, uuid);
-	sodium_bin2hex(d->disk, sizeof(d->disk), uuid, sizeof(uuid));
-	petal_journal_stats(d->journal, &stats);
-	d->disk_in_memory = stats.memory_only;
-	d->disk_may_lack = stats.may_lack;
-}
-
 static pid_t find_holder(const struct daemon *d)
 {
 	char path[PATH_MAX + 16];
 
-	snprintf(path, sizeof(path), "%s/journal.0", d->config.dir);
+	snprintf(path, sizeof(path), "%s/journal.0", d->node.config.dir);
 	return petal_file_holder(path);
 }
 
@@ -63,20 +51,20 @@ static const char *say_holder(const struct daemon *d, char *text, size_t bytes)
 /* Says whose journal it is, because it is not this node's. */
 static const char *say_whose(const struct daemon *d, char *text, size_t bytes)
 {
-	int64_t node = petal_journal_node(d->config.dir);
+	int64_t node = petal_journal_node(d->node.config.dir);
 
 	if (node < 0)
 		return "it belongs to another cluster or node";
-	if (node != d->config.self)
+	if (node != d->node.config.self)
 		snprintf(text, bytes,
 			 "it belongs to node %" PRIi64
 			 ", and the configuration says node = %u",
-			 node, (unsigned)d->config.self);
+			 node, (unsigned)d->node.config.self);
 	else
 		snprintf(text, bytes,
 			 "it belongs to another cluster than '%s', which the "
 			 "configuration names",
-			 d->config.cluster);
+			 d->node.config.cluster);
 	return text;
 }
 
@@ -99,16 +87,16 @@ static int say_journal(const struct daemon *d, int err)
 		why = "it was written by another version of petald";
 	else if (err == -PETAL_EAUTH)
 		why = say_whose(d, room, sizeof(room));
-	else if (err == -ENOSPC && statvfs(d->config.dir, &disk) == 0) {
+	else if (err == -ENOSPC && statvfs(d->node.config.dir, &disk) == 0) {
 		snprintf(room, sizeof(room),
 			 "%s: it needs %" PRIu64
 			 " KiB, and the disk has %" PRIu64 " free",
-			 why, d->config.journal_bytes >> 10,
+			 why, d->node.config.journal_bytes >> 10,
 			 (uint64_t)disk.f_bavail * disk.f_frsize >> 10);
 		why = room;
 	}
 	daemon_say(DAEMON_ERROR, "cannot open the journal in '%s': %s",
-		   d->config.dir, why);
+		   d->node.config.dir, why);
 	return err;
 }
 
@@ -127,7 +115,7 @@ static void describe(const struct daemon *d,
 	used = snprintf(text, DAMAGE_BYTES,
 			"the journal '%.900s/journal.0' is damaged: batch "
 			"%" PRIu64 ", which was durable, cannot be read%s",
-			d->config.dir, damage->sequence, at);
+			d->node.config.dir, damage->sequence, at);
 	if (damage->named)
 		snprintf(text + used, DAMAGE_BYTES - (size_t)used,
 			 "; it had lsn %" PRIu64 " to %" PRIu64
@@ -148,8 +136,9 @@ static int set_aside(struct daemon *d,
 	char from[PATH_MAX + 16], to[PATH_MAX + 32], text[DAMAGE_BYTES];
 
 	describe(d, damage, text);
-	snprintf(from, sizeof(from), "%s/journal.0", d->config.dir);
-	snprintf(to, sizeof(to), "%s/" DAEMON_JOURNAL_DAMAGED, d->config.dir);
+	snprintf(from, sizeof(from), "%s/journal.0", d->node.config.dir);
+	snprintf(to, sizeof(to), "%s/" DAEMON_JOURNAL_DAMAGED,
+		 d->node.config.dir);
 	if (renameat2(AT_FDCWD, from, AT_FDCWD, to, RENAME_NOREPLACE) == 0) {
 		daemon_say(DAEMON_WARNING,
 			   "%s; nothing was written: it is kept as '%s', and "
@@ -171,8 +160,9 @@ static int open_file(struct daemon *d,
 	int err, tries = 0;
 
 	do {
-		err = petal_journal_open_by(options, d->config.journal_engine,
-					    &d->journal, d->journal_why);
+		err = petal_journal_open_by(options,
+					    d->node.config.journal_engine,
+					    &d->node.journal, d->journal_why);
 		if (err == -EBUSY)
 			nanosleep(&pause, NULL);
 	} while (err == -EBUSY && ++tries < LOCK_TRIES);
@@ -187,8 +177,8 @@ static void say_engine(const struct daemon *d)
 {
 	struct petal_journal_stats stats;
 
-	petal_journal_stats(d->journal, &stats);
-	if (d->config.journal_engine == PETAL_JOURNAL_AUTO &&
+	petal_journal_stats(d->node.journal, &stats);
+	if (d->node.config.journal_engine == PETAL_JOURNAL_AUTO &&
 	    strcmp(stats.engine, "io_uring") != 0)
 		daemon_say(DAEMON_NOTICE,
 			   "the journal's engine is %s, because %s",
@@ -203,12 +193,12 @@ static void say_long_start(const struct daemon *d)
 {
 	char path[PATH_MAX + 16];
 
-	if (d->config.journal_bytes < LONG_BYTES)
+	if (d->node.config.journal_bytes < LONG_BYTES)
 		return;
-	snprintf(path, sizeof(path), "%s/journal.0", d->config.dir);
+	snprintf(path, sizeof(path), "%s/journal.0", d->node.config.dir);
 	daemon_say(DAEMON_INFO, "%s the journal '%s' of %" PRIu64 " MiB",
 		   access(path, F_OK) == 0 ? "reads" : "makes, and fills,",
-		   path, d->config.journal_bytes >> 20);
+		   path, d->node.config.journal_bytes >> 20);
 }
 
 /*
@@ -225,10 +215,10 @@ bool daemon_journal_is_held(const struct daemon *d)
 
 static int open_promise(struct daemon *d)
 {
-	int err = petal_promise_open(d->config.dir, &d->promise);
+	int err = petal_promise_open(d->node.config.dir, &d->node.promise);
 
 	return err < 0 ? daemon_say_failed("read the votes of this node in",
-					   d->config.dir, err)
+					   d->node.config.dir, err)
 		       : 0;
 }
 
@@ -239,7 +229,7 @@ static int open_as_it_is(struct daemon *d,
 	char path[PATH_MAX + 16];
 	struct stat file;
 
-	snprintf(path, sizeof(path), "%s/journal.0", d->config.dir);
+	snprintf(path, sizeof(path), "%s/journal.0", d->node.config.dir);
 	if (stat(path, &file) < 0)
 		return -errno;
 	options->bytes = (uint64_t)file.st_size;
@@ -252,7 +242,7 @@ static int open_as_it_is(struct daemon *d,
  */
 static int tidy_journal(struct daemon *d, struct petal_journal_options *options)
 {
-	uint64_t bytes = d->config.journal_bytes;
+	uint64_t bytes = d->node.config.journal_bytes;
 	int err = 0;
 
 	if (bytes != options->bytes)
@@ -261,28 +251,26 @@ static int tidy_journal(struct daemon *d, struct petal_journal_options *options)
 		options->bytes = bytes;
 	if (err == 0)
 		err = daemon_tidy(d, options);
-	d->config.journal_bytes = options->bytes;
+	d->node.config.journal_bytes = options->bytes;
 	if (err <= 0)
 		return err;
-	daemon_restore_drop(d);
-	memset(d->disks, 0, sizeof(d->disks));
-	d->disk_count = 0;
-	petal_journal_close(d->journal);
-	d->journal = NULL;
+	replica_unrestore(&d->node);
+	petal_journal_close(d->node.journal);
+	d->node.journal = NULL;
 	if (options->trail != NULL)
 		*options->trail = (struct petal_journal_trail){ 0 };
 	err = open_file(d, options);
-	return err == 0 ? daemon_restore(d) : err;
+	return err == 0 ? replica_restore(&d->node) : err;
 }
 
 int daemon_journal_open(struct daemon *d, const uint8_t cluster[16])
 {
 	struct petal_journal_options options = {
-		.dir = d->config.dir,
-		.bytes = d->config.journal_bytes,
-		.node = d->config.self,
+		.dir = d->node.config.dir,
+		.bytes = d->node.config.journal_bytes,
+		.node = d->node.config.self,
 		.direct = true,
-		.trail = daemon_keep_trail(d),
+		.trail = daemon_trail_open(d),
 	};
 	struct petal_journal_damage damage;
 	int err;
@@ -301,26 +289,25 @@ int daemon_journal_open(struct daemon *d, const uint8_t cluster[16])
 	err = open_promise(d);
 	if (err < 0)
 		return err;
-	err = daemon_restore(d);
+	err = replica_restore(&d->node);
 	if (err == -PETAL_ECORRUPT &&
-	    petal_journal_damage(d->journal, &damage) == 0) {
+	    petal_journal_damage(d->node.journal, &damage) == 0) {
 		err = set_aside(d, &damage);
 		if (err < 0)
 			return err;
-		daemon_restore_drop(d);
-		petal_journal_close(d->journal);
-		d->journal = NULL;
-		options.bytes = d->config.journal_bytes;
+		replica_unrestore(&d->node);
+		petal_journal_close(d->node.journal);
+		d->node.journal = NULL;
+		options.bytes = d->node.config.journal_bytes;
 		err = open_file(d, &options);
 		if (err == 0)
-			err = daemon_restore(d);
+			err = replica_restore(&d->node);
 	}
 	if (err == 0)
 		err = tidy_journal(d, &options);
 	if (err < 0)
 		return say_journal(d, err);
-	d->hang.scribe = daemon_scribe_open(&d->promise);
+	d->scribe = daemon_scribe_open(&d->node.promise);
 	say_engine(d);
-	name_disk(d);
 	return 0;
 }

@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "fabric/replica/kept.h"
+
 /**
  * DOC: keep - memory that outlives its process
  *
@@ -30,42 +32,12 @@
  */
 
 #define PETAL_KEEP_SOCKET "keeper.sock"
-#define PETAL_KEEP_MAX 256u
-#define PETAL_KEEP_NAME_BYTES 33u
 #define PETAL_KEEP_LINGER_NS_MAX UINT64_C(86400000000000)
-
-enum petal_keep_flag {
-	PETAL_KEEP_WHOLE = 1,   /* all acknowledged records of the ring */
-	PETAL_KEEP_PRIMARY = 2, /* a primary has written it */
-	PETAL_KEEP_FRESH = 4,   /* it has never been whole */
-	PETAL_KEEP_TRAIL = 8,   /* the journal's trail, and no ring's memory */
-};
-
-struct petal_keep_item {
-	uint64_t id; /* given by petal_keep_put() */
-	uint64_t ring;
-	uint32_t epoch;
-	uint32_t member;
-	uint32_t flags;
-	uint32_t reserved;
-};
 
 struct petal_keep_owner {
 	uint8_t cluster[16];
 	uint32_t node;
 	uint32_t reserved;
-};
-
-struct petal_keep {
-	int fd;    /* to the keeper; -1: there is none */
-	int pidfd; /* of the keeper */
-	int pid;   /* of the keeper, for people */
-	uint64_t next_id;
-	/* The incarnation of the memory that it holds; "": it holds none. */
-	char name[PETAL_KEEP_NAME_BYTES];
-	unsigned count; /* number of items that it held at the start */
-	struct petal_keep_item items[PETAL_KEEP_MAX];
-	int fds[PETAL_KEEP_MAX]; /* of these items; -1: taken */
 };
 
 /**

@@ -14,10 +14,10 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "fabric/daemon/clients.h"
-#include "fabric/daemon/peers.h"
+#include "fabric/replica/clients.h"
+#include "fabric/replica/peers.h"
 #include "fabric/daemon/say.h"
-#include "fabric/daemon/swaps.h"
+#include "fabric/replica/swaps.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -59,7 +59,7 @@ static int check_group(const struct daemon *d, char *error)
 			 "cannot use the key '%.250s': the programs of group "
 			 "'%.64s' may read it, expected another group, or mode "
 			 "0600",
-			 paths[i], d->group_name);
+			 paths[i], d->node.group_name);
 		return -EPERM;
 	}
 	return 0;
@@ -72,9 +72,10 @@ int daemon_keys_load(struct daemon *d, struct petal_keyring *keyring)
 
 	if (err == 0)
 		err = petal_keyring_load(keyring, &d->keys.files,
-					 d->config.self, d->config.dir, error);
+					 d->node.config.self,
+					 d->node.config.dir, error);
 	if (err < 0) {
-		d->misconfigured = true;
+		d->node.misconfigured = true;
 		daemon_say(DAEMON_ERROR, "%s%s", error,
 			   err == -ENOENT && has_relative_path(&d->keys.files)
 				   ? "; a relative path begins in the working "
@@ -89,9 +90,9 @@ static void read_revoked(struct daemon *d, struct revoked *ret_revoked)
 	uint32_t length = 0;
 
 	ret_revoked->version = 0;
-	if (petal_registry_get(d->registry, REGISTRY_KEY, ret_revoked->keys,
-			       sizeof(ret_revoked->keys), &length,
-			       &ret_revoked->version) < 0)
+	if (petal_registry_get(d->node.registry, REGISTRY_KEY,
+			       ret_revoked->keys, sizeof(ret_revoked->keys),
+			       &length, &ret_revoked->version) < 0)
 		length = 0;
 	ret_revoked->count = length / PETAL_SEAL_KEY_BYTES;
 }
@@ -105,8 +106,9 @@ static int store_revoked(struct daemon *d, char *error)
 	if (revoked.version == d->keys.revoked_version)
 		return 0;
 	for (unsigned i = 0; err == 0 && i < revoked.count; i++) {
-		if (!petal_keyring_is_revoked(d->config.dir, revoked.keys[i]))
-			err = petal_keyring_revoke(d->config.dir,
+		if (!petal_keyring_is_revoked(d->node.config.dir,
+					      revoked.keys[i]))
+			err = petal_keyring_revoke(d->node.config.dir,
 						   revoked.keys[i]);
 	}
 	if (err == 0)
@@ -114,7 +116,7 @@ static int store_revoked(struct daemon *d, char *error)
 	else
 		snprintf(error, PETAL_CONFIG_ERROR_BYTES,
 			 "cannot store a revoked key in '%.200s': %s",
-			 d->config.dir, petal_strerror(err));
+			 d->node.config.dir, petal_strerror(err));
 	return err;
 }
 
@@ -124,11 +126,11 @@ static void look_at_node(struct daemon *d, const struct petal_member_node *node)
 	struct petal_keyring_pin *pin = &d->keys.pins[node->node];
 	bool *is_missed = &d->keys.is_missed[node->node];
 
-	if (node->node != d->config.self &&
+	if (node->node != d->node.config.self &&
 	    petal_keyring_has_lost(keyring, pin)) {
-		petal_wire_drop(d->wire, node->node);
-		daemon_peers_event(d, PETAL_MEMBER_DISCONNECTED, node->node,
-				   -ECANCELED);
+		petal_wire_drop(d->node.wire, node->node);
+		daemon_peers_event(&d->node, PETAL_MEMBER_DISCONNECTED,
+				   node->node, -ECANCELED);
 	}
 	*pin = petal_keyring_pin(keyring, node->node);
 	if (pin->node == 0 && !*is_missed)
@@ -152,15 +154,15 @@ static void look(struct daemon *d)
 			   "%s; this node goes on with the keys that it has",
 			   error);
 	d->keys.is_bad = is_bad;
-	for (unsigned i = 0; i < d->config.node_count; i++)
-		look_at_node(d, &d->config.nodes[i].member);
+	for (unsigned i = 0; i < d->node.config.node_count; i++)
+		look_at_node(d, &d->node.config.nodes[i].member);
 }
 
 void daemon_keys_step(struct daemon *d)
 {
-	if (!d->tokens.keyring.has_pair || d->now_ns < d->keys.look_ns)
+	if (!d->tokens.keyring.has_pair || d->node.now_ns < d->keys.look_ns)
 		return;
-	d->keys.look_ns = d->now_ns + LOOK_NS;
+	d->keys.look_ns = d->node.now_ns + LOOK_NS;
 	look(d);
 }
 
@@ -172,7 +174,7 @@ void daemon_keys_tell(struct daemon *d, struct daemon_client *client)
 	char *whole = realpath(files->public_keys, NULL);
 
 	daemon_clients_answer(
-		d, client,
+		&d->node, client,
 		json_pack("{s:b, s:b, s:b, s:b, s:s}", "ok", 1, "key",
 			  files->key[0] != '\0', "old_key",
 			  files->old_key[0] != '\0', "node_key",
@@ -186,10 +188,10 @@ void daemon_keys_tell(struct daemon *d, struct daemon_client *client)
 static void agree(struct daemon *d, struct daemon_client *client)
 {
 	look(d);
-	daemon_clients_agree(d, client);
+	daemon_clients_agree(&d->node, client);
 }
 
-static void decided(struct daemon *d, const struct daemon_swap *swap,
+static void decided(struct replica *node, const struct daemon_swap *swap,
 		    int status)
 {
 	struct daemon_client *client = daemon_swaps_client(swap);
@@ -197,9 +199,9 @@ static void decided(struct daemon *d, const struct daemon_swap *swap,
 	if (client == NULL)
 		return;
 	if (status == 0)
-		agree(d, client);
+		agree(daemon_of(node), client);
 	else
-		daemon_clients_refuse(d, client, -EAGAIN,
+		daemon_clients_refuse(node, client, -EAGAIN,
 				      "the registry has not confirmed the "
 				      "revocation");
 }
@@ -221,11 +223,12 @@ static void propose(struct daemon *d, struct daemon_client *client,
 		memmove(revoked.keys[0], revoked.keys[1],
 			--revoked.count * sizeof(revoked.keys[0]));
 	memcpy(revoked.keys[revoked.count++], key, PETAL_SEAL_KEY_BYTES);
-	swap = daemon_swaps_add(d, DAEMON_SWAP_REVOKE, decided, REGISTRY_KEY,
-				revoked.version, (const char *)revoked.keys,
+	swap = daemon_swaps_add(&d->node, DAEMON_SWAP_REVOKE, decided,
+				REGISTRY_KEY, revoked.version,
+				(const char *)revoked.keys,
 				revoked.count * PETAL_SEAL_KEY_BYTES);
 	if (swap == NULL) {
-		daemon_clients_refuse(d, client, -EAGAIN,
+		daemon_clients_refuse(&d->node, client, -EAGAIN,
 				      "too many changes are under way");
 		return;
 	}
@@ -241,13 +244,13 @@ void daemon_keys_revoke(struct daemon *d, struct daemon_client *client,
 
 	if (text == NULL || !petal_roster_key_parse(text, key))
 		daemon_clients_refuse(
-			d, client, -EINVAL,
+			&d->node, client, -EINVAL,
 			"expected a key of 64 hexadecimal digits");
 	else if (!keyring->has_pair)
-		daemon_clients_refuse(d, client, -ENOKEY,
+		daemon_clients_refuse(&d->node, client, -ENOKEY,
 				      "this node uses no key pairs");
 	else if (memcmp(key, keyring->public_key, sizeof(key)) == 0)
-		daemon_clients_refuse(d, client, -EBUSY,
+		daemon_clients_refuse(&d->node, client, -EBUSY,
 				      "this is the key of the node itself: run "
 				      "this at another node");
 	else

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "fabric/daemon/opens.h"
-#include "fabric/daemon/slots.h"
+#include "fabric/replica/opens.h"
+#include "fabric/replica/slots.h"
 #include "fabric/daemon/stock.h"
 #include "shm/text.h"
 
@@ -35,7 +35,7 @@ static bool is_used_here(const struct daemon *d, const struct daemon_ring *ring)
 {
 	for (uint32_t owner = 1; owner < PETAL_LOG_OWNERS; owner++) {
 		int pid = ring->primary.owners[owner].attached
-				  ? daemon_opens_pid(d, ring, owner)
+				  ? daemon_opens_pid(&d->node, ring, owner)
 				  : 0;
 
 		if (pid != 0 && !is_gateway(pid))
@@ -46,9 +46,9 @@ static bool is_used_here(const struct daemon *d, const struct daemon_ring *ring)
 
 static bool has_clients(const struct daemon *d)
 {
-	for (unsigned i = 0; i < d->config.node_count; i++) {
-		if (d->config.nodes[i].member.node == d->config.self)
-			return d->config.nodes[i].clients[0] != '\0';
+	for (unsigned i = 0; i < d->node.config.node_count; i++) {
+		if (d->node.config.nodes[i].member.node == d->node.config.self)
+			return d->node.config.nodes[i].clients[0] != '\0';
 	}
 	return false;
 }
@@ -58,8 +58,8 @@ json_t *daemon_load_json(const struct daemon *d)
 	struct petal_journal_stats stats;
 	json_t *rings = json_array();
 
-	for (unsigned i = 0; i < d->slots_end; i++) {
-		const struct daemon_ring *ring = &d->rings[i];
+	for (unsigned i = 0; i < d->node.slots_end; i++) {
+		const struct daemon_ring *ring = &d->node.rings[i];
 
 		if (daemon_slots_is_current(ring) &&
 		    ring->role == DAEMON_PRIMARY)
@@ -70,11 +70,11 @@ json_t *daemon_load_json(const struct daemon *d)
 					  (json_int_t)ring->primary.accepted.lsn,
 					  "used_here", is_used_here(d, ring)));
 	}
-	petal_journal_stats(d->journal, &stats);
+	petal_journal_stats(d->node.journal, &stats);
 	return json_pack("{s:b, s:I, s:I, s:I, s:b, s:b, s:o}", "ok", 1,
-			 "now_ns", (json_int_t)d->now_ns, "free_bytes",
+			 "now_ns", (json_int_t)d->node.now_ns, "free_bytes",
 			 (json_int_t)free_bytes(d), "journal_bytes",
 			 (json_int_t)stats.capacity_bytes, "clients",
 			 has_clients(d), "allow_same_host",
-			 d->config.allow_same_host, "rings", rings);
+			 d->node.config.allow_same_host, "rings", rings);
 }

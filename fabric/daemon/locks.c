@@ -47,13 +47,13 @@ static uint64_t needed(const struct daemon *d)
 {
 	uint64_t bytes = 0;
 
-	for (unsigned i = 0; i < d->slots_end; i++) {
-		const struct daemon_ring *ring = &d->rings[i];
+	for (unsigned i = 0; i < d->node.slots_end; i++) {
+		const struct daemon_ring *ring = &d->node.rings[i];
 
 		if (ring->used && !ring->superseded && !ring->closing)
 			bytes += ring->config.data_bytes;
 	}
-	return petal_locked_bytes(d->config.node_count, bytes);
+	return petal_locked_bytes(d->node.config.node_count, bytes);
 }
 
 bool daemon_locks_allow(const struct daemon *d, uint64_t more_bytes)
@@ -69,19 +69,20 @@ void daemon_locks_begin(struct daemon *d)
 {
 	uint64_t limit;
 
-	d->locks_memory = petal_wire_locks(d->wire);
+	d->locks_memory = petal_wire_locks(d->node.wire);
 	if (find_limit(d, &limit))
 		daemon_say(DAEMON_WARNING,
 			   "provider '%s' locks memory, and this process may "
 			   "lock %" PRIu64 " KiB (RLIMIT_MEMLOCK), expected "
 			   "four times the size of all rings and %" PRIu64
 			   " KiB " REMEDY,
-			   d->config.provider, limit >> 10, needed(d) >> 10);
+			   d->node.config.provider, limit >> 10,
+			   needed(d) >> 10);
 }
 
 bool daemon_locks_say(const struct daemon_ring *ring)
 {
-	const struct daemon *d = ring->daemon;
+	const struct daemon *d = daemon_of(ring->daemon);
 	uint64_t limit;
 
 	if (!find_limit(d, &limit))
@@ -91,7 +92,7 @@ bool daemon_locks_say(const struct daemon_ring *ring)
 		"cannot open ring '%s': provider '%s' locks memory, and this "
 		"process may lock %" PRIu64 " KiB (RLIMIT_MEMLOCK), expected "
 		"%" PRIu64 " KiB for all rings " REMEDY,
-		ring->config.name, d->config.provider, limit >> 10,
+		ring->config.name, d->node.config.provider, limit >> 10,
 		needed(d) >> 10);
 	return true;
 }

@@ -19,31 +19,16 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fabric/daemon/check.h"
-#include "fabric/daemon/clients.h"
-#include "fabric/daemon/epochs.h"
-#include "fabric/daemon/failover.h"
+#include "fabric/daemon/socket.h"
 #include "fabric/daemon/gateway.h"
-#include "fabric/daemon/hang.h"
-#include "fabric/daemon/intake.h"
-#include "fabric/daemon/join.h"
 #include "fabric/daemon/keys.h"
-#include "fabric/daemon/messages.h"
-#include "fabric/daemon/nodes.h"
+#include "fabric/replica/messages.h"
 #include "fabric/daemon/notify.h"
-#include "fabric/daemon/peers.h"
-#include "fabric/daemon/proxy.h"
-#include "fabric/daemon/quota.h"
 #include "fabric/daemon/refusals.h"
-#include "fabric/daemon/replace.h"
-#include "fabric/daemon/requests.h"
-#include "fabric/daemon/reshape.h"
-#include "fabric/daemon/rings.h"
+#include "fabric/replica/rings.h"
 #include "fabric/daemon/say.h"
-#include "fabric/daemon/space.h"
 #include "fabric/daemon/start.h"
 #include "fabric/daemon/stock.h"
-#include "fabric/daemon/swaps.h"
 #include "fabric/daemon/watch.h"
 #include "fabric/gateway/relay.h"
 #include "fabric/program/begin.h"
@@ -51,71 +36,15 @@
 #include "fabric/program/signals.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "fabric/replica/replica.h"
 
 #define EVENTS_MAX 64
-#define SLEEP_NS_MAX PETAL_S(1)
-#define NEWS_ROUNDS 8
 /* While the loop looks for records, all else has its turn so often. */
 #define ROUND_NS PETAL_US(200)
-#define WAIT_SAID_NS PETAL_S(2) /* a longer wait gets a log line */
 
 static struct daemon the_daemon;
 
 /* The loop. */
-
-static void poll_journal(struct daemon *d)
-{
-	struct petal_journal_done done[PETAL_JOURNAL_INFLIGHT_MAX];
-	bool any = false;
-	int count;
-
-	/*
-	 * If the array is full, more batches may have ended, and a note that
-	 * frees space.
-	 */
-	do {
-		count = petal_journal_poll(d->journal, done,
-					   PETAL_JOURNAL_INFLIGHT_MAX);
-		for (int i = 0; i < count; i++)
-			daemon_rings_journaled(d, &done[i]);
-		any |= count > 0;
-	} while (count == PETAL_JOURNAL_INFLIGHT_MAX);
-	if (any)
-		daemon_space_renew(d);
-}
-
-static void poll_registry(struct daemon *d)
-{
-	struct petal_registry_event events[16];
-	bool changed = false;
-	int count;
-
-	count = petal_registry_poll(d->registry, events, 16);
-	for (int i = 0; i < count; i++) {
-		if (events[i].type == PETAL_REGISTRY_APPLIED)
-			daemon_swaps_applied(d, 0, events[i].cookie,
-					     events[i].status,
-					     events[i].version,
-					     daemon_swaps_revision(d));
-		else if (events[i].type == PETAL_REGISTRY_CHANGED)
-			changed = true;
-		else if (events[i].type == PETAL_REGISTRY_FAILED &&
-			 events[i].status == -EIDRM)
-			daemon_peers_removed(d);
-		else if (events[i].type == PETAL_REGISTRY_FAILED)
-			daemon_say(DAEMON_ERROR, "the registry stopped: %s",
-				   daemon_join_strerror(events[i].status));
-	}
-	if (changed) {
-		daemon_nodes_look(d);
-		if (d->checks_late && !petal_registry_joins(d->registry)) {
-			d->checks_late = false;
-			daemon_check_begin(d);
-		}
-		daemon_epochs_reconcile(d);
-		daemon_swaps_changed(d);
-	}
-}
 
 static void reopen_log(const char *name)
 {
@@ -144,12 +73,12 @@ static void on_signal(struct daemon *d)
 		reopen_log(sigabbrev_np((int)info.ssi_signo));
 		return;
 	}
-	if (!d->stopping)
+	if (!d->node.stopping)
 		daemon_say(DAEMON_INFO,
 			   "stop: asked to end by SIG%s, from "
 			   "process %" PRIu32,
 			   sigabbrev_np((int)info.ssi_signo), info.ssi_pid);
-	d->stopping = true;
+	d->node.stopping = true;
 }
 
 static void on_ready(struct daemon *d, uint64_t tagged)
@@ -158,55 +87,33 @@ static void on_ready(struct daemon *d, uint64_t tagged)
 
 	switch ((enum daemon_tag)(tagged & 0xff)) {
 	case DAEMON_TAG_WIRE:
-		d->wire_ready = true;
+		d->node.wire_ready = true;
 		break;
 	case DAEMON_TAG_JOURNAL:
-		d->journal_ready = true;
+		d->node.journal_ready = true;
 		break;
 	case DAEMON_TAG_REGISTRY:
-		poll_registry(d);
+		replica_poll_registry(&d->node);
 		break;
 	case DAEMON_TAG_SIGNAL:
 		on_signal(d);
 		break;
 	case DAEMON_TAG_LISTEN:
-		daemon_clients_accept(d);
+		daemon_socket_accept(d);
 		break;
 	case DAEMON_TAG_CLIENT:
-		daemon_requests_take(d, index);
+		daemon_socket_take(d, index);
 		break;
 	case DAEMON_TAG_DEATH:
-		daemon_clients_death(d, index);
+		daemon_socket_death(d, index);
 		break;
 	case DAEMON_TAG_BELL:
-		daemon_rings_rang(d, index);
+		replica_rang(&d->node, index);
 		break;
 	case DAEMON_TAG_GATEWAY:
 		daemon_gateway_ended(d, index);
 		break;
 	}
-}
-
-static uint64_t sleep_ns(const struct daemon *d)
-{
-	uint64_t wake_ns = daemon_peers_next_ns(d);
-	uint64_t other_ns = daemon_rings_next_ns(d);
-
-	if (other_ns < wake_ns)
-		wake_ns = other_ns;
-	other_ns = daemon_swaps_next_ns(d);
-	if (other_ns < wake_ns)
-		wake_ns = other_ns;
-	other_ns = daemon_failover_next_ns(d);
-	if (other_ns < wake_ns)
-		wake_ns = other_ns;
-	other_ns = daemon_hang_next_ns(d);
-	if (other_ns < wake_ns)
-		wake_ns = other_ns;
-	if (wake_ns <= d->now_ns)
-		return 0;
-	return wake_ns - d->now_ns < SLEEP_NS_MAX ? wake_ns - d->now_ns
-						  : SLEEP_NS_MAX;
 }
 
 /* Returns how many descriptors had something. */
@@ -222,78 +129,37 @@ static int wait_ready(struct daemon *d, uint64_t timeout_ns)
 	count = epoll_pwait2(d->epoll_fd, events, EVENTS_MAX, &timeout, NULL);
 	if (count < 0)
 		return errno == EINTR ? 0 : -errno;
-	d->now_ns = petal_clock_now_ns();
+	d->node.now_ns = petal_clock_now_ns();
 	for (int i = 0; i < count; i++)
 		on_ready(d, events[i].data.u64);
 	return count;
 }
 
-/*
- * Steps the rings until nothing new arrives. After some rounds the rest of the
- * loop has its turn, too.
- */
-static bool step_rings(struct daemon *d)
-{
-	for (unsigned i = 0; i < NEWS_ROUNDS; i++) {
-		bool more = daemon_rings_step(d) > 0;
-
-		daemon_quota_step(d);
-		daemon_failover_step(d);
-		daemon_replace_step(d);
-		daemon_reshape_step(d);
-		/* While the loop looks, no descriptor has to wake it. */
-		d->wire_ready = more ||
-				(!d->looks && petal_wire_arm(d->wire) != 0);
-		if (d->wire_ready || !daemon_rings_news(d))
-			return d->wire_ready;
-	}
-	return true;
-}
-
-/*
- * Does one round of the loop, and returns whether there is more to do at once.
- * The wire and the journal are polled only if they have said that they have
- * events.
- */
+/* Does one round of the loop, and returns whether there is more to do at once. */
 static bool step_all(struct daemon *d)
 {
-	bool more = d->wire_ready && daemon_messages_poll(d) > 1;
-
-	daemon_peers_step(d);
 	daemon_refusals_step(d);
 	daemon_gateway_step(d);
-	daemon_space_look(d);
-	if (d->journal_ready)
-		poll_journal(d);
-	d->journal_ready = false;
-	daemon_swaps_step(d);
 	daemon_stock_step(d);
-	daemon_epochs_reopen(d);
-	daemon_join_step(d);
-	daemon_nodes_step(d);
 	daemon_keys_step(d);
-	daemon_proxy_step(d);
-	if (d->held > 0)
-		daemon_requests_release(d);
-	more |= step_rings(d);
-	return daemon_hang_step(d) || more;
+	return replica_step(&d->node);
 }
 
 /* After records have come, look for more. */
 static void follow(struct daemon *d)
 {
-	uint64_t progress = daemon_rings_progress(d);
+	uint64_t progress = daemon_rings_progress(&d->node);
 	bool looked = petal_poll_is_on(&d->poll);
-	uint16_t us = d->config.poll_us;
+	uint16_t us = d->node.config.poll_us;
 
 	if (progress == d->progress)
 		return;
 	d->progress = progress;
-	d->counts.finds += looked;
-	petal_poll_begin(&d->poll, us, d->now_ns);
+	d->node.counts.finds += looked;
+	petal_poll_begin(&d->poll, us, d->node.now_ns);
 	if (looked || !petal_poll_is_on(&d->poll))
 		return;
-	d->counts.looks++;
+	d->node.counts.looks++;
 	petal_turn_begin(&d->turn, us == PETAL_CONFIG_POLL_AUTO);
 }
 
@@ -303,23 +169,24 @@ static void follow(struct daemon *d)
  */
 static int look_out(struct daemon *d)
 {
-	uint64_t most_ns = sleep_ns(d);
-	uint64_t end_ns = d->now_ns + (most_ns < ROUND_NS ? most_ns : ROUND_NS);
+	uint64_t most_ns = replica_sleep_ns(&d->node);
+	uint64_t end_ns =
+		d->node.now_ns + (most_ns < ROUND_NS ? most_ns : ROUND_NS);
 	int heard = 0, count = 0;
 	bool more = false;
 
 	/* The time has to be asked in each round, or the look-out never ends. */
-	while (petal_poll_goes_on(&d->poll, d->config.poll_us, d->now_ns,
-				  petal_turn_yield(&d->turn)) &&
-	       !more && heard < 2 && count == 0 && d->now_ns < end_ns) {
-		d->now_ns = petal_clock_now_ns();
-		heard = daemon_messages_poll(d);
-		if (daemon_rings_hurry(d))
+	while (petal_poll_goes_on(&d->poll, d->node.config.poll_us,
+				  d->node.now_ns, petal_turn_yield(&d->turn)) &&
+	       !more && heard < 2 && count == 0 && d->node.now_ns < end_ns) {
+		d->node.now_ns = petal_clock_now_ns();
+		heard = daemon_messages_poll(&d->node);
+		if (daemon_rings_hurry(&d->node))
 			count = wait_ready(d, 0);
-		if (heard == 0 && !daemon_rings_published(d) &&
-		    !daemon_rings_news(d))
+		if (heard == 0 && !daemon_rings_published(&d->node) &&
+		    !daemon_rings_news(&d->node))
 			continue;
-		more = daemon_rings_step(d) > 0;
+		more = daemon_rings_step(&d->node) > 0;
 		follow(d);
 	}
 	return count != 0 ? count : wait_ready(d, 0);
@@ -328,29 +195,27 @@ static int look_out(struct daemon *d)
 /* A sleep comes only after a step for which all was armed that wakes the loop. */
 static int await(struct daemon *d)
 {
-	bool looked = d->looks;
+	bool looked = d->node.looks;
 
 	follow(d);
-	d->looks = petal_poll_is_on(&d->poll);
-	return looked || d->looks ? look_out(d) : wait_ready(d, sleep_ns(d));
+	d->node.looks = petal_poll_is_on(&d->poll);
+	return looked || d->node.looks
+		       ? look_out(d)
+		       : wait_ready(d, replica_sleep_ns(&d->node));
 }
 
 static int loop(struct daemon *d)
 {
 	int err = 0;
 
-	d->wire_ready = d->journal_ready = true;
-	d->join_say_ns = petal_clock_now_ns() + WAIT_SAID_NS;
 	/* Each connection needs a noted key, so that a revocation can end it. */
 	daemon_keys_step(d);
-	daemon_peers_start(d);
-	daemon_epochs_reconcile(d);
-	daemon_check_begin(d);
-	while (!d->stopping && err >= 0) {
-		d->counts.loops++;
+	replica_begin(&d->node);
+	while (!d->node.stopping && err >= 0) {
+		d->node.counts.loops++;
 		err = step_all(d) ? wait_ready(d, 0) : await(d);
 	}
-	while (err >= 0 && daemon_intake_end(d))
+	while (err >= 0 && replica_drains(&d->node))
 		err = wait_ready(d, step_all(d) ? 0 : PETAL_MS(1));
 	return err < 0 ? err : 0;
 }
@@ -489,16 +354,17 @@ int main(int argc, char **argv)
 		daemon_say(DAEMON_INFO,
 			   "ready: serves processes at '%.900s/"
 			   "petald.sock' and nodes at %s",
-			   d->config.dir, petal_wire_address(d->wire));
+			   d->node.config.dir,
+			   petal_wire_address(d->node.wire));
 		err = loop(d);
 	}
-	if (err < 0 && d->counts.loops > 0)
+	if (err < 0 && d->node.counts.loops > 0)
 		daemon_say_failed("wait for", "events", err);
 	daemon_start_close(d);
-	code = err < 0 || d->refused || d->stop_failed ? 1 : 0;
-	if (d->misconfigured && daemon_notify_is_asked())
+	code = err < 0 || d->node.refused || d->node.stop_failed ? 1 : 0;
+	if (d->node.misconfigured && daemon_notify_is_asked())
 		code = DAEMON_NOTIFY_MISCONFIGURED;
-	if (d->counts.loops > 0)
+	if (d->node.counts.loops > 0)
 		daemon_say(DAEMON_INFO, "end: status %d", code);
 	return code;
 }

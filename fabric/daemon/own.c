@@ -15,7 +15,7 @@ static void resolve(const struct daemon *d, const char *key, char *address)
 
 	for (unsigned tries = 0; petal_host_is_name(address); tries++) {
 		const char *why = petal_host_resolve_own(
-			address, d->config.allow_same_host, numeric);
+			address, d->node.config.allow_same_host, numeric);
 
 		if (why == NULL) {
 			strcpy(address, numeric);
@@ -32,9 +32,9 @@ static void resolve(const struct daemon *d, const char *key, char *address)
 
 void daemon_own_find(struct daemon *d)
 {
-	for (unsigned i = 0; i < d->config.node_count; i++) {
-		if (d->config.nodes[i].member.node == d->config.self)
-			d->own = d->config.nodes[i];
+	for (unsigned i = 0; i < d->node.config.node_count; i++) {
+		if (d->node.config.nodes[i].member.node == d->node.config.self)
+			d->own = d->node.config.nodes[i];
 	}
 	resolve(d, "fabric", d->own.member.address);
 	resolve(d, "registry", d->own.registry);

@@ -55,12 +55,12 @@ static void name_trial(const struct daemon *d, char *line, size_t size)
 	boot[strcspn(boot, "\n")] = '\0';
 	snprintf(line, size, "petald %s, libfabric %x, boot %s, %s, %s\n",
 		 PETAL_VERSION, petal_wire_version(), boot, own_address(d),
-		 d->config.provider);
+		 d->node.config.provider);
 }
 
 static void name_note(const struct daemon *d, char path[PATH_MAX + 16])
 {
-	snprintf(path, PATH_MAX + 16, "%s/probe", d->config.dir);
+	snprintf(path, PATH_MAX + 16, "%s/probe", d->node.config.dir);
 }
 
 static bool is_noted(const struct daemon *d)
@@ -156,7 +156,8 @@ static int say_listen(const struct daemon *d, int err)
 		DAEMON_ERROR, "cannot listen for nodes at '%s': %s%s",
 		own_address(d), petal_wire_strerror(err),
 		err == -EADDRNOTAVAIL
-			? is_loopback && strcmp(d->config.provider, "tcp") != 0
+			? is_loopback && strcmp(d->node.config.provider,
+						"tcp") != 0
 				  ? ": an RDMA adapter has no loopback "
 				    "address, expected its own"
 				  : ": expected an address of this host in the "
@@ -179,10 +180,10 @@ static int be_parent(const struct daemon *d,
 		return say_listen(d, ready.err);
 	ready.address[sizeof(ready.address) - 1] = '\0';
 	options->peer = ready.address;
-	err = try_provider(options, d->config.provider, row);
+	err = try_provider(options, d->node.config.provider, row);
 	if (err < 0)
 		daemon_say(DAEMON_ERROR, "cannot test the provider '%s': %s",
-			   d->config.provider, petal_strerror(err));
+			   d->node.config.provider, petal_strerror(err));
 	return err;
 }
 
@@ -227,7 +228,7 @@ static int run_trial(const struct daemon *d,
 		return -errno;
 	child = fork();
 	if (child == 0)
-		be_child(options, d->config.provider, ends[1]);
+		be_child(options, d->node.config.provider, ends[1]);
 	close(ends[1]);
 	if (child < 0) {
 		err = say_listen(d, -errno);

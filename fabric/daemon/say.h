@@ -4,6 +4,8 @@
 
 #include <stddef.h>
 
+#include "fabric/replica/world.h"
+
 /**
  * DOC: daemon_say - log lines of petald on standard error, one for each event
  *
@@ -19,18 +21,8 @@
  * dropped, and the next line says how many. If another process fills a shared
  * pipe at the same moment, SIGALRM ends the write after 5 ms.
  *
- * Threads: the loop's thread, processes that it has forked, and the thread of stop.h.
+ * Threads: the loop's thread, processes that it has forked, and the thread of stopwatch.h.
  */
-
-enum daemon_level {
-	DAEMON_ERROR = 3, /* as syslog(3) numbers them */
-	DAEMON_WARNING = 4,
-	DAEMON_NOTICE = 5,
-	DAEMON_INFO = 6,
-};
-
-/** The longest sentence. */
-#define DAEMON_SAY_BYTES 2048u
 
 /**
  * daemon_say() - log a line; @format has no newline

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fabric/daemon/hang.h"
+#include "fabric/replica/hang.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "fabric/daemon/promise.h"
+#include "fabric/replica/promise.h"
 
 /**
  * DOC: scribe - a thread that writes the file of promises

@@ -21,46 +21,63 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <fcntl.h>
 
 #include "fabric/config/host.h"
 #include "fabric/daemon/access.h"
-#include "fabric/daemon/clients.h"
-#include "fabric/daemon/end.h"
-#include "fabric/daemon/epochs.h"
+#include "fabric/daemon/socket.h"
 #include "fabric/daemon/flush.h"
 #include "fabric/daemon/gateway.h"
-#include "fabric/daemon/join.h"
+#include "fabric/replica/join.h"
 #include "fabric/daemon/journal.h"
-#include "fabric/daemon/keep.h"
 #include "fabric/daemon/keys.h"
 #include "fabric/daemon/locks.h"
-#include "fabric/daemon/memos.h"
-#include "fabric/daemon/nodes.h"
 #include "fabric/daemon/own.h"
 #include "fabric/daemon/probe.h"
-#include "fabric/daemon/restore.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/scribe.h"
 #include "fabric/daemon/stock.h"
-#include "fabric/daemon/stop.h"
 #include "fabric/daemon/tunnel.h"
 #include "fabric/daemon/watch.h"
-#include "fabric/daemon/witness.h"
+#include "fabric/replica/witness.h"
 #include "fabric/program/service.h"
 #include "fabric/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "fabric/replica/replica.h"
+#include "fabric/daemon/world.h"
+#include "fabric/daemon/trail.h"
+#include "fabric/daemon/stopwatch.h"
+#include "fabric/daemon/promise_file.h"
 
-#define DIAL_NS_MAX PETAL_MS(100)
+#define BOOT_PATH "/proc/sys/kernel/random/boot_id"
 #define FILES_MAX 4096
 #define DIR_BYTES_MAX 900
 
-static void name_incarnation(struct daemon *d)
+/*
+ * A hash of the host's boot and the cluster. A container has the boot of its
+ * host.
+ */
+static uint64_t hash_host(const struct daemon *d)
 {
-	uint8_t bytes[(sizeof(d->inc) - 1) / 2];
+	uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES];
+	uint8_t hash[crypto_generichash_BYTES_MIN];
+	int fd = open(BOOT_PATH, O_RDONLY | O_CLOEXEC);
+	uint8_t boot[64];
+	uint64_t host = 0;
+	ssize_t got;
 
-	randombytes_buf(bytes, sizeof(bytes));
-	sodium_bin2hex(d->inc, sizeof(d->inc), bytes, sizeof(bytes));
+	if (fd < 0)
+		return 0;
+	got = read(fd, boot, sizeof(boot));
+	close(fd);
+	if (got <= 0)
+		return 0;
+	petal_seal_cluster_id(d->node.config.cluster, cluster);
+	crypto_generichash(hash, sizeof(hash), boot, (size_t)got, cluster,
+			   sizeof(cluster));
+	memcpy(&host, hash, sizeof(host));
+	return host;
 }
 
 static int make_dir(const char *path)
@@ -74,7 +91,7 @@ static int make_dir(const char *path)
 
 static int open_keep(struct daemon *d, const uint8_t cluster[16])
 {
-	int err = daemon_keep_open(d, cluster);
+	int err = daemon_trail_connect(d, cluster);
 
 	if (err == -EBUSY && daemon_journal_is_held(d))
 		return err;
@@ -82,21 +99,23 @@ static int open_keep(struct daemon *d, const uint8_t cluster[16])
 		daemon_say(DAEMON_ERROR,
 			   "another petald uses '%s', because its "
 			   "petal-keeper runs",
-			   d->config.dir);
+			   d->node.config.dir);
 	else if (err < 0)
 		daemon_say_failed("find or start the petal-keeper of",
-				  d->config.dir, err);
+				  d->node.config.dir, err);
 	return err;
 }
 
 static int find_kept(struct daemon *d)
 {
-	int err = daemon_keep_find(d);
+	int err = replica_resume(&d->node);
 
-	return err < 0 ? daemon_say_failed("use the memory that petal-keeper "
-					   "holds for",
-					   d->config.dir, err)
-		       : 0;
+	if (err < 0)
+		return daemon_say_failed(
+			"use the memory that petal-keeper holds for",
+			d->node.config.dir, err);
+	daemon_trail_put(d);
+	return 0;
 }
 
 /*
@@ -108,7 +127,7 @@ static void *wake_libfabric(void *arg)
 {
 	const struct daemon *d = arg;
 
-	petal_wire_look(d->config.provider);
+	petal_wire_look(d->node.config.provider);
 	return NULL;
 }
 
@@ -117,21 +136,21 @@ static int open_wire(struct daemon *d, const uint8_t cluster[16],
 {
 	const char *address = d->own.member.address;
 	struct petal_wire_options options = {
-		.node = d->config.self,
-		.provider = d->config.provider,
+		.node = d->node.config.self,
+		.provider = d->node.config.provider,
 		.listen = address,
 	};
 	int err;
 
 	memcpy(options.cluster, cluster, sizeof(options.cluster));
-	err = petal_wire_open(&options, &d->wire);
+	err = petal_wire_open(&options, &d->node.wire);
 	if (err == 0)
-		petal_wire_set_keyring(d->wire, keyring);
+		petal_wire_set_keyring(d->node.wire, keyring);
 	if (err == -ENODATA)
 		daemon_say(DAEMON_ERROR,
 			   "libfabric has no provider '%s' for '%s' "
 			   "(fi_info lists them)",
-			   d->config.provider, address);
+			   d->node.config.provider, address);
 	else if (err < 0)
 		daemon_say_failed("listen for nodes at", address, err);
 	return err;
@@ -163,37 +182,19 @@ static int say_registry(const struct daemon *d, const char *dir, int err)
 	return err;
 }
 
-static int open_members(struct daemon *d)
-{
-	struct petal_member_node list[PETAL_MEMBER_MAX];
-	struct petal_member_options options = {
-		.self = d->config.self,
-		.suspect_beats = d->config.suspect_beats,
-		.heartbeat_ns = d->config.heartbeat_ns,
-		/* A node that comes back is called within this time. */
-		.dial_max_ns = DIAL_NS_MAX,
-		.dial_timeout_ns = d->config.dial_timeout_ns,
-	};
-
-	for (unsigned i = 0; i < d->config.node_count; i++)
-		list[i] = d->config.nodes[i].member;
-	return petal_member_init(&d->members, &options, list,
-				 d->config.node_count);
-}
-
 static int open_registry(struct daemon *d, const uint8_t cluster[16],
 			 const struct petal_keyring *keyring)
 {
-	unsigned election_ms = d->config.election_ms != 0
-				       ? d->config.election_ms
+	unsigned election_ms = d->node.config.election_ms != 0
+				       ? d->node.config.election_ms
 				       : PETAL_REGISTRY_ELECTION_MS;
 	struct petal_registry_member members[PETAL_MEMBER_MAX];
 	char dir[PATH_MAX + 16];
 	struct petal_registry_options options = {
-		.node = d->config.self,
+		.node = d->node.config.self,
 		.dir = dir,
 		.members = members,
-		.member_count = d->config.node_count,
+		.member_count = d->node.config.node_count,
 		.election_ms = election_ms,
 		.heartbeat_ms = election_ms / 4,
 	};
@@ -204,48 +205,36 @@ static int open_registry(struct daemon *d, const uint8_t cluster[16],
 	 * A node with records in its journal may have voted. It must not forget
 	 * its vote, so its registry has to be there.
 	 */
-	petal_journal_stats(d->journal, &stats);
+	petal_journal_stats(d->node.journal, &stats);
 	options.must_exist = stats.replayed_batches > 0;
 
-	for (unsigned i = 0; i < d->config.node_count; i++) {
-		const struct petal_config_node *node = &d->config.nodes[i];
+	for (unsigned i = 0; i < d->node.config.node_count; i++) {
+		const struct petal_config_node *node = &d->node.config.nodes[i];
 
 		members[i].node = node->member.node;
 		members[i].stands_by = !node->votes;
 		memcpy(members[i].address, node->registry,
 		       sizeof(members[i].address));
 	}
-	snprintf(dir, sizeof(dir), "%s/registry", d->config.dir);
+	snprintf(dir, sizeof(dir), "%s/registry", d->node.config.dir);
 	memcpy(options.cluster, cluster, sizeof(options.cluster));
-	err = petal_registry_open_keyring(&options, keyring, &d->registry);
+	err = petal_registry_open_keyring(&options, keyring, &d->node.registry);
 	if (err < 0)
 		return say_registry(d, dir, err);
-	/*
-	 * The process that leaves the note holds the registry's directory until
-	 * it has done so. So the note is complete now.
-	 */
-	daemon_end_read(d);
-	petal_registry_last_word(d->registry, daemon_end_killed, d);
-	/* An earlier petald may have written marks while this one waited for the journal. */
-	err = daemon_witness_open(d);
-	if (err < 0)
-		return err;
-	daemon_witness_begin(d);
-	/* The registry may have another list of nodes than petald.conf. */
-	daemon_nodes_look(d);
-	return open_members(d);
+	return replica_join(&d->node);
 }
 
 /* The number of nodes that run on this host, by their addresses. */
 static unsigned count_here(const struct daemon *d)
 {
 	const char *own =
-		petal_member_find(&d->members, d->config.self)->address;
+		petal_member_find(&d->node.members, d->node.config.self)
+			->address;
 	unsigned count = 0;
 
-	for (unsigned i = 0; i < d->config.node_count; i++)
-		count += petal_host_alike(own,
-					  d->config.nodes[i].member.address);
+	for (unsigned i = 0; i < d->node.config.node_count; i++)
+		count += petal_host_alike(
+			own, d->node.config.nodes[i].member.address);
 	return count;
 }
 
@@ -257,10 +246,10 @@ static void settle_polling(struct daemon *d)
 {
 	cpu_set_t allowed;
 
-	if (d->config.poll_us == PETAL_CONFIG_POLL_AUTO &&
+	if (d->node.config.poll_us == PETAL_CONFIG_POLL_AUTO &&
 	    sched_getaffinity(0, sizeof(allowed), &allowed) == 0 &&
 	    (unsigned)CPU_COUNT(&allowed) <= count_here(d))
-		d->config.poll_us = 0;
+		d->node.config.poll_us = 0;
 }
 
 /* All clients together may need more than the usual 1024 descriptors. */
@@ -278,9 +267,11 @@ static void raise_files(void)
 static void watch_all(struct daemon *d)
 {
 	daemon_watch(d, d->signal_fd, DAEMON_TAG_SIGNAL, 0);
-	daemon_watch(d, petal_wire_fd(d->wire), DAEMON_TAG_WIRE, 0);
-	daemon_watch(d, petal_journal_fd(d->journal), DAEMON_TAG_JOURNAL, 0);
-	daemon_watch(d, petal_registry_fd(d->registry), DAEMON_TAG_REGISTRY, 0);
+	daemon_watch(d, petal_wire_fd(d->node.wire), DAEMON_TAG_WIRE, 0);
+	daemon_watch(d, petal_journal_fd(d->node.journal), DAEMON_TAG_JOURNAL,
+		     0);
+	daemon_watch(d, petal_registry_fd(d->node.registry),
+		     DAEMON_TAG_REGISTRY, 0);
 	daemon_gateway_watch(d);
 }
 
@@ -307,9 +298,9 @@ static int open_parts(struct daemon *d)
 	uint8_t cluster[16];
 	int err;
 
-	petal_seal_cluster_id(d->config.cluster, cluster);
+	petal_seal_cluster_id(d->node.config.cluster, cluster);
 	/* The relay is a fork, so it must not inherit the libfabric of the probe. */
-	err = d->tunnel.port != 0 ? daemon_gateway_open(d, cluster) : 0;
+	err = d->node.relay_port != 0 ? daemon_gateway_open(d, cluster) : 0;
 	if (err < 0)
 		return err;
 	err = daemon_keys_load(d, &keyring);
@@ -317,11 +308,11 @@ static int open_parts(struct daemon *d)
 		return err;
 	err = daemon_probe(d, cluster);
 	if (err == 0)
-		err = make_dir(d->config.dir);
+		err = make_dir(d->node.config.dir);
 	if (err == 0)
-		err = daemon_flush_dir(d->config.dir);
+		err = daemon_flush_dir(d->node.config.dir);
 	if (err == 0)
-		err = daemon_witness_open(d);
+		err = daemon_witness_open(&d->node);
 	/*
 	 * The next two calls fork processes, which must have neither the key
 	 * nor a copy of much memory.
@@ -346,9 +337,9 @@ static int open_parts(struct daemon *d)
 		return err;
 	daemon_locks_begin(d);
 	daemon_stock_open(d);
-	err = daemon_clients_open(d);
+	err = daemon_socket_open(d);
 	if (err < 0)
-		return daemon_say_failed("open a socket in", d->config.dir,
+		return daemon_say_failed("open a socket in", d->node.config.dir,
 					 err);
 	daemon_probe_note(d);
 	watch_all(d);
@@ -376,46 +367,45 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 	int err;
 
 	d->epoll_fd = d->signal_fd = d->listen_fd = d->spare_fd = -1;
-	d->promise.fd = -1;
-	d->keep.fd = d->keep.pidfd = -1;
-	err = petal_config_load_keys(call->config, &d->config, &d->keys.files,
-				     error);
+	d->node.promise.fd = -1;
+	d->node.keep.fd = d->node.keep.pidfd = -1;
+	/* The end needs the table even if the configuration cannot be read. */
+	d->node.world = daemon_world;
+	err = petal_config_load_keys(call->config, &d->node.config,
+				     &d->keys.files, error);
 	if (err < 0) {
-		d->misconfigured = true;
+		d->node.misconfigured = true;
 		daemon_say(DAEMON_ERROR, "%s", error);
 		return err;
 	}
 	if (error[0] != '\0')
 		daemon_say(DAEMON_WARNING, "%s", error);
-	d->config.allow_same_host |= call->allow_same_host;
+	d->node.config.allow_same_host |= call->allow_same_host;
 	daemon_own_find(d);
 	err = daemon_access_find(d, call->config);
 	if (err == 0)
 		err = daemon_tunnel_find(d, call->config);
 	if (err < 0) {
-		d->misconfigured = true;
+		d->node.misconfigured = true;
 		return err;
 	}
-	name_whole_dir(&d->config);
+	name_whole_dir(&d->node.config);
 	daemon_say_start("start: version " PETAL_VERSION ", node %" PRIu32
 			 " '%s' of cluster '%s', in '%.900s'",
-			 d->config.self, d->own.member.name, d->config.cluster,
-			 d->config.dir);
-	err = petal_config_hosts(&d->config, call->config, error);
+			 d->node.config.self, d->own.member.name,
+			 d->node.config.cluster, d->node.config.dir);
+	err = petal_config_hosts(&d->node.config, call->config, error);
 	if (err < 0) {
-		d->misconfigured = true;
+		d->node.misconfigured = true;
 		daemon_say(DAEMON_ERROR, "%s", error);
 		return err;
 	}
 	d->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 	if (d->epoll_fd < 0)
 		return daemon_say_failed("start", "epoll", -errno);
-	name_incarnation(d);
-	d->now_ns = petal_clock_now_ns();
-	daemon_memos_open(d);
-	d->started_ns = d->now_ns;
+	d->node.host = hash_host(d);
 	raise_files();
-	err = open_members(d);
+	err = replica_init(&d->node, &daemon_world);
 	if (err < 0)
 		return daemon_say_failed("use the nodes of", call->config, err);
 	settle_polling(d);
@@ -434,33 +424,25 @@ void daemon_start_close(struct daemon *d)
 {
 	daemon_stop_begin(d);
 	daemon_gateway_close(d);
-	daemon_clients_close(d);
-	/*
-	 * A failed start leaves a note, too, if it has read and removed the
-	 * last one.
-	 */
-	if (d->ended_path[0] != '\0') {
-		daemon_stop_flush(d);
-		daemon_end_in_order(d);
-	}
+	daemon_socket_close(d);
+	daemon_stop_await(d);
 	/*
 	 * The keeper is left alone before any memory is freed, so it keeps all.
 	 */
-	daemon_keep_close(d);
-	daemon_witness_close(d);
-	petal_registry_close(d->registry);
+	petal_keep_close(&d->node.keep);
+	petal_registry_close(d->node.registry);
 	/*
 	 * The journal may still read the rings' memory, so it is closed first.
 	 */
-	petal_journal_close(d->journal);
-	d->journal = NULL;
-	daemon_scribe_close(d->hang.scribe);
+	petal_journal_close(d->node.journal);
+	d->node.journal = NULL;
+	daemon_scribe_close(d->scribe);
 	daemon_stop_end();
 	petal_segment_close(&d->trail);
-	daemon_epochs_stop(d);
-	petal_wire_close(d->wire);
-	daemon_restore_drop(d);
-	petal_promise_close(&d->promise);
+	replica_close(&d->node);
+	daemon_stock_close(d);
+	petal_wire_close(d->node.wire);
+	petal_promise_close(&d->node.promise);
 	if (d->signal_fd >= 0)
 		close(d->signal_fd);
 	if (d->epoll_fd >= 0)

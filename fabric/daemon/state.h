@@ -2,581 +2,84 @@
 #ifndef PETAL_FABRIC_DAEMON_STATE_H
 #define PETAL_FABRIC_DAEMON_STATE_H
 
-#include <assert.h>
-#include <jansson.h>
 #include <pthread.h>
-#include <stdbool.h>
-#include <stdint.h>
+#include <stddef.h>
 #include <sys/types.h>
 
-#include "actors/age.h"
 #include "fabric/auth/keyring.h"
-#include "fabric/config.h"
 #include "fabric/config/turn.h"
-#include "fabric/daemon/about.h"
-#include "fabric/daemon/hang.h"
 #include "fabric/daemon/keeper.h"
-#include "fabric/daemon/marks.h"
-#include "fabric/daemon/promise.h"
 #include "fabric/gateway/gateway.h"
-#include "fabric/journal.h"
-#include "fabric/log.h"
-#include "fabric/protocol/backup.h"
-#include "fabric/protocol/failover.h"
-#include "fabric/protocol/mend.h"
 #include "fabric/protocol/poll.h"
-#include "fabric/protocol/primary.h"
-#include "fabric/protocol/runs.h"
-#include "fabric/protocol/tenure.h"
-#include "fabric/protocol/window.h"
-#include "fabric/registry.h"
-#include "fabric/ring_config.h"
+#include "fabric/replica/state.h"
 #include "fabric/seal.h"
-#include "fabric/wire.h"
 #include "shm/peer.h"
-#include "topology/member.h"
 
 /**
- * DOC: daemon - petald: one node, one thread, one loop
+ * DOC: daemon - petald: one node in the real world
  *
- * A file calls only files that stand above it in this list; tests/source/rooms.py checks that no
- * circle of calls arises.
+ * The node itself is a struct replica (fabric/replica/state.h). This folder gives it a wire, a
+ * registry, a disk, memory and programs, and waits for their events.
+ *
+ * A file calls only files that stand above it in this list. tests/source/rooms.py checks that, and
+ * that the list is complete.
  *
  *    say.c             lines on standard error: what has happened
- *    refusals.c        log lines about refused processes and nodes, at most one a minute
  *    own.c             the addresses of this node, in numbers
  *    notify.c          tells the service manager that the node is ready
  *    watch.c           descriptors that wake the loop
- *    slots.c           the table of rings
- *    former.c          the registry's note of a replaced member that keeps its log
- *    tie.c             whether the registry names this node as a member of a ring
- *    opens.c           rings that processes of this host have open
- *    send.c            control messages to other nodes; message.h has their format
- *    swaps.c           compare-and-swaps under way in the registry
  *    locks.c           the limit for memory that the provider locks
  *    probe.c           tests the libfabric provider before the start
  *    stock.c           the memory of each ring's next epoch, which threads make ahead
- *    views.c           how primaries on other nodes see the members of their rings
  *
- *    promise.c         epochs that this node has promised not to go below
- *    scribe.c          writes these promises in a thread
- *    hang.c            treats a disk without progress as failed, until it is back
- *    disks.c           the log of each ring in the journal
- *    space.c           shares the journal's space among the rings
- *    restore.c         logs that the journal held when petald started
+ *    flush.c           makes a restored directory durable
+ *    files.c           the small files of the directory
+ *    marks_file.c      reads the file of marks for petal doctor
+ *    promise_file.c    opens the file of promises
+ *    scribe.c          writes the promises in a thread
+ *    keeper.c          the process that holds memory while petald restarts
+ *    trail.c           the journal's trail, which that process holds, too
  *    tidy.c            writes the journal into a new file, if it is full or gets another size
  *    journal.c         opens the journal
- *    keeper.c, keep.c  memory that outlives petald
+ *    stopwatch.c       ends a stop that a hung disk holds up
+ *
  *    gateway.c         processes of other hosts, and the way to primaries on other hosts
  *    tunnel.c          the way to these primaries over the provider of the cluster
- *
- *    voices.c          which members have a vote for a ring, by their memory or their disk
- *    news.c            lines about the epochs of rings: who leads, and what may be lost
- *    ports.c           the I/O for which the protocol's primary and backup ask
- *    intake.c          accepts all held records before a planned end of an epoch
- *    epochs.c          opens a ring in its role, and again when its epoch changes
- *    propose.c         proposes a ring's next epoch or state to the registry
- *    check.c           drops the logs of deleted rings
- *    retain.c          keeps the log of a ring in which this node was replaced
- *    rings.c           steps the rings, and takes messages from their other members
- *    room.c            decides whether this node has room for a new or a resized ring
- *    end.c             a note for the next petald: how far the memory had come
- *    stop.c            writes all records before petald ends, or says what is missing
- *    mend.c            fetches damaged records from other members
- *    place.c           chooses the nodes of a ring
- *    queues.c          adds a queue to a ring that exists
- *    replace.c         replaces a member by another node
- *    reshape.c         gives a ring another size, primary or member, on request
- *    out.c             applies when_out to a member that stays away
- *    recover.c         petal recover: why a ring waits, and how an operator lets it go on
- *    failover.c        detects that a primary is lost, and elects the next one
- *
- *    join.c            a voter of the registry that has lost its log
- *    marks.c           how nodes recognize an older copy of a directory
- *    witness.c         exchanges these marks with the other nodes
- *    peers.c           other nodes: which are up, and whether their identity is right
- *    nodes.c           which nodes the cluster has now, by the registry
+ *    refusals.c        log lines about refusals that the wire and the gateway have counted
+ *    keys.c            follows the key files, and revokes keys
  *    load.c            the room and the work of this node, for petal place
- *    status.c          the state of all this as JSON
- *    proxy.c           requests that another node has to serve
- *    messages.c        events of the wire, and control messages from other nodes
+ *    status.c          the state of the node as JSON
+ *    serve.c           requests that decide nothing about rings
  *    access.c          which users of this host may connect
- *    clients.c         the socket for processes of this host
- *    changes.c         their requests to make, delete and change rings
- *    enrol.c           their requests to add, move and remove nodes
- *    requests.c        all other requests
+ *    socket.c          the socket for processes of this host
+ *
+ *    world.c           the table of fabric/replica/world.h, filled with the real functions
  *    start.c           opens everything, and closes it
  *    main.c            the command line, and the loop
  *
- * Everything happens in the loop's thread, except C-Raft (fabric/registry.h) and the stock of
- * memory (stock.h). The loop sleeps in epoll while there is nothing to do. After records have
+ * The node runs in the loop's thread. C-Raft, stock.c, files.c, scribe.c and stopwatch.c have
+ * threads of their own. The loop sleeps in epoll while there is nothing to do. After records have
  * come, the loop first looks for more: see fabric/protocol/poll.h.
  */
 
-#define DAEMON_RINGS_MAX 64u
-/*
- * Queues of all rings together. The answer that lists them has to fit into one
- * packet.
- */
-#define DAEMON_QUEUES_MAX 512u
-/*
- * A ring may need three slots: one for its epoch, one for the older log that
- * still speaks for this member, and one that is closing.
- */
-#define DAEMON_SLOTS_MAX (3 * DAEMON_RINGS_MAX)
-#define DAEMON_ANSWERS_MAX 64u
-#define DAEMON_RESTORED_MAX 1024u /* PETAL_JOURNAL_RINGS_MAX */
-#define DAEMON_PROGRAMS_MAX 192u
-/* Connections that only watch have eight more places: see clients.h. */
-#define DAEMON_CLIENTS_MAX (DAEMON_PROGRAMS_MAX + 8u)
-#define DAEMON_OPENS_MAX 8u /* rings that one client may have open */
-#define DAEMON_SWAPS_MAX 64u
-/* Writes in flight to one member of a ring. */
-#define DAEMON_FLIGHTS PETAL_WINDOW_MOST
-
 /* The file in the node's directory that keeps a damaged journal. */
 #define DAEMON_JOURNAL_DAMAGED "journal.damaged"
-/*
- * The incarnation and the disk of a new member that has no record of the ring
- * yet.
- */
-#define DAEMON_NO_INCARNATION "none"
 
-struct daemon;
-
-struct daemon_flight {
-	bool busy;
-	unsigned flights; /* writes in flight to that node, when this one had begun */
-	uint64_t begun_ns;
-	uint64_t from_pos;
-	uint64_t end_pos;
-};
-
-enum daemon_role {
-	DAEMON_NOT_MEMBER,
-	DAEMON_PRIMARY,
-	DAEMON_BACKUP,
-	DAEMON_HEIR, /* elected, and collects promises */
-	/*
-	 * The registry names this node as the primary, but the memory of that
-	 * epoch is lost.
-	 */
-	DAEMON_LOST,
-};
-
-/* Another member of the ring: its memory, and our writes to it. */
-struct daemon_member {
-	struct petal_wire_key data;  /* a primary writes records there */
-	struct petal_wire_key lines; /* and orders; a backup writes its acks */
-	bool keyed;
-	/* The end of its log, in the offer that our START has answered. */
-	struct petal_record_cursor offered;
-	bool closed; /* it has sent CLOSED: it does not write here any more */
-	bool order_due; /* our orders line has to be written again */
-	/* Records were pushed after the last write whose end is reported. */
-	bool pushed;
-	uint64_t pushed_pos; /* where these begin */
-	uint64_t ended_pos;  /* highest end of a write that has ended */
-	struct daemon_flight flights[DAEMON_FLIGHTS];
-};
-
-/* How long a backup has made no progress, as its primary sees it. */
-struct daemon_out {
-	/* Since when it has made no progress; 0: it has all records. */
-	uint64_t since_ns;
-	uint64_t memory_pos;
-};
-
-/* How the primary of a ring sees a member. */
-enum daemon_view {
-	DAEMON_VIEW_UNKNOWN, /* it has not said */
-	DAEMON_VIEW_AWAY,
-	DAEMON_VIEW_CATCHING_UP,
-	DAEMON_VIEW_IN, /* has everything, and counts */
-	DAEMON_VIEWS
-};
-
-/* How it sees the disk of a member. */
-enum daemon_view_disk {
-	DAEMON_VIEW_DISK_UNKNOWN, /* the member is away, or the primary has not said */
-	DAEMON_VIEW_DISK_CATCHING_UP,
-	DAEMON_VIEW_DISK_IN, /* has the log, and the registry names it */
-	DAEMON_VIEW_DISK_FAILED,
-};
-
-/* How it sees all members, as nodes tell each other. */
-struct daemon_views {
-	uint64_t ring;
-	uint32_t epoch;
-	uint8_t of[PETAL_LOG_MEMBERS]; /* enum daemon_view */
-	uint8_t disks; /* enum daemon_view_disk, two bits for each; 0 before release 0.3.0 */
-};
-
-#define DAEMON_PART_BYTES 3840u
-
-/*
- * FETCH: the heir asks for a damaged record, from byte @offset on. This is the
- * format on the wire.
- */
-struct daemon_fetch {
-	uint64_t ring;
-	uint32_t epoch;
-	uint32_t offset;
-	struct petal_mend_want want;
-};
-
-/* PART: the answer to FETCH, as it travels on the wire. */
-struct daemon_part {
-	struct daemon_fetch of;
-	uint64_t pos;    /* position of the record */
-	uint32_t length; /* 0: this member does not have the record */
-	uint32_t reserved;
-	uint8_t bytes[DAEMON_PART_BYTES];
-};
-
-static_assert(DAEMON_SLOTS_MAX < PETAL_KEEP_MAX,
-	      "the keeper has room for each log, and for the journal's trail");
-static_assert(sizeof(struct daemon_part) + 8 <= PETAL_WIRE_MESSAGE_MAX,
-	      "a part is one message");
-
-struct daemon_mend {
-	bool active;
-	bool lacks[PETAL_LOG_MEMBERS]; /* members that do not have the record */
-	unsigned asked;
-	unsigned said_there; /* members that were up at the last log line */
-	struct petal_mend_want want;
-	uint64_t pos;
-	uint32_t offset; /* bytes of the record that have arrived */
-	uint64_t ask_ns;
-	uint64_t said_lsn;
-};
-
-/* A change of the ring that its primary was asked for: see reshape.c. */
-struct daemon_reshape {
-	uint64_t data_bytes; /* the size that was proposed last */
-	uint32_t lacks;      /* a member without the memory for it; 0: none */
-	bool lacks_journal;  /* that member lacks room in its journal instead */
-	uint32_t heir;       /* the member that is to be the primary; 0: none */
-	uint64_t asked_ns;   /* the last request for a smaller size */
-	uint64_t pause_ns;   /* the primary accepts records again then */
-	uint64_t rest_ns;    /* the next pause does not begin before */
-	uint64_t closed_ns;  /* the backups were sent CLOSED then; 0: not yet */
-	uint64_t propose_ns; /* the heir is proposed again then */
-	/* The probe before a handover. */
-	uint64_t probe_ns;     /* it has begun then */
-	uint64_t probe_end_ns; /* a later request begins another one */
-	uint64_t probe_pos;    /* a disk that works gets so far */
-	uint64_t cookie;       /* of its swap; 0: none is under way */
-	bool has_leader;       /* the registry has decided that swap */
-};
-
-/* A ring in one epoch. */
-struct daemon_ring {
-	bool used;
-	bool seen; /* the registry had it at the last look */
-	struct daemon *daemon;
-	struct petal_ring_config config;
-	enum daemon_role role;
-	unsigned self; /* index of this node among the members */
-	uint32_t generation;
-	unsigned unreported; /* our writes whose end is not reported yet */
-	bool closing;
-	bool superseded;  /* a later epoch of the ring has its own slot */
-	bool journaling;  /* the journal reads from this slot's memory */
-	bool accept_loss; /* an operator accepts a loss: one log is enough */
-	/*
-	 * The slot of an earlier epoch, whose log speaks for this member until
-	 * the log of this slot is whole.
-	 */
-	struct daemon_ring *older;
-	bool retains; /* this node is a former member: see retain.h */
-	/* Its memory, as the keeper knows it; id 0: the keeper has it not. */
-	struct petal_keep_item kept;
-	/* Its primary has said that it lost the memory of this epoch. */
-	uint32_t lost_epoch;
-	/* The journal's log of this ring could not be read for want of room. */
-	bool unread;
-	bool lacks_stock;  /* a log line says that its next memory is lacking */
-	bool is_shut;      /* no other node may write to its memory any more */
-	bool said_closed;  /* the other members were sent CLOSED */
-	uint64_t close_ns; /* a closing slot waits for others until then */
-	struct petal_log log;
-	struct petal_wire_region *data_region;
-	struct petal_wire_region *lines_region;
-	struct daemon_member members[PETAL_LOG_MEMBERS];
-	union {
-		struct petal_primary primary;
-		struct petal_backup backup;
-	};
-	int bell_fd;
-	bool bell_armed;
-	/*
-	 * The primary looks for records again at this time, without being
-	 * woken; or PETAL_CLOCK_NEVER.
-	 */
-	uint64_t nap_ns;
-	/* A batch for the journal begins here, and waits for more records. */
-	uint64_t linger_pos;
-	uint64_t linger_ns; /* it waits until then; 0: no batch waits */
-	uint64_t offer_ns;  /* a backup sends its next OFFER then */
-	uint64_t start_ns;  /* when a backup got its last START */
-	/* The producer that stalls the ring lacks a CPU: it has until then. */
-	uint64_t spared_ns;
-	uint64_t sessions; /* number given out in this epoch */
-	struct petal_failover failover;
-	uint64_t tell_ns; /* SUSPECT, FENCE or CALL are sent again then */
-	/* An heir that had no memory for the new log tries again then. */
-	uint64_t inherit_ns;
-	/* Records that may be lost with the heir's log: petal_failover_lost(). */
-	uint64_t lost;
-	bool has_all;   /* its epoch began with every acknowledged record */
-	bool told_open; /* the members know that the epoch is open */
-	bool swapping;  /* our change of its epoch or state is under way */
-	/* The member that leaves, and the node that follows it; 0: none. */
-	uint32_t replace_from, replace_to;
-	uint64_t replace_ns;  /* when that was asked for */
-	uint64_t replace_pos; /* end of the record that tests the disks */
-	struct daemon_reshape reshape;
-	struct daemon_out out[PETAL_LOG_MEMBERS];
-	uint64_t out_again_ns; /* the next search for a spare node */
-	bool said_no_spare;
-	/* A log line says that the ring is closed until a member follows. */
-	bool said_lost;
-	uint64_t lost_ns; /* since when it is closed */
-	bool damaged;     /* a record is damaged: the next epoch repairs it */
-	/* A damaged record exists in no other log, so this log has no vote. */
-	bool unmendable;
-	/* Other members have sent records that replaced damaged ones. */
-	bool mended;
-	struct daemon_mend mend;
-	/* End of the recovered log with which this primary began its epoch. */
-	struct petal_record_cursor sealed;
-	struct petal_age ages[PETAL_LOG_QUEUES_MAX];
-	uint64_t ages_ns; /* the next look at them */
-	/*
-	 * An eventfd for processes of this host that use the ring at a primary
-	 * on another host. It becomes readable when another node is the
-	 * primary; -1: there is no such process.
-	 */
-	int moved_fd;
-	uint8_t views[PETAL_LOG_MEMBERS]; /* enum daemon_view; see views.h */
-	uint8_t views_disks;              /* as in struct daemon_views */
-	uint64_t views_ns;                /* the question that these answer */
-};
-
-/* A backup offers its memory to its primary, and says how far its log goes. */
-struct daemon_offer {
-	uint64_t ring;
-	uint32_t epoch;
-	bool exact; /* its table of sessions fits the end of its log */
-	bool whole; /* that log speaks for it */
-	struct daemon_member keys;
-	struct petal_record_cursor end;
-};
-
-/* The primary's answer to an offer: where the backup's log goes on. */
-struct daemon_start {
-	uint64_t ring;
-	uint32_t epoch;
-	bool exact; /* the backup keeps its own table of sessions */
-	struct petal_wire_key lines;
-	/* The end of the log in the offer that is answered. */
-	struct petal_record_cursor offered;
-	struct petal_record_cursor start;
-	uint64_t whole_pos;
-	struct petal_sessions sessions;
-};
-
-/* The records of a run that the journal held when petald started. */
-struct daemon_restored {
-	uint64_t key; /* PETAL_RUNS_KEY(); 0: free */
-	uint64_t data_bytes;
-	/* The oldest record that newer ones have not overwritten. */
-	uint64_t first_pos;
-	uint64_t to_pos;
-	uint64_t trim_pos;
-	uint64_t whole_pos; /* from its newest batch */
-	uint32_t epoch;
-	bool whole;
-	uint8_t *data; /* NULL: there was no memory for the records */
-};
-
-/* A whole log in memory that has outlived the last petald. */
-struct daemon_kept {
-	struct petal_keep_item item; /* id 0: free, or in use by a slot */
-	struct petal_log log;
-	struct petal_backup backup;
-};
-
-/* The log of one ring in this node's journal. */
-struct daemon_disk {
-	uint64_t ring; /* 0: free */
-	struct petal_runs runs;
-	uint64_t data_bytes; /* the ring's size in the batches of this run */
-	bool is_resized; /* this run began because the ring got another size */
-	/* The trim position that the journal knows for this run. */
-	uint64_t trimmed_pos;
-	uint64_t batch_at; /* daemon.journaled_bytes at its last batch */
-	/* Since when the journal has had no room for it; 0: it has room. */
-	uint64_t full_ns;
-	/* Since when its batches wait for room or for the reserve; 0: none waits. */
-	uint64_t waits_ns;
-	uint64_t refused_ns; /* the last try of such a batch */
-};
-
-struct daemon_open {
-	struct daemon_ring *ring;
-	uint32_t generation; /* of the slot, when the ring was opened */
-	uint32_t owner;
-	uint64_t id; /* of the ring */
-	uint64_t session;
-	int signal_fd;
-};
-
-/* A request that another node serves: see proxy.h. */
-struct daemon_proxy {
-	uint32_t node; /* 0: there is no such request */
-	uint64_t cookie;
-	json_int_t request_id;
-	uint64_t end_ns; /* the answer counts as lost then */
-};
-
-struct daemon_client {
-	bool used;
-	bool gone; /* its socket has ended, but its process may live */
+/* The socket and the process of the client with the same index. */
+struct daemon_connection {
 	int fd;
-	uint32_t generation;
-	uint64_t mute_ns;      /* when it connected; 0: it has sent a request */
-	json_int_t request_id; /* the answer repeats it; 0: none */
-	json_t *held;          /* a request that waits: see requests.h */
-	uint64_t held_ns;      /* since when it waits */
-	struct daemon_proxy proxy;
+	uint64_t mute_ns; /* when it connected; 0: it has sent a request */
 	struct petal_peer peer;
-	struct daemon_open opens[DAEMON_OPENS_MAX];
 };
 
-enum daemon_swap_kind {
-	DAEMON_SWAP_CREATE,
-	DAEMON_SWAP_DELETE,
-	DAEMON_SWAP_ADMIT,
-	DAEMON_SWAP_EPOCH,     /* a ring's next epoch or state: see propose.c */
-	DAEMON_SWAP_FORWARDED, /* another node has asked for it */
-	DAEMON_SWAP_BARRIER,   /* changes nothing: see check.c */
-	DAEMON_SWAP_PROBE,  /* a barrier that does not wait for our registry */
-	DAEMON_SWAP_NODES,  /* the list of nodes: see enrol.c */
-	DAEMON_SWAP_REVOKE, /* the revoked keys: see keys.c */
-};
-
-/* A compare-and-swap of the registry, and the caller that waits for it. */
-struct daemon_swap {
-	bool used;
-	bool submitted;
-	/* The leader has applied it, and our own registry lacks it yet. */
-	bool applied;
-	uint64_t revision; /* of the leader's registry, after this swap */
-	uint64_t version;  /* of the key, after this swap */
-	enum daemon_swap_kind kind;
-	/*
-	 * Called with a copy of the swap when it is over. @status is 0, or why
-	 * nothing was changed.
-	 */
-	void (*done)(struct daemon *d, const struct daemon_swap *swap,
-		     int status);
-	unsigned tries; /* nodes that were taken for the leader: see swaps.c */
-	uint32_t at_peer; /* node that has to apply it; 0: this node */
-	uint64_t cookie;
-	uint64_t retry_ns;
-	uint64_t give_up_ns;
-	uint64_t expected;
-	uint32_t length;
-	char key[PETAL_REGISTRY_KEY_MAX + 1];
-	char value[PETAL_REGISTRY_VALUE_MAX];
-	/* The caller that waits: a client, a ring or another node. */
-	struct daemon_client *client;
-	uint32_t client_generation;
-	json_int_t client_request_id;
-	uint64_t ring_id; /* ring to delete; 0: any ring of that name */
-	uint32_t ring_epoch, ring_primary; /* of that ring */
-	/* Members that have not answered yet whether they have the memory. */
-	unsigned asked;
-	uint32_t lacks;     /* node without the memory; 0: none */
-	bool lacks_journal; /* that node lacks room in its journal instead */
-	uint32_t tight; /* node without the memory for a failover; 0: none */
-	struct daemon_ring *ring;
-	uint32_t ring_generation;
-	unsigned member;
-	uint32_t from_peer;
-	uint64_t from_cookie;
-};
-
-struct daemon_peer {
-	bool up;
-	uint64_t changed_ns; /* when "up" has changed; 0: never */
-	/* Its identity was checked at least once since petald started. */
-	bool known;
-	bool refuses;        /* it says that this node's identity is wrong */
-	char refuser[33];    /* incarnation that refused this node */
-	uint64_t refusal_ns; /* the next log line about that, at the earliest */
-	bool answers_room;   /* it knows the message ROOM */
-	bool answers_members; /* it knows the message MEMBERS */
-	bool follows_nodes;   /* it follows changes of the list of nodes */
-	uint32_t journal_kib; /* size of its journal; 0: unknown */
-	bool has_relay;       /* it has the key relay_port */
-	uint16_t relay_port;  /* 0 until its message TUNNEL */
-	bool lacks_stamps;    /* it runs a release before 0.3.0 */
-	bool reshapes; /* it knows PROXY, and rings that change their size */
-	uint64_t asked_ns; /* the last question for these members */
-	uint64_t told_ns;  /* the last question that it has answered */
-	/* Its identity is wrong, so its next message ends the connection. */
-	bool shunned;
-	bool said_up;
-	bool said_double;
-	bool said_host;
-	bool said_clock;
-	bool said_older;
-	bool has_marks;          /* it runs 0.3.0 or later: see marks.h */
-	int call_err;            /* error of the last connection, or attempt */
-	uint64_t clock_refusals; /* its calls refused for its clock */
-	char inc[33];            /* incarnation; "" until its HELLO */
-	char disk[33];
-	struct petal_tenure tenure;
-	char release[DAEMON_RELEASE_BYTES]; /* "" until it has said so */
-	uint16_t version; /* of the messages, as agreed; 0 until then */
-	struct petal_window window;
-	bool knows_quota;              /* it knows the message QUOTA */
-	struct petal_quota quota;      /* of its journal */
-	struct petal_quota told_quota; /* ours, as it was last sent */
-};
-
-/* The identity that a peer claims. */
-struct daemon_hello {
-	char inc[PETAL_RING_CONFIG_INC_BYTES];
-	char disk[PETAL_RING_CONFIG_INC_BYTES];
-	uint64_t host; /* a hash of its boot; 0: unknown */
-	char address[PETAL_MEMBER_ADDRESS_BYTES]; /* where it listens */
-	bool answers_room;
-	bool answers_members;
-	bool reshapes;
-	bool follows_nodes;
-	bool tells_about;
-	uint32_t journal_kib;
-};
-
-/* How far the last petald had a ring's log in memory. */
-struct daemon_had {
-	uint64_t ring;
-	uint32_t epoch; /* of the last record */
-	uint64_t lsn;
-};
-
-/*
- * A candidate that asked this node for a promise. It is answered when the
- * promise is durable (I1).
- */
-struct daemon_answer {
-	uint64_t ring; /* 0: free */
-	uint32_t epoch;
-	uint32_t peer; /* the candidate; may be this node */
+/* See files.c. */
+struct daemon_files {
+	pthread_t writer;
+	const char *name; /* of the file that the thread writes */
+	const void *bytes;
+	size_t length;
+	int err;
+	char jot_path[PATH_MAX + 32];
 };
 
 /* The means to make tokens, which the gateways of other nodes accept. */
@@ -597,46 +100,12 @@ struct daemon_keys {
 	bool is_missed[PETAL_MEMBER_NODE_MAX + 1];
 };
 
-/* The marks of this directory and of others: see witness.c. */
-struct daemon_witness {
-	struct daemon_marks marks;
-	struct daemon_marks image; /* the writer's, while it runs */
-	int image_err;
-	struct daemon_marks_own shown; /* those on the disk */
-	pthread_t writer;
-	bool is_writing;
-	bool is_dirty;    /* marks has changed since the last write began */
-	bool is_outdated; /* this directory is an older copy */
-	uint64_t mark_ns; /* the next mark is due then */
-};
-
 /* The relay of this node, and what petald has logged about it. */
 struct daemon_tunnel {
-	uint16_t port; /* 0: this node has no relay */
 	char address[PETAL_MEMBER_ADDRESS_BYTES];
 	bool said_start; /* that it cannot listen */
 	uint64_t restarts, failures;
 	uint64_t quiet_ns; /* no log line before */
-};
-
-/* The kinds of refusals. At most one log line a minute is written for each. */
-enum daemon_refusal {
-	DAEMON_REFUSAL_TOKEN,
-	DAEMON_REFUSAL_RESOURCES,
-	DAEMON_REFUSAL_SILENT,
-	DAEMON_REFUSAL_FAR,
-	DAEMON_REFUSAL_FULL,
-	DAEMON_REFUSAL_BUSY,
-	DAEMON_REFUSAL_PROCESS,
-	DAEMON_REFUSAL_MESSAGE,
-	DAEMON_REFUSALS
-};
-
-struct daemon_refusals {
-	uint64_t look_ns; /* the next look at the counters of others */
-	uint64_t quiet_ns[DAEMON_REFUSALS]; /* no log line before */
-	uint64_t counted[DAEMON_REFUSALS];  /* at the last look */
-	uint64_t unsaid[DAEMON_REFUSALS];   /* refusals since the last line */
 };
 
 /* See stock.h. */
@@ -648,152 +117,41 @@ struct daemon_stock {
 	uint64_t room_ns;  /* the next look at the host's free memory */
 };
 
-struct daemon_counts {
-	uint64_t loops;
-	uint64_t looks; /* times that the loop began to look for records */
-	uint64_t finds; /* times that it found some that way: fabric/protocol/poll.h */
-	uint64_t failovers; /* epochs that this node began as a new primary */
-	/* Epochs begun to go on without the claim of a stopped producer. */
-	uint64_t stalls;
-	/* Logs written to the journal again: see fabric/protocol/renewal.h. */
-	uint64_t renewals;
-	uint64_t degraded; /* epochs begun here without one member */
-	uint64_t replaced; /* epochs begun here with another member */
-	uint64_t mended;   /* damaged records repaired from another member */
-	/* Records of this node without which a ring has gone on. */
-	uint64_t given_up;
-	uint64_t no_spare; /* times that no node could replace a member */
-	uint64_t shut_out; /* connections ended to stop another node's writes */
-	uint64_t bad_messages;
-	uint64_t bad_requests;
-	uint64_t swaps_given_up;
-};
-
 struct daemon {
-	struct petal_config config;
+	struct replica node;
 	struct petal_config_node own; /* its section, with numbers for names */
-	char group_name[PETAL_CONFIG_GROUP_BYTES]; /* see access.h */
 	gid_t group;
-	struct petal_member members;
-	struct petal_wire *wire;
 	bool locks_memory; /* see petal_wire_locks() */
-	struct petal_journal *journal;
 	/* Why the journal has this engine. */
 	char journal_why[PETAL_JOURNAL_WHY_BYTES];
-	struct daemon_hang hang;
-	struct petal_registry *registry;
-	/* When to log for which nodes the registry waits; 0: that is done. */
-	uint64_t join_say_ns;
-	char inc[33];
-	char disk[33]; /* uuid of the journal */
-	bool disk_in_memory;
-	/*
-	 * The journal may lack records that it once acknowledged: see may_lack
-	 * in fabric/journal.h.
-	 */
-	bool disk_may_lack;
-	uint64_t host; /* a hash of our boot; 0: unknown */
 	int epoll_fd;
 	int signal_fd;
 	int listen_fd;
 	int spare_fd; /* closed when no other descriptor is left */
-	uint64_t now_ns;
-	int64_t day_offset_ns; /* time of day minus now_ns, at the start */
 	struct petal_poll poll;
 	struct petal_turn turn;
 	uint64_t progress; /* of all rings, at the last look */
-	bool looks;        /* nobody needs to wake the loop, because it looks */
-	uint64_t started_ns;
-	uint64_t clock_refusals; /* the wire's counter at the last look */
-	struct daemon_refusals refusals;
-	/* The version of the list of nodes in the registry; 0: there is none. */
-	uint64_t nodes_version;
-	uint32_t nodes_generation; /* of that list, or 0 */
-	uint32_t nodes_last;       /* the number that it has given out last */
-	/* How petald.conf differs from that list for this node; "": it does not. */
-	char stale_address[320];
-	uint64_t vote_ns; /* when this node may ask for a vote again */
-	bool votes_soon;  /* it has asked, and waits for the registry */
-	uint64_t next_cookie;
-	uint32_t next_generation;
-	/* Nodes that had not called this one were called, once: see peers.c. */
-	bool introduced;
-	/* The log lines about missing nodes were written. */
-	bool said_missing;
-	bool stopping;
-	bool stop_failed; /* the disk lacks records: see stop.h */
-	uint64_t stop_ns; /* petald waits no longer for backups: see intake.h */
-	/* The cluster refuses this node, and a log line says so. */
-	bool refused;
-	/* A restart would fail in the same way, and a log line says why. */
-	bool misconfigured;
-	bool wire_ready; /* the wire may have events */
-	bool journal_ready;
-	/* Problems with ring configurations up to this version were logged. */
-	uint64_t said_version;
-	/* Time for another try to open rings; 0: all are open. */
-	uint64_t reopen_ns;
-	uint64_t ask_views_ns; /* the next question how primaries see this node */
-	struct daemon_restored restored[DAEMON_RESTORED_MAX];
 	struct daemon_stock stock;
-	struct petal_keep keep;
-	struct daemon_kept kept[PETAL_KEEP_MAX];
 	struct petal_segment trail; /* of the journal; the keeper has it */
 	uint64_t trail_id; /* its id at the keeper; 0: it is not there */
-	char ended_path[PATH_MAX + 16]; /* the note of end.c */
-	struct daemon_had had[DAEMON_RINGS_MAX];
-	unsigned had_count;
-	/* Rings whose memory has outlived the last petald. */
-	unsigned kept_rings;
-	/* This node has the incarnation and the memory of the last petald. */
-	bool resumed;
-	/* Its registry has all that the leader's had when petald started. */
-	bool checked;
-	unsigned held; /* requests that wait: see requests.c */
-	bool proxies;  /* a request may wait for another node: see proxy.c */
-	/* That check has to be repeated when this node may vote again. */
-	bool checks_late;
-	/*
-	 * The registry's revision at that check. Later versions were written
-	 * while this petald ran.
-	 */
-	uint64_t checked_revision;
-	struct daemon_disk disks[DAEMON_RESTORED_MAX];
-	unsigned disk_count;
-	/* Batches that the journal had refused as full at the last look. */
-	uint64_t refused_full;
-	uint64_t refused_reserve; /* batches that the reserve has held back */
-	uint64_t journal_look_ns; /* the next look whether it is full */
-	struct petal_quota quota; /* of this journal: see quota.h */
-	uint64_t quota_ns;        /* when it has changed */
-	unsigned turn_slot;       /* the ring that may get long messages */
-	uint64_t turn_ns;         /* since when */
-	bool is_quota_due;        /* a peer may not know it yet */
-	uint64_t refuses_ns; /* since when it refuses new messages; 0: it does not */
-	bool said_refuses;        /* a log line says so */
-	uint64_t journal_full_ns; /* since when it is full; 0: it has room */
-	bool journal_full;        /* a log line says that it is full */
-	uint64_t journaled_bytes; /* bytes of all rings since the start */
-	/* The last ring whose log was written to the journal again; 0: none. */
-	uint64_t renewing;
-	uint64_t forget_ns; /* rings forget ids at this time, at the earliest */
-	struct daemon_peer peers[PETAL_WIRE_PEER_MAX];
-	struct daemon_ring rings[DAEMON_SLOTS_MAX];
-	unsigned slots_end;  /* no slot from here on is used */
-	unsigned first_slot; /* where the last step began */
-	struct petal_promise promise;
-	struct daemon_answer answers[DAEMON_ANSWERS_MAX];
-	struct daemon_client clients[DAEMON_CLIENTS_MAX];
 	struct petal_gateway gateway;
 	uint64_t renew_ns; /* no minder of the gateway is replaced before */
 	uint64_t renew_pause_ns; /* the pause until then */
 	struct daemon_tokens tokens;
 	struct daemon_keys keys;
 	struct daemon_tunnel tunnel;
-	struct daemon_witness witness;
-	struct daemon_swap swaps[DAEMON_SWAPS_MAX];
-	unsigned swaps_end; /* no swap from here on is used */
-	struct daemon_counts counts;
+	uint64_t refusals_ns; /* the next look at the counters of refusals */
+	uint64_t refusals[DAEMON_REFUSALS]; /* at the last look */
+	struct daemon_scribe *scribe;
+	struct daemon_files files;
+	struct daemon_connection connections[DAEMON_CLIENTS_MAX];
 };
+
+static_assert(offsetof(struct daemon, node) == 0, "see daemon_of()");
+
+static inline struct daemon *daemon_of(const struct replica *node)
+{
+	return (struct daemon *)node;
+}
 
 #endif

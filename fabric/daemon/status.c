@@ -6,18 +6,18 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "fabric/daemon/space.h"
-#include "fabric/daemon/former.h"
+#include "fabric/replica/space.h"
+#include "fabric/replica/former.h"
 #include "fabric/daemon/gateway.h"
-#include "fabric/daemon/opens.h"
-#include "fabric/daemon/quota.h"
-#include "fabric/daemon/recover.h"
-#include "fabric/daemon/rings.h"
-#include "fabric/daemon/slots.h"
+#include "fabric/replica/opens.h"
+#include "fabric/replica/quota.h"
+#include "fabric/replica/recover.h"
+#include "fabric/replica/rings.h"
+#include "fabric/replica/slots.h"
 #include "fabric/daemon/stock.h"
 #include "fabric/daemon/tunnel.h"
-#include "fabric/daemon/views.h"
-#include "fabric/daemon/voices.h"
+#include "fabric/replica/views.h"
+#include "fabric/replica/voices.h"
 #include "fabric/protocol/room.h"
 
 /* So many queues fit into one message to another node, with their ring. */
@@ -134,9 +134,9 @@ static void add_disk(const struct daemon *d, const struct daemon_ring *ring,
 	uint32_t former = daemon_former_of(&ring->config, i);
 
 	if (ring->role == DAEMON_PRIMARY)
-		disk = daemon_views_see_disk(d, ring, i);
+		disk = daemon_views_see_disk(&d->node, ring, i);
 	else if (asked_ns != 0)
-		disk = daemon_views_told_disk(d, ring, i, asked_ns);
+		disk = daemon_views_told_disk(&d->node, ring, i, asked_ns);
 	if (disk != DAEMON_VIEW_DISK_UNKNOWN)
 		json_object_set_new(member, "disk",
 				    json_string(daemon_views_disk_name(disk)));
@@ -154,24 +154,24 @@ static json_t *member_json(const struct daemon *d,
 	const char *state = "unknown";
 	json_t *object;
 
-	if (node == d->config.self)
+	if (node == d->node.config.self)
 		state = "self";
 	else if (ring->role == DAEMON_PRIMARY)
-		state = daemon_views_name(daemon_views_see(d, ring, i));
+		state = daemon_views_name(daemon_views_see(&d->node, ring, i));
 	else
-		state = d->peers[node].up ? "up" : "away";
+		state = d->node.peers[node].up ? "up" : "away";
 	object = json_pack("{s:i, s:s}", "node", (int)node, "state", state);
 	if (asked_ns != 0)
-		view = daemon_views_told(d, ring, i, asked_ns);
+		view = daemon_views_told(&d->node, ring, i, asked_ns);
 	if (view != DAEMON_VIEW_UNKNOWN)
 		json_object_set_new(object, "at_primary",
 				    json_string(daemon_views_name(view)));
 	if (ring->role == DAEMON_PRIMARY && ring->out[i].since_ns != 0)
 		json_object_set_new(
 			object, "out_ns",
-			json_integer((json_int_t)(d->now_ns -
+			json_integer((json_int_t)(d->node.now_ns -
 						  ring->out[i].since_ns)));
-	if (ring->role == DAEMON_PRIMARY && node != d->config.self)
+	if (ring->role == DAEMON_PRIMARY && node != d->node.config.self)
 		add_lag(&ring->primary, i, object);
 	add_disk(d, ring, i, asked_ns, object);
 	return object;
@@ -283,9 +283,10 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 				  (json_int_t)ring->config.degraded.epoch,
 				  "node",
 				  (json_int_t)ring->config.degraded.node));
-	json_object_set_new(object, "served",
-			    json_boolean(daemon_recover_serves(d, ring)));
-	daemon_quota_add_json(d, ring, object);
+	json_object_set_new(
+		object, "served",
+		json_boolean(daemon_recover_serves(&d->node, ring)));
+	daemon_quota_add_json(&d->node, ring, object);
 	if (ring->role != DAEMON_NOT_MEMBER)
 		json_object_set_new(object, "next_memory",
 				    json_string(daemon_stock_state(ring)));
@@ -313,7 +314,7 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 				    primary_json(&ring->primary.counts));
 		json_object_set_new(object, "hands_out",
 				    json_boolean(petal_log_hands_out(
-					    &ring->log, d->now_ns)));
+					    &ring->log, d->node.now_ns)));
 	}
 	if (ring->role == DAEMON_BACKUP)
 		json_object_set_new(
@@ -347,8 +348,9 @@ json_t *daemon_status_ring(struct daemon *d, struct daemon_ring *ring,
 	json_object_update_new(
 		object,
 		json_pack("{s:b, s:I, s:b, s:o}", "ok", 1, "uptime_ns",
-			  (json_int_t)(d->now_ns - d->started_ns), "more",
-			  end < json_array_size(queues), "queues", part));
+			  (json_int_t)(d->node.now_ns - d->node.started_ns),
+			  "more", end < json_array_size(queues), "queues",
+			  part));
 	return object;
 }
 
@@ -356,10 +358,11 @@ json_t *daemon_status_rings(struct daemon *d, uint64_t asked_ns)
 {
 	json_t *list = json_array();
 
-	for (unsigned i = 0; i < d->slots_end; i++) {
-		if (daemon_slots_is_current(&d->rings[i]))
-			json_array_append_new(list, ring_json(d, &d->rings[i],
-							      asked_ns));
+	for (unsigned i = 0; i < d->node.slots_end; i++) {
+		if (daemon_slots_is_current(&d->node.rings[i]))
+			json_array_append_new(list,
+					      ring_json(d, &d->node.rings[i],
+							asked_ns));
 	}
 	return list;
 }
@@ -374,18 +377,19 @@ static const char *node_state(const struct petal_member *members, uint32_t node)
 /* For how long a node has been up, or away, as far as this one knows. */
 static json_int_t state_ns(const struct daemon *d, uint32_t node)
 {
-	uint64_t since_ns = node == d->config.self ? 0
-						   : d->peers[node].changed_ns;
+	uint64_t since_ns = node == d->node.config.self
+				    ? 0
+				    : d->node.peers[node].changed_ns;
 
-	return (json_int_t)(d->now_ns -
-			    (since_ns == 0 ? d->started_ns : since_ns));
+	return (json_int_t)(d->node.now_ns -
+			    (since_ns == 0 ? d->node.started_ns : since_ns));
 }
 
 static bool has_vote(const struct daemon *d, uint32_t node)
 {
-	for (unsigned i = 0; i < d->config.node_count; i++) {
-		if (d->config.nodes[i].member.node == node)
-			return d->config.nodes[i].votes;
+	for (unsigned i = 0; i < d->node.config.node_count; i++) {
+		if (d->node.config.nodes[i].member.node == node)
+			return d->node.config.nodes[i].votes;
 	}
 	return false;
 }
@@ -393,9 +397,9 @@ static bool has_vote(const struct daemon *d, uint32_t node)
 /* A node that is down may come back with another release. */
 static void add_release(const struct daemon *d, uint32_t node, json_t *object)
 {
-	const struct daemon_peer *peer = &d->peers[node];
+	const struct daemon_peer *peer = &d->node.peers[node];
 
-	if (node == d->config.self)
+	if (node == d->node.config.self)
 		json_object_set_new(object, "release",
 				    json_string(PETAL_VERSION));
 	if (!peer->up || peer->version == 0)
@@ -409,9 +413,10 @@ static json_t *nodes_json(const struct daemon *d)
 {
 	json_t *list = json_array();
 
-	for (uint32_t i = 0; petal_member_at(&d->members, i) != NULL; i++) {
+	for (uint32_t i = 0; petal_member_at(&d->node.members, i) != NULL;
+	     i++) {
 		const struct petal_member_node *line =
-			petal_member_at(&d->members, i);
+			petal_member_at(&d->node.members, i);
 
 		json_array_append_new(
 			list,
@@ -419,8 +424,9 @@ static json_t *nodes_json(const struct daemon *d)
 				  "node", (int)line->node, "name", line->name,
 				  "domain", line->domain, "address",
 				  line->address, "up",
-				  petal_member_up(&d->members, line->node),
-				  "state", node_state(&d->members, line->node),
+				  petal_member_up(&d->node.members, line->node),
+				  "state",
+				  node_state(&d->node.members, line->node),
 				  "state_ns", state_ns(d, line->node), "votes",
 				  (int)has_vote(d, line->node)));
 		add_release(d, line->node, json_array_get(list, i));
@@ -431,7 +437,7 @@ static json_t *nodes_json(const struct daemon *d)
 static json_t *members_json(const struct daemon *d)
 {
 	const struct petal_member_counters *c =
-		petal_member_counters(&d->members);
+		petal_member_counters(&d->node.members);
 
 	return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I}", "dials",
 			 (json_int_t)c->dials, "dials_refused",
@@ -448,7 +454,7 @@ static bool keeps_damaged(const struct daemon *d)
 	char path[PATH_MAX + 32];
 
 	snprintf(path, sizeof(path), "%s/" DAEMON_JOURNAL_DAMAGED,
-		 d->config.dir);
+		 d->node.config.dir);
 	return access(path, F_OK) == 0;
 }
 
@@ -457,38 +463,38 @@ static json_t *journal_json(const struct daemon *d)
 	struct petal_journal_stats stats;
 	uint64_t refused, hung_ns;
 
-	petal_journal_stats(d->journal, &stats);
-	refused = stats.refused_full + d->refused_reserve;
-	hung_ns = d->hang.is_hung ? d->now_ns - d->hang.since_ns : 0;
-	return json_pack("{s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-			 "s:b, s:b, s:b, s:b, s:b, s:I, s:b, s:s, s:s}",
-			 "engine", stats.engine, "direct", stats.direct,
-			 "memory_only", stats.memory_only, "refused_full",
-			 (json_int_t)refused, "capacity_bytes",
-			 (json_int_t)stats.capacity_bytes, "used_bytes",
-			 (json_int_t)stats.used_bytes, "batches",
-			 (json_int_t)stats.batches, "copied_bytes",
-			 (json_int_t)stats.copied_bytes, "direct_bytes",
-			 (json_int_t)stats.direct_bytes, "replayed_batches",
-			 (json_int_t)stats.replayed_batches, "by_trail",
-			 stats.by_trail, "refuses",
-			 daemon_quota_refuses(d, d->config.self), "full",
-			 d->journal_full, "frozen", stats.frozen, "hung",
-			 d->hang.is_hung, "hung_ns", (json_int_t)hung_ns,
-			 "damaged_kept", keeps_damaged(d), "engine_reason",
-			 d->journal_why, "oldest_ring", daemon_space_oldest(d));
+	petal_journal_stats(d->node.journal, &stats);
+	refused = stats.refused_full + d->node.refused_reserve;
+	hung_ns = d->node.hang.is_hung ? d->node.now_ns - d->node.hang.since_ns
+				       : 0;
+	return json_pack(
+		"{s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
+		"s:b, s:b, s:b, s:b, s:b, s:I, s:b, s:s, s:s}",
+		"engine", stats.engine, "direct", stats.direct, "memory_only",
+		stats.memory_only, "refused_full", (json_int_t)refused,
+		"capacity_bytes", (json_int_t)stats.capacity_bytes,
+		"used_bytes", (json_int_t)stats.used_bytes, "batches",
+		(json_int_t)stats.batches, "copied_bytes",
+		(json_int_t)stats.copied_bytes, "direct_bytes",
+		(json_int_t)stats.direct_bytes, "replayed_batches",
+		(json_int_t)stats.replayed_batches, "by_trail", stats.by_trail,
+		"refuses", daemon_quota_refuses(&d->node, d->node.config.self),
+		"full", d->node.journal_full, "frozen", stats.frozen, "hung",
+		d->node.hang.is_hung, "hung_ns", (json_int_t)hung_ns,
+		"damaged_kept", keeps_damaged(d), "engine_reason",
+		d->journal_why, "oldest_ring", daemon_space_oldest(&d->node));
 }
 
 static json_t *wire_json(const struct daemon *d)
 {
 	struct petal_wire_counters c;
 
-	petal_wire_counters(d->wire, &c);
+	petal_wire_counters(d->node.wire, &c);
 	return json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
 			 "s:I}",
-			 "provider", petal_wire_provider(d->wire), "stranger",
-			 petal_wire_stranger(d->wire), "admitted",
-			 (json_int_t)c.admitted, "refused_token",
+			 "provider", petal_wire_provider(d->node.wire),
+			 "stranger", petal_wire_stranger(d->node.wire),
+			 "admitted", (json_int_t)c.admitted, "refused_token",
 			 (json_int_t)c.refused_token, "refused_clock",
 			 (json_int_t)c.refused_clock, "refused_crossing",
 			 (json_int_t)c.refused_crossing, "refused_resources",
@@ -503,7 +509,7 @@ static json_t *wire_json(const struct daemon *d)
 static json_t *awaited_json(const struct daemon *d)
 {
 	uint32_t nodes[PETAL_REGISTRY_VOTERS_MAX];
-	unsigned count = petal_registry_awaited(d->registry, nodes);
+	unsigned count = petal_registry_awaited(d->node.registry, nodes);
 	json_t *list = json_array();
 
 	for (unsigned i = 0; i < count; i++)
@@ -515,16 +521,16 @@ static json_t *registry_json(const struct daemon *d)
 {
 	struct petal_registry_status s;
 
-	petal_registry_status(d->registry, &s);
+	petal_registry_status(d->node.registry, &s);
 	return json_pack("{s:o, s:b, s:i, s:i, s:i, s:I, s:I, s:I, s:I, s:I, "
 			 "s:I}",
 			 "awaited", awaited_json(d), "joins",
-			 (int)petal_registry_joins(d->registry), "leader",
+			 (int)petal_registry_joins(d->node.registry), "leader",
 			 (int)s.leader, "failed", s.failed, "keys", (int)s.keys,
 			 "revision", (json_int_t)s.revision, "conflicts",
 			 (json_int_t)s.conflicts, "refused",
 			 (json_int_t)s.refused, "swaps_given_up",
-			 (json_int_t)d->counts.swaps_given_up,
+			 (json_int_t)d->node.counts.swaps_given_up,
 			 "snapshots_taken", (json_int_t)s.snapshots_taken,
 			 "snapshots_restored",
 			 (json_int_t)s.snapshots_restored);
@@ -532,7 +538,7 @@ static json_t *registry_json(const struct daemon *d)
 
 static json_t *counts_json(const struct daemon *d)
 {
-	const struct daemon_counts *c = &d->counts;
+	const struct daemon_counts *c = &d->node.counts;
 	const struct {
 		const char *name;
 		uint64_t count;
@@ -562,11 +568,11 @@ static json_t *counts_json(const struct daemon *d)
 
 static json_t *memory_json(const struct daemon *d)
 {
-	bool kept = petal_keep_is_there(&d->keep);
+	bool kept = petal_keep_is_there(&d->node.keep);
 
 	return json_pack("{s:b, s:i, s:i}", "kept", kept, "keeper",
-			 kept ? d->keep.pid : 0, "resumed_rings",
-			 (int)d->kept_rings);
+			 kept ? d->node.keep.pid : 0, "resumed_rings",
+			 (int)d->node.kept_rings);
 }
 
 static json_t *clients_json(const struct daemon *d)
@@ -583,7 +589,7 @@ static json_t *clients_json(const struct daemon *d)
 
 static json_t *programs_json(const struct daemon *d)
 {
-	struct daemon_programs programs = daemon_opens_programs(d);
+	struct daemon_programs programs = daemon_opens_programs(&d->node);
 
 	return json_pack("{s:i, s:i, s:i, s:i}", "open", (int)programs.open,
 			 "limit", (int)DAEMON_PROGRAMS_MAX, "most",
@@ -595,15 +601,15 @@ json_t *daemon_status_node(const struct daemon *d)
 	return json_pack(
 		"{s:b, s:i, s:s, s:I, s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:o, "
 		"s:o, s:o, s:s, s:b}",
-		"ok", 1, "node", (int)d->config.self, "name",
-		petal_member_find(&d->members, d->config.self)->name, "pid",
-		(json_int_t)getpid(), "incarnation", d->inc, "uptime_ns",
-		(json_int_t)(d->now_ns - d->started_ns), "programs",
-		programs_json(d), "members", members_json(d), "wire",
-		wire_json(d), "registry", registry_json(d), "journal",
+		"ok", 1, "node", (int)d->node.config.self, "name",
+		petal_member_find(&d->node.members, d->node.config.self)->name,
+		"pid", (json_int_t)getpid(), "incarnation", d->node.inc,
+		"uptime_ns", (json_int_t)(d->node.now_ns - d->node.started_ns),
+		"programs", programs_json(d), "members", members_json(d),
+		"wire", wire_json(d), "registry", registry_json(d), "journal",
 		journal_json(d), "memory", memory_json(d), "counts",
 		counts_json(d), "clients", clients_json(d), "stale_address",
-		d->stale_address, "complete", d->checked);
+		d->node.stale_address, "complete", d->node.checked);
 }
 
 json_t *daemon_status_json(struct daemon *d, uint64_t asked_ns)
@@ -624,7 +630,8 @@ static json_t *time_json(const struct daemon *d, const struct daemon_ring *ring,
 	struct petal_times_summary summary;
 	json_t *object;
 
-	petal_times_read(ring->primary.times, i, kind, d->now_ns, &summary);
+	petal_times_read(ring->primary.times, i, kind, d->node.now_ns,
+			 &summary);
 	object = json_pack("{s:I, s:I, s:I}", "count",
 			   (json_int_t)summary.count, "sum_ns",
 			   (json_int_t)summary.sum_ns, "recent",

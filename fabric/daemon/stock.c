@@ -18,11 +18,10 @@
 #include <sys/mman.h>
 
 #include "fabric/daemon/say.h"
-#include "fabric/daemon/slots.h"
+#include "fabric/replica/slots.h"
 #include "shm/atomic.h"
 #include "shm/clock.h"
 
-#define LINES_BYTES 8192u /* the acks page and the orders page */
 #define UNMAP_BYTES (UINT64_C(8) << 20)
 
 /* The loop makes so much by itself, well within the silence that others allow. */
@@ -125,7 +124,8 @@ static struct daemon_piece *add(struct daemon *d, enum stage stage)
 	if (piece == NULL)
 		return NULL;
 	piece->stage = stage;
-	piece->wire = petal_wire_shares_regions(d->wire) ? d->wire : NULL;
+	piece->wire = petal_wire_shares_regions(d->node.wire) ? d->node.wire
+							      : NULL;
 	piece->next = d->stock.pieces;
 	d->stock.pieces = piece;
 	return piece;
@@ -170,7 +170,7 @@ static void join_making(const struct daemon *d, struct daemon_piece *piece)
 	pthread_join(piece->thread, NULL);
 	piece->stage = piece->segment.base != NULL ? READY : LACKING;
 	if (piece->stage == LACKING)
-		piece->until_ns = d->now_ns + ROOM_NS;
+		piece->until_ns = d->node.now_ns + ROOM_NS;
 }
 
 /* Frees everything now, and waits for that. Returns whether there was memory. */
@@ -215,7 +215,7 @@ static struct daemon_piece *order(struct daemon *d,
 	piece->bytes = bytes_of(config);
 	piece->data_bytes = config->data_bytes;
 	if (!has_room(d, room_bytes) || !start(piece, MAKING))
-		piece->until_ns = d->now_ns + ROOM_NS;
+		piece->until_ns = d->node.now_ns + ROOM_NS;
 	return piece;
 }
 
@@ -238,7 +238,7 @@ bool daemon_stock_is_coming(struct daemon *d,
 		piece = order(d, config, bytes_of(config));
 	if (piece == NULL || piece->stage != MAKING)
 		return false;
-	piece->until_ns = d->now_ns + WANTED_NS;
+	piece->until_ns = d->node.now_ns + WANTED_NS;
 	return true;
 }
 
@@ -253,7 +253,7 @@ static void unregister(struct daemon_ring *ring)
 static int open_log(struct daemon_ring *ring,
 		    const struct petal_log_geometry *geometry)
 {
-	struct daemon *d = ring->daemon;
+	struct daemon *d = daemon_of(ring->daemon);
 	struct daemon_piece *piece = piece_of(d, ring->config.id);
 	int err;
 
@@ -281,7 +281,8 @@ static int open_regions(struct daemon_ring *ring)
 					  ring->config.data_bytes,
 					  &ring->data_region);
 	if (err == 0)
-		err = petal_wire_register(wire, ring->log.acks, LINES_BYTES,
+		err = petal_wire_register(wire, ring->log.acks,
+					  DAEMON_LINES_BYTES,
 					  &ring->lines_region);
 	return err;
 }
@@ -290,7 +291,7 @@ int daemon_stock_take(struct daemon_ring *ring, uint64_t start_pos)
 {
 	struct petal_log_geometry geometry =
 		petal_ring_config_geometry(&ring->config);
-	struct daemon *d = ring->daemon;
+	struct daemon *d = daemon_of(ring->daemon);
 	int err;
 
 	geometry.start_pos = start_pos;
@@ -309,18 +310,18 @@ int daemon_stock_take(struct daemon_ring *ring, uint64_t start_pos)
 
 void daemon_stock_drop(struct daemon_ring *ring)
 {
-	struct daemon *d = ring->daemon;
+	struct daemon *d = daemon_of(ring->daemon);
 	struct daemon_piece *piece = d->stock.is_open ? add(d, USED) : NULL;
 
 	if (piece == NULL && d->stock.is_open)
-		petal_wire_await_ends(d->wire);
+		petal_wire_await_ends(d->node.wire);
 	if (piece != NULL && piece->wire != NULL) {
 		piece->region = ring->data_region;
 		ring->data_region = NULL;
 	}
 	unregister(ring);
 	if (piece != NULL) {
-		piece->until_ns = d->now_ns + QUIET_NS;
+		piece->until_ns = d->node.now_ns + QUIET_NS;
 		piece->segment = ring->log.segment;
 		ring->log.segment = (struct petal_segment){ .fd = -1 };
 	}
@@ -332,10 +333,11 @@ void daemon_stock_drop(struct daemon_ring *ring)
 static bool is_wanted(struct daemon *d, const struct daemon_piece *piece)
 {
 	const struct daemon_ring *ring =
-		piece->ring == 0 ? NULL : daemon_slots_by_id(d, piece->ring);
+		piece->ring == 0 ? NULL
+				 : daemon_slots_by_id(&d->node, piece->ring);
 
 	return ring != NULL &&
-	       (d->now_ns < piece->until_ns ||
+	       (d->node.now_ns < piece->until_ns ||
 		(piece->stage == READY && ring->role != DAEMON_NOT_MEMBER &&
 		 suits(piece, &ring->config)));
 }
@@ -349,7 +351,7 @@ static void step_piece(struct daemon *d, struct daemon_piece *piece)
 		piece->ring = 0;
 		piece->until_ns = 0;
 	}
-	if (piece->stage == USED && d->now_ns >= piece->until_ns) {
+	if (piece->stage == USED && d->node.now_ns >= piece->until_ns) {
 		if (start(piece, FREEING))
 			return;
 		unmake(piece);
@@ -369,10 +371,10 @@ static void give_way(struct daemon *d)
 
 	while (piece != NULL && piece->stage != READY)
 		piece = piece->next;
-	if (piece == NULL || d->now_ns < d->stock.room_ns)
+	if (piece == NULL || d->node.now_ns < d->stock.room_ns)
 		return;
 	if (petal_segment_room(SHORT_BYTES) == 0)
-		d->stock.room_ns = d->now_ns + ROOM_NS;
+		d->stock.room_ns = d->node.now_ns + ROOM_NS;
 	else
 		piece->ring = 0;
 }
@@ -393,17 +395,17 @@ static bool has_two(const struct daemon *d, const struct daemon_ring *ring)
 {
 	unsigned count = 0;
 
-	for (unsigned i = 0; i < d->slots_end; i++)
-		count += d->rings[i].used &&
-			 d->rings[i].config.id == ring->config.id &&
-			 d->rings[i].log.marks != NULL;
+	for (unsigned i = 0; i < d->node.slots_end; i++)
+		count += d->node.rings[i].used &&
+			 d->node.rings[i].config.id == ring->config.id &&
+			 d->node.rings[i].log.marks != NULL;
 	return count > 1;
 }
 
 static void order_next(struct daemon *d, struct daemon_ring *ring)
 {
 	/* The other members may be on this host, and ask at the same time. */
-	unsigned times = d->config.allow_same_host ? PETAL_LOG_MEMBERS : 1;
+	unsigned times = d->node.config.allow_same_host ? PETAL_LOG_MEMBERS : 1;
 	const struct daemon_piece *piece = order(
 		d, &ring->config, times * bytes_of(&ring->config) + LEFT_BYTES);
 
@@ -422,19 +424,19 @@ void daemon_stock_step(struct daemon *d)
 {
 	struct daemon_piece *next;
 
-	if (!d->stock.is_open || d->now_ns < d->stock.step_ns)
+	if (!d->stock.is_open || d->node.now_ns < d->stock.step_ns)
 		return;
-	d->stock.step_ns = d->now_ns + STEP_NS;
+	d->stock.step_ns = d->node.now_ns + STEP_NS;
 	for (struct daemon_piece *piece = d->stock.pieces; piece != NULL;
 	     piece = next) {
 		next = piece->next;
 		step_piece(d, piece);
 	}
-	if (is_busy(d) || d->now_ns < d->stock.quiet_ns)
+	if (is_busy(d) || d->node.now_ns < d->stock.quiet_ns)
 		return;
 	give_way(d);
-	for (unsigned i = 0; i < d->slots_end && !is_busy(d); i++) {
-		struct daemon_ring *ring = &d->rings[i];
+	for (unsigned i = 0; i < d->node.slots_end && !is_busy(d); i++) {
+		struct daemon_ring *ring = &d->node.rings[i];
 
 		if (daemon_slots_is_current(ring) &&
 		    ring->role != DAEMON_NOT_MEMBER &&
@@ -445,7 +447,7 @@ void daemon_stock_step(struct daemon *d)
 
 void daemon_stock_open(struct daemon *d)
 {
-	petal_wire_end_aside(d->wire);
+	petal_wire_end_aside(d->node.wire);
 	d->stock.is_open = true;
 }
 
@@ -485,10 +487,10 @@ int daemon_stock_room(const struct daemon *d, uint64_t bytes)
 
 	if (err < 0)
 		return err;
-	for (unsigned i = 0; i < d->slots_end; i++) {
-		if (daemon_slots_is_current(&d->rings[i]) &&
-		    d->rings[i].role != DAEMON_NOT_MEMBER)
-			more_bytes += bytes_of(&d->rings[i].config);
+	for (unsigned i = 0; i < d->node.slots_end; i++) {
+		if (daemon_slots_is_current(&d->node.rings[i]) &&
+		    d->node.rings[i].role != DAEMON_NOT_MEMBER)
+			more_bytes += bytes_of(&d->node.rings[i].config);
 	}
 	return room_beyond(d, more_bytes) < 0;
 }
@@ -496,7 +498,7 @@ int daemon_stock_room(const struct daemon *d, uint64_t bytes)
 const char *daemon_stock_state(const struct daemon_ring *ring)
 {
 	const struct daemon_piece *piece =
-		piece_of(ring->daemon, ring->config.id);
+		piece_of(daemon_of(ring->daemon), ring->config.id);
 
 	if (!suits(piece, &ring->config) || piece->stage == MAKING)
 		return "coming";

@@ -23,9 +23,6 @@
  * and do all work at once.
  */
 
-/* How often the loop looks whether a thread has made the memory that a ring waits for. */
-#define DAEMON_STOCK_LOOK_NS UINT64_C(5000000)
-
 /* Call it when the wire is open. */
 void daemon_stock_open(struct daemon *d);
 

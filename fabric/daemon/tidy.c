@@ -146,8 +146,9 @@ static int write_logs(struct daemon *d, struct petal_journal *anew,
 	if (batch_bytes > stats.range_bytes_max)
 		batch_bytes = stats.range_bytes_max;
 	for (unsigned i = 0; err == 0 && i < DAEMON_RESTORED_MAX; i++) {
-		if (d->restored[i].key != 0)
-			err = write_log(anew, &d->restored[i], batch_bytes);
+		if (d->node.restored[i].key != 0)
+			err = write_log(anew, &d->node.restored[i],
+					batch_bytes);
 	}
 	return err == 0 ? petal_journal_replace(anew, ret_replaced) : err;
 }
@@ -164,7 +165,7 @@ static bool measure(const struct daemon *d, struct left *ret_left)
 	struct left left = { 0 };
 
 	for (unsigned i = 0; i < DAEMON_RESTORED_MAX; i++) {
-		const struct daemon_restored *r = &d->restored[i];
+		const struct daemon_restored *r = &d->node.restored[i];
 		uint64_t bytes, pos;
 
 		if (r->key == 0)
@@ -186,8 +187,8 @@ static int rewrite(struct daemon *d,
 {
 	struct petal_journal *anew;
 	bool is_replaced = false;
-	int err = petal_journal_open_anew(d->journal, options,
-					  d->config.journal_engine, &anew);
+	int err = petal_journal_open_anew(d->node.journal, options,
+					  d->node.config.journal_engine, &anew);
 
 	if (err == 0) {
 		err = write_logs(d, anew, &is_replaced);
@@ -199,7 +200,8 @@ static int rewrite(struct daemon *d,
 		   "the journal cannot be rewritten in '%s' (%s), and stays "
 		   "as it is: expected room for a second journal, %" PRIu64
 		   " MiB",
-		   d->config.dir, petal_strerror(err), options->bytes >> 20);
+		   d->node.config.dir, petal_strerror(err),
+		   options->bytes >> 20);
 	return 0;
 }
 
@@ -208,7 +210,7 @@ int daemon_tidy(struct daemon *d, const struct petal_journal_options *options)
 	struct petal_journal_stats stats;
 	struct left left;
 
-	petal_journal_stats(d->journal, &stats);
+	petal_journal_stats(d->node.journal, &stats);
 	if (stats.used_bytes < TIDY_USED(stats.capacity_bytes) ||
 	    !measure(d, &left) ||
 	    left.bytes + TIDY_WON(stats.capacity_bytes) > stats.used_bytes)

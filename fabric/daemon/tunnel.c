@@ -29,9 +29,9 @@
 static const struct petal_config_node *node_of(const struct daemon *d,
 					       uint32_t node)
 {
-	for (unsigned i = 0; i < d->config.node_count; i++) {
-		if (d->config.nodes[i].member.node == node)
-			return &d->config.nodes[i];
+	for (unsigned i = 0; i < d->node.config.node_count; i++) {
+		if (d->node.config.nodes[i].member.node == node)
+			return &d->node.config.nodes[i];
 	}
 	return NULL;
 }
@@ -50,23 +50,24 @@ int daemon_tunnel_find(struct daemon *d, const char *config)
 {
 	const struct petal_config_node *self = &d->own;
 	char error[PETAL_CONFIG_ERROR_BYTES];
-	int err = petal_config_relay_port(config, &d->tunnel.port, error);
+	int err = petal_config_relay_port(config, &d->node.relay_port, error);
 
 	if (err < 0)
 		daemon_say(DAEMON_ERROR, "%s", error);
-	if (err < 0 || d->tunnel.port == 0)
+	if (err < 0 || d->node.relay_port == 0)
 		return err;
-	name_address(self->member.address, d->tunnel.port, d->tunnel.address);
+	name_address(self->member.address, d->node.relay_port,
+		     d->tunnel.address);
 	if (self->clients[0] == '\0')
 		daemon_say(DAEMON_ERROR,
 			   "%s: [petal] has 'relay_port', expected 'clients' "
 			   "in [node %" PRIu32 "], too",
-			   config, d->config.self);
+			   config, d->node.config.self);
 	else if (strcmp(d->tunnel.address, self->member.address) == 0)
 		daemon_say(DAEMON_ERROR,
 			   "%s: 'relay_port' is %u, expected another port than "
 			   "that of 'fabric'",
-			   config, d->tunnel.port);
+			   config, d->node.relay_port);
 	else
 		return 0;
 	return -EINVAL;
@@ -92,7 +93,7 @@ int daemon_tunnel_await(struct daemon *d)
 	uint64_t begin_ns = petal_clock_now_ns();
 	bool has_said = false;
 
-	while (d->tunnel.port != 0 &&
+	while (d->node.relay_port != 0 &&
 	       petal_load(&d->gateway.counts->relay.starts, PETAL_RELAXED) ==
 		       0) {
 		uint64_t waited_ns = petal_clock_now_ns() - begin_ns;
@@ -131,13 +132,13 @@ static int call(const struct daemon *d, const struct petal_relay_call *packet)
 /* Without a minder, no relay runs, but programs can still use TCP. */
 static bool has_relay(const struct daemon *d)
 {
-	return d->tunnel.port != 0 && petal_gateway_left(&d->gateway) > 0;
+	return d->node.relay_port != 0 && petal_gateway_left(&d->gateway) > 0;
 }
 
 int daemon_tunnel_way(struct daemon *d, uint32_t node, json_t *way, int *ret_fd,
 		      char *message, size_t room)
 {
-	const struct daemon_peer *peer = &d->peers[node];
+	const struct daemon_peer *peer = &d->node.peers[node];
 	struct petal_relay_call packet = { .node = node };
 	char fabric[PETAL_HOST_ADDRESS_BYTES];
 	bool has_greeted = peer->inc[0] != '\0';
@@ -193,7 +194,7 @@ void daemon_tunnel_step(struct daemon *d)
 	const struct petal_relay_counts *c;
 	uint64_t failures, starts;
 
-	if (r->port == 0)
+	if (d->node.relay_port == 0)
 		return;
 	c = &d->gateway.counts->relay;
 	starts = petal_load(&c->starts, PETAL_RELAXED);
@@ -201,18 +202,18 @@ void daemon_tunnel_step(struct daemon *d)
 	if (start_error(d) < 0 && !r->said_start)
 		say_start(d, start_error(d));
 	r->said_start = start_error(d) < 0;
-	if (d->now_ns < r->quiet_ns)
+	if (d->node.now_ns < r->quiet_ns)
 		return;
 	if (starts > r->restarts + 1) {
 		r->restarts = starts - 1;
-		r->quiet_ns = d->now_ns + QUIET_NS;
+		r->quiet_ns = d->node.now_ns + QUIET_NS;
 		daemon_say(DAEMON_WARNING,
 			   "the relay has ended and was started again, so its "
 			   "programs have to open their rings again");
 	}
 	if (failures > r->failures) {
 		r->failures = failures;
-		r->quiet_ns = d->now_ns + QUIET_NS;
+		r->quiet_ns = d->node.now_ns + QUIET_NS;
 		daemon_say(DAEMON_WARNING,
 			   "the relay has no connection to the relay of node "
 			   "%" PRIu32 ": %s",
@@ -231,16 +232,16 @@ json_t *daemon_tunnel_json(const struct daemon *d)
 		return json_null();
 	c = &d->gateway.counts->relay;
 	nodes = json_array();
-	for (unsigned i = 0; i < d->config.node_count; i++) {
-		uint32_t node = d->config.nodes[i].member.node;
+	for (unsigned i = 0; i < d->node.config.node_count; i++) {
+		uint32_t node = d->node.config.nodes[i].member.node;
 
-		if (d->peers[node].has_relay)
+		if (d->node.peers[node].has_relay)
 			json_array_append_new(nodes, json_integer(node));
 	}
 	return json_pack(
 		"{s:s, s:s, s:b, s:o, s:i, s:i, s:I, s:I, s:I}", "address",
-		d->tunnel.address, "provider", d->config.provider, "listens",
-		start_error(d) == 0, "nodes", nodes, "out",
+		d->tunnel.address, "provider", d->node.config.provider,
+		"listens", start_error(d) == 0, "nodes", nodes, "out",
 		(int)petal_load(&c->called, PETAL_RELAXED), "in",
 		(int)petal_load(&c->answered, PETAL_RELAXED), "starts",
 		(json_int_t)petal_load(&c->starts, PETAL_RELAXED), "failures",

@@ -11,7 +11,7 @@
 #include "fabric/config/host.h"
 #include "fabric/config/notes.h"
 #include "fabric/config/quote.h"
-#include "fabric/daemon/marks.h"
+#include "fabric/daemon/marks_file.h"
 #include "fabric/registry/stored.h"
 #include "fabric/ring/attach.h"
 #include "shm/clock.h"

@@ -27,7 +27,7 @@
 
 #include "fabric/config.h"
 #include "fabric/config/host.h"
-#include "fabric/daemon/marks.h"
+#include "fabric/replica/marks.h"
 #include "fabric/local/ports.h"
 #include "fabric/seal.h"
 #include "shm/error.h"

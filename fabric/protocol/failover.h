@@ -76,7 +76,7 @@
  * The size of a loss has a limit. Each record that counts was in two memories.
  * So it is not beyond the end of the second longest log that the three members
  * ever had. A member knows how much its last process had in memory, unless its
- * host went down, too (fabric/daemon/end.c). It reports how many of these
+ * host went down, too (fabric/replica/end.c). It reports how many of these
  * records its log lacks.
  *
  * An operator may accept a loss, at any member. Then one log is enough. The

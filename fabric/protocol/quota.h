@@ -17,7 +17,7 @@
  * A journal frees space by writing unfinished records again
  * (fabric/protocol/renewal.h). Its load is the space for these records, and for
  * one copy of them. Up to a load of 7/8, the journal can always free space
- * (fabric/daemon/space.h). The stages keep the load below that:
+ * (fabric/replica/space.h). The stages keep the load below that:
  *
  *    load   stage      the primaries of this journal's rings
  *    0      ROOMY      limit new work to a window, if the rings can fill the journal

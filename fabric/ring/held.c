@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Decides whether a record is held, although the primary has not accepted it.
- * fabric/daemon/intake.h has the primary's side.
+ * fabric/replica/intake.h has the primary's side.
  *
  * The primary accepts records in order, and cannot pass an open claim. If the
  * owner of that claim is suspended, the next epoch begins without the records

@@ -46,7 +46,7 @@ void heirs_slot_free(struct slot *s)
 }
 
 static void ring_new(struct slot *s, struct daemon_ring *ring,
-		     struct daemon *daemon)
+		     struct replica *daemon)
 {
 	s->ring = ring;
 	ring->used = true;
@@ -67,7 +67,7 @@ static struct slot *slot_new(struct heirs *h, unsigned member,
 {
 	for (unsigned i = 0; i < HEIRS_SLOTS; i++) {
 		struct slot *s = &h->slots[i];
-		struct daemon *daemon = h->members[member].daemon;
+		struct replica *daemon = h->members[member].daemon;
 
 		if (s->generation != 0)
 			continue;
@@ -590,7 +590,7 @@ void heirs_step_member(struct heirs *h, unsigned i)
 		m->checked = true;
 		petal_promise_settle(&m->daemon->promise);
 	}
-	/* As is_forgetful() of fabric/daemon/epochs.c. */
+	/* As is_forgetful() of fabric/replica/epochs.c. */
 	if (!m->checked && m->daemon->promise.forgetful)
 		return;
 	if (s == NULL || m->known.version > s->config.version)

@@ -21,7 +21,7 @@
  *                  a disk: slow, failing, torn by a crash, lost
  *
  * Real: primary, backup, recovery, failover, sessions, logs, the journal, and
- * what petald does with it (fabric/daemon/disks.c, fabric/daemon/restore.c). Fake: what lies
+ * what petald does with it (fabric/replica/disks.c, fabric/replica/restore.c). Fake: what lies
  * behind their ports, the journal's engine (tests/disk/recorder.h), and the few
  * lines by which petald puts all that together.
  *

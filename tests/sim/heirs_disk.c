@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The disks: real journals by fabric/daemon/disks.c and fabric/daemon/restore.c, as in
+ * The disks: real journals by fabric/replica/disks.c and fabric/replica/restore.c, as in
  * petald, over the engine of tests/disk/recorder.h, and read from memory as
- * tests/disk/platter.h does it. Each member's struct daemon
+ * tests/disk/platter.h does it. Each member's struct replica
  * has no more of petald in it than these two files look at.
  *
  * The three files are made once, and empty again for each history.
@@ -13,10 +13,11 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "fabric/daemon/space.h"
+#include "fabric/replica/space.h"
 #include "fabric/journal/private.h"
 #include "tests/disk/platter.h"
 #include "tests/disk/recorder.h"
+#include "fabric/daemon/promise_file.h"
 
 #define SECTOR 512u
 #define JOURNAL_BYTES PETAL_JOURNAL_BYTES_MIN
@@ -24,7 +25,7 @@
 
 /* ---- what the two files ask of petald ---- */
 
-static struct slot *current_of(const struct daemon *d)
+static struct slot *current_of(const struct replica *d)
 {
 	for (unsigned i = 0; i < HEIRS_MEMBERS; i++) {
 		if (heirs_current->members[i].daemon == d)
@@ -33,7 +34,7 @@ static struct slot *current_of(const struct daemon *d)
 	return NULL;
 }
 
-struct daemon_ring *daemon_slots_by_id(struct daemon *d, uint64_t id)
+struct daemon_ring *daemon_slots_by_id(struct replica *d, uint64_t id)
 {
 	struct slot *s = current_of(d);
 
@@ -49,17 +50,38 @@ struct daemon_ring *daemon_slots_journaled(struct daemon_ring *ring)
 	return s->older == NULL ? NULL : s->older->ring;
 }
 
-/* A ring is never deleted here, so nobody asks these. */
-
-int petal_registry_each(struct petal_registry *registry, const char *prefix,
-			petal_registry_visit visit, void *arg)
+static int room(const struct replica *d, uint64_t bytes)
 {
-	(void)registry;
-	(void)prefix;
-	(void)visit;
-	(void)arg;
-	return -ENOSYS;
+	(void)d, (void)bytes;
+	return 0;
 }
+
+static void say(const struct replica *d, enum daemon_level level,
+		const char *text)
+{
+	(void)d;
+	fprintf(stderr, "<%d>%s\n", level, text);
+}
+
+static const struct replica_world world = {
+	.journal = {
+		.replay = petal_journal_replay,
+		.attach = petal_journal_attach,
+		.detach = petal_journal_detach,
+		.retire = petal_journal_retire,
+		.append = petal_journal_append,
+		.poll = petal_journal_poll,
+		.trim = petal_journal_trim,
+		.reclaim = petal_journal_reclaim,
+		.progress = petal_journal_progress,
+		.stall = petal_journal_stall,
+		.is_stalled = petal_journal_is_stalled,
+		.uuid = petal_journal_uuid,
+		.stats = petal_journal_stats,
+	},
+	.memory.room = room,
+	.say = say,
+};
 
 /* ---- files ---- */
 
@@ -131,6 +153,7 @@ void heirs_disk_open(struct heirs *h, unsigned i, bool is_new)
 	}
 	m->daemon = calloc(1, sizeof(*m->daemon));
 	assert_non_null(m->daemon);
+	m->daemon->world = world;
 	m->daemon->now_ns = h->now_ns;
 	m->frozen = false;
 	assert_ok(petal_promise_open(files[i].dir, &m->daemon->promise));
@@ -213,7 +236,7 @@ void heirs_disk_crash(struct heirs *h, unsigned i, bool is_new)
 }
 
 /* What it was opened with, and nobody has adopted yet. */
-static bool restored_speaks(const struct daemon *d, uint32_t run)
+static bool restored_speaks(const struct replica *d, uint32_t run)
 {
 	for (unsigned i = 0; i < DAEMON_RESTORED_MAX; i++) {
 		if (d->restored[i].key == PETAL_RUNS_KEY(1, run))
@@ -224,7 +247,7 @@ static bool restored_speaks(const struct daemon *d, uint32_t run)
 
 void heirs_disk_adopt(struct heirs *h, struct slot *s)
 {
-	struct daemon *d = s->ring->daemon;
+	struct replica *d = s->ring->daemon;
 	const struct petal_runs *runs = &daemon_disks_of(d, 1)->runs;
 	bool speaks = runs->run == 0 && runs->highest != 0 &&
 		      restored_speaks(d, runs->before);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who follows whom: what fabric/daemon/failover.c does, with the registry and the
+ * The succession of primaries, as in fabric/replica/failover.c, with the registry and the
  * links of the simulator. fabric/protocol/failover.c decides.
  */
 #include "tests/sim/heirs_private.h"

@@ -6,10 +6,10 @@
 
 #include "tests/check.h"
 
-#include "fabric/daemon/disks.h"
-#include "fabric/daemon/keep.h"
-#include "fabric/daemon/restore.h"
-#include "fabric/daemon/slots.h"
+#include "fabric/replica/disks.h"
+#include "fabric/replica/keep.h"
+#include "fabric/replica/restore.h"
+#include "fabric/replica/slots.h"
 #include "shm/clock.h"
 
 /**
@@ -129,15 +129,15 @@ struct member {
 	bool checked;      /* it knows all that was as its process began */
 	struct config known;
 	struct slot *current;
-	struct slot *kept;     /* memory that outlived a process, and waits */
-	struct daemon *daemon; /* of it: journal, restored, disks, rings */
-	bool frozen;           /* its journal is */
-	uint64_t forgot_lsn;   /* up to there, as it lost its memory */
-	uint32_t voter;        /* the last inc that had a vote by memory */
-	bool met;              /* others with a vote, as disks were asked */
+	struct slot *kept;      /* memory that outlived a process, and waits */
+	struct replica *daemon; /* of it: journal, restored, disks, rings */
+	bool frozen;            /* its journal is */
+	uint64_t forgot_lsn;    /* up to there, as it lost its memory */
+	uint32_t voter;         /* the last inc that had a vote by memory */
+	bool met;               /* others with a vote, as disks were asked */
 	bool outlived; /* of its slot before: see fabric/protocol/failover.h */
 	uint64_t start_version; /* the registry's, when its process began */
-	/* What the process before had in memory: see fabric/daemon/end.c. */
+	/* The memory of the process before: see fabric/replica/end.c. */
 	struct petal_record_cursor had;
 	bool knows_had;
 	bool was_whole; /* a log of this process; then the above is no more */

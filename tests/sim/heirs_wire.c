@@ -288,7 +288,7 @@ static uint64_t last_lsn(const struct heirs *h, unsigned i)
 	return lsn > h->committed_lsn ? lsn : h->committed_lsn;
 }
 
-/* What its keeper would call whole: see fabric/daemon/keep.c. */
+/* The log that its keeper would call whole: see fabric/replica/keep.c. */
 static struct slot *whole_log(const struct member *m)
 {
 	struct slot *s = m->current == NULL ? m->kept
@@ -305,7 +305,7 @@ static bool may_tell(const struct slot *s)
 	return !s->config.recovering || s->has_all;
 }
 
-/* Does as is_beyond() of fabric/daemon/end.c. */
+/* Does as is_beyond() of fabric/replica/end.c. */
 static bool is_beyond(const struct slot *s,
 		      const struct petal_record_cursor *had)
 {

@@ -22,7 +22,9 @@ look='
 		$text =~ s{/\*.*?\*/|//[^\n]*}{}gs;
 		$text =~ s{"(?:[^"\\]|\\.)*"}{""}g;
 		$text =~ s{petal_(?:seal_clock|memo_day|trace|span)_\w+\([^;]*;}{}g;
-		while ($text =~ /\b(petal_clock_realtime_ns|CLOCK_REALTIME\w*
+		# The table of a node only passes the time on, so its users are looked at.
+		$text =~ s{uint64_t day_ns\([^\}]*\}}{} if $file eq "fabric/daemon/world.c";
+		while ($text =~ /\b(petal_clock_realtime_ns|world\.day_ns|CLOCK_REALTIME\w*
 				|CLOCK_TAI|gettimeofday|timespec_get|ftime
 				|localtime\w*|gmtime\w*|mktime|uv_gettimeofday
 				|uv_clock_gettime|time(?=\s*\(\s*(?:NULL|&|\))))

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
-# The folders of an implementation call each other one way only, and so do the files of
-# fabric/daemon/. fabric/protocol/ has no world: it makes no system call, reads no clock and starts
-# no thread. So it can be simulated. The few calls that reach the kernel after all stand in KERNEL,
-# with their reasons.
+# The folders of an implementation call each other one way only. The files of fabric/daemon/ and of
+# fabric/replica/ call only files above them in the list of their state.h.
+#
+# fabric/protocol/ and fabric/replica/ have no world: they make no system call, read no clock, start
+# no thread and have no static variables. So a thread can simulate many nodes. The few calls that
+# reach the kernel after all stand in KERNEL, with their reasons.
 #
 # The objects of the build say who calls whom, because no comment and no include can hide a call.
 # First the check is shown to fail on what breaks each rule.
@@ -23,6 +25,22 @@ FREE = re.compile(r"""(__)?(mem(cpy|move|set|cmp|chr)|str(len|cmp|ncmp|nlen)|
     explicit_bzero|snprintf|qsort|bsearch)(_chk)?$
     |_GLOBAL_OFFSET_TABLE_|__cpu_(model|features2|indicator_init)
     |__(asan|ubsan|tsan|gcov|sanitizer)_|__gcc_personality""", re.X)
+
+# A node may also work on text, and on JSON in memory.
+TEXT = re.compile(r"""(__)?(isoc\d+_)?(str(cpy|chr|rchr|spn|tol|toul)
+    |stpcpy|vsnprintf|sscanf)(_chk)?$
+    |__ctype_b_loc|json_(array|object|integer|string|pack|delete|dump[bs]|loadb)""", re.X)
+
+# A node may call these, although their files reach the kernel.
+PURE = {
+    "petal_strerror": "it looks up a text",
+    "petal_config_hosts": "it compares the addresses of a list",
+    "petal_host_alike": "it compares two addresses",
+    "petal_host_is_name": "it looks at an address",
+    "petal_doorbell_disarm": "it clears a word",
+    "petal_doorbell_wake": "it wakes programs that wait in shared memory; it waits for nobody",
+    "petal_barrier_enrolled": "a flag that a process sets when it starts",
+}
 
 KERNEL = {
     "petal_doorbell_wake": "it wakes takers and producers; it waits for nobody",
@@ -112,18 +130,41 @@ def circle(calls):
     return []
 
 
-def worldly(read):
-    """Calls of fabric/protocol/ to libc, or to a file of ours that calls libc itself."""
+def worldly(read, folder="fabric/protocol"):
+    """Calls of a folder to libc, or to a file of ours that calls libc itself."""
+    is_node = folder == "fabric/replica"
+    allowed = PURE.keys() if is_node else KERNEL.keys()
+
+    def is_free(name):
+        return FREE.match(name) or (is_node and TEXT.match(name))
+
     home = {name: source for source, (has, _) in read.items() for name in has}
     asks = {source for source, (_, needs) in read.items()
-            if any(not FREE.match(name) for name in needs - home.keys())}
+            if room(source) == "fabric/daemon"
+            or not all(map(is_free, needs - home.keys()))}
     return sorted(f"{source} calls {name}()"
-                  for source, (_, needs) in read.items()
-                  if source.startswith("fabric/protocol/")
-                  for name in needs - KERNEL.keys()
-                  if (home[name] in asks if name in home else
-                      not FREE.match(name))
-                  and not home.get(name, "").startswith("fabric/protocol/"))
+                  for source, (_, needs) in read.items() if room(source) == folder
+                  for name in needs - allowed
+                  if (home[name] in asks if name in home else not is_free(name))
+                  and room(home.get(name, "")) not in (folder, "fabric/protocol"))
+
+
+def variables(made):
+    """The static variables of an object that can be written."""
+    text = subprocess.run(["objdump", "-t", made], stdout=subprocess.PIPE, text=True,
+                          check=True).stdout
+    return [name for name in re.findall(r" \.t?(?:bss|data(?!\.rel\.ro))\S*\t\S+ +(\w\S*)$",
+                                        text, re.MULTILINE) if not name.startswith("__")]
+
+
+def disorder(read, folder, listed):
+    """What contradicts a folder's list of files."""
+    listed = [f"{folder}/{name}" for name in listed]
+    files = {source: one for source, one in read.items() if room(source) == folder}
+    if sorted(listed) != sorted(files):
+        return [f"the list and the build differ in {sorted(set(listed) ^ set(files))}"]
+    return [call for source, calls in arrows(files, str).items()
+            for target, call in calls.items() if listed.index(target) > listed.index(source)]
 
 
 def show_that_it_can_fail():
@@ -137,26 +178,44 @@ def show_that_it_can_fail():
                         "petal_clock_now_ns": 1, "pthread_create": 1}.items():
         if len(worldly({**below, "fabric/protocol/a.c": (set(), {name})})) != wrong:
             fail(f"the check is wrong about {name}()")
+    below["fabric/daemon/say.c"] = ({"daemon_say"}, set())
+    for name, wrong in {"json_loadb": 0, "json_load_file": 1, "daemon_say": 1,
+                        "petal_clock_now_ns": 1, "randombytes_buf": 1}.items():
+        if len(worldly({**below, "fabric/replica/a.c": (set(), {name})},
+                       "fabric/replica")) != wrong:
+            fail(f"the check of a node is wrong about {name}()")
+    two = {"a/1.c": ({"f"}, set()), "a/2.c": ({"g"}, {"f"})}
+    if [len(disorder(two, "a", names.split()))
+            for names in ("1.c 2.c", "2.c 1.c", "1.c")] != [0, 1, 1]:
+        fail("the check does not tell a wrong list")
 
 
 def main():
     root, build = (pathlib.Path(path).resolve() for path in sys.argv[1:3])
     show_that_it_can_fail()
-    read = {source: symbols(made) for source, made in objects(root, build)}
+    built = dict(objects(root, build))
+    read = {source: symbols(made) for source, made in built.items()}
     if not any(room(source) == "fabric/protocol" for source in read):
         fail(f"'{build}' has no object of fabric/protocol/")
     calls = arrows(read)
     found = circle(calls)
     if found:
         fail("folders call each other in a circle:\n  " + "\n  ".join(found))
-    found = circle(arrows({source: one for source, one in read.items()
-                           if room(source) == "fabric/daemon"}, str))
-    if found:
-        fail("files of fabric/daemon/ call each other in a circle:\n  "
-             + "\n  ".join(found))
-    found = worldly(read)
-    if found:
-        fail("fabric/protocol/ has no world, and yet\n  " + "\n  ".join(found))
+    for folder in ("fabric/daemon", "fabric/replica"):
+        listed = re.findall(r"^ \*    (\w+\.c) ", (root / folder / "state.h").read_text(),
+                            re.MULTILINE)
+        found = disorder(read, folder, listed)
+        if found:
+            fail(f"{folder}/state.h lists the files from the bottom up, and yet\n  "
+                 + "\n  ".join(found))
+    if "the_daemon" not in variables(built["fabric/daemon/main.c"]):
+        fail("the check does not tell a static variable")
+    for folder in ("fabric/protocol", "fabric/replica"):
+        found = worldly(read, folder) + [
+            f"{source} has the variable {name}" for source, made in built.items()
+            if room(source) == folder for name in variables(made)]
+        if found:
+            fail(f"{folder}/ has no world, and yet\n  " + "\n  ".join(found))
     count = sum(len(targets) for targets in calls.values())
     print(f"rooms: {len(read)} files, {count} arrows between {len(calls)} folders, no circle")
 

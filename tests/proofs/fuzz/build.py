@@ -107,11 +107,11 @@ def replica(root):
 def sim(root):
     """With the journal, an engine for it, and what petald does with both."""
     histories = root.glob("tests/sim/*.c")
-    return [*replica(root), *journal(root), "fabric/daemon/disks.c",
-            "fabric/daemon/keep.c", "fabric/daemon/restore.c",
-            "fabric/program/outlet.c", "fabric/daemon/say.c",
-            "fabric/daemon/had.c", "fabric/daemon/space.c", "fabric/daemon/tie.c",
-            "fabric/daemon/former.c", "fabric/daemon/keeper.c", "fabric/daemon/promise.c",
+    return [*replica(root), *journal(root), "fabric/replica/disks.c",
+            "fabric/replica/restore.c", "fabric/replica/say.c",
+            "fabric/daemon/promise_file.c",
+            "fabric/replica/had.c", "fabric/replica/space.c", "fabric/replica/tie.c",
+            "fabric/replica/former.c", "fabric/daemon/keeper.c", "fabric/replica/promise.c",
             "fabric/config/ring_config.c",
             "fabric/config/local.c", "topology/member.c",
             *(f"tests/disk/{part}.c"

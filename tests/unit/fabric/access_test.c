@@ -26,7 +26,7 @@ static int setup(void **state)
 	f->d = calloc(1, sizeof(*f->d));
 	assert_non_null(f->d);
 	f->dir = petal_test_tmpdir();
-	strcpy(f->d->config.dir, f->dir);
+	strcpy(f->d->node.config.dir, f->dir);
 	f->d->group = DAEMON_ACCESS_NONE;
 	snprintf(f->socket, sizeof(f->socket), "%s/petald.sock", f->dir);
 	*state = f;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * petald ends in good order, and leaves a note of how far its memory had come:
- * fabric/daemon/end.c. Each test ends the node in another state of its ring,
+ * fabric/replica/end.c. Each test ends the node in another state of its ring,
  * and asks the next petald how many records the disk lacks. If that does not
  * know, a ring may report a loss although nothing was lost. Nothing here
  * depends on time.
@@ -10,22 +10,16 @@
  */
 #include "tests/unit/fabric/epochs.h"
 
-#include "fabric/daemon/end.h"
-#include "fabric/daemon/stop.h"
+#include "fabric/replica/end.h"
+#include "fabric/replica/stop.h"
 
 #define OTHER 2u /* a node that leads the ring */
 #define EXTENT 1024u
 
-/* The registry is a list here, so C-Raft is not linked. */
-void petal_registry_close(struct petal_registry *registry)
-{
-	(void)registry;
-}
-
 /* Memory ends with the process, because there is no keeper. */
 static int setup_alone(void **state)
 {
-	struct fixture *f = the = calloc(1, sizeof(*f));
+	struct fixture *f = calloc(1, sizeof(*f));
 
 	f->is_alone = true;
 	f->dir = petal_test_tmpdir();
@@ -76,8 +70,9 @@ static struct daemon_ring *learn_as_another(struct fixture *f, uint32_t epoch,
 
 static void end_in_order(struct fixture *f)
 {
-	f->rings[0].id = 0;
-	daemon_stop_flush(f->d);
+	f->lone.rings[0].id = 0;
+	while (replica_flush(f->d))
+		poll(NULL, 0, 1);
 	assert_false(f->d->stop_failed);
 	daemon_end_in_order(f->d);
 	end_life(f);
@@ -425,8 +420,8 @@ static void offered__backup_is_told_of_the_epoch_before_it_starts(void **state)
 	strcpy(f->d->peers[OTHER].inc, "b");
 	for (unsigned offers = 1; offers <= 2; offers++) {
 		daemon_rings_offered(f->d, OTHER, &offer);
-		assert_int_equal(f->starts, offers);
-		assert_int_equal(f->calls, offers);
+		assert_int_equal(f->lone.sent[MESSAGE_START], offers);
+		assert_int_equal(f->lone.sent[MESSAGE_CALL], offers);
 		ring->config.recovering = false;
 	}
 }

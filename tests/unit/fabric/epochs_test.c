@@ -5,7 +5,7 @@
  */
 #include "tests/unit/fabric/epochs.h"
 
-#include "fabric/daemon/space.h"
+#include "fabric/replica/space.h"
 
 /* A ring of ours that is at rest, and the next petald has its memory. */
 static void outlive(struct fixture *f)
@@ -81,11 +81,11 @@ static void kept__ring_that_cannot_be_opened_is_tried_again(void **state)
 	outlive(f);
 	say_ring(f, RING, 2, 2);
 	end_life(f);
-	f->wire_says = -ENOMEM;
+	f->lone.wire_says = -ENOMEM;
 	begin_life(f);
 	assert_null(daemon_slots_by_id(f->d, RING));
 	assert_int_equal(daemon_keep_epoch(f->d, RING), 1);
-	f->wire_says = 0;
+	f->lone.wire_says = 0;
 	daemon_epochs_reopen(f->d);
 	assert_null(daemon_slots_by_id(f->d, RING));
 	f->d->now_ns += PETAL_S(1);
@@ -115,13 +115,13 @@ static void spare__members_only_when_the_ring_is_open(void **state)
 	const uint64_t *spared_ns = &f->d->members.peers[0].due_ns;
 
 	say_ring(f, RING, 1, 2);
-	f->wire_says = -ENOMEM;
+	f->lone.wire_says = -ENOMEM;
 	for (unsigned i = 0; i < 3; i++) {
 		daemon_epochs_reconcile(f->d);
 		assert_null(daemon_slots_by_id(f->d, RING));
 		assert_int_equal(*spared_ns, due_ns);
 	}
-	f->wire_says = 0;
+	f->lone.wire_says = 0;
 	daemon_epochs_reconcile(f->d);
 	assert_non_null(daemon_slots_by_id(f->d, RING));
 	assert_true(*spared_ns >= due_ns + PETAL_S(1));
@@ -144,12 +144,12 @@ static void spare__members_only_when_the_heir_has_followed(void **state)
 	ring = daemon_slots_by_id(f->d, RING);
 	assert_int_equal(ring->role, DAEMON_HEIR);
 	due_ns = link_member(f);
-	f->wire_says = -ENOMEM;
+	f->lone.wire_says = -ENOMEM;
 	for (unsigned i = 0; i < 3; i++) {
 		assert_outcome(daemon_epochs_inherit(ring), -ENOMEM);
 		assert_int_equal(*spared_ns, due_ns);
 	}
-	f->wire_says = 0;
+	f->lone.wire_says = 0;
 	assert_ok(daemon_epochs_inherit(ring));
 	assert_true(*spared_ns >= due_ns + PETAL_S(1));
 }
@@ -161,9 +161,9 @@ static void kept__log_that_goes_on_speaking_is_kept_again(void **state)
 
 	outlive(f);
 	say_ring(f, RING, 2, 2);
-	f->wire_says = -ENOMEM;
+	f->lone.wire_says = -ENOMEM;
 	daemon_epochs_reconcile(f->d);
-	f->wire_says = 0;
+	f->lone.wire_says = 0;
 	daemon_epochs_reconcile(f->d);
 	assert_follows(f);
 	end_life(f);
@@ -180,7 +180,7 @@ static void kept__ring_that_was_deleted_costs_the_others_nothing(void **state)
 	say_ring(f, RING, 1, 2);
 	daemon_epochs_reconcile(f->d);
 	assert_non_null(daemon_slots_by_id(f->d, RING));
-	f->rings[0].id = 0;
+	f->lone.rings[0].id = 0;
 	daemon_epochs_reconcile(f->d);
 	assert_null(daemon_slots_by_id(f->d, RING));
 	end_life(f);
@@ -196,11 +196,11 @@ static void kept__ring_of_a_value_that_a_later_release_wrote(void **state)
 	say_ring(f, RING, 1, 2);
 	daemon_epochs_reconcile(f->d);
 	assert_non_null(daemon_slots_by_id(f->d, RING));
-	f->newer = true;
+	f->lone.value = "{\"rows\":1}";
 	daemon_epochs_reconcile(f->d);
 	assert_non_null(daemon_slots_by_id(f->d, RING));
-	f->newer = false;
-	f->rings[0].id = 0;
+	f->lone.value = NULL;
+	f->lone.rings[0].id = 0;
 	daemon_epochs_reconcile(f->d);
 	assert_null(daemon_slots_by_id(f->d, RING));
 }
@@ -213,11 +213,11 @@ static void resumed__new_ring_opens_when_the_registry_is_checked(void **state)
 
 	end_life(f);
 	begin_life(f);
-	assert_true(f->d->resumed && f->barrier);
+	assert_true(f->d->resumed && lone_barrier(f->d) != NULL);
 	say_ring(f, RING, 1, SELF);
 	daemon_epochs_reconcile(f->d);
 	assert_null(daemon_slots_by_id(f->d, RING));
-	answer(f->d, 0);
+	lone_answer(f->d);
 	ring = daemon_slots_by_id(f->d, RING);
 	assert_non_null(ring);
 	assert_int_equal(ring->role, DAEMON_PRIMARY);
@@ -231,7 +231,7 @@ static void lose_directory(struct fixture *f)
 	end_life(f);
 	snprintf(path, sizeof(path), "%s/" PETAL_PROMISE_FILE, f->dir);
 	assert_int_equal(unlink(path), 0);
-	f->began = true;
+	f->lone.began = true;
 	begin_life(f);
 }
 
@@ -241,16 +241,17 @@ static void forgetful__node_opens_no_ring_before_it_is_checked(void **state)
 	struct fixture *f = *state;
 	struct petal_ring_config called = *say_ring(f, RING, 2, 2);
 
-	f->began = f->joins = true;
+	f->lone.began = f->lone.joins = true;
 	daemon_epochs_reconcile(f->d);
 	daemon_epochs_learn(f->d, &called);
 	assert_null(daemon_slots_by_id(f->d, RING));
 	/* An old leader may have said so: it is asked again, when we have our vote. */
-	answer(f->d, 0);
+	lone_answer(f->d);
 	assert_true(f->d->checks_late && !f->d->checked);
 	assert_null(daemon_slots_by_id(f->d, RING));
-	f->joins = false;
-	answer(f->d, 0);
+	f->lone.joins = false;
+	daemon_check_begin(f->d);
+	lone_answer(f->d);
 	assert_true(f->d->checked);
 	assert_non_null(daemon_slots_by_id(f->d, RING));
 }
@@ -272,10 +273,10 @@ static void forgetful__node_stays_so_until_it_is_checked(void **state)
 		assert_null(daemon_slots_by_id(f->d, RING));
 		end_life(f);
 		begin_life(f);
-		f->began = false;
+		f->lone.began = false;
 	}
 	assert_null(daemon_slots_by_id(f->d, RING));
-	answer(f->d, 0);
+	lone_answer(f->d);
 	assert_non_null(daemon_slots_by_id(f->d, RING));
 	/* From now on it remembers. */
 	end_life(f);
@@ -297,14 +298,14 @@ static void checked__promises_of_rings_that_are_gone_are_forgotten(void **state)
 	say_ring(f, RING, 3, 2);
 	end_life(f);
 	begin_life(f);
-	assert_true(f->barrier);
+	assert_true(lone_barrier(f->d) != NULL);
 	/* One that we were told of before our registry was. */
 	called = *say_ring(f, 102, 2, 2);
-	f->rings[1].id = 0;
+	f->lone.rings[1].id = 0;
 	called.version++;
 	daemon_epochs_learn(f->d, &called);
 	assert_ok(petal_promise_raise(&f->d->promise, 102, 2));
-	answer(f->d, 0);
+	lone_answer(f->d);
 	assert_int_equal(petal_promise_epoch(&f->d->promise, RING), 3);
 	assert_int_equal(petal_promise_epoch(&f->d->promise, 100), 0);
 	assert_int_equal(petal_promise_epoch(&f->d->promise, 101), 0);
@@ -323,13 +324,13 @@ static void reconcile__keeps_what_the_registry_did_not_have_yet(void **state)
 	struct petal_ring_config told;
 
 	say_ring(f, RING, 1, 2);
-	told = f->rings[0];
-	f->rings[0].id = 0;
-	f->revision = 0;
+	told = f->lone.rings[0];
+	f->lone.rings[0].id = 0;
+	f->lone.revision = 0;
 	daemon_epochs_learn(f->d, &told);
 	ring = daemon_slots_by_id(f->d, RING);
 	assert_non_null(ring);
-	f->next_revision = told.version;
+	f->lone.next_revision = told.version;
 	daemon_epochs_reconcile(f->d);
 	assert_false(ring->closing);
 	/* Now it is known to be gone. */
@@ -354,7 +355,7 @@ static void rest__disk_knows_how_far_the_log_went(void **state)
 	daemon_rings_step(f->d);
 	end_lsn = ring->primary.accepted.lsn;
 	assert_true(end_lsn > 0);
-	daemon_keep_close(f->d);
+	petal_keep_close(&f->d->keep);
 	end_life(f);
 	petal_keep_end(f->dir);
 	begin_life(f);
@@ -366,7 +367,7 @@ static void rest__disk_knows_how_far_the_log_went(void **state)
 	assert_int_equal(daemon_epochs_end(ring).lsn, end_lsn);
 }
 
-static void step_journal(struct daemon *d, struct daemon_ring *rings[],
+static void step_journal(struct replica *d, struct daemon_ring *rings[],
 			 unsigned count)
 {
 	d->now_ns += PETAL_MS(2); /* it lingers no longer than that */
@@ -658,7 +659,7 @@ static void tell_view(struct daemon_ring *ring, enum daemon_view view,
 static void start__that_the_primary_has_forgotten_is_asked_again(void **state)
 {
 	struct fixture *f = *state;
-	struct daemon *d = f->d;
+	struct replica *d = f->d;
 	struct daemon_start start = { .ring = RING,
 				      .epoch = 1,
 				      .lines.bytes = 1 << 20 };
@@ -670,7 +671,7 @@ static void start__that_the_primary_has_forgotten_is_asked_again(void **state)
 	d->peers[2].up = true;
 	strcpy(d->peers[2].inc, "b");
 	daemon_rings_step(d);
-	assert_int_equal(f->offers, 1);
+	assert_int_equal(f->lone.sent[MESSAGE_OFFER], 1);
 	daemon_rings_started(d, 2, &start);
 	assert_true(ring->backup.started);
 
@@ -680,10 +681,10 @@ static void start__that_the_primary_has_forgotten_is_asked_again(void **state)
 	d->now_ns++;
 	tell_view(ring, DAEMON_VIEW_CATCHING_UP, d->now_ns);
 	assert_true(ring->backup.started);
-	assert_int_equal(f->offers, 1);
+	assert_int_equal(f->lone.sent[MESSAGE_OFFER], 1);
 
 	tell_view(ring, DAEMON_VIEW_AWAY, d->now_ns);
-	assert_int_equal(f->offers, 2);
+	assert_int_equal(f->lone.sent[MESSAGE_OFFER], 2);
 	daemon_rings_started(d, 2, &start);
 	daemon_rings_step(d);
 	assert_true(ring->backup.started);
@@ -742,6 +743,15 @@ static bool is_readable(int fd)
 }
 
 /* A process of this host uses the ring at node 2. */
+/* The signal of a program that uses the ring at another host. */
+static int follow(struct replica *d)
+{
+	struct daemon_ring *ring = daemon_slots_by_id(d, RING);
+
+	assert_int_equal(ring->moved_fd, -1);
+	return ring->moved_fd = d->world.programs.open_signal(d);
+}
+
 static void moved__only_another_primary_is_told_of(void **state)
 {
 	struct fixture *f = *state;
@@ -749,7 +759,7 @@ static void moved__only_another_primary_is_told_of(void **state)
 
 	say_ring(f, RING, 1, 2);
 	daemon_epochs_reconcile(f->d);
-	told = dup(daemon_gateway_follow(daemon_slots_by_id(f->d, RING)));
+	told = dup(follow(f->d));
 	say_ring(f, RING, 2, 2);
 	daemon_epochs_reconcile(f->d);
 	assert_false(is_readable(told));
@@ -757,7 +767,7 @@ static void moved__only_another_primary_is_told_of(void **state)
 	daemon_epochs_reconcile(f->d);
 	assert_true(is_readable(told));
 	/* The end of this node moves no ring. */
-	later = dup(daemon_gateway_follow(daemon_slots_by_id(f->d, RING)));
+	later = dup(follow(f->d));
 	daemon_epochs_stop(f->d);
 	assert_false(is_readable(later));
 	close(told);
@@ -767,7 +777,7 @@ static void moved__only_another_primary_is_told_of(void **state)
 static void full__ring_is_opened_when_another_has_gone(void **state)
 {
 	struct fixture *f = *state;
-	struct daemon *d = f->d;
+	struct replica *d = f->d;
 
 	for (unsigned i = 0; i < DAEMON_RINGS_MAX; i++) {
 		d->rings[i].used = true;

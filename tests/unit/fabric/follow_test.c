@@ -1,29 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What petald proposes to the registry when members of a ring are lost:
- * fabric/daemon/failover.c, fabric/daemon/out.c and fabric/daemon/recover.c as they are, with
+ * failover.c, out.c and recover.c of fabric/replica/, in the world of lone.h, with
  * six nodes of which this is the first, and a registry that only listens.
  */
 #include "tests/check.h"
 
-#include "fabric/daemon/end.h"
-#include "fabric/daemon/epochs.h"
-#include "fabric/daemon/failover.h"
-#include "fabric/daemon/former.h"
-#include "fabric/daemon/mend.h"
-#include "fabric/daemon/opens.h"
-#include "fabric/daemon/out.h"
-#include "fabric/daemon/place.h"
-#include "fabric/daemon/propose.h"
-#include "fabric/daemon/recover.h"
-#include "fabric/daemon/replace.h"
-#include "fabric/daemon/reshape.h"
-#include "fabric/daemon/send.h"
-#include "fabric/daemon/slots.h"
-#include "fabric/daemon/swaps.h"
-#include "fabric/daemon/voices.h"
+#include "fabric/replica/epochs.h"
+#include "fabric/replica/failover.h"
+#include "fabric/replica/former.h"
+#include "fabric/replica/out.h"
+#include "fabric/replica/place.h"
+#include "fabric/replica/propose.h"
+#include "fabric/replica/recover.h"
+#include "fabric/replica/replace.h"
+#include "fabric/replica/swaps.h"
+#include "fabric/replica/voices.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "fabric/daemon/promise_file.h"
+#include "fabric/replica/ports.h"
+#include "tests/unit/fabric/lone.h"
 
 #define RING 7u
 #define NODES 6u
@@ -31,177 +28,50 @@
 
 struct fixture {
 	char *dir;
-	struct daemon *d;
+	struct replica *d;
 	struct daemon_ring *ring;
 	struct daemon_ring *older; /* speaks for an heir */
 };
 
-/* ---- what these files ask of petald ---- */
+/* ---- what the node does to its world ---- */
 
+static struct lone lone;
 static struct petal_ring_config proposed; /* epoch 0: nothing was */
-static bool inherited;
-static int inherit_err;
-static unsigned calls; /* CALLs that were sent */
-static uint64_t lacks; /* this member's disk, of what its memory had */
+static bool inherited;  /* the heir has asked for the memory of its epoch */
+static bool has_memory; /* and gets it */
 
-uint64_t daemon_end_lacks(const struct daemon *d,
-			  const struct daemon_ring *speaker,
-			  const struct petal_record_cursor *end)
+static int cas(struct petal_registry *registry, const char *key,
+	       uint64_t expected, const void *value, uint32_t length,
+	       uint64_t cookie)
 {
-	(void)d;
-	(void)speaker;
-	(void)end;
-	return lacks;
-}
-
-struct daemon_swap *
-daemon_swaps_add(struct daemon *d, enum daemon_swap_kind kind,
-		 void (*done)(struct daemon *, const struct daemon_swap *, int),
-		 const char *key, uint64_t expected, const char *value,
-		 uint32_t length)
-{
-	(void)kind;
-	(void)done;
-	(void)key;
-	assert_ok(petal_ring_config_parse("ring", value, length, expected,
-					  &proposed));
-	return &d->swaps[0];
-}
-
-void daemon_swaps_step(struct daemon *d)
-{
-	(void)d;
-}
-
-bool daemon_slots_is_current(const struct daemon_ring *ring)
-{
-	return ring->used && !ring->superseded;
-}
-
-struct daemon_ring *daemon_slots_by_id(struct daemon *d, uint64_t id)
-{
-	return id == RING ? &d->rings[0] : NULL;
-}
-
-struct daemon_ring *daemon_epochs_speaker(struct daemon_ring *ring)
-{
-	return ring->role == DAEMON_BACKUP && ring->backup.whole ? ring
-								 : ring->older;
-}
-
-struct petal_record_cursor daemon_epochs_end(const struct daemon_ring *speaker)
-{
-	return speaker->backup.cursor;
-}
-
-int daemon_epochs_leaves(const struct daemon_ring *speaker,
-			 struct petal_recovery *ret_recovery)
-{
-	ret_recovery->end = speaker->backup.cursor;
+	(void)registry, (void)key, (void)cookie;
+	if (length > 0)
+		assert_ok(petal_ring_config_parse("ring", value, length,
+						  expected, &proposed));
 	return 0;
 }
 
-int daemon_epochs_inherit(struct daemon_ring *ring)
+static bool is_coming(struct replica *d, const struct petal_ring_config *config)
 {
-	(void)ring;
-	inherited = inherit_err == 0;
-	return inherit_err;
+	(void)d, (void)config;
+	inherited = true;
+	return !has_memory;
 }
 
-void daemon_epochs_fence(struct daemon_ring *ring, uint32_t heir)
+/* The last memory of this node had so many records more than its older log. */
+static void say_lacks(struct fixture *f, uint64_t lacks)
 {
-	(void)ring;
-	(void)heir;
+	f->d->had[0] =
+		(struct daemon_had){ RING, 1,
+				     f->older->backup.cursor.lsn + lacks };
+	f->d->had_count = lacks != PETAL_FAILOVER_UNKNOWN;
 }
 
-void daemon_epochs_learn(struct daemon *d,
-			 const struct petal_ring_config *config)
+/* Earlier proposals have failed. */
+static void forget_proposals(struct fixture *f)
 {
-	(void)d;
-	(void)config;
-}
-
-void daemon_epochs_reconcile(struct daemon *d)
-{
-	(void)d;
-}
-
-static uint32_t handed_to;
-
-int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
-			   char ret_why[DAEMON_RESHAPE_WHY_BYTES])
-{
-	(void)ring;
-	ret_why[0] = '\0';
-	handed_to = node;
-	return 1;
-}
-
-void daemon_mend_begin(struct daemon_ring *ring)
-{
-	(void)ring;
-}
-
-void daemon_mend_step(struct daemon *d, struct daemon_ring *ring)
-{
-	(void)d;
-	(void)ring;
-}
-
-int daemon_opens_pid(const struct daemon *d, const struct daemon_ring *ring,
-		     uint32_t owner)
-{
-	(void)d;
-	(void)ring;
-	(void)owner;
-	return 0;
-}
-
-/* Messages are lost; the tests say what others answer. */
-
-int daemon_send_suspect(struct daemon *d, uint32_t peer,
-			const struct daemon_ring *ring, bool counts,
-			const struct petal_record_cursor *end, uint64_t records)
-{
-	(void)d;
-	(void)peer;
-	(void)ring;
-	(void)counts;
-	(void)end;
-	(void)records;
-	return 0;
-}
-
-int daemon_send_fence(struct daemon *d, uint32_t peer, uint64_t ring,
-		      uint32_t epoch)
-{
-	(void)d;
-	(void)peer;
-	(void)ring;
-	(void)epoch;
-	return 0;
-}
-
-int daemon_send_fenced(struct daemon *d, const struct daemon_answer *to,
-		       bool counts, const struct petal_record_cursor *end,
-		       uint64_t records)
-{
-	(void)d;
-	(void)to;
-	(void)counts;
-	(void)end;
-	(void)records;
-	return 0;
-}
-
-int daemon_send_call(struct daemon *d, uint32_t peer,
-		     const struct daemon_ring *ring)
-{
-	(void)d;
-	(void)peer;
-	(void)ring;
-	calls++;
-	return 0;
+	memset(f->d->swaps, 0, sizeof(f->d->swaps));
+	proposed.epoch = 0;
 }
 
 /* ---- six nodes, a ring on the first three, the second its primary ---- */
@@ -211,7 +81,7 @@ static void set_up(struct fixture *f, uint32_t node, bool up)
 	f->d->peers[node].up = up;
 }
 
-static void open_nodes(struct daemon *d)
+static void open_nodes(struct replica *d)
 {
 	struct petal_member_node nodes[NODES] = { 0 };
 	struct petal_member_options options = { .self = 1 };
@@ -235,7 +105,7 @@ static void open_nodes(struct daemon *d)
 	assert_ok(petal_member_init(&d->members, &options, nodes, NODES));
 }
 
-static void configure(struct petal_ring_config *config, const struct daemon *d)
+static void configure(struct petal_ring_config *config, const struct replica *d)
 {
 	*config = (struct petal_ring_config){
 		.name = "ring",
@@ -261,14 +131,18 @@ static int setup(void **state)
 {
 	struct fixture *f = calloc(1, sizeof(*f));
 
-	f->d = calloc(1, sizeof(*f->d));
 	f->dir = petal_test_tmpdir();
+	f->d = lone_begin(&lone, 1, f->dir);
+	f->d->world.registry.cas = cas;
+	f->d->world.memory.is_coming = is_coming;
+	lone.leader = 1;
 	assert_ok(petal_promise_open(f->dir, &f->d->promise));
-	f->d->config.self = 1;
 	f->d->config.member_out_ns = OUT_NS;
 	f->d->now_ns = PETAL_S(100);
 	open_nodes(f->d);
 	f->older = &f->d->rings[1];
+	f->older->daemon = f->d;
+	f->older->config.id = RING;
 	f->older->role = DAEMON_BACKUP;
 	f->older->backup.cursor =
 		(struct petal_record_cursor){ .epoch = 1, .lsn = 9 };
@@ -276,6 +150,7 @@ static int setup(void **state)
 	f->d->slots_end = 2;
 	f->ring->used = true;
 	f->ring->daemon = f->d;
+	f->ring->bell_fd = f->ring->moved_fd = -1;
 	f->ring->role = DAEMON_BACKUP;
 	f->ring->backup.whole = true;
 	f->ring->backup.cursor = f->older->backup.cursor;
@@ -283,8 +158,10 @@ static int setup(void **state)
 	petal_failover_open(&f->ring->failover, 0);
 	proposed.epoch = 0;
 	inherited = false;
-	inherit_err = 0;
-	calls = 0;
+	has_memory = false;
+	lone.wire_says = 0;
+	lone.sent[MESSAGE_CALL] = 0;
+	say_lacks(f, 0);
 	*state = f;
 	return 0;
 }
@@ -293,9 +170,10 @@ static int teardown(void **state)
 {
 	struct fixture *f = *state;
 
+	if (f->ring->log.marks != NULL)
+		daemon_epochs_stop(f->d);
 	petal_promise_close(&f->d->promise);
 	petal_test_tmpdir_remove(f->dir);
-	free(f->d);
 	free(f);
 	return 0;
 }
@@ -303,7 +181,7 @@ static int teardown(void **state)
 /* The epoch that is proposed after a while; 0: none is. The swap then fails. */
 static uint32_t proposed_after(struct fixture *f, uint64_t ns)
 {
-	proposed.epoch = 0;
+	forget_proposals(f);
 	f->d->now_ns += ns;
 	daemon_failover_step(f->d);
 	f->ring->swapping = false;
@@ -342,12 +220,46 @@ static void become_heir_by_consent(struct fixture *f)
 	f->ring->config.source = PETAL_RING_CONFIG_ONE_DISK;
 }
 
-/* The size that an heir proposes if its log of @bytes meets @err; 0: none. */
-static uint64_t size_after(struct fixture *f, uint64_t bytes, int err)
+/* Gives the older slot a log of @bytes, with @kib records of 1 KiB. */
+static void fill_older(struct fixture *f, uint64_t bytes, unsigned kib)
 {
-	f->older->config.data_bytes = bytes;
-	inherit_err = err;
-	return proposed_after(f, PETAL_S(10)) == 3 ? proposed.data_bytes : 0;
+	const uint32_t extent = 1024;
+	struct petal_record_cursor at = { 0 };
+	struct daemon_ring *older = f->older;
+
+	older->config = f->ring->config;
+	older->config.epoch = 1;
+	older->config.data_bytes = bytes;
+	lone.wire_says = 0;
+	assert_ok(f->d->world.memory.take(older, 0));
+	daemon_ports_open_backup(older);
+	while (at.lsn < kib) {
+		struct petal_record_durable *record =
+			(void *)petal_log_at(&older->log, at.pos);
+
+		record->record.length = extent - PETAL_RECORD_HEADER_BYTES;
+		if (at.epoch == 0)
+			record->record.type = PETAL_RECORD_TYPE_EPOCH_START;
+		at.epoch = 1;
+		record->payload_crc =
+			petal_record_payload_crc(record, record->record.length);
+		petal_record_stamp(record, &at);
+	}
+	older->backup.cursor = at;
+}
+
+/* The size that an heir with such a log proposes, if new memory meets @err; 0: none. */
+static uint64_t size_after(struct fixture *f, uint64_t bytes, unsigned kib,
+			   int err)
+{
+	uint32_t epoch;
+
+	fill_older(f, bytes, kib);
+	has_memory = true;
+	lone.wire_says = err;
+	epoch = proposed_after(f, PETAL_S(10));
+	f->d->world.memory.drop(f->older);
+	return epoch == 3 ? proposed.data_bytes : 0;
 }
 
 static void heir__takes_back_a_size_that_it_cannot_have(void **state)
@@ -358,14 +270,15 @@ static void heir__takes_back_a_size_that_it_cannot_have(void **state)
 	become_heir_by_consent(f);
 	f->ring->config.data_bytes = bytes;
 	proposed_after(f, 0);
-	assert_int_equal(size_after(f, 2 * bytes, -EMSGSIZE), 2 * bytes);
+	assert_int_equal(size_after(f, 2 * bytes, 200, 0), 2 * bytes);
 	assert_int_equal(proposed.primary, 1);
 	assert_int_equal(proposed.source, PETAL_RING_CONFIG_ONE_DISK);
-	assert_int_equal(size_after(f, bytes / 2, -ENOMEM), bytes / 2);
+	assert_int_equal(size_after(f, bytes / 2, 1, -ENOMEM), bytes / 2);
 	assert_int_equal(f->ring->reshape.lacks, 1);
-	assert_int_equal(size_after(f, bytes, -ENOMEM), 0);
-	assert_int_equal(size_after(f, 2 * bytes, -ENOMEM), 0);
-	assert_int_equal(size_after(f, bytes / 2, -EMFILE), 0);
+	assert_int_equal(size_after(f, bytes, 1, -ENOMEM), 0);
+	/* A log that fits is no reason to grow. */
+	assert_int_equal(size_after(f, 2 * bytes, 1, -ENOMEM), 0);
+	assert_int_equal(size_after(f, bytes / 2, 1, -EMFILE), 0);
 }
 
 static void spare__needs_a_journal_that_is_large_enough(void **state)
@@ -494,7 +407,7 @@ static unsigned newcomer(const struct petal_ring_config *config)
 
 static void out_step(struct fixture *f, uint64_t ns)
 {
-	proposed.epoch = 0;
+	forget_proposals(f);
 	f->d->now_ns += ns;
 	daemon_out_step(f->d, f->ring);
 	f->ring->swapping = false;
@@ -529,12 +442,12 @@ static void lead_all(struct fixture *f)
 {
 	f->ring->role = DAEMON_PRIMARY;
 	f->ring->config.primary = 1;
-	memset(&f->ring->primary, 0, sizeof(f->ring->primary));
+	assert_ok(f->d->world.memory.take(f->ring, 0));
+	assert_ok(daemon_ports_open_primary(f->ring, NULL));
 	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++)
 		f->ring->primary.members[i] = (struct petal_primary_member){
 			.attached = true, .voter = true, .whole = true
 		};
-	handed_to = 0;
 }
 
 /* Its memory makes progress all the time. */
@@ -560,17 +473,24 @@ static void out__hands_over_only_to_backups_with_disks(void **state)
 	struct fixture *f = *state;
 
 	lead_all(f);
+	f->d->peers[2].reshapes = true;
 	f->ring->primary.journal_frozen = f->d->hang.is_hung = true;
 	out_step(f, 0);
-	assert_int_equal(handed_to, 0);
+	assert_int_equal(f->ring->reshape.heir, 0);
 	f->ring->primary.members[2].disk_failed = true;
 	out_step(f, OUT_NS);
 	out_step(f, OUT_NS);
-	assert_int_equal(handed_to, 0);
+	assert_int_equal(f->ring->reshape.heir, 0);
 	assert_int_equal(f->ring->replace_to, 0);
 	f->ring->primary.members[2].disk_failed = false;
 	out_step(f, 0);
-	assert_int_equal(handed_to, 2);
+	/* The registry and both disks answer the probe. */
+	daemon_swaps_applied(f->d, 0, f->ring->reshape.cookie, 0, 0, 0);
+	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++)
+		f->ring->primary.members[i].disk_pos =
+			f->ring->reshape.probe_pos;
+	out_step(f, 0);
+	assert_int_equal(f->ring->reshape.heir, 2);
 }
 
 static void alone__a_newcomer_that_is_gone_leaves_first(void **state)
@@ -673,7 +593,7 @@ static void recover__goes_on_with_the_best_log_that_is_here(void **state)
 	assert_int_equal(proposed_after(f, 0), 0);
 	restart_primary(f);
 	set_up(f, 3, false);
-	lacks = 0;
+	say_lacks(f, 0);
 	assert_int_equal(daemon_recover(f->d, f->ring, false, message,
 					sizeof(message)),
 			 -EAGAIN);
@@ -798,7 +718,7 @@ static void heir__tells_how_much_its_two_disks_may_lack(void **state)
 		f->ring->config.source = PETAL_RING_CONFIG_DISKS;
 		f->ring->failover.fencing = 0;
 		f->ring->config.loss.epoch = 0;
-		lacks = cases[i].ours;
+		say_lacks(f, cases[i].ours);
 		inherited = false;
 		proposed_after(f, PETAL_MS(100));
 		daemon_failover_fenced(f->d, 2, RING, 2, true,
@@ -863,7 +783,7 @@ static void heir__from_memory_says_that_all_is_there(void **state)
 {
 	struct fixture *f = *state;
 
-	lacks = PETAL_FAILOVER_UNKNOWN;
+	say_lacks(f, PETAL_FAILOVER_UNKNOWN);
 	become_heir(f, PETAL_RING_CONFIG_MEMORY);
 	daemon_failover_fenced(f->d, 2, RING, 2, true, &f->older->backup.cursor,
 			       PETAL_FAILOVER_UNKNOWN);
@@ -878,7 +798,7 @@ static void heir__hears_all_members_before_it_tells_of_a_loss(void **state)
 	struct fixture *f = *state;
 	const struct petal_record_cursor *end = &f->older->backup.cursor;
 
-	lacks = 0;
+	say_lacks(f, 0);
 	become_heir(f, PETAL_RING_CONFIG_DISKS);
 	daemon_failover_fenced(f->d, 2, RING, 2, true, end,
 			       PETAL_FAILOVER_UNKNOWN);
@@ -894,7 +814,7 @@ static void heir__does_not_wait_for_long_to_tell_of_a_loss(void **state)
 {
 	struct fixture *f = *state;
 
-	lacks = 0;
+	say_lacks(f, 0);
 	become_heir(f, PETAL_RING_CONFIG_DISKS);
 	daemon_failover_fenced(f->d, 2, RING, 2, true, &f->older->backup.cursor,
 			       PETAL_FAILOVER_UNKNOWN);
@@ -918,12 +838,12 @@ primary__tells_the_members_at_once_that_the_epoch_is_open(void **state)
 	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++)
 		f->ring->primary.members[i].attached = true;
 	daemon_failover_step(f->d);
-	assert_int_equal(calls, 0);
+	assert_int_equal(lone.sent[MESSAGE_CALL], 0);
 	f->ring->config.recovering = false;
 	for (unsigned i = 0; i < 3; i++) {
 		f->d->now_ns += PETAL_S(1);
 		daemon_failover_step(f->d);
-		assert_int_equal(calls, 2);
+		assert_int_equal(lone.sent[MESSAGE_CALL], 2);
 	}
 }
 

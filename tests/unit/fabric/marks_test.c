@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Covers fabric/daemon/marks.h: which directories are older copies, and which are not. */
+/* Covers fabric/replica/marks.h: which directories are older copies, and which are not. */
 #include "tests/check.h"
 
 #include <fcntl.h>
 
-#include "fabric/daemon/marks.h"
+#include "fabric/config/replace.h"
+#include "fabric/daemon/marks_file.h"
 
 static void run(struct daemon_marks_own *own, unsigned marks)
 {
@@ -84,10 +85,11 @@ static void file__keeps_the_marks_and_shows_damage(void **state)
 	assert_ok(daemon_marks_read(dir, &marks));
 	marks.own = directory(1, 3);
 	daemon_marks_see(&marks.seen[PETAL_MEMBER_NODE_MAX], &marks.own);
-	assert_ok(daemon_marks_write(dir, &marks));
+	daemon_marks_seal(&marks);
+	snprintf(path, sizeof(path), "%s/" DAEMON_MARKS_FILE, dir);
+	assert_ok(petal_file_replace(path, &marks, sizeof(marks)));
 	assert_ok(daemon_marks_read(dir, &again));
 	assert_memory_equal(&marks, &again, sizeof(marks));
-	snprintf(path, sizeof(path), "%s/" DAEMON_MARKS_FILE, dir);
 	fd = open(path, O_WRONLY);
 	assert_int_equal(pwrite(fd, "x", 1, sizeof(marks) - 1), 1);
 	assert_outcome(daemon_marks_read(dir, &again), -PETAL_ECORRUPT);

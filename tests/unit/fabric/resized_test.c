@@ -9,7 +9,7 @@
 #include <sys/resource.h>
 #include <sys/syscall.h>
 
-#include "fabric/daemon/room.h"
+#include "fabric/replica/room.h"
 
 #define LARGE (4 * DATA_BYTES)
 #define FEW 5u
@@ -68,7 +68,7 @@ static uint64_t begin_ring(struct fixture *f, uint64_t bytes, unsigned count)
 
 static void cut_power(struct fixture *f)
 {
-	daemon_keep_close(f->d);
+	petal_keep_close(&f->d->keep);
 	end_life(f);
 	petal_keep_end(f->dir);
 	begin_life(f);
@@ -227,7 +227,7 @@ static void room__is_refused_if_the_adapter_may_not_lock_it(void **state)
 		limit.rlim_cur = 8 << 20;
 	assert_ok(setrlimit(RLIMIT_MEMLOCK, &limit));
 	assert_ok(daemon_room_check(f->d, 4 << 20, RING));
-	f->d->locks_memory = true;
+	daemon_of(f->d)->locks_memory = true;
 	assert_outcome(daemon_room_check(f->d, 4 << 20, RING), -ENOMEM);
 }
 

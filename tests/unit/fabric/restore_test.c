@@ -1,27 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What becomes of a ring that the journal held when petald started, when the
- * registry says which rings there are: check.c, restore.c and disks.c of fabric/daemon/ with a real
- * journal, and a registry of one value.
+ * registry says which rings there are: check.c, restore.c and disks.c of fabric/replica/ with a
+ * real journal, and a registry of one value.
  */
 #include "tests/check.h"
 
 #include <errno.h>
 #include <sys/mman.h>
 
-#include "fabric/daemon/check.h"
-#include "fabric/daemon/disks.h"
-#include "fabric/daemon/end.h"
-#include "fabric/daemon/epochs.h"
-#include "fabric/daemon/former.h"
-#include "fabric/daemon/had.h"
-#include "fabric/daemon/keep.h"
-#include "fabric/daemon/restore.h"
-#include "fabric/daemon/rings.h"
-#include "fabric/daemon/slots.h"
-#include "fabric/daemon/space.h"
-#include "fabric/daemon/swaps.h"
+#include "fabric/replica/check.h"
+#include "fabric/replica/disks.h"
+#include "fabric/replica/end.h"
+#include "fabric/replica/epochs.h"
+#include "fabric/replica/former.h"
+#include "fabric/replica/had.h"
+#include "fabric/replica/keep.h"
+#include "fabric/replica/restore.h"
+#include "fabric/replica/rings.h"
+#include "fabric/replica/slots.h"
+#include "fabric/replica/space.h"
+#include "fabric/replica/swaps.h"
 #include "shm/clock.h"
+#include "fabric/daemon/promise_file.h"
+#include "fabric/replica/replica.h"
+#include "tests/unit/fabric/lone.h"
 
 #define RING 7u
 #define NODE 3u
@@ -29,100 +32,26 @@
 struct fixture {
 	char *dir;
 	uint8_t *data;
-	struct daemon *d;
+	struct replica *d;
 };
 
-/* ---- what the two files ask of petald ---- */
+static struct lone lone;
 
-static const char *registry; /* the value of the ring; NULL: there is none */
-
-bool petal_registry_joins(struct petal_registry *none)
+/* The registry has this value of the ring; NULL: there is none. */
+static void say_value(const char *value)
 {
-	(void)none;
-	return false;
+	lone.rings[0] = (struct petal_ring_config){
+		.id = value == NULL ? 0 : RING, .version = 1, .name = "ring"
+	};
+	lone.value = value;
 }
 
-int petal_registry_each(struct petal_registry *none, const char *prefix,
-			petal_registry_visit visit, void *arg)
+/* The registry has said that it has all there is. The ring gets no memory, so its log waits. */
+static void check(struct replica *d)
 {
-	(void)none;
-	(void)prefix;
-	return registry == NULL
-		       ? 0
-		       : visit(arg, PETAL_RING_CONFIG_PREFIX "ring", registry,
-			       (uint32_t)strlen(registry), 1);
-}
-
-static void (*answer)(struct daemon *, const struct daemon_swap *, int);
-
-struct daemon_swap *
-daemon_swaps_add(struct daemon *d, enum daemon_swap_kind kind,
-		 void (*done)(struct daemon *, const struct daemon_swap *, int),
-		 const char *key, uint64_t expected, const char *value,
-		 uint32_t length)
-{
-	(void)d;
-	(void)kind;
-	(void)key;
-	(void)expected;
-	(void)value;
-	(void)length;
-	answer = done;
-	return NULL;
-}
-
-uint64_t daemon_swaps_revision(const struct daemon *d)
-{
-	(void)d;
-	return 0;
-}
-
-void daemon_epochs_attach_journal(struct daemon_ring *ring)
-{
-	(void)ring;
-}
-
-void daemon_epochs_reconcile(struct daemon *d)
-{
-	(void)d;
-}
-
-struct daemon_ring *daemon_slots_journaled(struct daemon_ring *ring)
-{
-	return ring;
-}
-
-struct daemon_ring *daemon_slots_by_id(struct daemon *d, uint64_t id)
-{
-	(void)d;
-	(void)id;
-	return NULL;
-}
-
-void daemon_keep_sweep(struct daemon *d,
-		       bool (*is_known)(struct daemon *d, uint64_t id))
-{
-	(void)d;
-	(void)is_known;
-}
-
-bool daemon_slots_is_current(const struct daemon_ring *ring)
-{
-	return ring->used;
-}
-
-void daemon_rings_journaled(struct daemon *d,
-			    const struct petal_journal_done *done)
-{
-	(void)d;
-	(void)done;
-}
-
-/* The registry has said that it has all there is. */
-static void check(struct daemon *d)
-{
+	lone.wire_says = -ENOMEM;
 	daemon_check_begin(d);
-	answer(d, NULL, 0);
+	lone_answer(d);
 }
 
 /* ---- a journal with one batch of the ring ---- */
@@ -144,9 +73,7 @@ static void restart(struct fixture *f)
 {
 	petal_journal_close(f->d->journal);
 	petal_promise_close(&f->d->promise);
-	daemon_restore_drop(f->d);
-	memset(f->d->disks, 0, sizeof(f->d->disks));
-	f->d->disk_count = 0;
+	replica_unrestore(f->d);
 	open_journal(f);
 }
 
@@ -162,8 +89,7 @@ static int setup(void **state)
 	struct fixture *f = calloc(1, sizeof(*f));
 
 	f->dir = petal_test_tmpdir();
-	f->d = calloc(1, sizeof(*f->d));
-	f->d->config.self = NODE;
+	f->d = lone_begin(&lone, NODE, f->dir);
 	f->data = mmap(NULL, PETAL_LOG_DATA_BYTES_MIN, PROT_READ | PROT_WRITE,
 		       MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	assert_true(f->data != MAP_FAILED);
@@ -182,10 +108,9 @@ static int teardown(void **state)
 
 	petal_journal_close(f->d->journal);
 	petal_promise_close(&f->d->promise);
-	daemon_restore_drop(f->d);
+	replica_close(f->d);
 	munmap(f->data, PETAL_LOG_DATA_BYTES_MIN);
 	petal_test_tmpdir_remove(f->dir);
-	free(f->d);
 	free(f);
 	return 0;
 }
@@ -225,20 +150,20 @@ static void assert_kept(struct fixture *f, bool is_kept)
 
 static void checked__a_ring_of_ours_stays(void **state)
 {
-	registry = VALUE("3");
+	say_value(VALUE("3"));
 	assert_kept(*state, true);
 }
 
 static void checked__a_ring_that_was_deleted_goes(void **state)
 {
-	registry = NULL;
+	say_value(NULL);
 	assert_kept(*state, false);
 }
 
 /* Or it would keep the space of all others for ever. */
 static void checked__a_ring_in_which_we_were_replaced_goes(void **state)
 {
-	registry = VALUE("4");
+	say_value(VALUE("4"));
 	assert_kept(*state, false);
 }
 
@@ -254,7 +179,7 @@ static void checked__the_log_of_a_former_member_stays(void **state)
 					  &config));
 	daemon_former_replace(f->d, &config, 2, 4);
 	object = petal_ring_config_json(&config);
-	registry = text = json_dumps(object, 0);
+	say_value(text = json_dumps(object, 0));
 	check(f->d);
 	assert_int_equal(f->d->restored[0].key, PETAL_RUNS_KEY(RING, 1));
 	json_decref(object);
@@ -263,7 +188,7 @@ static void checked__the_log_of_a_former_member_stays(void **state)
 
 static void checked__what_cannot_be_read_may_be_ours(void **state)
 {
-	registry = "{}";
+	say_value("{}");
 	assert_kept(*state, true);
 }
 
@@ -505,7 +430,7 @@ static void forget__what_a_replaced_member_had_is_silent(void **state)
 {
 	struct fixture *f = *state;
 
-	registry = VALUE("4");
+	say_value(VALUE("4"));
 	assert_non_null(daemon_disks_of(f->d, RING));
 	assert_true(daemon_disks_forget(f->d, RING));
 	restart(f);
@@ -518,7 +443,7 @@ static void forget__a_deleted_ring_leaves_no_promise(void **state)
 {
 	struct fixture *f = *state;
 
-	registry = NULL;
+	say_value(NULL);
 	assert_true(daemon_disks_forget(f->d, RING));
 	assert_int_equal(f->d->promise.count, 0);
 }
@@ -528,7 +453,7 @@ static void checked__a_full_file_keeps_the_note_of_a_deleted_ring(void **state)
 {
 	struct fixture *f = *state;
 
-	registry = VALUE("3");
+	say_value(VALUE("3"));
 	fill(f, OTHER);
 	restart(f);
 	for (unsigned i = 0; i < 3; i++) {
@@ -547,7 +472,7 @@ static void checked__notes_leave_half_of_the_places(void **state)
 {
 	struct fixture *f = *state;
 
-	registry = VALUE("3");
+	say_value(VALUE("3"));
 	fill(f, OTHER);
 	for (unsigned i = 0; i < PETAL_PROMISE_RINGS_MAX; i++)
 		assert_ok(petal_promise_silence(&f->d->promise, 100 + i, 1));
@@ -588,7 +513,6 @@ static uint64_t lacks(const struct fixture *f, uint32_t epoch, uint64_t lsn)
 static void start_again(struct fixture *f)
 {
 	restart(f);
-	snprintf(f->d->config.dir, sizeof(f->d->config.dir), "%s", f->dir);
 	snprintf(f->d->disk, sizeof(f->d->disk), "%032x", 99);
 	daemon_end_read(f->d);
 }

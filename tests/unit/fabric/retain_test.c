@@ -5,8 +5,8 @@
  */
 #include "tests/unit/fabric/epochs.h"
 
-#include "fabric/daemon/former.h"
-#include "fabric/daemon/space.h"
+#include "fabric/replica/former.h"
+#include "fabric/replica/space.h"
 
 #define NEW 4u
 
@@ -29,24 +29,24 @@ static void step(struct fixture *f)
 /* The node hears of the changed value of the ring. */
 static void publish(struct fixture *f)
 {
-	f->rings[0].version = ++f->revision;
+	f->lone.rings[0].version = ++f->lone.revision;
 	daemon_epochs_reconcile(f->d);
 	step(f);
 }
 
 static void give_place(struct fixture *f, uint32_t node)
 {
-	f->rings[0].epoch++;
-	f->rings[0].primary = 2;
-	f->rings[0].recovering = true;
-	daemon_former_replace(f->d, &f->rings[0], 0, node);
+	f->lone.rings[0].epoch++;
+	f->lone.rings[0].primary = 2;
+	f->lone.rings[0].recovering = true;
+	daemon_former_replace(f->d, &f->lone.rings[0], 0, node);
 	publish(f);
 }
 
 /* The ring has one record on this disk, and then goes on without this node. */
 static void leave(struct fixture *f)
 {
-	answer(f->d, 0);
+	lone_answer(f->d);
 	say_ring(f, RING, 1, SELF);
 	publish(f);
 	await_journal(f->d);
@@ -57,13 +57,13 @@ static void leave(struct fixture *f)
 static void restart(struct fixture *f, bool keeps_memory)
 {
 	if (!keeps_memory)
-		daemon_keep_close(f->d);
+		petal_keep_close(&f->d->keep);
 	end_life(f);
 	if (!keeps_memory)
 		petal_keep_end(f->dir);
 	begin_life(f);
 	assert_int_equal(f->d->resumed, keeps_memory);
-	answer(f->d, 0);
+	lone_answer(f->d);
 	step(f);
 }
 
@@ -84,7 +84,7 @@ static void log__outlasts_later_epochs(void **state)
 	leave(f);
 	give_place(f, NEW + 1);
 	assert_int_equal(lsn_after_return(f), 1);
-	assert_string_equal(f->rings[0].incs[0], f->d->inc);
+	assert_string_equal(f->lone.rings[0].incs[0], f->d->inc);
 }
 
 static void log__outlasts_petald_with_its_memory(void **state)
@@ -94,7 +94,7 @@ static void log__outlasts_petald_with_its_memory(void **state)
 	leave(f);
 	restart(f, true);
 	assert_int_equal(lsn_after_return(f), 1);
-	assert_string_equal(f->rings[0].incs[0], f->d->inc);
+	assert_string_equal(f->lone.rings[0].incs[0], f->d->inc);
 }
 
 static void log__outlasts_power_cuts(void **state)
@@ -106,7 +106,7 @@ static void log__outlasts_power_cuts(void **state)
 	give_place(f, NEW + 1);
 	restart(f, false);
 	assert_int_equal(lsn_after_return(f), 1);
-	assert_string_equal(f->rings[0].disks[0], f->d->disk);
+	assert_string_equal(f->lone.rings[0].disks[0], f->d->disk);
 }
 
 static void assert_dropped(struct fixture *f)
@@ -122,10 +122,10 @@ static void log__goes_only_when_the_new_disk_is_named(void **state)
 
 	leave(f);
 	restart(f, false);
-	strcpy(f->rings[0].incs[0], "memory");
+	strcpy(f->lone.rings[0].incs[0], "memory");
 	publish(f);
 	assert_non_null(ring_of(f)->older);
-	strcpy(f->rings[0].disks[0], "disk");
+	strcpy(f->lone.rings[0].disks[0], "disk");
 	publish(f);
 	assert_dropped(f);
 }
@@ -135,8 +135,8 @@ static void log__goes_if_the_copy_has_ended_meanwhile(void **state)
 	struct fixture *f = *state;
 
 	leave(f);
-	strcpy(f->rings[0].disks[0], "disk");
-	f->rings[0].version = ++f->revision;
+	strcpy(f->lone.rings[0].disks[0], "disk");
+	f->lone.rings[0].version = ++f->lone.revision;
 	restart(f, false);
 	assert_dropped(f);
 }

@@ -38,7 +38,7 @@ static void drop(struct disk *d, uint32_t run)
 		d->batches[i].dropped |= d->batches[i].run == run;
 }
 
-/* The run that a start would choose: see fabric/daemon/restore.c. */
+/* The run that a start would choose: see fabric/replica/restore.c. */
 static uint32_t speaker(const struct disk *d, uint64_t *ret_end)
 {
 	uint32_t best = 0;

@@ -9,7 +9,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "fabric/daemon/room.h"
+#include "fabric/replica/room.h"
 #include "fabric/daemon/stock.h"
 
 #define MIB (UINT64_C(1) << 20)
@@ -104,14 +104,41 @@ WRAP(void, petal_wire_await_ends, (struct petal_wire * wire))
 		poll(NULL, 0, 1);
 }
 
+WRAP(int, petal_wire_register,
+     (struct petal_wire * wire, void *base, uint64_t bytes,
+      struct petal_wire_region **ret_region))
+{
+	(void)wire, (void)bytes;
+	*ret_region = base;
+	return 0;
+}
+
+WRAP(void, petal_wire_unregister, (struct petal_wire_region * region))
+{
+	(void)region;
+}
+
+static bool is_coming(struct replica *d, const struct petal_ring_config *config)
+{
+	return daemon_stock_is_coming(daemon_of(d), config);
+}
+
+static int room(const struct replica *d, uint64_t bytes)
+{
+	return daemon_stock_room(daemon_of(d), bytes);
+}
+
 static int setup_stock(void **state)
 {
 	struct fixture *f;
 
 	setup(state);
 	f = *state;
-	f->d->wire = (struct petal_wire *)f; /* only wrapped calls get it */
-	daemon_stock_open(f->d);
+	f->d->world.memory.is_coming = is_coming;
+	f->d->world.memory.take = daemon_stock_take;
+	f->d->world.memory.drop = daemon_stock_drop;
+	f->d->world.memory.room = room;
+	daemon_stock_open(daemon_of(f->d));
 	loop_thread = pthread_self();
 	loop_makes = 0;
 	thread_makes = 0;
@@ -121,16 +148,19 @@ static int setup_stock(void **state)
 
 static int teardown_stock(void **state)
 {
+	struct fixture *f = *state;
+
 	holds_making = false;
 	holds_ending = false;
+	daemon_stock_close(daemon_of(f->d));
 	return teardown(state);
 }
 
 /* A round of the loop, a tenth of a second later in the node's time. */
-static void step(struct daemon *d)
+static void step(struct replica *d)
 {
 	d->now_ns += PETAL_MS(100);
-	daemon_stock_step(d);
+	daemon_stock_step(daemon_of(d));
 	daemon_epochs_reopen(d);
 	daemon_rings_step(d);
 }
@@ -140,7 +170,7 @@ static void step(struct daemon *d)
 	     step(d), !(condition); poll(NULL, 0, 1))              \
 	assert_true(petal_clock_now_ns() < end_ns)
 
-static bool is(struct daemon *d, uint64_t id, const char *state)
+static bool is(struct replica *d, uint64_t id, const char *state)
 {
 	return strcmp(daemon_stock_state(daemon_slots_by_id(d, id)), state) ==
 	       0;
@@ -290,8 +320,8 @@ static void stock__follows_the_size_and_the_end_of_a_ring(void **state)
 			 4 * MIB);
 	STEP_UNTIL(f->d, is(f->d, RING, "ready") && logs() == 2);
 	assert_true(mapped_bytes(NULL) > 8 * MIB);
-	f->rings[0].id = 0;
-	f->revision++;
+	f->lone.rings[0].id = 0;
+	f->lone.revision++;
 	daemon_epochs_reconcile(f->d);
 	STEP_UNTIL(f->d, logs() == 0);
 }

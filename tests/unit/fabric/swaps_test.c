@@ -1,51 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Where fabric/daemon/swaps.c sends a swap. This is node 2 of four. */
+/* Where fabric/replica/swaps.c sends a swap. This is node 2 of four. */
 #include "tests/check.h"
 
-#include "fabric/daemon/send.h"
-#include "fabric/daemon/stock.h"
-#include "fabric/daemon/swaps.h"
+#include "fabric/replica/swaps.h"
 #include "shm/error.h"
+#include "tests/unit/fabric/lone.h"
 
 #define SELF 2u
 #define OPEN 1 /* the swap has not ended */
 
-static struct daemon daemon_of_test, *const d = &daemon_of_test;
-static uint32_t leader, sent_to;
+static struct lone lone;
+static struct replica *d;
 static uint64_t ended_revision;
 static int ended;
 
-/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-uint32_t __wrap_petal_registry_leader(struct petal_registry *registry);
-uint32_t __wrap_petal_registry_leader(struct petal_registry *registry)
-{
-	(void)registry;
-	return leader;
-}
-/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-
-int daemon_send_swap(struct daemon *daemon, uint32_t peer,
-		     const struct daemon_swap *swap)
-{
-	(void)daemon, (void)swap;
-	sent_to = peer;
-	return 0;
-}
-
-int daemon_send_room(struct daemon *daemon, uint32_t peer, uint64_t cookie,
-		     uint64_t bytes, uint64_t resized)
-{
-	(void)daemon, (void)peer, (void)cookie, (void)bytes, (void)resized;
-	return 0;
-}
-
-int daemon_stock_room(const struct daemon *daemon, uint64_t bytes)
-{
-	(void)daemon, (void)bytes;
-	return 0;
-}
-
-static void done(struct daemon *daemon, const struct daemon_swap *swap,
+static void done(struct replica *daemon, const struct daemon_swap *swap,
 		 int status)
 {
 	(void)daemon;
@@ -59,10 +28,10 @@ static uint64_t submit(enum daemon_swap_kind kind, uint32_t from,
 {
 	struct daemon_swap *swap;
 
-	memset(d, 0, sizeof(*d));
-	d->config.self = SELF;
-	leader = led_by;
-	sent_to = 0;
+	d = lone_begin(&lone, SELF, NULL);
+	d->peers[led_by].up = true;
+	lone.leader = led_by;
+	lone.sent_to = 0;
 	ended = OPEN;
 	swap = daemon_swaps_add(d, kind, done, "key", 1, "", 0);
 	assert_non_null(swap);
@@ -76,7 +45,7 @@ static void forwarded__reaches_a_leader_that_was_added_later(void **state)
 	uint64_t cookie = submit(DAEMON_SWAP_FORWARDED, 1, 4);
 
 	(void)state;
-	assert_int_equal(sent_to, 4);
+	assert_int_equal(lone.sent_to, 4);
 	assert_int_equal(ended, OPEN);
 	daemon_swaps_applied(d, 4, cookie, 0, 7, 9);
 	assert_int_equal(ended, 0);
@@ -92,7 +61,7 @@ static void forwarded__never_goes_in_a_circle(void **state)
 	(void)state;
 	for (unsigned i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		submit(DAEMON_SWAP_FORWARDED, cases[i][0], cases[i][1]);
-		assert_int_equal(sent_to, 0);
+		assert_int_equal(lone.sent_to, 0);
 		assert_int_equal(ended, -PETAL_ENOTLEADER);
 	}
 }

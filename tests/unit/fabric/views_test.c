@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A node tells of the members of a ring that another node leads: fabric/daemon/views.c as it
+ * A node tells of the members of a ring that another node leads: fabric/replica/views.c as it
  * is. Node 2 leads, this is node 1, and the wire only counts.
  */
 #include "tests/check.h"
@@ -8,36 +8,32 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fabric/daemon/send.h"
-#include "fabric/daemon/views.h"
+#include "fabric/replica/views.h"
+#include "tests/unit/fabric/lone.h"
 
 #define RING 7u
 #define EPOCH 3u
 #define ASKED_NS 1000u
 
-static unsigned sent;
-static struct daemon_views last;
+static struct lone lone;
 
-void daemon_send_members(struct daemon *d, uint32_t peer, uint64_t asked_ns,
-			 const struct daemon_views *views, unsigned count)
+/* The first view in the last message. */
+static struct daemon_views last_sent(void)
 {
-	(void)d;
-	(void)peer;
-	(void)asked_ns;
-	sent++;
-	if (count > 0)
-		last = views[0];
+	struct daemon_views views;
+
+	memcpy(&views, lone.message + sizeof(struct message_members),
+	       sizeof(views));
+	return views;
 }
 
 static int setup(void **state)
 {
-	struct daemon *d = calloc(1, sizeof(*d));
+	struct replica *d = lone_begin(&lone, 1, NULL);
 	struct daemon_ring *ring = &d->rings[0];
 
-	assert_non_null(d);
 	d->now_ns = ASKED_NS;
 	d->slots_end = 1;
-	d->config.self = 1;
 	d->config.node_count = 3;
 	ring->used = true;
 	ring->role = DAEMON_BACKUP;
@@ -55,18 +51,12 @@ static int setup(void **state)
 		strcpy(peer->inc, ring->config.incs[i]);
 		peer->up = peer->answers_members = i > 0;
 	}
-	sent = 0;
+	lone.sent[MESSAGE_MEMBERS] = 0;
 	*state = d;
 	return 0;
 }
 
-static int teardown(void **state)
-{
-	free(*state);
-	return 0;
-}
-
-static enum daemon_view told(const struct daemon *d, unsigned member)
+static enum daemon_view told(const struct replica *d, unsigned member)
 {
 	return daemon_views_told(d, &d->rings[0], member, ASKED_NS);
 }
@@ -84,11 +74,11 @@ static struct daemon_views answer(void)
 static void ask__only_the_primary_is_waited_for(void **state)
 {
 	struct daemon_views views = answer();
-	struct daemon *d = *state;
+	struct replica *d = *state;
 
 	daemon_views_ask(d);
 	daemon_views_ask(d);
-	assert_int_equal(sent, 1);
+	assert_int_equal(lone.sent[MESSAGE_MEMBERS], 1);
 	assert_false(daemon_views_are_told(d, ASKED_NS));
 	assert_int_equal(told(d, 2), DAEMON_VIEW_UNKNOWN);
 	daemon_views_heard(d, 2, ASKED_NS, &views, 1);
@@ -99,7 +89,7 @@ static void ask__only_the_primary_is_waited_for(void **state)
 
 static void ask__a_primary_that_is_gone_is_not_waited_for(void **state)
 {
-	struct daemon *d = *state;
+	struct replica *d = *state;
 
 	daemon_views_ask(d);
 	d->peers[2].up = false;
@@ -110,7 +100,7 @@ static void ask__a_primary_that_is_gone_is_not_waited_for(void **state)
 static void told__an_earlier_answer_says_nothing(void **state)
 {
 	struct daemon_views views = answer();
-	struct daemon *d = *state;
+	struct replica *d = *state;
 
 	daemon_views_heard(d, 2, ASKED_NS - 1, &views, 1);
 	assert_int_equal(told(d, 0), DAEMON_VIEW_UNKNOWN);
@@ -119,7 +109,7 @@ static void told__an_earlier_answer_says_nothing(void **state)
 static void heard__of_another_epoch_ring_or_node_says_nothing(void **state)
 {
 	struct daemon_views views = answer();
-	struct daemon *d = *state;
+	struct replica *d = *state;
 
 	views.epoch++;
 	daemon_views_heard(d, 2, ASKED_NS, &views, 1);
@@ -136,11 +126,11 @@ static void heard__of_another_epoch_ring_or_node_says_nothing(void **state)
 /* It is not asked. The registry says whose memory counts. */
 static void told__of_an_older_petald_by_what_the_registry_says(void **state)
 {
-	struct daemon *d = *state;
+	struct replica *d = *state;
 
 	d->peers[2].answers_members = false;
 	daemon_views_ask(d);
-	assert_int_equal(sent, 0);
+	assert_int_equal(lone.sent[MESSAGE_MEMBERS], 0);
 	assert_true(daemon_views_are_told(d, ASKED_NS));
 	assert_int_equal(told(d, 0), DAEMON_VIEW_IN);
 	assert_int_equal(told(d, 2), DAEMON_VIEW_IN);
@@ -154,7 +144,7 @@ static void told__of_an_older_petald_by_what_the_registry_says(void **state)
 
 static void asked__a_primary_tells_how_it_sees_each_member(void **state)
 {
-	struct daemon *d = *state;
+	struct replica *d = *state;
 	struct daemon_ring *ring = &d->rings[0];
 
 	ring->role = DAEMON_PRIMARY;
@@ -166,17 +156,17 @@ static void asked__a_primary_tells_how_it_sees_each_member(void **state)
 		(struct petal_primary_member){ .attached = true,
 					       .whole = true };
 	daemon_views_asked(d, 3, ASKED_NS);
-	assert_int_equal(last.ring, RING);
-	assert_int_equal(last.of[0], DAEMON_VIEW_IN);
-	assert_int_equal(last.of[1], DAEMON_VIEW_IN);
-	assert_int_equal(last.of[2], DAEMON_VIEW_CATCHING_UP);
+	assert_int_equal(last_sent().ring, RING);
+	assert_int_equal(last_sent().of[0], DAEMON_VIEW_IN);
+	assert_int_equal(last_sent().of[1], DAEMON_VIEW_IN);
+	assert_int_equal(last_sent().of[2], DAEMON_VIEW_CATCHING_UP);
 	ring->primary.members[1].attached = false;
 	daemon_views_asked(d, 3, ASKED_NS);
-	assert_int_equal(last.of[1], DAEMON_VIEW_AWAY);
+	assert_int_equal(last_sent().of[1], DAEMON_VIEW_AWAY);
 }
 
 /* This node leads, and all three members have joined at position 4096. */
-static struct daemon_ring *lead(struct daemon *d)
+static struct daemon_ring *lead(struct replica *d)
 {
 	struct daemon_ring *ring = &d->rings[0];
 
@@ -193,7 +183,7 @@ static struct daemon_ring *lead(struct daemon *d)
 	return ring;
 }
 
-static void assert_seen(const struct daemon *d, unsigned i,
+static void assert_seen(const struct replica *d, unsigned i,
 			enum daemon_view view, enum daemon_view_disk disk)
 {
 	assert_int_equal(daemon_views_see(d, &d->rings[0], i), view);
@@ -202,7 +192,7 @@ static void assert_seen(const struct daemon *d, unsigned i,
 
 static void see__a_member_is_in_only_with_its_disk(void **state)
 {
-	struct daemon *d = *state;
+	struct replica *d = *state;
 	struct daemon_ring *ring = lead(d);
 
 	ring->primary.disk_pos = 1024;
@@ -217,7 +207,7 @@ static void see__a_member_is_in_only_with_its_disk(void **state)
 
 static void see__disks_that_lag_under_load_are_in(void **state)
 {
-	struct daemon *d = *state;
+	struct replica *d = *state;
 
 	lead(d)->primary.accepted.pos = 1 << 20;
 	for (unsigned i = 0; i < 3; i++)
@@ -226,15 +216,17 @@ static void see__disks_that_lag_under_load_are_in(void **state)
 
 static void told__has_the_disk_of_each_member(void **state)
 {
-	struct daemon *d = *state;
+	struct replica *d = *state;
 	struct daemon_ring *ring = lead(d);
+	struct daemon_views views;
 
 	ring->primary.journal_frozen = true;
 	ring->primary.members[2].disk_pos = 0;
 	daemon_views_asked(d, 3, ASKED_NS);
+	views = last_sent();
 	ring->role = DAEMON_BACKUP;
 	ring->config.primary = 2;
-	daemon_views_heard(d, 2, ASKED_NS, &last, 1);
+	daemon_views_heard(d, 2, ASKED_NS, &views, 1);
 	assert_int_equal(daemon_views_told_disk(d, ring, 0, ASKED_NS),
 			 DAEMON_VIEW_DISK_FAILED);
 	assert_int_equal(daemon_views_told_disk(d, ring, 1, ASKED_NS),
@@ -249,7 +241,7 @@ static void told__has_the_disk_of_each_member(void **state)
 static void told__an_unnamed_disk_is_not_in(void **state)
 {
 	struct daemon_views views = answer();
-	struct daemon *d = *state;
+	struct replica *d = *state;
 
 	strcpy(d->peers[2].disk, "not named");
 	daemon_views_heard(d, 2, ASKED_NS, &views, 1);
@@ -257,7 +249,7 @@ static void told__an_unnamed_disk_is_not_in(void **state)
 	assert_int_equal(told(d, 1), DAEMON_VIEW_CATCHING_UP);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define TEST(name) cmocka_unit_test_setup(name, setup)
 
 int main(void)
 {

@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/daemon/files.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fabric/config/replace.h"
+
+#define PATH_BYTES sizeof(((struct daemon_files *)NULL)->jot_path)
+
+/* It takes no lock of the C library. The names are short literals. */
+static const char *path_of(const struct replica *node, const char *name,
+			   char path[PATH_BYTES])
+{
+	stpcpy(stpcpy(stpcpy(path, node->config.dir), "/"), name);
+	return path;
+}
+
+static int sync_dir(const struct replica *node)
+{
+	int fd = open(node->config.dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	int err = fd < 0 || fsync(fd) < 0 ? -errno : 0;
+
+	if (fd >= 0)
+		close(fd);
+	return err;
+}
+
+int daemon_files_read(struct replica *node, const char *name, void *bytes,
+		      size_t room)
+{
+	char path[PATH_BYTES];
+	int fd = open(path_of(node, name, path), O_RDONLY | O_CLOEXEC);
+	int length = fd < 0 ? -1 : (int)read(fd, bytes, room);
+
+	if (length < 0)
+		length = -errno;
+	if (fd >= 0)
+		close(fd);
+	return length;
+}
+
+int daemon_files_replace(struct replica *node, const char *name,
+			 const void *bytes, size_t length)
+{
+	char path[PATH_BYTES];
+
+	return petal_file_replace(path_of(node, name, path), bytes, length);
+}
+
+static void *replace(void *node)
+{
+	struct daemon_files *files = &daemon_of(node)->files;
+
+	files->err = daemon_files_replace(node, files->name, files->bytes,
+					  files->length);
+	return NULL;
+}
+
+int daemon_files_begin(struct replica *node, const char *name,
+		       const void *bytes, size_t length)
+{
+	struct daemon_files *files = &daemon_of(node)->files;
+
+	files->name = name;
+	files->bytes = bytes;
+	files->length = length;
+	return -pthread_create(&files->writer, NULL, replace, node);
+}
+
+int daemon_files_end(struct replica *node)
+{
+	struct daemon_files *files = &daemon_of(node)->files;
+
+	return pthread_tryjoin_np(files->writer, NULL) != 0 ? -EINPROGRESS
+							    : files->err;
+}
+
+int daemon_files_remove(struct replica *node, const char *name)
+{
+	char path[PATH_BYTES];
+
+	return unlink(path_of(node, name, path)) < 0 ? -errno : sync_dir(node);
+}
+
+/* After a kill this runs in another process, on a small stack. So the path is not there. */
+void daemon_files_jot(struct replica *node, const char *name, const void *bytes,
+		      size_t length, bool is_durable)
+{
+	int fd = open(path_of(node, name, daemon_of(node)->files.jot_path),
+		      O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+
+	if (fd < 0)
+		return;
+	if (write(fd, bytes, length) >= 0 && is_durable && fsync(fd) == 0)
+		sync_dir(node);
+	close(fd);
+}

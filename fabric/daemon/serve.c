@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Serves the requests that decide nothing about rings. fabric/replica/requests.c has the others. */
+#include "fabric/daemon/serve.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fabric/daemon/gateway.h"
+#include "fabric/daemon/keys.h"
+#include "fabric/daemon/load.h"
+#include "fabric/daemon/status.h"
+#include "fabric/daemon/tunnel.h"
+#include "fabric/replica/clients.h"
+#include "fabric/replica/slots.h"
+#include "shm/error.h"
+
+static const char *text_of(const json_t *request, const char *key)
+{
+	const char *text = json_string_value(json_object_get(request, key));
+
+	return text == NULL ? "" : text;
+}
+
+/* When the primaries were asked for this request; 0: they were not. */
+static uint64_t asked_ns_of(const struct daemon_client *client,
+			    const json_t *request)
+{
+	return json_is_true(json_object_get(request, "ask_primaries"))
+		       ? client->held_ns
+		       : 0;
+}
+
+/* Answers for a ring whose primary is another node. */
+static void open_elsewhere(struct daemon *d, struct daemon_client *client,
+			   struct daemon_ring *ring, const json_t *request)
+{
+	bool far = json_is_true(json_object_get(request, "far"));
+	int err, fds[2] = { -1, -1 };
+	json_t *way = NULL;
+	char message[256];
+
+	snprintf(message, sizeof(message),
+		 "the ring's primary is node %" PRIu32, ring->config.primary);
+	err = far ? daemon_gateway_way(d, ring->config.primary, &way, message,
+				       sizeof(message))
+		  : -PETAL_ENOTPRIMARY;
+	if (err == 0)
+		fds[0] = daemon_gateway_follow(ring);
+	if (fds[0] >= 0 && json_is_true(json_object_get(request, "relay")))
+		err = daemon_tunnel_way(d, ring->config.primary, way, &fds[1],
+					message, sizeof(message));
+	if (err < 0) {
+		json_decref(way);
+		daemon_clients_refuse(&d->node, client, err, message);
+		return;
+	}
+	daemon_clients_answer(&d->node, client, way, fds,
+			      (fds[0] >= 0) + (fds[1] >= 0));
+	if (fds[1] >= 0)
+		close(fds[1]);
+}
+
+static void on_times(struct daemon *d, struct daemon_client *client,
+		     const char *name)
+{
+	struct daemon_ring *ring = daemon_slots_find(&d->node, name);
+
+	if (ring == NULL || ring->role != DAEMON_PRIMARY)
+		daemon_clients_refuse(&d->node, client, -PETAL_ENOTPRIMARY,
+				      "this node is not the ring's primary");
+	else
+		daemon_clients_answer(&d->node, client,
+				      daemon_status_times(d, ring), NULL, 0);
+}
+
+static void on_status(struct daemon *d, struct daemon_client *client,
+		      const json_t *request)
+{
+	uint64_t asked_ns = asked_ns_of(client, request);
+
+	daemon_clients_answer(&d->node, client, daemon_status_json(d, asked_ns),
+			      NULL, 0);
+}
+
+static void on_rings(struct daemon *d, struct daemon_client *client,
+		     const json_t *request)
+{
+	uint64_t asked_ns = asked_ns_of(client, request);
+
+	daemon_clients_answer(
+		&d->node, client,
+		json_pack("{s:b, s:b, s:b, s:o}", "ok", 1, "complete",
+			  d->node.checked, "joins",
+			  (int)petal_registry_joins(d->node.registry), "rings",
+			  daemon_status_rings(d, asked_ns)),
+		NULL, 0);
+}
+
+bool daemon_serve(struct replica *node, struct daemon_client *client,
+		  const json_t *request)
+{
+	const char *name = json_string_value(json_object_get(request, "name"));
+	const char *op = text_of(request, "op");
+	struct daemon *d = daemon_of(node);
+
+	if (strcmp(op, "status") == 0)
+		on_status(d, client, request);
+	else if (strcmp(op, "rings") == 0)
+		on_rings(d, client, request);
+	else if (strcmp(op, "times") == 0 && name != NULL)
+		on_times(d, client, name);
+	else if (strcmp(op, "ring-open") == 0 && name != NULL)
+		open_elsewhere(d, client, daemon_slots_find(node, name),
+			       request);
+	else if (strcmp(op, "keys") == 0)
+		daemon_keys_tell(d, client);
+	else if (strcmp(op, "key-revoke") == 0)
+		daemon_keys_revoke(d, client, request);
+	else
+		return false;
+	return true;
+}
+
+json_t *daemon_serve_report(struct replica *node, const json_t *request)
+{
+	json_int_t first =
+		json_integer_value(json_object_get(request, "first"));
+	struct daemon *d = daemon_of(node);
+
+	if (strcmp(text_of(request, "op"), "load") == 0)
+		return daemon_load_json(d);
+	if (strcmp(text_of(request, "op"), "status-of") == 0)
+		return daemon_status_node(d);
+	if (first < 0 || first > PETAL_LOG_QUEUES_MAX)
+		return json_pack("{s:b, s:i, s:s}", "ok", 0, "error", -EINVAL,
+				 "message", "expected first to be 0 to 24");
+	return daemon_status_ring(
+		d, daemon_slots_find(node, text_of(request, "name")),
+		(unsigned)first);
+}

@@ -1,0 +1,417 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Requests of programs to make, delete and change rings. The answer comes when
+ * the registry has decided.
+ */
+#include "fabric/replica/changes.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fabric/replica/clients.h"
+#include "fabric/replica/space.h"
+#include "fabric/replica/epochs.h"
+#include "fabric/replica/opens.h"
+#include "fabric/replica/place.h"
+#include "fabric/replica/propose.h"
+#include "fabric/replica/queues.h"
+#include "fabric/replica/replace.h"
+#include "fabric/replica/say.h"
+#include "fabric/replica/send.h"
+#include "fabric/replica/slots.h"
+#include "fabric/replica/swaps.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define FRESH_NS PETAL_S(1) /* the longest wait for news of the registry */
+
+/*
+ * Whether the ring was made in the registry, but could not be opened here for
+ * want of memory.
+ */
+static bool is_unopened(struct replica *d, const struct daemon_swap *swap)
+{
+	const char *name = swap->key + strlen(PETAL_RING_CONFIG_PREFIX);
+
+	/* Somebody may have deleted it meanwhile. */
+	return swap->kind == DAEMON_SWAP_CREATE &&
+	       daemon_slots_find(d, name) == NULL &&
+	       d->world.registry.get(d->registry, swap->key, NULL, 0, NULL,
+				     NULL) == 0;
+}
+
+/* If the key exists, the ring was made while there was more memory. */
+static void refuse_room(struct replica *d, struct daemon_client *client,
+			const struct daemon_swap *swap)
+{
+	const char *name = petal_member_find(&d->members, swap->lacks)->name;
+	bool is_made = d->world.registry.get(d->registry, swap->key, NULL, 0,
+					     NULL, NULL) == 0;
+	char message[256];
+
+	snprintf(message, sizeof(message),
+		 swap->kind == DAEMON_SWAP_EPOCH
+			 ? "node '%s' has too little memory for the new "
+			   "queue, or its control group allows no more: ask "
+			   "for fewer slots, or give the node more memory; "
+			   "the ring has not changed"
+		 : is_made
+			 ? "the ring was created, but node '%s' has too "
+			   "little memory to open it, or its control group "
+			   "allows no more: give the node more memory, and "
+			   "start its petald again"
+			 : "node '%s' has too little memory for this ring, or "
+			   "its control group allows no more: ask for less "
+			   "memory, or give the node more; the ring was not "
+			   "created",
+		 name);
+	daemon_clients_refuse(d, client, -ENOMEM, message);
+}
+
+static void decided(struct replica *d, const struct daemon_swap *swap,
+		    int status)
+{
+	struct daemon_client *client = daemon_swaps_client(swap);
+
+	/* The primary's registry may hear of it later. No put may succeed meanwhile. */
+	if (swap->kind == DAEMON_SWAP_DELETE && status == 0 &&
+	    d->peers[swap->ring_primary].up)
+		daemon_send_fence(d, swap->ring_primary, swap->ring_id,
+				  swap->ring_epoch + 1);
+	if (client == NULL)
+		return;
+	daemon_epochs_reconcile(d);
+	if (status == 0 && is_unopened(d, swap))
+		daemon_clients_refuse(
+			d, client, -ENOMEM,
+			"the ring was created, but this node could not open "
+			"it: petald's log says why; delete the ring");
+	else if (status == 0 && swap->tight != 0)
+		daemon_clients_answer(d, client,
+				      json_pack("{s:b, s:i}", "ok", 1,
+						"short_of_memory",
+						(int)swap->tight),
+				      NULL, 0);
+	else if (status == 0)
+		daemon_clients_agree(d, client);
+	else if (swap->lacks != 0)
+		refuse_room(d, client, swap);
+	else if (swap->kind == DAEMON_SWAP_EPOCH)
+		daemon_clients_refuse(
+			d, client, -EAGAIN,
+			status == -PETAL_EUNKNOWN
+				? "the registry has not answered, so the ring "
+				  "may have the queue or not: look, and try "
+				  "again"
+				: "another change of the ring came first: try "
+				  "again");
+	else if (status == -PETAL_ECONFLICT)
+		daemon_clients_refuse(
+			d, client, -EEXIST,
+			"another process created or changed the ring at the "
+			"same time");
+	else
+		daemon_clients_refuse(d, client, status,
+				      petal_strerror(status));
+}
+
+/* This node begins the ring's new epoch before it answers. */
+static void queue_decided(struct replica *d, const struct daemon_swap *swap,
+			  int status)
+{
+	daemon_propose_swapped(d, swap, status);
+	decided(d, swap, status);
+}
+
+static void submit(struct replica *d, struct daemon_client *client,
+		   enum daemon_swap_kind kind,
+		   const struct petal_ring_config *config)
+{
+	char key[PETAL_REGISTRY_KEY_MAX + 1];
+	struct daemon_swap *swap = NULL;
+	json_t *object = NULL;
+	char *text = NULL;
+
+	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", config->name);
+	if (kind == DAEMON_SWAP_CREATE) {
+		object = petal_ring_config_json(config);
+		text = json_dumps(object, JSON_COMPACT);
+		json_decref(object);
+	}
+	if (kind == DAEMON_SWAP_DELETE || text != NULL)
+		swap = daemon_swaps_add(d, kind, decided, key, config->version,
+					text == NULL ? "" : text,
+					text == NULL ? 0
+						     : (uint32_t)strlen(text));
+	free(text);
+	if (swap == NULL) {
+		daemon_clients_refuse(d, client, -EAGAIN,
+				      "too many changes are under way");
+		return;
+	}
+	swap->ring_id = config->id;
+	swap->ring_epoch = config->epoch;
+	swap->ring_primary = config->primary;
+	daemon_swaps_await(swap, client);
+	if (kind == DAEMON_SWAP_CREATE)
+		daemon_swaps_ask_room(d, swap, config);
+}
+
+static void refuse_size(struct replica *d, struct daemon_client *client,
+			const struct petal_ring_config *config, uint32_t node,
+			uint64_t journal_kib)
+{
+	char message[256];
+
+	snprintf(message, sizeof(message),
+		 "the ring's memory is %" PRIu64
+		 " KiB, expected at most half of the journal of node '%s', "
+		 "which has %" PRIu64 " KiB (journal_bytes)",
+		 config->data_bytes >> 10,
+		 petal_member_find(&d->members, node)->name, journal_kib);
+	daemon_clients_refuse(d, client, -EINVAL, message);
+}
+
+/* Chooses the ring's members, or tells the client why that is not possible. */
+static bool place(struct replica *d, struct daemon_client *client,
+		  struct petal_ring_config *config)
+{
+	struct petal_journal_stats stats;
+	uint32_t small;
+	int err;
+
+	d->world.journal.stats(d->journal, &stats);
+	if (config->data_bytes > stats.capacity_bytes / 2) {
+		refuse_size(d, client, config, d->config.self,
+			    stats.capacity_bytes >> 10);
+		return false;
+	}
+	err = daemon_place_ring(d, config, &small);
+	if (small != 0)
+		refuse_size(d, client, config, small,
+			    d->peers[small].journal_kib);
+	else if (err == -ENOTUNIQ)
+		daemon_clients_refuse(
+			d, client, err,
+			"the nodes that are up lie in fewer than three failure "
+			"domains, and allow_same_host is no");
+	else if (err < 0)
+		daemon_clients_refuse(d, client, err,
+				      "fewer than three nodes are up");
+	return err == 0;
+}
+
+static void create(struct replica *d, struct daemon_client *client,
+		   struct petal_ring_config *config)
+{
+	if (daemon_slots_find(d, config->name) != NULL) {
+		daemon_clients_refuse(d, client, -EEXIST,
+				      "a ring of this name exists already");
+		return;
+	}
+	if (daemon_slots_full(d) ||
+	    daemon_slots_queues(d) + config->queue_count > DAEMON_QUEUES_MAX) {
+		daemon_clients_refuse(
+			d, client, -EUSERS,
+			"the cluster has as many rings, or queues, as it can "
+			"have");
+		return;
+	}
+	if (!place(d, client, config))
+		return;
+	daemon_space_warn(d, config->name, config->data_bytes);
+	submit(d, client, DAEMON_SWAP_CREATE, config);
+}
+
+static_assert(sizeof(struct petal_ring_config) <= PETAL_REGISTRY_VALUE_MAX,
+	      "a barrier has room for the ring that waits for it");
+
+static void refreshed(struct replica *d, const struct daemon_swap *swap,
+		      int status)
+{
+	struct daemon_client *client = daemon_swaps_client(swap);
+	struct petal_ring_config config;
+
+	(void)status; /* without an answer, our own registry has to do */
+	if (client == NULL)
+		return;
+	memcpy(&config, swap->value, sizeof(config));
+	daemon_epochs_reconcile(d);
+	create(d, client, &config);
+}
+
+/*
+ * Another node may just have deleted the ring of this name. So the request waits until our registry
+ * is as far as the leader's, as in check.c. Returns false if that is not possible.
+ */
+static bool refresh(struct replica *d, struct daemon_client *client,
+		    const struct petal_ring_config *config)
+{
+	struct daemon_swap *swap = NULL;
+
+	if (d->world.registry.leader(d->registry) != 0)
+		swap = daemon_swaps_add(d, DAEMON_SWAP_BARRIER, refreshed,
+					"barrier", UINT64_MAX, "", 0);
+	if (swap == NULL)
+		return false;
+	/* The length of the value is 0, so these bytes are not sent. */
+	memcpy(swap->value, config, sizeof(*config));
+	swap->give_up_ns = d->now_ns + FRESH_NS;
+	daemon_swaps_await(swap, client);
+	return true;
+}
+
+void daemon_changes_create(struct replica *d, struct daemon_client *client,
+			   const char *name, const json_t *request)
+{
+	const json_t *out = json_object_get(request, "when_out");
+	const json_t *level = json_object_get(request, "level");
+	struct petal_ring_config config = { 0 };
+	int err;
+
+	if (petal_ring_config_name_check(name) < 0) {
+		daemon_clients_refuse(
+			d, client, -EINVAL,
+			"expected a ring's name of 1 to 31 letters, digits, "
+			"'-' or '_'");
+		return;
+	}
+	strcpy(config.name, name);
+	config.when_out = d->config.when_out;
+	if (out != NULL && petal_ring_config_out_parse(json_string_value(out),
+						       &config.when_out) < 0) {
+		daemon_clients_refuse(d, client, -EINVAL,
+				      "expected when_out to be replace, "
+				      "degrade or block");
+		return;
+	}
+	config.level.least = PETAL_LEVEL_MEM2;
+	if (level != NULL &&
+	    petal_ring_config_level_parse(json_string_value(level),
+					  &config.level.least) < 0) {
+		daemon_clients_refuse(
+			d, client, -EINVAL,
+			"expected level, the ring's least level, to be mem2, "
+			"mem3, disk2 or disk3");
+		return;
+	}
+	err = petal_ring_config_shape(request, &config);
+	if (err < 0) {
+		daemon_clients_refuse(
+			d, client, -EINVAL,
+			"expected data_bytes to be a power of two from 64K on "
+			"and at most half of the journal, and at most 24 "
+			"queues, each with a name of its own, slots that are "
+			"a power of two, lease_ns of at most an hour, "
+			"known_ids of at most a 64th of data_bytes, and in "
+			"follows the number of a queue that follows none");
+		return;
+	}
+	if (daemon_slots_find(d, name) == NULL || !refresh(d, client, &config))
+		create(d, client, &config);
+}
+
+/*
+ * Finds the version of a ring that is not open here. The rest of its value may
+ * make no sense.
+ */
+static int find_unopened(struct replica *d, const char *name,
+			 struct petal_ring_config *config)
+{
+	char key[PETAL_REGISTRY_KEY_MAX + 1];
+
+	if (petal_ring_config_name_check(name) < 0)
+		return -ENOENT;
+	strcpy(config->name, name);
+	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", name);
+	return d->world.registry.get(d->registry, key, NULL, 0, NULL,
+				     &config->version);
+}
+
+void daemon_changes_delete(struct replica *d, struct daemon_client *client,
+			   const char *name)
+{
+	struct daemon_ring *ring = daemon_slots_find(d, name);
+	struct petal_ring_config config = { 0 };
+
+	if (ring != NULL)
+		config = ring->config;
+	/* A ring that could not be opened here can be deleted, too. */
+	if (ring == NULL && find_unopened(d, name, &config) < 0)
+		daemon_clients_refuse(d, client, -ENOENT,
+				      "there is no such ring");
+	else if (ring != NULL && daemon_opens_have(d, ring))
+		daemon_clients_refuse(d, client, -EBUSY,
+				      "a process has the ring open");
+	else
+		submit(d, client, DAEMON_SWAP_DELETE, &config);
+}
+
+void daemon_changes_replace(struct replica *d, struct daemon_client *client,
+			    const char *name, const json_t *request)
+{
+	struct daemon_ring *ring = daemon_slots_find(d, name);
+	json_int_t from = json_integer_value(json_object_get(request, "from"));
+	json_int_t to = json_integer_value(json_object_get(request, "to"));
+	const char *why;
+	int err;
+
+	if (ring == NULL) {
+		daemon_clients_refuse(d, client, -ENOENT,
+				      "there is no such ring");
+		return;
+	}
+	if (from < 1 || from > PETAL_MEMBER_NODE_MAX || to < 1 ||
+	    to > PETAL_MEMBER_NODE_MAX) {
+		daemon_clients_refuse(d, client, -EINVAL,
+				      "expected from and to to be numbers of "
+				      "nodes");
+		return;
+	}
+	err = daemon_replace_begin(d, ring, (uint32_t)from, (uint32_t)to, &why);
+	if (err < 0)
+		daemon_clients_refuse(d, client, err, why);
+	else
+		daemon_clients_agree(d, client);
+}
+
+static int add_queue(struct daemon_ring *ring, struct daemon_client *client,
+		     const json_t *queue, const char **ret_why)
+{
+	struct petal_ring_config config;
+	struct daemon_swap *swap;
+	int err = daemon_queues_draft(ring, queue, &config, ret_why);
+
+	if (err < 0)
+		return err;
+	swap = daemon_propose_draft(ring, &config);
+	if (swap == NULL) {
+		*ret_why = "too many changes are under way";
+		return -EAGAIN;
+	}
+	swap->done = queue_decided;
+	daemon_swaps_await(swap, client);
+	replica_say(ring->daemon, DAEMON_INFO,
+		    "ring '%s' gets queue '%s' in epoch %" PRIu32, config.name,
+		    config.queues[config.queue_count - 1].name, config.epoch);
+	/* Each member opens the new epoch's log beside the old one. */
+	daemon_swaps_ask_room(ring->daemon, swap, &config);
+	return 0;
+}
+
+void daemon_changes_queue(struct replica *d, struct daemon_client *client,
+			  const char *name, const json_t *request)
+{
+	struct daemon_ring *ring = daemon_slots_find(d, name);
+	const char *why = "there is no such ring";
+	int err = -ENOENT;
+
+	if (ring != NULL)
+		err = add_queue(ring, client, json_object_get(request, "queue"),
+				&why);
+	if (err < 0)
+		daemon_clients_refuse(d, client, err, why);
+}

@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_CLIENTS_H
+#define PETAL_FABRIC_REPLICA_CLIENTS_H
+
+#include "fabric/replica/state.h"
+
+/* Answers the client's present request. Takes the reference to @object. */
+void daemon_clients_answer(struct replica *d, struct daemon_client *client,
+			   json_t *object, const int *fds, unsigned fd_count);
+void daemon_clients_agree(struct replica *d, struct daemon_client *client);
+void daemon_clients_refuse(struct replica *d, struct daemon_client *client,
+			   int err, const char *message);
+
+#endif

@@ -1,0 +1,403 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Keeps a log of each ring in this node's journal. fabric/protocol/runs.h
+ * decides what is kept, and this file does it. At any time the journal reads a
+ * ring from the memory of one slot, and one batch of the ring is in flight.
+ *
+ * Failure: the journal is full. Normally it drops records when they are
+ * finished, and this disk has the record that says so. If a log has begun
+ * again, it also keeps the older one until the new one is whole. But a ring
+ * must not wait for space forever. So if the journal stays full, the older log
+ * is dropped, and this disk has no vote until the new one is whole. If there is
+ * no older log, finished records are dropped at once. space.h frees space in
+ * time, so that this is rare.
+ */
+#include "fabric/replica/disks.h"
+
+#include <errno.h>
+
+#include "fabric/replica/had.h"
+#include "fabric/replica/say.h"
+#include "fabric/replica/space.h"
+#include "fabric/replica/tie.h"
+#include "shm/error.h"
+
+struct daemon_disk *daemon_disks_of(struct replica *d, uint64_t id)
+{
+	struct daemon_disk *disk = daemon_space_find(d, id);
+
+	if (disk == NULL)
+		disk = daemon_space_find(d, 0);
+	if (disk == NULL && d->disk_count < DAEMON_RESTORED_MAX)
+		disk = &d->disks[d->disk_count++];
+	if (disk != NULL && disk->ring != id)
+		*disk = (struct daemon_disk){
+			.ring = id,
+			.runs.highest = petal_promise_silent(&d->promise, id),
+		};
+	return disk;
+}
+
+bool daemon_disks_is_new(struct replica *d, uint64_t id)
+{
+	const struct daemon_disk *disk = daemon_disks_of(d, id);
+
+	return disk != NULL && disk->runs.highest == 0;
+}
+
+static int attach(struct daemon_ring *ring, uint32_t run)
+{
+	return ring->daemon->world.journal.attach(
+		ring->daemon->journal, PETAL_RUNS_KEY(ring->config.id, run),
+		ring->log.data, ring->config.data_bytes);
+}
+
+int daemon_disks_move(struct daemon_ring *ring)
+{
+	struct daemon_disk *disk =
+		daemon_disks_of(ring->daemon, ring->config.id);
+
+	if (disk == NULL)
+		return -ENOSPC;
+	return disk->runs.run == 0 ? 0 : attach(ring, disk->runs.run);
+}
+
+/*
+ * Drops all finished batches but the last one. That one tells this disk after a
+ * power cut how far the log went.
+ */
+static void trim(struct replica *d, struct daemon_disk *disk)
+{
+	uint64_t pos = disk->runs.trim_pos;
+
+	if (pos >= disk->runs.end.pos && disk->runs.end.pos > 0)
+		pos = disk->runs.end.pos - 1;
+	if (pos == disk->trimmed_pos)
+		return;
+	disk->trimmed_pos = pos;
+	d->world.journal.trim(d->journal,
+			      PETAL_RUNS_KEY(disk->ring, disk->runs.run), pos);
+}
+
+/*
+ * Whether the positions of the ring's log are those of its run in the journal.
+ * A log that has begun again has other positions, and gets a run of its own
+ * with its first batch.
+ */
+static bool is_of_run(const struct daemon_ring *ring,
+		      const struct petal_runs *runs)
+{
+	const struct petal_record_cursor *journaled_to =
+		ring->role == DAEMON_PRIMARY ? &ring->primary.journaled_to
+					     : &ring->backup.journaled_to;
+
+	/*
+	 * An end without an lsn is from daemon_restore_pass(), and the log is
+	 * the same.
+	 */
+	return runs->end.lsn == 0 ||
+	       petal_runs_next(runs, journaled_to) == runs->run;
+}
+
+bool daemon_disks_goes_on(const struct daemon_ring *ring,
+			  const struct petal_record_cursor *journaled_to)
+{
+	const struct daemon_disk *disk =
+		daemon_space_find(ring->daemon, ring->config.id);
+	uint32_t next;
+
+	if (disk == NULL)
+		return false;
+	next = petal_runs_next(&disk->runs, journaled_to);
+	return next == 1 || (next == disk->runs.run && disk->runs.whole &&
+			     disk->data_bytes == ring->config.data_bytes);
+}
+
+void daemon_disks_trim(struct daemon_ring *ring, uint64_t done_pos,
+		       uint64_t seen_pos, uint64_t disk_pos)
+{
+	struct daemon_disk *disk =
+		daemon_space_find(ring->daemon, ring->config.id);
+
+	if (disk == NULL || disk->runs.run == 0 ||
+	    !is_of_run(ring, &disk->runs))
+		return;
+	petal_runs_trim(&disk->runs, done_pos, seen_pos, disk_pos);
+	trim(ring->daemon, disk);
+}
+
+static uint64_t refused_full(const struct replica *d)
+{
+	struct petal_journal_stats stats;
+
+	d->world.journal.stats(d->journal, &stats);
+	return stats.refused_full;
+}
+
+/*
+ * Drops the last batch of the ring that keeps the oldest space, if all its
+ * records are finished. Without a primary, a ring at rest gets no other record
+ * that could replace this batch, and other rings cannot wait. The price: after
+ * a power cut this disk does not know how far the log went.
+ */
+static void let_last_go(struct replica *d)
+{
+	struct petal_journal_stats stats;
+	struct daemon_disk *disk;
+
+	d->world.journal.stats(d->journal, &stats);
+	disk = daemon_space_find(d, PETAL_RUNS_KEY_RING(stats.oldest_ring));
+	if (stats.oldest_ring == 0 || disk == NULL ||
+	    disk->runs.run != PETAL_RUNS_KEY_RUN(stats.oldest_ring) ||
+	    disk->runs.trim_pos < disk->runs.end.pos)
+		return;
+	disk->trimmed_pos = disk->runs.end.pos;
+	d->world.journal.trim(d->journal, stats.oldest_ring, disk->trimmed_pos);
+}
+
+/*
+ * Promises not to speak by a run that is dropped. The next start may find a
+ * part of it in the file.
+ */
+static bool silence(struct replica *d, uint64_t id, uint32_t run)
+{
+	return petal_promise_silence(&d->promise, id, run) == 0 &&
+	       petal_promise_flush(&d->promise) == 0;
+}
+
+/*
+ * Whether the log was restored from this disk, and no primary has completed it
+ * yet. It must not be dropped.
+ */
+static bool is_cold(const struct daemon_ring *ring)
+{
+	return ring->role == DAEMON_BACKUP && ring->backup.remembers &&
+	       !ring->backup.whole;
+}
+
+/*
+ * Makes room in a full journal, as described above, so that the next try may
+ * find some. -PETAL_EDISK: nothing can be promised any more, so nobody may wait
+ * for this disk.
+ */
+static int make_room(struct daemon_ring *ring, struct daemon_disk *disk,
+		     uint32_t run)
+{
+	const struct petal_runs runs = disk->runs;
+	struct replica *d = ring->daemon;
+	uint32_t before = 0;
+
+	if (!is_cold(ring))
+		before = petal_runs_give_up(&disk->runs, run != disk->runs.run);
+	/*
+	 * A renewal usually begins when a batch has ended, but there may be no
+	 * batch in flight.
+	 */
+	daemon_space_renew(d);
+	let_last_go(d);
+	if (before == 0) {
+		disk->runs.next_seen_pos = 0;
+		disk->runs.trim_pos = disk->runs.next_trim_pos;
+		trim(d, disk);
+		return d->promise.failed;
+	}
+	if (!silence(d, disk->ring, before)) {
+		disk->runs = runs;
+		return -PETAL_EDISK;
+	}
+	replica_say(d, DAEMON_WARNING,
+		    "ring '%s': the journal has no room for the old log beside "
+		    "the new one: until the new one is complete, this disk "
+		    "does not count after a power cut",
+		    ring->config.name);
+	d->world.journal.detach(d->journal, PETAL_RUNS_KEY(disk->ring, before));
+	return 0;
+}
+
+/* Unlike make_room(), this gives up no record. */
+static void wait_for_reserve(struct replica *d, struct daemon_disk *disk)
+{
+	d->refused_reserve += !daemon_space_is_waiting(d, disk);
+	daemon_space_note_waiting(d, disk);
+	if (d->now_ns - disk->waits_ns >= DAEMON_SPACE_FULL_NS)
+		let_last_go(d);
+	d->world.journal.reclaim(d->journal);
+}
+
+static int append(struct daemon_ring *ring, struct daemon_disk *disk,
+		  const struct petal_journal_range *range)
+{
+	struct replica *d = ring->daemon;
+	int err;
+
+	if (!daemon_space_leaves_room(ring, range))
+		return -EAGAIN;
+	if (!daemon_space_leaves_reserve(ring, disk, range)) {
+		wait_for_reserve(d, disk);
+		return -EAGAIN;
+	}
+	err = d->world.journal.append(d->journal, range);
+	if (err == 0) {
+		disk->full_ns = 0;
+		disk->waits_ns = 0;
+		d->journaled_bytes += range->to_pos - range->from_pos +
+				      PETAL_JOURNAL_BLOCK_BYTES;
+		disk->batch_at = d->journaled_bytes;
+	}
+	if (err != -EAGAIN || refused_full(d) == d->refused_full)
+		return err;
+	d->refused_full = refused_full(d);
+	daemon_space_note_waiting(d, disk);
+	/*
+	 * Usually the journal only has to write a note first that says what is
+	 * free.
+	 */
+	if (disk->full_ns == 0)
+		disk->full_ns = d->now_ns;
+	else if (d->now_ns - disk->full_ns >= DAEMON_SPACE_FULL_NS &&
+		 make_room(ring, disk, PETAL_RUNS_KEY_RUN(range->ring)) < 0)
+		return -PETAL_EDISK;
+	return err;
+}
+
+/*
+ * Lets the journal stop reading the run before, if another one has begun, and
+ * drop the run that is not needed.
+ */
+static void put_away(struct replica *d, const struct daemon_disk *disk,
+		     uint32_t before, uint32_t dropped)
+{
+	if (before != disk->runs.run && before != dropped && before != 0)
+		d->world.journal.retire(d->journal,
+					PETAL_RUNS_KEY(disk->ring, before));
+	if (dropped != 0)
+		d->world.journal.detach(d->journal,
+					PETAL_RUNS_KEY(disk->ring, dropped));
+}
+
+/* The trim position for the header of a batch that ends at @to_pos. */
+static uint64_t done_with(const struct daemon_ring *ring,
+			  const struct petal_runs *runs, uint64_t to_pos)
+{
+	const struct petal_primary *primary = &ring->primary;
+	const struct petal_backup *backup = &ring->backup;
+
+	if (ring->role == DAEMON_PRIMARY)
+		return petal_runs_done(runs, primary->trim_pos,
+				       primary->accepted.pos, to_pos);
+	return petal_runs_done(runs, backup->trim_pos, backup->seen_pos,
+			       to_pos);
+}
+
+int daemon_disks_journal(struct daemon_ring *ring,
+			 const struct petal_record_cursor *from,
+			 const struct petal_record_cursor *to,
+			 uint64_t whole_pos)
+{
+	struct replica *d = ring->daemon;
+	struct daemon_disk *disk = daemon_space_find(d, ring->config.id);
+	struct petal_journal_range range = {
+		.from_pos = from->pos,
+		.to_pos = to->pos,
+		.from_lsn = from->lsn + 1,
+		.to_lsn = to->lsn,
+		.whole_pos = whole_pos,
+		.epoch = ring->config.epoch,
+	};
+	uint32_t run, before;
+	int err = 0;
+
+	if (!ring->journaling || disk == NULL)
+		return -EAGAIN;
+	/*
+	 * All batches of a run have one size, because restore.c reads them into
+	 * one ring. No log goes on from this lsn, so another run begins.
+	 */
+	if (disk->data_bytes != ring->config.data_bytes)
+		disk->runs.end.lsn = UINT64_MAX;
+	before = disk->runs.run;
+	run = petal_runs_next(&disk->runs, from);
+	range.ring = PETAL_RUNS_KEY(ring->config.id, run);
+	range.trim_pos = run == before ? done_with(ring, &disk->runs, to->pos)
+				       : from->pos;
+	/*
+	 * A run that is whole stays so, even if the batch that said it is
+	 * dropped.
+	 */
+	if (run == before && disk->runs.whole)
+		range.whole_pos = from->pos;
+	if (run != before)
+		err = attach(ring, run);
+	if (err == 0)
+		err = append(ring, disk, &range);
+	if (err < 0 && run != before)
+		d->world.journal.detach(d->journal, range.ring);
+	if (err < 0)
+		return err;
+	if (run != before) {
+		disk->trimmed_pos = 0;
+		disk->is_resized |= disk->data_bytes != ring->config.data_bytes;
+	}
+	disk->data_bytes = ring->config.data_bytes;
+	put_away(d, disk, before,
+		 petal_runs_given(&disk->runs, from, to, whole_pos));
+	return 0;
+}
+
+void daemon_disks_durable(struct replica *d,
+			  const struct petal_journal_done *done)
+{
+	struct daemon_disk *disk =
+		daemon_space_find(d, PETAL_RUNS_KEY_RING(done->ring));
+
+	if (disk == NULL || done->status < 0)
+		return;
+	put_away(d, disk, 0,
+		 petal_runs_durable(&disk->runs, PETAL_RUNS_KEY_RUN(done->ring),
+				    done->to_pos));
+	disk->is_resized &= !disk->runs.whole;
+	/* The batch before this one may be dropped. */
+	trim(d, disk);
+}
+
+bool daemon_disks_retire(struct replica *d, uint64_t id)
+{
+	const struct daemon_disk *disk = daemon_space_find(d, id);
+
+	return disk == NULL || disk->runs.run == 0 ||
+	       d->world.journal.retire(d->journal,
+				       PETAL_RUNS_KEY(id, disk->runs.run)) !=
+		       -EBUSY;
+}
+
+bool daemon_disks_forget(struct replica *d, uint64_t id)
+{
+	struct daemon_disk *disk = daemon_space_find(d, id);
+	enum daemon_tie tie = daemon_tie_of(d, id);
+	uint64_t keys[2];
+
+	daemon_had_forget(d, id);
+	if (disk == NULL)
+		return true;
+	/*
+	 * The ring goes on without this node, which may become a member again.
+	 * This old log must not speak then.
+	 */
+	if (tie != DAEMON_TIE_NONE && !silence(d, id, disk->runs.highest))
+		return false;
+	/*
+	 * The journal keeps the records for a while, and the next start has to
+	 * know that they may be dropped.
+	 */
+	if (tie == DAEMON_TIE_NONE && daemon_space_is_half_full(d) &&
+	    d->promise.count < PETAL_PROMISE_RINGS_MAX / 2)
+		silence(d, id, disk->runs.highest);
+	keys[0] = PETAL_RUNS_KEY(id, disk->runs.before);
+	keys[1] = PETAL_RUNS_KEY(id, disk->runs.run);
+	for (unsigned i = 0; i < 2; i++) {
+		if (d->world.journal.detach(d->journal, keys[i]) == -EBUSY)
+			return false;
+	}
+	disk->ring = 0;
+	return true;
+}

@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_ENROL_H
+#define PETAL_FABRIC_REPLICA_ENROL_H
+
+#include "fabric/replica/state.h"
+
+/* Adds a node to the cluster. */
+void daemon_enrol_add(struct replica *d, struct daemon_client *client,
+		      const json_t *request);
+/* Gives a node other addresses. */
+void daemon_enrol_move(struct replica *d, struct daemon_client *client,
+		       const json_t *request);
+/* Removes a node that no ring needs. */
+void daemon_enrol_remove(struct replica *d, struct daemon_client *client,
+			 const json_t *request);
+
+#endif

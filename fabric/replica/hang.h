@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_HANG_H
+#define PETAL_FABRIC_REPLICA_HANG_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/**
+ * DOC: hang - treats a disk without progress as failed, until it is back
+ *
+ *    no write has ended for 3 s       the journal copies its batches in flight, and no ring waits
+ *                                     for this disk any more
+ *    all these writes have ended      each ring journals what the disk lacks, and then the disk
+ *                                     counts again
+ *
+ * The other members see such a disk like one that has returned an error. out.c acts if that lasts
+ * for member_out_ms. A slow disk gets smaller batches, so that it shows its progress
+ * (fabric/protocol/pace.h).
+ *
+ * Always true: a ring overwrites records that this disk lacks only while the journal reads none of
+ * them from the ring's memory.
+ */
+
+#define DAEMON_HANG_NS UINT64_C(3000000000)
+
+struct replica;
+
+struct daemon_hang {
+	bool is_hung;
+	bool journal_waits;       /* a write was in flight at the last look */
+	bool promise_waits;       /* the same for the file of promises */
+	uint64_t look_ns;         /* the time of that look */
+	uint64_t ended_bytes;     /* d->world.journal.progress() at that look */
+	uint64_t journal_wait_ns; /* how long no write has ended */
+	uint64_t promise_wait_ns;
+	uint64_t since_ns;    /* the last progress before the disk hung */
+	uint64_t batch_bytes; /* see fabric/protocol/pace.h; 0: not set yet */
+};
+
+/*
+ * Looks at the disk, and tells the rings. Call it after the rings were stepped.
+ * Returns whether they have to be stepped again.
+ */
+bool daemon_hang_step(struct replica *d);
+
+/* When the disk counts as hung, unless a write ends; or PETAL_CLOCK_NEVER. */
+uint64_t daemon_hang_next_ns(const struct replica *d);
+
+#endif

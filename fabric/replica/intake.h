@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_INTAKE_H
+#define PETAL_FABRIC_REPLICA_INTAKE_H
+
+#include "fabric/replica/state.h"
+
+/**
+ * DOC: intake - accept all held records before a planned end of an epoch
+ *
+ * A producer is told "held" before the primary has accepted its record (fabric/ring/held.c). The
+ * next epoch gets only accepted records. So the primary closes its intake first:
+ *
+ *    producer                             primary
+ *    publishes its record                 sets is_paused in the ring's marks
+ *    finds no open claim before it        accepts all records up to the first open claim
+ *    finds is_paused unset: held          accepts nothing more
+ *
+ * Always true: the producer finds the mark, or the primary finds the record ([WAKE] in
+ * shm/barrier.h). A producer that finds the mark waits until the primary accepts its record.
+ */
+
+/* petal_primary_step(), with a log line if the ring halts. */
+int daemon_intake_step(struct daemon_ring *ring);
+
+/* Accepts all held records, and then no more. A second call does nothing. */
+void daemon_intake_close(struct daemon_ring *ring);
+
+/* Lets the primary accept records again. */
+void daemon_intake_open(struct daemon_ring *ring);
+
+/*
+ * Closes the intake of all rings, because petald ends. The next primary of a ring needs the last
+ * records, so the caller steps the node and calls again while the result is true.
+ *
+ * Return: whether the last records of a ring are still on their way to a backup. The result is
+ * false one second after the first call, at the latest.
+ */
+bool daemon_intake_end(struct replica *d);
+
+#endif

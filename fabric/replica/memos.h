@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_MEMOS_H
+#define PETAL_FABRIC_REPLICA_MEMOS_H
+
+#include "fabric/replica/state.h"
+
+/**
+ * DOC: memos - the clocks and random numbers for memos and stamps
+ *
+ * The protocol reads no clock. These functions are entries of its ports, and
+ * @self is a struct daemon_ring: see fabric/protocol/memo.h and stamps.h.
+ */
+
+/* Notes the time of day with which petald starts. */
+void daemon_memos_open(struct replica *d);
+
+struct petal_memo_day daemon_memos_day(void *self);
+uint64_t daemon_memos_now_ns(void *self);
+uint32_t daemon_memos_tag(void *self);
+
+#endif

@@ -1,0 +1,251 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_MESSAGE_H
+#define PETAL_FABRIC_REPLICA_MESSAGE_H
+
+#include "fabric/replica/state.h"
+
+/**
+ * DOC: message - control messages between nodes, as they travel
+ *
+ * Control messages are structs of fixed size in the machine's byte order. A
+ * node of another byte order reads another magic number in the first message
+ * (HELLO), and drops the connection. send.c writes the messages. messages.c
+ * copies what comes in, and checks lengths and ranges before use.
+ */
+
+#define MESSAGE_MAGIC 0x31746550u
+#define MESSAGE_VERSION 13u
+/*
+ * The oldest version that this release speaks: see about.h. In all releases, the heads of
+ * HELLO and ABOUT have version 13, and so do all messages before the other node's ABOUT.
+ */
+#define MESSAGE_VERSION_LEAST 13u
+
+enum message_type {
+	MESSAGE_HELLO = 1,
+	MESSAGE_BEAT,
+	MESSAGE_OFFER,
+	MESSAGE_START,
+	MESSAGE_SWAP,
+	MESSAGE_SWAPPED,
+	MESSAGE_CLOSED,
+	MESSAGE_SUSPECT,
+	MESSAGE_FENCE,
+	MESSAGE_FENCED,
+	MESSAGE_CALL,
+	MESSAGE_REFUSED,
+	MESSAGE_FETCH, /* struct daemon_fetch; the answer is daemon_part */
+	MESSAGE_PART,
+	MESSAGE_ROOM, /* only to nodes whose HELLO has answers_room */
+	MESSAGE_ROOM_ANSWER,
+	MESSAGE_MEMBERS, /* likewise */
+	MESSAGE_MEMBERS_ANSWER,
+	MESSAGE_LEAVES, /* only to nodes with MESSAGE_KNOWS_NODES */
+	MESSAGE_ABOUT,  /* struct daemon_about; with MESSAGE_KNOWS_ABOUT */
+	MESSAGE_PROXY,  /* only to nodes with MESSAGE_KNOWS_RESHAPE */
+	MESSAGE_PROXY_ANSWER,
+	MESSAGE_TUNNEL, /* only between nodes with MESSAGE_KNOWS_TUNNEL */
+	MESSAGE_QUOTA,  /* only to nodes with MESSAGE_KNOWS_QUOTA */
+};
+
+struct message_head {
+	uint32_t magic;
+	uint16_t version;
+	uint16_t type;
+};
+
+#define MESSAGE_KNOWS_MEMBERS 1u    /* the message MEMBERS */
+#define MESSAGE_KNOWS_NODES 2u      /* changes of the list of nodes */
+#define MESSAGE_KNOWS_ABOUT 0x80u   /* the message ABOUT */
+#define MESSAGE_KNOWS_RESHAPE 0x10u /* PROXY, and resized rings */
+#define MESSAGE_KNOWS_QUOTA 0x08u   /* the message QUOTA */
+#define MESSAGE_KNOWS_STAMPS 0x20u  /* fabric/protocol/stamps.h */
+#define MESSAGE_KNOWS_TUNNEL 0x40u  /* it has the key relay_port */
+
+struct message_hello {
+	struct message_head head;
+	char inc[PETAL_RING_CONFIG_INC_BYTES];
+	char disk[PETAL_RING_CONFIG_INC_BYTES];
+	uint8_t answers_room;
+	uint8_t knows;        /* MESSAGE_KNOWS_* */
+	uint32_t journal_kib; /* size of its journal; 0: unknown */
+	uint64_t host;        /* a hash of its boot; 0: unknown */
+	char address[PETAL_MEMBER_ADDRESS_BYTES]; /* where it listens */
+};
+
+static_assert(sizeof(struct message_hello) == 152,
+	      "nodes of 0.1.0 refuse a HELLO of another length");
+
+struct message_about {
+	struct message_head head;
+	struct daemon_about about;
+	/* From 0.3.0 on, which repeats ABOUT after each new mark. */
+	struct daemon_marks_own own;
+	struct daemon_marks_seen seen; /* of the receiver */
+};
+
+/*
+ * The receiver is not the node that it claims to be: that node is at this
+ * address. "GENERATION.LAST" without a port: the cluster has no such node, by the
+ * list of that generation, which has given out the numbers up to LAST.
+ */
+struct message_refused {
+	struct message_head head;
+	char address[PETAL_MEMBER_ADDRESS_BYTES];
+};
+
+/* An operator removes this node, so the receiver replaces it in the rings that it leads. */
+struct message_leaves {
+	struct message_head head;
+	uint32_t node;
+	uint32_t reserved;
+};
+
+/* The answer to a HELLO: the port of the sender's relay. */
+struct message_tunnel {
+	struct message_head head;
+	uint64_t port;
+};
+
+/* How much new work the sender's journal takes: see quota.h. */
+struct message_quota {
+	struct message_head head;
+	struct petal_quota quota;
+};
+
+struct message_beat {
+	struct message_head head;
+	struct petal_tenure_beat beat;
+};
+
+/* A backup tells its primary how far its log goes, and where to write. */
+struct message_offer {
+	struct message_head head;
+	uint64_t ring;
+	uint32_t epoch;
+	uint16_t exact; /* its table of sessions fits the end of its log */
+	uint16_t whole; /* that log speaks for it */
+	struct petal_wire_key data;
+	struct petal_wire_key lines;
+	struct petal_record_cursor end;
+};
+
+/*
+ * The primary's answer: where the backup's log goes on, and the sessions that
+ * it lacks.
+ */
+struct message_start {
+	struct message_head head;
+	uint64_t ring;
+	uint32_t epoch;
+	uint32_t exact; /* the backup keeps its own, and none follow */
+	struct petal_wire_key lines;
+	/* The end of the log in the offer that is answered. */
+	struct petal_record_cursor offered;
+	struct petal_record_cursor start;
+	uint64_t whole_pos;
+	uint64_t forgotten;
+	struct petal_session sessions[];
+};
+
+static_assert(sizeof(struct message_start) +
+			      PETAL_SESSIONS_MAX *
+				      sizeof(struct petal_session) <=
+		      PETAL_WIRE_MESSAGE_MAX,
+	      "a table of sessions goes with one START");
+
+struct message_swap {
+	struct message_head head;
+	uint64_t cookie;
+	uint64_t expected;
+	uint32_t length;
+	char key[PETAL_REGISTRY_KEY_MAX + 1];
+	char value[];
+};
+
+struct message_swapped {
+	struct message_head head;
+	uint64_t cookie;
+	uint64_t revision; /* of the leader's registry, after the swap */
+	uint64_t version;  /* of the key */
+	int32_t status;
+	uint32_t reserved;
+};
+
+/*
+ * The sender does not write to the other members' memory of an epoch any more.
+ */
+struct message_closed {
+	struct message_head head;
+	uint64_t ring;
+	uint32_t epoch;
+	/* It answers a CLOSED for a ring that the sender does not have. */
+	uint32_t is_answer;
+};
+
+/*
+ * SUSPECT: the sender misses the primary of this epoch. FENCE: promise this
+ * epoch. FENCED: the sender has promised it.
+ */
+struct message_epoch {
+	struct message_head head;
+	uint64_t ring;
+	uint32_t epoch;
+	/*
+	 * For SUSPECT and FENCED. 0: the member has no log that may speak for
+	 * it. 1: it has one, and nobody knows how many records its memory had
+	 * beyond that log. n: its memory had n - 2 records more. A SUSPECT with
+	 * 0 may still have the end of a log, for an operator who accepts a
+	 * loss.
+	 */
+	uint32_t counts;
+	struct petal_record_cursor end;
+};
+
+/*
+ * Asks whether the receiver has memory for @bytes. The answer has the outcome
+ * in @err; 1: the bytes fit, but a failover would not. Earlier releases take
+ * that for 0.
+ */
+struct message_room {
+	struct message_head head;
+	uint64_t cookie;
+	uint64_t bytes;
+	int32_t err;
+	uint32_t resized; /* the ring that is to get another size; 0: none */
+};
+
+/* A request of a program, or the answer. A JSON object follows: see proxy.h. */
+struct message_proxy {
+	struct message_head head;
+	uint64_t cookie;
+};
+
+/* How does the other node see the members of the rings that it leads? The answer has the views. */
+struct message_members {
+	struct message_head head;
+	uint64_t asked_ns; /* by the clock of the node that asks */
+	struct daemon_views views[];
+};
+
+static_assert(sizeof(struct message_members) +
+			      DAEMON_RINGS_MAX * sizeof(struct daemon_views) <=
+		      PETAL_WIRE_MESSAGE_MAX,
+	      "the views of all rings go with one answer");
+
+/*
+ * The sender is the primary of a new epoch. The receiver takes this
+ * configuration, and sends an OFFER.
+ */
+struct message_call {
+	struct message_head head;
+	uint64_t version;
+	uint32_t length;
+	char name[32];
+	/* 1: the epoch began with every acknowledged record; 0: unknown. */
+	uint8_t has_all;
+	uint8_t reserved[3];
+	char value[];
+};
+
+#endif

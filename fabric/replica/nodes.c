@@ -1,0 +1,274 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Follows the list of nodes in the registry (fabric/registry/nodes.h). Until the
+ * nodes change for the first time, there is no such list, and that of petald.conf
+ * counts. The addresses of this node itself are always those of its petald.conf.
+ *
+ * A new node has no vote in the registry. When it has all keys, it asks for one.
+ * So a node that was added, and never starts, cannot be missing in a majority.
+ */
+#include "fabric/replica/nodes.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "fabric/replica/peers.h"
+#include "fabric/replica/say.h"
+#include "fabric/replica/swaps.h"
+#include "shm/clock.h"
+
+#define VOTE_NS PETAL_S(1)
+
+int daemon_nodes_read(struct replica *d, struct petal_nodes *ret_list,
+		      uint64_t *ret_version)
+{
+	char value[PETAL_REGISTRY_VALUE_MAX];
+	uint32_t length;
+
+	*ret_version = 0;
+	if (d->world.registry.get(d->registry, PETAL_NODES_KEY, value,
+				  sizeof(value), &length, ret_version) == 0)
+		return petal_nodes_parse(value, length, ret_list);
+	petal_nodes_begin(ret_list, &d->config);
+	return 0;
+}
+
+static const struct petal_config_node *find(const struct petal_config *config,
+					    uint32_t node)
+{
+	for (unsigned i = 0; i < config->node_count; i++) {
+		if (config->nodes[i].member.node == node)
+			return &config->nodes[i];
+	}
+	return NULL;
+}
+
+static bool is_same(const struct petal_config_node *one,
+		    const struct petal_config_node *other)
+{
+	return strcmp(one->member.name, other->member.name) == 0 &&
+	       strcmp(one->member.domain, other->member.domain) == 0 &&
+	       petal_nodes_is_same_place(one, other);
+}
+
+static bool is_in_file(const struct replica *d, const struct petal_nodes *list)
+{
+	for (unsigned i = 0; i < list->count; i++) {
+		const struct petal_config_node *node =
+			find(&d->config, list->at[i].member.node);
+
+		if (node == NULL || !is_same(node, &list->at[i]))
+			return false;
+	}
+	return list->count == d->config.node_count;
+}
+
+/* Logs what is new, and lets the membership know it. */
+static void meet(struct replica *d, const struct petal_config_node *node)
+{
+	const struct petal_config_node *known =
+		find(&d->config, node->member.node);
+
+	if (known != NULL && is_same(known, node))
+		return;
+	replica_say(d, DAEMON_NOTICE,
+		    known == NULL ? "node %" PRIu32 " '%s' belongs to the "
+				    "cluster now, at %s"
+				  : "node %" PRIu32 " '%s' has moved to %s",
+		    node->member.node, node->member.name, node->member.address);
+	daemon_peers_put(d, &node->member);
+}
+
+/* Logs which nodes have left, and lets the membership know it. */
+static void part(struct replica *d, const struct petal_nodes *list)
+{
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		const struct petal_member_node *node =
+			&d->config.nodes[i].member;
+
+		if (petal_nodes_find(list, node->node) != NULL)
+			continue;
+		replica_say(d, DAEMON_NOTICE,
+			    "node %" PRIu32 " '%s' does not belong to the "
+			    "cluster any more",
+			    node->node, node->name);
+		daemon_peers_remove(d, node->node);
+	}
+}
+
+static void compare_address(struct replica *d, const char *name,
+			    const char *key, const char *ours,
+			    const char *listed)
+{
+	if (ours[0] == '\0' || listed[0] == '\0' || strcmp(ours, listed) == 0 ||
+	    d->stale_address[0] != '\0')
+		return;
+	snprintf(
+		d->stale_address, sizeof(d->stale_address),
+		"petald.conf of node '%s' has '%s = %s', but the cluster looks "
+		"for the node at %s: correct the file, or run petal node move",
+		name, key, ours, listed);
+	replica_say(d, DAEMON_WARNING, "%s", d->stale_address);
+}
+
+/*
+ * Notes if this node listens elsewhere than the others expect. The node goes on, because its list
+ * may be outdated. With another 'fabric', the list is outdated, or the other nodes refuse this one.
+ */
+static void compare_addresses(struct replica *d, const struct petal_nodes *list)
+{
+	const struct petal_config_node *self = find(&d->config, d->config.self);
+	const struct petal_config_node *listed =
+		petal_nodes_find(list, d->config.self);
+
+	d->stale_address[0] = '\0';
+	if (strcmp(self->member.address, listed->member.address) != 0) {
+		if (d->wire == NULL)
+			replica_say(
+				d, DAEMON_NOTICE,
+				"this node listens at %s, and its list of "
+				"nodes has it at %s: the other nodes accept "
+				"it only after petal node move, with "
+				"--stopped on each host if they have no "
+				"majority",
+				self->member.address, listed->member.address);
+		return;
+	}
+	compare_address(d, self->member.name, "registry", self->registry,
+			listed->registry);
+	compare_address(d, self->member.name, "clients", self->clients,
+			listed->clients);
+}
+
+static void take(struct replica *d, struct petal_nodes *list)
+{
+	const struct petal_config_node *self = find(&d->config, d->config.self);
+
+	if (d->wire != NULL)
+		part(d, list);
+	for (unsigned i = 0; i < list->count; i++) {
+		struct petal_config_node *node = &list->at[i];
+		bool votes = node->votes;
+
+		if (node->member.node == d->config.self) {
+			*node = *self;
+			node->votes = votes;
+		} else if (d->wire != NULL) {
+			meet(d, node);
+		}
+	}
+	memcpy(d->config.nodes, list->at, sizeof(list->at));
+	d->config.node_count = list->count;
+}
+
+/*
+ * This node has taken itself for a cluster of its own, so its check of the registry
+ * (check.c) has proved nothing. It may have lost promises in the real cluster.
+ */
+static void check_again(struct replica *d)
+{
+	d->checked = false;
+	d->checks_late = true;
+	petal_promise_doubt(&d->promise);
+}
+
+void daemon_nodes_look(struct replica *d)
+{
+	struct petal_nodes list;
+	uint64_t version;
+	int err = daemon_nodes_read(d, &list, &version);
+
+	if (version == d->nodes_version)
+		return;
+	d->nodes_version = version;
+	if (err < 0) {
+		replica_say(d, DAEMON_WARNING,
+			    "the registry's list of nodes cannot be read, "
+			    "expected one that this version of petald writes: "
+			    "this node goes on with the nodes that it knows");
+		return;
+	}
+	/* The registry stops, and says so: see fabric/registry/generation.h. */
+	if (petal_nodes_find(&list, d->config.self) == NULL)
+		return;
+	d->nodes_generation = list.generation;
+	d->nodes_last = list.last;
+	if (d->wire == NULL && !is_in_file(d, &list))
+		replica_say(d, DAEMON_NOTICE,
+			    "the nodes of the cluster have changed since "
+			    "petald.conf was written: this node goes by the "
+			    "cluster's own list, which has %u nodes",
+			    list.count);
+	if (d->checked && d->config.node_count < PETAL_LOG_MEMBERS &&
+	    d->world.registry.joins(d->registry))
+		check_again(d);
+	compare_addresses(d, &list);
+	take(d, &list);
+}
+
+/* Votes. */
+
+static void find_up(const struct replica *d,
+		    bool ret_up[PETAL_MEMBER_NODE_MAX + 1])
+{
+	for (uint32_t node = 0; node <= PETAL_MEMBER_NODE_MAX; node++)
+		ret_up[node] = node == d->config.self || d->peers[node].up;
+}
+
+bool daemon_nodes_have_majority(const struct replica *d,
+				const struct petal_nodes *list)
+{
+	bool up[PETAL_MEMBER_NODE_MAX + 1];
+
+	find_up(d, up);
+	return petal_nodes_have_majority(list, up);
+}
+
+int daemon_nodes_propose(struct replica *d, const struct petal_nodes *list,
+			 uint64_t version,
+			 void (*done)(struct replica *d,
+				      const struct daemon_swap *swap,
+				      int status),
+			 struct daemon_swap **ret_swap)
+{
+	char value[PETAL_REGISTRY_VALUE_MAX];
+	int length = petal_nodes_encode(list, value);
+
+	if (length < 0)
+		return length;
+	*ret_swap = daemon_swaps_add(d, DAEMON_SWAP_NODES, done,
+				     PETAL_NODES_KEY, version, value,
+				     (uint32_t)length);
+	return *ret_swap == NULL ? -EAGAIN : 0;
+}
+
+static void voted(struct replica *d, const struct daemon_swap *swap, int status)
+{
+	(void)swap;
+	d->votes_soon = false;
+	if (status == 0)
+		replica_say(d, DAEMON_INFO,
+			    "this node votes in the registry from now on");
+}
+
+void daemon_nodes_step(struct replica *d)
+{
+	bool up[PETAL_MEMBER_NODE_MAX + 1];
+	struct daemon_swap *swap;
+	struct petal_nodes list;
+	uint64_t version;
+
+	if (d->nodes_version == 0 || d->votes_soon || d->now_ns < d->vote_ns)
+		return;
+	d->vote_ns = d->now_ns + VOTE_NS;
+	if (!d->checked || d->world.registry.joins(d->registry) ||
+	    d->world.registry.leader(d->registry) == 0)
+		return;
+	find_up(d, up);
+	if (daemon_nodes_read(d, &list, &version) == 0 &&
+	    petal_nodes_vote(&list, d->config.self, up))
+		d->votes_soon = daemon_nodes_propose(d, &list, version, voted,
+						     &swap) == 0;
+}

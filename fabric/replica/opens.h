@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_OPENS_H
+#define PETAL_FABRIC_REPLICA_OPENS_H
+
+#include "fabric/replica/state.h"
+
+/* Whether the opening is of a ring that still exists. */
+bool daemon_opens_is_live(const struct daemon_open *open);
+
+/*
+ * A free entry for another opening. NULL: the process has as many rings open as
+ * it may.
+ */
+struct daemon_open *daemon_opens_free(struct daemon_client *client);
+
+/* An owner's number that is free in the ring; 0: none is. */
+uint32_t daemon_opens_free_owner(const struct daemon_ring *ring);
+
+/* @bury: petal_primary_quit() if the process closed the ring, or petal_primary_bury() */
+void daemon_opens_end(struct daemon_open *open,
+		      void (*bury)(struct petal_primary *, uint32_t));
+
+/* Wakes the process that is this owner of the ring. */
+void daemon_opens_signal(struct replica *d, const struct daemon_ring *ring,
+			 uint32_t owner);
+
+/*
+ * Tells the programs that use the ring at another host that it has another primary. Otherwise they
+ * would wait for the old one.
+ */
+void daemon_opens_moved(struct daemon_ring *ring);
+/* Whether any process has the ring open. */
+bool daemon_opens_have(const struct replica *d, const struct daemon_ring *ring);
+
+/* The process that is this owner of the ring; 0: none is. */
+int daemon_opens_pid(const struct replica *d, const struct daemon_ring *ring,
+		     uint32_t owner);
+
+/* The connections of programs, and the process that has most of them. */
+struct daemon_programs {
+	unsigned open;
+	unsigned most;
+	int most_pid;
+};
+
+struct daemon_programs daemon_opens_programs(const struct replica *d);
+
+#endif

@@ -1,0 +1,332 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A backup is out if it is away, if it is connected and makes no progress, or if
+ * its disk has failed or hangs. Then the levels mem2 and disk2 go on without it,
+ * and mem3 and disk3 wait for what it lacks. After member_out_ms the primary
+ * does what the ring's when_out says:
+ *
+ *    replace   another node takes the place of the backup: see replace.c
+ *    degrade   an epoch begins in which two members are enough for calls that
+ *              wait for three, and such calls say so; when all members are
+ *              back, another epoch ends this
+ *    block     nothing
+ *
+ * The other backup must have all records, because an epoch takes two members.
+ * If the ring's least level takes three, the epoch may never open without this.
+ * So the primary does it even before the epoch is open.
+ *
+ * A primary without a disk cannot promise an epoch. So after member_out_ms it
+ * hands the ring to a backup, and is then out like any other backup.
+ *
+ * If one member begins an epoch alone, when_out also applies to the missing
+ * members. But they are replaced one after the other.
+ *
+ * Failures:
+ * - No node can take the place. petald says so once, and looks again each
+ *   second.
+ * - The backup comes back at the same moment. Then one epoch too many has
+ *   begun.
+ */
+#include "fabric/replica/out.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "fabric/replica/former.h"
+#include "fabric/replica/place.h"
+#include "fabric/replica/propose.h"
+#include "fabric/replica/replace.h"
+#include "fabric/replica/reshape.h"
+#include "fabric/replica/say.h"
+#include "fabric/replica/voices.h"
+#include "shm/clock.h"
+
+#define AGAIN_NS PETAL_S(1) /* until the next search for a spare node */
+
+static bool is_there(const struct replica *d, uint32_t node)
+{
+	return node == d->config.self ||
+	       (d->peers[node].up && d->peers[node].inc[0] != '\0');
+}
+
+static bool is_in(const struct petal_primary_member *member)
+{
+	return member->attached && member->voter && member->whole &&
+	       !member->disk_failed;
+}
+
+/*
+ * Notes since when a backup makes no progress. A backup that catches up is not
+ * out, because a new one would take longer. Nor is a backup out that has all
+ * records, and waits until the registry counts it. For the primary itself, only
+ * its disk matters.
+ */
+static void note(struct replica *d, struct daemon_ring *ring, unsigned i)
+{
+	const struct petal_primary *primary = &ring->primary;
+	const struct petal_primary_member *member = &primary->members[i];
+	struct daemon_out *out = &ring->out[i];
+	bool works = member->attached && !member->disk_failed;
+
+	if (i == ring->self
+		    ? !primary->journal_frozen
+		    : works && member->memory_pos >= primary->accepted.pos)
+		out->since_ns = 0;
+	else if (out->since_ns == 0 ||
+		 (works && member->memory_pos != out->memory_pos))
+		out->since_ns = d->now_ns;
+	out->memory_pos = member->memory_pos;
+}
+
+/*
+ * Until when the primary waits for a backup that is out. A primary that has
+ * begun alone has waited for it before.
+ */
+static uint64_t due_ns(const struct replica *d, const struct daemon_ring *ring,
+		       unsigned i)
+{
+	bool was_waited_for = petal_ring_config_is_alone(&ring->config) &&
+			      !is_there(d, ring->config.members[i]);
+
+	return ring->out[i].since_ns +
+	       (was_waited_for ? 0 : d->config.member_out_ns);
+}
+
+static bool is_missing(const struct replica *d, const struct daemon_ring *ring,
+		       unsigned i)
+{
+	return i != ring->self && ring->out[i].since_ns != 0 &&
+	       d->now_ns >= due_ns(d, ring, i);
+}
+
+/* The backup that has been out for too long, or -1. */
+static int missing(const struct replica *d, const struct daemon_ring *ring)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (is_missing(d, ring, i))
+			return (int)i;
+	}
+	return -1;
+}
+
+static bool all_are_in(const struct daemon_ring *ring, int but)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (i != ring->self && (int)i != but &&
+		    !is_in(&ring->primary.members[i]))
+			return false;
+	}
+	return true;
+}
+
+/*
+ * Begins another epoch of this primary.
+ *
+ * @node: the ring is degraded, because this node is out; 0: it is not
+ */
+static void begin_epoch(struct daemon_ring *ring, uint32_t node)
+{
+	struct petal_ring_config config = ring->config;
+
+	daemon_propose_settle(ring, &config);
+	config.epoch++;
+	config.recovering = true;
+	petal_ring_config_promise(&config, node);
+	daemon_propose(ring, &config);
+}
+
+/*
+ * The missing member that is replaced first, or -1. A member that never had all
+ * records comes before others.
+ */
+static int first_to_leave(const struct replica *d,
+			  const struct petal_ring_config *config)
+{
+	int first = -1;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (!is_there(d, config->members[i]) &&
+		    (first < 0 ||
+		     strcmp(config->incs[i], DAEMON_NO_INCARNATION) == 0))
+			first = (int)i;
+	}
+	return first;
+}
+
+/*
+ * Replaces only one member at a time. The missing members may be alive behind a
+ * network failure, with all records. Before release 0.3.0, a member that hears
+ * of its replacement drops its log. If this node were lost before the new
+ * member has everything, no log would be left.
+ */
+static void leave_one(struct replica *d, struct petal_ring_config *config)
+{
+	int i = first_to_leave(d, config);
+	uint32_t spare =
+		i < 0 ? 0 : daemon_place_spare(d, config, config->members[i]);
+
+	if (spare != 0)
+		daemon_former_replace(d, config, (unsigned)i, spare);
+}
+
+void daemon_out_leave(struct replica *d, struct petal_ring_config *config)
+{
+	if (config->when_out == PETAL_RING_CONFIG_REPLACE)
+		leave_one(d, config);
+	if (config->when_out != PETAL_RING_CONFIG_DEGRADE)
+		return;
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (!is_there(d, config->members[i]))
+			petal_ring_config_promise(config, config->members[i]);
+	}
+}
+
+/* Whether another member is up, and is getting the records. */
+static bool is_joined(const struct replica *d, const struct daemon_ring *ring)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (i != ring->self && is_there(d, ring->config.members[i]) &&
+		    !is_missing(d, ring, i))
+			return true;
+	}
+	return false;
+}
+
+/*
+ * This primary has begun alone, and still is. By now another node may be up,
+ * and can take the place of a missing member.
+ */
+static void look_for_others(struct replica *d, struct daemon_ring *ring)
+{
+	struct petal_ring_config config = ring->config;
+
+	if (d->now_ns < ring->out_again_ns || is_joined(d, ring))
+		return;
+	ring->out_again_ns = d->now_ns + AGAIN_NS;
+	daemon_propose_settle(ring, &config);
+	config.source = PETAL_RING_CONFIG_SURVIVOR;
+	config.epoch++;
+	daemon_out_leave(d, &config);
+	if (memcmp(config.members, ring->config.members,
+		   sizeof(config.members)) != 0)
+		daemon_propose(ring, &config);
+}
+
+static void replace(struct replica *d, struct daemon_ring *ring, uint32_t node)
+{
+	const char *why = "no other node is up in a failure domain of its own";
+	uint32_t spare = daemon_place_spare(d, &ring->config, node);
+
+	ring->out_again_ns = d->now_ns + AGAIN_NS;
+	if (spare != 0 &&
+	    daemon_replace_begin(d, ring, node, spare, &why) == 0) {
+		replica_say(d, DAEMON_NOTICE,
+			    "node %" PRIu32 " takes the place of node "
+			    "%" PRIu32 ", which is out, in ring '%s'",
+			    spare, node, ring->config.name);
+		return;
+	}
+	if (ring->said_no_spare)
+		return;
+	ring->said_no_spare = true;
+	d->counts.no_spare++;
+	replica_say(d, DAEMON_WARNING,
+		    "ring '%s': node %" PRIu32 " is out, and no node can take "
+		    "its place: %s; levels mem3 and disk3 wait",
+		    ring->config.name, node, why);
+}
+
+static void act(struct replica *d, struct daemon_ring *ring, unsigned i)
+{
+	switch (ring->config.when_out) {
+	case PETAL_RING_CONFIG_REPLACE:
+		if (d->now_ns >= ring->out_again_ns)
+			replace(d, ring, ring->config.members[i]);
+		break;
+	case PETAL_RING_CONFIG_DEGRADE:
+		if (ring->config.degraded.epoch == 0)
+			begin_epoch(ring, ring->config.members[i]);
+		break;
+	case PETAL_RING_CONFIG_BLOCK:
+		break;
+	}
+}
+
+static void hand_over(struct replica *d, struct daemon_ring *ring)
+{
+	unsigned heir = (ring->self + 1) % PETAL_LOG_MEMBERS;
+	char why[DAEMON_RESHAPE_WHY_BYTES];
+
+	if (d->now_ns >= due_ns(d, ring, ring->self) &&
+	    daemon_reshape_primary(ring, ring->config.members[heir], why) == 1)
+		replica_say(
+			d, DAEMON_NOTICE,
+			"ring '%s' gets another primary, because the disk of "
+			"this node does not work",
+			ring->config.name);
+}
+
+void daemon_out_step(struct replica *d, struct daemon_ring *ring)
+{
+	int i;
+
+	for (i = 0; i < (int)PETAL_LOG_MEMBERS; i++)
+		note(d, ring, (unsigned)i);
+	if (ring->swapping || ring->replace_to != 0 ||
+	    (ring->config.recovering && !daemon_voices_needs_more(ring)))
+		return;
+	if (ring->primary.journal_frozen && all_are_in(ring, -1)) {
+		hand_over(d, ring);
+		return;
+	}
+	/* The next epoch would wait for the promise of this node. */
+	if (d->hang.is_hung)
+		return;
+	i = missing(d, ring);
+	if (i < 0)
+		ring->said_no_spare = false;
+	else if (all_are_in(ring, i))
+		act(d, ring, (unsigned)i);
+	else if (petal_ring_config_is_alone(&ring->config))
+		look_for_others(d, ring);
+	if (ring->config.degraded.epoch != 0 && all_are_in(ring, -1))
+		begin_epoch(ring, 0);
+}
+
+uint64_t daemon_out_next_ns(const struct replica *d,
+			    const struct daemon_ring *ring)
+{
+	uint64_t next_ns = PETAL_CLOCK_NEVER;
+
+	if (ring->config.when_out == PETAL_RING_CONFIG_BLOCK ||
+	    ring->config.degraded.epoch != 0 || ring->replace_to != 0)
+		return next_ns;
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		uint64_t out_ns = due_ns(d, ring, i);
+
+		if (i == ring->self || ring->out[i].since_ns == 0)
+			continue;
+		if (out_ns < ring->out_again_ns)
+			out_ns = ring->out_again_ns;
+		/*
+		 * After that time something else holds it back, which ends with
+		 * an event.
+		 */
+		if (out_ns > d->now_ns && out_ns < next_ns)
+			next_ns = out_ns;
+	}
+	return next_ns;
+}
+
+bool daemon_out_changed(const struct daemon_ring *ring,
+			const struct daemon_ring *older)
+{
+	const struct petal_ring_config *config = &ring->config;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (petal_ring_config_member(&older->config,
+					     config->members[i]) < 0)
+			return true;
+	}
+	return false;
+}

@@ -1,0 +1,544 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The other nodes: which ones are up, and whether each is the one that it
+ * claims to be. If one is not, petald says so once, and ignores its other
+ * messages.
+ */
+#include "fabric/replica/peers.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fabric/config/notes.h"
+#include "fabric/replica/message.h"
+#include "fabric/replica/rings.h"
+#include "fabric/replica/say.h"
+#include "fabric/replica/send.h"
+#include "fabric/replica/swaps.h"
+#include "fabric/replica/witness.h"
+#include "fabric/registry/nodes.h"
+#include "fabric/seal.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define INTRODUCE_NS PETAL_S(1)
+#define MISSING_NS PETAL_S(2)
+/* Between log lines about a node that refuses us. */
+#define REFUSAL_NS PETAL_S(60)
+
+static const char *address_of(const struct replica *d, uint32_t node)
+{
+	return petal_member_find(&d->members, node)->address;
+}
+
+static const char *name_of(const struct replica *d, uint32_t node)
+{
+	return petal_member_find(&d->members, node)->name;
+}
+
+/* Their identity. */
+
+/*
+ * Another node does not accept this one, so petald ends. But if a third node
+ * has accepted this one, and does not refuse it, this node was here first, and
+ * goes on.
+ */
+static void give_up(struct replica *d)
+{
+	for (unsigned i = 0; i < PETAL_WIRE_PEER_MAX; i++) {
+		if (d->peers[i].known && !d->peers[i].refuses)
+			return;
+	}
+	d->refused = true;
+	d->stopping = true;
+}
+
+/*
+ * Two nodes may claim one identity. The wrong one is the one that listens at
+ * another address than the configuration says. It is sent REFUSED, and its next
+ * message ends the connection. If the connection ended at once, REFUSED might
+ * be lost.
+ */
+static bool is_who_it_says(struct replica *d, uint32_t peer,
+			   const char *address)
+{
+	struct daemon_peer *one = &d->peers[peer];
+
+	if (strcmp(address, address_of(d, peer)) == 0)
+		return true;
+	if (!one->said_double)
+		replica_say(d, DAEMON_WARNING,
+			    "a node that calls itself node %u and listens at "
+			    "'%s' is refused, because the configuration has "
+			    "node %u at '%s'",
+			    peer, address, peer, address_of(d, peer));
+	one->said_double = true;
+	one->shunned = true;
+	daemon_send_refused(d, peer);
+	return false;
+}
+
+/*
+ * Two nodes may share a host only if they share a failure domain, too, because
+ * then no ring has both.
+ */
+static bool is_elsewhere(struct replica *d, uint32_t peer, uint64_t host)
+{
+	const struct petal_member_node *we =
+		petal_member_find(&d->members, d->config.self);
+	const struct petal_member_node *it =
+		petal_member_find(&d->members, peer);
+	struct daemon_peer *one = &d->peers[peer];
+
+	if (d->config.allow_same_host || host == 0 || host != d->host ||
+	    strcmp(we->domain, it->domain) == 0)
+		return true;
+	if (!one->said_host)
+		replica_say(d, DAEMON_ERROR,
+			    "node %u at '%s' runs on this node's host, "
+			    "expected a host for each, one domain for both, or "
+			    "--allow-same-host",
+			    peer, address_of(d, peer));
+	one->said_host = true;
+	one->known = false;
+	give_up(d);
+	return false;
+}
+
+static bool has_names(const struct replica *d)
+{
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		if (petal_nodes_has_name(&d->config.nodes[i]))
+			return true;
+	}
+	return false;
+}
+
+/*
+ * A node of 0.1.0 cannot read a changed list of nodes, and one of 0.2.0 no host
+ * names. It would seem to be up, but have no vote, and learn of no new primary.
+ */
+static bool can_follow(struct replica *d, uint32_t peer)
+{
+	struct daemon_peer *one = &d->peers[peer];
+
+	if (d->nodes_version == 0 ||
+	    (has_names(d) ? one->has_marks : one->follows_nodes))
+		return true;
+	daemon_refusals_say(d, DAEMON_REFUSAL_MESSAGE,
+			    "node %u, whose release %s cannot read the present "
+			    "list of nodes: upgrade it",
+			    peer, one->release);
+	return false;
+}
+
+void daemon_peers_told(struct replica *d, uint32_t peer,
+		       const struct daemon_about *about)
+{
+	static const struct daemon_versions ours = { MESSAGE_VERSION_LEAST,
+						     MESSAGE_VERSION };
+	struct daemon_peer *one = &d->peers[peer];
+
+	strcpy(one->release, about->release);
+	one->version = daemon_about_agree(ours, about->messages);
+	if (one->version != 0 && can_follow(d, peer)) {
+		d->world.registry.admit(d->registry, peer);
+		return;
+	}
+	/* The node connects again and again, which needs no further lines. */
+	strcpy(one->refuser, one->inc);
+	if (one->version == 0)
+		daemon_refusals_say(
+			d, DAEMON_REFUSAL_MESSAGE,
+			"node %u, whose release %s speaks versions %u to "
+			"%u of the messages: expected version %u, so "
+			"upgrade one release at a time",
+			peer, about->release, about->messages.least,
+			about->messages.most, ours.most);
+	d->world.wire.drop(d->wire, peer);
+}
+
+/* Only release 0.1.0 has no message ABOUT. */
+static void exchange_about(struct replica *d, uint32_t peer, bool tells_about)
+{
+	static const struct daemon_about first = { { 13, 13 }, "0.1.0" };
+
+	if (tells_about)
+		daemon_send_about(d, peer);
+	else
+		daemon_peers_told(d, peer, &first);
+}
+
+bool daemon_peers_greeted(struct replica *d, uint32_t peer,
+			  const struct daemon_hello *hello)
+{
+	struct daemon_peer *one = &d->peers[peer];
+
+	if (!is_who_it_says(d, peer, hello->address))
+		return true;
+	if (!is_elsewhere(d, peer, hello->host)) {
+		one->shunned = true;
+		return false;
+	}
+	/*
+	 * A node that refuses this one connects again and again, with the same
+	 * result until one of them is restarted.
+	 */
+	one->refuses = strcmp(one->refuser, hello->inc) == 0;
+	one->known = true;
+	one->answers_room = hello->answers_room;
+	one->answers_members = hello->answers_members;
+	one->reshapes = hello->reshapes;
+	one->follows_nodes = hello->follows_nodes;
+	one->journal_kib = hello->journal_kib;
+	strcpy(one->inc, hello->inc);
+	strcpy(one->disk, hello->disk);
+	exchange_about(d, peer, hello->tells_about);
+	if (one->refuses)
+		return true;
+	if (!one->said_up)
+		replica_say(d, DAEMON_INFO, "node %u '%s' is up, at %s", peer,
+			    name_of(d, peer), address_of(d, peer));
+	one->said_up = true;
+	return true;
+}
+
+bool daemon_peers_is_stranger(const struct replica *d, uint32_t peer)
+{
+	return d->nodes_version != 0 &&
+	       petal_member_find(&d->members, peer) == NULL;
+}
+
+void daemon_peers_removed(struct replica *d)
+{
+	static const char text[] = "petalith removed 1\n";
+
+	if (!d->refused) {
+		replica_say(
+			d, DAEMON_ERROR,
+			"this node was removed from the cluster (petal node "
+			"remove), so its petald ends");
+		d->world.files.replace(d, PETAL_NOTE_REMOVED, text,
+				       sizeof(text) - 1);
+	}
+	d->refused = true;
+	d->misconfigured = true;
+	d->stopping = true;
+}
+
+/*
+ * Whether this node has belonged to the cluster. The registry's log does not prove
+ * that, because a node without a vote begins its log alone.
+ *
+ * @last: the number that the cluster has given out last
+ */
+static bool was_member(struct replica *d, unsigned long last)
+{
+	return d->nodes_generation != 0 ||
+	       (d->config.self <= last &&
+		!d->world.registry.joins(d->registry));
+}
+
+/*
+ * Another node does not have this one in its list. If that list is later than
+ * ours, this node was removed, or is new, and waits until it is added. Otherwise
+ * the other node is behind, and learns the present list soon.
+ *
+ * @list: see struct message_refused
+ */
+static void unknown_to(struct replica *d, uint32_t peer, const char *list)
+{
+	struct daemon_peer *one = &d->peers[peer];
+	char *rest;
+	bool is_later = strtoul(list, &rest, 10) > d->nodes_generation;
+	unsigned long last = *rest == '.' ? strtoul(rest + 1, NULL, 10) : 0;
+
+	if (is_later && was_member(d, last)) {
+		daemon_peers_removed(d);
+	} else if (is_later && d->now_ns >= one->refusal_ns) {
+		one->refusal_ns = d->now_ns + REFUSAL_NS;
+		replica_say(d, DAEMON_WARNING,
+			    "node %u does not know this node: it waits until "
+			    "petal node add, at a node of the cluster, gives "
+			    "it number %u (the last number was %lu)",
+			    peer, d->config.self, last);
+	}
+	d->world.wire.drop(d->wire, peer);
+}
+
+void daemon_peers_refused(struct replica *d, uint32_t peer, const char *address)
+{
+	struct daemon_peer *one = &d->peers[peer];
+
+	if (strchr(address, ':') == NULL) {
+		unknown_to(d, peer, address);
+		return;
+	}
+	if (d->now_ns >= one->refusal_ns) {
+		one->refusal_ns = d->now_ns + REFUSAL_NS;
+		replica_say(
+			d, DAEMON_ERROR,
+			"node %u refuses this node, because it knows node "
+			"%u at '%s', and this node listens at '%s': two "
+			"nodes have one number, or the configurations "
+			"differ, or this node has moved (see petal node move)",
+			peer, d->config.self, address,
+			address_of(d, d->config.self));
+	}
+	one->refuses = true;
+	strcpy(one->refuser, one->inc);
+	give_up(d);
+	d->world.wire.drop(d->wire, peer);
+}
+
+/* Membership. */
+
+void daemon_peers_event(struct replica *d, enum petal_member_event_type type,
+			uint32_t node, int status);
+
+static int dial(struct replica *d, uint32_t node)
+{
+	char address[PETAL_HOST_ADDRESS_BYTES];
+	int err = d->world.wire.find(address_of(d, node), address);
+
+	if (err == 0)
+		return d->world.wire.connect(d->wire, node, address);
+	d->peers[node].call_err = err;
+	return err;
+}
+
+/* Looks up the names of a node before they are needed. After a new start, it may be elsewhere. */
+static void look_up(const struct replica *d, uint32_t node)
+{
+	char address[PETAL_HOST_ADDRESS_BYTES];
+
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		if (d->config.nodes[i].member.node != node)
+			continue;
+		d->world.wire.find(d->config.nodes[i].member.address, address);
+		d->world.wire.find(d->config.nodes[i].clients, address);
+	}
+}
+
+static void connect_to(struct replica *d, uint32_t node)
+{
+	int err = dial(d, node);
+
+	/* If there is a connection or an attempt, its end is another event. */
+	if (err < 0 && err != -EALREADY && err != -EISCONN)
+		daemon_peers_event(d, PETAL_MEMBER_DISCONNECTED, node, err);
+}
+
+static const char *why_gone(int status)
+{
+	switch (status) {
+	case -ETIMEDOUT:
+		return "its heartbeats have stopped";
+	case -ECANCELED:
+		return "this node has ended the connection";
+	case -ESTALE:
+		return "it has connected again";
+	default:
+		return petal_strerror(status);
+	}
+}
+
+static void carry_out(struct replica *d, const struct petal_member_action *a)
+{
+	switch (a->type) {
+	case PETAL_MEMBER_CONNECT:
+		connect_to(d, a->node);
+		break;
+	case PETAL_MEMBER_DROP:
+		d->world.wire.drop(d->wire, a->node);
+		break;
+	case PETAL_MEMBER_UP:
+		d->peers[a->node].up = true;
+		d->peers[a->node].changed_ns = d->now_ns;
+		d->peers[a->node].shunned = d->witness.is_outdated;
+		d->peers[a->node].has_marks = false;
+		d->peers[a->node].said_clock = false;
+		d->peers[a->node].clock_refusals = 0;
+		d->peers[a->node].inc[0] = '\0';
+		d->peers[a->node].release[0] = '\0';
+		d->peers[a->node].version = 0;
+		petal_tenure_meet(&d->peers[a->node].tenure);
+		look_up(d, a->node);
+		daemon_send_hello(d, a->node);
+		daemon_send_beat(d, a->node);
+		d->world.registry.meet(d->registry, a->node);
+		break;
+	case PETAL_MEMBER_DOWN:
+		if (d->peers[a->node].said_up)
+			replica_say(d, DAEMON_WARNING,
+				    "node %u '%s' is gone: %s", a->node,
+				    name_of(d, a->node), why_gone(a->status));
+		d->peers[a->node].said_up = false;
+		d->peers[a->node].up = false;
+		d->peers[a->node].changed_ns = d->now_ns;
+		daemon_rings_peer_down(d, a->node);
+		daemon_swaps_peer_down(d, a->node);
+		d->world.registry.miss(d->registry, a->node);
+		break;
+	case PETAL_MEMBER_PING:
+		daemon_send_beat(d, a->node);
+		break;
+	}
+}
+
+void daemon_peers_event(struct replica *d, enum petal_member_event_type type,
+			uint32_t node, int status)
+{
+	struct petal_member_event event = { type, node, status };
+	struct petal_member_actions actions;
+
+	petal_member_step(&d->members, d->now_ns, &event, &actions);
+	for (uint32_t i = 0; i < actions.count; i++)
+		carry_out(d, &actions.at[i]);
+}
+
+int daemon_peers_put(struct replica *d, const struct petal_member_node *node)
+{
+	struct petal_member_actions actions;
+	int err = petal_member_put(&d->members, d->now_ns, node, &actions);
+
+	for (uint32_t i = 0; i < actions.count; i++)
+		carry_out(d, &actions.at[i]);
+	return err;
+}
+
+void daemon_peers_remove(struct replica *d, uint32_t node)
+{
+	d->world.wire.drop(d->wire, node);
+	daemon_peers_event(d, PETAL_MEMBER_DISCONNECTED, node, -ECANCELED);
+	petal_member_remove(&d->members, node);
+	d->peers[node] = (struct daemon_peer){ 0 };
+}
+
+void daemon_peers_start(struct replica *d)
+{
+	d->world.files.remove(d, PETAL_NOTE_REMOVED);
+	for (unsigned i = 0; i < d->config.node_count; i++)
+		look_up(d, d->config.nodes[i].member.node);
+	daemon_peers_event(d, PETAL_MEMBER_START, 0, 0);
+}
+
+/* When this node calls those that should have called it: see introduce(). */
+static uint64_t introduce_ns(const struct replica *d)
+{
+	return d->introduced ? PETAL_CLOCK_NEVER : d->started_ns + INTRODUCE_NS;
+}
+
+uint64_t daemon_peers_next_ns(const struct replica *d)
+{
+	uint64_t member_ns = petal_member_next_ns(&d->members);
+	uint64_t own_ns = introduce_ns(d);
+
+	return own_ns < member_ns ? own_ns : member_ns;
+}
+
+/*
+ * The node with the higher number connects to the other one, at the address in
+ * its configuration. If this node has taken the number of another one, and
+ * listens elsewhere, nobody would connect to it, and it would never learn why.
+ * So it connects once to each node that has not called. The outcome is an event
+ * like others.
+ */
+static void introduce(struct replica *d)
+{
+	if (d->now_ns < introduce_ns(d))
+		return;
+	d->introduced = true;
+	for (uint32_t i = 0; petal_member_at(&d->members, i) != NULL; i++) {
+		const struct petal_member_node *one =
+			petal_member_at(&d->members, i);
+
+		if (one->node > d->config.self && !d->peers[one->node].known)
+			dial(d, one->node);
+	}
+}
+
+/*
+ * Logs that a node is refused for its clock. If the clock has jumped, every
+ * other call of the node is accepted. So only a second refusal gets a line,
+ * once for each time that the node is away.
+ */
+static void say_clock(struct replica *d)
+{
+	struct petal_wire_counters c;
+	struct daemon_peer *peer;
+	int64_t ahead_s;
+
+	d->world.wire.counters(d->wire, &c);
+	if (c.refused_clock == d->clock_refusals)
+		return;
+	peer = &d->peers[c.clock_peer];
+	peer->clock_refusals += c.refused_clock - d->clock_refusals;
+	d->clock_refusals = c.refused_clock;
+	if (peer->clock_refusals < 2 || peer->said_clock)
+		return;
+	peer->said_clock = true;
+	ahead_s = c.clock_ahead_ns / (int64_t)PETAL_S(1);
+	replica_say(d, DAEMON_WARNING,
+		    "node %u is refused, because its clock is %" PRId64 " s %s "
+		    "this node's, expected a difference of at most %u s",
+		    c.clock_peer, ahead_s < 0 ? -ahead_s : ahead_s,
+		    ahead_s < 0 ? "behind" : "ahead of",
+		    (unsigned)(PETAL_SEAL_WINDOW_NS / PETAL_S(1)));
+}
+
+static const char *why_missing(const struct replica *d, uint32_t node)
+{
+	switch (d->peers[node].call_err) {
+	case 0:
+		return "it has not connected yet";
+	case -ECONNREFUSED:
+	case -ECONNRESET:
+		return "no petald listens there, or the petald there refuses "
+		       "this node (its log says why)";
+	case -ETIMEDOUT:
+	case -ECANCELED:
+		return "it does not answer";
+	case -ENXIO:
+		return "the resolver has no address for this name";
+	case -EINPROGRESS:
+		return "the resolver has not answered yet";
+	default:
+		return petal_strerror(d->peers[node].call_err);
+	}
+}
+
+/* Logs once which nodes have not come in the first two seconds. */
+static void say_missing(struct replica *d)
+{
+	if (d->said_missing || d->now_ns < d->started_ns + MISSING_NS)
+		return;
+	d->said_missing = true;
+	for (uint32_t i = 0; petal_member_at(&d->members, i) != NULL; i++) {
+		const struct petal_member_node *one =
+			petal_member_at(&d->members, i);
+
+		if (one->node == d->config.self || d->peers[one->node].up ||
+		    d->peers[one->node].known)
+			continue;
+		replica_say(d, DAEMON_WARNING,
+			    "this node waits for node %u '%s' at %s: %s",
+			    one->node, one->name, one->address,
+			    why_missing(d, one->node));
+		/* Its registry says whether this node was removed. */
+		d->world.registry.meet(d->registry, one->node);
+	}
+}
+
+void daemon_peers_step(struct replica *d)
+{
+	daemon_witness_step(d);
+	say_clock(d);
+	say_missing(d);
+	introduce(d);
+	if (d->now_ns >= petal_member_next_ns(&d->members))
+		daemon_peers_event(d, PETAL_MEMBER_TICK, 0, 0);
+}

@@ -1,0 +1,207 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Chooses the nodes that keep a ring. topology/place.h chooses among the nodes
+ * that are up, by their failure domains and by the rings that they have. A ring
+ * counts by its size, so a large one counts like many small ones.
+ */
+#include "fabric/replica/place.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "fabric/replica/former.h"
+#include "fabric/replica/slots.h"
+#include "topology/place.h"
+
+static uint32_t list_nodes(struct replica *d, struct petal_place_node *nodes)
+{
+	uint32_t count = 0;
+
+	for (uint32_t i = 0; petal_member_at(&d->members, i) != NULL; i++) {
+		const struct petal_member_node *line =
+			petal_member_at(&d->members, i);
+		const struct daemon_peer *peer = &d->peers[line->node];
+		struct petal_place_node *node = &nodes[count++];
+
+		*node = (struct petal_place_node){ .node = line->node };
+		memcpy(node->domain, line->domain, sizeof(node->domain));
+		node->up = line->node == d->config.self ||
+			   (peer->up && peer->inc[0] != '\0');
+		for (unsigned r = 0; r < d->slots_end; r++) {
+			const struct daemon_ring *ring = &d->rings[r];
+
+			if (!daemon_slots_is_current(ring) ||
+			    petal_ring_config_member(&ring->config,
+						     line->node) < 0)
+				continue;
+			node->rings += (uint32_t)(ring->config.data_bytes /
+						  PETAL_LOG_DATA_BYTES_MIN);
+			node->primaries += ring->config.primary == line->node;
+		}
+	}
+	return count;
+}
+
+/*
+ * Takes the nodes out of the choice whose journals are too small for a ring.
+ * The members in @stay remain; NULL: none.
+ * Return: one of these nodes; 0: there is none.
+ */
+static uint32_t shut_out_small(const struct replica *d,
+			       struct petal_place_node *nodes, uint32_t count,
+			       uint64_t data_bytes,
+			       const struct petal_ring_config *stay)
+{
+	uint32_t small = 0;
+
+	for (uint32_t i = 0; i < count; i++) {
+		uint32_t journal_kib = d->peers[nodes[i].node].journal_kib;
+
+		if (!nodes[i].up || journal_kib == 0 ||
+		    data_bytes >> 10 <= journal_kib / 2 ||
+		    (stay != NULL &&
+		     petal_ring_config_member(stay, nodes[i].node) >= 0))
+			continue;
+		nodes[i].up = false;
+		small = nodes[i].node;
+	}
+	return small;
+}
+
+static uint32_t random_id(struct replica *d)
+{
+	uint32_t id;
+
+	d->world.random(d, &id, sizeof(id));
+	return id;
+}
+
+int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
+		      uint32_t *ret_small)
+{
+	struct petal_place_node nodes[PETAL_MEMBER_MAX];
+	struct petal_place_policy policy = {
+		.allow_same_host = d->config.allow_same_host,
+		.primary = d->config.self,
+	};
+	uint32_t count = list_nodes(d, nodes), small;
+	int err;
+
+	*ret_small = 0;
+	do {
+		config->id = random_id(d);
+	} while (config->id == 0 || daemon_slots_by_id(d, config->id) != NULL);
+	err = petal_place_ring(nodes, count, config->id, &policy,
+			       config->members);
+	if (err < 0)
+		return err;
+	small = shut_out_small(d, nodes, count, config->data_bytes, NULL);
+	if (small != 0 && petal_place_ring(nodes, count, config->id, &policy,
+					   config->members) < 0) {
+		*ret_small = small;
+		return -EINVAL;
+	}
+	config->epoch = 1;
+	config->primary = config->members[0];
+	petal_ring_config_promise(config, 0);
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct daemon_peer *peer = &d->peers[config->members[i]];
+		bool is_self = config->members[i] == d->config.self;
+
+		strcpy(config->incs[i], is_self ? d->inc : peer->inc);
+		strcpy(config->disks[i], is_self ? d->disk : peer->disk);
+	}
+	return 0;
+}
+
+/* Takes the member that leaves out of the choice. */
+static void shut_out(struct petal_place_node *nodes, uint32_t count,
+		     uint32_t leaves)
+{
+	for (uint32_t i = 0; i < count; i++) {
+		if (nodes[i].node == leaves)
+			nodes[i].up = false;
+	}
+}
+
+static uint64_t kept_bytes(const struct daemon_ring *ring)
+{
+	return ring->role == DAEMON_PRIMARY
+		       ? ring->primary.accepted.pos - ring->primary.trim_pos
+		       : 0;
+}
+
+/* Whether a node is about to get the ring, so that its load does not show the ring yet. */
+static bool is_coming(const struct daemon_ring *ring, uint32_t node)
+{
+	int i = petal_ring_config_member(&ring->config, node);
+
+	return ring->replace_to == node ||
+	       (i >= 0 && !ring->primary.members[i].whole);
+}
+
+bool daemon_place_has_room(const struct replica *d,
+			   const struct petal_ring_config *config,
+			   uint32_t node)
+{
+	const struct daemon_peer *peer = &d->peers[node];
+	uint64_t own_bytes = 0, coming_bytes = 0;
+
+	/* The load of a former member has this ring already. */
+	if (!peer->knows_quota || daemon_former_find(config, node) >= 0)
+		return true;
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		const struct daemon_ring *ring = &d->rings[i];
+
+		if (!daemon_slots_is_current(ring))
+			continue;
+		if (ring->config.id == config->id)
+			own_bytes = kept_bytes(ring);
+		else if (is_coming(ring, node))
+			coming_bytes += kept_bytes(ring);
+	}
+	/* An empty ring needs no room, and a single ring may use the whole journal. */
+	return own_bytes < PETAL_JOURNAL_BLOCK_BYTES ||
+	       (peer->quota.load_parts == 0 && coming_bytes == 0) ||
+	       petal_quota_has_room(&peer->quota,
+				    (uint64_t)peer->journal_kib << 10,
+				    own_bytes + coming_bytes);
+}
+
+static uint32_t find_spare(struct replica *d,
+			   const struct petal_ring_config *config,
+			   uint32_t leaves, bool needs_room)
+{
+	struct petal_place_node nodes[PETAL_MEMBER_MAX];
+	struct petal_place_policy policy = {
+		.allow_same_host = d->config.allow_same_host,
+		.primary = d->config.self,
+	};
+	uint32_t count = list_nodes(d, nodes);
+	uint32_t members[PETAL_PLACE_MEMBERS];
+
+	shut_out(nodes, count, leaves);
+	shut_out_small(d, nodes, count, config->data_bytes, config);
+	for (uint32_t i = 0; needs_room && i < count; i++) {
+		if (petal_ring_config_member(config, nodes[i].node) < 0 &&
+		    !daemon_place_has_room(d, config, nodes[i].node))
+			nodes[i].up = false;
+	}
+	memcpy(policy.keep, config->members, sizeof(policy.keep));
+	if (petal_place_ring(nodes, count, config->id, &policy, members) < 0)
+		return 0;
+	for (unsigned i = 0; i < PETAL_PLACE_MEMBERS; i++) {
+		if (petal_ring_config_member(config, members[i]) < 0)
+			return members[i];
+	}
+	return 0;
+}
+
+uint32_t daemon_place_spare(struct replica *d,
+			    const struct petal_ring_config *config,
+			    uint32_t leaves)
+{
+	uint32_t spare = find_spare(d, config, leaves, true);
+
+	return spare != 0 ? spare : find_spare(d, config, leaves, false);
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_PLACE_H
+#define PETAL_FABRIC_REPLICA_PLACE_H
+
+#include "fabric/replica/state.h"
+
+/*
+ * Chooses the id and the members of a new ring.
+ *
+ * @ret_small: a node that the ring would need, but whose journal is too small
+ *	for the ring; 0: there is none
+ *
+ * Return: 0, or a failure.
+ */
+int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
+		      uint32_t *ret_small);
+/*
+ * Whether the journal of another node has room for the waiting messages of a ring that this node
+ * leads. Other primaries may choose that node at the same moment, and this node cannot know.
+ */
+bool daemon_place_has_room(const struct replica *d,
+			   const struct petal_ring_config *config,
+			   uint32_t node);
+/*
+ * A node that could take the place of the member @leaves, if possible one with room; 0: there is
+ * none.
+ */
+uint32_t daemon_place_spare(struct replica *d,
+			    const struct petal_ring_config *config,
+			    uint32_t leaves);
+
+#endif

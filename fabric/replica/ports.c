@@ -1,0 +1,410 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The protocol's primary and backup do no I/O by themselves. This file does for
+ * them what they ask, with the wire, the journal, the registry and the
+ * descriptors of processes.
+ */
+#include "fabric/replica/ports.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fabric/replica/disks.h"
+#include "fabric/replica/had.h"
+#include "fabric/replica/keep.h"
+#include "fabric/replica/memos.h"
+#include "fabric/replica/opens.h"
+#include "fabric/replica/swaps.h"
+#include "fabric/replica/voices.h"
+#include "shm/clock.h"
+
+/*
+ * If nobody waits for the disk, records go to the journal in batches. A batch
+ * waits for so long, or until it has so many bytes.
+ */
+#define LINGER_NS PETAL_MS(1)
+#define LINGER_BYTES (UINT64_C(64) << 10)
+#define ORDERS_OFFSET 4096u /* behind the acks page */
+
+/*
+ * The cookie of a write names the slot, its generation, the member and the
+ * flight. FLIGHT_LAST is the write of daemon_ports_flush().
+ */
+#define FLIGHT_LAST 255u
+
+static_assert(DAEMON_FLIGHTS < FLIGHT_LAST &&
+		      DAEMON_FLIGHTS < PETAL_WIRE_WRITES_MAX,
+	      "flights fit into a cookie, and into a connection");
+
+static uint64_t cookie_of(const struct daemon_ring *ring, unsigned member,
+			  unsigned flight)
+{
+	return (uint64_t)ring->generation << 32 | member << 16 | flight << 8 |
+	       (uint64_t)(ring - ring->daemon->rings);
+}
+
+/*
+ * Writes a line into a member's memory. Nobody is told when it arrives, because
+ * a late line is still true.
+ */
+static int put_line(struct daemon_ring *ring, unsigned member, const void *line,
+		    uint64_t offset)
+{
+	if (!ring->members[member].keyed)
+		return -ENOTCONN;
+	return ring->daemon->world.wire.put(
+		ring->daemon->wire, ring->config.members[member], line,
+		PETAL_LOG_LINE_BYTES, &ring->members[member].lines, offset);
+}
+
+/* Writes records, and nothing reports the end of the write. */
+static int push_data(struct daemon_ring *ring, unsigned member, uint64_t pos,
+		     uint64_t length)
+{
+	struct daemon_member *m = &ring->members[member];
+	int err = ring->daemon->world.wire.push(
+		ring->daemon->wire, ring->config.members[member],
+		ring->data_region, petal_log_at(&ring->log, pos), length,
+		&m->data, pos & (ring->config.data_bytes - 1));
+
+	if (err == 0 && !m->pushed) {
+		m->pushed = true;
+		m->pushed_pos = pos;
+	}
+	return err;
+}
+
+/* The writes in flight to a node, and how many rings have some. */
+struct traffic {
+	unsigned writes;
+	unsigned rings;
+};
+
+static struct traffic traffic_to(const struct replica *d, uint32_t node)
+{
+	struct traffic traffic = { 0 };
+
+	for (unsigned n = 0; n < d->slots_end; n++) {
+		const struct daemon_ring *ring = &d->rings[n];
+		int i;
+
+		if (!ring->used || ring->role != DAEMON_PRIMARY)
+			continue;
+		i = petal_ring_config_member(&ring->config, node);
+		if (i < 0 || ring->primary.members[i].writes == 0)
+			continue;
+		traffic.writes += ring->primary.members[i].writes;
+		traffic.rings++;
+	}
+	return traffic;
+}
+
+static bool port_carries_more(void *self, unsigned member, unsigned writes)
+{
+	struct daemon_ring *ring = self;
+	uint32_t node = ring->config.members[member];
+
+	return petal_window_allows(&ring->daemon->peers[node].window, writes,
+				   traffic_to(ring->daemon, node).rings);
+}
+
+/*
+ * A write whose end is reported. The report also covers all that was pushed to
+ * this member before.
+ */
+static int write_data(struct daemon_ring *ring, unsigned member, uint64_t pos,
+		      uint64_t length, bool notify)
+{
+	struct daemon_member *m = &ring->members[member];
+	unsigned i = 0;
+	int err;
+
+	while (i < DAEMON_FLIGHTS && m->flights[i].busy)
+		i++;
+	if (i == DAEMON_FLIGHTS)
+		return -EAGAIN;
+	err = ring->daemon->world.wire.write(
+		ring->daemon->wire, ring->config.members[member],
+		ring->data_region, petal_log_at(&ring->log, pos), length,
+		&m->data, pos & (ring->config.data_bytes - 1), notify,
+		ring->config.id, cookie_of(ring, member, i));
+	if (err < 0)
+		return err;
+	ring->unreported++;
+	m->flights[i] = (struct daemon_flight){
+		.busy = true,
+		.flights =
+			traffic_to(ring->daemon, ring->config.members[member])
+				.writes +
+			1,
+		.begun_ns = ring->daemon->now_ns,
+		.from_pos = m->pushed ? m->pushed_pos : pos,
+		.end_pos = pos + length,
+	};
+	m->pushed = false;
+	return 0;
+}
+
+static int port_write(void *self, unsigned member, uint64_t pos,
+		      uint64_t length, enum petal_primary_told told)
+{
+	return told == PETAL_TOLD_NOBODY ? push_data(self, member, pos, length)
+					 : write_data(self, member, pos, length,
+						      told == PETAL_TOLD_BOTH);
+}
+
+/*
+ * The provider may still read pushed records from this memory, and does not
+ * report when it has finished. So before the memory is freed, an empty write
+ * follows them to each member. Its end is reported after theirs. Returns
+ * whether writes are still in flight.
+ */
+bool daemon_ports_flush(struct daemon_ring *ring)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		struct daemon_member *m = &ring->members[i];
+		int err;
+
+		if (!m->pushed)
+			continue;
+		err = ring->daemon->world.wire.write(
+			ring->daemon->wire, ring->config.members[i],
+			ring->data_region, ring->log.data, 0, &m->data, 0, true,
+			ring->config.id, cookie_of(ring, i, FLIGHT_LAST));
+		/*
+		 * After any other failure the connection has ended, and reads
+		 * nothing.
+		 */
+		m->pushed = err == -EAGAIN;
+		ring->unreported += err == 0;
+		if (m->pushed)
+			return true;
+	}
+	return ring->unreported > 0;
+}
+
+void daemon_ports_order(void *self, unsigned member)
+{
+	struct daemon_ring *ring = self;
+
+	ring->members[member].order_due =
+		put_line(ring, member, ring->log.orders, ORDERS_OFFSET) < 0;
+}
+
+/*
+ * If the journal lies in a file system in memory, a batch in flight is done by
+ * the next round. So the backup waits for that round, and reports memory and
+ * disk by one write.
+ */
+static int port_acknowledge(void *self)
+{
+	struct daemon_ring *ring = self;
+	int primary =
+		petal_ring_config_member(&ring->config, ring->config.primary);
+
+	if (ring->daemon->disk_in_memory && ring->backup.journal_busy)
+		return -EAGAIN;
+	return put_line(ring, (unsigned)primary, &ring->log.acks[ring->self],
+			ring->self * sizeof(*ring->log.acks));
+}
+
+/*
+ * Whether the batch waits for more records. A batch for each record would cost
+ * each node a write and two context switches, and an acknowledgement that wakes
+ * the primary. That is more than the replication of the record costs.
+ */
+static bool lingers(struct daemon_ring *ring,
+		    const struct petal_record_cursor *from,
+		    const struct petal_record_cursor *to)
+{
+	uint64_t now_ns = ring->daemon->now_ns;
+	uint64_t most = ring->config.data_bytes / 16;
+	uint64_t hurry_pos = ring->role == DAEMON_PRIMARY
+				     ? ring->primary.hurry_pos
+				     : ring->backup.hurry_pos;
+
+	if (most > LINGER_BYTES)
+		most = LINGER_BYTES;
+	if (hurry_pos > from->pos || to->pos - from->pos >= most ||
+	    ring->config.level.least >= PETAL_LEVEL_DISK2)
+		return false;
+	if (ring->linger_pos != from->pos) {
+		ring->linger_pos = from->pos;
+		ring->linger_ns = now_ns + LINGER_NS;
+	}
+	return now_ns < ring->linger_ns;
+}
+
+static int port_journal(void *self, const struct petal_record_cursor *from,
+			const struct petal_record_cursor *to, uint64_t trim_pos)
+{
+	struct daemon_ring *ring = self;
+	bool is_primary = ring->role == DAEMON_PRIMARY;
+	uint64_t whole_pos = is_primary ? ring->primary.start_pos
+					: ring->backup.whole_pos;
+	uint64_t renewed_pos = is_primary ? ring->primary.renewal.end_pos
+					  : ring->backup.renewal.end_pos;
+
+	/* Fabric/protocol/runs.h decides what the journal may forget. */
+	(void)trim_pos;
+	if (lingers(ring, from, to))
+		return -EAGAIN;
+	ring->linger_ns = 0;
+	return daemon_disks_journal(ring, from, to,
+				    renewed_pos > whole_pos ? renewed_pos
+							    : whole_pos);
+}
+
+/* Whether another member counts already, so that the epoch can open with it. */
+static bool has_voter(const struct daemon_ring *ring)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (i != ring->self && ring->primary.members[i].attached &&
+		    ring->primary.members[i].voter)
+			return true;
+	}
+	return false;
+}
+
+static void admitted(struct replica *d, const struct daemon_swap *swap,
+		     int status)
+{
+	struct daemon_ring *ring = swap->ring;
+
+	if (!ring->used || ring->generation != swap->ring_generation)
+		return;
+	/* After a success the new configuration tells it, as on every node. */
+	if (status < 0)
+		ring->primary.members[swap->member].asked = false;
+	d->reopen_ns = d->now_ns; /* read the registry in this step */
+}
+
+/*
+ * Whether a member has a new journal that does not have the log yet. Its memory waits for it, so
+ * that no level counts a disk which a recovery cannot use. See also former.h.
+ */
+static bool awaits_disk(const struct daemon_ring *ring, unsigned i)
+{
+	const struct petal_primary_member *member = &ring->primary.members[i];
+	const char *disk = ring->daemon->peers[ring->config.members[i]].disk;
+
+	return !member->disk_failed && member->disk_pos < member->joined_pos &&
+	       strcmp(disk, ring->config.disks[i]) != 0;
+}
+
+/*
+ * Asks the registry to name the present memory and disk of a member, so that
+ * the member counts (I10).
+ */
+static void port_admit(void *self, unsigned member)
+{
+	struct daemon_ring *ring = self;
+	struct replica *d = ring->daemon;
+	struct petal_ring_config config = ring->config;
+	char key[PETAL_REGISTRY_KEY_MAX + 1];
+	struct daemon_swap *swap = NULL;
+	json_t *object;
+	char *text;
+
+	/*
+	 * The epoch has to open first. Two changes of the registry's value at a
+	 * time would collide.
+	 */
+	if (awaits_disk(ring, member) ||
+	    (config.recovering && !daemon_voices_needs_more(ring) &&
+	     has_voter(ring))) {
+		ring->primary.members[member].asked = false;
+		return;
+	}
+	strcpy(config.incs[member], d->peers[config.members[member]].inc);
+	if (!ring->primary.members[member].disk_failed)
+		strcpy(config.disks[member],
+		       d->peers[config.members[member]].disk);
+	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", config.name);
+	object = petal_ring_config_json(&config);
+	text = json_dumps(object, JSON_COMPACT);
+	json_decref(object);
+	if (text != NULL)
+		swap = daemon_swaps_add(d, DAEMON_SWAP_ADMIT, admitted, key,
+					config.version, text,
+					(uint32_t)strlen(text));
+	free(text);
+	if (swap == NULL) {
+		ring->primary.members[member].asked = false;
+		return;
+	}
+	swap->ring = ring;
+	swap->ring_generation = ring->generation;
+	swap->member = member;
+}
+
+static void port_signal(void *self, uint32_t owner)
+{
+	struct daemon_ring *ring = self;
+
+	daemon_opens_signal(ring->daemon, ring, owner);
+}
+
+int daemon_ports_open_primary(struct daemon_ring *ring,
+			      const struct petal_recovery *recovery)
+{
+	struct petal_primary_port port = {
+		.self = ring,
+		.write = port_write,
+		.carries_more = port_carries_more,
+		.order = daemon_ports_order,
+		.journal = port_journal,
+		.admit = port_admit,
+		.signal = port_signal,
+		.day = daemon_memos_day,
+		.now_ns = daemon_memos_now_ns,
+		.tag = daemon_memos_tag,
+	};
+	int err;
+
+	err = ring->daemon->world.programs.open_bell(ring);
+	if (err < 0)
+		return err;
+	ring->bell_fd = err;
+	petal_store(&ring->log.marks->poll_us, ring->daemon->config.poll_us,
+		    PETAL_RELAXED);
+	err = petal_primary_open(&ring->primary, &ring->log, ring->self, &port,
+				 recovery);
+	if (err < 0)
+		return err;
+	daemon_had_forget(ring->daemon, ring->config.id);
+	petal_primary_least(&ring->primary,
+			    petal_ring_config_least(&ring->config));
+	return 0;
+}
+
+static void port_whole(void *self)
+{
+	struct daemon_ring *ring = self;
+
+	daemon_had_forget(ring->daemon, ring->config.id);
+	daemon_keep_tell(ring);
+}
+
+void daemon_ports_open_backup(struct daemon_ring *ring)
+{
+	struct petal_backup_port port = {
+		.self = ring,
+		.acknowledge = port_acknowledge,
+		.journal = port_journal,
+		.whole = port_whole,
+		.now_ns = daemon_memos_now_ns,
+	};
+
+	petal_backup_open(&ring->backup, &ring->log, ring->self, &port);
+}
+
+void daemon_ports_signal_all(struct daemon_ring *ring)
+{
+	for (uint32_t i = 1; i < PETAL_LOG_OWNERS; i++) {
+		if (ring->primary.owners[i].attached)
+			daemon_opens_signal(ring->daemon, ring, i);
+	}
+}

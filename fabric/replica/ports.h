@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_PORTS_H
+#define PETAL_FABRIC_REPLICA_PORTS_H
+
+#include "fabric/replica/state.h"
+
+/* @recovery: the log that the primary begins with; NULL: an empty one */
+int daemon_ports_open_primary(struct daemon_ring *ring,
+			      const struct petal_recovery *recovery);
+void daemon_ports_open_backup(struct daemon_ring *ring);
+
+/* Writes the primary's orders to a member's memory; an order that fails is due again. */
+void daemon_ports_order(void *ring, unsigned member);
+
+/* Wakes all processes that wait for the ring, so that they see that nothing more will come. */
+void daemon_ports_signal_all(struct daemon_ring *ring);
+
+/*
+ * Waits for all writes from the ring's memory to end. Call it again while it
+ * returns true.
+ */
+bool daemon_ports_flush(struct daemon_ring *ring);
+
+#endif

@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Adds a queue to a ring that exists. The queues of an epoch do not change, so
+ * the primary begins another epoch, which it leads itself. It fills the lease
+ * tables of all queues from the log, as after a failover. The new queue is
+ * empty.
+ *
+ * Failures:
+ * - A member lacks the memory for the queue's lease table. Then nothing has
+ *   happened.
+ * - No backup has all records, or the registry's value was changed meanwhile.
+ *   The caller has to ask again.
+ */
+#include "fabric/replica/queues.h"
+
+#include <errno.h>
+
+#include "fabric/replica/slots.h"
+#include "shm/error.h"
+
+static bool has_company(const struct daemon_ring *ring)
+{
+	const struct petal_primary_member *members = ring->primary.members;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (i != ring->self && members[i].attached &&
+		    members[i].voter && members[i].whole)
+			return true;
+	}
+	return false;
+}
+
+/* Adds a queue behind the others. Return: 0, or -EINVAL. */
+static int append(struct petal_ring_config *config, const json_t *queue)
+{
+	json_t *object = petal_ring_config_json(config);
+	json_t *queues = json_object_get(object, "queues");
+	int err = json_array_append(queues, (json_t *)queue);
+
+	if (err == 0)
+		err = petal_ring_config_shape(object, config);
+	json_decref(object);
+	return err == 0 ? 0 : -EINVAL;
+}
+
+int daemon_queues_draft(const struct daemon_ring *ring, const json_t *queue,
+			struct petal_ring_config *ret_config,
+			const char **ret_why)
+{
+	struct petal_ring_config config = ring->config;
+
+	if (ring->role != DAEMON_PRIMARY || ring->primary.deposed) {
+		*ret_why = "only the ring's primary can add a queue: ask that "
+			   "node";
+		return -PETAL_ENOTPRIMARY;
+	}
+	/* A queue that follows another one would get old messages again. */
+	if (json_integer_value(json_object_get(queue, "follows")) != 0 ||
+	    append(&config, queue) < 0) {
+		*ret_why = "expected a queue with a new name that follows no "
+			   "other queue, and at most 24 queues in the ring";
+		return -EINVAL;
+	}
+	if (daemon_slots_queues(ring->daemon) >= DAEMON_QUEUES_MAX) {
+		*ret_why = "the cluster has as many queues as it can have";
+		return -EUSERS;
+	}
+	if (config.recovering || ring->swapping || ring->replace_to != 0 ||
+	    !has_company(ring)) {
+		*ret_why = "the ring is being changed, or no other member has "
+			   "all of its records: try again";
+		return -EAGAIN;
+	}
+	config.epoch++;
+	config.recovering = true;
+	*ret_config = config;
+	return 0;
+}

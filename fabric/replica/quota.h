@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_QUOTA_H
+#define PETAL_FABRIC_REPLICA_QUOTA_H
+
+#include "fabric/replica/state.h"
+
+/**
+ * DOC: quota - tell all primaries how much new work this node's journal takes
+ *
+ *    this journal's load --> d->quota -- QUOTA --> peers[this node].quota at each other node
+ *                               |                      |
+ *                      rings that this node leads      rings that the other node leads
+ *
+ * fabric/protocol/quota.h has the rules. A node of release 0.2.0 or older neither gives nor keeps
+ * a quota.
+ */
+
+/* Call it after each step of the rings. */
+void daemon_quota_step(struct replica *d);
+
+/* A peer has sent its HELLO, so both sides begin without a quota. */
+void daemon_quota_greeted(struct replica *d, uint32_t peer, bool knows_quota);
+
+/* Takes the message QUOTA, and returns whether it is valid. */
+bool daemon_quota_heard(struct replica *d, uint32_t peer, const void *bytes,
+			uint32_t length);
+
+/* Whether a node's journal refuses new messages, as far as this node knows. */
+bool daemon_quota_refuses(const struct replica *d, uint32_t node);
+
+/* Adds the keys full_journals and small_journals to the status of a ring. */
+void daemon_quota_add_json(const struct replica *d,
+			   const struct daemon_ring *ring, json_t *object);
+
+#endif

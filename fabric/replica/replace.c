@@ -1,0 +1,220 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Replaces a member of a ring for good, in three steps:
+ *
+ * 1. The two members that stay write one record to their disks. The next epoch
+ *    needs a promise on both disks, so a disk that hangs would close the ring.
+ * 2. The old member's acknowledgements stop counting. The other backup gets
+ *    everything that was acknowledged with their help.
+ * 3. An epoch begins in which the new node has the old one's place. It begins
+ *    like the epoch of a failover. The old member keeps its log until the new
+ *    member has the log in memory and on disk (former.h).
+ *
+ * Failures:
+ * - The other backup does not catch up, or a disk has failed. The primary gives
+ *   up, and the old member counts again.
+ * - The primary is lost before the registry has changed. Then nothing has
+ *   happened.
+ */
+#include "fabric/replica/replace.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "fabric/replica/former.h"
+#include "fabric/replica/place.h"
+#include "fabric/replica/propose.h"
+#include "fabric/replica/say.h"
+#include "fabric/replica/slots.h"
+#include "fabric/replica/voices.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define GIVE_UP_NS PETAL_S(30)
+
+/* Whether a node is in the failure domain of a member that stays. */
+static bool shares_domain(const struct replica *d,
+			  const struct daemon_ring *ring, unsigned leaves,
+			  uint32_t node)
+{
+	const struct petal_member_node *to =
+		petal_member_find(&d->members, node);
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct petal_member_node *member =
+			petal_member_find(&d->members, ring->config.members[i]);
+
+		if (i != leaves && member != NULL &&
+		    strcmp(member->domain, to->domain) == 0)
+			return true;
+	}
+	return false;
+}
+
+int daemon_replace_begin(struct replica *d, struct daemon_ring *ring,
+			 uint32_t from, uint32_t to, const char **ret_why)
+{
+	int i = petal_ring_config_member(&ring->config, from);
+
+	*ret_why = "";
+	if (ring->role != DAEMON_PRIMARY || ring->primary.deposed) {
+		*ret_why = "only the ring's primary can replace a member: ask "
+			   "that node";
+		return -PETAL_ENOTPRIMARY;
+	}
+	if (i < 0)
+		*ret_why = "the node to be replaced is no member of the ring";
+	else if (i == (int)ring->self)
+		*ret_why = "the node to be replaced is the ring's primary: "
+			   "end its petald, and ask the next primary";
+	else if (petal_member_find(&d->members, to) == NULL)
+		*ret_why = "the configuration has no node of that number";
+	else if (petal_ring_config_member(&ring->config, to) >= 0)
+		*ret_why = "the new node is a member of the ring already";
+	else if (!d->peers[to].up)
+		*ret_why = "the new node is not up";
+	else if (!d->config.allow_same_host &&
+		 shares_domain(d, ring, (unsigned)i, to))
+		*ret_why = "the new node lies in the failure domain of another "
+			   "member, and allow_same_host is no";
+	if (**ret_why != '\0')
+		return -EINVAL;
+	/* If a copy is lost, a new one that is only in memory is better than none. */
+	if (ring->primary.members[i].attached &&
+	    !ring->primary.members[i].disk_failed &&
+	    !daemon_place_has_room(d, &ring->config, to)) {
+		*ret_why =
+			"the journal of the new node has no room for "
+			"the waiting messages: "
+			"let workers take them first, or raise its journal_bytes";
+		return -ENOSPC;
+	}
+	if (ring->replace_to != 0 ||
+	    (ring->config.recovering && !daemon_voices_needs_more(ring))) {
+		*ret_why = "the ring's members are being changed: try again";
+		return -EAGAIN;
+	}
+	ring->replace_from = from;
+	ring->replace_to = to;
+	ring->replace_ns = d->now_ns;
+	ring->replace_pos = 0;
+	return 0;
+}
+
+/* Whether the backup that stays has all records. An epoch takes two such members. */
+static bool is_other_in(const struct daemon_ring *ring, uint32_t leaves)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct petal_primary_member *member =
+			&ring->primary.members[i];
+
+		if (i != ring->self && ring->config.members[i] != leaves &&
+		    !(member->attached && member->voter && member->whole))
+			return false;
+	}
+	return true;
+}
+
+void daemon_replace_leaver(struct replica *d, uint32_t node)
+{
+	if (node == d->config.self || d->peers[node].up)
+		return;
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		struct daemon_ring *ring = &d->rings[i];
+		const char *why;
+		uint32_t spare;
+
+		if (!daemon_slots_is_current(ring) ||
+		    ring->role != DAEMON_PRIMARY || ring->swapping ||
+		    petal_ring_config_member(&ring->config, node) < 0 ||
+		    !is_other_in(ring, node))
+			continue;
+		spare = daemon_place_spare(d, &ring->config, node);
+		if (spare != 0 &&
+		    daemon_replace_begin(d, ring, node, spare, &why) == 0)
+			replica_say(d, DAEMON_NOTICE,
+				    "node %" PRIu32 " takes the place of node "
+				    "%" PRIu32 ", which leaves the cluster, in "
+				    "ring '%s'",
+				    spare, node, ring->config.name);
+	}
+}
+
+static void give_up(struct replica *d, struct daemon_ring *ring, unsigned i)
+{
+	uint32_t node = ring->replace_from;
+
+	replica_say(
+		d, DAEMON_WARNING,
+		"node %" PRIu32 " of ring '%s' is not replaced: a member "
+		"that stays lacks acknowledged records, or its disk has failed",
+		node, ring->config.name);
+	/*
+	 * I10: the old member counts only with the memory that the registry
+	 * names.
+	 */
+	if (d->peers[node].up &&
+	    strcmp(d->peers[node].inc, ring->config.incs[i]) == 0)
+		petal_primary_admitted(&ring->primary, i);
+	ring->primary.members[i].asked = false;
+	ring->replace_to = 0;
+}
+
+/* Whether the disks of the members that stay work. */
+static bool do_disks_work(const struct replica *d,
+			  const struct daemon_ring *ring, unsigned leaves)
+{
+	const struct petal_primary *primary = &ring->primary;
+	uint64_t pos = d->now_ns < ring->replace_ns + DAEMON_REPLACE_PROBE_NS
+			       ? ring->replace_pos
+			       : 0;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct petal_primary_member *member =
+			&primary->members[i];
+
+		if (i != ring->self && i != leaves &&
+		    (member->disk_failed || member->disk_pos < pos))
+			return false;
+	}
+	return !primary->journal_frozen && primary->disk_pos >= pos;
+}
+
+static void step(struct replica *d, struct daemon_ring *ring)
+{
+	struct petal_ring_config config = ring->config;
+	/* Members do not change within an epoch. */
+	unsigned i =
+		(unsigned)petal_ring_config_member(&config, ring->replace_from);
+
+	if (d->now_ns >= ring->replace_ns + GIVE_UP_NS) {
+		give_up(d, ring, i);
+		return;
+	}
+	if (ring->replace_pos == 0)
+		ring->replace_pos = petal_primary_probe(&ring->primary);
+	if (!ring->swapping && !do_disks_work(d, ring, i))
+		return;
+	petal_primary_exclude(&ring->primary, i);
+	if (ring->swapping || !petal_primary_covered(&ring->primary))
+		return;
+	daemon_propose_settle(ring, &config);
+	config.epoch++;
+	config.primary = d->config.self;
+	config.recovering = true;
+	daemon_former_replace(d, &config, i, ring->replace_to);
+	daemon_propose(ring, &config);
+}
+
+void daemon_replace_step(struct replica *d)
+{
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		struct daemon_ring *ring = &d->rings[i];
+
+		if (daemon_slots_is_current(ring) &&
+		    ring->role == DAEMON_PRIMARY && ring->replace_to != 0 &&
+		    !ring->primary.deposed)
+			step(d, ring);
+	}
+}

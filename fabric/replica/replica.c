@@ -1,0 +1,335 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/replica/replica.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "fabric/replica/check.h"
+#include "fabric/replica/end.h"
+#include "fabric/replica/epochs.h"
+#include "fabric/replica/failover.h"
+#include "fabric/replica/intake.h"
+#include "fabric/replica/join.h"
+#include "fabric/replica/keep.h"
+#include "fabric/replica/memos.h"
+#include "fabric/replica/messages.h"
+#include "fabric/replica/nodes.h"
+#include "fabric/replica/opens.h"
+#include "fabric/replica/peers.h"
+#include "fabric/replica/proxy.h"
+#include "fabric/replica/quota.h"
+#include "fabric/replica/replace.h"
+#include "fabric/replica/requests.h"
+#include "fabric/replica/reshape.h"
+#include "fabric/replica/restore.h"
+#include "fabric/replica/rings.h"
+#include "fabric/replica/say.h"
+#include "fabric/replica/space.h"
+#include "fabric/replica/stop.h"
+#include "fabric/replica/swaps.h"
+#include "fabric/replica/witness.h"
+#include "shm/clock.h"
+
+#define SLEEP_NS_MAX PETAL_S(1)
+#define NEWS_ROUNDS 8
+#define WAIT_SAID_NS PETAL_S(2) /* a longer wait gets a log line */
+#define DIAL_NS_MAX PETAL_MS(100)
+
+/* The start. */
+
+static void name(char text[33], const uint8_t bytes[16])
+{
+	for (size_t i = 0; i < 16; i++)
+		snprintf(text + 2 * i, 3, "%02x", bytes[i]);
+}
+
+static int open_members(struct replica *d)
+{
+	struct petal_member_node list[PETAL_MEMBER_MAX];
+	struct petal_member_options options = {
+		.self = d->config.self,
+		.suspect_beats = d->config.suspect_beats,
+		.heartbeat_ns = d->config.heartbeat_ns,
+		/* A node that comes back is called within this time. */
+		.dial_max_ns = DIAL_NS_MAX,
+		.dial_timeout_ns = d->config.dial_timeout_ns,
+	};
+
+	for (unsigned i = 0; i < d->config.node_count; i++)
+		list[i] = d->config.nodes[i].member;
+	return petal_member_init(&d->members, &options, list,
+				 d->config.node_count);
+}
+
+int replica_init(struct replica *d, const struct replica_world *world)
+{
+	uint8_t bytes[16];
+
+	d->world = *world;
+	d->keep.fd = d->keep.pidfd = -1;
+	d->world.random(d, bytes, sizeof(bytes));
+	name(d->inc, bytes);
+	d->now_ns = d->started_ns = d->world.now_ns(d);
+	daemon_memos_open(d);
+	return open_members(d);
+}
+
+int replica_restore(struct replica *d)
+{
+	struct petal_journal_stats stats;
+	int err = daemon_restore(d);
+	uint8_t uuid[16];
+
+	d->world.journal.uuid(d->journal, uuid);
+	name(d->disk, uuid);
+	d->world.journal.stats(d->journal, &stats);
+	d->disk_in_memory = stats.memory_only;
+	d->disk_may_lack = stats.may_lack;
+	return err;
+}
+
+void replica_unrestore(struct replica *d)
+{
+	daemon_restore_drop(d);
+	memset(d->disks, 0, sizeof(d->disks));
+	d->disk_count = 0;
+}
+
+int replica_resume(struct replica *d)
+{
+	return daemon_keep_find(d);
+}
+
+int replica_join(struct replica *d)
+{
+	int err;
+
+	/*
+	 * The process that leaves the note holds the registry's directory until
+	 * it has done so. So the note is complete now.
+	 */
+	daemon_end_read(d);
+	d->world.registry.last_word(d->registry, daemon_end_killed, d);
+	/* An earlier petald may have written marks while this one waited for the journal. */
+	err = daemon_witness_open(d);
+	if (err < 0)
+		return err;
+	daemon_witness_begin(d);
+	/* The registry may have another list of nodes than petald.conf. */
+	daemon_nodes_look(d);
+	return open_members(d);
+}
+
+void replica_begin(struct replica *d)
+{
+	d->wire_ready = d->journal_ready = true;
+	d->join_say_ns = d->world.now_ns(d) + WAIT_SAID_NS;
+	daemon_peers_start(d);
+	daemon_epochs_reconcile(d);
+	daemon_check_begin(d);
+}
+
+/* The loop. */
+
+static void poll_journal(struct replica *d)
+{
+	struct petal_journal_done done[PETAL_JOURNAL_INFLIGHT_MAX];
+	bool any = false;
+	int count;
+
+	/*
+	 * If the array is full, more batches may have ended, and a note that
+	 * frees space.
+	 */
+	do {
+		count = d->world.journal.poll(d->journal, done,
+					      PETAL_JOURNAL_INFLIGHT_MAX);
+		for (int i = 0; i < count; i++)
+			daemon_rings_journaled(d, &done[i]);
+		any |= count > 0;
+	} while (count == PETAL_JOURNAL_INFLIGHT_MAX);
+	if (any)
+		daemon_space_renew(d);
+}
+
+void replica_poll_registry(struct replica *d)
+{
+	struct petal_registry_event events[16];
+	bool changed = false;
+	int count;
+
+	count = d->world.registry.poll(d->registry, events, 16);
+	for (int i = 0; i < count; i++) {
+		if (events[i].type == PETAL_REGISTRY_APPLIED)
+			daemon_swaps_applied(d, 0, events[i].cookie,
+					     events[i].status,
+					     events[i].version,
+					     daemon_swaps_revision(d));
+		else if (events[i].type == PETAL_REGISTRY_CHANGED)
+			changed = true;
+		else if (events[i].type == PETAL_REGISTRY_FAILED &&
+			 events[i].status == -EIDRM)
+			daemon_peers_removed(d);
+		else if (events[i].type == PETAL_REGISTRY_FAILED)
+			replica_say(d, DAEMON_ERROR, "the registry stopped: %s",
+				    daemon_join_strerror(events[i].status));
+	}
+	if (changed) {
+		daemon_nodes_look(d);
+		if (d->checks_late && !d->world.registry.joins(d->registry)) {
+			d->checks_late = false;
+			daemon_check_begin(d);
+		}
+		daemon_epochs_reconcile(d);
+		daemon_swaps_changed(d);
+	}
+}
+
+uint64_t replica_sleep_ns(const struct replica *d)
+{
+	uint64_t wake_ns = daemon_peers_next_ns(d);
+	uint64_t other_ns = daemon_rings_next_ns(d);
+
+	if (other_ns < wake_ns)
+		wake_ns = other_ns;
+	other_ns = daemon_swaps_next_ns(d);
+	if (other_ns < wake_ns)
+		wake_ns = other_ns;
+	other_ns = daemon_failover_next_ns(d);
+	if (other_ns < wake_ns)
+		wake_ns = other_ns;
+	other_ns = daemon_hang_next_ns(d);
+	if (other_ns < wake_ns)
+		wake_ns = other_ns;
+	if (wake_ns <= d->now_ns)
+		return 0;
+	return wake_ns - d->now_ns < SLEEP_NS_MAX ? wake_ns - d->now_ns
+						  : SLEEP_NS_MAX;
+}
+
+/*
+ * Steps the rings until nothing new arrives. After some rounds the rest of the
+ * loop has its turn, too.
+ */
+static bool step_rings(struct replica *d)
+{
+	for (unsigned i = 0; i < NEWS_ROUNDS; i++) {
+		bool more = daemon_rings_step(d) > 0;
+
+		daemon_quota_step(d);
+		daemon_failover_step(d);
+		daemon_replace_step(d);
+		daemon_reshape_step(d);
+		/* While the loop looks, no descriptor has to wake it. */
+		d->wire_ready = more ||
+				(!d->looks && d->world.wire.arm(d->wire) != 0);
+		if (d->wire_ready || !daemon_rings_news(d))
+			return d->wire_ready;
+	}
+	return true;
+}
+
+bool replica_step(struct replica *d)
+{
+	bool more = d->wire_ready && daemon_messages_poll(d) > 1;
+
+	daemon_peers_step(d);
+	daemon_space_look(d);
+	if (d->journal_ready)
+		poll_journal(d);
+	d->journal_ready = false;
+	daemon_swaps_step(d);
+	daemon_epochs_reopen(d);
+	daemon_join_step(d);
+	daemon_nodes_step(d);
+	daemon_proxy_step(d);
+	if (d->held > 0)
+		daemon_requests_release(d);
+	more |= step_rings(d);
+	return daemon_hang_step(d) || more;
+}
+
+/* Programs. */
+
+void replica_rang(struct replica *d, unsigned slot)
+{
+	daemon_rings_rang(d, slot);
+}
+
+struct daemon_client *replica_connect(struct replica *d, unsigned index,
+				      int pid)
+{
+	d->clients[index] = (struct daemon_client){
+		.used = true,
+		.pid = pid,
+		.generation = ++d->next_generation,
+	};
+	return &d->clients[index];
+}
+
+void replica_request(struct replica *d, struct daemon_client *client,
+		     json_t *request)
+{
+	daemon_requests_take(d, client, request);
+}
+
+bool replica_hang_up(struct replica *d, struct daemon_client *client)
+{
+	bool has_rings = false;
+
+	client->gone = true;
+	d->held -= client->held != NULL;
+	json_decref(client->held);
+	client->held = NULL;
+	for (unsigned i = 0; i < DAEMON_OPENS_MAX; i++)
+		has_rings |= daemon_opens_is_live(&client->opens[i]);
+	return has_rings;
+}
+
+void replica_bury(struct replica *d, struct daemon_client *client)
+{
+	replica_hang_up(d, client);
+	for (unsigned i = 0; i < DAEMON_OPENS_MAX; i++)
+		daemon_opens_end(&client->opens[i], petal_primary_bury);
+	client->used = false;
+}
+
+/* The end. */
+
+bool replica_drains(struct replica *d)
+{
+	return daemon_intake_end(d);
+}
+
+/* A failed start writes its logs and leaves a note, too, if it has removed the last note. */
+bool replica_flush(struct replica *d)
+{
+	return d->has_read_note && daemon_stop_flush(d);
+}
+
+bool replica_end(struct replica *d)
+{
+	if (d->has_read_note)
+		daemon_end_in_order(d);
+	d->has_read_note = false;
+	return daemon_witness_close(d);
+}
+
+void replica_close(struct replica *d)
+{
+	daemon_keep_close(d);
+	daemon_epochs_stop(d);
+	daemon_restore_drop(d);
+}
+
+void replica_forget(struct replica *d)
+{
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		if (d->rings[i].used && d->rings[i].role == DAEMON_PRIMARY)
+			petal_primary_close(&d->rings[i].primary);
+	}
+	for (unsigned i = 0; i < DAEMON_CLIENTS_MAX; i++)
+		json_decref(d->clients[i].held);
+	daemon_restore_drop(d);
+}

@@ -1,0 +1,495 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Serves the requests of programs on this host. Requests and answers are one
+ * JSON object each.
+ */
+#include "fabric/replica/requests.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "fabric/replica/changes.h"
+#include "fabric/replica/clients.h"
+#include "fabric/replica/enrol.h"
+#include "fabric/replica/join.h"
+#include "fabric/replica/opens.h"
+#include "fabric/replica/recover.h"
+#include "fabric/replica/proxy.h"
+#include "fabric/replica/slots.h"
+#include "fabric/replica/views.h"
+#include "fabric/ring/control.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+/*
+ * A change of rings waits so long for the registry, like GIVE_UP_NS of swaps.c.
+ */
+#define HELD_NS_MAX PETAL_S(8)
+/* And so long a question waits for the primaries of rings. */
+#define ASKED_NS_MAX PETAL_S(1)
+
+static_assert(DAEMON_OPENS_MAX == 8 && PETAL_LOG_OWNERS == 96,
+	      "a refusal below names these limits");
+
+static const char *outcome_words(int err)
+{
+	switch (err) {
+	case -ENOENT:
+		return "the record is not in the ring";
+	case -ENODATA:
+		return "the record is too old: its outcome is not kept any "
+		       "more";
+	default:
+		return "this node is not the ring's primary";
+	}
+}
+
+static void open_for(struct replica *d, struct daemon_client *client,
+		     struct daemon_ring *ring)
+{
+	struct daemon_open *open = daemon_opens_free(client);
+	uint32_t owner = daemon_opens_free_owner(ring);
+	uint64_t session;
+	int fds[3];
+
+	if (open == NULL || owner == 0) {
+		daemon_clients_refuse(
+			d, client, -EUSERS,
+			open == NULL
+				? "this process has 8 rings open, which is the limit"
+				: "95 programs have the ring open, which is the limit");
+		return;
+	}
+	open->signal_fd = d->world.programs.open_signal(d);
+	if (open->signal_fd < 0) {
+		daemon_clients_refuse(d, client, open->signal_fd,
+				      "petald has no file descriptor left");
+		return;
+	}
+	session = PETAL_SESSION_FIRST(ring->config.epoch) + ring->sessions++;
+	petal_primary_attach(&ring->primary, owner, session);
+	open->ring = ring;
+	open->generation = ring->generation;
+	open->owner = owner;
+	open->session = session;
+	open->id = ring->config.id;
+	fds[0] = ring->log.segment.fd;
+	fds[1] = ring->bell_fd;
+	fds[2] = open->signal_fd;
+	daemon_clients_answer(
+		d, client,
+		json_pack("{s:b, s:i, s:I, s:I, s:I, s:I}", "ok", 1, "owner",
+			  (int)owner, "session", (json_int_t)session,
+			  "loss_epoch", (json_int_t)ring->config.loss.epoch,
+			  "loss_lsn", (json_int_t)ring->config.loss.lsn,
+			  "degraded_epoch",
+			  (json_int_t)ring->config.degraded.epoch),
+		fds, 3);
+}
+
+static void on_ring_open(struct replica *d, struct daemon_client *client,
+			 const char *name, const json_t *request)
+{
+	struct daemon_ring *ring = daemon_slots_find(d, name);
+
+	if (ring == NULL) {
+		daemon_clients_refuse(d, client, -ENOENT,
+				      "there is no such ring");
+	} else if (ring->role == DAEMON_PRIMARY && ring->primary.halted) {
+		daemon_clients_refuse(
+			d, client, -PETAL_ECORRUPT,
+			"the ring is halted: something wrote over its memory");
+	} else if (ring->role == DAEMON_PRIMARY && !ring->config.recovering &&
+		   !ring->primary.deposed) {
+		open_for(d, client, ring);
+	} else if (ring->role == DAEMON_PRIMARY && !ring->config.recovering) {
+		daemon_clients_refuse(
+			d, client, -EAGAIN,
+			"the ring is getting another epoch, or is being deleted");
+	} else if (ring->role == DAEMON_PRIMARY || ring->role == DAEMON_HEIR) {
+		daemon_clients_refuse(
+			d, client, -EAGAIN,
+			"this node is recovering the ring, because its "
+			"primary was lost");
+	} else if (ring->role == DAEMON_LOST) {
+		daemon_clients_refuse(
+			d, client, -PETAL_EDATALOSS,
+			"the ring's primary restarted without its memory, and "
+			"no other member has taken over yet: petal recover "
+			"says what the ring waits for");
+	} else if (!d->world.programs.serve(d, client, request)) {
+		daemon_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
+				      outcome_words(-PETAL_ENOTPRIMARY));
+	}
+}
+
+static void refuse_leaderless(struct replica *d, struct daemon_client *client)
+{
+	char awaited[DAEMON_JOIN_TEXT], message[DAEMON_JOIN_TEXT + 400];
+	unsigned voters = 0, there = 0, needed;
+
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		uint32_t node = d->config.nodes[i].member.node;
+
+		if (!d->config.nodes[i].votes)
+			continue;
+		voters++;
+		there += node == d->config.self || d->peers[node].up;
+	}
+	needed = voters / 2 + 1;
+	if (daemon_join_awaited(d, awaited) > 0)
+		snprintf(message, sizeof(message),
+			 "the registry has no leader, so no ring can be "
+			 "recovered: this node is new, or lost its directory, "
+			 "and has no vote until it has heard from %s: see "
+			 "petal recover --registry",
+			 awaited);
+	else if (there >= needed)
+		snprintf(message, sizeof(message),
+			 "the registry has no leader, so no ring can be "
+			 "recovered, although %u of its %u voting nodes are "
+			 "up: they elect a leader within seconds, unless one "
+			 "of them is new, or lost its directory: 'petal "
+			 "status' there says which nodes it waits for",
+			 there, voters);
+	else
+		snprintf(message, sizeof(message),
+			 "the registry has no leader, so no ring can be "
+			 "recovered: it needs %u of its %u voting nodes, and "
+			 "%u %s up: start others, with their directories; if "
+			 "they are lost for good, start new ones, and give "
+			 "them their votes with 'petal recover --registry "
+			 "--accept-loss'; if a host has another address now, "
+			 "first end all nodes, and run 'petal node move "
+			 "--stopped NAME=ADDRESS' on each host",
+			 needed, voters, there, there == 1 ? "is" : "are");
+	daemon_clients_refuse(d, client, -PETAL_ENOQUORUM, message);
+}
+
+/* Says for what a ring waits, or lets it go on with a loss. */
+static void on_ring_recover(struct replica *d, struct daemon_client *client,
+			    const char *name, const json_t *request)
+{
+	bool accept_loss =
+		json_is_true(json_object_get(request, "accept_loss"));
+	struct daemon_ring *ring = daemon_slots_find(d, name);
+	char message[512]; /* as in struct petal_node */
+	int err;
+
+	if (d->world.registry.leader(d->registry) == 0) {
+		refuse_leaderless(d, client);
+		return;
+	}
+	if (ring == NULL) {
+		daemon_clients_refuse(d, client, -ENOENT,
+				      "there is no such ring");
+		return;
+	}
+	err = daemon_recover(d, ring, accept_loss, message, sizeof(message));
+	if (err < 0)
+		daemon_clients_refuse(d, client, err, message);
+	else
+		daemon_clients_answer(d, client,
+				      json_pack("{s:b, s:s}", "ok", 1,
+						"message", message),
+				      NULL, 0);
+}
+
+static void on_registry_recover(struct replica *d, struct daemon_client *client,
+				const json_t *request)
+{
+	char message[DAEMON_JOIN_TEXT + 512];
+	int err = daemon_join_recover(
+		d, json_is_true(json_object_get(request, "accept_loss")),
+		message, sizeof(message));
+
+	if (err < 0)
+		daemon_clients_refuse(d, client, err, message);
+	else
+		daemon_clients_answer(d, client,
+				      json_pack("{s:b, s:s}", "ok", 1,
+						"message", message),
+				      NULL, 0);
+}
+
+/* I13: says whether a record is in the log, also one of an older epoch. */
+static void on_outcome(struct replica *d, struct daemon_client *client,
+		       const char *name, const json_t *request)
+{
+	struct daemon_ring *ring = daemon_slots_find(d, name);
+	uint64_t session = (uint64_t)json_integer_value(
+		json_object_get(request, "session"));
+	uint64_t sequence = (uint64_t)json_integer_value(
+		json_object_get(request, "sequence"));
+	int err = -PETAL_ENOTPRIMARY;
+	uint64_t lsn = 0, pos;
+
+	if (ring != NULL && ring->role == DAEMON_PRIMARY &&
+	    !ring->config.recovering && !ring->primary.deposed)
+		err = petal_primary_outcome(&ring->primary, session, sequence);
+	if (err < 0) {
+		daemon_clients_refuse(d, client, err, outcome_words(err));
+		return;
+	}
+	pos = ring->primary.start_pos;
+	if (err == 0) {
+		lsn = petal_primary_lsn(&ring->primary, session, sequence);
+		pos = ring->primary.accepted.pos;
+	}
+	daemon_clients_answer(
+		d, client,
+		json_pack("{s:b, s:b, s:I, s:I}", "ok", 1, "decided", err == 0,
+			  "lsn", (json_int_t)lsn, "pos", (json_int_t)pos),
+		NULL, 0);
+}
+
+/*
+ * Whether a message is put aside, and so has no slot. Programs cannot see that
+ * in the memory that they share.
+ */
+static void on_aside(struct replica *d, struct daemon_client *client,
+		     const char *name, const json_t *request)
+{
+	struct daemon_ring *ring = daemon_slots_find(d, name);
+	uint64_t queue =
+		(uint64_t)json_integer_value(json_object_get(request, "queue"));
+	uint64_t lsn =
+		(uint64_t)json_integer_value(json_object_get(request, "lsn"));
+	uint64_t index =
+		(uint64_t)json_integer_value(json_object_get(request, "index"));
+
+	if (ring == NULL || ring->role != DAEMON_PRIMARY) {
+		daemon_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
+				      outcome_words(-PETAL_ENOTPRIMARY));
+		return;
+	}
+	if (queue == 0 || queue > ring->config.queue_count ||
+	    index > UINT32_MAX) {
+		daemon_clients_refuse(d, client, -EINVAL,
+				      "no such queue, or message");
+		return;
+	}
+	daemon_clients_answer(
+		d, client,
+		json_pack("{s:b, s:b}", "ok", 1, "waits",
+			  petal_aside_has_name(&ring->primary.aside[queue - 1],
+					       lsn, (uint32_t)index)),
+		NULL, 0);
+}
+
+/* The stamp of a record that is too old for the table in shared memory. */
+static void on_stamp(struct replica *d, struct daemon_client *client,
+		     const char *name, const json_t *request)
+{
+	struct daemon_ring *ring = daemon_slots_find(d, name);
+	json_int_t id = json_integer_value(json_object_get(request, "ring"));
+	json_int_t epoch =
+		json_integer_value(json_object_get(request, "epoch"));
+	uint64_t lsn =
+		(uint64_t)json_integer_value(json_object_get(request, "lsn"));
+
+	if (ring == NULL || ring->role != DAEMON_PRIMARY ||
+	    ring->config.id != (uint64_t)id || ring->config.epoch != epoch) {
+		daemon_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
+				      outcome_words(-PETAL_ENOTPRIMARY));
+		return;
+	}
+	daemon_clients_answer(
+		d, client,
+		json_pack("{s:b, s:I}", "ok", 1, "stamp",
+			  (json_int_t)petal_primary_stamp(&ring->primary, lsn)),
+		NULL, 0);
+}
+
+/*
+ * Finds the opening by its session, because names of rings and numbers of
+ * owners are used again.
+ */
+static void on_ring_close(struct replica *d, struct daemon_client *client,
+			  const json_t *request)
+{
+	json_int_t id = json_integer_value(json_object_get(request, "ring"));
+	json_int_t session =
+		json_integer_value(json_object_get(request, "session"));
+
+	for (unsigned i = 0; i < DAEMON_OPENS_MAX; i++) {
+		struct daemon_open *open = &client->opens[i];
+
+		if (open->ring != NULL && open->id == (uint64_t)id &&
+		    open->session == (uint64_t)session) {
+			daemon_opens_end(open, petal_primary_quit);
+			daemon_clients_agree(d, client);
+			return;
+		}
+	}
+	daemon_clients_refuse(d, client, -ENOENT,
+			      "this process does not have the ring open");
+}
+
+static bool asks_primaries(const json_t *request)
+{
+	return json_is_true(json_object_get(request, "ask_primaries"));
+}
+
+/* The version of the socket that both sides speak; 0: there is none. */
+static uint16_t agree(const json_t *hello)
+{
+	static const struct daemon_versions ours = { PETAL_CONTROL_VERSION,
+						     PETAL_CONTROL_VERSION };
+	const json_t *oldest = json_object_get(hello, "least");
+	json_int_t most = json_integer_value(json_object_get(hello, "version"));
+	json_int_t least = oldest == NULL ? most : json_integer_value(oldest);
+
+	if (least < 1 || least > most || most > UINT16_MAX)
+		return 0;
+	return daemon_about_agree(ours,
+				  (struct daemon_versions){ (uint16_t)least,
+							    (uint16_t)most });
+}
+
+static void on_hello(struct replica *d, struct daemon_client *client,
+		     const json_t *request)
+{
+	uint16_t version = agree(request);
+
+	if (version == 0) {
+		daemon_clients_refuse(
+			d, client, -PETAL_EVERSION,
+			"petald speaks another version of its socket");
+		return;
+	}
+	daemon_clients_answer(
+		d, client,
+		json_pack("{s:b, s:i, s:i, s:s}", "ok", 1, "version",
+			  (int)version, "node", (int)d->config.self, "name",
+			  petal_member_find(&d->members, d->config.self)->name),
+		NULL, 0);
+}
+
+static void serve(struct replica *d, struct daemon_client *client,
+		  const json_t *request)
+{
+	const char *op = json_string_value(json_object_get(request, "op"));
+	const char *name = json_string_value(json_object_get(request, "name"));
+
+	client->request_id = json_integer_value(json_object_get(request, "id"));
+	if (op == NULL)
+		op = "";
+	if (strcmp(op, "hello") == 0)
+		on_hello(d, client, request);
+	else if (strcmp(op, "ring-create") == 0 && name != NULL)
+		daemon_changes_create(d, client, name, request);
+	else if (strcmp(op, "ring-delete") == 0 && name != NULL)
+		daemon_changes_delete(d, client, name);
+	else if (strcmp(op, "ring-open") == 0 && name != NULL)
+		on_ring_open(d, client, name, request);
+	else if (strcmp(op, "ring-replace") == 0 && name != NULL)
+		daemon_changes_replace(d, client, name, request);
+	else if (strcmp(op, "ring-queue") == 0 && name != NULL)
+		daemon_changes_queue(d, client, name, request);
+	else if (daemon_proxy_serves(op))
+		daemon_proxy_request(d, client, request);
+	else if (strcmp(op, "ring-recover") == 0 && name != NULL)
+		on_ring_recover(d, client, name, request);
+	else if (strcmp(op, "registry-recover") == 0)
+		on_registry_recover(d, client, request);
+	else if (strcmp(op, "node-add") == 0)
+		daemon_enrol_add(d, client, request);
+	else if (strcmp(op, "node-move") == 0)
+		daemon_enrol_move(d, client, request);
+	else if (strcmp(op, "node-remove") == 0)
+		daemon_enrol_remove(d, client, request);
+	else if (strcmp(op, "outcome") == 0 && name != NULL)
+		on_outcome(d, client, name, request);
+	else if (strcmp(op, "aside") == 0 && name != NULL)
+		on_aside(d, client, name, request);
+	else if (strcmp(op, "stamp") == 0 && name != NULL)
+		on_stamp(d, client, name, request);
+	else if (strcmp(op, "ring-close") == 0 && name != NULL)
+		on_ring_close(d, client, request);
+	else if (!d->world.programs.serve(d, client, request))
+		daemon_clients_refuse(d, client, -EINVAL,
+				      "no such operation, or it lacks a name");
+}
+
+/*
+ * A request that changes rings or nodes has to wait until this node knows which
+ * ones exist.
+ */
+static bool is_change(const json_t *request)
+{
+	const char *op = json_string_value(json_object_get(request, "op"));
+
+	return op != NULL && (strcmp(op, "ring-create") == 0 ||
+			      strcmp(op, "ring-delete") == 0 ||
+			      strcmp(op, "ring-move") == 0 ||
+			      strcmp(op, "ring-resize") == 0 ||
+			      strcmp(op, "ring-queue") == 0 ||
+			      strncmp(op, "node-", strlen("node-")) == 0 ||
+			      strcmp(op, "ring-replace") == 0);
+}
+
+/* Whether a held request can be served, as far as it needs others. */
+static bool is_ready(const struct replica *d, const json_t *request,
+		     uint64_t held_ns)
+{
+	return is_change(request) ? d->checked
+				  : daemon_views_are_told(d, held_ns);
+}
+
+void daemon_requests_take(struct replica *d, struct daemon_client *client,
+			  json_t *request)
+{
+	bool waits = is_change(request) ? !d->checked : asks_primaries(request);
+
+	if (!waits) {
+		serve(d, client, request);
+	} else if (client->held == NULL) {
+		if (!is_change(request))
+			daemon_views_ask(d);
+		client->held = json_incref(request);
+		client->held_ns = d->now_ns;
+		d->held++;
+	} else {
+		client->request_id =
+			json_integer_value(json_object_get(request, "id"));
+		daemon_clients_refuse(d, client, -EBUSY,
+				      "an earlier request still waits");
+	}
+}
+
+/* Serves a request that was held, or refuses it if it was held for too long. */
+static void release(struct replica *d, struct daemon_client *client)
+{
+	json_t *request = client->held;
+
+	client->held = NULL;
+	d->held--;
+	client->request_id = json_integer_value(json_object_get(request, "id"));
+	if (d->checked || !is_change(request))
+		serve(d, client, request);
+	else
+		daemon_clients_refuse(
+			d, client, -EAGAIN,
+			"this node does not know yet which rings and nodes "
+			"there are, "
+			"because no majority of the registry answers");
+	json_decref(request);
+}
+
+void daemon_requests_release(struct replica *d)
+{
+	for (unsigned i = 0; i < DAEMON_CLIENTS_MAX; i++) {
+		struct daemon_client *client = &d->clients[i];
+		uint64_t most_ns;
+
+		if (!client->used || client->held == NULL)
+			continue;
+		most_ns = is_change(client->held) ? HELD_NS_MAX : ASKED_NS_MAX;
+		if (is_ready(d, client->held, client->held_ns) ||
+		    d->now_ns - client->held_ns > most_ns)
+			release(d, client);
+	}
+}

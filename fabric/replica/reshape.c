@@ -1,0 +1,651 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Size: the primary asks the members for the memory, and proposes an epoch with
+ * the new size. Before a shrink, it moves the waiting messages together
+ * (fabric/protocol/shrink.h), and pauses while the registry decides. epochs.c
+ * says how the members take their logs into memory of another size.
+ *
+ * Primary: the primary first probes the registry and the disks, while the ring
+ * goes on. It pauses until the heir has all records. Then it stops for good,
+ * sends CLOSED, and proposes the heir's epoch. Without CLOSED the backups would
+ * end their connections to this node (I8), and its other rings would lose their
+ * primary, too.
+ *
+ * Member: see replace.c.
+ *
+ * Each pause begins by accepting the records that producers were told are held
+ * (intake.h).
+ *
+ * Failures:
+ * - The registry does not answer during a shrink, or the heir does not catch up.
+ *   The pause ends, and the ring goes on as before.
+ * - The registry does not answer after the primary has stopped. The ring waits,
+ *   as in a failover, and the old primary proposes the epoch again.
+ * - The heir is lost. The two other members miss it, and elect another one.
+ */
+#include "fabric/replica/reshape.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "fabric/replica/space.h"
+#include "fabric/replica/epochs.h"
+#include "fabric/replica/intake.h"
+#include "fabric/replica/propose.h"
+#include "fabric/replica/replace.h"
+#include "fabric/replica/say.h"
+#include "fabric/replica/send.h"
+#include "fabric/replica/slots.h"
+#include "fabric/replica/swaps.h"
+#include "fabric/replica/views.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define PAUSE_NS PETAL_MS(500) /* the longest pause of producers */
+#define REST_NS PETAL_S(1)     /* between two pauses */
+#define ASKED_NS PETAL_S(2)    /* a change is prepared so long for a request */
+#define CLOSED_NS PETAL_S(2)   /* the longest wait until backups read CLOSED */
+#define PROPOSE_NS PETAL_MS(50)
+
+__attribute__((format(printf, 3, 4))) static int refuse(char *ret_why, int err,
+							const char *format, ...)
+{
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(ret_why, DAEMON_RESHAPE_WHY_BYTES, format, arguments);
+	va_end(arguments);
+	return err;
+}
+
+static const char *name_of(const struct replica *d, uint32_t node)
+{
+	const struct petal_member_node *member =
+		petal_member_find(&d->members, node);
+
+	return member == NULL ? "?" : member->name;
+}
+
+static int check_registry(const struct daemon_ring *ring, char *ret_why)
+{
+	/* With a hung disk, this node finds the leader by asking: see swaps.c. */
+	if (ring->daemon->world.registry.leader(ring->daemon->registry) == 0 &&
+	    !ring->daemon->hang.is_hung)
+		return refuse(ret_why, -EAGAIN, "the registry has no leader");
+	if (ring->daemon->now_ns < ring->reshape.rest_ns)
+		return refuse(ret_why, -EAGAIN,
+			      "a member or the registry answers too slowly");
+	return 0;
+}
+
+/* Whether a member counts, with all records in memory and, unless that has failed, on disk. */
+static int check_in(const struct daemon_ring *ring, unsigned i, char *ret_why)
+{
+	const struct replica *d = ring->daemon;
+	uint32_t node = ring->config.members[i];
+	enum daemon_view view = daemon_views_see(d, ring, i);
+
+	if (view == DAEMON_VIEW_IN)
+		return 0;
+	if (view == DAEMON_VIEW_CATCHING_UP &&
+	    daemon_views_unwritten(ring, i) > 0)
+		return refuse(ret_why, -EAGAIN,
+			      "node '%s' has yet to get %" PRIu64
+			      " KiB of the ring onto its disk",
+			      name_of(d, node),
+			      (daemon_views_unwritten(ring, i) + 1023) >> 10);
+	if (view == DAEMON_VIEW_CATCHING_UP &&
+	    d->world.registry.leader(d->registry) == 0)
+		return refuse(ret_why, -EAGAIN, "the registry has no leader");
+	if (i == ring->self || d->peers[node].up)
+		return refuse(ret_why, -EAGAIN,
+			      "node '%s' does not have all records yet",
+			      name_of(d, node));
+	return refuse(ret_why, -EHOSTDOWN,
+		      "node '%s' is away: start it first, or let another node "
+		      "take its place",
+		      name_of(d, node));
+}
+
+/* Whether a member is in, with a disk that works. */
+static int check_copy(const struct daemon_ring *ring, unsigned i, char *ret_why)
+{
+	const struct replica *d = ring->daemon;
+
+	if (daemon_views_see_disk(d, ring, i) != DAEMON_VIEW_DISK_FAILED)
+		return check_in(ring, i, ret_why);
+	return refuse(
+		ret_why, -PETAL_EDISK,
+		"the disk of node '%s' has failed, or hangs: repair it, or move that "
+		"node's copy to another node",
+		name_of(d, ring->config.members[i]));
+}
+
+/* A change is over when all members that are up have joined its epoch. */
+static int check_joined(const struct daemon_ring *ring, char *ret_why)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (check_in(ring, i, ret_why) == -EAGAIN)
+			return -EAGAIN;
+	}
+	return 0;
+}
+
+static bool leads(const struct daemon_ring *ring)
+{
+	return ring->role == DAEMON_PRIMARY && !ring->primary.deposed &&
+	       !ring->primary.halted;
+}
+
+/* Whether the ring is open, and may begin another epoch. */
+static int check_open(const struct daemon_ring *ring, char *ret_why)
+{
+	/* With a high least level, the ring opens only when its members have joined. */
+	if (leads(ring) && ring->config.recovering &&
+	    check_joined(ring, ret_why) < 0)
+		return -EAGAIN;
+	if (!leads(ring) || ring->config.recovering)
+		return refuse(ret_why, -EAGAIN, "the ring is not open yet");
+	if (ring->swapping || ring->replace_to != 0 || ring->primary.is_paused)
+		return refuse(ret_why, -EAGAIN, "the ring is being changed");
+	return 0;
+}
+
+static int check_release(const struct replica *d, uint32_t node, char *ret_why)
+{
+	if (node == d->config.self || d->peers[node].reshapes)
+		return 0;
+	return refuse(ret_why, -PETAL_EVERSION,
+		      "node '%s' runs release 0.1.0, which cannot take part in "
+		      "this change: upgrade it first",
+		      name_of(d, node));
+}
+
+static int check_journal(const struct replica *d, uint32_t node,
+			 uint64_t data_bytes, char *ret_why)
+{
+	uint64_t journal_kib = d->peers[node].journal_kib;
+	struct petal_journal_stats stats;
+
+	d->world.journal.stats(d->journal, &stats);
+	if (node == d->config.self)
+		journal_kib = stats.capacity_bytes >> 10;
+	if (journal_kib == 0 || data_bytes >> 10 <= journal_kib / 2)
+		return 0;
+	return refuse(
+		ret_why, -EINVAL,
+		"a ring of %" PRIu64 " KiB needs a journal of more than twice "
+		"that size, but node '%s' has %" PRIu64 " KiB (journal_bytes)",
+		data_bytes >> 10, name_of(d, node), journal_kib);
+}
+
+static void pause_ring(struct daemon_ring *ring)
+{
+	daemon_intake_close(ring);
+	ring->reshape.pause_ns = ring->daemon->now_ns + PAUSE_NS;
+	ring->reshape.rest_ns = ring->reshape.pause_ns + REST_NS;
+}
+
+/* Size. */
+
+static int check_size(const struct petal_ring_config *config, char *ret_why)
+{
+	struct petal_log_geometry geometry = petal_ring_config_geometry(config);
+
+	geometry.queue_count = 0;
+	if (petal_log_geometry_check(&geometry) < 0)
+		return refuse(ret_why, -EINVAL,
+			      "expected data_bytes to be a power of two from "
+			      "64K to 64G");
+	for (unsigned i = 0; i < config->queue_count; i++) {
+		const struct petal_queue_geometry *queue = &config->queues[i];
+		uint64_t least =
+			(uint64_t)queue->known_ids * PETAL_LOG_ID_BYTES;
+
+		if (least > config->data_bytes)
+			return refuse(ret_why, -EINVAL,
+				      "queue '%s' remembers %" PRIu32
+				      " ids, so "
+				      "the ring needs at least %" PRIu64 " KiB",
+				      queue->name, queue->known_ids,
+				      (least + 1023) >> 10);
+	}
+	return 0;
+}
+
+static int check_members(const struct daemon_ring *ring, uint64_t data_bytes,
+			 char *ret_why)
+{
+	int err = 0;
+
+	for (unsigned i = 0; err == 0 && i < PETAL_LOG_MEMBERS; i++) {
+		uint32_t node = ring->config.members[i];
+
+		err = check_copy(ring, i, ret_why);
+		if (err == 0)
+			err = check_release(ring->daemon, node, ret_why);
+		if (err == 0 && data_bytes > ring->config.data_bytes)
+			err = check_journal(ring->daemon, node, data_bytes,
+					    ret_why);
+	}
+	return err;
+}
+
+static int prepare_shrink(struct daemon_ring *ring, uint64_t data_bytes,
+			  char *ret_why)
+{
+	ring->reshape.asked_ns = ring->daemon->now_ns;
+	/* The held records have to fit, too. */
+	daemon_intake_close(ring);
+	switch (petal_shrink_look(&ring->primary, data_bytes)) {
+	case PETAL_SHRINK_FITS:
+		return 0;
+	case PETAL_SHRINK_TOO_MANY:
+		return refuse(ret_why, -ENOSPC,
+			      "the waiting messages would fill more than a "
+			      "quarter of %" PRIu64 " KiB: let workers take "
+			      "them first, or choose a larger size",
+			      data_bytes >> 10);
+	case PETAL_SHRINK_TOO_LONG:
+		return refuse(ret_why, -EMSGSIZE,
+			      "a waiting message is too long for a ring of "
+			      "%" PRIu64 " KiB: let a worker take it first, or "
+			      "choose a larger size",
+			      data_bytes >> 10);
+	case PETAL_SHRINK_NOT_YET:
+		break;
+	}
+	return refuse(ret_why, -EAGAIN,
+		      "records that the ring needs for messages or their ids "
+		      "are in the way, until more messages are put and taken");
+}
+
+/* Tells the caller once that a member lacked the room for this size. */
+static int check_memory(struct daemon_ring *ring, uint64_t data_bytes,
+			char *ret_why)
+{
+	bool is_journal = ring->reshape.lacks_journal;
+	uint32_t node = ring->reshape.lacks;
+
+	ring->reshape.lacks = 0;
+	ring->reshape.lacks_journal = false;
+	if (node == 0 || ring->reshape.data_bytes != data_bytes)
+		return 0;
+	if (is_journal)
+		return refuse(
+			ret_why, -ENOSPC,
+			"the journal of node '%s' has no room for a second "
+			"copy of the waiting messages: let workers take them first",
+			name_of(ring->daemon, node));
+	return refuse(ret_why, -ENOMEM,
+		      "node '%s' has too little memory for %" PRIu64 " KiB "
+		      "beside the ring's present memory, or its limits "
+		      "allow no more (control group, RLIMIT_MEMLOCK)",
+		      name_of(ring->daemon, node), data_bytes >> 10);
+}
+
+static struct daemon_ring *ring_of(const struct daemon_swap *swap)
+{
+	struct daemon_ring *ring = swap->ring;
+
+	return ring->used && ring->generation == swap->ring_generation ? ring
+								       : NULL;
+}
+
+static void size_decided(struct replica *d, const struct daemon_swap *swap,
+			 int status)
+{
+	struct daemon_ring *ring = ring_of(swap);
+
+	if (ring != NULL) {
+		ring->reshape.lacks = swap->lacks;
+		ring->reshape.lacks_journal = swap->lacks_journal;
+	}
+	/* After a success, further records might not fit into the new size. */
+	if (ring != NULL && status != 0)
+		daemon_intake_open(ring);
+	if (ring != NULL && status == 0)
+		replica_say(d, DAEMON_INFO,
+			    "ring '%s' is resized from %" PRIu64 " to %" PRIu64
+			    " KiB",
+			    ring->config.name, ring->config.data_bytes >> 10,
+			    ring->reshape.data_bytes >> 10);
+	daemon_propose_swapped(d, swap, status);
+}
+
+static int propose_size(struct daemon_ring *ring,
+			struct petal_ring_config *config, char *ret_why)
+{
+	struct daemon_swap *swap;
+
+	config->epoch++;
+	config->recovering = true;
+	swap = daemon_propose_draft(ring, config);
+	if (swap == NULL)
+		return refuse(ret_why, -EAGAIN,
+			      "too many changes are under way");
+	swap->done = size_decided;
+	ring->reshape.data_bytes = config->data_bytes;
+	if (config->data_bytes < ring->config.data_bytes)
+		pause_ring(ring);
+	else
+		daemon_space_warn(ring->daemon, config->name,
+				  config->data_bytes - ring->config.data_bytes);
+	/* Each member opens the new epoch's log beside the old one. */
+	daemon_swaps_ask_room(ring->daemon, swap, config);
+	return 1;
+}
+
+/* A resize is over when all members that are up have written the log again. */
+static int check_resized(const struct daemon_ring *ring, char *ret_why)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		int err = check_copy(ring, i, ret_why);
+
+		if (err < 0 && err != -EHOSTDOWN)
+			return err;
+	}
+	return 0;
+}
+
+int daemon_reshape_size(struct daemon_ring *ring, uint64_t data_bytes,
+			char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+{
+	struct petal_ring_config config = ring->config;
+	int err;
+
+	config.data_bytes = data_bytes;
+	err = check_size(&config, ret_why);
+	if (err == 0)
+		err = check_open(ring, ret_why);
+	if (err == 0 && data_bytes == ring->config.data_bytes)
+		return check_resized(ring, ret_why);
+	if (err == 0)
+		err = check_memory(ring, data_bytes, ret_why);
+	if (err == 0)
+		err = check_members(ring, data_bytes, ret_why);
+	if (err == 0)
+		err = check_registry(ring, ret_why);
+	if (err < 0)
+		return err;
+	if (data_bytes < ring->config.data_bytes)
+		err = prepare_shrink(ring, data_bytes, ret_why);
+	if (err == 0 && !daemon_space_has_room(ring))
+		err = refuse(
+			ret_why, -EAGAIN,
+			"the journal of node '%s' has no room for a second "
+			"copy of the waiting messages",
+			name_of(ring->daemon, ring->config.primary));
+	if (err == 0)
+		err = propose_size(ring, &config, ret_why);
+	if (err < 0)
+		daemon_intake_open(ring);
+	return err;
+}
+
+/* Primary. */
+
+static void probe_decided(struct replica *d, const struct daemon_swap *swap,
+			  int status)
+{
+	struct daemon_ring *ring = ring_of(swap);
+
+	(void)d;
+	if (ring == NULL || ring->reshape.cookie != swap->cookie)
+		return;
+	ring->reshape.cookie = 0;
+	ring->reshape.has_leader = status == 0;
+}
+
+/* Gives the registry and the disks something to write. An idle disk may hang unnoticed. */
+static void probe(struct replica *d, struct daemon_ring *ring, bool is_new)
+{
+	struct daemon_reshape *reshape = &ring->reshape;
+	struct daemon_swap *swap;
+
+	if (is_new) {
+		reshape->probe_ns = d->now_ns;
+		reshape->probe_pos = petal_primary_probe(&ring->primary);
+		reshape->has_leader = false;
+	}
+	if (reshape->has_leader || reshape->cookie != 0)
+		return;
+	swap = daemon_swaps_add(d, DAEMON_SWAP_PROBE, probe_decided, "barrier",
+				UINT64_MAX, "", 0);
+	if (swap == NULL)
+		return;
+	swap->ring = ring;
+	swap->ring_generation = ring->generation;
+	reshape->cookie = swap->cookie;
+}
+
+static int check_probed(const struct daemon_ring *ring, unsigned i,
+			char *ret_why)
+{
+	const struct replica *d = ring->daemon;
+	uint64_t pos = i == ring->self ? ring->primary.disk_pos
+				       : ring->primary.members[i].disk_pos;
+	enum daemon_view_disk disk = daemon_views_see_disk(d, ring, i);
+
+	if (disk != DAEMON_VIEW_DISK_FAILED &&
+	    disk != DAEMON_VIEW_DISK_UNKNOWN &&
+	    (pos >= ring->reshape.probe_pos ||
+	     d->now_ns >= ring->reshape.probe_ns + DAEMON_REPLACE_PROBE_NS))
+		return 0;
+	return refuse(ret_why, -EAGAIN,
+		      "the disk of node '%s' has not answered yet",
+		      name_of(d, ring->config.members[i]));
+}
+
+/* The member that is neither this node nor the heir. */
+static unsigned third_of(const struct daemon_ring *ring, unsigned heir)
+{
+	unsigned third = 0;
+
+	while (third == heir || third == ring->self)
+		third++;
+	return third;
+}
+
+/*
+ * Whether the heir's epoch can begin: it needs the registry, and a promise on the heir's disk and
+ * on one more. Otherwise the ring would stay closed, because this primary cannot go on again.
+ */
+static int check_heir(const struct daemon_ring *ring, unsigned heir,
+		      char *ret_why)
+{
+	int err = check_probed(ring, heir, ret_why);
+
+	if (err == 0 && check_probed(ring, third_of(ring, heir), ret_why) < 0)
+		err = check_probed(ring, ring->self, ret_why);
+	if (err == 0 && !ring->reshape.has_leader)
+		return refuse(ret_why, -EAGAIN, "the registry does not answer");
+	return err;
+}
+
+int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
+			   char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+{
+	int i = petal_ring_config_member(&ring->config, node);
+	int err = check_open(ring, ret_why);
+	struct replica *d = ring->daemon;
+	bool is_new = d->now_ns >= ring->reshape.probe_end_ns;
+
+	/* A probe counts only for requests that have waited for it since its start. */
+	ring->reshape.probe_end_ns = 0;
+	if (i < 0)
+		return refuse(ret_why, -EINVAL,
+			      "node '%s' is no member of the ring: move a copy "
+			      "there first",
+			      name_of(ring->daemon, node));
+	if (err == 0 && i == (int)ring->self)
+		return check_joined(ring, ret_why);
+	if (err == 0)
+		err = check_copy(ring, (unsigned)i, ret_why);
+	if (err == 0 && ring->primary.journal_frozen)
+		err = check_copy(ring, third_of(ring, (unsigned)i), ret_why);
+	if (err == 0)
+		err = check_release(ring->daemon, node, ret_why);
+	if (err == 0)
+		err = check_registry(ring, ret_why);
+	if (err < 0)
+		return err;
+	probe(d, ring, is_new);
+	err = check_heir(ring, (unsigned)i, ret_why);
+	if (err < 0) {
+		ring->reshape.probe_end_ns = d->now_ns + ASKED_NS;
+		return err;
+	}
+	pause_ring(ring);
+	ring->reshape.heir = node;
+	return 1;
+}
+
+/*
+ * Tells the others of the heir's epoch. Their own registries would hear of it
+ * only with the next heartbeat of the registry's leader.
+ */
+static void call_members(struct replica *d, const struct daemon_ring *ring)
+{
+	for (unsigned i = 0; ring != NULL && i < PETAL_LOG_MEMBERS; i++) {
+		uint32_t node = ring->config.members[i];
+
+		if (node != d->config.self && d->peers[node].up)
+			daemon_send_call(d, node, ring);
+	}
+}
+
+static void heir_decided(struct replica *d, const struct daemon_swap *swap,
+			 int status)
+{
+	struct daemon_ring *ring = ring_of(swap);
+	uint64_t id = ring == NULL || status != 0 ? 0 : ring->config.id;
+
+	if (id != 0)
+		ring->reshape.heir = 0;
+	daemon_propose_swapped(d, swap, status);
+	if (id != 0)
+		call_members(d, daemon_slots_by_id(d, id));
+}
+
+/*
+ * Whether the backups have read CLOSED. Otherwise they could hear of the next
+ * epoch first. Messages arrive in order, so the answer to a later question
+ * proves it.
+ */
+static bool is_closed(struct replica *d, struct daemon_ring *ring)
+{
+	bool asks = ring->reshape.closed_ns == 0, all = true;
+
+	if (!daemon_epochs_stop_writing(ring))
+		return false;
+	if (asks)
+		ring->reshape.closed_ns = d->now_ns;
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		uint32_t node = ring->config.members[i];
+		const struct daemon_peer *peer = &d->peers[node];
+
+		if (i == ring->self || !peer->up || !peer->answers_members)
+			continue;
+		if (asks)
+			daemon_send_members(d, node, d->now_ns, NULL, 0);
+		all &= peer->told_ns >= ring->reshape.closed_ns;
+	}
+	return all || d->now_ns >= ring->reshape.closed_ns + CLOSED_NS;
+}
+
+static void propose_heir(struct replica *d, struct daemon_ring *ring)
+{
+	struct petal_ring_config config = ring->config;
+	struct daemon_swap *swap;
+
+	if (ring->swapping || d->now_ns < ring->reshape.propose_ns ||
+	    !is_closed(d, ring))
+		return;
+	config.epoch++;
+	config.primary = ring->reshape.heir;
+	config.recovering = true;
+	ring->reshape.propose_ns = d->now_ns + PROPOSE_NS;
+	swap = daemon_propose_draft(ring, &config);
+	if (swap == NULL)
+		return;
+	swap->done = heir_decided;
+	daemon_swaps_step(d);
+}
+
+/* Stops this primary as soon as no log can be better than the heir's. */
+static void step_down(struct replica *d, struct daemon_ring *ring)
+{
+	uint32_t heir = ring->reshape.heir;
+	unsigned i = (unsigned)petal_ring_config_member(&ring->config, heir);
+
+	if (ring->swapping || daemon_views_see(d, ring, i) != DAEMON_VIEW_IN ||
+	    ring->primary.members[i].memory_pos < ring->primary.accepted.pos)
+		return;
+	replica_say(d, DAEMON_INFO, "ring '%s' is handed over to node '%s'",
+		    ring->config.name, name_of(d, heir));
+	daemon_epochs_fence(ring, heir);
+}
+
+/* Member. */
+
+int daemon_reshape_member(struct daemon_ring *ring, uint32_t from, uint32_t to,
+			  char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+{
+	const struct petal_ring_config *config = &ring->config;
+	int leaves = petal_ring_config_member(config, from);
+	int joins = petal_ring_config_member(config, to);
+	int err = check_open(ring, ret_why);
+	const char *why;
+
+	if (leads(ring) && leaves < 0 && joins >= 0)
+		return check_copy(ring, (unsigned)joins, ret_why);
+	if (err == 0 && leaves == (int)ring->self)
+		return refuse(ret_why, -EBUSY,
+			      "node '%s' is the ring's primary: hand the ring "
+			      "to another member first",
+			      name_of(ring->daemon, from));
+	/* Only the two members that stay get new records meanwhile. */
+	for (int i = 0; err == 0 && i < (int)PETAL_LOG_MEMBERS; i++)
+		err = i == leaves ? 0 : check_copy(ring, (unsigned)i, ret_why);
+	if (err == 0)
+		err = check_journal(ring->daemon, to, config->data_bytes,
+				    ret_why);
+	if (err == 0)
+		err = check_registry(ring, ret_why);
+	if (err < 0)
+		return err;
+	err = daemon_replace_begin(ring->daemon, ring, from, to, &why);
+	return err < 0 ? refuse(ret_why, err, "%s", why) : 1;
+}
+
+static void step(struct replica *d, struct daemon_ring *ring)
+{
+	struct daemon_reshape *reshape = &ring->reshape;
+	struct petal_primary *primary = &ring->primary;
+
+	if (primary->shrink.bytes != 0 &&
+	    d->now_ns >= reshape->asked_ns + ASKED_NS)
+		petal_shrink_end(primary);
+	if (reshape->heir != 0 && !primary->deposed)
+		step_down(d, ring);
+	if (reshape->heir != 0 && primary->deposed) {
+		propose_heir(d, ring);
+	} else if (primary->is_paused && d->now_ns >= reshape->pause_ns) {
+		daemon_intake_open(ring);
+		reshape->heir = 0;
+	}
+}
+
+void daemon_reshape_step(struct replica *d)
+{
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		struct daemon_ring *ring = &d->rings[i];
+
+		if (daemon_slots_is_current(ring) &&
+		    ring->role == DAEMON_PRIMARY)
+			step(d, ring);
+	}
+}

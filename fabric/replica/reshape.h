@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_RESHAPE_H
+#define PETAL_FABRIC_REPLICA_RESHAPE_H
+
+#include "fabric/replica/state.h"
+
+/**
+ * DOC: reshape - give a ring another size, another primary, or another member
+ *
+ * Each function gets the state that the caller wants, and makes one step towards it. The caller
+ * repeats its request until the ring has that state. So a caller can go on at the next primary
+ * after a failover, and a caller that is killed leaves nothing half done.
+ *
+ * Each change is one new epoch, which begins like the epoch of a failover. The ring must have
+ * this node as its primary in the registry.
+ *
+ * Return, for all three: 0: the ring has the state; 1: this call has begun the change;
+ * -EAGAIN: ask again; any other error: the change is refused. With an error, @ret_why has a
+ * sentence.
+ */
+
+#define DAEMON_RESHAPE_WHY_BYTES 256u
+
+int daemon_reshape_size(struct daemon_ring *ring, uint64_t data_bytes,
+			char ret_why[DAEMON_RESHAPE_WHY_BYTES]);
+
+/* Hands the ring to the member @node. */
+int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
+			   char ret_why[DAEMON_RESHAPE_WHY_BYTES]);
+
+/* Gives the place of the backup @from to the node @to. */
+int daemon_reshape_member(struct daemon_ring *ring, uint32_t from, uint32_t to,
+			  char ret_why[DAEMON_RESHAPE_WHY_BYTES]);
+
+/* Goes on with handovers, and ends preparations for which nobody asks any more. */
+void daemon_reshape_step(struct replica *d);
+
+#endif

@@ -1,0 +1,374 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The journal is read before the registry has told which rings there are. So
+ * the logs that it held wait here until their rings are opened. One log is kept
+ * of each ring: see fabric/protocol/runs.h. check.c drops the logs of rings
+ * that do not exist any more.
+ */
+#include "fabric/replica/restore.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fabric/replica/disks.h"
+#include "fabric/replica/say.h"
+#include "shm/error.h"
+
+static struct daemon_restored *find(struct replica *d, uint64_t key)
+{
+	for (unsigned i = 0; i < DAEMON_RESTORED_MAX; i++) {
+		if (d->restored[i].key == key)
+			return &d->restored[i];
+	}
+	return NULL;
+}
+
+static void forget(struct daemon_restored *r)
+{
+	free(r->data);
+	*r = (struct daemon_restored){ 0 };
+}
+
+static void begin(const struct replica *d, struct daemon_restored *r,
+		  const struct petal_journal_range *range)
+{
+	forget(r);
+	/*
+	 * A ring that is too large for this host must not keep the others
+	 * closed. So its records stay on the disk only.
+	 */
+	if (d->world.memory.room(d, range->data_bytes) >= 0)
+		r->data = aligned_alloc(PETAL_JOURNAL_BLOCK_BYTES,
+					range->data_bytes);
+	r->key = range->ring;
+	r->data_bytes = range->data_bytes;
+	r->first_pos = range->from_pos;
+	r->to_pos = range->from_pos;
+}
+
+static bool range_is_good(const struct petal_journal_range *range)
+{
+	return PETAL_RUNS_KEY_RING(range->ring) != 0 &&
+	       PETAL_RUNS_KEY_RUN(range->ring) != 0 &&
+	       range->data_bytes >= PETAL_LOG_DATA_BYTES_MIN &&
+	       range->data_bytes <= PETAL_LOG_DATA_BYTES_MAX &&
+	       (range->data_bytes & (range->data_bytes - 1)) == 0 &&
+	       range->to_pos - range->from_pos <= range->data_bytes;
+}
+
+static bool read_record(const struct daemon_restored *r, uint64_t pos,
+			struct petal_record_durable *ret_record)
+{
+	uint64_t at = pos & (r->data_bytes - 1);
+
+	if (r->data_bytes - at < sizeof(*ret_record))
+		return false;
+	memcpy((void *)ret_record, r->data + at, sizeof(*ret_record));
+	return true;
+}
+
+/*
+ * Moves the beginning of the log behind the records that the next batch will
+ * overwrite. Only the records themselves say where each one begins.
+ */
+static int make_way(struct daemon_restored *r, uint64_t to_pos)
+{
+	struct petal_record_durable record;
+
+	while (r->first_pos < r->to_pos &&
+	       to_pos - r->first_pos > r->data_bytes) {
+		if (!read_record(r, r->first_pos, &record))
+			return -PETAL_ECORRUPT;
+		r->first_pos += petal_record_extent(record.record.length);
+	}
+	return 0;
+}
+
+static void put_bytes(struct daemon_restored *r,
+		      const struct petal_journal_range *range,
+		      const void *bytes)
+{
+	uint64_t length = range->to_pos - range->from_pos;
+	uint64_t at = range->from_pos & (range->data_bytes - 1);
+	uint64_t run = range->data_bytes - at;
+
+	if (run > length)
+		run = length;
+	memcpy(r->data + at, bytes, run);
+	memcpy(r->data, (const uint8_t *)bytes + run, length - run);
+}
+
+static int visit(void *arg, const struct petal_journal_range *range,
+		 const void *bytes)
+{
+	struct replica *d = arg;
+	struct daemon_restored *r = find(d, range->ring);
+	int err = 0;
+
+	if (!range_is_good(range))
+		return -PETAL_ECORRUPT;
+	if (r == NULL)
+		r = find(d, 0);
+	if (r == NULL)
+		return -ENOSPC;
+	if (r->key == 0 || r->to_pos != range->from_pos ||
+	    r->data_bytes != range->data_bytes)
+		begin(d, r, range);
+	if (r->data != NULL)
+		err = make_way(r, range->to_pos);
+	if (err < 0)
+		return err;
+	if (r->data != NULL)
+		put_bytes(r, range, bytes);
+	r->to_pos = range->to_pos;
+	r->epoch = range->epoch;
+	r->trim_pos = range->trim_pos;
+	r->whole_pos = range->whole_pos;
+	r->whole |= range->to_pos >= range->whole_pos;
+	return 0;
+}
+
+/*
+ * Which one of two runs of a ring speaks for the disk: a whole one before
+ * others, and then the later one.
+ */
+static bool speaks_before(const struct daemon_restored *a,
+			  const struct daemon_restored *b)
+{
+	if (a->whole != b->whole)
+		return a->whole;
+	return a->key > b->key;
+}
+
+static struct daemon_restored *speaker_of(struct replica *d, uint64_t id)
+{
+	struct daemon_restored *best = NULL;
+
+	for (unsigned i = 0; i < DAEMON_RESTORED_MAX; i++) {
+		struct daemon_restored *r = &d->restored[i];
+
+		if (r->key != 0 && PETAL_RUNS_KEY_RING(r->key) == id &&
+		    (best == NULL || speaks_before(r, best)))
+			best = r;
+	}
+	return best;
+}
+
+static void drop(struct replica *d, struct daemon_restored *r)
+{
+	d->world.journal.detach(d->journal, r->key);
+	forget(r);
+}
+
+/*
+ * Drops the runs by which this node has promised not to speak. Some of their
+ * batches may be missing, and nobody knows which.
+ */
+static void drop_silent(struct replica *d)
+{
+	for (unsigned i = 0; i < DAEMON_RESTORED_MAX; i++) {
+		struct daemon_restored *r = &d->restored[i];
+		uint64_t id = PETAL_RUNS_KEY_RING(r->key);
+
+		if (r->key != 0 &&
+		    PETAL_RUNS_KEY_RUN(r->key) <=
+			    petal_promise_silent(&d->promise, id))
+			drop(d, r);
+	}
+}
+
+/*
+ * Keeps one run of each ring: the one with everything that this disk has
+ * acknowledged.
+ */
+static int choose(struct replica *d)
+{
+	drop_silent(d);
+	for (unsigned i = 0; i < DAEMON_RESTORED_MAX; i++) {
+		struct daemon_restored *r = &d->restored[i];
+		struct daemon_restored *speaker;
+		struct daemon_disk *disk;
+		uint32_t run = PETAL_RUNS_KEY_RUN(r->key);
+
+		if (r->key == 0)
+			continue;
+		speaker = speaker_of(d, PETAL_RUNS_KEY_RING(r->key));
+		disk = daemon_disks_of(d, PETAL_RUNS_KEY_RING(r->key));
+		if (disk == NULL)
+			return -ENOSPC;
+		if (run > disk->runs.highest)
+			disk->runs.highest = run;
+		disk->runs.before = PETAL_RUNS_KEY_RUN(speaker->key);
+		if (r != speaker)
+			drop(d, r);
+	}
+	return 0;
+}
+
+int daemon_restore(struct replica *d)
+{
+	int err = d->world.journal.replay(d->journal, visit, d);
+
+	return err == 0 ? choose(d) : err;
+}
+
+static int restore_piece(struct petal_backup *backup,
+			 const struct daemon_restored *r,
+			 struct petal_record_cursor *from, uint64_t end)
+{
+	uint64_t at = from->pos & (r->data_bytes - 1);
+	int err = petal_backup_restore(backup, from, r->data + at,
+				       end - from->pos, r->trim_pos);
+
+	*from = backup->cursor;
+	return err;
+}
+
+static bool adopt(struct daemon_restored *r, struct petal_backup *backup)
+{
+	struct petal_record_cursor from = { .pos = r->first_pos,
+					    .epoch = r->epoch };
+	struct petal_record_durable first;
+	uint64_t wrap;
+
+	/*
+	 * Records that the journal has dropped were finished, even if its last
+	 * header does not say so. The same is true for records that later ones
+	 * have overwritten.
+	 */
+	if (r->first_pos > r->trim_pos)
+		r->trim_pos = r->first_pos;
+	/* This record is checked with all others when it is restored. */
+	if (!read_record(r, r->first_pos, &first))
+		return false;
+	from.lsn = first.lsn - 1;
+	wrap = (from.pos | (r->data_bytes - 1)) + 1;
+	if (wrap >= r->to_pos)
+		return restore_piece(backup, r, &from, r->to_pos) == 0;
+	return restore_piece(backup, r, &from, wrap) == 0 &&
+	       restore_piece(backup, r, &from, r->to_pos) == 0;
+}
+
+/* The run goes on where its log ends. */
+static void resume(struct replica *d, const struct daemon_restored *r,
+		   const struct petal_record_cursor *end, uint64_t trim_pos)
+{
+	struct daemon_disk *disk =
+		daemon_disks_of(d, PETAL_RUNS_KEY_RING(r->key));
+
+	petal_runs_resume(&disk->runs, PETAL_RUNS_KEY_RUN(r->key),
+			  disk->runs.highest, r->whole, end, trim_pos);
+	disk->data_bytes = r->data_bytes;
+}
+
+/*
+ * Whether this member may speak by its disk. If the registry names the
+ * incarnation that this node has kept, it counts the node's memory. The last
+ * petald may have acknowledged more from memory than the disk has, so the disk
+ * must not speak.
+ */
+static bool may_speak(const struct replica *d, const struct daemon_ring *ring)
+{
+	return !d->resumed ||
+	       strcmp(ring->config.incs[ring->self], d->inc) != 0;
+}
+
+bool daemon_restore_lacks(struct replica *d, uint64_t id)
+{
+	const struct daemon_restored *r = speaker_of(d, id);
+
+	return r != NULL && r->data == NULL;
+}
+
+uint64_t daemon_restore_bytes(struct replica *d,
+			      const struct petal_ring_config *config)
+{
+	const struct daemon_restored *r;
+
+	drop_silent(d);
+	r = speaker_of(d, config->id);
+	return r == NULL || r->data == NULL || r->epoch > config->epoch
+		       ? config->data_bytes
+		       : r->data_bytes;
+}
+
+void daemon_restore_adopt(struct replica *d, struct daemon_ring *ring)
+{
+	struct daemon_restored *r;
+	bool good;
+
+	/*
+	 * The log may have waited here since this node was replaced in the
+	 * ring.
+	 */
+	drop_silent(d);
+	r = speaker_of(d, ring->config.id);
+	if (r == NULL) {
+		/*
+		 * A disk that never had a record of the ring lacks nothing, so
+		 * it may speak.
+		 */
+		ring->backup.remembers =
+			may_speak(d, ring) &&
+			daemon_disks_is_new(d, ring->config.id);
+		return;
+	}
+	/* Our registry may be behind. Then a later epoch is about to come. */
+	if (r->data == NULL || r->epoch > ring->config.epoch ||
+	    r->data_bytes != ring->config.data_bytes)
+		return;
+	good = adopt(r, &ring->backup);
+	/*
+	 * A first run that is not whole may speak, too, because this disk has
+	 * not acknowledged anything yet.
+	 */
+	ring->backup.remembers = good && may_speak(d, ring) &&
+				 (r->whole || PETAL_RUNS_KEY_RUN(r->key) == 1);
+	if (good)
+		resume(d, r, &ring->backup.cursor, ring->backup.trim_pos);
+	else
+		replica_say(d, DAEMON_WARNING,
+			    "the journal's records of ring '%s' cannot be "
+			    "read: this disk does not count when the ring is "
+			    "recovered",
+			    ring->config.name);
+	forget(r);
+}
+
+void daemon_restore_pass(struct replica *d, uint64_t id)
+{
+	struct daemon_restored *r = speaker_of(d, id);
+	struct petal_record_cursor end = { 0 };
+
+	if (r == NULL)
+		return;
+	/*
+	 * The log in memory goes to the journal as another run, because no run
+	 * goes on after lsn 0. But a ring at rest writes nothing, and so begins
+	 * no run. Then this one has to be trimmed, or it would keep the space
+	 * of all others.
+	 */
+	end.pos = r->to_pos;
+	resume(d, r, &end, r->trim_pos);
+	forget(r);
+}
+
+void daemon_restore_sweep(struct replica *d,
+			  bool (*is_known)(struct replica *d, uint64_t id))
+{
+	for (unsigned i = 0; i < DAEMON_RESTORED_MAX; i++) {
+		struct daemon_restored *r = &d->restored[i];
+
+		if (r->key == 0 || is_known(d, PETAL_RUNS_KEY_RING(r->key)))
+			continue;
+		daemon_disks_forget(d, PETAL_RUNS_KEY_RING(r->key));
+		forget(r);
+	}
+}
+
+void daemon_restore_drop(struct replica *d)
+{
+	for (unsigned i = 0; i < DAEMON_RESTORED_MAX; i++)
+		forget(&d->restored[i]);
+}

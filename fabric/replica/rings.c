@@ -1,0 +1,632 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Steps the rings, and takes the messages of their other members. epochs.c
+ * decides which slot has which role.
+ */
+#include "fabric/replica/rings.h"
+
+#include <string.h>
+
+#include "fabric/replica/disks.h"
+#include "fabric/replica/epochs.h"
+#include "fabric/replica/intake.h"
+#include "fabric/replica/keep.h"
+#include "fabric/replica/ports.h"
+#include "fabric/replica/retain.h"
+#include "fabric/replica/say.h"
+#include "fabric/replica/send.h"
+#include "fabric/replica/slots.h"
+#include "fabric/replica/space.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define OFFER_NS PETAL_MS(200)
+#define AGE_NS PETAL_MS(100)
+
+#define SILENCE_LEAST_NS PETAL_S(2) /* the loop may sleep for 1 s */
+
+/* Messages and writes of other nodes. */
+
+/*
+ * Whether our START already answers this offer. A backup takes only the answer
+ * to its newest offer, because its journal may have given it more records since
+ * the one before. If writes to the backup are in flight, they have to end
+ * before it gets another answer.
+ */
+static bool is_answered(const struct daemon_ring *ring, unsigned i,
+			const struct petal_record_cursor *end)
+{
+	const struct petal_primary_member *member = &ring->primary.members[i];
+	const struct petal_record_cursor *offered = &ring->members[i].offered;
+
+	if (!member->attached || member->waiting)
+		return false;
+	return member->writes > 0 ||
+	       (offered->pos == end->pos && offered->crc == end->crc);
+}
+
+void daemon_rings_offered(struct replica *d, uint32_t peer,
+			  const struct daemon_offer *offer)
+{
+	struct daemon_ring *ring = daemon_slots_by_id(d, offer->ring);
+	struct petal_record_cursor start;
+	bool voter, exact;
+	int i;
+
+	if (ring == NULL || ring->role != DAEMON_PRIMARY ||
+	    ring->config.epoch != offer->epoch)
+		return;
+	i = petal_ring_config_member(&ring->config, peer);
+	if (i < 0 || d->peers[peer].inc[0] == '\0' ||
+	    offer->keys.data.bytes < ring->config.data_bytes ||
+	    offer->keys.lines.bytes < DAEMON_LINES_BYTES) {
+		d->counts.bad_messages++;
+		return;
+	}
+	if (is_answered(ring, (unsigned)i, &offer->end))
+		return; /* the backup repeated its offer before START came */
+	ring->members[i].data = offer->keys.data;
+	ring->members[i].lines = offer->keys.lines;
+	ring->members[i].keyed = true;
+	ring->members[i].offered = offer->end;
+	voter = strcmp(d->peers[peer].inc, ring->config.incs[i]) == 0;
+	petal_primary_join(&ring->primary, (unsigned)i, &offer->end, voter,
+			   offer->exact, offer->whole, &start, &exact);
+	/*
+	 * The backup may know this epoch from the registry only, which does not
+	 * say whether the epoch began with every acknowledged record. Its
+	 * registry may not say either that the epoch is open since.
+	 */
+	if (ring->config.epoch > 1)
+		daemon_send_call(d, peer, ring);
+	if (daemon_send_start(d, ring, (unsigned)i, &offer->end, &start,
+			      exact) < 0)
+		petal_primary_leave(&ring->primary, (unsigned)i);
+}
+
+void daemon_rings_started(struct replica *d, uint32_t peer,
+			  const struct daemon_start *start)
+{
+	struct daemon_ring *ring = daemon_slots_by_id(d, start->ring);
+	int i;
+
+	if (ring == NULL || ring->role != DAEMON_BACKUP ||
+	    ring->backup.started || ring->backup.fenced ||
+	    ring->config.epoch != start->epoch ||
+	    ring->config.primary != peer ||
+	    start->lines.bytes < DAEMON_LINES_BYTES ||
+	    start->start.pos % PETAL_RECORD_ALIGN != 0)
+		return;
+	/*
+	 * This answers an older offer. The answer to the newest one will come.
+	 */
+	if (start->offered.pos != ring->backup.cursor.pos ||
+	    start->offered.crc != ring->backup.cursor.crc)
+		return;
+	i = petal_ring_config_member(&ring->config, peer);
+	ring->members[i].lines = start->lines;
+	ring->members[i].keyed = true;
+	ring->start_ns = d->now_ns;
+	if (petal_backup_start(&ring->backup, &start->start, start->whole_pos,
+			       start->exact ? NULL : &start->sessions) == 1)
+		ring->offer_ns = 0;
+	daemon_keep_tell(ring);
+}
+
+void daemon_rings_called(struct replica *d, uint64_t id, uint32_t epoch,
+			 bool has_all)
+{
+	struct daemon_ring *ring = daemon_slots_by_id(d, id);
+
+	/*
+	 * An heir takes no offers. It is the primary now, so the offer is
+	 * repeated.
+	 */
+	if (ring == NULL || ring->role != DAEMON_BACKUP ||
+	    ring->config.epoch != epoch)
+		return;
+	ring->offer_ns = 0;
+	ring->has_all |= has_all;
+}
+
+bool daemon_rings_closed(struct replica *d, uint32_t peer, uint64_t id,
+			 uint32_t epoch)
+{
+	for (unsigned n = 0; n < d->slots_end; n++) {
+		struct daemon_ring *ring = &d->rings[n];
+		int i;
+
+		if (!ring->used || ring->config.id != id ||
+		    ring->config.epoch != epoch)
+			continue;
+		i = petal_ring_config_member(&ring->config, peer);
+		if (i >= 0)
+			ring->members[i].closed = true;
+		return true;
+	}
+	return false;
+}
+
+void daemon_rings_peer_down(struct replica *d, uint32_t peer)
+{
+	d->peers[peer].window = (struct petal_window){ 0 };
+	for (unsigned n = 0; n < d->slots_end; n++) {
+		struct daemon_ring *ring = &d->rings[n];
+		int i;
+
+		if (!ring->used)
+			continue;
+		i = petal_ring_config_member(&ring->config, peer);
+		if (i < 0)
+			continue;
+		memset(&ring->members[i], 0, sizeof(ring->members[i]));
+		if (ring->role == DAEMON_PRIMARY)
+			petal_primary_leave(&ring->primary, (unsigned)i);
+		else if (ring->role == DAEMON_BACKUP &&
+			 ring->config.primary == peer)
+			petal_backup_stop(&ring->backup);
+		ring->offer_ns = 0;
+	}
+}
+
+/*
+ * Writes may end in any order. Returns the position before all that are still
+ * in flight.
+ */
+static uint64_t written_pos(const struct daemon_member *m)
+{
+	uint64_t pos = m->ended_pos;
+
+	for (unsigned i = 0; i < DAEMON_FLIGHTS; i++) {
+		if (m->flights[i].busy && m->flights[i].from_pos < pos)
+			pos = m->flights[i].from_pos;
+	}
+	return pos;
+}
+
+/* The cookie is from cookie_of() in ports.c. */
+void daemon_rings_wrote(struct replica *d, uint64_t cookie, int status)
+{
+	unsigned slot = cookie & 0xff;
+	unsigned flight = cookie >> 8 & 0xff;
+	unsigned member = cookie >> 16 & 0xff;
+	struct daemon_member *m;
+	struct daemon_ring *ring;
+
+	if (slot >= DAEMON_SLOTS_MAX)
+		return;
+	ring = &d->rings[slot];
+	if (!ring->used || ring->generation != cookie >> 32)
+		return;
+	ring->unreported--;
+	if (flight >= DAEMON_FLIGHTS)
+		return;
+	m = &ring->members[member];
+	if (status == 0 && m->flights[flight].busy)
+		petal_window_ended(
+			&d->peers[ring->config.members[member]].window,
+			m->flights[flight].begun_ns, d->now_ns,
+			m->flights[flight].flights);
+	m->flights[flight].busy = false;
+	if (status == 0 && m->flights[flight].end_pos > m->ended_pos)
+		m->ended_pos = m->flights[flight].end_pos;
+	petal_primary_wrote(&ring->primary, member,
+			    status == 0 ? written_pos(m) : 0);
+}
+
+void daemon_rings_landed(struct replica *d, uint32_t peer, uint64_t data)
+{
+	struct daemon_ring *ring = daemon_slots_by_id(d, data);
+
+	if (ring != NULL && ring->role == DAEMON_BACKUP &&
+	    ring->config.primary == peer)
+		petal_backup_landed(&ring->backup);
+}
+
+static void say_failed_write(const struct replica *d)
+{
+	struct petal_journal_stats stats;
+
+	d->world.journal.stats(d->journal, &stats);
+	replica_say(d, DAEMON_ERROR,
+		    "the journal failed (%s): this disk no longer counts for "
+		    "disk2 and disk3",
+		    petal_strerror(stats.frozen_status));
+}
+
+void daemon_rings_journaled(struct replica *d,
+			    const struct petal_journal_done *done)
+{
+	struct daemon_ring *ring = daemon_slots_journaled(
+		daemon_slots_by_id(d, PETAL_RUNS_KEY_RING(done->ring)));
+
+	if (done->status < 0)
+		say_failed_write(d);
+	daemon_disks_durable(d, done);
+	if (ring == NULL)
+		return;
+	if (ring->role == DAEMON_PRIMARY)
+		petal_primary_journaled(&ring->primary, done->to_pos,
+					done->status);
+	else if (ring->role == DAEMON_BACKUP)
+		petal_backup_journaled(&ring->backup, done->to_pos,
+				       done->status);
+}
+
+/* Stepping. */
+
+/*
+ * Tells the journal, and the backups, which records are finished. A ring at
+ * rest writes no records that would tell it. Without this, its finished records
+ * would keep the journal's space from all other rings, here and at the backups.
+ */
+static void tell_trim(struct daemon_ring *ring)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (ring->members[i].order_due)
+			daemon_ports_order(ring, i);
+	}
+	daemon_disks_trim(ring, ring->primary.trim_pos,
+			  ring->primary.accepted.pos, ring->primary.disk_pos);
+}
+
+uint64_t daemon_rings_age_ns(struct daemon_ring *ring, unsigned queue)
+{
+	uint64_t end;
+	uint64_t oldest = petal_queue_oldest(&ring->log.queues[queue], &end);
+	uint64_t now_ns = ring->daemon->now_ns;
+	uint64_t age_ns =
+		petal_age_look(&ring->ages[queue], now_ns, oldest, end);
+	/* The notes begin with the epoch, and the message may be older. */
+	uint64_t waited_ns =
+		oldest == end ? 0
+			      : petal_primary_waited_ns(&ring->primary, queue,
+							oldest, now_ns);
+
+	return waited_ns > age_ns ? waited_ns : age_ns;
+}
+
+/*
+ * Notes how far the queues have come. The age of a message can only be told
+ * from earlier notes (actors/age.h).
+ */
+static void look_at_ages(struct daemon_ring *ring)
+{
+	if (ring->daemon->now_ns < ring->ages_ns)
+		return;
+	ring->ages_ns = ring->daemon->now_ns + AGE_NS;
+	for (unsigned i = 0; i < ring->config.queue_count; i++)
+		daemon_rings_age_ns(ring, i);
+}
+
+/*
+ * Reads the acknowledgements of the backups. No event says that they have
+ * changed.
+ */
+static void read_acks(struct replica *d, struct daemon_ring *ring)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (petal_primary_acked(&ring->primary, i) >= 0)
+			continue;
+		/*
+		 * The backup has acknowledged what was never sent. So it does
+		 * not count before it has joined again.
+		 */
+		petal_primary_leave(&ring->primary, i);
+		d->counts.bad_messages++;
+		d->world.wire.drop(d->wire, ring->config.members[i]);
+	}
+}
+
+/*
+ * Arms the bell, so that a process that puts a record wakes the loop. The bell
+ * stays armed until somebody rings it: see daemon_rings_rang(). If nobody has
+ * when the first, short nap is over, it is armed again, and then for long.
+ * Arming it in each round would cost a memory barrier each time.
+ */
+static void arm_bell(struct replica *d, struct daemon_ring *ring)
+{
+	int limit_ms;
+
+	if (ring->bell_armed && d->now_ns < ring->nap_ns)
+		return;
+	limit_ms = d->world.programs.arm_bell(ring);
+	ring->bell_armed = true;
+	ring->nap_ns = limit_ms < 0 ? PETAL_CLOCK_NEVER
+				    : d->now_ns + PETAL_MS(limit_ms);
+}
+
+static void disarm_bell(struct daemon_ring *ring)
+{
+	petal_doorbell_disarm(&ring->log.marks->node_bell);
+	ring->bell_armed = false;
+	ring->nap_ns = PETAL_CLOCK_NEVER;
+}
+
+void daemon_rings_rang(struct replica *d, unsigned slot)
+{
+	struct daemon_ring *ring = &d->rings[slot];
+
+	/*
+	 * The process that has rung disarms the bell after it has written to
+	 * the descriptor, and may not have done so yet. It will not ring again,
+	 * so the loop disarms the bell itself.
+	 */
+	if (ring->used && ring->role == DAEMON_PRIMARY)
+		disarm_bell(ring);
+}
+
+/* How long other nodes wait for a heartbeat of this one. */
+static uint64_t silence_ns(const struct replica *d)
+{
+	const struct petal_member_options *o = &d->members.options;
+
+	return o->heartbeat_ns * o->suspect_beats;
+}
+
+/*
+ * Tells the programs that have the ring open that this node works. They give
+ * the ring up if they are not told again within twice the time for which other
+ * nodes wait.
+ */
+static void tell_alive(const struct replica *d, struct daemon_ring *ring)
+{
+	uint64_t ns = 2 * silence_ns(d);
+
+	petal_store(&ring->log.marks->alive_ns,
+		    d->now_ns + (ns > SILENCE_LEAST_NS ? ns : SILENCE_LEAST_NS),
+		    PETAL_RELAXED);
+}
+
+/*
+ * Tells takers until when this primary may hand out messages: see
+ * fabric/protocol/tenure.h. Takers read this word all the time, so it is
+ * written only when it changes.
+ */
+static void tell_tenure(const struct replica *d, struct daemon_ring *ring)
+{
+	const struct petal_ring_config *config = &ring->config;
+	struct petal_u64 *told = &ring->log.marks->tenure_ns;
+	struct petal_tenure_member others[PETAL_LOG_MEMBERS];
+	unsigned count = 0;
+	uint64_t end_ns;
+
+	if (ring->primary.deposed || ring->primary.halted)
+		return;
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (i != ring->self)
+			others[count++] = (struct petal_tenure_member){
+				d->peers[config->members[i]].tenure.ours_ns,
+				ring->primary.members[i].attached,
+			};
+	}
+	end_ns = petal_tenure_end(others, count, silence_ns(d),
+				  config->level.epoch != 0
+					  ? d->config.member_out_ns
+					  : PETAL_CLOCK_NEVER);
+	if (petal_load(told, PETAL_RELAXED) != end_ns)
+		petal_store(told, end_ns, PETAL_RELAXED);
+}
+
+static int step_primary(struct replica *d, struct daemon_ring *ring)
+{
+	int more;
+
+	tell_alive(d, ring);
+	tell_tenure(d, ring);
+	daemon_epochs_attach_journal(ring);
+	read_acks(d, ring);
+	/*
+	 * The bell is armed before the log is read. Otherwise nobody would see
+	 * a record that comes in between. While the loop looks for records, no
+	 * bell is needed: the step before a sleep sees all other news.
+	 */
+	if (!d->looks)
+		arm_bell(d, ring);
+	else if (ring->bell_armed)
+		disarm_bell(ring);
+	more = daemon_intake_step(ring);
+	/* The loop does not sleep now, so no process has to wake it. */
+	if (more > 0)
+		disarm_bell(ring);
+	if (ring->primary.damaged)
+		daemon_space_note_damage(
+			ring, "while a waiting message was moved to the end "
+			      "of the ring");
+	look_at_ages(ring);
+	tell_trim(ring);
+	daemon_keep_tell(ring);
+	return more > 0;
+}
+
+/*
+ * Whether a backup may offer its memory. The primary will write there, so the
+ * journal must not be reading a batch from it.
+ */
+static bool may_offer(const struct replica *d, const struct daemon_ring *ring)
+{
+	const struct daemon_peer *primary = &d->peers[ring->config.primary];
+
+	/*
+	 * I1: a member takes no part in an epoch below the one that it has
+	 * promised.
+	 */
+	return !ring->backup.started && !ring->backup.fenced &&
+	       (!ring->backup.journal_busy || d->hang.is_hung) && primary->up &&
+	       primary->inc[0] != '\0' &&
+	       petal_promise_epoch(&d->promise, ring->config.id) <=
+		       ring->config.epoch;
+}
+
+/*
+ * Whether the primary has given up this backup after it sent START. Such a
+ * primary writes nothing, and waits for another offer. Only a question that was
+ * asked after START counts (messages.c asks once a second).
+ */
+static bool is_forgotten(const struct daemon_ring *ring)
+{
+	return ring->backup.started && ring->views_ns > ring->start_ns &&
+	       ring->views[ring->self] == DAEMON_VIEW_AWAY;
+}
+
+static int step_backup(struct replica *d, struct daemon_ring *ring)
+{
+	int more;
+
+	daemon_epochs_attach_journal(ring);
+	if (is_forgotten(ring)) {
+		petal_backup_stop(&ring->backup);
+		ring->offer_ns = 0;
+	}
+	if (may_offer(d, ring) && d->now_ns >= ring->offer_ns) {
+		daemon_send_offer(d, ring);
+		ring->offer_ns = d->now_ns + OFFER_NS;
+	}
+	more = petal_backup_step(&ring->backup);
+	daemon_keep_tell(ring);
+	daemon_disks_trim(ring, ring->backup.trim_pos, ring->backup.seen_pos,
+			  ring->backup.disk_pos);
+	if (ring->older != NULL && ring->backup.whole)
+		daemon_epochs_drop_older(ring);
+	return more;
+}
+
+int daemon_rings_step(struct replica *d)
+{
+	unsigned end = d->slots_end; /* a slot that closes may lower it */
+	int more = 0;
+
+	/*
+	 * The slots take turns in being the first one, because the journal and
+	 * the wire take only so many requests at a time.
+	 */
+	d->first_slot++;
+	for (unsigned i = 0; i < end; i++) {
+		struct daemon_ring *ring = &d->rings[(d->first_slot + i) % end];
+
+		if (!ring->used)
+			continue;
+		if (ring->closing) {
+			daemon_epochs_step_closing(d, ring);
+		} else if (ring->superseded) {
+			continue;
+		} else if (ring->role == DAEMON_PRIMARY) {
+			more |= step_primary(d, ring);
+		} else if (ring->role == DAEMON_BACKUP) {
+			more |= step_backup(d, ring);
+		} else if (ring->retains) {
+			daemon_retain_step(d, ring);
+		}
+	}
+	return more;
+}
+
+uint64_t daemon_rings_progress(const struct replica *d)
+{
+	uint64_t sum = 0;
+
+	for (unsigned n = 0; n < d->slots_end; n++) {
+		const struct daemon_ring *ring = &d->rings[n];
+
+		if (!daemon_slots_is_current(ring))
+			continue;
+		if (ring->role == DAEMON_BACKUP)
+			sum += ring->backup.cursor.pos;
+		if (ring->role != DAEMON_PRIMARY)
+			continue;
+		sum += ring->primary.accepted.pos;
+		for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+			sum += ring->primary.members[i].memory_pos;
+	}
+	return sum;
+}
+
+/*
+ * Whether bytes have come since the last step. petal_wire_arm() may have moved
+ * them into memory. Then no descriptor tells of them.
+ */
+bool daemon_rings_news(struct replica *d)
+{
+	bool any = false;
+
+	for (unsigned i = 0; i < d->slots_end && !any; i++) {
+		struct daemon_ring *ring = &d->rings[i];
+
+		if (!daemon_slots_is_current(ring))
+			continue;
+		if (ring->role == DAEMON_PRIMARY)
+			any = petal_primary_news(&ring->primary);
+		else if (ring->role == DAEMON_BACKUP)
+			any = petal_backup_news(&ring->backup);
+	}
+	return any;
+}
+
+bool daemon_rings_hurry(const struct replica *d)
+{
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		const struct daemon_ring *ring = &d->rings[i];
+
+		if (!daemon_slots_is_current(ring))
+			continue;
+		if (ring->role == DAEMON_PRIMARY
+			    ? ring->primary.hurry_pos > ring->primary.disk_pos
+			    : ring->role == DAEMON_BACKUP &&
+				      ring->backup.hurry_pos >
+					      ring->backup.disk_pos)
+			return true;
+	}
+	return false;
+}
+
+bool daemon_rings_published(const struct replica *d)
+{
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		const struct daemon_ring *ring = &d->rings[i];
+
+		if (daemon_slots_is_current(ring) &&
+		    ring->role == DAEMON_PRIMARY &&
+		    petal_primary_published(&ring->primary))
+			return true;
+	}
+	return false;
+}
+
+static uint64_t primary_next_ns(const struct daemon_ring *ring)
+{
+	uint64_t next_ns = petal_primary_next_ns(&ring->primary);
+
+	return ring->nap_ns < next_ns ? ring->nap_ns : next_ns;
+}
+
+uint64_t daemon_rings_next_ns(const struct replica *d)
+{
+	uint64_t next_ns = d->reopen_ns != 0 ? d->reopen_ns : PETAL_CLOCK_NEVER;
+
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		const struct daemon_ring *ring = &d->rings[i];
+		uint64_t ring_ns = PETAL_CLOCK_NEVER;
+
+		/* daemon_rings_step() skips these, too. */
+		if (!ring->used || (ring->superseded && !ring->closing))
+			continue;
+		if (ring->closing)
+			/* After that time it waits for a descriptor. */
+			ring_ns = d->now_ns < ring->close_ns
+					  ? ring->close_ns
+					  : PETAL_CLOCK_NEVER;
+		else if (ring->role == DAEMON_PRIMARY && !ring->primary.halted)
+			ring_ns = primary_next_ns(ring);
+		else if (ring->role == DAEMON_BACKUP && may_offer(d, ring))
+			ring_ns = ring->offer_ns;
+		if (ring_ns < next_ns)
+			next_ns = ring_ns;
+		/*
+		 * If this time is over, the last step has not waited for more
+		 * records.
+		 */
+		if (ring->linger_ns > d->now_ns && ring->linger_ns < next_ns)
+			next_ns = ring->linger_ns;
+	}
+	return next_ns;
+}

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_RINGS_H
+#define PETAL_FABRIC_REPLICA_RINGS_H
+
+#include "fabric/replica/state.h"
+
+int daemon_rings_step(struct replica *d); /* 1: more to do at once */
+uint64_t daemon_rings_next_ns(const struct replica *d);
+/* For how long the oldest message of a queue has been ready, at the primary. */
+uint64_t daemon_rings_age_ns(struct daemon_ring *ring, unsigned queue);
+void daemon_rings_peer_down(struct replica *d, uint32_t peer);
+void daemon_rings_wrote(struct replica *d, uint64_t cookie, int status);
+/* A write of @peer has arrived in this node's memory, and is complete. */
+void daemon_rings_landed(struct replica *d, uint32_t peer, uint64_t data);
+/* A process has rung the bell of this slot: there may be records to accept. */
+void daemon_rings_rang(struct replica *d, unsigned slot);
+/*
+ * A sum that changes when records have arrived, here or at another member.
+ */
+uint64_t daemon_rings_progress(const struct replica *d);
+/* Whether a producer has published a record that no step has accepted. */
+bool daemon_rings_published(const struct replica *d);
+/* Whether a producer waits for this node's disk. */
+bool daemon_rings_hurry(const struct replica *d);
+/*
+ * Whether records or lines of other members have arrived since the last step.
+ */
+bool daemon_rings_news(struct replica *d);
+/* A batch is on the disk, or has failed. */
+void daemon_rings_journaled(struct replica *d,
+			    const struct petal_journal_done *done);
+/* OFFER: a backup wants to join. */
+void daemon_rings_offered(struct replica *d, uint32_t peer,
+			  const struct daemon_offer *offer);
+/* START: the primary says where this backup's log goes on. */
+void daemon_rings_started(struct replica *d, uint32_t peer,
+			  const struct daemon_start *start);
+/*
+ * CALL: the primary of an epoch takes offers.
+ *
+ * @has_all: the epoch began with every acknowledged record
+ */
+void daemon_rings_called(struct replica *d, uint64_t id, uint32_t epoch,
+			 bool has_all);
+/*
+ * CLOSED: a member does not write to the memory of that epoch any more. Returns
+ * false if this node has no such slot.
+ */
+bool daemon_rings_closed(struct replica *d, uint32_t peer, uint64_t id,
+			 uint32_t epoch);
+
+#endif

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A member must refuse a resize that it cannot carry out. Without locked memory, the ring would
+ * stay closed. Without room in the journal, the member would give up its only complete run.
+ */
+#include "fabric/replica/room.h"
+
+#include <errno.h>
+
+#include "fabric/replica/space.h"
+#include "fabric/replica/slots.h"
+
+int daemon_room_check(struct replica *d, uint64_t bytes, uint64_t resized)
+{
+	const struct daemon_ring *ring =
+		resized == 0 ? NULL : daemon_slots_by_id(d, resized);
+	int err = d->world.memory.room(d, bytes);
+
+	if (err < 0 || ring == NULL)
+		return err;
+	if (bytes > ring->config.data_bytes &&
+	    !d->world.memory.may_lock(d, bytes - ring->config.data_bytes))
+		return -ENOMEM;
+	return daemon_space_has_room(ring) ? 0 : -ENOSPC;
+}

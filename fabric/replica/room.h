@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_ROOM_H
+#define PETAL_FABRIC_REPLICA_ROOM_H
+
+#include "fabric/replica/state.h"
+
+/**
+ * daemon_room_check() - whether this node can open a log of @bytes, as the message ROOM asks
+ * @resized: the id of the ring that is to get this size; 0: no ring changes its size
+ *
+ * Return: 0; 1 if a failover would not fit beside a new ring; -ENOMEM; or -ENOSPC if the journal
+ * has no room to write the ring's records again.
+ */
+int daemon_room_check(struct replica *d, uint64_t bytes, uint64_t resized);
+
+#endif

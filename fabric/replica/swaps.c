@@ -1,0 +1,328 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Sends compare-and-swaps to the leader of the registry. That is our own
+ * registry, or another node, which gets a control message. If the leader
+ * changes or is lost, the swap is sent again until its time is up. This is
+ * safe: the second of two equal swaps finds another version, and then the value
+ * tells whether the first one has succeeded.
+ */
+#include "fabric/replica/swaps.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "fabric/replica/send.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define RETRY_NS PETAL_MS(20)
+#define LOST_NS PETAL_S(2) /* after that, the answer counts as lost */
+#define GIVE_UP_NS PETAL_S(8)
+#define ROOM_NS PETAL_S(1) /* no answer by then counts as yes */
+
+struct daemon_swap *daemon_swaps_add(
+	struct replica *d, enum daemon_swap_kind kind,
+	void (*done)(struct replica *, const struct daemon_swap *, int),
+	const char *key, uint64_t expected, const char *value, uint32_t length)
+{
+	struct daemon_swap *swap = NULL;
+
+	if (strlen(key) > PETAL_REGISTRY_KEY_MAX ||
+	    length > PETAL_REGISTRY_VALUE_MAX)
+		return NULL;
+	for (unsigned i = 0; swap == NULL && i < DAEMON_SWAPS_MAX; i++) {
+		if (!d->swaps[i].used)
+			swap = &d->swaps[i];
+	}
+	if (swap == NULL)
+		return NULL;
+	memset(swap, 0, sizeof(*swap));
+	if (swap >= d->swaps + d->swaps_end)
+		d->swaps_end = (unsigned)(swap - d->swaps) + 1;
+	swap->used = true;
+	swap->kind = kind;
+	swap->done = done;
+	swap->cookie = ++d->next_cookie;
+	swap->expected = expected;
+	swap->length = length;
+	swap->give_up_ns = d->now_ns + GIVE_UP_NS;
+	strcpy(swap->key, key);
+	memcpy(swap->value, value, length);
+	return swap;
+}
+
+uint64_t daemon_swaps_revision(const struct replica *d)
+{
+	struct petal_registry_status status;
+
+	d->world.registry.status(d->registry, &status);
+	return status.revision;
+}
+
+static void finish(struct replica *d, struct daemon_swap *swap, int status)
+{
+	struct daemon_swap done = *swap;
+
+	swap->used = false;
+	done.done(d, &done, status);
+}
+
+/* Whether the registry has the value of this swap. */
+static bool is_done(struct replica *d, struct daemon_swap *swap)
+{
+	uint8_t value[PETAL_REGISTRY_VALUE_MAX];
+	uint32_t length;
+	int err;
+
+	err = d->world.registry.get(d->registry, swap->key, value,
+				    sizeof(value), &length, &swap->version);
+	if (swap->length == 0)
+		return err == -ENOENT;
+	return err == 0 && length == swap->length &&
+	       memcmp(value, swap->value, length) == 0;
+}
+
+/*
+ * On a hung disk our registry stands still, and may name an earlier leader. So
+ * the nodes are tried in turn. A node that does not lead says so at once.
+ */
+static uint32_t find_leader(struct replica *d, struct daemon_swap *swap)
+{
+	if (!d->hang.is_hung || swap->kind == DAEMON_SWAP_FORWARDED)
+		return d->world.registry.leader(d->registry);
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		uint32_t node =
+			d->config.nodes[swap->tries++ % d->config.node_count]
+				.member.node;
+
+		if (node == d->config.self
+			    ? d->world.registry.leader(d->registry) == node
+			    : d->peers[node].up)
+			return node;
+	}
+	return 0;
+}
+
+/*
+ * A node whose disk hangs does not know the nodes that were added since, and has no connection
+ * to them. So its swap is passed on. New nodes have higher numbers, and a swap that only goes to
+ * higher numbers cannot go in a circle.
+ */
+static bool may_send(const struct replica *d, const struct daemon_swap *swap,
+		     uint32_t leader)
+{
+	return swap->kind != DAEMON_SWAP_FORWARDED ||
+	       (leader > d->config.self && leader > swap->from_peer);
+}
+
+static void submit(struct replica *d, struct daemon_swap *swap)
+{
+	uint32_t leader = find_leader(d, swap);
+	int err = -PETAL_ENOTLEADER;
+
+	swap->asked = 0;
+	swap->retry_ns = d->now_ns + RETRY_NS;
+	if (leader == d->config.self) {
+		err = d->world.registry.cas(d->registry, swap->key,
+					    swap->expected, swap->value,
+					    swap->length, swap->cookie);
+		swap->at_peer = 0;
+	} else if (leader != 0 && may_send(d, swap, leader)) {
+		err = daemon_send_swap(d, leader, swap);
+		swap->at_peer = leader;
+	}
+	swap->submitted = err == 0;
+	if (err == 0)
+		swap->retry_ns = d->now_ns + LOST_NS;
+	else if (swap->kind == DAEMON_SWAP_FORWARDED)
+		finish(d, swap, err); /* its sender asks again */
+}
+
+void daemon_swaps_room(struct replica *d, uint32_t node, uint64_t cookie,
+		       int err)
+{
+	for (unsigned i = 0; i < DAEMON_SWAPS_MAX; i++) {
+		struct daemon_swap *swap = &d->swaps[i];
+
+		if (!swap->used || swap->cookie != cookie || swap->asked == 0)
+			continue;
+		if (err > 0)
+			swap->tight = node;
+		if (err < 0) {
+			swap->lacks = node;
+			swap->lacks_journal = err == -ENOSPC;
+			finish(d, swap, -ENOMEM);
+		} else if (--swap->asked == 0) {
+			swap->retry_ns = d->now_ns;
+		}
+		return;
+	}
+}
+
+void daemon_swaps_ask_room(struct replica *d, struct daemon_swap *swap,
+			   const struct petal_ring_config *config)
+{
+	struct petal_log_geometry geometry = petal_ring_config_geometry(config);
+	uint64_t bytes = petal_log_bytes(&geometry), cookie = swap->cookie;
+	bool resizes = swap->ring != NULL &&
+		       swap->ring->config.data_bytes != config->data_bytes;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		uint32_t node = config->members[i];
+
+		if (node != d->config.self && d->peers[node].answers_room &&
+		    daemon_send_room(d, node, cookie, bytes,
+				     resizes ? config->id : 0) == 0)
+			swap->asked++;
+	}
+	/* This node answers, too, so that there is at least one answer. */
+	swap->asked++;
+	swap->retry_ns = d->now_ns + ROOM_NS;
+	daemon_swaps_room(d, d->config.self, cookie,
+			  d->world.memory.room(d, bytes));
+}
+
+void daemon_swaps_step(struct replica *d)
+{
+	while (d->swaps_end > 0 && !d->swaps[d->swaps_end - 1].used)
+		d->swaps_end--;
+	for (unsigned i = 0; i < d->swaps_end; i++) {
+		struct daemon_swap *swap = &d->swaps[i];
+
+		if (!swap->used || d->now_ns < swap->retry_ns)
+			continue;
+		if (d->now_ns < swap->give_up_ns) {
+			if (!swap->applied)
+				submit(d, swap);
+			else if (daemon_swaps_revision(d) >= swap->revision)
+				finish(d, swap, 0);
+			else
+				swap->retry_ns = d->now_ns + RETRY_NS;
+			continue;
+		}
+		d->counts.swaps_given_up++;
+		finish(d, swap, -PETAL_EUNKNOWN);
+	}
+}
+
+void daemon_swaps_await(struct daemon_swap *swap, struct daemon_client *client)
+{
+	swap->client = client;
+	swap->client_generation = client->generation;
+	swap->client_request_id = client->request_id;
+}
+
+struct daemon_client *daemon_swaps_client(const struct daemon_swap *swap)
+{
+	struct daemon_client *client = swap->client;
+
+	if (!client->used || client->gone ||
+	    client->generation != swap->client_generation)
+		return NULL;
+	client->request_id = swap->client_request_id;
+	return client;
+}
+
+uint64_t daemon_swaps_next_ns(const struct replica *d)
+{
+	uint64_t next_ns = PETAL_CLOCK_NEVER;
+
+	for (unsigned i = 0; i < d->swaps_end; i++) {
+		if (d->swaps[i].used && d->swaps[i].retry_ns < next_ns)
+			next_ns = d->swaps[i].retry_ns;
+	}
+	return next_ns;
+}
+
+/*
+ * A ring's value gets another version whenever a member has come back. If it is
+ * still the same ring, the deletion is tried with the new version.
+ */
+static bool may_follow(struct replica *d, struct daemon_swap *swap)
+{
+	const char *name = swap->key + strlen(PETAL_RING_CONFIG_PREFIX);
+	uint8_t value[PETAL_REGISTRY_VALUE_MAX];
+	struct petal_ring_config config;
+	uint64_t version;
+	uint32_t length;
+
+	if (swap->kind != DAEMON_SWAP_DELETE ||
+	    d->world.registry.get(d->registry, swap->key, value, sizeof(value),
+				  &length, &version) < 0 ||
+	    petal_ring_config_parse(name, value, length, version, &config) <
+		    0 ||
+	    config.id != swap->ring_id)
+		return false;
+	swap->expected = version;
+	return true;
+}
+
+static bool is_to_repeat(struct replica *d, struct daemon_swap *swap,
+			 int status)
+{
+	if (swap->kind == DAEMON_SWAP_FORWARDED)
+		return false; /* its sender asks again */
+	if (status == -PETAL_ECONFLICT)
+		return may_follow(d, swap);
+	return status == -PETAL_ENOTLEADER || status == -PETAL_EUNKNOWN;
+}
+
+void daemon_swaps_applied(struct replica *d, uint32_t at_peer, uint64_t cookie,
+			  int status, uint64_t version, uint64_t revision)
+{
+	for (unsigned i = 0; i < DAEMON_SWAPS_MAX; i++) {
+		struct daemon_swap *swap = &d->swaps[i];
+
+		if (!swap->used || swap->cookie != cookie ||
+		    swap->at_peer != at_peer)
+			continue;
+		swap->version = version;
+		swap->revision = revision;
+		if (status == -PETAL_ECONFLICT &&
+		    (swap->kind == DAEMON_SWAP_BARRIER ||
+		     swap->kind == DAEMON_SWAP_PROBE || is_done(d, swap)))
+			status = 0;
+		if (is_to_repeat(d, swap, status)) {
+			swap->submitted = false;
+			swap->retry_ns = d->now_ns + RETRY_NS;
+			return;
+		}
+		if (status == 0 && swap->kind != DAEMON_SWAP_FORWARDED &&
+		    swap->kind != DAEMON_SWAP_EPOCH &&
+		    swap->kind != DAEMON_SWAP_PROBE) {
+			/*
+			 * The caller has to find the change in our own
+			 * registry, so the swap waits until it is there.
+			 */
+			swap->applied = true;
+			swap->retry_ns = d->now_ns;
+			return;
+		}
+		finish(d, swap, status);
+		return;
+	}
+}
+
+void daemon_swaps_changed(struct replica *d)
+{
+	for (unsigned i = 0; i < DAEMON_SWAPS_MAX; i++) {
+		if (d->swaps[i].used && d->swaps[i].applied)
+			d->swaps[i].retry_ns = d->now_ns;
+	}
+}
+
+void daemon_swaps_peer_down(struct replica *d, uint32_t peer)
+{
+	for (unsigned i = 0; i < DAEMON_SWAPS_MAX; i++) {
+		struct daemon_swap *swap = &d->swaps[i];
+
+		if (!swap->used)
+			continue;
+		if (swap->kind == DAEMON_SWAP_FORWARDED &&
+		    swap->from_peer == peer)
+			swap->used = false;
+		else if (swap->submitted && !swap->applied &&
+			 swap->at_peer == peer)
+			swap->retry_ns = d->now_ns;
+	}
+}

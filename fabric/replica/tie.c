@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Asks the registry whether a ring exists, and whether this node is a member.
+ * The loop needs this for rings that have no slot.
+ */
+#include "fabric/replica/tie.h"
+
+#include <string.h>
+
+#include "fabric/replica/former.h"
+
+struct search {
+	uint64_t ring;
+	uint32_t member;
+	enum daemon_tie tie;
+};
+
+static int visit_config(void *arg, const char *key, const void *value,
+			uint32_t length, uint64_t version)
+{
+	const char *name = key + strlen(PETAL_RING_CONFIG_PREFIX);
+	struct search *search = arg;
+	struct petal_ring_config config;
+
+	/*
+	 * A value that this release cannot read may belong to any ring. So the
+	 * node takes itself for a member, and drops nothing.
+	 */
+	if (petal_ring_config_parse(name, value, length, version, &config) < 0)
+		search->tie = DAEMON_TIE_MEMBER;
+	else if (config.id == search->ring)
+		search->tie =
+			petal_ring_config_member(&config, search->member) < 0 &&
+					daemon_former_find(&config,
+							   search->member) < 0
+				? DAEMON_TIE_LOST
+				: DAEMON_TIE_MEMBER;
+	return search->tie == DAEMON_TIE_MEMBER;
+}
+
+enum daemon_tie daemon_tie_of(struct replica *d, uint64_t id)
+{
+	struct search search = { .ring = id, .member = d->config.self };
+
+	d->world.registry.each(d->registry, PETAL_RING_CONFIG_PREFIX,
+			       visit_config, &search);
+	return search.tie;
+}

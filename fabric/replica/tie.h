@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_TIE_H
+#define PETAL_FABRIC_REPLICA_TIE_H
+
+#include "fabric/replica/state.h"
+
+/* Whether this node is a member of a ring, as its registry says. */
+enum daemon_tie {
+	DAEMON_TIE_NONE,   /* there is no such ring */
+	DAEMON_TIE_LOST,   /* the ring goes on without this node */
+	DAEMON_TIE_MEMBER, /* or a former member, which keeps its log */
+};
+
+enum daemon_tie daemon_tie_of(struct replica *d, uint64_t id);
+
+#endif

@@ -1,0 +1,230 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_WORLD_H
+#define PETAL_FABRIC_REPLICA_WORLD_H
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "fabric/config/host.h"
+#include "fabric/journal.h"
+#include "fabric/log.h"
+#include "fabric/registry.h"
+#include "fabric/replica/kept.h"
+#include "fabric/ring_config.h"
+#include "fabric/wire.h"
+
+/**
+ * DOC: world - the one table through which a node reaches everything outside itself
+ *
+ * petald fills the table with the real functions (fabric/daemon/world.c), and the simulator with
+ * its own. An entry without a comment is the function petal_PART_ENTRY(), and keeps its contract.
+ * For example, wire.send is petal_wire_send().
+ *
+ * Other entries get the node, or one of its rings. The owner of a node embeds struct replica in a
+ * struct of its own, and so finds its state. No entry may be NULL, and none may step the node.
+ *
+ * The node never uses a descriptor itself. So a descriptor is any number from 0 on that the table
+ * knows again.
+ */
+
+struct replica;
+struct daemon_ring;
+struct daemon_client;
+
+enum daemon_level {
+	DAEMON_ERROR = 3, /* as syslog(3) numbers them */
+	DAEMON_WARNING = 4,
+	DAEMON_NOTICE = 5,
+	DAEMON_INFO = 6,
+};
+
+/* The longest sentence of a log line. */
+#define DAEMON_SAY_BYTES 2048u
+
+struct replica_wire {
+	int (*poll)(struct petal_wire *wire, struct petal_wire_event *events,
+		    unsigned max);
+	int (*arm)(struct petal_wire *wire);
+	int (*connect)(struct petal_wire *wire, uint32_t peer,
+		       const char *address);
+	int (*drop)(struct petal_wire *wire, uint32_t peer);
+	int (*send)(struct petal_wire *wire, uint32_t peer, const void *bytes,
+		    uint32_t length);
+	int (*write)(struct petal_wire *wire, uint32_t peer,
+		     struct petal_wire_region *from, const void *local,
+		     uint64_t length, const struct petal_wire_key *to,
+		     uint64_t offset, bool notify, uint64_t data,
+		     uint64_t cookie);
+	int (*push)(struct petal_wire *wire, uint32_t peer,
+		    struct petal_wire_region *from, const void *local,
+		    uint64_t length, const struct petal_wire_key *to,
+		    uint64_t offset);
+	int (*put)(struct petal_wire *wire, uint32_t peer, const void *bytes,
+		   uint32_t length, const struct petal_wire_key *to,
+		   uint64_t offset);
+	int (*region_key)(struct petal_wire_region *region,
+			  struct petal_wire_key *ret_key);
+	void (*unregister)(struct petal_wire_region *region);
+	void (*counters)(const struct petal_wire *wire,
+			 struct petal_wire_counters *ret_counters);
+	/* petal_names_find(): the numbers of an address that may have a host name. */
+	int (*find)(const char *address,
+		    char ret_address[PETAL_HOST_ADDRESS_BYTES]);
+};
+
+struct replica_registry {
+	int (*poll)(struct petal_registry *registry,
+		    struct petal_registry_event *events, unsigned max);
+	int (*cas)(struct petal_registry *registry, const char *key,
+		   uint64_t expected_version, const void *value,
+		   uint32_t length, uint64_t cookie);
+	int (*get)(struct petal_registry *registry, const char *key,
+		   void *value, uint32_t size, uint32_t *ret_length,
+		   uint64_t *ret_version);
+	int (*each)(struct petal_registry *registry, const char *prefix,
+		    petal_registry_visit visit, void *arg);
+	uint32_t (*leader)(struct petal_registry *registry);
+	void (*status)(struct petal_registry *registry,
+		       struct petal_registry_status *ret_status);
+	void (*meet)(struct petal_registry *registry, uint32_t node);
+	void (*miss)(struct petal_registry *registry, uint32_t node);
+	void (*admit)(struct petal_registry *registry, uint32_t node);
+	bool (*joins)(struct petal_registry *registry);
+	unsigned (*awaited)(struct petal_registry *registry,
+			    uint32_t ret_nodes[PETAL_REGISTRY_VOTERS_MAX]);
+	bool (*began)(const struct petal_registry *registry);
+	int (*begin)(struct petal_registry *registry);
+	void (*last_word)(struct petal_registry *registry,
+			  void (*say)(void *arg), void *arg);
+	void (*close)(struct petal_registry *registry);
+};
+
+struct replica_journal {
+	int (*replay)(struct petal_journal *journal, petal_journal_visit visit,
+		      void *arg);
+	int (*attach)(struct petal_journal *journal, uint64_t ring,
+		      const void *data, uint64_t data_bytes);
+	int (*detach)(struct petal_journal *journal, uint64_t ring);
+	int (*retire)(struct petal_journal *journal, uint64_t ring);
+	int (*append)(struct petal_journal *journal,
+		      const struct petal_journal_range *range);
+	int (*poll)(struct petal_journal *journal,
+		    struct petal_journal_done *done, unsigned max);
+	int (*trim)(struct petal_journal *journal, uint64_t ring, uint64_t pos);
+	void (*reclaim)(struct petal_journal *journal);
+	bool (*progress)(const struct petal_journal *journal,
+			 uint64_t *ret_bytes);
+	int (*stall)(struct petal_journal *journal);
+	bool (*is_stalled)(const struct petal_journal *journal);
+	void (*uuid)(const struct petal_journal *journal, uint8_t ret_uuid[16]);
+	void (*stats)(const struct petal_journal *journal,
+		      struct petal_journal_stats *ret_stats);
+};
+
+/* The small files in the node's directory. @name is a string literal. */
+struct replica_files {
+	/* Return: the number of bytes, at most @room; -ENOENT; or another error. */
+	int (*read)(struct replica *d, const char *name, void *bytes,
+		    size_t room);
+	/* Replaces a file as a whole, and waits for the disk. */
+	int (*replace)(struct replica *d, const char *name, const void *bytes,
+		       size_t length);
+	/* The same without waiting, for one file at a time. @bytes stay until it ends. */
+	int (*begin_replace)(struct replica *d, const char *name,
+			     const void *bytes, size_t length);
+	/* Return: -EINPROGRESS; or, once, the result of begin_replace. */
+	int (*end_replace)(struct replica *d);
+	/* Removes a file, and waits for the disk. Return: 0; -ENOENT; or another error. */
+	int (*remove)(struct replica *d, const char *name);
+	/*
+	 * Overwrites a file, so a crash may leave a part of it. registry.last_word
+	 * leads here after a kill, so the entry may take no lock.
+	 */
+	void (*jot)(struct replica *d, const char *name, const void *bytes,
+		    size_t length, bool is_durable);
+	/* Whether a write of d->promise.put is still under way. */
+	bool (*promise_waits)(struct replica *d);
+};
+
+/* The holder of memory that outlives the node. The node calls it only if d->keep.fd >= 0. */
+struct replica_keep {
+	void (*begin)(struct petal_keep *keep, const char *name);
+	void (*put)(struct petal_keep *keep, struct petal_keep_item *item,
+		    int fd);
+	void (*mark)(struct petal_keep *keep, uint64_t id, uint32_t flags);
+	void (*drop)(struct petal_keep *keep, uint64_t id);
+};
+
+struct replica_memory {
+	/* Whether a ring has to wait for the memory of @config. The call may order it. */
+	bool (*is_coming)(struct replica *d,
+			  const struct petal_ring_config *config);
+	/*
+	 * Opens ring->log for ring->config. Registers log.data as data_region, and
+	 * DAEMON_LINES_BYTES from log.acks on as lines_region.
+	 */
+	int (*take)(struct daemon_ring *ring, uint64_t start_pos);
+	/* Unregisters the regions that are not NULL, clears them, and closes the log. */
+	void (*drop)(struct daemon_ring *ring);
+	/* Opens a log that the keeper has: petal_log_attach(). The node closes @fd. */
+	int (*attach)(struct replica *d, int fd, struct petal_log *ret_log);
+	/* Closes such a log, if no ring has taken it: petal_log_close(). */
+	void (*detach)(struct replica *d, struct petal_log *log);
+	/* Return: 0; 1 if a log of @bytes fits, but a failover of all rings would not; -ENOMEM. */
+	int (*room)(const struct replica *d, uint64_t bytes);
+	/* Whether the wire may lock enough memory if the rings grow by @more_bytes. */
+	bool (*may_lock)(const struct replica *d, uint64_t more_bytes);
+	/* Logs why a ring got no memory. False: the reason is unknown. */
+	bool (*say_lack)(const struct daemon_ring *ring);
+	/* petal_barrier_heavy() */
+	int (*barrier)(void);
+};
+
+/* The programs of the node's host. */
+struct replica_programs {
+	/* Sends the answer to a request. Return: 0; -EMSGSIZE; or another error. */
+	int (*answer)(struct replica *d, struct daemon_client *client,
+		      const json_t *object, const int *fds, unsigned fd_count);
+	/*
+	 * Serves a request that decides nothing about rings: "status", "rings", "times", "keys",
+	 * "key-revoke", and "ring-open" at a node that is not the primary. False: it is another.
+	 */
+	bool (*serve)(struct replica *d, struct daemon_client *client,
+		      const json_t *request);
+	/* The answer to "load", "status-of" or "ring-of", which other nodes may ask for. */
+	json_t *(*report)(struct replica *d, const json_t *request);
+	/* petal_peer_busy(): whether a process runs, or waits for a CPU. */
+	int (*is_busy)(const struct replica *d, int pid);
+	/* A descriptor by which the node wakes a program, or an error. */
+	int (*open_signal)(struct replica *d);
+	void (*signal)(struct replica *d, int fd);
+	/* Closes a signal, or a descriptor of d->keep.fds. */
+	void (*close)(struct replica *d, int fd);
+	/* A descriptor by which programs wake the node, or an error. See replica_rang(). */
+	int (*open_bell)(struct daemon_ring *ring);
+	/* petal_doorbell_arm_fd() for the ring's node_bell. */
+	int (*arm_bell)(struct daemon_ring *ring);
+	void (*close_bell)(struct daemon_ring *ring);
+};
+
+struct replica_world {
+	struct replica_wire wire;
+	struct replica_registry registry;
+	struct replica_journal journal;
+	struct replica_files files;
+	struct replica_keep keep;
+	struct replica_memory memory;
+	struct replica_programs programs;
+	/* Monotonic time. It is never 0. */
+	uint64_t (*now_ns)(const struct replica *d);
+	/* The time of day. */
+	uint64_t (*day_ns)(const struct replica *d);
+	void (*random)(struct replica *d, void *bytes, size_t length);
+	/* Logs a line. @text has no newline. */
+	void (*say)(const struct replica *d, enum daemon_level level,
+		    const char *text);
+};
+
+#endif
