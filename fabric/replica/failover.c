@@ -39,6 +39,7 @@
 #define CALL_NS PETAL_MS(100)
 #define LOST_SAID_NS PETAL_S(2)
 #define RETRY_NS PETAL_S(1) /* for an heir without memory for the ring */
+#define OWN_NS PETAL_S(1)   /* an heir waits so long for its own promise */
 /* The members get so long to recover a ring without its former member. */
 #define FORMER_NS (PETAL_FAILOVER_COLD_NS + PETAL_S(1))
 #define STARVED_STALLS 10 /* times stall_ns, for a producer without a CPU */
@@ -720,6 +721,25 @@ static bool may_hear_more(const struct replica *d,
 	return false;
 }
 
+/*
+ * On a busy host, both other members may promise before this node's disk does.
+ * Their answers decide, but another heir would cost an epoch, and may be just as
+ * slow. So an heir whose log is as good as theirs waits for its own promise.
+ */
+static bool awaits_itself(const struct replica *d,
+			  const struct daemon_ring *ring, int best)
+{
+	const struct petal_failover *f = &ring->failover;
+	struct petal_record_cursor end;
+
+	if (f->members[ring->self].answered || ring->older == NULL ||
+	    !d->promise.dirty || d->promise.failed != 0 || d->hang.is_hung ||
+	    d->now_ns >= f->suspected_ns + OWN_NS)
+		return false;
+	end = daemon_epochs_end(ring->older);
+	return !petal_failover_better(&f->members[best].end, &end);
+}
+
 static void step_heir(struct replica *d, struct daemon_ring *ring)
 {
 	int best;
@@ -729,6 +749,10 @@ static void step_heir(struct replica *d, struct daemon_ring *ring)
 	best = petal_failover_best(&ring->failover);
 	if (best < 0) {
 		wait_as_heir(d, ring);
+		return;
+	}
+	if (awaits_itself(d, ring, best)) {
+		tell_fence(d, ring);
 		return;
 	}
 	ring->lost = daemon_voices_lost(ring, (unsigned)best);

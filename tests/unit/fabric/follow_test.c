@@ -138,6 +138,7 @@ static int setup(void **state)
 	lone.leader = 1;
 	assert_ok(petal_promise_open(f->dir, &f->d->promise));
 	f->d->config.member_out_ns = OUT_NS;
+	f->d->config.nodes[f->d->config.node_count++].member.node = 1;
 	f->d->now_ns = PETAL_S(100);
 	open_nodes(f->d);
 	f->older = &f->d->rings[1];
@@ -792,6 +793,62 @@ static void heir__from_memory_says_that_all_is_there(void **state)
 	assert_true(f->ring->has_all);
 }
 
+static int put_says;
+
+static int put(void *self, const void *block, int64_t offset, bool is_patient)
+{
+	(void)self, (void)block, (void)offset, (void)is_patient;
+	return put_says;
+}
+
+/* Both other members have promised before this node's disk has, and their logs end at @lsn. */
+static void become_slow_heir(struct fixture *f, uint64_t lsn)
+{
+	const struct petal_record_cursor end = { .epoch = 1, .lsn = lsn };
+
+	f->d->promise.put = put;
+	put_says = -EAGAIN;
+	become_heir(f, PETAL_RING_CONFIG_MEMORY);
+	daemon_failover_fenced(f->d, 2, RING, 2, true, &end, 0);
+	daemon_failover_fenced(f->d, 3, RING, 2, true, &end, 0);
+}
+
+/* The next heir could be slow, too, and each epoch ends the connections to the last one. */
+static void heir__with_a_slow_disk_keeps_its_epoch(void **state)
+{
+	struct fixture *f = *state;
+
+	become_slow_heir(f, 9);
+	assert_int_equal(proposed_after(f, PETAL_MS(150)), 0);
+	assert_false(inherited);
+	put_says = 0;
+	assert_int_equal(proposed_after(f, 0), 0);
+	assert_int_equal(proposed_after(f, 0), 0);
+	assert_true(inherited);
+}
+
+static void heir__does_not_wait_for_a_disk_that_does_not_work(void **state)
+{
+	struct fixture *f = *state;
+
+	become_slow_heir(f, 9);
+	f->d->hang.is_hung = true;
+	assert_int_equal(proposed_after(f, 0), 3);
+	f->d->hang.is_hung = false;
+	f->d->promise.failed = -PETAL_EDISK;
+	assert_int_equal(proposed_after(f, 0), 3);
+	f->d->promise.failed = 0;
+	assert_int_equal(proposed_after(f, 0), 0);
+	assert_int_equal(proposed_after(f, PETAL_S(1)), 3);
+	assert_int_equal(proposed.primary, 2);
+}
+
+static void heir__with_a_shorter_log_does_not_wait_for_its_disk(void **state)
+{
+	become_slow_heir(*state, 10);
+	assert_int_equal(proposed_after(*state, 0), 3);
+}
+
 /* Two disks are enough, but a third member may know that nothing is lost. */
 static void heir__hears_all_members_before_it_tells_of_a_loss(void **state)
 {
@@ -1026,6 +1083,9 @@ int main(void)
 		TEST(heir__tells_how_much_its_two_disks_may_lack),
 		TEST(damage__is_mended_by_an_epoch_of_the_same_primary),
 		TEST(suspicion__by_the_old_primary_is_none_of_the_new_one),
+		TEST(heir__with_a_slow_disk_keeps_its_epoch),
+		TEST(heir__does_not_wait_for_a_disk_that_does_not_work),
+		TEST(heir__with_a_shorter_log_does_not_wait_for_its_disk),
 		TEST(heir__from_memory_says_that_all_is_there),
 		TEST(heir__hears_all_members_before_it_tells_of_a_loss),
 		TEST(heir__does_not_wait_for_long_to_tell_of_a_loss),
