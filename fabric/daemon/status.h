@@ -6,7 +6,7 @@
 
 /*
  * petald(8) describes all keys. @asked_ns: when the primaries on other nodes were asked for their
- * views (views.h); 0: they were not.
+ * views (replica/views.h); 0: they were not.
  */
 json_t *daemon_status_json(struct daemon *d, uint64_t asked_ns);
 json_t *daemon_status_rings(struct daemon *d, uint64_t asked_ns);

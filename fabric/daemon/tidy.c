@@ -33,7 +33,7 @@
 
 /*
  * A new file is written if so much of the journal is in use, and so much would
- * be freed. A full journal still has the reserve of space.h.
+ * be freed. A full journal still has the reserve of replica/space.h.
  */
 #define TIDY_USED(capacity) ((capacity) / 8 * 5)
 #define TIDY_WON(capacity) ((capacity) / 8)

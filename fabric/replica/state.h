@@ -441,7 +441,7 @@ enum daemon_swap_kind {
 	DAEMON_SWAP_BARRIER,   /* changes nothing: see check.c */
 	DAEMON_SWAP_PROBE,  /* a barrier that does not wait for our registry */
 	DAEMON_SWAP_NODES,  /* the list of nodes: see enrol.c */
-	DAEMON_SWAP_REVOKE, /* the revoked keys: see keys.c */
+	DAEMON_SWAP_REVOKE, /* the revoked keys: see daemon/keys.c */
 };
 
 /* A compare-and-swap of the registry, and the caller that waits for it. */
