@@ -248,7 +248,6 @@ unit_trio = [
 # The world of one node: unit/fabric/lone.h.
 lone_sources = files(
   '../fabric/daemon/files.c',
-  '../fabric/daemon/locks.c',
   '../fabric/daemon/say.c',
   '../fabric/daemon/trail.c',
   '../fabric/program/outlet.c',
@@ -269,7 +268,7 @@ unit_sources = {
   'doctor': get_variable('doctor_sources', []),
   'end': lone_sources,
   'epochs': lone_sources,
-  'resized': lone_sources,
+  'resized': lone_sources + files('../fabric/daemon/locks.c'),
   'retain': lone_sources,
   'stock': lone_sources + files('../fabric/daemon/stock.c'),
   'swaps': lone_sources,

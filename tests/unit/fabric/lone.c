@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "fabric/daemon/files.h"
-#include "fabric/daemon/locks.h"
 #include "fabric/replica/swaps.h"
 #include "shm/barrier.h"
 #include "shm/clock.h"
@@ -194,7 +193,14 @@ static int room(const struct replica *d, uint64_t bytes)
 
 static bool may_lock(const struct replica *d, uint64_t more_bytes)
 {
-	return daemon_locks_allow(daemon_of(d), more_bytes);
+	(void)d, (void)more_bytes;
+	return true;
+}
+
+static bool say_lack(const struct daemon_ring *ring)
+{
+	(void)ring;
+	return false;
 }
 
 /* ---- programs, and the rest ---- */
@@ -317,7 +323,7 @@ static const struct replica_world world = {
 		.detach = detach,
 		.room = room,
 		.may_lock = may_lock,
-		.say_lack = daemon_locks_say,
+		.say_lack = say_lack,
 		.barrier = petal_barrier_heavy,
 	},
 	.programs = {

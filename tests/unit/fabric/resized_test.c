@@ -10,6 +10,7 @@
 #include <sys/syscall.h>
 
 #include "fabric/replica/room.h"
+#include "fabric/daemon/locks.h"
 
 #define LARGE (4 * DATA_BYTES)
 #define FEW 5u
@@ -210,6 +211,11 @@ room__is_refused_if_the_journal_cannot_have_the_log_twice(void **state)
 	assert_ok(daemon_room_check(f->d, 2 * bytes, 0));
 }
 
+static bool may_lock(const struct replica *d, uint64_t more_bytes)
+{
+	return daemon_locks_allow(daemon_of(d), more_bytes);
+}
+
 static void room__is_refused_if_the_adapter_may_not_lock_it(void **state)
 {
 	struct __user_cap_header_struct head = { _LINUX_CAPABILITY_VERSION_3,
@@ -227,6 +233,7 @@ static void room__is_refused_if_the_adapter_may_not_lock_it(void **state)
 		limit.rlim_cur = 8 << 20;
 	assert_ok(setrlimit(RLIMIT_MEMLOCK, &limit));
 	assert_ok(daemon_room_check(f->d, 4 << 20, RING));
+	f->d->world.memory.may_lock = may_lock;
 	daemon_of(f->d)->locks_memory = true;
 	assert_outcome(daemon_room_check(f->d, 4 << 20, RING), -ENOMEM);
 }
