@@ -81,6 +81,13 @@ static struct gate *first_gate(void)
 	return &sched->gates->gates[0];
 }
 
+/* Shows the appended records to the other process, which may be asleep. */
+static void show(struct gate *gate)
+{
+	petal_pipe_show(&gate->out);
+	petal_doorbell_ring(petal_segment_body(&gate->bells), 1);
+}
+
 /* Bytes of any kind, in records as they have to be. */
 static void spoil(void)
 {
@@ -96,8 +103,9 @@ static void spoil(void)
 		assert_ok(petal_pipe_claim(&gate->out, length, &bytes));
 		for (uint32_t at = 0; at < length; at++)
 			((uint8_t *)bytes)[at] = (uint8_t)(word >> at % 57);
-		petal_pipe_publish(&gate->out, length, (uint32_t)i);
+		petal_pipe_append(&gate->out, length, (uint32_t)i);
 	}
+	show(gate);
 	pthread_mutex_unlock(&gate->out_lock);
 }
 
@@ -109,9 +117,10 @@ static void tear(void)
 
 	pthread_mutex_lock(&gate->out_lock);
 	assert_ok(petal_pipe_claim(&gate->out, 16, &bytes));
-	petal_pipe_publish(&gate->out, 16, 0);
+	petal_pipe_append(&gate->out, 16, 0);
 	petal_store(&((struct petal_pipe_record *)bytes - 1)->length, 1u << 30,
 		    PETAL_RELAXED);
+	show(gate);
 	pthread_mutex_unlock(&gate->out_lock);
 }
 
@@ -957,7 +966,8 @@ static void forge_question(const char *text)
 	assert_ok(petal_pipe_claim(&gate->out, sizeof(head) + length, &bytes));
 	memcpy(bytes, &head, sizeof(head));
 	memcpy((uint8_t *)bytes + sizeof(head), text, length);
-	petal_pipe_publish(&gate->out, sizeof(head) + length, 0);
+	petal_pipe_append(&gate->out, sizeof(head) + length, 0);
+	show(gate);
 	pthread_mutex_unlock(&gate->out_lock);
 }
 
