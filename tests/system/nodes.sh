@@ -15,6 +15,7 @@ source "${BASH_SOURCE[0]%/*}/sandbox.sh"
 READY_S=120
 LOOK_S=30 # for one answer of a petald; ends a hang only
 petald=${petal%/*}/petald
+rings_py=$(realpath "${BASH_SOURCE[0]%/*}/rings.py")
 declare -A pid_of
 
 NODES_COUNT=${NODES_COUNT:-3}
@@ -158,22 +159,31 @@ complain() {
 	)"
 }
 
-# ring_is NODE EXPRESSION: of r, the ring $ring as that node knows it.
+# first_where SECONDS EXPRESSION NODE...: prints the node at which it is true of the ring $ring.
+# rings.py lists the names that an expression may use.
+first_where() {
+	(inside "$python" -S "$rings_py" "$1" "$ring" "$2" "$sandbox" "${@:3}" -- \
+		timeout "$LOOK_S" "$petal" rings --json)
+}
+
+# ring_is NODE EXPRESSION
 ring_is() {
-	{ (inside timeout "$LOOK_S" "$petal" rings --json --dir "$sandbox/$1") \
-		2>/dev/null || :; } | python3 -c '
-import json, sys
-rings = [r for r in json.load(sys.stdin)["rings"] if r["name"] == sys.argv[2]]
-r = rings[0] if rings else {"members": []}
-state = {m["node"]: m["state"] for m in r["members"]}
-whole = sorted(state.values()) == ["in", "in", "self"]
-sys.exit(not eval(sys.argv[1]))' "$2" "$ring"
+	first_where 0 "$2" "$1" >/dev/null
 }
 
 # await NODE EXPRESSION: until it is so.
 await() {
-	until_true "$READY_S" ring_is "$1" "$2" ||
-		complain "not so at node $1: $2"
+	first_where "$READY_S" "$2" "$1" >/dev/null || complain "not so at node $1: $2"
+}
+
+# await_primary [EXPRESSION [NODE...]]: until one of these nodes, or of all, is the primary of the
+# open ring, and it is so there. Sets $primary. After a stop or a failover, any member may lead.
+await_primary() {
+	local nodes=("${@:2}")
+	((${#nodes[@]})) || mapfile -t nodes < <(seq "$NODES_COUNT")
+	primary=$(first_where "$READY_S" \
+		"r.get('role') == 'primary' and r['state'] == 'open' and (${1:-True})" \
+		"${nodes[@]}") || complain "no primary${1:+ at which $1}"
 }
 
 # is_ahead TOLD COUNT: of the lines of `outage load`, more than so many puts were not tried yet.

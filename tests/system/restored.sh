@@ -27,7 +27,7 @@ missing=$(sort -u "$sandbox/synced" | comm -23 "$sandbox/restored" -)
 
 start 2
 start 3
-await 1 "whole and r['state'] == 'open'"
+await_primary whole
 take 5
 end 1 2 3
 echo 'restored: a node flushes its directory'

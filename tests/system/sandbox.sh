@@ -10,6 +10,13 @@ sandbox=$(mktemp -d "${TMPDIR:-/tmp}/$sandbox_id.XXXXXX")
 sandbox_tmp=$sandbox/tmp
 mkdir "$sandbox_tmp"
 
+# Tests start Python thousands of times, and need only its own library. So they pass by the script
+# of a version manager, and by the packages of the site.
+python=$(python3 -S -c 'import sys; print(sys.executable)')
+python3() {
+	"$python" -S "$@"
+}
+
 # inside COMMAND...: replaces a subshell, so that $! is the command itself.
 # A shell ignores SIGINT in what it starts with &: Ctrl-C must work there.
 inside() {
