@@ -24,7 +24,7 @@
  *    mute    the adapter has no connections, but reliable datagrams, and no
  *            descriptor tells of a completion, as with efa. If PETAL_LIAR_HOLD
  *            names a file, closing an endpoint waits while that file exists, as
- *            opx and efa wait. After ten seconds it removes the file
+ *            opx and efa wait. After a minute it removes the file
  *    direct  as mute, but the first fabric is "efa-direct", and does not open
  *
  * It makes tcp's objects and puts tables of its own in the place of some of
@@ -50,7 +50,7 @@
 
 #define SILENT_PORT 9
 #define SILENT_S 2
-#define HOLD_MS 10000
+#define HOLD_MS 60000
 #define INLINE_MAX 48
 #define LOCKS_MAX 4096
 #define LOCKS_MODE (FI_MR_LOCAL | FI_MR_ALLOCATED)

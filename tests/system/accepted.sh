@@ -26,11 +26,6 @@ fill() {
 		>>"$sandbox/told" 2>"$sandbox/errors" || complain 'cannot put'
 }
 
-stops() {
-	kill -TERM "${pid_of[$1]}"
-	wait "${pid_of[$1]}" || complain "node $1 ended with $?"
-}
-
 # says NODE WORD [OPTION]: what petal recover answers there; sets $status.
 says() {
 	status=0
@@ -47,17 +42,14 @@ recovers() {
 # Prints the lsn of the last record. The primary, node 1, adds some of its own, and may have to
 # try them again.
 last_lsn() {
-	{ (inside timeout "$LOOK_S" "$petal" rings --json --dir "$sandbox/1") || :; } | python3 -c '
-import json, sys
-print(json.load(sys.stdin)["rings"][0]["counts"]["accepted"])'
+	status_of 1 's["rings"][0]["counts"]["accepted"]'
 }
 
 start_all
 until_true "$READY_S" is_made || complain 'cannot make a ring'
 await 1 'r["role"] == "primary" and whole'
 fill 1 10
-until_true "$READY_S" ring_is 1 'r["levels"]["disk3"] == r["levels"]["local"]' ||
-	complain 'the disks do not come to rest'
+await 1 'r["levels"]["disk3"] == r["levels"]["local"]'
 
 # Node 2 misses 12 messages, and meets node 3, which has them and is lost then for good.
 stops 2

@@ -22,11 +22,7 @@ called() {
 
 # holds EXPRESSION: of the status of node 1, whose journal is large.
 holds() {
-	{ called status --json --dir "$sandbox/1" || :; } | python3 -c '
-import json, sys
-status = json.load(sys.stdin)
-full = [sorted(ring.get("full_journals", [])) for ring in status["rings"]]
-sys.exit(not eval(sys.argv[1]))' "$1"
+	status_is 1 "(lambda full: $1)([sorted(r.get('full_journals', [])) for r in s['rings']])"
 }
 
 # all_come RING
@@ -68,7 +64,7 @@ for ((i = 1; i <= RINGS; i++)); do
 	called put "$sandbox/r$i" in <"$sandbox/lines" 2>"$sandbox/r$i.said" &
 	producers+=($!)
 done
-until_true "$LIMIT_S" holds "full == [[2, 3]] * $RINGS and not status['journal']['refuses']" ||
+until_true "$LIMIT_S" holds "full == [[2, 3]] * $RINGS and not s['journal']['refuses']" ||
 	complain 'the rings do not name the full journals'
 until_true "$LIMIT_S" grep -q 'put: waits: the journal of node [23]' "$sandbox"/r*.said ||
 	complain 'no producer names a journal'

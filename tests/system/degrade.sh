@@ -35,7 +35,7 @@ begin() {
 	done
 	rm -f "$sandbox/tell"
 	mkfifo "$sandbox/tell"
-	(inside timeout 280 "$client" run mem3 "$ring" "$sandbox/1") \
+	(inside timeout 280 "$client" run mem3 "$ring" "$sandbox"/[1-4]) \
 		<"$sandbox/tell" >"$sandbox/heard" 2>"$sandbox/errors.client" &
 	client_pid=$!
 	exec 4>"$sandbox/tell"
@@ -71,12 +71,11 @@ degrades_and_is_whole_again() {
 	grep -q "DEGRADED since epoch 2, because node $out is out" \
 		"$sandbox/answer" || complain "says $(cat "$sandbox/answer")"
 	# It found the ring again, and two members for each record.
-	await 1 'r["counts"]["accepted"] > 100'
-	sleep 1
-	[[ $(counted 1 degraded) == 1 ]] || complain 'it is not counted once'
+	await_work 1
 	start "$out"
-	await 1 'r["epoch"] >= 3 and r["state"] == "open" and whole'
-	ring_is 1 '"degraded" not in r' || complain 'it stays degraded'
+	await_primary 'r["epoch"] >= 3 and whole'
+	ring_is "$primary" '"degraded" not in r' || complain 'it stays degraded'
+	[[ $(counted 1 degraded) == 1 ]] || complain 'it is not counted once'
 	over '"degraded": [1-9]'
 }
 
@@ -99,7 +98,8 @@ is_replaced_or_nobody_is_there() {
 	begin
 	ring_is 1 'r["when_out"] == "replace"' || complain 'it is no default'
 	killed "$out"
-	await 1 "whole and $spare in state and $out not in state"
+	await_primary "whole and $spare in state and $out not in state"
+	await_lead 1
 	[[ $(counted 1 replaced) == 1 ]] || complain 'it is not counted'
 	gone=$out
 	# The one that is gone was the last that could take a place.
@@ -108,7 +108,7 @@ is_replaced_or_nobody_is_there() {
 		"$sandbox/1.log" || complain 'it is not said'
 	[[ $(counted 1 no_spare) == 1 ]] || complain 'that nobody is there'
 	start "$gone"
-	await 1 "whole and $gone in state and $spare not in state"
+	await_primary "whole and $gone in state and $spare not in state"
 	start "$spare"
 	over '"degraded": 0'
 }

@@ -23,15 +23,6 @@ within() {
 		PETAL_SLOW_MS="${slow_ms[$1]:-0}" "${@:2}"
 }
 
-# status_of NODE EXPRESSION: of s, the node's status.
-status_of() {
-	{ (inside timeout "$LOOK_S" "$petal" status --json --dir "$sandbox/$1") || :; } |
-		python3 -c '
-import json, sys
-s = json.load(sys.stdin)
-print(eval(sys.argv[1]))' "$2"
-}
-
 # make_ring NODE SIZE: that node is its primary.
 make_ring() {
 	(inside timeout "$LIMIT_S" "$petal" ring create r --size "$2" --queue q \

@@ -184,7 +184,8 @@ cut.sendall(HEAD.pack(PUBLISH, 4096) + bytes(100))
 cut.close()
 END
 	complain "strangers"
-run 1 "$distant" take held >/dev/null && complain "nonsense got into the ring"
+# No nonsense has got into the ring. The next command would also notice a message that comes late.
+ring=held await_primary 'r["queues"][0]["ready"] == r["queues"][0]["delayed"] == 0'
 run 3 "$distant" fill held || complain "after strangers"
 
 # The working minder is killed: the next one takes over.
@@ -256,13 +257,13 @@ client=$!
 exec 4>"$sandbox/tell"
 until_true "$READY_S" grep -q primary "$sandbox/heard" ||
 	complain "the client does not begin"
-sleep 1
+ring=followed await_work
 # Its primary is only stopped, and its gateway is not.
 watch 3 held
 kill -STOP "${pid_of[1]}"
 is_told "a primary that is stopped"
 killed 1 2
-sleep 5
+ring=followed await_work 3 4 5 6
 exec 4>&-
 status=0
 wait "$client" || status=$?
@@ -281,16 +282,8 @@ family() {
 		family "$pid"
 	done
 }
-leader_of() {
-	local node
-	for node in 3 4 5 6; do
-		! ring=$1 ring_is "$node" 'r["role"] == "primary"' ||
-			leader=$node
-	done
-	((leader > 0))
-}
-leader=0
-until_true "$READY_S" leader_of held || complain "nobody leads the ring"
+ring=held await_primary
+leader=$primary
 onlooker=$((leader < 5 ? 5 : 3))
 watch "$onlooker" held
 mapfile -t frozen < <(family "${pid_of[$leader]}")

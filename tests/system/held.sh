@@ -46,11 +46,6 @@ change() {
 		>/dev/null 2>"$sandbox/errors.petal"
 }
 
-stop() {
-	kill -TERM "${pid_of[$1]}"
-	wait "${pid_of[$1]}"
-}
-
 start_all
 run kill "${pid_of[1]}" "$sandbox/1"
 run kill 0 "$sandbox/2"
@@ -63,12 +58,13 @@ until_true "$READY_S" goes_on || complain 'the producer does not begin'
 survives change resize held --size 2M
 survives change resize held --size 512K
 survives run queue 0 "$sandbox/1"
-await 1 whole
+await_primary whole
 old=3 new=4
 ring_is 1 '3 in state' || old=4 new=3
 survives change move held --from "$old" --to "$new"
+await_lead 1
 survives change move held --primary 2
-survives stop 2
+survives stops 2
 kill -TERM "$producer"
 wait "$producer" || :
 start 2

@@ -66,8 +66,7 @@ until_true "$READY_S" grep -q primary "$sandbox/heard" ||
 
 killed 1 2 3
 until_true "$READY_S" all_have_moved || complain "$(rings 9)"
-# So long as the client needs to find the new primary, and go on for a while.
-sleep 2
+ring=ring-1 await_work
 exec 4>&-
 status=0
 wait "$client_pid" || status=$?

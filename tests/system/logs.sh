@@ -40,13 +40,6 @@ waits_again() {
 	(($(grep -c 'this node waits for node 1 ' "$sandbox/3.log") >= $1))
 }
 
-refused_often() {
-	{ (inside timeout "$LOOK_S" "$petal" status --json --dir "$sandbox/1") || :; } |
-		python3 -c '
-import json, sys
-sys.exit(json.load(sys.stdin)["wire"]["refused_token"] < 4)'
-}
-
 make_key "$sandbox/key"
 for node in 1 2 3; do
 	write_config "$node"
@@ -95,7 +88,8 @@ for try in 1 2 3 4 5; do
 	start 3
 done
 tells 3 warning "this node waits for node 1 'n1' at 127.0.0.1:${ports[0]}: .*refuses this node"
-until_true "$LIMIT_S" refused_often || complain 'node 3 does not try again'
+until_true "$LIMIT_S" status_is 1 's["wire"]["refused_token"] >= 4' ||
+	complain 'node 3 does not try again'
 (($(grep -c 'refused: a node at' "$sandbox/1.log") <= 1 + (SECONDS - begun) / 60)) ||
 	complain 'more than one refusal a minute is told'
 
@@ -127,7 +121,8 @@ tells 2 warning "node 1 'n1' is gone: "
 next="notice petald: ring 'orders': the primary in epoch 2 is node [23], after node 1; this node is"
 until_true "$LIMIT_S" grep -qE "$next the next primary" "$sandbox"/[23].log ||
 	complain 'no failover is told'
-until_true "$LIMIT_S" grep -qE "Z info petald: ring 'orders': the primary in epoch 2 is node [23]; this node is the primary" \
+until_true "$LIMIT_S" grep -qE \
+	"Z info petald: ring 'orders': the primary in epoch [2-9] is node [23]; .* the primary" \
 	"$sandbox"/[23].log || complain 'no new primary is told'
 
 ! grep -vE "$form" "$sandbox"/?.log >"$sandbox/errors" ||

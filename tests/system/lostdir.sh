@@ -30,39 +30,18 @@ voter=3
 spare=4
 ring=orders
 
-# Sets $leader. The next look may find that a member is out again.
-leads() {
-	for leader in 1 2 "$spare"; do
-		! ring_is "$leader" 'r.get("role") == "primary" and whole' || return 0
-	done
-	return 1
-}
-
-await_leader() {
-	until_true "$READY_S" leads || complain 'no primary with two backups'
-	echo "$leader"
-}
-
 epoch_at() {
-	{ (inside timeout "$LOOK_S" "$petal" rings --json --dir "$sandbox/$1") || :; } 2>/dev/null |
-		python3 -c 'import json, sys; print(json.load(sys.stdin)["rings"][0]["epoch"])'
+	status_of "$1" 's["rings"][0]["epoch"]'
 }
 
 change() { (inside "$maker" "$1" "$sandbox/1" "${@:2}") 2>/dev/null; }
 
-is_up() {
-	{ (inside timeout "$LOOK_S" "$petal" status --json --dir "$sandbox/$1") \
-		2>/dev/null || :; } |
-		python3 -c '
-import json, sys
-nodes = json.load(sys.stdin)["nodes"]
-sys.exit(not any(n["up"] for n in nodes if n["node"] == int(sys.argv[1])))' "$2"
-}
-
 # start_lost NODE OLD: it meets the primary that others have followed.
 start_lost() {
 	start "$1"
-	until_true "$READY_S" is_up "$2" "$1" || complain "node $2 does not see node $1"
+	until_true "$READY_S" status_is "$2" \
+		"any(n['up'] for n in s['nodes'] if n['node'] == $1)" ||
+		complain "node $2 does not see node $1"
 }
 
 # lose NODE: its directory goes, and only a primary that was cut off is there to tell.
@@ -70,20 +49,19 @@ lose() {
 	local lost=$1 old epoch next
 
 	# Only a primary of a later epoch calls those who have not come.
-	old=$(await_leader)
+	await_primary whole
+	old=$primary
 	while epoch=$(epoch_at "$old") && ((old == lost || epoch == 1)); do
 		killed "$old"
-		until_true "$READY_S" ring_is $((old % 2 + 1)) \
-			"r['epoch'] > $epoch and r['state'] == 'open'" ||
-			complain "nobody follows node $old"
+		await $((old % 2 + 1)) "r['epoch'] > $epoch and r['state'] == 'open'"
 		start "$old"
-		old=$(await_leader)
+		await_primary whole
+		old=$primary
 	done
 	next=$((1 + 2 + spare - old - lost))
 
 	at_network 0 ip link set "v$old" down
-	until_true "$READY_S" ring_is "$next" "r['epoch'] > $epoch and r['state'] == 'open'" ||
-		complain "nobody follows node $old"
+	await "$next" "r['epoch'] > $epoch and r['state'] == 'open'"
 	killed "$next" "$lost" "$voter"
 	# A process of the killed petald may still write its last note there.
 	until_true "$READY_S" rm -rf "${sandbox:?}/$lost" ||
@@ -107,9 +85,8 @@ lose() {
 
 	start "$next"
 	start "$voter"
-	await_leader >/dev/null
-	until_true "$READY_S" ring_is "$lost" "r.get('epoch', 0) > $epoch" ||
-		complain "node $lost does not know the ring"
+	await_primary whole
+	await "$lost" "r.get('epoch', 0) > $epoch"
 	! grep "'$ring': the primary in epoch $epoch " "$sandbox/$lost.log" ||
 		complain "node $lost served node $old again"
 }
@@ -117,7 +94,7 @@ lose() {
 start_all
 killed "$voter"
 until_true "$READY_S" change make "$ring" block mem2 || complain 'cannot make a ring'
-await_leader >/dev/null
+await_primary whole
 start "$voter"
 lose 1
 lose "$spare"

@@ -51,12 +51,7 @@ place() {
 
 # is_node NODE OTHER EXPRESSION: of n, that other node as the first one sees it.
 is_node() {
-	{ (inside timeout 10 "$petal" status --json --dir "$sandbox/$1") \
-		2>/dev/null || :; } | python3 -c '
-import json, sys
-nodes = json.load(sys.stdin)["nodes"]
-sys.exit(not any(eval(sys.argv[2]) for n in nodes if n["node"] == int(sys.argv[1])))' \
-		"$2" "$3" 2>/dev/null
+	status_is "$1" "any($3 for n in s['nodes'] if n['node'] == $2)"
 }
 
 # see EXPRESSION OTHER NODE...: until all these nodes see the other one so.

@@ -39,11 +39,7 @@ load() {
 	kill -TERM "$client_pid" 2>/dev/null || :
 	wait "$client_pid" 2>/dev/null || :
 	await 1 'r["levels"]["disk3"] == r["levels"]["local"]'
-	last=$({ (inside timeout "$LOOK_S" "$petal" rings --json --dir "$sandbox/1") || :; } |
-		python3 -c '
-import json, sys
-print([r for r in json.load(sys.stdin)["rings"]
-       if r["name"] == sys.argv[1]][0]["counts"]["accepted"])' "$ring")
+	last=$(status_of 1 "{r['name']: r for r in s['rings']}['$ring']['counts']['accepted']")
 }
 
 # damage NODE LSN...: of the first epoch, in all memory of its petald: of any ring.
@@ -100,8 +96,7 @@ different_places_are_no_loss() {
 		grep -c "'apart': record .* is repaired") == 4)) ||
 		complain 'it was not mended'
 	start 1
-	until_true "$READY_S" eval 'ring_is 2 whole || ring_is 3 whole' ||
-		complain 'not whole again'
+	await_primary whole
 }
 
 same_place_is_named_and_waits() {
@@ -135,7 +130,7 @@ same_place_is_named_and_waits() {
 	judge 1 2 3
 	grep -q "'same': record lsn $bad is repaired" "$sandbox/$heir.log" ||
 		complain 'it does not say so'
-	until_true "$READY_S" ring_is "$heir" whole || complain 'not whole again'
+	await_primary whole
 }
 
 # Messages that wait are journalled again, for the space behind them: what went bad
@@ -149,7 +144,7 @@ who_waits_is_mended() {
 	(inside timeout "$ROUND_S" "$client" load busy disk2 1 \
 		"$sandbox"/[1-3]) >"$sandbox/busy" 2>"$sandbox/errors" &
 	busy=$!
-	READY_S=$ROUND_S await 1 'r["epoch"] > 1 and r["state"] == "open" and whole'
+	READY_S=$ROUND_S await_primary 'r["epoch"] > 1 and whole'
 	for node in 1 2 3; do
 		until_true "$ROUND_S" eval "((\$(counted $node renewals) > 0))" ||
 			complain "node $node renews nothing"

@@ -61,21 +61,10 @@ except OSError:
 print("gives up", flush=True)
 E2
 
-leads() {
-	ring_is "$1" 'r["role"] == "primary" and whole and r["state"] == "open"'
-}
-
-leader_is_known() {
-	for leader in 1 2 3; do
-		! leads "$leader" || return 0
-	done
-	return 1
-}
-
-# begin: a process of another host than the leader's uses the ring.
+# begin: a process of another host than the primary's uses the ring.
 begin() {
-	until_true "$READY_S" leader_is_known || complain "nobody leads the ring"
-	user=$((leader % 3 + 1))
+	await_primary whole
+	user=$((primary % 3 + 1))
 	: >"$sandbox/events"
 	(within "$user" "$distant" follow "$sandbox/$user" "$ring") \
 		>>"$sandbox/events" 2>>"$sandbox/errors" &
@@ -126,11 +115,11 @@ family() {
 }
 
 cut_off() {
-	at_network 0 ip link set "v$leader" down
+	at_network 0 ip link set "v$primary" down
 }
 
 join_again() {
-	at_network 0 ip link set "v$leader" up
+	at_network 0 ip link set "v$primary" up
 }
 
 thaw() {
@@ -138,7 +127,7 @@ thaw() {
 }
 
 freeze() {
-	mapfile -t frozen < <(family "${pid_of[$leader]}")
+	mapfile -t frozen < <(family "${pid_of[$primary]}")
 	kill -STOP "${frozen[@]}"
 }
 
@@ -149,14 +138,14 @@ goes_on 'a host that is cut off' cut_off join_again
 goes_on 'a host that is frozen' freeze thaw
 
 begin
-kill -STOP "${pid_of[$leader]}"
+kill -STOP "${pid_of[$primary]}"
 happens 2 served
-kill -CONT "${pid_of[$leader]}"
+kill -CONT "${pid_of[$primary]}"
 finish
 
 begin
-killed "$leader"
+killed "$primary"
 happens 2 served
-start "$leader"
+start "$primary"
 finish
 end 1 2 3

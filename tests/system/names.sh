@@ -40,11 +40,6 @@ is_well() { petal status --dir "$sandbox/$1"; }
 are_well() { is_well 1 && is_well 2 && is_well 3; }
 await_well() { until_true "$READY_S" are_well || complain "not well $1"; }
 
-stop() {
-	kill -TERM "${pid_of[$1]}"
-	wait "${pid_of[$1]}" || complain "node $1 ends with $?"
-}
-
 pipeline() {
 	printf '[pipeline]\nqueues = jobs\nring = jobs\nlevel = disk3\nnodes = %s\n' "$sandbox/$1" \
 		>"$sandbox/jobs.pipeline"
@@ -78,7 +73,7 @@ put 2 a
 put 3 b
 
 # The other nodes connect to node 1, and have its old address.
-stop 1
+stops 1
 hosts 127.0.0.21 127.0.0.12 127.0.0.13
 start 1
 await_well 'with another address for a name'

@@ -116,12 +116,27 @@ killed() {
 	done
 }
 
+# status_of NODE EXPRESSION: prints it. The node's status is s.
+status_of() {
+	{ (inside timeout "$LOOK_S" "$petal" status --json --dir "$sandbox/$1") || :; } |
+		python3 -c '
+import json, sys
+print(eval(sys.argv[1], {"s": json.load(sys.stdin)}))' "$2"
+}
+
+# status_is NODE EXPRESSION
+status_is() {
+	[[ $(status_of "$1" "bool($2)" 2>/dev/null) == True ]]
+}
+
+# counted NODE NAME: a counter of it.
+counted() {
+	status_of "$1" "s['counts']['$2']"
+}
+
 # Whether node 1 sees all others. Before that it refuses a ring, or puts the ring elsewhere.
 all_are_up() {
-	{ (inside timeout "$LOOK_S" "$petal" status --json --dir "$sandbox/1") || :; } \
-		2>/dev/null | python3 -c '
-import json, sys
-sys.exit(not all(node["up"] for node in json.load(sys.stdin)["nodes"]))' 2>/dev/null
+	status_is 1 'all(node["up"] for node in s["nodes"])'
 }
 
 # start_all: each node for the first time.
@@ -135,15 +150,18 @@ start_all() {
 	until_true "$READY_S" all_are_up || complain 'node 1 does not see all nodes'
 }
 
-# end NODE...: each is asked to, ends well, and nothing is left behind.
-end() {
-	local node status
+# stops NODE...: one after the other is asked to end, and ends well. That may move a primary.
+stops() {
+	local node
 	for node in "$@"; do
 		kill -TERM "${pid_of[$node]}"
-		status=0
-		wait "${pid_of[$node]}" || status=$?
-		((status == 0)) || complain "node $node ended with $status"
+		wait "${pid_of[$node]}" || complain "node $node ended with $?"
 	done
+}
+
+# end NODE...: these are the last nodes. They stop, and nothing is left behind.
+end() {
+	stops "$@"
 	nothing_left "the end"
 }
 
@@ -177,7 +195,7 @@ await() {
 }
 
 # await_primary [EXPRESSION [NODE...]]: until one of these nodes, or of all, is the primary of the
-# open ring, and it is so there. Sets $primary. After a stop or a failover, any member may lead.
+# open ring, and it is so there. Sets $primary. Any member may open a new epoch.
 await_primary() {
 	local nodes=("${@:2}")
 	((${#nodes[@]})) || mapfile -t nodes < <(seq "$NODES_COUNT")
@@ -186,17 +204,25 @@ await_primary() {
 		"${nodes[@]}") || complain "no primary${1:+ at which $1}"
 }
 
+# await_lead NODE: until the ring is whole, and that node leads it. On a busy machine, two members
+# may take over from a primary that is slow to open its next epoch. Then the primary is moved back.
+await_lead() {
+	await_primary whole
+	((primary != $1)) || return 0
+	(inside timeout "$READY_S" "$petal" ring move "$ring" --primary "$1" --dir "$sandbox/$1") \
+		>/dev/null 2>"$sandbox/errors.lead" || complain "cannot move the primary to node $1"
+	await_primary whole "$1"
+}
+
+# await_work [NODE...]: until a primary has accepted many records in its epoch. So a client that
+# was at work in an earlier epoch has found the ring again.
+await_work() {
+	await_primary 'r["counts"]["accepted"] > 100' "$@"
+}
+
 # is_ahead TOLD COUNT: of the lines of `outage load`, more than so many puts were not tried yet.
 is_ahead() {
 	local put
 	put=$(grep -c '^put' "$1")
 	((put > $(grep -c '^try' "$1") + $2))
-}
-
-# counted NODE NAME: a counter of it.
-counted() {
-	{ (inside timeout "$LOOK_S" "$petal" status --json --dir "$sandbox/$1") || :; } |
-		python3 -c '
-import json, sys
-print(json.load(sys.stdin)["counts"][sys.argv[1]])' "$2"
 }

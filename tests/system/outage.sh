@@ -8,7 +8,7 @@
 #
 #   tests/system/outage.sh PETAL CLIENT
 #
-# Harder: ROUNDS=20 (of all pairs); LOAD_S=5.
+# Harder: ROUNDS=20 (of all pairs); LOAD_S=5; other values of SEED.
 
 set -euo pipefail
 
@@ -19,7 +19,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/nodes.sh"
 
 ROUNDS=${ROUNDS:-1}
-LOAD_S=${LOAD_S:-1}
+LOAD_S=${LOAD_S:-0.3}
 LIMIT_S=240
 # For a journal to be filled three times; others may write to the same disk.
 LAPS_S=600
@@ -81,18 +81,9 @@ judge() {
 		complain "$1 after the power was off: see above"
 }
 
-# all_are_in RING: whoever is its primary has two members that vote.
+# all_are_in RING: until its primary has two members that vote.
 all_are_in() {
-	local node
-	for node in 1 2 3; do
-		(inside timeout "$LOOK_S" "$petal" rings --json --dir \
-			"$sandbox/$node") 2>/dev/null | python3 -c '
-import json, sys
-ring = [r for r in json.load(sys.stdin)["rings"] if r["name"] == sys.argv[1]][0]
-states = sorted(m["state"] for m in ring["members"])
-sys.exit(states != ["in", "in", "self"])' "$1" 2>/dev/null && return
-	done
-	return 1
+	ring=$1 await_primary whole
 }
 
 any_two_disks_are_enough() {
@@ -109,8 +100,7 @@ any_two_disks_are_enough() {
 		judge "$ring"
 		late=$((6 - ${pair% *} - ${pair#* }))
 		start "$late"
-		until_true "$READY_S" all_are_in "$ring" ||
-			complain "node $late is not brought up to $ring"
+		all_are_in "$ring"
 	done
 }
 
@@ -125,10 +115,14 @@ the_power_goes_again_and_again() {
 		for node in $nodes; do
 			start "$node"
 		done
-		after=$((RANDOM % 5)).$((RANDOM % 10))
-		echo "again after $after s"
-		((RANDOM % 2)) || load_more again "$round"
-		sleep "$after"
+		# Two disks wait two seconds for the third one.
+		after=$((RANDOM % 3)).$((RANDOM % 10))
+		if (((round + SEED) % 2)); then
+			load_more again "$round"
+		else
+			echo "again after $after s"
+			sleep "$after"
+		fi
 		power_off
 	done
 	start 1
@@ -136,7 +130,7 @@ the_power_goes_again_and_again() {
 	drain again 1 3
 	judge again
 	start 2
-	until_true "$READY_S" all_are_in again || complain 'node 2 is not in'
+	all_are_in again
 }
 
 # recovers RING NODE WORD [OPTION]: what petal recover answers; sets $status.
@@ -175,7 +169,7 @@ new_disk_has_no_say() {
 	start 2
 	drain new 1 2 3
 	judge new
-	until_true "$READY_S" all_are_in new || complain 'node 3 is not filled'
+	all_are_in new
 	recovers new 1 'nothing to recover'
 	((status == 0)) || complain 'petal recover finds something wrong'
 }
@@ -226,7 +220,7 @@ damaged_journal_is_named_and_filled_anew() {
 	start 3
 	drain bad 1 2 3
 	judge bad
-	until_true "$READY_S" all_are_in bad || complain 'node 2 is not filled'
+	all_are_in bad
 	# While one is kept, another one is not put over it.
 	killed 2
 	mv "$sandbox/before" "$sandbox/2/journal.0"
@@ -236,7 +230,7 @@ damaged_journal_is_named_and_filled_anew() {
 		"$sandbox/2.log" || complain 'why is not said'
 	rm "$sandbox/2/journal.damaged"
 	start 2
-	until_true "$READY_S" all_are_in bad || complain 'node 2 is not filled'
+	all_are_in bad
 	(inside timeout "$LOOK_S" "$petal" status --dir "$sandbox/2") \
 		>"$sandbox/answer" && complain 'nothing is said to be wrong'
 	grep -q 'a DAMAGED journal is kept' "$sandbox/answer" ||
@@ -249,16 +243,12 @@ damaged_journal_is_named_and_filled_anew() {
 	drain filled 2 3
 	judge filled
 	start 1
-	until_true "$READY_S" all_are_in filled || complain 'node 1 is not in'
+	all_are_in filled
 }
 
-# disks_have RING LEVEL: what node 1, its primary, has accepted is at disk2, or disk3.
+# disks_have RING LEVEL: until all that node 1, its primary, has accepted is at disk2, or disk3.
 disks_have() {
-	{ (inside timeout "$LOOK_S" "$petal" rings --json --dir "$sandbox/1") || :; } |
-		python3 -c '
-import json, sys
-ring = [r for r in json.load(sys.stdin)["rings"] if r["name"] == sys.argv[1]][0]
-sys.exit(ring["levels"][sys.argv[2]] < ring["levels"]["local"])' "$1" "$2"
+	ring=$1 await 1 "r['levels']['$2'] >= r['levels']['local']"
 }
 
 # One disk goes on by an operator's word alone. Here it has what was
@@ -267,8 +257,7 @@ one_disk_waits_for_an_operator() {
 	load alone
 	kill -TERM "$client_pid"
 	wait "$client_pid" 2>/dev/null || :
-	until_true "$READY_S" disks_have alone disk3 ||
-		complain 'the disks do not come to rest'
+	disks_have alone disk3
 	power_off
 	rm "$sandbox/2/journal.0"
 	start 1
@@ -284,15 +273,7 @@ one_disk_waits_for_an_operator() {
 	drain alone 1 2
 	judge alone
 	start 3
-	until_true "$READY_S" all_are_in alone || complain 'node 3 is not in'
-}
-
-# ask NODE SECTION NAME: a number of petal status.
-ask() {
-	(inside timeout "$LOOK_S" "$petal" status --json --dir "$sandbox/$1") |
-		python3 -c '
-import json, sys
-print(json.load(sys.stdin)[sys.argv[1]][sys.argv[2]])' "$2" "$3"
+	all_are_in alone
 }
 
 # A batch takes 4 KiB at least.
@@ -300,8 +281,9 @@ laps_are_over() {
 	local node
 	kill -0 "$client_pid" 2>/dev/null || complain 'the load has ended'
 	for node in 1 2 3; do
-		(($(ask "$node" journal batches) * 4096 > \
-			3 * $(ask "$node" journal capacity_bytes))) || return
+		status_is "$node" \
+			's["journal"]["batches"] * 4096 > 3 * s["journal"]["capacity_bytes"]' ||
+			return
 	done
 }
 
@@ -317,7 +299,7 @@ who_waits_keeps_no_space() {
 		complain "the journals stand still:" \
 			"$(grep -h 'journal is full' "$sandbox"/?.log | xargs)"
 	for node in 1 2 3; do
-		(($(ask "$node" counts renewals) > 0)) ||
+		(($(counted "$node" renewals) > 0)) ||
 			complain "node $node renews nothing"
 		! grep 'has no room' "$sandbox/$node.log" ||
 			complain "node $node gives up a log"
@@ -330,12 +312,7 @@ who_waits_keeps_no_space() {
 		judge "$ring"
 	done
 	start 1
-	until_true "$READY_S" all_are_in busy || complain 'node 1 is not in'
-}
-
-stops() {
-	kill -TERM "${pid_of[$1]}"
-	wait "${pid_of[$1]}" || complain "node $1 ended with $?"
+	all_are_in busy
 }
 
 # One disk has messages that were taken while it was away, and of which the others
@@ -344,16 +321,13 @@ what_is_done_stays_done() {
 	load over
 	kill -TERM "$client_pid"
 	wait "$client_pid" 2>/dev/null || :
-	until_true "$READY_S" disks_have over disk3 ||
-		complain 'the disks do not come to rest'
+	disks_have over disk3
 	stops 3
 	drain over 1 2
 	grep -q '^got' "$sandbox/over.got" || complain 'nothing waited'
-	until_true "$READY_S" disks_have over disk2 ||
-		complain 'two disks do not come to rest'
+	disks_have over disk2
 	sleep 0.5
-	stops 2
-	stops 1
+	stops 2 1
 	for node in 1 2 3; do
 		start "$node"
 	done
@@ -364,8 +338,8 @@ what_is_done_stays_done() {
 	grep -q "ring 'over' is recovered .* nothing .* is lost" \
 		"$sandbox"/[123].log ||
 		complain 'a loss is told, and there is none'
-	ring=over ring_is 1 '"loss" not in r and r["served"]' ||
-		complain 'a loss is kept'
+	ring=over await 1 'r["served"]'
+	ring=over ring_is 1 '"loss" not in r' || complain 'a loss is kept'
 }
 
 is_deleted() {
@@ -380,8 +354,7 @@ how_much_is_lost_is_known() {
 	load resting
 	kill -TERM "$client_pid"
 	wait "$client_pid" 2>/dev/null || :
-	until_true "$READY_S" disks_have resting disk3 ||
-		complain 'the disks do not come to rest'
+	disks_have resting disk3
 	load known
 	killed 1 2 3
 	kill -KILL "$client_pid" 2>/dev/null || :

@@ -53,13 +53,13 @@ start_all
 # More queues than one message between nodes has.
 (inside "$petal" ring create "$ring" --size 1M --queue=q{1..20} --dir "$sandbox/1") &>/dev/null
 expect 0 '^  q20 ' 2 status
-says 0 '^  q1 ' 2 status || complain "$(cat "$sandbox/said")"
+grep -q '^  q1 ' "$sandbox/said" || complain "$(cat "$sandbox/said")"
 (inside "$petal" ring delete "$ring" --dir "$sandbox/1") >/dev/null
 (inside "$petal" ring create "$ring" --size 1M --dir "$sandbox/1") >"$plan"
 
 seq 7 | (inside "$petal" put "$plan" jobs) 2>"$sandbox/errors.put"
 expect 0 '^  jobs +7 +7 ' 2 rings
-says 0 '"primary_says":.*"ready":7,' 2 rings --json --cluster || complain "$(cat "$sandbox/said")"
+expect 0 '"primary_says":.*"ready":7,' 2 rings --json --cluster
 ! says 0 '"pid":.*"pid":|"role":"primary"' 2 status --json || complain 'keys of other nodes'
 expect 0 '^BOTTLENECK  queue jobs: 7 messages are ready' 3 top --once
 

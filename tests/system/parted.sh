@@ -63,10 +63,10 @@ works 1
 
 killed 3
 cut_off
-sleep 1 # for the line of a message that was handed out just before
-handed=$(wc -l <"$sandbox/at.1")
+# The line of one message may still come.
+handed=$(($(wc -l <"$sandbox/at.1") + 1))
 sleep 1
-((handed == $(wc -l <"$sandbox/at.1"))) ||
+((handed >= $(wc -l <"$sandbox/at.1"))) ||
 	complain 'a primary that nobody hears hands out messages'
 at_network 0 ip link set v1 up
 works 1

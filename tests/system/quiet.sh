@@ -36,11 +36,7 @@ start_again() {
 	for node in 1 2 3; do
 		start "$node"
 	done
-	await 1 'r["state"] == "open" and r["served"]'
-	ring_is 1 'r["role"] == "primary"' ||
-		until_true "$READY_S" called ring move "$ring" --primary 1 \
-			--dir "$sandbox/1" >/dev/null ||
-		complain 'cannot move the primary'
+	await_lead 1
 }
 
 # plan NODE LEVEL

@@ -72,19 +72,9 @@ judged 1 'a cas that is done twice' '3 4' <<-END
 	said 4 6 170
 END
 
-leads() {
-	local node
-	for node in "${!pid_of[@]}"; do
-		! ring_is "$node" 'r.get("role") == "primary" and whole' ||
-			leader=$node
-	done
-	((leader > 0))
-}
-
-# lead: who leads the ring is $leader, all are in, and calls are answered.
+# lead: who leads the ring is $primary, all are in, and calls are answered.
 lead() {
-	leader=0
-	until_true "$READY_S" leads || complain 'nobody leads all three'
+	await_primary whole
 	goes_on
 }
 
@@ -98,11 +88,11 @@ goes_on() {
 	until_true "$READY_S" has_more || complain 'no answers'
 }
 
-# backups SIGNAL: to all but the leader.
+# backups SIGNAL: to all but the primary.
 backups() {
 	local node
 	for node in "${!pid_of[@]}"; do
-		((node == leader)) || kill "-$1" "${pid_of[$node]}"
+		((node == primary)) || kill "-$1" "${pid_of[$node]}"
 	done
 }
 
@@ -112,14 +102,14 @@ client_pid=$!
 lead
 backups STOP
 sleep 0.2 # for answers to come that must not
-killed "$leader"
+killed "$primary"
 backups CONT
 goes_on
-start "$leader"
+start "$primary"
 lead
-kill -STOP "${pid_of[$leader]}"
+kill -STOP "${pid_of[$primary]}"
 goes_on
-kill -CONT "${pid_of[$leader]}"
+kill -CONT "${pid_of[$primary]}"
 lead
 kill "$client_pid" || complain 'a client has ended'
 wait "$client_pid" || :

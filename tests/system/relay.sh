@@ -178,16 +178,8 @@ fi
 # The primary's host dies under load. The client checks that each record is in the ring once.
 until_true "$READY_S" run 1 "$successor" make followed || complain 'no ring is made'
 ring=followed
-leader=0
-find_leader() {
-	local node
-	for node in 1 2 3 4; do
-		! ring_is "$node" 'r["role"] == "primary" and r["state"] == "open"' 2>/dev/null ||
-			leader=$node
-	done
-	((leader > 0))
-}
-until_true "$READY_S" find_leader || complain 'nobody leads the ring'
+await_primary
+leader=$primary
 user=$((leader == 3 ? 2 : 3))
 mkfifo "$sandbox/tell"
 (within "$user" timeout 280 "$successor" run mem2 followed "$sandbox/$user") \
@@ -197,10 +189,9 @@ exec 4>"$sandbox/tell"
 until_true "$READY_S" grep -qs primary "$sandbox/heard" || complain 'the client does not begin'
 ((leader == 4)) || must_say "$user" '^relay .* [1-9] out'
 killed "$leader"
-leader_was=$leader leader=0
-until_true "$READY_S" find_leader || complain 'nobody takes over'
+await_primary
 exec 4>&-
 wait "$client" || complain "the client: $(cat "$sandbox/heard")"
 tail -1 "$sandbox/heard"
-mapfile -t left < <(seq 4 | grep -vx "$leader_was")
+mapfile -t left < <(seq 4 | grep -vx "$leader")
 end "${left[@]}"

@@ -26,8 +26,7 @@
 #define WORK 1u
 #define LATER PETAL_LOG_QUEUES_MAX
 #define REMINDERS 100u
-#define DELAY_NS \
-	PETAL_S(120) /* laps must be over by then, on a busy machine, too */
+#define DELAY_NS PETAL_S(15) /* reminders.sh has this number, too */
 #define WAIT_NS PETAL_S(300)
 #define BYTES 1000u /* of a message; a reminder has a tenth of that */
 

@@ -13,33 +13,25 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/nodes.sh"
 
 LIMIT_S=600
+DELAY_S=15 # as in reminders.c
 ring=small
-
-# Sets $primary.
-primary_is_found() {
-	for primary in 1 2 3; do
-		! ring_is "$primary" 'r.get("role") == "primary"' || return 0
-	done
-	return 1
-}
 
 laps_are_over() {
 	grep -q laps "$sandbox/told" || ! kill -0 "$client_pid" 2>/dev/null
 }
 
-carries() {
-	ring_is "$primary" 'r["queues"][-1]["carried"] > 0' &&
-		ring_is "$primary" 'r["queues"][-1]["delayed"] == 100' &&
-		ring_is "$primary" 'r["queues"][-1]["enqueued"] == 100'
-}
-
 start_all
+begun=$SECONDS
 (inside timeout "$LIMIT_S" "$client" "$ring" "$sandbox/1" "$sandbox/2" \
 	"$sandbox/3") >"$sandbox/told" 2>"$sandbox/errors" &
 client_pid=$!
 until_true "$LIMIT_S" laps_are_over || complain 'no end of it'
-until_true "$LIMIT_S" primary_is_found || complain 'the ring has no primary'
-carries || complain 'nothing is carried'
+await_primary
+ring_is "$primary" 'r["queues"][-1]["carried"] > 0 and r["queues"][-1]["enqueued"] == 100' ||
+	complain 'nothing is carried'
+# On a very slow machine, the reminders may be due before the laps are over.
+ring_is "$primary" 'r["queues"][-1]["delayed"] == 100' || ((SECONDS - begun >= DELAY_S)) ||
+	complain 'the reminders do not wait'
 killed "$primary"
 start "$primary"
 wait "$client_pid" || complain 'not all is well'

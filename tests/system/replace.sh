@@ -69,18 +69,15 @@ killed "$old"
 	>"$sandbox/answer" 2>"$sandbox/errors" || complain "petal replace"
 grep -q "node $new has replaced node $old since epoch 2" \
 	"$sandbox/answer" || complain "says $(cat "$sandbox/answer")"
-await 1 "state.get($new) == 'in'"
+await_lead 1
+ring_is 1 "$new in state" || complain "node $new is no member"
 
 # The one that is gone comes back, and is told that it is no member.
 start "$old"
-not_a_member() {
-	[[ $(members "$old") == *"$new"* ]]
-}
-until_true "$READY_S" not_a_member || complain "the old one keeps the ring"
+await "$old" "$new in state"
 
 killed 1
-# So long as the client needs to find another, and go on for a while.
-sleep 3
+await_work
 exec 4>&-
 status=0
 wait "$client_pid" || status=$?

@@ -20,40 +20,13 @@ NODES_BEATS=600 # Nodes that are stopped for a while stay connected.
 LIMIT_S=600 # ends a hang only
 ROUNDS=${ROUNDS:-3}
 
-# said NODE EXPRESSION: of s, what that node says of itself.
-said() {
-	{ (inside timeout "$LOOK_S" "$petal" status --json --dir "$sandbox/$1") || :; } \
-		2>/dev/null | python3 -c '
-import json, sys
-s = json.load(sys.stdin)
-print(eval(sys.argv[1]))' "$2"
-}
-
-is_whole() {
-	ring_is 1 whole || ring_is 2 whole || ring_is 3 whole
-}
-
-await_whole() {
-	until_true "$READY_S" is_whole ||
-		complain "not all are in: $(for node in 1 2 3; do
-			inside timeout "$LOOK_S" "$petal" rings --dir "$sandbox/$node"
-		done)"
-}
-
-primary() {
-	local node
-	for node in 1 2 3; do
-		! ring_is "$node" 'r["role"] == "primary"' || echo "$node"
-	done
-}
-
 make_ring() {
 	ring=$1
 	made() {
 		(inside "$maker" make "$sandbox/1" "$ring" block mem2) 2>/dev/null
 	}
 	until_true "$READY_S" made || complain 'cannot make a ring'
-	await_whole
+	await_primary whole
 }
 
 # load LEVEL ROUND: until petald is gone, with what is told line by line.
@@ -102,19 +75,19 @@ end_run() {
 
 # is_resumed NODE INCARNATION: it is who it was, with the ring that it had.
 is_resumed() {
-	[[ $(said "$1" 's["incarnation"], s["memory"]["resumed_rings"]') == \
+	[[ $(status_of "$1" 's["incarnation"], s["memory"]["resumed_rings"]') == \
 		"('$2', 1)" ]]
 }
 
 # resumes NODE: killed, and there again.
 resumes() {
 	local inc
-	inc=$(said "$1" 's["incarnation"]')
+	inc=$(status_of "$1" 's["incarnation"]')
 	killed "$1"
 	start "$1"
 	until_true "$READY_S" is_resumed "$1" "$inc" ||
 		complain "node $1 did not resume"
-	await_whole
+	await_primary whole
 }
 
 a_backup_goes_on_as_who_it_was() {
@@ -128,9 +101,9 @@ a_backup_goes_on_as_who_it_was() {
 		done
 	done
 	# Node 1 made the ring, and was not killed.
-	[[ $(said 3 's["journal"]["by_trail"]') == True ]] ||
+	[[ $(status_of 3 's["journal"]["by_trail"]') == True ]] ||
 		complain 'the journal was searched'
-	ring_is "$(primary)" 'r["epoch"] == 1' || complain 'an epoch has gone by'
+	ring_is "$primary" 'r["epoch"] == 1' || complain 'an epoch has gone by'
 	end_run
 }
 
@@ -138,7 +111,7 @@ a_primary_follows_by_its_memory() {
 	make_ring primary
 	run mem2
 	for ((round = 1; round <= ROUNDS; round++)); do
-		resumes "$(primary)"
+		resumes "$primary"
 	done
 	end_run
 }
@@ -154,7 +127,7 @@ nothing_is_missing_when_all_are_killed() {
 		for node in 1 2 3; do
 			launch "$node" || complain 'does not start'
 		done
-		await_whole
+		await_primary whole
 		judge
 	done
 }
@@ -163,15 +136,15 @@ without_its_keeper_a_node_is_new() {
 	make_ring keeper
 	run mem2
 	local inc
-	inc=$(said 3 's["incarnation"]')
-	kill -KILL "$(said 3 's["memory"]["keeper"]')"
-	until_true "$READY_S" eval "[[ \$(said 3 's[\"memory\"][\"kept\"]') == False ]]" ||
+	inc=$(status_of 3 's["incarnation"]')
+	kill -KILL "$(status_of 3 's["memory"]["keeper"]')"
+	until_true "$READY_S" status_is 3 'not s["memory"]["kept"]' ||
 		complain 'it does not say that nothing is kept'
 	killed 3
 	start 3
-	await_whole
+	await_primary whole
 	! is_resumed 3 "$inc" || complain 'it resumed'
-	[[ $(said 3 's["incarnation"]') != "$inc" ]] || complain 'it is the same'
+	[[ $(status_of 3 's["incarnation"]') != "$inc" ]] || complain 'it is the same'
 	end_run
 }
 
@@ -181,7 +154,7 @@ who_comes_back_first_hears_what_there_is() {
 	make_ring anew
 	kill -STOP "${pid_of[3]}"
 	(inside "$maker" drop "$sandbox/1" "$ring") || complain 'no drop'
-	until_true "$READY_S" ring_is 1 'not rings' || complain 'it is still there'
+	await 1 'not rings'
 	(inside "$maker" make "$sandbox/1" "$ring" block mem2) ||
 		complain 'not made anew'
 	killed 3
@@ -192,7 +165,7 @@ who_comes_back_first_hears_what_there_is() {
 	sleep 0.5
 	kill -CONT "${pid_of[1]}" "${pid_of[2]}"
 	wait "$dropping" || complain 'it deletes what is no longer'
-	until_true "$READY_S" ring_is 1 'not rings' || complain 'it is there'
+	await 1 'not rings'
 }
 
 start_all
@@ -203,6 +176,6 @@ nothing_is_missing_when_all_are_killed
 without_its_keeper_a_node_is_new
 # They would hold what they have for a while.
 for node in 1 2 3; do
-	kill -TERM "$(said "$node" 's["memory"]["keeper"]')"
+	kill -TERM "$(status_of "$node" 's["memory"]["keeper"]')"
 done
 end 1 2 3

@@ -9,6 +9,9 @@ sandbox_id=petal-test-$$-$RANDOM
 sandbox=$(mktemp -d "${TMPDIR:-/tmp}/$sandbox_id.XXXXXX")
 sandbox_tmp=$sandbox/tmp
 mkdir "$sandbox_tmp"
+# A test makes the same random choices in each run. SEED=N gives other ones.
+SEED=${SEED:-1}
+RANDOM=$SEED
 
 # Tests start Python thousands of times, and need only its own library. So they pass by the script
 # of a version manager, and by the packages of the site.

@@ -56,15 +56,6 @@ start_sender() {
 	[[ $answer == 0 ]] || complain "the sender: $answer"
 }
 
-is_followed() {
-	local leads='r["role"] == "primary" and r["state"] == "open"'
-	ring_is 2 "$leads" || ring_is 3 "$leads"
-}
-
-is_whole() {
-	ring_is 2 whole || ring_is 3 whole
-}
-
 # Node 3 stands still, so that no message reaches mem3.
 lose_a_backup() {
 	kill -STOP "${pid_of[3]}"
@@ -81,7 +72,7 @@ lose_the_primary() {
 	expect 0 put 3
 	killed 1
 	kill -CONT "${pid_of[3]}"
-	until_true "$READY_S" is_followed || complain 'nobody follows node 1'
+	await_primary
 }
 
 # The level is still out of reach, so the caller is told, and goes on.
@@ -91,7 +82,7 @@ put_more() {
 	expect 'Time limit was reached' flush
 	expect 0 put 5
 	start 1
-	until_true "$READY_S" is_whole || complain 'node 1 is not brought up'
+	await_primary whole
 	expect 0 flush
 }
 
@@ -102,7 +93,7 @@ be_forgotten() {
 	kill -STOP "${pid_of[1]}"
 	expect 0 put 2
 	killed 1
-	until_true "$READY_S" is_followed || complain 'nobody follows node 1'
+	await_primary
 	expect 0 crowd "$CROWD"
 	expect 'Data is not stored, or not any more' flush
 	expect 'Data is not stored, or not any more' put 3
@@ -124,7 +115,7 @@ be_too_long() {
 	expect 0 long 1
 	expect 0 put 2
 	killed 1
-	until_true "$READY_S" is_followed || complain 'nobody follows node 1'
+	await_primary
 	start 1
 	until_true "$READY_S" shrinks || complain 'the ring does not shrink'
 	expect 'Message too long' poll

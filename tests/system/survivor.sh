@@ -30,12 +30,9 @@ load() {
 	}
 	until_true "$READY_S" made "$2" "$3" || complain 'cannot make a ring'
 	await 1 whole
-	read -r first other last < <((inside timeout "$LOOK_S" "$petal" rings --json \
-		--dir "$sandbox/1") | python3 -c '
-import json, sys
-for r in json.load(sys.stdin)["rings"]:
-    if r["name"] == sys.argv[1]:
-        print(*(m["node"] for m in r["members"]))' "$ring")
+	read -r first other last < <(status_of 1 \
+		"' '.join(str(m['node']) for r in s['rings'] if r['name'] == '$ring'
+			for m in r['members'])")
 	rest=()
 	for node in 1 2 3 4 5; do
 		[[ " $first $other $last " == *" $node "* ]] || rest+=("$node")
@@ -45,7 +42,6 @@ for r in json.load(sys.stdin)["rings"]:
 	client_pid=$!
 	until_true "$READY_S" grep -q '^done' "$sandbox/told" ||
 		complain 'no load'
-	sleep 1
 	# judge wants as many.
 	until_true "$READY_S" is_ahead "$sandbox/told" 100 ||
 		complain 'too little load'
@@ -90,9 +86,7 @@ stands_still() {
 
 # With others in the place of those that are gone.
 is_served_by_three_others() {
-	await "$last" 'r["state"] == "open" and r["role"] == "primary" and whole'
-	ring_is "$last" "set(state) == {$last, ${rest[0]}, ${rest[1]}}" ||
-		complain 'it has other members'
+	await_primary "whole and set(state) == {$last, ${rest[0]}, ${rest[1]}}"
 }
 
 one_that_has_all_goes_on() {
@@ -141,9 +135,7 @@ one_that_may_have_more_is_waited_for() {
 	grep -q "CLOSED until node $other is back" "$sandbox/answer" ||
 		complain 'petal rings does not say whom it waits for'
 	kill -CONT "${pid_of[$other]}"
-	until_true "$READY_S" eval "ring_is $first whole ||
-		ring_is $other whole || ring_is $last whole" ||
-		complain 'three are not enough'
+	await_primary whole
 	judge 'loss == 0'
 }
 
@@ -169,15 +161,9 @@ one_that_was_out_does_not_go_on() {
 	stands_still 2 || complain 'it goes on'
 	start "$first"
 	start "$other"
-	until_true "$READY_S" eval "ring_is $first whole ||
-		ring_is $other whole || ring_is $last whole" ||
-		complain 'three are not enough'
+	await_primary whole
 	# Any two disks have what counted.
 	judge 'loss == 0'
-}
-
-is_whole_again() {
-	ring_is "$1" 'r["state"] == "open" and r["epoch"] >= 5 and whole'
 }
 
 one_that_came_back_goes_on() {
@@ -185,7 +171,8 @@ one_that_came_back_goes_on() {
 	ring_is 1 'r["level"] == {"least": "mem3", "now": "mem2"}' ||
 		complain 'it says another level'
 	start "$last"
-	await 1 'r["state"] == "open" and r["epoch"] >= 3 and whole'
+	await_primary 'r["epoch"] >= 3 and whole'
+	await_lead 1
 	ring_is 1 'r["level"] == {"least": "mem3", "now": "mem3"}' ||
 		complain 'it keeps another level'
 	# Now it has all again: it goes on, degraded, when one more is there.
@@ -195,9 +182,7 @@ one_that_came_back_goes_on() {
 	start "$other"
 	await "$last" 'r["state"] == "open" and r["epoch"] >= 4'
 	start "$first"
-	# On a busy machine, another member may open the next epoch.
-	until_true "$READY_S" eval "is_whole_again $first || is_whole_again $other ||
-		is_whole_again $last" || complain 'not whole again'
+	await_primary 'r["epoch"] >= 5 and whole'
 	judge 'loss == 0'
 }
 
@@ -256,9 +241,7 @@ one_disk_that_dropped_its_newest_waits() {
 	done
 	start "$first"
 	start "$other"
-	until_true "$READY_S" eval "ring_is $first whole ||
-		ring_is $other whole || ring_is $last whole" ||
-		complain 'three are not enough'
+	await_primary whole
 	judge 'loss == 0'
 }
 

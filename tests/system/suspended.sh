@@ -33,11 +33,13 @@ must init -n 3 --journal 16M
 must up
 pid=$(sed -n 's|.*/a   started as process ||p' said)
 must ring create jobs --size 1M --dir petalith/b
-printf '[pipeline]\nring = jobs\nqueues = jobs\nnodes = %s, %s\n' "$PWD"/petalith/{a,b} \
-	>jobs.pipeline
+# The timed commands must wait neither for a disk nor for the ring's start.
+printf '[pipeline]\nring = jobs\nqueues = jobs\nlevel = mem2\nnodes = %s, %s\n' \
+	"$PWD"/petalith/{a,b} >jobs.pipeline
 petal doctor --config petalith/a.conf --verbose || :
 grep -q '^healthy answer:' said || fail "a node that runs: $(cat said)"
 
+until_true "$LIMIT_S" petal rings --dir petalith/b || fail "the ring is not whole: $(cat said)"
 kill -STOP "$pid"
 passes_by put jobs.pipeline jobs <<<one
 passes_by take jobs.pipeline jobs

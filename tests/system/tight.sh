@@ -57,7 +57,7 @@ await 1 'whole and r["next_memory"] == "lacking"'
 grep -q 'lacks the memory for a failover' "$sandbox/errors.doctor" ||
 	complain "petal doctor does not warn"
 
-# A close that has waited for ten seconds removes the file.
+# A close that has waited for a minute removes the file.
 put before
 await 2 'r["primary"] == 1'
 touch "$PETAL_LIAR_HOLD"

@@ -63,30 +63,23 @@ try() {
 
 # Sets $primary, $members and $oldest_ns.
 look() {
-	for primary in 1 2 3 4; do
-		ring_is "$primary" 'r.get("role") == "primary" and r["state"] == "open"' \
-			2>/dev/null || continue
-		called rings --json --dir "$sandbox/$primary" || :
-		read -r oldest_ns members < <(python3 -c '
-import json
-r = json.load(open("answer"))["rings"][0]
-print(*(q["oldest_ns"] for q in r["queues"] if q["name"] == "idle"),
-      *(m["node"] for m in r["members"] if m["node"] != r["primary"]))')
-		return 0
-	done
-	return 1
+	await_primary
+	read -r oldest_ns members < <(status_of "$primary" '" ".join(
+		str(n) for r in s["rings"] for n in
+		[q["oldest_ns"] for q in r["queues"] if q["name"] == "idle"] +
+		[m["node"] for m in r["members"] if m["node"] != r["primary"]])')
 }
 
 # goes_on WHAT OPTION...: what began again would be behind the fourth try.
 goes_on() {
 	local name_now try_now left_now
-	until_true "$READY_S" look || complain "no primary after $1"
+	await_primary
 	try 1 "${@:2}"
 	read -r name_now try_now left_now <tries
 	[[ $name_now == "$name" ]] || complain "after $1, $name has the name $name_now"
 	((try_now >= fourth)) || complain "after $1, the try has the number $try_now"
 	((left_now < left_ms)) || complain "after $1, $left_now ms are left, and $left_ms before"
-	until_true "$READY_S" look || complain "no primary after $1"
+	look
 	((oldest_ns > aged_ns)) || complain "after $1, the age fell from $aged_ns to $oldest_ns"
 }
 
@@ -113,19 +106,20 @@ must ring resize "$ring" --size 2M --dir "$sandbox/1"
 goes_on 'a resize'
 
 read -r second third <<<"$members"
-spare=$((2 + 3 + 4 - second - third))
+spare=$((1 + 2 + 3 + 4 - primary - second - third))
 must ring move "$ring" --from "$third" --to "$spare" --dir "$sandbox/1"
 write 1 'bad, idle, more'
 goes_on 'a move and a new queue' --add-queues
 
 # From here on, the worker's node is no member.
-await 1 whole
+await_primary whole
 write "$third" 'bad, idle, more'
-killed 1
+lost=$primary
+killed "$lost"
 goes_on 'a failover'
 
-start 1
-await "$primary" whole
+start "$lost"
+await_primary whole
 called put plan more <<<'on the disks' || complain 'cannot put'
 killed 1 2 3 4
 mkdir backup

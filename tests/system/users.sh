@@ -15,14 +15,6 @@ source "$here/nodes.sh"
 LIMIT_S=300
 ring=crowd
 
-is_whole() {
-	local node
-	for node in 1 2 3; do
-		! ring_is "$node" whole || return 0
-	done
-	return 1
-}
-
 all_are_ready() {
 	grep -q ready "$sandbox/told" || ! kill -0 "$client_pid" 2>/dev/null
 }
@@ -39,5 +31,5 @@ killed "$primary"
 exec 4>&-
 wait "$client_pid" || complain 'somebody does not hear of his records'
 start "$primary"
-until_true "$READY_S" is_whole || complain "node $primary does not come back"
+await_primary whole
 end 1 2 3
