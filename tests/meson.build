@@ -106,6 +106,7 @@ unit_core = {
   },
   'topology': {
     'balance': 60,
+    'kernel': 30,
     'member': 60,
     'member_mesh': 60,
     'place': 60,
@@ -538,6 +539,7 @@ if with_tests
     foreach unit, seconds : units
       test(unit,
         executable(unit + '_test', 'unit' / folder / unit + '_test.c',
+          unit == 'kernel' ? kernel_sources : [],
           export_dynamic: unit in named,
           dependencies: [core_static_dep, cmocka_dep]),
         suite: 'unit',
