@@ -714,6 +714,24 @@ if with_tests and with_fabric
     'sim/trio.c', 'sim/trio_actor.c', 'sim/trio_check.c',
     dependencies: [fabric_static_dep, cmocka_dep])
 
+  # A cluster of real nodes in virtual time (sim/sim.h). Its disk.c takes the place of two
+  # files of the journal, so the linker has to see it first.
+  sim_dep = declare_dependency(
+    link_whole: static_library('sim',
+      'sim/check.c', 'sim/disk.c', 'sim/history.c', 'sim/ledger.c', 'sim/memory.c',
+      'sim/node.c', 'sim/operator.c', 'sim/programs.c', 'sim/registry.c', 'sim/sim.c',
+      'sim/wire.c', kernel_sources,
+      dependencies: [fabric_static_dep, cmocka_dep]),
+    link_args: '-Wl,--wrap=clock_gettime',
+    dependencies: [replica_dep, fabric_static_dep, cmocka_dep])
+  # Scenes: unit/fabric/NAME_test.c.
+  foreach unit : ['sim']
+    test(unit,
+      executable(unit + '_test', 'unit/fabric' / unit + '_test.c', dependencies: sim_dep),
+      suite: 'unit',
+      timeout: patience * 60)
+  endforeach
+
   # A provider that lies, as libfabric looks for one, and who asks for it.
   liar = shared_module('liar-fi', 'doubles/liar.c', dependencies: libfabric_dep)
   unit_liar = ['probe', 'wire_adapter', 'wire_close']
@@ -849,7 +867,7 @@ if with_tests and with_fabric
 endif
 
 if with_tests and with_fabric
-  prove_sim = executable('prove-sim', 'sim/sim.c', 'sim/voters.c',
+  prove_sim = executable('prove-sim', 'sim/prove.c', 'sim/voters.c',
     unit_sources['heirs'], unit_sources['primary'],
     link_args: disk_link_args,
     link_with: trio,

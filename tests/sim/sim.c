@@ -1,111 +1,282 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Histories of durable rings, one after the other.
- *
- *    sim KIND SEED SEEDS STEPS
- *
- * KIND is heirs, world or voters: see the header of that name. Prints a line of
- * JSON. A history that breaks a rule names its seed, step and rule on stderr
- * and ends the program with another exit code; sim KIND SEED 1 STEPS plays that
- * one again. Run by tests/prove/sim.
- */
-#include "tests/check.h"
+/* The story, the clock, and the conditions for which scenes wait. */
+#include "tests/sim/private.h"
 
-#include <inttypes.h>
+#include <stdarg.h>
 
-#include "tests/sim/heirs.h"
-#include "tests/sim/voters.h"
-#include "tests/sim/world.h"
+#include "fabric/replica/views.h"
 
-struct number {
-	const char *name;
-	const uint64_t *value;
-};
+#define TOLD_LINES 60u
 
-static void print_numbers(const struct number *numbers)
+struct sim *sim_current;
+
+/* The program is linked with --wrap=clock_gettime, so fabric/ring.h reads virtual time. */
+/* NOLINTBEGIN(*-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+int __real_clock_gettime(clockid_t clock, struct timespec *ret_time);
+int __wrap_clock_gettime(clockid_t clock, struct timespec *ret_time);
+
+int __wrap_clock_gettime(clockid_t clock, struct timespec *ret_time)
 {
-	for (; numbers->name != NULL; numbers++)
-		printf(", \"%s\": %" PRIu64, numbers->name, *numbers->value);
+	const struct sim *sim = sim_current;
+
+	if (sim == NULL)
+		return __real_clock_gettime(clock, ret_time);
+	*ret_time =
+		petal_clock_timespec(sim_now_ns(sim) + sim->local->clock_ns);
+	return 0;
+}
+/* NOLINTEND(*-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+/* Makes room for one more entry, which is zero. The room doubles. */
+void *sim_grow(void *at, size_t count, size_t size)
+{
+	if ((count & (count - 1)) == 0)
+		at = reallocarray(at, count == 0 ? 1 : 2 * count, size);
+	if (at == NULL)
+		abort();
+	memset((char *)at + count * size, 0, size);
+	return at;
 }
 
-static void play_heirs(uint64_t seed, uint64_t end, unsigned steps)
+uint64_t sim_now_ns(const struct sim *sim)
 {
-	struct heirs_counts c = { 0 };
-
-	for (; seed < end; seed++)
-		heirs_run(seed, steps, &c);
-	print_numbers((const struct number[]){
-		{ "records", &c.records },
-		{ "epochs", &c.epochs },
-		{ "crashes", &c.crashes },
-		{ "outlived", &c.outlived },
-		{ "deposed", &c.deposed },
-		{ "resolved", &c.resolved },
-		{ "colds", &c.colds },
-		{ "bounded", &c.bounded },
-		{ "spared", &c.spared },
-		{ "lost", &c.lost },
-		{ "disks", &c.disks },
-		{ "renewals", &c.renewals },
-		{ "carried", &c.carried },
-		{ "lapsed", &c.lapsed },
-		{ "late", &c.late },
-		{ "slow_disk", &c.held },
-		{ "moved_cuts", &c.moved },
-		{ "begun_in_cut", &c.returns },
-		{ "emptied_members", &c.emptied },
-		{ "unchecked_members", &c.unchecked },
-		{ NULL, NULL },
-	});
+	return petal_kernel_now_ns(sim->kernel);
 }
 
-static void play_world(uint64_t seed, uint64_t end, unsigned steps)
+void sim_tell(struct sim *sim, const char *format, ...)
 {
-	for (; seed < end; seed++)
-		world_run(seed, steps);
+	char line[DAEMON_SAY_BYTES];
+	uint64_t us = sim_now_ns(sim) / 1000;
+	int at = snprintf(line, sizeof(line), "%3" PRIu64 ".%06" PRIu64 " ",
+			  us / 1000000, us % 1000000);
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(line + at, sizeof(line) - (size_t)at, format, arguments);
+	va_end(arguments);
+	*SIM_PUSH(sim->story) = strdup(line);
+	if (sim->tells_at_once)
+		fprintf(stderr, "%s\n", line);
 }
 
-static void play_voters(uint64_t seed, uint64_t end, unsigned steps)
+void sim_fail(struct sim *sim, const char *format, ...)
 {
-	struct voters_counts c = { 0 };
+	size_t count = sim->tells_at_once ? 0 : sim->story.count;
+	char why[512];
+	va_list arguments;
 
-	for (; seed < end; seed++)
-		voters_run(seed, steps, &c);
-	print_numbers((const struct number[]){
-		{ "leaders", &c.leaders },
-		{ "entries", &c.entries },
-		{ "emptied_voters", &c.lost_logs },
-		{ "joined_voters", &c.joined },
-		{ "voters_begun_in_cut", &c.returns },
-		{ NULL, NULL },
-	});
+	va_start(arguments, format);
+	vsnprintf(why, sizeof(why), format, arguments);
+	va_end(arguments);
+	for (size_t i = count > TOLD_LINES ? count - TOLD_LINES : 0; i < count;
+	     i++)
+		fprintf(stderr, "%s\n", sim->story.at[i]);
+	fprintf(stderr, "seed %" PRIu64 ", step %" PRIu64 ", %.6f s: %s\n",
+		sim->options.seed, sim->steps, (double)sim_now_ns(sim) / 1e9,
+		why);
+	sim_current = NULL;
+	fail();
+	abort();
 }
 
-static const struct kind {
-	const char *name;
-	void (*play)(uint64_t seed, uint64_t end, unsigned steps);
-} kinds[] = {
-	{ "heirs", play_heirs },
-	{ "world", play_world },
-	{ "voters", play_voters },
-};
-
-int main(int argc, char **argv)
+unsigned sim_marks(const struct sim *sim, const char *text)
 {
-	uint64_t seed, seeds, steps;
+	unsigned count = 0;
 
-	if (argc != 5)
-		return 2;
-	seed = strtoull(argv[2], NULL, 10);
-	seeds = strtoull(argv[3], NULL, 10);
-	steps = strtoull(argv[4], NULL, 10);
-	for (unsigned i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
-		if (strcmp(argv[1], kinds[i].name) != 0)
-			continue;
-		printf("{\"tried\": %" PRIu64 ", \"failed\": 0", seeds * steps);
-		kinds[i].play(seed, seed + seeds, (unsigned)steps);
-		puts("}");
-		return 0;
+	for (size_t i = 0; i < sim->story.count; i++)
+		count += strstr(sim->story.at[i], text) != NULL;
+	return count;
+}
+
+void sim_after(struct sim *sim, uint64_t delay_ns, petal_kernel_call *call,
+	       void *arg, uint64_t word)
+{
+	if (petal_kernel_after(sim->kernel, delay_ns, call, arg, &word,
+			       sizeof(word)) < 0)
+		abort();
+}
+
+void sim_run(struct sim *sim, uint64_t for_ns)
+{
+	uint64_t end_ns = sim_now_ns(sim) + for_ns;
+
+	while (petal_kernel_step(sim->kernel, end_ns))
+		continue;
+}
+
+bool sim_await(struct sim *sim, bool (*is_over)(const struct sim *, unsigned),
+	       unsigned arg)
+{
+	uint64_t end_ns = sim_now_ns(sim) + SIM_PATIENCE_NS;
+
+	while (!is_over(sim, arg)) {
+		if (!petal_kernel_step(sim->kernel, end_ns))
+			return false;
 	}
-	return 2;
+	return true;
+}
+
+static bool have_met(const struct sim *sim, unsigned count)
+{
+	for (uint32_t a = 1; a <= count; a++) {
+		const struct replica *d = sim->nodes[a].d;
+
+		for (uint32_t b = 1; b <= count; b++) {
+			if (!d->checked || (a != b && d->peers[b].version == 0))
+				return false;
+		}
+	}
+	return true;
+}
+
+static void open_links(struct sim *sim)
+{
+	for (uint32_t a = 1; a <= SIM_NODES; a++) {
+		for (uint32_t b = 1; b <= SIM_NODES; b++) {
+			assert_ok(petal_link_open(sim->kernel, true,
+						  &sim->links[a][b]));
+			petal_link_delay(sim->links[a][b], PETAL_US(50),
+					 PETAL_US(200));
+		}
+	}
+}
+
+struct sim *sim_open(const struct sim_options *options)
+{
+	struct sim *sim = calloc(1, sizeof(*sim));
+	struct sim_options *o;
+
+	if (sim == NULL)
+		abort();
+	o = &sim->options;
+	*o = *options;
+	o->nodes = o->nodes != 0 ? o->nodes : 3;
+	o->heartbeat_ns = o->heartbeat_ns != 0 ? o->heartbeat_ns : PETAL_MS(20);
+	o->member_out_ns = o->member_out_ns != 0 ? o->member_out_ns
+						 : PETAL_S(30);
+	o->journal_bytes = o->journal_bytes != 0 ? o->journal_bytes
+						 : PETAL_JOURNAL_BYTES_MIN;
+	assert_in_range(o->nodes, 3, SIM_NODES);
+	assert_ok(petal_kernel_open(o->seed, &sim->kernel));
+	sim->tells_at_once = getenv("PETAL_SIM_STORY") != NULL;
+	sim->local = &sim->nodes[1];
+	sim_current = sim;
+	open_links(sim);
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		sim->nodes[id].sim = sim;
+		sim->nodes[id].id = id;
+		sim->nodes[id].timer_ns = PETAL_CLOCK_NEVER;
+		sim_node_place(&sim->nodes[id].place, id, 0);
+	}
+	sim_registry_begin(sim);
+	for (uint32_t id = 1; id <= o->nodes; id++)
+		sim_start(sim, id);
+	SIM_EXPECT(sim, sim_await(sim, have_met, o->nodes),
+		   "the nodes do not meet");
+	return sim;
+}
+
+void sim_close(struct sim *sim)
+{
+	sim->tells_at_once = false;
+	for (unsigned i = 0; i < sim->ring_count; i++) {
+		sim->rings[i].exists = false;
+		sim_programs_close(&sim->rings[i]);
+	}
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		sim_kill(sim, id, SIM_DISK);
+		sim_disk_wipe(&sim->nodes[id].drive.backup);
+	}
+	for (unsigned i = 0; i < sim->ring_count; i++)
+		sim_ledger_close(&sim->rings[i]);
+	for (size_t i = 0; i < sim->entries.count; i++)
+		free(sim->entries.at[i].value);
+	for (size_t i = 0; i < sim->story.count; i++)
+		free(sim->story.at[i]);
+	free(sim->entries.at);
+	free((void *)sim->story.at);
+	json_decref(sim->errand.request);
+	json_decref(sim->answer);
+	petal_kernel_close(sim->kernel);
+	free(sim);
+	sim_current = NULL;
+}
+
+bool sim_is_up(const struct sim *sim, uint32_t node)
+{
+	return sim->nodes[node].d != NULL;
+}
+
+const struct petal_ring_config *sim_config(const struct sim *sim, unsigned ring)
+{
+	return sim->rings[ring].exists ? &sim->rings[ring].config : NULL;
+}
+
+uint32_t sim_member(const struct sim *sim, unsigned ring, unsigned i)
+{
+	const struct petal_ring_config *config = &sim->rings[ring].config;
+	int first = petal_ring_config_member(config, config->primary);
+
+	return config->members[((unsigned)first + i) % PETAL_LOG_MEMBERS];
+}
+
+uint32_t sim_primary(const struct sim *sim, unsigned index)
+{
+	const struct sim_ring *ring = &sim->rings[index];
+	const struct sim_node *node = &sim->nodes[ring->config.primary];
+	const struct daemon_ring *slot = sim_slot(node, ring);
+
+	return slot != NULL && sim_node_serves(node) &&
+			       slot->config.epoch == ring->config.epoch &&
+			       slot->role == DAEMON_PRIMARY &&
+			       !slot->config.recovering &&
+			       !slot->primary.deposed && !slot->primary.halted
+		       ? node->id
+		       : 0;
+}
+
+static bool is_open(const struct sim *sim, unsigned ring)
+{
+	return sim_primary(sim, ring) != 0;
+}
+
+bool sim_is_whole(const struct sim *sim, unsigned index)
+{
+	const struct sim_ring *ring = &sim->rings[index];
+	const struct sim_node *node = &sim->nodes[sim_primary(sim, index)];
+	const struct daemon_ring *slot = sim_slot(node, ring);
+
+	for (unsigned i = 0; slot != NULL && i < PETAL_LOG_MEMBERS; i++) {
+		const struct replica *d = sim->nodes[ring->config.members[i]].d;
+
+		if (d == NULL || strcmp(d->inc, ring->config.incs[i]) != 0 ||
+		    daemon_views_see(node->d, slot, i) != DAEMON_VIEW_IN ||
+		    daemon_views_see_disk(node->d, slot, i) !=
+			    DAEMON_VIEW_DISK_IN)
+			return false;
+	}
+	return slot != NULL && ring->config.degraded.epoch == 0;
+}
+
+void assert_open(struct sim *sim, unsigned ring)
+{
+	SIM_EXPECT(sim, sim_await(sim, is_open, ring), "ring r%u stays closed",
+		   ring);
+}
+
+void assert_whole(struct sim *sim, unsigned ring)
+{
+	SIM_EXPECT(sim, sim_await(sim, sim_is_whole, ring), "ring r%u %s", ring,
+		   is_open(sim, ring) ? "does not get three members"
+				      : "stays closed");
+}
+
+void assert_closed(struct sim *sim, unsigned ring)
+{
+	SIM_EXPECT(sim, !is_open(sim, ring), "ring r%u is open", ring);
+}
+
+void assert_marked(struct sim *sim, const char *text)
+{
+	SIM_EXPECT(sim, sim_marks(sim, text) > 0, "no line has '%s'", text);
 }

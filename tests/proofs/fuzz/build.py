@@ -106,7 +106,8 @@ def replica(root):
 
 def sim(root):
     """With the journal, an engine for it, and what petald does with both."""
-    histories = root.glob("tests/sim/*.c")
+    histories = [path for name in ("heirs*", "prove", "trio*", "voters", "world")
+                 for path in root.glob(f"tests/sim/{name}.c")]
     return [*replica(root), *journal(root), "fabric/replica/disks.c",
             "fabric/replica/restore.c", "fabric/replica/say.c",
             "fabric/daemon/promise_file.c",

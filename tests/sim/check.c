@@ -1,0 +1,460 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Asks after each step what a failure at this instant would lose. fabric/README.md names the rules.
+ *
+ * A ring has three places. The memory and the disk that the registry names for a place are its two
+ * copies. During a replacement, these are the copies of the former member. A copy speaks if a
+ * recovery would accept its log. For the last record that was acknowledged at each level:
+ *
+ * - As many copies as the level names have the record, less those that a fault has taken.
+ * - Of any two copies that speak, the one that wins an election has the record.
+ * - Each new epoch begins with the record, unless more copies were lost than the level survives.
+ */
+#include "tests/sim/private.h"
+
+#include "fabric/replica/epochs.h"
+#include "fabric/replica/message.h"
+#include "fabric/replica/slots.h"
+#include "fabric/replica/voices.h"
+
+#define NOTE_DIGITS 13u /* of each name, in the note of a former member */
+
+struct daemon_ring *sim_slot(const struct sim_node *node,
+			     const struct sim_ring *ring)
+{
+	return node->d == NULL || !ring->exists
+		       ? NULL
+		       : daemon_slots_by_id(node->d, ring->config.id);
+}
+
+static bool is_disk_level(enum petal_level level)
+{
+	return level >= PETAL_LEVEL_DISK2;
+}
+
+static unsigned copies_of(enum petal_level level)
+{
+	return level == PETAL_LEVEL_MEM3 || level == PETAL_LEVEL_DISK3 ? 3 : 2;
+}
+
+/* Copies. */
+
+static struct sim_copy copy_at(const struct petal_record_cursor *end)
+{
+	return (struct sim_copy){ SIM_SPEAKS, { end->epoch, end->lsn } };
+}
+
+struct sim_copy sim_check_memory(struct sim_node *node,
+				 const struct sim_ring *ring)
+{
+	struct daemon_ring *slot = sim_slot(node, ring);
+	const struct daemon_ring *speaker =
+		slot == NULL ? NULL : daemon_epochs_speaker(slot);
+	char *whole_inc = node->whole_inc[ring->index];
+	const struct replica *d = node->d;
+	struct petal_record_cursor end;
+
+	for (unsigned i = 0; slot == NULL && i < d->keep.count; i++) {
+		if (d->kept[i].item.id != 0 &&
+		    d->kept[i].item.ring == ring->config.id)
+			return copy_at(&d->kept[i].backup.cursor);
+	}
+	if (speaker != NULL &&
+	    (speaker->unmendable ||
+	     (speaker->role == DAEMON_PRIMARY && speaker->primary.halted))) {
+		whole_inc[0] = '\0';
+		return (struct sim_copy){ .state = SIM_LOST };
+	}
+	/* A recovery from disks names memory that has yet to get the log. */
+	if (speaker == NULL ||
+	    (speaker->role == DAEMON_BACKUP && !speaker->backup.whole))
+		return (struct sim_copy){
+			.state = ring->config.epoch > 1 &&
+						 strcmp(whole_inc, d->inc) != 0
+					 ? SIM_LOST
+					 : SIM_MUTE
+		};
+	memcpy(whole_inc, d->inc, sizeof(d->inc));
+	end = daemon_epochs_end(speaker);
+	return copy_at(&end);
+}
+
+static bool is_named(const char *name, const char *listed)
+{
+	return strncmp(name, listed, NOTE_DIGITS) == 0;
+}
+
+static struct sim_copy memory_of(struct sim_ring *ring, unsigned i)
+{
+	const struct petal_ring_config *c = &ring->config;
+	bool is_former = ring->formers[i] != 0 &&
+			 strcmp(c->incs[i], DAEMON_NO_INCARNATION) == 0;
+	struct sim_node *node =
+		&ring->sim->nodes[is_former ? ring->formers[i] : c->members[i]];
+	const char *inc = is_former ? strrchr(c->disks[i], '/') + 1
+				    : c->incs[i];
+	struct sim_copy copy = { .state = SIM_LOST };
+
+	if (node->d != NULL && is_named(node->d->inc, inc))
+		copy = sim_check_memory(node, ring);
+	else if (node->d == NULL && is_named(node->keeper.name, inc))
+		copy = node->keeper.copies[ring->index];
+	if (copy.state == SIM_MUTE && is_former && node->was_full)
+		copy.state = SIM_LOST;
+	return copy;
+}
+
+static struct sim_copy disk_of(struct sim_ring *ring, unsigned i)
+{
+	const struct petal_ring_config *c = &ring->config;
+	bool is_former = ring->formers[i] != 0;
+	struct sim_node *node =
+		&ring->sim->nodes[is_former ? ring->formers[i] : c->members[i]];
+	struct sim_drive *drive = &node->drive;
+	struct sim_copy copy;
+
+	if (drive->directory.is_old ||
+	    !is_named(drive->directory.name,
+		      is_former ? strchr(c->disks[i], '/') + 1 : c->disks[i]))
+		return (struct sim_copy){ .state = SIM_LOST };
+	sim_disk_read(node);
+	copy = drive->copies[ring->index];
+	SIM_EXPECT(
+		ring->sim,
+		copy.state != SIM_SPEAKS ||
+			drive->first_pos[ring->index] <= ring->done_pos,
+		"the disk of n%u has dropped records of r%u that are not done",
+		node->id, ring->index);
+	/* The operator may throw the directory of a removed node away. */
+	if (ring->sim->list.generation > 1 &&
+	    petal_nodes_find(&ring->sim->list, node->id) == NULL)
+		copy.state = SIM_MUTE;
+	if (copy.state == SIM_MUTE && node->was_full)
+		copy.state = SIM_LOST;
+	return copy;
+}
+
+static bool is_better(struct sim_spot a, struct sim_spot b)
+{
+	return a.epoch != b.epoch ? a.epoch > b.epoch : a.lsn > b.lsn;
+}
+
+static bool holds(const struct sim_ring *ring, const struct sim_copy *copy,
+		  enum petal_level level)
+{
+	return copy->state == SIM_SPEAKS &&
+	       sim_ledger_holds(ring, copy->end, ring->acked[level]);
+}
+
+static bool is_done(const struct sim_ring *ring, struct sim_spot spot)
+{
+	const struct sim_epoch *epoch = &ring->epochs.at[spot.epoch];
+
+	return epoch->records.at[spot.lsn - epoch->base.lsn - 1].end_pos <=
+	       ring->done_pos;
+}
+
+/* NULL: the level is safe. */
+static const char *find_danger(const struct sim_ring *ring,
+			       const struct sim_copy copies[PETAL_LOG_MEMBERS],
+			       enum petal_level level)
+{
+	unsigned count = 0;
+
+	if (ring->acked[level].lsn == 0)
+		return NULL;
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct sim_copy *a = &copies[i],
+				      *b = &copies[(i + 1) % 3];
+
+		/* A member that lags far behind drops its log, of which all is done. */
+		count += holds(ring, a, level) || a->state == SIM_LOST ||
+			 (a->state == SIM_MUTE &&
+			  is_done(ring, ring->acked[level]));
+		if (a->state == SIM_SPEAKS && b->state == SIM_SPEAKS &&
+		    !holds(ring, is_better(a->end, b->end) ? a : b, level))
+			return "two copies would elect a log without it";
+	}
+	return count < copies_of(level) ? "too few copies have it" : NULL;
+}
+
+static void check_level(struct sim_ring *ring,
+			const struct sim_copy copies[PETAL_LOG_MEMBERS],
+			enum petal_level level)
+{
+	static const char *const states[] = { "is mute", "is lost", "speaks" };
+	const char *danger = find_danger(ring, copies, level);
+
+	if (danger == NULL)
+		return;
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+		sim_tell(ring->sim,
+			 "check: the %s of n%u %s, up to lsn %" PRIu64
+			 " of epoch %u",
+			 is_disk_level(level) ? "disk" : "memory",
+			 ring->formers[i] != 0 ? ring->formers[i]
+					       : ring->config.members[i],
+			 states[copies[i].state], copies[i].end.lsn,
+			 copies[i].end.epoch);
+	sim_fail(ring->sim,
+		 "I5: lsn %" PRIu64 " of epoch %u of r%u is at %s, but %s",
+		 ring->acked[level].lsn, ring->acked[level].epoch, ring->index,
+		 petal_level_name(level), danger);
+}
+
+/*
+ * Checks the two levels of one kind of copy. @lost is the most copies that were lost at a time.
+ * It is counted anew when the latest epoch is open, and its records are safe again.
+ */
+static void check_copies(struct sim_ring *ring,
+			 const struct sim_copy copies[PETAL_LOG_MEMBERS],
+			 enum petal_level two, unsigned *lost)
+{
+	enum petal_level three = (enum petal_level)(two + 1);
+	unsigned now = 0;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+		now += copies[i].state == SIM_LOST;
+	if (now > *lost || (now < *lost && !ring->config.recovering &&
+			    ring->epoch == ring->config.epoch &&
+			    find_danger(ring, copies, two) == NULL &&
+			    find_danger(ring, copies, three) == NULL))
+		*lost = now;
+	if (*lost >= 2 || ring->accepts_loss)
+		return;
+	check_level(ring, copies, two);
+	check_level(ring, copies, three);
+}
+
+static void check_ring(struct sim_ring *ring)
+{
+	struct sim_copy memories[PETAL_LOG_MEMBERS], disks[PETAL_LOG_MEMBERS];
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		memories[i] = memory_of(ring, i);
+		disks[i] = disk_of(ring, i);
+	}
+	if (ring->config.recovering &&
+	    ring->config.source == PETAL_RING_CONFIG_ONE_DISK)
+		ring->accepts_loss = true;
+	else if (!ring->config.recovering && ring->epoch == ring->config.epoch)
+		ring->accepts_loss = false;
+	check_copies(ring, memories, PETAL_LEVEL_MEM2, &ring->lost_memories);
+	check_copies(ring, disks, PETAL_LEVEL_DISK2, &ring->lost_disks);
+}
+
+/* Acknowledgements. */
+
+static bool may_lose(const struct sim_ring *ring, enum petal_level level)
+{
+	unsigned lost = is_disk_level(level) ? ring->lost_disks
+					     : ring->lost_memories;
+
+	return lost >= copies_of(level) ||
+	       (ring->accepts_loss && level != PETAL_LEVEL_DISK3);
+}
+
+/* The last record up to @spot that the log with this @end has. */
+static struct sim_spot last_common(const struct sim_ring *ring,
+				   struct sim_spot end, struct sim_spot spot)
+{
+	while (end.epoch != spot.epoch) {
+		struct sim_spot *later = end.epoch > spot.epoch ? &end : &spot;
+
+		*later = ring->epochs.at[later->epoch].base;
+	}
+	return end.lsn < spot.lsn ? end : spot;
+}
+
+/* The first record of an epoch is at mem2. From now on, its log is the ring's log (I6, I7). */
+static void begin_epoch(struct sim_ring *ring, const struct daemon_ring *slot)
+{
+	struct sim_spot base = ring->epochs.at[slot->config.epoch].base;
+
+	ring->epoch = slot->config.epoch;
+	for (enum petal_level level = PETAL_LEVEL_MEM2;
+	     level < PETAL_LEVEL_COUNT; level++) {
+		struct sim_spot *acked = &ring->acked[level];
+		struct sim_spot kept = last_common(ring, base, *acked);
+		uint64_t lost = acked->lsn - kept.lsn;
+
+		if (lost == 0)
+			continue;
+		SIM_EXPECT(ring->sim, may_lose(ring, level),
+			   "I6: epoch %u of r%u lacks %" PRIu64
+			   " records that were at %s",
+			   ring->epoch, ring->index, lost,
+			   petal_level_name(level));
+		SIM_EXPECT(ring->sim,
+			   daemon_voices_may_lose(&slot->config) &&
+				   lost <= slot->lost,
+			   "epoch %u of r%u lacks %" PRIu64
+			   " records, which is more than it says",
+			   ring->epoch, ring->index, lost);
+		sim_tell(ring->sim,
+			 "check: r%u may lose %" PRIu64 " records at %s",
+			 ring->index, lost, petal_level_name(level));
+		*acked = kept;
+	}
+	if (daemon_voices_may_lose(&slot->config) && slot->lost != 0)
+		ring->loss_epoch = ring->epoch;
+}
+
+static void acknowledge(struct sim_ring *ring, enum petal_level level,
+			struct sim_spot spot)
+{
+	/* A primary may get its last acknowledgements when another one has followed it. */
+	if (spot.epoch < ring->epoch &&
+	    !sim_ledger_holds(ring, ring->epochs.at[ring->epoch].base, spot)) {
+		SIM_EXPECT(ring->sim, ring->loss_epoch > spot.epoch,
+			   "I8: epoch %u of r%u acknowledges lsn %" PRIu64
+			   " at %s, which epoch %u lacks",
+			   spot.epoch, ring->index, spot.lsn,
+			   petal_level_name(level), ring->epoch);
+		return;
+	}
+	if (is_better(spot, ring->acked[level]))
+		ring->acked[level] = spot;
+}
+
+static void watch_primary(struct sim_ring *ring, const struct daemon_ring *slot)
+{
+	struct sim_epoch *epoch = sim_ledger_note(ring, slot);
+
+	for (enum petal_level level = PETAL_LEVEL_MEM2;
+	     level < PETAL_LEVEL_COUNT; level++) {
+		uint64_t pos = petal_load(&slot->log.marks->level_pos[level],
+					  PETAL_RELAXED);
+		uint64_t count = epoch->reached[level];
+
+		while (count < epoch->records.count &&
+		       epoch->records.at[count].end_pos <= pos)
+			count++;
+		if (count == epoch->reached[level])
+			continue;
+		epoch->reached[level] = count;
+		if (slot->config.epoch > ring->epoch)
+			begin_epoch(ring, slot);
+		acknowledge(ring, level,
+			    (struct sim_spot){ slot->config.epoch,
+					       epoch->base.lsn + count });
+	}
+	if (slot->primary.trim_pos > ring->done_pos)
+		ring->done_pos = slot->primary.trim_pos;
+}
+
+static struct sim_ring *find_ring(struct sim *sim, uint64_t id)
+{
+	for (unsigned i = 0; i < sim->ring_count; i++) {
+		if (sim->rings[i].exists && sim->rings[i].config.id == id)
+			return &sim->rings[i];
+	}
+	return NULL;
+}
+
+static void watch_node(struct sim_node *node)
+{
+	for (unsigned i = 0; node->d != NULL && i < node->d->slots_end; i++) {
+		const struct daemon_ring *slot = &node->d->rings[i];
+		struct sim_ring *ring =
+			slot->used ? find_ring(node->sim, slot->config.id)
+				   : NULL;
+
+		if (ring == NULL)
+			continue;
+		ring->is_tight |= node->d->forget_ns != 0;
+		if (slot->role == DAEMON_PRIMARY)
+			watch_primary(ring, slot);
+		if (slot->role == DAEMON_HEIR && slot->older != NULL &&
+		    slot->older->role == DAEMON_BACKUP &&
+		    slot->config.epoch > ring->cold_epoch &&
+		    (!slot->older->backup.exact ||
+		     daemon_voices_may_lose(&slot->config)))
+			ring->cold_epoch = slot->config.epoch;
+		if (daemon_voices_may_lose(&slot->config) &&
+		    slot->config.epoch > ring->cold_epoch)
+			ring->cold_epoch = slot->config.epoch;
+	}
+}
+
+void sim_check(struct sim *sim, struct sim_node *node)
+{
+	sim->steps++;
+	if (node != NULL)
+		watch_node(node);
+	for (unsigned i = 0; i < sim->ring_count; i++) {
+		if (sim->rings[i].exists)
+			check_ring(&sim->rings[i]);
+	}
+}
+
+/* The messages of a failover. */
+
+static void check_fenced(struct sim_node *node, struct sim_ring *ring,
+			 const struct message_epoch *message)
+{
+	struct daemon_ring *slot = sim_slot(node, ring);
+	const struct daemon_ring *speaker = daemon_epochs_speaker(slot);
+
+	sim_disk_read(node);
+	SIM_EXPECT(node->sim,
+		   petal_promise_epoch(&node->drive.promised, message->ring) >=
+			   message->epoch,
+		   "I1: n%u promises epoch %u of r%u before its disk has that",
+		   node->id, message->epoch, ring->index);
+	node->promised[ring->index] = message->epoch;
+	if (message->counts == 0)
+		return;
+	SIM_EXPECT(node->sim,
+		   speaker->config.epoch == message->epoch || slot->retains ||
+			   (speaker->role == DAEMON_PRIMARY
+				    ? speaker->primary.deposed
+				    : speaker->backup.fenced),
+		   "I8: n%u reports a log of r%u that can still grow", node->id,
+		   ring->index);
+	SIM_EXPECT(node->sim,
+		   !speaker->unmendable && !(speaker->role == DAEMON_PRIMARY &&
+					     speaker->primary.halted),
+		   "n%u votes with a log of r%u that no epoch can begin with",
+		   node->id, ring->index);
+}
+
+void sim_check_message(struct sim_node *node, const void *bytes)
+{
+	const struct message_epoch *message = bytes;
+	const struct daemon_ring *slot;
+	struct sim_ring *ring;
+	uint16_t type;
+
+	memcpy(&type, (const char *)bytes + offsetof(struct message_head, type),
+	       sizeof(type));
+	static_assert(offsetof(struct message_offer, epoch) ==
+			      offsetof(struct message_epoch, epoch),
+		      "both begin with the ring and the epoch");
+	if (type != MESSAGE_FENCED && type != MESSAGE_SUSPECT &&
+	    type != MESSAGE_OFFER)
+		return;
+	ring = find_ring(node->sim, message->ring);
+	if (ring == NULL || node->drive.directory.is_old)
+		return;
+	slot = sim_slot(node, ring);
+	if (type == MESSAGE_FENCED)
+		check_fenced(node, ring, message);
+	else if (type == MESSAGE_OFFER)
+		SIM_EXPECT(node->sim,
+			   message->epoch >= node->promised[ring->index] ||
+				   !is_named(node->d->inc,
+					     slot->config.incs[slot->self]),
+			   "I1: n%u joins epoch %u of r%u, and has promised %u",
+			   node->id, message->epoch, ring->index,
+			   node->promised[ring->index]);
+	else
+		SIM_EXPECT(node->sim,
+			   message->counts == 0 ||
+				   is_named(node->d->inc,
+					    slot->config.incs[slot->self]) ||
+				   is_named(node->d->disk,
+					    slot->config.disks[slot->self]),
+			   "I10: n%u has no vote in r%u, and reports a log",
+			   node->id, ring->index);
+}

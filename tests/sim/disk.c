@@ -1,0 +1,669 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The directory of a node, in memory. The journal is the real one. This file takes the place of its
+ * file.c and engine.c, which make system calls.
+ *
+ * Writes end in order, after a random time. A power cut leaves any sectors of those in flight.
+ */
+#include "tests/sim/private.h"
+
+#include <sodium.h>
+
+#include "fabric/journal/private.h"
+#include "fabric/protocol/runs.h"
+
+#define SECTOR 512u
+#define RUNS_MAX 64u
+
+static struct sim_node *node_of(struct petal_journal_io *io)
+{
+	return (struct sim_node *)io;
+}
+
+static struct journal_header header_at(const struct sim_directory *directory,
+				       uint64_t offset)
+{
+	struct journal_header header;
+
+	memcpy(&header, directory->journal + offset, sizeof(header));
+	return header;
+}
+
+/* Writes. */
+
+static struct sim_write take_oldest(struct sim_drive *drive)
+{
+	struct sim_write write = drive->writes[0];
+
+	memmove(drive->writes, drive->writes + 1,
+		--drive->write_count * sizeof(write));
+	return write;
+}
+
+static void tear(struct sim_node *node, const struct sim_write *write)
+{
+	uint64_t whole = sim_dice(node->sim, 2 * write->length);
+	bool is_scattered = sim_dice(node->sim, 3) == 0;
+	struct sim_directory *directory = &node->drive.directory;
+
+	for (uint64_t at = 0; at < write->length; at += SECTOR) {
+		if (is_scattered ? sim_dice(node->sim, 2) == 0 : at < whole)
+			memcpy(directory->journal + write->offset + at,
+			       write->bytes + at, SECTOR);
+	}
+	directory->epochs[write->offset / BLOCK] = write->epoch;
+}
+
+static void end_write(struct sim_node *node)
+{
+	struct sim_drive *drive = &node->drive;
+	struct sim_directory *directory = &drive->directory;
+	struct sim_write write = take_oldest(drive);
+	int status = drive->state == SIM_DISK_FAILS ? -EIO : 0;
+
+	SIM_EXPECT(
+		node->sim,
+		write.pages.iov_len == 0 ||
+			memcmp(write.pages.iov_base,
+			       write.bytes + write.length - write.pages.iov_len,
+			       write.pages.iov_len) == 0,
+		"n%u changes records while its journal writes them", node->id);
+	drive->has_failed |= status < 0;
+	if (status < 0) {
+		tear(node, &write);
+	} else {
+		memcpy(directory->journal + write.offset, write.bytes,
+		       write.length);
+		directory->epochs[write.offset / BLOCK] = write.epoch;
+	}
+	/* After a stall, the journal writes older batches again. */
+	if (!drive->has_failed &&
+	    (directory->newest == 0 ||
+	     header_at(directory, write.offset).sequence >
+		     header_at(directory, directory->newest).sequence))
+		directory->newest = write.offset;
+	drive->ended[drive->ended_count].cookie = write.cookie;
+	drive->ended[drive->ended_count++].status = status;
+	drive->is_read = false;
+	free(write.bytes);
+}
+
+static struct sim_file *find_file(struct sim_drive *drive, const char *name)
+{
+	for (unsigned i = 0; i < SIM_FILES; i++) {
+		struct sim_file *file = &drive->directory.files[i];
+
+		if (name == NULL ? file->name == NULL
+				 : file->name != NULL &&
+					   strcmp(file->name, name) == 0)
+			return file;
+	}
+	return NULL;
+}
+
+static void fill_file(struct sim_file *file, const char *name,
+		      const void *bytes, size_t length)
+{
+	if (file == NULL || length > sizeof(file->bytes))
+		abort();
+	file->name = name;
+	file->length = length;
+	file->is_durable = true;
+	memcpy(file->bytes, bytes, length);
+}
+
+static int files_replace(struct replica *d, const char *name, const void *bytes,
+			 size_t length)
+{
+	struct sim_drive *drive = &sim_node_of(d)->drive;
+	struct sim_file *file = find_file(drive, name);
+
+	if (drive->state == SIM_DISK_FULL || drive->state == SIM_DISK_FAILS)
+		return drive->state == SIM_DISK_FULL ? -ENOSPC : -EIO;
+	fill_file(file != NULL ? file : find_file(drive, NULL), name, bytes,
+		  length);
+	return 0;
+}
+
+static void end_promise(struct sim_drive *drive)
+{
+	memcpy(drive->directory.promise + drive->promise_offset,
+	       drive->promise_block, sizeof(drive->promise_block));
+	drive->promise_offset = -1;
+	drive->is_read = drive->is_promise_read = false;
+}
+
+static void work(void *arg, const void *bytes, size_t length);
+
+static void spin(struct sim_node *node)
+{
+	struct sim_drive *drive = &node->drive;
+	uint64_t most_ns = drive->state == SIM_DISK_SLOW ? PETAL_MS(300)
+							 : PETAL_MS(2);
+
+	if (node->d == NULL || drive->is_busy ||
+	    drive->state == SIM_DISK_HUNG ||
+	    (drive->write_count == 0 && drive->promise_offset < 0 &&
+	     drive->replaced.name == NULL))
+		return;
+	drive->is_busy = true;
+	sim_after(node->sim, PETAL_US(100) + sim_dice(node->sim, most_ns), work,
+		  node, node->life);
+}
+
+static void work(void *arg, const void *bytes, size_t length)
+{
+	struct sim_node *node = arg;
+	struct sim_drive *drive = &node->drive;
+	struct sim_file *file = &drive->replaced;
+
+	(void)length;
+	if (node->d == NULL || node->life != sim_word(bytes))
+		return;
+	drive->is_busy = false;
+	if (drive->state == SIM_DISK_HUNG)
+		return;
+	if (drive->promise_offset >= 0)
+		end_promise(drive);
+	if (file->name != NULL)
+		drive->replace_status = files_replace(
+			node->d, file->name, file->bytes, file->length);
+	file->name = NULL;
+	if (drive->write_count > 0)
+		end_write(node);
+	spin(node);
+	sim_node_wake(node);
+	sim_check(node->sim, NULL);
+}
+
+void sim_disk(struct sim *sim, uint32_t node, enum sim_disk state)
+{
+	static const char *const words[] = { "is well", "is slow", "hangs",
+					     "is full", "fails" };
+
+	if (sim->nodes[node].drive.state == state)
+		return;
+	sim_tell(sim, "* the disk of n%u %s", node, words[state]);
+	sim->nodes[node].drive.state = state;
+	spin(&sim->nodes[node]);
+}
+
+/* The journal's engine. */
+
+/* The header has only the epoch of the slot, and the last record may be of an older one. */
+static uint32_t last_epoch(const struct petal_journal *journal,
+			   const struct journal_header *header)
+{
+	const struct journal_ring *ring = journal->rings;
+	struct petal_record_durable record = { .epoch = 0 };
+
+	if (header->flags & HEADER_NOTE)
+		return 0;
+	while (ring->id != header->ring || !ring->attached)
+		ring++;
+	for (uint64_t pos = header->from_pos; pos < header->to_pos;
+	     pos += petal_record_extent(record.record.length))
+		memcpy((void *)&record,
+		       ring->data + (pos & (ring->data_bytes - 1)),
+		       sizeof(record));
+	return record.epoch;
+}
+
+static void engine_submit(struct petal_journal_io *io,
+			  const struct petal_journal_write *what)
+{
+	struct sim_node *node = node_of(io);
+	struct sim_drive *drive = &node->drive;
+	struct sim_write write = { .offset = what->offset,
+				   .cookie = what->cookie };
+	bool is_again = drive->journal->slots[what->cookie].source ==
+			SOURCE_COPY;
+
+	for (unsigned i = 0; i < what->piece_count; i++) {
+		write.bytes = realloc(write.bytes,
+				      write.length + what->pieces[i].iov_len);
+		if (write.bytes == NULL)
+			abort();
+		memcpy(write.bytes + write.length, what->pieces[i].iov_base,
+		       what->pieces[i].iov_len);
+		write.length += what->pieces[i].iov_len;
+		write.pages = what->pieces[i];
+	}
+	write.epoch =
+		is_again ? drive->directory.epochs[write.offset / BLOCK]
+			 : last_epoch(drive->journal, what->pieces[0].iov_base);
+	drive->writes[drive->write_count++] = write;
+	spin(node);
+}
+
+static unsigned engine_reap(struct petal_journal_io *io,
+			    struct petal_journal_written *written, unsigned max,
+			    bool wait)
+{
+	struct sim_drive *drive = &node_of(io)->drive;
+	unsigned count;
+
+	(void)max;
+	while (wait && drive->write_count > 0)
+		end_write(node_of(io));
+	for (count = 0; count < drive->ended_count; count++)
+		written[count] = (struct petal_journal_written){
+			drive->ended[count].cookie, drive->ended[count].status
+		};
+	drive->ended_count = 0;
+	return count;
+}
+
+static void engine_use(struct petal_journal_io *io, int fd, bool in_memory)
+{
+	(void)io;
+	(void)fd;
+	(void)in_memory;
+}
+
+static void engine_close(struct petal_journal_io *io)
+{
+	node_of(io)->drive.journal = NULL;
+}
+
+int petal_journal_engine_open(struct petal_journal *journal,
+			      enum petal_journal_engine wanted,
+			      char ret_why[PETAL_JOURNAL_WHY_BYTES])
+{
+	static const struct petal_journal_io_engine engine = {
+		.name = "simulated",
+		.use = engine_use,
+		.close = engine_close,
+		.submit = engine_submit,
+		.reap = engine_reap,
+	};
+
+	(void)wanted;
+	ret_why[0] = '\0';
+	journal->engine = &engine;
+	journal->io = (struct petal_journal_io *)sim_current->local;
+	sim_current->local->drive.journal = journal;
+	return 0;
+}
+
+/* The journal's file. */
+
+int petal_journal_file_open(struct petal_journal *journal,
+			    const struct petal_journal_options *options)
+{
+	struct sim_node *node = node_of(journal->io);
+	struct sim_directory *directory = &node->drive.directory;
+
+	journal->fresh = directory->journal == NULL;
+	if (journal->fresh) {
+		directory->journal = petal_journal_pages_alloc(options->bytes);
+		directory->epochs =
+			calloc(options->bytes / BLOCK, sizeof(uint32_t));
+		for (unsigned i = 0; i < sizeof(directory->uuid); i++)
+			directory->uuid[i] = (uint8_t)sim_dice(node->sim, 256);
+		sodium_bin2hex(directory->name, sizeof(directory->name),
+			       directory->uuid, sizeof(directory->uuid));
+	}
+	memcpy(journal->uuid, directory->uuid, sizeof(journal->uuid));
+	/* The replay flushes this descriptor, which is all that it does with it. */
+	journal->fd = memfd_create("petalith-sim", MFD_CLOEXEC);
+	return journal->fd < 0 ? -errno : 0;
+}
+
+void petal_journal_file_close(struct petal_journal *journal)
+{
+	close(journal->fd);
+}
+
+/* Only petald writes a journal anew. */
+int petal_journal_file_replace(struct petal_journal *journal,
+			       bool *ret_replaced)
+{
+	(void)journal;
+	*ret_replaced = false;
+	return -EOPNOTSUPP;
+}
+
+void petal_journal_file_mark(struct petal_journal *journal, uint64_t sequence)
+{
+	node_of(journal->io)->drive.directory.mark = sequence;
+}
+
+uint64_t petal_journal_file_marked(struct petal_journal *journal)
+{
+	return node_of(journal->io)->drive.directory.mark;
+}
+
+/* Only the node that starts reads its file. */
+int petal_journal_file_read(int fd, void *bytes, uint64_t length,
+			    uint64_t offset)
+{
+	(void)fd;
+	memcpy(bytes, sim_current->local->drive.directory.journal + offset,
+	       length);
+	return 0;
+}
+
+static int journal_stall(struct petal_journal *journal)
+{
+	struct sim_drive *drive = &node_of(journal->io)->drive;
+
+	for (unsigned i = 0; i < drive->write_count; i++)
+		drive->writes[i].pages.iov_len = 0;
+	return petal_journal_stall(journal);
+}
+
+static int journal_replay(struct petal_journal *journal,
+			  petal_journal_visit visit, void *arg)
+{
+	struct sim_drive *drive = &node_of(journal->io)->drive;
+	int err = petal_journal_replay(journal, visit, arg);
+
+	/* A power cut may have left whole batches that were never reported. */
+	if (err == 0 && !drive->has_failed)
+		drive->directory.newest = journal->last_offset;
+	drive->is_read = false;
+	return err;
+}
+
+const struct replica_journal sim_journal = {
+	.replay = journal_replay,
+	.attach = petal_journal_attach,
+	.detach = petal_journal_detach,
+	.retire = petal_journal_retire,
+	.append = petal_journal_append,
+	.poll = petal_journal_poll,
+	.trim = petal_journal_trim,
+	.reclaim = petal_journal_reclaim,
+	.progress = petal_journal_progress,
+	.stall = journal_stall,
+	.is_stalled = petal_journal_is_stalled,
+	.uuid = petal_journal_uuid,
+	.stats = petal_journal_stats,
+};
+
+/* The small files. */
+
+/* As the scribe of petald: the caller waits for a disk that is well, and else only if patient. */
+static int put_promise(void *self, const void *block, int64_t offset,
+		       bool is_patient)
+{
+	struct sim_node *node = self;
+	struct sim_drive *drive = &node->drive;
+	bool waits = drive->state != SIM_DISK_HUNG &&
+		     (drive->state != SIM_DISK_SLOW || is_patient);
+
+	if (drive->state == SIM_DISK_FAILS)
+		return -PETAL_EDISK;
+	if (drive->promise_offset >= 0 && !waits)
+		return -EAGAIN;
+	if (drive->promise_offset >= 0)
+		end_promise(drive);
+	if (memcmp(drive->directory.promise + offset, block,
+		   PETAL_PROMISE_BLOCK_BYTES) == 0)
+		return 0;
+	memcpy(drive->promise_block, block, PETAL_PROMISE_BLOCK_BYTES);
+	drive->promise_offset = offset;
+	if (waits)
+		end_promise(drive);
+	spin(node);
+	return waits ? 0 : -EAGAIN;
+}
+
+static bool files_promise_waits(struct replica *d)
+{
+	return sim_node_of(d)->drive.promise_offset >= 0;
+}
+
+static int files_read(struct replica *d, const char *name, void *bytes,
+		      size_t room)
+{
+	const struct sim_file *file = find_file(&sim_node_of(d)->drive, name);
+
+	if (file == NULL)
+		return -ENOENT;
+	room = room < file->length ? room : file->length;
+	memcpy(bytes, file->bytes, room);
+	return (int)room;
+}
+
+static int files_begin_replace(struct replica *d, const char *name,
+			       const void *bytes, size_t length)
+{
+	fill_file(&sim_node_of(d)->drive.replaced, name, bytes, length);
+	spin(sim_node_of(d));
+	return 0;
+}
+
+static int files_end_replace(struct replica *d)
+{
+	const struct sim_drive *drive = &sim_node_of(d)->drive;
+
+	return drive->replaced.name != NULL ? -EINPROGRESS
+					    : drive->replace_status;
+}
+
+static int files_remove(struct replica *d, const char *name)
+{
+	struct sim_file *file = find_file(&sim_node_of(d)->drive, name);
+
+	if (file == NULL)
+		return -ENOENT;
+	file->name = NULL;
+	return 0;
+}
+
+static void files_jot(struct replica *d, const char *name, const void *bytes,
+		      size_t length, bool is_durable)
+{
+	if (sim_node_of(d)->drive.state != SIM_DISK_HUNG &&
+	    files_replace(d, name, bytes, length) == 0)
+		find_file(&sim_node_of(d)->drive, name)->is_durable =
+			is_durable;
+}
+
+const struct replica_files sim_files = {
+	.read = files_read,
+	.replace = files_replace,
+	.begin_replace = files_begin_replace,
+	.end_replace = files_end_replace,
+	.remove = files_remove,
+	.jot = files_jot,
+	.promise_waits = files_promise_waits,
+};
+
+/* Starts and ends. */
+
+void sim_disk_open(struct sim_node *node)
+{
+	struct sim_directory *directory = &node->drive.directory;
+	struct replica *d = node->d;
+	const struct petal_journal_options options = {
+		.dir = "/", .bytes = d->config.journal_bytes, .node = node->id
+	};
+
+	node->drive.promise_offset = -1;
+	node->drive.has_failed = node->drive.is_busy = false;
+	assert_ok(petal_journal_open(&options, &d->journal));
+	d->promise =
+		(struct petal_promise){ .put = put_promise, .put_self = node };
+	assert_ok(directory->has_promise
+			  ? petal_promise_read(&d->promise, directory->promise,
+					       sizeof(directory->promise))
+			  : petal_promise_begin(&d->promise));
+	directory->has_promise = true;
+}
+
+void sim_disk_close(struct sim_node *node, bool is_orderly, bool has_power)
+{
+	struct sim_drive *drive = &node->drive;
+
+	for (unsigned i = 0; !is_orderly && i < drive->write_count; i++)
+		drive->writes[i].pages.iov_len = 0;
+	while (!is_orderly && drive->write_count > 0) {
+		struct sim_write write;
+
+		if (has_power && drive->state != SIM_DISK_HUNG) {
+			end_write(node);
+			continue;
+		}
+		write = take_oldest(drive);
+		if (drive->journal->slots[write.cookie].source != SOURCE_COPY)
+			tear(node, &write);
+		free(write.bytes);
+	}
+	if (!is_orderly) {
+		drive->ended_count = 0;
+		drive->journal->ready = false;
+	}
+	if (drive->promise_offset >= 0 && sim_dice(node->sim, 2) == 0)
+		end_promise(drive);
+	petal_journal_close(drive->journal);
+	drive->write_count = drive->ended_count = 0;
+	drive->replaced.name = NULL;
+	drive->is_read = false;
+}
+
+void sim_disk_wipe(struct sim_directory *directory)
+{
+	petal_journal_pages_free(directory->journal,
+				 sim_current->options.journal_bytes);
+	free(directory->epochs);
+	memset(directory, 0, sizeof(*directory));
+}
+
+static void copy_directory(struct sim *sim, struct sim_directory *to,
+			   const struct sim_directory *from)
+{
+	uint64_t bytes = sim->options.journal_bytes;
+
+	SIM_EXPECT(sim, from->journal != NULL, "there is no such directory");
+	sim_disk_wipe(to);
+	*to = *from;
+	to->journal = petal_journal_pages_alloc(bytes);
+	to->epochs = calloc(bytes / BLOCK, sizeof(uint32_t));
+	if (to->journal == NULL || to->epochs == NULL)
+		abort();
+	memcpy(to->journal, from->journal, bytes);
+	memcpy(to->epochs, from->epochs, bytes / BLOCK * sizeof(uint32_t));
+}
+
+void sim_backup(struct sim *sim, uint32_t id)
+{
+	struct sim_drive *drive = &sim->nodes[id].drive;
+
+	assert_false(sim_is_up(sim, id));
+	sim_tell(sim, "* the directory of n%u is copied", id);
+	copy_directory(sim, &drive->backup, &drive->directory);
+	drive->backup.life = sim->nodes[id].life;
+}
+
+void sim_restore(struct sim *sim, uint32_t id)
+{
+	struct sim_node *node = &sim->nodes[id];
+
+	assert_false(sim_is_up(sim, id));
+	sim_tell(sim, "* the directory of n%u is restored", id);
+	sim_keeper_end(node);
+	copy_directory(sim, &node->drive.directory, &node->drive.backup);
+	node->drive.directory.is_old |= node->drive.backup.life != node->life;
+	node->drive.is_read = node->drive.is_promise_read = false;
+	sim_check(sim, NULL);
+}
+
+/* The logs that a start would find. */
+
+const struct daemon_marks *sim_disk_marks(const struct sim_directory *directory)
+{
+	for (unsigned i = 0; i < SIM_FILES; i++) {
+		const struct sim_file *file = &directory->files[i];
+
+		if (file->name != NULL &&
+		    strcmp(file->name, DAEMON_MARKS_FILE) == 0)
+			return (const void *)file->bytes;
+	}
+	return NULL;
+}
+
+struct run {
+	uint64_t key, first_pos;
+	struct sim_spot end;
+	bool is_whole, is_broken;
+};
+
+/* Follows the chain of headers back, as far as a replay would. */
+static unsigned find_runs(const struct sim_directory *directory,
+			  struct run runs[RUNS_MAX])
+{
+	uint64_t offset = directory->newest;
+	uint64_t oldest =
+		offset == 0 ? 0 : header_at(directory, offset).oldest_needed;
+	unsigned count = 0;
+
+	while (offset != 0) {
+		const struct journal_header *h =
+			(const void *)(directory->journal + offset);
+		struct run *run = runs;
+
+		while (run < runs + count && run->key != h->ring)
+			run++;
+		if (!(h->flags & HEADER_NOTE) && run == runs + count &&
+		    count < RUNS_MAX)
+			runs[count++] = (struct run){
+				.key = h->ring,
+				.first_pos = h->to_pos,
+				.end = { directory->epochs[offset / BLOCK],
+					 h->to_lsn },
+			};
+		if (!(h->flags & HEADER_NOTE) && run < runs + count) {
+			run->is_broken |= run->first_pos != h->to_pos;
+			if (!run->is_broken) {
+				run->first_pos = h->from_pos;
+				run->is_whole |= h->to_pos >= h->whole_pos;
+			}
+		}
+		offset = h->prev_sequence >= oldest ? h->prev_offset : 0;
+	}
+	return count;
+}
+
+/* By fabric/protocol/runs.h, the last whole run speaks, or else the first run of all. */
+void sim_disk_read(struct sim_node *node)
+{
+	struct sim_drive *drive = &node->drive;
+	struct run runs[RUNS_MAX];
+	unsigned count;
+
+	if (drive->is_read)
+		return;
+	drive->is_read = true;
+	if (!drive->is_promise_read) {
+		drive->promised = (struct petal_promise){ 0 };
+		petal_promise_read(&drive->promised, drive->directory.promise,
+				   sizeof(drive->directory.promise));
+		drive->is_promise_read = true;
+	}
+	count = find_runs(&drive->directory, runs);
+	for (unsigned n = 0; n < node->sim->ring_count; n++) {
+		uint64_t id = node->sim->rings[n].config.id;
+		uint32_t silent = petal_promise_silent(&drive->promised, id);
+		const struct run *best = NULL;
+
+		for (const struct run *run = runs; run < runs + count; run++) {
+			if (PETAL_RUNS_KEY_RING(run->key) == id &&
+			    PETAL_RUNS_KEY_RUN(run->key) > silent &&
+			    (best == NULL || run->is_whole > best->is_whole ||
+			     (run->is_whole == best->is_whole &&
+			      run->key > best->key)))
+				best = run;
+		}
+		drive->copies[n] = (struct sim_copy){ .state = SIM_MUTE };
+		drive->first_pos[n] = best == NULL ? 0 : best->first_pos;
+		if (best == NULL ? silent == 0
+				 : best->is_whole ||
+					   PETAL_RUNS_KEY_RUN(best->key) == 1)
+			drive->copies[n].state = SIM_SPEAKS;
+		if (best != NULL)
+			drive->copies[n].end = best->end;
+	}
+}

@@ -1,0 +1,690 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "tests/sim/history.h"
+
+#include "tests/sim/private.h"
+
+#define NODES_MAX 5u /* at a time */
+#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+
+const struct history_mark history_marks[] = {
+	{ "failovers", ", after node" },
+	{ "from_disks", "is recovered from disks" },
+	{ "alone", "goes on with this member alone" },
+	{ "losses", "check: r" },
+	{ "accepted_losses", "an operator accepts the loss" },
+	{ "replaced", "so this node drops its copy" },
+	{ "came_back", "former member comes back" },
+	{ "degraded", "is degraded in epoch" },
+	{ "resized", "is resized from" },
+	{ "handed_over", "is handed over to" },
+	{ "deleted", "' is deleted" },
+	{ "added_nodes", "belongs to the cluster now" },
+	{ "moved_nodes", "has moved to" },
+	{ "removed_nodes", "does not belong to the cluster any more" },
+	{ "old_copies", "is an older copy" },
+	{ "stops", "ends with status 0" },
+	{ "hung_disks", "hangs: no write has ended" },
+	{ "failed_disks", "the journal failed" },
+	{ "full_journals", "the journal is full" },
+	{ "stalls", "began to write and did not finish" },
+	{ "halts", "is halted: its memory is damaged" },
+	{ "repairs", "is repaired" },
+	{ NULL, NULL },
+};
+
+struct history;
+
+struct trouble {
+	void (*begin)(struct history *h, uint32_t node);
+	unsigned weight; /* in a history that has it */
+};
+
+struct history {
+	struct sim *sim;
+	unsigned weights[32], total_weight;
+	uint64_t gap_ns; /* the longest time between two troubles */
+	bool is_reckless; /* two disks may be lost, and the operator accepts losses early */
+	bool is_over;
+	uint64_t held_ns[SIM_NODES + 1]; /* nobody starts the node before */
+};
+
+static uint64_t dice(struct history *h, uint64_t sides)
+{
+	return sim_dice(h->sim, sides);
+}
+
+/* Most faults are short, and some outlast member_out_ms. */
+static uint64_t a_while_ns(struct history *h)
+{
+	static const unsigned most_ms[] = { 20, 200, 600, 1500, 3000, 8000 };
+
+	return dice(h, PETAL_MS(most_ms[dice(h, COUNT(most_ms))]));
+}
+
+static uint32_t any_node(struct history *h)
+{
+	return h->sim->list.at[dice(h, h->sim->list.count)].member.node;
+}
+
+static struct sim_ring *any_ring(struct history *h)
+{
+	return &h->sim->rings[dice(h, h->sim->ring_count)];
+}
+
+/* Primaries and members have more than their share. */
+static uint32_t victim(struct history *h)
+{
+	const struct sim_ring *ring = any_ring(h);
+	uint64_t side = dice(h, 5);
+
+	if (!ring->exists || side == 0)
+		return any_node(h);
+	return side < 3 ? ring->config.primary
+			: ring->config.members[dice(h, 3)];
+}
+
+/* The end of a fault. */
+
+enum mend { LINK, ISOLATION, SUSPENSION, DISK, MEMORY, TAKERS };
+
+static void mend(void *arg, const void *bytes, size_t length)
+{
+	struct sim *sim = ((struct history *)arg)->sim;
+	uint64_t word = sim_word(bytes);
+	uint32_t a = word >> 8 & 0xff, b = word >> 16 & 0xff;
+
+	(void)length;
+	switch ((enum mend)(word & 0xff)) {
+	case LINK:
+		sim_cut(sim, a, b, false);
+		break;
+	case ISOLATION:
+		sim_isolate(sim, a, false);
+		break;
+	case SUSPENSION:
+		sim_suspend(sim, a, false);
+		break;
+	case DISK:
+		/* A failed write stops the journal and the registry until the next start. */
+		if (sim->nodes[a].drive.state >= SIM_DISK_FULL)
+			sim_node_term(&sim->nodes[a]);
+		sim_disk(sim, a, SIM_DISK_WELL);
+		break;
+	case MEMORY:
+		sim_starve(sim, a, false);
+		/* Without memory at its start, a node has not read its journal. */
+		if (sim->nodes[a].began_starved)
+			sim_node_term(&sim->nodes[a]);
+		break;
+	case TAKERS:
+		sim->rings[a].takes = true;
+		sim_programs_wake(&sim->rings[a]);
+		break;
+	}
+}
+
+static void mend_after(struct history *h, uint64_t delay_ns, enum mend what,
+		       uint32_t a, uint32_t b)
+{
+	sim_after(h->sim, delay_ns, mend, h, what | a << 8 | b << 16);
+}
+
+static void hold(struct history *h, uint32_t node, uint64_t for_ns)
+{
+	h->held_ns[node] = sim_now_ns(h->sim) + for_ns;
+}
+
+/* Starts the nodes that are down, as a service manager and an operator do. */
+static void supervise(void *arg, const void *bytes, size_t length)
+{
+	struct history *h = arg;
+	struct sim *sim = h->sim;
+
+	(void)bytes;
+	(void)length;
+	for (unsigned i = 0; i < sim->list.count; i++) {
+		struct sim_node *node =
+			&sim->nodes[sim->list.at[i].member.node];
+
+		if (node->d != NULL || sim_now_ns(sim) < h->held_ns[node->id])
+			continue;
+		if (node->drive.directory.is_old && node->status != 0)
+			sim_kill(sim, node->id, SIM_DISK);
+		node->status = 0;
+		sim_start(sim, node->id);
+		hold(h, node->id, PETAL_MS(500));
+	}
+	sim_after(sim, dice(h, PETAL_MS(100)), supervise, h, 0);
+}
+
+/* Faults. */
+
+static void cut_link(struct history *h, uint32_t node)
+{
+	uint32_t other = victim(h);
+
+	sim_cut(h->sim, node, other, true);
+	mend_after(h, a_while_ns(h), LINK, node, other);
+}
+
+static void cut_one_way(struct history *h, uint32_t node)
+{
+	uint32_t other = victim(h);
+
+	if (node == other)
+		return;
+	sim_tell(h->sim, "* nothing gets from n%u to n%u", node, other);
+	petal_link_cut(h->sim->links[node][other], true);
+	mend_after(h, a_while_ns(h), LINK, node, other);
+}
+
+static void isolate(struct history *h, uint32_t node)
+{
+	sim_isolate(h->sim, node, true);
+	mend_after(h, a_while_ns(h), ISOLATION, node, 0);
+}
+
+/* One node is back in the instant in which another one is cut off. */
+static void move_cut(struct history *h, uint32_t node)
+{
+	for (uint32_t id = 1; id <= SIM_NODES; id++)
+		sim_isolate(h->sim, id, false);
+	isolate(h, node);
+}
+
+static void disconnect(struct history *h, uint32_t node)
+{
+	sim_disconnect(h->sim, node, victim(h));
+}
+
+static void suspend(struct history *h, uint32_t node)
+{
+	sim_suspend(h->sim, node, true);
+	mend_after(h, a_while_ns(h), SUSPENSION, node, 0);
+}
+
+static void kill_process(struct history *h, uint32_t node)
+{
+	sim_kill(h->sim, node, SIM_PROCESS);
+	hold(h, node, a_while_ns(h));
+}
+
+static void cut_power(struct history *h, uint32_t node)
+{
+	sim_kill(h->sim, node, SIM_POWER);
+	hold(h, node, a_while_ns(h));
+}
+
+static void stop(struct history *h, uint32_t node)
+{
+	sim_node_term(&h->sim->nodes[node]);
+	hold(h, node, a_while_ns(h));
+}
+
+static void end_all(struct history *h, uint32_t node)
+{
+	void (*const ends[])(struct history *,
+			     uint32_t) = { cut_power, cut_power, kill_process,
+					   stop };
+	uint64_t how = dice(h, COUNT(ends));
+	uint32_t spared = dice(h, 3) == 0 ? node : 0;
+
+	for (unsigned i = 0; i < h->sim->list.count; i++) {
+		if (h->sim->list.at[i].member.node != spared)
+			ends[how](h, h->sim->list.at[i].member.node);
+	}
+}
+
+/* The registry survives one lost directory at a time. A ring survives two, with a loss. */
+static bool may_lose_directory(const struct history *h)
+{
+	const struct sim *sim = h->sim;
+
+	for (unsigned i = 0; i < sim->list.count; i++) {
+		const struct sim_directory *directory =
+			&sim->nodes[sim->list.at[i].member.node].drive.directory;
+
+		if (directory->joins || directory->is_old ||
+		    !directory->has_registry)
+			return false;
+	}
+	for (unsigned i = 0; i < sim->ring_count; i++) {
+		if (sim->rings[i].exists &&
+		    sim->rings[i].lost_disks > (unsigned)h->is_reckless)
+			return false;
+	}
+	return true;
+}
+
+static void lose_disk(struct history *h, uint32_t node)
+{
+	if (!may_lose_directory(h))
+		return;
+	sim_kill(h->sim, node, SIM_DISK);
+	hold(h, node, a_while_ns(h));
+}
+
+static void spoil_disk(struct history *h, uint32_t node, enum sim_disk state,
+		       uint64_t for_ns)
+{
+	if (h->sim->nodes[node].drive.state != SIM_DISK_WELL)
+		return;
+	sim_disk(h->sim, node, state);
+	mend_after(h, for_ns, DISK, node, 0);
+}
+
+static void slow_disk(struct history *h, uint32_t node)
+{
+	spoil_disk(h, node, SIM_DISK_SLOW, 2 * a_while_ns(h));
+}
+
+static void hang_disk(struct history *h, uint32_t node)
+{
+	spoil_disk(h, node, SIM_DISK_HUNG, dice(h, PETAL_S(8)));
+}
+
+static void fail_disk(struct history *h, uint32_t node)
+{
+	spoil_disk(h, node, dice(h, 3) == 0 ? SIM_DISK_FULL : SIM_DISK_FAILS,
+		   a_while_ns(h));
+}
+
+static void starve(struct history *h, uint32_t node)
+{
+	sim_starve(h->sim, node, true);
+	mend_after(h, a_while_ns(h), MEMORY, node, 0);
+}
+
+static void rest_takers(struct history *h, uint32_t node)
+{
+	struct sim_ring *ring = any_ring(h);
+
+	(void)node;
+	ring->takes = false;
+	mend_after(h, 2 * a_while_ns(h), TAKERS, ring->index, 0);
+}
+
+/* A damaged copy is as bad as a lost one, so the others have to be well. */
+static void damage(struct history *h, uint32_t node)
+{
+	const struct sim_ring *ring = any_ring(h);
+
+	if (!ring->exists || ring->is_damaged || h->is_reckless ||
+	    !sim_is_whole(h->sim, ring->index))
+		return;
+	if (dice(h, 2) == 0)
+		sim_scribble(h->sim, ring->index);
+	else if (node != ring->config.primary)
+		sim_damage(h->sim, ring->index, node);
+}
+
+/* Operations. */
+
+static bool operator_is_free(const struct history *h)
+{
+	return h->sim->errand.request == NULL;
+}
+
+/* Draws the levels and the pace of a ring's producers. */
+static void load(struct history *h, struct sim_ring *ring)
+{
+	static const unsigned pace_ms[] = { 10, 30, 100, 100, 400 };
+
+	ring->takes = true;
+	ring->pace_ns = PETAL_MS(pace_ms[dice(h, COUNT(pace_ms))]);
+	for (unsigned i = 0; i < 2; i++) {
+		/* Some rings come to rest. */
+		ring->programs[i].wanted =
+			dice(h, 4) == 0 ? (unsigned)dice(h, 50) : 100000;
+		ring->programs[i].level =
+			(enum petal_level)dice(h, PETAL_LEVEL_COUNT);
+	}
+	sim_programs_wake(ring);
+}
+
+static struct sim_shape draw_shape(struct history *h)
+{
+	static const enum petal_level leasts[] = {
+		PETAL_LEVEL_MEM2, PETAL_LEVEL_MEM2,  PETAL_LEVEL_MEM2,
+		PETAL_LEVEL_MEM2, PETAL_LEVEL_DISK2, PETAL_LEVEL_DISK2,
+		PETAL_LEVEL_MEM3, PETAL_LEVEL_DISK3,
+	};
+	static const uint32_t lengths[] = { 64, 1500, 1500, 9000 };
+	struct sim_shape shape = { 0 };
+
+	shape.least = leasts[dice(h, COUNT(leasts))];
+	shape.when_out = (enum petal_ring_config_out)(dice(h, 4) % 3);
+	shape.data_bytes = PETAL_LOG_DATA_BYTES_MIN << dice(h, 4) % 3;
+	shape.slots = dice(h, 5) == 0 ? 4 : 64;
+	shape.message_bytes = lengths[dice(h, COUNT(lengths))];
+	shape.is_followed = dice(h, 4) == 0;
+	shape.delay_ns = dice(h, 2) == 0 ? PETAL_MS(100) << dice(h, 7) : 0;
+	shape.has_ids = dice(h, 4) == 0;
+	return shape;
+}
+
+static void create_or_delete(struct history *h, uint32_t node)
+{
+	struct sim *sim = h->sim;
+	struct sim_shape shape = draw_shape(h);
+
+	if (!operator_is_free(h) || sim->ring_count == SIM_RINGS)
+		return;
+	if (sim->ring_count > 1 && dice(h, 2) == 0) {
+		sim_errand_begin(sim, node, PETAL_S(2),
+				 "{'op':'ring-delete','name':'r%u'}",
+				 any_ring(h)->index);
+		return;
+	}
+	sim_errand_create(sim, node, &shape);
+	load(h, &sim->rings[sim->ring_count - 1]);
+}
+
+static void resize(struct history *h, uint32_t node)
+{
+	unsigned ring = any_ring(h)->index;
+
+	if (operator_is_free(h))
+		sim_errand_begin(h->sim, node, PETAL_S(2),
+				 "{'op':'ring-resize','name':'r%u',"
+				 "'data_bytes':%" PRIu64 "}",
+				 ring, PETAL_LOG_DATA_BYTES_MIN << dice(h, 3));
+}
+
+/* petal place does both, as its plan says. */
+static void move_ring(struct history *h, uint32_t node)
+{
+	const struct sim_ring *ring = any_ring(h);
+	uint32_t to = any_node(h);
+
+	if (!operator_is_free(h) || !ring->exists)
+		return;
+	if (petal_ring_config_member(&ring->config, to) >= 0)
+		sim_errand_begin(h->sim, node, PETAL_S(2),
+				 "{'op':'ring-move','name':'r%u','primary':%u}",
+				 ring->index, to);
+	else
+		sim_errand_begin(
+			h->sim, node, PETAL_S(2),
+			"{'op':'ring-move','name':'r%u','from':%u,'to':%u}",
+			ring->index,
+			sim_member(h->sim, ring->index,
+				   1 + (unsigned)dice(h, 2)),
+			to);
+}
+
+static void add_queue(struct history *h, uint32_t node)
+{
+	const struct sim_ring *ring = any_ring(h);
+
+	if (operator_is_free(h))
+		sim_errand_begin(h->sim, node, 0,
+				 "{'op':'ring-queue','name':'r%u','queue':"
+				 "{'name':'q%u','slots':4,'lease_ns':1000000}}",
+				 ring->index, ring->config.queue_count);
+}
+
+static void change_nodes(struct history *h, uint32_t node)
+{
+	struct sim *sim = h->sim;
+	uint32_t other = any_node(h);
+	uint64_t side = dice(h, 3);
+
+	if (!operator_is_free(h) || node == other)
+		return;
+	if (side == 0 || (side == 1 && sim->list.count == PETAL_LOG_MEMBERS)) {
+		if (sim->list.count < NODES_MAX && sim->list.last < SIM_NODES)
+			sim_errand_place(sim, node, "add", sim->list.last + 1,
+					 0);
+		return;
+	}
+	sim_kill(sim, other, SIM_PROCESS);
+	hold(h, other, PETAL_S(2));
+	if (side == 1)
+		sim_errand_begin(sim, node, PETAL_S(2),
+				 "{'op':'node-remove','name':'n%u'}", other);
+	else
+		sim_errand_place(sim, node, "move", other,
+				 sim->list.generation % 200);
+}
+
+static void recover(struct history *h, uint32_t node)
+{
+	unsigned ring = any_ring(h)->index;
+
+	if (operator_is_free(h))
+		sim_errand_begin(
+			h->sim, node, 0,
+			"{'op':'ring-recover','name':'r%u','accept_loss':%s}",
+			ring, h->is_reckless ? "true" : "false");
+}
+
+/* Only a node that has seen a later mark can tell an older copy, so all others must have. */
+static bool is_known_as_old(struct sim *sim, const struct sim_node *node)
+{
+	const struct daemon_marks *copy = sim_disk_marks(&node->drive.backup);
+
+	for (unsigned i = 0; copy != NULL && i < sim->list.count; i++) {
+		const struct sim_node *other =
+			&sim->nodes[sim->list.at[i].member.node];
+		const struct daemon_marks *marks =
+			sim_disk_marks(&other->drive.directory);
+
+		if (other != node &&
+		    (marks == NULL ||
+		     !daemon_marks_is_older(&copy->own,
+					    &marks->seen[node->id])))
+			return false;
+	}
+	return copy != NULL;
+}
+
+static void back_up_or_restore(struct history *h, uint32_t id)
+{
+	struct sim_node *node = &h->sim->nodes[id];
+	bool restores = is_known_as_old(h->sim, node);
+
+	if (!may_lose_directory(h))
+		return;
+	sim_kill(h->sim, id, SIM_PROCESS);
+	node->status = 0;
+	if (restores)
+		sim_restore(h->sim, id);
+	else
+		sim_backup(h->sim, id);
+}
+
+static const struct trouble troubles[] = {
+	{ cut_link, 4 },
+	{ cut_one_way, 2 },
+	{ isolate, 4 },
+	{ move_cut, 4 },
+	{ disconnect, 4 },
+	{ suspend, 3 },
+	{ kill_process, 6 },
+	{ cut_power, 4 },
+	{ stop, 3 },
+	{ end_all, 2 },
+	{ lose_disk, 3 },
+	{ slow_disk, 4 },
+	{ hang_disk, 3 },
+	{ fail_disk, 2 },
+	{ starve, 1 },
+	{ rest_takers, 2 },
+	{ damage, 2 },
+	{ create_or_delete, 2 },
+	{ resize, 5 },
+	{ move_ring, 8 },
+	{ add_queue, 1 },
+	{ change_nodes, 3 },
+	{ back_up_or_restore, 3 },
+	{ recover, 3 },
+};
+
+static void go_wrong(void *arg, const void *bytes, size_t length)
+{
+	struct history *h = arg;
+	uint64_t side = dice(h, h->total_weight);
+	uint32_t node = victim(h);
+	unsigned i = 0;
+
+	(void)length;
+	if (h->is_over)
+		return;
+	while (side >= h->weights[i])
+		side -= h->weights[i++];
+	if (h->sim->nodes[node].exists)
+		troubles[i].begin(h, node);
+	if (sim_word(bytes) != 0)
+		sim_after(h->sim, dice(h, h->gap_ns), go_wrong, h, 1);
+}
+
+/* A history. */
+
+static struct sim_options draw_options(uint64_t seed)
+{
+	uint64_t bits = petal_test_random(&(uint64_t){ seed });
+
+	return (struct sim_options){
+		.seed = seed,
+		.nodes = 3 + (unsigned)(bits % 3),
+		.keeps = bits >> 8 & 1,
+		.heartbeat_ns = PETAL_MS(bits >> 9 & 7 ? 80 : 20),
+		.member_out_ns = PETAL_S(bits >> 12 & 3 ? 1 : 5),
+	};
+}
+
+static void draw_network(struct history *h)
+{
+	uint64_t more_ns = PETAL_US(200) << 2 * dice(h, 4);
+	uint32_t per_million = dice(h, 4) == 0 ? 5000 : 0;
+
+	for (uint32_t a = 1; a <= SIM_NODES; a++) {
+		for (uint32_t b = 1; b <= SIM_NODES; b++) {
+			struct petal_link *link = h->sim->links[a][b];
+
+			petal_link_delay(link, PETAL_US(50),
+					 more_ns >> 2 * dice(h, 3));
+			petal_link_lose(link, per_million, PETAL_MS(200));
+		}
+	}
+}
+
+static void begin(struct history *h, uint64_t seed)
+{
+	const struct sim_options options = draw_options(seed);
+	struct sim *sim = h->sim = sim_open(&options);
+
+	static_assert(COUNT(troubles) <= COUNT(h->weights), "one for each");
+	do {
+		struct sim_shape shape = draw_shape(h);
+
+		load(h, &sim->rings[sim_create(sim, any_node(h), &shape)]);
+	} while (sim->ring_count < 3 && dice(h, 3) == 0);
+	draw_network(h);
+	sim->memory_ns = dice(h, 4) == 0 ? PETAL_MS(300) : 0;
+	sim->is_careless = dice(h, 2) == 0;
+	h->is_reckless = dice(h, 6) == 0;
+	h->gap_ns = PETAL_MS(300) << dice(h, 4);
+	while (h->total_weight < 12) {
+		for (unsigned i = 0; i < COUNT(troubles); i++) {
+			unsigned more = dice(h, 3) == 0 ? troubles[i].weight
+							: 0;
+
+			h->weights[i] += more;
+			h->total_weight += more;
+		}
+	}
+	sim_after(sim, dice(h, h->gap_ns), go_wrong, h, 1);
+	sim_after(sim, 0, supervise, h, 0);
+}
+
+static void end_faults(struct history *h)
+{
+	struct sim *sim = h->sim;
+
+	sim_tell(sim, "* the faults end");
+	h->is_over = true;
+	sim->is_careless = false;
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		h->held_ns[id] = 0;
+		for (enum mend what = ISOLATION; what <= MEMORY; what++)
+			mend_after(h, 0, what, id, 0);
+		for (uint32_t to = 1; to <= SIM_NODES; to++)
+			petal_link_lose(sim->links[id][to], 0, 0);
+	}
+	for (unsigned i = 0; i < sim->ring_count; i++) {
+		sim->rings[i].programs[0].wanted = 1;
+		sim->rings[i].programs[1].wanted = 0;
+		sim->rings[i].pace_ns = PETAL_MS(5);
+		mend_after(h, 0, TAKERS, i, 0);
+	}
+	do
+		sim_run(sim, PETAL_MS(200));
+	while (!operator_is_free(h) && sim->errand.end_ns != 0);
+}
+
+/* The operator follows the manual if a ring stays closed. */
+static void help(struct history *h, const struct sim_ring *ring)
+{
+	struct sim *sim = h->sim;
+	uint32_t node = ring->config.members[dice(h, PETAL_LOG_MEMBERS)];
+	const struct daemon_ring *slot = sim_slot(&sim->nodes[node], ring);
+
+	if (slot != NULL && slot->role == DAEMON_PRIMARY &&
+	    slot->primary.halted)
+		sim_kill(sim, node, SIM_POWER);
+	else if (sim_primary(sim, ring->index) == 0 && ring->lost_disks >= 2)
+		sim_ask(sim, node,
+			"{'op':'ring-recover','name':'r%u','accept_loss':true}",
+			ring->index);
+}
+
+static void settle(struct history *h, const struct sim_ring *ring)
+{
+	struct sim *sim = h->sim;
+
+	for (unsigned n = 1;
+	     n <= 600 && ring->exists && !sim_is_whole(sim, ring->index); n++) {
+		sim_run(sim, PETAL_MS(100));
+		if (n >= 100 && n % 20 == 0)
+			help(h, ring);
+	}
+	if (!ring->exists)
+		return;
+	SIM_EXPECT(sim, sim_is_whole(sim, ring->index), "ring r%u %s",
+		   ring->index,
+		   sim_primary(sim, ring->index) == 0
+			   ? "stays closed"
+			   : "does not get three members");
+}
+
+void history_run(uint64_t seed, unsigned steps, struct history_counts *counts)
+{
+	struct history h = { 0 };
+	struct sim *sim;
+	size_t changes;
+
+	begin(&h, seed);
+	sim = h.sim;
+	for (changes = sim->entries.count; sim->steps < steps;) {
+		petal_kernel_step(sim->kernel, PETAL_CLOCK_NEVER);
+		if (changes != sim->entries.count && dice(&h, 4) == 0)
+			sim_after(sim, dice(&h, PETAL_MS(1) << 2 * dice(&h, 4)),
+				  go_wrong, &h, 0);
+		changes = sim->entries.count;
+	}
+	end_faults(&h);
+	for (unsigned i = 0; i < sim->ring_count; i++)
+		settle(&h, &sim->rings[i]);
+	for (unsigned i = 0; i < sim->ring_count; i++) {
+		if (sim->rings[i].exists)
+			counts->messages += sim_take(sim, i);
+		counts->epochs += sim->rings[i].config.epoch;
+	}
+	counts->steps += sim->steps;
+	counts->hash ^= petal_kernel_hash(sim->kernel);
+	for (unsigned i = 0; history_marks[i].name != NULL; i++)
+		counts->marks[i] += sim_marks(sim, history_marks[i].text);
+	sim_close(sim);
+}

@@ -1,0 +1,232 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Notes each record that any primary accepts, and what a program has meant by it.
+ *
+ * An epoch continues the log of an earlier one from some record on, so all logs that ever existed
+ * form a tree. The end of a log names its path, and so all its records.
+ */
+#include "tests/sim/private.h"
+
+#include "fabric/txn.h"
+
+/* A ring of 64 KiB keeps the ids of its last 6080 bytes. A record and a padding may take half. */
+#define NEAR_BYTES 2500u
+
+bool sim_ledger_holds(const struct sim_ring *ring, struct sim_spot end,
+		      struct sim_spot spot)
+{
+	while (end.epoch > spot.epoch && end.epoch < ring->epochs.count)
+		end = ring->epochs.at[end.epoch].base;
+	return spot.lsn == 0 ||
+	       (end.epoch == spot.epoch && end.lsn >= spot.lsn);
+}
+
+static struct sim_deed find_deed(const struct sim_ring *ring,
+				 const struct petal_record_durable *record)
+{
+	size_t i = ring->openings.count;
+
+	if (record->session == 0 ||
+	    record->record.type == PETAL_RECORD_TYPE_PADDING)
+		return (struct sim_deed){ 0 };
+	while (i > 0 && ring->openings.at[i - 1].session != record->session)
+		i--;
+	SIM_EXPECT(ring->sim,
+		   i > 0 && record->sequence - 1 <
+				    ring->openings.at[i - 1].deeds.count,
+		   "r%u accepts a record that nobody has published",
+		   ring->index);
+	return ring->openings.at[i - 1].deeds.at[record->sequence - 1];
+}
+
+static bool is_dropped(const struct petal_record_durable *record)
+{
+	struct petal_txn txn;
+
+	return record->record.type == PETAL_RECORD_TYPE_TXN &&
+	       petal_txn_check(record + 1,
+			       record->record.length -
+				       PETAL_RECORD_ENVELOPE_BYTES,
+			       PETAL_LOG_QUEUES_MAX, &txn) == 0 &&
+	       txn.put_count == 1 && txn.puts[0].is_dropped;
+}
+
+static void note_deed(struct sim_ring *ring, const struct sim_deed *deed,
+		      uint32_t number, struct sim_spot spot, uint64_t end_pos)
+{
+	struct sim_message *message = &ring->messages.at[number];
+	struct sim_spot *last = &message->spots[deed->queue];
+	bool is_again = last->lsn != 0 && sim_ledger_holds(ring, spot, *last);
+
+	if (deed->is_repeated) {
+		SIM_EXPECT(ring->sim,
+			   !is_again || ring->is_tight ||
+				   ring->cold_epoch > last->epoch ||
+				   end_pos > message->end_pos + NEAR_BYTES,
+			   "r%u has forgotten the id of message %u",
+			   ring->index, number);
+		message->is_doubled = true;
+	}
+	SIM_EXPECT(ring->sim, !is_again || message->is_doubled,
+		   "%s: r%u has two records that %s message %u",
+		   deed->queue == 0 ? "I13" : "I14", ring->index,
+		   deed->queue == 0 ? "put" : "acknowledge", number);
+	*last = spot;
+	if (deed->queue == 0)
+		message->end_pos = end_pos;
+}
+
+struct sim_epoch *sim_ledger_note(struct sim_ring *ring,
+				  const struct daemon_ring *slot)
+{
+	struct sim_epoch *epoch;
+	uint64_t pos;
+
+	while (ring->epochs.count <= slot->config.epoch)
+		SIM_PUSH(ring->epochs)->is_known = false;
+	epoch = &ring->epochs.at[slot->config.epoch];
+	SIM_EXPECT(ring->sim, !epoch->is_known || epoch->slot == slot,
+		   "I2: epoch %u of r%u has two primaries", slot->config.epoch,
+		   ring->index);
+	epoch->is_known = true;
+	epoch->slot = slot;
+	epoch->base = (struct sim_spot){ slot->sealed.epoch, slot->sealed.lsn };
+	pos = epoch->records.count == 0
+		      ? slot->sealed.pos
+		      : epoch->records.at[epoch->records.count - 1].end_pos;
+	while (pos < slot->primary.accepted.pos) {
+		const struct petal_record_durable *record =
+			(void *)petal_log_at(&slot->log, pos);
+		struct sim_record *noted = SIM_PUSH(epoch->records);
+		struct sim_spot spot = { record->epoch, record->lsn };
+
+		SIM_EXPECT(ring->sim,
+			   spot.epoch == slot->config.epoch &&
+				   spot.lsn == epoch->base.lsn +
+						       epoch->records.count,
+			   "I3: the records of r%u are not numbered in order",
+			   ring->index);
+		pos += petal_record_extent(record->record.length);
+		noted->end_pos = pos;
+		noted->deed = find_deed(ring, record);
+		if (noted->deed.queue == 0 && is_dropped(record))
+			noted->deed = (struct sim_deed){ 0 };
+		for (unsigned i = 0; i < 2 && noted->deed.numbers[i] != 0; i++)
+			note_deed(ring, &noted->deed, noted->deed.numbers[i],
+				  spot, pos);
+	}
+	return epoch;
+}
+
+/* How often the final log puts a message, and acknowledges it in each queue. */
+struct tally {
+	uint8_t counts[SIM_QUEUES + 1];
+	uint64_t places[SIM_QUEUES + 1]; /* in the log, of such a record */
+};
+
+static void count_log(const struct sim_ring *ring, struct tally *tallies)
+{
+	const struct sim_epoch *epoch = &ring->epochs.at[ring->epoch];
+	struct sim_spot end = { ring->epoch,
+				epoch->base.lsn + epoch->records.count };
+
+	for (; end.epoch != 0; end = epoch->base) {
+		epoch = &ring->epochs.at[end.epoch];
+		for (uint64_t lsn = epoch->base.lsn; lsn < end.lsn; lsn++) {
+			const struct sim_deed *deed =
+				&epoch->records.at[lsn - epoch->base.lsn].deed;
+
+			for (unsigned i = 0; i < 2; i++) {
+				struct tally *tally =
+					&tallies[deed->numbers[i]];
+
+				tally->counts[deed->queue]++;
+				tally->places[deed->queue] = 2 * lsn + i;
+			}
+		}
+	}
+}
+
+/* A member may trim what its primary has seen to be done, and a loss may take the proof. */
+static void audit_queue(struct sim_ring *ring, uint32_t number, uint32_t queue,
+			unsigned given, unsigned done)
+{
+	SIM_EXPECT(
+		ring->sim,
+		done == given || (done < given &&
+				  (ring->loss_epoch != 0 ||
+				   sim_message_expires(ring, number, queue))),
+		"queue %u of r%u got message %u %u times, and finished it %u "
+		"times",
+		queue, ring->index, number, given, done);
+}
+
+/* "done" hands out messages with one key in the order in which workers have put them. */
+static void audit_order(struct sim_ring *ring, const struct tally *tallies,
+			uint32_t number)
+{
+	const struct tally *one = &tallies[number];
+	uint64_t key = sim_message_key(ring, number);
+
+	if (key == 0 || one->counts[SIM_DONE] != 1 ||
+	    ring->messages.at[number].is_doubled)
+		return;
+	for (uint32_t n = number > 64 ? number - 64 : 1; n < number; n++) {
+		const struct tally *other = &tallies[n];
+
+		SIM_EXPECT(
+			ring->sim,
+			sim_message_key(ring, n) != key ||
+				other->counts[SIM_DONE] != 1 ||
+				ring->messages.at[n].is_doubled ||
+				(other->places[SIM_WORK] <
+				 one->places[SIM_WORK]) ==
+					(other->places[SIM_DONE] <
+					 one->places[SIM_DONE]),
+			"messages %u and %u of r%u have one key, and overtake "
+			"each other",
+			n, number, ring->index);
+	}
+}
+
+unsigned sim_ledger_audit(struct sim_ring *ring)
+{
+	struct tally *tallies = calloc(ring->messages.count, sizeof(*tallies));
+	unsigned total = 0;
+
+	if (tallies == NULL)
+		abort();
+	count_log(ring, tallies);
+	for (uint32_t n = 1; n < ring->messages.count; n++) {
+		const struct sim_message *message = &ring->messages.at[n];
+		const uint8_t *counts = tallies[n].counts;
+
+		SIM_EXPECT(ring->sim, counts[0] <= 1 || message->is_doubled,
+			   "I13: r%u has message %u twice", ring->index, n);
+		SIM_EXPECT(ring->sim,
+			   counts[0] > 0 || !message->is_answered ||
+				   ring->loss_epoch != 0,
+			   "I5: r%u has lost message %u", ring->index, n);
+		audit_queue(ring, n, SIM_WORK, counts[0], counts[SIM_WORK]);
+		audit_queue(ring, n, SIM_DONE, counts[SIM_WORK],
+			    counts[SIM_DONE]);
+		if (ring->shape.is_followed)
+			audit_queue(ring, n, SIM_COPY, counts[0],
+				    counts[SIM_COPY]);
+		audit_order(ring, tallies, n);
+		total += counts[0] > 0;
+	}
+	free(tallies);
+	return total;
+}
+
+void sim_ledger_close(struct sim_ring *ring)
+{
+	for (size_t i = 0; i < ring->openings.count; i++)
+		free(ring->openings.at[i].deeds.at);
+	for (size_t i = 0; i < ring->epochs.count; i++)
+		free(ring->epochs.at[i].records.at);
+	free(ring->openings.at);
+	free(ring->epochs.at);
+	free(ring->messages.at);
+}

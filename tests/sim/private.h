@@ -1,0 +1,448 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_TESTS_SIM_PRIVATE_H
+#define PETAL_TESTS_SIM_PRIVATE_H
+
+#include "tests/sim/sim.h"
+
+#include <inttypes.h>
+
+#include "fabric/registry/nodes.h"
+#include "fabric/replica/replica.h"
+#include "fabric/ring.h"
+#include "topology/sim/kernel.h"
+
+/**
+ * DOC: sim, inside
+ *
+ *    sim.c        the story, the clock, and what scenes wait for
+ *    wire.c       connections, messages and one-sided writes
+ *    registry.c   one log of changes, of which each node has a prefix
+ *    disk.c       the journal's file, the promises and the small files
+ *    memory.c     the logs of rings, and their keeper
+ *    node.c       the life of a node: what petald does around fabric/replica
+ *    programs.c   producers and takers
+ *    operator.c   requests of an operator
+ *    check.c      what a failure would lose, and the rules of a failover
+ *    ledger.c     what became of each message
+ *    history.c    random faults and operations, from a seed
+ */
+
+#define SIM_KEYS \
+	(SIM_RINGS + 1) /* of the registry: the rings, and the list of nodes */
+#define SIM_QUEUES 3u
+#define SIM_PROGRAMS 6u /* of a ring */
+#define SIM_WINDOW 16u  /* messages of a producer without an answer */
+#define SIM_HELD 4u     /* messages that a taker has at a time */
+#define SIM_FILES 4u
+#define SIM_WRITES 40u /* of a journal, in flight */
+#define SIM_LEASE_NS PETAL_MS(200)
+
+enum { SIM_WORK = 1, SIM_DONE, SIM_COPY };
+
+/* A list that grows. */
+#define SIM_LIST(type)        \
+	struct {              \
+		type *at;     \
+		size_t count; \
+	}
+#define SIM_PUSH(list)                                                      \
+	((list).at = sim_grow((list).at, (list).count, sizeof(*(list).at)), \
+	 &(list).at[(list).count++])
+
+/* A record, or the end of a log. One primary writes all records of an epoch, so this names it. */
+struct sim_spot {
+	uint32_t epoch;
+	uint64_t lsn;
+};
+
+/* The log that a member has for a recovery, in its memory or on its disk. */
+struct sim_copy {
+	enum {
+		SIM_MUTE,   /* it has no vote, and no fault explains that */
+		SIM_LOST,   /* a fault has taken it */
+		SIM_SPEAKS, /* a recovery accepts its log */
+	} state;
+	struct sim_spot end;
+};
+
+struct sim_packet;
+
+struct sim_peer {
+	enum { SIM_APART, SIM_CALLING, SIM_CONNECTED, SIM_ENDING } state;
+	uint64_t connection;
+	int status; /* with which it ends */
+	unsigned sends;
+	unsigned writes;
+	uint64_t cookies[PETAL_WIRE_WRITES_MAX]; /* the oldest one first */
+};
+
+struct petal_wire_region {
+	struct sim_node *node;
+	struct petal_wire_region *next;
+	uint64_t key, bytes;
+	uint8_t *base;
+};
+
+struct sim_wire {
+	struct sim_peer peers[SIM_NODES + 1];
+	struct sim_packet *inbox, **inbox_end;
+	struct sim_packet *polled;
+	struct petal_wire_region *regions;
+};
+
+struct sim_entry {
+	unsigned key;
+	uint32_t length; /* 0: the key is deleted */
+	char *value;
+};
+
+/* A node's copy of the registry. */
+struct sim_view {
+	uint64_t revision;
+	uint64_t versions[SIM_KEYS];
+	uint32_t leader;
+	bool is_open, began, has_changed;
+	SIM_LIST(struct petal_registry_event) events;
+	void (*last_word)(void *arg);
+	void *last_arg;
+};
+
+struct sim_file {
+	const char *name; /* NULL: there is no such file */
+	bool is_durable;
+	size_t length;
+	alignas(8) uint8_t bytes[sizeof(struct daemon_marks)];
+};
+
+/* All that a backup copies. */
+struct sim_directory {
+	uint8_t uuid[16];
+	char name[33]; /* the uuid in hexadecimal; "": the directory is empty */
+	uint8_t *journal;
+	uint32_t *epochs; /* for each block: of the last record in the batch that begins there */
+	uint64_t newest; /* offset of the newest durable batch; 0: there is none */
+	uint64_t mark;
+	bool has_promise;
+	uint8_t promise[2 * PETAL_PROMISE_BLOCK_BYTES];
+	struct sim_file files[SIM_FILES];
+	uint64_t revision; /* of the registry */
+	uint64_t life;     /* of the node, when a backup was made */
+	bool has_registry, joins;
+	bool is_old; /* it was restored, and lacks what the node has promised since */
+};
+
+struct sim_write {
+	uint64_t offset, length, cookie;
+	uint32_t epoch;
+	uint8_t *bytes;
+	struct iovec pages; /* of a ring, which must not change; length 0: none */
+};
+
+struct sim_drive {
+	enum sim_disk state;
+	struct sim_directory directory, backup;
+	struct petal_journal *journal;
+	struct sim_write writes[SIM_WRITES];
+	unsigned write_count, ended_count;
+	struct {
+		uint64_t cookie;
+		int status;
+	} ended[SIM_WRITES];
+	bool has_failed; /* a write of this process */
+	bool is_busy;    /* an event will end a write */
+	/* A block of promises, and a small file, on their way to the disk. */
+	int64_t promise_offset; /* -1: none */
+	uint8_t promise_block[PETAL_PROMISE_BLOCK_BYTES];
+	struct sim_file replaced;
+	int replace_status;
+	/* The directory's log of each ring. It is found again after each change. */
+	bool is_read, is_promise_read;
+	struct petal_promise promised;
+	struct sim_copy copies[SIM_RINGS];
+	uint64_t first_pos[SIM_RINGS];
+};
+
+struct sim_keeper {
+	char name[PETAL_KEEP_NAME_BYTES];
+	uint64_t next_id;
+	unsigned count;
+	struct petal_keep_item items[PETAL_KEEP_MAX];
+	int fds[PETAL_KEEP_MAX];
+	struct sim_copy copies[SIM_RINGS]; /* when the last process ended */
+};
+
+enum sim_stage { SIM_DOWN, SIM_RUNS, SIM_DRAINS, SIM_FLUSHES, SIM_ENDS };
+
+struct sim_process {
+	struct replica replica;
+	struct sim_node *node;
+};
+
+struct sim_node {
+	struct sim *sim;
+	uint32_t id;
+	struct petal_config_node place;
+	bool exists;       /* the cluster has it, or had it */
+	struct replica *d; /* NULL: it is down */
+	enum sim_stage stage;
+	bool is_suspended, is_starved, began_starved, has_power;
+	int status;        /* of its last orderly end */
+	uint64_t life;     /* counts its processes */
+	uint64_t clock_ns; /* its monotonic clock is so far ahead */
+	uint64_t due_ns;   /* of the next step */
+	uint64_t timer_ns; /* of the earliest event that looks at due_ns */
+	uint64_t stop_ns;
+	uint64_t memory_ns; /* the memory that was ordered is there then; 0: none was */
+	unsigned hurry; /* steps in a row that asked for another one at once */
+	struct sim_wire wire;
+	struct sim_view view;
+	struct sim_drive drive;
+	struct sim_keeper keeper;
+	/* The memory that has had a whole log of each ring. */
+	char whole_inc[SIM_RINGS][PETAL_RING_CONFIG_INC_BYTES];
+	uint32_t promised
+		[SIM_RINGS]; /* the last epoch, whatever it has forgotten since */
+	bool was_full; /* it has given up a log, because its journal was full */
+};
+
+/* The meaning of a record that a program has published. */
+struct sim_deed {
+	uint32_t numbers[2]; /* of messages, from 1 on; 0: none */
+	uint8_t queue;       /* in which it acknowledges them; 0: it puts one */
+	bool is_repeated;
+};
+
+struct sim_record {
+	uint64_t end_pos;
+	struct sim_deed deed;
+};
+
+struct sim_opening {
+	uint64_t session;
+	SIM_LIST(struct sim_deed) deeds;
+};
+
+/* The records that the primary of an epoch has accepted. */
+struct sim_epoch {
+	struct sim_spot base; /* the record before EPOCH_START */
+	SIM_LIST(struct sim_record) records;
+	uint64_t reached[PETAL_LEVEL_COUNT]; /* number of records at each level */
+	const struct daemon_ring *slot;
+	bool is_known;
+};
+
+struct sim_message {
+	uint64_t put_ns; /* of the first try */
+	uint64_t end_pos;
+	/* The latest record that puts it, and those that acknowledge it in each queue. */
+	struct sim_spot spots[SIM_QUEUES + 1];
+	bool is_answered; /* its producer was told that the ring has it */
+	bool is_doubled;  /* it was repeated when its id was forgotten */
+};
+
+struct sim_put {
+	uint32_t number;
+	enum petal_level level;
+	uint64_t session;  /* 0: it has to be put */
+	uint64_t found_by; /* a later session that has found it in the ring */
+	struct petal_ring_ticket ticket;
+};
+
+struct sim_program {
+	struct sim_ring *ring;
+	unsigned index;
+	uint32_t queue;        /* from which it takes; 0: it is a producer */
+	bool is_awake;         /* an event will let it act */
+	struct sim_node *node; /* NULL: it does not have the ring open */
+	uint64_t life;
+	struct petal_ring handle;
+	size_t opening;
+	unsigned idle; /* acts in a row without work */
+	/* A producer. */
+	unsigned wanted;
+	enum petal_level level;
+	struct sim_put puts[SIM_WINDOW];
+	unsigned put_count;
+	struct petal_ring_claim claim;
+	uint32_t claimed; /* the message in that claim */
+	/* A taker. */
+	struct petal_message held[SIM_HELD];
+	uint32_t numbers[SIM_HELD];
+	unsigned held_count;
+};
+
+struct sim_ring {
+	struct sim *sim;
+	unsigned index;
+	struct sim_shape shape;
+	bool exists;
+	struct petal_ring_config config; /* the registry's latest value */
+	uint32_t formers[PETAL_LOG_MEMBERS];
+	bool takes; /* its takers work */
+	uint64_t pace_ns;
+	struct sim_program programs[SIM_PROGRAMS];
+	SIM_LIST(struct sim_opening) openings;
+	SIM_LIST(struct sim_message) messages;
+	SIM_LIST(struct sim_epoch) epochs;
+	uint32_t epoch; /* the latest one whose first record has reached mem2 */
+	struct sim_spot acked[PETAL_LEVEL_COUNT];
+	uint64_t done_pos; /* a primary has needed no record before it */
+	/* So many memories, and disks, were lost at a time since the ring was last safe. */
+	unsigned lost_memories, lost_disks;
+	bool accepts_loss;   /* an operator has said so since then */
+	uint32_t loss_epoch; /* the latest one that began with a permitted loss */
+	uint32_t cold_epoch; /* the latest one that may have begun with a log from a disk */
+	bool is_damaged;
+	bool is_tight; /* a member's journal has made it forget ids */
+};
+
+/* A request of the operator, which is repeated until it is done. */
+struct sim_errand {
+	json_t *request; /* NULL: there is none */
+	uint32_t node;
+	uint64_t number, life;
+	uint64_t end_ns; /* 0: the request is not repeated */
+	json_int_t id;   /* of the request that has no answer yet; 0: none */
+	int status;
+};
+
+struct sim {
+	struct sim_options options;
+	struct petal_kernel *kernel;
+	uint64_t steps;
+	struct sim_node nodes[SIM_NODES + 1];
+	struct petal_link *links[SIM_NODES + 1][SIM_NODES + 1];
+	struct sim_ring rings[SIM_RINGS];
+	unsigned ring_count;
+	uint64_t next_number; /* for connections, keys and requests */
+	uint64_t memory_ns; /* a thread needs so long for the memory of a log */
+	bool is_careless;   /* programs die, stall and forget messages */
+	struct sim_node *local; /* the host whose clock a program reads */
+	/* The registry. */
+	SIM_LIST(struct sim_entry) entries;
+	uint64_t versions[SIM_KEYS];
+	struct petal_nodes list;
+	uint32_t leader;
+	uint64_t elect_ns; /* 0: no election is due */
+	struct sim_errand errand;
+	json_t *answer; /* the last one to a program */
+	SIM_LIST(char *) story;
+	bool tells_at_once;
+};
+
+/* sim.c */
+void *sim_grow(void *at, size_t count, size_t size);
+__attribute__((format(printf, 2, 3))) void sim_tell(struct sim *sim,
+						    const char *format, ...);
+__attribute__((format(printf, 2, 3), noreturn)) void
+sim_fail(struct sim *sim, const char *format, ...);
+void sim_after(struct sim *sim, uint64_t delay_ns, petal_kernel_call *call,
+	       void *arg, uint64_t word);
+/* Runs until @is_over says so, and returns false if that takes too long. */
+bool sim_await(struct sim *sim, bool (*is_over)(const struct sim *, unsigned),
+	       unsigned arg);
+extern struct sim *sim_current;
+
+#define SIM_EXPECT(sim, condition, ...)             \
+	do {                                        \
+		if (!(condition))                   \
+			sim_fail(sim, __VA_ARGS__); \
+	} while (0)
+
+static inline uint64_t sim_dice(struct sim *sim, uint64_t sides)
+{
+	return petal_kernel_random(sim->kernel, sides);
+}
+
+/* The word of sim_after(). */
+static inline uint64_t sim_word(const void *bytes)
+{
+	return *(const uint64_t *)bytes;
+}
+
+static inline struct sim_node *sim_node_of(const struct replica *d)
+{
+	return ((const struct sim_process *)d)->node;
+}
+
+/* wire.c */
+extern const struct replica_wire sim_wire;
+struct petal_wire_region *sim_wire_register(struct sim_node *node, void *base,
+					    uint64_t bytes);
+/* @is_told: the peers get a reset. */
+void sim_wire_close(struct sim_node *node, bool is_told);
+
+/* registry.c */
+extern const struct replica_registry sim_registry;
+void sim_registry_begin(struct sim *sim);
+void sim_registry_open(struct sim_node *node);
+bool sim_registry_has_events(const struct sim_node *node);
+
+/* disk.c */
+extern const struct replica_journal sim_journal;
+extern const struct replica_files sim_files;
+void sim_disk_open(struct sim_node *node);
+/* Closes the journal. Without @is_orderly, it writes nothing more. */
+void sim_disk_close(struct sim_node *node, bool is_orderly, bool has_power);
+void sim_disk_wipe(struct sim_directory *directory);
+/* Updates promised, copies and first_pos of the node's drive. */
+void sim_disk_read(struct sim_node *node);
+/* NULL: the directory has no marks. */
+const struct daemon_marks *
+sim_disk_marks(const struct sim_directory *directory);
+
+/* memory.c */
+extern const struct replica_memory sim_memory;
+extern const struct replica_keep sim_keep;
+void sim_keeper_open(struct sim_node *node);
+void sim_keeper_end(struct sim_node *node);
+
+/* node.c */
+void sim_node_place(struct petal_config_node *place, uint32_t id,
+		    unsigned network);
+void sim_node_wake(struct sim_node *node);
+void sim_node_term(struct sim_node *node);
+/* Whether it reads requests. */
+bool sim_node_serves(const struct sim_node *node);
+
+/* programs.c */
+void sim_programs_open(struct sim_ring *ring);
+void sim_programs_close(struct sim_ring *ring);
+void sim_programs_wake(struct sim_ring *ring);
+bool sim_message_expires(const struct sim_ring *ring, uint32_t number,
+			 uint32_t queue);
+uint64_t sim_message_key(const struct sim_ring *ring, uint32_t number);
+
+/* operator.c */
+__attribute__((format(printf, 4, 5))) void
+sim_errand_begin(struct sim *sim, uint32_t node, uint64_t patience_ns,
+		 const char *format, ...);
+void sim_errand_answered(struct sim *sim, const json_t *answer);
+void sim_errand_create(struct sim *sim, uint32_t node,
+		       const struct sim_shape *shape);
+/* Adds or moves node @id. @op is "add" or "move". */
+void sim_errand_place(struct sim *sim, uint32_t node, const char *op,
+		      uint32_t id, unsigned network);
+
+/* check.c */
+/* The node's present slot of a ring, or NULL. */
+struct daemon_ring *sim_slot(const struct sim_node *node,
+			     const struct sim_ring *ring);
+struct sim_copy sim_check_memory(struct sim_node *node,
+				 const struct sim_ring *ring);
+/* Ends a step of @node, or of the world if that is NULL. */
+void sim_check(struct sim *sim, struct sim_node *node);
+void sim_check_message(struct sim_node *node, const void *bytes);
+
+/* ledger.c */
+/* Whether the log that ends at @end has the record @spot. */
+bool sim_ledger_holds(const struct sim_ring *ring, struct sim_spot end,
+		      struct sim_spot spot);
+/* Notes the records that a primary has accepted since the last call. */
+struct sim_epoch *sim_ledger_note(struct sim_ring *ring,
+				  const struct daemon_ring *slot);
+/* Checks the whole log of an empty ring, and returns its number of messages. */
+unsigned sim_ledger_audit(struct sim_ring *ring);
+void sim_ledger_close(struct sim_ring *ring);
+
+#endif

@@ -1,0 +1,478 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The registry of fabric/registry.h, as Raft shows it to a node. There is one log of changes, and
+ * each node knows a prefix of it. A leader needs a majority of voters that it reaches, and whose
+ * disks work. A node may believe in a former leader, and a swap may end with an unknown outcome.
+ *
+ * The log is never lost, even with the disks of most voters. voters.c tests a voter without a log.
+ */
+#include "tests/sim/private.h"
+
+#include "fabric/replica/former.h"
+
+#define TICK_NS PETAL_MS(75)
+#define ELECTION_NS PETAL_MS(300)
+#define NODES_KEY SIM_RINGS
+#define OTHER_KEY SIM_KEYS
+
+struct swap {
+	uint64_t life, expected, cookie;
+	unsigned key;
+	uint32_t length;
+	char value[PETAL_REGISTRY_VALUE_MAX];
+};
+
+static struct sim_node *node_of(struct petal_registry *registry)
+{
+	return (struct sim_node *)registry;
+}
+
+static unsigned key_of(const char *key)
+{
+	static const char ring[] = PETAL_RING_CONFIG_PREFIX "r";
+
+	if (strncmp(key, ring, strlen(ring)) == 0)
+		return (unsigned)(key[strlen(ring)] - '0');
+	return strcmp(key, PETAL_NODES_KEY) == 0 ? NODES_KEY : OTHER_KEY;
+}
+
+static bool takes_part(const struct sim_node *node)
+{
+	enum sim_disk disk = node->drive.state;
+
+	return node->view.is_open && !node->is_suspended &&
+	       !node->drive.directory.is_old &&
+	       (disk == SIM_DISK_WELL || disk == SIM_DISK_SLOW) &&
+	       petal_nodes_find(&node->sim->list, node->id) != NULL;
+}
+
+static bool reaches(const struct sim *sim, uint32_t a, uint32_t b)
+{
+	return a != 0 && takes_part(&sim->nodes[a]) &&
+	       takes_part(&sim->nodes[b]) &&
+	       !petal_link_is_cut(sim->links[a][b]) &&
+	       !petal_link_is_cut(sim->links[b][a]);
+}
+
+static bool may_lead(const struct sim *sim, uint32_t id)
+{
+	const struct petal_config_node *self = petal_nodes_find(&sim->list, id);
+	unsigned voters = 0, there = 0;
+
+	if (self == NULL || !self->votes ||
+	    sim->nodes[id].drive.directory.joins)
+		return false;
+	for (unsigned i = 0; i < sim->list.count; i++) {
+		const struct petal_config_node *other = &sim->list.at[i];
+		uint32_t node = other->member.node;
+
+		voters += other->votes;
+		there += other->votes && reaches(sim, id, node) &&
+			 !sim->nodes[node].drive.directory.joins;
+	}
+	return 2 * there > voters;
+}
+
+static void learn(struct sim_node *node, uint64_t revision)
+{
+	struct sim_view *view = &node->view;
+
+	while (view->revision < revision) {
+		unsigned key = node->sim->entries.at[view->revision++].key;
+
+		if (view->revision > view->versions[key])
+			view->versions[key] = view->revision;
+		view->has_changed = true;
+	}
+	if (revision > node->drive.directory.revision)
+		node->drive.directory.revision = revision;
+	if (view->has_changed)
+		sim_node_wake(node);
+}
+
+/* A follower hears of the leader, and may get only a part of what it lacks. */
+static void follow(void *arg, const void *bytes, size_t length)
+{
+	struct sim_node *node = arg;
+	struct sim *sim = node->sim;
+	uint64_t lacks = sim->entries.count - node->view.revision;
+
+	(void)bytes;
+	(void)length;
+	if (!reaches(sim, sim->leader, node->id) ||
+	    (node->drive.state == SIM_DISK_SLOW && sim_dice(sim, 3) != 0))
+		return;
+	node->view.leader = sim->leader;
+	if (lacks == 0 && node->drive.directory.joins &&
+	    sim_dice(sim, 4) == 0) {
+		node->drive.directory.joins = false;
+		node->view.has_changed = true;
+	}
+	learn(node, sim->entries.count - (lacks > 1 && sim_dice(sim, 3) == 0
+						  ? sim_dice(sim, lacks)
+						  : 0));
+}
+
+static void elect(struct sim *sim)
+{
+	uint32_t first = (uint32_t)sim_dice(sim, SIM_NODES);
+
+	for (uint32_t i = 0; i < SIM_NODES; i++) {
+		struct sim_node *node =
+			&sim->nodes[1 + (first + i) % SIM_NODES];
+
+		if (!may_lead(sim, node->id))
+			continue;
+		sim->leader = node->view.leader = node->id;
+		sim->elect_ns = 0;
+		sim_tell(sim, "registry: n%u leads", node->id);
+		learn(node, sim->entries.count);
+		return;
+	}
+}
+
+static void tick(void *arg, const void *bytes, size_t length)
+{
+	struct sim *sim = arg;
+
+	if (sim->leader != 0 && !may_lead(sim, sim->leader)) {
+		sim->leader = 0;
+		sim->elect_ns = sim_now_ns(sim) + sim_dice(sim, ELECTION_NS);
+	}
+	if (sim->leader == 0 && sim_now_ns(sim) >= sim->elect_ns)
+		elect(sim);
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		struct sim_node *node = &sim->nodes[id];
+
+		if (reaches(sim, sim->leader, id))
+			follow(node, bytes, length);
+		/* On a hung disk, a copy stands still. */
+		else if (node->view.leader != 0 && !node->is_suspended &&
+			 node->drive.state != SIM_DISK_HUNG &&
+			 sim_dice(sim, 3) == 0)
+			node->view.leader = 0;
+	}
+	sim_after(sim, TICK_NS, tick, sim, 0);
+}
+
+static void note_ring(struct sim *sim, const struct swap *swap)
+{
+	struct sim_ring *ring = &sim->rings[swap->key];
+	struct petal_ring_config *c = &ring->config;
+	char name[] = { 'r', (char)('0' + swap->key), '\0' };
+	const struct petal_ring_config before = *c;
+
+	ring->exists = swap->length > 0;
+	if (!ring->exists) {
+		sim_tell(sim, "registry: %s is deleted", name);
+		return;
+	}
+	SIM_EXPECT(sim,
+		   petal_ring_config_parse(name, swap->value, swap->length,
+					   sim->entries.count, c) == 0,
+		   "a node writes a value of %s that nobody can read", name);
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+		ring->formers[i] = daemon_former_of(c, i);
+	sim_tell(
+		sim,
+		"registry: %s epoch %u %s at n%u; n%u %.4s %.4s, n%u %.4s %.4s, "
+		"n%u %.4s %.4s",
+		name, c->epoch, petal_ring_config_state(c), c->primary,
+		c->members[0], c->incs[0], c->disks[0], c->members[1],
+		c->incs[1], c->disks[1], c->members[2], c->incs[2],
+		c->disks[2]);
+	SIM_EXPECT(sim,
+		   c->epoch == before.epoch + 1 ||
+			   (c->epoch == before.epoch &&
+			    c->primary == before.primary),
+		   "I2: an epoch of %s gets a second primary", name);
+	SIM_EXPECT(sim,
+		   c->epoch > before.epoch || before.recovering ||
+			   (!c->recovering &&
+			    c->sealed.lsn == before.sealed.lsn),
+		   "I9: an epoch of %s is sealed twice", name);
+	sim_programs_wake(ring);
+}
+
+/* Return: 0, or -PETAL_ECONFLICT. */
+static int apply(struct sim *sim, const struct swap *swap,
+		 uint64_t *ret_version)
+{
+	*ret_version = swap->key == OTHER_KEY ? 0 : sim->versions[swap->key];
+	if (swap->key == OTHER_KEY || *ret_version != swap->expected)
+		return -PETAL_ECONFLICT;
+	*SIM_PUSH(sim->entries) =
+		(struct sim_entry){ swap->key, swap->length,
+				    strndup(swap->value, swap->length) };
+	*ret_version = sim->entries.count;
+	sim->versions[swap->key] = swap->length > 0 ? *ret_version : 0;
+	if (swap->key == NODES_KEY) {
+		assert_ok(petal_nodes_parse(swap->value, swap->length,
+					    &sim->list));
+		sim_tell(sim, "registry: the list has %u nodes",
+			 sim->list.count);
+	} else {
+		note_ring(sim, swap);
+	}
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		if (sim->nodes[id].view.is_open && sim_dice(sim, 2) == 0)
+			sim_after(sim, sim_dice(sim, PETAL_MS(5)), follow,
+				  &sim->nodes[id], 0);
+	}
+	sim_check(sim, NULL);
+	return 0;
+}
+
+static void decide(void *arg, const void *bytes, size_t length)
+{
+	struct sim_node *node = arg;
+	struct sim *sim = node->sim;
+	const struct swap *swap = bytes;
+	struct petal_registry_event event = { .type = PETAL_REGISTRY_APPLIED,
+					      .status = -PETAL_EUNKNOWN,
+					      .cookie = swap->cookie };
+	bool is_there = node->life == swap->life && node->view.is_open;
+
+	(void)length;
+	if (is_there && sim->leader == node->id && may_lead(sim, node->id)) {
+		event.status = apply(sim, swap, &event.version);
+		learn(node, sim->entries.count);
+	} else if (sim->leader == node->id && sim_dice(sim, 2) == 0) {
+		/* A majority has got the change, and the next leader has it. */
+		apply(sim, swap, &event.version);
+		sim->leader = 0;
+	}
+	if (is_there) {
+		*SIM_PUSH(node->view.events) = event;
+		sim_node_wake(node);
+	}
+}
+
+static int registry_cas(struct petal_registry *self, const char *key,
+			uint64_t expected, const void *value, uint32_t length,
+			uint64_t cookie)
+{
+	struct sim_node *node = node_of(self);
+	struct sim *sim = node->sim;
+	uint64_t most_ns = takes_part(node) &&
+					   node->drive.state == SIM_DISK_WELL
+				   ? PETAL_MS(3)
+				   : ELECTION_NS;
+	struct swap swap = { node->life,  expected, cookie,
+			     key_of(key), length,   "" };
+
+	if (node->view.leader != node->id)
+		return -PETAL_ENOTLEADER;
+	memcpy(swap.value, value, length);
+	return petal_kernel_after(sim->kernel,
+				  PETAL_US(200) + sim_dice(sim, most_ns),
+				  decide, node, &swap,
+				  offsetof(struct swap, value) + length);
+}
+
+bool sim_registry_has_events(const struct sim_node *node)
+{
+	return node->view.is_open &&
+	       (node->view.has_changed || node->view.events.count > 0);
+}
+
+static int registry_poll(struct petal_registry *self,
+			 struct petal_registry_event *events, unsigned max)
+{
+	struct sim_view *view = &node_of(self)->view;
+	size_t count = view->events.count < max ? view->events.count : max;
+
+	if (count > 0) {
+		memcpy(events, view->events.at, count * sizeof(*events));
+		view->events.count -= count;
+		memmove(view->events.at, view->events.at + count,
+			view->events.count * sizeof(*events));
+	}
+	if (count < max && view->has_changed) {
+		view->has_changed = false;
+		events[count++] = (struct petal_registry_event){
+			.type = PETAL_REGISTRY_CHANGED
+		};
+	}
+	return (int)count;
+}
+
+static const struct sim_entry *find(const struct sim_node *node, unsigned key)
+{
+	uint64_t version = key == OTHER_KEY ? 0 : node->view.versions[key];
+	const struct sim_entry *entry =
+		version == 0 ? NULL : &node->sim->entries.at[version - 1];
+
+	return entry == NULL || entry->length == 0 ? NULL : entry;
+}
+
+static int registry_get(struct petal_registry *self, const char *key,
+			void *value, uint32_t size, uint32_t *ret_length,
+			uint64_t *ret_version)
+{
+	const struct sim_entry *entry = find(node_of(self), key_of(key));
+
+	if (entry == NULL)
+		return -ENOENT;
+	if (value != NULL && entry->length > size)
+		return -EMSGSIZE;
+	if (value != NULL)
+		memcpy(value, entry->value, entry->length);
+	if (ret_length != NULL)
+		*ret_length = entry->length;
+	if (ret_version != NULL)
+		*ret_version = node_of(self)->view.versions[entry->key];
+	return 0;
+}
+
+static int registry_each(struct petal_registry *self, const char *prefix,
+			 petal_registry_visit visit, void *arg)
+{
+	int outcome = 0;
+
+	for (unsigned i = 0; outcome == 0 && i < SIM_RINGS; i++) {
+		const struct sim_entry *entry = find(node_of(self), i);
+		char key[] = PETAL_RING_CONFIG_PREFIX "r0";
+
+		key[strlen(key) - 1] = (char)('0' + i);
+		if (entry != NULL && strncmp(key, prefix, strlen(prefix)) == 0)
+			outcome = visit(arg, key, entry->value, entry->length,
+					node_of(self)->view.versions[i]);
+	}
+	return outcome;
+}
+
+static uint32_t registry_leader(struct petal_registry *self)
+{
+	return node_of(self)->view.leader;
+}
+
+static void registry_status(struct petal_registry *self,
+			    struct petal_registry_status *ret_status)
+{
+	*ret_status = (struct petal_registry_status){
+		.leader = node_of(self)->view.leader,
+		.revision = node_of(self)->view.revision,
+	};
+}
+
+/* Hints only make an election earlier, and its time is random here. */
+static void registry_hint(struct petal_registry *self, uint32_t node)
+{
+	(void)self;
+	(void)node;
+}
+
+static bool registry_joins(struct petal_registry *self)
+{
+	return node_of(self)->drive.directory.joins;
+}
+
+static unsigned registry_awaited(struct petal_registry *self,
+				 uint32_t ret_nodes[PETAL_REGISTRY_VOTERS_MAX])
+{
+	const struct sim_node *node = node_of(self);
+	const struct petal_nodes *list = &node->sim->list;
+	unsigned count = 0;
+
+	for (unsigned i = 0; registry_joins(self) && i < list->count; i++) {
+		uint32_t id = list->at[i].member.node;
+
+		if (list->at[i].votes && !reaches(node->sim, id, node->id))
+			ret_nodes[count++] = id;
+	}
+	return count;
+}
+
+static bool registry_began(const struct petal_registry *self)
+{
+	return ((const struct sim_node *)self)->view.began;
+}
+
+static int registry_begin(struct petal_registry *self)
+{
+	if (!registry_joins(self))
+		return -EALREADY;
+	node_of(self)->drive.directory.joins = false;
+	node_of(self)->view.has_changed = true;
+	return 0;
+}
+
+static void registry_last_word(struct petal_registry *self,
+			       void (*say)(void *arg), void *arg)
+{
+	node_of(self)->view.last_word = say;
+	node_of(self)->view.last_arg = arg;
+}
+
+static void registry_close(struct petal_registry *self)
+{
+	if (self == NULL)
+		return;
+	free(node_of(self)->view.events.at);
+	node_of(self)->view = (struct sim_view){ 0 };
+}
+
+const struct replica_registry sim_registry = {
+	.poll = registry_poll,
+	.cas = registry_cas,
+	.get = registry_get,
+	.each = registry_each,
+	.leader = registry_leader,
+	.status = registry_status,
+	.meet = registry_hint,
+	.miss = registry_hint,
+	.admit = registry_hint,
+	.joins = registry_joins,
+	.awaited = registry_awaited,
+	.began = registry_began,
+	.begin = registry_begin,
+	.last_word = registry_last_word,
+	.close = registry_close,
+};
+
+/*
+ * A node begins with a snapshot, which may be much older than what it knew before. Only its list of
+ * nodes is the latest one that it had.
+ */
+void sim_registry_open(struct sim_node *node)
+{
+	struct sim_directory *directory = &node->drive.directory;
+	struct sim *sim = node->sim;
+	const struct petal_config_node *listed =
+		petal_nodes_find(&sim->list, node->id);
+
+	/* A process that starts again does not lead. */
+	if (sim->leader == node->id)
+		sim->leader = 0;
+	node->view = (struct sim_view){ .is_open = true,
+					.began = !directory->has_registry,
+					.has_changed = true };
+	if (!directory->has_registry)
+		directory->joins = sim_now_ns(sim) > 0 && listed != NULL &&
+				   listed->votes;
+	directory->has_registry = true;
+	for (uint64_t i = 0; i < directory->revision; i++) {
+		if (sim->entries.at[i].key == NODES_KEY)
+			node->view.versions[NODES_KEY] = i + 1;
+	}
+	if (sim_dice(sim, 2) == 0)
+		learn(node, sim_dice(sim, 2) == 0
+				    ? directory->revision
+				    : sim_dice(sim, directory->revision + 1));
+	node->d->registry = (struct petal_registry *)node;
+}
+
+void sim_registry_begin(struct sim *sim)
+{
+	struct petal_nodes *list = &sim->list;
+
+	list->generation = 1;
+	list->last = list->count = sim->options.nodes;
+	for (unsigned i = 0; i < list->count; i++) {
+		list->at[i] = sim->nodes[i + 1].place;
+		/* The number of voters is odd. */
+		list->at[i].votes = i < ((list->count - 1) | 1);
+	}
+	sim_after(sim, 0, tick, sim, 0);
+}

@@ -1,0 +1,165 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_TESTS_SIM_SIM_H
+#define PETAL_TESTS_SIM_SIM_H
+
+#include "tests/check.h"
+
+#include "fabric/ring_config.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+/**
+ * DOC: sim - a cluster of real nodes in virtual time
+ *
+ * Each node is the code of fabric/replica with the real journal, and programs put and take by
+ * fabric/ring.h. The wire, the registry, the disks, the keeper of memory and the clocks are
+ * simulated. After each step, check.c asks what a failure at this instant would lose.
+ *
+ * A scene is a cmocka test that calls the functions below:
+ *
+ *    struct sim *sim = sim_open(&(struct sim_options){ .nodes = 5 });
+ *    unsigned ring = sim_create(sim, 1, &(struct sim_shape){ 0 });
+ *
+ *    sim_put(sim, ring, 100, PETAL_LEVEL_MEM2);
+ *    sim_kill(sim, sim_member(sim, ring, 0), SIM_POWER);
+ *    assert_open(sim, ring);
+ *    assert_int_equal(sim_take(sim, ring), 100);
+ *    sim_close(sim);
+ *
+ * Nodes have the numbers 1, 2, ... and the names "n1", "n2", ... Rings have the numbers 0, 1, ...
+ * and the names "r0", "r1", ... A function that waits does so for SIM_PATIENCE_NS at most.
+ *
+ * A failure prints the end of the story, which has the faults and the log lines of all nodes. With
+ * PETAL_SIM_STORY=1 in the environment, each line is printed at once.
+ *
+ * Threads: one, with one simulation at a time.
+ */
+
+#define SIM_NODES 7u /* the highest number of a node */
+#define SIM_RINGS 4u /* the most rings that a run creates */
+#define SIM_PATIENCE_NS PETAL_S(120)
+
+struct sim;
+
+/* 0 in a field selects the default. */
+struct sim_options {
+	uint64_t seed;
+	unsigned nodes;         /* 3 */
+	bool keeps;             /* memory outlives a node's process */
+	uint64_t heartbeat_ns;  /* 20 ms, of which 5 may be missing */
+	uint64_t member_out_ns; /* 30 s */
+	uint64_t journal_bytes; /* 1 MiB */
+};
+
+/* A ring has the queue "work". Its takers put a result into the queue "done". */
+struct sim_shape {
+	enum petal_level least; /* mem2 */
+	enum petal_ring_config_out when_out;
+	uint64_t data_bytes;    /* 64 KiB */
+	uint32_t slots;         /* 64 */
+	uint32_t message_bytes; /* the longest message; 64 */
+	bool is_followed;       /* the queue "copy" follows "work" */
+	/* Some messages have a delay of up to this time. Others expire, or have keys or traces. */
+	uint64_t delay_ns;
+	bool has_ids; /* producers put messages twice, with an id */
+};
+
+enum sim_death {
+	SIM_PROCESS, /* SIGKILL: peers notice at once, and a keeper has the memory */
+	SIM_POWER, /* the memory is lost, writes are torn, and peers notice only silence */
+	SIM_DISK, /* the same, and the directory is lost */
+};
+
+enum sim_disk {
+	SIM_DISK_WELL,
+	SIM_DISK_SLOW,  /* a write takes up to 300 ms */
+	SIM_DISK_HUNG,  /* no write ends */
+	SIM_DISK_FULL,  /* only the journal, which has its space, can write */
+	SIM_DISK_FAILS, /* each write returns an error */
+};
+
+/* Starts the nodes, and waits until they have met. */
+struct sim *sim_open(const struct sim_options *options);
+void sim_close(struct sim *sim);
+void sim_run(struct sim *sim, uint64_t for_ns);
+uint64_t sim_now_ns(const struct sim *sim);
+
+/* Faults. These functions let no time pass. */
+
+void sim_kill(struct sim *sim, uint32_t node, enum sim_death death);
+void sim_start(struct sim *sim, uint32_t node);
+/* SIGSTOP and SIGCONT. */
+void sim_suspend(struct sim *sim, uint32_t node, bool is_suspended);
+void sim_cut(struct sim *sim, uint32_t a, uint32_t b, bool is_cut);
+void sim_isolate(struct sim *sim, uint32_t node, bool is_cut);
+/* The network ends the connection between two nodes. */
+void sim_disconnect(struct sim *sim, uint32_t a, uint32_t b);
+void sim_disk(struct sim *sim, uint32_t node, enum sim_disk state);
+/* The node gets no memory for another log. */
+void sim_starve(struct sim *sim, uint32_t node, bool is_starved);
+/* Changes a byte of the last record in a node's memory. False: it has no such record. */
+bool sim_damage(struct sim *sim, unsigned ring, uint32_t node);
+/* A program writes nonsense behind the primary's log. False: there is no primary. */
+bool sim_scribble(struct sim *sim, unsigned ring);
+
+/* The operator. */
+
+/* SIGTERM. Waits for the end, and returns the exit status. */
+int sim_stop(struct sim *sim, uint32_t node);
+/* Copies the directory of a node that is down, or puts that copy back. */
+void sim_backup(struct sim *sim, uint32_t node);
+void sim_restore(struct sim *sim, uint32_t node);
+/* Creates the next ring, whose primary is @node. Waits until it is whole. */
+unsigned sim_create(struct sim *sim, uint32_t node,
+		    const struct sim_shape *shape);
+/*
+ * Sends a request of petald(8), and waits for the answer. The text is JSON with ' for ", such as
+ * "{'op':'ring-recover','name':'r0','accept_loss':true}". Return: 0, or the error of the refusal.
+ */
+__attribute__((format(printf, 3, 4))) int
+sim_ask(struct sim *sim, uint32_t node, const char *format, ...);
+/* The same, but repeats the request while the answer is -EAGAIN or "not done", as petal does. */
+__attribute__((format(printf, 3, 4))) int
+sim_order(struct sim *sim, uint32_t node, const char *format, ...);
+/* Adds the next node at node @at, starts it, and returns its number. */
+uint32_t sim_add(struct sim *sim, uint32_t at);
+
+/* Programs. */
+
+/* Lets a producer put @count more messages, each of which waits for @level. No time passes. */
+void sim_offer(struct sim *sim, unsigned ring, unsigned count,
+	       enum petal_level level);
+/* The same, and waits until the producer has an answer for all its messages. */
+void sim_put(struct sim *sim, unsigned ring, unsigned count,
+	     enum petal_level level);
+/* The messages that were offered, and have no answer yet. */
+unsigned sim_unanswered(const struct sim *sim, unsigned ring);
+/*
+ * Lets takers empty the ring. Checks that no message is missing or doubled, unless a permitted loss
+ * explains it. Return: the number of messages that the ring has had.
+ */
+unsigned sim_take(struct sim *sim, unsigned ring);
+
+/* Questions. */
+
+bool sim_is_up(const struct sim *sim, uint32_t node);
+/* The ring's value in the registry; NULL: there is no such ring. */
+const struct petal_ring_config *sim_config(const struct sim *sim,
+					   unsigned ring);
+/* Member 0 is the primary that the registry names, and 1 and 2 are the others. */
+uint32_t sim_member(const struct sim *sim, unsigned ring, unsigned i);
+/* The node at which programs can open the latest epoch of the ring; 0: the ring is closed. */
+uint32_t sim_primary(const struct sim *sim, unsigned ring);
+/* Whether the ring is open, and all three members have it in memory and on disk. */
+bool sim_is_whole(const struct sim *sim, unsigned ring);
+/* How many lines of the story have this text. Log lines and answers show that a branch has run. */
+unsigned sim_marks(const struct sim *sim, const char *text);
+
+/* Assertions. The first two wait. */
+
+void assert_open(struct sim *sim, unsigned ring);
+void assert_whole(struct sim *sim, unsigned ring);
+void assert_closed(struct sim *sim, unsigned ring);
+void assert_marked(struct sim *sim, const char *text);
+
+#endif

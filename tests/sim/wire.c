@@ -1,0 +1,520 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The wire of fabric/wire.h, over one ordered link for each direction between two hosts.
+ *
+ * A write lands when it arrives, as with an RDMA adapter, even at a suspended node. Its two parts
+ * may land in either order. All other packets wait in an inbox until the node polls.
+ */
+#include "tests/sim/private.h"
+
+enum kind { CALL, ACCEPT, RESET, MESSAGE, WRITE, WROTE, LANDED };
+
+struct sim_packet {
+	struct sim_packet *next;
+	enum kind kind;
+	uint32_t from;
+	uint64_t connection;
+	uint64_t key, offset, data;
+	int status;
+	bool is_reported, notifies;
+	uint32_t length;
+	uint8_t bytes[];
+};
+
+static struct sim_node *node_of(struct petal_wire *wire)
+{
+	return (struct sim_node *)wire;
+}
+
+static void arrive(void *arg, const void *bytes, size_t length);
+
+static void post(struct sim_node *node, uint32_t to, struct sim_packet head,
+		 const void *bytes)
+{
+	struct sim_packet *packet = malloc(sizeof(head) + head.length);
+
+	if (packet == NULL)
+		abort();
+	*packet = head;
+	packet->from = node->id;
+	if (head.length > 0)
+		memcpy(packet->bytes, bytes, head.length);
+	if (petal_link_send(node->sim->links[node->id][to], arrive,
+			    &node->sim->nodes[to], packet,
+			    sizeof(head) + head.length) < 0)
+		abort();
+	free(packet);
+}
+
+static void reset(struct sim_node *node, uint32_t to, uint64_t connection,
+		  int status)
+{
+	post(node, to,
+	     (struct sim_packet){ .kind = RESET,
+				  .connection = connection,
+				  .status = status },
+	     NULL);
+}
+
+static bool is_live(const struct sim_peer *peer)
+{
+	return peer->state == SIM_CALLING || peer->state == SIM_CONNECTED;
+}
+
+static void end(struct sim_node *node, uint32_t id, int status)
+{
+	struct sim_peer *peer = &node->wire.peers[id];
+
+	if (!is_live(peer))
+		return;
+	reset(node, id, peer->connection, -ECONNRESET);
+	peer->state = SIM_ENDING;
+	peer->connection = 0;
+	peer->status = status;
+	sim_node_wake(node);
+}
+
+static void keep(struct sim_node *node, const struct sim_packet *packet,
+		 enum kind kind, uint32_t length)
+{
+	struct sim_wire *wire = &node->wire;
+	struct sim_packet *copy = malloc(sizeof(*copy) + length);
+
+	if (copy == NULL)
+		abort();
+	memcpy(copy, packet, sizeof(*copy) + length);
+	copy->kind = kind;
+	copy->next = NULL;
+	*(wire->inbox == NULL ? &wire->inbox : wire->inbox_end) = copy;
+	wire->inbox_end = &copy->next;
+}
+
+static void land(struct sim_node *node, const struct sim_packet *packet)
+{
+	struct petal_wire_region *region = node->wire.regions;
+
+	while (region != NULL && region->key != packet->key)
+		region = region->next;
+	if (region == NULL) {
+		sim_tell(node->sim, "n%u gets a write of n%u into freed memory",
+			 node->id, packet->from);
+		end(node, packet->from, -ECONNRESET);
+		return;
+	}
+	SIM_EXPECT(node->sim, packet->offset + packet->length <= region->bytes,
+		   "n%u writes beyond a region", packet->from);
+	memcpy(region->base + packet->offset, packet->bytes, packet->length);
+	if (packet->notifies)
+		keep(node, packet, LANDED, 0);
+	if (packet->is_reported)
+		post(node, packet->from,
+		     (struct sim_packet){ .kind = WROTE,
+					  .connection = packet->connection },
+		     NULL);
+}
+
+static void arrive(void *arg, const void *bytes, size_t length)
+{
+	struct sim_node *node = arg;
+	const struct sim_packet *packet = bytes;
+	struct sim_peer *sender =
+		&node->sim->nodes[packet->from].wire.peers[node->id];
+
+	(void)length;
+	if (packet->kind == MESSAGE && sender->connection == packet->connection)
+		sender->sends--;
+	if (node->d == NULL) {
+		if (node->has_power && packet->kind != RESET)
+			reset(node, packet->from, packet->connection,
+			      -ECONNREFUSED);
+		return;
+	}
+	if (packet->kind != WRITE)
+		keep(node, packet, packet->kind, packet->length);
+	else if (node->wire.peers[packet->from].connection ==
+		 packet->connection)
+		land(node, packet);
+	sim_node_wake(node);
+}
+
+/* Return: 1: the event is UP; 0: the call is void; -1: another connection has to end first. */
+static int take_call(struct sim_node *node, const struct sim_packet *packet)
+{
+	struct sim_peer *peer = &node->wire.peers[packet->from];
+	const struct sim_node *caller = &node->sim->nodes[packet->from];
+
+	if (caller->wire.peers[node->id].connection != packet->connection)
+		return 0;
+	/* If two calls cross, that of the higher number wins. */
+	if (peer->state == SIM_CALLING && packet->from < node->id) {
+		reset(node, packet->from, packet->connection, -ECONNREFUSED);
+		return 0;
+	}
+	if (peer->state != SIM_APART) {
+		end(node, packet->from, -ESTALE);
+		return -1;
+	}
+	*peer = (struct sim_peer){ .state = SIM_CONNECTED,
+				   .connection = packet->connection };
+	post(node, packet->from,
+	     (struct sim_packet){ .kind = ACCEPT,
+				  .connection = packet->connection },
+	     NULL);
+	return 1;
+}
+
+static uint64_t take_cookie(struct sim_peer *peer)
+{
+	uint64_t cookie = peer->cookies[0];
+
+	memmove(peer->cookies, peer->cookies + 1,
+		--peer->writes * sizeof(cookie));
+	return cookie;
+}
+
+/* Return: the number of events, or -1 if the packet has to wait. */
+static int take(struct sim_node *node, const struct sim_packet *packet,
+		struct petal_wire_event *event)
+{
+	struct sim_peer *peer = &node->wire.peers[packet->from];
+
+	*event = (struct petal_wire_event){ .type = PETAL_WIRE_UP,
+					    .peer = packet->from };
+	if (packet->kind == CALL)
+		return take_call(node, packet);
+	if (packet->connection != peer->connection) {
+		if (packet->kind == MESSAGE)
+			reset(node, packet->from, packet->connection,
+			      -ECONNRESET);
+		return 0;
+	}
+	if (packet->kind == RESET) {
+		end(node, packet->from,
+		    peer->state == SIM_CALLING ? -ECONNREFUSED : -ECONNRESET);
+		return 0;
+	}
+	if (packet->kind == ACCEPT) {
+		peer->state = SIM_CONNECTED;
+	} else if (packet->kind == WROTE) {
+		event->type = PETAL_WIRE_WROTE;
+		event->cookie = take_cookie(peer);
+	} else if (packet->kind == LANDED) {
+		event->type = PETAL_WIRE_LANDED;
+		event->data = packet->data;
+	} else {
+		event->type = PETAL_WIRE_MESSAGE;
+		event->bytes = packet->bytes;
+		event->length = packet->length;
+	}
+	return 1;
+}
+
+static void free_packets(struct sim_packet **list)
+{
+	while (*list != NULL) {
+		struct sim_packet *packet = *list;
+
+		*list = packet->next;
+		free(packet);
+	}
+}
+
+static uint32_t find_ending(const struct sim_wire *wire)
+{
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		if (wire->peers[id].state == SIM_ENDING)
+			return id;
+	}
+	return 0;
+}
+
+static int wire_poll(struct petal_wire *self, struct petal_wire_event *events,
+		     unsigned max)
+{
+	struct sim_node *node = node_of(self);
+	struct sim_wire *wire = &node->wire;
+	unsigned count = 0;
+
+	free_packets(&wire->polled);
+	while (count < max) {
+		uint32_t id = find_ending(wire);
+		struct sim_peer *peer = &wire->peers[id];
+		struct sim_packet *packet = wire->inbox;
+		int taken;
+
+		if (id != 0) {
+			struct petal_wire_event *event = &events[count++];
+
+			*event = (struct petal_wire_event){
+				.type = peer->writes > 0 ? PETAL_WIRE_WROTE
+							 : PETAL_WIRE_DOWN,
+				.peer = id,
+				.status = peer->status,
+			};
+			if (peer->writes > 0) {
+				event->cookie = take_cookie(peer);
+				continue;
+			}
+			/* The next UP has to come in a later call. */
+			peer->state = SIM_APART;
+			break;
+		}
+		if (packet == NULL)
+			break;
+		taken = take(node, packet, &events[count]);
+		if (taken < 0)
+			continue;
+		count += (unsigned)taken;
+		wire->inbox = packet->next;
+		packet->next = wire->polled;
+		wire->polled = packet;
+	}
+	return (int)count;
+}
+
+static int wire_arm(struct petal_wire *self)
+{
+	const struct sim_wire *wire = &node_of(self)->wire;
+
+	return wire->inbox != NULL || find_ending(wire) != 0;
+}
+
+static void give_up_call(void *arg, const void *bytes, size_t length)
+{
+	struct sim_node *node = arg;
+
+	(void)length;
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		if (node->wire.peers[id].state == SIM_CALLING &&
+		    node->wire.peers[id].connection == sim_word(bytes))
+			end(node, id, -ETIMEDOUT);
+	}
+}
+
+static int wire_connect(struct petal_wire *self, uint32_t id,
+			const char *address)
+{
+	struct sim_node *node = node_of(self);
+	struct sim_peer *peer = &node->wire.peers[id];
+	struct sim *sim = node->sim;
+
+	if (peer->state != SIM_APART)
+		return peer->state == SIM_CONNECTED ? -EISCONN : -EALREADY;
+	*peer = (struct sim_peer){ .state = SIM_CALLING,
+				   .connection = ++sim->next_number };
+	if (strcmp(address, sim->nodes[id].place.member.address) == 0)
+		post(node, id,
+		     (struct sim_packet){ .kind = CALL,
+					  .connection = peer->connection },
+		     NULL);
+	sim_after(sim, PETAL_WIRE_CONNECT_NS, give_up_call, node,
+		  peer->connection);
+	return 0;
+}
+
+static int wire_drop(struct petal_wire *self, uint32_t id)
+{
+	if (!is_live(&node_of(self)->wire.peers[id]))
+		return -ENOTCONN;
+	end(node_of(self), id, -ECANCELED);
+	return 0;
+}
+
+static int wire_send(struct petal_wire *self, uint32_t id, const void *bytes,
+		     uint32_t length)
+{
+	struct sim_node *node = node_of(self);
+	struct sim_peer *peer = &node->wire.peers[id];
+
+	if (peer->state != SIM_CONNECTED)
+		return -ENOTCONN;
+	if (peer->sends == PETAL_WIRE_SENDS_MAX)
+		return -EAGAIN;
+	peer->sends++;
+	sim_check_message(node, bytes);
+	post(node, id,
+	     (struct sim_packet){ .kind = MESSAGE,
+				  .connection = peer->connection,
+				  .length = length },
+	     bytes);
+	return 0;
+}
+
+static int write_to(struct sim_node *node, uint32_t id, struct sim_packet last,
+		    const uint8_t *bytes)
+{
+	const struct sim_peer *peer = &node->wire.peers[id];
+	struct sim_packet first;
+
+	if (peer->state != SIM_CONNECTED)
+		return -ENOTCONN;
+	last.kind = WRITE;
+	last.connection = peer->connection;
+	if (last.length < 2 || sim_dice(node->sim, 8) != 0) {
+		post(node, id, last, bytes);
+		return 0;
+	}
+	first = last;
+	first.is_reported = first.notifies = false;
+	first.length = 1 + (uint32_t)sim_dice(node->sim, last.length - 1);
+	last.length -= first.length;
+	if (sim_dice(node->sim, 2) == 0) {
+		last.offset += first.length;
+		post(node, id, first, bytes);
+		post(node, id, last, bytes + first.length);
+	} else {
+		first.offset += last.length;
+		post(node, id, first, bytes + last.length);
+		post(node, id, last, bytes);
+	}
+	return 0;
+}
+
+static int wire_write(struct petal_wire *self, uint32_t id,
+		      struct petal_wire_region *from, const void *local,
+		      uint64_t length, const struct petal_wire_key *to,
+		      uint64_t offset, bool notify, uint64_t data,
+		      uint64_t cookie)
+{
+	struct sim_peer *peer = &node_of(self)->wire.peers[id];
+	int err = -EAGAIN;
+
+	SIM_EXPECT(node_of(self)->sim, from != NULL, "a write has no region");
+	if (peer->writes < PETAL_WIRE_WRITES_MAX)
+		err = write_to(node_of(self), id,
+			       (struct sim_packet){ .key = to->key,
+						    .offset = offset,
+						    .length = (uint32_t)length,
+						    .is_reported = true,
+						    .notifies = notify,
+						    .data = data },
+			       local);
+	if (err == 0)
+		peer->cookies[peer->writes++] = cookie;
+	return err;
+}
+
+static int wire_put(struct petal_wire *self, uint32_t id, const void *bytes,
+		    uint32_t length, const struct petal_wire_key *to,
+		    uint64_t offset)
+{
+	return write_to(node_of(self), id,
+			(struct sim_packet){ .key = to->key,
+					     .offset = offset,
+					     .length = length },
+			bytes);
+}
+
+static int wire_push(struct petal_wire *self, uint32_t id,
+		     struct petal_wire_region *from, const void *local,
+		     uint64_t length, const struct petal_wire_key *to,
+		     uint64_t offset)
+{
+	SIM_EXPECT(node_of(self)->sim, from != NULL, "a push has no region");
+	return wire_put(self, id, local, (uint32_t)length, to, offset);
+}
+
+struct petal_wire_region *sim_wire_register(struct sim_node *node, void *base,
+					    uint64_t bytes)
+{
+	struct petal_wire_region *region = malloc(sizeof(*region));
+
+	if (region == NULL)
+		abort();
+	*region = (struct petal_wire_region){ node, node->wire.regions,
+					      ++node->sim->next_number, bytes,
+					      base };
+	node->wire.regions = region;
+	return region;
+}
+
+static int wire_region_key(struct petal_wire_region *region,
+			   struct petal_wire_key *ret_key)
+{
+	SIM_EXPECT(sim_current, region != NULL, "a node asks for no region");
+	*ret_key = (struct petal_wire_key){ .key = region->key,
+					    .bytes = region->bytes };
+	return 0;
+}
+
+static void wire_unregister(struct petal_wire_region *region)
+{
+	struct petal_wire_region **at;
+
+	if (region == NULL)
+		return;
+	for (at = &region->node->wire.regions; *at != region; at = &(*at)->next)
+		continue;
+	*at = region->next;
+	free(region);
+}
+
+static void wire_counters(const struct petal_wire *self,
+			  struct petal_wire_counters *ret_counters)
+{
+	(void)self;
+	*ret_counters = (struct petal_wire_counters){ 0 };
+}
+
+static int wire_find(const char *address,
+		     char ret_address[PETAL_HOST_ADDRESS_BYTES])
+{
+	strcpy(ret_address, address);
+	return 0;
+}
+
+const struct replica_wire sim_wire = {
+	.poll = wire_poll,
+	.arm = wire_arm,
+	.connect = wire_connect,
+	.drop = wire_drop,
+	.send = wire_send,
+	.write = wire_write,
+	.push = wire_push,
+	.put = wire_put,
+	.region_key = wire_region_key,
+	.unregister = wire_unregister,
+	.counters = wire_counters,
+	.find = wire_find,
+};
+
+void sim_wire_close(struct sim_node *node, bool is_told)
+{
+	struct sim_wire *wire = &node->wire;
+
+	for (uint32_t id = 1; is_told && id <= SIM_NODES; id++)
+		end(node, id, 0);
+	free_packets(&wire->inbox);
+	free_packets(&wire->polled);
+	while (wire->regions != NULL) {
+		struct petal_wire_region *region = wire->regions;
+
+		wire->regions = region->next;
+		free(region);
+	}
+	memset(wire, 0, sizeof(*wire));
+}
+
+void sim_cut(struct sim *sim, uint32_t a, uint32_t b, bool is_cut)
+{
+	if (a == b || (petal_link_is_cut(sim->links[a][b]) == is_cut &&
+		       petal_link_is_cut(sim->links[b][a]) == is_cut))
+		return;
+	if (sim->nodes[a].exists && sim->nodes[b].exists)
+		sim_tell(sim, "* the link of n%u and n%u is %s", a, b,
+			 is_cut ? "cut" : "back");
+	petal_link_cut(sim->links[a][b], is_cut);
+	petal_link_cut(sim->links[b][a], is_cut);
+}
+
+void sim_isolate(struct sim *sim, uint32_t node, bool is_cut)
+{
+	for (uint32_t id = 1; id <= SIM_NODES; id++)
+		sim_cut(sim, node, id, is_cut);
+}
+
+void sim_disconnect(struct sim *sim, uint32_t a, uint32_t b)
+{
+	sim_tell(sim, "* the connection of n%u and n%u ends", a, b);
+	end(&sim->nodes[a], b, -ECONNRESET);
+}

@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The simulated cluster: a scene for each of its faults and operations, and that a seed replays. */
+#include "tests/sim/sim.h"
+
+#include "tests/sim/history.h"
+
+static const struct sim_shape plain = { 0 };
+
+static void primary__is_followed_after_a_power_cut(void **state)
+{
+	struct sim *sim = sim_open(&(struct sim_options){ 0 });
+	unsigned ring = sim_create(sim, 1, &plain);
+
+	(void)state;
+	sim_put(sim, ring, 100, PETAL_LEVEL_MEM2);
+	sim_kill(sim, 1, SIM_POWER);
+	assert_closed(sim, ring);
+	assert_open(sim, ring);
+	assert_int_equal(sim_take(sim, ring), 100);
+	sim_close(sim);
+}
+
+static void last_member__waits_for_an_operator(void **state)
+{
+	struct sim *sim = sim_open(&(struct sim_options){ 0 });
+	unsigned ring = sim_create(sim, 1, &plain);
+
+	(void)state;
+	sim_put(sim, ring, 100, PETAL_LEVEL_DISK3);
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_kill(sim, node, node == 3 ? SIM_POWER : SIM_DISK);
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_start(sim, node);
+	assert_ok(sim_ask(sim, 1,
+			  "{'op':'registry-recover','accept_loss':true}"));
+	sim_run(sim, PETAL_S(60));
+	assert_closed(sim, ring);
+	assert_outcome(sim_ask(sim, 3, "{'op':'ring-recover','name':'r0'}"),
+		       -PETAL_EDATALOSS);
+	assert_marked(sim, "two disks are needed");
+	assert_ok(sim_ask(
+		sim, 3,
+		"{'op':'ring-recover','name':'r0','accept_loss':true}"));
+	assert_whole(sim, ring);
+	assert_int_equal(sim_take(sim, ring), 100);
+	sim_close(sim);
+}
+
+static void ring__moves_to_a_new_node_and_grows(void **state)
+{
+	struct sim *sim = sim_open(&(struct sim_options){ 0 });
+	unsigned ring = sim_create(sim, 1, &plain);
+
+	(void)state;
+	sim_put(sim, ring, 100, PETAL_LEVEL_LOCAL);
+	assert_int_equal(sim_add(sim, 1), 4);
+	sim_run(sim, PETAL_S(1));
+	assert_ok(sim_order(sim, 2,
+			    "{'op':'ring-move','name':'r0','from':3,'to':4}"));
+	assert_ok(sim_order(sim, 2,
+			    "{'op':'ring-move','name':'r0','primary':4}"));
+	assert_ok(sim_order(
+		sim, 2,
+		"{'op':'ring-resize','name':'r0','data_bytes':131072}"));
+	assert_int_equal(sim_primary(sim, ring), 4);
+	assert_int_equal(sim_config(sim, ring)->data_bytes, 131072);
+	assert_int_equal(sim_stop(sim, 3), 0);
+	sim_run(sim, PETAL_S(1));
+	assert_ok(sim_order(sim, 2, "{'op':'node-remove','name':'n3'}"));
+	assert_int_equal(sim_take(sim, ring), 100);
+	sim_close(sim);
+}
+
+static void hung_disk__holds_back_only_disk3(void **state)
+{
+	struct sim *sim = sim_open(&(struct sim_options){ 0 });
+	unsigned ring = sim_create(sim, 1, &plain);
+
+	(void)state;
+	sim_disk(sim, 2, SIM_DISK_HUNG);
+	sim_put(sim, ring, 20, PETAL_LEVEL_DISK2);
+	sim_offer(sim, ring, 1, PETAL_LEVEL_DISK3);
+	sim_run(sim, PETAL_S(10));
+	assert_int_equal(sim_unanswered(sim, ring), 1);
+	assert_marked(sim, "n2: the disk of 'n2' hangs");
+	sim_disk(sim, 2, SIM_DISK_WELL);
+	assert_int_equal(sim_take(sim, ring), 21);
+	sim_close(sim);
+}
+
+static void older_copy__is_refused(void **state)
+{
+	struct sim *sim = sim_open(&(struct sim_options){ 0 });
+
+	(void)state;
+	assert_int_equal(sim_stop(sim, 2), 0);
+	sim_backup(sim, 2);
+	sim_start(sim, 2);
+	sim_run(sim, PETAL_S(1));
+	assert_int_equal(sim_stop(sim, 2), 0);
+	sim_restore(sim, 2);
+	sim_start(sim, 2);
+	sim_run(sim, PETAL_S(1));
+	assert_false(sim_is_up(sim, 2));
+	assert_marked(sim, "is an older copy");
+	sim_close(sim);
+}
+
+static void seed__replays_exactly(void **state)
+{
+	struct history_counts counts[3] = { 0 };
+
+	(void)state;
+	history_run(1, 20000, &counts[0]);
+	history_run(2, 20000, &counts[1]);
+	history_run(1, 20000, &counts[2]);
+	assert_memory_equal(&counts[0], &counts[2], sizeof(counts[0]));
+	assert_int_not_equal(counts[0].hash, counts[1].hash);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(primary__is_followed_after_a_power_cut),
+		cmocka_unit_test(last_member__waits_for_an_operator),
+		cmocka_unit_test(ring__moves_to_a_new_node_and_grows),
+		cmocka_unit_test(hung_disk__holds_back_only_disk3),
+		cmocka_unit_test(older_copy__is_refused),
+		cmocka_unit_test(seed__replays_exactly),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
