@@ -11,6 +11,10 @@
 #include "fabric/ring_config.h"
 #include "topology/member.h"
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /**
  * DOC: config - read and check the configuration file of a node, petald.conf(5)
  *
@@ -196,5 +200,9 @@ int petal_config_hosts(const struct petal_config *config, const char *path,
  * Return: 0, or -EINVAL when the text is not such a size.
  */
 int petal_config_bytes(const char *text, uint64_t *ret_bytes);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

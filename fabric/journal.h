@@ -5,6 +5,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /**
  * DOC: journal - a write-ahead log on disk, shared by all rings of a node
  *
@@ -594,5 +598,9 @@ void petal_journal_stats(const struct petal_journal *journal,
  * @journal: may be NULL
  */
 void petal_journal_close(struct petal_journal *journal);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -16,6 +16,10 @@
 #include "shm/atomic.h"
 #include "shm/segment.h"
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /**
  * DOC: log - the memory layout of a durable ring, the same on each of its three nodes
  *
@@ -567,5 +571,9 @@ petal_log_batch(const struct petal_log *log,
 		const struct petal_record_cursor *from,
 		const struct petal_record_cursor *end);
 #define PETAL_LOG_BATCH_BYTES (UINT64_C(4) << 20)
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

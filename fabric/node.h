@@ -6,6 +6,10 @@
 
 #include "fabric/log.h"
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /**
  * DOC: node - a program's control connection to the petald of its host
  *
@@ -202,5 +206,9 @@ int petal_ring_list(struct petal_node *node, struct json_t **ret_answer);
  * Return: the result of petal_node_request().
  */
 int petal_node_status(struct petal_node *node, struct json_t **ret_answer);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -5,6 +5,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /**
  * DOC: probe - tests whether a libfabric provider keeps the promises that replication needs
  *
@@ -239,5 +243,9 @@ bool petal_probe_replicates(const struct petal_probe_row *row,
  * Only with such a provider could a program treat a completion as an acknowledgement.
  */
 bool petal_probe_completes(const struct petal_probe_row *row);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -61,6 +61,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 #define PETAL_REGISTRY_VOTERS_MAX 7
 #define PETAL_REGISTRY_MEMBERS_MAX 64
 #define PETAL_REGISTRY_ADDRESS_BYTES 64
@@ -404,5 +408,9 @@ int petal_registry_begin(struct petal_registry *registry);
  */
 void petal_registry_status(struct petal_registry *registry,
 			   struct petal_registry_status *ret_status);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

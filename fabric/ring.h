@@ -9,6 +9,10 @@
 #include "fabric/log.h"
 #include "fabric/node.h"
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /**
  * DOC: ring - durable work queues in a replicated log: publish, take, acknowledge
  *
@@ -668,5 +672,9 @@ int petal_ring_depths(struct petal_ring *ring,
  * forward() returns 0 if petal_ring_forward() returns PETAL_RING_DEGRADED.
  */
 extern const struct petal_port petal_ring_port;
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -9,6 +9,10 @@
 #include "actors/port.h"
 #include "fabric/log.h"
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /**
  * DOC: ring_config - the metadata of a ring: its members, its epoch and its queues
  *
@@ -251,5 +255,9 @@ petal_ring_config_geometry(const struct petal_ring_config *config);
  */
 int petal_ring_config_member(const struct petal_ring_config *config,
 			     uint32_t node);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -62,6 +62,10 @@
 
 #include <stdint.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 #define PETAL_SEAL_KEY_BYTES 32
 #define PETAL_SEAL_CLUSTER_BYTES 16
 #define PETAL_SEAL_TOKEN_BYTES 48
@@ -285,5 +289,9 @@ int petal_seal_answer_check(const uint8_t key[PETAL_SEAL_KEY_BYTES],
 			    uint32_t to,
 			    const uint8_t token[PETAL_SEAL_TOKEN_BYTES],
 			    const uint8_t answer[PETAL_SEAL_ANSWER_BYTES]);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -9,6 +9,10 @@
 #include "fabric/seal.h"
 #include "shm/atomic.h"
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /**
  * DOC: secret - sealed messages, which only programs with the queue's key can read or make
  *
@@ -249,5 +253,9 @@ const char *petal_secret_reason(int err);
 
 /** petal_secret_free() - erase the keys; @secret may be NULL */
 void petal_secret_free(struct petal_secret *secret);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

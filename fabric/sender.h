@@ -10,6 +10,10 @@
 #include "fabric/node.h"
 #include "fabric/ring.h"
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /**
  * DOC: sender - a producer that puts each message into a durable ring once, despite failovers
  *
@@ -177,5 +181,9 @@ int petal_sender_give_up(struct petal_sender *sender,
  * must close the sender even if petal_sender_open() has failed.
  */
 void petal_sender_close(struct petal_sender *sender);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

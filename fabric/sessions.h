@@ -4,6 +4,10 @@
 
 #include <stdint.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /**
  * DOC: sessions - a table that remembers which records of each producer are in the log
  *
@@ -102,5 +106,9 @@ void petal_sessions_doubt(struct petal_sessions *sessions, uint32_t epoch);
  */
 int petal_sessions_put(struct petal_sessions *sessions,
 		       const struct petal_session *one);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

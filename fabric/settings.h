@@ -7,6 +7,10 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /**
  * DOC: settings - a strict parser for ini files, which explains each error in a sentence
  *
@@ -119,5 +123,9 @@ int petal_settings_number(struct petal_settings *settings, const char *name,
  * Return: 0, or -EINVAL when the text has other characters or the number is above @most.
  */
 int petal_settings_parse(const char *text, uint64_t most, uint64_t *ret_number);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

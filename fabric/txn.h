@@ -11,6 +11,10 @@
 #include "actors/trace.h"
 #include "shm/mix.h"
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /**
  * DOC: txn - the format of a transaction, which acknowledges messages and puts others in one step
  *
@@ -201,5 +205,9 @@ void petal_txn_output(const void *payload, const struct petal_txn *txn,
  */
 uint32_t petal_txn_drop(void *payload, uint32_t length,
 			const struct petal_txn *txn, unsigned i, uint32_t crc);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

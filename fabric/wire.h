@@ -5,6 +5,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /**
  * DOC: wire - RDMA writes and messages between nodes, over libfabric
  *
@@ -583,5 +587,9 @@ const char *petal_wire_stranger(const struct petal_wire *wire);
  */
 void petal_wire_counters(const struct petal_wire *wire,
 			 struct petal_wire_counters *ret_counters);
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

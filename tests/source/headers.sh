@@ -1,13 +1,18 @@
 #!/bin/bash
-# Who embeds has the headers that are installed, and no others: each of them
-# compiles alone there, and so does each example. All but those of fabric/ are for
-# C++, too.
+# A user has only the installed headers. Each of them compiles alone there, and so does each
+# example. C++ can use them, too: a C++ program links with each exported function that they declare.
 #
-#   tests/source/headers.sh ROOT HEADER...
+#   tests/source/headers.sh ROOT LIBRARY... -- HEADER...
 
 set -euo pipefail
 
 root=${1:?the root of the sources}
+shift
+libraries=()
+while [[ ${1:?-- and the headers} != -- ]]; do
+	libraries+=("$1")
+	shift
+done
 shift
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
@@ -22,17 +27,27 @@ for header; do
 done
 flags=(-Wall -Wextra -Werror -I "$scratch/include" -fsyntax-only)
 "${CC:-cc}" "${flags[@]}" "$scratch"/alone/*.c "$root"/tests/examples/*.c
-cat "$scratch"/alone/[!f]*.c >"$scratch/all.cc"
-! command -v "${CXX:-c++}" >/dev/null ||
-	"${CXX:-c++}" -std=c++17 -Wpedantic "${flags[@]}" "$scratch/all.cc"
-
-# What it declares outside of extern "C" is not found in the library.
-shopt -s extglob
-grep -lP '^(?!static)[a-z][^(]*petal_\w+\(' \
-	"$scratch"/include/[!f]*/!(*_inl).h |
-	xargs grep -LF 'extern "C"' >"$scratch/lacking" || true
-[[ ! -s $scratch/lacking ]] || {
-	echo "headers: these lack extern \"C\": $(<"$scratch/lacking")" >&2
-	exit 1
+command -v "${CXX:-c++}" >/dev/null || {
+	echo "headers: skipped for C++, there is no C++ compiler"
+	exit 77
 }
-echo "headers: $# headers are all that a program needs"
+
+# A function that is declared outside of extern "C" gets another symbol, which no library has.
+cat "$scratch"/alone/*.c >"$scratch/all.cc"
+nm -D --defined-only "${libraries[@]}" | awk '$2 == "T" { sub(/@.*/, "", $3); print $3 }' |
+	sort -u >"$scratch/exported"
+"${CXX:-c++}" -std=c++17 -E -P -I "$scratch/include" "$scratch/all.cc" |
+	grep -oP '\bpetal_\w+(?=\()' | sort -u | comm -12 - "$scratch/exported" >"$scratch/functions"
+for known in petal_channel_open petal_arena_open petal_ring_open petal_wire_open; do
+	grep -qx "$known" "$scratch/functions" || {
+		echo "headers: the list of functions lacks $known" >&2
+		exit 1
+	}
+done
+sed 's/.*/auto *use_& = \&&;/' "$scratch/functions" >>"$scratch/all.cc"
+echo 'int main() {}' >>"$scratch/all.cc"
+# A sanitizer's runtime, which the libraries may need, is not linked.
+"${CXX:-c++}" -std=c++17 -Wall -Wextra -Wpedantic -Werror -I "$scratch/include" "$scratch/all.cc" \
+	"${libraries[@]}" -Wl,--allow-shlib-undefined -o "$scratch/all"
+echo "headers: $# headers are all that a program needs," \
+	"and C++ links their $(wc -l <"$scratch/functions") functions"
