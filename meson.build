@@ -49,9 +49,11 @@ exports = ['-Wl,--version-script=' + meson.current_source_dir() / 'petalith.map'
 # The loader searches /usr by itself.
 bin_rpath = ''
 libexec_rpath = ''
+lib_rpath = ''
 if get_option('prefix') != '/usr'
   bin_rpath = '$ORIGIN/..' / get_option('libdir')
   libexec_rpath = '$ORIGIN/../..' / get_option('libdir')
+  lib_rpath = '$ORIGIN'
 endif
 
 ofi = get_option('ofi')
@@ -118,6 +120,15 @@ libpetalith = shared_library('petalith',
   soversion: soversion,
   install: true)
 
+libpetalith_static = custom_target('libpetalith.a',
+  input: core_static.extract_all_objects(recursive: false),
+  output: 'libpetalith.a',
+  command: [find_program('rings/bindings/archive.sh'), find_program('ar'), find_program('nm'),
+    find_program('objcopy'), '@OUTPUT@', '@INPUT@'],
+  install: true,
+  install_dir: get_option('libdir'),
+  install_tag: 'devel')
+
 libpetalith_dep = declare_dependency(
   link_with: libpetalith,
   include_directories: root_inc)
@@ -142,6 +153,7 @@ pkgconfig.generate(libpetalith,
   name: 'petalith',
   filebase: 'petalith',
   description: 'Lock-free rings, queues and actors in shared memory',
+  libraries_private: ['-lsodium', '-pthread'],
   subdirs: 'petalith')
 
 # A project that has Petalith as a subproject finds it by the same names.
@@ -157,6 +169,7 @@ if with_arena
     link_depends: exports_file,
     version: soversion,
     soversion: soversion,
+    install_rpath: lib_rpath,
     install: true)
 
   libpetalith_arena_dep = declare_dependency(
@@ -179,6 +192,7 @@ if with_fabric
   subdir('fabric')
 endif
 
+subdir('rings/bindings')
 subdir('bench')
 subdir('tests')
 

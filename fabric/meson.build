@@ -81,6 +81,7 @@ libpetalith_node = shared_library('petalith-node',
   link_depends: exports_file,
   version: soversion,
   soversion: soversion,
+  install_rpath: lib_rpath,
   install: true)
 
 node_dep = declare_dependency(
@@ -198,6 +199,7 @@ libpetalith_fabric = shared_library('petalith-fabric',
   link_depends: exports_file,
   version: soversion,
   soversion: soversion,
+  install_rpath: lib_rpath,
   install: true)
 
 fabric_dep = declare_dependency(

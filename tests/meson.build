@@ -626,6 +626,17 @@ if with_tests
       timeout: patience * 300)
   endif
 
+  # These build programs as users do, who have no sanitizer.
+  if sanitize == 'none'
+    foreach name : ['installed']
+      test(name, find_program('apart'),
+        args: [files('bindings' / name + '.sh'), meson.project_build_root()],
+        suite: 'system',
+        priority: 120,
+        timeout: patience * 120)
+    endforeach
+  endif
+
   if with_fabric and with_arena and sanitize == 'none'
     test('pages', find_program('source/pages.py'),
       args: [
@@ -643,6 +654,11 @@ if with_tests
     test('headers', find_program('source/headers.sh'),
       args: [
         meson.project_source_root(),
+        libpetalith,
+        libpetalith_arena,
+        libpetalith_node,
+        libpetalith_fabric,
+        '--',
         shm_headers,
         rings_headers,
         actors_headers,

@@ -37,7 +37,8 @@ cat "$scratch"/alone/*.c >"$scratch/all.cc"
 nm -D --defined-only "${libraries[@]}" | awk '$2 == "T" { sub(/@.*/, "", $3); print $3 }' |
 	sort -u >"$scratch/exported"
 "${CXX:-c++}" -std=c++17 -E -P -I "$scratch/include" "$scratch/all.cc" |
-	grep -oP '\bpetal_\w+(?=\()' | sort -u | comm -12 - "$scratch/exported" >"$scratch/functions"
+	grep -oP '\bpetal_\w+(?=\()' | sort -u |
+	comm -12 - "$scratch/exported" >"$scratch/functions"
 for known in petal_channel_open petal_arena_open petal_ring_open petal_wire_open; do
 	grep -qx "$known" "$scratch/functions" || {
 		echo "headers: the list of functions lacks $known" >&2

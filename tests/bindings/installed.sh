@@ -1,0 +1,87 @@
+#!/bin/bash
+# Programs find the installed libraries by pkg-config and by CMake, in a prefix that was moved. A
+# fully static program needs only libsodium and libc.
+#
+#   tests/bindings/installed.sh BUILD
+
+# shellcheck source=tests/bindings/scratch.sh
+. "$(dirname "$0")/scratch.sh"
+needs cmake c++ ninja pkg-config
+unset LD_LIBRARY_PATH
+
+quietly meson install -C "$build" --no-rebuild --tags runtime,devel --destdir "$scratch/first"
+headers=$(find first -path '*/petalith/shm')
+mv "${headers%/*/petalith/shm}" moved
+lib=$(dirname "$(find "$scratch/moved" -name libpetalith.a)")
+
+cat >core.c <<'END'
+#include <string.h>
+
+#include "rings/channel.h"
+
+int main(void)
+{
+	struct petal_channel *in, *out;
+	struct petal_channel_message got;
+
+	if (petal_channel_open("installed", PETAL_CHANNEL_RECEIVE, NULL, &in) ||
+	    petal_channel_open("installed", PETAL_CHANNEL_SEND, NULL, &out) ||
+	    petal_channel_send(out, "hello", 6, 0) || petal_channel_next(in, &got, 0) ||
+	    strcmp((const char *)got.bytes, "hello"))
+		return 1;
+	petal_channel_close(in);
+	petal_channel_close(out);
+	return 0;
+}
+END
+
+# The whole archive is linked, so that the flags must suffice for each of its functions.
+read -ra flags < <(PKG_CONFIG_PATH=$lib/pkgconfig \
+	pkg-config --define-variable=prefix="$scratch/moved" --static --cflags --libs petalith)
+quietly cc -static -Wl,--fatal-warnings core.c \
+	-Wl,--whole-archive "$lib/libpetalith.a" -Wl,--no-whole-archive "${flags[@]}" -o whole
+quietly cc -static core.c "${flags[@]}" -o static
+quietly ./static
+extra=$(printf '%s\n' "${flags[@]}" | grep '^-l' | grep -vxE -- '-l(petalith|sodium|pthread)' || :)
+[[ -z $extra ]] || fail "a static program needs $extra"
+extra=$(nm -g --defined-only "$lib/libpetalith.a" | awk 'NF == 3 && $3 !~ /^(petal_|__)/')
+[[ -z $extra ]] || fail "these names of libpetalith.a may collide with a program's: $extra"
+
+# Each further program calls only its own library, which has to find the others.
+cp core.c petalith.cc
+cp core.c static.cc
+parts=(petalith static)
+for use in arena:shm/arena.h:arena_open node:fabric/ring.h:ring_open fabric:fabric/wire.h:wire_open
+do
+	IFS=: read -r part header function <<<"$use"
+	[[ -e $lib/libpetalith-$part.so ]] || continue
+	parts+=("$part")
+	printf '#include "%s"\nauto *used = petal_%s;\nint main() { return !used; }\n' \
+		"$header" "$function" >"$part.cc"
+done
+cat >CMakeLists.txt <<END
+cmake_minimum_required(VERSION 3.16)
+project(user CXX)
+set(CMAKE_CXX_STANDARD 11)
+foreach(wish 99 "COMPONENTS;unknown")
+  find_package(petalith \${wish} QUIET)
+  if(petalith_FOUND)
+    message(FATAL_ERROR "petalith \${wish} is found")
+  endif()
+endforeach()
+find_package(petalith 0.3 REQUIRED COMPONENTS ${parts[*]})
+foreach(part ${parts[*]})
+  add_executable(\${part} \${part}.cc)
+  target_link_libraries(\${part} petalith::\${part})
+endforeach()
+END
+quietly cmake -G Ninja -B out -DCMAKE_PREFIX_PATH="$scratch/moved"
+quietly ninja -C out -j 1
+for part in "${parts[@]}"; do
+	# Below /usr, the libraries leave the search for each other to the loader.
+	[[ $headers != first/usr/include/* ]] || export LD_LIBRARY_PATH=$lib
+	quietly "out/$part"
+done
+[[ $(ldd out/petalith) == *"$lib/libpetalith.so"* ]] || fail 'CMake has found another library'
+[[ $(ldd out/static) != *libpetalith* ]] || fail 'petalith::static needs a shared library'
+echo "installed: pkg-config links statically, and CMake finds ${parts[*]}"
