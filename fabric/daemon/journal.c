@@ -16,15 +16,15 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fabric/daemon/trail.h"
-#include "fabric/replica/replica.h"
+#include "fabric/daemon/promise_file.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/scribe.h"
 #include "fabric/daemon/tidy.h"
+#include "fabric/daemon/trail.h"
 #include "fabric/program/holder.h"
+#include "fabric/replica/replica.h"
 #include "shm/clock.h"
 #include "shm/error.h"
-#include "fabric/daemon/promise_file.h"
 
 #define DAMAGE_BYTES 1400u
 #define LONG_BYTES (UINT64_C(1) << 30) /* such a journal may take seconds */

@@ -14,9 +14,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "fabric/daemon/say.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/peers.h"
-#include "fabric/daemon/say.h"
 #include "fabric/replica/swaps.h"
 #include "shm/clock.h"
 #include "shm/error.h"

@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fabric/daemon/stock.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/slots.h"
-#include "fabric/daemon/stock.h"
 #include "shm/text.h"
 
 /* An unknown amount is told as this one, which JSON and all readers can hold. */

@@ -19,14 +19,12 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fabric/daemon/socket.h"
 #include "fabric/daemon/gateway.h"
 #include "fabric/daemon/keys.h"
-#include "fabric/replica/messages.h"
 #include "fabric/daemon/notify.h"
 #include "fabric/daemon/refusals.h"
-#include "fabric/replica/rings.h"
 #include "fabric/daemon/say.h"
+#include "fabric/daemon/socket.h"
 #include "fabric/daemon/start.h"
 #include "fabric/daemon/stock.h"
 #include "fabric/daemon/watch.h"
@@ -34,9 +32,11 @@
 #include "fabric/program/begin.h"
 #include "fabric/program/service.h"
 #include "fabric/program/signals.h"
+#include "fabric/replica/messages.h"
+#include "fabric/replica/replica.h"
+#include "fabric/replica/rings.h"
 #include "shm/clock.h"
 #include "shm/error.h"
-#include "fabric/replica/replica.h"
 
 #define EVENTS_MAX 64
 /* While the loop looks for records, all else has its turn so often. */

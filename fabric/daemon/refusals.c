@@ -5,8 +5,8 @@
  */
 #include "fabric/daemon/refusals.h"
 
-#include "fabric/replica/say.h"
 #include "fabric/daemon/tunnel.h"
+#include "fabric/replica/say.h"
 #include "shm/clock.h"
 
 #define LOOK_NS PETAL_S(1)

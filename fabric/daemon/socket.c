@@ -21,15 +21,15 @@
 
 #include "fabric/config/local.h"
 #include "fabric/daemon/access.h"
-#include "fabric/replica/opens.h"
-#include "fabric/replica/say.h"
 #include "fabric/daemon/watch.h"
 #include "fabric/node.h"
+#include "fabric/replica/clients.h"
+#include "fabric/replica/opens.h"
+#include "fabric/replica/replica.h"
+#include "fabric/replica/say.h"
 #include "fabric/ring/control.h"
 #include "shm/clock.h"
 #include "shm/error.h"
-#include "fabric/replica/clients.h"
-#include "fabric/replica/replica.h"
 
 #define MUTE_NS PETAL_S(2) /* a program has said hello by then */
 

@@ -8,6 +8,7 @@
 #include "fabric/daemon/start.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <pthread.h>
@@ -21,34 +22,33 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#include <fcntl.h>
 
 #include "fabric/config/host.h"
 #include "fabric/daemon/access.h"
-#include "fabric/daemon/socket.h"
 #include "fabric/daemon/flush.h"
 #include "fabric/daemon/gateway.h"
-#include "fabric/replica/join.h"
 #include "fabric/daemon/journal.h"
 #include "fabric/daemon/keys.h"
 #include "fabric/daemon/locks.h"
 #include "fabric/daemon/own.h"
 #include "fabric/daemon/probe.h"
+#include "fabric/daemon/promise_file.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/scribe.h"
+#include "fabric/daemon/socket.h"
 #include "fabric/daemon/stock.h"
+#include "fabric/daemon/stopwatch.h"
+#include "fabric/daemon/trail.h"
 #include "fabric/daemon/tunnel.h"
 #include "fabric/daemon/watch.h"
-#include "fabric/replica/witness.h"
+#include "fabric/daemon/world.h"
 #include "fabric/program/service.h"
+#include "fabric/replica/join.h"
+#include "fabric/replica/replica.h"
+#include "fabric/replica/witness.h"
 #include "fabric/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"
-#include "fabric/replica/replica.h"
-#include "fabric/daemon/world.h"
-#include "fabric/daemon/trail.h"
-#include "fabric/daemon/stopwatch.h"
-#include "fabric/daemon/promise_file.h"
 
 #define BOOT_PATH "/proc/sys/kernel/random/boot_id"
 #define FILES_MAX 4096

@@ -6,19 +6,19 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "fabric/replica/space.h"
-#include "fabric/replica/former.h"
 #include "fabric/daemon/gateway.h"
+#include "fabric/daemon/stock.h"
+#include "fabric/daemon/tunnel.h"
+#include "fabric/protocol/room.h"
+#include "fabric/replica/former.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/quota.h"
 #include "fabric/replica/recover.h"
 #include "fabric/replica/rings.h"
 #include "fabric/replica/slots.h"
-#include "fabric/daemon/stock.h"
-#include "fabric/daemon/tunnel.h"
+#include "fabric/replica/space.h"
 #include "fabric/replica/views.h"
 #include "fabric/replica/voices.h"
-#include "fabric/protocol/room.h"
 
 /* So many queues fit into one message to another node, with their ring. */
 #define QUEUES_TOLD 8u

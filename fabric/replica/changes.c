@@ -12,7 +12,6 @@
 #include <string.h>
 
 #include "fabric/replica/clients.h"
-#include "fabric/replica/space.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/place.h"
@@ -22,6 +21,7 @@
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/space.h"
 #include "fabric/replica/swaps.h"
 #include "shm/clock.h"
 #include "shm/error.h"

@@ -13,11 +13,11 @@
  */
 #include "fabric/replica/check.h"
 
-#include "fabric/replica/space.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/keep.h"
 #include "fabric/replica/restore.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/space.h"
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/tie.h"
 

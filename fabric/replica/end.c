@@ -43,9 +43,9 @@
  */
 #include "fabric/replica/end.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <errno.h>
 
 #include "fabric/replica/disks.h"
 #include "fabric/replica/had.h"

@@ -3,9 +3,9 @@
 
 #include <inttypes.h>
 
+#include "fabric/protocol/pace.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
-#include "fabric/protocol/pace.h"
 #include "shm/clock.h"
 
 /*

@@ -14,20 +14,20 @@
 #include "fabric/replica/mend.h"
 #include "fabric/replica/message.h"
 #include "fabric/replica/peers.h"
-#include "fabric/replica/say.h"
-#include "fabric/replica/replace.h"
 #include "fabric/replica/proxy.h"
 #include "fabric/replica/quota.h"
+#include "fabric/replica/replace.h"
 #include "fabric/replica/rings.h"
 #include "fabric/replica/room.h"
+#include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/tie.h"
 #include "fabric/replica/views.h"
 #include "fabric/replica/witness.h"
-#include "shm/error.h"
 #include "shm/clock.h"
+#include "shm/error.h"
 
 #define EVENTS_MAX 64
 #define ASK_VIEWS_NS PETAL_S(1)

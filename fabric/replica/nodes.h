@@ -2,8 +2,8 @@
 #ifndef PETAL_FABRIC_REPLICA_NODES_H
 #define PETAL_FABRIC_REPLICA_NODES_H
 
-#include "fabric/replica/state.h"
 #include "fabric/registry/nodes.h"
+#include "fabric/replica/state.h"
 
 /*
  * Reads the present list of nodes, and its version. If the nodes have never

@@ -13,13 +13,13 @@
 #include <string.h>
 
 #include "fabric/config/notes.h"
+#include "fabric/registry/nodes.h"
 #include "fabric/replica/message.h"
 #include "fabric/replica/rings.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/witness.h"
-#include "fabric/registry/nodes.h"
 #include "fabric/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"

@@ -3,8 +3,8 @@
 #define PETAL_FABRIC_REPLICA_PROMISE_H
 
 #include <stdbool.h>
-#include <stdint.h>
 #include <stddef.h>
+#include <stdint.h>
 
 /**
  * DOC: promise - the epochs below which a node does not go

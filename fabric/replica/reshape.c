@@ -30,7 +30,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "fabric/replica/space.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/intake.h"
 #include "fabric/replica/propose.h"
@@ -38,6 +37,7 @@
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/space.h"
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/views.h"
 #include "shm/clock.h"

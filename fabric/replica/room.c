@@ -7,8 +7,8 @@
 
 #include <errno.h>
 
-#include "fabric/replica/space.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/space.h"
 
 int daemon_room_check(struct replica *d, uint64_t bytes, uint64_t resized)
 {

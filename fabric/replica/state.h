@@ -9,10 +9,6 @@
 
 #include "actors/age.h"
 #include "fabric/config.h"
-#include "fabric/replica/about.h"
-#include "fabric/replica/hang.h"
-#include "fabric/replica/marks.h"
-#include "fabric/replica/promise.h"
 #include "fabric/journal.h"
 #include "fabric/log.h"
 #include "fabric/protocol/backup.h"
@@ -23,10 +19,14 @@
 #include "fabric/protocol/tenure.h"
 #include "fabric/protocol/window.h"
 #include "fabric/registry.h"
+#include "fabric/replica/about.h"
+#include "fabric/replica/hang.h"
+#include "fabric/replica/marks.h"
+#include "fabric/replica/promise.h"
+#include "fabric/replica/world.h"
 #include "fabric/ring_config.h"
 #include "fabric/wire.h"
 #include "topology/member.h"
-#include "fabric/replica/world.h"
 
 /**
  * DOC: state - what a node knows, and the files that work on it

@@ -17,20 +17,20 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "fabric/daemon/promise_file.h"
+#include "fabric/daemon/trail.h"
+#include "fabric/journal/private.h"
+#include "fabric/protocol/primary_private.h"
 #include "fabric/replica/check.h"
 #include "fabric/replica/disks.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/keep.h"
+#include "fabric/replica/replica.h"
 #include "fabric/replica/restore.h"
 #include "fabric/replica/rings.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/swaps.h"
-#include "fabric/journal/private.h"
-#include "fabric/protocol/primary_private.h"
 #include "shm/clock.h"
-#include "fabric/daemon/promise_file.h"
-#include "fabric/daemon/trail.h"
-#include "fabric/replica/replica.h"
 #include "tests/unit/fabric/lone.h"
 
 #define SELF 1u

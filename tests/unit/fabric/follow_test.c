@@ -6,11 +6,13 @@
  */
 #include "tests/check.h"
 
+#include "fabric/daemon/promise_file.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/failover.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/out.h"
 #include "fabric/replica/place.h"
+#include "fabric/replica/ports.h"
 #include "fabric/replica/propose.h"
 #include "fabric/replica/recover.h"
 #include "fabric/replica/replace.h"
@@ -18,8 +20,6 @@
 #include "fabric/replica/voices.h"
 #include "shm/clock.h"
 #include "shm/error.h"
-#include "fabric/daemon/promise_file.h"
-#include "fabric/replica/ports.h"
 #include "tests/unit/fabric/lone.h"
 
 #define RING 7u

@@ -9,11 +9,11 @@
 #include <unistd.h>
 
 #include "fabric/daemon/files.h"
+#include "fabric/daemon/say.h"
 #include "fabric/replica/swaps.h"
 #include "shm/barrier.h"
 #include "shm/clock.h"
 #include "shm/error.h"
-#include "fabric/daemon/say.h"
 
 /* The wire, the registry and the node all point to the struct. */
 static struct lone *lone_of(const void *handle)

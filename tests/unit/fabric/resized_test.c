@@ -9,8 +9,8 @@
 #include <sys/resource.h>
 #include <sys/syscall.h>
 
-#include "fabric/replica/room.h"
 #include "fabric/daemon/locks.h"
+#include "fabric/replica/room.h"
 
 #define LARGE (4 * DATA_BYTES)
 #define FEW 5u

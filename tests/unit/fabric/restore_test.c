@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <sys/mman.h>
 
+#include "fabric/daemon/promise_file.h"
 #include "fabric/replica/check.h"
 #include "fabric/replica/disks.h"
 #include "fabric/replica/end.h"
@@ -16,14 +17,13 @@
 #include "fabric/replica/former.h"
 #include "fabric/replica/had.h"
 #include "fabric/replica/keep.h"
+#include "fabric/replica/replica.h"
 #include "fabric/replica/restore.h"
 #include "fabric/replica/rings.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
 #include "fabric/replica/swaps.h"
 #include "shm/clock.h"
-#include "fabric/daemon/promise_file.h"
-#include "fabric/replica/replica.h"
 #include "tests/unit/fabric/lone.h"
 
 #define RING 7u

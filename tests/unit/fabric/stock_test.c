@@ -9,8 +9,8 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "fabric/replica/room.h"
 #include "fabric/daemon/stock.h"
+#include "fabric/replica/room.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define LARGE (64 * MIB) /* the loop does not make so much by itself */
