@@ -362,9 +362,10 @@ int petal_backup_start(struct petal_backup *b,
 	}
 	/*
 	 * This table also has records that our log has yet to get. So it is
-	 * exact only when the log is whole.
+	 * exact only when the log is whole. A whole log that goes on keeps its
+	 * own table, and so its vote: the registry may name it at any time.
 	 */
-	if (sessions != NULL) {
+	if (sessions != NULL && !(b->whole && b->exact)) {
 		b->sessions = *sessions;
 		b->exact = false;
 		b->whole = false;
@@ -440,11 +441,21 @@ void petal_backup_journaled(struct petal_backup *b, uint64_t end_pos,
 
 void petal_backup_unjournal(struct petal_backup *b, bool busy)
 {
+	struct petal_recovery left;
+
 	b->journal_busy = busy;
 	b->journal_stale = busy;
 	b->journaled_to = (struct petal_record_cursor){ 0 };
 	b->renewal = (struct petal_renewal){ 0 };
 	b->disk_pos = b->trim_pos;
+	if (petal_backup_leaves(b, &left) < 0) {
+		freeze(b);
+		return;
+	}
+	/* A stop may flush this log. The present run stays until the new one has everything. */
+	b->journaled_to = left.base;
+	if (left.base.pos < b->cursor.pos)
+		petal_renewal_begin(&b->renewal, left.base.pos, b->cursor.pos);
 }
 
 int petal_backup_renew(struct petal_backup *b)

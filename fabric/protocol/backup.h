@@ -153,7 +153,7 @@ void petal_backup_seed(struct petal_backup *backup,
  * petal_backup_start() - the primary says where the log continues
  * @whole_pos: the log is whole from there on
  * @sessions: the primary's table, for the log up to @whole_pos; NULL: our own
- *	table is right
+ *	table is right. A whole log that goes on keeps its own table, too.
  *
  * The primary may write into this memory at once, if the log continues at our
  * end, or if ours is empty. Offer the log only while no batch is in flight

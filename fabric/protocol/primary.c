@@ -324,11 +324,22 @@ void petal_primary_journaled(struct petal_primary *p, uint64_t end_pos,
 
 void petal_primary_unjournal(struct petal_primary *p, bool busy)
 {
+	struct petal_recovery left;
+
 	p->journal_busy = busy;
 	p->journal_stale = busy;
 	p->journaled_to = (struct petal_record_cursor){ 0 };
 	p->renewal = (struct petal_renewal){ 0 };
 	p->disk_pos = p->trim_pos;
+	if (petal_primary_leaves(p, &left) < 0) {
+		freeze(p);
+		return;
+	}
+	/* A stop may flush this log. The present run stays until the new one has everything. */
+	p->journaled_to = left.base;
+	if (left.base.pos < p->accepted.pos)
+		petal_renewal_begin(&p->renewal, left.base.pos,
+				    p->accepted.pos);
 }
 
 int petal_primary_renew(struct petal_primary *p)
@@ -457,7 +468,7 @@ static void mark(struct petal_primary *p)
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (i == p->self) {
 			memory[i] = p->accepted.pos;
-			disk[i] = p->disk_pos;
+			disk[i] = p->members[i].disk_unnamed ? 0 : p->disk_pos;
 		} else if (primary_counts(&p->members[i])) {
 			memory[i] = p->members[i].memory_pos;
 			disk[i] = primary_disk_pos(&p->members[i]);

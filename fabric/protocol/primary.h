@@ -129,7 +129,8 @@ struct petal_primary_member {
 	bool whole; /* it has everything that was accepted when it joined */
 	bool asked; /* admit was called */
 	bool disk_failed; /* its journal is frozen, so nothing waits for it */
-	bool disk_asks;   /* it wants us to keep fewer records */
+	bool disk_unnamed; /* the registry does not name its disk, so no level counts that */
+	bool disk_asks; /* it wants us to keep fewer records */
 	/* It would hand out copies in the order of their names: carry.h. */
 	bool reads_names;
 	bool is_old; /* it has said that it would not; kept while it is away */

@@ -375,7 +375,7 @@ bool petal_primary_covered(const struct petal_primary *p)
 
 		if (i != p->self && member->attached &&
 		    primary_counts(member) && member->memory_pos >= memory &&
-		    member->disk_pos >= disk)
+		    (member->disk_unnamed ? 0 : member->disk_pos) >= disk)
 			return true;
 	}
 	return false;

@@ -48,11 +48,14 @@ static inline bool primary_counts(const struct petal_primary_member *member)
  * Returns the position up to which a member's disk counts. The disk counts only
  * when it has everything that was accepted when the member joined. Before that
  * it may be a new disk, which would not have these records after a power cut.
+ * And a recovery accepts only a disk that the registry names.
  */
 static inline uint64_t
 primary_disk_pos(const struct petal_primary_member *member)
 {
-	return member->disk_pos < member->joined_pos ? 0 : member->disk_pos;
+	return member->disk_unnamed || member->disk_pos < member->joined_pos
+		       ? 0
+		       : member->disk_pos;
 }
 
 /* Publishes a record without a payload. The next step accepts it. */

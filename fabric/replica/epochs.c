@@ -204,6 +204,12 @@ struct daemon_ring *daemon_epochs_speaker(struct daemon_ring *ring)
 	return ring->older;
 }
 
+bool daemon_epochs_may_speak(const struct daemon_ring *speaker)
+{
+	return speaker != NULL && !speaker->unmendable &&
+	       !(speaker->role == DAEMON_PRIMARY && speaker->primary.halted);
+}
+
 struct petal_record_cursor daemon_epochs_end(const struct daemon_ring *speaker)
 {
 	return speaker->role == DAEMON_PRIMARY ? speaker->primary.accepted
@@ -810,6 +816,10 @@ static void update_ring(struct replica *d, struct daemon_ring *ring,
 
 		strcpy(ring->config.incs[i], config->incs[i]);
 		strcpy(ring->config.disks[i], config->disks[i]);
+		/* The positions of a member that is away may be those of another disk. */
+		if (ring->role == DAEMON_PRIMARY &&
+		    (i == ring->self || ring->primary.members[i].attached))
+			daemon_ports_name_disk(ring, i);
 		if (ring->role == DAEMON_PRIMARY && i != ring->self &&
 		    d->peers[node].up &&
 		    strcmp(d->peers[node].inc, config->incs[i]) == 0)

@@ -19,6 +19,11 @@ void daemon_epochs_learn(struct replica *d,
 			 const struct petal_ring_config *config);
 /* The slot whose log speaks for this member; NULL: it has no such log. */
 struct daemon_ring *daemon_epochs_speaker(struct daemon_ring *ring);
+/*
+ * Whether an epoch can begin with this log; @speaker may be NULL. A primary that has halted cannot
+ * say what its log was.
+ */
+bool daemon_epochs_may_speak(const struct daemon_ring *speaker);
 /* Where the speaker's log ends. Damaged records in it do not change that. */
 struct petal_record_cursor daemon_epochs_end(const struct daemon_ring *speaker);
 /*

@@ -273,6 +273,8 @@ static void step_member(struct replica *d, struct daemon_ring *ring)
 			mend_by_epoch(ring);
 		return;
 	}
+	if (!daemon_epochs_may_speak(speaker))
+		speaker = NULL;
 	petal_failover_mute(&ring->failover, ring->self, speaker == NULL);
 	voice = daemon_voices_of(ring, ring->self);
 	/* Without a vote, this member has no record that the others lack. */
@@ -370,16 +372,6 @@ void daemon_failover_fence(struct replica *d, uint32_t peer, uint64_t id,
 	note_answer(d, id, epoch, peer);
 }
 
-/*
- * Whether the log may count. A primary that has halted cannot say what its log
- * was.
- */
-static bool may_speak(const struct daemon_ring *speaker)
-{
-	return !speaker->unmendable &&
-	       !(speaker->role == DAEMON_PRIMARY && speaker->primary.halted);
-}
-
 static void give_answer(struct replica *d, const struct daemon_answer *answer)
 {
 	struct daemon_ring *ring = daemon_slots_by_id(d, answer->ring);
@@ -411,7 +403,7 @@ static void give_answer(struct replica *d, const struct daemon_answer *answer)
 	 * It is known how far the log goes. Damage inside it does not lower its
 	 * vote.
 	 */
-	counts = speaker != NULL && may_speak(speaker);
+	counts = daemon_epochs_may_speak(speaker);
 	if (speaker != NULL) {
 		end = daemon_epochs_end(speaker);
 		lacks = daemon_end_lacks(d, speaker, &end);
@@ -901,6 +893,14 @@ static void admit_disks(struct replica *d, struct daemon_ring *ring)
 		daemon_propose(ring, &config);
 }
 
+/* The opening of the epoch comes first, unless it waits for disks. */
+static bool may_admit_disks(const struct daemon_ring *ring)
+{
+	return !ring->config.recovering ||
+	       (petal_ring_config_least(&ring->config) >= PETAL_LEVEL_DISK2 &&
+		!petal_primary_started(&ring->primary));
+}
+
 static void step_primary(struct replica *d, struct daemon_ring *ring)
 {
 	if (ring->primary.deposed)
@@ -909,7 +909,7 @@ static void step_primary(struct replica *d, struct daemon_ring *ring)
 		hand_over(ring);
 		return;
 	}
-	if (!ring->config.recovering && !ring->swapping)
+	if (!ring->swapping && may_admit_disks(ring))
 		admit_disks(d, ring);
 	if (d->now_ns >= stall_end_ns(d, ring) && !is_starved(d, ring))
 		propose_epoch(ring, d->config.self);

@@ -347,6 +347,17 @@ static void port_signal(void *self, uint32_t owner)
 	daemon_opens_signal(ring->daemon, ring, owner);
 }
 
+void daemon_ports_name_disk(struct daemon_ring *ring, unsigned i)
+{
+	const struct replica *d = ring->daemon;
+	const char *disk = i == ring->self
+				   ? d->disk
+				   : d->peers[ring->config.members[i]].disk;
+
+	ring->primary.members[i].disk_unnamed =
+		strcmp(disk, ring->config.disks[i]) != 0;
+}
+
 int daemon_ports_open_primary(struct daemon_ring *ring,
 			      const struct petal_recovery *recovery)
 {
@@ -375,6 +386,7 @@ int daemon_ports_open_primary(struct daemon_ring *ring,
 	if (err < 0)
 		return err;
 	daemon_had_forget(ring->daemon, ring->config.id);
+	daemon_ports_name_disk(ring, ring->self);
 	petal_primary_least(&ring->primary,
 			    petal_ring_config_least(&ring->config));
 	return 0;

@@ -7,6 +7,8 @@
 /* @recovery: the log that the primary begins with; NULL: an empty one */
 int daemon_ports_open_primary(struct daemon_ring *ring,
 			      const struct petal_recovery *recovery);
+/* Tells the primary whether the registry names the present disk of member @i. */
+void daemon_ports_name_disk(struct daemon_ring *ring, unsigned i);
 void daemon_ports_open_backup(struct daemon_ring *ring);
 
 /* Writes the primary's orders to a member's memory; an order that fails is due again. */

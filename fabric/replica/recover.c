@@ -35,7 +35,7 @@ static bool will_run_alone(const struct daemon_ring *ring)
 		daemon_epochs_speaker((struct daemon_ring *)(uintptr_t)ring);
 	struct petal_record_cursor end;
 
-	if (speaker == NULL)
+	if (!daemon_epochs_may_speak(speaker))
 		return false;
 	end = daemon_epochs_end(speaker);
 	return daemon_voices_has_all(ring, &end,
@@ -115,7 +115,7 @@ static void gather_ours(const struct daemon_ring *ring,
 		daemon_epochs_speaker((struct daemon_ring *)(uintptr_t)ring);
 	struct petal_record_cursor end;
 
-	if (speaker == NULL ||
+	if (!daemon_epochs_may_speak(speaker) ||
 	    daemon_voices_of(ring, ring->self) < PETAL_FAILOVER_DISK)
 		return;
 	end = daemon_epochs_end(speaker);

@@ -23,9 +23,8 @@ static void flush(struct daemon_ring *log)
 {
 	struct petal_backup *backup = &log->backup;
 
-	/* Memory from the keeper has no port. The journal knows no position of an older log. */
-	if (log->role != DAEMON_BACKUP || backup->port.journal == NULL ||
-	    (!log->journaling && backup->journaled_to.pos == 0))
+	/* Memory from the keeper has no port. */
+	if (log->role != DAEMON_BACKUP || backup->port.journal == NULL)
 		return;
 	daemon_epochs_attach_journal(log);
 	/* No primary can start this slot again, and only a log without a fence is renewed. */

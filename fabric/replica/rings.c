@@ -72,6 +72,7 @@ void daemon_rings_offered(struct replica *d, uint32_t peer,
 	voter = strcmp(d->peers[peer].inc, ring->config.incs[i]) == 0;
 	petal_primary_join(&ring->primary, (unsigned)i, &offer->end, voter,
 			   offer->exact, offer->whole, &start, &exact);
+	daemon_ports_name_disk(ring, (unsigned)i);
 	/*
 	 * The backup may know this epoch from the registry only, which does not
 	 * say whether the epoch began with every acknowledged record. Its

@@ -426,11 +426,47 @@ static void offered__backup_is_told_of_the_epoch_before_it_starts(void **state)
 	}
 }
 
+/* The primary's registry may hear of this member's vote later than this member does. */
+static void start__again_leaves_a_whole_log_its_vote(void **state)
+{
+	struct fixture *f = *state;
+	struct daemon_ring *ring = learn(f, 1, OTHER, false);
+	struct petal_record_cursor at = { .pos = 0 };
+
+	start_at(f, ring, &at, 2);
+	receive(f, ring, 2);
+	daemon_rings_peer_down(f->d, OTHER);
+	at = ring->backup.cursor;
+	start_at(f, ring, &at, 5);
+	assert_ptr_equal(daemon_epochs_speaker(ring), ring);
+	assert_true(ring->backup.whole && ring->backup.exact);
+}
+
+/* The journal has last worked for a later epoch, whose log never became whole. */
+static void heir__after_an_unfinished_epoch_keeps_its_log_on_disk(void **state)
+{
+	const struct petal_record_cursor at = { .pos = 8 * EXTENT,
+						.lsn = 8,
+						.epoch = 1 };
+	struct fixture *f = *state;
+	struct daemon_ring *ring = learn(f, 1, OTHER, false);
+
+	start_at(f, ring, &at, 2);
+	receive(f, ring, 2);
+	learn(f, 2, OTHER, true);
+	daemon_rings_step(f->d);
+	assert_int_equal(learn(f, 3, SELF, true)->role, DAEMON_HEIR);
+	end_in_order(f);
+	assert_int_equal(lacks(f, 1, 10), 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define TEST(name) \
 	cmocka_unit_test_setup_teardown(name, setup_alone, teardown_alone)
+		TEST(start__again_leaves_a_whole_log_its_vote),
+		TEST(heir__after_an_unfinished_epoch_keeps_its_log_on_disk),
 		TEST(primary__that_was_never_stepped_has_all_on_disk),
 		TEST(heir__that_follows_and_ends_at_once_has_all_on_disk),
 		TEST(heir__that_began_with_less_does_not_know),

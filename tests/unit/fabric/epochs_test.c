@@ -795,9 +795,58 @@ static void full__ring_is_opened_when_another_has_gone(void **state)
 	assert_non_null(daemon_slots_by_id(d, RING));
 }
 
+static bool is_at(const struct daemon_ring *ring, enum petal_level level)
+{
+	return petal_load(&ring->log.marks->level_pos[level], PETAL_RELAXED) ==
+	       ring->primary.accepted.pos;
+}
+
+/* A recovery would not accept that disk. Its memory may be named alone, while the disk hangs. */
+static void disk__counts_only_when_the_registry_names_it(void **state)
+{
+	const struct daemon_offer offer = {
+		.ring = RING,
+		.epoch = 1,
+		.keys = { .data.bytes = DATA_BYTES, .lines.bytes = 1 << 20 },
+	};
+	struct fixture *f = *state;
+	struct daemon_ring *ring;
+
+	for (unsigned unnamed = 0; unnamed < 2; unnamed++) {
+		struct daemon_offer its = offer;
+
+		its.ring += unnamed;
+		strcpy(say_ring(f, its.ring, 1, SELF)->disks[unnamed], "old");
+		daemon_epochs_reconcile(f->d);
+		ring = daemon_slots_by_id(f->d, its.ring);
+		f->d->peers[2] = (struct daemon_peer){ .up = true,
+						       .inc = "b",
+						       .disk = "e" };
+		daemon_rings_step(f->d);
+		daemon_rings_offered(f->d, 2, &its);
+		while (daemon_rings_step(f->d),
+		       ring->primary.disk_pos < ring->primary.accepted.pos) {
+			f->d->now_ns += PETAL_MS(2);
+			if (ring->primary.journal_busy)
+				await_journal(f->d);
+		}
+		acknowledge(ring);
+		daemon_rings_step(f->d);
+		assert_true(is_at(ring, PETAL_LEVEL_MEM2));
+		assert_false(is_at(ring, PETAL_LEVEL_DISK2));
+		say_ring(f, its.ring, 1, SELF);
+		daemon_epochs_reconcile(f->d);
+		daemon_rings_step(f->d);
+		assert_true(is_at(ring, PETAL_LEVEL_DISK2));
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(
+			disk__counts_only_when_the_registry_names_it, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			kept__who_was_the_primary_has_lost_its_epoch, setup,
 			teardown),

@@ -904,6 +904,46 @@ primary__tells_the_members_at_once_that_the_epoch_is_open(void **state)
 	}
 }
 
+/* The epoch cannot open before, because a disk without a name counts for no level. */
+static void primary__names_a_disk_that_its_epoch_needs(void **state)
+{
+	struct fixture *f = *state;
+
+	f->ring->config.epoch = 2;
+	f->ring->config.recovering = true;
+	lead_all(f);
+	f->ring->primary.start_pos = f->ring->primary.disk_pos = 64;
+	strcpy(f->ring->config.disks[1], "old");
+	assert_int_equal(proposed_after(f, 0), 0);
+	f->ring->config.level.least = PETAL_LEVEL_DISK2;
+	assert_int_equal(proposed_after(f, 0), 2);
+	assert_true(proposed.recovering);
+	assert_string_equal(proposed.disks[1], "d2");
+}
+
+/* Its own answer would never count, so the ring would wait for it for ever. */
+static void member__that_has_halted_is_no_heir(void **state)
+{
+	const struct petal_record_cursor less = { .epoch = 1, .lsn = 3 };
+	struct fixture *f = *state;
+	struct message_epoch told;
+
+	f->older->role = DAEMON_PRIMARY;
+	memset(&f->older->primary, 0, sizeof(f->older->primary));
+	f->older->primary.accepted = f->ring->backup.cursor;
+	f->older->primary.halted = true;
+	f->ring->older = f->older;
+	f->ring->backup.whole = false;
+	set_up(f, 2, false);
+	daemon_failover_suspected(f->d, 3, RING, 1, true, &less, 0);
+	assert_int_equal(daemon_recover_chosen(f->ring), 2);
+	assert_int_equal(proposed_while_heard(f, 3, PETAL_S(3)), 0);
+	memcpy(&told, lone.message, sizeof(told));
+	assert_int_equal(told.head.type, MESSAGE_SUSPECT);
+	assert_int_equal(told.counts, 0);
+	assert_int_equal(told.end.lsn, 0);
+}
+
 /* ---- node 4 takes the place of node 3 ---- */
 
 static void replace_third(struct fixture *f)
@@ -1086,6 +1126,8 @@ int main(void)
 		TEST(heir__with_a_slow_disk_keeps_its_epoch),
 		TEST(heir__does_not_wait_for_a_disk_that_does_not_work),
 		TEST(heir__with_a_shorter_log_does_not_wait_for_its_disk),
+		TEST(primary__names_a_disk_that_its_epoch_needs),
+		TEST(member__that_has_halted_is_no_heir),
 		TEST(heir__from_memory_says_that_all_is_there),
 		TEST(heir__hears_all_members_before_it_tells_of_a_loss),
 		TEST(heir__does_not_wait_for_long_to_tell_of_a_loss),
