@@ -70,15 +70,26 @@ static void fill(struct duo *d, uint32_t queue, struct petal_message *held)
 	assert_false(has_room(d, &held[0]) || has_room(d, &held[1]));
 }
 
-static int setup(void **state)
+static int setup_slots(void **state, uint32_t slots)
 {
 	struct duo *d = calloc(1, sizeof(*d));
 	struct trio_options options = duo_options(PETAL_S(100));
 
+	options.slots = slots;
 	duo_open(d, &options);
 	duo_link(d);
 	*state = d;
 	return 0;
+}
+
+static int setup(void **state)
+{
+	return setup_slots(state, 256);
+}
+
+static int setup_two(void **state)
+{
+	return setup_slots(state, 2);
 }
 
 static int teardown(void **state)
@@ -138,6 +149,43 @@ static void ask__taker_that_does_not_go_on_loses_its_turn(void **state)
 	assert_true(has_room(d, &held[1]) && !has_room(d, &held[0]));
 }
 
+static void put_plain(struct duo *d)
+{
+	assert_true(trio_put(&d->source, DUO_WORK, bytes, sizeof(bytes)) > 0);
+	trio_rest(&d->t);
+}
+
+/* It needs the slot of a message that a taker has. No turn helps it before it is due. */
+static void ask__oldest_message_may_wait_for_a_slot(void **state)
+{
+	const struct petal_output later = { .queue = DUO_WORK,
+					    .bytes = bytes,
+					    .length = 1,
+					    .after_ns = PETAL_S(1) };
+	struct petal_message held[2];
+	struct duo *d = *state;
+
+	d->t.primary.carry.look_ns = PETAL_CLOCK_NEVER;
+	put_plain(d);
+	assert_true(trio_forward(&d->source, NULL, 0, &later, 1) > 0);
+	trio_rest(&d->t);
+	held[0] = take(d, DUO_WORK);
+	finish(d, &held[0]);
+	while (used(d) < DUO_DATA_BYTES / 2)
+		put_plain(d);
+	held[0] = take(d, DUO_WORK);
+	held[1] = take(d, DUO_WORK);
+	assert_int_equal(d->t.primary.aside[DUO_WORK - 1].count, 1);
+	ask(d, &held[0]);
+	assert_false(has_room(d, &held[0]));
+	d->t.now_ns += later.after_ns;
+	ask(d, &held[0]);
+	assert_true(has_room(d, &held[0]));
+	finish(d, &held[0]);
+	held[0] = take(d, DUO_WORK);
+	assert_int_equal(held[0].length, later.length);
+}
+
 /* Any process that has the ring open may write there. */
 static void ask__nonsense_is_dropped(void **state)
 {
@@ -167,6 +215,9 @@ int main(void)
 			teardown),
 		cmocka_unit_test_setup_teardown(
 			ask__taker_that_does_not_go_on_loses_its_turn, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(
+			ask__oldest_message_may_wait_for_a_slot, setup_two,
 			teardown),
 		cmocka_unit_test_setup_teardown(ask__nonsense_is_dropped, setup,
 						teardown),
