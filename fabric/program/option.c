@@ -18,7 +18,7 @@ int cli_option_read(int argc, char **argv, const struct cli_option *options,
 	for (; options[count].name != NULL; count++) {
 		assert(count < CLI_OPTIONS_MAX);
 		all[count].name = options[count].name;
-		all[count].has_arg = options[count].text != NULL;
+		all[count].has_arg = options[count].flag == NULL;
 		all[count].val = FIRST + (int)count;
 	}
 	all[count] = (struct option){ "help", no_argument, NULL, 'h' };
@@ -27,10 +27,17 @@ int cli_option_read(int argc, char **argv, const struct cli_option *options,
 	while ((code = getopt_long(argc, argv, "", all, NULL)) >= FIRST) {
 		const struct cli_option *option = &options[code - FIRST];
 
-		if (option->text != NULL)
-			*option->text = optarg;
-		else
+		if (option->flag != NULL) {
 			*option->flag = true;
+		} else if (option->text != NULL) {
+			*option->text = optarg;
+		} else if (option->texts->count < CLI_TEXTS_MAX) {
+			option->texts->at[option->texts->count++] = optarg;
+		} else {
+			fprintf(stderr, "%s: there are more than %u --%s\n",
+				argv[0], CLI_TEXTS_MAX, option->name);
+			return 2;
+		}
 	}
 	if (code == 'h') {
 		usage(stdout);

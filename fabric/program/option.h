@@ -5,13 +5,21 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-#define CLI_OPTIONS_MAX 8u
+#define CLI_OPTIONS_MAX 24u
+#define CLI_TEXTS_MAX 256u
 
-/* A long option of a command. Either @flag or @text is NULL. */
+/* The values of an option that may be repeated, in their order. */
+struct cli_texts {
+	const char *at[CLI_TEXTS_MAX];
+	unsigned count;
+};
+
+/* A long option of a command. Only one of @flag, @text and @texts is set. */
 struct cli_option {
-	const char *name;  /* without "--"; NULL ends a list */
-	bool *flag;        /* becomes true if the option is given */
-	const char **text; /* gets the value of the option */
+	const char *name;        /* without "--"; NULL ends a list */
+	bool *flag;              /* becomes true if the option is given */
+	const char **text;       /* gets the value of the option */
+	struct cli_texts *texts; /* gets each value of the option */
 };
 
 /**
