@@ -9,6 +9,7 @@
 
 #include "fabric/doctor/doctor.h"
 #include "fabric/program/cli.h"
+#include "fabric/program/option.h"
 
 struct call {
 	const char *config;
@@ -41,40 +42,19 @@ static void usage(FILE *to)
 /* -1 to go on, or the exit code. */
 static int read_options(int argc, char **argv, struct call *call)
 {
-	static const struct option options[] = {
-		{ "config", required_argument, NULL, 'c' },
-		{ "root", required_argument, NULL, 'r' },
-		{ "json", no_argument, NULL, 'j' },
-		{ "verbose", no_argument, NULL, 'v' },
-		{ "help", no_argument, NULL, 'h' },
+	const struct cli_option options[] = {
+		{ "config", .text = &call->config },
+		{ "root", .text = &call->root },
+		{ "json", .flag = &call->json },
+		{ "verbose", .flag = &call->verbose },
 		{ 0 },
 	};
-	int option;
+	int code;
 
 	*call = (struct call){ .root = "" };
-	optind = 1;
-	cli_name_petal(argv);
-	while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
-		switch (option) {
-		case 'c':
-			call->config = optarg;
-			break;
-		case 'r':
-			call->root = optarg;
-			break;
-		case 'j':
-			call->json = true;
-			break;
-		case 'v':
-			call->verbose = true;
-			break;
-		case 'h':
-			usage(stdout);
-			return 0;
-		default:
-			return 2;
-		}
-	}
+	code = cli_option_read(argc, argv, options, usage);
+	if (code >= 0)
+		return code;
 	if (optind == argc)
 		return -1;
 	fprintf(stderr,

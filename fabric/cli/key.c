@@ -18,6 +18,7 @@
 #include "fabric/auth/keyring.h"
 #include "fabric/local/pairs.h"
 #include "fabric/program/cli.h"
+#include "fabric/program/option.h"
 #include "fabric/secret.h"
 #include "shm/error.h"
 
@@ -196,51 +197,38 @@ static int change_alone(const char *path, int option)
 
 int cli_key(int argc, char **argv)
 {
-	static const struct option options[] = {
-		{ "add", no_argument, NULL, 'a' },
-		{ "next", no_argument, NULL, 'n' },
-		{ "drop", no_argument, NULL, 'd' },
-		{ "signer", required_argument, NULL, 's' },
-		{ "node", no_argument, NULL, 'o' },
-		{ "revoke", no_argument, NULL, 'r' },
-		{ "dir", required_argument, NULL, 'D' },
-		{ "help", no_argument, NULL, 'h' },
-		{ 0 },
-	};
-	int option, what = 0, count = 0;
+	bool adds = false, turns = false, drops = false;
+	bool is_node = false, revokes = false;
 	const char *dir = NULL, *name = NULL;
+	const struct cli_option options[] = {
+		{ "add", .flag = &adds },     { "next", .flag = &turns },
+		{ "drop", .flag = &drops },   { "signer", .text = &name },
+		{ "node", .flag = &is_node }, { "revoke", .flag = &revokes },
+		{ "dir", .text = &dir },      { 0 },
+	};
+	int code = cli_option_read(argc, argv, options, usage);
 
-	cli_name_petal(argv);
-	while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
-		if (option == 'h')
-			usage(stdout);
-		if (option == 'h' || option == '?')
-			return option == 'h' ? 0 : 2;
-		if (option == 'D') {
-			dir = optarg;
-			continue;
-		}
-		what = option;
-		name = optarg;
-		count++;
-	}
-	if (count > 1 || optind != argc - 1) {
+	if (code >= 0)
+		return code;
+	if (adds + turns + drops + is_node + revokes + (name != NULL) > 1 ||
+	    optind != argc - 1) {
 		fputs("petal key: expected one FILE, CONFIG or NODE, and at most "
 		      "one option besides --dir\n",
 		      stderr);
 		return 2;
 	}
-	if (dir != NULL && what != 'r') {
+	if (dir != NULL && !revokes) {
 		fputs("petal key: expected --dir only with --revoke\n", stderr);
 		return 2;
 	}
-	if (what == 'r')
+	if (revokes)
 		return cli_pairs_revoke(dir == NULL ? CLI_DIR_DEFAULT : dir,
 					argv[optind]);
-	if (what == 's')
+	if (name != NULL)
 		return print_signer(name, argv[optind]);
-	if (what == 'o')
+	if (is_node)
 		return cli_pairs_print(argv[optind]);
-	return what == 0 ? make(argv[optind])
-			 : change_alone(argv[optind], what);
+	if (!adds && !turns && !drops)
+		return make(argv[optind]);
+	return change_alone(argv[optind], adds ? 'a' : drops ? 'd' : 'n');
 }

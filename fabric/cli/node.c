@@ -131,34 +131,21 @@ static int read_name(struct order *order, const char *value)
 static int read_order(int argc, char **argv, bool has_address,
 		      struct order *order)
 {
-	static const struct option options[] = {
-		{ "domain", required_argument, NULL, 'o' },
-		{ "ports", required_argument, NULL, 'p' },
-		{ "dir", required_argument, NULL, 'd' },
-		{ "help", no_argument, NULL, 'h' },
+	const char *ports = NULL;
+	const struct cli_option options[] = {
+		{ "domain", .text = &order->domain },
+		{ "ports", .text = &ports },
+		{ "dir", .text = &order->dir },
 		{ 0 },
 	};
-	int option, code = 0;
+	int code;
 
 	*order = (struct order){ .dir = CLI_DIR_DEFAULT };
-	optind = 1;
-	while (code == 0 &&
-	       (option = getopt_long(argc, argv, "", options, NULL)) != -1) {
-		if (option == 'o') {
-			order->domain = optarg;
-		} else if (option == 'p') {
-			code = read_ports(order, optarg);
-		} else if (option == 'd') {
-			order->dir = optarg;
-		} else if (option == 'h') {
-			usage(stdout);
-			return 0;
-		} else {
-			return 2;
-		}
-	}
-	if (code != 0)
+	code = cli_option_read(argc, argv, options, usage);
+	if (code >= 0)
 		return code;
+	if (ports != NULL && read_ports(order, ports) != 0)
+		return 2;
 	if (argc - optind != 1) {
 		fprintf(stderr, "petal node: expected one %s\n",
 			has_address ? "NAME=ADDRESS, such as d=10.0.0.4"

@@ -24,6 +24,7 @@
 #include "fabric/probe.h"
 #include "fabric/program/begin.h"
 #include "fabric/program/cli.h"
+#include "fabric/program/option.h"
 #include "fabric/program/signals.h"
 #include "fabric/seal.h"
 #include "shm/clock.h"
@@ -104,54 +105,28 @@ static int read_provider(const char *name, struct call *call)
 	return -1;
 }
 
-static int read_option(int option, struct call *call)
-{
-	switch (option) {
-	case 'c':
-		call->config = optarg;
-		return -1;
-	case 'o':
-		call->other = optarg;
-		return -1;
-	case 'l':
-		call->listen = optarg;
-		return -1;
-	case 's':
-		return read_seconds(optarg, &call->seconds);
-	case 'p':
-		return read_provider(optarg, call);
-	case 'j':
-		call->json = true;
-		return -1;
-	case 'h':
-		usage(stdout);
-		return 0;
-	default:
-		return 2;
-	}
-}
-
 /* -1 to go on, or the exit code. */
 static int read_call(int argc, char **argv, struct call *call)
 {
-	static const struct option options[] = {
-		{ "config", required_argument, NULL, 'c' },
-		{ "peer", required_argument, NULL, 'o' },
-		{ "listen", required_argument, NULL, 'l' },
-		{ "seconds", required_argument, NULL, 's' },
-		{ "provider", required_argument, NULL, 'p' },
-		{ "json", no_argument, NULL, 'j' },
-		{ "help", no_argument, NULL, 'h' },
+	struct cli_texts providers = { 0 };
+	const char *seconds = NULL;
+	const struct cli_option options[] = {
+		{ "config", .text = &call->config },
+		{ "peer", .text = &call->other },
+		{ "listen", .text = &call->listen },
+		{ "seconds", .text = &seconds },
+		{ "provider", .texts = &providers },
+		{ "json", .flag = &call->json },
 		{ 0 },
 	};
-	int option, code;
+	int code = cli_option_read(argc, argv, options, usage);
 
-	optind = 1;
-	while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
-		code = read_option(option, call);
-		if (code >= 0)
-			return code;
-	}
+	if (code < 0 && seconds != NULL)
+		code = read_seconds(seconds, &call->seconds);
+	for (unsigned i = 0; code < 0 && i < providers.count; i++)
+		code = read_provider(providers.at[i], call);
+	if (code >= 0)
+		return code;
 	if (call->config == NULL)
 		return complain("--config is missing", "a petald.conf(5)");
 	if ((call->listen != NULL) == (optind < argc) || optind + 1 < argc)

@@ -21,6 +21,7 @@
 #include "fabric/pipeline/plan.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
+#include "fabric/program/option.h"
 #include "fabric/program/folder.h"
 #include "fabric/program/patience.h"
 #include "fabric/program/verb.h"
@@ -126,75 +127,41 @@ static int read_level(struct change *c, const char *value)
 				  "mem2, mem3, disk2 or disk3");
 }
 
-static int read_option(struct change *c, int option)
-{
-	switch (option) {
-	case 'd':
-		c->dir = optarg;
-		return 0;
-	case 's':
-		c->has_size = true;
-		return read_size(c, optarg);
-	case 'q':
-		return read_queue(c, optarg);
-	case 'l':
-		return read_level(c, optarg);
-	case 'p':
-		c->primary = optarg;
-		return 0;
-	case 'f':
-		c->from = optarg;
-		return 0;
-	case 't':
-		c->to = optarg;
-		return 0;
-	case 'y':
-		c->yes = true;
-		return 0;
-	default:
-		return 2;
-	}
-}
-
 /*
- * @letters: the options that the verb has beside --dir and --help
+ * @letters: the first letters of the options that the verb has beside --dir
  *
  * Return: -1 to go on, or the exit code.
  */
 static int read_change(int argc, char **argv, const char *letters,
 		       struct change *c)
 {
-	static const struct option all[] = {
-		{ "size", required_argument, NULL, 's' },
-		{ "queue", required_argument, NULL, 'q' },
-		{ "level", required_argument, NULL, 'l' },
-		{ "from", required_argument, NULL, 'f' },
-		{ "to", required_argument, NULL, 't' },
-		{ "primary", required_argument, NULL, 'p' },
-		{ "yes", no_argument, NULL, 'y' },
-		{ "dir", required_argument, NULL, 'd' },
-		{ "help", no_argument, NULL, 'h' },
-		{ 0 },
+	const char *size = NULL, *level = "mem2";
+	struct cli_texts queues = { 0 };
+	const struct cli_option all[] = {
+		{ "size", .text = &size },   { "queue", .texts = &queues },
+		{ "level", .text = &level }, { "from", .text = &c->from },
+		{ "to", .text = &c->to },    { "primary", .text = &c->primary },
+		{ "yes", .flag = &c->yes },
 	};
-	struct option options[sizeof(all) / sizeof(all[0])] = { 0 };
-	int option, code;
+	struct cli_option options[CLI_OPTIONS_MAX] = { { "dir",
+							 .text = &c->dir } };
+	int code;
 
-	for (unsigned i = 0, count = 0; all[i].name != NULL; i++) {
-		if (strchr(letters, all[i].val) || strchr("dh", all[i].val))
+	for (unsigned i = 0, count = 1; i < sizeof(all) / sizeof(all[0]); i++) {
+		if (strchr(letters, all[i].name[0]) != NULL)
 			options[count++] = all[i];
 	}
-	*c = (struct change){ .dir = CLI_DIR_DEFAULT,
-			      .bytes = SIZE_DEFAULT,
-			      .level = "mem2" };
-	optind = 1;
-	while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
-		if (option == 'h') {
-			usage(stdout);
-			return 0;
-		}
-		code = read_option(c, option);
-		if (code != 0)
-			return code;
+	*c = (struct change){ .dir = CLI_DIR_DEFAULT, .bytes = SIZE_DEFAULT };
+	code = cli_option_read(argc, argv, options, usage);
+	if (code >= 0)
+		return code;
+	c->has_size = size != NULL;
+	if ((c->has_size && read_size(c, size) != 0) ||
+	    read_level(c, level) != 0)
+		return 2;
+	for (unsigned i = 0; i < queues.count; i++) {
+		if (read_queue(c, queues.at[i]) != 0)
+			return 2;
 	}
 	if (optind == argc) {
 		fputs("petal ring: expected the name of a ring\n", stderr);

@@ -36,52 +36,44 @@ struct look {
 	bool metrics;
 };
 
+#define LOOK_OPTIONS                                                                      \
+	"  --dir DIR   directory of the node (default " CLI_DIR_DEFAULT ")\n"             \
+	"  FILE        file of a running pipeline: ask the primary of its ring instead\n" \
+	"  --json      print one JSON object\n"                                           \
+	"  --cluster   add the answers of the other nodes to it\n"
+
+static void status_usage(FILE *to)
+{
+	fputs("Usage: petal status [--dir DIR | FILE] [--json [--cluster]]\n\n" LOOK_OPTIONS,
+	      to);
+}
+
+static void rings_usage(FILE *to)
+{
+	fputs("Usage: petal rings [--dir DIR | FILE] [--json [--cluster]|--metrics]\n\n" LOOK_OPTIONS
+	      "  --metrics   print metrics for Prometheus\n",
+	      to);
+}
+
 /* -1 to go on, or the exit code. */
 static int read_look(int argc, char **argv, const char *command,
 		     struct look *look)
 {
-	static const struct option all[] = {
-		{ "metrics", no_argument, NULL, 'm' }, /* of rings alone */
-		{ "dir", required_argument, NULL, 'd' },
-		{ "json", no_argument, NULL, 'j' },
-		{ "cluster", no_argument, NULL, 'c' },
-		{ "help", no_argument, NULL, 'h' },
+	bool is_rings = strcmp(command, "rings") == 0;
+	const struct cli_option options[] = {
+		{ "dir", .text = &look->dir },
+		{ "json", .flag = &look->json },
+		{ "cluster", .flag = &look->cluster },
+		{ is_rings ? "metrics" : NULL, .flag = &look->metrics },
 		{ 0 },
 	};
-	bool has_metrics = strcmp(command, "rings") == 0;
-	const struct option *options = has_metrics ? all : all + 1;
-	int option;
+	int code;
 
 	*look = (struct look){ .dir = CLI_DIR_DEFAULT };
-	optind = 1;
-	cli_name_petal(argv);
-	while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
-		if (option == 'd') {
-			look->dir = optarg;
-		} else if (option == 'j') {
-			look->json = true;
-		} else if (option == 'c') {
-			look->cluster = true;
-		} else if (option == 'm') {
-			look->metrics = true;
-		} else if (option == 'h') {
-			printf("Usage: petal %s [--dir DIR | FILE] [--json [--cluster]%s]\n\n"
-			       "  --dir DIR   directory of the node (default " CLI_DIR_DEFAULT
-			       ")\n"
-			       "  FILE        file of a running pipeline: ask "
-			       "the primary of its ring instead\n"
-			       "  --json      print one JSON object\n"
-			       "  --cluster   add the answers of the other nodes to it\n"
-			       "%s",
-			       command, has_metrics ? "|--metrics" : "",
-			       has_metrics ? "  --metrics   print metrics for "
-					     "Prometheus\n"
-					   : "");
-			return 0;
-		} else {
-			return 2;
-		}
-	}
+	code = cli_option_read(argc, argv, options,
+			       is_rings ? rings_usage : status_usage);
+	if (code >= 0)
+		return code;
 	if (optind < argc)
 		look->pipeline = argv[optind++];
 	if (look->pipeline != NULL && cli_folder_advise(look->pipeline))

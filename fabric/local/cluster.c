@@ -16,6 +16,7 @@
 #include "fabric/config.h"
 #include "fabric/node.h"
 #include "fabric/program/cli.h"
+#include "fabric/program/option.h"
 #include "fabric/program/holder.h"
 #include "fabric/ring/attach.h"
 #include "shm/clock.h"
@@ -23,29 +24,15 @@
 
 #define SUFFIX ".conf"
 
-int cli_cluster_read(int argc, char **argv, const char *what,
+int cli_cluster_read(int argc, char **argv, void (*usage)(FILE *to),
 		     const char **ret_dir)
 {
-	static const struct option options[] = {
-		{ "help", no_argument, NULL, 'h' },
-		{ 0 },
-	};
+	const struct cli_option none = { 0 };
 	const char *command = argv[0];
-	int option;
+	int code = cli_option_read(argc, argv, &none, usage);
 
-	optind = 1;
-	cli_name_petal(argv);
-	option = getopt_long(argc, argv, "", options, NULL);
-	if (option == 'h') {
-		printf("Usage: petal %s [DIR]\n\n"
-		       "%s\n\n"
-		       "  DIR   directory of the cluster, as for petal init "
-		       "(default " CLI_CLUSTER_DIR ")\n",
-		       command, what);
-		return 0;
-	}
-	if (option != -1)
-		return 2;
+	if (code >= 0)
+		return code;
 	*ret_dir = optind < argc ? argv[optind++] : CLI_CLUSTER_DIR;
 	if (optind == argc)
 		return -1;

@@ -4,6 +4,7 @@
 
 #include <limits.h>
 #include <stdbool.h>
+#include <stdio.h>
 
 #include "fabric/program/folder.h"
 #include "topology/member.h"
@@ -41,12 +42,17 @@ struct cli_cluster {
 	struct cli_cluster_node nodes[PETAL_MEMBER_MAX];
 };
 
+/* The last line of their help texts. */
+#define CLI_CLUSTER_HELP                                                                \
+	"  DIR   directory of the cluster, as for petal init (default " CLI_CLUSTER_DIR \
+	")\n"
+
 /**
  * cli_cluster_read() - read the arguments of petal up and petal down: at most one directory
  *
  * Return: -1 to go on, or the exit code.
  */
-int cli_cluster_read(int argc, char **argv, const char *what,
+int cli_cluster_read(int argc, char **argv, void (*usage)(FILE *to),
 		     const char **ret_dir);
 
 /**

@@ -117,6 +117,14 @@ static bool await(const char *name, int pidfd, struct stop *stop)
 	return false;
 }
 
+static void usage(FILE *to)
+{
+	fputs("Usage: petal down [DIR]\n\n"
+	      "Ends the nodes that petal up has started, "
+	      "and keeps their messages.\n\n" CLI_CLUSTER_HELP,
+	      to);
+}
+
 int cli_down(int argc, char **argv)
 {
 	static struct cli_cluster cluster;
@@ -124,10 +132,7 @@ int cli_down(int argc, char **argv)
 	struct stop stops[PETAL_MEMBER_MAX] = { 0 };
 	unsigned count = 0;
 	const char *dir;
-	int code = cli_cluster_read(argc, argv,
-				    "Ends the nodes that petal up has started, "
-				    "and keeps their messages.",
-				    &dir);
+	int code = cli_cluster_read(argc, argv, usage, &dir);
 
 	if (code >= 0)
 		return code;

@@ -23,6 +23,7 @@
 #include "fabric/local/pairs.h"
 #include "fabric/local/ports.h"
 #include "fabric/program/cli.h"
+#include "fabric/program/option.h"
 #include "fabric/seal.h"
 #include "shm/error.h"
 
@@ -86,11 +87,10 @@ static int read_count(struct init *init, const char *value)
 	return 0;
 }
 
-static int read_journal(struct init *init, const char *value)
+static int check_journal(const char *value)
 {
 	uint64_t bytes;
 
-	init->journal = value;
 	return petal_config_bytes(value, &bytes) == 0 &&
 			       bytes >= PETAL_JOURNAL_BYTES_MIN &&
 			       bytes <= PETAL_JOURNAL_BYTES_MAX &&
@@ -106,17 +106,15 @@ static bool is_name(const char *name)
 	return petal_ring_config_name_check(name) == 0;
 }
 
-static int read_cluster(struct init *init, const char *value)
+static int check_cluster(const char *value)
 {
-	init->cluster = value;
 	return is_name(value) ? 0
 			      : complain("--cluster", value,
 					 "1 to 31 letters, digits, '-' or '_'");
 }
 
-static int read_keys(struct init *init, const char *value)
+static int check_keys(const char *value)
 {
-	init->keys = value;
 	return strcmp(value, "pairs") == 0 || strcmp(value, "cluster") == 0
 		       ? 0
 		       : complain("--keys", value, "pairs or cluster");
@@ -125,48 +123,28 @@ static int read_keys(struct init *init, const char *value)
 /* -1 to go on, or the exit code. */
 static int read_options(int argc, char **argv, struct init *init)
 {
-	static const struct option options[] = {
-		{ "nodes", required_argument, NULL, 'l' },
-		{ "cluster", required_argument, NULL, 'c' },
-		{ "journal", required_argument, NULL, 'j' },
-		{ "keys", required_argument, NULL, 'k' },
-		{ "help", no_argument, NULL, 'h' },
+	const char *count = NULL;
+	const struct cli_option options[] = {
+		{ "n", .text = &count },
+		{ "nodes", .text = &init->list },
+		{ "cluster", .text = &init->cluster },
+		{ "journal", .text = &init->journal },
+		{ "keys", .text = &init->keys },
 		{ 0 },
 	};
-	int option, code = 0;
+	int code;
 
 	*init = (struct init){ .dir = CLI_CLUSTER_DIR,
 			       .cluster = "petalith",
 			       .journal = JOURNAL_DEFAULT };
-	optind = 1;
-	cli_name_petal(argv);
-	while (code == 0 &&
-	       (option = getopt_long(argc, argv, "n:", options, NULL)) != -1) {
-		switch (option) {
-		case 'n':
-			code = read_count(init, optarg);
-			break;
-		case 'l':
-			init->list = optarg;
-			break;
-		case 'c':
-			code = read_cluster(init, optarg);
-			break;
-		case 'j':
-			code = read_journal(init, optarg);
-			break;
-		case 'k':
-			code = read_keys(init, optarg);
-			break;
-		case 'h':
-			usage(stdout);
-			return 0;
-		default:
-			return 2;
-		}
-	}
-	if (code != 0)
+	code = cli_option_read(argc, argv, options, usage);
+	if (code >= 0)
 		return code;
+	if ((count != NULL && read_count(init, count) != 0) ||
+	    check_cluster(init->cluster) != 0 ||
+	    check_journal(init->journal) != 0 ||
+	    (init->keys != NULL && check_keys(init->keys) != 0))
+		return 2;
 	/* On one host, each node could read the secret keys of the others anyway. */
 	init->has_pairs = init->keys == NULL ? init->list != NULL
 					     : strcmp(init->keys, "pairs") == 0;

@@ -320,16 +320,20 @@ static void print_nodes(const struct up *up)
 	       is_default ? "" : PETAL_QUOTED(c->called));
 }
 
+static void usage(FILE *to)
+{
+	fputs("Usage: petal up [DIR]\n\n"
+	      "Starts the nodes of a cluster on this host, "
+	      "and returns when programs can connect.\n"
+	      "The nodes run until petal down.\n\n" CLI_CLUSTER_HELP,
+	      to);
+}
+
 int cli_up(int argc, char **argv)
 {
 	static struct up up;
 	const char *dir;
-	int code =
-		cli_cluster_read(argc, argv,
-				 "Starts the nodes of a cluster on this host, "
-				 "and returns when programs can connect.\n"
-				 "The nodes run until petal down.",
-				 &dir);
+	int code = cli_cluster_read(argc, argv, usage, &dir);
 
 	if (code >= 0)
 		return code;

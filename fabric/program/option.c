@@ -12,20 +12,31 @@ int cli_option_read(int argc, char **argv, const struct cli_option *options,
 		    void (*usage)(FILE *to))
 {
 	struct option all[CLI_OPTIONS_MAX + 2] = { 0 };
-	unsigned count = 0;
+	const struct cli_option *lettered = NULL;
+	unsigned count = 0, words = 0;
+	char letters[3] = "";
 	int code;
 
 	for (; options[count].name != NULL; count++) {
 		assert(count < CLI_OPTIONS_MAX);
-		all[count].name = options[count].name;
-		all[count].has_arg = options[count].flag == NULL;
-		all[count].val = FIRST + (int)count;
+		if (options[count].name[1] == '\0') {
+			lettered = &options[count];
+			snprintf(letters, sizeof(letters),
+				 "%c:", lettered->name[0]);
+		} else {
+			all[words++] =
+				(struct option){ options[count].name,
+						 options[count].flag == NULL,
+						 NULL, FIRST + (int)count };
+		}
 	}
-	all[count] = (struct option){ "help", no_argument, NULL, 'h' };
+	all[words] = (struct option){ "help", no_argument, NULL, 'h' };
 	optind = 1;
 	cli_name_petal(argv);
-	while ((code = getopt_long(argc, argv, "", all, NULL)) >= FIRST) {
-		const struct cli_option *option = &options[code - FIRST];
+	while ((code = getopt_long(argc, argv, letters, all, NULL)) >= FIRST ||
+	       (lettered != NULL && code == letters[0])) {
+		const struct cli_option *option =
+			code >= FIRST ? &options[code - FIRST] : lettered;
 
 		if (option->flag != NULL) {
 			*option->flag = true;

@@ -24,7 +24,7 @@ struct cli_option {
 
 /**
  * cli_option_read() - read the options of a command, and answer --help
- * @options: at most CLI_OPTIONS_MAX
+ * @options: at most CLI_OPTIONS_MAX. One of them may be a letter with a value, such as "-n 3".
  *
  * Return: -1 to go on with the arguments from argv[optind], or the exit code.
  */
