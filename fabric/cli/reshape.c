@@ -236,7 +236,7 @@ int cli_reshape_primary(struct cli_reshape *r, const char *ring, uint32_t node)
 				ring, "primary", (int)node));
 }
 
-static bool is_member(const json_t *ring, uint32_t node)
+bool cli_reshape_is_member(const json_t *ring, uint32_t node)
 {
 	const json_t *member;
 	size_t i;
@@ -293,10 +293,10 @@ static int check_copy(struct cli_reshape *r, const json_t *ring, uint32_t from,
 	json_t *load;
 	int err = 0;
 
-	if (!is_member(ring, from))
+	if (!cli_reshape_is_member(ring, from))
 		return tell(name, "node '%s' is no member of the ring",
 			    cli_reshape_name(r, from));
-	if (is_member(ring, to))
+	if (cli_reshape_is_member(ring, to))
 		return tell(name,
 			    "node '%s' is a member already; --primary makes a "
 			    "member the primary",
@@ -366,10 +366,17 @@ static json_t *move_request(const char *name, uint32_t from, uint32_t to)
 			 name, "from", (int)from, "to", (int)to);
 }
 
-int cli_reshape_await(struct cli_reshape *r, const char *name, uint32_t from,
-		      uint32_t to)
+int cli_reshape_replace(struct cli_reshape *r, const char *name, uint32_t from,
+			uint32_t to)
 {
-	return insist(r, name, 1, move_request(name, from, to));
+	json_t *request = move_request(name, from, to), *answer = NULL;
+	int err;
+
+	json_object_set_new(request, "op", json_string("ring-replace"));
+	err = ask(r, request, &answer);
+	json_decref(answer);
+	return err < 0 ? tell(name, "%s", reason(r, err))
+		       : insist(r, name, 1, move_request(name, from, to));
 }
 
 int cli_reshape_copy(struct cli_reshape *r, const char *name, uint32_t from,

@@ -3,6 +3,7 @@
 #define PETAL_FABRIC_CLI_RESHAPE_H
 
 #include <jansson.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "fabric/node.h"
@@ -13,7 +14,7 @@
  * The node of this host passes each request to the ring's primary. The functions repeat the request
  * until the ring has the wanted state, also across a failover (fabric/replica/reshape.h).
  *
- * Return, for the three changes: 0, or a failure that was told on stderr.
+ * Return, for the changes: 0, or a failure that was told on stderr.
  */
 
 struct cli_reshape {
@@ -44,8 +45,14 @@ int cli_reshape_primary(struct cli_reshape *reshape, const char *ring,
 int cli_reshape_copy(struct cli_reshape *reshape, const char *ring,
 		     uint32_t from, uint32_t to);
 
-/* Waits until a replacement that has begun is complete: @to has the log in memory and on disk. */
-int cli_reshape_await(struct cli_reshape *reshape, const char *ring,
-		      uint32_t from, uint32_t to);
+/*
+ * Moves the copy at @from, too, but only at the ring's primary, and also while another member is
+ * away. @from must not be the primary.
+ */
+int cli_reshape_replace(struct cli_reshape *reshape, const char *ring,
+			uint32_t from, uint32_t to);
+
+/* @ring: as the node describes it. */
+bool cli_reshape_is_member(const json_t *ring, uint32_t node);
 
 #endif

@@ -597,7 +597,7 @@ again. _ADDRESS_ is an IP address or a host name.
 # REPLACE
 
 *petal replace* _OLD_ _NEW_ moves copies of rings from node _OLD_ to node _NEW_, permanently. _OLD_
-and _NEW_ are numbers of nodes in the configuration. Node _OLD_ need not run. The command changes
+and _NEW_ are numbers or names of nodes. Node _OLD_ need not run. The command changes
 only rings whose primary is the node of this host.
 
 The ring continues with the new member in a new epoch, as after a failover, and the primary sends

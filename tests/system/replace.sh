@@ -63,6 +63,7 @@ refused 'expected two different' 2 2
 refused 'no node of that number' "$old" 200
 refused 'a member of the ring already' "$old" "$second"
 refused "is the ring's primary" 1 "$new"
+refused "is the ring's primary" n1 "n$new"
 
 killed "$old"
 (inside timeout 280 "$petal" replace --dir "$sandbox/1" "$old" "$new") \
