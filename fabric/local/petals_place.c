@@ -19,6 +19,7 @@
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -27,6 +28,7 @@
 
 #include "fabric/config.h"
 #include "fabric/config/host.h"
+#include "fabric/config/replace.h"
 #include "fabric/replica/marks.h"
 #include "fabric/local/ports.h"
 #include "fabric/seal.h"
@@ -35,38 +37,14 @@
 /* Each petald has a port for its fabric, and one for its registry. */
 #define PORTS (2 * CLI_PETALS)
 
-/* A file is written under another name first, so that its own name says that it is whole. */
-static FILE *begin_file(const char *path)
-{
-	char young[PATH_MAX];
-
-	snprintf(young, sizeof(young), "%.*s.new", PATH_MAX - 8, path);
-	return fopen(young, "we");
-}
-
-/* Nor may it be empty after a power cut, or one of before. */
-static int end_file(const struct cli_petals *petals, FILE *file,
-		    const char *path)
-{
-	char young[PATH_MAX];
-	int err = 0;
-
-	snprintf(young, sizeof(young), "%.*s.new", PATH_MAX - 8, path);
-	if (fflush(file) != 0 || fsync(fileno(file)) < 0)
-		err = -errno;
-	if (fclose(file) != 0 && err == 0)
-		err = -errno;
-	if (err == 0 && (rename(young, path) < 0 || fsync(petals->lock_fd) < 0))
-		err = -errno;
-	return err;
-}
-
 static int write_config(struct cli_petals *petals, unsigned n, in_addr_t host,
 			const uint16_t ports[PORTS])
 {
 	const char *address = inet_ntoa((struct in_addr){ host });
 	struct cli_petal *petal = &petals->at[n];
-	FILE *file = begin_file(petal->config);
+	char *text = NULL;
+	size_t length;
+	FILE *file = open_memstream(&text, &length);
 	int err;
 
 	if (file == NULL)
@@ -92,7 +70,10 @@ static int write_config(struct cli_petals *petals, unsigned n, in_addr_t host,
 			"registry = %s:%u\n",
 			i + 1, petals->at[i].name, i + 1, address, ports[2 * i],
 			address, ports[2 * i + 1]);
-	err = end_file(petals, file, petal->config);
+	err = fclose(file) != 0
+		      ? -ENOMEM
+		      : petal_file_replace(petal->config, text, length);
+	free(text);
 	return err < 0 ? cli_petals_fail(petals, "cannot write '%s': %s",
 					 petal->config, petal_strerror(err))
 		       : 0;
@@ -179,14 +160,9 @@ static enum place read_place(const struct cli_petals *petals)
 static void write_place(const struct cli_petals *petals)
 {
 	char path[PATH_MAX], text[64];
-	FILE *file;
 
 	name_place(petals, path, text);
-	file = begin_file(path);
-	if (file == NULL)
-		return;
-	fputs(text, file);
-	end_file(petals, file, path);
+	petal_file_replace(path, text, strlen(text));
 }
 
 static bool is_taken(const char *address)
