@@ -347,6 +347,7 @@ doctor_sources = files(
   'doctor/host.c',
   'doctor/kernel.c',
   'doctor/limits.c',
+  'doctor/logout.c',
   'doctor/memory.c',
   'doctor/network.c',
   'doctor/rdma.c',

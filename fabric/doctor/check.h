@@ -28,6 +28,7 @@ extern const struct doctor_check doctor_setup[];
 extern const struct doctor_check doctor_limits[];
 extern const struct doctor_check doctor_kernel[];
 extern const struct doctor_check doctor_memory[];
+extern const struct doctor_check doctor_logout[];
 extern const struct doctor_check doctor_disk[];
 extern const struct doctor_check doctor_network[];
 extern const struct doctor_check doctor_firewall[];

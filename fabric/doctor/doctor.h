@@ -74,6 +74,8 @@ struct doctor_finding {
  * @relay_port: the key "relay_port" of @file, or 0
  * @said: the error or warning of petal_config_load()
  * @uid: the user who runs petald, or DOCTOR_USER_UNKNOWN
+ * @caller: the user who runs the doctor
+ * @channel_dir: PETAL_CHANNEL_DIR of this process's environment, or ""
  * @petald: its PID, or DOCTOR_PETALD_*
  * @service: the settings of its systemd service, lines KEY=VALUE, or NULL
  * @service_file: the unit's path
@@ -98,6 +100,8 @@ struct doctor_host {
 	uint16_t relay_port;
 	char said[PETAL_CONFIG_ERROR_BYTES];
 	uid_t uid;
+	uid_t caller;
+	const char *channel_dir;
 	pid_t petald;
 	char *service;
 	char service_file[PATH_MAX];

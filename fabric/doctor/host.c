@@ -214,7 +214,10 @@ void doctor_host_open(const char *root, const char *file,
 {
 	memset(ret_host, 0, sizeof(*ret_host));
 	ret_host->root = root;
-	ret_host->uid = geteuid();
+	ret_host->uid = ret_host->caller = geteuid();
+	ret_host->channel_dir = getenv("PETAL_CHANNEL_DIR");
+	if (ret_host->channel_dir == NULL)
+		ret_host->channel_dir = "";
 	ret_host->petald = DOCTOR_PETALD_NONE;
 	ret_host->disk_free = UINT64_MAX;
 	ret_host->lacks_call = find_lack();

@@ -695,6 +695,9 @@ These are the names of the checks, and the faults that they find:
    journal's file.
 |  *memory*, *huge-pages*, *dev-shm*
 :  The host, the container or the service has too little memory for a ring.
+|  *logout*
+:  systemd removes the channels of the user who runs *petal doctor* when this user logs out
+   (*RemoveIPC* in *logind.conf*(5)).
 |  *directory*, *file-system*, *journal*, *owner*, *direct-io*
 :  The node's directory cannot be used, or lies in memory, in a container's layer or on a network
    file system. The disk is full, or its file system does not keep the journal's space. The

@@ -1004,6 +1004,61 @@ static void examine__a_node_that_runs_raises_no_alarm(void **state)
 	close_host(f);
 }
 
+static void examine__a_logout_that_removes_channels_is_found(void **state)
+{
+#define LOGIND "/etc/systemd/logind.conf"
+#define VENDOR "/usr/lib/systemd/logind.conf.d/"
+	static const struct {
+		uid_t user;
+		enum doctor_state state;
+		const char *folder;
+		struct file file; /* it stays for the following steps */
+	} steps[] = {
+		{ 1000,
+		  DOCTOR_IDLE,
+		  "",
+		  { "/etc/passwd", "ann:x:1000:1::/:\n" } },
+		{ 1000, WARNING, "", { "/run/systemd/seats/seat0", "" } },
+		{ 1000, DOCTOR_HEALTHY, "", { LOGIND, "#RemoveIPC=no\n" } },
+		{ 1000, WARNING, "", { LOGIND, "#RemoveIPC=yes\n" } },
+		{ 999, DOCTOR_HEALTHY, "", { LOGIND, "" } },
+		{ 1000, DOCTOR_HEALTHY, "/run/shop", { LOGIND, "" } },
+		{ 1000, WARNING, "/dev/shm/shop", { LOGIND, "" } },
+		{ 1000, DOCTOR_HEALTHY, "", { LOGIND, "RemoveIPC = off\n" } },
+		{ 1000,
+		  WARNING,
+		  "/run/user/1000/shop",
+		  { VENDOR "a.conf", "" } },
+		{ 1000, WARNING, "", { VENDOR "b.conf", "RemoveIPC=yes\n" } },
+		{ 1000, WARNING, "", { LOGIND ".d/a.conf", "RemoveIPC=no\n" } },
+		{ 1000, DOCTOR_HEALTHY, "", { LOGIND ".d/b.conf", "" } },
+		{ 1000, WARNING, "", { LOGIND ".d/c.conf", "RemoveIPC=1\n" } },
+		{ 1000,
+		  DOCTOR_HEALTHY,
+		  "",
+		  { "/var/lib/systemd/linger/ann", "" } },
+	};
+	struct fixture *f = *state;
+
+	put_files(f, of_roce);
+	open_host(f);
+	for (unsigned i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+		const struct doctor_finding *found;
+
+		put_file(f, steps[i].file.path, steps[i].file.text);
+		f->host.caller = steps[i].user;
+		f->host.channel_dir = steps[i].folder;
+		examine(f);
+		found = find(f, "logout");
+		if (found->state != steps[i].state)
+			fail_msg("step %u: %s", i, found->what);
+		if (found->state == WARNING)
+			assert_non_null(strstr(found->command,
+					       "loginctl enable-linger ann"));
+	}
+	close_host(f);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -1017,6 +1072,7 @@ int main(void)
 		TEST(examine__a_node_that_runs_raises_no_alarm),
 		TEST(examine__relative_paths_begin_at_the_configuration),
 		TEST(examine__files_of_another_user_are_found),
+		TEST(examine__a_logout_that_removes_channels_is_found),
 		TEST(examine__a_key_needs_no_newline),
 		TEST(examine__a_key_of_root_needs_a_group_of_petald),
 		TEST(examine__an_unknown_user_raises_no_alarm),
