@@ -50,7 +50,8 @@ static void status_usage(FILE *to)
 
 static void rings_usage(FILE *to)
 {
-	fputs("Usage: petal rings [--dir DIR | FILE] [--json [--cluster]|--metrics]\n\n" LOOK_OPTIONS
+	fputs("Usage: petal rings [--dir DIR | FILE] [--json [--cluster]|--metrics]"
+	      "\n\n" LOOK_OPTIONS
 	      "  --metrics   print metrics for Prometheus\n",
 	      to);
 }

@@ -60,7 +60,7 @@ static enum removal read_file(const struct doctor_host *host, const char *name,
 	return removal;
 }
 
-/* Of all drop-ins with the setting, the one with the last name counts. */
+/* If several drop-ins have the setting, the one with the last name counts. */
 static bool removes_ipc(const struct doctor_host *host)
 {
 	enum removal removal = read_file(host, "", true), its;
