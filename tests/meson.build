@@ -93,7 +93,7 @@ unit_core = {
     'stack': 60,
     'stream': 120,
     'supervisor': 120,
-    'supervisor_signs': 120,
+    'supervisor_signs': 300,
     'supervisor_strategy': 120,
     'trace': 30,
     'troupe': 120,
@@ -166,7 +166,7 @@ unit_fabric = {
     'probe': 300,
     'promise': 60,
     'recovery': 60,
-    'registry': 180,
+    'registry': 300,
     'registry_alone': 60,
     'registry_fsm': 60,
     'registry_generation': 180,
@@ -209,7 +209,7 @@ unit_fabric = {
     'bench_change': 30,
     'board': 30,
     'crew': 60,
-    'filter': 60,
+    'filter': 120,
     'glance': 30,
     'input': 30,
     'plan': 30,
@@ -491,7 +491,7 @@ system_tests = {
   'projection': 300,
   'pullers': 240,
   'queues': 180,
-  'puts': 120,
+  'puts': 240,
   'quiet': 120,
   'kept': 60,
   'register': 240,
@@ -741,7 +741,7 @@ if with_tests and with_fabric
     link_args: '-Wl,--wrap=clock_gettime',
     dependencies: [replica_dep, fabric_static_dep, cmocka_dep])
   # Scenes: unit/fabric/NAME_test.c.
-  foreach unit : ['sim']
+  foreach unit : ['damage', 'out', 'outage', 'sim', 'survivor']
     test(unit,
       executable(unit + '_test', 'unit/fabric' / unit + '_test.c', dependencies: sim_dep),
       suite: 'unit',

@@ -532,6 +532,24 @@ void sim_disk_wipe(struct sim_directory *directory)
 	memset(directory, 0, sizeof(*directory));
 }
 
+void sim_lose_journal(struct sim *sim, uint32_t id)
+{
+	struct sim_drive *drive = &sim->nodes[id].drive;
+	struct sim_directory *directory = &drive->directory;
+
+	assert_false(sim_is_up(sim, id));
+	sim_tell(sim, "* the journal of n%u is deleted", id);
+	petal_journal_pages_free(directory->journal,
+				 sim->options.journal_bytes);
+	free(directory->epochs);
+	directory->journal = NULL;
+	directory->epochs = NULL;
+	directory->name[0] = '\0';
+	directory->newest = directory->mark = 0;
+	drive->is_read = false;
+	sim_check(sim, NULL);
+}
+
 static void copy_directory(struct sim *sim, struct sim_directory *to,
 			   const struct sim_directory *from)
 {

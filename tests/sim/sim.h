@@ -95,6 +95,8 @@ void sim_isolate(struct sim *sim, uint32_t node, bool is_cut);
 /* The network ends the connection between two nodes. */
 void sim_disconnect(struct sim *sim, uint32_t a, uint32_t b);
 void sim_disk(struct sim *sim, uint32_t node, enum sim_disk state);
+/* Deletes the journal of a node that is down. The other files of its directory stay. */
+void sim_lose_journal(struct sim *sim, uint32_t node);
 /* The node gets no memory for another log. */
 void sim_starve(struct sim *sim, uint32_t node, bool is_starved);
 /* Changes a byte of the last record in a node's memory. False: it has no such record. */

@@ -71,18 +71,20 @@ def objects(root, build):
             if source.split("/")[0] in HOUSES]
 
 
-def symbols(made):
-    """What an object has, and what it needs."""
-    text = subprocess.run(["nm", "-P", made], stdout=subprocess.PIPE, text=True,
+def symbols(built):
+    """For each source: what its object has, and what it needs. A start of nm is expensive."""
+    text = subprocess.run(["nm", "-PA", *built.values()], stdout=subprocess.PIPE, text=True,
                           check=True).stdout
-    has, needs = set(), set()
+    found = {str(made): (set(), set()) for made in built.values()}
     for line in text.splitlines():
-        name, kind = line.split()[:2]
+        made, _, rest = line.rpartition(": ")
+        has, needs = found[made]
+        name, kind = rest.split()[:2]
         if kind in "Uw":
             needs.add(name)
         elif kind.isupper():
             has.add(name)
-    return has, needs
+    return {source: found[str(made)] for source, made in built.items()}
 
 
 def room(source):
@@ -194,7 +196,7 @@ def main():
     root, build = (pathlib.Path(path).resolve() for path in sys.argv[1:3])
     show_that_it_can_fail()
     built = dict(objects(root, build))
-    read = {source: symbols(made) for source, made in built.items()}
+    read = symbols(built)
     if not any(room(source) == "fabric/protocol" for source in read):
         fail(f"'{build}' has no object of fabric/protocol/")
     calls = arrows(read)

@@ -2,6 +2,7 @@
 # What a ring does without a member that stays away, under load at mem3: degrade,
 # and be whole again when it is back; block; replace it by a fourth node, or say
 # that there is none until there is. Nothing acknowledged may be missing.
+# unit/fabric/out_test.c shows when the ring acts, and when it does not.
 #
 #   tests/system/degrade.sh PETAL CLIENT
 
@@ -15,8 +16,7 @@ NODES_COUNT=4
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
-OUT_MS=1500
-NODES_MORE="member_out_ms = $OUT_MS"
+NODES_MORE='member_out_ms = 1500'
 
 # begin [POLICY LEVEL]: a ring of it with the client at work, in $ring; one of its
 # backups in $out, the node that is no member in $spare.
@@ -58,12 +58,14 @@ over() {
 
 degrades_and_is_whole_again() {
 	local status=0
-	begin degrade mem2
+	begin degrade mem3
 	ring_is 1 'r["when_out"] == "degrade" and "degraded" not in r' ||
 		complain 'it is made otherwise'
 	killed "$out"
 	await 1 "r.get('degraded') == {'epoch': 2, 'node': $out}"
 	await 1 'r["state"] == "open" and r["epoch"] == 2'
+	ring_is 1 'r["level"] == {"least": "mem3", "now": "mem2"}' ||
+		complain 'it says another level'
 	(inside timeout "$LOOK_S" "$petal" rings --dir "$sandbox/1") \
 		>"$sandbox/answer" ||
 		status=$?
@@ -74,7 +76,8 @@ degrades_and_is_whole_again() {
 	await_work 1
 	start "$out"
 	await_primary 'r["epoch"] >= 3 and whole'
-	ring_is "$primary" '"degraded" not in r' || complain 'it stays degraded'
+	ring_is "$primary" '"degraded" not in r and r["level"]["now"] == "mem3"' ||
+		complain 'it stays degraded'
 	[[ $(counted 1 degraded) == 1 ]] || complain 'it is not counted once'
 	over '"degraded": [1-9]'
 }
@@ -83,11 +86,8 @@ blocks() {
 	begin block mem2
 	killed "$out"
 	await 1 "state[$out] == 'away'"
-	await 1 "[m for m in r['members'] if m.get('out_ns', 0) > 2e6 * $OUT_MS]"
-	ring_is 1 'r["epoch"] == 1 and "degraded" not in r' ||
-		complain 'it does something'
-	ring_is 1 'r["levels"]["mem3"] < r["levels"]["mem2"]' ||
-		complain 'mem3 is reached by two'
+	await 1 "any('out_ns' in m for m in r['members'])"
+	await 1 'r["levels"]["mem3"] < r["levels"]["mem2"]'
 	start "$out"
 	await 1 whole
 	over '"degraded": 0'

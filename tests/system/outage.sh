@@ -2,13 +2,14 @@
 # The power goes everywhere: every petald and every client killed at once, under
 # load, and with them all shared memory. What was acknowledged at disk2 is there
 # when any two disks are back, once, in order; and what took a message for good
-# stays. Then a disk that is new, one that is damaged, and one that is alone; and
-# a ring that nobody takes from, beside one that fills the journal many times. Before
-# that, an end in good order.
+# stays. Then a disk that is damaged, and one that is alone; and a ring that nobody
+# takes from, beside one that fills the journal many times. Before that, an end in good order.
+#
+# unit/fabric/outage_test.c has more scenes, and shows that a waiting ring stays closed.
 #
 #   tests/system/outage.sh PETAL CLIENT
 #
-# Harder: ROUNDS=20 (of all pairs); LOAD_S=5; other values of SEED.
+# Harder: ROUNDS=20 (of two disks); LOAD_S=5; other values of SEED.
 
 set -euo pipefail
 
@@ -87,21 +88,16 @@ all_are_in() {
 }
 
 any_two_disks_are_enough() {
-	local pair late
-	for pair in '1 2' '1 3' '2 3'; do
-		local ring=pair-${pair/ /}-$1
-		load "$ring"
-		power_off
-		for node in $pair; do
-			start "$node"
-		done
-		# shellcheck disable=SC2086 # two words
-		drain "$ring" $pair
-		judge "$ring"
-		late=$((6 - ${pair% *} - ${pair#* }))
-		start "$late"
-		all_are_in "$ring"
-	done
+	local ring=pair-$1 late=$((($1 + SEED + 2) % 3 + 1))
+	local pair=($((late % 3 + 1)) $(((late + 1) % 3 + 1)))
+	load "$ring"
+	power_off
+	start "${pair[0]}"
+	start "${pair[1]}"
+	drain "$ring" "${pair[@]}"
+	judge "$ring"
+	start "$late"
+	all_are_in "$ring"
 }
 
 # At whichever moment of a recovery it goes again, nothing is worse for it; and
@@ -110,7 +106,7 @@ the_power_goes_again_and_again() {
 	local nodes after round=1
 	load again
 	power_off
-	for nodes in '1 2' '2 3' '1 2 3' '1 3' '2 3' '1 2'; do
+	for nodes in '1 2' '2 3' '1 2 3'; do
 		round=$((round + 1))
 		for node in $nodes; do
 			start "$node"
@@ -144,34 +140,6 @@ says_of_recovery() {
 recovers() {
 	says_of_recovery "$@" || complain "petal recover does not say '$3':" \
 		"$(cat "$sandbox/answer")"
-}
-
-stays_closed() {
-	! (inside timeout 4 "$client" drain "$1" "$sandbox/1" "$sandbox/2" \
-		"$sandbox/3") >"$sandbox/$1.early" 2>/dev/null ||
-		complain "$1 is served: $(head -3 "$sandbox/$1.early")"
-	[[ ! -s $sandbox/$1.early ]] || complain "$1 was opened"
-}
-
-# A new disk has no say, whatever else it has; with a second old one there it
-# is filled, and then it has.
-new_disk_has_no_say() {
-	load new
-	power_off
-	rm "$sandbox/3/journal.0"
-	start 1
-	start 3
-	until_true "$READY_S" says_of_recovery new 1 'two disks are needed' ||
-		complain "petal recover says: $(cat "$sandbox/answer")"
-	((status == 1)) || complain 'petal recover found nothing wrong'
-	stays_closed new
-	recovers new 3 'goes on with the log of node 1'
-	start 2
-	drain new 1 2 3
-	judge new
-	all_are_in new
-	recovers new 1 'nothing to recover'
-	((status == 0)) || complain 'petal recover finds something wrong'
 }
 
 # Flips a byte in the payload of a batch that the newest header calls durable and needed. Just after
@@ -216,7 +184,7 @@ damaged_journal_is_named_and_filled_anew() {
 	start 1
 	until_true "$READY_S" says_of_recovery bad 1 'two disks are needed' ||
 		complain "petal recover says: $(cat "$sandbox/answer")"
-	stays_closed bad
+	((status == 1)) || complain 'petal recover found nothing wrong'
 	start 3
 	drain bad 1 2 3
 	judge bad
@@ -265,7 +233,6 @@ one_disk_waits_for_an_operator() {
 	start 2
 	until_true "$READY_S" says_of_recovery alone 1 'two disks are needed' ||
 		complain "petal recover says: $(cat "$sandbox/answer")"
-	stays_closed alone
 	recovers alone 1 'ring alone is open here' --accept-loss
 	((status == 0)) || complain "--accept-loss: exit $status"
 	grep -q 'an operator accepts the loss' "$sandbox/1.log" ||
@@ -274,6 +241,8 @@ one_disk_waits_for_an_operator() {
 	judge alone
 	start 3
 	all_are_in alone
+	recovers alone 1 'nothing to recover'
+	((status == 0)) || complain 'petal recover finds something wrong'
 }
 
 # A batch takes 4 KiB at least.
@@ -381,7 +350,6 @@ for ((round = 0; round < ROUNDS; round++)); do
 done
 who_waits_keeps_no_space
 the_power_goes_again_and_again
-new_disk_has_no_say
 damaged_journal_is_named_and_filled_anew
 one_disk_waits_for_an_operator
 end 1 2 3

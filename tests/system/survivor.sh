@@ -2,8 +2,10 @@
 # Five nodes, a ring on three: its primary and a backup are lost at once, under
 # load. Where nothing was acknowledged that not all three had, the one that is
 # left goes on alone, with others in their place; else it waits for an operator's
-# word, and the loss is told. Without most of the registry nothing recovers. At
-# last the power goes everywhere, and one disk of three is enough at disk3.
+# word, and the loss is told. Without most of the registry nothing recovers. A disk
+# that has dropped its newest batch is not enough at disk3.
+#
+# unit/fabric/survivor_test.c has more scenes, and shows that a waiting ring stays closed.
 #
 #   tests/system/survivor.sh PETAL MAKER CLIENT
 
@@ -105,9 +107,6 @@ one_that_may_lack_some_waits_for_an_operator() {
 	lose "$first" "$other"
 	recovers 'two members are needed'
 	((status == 1)) || complain 'petal recover found nothing wrong'
-	# For much longer than another would have gone on.
-	sleep 4
-	stands_still 1 || complain 'it goes on'
 	recovers 'ring some is open here' --accept-loss
 	is_served_by_three_others
 	judge 'loss > 1'
@@ -115,74 +114,29 @@ one_that_may_lack_some_waits_for_an_operator() {
 	start "$other"
 }
 
+has_told() {
+	(($(wc -l <"$sandbox/told") > $1))
+}
+
 # The primary is killed, and is back with its disk. A backup that was away has its
 # memory, which lacks what the other one acknowledged; and that one stands still.
 one_that_may_have_more_is_waited_for() {
 	load more block mem2 mem2
 	kill -STOP "${pid_of[$last]}"
-	sleep 2
+	lines=$(wc -l <"$sandbox/told")
+	until_true "$READY_S" has_told $((lines + 2000)) || complain 'two members do not go on'
 	kill -STOP "${pid_of[$other]}"
 	lose "$first"
 	kill -CONT "${pid_of[$last]}"
 	start "$first"
 	recovers "the ring waits for node $other"
 	((status == 1)) || complain 'petal recover found nothing wrong'
-	# For longer than two disks wait for a third.
-	sleep 4
-	stands_still 1 || complain 'it goes on'
 	(inside timeout "$LOOK_S" "$petal" rings --dir "$sandbox/$last") \
 		>"$sandbox/answer" || :
 	grep -q "CLOSED until node $other is back" "$sandbox/answer" ||
 		complain 'petal rings does not say whom it waits for'
 	kill -CONT "${pid_of[$other]}"
 	await_primary whole
-	judge 'loss == 0'
-}
-
-# degraded RING LEAST LEVEL: the last member is out, and two acknowledge.
-degraded() {
-	load "$1" degrade "$2" "$3"
-	killed "$last"
-	await 1 "r.get('degraded') == {'epoch': 2, 'node': $last}"
-	await 1 'r["state"] == "open"'
-	kill -KILL "$client_pid" 2>/dev/null || :
-	wait "$client_pid" 2>/dev/null || :
-}
-
-# What they acknowledged it may lack: so it is not enough, and says so.
-one_that_was_out_does_not_go_on() {
-	degraded without disk3 disk2
-	ring_is 1 'r["level"] == {"least": "disk3", "now": "disk2"}' ||
-		complain 'it says another level'
-	killed "$first" "$other"
-	start "$last"
-	recovers 'two disks are needed'
-	sleep 4
-	stands_still 2 || complain 'it goes on'
-	start "$first"
-	start "$other"
-	await_primary whole
-	# Any two disks have what counted.
-	judge 'loss == 0'
-}
-
-one_that_came_back_goes_on() {
-	degraded back mem3 mem2
-	ring_is 1 'r["level"] == {"least": "mem3", "now": "mem2"}' ||
-		complain 'it says another level'
-	start "$last"
-	await_primary 'r["epoch"] >= 3 and whole'
-	await_lead 1
-	ring_is 1 'r["level"] == {"least": "mem3", "now": "mem3"}' ||
-		complain 'it keeps another level'
-	# Now it has all again: it goes on, degraded, when one more is there.
-	killed "$first" "$other"
-	await "$last" 'r["role"] == "primary" and r["state"] != "open"'
-	ring_is "$last" 'r["level"]["now"] == "mem2"' || complain 'not degraded'
-	start "$other"
-	await "$last" 'r["state"] == "open" and r["epoch"] >= 4'
-	start "$first"
-	await_primary 'r["epoch"] >= 5 and whole'
 	judge 'loss == 0'
 }
 
@@ -245,25 +199,10 @@ one_disk_that_dropped_its_newest_waits() {
 	judge 'loss == 0'
 }
 
-one_disk_is_enough_at_disk3() {
-	load power replace disk3 mem2
-	lose 1 2 3 4 5
-	for node in "$last" "${rest[@]}"; do
-		launch "$node" || complain 'does not start'
-	done
-	is_served_by_three_others
-	judge 'loss == 0'
-	start "$first"
-	start "$other"
-}
-
 start_all
 one_that_has_all_goes_on
 one_that_may_lack_some_waits_for_an_operator
 one_that_may_have_more_is_waited_for
-one_that_was_out_does_not_go_on
-one_that_came_back_goes_on
 without_most_of_the_registry_nothing_recovers
-one_disk_is_enough_at_disk3
 one_disk_that_dropped_its_newest_waits
 end 1 2 3 4 5

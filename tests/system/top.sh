@@ -32,7 +32,7 @@ status=0
 grep -q "^petal: no petald runs in '$sandbox/1'" "$sandbox/said" || fail "$(cat "$sandbox/said")"
 
 start_all
-# A worker that needs a minute has one of the three messages.
+# A worker that waits for a file has one of the three messages.
 cat >"$sandbox/$ring.pipeline" <<END
 [pipeline]
 queues = in
@@ -42,7 +42,8 @@ nodes = $sandbox/1
 [worker slow]
 take = in
 count = 1
-command = sleep 60
+command = until [ -e free ]; do sleep 0.2; done
+timeout_ms = 55000
 END
 (inside "$petal" run "$sandbox/$ring.pipeline") 2>"$sandbox/errors.run" &
 run=$!
@@ -115,6 +116,7 @@ status=0
 (inside timeout "$READY_S" "$petal" top --once --dir "$sandbox/1") >/dev/null || status=$?
 ((status == 1)) || complain "petal top ends with $status while a node is gone"
 
+touch "$sandbox/free"
 kill -TERM "$run"
 wait "$run" || complain "petal run ended with $?"
 end 1 3

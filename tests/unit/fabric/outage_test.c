@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The power goes on all hosts. Any two disks have what was acknowledged at disk2. A new disk has no
+ * vote, and one disk goes on only if an operator accepts a loss.
+ */
+#include "tests/unit/fabric/scene.h"
+
+static void begin_loaded(void)
+{
+	begin(3, PETAL_RING_CONFIG_REPLACE, PETAL_LEVEL_MEM2);
+	load(PETAL_LEVEL_DISK2);
+}
+
+static void power_off(void)
+{
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_kill(sim, node, SIM_POWER);
+}
+
+static void start_all_but(uint32_t late)
+{
+	for (uint32_t node = 1; node <= 3; node++) {
+		if (node != late)
+			sim_start(sim, node);
+	}
+}
+
+/* The checker of the simulator misses any record that was acknowledged at disk2. */
+static void assert_recovered(void)
+{
+	assert_true(sim_take(sim, RING) >= 2 * BATCH);
+	assert_true(config()->loss.epoch > 1);
+}
+
+static void two_disks__are_enough(void)
+{
+	for (uint32_t late = 1; late <= 3; late++) {
+		if (late > 1)
+			sim_close(sim);
+		begin_loaded();
+		power_off();
+		start_all_but(late);
+		assert_recovered();
+		sim_start(sim, late);
+		assert_whole(sim, RING);
+	}
+}
+
+/* The cuts hit each part of a recovery. Messages between them let the logs differ. */
+static void power__goes_again_and_again(void)
+{
+	uint64_t dice = seed;
+
+	begin_loaded();
+	for (unsigned round = 0; round < 12; round++) {
+		power_off();
+		start_all_but((uint32_t)(petal_test_random(&dice) % 4));
+		sim_offer(sim, RING, 5, PETAL_LEVEL_DISK2);
+		sim_run(sim, petal_test_random(&dice) % PETAL_S(4));
+	}
+	power_off();
+	start_all_but(2);
+	assert_recovered();
+	sim_start(sim, 2);
+	assert_whole(sim, RING);
+}
+
+static void new_disk__has_no_vote_until_it_is_filled(void)
+{
+	begin_loaded();
+	power_off();
+	sim_lose_journal(sim, 3);
+	start_all_but(2);
+	assert_waits(1, -PETAL_EDATALOSS, "two disks are needed");
+	assert_waits(3, -PETAL_EDATALOSS, "goes on with the log of node 1");
+	sim_start(sim, 2);
+	assert_recovered();
+	assert_whole(sim, RING);
+	assert_outcome(sim_ask(sim, 1, RECOVER), -EALREADY);
+	/* Now it is one of two disks. */
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK2);
+	power_off();
+	start_all_but(1);
+	assert_recovered();
+}
+
+static void one_disk__waits_for_an_operator(void)
+{
+	begin_loaded();
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	power_off();
+	sim_lose_journal(sim, 2);
+	start_all_but(3);
+	assert_waits(1, -PETAL_EDATALOSS, "two disks are needed");
+	assert_ok(sim_order(sim, 1, ACCEPT_LOSS));
+	assert_marked(sim, "an operator accepts the loss");
+	assert_open(sim, RING);
+	assert_true(config()->loss.epoch > 1);
+	assert_int_equal(sim_take(sim, RING), 4 * BATCH);
+	sim_start(sim, 3);
+	assert_whole(sim, RING);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		SCENE(two_disks__are_enough),
+		SCENE(power__goes_again_and_again),
+		SCENE(new_disk__has_no_vote_until_it_is_filled),
+		SCENE(one_disk__waits_for_an_operator),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
