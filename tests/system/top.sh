@@ -98,10 +98,15 @@ seq 20 | (inside timeout "$READY_S" "$petal" put "$sandbox/$ring.pipeline" in) \
 read -r after lag <<<"$(accepted)"
 ((after > before && after - lag == there)) ||
 	complain "node 3 lacks $lag records, expected those from $there to $after"
+# The primary adds a memo now and then.
 shows_lag() {
+	local later shown
 	read -r _ lag <<<"$(accepted)"
-	shows "^$ring +n1 +1 +[0-9]+ +[0-9]+%  n2 0, n3 $lag \\([0-9]+ (B|KiB)\\)$" \
-		--dir "$sandbox/1"
+	shows "^$ring +n1 +1 +[0-9]+ +[0-9]+%  n2 0, n3 [0-9]+ \\([0-9]+ (B|KiB)\\)$" \
+		--dir "$sandbox/1" || return
+	shown=$(sed -n "s/^$ring .* n3 \\([0-9]*\\) (.*/\\1/p" "$sandbox/said")
+	read -r _ later <<<"$(accepted)"
+	((lag <= shown && shown <= later))
 }
 until_true "$READY_S" shows_lag || complain "not that node 3 lacks $lag: $(cat "$sandbox/said")"
 expect "^BOTTLENECK  petald in '$sandbox/3' does not answer" "${dirs[@]}"
