@@ -66,7 +66,7 @@ def set_up(hosts, page):
     b.do(put)
     c.do(take, "hello\n")
     settle(three)
-    a.do(page.block("petal\n"), "ring orders")
+    a.until(page.block("petal\n"), "ring orders")
 
 
 def grow(hosts, page):
@@ -89,7 +89,8 @@ def restart(hosts, page):
     b.do(page.block("systemctl stop petald"))
     b.do(page.block("until petal rings"))
     settle(hosts)
-    a.do(page.block("petal\n") + page.block("petal doctor"))
+    a.until(page.block("petal\n"))
+    a.do(page.block("petal doctor"))
     a.write("watch.py", page.block("import json"))
     expect(a.do("python3 watch.py") == "", "no word of a healthy node")
     serves, asks = page.lines("petal metrics &")
@@ -142,8 +143,9 @@ def move(hosts, page):
 def remove(hosts, page):
     a, b, c, d = hosts
     a.do("petal ring move orders --primary a")
-    if "node 4 " in a.do("petal rings") and "node 3 " not in a.do("petal rings"):
-        a.do("petal ring move orders --from d --to c")
+    rings = a.until("petal rings")
+    if "node 4 " in rings and "node 3 " not in rings:
+        a.do("petal ring move orders --from d --to c\npetal ring move orders --primary a")
     settle(hosts)
     a.do(page.block("petal replace 3 4"))
     settle(hosts)

@@ -82,13 +82,22 @@ class Shell:
             expect(each in said, f"'{each}' in the output of: {job.name}")
         return said
 
-    def until(self, commands):
-        """Waits for a state that a reader, who needs time to type, would find."""
+    def until(self, commands, *words):
+        """Waits for a state that a reader, who needs time to type, would find. Returns the output.
+
+        A status is 1 for a moment after each change, and while a busy node does not answer."""
+        job = None
+
+        def works():
+            nonlocal job
+            job = self.start(commands)
+            return job.wait() == 0 and all(each in job.said() for each in words)
+
         try:
-            until(lambda: self.start(commands).wait() == 0, f"status 0 of: {commands}")
-        except Failed:
-            self.do(commands)
-            raise
+            until(works, " and ".join([f"status 0 of: {commands}", *words]))
+        finally:
+            print(job.name, job.said(), sep="\n", end="")
+        return job.said()
 
     def write(self, path, text):
         self.start(f"cat >{path} <<'PAGE'\n{text.rstrip()}\nPAGE").wait()
