@@ -16,7 +16,7 @@ extern "C" {
 /**
  * DOC: channel - interprocess messaging on one host: queue, publish/subscribe, request/reply
  *
- * Programs of one user open a channel by its name, and exchange messages through shared memory:
+ * Programs open a channel by its name, and exchange messages through shared memory:
  *
  *    petal_channel_open("orders", PETAL_CHANNEL_RECEIVE, NULL, &channel);
  *    while (petal_channel_next(channel, &message, PETAL_CHANNEL_FOREVER) == 0)
@@ -27,108 +27,102 @@ extern "C" {
  *    petal_channel_close(channel);
  *
  * The first three lines are from a receiver, and the last three from a sender. Either program may
- * start first, and each of them may end or be killed, and start again later. A channel has one
- * program on its first side, and up to 64 programs on its other side:
+ * start first, and each of them may end or be killed, and start again later. No daemon is needed.
  *
- *    first side              other side                 a message goes
- *    PETAL_CHANNEL_RECEIVE   PETAL_CHANNEL_SEND         from a sender to the receiver
- *    PETAL_CHANNEL_PUBLISH   PETAL_CHANNEL_SUBSCRIBE    from the publisher to all subscribers
- *    PETAL_CHANNEL_SERVE     PETAL_CHANNEL_CALL         to the server, and an answer back
+ *    writers                 readers                    a message goes
+ *    PETAL_CHANNEL_SEND      PETAL_CHANNEL_RECEIVE *    to one receiver
+ *    PETAL_CHANNEL_PUBLISH * PETAL_CHANNEL_SUBSCRIBE    to all subscribers
+ *    PETAL_CHANNEL_CALL      PETAL_CHANNEL_SERVE *      to one server, and an answer back
  *
- * A channel is the file /dev/shm/petalith.UID/NAME, a segment of shm/segment.h:
- *
- *    byte 0    4096     header_bytes                         fixed_bytes
- *    +---------+--------+-------+-------+-----+-----+-- ----+------+------+--
- *    | segment | table  | shape | first | seat| seat|       | pipe | pipe |    SEND, CALL
- *    | header  | of     |       | side, | 1   | 2   |       | of 1 | of 1 |
- *    |         | extents| 128 B | 256 B | 384 B each|       | there| back |
- *    +---------+--------+-------+-------+-----+-----+-- ----+------+------+--
- *                       |       |       |     |     |       | bcast           SUBSCRIBE
- *                       +-------+-------+-----+-----+-- ----+------------------
- *
- *    shape:       kind of channel | size of each pipe, or of the broadcast ring
- *    first side:  owner | current message | doorbell of the first side, or of all subscribers
- *    seat:        owner | has pipes | doorbell for free space | doorbell for an answer
- *    pipe:        "there" leads from the seat to the first side, and "back" leads to the seat
- *
- * Each program on the other side has a seat, with a number from 1 to 64. The seat of a sender has a
- * pipe (rings/pipe.h) to the receiver. The seat of a caller has two pipes, for requests and for
- * answers. All subscribers share one broadcast ring (rings/bcast.h).
- *
- * The named pipes (FIFOs) NAME+0 to NAME+63 in the same folder wake programs that sleep in epoll.
- *
- * Always true: each seat belongs to at most one living program, and the next program in a seat
- * continues to use the seat's pipes.
- *
- * petal_channel_open() allocates all memory for the program's pipes, so that no message fails later
- * for lack of memory.
+ * A channel has 256 seats for writers, and 256 for readers. A role with a star is for one program,
+ * unless all programs with this role set PETAL_CHANNEL_SHARED.
  *
  * How long messages and programs wait:
- *    SEND        A message stays in the channel until a receiver has read it, even while no program
- *                is running. If the channel is full, the sender waits until there is space.
- *    PUBLISH     The publisher never waits. A subscriber gets the messages that are published after
- *                its petal_channel_open(). A subscriber that is too slow misses the oldest
- *                messages, and the field @lost of the next message says how many.
- *    CALL        A request waits until a server handles it, but not longer than the caller's
- *                timeout.
+ *    SEND        A message stays in the channel until a receiver has finished it, even while no
+ *                program is running. If the channel is full, the sender waits.
+ *    PUBLISH     A subscriber gets the messages that are published after its open. The publisher
+ *                does not wait. A subscriber that is too slow misses the oldest messages, and the
+ *                field @lost of the next message says how many. With PETAL_CHANNEL_LOSSLESS, the
+ *                publisher waits instead.
+ *    CALL        A request waits until a server takes it, but not longer than its timeout.
  *
- * The last program that closes the channel removes the file, unless there are unread messages for a
- * receiver. When a program of the same user creates a channel, it also removes the files that
- * killed programs have left, unless these files contain such messages.
+ * Sizes: each sender and each publisher has a ring of its own. A message that takes at most a
+ * quarter of the ring is small, and lies in the ring. A larger message, up to 1 GiB, lies in a
+ * buffer of its writer's arena. All readers read a buffer in place. Only two kinds of readers copy
+ * small messages, so that they hold nobody up: receivers of a pool, and subscribers that may lose
+ * messages. Requests and answers are never copied by their readers.
  *
- * Concurrency: only one thread at a time may use a struct petal_channel. If several threads of a
- * program send, subscribe or call, each of them can open the channel for itself. But even within
- * one program, a channel has only one receiver, publisher or server.
+ * Memory: the open allocates the ring, so a small message never fails for lack of memory. An arena
+ * grows when a message needs it, and gives back memory that was unused for ten seconds.
  *
- * Ordering: messages of one sender arrive in the order in which they were sent. A channel has this
- * edge, besides those of its rings and doorbells (shm/atomic.h):
- *    [SEATED]  A program fills its seat, and then increments the word "joins" (release) -> the
- *              first side loads "joins" (acquire): the seat and its pipes are complete. When a
- *              program joins or leaves, it stores the owner of its seat (release) -> the next
- *              program that wants the seat loads the owner (acquire): it sees all earlier stores of
- *              the previous owner.
+ * Folder: a channel is the file FOLDER/NAME. The named pipes NAME+r0, NAME+w0 and so on wake
+ * programs that sleep in epoll. The default folder is the value of the environment variable
+ * PETAL_CHANNEL_DIR, or else /dev/shm/petalith.UID. The files get the rights of their folder: if
+ * its group may write to it, all members of the group share its channels. A folder to which
+ * everybody may write is refused.
  *
- * The functions lock the folder by flock(2), but only for a short time: while a program joins or
- * leaves a channel, or removes files.
+ * The last program that closes a channel removes the files, unless there are unread messages for a
+ * receiver. A program that creates a channel also removes such files that killed programs have
+ * left. If somebody removes the file of an open channel, new programs cannot reach its programs any
+ * more. These get -EIDRM after about a second, and should open the channel again.
  *
- * Crash: a program takes the place of a dead program only when the death is proved (shm/peer.h).
- *    a sender    The receiver gets all messages that were sent. A message that was claimed but not
- *                published is lost.
- *    a receiver  The next receiver first gets the message that the dead receiver was working on,
- *                with the field @again set. All other messages come only once.
- *    a server    The next server first gets the request that the dead server was working on, and
- *                the caller continues to wait. So the work for this request may be done twice.
- *    a caller    The server may still get the request, but nobody gets the answer.
- *    a subscriber or a publisher   The other programs continue.
+ * Concurrency: only one thread at a time may use a struct petal_channel, except for
+ * petal_channel_interrupt(). Each thread may open the channel for itself, and takes a seat then.
  *
- * If a program dies between sending a message and waking the receiving program,
- * petal_channel_next() still finds the message within a second.
+ * Ordering: the messages of one writer are taken in the order in which they were sent.
  *
- * A suspended program (SIGSTOP) keeps its place in the channel, which means its seat or the first
- * side. Messages to the suspended program wait, and the other programs can still exchange messages.
- * After execve(2), the process keeps its places, and the new program gets them back when it opens
- * the same channels.
+ * Crash: each program holds a lock on one byte of the file, which the kernel frees when the program
+ * ends or calls execve(2). That proves its death to all others, also to those in other containers.
+ * So a program must not close descriptors that it has not opened.
+ *    a writer      The readers get all messages that were sent. A message that was claimed but not
+ *                  published is lost. The next writer continues behind these messages.
+ *    a receiver    Another receiver gets the message that the dead one was working on, with the
+ *                  field @again set. All other messages come only once.
+ *    a server      Another server gets the requests that the dead one has not answered, with @again
+ *                  set, and the callers continue to wait. So work may be done twice.
+ *    a caller      A server may still get its requests, until their timeouts.
+ *    a subscriber  Its buffers are free again, and no publisher waits for it.
+ * A program that opens the channel finds dead readers at once. The others find them in about a
+ * second. If a program dies or is suspended between a message and the wake-up, the message may be
+ * late by a second.
  *
- * Fork: a child must not use its parent's channel, but must open the channel again. The child may
- * close its parent's channel by petal_channel_close(), which leaves the channel open in the parent.
+ * A suspended program (SIGSTOP) keeps its seat, and the messages that it has taken. It holds up
+ * only those that must wait for it, and petal_channel_explain() names it to them.
  *
- * Trust: all programs belong to one user, and can write anywhere in the channel's memory. A faulty
- * program can destroy messages, but cannot make other programs write outside of the channel.
+ * Fork: a child must open the channel again. With its parent's struct, it gets -EPERM. The child
+ * may close that struct, which leaves the channel open in the parent.
  *
- * Programs in different PID namespaces can exchange messages, but cannot find out whether the
- * program on the other side is dead.
+ * Trust: all programs of a channel can write anywhere in its memory. A faulty program can destroy
+ * messages, but cannot make other programs write outside of the channel. A program that truncates
+ * the file ends the others by SIGBUS.
+ *
+ * Release 0.2.0: a channel that its library has created keeps the old layout until no program uses
+ * it, and no message is unread. Until then, it has the limits of that release, and the calls and
+ * options that are marked "since 0.3.0" may return -PETAL_EVERSION. The old library cannot open a
+ * channel that this one has created.
  */
 
 #define PETAL_CHANNEL_NAME_MAX 100u
-#define PETAL_CHANNEL_PEERS_MAX 64u
+/* Seats for the writers of a channel, and for its readers. */
+#define PETAL_CHANNEL_PEERS_MAX 256u
 #define PETAL_CHANNEL_FOREVER PETAL_CLOCK_NEVER
 
 /*
- * The default and the maximum of the option @bytes, which is the space for unread messages. A
- * message takes its length plus 16 bytes, rounded up to a multiple of 16.
+ * The default and the maximum of the option @bytes, which is the size of a ring. A small message
+ * takes its length plus 16 bytes, rounded up to a multiple of 16.
  */
 #define PETAL_CHANNEL_BYTES (UINT64_C(1) << 18)
 #define PETAL_CHANNEL_BYTES_MAX (UINT64_C(1) << 30)
+
+/* The longest message, request or answer. */
+#define PETAL_CHANNEL_LENGTH_MAX (UINT32_C(1) << 30)
+/* The default and the maximum of the option @arena_bytes. */
+#define PETAL_CHANNEL_ARENA_BYTES (UINT64_C(1) << 26)
+#define PETAL_CHANNEL_ARENA_BYTES_MAX (UINT64_C(1) << 35)
+/* Open requests of one caller, including the answers that it keeps. */
+#define PETAL_CHANNEL_REQUESTS_MAX 256u
+/* Messages that one receiver or subscriber may keep. */
+#define PETAL_CHANNEL_KEPT_MAX 256u
 
 /** enum petal_channel_role - whether a program sends or receives, and the kind of channel */
 enum petal_channel_role {
@@ -141,15 +135,38 @@ enum petal_channel_role {
 };
 
 /**
- * struct petal_channel_options - options of a channel; all zero: the defaults
- * @bytes: space for the unread messages of one sender, of one caller, or of the publisher. A caller
- *	gets the same space once more, for the answers. The program that creates the channel chooses
- *	this size for all programs. The size is rounded up to a power of two, from 4 KiB to
- *	PETAL_CHANNEL_BYTES_MAX; 0: PETAL_CHANNEL_BYTES. A message may take at most a quarter of
- *	@bytes.
- * @spin: wait in a loop, and never sleep. Messages arrive sooner, but a waiting thread uses a whole
- *	CPU.
- * @replay: SUBSCRIBE: begin with the oldest message that the channel still contains
+ * enum petal_channel_flag - bits for the field @flags of struct petal_channel_setup
+ * @PETAL_CHANNEL_SPIN: wait in a loop, and never sleep. Messages arrive sooner, but a waiting
+ *	thread uses a whole CPU. While more than a thousand small messages a second flow, the program
+ *	makes no system call, unless it wakes a sleeping program, or belongs to a pool.
+ * @PETAL_CHANNEL_REPLAY: SUBSCRIBE: begin with the oldest message that the channel still contains.
+ *	A publisher reuses a buffer as soon as its present subscribers have finished it.
+ * @PETAL_CHANNEL_SHARED: RECEIVE, SERVE: join a pool, of which one program gets each message.
+ *	PUBLISH: allow other publishers. The programs on the other side need no flag.
+ * @PETAL_CHANNEL_LOSSLESS: SUBSCRIBE: all publishers wait for this subscriber. PUBLISH: this
+ *	publisher waits for all subscribers. Nobody waits for a subscriber that has ended.
+ * @PETAL_CHANNEL_HUGE_PAGES: the messages lie in huge pages. In a folder on a hugetlbfs, these are
+ *	reserved pages, even without the flag. On a tmpfs such as /dev/shm, they are transparent huge
+ *	pages, which need Linux 6.1.
+ * @PETAL_CHANNEL_SLOW_TIER: the messages lie on the nearest NUMA node without CPUs, such as CXL
+ *	memory
+ *
+ * A flag has no effect on the roles that its description does not name.
+ */
+enum petal_channel_flag {
+	PETAL_CHANNEL_SPIN = 1 << 0,
+	PETAL_CHANNEL_REPLAY = 1 << 1,
+	PETAL_CHANNEL_SHARED = 1 << 2,
+	PETAL_CHANNEL_LOSSLESS = 1 << 3,
+	PETAL_CHANNEL_HUGE_PAGES = 1 << 4,
+	PETAL_CHANNEL_SLOW_TIER = 1 << 5,
+};
+
+/**
+ * struct petal_channel_options - options of petal_channel_open(); all zero: the defaults
+ * @bytes: as in struct petal_channel_setup
+ * @spin: PETAL_CHANNEL_SPIN
+ * @replay: PETAL_CHANNEL_REPLAY
  */
 struct petal_channel_options {
 	uint64_t bytes;
@@ -158,14 +175,78 @@ struct petal_channel_options {
 };
 
 /**
- * struct petal_channel_message - a received message
- * @bytes: the payload, 16-byte aligned. The payload stays valid until the next call with the same
- *	channel.
+ * struct petal_channel_setup - options of petal_channel_open_with(); zero means the default
+ * @size: sizeof(struct petal_channel_setup)
+ * @flags: enum petal_channel_flag
+ * @bytes: size of the ring of each sender or publisher, rounded up to a power of two, from 4 KiB to
+ *	PETAL_CHANNEL_BYTES_MAX. The largest wish of any program counts: a smaller ring grows when
+ *	it is full. 0: PETAL_CHANNEL_BYTES for a new channel. A caller or a server gets half of
+ *	@bytes as the first memory of its arena.
+ * @arena_bytes: space for the unread buffers of each writer; two always fit. The largest
+ *	wish counts. 0: PETAL_CHANNEL_ARENA_BYTES for a new channel. On a device, this is
+ *	the whole size of an arena, and cannot grow.
+ * @folder: the channel's folder. The call creates the last part of the path if it is missing. That
+ *	folder is private, unless its parent has the set-group-ID bit and is writable for its group.
+ * @device: a DAX device for the messages, such as "/dev/dax0.0". The channel takes the whole
+ *	device, and overwrites its contents.
+ * @nodes: the NUMA nodes for the messages: bit n stands for node n
+ *
+ * The program that creates a channel chooses its memory: huge pages, nodes or a device. A later
+ * program without a wish gets the same memory. If it has another wish, its open fails.
+ */
+struct petal_channel_setup {
+	uint32_t size;
+	uint32_t flags;
+	uint64_t bytes;
+	uint64_t arena_bytes;
+	const char *folder;
+	const char *device;
+	uint64_t nodes;
+};
+
+/** enum petal_channel_pages - the kind of memory in which messages lie */
+enum petal_channel_pages {
+	PETAL_CHANNEL_PAGES_PLAIN,
+	PETAL_CHANNEL_PAGES_TRANSPARENT, /* huge pages on a tmpfs */
+	PETAL_CHANNEL_PAGES_RESERVED,    /* huge pages on a hugetlbfs */
+	PETAL_CHANNEL_PAGES_DEVICE,
+};
+
+/**
+ * struct petal_channel_memory - the memory that a channel has got
+ * @size: sizeof(struct petal_channel_memory), which the caller sets
+ * @pages: enum petal_channel_pages
+ * @page_bytes: size of a page
+ * @nodes: the NUMA nodes to which the memory is bound; 0: the kernel chooses
+ * @bytes: the option @bytes that counts now
+ * @arena_bytes: the option @arena_bytes that counts now
+ * @path: the channel's file; valid until the channel is closed
+ * @device: the DAX device, or ""; valid until the channel is closed
+ */
+struct petal_channel_memory {
+	uint32_t size;
+	uint32_t pages;
+	uint64_t page_bytes;
+	uint64_t nodes;
+	uint64_t bytes;
+	uint64_t arena_bytes;
+	const char *path;
+	const char *device;
+};
+
+/**
+ * struct petal_channel_message - a received message, request or answer
+ * @bytes: the payload, 16-byte aligned. The payload stays valid until the program finishes the
+ *	message: by the next petal_channel_next() or petal_channel_call(), by
+ *	petal_channel_release() or petal_channel_reply(), or by closing the channel.
  * @length: length of the payload in bytes
- * @peer: RECEIVE, SERVE: the sender's seat, 1 to PETAL_CHANNEL_PEERS_MAX; otherwise 0. When this
- *	sender has ended, another sender may get the same number.
- * @again: RECEIVE, SERVE: whether the previous receiver or server was killed while it was working
- *	on this message
+ * @peer: the seat of the sender, of the caller, or of a publisher with PETAL_CHANNEL_SHARED: 1 to
+ *	PETAL_CHANNEL_PEERS_MAX; otherwise 0. When this writer has ended, another one may get the
+ *	same number.
+ * @again: RECEIVE, SERVE: whether another program was killed while it was working on this message
+ * @in_buffer: whether petal_channel_keep() would leave the payload at its address. Since 0.3.0.
+ * @id: CALL: the number that petal_channel_ask() has returned. Otherwise a number for
+ *	petal_channel_release() and petal_channel_reply(). Since 0.3.0.
  * @lost: SUBSCRIBE: number of messages that this subscriber has missed between the previous message
  *	and this one
  */
@@ -174,86 +255,120 @@ struct petal_channel_message {
 	uint32_t length;
 	uint32_t peer;
 	bool again;
+	bool in_buffer;
+	uint32_t id;
 	uint64_t lost;
 };
 
 struct petal_channel;
 
 /**
- * petal_channel_open() - open a channel, and create the channel if it does not exist
+ * petal_channel_open_with() - open a channel, and create the channel if it does not exist
  * @name: 1 to PETAL_CHANNEL_NAME_MAX letters, digits, '.', '_' and '-', but no '.' at the beginning
  * @role: whether this program sends or receives, and the kind of channel
- * @options: the options; NULL: the defaults
+ * @setup: the options; NULL: the defaults
  * @ret_channel: the channel, which the caller must close by petal_channel_close()
  *
- * The call does not wait for a program on the other side.
+ * The call does not wait for a program on the other side. After an error,
+ * petal_channel_explain(NULL, error) says what is wrong. Since 0.3.0.
  *
  * Return: 0.
- * -EINVAL: the name, the role or the size is not valid.
- * -ENAMETOOLONG: the name is too long.
- * -PETAL_ETAKEN: the channel already has a living receiver, publisher or server.
- * -EUSERS: PETAL_CHANNEL_PEERS_MAX programs already use the channel as senders, subscribers or
- * callers.
+ * -EINVAL: the name, the role or an option is not valid.
+ * -ENAMETOOLONG: the name or a path is too long.
+ * -PETAL_ETAKEN: the channel has a living receiver, publisher or server, and that program or this
+ * one lacks PETAL_CHANNEL_SHARED.
+ * -EUSERS: all seats for this role are taken.
  * -PETAL_EKIND: the channel exists, but was created for other roles; or the name belongs to another
  * file.
- * -EACCES: the folder or the file belongs to another user.
- * -ENOSPC: /dev/shm has not enough free space.
+ * -PETAL_ECONFLICT: the channel exists, but has other memory than @setup asks for.
+ * -EACCES: this user may not use the folder or the file, or everybody may write to them.
+ * -ENOSPC: the folder's file system or the device has not enough free space.
  * -ENOMEM: the machine has not enough free memory.
- * -EROFS: /dev/shm is read-only.
- * -ETIMEDOUT: another program has held the lock on the folder for ten seconds, for example because
- * it is suspended. For SUBSCRIBE, the publisher may also have been so fast that this program could
- * not begin to read within ten seconds.
- * -EXDEV: the channel's present receiver, publisher or server is in another PID namespace, so the
- * call cannot find out whether that program is alive.
- * -ENOENT: /dev/shm or /proc does not exist.
+ * -PETAL_EHUGEPAGES: the channel cannot get huge pages.
+ * -ENODEV: a NUMA node does not exist, or the machine has no slow tier.
+ * -EOPNOTSUPP: the folder is not in memory, so it cannot have huge pages or NUMA nodes.
+ * -ENXIO, -EMEDIUMTYPE: the device does not exist, or is no DAX device.
+ * -EBUSY: another channel or a segment uses the device.
+ * -ETIMEDOUT: another program has been removing the channel for ten seconds, for example because it
+ * is suspended.
+ * -ENOENT: the parent of the folder does not exist.
  * -PETAL_EVERSION: another version of Petalith created the channel, with another layout.
  * Other errors come from the kernel.
+ */
+int petal_channel_open_with(const char *name, enum petal_channel_role role,
+			    const struct petal_channel_setup *setup,
+			    struct petal_channel **ret_channel);
+
+/**
+ * petal_channel_open() - as petal_channel_open_with(), with fewer options
+ * @options: the options; NULL: the defaults
  */
 int petal_channel_open(const char *name, enum petal_channel_role role,
 		       const struct petal_channel_options *options,
 		       struct petal_channel **ret_channel);
 
 /**
- * petal_channel_send() - SEND, PUBLISH: send a copy of some bytes
+ * petal_channel_send() - SEND, PUBLISH: send a message
+ * @bytes: the payload, which the call copies, unless it is the space of the last claim
  * @timeout_ns: how long to wait while the channel is full; 0: do not wait
  *
- * Return: 0.
- * -ETIMEDOUT: the channel is full, and the call has sent nothing.
- * -EMSGSIZE: the message would take more than a quarter of the space for messages.
+ * Return: 0. After an error, the call has sent nothing.
+ * -ETIMEDOUT: the channel is full.
+ * -EINTR: petal_channel_interrupt() has ended the wait.
+ * -EMSGSIZE: @length is above PETAL_CHANNEL_LENGTH_MAX, or above the size of an arena on a device.
+ * -ENOSPC, -ENOMEM, -PETAL_EHUGEPAGES: there is no memory for a buffer.
+ * -EIDRM: somebody has removed the channel's file.
  * -EINVAL: a program with this role cannot send.
  */
 int petal_channel_send(struct petal_channel *channel, const void *bytes,
 		       uint32_t length, uint64_t timeout_ns);
 
 /**
- * petal_channel_claim() - SEND, PUBLISH: get space for a message, to write the message there
+ * petal_channel_claim() - get space in the channel, to write a message, request or answer there
  * @timeout_ns: how long to wait while the channel is full; 0: do not wait
- * @ret_bytes: @length writable bytes, 16-byte aligned
+ * @ret_bytes: @length writable bytes, 16-byte aligned. They may contain an earlier message.
  *
- * If the program claims again before it calls petal_channel_publish(), the new claim replaces the
- * old one.
+ * The program fills the space, and passes its address as @bytes to petal_channel_send(),
+ * petal_channel_ask(), petal_channel_call(), petal_channel_answer() or petal_channel_reply(). That
+ * call copies nothing, does not wait for space, and accepts a length below @length. A new claim, or
+ * one of these calls with other bytes, drops the claim. A server's claim may lie beside its last
+ * request, so it ends when the server answers or finishes that request. A loan does not.
  *
- * Return: as petal_channel_send().
+ * Return: as petal_channel_send(). -ENOBUFS: SERVE: as for petal_channel_answer().
  */
 int petal_channel_claim(struct petal_channel *channel, uint32_t length,
 			uint64_t timeout_ns, void **ret_bytes);
 
-/** petal_channel_publish() - send the claimed message; without a claim, the call does nothing */
+/**
+ * petal_channel_loan() - as petal_channel_claim(), but in a buffer even if @length is small
+ *
+ * No reader copies such a message. A writer has at most 1024 buffers. Since 0.3.0.
+ */
+int petal_channel_loan(struct petal_channel *channel, uint32_t length,
+		       uint64_t timeout_ns, void **ret_bytes);
+
+/** petal_channel_publish() - SEND, PUBLISH: send all claimed bytes; without a claim, do nothing */
 void petal_channel_publish(struct petal_channel *channel);
 
 /**
- * petal_channel_next() - RECEIVE, SUBSCRIBE, SERVE: wait for the next message
- * @timeout_ns: how long to wait for a message; 0: do not wait
+ * petal_channel_next() - RECEIVE, SUBSCRIBE, SERVE: wait for a message; CALL: wait for an answer
+ * @timeout_ns: how long to wait; 0: do not wait
  *
- * The call also confirms that the program has finished the previous message, so that this message
- * is not delivered again. If several senders have sent messages, the calls take one message from
- * each sender in turn. A signal does not end the wait, so a program that waits for a flag from a
- * signal handler should use a short timeout.
+ * The call first finishes the previous message, so that this message is not delivered again. If
+ * several writers have sent messages, the calls take one message from each writer in turn. A signal
+ * does not end the wait, unless its handler calls petal_channel_interrupt().
+ *
+ * A caller gets exactly one result for each petal_channel_ask() that it has not cancelled: 0,
+ * -ENODATA or -ETIME. In all three cases, the field @id names the request.
  *
  * Return: 0.
- * -ETIMEDOUT: no message has arrived.
+ * -ETIMEDOUT: nothing has arrived.
+ * -EINTR: petal_channel_interrupt() has ended the wait.
+ * -ENODATA: CALL: the server has finished a request without an answer.
+ * -ETIME: CALL: the timeout of a request has passed.
+ * -EIDRM: somebody has removed the channel's file, and no message is left.
  * -EINVAL: a program with this role cannot receive.
- * -ENOMEM: SUBSCRIBE: there is no memory for a copy of the message.
+ * -ENOMEM: this process has no memory to map or copy the message.
  * -PETAL_ECORRUPT: a faulty program has overwritten the channel's memory.
  */
 int petal_channel_next(struct petal_channel *channel,
@@ -261,31 +376,41 @@ int petal_channel_next(struct petal_channel *channel,
 		       uint64_t timeout_ns);
 
 /**
- * petal_channel_fd() - RECEIVE, SUBSCRIBE, SERVE: a descriptor for epoll, poll and select
+ * petal_channel_keep() - keep the last message valid until petal_channel_release()
+ * @message: the result of the last petal_channel_next() or petal_channel_call(). The call may
+ *	change its fields @bytes and @id, because it copies a small message out of the ring.
  *
- * The descriptor becomes readable when there may be a message. Then the program must repeat
- * petal_channel_next() with a timeout of 0 until the result is -ETIMEDOUT. Otherwise the descriptor
- * may not become readable when the next message arrives.
+ * A server keeps requests to answer them later, in any order. If the server dies, another one gets
+ * them. A receiver keeps only the bytes: this call confirms that the message need not come again.
+ * Since 0.3.0.
  *
- * The program should also call petal_channel_next() at least once a second, because a sender may be
- * killed before the descriptor becomes readable.
- *
- * Return: the descriptor, which petal_channel_close() closes.
- * -EINVAL: a program with this role cannot receive.
- * -EOPNOTSUPP: the kernel does not allow membarrier(2).
- * Other errors come from the kernel.
+ * Return: 0.
+ * -EINVAL: the program has finished or kept this message already.
+ * -ENOBUFS: a receiver or subscriber keeps PETAL_CHANNEL_KEPT_MAX messages already.
+ * -ENOMEM: there is no memory for the copy.
  */
-int petal_channel_fd(struct petal_channel *channel);
+int petal_channel_keep(struct petal_channel *channel,
+		       struct petal_channel_message *message);
+
+/**
+ * petal_channel_release() - finish a kept message, or the last message
+ * @id: the field @id of the message
+ *
+ * If a server releases a request without an answer, the caller gets -ENODATA. Since 0.3.0.
+ *
+ * Return: 0; -EINVAL: the program has no such message.
+ */
+int petal_channel_release(struct petal_channel *channel, uint32_t id);
 
 /**
  * petal_channel_answer() - SERVE: answer the request that petal_channel_next() has returned last
  *
- * This call never waits. If the server takes the next request or closes the channel without an
- * answer, petal_channel_call() returns -ENODATA to the caller.
+ * This call never waits. The request's bytes stay valid until the server finishes the request. If
+ * the server finishes it without an answer, the caller gets -ENODATA.
  *
- * Return: 0.
- * -EMSGSIZE: the answer would take more than a quarter of the space for messages. The server may
- * then send a shorter answer.
+ * Return: 0. After an error, the server may send another answer.
+ * -EMSGSIZE, -ENOSPC, -ENOMEM, -PETAL_EHUGEPAGES: as for petal_channel_send().
+ * -ENOBUFS: callers still have 1024 long answers of this server, or its arena is full.
  * -EINVAL: the server has no request to answer, or has already answered the request; or the role is
  * not SERVE.
  */
@@ -293,31 +418,142 @@ int petal_channel_answer(struct petal_channel *channel, const void *bytes,
 			 uint32_t length);
 
 /**
+ * petal_channel_answer_kept() - SERVE: as petal_channel_answer(), for any unfinished request
+ * @id: the field @id of the request
+ *
+ * Since 0.3.0.
+ */
+int petal_channel_answer_kept(struct petal_channel *channel, uint32_t id,
+			      const void *bytes, uint32_t length);
+
+/** petal_channel_reply() - as petal_channel_answer_kept(), and then finish the request */
+int petal_channel_reply(struct petal_channel *channel, uint32_t id,
+			const void *bytes, uint32_t length);
+
+/**
  * petal_channel_call() - CALL: send a request, and wait for its answer
  * @timeout_ns: how long to wait in total, for space in the channel and then for the answer
  *
  * Return: 0.
  * -ENODATA: the server has finished the request without an answer.
- * -ETIMEDOUT: no answer has arrived in time. The server may still finish the request if it has
- * already begun; otherwise the server skips the request.
- * -EMSGSIZE: the request would take more than a quarter of the space for messages.
+ * -ETIMEDOUT, -EINTR: no answer has arrived. A server may still finish the request if it has
+ * already begun; otherwise no server gets the request.
  * -EINVAL: the role is not CALL.
- * -ENOBUFS: the server had no space for the answer, because late answers to earlier calls still
- * fill the channel. The next call removes these late answers.
- * -PETAL_ECORRUPT: a faulty program has overwritten the channel's memory.
+ * Other errors are those of petal_channel_send() and petal_channel_next().
  */
 int petal_channel_call(struct petal_channel *channel, const void *bytes,
 		       uint32_t length, uint64_t timeout_ns,
 		       struct petal_channel_message *ret_answer);
 
 /**
+ * petal_channel_ask() - CALL: send a request, whose result petal_channel_next() returns later
+ * @wait_ns: how long to wait while the channel is full; 0: do not wait
+ * @timeout_ns: how long the request may wait for its answer
+ * @ret_id: the request's number, which is never 0
+ *
+ * Since 0.3.0.
+ *
+ * Return: as petal_channel_send().
+ * -ENOBUFS: the caller has PETAL_CHANNEL_REQUESTS_MAX requests whose results it has not finished.
+ */
+int petal_channel_ask(struct petal_channel *channel, const void *bytes,
+		      uint32_t length, uint64_t wait_ns, uint64_t timeout_ns,
+		      uint32_t *ret_id);
+
+/**
+ * petal_channel_cancel() - CALL: give up a request of petal_channel_ask()
+ *
+ * No server gets the request, unless one has already begun. Since 0.3.0.
+ *
+ * Return: 0; -EINVAL: no open request has this number.
+ */
+int petal_channel_cancel(struct petal_channel *channel, uint32_t id);
+
+/**
+ * petal_channel_fd() - a descriptor for epoll, poll and select
+ *
+ * The descriptor becomes readable when there may be a message or an answer. Then the program must
+ * repeat petal_channel_next() with a timeout of 0 until the result is -ETIMEDOUT. Otherwise the
+ * descriptor may not become readable when the next message arrives. In the same way, after a writer
+ * has found the channel full, its descriptor becomes readable when there may be space.
+ *
+ * The program should also repeat its call at least once a second, and when the timeout of a request
+ * passes. No descriptor reports the death of another program.
+ *
+ * Return: the descriptor, which petal_channel_close() closes.
+ * -EOPNOTSUPP: the kernel does not allow membarrier(2).
+ * Other errors come from the kernel.
+ */
+int petal_channel_fd(struct petal_channel *channel);
+
+/**
+ * petal_channel_interrupt() - end a wait, from a signal handler or from another thread
+ *
+ * The call that waits returns -EINTR. If none waits, then the next call that would wait, or the
+ * next petal_channel_next(), returns -EINTR. The descriptor of petal_channel_fd() becomes readable.
+ * The channel must stay open until this function has returned. Since 0.3.0.
+ */
+void petal_channel_interrupt(struct petal_channel *channel);
+
+/**
+ * petal_channel_peers() - count the living programs on the other side, or wait for them
+ * @count: how many programs to wait for; 0: only count
+ * @timeout_ns: how long to wait
+ *
+ * Since 0.3.0.
+ *
+ * Return: the number of programs, at least @count; or -ETIMEDOUT, -EINTR or -EIDRM.
+ */
+int petal_channel_peers(struct petal_channel *channel, uint32_t count,
+			uint64_t timeout_ns);
+
+/**
+ * petal_channel_get_memory() - tell which memory the channel has
+ * @memory: a struct whose field @size is set
+ *
+ * Since 0.3.0.
+ *
+ * Return: 0; -EINVAL: @size is too small.
+ */
+int petal_channel_get_memory(const struct petal_channel *channel,
+			     struct petal_channel_memory *memory);
+
+/**
+ * petal_channel_explain() - describe the error of the last call in one sentence
+ * @channel: the channel of that call; NULL: the call has tried to open or to look at a channel
+ * @err: the result of that call
+ *
+ * The sentence names the channel. After a timeout, it names the program that holds things up, or
+ * says that the other side is missing. rings/channel_look.h has these facts as numbers. Since 0.3.0.
+ *
+ * Return: a text without a full stop, valid until this thread's next open or explanation.
+ */
+const char *petal_channel_explain(struct petal_channel *channel, int err);
+
+/**
  * petal_channel_close() - close a channel
  * @channel: the channel; NULL: the call does nothing
  *
- * The call also confirms that a receiver or server has finished its last message, so that this
- * message is not delivered again.
+ * The call finishes the last message and all kept ones, and cancels all open requests.
  */
 void petal_channel_close(struct petal_channel *channel);
+
+/**
+ * petal_channel_abort() - as petal_channel_close(), but as if the program had died
+ *
+ * Another receiver or server gets the unfinished messages again. Since 0.3.0.
+ */
+void petal_channel_abort(struct petal_channel *channel);
+
+/**
+ * petal_channel_leave() - give up the seat, but keep the addresses of all messages mapped
+ * @finish: true: as petal_channel_close(); false: as petal_channel_abort()
+ *
+ * This call is for languages in which a pointer may outlive its channel. The bytes at these
+ * addresses may change at once. Later calls return -EPERM, and the program must still call
+ * petal_channel_close(). Since 0.3.0.
+ */
+void petal_channel_leave(struct petal_channel *channel, bool finish);
 
 #ifdef __cplusplus
 }

@@ -31,6 +31,7 @@ unit_core = {
     'bcast_spill': 120,
     'channel': 120,
     'channel_death': 300,
+    'channel_patterns': 120,
     'doorbell': 60,
     'hot_path': 60,
     'mpmc': 120,

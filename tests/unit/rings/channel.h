@@ -67,8 +67,8 @@ static bool shm_is_ours(void)
 	       shm_mount("size=256m,mode=1777");
 }
 
-static struct petal_channel *channel_of(const char *name,
-					enum petal_channel_role role)
+static inline struct petal_channel *channel_of(const char *name,
+					       enum petal_channel_role role)
 {
 	struct petal_channel *channel = NULL;
 
@@ -91,7 +91,7 @@ static pid_t start(void (*run)(uint64_t), uint64_t argument)
 	_exit(0);
 }
 
-static void reap(pid_t child)
+static inline void reap(pid_t child)
 {
 	int status = -1;
 

@@ -15,12 +15,7 @@
 #include <sys/ptrace.h>
 
 /* So that every store in them is one of those below. */
-#include "rings/channel.c"
-#include "rings/channel_fd.c"
-#include "rings/channel_file.c"
-#include "rings/channel_seat.c"
-#include "rings/pipe.c"
-#include "shm/extent.c"
+#include "rings/channel/write.c"
 
 /* Of a scene, unless it is to be harder. */
 #define MOMENTS 60u

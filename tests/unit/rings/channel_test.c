@@ -9,10 +9,8 @@
 #include "tests/unit/rings/channel.h"
 
 #include <poll.h>
-#include <sys/file.h>
 #include <sys/mman.h>
 
-#include "rings/channel_private.h"
 #include "shm/atomic.h"
 
 #define SENDERS 3u
@@ -211,48 +209,6 @@ static void subscribe__replay_begins_with_the_oldest(void **state)
 	petal_channel_close(publisher);
 }
 
-/* Whether the program has ended; reap() still works. */
-static bool has_ended(pid_t child)
-{
-	siginfo_t info = { 0 };
-
-	assert_int_equal(waitid(P_PID, (id_t)child, &info,
-				WEXITED | WNOHANG | WNOWAIT),
-			 0);
-	return info.si_pid == child;
-}
-
-static void subscribe_once(uint64_t unused)
-{
-	(void)unused;
-	petal_channel_close(channel_of("t-fast", PETAL_CHANNEL_SUBSCRIBE));
-}
-
-/*
- * To a new subscriber, a limit that is too high looks like a publisher that overwrites each
- * message at once. The test corrects the limit when the subscriber has tried twice.
- */
-static void subscribe__tries_again_if_the_publisher_is_too_fast(void **state)
-{
-	struct petal_channel *publisher =
-		channel_of("t-fast", PETAL_CHANNEL_PUBLISH);
-	struct petal_bcast_shared *ring = publisher->publisher.map.shared;
-	uint64_t limit = petal_load(&ring->limit, PETAL_RELAXED);
-	uint64_t joins = petal_load(&ring->joins, PETAL_RELAXED);
-	pid_t child;
-
-	(void)state;
-	petal_store(&ring->limit, limit + 2 * publisher->data_bytes,
-		    PETAL_RELAXED);
-	child = start(subscribe_once, 0);
-	while (petal_load(&ring->joins, PETAL_RELAXED) < joins + 2 &&
-	       !has_ended(child))
-		sched_yield();
-	petal_store(&ring->limit, limit, PETAL_RELAXED);
-	reap(child);
-	petal_channel_close(publisher);
-}
-
 /* Answers n with n + 1, until it is killed. */
 static void serve(uint64_t spin)
 {
@@ -423,15 +379,15 @@ static void ignore_one(uint64_t is_too_long)
 {
 	struct petal_channel *server =
 		channel_of("t-none", PETAL_CHANNEL_SERVE);
-	static const char bytes[PETAL_CHANNEL_BYTES];
 	struct petal_channel_message message;
 
 	assert_outcome(petal_channel_answer(server, "", 0), -EINVAL);
 	assert_ok(petal_channel_next(server, &message, PATIENCE));
 	if (is_too_long)
-		assert_outcome(petal_channel_answer(server, bytes,
-						    sizeof(bytes)),
-			       -EMSGSIZE);
+		assert_outcome(
+			petal_channel_answer(server, "",
+					     PETAL_CHANNEL_LENGTH_MAX + 1),
+			-EMSGSIZE);
 	petal_channel_close(server);
 }
 
@@ -486,23 +442,6 @@ static void pipes_close(void)
 		close(told[i]);
 		close(heard[i]);
 	}
-}
-
-/* Its caller may be asleep, because these requests fill its pipe. */
-static void next__skipped_request_wakes_its_caller(void **state)
-{
-	struct service service = service_open("t-room", 0);
-	struct petal_doorbell *room = &service.caller->own->seat->room;
-	struct petal_channel_message message;
-
-	(void)state;
-	assert_outcome(petal_channel_call(service.caller, "a", 1, 0, &message),
-		       -ETIMEDOUT);
-	petal_doorbell_arm(room);
-	assert_outcome(petal_channel_next(service.server, &message, 0),
-		       -ETIMEDOUT);
-	assert_false(petal_doorbell_is_armed(room));
-	service_close(&service);
 }
 
 /* Has the request in hand until the caller has gone, and answers the next. */
@@ -763,7 +702,7 @@ static void stopped__receiver_keeps_its_place_and_its_messages(void **state)
 	petal_channel_close(sender);
 }
 
-static void open__first_side_is_for_one_and_the_other_for_64(void **state)
+static void open__first_side_is_for_one_and_the_other_for_256(void **state)
 {
 	static const enum petal_channel_role first[] = { PETAL_CHANNEL_RECEIVE,
 							 PETAL_CHANNEL_PUBLISH,
@@ -840,12 +779,15 @@ static void calls__of_another_role_are_refused(void **state)
 			channel_of("t-role", (enum petal_channel_role)role);
 		bool sends = role == PETAL_CHANNEL_SEND ||
 			     role == PETAL_CHANNEL_PUBLISH;
-		bool receives = !sends && role != PETAL_CHANNEL_CALL;
+		bool claims = role != PETAL_CHANNEL_RECEIVE &&
+			      role != PETAL_CHANNEL_SUBSCRIBE;
 
 		assert_outcome(petal_channel_claim(channel, 1, 0, &room),
-			       sends ? 0 : -EINVAL);
+			       claims ? 0 : -EINVAL);
+		assert_outcome(petal_channel_send(channel, "", UINT32_MAX, 0),
+			       sends ? -EMSGSIZE : -EINVAL);
 		assert_outcome(petal_channel_next(channel, &message, 0),
-			       receives ? -ETIMEDOUT : -EINVAL);
+			       sends ? -EINVAL : -ETIMEDOUT);
 		assert_outcome(petal_channel_call(channel, "", 0, 0, &message),
 			       role == PETAL_CHANNEL_CALL ? -ETIMEDOUT
 							  : -EINVAL);
@@ -854,7 +796,7 @@ static void calls__of_another_role_are_refused(void **state)
 	}
 }
 
-static void send__a_quarter_of_the_bytes_is_the_longest(void **state)
+static void send__a_quarter_of_the_ring_is_small(void **state)
 {
 	static char bytes[PETAL_CHANNEL_BYTES];
 	struct petal_channel *sender = channel_of("t-long", PETAL_CHANNEL_SEND);
@@ -864,13 +806,15 @@ static void send__a_quarter_of_the_bytes_is_the_longest(void **state)
 
 	(void)state;
 	memset(bytes, 'l', sizeof(bytes));
-	assert_outcome(petal_channel_send(sender, bytes, sizeof(bytes) / 4, 0),
-		       -EMSGSIZE);
+	assert_ok(petal_channel_send(sender, bytes, sizeof(bytes) / 4 - 15, 0));
+	assert_ok(petal_channel_next(receiver, &message, 0));
+	assert_true(message.in_buffer);
 	for (int i = 0; i < 20; i++) {
 		assert_ok(petal_channel_send(sender, bytes,
 					     sizeof(bytes) / 4 - 16, 0));
 		assert_ok(petal_channel_next(receiver, &message, 0));
 		assert_int_equal(message.length, sizeof(bytes) / 4 - 16);
+		assert_false(message.in_buffer);
 		assert_memory_equal(message.bytes, bytes, message.length);
 	}
 	petal_channel_close(sender);
@@ -887,8 +831,11 @@ static void close__of_a_child_leaves_the_place_to_its_parent(void **state)
 	(void)state;
 	assert_true(child >= 0);
 	if (child == 0) {
+		int err = petal_channel_next(
+			receiver, &(struct petal_channel_message){ 0 }, 0);
+
 		petal_channel_close(receiver);
-		_exit(0);
+		_exit(err != -EPERM);
 	}
 	reap(child);
 	assert_outcome(petal_channel_open("t-fork", PETAL_CHANNEL_RECEIVE, NULL,
@@ -992,13 +939,13 @@ static void open__file_that_is_no_channel_is_left_alone(void **state)
 	petal_channel_close(holder);
 }
 
-/* Writes a word at random, behind the segment's own header, which has a checksum. */
+/* Writes a word at random, into the beginning of the file or the first seats. */
 static void damage(int fd, uint64_t *random, off_t *at, uint64_t *old)
 {
 	uint64_t word = petal_test_random(random);
 
 	do
-		*at = 4096 + (off_t)(petal_test_random(random) % 8000) * 8;
+		*at = (off_t)(petal_test_random(random) % 700) * 8;
 	while (pread(fd, old, sizeof(*old), *at) != sizeof(*old));
 	/* Small numbers come further than others. */
 	if (word % 2)
@@ -1066,36 +1013,37 @@ static void open__damaged_channels_do_no_harm(void **state)
 	rmdir(user_folder);
 }
 
+/* A program has this lock while it removes the channel. */
 static void lock_hold(uint64_t unused)
 {
-	int fd = open(user_folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	struct flock lock = { .l_type = F_WRLCK, .l_len = 1 };
 
 	(void)unused;
-	assert_int_equal(flock(fd, LOCK_EX), 0);
+	assert_int_equal(fcntl(file_open("t-lock"), F_OFD_SETLK, &lock), 0);
 	byte_write(heard);
-	raise(SIGSTOP);
 	pause();
 }
 
 static void open__ends_although_a_stopped_program_has_the_lock(void **state)
 {
-	struct petal_channel *sender = channel_of("t-lock", PETAL_CHANNEL_SEND);
-	struct petal_channel *receiver;
+	struct petal_channel *channel =
+		channel_of("t-lock", PETAL_CHANNEL_SEND);
 	pid_t child;
 
 	(void)state;
+	number_send(channel, 1);
+	petal_channel_close(channel);
 	assert_int_equal(pipe(told) | pipe(heard), 0);
 	child = start(lock_hold, 0);
 	byte_read(heard);
+	petal_channel_close(channel_of("t-other", PETAL_CHANNEL_SEND));
 	assert_outcome(petal_channel_open("t-lock", PETAL_CHANNEL_RECEIVE, NULL,
-					  &receiver),
+					  &channel),
 		       -ETIMEDOUT);
-	number_send(sender, 1);
 	kill_one(child);
-	receiver = channel_of("t-lock", PETAL_CHANNEL_RECEIVE);
-	assert_int_equal(number_next(receiver), 1);
-	petal_channel_close(receiver);
-	petal_channel_close(sender);
+	channel = channel_of("t-lock", PETAL_CHANNEL_RECEIVE);
+	assert_int_equal(number_next(channel), 1);
+	petal_channel_close(channel);
 	pipes_close();
 }
 
@@ -1107,7 +1055,7 @@ static void open__full_shm_is_an_error_and_leaves_nothing(void **state)
 
 	(void)state;
 	needs_apart();
-	assert_true(shm_mount("size=16k,mode=1777"));
+	assert_true(shm_mount("size=4k,mode=1777"));
 	for (int role = 0; role <= PETAL_CHANNEL_SERVE; role++)
 		assert_outcome(petal_channel_open("t-full",
 						  (enum petal_channel_role)role,
@@ -1195,34 +1143,35 @@ static void receive_elsewhere(uint64_t unused)
 		pause();
 }
 
-static void open__elsewhere_a_death_cannot_be_proved(void **state)
+static void open__a_death_is_proved_in_another_namespace(void **state)
 {
 	struct petal_channel *sender = channel_of("t-else", PETAL_CHANNEL_SEND);
 	struct petal_channel *receiver;
 	pid_t child;
+	char byte;
 
 	(void)state;
 	needs_apart();
 	if (geteuid() != 0)
 		skip();
-	assert_int_equal(pipe(told) | pipe(heard), 0);
+	assert_int_equal(pipe(heard), 0);
 	child = start(receive_elsewhere, 0);
+	close(heard[1]);
 	number_send(sender, 9);
 	byte_read(heard);
 	assert_outcome(petal_channel_open("t-else", PETAL_CHANNEL_RECEIVE, NULL,
 					  &receiver),
-		       -EXDEV);
+		       -PETAL_ETAKEN);
 	/* The first process of a namespace ends by a signal from outside. */
 	kill_one(child);
-	assert_outcome(petal_channel_open("t-else", PETAL_CHANNEL_RECEIVE, NULL,
-					  &receiver),
-		       -EXDEV);
-	number_send(sender, 10);
+	assert_int_equal(read(heard[0], &byte, 1), 0);
+	close(heard[0]);
+	while (petal_channel_peers(sender, 0, 0) != 0)
+		sched_yield();
+	receiver = channel_of("t-else", PETAL_CHANNEL_RECEIVE);
+	assert_int_equal(number_next(receiver), 9);
 	petal_channel_close(sender);
-	assert_true(is_there("t-else"));
-	assert_int_equal(umount2("/dev/shm", MNT_DETACH), 0);
-	assert_true(shm_mount("size=256m,mode=1777"));
-	pipes_close();
+	petal_channel_close(receiver);
 }
 
 /* The last test: whatever was opened here is gone. */
@@ -1254,14 +1203,13 @@ int main(int argc, char **argv)
 		cmocka_unit_test(
 			publish__reaches_all_and_says_what_they_missed),
 		cmocka_unit_test(subscribe__replay_begins_with_the_oldest),
-		cmocka_unit_test(
-			subscribe__tries_again_if_the_publisher_is_too_fast),
+
 		cmocka_unit_test(call__waits_for_a_server_and_for_the_next_one),
 		cmocka_unit_test(fd__sender_outlives_a_receiver_that_leaves),
 		cmocka_unit_test(fd__wakes_for_each_message),
 		cmocka_unit_test(call__hears_that_there_is_no_answer),
 		cmocka_unit_test(call__given_up_is_skipped),
-		cmocka_unit_test(next__skipped_request_wakes_its_caller),
+
 		cmocka_unit_test(
 			call__late_answer_is_not_taken_for_the_next_one),
 		cmocka_unit_test(kills__lose_nothing_and_double_nothing),
@@ -1271,10 +1219,10 @@ int main(int argc, char **argv)
 		cmocka_unit_test(
 			stopped__receiver_keeps_its_place_and_its_messages),
 		cmocka_unit_test(
-			open__first_side_is_for_one_and_the_other_for_64),
+			open__first_side_is_for_one_and_the_other_for_256),
 		cmocka_unit_test(open__wrong_names_roles_and_sizes_are_refused),
 		cmocka_unit_test(calls__of_another_role_are_refused),
-		cmocka_unit_test(send__a_quarter_of_the_bytes_is_the_longest),
+		cmocka_unit_test(send__a_quarter_of_the_ring_is_small),
 		cmocka_unit_test(
 			close__of_a_child_leaves_the_place_to_its_parent),
 		cmocka_unit_test(open__a_program_may_come_back_after_execve),
@@ -1287,7 +1235,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(open__read_only_shm_is_an_error),
 		cmocka_unit_test(
 			open__folder_or_file_of_another_user_is_refused),
-		cmocka_unit_test(open__elsewhere_a_death_cannot_be_proved),
+		cmocka_unit_test(open__a_death_is_proved_in_another_namespace),
 		cmocka_unit_test(close__the_last_one_removes_file_and_folder),
 	};
 

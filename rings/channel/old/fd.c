@@ -6,7 +6,7 @@
  * a bit, and arms the doorbell like every sleeper. So a message to a program
  * that is awake costs no system call.
  */
-#include "rings/channel_private.h"
+#include "rings/channel/old/private.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -20,14 +20,14 @@
  * Number of this program's named pipe. The first side uses number 0, because in
  * its channels no program on the other side has a named pipe.
  */
-static uint32_t index_of(const struct petal_channel *channel)
+static uint32_t index_of(const struct old_channel *channel)
 {
 	return channel->role == PETAL_CHANNEL_SUBSCRIBE
 		       ? (uint32_t)(channel->own - channel->ways)
 		       : 0;
 }
 
-static uint64_t bit_of(const struct petal_channel *channel)
+static uint64_t bit_of(const struct old_channel *channel)
 {
 	return UINT64_C(1) << index_of(channel);
 }
@@ -52,12 +52,12 @@ static int pipe_open(const char *path)
 		open(path, O_RDWR | O_NONBLOCK | O_CLOEXEC | O_NOFOLLOW));
 }
 
-int petal_channel_fd(struct petal_channel *channel)
+int old_channel_fd(struct old_channel *channel)
 {
 	char path[CHANNEL_PATH_BYTES];
 	int fd;
 
-	if (!channel_receives(channel->role))
+	if (!old_receives(channel->role))
 		return -EINVAL;
 	if (channel->fd > 0)
 		return channel->fd;
@@ -72,7 +72,7 @@ int petal_channel_fd(struct petal_channel *channel)
 	 * by that bit.
 	 */
 	petal_or(&channel->shared->fds, bit_of(channel), PETAL_RELAXED);
-	channel_pipe_path(channel->name, index_of(channel), path);
+	old_pipe_path(channel->name, index_of(channel), path);
 	fd = pipe_open(path);
 	if (fd < 0)
 		return fd;
@@ -84,29 +84,29 @@ int petal_channel_fd(struct petal_channel *channel)
 	return write(fd, "", 1) == 1 ? fd : -errno;
 }
 
-void channel_fd_forget(struct petal_channel *channel)
+void old_fd_forget(struct old_channel *channel)
 {
 	char path[CHANNEL_PATH_BYTES];
 
-	if (!channel_receives(channel->role) ||
+	if (!old_receives(channel->role) ||
 	    !(petal_load(&channel->shared->fds, PETAL_RELAXED) &
 	      bit_of(channel)))
 		return;
-	channel_pipe_path(channel->name, index_of(channel), path);
+	old_pipe_path(channel->name, index_of(channel), path);
 	unlink(path);
 	petal_and(&channel->shared->fds, ~bit_of(channel), PETAL_RELAXED);
 }
 
-void channel_fd_close(struct petal_channel *channel)
+void old_fd_close(struct old_channel *channel)
 {
 	if (channel->fd <= 0)
 		return;
 	close(channel->fd);
 	if (channel->pid == getpid())
-		channel_fd_forget(channel);
+		old_fd_forget(channel);
 }
 
-void channel_fd_arm(struct petal_channel *channel)
+void old_fd_arm(struct old_channel *channel)
 {
 	struct petal_doorbell *news = &channel->shared->news;
 
@@ -138,7 +138,7 @@ static void pipe_ring(const char *path)
 	close(fd);
 }
 
-void channel_wake(struct petal_channel *channel)
+void old_wake(struct old_channel *channel)
 {
 	char path[CHANNEL_PATH_BYTES];
 	int saved = errno;
@@ -151,10 +151,10 @@ void channel_wake(struct petal_channel *channel)
 	 */
 	petal_doorbell_wake(&channel->shared->news, PETAL_DOORBELL_ALL);
 	fds = petal_load(&channel->shared->fds, PETAL_RELAXED);
-	for (uint32_t i = 0; i < PETAL_CHANNEL_PEERS_MAX && fds >> i; i++) {
+	for (uint32_t i = 0; i < CHANNEL_SEATS && fds >> i; i++) {
 		if (!(fds >> i & 1))
 			continue;
-		channel_pipe_path(channel->name, i, path);
+		old_pipe_path(channel->name, i, path);
 		pipe_ring(path);
 	}
 	errno = saved;

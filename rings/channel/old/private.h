@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#ifndef PETAL_RINGS_CHANNEL_PRIVATE_H
-#define PETAL_RINGS_CHANNEL_PRIVATE_H
+#ifndef PETAL_RINGS_CHANNEL_OLD_PRIVATE_H
+#define PETAL_RINGS_CHANNEL_OLD_PRIVATE_H
 
 #include <assert.h>
 #include <stdbool.h>
@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "rings/bcast.h"
-#include "rings/channel.h"
+#include "rings/channel/old/calls.h"
 #include "rings/doorbell.h"
 #include "rings/pipe.h"
 #include "rings/waiter.h"
@@ -17,13 +17,20 @@
 #include "shm/segment.h"
 
 /*
- * channel.c sends and receives messages, channel_seat.c assigns seats to
- * programs, and channel_file.c creates, finds and removes the file.
+ * channel.c sends and receives messages, seat.c assigns seats to
+ * programs, and file.c finds and removes the file.
+ *
+ * The file is a segment (shm/segment.h). Its body is a struct channel_shared, and then the ring of a
+ * broadcast. The pipes of each seat follow in extents: one to the first side, and one back for answers.
+ *
+ *    [SEATED]  a program fills its seat, and then increments "joins" or stores the seat's owner -> the
+ *              first side, or the next owner, loads that word: it sees the seat and its pipes
  */
 
 /* "PETALCHN" in memory */
 #define CHANNEL_MAGIC UINT64_C(0x4e48434c41544550)
 #define CHANNEL_LAYOUT 1u
+#define CHANNEL_SEATS 64u
 
 /*
  * The numbers in this enum are stored in shared memory, so they must not
@@ -87,7 +94,7 @@ struct channel_shared {
 	uint8_t reserved2[4];
 	struct petal_u64 fds; /* a bit for each program with a named pipe */
 	uint8_t reserved3[104];
-	struct channel_seat seats[PETAL_CHANNEL_PEERS_MAX];
+	struct channel_seat seats[CHANNEL_SEATS];
 };
 
 static_assert(sizeof(struct channel_seat) == 384, "layout");
@@ -114,10 +121,13 @@ struct channel_way {
 	bool is_open;
 };
 
-struct petal_channel {
+struct old_channel {
 	enum petal_channel_role role;
 	enum channel_kind kind;
 	bool spin;
+	struct petal_u32 *interrupt;
+	uint64_t glance_ns; /* the next look whether the file is removed */
+	bool is_removed;
 	int pid; /* of the process that has opened the channel */
 	char name[PETAL_CHANNEL_NAME_MAX + 1];
 	struct petal_segment segment;
@@ -133,8 +143,8 @@ struct petal_channel {
 	 * Only for a receiver or a server. The array "busy" lists the seats
 	 * that may have messages.
 	 */
-	struct channel_way ways[PETAL_CHANNEL_PEERS_MAX];
-	uint32_t busy[PETAL_CHANNEL_PEERS_MAX];
+	struct channel_way ways[CHANNEL_SEATS];
+	uint32_t busy[CHANNEL_SEATS];
 	uint32_t busy_count;
 	uint32_t turn; /* index in busy of the next seat to look at */
 	uint32_t joins_seen;
@@ -167,72 +177,59 @@ struct petal_channel {
 
 #define CHANNEL_PATH_BYTES (PETAL_CHANNEL_NAME_MAX + 64)
 
-/* Functions of channel_file.c. */
+/* Functions of file.c. */
 
 /*
  * Locks the folder of this user's channels. If another program has the lock,
  * the call waits for at most ten seconds. Return: a descriptor of the folder,
- * for channel_folder_unlock(); < 0: an error.
+ * for old_folder_unlock(); < 0: an error.
  */
-int channel_folder_lock(void);
+int old_folder_lock(void);
 
 /* Unlocks the folder, and removes it if it is empty. */
-void channel_folder_unlock(int folder);
+void old_folder_unlock(int folder);
 
 /*
  * Maps the file of a channel. Return: 0; -ENOENT: the channel does not exist;
- * or another error of petal_channel_open().
+ * or another error of old_channel_open().
  */
-int channel_file_attach(const char *name, struct petal_segment *ret_segment);
-
-/*
- * Creates the file of an empty channel. The caller holds the folder's lock, and
- * has checked that no channel has this name.
- */
-int channel_file_make(const char *name, enum channel_kind kind,
-		      uint64_t data_bytes, struct petal_segment *ret_segment);
+int old_file_attach(const char *name, struct petal_segment *ret_segment);
 
 /*
  * Removes the file of a channel. If another program has already replaced the
  * file by a new one, the call does nothing.
  */
-void channel_file_remove(const char *name, const struct petal_segment *segment);
-
-/*
- * Removes the files that killed programs have left in the folder, except files
- * with unread messages for a receiver.
- */
-void channel_folder_sweep(int folder);
+void old_file_remove(const char *name, const struct petal_segment *segment);
 
 /*
  * Makes the path of the named pipe with the number @index, which wakes a
  * program that sleeps in epoll.
  */
-void channel_pipe_path(const char *name, uint32_t index,
-		       char path[CHANNEL_PATH_BYTES]);
+void old_pipe_path(const char *name, uint32_t index,
+		   char path[CHANNEL_PATH_BYTES]);
 
-/* channel_fd.c */
+/* fd.c */
 
 /*
  * Arms the doorbell before the program sleeps in epoll. After this call, the
  * caller must look for messages once more, because a message may have come
  * before the doorbell was armed.
  */
-void channel_fd_arm(struct petal_channel *channel);
+void old_fd_arm(struct old_channel *channel);
 
-void channel_fd_close(struct petal_channel *channel);
+void old_fd_close(struct old_channel *channel);
 
 /* If the previous program in this place was killed, removes its named pipe. */
-void channel_fd_forget(struct petal_channel *channel);
+void old_fd_forget(struct old_channel *channel);
 
 /*
  * Wakes the program on the first side, or all subscribers, whether they sleep
  * on a futex or in epoll.
  */
-void channel_wake(struct petal_channel *channel);
+void old_wake(struct old_channel *channel);
 
 /*
- * Functions of channel_seat.c. The caller must hold the folder's lock, unless
+ * Functions of seat.c. The caller must hold the folder's lock, unless
  * the function's comment says otherwise.
  */
 
@@ -240,46 +237,46 @@ void channel_wake(struct petal_channel *channel);
  * Checks the kind and the sizes in the channel's file, and copies them to
  * @channel.
  */
-int channel_shape_load(struct petal_channel *channel);
+int old_shape_load(struct old_channel *channel);
 
 /*
  * Whether the channel's file can be removed: no living program uses the
  * channel, and there are no unread messages for a receiver.
  */
-bool channel_is_left(struct petal_channel *channel);
+bool old_is_left(struct old_channel *channel);
 
 /*
  * Takes the first side or a free seat for this program, and attaches to the
  * rings of this place.
  */
-int channel_seat_take(struct petal_channel *channel, bool replay);
+int old_seat_take(struct old_channel *channel, bool replay);
 
 /*
  * Gives up this program's place in the channel. The caller need not hold the
  * lock.
  */
-void channel_seat_leave(struct petal_channel *channel);
+void old_seat_leave(struct old_channel *channel);
 
 /*
  * Finds the seats that may have messages, after the word "joins" has changed.
  * The caller need not hold the lock.
  */
-int channel_seats_look(struct petal_channel *channel, uint32_t joins);
+int old_seats_look(struct old_channel *channel, uint32_t joins);
 
-static inline void channel_ring(struct petal_channel *channel)
+static inline void old_ring(struct old_channel *channel)
 {
 	if (__builtin_expect(petal_doorbell_is_armed(&channel->shared->news),
 			     0))
-		channel_wake(channel);
+		old_wake(channel);
 }
 
-static inline bool channel_receives(enum petal_channel_role role)
+static inline bool old_receives(enum petal_channel_role role)
 {
 	return role == PETAL_CHANNEL_RECEIVE || role == PETAL_CHANNEL_SERVE ||
 	       role == PETAL_CHANNEL_SUBSCRIBE;
 }
 
-static inline bool channel_is_first(enum petal_channel_role role)
+static inline bool old_is_first(enum petal_channel_role role)
 {
 	return role == PETAL_CHANNEL_RECEIVE || role == PETAL_CHANNEL_PUBLISH ||
 	       role == PETAL_CHANNEL_SERVE;

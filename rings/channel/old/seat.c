@@ -6,7 +6,7 @@
  * when its owner leaves. The next owner continues with them, while the first
  * side reads on.
  */
-#include "rings/channel_private.h"
+#include "rings/channel/old/private.h"
 
 #include <errno.h>
 #include <sys/random.h>
@@ -103,7 +103,7 @@ static int owner_become(struct channel_owner *owner)
 
 /* ---- the memory of a seat ---- */
 
-static uint64_t pipe_bytes(const struct petal_channel *channel)
+static uint64_t pipe_bytes(const struct old_channel *channel)
 {
 	const struct petal_pipe_geometry shape = {
 		.data_bytes = channel->data_bytes
@@ -112,27 +112,27 @@ static uint64_t pipe_bytes(const struct petal_channel *channel)
 	return petal_pipe_bytes(&shape);
 }
 
-static uint64_t way_bytes(const struct petal_channel *channel)
+static uint64_t way_bytes(const struct old_channel *channel)
 {
 	return pipe_bytes(channel) *
 	       (channel->kind == CHANNEL_REQUESTS ? 2 : 1);
 }
 
 /* Extents for the pipes of one seat. No two seats share an extent. */
-static uint64_t way_extents(const struct petal_channel *channel)
+static uint64_t way_extents(const struct old_channel *channel)
 {
 	uint64_t extent_bytes = channel->segment.extent_bytes;
 
 	return (way_bytes(channel) + extent_bytes - 1) / extent_bytes;
 }
 
-static uint8_t *way_memory(const struct petal_channel *channel, uint32_t index)
+static uint8_t *way_memory(const struct old_channel *channel, uint32_t index)
 {
 	return (uint8_t *)channel->segment.base + channel->segment.fixed_bytes +
 	       index * way_extents(channel) * channel->segment.extent_bytes;
 }
 
-static int way_allocate(struct petal_channel *channel, uint32_t index)
+static int way_allocate(struct old_channel *channel, uint32_t index)
 {
 	uint64_t count = way_extents(channel), generation;
 	struct petal_peer_id self;
@@ -154,7 +154,7 @@ static int way_allocate(struct petal_channel *channel, uint32_t index)
 	return err;
 }
 
-static int way_make(struct petal_channel *channel, uint32_t index)
+static int way_make(struct old_channel *channel, uint32_t index)
 {
 	const struct petal_pipe_geometry shape = {
 		.data_bytes = channel->data_bytes
@@ -173,7 +173,7 @@ static int way_make(struct petal_channel *channel, uint32_t index)
 	return err;
 }
 
-static bool way_is_made(const struct petal_channel *channel, uint32_t index)
+static bool way_is_made(const struct old_channel *channel, uint32_t index)
 {
 	/* [SEATED] Acquire: the pipes are complete. */
 	return petal_load(&channel->shared->seats[index].has_pipes,
@@ -215,12 +215,12 @@ static int side_attach(uint8_t *memory, uint64_t bytes, bool writes,
 	return 0;
 }
 
-static int way_attach(struct petal_channel *channel, uint32_t index)
+static int way_attach(struct old_channel *channel, uint32_t index)
 {
 	struct channel_way *way = &channel->ways[index];
 	uint8_t *memory = way_memory(channel, index);
 	uint64_t bytes = pipe_bytes(channel);
-	bool first = channel_is_first(channel->role);
+	bool first = old_is_first(channel->role);
 	int err = side_attach(memory, bytes, !first, &way->there);
 
 	if (!err && channel->kind == CHANNEL_REQUESTS)
@@ -234,7 +234,7 @@ static int way_attach(struct petal_channel *channel, uint32_t index)
 
 /* ---- geometry ---- */
 
-static int shape_check(struct petal_channel *channel)
+static int shape_check(struct old_channel *channel)
 {
 	const struct petal_pipe_geometry pipe = { .data_bytes =
 							  channel->data_bytes };
@@ -246,13 +246,13 @@ static int shape_check(struct petal_channel *channel)
 	    channel->data_bytes > PETAL_CHANNEL_BYTES_MAX)
 		return -PETAL_EGEOMETRY;
 	err = petal_extent_open(&channel->segment, &channel->extents);
-	if (!err && way_extents(channel) * PETAL_CHANNEL_PEERS_MAX >
-			    channel->extents.count)
+	if (!err &&
+	    way_extents(channel) * CHANNEL_SEATS > channel->extents.count)
 		err = -PETAL_EGEOMETRY;
 	return err;
 }
 
-int channel_shape_load(struct petal_channel *channel)
+int old_shape_load(struct old_channel *channel)
 {
 	struct channel_shared *shared = petal_segment_body(&channel->segment);
 	uint32_t kind;
@@ -280,7 +280,7 @@ int channel_shape_load(struct petal_channel *channel)
  * Unread bytes in the pipe of a seat. The producer's attach also finds messages
  * that a dead sender has published without moving tail.
  */
-static uint64_t unread_bytes(struct petal_channel *channel, uint32_t index)
+static uint64_t unread_bytes(struct old_channel *channel, uint32_t index)
 {
 	struct petal_pipe pipe;
 
@@ -291,15 +291,15 @@ static uint64_t unread_bytes(struct petal_channel *channel, uint32_t index)
 	return petal_pipe_backlog(&pipe);
 }
 
-bool channel_is_left(struct petal_channel *channel)
+bool old_is_left(struct old_channel *channel)
 {
 	if (owner_lives(&channel->shared->first) != 0)
 		return false;
-	for (uint32_t i = 0; i < PETAL_CHANNEL_PEERS_MAX; i++)
+	for (uint32_t i = 0; i < CHANNEL_SEATS; i++)
 		if (owner_lives(&channel->shared->seats[i].owner) != 0)
 			return false;
 	/* Unread requests do not count, because their callers are gone. */
-	for (uint32_t i = 0; i < PETAL_CHANNEL_PEERS_MAX; i++)
+	for (uint32_t i = 0; i < CHANNEL_SEATS; i++)
 		if (channel->kind == CHANNEL_MESSAGES &&
 		    unread_bytes(channel, i) != 0)
 			return false;
@@ -308,14 +308,14 @@ bool channel_is_left(struct petal_channel *channel)
 
 /* ---- the first side ---- */
 
-static void *ring_of(const struct petal_channel *channel, uint64_t *ret_bytes)
+static void *ring_of(const struct old_channel *channel, uint64_t *ret_bytes)
 {
 	*ret_bytes = petal_segment_body_bytes(&channel->segment) -
 		     sizeof(struct channel_shared);
 	return channel->shared + 1;
 }
 
-static int first_take(struct petal_channel *channel)
+static int first_take(struct old_channel *channel)
 {
 	struct channel_shared *shared = channel->shared;
 	int lives = owner_lives(&shared->first);
@@ -334,9 +334,9 @@ static int first_take(struct petal_channel *channel)
 		 * [SEATED] Acquire: all seats that this number counts are
 		 * complete.
 		 */
-		err = channel_seats_look(channel,
-					 petal_load(&shared->joins,
-						    PETAL_ACQUIRE(SEATED)));
+		err = old_seats_look(channel,
+				     petal_load(&shared->joins,
+						PETAL_ACQUIRE(SEATED)));
 	}
 	if (!err)
 		err = owner_become(&shared->first);
@@ -349,7 +349,7 @@ static int first_take(struct petal_channel *channel)
  * A consumer of one pipe waits for a moment between two looks: see pace.h. A
  * consumer of several pipes must not.
  */
-static void pace_set(struct petal_channel *channel)
+static void pace_set(struct old_channel *channel)
 {
 	uint32_t ticks = channel->busy_count > 1 ? 0 : PETAL_PACE_TICKS_MAX;
 
@@ -358,11 +358,11 @@ static void pace_set(struct petal_channel *channel)
 				 ticks);
 }
 
-int channel_seats_look(struct petal_channel *channel, uint32_t joins)
+int old_seats_look(struct old_channel *channel, uint32_t joins)
 {
 	uint32_t count = 0;
 
-	for (uint32_t i = 0; i < PETAL_CHANNEL_PEERS_MAX; i++) {
+	for (uint32_t i = 0; i < CHANNEL_SEATS; i++) {
 		struct channel_way *way = &channel->ways[i];
 		int err;
 
@@ -394,7 +394,7 @@ int channel_seats_look(struct petal_channel *channel, uint32_t joins)
  * How well a seat suits a new program: the lowest rank is the best. -1: it is
  * taken.
  */
-static int seat_rank(struct petal_channel *channel, uint32_t index)
+static int seat_rank(struct old_channel *channel, uint32_t index)
 {
 	if (owner_lives(&channel->shared->seats[index].owner) != 0)
 		return -1;
@@ -409,11 +409,11 @@ static int seat_rank(struct petal_channel *channel, uint32_t index)
 	return unread_bytes(channel, index) <= channel->data_bytes / 2 ? 0 : 2;
 }
 
-static int seat_find(struct petal_channel *channel, uint32_t *ret_index)
+static int seat_find(struct old_channel *channel, uint32_t *ret_index)
 {
 	int best = INT32_MAX;
 
-	for (uint32_t i = 0; i < PETAL_CHANNEL_PEERS_MAX && best > 0; i++) {
+	for (uint32_t i = 0; i < CHANNEL_SEATS && best > 0; i++) {
 		int rank = seat_rank(channel, i);
 
 		if (rank < 0 || rank >= best)
@@ -424,8 +424,7 @@ static int seat_find(struct petal_channel *channel, uint32_t *ret_index)
 	return best == INT32_MAX ? -EUSERS : 0;
 }
 
-static int reader_join(struct petal_channel *channel, uint32_t index,
-		       bool replay)
+static int reader_join(struct old_channel *channel, uint32_t index, bool replay)
 {
 	const struct petal_bcast_options options = {
 		.policy = PETAL_BCAST_DROP_OLDEST,
@@ -441,7 +440,7 @@ static int reader_join(struct petal_channel *channel, uint32_t index,
 	return petal_bcast_join(ring, bytes, &options, &channel->reader);
 }
 
-static int seat_take(struct petal_channel *channel, bool replay)
+static int seat_take(struct old_channel *channel, bool replay)
 {
 	struct channel_seat *seat;
 	uint32_t index = 0;
@@ -469,13 +468,13 @@ static int seat_take(struct petal_channel *channel, bool replay)
 	return 0;
 }
 
-int channel_seat_take(struct petal_channel *channel, bool replay)
+int old_seat_take(struct old_channel *channel, bool replay)
 {
-	return channel_is_first(channel->role) ? first_take(channel)
-					       : seat_take(channel, replay);
+	return old_is_first(channel->role) ? first_take(channel)
+					   : seat_take(channel, replay);
 }
 
-void channel_seat_leave(struct petal_channel *channel)
+void old_seat_leave(struct old_channel *channel)
 {
 	if (!channel->owner)
 		return;

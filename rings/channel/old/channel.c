@@ -5,11 +5,12 @@
  * Each call that waits does so by wait_on(). It looks again and again for a
  * while, then arms a doorbell, looks once more, and sleeps.
  */
-#include "rings/channel_private.h"
+#include "rings/channel/old/private.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "shm/barrier.h"
@@ -25,9 +26,9 @@
 
 /*
  * The longest sleep, because a program may die between its message and the
- * doorbell.
+ * doorbell, and because no interrupt rings this doorbell.
  */
-#define GLANCE_NS PETAL_S(1)
+#define GLANCE_NS PETAL_MS(100)
 /* Looks between two readings of the clock, if the program never sleeps. */
 #define LOOKS 256u
 
@@ -53,6 +54,19 @@ struct wait {
 	bool is_armed;
 };
 
+static bool is_removed(struct old_channel *channel)
+{
+	struct stat status;
+
+	if (petal_clock_has_come(channel->glance_ns)) {
+		channel->glance_ns = petal_clock_now_ns() + PETAL_S(1);
+		channel->is_removed = fstat(channel->segment.fd, &status) ==
+					      0 &&
+				      status.st_nlink == 0;
+	}
+	return channel->is_removed;
+}
+
 static int wait_sleep(struct wait *wait)
 {
 	int outcome =
@@ -66,17 +80,21 @@ static int wait_sleep(struct wait *wait)
  * Waits after a look that found nothing. Return: 0: look again; otherwise
  * -ETIMEDOUT or another error.
  */
-static int wait_on(struct petal_channel *channel, struct wait *wait)
+static int wait_on(struct old_channel *channel, struct wait *wait)
 {
 	uint64_t now_ns;
 
 	if (wait->is_armed)
 		return wait_sleep(wait);
 	if (wait->timeout_ns == 0)
-		return -ETIMEDOUT;
+		return is_removed(channel) ? -EIDRM : -ETIMEDOUT;
 	if (channel->spin ? ++wait->looks % LOOKS != 0
 			  : petal_waiter_look(&channel->waiter))
 		return 0;
+	if (petal_swap(channel->interrupt, 0, PETAL_RELAXED))
+		return -EINTR;
+	if (is_removed(channel))
+		return -EIDRM;
 	now_ns = petal_clock_now_ns();
 	if (wait->deadline_ns == 0)
 		wait->deadline_ns =
@@ -93,7 +111,7 @@ static int wait_on(struct petal_channel *channel, struct wait *wait)
 	return 0;
 }
 
-static void wait_end(struct petal_channel *channel, struct wait *wait)
+static void wait_end(struct old_channel *channel, struct wait *wait)
 {
 	/*
 	 * Subscribers share one doorbell, so a disarm would silence the others.
@@ -106,7 +124,7 @@ static void wait_end(struct petal_channel *channel, struct wait *wait)
 
 /* ---- sending ---- */
 
-static int pipe_claim(struct petal_channel *channel, uint32_t length,
+static int pipe_claim(struct old_channel *channel, uint32_t length,
 		      struct wait *wait, void **ret_bytes)
 {
 	struct channel_way *own = channel->own;
@@ -123,14 +141,14 @@ static int pipe_claim(struct petal_channel *channel, uint32_t length,
 	return err;
 }
 
-static void pipe_publish(struct petal_channel *channel, uint32_t length)
+static void pipe_publish(struct old_channel *channel, uint32_t length)
 {
 	petal_pipe_publish(&channel->own->there, length, 0);
-	channel_ring(channel);
+	old_ring(channel);
 }
 
-int petal_channel_claim(struct petal_channel *channel, uint32_t length,
-			uint64_t timeout_ns, void **ret_bytes)
+int old_channel_claim(struct old_channel *channel, uint32_t length,
+		      uint64_t timeout_ns, void **ret_bytes)
 {
 	struct wait wait = { .timeout_ns = timeout_ns };
 	int err;
@@ -145,10 +163,11 @@ int petal_channel_claim(struct petal_channel *channel, uint32_t length,
 		return -EINVAL;
 	}
 	channel->is_claimed = err == 0;
+
 	return err;
 }
 
-void petal_channel_publish(struct petal_channel *channel)
+void old_channel_publish(struct old_channel *channel)
 {
 	if (!channel->is_claimed)
 		return;
@@ -158,27 +177,28 @@ void petal_channel_publish(struct petal_channel *channel)
 		return;
 	}
 	petal_bcast_publish(&channel->publisher);
-	channel_ring(channel);
+	old_ring(channel);
 }
 
-int petal_channel_send(struct petal_channel *channel, const void *bytes,
-		       uint32_t length, uint64_t timeout_ns)
+int old_channel_send(struct old_channel *channel, const void *bytes,
+		     uint32_t length, uint64_t timeout_ns)
 {
 	void *room;
-	int err = petal_channel_claim(channel, length, timeout_ns, &room);
+	/* If @bytes is the last claim, a shorter claim may lie elsewhere. */
+	int err = old_channel_claim(channel, length, timeout_ns, &room);
 
 	if (err)
 		return err;
-	if (length)
-		memcpy(room, bytes, length);
-	petal_channel_publish(channel);
+	if (length && room != bytes)
+		memmove(room, bytes, length);
+	old_channel_publish(channel);
 	return 0;
 }
 
 /* ---- the first side of pipes ---- */
 
 /* Sends an answer. If there is no room, a word in the caller's seat says so. */
-static int answer_put(struct petal_channel *channel, const void *bytes,
+static int answer_put(struct old_channel *channel, const void *bytes,
 		      uint32_t length, uint32_t flag)
 {
 	struct channel_way *way = channel->hand;
@@ -200,8 +220,8 @@ static int answer_put(struct petal_channel *channel, const void *bytes,
 	return 0;
 }
 
-int petal_channel_answer(struct petal_channel *channel, const void *bytes,
-			 uint32_t length)
+int old_channel_answer(struct old_channel *channel, const void *bytes,
+		       uint32_t length)
 {
 	if (channel->role != PETAL_CHANNEL_SERVE || !channel->hand ||
 	    channel->is_answered)
@@ -234,13 +254,13 @@ static void way_release(struct channel_way *way, uint64_t end)
  * Seat and position in one word. The low four bits of a position are 0, so a
  * shift by two makes room for the six bits of a seat.
  */
-static uint64_t hand_word(const struct petal_channel *channel,
+static uint64_t hand_word(const struct old_channel *channel,
 			  const struct channel_way *way, uint64_t end)
 {
 	return end << 2 | (uint64_t)(way - channel->ways);
 }
 
-static void hand_finish(struct petal_channel *channel)
+static void hand_finish(struct old_channel *channel)
 {
 	struct channel_way *way = channel->hand;
 
@@ -252,7 +272,7 @@ static void hand_finish(struct petal_channel *channel)
 	channel->hand = NULL;
 }
 
-static void hand_take(struct petal_channel *channel, struct channel_way *way,
+static void hand_take(struct old_channel *channel, struct channel_way *way,
 		      const struct petal_pipe_view *view,
 		      struct petal_channel_message *ret_message)
 {
@@ -291,9 +311,9 @@ static int way_peek(struct channel_way *way, struct petal_pipe_view *ret_view)
  * the next message would replace the note about it, and the program could not
  * tell that the message comes a second time.
  */
-static void turn_to_hand(struct petal_channel *channel)
+static void turn_to_hand(struct old_channel *channel)
 {
-	uint32_t seat = channel->hand_before & (PETAL_CHANNEL_PEERS_MAX - 1);
+	uint32_t seat = channel->hand_before & (CHANNEL_SEATS - 1);
 
 	for (uint32_t i = 0; i < channel->busy_count; i++) {
 		if (channel->busy[i] == seat)
@@ -305,7 +325,7 @@ static void turn_to_hand(struct petal_channel *channel)
  * Looks into each busy pipe once. Return: 0; -EAGAIN: there is no message;
  * otherwise an error.
  */
-static int ways_look(struct petal_channel *channel,
+static int ways_look(struct old_channel *channel,
 		     struct petal_channel_message *ret_message)
 {
 	/* [SEATED] Acquire: all seats that this number counts are complete. */
@@ -314,7 +334,7 @@ static int ways_look(struct petal_channel *channel,
 	int err = 0;
 
 	if (__builtin_expect(joins != channel->joins_seen, 0))
-		err = channel_seats_look(channel, joins);
+		err = old_seats_look(channel, joins);
 	if (err)
 		return err;
 	if (channel->hand_before != 0)
@@ -339,7 +359,7 @@ static int ways_look(struct petal_channel *channel,
 
 /* ---- a subscriber ---- */
 
-static int copy_take(struct petal_channel *channel,
+static int copy_take(struct old_channel *channel,
 		     const struct petal_bcast_view *view)
 {
 	if (view->length > channel->copy_bytes || !channel->copy) {
@@ -358,7 +378,7 @@ static int copy_take(struct petal_channel *channel,
  * Copies the next message, because the publisher may overwrite it during the
  * read.
  */
-static int ring_look(struct petal_channel *channel,
+static int ring_look(struct old_channel *channel,
 		     struct petal_channel_message *ret_message)
 {
 	struct petal_bcast_reader *reader = &channel->reader;
@@ -394,7 +414,7 @@ static int ring_look(struct petal_channel *channel,
 
 /* ---- receiving ---- */
 
-static int look(struct petal_channel *channel,
+static int look(struct old_channel *channel,
 		struct petal_channel_message *ret_message)
 {
 	return channel->role == PETAL_CHANNEL_SUBSCRIBE
@@ -406,19 +426,19 @@ static int look(struct petal_channel *channel,
  * Arms the doorbell, and looks once more, because the caller may now sleep in
  * epoll.
  */
-static int look_last(struct petal_channel *channel,
+static int look_last(struct old_channel *channel,
 		     struct petal_channel_message *ret_message)
 {
 	int err;
 
-	channel_fd_arm(channel);
+	old_fd_arm(channel);
 	err = look(channel, ret_message);
 	return err == -EAGAIN ? -ETIMEDOUT : err;
 }
 
-int petal_channel_next(struct petal_channel *channel,
-		       struct petal_channel_message *ret_message,
-		       uint64_t timeout_ns)
+int old_channel_next(struct old_channel *channel,
+		     struct petal_channel_message *ret_message,
+		     uint64_t timeout_ns)
 {
 	struct wait wait = {
 		.bell = &channel->shared->news,
@@ -426,9 +446,12 @@ int petal_channel_next(struct petal_channel *channel,
 	};
 	int err;
 
-	if (!channel_receives(channel->role))
+	if (!old_receives(channel->role))
 		return -EINVAL;
 	hand_finish(channel);
+	if (petal_load(channel->interrupt, PETAL_RELAXED) &&
+	    petal_swap(channel->interrupt, 0, PETAL_RELAXED))
+		return -EINTR;
 	while ((err = look(channel, ret_message)) == -EAGAIN) {
 		err = wait_on(channel, &wait);
 		if (err)
@@ -443,7 +466,7 @@ int petal_channel_next(struct petal_channel *channel,
 /* ---- a caller ---- */
 
 /* Looks for the answer to a request. Skips late answers to earlier calls. */
-static int answer_look(struct petal_channel *channel, uint32_t ticket,
+static int answer_look(struct old_channel *channel, uint32_t ticket,
 		       struct petal_pipe_view *ret_view)
 {
 	struct channel_way *own = channel->own;
@@ -462,7 +485,7 @@ static int answer_look(struct petal_channel *channel, uint32_t ticket,
 }
 
 /* Drops late answers to earlier calls, so that the next answer finds room. */
-static void stale_drop(struct petal_channel *channel)
+static void stale_drop(struct old_channel *channel)
 {
 	struct petal_pipe *back = &channel->own->back;
 	struct petal_pipe_view view;
@@ -471,7 +494,7 @@ static void stale_drop(struct petal_channel *channel)
 		pipe_release(back, view.end);
 }
 
-static int answer_wait(struct petal_channel *channel, uint32_t ticket,
+static int answer_wait(struct old_channel *channel, uint32_t ticket,
 		       struct wait *wait,
 		       struct petal_channel_message *ret_answer)
 {
@@ -498,9 +521,9 @@ static int answer_wait(struct petal_channel *channel, uint32_t ticket,
 	return 0;
 }
 
-int petal_channel_call(struct petal_channel *channel, const void *bytes,
-		       uint32_t length, uint64_t timeout_ns,
-		       struct petal_channel_message *ret_answer)
+int old_channel_call(struct old_channel *channel, const void *bytes,
+		     uint32_t length, uint64_t timeout_ns,
+		     struct petal_channel_message *ret_answer)
 {
 	struct wait wait = { .timeout_ns = timeout_ns };
 	struct channel_way *own = channel->own;
@@ -545,83 +568,34 @@ static enum channel_kind kind_of(enum petal_channel_role role)
 	return CHANNEL_BROADCAST;
 }
 
-static int name_check(const char *name)
+/* Return: -ESTALE: the file is gone, so a new channel can have the name. */
+static int file_find(struct old_channel *channel)
 {
-	const char *letters = "abcdefghijklmnopqrstuvwxyz0123456789"
-			      "ABCDEFGHIJKLMNOPQRSTUVWXYZ._-";
-	size_t length = name ? strlen(name) : 0;
+	int err = old_file_attach(channel->name, &channel->segment);
 
-	if (length == 0 || name[0] == '.' || strspn(name, letters) != length)
-		return -EINVAL;
-	return length > PETAL_CHANNEL_NAME_MAX ? -ENAMETOOLONG : 0;
-}
-
-/* Return: a power of two; 0: the option is too large. */
-static uint64_t data_bytes_of(const struct petal_channel_options *options)
-{
-	uint64_t bytes = PETAL_BCAST_DATA_BYTES_MIN;
-
-	if (!options || options->bytes == 0)
-		return PETAL_CHANNEL_BYTES;
-	if (options->bytes > PETAL_CHANNEL_BYTES_MAX)
-		return 0;
-	while (bytes < options->bytes)
-		bytes *= 2;
-	return bytes;
-}
-
-static int file_make(struct petal_channel *channel, uint64_t data_bytes)
-{
-	int err = channel_file_make(channel->name, kind_of(channel->role),
-				    data_bytes, &channel->segment);
-
-	return err ? err : channel_shape_load(channel);
-}
-
-/*
- * Finds or makes the channel's file. If no program uses an old file, a new one
- * replaces it, because its kind or size may be another one.
- */
-static int file_find(struct petal_channel *channel, int folder,
-		     uint64_t data_bytes)
-{
-	int err = channel_file_attach(channel->name, &channel->segment);
-
-	if (err == -ENOENT) {
-		channel_folder_sweep(folder);
-		return file_make(channel, data_bytes);
-	}
+	if (err == -ENOENT)
+		return -ESTALE;
 	if (!err)
-		err = channel_shape_load(channel);
+		err = old_shape_load(channel);
 	if (err)
 		return err;
-	if (channel_is_left(channel)) {
-		channel_file_remove(channel->name, &channel->segment);
-		petal_segment_close(&channel->segment);
-		channel->shared = NULL;
-		return file_make(channel, data_bytes);
-	}
 	return channel->kind == kind_of(channel->role) ? 0 : -PETAL_EKIND;
 }
 
-static int join(struct petal_channel *channel,
-		const struct petal_channel_options *options,
-		uint64_t data_bytes)
+static int join(struct old_channel *channel,
+		const struct petal_channel_options *options)
 {
-	int folder = channel_folder_lock();
+	int folder = old_folder_lock();
 	int err;
 
 	if (folder < 0)
 		return folder;
-	err = file_find(channel, folder, data_bytes);
+	err = file_find(channel);
 	if (!err)
-		err = channel_seat_take(channel, options && options->replay);
+		err = old_seat_take(channel, options && options->replay);
 	if (!err)
-		channel_fd_forget(channel);
-	/* If this program has made a file, and cannot use it, remove it. */
-	if (err && channel->shared && channel_is_left(channel))
-		channel_file_remove(channel->name, &channel->segment);
-	channel_folder_unlock(folder);
+		old_fd_forget(channel);
+	old_folder_unlock(folder);
 	return err;
 }
 
@@ -630,16 +604,15 @@ static int join(struct petal_channel *channel,
  * begin. Then the subscriber joins again. Between two tries it does not hold
  * the lock, so that other programs can join and leave.
  */
-static int join_in_time(struct petal_channel *channel,
-			const struct petal_channel_options *options,
-			uint64_t data_bytes)
+static int join_in_time(struct old_channel *channel,
+			const struct petal_channel_options *options)
 {
 	const struct timespec pause = petal_clock_timespec(JOIN_PAUSE_NS);
 	uint64_t deadline_ns = petal_clock_now_ns() + JOIN_PATIENCE_NS;
 	int err;
 
 	/* Without "shared", the kernel could not map the file. */
-	while ((err = join(channel, options, data_bytes)) == -EAGAIN &&
+	while ((err = join(channel, options)) == -EAGAIN &&
 	       channel->role == PETAL_CHANNEL_SUBSCRIBE && channel->shared) {
 		if (petal_clock_now_ns() > deadline_ns)
 			return -ETIMEDOUT;
@@ -650,22 +623,17 @@ static int join_in_time(struct petal_channel *channel,
 	return err;
 }
 
-int petal_channel_open(const char *name, enum petal_channel_role role,
-		       const struct petal_channel_options *options,
-		       struct petal_channel **ret_channel)
+int old_channel_open(const char *name, enum petal_channel_role role,
+		     const struct petal_channel_options *options,
+		     struct petal_u32 *interrupt,
+		     struct old_channel **ret_channel)
 {
-	uint64_t data_bytes = data_bytes_of(options);
-	struct petal_channel *channel;
-	int err = name_check(name);
-
-	if (err)
-		return err;
-	if ((unsigned)role > PETAL_CHANNEL_SERVE || data_bytes == 0)
-		return -EINVAL;
-	channel = calloc(1, sizeof(*channel));
+	struct old_channel *channel = calloc(1, sizeof(*channel));
+	int err;
 	if (!channel)
 		return -ENOMEM;
 	channel->role = role;
+	channel->interrupt = interrupt;
 	channel->spin = options && options->spin;
 	channel->pid = getpid();
 	strcpy(channel->name, name);
@@ -675,7 +643,7 @@ int petal_channel_open(const char *name, enum petal_channel_role role,
 	 */
 	petal_barrier_enroll();
 	petal_waiter_init(&channel->waiter, 2, PETAL_WAITER_BUDGET_NS);
-	err = join_in_time(channel, options, data_bytes);
+	err = join_in_time(channel, options);
 	if (err) {
 		petal_segment_close(&channel->segment);
 		free(channel);
@@ -685,32 +653,38 @@ int petal_channel_open(const char *name, enum petal_channel_role role,
 	return 0;
 }
 
-static void leave(struct petal_channel *channel)
+int old_channel_release(struct old_channel *channel)
 {
-	int folder;
-
 	if (channel->role == PETAL_CHANNEL_CALL && channel->hand)
 		pipe_release(&channel->own->back, channel->hand_end);
 	else
 		hand_finish(channel);
-	channel_fd_close(channel);
-	channel_seat_leave(channel);
-	folder = channel_folder_lock();
-	if (folder < 0)
-		return;
-	if (channel_is_left(channel))
-		channel_file_remove(channel->name, &channel->segment);
-	channel_folder_unlock(folder);
+	channel->hand = NULL;
+	return 0;
 }
 
-void petal_channel_close(struct petal_channel *channel)
+void old_channel_leave(struct old_channel *channel, bool finish)
+{
+	int folder;
+
+	if (finish)
+		old_channel_release(channel);
+	old_fd_close(channel);
+	channel->fd = 0;
+	old_seat_leave(channel);
+	folder = old_folder_lock();
+	if (folder < 0)
+		return;
+	if (old_is_left(channel))
+		old_file_remove(channel->name, &channel->segment);
+	old_folder_unlock(folder);
+}
+
+void old_channel_free(struct old_channel *channel)
 {
 	if (!channel)
 		return;
-	if (channel->pid == getpid())
-		leave(channel);
-	else
-		channel_fd_close(channel);
+	old_fd_close(channel);
 	petal_segment_close(&channel->segment);
 	free(channel->copy);
 	free(channel);

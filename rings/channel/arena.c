@@ -1,0 +1,432 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A writer's buffers. The entries in shared memory say where each buffer lies, so the seat's next
+ * owner continues with them. Nobody returns a buffer: the writer finds out from cursors, slots and
+ * pins that a buffer is free. So no death can lose one.
+ *
+ * A new buffer takes the lowest gap that fits. Then few pages are in use, and all readers have
+ * mapped them already.
+ */
+#include "rings/channel/private.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* A buffer of this size begins at a page. The arena also grows in such steps. */
+#define LARGE_BYTES (UINT64_C(1) << 16)
+#define TRIM_PATROLS (PETAL_S(10) / CHANNEL_PATROL_NS)
+/* With more buffers than these, a claim does not look at all of them each time. */
+#define FEW 16u
+
+struct buffer {
+	uint64_t offset;
+	uint64_t bytes;
+	uint64_t token; /* 0: only pins, or the claim, keep the buffer */
+	uint32_t entry;
+};
+
+struct channel_arena {
+	uint32_t count;
+	uint32_t claims; /* since the last look at all buffers */
+	uint32_t unread;
+	uint64_t unread_bytes;
+	uint64_t floor;   /* this much memory always stays */
+	uint64_t peak;    /* end of the highest buffer since the last trim */
+	uint32_t patrols; /* since the last trim */
+	int refusal; /* why the arena could not grow since the last patrol, or 0 */
+	struct buffer claimed;
+	struct buffer buffers[CHANNEL_ENTRIES]; /* by offset */
+	uint16_t unused[CHANNEL_ENTRIES]; /* the other entries, as a stack */
+};
+
+static struct channel_entry *entry_of(const struct petal_channel *channel,
+				      const struct buffer *buffer)
+{
+	return channel_entry(channel->own, buffer->entry);
+}
+
+/* ---- which buffers are free ---- */
+
+enum use {
+	FINISHED,
+	IN_WORK, /* a reader has taken the message */
+	UNREAD,
+};
+
+static enum use request_use(const struct channel_way *way, uint64_t ticket)
+{
+	const struct channel_slot *slot = channel_slot(way, ticket);
+
+	if (petal_load(&slot->ticket, PETAL_RELAXED) != ticket ||
+	    petal_load(&slot->done, PETAL_ACQUIRE(DRAIN)) == ticket)
+		return FINISHED;
+	return CHANNEL_TAKE_TICKET(petal_load(channel_take(way, ticket),
+					      PETAL_RELAXED)) == ticket
+		       ? IN_WORK
+		       : UNREAD;
+}
+
+static bool answer_is_wanted(struct petal_channel *channel, uint64_t token)
+{
+	uint32_t index = token % CHANNEL_SEATS;
+	uint64_t ticket = token / CHANNEL_SEATS;
+	const struct channel_slot *slot;
+	struct channel_way *way;
+
+	if (!channel_set_has(&channel_shared(channel)->made[CHANNEL_WRITERS],
+			     index))
+		return false;
+	way = channel_way(channel, CHANNEL_WRITERS, index);
+	if (!way || (!way->area.base && channel_way_map(channel, way)))
+		return true;
+	slot = channel_slot(way, ticket);
+	return petal_load(&slot->ticket, PETAL_ACQUIRE(DRAIN)) == ticket &&
+	       petal_load(&slot->deadline_ns, PETAL_ACQUIRE(DRAIN)) !=
+		       CHANNEL_UNWANTED;
+}
+
+static enum use use_of(struct petal_channel *channel,
+		       const struct buffer *buffer, uint64_t gate)
+{
+	if (channel->mode == CHANNEL_WRITER)
+		return buffer->token > gate ? UNREAD : FINISHED;
+	if (channel->mode == CHANNEL_CALLER)
+		return request_use(channel->own, buffer->token);
+	return answer_is_wanted(channel, buffer->token) ? IN_WORK : FINISHED;
+}
+
+static void token_clear(struct petal_channel *channel, struct buffer *buffer)
+{
+	petal_store(&entry_of(channel, buffer)->token, 0, PETAL_SEQ_CST(PIN));
+	buffer->token = 0;
+}
+
+static void collect(struct petal_channel *channel)
+{
+	struct channel_arena *arena = channel->arena;
+	uint64_t gate = 0;
+	uint32_t left = 0, unused = CHANNEL_ENTRIES - arena->count;
+
+	if (channel->mode == CHANNEL_WRITER && arena->count)
+		gate = channel_gate(channel, channel->index, channel->head,
+				    channel->own->pos, true, NULL);
+	arena->unread = 0;
+	arena->unread_bytes = 0;
+	for (uint32_t i = 0; i < arena->count; i++) {
+		struct buffer *buffer = &arena->buffers[i];
+		struct channel_entry *entry = entry_of(channel, buffer);
+		enum use use = buffer->token ? use_of(channel, buffer, gate)
+					     : FINISHED;
+
+		if (use == UNREAD) {
+			arena->unread++;
+			arena->unread_bytes += buffer->bytes;
+		} else if (use == FINISHED && buffer->token) {
+			token_clear(channel, buffer);
+		}
+		if (buffer->token || buffer->entry == channel->claim.entry ||
+		    !channel_set_is_empty(&entry->pins)) {
+			arena->buffers[left++] = *buffer;
+			continue;
+		}
+		/* A late reader may pin the entry for a moment, which must not bring the buffer back. */
+		petal_store(&entry->bytes, 0, PETAL_RELEASE(PIN));
+		arena->unused[unused++] = (uint16_t)buffer->entry;
+	}
+	arena->count = left;
+	arena->claims = 0;
+}
+
+/* Gives up a publisher's oldest message, unless it must wait for a subscriber. */
+static bool evict(struct petal_channel *channel)
+{
+	struct channel_arena *arena = channel->arena;
+	struct buffer *oldest = NULL;
+
+	if (channel->kind != CHANNEL_BROADCAST)
+		return false;
+	for (uint32_t i = 0; i < arena->count; i++) {
+		struct buffer *buffer = &arena->buffers[i];
+
+		if (buffer->token && (!oldest || buffer->token < oldest->token))
+			oldest = buffer;
+	}
+	if (!oldest ||
+	    oldest->token > channel_gate(channel, channel->index, channel->head,
+					 channel->own->pos, false, NULL))
+		return false;
+	token_clear(channel, oldest);
+	collect(channel);
+	return true;
+}
+
+/* ---- claims ---- */
+
+/* Finds the lowest gap. Return: the index that the buffer gets. */
+static uint32_t gap_find(const struct channel_arena *arena,
+			 struct buffer *buffer)
+{
+	uint64_t align = buffer->bytes >= LARGE_BYTES ? 4096 : 64;
+	uint32_t i = 0;
+
+	buffer->offset = CHANNEL_ENTRIES_BYTES;
+	for (; i < arena->count &&
+	       buffer->offset + buffer->bytes > arena->buffers[i].offset;
+	     i++)
+		buffer->offset = channel_round_up(
+			arena->buffers[i].offset + arena->buffers[i].bytes,
+			align);
+	return i;
+}
+
+static int grow(struct petal_channel *channel, uint64_t end)
+{
+	struct channel_view *view = &channel->own->arena;
+	struct channel_arena *arena = channel->arena;
+	/* Without more memory, a writer waits for its own buffers, if it may wait at all. */
+	bool waits = channel->kind == CHANNEL_BROADCAST &&
+				     !(channel->flags & PETAL_CHANNEL_LOSSLESS)
+			     ? arena->unread
+			     : arena->count;
+
+	end = channel_round_up(end, LARGE_BYTES);
+	/* A failed allocation may take long, so a waiting writer repeats it seldom. */
+	if (!arena->refusal || !waits)
+		arena->refusal = channel_view_allocate(
+			channel, view, view->ready,
+			end < view->bytes ? end : view->bytes);
+	return arena->refusal && waits ? -EAGAIN : arena->refusal;
+}
+
+static int place(struct petal_channel *channel, struct buffer *buffer,
+		 bool may_grow)
+{
+	struct channel_arena *arena = channel->arena;
+	const struct channel_view *view = &channel->own->arena;
+	uint32_t index;
+	uint64_t end;
+
+	if (arena->count == CHANNEL_ENTRIES ||
+	    (arena->unread >= 2 && arena->unread_bytes + buffer->bytes >
+					   channel_wish_arena_bytes(channel)))
+		return -EAGAIN;
+	index = gap_find(arena, buffer);
+	end = buffer->offset + buffer->bytes;
+	if (end > view->ready) {
+		int err = may_grow && end <= view->bytes ? grow(channel, end)
+							 : -EAGAIN;
+
+		if (err)
+			return err;
+	}
+	buffer->entry = arena->unused[CHANNEL_ENTRIES - 1 - arena->count];
+	memmove(&arena->buffers[index + 1], &arena->buffers[index],
+		(arena->count++ - index) * sizeof(*buffer));
+	arena->buffers[index] = *buffer;
+	if (end > arena->peak)
+		arena->peak = end;
+	return 0;
+}
+
+int channel_arena_claim(struct petal_channel *channel, uint32_t length)
+{
+	struct buffer buffer = { .bytes = channel_round_up(length ? length : 1,
+							   64) };
+	struct channel_arena *arena;
+	int err;
+
+	if (length > PETAL_CHANNEL_LENGTH_MAX ||
+	    buffer.bytes > channel_arena_span(channel) - CHANNEL_ENTRIES_BYTES)
+		return -EMSGSIZE;
+	err = channel->arena ? 0 : channel_arena_open(channel, 0);
+	if (err)
+		return err;
+	arena = channel->arena;
+	err = arena->count > FEW && ++arena->claims < arena->count / 4
+		      ? place(channel, &buffer, false)
+		      : -EAGAIN;
+	if (err) {
+		collect(channel);
+		do
+			err = place(channel, &buffer, true);
+		while (err == -EAGAIN && evict(channel));
+	}
+	if (err)
+		return err;
+	arena->claimed = buffer;
+	channel->claim.bytes = channel->own->arena.base + buffer.offset;
+	channel->claim.length = length;
+	channel->claim.entry = buffer.entry;
+	return 0;
+}
+
+static int by_offset(const void *one, const void *other)
+{
+	uint64_t first = ((const struct buffer *)one)->offset;
+	uint64_t second = ((const struct buffer *)other)->offset;
+
+	return (first > second) - (first < second);
+}
+
+void channel_arena_send(struct petal_channel *channel, uint32_t length,
+			uint64_t token, void *ref)
+{
+	struct channel_arena *arena = channel->arena;
+	struct buffer *buffer = bsearch(&arena->claimed, arena->buffers,
+					arena->count, sizeof(*buffer),
+					by_offset);
+	struct channel_entry *entry = entry_of(channel, buffer);
+	struct channel_ref *shared = ref;
+
+	/* The message may be shorter than its claim. */
+	buffer->bytes = channel_round_up(length ? length : 1, 64);
+	buffer->token = token;
+	/* A server never waits, so the option does not limit its answers. */
+	if (channel->mode != CHANNEL_SERVER) {
+		arena->unread++;
+		arena->unread_bytes += buffer->bytes;
+	}
+	petal_store(&entry->offset, buffer->offset, PETAL_RELAXED);
+	petal_store(&entry->bytes, buffer->bytes, PETAL_RELAXED);
+	petal_store(&entry->token, token, PETAL_RELEASE(PIN));
+	petal_store(&shared->offset, buffer->offset, PETAL_RELAXED);
+	petal_store(&shared->length, length, PETAL_RELAXED);
+	petal_store(&shared->entry, buffer->entry, PETAL_RELAXED);
+	channel->claim.entry = CHANNEL_NONE;
+}
+
+bool channel_arena_is_used(const struct petal_channel *channel)
+{
+	return channel->arena &&
+	       channel->own->arena.ready >
+		       channel_round_up(channel_round_up(channel->arena->floor,
+							 LARGE_BYTES),
+					channel->page_bytes);
+}
+
+int channel_arena_refusal(const struct petal_channel *channel)
+{
+	return channel->arena ? channel->arena->refusal : 0;
+}
+
+/* ---- memory ---- */
+
+static uint64_t used_end(const struct channel_arena *arena)
+{
+	const struct buffer *last =
+		&arena->buffers[arena->count ? arena->count - 1 : 0];
+
+	return arena->count ? last->offset + last->bytes
+			    : CHANNEL_ENTRIES_BYTES;
+}
+
+void channel_arena_trim(struct petal_channel *channel, bool now)
+{
+	struct channel_arena *arena = channel->arena;
+	struct channel_view *view = &channel->own->arena;
+	uint64_t end;
+
+	arena->refusal = 0;
+	if (!now && ++arena->patrols < TRIM_PATROLS)
+		return;
+	collect(channel);
+	end = now ? used_end(arena) : arena->peak;
+	end = channel_round_up(end > arena->floor ? end : arena->floor,
+			       LARGE_BYTES);
+	end = channel_round_up(end, channel->page_bytes);
+	if (end < view->ready || (now && end < view->bytes))
+		channel_view_trim(channel, view, end);
+	arena->peak = used_end(arena);
+	arena->patrols = 0;
+}
+
+/* ---- opening ---- */
+
+static int arena_make(struct petal_channel *channel)
+{
+	struct channel_view view;
+	int err = channel_area_reserve(channel, channel_arena_span(channel),
+				       &view);
+
+	if (!err)
+		err = channel_view_allocate(channel, &view, 0,
+					    CHANNEL_ENTRIES_BYTES);
+	if (err)
+		return err;
+	memset(view.base, 0, CHANNEL_ENTRIES_BYTES);
+	channel->own->arena = view;
+	petal_store(&channel->seat->arena, view.offset, PETAL_RELEASE(AREA));
+	return 0;
+}
+
+/* Lists the buffers that the seat's last owner has left. */
+static int buffers_load(struct petal_channel *channel,
+			struct channel_arena *arena)
+{
+	struct channel_view *view = &channel->own->arena;
+	uint32_t unused = 0;
+	uint64_t end = CHANNEL_ENTRIES_BYTES;
+
+	for (uint32_t i = CHANNEL_ENTRIES; i-- > 0;) {
+		struct channel_entry *entry = channel_entry(channel->own, i);
+		struct buffer buffer = {
+			.token = petal_load(&entry->token, PETAL_ACQUIRE(PIN)),
+			.offset = petal_load(&entry->offset, PETAL_RELAXED),
+			.bytes = petal_load(&entry->bytes, PETAL_RELAXED),
+			.entry = i,
+		};
+
+		/* The last owner died before it published this message. */
+		if (channel->mode == CHANNEL_WRITER &&
+		    buffer.token > channel->own->pos)
+			token_clear(channel, &buffer);
+		if (buffer.bytes &&
+		    (buffer.token || !channel_set_is_empty(&entry->pins))) {
+			arena->buffers[arena->count++] = buffer;
+			continue;
+		}
+		petal_store(&entry->bytes, 0, PETAL_RELEASE(PIN));
+		arena->unused[unused++] = (uint16_t)i;
+	}
+	qsort(arena->buffers, arena->count, sizeof(*arena->buffers), by_offset);
+	for (uint32_t i = 0; i < arena->count; i++) {
+		const struct buffer *buffer = &arena->buffers[i];
+
+		if (buffer->offset < end || buffer->offset > view->bytes ||
+		    (buffer->offset | buffer->bytes) % 64 ||
+		    buffer->bytes > PETAL_CHANNEL_LENGTH_MAX)
+			return -PETAL_ECORRUPT;
+		end = buffer->offset + buffer->bytes;
+	}
+	/* All pages up to the last buffer have memory. */
+	return channel_view_reach(channel, view, end - 1, end);
+}
+
+int channel_arena_open(struct petal_channel *channel, uint64_t bytes)
+{
+	struct channel_view *view = &channel->own->arena;
+	struct channel_arena *arena;
+	int err = channel_way_map_arena(channel, channel->own);
+
+	if (err == -EAGAIN)
+		err = arena_make(channel);
+	if (err)
+		return err;
+	arena = calloc(1, sizeof(*arena));
+	if (!arena)
+		return -ENOMEM;
+	arena->floor = CHANNEL_ENTRIES_BYTES + bytes < view->bytes
+			       ? CHANNEL_ENTRIES_BYTES + bytes
+			       : view->bytes;
+	err = buffers_load(channel, arena);
+	if (!err && arena->floor > view->ready)
+		err = channel_view_allocate(channel, view, view->ready,
+					    arena->floor);
+	if (err) {
+		free(arena);
+		return err;
+	}
+	channel->arena = arena;
+	arena->peak = used_end(arena);
+	return 0;
+}

@@ -1,0 +1,242 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Waking other programs. Programs that know only a channel's name cannot pass an eventfd to each
+ * other, but each of them can open a named pipe beside the channel's file. A named pipe stays with
+ * its seat, so a writer can keep it open.
+ *
+ * A sleep on a futex follows rings/doorbell.h. A sleep in epoll cannot begin with a nap, and would
+ * cost a membarrier(2) each time. So the sleeper pays once, to set is_polled. From then on, the
+ * ringers execute a fence.
+ */
+#include "rings/channel/private.h"
+
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "shm/barrier.h"
+#include "shm/kernel/descriptor.h"
+
+/* The name of a channel contains neither "+" nor "~". */
+static void fifo_path(const struct petal_channel *channel,
+		      enum channel_side side, uint32_t index,
+		      const char *suffix, char path[PATH_MAX])
+{
+	snprintf(path, PATH_MAX, "%s+%c%u%s", channel->path, "wr"[side], index,
+		 suffix);
+}
+
+/* A pipe that is open for reading and writing reports no end of file, and raises no SIGPIPE. */
+static int fifo_open(const char *path)
+{
+	int fd = petal_descriptor_raise(open(
+		path, O_RDWR | O_NONBLOCK | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY));
+	struct stat status;
+
+	if (fd < 0 || (fstat(fd, &status) == 0 && S_ISFIFO(status.st_mode)))
+		return fd;
+	close(fd);
+	return -PETAL_EKIND;
+}
+
+/* A new pipe gets its name only when it has its rights. */
+static int fifo_make(const struct petal_channel *channel,
+		     enum channel_side side, uint32_t index)
+{
+	char path[PATH_MAX], half[PATH_MAX];
+	int fd, err;
+
+	fifo_path(channel, side, index, "", path);
+	fd = fifo_open(path);
+	if (fd != -ENOENT)
+		return fd;
+	fifo_path(channel, channel->side, channel->index, "~new", half);
+	unlink(half);
+	if (mkfifo(half, 0600))
+		return -errno;
+	fd = fifo_open(half);
+	err = fd < 0 ? fd : channel_rights_give(channel, fd);
+	if (!err)
+		err = channel_rename(AT_FDCWD, half, path);
+	if (!err)
+		return fd;
+	if (fd >= 0)
+		close(fd);
+	unlink(half);
+	return err == -EEXIST ? fifo_open(path) : err;
+}
+
+void channel_fifos_remove(const struct petal_channel *channel)
+{
+	char path[PATH_MAX];
+
+	for (enum channel_side side = CHANNEL_WRITERS; side <= CHANNEL_READERS;
+	     side++) {
+		channel_set_for_each (i, &channel_shared(channel)->made[side]) {
+			fifo_path(channel, side, i, "", path);
+			unlink(path);
+			fifo_path(channel, side, i, "~new", path);
+			unlink(path);
+		}
+	}
+	fifo_path(channel, CHANNEL_READERS, 0, "", path);
+	unlink(path);
+}
+
+/* A write fails only if the pipe is full, and then it is readable anyway. */
+static void fifo_write(int fd)
+{
+	ssize_t written = write(fd, "", 1);
+
+	(void)written;
+}
+
+static bool fifo_ring(struct petal_channel *channel, enum channel_side side,
+		      uint32_t index)
+{
+	char path[PATH_MAX];
+	int fd;
+
+	if (side != channel->side && channel->fifos[index]) {
+		fifo_write(channel->fifos[index]);
+		return true;
+	}
+	fifo_path(channel, side, index, "", path);
+	fd = fifo_open(path);
+	if (fd < 0)
+		return false;
+	fifo_write(fd);
+	if (side != channel->side && channel_fd_is_spare(fd))
+		channel->fifos[index] = fd;
+	else
+		close(fd);
+	return true;
+}
+
+static void pollers_wake(struct petal_channel *channel,
+			 struct channel_bell *bell)
+{
+	enum channel_side side = bell == &channel_shared(channel)->news
+					 ? CHANNEL_READERS
+					 : CHANNEL_WRITERS;
+	int saved = errno;
+
+	petal_fence(PETAL_SEQ_CST(POLL));
+	channel_set_for_each (i, &bell->armed) {
+		/* If this program cannot open the named pipe, another one may. */
+		if (channel_set_drop(&bell->armed, i) &&
+		    !fifo_ring(channel, side, i))
+			channel_set_add(&bell->armed, i);
+	}
+	errno = saved;
+}
+
+void channel_wake(struct petal_channel *channel, struct channel_bell *bell,
+		  bool all)
+{
+	bool one = !all && petal_load(&bell->is_pool, PETAL_RELAXED);
+
+	petal_doorbell_ring(&bell->doorbell, one ? 1 : PETAL_DOORBELL_ALL);
+	if (all || petal_load(&bell->is_polled, PETAL_RELAXED))
+		pollers_wake(channel, bell);
+}
+
+void channel_announce(struct petal_channel *channel)
+{
+	struct channel_shared *shared = channel_shared(channel);
+
+	petal_add(&shared->changes, 1, PETAL_SEQ_CST(SEATED));
+	channel_wake(channel, &shared->news, true);
+	channel_set_for_each (i, &shared->present[CHANNEL_WRITERS])
+		channel_wake(channel,
+			     &channel_seat(channel, CHANNEL_WRITERS, i)->bell,
+			     true);
+}
+
+int channel_fd_open(struct petal_channel *channel)
+{
+	int fd = (int)petal_load(&channel->fd, PETAL_RELAXED);
+
+	if (fd)
+		return fd;
+	if (petal_barrier_heavy())
+		return -EOPNOTSUPP;
+	fd = fifo_make(channel, channel->side, channel->index);
+	if (fd < 0)
+		return fd;
+	petal_store(&channel->fd, (uint32_t)fd, PETAL_RELAXED);
+	/* Messages may have come before. */
+	fifo_write(fd);
+	return fd;
+}
+
+void channel_fd_arm(struct petal_channel *channel)
+{
+	int fd = (int)petal_load(&channel->fd, PETAL_RELAXED);
+	struct channel_bell *bell = channel->bell;
+	char bytes[256];
+	ssize_t length = sizeof(bytes);
+
+	/* The limit is the size of a pipe, in case a faulty program keeps writing. */
+	for (int i = 0; i < 256 && length == (ssize_t)sizeof(bytes); i++) {
+		length = read(fd, bytes, sizeof(bytes));
+		channel->was_rung |= length > 0;
+	}
+	channel_set_add(&bell->armed, channel->index);
+	/* 1 says that the ringers have been told, and 2 that nobody needs to tell them again. */
+	if (petal_load(&bell->is_polled, PETAL_SEQ_CST(POLL)) != 2) {
+		uint32_t told = 1;
+
+		petal_store(&bell->is_polled, told, PETAL_SEQ_CST(POLL));
+		petal_barrier_heavy();
+		petal_cas(&bell->is_polled, &told, 2, PETAL_SEQ_CST(POLL));
+	}
+	petal_fence(PETAL_SEQ_CST(POLL));
+}
+
+/* The caller announces the change next. That wakes the other pollers, which set is_polled again. */
+void channel_fd_forget(struct petal_channel *channel, enum channel_side side,
+		       uint32_t index)
+{
+	struct channel_bell *bell =
+		side == CHANNEL_READERS
+			? &channel_shared(channel)->news
+			: &channel_seat(channel, side, index)->bell;
+
+	channel_set_drop(&bell->armed, index);
+	petal_store(&bell->is_polled, 0, PETAL_SEQ_CST(POLL));
+}
+
+void channel_fd_prepare(struct petal_channel *channel)
+{
+	int fd = channel->map_fd ? fifo_make(channel, CHANNEL_READERS, 0) : -1;
+
+	if (fd > 0)
+		channel->fifos[0] = fd;
+}
+
+void channel_fd_poke(const struct petal_channel *channel)
+{
+	int fd = (int)petal_load(&channel->fd, PETAL_RELAXED);
+
+	if (fd)
+		fifo_write(fd);
+}
+
+void petal_channel_interrupt(struct petal_channel *channel)
+{
+	int saved = errno;
+
+	if (channel->mode == CHANNEL_GONE)
+		return;
+	petal_store(&channel->is_interrupted, 1, PETAL_SEQ_CST(POLL));
+	petal_fence(PETAL_SEQ_CST(POLL));
+	/* A channel of the old layout has no such bell. Its sleeps are short instead. */
+	if (channel->bell)
+		petal_doorbell_ring(&channel->bell->doorbell,
+				    PETAL_DOORBELL_ALL);
+	channel_fd_poke(channel);
+	errno = saved;
+}

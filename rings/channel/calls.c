@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The public calls of an open channel. Each of them chooses the code of the program's role. */
+#include "rings/channel/private.h"
+
+#include "rings/channel/old/calls.h"
+
+/* The error of a call that this program cannot make. */
+static int refusal(const struct petal_channel *channel)
+{
+	if (channel->mode == CHANNEL_OLD)
+		return -PETAL_EVERSION;
+	return channel->mode == CHANNEL_GONE ? -EPERM : -EINVAL;
+}
+
+static bool reads_records(const struct petal_channel *channel)
+{
+	return channel->mode == CHANNEL_RECEIVER ||
+	       channel->mode == CHANNEL_POOLED ||
+	       channel->mode == CHANNEL_SUBSCRIBER;
+}
+
+int petal_channel_send(struct petal_channel *channel, const void *bytes,
+		       uint32_t length, uint64_t timeout_ns)
+{
+	if (likely(channel->mode == CHANNEL_WRITER))
+		return channel_writer_send(channel, bytes, length, timeout_ns);
+	if (channel->mode == CHANNEL_OLD)
+		return old_channel_send(channel->old, bytes, length,
+					timeout_ns);
+	return refusal(channel);
+}
+
+static inline int claim(struct petal_channel *channel, uint32_t length,
+			uint64_t timeout_ns, bool loan, void **ret_bytes)
+{
+	int err;
+
+	if (channel->mode == CHANNEL_WRITER)
+		err = channel_writer_claim(channel, length, timeout_ns, loan);
+	else if (channel->mode == CHANNEL_CALLER)
+		err = channel_caller_claim(channel, length, timeout_ns, loan);
+	else if (channel->mode == CHANNEL_SERVER)
+		err = channel_server_claim(channel, length, loan);
+	else if (channel->mode == CHANNEL_OLD)
+		return old_channel_claim(channel->old, length, timeout_ns,
+					 ret_bytes);
+	else
+		return refusal(channel);
+	if (likely(!err))
+		*ret_bytes = channel->claim.bytes;
+	return err;
+}
+
+int petal_channel_claim(struct petal_channel *channel, uint32_t length,
+			uint64_t timeout_ns, void **ret_bytes)
+{
+	return claim(channel, length, timeout_ns, false, ret_bytes);
+}
+
+int petal_channel_loan(struct petal_channel *channel, uint32_t length,
+		       uint64_t timeout_ns, void **ret_bytes)
+{
+	return channel->mode == CHANNEL_OLD
+		       ? -PETAL_EVERSION
+		       : claim(channel, length, timeout_ns, true, ret_bytes);
+}
+
+void petal_channel_publish(struct petal_channel *channel)
+{
+	if (likely(channel->mode == CHANNEL_WRITER && channel->claim.bytes))
+		channel_writer_publish(channel, channel->claim.length);
+	else if (channel->mode == CHANNEL_OLD)
+		old_channel_publish(channel->old);
+}
+
+int petal_channel_next(struct petal_channel *channel,
+		       struct petal_channel_message *ret_message,
+		       uint64_t timeout_ns)
+{
+	if (reads_records(channel))
+		return channel_reader_next(channel, ret_message, timeout_ns);
+	if (channel->mode == CHANNEL_SERVER)
+		return channel_server_next(channel, ret_message, timeout_ns);
+	if (channel->mode == CHANNEL_CALLER)
+		return channel_caller_next(channel, ret_message, timeout_ns);
+	if (channel->mode == CHANNEL_OLD)
+		return old_channel_next(channel->old, ret_message, timeout_ns);
+	return refusal(channel);
+}
+
+int petal_channel_keep(struct petal_channel *channel,
+		       struct petal_channel_message *message)
+{
+	if (reads_records(channel))
+		return channel_reader_keep(channel, message);
+	if (channel->mode != CHANNEL_SERVER && channel->mode != CHANNEL_CALLER)
+		return refusal(channel);
+	/* A request or an answer stays in its slot. */
+	if (!channel->hand.way)
+		return -EINVAL;
+	channel->hand.way = NULL;
+	return 0;
+}
+
+int petal_channel_release(struct petal_channel *channel, uint32_t id)
+{
+	if (reads_records(channel))
+		return channel_reader_release(channel, id);
+	if (channel->mode == CHANNEL_SERVER)
+		return channel_server_release(channel, id);
+	if (channel->mode == CHANNEL_CALLER)
+		return channel_caller_release(channel, id);
+	if (channel->mode == CHANNEL_OLD && id == 0)
+		return old_channel_release(channel->old);
+	return refusal(channel);
+}
+
+int petal_channel_answer_kept(struct petal_channel *channel, uint32_t id,
+			      const void *bytes, uint32_t length)
+{
+	if (likely(channel->mode == CHANNEL_SERVER))
+		return channel_server_answer(channel, id, bytes, length);
+	if (channel->mode == CHANNEL_OLD && id == 0)
+		return old_channel_answer(channel->old, bytes, length);
+	return refusal(channel);
+}
+
+int petal_channel_answer(struct petal_channel *channel, const void *bytes,
+			 uint32_t length)
+{
+	if (likely(channel->mode == CHANNEL_SERVER))
+		return channel_server_answer(channel, 0, bytes, length);
+	return petal_channel_answer_kept(channel, 0, bytes, length);
+}
+
+int petal_channel_reply(struct petal_channel *channel, uint32_t id,
+			const void *bytes, uint32_t length)
+{
+	int err = petal_channel_answer_kept(channel, id, bytes, length);
+
+	return err ? err : petal_channel_release(channel, id);
+}
+
+int petal_channel_call(struct petal_channel *channel, const void *bytes,
+		       uint32_t length, uint64_t timeout_ns,
+		       struct petal_channel_message *ret_answer)
+{
+	if (likely(channel->mode == CHANNEL_CALLER))
+		return channel_caller_call(channel, bytes, length, timeout_ns,
+					   ret_answer);
+	if (channel->mode == CHANNEL_OLD)
+		return old_channel_call(channel->old, bytes, length, timeout_ns,
+					ret_answer);
+	return refusal(channel);
+}
+
+int petal_channel_ask(struct petal_channel *channel, const void *bytes,
+		      uint32_t length, uint64_t wait_ns, uint64_t timeout_ns,
+		      uint32_t *ret_id)
+{
+	if (channel->mode == CHANNEL_CALLER)
+		return channel_caller_ask(channel, bytes, length, wait_ns,
+					  timeout_ns, ret_id);
+	return refusal(channel);
+}
+
+int petal_channel_cancel(struct petal_channel *channel, uint32_t id)
+{
+	return channel->mode == CHANNEL_CALLER
+		       ? channel_caller_cancel(channel, id)
+		       : refusal(channel);
+}
+
+int petal_channel_fd(struct petal_channel *channel)
+{
+	if (channel->mode == CHANNEL_OLD)
+		return old_channel_fd(channel->old);
+	return channel->mode == CHANNEL_GONE ? -EPERM
+					     : channel_fd_open(channel);
+}
+
+/* A subscriber counts only when it has chosen its start, so it gets all later messages. */
+static uint32_t peers_count(const struct petal_channel *channel)
+{
+	enum channel_side side = channel_other_side(channel);
+	uint32_t count = 0;
+
+	channel_set_for_each (i, &channel_shared(channel)->present[side]) {
+		count += petal_load(&channel_seat(channel, side, i)->is_ready,
+				    PETAL_ACQUIRE(SEATED)) &&
+			 channel_is_locked(channel, CHANNEL_LOCK_SEAT(side, i));
+	}
+	return count;
+}
+
+int petal_channel_peers(struct petal_channel *channel, uint32_t count,
+			uint64_t timeout_ns)
+{
+	struct channel_wait wait = { .timeout_ns = timeout_ns };
+	uint32_t changes, found;
+	int err = 0;
+
+	if (channel->mode == CHANNEL_OLD || channel->mode == CHANNEL_GONE)
+		return refusal(channel);
+	changes = petal_load(&channel_shared(channel)->changes,
+			     PETAL_SEQ_CST(SEATED));
+	found = peers_count(channel);
+	while (found < count && (err = channel_wait(channel, &wait)) == 0) {
+		uint32_t now = petal_load(&channel_shared(channel)->changes,
+					  PETAL_SEQ_CST(SEATED));
+
+		if (now != changes)
+			found = peers_count(channel);
+		changes = now;
+	}
+	channel_wait_end(channel, &wait);
+	/* This wait may have used up the wake-up for a message. */
+	if (wait.is_over)
+		channel_fd_poke(channel);
+	return err ? err : (int)found;
+}
+
+void channel_memory_describe(const struct petal_channel *channel,
+			     struct petal_channel_memory *ret_memory)
+{
+	*ret_memory = (struct petal_channel_memory){
+		.size = sizeof(*ret_memory),
+		.pages = channel->pages,
+		.page_bytes = channel->page_bytes,
+		.nodes = channel->nodes,
+		.bytes = channel_wish_bytes(channel),
+		.arena_bytes = channel_wish_arena_bytes(channel),
+		.path = channel->path,
+		.device = channel->device,
+	};
+}
+
+int petal_channel_get_memory(const struct petal_channel *channel,
+			     struct petal_channel_memory *memory)
+{
+	if (channel->mode == CHANNEL_OLD || channel->mode == CHANNEL_GONE)
+		return refusal(channel);
+	if (memory->size < sizeof(*memory))
+		return -EINVAL;
+	channel_memory_describe(channel, memory);
+	return 0;
+}

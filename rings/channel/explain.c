@@ -1,0 +1,140 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sentences about the errors of an open channel. */
+#include "rings/channel/private.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "rings/channel_look.h"
+
+static const char *const nouns[] = {
+	[PETAL_CHANNEL_SEND] = "sender",
+	[PETAL_CHANNEL_RECEIVE] = "receiver",
+	[PETAL_CHANNEL_SUBSCRIBE] = "subscriber",
+	[PETAL_CHANNEL_PUBLISH] = "publisher",
+	[PETAL_CHANNEL_CALL] = "caller",
+	[PETAL_CHANNEL_SERVE] = "server",
+};
+
+/* The roles of one kind are neighbours in their enum. */
+static const char *other_noun(const struct petal_channel *channel)
+{
+	return nouns[channel->role ^ 1];
+}
+
+static const struct petal_channel_peer *
+other_find(const struct petal_channel *channel,
+	   const struct petal_channel_snapshot *snapshot)
+{
+	const struct petal_channel_peer *peer;
+
+	for (uint32_t i = 0;
+	     (peer = petal_channel_snapshot_peer(snapshot, i)) != NULL; i++) {
+		if (peer->is_alive && peer->role != channel->role)
+			break;
+	}
+	return peer;
+}
+
+static void timeout_explain(struct petal_channel *channel,
+			    const struct petal_channel_snapshot *snapshot,
+			    int err)
+{
+	const struct petal_channel_state *state =
+		petal_channel_snapshot_state(snapshot);
+	const struct petal_channel_peer *other =
+		state->holder && channel->side == CHANNEL_WRITERS
+			? state->holder
+			: other_find(channel, snapshot);
+	uint32_t count = channel->side == CHANNEL_WRITERS ? state->readers
+							  : state->writers;
+	const char *noun = other_noun(channel);
+	char who[160];
+
+	if (!other) {
+		channel_refuse(err, "the channel '%s' %shas no %s",
+			       channel->path,
+			       channel->is_full ? "is full, and " : "", noun);
+		return;
+	}
+	snprintf(who, sizeof(who), "the %s '%s' (PID %" PRIu32 "%s%s)", noun,
+		 other->program, other->pid, other->is_foreign ? " on " : "",
+		 other->is_foreign ? other->host : "");
+	if (channel->is_full && channel_arena_refusal(channel))
+		channel_refuse(
+			err,
+			"the channel '%s' waits for %s to finish a buffer, because it cannot get more memory: %s",
+			channel->path, who,
+			channel_error_text(channel_arena_refusal(channel)));
+	else if (channel->is_full)
+		channel_refuse(
+			err,
+			"the channel '%s' is full, and has waited %.1f s for %s",
+			channel->path, (double)state->held_ns / 1e9, who);
+	else if (channel->mode == CHANNEL_CALLER)
+		channel_refuse(
+			err,
+			"the channel '%s' has no answer from %s, which is working on %" PRIu64
+			" request%s",
+			channel->path, who, other->behind,
+			other->behind == 1 ? "" : "s");
+	else if (channel->side == CHANNEL_READERS && count == 1)
+		channel_refuse(err, "the channel '%s' has no message from %s",
+			       channel->path, who);
+	else
+		channel_refuse(err, "the channel '%s' has %s%" PRIu32 " %s%s",
+			       channel->path,
+			       channel->side == CHANNEL_READERS
+				       ? "no message from its "
+				       : "only ",
+			       count, noun, count == 1 ? "" : "s");
+}
+
+static const char *reason_of(const struct petal_channel *channel, int err)
+{
+	switch (err) {
+	case -EINTR:
+		return "the wait was interrupted";
+	case -ENODATA:
+		return "the server has finished the request without an answer";
+	case -EPERM:
+		return "this process has left it, or is a child that must open it again";
+	case -EINVAL:
+		return "the call does not fit this role, or names no unfinished message";
+	case -EMSGSIZE:
+		if (channel->old)
+			return "the message is too long: release 0.2.0 has created the channel, and allows a quarter of its size";
+		return channel->device[0]
+			       ? "the message is too long: expected at most the size of an arena"
+			       : "the message is too long: expected at most 1 GiB";
+	case -ENOBUFS:
+		if (channel->role == PETAL_CHANNEL_SERVE)
+			return "the server has no free buffer, because callers have not finished its answers";
+		return channel->role == PETAL_CHANNEL_CALL
+			       ? "the caller has 256 requests whose results it has not finished"
+			       : "the program keeps 256 messages already";
+	case -PETAL_EVERSION:
+		return "release 0.2.0 has created it, so it lacks this call until all its programs have ended once";
+	default:
+		return channel_error_text(err);
+	}
+}
+
+const char *petal_channel_explain(struct petal_channel *channel, int err)
+{
+	struct petal_channel_snapshot *snapshot;
+
+	if (!channel || err >= 0)
+		return err < 0 && channel_refusal(err)
+			       ? channel_refusal(err)
+			       : petal_strerror(err < 0 ? err : 0);
+	if ((err == -ETIMEDOUT || err == -ETIME) &&
+	    petal_channel_look_own(channel, &snapshot) == 0) {
+		timeout_explain(channel, snapshot, err);
+		petal_channel_snapshot_free(snapshot);
+	} else {
+		channel_refuse(err, "channel '%s': %s", channel->path,
+			       reason_of(channel, err));
+	}
+	return channel_refusal(err);
+}

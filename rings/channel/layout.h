@@ -1,0 +1,305 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_RINGS_CHANNEL_LAYOUT_H
+#define PETAL_RINGS_CHANNEL_LAYOUT_H
+
+#include <assert.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "rings/channel.h"
+#include "rings/doorbell.h"
+#include "shm/atomic.h"
+
+/**
+ * DOC: layout - the shared memory of a channel
+ *
+ *    byte 0   4096        260 KiB
+ *    +--------+-----------+--------------------+------+------+-------+-- --
+ *    | shared | 512 seats | cursors, only in a | area | area | area  |
+ *    |        |           | broadcast          |      |      |       |
+ *    +--------+-----------+--------------------+------+------+-------+-- --
+ *    |<------------- the table --------------->|
+ *
+ * The file is sparse: a seat gets its memory when a program first takes it. Messages lie in areas,
+ * which their owners append to the file, or to the DAX device. An area stays with its seat.
+ *
+ *    owner of the seat     its area                                its arena
+ *    sender, publisher     a ring of records                       buffers of messages
+ *    receiver of a pool    a copy of the record that it has taken
+ *    caller                256 slots for a request and its answer  buffers of requests
+ *    server                                                        buffers of answers
+ *
+ * Ring: a position is the number of a byte since the first message, and never wraps. Records start
+ * at multiples of 16, and a padding record fills the end of the ring. The word at which the next
+ * record will begin is zero. A ring grows by a copy into a new area, in which all records keep their
+ * positions. The old area does not change after that.
+ *
+ * Slots: a caller numbers its requests by tickets, from 256 on. Ticket t uses the slot t % 256. If
+ * that slot is still in use, the caller skips the ticket, but only if a server has taken the slot's
+ * request. So all tickets up to t - 256 are taken or skipped, and a server may jump over them.
+ *
+ * Locks (F_OFD_SETLK), on bytes of the file. They have nothing to do with the contents of the bytes.
+ *    0        Each program of the channel has a read lock. A write lock allows to remove the file.
+ *    1        A receiver, publisher or server has a write lock; with PETAL_CHANNEL_SHARED, a read
+ *             lock.
+ *    2 to 513 The owner of a seat has a write lock. A program that gets this lock has proved that the
+ *             last owner is gone, and may repair the seat. Each repair can be repeated.
+ *
+ * Ordering (shm/atomic.h explains the notation):
+ *    [SEATED]  a program changes a seat, and then a bit of it or the word "changes" -> the others
+ *              load these words: they see the seat
+ *    [AREA]    an owner fills an area, and then stores its address -> the others see its contents
+ *    [FILL]    a writer stores the stamp of a record, the tail, or the ticket of a request or of an
+ *              answer -> a reader loads that word: it sees the whole message
+ *    [DRAIN]   a reader stores that it has finished -> the writer reuses the bytes only after the
+ *              reader's last access
+ *    [LAP]     a publisher stores head, and then overwrites records <-> a subscriber copies a record,
+ *              and then loads head: if it has read overwritten bytes, it sees the new head
+ *    [JOIN]    a subscriber sets its bit "present", and then loads a tail <-> a publisher stores its
+ *              tail, and then loads these bits: it overwrites nothing behind the subscriber's start
+ *    [PIN]     a reader sets its bit in a buffer, and then loads the token <-> the writer clears the
+ *              token, and then loads the bits: the buffer stays, or the reader leaves it alone
+ *    [TAKE]    a member of a pool takes a message by a compare-and-swap -> the next one sees the hand
+ *              of the first one
+ *    [POLL]    a program sets its bit in a bell, and looks once more <-> another one stores a message,
+ *              and then loads the bits: the message is found, or the named pipe gets a byte
+ */
+
+/*
+ * The file begins like a segment (shm/segment.h), as the channels of layout 1 do. So the library of
+ * release 0.2.0 reports another version.
+ */
+#define CHANNEL_LAYOUT UINT32_C(0x43480002)
+
+#define CHANNEL_SEATS PETAL_CHANNEL_PEERS_MAX
+#define CHANNEL_WORDS (CHANNEL_SEATS / 64)
+#define CHANNEL_DEVICE_BYTES 64u
+
+enum channel_kind {
+	CHANNEL_QUEUE = 1,
+	CHANNEL_BROADCAST = 2,
+	CHANNEL_REQUESTS = 3,
+};
+
+enum channel_side {
+	CHANNEL_WRITERS,
+	CHANNEL_READERS,
+};
+
+#define CHANNEL_LOCK_MEMBER 0u
+#define CHANNEL_LOCK_ROLE 1u
+#define CHANNEL_LOCK_SEAT(side, index) (2u + CHANNEL_SEATS * (side) + (index))
+
+/* A bit for each seat of one side. */
+struct channel_set {
+	struct petal_u64 words[CHANNEL_WORDS];
+};
+
+/* Wakes programs that sleep on a futex, and those that sleep in epoll. */
+struct channel_bell {
+	struct petal_doorbell doorbell;
+	struct petal_u32
+		is_polled; /* ringers must execute a fence, and look at "armed" */
+	struct petal_u32 is_pool; /* a message need wake only one sleeper */
+	struct channel_set
+		armed; /* these seats want a byte in their named pipes */
+};
+
+/* Eight buckets for each power of two, up to 2^48 ns. */
+#define CHANNEL_BUCKETS 368u
+
+struct channel_shared {
+	/* The creator writes these words once. */
+	struct petal_u64 magic;
+	struct petal_u32 layout;
+	struct petal_u32 kind;
+	struct petal_u64 id;
+	struct petal_u64 page_bytes;
+	struct petal_u64 nodes;
+	struct petal_u32 pages;
+	uint8_t reserved0[20];
+	char device[CHANNEL_DEVICE_BYTES];
+
+	struct petal_u32 changes; /* rises when a seat has changed */
+	uint8_t reserved1[4];
+	struct petal_u64 bytes; /* the largest wishes */
+	struct petal_u64 arena_bytes;
+	struct petal_u64 areas_end;
+	struct petal_u64 sittings; /* programs that have ever joined */
+	uint8_t reserved2[88];
+
+	struct channel_set made[2]; /* seats that have memory */
+	struct channel_set
+		present[2]; /* seats whose owners have not left, but may be dead */
+	struct channel_set
+		lossless; /* subscribers for which all publishers wait */
+	uint8_t reserved3[96];
+
+	struct channel_bell news; /* for all readers */
+	uint8_t reserved4[80];
+
+	struct petal_u64 patrol_ns; /* when a program last looked for dead ones */
+	uint8_t reserved5[376];
+
+	struct petal_u64 buckets[CHANNEL_BUCKETS]; /* times in the channel */
+	uint8_t reserved6[128];
+};
+
+/* Each block of 128 bytes has other writers, or changes at another rate. */
+struct channel_seat {
+	struct channel_bell bell; /* for a writer: there is space, or an answer */
+	struct petal_u64
+		area; /* its offset, plus the logarithm of its size; 0: none */
+	struct petal_u64 head; /* a publisher: the oldest record that is left */
+	struct petal_u64 arena; /* its offset; 0: none */
+	struct petal_u32 flags;
+	struct petal_u32 is_ready; /* its owner has finished the open */
+	uint8_t reserved0[48];
+
+	/* The counters go on when the seat gets a new owner. */
+	struct petal_u64
+		tail; /* end of the records, plus "count" % 16; may lag by one record */
+	struct petal_u64 count;
+	struct petal_u64 bytes;
+	struct petal_u64 lost;
+	struct petal_u64 again;
+	struct petal_u64 expired;
+	struct petal_u64
+		full_ns; /* since when the writer finds the channel full */
+	struct petal_u64
+		full_pos; /* how far the readers had come at its last try */
+	uint8_t reserved1[64];
+
+	/*
+	 * A sender's seat: the receivers have come as far as "taken", and a receiver without a pool
+	 * has last begun the record that ends at "hand". A caller's seat: all tickets below "taken"
+	 * are taken. The seat of a receiver in a pool: see pool.c for "hand".
+	 */
+	struct petal_u64 taken;
+	struct petal_u64 hand;
+	struct petal_u32
+		hand_entry; /* of the buffer in that hand, or UINT32_MAX */
+	uint8_t reserved2[108];
+
+	/* The owner, for people. */
+	struct petal_u64
+		sitting; /* its number among all programs that have joined */
+	struct petal_u64 joined_ns;
+	struct petal_u64 count_before;
+	struct petal_u64 lost_before;
+	struct petal_u64 pid_space;
+	struct petal_u32 pid;
+	struct petal_u32 uid;
+	char program[32];
+	char host[32];
+	uint8_t reserved3[16];
+};
+
+/* How far one subscriber has come in the ring of one publisher. */
+struct channel_cursor {
+	struct petal_u64 pos;
+	uint8_t reserved[56];
+};
+
+struct channel_table {
+	struct channel_shared shared;
+	struct channel_seat seats[CHANNEL_SEATS][2];
+	struct channel_cursor cursors[CHANNEL_SEATS][CHANNEL_SEATS];
+};
+
+/* The word "taken" of a sender: a position, and the seat of a pool's member, from 1. */
+#define CHANNEL_TAKEN(pos, taker) ((pos) << 5 | (taker))
+#define CHANNEL_TAKEN_POS(word) ((word) >> 9 << 4)
+#define CHANNEL_TAKEN_BY(word) ((uint32_t)((word)&511))
+
+/* A new owner refuses a seat that has come so far: after years at the highest rate. */
+#define CHANNEL_POS_MAX (UINT64_C(1) << 58)
+#define CHANNEL_TICKET_MAX (UINT64_C(1) << 54)
+
+/* A stamp: | time in ns, 52 bits | weight, 8 bits | flags, 4 bits |. Weight 0: a coarse time. */
+#define CHANNEL_STAMP_TIME 12
+#define CHANNEL_STAMP_WEIGHT(stamp) ((uint32_t)((stamp) >> 4 & 255))
+#define CHANNEL_RECORD UINT64_C(1)
+#define CHANNEL_PADDING UINT64_C(2)
+#define CHANNEL_BUFFER UINT64_C(4) /* the payload is a struct channel_ref */
+
+struct channel_record {
+	struct petal_u64 stamp;
+	struct petal_u32 length;
+	struct petal_u32 number; /* the low bits of the writer's count */
+};
+
+struct channel_ref {
+	struct petal_u64 offset; /* in the writer's arena */
+	struct petal_u32 length;
+	struct petal_u32 entry;
+};
+
+/* An arena begins with an entry for each buffer. */
+#define CHANNEL_ENTRIES 1024u
+struct channel_entry {
+	/*
+	 * The message in the buffer: the end of its record, its ticket, or for an answer
+	 * ticket << 8 | the caller's seat. 0: no new reader may use the buffer.
+	 */
+	struct petal_u64 token;
+	struct petal_u64 offset;
+	struct petal_u64 bytes;
+	uint8_t reserved[8];
+	struct channel_set pins; /* readers that use the buffer */
+};
+#define CHANNEL_ENTRIES_BYTES (CHANNEL_ENTRIES * sizeof(struct channel_entry))
+
+#define CHANNEL_SLOTS PETAL_CHANNEL_REQUESTS_MAX
+/* The deadline of a request whose answer the caller will not read, or not any more. */
+#define CHANNEL_UNWANTED UINT64_C(1)
+#define CHANNEL_NO_ANSWER 1u
+#define CHANNEL_TOO_OLD 2u
+
+struct channel_slot {
+	struct petal_u64 ticket;
+	struct petal_u64 skipped;
+	struct petal_u64 done; /* the last ticket that its taker has finished */
+	struct petal_u64 deadline_ns;
+	struct petal_u64 stamp;
+	struct petal_u32 length;
+	uint8_t reserved[4];
+	uint8_t request[592];
+
+	struct petal_u64 answered; /* a ticket */
+	struct petal_u32 answer_length;
+	/* CHANNEL_NO_ANSWER, CHANNEL_TOO_OLD or CHANNEL_BUFFER, and the server's seat << 8 */
+	struct petal_u32 answer_kind;
+	uint8_t answer[624];
+};
+
+/* A word of "takes": a ticket, and the server's seat from 1, or one of the two numbers below. */
+#define CHANNEL_TAKE(ticket, taker) ((ticket) << 9 | (taker))
+#define CHANNEL_TAKE_TICKET(word) ((word) >> 9)
+#define CHANNEL_BY_CALLER 257u
+#define CHANNEL_BY_NOBODY 258u /* its server has died */
+
+struct channel_slots {
+	/* The caller seldom reads these words, so a server's compare-and-swap stays in its cache. */
+	struct petal_u64 takes[CHANNEL_SLOTS];
+	struct channel_slot slots[CHANNEL_SLOTS];
+};
+
+static_assert(sizeof(struct channel_bell) == 48, "layout");
+static_assert(offsetof(struct channel_shared, changes) == 128, "layout");
+static_assert(offsetof(struct channel_shared, made) == 256, "layout");
+static_assert(offsetof(struct channel_shared, news) == 512, "layout");
+static_assert(offsetof(struct channel_shared, buckets) == 1024, "layout");
+static_assert(sizeof(struct channel_shared) == 4096, "layout");
+static_assert(offsetof(struct channel_seat, tail) == 128, "layout");
+static_assert(offsetof(struct channel_seat, taken) == 256, "layout");
+static_assert(offsetof(struct channel_seat, sitting) == 384, "layout");
+static_assert(sizeof(struct channel_seat) == 512, "layout");
+static_assert(sizeof(struct channel_record) == 16, "layout");
+static_assert(sizeof(struct channel_ref) == 16, "layout");
+static_assert(sizeof(struct channel_entry) == 64, "layout");
+static_assert(offsetof(struct channel_slot, request) == 48, "layout");
+static_assert(offsetof(struct channel_slot, answered) == 640, "layout");
+static_assert(sizeof(struct channel_slot) == 1280, "layout");
+
+#endif

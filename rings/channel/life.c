@@ -1,0 +1,299 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Creating, finding and removing the file of a channel. A new file has a name that ends in "~" until
+ * it is complete. No lock concerns more than one channel.
+ */
+#include "rings/channel/private.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "rings/channel/old/calls.h"
+#include "shm/segment.h"
+
+/* A folder with at most so many files is swept at each creation. */
+#define FEW_FILES 16u
+#define HALF_SUFFIX "~new~"
+
+static const char *const kind_names[] = {
+	[CHANNEL_QUEUE] = "a queue",
+	[CHANNEL_BROADCAST] = "a broadcast",
+	[CHANNEL_REQUESTS] = "for requests",
+};
+
+void channel_free(struct petal_channel *channel)
+{
+	channel_file_close(channel);
+	channel_memory_close(channel);
+	channel_reader_free(channel);
+	channel_ways_free(channel);
+	free(channel->arena);
+	free(channel->caller);
+	free(channel->path);
+	free(channel);
+}
+
+/* ---- an existing file ---- */
+
+int channel_load(struct petal_channel *channel)
+{
+	uint64_t plain_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
+	struct channel_shared shared;
+	struct stat status;
+	int err = channel_file_fetch(channel, 0, &shared, sizeof(shared));
+	uint32_t kind, pages;
+
+	if (err ||
+	    petal_load(&shared.magic, PETAL_RELAXED) != PETAL_SEGMENT_MAGIC)
+		return err && err != -PETAL_ECORRUPT ? err : -PETAL_EKIND;
+	if (petal_load(&shared.layout, PETAL_RELAXED) == PETAL_SEGMENT_LAYOUT)
+		return old_channel_is_one(channel->lock_fd) ? CHANNEL_IS_OLD
+							    : -PETAL_EKIND;
+	if (petal_load(&shared.layout, PETAL_RELAXED) != CHANNEL_LAYOUT)
+		return -PETAL_EVERSION;
+	kind = petal_load(&shared.kind, PETAL_RELAXED);
+	pages = petal_load(&shared.pages, PETAL_RELAXED);
+	channel->page_bytes = petal_load(&shared.page_bytes, PETAL_RELAXED);
+	if (kind < CHANNEL_QUEUE || kind > CHANNEL_REQUESTS ||
+	    pages > PETAL_CHANNEL_PAGES_DEVICE ||
+	    channel->page_bytes < plain_bytes ||
+	    channel->page_bytes > PETAL_CHANNEL_BYTES_MAX ||
+	    channel->page_bytes & (channel->page_bytes - 1) ||
+	    (pages == PETAL_CHANNEL_PAGES_PLAIN &&
+	     channel->page_bytes != plain_bytes))
+		return -PETAL_ECORRUPT;
+	channel->kind = (enum channel_kind)kind;
+	channel->pages = (enum petal_channel_pages)pages;
+	channel->nodes = petal_load(&shared.nodes, PETAL_RELAXED);
+	channel->id = petal_load(&shared.id, PETAL_RELAXED);
+	memcpy(channel->device, shared.device, sizeof(channel->device) - 1);
+	if (fstat(channel->lock_fd, &status))
+		return -errno;
+	return (uint64_t)status.st_size < channel_table_bytes(channel)
+		       ? -PETAL_ECORRUPT
+		       : 0;
+}
+
+/* Unread requests do not count, because their callers are gone. */
+static bool has_unread(const struct petal_channel *channel)
+{
+	const struct channel_shared *shared = channel_shared(channel);
+
+	if (channel->kind != CHANNEL_QUEUE)
+		return false;
+	channel_set_for_each (i, &shared->made[CHANNEL_WRITERS]) {
+		const struct channel_seat *seat =
+			channel_seat(channel, CHANNEL_WRITERS, i);
+
+		if (CHANNEL_TAKEN_POS(petal_load(&seat->taken, PETAL_RELAXED)) <
+		    channel_tail_pos(petal_load(&seat->tail, PETAL_RELAXED)))
+			return true;
+	}
+	channel_set_for_each (i, &shared->made[CHANNEL_READERS]) {
+		if (petal_load(&channel_seat(channel, CHANNEL_READERS, i)->hand,
+			       PETAL_RELAXED))
+			return true;
+	}
+	return false;
+}
+
+/* Removes the files if the channel has no member and no unread message. Return: whether it did. */
+static bool retire(struct petal_channel *channel, int folder, const char *name)
+{
+	struct stat ours, there;
+
+	if (channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK) ||
+	    has_unread(channel))
+		return false;
+	if (fstat(channel->lock_fd, &ours) ||
+	    fstatat(folder, name, &there, AT_SYMLINK_NOFOLLOW) ||
+	    ours.st_ino != there.st_ino || ours.st_dev != there.st_dev)
+		return false;
+	channel_fifos_remove(channel);
+	return unlinkat(folder, name, 0) == 0;
+}
+
+void channel_exit(struct petal_channel *channel)
+{
+	/* If two programs leave together, the one that unlocks later gets the write lock. */
+	if (channel->table && channel->lock_fd &&
+	    channel_lock(channel, CHANNEL_LOCK_MEMBER, F_UNLCK) == 0)
+		retire(channel, AT_FDCWD, channel->path);
+	channel_file_close(channel);
+	channel_folder_tidy(channel);
+}
+
+static int join(struct petal_channel *channel, int folder,
+		enum channel_kind kind, const struct petal_channel_setup *setup)
+{
+	int err = channel_load(channel);
+
+	if (!err)
+		err = channel_table_map(channel);
+	if (err)
+		return err;
+	/* A new file replaces one that nobody needs, because its kind or its memory may be another. */
+	if (retire(channel, folder, channel->name))
+		return -EAGAIN;
+	err = channel_lock(channel, CHANNEL_LOCK_MEMBER, F_RDLCK);
+	if (err || channel_file_is_removed(channel))
+		return err ? err : -EAGAIN;
+	if (channel->kind != kind)
+		return channel_refuse(
+			-PETAL_EKIND,
+			"the channel '%s' is %s: expected one that is %s",
+			channel->name, kind_names[channel->kind],
+			kind_names[kind]);
+	return channel_memory_join(channel, setup);
+}
+
+/* ---- files that killed programs have left ---- */
+
+static void sweep_one(const struct petal_channel *channel, int folder,
+		      const char *name, bool is_half)
+{
+	struct petal_channel *other = channel_new(CHANNEL_WRITER);
+	int length = (int)(channel->name - channel->path), err;
+
+	if (!other)
+		return;
+	other->rights = channel->rights;
+	if (asprintf(&other->path, "%.*s%s", length, channel->path, name) < 0) {
+		other->path = NULL;
+	} else if (channel_file_open(other, folder, name, O_RDWR) == 0 &&
+		   !channel_is_locked(other, CHANNEL_LOCK_MEMBER)) {
+		other->name = other->path + length;
+		err = is_half ? -PETAL_EKIND : channel_load(other);
+		if (is_half)
+			unlinkat(folder, name, 0);
+		else if (err == CHANNEL_IS_OLD && channel->rights.is_private)
+			old_channel_sweep(name);
+		else if (!err && channel_table_map(other) == 0)
+			retire(other, folder, name);
+	}
+	channel_free(other);
+}
+
+/* A process sweeps a large folder again only when it has created half as many channels. */
+static void sweep(const struct petal_channel *channel, int folder)
+{
+	static struct petal_u32 creations, files_seen;
+	uint32_t seen = petal_load(&files_seen, PETAL_RELAXED);
+	const struct dirent *file;
+	DIR *files;
+	int fd;
+
+	if (seen > FEW_FILES &&
+	    petal_add(&creations, 1, PETAL_RELAXED) < seen / 2)
+		return;
+	fd = openat(folder, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	files = fd < 0 ? NULL : fdopendir(fd);
+	if (!files) {
+		if (fd >= 0)
+			close(fd);
+		return;
+	}
+	for (seen = 0; (file = readdir(files)) != NULL;) {
+		const char *suffix = strstr(file->d_name, HALF_SUFFIX);
+
+		if (file->d_name[0] == '.' ||
+		    (file->d_type != DT_REG && file->d_type != DT_UNKNOWN))
+			continue;
+		seen++;
+		sweep_one(channel, folder, file->d_name,
+			  suffix && strlen(suffix) == strlen(HALF_SUFFIX) + 17);
+	}
+	closedir(files);
+	petal_store(&files_seen, seen, PETAL_RELAXED);
+	petal_store(&creations, 0, PETAL_RELAXED);
+}
+
+/* ---- a new file ---- */
+
+static int format(struct petal_channel *channel,
+		  const struct petal_channel_setup *setup)
+{
+	struct channel_shared *shared;
+	int err = channel_memory_choose(channel, setup);
+
+	if (!err)
+		err = channel_table_make(channel);
+	if (err)
+		return err;
+	shared = channel_shared(channel);
+	petal_store(&shared->layout, CHANNEL_LAYOUT, PETAL_RELAXED);
+	petal_store(&shared->kind, (uint32_t)channel->kind, PETAL_RELAXED);
+	petal_store(&shared->id, channel->id, PETAL_RELAXED);
+	petal_store(&shared->page_bytes, channel->page_bytes, PETAL_RELAXED);
+	petal_store(&shared->nodes, channel->nodes, PETAL_RELAXED);
+	petal_store(&shared->pages, (uint32_t)channel->pages, PETAL_RELAXED);
+	memcpy(shared->device, channel->device, sizeof(shared->device));
+	petal_store(&shared->bytes,
+		    setup->bytes ? setup->bytes : PETAL_CHANNEL_BYTES,
+		    PETAL_RELAXED);
+	petal_store(&shared->arena_bytes,
+		    setup->arena_bytes ? setup->arena_bytes
+				       : PETAL_CHANNEL_ARENA_BYTES,
+		    PETAL_RELAXED);
+	petal_store(&shared->areas_end,
+		    channel_round_up(channel->pages ==
+						     PETAL_CHANNEL_PAGES_DEVICE
+					     ? 1
+					     : channel_table_bytes(channel),
+				     channel->page_bytes),
+		    PETAL_RELAXED);
+	petal_store(&shared->magic, PETAL_SEGMENT_MAGIC, PETAL_RELAXED);
+	return channel_memory_try(channel);
+}
+
+static int create(struct petal_channel *channel, int folder,
+		  const struct petal_channel_setup *setup)
+{
+	char half[PETAL_CHANNEL_NAME_MAX + 32];
+	int err;
+
+	sweep(channel, folder);
+	if (getrandom(&channel->id, sizeof(channel->id), 0) < 0)
+		return -errno;
+	snprintf(half, sizeof(half), "%s" HALF_SUFFIX "%016" PRIx64 "~",
+		 channel->name, channel->id);
+	err = channel_file_open(channel, folder, half,
+				O_RDWR | O_CREAT | O_EXCL);
+	if (!err)
+		err = channel_lock(channel, CHANNEL_LOCK_MEMBER, F_RDLCK);
+	if (!err)
+		err = channel_rights_give(channel, channel->lock_fd);
+	if (!err)
+		err = format(channel, setup);
+	if (!err)
+		err = channel_rename(folder, half, channel->name);
+	if (!err)
+		return 0;
+	unlinkat(folder, half, 0);
+	channel->table = NULL;
+	/* Another program has created the channel, or has removed the folder or the unfinished file. */
+	return err == -EEXIST ||
+			       (err == -ENOENT && (channel->lock_fd ||
+						   channel->rights.is_private))
+		       ? -EAGAIN
+		       : err;
+}
+
+int channel_enter(struct petal_channel *channel, int folder,
+		  enum channel_kind kind,
+		  const struct petal_channel_setup *setup)
+{
+	int err = channel_file_open(channel, folder, channel->name, O_RDWR);
+
+	channel->kind = kind;
+	if (err == -ENOENT)
+		return create(channel, folder, setup);
+	return err ? err : join(channel, folder, kind, setup);
+}

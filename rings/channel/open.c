@@ -1,0 +1,289 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Opening and closing a channel. */
+#include "rings/channel/private.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "rings/channel/old/calls.h"
+
+#define FLAGS_MEMORY (PETAL_CHANNEL_HUGE_PAGES | PETAL_CHANNEL_SLOW_TIER)
+#define FLAGS_ALL                                                           \
+	(PETAL_CHANNEL_SPIN | PETAL_CHANNEL_REPLAY | PETAL_CHANNEL_SHARED | \
+	 PETAL_CHANNEL_LOSSLESS | FLAGS_MEMORY)
+
+#define PATIENCE_NS PETAL_S(10)
+/* Two programs that create one channel together both want its device, for a moment. */
+#define DEVICE_PATIENCE_NS PETAL_S(1)
+#define PAUSE_NS PETAL_MS(1)
+
+static const struct {
+	enum channel_kind kind;
+	enum channel_side side;
+	enum channel_mode mode;
+	uint32_t flags; /* that have an effect, besides those for all roles */
+} roles[] = {
+	[PETAL_CHANNEL_SEND] = { CHANNEL_QUEUE, CHANNEL_WRITERS, CHANNEL_WRITER,
+				 0 },
+	[PETAL_CHANNEL_RECEIVE] = { CHANNEL_QUEUE, CHANNEL_READERS,
+				    CHANNEL_RECEIVER, PETAL_CHANNEL_SHARED },
+	[PETAL_CHANNEL_SUBSCRIBE] = { CHANNEL_BROADCAST, CHANNEL_READERS,
+				      CHANNEL_SUBSCRIBER,
+				      PETAL_CHANNEL_REPLAY |
+					      PETAL_CHANNEL_LOSSLESS },
+	[PETAL_CHANNEL_PUBLISH] = { CHANNEL_BROADCAST, CHANNEL_WRITERS,
+				    CHANNEL_WRITER,
+				    PETAL_CHANNEL_SHARED |
+					    PETAL_CHANNEL_LOSSLESS },
+	[PETAL_CHANNEL_CALL] = { CHANNEL_REQUESTS, CHANNEL_WRITERS,
+				 CHANNEL_CALLER, 0 },
+	[PETAL_CHANNEL_SERVE] = { CHANNEL_REQUESTS, CHANNEL_READERS,
+				  CHANNEL_SERVER, PETAL_CHANNEL_SHARED },
+};
+
+/* ---- options ---- */
+
+/* A program that was built with a later header may pass a longer struct, with zeros in the rest. */
+static int setup_copy(const char *name, const struct petal_channel_setup *given,
+		      struct petal_channel_setup *ret_setup)
+{
+	*ret_setup = (struct petal_channel_setup){ 0 };
+	if (!given)
+		return 0;
+	if (given->size < sizeof(*given))
+		return channel_refuse(
+			-EINVAL,
+			"the options of the channel '%s' have the size %" PRIu32
+			": expected sizeof(struct petal_channel_setup)",
+			name, given->size);
+	for (size_t i = sizeof(*given); i < given->size; i++) {
+		if (((const uint8_t *)given)[i])
+			return channel_refuse(
+				-EINVAL,
+				"the channel '%s' has an option that this version of Petalith does not know",
+				name);
+	}
+	*ret_setup = *given;
+	if (ret_setup->device && !ret_setup->device[0])
+		ret_setup->device = NULL;
+	return 0;
+}
+
+static int setup_check(const char *name, struct petal_channel_setup *setup)
+{
+	uint64_t bytes = 4096;
+
+	if (setup->flags & ~(uint32_t)FLAGS_ALL)
+		return channel_refuse(
+			-EINVAL,
+			"the channel '%s' has a flag that this version of Petalith does not know",
+			name);
+	if (setup->bytes > PETAL_CHANNEL_BYTES_MAX ||
+	    setup->arena_bytes > PETAL_CHANNEL_ARENA_BYTES_MAX)
+		return channel_refuse(
+			-EINVAL,
+			"the channel '%s' is too large: expected at most 1 GiB for a ring, and 32 GiB for an arena",
+			name);
+	if ((setup->device && (setup->nodes || setup->flags & FLAGS_MEMORY)) ||
+	    (setup->nodes && setup->flags & PETAL_CHANNEL_SLOW_TIER))
+		return channel_refuse(
+			-EINVAL,
+			"the wishes for the memory of the channel '%s' exclude each other: expected a device alone, and either nodes or the slow tier",
+			name);
+	if (setup->device && (setup->device[0] != '/' ||
+			      strlen(setup->device) >= CHANNEL_DEVICE_BYTES))
+		return channel_refuse(
+			setup->device[0] == '/' ? -ENAMETOOLONG : -EINVAL,
+			"'%.100s' cannot be the device of the channel '%s': expected an absolute path of less than %u bytes",
+			setup->device, name, CHANNEL_DEVICE_BYTES);
+	while (bytes < setup->bytes)
+		bytes *= 2;
+	if (setup->bytes)
+		setup->bytes = bytes;
+	return 0;
+}
+
+static void wish_raise(struct petal_u64 *wish, uint64_t bytes)
+{
+	uint64_t was = petal_load(wish, PETAL_RELAXED);
+
+	for (int tries = 0; tries < 64 && was < bytes &&
+			    !petal_cas(wish, &was, bytes, PETAL_RELAXED);
+	     tries++)
+		continue;
+}
+
+/* ---- opening ---- */
+
+static int old_join(struct petal_channel *channel,
+		    const struct petal_channel_setup *setup)
+{
+	const struct petal_channel_options options = {
+		.spin = channel->flags & PETAL_CHANNEL_SPIN,
+		.replay = channel->flags & PETAL_CHANNEL_REPLAY,
+	};
+	int err = -PETAL_EVERSION;
+
+	channel_file_close(channel);
+	if (channel->rights.is_private && old_channel_sweep(channel->name))
+		return -EAGAIN;
+	if (channel->rights.is_private &&
+	    !(channel->flags &
+	      (PETAL_CHANNEL_SHARED | PETAL_CHANNEL_LOSSLESS | FLAGS_MEMORY)) &&
+	    !setup->nodes && !setup->device)
+		err = old_channel_open(channel->name, channel->role, &options,
+				       &channel->is_interrupted, &channel->old);
+	if (err == -PETAL_EVERSION)
+		return channel_refuse(
+			err,
+			"release 0.2.0 has created the channel '%s', which therefore lacks these options: receive its messages, and end all its programs once",
+			channel->path);
+	if (err)
+		return err == -ESTALE ? -EAGAIN : err;
+	channel->mode = CHANNEL_OLD;
+	channel_file_enlist(channel);
+	return 0;
+}
+
+static int join(struct petal_channel *channel, const char *name,
+		const struct petal_channel_setup *setup)
+{
+	int folder = channel_folder_open(channel, setup->folder, name, true),
+	    err;
+	uint64_t bytes;
+
+	if (folder < 0)
+		return folder;
+	err = channel_enter(channel, folder, roles[channel->role].kind, setup);
+	close(folder);
+	if (err)
+		return err == CHANNEL_IS_OLD ? old_join(channel, setup) : err;
+	/* A wish that this program cannot meet itself must not make the opens of others fail. */
+	bytes = channel_wish_bytes(channel);
+	channel->wish_bytes = setup->bytes > bytes ? setup->bytes : bytes;
+	err = channel_seat_take(channel);
+	if (err)
+		return err;
+	wish_raise(&channel_shared(channel)->bytes, setup->bytes);
+	wish_raise(&channel_shared(channel)->arena_bytes, setup->arena_bytes);
+	channel_announce(channel);
+	if (!channel_fd_is_spare(channel->map_fd)) {
+		close(channel->map_fd);
+		channel->map_fd = 0;
+	}
+	return 0;
+}
+
+static int open_try(const char *name, enum petal_channel_role role,
+		    const struct petal_channel_setup *setup,
+		    struct petal_channel **ret_channel)
+{
+	uint32_t flags = setup->flags & (roles[role].flags |
+					 PETAL_CHANNEL_SPIN | FLAGS_MEMORY);
+	bool is_pooled = role == PETAL_CHANNEL_RECEIVE &&
+			 flags & PETAL_CHANNEL_SHARED;
+	struct petal_channel *channel =
+		channel_new(is_pooled ? CHANNEL_POOLED : roles[role].mode);
+	int err;
+
+	if (!channel)
+		return -ENOMEM;
+	channel->role = role;
+	channel->side = roles[role].side;
+	channel->flags = flags;
+	channel->spin = flags & PETAL_CHANNEL_SPIN;
+	err = join(channel, name, setup);
+	if (!err) {
+		*ret_channel = channel;
+		return 0;
+	}
+	if (!channel_refusal(err))
+		channel_refuse(err, "cannot open the channel '%s': %s",
+			       channel->path ? channel->path : name,
+			       channel_error_text(err));
+	petal_channel_abort(channel);
+	return err;
+}
+
+int petal_channel_open_with(const char *name, enum petal_channel_role role,
+			    const struct petal_channel_setup *given,
+			    struct petal_channel **ret_channel)
+{
+	const struct timespec pause = petal_clock_timespec(PAUSE_NS);
+	uint64_t begun_ns = petal_clock_now_ns();
+	struct petal_channel_setup setup;
+	int err = channel_name_check(name);
+
+	if (!err && (unsigned)role > PETAL_CHANNEL_SERVE)
+		err = channel_refuse(
+			-EINVAL,
+			"%d is no role for the channel '%s': expected an enum petal_channel_role",
+			(int)role, name);
+	if (!err)
+		err = setup_copy(name, given, &setup);
+	if (!err)
+		err = setup_check(name, &setup);
+	if (err)
+		return err;
+	for (int tries = 0;; tries++) {
+		uint64_t waited_ns;
+
+		channel_refuse(0, "%s", "");
+		err = open_try(name, role, &setup, ret_channel);
+		waited_ns = petal_clock_now_ns() - begun_ns;
+		if (err != -EAGAIN &&
+		    (err != -EBUSY || waited_ns > DEVICE_PATIENCE_NS))
+			return err;
+		if (tries > 8 && waited_ns > PATIENCE_NS)
+			return channel_refuse(
+				-ETIMEDOUT,
+				"cannot open the channel '%s': another program has been removing it for ten seconds, and may be suspended",
+				name);
+		if (tries > 0)
+			nanosleep(&pause, NULL);
+	}
+}
+
+int petal_channel_open(const char *name, enum petal_channel_role role,
+		       const struct petal_channel_options *options,
+		       struct petal_channel **ret_channel)
+{
+	struct petal_channel_setup setup = { .size = sizeof(setup) };
+
+	if (options) {
+		setup.bytes = options->bytes;
+		setup.flags = (options->spin ? PETAL_CHANNEL_SPIN : 0) |
+			      (options->replay ? PETAL_CHANNEL_REPLAY : 0);
+	}
+	return petal_channel_open_with(name, role, &setup, ret_channel);
+}
+
+/* ---- closing ---- */
+
+void petal_channel_leave(struct petal_channel *channel, bool finish)
+{
+	if (!channel || channel->mode == CHANNEL_GONE)
+		return;
+	if (channel->old)
+		old_channel_leave(channel->old, finish);
+	else
+		channel_seat_leave(channel, finish);
+	channel_exit(channel);
+	channel->mode = CHANNEL_GONE;
+}
+
+void petal_channel_close(struct petal_channel *channel)
+{
+	if (!channel)
+		return;
+	petal_channel_leave(channel, true);
+	old_channel_free(channel->old);
+	channel_free(channel);
+}
+
+void petal_channel_abort(struct petal_channel *channel)
+{
+	petal_channel_leave(channel, false);
+	petal_channel_close(channel);
+}

@@ -1,0 +1,256 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Receivers that share a queue. A member takes a record in four steps:
+ *
+ *  1. It copies the record to its own area, and pins the record's buffer.
+ *  2. It stores in its word "hand" that it WANTS the record.
+ *  3. It swaps the sender's word "taken" to the record's end and its own seat. Only one member wins.
+ *  4. It stores that it HAS the record.
+ *
+ * The sender may reuse the record's space after step 3, so a slow member holds nobody up. If a member
+ * dies after step 2, the word "taken" says whether it has won. The next winner would overwrite that
+ * word, so it first does step 4 for its predecessor.
+ *
+ * The hand of a dead member stays in its seat. Another receiver locks this seat, and works on the
+ * record there. If that receiver dies, too, the hand is still in the seat.
+ */
+#include "rings/channel/private.h"
+
+#include <fcntl.h>
+#include <string.h>
+
+/* After so many lost races, a member looks at the clock and at the other senders. */
+#define RACES 64
+
+static int area_fit(struct petal_channel *channel, uint64_t extent)
+{
+	uint64_t bytes = 1024;
+	struct channel_view view;
+	int err;
+
+	if (likely(extent <= channel->own->area.bytes))
+		return 0;
+	while (bytes < extent)
+		bytes *= 2;
+	err = channel_area_make(channel, bytes, &view);
+	if (!err)
+		channel_area_show(channel->own, &view);
+	return err;
+}
+
+int channel_pool_open(struct petal_channel *channel)
+{
+	int err = channel_way_map(channel, channel->own);
+
+	if (err && err != -EAGAIN)
+		return err;
+	/* The record of the seat's last owner must stay in its area. */
+	return petal_load(&channel->seat->hand, PETAL_RELAXED)
+		       ? 0
+		       : area_fit(channel, channel->wish_bytes / 4);
+}
+
+void channel_pool_confirm(struct petal_channel *channel,
+			  const struct channel_way *way, uint64_t taken)
+{
+	uint32_t taker = CHANNEL_TAKEN_BY(taken) - 1;
+	uint64_t pos = CHANNEL_TAKEN_POS(taken);
+	uint64_t wants = CHANNEL_HAND(pos, way->index, CHANNEL_HAND_WANTS);
+	struct petal_u64 *hand;
+
+	if (taker >= CHANNEL_SEATS || taker == channel->index)
+		return;
+	hand = &channel_seat(channel, CHANNEL_READERS, taker)->hand;
+	if (petal_load(hand, PETAL_ACQUIRE(TAKE)) == wants)
+		petal_cas(hand, &wants,
+			  CHANNEL_HAND(pos, way->index, CHANNEL_HAND_HAS),
+			  PETAL_ACQ_REL(TAKE));
+}
+
+/* Step 1. The copy may be garbage if another member has won meanwhile. */
+static int copy_make(struct petal_channel *channel, struct channel_way *way,
+		     struct channel_found *found,
+		     struct channel_buffer *ret_buffer)
+{
+	int err = area_fit(channel, channel_extent(found->length));
+	struct channel_record *copy = channel_record_at(channel->own, 0);
+
+	if (err)
+		return err;
+	channel_copy_racy(copy + 1, found->payload, found->length);
+	petal_store(&copy->length, found->length, PETAL_RELAXED);
+	petal_store(&copy->stamp, found->stamp, PETAL_RELAXED);
+	found->payload = copy + 1;
+	return channel_found_payload(channel, way, found, ret_buffer);
+}
+
+/* Return: as a look; -EBUSY: another member was faster. */
+static int take_try(struct petal_channel *channel, struct channel_way *way,
+		    struct petal_channel_message *ret_message)
+{
+	struct petal_u64 *hand = &channel->seat->hand;
+	uint64_t taken = petal_load(&way->seat->taken, PETAL_ACQUIRE(TAKE));
+	int err = channel_way_has_moved(way) ? channel_way_map(channel, way)
+					     : 0;
+	struct channel_buffer buffer;
+	struct channel_found found;
+	bool pins, again;
+
+	if (!err)
+		err = channel_record_read(way, CHANNEL_TAKEN_POS(taken),
+					  &found);
+	if (!err)
+		err = copy_make(channel, way, &found, &buffer);
+	if (err) {
+		petal_fence(PETAL_ACQUIRE(TAKE));
+		return petal_load(&way->seat->taken, PETAL_RELAXED) != taken
+			       ? -EBUSY
+			       : err;
+	}
+	pins = buffer.entry != CHANNEL_NONE &&
+	       !channel_set_add(&channel_entry(way, buffer.entry)->pins,
+				channel->index);
+	petal_store(&channel->seat->hand_entry, buffer.entry, PETAL_RELAXED);
+	petal_store(hand,
+		    CHANNEL_HAND(found.end, way->index, CHANNEL_HAND_WANTS),
+		    PETAL_RELEASE(TAKE));
+	channel_pool_confirm(channel, way, taken);
+	if (!petal_cas(&way->seat->taken, &taken,
+		       CHANNEL_TAKEN(found.end, channel->index + 1),
+		       PETAL_ACQ_REL(TAKE))) {
+		petal_store(hand, 0, PETAL_RELAXED);
+		if (pins)
+			channel_set_drop(
+				&channel_entry(way, buffer.entry)->pins,
+				channel->index);
+		return -EBUSY;
+	}
+	petal_store(hand, CHANNEL_HAND(found.end, way->index, CHANNEL_HAND_HAS),
+		    PETAL_RELEASE(TAKE));
+	channel_ring(channel, &way->seat->bell);
+	again = petal_load(&way->seat->hand, PETAL_RELAXED) == found.end;
+	channel_hand_take(channel, way, &found, buffer.entry, again,
+			  ret_message);
+	channel->hand.seat = channel->index;
+	return 0;
+}
+
+int channel_pool_take(struct petal_channel *channel, struct channel_way *way,
+		      struct petal_channel_message *ret_message)
+{
+	for (int i = 0; i < RACES; i++) {
+		int err = take_try(channel, way, ret_message);
+
+		if (err != -EBUSY)
+			return err;
+	}
+	return -EAGAIN;
+}
+
+/* ---- the hands of dead members ---- */
+
+static int hand_read(struct petal_channel *channel, uint32_t index,
+		     uint64_t hand, struct petal_channel_message *ret_message)
+{
+	struct channel_way *dead = channel_way(channel, CHANNEL_READERS, index);
+	struct channel_way *way = channel_way(channel, CHANNEL_WRITERS,
+					      CHANNEL_HAND_WRITER(hand));
+	int err = dead && way ? channel_way_map(channel, dead) : -ENOMEM;
+	struct channel_buffer buffer;
+	struct channel_found found;
+
+	if (!err)
+		err = channel_record_read(dead, 0, &found);
+	if (!err)
+		err = channel_found_payload(channel, way, &found, &buffer);
+	if (err)
+		return err == -EAGAIN ? -PETAL_ECORRUPT : err;
+	way->peer = way->index + 1;
+	channel_hand_take(channel, way, &found, buffer.entry, true,
+			  ret_message);
+	channel->hand.seat = index;
+	return 0;
+}
+
+static void adoption_end(struct petal_channel *channel)
+{
+	if (channel->adopted != CHANNEL_NONE)
+		channel_lock(channel,
+			     CHANNEL_LOCK_SEAT(CHANNEL_READERS,
+					       channel->adopted),
+			     F_UNLCK);
+	channel->adopted = CHANNEL_NONE;
+}
+
+static int seat_adopt(struct petal_channel *channel, uint32_t index,
+		      struct petal_channel_message *ret_message)
+{
+	struct channel_set *present =
+		&channel_shared(channel)->present[CHANNEL_READERS];
+	struct petal_u64 *hand =
+		&channel_seat(channel, CHANNEL_READERS, index)->hand;
+	bool is_own = index == channel->index;
+	uint64_t word;
+	int err = -EAGAIN;
+
+	/* A seat that is still present needs its repair first. */
+	if ((!is_own && channel_set_has(present, index)) ||
+	    !petal_load(hand, PETAL_RELAXED))
+		return -EAGAIN;
+	if (!is_own) {
+		if (channel_lock(channel,
+				 CHANNEL_LOCK_SEAT(CHANNEL_READERS, index),
+				 F_WRLCK))
+			return -EAGAIN;
+		channel->adopted = index;
+	}
+	word = petal_load(hand, PETAL_ACQUIRE(TAKE));
+	if (word && (is_own || !channel_set_has(present, index)))
+		err = hand_read(channel, index, word, ret_message);
+	if (err == -PETAL_ECORRUPT)
+		petal_store(hand, 0, PETAL_RELAXED);
+	if (err)
+		adoption_end(channel);
+	return err;
+}
+
+int channel_pool_adopt(struct petal_channel *channel,
+		       struct petal_channel_message *ret_message)
+{
+	channel_set_for_each (i,
+			      &channel_shared(channel)->made[CHANNEL_READERS]) {
+		int err = seat_adopt(channel, i, ret_message);
+
+		if (err != -EAGAIN)
+			return err;
+	}
+	channel->has_orphans = false;
+	return -EAGAIN;
+}
+
+/*
+ * A receiver that dies between the two steps leaves a pin. It is cleared when that seat is repaired
+ * or taken, so the seat of a dead member counts as present meanwhile.
+ */
+void channel_pool_finish(struct petal_channel *channel, bool unpins)
+{
+	struct channel_set *present =
+		&channel_shared(channel)->present[CHANNEL_READERS];
+	const struct channel_hand *hand = &channel->hand;
+	bool marks = hand->entry != CHANNEL_NONE &&
+		     channel->adopted != CHANNEL_NONE;
+
+	if (marks)
+		channel_set_add(present, hand->seat);
+	petal_store(&channel_seat(channel, CHANNEL_READERS, hand->seat)->hand,
+		    0, PETAL_RELEASE(DRAIN));
+	if (hand->entry != CHANNEL_NONE &&
+	    (unpins || hand->seat != channel->index)) {
+		channel_set_drop(&channel_entry(hand->way, hand->entry)->pins,
+				 hand->seat);
+		channel_ring(channel, &hand->way->seat->bell);
+	}
+	if (marks)
+		channel_set_drop(present, hand->seat);
+	adoption_end(channel);
+}

@@ -1,0 +1,874 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_RINGS_CHANNEL_PRIVATE_H
+#define PETAL_RINGS_CHANNEL_PRIVATE_H
+
+#include <errno.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <string.h>
+#include <sys/types.h>
+
+#include "rings/channel/layout.h"
+#include "rings/pace.h"
+#include "rings/waiter.h"
+
+/**
+ * DOC: channel - the private state of a program at a channel
+ *
+ * layout.h describes the shared memory. A file calls only files that stand above it here:
+ *
+ *    refuse.c    the sentence about a failed open
+ *    folder.c    the folder, and the rights of its files
+ *    file.c      descriptors and locks of the channel's file
+ *    memory.c    areas: their pages, nodes, device and mappings
+ *    bell.c      waking other programs
+ *    way.c       the areas of a seat, as this program has mapped them
+ *    arena.c     buffers for large messages
+ *    repair.c    seats of dead programs
+ *    wait.c      waiting, and the samples of time
+ *    write.c     senders and publishers
+ *    pool.c      receivers of a pool
+ *    read.c      receivers and subscribers
+ *    call.c      callers
+ *    serve.c     servers
+ *    seat.c      taking and leaving a seat
+ *    life.c      creating, finding and removing the file
+ *    open.c      opening and closing
+ *    calls.c     the public calls for messages, by role
+ *    look.c      snapshots
+ *    explain.c   sentences about errors
+ *    old/        channels that release 0.2.0 has created
+ */
+
+#define likely(condition) __builtin_expect(!!(condition), 1)
+#define unlikely(condition) __builtin_expect(!!(condition), 0)
+
+#define CHANNEL_NONE UINT32_MAX
+/* How often a program looks for dead programs, and whether its file is removed. */
+#define CHANNEL_PATROL_NS PETAL_MS(500)
+
+enum channel_mode {
+	CHANNEL_WRITER, /* a sender or a publisher */
+	CHANNEL_RECEIVER,
+	CHANNEL_POOLED,
+	CHANNEL_SUBSCRIBER,
+	CHANNEL_CALLER,
+	CHANNEL_SERVER,
+	CHANNEL_LOOKER, /* has no seat, and only reads */
+	CHANNEL_OLD,
+	CHANNEL_GONE, /* the program has left, or this process is its child */
+};
+
+/* An area, as far as this process has mapped it. */
+struct channel_view {
+	uint8_t *base;
+	uint64_t offset; /* in the file or the device */
+	uint64_t bytes;  /* of the whole area */
+	uint64_t mapped;
+	uint64_t ready; /* the bytes before this one are checked */
+};
+
+/* A seat with its areas, as this program uses it. */
+struct channel_way {
+	struct channel_seat *seat;
+	uint64_t area_word; /* from which "area" was mapped */
+	struct channel_view area;
+	uint64_t pos;    /* of the next record; or the next ticket */
+	uint64_t number; /* of the next message */
+	uint32_t index;
+	uint32_t peer;
+	/* A subscriber may read in place from this position on. */
+	uint64_t safe_pos;
+	struct channel_cursor *cursor;
+	bool is_started;
+	bool is_counting; /* a subscriber knows the number of its next message */
+	bool is_lapped;
+	bool has_orphans; /* a dead server may have left requests here */
+	/* A server's unfinished requests, by slot: ticket << 1 | whether it is answered. */
+	uint64_t *held;
+	struct channel_view arena;
+};
+
+/* The message that the program has got last. */
+struct channel_hand {
+	struct channel_way *way; /* NULL: it is finished, or kept */
+	uint64_t end;            /* of its record; or its ticket */
+	const void *bytes;
+	uint32_t length;
+	uint32_t entry; /* of its buffer, or CHANNEL_NONE */
+	uint32_t seat; /* the seat of a pool in whose hand it is, or CHANNEL_NONE */
+};
+
+struct channel_claim {
+	void *bytes; /* NULL: there is no claim */
+	uint32_t length;
+	uint32_t padding; /* before its record */
+	uint32_t entry;   /* of its buffer, or CHANNEL_NONE */
+};
+
+struct channel_wait {
+	uint64_t timeout_ns;
+	uint64_t deadline_ns; /* 0: the clock was not read yet */
+	uint64_t wake_ns;     /* no sleep lasts longer; 0: no limit */
+	uint64_t until_ns;    /* end of one sleep */
+	uint32_t looks;
+	uint32_t seen;
+	bool is_armed;
+	bool is_over; /* the last look is under way */
+};
+
+/* The rights of new files. */
+struct channel_rights {
+	mode_t mode;
+	uid_t uid;
+	gid_t gid;
+	bool is_private; /* the folder is /dev/shm/petalith.UID */
+};
+
+struct petal_channel {
+	enum channel_mode mode;
+	enum channel_kind kind;
+	bool spin;
+	bool is_full;    /* the seat says that this writer waits */
+	bool is_removed; /* the file has no name any more */
+	bool has_orphans;
+	bool ticks;    /* a claim reads the coarse clock */
+	bool was_rung; /* channel_fd_arm() has read a byte */
+	struct petal_u32 is_interrupted;
+	struct channel_table *table;
+	struct channel_seat *seat;
+	struct channel_bell *bell; /* on which this program sleeps */
+	struct channel_way *own;
+	struct channel_hand hand;
+	struct channel_claim claim;
+	struct petal_waiter waiter;
+	struct petal_pace pace;
+	uint64_t count; /* as in the seat */
+
+	/* A writer of records. */
+	uint64_t head; /* the oldest record that is left, or not finished */
+	uint64_t gate; /* no reader needs the records before this position */
+	uint64_t refused_bytes; /* a size to which the ring could not grow */
+
+	/* Times; those in shared memory are less by clock_offset_ns. */
+	uint64_t clock_offset_ns;
+	uint64_t coarse_ns; /* shared time of the present message; 0: not known */
+	uint64_t sample_ns;
+	uint32_t stride; /* from one sample to the next */
+	uint32_t countdown;
+	uint64_t patrol_ns; /* the next patrol */
+	uint64_t patrol_count;
+
+	/* A reader: the writers that may have messages. */
+	uint32_t changes_seen;
+	uint32_t busy_count;
+	uint32_t turn;
+	struct channel_way *busy[CHANNEL_SEATS];
+	void *copy; /* of a subscriber's last record */
+	uint32_t copy_bytes;
+	uint32_t adopted; /* seat of a dead receiver whose lock we have, or CHANNEL_NONE */
+
+	struct channel_arena *arena;
+	struct channel_caller *caller;
+	struct channel_keeps *keeps;
+	struct old_channel *old;
+	struct channel_way *ways[2][CHANNEL_SEATS];
+
+	enum petal_channel_role role;
+	enum channel_side side;
+	uint32_t index; /* of the seat, or CHANNEL_NONE */
+	uint32_t flags;
+	uint64_t wish_bytes; /* the option that counts for the open */
+	enum petal_channel_pages pages;
+	uint64_t page_bytes;
+	uint64_t nodes;
+	uint64_t id;
+	char device[CHANNEL_DEVICE_BYTES];
+	uint64_t device_bytes;
+	uint8_t *device_base; /* a looker maps the whole device */
+	struct channel_mapping *mappings;
+	struct channel_rights rights;
+	char *path;
+	const char *name; /* the last part of the path */
+
+	/* Descriptors; 0: none. */
+	int lock_fd;
+	int map_fd;
+	int device_fd;
+	struct petal_u32 fd;      /* this program's named pipe */
+	int fifos[CHANNEL_SEATS]; /* those of the other side */
+
+	struct petal_channel *next, *previous; /* all that have a lock_fd */
+};
+
+/* ---- sets of seats ---- */
+
+static inline bool channel_set_has(const struct channel_set *set,
+				   uint32_t index)
+{
+	return petal_load(&set->words[index / 64], PETAL_SEQ_CST(SEATED)) >>
+		       index % 64 &
+	       1;
+}
+
+/* Return: whether the set had the seat before. */
+static inline bool channel_set_add(struct channel_set *set, uint32_t index)
+{
+	uint64_t bit = UINT64_C(1) << index % 64;
+
+	return petal_or(&set->words[index / 64], bit, PETAL_SEQ_CST(SEATED)) &
+	       bit;
+}
+
+static inline bool channel_set_drop(struct channel_set *set, uint32_t index)
+{
+	uint64_t bit = UINT64_C(1) << index % 64;
+
+	return petal_and(&set->words[index / 64], ~bit, PETAL_SEQ_CST(SEATED)) &
+	       bit;
+}
+
+/* The first seat of the set from @index on; CHANNEL_SEATS: there is none. */
+static inline uint32_t channel_set_next(const struct channel_set *set,
+					uint32_t index)
+{
+	for (; index < CHANNEL_SEATS; index = (index | 63) + 1) {
+		uint64_t word = petal_load(&set->words[index / 64],
+					   PETAL_SEQ_CST(SEATED)) >>
+				index % 64;
+
+		if (word)
+			return index + (uint32_t)__builtin_ctzll(word);
+	}
+	return CHANNEL_SEATS;
+}
+
+static inline bool channel_set_is_empty(const struct channel_set *set)
+{
+	return channel_set_next(set, 0) == CHANNEL_SEATS;
+}
+
+#define channel_set_for_each(index, set)                \
+	for (uint32_t index = channel_set_next(set, 0); \
+	     (index) < CHANNEL_SEATS;                   \
+	     (index) = channel_set_next(set, (index) + 1))
+
+/* ---- places in the table ---- */
+
+static inline struct channel_shared *
+channel_shared(const struct petal_channel *channel)
+{
+	return &channel->table->shared;
+}
+
+static inline struct channel_seat *
+channel_seat(const struct petal_channel *channel, enum channel_side side,
+	     uint32_t index)
+{
+	return &channel->table->seats[index][side];
+}
+
+/* The first 128 subscribers have no neighbour, because CPUs fetch cache lines in pairs. */
+static inline struct channel_cursor *
+channel_cursor(const struct petal_channel *channel, uint32_t writer,
+	       uint32_t reader)
+{
+	return &channel->table->cursors[writer][reader * 2 % CHANNEL_SEATS +
+						reader * 2 / CHANNEL_SEATS];
+}
+
+static inline enum channel_side
+channel_other_side(const struct petal_channel *channel)
+{
+	return channel->side == CHANNEL_WRITERS ? CHANNEL_READERS
+						: CHANNEL_WRITERS;
+}
+
+static inline uint64_t channel_round_up(uint64_t bytes, uint64_t unit)
+{
+	return (bytes + unit - 1) & ~(unit - 1);
+}
+
+/* Adds to a counter that only this program writes. */
+static inline void channel_count(struct petal_u64 *counter, uint64_t more)
+{
+	petal_store(counter, petal_load(counter, PETAL_RELAXED) + more,
+		    PETAL_RELAXED);
+}
+
+/* ---- records ---- */
+
+static inline struct channel_record *
+channel_record_at(const struct channel_way *way, uint64_t pos)
+{
+	return (void *)(way->area.base +
+			(pos &
+			 (way->area.bytes - sizeof(struct channel_record))));
+}
+
+static inline uint64_t channel_extent(uint32_t length)
+{
+	return channel_round_up((uint64_t)length +
+					sizeof(struct channel_record),
+				sizeof(struct channel_record));
+}
+
+static inline uint64_t channel_to_end(const struct channel_way *way,
+				      uint64_t pos)
+{
+	return way->area.bytes - (pos & (way->area.bytes - 1));
+}
+
+static inline uint64_t channel_tail_pos(uint64_t tail)
+{
+	return tail & ~UINT64_C(15);
+}
+
+/* A record, with private copies of its checked words. */
+struct channel_found {
+	uint64_t stamp;
+	uint64_t end;
+	const void *payload;
+	uint32_t length;
+	uint32_t number;
+};
+
+/*
+ * Reads the record at a position, or the one behind a padding record. Return: 0; -EAGAIN: there is
+ * none; -PETAL_ECORRUPT: the bytes are no record, perhaps because the writer has overwritten them.
+ */
+static inline int channel_record_read(const struct channel_way *way,
+				      uint64_t pos,
+				      struct channel_found *ret_found)
+{
+	for (int records = 0; records < 2; records++) {
+		struct channel_record *record = channel_record_at(way, pos);
+		uint64_t stamp =
+			petal_load(&record->stamp, PETAL_ACQUIRE(FILL));
+		uint32_t length;
+
+		if (stamp == 0)
+			return -EAGAIN;
+		length = petal_load(&record->length, PETAL_RELAXED);
+		if (unlikely(channel_extent(length) > channel_to_end(way, pos)))
+			break;
+		pos += channel_extent(length);
+		if (unlikely(stamp & CHANNEL_PADDING))
+			continue;
+		if (unlikely(stamp & CHANNEL_BUFFER &&
+			     length != sizeof(struct channel_ref)))
+			break;
+		*ret_found = (struct channel_found){
+			.stamp = stamp,
+			.end = pos,
+			.payload = record + 1,
+			.length = length,
+			.number = petal_load(&record->number, PETAL_RELAXED),
+		};
+		return 0;
+	}
+	return -PETAL_ECORRUPT;
+}
+
+/* The number nearest to @near that ends in these 32 bits. */
+static inline uint64_t channel_number_near(uint64_t near, uint32_t low)
+{
+	return near + (uint64_t)(int64_t)(int32_t)(low - (uint32_t)near);
+}
+
+static inline struct channel_slots *channel_slots(const struct channel_way *way)
+{
+	return (void *)way->area.base;
+}
+
+static inline struct channel_slot *channel_slot(const struct channel_way *way,
+						uint64_t ticket)
+{
+	return &channel_slots(way)->slots[ticket % CHANNEL_SLOTS];
+}
+
+static inline struct petal_u64 *channel_take(const struct channel_way *way,
+					     uint64_t ticket)
+{
+	return &channel_slots(way)->takes[ticket % CHANNEL_SLOTS];
+}
+
+static inline struct channel_entry *channel_entry(const struct channel_way *way,
+						  uint32_t entry)
+{
+	return (struct channel_entry *)(void *)way->arena.base + entry;
+}
+
+/* The time of the kernel's last tick, which is several times faster to read than the exact time. */
+static inline uint64_t channel_coarse_ns(void)
+{
+	struct timespec tick;
+
+	clock_gettime(CLOCK_MONOTONIC_COARSE, &tick);
+	return PETAL_S(tick.tv_sec) + (uint64_t)tick.tv_nsec;
+}
+
+/* The time from a stamp until the shared time @now_ns; 0 if the stamp is later. */
+static inline uint64_t channel_age_ns(uint64_t stamp, uint64_t now_ns)
+{
+	int64_t age = (int64_t)((now_ns - (stamp >> CHANNEL_STAMP_TIME))
+				<< CHANNEL_STAMP_TIME);
+
+	return age < 0 ? 0 : (uint64_t)age >> CHANNEL_STAMP_TIME;
+}
+
+/* ---- refuse.c ---- */
+
+#define CHANNEL_SENTENCE_BYTES 512u
+
+/* Notes a sentence about an error for this thread. Return: @err. */
+int channel_refuse(int err, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+/* The sentence about this error; NULL: there is none. */
+const char *channel_refusal(int err);
+
+/* What an error means for a channel, as the end of a sentence. */
+const char *channel_error_text(int err);
+
+/* ---- folder.c ---- */
+
+int channel_name_check(const char *name);
+/* The folder that @folder means. Return: whether that is the user's private folder. */
+bool channel_folder_choose(const char **folder, char fallback[32]);
+/*
+ * Opens the folder, and sets the channel's path and rights. Return: a descriptor; -EAGAIN: another
+ * program has just removed the folder; or another error.
+ */
+int channel_folder_open(struct petal_channel *channel, const char *folder,
+			const char *name, bool may_create);
+/* Removes the user's private folder if it is empty. */
+void channel_folder_tidy(const struct petal_channel *channel);
+/* Gives a new file the rights of its folder. */
+int channel_rights_give(const struct petal_channel *channel, int fd);
+/* Renames a file, unless the new name exists. */
+int channel_rename(int folder, const char *from, const char *to);
+
+/* ---- file.c ---- */
+
+/* A struct without a file; NULL: there is no memory. */
+struct petal_channel *channel_new(enum channel_mode mode);
+/* Opens the file as the descriptor lock_fd, which no child inherits. */
+int channel_file_open(struct petal_channel *channel, int folder,
+		      const char *name, int flags);
+/* Makes children of this process get -EPERM, for a channel without a lock_fd. */
+void channel_file_enlist(struct petal_channel *channel);
+/* Frees all locks, and closes all descriptors. */
+void channel_file_close(struct petal_channel *channel);
+/* A descriptor for mmap(), until channel_file_return(). Return: < 0: an error. */
+int channel_file_borrow(struct petal_channel *channel);
+void channel_file_return(struct petal_channel *channel, int fd);
+/* Whether the process has so many free descriptors that a channel may keep this one, too. */
+bool channel_fd_is_spare(int fd);
+/* Sets a lock without waiting. Return: 0; -EAGAIN: another program has it; or another error. */
+int channel_lock(const struct petal_channel *channel, uint32_t byte,
+		 short type);
+/* Whether another struct petal_channel has a lock on this byte. */
+bool channel_is_locked(const struct petal_channel *channel, uint32_t byte);
+bool channel_file_is_removed(const struct petal_channel *channel);
+
+/* ---- memory.c ---- */
+
+uint64_t channel_table_bytes(const struct petal_channel *channel);
+/* Chooses the memory of a new channel, whose empty file is open. */
+int channel_memory_choose(struct petal_channel *channel,
+			  const struct petal_channel_setup *setup);
+/* Tries whether a new channel can get its memory. */
+int channel_memory_try(struct petal_channel *channel);
+/* Checks the wishes of a later program, and opens the device. */
+int channel_memory_join(struct petal_channel *channel,
+			const struct petal_channel_setup *setup);
+/* Sizes and maps the table of a new file. */
+int channel_table_make(struct petal_channel *channel);
+int channel_table_map(struct petal_channel *channel);
+int channel_table_allocate(struct petal_channel *channel, void *start,
+			   uint64_t bytes);
+/* Takes addresses for a new area, but no memory. */
+int channel_area_reserve(struct petal_channel *channel, uint64_t bytes,
+			 struct channel_view *ret_view);
+/* Maps a range of this program's own area, and gives it memory. */
+int channel_view_allocate(struct petal_channel *channel,
+			  struct channel_view *view, uint64_t from,
+			  uint64_t to);
+/* Maps a range that another program has allocated. Earlier addresses of the view stay valid. */
+int channel_view_reach(struct petal_channel *channel, struct channel_view *view,
+		       uint64_t from, uint64_t to);
+/* Frees the memory of this program's own area, from a multiple of the page size on. */
+void channel_view_trim(struct petal_channel *channel, struct channel_view *view,
+		       uint64_t from);
+/* Copies bytes of the file, or of an area. Unlike a mapping, this survives a truncated file. */
+int channel_file_fetch(const struct petal_channel *channel, uint64_t offset,
+		       void *to, uint64_t bytes);
+int channel_area_fetch(struct petal_channel *channel, uint64_t offset, void *to,
+		       uint64_t bytes);
+void channel_memory_close(struct petal_channel *channel);
+
+/* ---- bell.c ---- */
+
+void channel_wake(struct petal_channel *channel, struct channel_bell *bell,
+		  bool all);
+
+/* Wakes the programs that wait for a message, for an answer or for space. */
+static inline void channel_ring(struct petal_channel *channel,
+				struct channel_bell *bell)
+{
+	if (unlikely(petal_doorbell_is_armed(&bell->doorbell) ||
+		     petal_load(&bell->is_polled, PETAL_RELAXED)))
+		channel_wake(channel, bell, false);
+}
+
+/* Tells all programs that a seat has changed. */
+void channel_announce(struct petal_channel *channel);
+int channel_fd_open(struct petal_channel *channel);
+/* Prepares a sleep in epoll. The caller must look once more after this call. */
+void channel_fd_arm(struct petal_channel *channel);
+/* Makes this program's descriptor readable, if it has one. */
+void channel_fd_poke(const struct petal_channel *channel);
+/* Notes that the owner of a seat has left. */
+void channel_fd_forget(struct petal_channel *channel, enum channel_side side,
+		       uint32_t index);
+/* Opens the named pipe of the first reader now, in case this writer loses its rights later. */
+void channel_fd_prepare(struct petal_channel *channel);
+void channel_fifos_remove(const struct petal_channel *channel);
+
+/* ---- way.c ---- */
+
+/* The way to a seat that has memory; NULL: this process has no memory. */
+struct channel_way *channel_way(struct petal_channel *channel,
+				enum channel_side side, uint32_t index);
+/* Maps the seat's present area. Return: 0; -EAGAIN: the seat has none; or another error. */
+int channel_way_map(struct petal_channel *channel, struct channel_way *way);
+
+static inline bool channel_way_has_moved(const struct channel_way *way)
+{
+	return petal_load(&way->seat->area, PETAL_RELAXED) != way->area_word;
+}
+
+/* Allocates an area of a power of two. Only channel_area_show() gives it to the seat. */
+int channel_area_make(struct petal_channel *channel, uint64_t bytes,
+		      struct channel_view *ret_view);
+void channel_area_show(struct channel_way *way,
+		       const struct channel_view *view);
+/* The size of the area of an arena. */
+uint64_t channel_arena_span(const struct petal_channel *channel);
+/* Maps the entries of the seat's arena. Return: as channel_way_map(). */
+int channel_way_map_arena(struct petal_channel *channel,
+			  struct channel_way *way);
+
+/* A checked copy of a struct channel_ref. */
+struct channel_buffer {
+	uint64_t offset;
+	uint32_t length;
+	uint32_t entry;
+};
+
+void channel_ref_load(const void *ref, struct channel_buffer *ret_buffer);
+/* Checks and maps a buffer of the seat's arena. */
+int channel_way_buffer(struct petal_channel *channel, struct channel_way *way,
+		       const struct channel_buffer *buffer,
+		       const void **ret_bytes);
+/* The option that counts now. */
+uint64_t channel_wish_bytes(const struct petal_channel *channel);
+uint64_t channel_wish_arena_bytes(const struct petal_channel *channel);
+/*
+ * How far the readers have come in a writer's ring, between @oldest and @newest. @all: subscribers
+ * count even if the writer need not wait for them. @ret_reader: the slowest subscriber, or NULL.
+ */
+uint64_t channel_gate(const struct petal_channel *channel, uint32_t writer,
+		      uint64_t oldest, uint64_t newest, bool all,
+		      uint32_t *ret_reader);
+void channel_ways_free(struct petal_channel *channel);
+
+/* ---- arena.c ---- */
+
+/* Makes this program's arena, or continues that of the seat, with at least @bytes of memory. */
+int channel_arena_open(struct petal_channel *channel, uint64_t bytes);
+/* Makes a buffer the channel's claim. Return: 0; -EAGAIN: the arena is full; or another error. */
+int channel_arena_claim(struct petal_channel *channel, uint32_t length);
+/* Writes the ref of the claimed buffer, which now belongs to the message @token. */
+void channel_arena_send(struct petal_channel *channel, uint32_t length,
+			uint64_t token, void *ref);
+/* Whether the arena has grown beyond its first memory. */
+bool channel_arena_is_used(const struct petal_channel *channel);
+/* Why the arena cannot grow; 0: it can. */
+int channel_arena_refusal(const struct petal_channel *channel);
+/* Gives back memory that was unused for a while; @now: all unused memory. */
+void channel_arena_trim(struct petal_channel *channel, bool now);
+
+static inline void channel_claim_drop(struct petal_channel *channel)
+{
+	/* A claimed buffer has no token, so it is free after this. */
+	channel->claim.entry = CHANNEL_NONE;
+	channel->claim.bytes = NULL;
+}
+
+/* Whether the program passes the space of its claim. */
+static inline bool channel_is_claimed(const struct petal_channel *channel,
+				      const void *bytes, uint32_t length)
+{
+	return bytes == channel->claim.bytes && bytes &&
+	       length <= channel->claim.length;
+}
+
+/* An empty message may have any address. A message may lie in a claim that was dropped. */
+static inline void channel_copy(void *to, const void *from, uint32_t length)
+{
+	if (likely(length))
+		memmove(to, from, length);
+}
+
+/* Copies a record that its writer may overwrite meanwhile. The caller finds that out afterwards. */
+static inline void channel_copy_racy(void *to, const void *from,
+				     uint32_t length)
+{
+	memcpy(to, from, length);
+}
+
+/* ---- repair.c ---- */
+
+/* The word "hand" of a pool's member: | end of the record / 16 | sender's seat, 8 bits | state | */
+#define CHANNEL_HAND(end, writer, state) \
+	((end) << 6 | (uint64_t)(writer) << 2 | (state))
+#define CHANNEL_HAND_WRITER(word) ((uint32_t)((word) >> 2 & 255))
+#define CHANNEL_HAND_WANTS 1u
+#define CHANNEL_HAND_HAS 2u
+
+/* Frees a seat whose lock this program has, and whose owner is gone or is this program. */
+int channel_repair(struct petal_channel *channel, enum channel_side side,
+		   uint32_t index);
+void channel_repair_dead(struct petal_channel *channel);
+/* Gives up the request in a caller's slot. Return: whether no server had taken it. */
+bool channel_slot_cancel(struct channel_way *way, uint64_t ticket);
+/* Does the work that is due every CHANNEL_PATROL_NS. */
+void channel_patrol(struct petal_channel *channel, uint64_t now_ns);
+
+/* ---- wait.c ---- */
+
+/* Waits after a look that found nothing. Return: 0: look again; otherwise the call's error. */
+int channel_wait(struct petal_channel *channel, struct channel_wait *wait);
+
+static inline void channel_wait_end(struct petal_channel *channel,
+				    struct channel_wait *wait)
+{
+	/* Subscribers and pools share a doorbell, so a disarm would silence the others. */
+	if (unlikely(wait->is_armed) &&
+	    (channel->side == CHANNEL_WRITERS ||
+	     (channel->kind != CHANNEL_BROADCAST &&
+	      !(channel->flags & PETAL_CHANNEL_SHARED))))
+		petal_doorbell_disarm(&channel->bell->doorbell);
+	wait->is_armed = false;
+	petal_waiter_rest(&channel->waiter);
+}
+
+static inline bool channel_is_interrupted(struct petal_channel *channel)
+{
+	return unlikely(petal_load(&channel->is_interrupted, PETAL_RELAXED)) &&
+	       petal_swap(&channel->is_interrupted, 0, PETAL_SEQ_CST(POLL));
+}
+
+/* Reads the coarse clock before a writer claims. Return: 0 or -EIDRM. */
+int channel_tick(struct petal_channel *channel);
+uint64_t channel_sample(struct petal_channel *channel);
+
+/* The stamp of the next message, without its flags. */
+static inline uint64_t channel_stamp(struct petal_channel *channel)
+{
+	return likely(--channel->countdown)
+		       ? channel->coarse_ns << CHANNEL_STAMP_TIME
+		       : channel_sample(channel);
+}
+
+/* The longest time that counts in a bucket. */
+uint64_t channel_bucket_ns(uint32_t bucket);
+void channel_sample_add(struct petal_channel *channel, uint64_t stamp);
+
+/* If a message lies in a buffer, makes that buffer its payload. */
+static inline int channel_found_payload(struct petal_channel *channel,
+					struct channel_way *way,
+					struct channel_found *found,
+					struct channel_buffer *ret_buffer)
+{
+	const void *bytes = NULL;
+	struct channel_buffer buffer;
+	int err;
+
+	ret_buffer->entry = CHANNEL_NONE;
+	if (likely(!(found->stamp & CHANNEL_BUFFER)))
+		return 0;
+	channel_ref_load(found->payload, &buffer);
+	err = channel_way_buffer(channel, way, &buffer, &bytes);
+	found->payload = bytes;
+	found->length = buffer.length;
+	*ret_buffer = buffer;
+	return err;
+}
+
+/* Gives the program a message that this reader has taken, and counts it. */
+static inline void channel_hand_take(struct petal_channel *channel,
+				     struct channel_way *way,
+				     const struct channel_found *found,
+				     uint32_t entry, bool again,
+				     struct petal_channel_message *ret_message)
+{
+	channel->hand = (struct channel_hand){
+		.way = way,
+		.end = found->end,
+		.bytes = found->payload,
+		.length = found->length,
+		.entry = entry,
+		.seat = CHANNEL_NONE,
+	};
+	*ret_message = (struct petal_channel_message){
+		.bytes = found->payload,
+		.length = found->length,
+		.peer = way->peer,
+		.again = again,
+		.in_buffer = entry != CHANNEL_NONE,
+	};
+	petal_store(&channel->seat->count, ++channel->count, PETAL_RELAXED);
+	if (unlikely(again))
+		channel_count(&channel->seat->again, 1);
+	else if (unlikely(CHANNEL_STAMP_WEIGHT(found->stamp)))
+		channel_sample_add(channel, found->stamp);
+}
+
+/* Notes in the seat that this writer finds the channel full, while its readers are at @pos. */
+void channel_full(struct petal_channel *channel, uint64_t pos);
+
+static inline void channel_not_full(struct petal_channel *channel)
+{
+	if (unlikely(channel->is_full))
+		petal_store(&channel->seat->full_ns, 0, PETAL_RELAXED);
+	channel->is_full = false;
+}
+
+static inline bool channel_has_changes(const struct petal_channel *channel)
+{
+	return petal_load(&channel_shared(channel)->changes, PETAL_RELAXED) !=
+	       channel->changes_seen;
+}
+
+/*
+ * Lists the writers that may have messages. @visit prepares a way. It returns 1 if the way may have
+ * messages although its writer has left, otherwise 0 or an error.
+ */
+int channel_survey(struct petal_channel *channel,
+		   int (*visit)(struct petal_channel *, struct channel_way *));
+
+/* The way whose turn it is. */
+static inline struct channel_way *channel_turn(struct petal_channel *channel)
+{
+	struct channel_way *way = channel->busy[channel->turn];
+
+	if (++channel->turn == channel->busy_count)
+		channel->turn = 0;
+	return way;
+}
+
+/* ---- write.c ---- */
+
+int channel_writer_open(struct petal_channel *channel);
+int channel_writer_claim(struct petal_channel *channel, uint32_t length,
+			 uint64_t timeout_ns, bool loan);
+void channel_writer_publish(struct petal_channel *channel, uint32_t length);
+int channel_writer_send(struct petal_channel *channel, const void *bytes,
+			uint32_t length, uint64_t timeout_ns);
+
+/* ---- pool.c ---- */
+
+int channel_pool_open(struct petal_channel *channel);
+/* Tells the member that has last taken from this way that it has the message. */
+void channel_pool_confirm(struct petal_channel *channel,
+			  const struct channel_way *way, uint64_t taken);
+/* The next two return as a look does: 0, -EAGAIN or an error. */
+int channel_pool_take(struct petal_channel *channel, struct channel_way *way,
+		      struct petal_channel_message *ret_message);
+int channel_pool_adopt(struct petal_channel *channel,
+		       struct petal_channel_message *ret_message);
+/* @unpins: false: the pin of this program stays, because it keeps the buffer. */
+void channel_pool_finish(struct petal_channel *channel, bool unpins);
+
+/* ---- read.c ---- */
+
+int channel_reader_open(struct petal_channel *channel);
+int channel_reader_next(struct petal_channel *channel,
+			struct petal_channel_message *ret_message,
+			uint64_t timeout_ns);
+int channel_reader_keep(struct petal_channel *channel,
+			struct petal_channel_message *message);
+int channel_reader_release(struct petal_channel *channel, uint32_t id);
+void channel_reader_finish(struct petal_channel *channel);
+void channel_reader_free(struct petal_channel *channel);
+
+/* ---- call.c ---- */
+
+int channel_caller_open(struct petal_channel *channel);
+int channel_caller_claim(struct petal_channel *channel, uint32_t length,
+			 uint64_t timeout_ns, bool loan);
+int channel_caller_call(struct petal_channel *channel, const void *bytes,
+			uint32_t length, uint64_t timeout_ns,
+			struct petal_channel_message *ret_answer);
+int channel_caller_ask(struct petal_channel *channel, const void *bytes,
+		       uint32_t length, uint64_t wait_ns, uint64_t timeout_ns,
+		       uint32_t *ret_id);
+int channel_caller_next(struct petal_channel *channel,
+			struct petal_channel_message *ret_answer,
+			uint64_t timeout_ns);
+
+int channel_caller_release(struct petal_channel *channel, uint32_t id);
+int channel_caller_cancel(struct petal_channel *channel, uint32_t id);
+
+/* ---- serve.c ---- */
+
+int channel_server_open(struct petal_channel *channel);
+int channel_server_next(struct petal_channel *channel,
+			struct petal_channel_message *ret_request,
+			uint64_t timeout_ns);
+int channel_server_claim(struct petal_channel *channel, uint32_t length,
+			 bool loan);
+/* @id 0: the last request. */
+int channel_server_answer(struct petal_channel *channel, uint32_t id,
+			  const void *bytes, uint32_t length);
+
+int channel_server_release(struct petal_channel *channel, uint32_t id);
+/* Finishes all requests. */
+void channel_server_finish(struct petal_channel *channel);
+
+/* ---- seat.c ---- */
+
+int channel_seat_take(struct petal_channel *channel);
+/* @finishes: the program has done its work on the messages that it has. */
+void channel_seat_leave(struct petal_channel *channel, bool finishes);
+/* Number of the PID namespace of this process; 0: not known. */
+uint64_t channel_pid_space(void);
+uint64_t channel_clock_offset_ns(void);
+
+/* ---- life.c ---- */
+
+#define CHANNEL_IS_OLD 1
+
+/* Checks the beginning of the open file. Return: 0; CHANNEL_IS_OLD; or an error. */
+int channel_load(struct petal_channel *channel);
+/*
+ * Finds or creates the file, and becomes a member. Return: 0; CHANNEL_IS_OLD; -EAGAIN: another
+ * program was faster, so try again; or another error.
+ */
+int channel_enter(struct petal_channel *channel, int folder,
+		  enum channel_kind kind,
+		  const struct petal_channel_setup *setup);
+
+/* Gives up the locks, and removes the files if this program was the last one. */
+void channel_exit(struct petal_channel *channel);
+/* Unmaps and closes everything, and frees the struct. */
+void channel_free(struct petal_channel *channel);
+
+/* ---- calls.c ---- */
+
+void channel_memory_describe(const struct petal_channel *channel,
+			     struct petal_channel_memory *ret_memory);
+
+#endif

@@ -1,0 +1,470 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A receiver or a subscriber visits the rings of all writers in turn. A receiver, and a subscriber
+ * for which the publishers wait, read a record in place, and store their position when they have
+ * finished it. Any other subscriber copies the record, and then checks that it was still there.
+ */
+#include "rings/channel/private.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* After so many records that were gone, a subscriber looks at the clock. */
+#define LAPS 2048u
+/* The open prepares a copy of at most this size. A longer message enlarges it. */
+#define COPY_BYTES_MAX (UINT64_C(1) << 20)
+
+struct channel_keep {
+	uint32_t id; /* 0: unused */
+	uint32_t entry;
+	struct channel_way *way;
+	void *copy;
+};
+
+struct channel_keeps {
+	uint32_t last_id;
+	struct channel_keep keeps[PETAL_CHANNEL_KEPT_MAX];
+};
+
+/* ---- finishing ---- */
+
+static void unpin(struct petal_channel *channel, struct channel_way *way,
+		  uint32_t entry)
+{
+	channel_set_drop(&channel_entry(way, entry)->pins, channel->index);
+	channel_ring(channel, &way->seat->bell);
+}
+
+static inline void cursor_store(struct petal_channel *channel,
+				struct channel_way *way)
+{
+	petal_store(&way->cursor->pos, way->pos, PETAL_RELEASE(DRAIN));
+	channel_ring(channel, &way->seat->bell);
+}
+
+/* @unpins: false: the pin of this program stays, because it keeps the buffer. */
+static inline void finish(struct petal_channel *channel, bool unpins)
+{
+	struct channel_hand *hand = &channel->hand;
+	struct channel_way *way = hand->way;
+
+	if (!way)
+		return;
+	if (unlikely(hand->seat != CHANNEL_NONE)) {
+		channel_pool_finish(channel, unpins);
+	} else if (channel->kind == CHANNEL_QUEUE) {
+		petal_store(&way->seat->taken, CHANNEL_TAKEN(way->pos, 0),
+			    PETAL_RELEASE(DRAIN));
+		channel_ring(channel, &way->seat->bell);
+	} else if (hand->entry != CHANNEL_NONE) {
+		if (unpins)
+			unpin(channel, way, hand->entry);
+	} else if (hand->bytes != channel->copy) {
+		cursor_store(channel, way);
+	}
+	hand->way = NULL;
+}
+
+void channel_reader_finish(struct petal_channel *channel)
+{
+	finish(channel, true);
+}
+
+/* ---- a receiver without a pool ---- */
+
+static inline int receive(struct petal_channel *channel,
+			  struct channel_way *way,
+			  struct petal_channel_message *ret_message)
+{
+	struct channel_buffer buffer;
+	struct channel_found found;
+	int err = channel_record_read(way, way->pos, &found);
+	bool again;
+
+	if (unlikely(err == -EAGAIN && channel_way_has_moved(way))) {
+		err = channel_way_map(channel, way);
+		if (!err)
+			err = channel_record_read(way, way->pos, &found);
+	}
+	if (!err)
+		err = channel_found_payload(channel, way, &found, &buffer);
+	if (err)
+		return err;
+	again = petal_load(&way->seat->hand, PETAL_RELAXED) == found.end;
+	petal_store(&way->seat->hand, found.end, PETAL_RELAXED);
+	way->pos = found.end;
+	channel_hand_take(channel, way, &found, buffer.entry, again,
+			  ret_message);
+	return 0;
+}
+
+static int queue_visit(struct petal_channel *channel, struct channel_way *way)
+{
+	uint64_t taken = petal_load(&way->seat->taken, PETAL_ACQUIRE(TAKE));
+	int err = channel_way_map(channel, way);
+
+	if (err)
+		return err;
+	if (!way->is_started && channel->mode == CHANNEL_RECEIVER) {
+		channel_pool_confirm(channel, way, taken);
+		way->pos = CHANNEL_TAKEN_POS(taken);
+	}
+	way->is_started = true;
+	way->peer = way->index + 1;
+	return CHANNEL_TAKEN_POS(taken) <
+	       channel_tail_pos(
+		       petal_load(&way->seat->tail, PETAL_ACQUIRE(FILL)));
+}
+
+/* ---- a subscriber ---- */
+
+static int copy_fit(struct petal_channel *channel, uint32_t length)
+{
+	void *copy;
+
+	if (likely(length <= channel->copy_bytes))
+		return 0;
+	copy = realloc(channel->copy, length);
+	if (!copy)
+		return -ENOMEM;
+	channel->copy = copy;
+	channel->copy_bytes = length;
+	return 0;
+}
+
+/* Goes on with the oldest record if the publisher has given up the next one. */
+static bool is_lapped(struct channel_way *way)
+{
+	uint64_t head;
+
+	petal_fence(PETAL_ACQUIRE(LAP));
+	head = channel_tail_pos(
+		petal_load(&way->seat->head, PETAL_ACQUIRE(LAP)));
+	if (likely(head <= way->pos))
+		return false;
+	way->pos = head;
+	way->is_lapped = true;
+	return true;
+}
+
+/* Return: 0; -EBUSY: the publisher has given up the buffer; or another error. */
+static int pin(struct petal_channel *channel, struct channel_way *way,
+	       struct channel_found *found, struct channel_buffer *ret_buffer)
+{
+	int err = channel_way_map_arena(channel, way);
+	struct channel_entry *entry;
+	bool was_pinned;
+
+	if (err)
+		return err == -EAGAIN ? -PETAL_ECORRUPT : err;
+	channel_ref_load(found->payload, ret_buffer);
+	entry = channel_entry(way, ret_buffer->entry);
+	was_pinned = channel_set_add(&entry->pins, channel->index);
+	err = petal_load(&entry->token, PETAL_SEQ_CST(PIN)) == found->end
+		      ? channel_way_buffer(channel, way, ret_buffer,
+					   &found->payload)
+		      : -EBUSY;
+	found->length = ret_buffer->length;
+	if (err && !was_pinned)
+		channel_set_drop(&entry->pins, channel->index);
+	return err;
+}
+
+static inline void losses_count(struct petal_channel *channel,
+				struct channel_way *way, uint32_t low,
+				struct petal_channel_message *ret_message)
+{
+	uint64_t near = way->number, number;
+
+	if (unlikely(way->is_lapped || !way->is_counting))
+		near = petal_load(&way->seat->count, PETAL_RELAXED);
+	number = channel_number_near(near, low);
+	if (unlikely(number > way->number && way->is_counting)) {
+		ret_message->lost = number - way->number;
+		channel_count(&channel->seat->lost, ret_message->lost);
+	}
+	way->number = number + 1;
+	way->is_counting = true;
+	way->is_lapped = false;
+}
+
+/* Return: as a look; -EBUSY: the record was gone, so try the next one. */
+static inline int hear_try(struct petal_channel *channel,
+			   struct channel_way *way,
+			   struct petal_channel_message *ret_message)
+{
+	struct channel_buffer buffer = { .entry = CHANNEL_NONE };
+	bool copies = way->pos < way->safe_pos;
+	struct channel_found found;
+	int err = unlikely(channel_way_has_moved(way))
+			  ? channel_way_map(channel, way)
+			  : 0;
+
+	if (err)
+		return err;
+	err = channel_record_read(way, way->pos, &found);
+	if (!err && copies) {
+		err = copy_fit(channel, found.length);
+		if (!err)
+			channel_copy_racy(channel->copy, found.payload,
+					  found.length);
+		found.payload = channel->copy;
+	}
+	if (copies && is_lapped(way))
+		return -EBUSY;
+	if (!err && unlikely(found.stamp & CHANNEL_BUFFER))
+		err = pin(channel, way, &found, &buffer);
+	if (err && err != -EBUSY)
+		return err;
+	way->pos = found.end;
+	if (copies || buffer.entry != CHANNEL_NONE)
+		cursor_store(channel, way);
+	if (err)
+		return err;
+	channel_hand_take(channel, way, &found, buffer.entry, false,
+			  ret_message);
+	losses_count(channel, way, found.number, ret_message);
+	return 0;
+}
+
+static inline int hear(struct petal_channel *channel, struct channel_way *way,
+		       struct petal_channel_message *ret_message)
+{
+	for (uint32_t laps = 0; laps < LAPS; laps++) {
+		int err = hear_try(channel, way, ret_message);
+
+		if (likely(err != -EBUSY))
+			return err;
+	}
+	return -EAGAIN;
+}
+
+/* Loads the end of a publisher's records, together with the number of the next one. */
+static uint64_t tail_load(struct channel_way *way)
+{
+	uint64_t tail, before, after;
+	int tries = 1000;
+
+	do {
+		before = petal_load(&way->seat->count, PETAL_ACQUIRE(FILL));
+		tail = petal_load(&way->seat->tail, PETAL_ACQUIRE(FILL));
+		after = petal_load(&way->seat->count, PETAL_RELAXED);
+	} while (after - before >= 15 && --tries);
+	way->number = after - (after - tail) % 16;
+	return channel_tail_pos(tail);
+}
+
+/* A ring that was made after this subscriber's open has begun at position 0. */
+static void way_start(struct petal_channel *channel, struct channel_way *way,
+		      bool is_older)
+{
+	uint64_t tail = is_older ? tail_load(way) : 0;
+
+	way->cursor = channel_cursor(channel, way->index, channel->index);
+	way->safe_pos = channel->flags & PETAL_CHANNEL_LOSSLESS ? tail
+								: UINT64_MAX;
+	way->is_counting = !is_older ||
+			   !(channel->flags & PETAL_CHANNEL_REPLAY);
+	way->pos = way->is_counting
+			   ? tail
+			   : channel_tail_pos(petal_load(&way->seat->head,
+							 PETAL_ACQUIRE(LAP)));
+	way->is_started = true;
+	cursor_store(channel, way);
+}
+
+static int broadcast_visit(struct petal_channel *channel,
+			   struct channel_way *way)
+{
+	int err;
+
+	if (!way->is_started)
+		way_start(channel, way, false);
+	err = channel_way_map(channel, way);
+	if (err)
+		return err;
+	way->peer = petal_load(&way->seat->flags, PETAL_RELAXED) &
+				    PETAL_CHANNEL_SHARED
+			    ? way->index + 1
+			    : 0;
+	return way->pos < channel_tail_pos(petal_load(&way->seat->tail,
+						      PETAL_ACQUIRE(FILL)));
+}
+
+static int subscriber_open(struct petal_channel *channel)
+{
+	uint64_t bytes = channel->wish_bytes / 4;
+	int err = copy_fit(channel,
+			   (uint32_t)(bytes < COPY_BYTES_MAX ? bytes
+							     : COPY_BYTES_MAX));
+
+	if (err)
+		return err;
+	memset(channel->copy, 0, channel->copy_bytes);
+	petal_fence(PETAL_SEQ_CST(JOIN));
+	channel_set_for_each (i,
+			      &channel_shared(channel)->made[CHANNEL_WRITERS]) {
+		struct channel_way *way =
+			channel_way(channel, CHANNEL_WRITERS, i);
+
+		if (!way)
+			return -ENOMEM;
+		way_start(channel, way, true);
+	}
+	return 0;
+}
+
+/* ---- all writers ---- */
+
+static int survey(struct petal_channel *channel)
+{
+	channel->has_orphans = channel->kind == CHANNEL_QUEUE;
+	return channel_survey(channel, channel->kind == CHANNEL_QUEUE
+					       ? queue_visit
+					       : broadcast_visit);
+}
+
+int channel_reader_open(struct petal_channel *channel)
+{
+	int err = 0;
+
+	if (channel->mode == CHANNEL_SUBSCRIBER)
+		err = subscriber_open(channel);
+	if (channel->mode == CHANNEL_POOLED)
+		err = channel_pool_open(channel);
+	if (!err)
+		err = survey(channel);
+	/* The message that a dead receiver was working on comes first. */
+	for (uint32_t i = 0;
+	     i < channel->busy_count && channel->kind == CHANNEL_QUEUE; i++) {
+		const struct channel_seat *seat = channel->busy[i]->seat;
+
+		if (petal_load(&seat->hand, PETAL_RELAXED) >
+		    CHANNEL_TAKEN_POS(petal_load(&seat->taken, PETAL_RELAXED)))
+			channel->turn = i;
+	}
+	return err;
+}
+
+/* Return: 0; -EAGAIN: there is no message; or another error. */
+static inline int look(struct petal_channel *channel,
+		       struct petal_channel_message *ret_message)
+{
+	int err = unlikely(channel_has_changes(channel)) ? survey(channel) : 0;
+
+	if (unlikely(err))
+		return err;
+	err = unlikely(channel->has_orphans)
+		      ? channel_pool_adopt(channel, ret_message)
+		      : -EAGAIN;
+	for (uint32_t i = 0; i < channel->busy_count && err == -EAGAIN; i++) {
+		struct channel_way *way = channel_turn(channel);
+
+		if (channel->mode == CHANNEL_RECEIVER)
+			err = receive(channel, way, ret_message);
+		else if (channel->mode == CHANNEL_SUBSCRIBER)
+			err = hear(channel, way, ret_message);
+		else
+			err = channel_pool_take(channel, way, ret_message);
+	}
+	return err;
+}
+
+int channel_reader_next(struct petal_channel *channel,
+			struct petal_channel_message *ret_message,
+			uint64_t timeout_ns)
+{
+	struct channel_wait wait = { .timeout_ns = timeout_ns };
+	int err;
+
+	finish(channel, true);
+	if (channel_is_interrupted(channel))
+		return -EINTR;
+	/* The members of a busy pool never wait, and must still find a dead one. */
+	if (channel->mode == CHANNEL_POOLED)
+		channel_tick(channel);
+	while ((err = look(channel, ret_message)) == -EAGAIN) {
+		err = channel_wait(channel, &wait);
+		if (err)
+			break;
+	}
+	channel_wait_end(channel, &wait);
+	return err;
+}
+
+/* ---- kept messages ---- */
+
+/* An id ends in the index of its entry. */
+static struct channel_keep *keep_find_unused(struct channel_keeps *keeps)
+{
+	for (uint32_t i = 0; i <= PETAL_CHANNEL_KEPT_MAX; i++) {
+		struct channel_keep *keep =
+			&keeps->keeps[++keeps->last_id % PETAL_CHANNEL_KEPT_MAX];
+
+		if (keeps->last_id != 0 && keep->id == 0)
+			return keep;
+	}
+	return NULL;
+}
+
+int channel_reader_keep(struct petal_channel *channel,
+			struct petal_channel_message *message)
+{
+	const struct channel_hand *hand = &channel->hand;
+	struct channel_keep *keep;
+	void *copy = NULL;
+
+	if (!hand->way)
+		return -EINVAL;
+	if (!channel->keeps)
+		channel->keeps = calloc(1, sizeof(*channel->keeps));
+	if (!channel->keeps)
+		return -ENOMEM;
+	keep = keep_find_unused(channel->keeps);
+	if (!keep)
+		return -ENOBUFS;
+	if (hand->entry == CHANNEL_NONE) {
+		copy = malloc(hand->length + 1);
+		if (!copy)
+			return -ENOMEM;
+		message->bytes = memcpy(copy, hand->bytes, hand->length);
+	} else {
+		channel_set_add(&channel_entry(hand->way, hand->entry)->pins,
+				channel->index);
+	}
+	*keep = (struct channel_keep){ .id = channel->keeps->last_id,
+				       .entry = hand->entry,
+				       .way = hand->way,
+				       .copy = copy };
+	message->id = keep->id;
+	finish(channel, false);
+	return 0;
+}
+
+int channel_reader_release(struct petal_channel *channel, uint32_t id)
+{
+	struct channel_keep *keep =
+		channel->keeps
+			? &channel->keeps->keeps[id % PETAL_CHANNEL_KEPT_MAX]
+			: NULL;
+
+	if (id == 0 && channel->hand.way) {
+		finish(channel, true);
+		return 0;
+	}
+	if (id == 0 || !keep || keep->id != id)
+		return -EINVAL;
+	if (keep->entry != CHANNEL_NONE)
+		unpin(channel, keep->way, keep->entry);
+	free(keep->copy);
+	*keep = (struct channel_keep){ 0 };
+	return 0;
+}
+
+void channel_reader_free(struct petal_channel *channel)
+{
+	for (uint32_t i = 0; channel->keeps && i < PETAL_CHANNEL_KEPT_MAX; i++)
+		free(channel->keeps->keeps[i].copy);
+	free(channel->keeps);
+	free(channel->copy);
+}

@@ -1,0 +1,263 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Taking a seat, and leaving it. A program that gets a seat's lock is its owner. */
+#include "rings/channel/private.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "shm/barrier.h"
+#include "shm/text.h"
+
+uint64_t channel_pid_space(void)
+{
+	struct stat status;
+
+	return stat("/proc/self/ns/pid", &status) ? 0 : status.st_ino;
+}
+
+/* A time namespace moves the monotonic clock. */
+uint64_t channel_clock_offset_ns(void)
+{
+	char text[128], *end;
+	int64_t seconds;
+
+	if (petal_text_read(AT_FDCWD, "/proc/self/timens_offsets", text,
+			    sizeof(text)) ||
+	    strncmp(text, "monotonic", 9) != 0)
+		return 0;
+	seconds = strtoll(text + 9, &end, 10);
+	return PETAL_S(seconds) + strtoull(end, NULL, 10);
+}
+
+/* ---- choosing a seat ---- */
+
+static int role_lock(struct petal_channel *channel)
+{
+	static const char *const nouns[] = { [CHANNEL_QUEUE] = "receiver",
+					     [CHANNEL_BROADCAST] = "publisher",
+					     [CHANNEL_REQUESTS] = "server" };
+	bool is_shared = channel->flags & PETAL_CHANNEL_SHARED;
+	struct channel_set *present =
+		&channel_shared(channel)->present[channel->side];
+	char owner[80] = "";
+	int err;
+
+	if ((channel->side == CHANNEL_WRITERS) !=
+	    (channel->kind == CHANNEL_BROADCAST))
+		return 0;
+	err = channel_lock(channel, CHANNEL_LOCK_ROLE,
+			   is_shared ? F_RDLCK : F_WRLCK);
+	if (err != -EAGAIN)
+		return err;
+	channel_set_for_each (i, present) {
+		const struct channel_seat *seat =
+			channel_seat(channel, channel->side, i);
+
+		if (channel_is_locked(channel,
+				      CHANNEL_LOCK_SEAT(channel->side, i)))
+			snprintf(owner, sizeof(owner),
+				 ", '%.31s' with the PID %" PRIu32,
+				 seat->program,
+				 petal_load(&seat->pid, PETAL_RELAXED));
+	}
+	return channel_refuse(
+		-PETAL_ETAKEN,
+		"the channel '%s' has a %s already%s: end it, or give each %s the option \"shared\"",
+		channel->name, nouns[channel->kind], owner,
+		nouns[channel->kind]);
+}
+
+/*
+ * A writer of records prefers the seat that was taken last. So programs that follow each other use
+ * one ring, and their messages keep their order.
+ */
+static uint32_t seat_suggest(const struct petal_channel *channel,
+			     const bool tried[CHANNEL_SEATS])
+{
+	uint32_t best = 0;
+	uint64_t latest = 0;
+
+	while (best < CHANNEL_SEATS && tried[best])
+		best++;
+	if (channel->mode != CHANNEL_WRITER)
+		return best;
+	channel_set_for_each (i,
+			      &channel_shared(channel)->made[channel->side]) {
+		uint64_t sitting = petal_load(
+			&channel_seat(channel, channel->side, i)->sitting,
+			PETAL_RELAXED);
+
+		if (!tried[i] && sitting > latest) {
+			best = i;
+			latest = sitting;
+		}
+	}
+	return best;
+}
+
+static int seat_lock(struct petal_channel *channel, uint32_t *ret_index)
+{
+	bool tried[CHANNEL_SEATS] = { false };
+
+	while ((*ret_index = seat_suggest(channel, tried)) < CHANNEL_SEATS) {
+		int err = channel_lock(
+			channel, CHANNEL_LOCK_SEAT(channel->side, *ret_index),
+			F_WRLCK);
+
+		if (err != -EAGAIN)
+			return err;
+		tried[*ret_index] = true;
+	}
+	return channel_refuse(
+		-EUSERS,
+		"all %u seats for the %s of the channel '%s' are taken",
+		CHANNEL_SEATS,
+		channel->side == CHANNEL_WRITERS ? "writers" : "readers",
+		channel->name);
+}
+
+static int seat_make(struct petal_channel *channel, uint32_t index)
+{
+	int err = channel_table_allocate(
+		channel, channel_seat(channel, channel->side, index),
+		sizeof(struct channel_seat));
+
+	if (!err && channel->role == PETAL_CHANNEL_PUBLISH)
+		err = channel_table_allocate(
+			channel, channel->table->cursors[index],
+			sizeof(channel->table->cursors[index]));
+	if (!err)
+		channel_set_add(&channel_shared(channel)->made[channel->side],
+				index);
+	return err;
+}
+
+/* ---- sitting down ---- */
+
+static void owner_describe(struct petal_channel *channel)
+{
+	struct channel_seat *seat = channel->seat;
+	char host[256] = "";
+
+	gethostname(host, sizeof(host) - 1);
+	snprintf(seat->program, sizeof(seat->program), "%.31s",
+		 program_invocation_short_name);
+	snprintf(seat->host, sizeof(seat->host), "%.31s", host);
+	petal_store(&seat->pid, (uint32_t)getpid(), PETAL_RELAXED);
+	petal_store(&seat->uid, geteuid(), PETAL_RELAXED);
+	petal_store(&seat->pid_space, channel_pid_space(), PETAL_RELAXED);
+	petal_store(&seat->joined_ns,
+		    petal_clock_now_ns() - channel->clock_offset_ns,
+		    PETAL_RELAXED);
+	petal_store(&seat->count_before, channel->count, PETAL_RELAXED);
+	petal_store(&seat->lost_before, petal_load(&seat->lost, PETAL_RELAXED),
+		    PETAL_RELAXED);
+	petal_store(&seat->full_ns, 0, PETAL_RELAXED);
+	petal_store(&seat->flags, channel->flags, PETAL_RELAXED);
+	petal_store(&seat->sitting,
+		    petal_add(&channel_shared(channel)->sittings, 1,
+			      PETAL_RELAXED) +
+			    1,
+		    PETAL_RELAXED);
+}
+
+static int role_open(struct petal_channel *channel)
+{
+	if (channel->mode == CHANNEL_WRITER)
+		return channel_writer_open(channel);
+	if (channel->mode == CHANNEL_CALLER)
+		return channel_caller_open(channel);
+	return channel->mode == CHANNEL_SERVER ? channel_server_open(channel)
+					       : channel_reader_open(channel);
+}
+
+static int sit(struct petal_channel *channel, uint32_t index)
+{
+	struct channel_shared *shared = channel_shared(channel);
+	struct channel_way *own = channel_way(channel, channel->side, index);
+
+	if (!own)
+		return -ENOMEM;
+	channel->index = index;
+	channel->own = own;
+	channel->seat = own->seat;
+	channel->bell = channel->side == CHANNEL_WRITERS ? &own->seat->bell
+							 : &shared->news;
+	channel->count = petal_load(&own->seat->count, PETAL_RELAXED);
+	owner_describe(channel);
+	if (channel->role == PETAL_CHANNEL_SUBSCRIBE &&
+	    channel->flags & PETAL_CHANNEL_LOSSLESS)
+		channel_set_add(&shared->lossless, index);
+	else if (channel->role == PETAL_CHANNEL_SUBSCRIBE)
+		channel_set_drop(&shared->lossless, index);
+	else if (channel->side == CHANNEL_READERS)
+		petal_store(&shared->news.is_pool,
+			    !!(channel->flags & PETAL_CHANNEL_SHARED),
+			    PETAL_RELAXED);
+	/* A publisher must wait for a subscriber from before the subscriber chooses its start. */
+	channel_set_add(&shared->present[channel->side], index);
+	return role_open(channel);
+}
+
+int channel_seat_take(struct petal_channel *channel)
+{
+	struct channel_shared *shared = channel_shared(channel);
+	int err = role_lock(channel);
+	uint32_t index = 0;
+
+	if (err)
+		return err;
+	/* If the kernel is too old for this, each ring of a doorbell costs a fence. */
+	petal_barrier_enroll();
+	petal_waiter_init(&channel->waiter, 2, PETAL_WAITER_BUDGET_NS);
+	channel->clock_offset_ns = channel_clock_offset_ns();
+	channel->stride = channel->countdown = 1;
+	channel->ticks = true;
+	channel_repair_dead(channel);
+	err = seat_lock(channel, &index);
+	if (!err)
+		err = seat_make(channel, index);
+	/* A dead writer of records stays present, because its tail may lack its last record. */
+	if (!err && channel->mode != CHANNEL_WRITER &&
+	    channel_set_has(&shared->present[channel->side], index))
+		err = channel_repair(channel, channel->side, index);
+	if (!err)
+		err = sit(channel, index);
+	if (err)
+		return err;
+	if (channel->side == CHANNEL_WRITERS)
+		channel_fd_prepare(channel);
+	petal_pace_init(&channel->pace, channel->count);
+	channel->patrol_count = channel->count;
+	channel->patrol_ns = petal_clock_now_ns() + CHANNEL_PATROL_NS;
+	petal_store(&channel->seat->is_ready, 1, PETAL_RELEASE(SEATED));
+	return 0;
+}
+
+void channel_seat_leave(struct petal_channel *channel, bool finishes)
+{
+	if (channel->index == CHANNEL_NONE)
+		return;
+	if (finishes && channel->mode == CHANNEL_SERVER)
+		channel_server_finish(channel);
+	else if (finishes && channel->side == CHANNEL_READERS)
+		channel_reader_finish(channel);
+	channel_claim_drop(channel);
+	channel_repair(channel, channel->side, channel->index);
+	if (channel->arena)
+		channel_arena_trim(channel, true);
+	/* The other receivers need these locks, to get a message that this one has not finished. */
+	channel_lock(channel, CHANNEL_LOCK_SEAT(channel->side, channel->index),
+		     F_UNLCK);
+	if (channel->adopted != CHANNEL_NONE)
+		channel_lock(channel,
+			     CHANNEL_LOCK_SEAT(CHANNEL_READERS,
+					       channel->adopted),
+			     F_UNLCK);
+	channel_announce(channel);
+}

@@ -1,0 +1,337 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A server follows the tickets of each caller. It takes a request by a compare-and-swap of the word
+ * in "takes", answers in the request's slot, and stores "done" when it needs the slot no more.
+ */
+#include "rings/channel/private.h"
+
+#include <stdlib.h>
+
+#define IS_ANSWERED UINT64_C(1)
+
+/* | 1 | lap of the ticket, 15 bits | caller's seat, 8 bits | slot, 8 bits | */
+static uint32_t id_of(const struct channel_way *way, uint64_t ticket)
+{
+	return (uint32_t)(UINT32_C(1) << 31 | ticket / CHANNEL_SLOTS << 16 |
+			  way->index << 8 | ticket % CHANNEL_SLOTS);
+}
+
+/* Finds an unfinished request. Return: its way; NULL: there is none. */
+static inline struct channel_way *held_find(const struct petal_channel *channel,
+					    uint32_t id, uint64_t *ret_ticket)
+{
+	struct channel_way *way =
+		channel->ways[CHANNEL_WRITERS][(id >> 8) % CHANNEL_SEATS];
+
+	if (id == 0) {
+		*ret_ticket = channel->hand.end;
+		return channel->hand.way;
+	}
+	if (!way || !way->held)
+		return NULL;
+	*ret_ticket = way->held[id % CHANNEL_SLOTS] >> 1;
+	return *ret_ticket && id_of(way, *ret_ticket) == id ? way : NULL;
+}
+
+/* ---- answers ---- */
+
+static inline void answer_show(struct petal_channel *channel,
+			       struct channel_way *way, uint64_t ticket,
+			       uint32_t length, uint32_t kind)
+{
+	struct channel_slot *slot = channel_slot(way, ticket);
+
+	if (channel->claim.bytes == slot->answer)
+		channel->claim.bytes = NULL;
+	petal_store(&slot->answer_length, length, PETAL_RELAXED);
+	petal_store(&slot->answer_kind, kind | channel->index << 8,
+		    PETAL_RELAXED);
+	petal_store(&slot->answered, ticket, PETAL_RELEASE(FILL));
+	way->held[ticket % CHANNEL_SLOTS] |= IS_ANSWERED;
+	channel_ring(channel, &way->seat->bell);
+}
+
+static inline void request_finish(struct petal_channel *channel,
+				  struct channel_way *way, uint64_t ticket,
+				  uint32_t kind)
+{
+	if (!(way->held[ticket % CHANNEL_SLOTS] & IS_ANSWERED))
+		answer_show(channel, way, ticket, 0, kind);
+	way->held[ticket % CHANNEL_SLOTS] = 0;
+	petal_store(&channel_slot(way, ticket)->done, ticket,
+		    PETAL_RELEASE(DRAIN));
+	channel_ring(channel, &way->seat->bell);
+}
+
+static inline void finish(struct petal_channel *channel)
+{
+	if (channel->hand.way)
+		request_finish(channel, channel->hand.way, channel->hand.end,
+			       CHANNEL_NO_ANSWER);
+	channel->hand.way = NULL;
+}
+
+static int buffer_claim(struct petal_channel *channel, uint32_t length)
+{
+	int err;
+
+	/* A dead caller may have answers in the arena. */
+	channel_tick(channel);
+	err = channel_arena_claim(channel, length);
+	return err == -EAGAIN ? -ENOBUFS : err;
+}
+
+int channel_server_claim(struct petal_channel *channel, uint32_t length,
+			 bool loan)
+{
+	const struct channel_hand *hand = &channel->hand;
+
+	channel_claim_drop(channel);
+	if (loan || !hand->way ||
+	    hand->way->held[hand->end % CHANNEL_SLOTS] & IS_ANSWERED ||
+	    length > sizeof(channel_slot(hand->way, 0)->answer))
+		return buffer_claim(channel, length);
+	channel->claim.bytes = channel_slot(hand->way, hand->end)->answer;
+	channel->claim.length = length;
+	return 0;
+}
+
+int channel_server_answer(struct petal_channel *channel, uint32_t id,
+			  const void *bytes, uint32_t length)
+{
+	uint64_t ticket = 0;
+	struct channel_way *way = held_find(channel, id, &ticket);
+	struct channel_slot *slot;
+	uint32_t kind = 0;
+
+	if (!way || way->held[ticket % CHANNEL_SLOTS] & IS_ANSWERED)
+		return -EINVAL;
+	slot = channel_slot(way, ticket);
+	/* A claim beside another request is copied like any other bytes. */
+	if (!channel_is_claimed(channel, bytes, length) ||
+	    (bytes != slot->answer && channel->claim.entry == CHANNEL_NONE)) {
+		int err;
+
+		channel_claim_drop(channel);
+		err = length > sizeof(slot->answer)
+			      ? buffer_claim(channel, length)
+			      : 0;
+		if (err)
+			return err;
+		channel_copy(channel->claim.bytes ? channel->claim.bytes
+						  : slot->answer,
+			     bytes, length);
+	}
+	if (unlikely(channel->claim.entry != CHANNEL_NONE)) {
+		kind = CHANNEL_BUFFER;
+		channel_arena_send(channel, length,
+				   ticket * CHANNEL_SEATS + way->index,
+				   slot->answer);
+	}
+	channel->claim.bytes = NULL;
+	answer_show(channel, way, ticket, length, kind);
+	return 0;
+}
+
+int channel_server_release(struct petal_channel *channel, uint32_t id)
+{
+	uint64_t ticket = 0;
+	struct channel_way *way = held_find(channel, id, &ticket);
+
+	if (!way)
+		return -EINVAL;
+	if (way == channel->hand.way && ticket == channel->hand.end)
+		channel->hand.way = NULL;
+	request_finish(channel, way, ticket, CHANNEL_NO_ANSWER);
+	return 0;
+}
+
+void channel_server_finish(struct petal_channel *channel)
+{
+	channel->hand.way = NULL;
+	for (uint32_t i = 0; i < CHANNEL_SEATS; i++) {
+		struct channel_way *way = channel->ways[CHANNEL_WRITERS][i];
+
+		for (uint32_t j = 0; way && way->held && j < CHANNEL_SLOTS;
+		     j++) {
+			if (way->held[j])
+				request_finish(channel, way, way->held[j] >> 1,
+					       CHANNEL_NO_ANSWER);
+		}
+	}
+}
+
+/* ---- requests ---- */
+
+static inline bool is_too_old(const struct petal_channel *channel,
+			      const struct channel_slot *slot)
+{
+	uint64_t deadline_ns = petal_load(&slot->deadline_ns, PETAL_RELAXED);
+
+	return deadline_ns != PETAL_CLOCK_NEVER &&
+	       deadline_ns < channel_coarse_ns() - channel->clock_offset_ns;
+}
+
+/* Gives the program a request that this server has taken. Return: as a look. */
+static inline int request_give(struct petal_channel *channel,
+			       struct channel_way *way, uint64_t ticket,
+			       bool again,
+			       struct petal_channel_message *ret_request)
+{
+	struct channel_slot *slot = channel_slot(way, ticket);
+	struct channel_found found = {
+		.stamp = petal_load(&slot->stamp, PETAL_RELAXED),
+		.end = ticket,
+		.payload = slot->request,
+		.length = petal_load(&slot->length, PETAL_RELAXED),
+	};
+	struct channel_buffer buffer;
+	int err;
+
+	way->held[ticket % CHANNEL_SLOTS] = ticket << 1;
+	if (unlikely(is_too_old(channel, slot))) {
+		channel_count(&channel->seat->expired, 1);
+		request_finish(channel, way, ticket, CHANNEL_TOO_OLD);
+		return -EAGAIN;
+	}
+	err = channel_found_payload(channel, way, &found, &buffer);
+	if (unlikely(buffer.entry != CHANNEL_NONE))
+		channel_ring(channel, &way->seat->bell);
+	else if (unlikely(found.length > sizeof(slot->request)))
+		err = -PETAL_ECORRUPT;
+	if (unlikely(err)) {
+		request_finish(channel, way, ticket, CHANNEL_NO_ANSWER);
+		return err;
+	}
+	channel_hand_take(channel, way, &found, buffer.entry, again,
+			  ret_request);
+	ret_request->in_buffer = true;
+	ret_request->id = id_of(way, ticket);
+	return 0;
+}
+
+static int orphan_take(struct petal_channel *channel, struct channel_way *way,
+		       struct petal_channel_message *ret_request)
+{
+	int err = -EAGAIN;
+
+	for (uint32_t i = 0; i < CHANNEL_SLOTS && err == -EAGAIN; i++) {
+		struct petal_u64 *take = channel_take(way, way->pos + i);
+		uint64_t word = petal_load(take, PETAL_ACQUIRE(TAKE)),
+			 ticket = CHANNEL_TAKE_TICKET(word);
+
+		if (CHANNEL_TAKEN_BY(word) == CHANNEL_BY_NOBODY &&
+		    ticket >= CHANNEL_SLOTS &&
+		    petal_cas(take, &word,
+			      CHANNEL_TAKE(ticket, channel->index + 1),
+			      PETAL_ACQ_REL(TAKE)))
+			err = request_give(channel, way, ticket, true,
+					   ret_request);
+	}
+	way->has_orphans = err != -EAGAIN;
+	return err;
+}
+
+/* Goes on behind a ticket that is taken or skipped. @last: the newest ticket of its slot. */
+static void ticket_pass(struct channel_way *way, uint64_t last)
+{
+	uint64_t taken = petal_load(&way->seat->taken, PETAL_RELAXED);
+
+	way->pos = last - way->pos >= CHANNEL_SLOTS ? last - CHANNEL_SLOTS + 1
+						    : way->pos + 1;
+	if (taken > way->pos)
+		way->pos = taken;
+}
+
+static inline int request_take(struct petal_channel *channel,
+			       struct channel_way *way,
+			       struct petal_channel_message *ret_request)
+{
+	int err = unlikely(way->has_orphans)
+			  ? orphan_take(channel, way, ret_request)
+			  : -EAGAIN;
+
+	for (uint32_t i = 0; i < 4 * CHANNEL_SLOTS && err == -EAGAIN; i++) {
+		uint64_t ticket = way->pos, word;
+		const struct channel_slot *slot = channel_slot(way, ticket);
+		uint64_t last = petal_load(&slot->ticket, PETAL_ACQUIRE(FILL));
+
+		if (last < ticket) {
+			last = petal_load(&slot->skipped, PETAL_ACQUIRE(FILL));
+			if (last < ticket)
+				break;
+			ticket_pass(way, last);
+			continue;
+		}
+		word = petal_load(channel_take(way, ticket), PETAL_RELAXED);
+		if (last > ticket || CHANNEL_TAKE_TICKET(word) >= ticket ||
+		    !petal_cas(channel_take(way, ticket), &word,
+			       CHANNEL_TAKE(ticket, channel->index + 1),
+			       PETAL_ACQ_REL(TAKE))) {
+			ticket_pass(way, last);
+			continue;
+		}
+		petal_store(&way->seat->taken, ++way->pos, PETAL_RELAXED);
+		err = request_give(channel, way, ticket, false, ret_request);
+	}
+	return err;
+}
+
+static int visit(struct petal_channel *channel, struct channel_way *way)
+{
+	int err = channel_way_map(channel, way);
+
+	if (err)
+		return err;
+	if (!way->held) {
+		way->held = calloc(CHANNEL_SLOTS, sizeof(*way->held));
+		way->pos = CHANNEL_SLOTS;
+		way->peer = way->index + 1;
+	}
+	way->has_orphans = true;
+	return way->held ? 0 : -ENOMEM;
+}
+
+static inline int look(struct petal_channel *channel,
+		       struct petal_channel_message *ret_request)
+{
+	int err = unlikely(channel_has_changes(channel))
+			  ? channel_survey(channel, visit)
+			  : 0;
+
+	if (unlikely(err))
+		return err;
+	err = -EAGAIN;
+	for (uint32_t i = 0; i < channel->busy_count && err == -EAGAIN; i++)
+		err = request_take(channel, channel_turn(channel), ret_request);
+	return err;
+}
+
+int channel_server_next(struct petal_channel *channel,
+			struct petal_channel_message *ret_request,
+			uint64_t timeout_ns)
+{
+	struct channel_wait wait = { .timeout_ns = timeout_ns };
+	int err;
+
+	finish(channel);
+	if (channel_is_interrupted(channel))
+		return -EINTR;
+	/* The members of a busy pool never wait, and must still find a dead one. */
+	if (channel->flags & PETAL_CHANNEL_SHARED)
+		channel_tick(channel);
+	while ((err = look(channel, ret_request)) == -EAGAIN) {
+		err = channel_wait(channel, &wait);
+		if (err)
+			break;
+	}
+	channel_wait_end(channel, &wait);
+	return err;
+}
+
+int channel_server_open(struct petal_channel *channel)
+{
+	int err = channel_arena_open(channel, channel->wish_bytes / 2);
+
+	return err ? err : channel_survey(channel, visit);
+}
