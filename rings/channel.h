@@ -87,7 +87,9 @@ extern "C" {
  * late by a second.
  *
  * A suspended program (SIGSTOP) keeps its seat, and the messages that it has taken. It holds up
- * only those that must wait for it, and petal_channel_explain() names it to them.
+ * only those that must wait for it, and petal_channel_explain() names it to them. If it is
+ * suspended in the few microseconds in which it frees the seat of a dead program, that seat stays
+ * taken meanwhile.
  *
  * Fork: a child must open the channel again. With its parent's struct, it gets -EPERM. The child
  * may close that struct, which leaves the channel open in the parent.
@@ -137,8 +139,8 @@ enum petal_channel_role {
 /**
  * enum petal_channel_flag - bits for the field @flags of struct petal_channel_setup
  * @PETAL_CHANNEL_SPIN: wait in a loop, and never sleep. Messages arrive sooner, but a waiting
- *	thread uses a whole CPU. While more than a thousand small messages a second flow, the program
- *	makes no system call, unless it wakes a sleeping program, or belongs to a pool.
+ *	thread uses a whole CPU. While more than a thousand small messages a second flow, the
+ *	program makes no system call, unless it wakes a sleeping program, or belongs to a pool.
  * @PETAL_CHANNEL_REPLAY: SUBSCRIBE: begin with the oldest message that the channel still contains.
  *	A publisher reuses a buffer as soon as its present subscribers have finished it.
  * @PETAL_CHANNEL_SHARED: RECEIVE, SERVE: join a pool, of which one program gets each message.
@@ -146,8 +148,8 @@ enum petal_channel_role {
  * @PETAL_CHANNEL_LOSSLESS: SUBSCRIBE: all publishers wait for this subscriber. PUBLISH: this
  *	publisher waits for all subscribers. Nobody waits for a subscriber that has ended.
  * @PETAL_CHANNEL_HUGE_PAGES: the messages lie in huge pages. In a folder on a hugetlbfs, these are
- *	reserved pages, even without the flag. On a tmpfs such as /dev/shm, they are transparent huge
- *	pages, which need Linux 6.1.
+ *	reserved pages, even without the flag. On a tmpfs such as /dev/shm, they are transparent
+ *	huge pages, which need Linux 6.1.
  * @PETAL_CHANNEL_SLOW_TIER: the messages lie on the nearest NUMA node without CPUs, such as CXL
  *	memory
  *
@@ -342,7 +344,8 @@ int petal_channel_claim(struct petal_channel *channel, uint32_t length,
 /**
  * petal_channel_loan() - as petal_channel_claim(), but in a buffer even if @length is small
  *
- * No reader copies such a message. A writer has at most 1024 buffers. Since 0.3.0.
+ * No reader copies such a message. A writer has at most 1024 buffers. If subscribers keep all of
+ * them, even a publisher waits. Since 0.3.0.
  */
 int petal_channel_loan(struct petal_channel *channel, uint32_t length,
 		       uint64_t timeout_ns, void **ret_bytes);
@@ -524,7 +527,8 @@ int petal_channel_get_memory(const struct petal_channel *channel,
  * @err: the result of that call
  *
  * The sentence names the channel. After a timeout, it names the program that holds things up, or
- * says that the other side is missing. rings/channel_look.h has these facts as numbers. Since 0.3.0.
+ * says that the other side is missing. rings/channel_look.h has these facts as numbers. Since
+ * 0.3.0.
  *
  * Return: a text without a full stop, valid until this thread's next open or explanation.
  */

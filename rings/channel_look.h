@@ -112,7 +112,8 @@ struct petal_channel_snapshot;
 /**
  * petal_channel_list() - call a function for the name of each channel in a folder
  * @folder: the folder; NULL: the default folder, which need not exist
- * @found: gets the names in no particular order. If it returns another number than 0, the list ends.
+ * @found: gets the names in no particular order. If it returns another number than 0, the list
+ *	ends.
  *
  * The call lists all files with valid names. petal_channel_look() tells whether one is a channel.
  *

@@ -129,7 +129,10 @@ static void collect(struct petal_channel *channel)
 			arena->buffers[left++] = *buffer;
 			continue;
 		}
-		/* A late reader may pin the entry for a moment, which must not bring the buffer back. */
+		/*
+		 * A late reader may pin the entry for a moment, which must not bring the buffer
+		 * back.
+		 */
 		petal_store(&entry->bytes, 0, PETAL_RELEASE(PIN));
 		arena->unused[unused++] = (uint16_t)buffer->entry;
 	}

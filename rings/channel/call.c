@@ -8,7 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Servers compare a deadline with the coarse clock, which the caller has read up to a tick early. */
+/*
+ * Servers compare a deadline with the coarse clock, which the caller has read up to a tick early.
+ */
 #define TICK_NS PETAL_MS(20)
 
 enum slot_state {

@@ -63,7 +63,8 @@ static void timeout_explain(struct petal_channel *channel,
 	if (channel->is_full && channel_arena_refusal(channel))
 		channel_refuse(
 			err,
-			"the channel '%s' waits for %s to finish a buffer, because it cannot get more memory: %s",
+			"the channel '%s' waits for %s to finish a buffer, "
+			"because it cannot get more memory: %s",
 			channel->path, who,
 			channel_error_text(channel_arena_refusal(channel)));
 	else if (channel->is_full)
@@ -103,18 +104,21 @@ static const char *reason_of(const struct petal_channel *channel, int err)
 		return "the call does not fit this role, or names no unfinished message";
 	case -EMSGSIZE:
 		if (channel->old)
-			return "the message is too long: release 0.2.0 has created the channel, and allows a quarter of its size";
+			return "the message is too long: release 0.2.0 has created the "
+			       "channel, and allows a quarter of its size";
 		return channel->device[0]
 			       ? "the message is too long: expected at most the size of an arena"
 			       : "the message is too long: expected at most 1 GiB";
 	case -ENOBUFS:
 		if (channel->role == PETAL_CHANNEL_SERVE)
-			return "the server has no free buffer, because callers have not finished its answers";
+			return "the server has no free buffer, because callers have not "
+			       "finished its answers";
 		return channel->role == PETAL_CHANNEL_CALL
 			       ? "the caller has 256 requests whose results it has not finished"
 			       : "the program keeps 256 messages already";
 	case -PETAL_EVERSION:
-		return "release 0.2.0 has created it, so it lacks this call until all its programs have ended once";
+		return "release 0.2.0 has created it, so it lacks this call "
+		       "until all its programs have ended once";
 	default:
 		return channel_error_text(err);
 	}

@@ -91,7 +91,8 @@ static int file_check(const struct petal_channel *channel)
 	if (status.st_mode & S_IWOTH)
 		return channel_refuse(
 			-EACCES,
-			"everybody may write to the file '%s': expected a channel of one user or group",
+			"everybody may write to the file '%s': expected a channel "
+			"of one user or group",
 			channel->path);
 	if (channel->rights.is_private && status.st_uid != channel->rights.uid)
 		return channel_refuse(

@@ -21,12 +21,14 @@ int channel_name_check(const char *name)
 	if (length == 0 || name[0] == '.' || strspn(name, letters) != length)
 		return channel_refuse(
 			-EINVAL,
-			"'%.100s' is no name for a channel: expected letters, digits, '.', '_' and '-', with no '.' at the beginning",
+			"'%.100s' is no name for a channel: expected letters, "
+			"digits, '.', '_' and '-', with no '.' at the beginning",
 			name ? name : "");
 	if (length > PETAL_CHANNEL_NAME_MAX)
 		return channel_refuse(
 			-ENAMETOOLONG,
-			"the name of the channel '%.20s...' has %zu characters: expected at most %u",
+			"the name of the channel '%.20s...' has %zu characters: "
+			"expected at most %u",
 			name, length, PETAL_CHANNEL_NAME_MAX);
 	return 0;
 }
@@ -110,7 +112,8 @@ static int rights_load(struct petal_channel *channel, const char *folder,
 	if (!rights->is_private && status.st_mode & S_IWOTH)
 		return channel_refuse(
 			-EACCES,
-			"everybody may write to the folder '%s': expected a folder of one user or group, such as '%s/channels'",
+			"everybody may write to the folder '%s': expected a "
+			"folder of one user or group, such as '%s/channels'",
 			folder, folder);
 	rights->mode = !rights->is_private && status.st_mode & S_IWGRP ? 0660
 								       : 0600;

@@ -31,18 +31,20 @@
  *
  * Ring: a position is the number of a byte since the first message, and never wraps. Records start
  * at multiples of 16, and a padding record fills the end of the ring. The word at which the next
- * record will begin is zero. A ring grows by a copy into a new area, in which all records keep their
- * positions. The old area does not change after that.
+ * record will begin is zero. A ring grows by a copy into a new area, in which all records keep
+ * their positions. The old area does not change after that.
  *
  * Slots: a caller numbers its requests by tickets, from 256 on. Ticket t uses the slot t % 256. If
  * that slot is still in use, the caller skips the ticket, but only if a server has taken the slot's
  * request. So all tickets up to t - 256 are taken or skipped, and a server may jump over them.
  *
- * Locks (F_OFD_SETLK), on bytes of the file. They have nothing to do with the contents of the bytes.
+ * Locks (F_OFD_SETLK), on bytes of the file. They have nothing to do with the contents of the
+ * bytes.
  *    0        Each program of the channel has a read lock. A write lock allows to remove the file.
  *    1        A receiver, publisher or server has a write lock; with PETAL_CHANNEL_SHARED, a read
  *             lock.
- *    2 to 513 The owner of a seat has a write lock. A program that gets this lock has proved that the
+ *    2 to 513 The owner of a seat has a write lock. A program that gets this lock has proved that
+ *    the
  *             last owner is gone, and may repair the seat. Each repair can be repeated.
  *
  * Ordering (shm/atomic.h explains the notation):
@@ -53,15 +55,20 @@
  *              answer -> a reader loads that word: it sees the whole message
  *    [DRAIN]   a reader stores that it has finished -> the writer reuses the bytes only after the
  *              reader's last access
- *    [LAP]     a publisher stores head, and then overwrites records <-> a subscriber copies a record,
+ *    [LAP]     a publisher stores head, and then overwrites records <-> a subscriber copies a
+ *    record,
  *              and then loads head: if it has read overwritten bytes, it sees the new head
- *    [JOIN]    a subscriber sets its bit "present", and then loads a tail <-> a publisher stores its
+ *    [JOIN]    a subscriber sets its bit "present", and then loads a tail <-> a publisher stores
+ *    its
  *              tail, and then loads these bits: it overwrites nothing behind the subscriber's start
- *    [PIN]     a reader sets its bit in a buffer, and then loads the token <-> the writer clears the
+ *    [PIN]     a reader sets its bit in a buffer, and then loads the token <-> the writer clears
+ *    the
  *              token, and then loads the bits: the buffer stays, or the reader leaves it alone
- *    [TAKE]    a member of a pool takes a message by a compare-and-swap -> the next one sees the hand
+ *    [TAKE]    a member of a pool takes a message by a compare-and-swap -> the next one sees the
+ *    hand
  *              of the first one
- *    [POLL]    a program sets its bit in a bell, and looks once more <-> another one stores a message,
+ *    [POLL]    a program sets its bit in a bell, and looks once more <-> another one stores a
+ *    message,
  *              and then loads the bits: the message is found, or the named pipe gets a byte
  */
 
@@ -280,7 +287,9 @@ struct channel_slot {
 #define CHANNEL_BY_NOBODY 258u /* its server has died */
 
 struct channel_slots {
-	/* The caller seldom reads these words, so a server's compare-and-swap stays in its cache. */
+	/*
+	 * The caller seldom reads these words, so a server's compare-and-swap stays in its cache.
+	 */
 	struct petal_u64 takes[CHANNEL_SLOTS];
 	struct channel_slot slots[CHANNEL_SLOTS];
 };

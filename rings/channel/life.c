@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Creating, finding and removing the file of a channel. A new file has a name that ends in "~" until
- * it is complete. No lock concerns more than one channel.
+ * Creating, finding and removing the file of a channel. A new file has a name that ends in "~"
+ * until it is complete. No lock concerns more than one channel.
  */
 #include "rings/channel/private.h"
 
@@ -139,7 +139,10 @@ static int join(struct petal_channel *channel, int folder,
 		err = channel_table_map(channel);
 	if (err)
 		return err;
-	/* A new file replaces one that nobody needs, because its kind or its memory may be another. */
+	/*
+	 * A new file replaces one that nobody needs, because its kind or its memory may be
+	 * another.
+	 */
 	if (retire(channel, folder, channel->name))
 		return -EAGAIN;
 	err = channel_lock(channel, CHANNEL_LOCK_MEMBER, F_RDLCK);
@@ -278,7 +281,10 @@ static int create(struct petal_channel *channel, int folder,
 		return 0;
 	unlinkat(folder, half, 0);
 	channel->table = NULL;
-	/* Another program has created the channel, or has removed the folder or the unfinished file. */
+	/*
+	 * Another program has created the channel, or has removed the folder or the unfinished
+	 * file.
+	 */
 	return err == -EEXIST ||
 			       (err == -ENOENT && (channel->lock_fd ||
 						   channel->rights.is_private))

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots. A looker copies what it needs by pread(2), and maps nothing of the file. So the users of
- * a channel cannot end a monitor by SIGBUS, and a look allocates no page of a sparse file.
+ * Snapshots. A looker copies what it needs by pread(2), and maps nothing of the file. So the users
+ * of a channel cannot end a monitor by SIGBUS, and a look allocates no page of a sparse file.
  */
 #include "rings/channel_look.h"
 
@@ -407,7 +407,8 @@ static int snapshot_take(struct look *look)
 		return err == CHANNEL_IS_OLD
 			       ? channel_refuse(
 					 -PETAL_EVERSION,
-					 "the channel '%s' has the layout of release 0.2.0, which has no counters",
+					 "the channel '%s' has the layout of release 0.2.0, which "
+					 "has no counters",
 					 channel->path)
 			       : err;
 	channel->table = calloc(1, channel_table_bytes(channel));

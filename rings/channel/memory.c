@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The memory of a channel. An owner allocates each page of its area before any program uses the
- * page, so that a lack of memory is an error, and never SIGBUS. No mapping ends before the channel is
- * closed, because the program may still have a message in it.
+ * page, so that a lack of memory is an error, and never SIGBUS. No mapping ends before the channel
+ * is closed, because the program may still have a message in it.
  */
 #include "rings/channel/private.h"
 
@@ -480,12 +480,14 @@ static int device_take(struct petal_channel *channel)
 	if (!device_lock(channel, F_WRLCK) || device_is_kept(head))
 		return channel_refuse(
 			-EBUSY,
-			"the channel '%s' cannot have the device '%s', because the channel '%.200s' uses it",
+			"the channel '%s' cannot have the device '%s', because "
+			"the channel '%.200s' uses it",
 			channel->name, channel->device, head->path);
 	if (petal_load(&head->magic, PETAL_RELAXED) == PETAL_SEGMENT_MAGIC)
 		return channel_refuse(
 			-EBUSY,
-			"the channel '%s' cannot have the device '%s', because it contains a segment",
+			"the channel '%s' cannot have the device '%s', because it "
+			"contains a segment",
 			channel->name, channel->device);
 	snprintf(head->path, sizeof(head->path), "%s", channel->path);
 	petal_store(&head->id, channel->id, PETAL_RELAXED);
@@ -506,7 +508,8 @@ static int device_join(struct petal_channel *channel)
 	if (petal_load(&head->id, PETAL_RELAXED) != channel->id)
 		return channel_refuse(
 			-PETAL_ECORRUPT,
-			"the device '%s' does not contain the messages of the channel '%s' any more: remove '%s'",
+			"the device '%s' does not contain the messages of the "
+			"channel '%s' any more: remove '%s'",
 			channel->device, channel->name, channel->path);
 	return 0;
 }
@@ -524,12 +527,14 @@ static int nodes_choose(const struct petal_channel *channel,
 	    petal_numa_slow(ret_nodes))
 		return channel_refuse(
 			-ENODEV,
-			"the channel '%s' cannot lie in a slow tier, because this machine has no NUMA node without CPUs",
+			"the channel '%s' cannot lie in a slow tier, because this "
+			"machine has no NUMA node without CPUs",
 			channel->name);
 	if (setup->nodes && (petal_numa_nodes(&exist) || setup->nodes & ~exist))
 		return channel_refuse(
 			-ENODEV,
-			"the channel '%s' cannot lie on NUMA node %d, because this machine has no such node with memory",
+			"the channel '%s' cannot lie on NUMA node %d, because "
+			"this machine has no such node with memory",
 			channel->name, __builtin_ctzll(setup->nodes & ~exist));
 	return 0;
 }
@@ -562,7 +567,8 @@ int channel_memory_choose(struct petal_channel *channel,
 		if (setup->device)
 			return channel_refuse(
 				-EINVAL,
-				"the channel '%s' has a device, so its folder must not be on a hugetlbfs",
+				"the channel '%s' has a device, so its folder must not be "
+				"on a hugetlbfs",
 				channel->name);
 		channel->pages = PETAL_CHANNEL_PAGES_RESERVED;
 		channel->page_bytes = (uint64_t)system.f_bsize;
@@ -573,7 +579,8 @@ int channel_memory_choose(struct petal_channel *channel,
 	} else if ((huge || channel->nodes) && system.f_type != TMPFS_MAGIC) {
 		return channel_refuse(
 			-EOPNOTSUPP,
-			"the channel '%s' cannot choose its pages or nodes: expected a folder on a tmpfs or a hugetlbfs",
+			"the channel '%s' cannot choose its pages or nodes: "
+			"expected a folder on a tmpfs or a hugetlbfs",
 			channel->path);
 	} else if (huge) {
 		channel->pages = PETAL_CHANNEL_PAGES_TRANSPARENT;
@@ -631,7 +638,8 @@ int channel_memory_join(struct petal_channel *channel,
 	if (missed)
 		return channel_refuse(
 			-PETAL_ECONFLICT,
-			"the channel '%s' exists without %s: give the same wish to the program that opens it first",
+			"the channel '%s' exists without %s: give the same wish "
+			"to the program that opens it first",
 			channel->name, missed);
 	return channel->pages == PETAL_CHANNEL_PAGES_DEVICE
 		       ? device_join(channel)

@@ -61,7 +61,8 @@ static int setup_copy(const char *name, const struct petal_channel_setup *given,
 		if (((const uint8_t *)given)[i])
 			return channel_refuse(
 				-EINVAL,
-				"the channel '%s' has an option that this version of Petalith does not know",
+				"the channel '%s' has an option that this version of "
+				"Petalith does not know",
 				name);
 	}
 	*ret_setup = *given;
@@ -83,19 +84,23 @@ static int setup_check(const char *name, struct petal_channel_setup *setup)
 	    setup->arena_bytes > PETAL_CHANNEL_ARENA_BYTES_MAX)
 		return channel_refuse(
 			-EINVAL,
-			"the channel '%s' is too large: expected at most 1 GiB for a ring, and 32 GiB for an arena",
+			"the channel '%s' is too large: expected at most 1 GiB "
+			"for a ring, and 32 GiB for an arena",
 			name);
 	if ((setup->device && (setup->nodes || setup->flags & FLAGS_MEMORY)) ||
 	    (setup->nodes && setup->flags & PETAL_CHANNEL_SLOW_TIER))
 		return channel_refuse(
 			-EINVAL,
-			"the wishes for the memory of the channel '%s' exclude each other: expected a device alone, and either nodes or the slow tier",
+			"the wishes for the memory of the channel '%s' exclude "
+			"each other: expected a device alone, and either nodes or "
+			"the slow tier",
 			name);
 	if (setup->device && (setup->device[0] != '/' ||
 			      strlen(setup->device) >= CHANNEL_DEVICE_BYTES))
 		return channel_refuse(
 			setup->device[0] == '/' ? -ENAMETOOLONG : -EINVAL,
-			"'%.100s' cannot be the device of the channel '%s': expected an absolute path of less than %u bytes",
+			"'%.100s' cannot be the device of the channel '%s': "
+			"expected an absolute path of less than %u bytes",
 			setup->device, name, CHANNEL_DEVICE_BYTES);
 	while (bytes < setup->bytes)
 		bytes *= 2;
@@ -137,7 +142,9 @@ static int old_join(struct petal_channel *channel,
 	if (err == -PETAL_EVERSION)
 		return channel_refuse(
 			err,
-			"release 0.2.0 has created the channel '%s', which therefore lacks these options: receive its messages, and end all its programs once",
+			"release 0.2.0 has created the channel '%s', which "
+			"therefore lacks these options: receive its messages, and "
+			"end all its programs once",
 			channel->path);
 	if (err)
 		return err == -ESTALE ? -EAGAIN : err;
@@ -238,7 +245,8 @@ int petal_channel_open_with(const char *name, enum petal_channel_role role,
 		if (tries > 8 && waited_ns > PATIENCE_NS)
 			return channel_refuse(
 				-ETIMEDOUT,
-				"cannot open the channel '%s': another program has been removing it for ten seconds, and may be suspended",
+				"cannot open the channel '%s': another program has been "
+				"removing it for ten seconds, and may be suspended",
 				name);
 		if (tries > 0)
 			nanosleep(&pause, NULL);

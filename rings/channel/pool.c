@@ -4,12 +4,13 @@
  *
  *  1. It copies the record to its own area, and pins the record's buffer.
  *  2. It stores in its word "hand" that it WANTS the record.
- *  3. It swaps the sender's word "taken" to the record's end and its own seat. Only one member wins.
+ *  3. It swaps the sender's word "taken" to the record's end and its own seat. Only one member
+ *     wins.
  *  4. It stores that it HAS the record.
  *
- * The sender may reuse the record's space after step 3, so a slow member holds nobody up. If a member
- * dies after step 2, the word "taken" says whether it has won. The next winner would overwrite that
- * word, so it first does step 4 for its predecessor.
+ * The sender may reuse the record's space after step 3, so a slow member holds nobody up. If a
+ * member dies after step 2, the word "taken" says whether it has won. The next winner would
+ * overwrite that word, so it first does step 4 for its predecessor.
  *
  * The hand of a dead member stays in its seat. Another receiver locks this seat, and works on the
  * record there. If that receiver dies, too, the hand is still in the seat.
@@ -67,21 +68,33 @@ void channel_pool_confirm(struct petal_channel *channel,
 			  PETAL_ACQ_REL(TAKE));
 }
 
-/* Step 1. The copy may be garbage if another member has won meanwhile. */
+/* If another member has won meanwhile, the sender may have overwritten the record. */
+static bool is_overtaken(const struct channel_way *way, uint64_t taken)
+{
+	petal_fence(PETAL_ACQUIRE(TAKE));
+	return petal_load(&way->seat->taken, PETAL_RELAXED) != taken;
+}
+
+/* Step 1. No memory is allocated or mapped for a record that may be garbage. */
 static int copy_make(struct petal_channel *channel, struct channel_way *way,
-		     struct channel_found *found,
+		     uint64_t taken, struct channel_found *found,
 		     struct channel_buffer *ret_buffer)
 {
-	int err = area_fit(channel, channel_extent(found->length));
-	struct channel_record *copy = channel_record_at(channel->own, 0);
+	int err = is_overtaken(way, taken)
+			  ? -EBUSY
+			  : area_fit(channel, channel_extent(found->length));
+	struct channel_record *copy;
 
 	if (err)
 		return err;
+	copy = channel_record_at(channel->own, 0);
 	channel_copy_racy(copy + 1, found->payload, found->length);
 	petal_store(&copy->length, found->length, PETAL_RELAXED);
 	petal_store(&copy->stamp, found->stamp, PETAL_RELAXED);
 	found->payload = copy + 1;
-	return channel_found_payload(channel, way, found, ret_buffer);
+	return is_overtaken(way, taken)
+		       ? -EBUSY
+		       : channel_found_payload(channel, way, found, ret_buffer);
 }
 
 /* Return: as a look; -EBUSY: another member was faster. */
@@ -100,13 +113,9 @@ static int take_try(struct petal_channel *channel, struct channel_way *way,
 		err = channel_record_read(way, CHANNEL_TAKEN_POS(taken),
 					  &found);
 	if (!err)
-		err = copy_make(channel, way, &found, &buffer);
-	if (err) {
-		petal_fence(PETAL_ACQUIRE(TAKE));
-		return petal_load(&way->seat->taken, PETAL_RELAXED) != taken
-			       ? -EBUSY
-			       : err;
-	}
+		err = copy_make(channel, way, taken, &found, &buffer);
+	if (err)
+		return is_overtaken(way, taken) ? -EBUSY : err;
 	pins = buffer.entry != CHANNEL_NONE &&
 	       !channel_set_add(&channel_entry(way, buffer.entry)->pins,
 				channel->index);

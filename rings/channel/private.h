@@ -427,7 +427,7 @@ int channel_refuse(int err, const char *format, ...)
 /* The sentence about this error; NULL: there is none. */
 const char *channel_refusal(int err);
 
-/* What an error means for a channel, as the end of a sentence. */
+/* The meaning of an error for a channel, as the end of a sentence. */
 const char *channel_error_text(int err);
 
 /* ---- folder.c ---- */

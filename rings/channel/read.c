@@ -258,9 +258,13 @@ static uint64_t tail_load(struct channel_way *way)
 static void way_start(struct petal_channel *channel, struct channel_way *way,
 		      bool is_older)
 {
-	uint64_t tail = is_older ? tail_load(way) : 0;
+	uint64_t tail;
 
 	way->cursor = channel_cursor(channel, way->index, channel->index);
+	/* [JOIN] The seat's last owner may have read a record that the tail still lacks. */
+	petal_store(&way->cursor->pos, 0, PETAL_RELAXED);
+	petal_fence(PETAL_SEQ_CST(JOIN));
+	tail = is_older ? tail_load(way) : 0;
 	way->safe_pos = channel->flags & PETAL_CHANNEL_LOSSLESS ? tail
 								: UINT64_MAX;
 	way->is_counting = !is_older ||

@@ -39,13 +39,16 @@ const char *channel_error_text(int err)
 	case -ENOENT:
 		return "it does not exist";
 	case -EACCES:
-		return "this user has no right to it: expected a folder to which the user's group may write";
+		return "this user has no right to it: expected a folder to which "
+		       "the user's group may write";
 	case -PETAL_EHUGEPAGES:
-		return "it cannot get huge pages: free some memory, or reserve pages by vm.nr_hugepages for a folder on a hugetlbfs";
+		return "it cannot get huge pages: free some memory, or reserve "
+		       "pages by vm.nr_hugepages for a folder on a hugetlbfs";
 	case -PETAL_EKIND:
 		return "the file is no channel of this kind";
 	case -PETAL_ECORRUPT:
-		return "a faulty program has overwritten its memory: end its programs, and remove the file";
+		return "a faulty program has overwritten its memory: end its "
+		       "programs, and remove the file";
 	default:
 		return petal_strerror(err);
 	}

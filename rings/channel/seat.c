@@ -67,7 +67,8 @@ static int role_lock(struct petal_channel *channel)
 	}
 	return channel_refuse(
 		-PETAL_ETAKEN,
-		"the channel '%s' has a %s already%s: end it, or give each %s the option \"shared\"",
+		"the channel '%s' has a %s already%s: end it, or give "
+		"each %s the option \"shared\"",
 		channel->name, nouns[channel->kind], owner,
 		nouns[channel->kind]);
 }

@@ -8,7 +8,9 @@
 /* The low bits of the word "area" hold the logarithm of its size. */
 #define AREA_SHIFT UINT64_C(63)
 #define AREA_BYTES_MIN UINT64_C(1024)
-/* Addresses of an arena in a file: the largest option, and as much for buffers that readers keep. */
+/*
+ * Addresses of an arena in a file: the largest option, and as much for buffers that readers keep.
+ */
 #define ARENA_SPAN (2 * PETAL_CHANNEL_ARENA_BYTES_MAX)
 
 struct channel_way *channel_way(struct petal_channel *channel,
@@ -186,7 +188,9 @@ uint64_t channel_gate(const struct petal_channel *channel, uint32_t writer,
 			     oldest, newest);
 	all = all ||
 	      petal_load(&seat->flags, PETAL_RELAXED) & PETAL_CHANNEL_LOSSLESS;
-	/* [JOIN] The cursor of a subscriber that is just joining is old, and so holds all records. */
+	/*
+	 * [JOIN] The cursor of a subscriber that is just joining is old, and so holds all records.
+	 */
 	petal_fence(PETAL_SEQ_CST(JOIN));
 	channel_set_for_each (i, &shared->present[CHANNEL_READERS]) {
 		uint64_t pos;

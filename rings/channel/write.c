@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A sender or a publisher appends records to the ring of its seat. It looks at its readers only when
- * it has used up the space that it knows to be free.
+ * A sender or a publisher appends records to the ring of its seat. It looks at its readers only
+ * when it has used up the space that it knows to be free.
  */
 #include "rings/channel/private.h"
 
@@ -268,8 +268,8 @@ int channel_writer_open(struct petal_channel *channel)
 	if (!err && bytes < wish)
 		err = ring_grow(channel, wish);
 	/*
-	 * The messages of senders that follow each other share a ring, and so keep their order. Each
-	 * of these senders should find space. Without memory for that, it waits sooner.
+	 * The messages of senders that follow each other share a ring, and so keep their order.
+	 * Each of these senders should find space. Without memory for that, it waits sooner.
 	 */
 	else if (!err && channel->kind == CHANNEL_QUEUE &&
 		 own->pos - channel->head > bytes / 2 &&

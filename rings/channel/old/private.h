@@ -20,10 +20,12 @@
  * channel.c sends and receives messages, seat.c assigns seats to
  * programs, and file.c finds and removes the file.
  *
- * The file is a segment (shm/segment.h). Its body is a struct channel_shared, and then the ring of a
- * broadcast. The pipes of each seat follow in extents: one to the first side, and one back for answers.
+ * The file is a segment (shm/segment.h). Its body is a struct channel_shared, and then the ring of
+ * a broadcast. The pipes of each seat follow in extents: one to the first side, and one back for
+ * answers.
  *
- *    [SEATED]  a program fills its seat, and then increments "joins" or stores the seat's owner -> the
+ *    [SEATED]  a program fills its seat, and then increments "joins" or stores the seat's owner ->
+ *    the
  *              first side, or the next owner, loads that word: it sees the seat and its pipes
  */
 

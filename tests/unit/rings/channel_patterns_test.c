@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Covers what rings/channel.h has since 0.3.0, and rings/channel_look.h: buffers, several publishers,
- * broadcasts without loss, pools, open requests, sizes, interrupts, and removed files. One thread
- * plays most parties, so that each order of steps is exact.
+ * Covers what rings/channel.h has since 0.3.0, and rings/channel_look.h: buffers, several
+ * publishers, broadcasts without loss, pools, open requests, sizes, interrupts, and removed files.
+ * One thread plays most parties, so that each order of steps is exact.
  */
 #include "tests/unit/rings/channel.h"
 
