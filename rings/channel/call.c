@@ -290,7 +290,7 @@ static inline void wait_end(struct petal_channel *channel,
 	}
 }
 
-/* What is left of a call's timeout, after it has waited for space. */
+/* The rest of a call's timeout, after it has waited for space. */
 static uint64_t time_left_ns(const struct channel_wait *wait)
 {
 	uint64_t now_ns;

@@ -184,6 +184,27 @@ static void sweep_one(const struct petal_channel *channel, int folder,
 	channel_free(other);
 }
 
+/* Removes a named pipe whose channel a user has removed, unless a program has the pipe open. */
+static void fifo_sweep(int folder, const char *name)
+{
+	const char *plus = strchr(name, '+');
+	char base[PETAL_CHANNEL_NAME_MAX + 1];
+	int fd;
+
+	if (!plus || (plus[1] != 'r' && plus[1] != 'w') || plus[2] < '0' ||
+	    plus[2] > '9')
+		return;
+	snprintf(base, sizeof(base), "%.*s", (int)(plus - name), name);
+	if (faccessat(folder, base, F_OK, 0) == 0 || errno != ENOENT)
+		return;
+	fd = openat(folder, name,
+		    O_WRONLY | O_NONBLOCK | O_CLOEXEC | O_NOFOLLOW);
+	if (fd >= 0)
+		close(fd);
+	else if (errno == ENXIO)
+		unlinkat(folder, name, 0);
+}
+
 /* A process sweeps a large folder again only when it has created half as many channels. */
 static void sweep(const struct petal_channel *channel, int folder)
 {
@@ -206,6 +227,8 @@ static void sweep(const struct petal_channel *channel, int folder)
 	for (seen = 0; (file = readdir(files)) != NULL;) {
 		const char *suffix = strstr(file->d_name, HALF_SUFFIX);
 
+		if (file->d_type == DT_FIFO)
+			fifo_sweep(folder, file->d_name);
 		if (file->d_name[0] == '.' ||
 		    (file->d_type != DT_REG && file->d_type != DT_UNKNOWN))
 			continue;

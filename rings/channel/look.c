@@ -162,7 +162,7 @@ static struct petal_channel_peer *living(const struct look *look,
 	return peer && peer->is_alive ? peer : NULL;
 }
 
-/* Of a pool, this is the first member that is at work. */
+/* In a pool, this is the first member that is at work. */
 static struct petal_channel_peer *any_reader(const struct look *look)
 {
 	struct petal_channel_peer *found = NULL;

@@ -1010,7 +1010,8 @@ static void open__damaged_channels_do_no_harm(void **state)
 		receive_what_there_is("t-dead");
 		unlink(path);
 	}
-	rmdir(user_folder);
+	/* The next creation removes the named pipes that these files have left. */
+	petal_channel_close(channel_of("t-other", PETAL_CHANNEL_SEND));
 }
 
 /* A program has this lock while it removes the channel. */
