@@ -319,6 +319,19 @@ if with_bench
       dependencies: bench_dep, kwargs: bench_install)
   endif
 
+  # A sanitizer has its own malloc(), so the program cannot count allocations then.
+  bench_channel = executable('channel',
+    'channel.c',
+    'channel_leg.c',
+    'channel_open.c',
+    'channel_program.c',
+    'channel_stream.c',
+    'channel_trip.c',
+    get_option('b_sanitize') == 'none' and cc.has_function('__libc_malloc')
+      ? 'method/allocations.c' : 'method/allocations_absent.c',
+    'channel_count.c',
+    dependencies: bench_dep, kwargs: bench_install)
+
   executable('load', 'load.c', 'duplex_spsc.c', dependencies: bench_dep, kwargs: bench_install)
 
   bench_rtt = executable('rtt', 'rtt.c', 'rtt_play.c', 'duplex_spsc.c',

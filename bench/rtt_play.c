@@ -20,6 +20,7 @@
 
 #include "bench/method/pair.h"
 #include "bench/method/payload.h"
+#include "bench/method/ticks.h"
 #include "rings/channel.h"
 #include "rings/doorbell.h"
 #include "rings/pace.h"
@@ -89,28 +90,11 @@ struct leg {
 	struct petal_histogram *histogram; /* of the client that is measured */
 };
 
-/* The processor's counter, in steps of which ns_per_tick is the length. */
-
 static double ns_per_tick = 1;
-
-static inline uint64_t ticks(void)
-{
-#if defined(__x86_64__)
-	return __builtin_ia32_rdtsc();
-#else
-	return petal_clock_now_ns();
-#endif
-}
 
 void rtt_calibrate(void)
 {
-	uint64_t start_ns = petal_clock_now_ns();
-	uint64_t start = ticks();
-
-	while (petal_clock_now_ns() - start_ns < PETAL_MS(20))
-		;
-	ns_per_tick = (double)(petal_clock_now_ns() - start_ns) /
-		      (double)(ticks() - start);
+	ns_per_tick = petal_ticks_calibrate();
 }
 
 /* A server that a signal has ended told nobody. */
@@ -461,7 +445,7 @@ ALWAYS int ask(struct leg *leg, bounce *send, bounce *receive, uint64_t size)
 	while (petal_load(&leg->court->ready, PETAL_RELAXED) == 0 &&
 	       !is_stopped(leg) && !is_gone(leg))
 		sched_yield();
-	start = ticks();
+	start = petal_ticks();
 	last = start;
 	while (err == 0 && last - start < limit + limit / 8) {
 		uint64_t now;
@@ -470,7 +454,7 @@ ALWAYS int ask(struct leg *leg, bounce *send, bounce *receive, uint64_t size)
 		if (err == 0)
 			err = receive(leg, PETAL_PAYLOAD_ANSWER(sequence),
 				      size);
-		now = ticks();
+		now = petal_ticks();
 		/* The first eighth is for warming up. */
 		if (leg->histogram && last - start > limit / 8)
 			petal_histogram_record(

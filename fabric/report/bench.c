@@ -15,6 +15,8 @@
 
 static const struct cli_bench_program programs[] = {
 	{ "rtt", "round trip between two processes", false },
+	{ "channel", "channels in C, C++, Rust and Python, beside their peers",
+	  false },
 	{ "load",
 	  "how late messages arrive at 25 % to 90 % of the highest rate",
 	  true },

@@ -1,0 +1,29 @@
+#!/bin/bash
+# Short runs of the bench `channel`: its rows have figures, its counters work, and nothing stays.
+#
+#   tests/system/channel_bench.sh BENCH
+
+set -euo pipefail
+
+bench=${1:?the bench program}
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=tests/system/sandbox.sh
+source "$here/sandbox.sh"
+
+# rows COUNT OPTION...: so many rows have figures, or say what this machine lacks.
+rows() {
+	(inside "$bench" --json --quick --rounds 1 "${@:2}") >"$sandbox/rows" ||
+		fail "${*:2}: $(cat "$sandbox/rows")"
+	(($(grep -cE '"n":[1-9]|"note":"not run: ' "$sandbox/rows") == $1)) ||
+		fail "${*:2}: expected $1 rows: $(cat "$sandbox/rows")"
+}
+
+rows 6 --case trip
+rows 4 --only epoll
+rows 7 --case stream
+rows 2 --only call-256k
+rows 3 --case language
+rows 1 --case count --only queue
+grep -qE ' 0 allocations,|not run: ' "$sandbox/rows" ||
+	fail "small messages allocate memory: $(cat "$sandbox/rows")"
+nothing_left 'the bench'
