@@ -683,6 +683,24 @@ if with_tests
       timeout: patience * 60)
   endif
 
+  party = executable('party', 'system/party.c', dependencies: core_static_dep)
+  foreach name, script : {
+    'channel-matrix': 'system/channel_matrix.py',
+    'compat-2-channels': 'compat/channels.py',
+  }
+    test(name, find_program('apart'),
+      args: [files(script), party],
+      suite: 'system',
+      priority: 300,
+      timeout: patience * 300)
+  endforeach
+  if with_bench
+    test('channel-bench', find_program('apart'),
+      args: [files('system/channel_bench.sh'), bench_channel],
+      suite: 'system',
+      timeout: patience * 300)
+  endif
+
   # It links programs as their users do, who have no sanitizer.
   if with_fabric and with_arena and with_bench and sanitize == 'none'
     foreach name, release : {'compat': '1', 'compat-2': '2'}
