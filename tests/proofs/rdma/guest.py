@@ -18,8 +18,9 @@ import tempfile
 import time
 
 HERE = pathlib.Path(__file__).resolve().parent
-MODULES = ("virtio_pci", "virtio_net", "virtio_blk", "9pnet_virtio", "9p", "overlay",
-           "crc32c_generic", "ext4", "crc32_generic", "rdma_rxe", "ib_uverbs", "rdma_ucm")
+ROOT_MODULES = ("virtio_pci", "9pnet_virtio", "9p", "overlay")
+RDMA_MODULES = ("virtio_net", "virtio_blk", "crc32c_generic", "ext4", "crc32_generic", "rdma_rxe",
+                "ib_uverbs", "rdma_ucm")
 PACKERS = {b"\xfd7zXZ": "xz", b"\x28\xb5\x2f\xfd": "zstd", b"\x1f\x8b": "gzip"}
 QEMU = "qemu-system-x86_64"
 MEMORY = "1G"
@@ -56,18 +57,18 @@ def plain_kernel(image: bytes) -> bytes:
     return kernel if kernel.startswith(b"\x7fELF") else image
 
 
-def find_kernel(root: pathlib.Path) -> tuple[pathlib.Path, pathlib.Path]:
-    """The newest kernel below @root that has soft-RoCE, and its modules."""
+def find_kernel(root: pathlib.Path, module: str) -> tuple[pathlib.Path, pathlib.Path]:
+    """The newest kernel below @root that has this module, and its modules."""
     images = sorted(root.glob("boot/vmlinuz-*"), key=lambda path: path.stat().st_mtime)
     for image in reversed(images):
         modules = root / "lib/modules" / image.name.removeprefix("vmlinuz-")
-        if list(modules.glob("kernel/drivers/infiniband/sw/rxe/rdma_rxe.ko*")):
+        if list(modules.glob(f"kernel/**/{module}.ko*")):
             return image, modules
-    raise Missing(f"there is no kernel with rdma_rxe in {root / 'boot'} (Debian's "
+    raise Missing(f"there is no kernel with {module} in {root / 'boot'} (Debian's "
                   "linux-image-amd64; --kernel DIR takes one that is unpacked in DIR)")
 
 
-def load_order(modules: pathlib.Path) -> list[bytes]:
+def load_order(modules: pathlib.Path, names: tuple[str, ...]) -> list[bytes]:
     """The modules that a guest needs, each behind those that it needs itself."""
     paths = {path.name.split(".")[0].replace("-", "_"): path
              for path in modules.glob("kernel/**/*.ko*")}
@@ -83,7 +84,7 @@ def load_order(modules: pathlib.Path) -> list[bytes]:
             add(need.replace("-", "_"))
         order[name] = data
 
-    for name in MODULES:
+    for name in ROOT_MODULES + names:
         add(name)
     return list(order.values())
 
@@ -104,18 +105,21 @@ def archive(files: dict[str, tuple[int, bytes]]) -> bytes:
 class Lab:
     """What the guests of a proof share: a kernel, a folder, and a network."""
 
+    # The guests' kernel modules, the one that not every kernel has, and the files that the guests
+    # need, with their packages.
+    names: tuple[str, ...] = RDMA_MODULES
+    rare = "rdma_rxe"
+    needs = {"rdma": "iproute2", "mke2fs": "e2fsprogs",
+             "/etc/libibverbs.d/rxe.driver": "ibverbs-providers"}
+
     def __init__(self, root: pathlib.Path) -> None:
         if os.uname().machine != "x86_64":
             raise Missing("the guests are for x86-64")
-        if not shutil.which(QEMU):
-            raise Missing("there is no qemu-system-x86_64 (Debian's qemu-system-x86)")
-        for program, package in (("rdma", "iproute2"), ("mke2fs", "e2fsprogs")):
-            if not shutil.which(program, path=os.environ.get("PATH", "") + ":/usr/sbin:/sbin"):
-                raise Missing(f"there is no program '{program}' (Debian's {package})")
-        if not pathlib.Path("/etc/libibverbs.d/rxe.driver").exists():
-            raise Missing("libibverbs has no driver for soft-RoCE (Debian's ibverbs-providers)")
-        self.image, self.modules = find_kernel(root)
-        self.place = pathlib.Path(tempfile.mkdtemp(prefix="petalith-rdma-"))
+        for file, package in {QEMU: "qemu-system-x86", **self.needs}.items():
+            if not shutil.which(file, os.F_OK, os.environ.get("PATH", "") + ":/usr/sbin:/sbin"):
+                raise Missing(f"there is no '{file}' (Debian's {package})")
+        self.image, self.modules = find_kernel(root, self.rare)
+        self.place = pathlib.Path(tempfile.mkdtemp(prefix="petalith-guests-"))
         self.place.chmod(0o755)
         self.guests: list["Guest"] = []
 
@@ -126,7 +130,7 @@ class Lab:
                         HERE / "init.c"], check=True)
         files = {"dev": (0o40755, b""), "modules": (0o40755, b""),
                  "init": (0o100755, init.read_bytes())}
-        for number, data in enumerate(load_order(self.modules)):
+        for number, data in enumerate(load_order(self.modules, self.names)):
             files[f"modules/{number}"] = (0o100644, data)
         (self.place / "initrd").write_bytes(gzip.compress(archive(files), 1))
         (self.place / "kernel").write_bytes(plain_kernel(self.image.read_bytes()))
@@ -209,11 +213,13 @@ class Guest(Machine):
 
     @ports: for the switch: the names of the adapters that may connect; for the others: the
     names of their own adapters
+    @hardware: more options of QEMU
     """
 
     def __init__(self, lab: Lab, name: str, ports: list[str],
-                 disk: pathlib.Path | None = None, switch: bool = False) -> None:
-        wires: list[str] = []
+                 disk: pathlib.Path | None = None, switch: bool = False,
+                 hardware: tuple[str, ...] = ()) -> None:
+        wires = list(hardware)
         if switch:
             wires += ["-netdev", "hubport,id=own,hubid=0",
                       "-device", f"virtio-net-pci,netdev=own,mac={mac(name)}"]
