@@ -56,6 +56,17 @@ if get_option('prefix') != '/usr'
   lib_rpath = '$ORIGIN'
 endif
 
+root_inc = include_directories('.')
+
+subdir('shm')
+subdir('rings')
+
+# A wheel has only the channel, which needs none of the libraries below.
+if get_option('wheel')
+  subdir('rings/bindings/python')
+  subdir_done()
+endif
+
 ofi = get_option('ofi')
 uring = get_option('uring')
 
@@ -94,10 +105,6 @@ with_fabric = (libfabric_dep.found() and raft_dep.found() and uv_dep.found()
   and jansson_dep.found() and inih_dep.found())
 with_uring = uring_dep.found()
 
-root_inc = include_directories('.')
-
-subdir('shm')
-subdir('rings')
 subdir('actors')
 subdir('topology')
 
@@ -193,6 +200,7 @@ if with_fabric
 endif
 
 subdir('rings/bindings')
+subdir('rings/bindings/python')
 subdir('bench')
 subdir('tests')
 
@@ -205,6 +213,7 @@ summary({
   'journal by io_uring': with_fabric and with_uring,
   'metrics by HTTP (libmicrohttpd)': with_fabric and microhttpd_dep.found(),
   'arena (jemalloc)': with_arena,
+  'Python module': with_python,
   'tests': with_tests,
   'bench': with_bench,
   'peer gRPC': with_grpc,

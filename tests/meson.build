@@ -847,6 +847,10 @@ if with_tests and with_bench
   endforeach
 endif
 
+if with_tests and with_python and get_option('b_sanitize') == 'none'
+  subdir('python')
+endif
+
 if with_tests
   subdir('proofs/explore')
 endif

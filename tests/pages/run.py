@@ -19,6 +19,7 @@ sys.dont_write_bytecode = True
 import clusters  # noqa: E402
 import library  # noqa: E402
 import one_host  # noqa: E402
+import package  # noqa: E402
 from page import ROOT, Failed, Page  # noqa: E402
 from shell import Shell, Skipped  # noqa: E402
 
@@ -29,6 +30,7 @@ WALKS = {
     "pipelines": (one_host.pipelines, ["docs/pipelines.md"]),
     "clusters": (clusters.clusters, ["docs/clusters.md", "docs/operations.md", "docs/formats.md"]),
     "schedulers": (clusters.schedulers, ["docs/schedulers.md"]),
+    "python": (package.python, ["docs/python.md"]),
     "others": (one_host.others, []),
     "sources": (library.sources, []),
     "library": (library.programs, []),

@@ -1,0 +1,386 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A handle opens and closes a channel, and lets the threads of a program take turns on it.
+ *
+ * Only one thread waits in the library. A thread with other work interrupts that wait and goes
+ * first. Further threads nap on a futex, which needs no care after a fork.
+ */
+#include "rings/bindings/python/core.h"
+
+#include <linux/futex.h>
+#include <math.h>
+#include <structmember.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+/* Python's signal handler cannot interrupt the library, so a wait looks for signals this often. */
+#define SLICE_NS PETAL_MS(100)
+/* Threads that wait for different things take turns of this length. */
+#define TURN_NS PETAL_MS(5)
+
+static bool is_inherited(const struct handle *handle)
+{
+	return handle->forks != core_forks;
+}
+
+int handle_check(const struct handle *handle)
+{
+	if (handle->is_closed)
+		return core_refuse(core_closed_error, "the channel is closed");
+	if (is_inherited(handle))
+		return core_refuse(
+			core_closed_error,
+			"this message or request belongs to the parent process");
+	return 0;
+}
+
+static void nap(struct handle *handle, uint64_t wait_ns)
+{
+	struct timespec time = { .tv_nsec = (long)wait_ns };
+	uint32_t turn = handle->turn;
+	PyThreadState *thread;
+
+	handle->napping++;
+	thread = PyEval_SaveThread();
+	syscall(SYS_futex, &handle->turn, FUTEX_WAIT_PRIVATE, turn, &time);
+	PyEval_RestoreThread(thread);
+	handle->napping--;
+}
+
+void handle_notify(struct handle *handle)
+{
+	if (!handle->napping)
+		return;
+	handle->turn++;
+	syscall(SYS_futex, &handle->turn, FUTEX_WAKE_PRIVATE, INT_MAX);
+}
+
+/* false: the busy thread never returns, because the interpreter is ending. */
+static bool take_turn(struct handle *handle)
+{
+	while (handle->is_busy) {
+		if (!Py_IsInitialized())
+			return false;
+		petal_channel_interrupt(handle->channel);
+		handle->urgent++;
+		nap(handle, SLICE_NS);
+		handle->urgent--;
+		if (!handle->is_busy)
+			handle_notify(handle);
+	}
+	return true;
+}
+
+int handle_enter(struct handle *handle)
+{
+	if (handle_check(handle))
+		return CORE_RAISED;
+	if (!take_turn(handle))
+		return core_refuse(core_closed_error,
+				   "the interpreter is ending");
+	return handle_check(handle);
+}
+
+PyThreadState *handle_suspend(struct handle *handle, const struct job *job)
+{
+	handle->is_busy = true;
+	handle->step = job->step;
+	return PyEval_SaveThread();
+}
+
+void handle_resume(struct handle *handle, PyThreadState *thread)
+{
+	PyEval_RestoreThread(thread);
+	handle->is_busy = false;
+	while (handle->late_count)
+		petal_channel_release(handle->channel,
+				      handle->late_ids[--handle->late_count]);
+	handle_notify(handle);
+}
+
+void handle_release(struct handle *handle, uint32_t id)
+{
+	uint32_t *ids;
+
+	if (handle->is_closed || is_inherited(handle))
+		return;
+	if (!handle->is_busy) {
+		petal_channel_release(handle->channel, id);
+		return;
+	}
+	/* Without memory, the message stays until the channel is closed. */
+	ids = reallocarray(handle->late_ids, handle->late_count + 1,
+			   sizeof(*ids));
+	if (!ids)
+		return;
+	ids[handle->late_count++] = id;
+	handle->late_ids = ids;
+	/* The other thread may wait for a writer that waits for this buffer. */
+	petal_channel_interrupt(handle->channel);
+}
+
+int job_set_timeout(struct job *job, PyObject *seconds)
+{
+	double ns;
+
+	job->is_try = seconds == Py_Ellipsis;
+	job->timeout_ns = job->is_try ? 0 : PETAL_CHANNEL_FOREVER;
+	if (job->is_try || seconds == Py_None)
+		return 0;
+	ns = PyFloat_AsDouble(seconds) * 1e9;
+	if (ns < 0 && PyErr_Occurred())
+		return CORE_RAISED;
+	if (isnan(ns) || ns < 0) {
+		PyErr_Format(
+			PyExc_ValueError,
+			"the timeout is %R, expected seconds from 0, or None",
+			seconds);
+		return CORE_RAISED;
+	}
+	if (ns < 0x1p62)
+		job->timeout_ns = (uint64_t)ns;
+	return 0;
+}
+
+static bool must_wait(int err)
+{
+	return err == -ETIMEDOUT || err == CORE_LOANED;
+}
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
+}
+
+static int run_steps(struct handle *handle, struct job *job)
+{
+	uint64_t begin_ns = 0, turn_ns = 0, now_ns, left_ns;
+	bool is_due = true;
+	int err;
+
+	for (;;) {
+		if (is_due ? handle_enter(handle) : handle_check(handle))
+			return CORE_RAISED;
+		if (job->is_done && job->is_done(job))
+			return 0;
+		err = handle->is_busy ? -ETIMEDOUT : job->step(handle, job, 0);
+		if (err == -EINTR)
+			continue;
+		if (!must_wait(err) || !job->timeout_ns)
+			return err;
+
+		now_ns = petal_clock_now_ns();
+		if (!begin_ns)
+			begin_ns = now_ns;
+		if (is_due)
+			turn_ns = now_ns + TURN_NS;
+		if (now_ns - begin_ns >= job->timeout_ns)
+			return err;
+		left_ns =
+			least(job->timeout_ns - (now_ns - begin_ns), SLICE_NS);
+
+		is_due = false;
+		if (handle->is_busy && handle->step != job->step) {
+			is_due = now_ns >= turn_ns;
+			if (!is_due)
+				nap(handle, least(left_ns, TURN_NS));
+		} else if (handle->is_busy || handle->urgent ||
+			   err == CORE_LOANED) {
+			nap(handle, left_ns);
+		} else if (!handle->is_closed) {
+			err = job->step(handle, job, left_ns);
+			if (!must_wait(err) && err != -EINTR)
+				return err;
+		}
+		if (PyErr_CheckSignals())
+			return CORE_RAISED;
+	}
+}
+
+int handle_run(struct handle *handle, struct job *job)
+{
+	int err = run_steps(handle, job);
+
+	if (err >= 0 || err == CORE_RAISED)
+		return err;
+	if (must_wait(err) && job->is_try)
+		PyErr_SetNone(PyExc_BlockingIOError);
+	else if (err == CORE_LOANED)
+		PyErr_SetString(
+			PyExc_TimeoutError,
+			"another thread has an open loan of this channel");
+	else if (!handle_enter(handle))
+		core_raise(handle->channel, err);
+	return CORE_RAISED;
+}
+
+/* The size of the pages that mremap(2) can replace in the channel. */
+static uint64_t page_bytes_of(const struct petal_channel *channel)
+{
+	struct petal_channel_memory memory = { .size = sizeof(memory) };
+
+	if (!petal_channel_get_memory(channel, &memory) &&
+	    (memory.pages == PETAL_CHANNEL_PAGES_RESERVED ||
+	     memory.pages == PETAL_CHANNEL_PAGES_DEVICE))
+		return memory.page_bytes;
+	return (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
+static PyObject *handle_new(PyTypeObject *type, PyObject *args,
+			    PyObject *keywords)
+{
+	struct petal_channel_setup setup = { .size = sizeof(setup) };
+	PyObject *folder = NULL, *device = NULL;
+	struct petal_channel *channel = NULL;
+	struct handle *handle;
+	PyThreadState *thread;
+	const char *name;
+	int role, err;
+
+	(void)keywords;
+	if (!PyArg_ParseTuple(args, "siIO&O&O&O&O&", &name, &role, &setup.flags,
+			      core_to_u64, &setup.bytes, core_to_u64,
+			      &setup.arena_bytes, core_to_path, &folder,
+			      core_to_path, &device, core_to_u64, &setup.nodes))
+		return NULL;
+	setup.folder = folder ? PyBytes_AsString(folder) : NULL;
+	setup.device = device ? PyBytes_AsString(device) : NULL;
+	thread = PyEval_SaveThread();
+	err = petal_channel_open_with(name, role, &setup, &channel);
+	PyEval_RestoreThread(thread);
+	if (err)
+		core_raise(NULL, err);
+	Py_XDECREF(folder);
+	Py_XDECREF(device);
+
+	handle = err ? NULL : (struct handle *)PyType_GenericAlloc(type, 0);
+	if (!handle) {
+		petal_channel_close(channel);
+		return NULL;
+	}
+	handle->channel = channel;
+	handle->role = role;
+	handle->page_bytes = page_bytes_of(channel);
+	handle->forks = core_forks;
+	handle->boxes = PyDict_New();
+	if (!handle->boxes)
+		Py_CLEAR(handle);
+	return (PyObject *)handle;
+}
+
+void handle_settle(struct handle *handle)
+{
+	/* A fork may have caught the busy thread in the middle of a change. */
+	if (!handle->is_closed || handle->viewed || handle->is_busy ||
+	    !handle->channel)
+		return;
+	if (handle->must_abort)
+		petal_channel_abort(handle->channel);
+	else
+		petal_channel_close(handle->channel);
+	handle->channel = NULL;
+}
+
+/* Without memory for the copies, the seat stays taken until the last view has gone. */
+static void leave(struct handle *handle)
+{
+	/* A larger page also has the words in which the library gives its buffers back. */
+	bool is_early = handle->page_bytes == 4096;
+
+	if (!pages_copy(handle, is_early))
+		return;
+	petal_channel_leave(handle->channel, !handle->must_abort);
+	if (!is_early)
+		pages_copy(handle, true);
+}
+
+static void shut(struct handle *handle, bool finish)
+{
+	bool is_own = !is_inherited(handle);
+
+	if ((is_own && !take_turn(handle)) || handle->is_closed)
+		return;
+	handle->is_closed = true;
+	handle->must_abort =
+		is_own && !finish &&
+		(handle->is_unfinished ||
+		 (handle->role == PETAL_CHANNEL_SERVE && handle->tickets));
+	if (is_own && handle->viewed)
+		leave(handle);
+	handle_settle(handle);
+	handle_notify(handle);
+}
+
+static PyObject *handle_close(struct handle *handle, PyObject *finish)
+{
+	shut(handle, finish == Py_True);
+	Py_RETURN_NONE;
+}
+
+/* Only a program that says so confirms a message: it may be ending by an exception. */
+static void handle_dealloc(struct handle *handle)
+{
+	shut(handle, false);
+	Py_XDECREF(handle->boxes);
+	free(handle->late_ids);
+	core_free(handle);
+}
+
+static PyObject *handle_fileno(struct handle *handle, PyObject *unused)
+{
+	int fd;
+
+	(void)unused;
+	if (handle_enter(handle))
+		return NULL;
+	fd = petal_channel_fd(handle->channel);
+	return fd < 0 ? core_raise(handle->channel, fd) : PyLong_FromLong(fd);
+}
+
+static PyObject *handle_check_method(struct handle *handle, PyObject *unused)
+{
+	(void)unused;
+	return handle_check(handle) ? NULL : Py_NewRef(Py_None);
+}
+
+static PyMethodDef methods[] = {
+	{ "check", CORE_FUNCTION(handle_check_method), METH_NOARGS, NULL },
+	{ "send", CORE_FUNCTION(handle_send), METH_FASTCALL, NULL },
+	{ "loan", CORE_FUNCTION(handle_loan), METH_FASTCALL, NULL },
+	{ "receive", CORE_FUNCTION(handle_receive), METH_O, NULL },
+	{ "take", CORE_FUNCTION(handle_take), METH_O, NULL },
+	{ "confirm", CORE_FUNCTION(handle_confirm), METH_NOARGS, NULL },
+	{ "ask", CORE_FUNCTION(handle_ask), METH_FASTCALL, NULL },
+	{ "collect", CORE_FUNCTION(handle_collect), METH_FASTCALL, NULL },
+	{ "cancel", CORE_FUNCTION(handle_cancel), METH_FASTCALL, NULL },
+	{ "peers", CORE_FUNCTION(handle_peers), METH_FASTCALL, NULL },
+	{ "look", CORE_FUNCTION(handle_look), METH_NOARGS, NULL },
+	{ "memory", CORE_FUNCTION(handle_memory), METH_NOARGS, NULL },
+	{ "fileno", CORE_FUNCTION(handle_fileno), METH_NOARGS, NULL },
+	{ "close", CORE_FUNCTION(handle_close), METH_O, NULL },
+	{ 0 },
+};
+
+static PyMemberDef members[] = {
+	{ "closed", T_BOOL, offsetof(struct handle, is_closed), READONLY,
+	  NULL },
+	{ "again", T_BOOL, offsetof(struct handle, again), READONLY, NULL },
+	{ "peer", T_UINT, offsetof(struct handle, peer), READONLY, NULL },
+	{ "lost", T_ULONGLONG, offsetof(struct handle, lost), READONLY, NULL },
+	{ 0 },
+};
+
+static PyType_Slot slots[] = {
+	{ Py_tp_new, handle_new },
+	{ Py_tp_dealloc, handle_dealloc },
+	{ Py_tp_methods, methods },
+	{ Py_tp_members, members },
+	{ 0 },
+};
+
+PyType_Spec handle_spec = {
+	.name = "petalith._core.Handle",
+	.basicsize = sizeof(struct handle),
+	.flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_IMMUTABLETYPE,
+	.slots = slots,
+};

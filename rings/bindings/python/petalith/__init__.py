@@ -1,0 +1,36 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Messages between the processes of one host, through shared memory.
+
+Programs open a channel by its name. Either side may start first, and may be killed and start again.
+
+    writers      readers       a message goes
+    Sender       Receiver      to one receiver
+    Publisher    Subscriber    to all subscribers
+    Caller       Server        to one server, and an answer comes back
+
+    with petalith.Sender("orders") as orders:
+        orders.send(b"hello")
+
+    with petalith.Receiver("orders") as orders:
+        for order in orders:
+            print(order)
+
+petalith.aio has the same classes for asyncio. Programs in C, C++ and Rust use the same channels.
+
+A timeout is in seconds; None means no limit. A failure of a channel is an OSError, such as
+TimeoutError. Its errno is a number of the module errno, or one of this package's constants.
+"""
+
+from ._arrays import pack, unpack
+from ._channel import Channel, Loan, Request
+from ._core import (ECONFLICT, ECORRUPT, EHUGEPAGES, EKIND, ETAKEN, EVERSION, VERSION, ClosedError,
+                    NoAnswerError)
+from ._look import Memory, Peer, Snapshot, channels, look
+from ._roles import Caller, Pending, Publisher, Receiver, Sender, Server, Subscriber
+
+__version__ = VERSION
+__all__ = [
+    "Caller", "Channel", "ClosedError", "ECONFLICT", "ECORRUPT", "EHUGEPAGES", "EKIND", "ETAKEN",
+    "EVERSION", "Loan", "Memory", "NoAnswerError", "Peer", "Pending", "Publisher", "Receiver",
+    "Request", "Sender", "Server", "Snapshot", "Subscriber", "channels", "look", "pack", "unpack",
+]

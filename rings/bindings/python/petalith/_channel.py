@@ -1,0 +1,347 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The parts that all roles share, with and without asyncio."""
+
+from __future__ import annotations
+
+import os
+import threading
+import weakref
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, Union
+
+from . import _arrays, _core
+from ._look import FLAGS, Memory, Snapshot, memory_from, snapshot_from
+
+if TYPE_CHECKING:
+    import array
+    import mmap
+
+    from numpy.typing import DTypeLike, NDArray
+
+Data = Union[bytes, bytearray, memoryview, "array.array[Any]", "mmap.mmap", "NDArray[Any]", "Loan"]
+AnyChannel = TypeVar("AnyChannel", bound="Channel")
+
+# send_array() uses a loan for a longer array, and so copies the array only once.
+SHORT_ARRAY_BYTES = 1 << 15
+
+_channels: weakref.WeakSet[Channel] = weakref.WeakSet()
+
+
+class _Unopened:
+    """Stands in for the handle of a channel that came from another process, until its first use."""
+
+    def __init__(self, channel: Channel) -> None:
+        self._channel = weakref.proxy(channel)
+        self._lock = threading.Lock()
+        self.closed = False
+
+    def close(self, finish: bool) -> None:
+        with self._lock:
+            self.closed = True
+        if self._channel._handle is not self:
+            self._channel._handle.close(finish)
+
+    def __getattr__(self, name: str) -> Any:
+        with self._lock:
+            if self.closed:
+                raise _core.ClosedError("the channel is closed")
+            if self._channel._handle is self:
+                self._channel._handle = _core.Handle(*self._channel._setup)
+        return getattr(self._channel._handle, name)
+
+
+def _after_fork() -> None:
+    for channel in list(_channels):
+        if not channel.closed:
+            channel._begin(_Unopened(channel))
+
+
+os.register_at_fork(after_in_child=_after_fork)
+
+
+class Channel:
+    """An opening of a channel: the base class of all roles.
+
+    A `with` block closes the channel. If an exception ends the block, it calls abort() instead.
+
+    Threads may share the object. A child process gets it by fork or as a pickled argument, and then
+    opens the channel for itself at the first use.
+    """
+
+    _role: ClassVar[int]
+    _handle: _core.Handle
+
+    def __init__(self, name: str, *, folder: str | os.PathLike[str] | None = None,
+                 shared: bool = False, lossless: bool = False, replay: bool = False,
+                 spin: bool = False, ring_bytes: int = 0, arena_bytes: int = 0,
+                 huge_pages: bool = False, nodes: Iterable[int] = (), slow_tier: bool = False,
+                 device: str | os.PathLike[str] | None = None) -> None:
+        """Open the channel, and create it if it does not exist.
+
+        name: 1 to 100 letters, digits, '.', '_' and '-'
+        folder: by default $PETAL_CHANNEL_DIR, or else /dev/shm/petalith.UID
+        shared: join a pool of receivers or servers, or allow other publishers
+        lossless: publishers wait for this subscriber, or this publisher waits for all subscribers
+        replay: this subscriber begins with the oldest message that the channel still has
+        spin: never sleep in a wait, which then uses a whole CPU
+        ring_bytes: size of the ring of each writer; 0: 256 KiB
+        arena_bytes: space for the unread large messages of each writer; 0: 64 MiB, or two messages
+        huge_pages, nodes, slow_tier, device: the messages lie in huge pages, on these NUMA nodes,
+            on the nearest node without CPUs, or on this DAX device
+        """
+        wishes = {"spin": spin, "replay": replay, "shared": shared, "lossless": lossless,
+                  "huge_pages": huge_pages, "slow_tier": slow_tier}
+        numbers = set(nodes)
+        if not all(0 <= node < 64 for node in numbers):
+            raise ValueError(f"the nodes are {sorted(numbers)}, expected numbers from 0 to 63")
+        if ring_bytes < 0 or arena_bytes < 0:
+            raise ValueError(f"a size is {min(ring_bytes, arena_bytes)}, expected bytes from 0")
+        self._setup = (name, self._role, sum(FLAGS[each] for each in wishes if wishes[each]),
+                       ring_bytes, arena_bytes, folder and os.path.abspath(folder), device,
+                       sum(1 << node for node in numbers))
+        self._begin(_core.Handle(*self._setup))
+
+    def _begin(self, handle: Any) -> None:
+        self._handle = handle
+        _channels.add(self)
+
+    def __getstate__(self) -> Any:
+        if self.closed:
+            raise _core.ClosedError("the channel is closed")
+        return self._setup
+
+    def __setstate__(self, setup: Any) -> None:
+        self._setup = setup
+        self._begin(_Unopened(self))
+
+    def __repr__(self) -> str:
+        return f"<{'closed ' if self.closed else ''}{type(self).__name__} {self.name!r}>"
+
+    def __enter__(self: AnyChannel) -> AnyChannel:
+        self._handle.check()  # which also opens the channel in a child
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *rest: object) -> None:
+        if kind is None:
+            self.close()
+        else:
+            self.abort()
+
+    def close(self) -> None:
+        """Close the channel, and confirm the last message. Other threads' waits raise ClosedError.
+
+        Views and arrays stay valid: each one that still exists gets a private copy of its memory.
+        """
+        self._close(True)
+
+    def abort(self) -> None:
+        """Close the channel, but leave unconfirmed messages and unanswered requests to others."""
+        self._close(False)
+
+    def _close(self, finish: bool) -> None:
+        self._handle.close(finish)
+
+    @property
+    def name(self) -> str:
+        """The channel's name."""
+        return self._setup[0]
+
+    @property
+    def closed(self) -> bool:
+        """Whether the program has closed the channel."""
+        return self._handle.closed
+
+    @property
+    def peers(self) -> int:
+        """The number of living programs on the other side."""
+        return self._handle.peers(0, 0)
+
+    @property
+    def memory(self) -> Memory:
+        """The memory that the channel has got."""
+        return memory_from(self._handle.memory())
+
+    def look(self) -> Snapshot:
+        """Take a snapshot of the channel's counters and programs."""
+        return snapshot_from(self._handle.look())
+
+    def fileno(self) -> int:
+        """Return a descriptor for select and poll.
+
+        When it is readable, repeat the call with timeout=0 until that raises TimeoutError. Also
+        try once a second, because the descriptor does not report the death of another program.
+        """
+        return self._handle.fileno()
+
+
+class Reading(Channel):
+    """The facts that a receiver or a subscriber knows about its messages."""
+
+    @property
+    def peer(self) -> int:
+        """The seat of the last message's writer, from 1; 0 for a channel's only publisher."""
+        return self._handle.peer
+
+
+class Receiving(Reading):
+    _role = _core.RECEIVE
+
+    @property
+    def again(self) -> bool:
+        """Whether another receiver died or failed while it was working on the last message."""
+        return self._handle.again
+
+    def confirm(self) -> None:
+        """Confirm the last message now, and not only by the next receive() or by close()."""
+        self._handle.confirm()
+
+
+class Subscribing(Reading):
+    _role = _core.SUBSCRIBE
+
+    @property
+    def lost(self) -> int:
+        """The number of messages that this subscriber has missed since its open."""
+        return self._handle.lost
+
+
+def bytes_of(taken: bytes | _core.Ticket) -> bytes:
+    return taken if isinstance(taken, bytes) else taken.read()
+
+
+def buffer_of(taken: Any) -> Any:
+    """The bytes of a result of Handle.take()."""
+    return taken if type(taken) is bytes else taken.buffer()
+
+
+class Loan:
+    """Space in a channel, in which the program writes a message without a copy.
+
+        with publisher.loan_array((1080, 1920, 3), "uint8") as loan:
+            camera.read_into(loan.array)
+
+    The end of the block sends the loan, unless an exception ends it. The program may also pass the
+    loan as the data of send(), call(), ask() or reply(). The space may contain an earlier message.
+
+    No view or array of the loan may exist when the loan is sent, because a write through it would
+    change the message under its readers. Otherwise the call raises BufferError, and sends nothing.
+
+    A channel has one loan at a time. Other threads wait with their messages until it is sent.
+    """
+
+    __slots__ = ("_loan", "_layout", "_send")
+
+    def __init__(self, ticket: _core.Ticket, layout: _arrays.Layout | None,
+                 send: Callable[[Loan], object] | None) -> None:
+        self._loan, self._layout, self._send = ticket, layout, send
+        if layout:
+            self.view[:len(layout.header)] = layout.header
+
+    @property
+    def view(self) -> memoryview:
+        """A new writable view of the whole message."""
+        return memoryview(self._loan.buffer())
+
+    @property
+    def array(self) -> NDArray[Any]:
+        """A new writable array over the space, for a loan of loan_array()."""
+        if not self._layout:
+            raise ValueError("the loan has no shape, expected a loan of loan_array()")
+        return self._layout.over(self._loan.buffer())
+
+    def __len__(self) -> int:
+        return self._loan.length
+
+    def shorten(self, length: int) -> None:
+        """Send only the first `length` bytes."""
+        self._loan.shorten(length)
+
+    def drop(self) -> None:
+        """Give the space back without sending it."""
+        self._loan.drop()
+
+    def __enter__(self) -> Loan:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *rest: object) -> None:
+        try:
+            if kind is None and not self._loan.spent:
+                if not self._send:
+                    raise ValueError("the loan was not sent, expected call(loan) or ask(loan)")
+                self._send(self)
+        finally:
+            self.drop()
+
+
+def lend(channel: Channel, ticket: _core.Ticket, layout: _arrays.Layout | None = None) -> Loan:
+    """The loan of a writer. To send it takes no wait."""
+    if channel._role == _core.CALL:
+        return Loan(ticket, layout, None)
+    return Loan(ticket, layout, lambda loan: ticket.handle.send(loan, None))
+
+
+class Request:
+    """A caller's request. The server may hold many, and answer them in any order, by any thread.
+
+    If the server dies or calls abort() first, another server gets the request. If the server lets
+    go of the object without an answer, the caller gets NoAnswerError.
+    """
+
+    __slots__ = ("_ticket", "_data")
+
+    def __init__(self, ticket: _core.Ticket) -> None:
+        self._ticket = ticket
+        self._data: bytes | None = None
+
+    @property
+    def data(self) -> bytes:
+        """The request as bytes. After the answer, it exists only if the program has read it."""
+        if self._data is None:
+            self._data = self._ticket.read()
+        return self._data
+
+    @property
+    def view(self) -> memoryview:
+        """A read-only view of the request, which stays valid after the answer."""
+        return memoryview(self._ticket.buffer())
+
+    @property
+    def array(self) -> NDArray[Any]:
+        """The read-only array in the request, which stays valid after the answer."""
+        return _arrays.unpack(self._ticket.buffer())
+
+    @property
+    def again(self) -> bool:
+        """Whether another server died or failed while it had this request."""
+        return self._ticket.again
+
+    @property
+    def peer(self) -> int:
+        """The caller's seat, from 1."""
+        return self._ticket.peer
+
+    def reply(self, data: Data) -> None:
+        """Answer the request. The call does not wait for the caller."""
+        self._ticket.reply(data)
+
+    def drop(self) -> None:
+        """Finish the request without an answer: the caller gets NoAnswerError."""
+        self._ticket.drop()
+
+    def loan(self, length: int) -> Loan:
+        """Return space for the answer."""
+        return Loan(self._ticket.handle.loan(length, None), None, self.reply)
+
+    def loan_array(self, shape: int | Iterable[int], dtype: DTypeLike) -> Loan:
+        """Return space for an answer that is an array."""
+        layout = _arrays.layout_of(shape, dtype)
+        return Loan(self._ticket.handle.loan(layout.length, None), layout, self.reply)
+
+
+def answer_in(box: list[Any]) -> bytes | _core.Ticket:
+    """The bytes or the ticket in the box of a request that has ended."""
+    result: bytes | _core.Ticket | OSError = box[0]
+    if isinstance(result, OSError):
+        # The traceback of the stored exception would refer to its box.
+        raise type(result)(*result.args)
+    return result

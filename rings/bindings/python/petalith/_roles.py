@@ -1,0 +1,211 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The six roles, for programs that wait in their calls."""
+
+from __future__ import annotations
+
+import errno
+import time
+from collections.abc import Callable, Iterable, Iterator
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from . import _arrays, _core
+from ._channel import (SHORT_ARRAY_BYTES, Channel, Data, Loan, Reading, Receiving, Request,
+                       Subscribing, answer_in, buffer_of, bytes_of, lend)
+
+if TYPE_CHECKING:
+    from numpy.typing import ArrayLike, DTypeLike, NDArray
+
+T = TypeVar("T")
+
+
+def _until_closed(receive: Callable[[float | None], T], timeout: float | None) -> Iterator[T]:
+    try:
+        while True:
+            yield receive(timeout)
+    except _core.ClosedError:
+        return
+
+
+class _Blocking(Channel):
+    def wait_for_peers(self, count: int = 1, timeout: float | None = None) -> int:
+        """Wait until `count` programs are on the other side, and return their number."""
+        return self._handle.peers(count, timeout)
+
+
+class _Lender(_Blocking):
+    def loan(self, length: int, timeout: float | None = None) -> Loan:
+        """Return space in the channel, to write a message of `length` bytes without a copy."""
+        return lend(self, self._handle.loan(length, timeout))
+
+    def loan_array(self, shape: int | Iterable[int], dtype: DTypeLike,
+                   timeout: float | None = None) -> Loan:
+        """Return space for an array, whose reader also gets its shape and dtype."""
+        layout = _arrays.layout_of(shape, dtype)
+        return lend(self, self._handle.loan(layout.length, timeout), layout)
+
+
+class _Writer(_Lender):
+    def send(self, data: Data, timeout: float | None = None) -> None:
+        """Send a loan, or the bytes of a contiguous object. Wait while the channel is full."""
+        self._handle.send(data, timeout)
+
+    def send_array(self, array: ArrayLike, timeout: float | None = None) -> None:
+        """Send a copy of an array, with its shape and dtype."""
+        whole = _arrays.as_array(array)
+        if whole.nbytes <= SHORT_ARRAY_BYTES:
+            self.send(_arrays.pack(whole), timeout)
+            return
+        with self.loan_array(whole.shape, whole.dtype, timeout) as loan:
+            loan.array[...] = whole
+
+
+class _Reader(_Blocking, Reading):
+    def receive(self, timeout: float | None = None) -> bytes:
+        """Wait for the next message, and return a copy of it."""
+        return self._handle.receive(timeout)
+
+    def receive_view(self, timeout: float | None = None) -> memoryview:
+        """Wait for the next message, and return a read-only view of it.
+
+        A large message is not copied. It stays in the channel's memory while the view exists, or
+        anything that refers to the view. A reader may hold 256 such messages.
+        """
+        return memoryview(buffer_of(self._handle.take(timeout)))
+
+    def receive_array(self, timeout: float | None = None) -> NDArray[Any]:
+        """As receive_view(), for a message of send_array() or loan_array()."""
+        return _arrays.unpack(buffer_of(self._handle.take(timeout)))
+
+    def __iter__(self) -> Iterator[bytes]:
+        """Repeat receive() until the program closes the channel."""
+        return _until_closed(self.receive, None)
+
+    def views(self, timeout: float | None = None) -> Iterator[memoryview]:
+        """Repeat receive_view() until the program closes the channel."""
+        return _until_closed(self.receive_view, timeout)
+
+    def arrays(self, timeout: float | None = None) -> Iterator[NDArray[Any]]:
+        """Repeat receive_array() until the program closes the channel."""
+        return _until_closed(self.receive_array, timeout)
+
+
+class Sender(_Writer):
+    """Sends messages, which stay in the channel until a Receiver has confirmed them."""
+
+    _role = _core.SEND
+
+
+class Receiver(_Reader, Receiving):
+    """Gets the messages of all senders. With shared=True, one receiver of a pool gets each.
+
+    The next receive, confirm() or close() confirms a message, even if another thread calls it. If
+    the program dies or calls abort() before that, the next receiver gets the message again.
+    """
+
+
+class Publisher(_Writer):
+    """Sends each message to all subscribers. It waits for them only with lossless=True."""
+
+    _role = _core.PUBLISH
+
+
+class Subscriber(_Reader, Subscribing):
+    """Gets the messages that are published after its open. A slow one misses the oldest."""
+
+
+class Pending:
+    """A request of Caller.ask(). Its methods wait for the answer, as those of a future do.
+
+    If the timeout of such a method passes, the request stays open.
+    """
+
+    __slots__ = ("_handle", "_id", "_box")
+
+    def __init__(self, handle: _core.Handle, number: int, box: list[Any]) -> None:
+        self._handle, self._id, self._box = handle, number, box
+
+    def _answer(self, timeout: float | None) -> Any:
+        if not self._box:
+            self._handle.collect((self._box,), timeout)
+        return answer_in(self._box)
+
+    def result(self, timeout: float | None = None) -> bytes:
+        """Return the answer as bytes."""
+        answer = self._box[0] = bytes_of(self._answer(timeout))
+        return answer
+
+    def view(self, timeout: float | None = None) -> memoryview:
+        """Return a read-only view of the answer, without a copy of a large one."""
+        return memoryview(buffer_of(self._answer(timeout)))
+
+    def array(self, timeout: float | None = None) -> NDArray[Any]:
+        """As view(), for an answer of pack() or loan_array()."""
+        return _arrays.unpack(buffer_of(self._answer(timeout)))
+
+    def done(self) -> bool:
+        """Return whether the request has ended, without a wait."""
+        try:
+            if not self._box:
+                self._handle.collect((self._box,), ...)
+        except BlockingIOError:
+            return False
+        return True
+
+    def cancel(self) -> bool:
+        """Give the request up. A server may already be working on it. False: it has ended."""
+        if self._box or self._handle.closed or not self._handle.cancel(self._id, self._box):
+            return False
+        self._box.append(OSError(errno.ECANCELED, "the request is cancelled"))
+        return True
+
+
+class Caller(_Lender):
+    """Sends requests to a Server. Up to 256 may be open, and further ones wait for their turn."""
+
+    _role = _core.CALL
+
+    def call(self, data: Data, timeout: float | None = None) -> bytes:
+        """Send a request, and return its answer. NoAnswerError: the server has dropped it."""
+        handle = self._handle
+        box: list[Any] = []
+        number = handle.ask(data, box, timeout, timeout)
+        try:
+            handle.collect((box,), None)
+        except BaseException:
+            if not handle.closed:
+                handle.cancel(number, box)
+            raise
+        answer = box[0]
+        return answer if type(answer) is bytes else bytes_of(answer_in(box))
+
+    def ask(self, data: Data, timeout: float | None = None) -> Pending:
+        """Send a request, and return before its answer. The timeout lasts until the answer."""
+        box: list[Any] = []
+        number = self._handle.ask(data, box, timeout, timeout)
+        return Pending(self._handle, number, box)
+
+    def as_completed(self, requests: Iterable[Pending],
+                     timeout: float | None = None) -> Iterator[Pending]:
+        """Yield each of these requests when it ends. The timeout is for all of them."""
+        begin, left = time.monotonic(), list(requests)
+        if any(each._handle is not self._handle for each in left):
+            raise ValueError("a request belongs to another caller")
+        while left:
+            rest = timeout and max(0, begin + timeout - time.monotonic())
+            self._handle.collect(tuple(each._box for each in left), rest)
+            # A yielded request must not stay alive here: its answer holds memory of the server.
+            yield left.pop(next(at for at, each in enumerate(left) if each._box))
+
+
+class Server(_Blocking):
+    """Gets the requests of all callers. With shared=True, one server of a pool gets each."""
+
+    _role = _core.SERVE
+
+    def receive(self, timeout: float | None = None) -> Request:
+        """Wait for the next request."""
+        return Request(self._handle.take(timeout))
+
+    def __iter__(self) -> Iterator[Request]:
+        """Repeat receive() until the program closes the channel."""
+        return _until_closed(self.receive, None)

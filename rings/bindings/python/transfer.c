@@ -1,0 +1,587 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The calls that move messages. Each one is a job, whose step handle_run() repeats.
+ *
+ * A step that does not wait keeps the GIL, unless it copies a long message. A thread that gives up
+ * the GIL may need 5 ms to get it back.
+ */
+#include "rings/bindings/python/core.h"
+
+/* Further answers are copied, because each one that stays takes room from caller and server. */
+#define ANSWERS_IN_PLACE 32u
+
+/* Evaluates a call of the library, without the GIL if @is_slow. */
+#define CALL(handle, job, is_slow, call)                                \
+	({                                                              \
+		PyThreadState *thread_ =                                \
+			(is_slow) ? handle_suspend(handle, job) : NULL; \
+		int result_ = (call);                                   \
+		if (thread_)                                            \
+			handle_resume(handle, thread_);                 \
+		result_;                                                \
+	})
+
+static bool has_arguments(Py_ssize_t count, Py_ssize_t expected)
+{
+	if (count != expected)
+		PyErr_Format(PyExc_TypeError, "got %zd arguments, expected %zd",
+			     count, expected);
+	return count == expected;
+}
+
+/**
+ * struct output - a job that sends a message, a request or an answer
+ * @loan: the loan to send; NULL: @buffer has the bytes
+ * @request: the request to answer
+ * @box: the list that gets the result of a new request
+ * @end_ns: when the new request expires
+ * @id: the number of the new request
+ */
+struct output {
+	struct job job;
+	Py_buffer buffer;
+	struct ticket *loan;
+	const void *bytes;
+	uint32_t length;
+	struct ticket *request;
+	PyObject *box;
+	uint64_t end_ns;
+	uint32_t id;
+};
+
+/* The library refuses a length above its limit, and explains that. */
+static uint32_t clamp(uint64_t length)
+{
+	return length < UINT32_MAX ? (uint32_t)length : UINT32_MAX;
+}
+
+static int output_init(struct output *output, PyObject *data)
+{
+	PyObject *ticket;
+
+	if (PyObject_CheckBuffer(data))
+		return PyObject_GetBuffer(data, &output->buffer, PyBUF_SIMPLE)
+			       ? CORE_RAISED
+			       : 0;
+	ticket = PyObject_GetAttrString(data, "_loan");
+	if (ticket && Py_IS_TYPE(ticket, ticket_type)) {
+		output->loan = (struct ticket *)ticket;
+		return 0;
+	}
+	Py_XDECREF(ticket);
+	PyErr_Clear();
+	PyErr_Format(
+		PyExc_TypeError,
+		"the data is of %R, expected a bytes-like object or a loan",
+		Py_TYPE(data));
+	return CORE_RAISED;
+}
+
+/* Runs the job with these data. */
+static int output_run(struct handle *handle, struct output *output,
+		      PyObject *data)
+{
+	int err = output_init(output, data);
+
+	if (err)
+		return err;
+	err = handle_run(handle, &output->job);
+	if (output->loan)
+		Py_DECREF((PyObject *)output->loan);
+	else
+		PyBuffer_Release(&output->buffer);
+	return err;
+}
+
+/* The library has one claim, which it drops for other bytes or a new claim. */
+static int check_no_loan(const struct handle *handle)
+{
+	if (!handle->loan)
+		return 0;
+	if (handle->loan->is_spent)
+		return core_refuse(
+			PyExc_BufferError,
+			"a view or array of a dropped loan still exists: delete it first");
+	if (handle->loan->thread != PyThread_get_thread_ident())
+		return CORE_LOANED;
+	return core_refuse(
+		PyExc_BufferError,
+		"the channel has an open loan: send or drop the loan first");
+}
+
+/* After 0, the step calls the library with the fields @bytes and @length, and then output_end(). */
+static int output_begin(struct handle *handle, struct output *output)
+{
+	struct ticket *loan = output->loan;
+
+	if (!loan) {
+		output->bytes = output->buffer.buf;
+		output->length = clamp(output->buffer.len);
+		return check_no_loan(handle);
+	}
+	if (ticket_check(loan))
+		return CORE_RAISED;
+	if (loan != handle->loan)
+		return core_refuse(PyExc_ValueError,
+				   "the loan belongs to another channel");
+	/* A write through that view would change the message under its readers. */
+	if (loan->views)
+		return core_refuse(
+			PyExc_BufferError,
+			"a view or array of the loan still exists: delete it first");
+	output->bytes = loan->message.bytes;
+	output->length = loan->message.length;
+	loan->is_pinned = true;
+	return 0;
+}
+
+static int output_end(struct output *output, int err)
+{
+	if (output->loan) {
+		output->loan->is_pinned = false;
+		output->loan->is_spent |= !err;
+		ticket_settle(output->loan);
+	}
+	return err;
+}
+
+static bool output_is_slow(const struct output *output, uint64_t wait_ns)
+{
+	return wait_ns || (!output->loan && output->length > CORE_LONG_BYTES);
+}
+
+static int send_step(struct handle *handle, struct job *job, uint64_t wait_ns)
+{
+	struct output *output = (struct output *)job;
+	int err = output_begin(handle, output);
+
+	if (err)
+		return err;
+	err = CALL(handle, job, output_is_slow(output, wait_ns),
+		   petal_channel_send(handle->channel, output->bytes,
+				      output->length, wait_ns));
+	return output_end(output, err);
+}
+
+PyObject *handle_send(struct handle *handle, PyObject *const *args,
+		      Py_ssize_t count)
+{
+	struct output output = { .job.step = send_step };
+
+	if (!has_arguments(count, 2) || job_set_timeout(&output.job, args[1]) ||
+	    output_run(handle, &output, args[0]))
+		return NULL;
+	Py_RETURN_NONE;
+}
+
+static int reply_step(struct handle *handle, struct job *job, uint64_t wait_ns)
+{
+	struct output *output = (struct output *)job;
+	struct ticket *request = output->request;
+	bool is_viewed = request->views;
+	int err = ticket_check(request);
+
+	if (!err)
+		err = output_begin(handle, output);
+	if (err)
+		return err;
+	request->is_pinned = true;
+	err = CALL(handle, job, output_is_slow(output, wait_ns),
+		   (is_viewed ? petal_channel_answer_kept
+			      : petal_channel_reply)(
+			   handle->channel, request->message.id, output->bytes,
+			   output->length));
+	request->is_pinned = false;
+	if (!err) {
+		request->is_spent = true;
+		request->is_held = is_viewed;
+		handle->tickets -= !is_viewed;
+		if (handle->last == request) {
+			handle->is_unfinished = false;
+			handle->last = is_viewed ? request : NULL;
+		}
+	}
+	ticket_settle(request);
+	return output_end(output, err);
+}
+
+PyObject *ticket_reply(struct ticket *ticket, PyObject *data)
+{
+	struct output output = {
+		.job = { .step = reply_step,
+			 .timeout_ns = PETAL_CHANNEL_FOREVER },
+		.request = ticket,
+	};
+
+	if (output_run(ticket->handle, &output, data))
+		return NULL;
+	Py_RETURN_NONE;
+}
+
+/* A job with a number as its argument, or an object as its result. */
+struct input {
+	struct job job;
+	uint32_t number;
+	bool wants_bytes;
+	PyObject *object;
+};
+
+static PyObject *input_run(struct handle *handle, struct input *input,
+			   PyObject *timeout)
+{
+	if (job_set_timeout(&input->job, timeout) ||
+	    handle_run(handle, &input->job))
+		return NULL;
+	return input->object;
+}
+
+static int input_end(struct input *input, void *object)
+{
+	input->object = object;
+	return object ? 0 : CORE_RAISED;
+}
+
+static int collect_step(struct handle *handle, struct job *job,
+			uint64_t wait_ns);
+
+/* A caller's results take room until it collects them. @err: why it has got no space. */
+static int make_room(struct handle *handle, struct job *job, uint64_t wait_ns,
+		     int err)
+{
+	if ((err != -ENOBUFS && err != -ETIMEDOUT) ||
+	    !PyDict_Size(handle->boxes))
+		return err;
+	return collect_step(handle, job, err == -ENOBUFS ? wait_ns : 0);
+}
+
+static int loan_step(struct handle *handle, struct job *job, uint64_t wait_ns)
+{
+	struct input *input = (struct input *)job;
+	struct petal_channel_message space = { .length = input->number };
+	int err = check_no_loan(handle);
+	void *bytes;
+
+	/* The arena may have to grow, which takes as long as a copy. */
+	if (!err)
+		err = CALL(handle, job,
+			   wait_ns || space.length > CORE_LONG_BYTES,
+			   petal_channel_loan(handle->channel, space.length,
+					      wait_ns, &bytes));
+	if (err)
+		return make_room(handle, job, wait_ns, err);
+	space.bytes = bytes;
+	handle->loan = ticket_new(handle, &space);
+	if (handle->loan) {
+		handle->loan->is_loan = true;
+		handle->loan->thread = PyThread_get_thread_ident();
+	}
+	return input_end(input, handle->loan);
+}
+
+static PyObject *run_with_number(struct handle *handle, struct input *input,
+				 PyObject *const *args, Py_ssize_t count)
+{
+	uint64_t number;
+
+	if (!has_arguments(count, 2) || !core_to_u64(args[0], &number))
+		return NULL;
+	input->number = clamp(number);
+	return input_run(handle, input, args[1]);
+}
+
+PyObject *handle_loan(struct handle *handle, PyObject *const *args,
+		      Py_ssize_t count)
+{
+	struct input input = { .job.step = loan_step };
+
+	return run_with_number(handle, &input, args, count);
+}
+
+static int peers_step(struct handle *handle, struct job *job, uint64_t wait_ns)
+{
+	struct input *input = (struct input *)job;
+	int peers = CALL(handle, job, wait_ns,
+			 petal_channel_peers(handle->channel, input->number,
+					     wait_ns));
+
+	return peers < 0 ? peers : input_end(input, PyLong_FromLong(peers));
+}
+
+PyObject *handle_peers(struct handle *handle, PyObject *const *args,
+		       Py_ssize_t count)
+{
+	struct input input = { .job.step = peers_step };
+
+	return run_with_number(handle, &input, args, count);
+}
+
+/*
+ * Keeps the last message if its ticket is still alive. That happens as late as possible, because it
+ * confirms a receiver's message.
+ */
+static int keep_last(struct handle *handle)
+{
+	struct petal_channel_message message;
+	int err;
+
+	if (!handle->last)
+		return 0;
+	message = handle->last->message;
+	err = petal_channel_keep(handle->channel, &message);
+	if (err == -ENOBUFS)
+		return core_refuse(
+			PyExc_BufferError,
+			"views or arrays of too many messages exist: delete or copy some");
+	if (err)
+		return err;
+	/* Other threads read the address of a viewed message, which stays the same. */
+	if (!handle->last->views)
+		handle->last->message.bytes = message.bytes;
+	handle->last->message.id = message.id;
+	handle->last = NULL;
+	return 0;
+}
+
+static PyObject *copy_of(struct handle *handle, const struct job *job,
+			 const struct petal_channel_message *message)
+{
+	PyObject *bytes;
+	char *to;
+
+	if (message->length <= CORE_LONG_BYTES)
+		return PyBytes_FromStringAndSize(message->bytes,
+						 message->length);
+	bytes = PyBytes_FromStringAndSize(NULL, message->length);
+	if (bytes) {
+		PyThreadState *thread;
+
+		to = PyBytes_AsString(bytes);
+		thread = handle_suspend(handle, job);
+		memcpy(to, message->bytes, message->length);
+		handle_resume(handle, thread);
+	}
+	return bytes;
+}
+
+static int receive_step(struct handle *handle, struct job *job,
+			uint64_t wait_ns)
+{
+	struct input *input = (struct input *)job;
+	struct petal_channel_message message;
+	int err = keep_last(handle);
+
+	if (err)
+		return err;
+	err = CALL(handle, job, wait_ns,
+		   petal_channel_next(handle->channel, &message, wait_ns));
+	handle->is_unfinished = !err && handle->role != PETAL_CHANNEL_SUBSCRIBE;
+	if (err)
+		return err;
+	handle->id = message.id;
+	handle->again = message.again;
+	handle->peer = message.peer;
+	handle->lost += message.lost;
+	if (handle->role == PETAL_CHANNEL_SERVE ||
+	    (!input->wants_bytes && core_is_in_place(&message))) {
+		handle->last = ticket_new(handle, &message);
+		return input_end(input, handle->last);
+	}
+	err = input_end(input, copy_of(handle, job, &message));
+	/* The publisher may use the buffer again while this program works on its copy. */
+	if (!handle->is_unfinished && message.in_buffer)
+		petal_channel_release(handle->channel, message.id);
+	return err;
+}
+
+PyObject *handle_receive(struct handle *handle, PyObject *timeout)
+{
+	struct input input = { .job.step = receive_step, .wants_bytes = true };
+
+	return input_run(handle, &input, timeout);
+}
+
+PyObject *handle_take(struct handle *handle, PyObject *timeout)
+{
+	struct input input = { .job.step = receive_step };
+
+	return input_run(handle, &input, timeout);
+}
+
+PyObject *handle_confirm(struct handle *handle, PyObject *unused)
+{
+	int err = handle_enter(handle);
+
+	(void)unused;
+	if (!err && handle->is_unfinished)
+		err = handle->last ? keep_last(handle)
+				   : petal_channel_release(handle->channel,
+							   handle->id);
+	if (err)
+		return err == CORE_RAISED ? NULL
+					  : core_raise(handle->channel, err);
+	handle->is_unfinished = false;
+	Py_RETURN_NONE;
+}
+
+/* The result of a request: bytes, a ticket or an exception. */
+static PyObject *result_of(struct handle *handle, int err,
+			   struct petal_channel_message *answer)
+{
+	PyObject *result;
+
+	if (err)
+		return core_error(handle->channel, err);
+	if (core_is_in_place(answer) && handle->tickets < ANSWERS_IN_PLACE &&
+	    !petal_channel_keep(handle->channel, answer))
+		return (PyObject *)ticket_new(handle, answer);
+	result = PyBytes_FromStringAndSize(answer->bytes, answer->length);
+	petal_channel_release(handle->channel, answer->id);
+	return result;
+}
+
+/* Removes a request's box from the dict, and returns it. NULL: there is none, or an exception. */
+static PyObject *pop_box(struct handle *handle, uint32_t id)
+{
+	PyObject *key = PyLong_FromUnsignedLong(id);
+	PyObject *box = key ? PyDict_GetItem(handle->boxes, key) : NULL;
+
+	if (box) {
+		Py_INCREF(box);
+		PyDict_DelItem(handle->boxes, key);
+	}
+	Py_XDECREF(key);
+	return box;
+}
+
+/* Puts one result into its box, which may be that of another thread. Then the result is -EINTR. */
+static int collect_step(struct handle *handle, struct job *job,
+			uint64_t wait_ns)
+{
+	struct petal_channel_message answer = { 0 };
+	PyObject *box, *result;
+	int err = CALL(handle, job, wait_ns,
+		       petal_channel_next(handle->channel, &answer, wait_ns));
+
+	if (!answer.id)
+		return err;
+	box = pop_box(handle, answer.id);
+	if (!box)
+		return PyErr_Occurred() ? CORE_RAISED : -EINTR;
+	result = result_of(handle, err, &answer);
+	if (result && PyList_CheckExact(box))
+		PyList_Append(box, result);
+	else if (result)
+		Py_XDECREF(PyObject_CallMethod(box, "append", "(O)", result));
+	Py_XDECREF(result);
+	Py_DECREF(box);
+	/* Python code may have run, and another thread may have begun to wait meanwhile. */
+	if (handle->is_busy)
+		petal_channel_interrupt(handle->channel);
+	handle_notify(handle);
+	return PyErr_Occurred() ? CORE_RAISED : -EINTR;
+}
+
+static bool has_result(const struct job *job)
+{
+	PyObject *boxes = ((const struct input *)job)->object;
+
+	for (Py_ssize_t i = PyTuple_Size(boxes); i--;) {
+		PyObject *box = PyTuple_GetItem(boxes, i);
+
+		if (PyList_Check(box) && PyList_Size(box))
+			return true;
+	}
+	return false;
+}
+
+PyObject *handle_collect(struct handle *handle, PyObject *const *args,
+			 Py_ssize_t count)
+{
+	struct input input = {
+		.job = { .step = collect_step, .is_done = has_result },
+	};
+
+	if (!has_arguments(count, 2))
+		return NULL;
+	if (!PyTuple_Check(args[0]))
+		return PyErr_Format(PyExc_TypeError,
+				    "expected a tuple of lists");
+	input.object = args[0];
+	if (!input_run(handle, &input, args[1]))
+		return NULL;
+	Py_RETURN_NONE;
+}
+
+static uint64_t time_until(uint64_t end_ns)
+{
+	uint64_t now_ns;
+
+	if (end_ns == PETAL_CHANNEL_FOREVER)
+		return end_ns;
+	now_ns = petal_clock_now_ns();
+	return end_ns > now_ns ? end_ns - now_ns : 0;
+}
+
+static int ask_step(struct handle *handle, struct job *job, uint64_t wait_ns)
+{
+	struct output *output = (struct output *)job;
+	int err = output_begin(handle, output);
+	PyObject *key;
+	void *space;
+
+	if (err)
+		return err;
+	/* The request's own time is known only after the wait, so a wait only claims space. */
+	if (wait_ns && !output->loan) {
+		err = CALL(handle, job, true,
+			   petal_channel_claim(handle->channel, output->length,
+					       wait_ns, &space));
+		return err ? make_room(handle, job, wait_ns, err) : -EINTR;
+	}
+	err = CALL(handle, job, output_is_slow(output, 0),
+		   petal_channel_ask(handle->channel, output->bytes,
+				     output->length, 0,
+				     time_until(output->end_ns), &output->id));
+	if (output_end(output, err))
+		return make_room(handle, job, wait_ns, err);
+	key = PyLong_FromUnsignedLong(output->id);
+	if (!key || PyDict_SetItem(handle->boxes, key, output->box)) {
+		petal_channel_cancel(handle->channel, output->id);
+		err = CORE_RAISED;
+	}
+	Py_XDECREF(key);
+	return err;
+}
+
+PyObject *handle_ask(struct handle *handle, PyObject *const *args,
+		     Py_ssize_t count)
+{
+	struct output output = { .job.step = ask_step };
+
+	if (!has_arguments(count, 4) || job_set_timeout(&output.job, args[3]))
+		return NULL;
+	output.box = args[1];
+	output.end_ns = output.job.timeout_ns;
+	if (output.end_ns != PETAL_CHANNEL_FOREVER)
+		output.end_ns += petal_clock_now_ns();
+	if (job_set_timeout(&output.job, args[2]) ||
+	    output_run(handle, &output, args[0]))
+		return NULL;
+	return PyLong_FromUnsignedLong(output.id);
+}
+
+PyObject *handle_cancel(struct handle *handle, PyObject *const *args,
+			Py_ssize_t count)
+{
+	uint64_t id;
+
+	if (!has_arguments(count, 2) || !core_to_u64(args[0], &id) ||
+	    handle_enter(handle))
+		return NULL;
+	/* The request may have ended, and another one may have its number. */
+	if (PyDict_GetItem(handle->boxes, args[0]) != args[1])
+		Py_RETURN_FALSE;
+	petal_channel_cancel(handle->channel, (uint32_t)id);
+	return PyDict_DelItem(handle->boxes, args[0]) ? NULL
+						      : Py_NewRef(Py_True);
+}

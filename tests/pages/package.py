@@ -1,0 +1,38 @@
+"""The walk through docs/python.md, which also installs the package by pip."""
+
+import os
+import subprocess
+
+from library import checkout
+from shell import Skipped, expect
+
+NEEDS = "import mesonpy, numpy, pip, venv"
+
+
+def python(shell, python):
+    page = python
+    if not os.path.exists("/usr/bin/python3") or subprocess.run(
+            ["/usr/bin/python3", "-c", NEEDS], stderr=subprocess.DEVNULL, check=False).returncode:
+        raise Skipped(f"/usr/bin/python3 cannot {NEEDS}")
+    page.leave("./dev installs these packages", "apt-get install")
+    source = checkout(shell.folder.with_name("repository"))
+    commit = source.do("git rev-parse HEAD").strip()
+    # pip caches the wheel of a fixed commit, so the module is compiled only once.
+    os.environ.update(URL=f"file://{source.folder}@{commit}", CFLAGS="-O0", PIP_NO_INDEX="1",
+                      PIP_CONFIG_FILE=os.devnull, PIP_CACHE_DIR=str(shell.folder / "cache"))
+    for name in ("PYTHONPATH", "PIP_NO_CACHE_DIR"):
+        os.environ.pop(name, None)
+    shell.do(page.block("-m venv"), "Successfully installed petalith")
+    inside = ". env/bin/activate\n"
+    shell.do(inside + page.block("pip wheel"), "-abi3-", "Successfully installed petalith")
+    shell.do("ls env/lib/*/site-packages/petalith", "py.typed", "_core.pyi")
+    needs = shell.do("readelf -d env/lib/*/site-packages/petalith/*.so | grep NEEDED")
+    expect(all("libc.so" in each or "ld-" in each for each in needs.splitlines()), "only libc")
+
+    for file in ("camera.py", "viewer.py", "upper.py"):
+        shell.write(file, page.block(f"# {file}"))
+    view, film = page.lines("python viewer.py")
+    viewer = shell.start(inside + view)
+    shell.do(inside + film)
+    viewer.says("".join(f"(1080, 1920, 3) uint8 {number}\n" for number in range(100))).interrupt()
+    shell.do(inside + "python upper.py", "[b'ONE', b'TWO']")

@@ -1,0 +1,15 @@
+# The tests of the Python package. They import it from the build folder.
+foreach name : ['roles', 'stubs', 'tasks', 'together', 'views']
+  test('python-' + name, python,
+    args: ['-B', '-X', 'dev', files(name + '.py')],
+    env: {'PYTHONPATH': python_path},
+    depends: python_module,
+    suite: 'system',
+    timeout: patience * 120)
+endforeach
+
+test('pages-python', find_program('../apart'),
+  args: [files('../pages/run.py'), 'python'],
+  suite: 'system',
+  priority: 300,
+  timeout: patience * 300)
