@@ -136,6 +136,14 @@ programs_can_be_built() {
 	(as visitor /tmp/ring)
 }
 
+python_sends_and_receives() {
+	apt install ./python3-petalith_*.deb
+	(as visitor python3 -c 'import petalith; petalith.Sender("trial").send(b"hello")')
+	(as visitor python3 -c 'import petalith
+with petalith.Receiver("trial") as trial:
+	assert trial.receive(0) == b"hello"')
+}
+
 data_survives_all_but_a_purge() {
 	echo kept >$data/kept
 	apt install --reinstall ./petalith_*.deb
@@ -173,4 +181,5 @@ step missing_configuration_is_one_sentence
 step unshare --net "$0" --apart
 apt install ./petalith_*.deb
 step programs_can_be_built
+step python_sends_and_receives
 step data_survives_all_but_a_purge
