@@ -163,8 +163,12 @@ pkgconfig.generate(libpetalith,
   libraries_private: ['-lsodium', '-pthread'],
   subdirs: 'petalith')
 
+libpetalith_cpp_dep = declare_dependency(
+  dependencies: libpetalith_dep,
+  include_directories: 'rings/bindings/cpp')
+
 # A project that has Petalith as a subproject finds it by the same names.
-meson.override_dependency('petalith', libpetalith_dep)
+meson.override_dependency('petalith', libpetalith_cpp_dep)
 
 if with_arena
   libpetalith_arena = shared_library('petalith-arena',

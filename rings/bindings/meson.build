@@ -1,3 +1,5 @@
+install_headers('cpp/petalith.hpp', subdir: 'petalith')
+
 # CMake's package. It needs no CMake here, and has paths only to compute their distance.
 cmake_dir = get_option('libdir') / 'cmake/petalith'
 foreach name : ['petalith-config.cmake', 'petalith-config-version.cmake']
@@ -14,3 +16,24 @@ foreach name : ['petalith-config.cmake', 'petalith-config-version.cmake']
     install_dir: cmake_dir,
     install_tag: 'devel')
 endforeach
+
+# Only tests and benchmarks are Rust programs. The archive must be plain code for this machine.
+rustc = find_program('rustc', native: true, required: false)
+with_rust = (rustc.found() and not meson.is_cross_build() and not get_option('b_lto')
+  and not get_option('b_coverage') and get_option('b_sanitize') == 'none')
+if with_rust
+  rustc_says = run_command(rustc, '--version', check: false).stdout().split()
+  with_rust = rustc_says.length() > 1 and rustc_says[1].version_compare('>= 1.63')
+endif
+rust_program = [find_program('rust/program.sh'), rustc, '@OUTPUT@', '@INPUT@', libpetalith_static]
+rust_sources = files(
+  'rust/src/channel.rs',
+  'rust/src/error.rs',
+  'rust/src/lib.rs',
+  'rust/src/message.rs',
+  'rust/src/options.rs',
+  'rust/src/plain.rs',
+  'rust/src/roles.rs',
+  'rust/src/snapshot.rs',
+  'rust/src/sys.rs',
+)

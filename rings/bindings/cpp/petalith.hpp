@@ -1,0 +1,1079 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETALITH_HPP
+#define PETALITH_HPP
+
+/**
+ * DOC: petalith.hpp - channels for C++17
+ *
+ *    petalith::Sender sender("orders");
+ *    sender.send("hello");
+ *
+ *    petalith::Receiver receiver("orders");
+ *    for (auto &message : receiver)
+ *            std::cout << message.text() << std::endl;
+ *
+ * rings/channel.h describes what a channel does, and all errors. This header adds ownership.
+ *
+ * Waiting: a call without a timeout waits for ever. A call with a timeout returns an empty optional
+ * or false when the time is over, and why_waiting() then names the program that holds things up.
+ * All other failures throw petalith::Error.
+ *
+ * Lifetime: a Message is finished by its destructor, or earlier by the channel's next message or by
+ * the close. A Claim ends when it is sent. Both are empty afterwards, and throw if they are read.
+ * Pointers and references to their bytes end at the same moment, and nothing checks those.
+ *
+ * Exceptions: if an exception destroys a Message, the message is not confirmed. When the program
+ * then closes the channel, the next receiver or server gets the message again. When the program
+ * asks for the next message instead, it gives that one up.
+ *
+ * Threads: only one thread at a time may use a channel, its messages and its claims. Any thread and
+ * any signal handler may use an Interrupter.
+ *
+ * Since 0.3.0.
+ */
+
+#include <algorithm>
+#include <atomic>
+#include <cerrno>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <exception>
+#include <iterator>
+#include <memory>
+#include <new>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+#include <sched.h>
+
+#include "rings/channel.h"
+#include "rings/channel_look.h"
+
+namespace petalith
+{
+
+/** The category of all codes. Those of the kernel compare equal to std::errc. */
+inline const std::error_category &category() noexcept
+{
+	static const struct : std::error_category {
+		const char *name() const noexcept override
+		{
+			return "petalith";
+		}
+		std::string message(int code) const override
+		{
+			return petal_strerror(code);
+		}
+		std::error_condition
+		default_error_condition(int code) const noexcept override
+		{
+			if (code < PETAL_ECORRUPT)
+				return { code, std::generic_category() };
+			return { code, *this };
+		}
+	} only{};
+	return only;
+}
+
+/** A failure. code().value() is positive, such as PETAL_ETAKEN. what() is one sentence. */
+class Error : public std::system_error
+{
+public:
+	Error(int code, const std::string &sentence)
+	    : std::system_error(code, category()), sentence_(sentence)
+	{
+	}
+	const char *what() const noexcept override
+	{
+		return sentence_.what();
+	}
+
+private:
+	std::runtime_error sentence_; /* a string whose copy cannot throw */
+};
+
+/** Any std::chrono::duration. Zero or less: do not wait. Above 292 years: wait for ever. */
+class Timeout
+{
+public:
+	template <class Rep, class Period>
+	constexpr Timeout(std::chrono::duration<Rep, Period> time) noexcept
+	{
+		const double ns =
+			std::chrono::duration<double, std::nano>(time).count();
+
+		if (ns >= 0x1p63)
+			ns_ = PETAL_CHANNEL_FOREVER;
+		else if (ns > 0)
+			ns_ = static_cast<std::uint64_t>(ns);
+	}
+	constexpr std::uint64_t ns() const noexcept
+	{
+		return ns_;
+	}
+
+private:
+	std::uint64_t ns_ = 0;
+};
+
+inline constexpr Timeout forever = std::chrono::hours::max();
+inline constexpr Timeout no_wait = std::chrono::hours::zero();
+
+/** The options of an open: see struct petal_channel_setup and enum petal_channel_flag. */
+struct Options {
+	std::string folder{};
+	std::string device{};
+	std::uint64_t bytes = 0;
+	std::uint64_t arena_bytes = 0;
+	std::uint64_t nodes = 0;
+	bool spin = false;
+	bool replay = false;
+	bool shared = false;
+	bool lossless = false;
+	bool huge_pages = false;
+	bool slow_tier = false;
+};
+
+class Claim;
+class Message;
+
+namespace detail
+{
+
+template <class T>
+inline constexpr bool is_plain = std::is_trivially_copyable_v<T> &&
+				 !std::is_pointer_v<T> &&
+				 !std::is_null_pointer_v<T>;
+
+template <class T, class = void> inline constexpr bool is_range = false;
+template <class T>
+inline constexpr bool
+	is_range<T, std::void_t<decltype(std::data(std::declval<T &>()),
+					 std::size(std::declval<T &>()))>> =
+		true;
+
+[[noreturn]] inline void fail(petal_channel *channel, int err)
+{
+	throw Error(-err, petal_channel_explain(channel, err));
+}
+
+/* The library refuses the largest number, so a longer message is never cut. */
+inline std::uint32_t length(std::size_t size) noexcept
+{
+	return static_cast<std::uint32_t>(
+		std::min<std::size_t>(size, UINT32_MAX));
+}
+
+inline const char *c_text(const std::string &text)
+{
+	if (text.find('\0') != std::string::npos)
+		throw Error(EINVAL, "a name or a path contains a zero byte");
+	return text.c_str();
+}
+
+inline const char *c_path(const std::string &path)
+{
+	return path.empty() ? nullptr : c_text(path);
+}
+
+template <class T> void check_type(std::size_t size)
+{
+	static_assert(is_plain<T>, "expected a trivially copyable type");
+	static_assert(alignof(T) <= 16, "a message is aligned to 16 bytes");
+	if (size != sizeof(T))
+		throw Error(EBADMSG, "the message has " + std::to_string(size) +
+					     " bytes, expected " +
+					     std::to_string(sizeof(T)));
+}
+
+/* The close waits for the interrupts that have already read the pointer. */
+struct Gate {
+	std::atomic<petal_channel *> channel{ nullptr };
+	std::atomic<unsigned> users{ 0 };
+};
+
+/* An open channel. Its handle and its kept messages own it together. */
+struct Open : std::enable_shared_from_this<Open> {
+	petal_channel *channel = nullptr;
+	Message *last = nullptr;
+	Claim *claim = nullptr;
+	bool confirms = false; /* the role is RECEIVE or SERVE */
+	bool serves = false;   /* kept messages need a confirmation, too */
+	bool unconfirmed =
+		false; /* a message was abandoned since the last next() */
+	bool aborts = false;
+	std::vector<std::uint32_t> abandoned; /* kept requests */
+	std::shared_ptr<Gate> gate = std::make_shared<Gate>();
+
+	Open() = default;
+	Open(const Open &) = delete;
+	Open &operator=(const Open &) = delete;
+	inline ~Open();
+	inline void end_last() noexcept;
+	inline void end_claim() noexcept;
+	inline void end_claim_after(const void *bytes, int err) noexcept;
+	inline std::optional<Claim>
+	take_space(decltype(petal_channel_claim) call, std::size_t size,
+		   Timeout timeout);
+
+	/* The library has finished the last message. The program goes on without abandoned ones. */
+	void go_on() noexcept
+	{
+		end_last();
+		unconfirmed = false;
+		for (std::uint32_t id : abandoned)
+			petal_channel_release(channel, id);
+		abandoned.clear();
+	}
+
+	/* Returns false after a timeout. */
+	bool in_time(int err)
+	{
+		if (err < 0 && err != -ETIMEDOUT)
+			fail(channel, err);
+		return err >= 0;
+	}
+};
+
+template <class M> class Reader;
+
+} // namespace detail
+
+/**
+ * The payload of a call that sends. It only refers to one of these:
+ *    text                  a literal, a const char * or a char array, up to its zero byte
+ *    contiguous elements   std::string, std::vector, std::array, std::span, a Message, a Claim
+ *    one value             of a trivially copyable type, which should contain no pointers
+ *    { address, size }     any bytes
+ */
+class Bytes
+{
+public:
+	Bytes(const void *data, std::size_t size) noexcept
+	    : data_(data), size_(size)
+	{
+	}
+	Bytes(const char *text) noexcept : Bytes(text, std::strlen(text))
+	{
+	}
+	template <class T, std::enable_if_t<detail::is_range<const T>, int> = 0>
+	Bytes(const T &range)
+	    : Bytes(std::data(range),
+		    std::size(range) * sizeof(*std::data(range)))
+	{
+		static_assert(detail::is_plain<std::remove_reference_t<
+				      decltype(*std::data(range))>>,
+			      "expected trivially copyable elements");
+	}
+	template <class T, std::enable_if_t<!detail::is_range<const T> &&
+						    detail::is_plain<T>,
+					    int> = 0>
+	Bytes(const T &value) noexcept : Bytes(std::addressof(value), sizeof(T))
+	{
+	}
+	const std::byte *data() const noexcept
+	{
+		return static_cast<const std::byte *>(data_);
+	}
+	std::size_t size() const noexcept
+	{
+		return size_;
+	}
+
+private:
+	const void *data_;
+	std::size_t size_;
+};
+
+/**
+ * Space in the channel. Fill it, and pass it to send(), call(), ask() or reply(), which then copy
+ * nothing. It may contain an earlier message. A channel has one claim at a time.
+ */
+class Claim
+{
+public:
+	Claim(Claim &&other) noexcept
+	{
+		*this = std::move(other);
+	}
+	Claim &operator=(Claim &&other) noexcept
+	{
+		if (this == &other)
+			return *this;
+		if (open_)
+			open_->end_claim();
+		open_ = std::exchange(other.open_, nullptr);
+		data_ = other.data_;
+		size_ = other.size_;
+		if (open_)
+			open_->claim = this;
+		return *this;
+	}
+	~Claim()
+	{
+		if (open_)
+			open_->end_claim();
+	}
+
+	std::byte *data() const
+	{
+		if (!open_)
+			throw Error(EINVAL, "the claim was sent or dropped");
+		return static_cast<std::byte *>(data_);
+	}
+	std::size_t size() const noexcept
+	{
+		return open_ ? size_ : 0;
+	}
+	/** Makes the message shorter. A larger size changes nothing. */
+	void shrink(std::size_t size) noexcept
+	{
+		size_ = std::min(size_, size);
+	}
+	/** Constructs a T in the space, whose size must be sizeof(T). */
+	template <class T, class... Arguments>
+	T &emplace(Arguments &&...arguments)
+	{
+		void *space = data();
+
+		detail::check_type<T>(size_);
+		return *new (space) T{ std::forward<Arguments>(arguments)... };
+	}
+
+private:
+	friend struct detail::Open;
+	Claim(detail::Open &open, void *data, std::size_t size) noexcept
+	    : open_(&open), data_(data), size_(size)
+	{
+		open.claim = this;
+	}
+
+	detail::Open *open_ = nullptr;
+	void *data_ = nullptr;
+	std::size_t size_ = 0;
+};
+
+/** A received message, which is read in place. See struct petal_channel_message. */
+class Message
+{
+public:
+	/** An empty message, to which another one can be assigned. */
+	Message() = default;
+	Message(Message &&other) noexcept
+	{
+		take(other);
+	}
+	Message &operator=(Message &&other) noexcept
+	{
+		if (this != &other) {
+			destroy();
+			take(other);
+		}
+		return *this;
+	}
+	~Message()
+	{
+		destroy();
+	}
+
+	/** Whether the message has bytes to read. */
+	explicit operator bool() const noexcept
+	{
+		return open_ != nullptr;
+	}
+	const std::byte *data() const
+	{
+		check();
+		return static_cast<const std::byte *>(raw_.bytes);
+	}
+	std::size_t size() const noexcept
+	{
+		return open_ ? raw_.length : 0;
+	}
+	std::string_view text() const
+	{
+		return { reinterpret_cast<const char *>(data()), size() };
+	}
+	/** The bytes as a T, without a copy. Throws EBADMSG unless their size is sizeof(T). */
+	template <class T> const T &as() const
+	{
+		const void *bytes = data();
+
+		detail::check_type<T>(size());
+		return *static_cast<const T *>(bytes);
+	}
+	std::uint32_t peer() const noexcept
+	{
+		return raw_.peer;
+	}
+	bool again() const noexcept
+	{
+		return raw_.again;
+	}
+	std::uint64_t lost() const noexcept
+	{
+		return raw_.lost;
+	}
+
+	/**
+	 * Keeps the message valid beyond the next one. The channel stays open as long as it does.
+	 * data() may change. A receiver confirms the message by this call.
+	 */
+	void keep()
+	{
+		check();
+		if (owner_)
+			return;
+		if (int err = petal_channel_keep(open_->channel, &raw_))
+			detail::fail(open_->channel, err);
+		owner_ = open_->shared_from_this();
+		open_->last = nullptr;
+	}
+	/** Finishes the message now. */
+	void finish() noexcept
+	{
+		if (open_ && !open_->aborts)
+			petal_channel_release(open_->channel, raw_.id);
+		forget();
+	}
+	/** Lets the message go without a confirmation, as an exception does. */
+	void abandon() noexcept
+	{
+		if (!open_ || !(owner_ ? open_->serves : open_->confirms))
+			return finish();
+		open_->unconfirmed = true;
+		try {
+			if (owner_)
+				open_->abandoned.push_back(raw_.id);
+		} catch (const std::bad_alloc &) {
+			open_->aborts = true;
+		}
+		forget();
+	}
+
+protected:
+	void check() const
+	{
+		if (!open_)
+			throw Error(EINVAL, "the message is finished or empty");
+	}
+	void forget() noexcept
+	{
+		if (open_ && !owner_)
+			open_->last = nullptr;
+		open_ = nullptr;
+		owner_.reset();
+	}
+
+	detail::Open *open_ = nullptr;
+	petal_channel_message raw_{};
+
+private:
+	friend struct detail::Open;
+	friend class Caller;
+	template <class M> friend class detail::Reader;
+
+	void begin(detail::Open &open) noexcept
+	{
+		open_ = &open;
+		open.last = this;
+		exceptions_ = std::uncaught_exceptions();
+	}
+	void take(Message &other) noexcept
+	{
+		open_ = std::exchange(other.open_, nullptr);
+		owner_ = std::move(other.owner_);
+		raw_ = other.raw_;
+		exceptions_ = other.exceptions_;
+		if (open_ && !owner_)
+			open_->last = this;
+	}
+	void destroy() noexcept
+	{
+		if (!open_)
+			return;
+		if (std::uncaught_exceptions() > exceptions_)
+			abandon();
+		else
+			finish();
+	}
+
+	std::shared_ptr<detail::Open> owner_; /* set while the message is kept */
+	int exceptions_ = 0;
+};
+
+/** A message for a server. If it is finished without a reply, the caller gets ENODATA. */
+class Request : public Message
+{
+public:
+	/** Answers and finishes the request. After an error, the server may try again. */
+	void reply(Bytes bytes)
+	{
+		check();
+		int err = petal_channel_reply(open_->channel, raw_.id,
+					      bytes.data(),
+					      detail::length(bytes.size()));
+		open_->end_claim_after(bytes.data(), err);
+		if (err)
+			detail::fail(open_->channel, err);
+		forget();
+	}
+};
+
+/** The result of Caller::ask(). It has bytes only if error() is not set. */
+class Answer : public Message
+{
+public:
+	/** The number that ask() has returned. */
+	std::uint32_t id() const noexcept
+	{
+		return raw_.id;
+	}
+	/** ENODATA: the server has not answered. ETIME: the request's timeout has passed. */
+	std::error_code error() const noexcept
+	{
+		return { error_, category() };
+	}
+
+private:
+	template <class M> friend class detail::Reader;
+	int error_ = 0;
+};
+
+/** Ends a wait, as petal_channel_interrupt() does. It may be copied, and may outlive its channel. */
+class Interrupter
+{
+public:
+	/** An interrupter without a channel, which does nothing. */
+	Interrupter() = default;
+
+	/** The waiting call throws EINTR, and a range-based for loop ends. */
+	void interrupt() const noexcept
+	{
+		if (!gate_)
+			return;
+		gate_->users++;
+		if (petal_channel *channel = gate_->channel)
+			petal_channel_interrupt(channel);
+		gate_->users--;
+	}
+
+private:
+	friend class Channel;
+	std::shared_ptr<detail::Gate> gate_;
+};
+
+/** The counters and the programs of a channel at one moment. See rings/channel_look.h. */
+class Snapshot
+{
+public:
+	/** Looks at a channel without taking part in it. */
+	explicit Snapshot(const std::string &name,
+			  const std::string &folder = {})
+	{
+		petal_channel_snapshot *raw = nullptr;
+
+		if (int err = petal_channel_look(detail::c_text(name),
+						 detail::c_path(folder), &raw))
+			detail::fail(nullptr, err);
+		raw_.reset(raw, petal_channel_snapshot_free);
+	}
+
+	/** Valid as long as this snapshot or a copy of it. */
+	const petal_channel_state &state() const noexcept
+	{
+		return *petal_channel_snapshot_state(raw_.get());
+	}
+	/** The writers come first. */
+	std::vector<petal_channel_peer> peers() const
+	{
+		std::vector<petal_channel_peer> all;
+
+		while (auto *peer = petal_channel_snapshot_peer(
+			       raw_.get(), detail::length(all.size())))
+			all.push_back(*peer);
+		return all;
+	}
+	/** The time that messages spend in the channel. @share is from 0 to 1, such as 0.99. */
+	std::chrono::nanoseconds
+	quantile(double share, const Snapshot *earlier = nullptr) const noexcept
+	{
+		return std::chrono::nanoseconds(petal_channel_snapshot_quantile(
+			raw_.get(), earlier ? earlier->raw_.get() : nullptr,
+			share));
+	}
+
+private:
+	friend class Channel;
+	explicit Snapshot(petal_channel_snapshot *raw)
+	    : raw_(raw, petal_channel_snapshot_free)
+	{
+	}
+
+	std::shared_ptr<petal_channel_snapshot> raw_;
+};
+
+/** The names of the channels in a folder, sorted. An empty folder name means the default. */
+inline std::vector<std::string> list(const std::string &folder = {})
+{
+	std::vector<std::string> names;
+	auto add = [](void *all, const char *name) noexcept {
+		try {
+			static_cast<decltype(names) *>(all)->emplace_back(name);
+			return 0;
+		} catch (const std::bad_alloc &) {
+			return -ENOMEM;
+		}
+	};
+
+	if (int err = petal_channel_list(detail::c_path(folder), add, &names))
+		throw Error(-err, "cannot list the channels in '" + folder +
+					  "': " + petal_strerror(err));
+	std::sort(names.begin(), names.end());
+	return names;
+}
+
+/** The part that all six roles share. After a move or a close, its calls throw EBADF. */
+class Channel
+{
+public:
+	/** Closes the channel now, or as soon as its last kept message is finished. */
+	void close() noexcept
+	{
+		open_.reset();
+	}
+	/** Closes the channel as if the program had died: unfinished messages come again. */
+	void abort() noexcept
+	{
+		if (open_)
+			open_->aborts = true;
+		close();
+	}
+	/** A descriptor for epoll, which the channel owns. petal_channel_fd() has the rules. */
+	int fd()
+	{
+		int fd = petal_channel_fd(open().channel);
+
+		if (fd < 0)
+			detail::fail(open().channel, fd);
+		return fd;
+	}
+	Interrupter interrupter() const
+	{
+		Interrupter interrupter;
+
+		interrupter.gate_ = open().gate;
+		return interrupter;
+	}
+	/** Counts the living programs on the other side. */
+	unsigned peers()
+	{
+		int count = petal_channel_peers(open().channel, 0, 0);
+
+		if (count < 0)
+			detail::fail(open().channel, count);
+		return static_cast<unsigned>(count);
+	}
+	/** Waits until the other side has @count programs. Returns false after the timeout. */
+	bool wait_for_peers(unsigned count, Timeout timeout = forever)
+	{
+		return open().in_time(petal_channel_peers(open().channel, count,
+							  timeout.ns()));
+	}
+	/** The memory that the channel has got. Its texts are valid until the close. */
+	struct petal_channel_memory memory() const
+	{
+		struct petal_channel_memory memory {
+		};
+
+		memory.size = sizeof(memory);
+		if (int err = petal_channel_get_memory(open().channel, &memory))
+			detail::fail(open().channel, err);
+		return memory;
+	}
+	Snapshot snapshot()
+	{
+		petal_channel_snapshot *raw = nullptr;
+
+		if (int err = petal_channel_look_own(open().channel, &raw))
+			detail::fail(open().channel, err);
+		return Snapshot(raw);
+	}
+	/** After a timeout: one sentence that names the program that holds things up. */
+	std::string why_waiting()
+	{
+		return petal_channel_explain(open().channel, -ETIMEDOUT);
+	}
+
+protected:
+	Channel(const std::string &name, petal_channel_role role,
+		const Options &options)
+	    : open_(std::make_shared<detail::Open>())
+	{
+		auto flag = [](bool is_set, std::uint32_t bit) {
+			return is_set ? bit : 0;
+		};
+		petal_channel_setup setup{};
+
+		setup.size = sizeof(setup);
+		setup.flags =
+			flag(options.spin, PETAL_CHANNEL_SPIN) |
+			flag(options.replay, PETAL_CHANNEL_REPLAY) |
+			flag(options.shared, PETAL_CHANNEL_SHARED) |
+			flag(options.lossless, PETAL_CHANNEL_LOSSLESS) |
+			flag(options.huge_pages, PETAL_CHANNEL_HUGE_PAGES) |
+			flag(options.slow_tier, PETAL_CHANNEL_SLOW_TIER);
+		setup.bytes = options.bytes;
+		setup.arena_bytes = options.arena_bytes;
+		setup.folder = detail::c_path(options.folder);
+		setup.device = detail::c_path(options.device);
+		setup.nodes = options.nodes;
+		if (int err = petal_channel_open_with(detail::c_text(name),
+						      role, &setup,
+						      &open_->channel))
+			detail::fail(nullptr, err);
+		open_->gate->channel = open_->channel;
+		open_->serves = role == PETAL_CHANNEL_SERVE;
+		open_->confirms = open_->serves ||
+				  role == PETAL_CHANNEL_RECEIVE;
+	}
+	Channel(Channel &&) noexcept = default;
+	Channel &operator=(Channel &&) noexcept = default;
+	~Channel() = default;
+
+	detail::Open &open() const
+	{
+		if (!open_)
+			throw Error(EBADF, "the channel is closed");
+		return *open_;
+	}
+
+	/** Space for a message of at most @size bytes. */
+	std::optional<Claim> claim(std::size_t size, Timeout timeout)
+	{
+		return open().take_space(petal_channel_claim, size, timeout);
+	}
+	Claim claim(std::size_t size)
+	{
+		return claim(size, forever).value();
+	}
+	/** As claim(), but no reader copies the message, even if it is small. */
+	std::optional<Claim> loan(std::size_t size, Timeout timeout)
+	{
+		return open().take_space(petal_channel_loan, size, timeout);
+	}
+	Claim loan(std::size_t size)
+	{
+		return loan(size, forever).value();
+	}
+
+private:
+	std::shared_ptr<detail::Open> open_;
+};
+
+namespace detail
+{
+
+Open::~Open()
+{
+	if (last)
+		last->destroy();
+	end_claim();
+	gate->channel = nullptr;
+	while (gate->users != 0)
+		sched_yield();
+	if (aborts || unconfirmed)
+		petal_channel_abort(channel);
+	else
+		petal_channel_close(channel);
+}
+
+void Open::end_last() noexcept
+{
+	if (last)
+		last->forget();
+}
+
+void Open::end_claim() noexcept
+{
+	if (claim)
+		std::exchange(claim, nullptr)->open_ = nullptr;
+}
+
+/* A claim remains only if it was to be sent, and that has failed. */
+void Open::end_claim_after(const void *bytes, int err) noexcept
+{
+	if (claim && (!err || claim->data_ != bytes))
+		end_claim();
+}
+
+std::optional<Claim> Open::take_space(decltype(petal_channel_claim) call,
+				      std::size_t size, Timeout timeout)
+{
+	void *space = nullptr;
+
+	end_claim();
+	if (!in_time(call(channel, length(size), timeout.ns(), &space)))
+		return std::nullopt;
+	return Claim(*this, space, size);
+}
+
+class Writer : public Channel
+{
+public:
+	using Channel::claim;
+	using Channel::loan;
+
+	/** Returns false if the channel is still full after the timeout. */
+	[[nodiscard]] bool send(Bytes bytes, Timeout timeout)
+	{
+		Open &own = open();
+		int err = petal_channel_send(own.channel, bytes.data(),
+					     length(bytes.size()),
+					     timeout.ns());
+
+		own.end_claim_after(bytes.data(), err);
+		return own.in_time(err);
+	}
+	void send(Bytes bytes)
+	{
+		static_cast<void>(send(bytes, forever));
+	}
+
+protected:
+	using Channel::Channel;
+};
+
+template <class M> class Reader : public Channel
+{
+public:
+	/** The end of a loop over messages. */
+	struct End {
+	};
+
+	/** The messages for a range-based for loop. It ends by a timeout or an Interrupter. */
+	class Iterator
+	{
+	public:
+		M &operator*() noexcept
+		{
+			return message_;
+		}
+		Iterator &operator++()
+		{
+			message_.finish();
+			int err = reader_->fetch(message_, timeout_);
+
+			is_over_ = err == -EINTR ||
+				   !reader_->open().in_time(err);
+			return *this;
+		}
+		bool operator!=(End) const noexcept
+		{
+			return !is_over_;
+		}
+
+	private:
+		friend class Reader;
+		Iterator(Reader &reader, Timeout timeout)
+		    : reader_(&reader), timeout_(timeout)
+		{
+			++*this;
+		}
+
+		Reader *reader_;
+		Timeout timeout_;
+		M message_;
+		bool is_over_ = false;
+	};
+
+	struct Range {
+		Reader &reader;
+		Timeout timeout;
+
+		Iterator begin() const
+		{
+			return Iterator(reader, timeout);
+		}
+		End end() const noexcept
+		{
+			return {};
+		}
+	};
+
+	/** Finishes the previous message, and waits for the next one. */
+	[[nodiscard]] std::optional<M> next(Timeout timeout)
+	{
+		std::optional<M> message(std::in_place);
+
+		if (!open().in_time(fetch(*message, timeout)))
+			message.reset();
+		return message;
+	}
+	[[nodiscard]] M next()
+	{
+		M message;
+
+		open().in_time(fetch(message, forever));
+		return message;
+	}
+	/** The messages until none has come for @timeout. With no_wait: those that are there. */
+	Range messages(Timeout timeout) &noexcept
+	{
+		return { *this, timeout };
+	}
+	Iterator begin()
+	{
+		return Iterator(*this, forever);
+	}
+	End end() const noexcept
+	{
+		return {};
+	}
+
+protected:
+	using Channel::Channel;
+
+private:
+	int fetch(M &message, Timeout timeout)
+	{
+		Open &own = open();
+
+		own.go_on();
+		int err = petal_channel_next(own.channel, &message.raw_,
+					     timeout.ns());
+		if constexpr (std::is_same_v<M, Answer>) {
+			message.error_ = -err;
+			if (err == -ENODATA || err == -ETIME)
+				return 0;
+		}
+		if (!err)
+			message.begin(own);
+		return err;
+	}
+};
+
+} // namespace detail
+
+/** Sends messages, each of which one receiver gets. */
+class Sender : public detail::Writer
+{
+public:
+	explicit Sender(const std::string &name, const Options &options = {})
+	    : Writer(name, PETAL_CHANNEL_SEND, options)
+	{
+	}
+};
+
+class Receiver : public detail::Reader<Message>
+{
+public:
+	explicit Receiver(const std::string &name, const Options &options = {})
+	    : Reader(name, PETAL_CHANNEL_RECEIVE, options)
+	{
+	}
+};
+
+/** Sends messages that all subscribers get. */
+class Publisher : public detail::Writer
+{
+public:
+	explicit Publisher(const std::string &name, const Options &options = {})
+	    : Writer(name, PETAL_CHANNEL_PUBLISH, options)
+	{
+	}
+};
+
+class Subscriber : public detail::Reader<Message>
+{
+public:
+	explicit Subscriber(const std::string &name,
+			    const Options &options = {})
+	    : Reader(name, PETAL_CHANNEL_SUBSCRIBE, options)
+	{
+	}
+};
+
+/** Sends requests, each of which one server answers. next() returns the results of ask(). */
+class Caller : public detail::Reader<Answer>
+{
+public:
+	explicit Caller(const std::string &name, const Options &options = {})
+	    : Reader(name, PETAL_CHANNEL_CALL, options)
+	{
+	}
+	using Channel::claim;
+	using Channel::loan;
+
+	/** Sends a request, and waits for its answer. Throws ENODATA if the server gives none. */
+	[[nodiscard]] std::optional<Message> call(Bytes bytes, Timeout timeout)
+	{
+		detail::Open &own = open();
+		std::optional<Message> answer(std::in_place);
+
+		own.go_on();
+		own.end_claim();
+		if (own.in_time(petal_channel_call(own.channel, bytes.data(),
+						   detail::length(bytes.size()),
+						   timeout.ns(),
+						   &answer->raw_)))
+			answer->begin(own);
+		else
+			answer.reset();
+		return answer;
+	}
+	Message call(Bytes bytes)
+	{
+		return call(bytes, forever).value();
+	}
+	/**
+	 * Sends a request that may wait @timeout for its answer, and returns the request's number.
+	 * Returns nothing if the channel is still full after @wait.
+	 */
+	[[nodiscard]] std::optional<std::uint32_t>
+	ask(Bytes bytes, Timeout timeout, Timeout wait)
+	{
+		detail::Open &own = open();
+		std::uint32_t id = 0;
+		int err = petal_channel_ask(own.channel, bytes.data(),
+					    detail::length(bytes.size()),
+					    wait.ns(), timeout.ns(), &id);
+
+		own.end_claim_after(bytes.data(), err);
+		if (!own.in_time(err))
+			return std::nullopt;
+		return id;
+	}
+	std::uint32_t ask(Bytes bytes, Timeout timeout = forever)
+	{
+		return ask(bytes, timeout, forever).value();
+	}
+	/** Gives up a request of ask(), which then has no result. */
+	void cancel(std::uint32_t id)
+	{
+		open().in_time(petal_channel_cancel(open().channel, id));
+	}
+};
+
+/** Answers requests. A request that it keeps can be answered later, in any order. */
+class Server : public detail::Reader<Request>
+{
+public:
+	explicit Server(const std::string &name, const Options &options = {})
+	    : Reader(name, PETAL_CHANNEL_SERVE, options)
+	{
+	}
+	/* The space of petal_channel_claim() would end with the last request. */
+	using Channel::loan;
+};
+
+} // namespace petalith
+
+#endif

@@ -1,0 +1,14 @@
+#!/bin/sh
+# Compiles a Rust program with this crate, for meson. Users of the crate need only cargo.
+#
+#   program.sh RUSTC OUTPUT SOURCE ARCHIVE [FLAG...]
+
+set -eu
+
+rustc=$1 output=$2 source=$3 archive=$4
+shift 4
+trap 'rm -rf "$output.crate"' EXIT
+"$rustc" --edition 2021 "$@" --crate-type rlib --crate-name petalith --out-dir "$output.crate" \
+	-L "native=$(dirname "$archive")" -l static=petalith "$(dirname "$0")/src/lib.rs"
+"$rustc" --edition 2021 "$@" --extern "petalith=$output.crate/libpetalith.rlib" \
+	-o "$output" "$source"

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+use crate::error::{c_text, explain};
+use crate::sys;
+use std::ffi::CString;
+use std::os::raw::c_char;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::{io, mem, ptr};
+
+/// The options of `open_with`, such as `Options::new().shared(true)`.
+///
+/// The program that creates a channel chooses its memory. A wish that cannot be met is an error.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    flags: u32,
+    bytes: u64,
+    arena_bytes: u64,
+    nodes: u64,
+    folder: Option<PathBuf>,
+    device: Option<PathBuf>,
+}
+
+macro_rules! flags {
+    ($($(#[$doc:meta])* $name:ident = $bit:ident;)*) => {$(
+        $(#[$doc])*
+        pub fn $name(&mut self, on: bool) -> &mut Self {
+            self.flags = if on { self.flags | sys::$bit } else { self.flags & !sys::$bit };
+            self
+        }
+    )*};
+}
+
+impl Options {
+    /// The defaults.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    flags! {
+        /// Wait in a loop. Messages arrive sooner, but a waiting thread uses a whole CPU.
+        spin = PETAL_CHANNEL_SPIN;
+        /// A subscriber begins with the oldest message that the channel still contains.
+        replay = PETAL_CHANNEL_REPLAY;
+        /// A receiver or a server joins a pool. A publisher allows other publishers.
+        shared = PETAL_CHANNEL_SHARED;
+        /// Publishers wait for this subscriber, or this publisher waits for all subscribers.
+        lossless = PETAL_CHANNEL_LOSSLESS;
+        /// The messages lie in huge pages.
+        huge_pages = PETAL_CHANNEL_HUGE_PAGES;
+        /// The messages lie on the nearest NUMA node without CPUs, such as CXL memory.
+        slow_tier = PETAL_CHANNEL_SLOW_TIER;
+    }
+
+    /// The size of each writer's ring, which holds the small messages. The default is 256 KiB.
+    pub fn bytes(&mut self, bytes: u64) -> &mut Self {
+        self.bytes = bytes;
+        self
+    }
+
+    /// The space for each writer's unread large messages. The default is 64 MiB.
+    pub fn arena_bytes(&mut self, bytes: u64) -> &mut Self {
+        self.arena_bytes = bytes;
+        self
+    }
+
+    /// The NUMA nodes for the messages: bit n stands for node n.
+    pub fn nodes(&mut self, mask: u64) -> &mut Self {
+        self.nodes = mask;
+        self
+    }
+
+    /// The channel's folder. The default is `$PETAL_CHANNEL_DIR`, or else `/dev/shm/petalith.UID`.
+    pub fn folder(&mut self, path: impl Into<PathBuf>) -> &mut Self {
+        self.folder = Some(path.into());
+        self
+    }
+
+    /// A DAX device for the messages. The channel overwrites its contents.
+    pub fn device(&mut self, path: impl Into<PathBuf>) -> &mut Self {
+        self.device = Some(path.into());
+        self
+    }
+
+    pub(crate) fn open(&self, name: &str, role: u32) -> io::Result<sys::Handle> {
+        let name = c_text(name.as_bytes())?;
+        let folder = CPath::new(self.folder.as_deref())?;
+        let device = CPath::new(self.device.as_deref())?;
+        let setup = sys::petal_channel_setup {
+            size: mem::size_of::<sys::petal_channel_setup>() as u32,
+            flags: self.flags,
+            bytes: self.bytes,
+            arena_bytes: self.arena_bytes,
+            folder: folder.as_ptr(),
+            device: device.as_ptr(),
+            nodes: self.nodes,
+        };
+        let mut raw = ptr::null_mut();
+        // SAFETY: the strings outlive the call.
+        unsafe {
+            match sys::petal_channel_open_with(name.as_ptr(), role, &setup, &mut raw) {
+                0 => Ok(raw),
+                err => Err(explain(ptr::null_mut(), err)),
+            }
+        }
+    }
+}
+
+/// A path for C, where null means the default.
+pub(crate) struct CPath(Option<CString>);
+
+impl CPath {
+    pub fn new(path: Option<&Path>) -> io::Result<Self> {
+        let text = path.map(|path| c_text(path.as_os_str().as_bytes()));
+        text.transpose().map(Self)
+    }
+
+    pub fn as_ptr(&self) -> *const c_char {
+        self.0.as_ref().map_or(ptr::null(), |text| text.as_ptr())
+    }
+}
