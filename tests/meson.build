@@ -627,16 +627,7 @@ if with_tests
       timeout: patience * 300)
   endif
 
-  # These build programs as users do, who have no sanitizer.
-  if sanitize == 'none'
-    foreach name : ['installed']
-      test(name, find_program('apart'),
-        args: [files('bindings' / name + '.sh'), meson.project_build_root()],
-        suite: 'system',
-        priority: 120,
-        timeout: patience * 120)
-    endforeach
-  endif
+  subdir('bindings')
 
   if with_fabric and with_arena and sanitize == 'none'
     test('pages', find_program('source/pages.py'),
@@ -714,7 +705,7 @@ if with_tests
 
   if with_fabric and with_arena and with_bench and microhttpd_dep.found() and sanitize == 'none'
     foreach walk : ['clusters', 'embedding', 'others', 'pipelines', 'readme', 'schedulers',
-                    'sources']
+                    'sources', 'native']
       test('pages-' + walk, find_program('apart'),
         args: [files('pages/run.py'), walk, meson.project_build_root()],
         suite: 'system',

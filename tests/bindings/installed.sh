@@ -48,7 +48,7 @@ extra=$(nm -g --defined-only "$lib/libpetalith.a" | awk 'NF == 3 && $3 !~ /^(pet
 [[ -z $extra ]] || fail "these names of libpetalith.a may collide with a program's: $extra"
 
 # Each further program calls only its own library, which has to find the others.
-cp core.c petalith.cc
+sed '1i #include <petalith.hpp>' core.c >petalith.cc
 cp core.c static.cc
 parts=(petalith static)
 for use in arena:shm/arena.h:arena_open node:fabric/ring.h:ring_open fabric:fabric/wire.h:wire_open

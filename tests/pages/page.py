@@ -19,7 +19,7 @@ class Failed(Exception):
 
 def is_runnable(language, code):
     return language in ("sh", "python", "js") or \
-        language in ("c", "cpp") and re.search(r"\bmain\(", code)
+        language in ("c", "cpp", "rust") and re.search(r"\bmain\(", code)
 
 
 class Page:

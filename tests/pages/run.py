@@ -16,6 +16,7 @@ import sys
 import tempfile
 
 sys.dont_write_bytecode = True
+import bindings  # noqa: E402
 import clusters  # noqa: E402
 import library  # noqa: E402
 import one_host  # noqa: E402
@@ -27,6 +28,7 @@ from shell import Shell, Skipped  # noqa: E402
 WALKS = {
     "readme": (one_host.readme, ["README.md"]),
     "embedding": (library.embedding, ["docs/embedding.md"]),
+    "native": (bindings.native, ["docs/cpp.md", "docs/rust.md"]),
     "pipelines": (one_host.pipelines, ["docs/pipelines.md"]),
     "clusters": (clusters.clusters, ["docs/clusters.md", "docs/operations.md", "docs/formats.md"]),
     "schedulers": (clusters.schedulers, ["docs/schedulers.md"]),

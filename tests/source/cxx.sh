@@ -23,4 +23,8 @@ trap 'rm -rf "$scratch"' EXIT
 	"$root/tests/source/cxx.cc" "$library" \
 	-Wl,-rpath,"$(dirname "$(readlink -f "$library")")" -o "$scratch/cxx"
 "$scratch/cxx"
+# The build has compiled the C++ binding with one compiler; users may have the other one.
+! command -v clang++ >/dev/null ||
+	clang++ "${flags[@]}" -Wconversion -Wshadow -I "$root/rings/bindings/cpp" -fsyntax-only \
+		"$root/tests/bindings/channel_test.cc"
 echo "cxx: rings and actors work for C++17"

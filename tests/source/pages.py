@@ -27,8 +27,9 @@ def fault(root: pathlib.Path, libraries: list[str], language: str, source: str) 
     with tempfile.TemporaryDirectory() as folder:
         file = pathlib.Path(folder, "program.c" if language == "c" else "program.cc")
         file.write_text(source, encoding="utf-8")
-        call = [*COMPILERS[language], "-Wall", "-Wextra", "-Werror", f"-I{root}", str(file),
-                *libraries, "-pthread", "-o", f"{folder}/program"]
+        call = [*COMPILERS[language], "-Wall", "-Wextra", "-Werror", f"-I{root}",
+                f"-I{root}/rings/bindings/cpp", str(file), *libraries,
+                "-pthread", "-o", f"{folder}/program"]
         done = subprocess.run(call, stderr=subprocess.PIPE, text=True, check=False)
         return done.stderr if done.returncode != 0 else ""
 

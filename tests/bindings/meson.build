@@ -1,0 +1,40 @@
+# A sanitizer's runtime is not in the programs that users build, nor in those of rustc.
+if get_option('b_sanitize') == 'none'
+  foreach name : ['installed', 'rust']
+    test(name, find_program('../apart'),
+      args: [files(name + '.sh'), meson.project_build_root()],
+      depends: libpetalith_static,
+      suite: 'system',
+      priority: 120,
+      timeout: patience * 120)
+  endforeach
+endif
+
+cross_peers = [executable('peer-c', 'peer.c', dependencies: libpetalith_dep)]
+if add_languages('cpp', native: false, required: false)
+  strict = ['-Wconversion', '-Wsign-conversion', '-Wshadow']
+  test('channel_cpp', find_program('../apart'),
+    args: executable('channel_cpp_test', 'channel_test.cc',
+      cpp_args: strict,
+      override_options: ['optimization=0', 'cpp_std=c++17'],
+      dependencies: [libpetalith_cpp_dep, threads_dep]),
+    suite: 'unit',
+    timeout: patience * 60)
+  cross_peers += executable('peer-cpp', 'peer.cc',
+    cpp_args: strict,
+    override_options: 'optimization=0',
+    dependencies: libpetalith_cpp_dep)
+endif
+if with_rust
+  cross_peers += custom_target('peer-rust',
+    input: 'peer.rs',
+    output: 'peer-rust',
+    command: rust_program,
+    depend_files: rust_sources,
+    build_by_default: true)
+endif
+
+test('languages', find_program('../apart'),
+  args: [files('languages.py'), meson.project_build_root(), cross_peers],
+  suite: 'system',
+  timeout: patience * 120)

@@ -1,0 +1,33 @@
+"""The walk through docs/cpp.md and docs/rust.md."""
+
+import os
+import subprocess
+
+from page import ROOT
+from shell import Skipped, expect
+
+
+def native(shell, cpp, rust):
+    for tool in ("c++", "cmake", "cargo"):
+        if subprocess.run(f"{tool} --version", shell=True, capture_output=True).returncode != 0:
+            raise Skipped(f"there is no {tool}")
+    # The install is below a temporary root.
+    libraries = os.environ["LD_LIBRARY_PATH"]
+    os.environ.update(petalith_DIR=f"{libraries}/cmake/petalith", CARGO_NET_OFFLINE="true")
+    rust.leave("`./dev` installs the same package", "apt-get install")
+
+    shell.write("feed.cc", cpp.block("// feed.cc"))
+    shell.write("CMakeLists.txt", cpp.block("find_package(", "cmake"))
+    shell.do(cpp.block("cmake -B build"))
+    shell.write("upper.cc", cpp.block("// upper.cc"))
+    shell.do(cpp.block("c++ -std=c++17 upper.cc"), "HELLO\n")
+
+    shell.do(rust.block("cargo new").replace("CHECKOUT", f"'{ROOT}'"))
+    shell.write("reader/src/main.rs", rust.block("// src/main.rs"))
+    # The Rust program must start without a search path.
+    reader = shell.start(f"unset LD_LIBRARY_PATH; cd reader; {rust.inline('cargo run')}")
+    feed = shell.start(cpp.inline("build/feed"))
+    reader.says(rust.block("ACME", "text"))
+    expect(reader.wait() == 0 and feed.wait() == 0, "status 0 of the reader and of the feed")
+    shell.write("reader/src/main.rs", rust.block("// A server"))
+    shell.do(f"cd reader; {rust.inline('cargo run')}", "HELLO\n")
