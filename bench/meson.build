@@ -336,4 +336,20 @@ if with_bench
 
   bench_rtt = executable('rtt', 'rtt.c', 'rtt_play.c', 'duplex_spsc.c',
     dependencies: bench_peers_dep, kwargs: bench_install)
+
+  # The legs of the bindings. Like peers, they depend on what this machine has installed.
+  if not peers.disabled() and add_languages('cpp', native: false, required: false)
+    executable('channel-cxx', 'channel_cxx.cc', override_options: 'cpp_std=gnu++17',
+      dependencies: libpetalith_cpp_dep, kwargs: bench_install)
+  endif
+  if not peers.disabled() and with_rust
+    custom_target('channel-rust',
+      input: 'channel_rust.rs',
+      output: 'channel-rust',
+      command: [rust_program, '-Copt-level=3'],
+      env: {'RUSTC_VERSION': 'rustc ' + rustc_says[1]},
+      depend_files: rust_sources,
+      install: true,
+      install_dir: bench_install['install_dir'])
+  endif
 endif

@@ -22,7 +22,7 @@ if add_languages('cpp', native: false, required: false)
     timeout: patience * 60)
   cross_peers += executable('peer-cpp', 'peer.cc',
     cpp_args: strict,
-    override_options: 'optimization=0',
+    override_options: ['optimization=0', 'cpp_std=c++17'],
     dependencies: libpetalith_cpp_dep)
 endif
 if with_rust

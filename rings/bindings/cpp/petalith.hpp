@@ -547,7 +547,7 @@ private:
 	int error_ = 0;
 };
 
-/** Ends a wait, as petal_channel_interrupt() does. It may be copied, and may outlive its channel. */
+/** Ends a wait, as petal_channel_interrupt() does. It may outlive its channel. */
 class Interrupter
 {
 public:
