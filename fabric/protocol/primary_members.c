@@ -219,11 +219,14 @@ int petal_primary_acked(struct petal_primary *p, unsigned i)
 		return -PETAL_ECORRUPT;
 	/*
 	 * Until the backup has written its line, the line is still the one of
-	 * petal_primary_join(), and does not tell the version.
+	 * petal_primary_join(), and tells neither the version nor that the log
+	 * is whole.
 	 */
 	if (memory_pos > member->memory_pos || disk_pos > 0 ||
-	    line.words[2] != 0)
+	    line.words[2] != 0) {
 		member->is_old = !(line.words[2] & PETAL_LOG_READS_NAMES);
+		member->whole |= memory_pos >= member->joined_pos;
+	}
 	if (memory_pos > member->memory_pos)
 		member->memory_pos = memory_pos;
 	if (disk_pos > member->disk_pos)
@@ -237,7 +240,6 @@ int petal_primary_acked(struct petal_primary *p, unsigned i)
 		(member->disk_failed || trim_pos == member->told_trim_pos);
 	member->disk_asks = line.words[2] & PETAL_LOG_DISK_ASKS;
 	member->reads_names = line.words[2] & PETAL_LOG_READS_NAMES;
-	member->whole |= member->memory_pos >= member->joined_pos;
 	if (member->disk_asks && trim_pos < memory_pos)
 		petal_primary_forget(p, trim_pos);
 	/*

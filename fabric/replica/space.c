@@ -181,6 +181,23 @@ static uint64_t live_bytes(const struct daemon_ring *ring)
 	return bytes + (bytes / PETAL_LOG_BATCH_BYTES + 1) * RENEW_BATCH_BYTES;
 }
 
+/*
+ * Whether the journal keeps the records of this slot. A closed ring may have only a log from before
+ * the start, which the journal has never read from memory.
+ */
+static bool is_kept(const struct replica *d, const struct daemon_ring *ring)
+{
+	if (!ring->used || ring->journaling || !ring->superseded ||
+	    ring->closing)
+		return ring->used && ring->journaling;
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		if (d->rings[i].used && d->rings[i].journaling &&
+		    d->rings[i].config.id == ring->config.id)
+			return false;
+	}
+	return true;
+}
+
 struct petal_quota_journal daemon_space_load(const struct replica *d)
 {
 	struct petal_quota_journal journal = { .is_blocked = d->journal_full };
@@ -193,7 +210,7 @@ struct petal_quota_journal daemon_space_load(const struct replica *d)
 		const struct daemon_ring *ring = &d->rings[i];
 		uint64_t bytes;
 
-		if (!ring->used || !ring->journaling)
+		if (!is_kept(d, ring))
 			continue;
 		/* Empty rings must not fill a small journal by their headers. */
 		bytes = kept_bytes(ring);
@@ -213,7 +230,7 @@ static uint64_t all_live_bytes(const struct replica *d)
 	uint64_t bytes = 0;
 
 	for (unsigned i = 0; i < d->slots_end; i++) {
-		if (d->rings[i].used && d->rings[i].journaling)
+		if (is_kept(d, &d->rings[i]))
 			bytes += live_bytes(&d->rings[i]);
 	}
 	return bytes;
@@ -263,8 +280,7 @@ static uint64_t reserve_bytes(struct replica *d, const struct daemon_ring *ring,
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		const struct daemon_ring *one = &d->rings[i];
 
-		if (one->used && one->journaling &&
-		    gap_bytes(one, live_bytes(one)) > gap)
+		if (is_kept(d, one) && gap_bytes(one, live_bytes(one)) > gap)
 			gap = gap_bytes(one, live_bytes(one));
 	}
 	need = copied + (copied < gap ? copied : gap);

@@ -841,9 +841,41 @@ static void disk__counts_only_when_the_registry_names_it(void **state)
 	}
 }
 
+/* A log from the disk may have everything. But it is whole only when its node has got START. */
+static void member__gets_no_vote_before_its_first_answer(void **state)
+{
+	struct daemon_offer offer = {
+		.ring = RING,
+		.epoch = 1,
+		.keys = { .data.bytes = DATA_BYTES, .lines.bytes = 1 << 20 },
+	};
+	struct fixture *f = *state;
+	struct petal_log_line line;
+	struct daemon_ring *ring;
+
+	say_ring(f, RING, 1, SELF);
+	daemon_epochs_reconcile(f->d);
+	ring = daemon_slots_by_id(f->d, RING);
+	daemon_rings_step(f->d);
+	f->d->peers[2] =
+		(struct daemon_peer){ .up = true, .inc = "new", .disk = "e" };
+	offer.end = ring->primary.accepted;
+	daemon_rings_offered(f->d, 2, &offer);
+	daemon_rings_step(f->d);
+	assert_true(ring->primary.members[1].attached);
+	assert_false(ring->primary.members[1].asked);
+	line = (struct petal_log_line){ { offer.end.pos, offer.end.pos, 0 } };
+	petal_log_line_write(&ring->log.acks[1], &line);
+	daemon_rings_step(f->d);
+	assert_true(ring->primary.members[1].asked);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(
+			member__gets_no_vote_before_its_first_answer, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			disk__counts_only_when_the_registry_names_it, setup,
 			teardown),
