@@ -322,6 +322,7 @@ if with_bench
   # A sanitizer has its own malloc(), so the program cannot count allocations then.
   bench_channel = executable('channel',
     'channel.c',
+    'channel_count.c',
     'channel_leg.c',
     'channel_open.c',
     'channel_program.c',
@@ -329,8 +330,9 @@ if with_bench
     'channel_trip.c',
     get_option('b_sanitize') == 'none' and cc.has_function('__libc_malloc')
       ? 'method/allocations.c' : 'method/allocations_absent.c',
-    'channel_count.c',
     dependencies: bench_dep, kwargs: bench_install)
+  configure_file(input: 'channel.py', output: 'channel.py', copy: true,
+    install_dir: bench_install['install_dir'])
 
   executable('load', 'load.c', 'duplex_spsc.c', dependencies: bench_dep, kwargs: bench_install)
 
