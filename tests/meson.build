@@ -30,7 +30,6 @@ unit_core = {
     'bcast_process': 300,
     'bcast_spill': 120,
     'channel': 120,
-    'channel_death': 300,
     'channel_patterns': 120,
     'doorbell': 60,
     'hot_path': 60,
@@ -869,6 +868,11 @@ if with_tests
       link_args: '-Wl,--wrap=petal_peer_identify',
       dependencies: core_static_dep)
   endforeach
+  static_library('prove-channel', 'proofs/channel/company.c',
+    'proofs/channel/crash.c', 'proofs/channel/hostile.c',
+    'proofs/channel/kill.c', 'proofs/channel/machine.c',
+    'proofs/channel/party.c',
+    dependencies: core_static_dep)
   foreach name, seconds : proofs_built
     test(name + '-proof', find_program('prove' / name),
       args: ['--quick', '--build', meson.project_build_root()],

@@ -2,7 +2,7 @@
 /*
  * Covers rings/channel.h: programs that come in any order, go, are killed, stopped, and come back;
  * names, roles and options that are wrong; and a /dev/shm that is full, read-only, or another
- * user's. Death at each single step is in channel_death_test.c.
+ * user's. Death at each single step is in tests/proofs/channel/.
  *
  * Harder: PETAL_TEST_HARDER=100 kills a hundred times as often.
  */

@@ -1,0 +1,623 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "tests/proofs/channel/party.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdatomic.h>
+#include <string.h>
+
+#include "tests/proofs/channel/machine.h"
+
+/* Longer than any run, also in fast time. */
+#define REQUEST_NS PETAL_S(1000000)
+#define HASTY_NS PETAL_MS(1)
+
+enum sending { OFFERED, SENT, REFUSED };
+
+/* The low byte of a note's hand. The index of the reader is above it. */
+enum hand { FREE, HELD, FINISHING, FINISHED };
+
+struct note {
+	uint32_t writer;
+	uint32_t number; /* among the messages of its writer, from 1 */
+	uint32_t length;
+	_Atomic uint32_t hand;
+	_Atomic uint8_t sending;
+	_Atomic bool is_given_up; /* a request that no server needs to get */
+	_Atomic bool is_answered; /* a server has begun to answer it */
+	_Atomic bool
+		is_dropped; /* a server has begun to finish it without an answer */
+	uint64_t deadline_ns;
+};
+
+struct book {
+	const struct pattern *pattern;
+	_Atomic uint32_t party_count, note_count;
+	_Atomic uint32_t dead_readers;
+	_Atomic uint32_t
+		unseen; /* messages that came again, although no party had noted them */
+	_Atomic uint64_t again;
+	struct party parties[PARTIES_MAX];
+	struct note notes[BOOK_NOTES_MAX];
+};
+
+const struct pattern patterns[PATTERNS] = {
+	[QUEUE] = { "queue", PETAL_CHANNEL_SEND, PETAL_CHANNEL_RECEIVE, 0, 0 },
+	[POOL] = { "pool", PETAL_CHANNEL_SEND, PETAL_CHANNEL_RECEIVE, 0,
+		   PETAL_CHANNEL_SHARED },
+	[LOSSY] = { "lossy", PETAL_CHANNEL_PUBLISH, PETAL_CHANNEL_SUBSCRIBE, 0,
+		    0 },
+	[LOSSLESS] = { "lossless", PETAL_CHANNEL_PUBLISH,
+		       PETAL_CHANNEL_SUBSCRIBE, PETAL_CHANNEL_LOSSLESS, 0 },
+	[PUBLISHERS] = { "publishers", PETAL_CHANNEL_PUBLISH,
+			 PETAL_CHANNEL_SUBSCRIBE, PETAL_CHANNEL_SHARED, 0 },
+	[LOSSLESS_PUBLISHERS] = { "waiting-publishers", PETAL_CHANNEL_PUBLISH,
+				  PETAL_CHANNEL_SUBSCRIBE, PETAL_CHANNEL_SHARED,
+				  PETAL_CHANNEL_LOSSLESS },
+	[SERVICE] = { "service", PETAL_CHANNEL_CALL, PETAL_CHANNEL_SERVE, 0,
+		      0 },
+	[SERVERS] = { "servers", PETAL_CHANNEL_CALL, PETAL_CHANNEL_SERVE, 0,
+		      PETAL_CHANNEL_SHARED },
+};
+
+static struct book *book;
+static uint64_t scratch[PARTY_HUGE / 8];
+
+#define EXPECT_OK(party, err, call)             \
+	EXPECT((err) == 0, "%s: %s (%d)", call, \
+	       petal_channel_explain((party)->channel, err), err)
+
+/* ---- payloads: the note and the length, then words that depend on both ---- */
+
+static uint64_t word_of(uint64_t first, bool is_answer, uint32_t index)
+{
+	return (first * 2 + is_answer) * UINT64_C(0x9e3779b97f4a7c15) + index;
+}
+
+static void *payload_fill(void *bytes, uint32_t note, uint32_t length,
+			  bool is_answer)
+{
+	uint64_t *words = bytes, first = (uint64_t)length << 32 | note;
+
+	words[0] = first;
+	for (uint32_t i = 1; i < length / 8; i++)
+		words[i] = word_of(first, is_answer, i);
+	return bytes;
+}
+
+/* Return: the note. */
+static uint32_t payload_check(const struct party *party,
+			      const struct petal_channel_message *message,
+			      const char *when)
+{
+	const uint64_t *words = message->bytes;
+	uint64_t first = message->length >= 8 ? words[0] : 0;
+	uint32_t note = (uint32_t)first;
+
+	EXPECT(first >> 32 == message->length && note &&
+		       note < book->note_count && (uintptr_t)words % 16 == 0,
+	       "%s, a payload of %u bytes begins with %#" PRIx64, when,
+	       message->length, first);
+	for (uint32_t i = 1; i < message->length / 8; i++)
+		EXPECT(words[i] == word_of(first, party->is_writer, i),
+		       "%s, message %u of %u bytes is torn at byte %u", when,
+		       note, message->length, i * 8);
+	return note;
+}
+
+static void held_check(const struct party *party, const struct party_held *held)
+{
+	EXPECT(!held->note || payload_check(party, &held->message,
+					    "before its end") == held->note,
+	       "another message has replaced message %u before its end",
+	       held->note);
+}
+
+/* ---- the book ---- */
+
+static bool is_lossless(void)
+{
+	return (book->pattern->writer_flags | book->pattern->reader_flags) &
+	       PETAL_CHANNEL_LOSSLESS;
+}
+
+void book_begin(const struct pattern *pattern)
+{
+	if (!book)
+		book = machine_share(sizeof(*book));
+	memset(book->parties, 0, book->party_count * sizeof(struct party));
+	memset(book->notes, 0, book->note_count * sizeof(struct note));
+	book->pattern = pattern;
+	book->party_count = 0;
+	book->note_count = 1;
+	book->dead_readers = 0;
+	book->unseen = 0;
+	book->again = 0;
+}
+
+uint32_t book_mark(void)
+{
+	return book->note_count;
+}
+
+void book_check(uint32_t first)
+{
+	bool is_call = book->pattern->writer == PETAL_CHANNEL_CALL;
+
+	if (book->pattern->writer == PETAL_CHANNEL_PUBLISH)
+		return;
+	for (uint32_t i = first ? first : 1; i < book->note_count; i++) {
+		const struct note *note = &book->notes[i];
+		uint32_t hand = note->hand;
+
+		if (note->is_given_up ||
+		    (is_call && book->parties[note->writer].is_dead) ||
+		    note->sending != SENT)
+			continue;
+		EXPECT((hand & 0xff) == FINISHED ||
+			       ((hand & 0xff) == FINISHING &&
+				book->parties[hand >> 8].is_dead),
+		       "message %u of %u bytes is lost: %s", i, note->length,
+		       hand == FREE ? "no reader got it"
+				    : "its reader has not finished it");
+	}
+}
+
+void book_end(struct book_totals *totals)
+{
+	for (uint32_t i = 0; i < book->party_count; i++) {
+		totals->messages += book->parties[i].sent;
+		totals->lost += book->parties[i].lost;
+	}
+	totals->again += book->again;
+}
+
+/* ---- opening ---- */
+
+static uint32_t index_of(const struct party *party)
+{
+	return (uint32_t)(party - book->parties);
+}
+
+struct party *party_new(bool is_writer)
+{
+	struct party *party;
+
+	if (book->party_count == PARTIES_MAX)
+		return NULL;
+	party = &book->parties[book->party_count++];
+	party->is_writer = is_writer;
+	party->role = is_writer ? book->pattern->writer : book->pattern->reader;
+	return party;
+}
+
+static uint32_t flags_of(bool is_writer)
+{
+	return is_writer ? book->pattern->writer_flags
+			 : book->pattern->reader_flags;
+}
+
+bool party_is_alone(bool is_writer)
+{
+	return is_writer == (book->pattern->writer == PETAL_CHANNEL_PUBLISH) &&
+	       !(flags_of(is_writer) & PETAL_CHANNEL_SHARED);
+}
+
+int party_open(struct party *party, uint64_t ring_bytes)
+{
+	struct petal_channel_setup setup = {
+		.size = sizeof(setup),
+		.flags = flags_of(party->is_writer),
+		.bytes = ring_bytes,
+		.arena_bytes = PARTY_ARENA_BYTES,
+		.folder = machine_options.folder,
+	};
+	int err;
+
+	for (uint32_t i = 0; i < book->party_count; i++)
+		party->before[i] = book->parties[i].sent;
+	err = petal_channel_open_with(PARTY_CHANNEL, party->role, &setup,
+				      &party->channel);
+	for (uint32_t i = 0; i < book->party_count; i++)
+		party->after[i] = book->parties[i].offered;
+	if (err == -ETIMEDOUT ||
+	    (err == -PETAL_ETAKEN && party_is_alone(party->is_writer)))
+		return err;
+	EXPECT_OK(party, err, "open");
+	return 0;
+}
+
+void party_watch(struct party *party)
+{
+	int fd = petal_channel_fd(party->channel);
+
+	if (fd == -EOPNOTSUPP)
+		return;
+	EXPECT_OK(party, fd < 0 ? fd : 0, "fd");
+	party->fd = fd;
+	party->is_drained = false;
+}
+
+bool party_is_woken(struct party *party, int timeout_ms)
+{
+	struct pollfd watched = { .fd = party->fd, .events = POLLIN };
+
+	return !party->fd || poll(&watched, 1, timeout_ms) > 0;
+}
+
+/* ---- finishing a message ---- */
+
+static void hand_set(struct party *party, const struct party_held *held,
+		     enum hand hand)
+{
+	if (held->note && !party->is_writer &&
+	    party->role != PETAL_CHANNEL_SUBSCRIBE)
+		book->notes[held->note].hand = index_of(party) << 8 | hand;
+}
+
+static bool is_unfinished(const struct party *party,
+			  const struct party_held *held)
+{
+	return held->note &&
+	       book->notes[held->note].hand == (index_of(party) << 8 | HELD);
+}
+
+/* Runs before a call that finishes a message without an answer. */
+static void finish_begin(struct party *party, struct party_held *held)
+{
+	held_check(party, held);
+	if (!is_unfinished(party, held))
+		return;
+	book->notes[held->note].is_dropped = true;
+	hand_set(party, held, FINISHING);
+}
+
+static void finish_end(struct party *party, struct party_held *held)
+{
+	hand_set(party, held, FINISHED);
+	*held = (struct party_held){ 0 };
+}
+
+/* ---- taking a message ---- */
+
+/* One reader of a queue or a service gets the message. */
+static void take_alone(struct party *party, uint32_t index, bool again)
+{
+	uint32_t hand = atomic_exchange(&book->notes[index].hand,
+					index_of(party) << 8 | HELD);
+
+	book->again += again;
+	EXPECT((hand & 0xff) != FINISHED, "finished message %u comes twice",
+	       index);
+	if (hand == FREE) {
+		EXPECT(!again || ++book->unseen <= book->dead_readers,
+		       "message %u comes with `again`, but no dead reader had it",
+		       index);
+		return;
+	}
+	EXPECT(book->parties[hand >> 8].is_dead,
+	       "message %u comes twice, although its reader lives", index);
+	EXPECT(again, "message %u comes twice without `again`", index);
+}
+
+static void take_broadcast(struct party *party, uint32_t index,
+			   const struct petal_channel_message *message)
+{
+	const struct note *note = &book->notes[index];
+	uint32_t writer = note->writer, seen = party->seen[writer];
+	uint32_t previous = party->previous[message->peer];
+
+	EXPECT(note->number > party->before[writer],
+	       "message %u was published before its subscriber's open", index);
+	if (is_lossless())
+		EXPECT(!message->lost &&
+			       note->number <=
+				       (seen ? seen : party->after[writer]) + 1,
+		       "a lossless subscriber has missed messages before %u",
+		       index);
+	if (previous && book->notes[previous].writer == writer)
+		EXPECT(message->lost == note->number - seen - 1,
+		       "%u messages are missing before %u, but `lost` is %" PRIu64,
+		       note->number - seen - 1, index, message->lost);
+	party->previous[message->peer] = index;
+	party->lost += message->lost;
+}
+
+static void take(struct party *party,
+		 const struct petal_channel_message *message)
+{
+	uint32_t index = payload_check(party, message, "on arrival");
+	const struct note *note = &book->notes[index];
+
+	EXPECT(note->sending != REFUSED && note->length == message->length &&
+		       message->peer <= PETAL_CHANNEL_PEERS_MAX,
+	       "message %u was not sent like this", index);
+	if (party->role == PETAL_CHANNEL_SUBSCRIBE)
+		take_broadcast(party, index, message);
+	else
+		take_alone(party, index, message->again);
+	if (!message->again) {
+		EXPECT(note->number > party->seen[note->writer],
+		       "message %u comes twice, or after a later one", index);
+		party->seen[note->writer] = note->number;
+	}
+	party->taken++;
+	party->last = (struct party_held){ .note = index, .message = *message };
+}
+
+static void result_take(struct party *party, uint32_t index, int err,
+			const struct petal_channel_message *message)
+{
+	struct note *note = &book->notes[index];
+
+	if (err == -ENODATA) {
+		EXPECT(note->is_dropped, "no server has dropped request %u",
+		       index);
+	} else if (err == -ETIME) {
+		EXPECT(petal_clock_now_ns() >= note->deadline_ns,
+		       "request %u ends before its timeout", index);
+	} else {
+		EXPECT_OK(party, err, "the result of a request");
+		EXPECT(payload_check(party, message, "on arrival") == index &&
+			       note->is_answered,
+		       "request %u gets the answer to another one", index);
+		party->last = (struct party_held){ .note = index,
+						   .message = *message };
+	}
+}
+
+/* Return: the note of an open request, which is not open any more. */
+static uint32_t request_end(struct party *party, uint32_t id)
+{
+	for (unsigned i = 0; i < party->request_count; i++) {
+		uint32_t note = party->requests[i].note;
+
+		if (party->requests[i].id != id)
+			continue;
+		party->requests[i] = party->requests[--party->request_count];
+		return note;
+	}
+	machine_fail("a result has the id %u of no open request", id);
+}
+
+bool party_next(struct party *party, uint64_t timeout_ns)
+{
+	struct petal_channel_message message = { 0 };
+	int err;
+
+	finish_begin(party, &party->last);
+	err = petal_channel_next(party->channel, &message, timeout_ns);
+	finish_end(party, &party->last);
+	party->is_drained = err == -ETIMEDOUT && timeout_ns == 0;
+	if (err == -ETIMEDOUT)
+		return false;
+	if (err != -ENODATA && err != -ETIME)
+		EXPECT_OK(party, err, "next");
+	if (party->is_writer)
+		result_take(party, request_end(party, message.id), err,
+			    &message);
+	else
+		take(party, &message);
+	return true;
+}
+
+/* ---- sending ---- */
+
+static int ask(struct party *party, uint32_t index, const void *bytes,
+	       enum party_way way, uint64_t wait_ns)
+{
+	uint64_t timeout_ns = way == PARTY_HASTY ? HASTY_NS : REQUEST_NS;
+	struct note *note = &book->notes[index];
+	uint32_t id;
+	int err;
+
+	note->is_given_up = way == PARTY_HASTY;
+	note->deadline_ns = petal_clock_now_ns() + timeout_ns;
+	err = petal_channel_ask(party->channel, bytes, note->length, wait_ns,
+				timeout_ns, &id);
+	if (err)
+		return err;
+	party->requests[party->request_count].id = id;
+	party->requests[party->request_count++].note = index;
+	return 0;
+}
+
+/* After a timeout, a server may have the request or not. */
+static void call(struct party *party, uint32_t index, const void *bytes,
+		 uint64_t timeout_ns)
+{
+	struct petal_channel_message answer = { 0 };
+	struct note *note = &book->notes[index];
+	int err;
+
+	note->is_given_up = true;
+	finish_begin(party, &party->last);
+	err = petal_channel_call(party->channel, bytes, note->length,
+				 timeout_ns, &answer);
+	finish_end(party, &party->last);
+	if (err != -ETIMEDOUT)
+		result_take(party, index, err, &answer);
+}
+
+static int offer(struct party *party, uint32_t index, enum party_way way,
+		 uint64_t timeout_ns)
+{
+	uint32_t length = book->notes[index].length;
+	void *bytes = scratch;
+	int err = 0;
+
+	if (way == PARTY_CLAIM)
+		err = petal_channel_claim(party->channel, length, timeout_ns,
+					  &bytes);
+	else if (way == PARTY_LOAN)
+		err = petal_channel_loan(party->channel, length, timeout_ns,
+					 &bytes);
+	if (err)
+		return err;
+	payload_fill(bytes, index, length, false);
+	if (party->role != PETAL_CHANNEL_CALL)
+		return petal_channel_send(party->channel, bytes, length,
+					  timeout_ns);
+	if (way != PARTY_CALL)
+		return ask(party, index, bytes, way, timeout_ns);
+	call(party, index, bytes, timeout_ns);
+	return 0;
+}
+
+bool party_send(struct party *party, uint32_t length, enum party_way way,
+		uint64_t timeout_ns)
+{
+	uint32_t index;
+	struct note *note;
+	int err;
+
+	if (party->request_count == PARTY_REQUESTS_MAX)
+		return false;
+	index = book->note_count++;
+	EXPECT(index < BOOK_NOTES_MAX, "the book is full");
+	note = &book->notes[index];
+	note->writer = index_of(party);
+	note->length = length;
+	note->number = party->sent + 1;
+	party->offered = note->number;
+	err = offer(party, index, way, timeout_ns);
+	if (err == -ETIMEDOUT) {
+		EXPECT(party->role != PETAL_CHANNEL_PUBLISH || is_lossless(),
+		       "a publisher waits for a subscriber that may lose messages");
+		EXPECT(note->hand == FREE, "refused message %u has arrived",
+		       index);
+		note->sending = REFUSED;
+		party->offered = party->sent;
+		return false;
+	}
+	EXPECT_OK(party, err, "send");
+	note->sending = SENT;
+	party->sent = note->number;
+	return true;
+}
+
+void party_cancel(struct party *party)
+{
+	uint32_t id;
+	int err;
+
+	if (!party->request_count)
+		return;
+	id = party->requests[party->request_count - 1].id;
+	book->notes[request_end(party, id)].is_given_up = true;
+	err = petal_channel_cancel(party->channel, id);
+	EXPECT_OK(party, err, "cancel");
+}
+
+/* ---- answering, keeping and closing ---- */
+
+/* A slow caller may hold the whole arena. Then the answer is a short one. */
+static void answer(struct party *party, struct party_held *held,
+		   uint32_t length)
+{
+	int err;
+
+	held_check(party, held);
+	book->notes[held->note].is_answered = true;
+	hand_set(party, held, FINISHING);
+	payload_fill(scratch, held->note, length, true);
+	err = held == &party->last
+		      ? petal_channel_answer(party->channel, scratch, length)
+		      : petal_channel_reply(party->channel, held->message.id,
+					    scratch, length);
+	if (err == -ENOBUFS && length > PARTY_SMALL) {
+		answer(party, held, PARTY_SMALL);
+		return;
+	}
+	EXPECT_OK(party, err, "answer");
+	hand_set(party, held, FINISHED);
+	held->is_answered = true;
+}
+
+void party_answer(struct party *party, uint32_t length)
+{
+	if (party->role == PETAL_CHANNEL_SERVE &&
+	    is_unfinished(party, &party->last))
+		answer(party, &party->last, length);
+}
+
+void party_keep(struct party *party)
+{
+	bool confirms = party->role != PETAL_CHANNEL_SERVE;
+	struct party_held *last = &party->last;
+	int err;
+
+	if (!last->note || last->is_answered ||
+	    party->kept_count == PARTY_KEPT_MAX)
+		return;
+	if (confirms)
+		finish_begin(party, last);
+	err = petal_channel_keep(party->channel, &last->message);
+	EXPECT_OK(party, err, "keep");
+	if (confirms)
+		hand_set(party, last, FINISHED);
+	party->kept[party->kept_count++] = *last;
+	*last = (struct party_held){ 0 };
+}
+
+bool party_release(struct party *party, uint32_t answer_length)
+{
+	struct party_held *held;
+	int err;
+
+	if (!party->kept_count)
+		return false;
+	held = &party->kept[--party->kept_count];
+	if (party->role == PETAL_CHANNEL_SERVE && answer_length) {
+		answer(party, held, answer_length);
+		return true;
+	}
+	finish_begin(party, held);
+	err = petal_channel_release(party->channel, held->message.id);
+	EXPECT_OK(party, err, "release");
+	finish_end(party, held);
+	return true;
+}
+
+void party_check(struct party *party)
+{
+	uint64_t least = 0, most = 0, known = party->taken + party->lost;
+
+	EXPECT(party->request_count == 0, "request %u gets no result",
+	       party->requests[0].note);
+	if (party->role != PETAL_CHANNEL_SUBSCRIBE)
+		return;
+	for (uint32_t i = 0; i < book->party_count; i++) {
+		const struct party *writer = &book->parties[i];
+
+		if (writer->sent > party->after[i])
+			least += writer->sent - party->after[i];
+		most += writer->offered - party->before[i];
+	}
+	EXPECT(least <= known && known <= most,
+	       "a subscriber got %" PRIu64 " and lost %" PRIu64 " of %" PRIu64
+	       " to %" PRIu64 " messages",
+	       party->taken, party->lost, least, most);
+}
+
+void party_close(struct party *party)
+{
+	finish_begin(party, &party->last);
+	for (unsigned i = 0; i < party->kept_count; i++)
+		finish_begin(party, &party->kept[i]);
+	while (party->request_count)
+		book->notes[party->requests[--party->request_count].note]
+			.is_given_up = true;
+	petal_channel_close(party->channel);
+	party->channel = NULL;
+	finish_end(party, &party->last);
+	while (party->kept_count)
+		finish_end(party, &party->kept[--party->kept_count]);
+}
+
+void party_doom(struct party *party)
+{
+	party->is_dead = true;
+	book->dead_readers += !party->is_writer;
+}
