@@ -3,10 +3,15 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
+#include "rings/channel/layout.h"
 #include "rings/channel_look.h"
 #include "tests/proofs/channel/machine.h"
 
@@ -139,7 +144,47 @@ static void all_check(void)
 			party_check(company[i]);
 }
 
-/* A writer "always has room for two" buffers. These two leave no room for one that has leaked. */
+static void fetch(int fd, void *to, size_t bytes, uint64_t offset)
+{
+	EXPECT(pread(fd, to, bytes, (off_t)offset) == (ssize_t)bytes,
+	       "the channel's file is too short");
+}
+
+/* A buffer that stays pinned only makes its arena grow, so this check must know the layout. */
+static void pins_check(void)
+{
+	static struct channel_entry entries[CHANNEL_ENTRIES];
+	static const struct channel_set nobody;
+	struct channel_shared shared;
+	struct channel_seat seat;
+	char path[PATH_MAX];
+	int fd;
+
+	snprintf(path, sizeof(path), "%s/" PARTY_CHANNEL,
+		 machine_options.folder);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	fetch(fd, &shared, sizeof(shared), 0);
+	for (uint32_t i = 0; i < CHANNEL_SEATS; i++) {
+		if (!(shared.made[CHANNEL_WRITERS].words[i / 64].bits >>
+			      i % 64 &
+		      1))
+			continue;
+		fetch(fd, &seat, sizeof(seat),
+		      offsetof(struct channel_table, seats) +
+			      2 * sizeof(seat) * i);
+		if (!seat.arena.bits)
+			continue;
+		fetch(fd, entries, sizeof(entries), seat.arena.bits);
+		for (uint32_t j = 0; j < CHANNEL_ENTRIES; j++)
+			EXPECT(memcmp(&entries[j].pins, &nobody,
+				      sizeof(nobody)) == 0,
+			       "buffer %u of the writer in seat %u stays pinned",
+			       j, i + 1);
+	}
+	close(fd);
+}
+
+/* A writer always has room for two unread buffers. These two leave no room for a third one. */
 static void buffers_check(void)
 {
 	for (unsigned i = 0; i < company_count; i++) {
@@ -171,7 +216,7 @@ static void seats_check(void)
 	       " messages, expected %u, %u and 0",
 	       state->writers, state->readers, state->depth, count_of(true),
 	       count_of(false));
-	/* A dead sender or publisher holds nobody up, so it stays until its seat has a new owner. */
+	/* A dead sender or publisher holds nobody up, so it stays until its seat is taken. */
 	for (uint32_t i = 0; (peer = petal_channel_snapshot_peer(snapshot, i));
 	     i++)
 		EXPECT(peer->is_alive || peer->role == PETAL_CHANNEL_SEND ||
@@ -212,6 +257,7 @@ void company_judge(struct book_totals *totals)
 	company_flow(true);
 	company_settle();
 	buffers_check();
+	pins_check();
 	all_check();
 	seats_check();
 	company_leave();

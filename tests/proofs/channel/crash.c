@@ -2,7 +2,7 @@
 /*
  * A program of a channel is killed or suspended at each moment of a scene.
  *
- *    crash --dir FOLDER [--only SCENE] [--amount N [--seed S]] [--list]
+ *    crash --dir FOLDER [--only SCENE] [--sequel NAME] [--amount N [--seed S]] [--list]
  *
  * A moment is before an access to a shared word, or before or after a system call. A death before a
  * load leaves the same as a death before the next store, so only suspensions are tried there. A
@@ -107,7 +107,7 @@ static const struct scene scenes[] = {
 	{ "heir", SERVERS, "1Wsls 2Rnknk 3R 2!", "RnanAx", NULL },
 };
 
-/* What follows a moment. */
+/* The events after a moment. */
 enum sequel {
 	DEATH,          /* the others must notice it by themselves */
 	DEATH_AND_HEIR, /* a program with the same role opens the channel at once */
@@ -119,8 +119,7 @@ enum sequel {
 };
 
 static const char *const sequel_names[SEQUELS] = {
-	"death",       "death and an heir", "pause",
-	"short pause", "lonely pause",      "waking pause",
+	"death", "heir", "pause", "short-pause", "lonely-pause", "waking-pause",
 };
 
 /* The victim shares this with the judge. */
@@ -423,7 +422,9 @@ static void try_scene(const char *name, const struct scene *scene,
 		/* A wait has few moments, and a wake-up is lost at only one of them. */
 		uint64_t step = is_waking ? 1 : stride;
 
-		if (is_waking != (scene->waker != NULL))
+		if (is_waking != (scene->waker != NULL) ||
+		    (machine_options.sequel &&
+		     strcmp(machine_options.sequel, sequel_names[sequel]) != 0))
 			continue;
 		for (unsigned traced = 0; traced <= (may_trace && !is_waking);
 		     traced++)

@@ -38,7 +38,7 @@
 #define LATE_NS PETAL_MS(100)
 /* An open may wait for ten seconds, and its last sleep may be late. */
 #define OPEN_NS PETAL_MS(10500)
-/* The peer may ask for any size. The file system of this proof is full after so many bytes in a round. */
+/* The peer may ask for any size. So the file system is full after these bytes in each round. */
 #define ALLOCATION_MAX (UINT64_C(1) << 23)
 /* Addresses that neither the kernel nor the sanitizers use by themselves. */
 #define FAR_BASE (UINT64_C(0x20) << 40)

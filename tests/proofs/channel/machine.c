@@ -158,6 +158,8 @@ void machine_start(int argc, char **argv, bool is_virtual)
 			options->folder = argv[i];
 		else if (strcmp(flag, "--only") == 0)
 			options->only = argv[i];
+		else if (strcmp(flag, "--sequel") == 0)
+			options->sequel = argv[i];
 		else if (strcmp(flag, "--seed") == 0)
 			options->seed = strtoull(argv[i], NULL, 10);
 		else if (strcmp(flag, "--amount") == 0)

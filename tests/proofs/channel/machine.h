@@ -37,6 +37,7 @@ struct machine {
  * struct machine_options - the command line
  * @folder: --dir, an empty folder for the channel
  * @only: --only, the names of the cases to run, as a pattern of the shell
+ * @sequel: --sequel, the only sequel that crash.c tries; NULL: all
  * @seed: --seed
  * @amount: --amount, whose unit each program defines
  * @is_list: --list: only print the names of the cases
@@ -44,6 +45,7 @@ struct machine {
 struct machine_options {
 	const char *folder;
 	const char *only;
+	const char *sequel;
 	uint64_t seed;
 	uint64_t amount;
 	bool is_list;
