@@ -331,8 +331,7 @@ if with_bench
     get_option('b_sanitize') == 'none' and cc.has_function('__libc_malloc')
       ? 'method/allocations.c' : 'method/allocations_absent.c',
     dependencies: bench_dep, kwargs: bench_install)
-  configure_file(input: 'channel.py', output: 'channel.py', copy: true,
-    install_dir: bench_install['install_dir'])
+  import('fs').copyfile('channel.py', install: true, install_dir: bench_install['install_dir'])
 
   executable('load', 'load.c', 'duplex_spsc.c', dependencies: bench_dep, kwargs: bench_install)
 
