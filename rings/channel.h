@@ -53,7 +53,8 @@ extern "C" {
  * messages. Requests and answers are never copied by their readers.
  *
  * Memory: the open allocates the ring, so a small message never fails for lack of memory. An arena
- * grows when a message needs it, and gives back memory that was unused for ten seconds.
+ * grows when a message needs it. Its writer's later calls give back memory that was unused for ten
+ * seconds.
  *
  * Folder: a channel is the file FOLDER/NAME. The named pipes NAME+r0, NAME+w0 and so on wake
  * programs that sleep in epoll. The default folder is the value of the environment variable

@@ -703,8 +703,8 @@ if with_tests
   endif
 
   if with_fabric and with_arena and with_bench and microhttpd_dep.found() and sanitize == 'none'
-    foreach walk : ['clusters', 'embedding', 'others', 'pipelines', 'readme', 'schedulers',
-                    'sources', 'native']
+    foreach walk : ['channels', 'clusters', 'embedding', 'others', 'pipelines', 'readme',
+                    'schedulers', 'sources', 'native']
       test('pages-' + walk, find_program('apart'),
         args: [files('pages/run.py'), walk, meson.project_build_root()],
         suite: 'system',

@@ -14,7 +14,7 @@
 
 /* A buffer of this size begins at a page. The arena also grows in such steps. */
 #define LARGE_BYTES (UINT64_C(1) << 16)
-#define TRIM_PATROLS (PETAL_S(10) / CHANNEL_PATROL_NS)
+#define TRIM_NS PETAL_S(10)
 /* With more buffers than these, a claim does not look at all of them each time. */
 #define FEW 16u
 
@@ -32,7 +32,7 @@ struct channel_arena {
 	uint64_t unread_bytes;
 	uint64_t floor;   /* this much memory always stays */
 	uint64_t peak;    /* end of the highest buffer since the last trim */
-	uint32_t patrols; /* since the last trim */
+	uint64_t trim_ns; /* the next trim */
 	int refusal; /* why the arena could not grow since the last patrol, or 0 */
 	struct buffer claimed;
 	struct buffer buffers[CHANNEL_ENTRIES]; /* by offset */
@@ -330,7 +330,7 @@ void channel_arena_trim(struct petal_channel *channel, bool now)
 	uint64_t end;
 
 	arena->refusal = 0;
-	if (!now && ++arena->patrols < TRIM_PATROLS)
+	if (!now && channel->patrol_ns < arena->trim_ns)
 		return;
 	collect(channel);
 	end = now ? used_end(arena) : arena->peak;
@@ -340,7 +340,7 @@ void channel_arena_trim(struct petal_channel *channel, bool now)
 	if (end < view->ready || (now && end < view->bytes))
 		channel_view_trim(channel, view, end);
 	arena->peak = used_end(arena);
-	arena->patrols = 0;
+	arena->trim_ns = channel->patrol_ns + TRIM_NS;
 }
 
 /* ---- opening ---- */

@@ -80,7 +80,8 @@ static int map(struct petal_channel *channel, int fd, uint64_t offset,
 	if (mmap(base, bytes, protection,
 		 MAP_SHARED | MAP_FIXED | MAP_NORESERVE, fd,
 		 (off_t)offset) == MAP_FAILED) {
-		err = -errno;
+		/* -EAGAIN means the limit for locked memory here, and not "try again". */
+		err = errno == EAGAIN ? -ENOMEM : -errno;
 		munmap(mapping->base, mapping->bytes);
 		free(mapping);
 		return err;

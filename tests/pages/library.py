@@ -1,4 +1,4 @@
-"""The walks through docs/embedding.md."""
+"""The walks through docs/embedding.md and docs/channels.md."""
 
 import os
 import shutil
@@ -49,6 +49,16 @@ def embedding(shell, embedding):
     shell.compile(page, "secret.c", "petalith-node")
     shell.do("petal ring create shop --queue orders --dir petalith/a\n"
              "petal key orders.key\n./secret petalith/a shop orders.key\npetal down")
+
+
+def channels(shell, channels):
+    page = channels
+    shell.do(page.block("petal channel send jobs") + "wait", "one\ntwo\nHELLO\n")
+    shell.write("camera.c", page.block("/* camera.c"))
+    shell.do(page.block("cc camera.c") + "wait $!", 3 * f"{24 << 20}\n")
+    shell.compile(page, "ask.c")
+    shell.do("./ask", "request 1: 42\nrequest 0: 42\n")
+    shell.do(page.block("install -d").replace("-g users", f"-g {os.getgid()}"), "buy 5\n")
 
 
 def checkout(folder):

@@ -27,6 +27,7 @@ from shell import Shell, Skipped  # noqa: E402
 # Each page belongs to one walk. The walk `others` has all pages that are not named here.
 WALKS = {
     "readme": (one_host.readme, ["README.md"]),
+    "channels": (library.channels, ["docs/channels.md"]),
     "embedding": (library.embedding, ["docs/embedding.md"]),
     "native": (bindings.native, ["docs/cpp.md", "docs/rust.md"]),
     "pipelines": (one_host.pipelines, ["docs/pipelines.md"]),
