@@ -363,6 +363,17 @@ doctor_sources = files(
   'replica/promise.c',
 )
 petal_sources = doctor_sources + files(
+  'cli/channel.c',
+  'cli/channel_child.c',
+  'cli/channel_folders.c',
+  'cli/channel_metrics.c',
+  'cli/channel_output.c',
+  'cli/channel_read.c',
+  'cli/channel_script.c',
+  'cli/channel_table.c',
+  'cli/channel_view.c',
+  'cli/channel_write.c',
+  'cli/channels.c',
   'cli/doctor.c',
   'cli/faults.c',
   'cli/glance.c',
@@ -502,6 +513,9 @@ if microhttpd_dep.found()
     capture: true)
   petal_metrics += executable('petal-metrics',
     page,
+    'cli/channel_folders.c',
+    'cli/channel_metrics.c',
+    'cli/channel_view.c',
     'cli/faults.c',
     'cli/glance.c',
     'cli/metrics.c',

@@ -425,6 +425,7 @@ system_tests = {
   'accepted': 240,
   'adapter': 240,
   'badinput': 300,
+  'channel_commands': 120,
   'clerks': 300,
   'compare': 120,
   'copies': 180,

@@ -204,12 +204,6 @@ static const struct kind kinds[] = {
 	{ true, "queues", "name", "queue", of_queues, COUNT(of_queues) },
 };
 
-struct out {
-	FILE *to;
-	enum cli_metrics_form form;
-	bool has_labels; /* of the present sample */
-};
-
 static bool ends_in(const char *name, const char *end)
 {
 	size_t length = strlen(name), end_length = strlen(end);
@@ -219,8 +213,8 @@ static bool ends_in(const char *name, const char *end)
 }
 
 /* In OpenMetrics a counter's family has the name without its end. */
-static void print_head(const struct out *out, const char *name,
-		       const char *help)
+void cli_metrics_head(const struct cli_metrics *out, const char *name,
+		      const char *help)
 {
 	bool is_counter = ends_in(name, "_total");
 	int length = (int)strlen(name);
@@ -232,7 +226,8 @@ static void print_head(const struct out *out, const char *name,
 }
 
 /* Of a name: backslash, quote and line feed have to be escaped. */
-static void print_label(struct out *out, const char *label, const json_t *value)
+void cli_metrics_label(struct cli_metrics *out, const char *label,
+		       const json_t *value)
 {
 	const char *text = json_string_value(value);
 
@@ -249,7 +244,7 @@ static void print_label(struct out *out, const char *label, const json_t *value)
 	putc('"', out->to);
 }
 
-static void print_number(struct out *out, const struct family *family,
+static void print_number(struct cli_metrics *out, const struct family *family,
 			 const json_t *object, const json_t *value)
 {
 	json_int_t number = json_is_boolean(value) ? json_is_true(value)
@@ -270,7 +265,7 @@ static void print_number(struct out *out, const struct family *family,
 }
 
 /* What is not there at this node has no line. */
-static void print_sample(struct out *out, const struct family *family,
+static void print_sample(struct cli_metrics *out, const struct family *family,
 			 const struct kind *kind, const json_t *ring,
 			 const json_t *object)
 {
@@ -284,15 +279,15 @@ static void print_sample(struct out *out, const struct family *family,
 	fputs(family->name, out->to);
 	out->has_labels = false;
 	if (ring != NULL)
-		print_label(out, "ring", json_object_get(ring, "name"));
+		cli_metrics_label(out, "ring", json_object_get(ring, "name"));
 	if (kind->list != NULL)
-		print_label(out, kind->label,
-			    json_object_get(object, kind->key));
+		cli_metrics_label(out, kind->label,
+				  json_object_get(object, kind->key));
 	print_number(out, family, object, value);
 }
 
 /* @owner: the ring that has the objects, or the answer. */
-static void print_samples(struct out *out, const struct family *family,
+static void print_samples(struct cli_metrics *out, const struct family *family,
 			  const struct kind *kind, const json_t *owner)
 {
 	const json_t *ring = kind->is_of_ring ? owner : NULL, *object;
@@ -304,13 +299,13 @@ static void print_samples(struct out *out, const struct family *family,
 		print_sample(out, family, kind, ring, object);
 }
 
-static void print_family(struct out *out, const struct family *family,
+static void print_family(struct cli_metrics *out, const struct family *family,
 			 const struct kind *kind, const json_t *answer)
 {
 	const json_t *ring;
 	size_t i;
 
-	print_head(out, family->name, family->help);
+	cli_metrics_head(out, family->name, family->help);
 	if (!kind->is_of_ring)
 		print_samples(out, family, kind, answer);
 	json_array_foreach (kind->is_of_ring ? json_object_get(answer, "rings")
@@ -319,13 +314,14 @@ static void print_family(struct out *out, const struct family *family,
 		print_samples(out, family, kind, ring);
 }
 
-static void print_levels(struct out *out, const json_t *rings)
+static void print_levels(struct cli_metrics *out, const json_t *rings)
 {
 	static const char name[] = "petal_ring_level_bytes_total";
 	const json_t *ring, *position;
 	size_t i;
 
-	print_head(out, name, "Bytes of the ring that have reached a level.");
+	cli_metrics_head(out, name,
+			 "Bytes of the ring that have reached a level.");
 	json_array_foreach (rings, i, ring) {
 		for (unsigned j = 0; j < PETAL_LEVEL_COUNT; j++) {
 			const char *level = petal_level_name(j);
@@ -336,7 +332,8 @@ static void print_levels(struct out *out, const json_t *rings)
 				continue;
 			fputs(name, out->to);
 			out->has_labels = false;
-			print_label(out, "ring", json_object_get(ring, "name"));
+			cli_metrics_label(out, "ring",
+					  json_object_get(ring, "name"));
 			fprintf(out->to,
 				",level=\"%s\"} %" JSON_INTEGER_FORMAT "\n",
 				level, json_integer_value(position));
@@ -367,20 +364,20 @@ static const struct {
 		  { "0.99", "p99_ns" },
 		  { "0.999", "p999_ns" } };
 
-static void print_time(struct out *out, const struct summary *summary,
+static void print_time(struct cli_metrics *out, const struct summary *summary,
 		       const char *end, const json_t *ring, const json_t *queue,
 		       const char *quantile)
 {
 	fprintf(out->to, "%s%s", summary->name, end);
 	out->has_labels = false;
-	print_label(out, "ring", json_object_get(ring, "name"));
-	print_label(out, "queue", json_object_get(queue, "name"));
+	cli_metrics_label(out, "ring", json_object_get(ring, "name"));
+	cli_metrics_label(out, "queue", json_object_get(queue, "name"));
 	if (quantile != NULL)
 		fprintf(out->to, ",quantile=\"%s\"", quantile);
 	fputs("} ", out->to);
 }
 
-static void print_times(struct out *out, const struct summary *summary,
+static void print_times(struct cli_metrics *out, const struct summary *summary,
 			const json_t *ring, const json_t *queue)
 {
 	const json_t *times = json_object_get(queue, summary->key), *value;
@@ -404,8 +401,8 @@ static void print_times(struct out *out, const struct summary *summary,
 		json_integer_value(json_object_get(times, "count")));
 }
 
-static void print_summary(struct out *out, const struct summary *summary,
-			  const json_t *rings)
+static void print_summary(struct cli_metrics *out,
+			  const struct summary *summary, const json_t *rings)
 {
 	const json_t *ring, *queue;
 	size_t i, j;
@@ -421,13 +418,13 @@ static void print_summary(struct out *out, const struct summary *summary,
 void cli_metrics_print(FILE *to, enum cli_metrics_form form,
 		       const json_t *answer)
 {
-	struct out out = { .to = to, .form = form };
+	struct cli_metrics out = { .to = to, .form = form };
 	/* "rings" has nothing of the node itself. */
 	bool has_node = json_object_get(answer, "nodes") != NULL;
 
 	if (has_node || answer == NULL) {
-		print_head(&out, "petal_node_running",
-			   "1 if petald answers, otherwise 0.");
+		cli_metrics_head(&out, "petal_node_running",
+				 "1 if petald answers, otherwise 0.");
 		fprintf(to, "petal_node_running %d\n", answer != NULL);
 	}
 	for (unsigned i = 0; i < COUNT(kinds); i++) {

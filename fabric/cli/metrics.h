@@ -2,6 +2,7 @@
 #ifndef PETAL_CLI_METRICS_H
 #define PETAL_CLI_METRICS_H
 
+#include <stdbool.h>
 #include <stdio.h>
 
 #include <jansson.h>
@@ -29,5 +30,28 @@ enum cli_metrics_form {
  */
 void cli_metrics_print(FILE *to, enum cli_metrics_form form,
 		       const json_t *answer);
+
+/**
+ * cli_metrics_channels() - write the metrics of channels, without the last line of OpenMetrics
+ * @picture: of cli_view_take(), or NULL
+ */
+void cli_metrics_channels(FILE *to, enum cli_metrics_form form,
+			  const json_t *picture);
+
+/* The parts of which both functions make their text. */
+
+struct cli_metrics {
+	FILE *to;
+	enum cli_metrics_form form;
+	bool has_labels; /* of the present sample */
+};
+
+/** cli_metrics_head() - begin a counter if @name ends in _total, otherwise a gauge */
+void cli_metrics_head(const struct cli_metrics *out, const char *name,
+		      const char *help);
+
+/** cli_metrics_label() - add a label, whose value is a text or an integer */
+void cli_metrics_label(struct cli_metrics *out, const char *label,
+		       const json_t *value);
 
 #endif

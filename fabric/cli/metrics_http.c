@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * petal metrics: lets Prometheus read the counts of this host's node by HTTP, and
- * people a page. It is a program of its own, so no request from the network reaches
- * petald, and petal loads no library for HTTP. It asks petald anew for each scrape.
+ * petal metrics: lets Prometheus read the counts of this host's node and channels by
+ * HTTP, and people a page. It is a program of its own, so no request from the network
+ * reaches petald, and petal loads no library for HTTP. It asks petald anew for each scrape.
  *
  * libmicrohttpd reads the requests, in one thread. It answers those that make no
  * sense by itself, and limits their size, number and duration. Prometheus gives up after
@@ -23,6 +23,7 @@
 
 #include <microhttpd.h>
 
+#include "fabric/cli/channel_view.h"
 #include "fabric/cli/faults.h"
 #include "fabric/cli/glance.h"
 #include "fabric/cli/metrics.h"
@@ -41,6 +42,7 @@
 #define SILENCE_S 10u
 #define PATIENCE_NS PETAL_S(2)  /* for an answer of petald */
 #define GLANCE_NS PETAL_MS(500) /* browsers get the same answer so long */
+#define WINDOW_NS PETAL_S(60) /* least time that a channel's quantiles cover */
 
 #define OPENMETRICS "application/openmetrics-text; version=1.0.0; charset=utf-8"
 #define PROMETHEUS "text/plain; version=0.0.4; charset=utf-8"
@@ -56,6 +58,8 @@
 struct server {
 	const char *dir;
 	const char *listen;
+	bool has_no_node; /* --channels */
+	struct cli_view view;
 	struct cli_survey survey;
 	bool was_there;     /* petald, at the last request */
 	json_t *glance;     /* the last one, for rates */
@@ -88,8 +92,15 @@ static json_t *ask(struct server *server, enum cli_survey_reach reach)
 static unsigned write_form(struct server *server, FILE *to,
 			   enum cli_metrics_form form)
 {
-	json_t *answer = ask(server, CLI_SURVEY_NODE);
+	json_t *picture = cli_view_take(&server->view), *answer;
 
+	cli_metrics_channels(to, form, picture);
+	json_decref(picture);
+	if (server->has_no_node) {
+		fputs(form == CLI_METRICS_OPEN ? "# EOF\n" : "", to);
+		return MHD_HTTP_OK;
+	}
+	answer = ask(server, CLI_SURVEY_NODE);
 	cli_survey_times(&server->survey, answer);
 	cli_metrics_print(to, form, answer);
 	json_decref(answer);
@@ -251,6 +262,7 @@ static enum MHD_Result on_request(void *self, struct MHD_Connection *connection,
 				  const char *version, const char *upload,
 				  size_t *upload_bytes, void **state)
 {
+	struct server *server = self;
 	const struct answer *answer;
 	unsigned status;
 	size_t length;
@@ -268,12 +280,15 @@ static enum MHD_Result on_request(void *self, struct MHD_Connection *connection,
 		*state = self;
 		return MHD_YES;
 	}
+	if (server->has_no_node && strcmp(url, "/metrics") != 0)
+		return send_words(connection, MHD_HTTP_NOT_FOUND,
+				  "the metrics are at /metrics\n");
 	answer = choose(connection, url);
 	if (answer == NULL)
 		return send_words(connection, MHD_HTTP_NOT_FOUND,
 				  "the metrics are at /metrics, and a page for "
 				  "people is at /\n");
-	text = write_text(self, answer, &length, &status);
+	text = write_text(server, answer, &length, &status);
 	if (text == NULL)
 		return send_words(connection, MHD_HTTP_SERVICE_UNAVAILABLE,
 				  "there is no memory for the answer\n");
@@ -283,11 +298,15 @@ static enum MHD_Result on_request(void *self, struct MHD_Connection *connection,
 
 static void usage(FILE *to)
 {
-	fputs("Usage: petal metrics [--dir DIR] [--listen ADDRESS]\n\n"
-	      "Serves the metrics of this host's node to Prometheus, and a page to browsers,\n"
-	      "until SIGTERM.\n\n"
+	fputs("Usage: petal metrics [--dir DIR | --channels] [--folder DIR]... [--all]\n"
+	      "                     [--listen ADDRESS]\n\n"
+	      "Serves the metrics of this host's node and channels to Prometheus, and a page\n"
+	      "about the cluster to browsers, until SIGTERM.\n\n"
 	      "  --dir DIR         directory of the node (default " CLI_DIR_DEFAULT
 	      ")\n"
+	      "  --channels        serve only the metrics of channels: this host has no node\n"
+	      "  --folder DIR      folder of channels, as for petal channels\n"
+	      "  --all             also the folders of all running programs\n"
 	      "  --listen ADDRESS  address and port where to listen (default " LISTEN_DEFAULT
 	      ");\n"
 	      "                    :PORT means all addresses of this host\n",
@@ -300,12 +319,16 @@ static int read_options(int argc, char **argv, struct server *server)
 	const struct cli_option options[] = {
 		{ "dir", .text = &server->dir },
 		{ "listen", .text = &server->listen },
+		{ "channels", .flag = &server->has_no_node },
+		{ "folder", .texts = &server->view.folders.named },
+		{ "all", .flag = &server->view.folders.has_all },
 		{ 0 },
 	};
 	int code;
 
 	*server = (struct server){ .dir = CLI_DIR_DEFAULT,
-				   .listen = LISTEN_DEFAULT };
+				   .listen = LISTEN_DEFAULT,
+				   .view.window_ns = WINDOW_NS };
 	code = cli_option_read(argc, argv, options, usage);
 	if (code >= 0)
 		return code;
@@ -381,7 +404,7 @@ static struct MHD_Daemon *listen_at(struct server *server)
 	else if (!is_loopback(&address))
 		fprintf(stderr,
 			"petal metrics: whoever reaches %s can read the names "
-			"of rings and queues\n",
+			"of rings, queues and channels\n",
 			server->listen);
 	return daemon;
 }
@@ -440,19 +463,22 @@ static int run(int argc, char **argv)
 			petal_strerror(signal_fd));
 		return 1;
 	}
-	if (look_once(&server) < 0)
+	if (!server.has_no_node && look_once(&server) < 0)
 		return 1;
 	daemon = listen_at(&server);
 	if (daemon == NULL)
 		return 1;
 	host = server.listen[0] == ':' ? "localhost" : "";
-	printf("petal metrics: http://%s%s/metrics\n"
-	       "petal metrics: http://%s%s/ is a page for browsers\n",
-	       host, server.listen, host, server.listen);
+	printf("petal metrics: http://%s%s/metrics\n", host, server.listen);
+	if (!server.has_no_node)
+		printf("petal metrics: http://%s%s/ is a page for browsers\n",
+		       host, server.listen);
 	fflush(stdout);
 	await_end(signal_fd);
 	MHD_stop_daemon(daemon);
-	cli_survey_close(&server.survey);
+	if (!server.has_no_node)
+		cli_survey_close(&server.survey);
+	cli_view_close(&server.view);
 	json_decref(server.glance);
 	return 0;
 }

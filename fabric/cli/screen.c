@@ -128,6 +128,34 @@ void cli_screen_line(struct cli_screen *screen, enum cli_screen_style style,
 		      screen->to);
 }
 
+void cli_screen_sentence(struct cli_screen *screen, enum cli_screen_style style,
+			 unsigned width, const char *format, ...)
+{
+	char line[PATH_MAX + LINE_BYTES];
+	const char *text = line;
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(line, sizeof(line), format, arguments);
+	va_end(arguments);
+	if (width > screen->columns)
+		width = screen->columns;
+	while (strlen(text) > width) {
+		unsigned end = width;
+
+		while (end > 0 && text[end] != ' ')
+			end--;
+		/* A word that is longer than a line is broken. */
+		if (end == 0)
+			end = width;
+		while (end > 1 && !begins_character(text[end]))
+			end--;
+		cli_screen_line(screen, style, "%.*s", (int)end, text);
+		text += end + (text[end] == ' ');
+	}
+	cli_screen_line(screen, style, "%s", text);
+}
+
 int cli_screen_show(struct cli_screen *screen)
 {
 	int err = fclose(screen->to) == 0 ? 0 : -ENOMEM;

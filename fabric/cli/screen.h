@@ -50,6 +50,14 @@ void cli_screen_line(struct cli_screen *screen, enum cli_screen_style style,
 	__attribute__((format(printf, 3, 4)));
 
 /**
+ * cli_screen_sentence() - add a text, which goes on in further lines if it is long
+ * @width: the most columns of a line; a narrower terminal counts instead
+ */
+void cli_screen_sentence(struct cli_screen *screen, enum cli_screen_style style,
+			 unsigned width, const char *format, ...)
+	__attribute__((format(printf, 4, 5)));
+
+/**
  * cli_screen_show() - show the picture
  *
  * Return: 0, or -errno when nobody reads the output any more.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * petal top: a cluster on one screen. A thread for each node asks it once a second,
- * so that a petald that hangs holds up neither the others nor the keys.
+ * petal top: a cluster and this host's channels on one screen. A thread for each node asks
+ * it once a second, so that a petald that hangs holds up neither the others nor the keys.
  */
 #include <assert.h>
 #include <errno.h>
@@ -19,6 +19,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fabric/cli/channel_table.h"
+#include "fabric/cli/channel_view.h"
 #include "fabric/cli/glance.h"
 #include "fabric/cli/screen.h"
 #include "fabric/cli/survey.h"
@@ -29,6 +31,7 @@
 #include "fabric/program/access.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
+#include "fabric/program/option.h"
 #include "fabric/program/patience.h"
 #include "fabric/program/signals.h"
 #include "shm/clock.h"
@@ -67,11 +70,19 @@ struct top {
 	struct source sources[DIRS_MAX];
 	const char *dirs[DIRS_MAX];
 	json_t *answers[DIRS_MAX];
-	unsigned count;
+	unsigned count;        /* 0: only channels are shown */
+	bool has_no_node;      /* --channels */
+	bool is_node_optional; /* the user has named none */
+	bool is_node_down;     /* this host has one, which did not answer */
 	bool is_once;
 	bool is_over;
 	unsigned sort; /* the column */
 	json_t *glance;
+	struct cli_view view;
+	json_t *picture;     /* of the channels */
+	uint64_t picture_ns; /* when it was taken */
+	unsigned pictures;
+	unsigned besides; /* rows that are kept for the channels */
 	struct cli_screen screen;
 	int signals;
 };
@@ -98,11 +109,35 @@ static void *follow(void *self)
 	return NULL;
 }
 
-/* Whether at least one node answers. Those that do not are said. */
+static void look_at_channels(struct top *top)
+{
+	json_decref(top->picture);
+	top->picture_ns = petal_clock_now_ns();
+	top->picture = cli_view_take(&top->view);
+	top->pictures++;
+}
+
+/* Whether there is something to show, although the default node does not answer. */
+static bool can_do_without(struct top *top, int err)
+{
+	const struct cli_folders *folders = &top->view.folders;
+
+	if (!top->is_node_optional ||
+	    (cli_table_rows(top->picture) == 0 && !folders->has_all &&
+	     folders->named.count == 0))
+		return false;
+	top->is_node_down = err != -EACCES &&
+			    (err != -ENOENT ||
+			     access(CLI_DIR_DEFAULT "/journal.0", F_OK) == 0);
+	top->count = 0;
+	return true;
+}
+
+/* Whether there is something to show. Nodes that do not answer are said. */
 static bool attach_all(struct top *top)
 {
 	struct cli_patience patience;
-	bool is_any = false;
+	bool is_any = top->has_no_node;
 
 	for (unsigned i = 0; i < top->count; i++) {
 		struct cli_survey *survey = &top->sources[i].survey;
@@ -112,10 +147,16 @@ static bool attach_all(struct top *top)
 		cli_patience_begin(&patience, survey->dir);
 		err = cli_survey_attach(survey);
 		cli_patience_end(&patience);
+		if (err < 0 && can_do_without(top, err))
+			return true;
 		cli_ask_say(survey->dir, err, survey->node.error);
 		survey->patience_ns = SILENCE_NS;
 		is_any |= err == 0;
 	}
+	if (!is_any && top->is_node_optional)
+		fputs("petal: there is no channel either (petal top --channels "
+		      "waits for one)\n",
+		      stderr);
 	return is_any;
 }
 
@@ -139,9 +180,15 @@ static int follow_all(struct top *top)
 /* Returns how many rounds the slowest node has had. */
 static unsigned look(struct top *top)
 {
-	unsigned rounds = UINT32_MAX;
+	unsigned rounds;
 	json_t *glance;
 
+	/* A rate of less time is a guess. */
+	if (petal_clock_now_ns() - top->picture_ns >= ROUND_NS / 2)
+		look_at_channels(top);
+	rounds = top->pictures;
+	if (top->count == 0)
+		return rounds;
 	for (unsigned i = 0; i < top->count; i++) {
 		struct source *source = &top->sources[i];
 
@@ -349,7 +396,7 @@ static void draw_rows(struct top *top, json_t *const *rows, size_t count,
 
 static size_t room_left(const struct top *top, size_t besides)
 {
-	size_t taken = top->screen.used + besides;
+	size_t taken = top->screen.used + top->besides + besides;
 
 	return taken >= top->screen.rows ? 0 : top->screen.rows - taken;
 }
@@ -399,7 +446,7 @@ static void draw_queues(struct top *top)
 	free(rows);
 }
 
-static void draw_end(struct top *top)
+static void draw_unasked(struct top *top)
 {
 	const json_t *unasked = json_object_get(top->glance, "unasked"), *name;
 	char names[256] = "";
@@ -414,54 +461,72 @@ static void draw_end(struct top *top)
 	if (names[0] != '\0' && room_left(top, top->screen.is_terminal) > 0)
 		cli_screen_line(&top->screen, CLI_SCREEN_PLAIN,
 				"the queues of %s are unknown here", names);
+}
+
+static void draw_keys(struct top *top)
+{
 	if (!top->screen.is_terminal)
 		return;
 	while (room_left(top, 1) > 0)
 		cli_screen_line(&top->screen, CLI_SCREEN_PLAIN, "%s", "");
-	cli_screen_line(&top->screen, CLI_SCREEN_PLAIN,
-			"q: quit   sort by n: name r: ready l: leased d: "
-			"delayed i: in o: out a: age");
+	cli_screen_line(&top->screen, CLI_SCREEN_PLAIN, "q: quit%s",
+			top->count == 0
+				? ""
+				: "   sort by n: name r: ready l: leased d: "
+				  "delayed i: in o: out a: age");
 }
 
-/* A sentence that is longer than a line goes on in the next one. */
-static void draw_sentence(struct top *top, const char *head, const char *text)
-{
-	char line[512];
-	size_t width = top->screen.columns, length;
-
-	snprintf(line, sizeof(line), "%s  %s", head, text);
-	text = line;
-	while ((length = strlen(text)) > width) {
-		size_t end = width;
-
-		while (end > 0 && text[end] != ' ')
-			end--;
-		if (end == 0)
-			break;
-		cli_screen_line(&top->screen, CLI_SCREEN_BOLD, "%.*s", (int)end,
-				text);
-		text += end + 1;
-	}
-	cli_screen_line(&top->screen, CLI_SCREEN_BOLD, "%s", text);
-}
-
-static int draw(struct top *top)
+static void draw_cluster(struct top *top)
 {
 	size_t queues = json_array_size(json_object_get(top->glance, "queues"));
 	const char *bottleneck = cli_ask_text(top->glance, "bottleneck");
 	const char *fault = cli_ask_text(top->glance, "fault");
+	unsigned rows = top->screen.rows;
+	unsigned below = cli_table_rows(top->picture);
 
-	if (!cli_screen_begin(&top->screen))
-		return -ENOMEM;
-	draw_sentence(top, "BOTTLENECK", bottleneck);
+	cli_screen_sentence(&top->screen, CLI_SCREEN_BOLD, UINT_MAX,
+			    "BOTTLENECK  %s", bottleneck);
 	if (strstr(bottleneck, fault) == NULL)
-		draw_sentence(top, "FAULT", fault);
+		cli_screen_sentence(&top->screen, CLI_SCREEN_BOLD, UINT_MAX,
+				    "FAULT  %s", fault);
+	cli_table_faults(&top->screen, top->picture);
 	draw_nodes(top);
+	/* The channels get what they need, but not more than a third. */
+	top->besides = below == 0 ? 0 : below < rows / 3 ? below + 1 : rows / 3;
 	cli_screen_line(&top->screen, CLI_SCREEN_PLAIN, "%s", "");
 	draw_rings(top, queues);
 	cli_screen_line(&top->screen, CLI_SCREEN_PLAIN, "%s", "");
 	draw_queues(top);
-	draw_end(top);
+	draw_unasked(top);
+	top->besides = 0;
+	if (below > 0)
+		cli_screen_line(&top->screen, CLI_SCREEN_PLAIN, "%s", "");
+}
+
+static void draw_without_cluster(struct top *top)
+{
+	if (top->is_node_down)
+		cli_screen_line(&top->screen, CLI_SCREEN_BOLD,
+				"FAULT  petald in '%s' did not answer, so only "
+				"channels are shown",
+				CLI_DIR_DEFAULT);
+	cli_table_faults(&top->screen, top->picture);
+	if (cli_table_rows(top->picture) == 0)
+		cli_screen_line(&top->screen, CLI_SCREEN_PLAIN,
+				"there is no channel");
+}
+
+static int draw(struct top *top)
+{
+	if (!cli_screen_begin(&top->screen))
+		return -ENOMEM;
+	if (top->count > 0)
+		draw_cluster(top);
+	else
+		draw_without_cluster(top);
+	cli_table_draw(&top->screen, top->picture, "recent",
+		       room_left(top, top->screen.is_terminal));
+	draw_keys(top);
 	/* In a file, an empty line ends each round. */
 	if (!top->screen.is_terminal && !top->is_once)
 		cli_screen_line(&top->screen, CLI_SCREEN_PLAIN, "%s", "");
@@ -587,17 +652,23 @@ static int show_all(struct top *top)
 	return err;
 }
 
-static void usage(void)
+static void usage(FILE *to)
 {
-	puts("Usage: petal top [--dir DIR]... [--once] [FILE]\n\n"
-	     "Shows nodes, rings, queues and the bottleneck, and refreshes them each second.\n\n"
-	     "  --dir DIR   directory of a node (default " CLI_DIR_DEFAULT
-	     "). Any node\n"
-	     "              shows the whole cluster. Further nodes add their own views\n"
-	     "  FILE        a running pipeline, instead of --dir\n"
-	     "  --once      print the tables once, as text, and end\n\n"
-	     "Keys: q ends the command. The left and right arrow keys, and the letters n, r,\n"
-	     "l, d, i, o and a, choose the column by which the queues are sorted.");
+	fputs("Usage: petal top [--dir DIR... | FILE | --channels] [--folder DIR]... [--all]\n"
+	      "                 [--once]\n\n"
+	      "Shows nodes, rings, queues, the bottleneck and the channels of this host, and\n"
+	      "refreshes them each second. Channels need no petald.\n\n"
+	      "  --dir DIR     directory of a node (default " CLI_DIR_DEFAULT
+	      "). Any node\n"
+	      "                shows the whole cluster. Further nodes add their own views\n"
+	      "  FILE          a running pipeline, instead of --dir\n"
+	      "  --channels    show only channels, and ask no node\n"
+	      "  --folder DIR  folder of channels, as for petal channels\n"
+	      "  --all         also the folders of all running programs\n"
+	      "  --once        print the tables once, as text, and end\n\n"
+	      "Keys: q ends the command. The left and right arrow keys, and the letters n, r,\n"
+	      "l, d, i, o and a, choose the column by which the queues are sorted.\n",
+	      to);
 }
 
 static bool is_folder(const char *path)
@@ -637,36 +708,36 @@ static int read_pipeline(const char *path, struct top *top)
 /* -1 to go on, or the exit code. */
 static int read_options(int argc, char **argv, struct top *top)
 {
-	static const struct option options[] = {
-		{ "dir", required_argument, NULL, 'd' },
-		{ "once", no_argument, NULL, 'o' },
-		{ "help", no_argument, NULL, 'h' },
+	struct cli_texts dirs = { 0 };
+	const struct cli_option options[] = {
+		{ "dir", .texts = &dirs },
+		{ "once", .flag = &top->is_once },
+		{ "channels", .flag = &top->has_no_node },
+		{ "folder", .texts = &top->view.folders.named },
+		{ "all", .flag = &top->view.folders.has_all },
 		{ 0 },
 	};
-	int option;
+	int code = cli_option_read(argc, argv, options, usage);
 
-	optind = 1;
-	cli_name_petal(argv);
-	while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
-		if (option == 'd' && top->count == DIRS_MAX) {
-			fprintf(stderr,
-				"petal top: there are more than %u --dir\n",
-				DIRS_MAX);
-			return 2;
-		} else if (option == 'd') {
-			top->dirs[top->count++] = optarg;
-		} else if (option == 'o') {
-			top->is_once = true;
-		} else if (option == 'h') {
-			usage();
-			return 0;
-		} else {
-			return 2;
-		}
+	if (code >= 0)
+		return code;
+	if (dirs.count > DIRS_MAX) {
+		fprintf(stderr, "petal top: there are more than %u --dir\n",
+			DIRS_MAX);
+		return 2;
 	}
+	if (top->has_no_node && (dirs.count > 0 || optind < argc)) {
+		fputs("petal top: --channels asks no node, so it takes neither "
+		      "--dir nor a FILE\n",
+		      stderr);
+		return 2;
+	}
+	for (; top->count < dirs.count; top->count++)
+		top->dirs[top->count] = dirs.at[top->count];
 	if (optind + 1 == argc && top->count == 0 && !is_folder(argv[optind]))
 		return read_pipeline(argv[optind], top);
-	if (top->count == 0)
+	top->is_node_optional = top->count == 0;
+	if (top->count == 0 && !top->has_no_node)
 		top->dirs[top->count++] = CLI_DIR_DEFAULT;
 	if (optind == argc)
 		return -1;
@@ -685,6 +756,7 @@ int cli_top(int argc, char **argv)
 
 	if (code >= 0)
 		return code;
+	look_at_channels(&top);
 	if (!attach_all(&top))
 		return 1;
 	top.signals = open_signals();
@@ -699,5 +771,7 @@ int cli_top(int argc, char **argv)
 	/* A reader such as head(1) has seen enough. */
 	if (err == -EPIPE)
 		_exit(0);
-	return top.is_once && json_object_get(top.glance, "fault") != NULL;
+	return top.is_once &&
+	       (json_object_get(top.glance, "fault") != NULL ||
+		top.is_node_down || !cli_view_is_healthy(top.picture));
 }

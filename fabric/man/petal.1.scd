@@ -2,7 +2,7 @@ petal(1) "Petalith" "User Commands"
 
 # NAME
 
-petal - run pipelines of durable queues, and look at a Petalith cluster
+petal - run pipelines of durable queues, look at a Petalith cluster, and use channels
 
 # SYNOPSIS
 
@@ -28,9 +28,17 @@ _DIR_] _NAME_++
 
 *petal* *place* [*--apply*] [*--json*] [*--dir* _DIR_]
 
-*petal* *top* [*--dir* _DIR_]... [*--once*] [_FILE_]
+*petal* *top* [*--dir* _DIR_... | _FILE_ | *--channels*] [*--folder* _DIR_]... [*--all*] [*--once*]
 
-*petal* *metrics* [*--dir* _DIR_] [*--listen* _ADDRESS_]
+*petal* *metrics* [*--dir* _DIR_ | *--channels*] [*--folder* _DIR_]... [*--all*] [*--listen*
+_ADDRESS_]
+
+*petal* *channels* [*--folder* _DIR_]... [*--all*] [*--json* | *--metrics*] [_NAME_]
+
+*petal* *channel* *send*|*publish*|*call* [_OPTION_]... _NAME_ [_MESSAGE_]...++
+*petal* *channel* *receive*|*subscribe* [_OPTION_]... _NAME_ [*--* _PROGRAM_ [_ARG_]...]++
+*petal* *channel* *serve* [_OPTION_]... _NAME_ *--* _PROGRAM_ [_ARG_]...++
+*petal* *channel* *remove* [*--folder* _DIR_] _NAME_
 
 *petal* *node* *add* [*--domain* _DOMAIN_] [*--ports* _F_,_R_,_C_] [*--dir* _DIR_]
 _NAME_=_ADDRESS_++
@@ -91,9 +99,13 @@ _QUEUE_
 |  *place*
 :  plan how to spread the rings over the nodes, and move the rings
 |  *top*
-:  show nodes, rings, queues and the bottleneck on one screen
+:  show nodes, rings, queues, channels and the bottleneck on one screen
 |  *metrics*
-:  let Prometheus and browsers read the state of this host's node by HTTP
+:  let Prometheus and browsers read the state of this host's node and channels by HTTP
+|  *channels*
+:  show the channels of this host, and which program holds one up
+|  *channel*
+:  send, receive, call or serve through a channel, or remove one
 |  *node*
 :  add, move or remove a node of a running cluster
 |  *replace*
@@ -466,12 +478,23 @@ shows for how long each node has been up or away. Below are these tables:
 One node is enough, because it asks the others. *petal top* names a primary that has not told its
 queues below the tables.
 
+If this host has channels, the table of *petal channels* follows, and their faults stand at the top.
+Its quantiles are those of the last second. If the screen is too small for all channels, those with
+faults and the busiest ones are shown. Without *--dir* and _FILE_, the command needs no *petald*: if
+none answers, it shows only the channels.
+
 *--dir* _DIR_
 	The directory of a node on this host. To ask several nodes, give the option once for each of
 	them, up to 26 times. Default: _/var/lib/petalith_.
 
 _FILE_
 	The file of a running pipeline, instead of *--dir*. *petal top* asks the nodes of this file.
+
+*--channels*
+	Show only channels, even if there is none yet, and ask no node.
+
+*--folder* _DIR_, *--all*
+	Where to look for channels: see *CHANNELS*.
 
 *--once*
 	Print the tables once, as text, and end. The command takes about two seconds, because it
@@ -489,8 +512,8 @@ scripts, use *petal rings --json* instead.
 *petal metrics* serves these paths at _http://127.0.0.1:7501_:
 
 |[ _/metrics_
-:< the metrics of this host's node: as OpenMetrics 1.0.0 if the header Accept names this format,
-   otherwise in the text format 0.0.4 of Prometheus
+:< the metrics of this host's node and channels: as OpenMetrics 1.0.0 if the header Accept
+   names this format, otherwise in the text format 0.0.4 of Prometheus
 |  _/_
 :  a page for browsers, which shows the whole cluster like *petal top*, and refreshes itself every
    two seconds
@@ -501,11 +524,11 @@ Run the command as the user of *petald*, or as root. Run it on each host, becaus
 only the metrics of the queues that it leads, so that no queue is counted twice. The command runs
 until SIGTERM or SIGINT. It treats SIGHUP and SIGUSR1 as *petald*(8) does.
 
-If *petald* does not answer within two seconds, petal_node_running is 0, and the other metrics are
-missing. Later requests do not wait again until *petald* has answered.
+If *petald* does not answer within two seconds, petal_node_running is 0, and the node's other
+metrics are missing. Later requests do not wait again until *petald* has answered.
 
-The command serves the metrics of *petal rings --metrics*, and the following metrics of the node.
-The full name of each metric has petal_node\_ before it:
+The command serves the metrics of *petal rings --metrics* and of *petal channels --metrics*, and the
+following metrics of the node. The full name of each metric has petal_node\_ before it:
 
 - running (1 if *petald* answers)
 - up (1 if this node can reach the node in the label _node_)
@@ -541,9 +564,170 @@ The section *status* in *petald*(8) explains these values in more detail.
 	The address or host name, and the port, where to listen. Default: _127.0.0.1:7501_, which
 	only this host can reach. _:7501_ and _[::]:7501_ mean all addresses of this host, of IPv4
 	and IPv6. The command uses neither a password nor encryption. So if other hosts can reach
-	the address, anybody on these hosts can read the names and the numbers of rings and queues.
+	the address, anybody on these hosts can read the names and the numbers of rings, queues and
+	channels.
+
+*--channels*
+	Serve only _/metrics_, with the metrics of channels. Use this on a host without a node.
+
+*--folder* _DIR_, *--all*
+	Where to look for channels: see *CHANNELS*.
 
 This command needs a build with libmicrohttpd.
+
+# CHANNELS
+
+A channel carries messages between programs of one host: see _rings/channel.h_. *petal channels*
+reads the counters in the channels' memory. It needs no *petald*, changes nothing, and makes no
+program wait. It takes half a second, to measure the rates. Below the name of each folder, the table
+has a row for each channel:
+
+|[ KIND
+:< _queue_ (send and receive), _broadcast_ (publish and subscribe) or _calls_ (call and serve)
+|  MSG/S
+:  messages or requests sent per second
+|  DEPTH
+:  messages that wait; of a broadcast: for the slowest subscriber
+|  LOST
+:  messages that subscribers have missed
+|  P50, P99
+:  quantiles of the time from sending a message until a reader takes it, since the channel was
+   created. They come from samples, and are at most an eighth too high
+|  HELD
+:  how long the channel has been held up
+|  MEMORY
+:  the memory that the channel takes
+|  WRITERS > READERS
+:  the first program of each side, and the number of further ones
+
+A channel is _held up_ while a writer finds it full. Calls are also held up while there is no
+server, while the server is suspended, or when a request has waited two seconds for a free server. A
+request on which a server works is under way, however long it takes. A channel that has been held up
+for two seconds gets a line _FAULT_, which names the program that it waits for. Losses are no fault,
+and neither are messages that wait in a channel with free space.
+
+A file without counters gets a row that says why: it is a channel of another release, no channel,
+damaged, or not readable for this user. The last two are faults.
+
+_NAME_
+	Show all values of this channel, and a row for each of its programs. BEHIND counts the
+	messages that a program has not finished, or that were not finished for a writer. The PID of
+	a program in a container is that in the container, and NOTE has the container's host name.
+
+*--folder* _DIR_
+	Look in this folder. The option may be repeated. Default: *PETAL_CHANNEL_DIR*. Without this
+	variable: _/dev/shm/petalith.UID_, and for root these folders of all users.
+
+*--all*
+	Look in the default folders, and in each folder from which a running program has mapped a
+	channel, according to _/proc/PID/maps_. Only root can see the programs of other users. A
+	folder that only a container has appears as _/proc/PID/root/FOLDER_.
+
+*--json*
+	Print one JSON object, with _healthy_, the sentences _faults_, and two lists.
+
+	Each of _channels_ has _name_, _folder_, _user_ (the folder's owner), _kind_, the living
+	_writers_ and _readers_, the counters _sent_, _sent_bytes_, _received_, _lost_, _again_ and
+	_expired_, the rates _sent_s_, _sent_bytes_s_, _received_s_ and _lost_s_, _depth_,
+	_oldest_ns_, _held_ns_, _waits_ns_ (which includes a request that is under way), and perhaps
+	a _fault_. _time_ (all messages) and _recent_ (those of the half second) have _samples_,
+	and unless that is 0, _p50_ns_, _p90_ns_, _p99_ns_ and _p999_ns_. _memory_ has _used_bytes_,
+	_pages_ (plain, transparent, reserved or device), _page_bytes_, _nodes_, _device_,
+	_ring_bytes_ and _arena_bytes_.
+
+	Each of its _programs_ has _role_, _seat_, _program_, _pid_, _uid_, _host_, _alive_,
+	_suspended_, _foreign_ (in another PID namespace), _spin_, _shared_, _lossless_,
+	_joined_ns_, _messages_, _lost_, _behind_ and _waits_ns_. _holder_ repeats the program for
+	which a writer waits, if there is one.
+
+	Each of _others_ has _name_, _folder_, _user_, _state_ (other version, foreign, damaged or
+	unreadable), the text _what_, and perhaps a _fault_. An empty name means the folder itself.
+
+*--metrics*
+	Print these metrics for Prometheus. Their labels are _folder_ and _channel_, and their full
+	names begin with petal_channel\_:
+
+	- sent_messages_total, sent_bytes_total, received_messages_total, lost_messages_total
+	- redelivered_messages_total (after the death of a reader)
+	- expired_requests_total (requests that no server got)
+	- depth_messages, oldest_seconds, writers, readers, memory_bytes
+	- held_seconds (0 unless the channel is held up)
+	- holder_seconds (the same after two seconds, with the labels _program_, _pid_ and _host_)
+	- time_seconds (quantiles; in *petal metrics*, of the last one to two minutes)
+	- program_messages_total, program_lost_messages_total, program_behind_messages (of each
+	  living program, with the labels _role_, _seat_ and _program_)
+	- unseen (1 for each of _others_ but foreign files, with the label _state_).
+
+# CHANNEL
+
+*petal channel* lets a script take part in a channel. The other side may be any program, and may
+start earlier or later.
+
+|[ *send*, *receive*
+:< Each message goes to one receiver, and waits in the channel until then.
+|  *publish*, *subscribe*
+:  Each message goes to all programs that subscribe at that moment.
+|  *call*, *serve*
+:  Each request goes to one server. *call* prints its answer, and then sends the next request.
+|  *remove*
+:  Drop the unread messages of a channel that no program has open, which removes the channel.
+
+A writer sends each _MESSAGE_. Without one, it sends each line of standard input, without the line
+feed and otherwise unchanged. A reader prints each message with a line feed. With a _PROGRAM_, the
+reader starts that program for each message instead, with the message on standard input. For
+*serve*, the program's output is the answer, without its last line feed.
+
+*receive* finishes a message only after it has written the message out, or after _PROGRAM_ has ended
+with status 0. Otherwise the command fails, and the next receiver gets the message again. A message
+in a pipe counts as written when it has been read. So *petal channel receive jobs | head -n 1* takes
+one message, and a program must read the pipe before it waits for the command's end.
+
+If the _PROGRAM_ of *serve* fails, the caller gets an error, and the server goes on. If a signal
+ends *serve* during a request, the next server gets that request. *subscribe* reports lost messages
+on standard error, and then ends with status 1.
+
+*--whole*
+	All of standard input is one message, of up to 1 GiB, and no line feed is added or removed.
+	A file is read straight into the channel's memory. Without _PROGRAM_ and *--count*, a reader
+	takes one message.
+
+*--file* _FILE_
+	Send this file as with *--whole*. The option may be repeated.
+
+*--count* _N_
+	End after _N_ messages. Without this option, a reader runs until Ctrl-C, SIGTERM or its
+	timeout, and ends with status 0 then.
+
+*--timeout* _SECONDS_
+	End if one wait for space, a message, an answer or the other side takes this long. Fractions
+	are allowed. *receive --timeout 0* takes the messages that wait now. Default: no limit.
+
+*--wait* _N_
+	First wait until _N_ programs are on the other side.
+
+*--shared*
+	*receive*, *serve*: join a pool, of which one program gets each message. *publish*: allow
+	other publishers.
+
+*--lossless*
+	*publish*, *subscribe*: publishers wait for slow subscribers.
+
+*--replay*
+	*subscribe*: begin with the oldest message that the channel still has.
+
+*--spin*
+	Wait in a loop, which uses a whole CPU.
+
+*--folder* _DIR_
+	The channel's folder. Default: *PETAL_CHANNEL_DIR*, or _/dev/shm/petalith.UID_.
+
+*--size* _SIZE_, *--arena* _SIZE_
+	The size of each writer's ring, and the space for its long messages. Default: 256K and 64M.
+
+*--huge-pages*, *--nodes* _N_,..., *--slow-tier*, *--device* _PATH_
+	The memory of a new channel: huge pages, these NUMA nodes, the nearest node without CPUs, or
+	a DAX device, which the channel overwrites. If the channel cannot get this memory, the
+	command fails.
 
 # NODE
 
@@ -1173,8 +1357,12 @@ A record that has reached a level survives these failures:
 	  up a message.
 	- *demo*: the demo could not run, was interrupted, or has lost or repeated a record.
 	- *doctor*: the host has a fault.
-	- *top*: no *petald* runs in the directories. With *--once* also: each problem for which
-	  *status* ends with 1.
+	- *top*: no *petald* runs in the directories; without *--dir*, only if there is no channel
+	  either. With *--once* also: each problem for which *status* or *channels* ends with 1. A
+	  host that has never had a node needs no *petald* for status 0.
+	- *channels*: any line _FAULT_, or _NAME_ is no channel with counters.
+	- *channel*: a timeout has passed before the work was done, a request got no answer, a
+	  message could not be written out, or a subscriber has lost messages.
 	- *probe*: the other host does not answer, or a provider is missing or fails a check that
 	  the levels need. Only the providers of *--provider* count, or without that option the
 	  provider in the configuration.
@@ -1185,9 +1373,12 @@ A record that has reached a level survives these failures:
 
 *130*, *143*
 	Ctrl-C (130) or SIGTERM (143) has ended *put*. *put* has printed how many messages it has
-	put.
+	put. The same holds for a writer of *channel*, and for a reader before its *--count*.
 
 # ENVIRONMENT
+
+*PETAL_CHANNEL_DIR*
+	The default folder of channels.
 
 *TMPDIR*
 	The directory in which *demo* creates its temporary directory. Default: _/tmp_.

@@ -23,6 +23,8 @@ int cli_ready(int argc, char **argv);
 int cli_ring(int argc, char **argv);
 int cli_place(int argc, char **argv);
 int cli_top(int argc, char **argv);
+int cli_channels(int argc, char **argv);
+int cli_channel(int argc, char **argv);
 int cli_node(int argc, char **argv);
 int cli_replace(int argc, char **argv);
 int cli_recover(int argc, char **argv);

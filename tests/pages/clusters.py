@@ -97,6 +97,8 @@ def restart(hosts, page):
     job = a.start(serves.rstrip("& "))
     a.until(f"{asks} | grep '^petal_node_running 1'")
     job.interrupt()
+    expect(a.do(page.block("petal channel send jobs")).split()[-2:] == ["first", "second"],
+           "the messages of a channel")
 
 
 def lose_files(hosts, page):

@@ -1,0 +1,381 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* petal channel: the verbs, and their options. */
+#include <ctype.h>
+#include <getopt.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "fabric/cli/channel_script.h"
+#include "fabric/config.h"
+#include "fabric/program/cli.h"
+#include "fabric/program/verb.h"
+#include "fabric/settings.h"
+#include "rings/channel_look.h"
+
+#define COUNT(list) (sizeof(list) / sizeof((list)[0]))
+#define SECONDS_MAX 1e9
+#define ROLE(name) (1u << PETAL_CHANNEL_##name)
+
+static void usage(FILE *to)
+{
+	fputs("Usage: petal channel COMMAND NAME [OPTION]... [MESSAGE... | -- PROGRAM [ARG]...]\n\n"
+	      "  send       send messages, each to one receiver\n"
+	      "  receive    print these messages, or run PROGRAM for each\n"
+	      "  publish    send messages to all subscribers\n"
+	      "  subscribe  print these messages, or run PROGRAM for each\n"
+	      "  call       send requests, and print their answers\n"
+	      "  serve      answer each request with the output of PROGRAM\n"
+	      "  remove     remove a channel that no program has open, with its messages\n\n"
+	      "A message is an argument, or else a line of standard input. PROGRAM gets a\n"
+	      "message on its standard input. No petald is needed.\n\n"
+	      "  --whole            all input is one message, and no newline is added or removed.\n"
+	      "                     Without PROGRAM and --count, a reader takes one message\n"
+	      "  --file FILE        send this file as one message; may be repeated\n"
+	      "  --count N          end after N messages\n"
+	      "  --timeout SECONDS  end if one wait takes so long (default: never)\n"
+	      "  --wait N           first wait for N programs on the other side\n"
+	      "  --shared           receive, serve: join a pool. publish: allow other publishers\n"
+	      "  --lossless         publish, subscribe: publishers wait for slow subscribers\n"
+	      "  --replay           subscribe: begin with the oldest message in the channel\n"
+	      "  --spin             wait in a loop, which uses a whole CPU\n"
+	      "  --folder DIR       the channel's folder (default: PETAL_CHANNEL_DIR, or\n"
+	      "                     /dev/shm/petalith.UID)\n"
+	      "  --size SIZE        size of each writer's ring (default 256K)\n"
+	      "  --arena SIZE       space for each writer's long messages (default 64M)\n"
+	      "  --huge-pages       the messages lie in huge pages\n"
+	      "  --nodes N,...      the messages lie on these NUMA nodes\n"
+	      "  --slow-tier        the messages lie on a NUMA node without CPUs, such as CXL\n"
+	      "  --device PATH      the messages lie on this DAX device, which is overwritten\n",
+	      to);
+}
+
+static const struct {
+	const char *name;
+	uint32_t flag;
+	unsigned roles;
+} flags[] = {
+	{ "spin", PETAL_CHANNEL_SPIN, ~0u },
+	{ "replay", PETAL_CHANNEL_REPLAY, ROLE(SUBSCRIBE) },
+	{ "shared", PETAL_CHANNEL_SHARED,
+	  ROLE(RECEIVE) | ROLE(SERVE) | ROLE(PUBLISH) },
+	{ "lossless", PETAL_CHANNEL_LOSSLESS, ROLE(PUBLISH) | ROLE(SUBSCRIBE) },
+	{ "huge-pages", PETAL_CHANNEL_HUGE_PAGES, ~0u },
+	{ "slow-tier", PETAL_CHANNEL_SLOW_TIER, ~0u },
+};
+
+/* The options that are checked after all were read. */
+struct wishes {
+	const char *count, *timeout, *wait, *size, *arena, *nodes;
+	bool flags[COUNT(flags)];
+};
+
+static bool is_writer(const struct cli_script *script)
+{
+	return (1u << script->role &
+		(ROLE(SEND) | ROLE(PUBLISH) | ROLE(CALL))) != 0;
+}
+
+/* Each of these functions says what is wrong, if it returns false. */
+
+static bool refuse(const struct cli_script *script, const char *option,
+		   const char *value, const char *expected)
+{
+	cli_script_say(script, "--%s is '%s', expected %s", option, value,
+		       expected);
+	return false;
+}
+
+static bool read_timeout(struct cli_script *script, const char *text)
+{
+	char *end;
+	double seconds = strtod(text, &end);
+
+	if (text[strspn(text, "0123456789.")] != '\0' || end == text ||
+	    *end != '\0' || seconds > SECONDS_MAX)
+		return refuse(script, "timeout", text,
+			      "a number of seconds, such as 5 or 0.2");
+	script->timeout_ns = (uint64_t)(seconds * 1e9);
+	return true;
+}
+
+static bool read_nodes(struct cli_script *script, const char *text)
+{
+	char *end;
+
+	for (const char *at = text; isdigit((unsigned char)*at); at = end + 1) {
+		unsigned long node = strtoul(at, &end, 10);
+
+		if (node > 63 || (*end != ',' && *end != '\0'))
+			break;
+		script->setup.nodes |= UINT64_C(1) << node;
+		if (*end == '\0')
+			return true;
+	}
+	return refuse(script, "nodes", text, "numbers below 64, such as 0,2");
+}
+
+static bool read_size(const char *text, uint64_t most, uint64_t *ret_bytes)
+{
+	return text == NULL || (petal_config_bytes(text, ret_bytes) == 0 &&
+				*ret_bytes > 0 && *ret_bytes <= most);
+}
+
+static bool read_number(const char *text, uint64_t most, uint64_t *ret_number)
+{
+	return text == NULL ||
+	       (petal_settings_parse(text, most, ret_number) == 0 &&
+		*ret_number > 0);
+}
+
+static bool read_wishes(struct cli_script *script, const struct wishes *wishes)
+{
+	struct petal_channel_setup *setup = &script->setup;
+	uint64_t peers = 0;
+
+	for (unsigned i = 0; i < COUNT(flags); i++) {
+		if (wishes->flags[i] && !(flags[i].roles >> script->role & 1)) {
+			cli_script_say(script,
+				       "--%s is no option of this command; "
+				       "--help says which commands take it",
+				       flags[i].name);
+			return false;
+		}
+		setup->flags |= wishes->flags[i] ? flags[i].flag : 0;
+	}
+	if (!read_number(wishes->count, INT64_MAX, &script->count))
+		return refuse(script, "count", wishes->count,
+			      "a number above 0");
+	if (!read_number(wishes->wait, PETAL_CHANNEL_PEERS_MAX, &peers))
+		return refuse(script, "wait", wishes->wait,
+			      "a number of programs from 1 to 256");
+	script->peers = (uint32_t)peers;
+	if (!read_size(wishes->size, PETAL_CHANNEL_BYTES_MAX, &setup->bytes))
+		return refuse(script, "size", wishes->size,
+			      "a size such as 256K, up to 1G");
+	if (!read_size(wishes->arena, PETAL_CHANNEL_ARENA_BYTES_MAX,
+		       &setup->arena_bytes))
+		return refuse(script, "arena", wishes->arena,
+			      "a size such as 64M, up to 32G");
+	return (wishes->timeout == NULL ||
+		read_timeout(script, wishes->timeout)) &&
+	       (wishes->nodes == NULL || read_nodes(script, wishes->nodes));
+}
+
+static bool read_words(struct cli_script *script, char **words)
+{
+	const char *wrong = NULL;
+
+	script->name = words[0];
+	script->words = words + 1;
+	if (words[0] == NULL)
+		wrong = "expected the NAME of a channel";
+	else if (script->files.count > 0 && !is_writer(script))
+		wrong = "--file is for send, publish and call; a reader writes "
+			"to standard output";
+	else if (script->files.count > 0 && words[1] != NULL)
+		wrong = "expected --file or messages as arguments, not both";
+	else if (script->role == PETAL_CHANNEL_SERVE && words[1] == NULL)
+		wrong = "expected a program behind the name, such as: -- tr a-z A-Z";
+	if (wrong != NULL) {
+		cli_script_say(script, "%s", wrong);
+		return false;
+	}
+	script->is_whole |= script->files.count > 0;
+	if (script->is_whole && !is_writer(script) && words[1] == NULL &&
+	    script->count == UINT64_MAX)
+		script->count = 1;
+	return true;
+}
+
+/* Returns -1 to go on, or the exit code. */
+static int read_options(int argc, char **argv, struct cli_script *script)
+{
+	struct wishes wishes = { 0 };
+	struct cli_option options[CLI_OPTIONS_MAX + 1] = {
+		[COUNT(flags)] = { "whole", .flag = &script->is_whole },
+		{ "file", .texts = &script->files },
+		{ "count", .text = &wishes.count },
+		{ "timeout", .text = &wishes.timeout },
+		{ "wait", .text = &wishes.wait },
+		{ "folder", .text = &script->setup.folder },
+		{ "size", .text = &wishes.size },
+		{ "arena", .text = &wishes.arena },
+		{ "nodes", .text = &wishes.nodes },
+		{ "device", .text = &script->setup.device },
+	};
+	int code;
+
+	for (unsigned i = 0; i < COUNT(flags); i++)
+		options[i] = (struct cli_option){ flags[i].name,
+						  .flag = &wishes.flags[i] };
+	code = cli_option_read(argc, argv, options, usage);
+	if (code >= 0)
+		return code;
+	return read_wishes(script, &wishes) && read_words(script, argv + optind)
+		       ? -1
+		       : 2;
+}
+
+static struct cli_script make_script(const char *command,
+				     enum petal_channel_role role)
+{
+	return (struct cli_script){
+		.command = command,
+		.role = role,
+		.setup.size = sizeof(struct petal_channel_setup),
+		.count = UINT64_MAX,
+		.timeout_ns = PETAL_CHANNEL_FOREVER,
+	};
+}
+
+static int take_part(const char *command, enum petal_channel_role role,
+		     int argc, char **argv)
+{
+	struct cli_script script = make_script(command, role);
+	int code = read_options(argc, argv, &script);
+
+	if (code >= 0)
+		return code;
+	code = cli_script_open(&script);
+	if (code == 0)
+		code = is_writer(&script) ? cli_script_write(&script)
+					  : cli_script_read(&script);
+	cli_script_close(&script, true);
+	return code;
+}
+
+static int run_send(int argc, char **argv)
+{
+	return take_part("petal channel send", PETAL_CHANNEL_SEND, argc, argv);
+}
+
+static int run_receive(int argc, char **argv)
+{
+	return take_part("petal channel receive", PETAL_CHANNEL_RECEIVE, argc,
+			 argv);
+}
+
+static int run_publish(int argc, char **argv)
+{
+	return take_part("petal channel publish", PETAL_CHANNEL_PUBLISH, argc,
+			 argv);
+}
+
+static int run_subscribe(int argc, char **argv)
+{
+	return take_part("petal channel subscribe", PETAL_CHANNEL_SUBSCRIBE,
+			 argc, argv);
+}
+
+static int run_call(int argc, char **argv)
+{
+	return take_part("petal channel call", PETAL_CHANNEL_CALL, argc, argv);
+}
+
+static int run_serve(int argc, char **argv)
+{
+	return take_part("petal channel serve", PETAL_CHANNEL_SERVE, argc,
+			 argv);
+}
+
+/* Finds the role that can empty the channel. Returns the exit code. */
+static int inspect(struct cli_script *script)
+{
+	struct petal_channel_snapshot *snapshot;
+	const struct petal_channel_peer *peer;
+	int err = petal_channel_look(script->name, script->setup.folder,
+				     &snapshot);
+	uint32_t i = 0;
+
+	/* In release 0.2.0, too, only a queue outlives its programs. */
+	if (err == -PETAL_EVERSION)
+		return 0;
+	if (err < 0)
+		return cli_script_fail(script, err);
+	if (petal_channel_snapshot_state(snapshot)->role ==
+	    PETAL_CHANNEL_PUBLISH)
+		script->role = PETAL_CHANNEL_SUBSCRIBE;
+	if (petal_channel_snapshot_state(snapshot)->role == PETAL_CHANNEL_CALL)
+		script->role = PETAL_CHANNEL_CALL;
+	do
+		peer = petal_channel_snapshot_peer(snapshot, i++);
+	while (peer != NULL && !peer->is_alive);
+	if (peer != NULL)
+		cli_script_say(script,
+			       "%s (PID %u) has channel %s open; end it first",
+			       peer->program, peer->pid, script->name);
+	petal_channel_snapshot_free(snapshot);
+	return peer != NULL;
+}
+
+/* The library removes an empty channel when its last program closes it. */
+static int drain(struct cli_script *script)
+{
+	struct petal_channel_message message;
+	int err = 0;
+
+	while (err == 0 && script->role == PETAL_CHANNEL_RECEIVE) {
+		if (petal_channel_peers(script->channel, 0, 0) > 0) {
+			cli_script_say(
+				script,
+				"a sender has channel %s open; end it "
+				"first. Messages dropped so far: %" PRIu64,
+				script->name, script->done);
+			return 1;
+		}
+		err = petal_channel_next(script->channel, &message, 0);
+		script->done += err == 0;
+	}
+	if (err < 0 && err != -ETIMEDOUT)
+		return cli_script_fail(script, err);
+	printf("removed channel %s; unread messages: %" PRIu64 "\n",
+	       script->name, script->done);
+	return 0;
+}
+
+static int run_remove(int argc, char **argv)
+{
+	struct cli_script script =
+		make_script("petal channel remove", PETAL_CHANNEL_RECEIVE);
+	const struct cli_option options[] = {
+		{ "folder", .text = &script.setup.folder },
+		{ 0 },
+	};
+	int code = cli_option_read(argc, argv, options, usage);
+
+	if (code >= 0)
+		return code;
+	if (argc - optind != 1) {
+		cli_script_say(&script, "expected the NAME of one channel");
+		return 2;
+	}
+	script.name = argv[optind];
+	code = inspect(&script);
+	if (code == 0)
+		code = cli_script_open(&script);
+	if (code == 0)
+		code = drain(&script);
+	cli_script_close(&script, true);
+	return code;
+}
+
+int cli_channel(int argc, char **argv)
+{
+	static char command[] = "petal channel";
+	static const struct cli_verb all[] = {
+		{ "send", run_send },       { "receive", run_receive },
+		{ "publish", run_publish }, { "subscribe", run_subscribe },
+		{ "call", run_call },       { "serve", run_serve },
+		{ "remove", run_remove },   { 0 },
+	};
+	static const struct cli_verbs verbs = {
+		.command = command,
+		.expected =
+			"send, receive, publish, subscribe, call, serve or remove",
+		.hint = "petal channels lists the channels",
+		.usage = usage,
+		.verbs = all,
+	};
+
+	return cli_verb_run(&verbs, argc, argv);
+}

@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A message goes from the channel's memory to standard output, without a buffer between them.
+ *
+ * Bytes in a pipe are lost when its reader ends. So a receiver waits until the pipe is empty, and
+ * "petal channel receive NAME | head -n 1" takes only one message. poll(2) reports an empty pipe
+ * only if the pipe has one page. A long message needs a larger pipe, which is asked each
+ * millisecond instead.
+ */
+#include "fabric/cli/channel_script.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+#define LONG_BYTES (1 << 20)
+
+/* Returns 0, or -EINTR if the command must end. */
+static int be_patient(struct cli_script *script, uint64_t begin_ns)
+{
+	if (cli_script_signal() != 0)
+		return -EINTR;
+	if (petal_clock_now_ns() - begin_ns > CLI_SCRIPT_SILENCE_NS &&
+	    cli_script_may_speak(script))
+		cli_script_say(script, "still waiting: the reader of standard "
+				       "output has not read a message");
+	return 0;
+}
+
+int cli_script_output(struct cli_script *script, int fd,
+		      const struct petal_channel_message *message)
+{
+	struct iovec parts[] = {
+		{ (void *)(uintptr_t)message->bytes, message->length },
+		{ (char[]){ '\n' }, !script->is_whole },
+	};
+	struct pollfd room = { .fd = fd, .events = POLLOUT };
+	uint64_t begin_ns = petal_clock_now_ns();
+	int err = 0;
+
+	while (err == 0 && parts[0].iov_len + parts[1].iov_len > 0) {
+		ssize_t written = writev(fd, parts, 2);
+
+		if (written == (ssize_t)(parts[0].iov_len + parts[1].iov_len))
+			return 0;
+		if (written > 0) {
+			parts[0].iov_base = (char *)parts[0].iov_base + written;
+			parts[0].iov_len -= (size_t)written;
+			begin_ns = petal_clock_now_ns();
+		} else if (errno == EAGAIN) {
+			poll(&room, 1, -1);
+		} else if (errno != EINTR) {
+			return -errno;
+		}
+		err = be_patient(script, begin_ns);
+	}
+	return err;
+}
+
+static int await_reader(struct cli_script *script, bool has_one_page)
+{
+	struct pollfd out = { .fd = STDOUT_FILENO,
+			      .events = has_one_page ? POLLOUT : 0 };
+	uint64_t begin_ns = petal_clock_now_ns();
+	int unread = 0, err = 0;
+
+	/* The reader may read the message and end, so the bytes are counted last. */
+	while (ioctl(out.fd, FIONREAD, &unread) == 0 && unread > 0) {
+		if ((out.revents & POLLOUT) != 0)
+			return 0; /* these bytes are of another writer */
+		if (out.revents != 0)
+			return -EPIPE;
+		if (err < 0)
+			return err;
+		poll(&out, 1, has_one_page ? -1 : 1);
+		err = be_patient(script, begin_ns);
+	}
+	return 0;
+}
+
+int cli_script_print(struct cli_script *script,
+		     const struct petal_channel_message *message)
+{
+	bool is_receiver = script->role == PETAL_CHANNEL_RECEIVE;
+	int page_bytes = getpagesize(), bytes = 0, err;
+
+	if (is_receiver && script->done == 0)
+		script->pipe_bytes = fcntl(STDOUT_FILENO, F_GETPIPE_SZ);
+	if (script->pipe_bytes > 0)
+		bytes = fcntl(STDOUT_FILENO, F_SETPIPE_SZ,
+			      message->length < LONG_BYTES / 4 ? page_bytes
+							       : LONG_BYTES);
+	err = cli_script_output(script, STDOUT_FILENO, message);
+	if (err == 0 && script->pipe_bytes > 0)
+		err = await_reader(script, bytes == page_bytes);
+	if (err == 0)
+		return 0;
+	if (err == -EINTR)
+		return cli_script_fail(script, err);
+	cli_script_say(script, "cannot write to standard output: %s%s",
+		       strerrordesc_np(-err),
+		       is_receiver ? "; the message stays in the channel" : "");
+	return 1;
+}

@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* petal channel receive, subscribe and serve. */
+#include "fabric/cli/channel_script.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "fabric/config/quote.h"
+
+struct losses {
+	uint64_t count;
+	uint64_t said_ns;
+};
+
+static void note(struct cli_script *script,
+		 const struct petal_channel_message *message,
+		 struct losses *losses)
+{
+	if (message->again)
+		cli_script_say(script,
+			       "message %" PRIu64 " comes again, because "
+			       "another program did not finish it",
+			       script->done + 1);
+	losses->count += message->lost;
+	/* A line for each gap would make this subscriber slower still. */
+	if (message->lost == 0 ||
+	    (losses->said_ns != 0 &&
+	     petal_clock_now_ns() - losses->said_ns < PETAL_S(1)))
+		return;
+	losses->said_ns = petal_clock_now_ns();
+	cli_script_say(script,
+		       "%" PRIu64 " messages are lost before message %" PRIu64,
+		       message->lost, script->done + 1);
+}
+
+/* Turns a result of cli_script_run() into an exit code. */
+static int end_run(struct cli_script *script, int err)
+{
+	if (err >= 0)
+		return err;
+	if (err == -EINTR)
+		return cli_script_fail(script, err);
+	cli_script_say(script, "cannot run %s: %s",
+		       PETAL_QUOTED(script->words[0]), strerrordesc_np(-err));
+	return 1;
+}
+
+/* A request that fails gets no answer, and the server goes on. */
+static int serve(struct cli_script *script,
+		 const struct petal_channel_message *request)
+{
+	struct cli_input output;
+	const char *bytes = "";
+	size_t length = 0;
+	int err = cli_script_run(script, request, &output), refusal = 0;
+
+	if (err == 0)
+		err = cli_input_whole(&output, &bytes, &length);
+	if (!script->is_whole && length > 0 && bytes[length - 1] == '\n')
+		length--;
+	if (err == 0)
+		refusal = petal_channel_answer(script->channel, bytes,
+					       (uint32_t)length);
+	if (refusal < 0)
+		cli_script_fail(script, refusal);
+	cli_input_close(&output);
+	return err < 0 ? end_run(script, err) : 0;
+}
+
+static int work(struct cli_script *script,
+		const struct petal_channel_message *message)
+{
+	if (script->role == PETAL_CHANNEL_SERVE)
+		return serve(script, message);
+	if (script->words[0] != NULL)
+		return end_run(script, cli_script_run(script, message, NULL));
+	return cli_script_print(script, message);
+}
+
+int cli_script_read(struct cli_script *script)
+{
+	struct petal_channel_message message;
+	struct losses losses = { 0 };
+	int err = 0, code = 0;
+
+	while (code == 0 && script->done < script->count &&
+	       (err = cli_script_next(script, &message)) == 0) {
+		note(script, &message, &losses);
+		code = work(script, &message);
+		script->done += code == 0;
+	}
+	if (code != 0)
+		cli_script_close(script, false);
+	/* Without --count, a signal or a silence is the ordinary end. */
+	if (err < 0 && (script->count != UINT64_MAX ||
+			(err != -EINTR && err != -ETIMEDOUT)))
+		code = cli_script_fail(script, err);
+	if (losses.count == 0)
+		return code;
+	cli_script_say(script,
+		       "%" PRIu64 " messages were lost, and %" PRIu64
+		       " have arrived (with --lossless, publishers wait)",
+		       losses.count, script->done);
+	return code == 0 ? 1 : code;
+}

@@ -1,0 +1,171 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/cli/channel_script.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <sys/eventfd.h>
+#include <sys/time.h>
+#include <unistd.h>
+
+#include "fabric/program/signals.h"
+#include "fabric/settings.h"
+
+#define SIGNALLED 128 /* plus the signal's number: a shell's exit status */
+#define REPEAT_NS PETAL_S(60)
+
+/* For the signal handler. */
+static volatile sig_atomic_t caught;
+static struct petal_channel *volatile interrupted;
+static int stop_fd = -1;
+
+static void on_end(int number)
+{
+	int before = errno;
+
+	caught = number;
+	eventfd_write(stop_fd, 1);
+	if (interrupted != NULL)
+		petal_channel_interrupt(interrupted);
+	errno = before;
+}
+
+static void on_nothing(int number)
+{
+	(void)number;
+}
+
+/* Handlers instead of SIG_IGN, which a command would inherit. */
+static int catch_signals(void)
+{
+	static const int ends[] = { SIGINT, SIGTERM, SIGHUP };
+	static const int others[] = { SIGALRM, SIGPIPE, SIGXFSZ };
+	const struct itimerval tick = { { .tv_sec = 1 }, { .tv_sec = 1 } };
+	const struct sigaction end = { .sa_handler = on_end };
+	const struct sigaction nothing = { .sa_handler = on_nothing };
+
+	stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	if (stop_fd < 0)
+		return -errno;
+	for (unsigned i = 0; i < 3; i++) {
+		if (ends[i] != SIGHUP || !petal_signals_ignored(SIGHUP))
+			sigaction(ends[i], &end, NULL);
+		sigaction(others[i], &nothing, NULL);
+	}
+	return setitimer(ITIMER_REAL, &tick, NULL) < 0 ? -errno : 0;
+}
+
+int cli_script_signal(void)
+{
+	return caught;
+}
+
+void cli_script_say(const struct cli_script *script, const char *format, ...)
+{
+	char text[2 * PATH_MAX];
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(text, sizeof(text), format, arguments);
+	va_end(arguments);
+	petal_settings_clean(text);
+	fprintf(stderr, "%s: %s\n", script->command, text);
+}
+
+bool cli_script_may_speak(struct cli_script *script)
+{
+	uint64_t now_ns = petal_clock_now_ns();
+
+	if (script->said_ns != 0 && now_ns - script->said_ns < REPEAT_NS)
+		return false;
+	script->said_ns = now_ns;
+	return true;
+}
+
+int cli_script_wait(struct cli_script *script,
+		    int (*attempt)(struct cli_script *script, void *self,
+				   uint64_t timeout_ns),
+		    void *self)
+{
+	uint64_t timeout_ns = script->timeout_ns;
+	int err;
+
+	if (caught != 0)
+		return -EINTR;
+	if (timeout_ns <= CLI_SCRIPT_SILENCE_NS)
+		return attempt(script, self, timeout_ns);
+	err = attempt(script, self, CLI_SCRIPT_SILENCE_NS);
+	if (err != -ETIMEDOUT)
+		return err;
+	if (cli_script_may_speak(script))
+		cli_script_say(script, "still waiting: %s",
+			       petal_channel_explain(script->channel, err));
+	if (timeout_ns != PETAL_CHANNEL_FOREVER)
+		timeout_ns -= CLI_SCRIPT_SILENCE_NS;
+	return attempt(script, self, timeout_ns);
+}
+
+static int try_next(struct cli_script *script, void *message,
+		    uint64_t timeout_ns)
+{
+	return petal_channel_next(script->channel, message, timeout_ns);
+}
+
+int cli_script_next(struct cli_script *script,
+		    struct petal_channel_message *ret_message)
+{
+	return cli_script_wait(script, try_next, ret_message);
+}
+
+int cli_script_fail(struct cli_script *script, int err)
+{
+	if (err == -EINTR && caught != 0)
+		return SIGNALLED + caught;
+	cli_script_say(script, "%s",
+		       petal_channel_explain(script->channel, err));
+	return 1;
+}
+
+static int try_peers(struct cli_script *script, void *self, uint64_t timeout_ns)
+{
+	(void)self;
+	return petal_channel_peers(script->channel, script->peers, timeout_ns);
+}
+
+int cli_script_open(struct cli_script *script)
+{
+	int err = catch_signals();
+
+	if (err < 0) {
+		cli_script_say(script, "cannot wait for signals: %s",
+			       petal_strerror(err));
+		return 1;
+	}
+	script->stop_fd = stop_fd;
+	err = petal_channel_open_with(script->name, script->role,
+				      &script->setup, &script->channel);
+	if (err < 0) {
+		cli_script_fail(script, err);
+		return err == -EINVAL || err == -ENAMETOOLONG ? 2 : 1;
+	}
+	interrupted = script->channel;
+	if (script->peers > 0)
+		err = cli_script_wait(script, try_peers, NULL);
+	return err < 0 ? cli_script_fail(script, err) : 0;
+}
+
+void cli_script_close(struct cli_script *script, bool is_finished)
+{
+	interrupted = NULL;
+	if (is_finished)
+		petal_channel_close(script->channel);
+	else
+		petal_channel_abort(script->channel);
+	script->channel = NULL;
+	/* Later commands may write to the same pipe. */
+	if (script->pipe_bytes > 0)
+		fcntl(STDOUT_FILENO, F_SETPIPE_SZ, script->pipe_bytes);
+}
