@@ -93,7 +93,8 @@ static int folder_make(const char *folder, bool is_private)
 	if (!is_private && stat(slash ? parent : ".", &status) == 0 &&
 	    (status.st_mode & shares) == shares)
 		return shared_folder_make(path);
-	return mkdir(path, 0700) ? -errno : 0;
+	/* The umask may take away even the owner's rights. */
+	return mkdir(path, 0700) || chmod(path, 0700) ? -errno : 0;
 }
 
 static int rights_load(struct petal_channel *channel, const char *folder,

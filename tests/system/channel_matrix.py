@@ -104,7 +104,7 @@ class Cell:
         expect("files after the last close",
                [path.name for path in self.folder.rglob("*") if not path.is_dir()], [])
 
-    def live_and_die(self, a: list[str], b: list[str]) -> None:
+    def live_and_die(self, a: list[str], b: list[str], is_patient: bool = False) -> None:
         """Writers start by @a and readers by @b. The heirs of killed ones start the other way."""
         kind = self.kind
         reader, writer = self.open(kind.reader, b), self.open(kind.writer, a)
@@ -128,6 +128,9 @@ class Cell:
         reader.kill()
         if kind.writer != CALL:
             expect("living readers", writer.do("peers"), ["1" if heir else "0"])
+        # A pool needs a second to find the dead one by itself. An open finds it at once.
+        if heir and not is_patient:
+            self.open(kind.writer, a).close()
         reader = heir or self.open(kind.reader, a)
         if kind.writer != PUBLISH:
             reader.takes(3, LARGE, again=True)
@@ -170,9 +173,14 @@ class Cell:
         self.live_and_die(self.user(ANNA, mode), self.user(BERT, mode))
 
     def new_folder(self, umask: int) -> None:
+        how = []
+        # Root would not notice missing rights.
+        with contextlib.suppress(Lacks):
+            how = self.user(ANNA, 0o700)
+            os.chown(self.folder, ANNA, ANNA)
         self.umask = umask
         self.wish.folder += "/new"
-        self.live_and_die([], [])
+        self.live_and_die(how, how)
 
     def new_folder_of_group(self) -> None:
         self.wish.folder += "/new"
@@ -211,7 +219,7 @@ class Cell:
             ways.append([*(how or []), "unshare", "--fork", "--kill-child",
                          *(flag for name in wanted for flag in flags.get(name, [f"--{name}"]))])
             works(*ways[-1], "true")
-        self.live_and_die(*ways)
+        self.live_and_die(*ways, is_patient="pid" in wanted)
 
     def containers_of_users(self) -> None:
         self.spaces("pid ipc mount user time uts net", self.user(ANNA), self.user(BERT))
@@ -220,6 +228,8 @@ class Cell:
 
     @contextlib.contextmanager
     def mounted(self, kind: str, options: str) -> Iterator[None]:
+        if os.geteuid() != 0:
+            raise Lacks("only root can mount a file system")
         works("mount", "-t", kind, "-o", f"mode=700,{options}", "channels", str(self.folder))
         try:
             yield
@@ -264,11 +274,11 @@ class Cell:
         elif int(found["ShmemPmdMapped"]) << 10 < page_bytes or page_bytes <= 1 << 16:
             raise Wrong(f"a message is in no huge page of {page_bytes} bytes: {found}")
 
-    def transparent(self) -> None:
+    def huge(self, pages: int, node: int | None = None, **wish: object) -> None:
         try:
-            self.memory(TRANSPARENT, flags=self.kind.flags | HUGE_PAGES)
+            self.memory(pages, node, **wish)
         except Refused as error:
-            # The kernel may have no free huge page at any time.
+            # Other programs may take the last huge page at any time.
             if error.number != ERRORS["EHUGEPAGES"]:
                 raise
             raise Lacks(str(error)) from None
@@ -279,7 +289,7 @@ class Cell:
         if not free.exists() or int(free.read_text()) < HUGE_PAGES_NEEDED:
             raise Lacks(f"fewer than {HUGE_PAGES_NEEDED} huge pages are free")
         with self.mounted("hugetlbfs", "pagesize=2M"):
-            self.memory(RESERVED, node, nodes=0 if node is None else 1 << node)
+            self.huge(RESERVED, node, nodes=0 if node is None else 1 << node)
 
     def node(self, index: int, then: Callable[[int], None] | None = None) -> None:
         nodes = sorted(node_list("has_memory") & node_list("has_cpu"))
@@ -331,7 +341,8 @@ class Cell:
             if subprocess.check_output(["stat", "-fc%T", self.wish.folder]).strip() == b"tmpfs":
                 raise Lacks("the temporary folder is in memory")
             self.is_refused("huge pages on disk", (errno.EOPNOTSUPP,), flags=HUGE_PAGES)
-            self.is_refused("a node on disk", (errno.EOPNOTSUPP,), nodes=1)
+            self.is_refused("a node on disk", (errno.EOPNOTSUPP,),
+                            nodes=1 << min(node_list("has_memory")))
             expect("files after a refusal", os.listdir(self.wish.folder), [])
 
     def other_memory(self) -> None:
@@ -343,11 +354,11 @@ class Cell:
 
 
 ROWS: dict[str, Callable[[Cell], None]] = {
-    "users: the same, umask 000": lambda cell: cell.new_folder(0),
-    "users: the same, umask 777": lambda cell: cell.new_folder(0o777),
-    "users: two of a group, umask 000": lambda cell: cell.group(0o2770, 0),
-    "users: the same without set-group-ID, umask 077": lambda cell: cell.group(0o770, 0o077),
-    "users: the same in a new folder": Cell.new_folder_of_group,
+    "users: one, umask 000": lambda cell: cell.new_folder(0),
+    "users: one, umask 777": lambda cell: cell.new_folder(0o777),
+    "users: a group, umask 000": lambda cell: cell.group(0o2770, 0),
+    "users: a group, no set-group-ID, umask 077": lambda cell: cell.group(0o770, 0o077),
+    "users: a group, new folder, umask 077": Cell.new_folder_of_group,
     "users: root in a group's folder": lambda cell: cell.live_and_die(cell.user(ANNA), []),
     "users: root in a user's folder": Cell.root_in_private_folder,
     "users: a stranger is refused": Cell.stranger,
@@ -356,7 +367,8 @@ ROWS: dict[str, Callable[[Cell], None]] = {
        for name in ("pid", "ipc", "mount", "user", "time")},
     "namespaces: all, and two users of a group": Cell.containers_of_users,
     "memory: plain": lambda cell: cell.memory(PLAIN),
-    "memory: transparent huge pages": Cell.transparent,
+    "memory: transparent huge pages":
+        lambda cell: cell.huge(TRANSPARENT, flags=cell.kind.flags | HUGE_PAGES),
     "memory: reserved huge pages": Cell.reserved,
     "memory: the first node": lambda cell: cell.node(0),
     "memory: the second node": lambda cell: cell.node(1),

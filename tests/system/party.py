@@ -157,9 +157,9 @@ def exchange(writer: Party, reader: Party, number: int, length: int = SMALL,
     else:
         reader.say("next")
     writer.say("call" if writer.role == CALL else "send", number, length)
+    if writer.role != CALL:
+        writer.hear()
     reader.got(number, length)
     if writer.role == CALL:
         reader.do("answer", number + 1000, length)
         writer.got(number + 1000, length)
-    else:
-        writer.hear()
