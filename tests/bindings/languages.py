@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The same messages cross between C, C++, Rust and Python, and each side is killed once.
 
-    tests/apart tests/bindings/languages.py BUILD PEER...
+    tests/apart tests/bindings/languages.py PEER... [PYTHON]
 
 A peer is a program `PEER ROLE NAME`. It opens the channel, and says "ready" whenever it waits for
 the path of a file. It stops in the middle of each message until it gets an empty line:
@@ -23,7 +23,6 @@ import sys
 import tempfile
 
 SIZES = (0, 61, 300_001)  # the last one is larger than a ring
-PYTHON = "/usr/bin/python3"
 
 
 def expect(got, wanted, what):
@@ -195,17 +194,15 @@ def calls():
         caller.close()
 
 
-def commands(build, programs):
-    names = {"peer-c": "C", "peer-cpp": "C++", "peer-rust": "Rust"}
-    found = {names[os.path.basename(path)]: [os.path.abspath(path)] for path in programs}
-    module = pathlib.Path(build, "rings/bindings/python").resolve()
-    if any(module.rglob("*.so")) and os.path.exists(PYTHON):
-        os.environ["PYTHONPATH"] = str(module)
-        found["Python"] = [PYTHON, "-B", str(pathlib.Path(__file__).resolve().with_name("peer.py"))]
-    return found
+def command(program):
+    """The language of a peer, and its command."""
+    path = pathlib.Path(program).absolute()
+    if language := {"peer-c": "C", "peer-cpp": "C++", "peer-rust": "Rust"}.get(path.name):
+        return language, [path]
+    return "Python", [path, "-B", pathlib.Path(__file__).resolve().with_name("peer.py")]
 
 
-COMMANDS = commands(sys.argv[1], sys.argv[2:])
+COMMANDS = dict(map(command, sys.argv[1:]))
 
 with tempfile.TemporaryDirectory(dir="/dev/shm") as folder:
     os.chdir(folder)

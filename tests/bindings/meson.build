@@ -35,6 +35,7 @@ if with_rust
 endif
 
 test('languages', find_program('../apart'),
-  args: [files('languages.py'), meson.project_build_root(), cross_peers],
+  args: [files('languages.py'), cross_peers, with_python ? python.full_path() : []],
+  env: with_python ? {'PYTHONPATH': python_path} : {},
   suite: 'system',
   timeout: patience * 120)
