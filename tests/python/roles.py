@@ -156,6 +156,12 @@ class Arrays(Case):
         self.assertEqual(petalith.unpack(file.getvalue()).tolist(), array.tolist())
         self.assertEqual(numpy.load(io.BytesIO(petalith.pack(array))).tolist(), array.tolist())
 
+    def test_an_array_holds_its_bytearray(self):
+        message = bytearray(petalith.pack([1, 2]))
+        array = petalith.unpack(message)
+        self.assertRaises(BufferError, message.clear)
+        self.assertEqual(array.tolist(), [1, 2])
+
     def test_bad_arrays(self):
         good = petalith.pack(numpy.zeros(4, "<i8"))
         for bad in (b"", b"plain bytes", good[:9], good[:40], good[:-1], good + b"x",

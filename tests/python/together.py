@@ -41,12 +41,21 @@ class Waits(Case):
         yield publisher, publisher.wait_for_peers
 
     def test_ctrl_c_ends_each_wait(self):
-        self.addCleanup(signal.signal, signal.SIGINT,
-                        signal.signal(signal.SIGINT, signal.default_int_handler))
+        self.addCleanup(signal.signal, signal.SIGALRM,
+                        signal.signal(signal.SIGALRM, signal.default_int_handler))
         for _, wait in self.waits():
             with self.assertRaises(KeyboardInterrupt):
-                threading.Timer(0.02, os.kill, (os.getpid(), signal.SIGINT)).start()
+                signal.setitimer(signal.ITIMER_REAL, 0.02)
                 wait()
+
+    def test_an_interrupted_call_reaches_no_server(self):
+        self.addCleanup(signal.signal, signal.SIGALRM,
+                        signal.signal(signal.SIGALRM, signal.default_int_handler))
+        caller, server = self.open(Caller, Server)
+        with self.assertRaises(KeyboardInterrupt):
+            signal.setitimer(signal.ITIMER_REAL, 0.02)
+            caller.call(b"")
+        self.assertRaises(TimeoutError, server.receive, 0)
 
     def test_a_close_ends_each_wait(self):
         for channel, wait in self.waits():

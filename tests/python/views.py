@@ -122,6 +122,35 @@ class Views(Case):
             caller.close()
             server.close()
 
+    def test_views_of_requests_and_answers_outlive_their_writers(self):
+        def exchange(caller, server, number):
+            asked = caller.ask(large(number), LIMIT_S)
+            request = server.receive(0)
+            view = request.view
+            request.reply(view)
+            return numpy.asarray(view), numpy.asarray(asked.view(0))
+
+        for kept, role in enumerate((Caller, Server)):
+            ends = {each: each(role.__name__) for each in (Caller, Server)}
+            array = exchange(*ends.values(), 1)[kept]
+            ends[role].close()
+            self.assert_all(array, 1)
+            ends[role] = role(role.__name__)
+            for _ in range(4):
+                exchange(*ends.values(), 2)
+            self.assert_all(array, 1)
+
+    def test_a_view_in_huge_pages_outlives_its_channel(self):
+        try:
+            sender = self.open(Sender, huge_pages=True)
+        except OSError as error:
+            self.skipTest(error)
+        sender.send_array(large(1))
+        with Receiver("test") as receiver:
+            array = receiver.receive_array(0)
+        self.churn(sender, self.open(Receiver))
+        self.assert_all(array, 1)
+
 
 class Loans(Case):
     def test_a_loan_with_a_view_is_not_sent(self):

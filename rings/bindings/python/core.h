@@ -185,8 +185,9 @@ PyObject *handle_ask(struct handle *handle, PyObject *const *args,
 		     Py_ssize_t count);
 PyObject *handle_collect(struct handle *handle, PyObject *const *args,
 			 Py_ssize_t count);
-PyObject *handle_cancel(struct handle *handle, PyObject *const *args,
-			Py_ssize_t count);
+PyObject *handle_cancel(struct handle *handle, PyObject *number);
+PyObject *handle_call(struct handle *handle, PyObject *const *args,
+		      Py_ssize_t count);
 PyObject *handle_peers(struct handle *handle, PyObject *const *args,
 		       Py_ssize_t count);
 PyObject *ticket_reply(struct ticket *ticket, PyObject *data);

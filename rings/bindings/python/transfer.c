@@ -553,35 +553,84 @@ static int ask_step(struct handle *handle, struct job *job, uint64_t wait_ns)
 	return err;
 }
 
-PyObject *handle_ask(struct handle *handle, PyObject *const *args,
-		     Py_ssize_t count)
+/* Return: the request's number, or 0 with an exception. */
+static uint32_t ask(struct handle *handle, PyObject *data, PyObject *box,
+		    PyObject *wait, PyObject *timeout)
 {
-	struct output output = { .job.step = ask_step };
+	struct output output = { .job.step = ask_step, .box = box };
 
-	if (!has_arguments(count, 4) || job_set_timeout(&output.job, args[3]))
-		return NULL;
-	output.box = args[1];
+	if (job_set_timeout(&output.job, timeout))
+		return 0;
 	output.end_ns = output.job.timeout_ns;
 	if (output.end_ns != PETAL_CHANNEL_FOREVER)
 		output.end_ns += petal_clock_now_ns();
-	if (job_set_timeout(&output.job, args[2]) ||
-	    output_run(handle, &output, args[0]))
-		return NULL;
-	return PyLong_FromUnsignedLong(output.id);
+	if (job_set_timeout(&output.job, wait) ||
+	    output_run(handle, &output, data))
+		return 0;
+	return output.id;
 }
 
-PyObject *handle_cancel(struct handle *handle, PyObject *const *args,
-			Py_ssize_t count)
+PyObject *handle_ask(struct handle *handle, PyObject *const *args,
+		     Py_ssize_t count)
+{
+	uint32_t id = has_arguments(count, 4)
+			      ? ask(handle, args[0], args[1], args[2], args[3])
+			      : 0;
+
+	return id ? PyLong_FromUnsignedLong(id) : NULL;
+}
+
+/* Return: 1; 0: the request has ended; or CORE_RAISED. */
+static int cancel(struct handle *handle, uint32_t id)
+{
+	PyObject *box;
+
+	if (handle_enter(handle))
+		return CORE_RAISED;
+	box = pop_box(handle, id);
+	if (!box)
+		return PyErr_Occurred() ? CORE_RAISED : 0;
+	petal_channel_cancel(handle->channel, id);
+	Py_DECREF(box);
+	return 1;
+}
+
+PyObject *handle_cancel(struct handle *handle, PyObject *number)
 {
 	uint64_t id;
+	int outcome = core_to_u64(number, &id) ? cancel(handle, (uint32_t)id)
+					       : CORE_RAISED;
 
-	if (!has_arguments(count, 2) || !core_to_u64(args[0], &id) ||
-	    handle_enter(handle))
-		return NULL;
-	/* The request may have ended, and another one may have its number. */
-	if (PyDict_GetItem(handle->boxes, args[0]) != args[1])
-		Py_RETURN_FALSE;
-	petal_channel_cancel(handle->channel, (uint32_t)id);
-	return PyDict_DelItem(handle->boxes, args[0]) ? NULL
-						      : Py_NewRef(Py_True);
+	return outcome < 0 ? NULL : PyBool_FromLong(outcome);
+}
+
+static bool is_filled(const struct job *job)
+{
+	return PyList_Size(((const struct input *)job)->object);
+}
+
+PyObject *handle_call(struct handle *handle, PyObject *const *args,
+		      Py_ssize_t count)
+{
+	/* The library ends the request when its time has passed. */
+	struct input input = {
+		.job = { .step = collect_step,
+			 .is_done = is_filled,
+			 .timeout_ns = PETAL_CHANNEL_FOREVER },
+		.object = has_arguments(count, 2) ? PyList_New(0) : NULL,
+	};
+	uint32_t id = input.object ? ask(handle, args[0], input.object, args[1],
+					 args[1])
+				   : 0;
+	PyObject *result = NULL, *type, *error, *trace;
+
+	if (id && !handle_run(handle, &input.job)) {
+		result = Py_NewRef(PyList_GetItem(input.object, 0));
+	} else if (id) {
+		PyErr_Fetch(&type, &error, &trace);
+		cancel(handle, id);
+		PyErr_Restore(type, error, trace);
+	}
+	Py_XDECREF(input.object);
+	return result;
 }

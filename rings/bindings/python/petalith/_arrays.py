@@ -29,7 +29,9 @@ class Layout(NamedTuple):
     def over(self, buffer: Any) -> NDArray[Any]:
         """The array in a message with this layout."""
         import numpy
-        return numpy.ndarray(self.shape, self.dtype, buffer, len(self.header), None, self.order)
+        # Only frombuffer() keeps the export, which stops a bytearray from moving its bytes.
+        return numpy.ndarray(self.shape, self.dtype, numpy.frombuffer(buffer, numpy.uint8),
+                             len(self.header), None, self.order)
 
 
 def _npy() -> Any:

@@ -338,10 +338,9 @@ class Request:
         return Loan(self._ticket.handle.loan(layout.length, None), layout, self.reply)
 
 
-def answer_in(box: list[Any]) -> bytes | _core.Ticket:
-    """The bytes or the ticket in the box of a request that has ended."""
-    result: bytes | _core.Ticket | OSError = box[0]
+def checked(result: bytes | _core.Ticket | OSError) -> bytes | _core.Ticket:
+    """The answer in the result of a request."""
     if isinstance(result, OSError):
-        # The traceback of the stored exception would refer to its box.
+        # The stored exception must get no traceback, which would refer to the place that stores it.
         raise type(result)(*result.args)
     return result

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from . import _arrays, _core
 from ._channel import (SHORT_ARRAY_BYTES, Channel, Data, Loan, Reading, Receiving, Request,
-                       Subscribing, answer_in, buffer_of, bytes_of, lend)
+                       Subscribing, buffer_of, bytes_of, checked, lend)
 
 if TYPE_CHECKING:
     from numpy.typing import ArrayLike, DTypeLike, NDArray
@@ -127,7 +127,7 @@ class Pending:
     def _answer(self, timeout: float | None) -> Any:
         if not self._box:
             self._handle.collect((self._box,), timeout)
-        return answer_in(self._box)
+        return checked(self._box[0])
 
     def result(self, timeout: float | None = None) -> bytes:
         """Return the answer as bytes."""
@@ -153,7 +153,7 @@ class Pending:
 
     def cancel(self) -> bool:
         """Give the request up. A server may already be working on it. False: it has ended."""
-        if self._box or self._handle.closed or not self._handle.cancel(self._id, self._box):
+        if self._box or self._handle.closed or not self._handle.cancel(self._id):
             return False
         self._box.append(OSError(errno.ECANCELED, "the request is cancelled"))
         return True
@@ -166,17 +166,8 @@ class Caller(_Lender):
 
     def call(self, data: Data, timeout: float | None = None) -> bytes:
         """Send a request, and return its answer. NoAnswerError: the server has dropped it."""
-        handle = self._handle
-        box: list[Any] = []
-        number = handle.ask(data, box, timeout, timeout)
-        try:
-            handle.collect((box,), None)
-        except BaseException:
-            if not handle.closed:
-                handle.cancel(number, box)
-            raise
-        answer = box[0]
-        return answer if type(answer) is bytes else bytes_of(answer_in(box))
+        answer = self._handle.call(data, timeout)
+        return answer if type(answer) is bytes else bytes_of(checked(answer))
 
     def ask(self, data: Data, timeout: float | None = None) -> Pending:
         """Send a request, and return before its answer. The timeout lasts until the answer."""
@@ -208,4 +199,8 @@ class Server(_Blocking):
 
     def __iter__(self) -> Iterator[Request]:
         """Repeat receive() until the program closes the channel."""
-        return _until_closed(self.receive, None)
+        try:
+            while True:
+                yield Request(self._handle.take(None))
+        except _core.ClosedError:
+            return

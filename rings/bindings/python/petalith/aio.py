@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from . import _arrays, _core
 from ._channel import (SHORT_ARRAY_BYTES, Channel, Data, Loan, Reading, Receiving, Request,
-                       Subscribing, answer_in, buffer_of, bytes_of, lend)
+                       Subscribing, buffer_of, bytes_of, checked, lend)
 
 if TYPE_CHECKING:
     from numpy.typing import ArrayLike, DTypeLike, NDArray
@@ -280,9 +280,9 @@ class Caller(_Lender):
                     self._collect()
         finally:
             if not box and not self.closed:
-                self._handle.cancel(number, box)
+                self._handle.cancel(number)
             _wake(self._first)
-        return answer_in(box)
+        return checked(box[0])
 
     async def call(self, data: Data, timeout: float | None = None) -> bytes:
         """Send a request, and return its answer. NoAnswerError: the server has dropped it."""
