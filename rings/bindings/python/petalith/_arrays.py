@@ -13,6 +13,8 @@ import operator
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from . import _core
+
 if TYPE_CHECKING:
     from numpy.typing import ArrayLike, DTypeLike, NDArray
 
@@ -29,9 +31,10 @@ class Layout(NamedTuple):
     def over(self, buffer: Any) -> NDArray[Any]:
         """The array in a message with this layout."""
         import numpy
-        # Only frombuffer() keeps the export, which stops a bytearray from moving its bytes.
-        return numpy.ndarray(self.shape, self.dtype, numpy.frombuffer(buffer, numpy.uint8),
-                             len(self.header), None, self.order)
+        if type(buffer) not in (bytes, _core.View):
+            # Only frombuffer() keeps the export, which stops a bytearray from moving its bytes.
+            buffer = numpy.frombuffer(memoryview(buffer).cast("B"), numpy.uint8)
+        return numpy.ndarray(self.shape, self.dtype, buffer, len(self.header), None, self.order)
 
 
 def _npy() -> Any:
@@ -98,4 +101,4 @@ def unpack(message: Any) -> NDArray[Any]:
     if len(view) != layout.length:
         raise ValueError(f"the message has {len(view)} bytes, expected {layout.length} for an "
                          f"array of shape {layout.shape} and dtype {layout.dtype}")
-    return layout.over(view)
+    return layout.over(message)

@@ -135,7 +135,7 @@ class Pending:
         return answer
 
     def view(self, timeout: float | None = None) -> memoryview:
-        """Return a read-only view of the answer, without a copy of a large one."""
+        """Return a read-only view of the answer. Up to 32 large answers are not copied."""
         return memoryview(buffer_of(self._answer(timeout)))
 
     def array(self, timeout: float | None = None) -> NDArray[Any]:

@@ -199,7 +199,7 @@ class _Reader(_Async, Reading):
 
     async def receive_array(self, timeout: float | None = None) -> NDArray[Any]:
         """As receive_view(), for a message of send_array() or loan_array()."""
-        return _arrays.unpack(await self.receive_view(timeout))
+        return _arrays.unpack(buffer_of(await self._retry(self._handle.take, timeout)))
 
     def __aiter__(self) -> AsyncIterator[bytes]:
         """Repeat receive() until the program closes the channel."""

@@ -8,10 +8,19 @@ python_sources = [
   'aio.py',
   'py.typed',
 ]
-python.install_sources(python_sources, subdir: 'petalith')
+python_copies = []
 foreach source : python_sources
-  configure_file(input: source, output: source, copy: true)
+  python_copies += fs.copyfile(source)
 endforeach
+
+python_folder = python.get_install_dir(subdir: 'petalith')
+# Debian's meson 1.0 chooses this folder, in which Python does not look.
+if not is_wheel and python_folder == '/usr/local/lib/python3/dist-packages/petalith'
+  python_folder = 'lib/python@0@/dist-packages/petalith'.format(python.language_version())
+  install_data(python_sources, install_dir: python_folder, install_tag: 'python-runtime')
+else
+  python.install_sources(python_sources, subdir: 'petalith')
+endif
 
 # The linker takes only the channel from the archive, and the channel needs no other library.
 python_core = not is_wheel ? core_static : static_library('petalith-rings',
@@ -33,9 +42,10 @@ python_module = shared_module('_core',
   ],
   include_directories: root_inc,
   link_with: python_core,
+  link_depends: python_copies,
   link_args: ['-Wl,--exclude-libs,ALL'],
   dependencies: dependency('threads'),
   gnu_symbol_visibility: 'hidden',
   install: true,
-  install_dir: python.get_install_dir(subdir: 'petalith'),
+  install_dir: python_folder,
   install_tag: 'python-runtime')
