@@ -65,7 +65,7 @@ class Messages(Case):
         self.assertEqual((memory.ring_bytes, memory.arena_bytes, memory.path, memory.pages),
                          (8192, 1 << 22, str(folder / "test"), "plain"))
         self.assertEqual((publisher.peers, publisher.wait_for_peers(1, 0)), (1, 1))
-        self.assertRaises(TimeoutError, publisher.wait_for_peers, 2, 0.01)
+        self.assertRaisesRegex(TimeoutError, "is 1, expected 2", publisher.wait_for_peers, 2, 0.01)
         self.assertIsNone(publisher.look().quantile(0.5))
         publisher.send(b"12345")
         subscriber.receive(0)

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import threading
 import weakref
@@ -155,6 +156,13 @@ class Channel:
     def peers(self) -> int:
         """The number of living programs on the other side."""
         return self._handle.peers(0, 0)
+
+    def _await_peers(self, count: int, timeout: float | None) -> int:
+        try:
+            return self._handle.peers(count, timeout)
+        except TimeoutError:
+            raise TimeoutError(errno.ETIMEDOUT, "the number of programs on the other side of the "
+                               f"channel '{self.name}' is {self.peers}, expected {count}") from None
 
     @property
     def memory(self) -> Memory:

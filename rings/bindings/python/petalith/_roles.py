@@ -29,7 +29,7 @@ def _until_closed(receive: Callable[[float | None], T], timeout: float | None) -
 class _Blocking(Channel):
     def wait_for_peers(self, count: int = 1, timeout: float | None = None) -> int:
         """Wait until `count` programs are on the other side, and return their number."""
-        return self._handle.peers(count, timeout)
+        return self._await_peers(count, timeout)
 
 
 class _Lender(_Blocking):

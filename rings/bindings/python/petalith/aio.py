@@ -149,7 +149,7 @@ class _Async(Channel):
         end = _end_of(timeout)
         while self.peers < count and (left := _left_until(end)):
             await asyncio.sleep(min(left, _PEERS_S))
-        return self._handle.peers(count, 0)
+        return self._await_peers(count, 0)
 
 
 class _Lender(_Async):
