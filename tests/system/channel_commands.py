@@ -21,7 +21,7 @@ import top
 
 LIMIT_S = 60  # ends a hang only
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-PETAL = sys.argv[1]
+PETAL = os.path.abspath(sys.argv[1])
 CASES = []
 
 
