@@ -4,10 +4,11 @@
  *
  *    crash --dir FOLDER [--only SCENE] [--sequel NAME] [--amount N [--seed S]] [--list]
  *
- * A moment is before an access to a shared word, or before or after a system call. A death before a
- * load leaves the same as a death before the next store, so only suspensions are tried there. A
- * loop counts for its first REPEATS rounds in each call. With --amount, only one of N moments is
- * tried, and the seed says which. The program prints one line of JSON, or the first failure.
+ * A moment is between two calls, before an access to a shared word, or before or after a system
+ * call. A death before a load leaves the same as a death before the next store, so only suspensions
+ * are tried there. A loop counts for its first REPEATS rounds in each call. With --amount, only one
+ * of N moments is tried, and the seed says which. The program prints one line of JSON, or the first
+ * failure.
  */
 #include <ctype.h>
 #include <errno.h>
@@ -57,6 +58,8 @@ static const struct scene scenes[] = {
 	{ "creator", QUEUE, "", "Wsx", NULL },
 	{ "remover", QUEUE, "1Wsx", "Rdnx", NULL },
 	{ "sender", QUEUE, "1Rd", "Wdslcohx", NULL },
+	{ "joiner", QUEUE, "1R", "[W]sx", NULL },
+	{ "wrap", QUEUE, "1R", "Wmmmm1nnnnn0[m]x", NULL },
 	{ "next-sender", QUEUE, "1R 2Wsl! 1n", "Wslx", NULL },
 	{ "receiver", QUEUE, "1Wslsl 2Wm", "Rdnnknknrnx", NULL },
 	{ "heir", QUEUE, "1Wlss 2Rn!", "Rnnx", NULL },
@@ -69,7 +72,9 @@ static const struct scene scenes[] = {
 
 	{ "sender", POOL, "1Rd 2R", "Wslx", NULL },
 	{ "receiver", POOL, "1Wslsl 2Rn", "Rdnnknrnx", NULL },
+	{ "taker", POOL, "1Wsls 2R", "R[nn]x", NULL },
 	{ "heir", POOL, "1Wsls 2Rn 3Rn 4R 2! 3!", "Rnnnx", NULL },
+	{ "adopter", POOL, "1Wls 2Rn 3Rn 4R 2! 3!", "R[nnn]x", NULL },
 	{ "finder", POOL, "1Wls 2Rn 3R", "R[tnnx", NULL },
 	{ "grown", POOL, "1Wmmm 2Gx 1mmmm 3R", "R[nnnnnnx", NULL },
 	{ "sleeper", POOL, "1W 2R", "R[N]x", "1s" },
@@ -98,6 +103,7 @@ static const struct scene scenes[] = {
 	{ "caller", SERVICE, "1Rd", "Wdslsez1nAnknan0nknnrx", NULL },
 	{ "next-caller", SERVICE, "1R 2Wlsl 1nAnk 2!", "Wsl1rnana0nnx", NULL },
 	{ "server", SERVICE, "1Wdslsls", "RdnanknknAnrux", NULL },
+	{ "answerer", SERVICE, "1Wsl", "R[nAnan]x", NULL },
 	{ "heir", SERVICE, "1Wsls 2RnAnknk!", "RnanAx", NULL },
 	{ "sleeper", SERVICE, "1R", "Ws[N]x", "1na" },
 	{ "poller", SERVICE, "1W", "Rd[E]x", "1s" },
@@ -278,6 +284,8 @@ static _Noreturn void victim_run(const char *script, bool is_traced)
 			script = strchr(script, '0');
 		} else {
 			act(cast[0], *script);
+			if (!is_traced)
+				on_access(NULL, 0, true, 0);
 		}
 	}
 	stage->is_counting = false;

@@ -6,9 +6,11 @@
  *
  * The peer acts between two calls, and before any access to a shared word. It changes that word, a
  * word near it, or any word that is in use. In some rounds, it changes the word at each access from
- * one place in the code, so that a loop there could go on forever. A call may then return anything.
- * But it must not crash, touch memory outside of the channel, or outlast its timeout. Each mapping
- * lies far from all others, so that an access outside of it is a crash.
+ * one place in the code, so that a loop there could go on forever. In other rounds, it takes each
+ * lie back after one load, so that messages still flow, and the lies reach the rare paths.
+ *
+ * A call may return anything. But it must not crash, touch memory outside of the channel, or
+ * outlast its timeout. Each mapping lies far from all others, so an access outside of it crashes.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -29,7 +31,9 @@
 
 #define USERS 4u
 #define HONEST_CALLS 40u
-#define CALLS 200u
+#define CALLS 400u
+/* After so many calls without a message, the channel is destroyed, and the round ends. */
+#define IDLE_CALLS 40u
 #define MAPPINGS 256u
 #define TARGETS 4096u
 /* No honest call needs a tenth of these accesses. */
@@ -63,14 +67,17 @@ static unsigned mapping_count;
 static struct user users[USERS];
 static uint8_t scratch[PARTY_HUGE];
 static char path[PATH_MAX];
-static uint64_t dice, calls, refused, lies, allocated;
+static uint64_t dice, calls, refused, lies, allocated, idle_calls;
 
 /* The faulty peer. */
 static struct {
 	int fd; /* -1: it is still honest */
 	uint32_t odds;
 	bool is_stubborn;
-	uintptr_t place; /* at which it always lies */
+	uint64_t fickle; /* chooses the places at which it lies for one load; 0: its lies stay */
+	uint64_t truth, truth_offset;
+	unsigned truth_bytes; /* 0: there is no lie to take back */
+	uintptr_t place;      /* at which it always lies */
 	uint64_t accesses;
 	uint64_t targets[TARGETS]; /* offsets of words that are in use */
 	unsigned target_count;
@@ -146,14 +153,16 @@ static uint64_t lie_about(uint64_t truth)
 	}
 }
 
-static void lie_at(uint64_t offset, unsigned bytes)
+/* Return: the word before. */
+static uint64_t lie_at(uint64_t offset, unsigned bytes)
 {
-	uint64_t word = 0;
+	uint64_t word = 0, lie;
 
 	if (pread(peer.fd, &word, bytes, (off_t)offset) != (ssize_t)bytes)
-		return;
-	word = lie_about(word);
-	lies += pwrite(peer.fd, &word, bytes, (off_t)offset) > 0;
+		return 0;
+	lie = lie_about(word);
+	lies += pwrite(peer.fd, &lie, bytes, (off_t)offset) > 0;
+	return word;
 }
 
 static void lie_anywhere(void)
@@ -182,15 +191,38 @@ static bool offset_of(uintptr_t address, uint64_t *ret_offset)
 	return false;
 }
 
+static void lie_take_back(void)
+{
+	if (peer.truth_bytes)
+		EXPECT(pwrite(peer.fd, &peer.truth, peer.truth_bytes,
+			      (off_t)peer.truth_offset) > 0,
+		       "pwrite: %s", petal_strerror(errno));
+	peer.truth_bytes = 0;
+}
+
+static void lie_once(uintptr_t address, unsigned bytes, uintptr_t place)
+{
+	uint64_t choice = peer.fickle ^ place;
+
+	if (machine_random(&choice, 8) || roll(2) ||
+	    !offset_of(address, &peer.truth_offset))
+		return;
+	peer.truth = lie_at(peer.truth_offset, bytes);
+	peer.truth_bytes = bytes;
+}
+
 static void on_access(const volatile void *word, unsigned bytes, bool is_store,
 		      uintptr_t place)
 {
 	uint64_t offset;
 
-	(void)is_store;
 	EXPECT(++peer.accesses < ACCESSES_MAX,
 	       "a call does not end, place 0x%" PRIxPTR, place);
-	if (peer.fd < 0 || (place != peer.place && roll(peer.odds)) ||
+	lie_take_back();
+	if (peer.fd >= 0 && peer.fickle && !is_store)
+		lie_once((uintptr_t)word, bytes, place);
+	if (peer.fd < 0 || peer.fickle ||
+	    (place != peer.place && roll(peer.odds)) ||
 	    !offset_of((uintptr_t)word, &offset))
 		return;
 	if (peer.is_stubborn && !peer.place)
@@ -212,7 +244,8 @@ static void peer_begin(void)
 	peer.fd = open(path, O_RDWR | O_CLOEXEC);
 	EXPECT(peer.fd >= 0, "%s: %s", path, petal_strerror(errno));
 	peer.odds = 8u << roll(8);
-	peer.is_stubborn = roll(4) == 0;
+	peer.fickle = roll(3) ? machine_random(&dice, UINT64_MAX) : 0;
+	peer.is_stubborn = roll(3) == 0;
 	peer.place = 0;
 	peer.target_count = 0;
 	while ((at = lseek(peer.fd, at, SEEK_DATA)) >= 0 &&
@@ -312,6 +345,7 @@ static int read_one(struct user *user, uint64_t timeout_ns)
 
 	if (err)
 		return err;
+	idle_calls = 0;
 	touch(user->message.bytes, user->message.length);
 	if (roll(4) || petal_channel_keep(user->channel, &user->message))
 		return 0;
@@ -375,6 +409,8 @@ static void act(const struct pattern *pattern, unsigned index)
 		err = write_one(user, role, timeout_ns);
 	} else {
 		err = read_one(user, timeout_ns);
+		if (!err && role == PETAL_CHANNEL_SERVE && roll(2))
+			err = write_one(user, role, 0);
 	}
 	EXPECT(machine->now_ns - begin_ns < timeout_ns + LATE_NS,
 	       "a call with a timeout of %" PRIu64 " ns takes %" PRIu64 " ns",
@@ -382,6 +418,7 @@ static void act(const struct pattern *pattern, unsigned index)
 	if (err < 0 && roll(8) == 0)
 		EXPECT(*petal_channel_explain(user->channel, err),
 		       "the error %d has no explanation", err);
+	lie_take_back();
 	calls += peer.fd >= 0;
 	refused += err == -PETAL_ECORRUPT;
 }
@@ -406,8 +443,9 @@ static void round_play(const struct pattern *pattern)
 	for (unsigned i = 0; i < HONEST_CALLS; i++)
 		act(pattern, roll(USERS));
 	peer_begin();
-	for (unsigned i = 0; i < CALLS; i++) {
-		if (roll(peer.odds) < 4)
+	idle_calls = 0;
+	for (unsigned i = 0; i < CALLS && idle_calls++ < IDLE_CALLS; i++) {
+		if (!peer.fickle && roll(peer.odds) < 4)
 			lie_anywhere();
 		if (roll(32) == 0)
 			machine->now_ns += PETAL_S(roll(2) ? 2 : 12);
@@ -418,6 +456,7 @@ static void round_play(const struct pattern *pattern)
 		petal_channel_close(users[i].channel);
 		users[i] = (struct user){ 0 };
 	}
+	lie_take_back();
 	close(peer.fd);
 	folder_empty();
 }
