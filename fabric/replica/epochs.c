@@ -1022,7 +1022,8 @@ static bool journal_let_go(struct replica *d, struct daemon_ring *ring)
 	if (later == NULL &&
 	    daemon_tie_of(d, ring->config.id) == DAEMON_TIE_MEMBER)
 		return daemon_disks_retire(d, ring->config.id);
-	return daemon_disks_forget(d, ring->config.id);
+	/* Our registry may still show epochs from before this node became a member. */
+	return d->checked && daemon_disks_forget(d, ring->config.id);
 }
 
 void daemon_epochs_step_closing(struct replica *d, struct daemon_ring *ring)

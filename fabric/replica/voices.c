@@ -74,6 +74,13 @@ uint64_t daemon_voices_lost(const struct daemon_ring *ring, unsigned best)
 		       : petal_failover_lost(&ring->failover, best);
 }
 
+static bool is_in_memory(const struct daemon_ring *log)
+{
+	return log != NULL &&
+	       (log->role == DAEMON_PRIMARY ||
+		(log->role == DAEMON_BACKUP && log->backup.whole));
+}
+
 /*
  * Whether this member's log, which ends at @end, has every acknowledged record.
  * A log from a disk can prove it only if the ring acknowledges nothing before
@@ -87,6 +94,10 @@ bool daemon_voices_has_all(const struct daemon_ring *ring,
 {
 	const struct petal_ring_config_level *level = &ring->config.level;
 
+	/* A recovery from disks names memory that has only the log of its disk so far. */
+	if (voice == PETAL_FAILOVER_MEMORY && !is_in_memory(ring) &&
+	    !is_in_memory(ring->older))
+		voice = PETAL_FAILOVER_DISK;
 	return (voice == PETAL_FAILOVER_MEMORY ||
 		(voice == PETAL_FAILOVER_DISK &&
 		 level->least == PETAL_LEVEL_DISK3 &&

@@ -106,6 +106,57 @@ static void older_copy__is_refused(void **state)
 	sim_close(sim);
 }
 
+/* The registry of a node that starts may first show epochs in which the node was no member. */
+static void new_member__keeps_its_log_over_restarts(void **state)
+{
+	struct sim *sim = sim_open(&(struct sim_options){ 0 });
+	unsigned ring = sim_create(sim, 1, &plain);
+
+	(void)state;
+	assert_int_equal(sim_add(sim, 1), 4);
+	for (uint32_t i = 1; i <= 8; i++)
+		assert_ok(sim_order(
+			sim, 1, "{'op':'ring-move','name':'r0','primary':%u}",
+			1 + i % 2));
+	assert_ok(sim_order(sim, 1,
+			    "{'op':'ring-move','name':'r0','from':3,'to':4}"));
+	sim_put(sim, ring, 10, PETAL_LEVEL_DISK3);
+	for (unsigned i = 0; i < 100; i++) {
+		sim_kill(sim, 4, SIM_POWER);
+		sim_start(sim, 4);
+		sim_run(sim, PETAL_MS(160));
+	}
+	assert_int_equal(sim_take(sim, ring), 10);
+	sim_close(sim);
+}
+
+static void log_from_a_disk__does_not_go_on_alone(void **state)
+{
+	struct sim *sim = sim_open(&(struct sim_options){ .nodes = 5 });
+	unsigned ring = sim_create(
+		sim, 1, &(struct sim_shape){ .least = PETAL_LEVEL_MEM3 });
+	uint32_t second = sim_member(sim, ring, 1),
+		 slow = sim_member(sim, ring, 2);
+
+	(void)state;
+	sim_disk(sim, slow, SIM_DISK_HUNG);
+	sim_put(sim, ring, 10, PETAL_LEVEL_DISK2);
+	sim_kill(sim, 1, SIM_POWER);
+	sim_kill(sim, second, SIM_POWER);
+	sim_kill(sim, slow, SIM_POWER);
+	sim_start(sim, second);
+	sim_start(sim, slow);
+	while (sim_config(sim, ring)->epoch == 1)
+		sim_run(sim, PETAL_US(10));
+	sim_kill(sim, second, SIM_POWER);
+	sim_run(sim, PETAL_S(60));
+	assert_int_equal(sim_marks(sim, "goes on with this member alone"), 0);
+	sim_start(sim, 1);
+	sim_start(sim, second);
+	assert_int_equal(sim_take(sim, ring), 10);
+	sim_close(sim);
+}
+
 static void seed__replays_exactly(void **state)
 {
 	struct history_counts counts[3] = { 0 };
@@ -126,6 +177,8 @@ int main(void)
 		cmocka_unit_test(ring__moves_to_a_new_node_and_grows),
 		cmocka_unit_test(hung_disk__holds_back_only_disk3),
 		cmocka_unit_test(older_copy__is_refused),
+		cmocka_unit_test(new_member__keeps_its_log_over_restarts),
+		cmocka_unit_test(log_from_a_disk__does_not_go_on_alone),
 		cmocka_unit_test(seed__replays_exactly),
 	};
 
