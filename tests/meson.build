@@ -137,7 +137,6 @@ unit_fabric = {
     'follow': 60,
     'groups': 60,
     'hang': 60,
-    'heirs': 120,
     'holds': 30,
     'journal': 180,
     'journal_crash': 180,
@@ -283,28 +282,16 @@ unit_sources = {
     '../fabric/program/ask.c',
     '../fabric/program/folder.c',
   ),
-  'heirs': files(
-    'disk/create.c',
-    'disk/life.c',
-    'disk/platter.c',
-    'disk/recorder.c',
-    'sim/heirs.c',
-    'sim/heirs_disk.c',
-    'sim/heirs_failover.c',
-    'sim/heirs_history.c',
-    'sim/heirs_truth.c',
-    'sim/heirs_wire.c',
-  ),
   'marks': files('../fabric/daemon/marks_file.c', '../fabric/replica/marks.c'),
   'about': files('../fabric/replica/about.c'),
   'bench_change': files('../fabric/report/bench_change.c'),
-  'primary': files('sim/world.c'),
+  'primary': files('sim/world.c') + kernel_sources,
   'registry_generation': files(
     '../fabric/registry/identity.c',
     '../fabric/registry/segment.c',
     '../fabric/registry/stored.c',
   ),
-  'registry_join': files('sim/voters.c'),
+  'registry_join': files('sim/voters.c') + kernel_sources,
   'registry_outage': files('../fabric/registry/raft.c'),
   'input': files('../fabric/pipeline/input.c'),
   'notify': files('../fabric/daemon/notify.c'),
@@ -333,7 +320,6 @@ unit_link_args = {
     '-Wl,--wrap=petal_log_open,--wrap=petal_log_segment_open',
     '-Wl,--wrap=petal_segment_room',
   ],
-  'heirs': disk_link_args,
   'journal_file': '-Wl,--wrap=fsync',
   'say': '-Wl,--wrap=poll',
   'wire_adapter': '-Wl,--wrap=eventfd_read,--wrap=eventfd_write',
@@ -745,10 +731,13 @@ if with_tests and with_fabric
   sim_dep = declare_dependency(
     link_whole: static_library('sim',
       'sim/check.c', 'sim/disk.c', 'sim/history.c', 'sim/ledger.c', 'sim/memory.c',
-      'sim/node.c', 'sim/operator.c', 'sim/programs.c', 'sim/registry.c', 'sim/sim.c',
-      'sim/wire.c', kernel_sources,
+      'sim/node.c', 'sim/operator.c', 'sim/programs.c', 'sim/registry.c', 'sim/segment.c',
+      'sim/sim.c', 'sim/wire.c', kernel_sources,
       dependencies: [fabric_static_dep, cmocka_dep]),
-    link_args: '-Wl,--wrap=clock_gettime',
+    link_args: [
+      '-Wl,--wrap=clock_gettime,--wrap=petal_segment_open',
+      '-Wl,--wrap=petal_segment_attach_first,--wrap=petal_segment_close',
+    ],
     dependencies: [replica_dep, fabric_static_dep, cmocka_dep])
   # Scenes: unit/fabric/NAME_test.c.
   foreach unit : ['damage', 'out', 'outage', 'sim', 'survivor']
@@ -903,10 +892,9 @@ endif
 
 if with_tests and with_fabric
   prove_sim = executable('prove-sim', 'sim/prove.c', 'sim/voters.c',
-    unit_sources['heirs'], unit_sources['primary'],
-    link_args: disk_link_args,
+    'sim/world.c',
     link_with: trio,
-    dependencies: [replica_dep, fabric_static_dep, cmocka_dep])
+    dependencies: sim_dep)
   test('sim-proof', find_program('prove/sim'),
     args: ['--quick', '--build', meson.project_build_root()],
     depends: prove_sim,

@@ -15,6 +15,7 @@
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/message.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/space.h"
 #include "fabric/replica/voices.h"
 
 #define NOTE_DIGITS 13u /* of each name, in the note of a former member */
@@ -128,6 +129,9 @@ static struct sim_copy disk_of(struct sim_ring *ring, unsigned i)
 	/* The operator may throw the directory of a removed node away. */
 	if (ring->sim->list.generation > 1 &&
 	    petal_nodes_find(&ring->sim->list, node->id) == NULL)
+		copy.state = SIM_MUTE;
+	/* A journal without room drops even the last batch of a ring at rest. */
+	if (copy.state == SIM_SPEAKS && copy.end.lsn == 0 && ring->is_tight)
 		copy.state = SIM_MUTE;
 	if (copy.state == SIM_MUTE && node->was_full)
 		copy.state = SIM_LOST;
@@ -317,9 +321,35 @@ static void acknowledge(struct sim_ring *ring, enum petal_level level,
 		ring->acked[level] = spot;
 }
 
+/* I6: two members have promised an epoch before it has a primary, unless one log has all. */
+static void check_promises(struct sim_ring *ring,
+			   const struct daemon_ring *slot)
+{
+	const struct petal_ring_config *config = &slot->config;
+	unsigned count = 0;
+
+	if (config->epoch == 1 || petal_ring_config_is_alone(config) ||
+	    config->level.epoch != 0)
+		return;
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct sim_node *node =
+			&ring->sim->nodes[config->members[i]];
+
+		count += i == slot->self ||
+			 node->promised[ring->index] >= config->epoch;
+	}
+	SIM_EXPECT(ring->sim, count >= 2,
+		   "I6: epoch %u of r%u begins with the answer of one member",
+		   config->epoch, ring->index);
+}
+
 static void watch_primary(struct sim_ring *ring, const struct daemon_ring *slot)
 {
+	bool is_new = ring->epochs.count <= slot->config.epoch;
 	struct sim_epoch *epoch = sim_ledger_note(ring, slot);
+
+	if (is_new)
+		check_promises(ring, slot);
 
 	for (enum petal_level level = PETAL_LEVEL_MEM2;
 	     level < PETAL_LEVEL_COUNT; level++) {
@@ -352,8 +382,40 @@ static struct sim_ring *find_ring(struct sim *sim, uint64_t id)
 	return NULL;
 }
 
+static bool is_accepted(const struct sim_node *node)
+{
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		if (node->d->peers[id].version != 0 && node->d->peers[id].up)
+			return true;
+	}
+	return false;
+}
+
+static void watch_deleted(struct sim_node *node, const struct sim_ring *ring)
+{
+	uint64_t *life = &node->closed_life[ring->index];
+	bool is_open = daemon_slots_by_id(node->d, ring->config.id) != NULL;
+
+	SIM_EXPECT(node->sim, !is_open || *life != node->life,
+		   "n%u opens r%u again, and knows that it is deleted",
+		   node->id, ring->index);
+	if (!is_open && node->view.revision >= ring->deleted)
+		*life = node->life;
+}
+
 static void watch_node(struct sim_node *node)
 {
+	for (unsigned i = 0; node->d != NULL && i < node->sim->ring_count;
+	     i++) {
+		if (node->sim->rings[i].deleted != 0)
+			watch_deleted(node, &node->sim->rings[i]);
+	}
+	SIM_EXPECT(
+		node->sim,
+		node->d == NULL || !node->drive.directory.is_old ||
+			node->d->stopping || !is_accepted(node),
+		"n%u runs with an older copy of its directory, and others accept it",
+		node->id);
 	for (unsigned i = 0; node->d != NULL && i < node->d->slots_end; i++) {
 		const struct daemon_ring *slot = &node->d->rings[i];
 		struct sim_ring *ring =
@@ -362,7 +424,9 @@ static void watch_node(struct sim_node *node)
 
 		if (ring == NULL)
 			continue;
-		ring->is_tight |= node->d->forget_ns != 0;
+		ring->is_tight |=
+			node->d->forget_ns != 0 ||
+			node->d->refused_full + node->d->refused_reserve != 0;
 		if (slot->role == DAEMON_PRIMARY)
 			watch_primary(ring, slot);
 		if (slot->role == DAEMON_HEIR && slot->older != NULL &&
@@ -385,6 +449,46 @@ void sim_check(struct sim *sim, struct sim_node *node)
 	for (unsigned i = 0; i < sim->ring_count; i++) {
 		if (sim->rings[i].exists)
 			check_ring(&sim->rings[i]);
+	}
+}
+
+void sim_check_restored(struct sim_node *node)
+{
+	sim_disk_read(node);
+	for (unsigned i = 0; i < node->sim->ring_count; i++) {
+		const struct sim_ring *ring = &node->sim->rings[i];
+		const struct daemon_disk *disk =
+			daemon_space_find(node->d, ring->config.id);
+
+		SIM_EXPECT(
+			node->sim,
+			!ring->exists ||
+				node->drive.copies[i].state != SIM_SPEAKS ||
+				node->drive.runs[i] ==
+					(disk == NULL ? 0 : disk->runs.before),
+			"n%u does not start with run %u of r%u, which speaks for its disk",
+			node->id, node->drive.runs[i], i);
+	}
+}
+
+void sim_check_stop(struct sim_node *node)
+{
+	sim_disk_read(node);
+	for (unsigned i = 0; i < node->sim->ring_count; i++) {
+		struct sim_ring *ring = &node->sim->rings[i];
+		struct daemon_ring *slot = sim_slot(node, ring);
+		const struct sim_copy *memory = &node->keeper.copies[i];
+
+		if (slot == NULL || daemon_epochs_speaker(slot) != slot ||
+		    memory->state != SIM_SPEAKS || memory->end.lsn == 0)
+			continue;
+		SIM_EXPECT(
+			node->sim,
+			sim_ledger_holds(ring, node->drive.copies[i].end,
+					 memory->end) ||
+				is_done(ring, memory->end),
+			"n%u ends with status 0, and its disk lacks records of r%u",
+			node->id, i);
 	}
 }
 

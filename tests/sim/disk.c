@@ -296,7 +296,7 @@ int petal_journal_file_open(struct petal_journal *journal,
 
 	journal->fresh = directory->journal == NULL;
 	if (journal->fresh) {
-		directory->journal = petal_journal_pages_alloc(options->bytes);
+		directory->journal = calloc(1, options->bytes);
 		directory->epochs =
 			calloc(options->bytes / BLOCK, sizeof(uint32_t));
 		for (unsigned i = 0; i < sizeof(directory->uuid); i++)
@@ -526,8 +526,7 @@ void sim_disk_close(struct sim_node *node, bool is_orderly, bool has_power)
 
 void sim_disk_wipe(struct sim_directory *directory)
 {
-	petal_journal_pages_free(directory->journal,
-				 sim_current->options.journal_bytes);
+	free(directory->journal);
 	free(directory->epochs);
 	memset(directory, 0, sizeof(*directory));
 }
@@ -539,8 +538,7 @@ void sim_lose_journal(struct sim *sim, uint32_t id)
 
 	assert_false(sim_is_up(sim, id));
 	sim_tell(sim, "* the journal of n%u is deleted", id);
-	petal_journal_pages_free(directory->journal,
-				 sim->options.journal_bytes);
+	free(directory->journal);
 	free(directory->epochs);
 	directory->journal = NULL;
 	directory->epochs = NULL;
@@ -558,7 +556,7 @@ static void copy_directory(struct sim *sim, struct sim_directory *to,
 	SIM_EXPECT(sim, from->journal != NULL, "there is no such directory");
 	sim_disk_wipe(to);
 	*to = *from;
-	to->journal = petal_journal_pages_alloc(bytes);
+	to->journal = malloc(bytes);
 	to->epochs = calloc(bytes / BLOCK, sizeof(uint32_t));
 	if (to->journal == NULL || to->epochs == NULL)
 		abort();
@@ -662,6 +660,8 @@ void sim_disk_read(struct sim_node *node)
 		drive->is_promise_read = true;
 	}
 	count = find_runs(&drive->directory, runs);
+	drive->has_part = count > 1 && !runs[0].is_whole &&
+			  PETAL_RUNS_KEY_RUN(runs[0].key) > 1;
 	for (unsigned n = 0; n < node->sim->ring_count; n++) {
 		uint64_t id = node->sim->rings[n].config.id;
 		uint32_t silent = petal_promise_silent(&drive->promised, id);
@@ -683,5 +683,7 @@ void sim_disk_read(struct sim_node *node)
 			drive->copies[n].state = SIM_SPEAKS;
 		if (best != NULL)
 			drive->copies[n].end = best->end;
+		drive->runs[n] = best == NULL ? 0
+					      : PETAL_RUNS_KEY_RUN(best->key);
 	}
 }

@@ -4,6 +4,8 @@
 #include "tests/sim/private.h"
 
 #define NODES_MAX 5u /* at a time */
+#define CROWDED_BYTES \
+	(1152u << 10) /* a journal that just allows rings of 512 KiB */
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 const struct history_mark history_marks[] = {
@@ -26,9 +28,11 @@ const struct history_mark history_marks[] = {
 	{ "hung_disks", "hangs: no write has ended" },
 	{ "failed_disks", "the journal failed" },
 	{ "full_journals", "the journal is full" },
+	{ "lasting_faults", "one fault lasts" },
+
 	{ "stalls", "began to write and did not finish" },
 	{ "halts", "is halted: its memory is damaged" },
-	{ "repairs", "is repaired" },
+
 	{ NULL, NULL },
 };
 
@@ -44,6 +48,8 @@ struct history {
 	unsigned weights[32], total_weight;
 	uint64_t gap_ns; /* the longest time between two troubles */
 	bool is_reckless; /* two disks may be lost, and the operator accepts losses early */
+	bool is_crowded; /* large rings with long messages fill the journals */
+	bool deletes;    /* rings are deleted in the middle of a failover */
 	bool is_over;
 	uint64_t held_ns[SIM_NODES + 1]; /* nobody starts the node before */
 };
@@ -146,6 +152,10 @@ static void supervise(void *arg, const void *bytes, size_t length)
 		struct sim_node *node =
 			&sim->nodes[sim->list.at[i].member.node];
 
+		/* It may have started before the registry had its move. */
+		if (node->d != NULL && !node->d->stopping &&
+		    !petal_nodes_is_same_place(&node->place, &sim->list.at[i]))
+			sim_node_term(node);
 		if (node->d != NULL || sim_now_ns(sim) < h->held_ns[node->id])
 			continue;
 		if (node->drive.directory.is_old && node->status != 0)
@@ -187,9 +197,14 @@ static void isolate(struct history *h, uint32_t node)
 /* One node is back in the instant in which another one is cut off. */
 static void move_cut(struct history *h, uint32_t node)
 {
+	const struct sim_ring *ring = any_ring(h);
+
 	for (uint32_t id = 1; id <= SIM_NODES; id++)
 		sim_isolate(h->sim, id, false);
 	isolate(h, node);
+	if (ring->exists && dice(h, 3) == 0)
+		sim_kill(h->sim, ring->config.primary,
+			 dice(h, 2) == 0 ? SIM_PROCESS : SIM_POWER);
 }
 
 static void disconnect(struct history *h, uint32_t node)
@@ -312,10 +327,10 @@ static void damage(struct history *h, uint32_t node)
 	if (!ring->exists || ring->is_damaged || h->is_reckless ||
 	    !sim_is_whole(h->sim, ring->index))
 		return;
-	if (dice(h, 2) == 0)
-		sim_scribble(h->sim, ring->index);
-	else if (node != ring->config.primary)
+	if (node != ring->config.primary && dice(h, 2) == 0)
 		sim_damage(h->sim, ring->index, node);
+	else if (sim_scribble(h->sim, ring->index) && dice(h, 2) == 0)
+		suspend(h, sim_member(h->sim, ring->index, 2));
 }
 
 /* Operations. */
@@ -330,7 +345,7 @@ static void load(struct history *h, struct sim_ring *ring)
 {
 	static const unsigned pace_ms[] = { 10, 30, 100, 100, 400 };
 
-	ring->takes = true;
+	ring->takes = !h->is_crowded || dice(h, 3) == 0;
 	ring->pace_ns = PETAL_MS(pace_ms[dice(h, COUNT(pace_ms))]);
 	for (unsigned i = 0; i < 2; i++) {
 		/* Some rings come to rest. */
@@ -360,6 +375,17 @@ static struct sim_shape draw_shape(struct history *h)
 	shape.is_followed = dice(h, 4) == 0;
 	shape.delay_ns = dice(h, 2) == 0 ? PETAL_MS(100) << dice(h, 7) : 0;
 	shape.has_ids = dice(h, 4) == 0;
+	/*
+ * With few slots, results that are a seventh of the ring each can fill it for good: see
+ * tests/README.md.
+ */
+	if (shape.slots == 4 && shape.message_bytes > 1500)
+		shape.message_bytes = 1500;
+	if (h->is_crowded) {
+		shape.data_bytes = PETAL_LOG_DATA_BYTES_MIN
+				   << (2 + (dice(h, 4) != 0));
+		shape.message_bytes = 15000;
+	}
 	return shape;
 }
 
@@ -392,11 +418,9 @@ static void resize(struct history *h, uint32_t node)
 }
 
 /* petal place does both, as its plan says. */
-static void move_ring(struct history *h, uint32_t node)
+static void move_to(struct history *h, uint32_t node,
+		    const struct sim_ring *ring, uint32_t to)
 {
-	const struct sim_ring *ring = any_ring(h);
-	uint32_t to = any_node(h);
-
 	if (!operator_is_free(h) || !ring->exists)
 		return;
 	if (petal_ring_config_member(&ring->config, to) >= 0)
@@ -411,6 +435,13 @@ static void move_ring(struct history *h, uint32_t node)
 			sim_member(h->sim, ring->index,
 				   1 + (unsigned)dice(h, 2)),
 			to);
+}
+
+static void move_ring(struct history *h, uint32_t node)
+{
+	const struct sim_ring *ring = any_ring(h);
+
+	move_to(h, node, ring, any_node(h));
 }
 
 static void add_queue(struct history *h, uint32_t node)
@@ -481,13 +512,19 @@ static bool is_known_as_old(struct sim *sim, const struct sim_node *node)
 
 static void back_up_or_restore(struct history *h, uint32_t id)
 {
-	struct sim_node *node = &h->sim->nodes[id];
-	bool restores = is_known_as_old(h->sim, node);
+	struct sim *sim = h->sim;
+	bool restores = false;
 
 	if (!may_lose_directory(h))
 		return;
-	sim_kill(h->sim, id, SIM_PROCESS);
-	node->status = 0;
+	for (unsigned i = 0; i < sim->list.count && !restores; i++) {
+		uint32_t other = sim->list.at[i].member.node;
+
+		restores = is_known_as_old(sim, &sim->nodes[other]);
+		id = restores ? other : id;
+	}
+	sim_kill(sim, id, SIM_PROCESS);
+	sim->nodes[id].status = 0;
 	if (restores)
 		sim_restore(h->sim, id);
 	else
@@ -511,7 +548,7 @@ static const struct trouble troubles[] = {
 	{ fail_disk, 2 },
 	{ starve, 1 },
 	{ rest_takers, 2 },
-	{ damage, 2 },
+	{ damage, 3 },
 	{ create_or_delete, 2 },
 	{ resize, 5 },
 	{ move_ring, 8 },
@@ -539,6 +576,38 @@ static void go_wrong(void *arg, const void *bytes, size_t length)
 		sim_after(h->sim, dice(h, h->gap_ns), go_wrong, h, 1);
 }
 
+/* Short states that random times would seldom hit. */
+
+static void strike_at_change(struct history *h)
+{
+	struct sim *sim = h->sim;
+	const struct sim_entry *entry =
+		&sim->entries.at[sim->entries.count - 1];
+	const struct sim_ring *ring = &sim->rings[entry->key % SIM_RINGS];
+
+	if (h->deletes && sim->ring_count > 1 && ring->exists &&
+	    ring->config.recovering && operator_is_free(h) && dice(h, 4) == 0)
+		sim_errand_begin(sim,
+				 sim->leader != 0 ? sim->leader : any_node(h),
+				 PETAL_S(2),
+				 "{'op':'ring-delete','name':'r%u'}",
+				 ring->index);
+	else if (dice(h, 4) == 0)
+		sim_after(sim, dice(h, PETAL_MS(1) << 2 * dice(h, 4)), go_wrong,
+			  h, 0);
+}
+
+static void strike_at_new_run(struct history *h)
+{
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		struct sim_node *node = &h->sim->nodes[id];
+
+		if (node->drive.has_part && node->d != NULL && dice(h, 4) == 0)
+			cut_power(h, id);
+		node->drive.has_part = false;
+	}
+}
+
 /* A history. */
 
 static struct sim_options draw_options(uint64_t seed)
@@ -548,6 +617,7 @@ static struct sim_options draw_options(uint64_t seed)
 	return (struct sim_options){
 		.seed = seed,
 		.nodes = 3 + (unsigned)(bits % 3),
+		.journal_bytes = bits >> 16 & 7 ? 0 : CROWDED_BYTES,
 		.keeps = bits >> 8 & 1,
 		.heartbeat_ns = PETAL_MS(bits >> 9 & 7 ? 80 : 20),
 		.member_out_ns = PETAL_S(bits >> 12 & 3 ? 1 : 5),
@@ -576,20 +646,25 @@ static void begin(struct history *h, uint64_t seed)
 	struct sim *sim = h->sim = sim_open(&options);
 
 	static_assert(COUNT(troubles) <= COUNT(h->weights), "one for each");
+	h->is_crowded = options.journal_bytes != 0;
 	do {
 		struct sim_shape shape = draw_shape(h);
 
 		load(h, &sim->rings[sim_create(sim, any_node(h), &shape)]);
-	} while (sim->ring_count < 3 && dice(h, 3) == 0);
+	} while (h->is_crowded ? sim->ring_count < SIM_RINGS
+			       : sim->ring_count < 3 && dice(h, 3) == 0);
 	draw_network(h);
 	sim->memory_ns = dice(h, 4) == 0 ? PETAL_MS(300) : 0;
 	sim->is_careless = dice(h, 2) == 0;
 	h->is_reckless = dice(h, 6) == 0;
+	h->deletes = dice(h, 5) == 0;
 	h->gap_ns = PETAL_MS(300) << dice(h, 4);
 	while (h->total_weight < 12) {
 		for (unsigned i = 0; i < COUNT(troubles); i++) {
-			unsigned more = dice(h, 3) == 0 ? troubles[i].weight
-							: 0;
+			bool has =
+				dice(h, 3) == 0 ||
+				(h->is_crowded && troubles[i].begin == resize);
+			unsigned more = has ? troubles[i].weight : 0;
 
 			h->weights[i] += more;
 			h->total_weight += more;
@@ -631,8 +706,11 @@ static void help(struct history *h, const struct sim_ring *ring)
 	uint32_t node = ring->config.members[dice(h, PETAL_LOG_MEMBERS)];
 	const struct daemon_ring *slot = sim_slot(&sim->nodes[node], ring);
 
-	if (slot != NULL && slot->role == DAEMON_PRIMARY &&
-	    slot->primary.halted)
+	const struct daemon_ring *log =
+		slot == NULL || slot->role == DAEMON_PRIMARY ? slot
+							     : slot->older;
+
+	if (log != NULL && log->role == DAEMON_PRIMARY && log->primary.halted)
 		sim_kill(sim, node, SIM_POWER);
 	else if (sim_primary(sim, ring->index) == 0 && ring->lost_disks >= 2)
 		sim_ask(sim, node,
@@ -659,6 +737,82 @@ static void settle(struct history *h, const struct sim_ring *ring)
 			   : "does not get three members");
 }
 
+/* Whether the registry can do without any one node. */
+static bool has_spare_voter(const struct sim *sim)
+{
+	unsigned voters = 0;
+
+	for (unsigned i = 0; i < sim->list.count; i++) {
+		const struct sim_node *node =
+			&sim->nodes[sim->list.at[i].member.node];
+
+		if (node->d == NULL || node->d->stopping ||
+		    node->drive.directory.joins || node->drive.directory.is_old)
+			return false;
+		voters += sim->list.at[i].votes;
+	}
+	return voters >= 3;
+}
+
+/* Moves a copy to a node that has none, and returns as soon as the registry has that. */
+static void begin_move(struct history *h, const struct sim_ring *ring)
+{
+	struct sim *sim = h->sim;
+	uint32_t to = any_node(h), epoch = ring->config.epoch;
+
+	for (unsigned n = 0;
+	     n < 8 && petal_ring_config_member(&ring->config, to) >= 0; n++)
+		to = any_node(h);
+	move_to(h, ring->config.primary, ring, to);
+	while (!operator_is_free(h) && ring->config.epoch == epoch)
+		petal_kernel_step(sim->kernel, PETAL_CLOCK_NEVER);
+}
+
+/* One fault that lasts stops neither mem2 nor disk2, whatever the operator tries meanwhile. */
+static void outlast(struct history *h, struct sim_ring *ring)
+{
+	struct sim *sim = h->sim;
+	uint32_t node = sim_member(sim, ring->index, (unsigned)dice(h, 3));
+	uint64_t side = dice(h, 8);
+
+	if (!ring->exists || ring->shape.least == PETAL_LEVEL_MEM3 ||
+	    ring->shape.least == PETAL_LEVEL_DISK3 || ring->is_damaged ||
+	    !sim_is_whole(sim, ring->index) || !has_spare_voter(sim))
+		return;
+	if (side < 2 && dice(h, 4) != 0)
+		begin_move(h, ring);
+	sim_tell(sim, "* one fault lasts");
+	hold(h, node, 2 * SIM_PATIENCE_NS);
+	if (side < 2)
+		sim_kill(sim, node, SIM_POWER);
+	else if (side == 2 && node != ring->config.primary)
+		sim_isolate(sim, node, true);
+	else
+		sim_disk(sim, node, side == 3 ? SIM_DISK_FAILS : SIM_DISK_HUNG);
+	if (dice(h, 4) == 0)
+		resize(h, ring->config.primary);
+	else
+		move_to(h, ring->config.primary, ring,
+			dice(h, 3) != 0 ? node : any_node(h));
+	sim_run(sim, dice(h, PETAL_MS(200)));
+	sim_offer(sim, ring->index, 60,
+		  dice(h, 2) == 0 ? PETAL_LEVEL_MEM2 : PETAL_LEVEL_DISK2);
+	sim_take(sim, ring->index);
+	end_faults(h);
+}
+
+static void settle_all(struct history *h)
+{
+	struct sim *sim = h->sim;
+
+	for (unsigned i = 0; i < sim->ring_count; i++)
+		settle(h, &sim->rings[i]);
+	for (unsigned i = 0; i < sim->ring_count; i++) {
+		if (sim->rings[i].exists)
+			sim_take(sim, i);
+	}
+}
+
 void history_run(uint64_t seed, unsigned steps, struct history_counts *counts)
 {
 	struct history h = { 0 };
@@ -669,17 +823,19 @@ void history_run(uint64_t seed, unsigned steps, struct history_counts *counts)
 	sim = h.sim;
 	for (changes = sim->entries.count; sim->steps < steps;) {
 		petal_kernel_step(sim->kernel, PETAL_CLOCK_NEVER);
-		if (changes != sim->entries.count && dice(&h, 4) == 0)
-			sim_after(sim, dice(&h, PETAL_MS(1) << 2 * dice(&h, 4)),
-				  go_wrong, &h, 0);
+		if (changes != sim->entries.count)
+			strike_at_change(&h);
+		strike_at_new_run(&h);
 		changes = sim->entries.count;
 	}
 	end_faults(&h);
-	for (unsigned i = 0; i < sim->ring_count; i++)
-		settle(&h, &sim->rings[i]);
+	settle_all(&h);
+	if (dice(&h, 4) != 0) {
+		outlast(&h, any_ring(&h));
+		settle_all(&h);
+	}
 	for (unsigned i = 0; i < sim->ring_count; i++) {
-		if (sim->rings[i].exists)
-			counts->messages += sim_take(sim, i);
+		counts->messages += sim->rings[i].messages.count - 1;
 		counts->epochs += sim->rings[i].config.epoch;
 	}
 	counts->steps += sim->steps;

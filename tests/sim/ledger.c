@@ -11,6 +11,7 @@
 
 /* A ring of 64 KiB keeps the ids of its last 6080 bytes. A record and a padding may take half. */
 #define NEAR_BYTES 2500u
+#define MEMO_RECORDS 200u /* if so many have found room, a memo has, too */
 
 bool sim_ledger_holds(const struct sim_ring *ring, struct sim_spot end,
 		      struct sim_spot spot)
@@ -72,8 +73,34 @@ static void note_deed(struct sim_ring *ring, const struct sim_deed *deed,
 		   deed->queue == 0 ? "I13" : "I14", ring->index,
 		   deed->queue == 0 ? "put" : "acknowledge", number);
 	*last = spot;
-	if (deed->queue == 0)
+	if (deed->queue == 0) {
 		message->end_pos = end_pos;
+		ring->last_put = number;
+	}
+}
+
+/* A delay survives the epoch only if a memo follows its message: see fabric/protocol/memo.h. */
+static void note_delay(struct sim_ring *ring, struct sim_epoch *epoch,
+		       const struct petal_record_durable *record,
+		       const struct sim_deed *deed)
+{
+	uint64_t now_ns = sim_now_ns(ring->sim);
+
+	if (record->record.type == PETAL_RECORD_TYPE_MEMO)
+		epoch->delayed_ns = 0;
+	SIM_EXPECT(ring->sim,
+		   epoch->delayed_ns == 0 ||
+			   now_ns < epoch->delayed_ns + PETAL_S(1) ||
+			   record->lsn < epoch->delayed_lsn + MEMO_RECORDS,
+		   "r%u writes no memo for the delay of lsn %" PRIu64,
+		   ring->index, epoch->delayed_lsn);
+	if (epoch->delayed_ns == 0 && deed->queue == 0 &&
+	    deed->numbers[0] != 0 &&
+	    sim_message_delay_ns(ring, deed->numbers[0], SIM_WORK) >
+		    PETAL_S(3)) {
+		epoch->delayed_ns = now_ns;
+		epoch->delayed_lsn = record->lsn;
+	}
 }
 
 struct sim_epoch *sim_ledger_note(struct sim_ring *ring,
@@ -111,6 +138,7 @@ struct sim_epoch *sim_ledger_note(struct sim_ring *ring,
 		noted->deed = find_deed(ring, record);
 		if (noted->deed.queue == 0 && is_dropped(record))
 			noted->deed = (struct sim_deed){ 0 };
+		note_delay(ring, epoch, record, &noted->deed);
 		for (unsigned i = 0; i < 2 && noted->deed.numbers[i] != 0; i++)
 			note_deed(ring, &noted->deed, noted->deed.numbers[i],
 				  spot, pos);

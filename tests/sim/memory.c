@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The logs of rings, which are real segments, and the keeper that holds them between processes. */
+/* The logs of rings, and the keeper that holds them between processes. */
 #include "tests/sim/private.h"
-
-#include <fcntl.h>
 
 #include "fabric/replica/epochs.h"
 
@@ -168,7 +166,8 @@ static void keep_put(struct petal_keep *keep, struct petal_keep_item *item,
 
 	item->id = ++keeper->next_id;
 	keeper->items[keeper->count] = *item;
-	keeper->fds[keeper->count++] = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+	keeper->fds[keeper->count++] = fd;
+	sim_segment_hold(fd);
 }
 
 static void keep_mark(struct petal_keep *keep, uint64_t id, uint32_t flags)
@@ -188,7 +187,7 @@ static void keep_drop(struct petal_keep *keep, uint64_t id)
 	for (unsigned i = 0; i < keeper->count; i++) {
 		if (keeper->items[i].id != id)
 			continue;
-		close(keeper->fds[i]);
+		sim_segment_drop(keeper->fds[i]);
 		keeper->items[i] = keeper->items[--keeper->count];
 		keeper->fds[i] = keeper->fds[keeper->count];
 	}
@@ -210,7 +209,8 @@ void sim_keeper_open(struct sim_node *node)
 	strcpy(keep->name, keeper->name);
 	for (unsigned i = 0; i < keeper->count; i++) {
 		keep->items[i] = keeper->items[i];
-		keep->fds[i] = fcntl(keeper->fds[i], F_DUPFD_CLOEXEC, 0);
+		keep->fds[i] = keeper->fds[i];
+		sim_segment_hold(keep->fds[i]);
 	}
 }
 
@@ -219,6 +219,6 @@ void sim_keeper_end(struct sim_node *node)
 	struct sim_keeper *keeper = &node->keeper;
 
 	while (keeper->count > 0)
-		close(keeper->fds[--keeper->count]);
+		sim_segment_drop(keeper->fds[--keeper->count]);
 	keeper->name[0] = '\0';
 }

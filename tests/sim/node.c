@@ -2,8 +2,6 @@
 /* Starts, steps and ends nodes, as fabric/replica/replica.h asks of their owner. */
 #include "tests/sim/private.h"
 
-#include <sys/mman.h>
-
 #define DAY_NS PETAL_S(1800000000)
 #define GIVE_UP_NS PETAL_S(10) /* petald waits so long for its disk at a stop */
 #define NO_DESCRIPTOR \
@@ -68,7 +66,7 @@ static void programs_close(struct replica *d, int fd)
 {
 	(void)d;
 	if (fd != NO_DESCRIPTOR)
-		close(fd);
+		sim_segment_drop(fd);
 }
 
 static int programs_open_bell(struct daemon_ring *ring)
@@ -127,6 +125,8 @@ static void world_say(const struct replica *d, enum daemon_level level,
 	node->was_full |= strstr(text, "no room for the old log") != NULL ||
 			  strstr(text, "drops its copy before") != NULL;
 	sim_tell(node->sim, "n%u: %s", node->id, text);
+	SIM_EXPECT(node->sim, strstr(text, "cannot be read") == NULL,
+		   "n%u cannot read what a node has written", node->id);
 }
 
 /* The end. */
@@ -142,7 +142,7 @@ static void release(struct sim_node *node, bool is_told)
 {
 	sim_registry.close(node->d->registry);
 	sim_wire_close(node, is_told);
-	munmap(node->d, sizeof(struct sim_process));
+
 	node->d = NULL;
 	node->stage = SIM_DOWN;
 	node->is_suspended = false;
@@ -205,6 +205,8 @@ static void end_in_order(struct sim_node *node)
 	d->keep.fd = -1;
 	sim_disk_close(node, true, true);
 	d->journal = NULL;
+	if (node->status == 0)
+		sim_check_stop(node);
 	replica_close(d);
 	release(node, true);
 	sim_tell(node->sim, "n%u ends with status %d", node->id, node->status);
@@ -390,6 +392,22 @@ static void configure(struct sim_node *node, struct petal_config *config)
 		config->nodes[config->node_count++] = node->place;
 }
 
+/* A node has 12 MiB. Most of them are slots for rings, which it uses from the first one on. */
+static struct sim_process *clear_process(uint32_t id)
+{
+	static struct sim_process processes[SIM_NODES];
+	struct sim_process *process = &processes[id - 1];
+	struct daemon_ring *slots = process->replica.rings;
+	char *rest = (char *)(slots + DAEMON_SLOTS_MAX);
+	size_t used = 0;
+
+	while (used < DAEMON_SLOTS_MAX && slots[used].daemon != NULL)
+		used++;
+	memset(process, 0, (size_t)((char *)(slots + used) - (char *)process));
+	memset(rest, 0, (size_t)((char *)(process + 1) - rest));
+	return process;
+}
+
 void sim_start(struct sim *sim, uint32_t id)
 {
 	const struct replica_world world = {
@@ -416,11 +434,7 @@ void sim_start(struct sim *sim, uint32_t id)
 	if (node->drive.state != SIM_DISK_SLOW)
 		sim_disk(sim, id, SIM_DISK_WELL);
 	sim_tell(sim, "* n%u starts", id);
-	/* Most of its pages are never touched. */
-	process = mmap(NULL, sizeof(*process), PROT_READ | PROT_WRITE,
-		       MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-	if (process == MAP_FAILED)
-		abort();
+	process = clear_process(id);
 	process->node = sim->local = node;
 	node->d = d = &process->replica;
 	if (!node->has_power)
@@ -438,6 +452,7 @@ void sim_start(struct sim *sim, uint32_t id)
 	err = replica_restore(d);
 	SIM_EXPECT(sim, err == 0, "n%u cannot read its journal: %s", id,
 		   petal_strerror(err));
+	sim_check_restored(node);
 	assert_ok(replica_resume(d));
 	sim_registry_open(node);
 	if (replica_join(d) < 0) {

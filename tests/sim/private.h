@@ -18,6 +18,7 @@
  *    wire.c       connections, messages and one-sided writes
  *    registry.c   one log of changes, of which each node has a prefix
  *    disk.c       the journal's file, the promises and the small files
+ *    segment.c    shared memory, on the heap
  *    memory.c     the logs of rings, and their keeper
  *    node.c       the life of a node: what petald does around fabric/replica
  *    programs.c   producers and takers
@@ -160,6 +161,8 @@ struct sim_drive {
 	struct petal_promise promised;
 	struct sim_copy copies[SIM_RINGS];
 	uint64_t first_pos[SIM_RINGS];
+	uint32_t runs[SIM_RINGS]; /* the numbers of these logs; 0: there is none */
+	bool has_part;            /* a later run is not complete */
 };
 
 struct sim_keeper {
@@ -202,6 +205,8 @@ struct sim_node {
 	char whole_inc[SIM_RINGS][PETAL_RING_CONFIG_INC_BYTES];
 	uint32_t promised
 		[SIM_RINGS]; /* the last epoch, whatever it has forgotten since */
+	/* The process that has closed each ring after its deletion. */
+	uint64_t closed_life[SIM_RINGS];
 	bool was_full; /* it has given up a log, because its journal was full */
 };
 
@@ -228,6 +233,8 @@ struct sim_epoch {
 	SIM_LIST(struct sim_record) records;
 	uint64_t reached[PETAL_LEVEL_COUNT]; /* number of records at each level */
 	const struct daemon_ring *slot;
+	uint64_t delayed_ns; /* since when a delay waits for its memo; 0: none does */
+	uint64_t delayed_lsn;
 	bool is_known;
 };
 
@@ -276,6 +283,7 @@ struct sim_ring {
 	unsigned index;
 	struct sim_shape shape;
 	bool exists;
+	uint64_t deleted; /* the revision that has deleted it; 0: none */
 	struct petal_ring_config config; /* the registry's latest value */
 	uint32_t formers[PETAL_LOG_MEMBERS];
 	bool takes; /* its takers work */
@@ -292,8 +300,9 @@ struct sim_ring {
 	bool accepts_loss;   /* an operator has said so since then */
 	uint32_t loss_epoch; /* the latest one that began with a permitted loss */
 	uint32_t cold_epoch; /* the latest one that may have begun with a log from a disk */
+	uint32_t last_put; /* the message that a primary has accepted last */
 	bool is_damaged;
-	bool is_tight; /* a member's journal has made it forget ids */
+	bool is_tight; /* a member's journal has been short of room */
 };
 
 /* A request of the operator, which is repeated until it is done. */
@@ -391,6 +400,10 @@ void sim_disk_read(struct sim_node *node);
 const struct daemon_marks *
 sim_disk_marks(const struct sim_directory *directory);
 
+/* segment.c */
+void sim_segment_hold(int fd);
+void sim_segment_drop(int fd);
+
 /* memory.c */
 extern const struct replica_memory sim_memory;
 extern const struct replica_keep sim_keep;
@@ -411,6 +424,8 @@ void sim_programs_close(struct sim_ring *ring);
 void sim_programs_wake(struct sim_ring *ring);
 bool sim_message_expires(const struct sim_ring *ring, uint32_t number,
 			 uint32_t queue);
+uint64_t sim_message_delay_ns(const struct sim_ring *ring, uint32_t number,
+			      uint32_t queue);
 uint64_t sim_message_key(const struct sim_ring *ring, uint32_t number);
 
 /* operator.c */
@@ -432,6 +447,10 @@ struct sim_copy sim_check_memory(struct sim_node *node,
 				 const struct sim_ring *ring);
 /* Ends a step of @node, or of the world if that is NULL. */
 void sim_check(struct sim *sim, struct sim_node *node);
+/* The node is about to end with status 0, and has closed its journal. */
+void sim_check_stop(struct sim_node *node);
+/* The node has read its journal, and must have found what the checker counts on. */
+void sim_check_restored(struct sim_node *node);
 void sim_check_message(struct sim_node *node, const void *bytes);
 
 /* ledger.c */

@@ -31,8 +31,8 @@ static uint32_t write_body(const struct sim_ring *ring, uint32_t number,
 	return length;
 }
 
-static uint64_t delay_of(const struct sim_ring *ring, uint32_t number,
-			 uint32_t queue)
+uint64_t sim_message_delay_ns(const struct sim_ring *ring, uint32_t number,
+			      uint32_t queue)
 {
 	if (queue == SIM_DONE)
 		return number % 29 == 0 ? ring->shape.delay_ns / 8 : 0;
@@ -64,7 +64,7 @@ static struct petal_output output_of(const struct sim_ring *ring,
 		.queue = queue,
 		.length = write_body(ring, number, bytes),
 		.bytes = bytes,
-		.after_ns = delay_of(ring, number, queue),
+		.after_ns = sim_message_delay_ns(ring, number, queue),
 		.expires_ns = sim_message_expires(ring, number, queue)
 				      ? SIM_LEASE_NS
 				      : 0,
@@ -281,13 +281,11 @@ static bool send_one(struct sim_program *p, struct sim_put *put)
 static void repeat(struct sim_program *p)
 {
 	struct sim_ring *ring = p->ring;
-	uint64_t back = 1 + sim_dice(ring->sim, 8);
-	uint32_t number = (uint32_t)(ring->messages.count - back);
+	uint32_t back = (uint32_t)sim_dice(ring->sim, 3);
+	uint32_t number = ring->last_put - back;
 	struct petal_ring_ticket ticket;
 
-	if (back < ring->messages.count &&
-	    ring->messages.at[number].is_answered &&
-	    put_whole(p, number, &ticket) == 0)
+	if (back < ring->last_put && put_whole(p, number, &ticket) == 0)
 		note_deed(p, (struct sim_deed){ .numbers = { number },
 						.is_repeated = true });
 }
@@ -298,6 +296,9 @@ static bool produce(struct sim_program *p)
 	unsigned left = 0, burst = 1 + (unsigned)sim_dice(ring->sim, 4);
 	bool works = false, is_sure = true;
 
+	if (ring->shape.has_ids &&
+	    (p->handle.sequence == 0 || sim_dice(ring->sim, 8) == 0))
+		repeat(p);
 	for (unsigned i = 0; i < p->put_count; i++) {
 		struct sim_put *put = &p->puts[i];
 
@@ -328,8 +329,7 @@ static bool produce(struct sim_program *p)
 			break;
 		works = true;
 	}
-	if (ring->shape.has_ids && is_sure && sim_dice(ring->sim, 3) == 0)
-		repeat(p);
+
 	return works;
 }
 
@@ -356,7 +356,7 @@ static uint32_t read_body(struct sim_program *p, const struct petal_message *m)
 	SIM_EXPECT(ring->sim,
 		   sim_now_ns(ring->sim) + PETAL_MS(1) >=
 			   ring->messages.at[number].put_ns +
-				   delay_of(ring, number, p->queue),
+				   sim_message_delay_ns(ring, number, p->queue),
 		   "r%u hands out message %u before its time", ring->index,
 		   number);
 	has_trace = p->queue != SIM_DONE && is_traced(ring, number);

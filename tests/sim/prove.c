@@ -1,66 +1,42 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Histories of durable rings, one after the other.
+ * Histories, one after the other.
  *
- *    sim KIND SEED SEEDS STEPS
+ *    prove-sim KIND SEED SEEDS STEPS
  *
- * KIND is heirs, world or voters: see the header of that name. Prints a line of
- * JSON. A history that breaks a rule names its seed, step and rule on stderr
- * and ends the program with another exit code; sim KIND SEED 1 STEPS plays that
- * one again. Run by tests/prove/sim.
+ * KIND is cluster (history.h), world (world.h) or voters (voters.h). Prints a line of JSON. The
+ * first history that breaks a rule names its seed, step and rule on stderr, and ends the program
+ * with a failure. prove-sim KIND SEED 1 STEPS plays that one again. Run by tests/prove/sim.
  */
 #include "tests/check.h"
 
 #include <inttypes.h>
 
-#include "tests/sim/heirs.h"
+#include "tests/sim/history.h"
 #include "tests/sim/voters.h"
 #include "tests/sim/world.h"
 
-struct number {
-	const char *name;
-	const uint64_t *value;
-};
-
-static void print_numbers(const struct number *numbers)
+static void print_number(const char *name, uint64_t value)
 {
-	for (; numbers->name != NULL; numbers++)
-		printf(", \"%s\": %" PRIu64, numbers->name, *numbers->value);
+	printf(", \"%s\": %" PRIu64, name, value);
 }
 
-static void play_heirs(uint64_t seed, uint64_t end, unsigned steps)
+static void play_cluster(uint64_t seed, uint64_t end, unsigned steps)
 {
-	struct heirs_counts c = { 0 };
+	struct history_counts c = { 0 };
 
 	for (; seed < end; seed++)
-		heirs_run(seed, steps, &c);
-	print_numbers((const struct number[]){
-		{ "records", &c.records },
-		{ "epochs", &c.epochs },
-		{ "crashes", &c.crashes },
-		{ "outlived", &c.outlived },
-		{ "deposed", &c.deposed },
-		{ "resolved", &c.resolved },
-		{ "colds", &c.colds },
-		{ "bounded", &c.bounded },
-		{ "spared", &c.spared },
-		{ "lost", &c.lost },
-		{ "disks", &c.disks },
-		{ "renewals", &c.renewals },
-		{ "carried", &c.carried },
-		{ "lapsed", &c.lapsed },
-		{ "late", &c.late },
-		{ "slow_disk", &c.held },
-		{ "moved_cuts", &c.moved },
-		{ "begun_in_cut", &c.returns },
-		{ "emptied_members", &c.emptied },
-		{ "unchecked_members", &c.unchecked },
-		{ NULL, NULL },
-	});
+		history_run(seed, steps, &c);
+	print_number("tried", c.steps);
+	print_number("messages", c.messages);
+	print_number("epochs", c.epochs);
+	for (unsigned i = 0; history_marks[i].name != NULL; i++)
+		print_number(history_marks[i].name, c.marks[i]);
 }
 
 static void play_world(uint64_t seed, uint64_t end, unsigned steps)
 {
+	print_number("tried", (end - seed) * steps);
 	for (; seed < end; seed++)
 		world_run(seed, steps);
 }
@@ -69,43 +45,40 @@ static void play_voters(uint64_t seed, uint64_t end, unsigned steps)
 {
 	struct voters_counts c = { 0 };
 
+	print_number("tried", (end - seed) * steps);
 	for (; seed < end; seed++)
 		voters_run(seed, steps, &c);
-	print_numbers((const struct number[]){
-		{ "leaders", &c.leaders },
-		{ "entries", &c.entries },
-		{ "emptied_voters", &c.lost_logs },
-		{ "joined_voters", &c.joined },
-		{ "voters_begun_in_cut", &c.returns },
-		{ NULL, NULL },
-	});
+	print_number("leaders", c.leaders);
+	print_number("entries", c.entries);
+	print_number("emptied_voters", c.lost_logs);
+	print_number("joined_voters", c.joined);
+	print_number("voters_begun_in_cut", c.returns);
 }
 
 static const struct kind {
 	const char *name;
 	void (*play)(uint64_t seed, uint64_t end, unsigned steps);
 } kinds[] = {
-	{ "heirs", play_heirs },
+	{ "cluster", play_cluster },
 	{ "world", play_world },
 	{ "voters", play_voters },
 };
 
 int main(int argc, char **argv)
 {
-	uint64_t seed, seeds, steps;
+	for (unsigned i = 0; argc == 5 && i < sizeof(kinds) / sizeof(kinds[0]);
+	     i++) {
+		uint64_t seed = strtoull(argv[2], NULL, 10);
 
-	if (argc != 5)
-		return 2;
-	seed = strtoull(argv[2], NULL, 10);
-	seeds = strtoull(argv[3], NULL, 10);
-	steps = strtoull(argv[4], NULL, 10);
-	for (unsigned i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
 		if (strcmp(argv[1], kinds[i].name) != 0)
 			continue;
-		printf("{\"tried\": %" PRIu64 ", \"failed\": 0", seeds * steps);
-		kinds[i].play(seed, seed + seeds, (unsigned)steps);
+		printf("{\"failed\": 0");
+		kinds[i].play(seed, seed + strtoull(argv[3], NULL, 10),
+			      (unsigned)strtoul(argv[4], NULL, 10));
 		puts("}");
 		return 0;
 	}
+	fputs("Usage: prove-sim cluster|world|voters SEED SEEDS STEPS\n",
+	      stderr);
 	return 2;
 }

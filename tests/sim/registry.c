@@ -164,6 +164,7 @@ static void note_ring(struct sim *sim, const struct swap *swap)
 
 	ring->exists = swap->length > 0;
 	if (!ring->exists) {
+		ring->deleted = sim->entries.count;
 		sim_tell(sim, "registry: %s is deleted", name);
 		return;
 	}
@@ -191,6 +192,13 @@ static void note_ring(struct sim *sim, const struct swap *swap)
 			   (!c->recovering &&
 			    c->sealed.lsn == before.sealed.lsn),
 		   "I9: an epoch of %s is sealed twice", name);
+	SIM_EXPECT(
+		sim,
+		c->source != PETAL_RING_CONFIG_DISKS || !c->recovering ||
+			c->level.least >= PETAL_LEVEL_DISK2 ||
+			ring->lost_memories >= 2 || ring->accepts_loss,
+		"%s is recovered from disks, and two members have their memory",
+		name);
 	sim_programs_wake(ring);
 }
 

@@ -2,6 +2,7 @@
 /* The story, the clock, and the conditions for which scenes wait. */
 #include "tests/sim/private.h"
 
+#include <malloc.h>
 #include <stdarg.h>
 
 #include "fabric/replica/views.h"
@@ -59,6 +60,55 @@ void sim_tell(struct sim *sim, const char *format, ...)
 		fprintf(stderr, "%s\n", line);
 }
 
+static void print_slot(const struct daemon_ring *slot)
+{
+	static const char *const roles[] = { "no member", "primary", "backup",
+					     "candidate", "lost primary" };
+	const struct petal_primary *p = &slot->primary;
+	const struct petal_backup *b = &slot->backup;
+
+	fprintf(stderr, "  %s epoch %u: %s%s%s", slot->config.name,
+		slot->config.epoch, roles[slot->role],
+		slot->superseded ? ", superseded" : "",
+		slot->closing ? ", closing" : "");
+	if (slot->role == DAEMON_PRIMARY)
+		fprintf(stderr,
+			"%s%s%s, lsn %" PRIu64 ", positions %" PRIu64
+			" to %" PRIu64 ", disk %" PRIu64,
+			p->halted ? ", halted" : "",
+			p->deposed ? ", deposed" : "",
+			p->journal_frozen ? ", no disk" : "", p->accepted.lsn,
+			p->trim_pos, p->accepted.pos, p->disk_pos);
+	if (slot->role == DAEMON_BACKUP)
+		fprintf(stderr,
+			"%s%s%s%s%s, lsn %" PRIu64 ", positions %" PRIu64
+			" to %" PRIu64 ", disk %" PRIu64,
+			b->started ? ", joined" : "", b->whole ? ", whole" : "",
+			b->remembers ? ", from disk" : "",
+			b->fenced ? ", fenced" : "",
+			b->journal_frozen ? ", no disk" : "", b->cursor.lsn,
+			b->trim_pos, b->cursor.pos, b->disk_pos);
+	fprintf(stderr, "\n");
+}
+
+static void print_nodes(const struct sim *sim)
+{
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		const struct replica *d = sim->nodes[id].d;
+
+		if (d != NULL)
+			fprintf(stderr, "n%u has memory %.4s and disk %.4s%s\n",
+				id, d->inc, d->disk,
+				d->checked
+					? ""
+					: ", and its registry may be behind");
+		for (unsigned i = 0; d != NULL && i < d->slots_end; i++) {
+			if (d->rings[i].used)
+				print_slot(&d->rings[i]);
+		}
+	}
+}
+
 void sim_fail(struct sim *sim, const char *format, ...)
 {
 	size_t count = sim->tells_at_once ? 0 : sim->story.count;
@@ -71,6 +121,7 @@ void sim_fail(struct sim *sim, const char *format, ...)
 	for (size_t i = count > TOLD_LINES ? count - TOLD_LINES : 0; i < count;
 	     i++)
 		fprintf(stderr, "%s\n", sim->story.at[i]);
+	print_nodes(sim);
 	fprintf(stderr, "seed %" PRIu64 ", step %" PRIu64 ", %.6f s: %s\n",
 		sim->options.seed, sim->steps, (double)sim_now_ns(sim) / 1e9,
 		why);
@@ -148,6 +199,9 @@ struct sim *sim_open(const struct sim_options *options)
 
 	if (sim == NULL)
 		abort();
+	/* The heap keeps the memory of logs, because each new page costs a fault. */
+	mallopt(M_MMAP_THRESHOLD, 8 << 20);
+	mallopt(M_TRIM_THRESHOLD, 256 << 20);
 	o = &sim->options;
 	*o = *options;
 	o->nodes = o->nodes != 0 ? o->nodes : 3;

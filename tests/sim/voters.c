@@ -4,12 +4,13 @@
 #include "tests/check.h"
 
 #include "fabric/registry/join.h"
+#include "topology/sim/kernel.h"
 
 #define VOTERS_MAX 5u
 #define ENTRIES 1024u /* of a log; the first is the same everywhere */
 #define TERMS 65536u
-#define MESSAGES 64u
-#define BATCH 128u      /* entries that a message has at most */
+#define TURN_NS UINT64_C(1000000) /* between two turns of a voter, on average */
+#define BATCH 128u                /* entries that a message has at most */
 #define PATIENCE 8u     /* turns without a leader, before an election */
 #define IDLE_ROUNDS 20u /* as in fabric/registry/ask.c */
 
@@ -21,17 +22,17 @@ struct entry {
 enum message_type { ASK, REPORT, VOTE, VOTED, APPEND, APPENDED, SHOW };
 
 struct message {
-	bool used;
+	unsigned life; /* changes if one of its two voters begins again */
 	enum message_type type;
 	unsigned from, to;
 	uint64_t term;
 	unsigned index;      /* VOTE: the last; APPEND: the one before */
 	uint64_t index_term; /* its term */
 	unsigned commit;     /* APPEND: so far */
-	unsigned count;      /* APPEND: of the next entries */
-	struct entry entries[BATCH];
-	bool yes; /* VOTED, APPENDED */
+	bool yes;            /* VOTED, APPENDED */
 	struct registry_report report;
+	unsigned count; /* APPEND: of the next entries */
+	struct entry entries[BATCH];
 };
 
 enum role { ASKS, FOLLOWS, RUNS, LEADS };
@@ -52,10 +53,12 @@ struct voter {
 };
 
 struct voters {
-	uint64_t random, seed, step;
+	struct petal_kernel *kernel;
+	uint64_t seed;
 	unsigned count;
 	struct voter at[VOTERS_MAX];
-	struct message messages[MESSAGES];
+	struct petal_link *links[VOTERS_MAX][VOTERS_MAX];
+	unsigned lives[VOTERS_MAX];
 	unsigned away; /* whom a cut has met, from 1 on */
 	unsigned from; /* the only one that it does not hear then; 0: all */
 	bool quiet;
@@ -73,13 +76,14 @@ struct voters {
 		if (!(condition))                                             \
 			fail_msg("voters, seed %llu step %llu: %s (line %d)", \
 				 (unsigned long long)(v)->seed,               \
-				 (unsigned long long)(v)->step, #condition,   \
-				 __LINE__);                                   \
+				 (unsigned long long)petal_kernel_steps(      \
+					 (v)->kernel),                        \
+				 #condition, __LINE__);                       \
 	} while (0)
 
 static uint64_t dice(struct voters *v, uint64_t sides)
 {
-	return petal_test_random(&v->random) % sides;
+	return petal_kernel_random(v->kernel, sides);
 }
 
 static unsigned majority(const struct voters *v)
@@ -101,27 +105,28 @@ static bool is_same(const struct entry *a, const struct entry *b)
 
 /* ---- messages ---- */
 
-/* Where there is no room one is lost. */
-static struct message *tell(struct voters *v, enum message_type type,
-			    unsigned from, unsigned to)
-{
-	struct message *m = &v->messages[dice(v, MESSAGES)];
+static void arrive(void *arg, const void *bytes, size_t length);
 
-	for (unsigned i = 0; m->used && i < MESSAGES; i++)
-		m = &v->messages[i];
-	*m = (struct message){ .used = is_up(v, from, to),
-			       .type = type,
-			       .from = from,
-			       .to = to,
-			       .term = v->at[from].term };
-	return m;
+/* A message without a term gets that of its sender. */
+static void tell(struct voters *v, unsigned from, unsigned to,
+		 struct message *m)
+{
+	m->from = from;
+	m->to = to;
+	m->life = v->lives[from] + v->lives[to];
+	if (m->term == 0)
+		m->term = v->at[from].term;
+	assert_ok(petal_link_send(v->links[from][to], arrive, v, m,
+				  offsetof(struct message, entries) +
+					  m->count * sizeof(m->entries[0])));
 }
 
-static void drop_messages(struct voters *v)
+static void cut_links(struct voters *v)
 {
-	for (unsigned n = 0; n < MESSAGES; n++)
-		v->messages[n].used &=
-			is_up(v, v->messages[n].from, v->messages[n].to);
+	for (unsigned a = 0; a < v->count; a++) {
+		for (unsigned b = 0; b < v->count; b++)
+			petal_link_cut(v->links[a][b], !is_up(v, a, b));
+	}
 }
 
 /* ---- a voter without a log ---- */
@@ -173,7 +178,7 @@ static void ask_or_begin(struct voters *v, unsigned i)
 	}
 	for (unsigned n = 0; n < v->count; n++) {
 		if (n != i)
-			tell(v, ASK, i, n);
+			tell(v, i, n, &(struct message){ .type = ASK });
 	}
 }
 
@@ -187,8 +192,11 @@ static void show_floor(struct voters *v, unsigned i)
 		return;
 	voter->rounds = 0;
 	if (voter->leader != 0)
-		tell(v, SHOW, i, voter->leader - 1)->term =
-			term < voter->floor ? voter->floor : term + 1;
+		tell(v, i, voter->leader - 1,
+		     &(struct message){ .type = SHOW,
+					.term = term < voter->floor
+							? voter->floor
+							: term + 1 });
 }
 
 /* ---- what was committed ---- */
@@ -306,13 +314,13 @@ static void run(struct voters *v, unsigned i)
 	voter->voted = i + 1;
 	voter->votes = 1;
 	for (unsigned n = 0; n < v->count; n++) {
-		struct message *m;
-
-		if (n == i)
-			continue;
-		m = tell(v, VOTE, i, n);
-		m->index = voter->count;
-		m->index_term = voter->log[voter->count].term;
+		if (n != i)
+			tell(v, i, n,
+			     &(struct message){
+				     .type = VOTE,
+				     .index = voter->count,
+				     .index_term =
+					     voter->log[voter->count].term });
 	}
 }
 
@@ -325,7 +333,7 @@ static void on_vote(struct voters *v, const struct message *m)
 
 	if (yes)
 		voter->voted = m->from + 1;
-	tell(v, VOTED, m->to, m->from)->yes = yes;
+	tell(v, m->to, m->from, &(struct message){ .type = VOTED, .yes = yes });
 }
 
 static void on_voted(struct voters *v, const struct message *m)
@@ -342,7 +350,7 @@ static void on_voted(struct voters *v, const struct message *m)
 static void send_entry(struct voters *v, unsigned from, unsigned to)
 {
 	const struct voter *voter = &v->at[from];
-	struct message *m = tell(v, APPEND, from, to);
+	struct message *m = &(struct message){ .type = APPEND };
 
 	m->index = voter->next[to] - 1;
 	m->index_term = voter->log[m->index].term;
@@ -351,19 +359,19 @@ static void send_entry(struct voters *v, unsigned from, unsigned to)
 		m->entries[m->count] = voter->log[m->index + m->count + 1];
 		m->count++;
 	}
+	tell(v, from, to, m);
 }
 
 static void send_agreed(struct voters *v, unsigned i)
 {
 	const struct voter *voter = &v->at[i];
-	struct message *m;
+	unsigned index = voter->agreed < voter->stored ? voter->agreed
+						       : voter->stored;
 
-	if (voter->leader == 0 || voter->leader == i + 1)
-		return;
-	m = tell(v, APPENDED, i, voter->leader - 1);
-	m->yes = true;
-	m->index = voter->agreed < voter->stored ? voter->agreed
-						 : voter->stored;
+	if (voter->leader != 0 && voter->leader != i + 1)
+		tell(v, i, voter->leader - 1,
+		     &(struct message){
+			     .type = APPENDED, .yes = true, .index = index });
 }
 
 static void take_entry(struct voters *v, struct voter *voter, unsigned at,
@@ -383,11 +391,11 @@ static void on_append(struct voters *v, const struct message *m)
 {
 	struct voter *voter = &v->at[m->to];
 	unsigned upto = m->index + m->count;
-	struct message *answer;
+	struct message *answer = &(struct message){ .type = APPENDED };
 
 	if (m->term < voter->term) {
 		/* It learns of the term, and leads no more. */
-		tell(v, APPENDED, m->to, m->from);
+		tell(v, m->to, m->from, answer);
 		return;
 	}
 	VOTERS_ASSERT(v, voter->role != LEADS);
@@ -396,9 +404,9 @@ static void on_append(struct voters *v, const struct message *m)
 	voter->turns = 0;
 	if (m->index > voter->count ||
 	    voter->log[m->index].term != m->index_term) {
-		answer = tell(v, APPENDED, m->to, m->from);
 		answer->index = m->index > voter->count ? voter->count
 							: m->index - 1;
+		tell(v, m->to, m->from, answer);
 		return;
 	}
 	for (unsigned n = 0; n < m->count; n++)
@@ -449,7 +457,9 @@ static void on_message(struct voters *v, const struct message *m)
 	struct voter *voter = &v->at[m->to];
 
 	if (m->type == ASK) {
-		tell(v, REPORT, m->to, m->from)->report = report_of(voter);
+		tell(v, m->to, m->from,
+		     &(struct message){ .type = REPORT,
+					.report = report_of(voter) });
 		return;
 	}
 	if (m->type == REPORT) {
@@ -472,17 +482,14 @@ static void on_message(struct voters *v, const struct message *m)
 		on_appended(v, m);
 }
 
-static void deliver(struct voters *v)
+static void arrive(void *arg, const void *bytes, size_t length)
 {
-	struct message *m = &v->messages[dice(v, MESSAGES)], copy;
+	struct voters *v = arg;
+	struct message m;
 
-	for (unsigned i = 0; !m->used && i < MESSAGES; i++)
-		m = &v->messages[i];
-	if (!m->used)
-		return;
-	copy = *m;
-	m->used = false;
-	on_message(v, &copy);
+	memcpy(&m, bytes, length);
+	if (m.life == v->lives[m.from] + v->lives[m.to])
+		on_message(v, &m);
 }
 
 /* Entries are on the disk. The first one of a term from the floor on gives the vote. */
@@ -533,9 +540,7 @@ static void begin_again(struct voters *v, unsigned i, bool is_empty)
 	struct voter *voter = &v->at[i];
 	const struct voter left = *voter;
 
-	for (unsigned n = 0; n < MESSAGES; n++)
-		v->messages[n].used &= v->messages[n].from != i &&
-				       v->messages[n].to != i;
+	v->lives[i]++;
 	memset(voter, 0, sizeof(*voter));
 	if (is_empty || left.role == ASKS)
 		return;
@@ -578,7 +583,7 @@ static void move_cut(struct voters *v, unsigned third)
 		v->away = 1 + (third + 1) % v->count;
 		v->from = 1 + (third + 2) % v->count;
 	}
-	drop_messages(v);
+	cut_links(v);
 }
 
 static void go_wrong(struct voters *v)
@@ -603,9 +608,11 @@ static void put(struct voters *v)
 		append(voter, ++v->values);
 }
 
-static void once(struct voters *v)
+static void once(void *arg, const void *bytes, size_t length)
 {
-	switch (dice(v, 16)) {
+	struct voters *v = arg;
+
+	switch (dice(v, 7)) {
 	case 0:
 	case 1:
 	case 2:
@@ -619,13 +626,14 @@ static void once(struct voters *v)
 		if (dice(v, 4) == 0)
 			put(v);
 		break;
-	case 6:
+	default:
 		if (!v->quiet && dice(v, 40) == 0)
 			go_wrong(v);
-		break;
-	default:
-		deliver(v);
 	}
+	/* Three of seven calls are a turn. */
+	assert_ok(petal_kernel_after(v->kernel,
+				     dice(v, 6 * TURN_NS / 7 / v->count), once,
+				     v, bytes, length));
 }
 
 static bool is_whole(const struct voters *v)
@@ -647,15 +655,27 @@ void voters_run(uint64_t seed, unsigned steps, struct voters_counts *counts)
 	struct voters *v = calloc(1, sizeof(*v));
 
 	assert_non_null(v);
-	v->seed = v->random = seed;
+	v->seed = seed;
+	assert_ok(petal_kernel_open(seed, &v->kernel));
 	v->counts = counts;
 	v->count = seed % 3 == 0 ? 5 : 3;
-	for (; v->step < steps; v->step++)
-		once(v);
+	for (unsigned n = 0; n < v->count * v->count; n++) {
+		struct petal_link **link =
+			&v->links[n / v->count][n % v->count];
+
+		assert_ok(petal_link_open(v->kernel, false, link));
+		petal_link_delay(*link, 0, TURN_NS << dice(v, 4) >> 1);
+		petal_link_lose(*link, 20000, 0);
+	}
+	assert_ok(petal_kernel_after(v->kernel, 0, once, v, NULL, 0));
+	while (petal_kernel_steps(v->kernel) < steps)
+		petal_kernel_step(v->kernel, UINT64_MAX);
 	v->quiet = true;
 	v->away = 0;
+	cut_links(v);
 	for (unsigned n = 0; n < 400000 && !is_whole(v); n++)
-		once(v);
+		petal_kernel_step(v->kernel, UINT64_MAX);
 	VOTERS_ASSERT(v, is_whole(v));
+	petal_kernel_close(v->kernel);
 	free(v);
 }

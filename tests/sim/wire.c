@@ -345,6 +345,7 @@ static int write_to(struct sim_node *node, uint32_t id, struct sim_packet last,
 {
 	const struct sim_peer *peer = &node->wire.peers[id];
 	struct sim_packet first;
+	bool is_reversed;
 
 	if (peer->state != SIM_CONNECTED)
 		return -ENOTCONN;
@@ -357,8 +358,13 @@ static int write_to(struct sim_node *node, uint32_t id, struct sim_packet last,
 	first = last;
 	first.is_reported = first.notifies = false;
 	first.length = 1 + (uint32_t)sim_dice(node->sim, last.length - 1);
+	/* The bytes of one cache line land in order. */
+	is_reversed = last.length % PETAL_RECORD_ALIGN == 0 &&
+		      sim_dice(node->sim, 2) == 0;
+	if (is_reversed)
+		first.length -= first.length % PETAL_RECORD_ALIGN;
 	last.length -= first.length;
-	if (sim_dice(node->sim, 2) == 0) {
+	if (!is_reversed) {
 		last.offset += first.length;
 		post(node, id, first, bytes);
 		post(node, id, last, bytes + first.length);

@@ -6,6 +6,7 @@
 #include "fabric/protocol/room.h"
 #include "shm/clock.h"
 #include "tests/sim/trio.h"
+#include "topology/sim/kernel.h"
 
 #define ACTORS 6u
 #define MESSAGES 4096u
@@ -49,9 +50,9 @@ struct actor {
 
 struct world {
 	struct trio t;
-	uint64_t random;
+	struct petal_kernel *kernel;
 	uint64_t seed;
-	uint64_t step;
+	uint64_t pause_ns; /* until the next step */
 	uint64_t next_id;
 	bool faults;
 	/* How often each was committed: put and acknowledged, per queue. */
@@ -65,15 +66,17 @@ struct world {
 
 static uint64_t dice(struct world *w, uint64_t sides)
 {
-	return petal_test_random(&w->random) % sides;
+	return petal_kernel_random(w->kernel, sides);
 }
 
-#define WORLD_ASSERT(w, condition)                                           \
-	do {                                                                 \
-		if (!(condition))                                            \
-			fail_msg("seed %llu step %llu: %s",                  \
-				 (unsigned long long)(w)->seed,              \
-				 (unsigned long long)(w)->step, #condition); \
+#define WORLD_ASSERT(w, condition)                                       \
+	do {                                                             \
+		if (!(condition))                                        \
+			fail_msg("seed %llu step %llu: %s",              \
+				 (unsigned long long)(w)->seed,          \
+				 (unsigned long long)petal_kernel_steps( \
+					 (w)->kernel),                   \
+				 #condition);                            \
 	} while (0)
 
 /* ---- messages ---- */
@@ -480,15 +483,19 @@ static void go_wrong(struct world *w)
 			die(w, a);
 		break;
 	case 8:
-		w->t.now_ns += LEASE_NS;
+		w->pause_ns = LEASE_NS;
 		break;
 	default:
 		break;
 	}
 }
 
-static void once(struct world *w)
+static void once(void *arg, const void *bytes, size_t length)
 {
+	struct world *w = arg;
+
+	w->t.now_ns = 1 + petal_kernel_now_ns(w->kernel);
+	w->pause_ns = 0;
 	switch (dice(w, 16)) {
 	case 0:
 	case 1:
@@ -510,7 +517,7 @@ static void once(struct world *w)
 			go_wrong(w);
 		break;
 	case 8:
-		w->t.now_ns += dice(w, LEASE_NS / 8);
+		w->pause_ns = dice(w, LEASE_NS / 8);
 		if (dice(w, 8) == 0)
 			trio_renew(&w->t, (unsigned)dice(w, 3));
 		break;
@@ -526,6 +533,10 @@ static void once(struct world *w)
 	}
 	WORLD_ASSERT(w, w->t.step >= 0);
 	WORLD_ASSERT(w, w->t.bad_acks == 0);
+	if (petal_kernel_steps(w->kernel) % 16 == 1)
+		trio_check_bytes(&w->t);
+	assert_ok(petal_kernel_after(w->kernel, w->pause_ns, once, w, bytes,
+				     length));
 }
 
 /* ---- the end ---- */
@@ -616,7 +627,7 @@ static void world_open(struct world *w, uint64_t seed)
 
 	memset(w, 0, sizeof(*w));
 	w->seed = seed;
-	w->random = seed;
+	assert_ok(petal_kernel_open(seed, &w->kernel));
 	w->faults = seed % 8 != 0;
 	trio_open(&w->t, &options);
 	w->t.stream = seed % 3 == 0;
@@ -631,11 +642,10 @@ void world_run(uint64_t seed, unsigned steps)
 	struct world *w = malloc(sizeof(*w));
 
 	world_open(w, seed);
-	for (w->step = 0; w->step < steps; w->step++) {
-		once(w);
-		if (w->step % 16 == 0)
-			trio_check_bytes(&w->t);
-	}
+	assert_ok(petal_kernel_after(w->kernel, 0, once, w, NULL, 0));
+	while (petal_kernel_steps(w->kernel) < steps)
+		petal_kernel_step(w->kernel, PETAL_CLOCK_NEVER);
+	w->t.now_ns += w->pause_ns;
 	mend(w);
 	check_end(w);
 	for (unsigned i = 0; i < ACTORS; i++) {
@@ -643,5 +653,6 @@ void world_run(uint64_t seed, unsigned steps)
 			petal_log_close(&w->actors[i].base.log);
 	}
 	trio_close(&w->t);
+	petal_kernel_close(w->kernel);
 	free(w);
 }

@@ -112,7 +112,7 @@ int petal_kernel_open(uint64_t seed, struct petal_kernel **ret_kernel)
 	*ret_kernel = calloc(1, sizeof(**ret_kernel));
 	if (*ret_kernel == NULL)
 		return -ENOMEM;
-	(*ret_kernel)->random = petal_mix(seed);
+	(*ret_kernel)->random = seed;
 	return 0;
 }
 

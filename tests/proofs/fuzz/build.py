@@ -106,7 +106,7 @@ def replica(root):
 
 def sim(root):
     """With the journal, an engine for it, and what petald does with both."""
-    histories = [path for name in ("heirs*", "prove", "trio*", "voters", "world")
+    histories = [path for name in ("trio*", "voters", "world")
                  for path in root.glob(f"tests/sim/{name}.c")]
     return [*replica(root), *journal(root), "fabric/replica/disks.c",
             "fabric/replica/restore.c", "fabric/replica/say.c",
@@ -114,10 +114,24 @@ def sim(root):
             "fabric/replica/had.c", "fabric/replica/space.c", "fabric/replica/tie.c",
             "fabric/replica/former.c", "fabric/daemon/keeper.c", "fabric/replica/promise.c",
             "fabric/config/ring_config.c",
-            "fabric/config/local.c", "topology/member.c",
+            "fabric/config/local.c", "topology/member.c", "topology/sim/kernel.c",
             *(f"tests/disk/{part}.c"
               for part in ("create", "life", "platter", "recorder")),
             *sorted(str(path.relative_to(root)) for path in histories)]
+
+
+SIM_LINK = ["-linih", "-Wl,--wrap=clock_gettime,--wrap=petal_segment_open",
+            "-Wl,--wrap=petal_segment_attach_first,--wrap=petal_segment_close"]
+
+
+def cluster(root):
+    """The simulated cluster of tests/sim/sim.h. It has to be linked before sim()."""
+    apart = ("prove", "trio", "voters", "world")
+    paths = [*root.glob("fabric/replica/*.c"),
+             *(path for path in root.glob("tests/sim/*.c") if not path.stem.startswith(apart))]
+    return [*sorted(str(path.relative_to(root)) for path in paths),
+            "fabric/config/config.c", "fabric/config/settings.c", "fabric/config/votes.c",
+            "fabric/config/quote.c", "fabric/registry/nodes.c", "topology/place.c"]
 
 
 def gateway():

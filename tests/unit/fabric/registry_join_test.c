@@ -184,7 +184,7 @@ static void history__old_leader_is_refused(void **state)
 	struct voters_counts c = { 0 };
 
 	(void)state;
-	voters_run(373, STEPS, &c);
+	voters_run(1076, STEPS, &c);
 }
 
 int main(void)
