@@ -57,6 +57,10 @@ static int fifo_make(const struct petal_channel *channel,
 	if (mkfifo(half, 0600))
 		return -errno;
 	fd = fifo_open(half);
+	/* The umask may take away even the owner's rights. */
+	if (fd == -EACCES &&
+	    fchmodat(AT_FDCWD, half, 0600, AT_SYMLINK_NOFOLLOW) == 0)
+		fd = fifo_open(half);
 	err = fd < 0 ? fd : channel_rights_give(channel, fd);
 	if (!err)
 		err = channel_rename(AT_FDCWD, half, path);

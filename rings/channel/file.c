@@ -117,6 +117,9 @@ int channel_file_open(struct petal_channel *channel, int folder,
 		return -PETAL_EKIND;
 	if (fd < 0)
 		return fd;
+	/* The umask may have taken away the rights for the second open. */
+	if (flags & O_CREAT && fchmod(fd, 0600))
+		return -errno;
 	fd = file_check(channel);
 	if (fd || channel->mode == CHANNEL_LOOKER)
 		return fd;

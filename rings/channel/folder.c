@@ -93,8 +93,12 @@ static int folder_make(const char *folder, bool is_private)
 	if (!is_private && stat(slash ? parent : ".", &status) == 0 &&
 	    (status.st_mode & shares) == shares)
 		return shared_folder_make(path);
+	if (mkdir(path, 0700))
+		return -errno;
 	/* The umask may take away even the owner's rights. */
-	return mkdir(path, 0700) || chmod(path, 0700) ? -errno : 0;
+	if (lstat(path, &status) == 0 && (status.st_mode & 0700) != 0700)
+		fchmodat(AT_FDCWD, path, 0700, AT_SYMLINK_NOFOLLOW);
+	return 0;
 }
 
 static int rights_load(struct petal_channel *channel, const char *folder,
