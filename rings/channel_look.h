@@ -31,10 +31,11 @@ extern "C" {
  * @role: enum petal_channel_role
  * @flags: enum petal_channel_flag
  * @seat: 1 to PETAL_CHANNEL_PEERS_MAX; writers and readers are counted apart
- * @pid: the PID in the program's own namespace
- * @uid: the user in the program's own namespace
+ * @pid: its PID
+ * @uid: its user
  * @is_alive: false: the program was killed, and nobody has freed its seat yet
- * @is_foreign: the program is in another PID namespace than the process that looks
+ * @is_foreign: the program is in a container into which the looking process cannot see. Then @pid
+ *	and @uid are those in that container.
  * @program: its name, in printable ASCII
  * @host: its host name, in printable ASCII, which tells containers apart
  * @joined_ns: how long ago it opened the channel

@@ -18,6 +18,7 @@ rings_sources = files(
   'channel/old/seat.c',
   'channel/open.c',
   'channel/pool.c',
+  'channel/process.c',
   'channel/read.c',
   'channel/refuse.c',
   'channel/repair.c',

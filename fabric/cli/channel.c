@@ -301,9 +301,12 @@ static int inspect(struct cli_script *script)
 		peer = petal_channel_snapshot_peer(snapshot, i++);
 	while (peer != NULL && !peer->is_alive);
 	if (peer != NULL)
-		cli_script_say(script,
-			       "%s (PID %u) has channel %s open; end it first",
-			       peer->program, peer->pid, script->name);
+		cli_script_say(
+			script,
+			"%s (PID %u%s) has channel %s open; end it first",
+			peer->program, peer->pid,
+			peer->is_foreign ? " in another container" : "",
+			script->name);
 	petal_channel_snapshot_free(snapshot);
 	return peer != NULL;
 }

@@ -77,7 +77,7 @@ static void put(json_t *object, const char *key, uint64_t number)
 
 /* --- who holds a channel up --- */
 
-/* Only a program of our PID namespace can be found. */
+/* The PID of a foreign program means nothing here. */
 static bool is_suspended(const struct petal_channel_peer *peer)
 {
 	char path[32], line[128] = "";

@@ -611,8 +611,9 @@ damaged, or not readable for this user. The last two are faults.
 
 _NAME_
 	Show all values of this channel, and a row for each of its programs. BEHIND counts the
-	messages that a program has not finished, or that were not finished for a writer. The PID of
-	a program in a container is that in the container, and NOTE has the container's host name.
+	messages that a program has not finished, or that were not finished for a writer. The PID is
+	the one that *kill* needs here. If *petal* cannot see into a program's container, the PID is
+	that in the container, and NOTE has the container's host name.
 
 *--folder* _DIR_
 	Look in this folder. The option may be repeated. Default: *PETAL_CHANNEL_DIR*. Without this
@@ -636,7 +637,7 @@ _NAME_
 	_ring_bytes_ and _arena_bytes_.
 
 	Each of its _programs_ has _role_, _seat_, _program_, _pid_, _uid_, _host_, _alive_,
-	_suspended_, _foreign_ (in another PID namespace), _spin_, _shared_, _lossless_,
+	_suspended_, _foreign_ (in such a container), _spin_, _shared_, _lossless_,
 	_joined_ns_, _messages_, _lost_, _behind_ and _waits_ns_. _holder_ repeats the program for
 	which a writer waits, if there is one.
 

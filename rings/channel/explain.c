@@ -49,7 +49,7 @@ static void timeout_explain(struct petal_channel *channel,
 	uint32_t count = channel->side == CHANNEL_WRITERS ? state->readers
 							  : state->writers;
 	const char *noun = other_noun(channel);
-	char who[160];
+	char who[192];
 
 	if (!other) {
 		channel_refuse(err, "the channel '%s' %shas no %s",
@@ -58,7 +58,8 @@ static void timeout_explain(struct petal_channel *channel,
 		return;
 	}
 	snprintf(who, sizeof(who), "the %s '%s' (PID %" PRIu32 "%s%s)", noun,
-		 other->program, other->pid, other->is_foreign ? " on " : "",
+		 other->program, other->pid,
+		 other->is_foreign ? " in the container " : "",
 		 other->is_foreign ? other->host : "");
 	if (channel->is_full && channel_arena_refusal(channel))
 		channel_refuse(

@@ -119,6 +119,13 @@ static void peer_add(struct look *look, enum channel_side side, uint32_t index,
 		.lost = minus(word(&seat->lost), word(&seat->lost_before)),
 		.behind = side == CHANNEL_READERS && word(&seat->hand),
 	};
+	if (peer->is_foreign && peer->is_alive) {
+		uint32_t pid = channel_pid_find(word(&seat->pid_space),
+						peer->pid, &peer->uid);
+
+		peer->pid = pid ? pid : peer->pid;
+		peer->is_foreign = pid == 0;
+	}
 	text_copy(peer->program, seat->program);
 	text_copy(peer->host, seat->host);
 	*(side == CHANNEL_WRITERS ? &state->writers : &state->readers) +=

@@ -18,6 +18,7 @@
  * layout.h describes the shared memory. A file calls only files that stand above it here:
  *
  *    refuse.c    the sentence about a failed open
+ *    process.c   namespaces, and the PIDs of programs in containers
  *    folder.c    the folder, and the rights of its files
  *    file.c      descriptors and locks of the channel's file
  *    memory.c    areas: their pages, nodes, device and mappings
@@ -429,6 +430,14 @@ const char *channel_refusal(int err);
 
 /* The meaning of an error for a channel, as the end of a sentence. */
 const char *channel_error_text(int err);
+
+/* ---- process.c ---- */
+
+/* Number of the PID namespace of this process; 0: not known. */
+uint64_t channel_pid_space(void);
+uint64_t channel_clock_offset_ns(void);
+/* The PID and the user that a process of another namespace has here; 0: it cannot be seen. */
+uint32_t channel_pid_find(uint64_t space, uint32_t inner, uint32_t *ret_uid);
 
 /* ---- folder.c ---- */
 
@@ -843,9 +852,6 @@ void channel_server_finish(struct petal_channel *channel);
 int channel_seat_take(struct petal_channel *channel);
 /* @finishes: the program has done its work on the messages that it has. */
 void channel_seat_leave(struct petal_channel *channel, bool finishes);
-/* Number of the PID namespace of this process; 0: not known. */
-uint64_t channel_pid_space(void);
-uint64_t channel_clock_offset_ns(void);
 
 /* ---- life.c ---- */
 

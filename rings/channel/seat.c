@@ -5,34 +5,9 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "shm/barrier.h"
-#include "shm/text.h"
-
-uint64_t channel_pid_space(void)
-{
-	struct stat status;
-
-	return stat("/proc/self/ns/pid", &status) ? 0 : status.st_ino;
-}
-
-/* A time namespace moves the monotonic clock. */
-uint64_t channel_clock_offset_ns(void)
-{
-	char text[128], *end;
-	int64_t seconds;
-
-	if (petal_text_read(AT_FDCWD, "/proc/self/timens_offsets", text,
-			    sizeof(text)) ||
-	    strncmp(text, "monotonic", 9) != 0)
-		return 0;
-	seconds = strtoll(text + 9, &end, 10);
-	return PETAL_S(seconds) + strtoull(end, NULL, 10);
-}
 
 /* ---- choosing a seat ---- */
 
@@ -44,7 +19,7 @@ static int role_lock(struct petal_channel *channel)
 	bool is_shared = channel->flags & PETAL_CHANNEL_SHARED;
 	struct channel_set *present =
 		&channel_shared(channel)->present[channel->side];
-	char owner[80] = "";
+	char owner[96] = "";
 	int err;
 
 	if ((channel->side == CHANNEL_WRITERS) !=
@@ -57,13 +32,16 @@ static int role_lock(struct petal_channel *channel)
 	channel_set_for_each (i, present) {
 		const struct channel_seat *seat =
 			channel_seat(channel, channel->side, i);
+		bool is_here = petal_load(&seat->pid_space, PETAL_RELAXED) ==
+			       channel_pid_space();
 
 		if (channel_is_locked(channel,
 				      CHANNEL_LOCK_SEAT(channel->side, i)))
 			snprintf(owner, sizeof(owner),
-				 ", '%.31s' with the PID %" PRIu32,
+				 ", '%.31s' with the PID %" PRIu32 "%s",
 				 seat->program,
-				 petal_load(&seat->pid, PETAL_RELAXED));
+				 petal_load(&seat->pid, PETAL_RELAXED),
+				 is_here ? "" : " in another container");
 	}
 	return channel_refuse(
 		-PETAL_ETAKEN,

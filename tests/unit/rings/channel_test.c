@@ -11,6 +11,7 @@
 #include <poll.h>
 #include <sys/mman.h>
 
+#include "rings/channel_look.h"
 #include "shm/atomic.h"
 
 #define SENDERS 3u
@@ -1148,8 +1149,9 @@ static void open__a_death_is_proved_in_another_namespace(void **state)
 {
 	struct petal_channel *sender = channel_of("t-else", PETAL_CHANNEL_SEND);
 	struct petal_channel *receiver;
+	struct petal_channel_snapshot *snapshot;
+	const struct petal_channel_peer *peer;
 	pid_t child;
-	char byte;
 
 	(void)state;
 	needs_apart();
@@ -1163,12 +1165,15 @@ static void open__a_death_is_proved_in_another_namespace(void **state)
 	assert_outcome(petal_channel_open("t-else", PETAL_CHANNEL_RECEIVE, NULL,
 					  &receiver),
 		       -PETAL_ETAKEN);
-	/* The first process of a namespace ends by a signal from outside. */
-	kill_one(child);
-	assert_int_equal(read(heard[0], &byte, 1), 0);
+	assert_ok(petal_channel_look_own(sender, &snapshot));
+	peer = petal_channel_snapshot_peer(snapshot, 1);
+	/* The PID is the one that the program has outside of its container. */
+	assert_false(peer->is_foreign);
+	assert_true(peer->pid > 1);
+	kill((pid_t)peer->pid, SIGKILL);
+	petal_channel_snapshot_free(snapshot);
+	reap(child);
 	close(heard[0]);
-	while (petal_channel_peers(sender, 0, 0) != 0)
-		sched_yield();
 	receiver = channel_of("t-else", PETAL_CHANNEL_RECEIVE);
 	assert_int_equal(number_next(receiver), 9);
 	petal_channel_close(sender);

@@ -41,9 +41,9 @@ class Peer:
 
     role: "send", "receive", "publish", "subscribe", "call" or "serve"
     flags: its options that are True, such as "lossless"
-    pid, uid: as in the program's own namespaces
+    pid, uid: as this process sees them, unless the program is foreign
     alive: False if the program was killed, and nobody has freed its seat yet
-    foreign: whether the program is in another PID namespace
+    foreign: whether the program is in a container into which this process cannot see
     joined: how long ago it opened the channel
     messages: messages that it has sent or taken
     behind: its messages that are not finished

@@ -114,13 +114,13 @@ pub struct Peer {
     pub role: Role,
     /// Its seat, from 1. Writers and readers are counted apart.
     pub seat: u32,
-    /// The PID in its own namespace.
+    /// Its PID.
     pub pid: u32,
-    /// The user in its own namespace.
+    /// Its user.
     pub uid: u32,
     /// False: it was killed, and nobody has freed its seat yet.
     pub is_alive: bool,
-    /// It is in another PID namespace.
+    /// It is in a container into which this process cannot see, and `pid` and `uid` are of that.
     pub is_foreign: bool,
     /// It has the option `spin`.
     pub spins: bool,
