@@ -205,6 +205,7 @@ endif
 
 subdir('rings/bindings')
 subdir('rings/bindings/python')
+subdir('docs')
 subdir('bench')
 subdir('tests')
 

@@ -571,6 +571,13 @@ if with_tests
     suite: 'system',
     timeout: patience * 60)
 
+  if with_reference
+    test('reference', find_program('source/reference.py'),
+      args: [meson.project_source_root(), reference, reference_headers],
+      suite: 'system',
+      timeout: patience * 120)
+  endif
+
   test('clocks', find_program('source/clocks.sh'),
     suite: 'system',
     timeout: patience * 60)
