@@ -6,7 +6,8 @@
 # Run by `check --systemd`, which prepares ROOT: a Debian with a kernel, and with the packages in
 # /root. Each host boots its own copy. The commands come from the pages, so a page that changes is
 # tried as it is. The output is a transcript. The hosts reach only each other, by a switch that is
-# a fourth QEMU.
+# a fourth QEMU. Emulated hosts are slow, so the nodes have small journals, and allow a longer
+# silence.
 
 import pathlib
 import re
