@@ -1,5 +1,5 @@
-# A manual page for each public function and header. A build without Python has none.
-reference_python = find_program('python3', required: false)
+# A manual page for each public function and header. A build without Python 3.9 has none.
+reference_python = find_program('python3', version: '>= 3.9', required: false)
 with_reference = reference_python.found() and not meson.is_subproject()
 
 reference_modules = {'petalith': shm_headers + rings_headers + actors_headers + topology_headers}
