@@ -60,6 +60,20 @@ class Tasks(Case):
         self.assertEqual(seen, list(range(10)))
 
     @run
+    async def test_loans(self):
+        sender, receiver = self.open(aio.Sender, aio.Receiver)
+        with self.assertRaises(KeyError):
+            async with sender.loan(1):
+                raise KeyError
+        async with sender.loan_array(2, "u1") as loan:
+            loan.array[:] = 7
+        loan = await sender.loan(2)
+        loan.view[:] = b"ok"
+        await sender.send(loan)
+        self.assertEqual((await receiver.receive_array(0)).tolist(), [7, 7])
+        self.assertEqual(await receiver.receive(0), b"ok")
+
+    @run
     async def test_more_calls_than_slots(self):
         caller, server = self.open(aio.Caller, aio.Server, arena_bytes=LARGE)
         serving = asyncio.create_task(echo(server))

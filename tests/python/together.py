@@ -9,7 +9,7 @@ import sys
 import threading
 import unittest
 
-from common import LARGE, LIMIT_S, Case, die, fork, is_asleep, large, until, waiting
+from common import LARGE, LIMIT_S, Case, die, fork, large, waiting
 
 import petalith
 from petalith import Caller, Publisher, Receiver, Sender, Server, Subscriber
@@ -64,10 +64,9 @@ class Waits(Case):
 
     def test_a_signal_handler_may_use_the_channel(self):
         receiver = self.open(Receiver)
-        self.addCleanup(signal.signal, signal.SIGUSR1,
-                        signal.signal(signal.SIGUSR1, lambda *_: receiver.close()))
-        main = threading.get_native_id()
-        waiting(lambda: (until(lambda: is_asleep(main)), os.kill(os.getpid(), signal.SIGUSR1)))
+        self.addCleanup(signal.signal, signal.SIGALRM,
+                        signal.signal(signal.SIGALRM, lambda *_: receiver.close()))
+        signal.setitimer(signal.ITIMER_REAL, 0.02)
         self.assertEqual(list(receiver), [])
 
     def test_the_interpreter_ends_during_a_wait(self):
@@ -158,6 +157,15 @@ class Processes(Case):
             child.join()
             sender.send(b"parent")
             self.assertEqual((child.exitcode, receiver.receive(0)), (0, b"parent"))
+
+    def test_a_child_takes_over_a_reader_that_the_parent_has_closed(self):
+        sender, receiver = self.open(Sender, Receiver)
+        sender.send(b"x")
+        wait, go = os.pipe()
+        status = fork(lambda: (os.read(wait, 1), self.assertEqual(receiver.receive(0), b"x")))
+        receiver.close()
+        os.write(go, b"x")
+        self.assertEqual(status(), 0)
 
     def test_a_child_leaves_the_parent_alone(self):
         caller, server = self.open(Caller, Server)

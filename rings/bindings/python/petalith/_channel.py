@@ -66,7 +66,8 @@ class Channel:
     A `with` block closes the channel. If an exception ends the block, it calls abort() instead.
 
     Threads may share the object. A child process gets it by fork or as a pickled argument, and then
-    opens the channel for itself at the first use.
+    opens the channel for itself at the first use. The parent keeps its seat, so a reader should
+    rather be opened in the child.
     """
 
     _role: ClassVar[int]

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Iterable
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from . import _arrays, _core
@@ -152,16 +152,40 @@ class _Async(Channel):
         return self._await_peers(count, 0)
 
 
-class _Lender(_Async):
-    async def loan(self, length: int, timeout: float | None = None) -> Loan:
-        """Return space in the channel, to write a message of `length` bytes without a copy."""
-        return lend(self, await self._retry(lambda wait: self._handle.loan(length, wait), timeout))
+class _Lending:
+    """A loan to come: `async with` sends it at the end of the block, and `await` returns it."""
 
-    async def loan_array(self, shape: int | Iterable[int], dtype: DTypeLike,
-                         timeout: float | None = None) -> Loan:
-        """Return space for an array, whose reader also gets its shape and dtype."""
+    def __init__(self, channel: _Async, length: int, layout: _arrays.Layout | None,
+                 timeout: float | None) -> None:
+        self._channel, self._length, self._layout, self._timeout = channel, length, layout, timeout
+
+    def __await__(self) -> Generator[Any, None, Loan]:
+        return self._get().__await__()
+
+    async def _get(self) -> Loan:
+        channel = self._channel
+        ticket = await channel._retry(lambda wait: channel._handle.loan(self._length, wait),
+                                      self._timeout)
+        return lend(channel, ticket, self._layout)
+
+    async def __aenter__(self) -> Loan:
+        self._loan = await self._get()
+        return self._loan
+
+    async def __aexit__(self, kind: type[BaseException] | None, *rest: object) -> None:
+        self._loan.__exit__(kind)
+
+
+class _Lender(_Async):
+    def loan(self, length: int, timeout: float | None = None) -> _Lending:
+        """Space to write `length` bytes without a copy, for `async with` or `await`."""
+        return _Lending(self, length, None, timeout)
+
+    def loan_array(self, shape: int | Iterable[int], dtype: DTypeLike,
+                   timeout: float | None = None) -> _Lending:
+        """As loan(), for an array, whose reader also gets its shape and dtype."""
         layout = _arrays.layout_of(shape, dtype)
-        return lend(self, (await self.loan(layout.length, timeout))._loan, layout)
+        return _Lending(self, layout.length, layout, timeout)
 
     async def _send(self, attempt: Callable[[Any], _T], data: Data, timeout: float | None) -> _T:
         # The tasks in the line may be waiting for the space that this loan has.
@@ -184,7 +208,7 @@ class _Writer(_Lender):
         if whole.nbytes <= SHORT_ARRAY_BYTES:
             await self.send(_arrays.pack(whole), timeout)
             return
-        with await self.loan_array(whole.shape, whole.dtype, timeout) as loan:
+        async with self.loan_array(whole.shape, whole.dtype, timeout) as loan:
             loan.array[...] = whole
 
 
