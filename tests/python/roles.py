@@ -131,7 +131,8 @@ class Confirming(Case):
 
     def test_only_a_close_confirms_and_not_the_garbage_collector(self):
         self.open(Sender).send(b"x")
-        Receiver("test").receive(0)
+        with self.assertWarnsRegex(ResourceWarning, "not closed"):
+            Receiver("test").receive(0)
         with Receiver("test") as receiver:
             self.assertEqual(receiver.receive(0), b"x")
         self.assertRaises(TimeoutError, self.open(Receiver).receive, 0)

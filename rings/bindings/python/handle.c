@@ -317,10 +317,27 @@ static PyObject *handle_close(struct handle *handle, PyObject *finish)
 	Py_RETURN_NONE;
 }
 
+static void warn_unconfirmed(void)
+{
+	PyObject *type, *error, *trace;
+
+	PyErr_Fetch(&type, &error, &trace);
+	if (PyErr_WarnEx(
+		    PyExc_ResourceWarning,
+		    "a channel was not closed, so its last message will come again",
+		    1))
+		PyErr_WriteUnraisable(NULL);
+	PyErr_Restore(type, error, trace);
+}
+
 /* Only a program that says so confirms a message: it may be ending by an exception. */
 static void handle_dealloc(struct handle *handle)
 {
+	bool is_open = !handle->is_closed;
+
 	shut(handle, false);
+	if (is_open && handle->must_abort)
+		warn_unconfirmed();
 	Py_XDECREF(handle->boxes);
 	free(handle->late_ids);
 	core_free(handle);
