@@ -397,7 +397,8 @@ static void journal(struct petal_backup *b)
 	struct petal_record_cursor to;
 	int err;
 
-	if (b->journal_busy || b->journal_frozen ||
+	/* The log of an earlier process has no port. */
+	if (b->journal_busy || b->journal_frozen || b->port.journal == NULL ||
 	    b->journaled_to.pos == b->cursor.pos)
 		return;
 	to = petal_pace_batch(b->log, &b->journaled_to, &b->cursor,

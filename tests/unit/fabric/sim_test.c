@@ -157,6 +157,30 @@ static void log_from_a_disk__does_not_go_on_alone(void **state)
 	sim_close(sim);
 }
 
+/* The kept log is the ring's only slot then, and has no way to the journal. */
+static void kept_log__waits_for_the_memory_of_the_next_epoch(void **state)
+{
+	struct sim *sim = sim_open(&(struct sim_options){ .keeps = true });
+	unsigned ring = sim_create(sim, 1, &plain);
+
+	(void)state;
+	sim_put(sim, ring, 10, PETAL_LEVEL_DISK3);
+	sim_cut(sim, 1, 3, true);
+	sim_kill(sim, 3, SIM_PROCESS);
+	sim_start(sim, 3);
+	sim_run(sim, PETAL_S(2));
+	sim_starve(sim, 3, true);
+	assert_outcome(sim_order(sim, 1,
+				 "{'op':'ring-move','name':'r0','primary':2}"),
+		       -EAGAIN);
+	assert_int_equal(sim_primary(sim, ring), 2);
+	assert_marked(sim, "n3: cannot open ring 'r0'");
+	sim_starve(sim, 3, false);
+	assert_whole(sim, ring);
+	assert_int_equal(sim_take(sim, ring), 10);
+	sim_close(sim);
+}
+
 static void seed__replays_exactly(void **state)
 {
 	struct history_counts counts[3] = { 0 };
@@ -179,6 +203,8 @@ int main(void)
 		cmocka_unit_test(older_copy__is_refused),
 		cmocka_unit_test(new_member__keeps_its_log_over_restarts),
 		cmocka_unit_test(log_from_a_disk__does_not_go_on_alone),
+		cmocka_unit_test(
+			kept_log__waits_for_the_memory_of_the_next_epoch),
 		cmocka_unit_test(seed__replays_exactly),
 	};
 
