@@ -3,6 +3,8 @@
 
 #include "tests/sim/private.h"
 
+#include "fabric/replica/space.h"
+
 #define NODES_MAX 5u /* at a time */
 #define CROWDED_BYTES \
 	(1152u << 10) /* a journal that just allows rings of 512 KiB */
@@ -30,6 +32,7 @@ const struct history_mark history_marks[] = {
 	{ "full_journals", "the journal is full" },
 	{ "lasting_faults", "one fault lasts" },
 
+	{ "stuck_journals", "is stuck" },
 	{ "stalls", "began to write and did not finish" },
 	{ "halts", "is halted: its memory is damaged" },
 
@@ -50,7 +53,7 @@ struct history {
 	bool is_reckless; /* two disks may be lost, and the operator accepts losses early */
 	bool is_crowded; /* large rings with long messages fill the journals */
 	bool deletes;    /* rings are deleted in the middle of a failover */
-	bool is_over;
+	bool is_over, is_stuck;
 	uint64_t held_ns[SIM_NODES + 1]; /* nobody starts the node before */
 };
 
@@ -710,12 +713,45 @@ static void help(struct history *h, const struct sim_ring *ring)
 		slot == NULL || slot->role == DAEMON_PRIMARY ? slot
 							     : slot->older;
 
-	if (log != NULL && log->role == DAEMON_PRIMARY && log->primary.halted)
+	if (sim->leader == 0 && sim->nodes[node].drive.directory.joins)
+		sim_ask(sim, node,
+			"{'op':'registry-recover','accept_loss':true}");
+	else if (log != NULL && log->role == DAEMON_PRIMARY &&
+		 log->primary.halted)
 		sim_kill(sim, node, SIM_POWER);
 	else if (sim_primary(sim, ring->index) == 0 && ring->lost_disks >= 2)
 		sim_ask(sim, node,
 			"{'op':'ring-recover','name':'r%u','accept_loss':true}",
 			ring->index);
+}
+
+/*
+ * A journal below the size that petald asks for may stay full, although it has kept its quota. A
+ * restart of petald rewrites such a journal, but the simulator lacks that.
+ */
+static bool is_stuck(struct history *h)
+{
+	for (uint32_t id = 1; !h->is_stuck && id <= SIM_NODES; id++) {
+		const struct replica *d = h->sim->nodes[id].d;
+		struct petal_quota_journal journal;
+
+		if (d == NULL || !d->journal_full ||
+		    !daemon_space_is_small(d, id))
+			continue;
+		journal = daemon_space_load(d);
+		h->is_stuck = journal.load_bytes <= journal.capacity_bytes;
+		if (h->is_stuck)
+			sim_tell(h->sim, "* the small journal of n%u is stuck",
+				 id);
+	}
+	return h->is_stuck;
+}
+
+static void drain(struct history *h, struct sim_ring *ring)
+{
+	if (ring->exists && !h->is_stuck &&
+	    (sim_programs_drain(ring) || !is_stuck(h)))
+		sim_take(h->sim, ring->index);
 }
 
 static void settle(struct history *h, const struct sim_ring *ring)
@@ -730,8 +766,8 @@ static void settle(struct history *h, const struct sim_ring *ring)
 	}
 	if (!ring->exists)
 		return;
-	SIM_EXPECT(sim, sim_is_whole(sim, ring->index), "ring r%u %s",
-		   ring->index,
+	SIM_EXPECT(sim, sim_is_whole(sim, ring->index) || is_stuck(h),
+		   "ring r%u %s", ring->index,
 		   sim_primary(sim, ring->index) == 0
 			   ? "stays closed"
 			   : "does not get three members");
@@ -797,7 +833,7 @@ static void outlast(struct history *h, struct sim_ring *ring)
 	sim_run(sim, dice(h, PETAL_MS(200)));
 	sim_offer(sim, ring->index, 60,
 		  dice(h, 2) == 0 ? PETAL_LEVEL_MEM2 : PETAL_LEVEL_DISK2);
-	sim_take(sim, ring->index);
+	drain(h, ring);
 	end_faults(h);
 }
 
@@ -807,10 +843,8 @@ static void settle_all(struct history *h)
 
 	for (unsigned i = 0; i < sim->ring_count; i++)
 		settle(h, &sim->rings[i]);
-	for (unsigned i = 0; i < sim->ring_count; i++) {
-		if (sim->rings[i].exists)
-			sim_take(sim, i);
-	}
+	for (unsigned i = 0; i < sim->ring_count; i++)
+		drain(h, &sim->rings[i]);
 }
 
 void history_run(uint64_t seed, unsigned steps, struct history_counts *counts)
@@ -830,7 +864,7 @@ void history_run(uint64_t seed, unsigned steps, struct history_counts *counts)
 	}
 	end_faults(&h);
 	settle_all(&h);
-	if (dice(&h, 4) != 0) {
+	if (!h.is_stuck && dice(&h, 4) != 0) {
 		outlast(&h, any_ring(&h));
 		settle_all(&h);
 	}

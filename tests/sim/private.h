@@ -422,6 +422,8 @@ bool sim_node_serves(const struct sim_node *node);
 void sim_programs_open(struct sim_ring *ring);
 void sim_programs_close(struct sim_ring *ring);
 void sim_programs_wake(struct sim_ring *ring);
+/* Lets the takers work, and returns whether the ring becomes empty. */
+bool sim_programs_drain(struct sim_ring *ring);
 bool sim_message_expires(const struct sim_ring *ring, uint32_t number,
 			 uint32_t queue);
 uint64_t sim_message_delay_ns(const struct sim_ring *ring, uint32_t number,

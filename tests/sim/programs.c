@@ -578,13 +578,18 @@ static bool is_empty(const struct sim *sim, unsigned index)
 	return true;
 }
 
+bool sim_programs_drain(struct sim_ring *ring)
+{
+	ring->takes = true;
+	sim_programs_wake(ring);
+	return sim_await(ring->sim, is_empty, ring->index);
+}
+
 unsigned sim_take(struct sim *sim, unsigned index)
 {
 	struct sim_ring *ring = &sim->rings[index];
 
-	ring->takes = true;
-	sim_programs_wake(ring);
-	SIM_EXPECT(sim, sim_await(sim, is_empty, index),
+	SIM_EXPECT(sim, sim_programs_drain(ring),
 		   "ring r%u does not drain: %u messages have no answer", index,
 		   sim_unanswered(sim, index));
 	ring->takes = false;
