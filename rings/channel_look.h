@@ -40,7 +40,8 @@ extern "C" {
  * @host: its host name, in printable ASCII, which tells containers apart
  * @joined_ns: how long ago it opened the channel
  * @messages: messages or requests that it has sent, or taken
- * @lost: messages that this subscriber has missed
+ * @lost: a subscriber: messages that it has missed, up to the last one that it has taken. A
+ *	publisher: messages that it has given up before all subscribers had them.
  * @behind: a writer: its messages that are not finished. A subscriber: messages that it has not
  *	finished. A server, or a receiver: messages that it has taken and not finished.
  * @waits_ns: a writer: how long it has found the channel full; 0: its last try had space
@@ -74,7 +75,8 @@ struct petal_channel_peer {
  * @sent: messages or requests of all writers, also of those that have ended
  * @sent_bytes: their payloads
  * @received: messages that readers have taken; each subscriber counts
- * @lost: messages that subscribers have missed; each subscriber counts
+ * @lost: messages that subscribers have missed; each subscriber counts. The number also rises while
+ *	a subscriber does not read, but then a message counts only once.
  * @again: messages that came again after the death of a reader
  * @expired: requests that no server got, because they were cancelled or too old
  * @depth: messages that wait in the channel; of a broadcast: for the slowest living subscriber
@@ -85,6 +87,8 @@ struct petal_channel_peer {
  *	writer finds it full, or waits for an answer.
  * @holder: the reader for which that writer waits; NULL: there is no living reader, or no wait
  * @memory: as from petal_channel_get_memory()
+ * @unfinished_ns: age of the oldest message that a receiver or a server has taken, and has not
+ *	finished or answered; 0: there is none, or its age is not known
  */
 struct petal_channel_state {
 	uint32_t size;
@@ -106,6 +110,7 @@ struct petal_channel_state {
 	uint64_t held_ns;
 	const struct petal_channel_peer *holder;
 	const struct petal_channel_memory *memory;
+	uint64_t unfinished_ns;
 };
 
 struct petal_channel_snapshot;

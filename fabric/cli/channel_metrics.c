@@ -35,6 +35,10 @@ static const struct family of_channels[] = {
 	  NULL, "depth" },
 	{ "petal_channel_oldest_seconds",
 	  "Age of the oldest message that waits.", NULL, "oldest_ns" },
+	{ "petal_channel_unfinished_seconds",
+	  "Age of the oldest message that a receiver or server is "
+	  "working on.",
+	  NULL, "unfinished_ns" },
 	{ "petal_channel_held_seconds",
 	  "Time for which the channel has been held up; 0: it is not.", NULL,
 	  "held_ns" },

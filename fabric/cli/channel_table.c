@@ -356,9 +356,10 @@ void cli_table_details(struct cli_screen *screen, const json_t *channel)
 		exact(channel, "received").text, exact(channel, "lost").text,
 		exact(channel, "again").text, exact(channel, "expired").text);
 	cli_screen_line(screen, CLI_SCREEN_PLAIN,
-			"depth     %s; oldest %s, held up %s",
+			"depth     %s; oldest %s, unfinished %s, held up %s",
 			exact(channel, "depth").text,
 			duration(channel, "oldest_ns").text,
+			duration(channel, "unfinished_ns").text,
 			duration(channel, "held_ns").text);
 	cli_screen_line(
 		screen, CLI_SCREEN_PLAIN,

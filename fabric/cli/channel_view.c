@@ -293,6 +293,7 @@ static json_t *make_channel(const struct round *round, const char *name,
 	put(channel, "expired", state->expired);
 	put(channel, "depth", state->depth);
 	put(channel, "oldest_ns", state->oldest_ns);
+	put(channel, "unfinished_ns", state->unfinished_ns);
 	if (earlier != NULL)
 		add_rates(state, petal_channel_snapshot_state(earlier),
 			  channel);

@@ -630,7 +630,8 @@ _NAME_
 	Each of _channels_ has _name_, _folder_, _user_ (the folder's owner), _kind_, the living
 	_writers_ and _readers_, the counters _sent_, _sent_bytes_, _received_, _lost_, _again_ and
 	_expired_, the rates _sent_s_, _sent_bytes_s_, _received_s_ and _lost_s_, _depth_,
-	_oldest_ns_, _held_ns_, _waits_ns_ (which includes a request that is under way), and perhaps
+	_oldest_ns_, _unfinished_ns_ (age of the oldest message that a reader is working on),
+	_held_ns_, _waits_ns_ (which includes a request that is under way), and perhaps
 	a _fault_. _time_ (all messages) and _recent_ (those of the half second) have _samples_,
 	and unless that is 0, _p50_ns_, _p90_ns_, _p99_ns_ and _p999_ns_. _memory_ has _used_bytes_,
 	_pages_ (plain, transparent, reserved or device), _page_bytes_, _nodes_, _device_,
@@ -651,7 +652,7 @@ _NAME_
 	- sent_messages_total, sent_bytes_total, received_messages_total, lost_messages_total
 	- redelivered_messages_total (after the death of a reader)
 	- expired_requests_total (requests that no server got)
-	- depth_messages, oldest_seconds, writers, readers, memory_bytes
+	- depth_messages, oldest_seconds, unfinished_seconds, writers, readers, memory_bytes
 	- held_seconds (0 unless the channel is held up)
 	- holder_seconds (the same after two seconds, with the labels _program_, _pid_ and _host_)
 	- time_seconds (quantiles; in *petal metrics*, of the last one to two minutes)

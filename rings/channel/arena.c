@@ -159,6 +159,7 @@ static bool evict(struct petal_channel *channel)
 					 channel->own->pos, false, NULL))
 		return false;
 	token_clear(channel, oldest);
+	channel_count(&channel->seat->lost, 1);
 	collect(channel);
 	return true;
 }

@@ -201,16 +201,19 @@ void channel_folder_tidy(const struct petal_channel *channel)
 int channel_rights_give(const struct petal_channel *channel, int fd)
 {
 	const struct channel_rights *rights = &channel->rights;
-	mode_t mode = rights->mode;
 	struct stat status;
 
 	if (fstat(fd, &status))
 		return -errno;
-	/* The folder's owner need not be in its group. No other group may get the file then. */
-	if (mode & S_IWGRP && status.st_gid != rights->gid &&
+	if (rights->mode & S_IWGRP && status.st_gid != rights->gid &&
 	    fchown(fd, (uid_t)-1, rights->gid))
-		mode = 0600;
-	if (fchmod(fd, mode))
+		return channel_refuse(
+			-EACCES,
+			"this user cannot give the channel '%s' to the group of "
+			"its folder: set the folder's set-group-ID bit by chmod "
+			"g+s",
+			channel->path);
+	if (fchmod(fd, rights->mode))
 		return -errno;
 	/* A file of root would shut the folder's owner out. Root in a container may not give it. */
 	if (status.st_uid == 0 && rights->uid != 0 &&

@@ -137,7 +137,7 @@ static void seats_add(struct look *look, enum channel_side side)
 {
 	const struct channel_shared *shared = channel_shared(look->channel);
 	struct petal_channel_state *state = &look->snapshot->state;
-	uint64_t pid_space = channel_pid_space();
+	uint64_t pid_space = channel_pid_space(), lost = 0;
 
 	channel_set_for_each (i, &shared->made[side]) {
 		const struct channel_seat *seat =
@@ -146,7 +146,7 @@ static void seats_add(struct look *look, enum channel_side side)
 		*(side == CHANNEL_WRITERS ? &state->sent : &state->received) +=
 			word(&seat->count);
 		state->sent_bytes += word(&seat->bytes);
-		state->lost += word(&seat->lost);
+		lost += word(&seat->lost);
 		state->again += word(&seat->again);
 		state->expired += word(&seat->expired);
 		if (channel_set_has(&shared->present[side], i))
@@ -156,6 +156,7 @@ static void seats_add(struct look *look, enum channel_side side)
 		    !(look->peers[side][i] && look->peers[side][i]->is_alive))
 			state->depth++;
 	}
+	raise_to(&state->lost, lost);
 }
 
 /* ---- waits ---- */
@@ -246,6 +247,25 @@ static uint64_t records_count(struct look *look,
 	return count;
 }
 
+/* A member of a pool has a copy of its record in its own area. */
+static void hands_add(struct look *look)
+{
+	for (uint32_t i = 0; i < CHANNEL_SEATS; i++) {
+		const struct channel_seat *seat =
+			channel_seat(look->channel, CHANNEL_READERS, i);
+		struct petal_u64 stamp;
+
+		if (living(look, CHANNEL_READERS, i) && word(&seat->hand) &&
+		    channel_area_fetch(look->channel,
+				       word(&seat->area) & ~UINT64_C(63),
+				       &stamp, sizeof(stamp)) == 0 &&
+		    word(&stamp) >> CHANNEL_STAMP_TIME)
+			raise_to(&look->snapshot->state.unfinished_ns,
+				 channel_age_ns(word(&stamp), look->now_ns) +
+					 1);
+	}
+}
+
 static void queue_add(struct look *look, uint32_t index)
 {
 	const struct channel_seat *seat =
@@ -261,8 +281,12 @@ static void queue_add(struct look *look, uint32_t index)
 			      &age_ns);
 	state->depth += depth;
 	raise_to(&state->oldest_ns, depth ? age_ns : 0);
-	if (in_work)
+	if (in_work) {
+		age_ns = 0;
+		records_count(look, seat, pos, &age_ns);
+		raise_to(&state->unfinished_ns, age_ns);
 		reader->behind++;
+	}
 	if (!writer)
 		return;
 	writer->behind = depth + in_work;
@@ -323,6 +347,7 @@ static void slot_add(struct look *look, uint32_t index,
 				CHANNEL_TAKEN_BY(take) - 1);
 	if (server) {
 		server->behind++;
+		raise_to(&state->unfinished_ns, age_ns);
 	} else {
 		state->depth++;
 		raise_to(&state->oldest_ns, age_ns);
@@ -392,6 +417,7 @@ static int snapshot_fill(struct look *look)
 	}
 	seats_add(look, CHANNEL_WRITERS);
 	seats_add(look, CHANNEL_READERS);
+	hands_add(look);
 	channel_set_for_each (i, &shared->made[CHANNEL_WRITERS]) {
 		if (channel->kind == CHANNEL_QUEUE)
 			queue_add(look, i);

@@ -115,6 +115,7 @@ struct channel_wait {
 	uint32_t looks;
 	uint32_t seen;
 	bool is_armed;
+	bool has_slept;
 	bool is_over; /* the last look is under way */
 };
 
@@ -143,12 +144,16 @@ struct petal_channel {
 	struct channel_hand hand;
 	struct channel_claim claim;
 	struct petal_waiter waiter;
+	uint64_t budget_ticks; /* the longest spin of the waiter */
+	uint32_t sleeps;       /* waits in a row that have ended in a sleep */
 	struct petal_pace pace;
 	uint64_t count; /* as in the seat */
 
 	/* A writer of records. */
 	uint64_t head; /* the oldest record that is left, or not finished */
 	uint64_t gate; /* no reader needs the records before this position */
+	uint64_t slowest_pos; /* all subscribers have come so far */
+	uint32_t slowest;
 	uint64_t refused_bytes; /* a size to which the ring could not grow */
 
 	/* Times; those in shared memory are less by clock_offset_ns. */
@@ -660,6 +665,9 @@ void channel_patrol(struct petal_channel *channel, uint64_t now_ns);
 /* Waits after a look that found nothing. Return: 0: look again; otherwise the call's error. */
 int channel_wait(struct petal_channel *channel, struct channel_wait *wait);
 
+void channel_budget_adapt(struct petal_channel *channel,
+			  struct channel_wait *wait);
+
 static inline void channel_wait_end(struct petal_channel *channel,
 				    struct channel_wait *wait)
 {
@@ -670,6 +678,8 @@ static inline void channel_wait_end(struct petal_channel *channel,
 	      !(channel->flags & PETAL_CHANNEL_SHARED))))
 		petal_doorbell_disarm(&channel->bell->doorbell);
 	wait->is_armed = false;
+	if (unlikely(wait->has_slept || channel->sleeps))
+		channel_budget_adapt(channel, wait);
 	petal_waiter_rest(&channel->waiter);
 }
 

@@ -8,6 +8,9 @@
 /* Looks between two readings of the clock, if the program never sleeps. */
 #define LOOKS 256u
 
+#define HALVINGS_MAX 5u
+#define LONG_SPIN_EACH 16u
+
 /* A writer notes the time about once in this interval, or in each STRIDE_MAX-th message. */
 #define SAMPLE_NS PETAL_MS(1)
 /* Strides are odd, so that they do not follow a pattern of powers of two. */
@@ -26,6 +29,7 @@ static int wait_sleep(struct petal_channel *channel, struct channel_wait *wait)
 	outcome = petal_doorbell_wait(&channel->bell->doorbell, wait->seen,
 				      wait->until_ns);
 	wait->is_armed = false;
+	wait->has_slept = true;
 	return outcome < 0 ? outcome : 0;
 }
 
@@ -93,6 +97,28 @@ int channel_wait(struct petal_channel *channel, struct channel_wait *wait)
 	wait->seen = petal_doorbell_arm(&channel->bell->doorbell);
 	wait->is_armed = true;
 	return 0;
+}
+
+/*
+ * A spin is in vain if messages are rare, or if the other program needs this CPU. So each wait that
+ * ends in a sleep halves the next spin, down to a limit. A spin that finds a message undoes that.
+ */
+void channel_budget_adapt(struct petal_channel *channel,
+			  struct channel_wait *wait)
+{
+	uint32_t halvings;
+
+	if (wait->has_slept)
+		channel->sleeps++;
+	else if (channel->waiter.until_ticks)
+		channel->sleeps = 0;
+	wait->has_slept = false;
+	halvings = channel->sleeps < HALVINGS_MAX ? channel->sleeps
+						  : HALVINGS_MAX;
+	/* Two programs with short spins would never find out that long ones succeed. */
+	channel->waiter.budget_ticks =
+		channel->budget_ticks >>
+		(channel->sleeps % LONG_SPIN_EACH ? halvings : 0);
 }
 
 void channel_full(struct petal_channel *channel, uint64_t pos)

@@ -33,17 +33,56 @@ static int ring_grow(struct petal_channel *channel, uint64_t bytes)
 	return 0;
 }
 
+/* How far the slowest subscriber has come. Only if that is before @wanted, the result is exact. */
+static uint64_t slowest_pos(struct petal_channel *channel, uint64_t wanted)
+{
+	const struct channel_set *present =
+		&channel_shared(channel)->present[CHANNEL_READERS];
+	uint32_t slowest = channel->slowest;
+
+	if (channel->slowest_pos >= wanted)
+		return channel->slowest_pos;
+	/*
+	 * A subscriber that stays behind must not make the publisher look at all of them each
+	 * time.
+	 */
+	if (!channel_set_has(present, slowest) ||
+	    petal_load(&channel_cursor(channel, channel->index, slowest)->pos,
+		       PETAL_RELAXED) > channel->head)
+		channel->slowest_pos = channel_gate(channel, channel->index,
+						    channel->head,
+						    channel->own->pos, true,
+						    &channel->slowest);
+	/* A subscriber that is just joining has no position yet. */
+	return petal_load(&channel_seat(channel, CHANNEL_READERS,
+					channel->slowest)
+				   ->is_ready,
+			  PETAL_RELAXED)
+		       ? channel->slowest_pos
+		       : wanted;
+}
+
 /* Moves a publisher's head over whole records, to @wanted or a little further. */
 static void head_move(struct petal_channel *channel, uint64_t wanted)
 {
 	const struct channel_way *own = channel->own;
 	uint64_t step = own->area.bytes / 8 < HEAD_STEP ? own->area.bytes / 8
 							: HEAD_STEP;
-	uint64_t head = channel->head;
+	uint64_t head = channel->head, lost = 0,
+		 read_pos = slowest_pos(channel, wanted + step);
 
-	while (head < wanted + step && head < channel->gate)
-		head += channel_extent(petal_load(
-			&channel_record_at(own, head)->length, PETAL_RELAXED));
+	while (head < wanted + step && head < channel->gate) {
+		const struct channel_record *record =
+			channel_record_at(own, head);
+
+		/* The arena counts the losses of buffers. */
+		lost += head >= read_pos &&
+			!(petal_load(&record->stamp, PETAL_RELAXED) &
+			  (CHANNEL_PADDING | CHANNEL_BUFFER));
+		head += channel_extent(
+			petal_load(&record->length, PETAL_RELAXED));
+	}
+	channel_count(&channel->seat->lost, lost);
 	channel->head = head < channel->gate ? head : channel->gate;
 	petal_store(&channel->seat->head, channel->head, PETAL_RELEASE(LAP));
 	petal_fence(PETAL_RELEASE(LAP));

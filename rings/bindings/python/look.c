@@ -66,14 +66,15 @@ static PyObject *snapshot_dict(struct petal_channel_snapshot *snapshot)
 		return NULL;
 	}
 	return Py_BuildValue(
-		"{sN sN sN sN sN sN sN sN sN sN sN sN sN sN sN sN sN sN sN sN}",
+		"{sN sN sN sN sN sN sN sN sN sN sN sN sN sN sN sN sN sN sN sN sN}",
 		COUNT(state, role), COUNT(state, id), SECONDS(state, taken),
 		COUNT(state, writers), COUNT(state, readers),
 		COUNT(state, sent), COUNT(state, sent_bytes),
 		COUNT(state, received), COUNT(state, lost), COUNT(state, again),
 		COUNT(state, expired), COUNT(state, depth),
-		SECONDS(state, oldest), COUNT(state, samples),
-		COUNT(state, used_bytes), SECONDS(state, held), "holder",
+		SECONDS(state, oldest), SECONDS(state, unfinished),
+		COUNT(state, samples), COUNT(state, used_bytes),
+		SECONDS(state, held), "holder",
 		state->holder ? peer_dict(state->holder) : Py_NewRef(Py_None),
 		"memory", memory_dict(state->memory), "peers",
 		peer_list(snapshot), "_raw", capsule);

@@ -236,6 +236,7 @@ static void publish__gives_up_unread_buffers_but_no_kept_one(void **state)
 	for (uint64_t i = 2; i < 100; i++)
 		assert_ok(loan_send(publisher, MIB, i));
 	assert_true(state_now().used_bytes < 7 * MIB);
+	assert_int_equal(state_now().lost, 94);
 	assert_int_equal(number_of(held), 1);
 	message = next_of(subscriber);
 	assert_int_equal(number_of(message), 96);
@@ -323,7 +324,8 @@ static void publish__waits_if_either_side_asks_for_it(void **state)
 				assert_int_equal(number_of(next_of(subscriber)),
 						 number++);
 			assert_empty(subscriber);
-			assert_int_equal(state_now().held_ns, 0);
+			assert_int_equal(state_now().held_ns + state_now().lost,
+					 0);
 		}
 		fill(publisher, 0);
 		petal_channel_close(subscriber);
@@ -337,6 +339,7 @@ static void subscribe__counts_each_lost_message(void **state)
 	struct petal_channel *publisher = as(PETAL_CHANNEL_PUBLISH, 0),
 			     *subscriber;
 	struct petal_channel_message message;
+	uint64_t unread;
 
 	(void)state;
 	for (uint64_t i = 0; i < 37; i++)
@@ -344,7 +347,9 @@ static void subscribe__counts_each_lost_message(void **state)
 	subscriber = as(PETAL_CHANNEL_SUBSCRIBE, 0);
 	for (uint64_t i = 0; i < 100000; i++)
 		number_send(publisher, i);
+	unread = state_now().lost;
 	message = next_of(subscriber);
+	assert_int_equal(unread, message.lost);
 	assert_in_range(message.lost, 100000 - 8192, 100000 - 8000);
 	assert_int_equal(number_of(message), message.lost);
 	assert_int_equal(state_now().lost, message.lost);
@@ -409,6 +414,7 @@ static void pool__a_slow_member_holds_nobody_up(void **state)
 		assert_int_equal(number_of(next_of(members[1])), i);
 	}
 	assert_int_equal(number_of(slow), 0);
+	assert_true(state_now().unfinished_ns > 0);
 	assert_empty(members[0]);
 	for (int i = 0; i < 2; i++)
 		petal_channel_close(members[i]);
@@ -480,6 +486,7 @@ static void ask__answers_come_in_any_order(void **state)
 		       -ENOBUFS);
 	assert_empty(caller);
 	assert_explains(caller, -ETIMEDOUT, "is working on 256 requests");
+	assert_true(state_now().unfinished_ns > 0);
 	for (uint64_t i = PETAL_CHANNEL_REQUESTS_MAX; i-- > 1;) {
 		assert_int_equal(number_of(requests[i]), i);
 		assert_ok(loan_fill(server, MIB, i, &bytes));
@@ -798,6 +805,7 @@ static void look__tells_counts_times_and_the_holder(void **state)
 	assert_ptr_equal(now->holder, petal_channel_snapshot_peer(before, 1));
 	assert_int_equal(now->holder->pid, getpid());
 	assert_int_equal(now->holder->behind, 1);
+	assert_true(now->unfinished_ns >= PETAL_MS(20));
 	assert_null(petal_channel_snapshot_peer(before, 2));
 	assert_in_range(petal_channel_snapshot_quantile(before, NULL, 0.5),
 			PETAL_MS(20), PATIENCE);

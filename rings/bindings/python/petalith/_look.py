@@ -78,6 +78,7 @@ class Snapshot:
     expired: requests that no server got, because they were cancelled or too old
     depth: messages that wait
     oldest: age of the oldest of these; 0: there is none, or its age is not known
+    unfinished: age of the oldest message that a receiver or a server has taken and not finished
     samples: messages for which the quantiles stand
     held: how long a writer has been waiting for space or for an answer
     holder: the reader for which that writer waits
@@ -96,6 +97,7 @@ class Snapshot:
     expired: int
     depth: int
     oldest: float
+    unfinished: float
     samples: int
     used_bytes: int
     held: float

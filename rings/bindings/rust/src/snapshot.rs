@@ -197,6 +197,8 @@ pub struct State {
     pub depth: u64,
     /// The age of the oldest of them; zero: there is none, or the age is not known.
     pub oldest: Duration,
+    /// The age of the oldest message that a receiver or a server has taken and not finished.
+    pub unfinished: Duration,
     /// Messages for which the quantiles stand.
     pub samples: u64,
     /// Memory that the channel takes.
@@ -256,6 +258,7 @@ impl Snapshot {
             expired: raw.expired,
             depth: raw.depth,
             oldest: Duration::from_nanos(raw.oldest_ns),
+            unfinished: Duration::from_nanos(raw.unfinished_ns),
             samples: raw.samples,
             used_bytes: raw.used_bytes,
             held: Duration::from_nanos(raw.held_ns),

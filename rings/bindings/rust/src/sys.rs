@@ -148,6 +148,7 @@ interface! {
         held_ns: u64,
         holder: *const petal_channel_peer,
         memory: *const petal_channel_memory,
+        unfinished_ns: u64,
     }
 
     fn petal_strerror(err: c_int) -> *const c_char;
