@@ -66,7 +66,7 @@ static int shared_folder_make(const char *folder)
 	snprintf(half, sizeof(half), "%s~XXXXXX", folder);
 	if (!mkdtemp(half))
 		return -errno;
-	err = chmod(half, S_ISGID | 0770)
+	err = fchmodat(AT_FDCWD, half, S_ISGID | 0770, AT_SYMLINK_NOFOLLOW)
 		      ? -errno
 		      : channel_rename(AT_FDCWD, half, folder);
 	if (err)

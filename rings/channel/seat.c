@@ -193,7 +193,10 @@ int channel_seat_take(struct petal_channel *channel)
 		return err;
 	/* If the kernel is too old for this, each ring of a doorbell costs a fence. */
 	petal_barrier_enroll();
-	petal_waiter_init(&channel->waiter, 2, PETAL_WAITER_BUDGET_NS);
+	/* A thread that is pinned to one CPU spins, too, because its peer may have another one. */
+	petal_waiter_init(&channel->waiter,
+			  sysconf(_SC_NPROCESSORS_ONLN) > 1 ? 1 : 2,
+			  PETAL_WAITER_BUDGET_NS);
 	channel->budget_ticks = channel->waiter.budget_ticks;
 	channel->clock_offset_ns = channel_clock_offset_ns();
 	channel->stride = channel->countdown = 1;
