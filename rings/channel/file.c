@@ -109,7 +109,7 @@ int channel_file_open(struct petal_channel *channel, int folder,
 
 	list_enter(channel);
 	fd = petal_descriptor_raise(
-		openat(folder, name, flags | OPEN_FLAGS, 0600));
+		openat(folder, name, flags | OPEN_FLAGS, S_ISVTX | 0600));
 	if (fd > 0)
 		channel->lock_fd = fd;
 	pthread_mutex_unlock(&list_lock);
@@ -118,7 +118,7 @@ int channel_file_open(struct petal_channel *channel, int folder,
 	if (fd < 0)
 		return fd;
 	/* The umask may have taken away the rights for the second open. */
-	if (flags & O_CREAT && fchmod(fd, 0600))
+	if (flags & O_CREAT && fchmod(fd, S_ISVTX | 0600))
 		return -errno;
 	fd = file_check(channel);
 	if (fd || channel->mode == CHANNEL_LOOKER)

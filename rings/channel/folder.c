@@ -213,7 +213,7 @@ int channel_rights_give(const struct petal_channel *channel, int fd)
 			"its folder: set the folder's set-group-ID bit by chmod "
 			"g+s",
 			channel->path);
-	if (fchmod(fd, rights->mode))
+	if (fchmod(fd, rights->mode | (S_ISREG(status.st_mode) ? S_ISVTX : 0)))
 		return -errno;
 	/* A file of root would shut the folder's owner out. Root in a container may not give it. */
 	if (status.st_uid == 0 && rights->uid != 0 &&

@@ -159,6 +159,20 @@ static int join(struct petal_channel *channel, int folder,
 
 /* ---- files that killed programs have left ---- */
 
+/*
+ * The file of a channel has the sticky bit. A sweep opens no other file in a folder that the user
+ * has chosen, because closing it would end this process's POSIX locks on that file.
+ */
+static bool may_be_channel(const struct petal_channel *channel, int folder,
+			   const char *name)
+{
+	struct stat status;
+
+	return channel->rights.is_private ||
+	       (fstatat(folder, name, &status, AT_SYMLINK_NOFOLLOW) == 0 &&
+		status.st_mode & S_ISVTX);
+}
+
 static void sweep_one(const struct petal_channel *channel, int folder,
 		      const char *name, bool is_half)
 {
@@ -233,8 +247,10 @@ static void sweep(const struct petal_channel *channel, int folder)
 		    (file->d_type != DT_REG && file->d_type != DT_UNKNOWN))
 			continue;
 		seen++;
-		sweep_one(channel, folder, file->d_name,
-			  suffix && strlen(suffix) == strlen(HALF_SUFFIX) + 17);
+		if (may_be_channel(channel, folder, file->d_name))
+			sweep_one(channel, folder, file->d_name,
+				  suffix && strlen(suffix) ==
+						    strlen(HALF_SUFFIX) + 17);
 	}
 	closedir(files);
 	petal_store(&files_seen, seen, PETAL_RELAXED);

@@ -620,6 +620,36 @@ static void send__senders_that_follow_each_other_keep_their_order(void **state)
 	petal_channel_close(channel);
 }
 
+static void die_in_folder(uint64_t unused)
+{
+	struct petal_channel *channel;
+
+	(void)unused;
+	assert_ok(petal_channel_open_with("dead", PETAL_CHANNEL_SERVE,
+					  SETUP(.folder = "/dev/shm/own"),
+					  &channel));
+}
+
+/* A process that opens and closes one of its own files loses its POSIX locks on that file. */
+static void open__sweeps_a_chosen_folder_and_touches_no_other_file(void **state)
+{
+	struct flock lock = { .l_type = F_WRLCK };
+	int fd;
+
+	(void)state;
+	reap(start(die_in_folder, 0));
+	assert_int_equal(access("/dev/shm/own/dead", F_OK), 0);
+	fd = open("/dev/shm/own/data", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	assert_int_equal(fcntl(fd, F_SETLK, &lock), 0);
+	petal_channel_close(
+		with(PETAL_CHANNEL_SEND, SETUP(.folder = "/dev/shm/own")));
+	assert_int_equal(fcntl(fd, F_OFD_GETLK, &lock), 0);
+	assert_int_equal(lock.l_type, F_WRLCK);
+	close(fd);
+	assert_int_equal(unlink("/dev/shm/own/data") | rmdir("/dev/shm/own"),
+			 0);
+}
+
 /* ---- waits ---- */
 
 static struct petal_channel *waiting;
@@ -846,6 +876,7 @@ int main(void)
 		TEST(serve__a_pool_shares_requests_and_takes_over),
 		TEST(open__the_largest_wish_counts_in_each_order),
 		TEST(send__senders_that_follow_each_other_keep_their_order),
+		TEST(open__sweeps_a_chosen_folder_and_touches_no_other_file),
 		TEST(interrupt__ends_the_wait_of_each_role),
 		TEST(fd__reports_space_and_answers),
 		TEST(fd__a_sender_without_descriptors_still_wakes),
