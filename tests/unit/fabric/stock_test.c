@@ -320,6 +320,8 @@ static void stock__follows_the_size_and_the_end_of_a_ring(void **state)
 			 4 * MIB);
 	STEP_UNTIL(f->d, is(f->d, RING, "ready") && logs() == 2);
 	assert_true(mapped_bytes(NULL) > 8 * MIB);
+	/* A node believes in a deletion only after it has checked its registry. */
+	f->d->checked = true;
 	f->lone.rings[0].id = 0;
 	f->lone.revision++;
 	daemon_epochs_reconcile(f->d);
