@@ -744,6 +744,7 @@ if with_tests and with_fabric
     link_args: [
       '-Wl,--wrap=clock_gettime,--wrap=petal_segment_open',
       '-Wl,--wrap=petal_segment_attach_first,--wrap=petal_segment_close',
+      '-Wl,--wrap=petal_ring_config_parse',
     ],
     dependencies: [replica_dep, fabric_static_dep, cmocka_dep])
   # Scenes: unit/fabric/NAME_test.c.

@@ -484,3 +484,40 @@ void sim_registry_begin(struct sim *sim)
 	}
 	sim_after(sim, 0, tick, sim, 0);
 }
+
+/*
+ * Nodes parse the same values again and again, which would take a sixth of a history's time. So the
+ * program is linked with --wrap for the parser, and keeps its latest results.
+ */
+/* NOLINTBEGIN(*-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+typeof(petal_ring_config_parse) __real_petal_ring_config_parse,
+	__wrap_petal_ring_config_parse;
+
+int __wrap_petal_ring_config_parse(const char *name, const void *value,
+				   uint32_t length, uint64_t version,
+				   struct petal_ring_config *ret_config)
+{
+	static struct parsed {
+		struct petal_ring_config config;
+		uint32_t length;
+		char value[PETAL_REGISTRY_VALUE_MAX];
+	} latest[64];
+	struct parsed *p = &latest[version % 64];
+	int err;
+
+	if (length > 0 && p->length == length && p->config.version == version &&
+	    strcmp(p->config.name, name) == 0 &&
+	    memcmp(p->value, value, length) == 0) {
+		*ret_config = p->config;
+		return 0;
+	}
+	err = __real_petal_ring_config_parse(name, value, length, version,
+					     ret_config);
+	if (err == 0 && length <= sizeof(p->value)) {
+		p->config = *ret_config;
+		p->length = length;
+		memcpy(p->value, value, length);
+	}
+	return err;
+}
+/* NOLINTEND(*-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */

@@ -121,7 +121,8 @@ def sim(root):
 
 
 SIM_LINK = ["-linih", "-Wl,--wrap=clock_gettime,--wrap=petal_segment_open",
-            "-Wl,--wrap=petal_segment_attach_first,--wrap=petal_segment_close"]
+            "-Wl,--wrap=petal_segment_attach_first,--wrap=petal_segment_close",
+            "-Wl,--wrap=petal_ring_config_parse"]
 
 
 def cluster(root):
