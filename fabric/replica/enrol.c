@@ -25,6 +25,7 @@
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/swaps.h"
+#include "fabric/replica/tie.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -423,10 +424,25 @@ static void leave_rings(struct replica *d, struct daemon_client *client,
 	daemon_clients_refuse(d, client, -EAGAIN, why);
 }
 
+/* A ring may have no slot here, as after a start with too little memory. */
+static void refuse_closed(struct replica *d, struct daemon_client *client,
+			  const char *name, uint32_t node)
+{
+	char why[320];
+
+	snprintf(
+		why, sizeof(why),
+		"ring '%s' still has node %" PRIu32 " as a member: the ring "
+		"is closed at this node; if that lasts, run this at another node",
+		name, node);
+	daemon_clients_refuse(d, client, -EAGAIN, why);
+}
+
 void daemon_enrol_remove(struct replica *d, struct daemon_client *client,
 			 const json_t *request)
 {
 	const struct daemon_ring *ring;
+	struct petal_ring_config config;
 	char why[PETAL_NODES_WHY_BYTES];
 	struct petal_config_node node;
 	struct petal_nodes list;
@@ -456,6 +472,8 @@ void daemon_enrol_remove(struct replica *d, struct daemon_client *client,
 			"are up: start them first");
 	else if (ring != NULL && find_old(d, &list, number) == 0)
 		leave_rings(d, client, ring, number);
+	else if (ring == NULL && daemon_tie_find(d, number, &config))
+		refuse_closed(d, client, config.name, number);
 	else
 		propose(d, client, &list, version, number);
 }

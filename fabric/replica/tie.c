@@ -15,6 +15,12 @@ struct search {
 	enum daemon_tie tie;
 };
 
+static bool has_node(const struct petal_ring_config *config, uint32_t node)
+{
+	return petal_ring_config_member(config, node) >= 0 ||
+	       daemon_former_find(config, node) >= 0;
+}
+
 static int visit_config(void *arg, const char *key, const void *value,
 			uint32_t length, uint64_t version)
 {
@@ -29,12 +35,9 @@ static int visit_config(void *arg, const char *key, const void *value,
 	if (petal_ring_config_parse(name, value, length, version, &config) < 0)
 		search->tie = DAEMON_TIE_MEMBER;
 	else if (config.id == search->ring)
-		search->tie =
-			petal_ring_config_member(&config, search->member) < 0 &&
-					daemon_former_find(&config,
-							   search->member) < 0
-				? DAEMON_TIE_LOST
-				: DAEMON_TIE_MEMBER;
+		search->tie = has_node(&config, search->member)
+				      ? DAEMON_TIE_MEMBER
+				      : DAEMON_TIE_LOST;
 	return search->tie == DAEMON_TIE_MEMBER;
 }
 
@@ -45,4 +48,33 @@ enum daemon_tie daemon_tie_of(struct replica *d, uint64_t id)
 	d->world.registry.each(d->registry, PETAL_RING_CONFIG_PREFIX,
 			       visit_config, &search);
 	return search.tie;
+}
+
+struct finding {
+	uint32_t node;
+	bool is_found;
+	struct petal_ring_config *config;
+};
+
+static int visit_for_node(void *arg, const char *key, const void *value,
+			  uint32_t length, uint64_t version)
+{
+	const char *name = key + strlen(PETAL_RING_CONFIG_PREFIX);
+	struct finding *finding = arg;
+
+	finding->is_found = petal_ring_config_parse(name, value, length,
+						    version,
+						    finding->config) == 0 &&
+			    has_node(finding->config, finding->node);
+	return finding->is_found;
+}
+
+bool daemon_tie_find(struct replica *d, uint32_t node,
+		     struct petal_ring_config *ret_config)
+{
+	struct finding finding = { .node = node, .config = ret_config };
+
+	d->world.registry.each(d->registry, PETAL_RING_CONFIG_PREFIX,
+			       visit_for_node, &finding);
+	return finding.is_found;
 }

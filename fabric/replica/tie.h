@@ -13,4 +13,8 @@ enum daemon_tie {
 
 enum daemon_tie daemon_tie_of(struct replica *d, uint64_t id);
 
+/* Finds a ring that has @node as a member or as a former member. False: there is none. */
+bool daemon_tie_find(struct replica *d, uint32_t node,
+		     struct petal_ring_config *ret_config);
+
 #endif

@@ -71,6 +71,28 @@ static void ring__moves_to_a_new_node_and_grows(void **state)
 	sim_close(sim);
 }
 
+/* A node that starts without free memory has no slot for the ring. */
+static void member__is_not_removed_at_a_node_without_the_ring(void **state)
+{
+	struct sim *sim = sim_open(&(struct sim_options){ .nodes = 5 });
+	unsigned ring = sim_create(sim, 1, &plain);
+	uint32_t asked = sim_member(sim, ring, 1);
+	uint32_t away = sim_member(sim, ring, 2);
+
+	(void)state;
+	sim_put(sim, ring, 20, PETAL_LEVEL_DISK3);
+	sim_kill(sim, asked, SIM_POWER);
+	sim_kill(sim, away, SIM_POWER);
+	sim_starve(sim, asked, true);
+	sim_start(sim, asked);
+	sim_run(sim, PETAL_S(3));
+	assert_outcome(sim_ask(sim, asked, "{'op':'node-remove','name':'n%u'}",
+			       away),
+		       -EAGAIN);
+	assert_marked(sim, "the ring is closed at this node");
+	sim_close(sim);
+}
+
 static void hung_disk__holds_back_only_disk3(void **state)
 {
 	struct sim *sim = sim_open(&(struct sim_options){ 0 });
@@ -199,6 +221,8 @@ int main(void)
 		cmocka_unit_test(primary__is_followed_after_a_power_cut),
 		cmocka_unit_test(last_member__waits_for_an_operator),
 		cmocka_unit_test(ring__moves_to_a_new_node_and_grows),
+		cmocka_unit_test(
+			member__is_not_removed_at_a_node_without_the_ring),
 		cmocka_unit_test(hung_disk__holds_back_only_disk3),
 		cmocka_unit_test(older_copy__is_refused),
 		cmocka_unit_test(new_member__keeps_its_log_over_restarts),
