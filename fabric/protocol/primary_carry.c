@@ -342,9 +342,9 @@ static bool keeps_oldest(const struct petal_primary *p, unsigned i)
 
 /*
  * Whether the ring's oldest record may need this batch to become free. Either
- * the batch has the message of that record, or it frees a slot of a queue that
- * has yet to be given that message. Or that message waits for an expired one of
- * its key, which was carried to a later record.
+ * the batch has the message of that record, or it frees a slot for which that
+ * message waits. Or that message waits for an expired one of its key, which was
+ * carried to a later record.
  */
 static bool lets_oldest_go(const struct petal_primary *p,
 			   const struct primary_batch *batch)
@@ -354,7 +354,7 @@ static bool lets_oldest_go(const struct petal_primary *p,
 	for (unsigned n = 0; n < batch->count && batch->copy_count == 0; n++) {
 		unsigned i = batch->old[n].queue - 1;
 
-		lets |= primary_given_pos(p, i) <= p->trim_pos ||
+		lets |= primary_oldest_lacks_slot(p, i) ||
 			((batch->keyed >> i & 1) != 0 && keeps_oldest(p, i));
 	}
 	return lets;

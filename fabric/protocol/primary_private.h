@@ -163,6 +163,11 @@ static inline uint64_t primary_all_given_pos(const struct petal_primary *p)
 	return pos;
 }
 
+/*
+ * Whether a message of the ring's oldest record waits for a slot of queue @i (from 0 on). It may be
+ * aside, or yet to be given. Messages that are not due do not wait for a slot.
+ */
+bool primary_oldest_lacks_slot(const struct petal_primary *p, unsigned i);
 uint64_t primary_expire_ns(const struct petal_primary *p);
 void primary_expire(struct petal_primary *p, uint64_t now_ns);
 /* Trims the log. Returns 0, or -PETAL_ECORRUPT. */

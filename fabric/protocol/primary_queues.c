@@ -148,18 +148,20 @@ static uint64_t lower(uint64_t a, uint64_t b)
 	return a < b ? a : b;
 }
 
-/*
- * Whether a queue (i is from 0 on) needs the ring's oldest record. A message that is aside waits
- * for takers of its queue, too, unless it is not due yet.
- */
-static bool holds_oldest(const struct petal_primary *p, unsigned i)
+bool primary_oldest_lacks_slot(const struct petal_primary *p, unsigned i)
 {
 	const struct petal_aside *aside = &p->aside[i];
 
-	return petal_holds_pos(&p->holds[i]) <= p->trim_pos ||
-	       primary_given_pos(p, i) <= p->trim_pos ||
+	return primary_given_pos(p, i) <= p->trim_pos ||
 	       (aside->count > aside->later.count &&
 		petal_holds_pos(&aside->holds) <= p->trim_pos);
+}
+
+/* Whether a queue (i is from 0 on) needs the ring's oldest record. */
+static bool holds_oldest(const struct petal_primary *p, unsigned i)
+{
+	return petal_holds_pos(&p->holds[i]) <= p->trim_pos ||
+	       primary_oldest_lacks_slot(p, i);
 }
 
 /*

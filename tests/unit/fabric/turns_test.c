@@ -186,6 +186,38 @@ static void ask__oldest_message_may_wait_for_a_slot(void **state)
 	assert_int_equal(held[0].length, later.length);
 }
 
+/* No taker gets an expired message, so the primary has to free these slots. */
+static void lapse__frees_the_slot_for_the_oldest_message(void **state)
+{
+	const struct petal_output later = { .queue = DUO_WORK,
+					    .bytes = bytes,
+					    .length = 1,
+					    .after_ns = PETAL_S(1) };
+	const struct petal_output brief = { .queue = DUO_WORK,
+					    .bytes = bytes,
+					    .length = 2,
+					    .expires_ns = PETAL_S(2) };
+	struct petal_message held;
+	struct duo *d = *state;
+
+	d->t.primary.carry.look_ns = PETAL_CLOCK_NEVER;
+	put_plain(d);
+	assert_true(trio_forward(&d->source, NULL, 0, &later, 1) > 0);
+	trio_rest(&d->t);
+	held = take(d, DUO_WORK);
+	finish(d, &held);
+	for (unsigned i = 0; i < 2; i++)
+		assert_true(trio_forward(&d->source, NULL, 0, &brief, 1) > 0);
+	while (used(d) < DUO_DATA_BYTES / 2)
+		put_plain(d);
+	assert_int_equal(d->t.primary.aside[DUO_WORK - 1].count, 1);
+	d->t.now_ns += PETAL_S(3);
+	trio_rest(&d->t);
+	d->t.now_ns += PETAL_S(1);
+	trio_rest(&d->t);
+	assert_int_equal(take(d, DUO_WORK).length, later.length);
+}
+
 /* Any process that has the ring open may write there. */
 static void ask__nonsense_is_dropped(void **state)
 {
@@ -218,6 +250,9 @@ int main(void)
 			teardown),
 		cmocka_unit_test_setup_teardown(
 			ask__oldest_message_may_wait_for_a_slot, setup_two,
+			teardown),
+		cmocka_unit_test_setup_teardown(
+			lapse__frees_the_slot_for_the_oldest_message, setup_two,
 			teardown),
 		cmocka_unit_test_setup_teardown(ask__nonsense_is_dropped, setup,
 						teardown),
