@@ -1019,8 +1019,9 @@ static bool journal_let_go(struct replica *d, struct daemon_ring *ring)
 	/*
 	 * The later epoch may not be open yet, so the records stay on the disk.
 	 */
-	if (later == NULL &&
-	    daemon_tie_of(d, ring->config.id) == DAEMON_TIE_MEMBER)
+	if (later == NULL
+		    ? daemon_tie_of(d, ring->config.id) == DAEMON_TIE_MEMBER
+		    : daemon_tie_is_back(later))
 		return daemon_disks_retire(d, ring->config.id);
 	/* Our registry may still show epochs from before this node became a member. */
 	return d->checked && daemon_disks_forget(d, ring->config.id);

@@ -5,6 +5,7 @@
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/say.h"
+#include "fabric/replica/tie.h"
 
 static void release(struct replica *d, struct daemon_ring *ring)
 {
@@ -52,6 +53,8 @@ void daemon_retain_step(struct replica *d, struct daemon_ring *ring)
 	if (!d->checked)
 		return;
 	if (daemon_former_find(&ring->config, d->config.self) < 0) {
+		if (daemon_tie_is_back(ring))
+			return;
 		release(d, ring);
 		if (!ring->retains)
 			replica_say(d, DAEMON_INFO,

@@ -50,6 +50,16 @@ enum daemon_tie daemon_tie_of(struct replica *d, uint64_t id)
 	return search.tie;
 }
 
+bool daemon_tie_is_back(const struct daemon_ring *ring)
+{
+	struct replica *d = ring->daemon;
+	struct petal_registry_status status;
+
+	d->world.registry.status(d->registry, &status);
+	return ring->config.version < status.revision &&
+	       daemon_tie_of(d, ring->config.id) == DAEMON_TIE_MEMBER;
+}
+
 struct finding {
 	uint32_t node;
 	bool is_found;

@@ -13,6 +13,12 @@ enum daemon_tie {
 
 enum daemon_tie daemon_tie_of(struct replica *d, uint64_t id);
 
+/*
+ * Whether the registry has made this node a member again, after the epoch of @ring. A slot stays
+ * in an old epoch while the memory of the next one is made.
+ */
+bool daemon_tie_is_back(const struct daemon_ring *ring);
+
 /* Finds a ring that has @node as a member or as a former member. False: there is none. */
 bool daemon_tie_find(struct replica *d, uint32_t node,
 		     struct petal_ring_config *ret_config);

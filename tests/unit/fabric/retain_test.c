@@ -156,6 +156,60 @@ static void log__frees_a_full_journal_only_beside_a_primary(void **state)
 	assert_dropped(f);
 }
 
+static bool is_coming(struct replica *d, const struct petal_ring_config *config)
+{
+	(void)d, (void)config;
+	return true;
+}
+
+/* The node starts with the present value, hears of @next, and then that it is a member again. */
+static void assert_kept_for_return(struct fixture *f,
+				   void (*next)(struct fixture *))
+{
+	petal_keep_close(&f->d->keep);
+	end_life(f);
+	petal_keep_end(f->dir);
+	begin_life(f);
+	f->d->world.memory.is_coming = is_coming;
+	next(f);
+	say_ring(f, RING, 9, 2);
+	publish(f);
+	lone_answer(f->d);
+	step(f);
+	assert_true(f->d->checked);
+	assert_int_equal(ring_of(f)->role, DAEMON_NOT_MEMBER);
+	assert_int_equal(petal_promise_silent(&f->d->promise, RING), 0);
+}
+
+static void name_disk(struct fixture *f)
+{
+	strcpy(f->lone.rings[0].disks[0], "disk");
+	publish(f);
+}
+
+static void begin_epoch(struct fixture *f)
+{
+	f->lone.rings[0].epoch++;
+	publish(f);
+}
+
+/* A registry that is behind may show that the copy has ended. */
+static void log__outlasts_an_old_end_of_the_copy(void **state)
+{
+	leave(*state);
+	assert_kept_for_return(*state, name_disk);
+}
+
+static void log__outlasts_old_epochs_without_this_node(void **state)
+{
+	struct fixture *f = *state;
+
+	leave(f);
+	strcpy(f->lone.rings[0].disks[0], "disk");
+	f->lone.rings[0].version = ++f->lone.revision;
+	assert_kept_for_return(f, begin_epoch);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -165,6 +219,8 @@ int main(void)
 		TEST(log__outlasts_power_cuts),
 		TEST(log__goes_only_when_the_new_disk_is_named),
 		TEST(log__goes_if_the_copy_has_ended_meanwhile),
+		TEST(log__outlasts_an_old_end_of_the_copy),
+		TEST(log__outlasts_old_epochs_without_this_node),
 		TEST(log__frees_a_full_journal_only_beside_a_primary),
 	};
 
