@@ -24,7 +24,8 @@
  * Always true: a node shows only marks that are on its disk. So a crash makes no directory look
  * older. Copies of all directories of stopped nodes agree with each other, and start.
  *
- * Limit: only a node that has seen a mark from after the copy can tell.
+ * Limits: only a node that has seen a mark from after the copy can tell. A copy looks new again
+ * when two later directories of its node have voted.
  *
  *    the file "marks", in the machine's byte order
  *    byte 0    8         12    16              296

@@ -12,6 +12,9 @@
  *    has failed, or the journal is full  names the rings that the disk lacks, and ends with 1
  *    makes no progress for 10 s          the same
  *
+ * Limit: a log from the keeper is not written before its ring's next epoch is open at this node.
+ * Until then a stop leaves that log with the keeper, and does not name it.
+ *
  * The waiting is the owner's: see fabric/daemon/stopwatch.h.
  */
 

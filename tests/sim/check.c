@@ -482,6 +482,10 @@ void sim_check_stop(struct sim_node *node)
 		if (slot == NULL || daemon_epochs_speaker(slot) != slot ||
 		    memory->state != SIM_SPEAKS || memory->end.lsn == 0)
 			continue;
+		/* A log of an earlier process stays with the keeper: see fabric/replica/stop.h. */
+		if (slot->role == DAEMON_BACKUP &&
+		    slot->backup.port.journal == NULL)
+			continue;
 		SIM_EXPECT(
 			node->sim,
 			sim_ledger_holds(ring, node->drive.copies[i].end,

@@ -458,6 +458,15 @@ static void add_queue(struct history *h, uint32_t node)
 				 ring->index, ring->config.queue_count);
 }
 
+static bool has_old_directory(const struct sim *sim)
+{
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		if (sim->nodes[id].drive.directory.is_old)
+			return true;
+	}
+	return false;
+}
+
 static void change_nodes(struct history *h, uint32_t node)
 {
 	struct sim *sim = h->sim;
@@ -467,7 +476,9 @@ static void change_nodes(struct history *h, uint32_t node)
 	if (!operator_is_free(h) || node == other)
 		return;
 	if (side == 0 || (side == 1 && sim->list.count == PETAL_LOG_MEMBERS)) {
-		if (sim->list.count < NODES_MAX && sim->list.last < SIM_NODES)
+		/* A new node has seen no mark, so it cannot tell an older copy. */
+		if (sim->list.count < NODES_MAX && sim->list.last < SIM_NODES &&
+		    !has_old_directory(sim))
 			sim_errand_place(sim, node, "add", sim->list.last + 1,
 					 0);
 		return;
@@ -493,7 +504,17 @@ static void recover(struct history *h, uint32_t node)
 			ring, h->is_reckless ? "true" : "false");
 }
 
-/* Only a node that has seen a later mark can tell an older copy, so all others must have. */
+static bool tells(const struct daemon_marks *marks,
+		  const struct daemon_marks *copy, uint32_t node)
+{
+	return marks != NULL &&
+	       daemon_marks_is_older(&copy->own, &marks->seen[node]);
+}
+
+/*
+ * Only a node that has seen a later mark can tell an older copy, so all others must have. A node
+ * remembers two directories of a peer, so its memory may know less than its hung disk.
+ */
 static bool is_known_as_old(struct sim *sim, const struct sim_node *node)
 {
 	const struct daemon_marks *copy = sim_disk_marks(&node->drive.backup);
@@ -505,12 +526,20 @@ static bool is_known_as_old(struct sim *sim, const struct sim_node *node)
 			sim_disk_marks(&other->drive.directory);
 
 		if (other != node &&
-		    (marks == NULL ||
-		     !daemon_marks_is_older(&copy->own,
-					    &marks->seen[node->id])))
+		    (!tells(marks, copy, node->id) ||
+		     (other->d != NULL &&
+		      !tells(&other->d->witness.marks, copy, node->id))))
 			return false;
 	}
 	return copy != NULL;
+}
+
+static bool adds_node(const struct sim *sim)
+{
+	const char *op =
+		json_string_value(json_object_get(sim->errand.request, "op"));
+
+	return op != NULL && strcmp(op, "node-add") == 0;
 }
 
 static void back_up_or_restore(struct history *h, uint32_t id)
@@ -518,7 +547,7 @@ static void back_up_or_restore(struct history *h, uint32_t id)
 	struct sim *sim = h->sim;
 	bool restores = false;
 
-	if (!may_lose_directory(h))
+	if (!may_lose_directory(h) || adds_node(sim))
 		return;
 	for (unsigned i = 0; i < sim->list.count && !restores; i++) {
 		uint32_t other = sim->list.at[i].member.node;
