@@ -794,7 +794,9 @@ static void supersede(struct replica *d, struct daemon_ring *ring,
 	later->failover.outlived = outlived;
 	later->reshape.data_bytes = ring->reshape.data_bytes;
 	later->reshape.lacks = ring->reshape.lacks;
-	daemon_news_role(later, before);
+	/* The older slot stays if the new one gets no memory, and each try ends here. */
+	if (later->config.epoch == config->epoch)
+		daemon_news_role(later, before);
 	if (later != ring) {
 		later->moved_fd = ring->moved_fd;
 		ring->moved_fd = -1;

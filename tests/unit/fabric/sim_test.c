@@ -183,7 +183,7 @@ static void log_from_a_disk__does_not_go_on_alone(void **state)
 static void kept_log__waits_for_the_memory_of_the_next_epoch(void **state)
 {
 	struct sim *sim = sim_open(&(struct sim_options){ .keeps = true });
-	unsigned ring = sim_create(sim, 1, &plain);
+	unsigned ring = sim_create(sim, 1, &plain), said;
 
 	(void)state;
 	sim_put(sim, ring, 10, PETAL_LEVEL_DISK3);
@@ -197,6 +197,9 @@ static void kept_log__waits_for_the_memory_of_the_next_epoch(void **state)
 		       -EAGAIN);
 	assert_int_equal(sim_primary(sim, ring), 2);
 	assert_marked(sim, "n3: cannot open ring 'r0'");
+	said = sim_marks(sim, "n3: ring 'r0': the primary");
+	sim_run(sim, PETAL_S(5));
+	assert_int_equal(sim_marks(sim, "n3: ring 'r0': the primary"), said);
 	sim_starve(sim, 3, false);
 	assert_whole(sim, ring);
 	assert_int_equal(sim_take(sim, ring), 10);
