@@ -403,7 +403,7 @@ static void watch_deleted(struct sim_node *node, const struct sim_ring *ring)
 		*life = node->life;
 }
 
-static void watch_node(struct sim_node *node)
+void sim_check_node(struct sim_node *node)
 {
 	for (unsigned i = 0; node->d != NULL && i < node->sim->ring_count;
 	     i++) {
@@ -445,7 +445,7 @@ void sim_check(struct sim *sim, struct sim_node *node)
 {
 	sim->steps++;
 	if (node != NULL)
-		watch_node(node);
+		sim_check_node(node);
 	for (unsigned i = 0; i < sim->ring_count; i++) {
 		if (sim->rings[i].exists)
 			check_ring(&sim->rings[i]);

@@ -103,6 +103,13 @@ static void note_delay(struct sim_ring *ring, struct sim_epoch *epoch,
 	}
 }
 
+static bool is_noted(const struct sim_ring *ring, struct sim_spot spot)
+{
+	return spot.epoch < ring->epochs.count &&
+	       spot.lsn <= ring->epochs.at[spot.epoch].base.lsn +
+				   ring->epochs.at[spot.epoch].records.count;
+}
+
 struct sim_epoch *sim_ledger_note(struct sim_ring *ring,
 				  const struct daemon_ring *slot)
 {
@@ -118,6 +125,10 @@ struct sim_epoch *sim_ledger_note(struct sim_ring *ring,
 	epoch->is_known = true;
 	epoch->slot = slot;
 	epoch->base = (struct sim_spot){ slot->sealed.epoch, slot->sealed.lsn };
+	SIM_EXPECT(
+		ring->sim, is_noted(ring, epoch->base),
+		"epoch %u of r%u begins with a record that no primary has accepted",
+		slot->config.epoch, ring->index);
 	pos = epoch->records.count == 0
 		      ? slot->sealed.pos
 		      : epoch->records.at[epoch->records.count - 1].end_pos;

@@ -201,6 +201,8 @@ static void end_in_order(struct sim_node *node)
 	struct replica *d = node->d;
 
 	node->status = d->refused || d->stop_failed;
+	/* A primary may have accepted records in this last step. */
+	sim_check_node(node);
 	note_kept(node);
 	d->keep.fd = -1;
 	sim_disk_close(node, true, true);

@@ -447,6 +447,8 @@ struct daemon_ring *sim_slot(const struct sim_node *node,
 			     const struct sim_ring *ring);
 struct sim_copy sim_check_memory(struct sim_node *node,
 				 const struct sim_ring *ring);
+/* Notes and checks what the node has done since the last call. */
+void sim_check_node(struct sim_node *node);
 /* Ends a step of @node, or of the world if that is NULL. */
 void sim_check(struct sim *sim, struct sim_node *node);
 /* The node is about to end with status 0, and has closed its journal. */
