@@ -343,6 +343,16 @@ static void check_promises(struct sim_ring *ring,
 		   config->epoch, ring->index);
 }
 
+static bool has_any_disk(const struct petal_primary *p)
+{
+	bool has = !p->journal_frozen;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+		has |= i != p->self && p->members[i].attached &&
+		       !p->members[i].disk_failed;
+	return has;
+}
+
 static void watch_primary(struct sim_ring *ring, const struct daemon_ring *slot)
 {
 	bool is_new = ring->epochs.count <= slot->config.epoch;
@@ -350,7 +360,7 @@ static void watch_primary(struct sim_ring *ring, const struct daemon_ring *slot)
 
 	if (is_new)
 		check_promises(ring, slot);
-
+	ring->sim->lacked_quota |= !has_any_disk(&slot->primary);
 	for (enum petal_level level = PETAL_LEVEL_MEM2;
 	     level < PETAL_LEVEL_COUNT; level++) {
 		uint64_t pos = petal_load(&slot->log.marks->level_pos[level],

@@ -755,8 +755,9 @@ static void help(struct history *h, const struct sim_ring *ring)
 }
 
 /*
- * A journal below the size that petald asks for may stay full, although it has kept its quota. A
- * restart of petald rewrites such a journal, but the simulator lacks that.
+ * A journal below the size that petald asks for may stay full, although it has kept its quota.
+ * Or it gets too much from a primary that had no disk, and so no quota. A restart of petald
+ * rewrites such a journal, but the simulator lacks that.
  */
 static bool is_stuck(struct history *h)
 {
@@ -768,7 +769,8 @@ static bool is_stuck(struct history *h)
 		    !daemon_space_is_small(d, id))
 			continue;
 		journal = daemon_space_load(d);
-		h->is_stuck = journal.load_bytes <= journal.capacity_bytes;
+		h->is_stuck = journal.load_bytes <= journal.capacity_bytes ||
+			      h->sim->lacked_quota;
 		if (h->is_stuck)
 			sim_tell(h->sim, "* the small journal of n%u is stuck",
 				 id);

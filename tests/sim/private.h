@@ -326,6 +326,7 @@ struct sim {
 	uint64_t next_number; /* for connections, keys and requests */
 	uint64_t memory_ns; /* a thread needs so long for the memory of a log */
 	bool is_careless;   /* programs die, stall and forget messages */
+	bool lacked_quota;  /* a primary has had no disk whose quota counts */
 	struct sim_node *local; /* the host whose clock a program reads */
 	/* The registry. */
 	SIM_LIST(struct sim_entry) entries;
