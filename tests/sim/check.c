@@ -413,8 +413,22 @@ static void watch_deleted(struct sim_node *node, const struct sim_ring *ring)
 		*life = node->life;
 }
 
+/* Takers go on beside a full journal, so its load may grow later. */
+static void watch_quota(struct sim_node *node)
+{
+	struct petal_quota_journal journal;
+
+	node->kept_quota &= node->d->journal_full;
+	if (!node->d->journal_full || node->kept_quota)
+		return;
+	journal = daemon_space_load(node->d);
+	node->kept_quota = journal.load_bytes <= journal.capacity_bytes;
+}
+
 void sim_check_node(struct sim_node *node)
 {
+	if (node->d != NULL && node->stage == SIM_RUNS)
+		watch_quota(node);
 	for (unsigned i = 0; node->d != NULL && i < node->sim->ring_count;
 	     i++) {
 		if (node->sim->rings[i].deleted != 0)

@@ -763,13 +763,11 @@ static bool is_stuck(struct history *h)
 {
 	for (uint32_t id = 1; !h->is_stuck && id <= SIM_NODES; id++) {
 		const struct replica *d = h->sim->nodes[id].d;
-		struct petal_quota_journal journal;
 
 		if (d == NULL || !d->journal_full ||
 		    !daemon_space_is_small(d, id))
 			continue;
-		journal = daemon_space_load(d);
-		h->is_stuck = journal.load_bytes <= journal.capacity_bytes ||
+		h->is_stuck = h->sim->nodes[id].kept_quota ||
 			      h->sim->lacked_quota;
 		if (h->is_stuck)
 			sim_tell(h->sim, "* the small journal of n%u is stuck",

@@ -208,6 +208,7 @@ struct sim_node {
 	/* The process that has closed each ring after its deletion. */
 	uint64_t closed_life[SIM_RINGS];
 	bool was_full; /* it has given up a log, because its journal was full */
+	bool kept_quota; /* its load has fitted, at some time since its journal is full */
 };
 
 /* The meaning of a record that a program has published. */
