@@ -754,6 +754,18 @@ static void help(struct history *h, const struct sim_ring *ring)
 			ring->index);
 }
 
+/* Another ring that stays closed may keep the oldest space of the journals. */
+static void help_others(struct history *h, const struct sim_ring *ring)
+{
+	for (unsigned i = 0; i < h->sim->ring_count; i++) {
+		const struct sim_ring *other = &h->sim->rings[i];
+
+		if (other != ring && other->exists &&
+		    sim_primary(h->sim, i) == 0)
+			help(h, other);
+	}
+}
+
 /*
  * A journal below the size that petald asks for may stay full, although it has kept its quota.
  * Or it gets too much from a primary that had no disk, and so no quota. A restart of petald
@@ -792,6 +804,8 @@ static void settle(struct history *h, const struct sim_ring *ring)
 		sim_run(sim, PETAL_MS(100));
 		if (n >= 100 && n % 20 == 0)
 			help(h, ring);
+		if (n >= 300 && n % 20 == 0)
+			help_others(h, ring);
 	}
 	if (!ring->exists)
 		return;
