@@ -199,6 +199,10 @@ struct petal_log_marks {
 	struct petal_u32 long_bytes;
 	/* Not 0: a producer waits with such a message. */
 	struct petal_u32 is_long_wanted;
+	/* The primary's thread. When it dies, the kernel sets PETAL_LOG_PRIMARY_DIED here. */
+	struct petal_u32 primary_tid;
+	/* For the kernel: see fabric/daemon/death.h. */
+	struct petal_u64 primary_link;
 
 	/*
 	 * For each queue: the number of waiting messages that have no slot in the lease table yet
@@ -427,6 +431,21 @@ static inline bool petal_log_is_given(const struct petal_log *log,
 			  PETAL_ACQUIRE(GIVEN)) >= pos;
 }
 
+/** The bit in petal_log_marks.primary_tid that says that the primary has died. */
+#define PETAL_LOG_PRIMARY_DIED 0x40000000u
+
+/**
+ * petal_log_is_orphaned() - whether the primary's petald has died
+ *
+ * The answer is true before any other node can notice the death. It stays false under a petald of
+ * 0.2.0 or earlier.
+ */
+static inline bool petal_log_is_orphaned(const struct petal_log *log)
+{
+	return (petal_load(&log->marks->primary_tid, PETAL_RELAXED) &
+		PETAL_LOG_PRIMARY_DIED) != 0;
+}
+
 /**
  * petal_log_hands_out() - whether this node may hand out messages
  *
@@ -438,7 +457,8 @@ static inline bool petal_log_hands_out(const struct petal_log *log,
 {
 	uint64_t tenure_ns = petal_load(&log->marks->tenure_ns, PETAL_RELAXED);
 
-	return tenure_ns == 0 || now_ns < tenure_ns;
+	return (tenure_ns == 0 || now_ns < tenure_ns) &&
+	       !petal_log_is_orphaned(log);
 }
 
 /**

@@ -304,6 +304,7 @@ replica_dep = declare_dependency(
 
 petald_sources = files(
   'daemon/access.c',
+  'daemon/death.c',
   'daemon/files.c',
   'daemon/flush.c',
   'daemon/gateway.c',

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "fabric/config/names.h"
+#include "fabric/daemon/death.h"
 #include "fabric/daemon/files.h"
 #include "fabric/daemon/locks.h"
 #include "fabric/daemon/say.h"
@@ -83,9 +84,12 @@ static int open_bell(struct daemon_ring *ring)
 	struct replica *node = ring->daemon;
 	int fd = open_signal(node);
 
-	if (fd >= 0)
-		daemon_watch(daemon_of(node), fd, DAEMON_TAG_BELL,
-			     (unsigned)(ring - node->rings));
+	if (fd < 0)
+		return fd;
+	daemon_watch(daemon_of(node), fd, DAEMON_TAG_BELL,
+		     (unsigned)(ring - node->rings));
+	/* A ring has its bell exactly while this node is its primary. */
+	daemon_death_watch(ring->log.marks);
 	return fd;
 }
 
@@ -102,6 +106,7 @@ static int arm_bell(struct daemon_ring *ring)
 
 static void close_bell(struct daemon_ring *ring)
 {
+	daemon_death_unwatch(ring->log.marks);
 	daemon_unwatch(daemon_of(ring->daemon), ring->bell_fd);
 	close(ring->bell_fd);
 }

@@ -34,12 +34,14 @@
  * heartbeat arrives. It is also for a taker that is stopped between its check
  * and its lease.
  *
+ * A killed primary is missed at once, because its connections end. The kernel
+ * has stopped its takers by then (fabric/daemon/death.h).
+ *
  * Two cases are not covered. In both, two nodes may hand out the same message
  * until the tenure is over:
  *
- * - A member also misses a primary whose connection has ended, because a dead
- *   process shows itself like that. Something between the hosts may end the
- *   connection, and the primary may not notice.
+ * - Something between the hosts may end the connections of a primary that
+ *   lives, and the primary may not notice.
  * - The clock of a host stands still while the host sleeps, or while a virtual
  *   machine is paused. When it goes on, the primary uses up the rest of its
  *   time.

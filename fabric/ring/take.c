@@ -97,7 +97,7 @@ static int take_now(struct petal_ring *ring, uint32_t queue,
 	uint32_t redelivered;
 	int err;
 
-	if (ring->is_over)
+	if (ring->is_over || petal_log_is_orphaned(&ring->log))
 		return -PETAL_EUNKNOWN;
 	if (!petal_log_hands_out(&ring->log, now_ns))
 		return 1;

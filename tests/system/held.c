@@ -5,7 +5,7 @@
  *   held kill PETALD DIR     kills producers, and looks for all records that were held. PETALD is
  *                            the pid of the primary, which is stopped for every second producer;
  *                            0: the primary is another node than that of DIR
- *   held orphan PETALD DIR   kills the primary, and sends until a call says so
+ *   held orphan PETALD DIR   kills the primary, takes nothing, and sends until a call says so
  *   held behind 0 DIR        sends behind a record that another opening has only claimed
  *   held queue 0 DIR         adds a queue to the ring, whose primary is the node of DIR
  *   held follow 0 DIR...     sends in each epoch, until it is killed, and prints a line when an
@@ -111,12 +111,23 @@ static void kill_producers(pid_t petald)
 /* The producer is too slow to fill its window, so only the level can tell it. */
 static void outlive(pid_t petald)
 {
+	struct petal_ring ring, taker;
+	struct petal_message message;
 	struct petal_node node;
-	struct petal_ring ring;
 	int err = 0;
 
 	find(RING, &node, &ring);
+	must("cannot open", petal_ring_open(&node, RING, &taker));
+	must("cannot send", petal_ring_send(&ring, 1, "x", 1, PETAL_LEVEL_MEM2,
+					    after(WAIT_NS), NULL));
 	kill(petald, SIGKILL);
+	/* From the end of its connections on, another node may hand out the message. */
+	poll(&(struct pollfd){ .fd = node.fd }, 1, -1);
+	must("a dead primary hands out messages",
+	     petal_ring_take(&taker, 1, 0, &message) == -PETAL_EUNKNOWN
+		     ? 0
+		     : -EPROTO);
+	petal_ring_close(&taker);
 	for (unsigned n = 0; err == 0 && n < PETAL_LOG_WINDOW - 1; n++) {
 		err = petal_ring_send(&ring, 0, "x", 1, PETAL_LEVEL_HELD, 0,
 				      NULL);
