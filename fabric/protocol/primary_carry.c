@@ -364,16 +364,20 @@ static bool lets_oldest_go(const struct petal_primary *p,
  * Returns how full the ring may be for this batch. The taker of the oldest
  * message has to find room for a long record. So carrying stops at seven
  * sixteenths. If only this batch can free the ring, it may use everything
- * except the room for one such record.
+ * except the room for one such record. A batch that only acknowledges expired
+ * messages is short, and may use that room, too: results may have filled a part
+ * of it.
  */
 static uint64_t share_of(const struct petal_primary *p,
 			 const struct primary_batch *batch)
 {
 	uint64_t whole = p->log->geometry.data_bytes;
 
-	return lets_oldest_go(p, batch)
-		       ? whole - petal_record_extent(p->log->ring.length_max)
-		       : whole / 16 * 7;
+	if (!lets_oldest_go(p, batch))
+		return whole / 16 * 7;
+	return batch->copy_count == 0
+		       ? whole
+		       : whole - petal_record_extent(p->log->ring.length_max);
 }
 
 int primary_put_batch(struct petal_primary *p,

@@ -282,15 +282,14 @@ static void later__keeps_its_time(void **state)
 }
 
 /* The oldest holds all the room, and others of another queue come before it. */
-static void full__ring_finds_room_for_the_oldest(void **state)
+static void lapse_behind(struct duo *f, uint64_t used_bytes)
 {
-	struct duo *f = *state;
 	static const uint8_t bytes[1000];
 
 	put_for(f, OTHER, "oldest", 0, EXPIRES_NS);
 	for (unsigned i = 0; i < 2 * PETAL_TXN_ACKS_MAX; i++)
 		put_for(f, WORK, "", 0, EXPIRES_NS);
-	while (end_of(f) - f->t.primary.head.pos < DUO_DATA_BYTES / 2) {
+	while (end_of(f) - f->t.primary.head.pos < used_bytes) {
 		assert_true(trio_put(&f->source, 0, bytes, sizeof(bytes)) > 0);
 		trio_rest(&f->t);
 	}
@@ -299,6 +298,17 @@ static void full__ring_finds_room_for_the_oldest(void **state)
 		pass(f, PETAL_MS(10));
 	assert_int_equal(counts_of(f, WORK).lapsed, 2 * PETAL_TXN_ACKS_MAX);
 	assert_int_equal(f->t.primary.trim_pos, end_of(f));
+}
+
+static void full__ring_finds_room_for_the_oldest(void **state)
+{
+	lapse_behind(*state, DUO_DATA_BYTES / 2);
+}
+
+/* Takers' results have used a part of the room for one long record. */
+static void overfull__ring_finds_room_for_the_oldest(void **state)
+{
+	lapse_behind(*state, DUO_DATA_BYTES / 16 * 13);
 }
 
 int main(void)
@@ -318,6 +328,7 @@ int main(void)
 		TEST(key__waits_for_who_has_the_one_before),
 		TEST(later__keeps_its_time),
 		TEST(full__ring_finds_room_for_the_oldest),
+		TEST(overfull__ring_finds_room_for_the_oldest),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
