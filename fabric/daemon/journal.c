@@ -19,10 +19,10 @@
 #include "fabric/daemon/promise_file.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/scribe.h"
-#include "fabric/daemon/tidy.h"
 #include "fabric/daemon/trail.h"
 #include "fabric/program/holder.h"
 #include "fabric/replica/replica.h"
+#include "fabric/replica/tidy.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -242,16 +242,8 @@ static int open_as_it_is(struct daemon *d,
  */
 static int tidy_journal(struct daemon *d, struct petal_journal_options *options)
 {
-	uint64_t bytes = d->node.config.journal_bytes;
-	int err = 0;
+	int err = daemon_tidy(&d->node, options);
 
-	if (bytes != options->bytes)
-		err = daemon_tidy_resize(d, options, bytes);
-	if (err > 0)
-		options->bytes = bytes;
-	if (err == 0)
-		err = daemon_tidy(d, options);
-	d->node.config.journal_bytes = options->bytes;
 	if (err <= 0)
 		return err;
 	replica_unrestore(&d->node);

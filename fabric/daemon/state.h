@@ -39,7 +39,6 @@
  *    scribe.c          writes the promises in a thread
  *    keeper.c          the process that holds memory while petald restarts
  *    trail.c           the journal's trail, which that process holds, too
- *    tidy.c            writes the journal into a new file, if it is full or gets another size
  *    journal.c         opens the journal
  *    stopwatch.c       ends a stop that a hung disk holds up
  *
@@ -53,6 +52,7 @@
  *    access.c          which users of this host may connect
  *    socket.c          the socket for processes of this host
  *
+ *    death.c           lets the kernel mark the rings of this primary when it dies
  *    world.c           the table of fabric/replica/world.h, filled with the real functions
  *    start.c           opens everything, and closes it
  *    main.c            the command line, and the loop

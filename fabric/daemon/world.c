@@ -2,6 +2,7 @@
 #include "fabric/daemon/world.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <sodium.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
@@ -22,6 +23,14 @@
 static bool promise_waits(struct replica *node)
 {
 	return daemon_scribe_is_busy(daemon_of(node)->scribe);
+}
+
+static void wait_for_journal(struct petal_journal *journal)
+{
+	struct pollfd ready = { .fd = petal_journal_fd(journal),
+				.events = POLLIN };
+
+	poll(&ready, 1, -1);
 }
 
 static bool is_coming(struct replica *node,
@@ -182,6 +191,10 @@ const struct replica_world daemon_world = {
 		.is_stalled = petal_journal_is_stalled,
 		.uuid = petal_journal_uuid,
 		.stats = petal_journal_stats,
+		.open_anew = petal_journal_open_anew,
+		.wait = wait_for_journal,
+		.replace = petal_journal_replace,
+		.close = petal_journal_close,
 	},
 	.files = {
 		.read = daemon_files_read,

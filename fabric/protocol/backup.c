@@ -624,6 +624,12 @@ static void become_whole(struct petal_backup *b)
 		b->port.whole(b->port.self);
 }
 
+void petal_backup_begin_new(struct petal_backup *b)
+{
+	petal_log_mark_last(b->log, &b->cursor);
+	become_whole(b);
+}
+
 void petal_backup_fence(struct petal_backup *b)
 {
 	int outcome;

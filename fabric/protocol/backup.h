@@ -178,6 +178,14 @@ int petal_backup_start(struct petal_backup *backup,
 void petal_backup_stop(struct petal_backup *backup);
 
 /**
+ * petal_backup_begin_new() - let the empty log of a new ring speak
+ *
+ * This member has acknowledged nothing, so its log is whole. Otherwise a ring would stay closed
+ * whose primary is lost before a backup has joined.
+ */
+void petal_backup_begin_new(struct petal_backup *backup);
+
+/**
  * petal_backup_fence() - a later epoch has begun: look a last time (I8)
  *
  * Valid records that have arrived still count. After that, M does not move, and

@@ -40,7 +40,6 @@
 
 #include "fabric/replica/disks.h"
 #include "fabric/replica/former.h"
-#include "fabric/replica/had.h"
 #include "fabric/replica/intake.h"
 #include "fabric/replica/keep.h"
 #include "fabric/replica/news.h"
@@ -351,15 +350,13 @@ static void inherit_backup(struct daemon_ring *ring,
 }
 
 /*
- * The ring was made with the memory of this petald, so no earlier one had any of
- * it.
+ * The ring was made with this incarnation, which has no log of it. The keeper gives an incarnation
+ * to the next petald only with a whole log of each ring. So no earlier petald had any of this one.
  */
 static bool is_new(const struct daemon_ring *ring)
 {
-	const struct replica *d = ring->daemon;
-
-	return ring->config.epoch == 1 && !d->resumed &&
-	       strcmp(ring->config.incs[ring->self], d->inc) == 0;
+	return ring->config.epoch == 1 && ring->backup.cursor.lsn == 0 &&
+	       strcmp(ring->config.incs[ring->self], ring->daemon->inc) == 0;
 }
 
 /* Whether the journal has a log of the ring from before a change of its size. */
@@ -388,7 +385,7 @@ static int open_backup(struct daemon_ring *ring, bool busy)
 	if (ring->older == NULL && !is_resized(ring)) {
 		daemon_restore_adopt(ring->daemon, ring);
 		if (is_new(ring))
-			daemon_had_nothing(ring->daemon, ring->config.id);
+			petal_backup_begin_new(&ring->backup);
 		daemon_news_given_up(ring, &ring->backup.cursor);
 	}
 	return 0;

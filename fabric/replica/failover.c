@@ -37,6 +37,7 @@
 
 #define TELL_NS PETAL_MS(20)
 #define CALL_NS PETAL_MS(100)
+#define REMIND_NS PETAL_MS(300)
 #define LOST_SAID_NS PETAL_S(2)
 #define RETRY_NS PETAL_S(1) /* for an heir without memory for the ring */
 #define OWN_NS PETAL_S(1)   /* an heir waits so long for its own promise */
@@ -247,6 +248,20 @@ static void say_lost(const struct replica *d, struct daemon_ring *ring)
 		    ring->config.name);
 }
 
+/*
+ * An heir hears of its epoch from its registry, or from the node that has proposed it. Both can
+ * fail while its heartbeats go on, for example if its disk fails. So its backups tell it, too.
+ * Their last call says that the epoch is open.
+ */
+static void remind_heir(struct replica *d, struct daemon_ring *ring)
+{
+	if (d->now_ns < ring->remind_ns)
+		return;
+	if (ring->remind_ns != 0)
+		daemon_send_call(d, ring->config.primary, ring);
+	ring->remind_ns = ring->config.recovering ? d->now_ns + REMIND_NS : 0;
+}
+
 /* Steps a backup, or a former primary that has lost its memory. */
 static void step_member(struct replica *d, struct daemon_ring *ring)
 {
@@ -260,6 +275,7 @@ static void step_member(struct replica *d, struct daemon_ring *ring)
 	daemon_voices_note(ring);
 	if (!daemon_voices_misses_primary(d, ring)) {
 		petal_failover_trust(&ring->failover);
+		remind_heir(d, ring);
 		/* Another member is the heir, and waits for logs. */
 		if (ring->accept_loss && ring->config.recovering)
 			propose_chosen(ring);

@@ -11,6 +11,8 @@
  *              back, another epoch ends this
  *    block     nothing
  *
+ * A member that was removed from the cluster is replaced in any case.
+ *
  * The other backup must have all records, because an epoch takes two members.
  * If the ring's least level takes three, the epoch may never open without this.
  * So the primary does it even before the epoch is open.
@@ -236,9 +238,18 @@ static void replace(struct replica *d, struct daemon_ring *ring, uint32_t node)
 		    ring->config.name, node, why);
 }
 
+/* A node may be removed just as a ring is created on it. It never comes back. */
+static bool is_removed(const struct replica *d, uint32_t node)
+{
+	return node <= d->nodes_last &&
+	       petal_member_find(&d->members, node) == NULL;
+}
+
 static void act(struct replica *d, struct daemon_ring *ring, unsigned i)
 {
-	switch (ring->config.when_out) {
+	switch (is_removed(d, ring->config.members[i])
+			? PETAL_RING_CONFIG_REPLACE
+			: ring->config.when_out) {
 	case PETAL_RING_CONFIG_REPLACE:
 		if (d->now_ns >= ring->out_again_ns)
 			replace(d, ring, ring->config.members[i]);

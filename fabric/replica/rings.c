@@ -5,6 +5,7 @@
  */
 #include "fabric/replica/rings.h"
 
+#include <inttypes.h>
 #include <string.h>
 
 #include "fabric/replica/disks.h"
@@ -22,6 +23,7 @@
 
 #define OFFER_NS PETAL_MS(200)
 #define AGE_NS PETAL_MS(100)
+#define JAM_NS PETAL_S(10)
 
 #define SILENCE_LEAST_NS PETAL_S(2) /* the loop may sleep for 1 s */
 
@@ -409,6 +411,31 @@ static void tell_tenure(const struct replica *d, struct daemon_ring *ring)
 		petal_store(told, end_ns, PETAL_RELAXED);
 }
 
+/*
+ * Only results of takers fill more than half of a ring (fabric/protocol/room.h). Long ones may
+ * leave no room for the result of the oldest message, and then only a larger ring helps.
+ */
+static void say_jam(const struct replica *d, struct daemon_ring *ring)
+{
+	const struct petal_primary *p = &ring->primary;
+
+	if (p->accepted.pos - p->trim_pos <= ring->config.data_bytes / 2 ||
+	    p->trim_pos != ring->jam_pos || ring->jam_ns == 0) {
+		ring->jam_pos = p->trim_pos;
+		ring->jam_ns = d->now_ns;
+		ring->said_jam = false;
+	}
+	if (ring->said_jam || d->now_ns < ring->jam_ns + JAM_NS)
+		return;
+	ring->said_jam = true;
+	replica_say(d, DAEMON_WARNING,
+		    "ring '%s' is full of results, and has freed nothing for "
+		    "%" PRIu64
+		    " s: if its takers run, they lack room, so double "
+		    "its size with petal ring resize",
+		    ring->config.name, JAM_NS / PETAL_S(1));
+}
+
 static int step_primary(struct replica *d, struct daemon_ring *ring)
 {
 	int more;
@@ -435,6 +462,7 @@ static int step_primary(struct replica *d, struct daemon_ring *ring)
 			ring, "while a waiting message was moved to the end "
 			      "of the ring");
 	look_at_ages(ring);
+	say_jam(d, ring);
 	tell_trim(ring);
 	daemon_keep_tell(ring);
 	return more > 0;

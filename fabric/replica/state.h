@@ -56,6 +56,7 @@
  *    quota.c      tells primaries how much new work the journal takes
  *    disks.c      the log of each ring in the journal
  *    restore.c    logs that the journal held at the start
+ *    tidy.c       writes the journal into a new file, if it is full or gets another size
  *    keep.c       memory that outlives the node's process; kept.h has its types
  *    end.c        a note for the next start: how far the memory had come
  *
@@ -303,7 +304,8 @@ struct daemon_ring {
 	uint64_t spared_ns;
 	uint64_t sessions; /* number given out in this epoch */
 	struct petal_failover failover;
-	uint64_t tell_ns; /* SUSPECT, FENCE or CALL are sent again then */
+	uint64_t tell_ns;   /* SUSPECT, FENCE or CALL are sent again then */
+	uint64_t remind_ns; /* a backup calls its heir then; 0: never */
 	/* An heir that had no memory for the new log tries again then. */
 	uint64_t inherit_ns;
 	/* Records that may be lost with the heir's log: petal_failover_lost(). */
@@ -332,6 +334,9 @@ struct daemon_ring {
 	struct petal_record_cursor sealed;
 	struct petal_age ages[PETAL_LOG_QUEUES_MAX];
 	uint64_t ages_ns; /* the next look at them */
+	/* Since jam_ns, the ring is more than half full, and begins at jam_pos. */
+	uint64_t jam_pos, jam_ns;
+	bool said_jam;
 	/*
 	 * An eventfd for processes of this host that use the ring at a primary
 	 * on another host. It becomes readable when another node is the

@@ -18,7 +18,10 @@
 #define RETRY_NS PETAL_MS(20)
 #define LOST_NS PETAL_S(2) /* after that, the answer counts as lost */
 #define GIVE_UP_NS PETAL_S(8)
-#define ROOM_NS PETAL_S(1) /* no answer by then counts as yes */
+#define LATE_NS \
+	PETAL_MS(500) /* an election of the registry is usually over by then */
+#define PASSED_ON (UINT64_C(1) << 63) /* in the cookie of another node's swap */
+#define ROOM_NS PETAL_S(1)            /* no answer by then counts as yes */
 
 struct daemon_swap *daemon_swaps_add(
 	struct replica *d, enum daemon_swap_kind kind,
@@ -42,7 +45,8 @@ struct daemon_swap *daemon_swaps_add(
 	swap->used = true;
 	swap->kind = kind;
 	swap->done = done;
-	swap->cookie = ++d->next_cookie;
+	swap->cookie = ++d->next_cookie |
+		       (kind == DAEMON_SWAP_FORWARDED ? PASSED_ON : 0);
 	swap->expected = expected;
 	swap->length = length;
 	swap->give_up_ns = d->now_ns + GIVE_UP_NS;
@@ -83,12 +87,17 @@ static bool is_done(struct replica *d, struct daemon_swap *swap)
 }
 
 /*
- * On a hung disk our registry stands still, and may name an earlier leader. So
- * the nodes are tried in turn. A node that does not lead says so at once.
+ * Our registry may name an earlier leader, or none: its disk may hang or fail, or it may be cut off
+ * from the leader. A ring must not wait for that. So the nodes are tried in turn for its next
+ * epoch, if the first tries bring no answer. A node that cannot help says so at once.
  */
 static uint32_t find_leader(struct replica *d, struct daemon_swap *swap)
 {
-	if (!d->hang.is_hung || swap->kind == DAEMON_SWAP_FORWARDED)
+	bool is_late = swap->kind == DAEMON_SWAP_EPOCH &&
+		       d->now_ns + GIVE_UP_NS >= swap->give_up_ns + LATE_NS;
+
+	if ((!d->hang.is_hung && !is_late) ||
+	    swap->kind == DAEMON_SWAP_FORWARDED)
 		return d->world.registry.leader(d->registry);
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		uint32_t node =
@@ -104,15 +113,14 @@ static uint32_t find_leader(struct replica *d, struct daemon_swap *swap)
 }
 
 /*
- * A node whose disk hangs does not know the nodes that were added since, and has no connection
- * to them. So its swap is passed on. New nodes have higher numbers, and a swap that only goes to
- * higher numbers cannot go in a circle.
+ * The sender of a swap may have no connection to the leader. For example, a node whose disk hangs
+ * does not know the nodes that were added since. So a swap is passed on, but only once.
  */
-static bool may_send(const struct replica *d, const struct daemon_swap *swap,
-		     uint32_t leader)
+static bool may_send(const struct daemon_swap *swap, uint32_t leader)
 {
 	return swap->kind != DAEMON_SWAP_FORWARDED ||
-	       (leader > d->config.self && leader > swap->from_peer);
+	       (leader != swap->from_peer &&
+		(swap->from_cookie & PASSED_ON) == 0);
 }
 
 static void submit(struct replica *d, struct daemon_swap *swap)
@@ -127,7 +135,7 @@ static void submit(struct replica *d, struct daemon_swap *swap)
 					    swap->expected, swap->value,
 					    swap->length, swap->cookie);
 		swap->at_peer = 0;
-	} else if (leader != 0 && may_send(d, swap, leader)) {
+	} else if (leader != 0 && may_send(swap, leader)) {
 		err = daemon_send_swap(d, leader, swap);
 		swap->at_peer = leader;
 	}

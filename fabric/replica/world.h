@@ -121,6 +121,15 @@ struct replica_journal {
 	void (*uuid)(const struct petal_journal *journal, uint8_t ret_uuid[16]);
 	void (*stats)(const struct petal_journal *journal,
 		      struct petal_journal_stats *ret_stats);
+	/* For a new file at the start: see tidy.h. */
+	int (*open_anew)(const struct petal_journal *journal,
+			 const struct petal_journal_options *options,
+			 enum petal_journal_engine engine,
+			 struct petal_journal **ret_anew);
+	/* Waits until a write may have ended. */
+	void (*wait)(struct petal_journal *anew);
+	int (*replace)(struct petal_journal *anew, bool *ret_replaced);
+	void (*close)(struct petal_journal *anew);
 };
 
 /* The small files in the node's directory. @name is a string literal. */

@@ -343,14 +343,26 @@ static void check_promises(struct sim_ring *ring,
 		   config->epoch, ring->index);
 }
 
-static bool has_any_disk(const struct petal_primary *p)
+/* The quota of a member that is away does not count, and it gets the records later. */
+static void count_unruled(struct sim_ring *ring, const struct daemon_ring *slot)
 {
-	bool has = !p->journal_frozen;
+	const struct petal_primary *p = &slot->primary;
+	uint64_t before_pos = ring->end_pos;
 
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-		has |= i != p->self && p->members[i].attached &&
-		       !p->members[i].disk_failed;
-	return has;
+	if (slot->config.epoch != ring->config.epoch)
+		return;
+	ring->end_pos = p->accepted.pos;
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct petal_primary_member *member = &p->members[i];
+		bool counts = i == p->self
+				      ? !p->journal_frozen
+				      : member->attached && member->whole &&
+						!member->disk_failed;
+
+		if (!counts && ring->end_pos > before_pos)
+			ring->sim->nodes[slot->config.members[i]]
+				.unruled_bytes += ring->end_pos - before_pos;
+	}
 }
 
 static void watch_primary(struct sim_ring *ring, const struct daemon_ring *slot)
@@ -360,7 +372,7 @@ static void watch_primary(struct sim_ring *ring, const struct daemon_ring *slot)
 
 	if (is_new)
 		check_promises(ring, slot);
-	ring->sim->lacked_quota |= !has_any_disk(&slot->primary);
+	count_unruled(ring, slot);
 	for (enum petal_level level = PETAL_LEVEL_MEM2;
 	     level < PETAL_LEVEL_COUNT; level++) {
 		uint64_t pos = petal_load(&slot->log.marks->level_pos[level],
@@ -422,7 +434,8 @@ static void watch_quota(struct sim_node *node)
 	if (!node->d->journal_full || node->kept_quota)
 		return;
 	journal = daemon_space_load(node->d);
-	node->kept_quota = journal.load_bytes <= journal.capacity_bytes;
+	node->kept_quota = journal.load_bytes <=
+			   journal.capacity_bytes + 3 * node->unruled_bytes;
 }
 
 void sim_check_node(struct sim_node *node)

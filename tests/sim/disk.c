@@ -11,6 +11,7 @@
 
 #include "fabric/journal/private.h"
 #include "fabric/protocol/runs.h"
+#include "fabric/replica/tidy.h"
 
 #define SECTOR 512u
 #define RUNS_MAX 64u
@@ -294,11 +295,18 @@ int petal_journal_file_open(struct petal_journal *journal,
 	struct sim_node *node = node_of(journal->io);
 	struct sim_directory *directory = &node->drive.directory;
 
-	journal->fresh = directory->journal == NULL;
+	journal->fresh = directory->journal == NULL || journal->anew;
+	/* A start is one step, so the new file may take the place of the old one at once. */
 	if (journal->fresh) {
+		free(directory->journal);
+		free(directory->epochs);
 		directory->journal = calloc(1, options->bytes);
 		directory->epochs =
 			calloc(options->bytes / BLOCK, sizeof(uint32_t));
+		directory->bytes = options->bytes;
+		directory->newest = directory->mark = 0;
+	}
+	if (journal->fresh && !journal->anew) {
 		for (unsigned i = 0; i < sizeof(directory->uuid); i++)
 			directory->uuid[i] = (uint8_t)sim_dice(node->sim, 256);
 		sodium_bin2hex(directory->name, sizeof(directory->name),
@@ -315,13 +323,12 @@ void petal_journal_file_close(struct petal_journal *journal)
 	close(journal->fd);
 }
 
-/* Only petald writes a journal anew. */
 int petal_journal_file_replace(struct petal_journal *journal,
 			       bool *ret_replaced)
 {
 	(void)journal;
-	*ret_replaced = false;
-	return -EOPNOTSUPP;
+	*ret_replaced = true;
+	return 0;
 }
 
 void petal_journal_file_mark(struct petal_journal *journal, uint64_t sequence)
@@ -366,6 +373,12 @@ static int journal_replay(struct petal_journal *journal,
 	return err;
 }
 
+static void journal_wait(struct petal_journal *anew)
+{
+	if (node_of(anew->io)->drive.write_count > 0)
+		end_write(node_of(anew->io));
+}
+
 const struct replica_journal sim_journal = {
 	.replay = journal_replay,
 	.attach = petal_journal_attach,
@@ -380,6 +393,10 @@ const struct replica_journal sim_journal = {
 	.is_stalled = petal_journal_is_stalled,
 	.uuid = petal_journal_uuid,
 	.stats = petal_journal_stats,
+	.open_anew = petal_journal_open_anew,
+	.wait = journal_wait,
+	.replace = petal_journal_replace,
+	.close = petal_journal_close,
 };
 
 /* The small files. */
@@ -474,13 +491,24 @@ const struct replica_files sim_files = {
 
 /* Starts and ends. */
 
+static struct petal_journal_options options_of(const struct sim_node *node)
+{
+	const struct sim_directory *directory = &node->drive.directory;
+
+	return (struct petal_journal_options){
+		.dir = "/",
+		.bytes = directory->journal != NULL
+				 ? directory->bytes
+				 : node->d->config.journal_bytes,
+		.node = node->id,
+	};
+}
+
 void sim_disk_open(struct sim_node *node)
 {
+	const struct petal_journal_options options = options_of(node);
 	struct sim_directory *directory = &node->drive.directory;
 	struct replica *d = node->d;
-	const struct petal_journal_options options = {
-		.dir = "/", .bytes = d->config.journal_bytes, .node = node->id
-	};
 
 	node->drive.promise_offset = -1;
 	node->drive.has_failed = node->drive.is_busy = false;
@@ -492,6 +520,23 @@ void sim_disk_open(struct sim_node *node)
 					       sizeof(directory->promise))
 			  : petal_promise_begin(&d->promise));
 	directory->has_promise = true;
+}
+
+void sim_disk_tidy(struct sim_node *node)
+{
+	struct petal_journal_options options = options_of(node);
+	struct replica *d = node->d;
+	int err = daemon_tidy(d, &options);
+
+	SIM_EXPECT(node->sim, err > 0 || (err == 0 && node->drive.journal),
+		   "n%u cannot rewrite its journal", node->id);
+	if (err == 0)
+		return;
+	replica_unrestore(d);
+	d->journal->ready = false; /* its file is gone, and gets no last note */
+	petal_journal_close(d->journal);
+	assert_ok(petal_journal_open(&options, &d->journal));
+	assert_ok(replica_restore(d));
 }
 
 void sim_disk_close(struct sim_node *node, bool is_orderly, bool has_power)
@@ -551,7 +596,7 @@ void sim_lose_journal(struct sim *sim, uint32_t id)
 static void copy_directory(struct sim *sim, struct sim_directory *to,
 			   const struct sim_directory *from)
 {
-	uint64_t bytes = sim->options.journal_bytes;
+	uint64_t bytes = from->bytes;
 
 	SIM_EXPECT(sim, from->journal != NULL, "there is no such directory");
 	sim_disk_wipe(to);

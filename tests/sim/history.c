@@ -32,7 +32,9 @@ const struct history_mark history_marks[] = {
 	{ "full_journals", "the journal is full" },
 	{ "lasting_faults", "one fault lasts" },
 
+	{ "rewritten_journals", "petald rewrites it" },
 	{ "stuck_journals", "is stuck" },
+	{ "jammed_rings", "is jammed" },
 	{ "stalls", "began to write and did not finish" },
 	{ "halts", "is halted: its memory is damaged" },
 
@@ -53,7 +55,7 @@ struct history {
 	bool is_reckless; /* two disks may be lost, and the operator accepts losses early */
 	bool is_crowded; /* large rings with long messages fill the journals */
 	bool deletes;    /* rings are deleted in the middle of a failover */
-	bool is_over, is_stuck;
+	bool is_over;
 	uint64_t held_ns[SIM_NODES + 1]; /* nobody starts the node before */
 };
 
@@ -378,12 +380,6 @@ static struct sim_shape draw_shape(struct history *h)
 	shape.is_followed = dice(h, 4) == 0;
 	shape.delay_ns = dice(h, 2) == 0 ? PETAL_MS(100) << dice(h, 7) : 0;
 	shape.has_ids = dice(h, 4) == 0;
-	/*
- * With few slots, results that are a seventh of the ring each can fill it for good: see
- * tests/README.md.
- */
-	if (shape.slots == 4 && shape.message_bytes > 1500)
-		shape.message_bytes = 1500;
 	if (h->is_crowded) {
 		shape.data_bytes = PETAL_LOG_DATA_BYTES_MIN
 				   << (2 + (dice(h, 4) != 0));
@@ -731,24 +727,37 @@ static void end_faults(struct history *h)
 	while (!operator_is_free(h) && sim->errand.end_ns != 0);
 }
 
+/* A node may be removed just as a ring is created on it. */
+static bool has_removed_member(const struct sim *sim,
+			       const struct sim_ring *ring)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (petal_nodes_find(&sim->list, ring->config.members[i]) ==
+		    NULL)
+			return true;
+	}
+	return false;
+}
+
 /* The operator follows the manual if a ring stays closed. */
 static void help(struct history *h, const struct sim_ring *ring)
 {
 	struct sim *sim = h->sim;
 	uint32_t node = ring->config.members[dice(h, PETAL_LOG_MEMBERS)];
 	const struct daemon_ring *slot = sim_slot(&sim->nodes[node], ring);
-
+	uint32_t any = any_node(h);
 	const struct daemon_ring *log =
 		slot == NULL || slot->role == DAEMON_PRIMARY ? slot
 							     : slot->older;
 
-	if (sim->leader == 0 && sim->nodes[node].drive.directory.joins)
-		sim_ask(sim, node,
+	if (sim->leader == 0 && sim->nodes[any].drive.directory.joins)
+		sim_ask(sim, any,
 			"{'op':'registry-recover','accept_loss':true}");
 	else if (log != NULL && log->role == DAEMON_PRIMARY &&
 		 log->primary.halted)
 		sim_kill(sim, node, SIM_POWER);
-	else if (sim_primary(sim, ring->index) == 0 && ring->lost_disks >= 2)
+	else if (sim_primary(sim, ring->index) == 0 &&
+		 (ring->lost_disks >= 2 || has_removed_member(sim, ring)))
 		sim_ask(sim, node,
 			"{'op':'ring-recover','name':'r%u','accept_loss':true}",
 			ring->index);
@@ -767,32 +776,64 @@ static void help_others(struct history *h, const struct sim_ring *ring)
 }
 
 /*
- * A journal below the size that petald asks for may stay full, although it has kept its quota.
- * Or it gets too much from a primary that had no disk, and so no quota. A restart of petald
- * rewrites such a journal, but the simulator lacks that.
+ * A journal below the size that petald asks for may stay full, although it has kept its quota. The
+ * operator then raises journal_bytes, and starts petald again. Returns whether there was one.
  */
-static bool is_stuck(struct history *h)
+static bool grow_journals(struct history *h)
 {
-	for (uint32_t id = 1; !h->is_stuck && id <= SIM_NODES; id++) {
-		const struct replica *d = h->sim->nodes[id].d;
+	bool any = false;
 
-		if (d == NULL || !d->journal_full ||
-		    !daemon_space_is_small(d, id))
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		struct sim_node *node = &h->sim->nodes[id];
+
+		if (node->d == NULL || !node->d->journal_full ||
+		    !daemon_space_is_small(node->d, id) || !node->kept_quota ||
+		    node->drive.state != SIM_DISK_WELL)
 			continue;
-		h->is_stuck = h->sim->nodes[id].kept_quota ||
-			      h->sim->lacked_quota;
-		if (h->is_stuck)
-			sim_tell(h->sim, "* the small journal of n%u is stuck",
-				 id);
+		sim_tell(h->sim, "* the small journal of n%u is stuck", id);
+		node->doublings++;
+		sim_node_term(node);
+		any = true;
 	}
-	return h->is_stuck;
+	return any;
+}
+
+/* Results of more than a sixteenth of a ring may fill it to its end, which the primary says. */
+static bool is_jammed(const struct sim *sim, const struct sim_ring *ring)
+{
+	const struct daemon_ring *slot =
+		sim_slot(&sim->nodes[sim_primary(sim, ring->index)], ring);
+	uint64_t bytes = ring->config.data_bytes;
+	uint64_t longest = ring->shape.message_bytes;
+
+	/* A worker's record has up to two results. */
+	return slot != NULL && slot->said_jam && longest > bytes / 16 &&
+	       slot->primary.accepted.pos - slot->primary.trim_pos +
+			       2 * longest >
+		       bytes - PETAL_JOURNAL_BLOCK_BYTES;
+}
+
+/* The operator doubles the size of a jammed ring. Returns whether it was jammed. */
+static bool grow_ring(struct sim *sim, const struct sim_ring *ring)
+{
+	if (!is_jammed(sim, ring))
+		return false;
+	sim_tell(sim, "* r%u is jammed", ring->index);
+	return sim_order(
+		       sim, ring->config.primary,
+		       "{'op':'ring-resize','name':'r%u','data_bytes':%" PRIu64
+		       "}",
+		       ring->index, 2 * ring->config.data_bytes) == 0;
 }
 
 static void drain(struct history *h, struct sim_ring *ring)
 {
-	if (ring->exists && !h->is_stuck &&
-	    (sim_programs_drain(ring) || !is_stuck(h)))
-		sim_take(h->sim, ring->index);
+	if (!ring->exists)
+		return;
+	while (!sim_programs_drain(ring) &&
+	       (grow_journals(h) || grow_ring(h->sim, ring)))
+		continue;
+	sim_take(h->sim, ring->index);
 }
 
 static void settle(struct history *h, const struct sim_ring *ring)
@@ -806,11 +847,13 @@ static void settle(struct history *h, const struct sim_ring *ring)
 			help(h, ring);
 		if (n >= 300 && n % 20 == 0)
 			help_others(h, ring);
+		if (n == 600 && grow_journals(h))
+			n = 0;
 	}
 	if (!ring->exists)
 		return;
-	SIM_EXPECT(sim, sim_is_whole(sim, ring->index) || is_stuck(h),
-		   "ring r%u %s", ring->index,
+	SIM_EXPECT(sim, sim_is_whole(sim, ring->index), "ring r%u %s",
+		   ring->index,
 		   sim_primary(sim, ring->index) == 0
 			   ? "stays closed"
 			   : "does not get three members");
@@ -876,7 +919,10 @@ static void outlast(struct history *h, struct sim_ring *ring)
 	sim_run(sim, dice(h, PETAL_MS(200)));
 	sim_offer(sim, ring->index, 60,
 		  dice(h, 2) == 0 ? PETAL_LEVEL_MEM2 : PETAL_LEVEL_DISK2);
-	drain(h, ring);
+	/* The operator can resize a ring only when the fault is over. */
+	if (sim_programs_drain(ring) ||
+	    !(grow_journals(h) || is_jammed(sim, ring)))
+		sim_take(sim, ring->index);
 	end_faults(h);
 }
 
@@ -907,7 +953,7 @@ void history_run(uint64_t seed, unsigned steps, struct history_counts *counts)
 	}
 	end_faults(&h);
 	settle_all(&h);
-	if (!h.is_stuck && dice(&h, 4) != 0) {
+	if (dice(&h, 4) != 0) {
 		outlast(&h, any_ring(&h));
 		settle_all(&h);
 	}

@@ -378,7 +378,7 @@ static void configure(struct sim_node *node, struct petal_config *config)
 	strcpy(config->cluster, "sim");
 	strcpy(config->dir, node->place.member.name);
 	config->self = node->id;
-	config->journal_bytes = sim->options.journal_bytes;
+	config->journal_bytes = sim->options.journal_bytes << node->doublings;
 	config->heartbeat_ns = sim->options.heartbeat_ns;
 	config->suspect_beats = 5;
 	config->dial_timeout_ns = PETAL_MS(500);
@@ -454,6 +454,7 @@ void sim_start(struct sim *sim, uint32_t id)
 	err = replica_restore(d);
 	SIM_EXPECT(sim, err == 0, "n%u cannot read its journal: %s", id,
 		   petal_strerror(err));
+	sim_disk_tidy(node);
 	sim_check_restored(node);
 	assert_ok(replica_resume(d));
 	sim_registry_open(node);

@@ -120,6 +120,7 @@ struct sim_directory {
 	uint8_t uuid[16];
 	char name[33]; /* the uuid in hexadecimal; "": the directory is empty */
 	uint8_t *journal;
+	uint64_t bytes; /* of the journal */
 	uint32_t *epochs; /* for each block: of the last record in the batch that begins there */
 	uint64_t newest; /* offset of the newest durable batch; 0: there is none */
 	uint64_t mark;
@@ -209,6 +210,8 @@ struct sim_node {
 	uint64_t closed_life[SIM_RINGS];
 	bool was_full; /* it has given up a log, because its journal was full */
 	bool kept_quota; /* its load has fitted, at some time since its journal is full */
+	uint64_t unruled_bytes; /* that its rings have got while its quota did not count */
+	unsigned doublings; /* of its journal_bytes, by the operator */
 };
 
 /* The meaning of a record that a program has published. */
@@ -296,6 +299,7 @@ struct sim_ring {
 	uint32_t epoch; /* the latest one whose first record has reached mem2 */
 	struct sim_spot acked[PETAL_LEVEL_COUNT];
 	uint64_t done_pos; /* a primary has needed no record before it */
+	uint64_t end_pos;  /* of the log that was looked at last */
 	/* So many memories, and disks, were lost at a time since the ring was last safe. */
 	unsigned lost_memories, lost_disks;
 	bool accepts_loss;   /* an operator has said so since then */
@@ -327,7 +331,6 @@ struct sim {
 	uint64_t next_number; /* for connections, keys and requests */
 	uint64_t memory_ns; /* a thread needs so long for the memory of a log */
 	bool is_careless;   /* programs die, stall and forget messages */
-	bool lacked_quota;  /* a primary has had no disk whose quota counts */
 	struct sim_node *local; /* the host whose clock a program reads */
 	/* The registry. */
 	SIM_LIST(struct sim_entry) entries;
@@ -393,6 +396,8 @@ bool sim_registry_has_events(const struct sim_node *node);
 extern const struct replica_journal sim_journal;
 extern const struct replica_files sim_files;
 void sim_disk_open(struct sim_node *node);
+/* Lets a node that has read its journal rewrite it, as petald does. */
+void sim_disk_tidy(struct sim_node *node);
 /* Closes the journal. Without @is_orderly, it writes nothing more. */
 void sim_disk_close(struct sim_node *node, bool is_orderly, bool has_power);
 void sim_disk_wipe(struct sim_directory *directory);

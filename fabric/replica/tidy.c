@@ -22,18 +22,17 @@
  * name of the old one, the start has to end. Otherwise petald would write to a
  * file that the next start does not find.
  */
-#include "fabric/daemon/tidy.h"
+#include "fabric/replica/tidy.h"
 
 #include <inttypes.h>
-#include <poll.h>
 #include <string.h>
 
-#include "fabric/daemon/say.h"
+#include "fabric/replica/say.h"
 #include "shm/error.h"
 
 /*
  * A new file is written if so much of the journal is in use, and so much would
- * be freed. A full journal still has the reserve of replica/space.h.
+ * be freed. A full journal still has the reserve of space.h.
  */
 #define TIDY_USED(capacity) ((capacity) / 8 * 5)
 #define TIDY_WON(capacity) ((capacity) / 8)
@@ -75,25 +74,23 @@ static int find_left(const struct daemon_restored *r, uint64_t *ret_pos)
 	return err;
 }
 
-static int write_batch(struct petal_journal *anew,
+static int write_batch(struct replica *d, struct petal_journal *anew,
 		       const struct petal_journal_range *range)
 {
-	struct pollfd ready = { .fd = petal_journal_fd(anew),
-				.events = POLLIN };
 	struct petal_journal_done done;
-	int err = petal_journal_append(anew, range);
+	int err = d->world.journal.append(anew, range);
 
 	while (err == 0) {
-		int count = petal_journal_poll(anew, &done, 1);
+		int count = d->world.journal.poll(anew, &done, 1);
 
 		if (count != 0)
 			return count < 0 ? count : done.status;
-		poll(&ready, 1, -1);
+		d->world.journal.wait(anew);
 	}
 	return err;
 }
 
-static int write_log(struct petal_journal *anew,
+static int write_log(struct replica *d, struct petal_journal *anew,
 		     const struct daemon_restored *r, uint64_t batch_bytes)
 {
 	struct petal_journal_range range = {
@@ -106,8 +103,8 @@ static int write_log(struct petal_journal *anew,
 	int err = find_left(r, &range.to_pos);
 
 	if (err == 0)
-		err = petal_journal_attach(anew, r->key, r->data,
-					   r->data_bytes);
+		err = d->world.journal.attach(anew, r->key, r->data,
+					      r->data_bytes);
 	while (err == 0 && range.to_pos < r->to_pos) {
 		range.from_pos = range.to_pos;
 		err = read_record(r, range.from_pos, &record, &next_pos);
@@ -126,31 +123,30 @@ static int write_log(struct petal_journal *anew,
 		 */
 		range.whole_pos = r->whole ? range.from_pos : r->whole_pos;
 		if (err == 0)
-			err = write_batch(anew, &range);
+			err = write_batch(d, anew, &range);
 	}
 	/*
 	 * The file keeps the batches, and the journal does not read this memory
 	 * again.
 	 */
-	return err == 0 ? petal_journal_retire(anew, r->key) : err;
+	return err == 0 ? d->world.journal.retire(anew, r->key) : err;
 }
 
-static int write_logs(struct daemon *d, struct petal_journal *anew,
+static int write_logs(struct replica *d, struct petal_journal *anew,
 		      bool *ret_replaced)
 {
 	struct petal_journal_stats stats;
 	uint64_t batch_bytes = TIDY_BATCH_BYTES;
-	int err = petal_journal_replay(anew, NULL, NULL);
+	int err = d->world.journal.replay(anew, NULL, NULL);
 
-	petal_journal_stats(anew, &stats);
+	d->world.journal.stats(anew, &stats);
 	if (batch_bytes > stats.range_bytes_max)
 		batch_bytes = stats.range_bytes_max;
 	for (unsigned i = 0; err == 0 && i < DAEMON_RESTORED_MAX; i++) {
-		if (d->node.restored[i].key != 0)
-			err = write_log(anew, &d->node.restored[i],
-					batch_bytes);
+		if (d->restored[i].key != 0)
+			err = write_log(d, anew, &d->restored[i], batch_bytes);
 	}
-	return err == 0 ? petal_journal_replace(anew, ret_replaced) : err;
+	return err == 0 ? d->world.journal.replace(anew, ret_replaced) : err;
 }
 
 /* The records that a new file has to hold. */
@@ -160,12 +156,12 @@ struct left {
 };
 
 /* False: a log is not in memory, or cannot be read, so it cannot be written. */
-static bool measure(const struct daemon *d, struct left *ret_left)
+static bool measure(const struct replica *d, struct left *ret_left)
 {
 	struct left left = { 0 };
 
 	for (unsigned i = 0; i < DAEMON_RESTORED_MAX; i++) {
-		const struct daemon_restored *r = &d->node.restored[i];
+		const struct daemon_restored *r = &d->restored[i];
 		uint64_t bytes, pos;
 
 		if (r->key == 0)
@@ -182,48 +178,48 @@ static bool measure(const struct daemon *d, struct left *ret_left)
 	return true;
 }
 
-static int rewrite(struct daemon *d,
+static int rewrite(struct replica *d,
 		   const struct petal_journal_options *options)
 {
 	struct petal_journal *anew;
 	bool is_replaced = false;
-	int err = petal_journal_open_anew(d->node.journal, options,
-					  d->node.config.journal_engine, &anew);
+	int err = d->world.journal.open_anew(d->journal, options,
+					     d->config.journal_engine, &anew);
 
 	if (err == 0) {
 		err = write_logs(d, anew, &is_replaced);
-		petal_journal_close(anew);
+		d->world.journal.close(anew);
 	}
 	if (is_replaced)
 		return err < 0 ? err : 1;
-	daemon_say(DAEMON_WARNING,
-		   "the journal cannot be rewritten in '%s' (%s), and stays "
-		   "as it is: expected room for a second journal, %" PRIu64
-		   " MiB",
-		   d->node.config.dir, petal_strerror(err),
-		   options->bytes >> 20);
+	replica_say(d, DAEMON_WARNING,
+		    "the journal cannot be rewritten in '%s' (%s), and stays "
+		    "as it is: expected room for a second journal, %" PRIu64
+		    " MiB",
+		    d->config.dir, petal_strerror(err), options->bytes >> 20);
 	return 0;
 }
 
-int daemon_tidy(struct daemon *d, const struct petal_journal_options *options)
+static int rewrite_if_full(struct replica *d,
+			   const struct petal_journal_options *options)
 {
 	struct petal_journal_stats stats;
 	struct left left;
 
-	petal_journal_stats(d->node.journal, &stats);
+	d->world.journal.stats(d->journal, &stats);
 	if (stats.used_bytes < TIDY_USED(stats.capacity_bytes) ||
 	    !measure(d, &left) ||
 	    left.bytes + TIDY_WON(stats.capacity_bytes) > stats.used_bytes)
 		return 0;
-	daemon_say(DAEMON_NOTICE,
-		   "the journal has %" PRIu64 " of %" PRIu64 " MiB in use, "
-		   "most of it for messages that are done: petald rewrites it",
-		   stats.used_bytes >> 20, stats.capacity_bytes >> 20);
+	replica_say(d, DAEMON_NOTICE,
+		    "the journal has %" PRIu64 " of %" PRIu64 " MiB in use, "
+		    "most of it for messages that are done: petald rewrites it",
+		    stats.used_bytes >> 20, stats.capacity_bytes >> 20);
 	return rewrite(d, options);
 }
 
 /* Why the journal cannot get this size; NULL: it can. */
-static const char *why_not(const struct daemon *d, uint64_t old_bytes,
+static const char *why_not(const struct replica *d, uint64_t old_bytes,
 			   uint64_t bytes)
 {
 	struct left left;
@@ -239,25 +235,37 @@ static const char *why_not(const struct daemon *d, uint64_t old_bytes,
 		       : NULL;
 }
 
-int daemon_tidy_resize(struct daemon *d,
-		       const struct petal_journal_options *options,
-		       uint64_t bytes)
+static int resize(struct replica *d,
+		  const struct petal_journal_options *options, uint64_t bytes)
 {
 	const char *why = why_not(d, options->bytes, bytes);
 	struct petal_journal_options resized = *options;
 
 	if (why != NULL) {
-		daemon_say(DAEMON_WARNING,
-			   "the journal keeps its %" PRIu64 " KiB, although "
-			   "journal_bytes is %" PRIu64 " KiB, because %s",
-			   options->bytes >> 10, bytes >> 10, why);
+		replica_say(d, DAEMON_WARNING,
+			    "the journal keeps its %" PRIu64 " KiB, although "
+			    "journal_bytes is %" PRIu64 " KiB, because %s",
+			    options->bytes >> 10, bytes >> 10, why);
 		return 0;
 	}
-	daemon_say(DAEMON_NOTICE,
-		   "the journal has %" PRIu64
-		   " KiB, and journal_bytes is %" PRIu64
-		   " KiB: petald copies it into a file of that size",
-		   options->bytes >> 10, bytes >> 10);
+	replica_say(d, DAEMON_NOTICE,
+		    "the journal has %" PRIu64
+		    " KiB, and journal_bytes is %" PRIu64
+		    " KiB: petald copies it into a file of that size",
+		    options->bytes >> 10, bytes >> 10);
 	resized.bytes = bytes;
 	return rewrite(d, &resized);
+}
+
+int daemon_tidy(struct replica *d, struct petal_journal_options *options)
+{
+	uint64_t bytes = d->config.journal_bytes;
+	int err = bytes == options->bytes ? 0 : resize(d, options, bytes);
+
+	if (err > 0)
+		options->bytes = bytes;
+	if (err == 0)
+		err = rewrite_if_full(d, options);
+	d->config.journal_bytes = options->bytes;
+	return err;
 }

@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * One fault that lasts must not stop a ring, also if it strikes in the middle of a change. In most
+ * scenes, a primary still sends heartbeats, but does not hear the registry any more.
+ */
+#include "tests/sim/private.h"
+
+#include "tests/unit/fabric/scene.h"
+
+#define RESIZE "{'op':'ring-resize','name':'r0','data_bytes':262144}"
+#define HAND_OVER "{'op':'ring-move','name':'r0','primary':%u}"
+
+static void assert_goes_on(void)
+{
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK2);
+	assert_all_there(2);
+}
+
+static void begin_at_rest(unsigned nodes)
+{
+	begin(nodes, PETAL_RING_CONFIG_BLOCK, PETAL_LEVEL_MEM2);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	sim_take(sim, RING);
+	sim_run(sim, PETAL_S(1));
+}
+
+static bool has_next_epoch(const struct sim *self, unsigned ring)
+{
+	return sim_config(self, ring)->epoch > 1;
+}
+
+static bool has_stopped(const struct sim *self, unsigned unused)
+{
+	(void)unused;
+	return sim_marks(self, "is handed over to") > 0;
+}
+
+/* The primary has stopped, and its own registry cannot propose the next epoch. */
+static void primary__loses_its_disk_as_it_hands_over(void)
+{
+	begin_at_rest(3);
+	sim_errand_begin(sim, first, PETAL_S(2), HAND_OVER, other);
+	assert_true(sim_await(sim, has_stopped, 0));
+	sim_disk(sim, first, seed % 2 == 0 ? SIM_DISK_HUNG : SIM_DISK_FAILS);
+	assert_goes_on();
+}
+
+/* The registry has the next epoch, and the node that it names never hears of it. */
+static void primary__loses_its_disk_as_it_resizes(void)
+{
+	begin_at_rest(3);
+	sim_errand_begin(sim, first, PETAL_S(2), RESIZE);
+	assert_true(sim_await(sim, has_next_epoch, RING));
+	sim_disk(sim, first, SIM_DISK_FAILS);
+	assert_goes_on();
+}
+
+/* The heir reaches only the old primary, which is not the registry's leader. */
+static void heir__is_cut_off_from_the_leader(void)
+{
+	begin_at_rest(5);
+	while (sim->leader == first || sim->leader == other) {
+		uint32_t leader = sim->leader;
+
+		sim_disk(sim, leader, SIM_DISK_HUNG);
+		sim_run(sim, PETAL_S(1));
+		sim_disk(sim, leader, SIM_DISK_WELL);
+		sim_run(sim, PETAL_S(1));
+	}
+	sim_errand_begin(sim, first, PETAL_S(2), HAND_OVER, other);
+	assert_true(sim_await(sim, has_stopped, 0));
+	sim_isolate(sim, other, true);
+	sim_cut(sim, first, other, false);
+	assert_goes_on();
+}
+
+static bool exists(const struct sim *self, unsigned ring)
+{
+	return sim_config(self, ring) != NULL;
+}
+
+static void begin_creation(unsigned nodes)
+{
+	sim = sim_open(&(struct sim_options){
+		.seed = seed, .nodes = nodes, .keeps = seed % 2 == 0 });
+	/* The next petald goes on with the memory of the last one, if that is kept. */
+	sim_kill(sim, 2, SIM_PROCESS);
+	sim_start(sim, 2);
+	sim_run(sim, PETAL_S(2));
+	sim_errand_create(
+		sim, 1,
+		&(struct sim_shape){ .when_out = PETAL_RING_CONFIG_BLOCK });
+	assert_true(sim_await(sim, exists, RING));
+}
+
+/* No backup has heard from the primary, so each one votes with an empty log. */
+static void new_ring__loses_its_primary_at_once(void)
+{
+	begin_creation(3);
+	sim_kill(sim, 1, SIM_DISK);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK2);
+	assert_all_there(1);
+}
+
+/* The node that removes a member has not heard of the new ring yet. */
+static void new_ring__replaces_a_removed_member(void)
+{
+	uint32_t spare = 2;
+
+	begin_creation(5);
+	last = sim_member(sim, RING, 2);
+	while (is_member(spare))
+		spare++;
+	sim_disk(sim, spare, SIM_DISK_HUNG);
+	sim_kill(sim, last, SIM_PROCESS);
+	sim_run(sim, PETAL_S(1));
+	sim_errand_begin(sim, spare, PETAL_S(2),
+			 "{'op':'node-remove','name':'n%u'}", last);
+	sim_run(sim, PETAL_S(3));
+	sim_disk(sim, spare, SIM_DISK_WELL);
+	assert_whole(sim, RING);
+	assert_false(is_member(last));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		SCENE(primary__loses_its_disk_as_it_hands_over),
+		SCENE(primary__loses_its_disk_as_it_resizes),
+		SCENE(heir__is_cut_off_from_the_leader),
+		SCENE(new_ring__loses_its_primary_at_once),
+		SCENE(new_ring__replaces_a_removed_member),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
