@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "fabric/program/cli.h"
+#include "fabric/program/option.h"
 #include "fabric/program/signals.h"
 #include "shm/clock.h"
 
@@ -113,104 +114,48 @@ static bool read_number(const char *text, uint64_t least, uint64_t most,
 	       *ret_number >= least && *ret_number <= most;
 }
 
-enum {
-	OPT_INPUT = 256,
-	OPT_LEVEL,
-	OPT_WORKERS,
-	OPT_PROVIDER,
-	OPT_ADDRESS,
-	OPT_DIR,
-	OPT_SEED,
-	OPT_NO_KILL,
-	OPT_NO_PRICES,
-	OPT_JSON,
-	OPT_HELP
-};
-
 /* -1 to go on, or the exit code. */
-static int read_option(struct demo_options *o, int option)
-{
-	struct in_addr address;
-	uint64_t number;
-
-	switch (option) {
-	case OPT_INPUT:
-		o->input = optarg;
-		return -1;
-	case OPT_LEVEL:
-		return petal_level_parse(optarg, &o->level) == 0
-			       ? -1
-			       : bad("level", optarg,
-				     "none, local, mem2, mem3, disk2 or disk3");
-	case OPT_WORKERS:
-		if (!read_number(optarg, 1, DEMO_WORKERS_MAX, &number))
-			return bad("workers", optarg, "a number from 1 to 32");
-		o->workers = (unsigned)number;
-		return -1;
-	case OPT_PROVIDER:
-		o->provider = optarg;
-		return -1;
-	case OPT_ADDRESS:
-		o->address = optarg;
-		return inet_pton(AF_INET, optarg, &address) == 1
-			       ? -1
-			       : bad("address", optarg,
-				     "an IPv4 address of this host");
-	case OPT_DIR:
-		o->dir = optarg;
-		return -1;
-	case OPT_SEED:
-		if (!read_number(optarg, 1, UINT64_MAX, &o->kill_seed))
-			return bad("kill-seed", optarg,
-				   "a number of at least "
-				   "1");
-		return -1;
-	case OPT_NO_KILL:
-		o->kill = false;
-		return -1;
-	case OPT_NO_PRICES:
-		o->prices = false;
-		return -1;
-	case OPT_JSON:
-		o->json = true;
-		return -1;
-	case OPT_HELP:
-		usage(stdout);
-		return 0;
-	default:
-		return 2;
-	}
-}
-
 static int read_options(int argc, char **argv, struct demo_options *o)
 {
-	static const struct option options[] = {
-		{ "input", required_argument, NULL, OPT_INPUT },
-		{ "level", required_argument, NULL, OPT_LEVEL },
-		{ "workers", required_argument, NULL, OPT_WORKERS },
-		{ "provider", required_argument, NULL, OPT_PROVIDER },
-		{ "address", required_argument, NULL, OPT_ADDRESS },
-		{ "dir", required_argument, NULL, OPT_DIR },
-		{ "kill-seed", required_argument, NULL, OPT_SEED },
-		{ "no-kill", no_argument, NULL, OPT_NO_KILL },
-		{ "no-prices", no_argument, NULL, OPT_NO_PRICES },
-		{ "json", no_argument, NULL, OPT_JSON },
-		{ "help", no_argument, NULL, OPT_HELP },
+	const char *level = "mem2", *workers = "4", *seed = NULL;
+	bool has_no_kill = false, has_no_prices = false;
+	const struct cli_option options[] = {
+		{ "input", .text = &o->input },
+		{ "level", .text = &level },
+		{ "workers", .text = &workers },
+		{ "provider", .text = &o->provider },
+		{ "address", .text = &o->address },
+		{ "dir", .text = &o->dir },
+		{ "kill-seed", .text = &seed },
+		{ "no-kill", .flag = &has_no_kill },
+		{ "no-prices", .flag = &has_no_prices },
+		{ "json", .flag = &o->json },
 		{ 0 },
 	};
-	int option, code = -1;
+	struct in_addr address;
+	uint64_t number;
+	int code;
 
-	*o = (struct demo_options){ .provider = "tcp",
-				    .level = PETAL_LEVEL_MEM2,
-				    .workers = 4,
-				    .kill = true,
-				    .prices = true };
-	while (code < 0 &&
-	       (option = getopt_long(argc, argv, "", options, NULL)) != -1)
-		code = read_option(o, option);
-	if (code < 0 && optind != argc)
-		return bad("input", argv[optind], "the form --input FILE");
-	return code;
+	*o = (struct demo_options){ .provider = "tcp" };
+	code = cli_option_read(argc, argv, options, usage);
+	if (code >= 0)
+		return code;
+	o->kill = !has_no_kill;
+	o->prices = !has_no_prices;
+	if (petal_level_parse(level, &o->level) != 0)
+		return bad("level", level,
+			   "none, local, mem2, mem3, disk2 or disk3");
+	if (!read_number(workers, 1, DEMO_WORKERS_MAX, &number))
+		return bad("workers", workers, "a number from 1 to 32");
+	o->workers = (unsigned)number;
+	if (o->address != NULL && inet_pton(AF_INET, o->address, &address) != 1)
+		return bad("address", o->address,
+			   "an IPv4 address of this host");
+	if (seed != NULL && !read_number(seed, 1, UINT64_MAX, &o->kill_seed))
+		return bad("kill-seed", seed, "a number of at least 1");
+	return optind == argc
+		       ? -1
+		       : bad("input", argv[optind], "the form --input FILE");
 }
 
 static int find_self(struct demo *demo)

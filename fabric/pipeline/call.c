@@ -2,6 +2,7 @@
 #include "fabric/pipeline/call.h"
 
 #include <errno.h>
+#include <getopt.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -100,62 +101,45 @@ int cli_call_work(struct petal_ring *ring, uint64_t *ret_done,
 }
 
 static bool read_number(const struct cli_call *call, const char *option,
-			uint64_t most, uint64_t *ret_number)
+			const char *text, uint64_t most, uint64_t *ret_number)
 {
-	if (petal_settings_parse(optarg, most, ret_number) == 0 &&
-	    *ret_number > 0)
+	if (text == NULL ||
+	    (petal_settings_parse(text, most, ret_number) == 0 &&
+	     *ret_number > 0))
 		return true;
 	fprintf(stderr,
 		"petal %s: --%s is '%s', expected a number%s from 1 on\n",
-		call->name, option, optarg,
+		call->name, option, text,
 		most == LONGEST_MS ? " of milliseconds" : "");
 	return false;
 }
 
 /* An empty one is a shell's variable that is not set, and would be the same for all. */
 static bool read_hash(const struct cli_call *call, const char *option,
-		      uint64_t *ret_hash)
+		      const char *text, uint64_t *ret_hash)
 {
-	*ret_hash = petal_keys_hash(optarg, strlen(optarg));
-	if (optarg[0] != '\0')
+	if (text == NULL)
+		return true;
+	*ret_hash = petal_keys_hash(text, strlen(text));
+	if (text[0] != '\0')
 		return true;
 	fprintf(stderr, "petal %s: --%s is empty, expected a text\n",
 		call->name, option);
 	return false;
 }
 
-/* Whether its argument, if it has one, is good. */
-static bool read_option(struct cli_call *call, int option)
+static bool read_values(struct cli_call *call)
 {
-	switch (option) {
-	case 'c':
-		return read_number(call, "count", UINT64_MAX, &call->count);
-	case 'd':
-		return read_number(call, "delay", LONGEST_MS, &call->delay_ms);
-	case 'e':
-		return read_number(call, "expire", LONGEST_MS,
-				   &call->expire_ms);
-	case 'k':
-		return read_hash(call, "key", &call->key);
-	case 'i':
-		return read_hash(call, "id", &call->id);
-	case 'S':
-		call->sign = optarg;
-		return true;
-	case 'u':
-		call->until = optarg;
-		return true;
-	default:
-		call->whole |= option == 'w';
-		call->raw |= option == 'R';
-		call->follow |= option == 'f';
-		call->back |= option == 'b';
-		call->names |= option == 'n';
-		call->remove |= option == 'r';
-		call->svg |= option == 's';
-		call->traced |= option == 't';
-		return true;
-	}
+	const struct cli_call_texts *given = &call->given;
+
+	return read_number(call, "count", given->count, UINT64_MAX,
+			   &call->count) &&
+	       read_number(call, "delay", given->delay, LONGEST_MS,
+			   &call->delay_ms) &&
+	       read_number(call, "expire", given->expire, LONGEST_MS,
+			   &call->expire_ms) &&
+	       read_hash(call, "key", given->key, &call->key) &&
+	       read_hash(call, "id", given->id, &call->id);
 }
 
 static int read_queue(struct cli_call *call, const char *name)
@@ -171,22 +155,19 @@ static int read_queue(struct cli_call *call, const char *name)
 	return 2;
 }
 
-int cli_call_read(int argc, char **argv, const struct option *options,
-		  const char *usage, bool wants_queue, struct cli_call *call)
+int cli_call_read(int argc, char **argv, const struct cli_option *options,
+		  void (*usage)(FILE *to), bool wants_queue,
+		  struct cli_call *call)
 {
 	char error[PETAL_SETTINGS_ERROR_BYTES];
-	int option;
+	int code;
 
-	*call = (struct cli_call){ .name = argv[0], .usage = usage };
-	cli_name_petal(argv);
-	while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
-		if (option == 'h')
-			fputs(usage, stdout);
-		if (option == 'h' || option == '?')
-			return option == 'h' ? 0 : 2;
-		if (!read_option(call, option))
-			return 2;
-	}
+	*call = (struct cli_call){ .name = argv[0] };
+	code = cli_option_read(argc, argv, options, usage);
+	if (code >= 0)
+		return code;
+	if (!read_values(call))
+		return 2;
 	if (argc - optind != (wants_queue ? 2 : 1)) {
 		fprintf(stderr,
 			"petal %s: expected %s; petal %s --help says more\n",

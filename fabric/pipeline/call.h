@@ -2,13 +2,13 @@
 #ifndef PETAL_FABRIC_PIPELINE_CALL_H
 #define PETAL_FABRIC_PIPELINE_CALL_H
 
-#include <getopt.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "actors/trace.h"
 #include "fabric/pipeline/plan.h"
 #include "fabric/program/access.h"
+#include "fabric/program/option.h"
 #include "fabric/ring.h"
 
 /**
@@ -18,9 +18,14 @@
 /* For room, an answer, or another primary, while nothing moves. */
 #define CLI_CALL_PATIENCE_NS PETAL_S(20)
 
+/* Values of options that cli_call_read() turns into numbers; NULL: not given. */
+struct cli_call_texts {
+	const char *count, *delay, *expire, *key, *id;
+};
+
 struct cli_call {
-	const char *name;  /* of the command */
-	const char *usage; /* its help */
+	const char *name; /* of the command */
+	struct cli_call_texts given;
 	struct cli_plan plan;
 	const char *queue_name; /* NULL: the command names none */
 	uint32_t queue;
@@ -53,12 +58,14 @@ struct cli_call {
 
 /**
  * cli_call_read() - read options, the pipeline's file, and the queue
+ * @options: they point into @call
  * @wants_queue: the command has a queue behind the file
  *
  * Return: -1 to go on; or the exit code, and the reason is said.
  */
-int cli_call_read(int argc, char **argv, const struct option *options,
-		  const char *usage, bool wants_queue, struct cli_call *call);
+int cli_call_read(int argc, char **argv, const struct cli_option *options,
+		  void (*usage)(FILE *to), bool wants_queue,
+		  struct cli_call *call);
 
 /**
  * cli_call_find() - open the pipeline's ring, whose number the queue has then

@@ -17,23 +17,33 @@ struct victim {
 	const char *name;
 };
 
-bool cli_chaos_read(struct cli_chaos *chaos, int option, const char *text)
+/* The number is 0 if the option is not given. */
+static bool read_number(const char *option, const char *text, uint64_t least,
+			uint64_t most, uint64_t *ret_number)
 {
-	uint64_t least = option == 'c' ? SECONDS_LEAST : 1;
-	uint64_t most = option == 'c' ? SECONDS_MOST : UINT32_MAX;
-	uint64_t number;
+	*ret_number = 0;
+	if (text == NULL ||
+	    (petal_settings_parse(text, most, ret_number) == 0 &&
+	     *ret_number >= least))
+		return true;
+	fprintf(stderr,
+		"petal run: --%s is '%s', expected a number from "
+		"%" PRIu64 " to %" PRIu64 "\n",
+		option, text, least, most);
+	return false;
+}
 
-	if (petal_settings_parse(text, most, &number) < 0 || number < least) {
-		fprintf(stderr,
-			"petal run: --%s is '%s', expected a number from "
-			"%" PRIu64 " to %" PRIu64 "\n",
-			option == 'c' ? "chaos" : "seed", text, least, most);
+bool cli_chaos_read(struct cli_chaos *chaos, const char *seconds,
+		    const char *seed)
+{
+	uint64_t period_s, number;
+
+	if (!read_number("chaos", seconds, SECONDS_LEAST, SECONDS_MOST,
+			 &period_s) ||
+	    !read_number("seed", seed, 1, UINT32_MAX, &number))
 		return false;
-	}
-	if (option == 'c')
-		chaos->period_ns = PETAL_S(number);
-	else
-		chaos->random = chaos->victim = (unsigned)number;
+	chaos->period_ns = PETAL_S(period_s);
+	chaos->random = chaos->victim = (unsigned)number;
 	return true;
 }
 

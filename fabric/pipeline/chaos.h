@@ -24,12 +24,12 @@ struct cli_chaos {
 };
 
 /**
- * cli_chaos_read() - an option's value
- * @option: 'c': seconds between two kills; 's': the seed
+ * cli_chaos_read() - take the values of --chaos and --seed; NULL: the option is not given
  *
- * Return: false when it is none, which has been said.
+ * Return: false after a sentence about an invalid value.
  */
-bool cli_chaos_read(struct cli_chaos *chaos, int option, const char *text);
+bool cli_chaos_read(struct cli_chaos *chaos, const char *seconds,
+		    const char *seed);
 
 /**
  * cli_chaos_step() - kill somebody, if it is time, and say who

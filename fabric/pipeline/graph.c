@@ -41,19 +41,22 @@ static int graph(struct cli_call *call)
 	return 0;
 }
 
+static void usage(FILE *to)
+{
+	fputs("Usage: petal graph [--svg] FILE\n\n"
+	      "Prints a pipeline in the language of Graphviz. If the pipeline is running, the\n"
+	      "graph also shows how many messages wait in each queue.\n\n"
+	      "  --svg       print an SVG image, which the program dot draws\n",
+	      to);
+}
+
 int cli_graph(int argc, char **argv)
 {
-	static const struct option options[] = {
-		{ "svg", no_argument, NULL, 's' },
-		{ "help", no_argument, NULL, 'h' },
+	static struct cli_call call;
+	const struct cli_option options[] = {
+		{ "svg", .flag = &call.svg },
 		{ 0 },
 	};
-	static const char usage[] =
-		"Usage: petal graph [--svg] FILE\n\n"
-		"Prints a pipeline in the language of Graphviz. If the pipeline is running, the\n"
-		"graph also shows how many messages wait in each queue.\n\n"
-		"  --svg       print an SVG image, which the program dot draws\n";
-	static struct cli_call call;
 	int code = cli_call_read(argc, argv, options, usage, false, &call);
 
 	return code < 0 ? graph(&call) : code;

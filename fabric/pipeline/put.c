@@ -552,42 +552,45 @@ static bool sign_is_good(const struct cli_call *call)
 	return false;
 }
 
+static void usage(FILE *to)
+{
+	fputs("Usage: petal put [--whole | --raw] [--delay MS] [--expire MS] [--key KEY]\n"
+	      "                 [--id ID | --until taken|done] [--sign KEYFILE] [--trace]\n"
+	      "                 FILE QUEUE\n\n"
+	      "Puts each line of standard input that is not empty into a queue, "
+	      "as one message.\n\n"
+	      "  --whole      put the whole input as one message, and change no byte\n"
+	      "  --raw        keep the carriage return of a CRLF, and a byte-order mark\n"
+	      "  --delay MS   hand out the messages only after MS milliseconds\n"
+	      "  --expire MS  drop each message that no worker has taken within MS milliseconds\n"
+	      "  --key KEY    give all messages this key: workers handle messages with the same\n"
+	      "               key one at a time, in order\n"
+	      "  --id ID      give each message an id, made from ID and the line's number: the\n"
+	      "               queue drops messages whose ids it remembers\n"
+	      "  --until taken|done\n"
+	      "               return only when workers have taken, or finished, all messages\n"
+	      "  --sign KEYFILE\n"
+	      "               sign the messages with this key, for a queue that has signers\n"
+	      "  --trace      begin a trace for each message, or continue the trace in the\n"
+	      "               environment variable TRACEPARENT\n",
+	      to);
+}
+
 int cli_put(int argc, char **argv)
 {
-	static const struct option options[] = {
-		{ "whole", no_argument, NULL, 'w' },
-		{ "raw", no_argument, NULL, 'R' },
-		{ "delay", required_argument, NULL, 'd' },
-		{ "expire", required_argument, NULL, 'e' },
-		{ "key", required_argument, NULL, 'k' },
-		{ "id", required_argument, NULL, 'i' },
-		{ "until", required_argument, NULL, 'u' },
-		{ "sign", required_argument, NULL, 'S' },
-		{ "trace", no_argument, NULL, 't' },
-		{ "help", no_argument, NULL, 'h' },
+	struct cli_call *call = &the_put.call;
+	const struct cli_option options[] = {
+		{ "whole", .flag = &call->whole },
+		{ "raw", .flag = &call->raw },
+		{ "delay", .text = &call->given.delay },
+		{ "expire", .text = &call->given.expire },
+		{ "key", .text = &call->given.key },
+		{ "id", .text = &call->given.id },
+		{ "until", .text = &call->until },
+		{ "sign", .text = &call->sign },
+		{ "trace", .flag = &call->traced },
 		{ 0 },
 	};
-	static const char usage[] =
-		"Usage: petal put [--whole | --raw] [--delay MS] [--expire MS] [--key KEY]\n"
-		"                 [--id ID | --until taken|done] [--sign KEYFILE] [--trace]\n"
-		"                 FILE QUEUE\n\n"
-		"Puts each line of standard input that is not empty into a queue, "
-		"as one message.\n\n"
-		"  --whole      put the whole input as one message, and change no byte\n"
-		"  --raw        keep the carriage return of a CRLF, and a byte-order mark\n"
-		"  --delay MS   hand out the messages only after MS milliseconds\n"
-		"  --expire MS  drop each message that no worker has taken within MS milliseconds\n"
-		"  --key KEY    give all messages this key: workers handle messages with the same\n"
-		"               key one at a time, in order\n"
-		"  --id ID      give each message an id, made from ID and the line's number: the\n"
-		"               queue drops messages whose ids it remembers\n"
-		"  --until taken|done\n"
-		"               return only when workers have taken, or finished, all messages\n"
-		"  --sign KEYFILE\n"
-		"               sign the messages with this key, for a queue that has signers\n"
-		"  --trace      begin a trace for each message, or continue the trace in the\n"
-		"               environment variable TRACEPARENT\n";
-	struct cli_call *call = &the_put.call;
 	char error[PETAL_SETTINGS_ERROR_BYTES];
 	int code = cli_call_read(argc, argv, options, usage, true, call);
 

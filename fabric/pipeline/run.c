@@ -47,6 +47,7 @@
 #include "fabric/pipeline/why.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
+#include "fabric/program/option.h"
 #include "fabric/program/outlet.h"
 #include "fabric/program/signals.h"
 #include "fabric/ring.h"
@@ -981,33 +982,23 @@ static void usage(FILE *to)
 
 int cli_run(int argc, char **argv)
 {
-	static const struct option options[] = {
-		{ "until-done", no_argument, NULL, 'u' },
-		{ "add-queues", no_argument, NULL, 'a' },
-		{ "spans", required_argument, NULL, 'o' },
-		{ "chaos", required_argument, NULL, 'c' },
-		{ "seed", required_argument, NULL, 's' },
-		{ "help", no_argument, NULL, 'h' },
+	struct run *run = &the_run;
+	const char *seconds = NULL, *seed = NULL;
+	const struct cli_option options[] = {
+		{ "until-done", .flag = &run->until_done },
+		{ "add-queues", .flag = &run->adds },
+		{ "spans", .text = &run->spans_path },
+		{ "chaos", .text = &seconds },
+		{ "seed", .text = &seed },
 		{ 0 },
 	};
-	struct run *run = &the_run;
 	char error[PETAL_SETTINGS_ERROR_BYTES];
-	int option, code = 1;
+	int code = cli_option_read(argc, argv, options, usage);
 
-	cli_name_petal(argv);
-	while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
-		if (option == 'h')
-			usage(stdout);
-		if (option == 'h' || option == '?')
-			return option == 'h' ? 0 : 2;
-		run->until_done |= option == 'u';
-		run->adds |= option == 'a';
-		if (option == 'o')
-			run->spans_path = optarg;
-		if (strchr("uao", option) == NULL &&
-		    !cli_chaos_read(&run->chaos, option, optarg))
-			return 2;
-	}
+	if (code >= 0)
+		return code;
+	if (!cli_chaos_read(&run->chaos, seconds, seed))
+		return 2;
 	if (optind != argc - 1) {
 		usage(stderr);
 		return 2;
@@ -1025,8 +1016,7 @@ int cli_run(int argc, char **argv)
 	/* Workers that die are started again, whether anybody reads what we say or not. */
 	petal_outlet_open("petal run");
 	open_spans(run);
-	if (start(run) == 0)
-		code = work(run);
+	code = start(run) == 0 ? work(run) : 1;
 	detach(run);
 	cli_spans_close(&run->spans);
 	petal_segment_close(&run->board.segment);

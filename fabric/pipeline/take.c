@@ -521,32 +521,35 @@ static int take(struct cli_call *call)
 		       : call->refused;
 }
 
+static void usage(FILE *to)
+{
+	fputs("Usage: petal take [--count N | --whole] [--follow] [--names] [--back|--remove]\n"
+	      "                  FILE QUEUE\n\n"
+	      "Prints the messages of a queue, one on each line, and removes them from the\n"
+	      "queue. The queue 'dead' has the messages that the pipeline has given up. These\n"
+	      "messages are printed with the reason, and stay in the queue.\n\n"
+	      "  --count N   take at most N messages\n"
+	      "  --whole     print one message without adding a newline\n"
+	      "  --follow    wait for more messages\n"
+	      "  --names     print the name, trace and originator of each message before it;\n"
+	      "              a message that is handed out again has the same name\n"
+	      "  --back      put the messages of 'dead' back into the queues where they failed\n"
+	      "  --remove    remove the messages of 'dead'\n",
+	      to);
+}
+
 int cli_take(int argc, char **argv)
 {
-	static const struct option options[] = {
-		{ "count", required_argument, NULL, 'c' },
-		{ "follow", no_argument, NULL, 'f' },
-		{ "back", no_argument, NULL, 'b' },
-		{ "names", no_argument, NULL, 'n' },
-		{ "whole", no_argument, NULL, 'w' },
-		{ "remove", no_argument, NULL, 'r' },
-		{ "help", no_argument, NULL, 'h' },
+	static struct cli_call call;
+	const struct cli_option options[] = {
+		{ "count", .text = &call.given.count },
+		{ "follow", .flag = &call.follow },
+		{ "back", .flag = &call.back },
+		{ "names", .flag = &call.names },
+		{ "whole", .flag = &call.whole },
+		{ "remove", .flag = &call.remove },
 		{ 0 },
 	};
-	static const char usage[] =
-		"Usage: petal take [--count N | --whole] [--follow] [--names] [--back|--remove]\n"
-		"                  FILE QUEUE\n\n"
-		"Prints the messages of a queue, one on each line, and removes them from the\n"
-		"queue. The queue 'dead' has the messages that the pipeline has given up. These\n"
-		"messages are printed with the reason, and stay in the queue.\n\n"
-		"  --count N   take at most N messages\n"
-		"  --whole     print one message without adding a newline\n"
-		"  --follow    wait for more messages\n"
-		"  --names     print the name, trace and originator of each message before it;\n"
-		"              a message that is handed out again has the same name\n"
-		"  --back      put the messages of 'dead' back into the queues where they failed\n"
-		"  --remove    remove the messages of 'dead'\n";
-	static struct cli_call call;
 	char error[PETAL_SETTINGS_ERROR_BYTES];
 	int code = cli_call_read(argc, argv, options, usage, true, &call);
 
