@@ -42,16 +42,20 @@ int cli_petals_fail(struct cli_petals *petals, const char *format, ...)
 
 static void name_all(struct cli_petals *petals)
 {
+	char dir[PATH_MAX - 16];
+
+	/* Without the copy, gcc takes parts of one struct for overlapping. */
+	snprintf(dir, sizeof(dir), "%.*s", (int)sizeof(dir) - 1, petals->dir);
 	for (unsigned i = 0; i < CLI_PETALS; i++) {
 		struct cli_petal *petal = &petals->at[i];
+		char name = (char)('a' + i);
 
-		petal->name[0] = (char)('a' + i);
-		snprintf(petal->dir, sizeof(petal->dir), "%.*s/%s",
-			 PATH_MAX - 16, petals->dir, petal->name);
-		snprintf(petal->config, sizeof(petal->config), "%.*s/%s.conf",
-			 PATH_MAX - 16, petals->dir, petal->name);
-		snprintf(petal->log, sizeof(petal->log), "%.*s/%s.log",
-			 PATH_MAX - 16, petals->dir, petal->name);
+		petal->name[0] = name;
+		snprintf(petal->dir, sizeof(petal->dir), "%s/%c", dir, name);
+		snprintf(petal->config, sizeof(petal->config), "%s/%c.conf",
+			 dir, name);
+		snprintf(petal->log, sizeof(petal->log), "%s/%c.log", dir,
+			 name);
 	}
 }
 
