@@ -314,9 +314,7 @@ unit_link_args = {
   'bench_change': '-lm',
   # The stock lies below the node's table, so its test holds back the library.
   'stock': [
-    '-Wl,--wrap=petal_wire_register,--wrap=petal_wire_unregister',
-    '-Wl,--wrap=petal_wire_shares_regions,--wrap=petal_wire_region_key',
-    '-Wl,--wrap=petal_wire_end_aside,--wrap=petal_wire_await_ends',
+    '-Wl,--wrap=petal_wire_register,--wrap=petal_wire_await_ends',
     '-Wl,--wrap=petal_log_open,--wrap=petal_log_segment_open',
     '-Wl,--wrap=petal_segment_room',
   ],
@@ -884,6 +882,7 @@ endif
 if with_tests and with_fabric
   disk_sources = files(
     '../fabric/auth/seal.c',
+    '../fabric/config/replace.c',
     'disk/create.c',
     'disk/life.c',
     'disk/platter.c',

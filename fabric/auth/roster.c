@@ -13,6 +13,7 @@
 
 #include <sodium.h>
 
+#include "fabric/config/replace.h"
 #include "fabric/config/text.h"
 #include "shm/error.h"
 
@@ -256,34 +257,29 @@ static int copy_others(const char *path, const char *name, FILE *to,
 static int replace(const char *path, const char *name,
 		   const struct petal_roster_entry *entry)
 {
-	char fresh[PATH_MAX + 8];
+	/* petald may run as another user. */
+	const struct petal_file_rights rights = { .mode = 0644 };
 	bool is_whole = false;
-	FILE *to;
+	char *text = NULL;
+	size_t length;
+	FILE *to = open_memstream(&text, &length);
 	int err;
 
-	snprintf(fresh, sizeof(fresh), "%s.new", path);
-	/* A process that was killed may have left one. */
-	unlink(fresh);
-	to = fopen(fresh, "wxe");
 	if (to == NULL)
 		return -errno;
-	/* petald may run as another user, whatever the umask is. */
-	err = fchmod(fileno(to), 0644) < 0
-		      ? -errno
-		      : copy_others(path, name, to, &is_whole);
+	err = copy_others(path, name, to, &is_whole);
 	if (entry != NULL)
 		petal_roster_print(entry, to);
 	if (is_whole)
 		fputs(PETAL_ROSTER_END "\n", to);
-	if (err == 0 && (fflush(to) != 0 || fsync(fileno(to)) < 0))
-		err = -errno;
 	if (err == 0 && ferror(to))
-		err = -EIO;
-	fclose(to);
-	if (err == 0 && rename(fresh, path) < 0)
-		err = -errno;
-	if (err < 0)
-		unlink(fresh);
+		err = -ENOMEM;
+	if (fclose(to) != 0 && err == 0)
+		err = -ENOMEM;
+	if (err == 0)
+		err = petal_file_replace_at(AT_FDCWD, path, &rights, text,
+					    length);
+	free(text);
 	return err;
 }
 
@@ -302,8 +298,6 @@ int petal_roster_put(const char *path, const char *name,
 		return -errno;
 	flock(fd, LOCK_EX);
 	err = replace(file, name, entry);
-	if (err == 0 && fsync(fd) < 0)
-		err = -errno;
 	close(fd);
 	return err;
 }

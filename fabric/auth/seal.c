@@ -4,7 +4,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -15,6 +14,7 @@
 
 #include <sodium.h>
 
+#include "fabric/config/replace.h"
 #include "fabric/config/text.h"
 #include "shm/error.h"
 
@@ -464,44 +464,6 @@ int petal_seal_key_follow(const char *path,
 	return err < 0 ? err : petal_seal_key_load(file, ret_key);
 }
 
-static int seal_file_write(int fd, const char *text, size_t length)
-{
-	size_t done = 0;
-
-	while (done < length) {
-		ssize_t put = write(fd, text + done, length - done);
-
-		if (put < 0 && errno == EINTR)
-			continue;
-		if (put < 0)
-			return -errno;
-		done += (size_t)put;
-	}
-	return fsync(fd) == 0 ? 0 : -errno;
-}
-
-/*
- * Flushes the folder. Otherwise the name of a new file may be lost in a power
- * cut.
- */
-static int seal_folder_sync(const char *path)
-{
-	char copy[PATH_MAX];
-	int err = 0;
-	int fd;
-
-	if (strlen(path) >= sizeof(copy))
-		return -ENAMETOOLONG;
-	strcpy(copy, path);
-	fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	if (fd < 0)
-		return -errno;
-	if (fsync(fd) != 0)
-		err = -errno;
-	close(fd);
-	return err;
-}
-
 int petal_seal_key_create(const char *path)
 {
 	uint8_t key[PETAL_SEAL_KEY_BYTES];
@@ -516,22 +478,33 @@ int petal_seal_key_create(const char *path)
 	randombytes_buf(key, sizeof(key));
 	sodium_bin2hex(text, sizeof(text), key, sizeof(key));
 	text[SEAL_HEX_BYTES] = '\n';
-	err = seal_file_write(fd, text, SEAL_FILE_BYTES);
+	err = petal_file_fill(fd, text, SEAL_FILE_BYTES);
 	sodium_memzero(key, sizeof(key));
 	sodium_memzero(text, sizeof(text));
 	close(fd);
 	if (err == 0)
-		err = seal_folder_sync(path);
+		err = petal_file_flush_name(AT_FDCWD, path);
 	if (err != 0)
 		unlink(path);
 	return err;
 }
 
-static int seal_keys_write(int fd, const struct petal_seal_keys *keys)
+static int seal_keys_replace(const char *path,
+			     const struct petal_seal_keys *keys)
 {
 	char text[PETAL_SEAL_KEYS_MAX * SEAL_FILE_BYTES + 1];
+	struct petal_file_rights rights = { .mode = 0600 };
+	struct stat old;
 	int err;
 
+	if (keys->count == 0 || keys->count > PETAL_SEAL_KEYS_MAX)
+		return -EINVAL;
+	/* The group must be able to read the new keys, too. */
+	if (stat(path, &old) == 0 && seal_is_of_group(&old))
+		rights = (struct petal_file_rights){ .mode = old.st_mode & 0777,
+						     .has_owner = true,
+						     .uid = old.st_uid,
+						     .gid = old.st_gid };
 	for (unsigned i = 0; i < keys->count; i++) {
 		char *line = text + i * SEAL_FILE_BYTES;
 
@@ -539,48 +512,10 @@ static int seal_keys_write(int fd, const struct petal_seal_keys *keys)
 			       PETAL_SEAL_KEY_BYTES);
 		line[SEAL_HEX_BYTES] = '\n';
 	}
-	err = seal_file_write(fd, text, keys->count * SEAL_FILE_BYTES);
+	err = petal_file_replace_at(AT_FDCWD, path, &rights, text,
+				    keys->count * SEAL_FILE_BYTES);
 	sodium_memzero(text, sizeof(text));
 	return err;
-}
-
-/* The group must be able to read the new keys, too. */
-static int seal_group_keep(const char *path, int fd)
-{
-	struct stat old;
-
-	if (stat(path, &old) < 0 || !seal_is_of_group(&old))
-		return 0;
-	if (fchown(fd, 0, old.st_gid) < 0 || fchmod(fd, old.st_mode & 0777) < 0)
-		return -errno;
-	return 0;
-}
-
-static int seal_keys_replace(const char *path,
-			     const struct petal_seal_keys *keys)
-{
-	char fresh[PATH_MAX];
-	int err, fd;
-
-	if (keys->count == 0 || keys->count > PETAL_SEAL_KEYS_MAX)
-		return -EINVAL;
-	if (snprintf(fresh, sizeof(fresh), "%s.new", path) >= PATH_MAX)
-		return -ENAMETOOLONG;
-	/* A process that was killed may have left one. */
-	unlink(fresh);
-	fd = open(fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW,
-		  0600);
-	if (fd < 0)
-		return -errno;
-	err = seal_group_keep(path, fd);
-	if (err == 0)
-		err = seal_keys_write(fd, keys);
-	close(fd);
-	if (err == 0 && rename(fresh, path) < 0)
-		err = -errno;
-	if (err < 0)
-		unlink(fresh);
-	return err < 0 ? err : seal_folder_sync(path);
 }
 
 int petal_seal_keys_store(const char *path, const struct petal_seal_keys *keys)

@@ -9,41 +9,54 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static int take_rights(int fd, const char *path)
+static int give_rights(int fd, const struct petal_file_rights *rights)
 {
-	struct stat old, fresh;
+	struct stat fresh;
 
-	if (stat(path, &old) < 0)
-		return errno == ENOENT ? 0 : -errno;
-	if (fstat(fd, &fresh) < 0 || fchmod(fd, old.st_mode & 0777) < 0)
+	if (fstat(fd, &fresh) < 0)
 		return -errno;
-	/* The filter of the systemd unit may forbid the call. */
-	if (fresh.st_uid == old.st_uid && fresh.st_gid == old.st_gid)
-		return 0;
-	return geteuid() == 0 && fchown(fd, old.st_uid, old.st_gid) < 0 ? -errno
-									: 0;
+	/* The filter of the systemd unit may forbid fchown(). */
+	if (rights->has_owner &&
+	    (fresh.st_uid != rights->uid || fresh.st_gid != rights->gid) &&
+	    fchown(fd, rights->uid, rights->gid) < 0)
+		return -errno;
+	return fchmod(fd, rights->mode) < 0 ? -errno : 0;
 }
 
-static int fill(int fd, const void *bytes, size_t length)
+int petal_file_fill(int fd, const void *bytes, size_t length)
 {
-	ssize_t written = write(fd, bytes, length);
+	for (size_t done = 0; done < length;) {
+		ssize_t put =
+			write(fd, (const char *)bytes + done, length - done);
 
-	if (written < 0 || fsync(fd) < 0)
-		return -errno;
-	return (size_t)written == length ? 0 : -ENOSPC;
+		if (put == 0)
+			return -ENOSPC;
+		if (put > 0)
+			done += (size_t)put;
+		else if (errno != EINTR)
+			return -errno;
+	}
+	return fsync(fd) < 0 ? -errno : 0;
 }
 
-static int flush_dir(const char *dir)
+int petal_file_flush_name(int dir_fd, const char *path)
 {
-	int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	int err = fd < 0 || fsync(fd) < 0 ? -errno : 0;
+	char copy[PATH_MAX];
+	int fd, err;
 
-	if (fd >= 0)
-		close(fd);
+	if (snprintf(copy, sizeof(copy), "%s", path) >= (int)sizeof(copy))
+		return -ENAMETOOLONG;
+	fd = openat(dir_fd, dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (fd < 0)
+		return -errno;
+	err = fsync(fd) < 0 ? -errno : 0;
+	close(fd);
 	return err;
 }
 
-int petal_file_replace(const char *path, const void *bytes, size_t length)
+int petal_file_replace_at(int dir_fd, const char *path,
+			  const struct petal_file_rights *rights,
+			  const void *bytes, size_t length)
 {
 	char fresh[PATH_MAX];
 	int fd, err;
@@ -52,18 +65,36 @@ int petal_file_replace(const char *path, const void *bytes, size_t length)
 	    (int)sizeof(fresh))
 		return -ENAMETOOLONG;
 	/* Root may write into a directory of another user, so it follows no link there. */
-	unlink(fresh);
-	fd = open(fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	unlinkat(dir_fd, fresh, 0);
+	fd = openat(dir_fd, fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
+		    0600);
 	if (fd < 0)
 		return -errno;
-	err = take_rights(fd, path);
+	err = rights == NULL ? 0 : give_rights(fd, rights);
 	if (err == 0)
-		err = fill(fd, bytes, length);
+		err = petal_file_fill(fd, bytes, length);
 	close(fd);
-	if (err == 0 && rename(fresh, path) < 0)
+	if (err == 0 && renameat(dir_fd, fresh, dir_fd, path) < 0)
 		err = -errno;
 	if (err == 0)
-		return flush_dir(dirname(fresh));
-	unlink(fresh);
+		return petal_file_flush_name(dir_fd, path);
+	unlinkat(dir_fd, fresh, 0);
 	return err;
+}
+
+int petal_file_replace(const char *path, const void *bytes, size_t length)
+{
+	struct petal_file_rights rights;
+	struct stat old;
+
+	if (stat(path, &old) < 0)
+		return errno != ENOENT
+			       ? -errno
+			       : petal_file_replace_at(AT_FDCWD, path, NULL,
+						       bytes, length);
+	rights = (struct petal_file_rights){ .mode = old.st_mode & 0777,
+					     .has_owner = geteuid() == 0,
+					     .uid = old.st_uid,
+					     .gid = old.st_gid };
+	return petal_file_replace_at(AT_FDCWD, path, &rights, bytes, length);
 }

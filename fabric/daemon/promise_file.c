@@ -5,8 +5,10 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
+#include "fabric/config/replace.h"
 #include "shm/error.h"
 
 static int put(void *self, const void *block, int64_t offset, bool is_patient)
@@ -29,42 +31,24 @@ static int read_blocks(struct petal_promise *p)
 			  : petal_promise_read(p, bytes, (size_t)length);
 }
 
-/* A new name is durable only when its directory is. */
-static int sync_dir(const char *dir)
+static int put_aside(void *self, const void *block, int64_t offset,
+		     bool is_patient)
 {
-	int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	int err = 0;
-
-	if (fd < 0)
-		return -errno;
-	if (fsync(fd) < 0)
-		err = -errno;
-	close(fd);
-	return err;
+	(void)is_patient;
+	memcpy((uint8_t *)self + offset, block, PETAL_PROMISE_BLOCK_BYTES);
+	return 0;
 }
 
-/*
- * Makes a new file. It gets its name only when both blocks are whole, so no
- * promise was ever made by a file with another name.
- */
-static int begin(struct petal_promise *p, const char *dir, const char *path)
+/* Makes a new file, which gets its name only when both blocks are whole. */
+static int begin(const char *path)
 {
-	char fresh[PATH_MAX];
-	int err;
+	uint8_t bytes[2 * PETAL_PROMISE_BLOCK_BYTES];
+	struct petal_promise fresh = { .put = put_aside, .put_self = bytes };
+	int err = petal_promise_begin(&fresh);
 
-	if (snprintf(fresh, sizeof(fresh), "%s.new", path) >=
-	    (int)sizeof(fresh))
-		return -ENAMETOOLONG;
-	p->fd = open(fresh, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_DSYNC,
-		     0600);
-	if (p->fd < 0)
-		return -errno;
-	err = petal_promise_begin(p);
-	if (err == 0 && rename(fresh, path) < 0)
-		err = -errno;
 	if (err == 0)
-		err = sync_dir(dir);
-	return err;
+		err = petal_file_replace(path, bytes, sizeof(bytes));
+	return err == -EIO ? -PETAL_EDISK : err;
 }
 
 int petal_promise_open(const char *dir, struct petal_promise *ret_promise)
@@ -76,11 +60,11 @@ int petal_promise_open(const char *dir, struct petal_promise *ret_promise)
 	if (snprintf(path, sizeof(path), "%s/%s", dir, PETAL_PROMISE_FILE) >=
 	    (int)sizeof(path))
 		return -ENAMETOOLONG;
+	if (access(path, F_OK) < 0 && errno == ENOENT &&
+	    (err = begin(path)) < 0)
+		return err;
 	p.fd = open(path, O_RDWR | O_CLOEXEC | O_DSYNC);
-	if (p.fd >= 0)
-		err = read_blocks(&p);
-	else
-		err = errno == ENOENT ? begin(&p, dir, path) : -errno;
+	err = p.fd < 0 ? -errno : read_blocks(&p);
 	if (err < 0) {
 		petal_promise_close(&p);
 		return err;

@@ -18,7 +18,7 @@
  * - The log has more than that, or there is an identity without a log. So files
  *   were removed, and the start is refused. A member that has forgotten its
  *   votes could elect two leaders.
- * - A crash or a full disk leaves `identity.new`. The next start overwrites it.
+ * - A crash leaves `identity.new`. The next start overwrites it.
  */
 #include "fabric/registry/private.h"
 
@@ -36,6 +36,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fabric/config/replace.h"
 #include "fabric/registry/identity.h"
 #include "fabric/registry/segment.h"
 #include "shm/clock.h"
@@ -117,25 +118,12 @@ int registry_store_generation(const struct petal_registry *registry,
 static int file_write(int dir_fd, const char *name, const void *text,
 		      int length)
 {
-	char fresh[32];
-	int fd, err = 0;
+	int err =
+		petal_file_replace_at(dir_fd, name, NULL, text, (size_t)length);
 
-	snprintf(fresh, sizeof(fresh), "%s.new", name);
-	fd = openat(dir_fd, fresh,
-		    O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW,
-		    0600);
-	if (fd < 0)
-		return -errno;
-	if (write(fd, text, (size_t)length) != length)
-		err = -ENOSPC;
-	else if (fsync(fd) < 0)
-		err = -PETAL_EDISK;
-	close(fd);
-	if (err < 0)
-		return err;
-	if (renameat(dir_fd, fresh, dir_fd, name) < 0)
-		return -errno;
-	return fsync(dir_fd) < 0 ? -PETAL_EDISK : 0;
+	if (err == -EFBIG || err == -EDQUOT)
+		return -ENOSPC;
+	return err == -EIO ? -PETAL_EDISK : err;
 }
 
 /* The floor. */

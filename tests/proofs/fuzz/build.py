@@ -92,15 +92,15 @@ def disk(root, name):
     own = sorted(str(path.relative_to(root))
                  for path in root.glob("tests/disk/*.c")
                  if path.stem == name or path.stem not in DISK)
-    return [*journal(root), "fabric/auth/seal.c", "shm/crc32c.c", "shm/error.c",
-            *own]
+    return [*journal(root), "fabric/auth/seal.c", "fabric/config/replace.c", "shm/crc32c.c",
+            "shm/error.c", *own]
 
 
 def replica(root):
     """The protocol without its wire, disk and registry, and the actors."""
     paths = [*root.glob("actors/*/*.c"), *root.glob("fabric/protocol/*.c")]
-    return [*library(root), "fabric/auth/seal.c", "fabric/registry/join.c",
-            "fabric/registry/match.c",
+    return [*library(root), "fabric/auth/seal.c", "fabric/config/replace.c",
+            "fabric/registry/join.c", "fabric/registry/match.c",
             *sorted(str(path.relative_to(root)) for path in paths)]
 
 
