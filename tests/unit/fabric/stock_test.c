@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The memory of the next epoch (fabric/daemon/stock.h). The test says how much
- * memory the host has, and counts the logs in /proc/self/maps. It can hold the
- * threads back. tests/unit/fabric/epochs.h says what else is real here.
+ * The memory of the next epoch (fabric/daemon/stock.h), on a real wire without peers. The test
+ * says how much memory the host has, and counts the logs in /proc/self/maps. It can hold the
+ * threads back before a call, which then is the real one. epochs.h says what else is real here.
  */
 #include "tests/unit/fabric/epochs.h"
 
@@ -16,7 +16,9 @@
 #define LARGE (64 * MIB) /* the loop does not make so much by itself */
 
 static pthread_t loop_thread;
-static unsigned loop_makes; /* logs whose memory the loop has made */
+static unsigned loop_makes;     /* logs whose memory the loop has made */
+static unsigned loop_registers; /* the same for registrations at the wire */
+static struct petal_wire *the_wire;
 static atomic_uint thread_makes;
 static atomic_bool holds_making, holds_ending;
 static uint64_t host_bytes; /* for all logs together */
@@ -78,44 +80,20 @@ WRAP(int, petal_log_segment_open, (uint64_t bytes, struct petal_segment *ret))
 	return __real_petal_log_segment_open(bytes, ret);
 }
 
-WRAP(bool, petal_wire_shares_regions, (const struct petal_wire *wire))
-{
-	(void)wire;
-	return true;
-}
-
-WRAP(int, petal_wire_region_key,
-     (struct petal_wire_region * region, struct petal_wire_key *ret_key))
-{
-	(void)region;
-	(void)ret_key;
-	return 0;
-}
-
-WRAP(void, petal_wire_end_aside, (struct petal_wire * wire))
-{
-	(void)wire;
-}
-
 WRAP(void, petal_wire_await_ends, (struct petal_wire * wire))
 {
-	(void)wire;
 	while (holds_ending)
 		poll(NULL, 0, 1);
+	__real_petal_wire_await_ends(wire);
 }
 
 WRAP(int, petal_wire_register,
      (struct petal_wire * wire, void *base, uint64_t bytes,
       struct petal_wire_region **ret_region))
 {
-	(void)wire, (void)bytes;
-	*ret_region = base;
-	return 0;
-}
-
-WRAP(void, petal_wire_unregister, (struct petal_wire_region * region))
-{
-	(void)region;
+	if (bytes >= MIB && pthread_equal(pthread_self(), loop_thread))
+		loop_registers++;
+	return __real_petal_wire_register(wire, base, bytes, ret_region);
 }
 
 static bool is_coming(struct replica *d, const struct petal_ring_config *config)
@@ -134,6 +112,10 @@ static int setup_stock(void **state)
 
 	setup(state);
 	f = *state;
+	f->d->wire = the_wire;
+	f->d->world.wire.send = petal_wire_send;
+	f->d->world.wire.region_key = petal_wire_region_key;
+	f->d->world.wire.unregister = petal_wire_unregister;
 	f->d->world.memory.is_coming = is_coming;
 	f->d->world.memory.take = daemon_stock_take;
 	f->d->world.memory.drop = daemon_stock_drop;
@@ -141,6 +123,7 @@ static int setup_stock(void **state)
 	daemon_stock_open(daemon_of(f->d));
 	loop_thread = pthread_self();
 	loop_makes = 0;
+	loop_registers = 0;
 	thread_makes = 0;
 	host_bytes = 4096 * MIB;
 	return 0;
@@ -202,10 +185,11 @@ static void epochs__take_their_memory_from_the_stock(void **state)
 		assert_int_equal(logs(), 2);
 		ring = follow(f, RING, epoch, MIB);
 		assert_int_equal(ring->log.geometry.epoch, epoch);
-		assert_ptr_equal(ring->data_region, ring->log.data);
+		assert_non_null(ring->data_region);
 		assert_int_equal(logs(), 2);
 	}
 	assert_int_equal(loop_makes, 1);
+	assert_int_equal(loop_registers, 1);
 	assert_int_equal(thread_makes, 3);
 }
 
@@ -328,6 +312,26 @@ static void stock__follows_the_size_and_the_end_of_a_ring(void **state)
 	STEP_UNTIL(f->d, logs() == 0);
 }
 
+/* As with an adapter, threads may register memory at this provider. */
+static int open_wire(void **state)
+{
+	const struct petal_wire_options options = { .node = SELF,
+						    .provider = "tcp;ofi_rxm",
+						    .listen = "127.0.0.1:0" };
+
+	(void)state;
+	assert_ok(petal_wire_open(&options, &the_wire));
+	assert_true(petal_wire_shares_regions(the_wire));
+	return 0;
+}
+
+static int close_wire(void **state)
+{
+	(void)state;
+	petal_wire_close(the_wire);
+	return 0;
+}
+
 #define TEST(name) \
 	cmocka_unit_test_setup_teardown(name, setup_stock, teardown_stock)
 
@@ -344,5 +348,5 @@ int main(void)
 		TEST(stock__follows_the_size_and_the_end_of_a_ring),
 	};
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, open_wire, close_wire);
 }
