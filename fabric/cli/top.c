@@ -44,6 +44,7 @@
 /* A node that is asked. */
 struct source {
 	struct cli_survey survey; /* its thread's */
+	int attach_err;           /* of the first attempt */
 	pthread_mutex_t lock;     /* for the rest */
 	bool has_news;
 	json_t *news; /* the last answer, or NULL if none came */
@@ -133,24 +134,52 @@ static bool can_do_without(struct top *top, int err)
 	return true;
 }
 
+static void *attach(void *self)
+{
+	struct source *source = self;
+	struct cli_patience patience;
+
+	cli_patience_begin(&patience, source->survey.dir);
+	source->attach_err = cli_survey_attach(&source->survey);
+	cli_patience_end(&patience);
+	return NULL;
+}
+
+/* All nodes that hang cost SILENCE_NS together. */
+static void attach_side_by_side(struct top *top)
+{
+	const unsigned count = top->count;
+	pthread_t threads[DIRS_MAX];
+	bool has_thread[DIRS_MAX];
+
+	for (unsigned i = 0; i < count; i++) {
+		struct source *source = &top->sources[i];
+
+		cli_survey_init(&source->survey, top->dirs[i], SILENCE_NS);
+		has_thread[i] =
+			pthread_create(&threads[i], NULL, attach, source) == 0;
+		if (!has_thread[i])
+			attach(source);
+	}
+	for (unsigned i = 0; i < count; i++) {
+		if (has_thread[i])
+			pthread_join(threads[i], NULL);
+	}
+}
+
 /* Whether there is something to show. Nodes that do not answer are said. */
 static bool attach_all(struct top *top)
 {
-	struct cli_patience patience;
 	bool is_any = top->has_no_node;
 
+	attach_side_by_side(top);
 	for (unsigned i = 0; i < top->count; i++) {
-		struct cli_survey *survey = &top->sources[i].survey;
-		int err;
+		const struct cli_survey *survey = &top->sources[i].survey;
+		int err = top->sources[i].attach_err;
 
-		cli_survey_init(survey, top->dirs[i], PETAL_NODE_REQUEST_NS);
-		cli_patience_begin(&patience, survey->dir);
-		err = cli_survey_attach(survey);
-		cli_patience_end(&patience);
 		if (err < 0 && can_do_without(top, err))
 			return true;
 		cli_ask_say(survey->dir, err, survey->node.error);
-		survey->patience_ns = SILENCE_NS;
 		is_any |= err == 0;
 	}
 	if (!is_any && top->is_node_optional)

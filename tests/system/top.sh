@@ -111,6 +111,16 @@ shows_lag() {
 until_true "$READY_S" shows_lag || complain "not that node 3 lacks $lag: $(cat "$sandbox/said")"
 expect "^BOTTLENECK  petald in '$sandbox/3' does not answer" "${dirs[@]}"
 grep -q "^$ring/in " "$sandbox/said" || complain "$(cat "$sandbox/said")"
+# It is asked 26 times at once. One after the other, the time limits would take 78 s or more.
+hung=()
+for _ in {1..26}; do
+	hung+=(--dir "$sandbox/3")
+done
+status=0
+(inside timeout 75 "$petal" top --once "${hung[@]}") 2>"$sandbox/said" || status=$?
+((status == 1)) || complain "petal top ends with $status beside nodes that hang"
+grep -q "^petal: petald in '$sandbox/3' does not answer" "$sandbox/said" ||
+	complain "$(cat "$sandbox/said")"
 kill -CONT "${pid_of[3]}"
 
 # Another one is gone. The others are still shown.
