@@ -7,7 +7,8 @@
  * libmicrohttpd reads the requests, in one thread. It answers those that make no
  * sense by itself, and limits their size, number and duration. Prometheus gives up after
  * 10 s, so no request may keep that thread for long: a petald that hangs is awaited
- * only once, and all browsers share one answer.
+ * only once, and all browsers share one answer. Nor may idle connections keep it out: when
+ * all places are taken, the connection whose last whole request is oldest is ended.
  */
 #include <errno.h>
 #include <getopt.h>
@@ -19,6 +20,7 @@
 #include <string.h>
 #include <strings.h>
 #include <sys/signalfd.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include <microhttpd.h>
@@ -55,6 +57,12 @@
 	"style-src 'unsafe-inline'; img-src data:; "       \
 	"connect-src 'self'; base-uri 'none'; form-action 'none'"
 
+/* The place of a connection. */
+struct caller {
+	int fd;
+	uint64_t turn; /* when it began, or last sent a whole request; 0: the place is free */
+};
+
 struct server {
 	const char *dir;
 	const char *listen;
@@ -64,6 +72,8 @@ struct server {
 	bool was_there;     /* petald, at the last request */
 	json_t *glance;     /* the last one, for rates */
 	uint64_t glance_ns; /* when it was complete */
+	struct caller callers[CONNECTIONS_MAX];
+	uint64_t turns;
 };
 
 /* page.html, line by line. */
@@ -257,6 +267,58 @@ static enum MHD_Result send_words(struct MHD_Connection *connection,
 			 strlen(words), MHD_RESPMEM_PERSISTENT);
 }
 
+/* Ends the connection with the oldest turn if there is no place for the next one. */
+static void keep_a_place(struct server *server)
+{
+	struct caller *oldest = &server->callers[0];
+
+	for (unsigned i = 1; i < CONNECTIONS_MAX; i++) {
+		if (server->callers[i].turn < oldest->turn)
+			oldest = &server->callers[i];
+	}
+	/* libmicrohttpd notices this, and closes the socket. */
+	if (oldest->turn != 0)
+		shutdown(oldest->fd, SHUT_RDWR);
+}
+
+static void on_connection(void *self, struct MHD_Connection *connection,
+			  void **place,
+			  enum MHD_ConnectionNotificationCode code)
+{
+	struct server *server = self;
+	struct caller *caller = *place;
+
+	if (code != MHD_CONNECTION_NOTIFY_STARTED) {
+		if (caller != NULL)
+			caller->turn = 0;
+		return;
+	}
+	for (unsigned i = 0; i < CONNECTIONS_MAX && caller == NULL; i++) {
+		if (server->callers[i].turn == 0)
+			caller = &server->callers[i];
+	}
+	if (caller == NULL)
+		return;
+	caller->fd = MHD_get_connection_info(connection,
+					     MHD_CONNECTION_INFO_CONNECTION_FD)
+			     ->connect_fd;
+	caller->turn = ++server->turns;
+	*place = caller;
+	keep_a_place(server);
+}
+
+static void note_request(struct server *server,
+			 struct MHD_Connection *connection)
+{
+	struct caller *caller =
+		MHD_get_connection_info(connection,
+					MHD_CONNECTION_INFO_SOCKET_CONTEXT)
+			->socket_context;
+
+	if (caller != NULL)
+		caller->turn = ++server->turns;
+}
+
 static enum MHD_Result on_request(void *self, struct MHD_Connection *connection,
 				  const char *url, const char *method,
 				  const char *version, const char *upload,
@@ -280,6 +342,7 @@ static enum MHD_Result on_request(void *self, struct MHD_Connection *connection,
 		*state = self;
 		return MHD_YES;
 	}
+	note_request(server, connection);
 	if (server->has_no_node && strcmp(url, "/metrics") != 0)
 		return send_words(connection, MHD_HTTP_NOT_FOUND,
 				  "the metrics are at /metrics\n");
@@ -395,7 +458,8 @@ static struct MHD_Daemon *listen_at(struct server *server)
 				  MHD_OPTION_SOCK_ADDR, &address,
 				  MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_MAX,
 				  MHD_OPTION_CONNECTION_TIMEOUT, SILENCE_S,
-				  MHD_OPTION_END);
+				  MHD_OPTION_NOTIFY_CONNECTION, on_connection,
+				  server, MHD_OPTION_END);
 	if (daemon == NULL)
 		fprintf(stderr, "petal metrics: cannot listen at '%s': %s\n",
 			server->listen,

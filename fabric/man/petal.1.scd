@@ -525,7 +525,8 @@ only the metrics of the queues that it leads, so that no queue is counted twice.
 until SIGTERM or SIGINT. It treats SIGHUP and SIGUSR1 as *petald*(8) does.
 
 If *petald* does not answer within two seconds, petal_node_running is 0, and the node's other
-metrics are missing. Later requests do not wait again until *petald* has answered.
+metrics are missing. Later requests do not wait again until *petald* has answered. The command has
+places for 256 connections. When all are taken, it ends the one whose last whole request is oldest.
 
 The command serves the metrics of *petal rings --metrics* and of *petal channels --metrics*, and the
 following metrics of the node. The full name of each metric has petal_node\_ before it:

@@ -10,9 +10,11 @@
     metrics.py crowd ADDRESS                a scrape is answered beside many open pages
     metrics.py rules ADDRESS PAGE           the alert rules of a page name only metrics that exist
 """
+import contextlib
 import http.client
 import json
 import re
+import select
 import socket
 import sys
 from collections.abc import Callable
@@ -169,14 +171,20 @@ def misuse(address: str) -> None:
             (b"GET /metrics HTTP/9.9\r\n\r\n", {0, 400, 505})):
         status = status_of(address, request)
         assert status in wanted, f"{request[:60]!r}: {status}, expected {wanted}"
-    # Connections that say half a word, and more of them than there may be.
-    silent = [dial(address) for _ in range(CONNECTIONS)]
-    for one in silent:
-        try:
-            one.sendall(b"GET /met")
-        except ConnectionError:
-            pass
-    for one in silent:
+    # More half-sent requests than there may be connections. They grow, so no time limit ends them.
+    slow = [dial(address) for _ in range(CONNECTIONS)]
+    with dial(address) as scrape:
+        scrape.sendall(b"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n")
+        for word in (b"GET /met", *[b"a"] * 60):
+            for one in slow:
+                with contextlib.suppress(ConnectionError):
+                    one.sendall(word)
+            if select.select([scrape], [], [], 1)[0]:
+                break
+        else:
+            sys.exit("a scrape gets no answer beside half-sent requests")
+        assert scrape.recv(1 << 16).startswith(b"HTTP/1.1 200 ")
+    for one in slow:
         one.close()
 
 
