@@ -409,6 +409,11 @@ int petal_log_open_in(const struct petal_log_geometry *geometry,
  */
 int petal_log_attach(int fd, uint32_t owner, struct petal_log *ret_log);
 
+/**
+ * petal_log_close() - unmap the log in this process, and close its descriptor
+ *
+ * Other processes keep their mappings. All pointers into the log become invalid.
+ */
 void petal_log_close(struct petal_log *log);
 
 /**

@@ -89,7 +89,10 @@ petal_ref_make(uint32_t segment, uint32_t generation, uint64_t offset);
 /** petal_ref_is_none() - whether a ref is 0, and so stands for no buffer */
 static inline bool petal_ref_is_none(struct petal_ref ref);
 
+/** petal_ref_segment() - the number of the buffer's segment, below PETAL_REF_SEGMENTS */
 static inline uint32_t petal_ref_segment(struct petal_ref ref);
+
+/** petal_ref_generation() - tells the buffer from earlier ones at its offset; 0: no buffer */
 static inline uint32_t petal_ref_generation(struct petal_ref ref);
 
 /** petal_ref_offset() - offset in the segment's range, in bytes */
