@@ -17,6 +17,14 @@
  * This jemalloc is linked statically and hidden, so it does not replace
  * malloc() in the program. No function in this file calls malloc(). The private
  * data is mapped.
+ *
+ * jemalloc gets the whole address range at once, because it never accesses the
+ * range. Rejected: freeing memory by its extent hooks, which miss an extent
+ * that becomes free in pieces.
+ *
+ * The library has its own jemalloc with hidden symbols, because Debian's shared
+ * one would replace the program's malloc(). Its static thread-local storage
+ * forbids dlopen().
  */
 
 #define PAGE_BYTES 4096u

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Each writer has its own table, whose names never change. So a writer needs no locked instruction,
+ * and a reader needs no lock.
+ */
 #include "shm/counters.h"
 
 #include <errno.h>

@@ -17,6 +17,10 @@
  *   bytes in eight multiplications. The instruction then reduces the last 256.
  * - Change: the change alone would leave some state. That state is moved past
  *   the bytes that follow, and added to the old checksum.
+ *
+ * Neither libc nor libsodium has CRC-32C, and Debian's libcrc32c would load
+ * libstdc++ into each program. Rejected: a choice of the code by ifunc, which
+ * disturbs sanitizers and static linking.
  */
 #include "shm/crc32c.h"
 

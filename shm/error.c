@@ -1,4 +1,7 @@
 #include "shm/error.h"
+/*
+ * Our codes begin at 5000, because those of the kernel and of libfabric are lower.
+ */
 
 #include <errno.h>
 #include <limits.h>

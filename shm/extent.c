@@ -10,6 +10,12 @@
  * run before the next one begins. So a successor finds at most two states in
  * one run, and they follow each other. The later one shows what was finished:
  * see run_repair().
+ *
+ * A segment that can grow is sparse, and has its largest size from the start.
+ * So offsets, addresses and the descriptor never change. The kernel frees no
+ * single pages of a write-sealed file, so such a segment cannot grow. Huge
+ * pages are used only on demand: on ext4, a write to one would allocate disk
+ * blocks beyond the extent.
  */
 #include "shm/extent.h"
 

@@ -9,6 +9,11 @@
  * only clears bits and erases names. If a second repairer does the same,
  * nothing changes. But a new holder may get the same seat. So each repairer
  * marks the seat while it works there, and no process can take a marked seat.
+ *
+ * Each holder has a bit, because after a crash a reference count would be too
+ * high, but a bit can be cleared. Price: at most 40 holders. A repair may name
+ * the dead holder's sitting, because a suspended repairer could otherwise
+ * remove the seat's next holder.
  */
 
 #define PETAL_LEDGER_GRANULES_MAX (UINT64_C(1) << 28)

@@ -10,6 +10,10 @@
  *
  * Other errors, such as a /proc that hides processes, are reported as they are,
  * and prove nothing.
+ *
+ * The realm is a hash of the boot ID and the namespaces. A PID is valid only in
+ * one boot and PID namespace, and /proc shows start times by the reader's time
+ * namespace. Without the realm, a living process could seem dead.
  */
 #include "shm/peer.h"
 

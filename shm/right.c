@@ -8,6 +8,12 @@
  * keeps all packets before the one that it looks for, and drops them only when
  * it has found that one. Otherwise a wrong token, which finds nothing, would
  * destroy valid rights.
+ *
+ * The token says to which message a descriptor belongs. A descriptor in a
+ * socket still arrives after its sender's death, so the giver also sends its
+ * own pidfd. Rejected: pidfd_getfd(2) and /proc/PID/fd, which need the
+ * permission to trace the giver; and matching by order, which one unpublished
+ * message would shift. Price: system calls and a new mapping for each right.
  */
 #include "shm/right.h"
 

@@ -15,6 +15,14 @@
  * magic is stored last.
  *
  * Attach lets segment_check.c check the descriptor before it maps anything.
+ *
+ * A new segment is first compared with MemAvailable, because the kernel does
+ * not refuse too much memory, but kills a process. Only segments from 2 MiB on
+ * use huge pages, because smaller ones would waste a part of their page.
+ *
+ * F_SEAL_FUTURE_WRITE is an option, because several producers may have to map a
+ * ring for writing. F_SEAL_SEAL is always set, or a client could add that seal,
+ * and lock out all later writers.
  */
 #include "shm/segment.h"
 

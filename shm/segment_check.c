@@ -5,6 +5,9 @@
  * header is read once into private memory, by pread(), which cannot end in
  * SIGBUS. A device has no pread(). So one unit of it is mapped to read its
  * header, but only after its owner is known to be trusted.
+ *
+ * A segment with missing pages is refused, because a hostile client could make
+ * the receiver allocate any amount of memory.
  */
 #include "shm/segment_check.h"
 

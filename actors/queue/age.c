@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Rejected: a time stamp in each message, for which the primary would read the clock each time.
+ */
 #include "actors/age.h"
 
 #include <string.h>

@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The next message of a key is ready only when other nodes have the acknowledgement of the previous
+ * one. Otherwise a failover could hand out the previous one after it. Price: a round trip between
+ * the nodes for each message of a key.
+ */
 #include "actors/keys.h"
 
 uint64_t petal_keys_hash(const void *bytes, size_t length)

@@ -10,6 +10,22 @@
  * - A taker moves the hint past a message that comes back at that moment. The
  *   hint has a version, which changes with each message that comes back. So the
  *   taker's swap fails.
+ *
+ * The keeper ends a lease when it accepts the acknowledgement, which no other
+ * node has yet. If the worker ended it earlier and died, the message would be
+ * lost. If the keeper ended it later, a second worker could acknowledge the
+ * message meanwhile. An acknowledgement also names its message, because the
+ * same words may occur in the next table.
+ *
+ * The hint has a version, which changes with each message that comes back. A
+ * delayed message has a lease without an owner, so there is no list that a
+ * crash could damage. The ends of tries are counted by their cause, so that
+ * killed workers alone make no message a dead letter.
+ *
+ * An expired message is acknowledged by a record. If it were only hidden, it
+ * would keep its room, and the next primary would hand it out. The depth counts
+ * all messages that are not done, because that is one word. A count of the
+ * ready ones must read the whole table.
  */
 #include "actors/queue.h"
 

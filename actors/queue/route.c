@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Each version of a worker has its own queue, so operators see its backlog, failures and speed.
+ * Price: one more record for each message. Rejected: a range of hashes for each version, because a
+ * change of one range would also move keys between the others.
+ */
 #include "actors/route.h"
 
 #include <string.h>

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The rule follows the arrivals, and not the queue's length, which is zero as soon as enough
+ * workers run. Price: about the square root of the busy workers are idle.
+ */
 #include "actors/scaler.h"
 
 #include <errno.h>

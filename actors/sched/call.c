@@ -7,6 +7,14 @@
  * The thread's time may be over first. The reply and the struct call belong to
  * the thread, and are gone when it returns. So both sides check under a lock
  * whether the other one is still there: is_over, and the pointer to the call.
+ *
+ * An ordinary thread gets its answer through a temporary actor, which costs
+ * little beside the thread's wake-up.
+ *
+ * A request's deadline also applies to the requests that follow from it, so no
+ * actor works for a client that has stopped waiting. Rejected: a deadline in
+ * each call, which programmers would forget. Price: an actor with several open
+ * requests must call petal_sched_until().
  */
 #include <errno.h>
 #include <string.h>

@@ -9,6 +9,10 @@
  * event is handled. So each watch has a number, too, which the event brings
  * back. The letter of a closed descriptor stays here until its number is
  * watched again.
+ *
+ * A thread of its own waits in epoll. So the other threads sleep on a futex,
+ * and a sender reads one word to know whether it must wake one. Price: one more
+ * wake-up for each ready socket.
  */
 #include <errno.h>
 #include <stdlib.h>

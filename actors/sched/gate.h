@@ -47,6 +47,20 @@
  *
  * Threads: a writer has out_lock, and a reader has in_lock. Take in_lock first
  * if you need both.
+ *
+ * The threads that run actors also read these rings, because a thread of its
+ * own would add a wake-up to each message. They look for 0.02 ms before they
+ * sleep, or 0.1 ms after a send. With less, both processes sleep before each
+ * message. This may not suit dozens of busy peers.
+ *
+ * A message from another process never waits for room in an inbox, because the
+ * answer that the actor awaits may be behind it. An address for the whole host
+ * would not fit into 64 bits. So a receiver translates addresses, and cannot
+ * pass a request on to a third process.
+ *
+ * Addresses are no secrets, because the actors of a process share their memory.
+ * Between processes, only the holder of a ring's descriptor can use the ring
+ * (shm/right.h).
  */
 
 #define GATES_MAX 127u

@@ -36,6 +36,10 @@
  *             mark (acquire): the next thread that runs the actor sees its state
  *
  * Source: the stack is Treiber's (1986). The idle mark is as in CAF.
+ *
+ * An actor with an inbox takes 256 bytes, where a mailbox takes several KiB. A sender that finds
+ * the inbox full begins its present message again later, because a wait would block its thread. A
+ * sender whose own inbox is full may exceed the limit, or two such actors could wait for ever.
  */
 
 #define PETAL_INBOX_IDLE UINT64_C(1) /* the actor is idle */

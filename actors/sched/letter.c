@@ -1,4 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Messages lie in huge pages, because in a virtual machine the translation of small pages can take
+ * longer than all other work. Price: at least 2 MiB for messages, and 2 MiB for actors.
+ *
+ * The option read_only ends the process at the instruction that writes to a message. Rejected:
+ * checksums, which do not show that instruction. The option forbids huge pages, so it is off by
+ * default.
+ */
 #include "actors/sched/letter.h"
 
 #include <errno.h>

@@ -10,6 +10,11 @@
  *   When the sender's death is proved, repair turns the claim into padding.
  * - The actor stops after take. Its successor finds the same message, and the
  *   number of its tries.
+ *
+ * While the mailbox is more than half full, the actor wakes senders only after
+ * each quarter of the ring. Otherwise each message would cost a system call at
+ * the highest load. The number of tries lies in the mailbox, because the
+ * actor's process may die during a try.
  */
 #include "actors/mailbox.h"
 

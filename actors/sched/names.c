@@ -8,6 +8,10 @@
  * address leads to the entry, which has the present actor. When the entry is
  * given to others, it gets another generation, so that the old address reaches
  * nobody.
+ *
+ * A name has an address of its own, so a sender looks it up only once. During a
+ * restart, a send gets the error of a full inbox, which senders handle anyway.
+ * Price: they try again and again.
  */
 #include <errno.h>
 #include <stdlib.h>

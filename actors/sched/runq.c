@@ -1,4 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * An idle thread takes an actor from another one only if the actor would wait there for more than
+ * 20 us. Otherwise short messages move between caches all the time. Price: an actor may wait for
+ * 0.1 ms beside an idle thread.
+ *
+ * Slow actors have a line of their own, so that a quick actor does not wait for each of them. An
+ * actor is slow only after two long turns, because the thread may have had no CPU during one. No
+ * actor has a guaranteed share of the CPU time.
+ */
 #include "actors/sched/runq.h"
 
 #include <assert.h>

@@ -12,6 +12,9 @@
  * An actor may find no room for what it sends. It tries again when its thread
  * has nothing else to do. If there are other threads, it waits for a moment
  * first, because it would only disturb them.
+ *
+ * A turn ends after 64 messages, or after 0.1 ms for a slow actor. The clock is
+ * not read after each short message, because that takes as long as the message.
  */
 #include "actors/sched.h"
 

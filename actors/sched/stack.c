@@ -6,6 +6,10 @@
  *
  * A signal may come late. Then nobody waits for the answer any more, or a later
  * request gets it.
+ *
+ * Only a thread itself can read its stack safely, so it gets a signal, which
+ * the program chooses. Rejected: ptrace(2), which needs another process, and a
+ * permission that containers lack.
  */
 #include "actors/stack.h"
 

@@ -8,6 +8,11 @@
  * wakes up for the first timer of a thread that is away. When the guard gets
  * work, it calls another one. If nobody expected a long turn, threads that look
  * for work find these timers, but later.
+ *
+ * Other threads handle the timers of a thread that is in a long turn. Rejected:
+ * a thread for all timers, which needs two wake-ups for each; and a common
+ * table, which needs a lock. Price: the first two long turns of an actor may
+ * still delay timers.
  */
 #include <errno.h>
 

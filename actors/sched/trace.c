@@ -7,6 +7,9 @@
  *
  * A letter that is sent on may have no room for a trace that its sender has
  * begun meanwhile. Then it is copied into a longer one.
+ *
+ * Only a message with a trace pays for it: 40 bytes, and clock readings. So the
+ * option trace_each chooses some requests at random.
  */
 #include <errno.h>
 #include <string.h>

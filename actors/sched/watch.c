@@ -8,6 +8,11 @@
  * A watcher may end first, and nobody takes its letter back. So each new letter
  * checks two old ones. When their number has grown by half, all old ones were
  * checked.
+ *
+ * The message about an actor's end is reserved when the monitoring begins, so
+ * it comes even if the memory is full. Price: one thread sends all these
+ * messages in one turn. No function removes a link, because a message about a
+ * crash may already be on its way.
  */
 #include <errno.h>
 #include <string.h>

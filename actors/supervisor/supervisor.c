@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * petal_supervisor_start() copies the spec into a free slot, asks the slot's
  * petal_restart, starts the process, and adds its pidfd to the epoll. The pidfd
@@ -10,6 +11,17 @@
  *
  * process.c deals with errors of processes. A child that ignores SIGTERM is
  * killed when its grace is over.
+ *
+ * Children are processes, because a process can be killed at any instruction,
+ * and cannot damage another one's memory. They are stopped one after the other
+ * in reverse order, because a child may need the earlier ones. Unlike in
+ * Erlang, each child has a budget of its own, and a used-up budget does not end
+ * the supervisor: its program decides.
+ *
+ * A sign of life is a write to an eventfd, which never blocks the child.
+ * Rejected: a wake-up for each sign, which costs CPU time; and comparing a
+ * child's work with its queue, which the supervisor does not know. Price: a
+ * child can report more work than it has done.
  */
 #include "actors/supervisor/private.h"
 

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A share of the requests follows the load, which a number for each second would not. A service
+ * with very few requests may never earn a whole retry.
+ */
 #include "actors/budget.h"
 
 #include <errno.h>

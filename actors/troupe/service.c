@@ -24,6 +24,12 @@
  * half again, once.
  *
  * Place 0 is no request. It stands for both ends of the line, and is never due.
+ *
+ * One time-out is enough for a back-off, because Envoy's five would use half of
+ * a full budget. A failed replica still gets some requests, because the others
+ * would be overloaded without it. A late answer is accepted, or a service a
+ * little slower than try_ns would answer nothing. Price: each client finds
+ * failed replicas by itself.
  */
 #include "actors/service.h"
 

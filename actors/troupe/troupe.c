@@ -7,6 +7,11 @@
  * There may be no memory for what it sends. Then it handles the same message
  * again, later. So it notes each fact once, and what is due stays due until it
  * is done.
+ *
+ * A crash may damage an actor's state, but not its inbox. Keeping the inbox is
+ * optional, because a message may depend on the lost effects of earlier ones.
+ * Rejected: sending the messages to the supervisor and back, because new ones
+ * would overtake them.
  */
 #include "actors/troupe.h"
 

@@ -5,6 +5,10 @@
  * all, and forgets those whose acknowledgement has succeeded. The others stay
  * remembered, because they may come again. If the process was stopped for
  * longer than a lease, that may happen in the same turn.
+ *
+ * Rejected: remembering only the highest applied number, because the next clerk
+ * may get old messages after newer ones; and forgetting by the distance of
+ * ordinals, because a leased message can get a later ordinal.
  */
 #include "actors/clerk.h"
 

@@ -9,6 +9,15 @@
  * Each record also acknowledges the head and puts the next one, which comes
  * first in the record. So there is one head, and an entity that has it under
  * lease knows that no event is newer.
+ *
+ * A special message, the head, has the number of the last event, so a new
+ * entity knows when it has read all. Each record acknowledges the old head and
+ * puts a new one, for 70 bytes. Rejected: a mark that is put after a restart,
+ * because a ring full of commands has no room for it.
+ *
+ * Each process that finds no events writes a first record, because that of a
+ * dead process may still arrive. When it reads its own, it has got all older
+ * records.
  */
 #include "actors/entity.h"
 

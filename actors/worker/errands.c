@@ -2,6 +2,10 @@
 /*
  * Places are numbered from 1, so that 0 can mean "none". Place 0 exists, and is
  * never due. It takes the part of the first request in an empty line.
+ *
+ * The table does not use the timers of actors/sched.h. Most requests are
+ * answered before their next try, and the scheduler cannot remove a timer
+ * early.
  */
 #include "actors/errands.h"
 

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A saga has no coordinator, so no program searches for unfinished sagas after a crash. Price: only
+ * the queues show how far a saga is, and its steps cannot run at the same time.
+ */
 #include "actors/saga.h"
 
 #include <assert.h>

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Requests for a moving key wait in the new clerk's queue, where the death of a clerk loses none.
+ */
 #include "actors/shards.h"
 
 #include <assert.h>

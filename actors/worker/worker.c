@@ -4,6 +4,12 @@
  * more messages, and room and time for their results, it does the same with
  * them. Then it forwards everything. If one message takes long, it first
  * forwards what it has. The table in worker.h says what can go wrong.
+ *
+ * A worker takes one message at a time, so that none waits for it beside an
+ * idle worker. A failed message comes back only after a delay, because it is
+ * the oldest, and would be taken again at once. Results expire with their
+ * message, or a path through five queues could take five times as long as the
+ * user waits. Shares count messages, and not their times.
  */
 #include "actors/worker.h"
 

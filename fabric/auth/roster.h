@@ -24,6 +24,13 @@
  *
  * Threads: one thread at a time for each struct. Crash: petal_roster_put() leaves the old file or
  * the new file.
+ *
+ * The public keys of nodes are in such a file, and not in the registry. Each node can write to the
+ * registry, so a thief of one key could enter keys for all nodes there. The registry carries only
+ * revocations. Price: a file to copy for each new node.
+ *
+ * Two nodes authenticate each other by a key that they derive from their key pairs (X25519).
+ * Rejected: signatures, whose 64 bytes do not fit into a connection request.
  */
 
 #define PETAL_ROSTER_END "# end"

@@ -15,6 +15,9 @@
  *
  * Threads: any. Each lookup has a detached thread, which blocks all signals. An address without a
  * name starts no thread. A child of a process that has looked up a name must not make this call.
+ *
+ * Only petald and the registry look up names. The wire, the relay and programs get numbers, so none
+ * of them waits for a resolver. Price: one address for each name.
  */
 
 /**

@@ -2,6 +2,10 @@
 /*
  * Opens the journal, or says why it cannot. A damaged journal is set aside
  * whole, and the other members fill a new one.
+ *
+ * A node with a damaged journal begins a new one. If it refused to start, the
+ * cluster would lack its vote and its copies. Price: it must get each whole log
+ * again, even for one damaged batch.
  */
 #include "fabric/daemon/journal.h"
 

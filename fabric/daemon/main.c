@@ -3,6 +3,11 @@
  * The command line, and the loop until SIGTERM or SIGINT. A failed start is one
  * sentence on standard error, and exit status 1, or 2 for a wrong call. Another
  * status tells a service manager that a restart would fail, too (notify.h).
+ *
+ * The start avoids two more delays than absent/absent.h does. Before libfabric
+ * 1.18.1, the first call reads all of /proc/kallsyms, so a thread makes it
+ * while petald reads its disks. And petal-keeper keeps a list of the journal's
+ * newest batches, which saves a search of the file.
  */
 #include <errno.h>
 #include <getopt.h>

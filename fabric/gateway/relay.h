@@ -42,6 +42,10 @@
  * the revocation of the other node's key.
  *
  * Threads: one.
+ *
+ * Rejected: petald as the carrier, which would delay its heartbeats; messages of the wire, which go
+ * over TCP if the provider has only datagrams; and TCP as a fallback, on which programs would stay
+ * after the restart of a relay. Price: each round trip wakes a relay four times.
  */
 
 #define PETAL_RELAY_WINDOW (512u << 10)

@@ -33,6 +33,17 @@
  * ends before, the client asks what became of the record. A client that sends
  * more than it was promised could fill the ring for good, so its connection is
  * ended.
+ *
+ * A client does not wait for an answer to each put, so it cannot learn in time
+ * that the ring is full. Therefore the ring reserves up to 1/128 of its room
+ * for each client. The client waits only if a put needs more, or if more than
+ * 5/16 of the ring is in use.
+ *
+ * The gateway takes no messages in advance, because their leases would begin
+ * too early. A primary that is cut off cannot name its successor, so the
+ * client's own petald signals that by an eventfd. Price: a process for each
+ * open ring, and two more context switches for each call. For thousands of
+ * clients, one process should serve many.
  */
 #include "fabric/gateway/gateway.h"
 

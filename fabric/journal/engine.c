@@ -8,6 +8,11 @@
  * reason. If memory or a descriptor is missing, the second engine fails, too,
  * and reports it. An error of a later write never leads to another engine,
  * because nobody knows what that write has left on the disk.
+ *
+ * The engine is chosen when the journal opens, because a container may refuse
+ * io_uring. A later failure does not try the other engine, because the disk's
+ * contents are unknown then. Rejected: Linux AIO, because io_submit() waits if
+ * the file system refuses O_DIRECT.
  */
 
 #include <errno.h>

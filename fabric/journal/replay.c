@@ -24,6 +24,11 @@
  * same place, and could so complete a torn batch. So replay writes a note
  * first, as the newest header of all. Later searches end there, and never reach
  * the skipped batches.
+ *
+ * After it has dropped interrupted batches, a start writes an empty batch
+ * behind the last valid one. Otherwise the same records could come to the same
+ * place again, and complete a dropped batch by accident. Rejected: zeros up to
+ * the end of the file, which take much longer.
  */
 
 #include <errno.h>

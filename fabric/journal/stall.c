@@ -11,6 +11,9 @@
  *
  * Crash: no header calls the batch durable before the second write has ended.
  * So a replay finds the batch either whole or torn, like any batch in flight.
+ *
+ * Rejected: a copy of each batch, which costs each write; and ending petald,
+ * whose memory is still a good copy. Price: a ring that is full waits for 3 s.
  */
 
 #include <errno.h>

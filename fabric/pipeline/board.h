@@ -28,6 +28,9 @@
  *
  * Threads: petal run posts, any number of processes read. Crash: who dies while it
  * posts has posted nothing.
+ *
+ * The file is the only way to change a running pipeline, so people can review and revert all
+ * settings in one place.
  */
 
 #define CLI_BOARD_FD 3 /* of each worker, when it begins */

@@ -29,6 +29,9 @@
  * for messages or for space in the ring, the answer contains more signs than petal run can require.
  *
  * Threads: only the worker's thread may call these functions.
+ *
+ * So petal run detects a suspended worker within twice silence_ms, however long a command may run.
+ * Price: it detects a worker that hangs only after the time limit of the present command.
  */
 
 #define CLI_PULSE_FD 4     /* of each worker, when it begins: for its signs */

@@ -21,6 +21,8 @@
  * new environment.
  *
  * Threads: only one thread of a process may call these functions.
+ *
+ * Rejected: a control group, because a user needs a permission to create one.
  */
 
 /** cli_remains_name() - name this run for its children; for petal run */

@@ -76,6 +76,9 @@
  * 1991), with messages as blocks.
  *
  * Threads: the ring's replicator.
+ *
+ * Price: waiting messages are written again for each quarter of the ring, and each taker needs a
+ * copy of its message. A separate store with an index by time would avoid both.
  */
 
 /*

@@ -23,6 +23,12 @@
  *
  * Threads: the ring's replicator. Crash: the next primary reads the ids from
  * the log.
+ *
+ * A repetition does not prolong an id, because a producer could then keep it
+ * for ever. A queue without known_ids refuses ids, so that no producer relies
+ * on them in vain. Price: the records take up to a quarter of the ring, or a
+ * tenth in rings below 128 MiB. Ids that last for days would need a table on
+ * disk.
  */
 
 #define PETAL_KNOWN_MARKS 1024u

@@ -52,6 +52,9 @@
  *
  * Always true: the ring's clock never goes back. A message without a memo counts
  * as accepted when the epoch began, and as never tried.
+ *
+ * Price: a record of 128 bytes or more for each memo. Rejected: a time in each record, because the
+ * header has no room for it.
  */
 
 #define PETAL_MEMO_MAGIC UINT32_C(0x316d656d) /* "mem1" */

@@ -39,6 +39,9 @@
  * Always true: a quota never stops a record that only acknowledges.
  *
  * The functions do no I/O. Threads: the loop of petald.
+ *
+ * Rejected: a fixed share of the journal for each ring, because idle rings would take the room of
+ * busy ones. Price: waiting messages get only three tenths of a journal.
  */
 
 enum petal_quota_stage {

@@ -38,6 +38,9 @@
  * SOSP 1991), with whole logs as segments.
  *
  * The functions do no I/O. Threads: one. If all is zero, no renewal goes on.
+ *
+ * Rejected: writing only the oldest batches again, because a replay would then
+ * need an index to find their order.
  */
 
 struct petal_renewal {

@@ -30,6 +30,9 @@
  * because otherwise a power cut would leave neither.
  *
  * The functions do no I/O. Threads: one.
+ *
+ * A new log may have lower positions than the old one. Under one key, the journal could free
+ * batches that the new log still needs.
  */
 
 /* The journal's key of a run. The id of a ring has 32 bits. */

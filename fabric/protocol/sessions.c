@@ -1,4 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The table is no record of the log, because such a record would keep all journal space after it.
+ * The primary sends the table to each new member instead. Price: after a power cut, a member knows
+ * only the records that are still in its journal, and answers -ENODATA for older ones.
+ *
+ * A record is reported as missing only when the first record of the present epoch is on two disks.
+ * Otherwise the producer could send it again, and a power cut could bring back the first copy from
+ * the disk of the lost primary.
+ */
 #include "fabric/sessions.h"
 
 #include <errno.h>

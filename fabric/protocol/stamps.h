@@ -39,6 +39,9 @@
  * Ordering: the primary only appends, and does so before it accepts the first
  * record of the range. So a taker has seen the range when it gets a message
  * ([OFFER] in actors/queue.h). The lsn of a later range is 0 or too high.
+ *
+ * Rejected: the ring's id and the epoch alone, because a restored backup
+ * repeats both. A name stays two numbers with a dot, because scripts parse it.
  */
 
 #define PETAL_STAMPS_OFFSET 1024u

@@ -51,6 +51,9 @@
  *
  * The functions do no I/O, and get the time as an argument. Threads: one. If
  * all is zero, no heartbeat was received.
+ *
+ * Price: if heartbeats are more than 47 ms late with the default settings, takers wait for the next
+ * one. If the two cases above are frequent, a new primary should wait for 7/8 silence.
  */
 
 /*

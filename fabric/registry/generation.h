@@ -46,6 +46,10 @@
  * Files: DIR/log has the first generation, and DIR/log.N the others. DIR/base.N
  * has the keys with which generation N begins. DIR/identity names the generation.
  * It is written last, so a crash before that leaves the old generation.
+ *
+ * Rejected: C-Raft's own change of members. It cannot take back a change if a snapshot has replaced
+ * the previous one, and after a restart it takes an uncommitted change for committed. With a new
+ * log, any number of members change in one step. Price: an election for each change.
  */
 
 /*

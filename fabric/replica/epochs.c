@@ -31,6 +31,10 @@
  * and sends CLOSED to the others. Then it waits until they have sent CLOSED,
  * too, or are gone. A deposed primary may send it late or never. So it is cut
  * off at the fence, before this member looks a last time at what was written.
+ *
+ * Each epoch has new memory, so an old primary that still writes cannot affect it (I8). Price: a
+ * ring needs twice its memory, and the loop does nothing else while it copies the log. That takes
+ * seconds for GiB of waiting messages, which should be copied in steps.
  */
 #include "fabric/replica/epochs.h"
 

@@ -28,6 +28,9 @@
  * They take the note for the name of another journal. An older release drops its own log at once.
  *
  * The functions do no I/O.
+ *
+ * Price: mem3 and disk3 wait during a move. Rejected: a fourth member during the copy, because a
+ * ring's memory has lines for three, and older releases could not take part.
  */
 
 /* The node that keeps its log for member @i; 0: there is none. */

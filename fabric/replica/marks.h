@@ -32,6 +32,9 @@
  *    +---------+---------+-----+---------------+-----------------------+
  *    | magic   | version | CRC | own marks     | 48 for each node      |
  *    +---------+---------+-----+---------------+-----------------------+
+ *
+ * Price: a restarted node votes with another node only after they have met on the wire. Rejected: a
+ * question to all voters at each start, because two of three nodes could not start then.
  */
 
 #define DAEMON_MARKS_FILE "marks"

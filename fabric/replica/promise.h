@@ -37,6 +37,9 @@
  * Crash: the block that was being written is torn, and the other one counts.
  *
  * Failure: after a failed write, nothing is promised any more.
+ *
+ * The promises have a file of their own, because the journal may be full or
+ * frozen.
  */
 
 #define PETAL_PROMISE_FILE "promise"

@@ -21,6 +21,9 @@
  *
  * A question is named by the time at which it was asked. Nothing is remembered for the next one,
  * because a member may have ended since.
+ *
+ * Rejected: comparing the members' incarnations with the registry, because a member with its old
+ * incarnation may still lack records.
  */
 
 /* How this node sees a member of a ring that it leads. */

@@ -27,6 +27,9 @@
  *
  * The node never uses a descriptor itself. So a descriptor is any number from 0 on that the table
  * knows again.
+ *
+ * Rejected: replacing functions when a test is linked, because a new system call would pass
+ * unnoticed. Price: the code below the table needs tests with real processes.
  */
 
 struct replica;

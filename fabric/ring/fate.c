@@ -4,6 +4,10 @@
  * waiting program looks there. A message without a slot is done if the node has
  * not put it aside. Before that, the queue must have been given all messages
  * from before the wait began.
+ *
+ * The lease table already says which taker has which message, so a waiting
+ * program reads it. Price: no taker wakes that program, so it must read the
+ * table again and again.
  */
 #include <errno.h>
 #include <jansson.h>

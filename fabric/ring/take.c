@@ -1,4 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Takers read through a second, read-only mapping, because all readers of a message share its
+ * bytes. A taker that writes by mistake gets SIGSEGV, and harms no other reader. This stops no
+ * attacker, because each process also has the writable mapping. Price: a ring opens more slowly,
+ * and each GiB needs another 2 MiB of page tables.
+ */
 #include <errno.h>
 
 #include "fabric/ring/private.h"

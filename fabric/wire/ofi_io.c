@@ -20,6 +20,10 @@
  *
  * If anything fails, the link ends, because with FI_EP_MSG no connection can be
  * used after an error. Writes that did not end before are reported before DOWN.
+ *
+ * Most writes ask for no completion, and give the receiver no event, because
+ * each event costs system calls. This needs a provider that completes writes in
+ * order, and lets no message overtake a write (FI_ORDER_SAW).
  */
 #include "fabric/wire/ofi_rdm.h"
 

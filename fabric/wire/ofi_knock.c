@@ -13,6 +13,9 @@
  *    caller   connect() ------ polls, sends, writes ------ wire_call_go()
  *                  \                                      /
  *    thread         `-- fi_endpoint() ... waits ... -----'  eventfd
+ *
+ * Price: petald may wait two seconds for the thread when it ends. The libfabric
+ * of Debian 13 does not wait, so this file can go with Debian 12.
  */
 #include "fabric/wire/ofi.h"
 

@@ -48,6 +48,8 @@
  *
  * ofi_rdm.c opens and closes the endpoint. ofi_rdm_io.c writes, sends and
  * receives. ofi_door.c accepts and makes calls.
+ *
+ * Price: an endpoint's memory for each other node, which matters for dozens of nodes.
  */
 
 /* How many writes, pushes and puts of one link may be in flight. */
