@@ -1,0 +1,188 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_ROUTER_H
+#define PETAL_FABRIC_ROUTER_H
+
+#include <stdint.h>
+
+#include "rings/channel.h"
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/**
+ * DOC: router - carries channels between hosts
+ *
+ *    sender -> orders@n2 -> router ======== link ========> router -> orders -> receiver
+ *
+ * A program opens the channel NAME@NODE, and the router of its folder carries the messages to the
+ * router NODE. Programs that use `petal router` need nothing of this header. A program embeds a
+ * router for the least latency. Then the calls of its channels do the router's work:
+ *
+ *    petal_router_open(&options, &router);
+ *    petal_router_open_channel(router, "quotes@n2", PETAL_CHANNEL_CALL, NULL, &channel);
+ *    petal_channel_call(channel, "price?", 6, PETAL_S(1), &answer);
+ *
+ * A folder of channels has at most one router. docs/hosts.md is the manual.
+ *
+ * Addresses: HOST:PORT is TCP, and so is tcp://HOST:PORT. Another prefix chooses another carrier.
+ * HOST is a name, an IPv4 address, or an IPv6 address in brackets. The default port is 7601.
+ *
+ * Threads: only one thread at a time may use a router and the channels that it has opened, except
+ * for petal_router_interrupt(). A router starts a short thread for each look-up of a host name.
+ *
+ * Fork: a child must not use its parent's router. Until the child ends or calls execve(2), it keeps
+ * the router's folder and connections taken.
+ *
+ * Crash: a router keeps no message, and its progress lies in the channels. So its successor
+ * continues without a loss or a repetition.
+ *
+ * All of this is new in 0.3.0. Link with `pkg-config --libs petalith-router`.
+ */
+
+#define PETAL_ROUTER_PORT 7601u
+#define PETAL_ROUTER_KEY_BYTES 32u
+#define PETAL_ROUTER_CONNECTIONS_MAX 64u
+
+/**
+ * enum petal_router_flag - bits for the field @flags of struct petal_router_options
+ * @PETAL_ROUTER_IN_CLEAR: TCP proves the key at the start, but encrypts nothing. Both routers of a
+ *	link need this flag.
+ * @PETAL_ROUTER_SPIN: petal_router_step() waits in a loop, and never sleeps
+ * @PETAL_ROUTER_OVERWRITE: a carrier may overwrite shared memory that has other contents
+ */
+enum petal_router_flag {
+	PETAL_ROUTER_IN_CLEAR = 1 << 0,
+	PETAL_ROUTER_SPIN = 1 << 1,
+	PETAL_ROUTER_OVERWRITE = 1 << 2,
+};
+
+/**
+ * struct petal_router_options - options of petal_router_open(); zero means the default
+ * @size: sizeof(struct petal_router_options)
+ * @flags: enum petal_router_flag
+ * @node: this router's name: up to 63 letters, digits, '.', '_' and '-'. NULL: the host's name.
+ * @listen: addresses at which other routers reach this one, with commas between them. The port 0
+ *	means any free port. NULL: this router only dials.
+ * @peers: the nodes that programs may name, such as "n2=10.0.0.2, n3=db.example:7700"
+ * @exports: the channels that other routers may open, such as "orders, prices.*". NULL: none.
+ * @key_file: the key that all routers share, as `petal router key` makes it
+ * @key: PETAL_ROUTER_KEY_BYTES bytes instead of @key_file
+ * @folder: the folder of the channels, as in struct petal_channel_setup
+ * @provider: libfabric's provider, for the carrier RDMA
+ * @connections: connections to each peer for channels with large messages. 0: 4.
+ * @patience_ms: how long publishers wait for a lossless subscriber whose link is broken, or whose
+ *	router is dead. 0: 60 s.
+ * @say: gets a sentence about each event that an operator should know. It must not call the router.
+ * @context: the first argument of @say
+ */
+struct petal_router_options {
+	uint32_t size;
+	uint32_t flags;
+	const char *node;
+	const char *listen;
+	const char *peers;
+	const char *exports;
+	const char *key_file;
+	const uint8_t *key;
+	const char *folder;
+	const char *provider;
+	uint32_t connections;
+	uint32_t patience_ms;
+	void (*say)(void *context, const char *sentence);
+	void *context;
+};
+
+struct petal_router;
+
+/**
+ * petal_router_open() - start a router, which works only inside the calls of its program
+ * @ret_router: the router, which the caller must close by petal_router_close()
+ *
+ * The call waits for no peer. After an error, petal_router_explain() says what is wrong.
+ *
+ * Return: 0.
+ * -EINVAL: an option is not valid.
+ * -PETAL_ETAKEN: the folder has a router already.
+ * Other errors come from the key's file, the folder or a carrier.
+ */
+int petal_router_open(const struct petal_router_options *options,
+		      struct petal_router **ret_router);
+
+/**
+ * petal_router_explain() - describe this thread's last error of a call in this header
+ *
+ * Return: a sentence without a full stop, valid until this thread's next such error.
+ */
+const char *petal_router_explain(void);
+
+/**
+ * petal_router_address() - an address at which the router listens, with the port that it has got
+ * @index: the place of the address in the option @listen, from 0
+ *
+ * Return: a text that is valid until the router is closed; NULL: @index is behind the last one.
+ */
+const char *petal_router_address(const struct petal_router *router,
+				 uint32_t index);
+
+/**
+ * petal_router_add_peer() - add a node, as the option @peers does
+ *
+ * Return: 0; -EINVAL: the name or the address is not valid, or the router has this node already;
+ * -ENOMEM.
+ */
+int petal_router_add_peer(struct petal_router *router, const char *node,
+			  const char *address);
+
+/**
+ * petal_router_open_channel() - open a channel whose calls do the router's work
+ * @name: NAME@NODE, or a name of this host, in any role
+ * @setup: as for petal_channel_open_with(); the folder is always that of the router
+ *
+ * A message or an answer leaves in the call that sends it. A request of petal_channel_ask() leaves
+ * at the next wait. Nothing arrives while the program makes no call. The program must use
+ * petal_router_fd() instead of petal_channel_fd().
+ *
+ * Return: as petal_channel_open_with().
+ */
+int petal_router_open_channel(struct petal_router *router, const char *name,
+			      enum petal_channel_role role,
+			      const struct petal_channel_setup *setup,
+			      struct petal_channel **ret_channel);
+
+/**
+ * petal_router_step() - wait for work, and do it
+ * @timeout_ns: how long to wait at most; 0: do not wait. The call may return earlier.
+ *
+ * Return: 0; -EINTR: petal_router_interrupt() was called; or an error of epoll_wait(2).
+ */
+int petal_router_step(struct petal_router *router, uint64_t timeout_ns);
+
+/**
+ * petal_router_fd() - a descriptor for epoll, poll and select
+ *
+ * When the descriptor is readable, the program calls petal_router_step() with a timeout of 0. Then
+ * it repeats petal_channel_next() with a timeout of 0 for each channel of
+ * petal_router_open_channel(), until the result is -ETIMEDOUT.
+ *
+ * Return: the descriptor, which petal_router_close() closes.
+ */
+int petal_router_fd(struct petal_router *router);
+
+/** petal_router_interrupt() - end petal_router_step(), from a signal handler or another thread */
+void petal_router_interrupt(struct petal_router *router);
+
+/**
+ * petal_router_close() - stop a router
+ * @router: the router; NULL: the call does nothing
+ *
+ * Messages that have not left wait in their channels for the next router. The channels of
+ * petal_router_open_channel() stay open.
+ */
+void petal_router_close(struct petal_router *router);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif
