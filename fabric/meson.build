@@ -146,6 +146,7 @@ fabric_sources = journal_sources + journal_engines + files(
   'registry/truncate.c',
   'replica/promise.c',
   'wire/gate.c',
+  'wire/nameless.c',
   'wire/ofi.c',
   'wire/ofi_cm.c',
   'wire/ofi_door.c',

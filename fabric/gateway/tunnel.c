@@ -148,7 +148,7 @@ void petal_tunnel_publish(struct petal_tunnel *tunnel,
 	tunnel->filled = behind(tunnel->filled, head.length);
 }
 
-const void *petal_tunnel_next(struct petal_tunnel *tunnel, uint64_t now_ns,
+const void *petal_tunnel_peek(const struct petal_tunnel *tunnel,
 			      struct petal_tunnel_head *ret_head)
 {
 	const uint8_t *at = tunnel->in + offset_of(tunnel->own.read);
@@ -159,10 +159,25 @@ const void *petal_tunnel_next(struct petal_tunnel *tunnel, uint64_t now_ns,
 	    head.length > PETAL_TUNNEL_LENGTH_MAX ||
 	    head.crc != crc_of(&head, at + HEAD_BYTES))
 		return NULL;
-	tunnel->own.read = behind(tunnel->own.read, head.length);
-	tunnel->heard_ns = now_ns;
 	*ret_head = head;
 	return at + HEAD_BYTES;
+}
+
+void petal_tunnel_release(struct petal_tunnel *tunnel, uint32_t length,
+			  uint64_t now_ns)
+{
+	tunnel->own.read = behind(tunnel->own.read, length);
+	tunnel->heard_ns = now_ns;
+}
+
+const void *petal_tunnel_next(struct petal_tunnel *tunnel, uint64_t now_ns,
+			      struct petal_tunnel_head *ret_head)
+{
+	const void *bytes = petal_tunnel_peek(tunnel, ret_head);
+
+	if (bytes != NULL)
+		petal_tunnel_release(tunnel, ret_head->length, now_ns);
+	return bytes;
 }
 
 /* Asks for a WROTE event once in each quarter, because each event costs a wake-up. */

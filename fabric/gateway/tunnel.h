@@ -9,7 +9,7 @@
 #include "fabric/wire.h"
 
 /**
- * DOC: tunnel - carries frames between two relays, by one-sided writes
+ * DOC: tunnel - carries frames between two relays or routers, by one-sided writes
  *
  * A tunnel uses one connection of a wire. Each side has two circular buffers. The sender builds
  * frames in its buffer "out", and writes them to the same offsets of the peer's buffer "in":
@@ -121,7 +121,22 @@ void petal_tunnel_publish(struct petal_tunnel *tunnel,
 			  struct petal_tunnel_head head);
 
 /**
- * petal_tunnel_next() - get the next frame, if all of it has arrived
+ * petal_tunnel_peek() - get the next frame, if all of it has arrived
+ *
+ * Return: the frame's bytes, which are valid until petal_tunnel_release(); or NULL.
+ */
+const void *petal_tunnel_peek(const struct petal_tunnel *tunnel,
+			      struct petal_tunnel_head *ret_head);
+
+/**
+ * petal_tunnel_release() - free the frame of petal_tunnel_peek()
+ * @length: that of the frame's head
+ */
+void petal_tunnel_release(struct petal_tunnel *tunnel, uint32_t length,
+			  uint64_t now_ns);
+
+/**
+ * petal_tunnel_next() - peek at the next frame, and release it
  *
  * Return: the frame's bytes, which are valid until the next petal_tunnel_flush(); or NULL.
  */

@@ -15,6 +15,7 @@
 #include "fabric/seal.h"
 #include "fabric/wire.h"
 #include "fabric/wire/gate.h"
+#include "fabric/wire/nameless.h"
 
 /**
  * DOC: wire_ofi - the declarations that the files of the wire share
@@ -175,6 +176,8 @@ struct petal_wire_region {
  * @waits: fi_endpoint() may wait for the other host
  * @knocks: the threads that wait there instead
  * @knock_fd: readable when one of these threads has ended
+ * @is_nameless: see nameless.h
+ * @spare: the last number that petal_wire_spare_peer() has returned
  * @closing: no caller is accepted any more
  * @door: where peers call if the provider has no connections; else NULL
  * @timer_ns: the time for which the timer is set; UINT64_MAX: none
@@ -203,6 +206,8 @@ struct petal_wire {
 	bool wakes;
 	bool waits;
 	bool relief;
+	bool is_nameless;
+	uint32_t spare;
 	bool closing;
 	uint64_t timer_ns;
 	uint64_t data_max;
@@ -232,6 +237,12 @@ struct petal_wire {
 static inline bool wire_needs_local(const struct petal_wire *wire)
 {
 	return (wire->info->domain_attr->mr_mode & FI_MR_LOCAL) != 0;
+}
+
+/* The id by which a called node checks the token and makes its answer. */
+static inline uint32_t wire_link_called(const struct wire_link *link)
+{
+	return link->wire->is_nameless ? link->wire->node : link->peer;
 }
 
 /* ofi.c */

@@ -457,6 +457,8 @@ int wire_cm_judge(struct petal_wire *wire, const uint8_t *data, size_t size,
 		err = -PETAL_EAUTH;
 	if (err == -ETIME)
 		return cm_judge_clock(wire, data, peer, &now);
+	if (err == 0 && wire->is_nameless)
+		err = petal_wire_spare_peer(wire, &peer);
 	if (err == -PETAL_EAUTH)
 		wire->counters.refused_token++;
 	else if (err != 0)
@@ -535,10 +537,10 @@ static void cm_connected(struct wire_link *link, const uint8_t *data,
 	if (link->state == WIRE_CALLING)
 		err = size < PETAL_SEAL_ANSWER_BYTES
 			      ? -PETAL_EAUTH
-			      : petal_keyring_answer_check(&wire->keyring,
-							   wire->cluster,
-							   link->peer,
-							   link->token, data);
+			      : petal_keyring_answer_check(
+					&wire->keyring, wire->cluster,
+					wire_link_called(link), link->token,
+					data);
 	else if (link->state != WIRE_ANSWERING)
 		return;
 	if (err != 0)
@@ -770,12 +772,17 @@ static struct fi_info *cm_call_info(const struct petal_wire *wire,
 void wire_cm_token(struct wire_link *link)
 {
 	struct petal_wire *wire = link->wire;
+	uint64_t time_ns = petal_seal_clock_call(
+		&wire->clock, petal_clock_realtime_ns(), petal_clock_now_ns());
 
-	petal_keyring_token_make(
-		&wire->keyring, wire->cluster, link->peer,
-		petal_seal_clock_call(&wire->clock, petal_clock_realtime_ns(),
-				      petal_clock_now_ns()),
-		link->token);
+	/* A token from a node to itself is not valid, so the caller takes the next id. */
+	if (wire->is_nameless)
+		petal_seal_token_make(wire->keyring.cluster_key, wire->cluster,
+				      wire->node + 1, wire->node, time_ns,
+				      link->token);
+	else
+		petal_keyring_token_make(&wire->keyring, wire->cluster,
+					 link->peer, time_ns, link->token);
 }
 
 static void cm_call_send(struct wire_link *link, const struct fi_info *info)

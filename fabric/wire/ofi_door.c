@@ -400,7 +400,8 @@ static void shake_replied(struct wire_link *link)
 	if (rdm->in_end < sizeof(reply.answer))
 		return;
 	err = petal_keyring_answer_check(&wire->keyring, wire->cluster,
-					 link->peer, link->token, rdm->in);
+					 wire_link_called(link), link->token,
+					 rdm->in);
 	if (err != 0) {
 		wire_link_end(link, err);
 		return;

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_WIRE_NAMELESS_H
+#define PETAL_FABRIC_WIRE_NAMELESS_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "fabric/wire.h"
+
+/**
+ * DOC: nameless - a wire for programs that have no node ids
+ *
+ * All nameless wires have the node id 0. A peer's id is only the number of a connection, and the
+ * two ends may have different numbers for it. So two wires may have many connections. No connection
+ * replaces another one, and no calls cross. A token proves only that the caller has the key.
+ */
+
+/** petal_wire_set_nameless() - call it directly after petal_wire_open() with the node id 0 */
+void petal_wire_set_nameless(struct petal_wire *wire);
+
+/**
+ * petal_wire_spare_peer() - find a number for petal_wire_connect()
+ * @ret_peer: from 1. The wire may give it to a caller in the next petal_wire_poll().
+ *
+ * Return: 0; -EMLINK: each number has a connection.
+ */
+int petal_wire_spare_peer(struct petal_wire *wire, uint32_t *ret_peer);
+
+/** petal_wire_peer_address() - write the address of a connected peer, or "?" */
+void petal_wire_peer_address(const struct petal_wire *wire, uint32_t peer,
+			     char *text, size_t size);
+
+#endif
