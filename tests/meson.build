@@ -123,6 +123,7 @@ unit_fabric = {
     'carry': 60,
     'config': 30,
     'control': 60,
+    'cxl': 60,
     'doctor': 60,
     'end': 60,
     'epochs': 60,
