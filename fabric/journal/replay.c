@@ -702,7 +702,7 @@ static struct replay *replay_alloc(struct petal_journal *journal)
 	replay->bytes_size = (pages + 2) * BLOCK;
 	replay->bytes = petal_journal_pages_alloc(replay->bytes_size);
 	replay->bounce = petal_journal_pages_alloc(BOUNCE_BYTES);
-	replay->chunk = petal_journal_pages_alloc(CHUNK_BYTES);
+	replay->chunk = aligned_alloc(BLOCK, CHUNK_BYTES);
 	return replay;
 }
 
@@ -712,7 +712,7 @@ static void replay_free(struct replay *replay)
 		return;
 	petal_journal_pages_free(replay->bytes, replay->bytes_size);
 	petal_journal_pages_free(replay->bounce, BOUNCE_BYTES);
-	petal_journal_pages_free(replay->chunk, CHUNK_BYTES);
+	free(replay->chunk);
 	free(replay);
 }
 
