@@ -278,6 +278,7 @@ replica_sources = files(
   'replica/requests.c',
   'replica/reshape.c',
   'replica/restore.c',
+  'replica/rests.c',
   'replica/retain.c',
   'replica/rings.c',
   'replica/room.c',

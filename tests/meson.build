@@ -747,7 +747,7 @@ if with_tests and with_fabric
     ],
     dependencies: [replica_dep, fabric_static_dep, cmocka_dep])
   # Scenes: unit/fabric/NAME_test.c.
-  foreach unit : ['damage', 'deaf', 'out', 'outage', 'sim', 'survivor']
+  foreach unit : ['damage', 'deaf', 'losses', 'out', 'outage', 'sim', 'survivor']
     test(unit,
       executable(unit + '_test', 'unit/fabric' / unit + '_test.c', dependencies: sim_dep),
       suite: 'unit',

@@ -153,6 +153,24 @@ static void clear_from(struct petal_backup *b, uint64_t pos, uint64_t end)
 	memset(b->log->data, 0, end - pos - run);
 }
 
+/* The disk has the whole log, up to the cursor. */
+static void note_restored(struct petal_backup *b, uint64_t trim_pos)
+{
+	b->journaled_to = b->cursor;
+	b->disk_pos = b->cursor.pos;
+	b->trim_pos = trim_pos;
+	b->seen_pos = trim_pos;
+	b->exact = false;
+	petal_log_mark_last(b->log, &b->cursor);
+}
+
+void petal_backup_restore_end(struct petal_backup *b,
+			      const struct petal_record_cursor *end)
+{
+	b->cursor = *end;
+	note_restored(b, end->pos);
+}
+
 int petal_backup_restore(struct petal_backup *b,
 			 const struct petal_record_cursor *from,
 			 const void *bytes, uint64_t length, uint64_t trim_pos)
@@ -178,12 +196,7 @@ int petal_backup_restore(struct petal_backup *b,
 	clear_from(b, b->cursor.pos, end);
 	if (anew && count == 0)
 		b->cursor = before;
-	b->journaled_to = b->cursor;
-	b->disk_pos = b->cursor.pos;
-	b->trim_pos = trim_pos;
-	b->seen_pos = trim_pos;
-	b->exact = false;
-	petal_log_mark_last(b->log, &b->cursor);
+	note_restored(b, trim_pos);
 	return b->cursor.pos == end ? 0 : -PETAL_ECORRUPT;
 }
 
@@ -658,6 +671,7 @@ int petal_backup_leaves(const struct petal_backup *b,
 		.journal_stale = b->journal_stale,
 		.journal_frozen = is_disk_out(b),
 		.exact = b->exact,
+		.is_ahead = !b->exact && b->cursor.pos < b->whole_pos,
 		.sessions = &b->sessions,
 		.clock = b->clock,
 	};

@@ -130,6 +130,12 @@ int petal_backup_restore(struct petal_backup *backup,
 			 const void *bytes, uint64_t length, uint64_t trim_pos);
 
 /**
+ * petal_backup_restore_end() - take a log from the disk of which all records are done and dropped
+ */
+void petal_backup_restore_end(struct petal_backup *backup,
+			      const struct petal_record_cursor *end);
+
+/**
  * petal_backup_resume() - take over the log of an earlier process
  * @was_primary: that process was the ring's primary, and not a backup
  *

@@ -73,6 +73,27 @@ int petal_recovery_check(const struct petal_recovery *r, uint64_t *ret_bad_lsn)
 							    : -PETAL_ECORRUPT;
 }
 
+void petal_recovery_sessions(const struct petal_recovery *r,
+			     struct petal_sessions *ret_sessions)
+{
+	struct petal_record_cursor at = r->base;
+
+	if (!r->is_ahead) {
+		*ret_sessions = *r->sessions;
+		return;
+	}
+	memset(ret_sessions, 0, sizeof(*ret_sessions));
+	while (at.pos < r->end.pos) {
+		const struct petal_record_durable *record =
+			(void *)petal_log_at(r->log, at.pos);
+
+		if (check_next(r->log, &at, r->end.pos) != 0)
+			return;
+		petal_sessions_note(ret_sessions, record->session,
+				    record->sequence, at.lsn);
+	}
+}
+
 void petal_recovery_anew(struct petal_recovery *r)
 {
 	r->journaled_to = r->base;

@@ -44,6 +44,7 @@ struct petal_recovery {
 	bool journal_stale; /* that batch does not count for what is left */
 	bool journal_frozen;
 	bool exact; /* sessions has the records up to end, and no others */
+	bool is_ahead; /* sessions is that of a primary, and may have records beyond end */
 	const struct petal_sessions *sessions;
 	struct petal_memo_clock clock;
 };
@@ -59,6 +60,14 @@ struct petal_recovery {
  * Return: 0; -PETAL_ECORRUPT if no valid record starts there.
  */
 int petal_recovery_begin(struct petal_recovery *recovery, uint64_t trim_pos);
+
+/**
+ * petal_recovery_sessions() - the table of sessions with which an epoch may begin
+ *
+ * The table may lack records, but it has none that the log lacks.
+ */
+void petal_recovery_sessions(const struct petal_recovery *recovery,
+			     struct petal_sessions *ret_sessions);
 
 /**
  * petal_recovery_check() - check every kept record

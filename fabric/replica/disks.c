@@ -137,8 +137,8 @@ static uint64_t refused_full(const struct replica *d)
 /*
  * Drops the last batch of the ring that keeps the oldest space, if all its
  * records are finished. Without a primary, a ring at rest gets no other record
- * that could replace this batch, and other rings cannot wait. The price: after
- * a power cut this disk does not know how far the log went.
+ * that could replace this batch, and other rings cannot wait. So a file
+ * tells this disk from now on how far the log went: see rests.h.
  */
 static void let_last_go(struct replica *d)
 {
@@ -150,6 +150,11 @@ static void let_last_go(struct replica *d)
 	if (stats.oldest_ring == 0 || disk == NULL ||
 	    disk->runs.run != PETAL_RUNS_KEY_RUN(stats.oldest_ring) ||
 	    disk->runs.trim_pos < disk->runs.end.pos)
+		return;
+	if (disk->runs.whole &&
+	    !daemon_rests_note(d, &(struct daemon_rest){ stats.oldest_ring,
+							 disk->data_bytes,
+							 disk->last }))
 		return;
 	disk->trimmed_pos = disk->runs.end.pos;
 	d->world.journal.trim(d->journal, stats.oldest_ring, disk->trimmed_pos);
@@ -339,6 +344,7 @@ int daemon_disks_journal(struct daemon_ring *ring,
 		disk->is_resized |= disk->data_bytes != ring->config.data_bytes;
 	}
 	disk->data_bytes = ring->config.data_bytes;
+	disk->last = *to;
 	put_away(d, disk, before,
 		 petal_runs_given(&disk->runs, from, to, whole_pos));
 	return 0;

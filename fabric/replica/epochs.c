@@ -411,7 +411,7 @@ int daemon_epochs_inherit(struct daemon_ring *ring)
 		daemon_news_cold(ring, &recovery);
 	if (err == 0 &&
 	    (!recovery.exact || daemon_voices_may_lose(&ring->config))) {
-		sessions = *recovery.sessions;
+		petal_recovery_sessions(&recovery, &sessions);
 		petal_sessions_doubt(&sessions, ring->config.epoch);
 		recovery.sessions = &sessions;
 	}

@@ -92,6 +92,34 @@ static void take_heir(const struct daemon_ring *ring,
 		       ring->daemon->peers[config->primary].inc);
 }
 
+/*
+ * Whether the present value warns of a loss, and the @next one would not. This is so in two cases:
+ *
+ * - The source is no longer disks, and our log may be the one that came from them. At disk3, each
+ *   disk has every acknowledged record.
+ * - A former member gets a vote, and so loses the mark that it has come back.
+ */
+static bool hides_loss(struct daemon_ring *ring,
+		       const struct petal_ring_config *next)
+{
+	const struct petal_ring_config *config = &ring->config;
+	const struct daemon_ring *speaker = daemon_epochs_speaker(ring);
+	struct petal_record_cursor end;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (strcmp(config->incs[i], DAEMON_LOST_INCARNATION) == 0 &&
+		    strcmp(config->incs[i], next->incs[i]) != 0)
+			return true;
+	}
+	if (speaker == NULL || !daemon_voices_from_disks(config) ||
+	    daemon_voices_from_disks(next) ||
+	    (config->source == PETAL_RING_CONFIG_DISKS &&
+	     config->level.least == PETAL_LEVEL_DISK3))
+		return false;
+	end = daemon_epochs_end(speaker);
+	return daemon_end_lacks(ring->daemon, speaker, &end) != 0;
+}
+
 /* F1: proposes the next epoch to the registry. */
 static void propose_from(struct daemon_ring *ring, uint32_t primary,
 			 enum petal_ring_config_source source)
@@ -108,6 +136,12 @@ static void propose_from(struct daemon_ring *ring, uint32_t primary,
 		take_disks(ring, &config);
 	else
 		take_heir(ring, &config);
+	/* The heir puts this right if it knows more. */
+	if (config.loss.epoch != config.epoch && hides_loss(ring, &config))
+		config.loss = (struct petal_ring_config_loss){
+			.epoch = config.epoch,
+			.lsn = config.sealed.lsn + 1,
+		};
 	if (petal_ring_config_is_alone(&config))
 		daemon_out_leave(ring->daemon, &config);
 	daemon_propose(ring, &config);
@@ -120,6 +154,15 @@ static void propose_from(struct daemon_ring *ring, uint32_t primary,
 static void propose_epoch(struct daemon_ring *ring, uint32_t primary)
 {
 	propose_from(ring, primary, ring->config.source);
+}
+
+/* Two members miss their primary. If that one went on alone, these two have no such right. */
+static void propose_successor(struct daemon_ring *ring)
+{
+	propose_from(ring, ring->daemon->config.self,
+		     ring->config.source == PETAL_RING_CONFIG_SURVIVOR
+			     ? PETAL_RING_CONFIG_MEMORY
+			     : ring->config.source);
 }
 
 /*
@@ -312,7 +355,7 @@ static void step_member(struct replica *d, struct daemon_ring *ring)
 	if (voice == PETAL_FAILOVER_MEMORY &&
 	    (petal_failover_may_run(&ring->failover, &end, d->now_ns) ||
 	     petal_failover_may_run_last(&ring->failover, d->now_ns)))
-		propose_epoch(ring, d->config.self);
+		propose_successor(ring);
 	else if (ring->accept_loss)
 		propose_chosen(ring);
 	else if (petal_failover_may_run_cold(
@@ -347,7 +390,10 @@ void daemon_failover_suspected(struct replica *d, uint32_t peer, uint64_t id,
 	petal_failover_heard(&ring->failover, (unsigned)i, epoch,
 			     daemon_voices_of(ring, (unsigned)i), end,
 			     d->now_ns);
-	ring->failover.members[i].suspects_lacks = lacks;
+	ring->failover.members[i].suspects_lacks =
+		daemon_voices_knows_place(ring, (unsigned)i, end)
+			? lacks
+			: PETAL_FAILOVER_UNKNOWN;
 }
 
 /* Promises. */
@@ -399,6 +445,9 @@ static void give_answer(struct replica *d, const struct daemon_answer *answer)
 	if (ring == NULL || ring->config.epoch > answer->epoch ||
 	    petal_promise_epoch(&d->promise, answer->ring) != answer->epoch)
 		return;
+	/* I8: this slot may have been opened after the promise. */
+	if (ring->config.epoch < answer->epoch)
+		daemon_epochs_fence(ring, answer->peer);
 	speaker = daemon_epochs_speaker(ring);
 	/*
 	 * This member has no log yet, but may get one. The registry may have
@@ -472,7 +521,9 @@ void daemon_failover_fenced(struct replica *d, uint32_t peer, uint64_t id,
 		return;
 	petal_failover_fenced(&ring->failover, (unsigned)i, epoch,
 			      daemon_voices_of(ring, (unsigned)i), end);
-	petal_failover_lacks(&ring->failover, (unsigned)i, epoch, lacks);
+	if (daemon_voices_knows_place(ring, (unsigned)i, end))
+		petal_failover_lacks(&ring->failover, (unsigned)i, epoch,
+				     lacks);
 }
 
 /* The heir. */

@@ -9,8 +9,6 @@
 
 /* Hexadecimal digits that the note has of each random name. */
 #define START_DIGITS 13
-/* The incarnation of a member that may speak only by its disk. No memory has this name. */
-#define LOST_INCARNATION "lost"
 
 static_assert(sizeof("255//") + 2 * START_DIGITS <= PETAL_RING_CONFIG_INC_BYTES,
 	      "the note fits into the name of a disk");
@@ -34,7 +32,7 @@ static struct note read_note(const struct petal_ring_config *config, unsigned i)
 	if (node <= PETAL_MEMBER_NODE_MAX)
 		note.node = (uint32_t)node;
 	if (strcmp(config->incs[i], DAEMON_NO_INCARNATION) != 0)
-		strcpy(note.inc, LOST_INCARNATION);
+		strcpy(note.inc, DAEMON_LOST_INCARNATION);
 	return note;
 }
 
@@ -106,7 +104,7 @@ static void give_back(const struct replica *d, struct petal_ring_config *config,
 	const char *inc = inc_of(d, note->node), *disk = disk_of(d, note->node);
 
 	strcpy(config->incs[i],
-	       begins_with(inc, note->inc) ? inc : LOST_INCARNATION);
+	       begins_with(inc, note->inc) ? inc : DAEMON_LOST_INCARNATION);
 	strcpy(config->disks[i],
 	       begins_with(disk, note->disk) ? disk : DAEMON_NO_INCARNATION);
 }

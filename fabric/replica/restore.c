@@ -178,6 +178,34 @@ static void drop_silent(struct replica *d)
 	}
 }
 
+/* Adds a run of which the journal has no batch any more: see rests.h. */
+static int add_rest(struct replica *d, const struct daemon_rest *rest)
+{
+	const struct petal_journal_range range = {
+		.ring = rest->key,
+		.data_bytes = rest->data_bytes,
+		.from_pos = rest->end.pos,
+		.to_pos = rest->end.pos,
+	};
+	struct daemon_restored *r =
+		speaker_of(d, PETAL_RUNS_KEY_RING(rest->key));
+
+	if (!range_is_good(&range) || rest->end.lsn == 0 ||
+	    rest->end.pos % PETAL_RECORD_ALIGN != 0)
+		return -PETAL_ECORRUPT;
+	if ((r != NULL && r->whole) || find(d, rest->key) != NULL)
+		return 0;
+	r = find(d, 0);
+	if (r == NULL)
+		return -ENOSPC;
+	begin(d, r, &range);
+	r->trim_pos = rest->end.pos;
+	r->epoch = rest->end.epoch;
+	r->whole = true;
+	r->rest = rest->end;
+	return 0;
+}
+
 /*
  * Keeps one run of each ring: the one with everything that this disk has
  * acknowledged.
@@ -210,6 +238,12 @@ int daemon_restore(struct replica *d)
 {
 	int err = d->world.journal.replay(d->journal, visit, d);
 
+	if (err == 0)
+		err = daemon_rests_read(d);
+	for (unsigned i = 0; err == 0 && i < DAEMON_RESTS_MAX; i++) {
+		if (d->rests.at[i].key != 0)
+			err = add_rest(d, &d->rests.at[i]);
+	}
 	return err == 0 ? choose(d) : err;
 }
 
@@ -232,6 +266,10 @@ static bool adopt(struct daemon_restored *r, struct petal_backup *backup)
 	struct petal_record_durable first;
 	uint64_t wrap;
 
+	if (r->rest.lsn != 0) {
+		petal_backup_restore_end(backup, &r->rest);
+		return true;
+	}
 	/*
 	 * Records that the journal has dropped were finished, even if its last
 	 * header does not say so. The same is true for records that later ones
@@ -250,6 +288,21 @@ static bool adopt(struct daemon_restored *r, struct petal_backup *backup)
 	       restore_piece(backup, r, &from, r->to_pos) == 0;
 }
 
+static struct petal_record_cursor find_end(const struct daemon_restored *r)
+{
+	struct petal_record_cursor end = r->rest;
+	struct petal_record_durable record;
+
+	for (uint64_t pos = r->first_pos;
+	     r->data != NULL && pos < r->to_pos && read_record(r, pos, &record);
+	     pos = end.pos)
+		end = (struct petal_record_cursor){
+			pos + petal_record_extent(record.record.length),
+			record.lsn, record.epoch, record.hdr_crc
+		};
+	return end;
+}
+
 /* The run goes on where its log ends. */
 static void resume(struct replica *d, const struct daemon_restored *r,
 		   const struct petal_record_cursor *end, uint64_t trim_pos)
@@ -260,6 +313,7 @@ static void resume(struct replica *d, const struct daemon_restored *r,
 	petal_runs_resume(&disk->runs, PETAL_RUNS_KEY_RUN(r->key),
 			  disk->runs.highest, r->whole, end, trim_pos);
 	disk->data_bytes = r->data_bytes;
+	disk->last = end->lsn != 0 ? *end : find_end(r);
 }
 
 /*

@@ -23,6 +23,7 @@
 #include "fabric/replica/hang.h"
 #include "fabric/replica/marks.h"
 #include "fabric/replica/promise.h"
+#include "fabric/replica/rests.h"
 #include "fabric/replica/world.h"
 #include "fabric/ring_config.h"
 #include "fabric/wire.h"
@@ -54,6 +55,7 @@
  *    hang.c       treats a disk without progress as failed, until it is back
  *    space.c      shares the journal's space among the rings
  *    quota.c      tells primaries how much new work the journal takes
+ *    rests.c      where the logs ended of which the journal has no batch any more
  *    disks.c      the log of each ring in the journal
  *    restore.c    logs that the journal held at the start
  *    tidy.c       writes the journal into a new file, if it is full or gets another size
@@ -121,6 +123,8 @@
  * yet.
  */
 #define DAEMON_NO_INCARNATION "none"
+/* The incarnation of a former member that has come back, and may speak only by its disk. */
+#define DAEMON_LOST_INCARNATION "lost"
 
 struct replica;
 
@@ -383,6 +387,8 @@ struct daemon_restored {
 	uint32_t epoch;
 	bool whole;
 	uint8_t *data; /* NULL: there was no memory for the records */
+	/* The end of a run without records (rests.h); lsn 0: it has records. */
+	struct petal_record_cursor rest;
 };
 
 /* A whole log in memory that has outlived the last petald. */
@@ -396,6 +402,8 @@ struct daemon_kept {
 struct daemon_disk {
 	uint64_t ring; /* 0: free */
 	struct petal_runs runs;
+	struct petal_record_cursor
+		last;        /* the run's end, even if it cannot go on there */
 	uint64_t data_bytes; /* the ring's size in the batches of this run */
 	bool is_resized; /* this run began because the ring got another size */
 	/* The trim position that the journal knows for this run. */
@@ -706,6 +714,7 @@ struct replica {
 	uint64_t checked_revision;
 	struct daemon_disk disks[DAEMON_RESTORED_MAX];
 	unsigned disk_count;
+	struct daemon_rests rests;
 	/* Batches that the journal had refused as full at the last look. */
 	uint64_t refused_full;
 	uint64_t refused_reserve; /* batches that the reserve has held back */

@@ -40,6 +40,11 @@
 #define TIDY_BATCH_BYTES (UINT64_C(1) << 20)
 #define TIDY_HEAD_BYTES (UINT64_C(3) * PETAL_JOURNAL_BLOCK_BYTES)
 
+static bool has_records(const struct daemon_restored *r)
+{
+	return r->key != 0 && r->rest.lsn == 0;
+}
+
 /* The record at a position, and where the next one begins. */
 static int read_record(const struct daemon_restored *r, uint64_t pos,
 		       struct petal_record_durable *ret_record,
@@ -143,7 +148,7 @@ static int write_logs(struct replica *d, struct petal_journal *anew,
 	if (batch_bytes > stats.range_bytes_max)
 		batch_bytes = stats.range_bytes_max;
 	for (unsigned i = 0; err == 0 && i < DAEMON_RESTORED_MAX; i++) {
-		if (d->restored[i].key != 0)
+		if (has_records(&d->restored[i]))
 			err = write_log(d, anew, &d->restored[i], batch_bytes);
 	}
 	return err == 0 ? d->world.journal.replace(anew, ret_replaced) : err;
@@ -164,7 +169,7 @@ static bool measure(const struct replica *d, struct left *ret_left)
 		const struct daemon_restored *r = &d->restored[i];
 		uint64_t bytes, pos;
 
-		if (r->key == 0)
+		if (!has_records(r))
 			continue;
 		if (r->data == NULL || find_left(r, &pos) < 0)
 			return false;

@@ -60,6 +60,17 @@ unsigned daemon_voices_memories(const struct daemon_ring *ring)
 		       : daemon_voices_count(ring, PETAL_FAILOVER_MEMORY);
 }
 
+/* Whether as many logs have answered the heir as its source needs. */
+static bool has_quorum(const struct petal_failover *f)
+{
+	unsigned count = 0;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+		count += f->members[i].answered &&
+			 f->members[i].speaks >= PETAL_FAILOVER_DISK;
+	return count >= f->quorum;
+}
+
 /*
  * If the ring acknowledges nothing before two disks have it, any two disks have
  * every acknowledged record, and nothing is lost. This is not certain if our
@@ -69,9 +80,25 @@ uint64_t daemon_voices_lost(const struct daemon_ring *ring, unsigned best)
 {
 	return ring->config.source == PETAL_RING_CONFIG_DISKS &&
 			       ring->config.level.least >= PETAL_LEVEL_DISK2 &&
-			       !ring->daemon->disk_may_lack
+			       !ring->daemon->disk_may_lack &&
+			       has_quorum(&ring->failover)
 		       ? 0
 		       : petal_failover_lost(&ring->failover, best);
+}
+
+/*
+ * While a former member was away, another node's memory has counted in its place. So its own
+ * memory sets no limit to a loss. If the registry has forgotten who that member is, it has noted a
+ * loss (failover.c). Then the member is among those that lack the start of the last open epoch.
+ */
+bool daemon_voices_knows_place(const struct daemon_ring *ring, unsigned member,
+			       const struct petal_record_cursor *end)
+{
+	const struct petal_ring_config *config = &ring->config;
+
+	return strcmp(config->incs[member], DAEMON_LOST_INCARNATION) != 0 &&
+	       (config->loss.epoch != config->epoch ||
+		config->sealed.lsn == 0 || end->epoch > config->sealed.epoch);
 }
 
 static bool is_in_memory(const struct daemon_ring *log)

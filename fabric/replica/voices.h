@@ -25,6 +25,9 @@ unsigned daemon_voices_count(const struct daemon_ring *ring,
  * PETAL_FAILOVER_UNKNOWN.
  */
 uint64_t daemon_voices_lost(const struct daemon_ring *ring, unsigned best);
+/* Whether a member whose log ends at @end can tell how far the memory of its place has come. */
+bool daemon_voices_knows_place(const struct daemon_ring *ring, unsigned member,
+			       const struct petal_record_cursor *end);
 /* Whether the epoch is recovered from disks. */
 bool daemon_voices_from_disks(const struct petal_ring_config *config);
 /*

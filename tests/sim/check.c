@@ -9,6 +9,7 @@
  * - As many copies as the level names have the record, less those that a fault has taken.
  * - Of any two copies that speak, the one that wins an election has the record.
  * - Each new epoch begins with the record, unless more copies were lost than the level survives.
+ * - Whatever an epoch lacks, the ring says before it opens.
  */
 #include "tests/sim/private.h"
 
@@ -102,6 +103,10 @@ static struct sim_copy memory_of(struct sim_ring *ring, unsigned i)
 		copy = node->keeper.copies[ring->index];
 	if (copy.state == SIM_MUTE && is_former && node->was_full)
 		copy.state = SIM_LOST;
+	/* A recovery from disks names the old memory of a former member, which is not that copy. */
+	if (copy.state == SIM_SPEAKS &&
+	    copy.end.epoch < node->returned[ring->index])
+		copy.state = SIM_LOST;
 	return copy;
 }
 
@@ -129,9 +134,6 @@ static struct sim_copy disk_of(struct sim_ring *ring, unsigned i)
 	/* The operator may throw the directory of a removed node away. */
 	if (ring->sim->list.generation > 1 &&
 	    petal_nodes_find(&ring->sim->list, node->id) == NULL)
-		copy.state = SIM_MUTE;
-	/* A journal without room drops even the last batch of a ring at rest. */
-	if (copy.state == SIM_SPEAKS && copy.end.lsn == 0 && ring->is_tight)
 		copy.state = SIM_MUTE;
 	if (copy.state == SIM_MUTE && node->was_full)
 		copy.state = SIM_LOST;
@@ -242,7 +244,7 @@ static void check_ring(struct sim_ring *ring)
 	    ring->config.source == PETAL_RING_CONFIG_ONE_DISK)
 		ring->accepts_loss = true;
 	else if (!ring->config.recovering && ring->epoch == ring->config.epoch)
-		ring->accepts_loss = false;
+		ring->accepts_loss = ring->lacks_third = false;
 	check_copies(ring, memories, PETAL_LEVEL_MEM2, &ring->lost_memories);
 	check_copies(ring, disks, PETAL_LEVEL_DISK2, &ring->lost_disks);
 }
@@ -255,6 +257,7 @@ static bool may_lose(const struct sim_ring *ring, enum petal_level level)
 					     : ring->lost_memories;
 
 	return lost >= copies_of(level) ||
+	       (level == PETAL_LEVEL_MEM3 && lost == 2 && ring->lacks_third) ||
 	       (ring->accepts_loss && level != PETAL_LEVEL_DISK3);
 }
 
@@ -270,10 +273,28 @@ static struct sim_spot last_common(const struct sim_ring *ring,
 	return end.lsn < spot.lsn ? end : spot;
 }
 
+/*
+ * How many records an epoch may lack by its own words. A primary may follow itself before its epoch
+ * is open. Then the registry has the loss under the number of the earlier epoch.
+ */
+static uint64_t said_loss(const struct sim_ring *ring,
+			  const struct daemon_ring *slot)
+{
+	const struct petal_ring_config_loss *loss = &slot->config.loss;
+	uint64_t own = daemon_voices_may_lose(&slot->config) ? slot->lost : 0;
+
+	if (loss->epoch <= ring->epoch || loss->epoch == slot->config.epoch)
+		return own;
+	return loss->most == 0 || own == PETAL_FAILOVER_UNKNOWN
+		       ? PETAL_FAILOVER_UNKNOWN
+		       : own + loss->most;
+}
+
 /* The first record of an epoch is at mem2. From now on, its log is the ring's log (I6, I7). */
 static void begin_epoch(struct sim_ring *ring, const struct daemon_ring *slot)
 {
 	struct sim_spot base = ring->epochs.at[slot->config.epoch].base;
+	uint64_t said = said_loss(ring, slot);
 
 	ring->epoch = slot->config.epoch;
 	for (enum petal_level level = PETAL_LEVEL_MEM2;
@@ -289,18 +310,18 @@ static void begin_epoch(struct sim_ring *ring, const struct daemon_ring *slot)
 			   " records that were at %s",
 			   ring->epoch, ring->index, lost,
 			   petal_level_name(level));
-		SIM_EXPECT(ring->sim,
-			   daemon_voices_may_lose(&slot->config) &&
-				   lost <= slot->lost,
+		SIM_EXPECT(ring->sim, lost <= said,
 			   "epoch %u of r%u lacks %" PRIu64
 			   " records, which is more than it says",
 			   ring->epoch, ring->index, lost);
 		sim_tell(ring->sim,
 			 "check: r%u may lose %" PRIu64 " records at %s",
 			 ring->index, lost, petal_level_name(level));
+		if (acked->epoch > ring->lost_epoch)
+			ring->lost_epoch = acked->epoch;
 		*acked = kept;
 	}
-	if (daemon_voices_may_lose(&slot->config) && slot->lost != 0)
+	if (said != 0)
 		ring->loss_epoch = ring->epoch;
 }
 
@@ -365,13 +386,29 @@ static void count_unruled(struct sim_ring *ring, const struct daemon_ring *slot)
 	}
 }
 
+/*
+ * Two members without their memory cannot tell whether the third one still has its own. They wait
+ * for it only if they have seen that memory since their start.
+ */
+static bool lacks_third(const struct daemon_ring *slot)
+{
+	unsigned answers = 0;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+		answers += slot->failover.members[i].answered;
+	return slot->config.source == PETAL_RING_CONFIG_DISKS &&
+	       !slot->failover.outlived && answers < PETAL_LOG_MEMBERS;
+}
+
 static void watch_primary(struct sim_ring *ring, const struct daemon_ring *slot)
 {
 	bool is_new = ring->epochs.count <= slot->config.epoch;
 	struct sim_epoch *epoch = sim_ledger_note(ring, slot);
 
-	if (is_new)
+	if (is_new) {
 		check_promises(ring, slot);
+		ring->lacks_third |= lacks_third(slot);
+	}
 	count_unruled(ring, slot);
 	for (enum petal_level level = PETAL_LEVEL_MEM2;
 	     level < PETAL_LEVEL_COUNT; level++) {

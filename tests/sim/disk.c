@@ -123,6 +123,7 @@ static int files_replace(struct replica *d, const char *name, const void *bytes,
 		return drive->state == SIM_DISK_FULL ? -ENOSPC : -EIO;
 	fill_file(file != NULL ? file : find_file(drive, NULL), name, bytes,
 		  length);
+	drive->is_read = false;
 	return 0;
 }
 
@@ -688,6 +689,36 @@ static unsigned find_runs(const struct sim_directory *directory,
 	return count;
 }
 
+/* Adds the runs of fabric/replica/rests.h, and returns the new count. */
+static unsigned add_rests(struct sim_drive *drive, struct run runs[RUNS_MAX],
+			  unsigned count)
+{
+	const struct sim_file *file = find_file(drive, DAEMON_RESTS_FILE);
+	const struct daemon_rests *rests;
+
+	if (file == NULL)
+		return count;
+	rests = (const void *)file->bytes;
+	if (memcmp(rests->disk, drive->directory.uuid, sizeof(rests->disk)) !=
+	    0)
+		return count;
+	for (unsigned i = 0; i < DAEMON_RESTS_MAX && count < RUNS_MAX; i++) {
+		const struct daemon_rest *rest = &rests->at[i];
+		bool is_known = rest->key == 0;
+
+		for (unsigned n = 0; n < count; n++)
+			is_known |= runs[n].key == rest->key;
+		if (!is_known)
+			runs[count++] = (struct run){
+				.key = rest->key,
+				.first_pos = rest->end.pos,
+				.end = { rest->end.epoch, rest->end.lsn },
+				.is_whole = true,
+			};
+	}
+	return count;
+}
+
 /* By fabric/protocol/runs.h, the last whole run speaks, or else the first run of all. */
 void sim_disk_read(struct sim_node *node)
 {
@@ -707,6 +738,7 @@ void sim_disk_read(struct sim_node *node)
 	count = find_runs(&drive->directory, runs);
 	drive->has_part = count > 1 && !runs[0].is_whole &&
 			  PETAL_RUNS_KEY_RUN(runs[0].key) > 1;
+	count = add_rests(drive, runs, count);
 	for (unsigned n = 0; n < node->sim->ring_count; n++) {
 		uint64_t id = node->sim->rings[n].config.id;
 		uint32_t silent = petal_promise_silent(&drive->promised, id);

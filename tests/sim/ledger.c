@@ -22,22 +22,41 @@ bool sim_ledger_holds(const struct sim_ring *ring, struct sim_spot end,
 	       (end.epoch == spot.epoch && end.lsn >= spot.lsn);
 }
 
-static struct sim_deed find_deed(const struct sim_ring *ring,
-				 const struct petal_record_durable *record)
+static struct sim_deed *find_deed(const struct sim_ring *ring, uint64_t session,
+				  uint64_t sequence)
 {
 	size_t i = ring->openings.count;
+
+	while (i > 0 && ring->openings.at[i - 1].session != session)
+		i--;
+	SIM_EXPECT(ring->sim,
+		   i > 0 && sequence - 1 < ring->openings.at[i - 1].deeds.count,
+		   "r%u accepts a record that nobody has published",
+		   ring->index);
+	return &ring->openings.at[i - 1].deeds.at[sequence - 1];
+}
+
+bool sim_ledger_has(const struct sim_ring *ring, uint32_t epoch,
+		    uint64_t session, uint64_t sequence)
+{
+	struct sim_spot spot = find_deed(ring, session, sequence)->spot;
+
+	return spot.lsn != 0 &&
+	       sim_ledger_holds(ring, (struct sim_spot){ epoch, UINT64_MAX },
+				spot);
+}
+
+static struct sim_deed accept_deed(const struct sim_ring *ring,
+				   const struct petal_record_durable *record)
+{
+	struct sim_deed *deed;
 
 	if (record->session == 0 ||
 	    record->record.type == PETAL_RECORD_TYPE_PADDING)
 		return (struct sim_deed){ 0 };
-	while (i > 0 && ring->openings.at[i - 1].session != record->session)
-		i--;
-	SIM_EXPECT(ring->sim,
-		   i > 0 && record->sequence - 1 <
-				    ring->openings.at[i - 1].deeds.count,
-		   "r%u accepts a record that nobody has published",
-		   ring->index);
-	return ring->openings.at[i - 1].deeds.at[record->sequence - 1];
+	deed = find_deed(ring, record->session, record->sequence);
+	deed->spot = (struct sim_spot){ record->epoch, record->lsn };
+	return *deed;
 }
 
 static bool is_dropped(const struct petal_record_durable *record)
@@ -146,7 +165,7 @@ struct sim_epoch *sim_ledger_note(struct sim_ring *ring,
 			   ring->index);
 		pos += petal_record_extent(record->record.length);
 		noted->end_pos = pos;
-		noted->deed = find_deed(ring, record);
+		noted->deed = accept_deed(ring, record);
 		if (noted->deed.queue == 0 && is_dropped(record))
 			noted->deed = (struct sim_deed){ 0 };
 		note_delay(ring, epoch, record, &noted->deed);

@@ -206,6 +206,8 @@ struct sim_node {
 	char whole_inc[SIM_RINGS][PETAL_RING_CONFIG_INC_BYTES];
 	uint32_t promised
 		[SIM_RINGS]; /* the last epoch, whatever it has forgotten since */
+	/* The last epoch in which it had a place without the memory that has counted there. */
+	uint32_t returned[SIM_RINGS];
 	/* The process that has closed each ring after its deletion. */
 	uint64_t closed_life[SIM_RINGS];
 	bool was_full; /* it has given up a log, because its journal was full */
@@ -219,6 +221,7 @@ struct sim_deed {
 	uint32_t numbers[2]; /* of messages, from 1 on; 0: none */
 	uint8_t queue;       /* in which it acknowledges them; 0: it puts one */
 	bool is_repeated;
+	struct sim_spot spot; /* lsn 0: no primary has accepted it */
 };
 
 struct sim_record {
@@ -302,7 +305,9 @@ struct sim_ring {
 	uint64_t end_pos;  /* of the log that was looked at last */
 	/* So many memories, and disks, were lost at a time since the ring was last safe. */
 	unsigned lost_memories, lost_disks;
-	bool accepts_loss;   /* an operator has said so since then */
+	bool accepts_loss; /* an operator has said so since then */
+	bool lacks_third; /* since then, disks have gone on while a member was out of reach */
+	uint32_t lost_epoch; /* the latest one of which acknowledged records are lost */
 	uint32_t loss_epoch; /* the latest one that began with a permitted loss */
 	uint32_t cold_epoch; /* the latest one that may have begun with a log from a disk */
 	uint32_t last_put; /* the message that a primary has accepted last */
@@ -471,6 +476,9 @@ bool sim_ledger_holds(const struct sim_ring *ring, struct sim_spot end,
 /* Notes the records that a primary has accepted since the last call. */
 struct sim_epoch *sim_ledger_note(struct sim_ring *ring,
 				  const struct daemon_ring *slot);
+/* Whether the log of @epoch has this record of a program. */
+bool sim_ledger_has(const struct sim_ring *ring, uint32_t epoch,
+		    uint64_t session, uint64_t sequence);
 /* Checks the whole log of an empty ring, and returns its number of messages. */
 unsigned sim_ledger_audit(struct sim_ring *ring);
 void sim_ledger_close(struct sim_ring *ring);

@@ -190,6 +190,11 @@ static int ask_outcome(struct sim_program *p, struct sim_put *put)
 		return err == -PETAL_ENOTPRIMARY ? 1 : err;
 	if (!json_is_true(json_object_get(ring->sim->answer, "decided")))
 		return 1;
+	SIM_EXPECT(ring->sim,
+		   sim_ledger_has(ring, PETAL_SESSION_EPOCH(p->handle.session),
+				  put->session, put->ticket.sequence),
+		   "I13: r%u lacks message %u, and says that it has it",
+		   ring->index, put->number);
 	put->found_by = p->handle.session;
 	put->ticket.end_pos = (uint64_t)answered(ring->sim, "pos");
 	return 0;

@@ -172,8 +172,12 @@ static void note_ring(struct sim *sim, const struct swap *swap)
 		   petal_ring_config_parse(name, swap->value, swap->length,
 					   sim->entries.count, c) == 0,
 		   "a node writes a value of %s that nobody can read", name);
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		ring->formers[i] = daemon_former_of(c, i);
+		if (strcmp(c->incs[i], DAEMON_LOST_INCARNATION) == 0)
+			sim->nodes[c->members[i]].returned[ring->index] =
+				c->epoch;
+	}
 	sim_tell(
 		sim,
 		"registry: %s epoch %u %s at n%u; n%u %.4s %.4s, n%u %.4s %.4s, "
@@ -199,6 +203,11 @@ static void note_ring(struct sim *sim, const struct swap *swap)
 			ring->lost_memories >= 2 || ring->accepts_loss,
 		"%s is recovered from disks, and two members have their memory",
 		name);
+	SIM_EXPECT(sim,
+		   c->recovering || ring->lost_epoch == 0 ||
+			   c->loss.epoch > ring->lost_epoch,
+		   "%s opens without records of epoch %u, and does not say so",
+		   name, ring->lost_epoch);
 	sim_programs_wake(ring);
 }
 

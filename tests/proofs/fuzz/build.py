@@ -109,7 +109,7 @@ def sim(root):
     histories = [path for name in ("trio*", "voters", "world")
                  for path in root.glob(f"tests/sim/{name}.c")]
     return [*replica(root), *journal(root), "fabric/replica/disks.c",
-            "fabric/replica/restore.c", "fabric/replica/say.c",
+            "fabric/replica/restore.c", "fabric/replica/rests.c", "fabric/replica/say.c",
             "fabric/daemon/promise_file.c",
             "fabric/replica/had.c", "fabric/replica/space.c", "fabric/replica/tie.c",
             "fabric/replica/former.c", "fabric/daemon/keeper.c", "fabric/replica/promise.c",

@@ -305,6 +305,7 @@ static const struct replica_world world = {
 	},
 	.files = {
 		.read = daemon_files_read,
+		.replace = daemon_files_replace,
 		.remove = daemon_files_remove,
 		.jot = daemon_files_jot,
 		.promise_waits = promise_waits,
