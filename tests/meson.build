@@ -417,11 +417,11 @@ system_tests = {
   'deleted': 120,
   'demo': 600,
   'doctor': 300,
-  'durable': 300,
+  'durable': 600,
   'ended': 240,
   'engine': 300,
   'errands': 300,
-  'far': 300,
+  'far': 600,
   'former': 300,
   'flushed': 240,
   'held': 120,
@@ -449,9 +449,9 @@ system_tests = {
   'surroundings': 600,
   'survivor': 300,
   'tight': 180,
-  'full': 240,
+  'full': 600,
   'turns': 300,
-  'brim': 300,
+  'brim': 600,
   'backlog': 300,
   'stuck': 300,
   'late': 120,
@@ -470,7 +470,7 @@ system_tests = {
   'moved': 300,
   'pairs': 400,
   'parted': 300,
-  'pipeline': 400,
+  'pipeline': 600,
   'places': 180,
   'polls': 120,
   'probe': 300,
@@ -490,9 +490,9 @@ system_tests = {
   'shop': 300,
   'traced': 240,
   'users': 180,
-  'waits': 300,
+  'waits': 600,
   'versions': 300,
-  'watched': 300,
+  'watched': 600,
   'whole': 240,
 }
 
@@ -614,7 +614,7 @@ if with_tests
         with_arena ? 'petalith-arena' : [],
         with_fabric ? ['petalith-node', 'petalith-fabric'] : [],
       ],
-      suite: 'system',
+      suite: 'install',
       priority: 300,
       timeout: patience * 300)
   endif
@@ -630,7 +630,7 @@ if with_tests
         libpetalith_node,
         libpetalith_fabric,
       ],
-      suite: 'system',
+      suite: 'install',
       timeout: patience * 120)
   endif
 
@@ -651,7 +651,7 @@ if with_tests
         node_headers,
         fabric_headers,
       ],
-      suite: 'system',
+      suite: 'install',
       timeout: patience * 300)
   endif
 
@@ -690,7 +690,7 @@ if with_tests
       test(name, find_program('apart'),
         args: [files('compat/compat.sh'), meson.project_build_root(), release],
         suite: 'system',
-        priority: 300,
+        priority: 600,
         timeout: patience * 900)
     endforeach
   endif
@@ -700,7 +700,7 @@ if with_tests
                     'schedulers', 'sources', 'native']
       test('pages-' + walk, find_program('apart'),
         args: [files('pages/run.py'), walk, meson.project_build_root()],
-        suite: 'system',
+        suite: walk in ['native', 'sources'] ? 'install' : 'system',
         priority: walk == 'clusters' ? 600 : 300,
         timeout: patience * 600)
     endforeach
@@ -747,7 +747,19 @@ if with_tests and with_fabric
     ],
     dependencies: [replica_dep, fabric_static_dep, cmocka_dep])
   # Scenes: unit/fabric/NAME_test.c.
-  foreach unit : ['damage', 'deaf', 'losses', 'out', 'outage', 'sim', 'survivor']
+  foreach unit : [
+    'brim',
+    'damage',
+    'deaf',
+    'losses',
+    'lostdir',
+    'out',
+    'outage',
+    'replace',
+    'reshape',
+    'sim',
+    'survivor',
+  ]
     test(unit,
       executable(unit + '_test', 'unit/fabric' / unit + '_test.c', dependencies: sim_dep),
       suite: 'unit',

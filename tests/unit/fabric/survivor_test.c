@@ -3,6 +3,7 @@
  * Five nodes, and a ring that loses two members at once. The last member goes on alone if it cannot
  * lack an acknowledged record. Otherwise it waits for another member, or for an operator.
  */
+#include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"
 
 static void lose_two(void)
@@ -133,6 +134,31 @@ static void one_disk__is_enough_at_disk3(void)
 	assert_true(sim_take(sim, RING) >= 2 * BATCH);
 }
 
+/* The batch looks torn, and yet all three disks had acknowledged it. */
+static void one_disk_that_dropped_its_newest_batch__waits(void)
+{
+	struct sim_directory *directory;
+
+	begin(5, PETAL_RING_CONFIG_REPLACE, PETAL_LEVEL_DISK3);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	for (uint32_t node = 1; node <= 5; node++)
+		sim_kill(sim, node, SIM_PROCESS);
+	directory = &sim->nodes[last].drive.directory;
+	directory->journal[directory->newest + 256] ^= 1;
+	/* The checker must not ask for three copies, now that the scene has broken one. */
+	sim->rings[RING].acked[PETAL_LEVEL_DISK3] = (struct sim_spot){ 0 };
+	sim_start(sim, last);
+	sim_start(sim, spares[0]);
+	sim_start(sim, spares[1]);
+	assert_waits(last, -PETAL_EDATALOSS, "batches could not be read");
+	sim_kill(sim, last, SIM_PROCESS);
+	sim_start(sim, last);
+	assert_waits(last, -PETAL_EDATALOSS, "batches could not be read");
+	sim_start(sim, first);
+	sim_start(sim, other);
+	assert_all_there(1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -143,6 +169,7 @@ int main(void)
 		SCENE(member_that_came_back__goes_on),
 		SCENE(registry_without_a_majority__lets_nothing_recover),
 		SCENE(one_disk__is_enough_at_disk3),
+		SCENE(one_disk_that_dropped_its_newest_batch__waits),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Small journals. Waiting messages fill them, and give the room back when they are taken or their
+ * ring is deleted. A few waiting messages do not keep the room that another ring has used since.
+ */
+#include "tests/sim/private.h"
+#include "tests/unit/fabric/scene.h"
+
+#define MANY 400u /* messages, of 500 bytes on average */
+
+static void begin_rings(unsigned count)
+{
+	sim = sim_open(&(struct sim_options){ .seed = seed,
+					      .journal_bytes = 1088 << 10 });
+	for (unsigned i = 0; i < count; i++)
+		sim_create(sim, 1,
+			   &(struct sim_shape){ .data_bytes = 512 << 10,
+						.slots = 512,
+						.message_bytes = 1000 });
+}
+
+static unsigned unanswered(void)
+{
+	unsigned count = 0;
+
+	for (unsigned ring = 0; ring < SIM_RINGS; ring++)
+		count += sim_unanswered(sim, ring);
+	return count;
+}
+
+/* Ring 0 gets the oldest messages. */
+static void fill(void)
+{
+	begin_rings(SIM_RINGS);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	for (unsigned ring = 1; ring < SIM_RINGS; ring++)
+		sim_offer(sim, ring, MANY, PETAL_LEVEL_DISK2);
+	sim_run(sim, LONG_NS);
+	assert_marked(sim, "the journal is full");
+	assert_true(unanswered() > 0);
+}
+
+static void assert_room_again(void)
+{
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	assert_all_there(2);
+}
+
+static void taken_messages__give_their_room_back(void)
+{
+	fill();
+	for (unsigned ring = 1; ring < SIM_RINGS; ring++)
+		assert_int_equal(sim_take(sim, ring), MANY);
+	assert_room_again();
+}
+
+static void deleted_rings__give_their_room_back(void)
+{
+	fill();
+	for (unsigned ring = 1; ring < SIM_RINGS; ring++)
+		assert_ok(sim_order(sim, 2, "{'op':'ring-delete','name':'r%u'}",
+				    ring));
+	assert_room_again();
+}
+
+static void full_journals__let_rings_open_after_a_failover(void)
+{
+	fill();
+	sim_kill(sim, 1, SIM_PROCESS);
+	for (unsigned ring = 0; ring < SIM_RINGS; ring++)
+		assert_open(sim, ring);
+	assert_all_there(1);
+}
+
+/* The journals write the waiting messages again, so two disks have them after many laps. */
+static void waiting_messages__keep_no_room_of_another_ring(void)
+{
+	begin_rings(2);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK2);
+	for (unsigned node = 1; node <= 3; node++) {
+		while (sim->nodes[node].d->counts.renewals < 3) {
+			assert_true(sim_now_ns(sim) < SIM_PATIENCE_NS);
+			sim_offer(sim, 1, BATCH, PETAL_LEVEL_DISK2);
+			sim_take(sim, 1);
+		}
+	}
+	sim_offer(sim, 1, BATCH, PETAL_LEVEL_DISK2);
+	sim_run(sim, PETAL_US(1000 + 700 * (seed % 8)));
+	assert_int_equal(sim_marks(sim, "has no room"), 0);
+	for (unsigned node = 1; node <= 3; node++)
+		sim_kill(sim, node, SIM_POWER);
+	sim_start(sim, 2);
+	sim_start(sim, 3);
+	assert_int_equal(sim_take(sim, RING), BATCH);
+	sim_take(sim, 1);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		SCENE(taken_messages__give_their_room_back),
+		SCENE(deleted_rings__give_their_room_back),
+		SCENE(full_journals__let_rings_open_after_a_failover),
+		SCENE(waiting_messages__keep_no_room_of_another_ring),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
