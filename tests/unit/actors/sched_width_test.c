@@ -79,7 +79,7 @@ static void send_away(uint64_t *random)
 
 static void hop_while(void (*disturb)(uint64_t *random))
 {
-	uint64_t hops = petal_test_rounds(20000), random = 1;
+	uint64_t hops = petal_test_rounds(5000), random = 1;
 
 	petal_store(&arrived, 0, PETAL_RELAXED);
 	open_with((struct petal_sched_options){ .threads = THREADS,

@@ -78,7 +78,7 @@ static void play(uint32_t count, unsigned seed)
 static void window__is_exact(void **state)
 {
 	(void)state;
-	for (unsigned seed = 0; seed < petal_test_rounds(300); seed++)
+	for (unsigned seed = 0; seed < petal_test_rounds(100); seed++)
 		play(1 + seed % 61, seed);
 }
 

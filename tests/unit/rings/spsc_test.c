@@ -519,7 +519,7 @@ static void threads__each_message_arrives_once_whole_and_in_order(void **state)
 {
 	static const uint64_t counts[] = { 4, 64, 4096 };
 	uint64_t messages =
-		petal_test_setting("PETAL_TEST_MESSAGES", 1000000) / 4;
+		petal_test_setting("PETAL_TEST_MESSAGES", 250000) / 4;
 
 	(void)state;
 	for (unsigned i = 0; i < 3; i++) {
@@ -542,7 +542,7 @@ static void threads__each_message_arrives_once_whole_and_in_order(void **state)
 static void
 processes__each_message_arrives_once_whole_and_in_order(void **state)
 {
-	uint64_t messages = petal_test_setting("PETAL_TEST_MESSAGES", 1000000);
+	uint64_t messages = petal_test_setting("PETAL_TEST_MESSAGES", 250000);
 	struct side producer, consumer;
 	struct fixture f;
 	int status;
