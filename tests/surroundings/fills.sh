@@ -1,6 +1,7 @@
 # A disk that gets full while the pipeline runs, and has room again later.
 # Mounts something.
-# shellcheck shell=bash disable=SC2154
+# shellcheck shell=bash disable=SC2034,SC2154
+programs=pipeline
 
 prepare() {
 	mount -t tmpfs -o size=400m tmpfs "$work"

@@ -1,9 +1,9 @@
-# 64 KiB of locked memory, which counts for who may not exceed it.
+# 256 descriptors, as an old service manager allows, and 64 KiB of locked memory.
 # shellcheck shell=bash
 
 surrounded() {
 	local may=()
 	((EUID)) || may=(setpriv --bounding-set=-ipc_lock)
-	ulimit -l 64
+	ulimit -n 256 -l 64
 	inside "${may[@]}" "$@"
 }
