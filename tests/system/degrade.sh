@@ -22,10 +22,7 @@ NODES_MORE='member_out_ms = 1500'
 # backups in $out, the node that is no member in $spare.
 begin() {
 	ring=${1:-default}
-	made() {
-		(inside "$client" make "$sandbox/1" "$ring" "$@") 2>/dev/null
-	}
-	until_true "$READY_S" made "$@" || complain "cannot make a ring"
+	await_made inside "$client" make "$sandbox/1" "$ring" "$@"
 	await 1 whole
 	out=2
 	ring_is 1 '2 in state' || out=3

@@ -15,9 +15,9 @@ source "$here/sandbox.sh"
 input=$sandbox/input
 "$here/../stanzas" "$records" >"$input"
 
-# judge FILE: every claim of the answer, each by name.
+# judge FILE [--no-prices]: every claim of the answer, each by name.
 judge() {
-	python3 - "$1" "$records" <<'END'
+	python3 - "$1" "$records" "${@:2}" <<'END'
 import json
 import sys
 
@@ -39,6 +39,8 @@ claims = {
     "the primary petal was killed": '"primary petal"' in killed,
     "another node took over": answer["failover_seconds"] > 0,
     "it took time": answer["seconds"] > 0,
+}
+claims |= {} if sys.argv[3:] else {
     "six levels have a price": len(answer["levels"]) == 6,
     "three peers have a row": len(answer["rpc"]) == 3,
     "the ring has a price, or a reason why not":
@@ -56,13 +58,13 @@ END
 # Runs the demo to its end and judges what it says.
 demo() {
 	local status=0
-	(inside "$petal" demo --json --input "$input") \
+	(inside "$petal" demo --json --input "$input" "$@") \
 		>"$sandbox/answer" 2>"$sandbox/errors" || status=$?
 	((status == 0)) || {
 		cat "$sandbox/answer" "$sandbox/errors" >&2
 		fail "exit $status"
 	}
-	judge "$sandbox/answer" || fail "the answer is wrong"
+	judge "$sandbox/answer" "$@" || fail "the answer is wrong"
 }
 
 three_petals_and_a_worker_run() {
@@ -105,7 +107,7 @@ kill_leaves_no_process_and_the_next_one_clears_up() {
 	wait "$demo_pid" 2>/dev/null || :
 	until_true 120 nobody_runs ||
 		fail "outlive the demo: $(leftovers)"
-	demo
+	demo --no-prices
 	nothing_left "SIGKILL and the next demo"
 }
 

@@ -14,7 +14,7 @@ NODES_CLIENTS=yes
 source "$here/nodes.sh"
 
 LIMIT_S=120 # ends a hang only
-WATCH_S=5
+CALLS=4
 
 make_key "$sandbox/key"
 for node in 1 2 3; do
@@ -46,7 +46,9 @@ kill -CONT "${pid_of[1]}"
 until_true "$LIMIT_S" grep -q 'error petald: node 1 refuses this node' "$sandbox/3.log" ||
 	complain 'node 3 does not say who refuses it'
 begun=$SECONDS
-sleep "$WATCH_S"
+ups=$(status_of 3 's["members"]["ups"]')
+until_true "$LIMIT_S" status_is 3 "s['members']['ups'] > $ups + $CALLS" ||
+	complain 'node 3 does not call node 1 again'
 lines=$(grep -c "node 1 refuses this node\|node 1 'n1' is" "$sandbox/3.log")
 ((lines <= 4 + (SECONDS - begun) / 60)) || complain "node 3 says so in $lines lines"
 

@@ -45,13 +45,9 @@ journal = json.load(sys.stdin)["journal"]
 print(journal["engine"], journal["engine_reason"], sep=": ")'
 }
 
-ring_is_made() {
-	(inside "$client" make "$sandbox/1" "$1") 2>/dev/null
-}
-
 # load RING: until the client has put for a while.
 load() {
-	until_true "$READY_S" ring_is_made "$1" || complain "cannot make a ring"
+	await_made inside "$client" make "$sandbox/1" "$1"
 	(inside timeout "$LIMIT_S" "$client" load "$1" disk2 1 \
 		"$sandbox/1" "$sandbox/2" "$sandbox/3") \
 		>"$sandbox/$1.told" 2>"$sandbox/errors" &

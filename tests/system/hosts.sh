@@ -17,10 +17,6 @@ RINGS=6
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
-ring_is_made() {
-	(inside "$client" make "$sandbox/1" "$1") 2>/dev/null
-}
-
 # rings NODE: a line for each, "PRIMARY HOST HOST HOST NAME", as that node knows it.
 # The status tells whether all members are in, which does not matter here.
 rings() {
@@ -43,7 +39,7 @@ all_have_moved() {
 
 start_all
 for ((i = 1; i <= RINGS; i++)); do
-	until_true "$READY_S" ring_is_made "ring-$i" || fail "cannot make a ring"
+	await_made inside "$client" make "$sandbox/1" "ring-$i"
 done
 known() {
 	[[ $(rings 9 | wc -l) == "$RINGS" ]]

@@ -4,6 +4,8 @@
 # hand out what others have done since. A node that stands by has a log of the registry at once,
 # so it is also killed before it was told all.
 #
+# unit/fabric/lostdir_test.c shows that the node refuses the old primary however long that calls.
+#
 #   tests/system/lostdir.sh PETAL MAKER
 
 set -euo pipefail
@@ -72,7 +74,6 @@ lose() {
 	if ((lost == spare)); then
 		killed "$lost"
 		start_lost "$lost" "$old"
-		sleep 2 # The old primary calls it several times a second.
 	else
 		until_true "$READY_S" grep -q 'or lost its directory: it has no vote' \
 			"$sandbox/$lost.log" ||

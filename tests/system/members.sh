@@ -20,10 +20,6 @@ ring=orders
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
-ring_is_made() {
-	(inside "$client" make "$sandbox/1" "$ring") 2>/dev/null
-}
-
 # node COMMAND ARGUMENT...: petal node, at node 2.
 node() {
 	(inside timeout 60 "$petal" node "$1" --dir "$sandbox/2" "${@:2}") \
@@ -109,7 +105,7 @@ for i in 1 2 3; do
 	((i != 2)) || sed -i "/^node = /r $sandbox/more" "$sandbox/2.conf"
 	start "$i"
 done
-until_true "$READY_S" ring_is_made || complain 'cannot make a ring'
+await_made inside "$client" make "$sandbox/1" "$ring"
 until_true "$READY_S" has_releases 2 || complain "no releases: $(cat "$sandbox/status")"
 see 'n.get("message_version") == 13' 1 2 3
 

@@ -24,10 +24,7 @@ ROUND_S=600 # until a journal is full, however busy the disk is
 # load RING: at work at node 1, and then at rest; its last lsn in $last.
 load() {
 	ring=$1
-	made() {
-		(inside "$client" make "$sandbox/1" "$ring") 2>/dev/null
-	}
-	until_true "$READY_S" made || complain 'cannot make a ring'
+	await_made inside "$client" make "$sandbox/1" "$ring"
 	await 1 whole
 	(inside timeout "$LIMIT_S" "$client" load "$ring" disk2 1 \
 		"$sandbox"/[1-3]) >"$sandbox/told" 2>"$sandbox/errors" &

@@ -24,10 +24,6 @@ if [[ -n $no_networks ]]; then
 	exit 77
 fi
 
-ring_is_made() {
-	(within 1 "$distant" make "$sandbox/1" "$ring") 2>/dev/null
-}
-
 # A client that knows its connection alone asks each second whether somebody is there.
 cat >"$sandbox/untold.py" <<'E2'
 import json
@@ -132,7 +128,7 @@ freeze() {
 }
 
 start_all
-until_true "$READY_S" ring_is_made || complain 'no ring is made'
+await_made within 1 "$distant" make "$sandbox/1" "$ring"
 
 goes_on 'a host that is cut off' cut_off join_again
 goes_on 'a host that is frozen' freeze thaw

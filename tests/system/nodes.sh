@@ -116,12 +116,14 @@ killed() {
 	done
 }
 
-# status_of NODE EXPRESSION: prints it. The node's status is s.
+# status_of NODE EXPRESSION: prints it. The node's status is s. Python reads the JSON as a literal,
+# because the module json would double the time of each call.
 status_of() {
 	{ (inside timeout "$LOOK_S" "$petal" status --json --dir "$sandbox/$1") || :; } |
 		python3 -c '
-import json, sys
-print(eval(sys.argv[1], {"s": json.load(sys.stdin)}))' "$2"
+import sys
+s = eval(sys.stdin.read(), {"true": True, "false": False, "null": None})
+print(eval(sys.argv[1]))' "$2"
 }
 
 # status_is NODE EXPRESSION
@@ -148,6 +150,15 @@ start_all() {
 		start "$node"
 	done
 	until_true "$READY_S" all_are_up || complain 'node 1 does not see all nodes'
+}
+
+succeeds() {
+	("$@") 2>"$sandbox/errors.made"
+}
+
+# await_made COMMAND...: repeats a command that makes a ring, which a new cluster refuses at first.
+await_made() {
+	until_true "$READY_S" succeeds "$@" || complain 'cannot make a ring'
 }
 
 # stops NODE...: one after the other is asked to end, and ends well. That may move a primary.

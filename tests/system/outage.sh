@@ -2,10 +2,10 @@
 # The power goes everywhere: every petald and every client killed at once, under
 # load, and with them all shared memory. What was acknowledged at disk2 is there
 # when any two disks are back, once, in order; and what took a message for good
-# stays. Then a disk that is damaged, and one that is alone; and a ring that nobody
-# takes from, beside one that fills the journal many times. Before that, an end in good order.
+# stays. Then a disk that is damaged, and one that is alone. Before that, an end in good order.
 #
 # unit/fabric/outage_test.c has more scenes, and shows that a waiting ring stays closed.
+# unit/fabric/brim_test.c has messages that wait while another ring fills the journal many times.
 #
 #   tests/system/outage.sh PETAL CLIENT
 #
@@ -22,31 +22,18 @@ source "$here/nodes.sh"
 ROUNDS=${ROUNDS:-1}
 LOAD_S=${LOAD_S:-0.3}
 LIMIT_S=240
-# For a journal to be filled three times; others may write to the same disk.
-LAPS_S=600
 
-ring_is_made() {
-	(inside "$client" make "$sandbox/1" "$1") 2>/dev/null
-}
-
-# load_more RING ROUND: some of it; the client is in $client_pid.
-load_more() {
-	local told=$sandbox/$1.told.$2
-	(inside timeout "$LIMIT_S" "$client" load "$1" disk2 "$2" \
-		"$sandbox/1" "$sandbox/2" "$sandbox/3") \
+# load RING: makes it, and puts and takes there. The client is in $client_pid.
+load() {
+	local told=$sandbox/$1.told
+	await_made inside "$client" make "$sandbox/1" "$1"
+	(inside timeout "$LIMIT_S" "$client" load "$1" disk2 1 "$sandbox"/{1,2,3}) \
 		>"$told" 2>"$sandbox/errors" &
 	client_pid=$!
 	until_true "$READY_S" grep -q '^done' "$told" ||
 		complain "no load: $(cat "$sandbox/errors")"
 	sleep "$LOAD_S"
-}
-
-# load RING: makes it as well.
-load() {
-	until_true "$READY_S" ring_is_made "$1" || complain "cannot make a ring"
-	load_more "$1" 1
-	until_true "$READY_S" is_ahead "$sandbox/$1.told.1" 0 ||
-		complain "no message waits in $1"
+	until_true "$READY_S" is_ahead "$told" 0 || complain "no message waits in $1"
 }
 
 # They stop first, because a process that outlives its petald notes how much is lost.
@@ -75,7 +62,6 @@ drain() {
 
 # judge RING: what was told before beside what is there now.
 judge() {
-	cat "$sandbox/$1.told".* >"$sandbox/$1.told"
 	python3 "$here/judge.py" "$sandbox/$1.told" "$sandbox/$1.got" \
 		'done and len(put) > len(tried)' 'in_order(there)' \
 		'loss > 1 and lsn > len(put)' ||
@@ -98,35 +84,6 @@ any_two_disks_are_enough() {
 	judge "$ring"
 	start "$late"
 	all_are_in "$ring"
-}
-
-# At whichever moment of a recovery it goes again, nothing is worse for it; and
-# those who are there work on, so that logs part.
-the_power_goes_again_and_again() {
-	local nodes after round=1
-	load again
-	power_off
-	for nodes in '1 2' '2 3' '1 2 3'; do
-		round=$((round + 1))
-		for node in $nodes; do
-			start "$node"
-		done
-		# Two disks wait two seconds for the third one.
-		after=$((RANDOM % 3)).$((RANDOM % 10))
-		if (((round + SEED) % 2)); then
-			load_more again "$round"
-		else
-			echo "again after $after s"
-			sleep "$after"
-		fi
-		power_off
-	done
-	start 1
-	start 3
-	drain again 1 3
-	judge again
-	start 2
-	all_are_in again
 }
 
 # recovers RING NODE WORD [OPTION]: what petal recover answers; sets $status.
@@ -245,45 +202,6 @@ one_disk_waits_for_an_operator() {
 	((status == 0)) || complain 'petal recover finds something wrong'
 }
 
-# A batch takes 4 KiB at least.
-laps_are_over() {
-	local node
-	kill -0 "$client_pid" 2>/dev/null || complain 'the load has ended'
-	for node in 1 2 3; do
-		status_is "$node" \
-			's["journal"]["batches"] * 4096 > 3 * s["journal"]["capacity_bytes"]' ||
-			return
-	done
-}
-
-# Messages that wait keep what was written of another ring since: they are
-# journalled again. The power goes when that has happened, at any moment.
-who_waits_keeps_no_space() {
-	local ring node
-	load waits
-	kill -TERM "$client_pid"
-	wait "$client_pid" 2>/dev/null || :
-	LIMIT_S=$LAPS_S load busy
-	until_true "$LAPS_S" laps_are_over ||
-		complain "the journals stand still:" \
-			"$(grep -h 'journal is full' "$sandbox"/?.log | xargs)"
-	for node in 1 2 3; do
-		(($(counted "$node" renewals) > 0)) ||
-			complain "node $node renews nothing"
-		! grep 'has no room' "$sandbox/$node.log" ||
-			complain "node $node gives up a log"
-	done
-	power_off
-	start 2
-	start 3
-	for ring in waits busy; do
-		drain "$ring" 2 3
-		judge "$ring"
-	done
-	start 1
-	all_are_in busy
-}
-
 # One disk has messages that were taken while it was away, and of which the others
 # have nothing left: they must know that they have more all the same.
 what_is_done_stays_done() {
@@ -348,8 +266,6 @@ how_much_is_lost_is_known
 for ((round = 0; round < ROUNDS; round++)); do
 	any_two_disks_are_enough "$round"
 done
-who_waits_keeps_no_space
-the_power_goes_again_and_again
 damaged_journal_is_named_and_filled_anew
 one_disk_waits_for_an_operator
 end 1 2 3

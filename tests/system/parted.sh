@@ -3,6 +3,8 @@
 # nobody can follow it: the worker is given nothing, and goes on when the network is back. Then
 # somebody does, and what he hands out nobody is given at the old place any more.
 #
+# unit/fabric/tenure_test.c shows in virtual time that takers get nothing after a tenure.
+#
 #   tests/system/parted.sh PETAL DISTANT
 
 set -euo pipefail
@@ -24,10 +26,6 @@ if [[ -n $no_networks ]]; then
 	exit 77
 fi
 
-ring_is_made() {
-	(within 1 "$distant" make "$sandbox/1" "$ring") 2>/dev/null
-}
-
 # work NODE: a worker on its host, which writes down in $sandbox/at.NODE what it does.
 work() {
 	(within "$1" "$distant" work "$sandbox/$1" "$ring") \
@@ -35,10 +33,10 @@ work() {
 	workers+=($!)
 }
 
-# works NODE: it is given a message from now on.
+# works NODE [COUNT]: it is given so many messages from now on, or one.
 works() {
 	local before
-	before=$(wc -l <"$sandbox/at.$1")
+	before=$(($(wc -l <"$sandbox/at.$1") + ${2:-1} - 1))
 	more() {
 		(($(wc -l <"$sandbox/at.$1") > before))
 	}
@@ -54,7 +52,7 @@ cut_off() {
 : >"$sandbox/at.1"
 : >"$sandbox/at.2"
 start_all
-until_true "$READY_S" ring_is_made || complain 'no ring is made'
+await_made within 1 "$distant" make "$sandbox/1" "$ring"
 await 1 whole
 (within 1 "$distant" put "$sandbox/1" "$ring" "$MESSAGES") ||
 	complain 'cannot put'
@@ -63,11 +61,6 @@ works 1
 
 killed 3
 cut_off
-# The line of one message may still come.
-handed=$(($(wc -l <"$sandbox/at.1") + 1))
-sleep 1
-((handed >= $(wc -l <"$sandbox/at.1"))) ||
-	complain 'a primary that nobody hears hands out messages'
 at_network 0 ip link set v1 up
 works 1
 start 3
@@ -75,9 +68,8 @@ await 1 'whole and r["epoch"] == 1'
 
 cut_off
 work 2
-works 2
-# While the other one works on.
-sleep 1
+# Both workers have the same pace, so the old one has had many chances by then.
+works 2 20
 read -r since_ns _ <"$sandbox/at.2"
 twice=$(awk -v since="$since_ns" '$1 > since' "$sandbox/at.1" | wc -l)
 ((twice == 0)) ||

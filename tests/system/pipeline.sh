@@ -65,13 +65,7 @@ take() {
 
 # Prints the pid of one program of the pipeline, by its command line.
 find_one() {
-	local pid
-	for pid in $(running | shuf); do
-		{ tr '\0' ' ' <"/proc/$pid/cmdline"; } 2>/dev/null |
-			grep -q -- "$1" || continue
-		echo "$pid"
-		return 0
-	done
+	comm -12 <(running | sort) <(pgrep -f -- "$1" | sort) | shuf -n 1
 }
 
 kill_one() {
@@ -109,7 +103,14 @@ all_is_out() {
 until_true "$LIMIT_S" all_is_out ||
 	fail "$(cat "$sandbox/even" "$sandbox/odd" | wc -l) of $LINES came" \
 		"out: $(cat "$sandbox/errors")"
-sleep 0.5
+# A message that comes twice is out, too, when the queues before it are empty.
+is_empty() {
+	(inside "$petal" graph "$plan") >"$sandbox/graph"
+	grep -qF "\"$1\\n0 ready, 0 leased, 0 delayed" "$sandbox/graph"
+}
+for queue in in middle marked; do
+	until_true "$LIMIT_S" is_empty "$queue" || fail "messages stay: $(cat "$sandbox/graph")"
+done
 all_is_out
 sort -n "$sandbox/even" "$sandbox/odd" >"$sandbox/out"
 seq "$LINES" | sed 's/$/ a b/' | diff - "$sandbox/out" >"$sandbox/diff" ||
@@ -159,12 +160,7 @@ until_true "$LIMIT_S" is_gone || fail 'who was stopped is still there'
 	fail "not started again once: $(cat "$sandbox/errors")"
 
 # With what waits where.
-has_depths() {
-	(inside "$petal" graph "$plan") >"$sandbox/graph"
-	grep -q 'in\\n0 ready, 0 leased, 0 delayed' "$sandbox/graph"
-}
-until_true "$LIMIT_S" has_depths ||
-	fail "the graph has no depths: $(cat "$sandbox/graph")"
+until_true "$LIMIT_S" is_empty in || fail "the graph has no depths: $(cat "$sandbox/graph")"
 grep -q '"queue in" -> "queue audit"' "$sandbox/graph" ||
 	fail "the graph has nobody who follows: $(cat "$sandbox/graph")"
 

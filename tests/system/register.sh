@@ -101,7 +101,7 @@ start_all
 client_pid=$!
 lead
 backups STOP
-sleep 0.2 # for answers to come that must not
+await "$primary" 'r["levels"]["local"] > r["levels"]["mem2"]'
 killed "$primary"
 backups CONT
 goes_on

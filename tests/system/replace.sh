@@ -16,9 +16,6 @@ NODES_COUNT=4
 source "$here/nodes.sh"
 
 ring=ring
-ring_is_made() {
-	(inside "$client" make "$sandbox/1" "$ring") 2>/dev/null
-}
 
 # members NODE: "NODE STATE" of each member, in order of the nodes.
 members() {
@@ -41,7 +38,7 @@ refused() {
 }
 
 start_all
-until_true "$READY_S" ring_is_made || fail "cannot make a ring"
+await_made inside "$client" make "$sandbox/1" "$ring"
 await 1 whole
 read -r first _ second _ third _ <<<"$(members 1)"
 old=$third

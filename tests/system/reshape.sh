@@ -49,12 +49,9 @@ pipeline() {
 }
 
 ring=ring
-ring_is_made() {
-	(inside "$client" make "$sandbox/1" "$ring") 2>/dev/null
-}
 
 start_all
-until_true "$READY_S" ring_is_made || fail "cannot make a ring"
+await_made inside "$client" make "$sandbox/1" "$ring"
 await 1 whole
 at 1 rings --json
 read -r second third spare <<<"$(value \

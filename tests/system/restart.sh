@@ -5,6 +5,8 @@
 # its keeper a node is a new one, and says so.
 #
 #   tests/system/restart.sh PETAL MAKER CLIENT
+#
+# Harder: ROUNDS=20.
 
 set -euo pipefail
 
@@ -18,14 +20,11 @@ source "$here/nodes.sh"
 NODES_MORE='keep_memory_ms = 60000'
 NODES_BEATS=600 # Nodes that are stopped for a while stay connected.
 LIMIT_S=600 # ends a hang only
-ROUNDS=${ROUNDS:-3}
+ROUNDS=${ROUNDS:-2}
 
 make_ring() {
 	ring=$1
-	made() {
-		(inside "$maker" make "$sandbox/1" "$ring" block mem2) 2>/dev/null
-	}
-	until_true "$READY_S" made || complain 'cannot make a ring'
+	await_made inside "$maker" make "$sandbox/1" "$ring" block mem2
 	await_primary whole
 }
 

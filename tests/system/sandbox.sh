@@ -35,7 +35,7 @@ running() {
 			/proc/[0-9]*/environ 2>/dev/null
 		grep -lzF "$sandbox/" /proc/[0-9]*/cmdline 2>/dev/null |
 			while IFS=/ read -r _ _ pid _; do
-				[[ $(cat "/proc/$pid/comm") != petal[d-]* ]] ||
+				! read -r name <"/proc/$pid/comm" || [[ $name != petal[d-]* ]] ||
 					echo "/proc/$pid/cmdline"
 			done 2>/dev/null
 	} | tr -dc '0-9\n' | sort -un
@@ -71,11 +71,12 @@ sandbox_shm=$(stale_shm)
 
 # until_true SECONDS COMMAND...: waits for an event that has no other signal.
 until_true() {
-	local deadline=$((SECONDS + $1))
+	local deadline=$((SECONDS + $1)) next_pause=0.05
 	shift
 	until "$@"; do
 		((SECONDS < deadline)) || return 1
-		sleep 0.2
+		sleep "$next_pause"
+		next_pause=0.2
 	done
 }
 

@@ -36,14 +36,10 @@ expect() {
 	[[ $answer == "$1" ]] || complain "'${*:2}' says '$answer', not '$1'"
 }
 
-ring_is_made() {
-	(inside "$client" make "$sandbox/1" "$ring") 2>/dev/null
-}
-
 # start_sender LEVEL: of a new ring, which node 1 leads.
 start_sender() {
 	ring=$1
-	until_true "$READY_S" ring_is_made || complain 'cannot make a ring'
+	await_made inside "$client" make "$sandbox/1" "$ring"
 	await 1 'r["role"] == "primary" and whole'
 	rm -f "$sandbox/commands" "$sandbox/answers"
 	mkfifo "$sandbox/commands" "$sandbox/answers"

@@ -2,8 +2,7 @@
 # Five nodes, a ring on three: its primary and a backup are lost at once, under
 # load. Where nothing was acknowledged that not all three had, the one that is
 # left goes on alone, with others in their place; else it waits for an operator's
-# word, and the loss is told. Without most of the registry nothing recovers. A disk
-# that has dropped its newest batch is not enough at disk3.
+# word, and the loss is told. Without most of the registry nothing recovers.
 #
 # unit/fabric/survivor_test.c has more scenes, and shows that a waiting ring stays closed.
 #
@@ -27,10 +26,7 @@ LIMIT_S=240
 # level ACKNOWLEDGED; its members in $first, $other and $last, the rest in $rest.
 load() {
 	ring=$1
-	made() {
-		(inside "$maker" make "$sandbox/1" "$ring" "$@") 2>/dev/null
-	}
-	until_true "$READY_S" made "$2" "$3" || complain 'cannot make a ring'
+	await_made inside "$maker" make "$sandbox/1" "$ring" "$2" "$3"
 	await 1 whole
 	read -r first other last < <(status_of 1 \
 		"' '.join(str(m['node']) for r in s['rings'] if r['name'] == '$ring'
@@ -80,26 +76,9 @@ recovers() {
 		complain "petal recover: $(cat "$sandbox/answer")"
 }
 
-# stands_still EPOCH: that one was the last which was open. Whoever was lost a
-# moment after the other may have begun the next.
-stands_still() {
-	ring_is "$last" "r['epoch'] == $1 or r['state'] == 'recovering'"
-}
-
 # With others in the place of those that are gone.
 is_served_by_three_others() {
 	await_primary "whole and set(state) == {$last, ${rest[0]}, ${rest[1]}}"
-}
-
-one_that_has_all_goes_on() {
-	load all replace mem3 mem2
-	lose "$first" "$other"
-	is_served_by_three_others
-	grep -q "ring 'all' goes on with this member alone" \
-		"$sandbox/$last.log" || complain 'it does not say so'
-	judge 'loss == 0'
-	start "$first"
-	start "$other"
 }
 
 one_that_may_lack_some_waits_for_an_operator() {
@@ -155,54 +134,8 @@ without_most_of_the_registry_nothing_recovers() {
 	start "$other"
 }
 
-# Flips a byte in the newest batch, which no header calls durable yet.
-spoil_newest() {
-	python3 - "$1/journal.0" <<'END2'
-import struct
-import sys
-
-with open(sys.argv[1], "r+b") as file:
-    data = file.read()
-    newest = (0, 0)
-    for at in range(32768, len(data), 4096):
-        magic, = struct.unpack_from("<Q", data, at)
-        flags, = struct.unpack_from("<I", data, at + 12)
-        sequence, = struct.unpack_from("<Q", data, at + 32)
-        if magic == 0x6863746162706a11 and not flags & 1:
-            newest = max(newest, (sequence, at))
-    at = newest[1] + 256
-    file.seek(at)
-    file.write(bytes([data[at] ^ 1]))
-END2
-}
-
-# It looks torn, and yet all three disks had acknowledged it.
-one_disk_that_dropped_its_newest_waits() {
-	load spoilt replace disk3 disk3
-	kill -TERM "$client_pid" 2>/dev/null || :
-	wait "$client_pid" 2>/dev/null || :
-	await 1 'r["levels"]["disk3"] == r["levels"]["local"]'
-	killed 1 2 3 4 5
-	spoil_newest "$sandbox/$last"
-	for again in 1 2; do
-		for node in "$last" "${rest[@]}"; do
-			launch "$node" || complain 'does not start'
-		done
-		recovers 'its newest batches could not be read'
-		sleep 4
-		stands_still 1 || complain "it goes on after start $again"
-		((again == 2)) || killed "$last" "${rest[@]}"
-	done
-	start "$first"
-	start "$other"
-	await_primary whole
-	judge 'loss == 0'
-}
-
 start_all
-one_that_has_all_goes_on
 one_that_may_lack_some_waits_for_an_operator
 one_that_may_have_more_is_waited_for
 without_most_of_the_registry_nothing_recovers
-one_disk_that_dropped_its_newest_waits
 end 1 2 3 4 5

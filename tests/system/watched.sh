@@ -44,6 +44,24 @@ is_said() {
 	grep -q -- "$1" "$sandbox/errors"
 }
 
+# Prints how often worker 'one' has waited for a question of petal run. Its second thread answers.
+questions() {
+	local pid
+	pid=$(pgrep -f -P "$run_pid" 'run-worker .* one') || pid=none
+	grep -s '^voluntary' "/proc/$pid/task/"*/status |
+		awk -v main="/task/$pid/" '!index($0, main) { sum += $NF } END { print sum + 0 }'
+}
+
+is_asked() {
+	(($(questions) > $1))
+}
+
+# petal run asks twice in silence_ms, and ends a slow worker one question later.
+await_verdict() {
+	until_true "$LIMIT_S" is_asked "$(($(questions) + 3))" ||
+		fail "the worker is not left alone: $(cat "$sandbox/errors")"
+}
+
 # The first program takes long for each message, but never too long for one.
 cat >"$plan" <<'END'
 [pipeline]
@@ -70,7 +88,7 @@ slow="worker 'one' finished fewer than 8 messages in 8000 ms"
 is_said "$slow" || fail "slow, and nobody says so: $(cat "$sandbox/errors")"
 
 # Nobody who waits for a message is slow.
-sleep 12
+await_verdict
 (($(grep -c "$slow" "$sandbox/errors") == 1)) ||
 	fail "who has nothing to do is slow: $(cat "$sandbox/errors")"
 
@@ -148,7 +166,7 @@ begin
 seq "$MESSAGES" | put
 until_true "$LIMIT_S" is_said "worker 'one': the results of [0-9]* messages could not be put" ||
 	fail "something is lost, and nobody says so: $(cat "$sandbox/errors")"
-sleep 4
+await_verdict
 ! is_said 'fewer than' || fail "who has no room is slow: $(cat "$sandbox/errors")"
 end
 nothing_left 'petal run'

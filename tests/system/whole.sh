@@ -69,10 +69,7 @@ is_back() {
 }
 
 start_all
-made() {
-	(inside "$maker" make "$sandbox/1" "$ring" block mem2) 2>/dev/null
-}
-until_true "$READY_S" made || complain 'cannot make a ring'
+await_made inside "$maker" make "$sandbox/1" "$ring" block mem2
 until_true "$READY_S" all_are_well || complain 'not all are well at first'
 read -r back other <<<"$(list backups)"
 read -ra others <<<"$(list others)"
