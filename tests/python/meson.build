@@ -10,6 +10,6 @@ endforeach
 
 test('pages-python', find_program('../apart'),
   args: [files('../pages/run.py'), 'python'],
-  suite: 'system',
+  suite: 'install',
   priority: 300,
   timeout: patience * 300)
