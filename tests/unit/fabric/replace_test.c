@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Four nodes, a ring on three, and an operator who puts the fourth node in the place of a member. */
+/* Four nodes, a ring on three, and an operator who replaces a member by the fourth node. */
 #include "tests/unit/fabric/scene.h"
 
 #define REPLACE "{'op':'ring-replace','name':'r0','from':%u,'to':%u}"
