@@ -88,6 +88,7 @@ raft_dep = dependency('raft', required: ofi)
 uv_dep = dependency('libuv', required: ofi)
 jansson_dep = dependency('jansson', required: ofi)
 inih_dep = dependency('inih', required: ofi)
+gnutls_dep = dependency('gnutls', version: '>= 3.6.5', required: ofi)
 sodium_dep = dependency('libsodium')
 threads_dep = dependency('threads')
 microhttpd_dep = dependency('libmicrohttpd', required: get_option('metrics'))
@@ -102,7 +103,7 @@ jemalloc_dep = cc.find_library('jemalloc_pic',
 with_arena = jemalloc_dep.found()
 
 with_fabric = (libfabric_dep.found() and raft_dep.found() and uv_dep.found()
-  and jansson_dep.found() and inih_dep.found())
+  and jansson_dep.found() and inih_dep.found() and gnutls_dep.found())
 with_uring = uring_dep.found()
 
 subdir('actors')

@@ -233,6 +233,8 @@ pkgconfig.generate(libpetalith_fabric,
 meson.override_dependency('petalith-node', node_dep)
 meson.override_dependency('petalith-fabric', fabric_dep)
 
+subdir('router')
+
 # petal looks for petald beside itself and for other programs here.
 program_args = [
   '-DPETAL_VERSION="@0@"'.format(meson.project_version()),
@@ -495,6 +497,18 @@ petal_probe = executable('petal-probe',
   'program/begin.c',
   'program/option.c',
   dependencies: fabric_dep,
+  install_rpath: libexec_rpath,
+  install: true,
+  install_dir: get_option('libexecdir') / 'petalith')
+
+# `petal router`: the one command that needs GnuTLS.
+petal_router = executable('petal-router',
+  'cli/channel_folders.c',
+  'cli/router.c',
+  'cli/router_view.c',
+  'program/begin.c',
+  'program/option.c',
+  dependencies: [router_dep, node_dep],
   install_rpath: libexec_rpath,
   install: true,
   install_dir: get_option('libexecdir') / 'petalith')

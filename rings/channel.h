@@ -14,7 +14,7 @@ extern "C" {
 #endif
 
 /**
- * DOC: channel - interprocess messaging on one host: queue, publish/subscribe, request/reply
+ * DOC: channel - messages between programs: queue, publish/subscribe, request/reply
  *
  * Programs open a channel by its name, and exchange messages through shared memory:
  *
@@ -66,6 +66,10 @@ extern "C" {
  * receiver. A program that creates a channel also removes such files that killed programs have
  * left. If somebody removes the file of an open channel, new programs cannot reach its programs any
  * more. These get -EIDRM after about a second, and should open the channel again.
+ *
+ * Other hosts: a sender, publisher, caller or subscriber may open NAME@NODE, which is the channel
+ * NAME of the router NODE (fabric/router.h). Its options and its memory concern only this host.
+ * While the link is broken, such a publisher waits as a sender does.
  *
  * Concurrency: only one thread at a time may use a struct petal_channel, except for
  * petal_channel_interrupt(). Each thread may open the channel for itself, and takes a seat then.
@@ -267,7 +271,8 @@ struct petal_channel;
 
 /**
  * petal_channel_open_with() - open a channel, and create the channel if it does not exist
- * @name: 1 to PETAL_CHANNEL_NAME_MAX letters, digits, '.', '_' and '-', but no '.' at the beginning
+ * @name: 1 to PETAL_CHANNEL_NAME_MAX letters, digits, '.', '_' and '-', but no '.' at the start.
+ *	Since 0.3.0, '@' and the name of a node may follow.
  * @role: whether this program sends or receives, and the kind of channel
  * @setup: the options; NULL: the defaults
  * @ret_channel: the channel, which the caller must close by petal_channel_close()
@@ -275,7 +280,14 @@ struct petal_channel;
  * The call does not wait for a program on the other side. After an error,
  * petal_channel_explain(NULL, error) says what is wrong. Since 0.3.0.
  *
+ * For NAME@NODE, the call waits until the other router has answered, but at most ten seconds. If
+ * that router cannot be reached, the call succeeds after a second, and the messages wait.
+ *
  * Return: 0.
+ * -ENOTCONN: NAME@NODE: the folder has no router.
+ * -EHOSTUNREACH: NAME@NODE: the router does not know the node.
+ * -PETAL_EAUTH: NAME@NODE: the routers have different keys, or do not agree on the link.
+ * -EACCES: NAME@NODE: the node does not export the name.
  * -EINVAL: the name, the role or an option is not valid.
  * -ENAMETOOLONG: the name or a path is too long.
  * -PETAL_ETAKEN: the channel has a living receiver, publisher or server, and that program or this
@@ -353,6 +365,17 @@ int petal_channel_loan(struct petal_channel *channel, uint32_t length,
 
 /** petal_channel_publish() - SEND, PUBLISH: send all claimed bytes; without a claim, do nothing */
 void petal_channel_publish(struct petal_channel *channel);
+
+/**
+ * petal_channel_flush() - SEND, PUBLISH: wait until the channel on the other host has all messages
+ * @timeout_ns: how long to wait; 0: do not wait
+ *
+ * The routers deliver the messages even without this call, and after the program has ended. For a
+ * channel of this host, the call returns at once. Since 0.3.0.
+ *
+ * Return: 0, -ETIMEDOUT, -EINTR or -EIDRM; -EINVAL: a program with this role cannot send.
+ */
+int petal_channel_flush(struct petal_channel *channel, uint64_t timeout_ns);
 
 /**
  * petal_channel_next() - RECEIVE, SUBSCRIBE, SERVE: wait for a message; CALL: wait for an answer

@@ -1058,7 +1058,7 @@ if with_tests and with_fabric
     endif
     test(name + '-system', find_program('apart'),
       args: [files('system' / name + '.sh'), petal, example],
-      depends: [petald, petal_probe, petal_metrics, uses],
+      depends: [petald, petal_probe, petal_metrics, petal_router, uses],
       suite: 'system',
       priority: seconds,
       timeout: patience * seconds)

@@ -207,6 +207,27 @@ static int put_all(struct cli_script *script)
 	return code;
 }
 
+static int try_flush(struct cli_script *script, void *self, uint64_t timeout_ns)
+{
+	(void)self;
+	return petal_channel_flush(script->channel, timeout_ns);
+}
+
+/* The status 0 says that the channel on the other host has the messages. */
+static int flush(struct cli_script *script)
+{
+	int err = cli_script_wait(script, try_flush, NULL), code;
+
+	if (err == 0)
+		return 0;
+	code = cli_script_fail(script, err);
+	cli_script_say(
+		script,
+		"the messages wait on this host, and the router will deliver "
+		"them: do not send them again");
+	return code;
+}
+
 int cli_script_write(struct cli_script *script)
 {
 	bool is_alone = script->role == PETAL_CHANNEL_PUBLISH &&
@@ -223,5 +244,8 @@ int cli_script_write(struct cli_script *script)
 				       ? "requests answered"
 				       : "messages sent",
 			       script->done);
+	if (code == 0 && script->role != PETAL_CHANNEL_CALL &&
+	    strchr(script->name, '@') != NULL)
+		code = flush(script);
 	return code;
 }

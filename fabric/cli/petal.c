@@ -26,6 +26,13 @@ static int become_metrics(int argc, char **argv)
 	return cli_program_become("fabric", "petal-metrics", argv);
 }
 
+/* And for its library for TLS. */
+static int become_router(int argc, char **argv)
+{
+	(void)argc;
+	return cli_program_become("fabric", "petal-router", argv);
+}
+
 struct command {
 	const char *name;
 	int (*run)(int argc, char **argv);
@@ -53,6 +60,8 @@ static const struct command commands[] = {
 	  "show the channels of this host, and which program holds one up" },
 	{ "channel", cli_channel,
 	  "send, receive, call or serve through a channel, or remove one" },
+	{ "router", become_router,
+	  "carry channels between hosts, or show the links" },
 	{ "node", cli_node,
 	  "add a node to a running cluster, move one, or remove one" },
 	{ "replace", cli_replace,

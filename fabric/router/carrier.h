@@ -34,6 +34,8 @@ struct router_address {
 	const char *text;     /* as the user wrote it, without "CARRIER://" */
 	const char *provider; /* the option, or NULL */
 	const char *node;     /* this router's name */
+	const char *peer;     /* of a dial: the other router's name */
+	const uint8_t *key;   /* 32 bytes that all routers with one key share */
 	uint32_t flags;       /* enum petal_router_flag */
 	uint32_t lane; /* of a dial. 0: small messages; from 1: large ones */
 	struct sockaddr_storage socket; /* only if the carrier has hosts */
@@ -55,6 +57,9 @@ struct router_carrier {
 	bool has_hosts; /* an address is HOST:PORT, which the router resolves */
 	bool is_encrypted; /* false: TLS ends after the handshake */
 
+	/* Optional. Checks the address of a peer at the start, without its socket. As listen(). */
+	int (*check)(const struct router_address *address,
+		     char why[ROUTER_WHY_BYTES]);
 	/* These two return 0 or -errno. After an error, @why may have the reason. */
 	int (*listen)(const struct router_address *address,
 		      struct router_stream **ret_listener,

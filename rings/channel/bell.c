@@ -145,6 +145,10 @@ void channel_wake(struct petal_channel *channel, struct channel_bell *bell,
 	petal_doorbell_ring(&bell->doorbell, one ? 1 : PETAL_DOORBELL_ALL);
 	if (all || petal_load(&bell->is_polled, PETAL_RELAXED))
 		pollers_wake(channel, bell);
+	if (channel->host && !all)
+		channel->host->push(channel->host,
+				    channel->mode == CHANNEL_WRITER ||
+					    channel->mode == CHANNEL_SERVER);
 }
 
 void channel_announce(struct petal_channel *channel)
@@ -176,10 +180,9 @@ int channel_fd_open(struct petal_channel *channel)
 	return fd;
 }
 
-void channel_fd_arm(struct petal_channel *channel)
+static void fd_drain(struct petal_channel *channel)
 {
 	int fd = (int)petal_load(&channel->fd, PETAL_RELAXED);
-	struct channel_bell *bell = channel->bell;
 	char bytes[256];
 	ssize_t length = sizeof(bytes);
 
@@ -188,6 +191,12 @@ void channel_fd_arm(struct petal_channel *channel)
 		length = read(fd, bytes, sizeof(bytes));
 		channel->was_rung |= length > 0;
 	}
+}
+
+void channel_fd_want(struct petal_channel *channel)
+{
+	struct channel_bell *bell = channel->bell;
+
 	channel_set_add(&bell->armed, channel->index);
 	/* 1 says that the ringers have been told, and 2 that nobody needs to tell them again. */
 	if (petal_load(&bell->is_polled, PETAL_SEQ_CST(POLL)) != 2) {
@@ -198,6 +207,12 @@ void channel_fd_arm(struct petal_channel *channel)
 		petal_cas(&bell->is_polled, &told, 2, PETAL_SEQ_CST(POLL));
 	}
 	petal_fence(PETAL_SEQ_CST(POLL));
+}
+
+void channel_fd_arm(struct petal_channel *channel)
+{
+	fd_drain(channel);
+	channel_fd_want(channel);
 }
 
 /* The caller announces the change next. That wakes the other pollers, which set is_polled again. */

@@ -40,6 +40,11 @@ static uint32_t id_of(uint64_t ticket)
 	       CHANNEL_SLOTS;
 }
 
+uint32_t channel_caller_id(uint64_t ticket)
+{
+	return id_of(ticket);
+}
+
 static inline void slot_free(struct petal_channel *channel, uint32_t index)
 {
 	struct channel_caller *caller = channel->caller;
@@ -64,6 +69,9 @@ static void give_up(struct petal_channel *channel, uint64_t ticket)
 	if (channel_slot_cancel(channel->own, ticket))
 		channel_count(&channel->seat->expired, 1);
 	slot_free(channel, ticket % CHANNEL_SLOTS);
+	/* The router cancels the request on the other host. */
+	if (channel->is_far)
+		channel_announce(channel);
 }
 
 /* ---- requests ---- */
@@ -452,7 +460,41 @@ int channel_caller_cancel(struct petal_channel *channel, uint32_t id)
 	return 0;
 }
 
-/* The seat is repaired, so all requests of its last owner are cancelled. */
+/* A router goes on with the requests whose answers the other host has not confirmed. */
+static void requests_resume(struct petal_channel *channel)
+{
+	struct channel_caller *caller = channel->caller;
+	struct channel_way *own = channel->own;
+
+	for (uint32_t i = 0; i < CHANNEL_SLOTS; i++) {
+		struct channel_origin *origin = &channel_slots(own)->origins[i];
+		uint64_t ticket = caller->slots[i].ticket;
+		uint64_t far_ticket =
+			petal_load(&origin->far_ticket, PETAL_RELAXED);
+		uint64_t deadline_ns = petal_load(
+			&channel_slot(own, i)->deadline_ns, PETAL_RELAXED);
+		bool is_ours = ticket && ticket % CHANNEL_SLOTS == i &&
+			       petal_load(&origin->ticket, PETAL_RELAXED) ==
+				       ticket;
+
+		if (is_ours && far_ticket >= petal_load(&channel->seat->origin,
+							PETAL_RELAXED))
+			petal_store(&channel->seat->origin, far_ticket + 1,
+				    PETAL_RELAXED);
+		if (!is_ours || deadline_ns == CHANNEL_UNWANTED) {
+			petal_store(&origin->ticket, 0, PETAL_RELEASE(FILL));
+			if (ticket)
+				channel_slot_cancel(own, ticket);
+			continue;
+		}
+		caller->slots[i].state = SLOT_OPEN;
+		caller->slots[i].deadline_ns = PETAL_CLOCK_NEVER;
+		caller->open[caller->open_count++] = (uint8_t)i;
+		caller->used++;
+	}
+}
+
+/* Unless a router resumes, the seat is repaired, and its last owner's requests are cancelled. */
 int channel_caller_open(struct petal_channel *channel)
 {
 	struct channel_way *own = channel->own;
@@ -485,5 +527,7 @@ int channel_caller_open(struct petal_channel *channel)
 		if (last >= own->pos)
 			own->pos = last + 1;
 	}
+	if (channel->is_resumed)
+		requests_resume(channel);
 	return channel_arena_open(channel, channel->wish_bytes / 2);
 }

@@ -180,7 +180,7 @@ int petal_channel_fd(struct petal_channel *channel)
 }
 
 /* A subscriber counts only when it has chosen its start, so it gets all later messages. */
-static uint32_t peers_count(const struct petal_channel *channel)
+uint32_t channel_peers_count(const struct petal_channel *channel)
 {
 	enum channel_side side = channel_other_side(channel);
 	uint32_t count = 0;
@@ -191,6 +191,34 @@ static uint32_t peers_count(const struct petal_channel *channel)
 			 channel_is_locked(channel, CHANNEL_LOCK_SEAT(side, i));
 	}
 	return count;
+}
+
+static uint32_t peers_count(const struct petal_channel *channel)
+{
+	if (!channel->is_far)
+		return channel_peers_count(channel);
+	return petal_load(&channel_shared(channel)->far_peers, PETAL_RELAXED) %
+	       (CHANNEL_SEATS + 1);
+}
+
+int petal_channel_flush(struct petal_channel *channel, uint64_t timeout_ns)
+{
+	struct channel_wait wait = { .timeout_ns = timeout_ns };
+	int err = 0;
+
+	if (channel->mode == CHANNEL_GONE)
+		return -EPERM;
+	if (channel->role != PETAL_CHANNEL_SEND &&
+	    channel->role != PETAL_CHANNEL_PUBLISH)
+		return -EINVAL;
+	while (!err && channel->is_far &&
+	       CHANNEL_TAKEN_POS(petal_load(&channel->seat->taken,
+					    PETAL_ACQUIRE(DRAIN))) <
+		       channel->own->pos)
+		err = channel_wait(channel, &wait);
+	if (channel->is_far)
+		channel_wait_end(channel, &wait);
+	return err;
 }
 
 int petal_channel_peers(struct petal_channel *channel, uint32_t count,

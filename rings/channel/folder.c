@@ -12,12 +12,55 @@
 
 #include "shm/kernel/descriptor.h"
 
+static const char letters[] = "abcdefghijklmnopqrstuvwxyz0123456789"
+			      "ABCDEFGHIJKLMNOPQRSTUVWXYZ._-";
+
+bool petal_far_is_name(const char *name, size_t length, size_t most)
+{
+	return length > 0 && length <= most && name[0] != '.' &&
+	       strspn(name, letters) >= length;
+}
+
+static bool suffix_is(const char *suffix, const char *role)
+{
+	size_t length = strlen(role);
+
+	return strncmp(suffix, role, length) == 0 &&
+	       strlen(suffix) == length + 16 &&
+	       strspn(suffix + length, "0123456789abcdef") == 16;
+}
+
+bool petal_far_name_parse(const char *file, struct petal_far_name *ret_name)
+{
+	size_t length = strcspn(file, "@"), node_length;
+	const char *node = file + length + 1, *suffix;
+
+	if (!file[length] ||
+	    !petal_far_is_name(file, length, PETAL_CHANNEL_NAME_MAX))
+		return false;
+	node_length = strcspn(node, "@");
+	suffix = node + node_length;
+	if (!petal_far_is_name(node, node_length, PETAL_FAR_NODE_MAX))
+		return false;
+	*ret_name = (struct petal_far_name){ .role = PETAL_CHANNEL_SEND };
+	memcpy(ret_name->name, file, length);
+	memcpy(ret_name->node, node, node_length);
+	if (strcmp(suffix, "@publish") == 0)
+		ret_name->role = PETAL_CHANNEL_PUBLISH;
+	else if (suffix_is(suffix, "@call."))
+		ret_name->role = PETAL_CHANNEL_CALL;
+	else if (suffix_is(suffix, "@subscribe."))
+		ret_name->role = PETAL_CHANNEL_SUBSCRIBE;
+	return !suffix[0] || ret_name->role != PETAL_CHANNEL_SEND;
+}
+
 int channel_name_check(const char *name)
 {
-	const char *letters = "abcdefghijklmnopqrstuvwxyz0123456789"
-			      "ABCDEFGHIJKLMNOPQRSTUVWXYZ._-";
 	size_t length = name ? strlen(name) : 0;
+	struct petal_far_name far;
 
+	if (length && petal_far_name_parse(name, &far))
+		return 0;
 	if (length == 0 || name[0] == '.' || strspn(name, letters) != length)
 		return channel_refuse(
 			-EINVAL,

@@ -81,6 +81,7 @@
 #define CHANNEL_SEATS PETAL_CHANNEL_PEERS_MAX
 #define CHANNEL_WORDS (CHANNEL_SEATS / 64)
 #define CHANNEL_DEVICE_BYTES 64u
+#define CHANNEL_TEXT_BYTES 320u
 
 enum channel_kind {
 	CHANNEL_QUEUE = 1,
@@ -146,7 +147,14 @@ struct channel_shared {
 	uint8_t reserved4[80];
 
 	struct petal_u64 patrol_ns; /* when a program last looked for dead ones */
-	uint8_t reserved5[376];
+
+	/* Only in the channel of a name with a node: what its router reports. */
+	struct petal_u32 far_asked;    /* rises with each open */
+	struct petal_u32 far_answered; /* the last of these that has a verdict */
+	struct petal_u32 far_errno;    /* 0: the far channel is open */
+	struct petal_u32 far_peers;
+	char far_text[CHANNEL_TEXT_BYTES];
+	uint8_t reserved5[40];
 
 	struct petal_u64 buckets[CHANNEL_BUCKETS]; /* times in the channel */
 	uint8_t reserved6[128];
@@ -161,7 +169,12 @@ struct channel_seat {
 	struct petal_u64 arena; /* its offset; 0: none */
 	struct petal_u32 flags;
 	struct petal_u32 is_ready; /* its owner has finished the open */
-	uint8_t reserved0[48];
+	/* A router keeps the seat for a program of another host: see far.h. */
+	struct petal_u64 key;     /* of that program; 0: the seat is not kept */
+	struct petal_u64 kept_ns; /* until when it is kept without an owner */
+	struct petal_u64
+		origin; /* a writer: its far number less "count". A caller: next far ticket */
+	uint8_t reserved0[24];
 
 	/* The counters go on when the seat gets a new owner. */
 	struct petal_u64
@@ -205,7 +218,9 @@ struct channel_seat {
 /* How far one subscriber has come in the ring of one publisher. */
 struct channel_cursor {
 	struct petal_u64 pos;
-	uint8_t reserved[56];
+	struct petal_u64
+		first; /* a router: the number of the message at which it has begun */
+	uint8_t reserved[48];
 };
 
 struct channel_table {
@@ -292,6 +307,11 @@ struct channel_slots {
 	 */
 	struct petal_u64 takes[CHANNEL_SLOTS];
 	struct channel_slot slots[CHANNEL_SLOTS];
+	/* A router: the slot's request with this ticket has that ticket on the other host. */
+	struct channel_origin {
+		struct petal_u64 ticket;
+		struct petal_u64 far_ticket;
+	} origins[CHANNEL_SLOTS];
 };
 
 static_assert(sizeof(struct channel_bell) == 48, "layout");

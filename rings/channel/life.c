@@ -104,13 +104,29 @@ static bool has_unread(const struct petal_channel *channel)
 	return false;
 }
 
+/* A router's seat says which messages have come from the other host already. */
+static bool has_kept_seat(const struct petal_channel *channel)
+{
+	if (strchr(channel->name, '@'))
+		return false;
+	for (enum channel_side side = CHANNEL_WRITERS; side <= CHANNEL_READERS;
+	     side++) {
+		channel_set_for_each (i, &channel_shared(channel)->made[side]) {
+			if (channel_seat_is_kept(
+				    channel_seat(channel, side, i)))
+				return true;
+		}
+	}
+	return false;
+}
+
 /* Removes the files if the channel has no member and no unread message. Return: whether it did. */
 static bool retire(struct petal_channel *channel, int folder, const char *name)
 {
 	struct stat ours, there;
 
 	if (channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK) ||
-	    has_unread(channel))
+	    has_unread(channel) || has_kept_seat(channel))
 		return false;
 	if (fstat(channel->lock_fd, &ours) ||
 	    fstatat(folder, name, &there, AT_SYMLINK_NOFOLLOW) ||
@@ -202,7 +218,7 @@ static void sweep_one(const struct petal_channel *channel, int folder,
 static void fifo_sweep(int folder, const char *name)
 {
 	const char *plus = strchr(name, '+');
-	char base[PETAL_CHANNEL_NAME_MAX + 1];
+	char base[CHANNEL_FILE_MAX + 1];
 	int fd;
 
 	if (!plus || (plus[1] != 'r' && plus[1] != 'w') || plus[2] < '0' ||
@@ -298,7 +314,7 @@ static int format(struct petal_channel *channel,
 static int create(struct petal_channel *channel, int folder,
 		  const struct petal_channel_setup *setup)
 {
-	char half[PETAL_CHANNEL_NAME_MAX + 32];
+	char half[CHANNEL_FILE_MAX + 32];
 	int err;
 
 	sweep(channel, folder);

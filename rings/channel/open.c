@@ -133,6 +133,12 @@ static int old_join(struct petal_channel *channel,
 	channel_file_close(channel);
 	if (channel->rights.is_private && old_channel_sweep(channel->name))
 		return -EAGAIN;
+	if (channel->is_routed || channel->host)
+		return channel_refuse(
+			err,
+			"release 0.2.0 has created the channel '%s', so a router cannot use it: "
+			"receive its messages, and end all its programs once",
+			channel->path);
 	if (channel->rights.is_private &&
 	    !(channel->flags &
 	      (PETAL_CHANNEL_SHARED | PETAL_CHANNEL_LOSSLESS | FLAGS_MEMORY)) &&
@@ -154,7 +160,7 @@ static int old_join(struct petal_channel *channel,
 }
 
 static int join(struct petal_channel *channel, const char *name,
-		const struct petal_channel_setup *setup)
+		const struct petal_channel_setup *setup, bool is_seatless)
 {
 	int folder = channel_folder_open(channel, setup->folder, name, true),
 	    err;
@@ -169,12 +175,13 @@ static int join(struct petal_channel *channel, const char *name,
 	/* A wish that this program cannot meet itself must not make the opens of others fail. */
 	bytes = channel_wish_bytes(channel);
 	channel->wish_bytes = setup->bytes > bytes ? setup->bytes : bytes;
-	err = channel_seat_take(channel);
+	err = is_seatless ? 0 : channel_seat_take(channel);
 	if (err)
 		return err;
 	wish_raise(&channel_shared(channel)->bytes, setup->bytes);
 	wish_raise(&channel_shared(channel)->arena_bytes, setup->arena_bytes);
-	channel_announce(channel);
+	if (!is_seatless)
+		channel_announce(channel);
 	if (!channel_fd_is_spare(channel->map_fd)) {
 		close(channel->map_fd);
 		channel->map_fd = 0;
@@ -184,10 +191,10 @@ static int join(struct petal_channel *channel, const char *name,
 
 static int open_try(const char *name, enum petal_channel_role role,
 		    const struct petal_channel_setup *setup,
+		    const struct channel_manner *manner,
 		    struct petal_channel **ret_channel)
 {
-	uint32_t flags = setup->flags & (roles[role].flags |
-					 PETAL_CHANNEL_SPIN | FLAGS_MEMORY);
+	uint32_t flags = setup->flags;
 	bool is_pooled = role == PETAL_CHANNEL_RECEIVE &&
 			 flags & PETAL_CHANNEL_SHARED;
 	struct petal_channel *channel =
@@ -200,7 +207,15 @@ static int open_try(const char *name, enum petal_channel_role role,
 	channel->side = roles[role].side;
 	channel->flags = flags;
 	channel->spin = flags & PETAL_CHANNEL_SPIN;
-	err = join(channel, name, setup);
+	channel->is_routed = manner->is_routed;
+	channel->is_far = !manner->is_routed && strchr(name, '@');
+	channel->key = manner->key;
+	channel->host = manner->host;
+	err = join(channel, name, setup, manner->is_seatless);
+	if (!err && channel->host)
+		err = channel->host->join(channel->host, channel);
+	if (!err && channel->is_far)
+		err = channel_far_greet(channel);
 	if (!err) {
 		*ret_channel = channel;
 		return 0;
@@ -209,18 +224,24 @@ static int open_try(const char *name, enum petal_channel_role role,
 		channel_refuse(err, "cannot open the channel '%s': %s",
 			       channel->path ? channel->path : name,
 			       channel_error_text(err));
-	petal_channel_abort(channel);
+	if (channel->is_resumed)
+		petal_far_abandon(channel);
+	else
+		petal_channel_abort(channel);
 	return err;
 }
 
-int petal_channel_open_with(const char *name, enum petal_channel_role role,
-			    const struct petal_channel_setup *given,
-			    struct petal_channel **ret_channel)
+int channel_open(const char *name, enum petal_channel_role role,
+		 const struct petal_channel_setup *given,
+		 const struct channel_manner *manner,
+		 struct petal_channel **ret_channel)
 {
 	const struct timespec pause = petal_clock_timespec(PAUSE_NS);
 	uint64_t begun_ns = petal_clock_now_ns();
 	struct petal_channel_setup setup;
-	int err = channel_name_check(name);
+	bool is_far = name && strchr(name, '@') && !manner->is_routed;
+	int err = is_far ? 0 : channel_name_check(name);
+	char file[CHANNEL_FILE_MAX + 1];
 
 	if (!err && (unsigned)role > PETAL_CHANNEL_SERVE)
 		err = channel_refuse(
@@ -233,11 +254,23 @@ int petal_channel_open_with(const char *name, enum petal_channel_role role,
 		err = setup_check(name, &setup);
 	if (err)
 		return err;
+	if (manner->folder)
+		setup.folder = manner->folder;
+	setup.flags &= roles[role].flags | PETAL_CHANNEL_SPIN | FLAGS_MEMORY;
+	err = is_far ? channel_far_file(name, &role, file) : 0;
+	if (err)
+		return err;
 	for (int tries = 0;; tries++) {
 		uint64_t waited_ns;
 
 		channel_refuse(0, "%s", "");
-		err = open_try(name, role, &setup, ret_channel);
+		err = open_try(is_far ? file : name, role, &setup, manner,
+			       ret_channel);
+		/* A router must not sleep, so it tries again later. */
+		if (manner->is_routed && (tries > 1 || err != -EAGAIN))
+			return err;
+		if (manner->is_routed)
+			continue;
 		waited_ns = petal_clock_now_ns() - begun_ns;
 		if (err != -EAGAIN &&
 		    (err != -EBUSY || waited_ns > DEVICE_PATIENCE_NS))
@@ -251,6 +284,14 @@ int petal_channel_open_with(const char *name, enum petal_channel_role role,
 		if (tries > 0)
 			nanosleep(&pause, NULL);
 	}
+}
+
+int petal_channel_open_with(const char *name, enum petal_channel_role role,
+			    const struct petal_channel_setup *setup,
+			    struct petal_channel **ret_channel)
+{
+	return channel_open(name, role, setup, &(struct channel_manner){ 0 },
+			    ret_channel);
 }
 
 int petal_channel_open(const char *name, enum petal_channel_role role,
@@ -273,12 +314,26 @@ void petal_channel_leave(struct petal_channel *channel, bool finish)
 {
 	if (!channel || channel->mode == CHANNEL_GONE)
 		return;
+	if (channel->host)
+		channel->host->leave(channel->host, channel);
+	channel->host = NULL;
 	if (channel->old)
 		old_channel_leave(channel->old, finish);
 	else
 		channel_seat_leave(channel, finish);
 	channel_exit(channel);
+	if (channel->is_far && channel->path)
+		channel_far_knock(channel);
 	channel->mode = CHANNEL_GONE;
+}
+
+void petal_far_abandon(struct petal_channel *channel)
+{
+	if (!channel)
+		return;
+	if (channel->mode != CHANNEL_GONE)
+		channel_exit(channel);
+	channel_free(channel);
 }
 
 void petal_channel_close(struct petal_channel *channel)

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/types.h>
 
+#include "rings/channel/far.h"
 #include "rings/channel/layout.h"
 #include "rings/pace.h"
 #include "rings/waiter.h"
@@ -34,10 +35,12 @@
  *    serve.c     servers
  *    seat.c      taking and leaving a seat
  *    life.c      creating, finding and removing the file
+ *    door.c      names with a node, and what their programs hear from the router
  *    open.c      opening and closing
  *    calls.c     the public calls for messages, by role
  *    look.c      snapshots
  *    explain.c   sentences about errors
+ *    far.c       the calls of a router (far.h)
  *    old/        channels that release 0.2.0 has created
  */
 
@@ -134,9 +137,11 @@ struct petal_channel {
 	bool is_full;    /* the seat says that this writer waits */
 	bool is_removed; /* the file has no name any more */
 	bool has_orphans;
-	bool ticks;    /* a claim reads the coarse clock */
-	bool was_rung; /* channel_fd_arm() has read a byte */
+	bool ticks;     /* a claim reads the coarse clock */
+	bool was_rung;  /* channel_fd_arm() has read a byte */
+	bool is_routed; /* a router has opened the channel: see channel_wait() */
 	struct petal_u32 is_interrupted;
+	struct petal_far_host *host; /* an embedded router, or NULL */
 	struct channel_table *table;
 	struct channel_seat *seat;
 	struct channel_bell *bell; /* on which this program sleeps */
@@ -184,6 +189,9 @@ struct petal_channel {
 	enum channel_side side;
 	uint32_t index; /* of the seat, or CHANNEL_NONE */
 	uint32_t flags;
+	bool is_far;         /* a program has opened a name with a node */
+	bool is_resumed;     /* a router has found its kept seat */
+	uint64_t key;        /* of the seat that a router wants; 0: any seat */
 	uint64_t wish_bytes; /* the option that counts for the open */
 	enum petal_channel_pages pages;
 	uint64_t page_bytes;
@@ -446,6 +454,10 @@ uint32_t channel_pid_find(uint64_t space, uint32_t inner, uint32_t *ret_uid);
 
 /* ---- folder.c ---- */
 
+/* A file's name is longer than NAME@NODE by at most "@subscribe." and 16 digits. */
+#define CHANNEL_FILE_MAX (PETAL_CHANNEL_NAME_MAX + 1 + PETAL_FAR_NODE_MAX + 27)
+
+/* Accepts the name of a channel of this host, and that of the file of a name with a node. */
 int channel_name_check(const char *name);
 /* The folder that @folder means. Return: whether that is the user's private folder. */
 bool channel_folder_choose(const char **folder, char fallback[32]);
@@ -531,7 +543,8 @@ static inline void channel_ring(struct petal_channel *channel,
 				struct channel_bell *bell)
 {
 	if (unlikely(petal_doorbell_is_armed(&bell->doorbell) ||
-		     petal_load(&bell->is_polled, PETAL_RELAXED)))
+		     petal_load(&bell->is_polled, PETAL_RELAXED) ||
+		     channel->host))
 		channel_wake(channel, bell, false);
 }
 
@@ -540,6 +553,8 @@ void channel_announce(struct petal_channel *channel);
 int channel_fd_open(struct petal_channel *channel);
 /* Prepares a sleep in epoll. The caller must look once more after this call. */
 void channel_fd_arm(struct petal_channel *channel);
+/* The same, if somebody else reads the descriptor. */
+void channel_fd_want(struct petal_channel *channel);
 /* Makes this program's descriptor readable, if it has one. */
 void channel_fd_poke(const struct petal_channel *channel);
 /* Notes that the owner of a seat has left. */
@@ -651,6 +666,10 @@ static inline void channel_copy_racy(void *to, const void *from,
 #define CHANNEL_HAND_WANTS 1u
 #define CHANNEL_HAND_HAS 2u
 
+/* Whether a seat waits for its router, so that nobody else may repair or take it. */
+bool channel_seat_is_kept(const struct channel_seat *seat);
+/* Frees what a reader's seat holds, but not the seat. */
+int channel_reader_repair(struct petal_channel *channel, uint32_t index);
 /* Frees a seat whose lock this program has, and whose owner is gone or is this program. */
 int channel_repair(struct petal_channel *channel, enum channel_side side,
 		   uint32_t index);
@@ -791,6 +810,8 @@ static inline struct channel_way *channel_turn(struct petal_channel *channel)
 /* ---- write.c ---- */
 
 int channel_writer_open(struct petal_channel *channel);
+/* Leaves numbers out, so that subscribers count them as lost. */
+void channel_writer_skip(struct petal_channel *channel, uint64_t count);
 int channel_writer_claim(struct petal_channel *channel, uint32_t length,
 			 uint64_t timeout_ns, bool loan);
 void channel_writer_publish(struct petal_channel *channel, uint32_t length);
@@ -814,6 +835,12 @@ void channel_pool_finish(struct petal_channel *channel, bool unpins);
 /* ---- read.c ---- */
 
 int channel_reader_open(struct petal_channel *channel);
+/* Goes on with the oldest record if the publisher has given up the next one. */
+bool channel_reader_is_lapped(struct channel_way *way);
+/* Return: 0; -EBUSY: the publisher has given up the buffer; or another error. */
+int channel_reader_pin(struct petal_channel *channel, struct channel_way *way,
+		       struct channel_found *found,
+		       struct channel_buffer *ret_buffer);
 int channel_reader_next(struct petal_channel *channel,
 			struct petal_channel_message *ret_message,
 			uint64_t timeout_ns);
@@ -826,6 +853,8 @@ void channel_reader_free(struct petal_channel *channel);
 /* ---- call.c ---- */
 
 int channel_caller_open(struct petal_channel *channel);
+/* The id of the request with this ticket. */
+uint32_t channel_caller_id(uint64_t ticket);
 int channel_caller_claim(struct petal_channel *channel, uint32_t length,
 			 uint64_t timeout_ns, bool loan);
 int channel_caller_call(struct petal_channel *channel, const void *bytes,
@@ -882,8 +911,38 @@ void channel_exit(struct petal_channel *channel);
 /* Unmaps and closes everything, and frees the struct. */
 void channel_free(struct petal_channel *channel);
 
+/* ---- door.c ---- */
+
+/* Gets the file's name for NAME@NODE. It may change the role and the flags. */
+int channel_far_file(const char *name, enum petal_channel_role *role,
+		     char ret_file[CHANNEL_FILE_MAX + 1]);
+/* Tells the router of the folder to look at its channels. Return: whether there is a router. */
+bool channel_far_knock(const struct petal_channel *channel);
+/* Waits for the router's verdict on a channel that was just opened. */
+int channel_far_greet(struct petal_channel *channel);
+/* Notes the sentence about a wait that was in vain. */
+void channel_far_explain(struct petal_channel *channel, int err);
+
+/* ---- open.c ---- */
+
+/* How a router opens a channel. */
+struct channel_manner {
+	bool is_routed;
+	bool is_seatless;
+	uint64_t key;
+	struct petal_far_host *host;
+	const char *folder; /* instead of the option; NULL: the option counts */
+};
+
+int channel_open(const char *name, enum petal_channel_role role,
+		 const struct petal_channel_setup *given,
+		 const struct channel_manner *manner,
+		 struct petal_channel **ret_channel);
+
 /* ---- calls.c ---- */
 
+/* The living programs on the other side of this host's channel. */
+uint32_t channel_peers_count(const struct petal_channel *channel);
 void channel_memory_describe(const struct petal_channel *channel,
 			     struct petal_channel_memory *ret_memory);
 

@@ -170,13 +170,26 @@ static int pin(struct petal_channel *channel, struct channel_way *way,
 	return err;
 }
 
+bool channel_reader_is_lapped(struct channel_way *way)
+{
+	return is_lapped(way);
+}
+
+int channel_reader_pin(struct petal_channel *channel, struct channel_way *way,
+		       struct channel_found *found,
+		       struct channel_buffer *ret_buffer)
+{
+	return pin(channel, way, found, ret_buffer);
+}
+
 static inline void losses_count(struct petal_channel *channel,
 				struct channel_way *way, uint32_t low,
 				struct petal_channel_message *ret_message)
 {
 	uint64_t near = way->number, number;
 
-	if (unlikely(way->is_lapped || !way->is_counting))
+	if (unlikely(way->is_lapped || !way->is_counting ||
+		     low != (uint32_t)near))
 		near = petal_load(&way->seat->count, PETAL_RELAXED);
 	number = channel_number_near(near, low);
 	if (unlikely(number > way->number && way->is_counting)) {
@@ -332,6 +345,9 @@ int channel_reader_open(struct petal_channel *channel)
 {
 	int err = 0;
 
+	/* A router goes on at its cursors. */
+	if (channel->is_resumed)
+		return channel_reader_repair(channel, channel->index);
 	if (channel->mode == CHANNEL_SUBSCRIBER)
 		err = subscriber_open(channel);
 	if (channel->mode == CHANNEL_POOLED)

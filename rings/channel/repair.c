@@ -103,7 +103,7 @@ static void pins_clear(struct channel_way *way, uint32_t reader, uint32_t kept)
 	}
 }
 
-static int reader_repair(struct petal_channel *channel, uint32_t index)
+int channel_reader_repair(struct petal_channel *channel, uint32_t index)
 {
 	uint64_t hand = channel->kind == CHANNEL_QUEUE
 				? hand_settle(channel, index)
@@ -137,14 +137,23 @@ static int reader_repair(struct petal_channel *channel, uint32_t index)
 	return 0;
 }
 
+bool channel_seat_is_kept(const struct channel_seat *seat)
+{
+	return petal_load(&seat->key, PETAL_ACQUIRE(SEATED)) &&
+	       petal_load(&seat->kept_ns, PETAL_RELAXED) >
+		       petal_clock_now_ns() - channel_clock_offset_ns();
+}
+
 int channel_repair(struct petal_channel *channel, enum channel_side side,
 		   uint32_t index)
 {
 	struct channel_shared *shared = channel_shared(channel);
 	int err = 0;
 
+	petal_store(&channel_seat(channel, side, index)->key, 0,
+		    PETAL_RELEASE(SEATED));
 	if (side == CHANNEL_READERS)
-		err = reader_repair(channel, index);
+		err = channel_reader_repair(channel, index);
 	else if (channel->kind == CHANNEL_REQUESTS)
 		err = caller_repair(channel, index);
 	if (err)
@@ -168,6 +177,7 @@ static bool side_repair(struct petal_channel *channel, enum channel_side side)
 		    channel_lock(channel, CHANNEL_LOCK_SEAT(side, i), F_WRLCK))
 			continue;
 		if (channel_set_has(present, i) &&
+		    !channel_seat_is_kept(channel_seat(channel, side, i)) &&
 		    channel_repair(channel, side, i) == 0)
 			has_repaired = true;
 		channel_lock(channel, CHANNEL_LOCK_SEAT(side, i), F_UNLCK);

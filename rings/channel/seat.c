@@ -79,14 +79,54 @@ static uint32_t seat_suggest(const struct petal_channel *channel,
 	return best;
 }
 
+/* Return: 0; -ENOENT: no seat has the router's key; -EAGAIN: another program is looking at it. */
+static int kept_lock(struct petal_channel *channel, uint32_t *ret_index)
+{
+	channel_set_for_each (i,
+			      &channel_shared(channel)->made[channel->side]) {
+		const struct petal_u64 *key =
+			&channel_seat(channel, channel->side, i)->key;
+		int err;
+
+		if (petal_load(key, PETAL_ACQUIRE(SEATED)) != channel->key)
+			continue;
+		err = channel_lock(channel, CHANNEL_LOCK_SEAT(channel->side, i),
+				   F_WRLCK);
+		if (err)
+			return err;
+		*ret_index = i;
+		channel->is_resumed = petal_load(key, PETAL_ACQUIRE(SEATED)) ==
+				      channel->key;
+		return channel->is_resumed ? 0 : -EAGAIN;
+	}
+	return -ENOENT;
+}
+
+/* Return: as channel_lock(). */
+static int free_lock(struct petal_channel *channel, uint32_t index)
+{
+	struct channel_seat *seat = channel_seat(channel, channel->side, index);
+	uint32_t byte = CHANNEL_LOCK_SEAT(channel->side, index);
+	int err = channel_lock(channel, byte, F_WRLCK);
+
+	if (err ||
+	    !channel_set_has(&channel_shared(channel)->made[channel->side],
+			     index))
+		return err;
+	if (channel_seat_is_kept(seat)) {
+		channel_lock(channel, byte, F_UNLCK);
+		return -EAGAIN;
+	}
+	petal_store(&seat->key, 0, PETAL_RELEASE(SEATED));
+	return 0;
+}
+
 static int seat_lock(struct petal_channel *channel, uint32_t *ret_index)
 {
 	bool tried[CHANNEL_SEATS] = { false };
 
 	while ((*ret_index = seat_suggest(channel, tried)) < CHANNEL_SEATS) {
-		int err = channel_lock(
-			channel, CHANNEL_LOCK_SEAT(channel->side, *ret_index),
-			F_WRLCK);
+		int err = free_lock(channel, *ret_index);
 
 		if (err != -EAGAIN)
 			return err;
@@ -201,12 +241,15 @@ int channel_seat_take(struct petal_channel *channel)
 	channel->clock_offset_ns = channel_clock_offset_ns();
 	channel->stride = channel->countdown = 1;
 	channel->ticks = true;
-	channel_repair_dead(channel);
-	err = seat_lock(channel, &index);
+	err = channel->key ? kept_lock(channel, &index) : -ENOENT;
+	if (err == -ENOENT) {
+		channel_repair_dead(channel);
+		err = seat_lock(channel, &index);
+	}
 	if (!err)
 		err = seat_make(channel, index);
 	/* A dead writer of records stays present, because its tail may lack its last record. */
-	if (!err && channel->mode != CHANNEL_WRITER &&
+	if (!err && channel->mode != CHANNEL_WRITER && !channel->is_resumed &&
 	    channel_set_has(&shared->present[channel->side], index))
 		err = channel_repair(channel, channel->side, index);
 	if (!err)

@@ -146,6 +146,15 @@ int channel_server_release(struct petal_channel *channel, uint32_t id)
 	return 0;
 }
 
+void petal_far_expire(struct petal_channel *channel, uint32_t id)
+{
+	uint64_t ticket = 0;
+	struct channel_way *way = held_find(channel, id, &ticket);
+
+	if (way)
+		request_finish(channel, way, ticket, CHANNEL_TOO_OLD);
+}
+
 void channel_server_finish(struct petal_channel *channel)
 {
 	channel->hand.way = NULL;

@@ -61,10 +61,49 @@ static uint64_t sooner(uint64_t one_ns, uint64_t other_ns)
 	return one_ns < other_ns ? one_ns : other_ns;
 }
 
+/* The program waits inside its embedded router, which watches the channel's descriptor, too. */
+static int wait_hosted(struct petal_channel *channel, struct channel_wait *wait)
+{
+	uint64_t now_ns = petal_clock_now_ns();
+
+	if (wait->is_over)
+		return channel->is_removed ? -EIDRM : -ETIMEDOUT;
+	if (channel_is_interrupted(channel))
+		return -EINTR;
+	if (wait->is_armed) {
+		wait->is_armed = false;
+		return channel->host->wait(
+			channel->host,
+			wait->until_ns > now_ns ? wait->until_ns - now_ns : 0);
+	}
+	if (wait->deadline_ns == 0)
+		wait->deadline_ns =
+			petal_clock_after_ns(now_ns, wait->timeout_ns);
+	if (now_ns >= channel->patrol_ns)
+		channel_patrol(channel, now_ns);
+	wait->is_over = now_ns >= wait->deadline_ns || channel->is_removed;
+	if (wait->is_over || channel->spin) {
+		int err = channel->host->wait(channel->host, 0);
+
+		if (wait->is_over && channel->host->is_polled)
+			channel_fd_want(channel);
+		return err;
+	}
+	wait->until_ns = sooner(wait->deadline_ns, channel->patrol_ns);
+	if (wait->wake_ns)
+		wait->until_ns = sooner(wait->until_ns, wait->wake_ns);
+	channel_fd_want(channel);
+	wait->is_armed = true;
+	return 0;
+}
+
 int channel_wait(struct petal_channel *channel, struct channel_wait *wait)
 {
 	uint64_t now_ns;
 
+	/* A router arms and patrols its channels by itself. */
+	if (unlikely(channel->is_routed || channel->host))
+		return channel->host ? wait_hosted(channel, wait) : -ETIMEDOUT;
 	if (wait->is_armed)
 		return wait_sleep(channel, wait);
 	if (wait->is_over)

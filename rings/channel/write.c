@@ -207,6 +207,12 @@ static void tail_store(struct petal_channel *channel)
 		    PETAL_RELEASE(FILL));
 }
 
+void channel_writer_skip(struct petal_channel *channel, uint64_t count)
+{
+	channel->count += count;
+	tail_store(channel);
+}
+
 static inline void publish(struct petal_channel *channel, uint32_t length)
 {
 	struct channel_way *own = channel->own;

@@ -1,0 +1,320 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* petal router: a program of its own, so that only this command loads GnuTLS. */
+#include <errno.h>
+#include <getopt.h>
+#include <limits.h>
+#include <signal.h>
+#include <sodium.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+
+#include "fabric/cli/router_view.h"
+#include "fabric/program/begin.h"
+#include "fabric/program/cli.h"
+#include "fabric/program/option.h"
+#include "fabric/program/signals.h"
+#include "fabric/router.h"
+#include "fabric/seal.h"
+#include "fabric/settings.h"
+
+#define PATIENCE_MAX_S 86400u
+
+/* A setting has the same name as an option, and in the file. */
+enum setting {
+	NODE,
+	KEY,
+	FOLDER,
+	PROVIDER,
+	CONNECTIONS,
+	PATIENCE, /* texts */
+	LISTEN,
+	PEER,
+	EXPORT, /* lists */
+	IN_CLEAR,
+	SPIN,
+	OVERWRITE, /* switches */
+	SETTINGS,
+};
+
+static const char *const names[SETTINGS] = {
+	"node",   "key",  "folder", "provider", "connections", "patience",
+	"listen", "peer", "export", "in-clear", "spin",        "overwrite",
+};
+
+struct wishes {
+	char *texts[IN_CLEAR];
+	bool switches[SETTINGS];
+};
+
+static struct petal_router *volatile running;
+static volatile sig_atomic_t has_ended;
+
+static void usage(FILE *to)
+{
+	fputs("Usage: petal router [OPTION]...\n"
+	      "       petal router key FILE\n"
+	      "       petal router status [--folder DIR]... [--all] [--json]\n\n"
+	      "Carries channels between hosts, so that programs can open NAME@NODE. No petald\n"
+	      "is needed. 'key' makes the file that all routers share. 'status' shows links.\n\n"
+	      "  --key FILE           the key (required)\n"
+	      "  --node NAME          this router's name (default: the host's name)\n"
+	      "  --listen ADDRESS     let other routers in at HOST:PORT (default port 7601)\n"
+	      "  --export NAME        a channel that they may open; '*' is any letters\n"
+	      "  --peer NODE=ADDRESS  a node that programs of this host may name\n"
+	      "  --folder DIR         the channels' folder (default: PETAL_CHANNEL_DIR, or\n"
+	      "                       /dev/shm/petalith.UID)\n"
+	      "  --connections N      connections to each peer for large messages (default 4)\n"
+	      "  --patience SECONDS   how long publishers wait for a lossless subscriber whose\n"
+	      "                       link is broken (default 60)\n"
+	      "  --in-clear           TCP only proves the key, and encrypts nothing\n"
+	      "  --spin               wait in a loop, which uses a whole CPU\n"
+	      "  --provider NAME      libfabric's provider for rdma:// addresses\n"
+	      "  --overwrite          a cxl:// device may have other contents\n"
+	      "  --config FILE        read these options from the section [router] of FILE\n\n"
+	      "--listen, --export and --peer may be repeated.\n",
+	      to);
+}
+
+/* ---- settings ---- */
+
+/* A list gets one more entry, and any other text is replaced. */
+static void wish_set(struct wishes *wishes, enum setting setting,
+		     const char *value)
+{
+	char *before = wishes->texts[setting];
+	bool adds = before != NULL && setting >= LISTEN;
+
+	if (asprintf(&wishes->texts[setting], "%s%s%s", adds ? before : "",
+		     adds ? "," : "", value) < 0) {
+		fputs("petal router: there is no memory\n", stderr);
+		exit(1);
+	}
+	free(before);
+}
+
+static int file_set(struct petal_settings *settings, const char *section,
+		    const char *name, const char *value)
+{
+	struct wishes *wishes = settings->self;
+	enum setting setting = NODE;
+
+	if (strcmp(section, "router") != 0)
+		return petal_settings_complain(settings, "the section", section,
+					       "[router]");
+	while (setting < SETTINGS && strcmp(names[setting], name) != 0)
+		setting++;
+	if (setting == SETTINGS)
+		return petal_settings_unknown(
+			settings, "[router]", name,
+			"node, key, folder, provider, connections, patience, listen, peer, "
+			"export, in-clear, spin, overwrite");
+	if (setting >= IN_CLEAR)
+		return petal_settings_bool(settings, name, value,
+					   &wishes->switches[setting]);
+	wish_set(wishes, setting, value);
+	return 1;
+}
+
+/* Options count more than the file. Returns -1 to go on, or the exit code. */
+static int wishes_read(int argc, char **argv, struct wishes *wishes)
+{
+	static struct cli_texts texts[IN_CLEAR];
+	char error[PETAL_SETTINGS_ERROR_BYTES] = "";
+	struct petal_settings file = {
+		.error = error, .self = wishes, .strict = true, .set = file_set
+	};
+	struct cli_option options[SETTINGS + 2] = {
+		[SETTINGS] = { "config", .text = &file.path }
+	};
+	bool switches[SETTINGS] = { false };
+	int code;
+
+	for (enum setting i = NODE; i < SETTINGS; i++)
+		options[i] =
+			i < IN_CLEAR
+				? (struct cli_option){ names[i],
+						       .texts = &texts[i] }
+				: (struct cli_option){ names[i],
+						       .flag = &switches[i] };
+	code = cli_option_read(argc, argv, options, usage);
+	if (code >= 0)
+		return code;
+	if (optind < argc) {
+		fprintf(stderr,
+			"petal router: '%s' is no option: expected key or "
+			"status as the first word\n",
+			argv[optind]);
+		return 2;
+	}
+	if (file.path != NULL && petal_settings_read(&file) < 0) {
+		fprintf(stderr, "petal router: %s\n", error);
+		return 2;
+	}
+	for (enum setting i = NODE; i < SETTINGS; i++) {
+		wishes->switches[i] |= switches[i];
+		for (unsigned j = 0; i < IN_CLEAR && j < texts[i].count; j++)
+			wish_set(wishes, i, texts[i].at[j]);
+	}
+	return -1;
+}
+
+static bool number_read(const struct wishes *wishes, enum setting setting,
+			unsigned most, uint32_t *ret_number)
+{
+	const char *text = wishes->texts[setting];
+	uint64_t number = 0;
+
+	if (text != NULL &&
+	    (petal_settings_parse(text, most, &number) != 0 || number == 0)) {
+		fprintf(stderr,
+			"petal router: %s is '%s', expected a number from 1 to %u\n",
+			names[setting], text, most);
+		return false;
+	}
+	*ret_number = (uint32_t)number;
+	return true;
+}
+
+/* ---- running ---- */
+
+static void say(void *context, const char *sentence)
+{
+	(void)context;
+	fprintf(stderr, "petal router: %s\n", sentence);
+}
+
+static void on_end(int number)
+{
+	(void)number;
+	has_ended = 1;
+	if (running != NULL)
+		petal_router_interrupt(running);
+}
+
+/* Each far writer takes a few descriptors. */
+static void process_prepare(void)
+{
+	const struct sigaction end = { .sa_handler = on_end };
+	struct rlimit limit;
+
+	if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
+		limit.rlim_cur = limit.rlim_max;
+		setrlimit(RLIMIT_NOFILE, &limit);
+	}
+	signal(SIGPIPE, SIG_IGN);
+	sigaction(SIGINT, &end, NULL);
+	sigaction(SIGTERM, &end, NULL);
+	if (!petal_signals_ignored(SIGHUP))
+		sigaction(SIGHUP, &end, NULL);
+}
+
+static int serve(const struct petal_router_options *options)
+{
+	struct petal_router *router;
+	const char *address;
+	int err;
+
+	process_prepare();
+	err = petal_router_open(options, &router);
+	if (err < 0) {
+		say(NULL, petal_router_explain());
+		return err == -EINVAL ? 2 : 1;
+	}
+	running = router;
+	for (uint32_t i = 0;
+	     (address = petal_router_address(router, i)) != NULL; i++)
+		fprintf(stderr, "petal router: listening at %s\n", address);
+	if (options->listen != NULL && options->exports == NULL)
+		say(NULL,
+		    "no channel is exported, so other routers can open none (--export NAME)");
+	while (err == 0 && !has_ended)
+		err = petal_router_step(router, PETAL_CLOCK_NEVER);
+	if (!has_ended)
+		say(NULL, petal_router_explain());
+	running = NULL;
+	petal_router_close(router);
+	return !has_ended;
+}
+
+static int wishes_serve(const struct wishes *wishes)
+{
+	struct petal_router_options options = {
+		.size = sizeof(options),
+		.flags = (wishes->switches[IN_CLEAR] ? PETAL_ROUTER_IN_CLEAR
+						     : 0) |
+			 (wishes->switches[SPIN] ? PETAL_ROUTER_SPIN : 0) |
+			 (wishes->switches[OVERWRITE] ? PETAL_ROUTER_OVERWRITE
+						      : 0),
+		.node = wishes->texts[NODE],
+		.listen = wishes->texts[LISTEN],
+		.peers = wishes->texts[PEER],
+		.exports = wishes->texts[EXPORT],
+		.key_file = wishes->texts[KEY],
+		.folder = wishes->texts[FOLDER],
+		.provider = wishes->texts[PROVIDER],
+		.say = say,
+	};
+
+	if (!number_read(wishes, CONNECTIONS, PETAL_ROUTER_CONNECTIONS_MAX,
+			 &options.connections) ||
+	    !number_read(wishes, PATIENCE, PATIENCE_MAX_S,
+			 &options.patience_ms))
+		return 2;
+	options.patience_ms *= 1000;
+	if (options.key_file != NULL &&
+	    (options.listen != NULL || options.peers != NULL))
+		return serve(&options);
+	say(NULL,
+	    options.key_file == NULL
+		    ? "expected --key FILE; petal router key FILE makes one"
+		    : "expected --listen ADDRESS, or --peer NODE=ADDRESS");
+	return 2;
+}
+
+static int run_router(int argc, char **argv)
+{
+	struct wishes wishes = { 0 };
+	int code = wishes_read(argc, argv, &wishes);
+
+	if (code < 0)
+		code = wishes_serve(&wishes);
+	for (enum setting i = NODE; i < IN_CLEAR; i++)
+		free(wishes.texts[i]);
+	return code;
+}
+
+static int run_key(int argc, char **argv)
+{
+	const struct cli_option options[] = { { 0 } };
+	int code = cli_option_read(argc, argv, options, usage);
+
+	if (code >= 0)
+		return code;
+	if (argc - optind != 1) {
+		say(NULL, "expected one FILE for the key");
+		return 2;
+	}
+	code = petal_seal_key_create(argv[optind]);
+	if (code < 0)
+		fprintf(stderr, "petal router: cannot make the key '%s': %s\n",
+			argv[optind], petal_strerror(code));
+	return code < 0;
+}
+
+int main(int argc, char **argv)
+{
+	const char *verb = argc > 1 ? argv[1] : "";
+
+	petal_begin();
+	if (sodium_init() < 0) {
+		say(NULL, "cannot start libsodium");
+		return 1;
+	}
+	if (strcmp(verb, "key") != 0 && strcmp(verb, "status") != 0)
+		return cli_end(run_router(argc, argv));
+	argv[1] = argv[0];
+	return cli_end(verb[0] == 'k'
+			       ? run_key(argc - 1, argv + 1)
+			       : cli_router_status(argc - 1, argv + 1, usage));
+}

@@ -1,0 +1,264 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/cli/router_view.h"
+
+#include <fcntl.h>
+#include <getopt.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "fabric/cli/channel_view.h"
+#include "fabric/router/report.h"
+#include "shm/clock.h"
+#include "shm/crc32c.h"
+
+#define BYTES_MAX                       \
+	(sizeof(struct router_report) + \
+	 ROUTER_REPORT_LINKS_MAX * sizeof(struct router_link_report))
+/* A router writes its report once a second, unless it is suspended, or its program is busy. */
+#define STALE_NS PETAL_S(10)
+#define TEXT(field) text_of(field, sizeof(field))
+
+/* ---- the report ---- */
+
+static json_t *text_of(const char *field, size_t size)
+{
+	char text[512];
+	size_t i = 0;
+
+	for (; i + 1 < size && field[i]; i++)
+		text[i] = (char)(field[i] < ' ' || field[i] > '~' ? '?'
+								  : field[i]);
+	return json_stringn(text, i);
+}
+
+static json_int_t number_of(uint64_t number)
+{
+	return (json_int_t)(number & INT64_MAX);
+}
+
+static json_t *link_of(const struct router_link_report *link)
+{
+	return json_pack(
+		"{so ss so so sb sb sI sI sI sI sI sI sI sI sI sI so so}",
+		"node", TEXT(link->node), "direction",
+		link->is_dialled ? "to" : "from", "address",
+		TEXT(link->address), "carrier", TEXT(link->carrier), "up",
+		link->is_up, "encrypted", link->is_encrypted, "connections",
+		number_of(link->connections), "channels",
+		number_of(link->channels), "round_trip_ns",
+		number_of(link->round_trip_ns), "sent_bytes",
+		number_of(link->sent_bytes), "received_bytes",
+		number_of(link->received_bytes), "sent_rate",
+		number_of(link->sent_rate), "received_rate",
+		number_of(link->received_rate), "waiting",
+		number_of(link->waiting), "unconfirmed_bytes",
+		number_of(link->unconfirmed_bytes), "held_bytes",
+		number_of(link->held_bytes), "channel", TEXT(link->channel),
+		"problem", TEXT(link->problem));
+}
+
+/* The router may be writing the file meanwhile. */
+static bool report_read(int fd, struct router_report *report, size_t size)
+{
+	const size_t checked = offsetof(struct router_report, count);
+
+	for (int tries = 0; tries < 100; tries++) {
+		ssize_t length = pread(fd, report, size, 0);
+		size_t bytes = sizeof(*report) +
+			       report->count * sizeof(report->links[0]);
+
+		if (length >= (ssize_t)sizeof(*report) &&
+		    report->magic == ROUTER_REPORT_MAGIC &&
+		    report->count <= ROUTER_REPORT_LINKS_MAX &&
+		    bytes <= (size_t)length &&
+		    report->crc ==
+			    petal_crc32c(0, (const uint8_t *)report + checked,
+					 bytes - checked))
+			return true;
+	}
+	return false;
+}
+
+static json_t *router_of(const struct router_report *report, const char *folder)
+{
+	uint64_t now_ns = petal_clock_realtime_ns();
+	json_t *links = json_array();
+
+	for (uint32_t i = report->count; i-- > 0;)
+		json_array_append_new(links, link_of(&report->links[i]));
+	return json_pack("{so so* sI sI sI so}", "node", TEXT(report->node),
+			 "folder", json_string(folder), "pid",
+			 number_of(report->pid), "age_ns",
+			 number_of(now_ns > report->written_ns
+					   ? now_ns - report->written_ns
+					   : 0),
+			 "refusals", number_of(report->refusals), "links",
+			 links);
+}
+
+json_t *cli_router_look(const char *folder)
+{
+	struct flock lock = { .l_type = F_RDLCK };
+	struct router_report *report = NULL;
+	json_t *router = NULL;
+	char path[PATH_MAX];
+	struct stat status;
+	int fd;
+
+	snprintf(path, sizeof(path), "%s/" ROUTER_REPORT_FILE, folder);
+	fd = open(path,
+		  O_RDONLY | O_NONBLOCK | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY);
+	if (fd < 0)
+		return NULL;
+	if (fstat(fd, &status) == 0 && S_ISREG(status.st_mode) &&
+	    fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK)
+		report = calloc(1, BYTES_MAX);
+	if (report != NULL && report_read(fd, report, BYTES_MAX))
+		router = router_of(report, folder);
+	free(report);
+	close(fd);
+	return router;
+}
+
+/* ---- the table ---- */
+
+static const char *text(const json_t *object, const char *key)
+{
+	const char *value = json_string_value(json_object_get(object, key));
+
+	return value != NULL ? value : "";
+}
+
+static void link_row(const json_t *link, char *line)
+{
+	bool is_up = json_is_true(json_object_get(link, "up"));
+	const char *where =
+		cli_view_number(link, "held_bytes") ? "for a reader here"
+		: cli_view_number(link, "waiting") +
+					cli_view_number(link,
+							"unconfirmed_bytes") ==
+				0
+			? ""
+		: is_up ? "for that node"
+			: "for the link";
+	char carrier[16];
+
+	snprintf(carrier, sizeof(carrier), "%.7s%s",
+		 is_up ? text(link, "carrier") : "down",
+		 json_is_true(json_object_get(link, "encrypted")) ? "+tls"
+								  : "");
+	snprintf(line, CLI_ROUTER_LINE_BYTES,
+		 "  %-4s %-12s %-8s %7.0f %8.2f %8.2f %8" PRId64 " %8" PRId64
+		 "%s%.16s%s%s",
+		 text(link, "direction"), text(link, "node"), carrier,
+		 (double)cli_view_number(link, "round_trip_ns") / 1e3,
+		 (double)cli_view_number(link, "sent_rate") / 1e6,
+		 (double)cli_view_number(link, "received_rate") / 1e6,
+		 cli_view_number(link, "channels"),
+		 cli_view_number(link, "waiting"), where[0] ? "  " : "",
+		 where[0] ? text(link, "channel") : "", where[0] ? " " : "",
+		 where);
+}
+
+/* Counts @index down. Return: as cli_router_line(). */
+static int router_line(const json_t *router, unsigned *index, char *line)
+{
+	const json_t *links = json_object_get(router, "links"), *link;
+	bool is_stale = (uint64_t)cli_view_number(router, "age_ns") > STALE_NS;
+	size_t i;
+
+	if ((*index)-- == 0) {
+		snprintf(
+			line, CLI_ROUTER_LINE_BYTES, "router %s of %s%s%s",
+			text(router, "node"), text(router, "folder"),
+			json_array_size(links) ? "" : " has no link",
+			is_stale
+				? " is suspended or busy, so these figures are old"
+				: "");
+		return is_stale;
+	}
+	if (json_array_size(links) && (*index)-- == 0) {
+		snprintf(line, CLI_ROUTER_LINE_BYTES,
+			 "  %-17s %-8s %7s %8s %8s %8s %8s", "link", "carrier",
+			 "trip us", "out MB/s", "in MB/s", "channels",
+			 "waiting");
+		return 0;
+	}
+	json_array_foreach (links, i, link) {
+		if ((*index)-- == 0) {
+			link_row(link, line);
+			return 0;
+		}
+		if (text(link, "problem")[0] && (*index)-- == 0) {
+			snprintf(line, CLI_ROUTER_LINE_BYTES, "       %s%s%s",
+				 text(link, "address"),
+				 text(link, "address")[0] ? ": " : "",
+				 text(link, "problem"));
+			return 1;
+		}
+	}
+	return -1;
+}
+
+int cli_router_line(const json_t *routers, unsigned index,
+		    char ret_line[CLI_ROUTER_LINE_BYTES])
+{
+	int outcome = -1;
+
+	for (size_t i = 0; i < json_array_size(routers) && outcome < 0; i++)
+		outcome = router_line(json_array_get(routers, i), &index,
+				      ret_line);
+	return outcome;
+}
+
+/* ---- petal router status ---- */
+
+static void folder_add(void *routers, const struct cli_folder *folder)
+{
+	json_array_append_new(routers, cli_router_look(folder->path));
+}
+
+int cli_router_status(int argc, char **argv, void (*usage)(FILE *to))
+{
+	static struct cli_folders folders;
+	bool is_json = false;
+	const struct cli_option options[] = {
+		{ "folder", .texts = &folders.named },
+		{ "all", .flag = &folders.has_all },
+		{ "json", .flag = &is_json },
+		{ 0 },
+	};
+	int code = cli_option_read(argc, argv, options, usage), outcome;
+	char line[CLI_ROUTER_LINE_BYTES], fallback[PATH_MAX];
+	json_t *routers, *all;
+
+	if (code >= 0)
+		return code;
+	if (optind < argc) {
+		fprintf(stderr, "petal router: '%s' is no option of status\n",
+			argv[optind]);
+		return 2;
+	}
+	routers = json_array();
+	cli_folders_visit(&folders, folder_add, routers);
+	code = json_array_size(routers) == 0;
+	cli_folders_default(fallback);
+	if (code)
+		fprintf(stderr,
+			"petal router: no router runs for the folder '%s'\n",
+			folders.named.count ? folders.named.at[0] : fallback);
+	for (unsigned i = 0; (outcome = cli_router_line(routers, i, line)) >= 0;
+	     i++) {
+		code |= outcome;
+		if (!is_json)
+			puts(line);
+	}
+	all = json_pack("{so}", "routers", routers);
+	if (is_json && json_dumpf(all, stdout, JSON_INDENT(2)) == 0)
+		putchar('\n');
+	json_decref(all);
+	return code;
+}

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_CLI_ROUTER_VIEW_H
+#define PETAL_CLI_ROUTER_VIEW_H
+
+#include <stdio.h>
+
+#include <jansson.h>
+
+/**
+ * DOC: router_view - the links of routers, for tables, JSON and metrics
+ *
+ * A router's object is an entry of "routers" in `petal router status --json`, and in a picture of
+ * channel_view.h. docs/hosts.md describes its keys.
+ */
+
+#define CLI_ROUTER_LINE_BYTES 640u
+
+/** cli_router_look() - the object of a folder's router; NULL: no router runs there */
+json_t *cli_router_look(const char *folder);
+
+/**
+ * cli_router_line() - a line of the table of some routers
+ * @routers: an array of their objects
+ * @index: from 0
+ *
+ * Return: -1: @index is behind the last line; 1: the line names a fault; otherwise 0.
+ */
+int cli_router_line(const json_t *routers, unsigned index,
+		    char ret_line[CLI_ROUTER_LINE_BYTES]);
+
+/** cli_router_status() - petal router status; returns the exit code */
+int cli_router_status(int argc, char **argv, void (*usage)(FILE *to));
+
+#endif

@@ -1,0 +1,200 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Addresses. getaddrinfo(3) may take seconds, so a thread looks host names up. */
+#include "fabric/router/private.h"
+
+#include <netdb.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <unistd.h>
+
+/* The thread sends its result through a pair of sockets, so it shares no memory with the router. */
+struct router_lookup {
+	int fd;
+};
+
+struct question {
+	struct router_place place;
+	uint32_t turn;
+	int fd;
+};
+
+struct result {
+	int err;
+	socklen_t socket_bytes;
+	struct sockaddr_storage socket;
+};
+
+static bool host_parse(struct router_place *place)
+{
+	const char *host = place->text, *port;
+	size_t length = strcspn(host, ":");
+
+	port = host + length;
+	if (host[0] == '[') {
+		length = strcspn(++host, "]");
+		if (!host[length])
+			return false;
+		port = host + length + 1;
+	}
+	if (length == 0 || length >= sizeof(place->host))
+		return false;
+	memcpy(place->host, host, length);
+	snprintf(place->port, sizeof(place->port), "%u", PETAL_ROUTER_PORT);
+	if (!port[0])
+		return true;
+	length = strlen(port + 1);
+	if (port[0] != ':' || length == 0 || length > 5 ||
+	    strspn(port + 1, "0123456789") != length ||
+	    strtoul(port + 1, NULL, 10) > UINT16_MAX)
+		return false;
+	memcpy(place->port, port + 1, length + 1);
+	return true;
+}
+
+int place_parse(const char *text, size_t length, struct router_place *ret_place)
+{
+	const char *rest = memmem(text, length, "://", 3);
+	struct router_place place = { .carrier = rest ? NULL
+						      : router_carriers[0] };
+	size_t prefix = rest ? (size_t)(rest - text) : 0,
+	       skipped = rest ? prefix + 3 : 0;
+	char names[64] = "";
+
+	for (size_t i = 0; rest && router_carriers[i]; i++) {
+		const char *name = router_carriers[i]->name;
+
+		if (strlen(name) == prefix && memcmp(name, text, prefix) == 0)
+			place.carrier = router_carriers[i];
+		snprintf(names + strlen(names), sizeof(names) - strlen(names),
+			 "%s%s://", i ? " or " : "", name);
+	}
+	if (!place.carrier)
+		return router_refuse(
+			-EINVAL,
+			"the address '%.*s' names no carrier: expected %s",
+			(int)length, text, names);
+	if (length - skipped < sizeof(place.text))
+		memcpy(place.text, text + skipped, length - skipped);
+	if (!place.text[0] || (place.carrier->has_hosts && !host_parse(&place)))
+		return router_refuse(
+			-EINVAL,
+			"'%.*s' is no address: expected HOST or HOST:PORT, with "
+			"an IPv6 address in brackets",
+			(int)length, text);
+	*ret_place = place;
+	return 0;
+}
+
+void place_address(const struct petal_router *router,
+		   const struct router_place *place,
+		   struct router_address *ret_address)
+{
+	*ret_address = (struct router_address){
+		.text = place->text,
+		.provider = router->provider,
+		.node = router->node,
+		.key = router->carrier_key,
+		.flags = router->flags,
+	};
+}
+
+int place_resolve(const struct router_place *place, int flags, uint32_t turn,
+		  struct router_address *address)
+{
+	const struct addrinfo hints = { .ai_flags = flags | AI_NUMERICSERV,
+					.ai_socktype = SOCK_STREAM };
+	struct addrinfo *all, *one;
+	int err = getaddrinfo(place->host, place->port, &hints, &all);
+	uint32_t count = 1;
+
+	if (err)
+		return err;
+	for (one = all->ai_next; one; one = one->ai_next)
+		count++;
+	one = all;
+	for (turn %= count; turn > 0 && one->ai_next; turn--)
+		one = one->ai_next;
+	memcpy(&address->socket, one->ai_addr, one->ai_addrlen);
+	address->socket_bytes = one->ai_addrlen;
+	freeaddrinfo(all);
+	return 0;
+}
+
+static void *lookup_run(void *argument)
+{
+	struct question *question = argument;
+	struct router_address address = { 0 };
+	struct result result = { .err = place_resolve(&question->place, 0,
+						      question->turn,
+						      &address) };
+
+	result.socket = address.socket;
+	result.socket_bytes = address.socket_bytes;
+	send(question->fd, &result, sizeof(result), MSG_NOSIGNAL);
+	close(question->fd);
+	free(question);
+	return NULL;
+}
+
+/* The program's signals must not reach the thread. */
+static int thread_start(struct question *question)
+{
+	sigset_t all, before;
+	pthread_t thread;
+	int err;
+
+	sigfillset(&all);
+	pthread_sigmask(SIG_SETMASK, &all, &before);
+	err = pthread_create(&thread, NULL, lookup_run, question);
+	pthread_sigmask(SIG_SETMASK, &before, NULL);
+	if (!err)
+		pthread_detach(thread);
+	return err;
+}
+
+struct router_lookup *lookup_start(const struct router_place *place,
+				   uint32_t turn)
+{
+	struct router_lookup *lookup = malloc(sizeof(*lookup));
+	struct question *question = malloc(sizeof(*question));
+	int fds[2];
+
+	if (lookup && question &&
+	    socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK,
+		       0, fds) == 0) {
+		*question = (struct question){ *place, turn, fds[1] };
+		lookup->fd = fds[0];
+		if (thread_start(question) == 0)
+			return lookup;
+		close(fds[0]);
+		close(fds[1]);
+	}
+	free(question);
+	free(lookup);
+	return NULL;
+}
+
+int lookup_fd(const struct router_lookup *lookup)
+{
+	return lookup->fd;
+}
+
+int lookup_result(struct router_lookup *lookup, struct router_address *address)
+{
+	struct result result;
+	ssize_t length = recv(lookup->fd, &result, sizeof(result), 0);
+
+	if (length != sizeof(result))
+		return length < 0 && errno == EAGAIN ? EAI_INPROGRESS
+						     : EAI_MEMORY;
+	address->socket = result.socket;
+	address->socket_bytes = result.socket_bytes;
+	return result.err;
+}
+
+void lookup_free(struct router_lookup *lookup)
+{
+	close(lookup->fd);
+	free(lookup);
+}

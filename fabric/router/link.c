@@ -1,0 +1,406 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * One connection. Both routers prove the key by a TLS handshake. Then the dialler sends HELLO, and
+ * the listener answers with HELLO or BYE. A link in clear ends TLS after these two frames.
+ */
+#include "fabric/router/private.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <sys/epoll.h>
+
+#define GREETING_NS PETAL_S(10)
+#define GREETING_BYTES 4096u
+#define RECEIVE_BYTES (320u << 10)
+/* No data is added while so many bytes wait. */
+#define FULL_BYTES (128u << 10)
+/* Only a peer that asks and never reads can make so many bytes wait. */
+#define FLOOD_BYTES (64u << 20)
+/* A payload of this size is sent from its place. */
+#define DIRECT_BYTES (32u << 10)
+#define HELLO_IN_CLEAR 1u
+
+void link_fail(struct router_link *link, int err, const char *format, ...)
+{
+	va_list arguments;
+
+	if (link->fault)
+		return;
+	va_start(arguments, format);
+	vsnprintf(link->text, sizeof(link->text), format, arguments);
+	va_end(arguments);
+	link->fault = err;
+	link->router->has_faults = true;
+}
+
+static void carrier_fail(struct router_link *link, ssize_t err)
+{
+	if (err == 0)
+		link_fail(link, -ENOLINK, "it has closed the connection");
+	else
+		link_fail(link, err == -PETAL_EAUTH ? -PETAL_EAUTH : -ENOLINK,
+			  "%s",
+			  link->stream->why[0] ? link->stream->why
+			  : strerrordesc_np((int)-err)
+				  ? strerrordesc_np((int)-err)
+				  : petal_strerror((int)err));
+}
+
+/* ---- sending ---- */
+
+static void out_watch(struct router_link *link)
+{
+	struct epoll_event event = { .events = EPOLLIN |
+					       (link->is_stuck ? EPOLLOUT : 0),
+				     .data.ptr = link };
+
+	if (link->stream->carrier->poll ||
+	    link->is_stuck == link->is_watching_out)
+		return;
+	epoll_ctl(link->router->epoll_fd, EPOLL_CTL_MOD, link->stream->fd,
+		  &event);
+	link->is_watching_out = link->is_stuck;
+}
+
+/* Return: the bytes that the carrier has taken. */
+static size_t carrier_send(struct router_link *link, const struct iovec *parts,
+			   int count)
+{
+	ssize_t length =
+		link->stream->carrier->send(link->stream, parts, count);
+
+	link->is_stuck = length == -EAGAIN;
+	if (length < 0 && !link->is_stuck)
+		carrier_fail(link, length);
+	link->sent += length < 0 ? 0 : (uint64_t)length;
+	return length < 0 ? 0 : (size_t)length;
+}
+
+static void bytes_send(struct router_link *link, struct router_bytes *bytes)
+{
+	for (size_t length = 1;
+	     length && bytes_used(bytes) && !link->is_stuck;) {
+		const struct iovec part = { bytes->at + bytes->begin,
+					    bytes_used(bytes) };
+
+		length = carrier_send(link, &part, 1);
+		bytes_drop(bytes, length);
+	}
+}
+
+static void out_seal(struct router_link *link)
+{
+	if (!link->tls || !bytes_used(&link->out))
+		return;
+	tls_seal(link, link->out.at + link->out.begin, bytes_used(&link->out));
+	bytes_drop(&link->out, bytes_used(&link->out));
+}
+
+void link_flush(struct router_link *link)
+{
+	if (!link->stream)
+		return;
+	out_seal(link);
+	bytes_send(link, &link->wire_out);
+	if (!bytes_used(&link->wire_out))
+		bytes_send(link, &link->out);
+	link->is_urgent = link->is_stuck;
+	out_watch(link);
+}
+
+static size_t waiting_bytes(const struct router_link *link)
+{
+	return bytes_used(&link->out) + bytes_used(&link->wire_out);
+}
+
+bool link_is_full(const struct router_link *link)
+{
+	return waiting_bytes(link) >= FULL_BYTES || link->fault;
+}
+
+uint8_t *link_space(struct router_link *link, size_t length)
+{
+	uint8_t *at = waiting_bytes(link) < FLOOD_BYTES
+			      ? bytes_reserve(&link->out,
+					      PETAL_MIRROR_HEAD_BYTES + length)
+			      : NULL;
+
+	if (!at)
+		link_fail(
+			link, -ENOLINK,
+			"there is no memory for the frames that it has not read");
+	return at ? at + PETAL_MIRROR_HEAD_BYTES : NULL;
+}
+
+/* Sends what waits, and then a payload, without a copy if possible. */
+static void payload_send(struct router_link *link, const uint8_t *payload,
+			 size_t length)
+{
+	size_t before = bytes_used(&link->out), done = 0;
+	const struct iovec parts[] = { { link->out.at + link->out.begin,
+					 before },
+				       { (void *)payload, length } };
+
+	if (link->tls) {
+		out_seal(link);
+		tls_seal(link, payload, length);
+		return;
+	}
+	if (!link->is_stuck && !bytes_used(&link->wire_out))
+		done = carrier_send(link, parts, 2);
+	bytes_drop(&link->out, done < before ? done : before);
+	done = done < before ? 0 : done - before;
+	if (!bytes_append(&link->out, payload + done, length - done))
+		link_fail(link, -ENOLINK, "there is no memory for a frame");
+}
+
+void link_put(struct router_link *link, const struct petal_frame *frame,
+	      bool is_urgent)
+{
+	uint8_t *to = link->fault ? NULL : link_space(link, frame->length);
+
+	if (!to)
+		return;
+	petal_frame_write(frame, link->tls != NULL,
+			  to - PETAL_MIRROR_HEAD_BYTES);
+	link->out.end += PETAL_MIRROR_HEAD_BYTES;
+	if (frame->payload != to && frame->length >= DIRECT_BYTES) {
+		payload_send(link, frame->payload, frame->length);
+	} else {
+		if (frame->payload != to && frame->length)
+			memcpy(to, frame->payload, frame->length);
+		link->out.end += frame->length;
+	}
+	link->is_urgent |= is_urgent ||
+			   bytes_used(&link->out) >
+				   (size_t)32 * PETAL_MIRROR_HEAD_BYTES;
+}
+
+static void text_put(struct router_link *link, struct petal_frame frame,
+		     const char *text)
+{
+	frame.payload = (const uint8_t *)text;
+	frame.length = (uint32_t)strlen(text);
+	link_put(link, &frame, true);
+}
+
+/* Both routers get a sentence in which "it" is the other one. */
+static void bye(struct router_link *link, int err, const char *theirs,
+		const char *ours)
+{
+	text_put(link,
+		 (struct petal_frame){ .type = PETAL_FRAME_BYE,
+				       .value = (uint64_t)-err },
+		 theirs);
+	link_fail(link, err, "%s", ours);
+}
+
+void link_refuse(struct router_link *link, const char *what)
+{
+	char theirs[ROUTER_TEXT_BYTES], ours[ROUTER_TEXT_BYTES];
+
+	snprintf(theirs, sizeof(theirs), "it has received %s", what);
+	snprintf(ours, sizeof(ours), "it has sent %s", what);
+	bye(link, -ENOLINK, theirs, ours);
+}
+
+/* ---- the greeting ---- */
+
+static bool is_in_clear(const struct router_link *link)
+{
+	return link->router->flags & PETAL_ROUTER_IN_CLEAR ||
+	       !link->stream->carrier->is_encrypted;
+}
+
+static void hello_put(struct router_link *link)
+{
+	text_put(link,
+		 (struct petal_frame){
+			 .type = PETAL_FRAME_HELLO,
+			 .way = (uint16_t)link->lane,
+			 .number = PETAL_MIRROR_VERSION,
+			 .value = is_in_clear(link) ? HELLO_IN_CLEAR : 0,
+		 },
+		 link->router->node);
+}
+
+/* A later version names itself, and speaks the lower one of the two. */
+static void hello_hear(struct router_link *link,
+		       const struct petal_frame *frame)
+{
+	const char *const clear =
+		"only one of the two routers has the option in-clear";
+
+	router_text_copy(link->node, sizeof(link->node), frame->payload,
+			 frame->length);
+	if (frame->number == 0 || frame->length > PETAL_FAR_NODE_MAX ||
+	    !petal_far_is_name(link->node, frame->length, PETAL_FAR_NODE_MAX))
+		link_refuse(link, "a damaged greeting");
+	else if (!(frame->value & HELLO_IN_CLEAR) == is_in_clear(link))
+		bye(link, -PETAL_EAUTH, clear, clear);
+	else if (link->peer && strcmp(link->node, link->peer->node) != 0)
+		link_fail(link, -PETAL_EAUTH,
+			  "the router there has the name '%s'", link->node);
+	if (link->fault)
+		return;
+	if (!link->peer) {
+		link->lane = frame->way;
+		hello_put(link);
+	}
+	link->state = LINK_UP;
+	if (is_in_clear(link)) {
+		out_seal(link);
+		tls_end(link);
+	}
+	link->ping_ns = petal_clock_now_ns();
+	link_put(link,
+		 &(struct petal_frame){ .type = PETAL_FRAME_PING,
+					.number = link->ping_ns },
+		 true);
+	router_chores_at(link->router, 0);
+}
+
+void link_begin(struct router_link *link, struct router_stream *stream)
+{
+	int err = stream->fd < 0 ? 0
+				 : router_watch(link->router, stream->fd,
+						(uintptr_t)link);
+
+	link->stream = stream;
+	link->state = LINK_PROVING;
+	link->due_ns = link->router->now_ns + GREETING_NS;
+	if (err)
+		carrier_fail(link, err);
+	else
+		tls_begin(link);
+	if (!link->fault)
+		tls_prove(link);
+	link->is_urgent = true;
+}
+
+/* ---- receiving ---- */
+
+static void frame_hear(struct router_link *link,
+		       const struct petal_frame *frame)
+{
+	char text[ROUTER_TEXT_BYTES];
+
+	if (frame->type == PETAL_FRAME_BYE) {
+		router_text_copy(text, sizeof(text), frame->payload,
+				 frame->length);
+		link_fail(link,
+			  frame->value == PETAL_EAUTH ? -PETAL_EAUTH : -ENOLINK,
+			  "%s", text);
+	} else if ((frame->type == PETAL_FRAME_HELLO) !=
+		   (link->state == LINK_GREETING)) {
+		link_refuse(link,
+			    "a frame that the connection does not expect");
+	} else if (frame->mirror) {
+		mirrors_hear(link, frame);
+	} else if (frame->type == PETAL_FRAME_HELLO) {
+		hello_hear(link, frame);
+	} else if (frame->type == PETAL_FRAME_PING) {
+		link_put(link,
+			 &(struct petal_frame){ .type = PETAL_FRAME_PONG,
+						.number = frame->number },
+			 true);
+	} else if (link->ping_ns && frame->number == link->ping_ns) {
+		link->round_trip_ns = petal_clock_now_ns() - link->ping_ns;
+		link->ping_ns = 0;
+	}
+}
+
+static void frames_hear(struct router_link *link)
+{
+	while (!link->fault && bytes_used(&link->in)) {
+		struct petal_frame frame;
+		const char *why;
+		int err = petal_frame_read(link->in.at + link->in.begin,
+					   bytes_used(&link->in),
+					   link->tls != NULL, &frame, &why);
+
+		if (err == -EPROTO)
+			link_refuse(link, why);
+		if (err)
+			return;
+		frame_hear(link, &frame);
+		bytes_drop(&link->in, PETAL_MIRROR_HEAD_BYTES + frame.length);
+	}
+}
+
+static void greeting_go_on(struct router_link *link)
+{
+	link->is_urgent = true;
+	if (link->state == LINK_PROVING && tls_prove(link)) {
+		link->state = LINK_GREETING;
+		if (link->peer)
+			hello_put(link);
+	}
+	for (size_t left = SIZE_MAX; link->state == LINK_GREETING &&
+				     !link->fault &&
+				     bytes_used(&link->wire_in) < left;) {
+		left = bytes_used(&link->wire_in);
+		tls_unseal(link);
+		frames_hear(link);
+	}
+	if (link->state != LINK_UP || link->tls || !bytes_used(&link->wire_in))
+		return;
+	if (!bytes_append(&link->in, link->wire_in.at + link->wire_in.begin,
+			  bytes_used(&link->wire_in)))
+		carrier_fail(link, -ENOMEM);
+	bytes_free(&link->wire_in);
+}
+
+void link_receive(struct router_link *link)
+{
+	struct router_bytes *bytes = link->tls ? &link->wire_in : &link->in;
+	size_t most = link->state == LINK_UP ? RECEIVE_BYTES : GREETING_BYTES;
+	uint8_t *to = bytes_reserve(bytes, most);
+	ssize_t length =
+		to ? link->stream->carrier->receive(link->stream, to, most)
+		   : -ENOMEM;
+
+	if (length <= 0) {
+		if (length != -EAGAIN)
+			carrier_fail(link, length);
+		return;
+	}
+	bytes->end += (size_t)length;
+	link->received += (uint64_t)length;
+	if (link->state != LINK_UP)
+		greeting_go_on(link);
+	if (link->state != LINK_UP)
+		return;
+	if (link->tls && !link->fault)
+		tls_unseal(link);
+	frames_hear(link);
+}
+
+void link_end(struct router_link *link)
+{
+	if (link->lookup) {
+		router_unwatch(link->router, lookup_fd(link->lookup));
+		lookup_free(link->lookup);
+	}
+	if (link->stream) {
+		/* The peer should learn the reason. */
+		link_flush(link);
+		router_unwatch(link->router, link->stream->fd);
+		link->stream->carrier->close(link->stream, link->fault);
+	}
+	tls_end(link);
+	bytes_free(&link->in);
+	bytes_free(&link->out);
+	bytes_free(&link->wire_in);
+	bytes_free(&link->wire_out);
+	link->lookup = NULL;
+	link->stream = NULL;
+	link->state = LINK_DOWN;
+	link->ready = 0;
+	link->is_stuck = link->is_watching_out = link->is_urgent = false;
+	link->ping_ns = link->round_trip_ns = 0;
+	link->last_id = 0;
+	link->err = link->fault;
+	link->fault = 0;
+}

@@ -1,0 +1,57 @@
+router_sources = files(
+  'address.c',
+  'carriers.c',
+  'link.c',
+  'loop.c',
+  'mirrors.c',
+  'open.c',
+  'peers.c',
+  'records.c',
+  'requests.c',
+  'status.c',
+  'stubs.c',
+  'tcp.c',
+  'text.c',
+  'tls.c',
+)
+
+router_deps = [gnutls_dep, sodium_dep, threads_dep]
+
+router_static = static_library('petalith-router-core',
+  router_sources,
+  include_directories: root_inc,
+  dependencies: router_deps,
+  pic: true,
+  build_by_default: false)
+
+libpetalith_router = shared_library('petalith-router',
+  link_whole: router_static,
+  link_with: [libpetalith_node, libpetalith],
+  dependencies: router_deps,
+  link_args: exports,
+  link_depends: exports_file,
+  version: soversion,
+  soversion: soversion,
+  install_rpath: lib_rpath,
+  install: true)
+
+router_dep = declare_dependency(
+  link_with: [libpetalith_router, libpetalith],
+  include_directories: root_inc)
+
+router_static_dep = declare_dependency(
+  link_with: [router_static, node_static, core_static],
+  include_directories: root_inc,
+  dependencies: router_deps + node_deps)
+
+install_headers('../router.h', subdir: 'petalith' / 'fabric')
+
+pkgconfig.generate(
+  name: 'petalith-router',
+  filebase: 'petalith-router',
+  description: 'Channels across hosts, by a router inside the program',
+  libraries: libpetalith_router,
+  requires: libpetalith,
+  subdirs: 'petalith')
+
+meson.override_dependency('petalith-router', router_dep)

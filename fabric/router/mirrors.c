@@ -1,0 +1,581 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Mirrors on their links. A broken link, a refusal and a move to another lane all end alike: both
+ * routers leave their channels as if they were killed, and a new OPEN continues.
+ */
+#include "fabric/router/private.h"
+
+#include <fnmatch.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#define MIRRORS_MAX 4096u /* of one link */
+#define RETRY_NS PETAL_S(1)
+#define HURRY_NS PETAL_MS(5)
+
+/* The place of a kind is its number in OPEN, and never changes. */
+static const struct router_kind *const kinds[] = {
+	&router_queue,
+	&router_broadcast,
+	&router_publishing,
+	&router_requests,
+};
+
+#define KINDS (sizeof(kinds) / sizeof(kinds[0]))
+
+static uint32_t kind_of_role(enum petal_channel_role role)
+{
+	uint32_t i = 0;
+
+	while (i + 1 < KINDS && kinds[i]->far_role != role)
+		i++;
+	return i;
+}
+
+struct router_mirror *mirror_new(struct petal_router *router,
+				 enum petal_channel_role role)
+{
+	struct router_mirror *mirror = calloc(1, sizeof(*mirror));
+
+	if (!mirror)
+		return NULL;
+	mirror->router = router;
+	mirror->kind = kinds[kind_of_role(role)];
+	mirror->next = router->mirrors;
+	router->mirrors = mirror;
+	return mirror;
+}
+
+void mirror_fail(struct router_mirror *mirror, int err, const char *format, ...)
+{
+	va_list arguments;
+
+	if (mirror->fault)
+		return;
+	va_start(arguments, format);
+	vsnprintf(mirror->text, sizeof(mirror->text), format, arguments);
+	va_end(arguments);
+	mirror->fault = err;
+	mirror->router->has_faults = true;
+}
+
+void mirror_fail_by(struct router_mirror *mirror, struct petal_channel *channel,
+		    int err)
+{
+	mirror_fail(mirror, err == -EIDRM ? -EAGAIN : err,
+		    "the router '%s' says: %s", mirror->router->node,
+		    petal_channel_explain(channel, err));
+}
+
+/* ---- the channels of a kind ---- */
+
+static uint64_t keep_ns(const struct router_mirror *mirror)
+{
+	uint64_t patience_ns = mirror->router->patience_ns;
+
+	return mirror->kind == &router_broadcast || patience_ns > ROUTER_KEEP_NS
+		       ? patience_ns
+		       : ROUTER_KEEP_NS;
+}
+
+struct petal_channel *mirror_channel_open(struct router_mirror *mirror,
+					  enum petal_channel_role role,
+					  uint32_t flags, uint64_t key)
+{
+	const struct petal_channel_setup setup = {
+		.size = sizeof(setup),
+		.flags = flags,
+		.folder = mirror->router->folder
+	};
+	struct petal_channel *channel = NULL;
+	int err = petal_far_open(mirror->file, role, &setup, key,
+				 keep_ns(mirror), &channel);
+	int fd = err ? err : petal_channel_fd(channel);
+
+	err = fd < 0 ? fd
+		     : router_watch(mirror->router, fd,
+				    EVENT_PIPE | (uint64_t)fd << 3);
+	if (!err)
+		return channel;
+	mirror_fail_by(mirror, channel, err);
+	petal_far_abandon(channel);
+	return NULL;
+}
+
+void mirror_channel_tick(struct router_mirror *mirror,
+			 struct petal_channel *channel)
+{
+	int err = petal_far_tick(channel, keep_ns(mirror));
+
+	if (err)
+		mirror_fail_by(mirror, channel, err);
+}
+
+void mirror_channel_close(struct router_mirror *mirror,
+			  struct petal_channel *channel, bool is_final)
+{
+	if (!channel)
+		return;
+	router_unwatch(mirror->router, petal_channel_fd(channel));
+	if (is_final) {
+		petal_channel_abort(channel);
+		return;
+	}
+	petal_far_tick(channel, keep_ns(mirror));
+	petal_far_abandon(channel);
+}
+
+/* ---- sending ---- */
+
+static void control_put(struct router_mirror *mirror, struct petal_frame frame,
+			const char *text)
+{
+	frame.mirror = mirror->step.id;
+	frame.payload = (const uint8_t *)text;
+	frame.length = (uint32_t)strlen(text);
+	link_put(mirror->link, &frame, true);
+}
+
+bool mirror_may_send(const struct router_mirror *mirror)
+{
+	return !mirror->fault && !mirror->is_moving &&
+	       petal_mirror_may_send(&mirror->step) &&
+	       !link_is_full(mirror->link);
+}
+
+/* A near mirror moves to the lane that the fewest mirrors use. */
+static void move(struct router_mirror *mirror)
+{
+	uint32_t counts[1 + PETAL_ROUTER_CONNECTIONS_MAX] = { 0 }, best = 1;
+
+	if (mirror->is_bulk)
+		return;
+	for (const struct router_mirror *other = mirror->router->mirrors; other;
+	     other = other->next)
+		counts[other->lane] += other->peer == mirror->peer;
+	for (uint32_t lane = 2; lane <= mirror->router->connections; lane++) {
+		if (counts[lane] < counts[best])
+			best = lane;
+	}
+	mirror->lane = best;
+	mirror->is_bulk = true;
+	mirror_fail(mirror, -EINPROGRESS,
+		    "it moves to a lane for large messages");
+}
+
+bool mirror_admits(struct router_mirror *mirror, uint32_t length)
+{
+	if (length <= ROUTER_SMALL_BYTES || mirror->is_bulk)
+		return true;
+	if (mirror->is_near)
+		move(mirror);
+	else
+		control_put(mirror,
+			    (struct petal_frame){ .type = PETAL_FRAME_MOVE },
+			    "");
+	mirror->is_moving = true;
+	return false;
+}
+
+void mirror_send(struct router_mirror *mirror, struct petal_frame *frame)
+{
+	petal_mirror_send(&mirror->step, frame);
+	link_put(mirror->link, frame, true);
+}
+
+void mirror_send_piece(struct router_mirror *mirror, struct petal_frame *frame,
+		       const void *message)
+{
+	uint32_t left = frame->total - frame->offset;
+
+	frame->type = PETAL_FRAME_PIECE;
+	frame->payload = (const uint8_t *)message + frame->offset;
+	frame->length = left < PETAL_MIRROR_PAYLOAD_MAX
+				? left
+				: PETAL_MIRROR_PAYLOAD_MAX;
+	mirror_send(mirror, frame);
+	frame->offset += frame->length;
+}
+
+/* ---- opening ---- */
+
+static void link_enter(struct router_mirror *mirror, struct router_link *link,
+		       uint32_t id)
+{
+	struct router_mirror **bucket = &link->buckets[id % ROUTER_BUCKETS];
+
+	mirror->step =
+		(struct petal_mirror){ .id = id, .is_opener = mirror->is_near };
+	mirror->link = link;
+	mirror->next_in_bucket = *bucket;
+	*bucket = mirror;
+	link->mirror_count++;
+}
+
+void mirror_attach(struct router_mirror *mirror, struct router_link *link)
+{
+	if (link->last_id == UINT32_MAX) {
+		link_fail(link, -ENOLINK,
+			  "the connection has used all numbers of mirrors");
+		return;
+	}
+	link_enter(mirror, link, ++link->last_id);
+	control_put(mirror,
+		    (struct petal_frame){
+			    .type = PETAL_FRAME_OPEN,
+			    .way = (uint16_t)kind_of_role(mirror->name.role),
+			    .number = mirror->key,
+			    .value = mirror->kind == &router_broadcast
+					     ? petal_far_flags(mirror->watch)
+					     : 0,
+			    .total = mirror->is_bulk,
+		    },
+		    mirror->name.name);
+}
+
+static bool is_exported(const struct petal_router *router, const char *name)
+{
+	const char *list = router->exports, *word;
+
+	for (size_t length; (length = router_word_next(&list, &word)) > 0;) {
+		char pattern[PETAL_CHANNEL_NAME_MAX + 1];
+
+		snprintf(pattern, sizeof(pattern), "%.*s", (int)length, word);
+		if (fnmatch(pattern, name, 0) == 0)
+			return true;
+	}
+	return false;
+}
+
+static uint32_t peers_count(struct router_mirror *mirror)
+{
+	int count;
+
+	mirror->changes = petal_far_changes(mirror->watch);
+	count = petal_channel_peers(mirror->watch, 0, 0);
+	return count < 0 ? 0 : (uint32_t)count;
+}
+
+/* The stub's earlier mirror may not have noticed yet that its connection is dead. */
+static void predecessor_end(const struct router_mirror *mirror)
+{
+	for (struct router_mirror *other = mirror->router->mirrors; other;
+	     other = other->next) {
+		if (other == mirror || other->is_near ||
+		    other->key != mirror->key)
+			continue;
+		mirror_fail(other, -EAGAIN,
+			    "another connection has taken the channel over");
+		if (other->end)
+			other->kind->close(other, other->is_over);
+		other->end = NULL;
+	}
+}
+
+static void far_open(struct router_mirror *mirror,
+		     const struct petal_frame *frame)
+{
+	struct petal_router *router = mirror->router;
+	int err;
+
+	if (frame->way >= KINDS)
+		mirror_fail(
+			mirror, -PETAL_EVERSION,
+			"the router '%s' is too old for this kind of channel",
+			router->node);
+	else if (!is_exported(router, mirror->file))
+		mirror_fail(mirror, -EACCES,
+			    "the node '%s' does not export '%s': expected the "
+			    "option --export %s for its router",
+			    router->node, mirror->file, mirror->file);
+	else if (mirror->link->mirror_count > MIRRORS_MAX)
+		mirror_fail(mirror, -EUSERS,
+			    "the link has %u open channels already",
+			    MIRRORS_MAX);
+	if (mirror->fault)
+		return;
+	mirror->key = frame->number;
+	mirror->flags = (uint32_t)frame->value &
+			(PETAL_CHANNEL_REPLAY | PETAL_CHANNEL_LOSSLESS);
+	mirror->is_bulk = frame->total != 0;
+	err = petal_far_watch(mirror->file, mirror->kind->far_role,
+			      router->folder, &mirror->watch);
+	if (err) {
+		mirror_fail_by(mirror, NULL, err);
+		return;
+	}
+	predecessor_end(mirror);
+	mirror->kind->open(mirror);
+	mirror->peers = peers_count(mirror);
+	if (!mirror->fault)
+		control_put(mirror,
+			    (struct petal_frame){ .type = PETAL_FRAME_ACCEPT,
+						  .number = mirror->peers },
+			    "");
+}
+
+static void open_hear(struct router_link *link, const struct petal_frame *frame)
+{
+	char name[ROUTER_TEXT_BYTES];
+	struct router_mirror *mirror;
+	const char *why;
+
+	router_text_copy(name, sizeof(name), frame->payload, frame->length);
+	if (link->peer || frame->mirror <= link->last_id ||
+	    frame->number == 0 ||
+	    !petal_far_is_name(name, frame->length, PETAL_CHANNEL_NAME_MAX)) {
+		link_refuse(link, "a damaged request to open a channel");
+		return;
+	}
+	link->last_id = frame->mirror;
+	mirror = mirror_new(link->router, kinds[frame->way % KINDS]->far_role);
+	if (!mirror) {
+		link_fail(link, -ENOLINK, "there is no memory for its channel");
+		return;
+	}
+	memcpy(mirror->file, name, frame->length);
+	link_enter(mirror, link, frame->mirror);
+	petal_mirror_hear(&mirror->step, frame, &why);
+	far_open(mirror, frame);
+}
+
+static void accept_hear(struct router_mirror *mirror,
+			const struct petal_frame *frame)
+{
+	mirror->kind->open(mirror);
+	if (mirror->fault)
+		return;
+	mirror->text[0] = '\0';
+	petal_far_report_peers(mirror->watch, (uint32_t)frame->number);
+	petal_far_report(mirror->watch, 0, "", true);
+}
+
+static void close_hear(struct router_mirror *mirror,
+		       const struct petal_frame *frame)
+{
+	int err = frame->value == 0 || frame->value > UINT16_MAX
+			  ? -EAGAIN
+			  : -(int)frame->value;
+	char text[ROUTER_TEXT_BYTES];
+
+	router_text_copy(text, sizeof(text), frame->payload, frame->length);
+	mirror->is_over |= !mirror->is_near && frame->value == 0;
+	mirror->is_told = true;
+	mirror_fail(mirror, err, "%s", text);
+}
+
+/* ---- receiving ---- */
+
+static bool take(struct router_mirror *mirror, const struct petal_frame *frame)
+{
+	if (!mirror->kind->take(mirror, frame) || mirror->fault ||
+	    mirror->link->fault)
+		return false;
+	petal_mirror_take(&mirror->step, frame);
+	return true;
+}
+
+static void data_hear(struct router_mirror *mirror,
+		      const struct petal_frame *frame)
+{
+	if (!bytes_used(&mirror->held) && take(mirror, frame))
+		return;
+	if (!bytes_append(&mirror->held, frame, sizeof(*frame)) ||
+	    !bytes_append(&mirror->held, frame->payload, frame->length))
+		mirror_fail(mirror, -ENOMEM, "the router '%s' has no memory",
+			    mirror->router->node);
+}
+
+void mirrors_hear(struct router_link *link, const struct petal_frame *frame)
+{
+	struct router_mirror *mirror =
+		link->buckets[frame->mirror % ROUTER_BUCKETS];
+	const char *why;
+
+	if (frame->type == PETAL_FRAME_OPEN) {
+		open_hear(link, frame);
+		return;
+	}
+	while (mirror && mirror->step.id != frame->mirror)
+		mirror = mirror->next_in_bucket;
+	/* The peer has sent this frame before it heard of the mirror's end. */
+	if (!mirror || mirror->fault)
+		return;
+	if (petal_mirror_hear(&mirror->step, frame, &why))
+		link_refuse(link, why);
+	else if (frame->type >= PETAL_FRAME_WAY)
+		data_hear(mirror, frame);
+	else if (frame->type == PETAL_FRAME_ACCEPT)
+		accept_hear(mirror, frame);
+	else if (frame->type == PETAL_FRAME_CLOSE)
+		close_hear(mirror, frame);
+	else if (frame->type == PETAL_FRAME_MOVE)
+		move(mirror);
+	else if (frame->type == PETAL_FRAME_PEERS)
+		petal_far_report_peers(mirror->watch, (uint32_t)frame->number);
+	else
+		mirror->kind->note(mirror, frame);
+}
+
+/* Return: whether the channel has taken a frame. */
+static bool held_offer(struct router_mirror *mirror)
+{
+	struct router_bytes *held = &mirror->held;
+	size_t done = 0;
+
+	while (bytes_used(held) && done < PETAL_MIRROR_PAYLOAD_MAX) {
+		struct petal_frame frame;
+
+		memcpy(&frame, held->at + held->begin, sizeof(frame));
+		frame.payload = held->at + held->begin + sizeof(frame);
+		if (!take(mirror, &frame))
+			break;
+		bytes_drop(held, sizeof(frame) + frame.length);
+		done += sizeof(frame) + frame.length;
+	}
+	return done > 0;
+}
+
+static void peers_tell(struct router_mirror *mirror)
+{
+	uint32_t peers = peers_count(mirror);
+
+	if (peers != mirror->peers)
+		control_put(mirror,
+			    (struct petal_frame){ .type = PETAL_FRAME_PEERS,
+						  .number = peers },
+			    "");
+	mirror->peers = peers;
+}
+
+static bool is_working(const struct router_mirror *mirror)
+{
+	return mirror->end && !mirror->fault && !mirror->link->fault;
+}
+
+bool mirrors_pump(struct petal_router *router)
+{
+	struct router_mirror *first = router->mirrors, *last = NULL;
+	bool has_more = false, is_crowded = false;
+
+	for (struct router_mirror *mirror = first; mirror;
+	     last = mirror, mirror = mirror->next) {
+		struct petal_frame credit;
+
+		if (!is_working(mirror))
+			continue;
+		has_more |= held_offer(mirror);
+		if (!mirror->is_near &&
+		    mirror->changes != petal_far_changes(mirror->watch))
+			peers_tell(mirror);
+		if (petal_mirror_credit(&mirror->step, &credit))
+			link_put(mirror->link, &credit, true);
+		if (is_working(mirror))
+			has_more |= mirror->kind->pump(mirror);
+		is_crowded |= link_is_full(mirror->link);
+	}
+	/* The mirrors of a full link take turns at being first. */
+	if (is_crowded && last != first) {
+		router->mirrors = first->next;
+		first->next = NULL;
+		last->next = first;
+	}
+	return has_more;
+}
+
+void mirrors_tick(struct petal_router *router)
+{
+	for (struct router_mirror *mirror = router->mirrors; mirror;
+	     mirror = mirror->next) {
+		if (mirror->is_near)
+			stub_check(mirror);
+		if (!is_working(mirror))
+			continue;
+		mirror->kind->tick(mirror);
+		if (!mirror->is_near) {
+			mirror_channel_tick(mirror, mirror->watch);
+			peers_tell(mirror);
+		}
+		if (!bytes_used(&mirror->held))
+			bytes_free(&mirror->held);
+	}
+}
+
+/* ---- closing ---- */
+
+static void detach(struct router_mirror *mirror)
+{
+	struct router_link *link = mirror->link;
+	struct router_mirror **at =
+		&link->buckets[mirror->step.id % ROUTER_BUCKETS];
+
+	if (!mirror->is_told)
+		control_put(
+			mirror,
+			(struct petal_frame){
+				.type = PETAL_FRAME_CLOSE,
+				.value = mirror->is_over
+						 ? 0
+						 : (uint64_t)-mirror->fault },
+			mirror->text);
+	if (mirror->end)
+		mirror->kind->close(mirror, mirror->is_over);
+	while (*at != mirror)
+		at = &(*at)->next_in_bucket;
+	*at = mirror->next_in_bucket;
+	link->mirror_count--;
+	bytes_free(&mirror->held);
+	mirror->link = NULL;
+	mirror->end = NULL;
+}
+
+/* Tells the stub's programs why the mirror has ended, and plans the next try. */
+static void near_retry(struct router_mirror *mirror, bool is_link_fault)
+{
+	struct petal_router *router = mirror->router;
+	int err = mirror->fault;
+	bool is_passing = is_link_fault || err == -EAGAIN ||
+			  err == -EINPROGRESS;
+
+	if (!is_passing)
+		petal_far_report(mirror->watch, err == -EBUSY ? -EIO : err,
+				 mirror->text, true);
+	if (err != -EINPROGRESS)
+		petal_far_report_peers(mirror->watch, 0);
+	mirror->due_ns = router->now_ns + (!is_passing      ? RETRY_NS
+					   : err == -EAGAIN ? HURRY_NS
+							    : 0);
+	mirror->fault = 0;
+	mirror->is_told = mirror->is_moving = false;
+	router_chores_at(router, mirror->due_ns);
+}
+
+void mirrors_reap(struct petal_router *router)
+{
+	for (struct router_mirror **at = &router->mirrors, *mirror;
+	     (mirror = *at) != NULL;) {
+		bool is_link_fault = mirror->link && mirror->link->fault &&
+				     !mirror->fault;
+
+		if (!mirror->fault && !is_link_fault) {
+			at = &mirror->next;
+			continue;
+		}
+		if (mirror->link && !mirror->is_near && !is_link_fault &&
+		    !mirror->is_told && mirror->fault != -EAGAIN)
+			router_say_refusal(
+				router,
+				"refused a channel to the node '%s': %s",
+				mirror->link->node, mirror->text);
+		if (mirror->link)
+			detach(mirror);
+		if (mirror->is_near && !mirror->is_over &&
+		    !mirror->is_leaving) {
+			near_retry(mirror, is_link_fault);
+			continue;
+		}
+		*at = mirror->next;
+		petal_channel_close(mirror->watch);
+		free(mirror);
+	}
+}

@@ -1,0 +1,371 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Dialling and listening. A connection carries only the mirrors that its dialler opens. So two
+ * routers never have to agree on which of them dials.
+ */
+#include "fabric/router/private.h"
+
+#include <netdb.h>
+#include <stdio.h>
+
+#define PAUSE_MIN_NS PETAL_MS(20)
+#define PAUSE_MAX_NS PETAL_S(2)
+/* Callers that have not proved the key. A further one ends the oldest. */
+#define STRANGERS_MAX 64u
+
+static struct router_link *link_new(struct petal_router *router)
+{
+	struct router_link *link = calloc(1, sizeof(*link));
+
+	if (!link)
+		return NULL;
+	link->router = router;
+	link->next = router->links;
+	router->links = link;
+	return link;
+}
+
+/* ---- dialling ---- */
+
+struct router_peer *peer_find(const struct petal_router *router,
+			      const char *node)
+{
+	struct router_peer *peer = router->peers;
+
+	while (peer && strcmp(peer->node, node) != 0)
+		peer = peer->next;
+	return peer;
+}
+
+struct router_link *peer_lane(struct petal_router *router,
+			      struct router_peer *peer, uint32_t lane)
+{
+	struct router_link *link = peer->lanes[lane];
+
+	if (link)
+		return link;
+	link = link_new(router);
+	if (!link)
+		return NULL;
+	link->peer = peer;
+	link->lane = lane;
+	peer->lanes[lane] = link;
+	router_chores_at(router, 0);
+	return link;
+}
+
+static int place_check(const struct petal_router *router,
+		       const struct router_place *place, const char *node)
+{
+	char why[ROUTER_WHY_BYTES] = "";
+	struct router_address address;
+	int err;
+
+	place_address(router, place, &address);
+	address.peer = node;
+	err = place->carrier->check ? place->carrier->check(&address, why) : 0;
+	return err ? router_refuse(err, "cannot use '%s' for the peer '%s': %s",
+				   place->text, node,
+				   why[0] ? why : petal_strerror(err))
+		   : 0;
+}
+
+int petal_router_add_peer(struct petal_router *router, const char *node,
+			  const char *address)
+{
+	struct router_peer *peer;
+	struct router_place place;
+	int err;
+
+	if (!petal_far_is_name(node, strlen(node), PETAL_FAR_NODE_MAX))
+		return router_refuse(
+			-EINVAL,
+			"'%.100s' is no name for a node: expected up to 63 "
+			"letters, digits, '.', '_' and '-'",
+			node);
+	if (peer_find(router, node))
+		return router_refuse(-EINVAL, "the peer '%s' is named twice",
+				     node);
+	err = place_parse(address, strlen(address), &place);
+	if (!err)
+		err = place_check(router, &place, node);
+	if (err)
+		return err;
+	peer = calloc(1, sizeof(*peer));
+	if (!peer || !peer_lane(router, peer, 0)) {
+		free(peer);
+		return router_refuse(
+			-ENOMEM, "there is no memory for the peer '%s'", node);
+	}
+	strcpy(peer->node, node);
+	peer->place = place;
+	peer->next = router->peers;
+	router->peers = peer;
+	return 0;
+}
+
+/* Return: as lookup_result(). A host with several addresses gets them tried in turn. */
+static int resolve(struct router_link *link, struct router_address *address)
+{
+	const struct router_place *place = &link->peer->place;
+	int err;
+
+	if (link->lookup) {
+		err = lookup_result(link->lookup, address);
+		if (err == EAI_INPROGRESS)
+			return err;
+		router_unwatch(link->router, lookup_fd(link->lookup));
+		lookup_free(link->lookup);
+		link->lookup = NULL;
+		return err;
+	}
+	if (!place->carrier->has_hosts ||
+	    place_resolve(place, AI_NUMERICHOST, 0, address) == 0)
+		return 0;
+	link->lookup = lookup_start(place, link->dials);
+	if (!link->lookup ||
+	    router_watch(link->router, lookup_fd(link->lookup), EVENT_LOOKUP))
+		return EAI_MEMORY;
+	link->state = LINK_RESOLVING;
+	return EAI_INPROGRESS;
+}
+
+static void dial(struct router_link *link)
+{
+	const struct router_place *place = &link->peer->place;
+	char why[ROUTER_WHY_BYTES] = "";
+	struct router_address address;
+	struct router_stream *stream;
+	int err;
+
+	place_address(link->router, place, &address);
+	address.peer = link->peer->node;
+	address.lane = link->lane;
+	err = resolve(link, &address);
+	if (err && err != EAI_INPROGRESS)
+		link_fail(link, -ENOLINK, "its name has no address: %s",
+			  gai_strerror(err));
+	if (err)
+		return;
+	err = place->carrier->dial(&address, &stream, why);
+	link->is_unavailable = err == -EMLINK && link->lane > 0;
+	if (link->is_unavailable)
+		link->state = LINK_DOWN;
+	else if (err)
+		link_fail(link, -ENOLINK, "%s",
+			  why[0] ? why : petal_strerror(err));
+	else
+		link_begin(link, stream);
+}
+
+/* Says how a peer stands, if that has changed. */
+static void peer_say(const struct router_link *link, const char *text)
+{
+	struct router_peer *peer = link->peer;
+
+	if (link->lane > 0 || strcmp(peer->said, text) == 0)
+		return;
+	snprintf(peer->said, sizeof(peer->said), "%s", text);
+	if (text[0])
+		router_say(link->router, "no link to the node '%s' at %s: %s",
+			   peer->node, peer->place.text, text);
+}
+
+void peers_chores(struct petal_router *router)
+{
+	if (router->listen_ns && router->now_ns >= router->listen_ns) {
+		for (uint32_t i = 0; i < router->listener_count; i++)
+			router_watch(router, router->listeners[i]->fd,
+				     EVENT_CALLER);
+		router->listen_ns = 0;
+	}
+	for (struct router_link *link = router->links; link;
+	     link = link->next) {
+		bool is_due = router->now_ns >= link->due_ns;
+
+		if (link->fault || link->is_unavailable)
+			continue;
+		if (link->state == LINK_RESOLVING ||
+		    (link->state == LINK_DOWN && is_due))
+			dial(link);
+		else if (link->state == LINK_DOWN)
+			router_chores_at(router, link->due_ns);
+		else if (link->state != LINK_UP && is_due)
+			link_fail(
+				link, -ENOLINK,
+				"it has not proved the key within ten seconds");
+		if (link->state != LINK_UP || !link->peer || link->due_ns == 0)
+			continue;
+		link->due_ns = link->pause_ns = 0;
+		link->err = 0;
+		peer_say(link, "");
+		if (link->lane == 0)
+			router_say(router,
+				   "linked to the node '%s' at %s, by %s%s",
+				   link->node, link->peer->place.text,
+				   link->stream->carrier->name,
+				   link->tls ? " with TLS" : " in clear");
+	}
+}
+
+/* ---- listening ---- */
+
+int peers_listen(struct petal_router *router, const struct router_place *place)
+{
+	const char *prefix = place->carrier == router_carriers[0]
+				     ? ""
+				     : place->carrier->name;
+	uint32_t index = router->listener_count;
+	char why[ROUTER_WHY_BYTES] = "";
+	struct router_address address;
+	struct router_stream *listener;
+	int err;
+
+	if (index == ROUTER_LISTENERS)
+		return router_refuse(
+			-EINVAL,
+			"the router has too many addresses to listen at: expected at most %u",
+			index);
+	place_address(router, place, &address);
+	err = place->carrier->has_hosts
+		      ? place_resolve(place, AI_PASSIVE, 0, &address)
+		      : 0;
+	if (err)
+		return router_refuse(-EADDRNOTAVAIL,
+				     "cannot listen at '%s': %s", place->text,
+				     gai_strerror(err));
+	err = place->carrier->listen(&address, &listener, why);
+	if (!err) {
+		router->listeners[router->listener_count++] = listener;
+		err = listener->fd < 0 ? 0
+				       : router_watch(router, listener->fd,
+						      EVENT_CALLER);
+	}
+	if (!err && asprintf(&router->addresses[index], "%s%s%s", prefix,
+			     prefix[0] ? "://" : "", listener->address) < 0) {
+		router->addresses[index] = NULL;
+		err = -ENOMEM;
+	}
+	return err ? router_refuse(err, "cannot listen at '%s': %s",
+				   place->text,
+				   why[0] ? why : petal_strerror(err))
+		   : 0;
+}
+
+const char *petal_router_address(const struct petal_router *router,
+				 uint32_t index)
+{
+	return index < router->listener_count ? router->addresses[index] : NULL;
+}
+
+static void strangers_limit(struct petal_router *router)
+{
+	uint32_t count = 0;
+
+	/* The newest link comes first. */
+	for (struct router_link *link = router->links; link;
+	     link = link->next) {
+		if (!link->peer && link->state != LINK_UP && !link->fault &&
+		    ++count > STRANGERS_MAX)
+			link_fail(
+				link, -ENOLINK,
+				"%u later callers have not proved the key either",
+				STRANGERS_MAX);
+	}
+}
+
+/* Without a free descriptor, a listener stays readable. So it rests until the next tick. */
+static void listeners_rest(struct petal_router *router, int err)
+{
+	router_say_refusal(router, "cannot accept a connection: %s",
+			   petal_strerror(err));
+	for (uint32_t i = 0; i < router->listener_count; i++)
+		router_unwatch(router, router->listeners[i]->fd);
+	router->listen_ns = router->now_ns + ROUTER_TICK_NS / 2;
+}
+
+void peers_accept(struct petal_router *router)
+{
+	for (uint32_t i = 0; i < router->listener_count; i++) {
+		struct router_stream *listener = router->listeners[i], *stream;
+		int err = listener->carrier->accept(listener, &stream);
+		struct router_link *link = err ? NULL : link_new(router);
+
+		if (link)
+			link_begin(link, stream);
+		else if (!err)
+			stream->carrier->close(stream, -ENOMEM);
+		else if (err == -EMFILE || err == -ENFILE || err == -ENOMEM ||
+			 err == -ENOBUFS)
+			listeners_rest(router, err);
+		else if (err != -EAGAIN && listener->why[0])
+			router_say_refusal(router, "refused a caller: %s",
+					   listener->why);
+	}
+	strangers_limit(router);
+}
+
+/* ---- the end of a connection ---- */
+
+static void caller_say(const struct router_link *link)
+{
+	const char *address = link->stream->address,
+		   *port = strrchr(address, ':');
+	int length = port ? (int)(port - address) : (int)strlen(address);
+
+	if (link->state != LINK_UP)
+		router_say_refusal(link->router, "refused the caller %.*s: %s",
+				   length, address, link->text);
+	else if (link->lane == 0 ||
+		 strncmp(link->text, "it has sent", strlen("it has sent")) == 0)
+		router_say(link->router,
+			   "the link from the node '%s' has ended: %s",
+			   link->node, link->text);
+}
+
+void peers_reap(struct petal_router *router)
+{
+	for (struct router_link **at = &router->links, *link;
+	     (link = *at) != NULL;) {
+		if (!link->fault || link->mirror_count) {
+			router->has_faults |= link->fault != 0;
+			at = &link->next;
+		} else if (link->peer) {
+			link->dials += link->state != LINK_UP;
+			peer_say(link, link->text);
+			link_end(link);
+			link->pause_ns = link->pause_ns ? 2 * link->pause_ns
+							: PAUSE_MIN_NS;
+			if (link->pause_ns > PAUSE_MAX_NS)
+				link->pause_ns = PAUSE_MAX_NS;
+			link->due_ns = router->now_ns + link->pause_ns;
+			router_chores_at(router, link->due_ns);
+		} else {
+			caller_say(link);
+			link_end(link);
+			*at = link->next;
+			free(link);
+		}
+	}
+}
+
+void peers_free(struct petal_router *router)
+{
+	while (router->links) {
+		struct router_link *link = router->links;
+
+		router->links = link->next;
+		link_end(link);
+		free(link);
+	}
+	while (router->peers) {
+		struct router_peer *peer = router->peers;
+
+		router->peers = peer->next;
+		free(peer);
+	}
+	for (uint32_t i = 0; i < router->listener_count; i++) {
+		router->listeners[i]->carrier->close(router->listeners[i], 0);
+		free(router->addresses[i]);
+	}
+}

@@ -1,0 +1,359 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_ROUTER_PRIVATE_H
+#define PETAL_ROUTER_PRIVATE_H
+
+#include <errno.h>
+#include <gnutls/gnutls.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fabric/router.h"
+#include "fabric/router/carrier.h"
+#include "rings/channel/far.h"
+#include "topology/mirror.h"
+
+/**
+ * DOC: router - the private state of a router
+ *
+ *    text.c       sentences, and buffers of bytes
+ *    address.c    addresses, and the look-up of host names
+ *    tls.c        the proof of the key, and encryption
+ *    link.c       one connection: its greeting, and its frames
+ *    peers.c      dialling, listening, and the end of connections
+ *    mirrors.c    opening and closing mirrors, credit and back-pressure
+ *    records.c    the kind of mirror for queues and broadcasts
+ *    requests.c   the kind of mirror for calls
+ *    stubs.c      the channels that programs of this host have opened as NAME@NODE
+ *    status.c     the report for `petal router status`
+ *    loop.c       steps, and embedded channels
+ *    open.c       options
+ *
+ * A function that finds a fault only notes it, by link_fail() or mirror_fail(). The loop frees the
+ * link or the mirror later. So no pointer becomes invalid during a call.
+ */
+
+#define ROUTER_TEXT_BYTES (PETAL_MIRROR_TEXT_MAX + 1)
+#define ROUTER_NODE_BYTES (PETAL_FAR_NODE_MAX + 1)
+#define ROUTER_LISTENERS 16u
+#define ROUTER_BUCKETS 64u
+#define ROUTER_TICK_NS PETAL_MS(500)
+/* A longer message moves its mirror to a lane for large messages. */
+#define ROUTER_SMALL_BYTES (64u << 10)
+/* The least time for which the seat of a far sender or caller waits for its router. */
+#define ROUTER_KEEP_NS PETAL_S(3600)
+
+#define PRINTS(at) __attribute__((format(printf, at, (at) + 1)))
+
+/* The bytes from @begin to @end are in use. */
+struct router_bytes {
+	uint8_t *at;
+	size_t begin, end, size;
+};
+
+/* An address as a user has written it. */
+struct router_place {
+	const struct router_carrier *carrier;
+	char text[ROUTER_ADDRESS_BYTES]; /* without the prefix */
+	char host[256];
+	char port[6];
+};
+
+enum link_state {
+	LINK_DOWN,
+	LINK_RESOLVING,
+	LINK_PROVING,
+	LINK_GREETING,
+	LINK_UP,
+};
+
+/* One connection. A dialled link stays while it is down. An accepted link ends with its stream. */
+struct router_link {
+	struct router_link *next;
+	struct petal_router *router;
+	struct router_peer *peer; /* NULL: the other router has dialled */
+	uint32_t lane;
+	enum link_state state;
+	struct router_lookup *lookup;
+	struct router_stream *stream;
+	gnutls_session_t tls; /* NULL: the link is in clear now */
+	unsigned ready; /* ROUTER_READABLE and ROUTER_WRITABLE, from epoll */
+	bool is_stuck;  /* the carrier has refused bytes */
+	bool is_watching_out; /* epoll reports when it takes bytes again */
+	bool is_urgent;       /* the frames in @out must not wait for more */
+	bool is_unavailable;  /* the carrier has no such lane */
+	struct router_bytes in, out;           /* frames */
+	struct router_bytes wire_in, wire_out; /* records of TLS */
+	struct router_mirror *buckets[ROUTER_BUCKETS];
+	uint32_t mirror_count, last_id;
+	int fault; /* why the link must end; 0: it is well */
+	int err;   /* why it has ended last */
+	char text[ROUTER_TEXT_BYTES];
+	char node[ROUTER_NODE_BYTES];
+	uint64_t due_ns; /* the next dial, or the end of the time for the greeting */
+	uint64_t pause_ns;
+	uint32_t dials;
+	uint64_t ping_ns, round_trip_ns;
+	uint64_t sent, received, sent_before, received_before; /* bytes */
+};
+
+struct router_peer {
+	struct router_peer *next;
+	char node[ROUTER_NODE_BYTES];
+	struct router_place place;
+	char said[ROUTER_TEXT_BYTES]; /* the last sentence about it */
+	struct router_link *lanes[1 + PETAL_ROUTER_CONNECTIONS_MAX];
+};
+
+/* A kind of mirror. OPEN names it by its place in the table of mirrors.c. */
+struct router_kind {
+	/* The roles of the near router in the stub, and of the far router in the channel. */
+	enum petal_channel_role near_role, far_role;
+	/* Makes @end. This call and the next ones report a fault by mirror_fail(). */
+	void (*open)(struct router_mirror *mirror);
+	/* Sends some data. Return: whether more could follow at once. */
+	bool (*pump)(struct router_mirror *mirror);
+	/* Takes a data frame. Return: false: the channel is full, so offer it again later. */
+	bool (*take)(struct router_mirror *mirror,
+		     const struct petal_frame *frame);
+	/* Hears of a NOTE or a CREDIT. */
+	void (*note)(struct router_mirror *mirror,
+		     const struct petal_frame *frame);
+	/* Asks for a wake-up when pump() or take() may get further, or takes that wish back. */
+	void (*arm)(struct router_mirror *mirror, bool is_armed);
+	void (*tick)(struct router_mirror *mirror);
+	/* Frees @end. Unless @is_final, another mirror will continue. */
+	void (*close)(struct router_mirror *mirror, bool is_final);
+};
+
+/* A near mirror lives as long as its stub. A far mirror ends with its link. */
+struct router_mirror {
+	struct router_mirror *next, *next_in_bucket;
+	struct petal_router *router;
+	const struct router_kind *kind;
+	struct router_link *link; /* NULL: a near mirror waits for its link */
+	void *end; /* the kind's state; NULL: the mirror is not open */
+	struct router_peer
+		*peer; /* of a near mirror; NULL: its node is not known */
+	bool is_near;
+	bool is_bulk;   /* it may send large messages on its lane */
+	bool is_moving; /* it has a large message, and waits for another lane */
+	bool is_over;   /* its program has ended, so no seat is kept */
+	bool is_leaving; /* the router ends */
+	uint32_t lane;
+	uint32_t flags; /* of a far subscriber */
+	uint64_t key;   /* the id of the stub */
+	struct petal_channel *watch;
+	uint32_t changes, peers;
+	struct router_bytes held; /* frames for which the channel has no space */
+	int fault;       /* why the mirror must leave its link; 0: it is well */
+	bool is_told;    /* the other router knows of the fault */
+	uint64_t due_ns; /* the next OPEN */
+	char text[ROUTER_TEXT_BYTES];
+	struct petal_far_name name;
+	char file[256]; /* of the stub, or of the channel */
+	struct petal_mirror step;
+};
+
+struct router_guest {
+	struct router_guest *next;
+	struct petal_channel *channel;
+};
+
+struct petal_router {
+	struct petal_far_host host;
+	uint32_t flags;
+	uint32_t connections;
+	uint64_t patience_ns;
+	char node[ROUTER_NODE_BYTES];
+	char *exports, *provider, *folder;
+	void (*say)(void *context, const char *sentence);
+	void *context;
+	uint8_t key[PETAL_ROUTER_KEY_BYTES],
+		carrier_key[PETAL_ROUTER_KEY_BYTES];
+	gnutls_psk_client_credentials_t client;
+	gnutls_psk_server_credentials_t server;
+	gnutls_priority_t priority;
+
+	int epoll_fd, timer_fd, wake_fd, door_fd, status_fd, folder_fd;
+	bool is_interrupted, has_knock, has_faults, has_callers, is_restless;
+	uint64_t now_ns; /* when the router has last looked at its descriptors */
+	uint64_t timer_ns; /* when timer_fd fires */
+	uint64_t tick_ns, chores_ns, ping_ns, status_ns, listen_ns;
+
+	struct router_stream *listeners[ROUTER_LISTENERS];
+	char *addresses[ROUTER_LISTENERS];
+	uint32_t listener_count;
+	struct router_peer *peers;
+	struct router_link *links;
+	struct router_mirror *mirrors;
+	struct router_guest
+		*guests; /* the channels of petal_router_open_channel() */
+
+	uint64_t refusals; /* callers and mirrors */
+	char refusal[ROUTER_TEXT_BYTES];
+	uint64_t refusal_ns;
+};
+
+/* The events of epoll. A link is reported by its address. */
+enum router_event {
+	EVENT_PIPE = 1, /* plus its descriptor << 3 */
+	EVENT_TIMER,
+	EVENT_WAKE,
+	EVENT_DOOR,
+	EVENT_CALLER,
+	EVENT_LOOKUP,
+};
+
+/* ---- text.c ---- */
+
+/* Notes the sentence of petal_router_explain(). Return: @err. */
+int router_refuse(int err, const char *format, ...) PRINTS(2);
+void router_say(struct petal_router *router, const char *format, ...) PRINTS(2);
+/* Counts a refusal of another router. The operator hears of at most one in a second. */
+void router_say_refusal(struct petal_router *router, const char *format, ...)
+	PRINTS(2);
+/* Copies a text of a peer, so that it cannot steer a terminal. */
+void router_text_copy(char *to, size_t size, const void *from, size_t length);
+/* The next word of a list with commas or blanks. Return: its length; 0: the list has ended. */
+size_t router_word_next(const char **list, const char **ret_word);
+
+static inline size_t bytes_used(const struct router_bytes *bytes)
+{
+	return bytes->end - bytes->begin;
+}
+
+static inline void bytes_drop(struct router_bytes *bytes, size_t length)
+{
+	bytes->begin += length;
+	if (bytes->begin == bytes->end)
+		bytes->begin = bytes->end = 0;
+}
+
+/* Space for @length more bytes; NULL: there is no memory. */
+uint8_t *bytes_reserve(struct router_bytes *bytes, size_t length);
+bool bytes_append(struct router_bytes *bytes, const void *from, size_t length);
+void bytes_free(struct router_bytes *bytes);
+
+/* ---- address.c ---- */
+
+int place_parse(const char *text, size_t length,
+		struct router_place *ret_place);
+/* Fills all of an address but its socket. */
+void place_address(const struct petal_router *router,
+		   const struct router_place *place,
+		   struct router_address *ret_address);
+/* Chooses the socket address number @turn. Return: 0, or an error of getaddrinfo(3). */
+int place_resolve(const struct router_place *place, int flags, uint32_t turn,
+		  struct router_address *address);
+/* Resolves in a thread. Its end makes lookup_fd() readable. NULL: there are no resources. */
+struct router_lookup *lookup_start(const struct router_place *place,
+				   uint32_t turn);
+int lookup_fd(const struct router_lookup *lookup);
+/* Return: as place_resolve(); EAI_INPROGRESS. */
+int lookup_result(struct router_lookup *lookup, struct router_address *address);
+void lookup_free(struct router_lookup *lookup);
+
+/* ---- tls.c ---- */
+
+int tls_init(struct petal_router *router);
+void tls_fini(struct petal_router *router);
+/* These calls move bytes between the four buffers of a link, and report faults by link_fail(). */
+void tls_begin(struct router_link *link);
+/* Return: whether both routers have proved the key. */
+bool tls_prove(struct router_link *link);
+void tls_seal(struct router_link *link, const void *bytes, size_t length);
+void tls_unseal(struct router_link *link);
+void tls_end(struct router_link *link);
+
+/* ---- link.c ---- */
+
+void link_fail(struct router_link *link, int err, const char *format, ...)
+	PRINTS(3);
+/* Ends a link whose peer has sent @what. */
+void link_refuse(struct router_link *link, const char *what);
+void link_begin(struct router_link *link, struct router_stream *stream);
+void link_receive(struct router_link *link);
+void link_flush(struct router_link *link);
+/* Whether the link should get no more data now. */
+bool link_is_full(const struct router_link *link);
+/* Appends a frame. Unless @is_urgent, it waits for the next urgent frame, or for the next tick. */
+void link_put(struct router_link *link, const struct petal_frame *frame,
+	      bool is_urgent);
+/* Space for the payload of the next frame, which link_put() then need not copy; NULL: a fault. */
+uint8_t *link_space(struct router_link *link, size_t length);
+void link_end(struct router_link *link);
+
+/* ---- peers.c ---- */
+
+struct router_peer *peer_find(const struct petal_router *router,
+			      const char *node);
+/* The link of a lane, which is dialled from now on; NULL: there is no memory. */
+struct router_link *peer_lane(struct petal_router *router,
+			      struct router_peer *peer, uint32_t lane);
+int peers_listen(struct petal_router *router, const struct router_place *place);
+void peers_accept(struct petal_router *router);
+/* Dials, and ends connections that have not greeted in time. */
+void peers_chores(struct petal_router *router);
+/* Frees the links that have a fault. */
+void peers_reap(struct petal_router *router);
+void peers_free(struct petal_router *router);
+
+/* ---- mirrors.c ---- */
+
+extern const struct router_kind router_queue, router_broadcast,
+	router_publishing, router_requests;
+
+struct router_mirror *mirror_new(struct petal_router *router,
+				 enum petal_channel_role role);
+void mirror_fail(struct router_mirror *mirror, int err, const char *format, ...)
+	PRINTS(3);
+/* The same for an error of a channel, or of its open if @channel is NULL. */
+void mirror_fail_by(struct router_mirror *mirror, struct petal_channel *channel,
+		    int err);
+/* Opens the mirror's file in a role, and watches its descriptor. NULL: there is a fault. */
+struct petal_channel *mirror_channel_open(struct router_mirror *mirror,
+					  enum petal_channel_role role,
+					  uint32_t flags, uint64_t key);
+void mirror_channel_tick(struct router_mirror *mirror,
+			 struct petal_channel *channel);
+void mirror_channel_close(struct router_mirror *mirror,
+			  struct petal_channel *channel, bool is_final);
+bool mirror_may_send(const struct router_mirror *mirror);
+/* Whether a message of this length may use the mirror's lane. Otherwise the mirror moves. */
+bool mirror_admits(struct router_mirror *mirror, uint32_t length);
+void mirror_send(struct router_mirror *mirror, struct petal_frame *frame);
+/* Sends the piece of a message from @frame->offset on, and advances that field. */
+void mirror_send_piece(struct router_mirror *mirror, struct petal_frame *frame,
+		       const void *message);
+void mirror_attach(struct router_mirror *mirror, struct router_link *link);
+void mirrors_hear(struct router_link *link, const struct petal_frame *frame);
+/* Return: whether there is more to do at once. */
+bool mirrors_pump(struct petal_router *router);
+void mirrors_tick(struct petal_router *router);
+/* Detaches or frees the mirrors that have a fault, or whose link has one. */
+void mirrors_reap(struct petal_router *router);
+
+/* ---- stubs.c ---- */
+
+/* Finds new stubs, and answers the programs that have opened one. */
+void stubs_scan(struct petal_router *router);
+/* Ends the mirror of a stub that nobody needs. */
+void stub_check(struct router_mirror *mirror);
+/* Attaches the mirrors whose links are up. */
+void stubs_chores(struct petal_router *router);
+
+/* ---- status.c ---- */
+
+void status_write(struct petal_router *router);
+
+/* ---- loop.c ---- */
+
+int router_watch(struct petal_router *router, int fd, uint64_t event);
+void router_unwatch(struct petal_router *router, int fd);
+/* Makes the router do its chores at that time, or earlier. */
+void router_chores_at(struct petal_router *router, uint64_t at_ns);
+void router_host_init(struct petal_router *router);
+
+#endif

@@ -1,0 +1,402 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Mirrors of queues and broadcasts. The source reads the rings of all writers, which are its ways.
+ * The sink takes a seat for each way, so the readers there see as many writers as there are here.
+ */
+#include "fabric/router/private.h"
+
+#include "shm/mix.h"
+
+#define WAYS PETAL_CHANNEL_PEERS_MAX
+/* Without this limit, a subscriber that may lose messages would get very old ones. */
+#define LOSSY_WINDOW (512u << 10)
+
+struct source {
+	struct petal_channel *channel;
+	uint32_t changes;
+	uint32_t count, turn;
+	uint8_t ways[WAYS];
+	bool is_told[WAYS];
+	bool has_news; /* there may be ways that the sink does not know */
+	/* The large message that is under way. */
+	bool has_large;
+	struct petal_far_record large;
+	struct petal_frame piece;
+	void *copy; /* of it, if its publisher may overwrite it */
+};
+
+struct sink {
+	struct petal_channel *seats[WAYS];
+	uint32_t count;
+	uint8_t ways[WAYS];
+	struct petal_channel *full; /* the seat that had no space */
+	uint32_t done, done_bytes;  /* of the batch for which it had no space */
+	uint8_t *claim; /* of the message whose pieces arrive; NULL: it is a repetition */
+};
+
+static bool is_source(const struct router_mirror *mirror)
+{
+	return mirror->is_near == (mirror->kind != &router_broadcast);
+}
+
+/* ---- the source ---- */
+
+static void ways_tell(struct router_mirror *mirror, struct source *source)
+{
+	for (uint32_t way = petal_far_way_next(source->channel, 0); way < WAYS;
+	     way = petal_far_way_next(source->channel, way + 1)) {
+		struct petal_frame frame = { .type = PETAL_FRAME_WAY,
+					     .way = (uint16_t)way };
+		int err;
+
+		if (source->is_told[way])
+			continue;
+		if (!mirror_may_send(mirror))
+			return;
+		err = petal_far_way_start(source->channel, way, &frame.number);
+		if (err) {
+			mirror_fail_by(mirror, source->channel, err);
+			return;
+		}
+		frame.value = petal_mix(petal_far_id(source->channel) + way) |
+			      1;
+		mirror_send(mirror, &frame);
+		source->is_told[way] = true;
+		source->ways[source->count++] = (uint8_t)way;
+	}
+	source->has_news = false;
+}
+
+static void large_send(struct router_mirror *mirror, struct source *source)
+{
+	struct petal_frame *piece = &source->piece;
+	bool is_last = piece->total - piece->offset <= PETAL_MIRROR_PAYLOAD_MAX;
+
+	piece->flags = is_last ? PETAL_FRAME_URGENT : 0;
+	mirror_send_piece(mirror, piece,
+			  source->copy ? source->copy : source->large.bytes);
+	if (!is_last)
+		return;
+	if (!source->copy)
+		petal_far_pass(source->channel, piece->way, &source->large);
+	petal_mirror_mark(&mirror->step, piece->way, source->large.end);
+	free(source->copy);
+	source->copy = NULL;
+	source->has_large = false;
+}
+
+static void large_begin(struct router_mirror *mirror, struct source *source,
+			uint32_t way, const struct petal_far_record *record)
+{
+	if (!mirror_admits(mirror, record->length))
+		return;
+	if (!record->is_stable) {
+		source->copy = malloc(record->length);
+		if (!source->copy) {
+			mirror_fail_by(mirror, source->channel, -ENOMEM);
+			return;
+		}
+		memcpy(source->copy, record->bytes, record->length);
+		if (!petal_far_pass(source->channel, way, record)) {
+			free(source->copy);
+			source->copy = NULL;
+			return;
+		}
+	}
+	source->has_large = true;
+	source->large = *record;
+	source->piece = (struct petal_frame){ .way = (uint16_t)way,
+					      .number = record->number,
+					      .value = record->flags,
+					      .total = record->length };
+}
+
+/* Sends a way's next small messages in one frame. Return: whether the way may have more. */
+static bool way_send(struct router_mirror *mirror, struct source *source,
+		     uint32_t way)
+{
+	struct petal_frame frame = { .type = PETAL_FRAME_BATCH,
+				     .flags = PETAL_FRAME_URGENT,
+				     .way = (uint16_t)way };
+	struct petal_far_record record;
+	uint8_t *to = NULL;
+	uint64_t end = 0;
+	int err;
+
+	while ((err = petal_far_peek(source->channel, way, &record)) == 0) {
+		if (to && (record.number != frame.number + frame.total ||
+			   record.flags != frame.value ||
+			   (uint64_t)frame.length + record.length >
+				   ROUTER_SMALL_BYTES))
+			break;
+		if (record.length > ROUTER_SMALL_BYTES) {
+			large_begin(mirror, source, way, &record);
+			break;
+		}
+		if (!to) {
+			to = link_space(mirror->link, ROUTER_SMALL_BYTES + 4);
+			frame.number = record.number;
+			frame.value = record.flags;
+		}
+		if (!to)
+			return false;
+		petal_batch_set_length(to + frame.length, record.length);
+		memcpy(to + frame.length + 4, record.bytes, record.length);
+		if (!petal_far_pass(source->channel, way, &record))
+			break;
+		frame.length += 4 + record.length;
+		frame.total++;
+		end = record.end;
+	}
+	if (frame.total) {
+		frame.payload = to;
+		mirror_send(mirror, &frame);
+		petal_mirror_mark(&mirror->step, way, end);
+	}
+	if (err && err != -EAGAIN)
+		mirror_fail_by(mirror, source->channel, err);
+	return err == 0;
+}
+
+static bool source_may_send(const struct router_mirror *mirror)
+{
+	bool is_lossy = !mirror->is_near && !mirror->is_bulk &&
+			!(mirror->flags & PETAL_CHANNEL_LOSSLESS);
+
+	/* The credit for a marked frame is sure to come. */
+	return mirror_may_send(mirror) &&
+	       !(is_lossy && mirror->step.mark_count &&
+		 mirror->step.sent - mirror->step.confirmed > LOSSY_WINDOW);
+}
+
+static bool source_pump(struct router_mirror *mirror, struct source *source)
+{
+	uint32_t changes = petal_far_changes(source->channel);
+	bool has_more = false;
+
+	source->has_news |= changes != source->changes;
+	source->changes = changes;
+	if (source->has_news && !source->has_large)
+		ways_tell(mirror, source);
+	for (uint32_t i = 0;
+	     i < source->count && !source->has_large && source_may_send(mirror);
+	     i++) {
+		source->turn = (source->turn + 1) % source->count;
+		has_more |=
+			way_send(mirror, source, source->ways[source->turn]);
+	}
+	if (!source->has_large || !mirror_may_send(mirror))
+		return has_more;
+	large_send(mirror, source);
+	return true;
+}
+
+/* ---- the sink ---- */
+
+static void way_take(struct router_mirror *mirror, struct sink *sink,
+		     const struct petal_frame *frame)
+{
+	uint32_t flags = PETAL_CHANNEL_SHARED |
+			 (mirror->is_near ? PETAL_CHANNEL_LOSSLESS : 0);
+	struct petal_channel *seat;
+
+	if (sink->seats[frame->way] || frame->value == 0 ||
+	    (frame->number > PETAL_MIRROR_NUMBER_MAX &&
+	     frame->number != PETAL_MIRROR_UNKNOWN)) {
+		link_refuse(mirror->link, "a damaged announcement of a writer");
+		return;
+	}
+	seat = mirror_channel_open(mirror,
+				   mirror->is_near ? mirror->kind->near_role
+						   : mirror->kind->far_role,
+				   flags, frame->value);
+	if (!seat)
+		return;
+	sink->seats[frame->way] = seat;
+	sink->ways[sink->count++] = (uint8_t)frame->way;
+	if (petal_far_expected(seat) == PETAL_FAR_UNKNOWN &&
+	    frame->number != PETAL_MIRROR_UNKNOWN)
+		petal_far_expect(seat, frame->number);
+}
+
+/* Return: whether the seat lacks this message. */
+static bool is_new(struct petal_channel *seat, uint64_t number)
+{
+	enum petal_mirror_verdict verdict =
+		petal_mirror_judge(petal_far_expected(seat), number);
+
+	if (verdict == PETAL_MIRROR_JUMP)
+		petal_far_expect(seat, number);
+	return verdict != PETAL_MIRROR_REPEATED;
+}
+
+static bool sink_fail(struct router_mirror *mirror, struct sink *sink,
+		      struct petal_channel *seat, int err)
+{
+	if (err == -ETIMEDOUT)
+		sink->full = seat;
+	else
+		mirror_fail_by(mirror, seat, err);
+	return false;
+}
+
+static bool batch_take(struct router_mirror *mirror, struct sink *sink,
+		       const struct petal_frame *frame)
+{
+	struct petal_channel *seat = sink->seats[frame->way];
+
+	for (; sink->done < frame->total; sink->done++) {
+		const uint8_t *at = frame->payload + sink->done_bytes;
+		uint32_t length = petal_batch_length(at);
+		int err = is_new(seat, frame->number + sink->done)
+				  ? petal_channel_send(seat, at + 4, length, 0)
+				  : 0;
+
+		if (err)
+			return sink_fail(mirror, sink, seat, err);
+		sink->done_bytes += 4 + length;
+	}
+	sink->done = sink->done_bytes = 0;
+	return true;
+}
+
+static bool piece_take(struct router_mirror *mirror, struct sink *sink,
+		       const struct petal_frame *frame)
+{
+	struct petal_channel *seat = sink->seats[frame->way];
+
+	if (frame->offset == 0) {
+		void *claim = NULL;
+		int err = is_new(seat, frame->number)
+				  ? petal_channel_claim(seat, frame->total, 0,
+							&claim)
+				  : 0;
+
+		sink->claim = claim;
+		if (err)
+			return sink_fail(mirror, sink, seat, err);
+	}
+	if (!sink->claim)
+		return true;
+	memcpy(sink->claim + frame->offset, frame->payload, frame->length);
+	if (frame->offset + frame->length == frame->total)
+		petal_channel_publish(seat);
+	return true;
+}
+
+/* ---- the kind ---- */
+
+static void records_open(struct router_mirror *mirror)
+{
+	struct source *source;
+
+	mirror->end = calloc(1, is_source(mirror) ? sizeof(struct source)
+						  : sizeof(struct sink));
+	if (!mirror->end)
+		mirror_fail_by(mirror, NULL, -ENOMEM);
+	if (!mirror->end || !is_source(mirror))
+		return;
+	source = mirror->end;
+	source->has_news = true;
+	source->channel =
+		mirror->is_near
+			? mirror_channel_open(mirror, PETAL_CHANNEL_RECEIVE, 0,
+					      0)
+			: mirror_channel_open(mirror, PETAL_CHANNEL_SUBSCRIBE,
+					      mirror->flags, mirror->key);
+}
+
+static bool records_pump(struct router_mirror *mirror)
+{
+	return is_source(mirror) && source_pump(mirror, mirror->end);
+}
+
+static bool records_take(struct router_mirror *mirror,
+			 const struct petal_frame *frame)
+{
+	struct sink *sink = mirror->end;
+
+	if (is_source(mirror) || frame->way >= WAYS ||
+	    (frame->type != PETAL_FRAME_WAY && !sink->seats[frame->way])) {
+		link_refuse(mirror->link,
+			    "a message of a writer that it has not announced");
+		return false;
+	}
+	sink->full = NULL;
+	if (frame->type == PETAL_FRAME_WAY) {
+		way_take(mirror, sink, frame);
+		return true;
+	}
+	petal_far_imitate(sink->seats[frame->way], (uint32_t)frame->value);
+	return frame->type == PETAL_FRAME_BATCH
+		       ? batch_take(mirror, sink, frame)
+		       : piece_take(mirror, sink, frame);
+}
+
+static void records_note(struct router_mirror *mirror,
+			 const struct petal_frame *frame)
+{
+	const struct source *source = mirror->end;
+	struct petal_mirror_mark mark;
+
+	(void)frame;
+	/* Only a source has marks. */
+	while (petal_mirror_confirmed(&mirror->step, &mark))
+		petal_far_confirm(source->channel, mark.way, mark.end);
+}
+
+static void records_arm(struct router_mirror *mirror, bool is_armed)
+{
+	struct petal_channel *channel =
+		is_source(mirror) ? ((struct source *)mirror->end)->channel
+				  : ((struct sink *)mirror->end)->full;
+
+	if (channel)
+		petal_far_arm(channel, is_armed);
+}
+
+static void records_tick(struct router_mirror *mirror)
+{
+	const struct sink *sink = mirror->end;
+
+	if (is_source(mirror)) {
+		mirror_channel_tick(mirror,
+				    ((struct source *)mirror->end)->channel);
+		((struct source *)mirror->end)->has_news = true;
+		return;
+	}
+	for (uint32_t i = 0; i < sink->count; i++)
+		mirror_channel_tick(mirror, sink->seats[sink->ways[i]]);
+}
+
+static void records_close(struct router_mirror *mirror, bool is_final)
+{
+	const struct sink *sink = mirror->end;
+	struct source *source = mirror->end;
+
+	if (is_source(mirror)) {
+		mirror_channel_close(mirror, source->channel,
+				     is_final || mirror->is_near);
+		free(source->copy);
+	} else {
+		for (uint32_t i = 0; i < sink->count; i++)
+			mirror_channel_close(mirror, sink->seats[sink->ways[i]],
+					     is_final);
+	}
+	free(mirror->end);
+}
+
+#define RECORDS(near, far)                                                    \
+	{                                                                     \
+		.near_role = (near), .far_role = (far), .open = records_open, \
+		.pump = records_pump, .take = records_take,                   \
+		.note = records_note, .arm = records_arm,                     \
+		.tick = records_tick, .close = records_close,                 \
+	}
+
+const struct router_kind router_queue =
+	RECORDS(PETAL_CHANNEL_RECEIVE, PETAL_CHANNEL_SEND);
+const struct router_kind router_publishing =
+	RECORDS(PETAL_CHANNEL_RECEIVE, PETAL_CHANNEL_PUBLISH);
+const struct router_kind router_broadcast =
+	RECORDS(PETAL_CHANNEL_PUBLISH, PETAL_CHANNEL_SUBSCRIBE);

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_ROUTER_REPORT_H
+#define PETAL_ROUTER_REPORT_H
+
+#include <stdint.h>
+
+/**
+ * DOC: report - what a router says about its links
+ *
+ * A router locks the file "+router.status" in its folder, and rewrites it once a second. So a
+ * monitor needs no answer from a router whose program is busy. All texts end with a zero.
+ */
+
+#define ROUTER_REPORT_FILE "+router.status"
+#define ROUTER_REPORT_MAGIC UINT32_C(0x31525450) /* "PTR1" */
+#define ROUTER_REPORT_LINKS_MAX 4096u
+
+/* All connections to a node, or all connections from it. */
+struct router_link_report {
+	char node[64];
+	char address[128];
+	char carrier[8];
+	char channel[104]; /* the one for which most waits, or "" */
+	char problem[320]; /* why the link is down, or why a channel is refused */
+	uint8_t is_dialled, is_up, is_encrypted, reserved[5];
+	uint32_t connections, channels;
+	uint64_t round_trip_ns;
+	uint64_t sent_bytes, received_bytes;
+	uint64_t sent_rate, received_rate; /* bytes a second */
+	uint64_t waiting; /* messages and requests of this host that are not confirmed */
+	uint64_t unconfirmed_bytes; /* sent, but not in their channels yet */
+	uint64_t held_bytes; /* received, but their channels on this host are full */
+};
+
+struct router_report {
+	uint32_t magic;
+	uint32_t crc; /* of all later bytes */
+	uint32_t count;
+	uint32_t pid;
+	uint64_t written_ns; /* by the time of day */
+	uint64_t refusals;
+	char node[64];
+	struct router_link_report links[];
+};
+
+#endif

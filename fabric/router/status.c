@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Writes the report of report.h. */
+#include "fabric/router/private.h"
+
+#include <stdio.h>
+#include <unistd.h>
+
+#include "fabric/router/report.h"
+#include "shm/crc32c.h"
+
+#define COPY(to, from) router_text_copy(to, sizeof(to), from, strlen(from))
+
+static struct router_link_report *row_find(struct router_report *report,
+					   const char *node, bool is_dialled)
+{
+	struct router_link_report *row = report->links;
+
+	while (row < report->links + report->count &&
+	       (row->is_dialled != is_dialled || strcmp(row->node, node) != 0))
+		row++;
+	if (row == report->links + ROUTER_REPORT_LINKS_MAX)
+		return NULL;
+	if (row == report->links + report->count) {
+		report->count++;
+		COPY(row->node, node);
+		row->is_dialled = is_dialled;
+	}
+	return row;
+}
+
+static void link_add(struct router_report *report, struct router_link *link,
+		     uint64_t since_ns)
+{
+	struct router_link_report *row =
+		row_find(report, link->peer ? link->peer->node : link->node,
+			 link->peer != NULL);
+	double seconds = (double)since_ns / 1e9;
+
+	if (!row)
+		return;
+	row->connections += link->state == LINK_UP;
+	row->sent_bytes += link->sent;
+	row->received_bytes += link->received;
+	row->sent_rate +=
+		(uint64_t)((double)(link->sent - link->sent_before) / seconds);
+	row->received_rate +=
+		(uint64_t)((double)(link->received - link->received_before) /
+			   seconds);
+	link->sent_before = link->sent;
+	link->received_before = link->received;
+	if (link->lane > 0 && row->carrier[0])
+		return;
+	COPY(row->address,
+	     link->peer ? link->peer->place.text : link->stream->address);
+	COPY(row->carrier, link->peer ? link->peer->place.carrier->name
+				      : link->stream->carrier->name);
+	COPY(row->problem, link->state == LINK_UP ? ""
+			   : link->err            ? link->text
+						  : "it has not answered yet");
+	row->is_up = link->state == LINK_UP;
+	row->is_encrypted = row->is_up && link->tls;
+	row->round_trip_ns = link->round_trip_ns;
+}
+
+static void mirror_add(struct router_report *report,
+		       const struct router_mirror *mirror)
+{
+	struct router_link_report *row = row_find(
+		report,
+		mirror->is_near ? mirror->name.node : mirror->link->node,
+		mirror->is_near);
+	uint64_t waiting = mirror->is_near ? petal_far_backlog(mirror->watch)
+					   : 0;
+	/* Requests and answers get their credit late, because nobody waits for it. */
+	uint64_t unconfirmed =
+		mirror->end && mirror->step.mark_count
+			? mirror->step.sent - mirror->step.confirmed
+			: 0;
+	uint64_t held = mirror->end ? mirror->step.received - mirror->step.taken
+				    : 0;
+
+	if (!row)
+		return;
+	if (waiting + unconfirmed + held >
+	    row->waiting + row->unconfirmed_bytes + row->held_bytes)
+		COPY(row->channel,
+		     mirror->is_near ? mirror->name.name : mirror->file);
+	row->channels++;
+	row->waiting += waiting;
+	row->unconfirmed_bytes += unconfirmed;
+	row->held_bytes += held;
+	if (mirror->is_near && !mirror->peer)
+		COPY(row->problem, "the router does not know this node");
+	else if (!mirror->end && !row->problem[0] &&
+		 mirror->due_ns > mirror->router->now_ns + PETAL_MS(10))
+		COPY(row->problem, mirror->text);
+}
+
+void status_write(struct petal_router *router)
+{
+	uint64_t since_ns = router->now_ns - router->status_ns + 1;
+	const size_t checked = offsetof(struct router_report, count);
+	struct router_report *report;
+	size_t bytes = sizeof(*report);
+
+	for (const struct router_link *link = router->links; link;
+	     link = link->next)
+		bytes += sizeof(report->links[0]);
+	for (const struct router_mirror *mirror = router->mirrors; mirror;
+	     mirror = mirror->next)
+		bytes += mirror->is_near && !mirror->peer
+				 ? sizeof(report->links[0])
+				 : 0;
+	report = calloc(1, bytes);
+	if (!report)
+		return;
+	router->status_ns = router->now_ns;
+	report->magic = ROUTER_REPORT_MAGIC;
+	report->pid = (uint32_t)getpid();
+	report->written_ns = petal_clock_realtime_ns();
+	report->refusals = router->refusals;
+	COPY(report->node, router->node);
+	for (struct router_link *link = router->links; link;
+	     link = link->next) {
+		if (link->peer || link->state == LINK_UP)
+			link_add(report, link, since_ns);
+	}
+	for (const struct router_mirror *mirror = router->mirrors; mirror;
+	     mirror = mirror->next) {
+		if (mirror->watch)
+			mirror_add(report, mirror);
+	}
+	bytes = sizeof(*report) + report->count * sizeof(report->links[0]);
+	report->crc = petal_crc32c(0, (const uint8_t *)report + checked,
+				   bytes - checked);
+	/* After a failure, monitors see that the report is old. */
+	if (pwrite(router->status_fd, report, bytes, 0) < 0)
+		router_say_refusal(router,
+				   "cannot write the router's status: %s",
+				   petal_strerror(-errno));
+	free(report);
+}

@@ -1,0 +1,130 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sentences, lists of words, and buffers of bytes. */
+#include "fabric/router/private.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#define SENTENCE_BYTES 640u
+
+static _Thread_local char explanation[SENTENCE_BYTES];
+
+void router_text_copy(char *to, size_t size, const void *from, size_t length)
+{
+	const uint8_t *bytes = from;
+	size_t i = 0;
+
+	for (; i < length && i + 1 < size; i++)
+		to[i] = (char)(bytes[i] < ' ' || bytes[i] > '~' ? '?'
+								: bytes[i]);
+	to[i] = '\0';
+}
+
+int router_refuse(int err, const char *format, ...)
+{
+	char text[SENTENCE_BYTES];
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(text, sizeof(text), format, arguments);
+	va_end(arguments);
+	/* A user's paths keep their letters. */
+	for (char *at = text; *at; at++) {
+		if ((unsigned char)*at < ' ' || *at == 0x7f)
+			*at = '?';
+	}
+	strcpy(explanation, text);
+	return err;
+}
+
+const char *petal_router_explain(void)
+{
+	return explanation;
+}
+
+void router_say(struct petal_router *router, const char *format, ...)
+{
+	char text[SENTENCE_BYTES];
+	va_list arguments;
+
+	if (!router->say)
+		return;
+	va_start(arguments, format);
+	vsnprintf(text, sizeof(text), format, arguments);
+	va_end(arguments);
+	router->say(router->context, text);
+}
+
+void router_say_refusal(struct petal_router *router, const char *format, ...)
+{
+	char text[ROUTER_TEXT_BYTES];
+	va_list arguments;
+	bool is_same;
+
+	va_start(arguments, format);
+	vsnprintf(text, sizeof(text), format, arguments);
+	va_end(arguments);
+	router->refusals++;
+	/* A refused router tries again and again. */
+	is_same = strcmp(text, router->refusal) == 0;
+	if (router->refusal[0] &&
+	    router->now_ns - router->refusal_ns < PETAL_S(is_same ? 60 : 1))
+		return;
+	strcpy(router->refusal, text);
+	router->refusal_ns = router->now_ns;
+	router_say(router, "%s", text);
+}
+
+size_t router_word_next(const char **list, const char **ret_word)
+{
+	size_t length;
+
+	if (!*list)
+		return 0;
+	*ret_word = *list + strspn(*list, ", \t");
+	length = strcspn(*ret_word, ", \t");
+	*list = *ret_word + length;
+	return length;
+}
+
+uint8_t *bytes_reserve(struct router_bytes *bytes, size_t length)
+{
+	size_t used = bytes_used(bytes),
+	       size = bytes->size ? bytes->size : 4096;
+	uint8_t *at;
+
+	if (bytes->at && bytes->size - bytes->end >= length)
+		return bytes->at + bytes->end;
+	/* A move frees at least as many bytes as it copies. */
+	if (bytes->at && bytes->begin >= used) {
+		memmove(bytes->at, bytes->at + bytes->begin, used);
+		bytes->begin = 0;
+		bytes->end = used;
+	}
+	while (size - bytes->end < length)
+		size *= 2;
+	at = size == bytes->size ? bytes->at : realloc(bytes->at, size);
+	if (!at)
+		return NULL;
+	bytes->at = at;
+	bytes->size = size;
+	return at + bytes->end;
+}
+
+bool bytes_append(struct router_bytes *bytes, const void *from, size_t length)
+{
+	uint8_t *to = bytes_reserve(bytes, length);
+
+	if (!to)
+		return false;
+	if (length)
+		memcpy(to, from, length);
+	bytes->end += length;
+	return true;
+}
+
+void bytes_free(struct router_bytes *bytes)
+{
+	free(bytes->at);
+	*bytes = (struct router_bytes){ 0 };
+}

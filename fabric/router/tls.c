@@ -1,0 +1,209 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * TLS 1.3 with a pre-shared key and ECDHE. GnuTLS reads and writes only the link's buffers. So it
+ * works over each carrier, and one system call moves many records.
+ */
+#include "fabric/router/private.h"
+
+#define IDENTITY "petalith-router"
+#define PRIORITY                                                        \
+	"NORMAL:-VERS-ALL:+VERS-TLS1.3:-KX-ALL:+ECDHE-PSK:-CIPHER-ALL:" \
+	"+AES-128-GCM:+CHACHA20-POLY1305:-GROUP-ALL:+GROUP-X25519"
+#define RECORD_BYTES 16384u
+
+static int key_give(gnutls_session_t session, const char *identity,
+		    gnutls_datum_t *ret_key)
+{
+	const struct router_link *link = gnutls_transport_get_ptr(session);
+
+	if (strcmp(identity, IDENTITY) != 0)
+		return -1;
+	ret_key->data = gnutls_malloc(PETAL_ROUTER_KEY_BYTES);
+	if (!ret_key->data)
+		return -1;
+	ret_key->size = PETAL_ROUTER_KEY_BYTES;
+	memcpy(ret_key->data, link->router->key, ret_key->size);
+	return 0;
+}
+
+int tls_init(struct petal_router *router)
+{
+	const gnutls_datum_t key = { router->key, sizeof(router->key) };
+	int err = gnutls_priority_init(&router->priority, PRIORITY, NULL);
+
+	if (!err)
+		err = gnutls_psk_allocate_client_credentials(&router->client);
+	if (!err)
+		err = gnutls_psk_set_client_credentials(
+			router->client, IDENTITY, &key, GNUTLS_PSK_KEY_RAW);
+	if (!err)
+		err = gnutls_psk_allocate_server_credentials(&router->server);
+	if (err)
+		return router_refuse(-EOPNOTSUPP, "cannot use TLS 1.3: %s",
+				     gnutls_strerror(err));
+	gnutls_psk_set_server_credentials_function(router->server, key_give);
+	return 0;
+}
+
+void tls_fini(struct petal_router *router)
+{
+	if (router->client)
+		gnutls_psk_free_client_credentials(router->client);
+	if (router->server)
+		gnutls_psk_free_server_credentials(router->server);
+	if (router->priority)
+		gnutls_priority_deinit(router->priority);
+}
+
+static ssize_t push(gnutls_transport_ptr_t pointer, const void *bytes,
+		    size_t length)
+{
+	struct router_link *link = pointer;
+
+	if (bytes_append(&link->wire_out, bytes, length))
+		return (ssize_t)length;
+	gnutls_transport_set_errno(link->tls, ENOMEM);
+	return -1;
+}
+
+static ssize_t pull(gnutls_transport_ptr_t pointer, void *bytes, size_t length)
+{
+	struct router_link *link = pointer;
+
+	if (length > bytes_used(&link->wire_in))
+		length = bytes_used(&link->wire_in);
+	if (length == 0) {
+		gnutls_transport_set_errno(link->tls, EAGAIN);
+		return -1;
+	}
+	memcpy(bytes, link->wire_in.at + link->wire_in.begin, length);
+	bytes_drop(&link->wire_in, length);
+	return (ssize_t)length;
+}
+
+static int pull_wait(gnutls_transport_ptr_t pointer, unsigned timeout_ms)
+{
+	const struct router_link *link = pointer;
+
+	(void)timeout_ms;
+	return bytes_used(&link->wire_in) > 0;
+}
+
+void tls_begin(struct router_link *link)
+{
+	const struct petal_router *router = link->router;
+	int err = gnutls_init(&link->tls,
+			      (link->peer ? GNUTLS_CLIENT : GNUTLS_SERVER) |
+				      GNUTLS_NONBLOCK | GNUTLS_NO_TICKETS);
+
+	if (err)
+		link->tls = NULL;
+	if (!err)
+		err = gnutls_priority_set(link->tls, router->priority);
+	if (!err)
+		err = gnutls_credentials_set(link->tls, GNUTLS_CRD_PSK,
+					     link->peer
+						     ? (void *)router->client
+						     : (void *)router->server);
+	if (err) {
+		link_fail(link, -ENOLINK, "TLS cannot start: %s",
+			  gnutls_strerror(err));
+		return;
+	}
+	gnutls_handshake_set_timeout(link->tls, 0);
+	gnutls_transport_set_ptr(link->tls, link);
+	gnutls_transport_set_push_function(link->tls, push);
+	gnutls_transport_set_pull_function(link->tls, pull);
+	gnutls_transport_set_pull_timeout_function(link->tls, pull_wait);
+}
+
+static bool is_wrong_key(const struct router_link *link, int err)
+{
+	gnutls_alert_description_t alert = gnutls_alert_get(link->tls);
+
+	if (err == GNUTLS_E_FATAL_ALERT_RECEIVED)
+		return alert == GNUTLS_A_ILLEGAL_PARAMETER ||
+		       alert == GNUTLS_A_DECRYPT_ERROR ||
+		       alert == GNUTLS_A_BAD_RECORD_MAC;
+	return err == GNUTLS_E_RECEIVED_ILLEGAL_PARAMETER ||
+	       err == GNUTLS_E_DECRYPTION_FAILED;
+}
+
+bool tls_prove(struct router_link *link)
+{
+	size_t left;
+	int err;
+
+	do {
+		left = bytes_used(&link->wire_in);
+		err = gnutls_handshake(link->tls);
+	} while (err && !gnutls_error_is_fatal(err) &&
+		 bytes_used(&link->wire_in) &&
+		 bytes_used(&link->wire_in) < left);
+	if (!err || !gnutls_error_is_fatal(err))
+		return !err;
+	if (is_wrong_key(link, err))
+		link_fail(
+			link, -PETAL_EAUTH,
+			"it has another key: expected copies of one key file on both hosts");
+	else
+		link_fail(link, -ENOLINK,
+			  "it does not speak as a router does: %s",
+			  gnutls_strerror(err));
+	gnutls_alert_send_appropriate(link->tls, err);
+	return false;
+}
+
+void tls_seal(struct router_link *link, const void *bytes, size_t length)
+{
+	for (size_t done = 0; done < length;) {
+		ssize_t more = gnutls_record_send(link->tls,
+						  (const uint8_t *)bytes + done,
+						  length - done);
+
+		/* GnuTLS asks for another call after it has changed its keys. */
+		if (more == GNUTLS_E_AGAIN || more == GNUTLS_E_INTERRUPTED)
+			continue;
+		if (more <= 0) {
+			link_fail(link, -ENOLINK, "TLS has failed: %s",
+				  gnutls_strerror((int)more));
+			return;
+		}
+		done += (size_t)more;
+	}
+}
+
+/* Frames in clear may follow the record with the greeting, so that record is read alone. */
+void tls_unseal(struct router_link *link)
+{
+	while (bytes_used(&link->wire_in) ||
+	       gnutls_record_check_pending(link->tls)) {
+		uint8_t *to = bytes_reserve(&link->in, RECORD_BYTES);
+		size_t left = bytes_used(&link->wire_in);
+		ssize_t length =
+			to ? gnutls_record_recv(link->tls, to, RECORD_BYTES)
+			   : GNUTLS_E_MEMORY_ERROR;
+
+		if (length == GNUTLS_E_AGAIN &&
+		    bytes_used(&link->wire_in) < left)
+			continue;
+		if (length == GNUTLS_E_AGAIN)
+			return;
+		if (length <= 0) {
+			link_fail(link, -ENOLINK,
+				  "it has sent a damaged record of TLS: %s",
+				  gnutls_strerror((int)length));
+			return;
+		}
+		link->in.end += (size_t)length;
+		if (link->state != LINK_UP)
+			return;
+	}
+}
+
+void tls_end(struct router_link *link)
+{
+	if (link->tls)
+		gnutls_deinit(link->tls);
+	link->tls = NULL;
+}

@@ -1,0 +1,175 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A program that opens NAME@NODE: its stub, and what it hears from the router. See far.h. */
+#include "rings/channel/private.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "shm/kernel/descriptor.h"
+
+#define KNOCK_NS PETAL_MS(100)
+/* A router that was started together with the program gets this time to appear. */
+#define GRACE_NS PETAL_S(1)
+#define VERDICT_NS PETAL_S(10)
+
+int channel_far_file(const char *name, enum petal_channel_role *role,
+		     char ret_file[CHANNEL_FILE_MAX + 1])
+{
+	struct petal_far_name far;
+	uint64_t random;
+
+	if (!petal_far_name_parse(name, &far) || far.role != PETAL_CHANNEL_SEND)
+		return channel_refuse(
+			-EINVAL,
+			"'%.200s' is no name for a channel: expected NAME or NAME@NODE, each of "
+			"letters, digits, '.', '_' and '-', with no '.' at the beginning",
+			name);
+	if (*role == PETAL_CHANNEL_RECEIVE || *role == PETAL_CHANNEL_SERVE)
+		return channel_refuse(
+			-EINVAL,
+			"a receiver or a server cannot open '%s': expected '%s', which its "
+			"router exports",
+			name, far.name);
+	if (*role == PETAL_CHANNEL_SEND || *role == PETAL_CHANNEL_PUBLISH) {
+		snprintf(ret_file, CHANNEL_FILE_MAX + 1, "%s@%s%s", far.name,
+			 far.node,
+			 *role == PETAL_CHANNEL_SEND ? "" : "@publish");
+		*role = PETAL_CHANNEL_SEND;
+		return 0;
+	}
+	if (getrandom(&random, sizeof(random), 0) < 0)
+		return -errno;
+	snprintf(ret_file, CHANNEL_FILE_MAX + 1, "%s@%s@%s.%016" PRIx64,
+		 far.name, far.node,
+		 *role == PETAL_CHANNEL_CALL ? "call" : "subscribe", random);
+	return 0;
+}
+
+static int folder_length(const struct petal_channel *channel)
+{
+	return (int)(channel->name - channel->path) - 1;
+}
+
+bool channel_far_knock(const struct petal_channel *channel)
+{
+	const int flags = O_NONBLOCK | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY;
+	char path[PATH_MAX];
+	struct stat status;
+	bool is_there;
+	int fd;
+
+	snprintf(path, sizeof(path), "%.*s/" PETAL_FAR_DOOR,
+		 folder_length(channel), channel->path);
+	/* This open fails if the pipe has no reader. */
+	fd = open(path, O_WRONLY | flags);
+	if (fd < 0)
+		return false;
+	close(fd);
+	/* A pipe that is open for reading, too, raises no SIGPIPE. */
+	fd = petal_descriptor_raise(open(path, O_RDWR | flags));
+	if (fd < 0)
+		return false;
+	is_there = fstat(fd, &status) == 0 && S_ISFIFO(status.st_mode) &&
+		   (write(fd, "", 1) == 1 || errno == EAGAIN);
+	close(fd);
+	return is_there;
+}
+
+static int refuse_alone(const struct petal_channel *channel, int err)
+{
+	struct petal_far_name far = { 0 };
+
+	petal_far_name_parse(channel->name, &far);
+	return channel_refuse(
+		err,
+		"the channel '%s@%s' needs a router, but none runs for the folder '%.*s': "
+		"start one by petal router",
+		far.name, far.node, folder_length(channel), channel->path);
+}
+
+static int refuse_reported(const struct petal_channel *channel, int err)
+{
+	struct petal_far_name far = { 0 };
+
+	petal_far_name_parse(channel->name, &far);
+	return channel_refuse(err, "channel '%s@%s': %.*s", far.name, far.node,
+			      (int)CHANNEL_TEXT_BYTES,
+			      channel_shared(channel)->far_text);
+}
+
+static int reported_err(const struct petal_channel *channel)
+{
+	return -(int)(petal_load(&channel_shared(channel)->far_errno,
+				 PETAL_ACQUIRE(SEATED)) &
+		      0xffff);
+}
+
+static bool is_answered(const struct petal_channel *channel, uint32_t asked)
+{
+	return (int32_t)(petal_load(&channel_shared(channel)->far_answered,
+				    PETAL_ACQUIRE(SEATED)) -
+			 asked) >= 0;
+}
+
+int channel_far_greet(struct petal_channel *channel)
+{
+	uint32_t asked = petal_add(&channel_shared(channel)->far_asked, 1,
+				   PETAL_SEQ_CST(SEATED)) +
+			 1;
+	uint64_t begun_ns = petal_clock_now_ns();
+	int err;
+
+	while (!is_answered(channel, asked)) {
+		struct channel_wait wait = { .timeout_ns = KNOCK_NS };
+		uint64_t waited_ns = petal_clock_now_ns() - begun_ns;
+
+		if (!channel_far_knock(channel) && waited_ns > GRACE_NS)
+			return refuse_alone(channel, -ENOTCONN);
+		if (waited_ns > (reported_err(channel) ? GRACE_NS : VERDICT_NS))
+			return 0;
+		while (!is_answered(channel, asked) &&
+		       channel_wait(channel, &wait) == 0)
+			continue;
+		channel_wait_end(channel, &wait);
+		if (channel->is_removed)
+			return -EAGAIN;
+	}
+	err = reported_err(channel);
+	/* A link may break right after a good verdict. */
+	return err && err != -ENOLINK ? refuse_reported(channel, err) : 0;
+}
+
+void channel_far_explain(struct petal_channel *channel, int err)
+{
+	static const char *const nouns[] = {
+		[PETAL_CHANNEL_SEND] = "receiver",
+		[PETAL_CHANNEL_PUBLISH] = "subscriber",
+		[PETAL_CHANNEL_CALL] = "server",
+		[PETAL_CHANNEL_SUBSCRIBE] = "publisher",
+	};
+	uint32_t peers =
+		petal_load(&channel_shared(channel)->far_peers, PETAL_RELAXED);
+	struct petal_far_name far = { 0 };
+
+	petal_far_name_parse(channel->name, &far);
+	if (!channel_far_knock(channel))
+		refuse_alone(channel, err);
+	else if (reported_err(channel))
+		refuse_reported(channel, err);
+	else if (peers == 0)
+		channel_refuse(err,
+			       "the channel '%s' has no %s on the node '%s'",
+			       far.name, nouns[far.role], far.node);
+	else
+		channel_refuse(
+			err,
+			"the channel '%s@%s' waits for its link, or for its %" PRIu32
+			" %s%s on that node",
+			far.name, far.node, peers, nouns[far.role],
+			peers == 1 ? "" : "s");
+}

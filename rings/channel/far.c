@@ -1,0 +1,460 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The calls of a router. far.h describes them. */
+#include "rings/channel/private.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+/* The word "origin" of a writer that has had no far number yet. */
+#define NO_ORIGIN (UINT64_C(1) << 63)
+
+/* ---- opening ---- */
+
+int petal_far_folder_open(const char *folder, char **ret_path, mode_t *ret_mode)
+{
+	struct petal_channel *channel = channel_new(CHANNEL_LOOKER);
+	int fd = channel ? -EAGAIN : -ENOMEM;
+
+	channel_refuse(0, "%s", "");
+	for (int i = 0; i < 100 && fd == -EAGAIN; i++)
+		fd = channel_folder_open(channel, folder, PETAL_FAR_DOOR, true);
+	if (fd >= 0) {
+		channel->path[channel->name - channel->path - 1] = '\0';
+		*ret_path = channel->path;
+		*ret_mode = channel->rights.mode;
+	}
+	free(channel);
+	return fd;
+}
+
+int petal_far_open_hosted(const char *name, enum petal_channel_role role,
+			  const struct petal_channel_setup *setup,
+			  const char *folder, struct petal_far_host *host,
+			  struct petal_channel **ret_channel)
+{
+	return channel_open(name, role, setup,
+			    &(struct channel_manner){ .host = host,
+						      .folder = folder },
+			    ret_channel);
+}
+
+void petal_far_unhost(struct petal_channel *channel)
+{
+	channel->host = NULL;
+}
+
+int petal_far_watch(const char *name, enum petal_channel_role role,
+		    const char *folder, struct petal_channel **ret_channel)
+{
+	const struct petal_channel_setup setup = { .size = sizeof(setup),
+						   .folder = folder };
+	const struct channel_manner manner = { .is_routed = true,
+					       .is_seatless = true };
+
+	return channel_open(name, role, &setup, &manner, ret_channel);
+}
+
+static void keep(struct petal_channel *channel, uint64_t keep_ns)
+{
+	petal_store(&channel->seat->kept_ns,
+		    petal_clock_now_ns() - channel->clock_offset_ns + keep_ns,
+		    PETAL_RELAXED);
+}
+
+/* Erases what an earlier router has noted in the seat. */
+static void seat_begin(struct petal_channel *channel)
+{
+	petal_store(&channel->seat->origin,
+		    channel->mode == CHANNEL_WRITER ? NO_ORIGIN : 0,
+		    PETAL_RELAXED);
+	for (uint32_t i = 0;
+	     i < CHANNEL_SLOTS && channel->mode == CHANNEL_CALLER; i++)
+		petal_store(&channel_slots(channel->own)->origins[i].ticket, 0,
+			    PETAL_RELAXED);
+	for (uint32_t i = 0;
+	     i < CHANNEL_SEATS && channel->mode == CHANNEL_SUBSCRIBER; i++) {
+		const struct channel_way *way =
+			channel->ways[CHANNEL_WRITERS][i];
+
+		if (way && way->is_started)
+			petal_store(&way->cursor->first,
+				    way->is_counting ? way->number
+						     : PETAL_FAR_UNKNOWN,
+				    PETAL_RELAXED);
+	}
+}
+
+int petal_far_open(const char *name, enum petal_channel_role role,
+		   const struct petal_channel_setup *setup, uint64_t key,
+		   uint64_t keep_ns, struct petal_channel **ret_channel)
+{
+	const struct channel_manner manner = { .is_routed = true, .key = key };
+	struct petal_channel *channel;
+	int err = channel_open(name, role, setup, &manner, &channel);
+
+	if (err)
+		return err;
+	if (key) {
+		if (!channel->is_resumed)
+			seat_begin(channel);
+		keep(channel, keep_ns);
+		petal_store(&channel->seat->key, key, PETAL_RELEASE(SEATED));
+	}
+	*ret_channel = channel;
+	return 0;
+}
+
+int petal_far_tick(struct petal_channel *channel, uint64_t keep_ns)
+{
+	if (!channel->seat)
+		return channel_file_is_removed(channel) ? -EIDRM : 0;
+	if (channel->key)
+		keep(channel, keep_ns);
+	channel_patrol(channel, petal_clock_now_ns());
+	return channel->is_removed ? -EIDRM : 0;
+}
+
+void petal_far_arm(struct petal_channel *channel, bool is_armed)
+{
+	if (is_armed)
+		channel_fd_want(channel);
+	else if (channel_set_has(&channel->bell->armed, channel->index))
+		channel_set_drop(&channel->bell->armed, channel->index);
+}
+
+uint64_t petal_far_id(const struct petal_channel *channel)
+{
+	return channel->id;
+}
+
+uint32_t petal_far_changes(const struct petal_channel *channel)
+{
+	return petal_load(&channel_shared(channel)->changes,
+			  PETAL_SEQ_CST(SEATED));
+}
+
+/* ---- a stub ---- */
+
+bool petal_far_is_wanted(struct petal_channel *stub)
+{
+	/* The programs come first, because a sender may leave a message between the two looks. */
+	if (channel_peers_count(stub))
+		return true;
+	return stub->kind == CHANNEL_QUEUE && petal_far_backlog(stub);
+}
+
+uint32_t petal_far_flags(const struct petal_channel *stub)
+{
+	return petal_load(&channel_seat(stub, CHANNEL_READERS, 0)->flags,
+			  PETAL_RELAXED);
+}
+
+/* A writer that has died may have left a record behind its tail. */
+static uint64_t queue_backlog(struct petal_channel *stub,
+			      struct channel_way *way)
+{
+	uint64_t pos = CHANNEL_TAKEN_POS(
+		petal_load(&way->seat->taken, PETAL_ACQUIRE(DRAIN)));
+	struct channel_found found;
+	uint32_t count;
+
+	if (channel_way_map(stub, way) || channel_record_read(way, pos, &found))
+		return 0;
+	count = (uint32_t)petal_load(&way->seat->count, PETAL_RELAXED) -
+		found.number;
+	return count && count < INT32_MAX ? count : 1;
+}
+
+static uint64_t requests_backlog(struct petal_channel *stub,
+				 struct channel_way *way)
+{
+	uint64_t count = 0;
+
+	if (channel_way_map(stub, way))
+		return 0;
+	for (uint32_t i = 0; i < CHANNEL_SLOTS; i++)
+		count += petal_load(&channel_slot(way, i)->ticket,
+				    PETAL_RELAXED) >
+			 petal_load(&channel_slot(way, i)->done, PETAL_RELAXED);
+	return count;
+}
+
+uint64_t petal_far_backlog(struct petal_channel *stub)
+{
+	uint64_t count = 0;
+
+	if (stub->kind == CHANNEL_BROADCAST)
+		return 0;
+	channel_set_for_each (i, &channel_shared(stub)->made[CHANNEL_WRITERS]) {
+		struct channel_way *way = channel_way(stub, CHANNEL_WRITERS, i);
+
+		count += !way ? 1
+			 : stub->kind == CHANNEL_QUEUE
+				 ? queue_backlog(stub, way)
+				 : requests_backlog(stub, way);
+	}
+	return count;
+}
+
+void petal_far_report(struct petal_channel *stub, int err, const char *text,
+		      bool is_verdict)
+{
+	struct channel_shared *shared = channel_shared(stub);
+	uint32_t asked = petal_load(&shared->far_asked, PETAL_SEQ_CST(SEATED));
+	bool is_new = petal_load(&shared->far_errno, PETAL_RELAXED) !=
+		      (uint32_t)-err;
+
+	if (err)
+		snprintf(shared->far_text, sizeof(shared->far_text), "%s",
+			 text);
+	petal_store(&shared->far_errno, (uint32_t)-err, PETAL_RELEASE(SEATED));
+	if (is_verdict)
+		is_new |= petal_swap(&shared->far_answered, asked,
+				     PETAL_RELEASE(SEATED)) != asked;
+	if (is_new)
+		channel_announce(stub);
+}
+
+void petal_far_report_peers(struct petal_channel *stub, uint32_t peers)
+{
+	if (petal_swap(&channel_shared(stub)->far_peers, peers,
+		       PETAL_RELAXED) != peers)
+		channel_announce(stub);
+}
+
+/* ---- a receiver or a subscriber ---- */
+
+uint32_t petal_far_way_next(const struct petal_channel *channel, uint32_t way)
+{
+	return channel_set_next(&channel_shared(channel)->made[CHANNEL_WRITERS],
+				way);
+}
+
+int petal_far_way_start(struct petal_channel *channel, uint32_t index,
+			uint64_t *ret_first)
+{
+	struct channel_way *way = channel_way(channel, CHANNEL_WRITERS, index);
+
+	if (!way)
+		return -ENOMEM;
+	if (channel->kind == CHANNEL_QUEUE) {
+		way->pos = CHANNEL_TAKEN_POS(
+			petal_load(&way->seat->taken, PETAL_ACQUIRE(DRAIN)));
+		*ret_first = PETAL_FAR_UNKNOWN;
+		return 0;
+	}
+	/* The cursor in a ring that was made after the seat's first open is zero. */
+	way->cursor = channel_cursor(channel, index, channel->index);
+	way->pos =
+		channel_tail_pos(petal_load(&way->cursor->pos, PETAL_RELAXED));
+	*ret_first = petal_load(&way->cursor->first, PETAL_RELAXED);
+	return 0;
+}
+
+/* Return: as petal_far_peek(); -EBUSY: the record was gone, so try the next one. */
+static int broadcast_peek(struct petal_channel *channel,
+			  struct channel_way *way, struct channel_found *found,
+			  struct channel_buffer *buffer)
+{
+	int err = channel_record_read(way, way->pos, found);
+	bool is_buffer = !err && found->stamp & CHANNEL_BUFFER;
+	struct channel_ref ref;
+
+	if (is_buffer)
+		channel_copy_racy(&ref, found->payload, sizeof(ref));
+	if (channel_reader_is_lapped(way))
+		return -EBUSY;
+	if (!is_buffer)
+		return err;
+	found->payload = &ref;
+	err = channel_reader_pin(channel, way, found, buffer);
+	if (err)
+		found->payload = NULL;
+	if (err == -EBUSY)
+		way->pos = found->end;
+	return err;
+}
+
+int petal_far_peek(struct petal_channel *channel, uint32_t index,
+		   struct petal_far_record *ret_record)
+{
+	struct channel_way *way = channel->ways[CHANNEL_WRITERS][index];
+	struct channel_buffer buffer = { .entry = CHANNEL_NONE };
+	int err = unlikely(channel_way_has_moved(way) || !way->area.base)
+			  ? channel_way_map(channel, way)
+			  : 0;
+	struct channel_found found;
+
+	if (unlikely(err))
+		return err;
+	if (channel->kind == CHANNEL_QUEUE) {
+		err = channel_record_read(way, way->pos, &found);
+		if (!err)
+			err = channel_found_payload(channel, way, &found,
+						    &buffer);
+	} else {
+		err = -EBUSY;
+		for (uint32_t i = 0; i < 2 * CHANNEL_ENTRIES && err == -EBUSY;
+		     i++)
+			err = broadcast_peek(channel, way, &found, &buffer);
+	}
+	if (err)
+		return err == -EBUSY ? -EAGAIN : err;
+	/* The writer changes its count all the time, so only a surprise loads that word. */
+	if (unlikely(!way->is_counting || way->is_lapped ||
+		     found.number != (uint32_t)way->number))
+		way->number = channel_number_near(petal_load(&way->seat->count,
+							     PETAL_RELAXED),
+						  found.number);
+	way->is_counting = true;
+	way->is_lapped = false;
+	*ret_record = (struct petal_far_record){
+		.bytes = found.payload,
+		.length = found.length,
+		.flags = petal_load(&way->seat->flags, PETAL_RELAXED),
+		.number = way->number,
+		.end = found.end,
+		.entry = buffer.entry,
+		.is_stable = channel->kind == CHANNEL_QUEUE ||
+			     buffer.entry != CHANNEL_NONE,
+	};
+	return 0;
+}
+
+bool petal_far_pass(struct petal_channel *channel, uint32_t index,
+		    const struct petal_far_record *record)
+{
+	struct channel_way *way = channel->ways[CHANNEL_WRITERS][index];
+
+	if (!record->is_stable && channel_reader_is_lapped(way))
+		return false;
+	if (channel->kind == CHANNEL_BROADCAST && record->entry != CHANNEL_NONE)
+		channel_set_drop(&channel_entry(way, record->entry)->pins,
+				 channel->index);
+	way->pos = record->end;
+	way->number = record->number + 1;
+	channel->count++;
+	return true;
+}
+
+void petal_far_confirm(struct petal_channel *channel, uint32_t index,
+		       uint64_t end)
+{
+	struct channel_way *way = channel->ways[CHANNEL_WRITERS][index];
+
+	if (channel->kind == CHANNEL_QUEUE)
+		petal_store(&way->seat->taken, CHANNEL_TAKEN(end, 0),
+			    PETAL_RELEASE(DRAIN));
+	else
+		petal_store(&way->cursor->pos, end, PETAL_RELEASE(DRAIN));
+	petal_store(&channel->seat->count, channel->count, PETAL_RELAXED);
+	channel_ring(channel, &way->seat->bell);
+}
+
+/* ---- a sender or a publisher ---- */
+
+uint64_t petal_far_expected(const struct petal_channel *channel)
+{
+	uint64_t origin = petal_load(&channel->seat->origin, PETAL_RELAXED);
+
+	return origin == NO_ORIGIN ? PETAL_FAR_UNKNOWN
+				   : origin + channel->count;
+}
+
+void petal_far_expect(struct petal_channel *channel, uint64_t number)
+{
+	uint64_t expected = petal_far_expected(channel);
+
+	if (expected != PETAL_FAR_UNKNOWN && strchr(channel->name, '@'))
+		channel_writer_skip(channel, number - expected);
+	else
+		petal_store(&channel->seat->origin, number - channel->count,
+			    PETAL_RELEASE(FILL));
+}
+
+void petal_far_imitate(struct petal_channel *channel, uint32_t flags)
+{
+	/* A stub's subscriber loses its messages on the other host, where the publisher is. */
+	uint32_t mask = strchr(channel->name, '@') ? PETAL_CHANNEL_SHARED
+						   : PETAL_CHANNEL_LOSSLESS;
+
+	flags = (channel->flags & ~mask) | (flags & mask);
+	if (channel->kind != CHANNEL_BROADCAST || flags == channel->flags)
+		return;
+	channel->flags = flags;
+	channel->gate = channel->head;
+	petal_store(&channel->seat->flags, flags, PETAL_RELAXED);
+	channel_announce(channel);
+}
+
+/* ---- requests ---- */
+
+int petal_far_request(struct petal_channel *channel,
+		      struct petal_channel_message *ret_request,
+		      uint64_t *ret_ticket)
+{
+	int err = channel_server_next(channel, ret_request, 0);
+
+	if (!err)
+		*ret_ticket = channel->hand.end;
+	channel->hand.way = NULL;
+	return err;
+}
+
+uint64_t petal_far_time_left_ns(const struct petal_channel *channel,
+				uint32_t id)
+{
+	const struct channel_way *way =
+		channel->ways[CHANNEL_WRITERS][(id >> 8) % CHANNEL_SEATS];
+	uint64_t deadline_ns =
+		petal_load(&channel_slot(way, id)->deadline_ns, PETAL_RELAXED);
+	uint64_t now_ns = channel_coarse_ns() - channel->clock_offset_ns;
+
+	if (deadline_ns == PETAL_CLOCK_NEVER)
+		return deadline_ns;
+	return deadline_ns > now_ns ? deadline_ns - now_ns : 0;
+}
+
+int petal_far_ask(struct petal_channel *channel, uint32_t length,
+		  uint64_t timeout_ns, uint64_t far_ticket, uint32_t *ret_id)
+{
+	uint64_t ticket = channel->own->pos;
+	struct channel_origin *origin =
+		&channel_slots(channel->own)->origins[ticket % CHANNEL_SLOTS];
+	int err;
+
+	/* The origin counts only when the slot has this ticket, too. */
+	petal_store(&origin->ticket, ticket, PETAL_RELEASE(FILL));
+	petal_store(&origin->far_ticket, far_ticket, PETAL_RELEASE(FILL));
+	err = channel_caller_ask(channel, channel->claim.bytes, length, 0,
+				 timeout_ns, ret_id);
+	if (!err)
+		petal_store(&channel->seat->origin, far_ticket + 1,
+			    PETAL_RELEASE(FILL));
+	return err;
+}
+
+uint64_t petal_far_asked(const struct petal_channel *channel)
+{
+	return petal_load(&channel->seat->origin, PETAL_RELAXED);
+}
+
+uint64_t petal_far_ticket(const struct petal_channel *channel, uint32_t slot,
+			  uint32_t *ret_id)
+{
+	const struct channel_origin *origin =
+		&channel_slots(channel->own)->origins[slot % CHANNEL_SLOTS];
+	uint64_t ticket = petal_load(&origin->ticket, PETAL_RELAXED);
+
+	*ret_id = channel_caller_id(ticket);
+	return ticket ? petal_load(&origin->far_ticket, PETAL_RELAXED) : 0;
+}
+
+void petal_far_forget(struct petal_channel *channel, uint32_t id)
+{
+	petal_store(
+		&channel_slots(channel->own)->origins[id % CHANNEL_SLOTS].ticket,
+		0, PETAL_RELEASE(FILL));
+	if (channel_caller_release(channel, id))
+		channel_caller_cancel(channel, id);
+}

@@ -1,0 +1,171 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_RINGS_CHANNEL_FAR_H
+#define PETAL_RINGS_CHANNEL_FAR_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "rings/channel.h"
+
+/**
+ * DOC: far - what a router needs of a channel
+ *
+ * Only libpetalith-router of the same release may call these functions.
+ *
+ * A program that opens NAME@NODE gets a channel of its own host, the stub. The router plays the
+ * other side of the stub, and the router NODE plays the program in the channel NAME.
+ *
+ *    role        the stub's file                   the near router   the far router
+ *    SEND        NAME@NODE                         receives          sends
+ *    PUBLISH     NAME@NODE@publish, a queue        receives          publishes
+ *    CALL        NAME@NODE@call.RANDOM             serves            calls
+ *    SUBSCRIBE   NAME@NODE@subscribe.RANDOM        publishes         subscribes
+ *
+ * A program writes a byte to the named pipe "+router" of its folder when it has opened or closed a
+ * stub. The router reports in the stub's shared words.
+ *
+ * A router may keep a seat under a key. When the router dies or abandons the seat, nobody repairs
+ * or takes it for a while, and the channel's file stays. The next open with that key continues:
+ *    a writer       Its count of messages says which far message comes next. One store publishes a
+ *                   message and raises this count, so no death can separate the two.
+ *    a subscriber   Its cursors stand behind the messages that the other host has confirmed.
+ *    a caller       Its slots have the requests and the answers, each with its far ticket.
+ *
+ * No call of a router waits. If it would have to, it returns -ETIMEDOUT or -EAGAIN.
+ */
+
+#define PETAL_FAR_DOOR "+router"
+#define PETAL_FAR_NODE_MAX 63u
+#define PETAL_FAR_UNKNOWN UINT64_MAX /* a number of a message */
+
+/* ---- names ---- */
+
+struct petal_far_name {
+	char name[PETAL_CHANNEL_NAME_MAX + 1];
+	char node[PETAL_FAR_NODE_MAX + 1];
+	enum petal_channel_role role;
+};
+
+/* Whether the first @length bytes of a string are a name of at most @most bytes. */
+bool petal_far_is_name(const char *name, size_t length, size_t most);
+/* Return: whether @file is the name of a stub. */
+bool petal_far_name_parse(const char *file, struct petal_far_name *ret_name);
+/* Opens or creates a folder of channels. Return: a descriptor with O_PATH, or an error. */
+int petal_far_folder_open(const char *folder, char **ret_path,
+			  mode_t *ret_mode);
+
+/* ---- the program of an embedded router ---- */
+
+struct petal_far_host {
+	int (*join)(struct petal_far_host *host, struct petal_channel *channel);
+	void (*leave)(struct petal_far_host *host,
+		      struct petal_channel *channel);
+	/* Does one step of the router. It ends when the descriptor of a channel is readable. */
+	int (*wait)(struct petal_far_host *host, uint64_t timeout_ns);
+	/* The program has changed a channel. @is_urgent: it may have sent something. */
+	void (*push)(struct petal_far_host *host, bool is_urgent);
+	bool is_polled; /* the program sleeps on the router's descriptor */
+};
+
+int petal_far_open_hosted(const char *name, enum petal_channel_role role,
+			  const struct petal_channel_setup *setup,
+			  const char *folder, struct petal_far_host *host,
+			  struct petal_channel **ret_channel);
+void petal_far_unhost(struct petal_channel *channel);
+
+/* ---- any channel of a router ---- */
+
+/* Opens a channel without a seat. petal_channel_peers() counts the other side of @role. */
+int petal_far_watch(const char *name, enum petal_channel_role role,
+		    const char *folder, struct petal_channel **ret_channel);
+/* Opens a channel, in the seat that is kept under @key. With the key 0, no seat is kept. */
+int petal_far_open(const char *name, enum petal_channel_role role,
+		   const struct petal_channel_setup *setup, uint64_t key,
+		   uint64_t keep_ns, struct petal_channel **ret_channel);
+/* Closes a channel, and leaves its seat kept. petal_channel_close() frees the seat. */
+void petal_far_abandon(struct petal_channel *channel);
+/* Patrols, and keeps the seat for another @keep_ns. Return: 0 or -EIDRM. */
+int petal_far_tick(struct petal_channel *channel, uint64_t keep_ns);
+/* Asks for a byte in the descriptor at the next change, or takes that wish back. */
+void petal_far_arm(struct petal_channel *channel, bool is_armed);
+uint64_t petal_far_id(const struct petal_channel *channel);
+/* A number that changes when a program comes or goes, or cancels a request for another host. */
+uint32_t petal_far_changes(const struct petal_channel *channel);
+
+/* ---- a stub ---- */
+
+/* Whether a program has the stub open, or has left messages in it. */
+bool petal_far_is_wanted(struct petal_channel *stub);
+/* The flags of the stub's subscriber. */
+uint32_t petal_far_flags(const struct petal_channel *stub);
+/* The messages or requests of the stub that the other host has not confirmed. */
+uint64_t petal_far_backlog(struct petal_channel *stub);
+/* Tells the programs how the mirror stands. @is_verdict: their opens may return @err now. */
+void petal_far_report(struct petal_channel *stub, int err, const char *text,
+		      bool is_verdict);
+void petal_far_report_peers(struct petal_channel *stub, uint32_t peers);
+
+/* ---- a receiver or a subscriber, which finishes its messages later ---- */
+
+struct petal_far_record {
+	const void *bytes;
+	uint32_t length;
+	uint32_t flags; /* of its writer */
+	uint64_t number;
+	uint64_t end;
+	uint32_t entry;
+	bool is_stable; /* false: only petal_far_pass() says whether a copy is whole */
+};
+
+/* The first writer from @way on; PETAL_CHANNEL_PEERS_MAX: there is none. */
+uint32_t petal_far_way_next(const struct petal_channel *channel, uint32_t way);
+/* Goes to a writer's oldest unconfirmed record. @ret_first: the number at which the seat began. */
+int petal_far_way_start(struct petal_channel *channel, uint32_t way,
+			uint64_t *ret_first);
+/* Return: 0; -EAGAIN: the writer has no more records; or another error. */
+int petal_far_peek(struct petal_channel *channel, uint32_t way,
+		   struct petal_far_record *ret_record);
+/* Goes on behind a record. Return: false: the publisher has overwritten it meanwhile. */
+bool petal_far_pass(struct petal_channel *channel, uint32_t way,
+		    const struct petal_far_record *record);
+/* Finishes a writer's records up to the field @end of one of them. */
+void petal_far_confirm(struct petal_channel *channel, uint32_t way,
+		       uint64_t end);
+
+/* ---- a sender or a publisher in a kept seat ---- */
+
+/* The far number of the next message, or PETAL_FAR_UNKNOWN. */
+uint64_t petal_far_expected(const struct petal_channel *channel);
+/* Makes @number the next one. The subscribers of a stub count the numbers before it as lost. */
+void petal_far_expect(struct petal_channel *channel, uint64_t number);
+/* Takes over what the flags of the far writer mean for the subscribers. */
+void petal_far_imitate(struct petal_channel *channel, uint32_t flags);
+
+/* ---- the server of a stub ---- */
+
+/* Takes and keeps a request. Return: as petal_channel_next(). */
+int petal_far_request(struct petal_channel *channel,
+		      struct petal_channel_message *ret_request,
+		      uint64_t *ret_ticket);
+/* Finishes a kept request, so that its caller gets -ETIME. */
+void petal_far_expire(struct petal_channel *channel, uint32_t id);
+/* How long the caller of a kept request will still wait; 0: it has given up. */
+uint64_t petal_far_time_left_ns(const struct petal_channel *channel,
+				uint32_t id);
+
+/* ---- a caller in a kept seat ---- */
+
+/* Sends the claimed bytes as the request with a far ticket. Return: as petal_channel_ask(). */
+int petal_far_ask(struct petal_channel *channel, uint32_t length,
+		  uint64_t timeout_ns, uint64_t far_ticket, uint32_t *ret_id);
+/* All far tickets below this one were asked, or will never be. */
+uint64_t petal_far_asked(const struct petal_channel *channel);
+/* The far ticket of the request in a slot, whose number ends an id; 0: there is none. */
+uint64_t petal_far_ticket(const struct petal_channel *channel, uint32_t slot,
+			  uint32_t *ret_id);
+/* Cancels a request, or finishes its answer. */
+void petal_far_forget(struct petal_channel *channel, uint32_t id);
+
+#endif

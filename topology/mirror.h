@@ -1,0 +1,177 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_TOPOLOGY_MIRROR_H
+#define PETAL_TOPOLOGY_MIRROR_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/**
+ * DOC: mirror - the protocol between two routers, as pure steps
+ *
+ * A connection carries frames of many mirrors. A mirror joins two ends, such as the two halves of a
+ * channel. docs/formats.md has the bytes. No function here reads a clock, or does any I/O. This
+ * header is not installed.
+ *
+ *    opener                          acceptor
+ *      | -- OPEN kind, name -------->  |
+ *      | <------- ACCEPT or CLOSE ---  |
+ *      | <= WAY, BATCH, PIECE ======>  |     data: at most PETAL_MIRROR_WINDOW unconfirmed bytes
+ *      | <- CREDIT ----------------->  |     the data that this end has put into its channel
+ *      | <- NOTE, PEERS, MOVE ------>  |     outside of the window
+ *      | <- CLOSE ------------------>  |
+ *
+ * Back-pressure: an end whose channel is full stores the frames, and gives no credit. The window
+ * limits that store, so a router always reads its connections.
+ *
+ * Resumption: a struct petal_mirror ends with its connection. The source finishes a message only
+ * when CREDIT has confirmed it, and a new mirror begins with the oldest unfinished one. Each
+ * message has a number. The sink's channel knows which number is next, so the sink drops
+ * repetitions. Thus no state of a router has to survive.
+ */
+
+#define PETAL_MIRROR_VERSION 1u
+#define PETAL_MIRROR_HEAD_BYTES 40u
+#define PETAL_MIRROR_PAYLOAD_MAX (256u << 10)
+#define PETAL_MIRROR_TEXT_MAX 319u
+#define PETAL_MIRROR_TOTAL_MAX (1u << 30)
+#define PETAL_MIRROR_NUMBER_MAX (UINT64_C(1) << 62)
+#define PETAL_MIRROR_WINDOW (8u << 20)
+#define PETAL_MIRROR_MARKS 256u
+#define PETAL_MIRROR_UNKNOWN UINT64_MAX
+
+enum petal_frame_type {
+	/* Frames of a connection, with the mirror 0. */
+	PETAL_FRAME_HELLO = 1,
+	PETAL_FRAME_BYE,
+	PETAL_FRAME_PING,
+	PETAL_FRAME_PONG,
+	/* Frames of a mirror. */
+	PETAL_FRAME_OPEN,
+	PETAL_FRAME_ACCEPT,
+	PETAL_FRAME_CLOSE,
+	PETAL_FRAME_MOVE,
+	PETAL_FRAME_PEERS,
+	PETAL_FRAME_CREDIT,
+	PETAL_FRAME_NOTE,
+	/* Data. */
+	PETAL_FRAME_WAY,
+	PETAL_FRAME_BATCH,
+	PETAL_FRAME_PIECE,
+};
+
+/* Data: the sender waits for its credit. */
+#define PETAL_FRAME_URGENT 1u
+
+/* The type of a frame says what @way, @number and @value mean. */
+struct petal_frame {
+	uint32_t length; /* of the payload */
+	uint32_t mirror;
+	uint8_t type;
+	uint8_t flags;
+	uint16_t way;
+	uint64_t number;
+	uint64_t value;
+	uint32_t total;  /* PIECE: length of the message. BATCH: its messages */
+	uint32_t offset; /* PIECE: place of the payload in the message */
+	const uint8_t *payload;
+};
+
+/** petal_frame_write() - encode a frame's head. @is_sealed: TLS protects the payload. */
+void petal_frame_write(const struct petal_frame *frame, bool is_sealed,
+		       uint8_t ret_head[PETAL_MIRROR_HEAD_BYTES]);
+
+/**
+ * petal_frame_read() - decode and check the frame at the beginning of some bytes
+ * @ret_why: after an error, what the peer has sent, such as "a frame that is too long"
+ *
+ * Return: 0; -EAGAIN: the frame is not complete; -EPROTO.
+ */
+int petal_frame_read(const uint8_t *bytes, size_t length, bool is_sealed,
+		     struct petal_frame *ret_frame, const char **ret_why);
+
+/* A message takes its length and 4 bytes in a BATCH. */
+static inline uint32_t petal_batch_length(const uint8_t *at)
+{
+	return at[0] | (uint32_t)at[1] << 8 | (uint32_t)at[2] << 16 |
+	       (uint32_t)at[3] << 24;
+}
+
+static inline void petal_batch_set_length(uint8_t *at, uint32_t length)
+{
+	for (int i = 0; i < 4; i++)
+		at[i] = (uint8_t)(length >> 8 * i);
+}
+
+/* The records that a source may finish when the data up to @sent is confirmed. */
+struct petal_mirror_mark {
+	uint64_t sent;
+	uint64_t end;
+	uint32_t way;
+};
+
+/* One end of a mirror. It begins with zeros, except for the first two fields. */
+struct petal_mirror {
+	uint32_t id;
+	bool is_opener;
+	bool is_open;
+	bool is_owed; /* the other end waits for credit */
+	/* Bytes of data frames, with their heads. */
+	uint64_t sent, confirmed;
+	uint64_t received, taken, told;
+	/* The message whose pieces are arriving. */
+	struct petal_frame piece;
+	uint32_t first_mark, mark_count;
+	struct petal_mirror_mark marks[PETAL_MIRROR_MARKS];
+};
+
+/**
+ * petal_mirror_hear() - check a frame of this mirror against its state, and count it
+ *
+ * After 0, a PIECE either begins a message, or continues the last PIECE. A message may stay
+ * incomplete. After a CREDIT, the caller asks petal_mirror_confirmed().
+ *
+ * Return: 0; -EPROTO, with @ret_why as for petal_frame_read().
+ */
+int petal_mirror_hear(struct petal_mirror *mirror,
+		      const struct petal_frame *frame, const char **ret_why);
+
+/** petal_mirror_may_send() - whether a data frame of any length fits into the window */
+bool petal_mirror_may_send(const struct petal_mirror *mirror);
+
+/** petal_mirror_send() - count a data frame that is about to be sent, and set its mirror */
+void petal_mirror_send(struct petal_mirror *mirror, struct petal_frame *frame);
+
+/** petal_mirror_mark() - note that the last frame has completed a way's records up to @end */
+void petal_mirror_mark(struct petal_mirror *mirror, uint32_t way, uint64_t end);
+
+/** petal_mirror_confirmed() - remove the oldest mark if it is confirmed; false: there is none */
+bool petal_mirror_confirmed(struct petal_mirror *mirror,
+			    struct petal_mirror_mark *ret_mark);
+
+/** petal_mirror_take() - count a data frame whose messages the channel has, or had before */
+void petal_mirror_take(struct petal_mirror *mirror,
+		       const struct petal_frame *frame);
+
+/** petal_mirror_credit() - make a CREDIT frame; false: none is due */
+bool petal_mirror_credit(struct petal_mirror *mirror,
+			 struct petal_frame *ret_frame);
+
+enum petal_mirror_verdict {
+	PETAL_MIRROR_NEXT,
+	PETAL_MIRROR_REPEATED,
+	PETAL_MIRROR_JUMP, /* the first message, or the first one after a loss */
+};
+
+/** petal_mirror_judge() - how a sink that waits for the number @expected treats a message */
+static inline enum petal_mirror_verdict petal_mirror_judge(uint64_t expected,
+							   uint64_t number)
+{
+	if (number == expected)
+		return PETAL_MIRROR_NEXT;
+	return number > expected || expected == PETAL_MIRROR_UNKNOWN
+		       ? PETAL_MIRROR_JUMP
+		       : PETAL_MIRROR_REPEATED;
+}
+
+#endif
