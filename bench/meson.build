@@ -226,6 +226,10 @@ if with_bench
 
   # It starts petald, and its floor is libfabric's own.
   if with_fabric
+    star_dep = declare_dependency(
+      sources: files('replicate_star.c',
+        with_uring ? 'replicate_keeper.c' : 'replicate_keeper_absent.c'),
+      dependencies: [libfabric_dep, uring_dep])
     executable('replicate',
       rabbit_sources,
       replicate_rabbit,
@@ -233,25 +237,24 @@ if with_bench
       'peers/redis.c',
       'replicate.c',
       'replicate_device.c',
-      'peers/replicate_etcd.c',
+      with_grpc ? 'peers/replicate_etcd.c' : 'peers/etcd_absent.c',
       'peers/replicate_nats.c',
       'replicate_petal.c',
       'peers/replicate_redis.c',
-      'replicate_star.c',
       'method/trial.c',
       'method/trio.c',
-      dependencies: [bench_dep, libfabric_dep, rabbit_dep], kwargs: bench_install)
+      dependencies: [bench_dep, star_dep, rabbit_dep, with_grpc ? grpc_dep : []],
+      kwargs: bench_install)
   endif
 
   if with_fabric
     executable('distance',
       'distance.c',
       'replicate_petal.c',
-      'replicate_star.c',
       'method/delay.c',
       'method/trial.c',
       'method/trio.c',
-      dependencies: [bench_dep, libfabric_dep], kwargs: bench_install)
+      dependencies: [bench_dep, star_dep], kwargs: bench_install)
   endif
 
   if with_fabric
@@ -265,10 +268,9 @@ if with_bench
       'peers/redis.c',
       'peers/replicate_redis.c',
       'replicate_petal.c',
-      'replicate_star.c',
       'method/trial.c',
       'method/trio.c',
-      dependencies: [bench_dep, libfabric_dep], kwargs: bench_install)
+      dependencies: [bench_dep, star_dep], kwargs: bench_install)
   endif
 
   if with_fabric

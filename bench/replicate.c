@@ -5,17 +5,16 @@
  * The question: how long does one record take at each level, and how many fit
  * into a second with 256 under way? Everybody has three processes on the
  * loopback and the same directory, and nobody is bound to a CPU. The measure is
- * the bare star, whose sides sleep (bench/method/trial.h).
+ * the bare star, whose sides sleep (bench/method/trial.h). The second floor is the full star, which
+ * also checks each record and writes three journals.
  */
 #include "bench/replicate.h"
 
 static struct trial_system *const systems[] = {
-	&replicate_star_sleeping, &replicate_petal,
-	&replicate_star_spinning, &replicate_star_single,
-	&replicate_device,        &replicate_devices,
-	&replicate_redis,         &replicate_redis_aof,
-	&replicate_nats,          &replicate_etcd,
-	&replicate_rabbit,
+	&replicate_star_sleeping, &replicate_petal,       &replicate_star_full,
+	&replicate_star_spinning, &replicate_star_single, &replicate_device,
+	&replicate_devices,       &replicate_redis,       &replicate_redis_aof,
+	&replicate_nats,          &replicate_etcd,        &replicate_rabbit,
 };
 
 static const struct trial_leg legs[] = {

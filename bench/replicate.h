@@ -25,6 +25,7 @@ enum replicate_level {
 
 extern struct trial_system replicate_star_sleeping;
 extern struct trial_system replicate_star_spinning;
+extern struct trial_system replicate_star_full;   /* checks, and journals */
 extern struct trial_system replicate_star_single; /* one target only */
 extern struct trial_system replicate_device;      /* one file */
 extern struct trial_system replicate_devices;     /* three at a time */

@@ -14,6 +14,10 @@
  * poll, on the descriptors of their completion queues; or all look, and yield
  * between looks where there are fewer CPUs than processes.
  *
+ * The full star has the same processes, and does what any system with these levels must do
+ * (replicate_keeper.h). The hub and both targets check each record and write it to a journal. A slot
+ * is free when all three journals have its record. An answer also says how much is on the disk.
+ *
  * What can go wrong: a process ends, which the source notices after its
  * patience; its reason lies in the page.
  */
@@ -42,12 +46,15 @@
 
 #include "bench/method/payload.h"
 #include "bench/replicate.h"
+#include "bench/replicate_keeper.h"
 #include "shm/atomic.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
 #define API FI_VERSION(1, 17)
 #define TARGETS 2u
+#define HUB TARGETS
+#define NODES (TARGETS + 1)
 #define REGION_BYTES (UINT64_C(8) << 20)
 #define SLOTS_MAX 4096u
 #define FILE_BYTES (UINT64_C(32) << 20)
@@ -56,8 +63,11 @@
 #define CHECK_BYTES UINT64_C(256)
 #define WRITE_BYTES (UINT64_C(256) << 10)
 #define KEY_DATA 0x5eed
-#define COUNT_BITS 48
+/* An answer has the target, how many of its records are not on the disk, and their count. */
+#define INDEX_SHIFT 62
+#define COUNT_BITS 40
 #define COUNT_MASK ((UINT64_C(1) << COUNT_BITS) - 1)
+#define LAG_MASK ((UINT64_C(1) << (INDEX_SHIFT - COUNT_BITS)) - 1)
 #define PATIENCE_MS 100
 
 /**
@@ -81,6 +91,9 @@ struct page {
 	alignas(128) struct petal_u64 wanted; /* by the source; 0: awake */
 	struct petal_u32 news;                /* what its futex is */
 	alignas(128) struct petal_u64 answered[TARGETS];
+	struct petal_u64 stored[NODES]; /* as far as the hub knows */
+	/* Each node stores its own. Only the end of a leg reads them. */
+	alignas(128) struct petal_u64 settled[NODES];
 	alignas(128) struct petal_u32 ready[TARGETS + 1];
 	uint32_t port[TARGETS];
 	struct petal_u32 fault;
@@ -92,6 +105,7 @@ struct page {
 	uint32_t disk;
 	uint32_t all; /* the level is reached when all have answered */
 	uint32_t targets;
+	uint32_t full;
 };
 
 struct end {
@@ -103,6 +117,7 @@ struct end {
 	struct fid_mr *mr;
 	struct fid_ep *ep[TARGETS];
 	int cq_fd;
+	struct keeper keeper;
 };
 
 struct target {
@@ -112,6 +127,8 @@ struct target {
 	int fd;
 	uint64_t file_pos;
 	uint64_t answered;
+	uint64_t told_stored;
+	uint64_t tell_every; /* an answer is due when so many more are stored */
 };
 
 static struct page *page;
@@ -119,6 +136,7 @@ static uint8_t *region;
 static int hub_fd = -1;
 static bool running;
 static uint64_t source_done;
+static uint64_t source_bytes;
 static struct petal_nest *home;
 static unsigned processes;
 static struct target targets[TARGETS] = { { .index = 0 }, { .index = 1 } };
@@ -208,13 +226,16 @@ static int wait_event(struct end *end, uint32_t wanted,
 static void nap(const struct end *end, int other_fd)
 {
 	struct fid *fid = &end->cq->fid;
-	struct pollfd fds[2] = { { .fd = end->cq_fd, .events = POLLIN },
-				 { .fd = other_fd, .events = POLLIN } };
+	struct pollfd fds[] = {
+		{ .fd = end->cq_fd, .events = POLLIN },
+		{ .fd = other_fd, .events = POLLIN },
+		{ .fd = keeper_fd(&end->keeper), .events = POLLIN },
+	};
 	uint64_t count;
 
 	if (fi_trywait(end->fabric, &fid, 1) != FI_SUCCESS)
 		return;
-	if (poll(fds, 2, PATIENCE_MS) > 0 && fds[1].revents != 0 &&
+	if (poll(fds, 3, PATIENCE_MS) > 0 && fds[1].revents != 0 &&
 	    read(other_fd, &count, sizeof(count)) < 0 && errno != EAGAIN)
 		give_up(-errno);
 }
@@ -229,6 +250,40 @@ static uint64_t read_notice(struct end *end)
 		return 0;
 	must(got);
 	return (entry.flags & FI_REMOTE_CQ_DATA) != 0 ? entry.data : 0;
+}
+
+static void journal_path(unsigned node, char path[PETAL_NEST_PATH])
+{
+	char name[32];
+
+	snprintf(name, sizeof(name), "star.journal.%u", node);
+	petal_nest_path(home, name, path);
+}
+
+static void check_records(struct end *end, unsigned node, uint8_t *memory,
+			  uint64_t count)
+{
+	const struct keeper_leg leg = { page->base, page->bytes, page->slots };
+
+	if (!end->keeper.journal) {
+		char path[PETAL_NEST_PATH];
+
+		journal_path(node, path);
+		must(keeper_open(&end->keeper, path, memory));
+	}
+	must(keeper_check(&end->keeper, &leg, count));
+}
+
+/* Returns whether more records are on the disk now. */
+static bool store_records(struct end *end, unsigned node)
+{
+	int grown = keeper_store(&end->keeper);
+
+	must(grown);
+	if (grown)
+		petal_store(&page->settled[node], end->keeper.stored,
+			    PETAL_RELEASE(STAR));
+	return grown;
 }
 
 /* A target. */
@@ -250,27 +305,47 @@ static void keep(struct target *target, uint64_t count)
 	target->file_pos += bytes;
 }
 
-static void answer(struct target *target, uint64_t count)
+static void answer(struct target *target, uint64_t stored)
 {
-	uint64_t slot = (count - 1 - page->base) % page->slots;
-	uint64_t word = (uint64_t)target->index << COUNT_BITS | count;
-	uint64_t length = page->bytes < CHECK_BYTES ? page->bytes : CHECK_BYTES;
+	uint64_t word = (uint64_t)target->index << INDEX_SHIFT |
+			(target->answered - stored) << COUNT_BITS |
+			target->answered;
 	ssize_t err;
 
-	must(petal_payload_check(target->memory + slot * page->bytes, length,
-				 count));
-	if (page->disk)
-		keep(target, count);
-	target->answered = count;
+	target->told_stored = stored;
+	/* A read of no entries lets the provider go on, and takes no notice away. */
 	do {
 		err = fi_inject_writedata(target->end.ep[0], &word,
 					  sizeof(word), word, 0,
 					  target->index * sizeof(word),
 					  KEY_DATA);
 		if (err == -FI_EAGAIN)
-			read_notice(&target->end);
+			fi_cq_read(target->end.cq, NULL, 0);
 	} while (err == -FI_EAGAIN);
 	must(err);
+}
+
+static void take_bare(struct target *target, uint64_t count)
+{
+	uint64_t slot = (count - 1 - page->base) % page->slots;
+	uint64_t length = page->bytes < CHECK_BYTES ? page->bytes : CHECK_BYTES;
+
+	must(petal_payload_check(target->memory + slot * page->bytes, length,
+				 count));
+	if (page->disk)
+		keep(target, count);
+	target->answered = count;
+	answer(target, count);
+}
+
+/* At a level in memory, news of the disk only frees slots, and mostly goes with the next answer. */
+static void take_full(struct target *target, uint64_t count)
+{
+	check_records(&target->end, target->index, target->memory, count);
+	target->answered = count;
+	target->tell_every = page->disk ? 1 : page->slots / 8;
+	if (!page->disk)
+		answer(target, target->end.keeper.stored);
 }
 
 static int accept_hub(struct target *target)
@@ -299,7 +374,7 @@ static int accept_hub(struct target *target)
 	err = wait_event(end, FI_CONNREQ, &entry);
 	if (err == 0)
 		err = open_domain(end, entry.info, target->memory,
-				  REGION_BYTES);
+				  KEEPER_REGION_BYTES);
 	if (err == 0)
 		err = open_ep(end, entry.info, 0);
 	if (err == 0)
@@ -313,13 +388,24 @@ static void serve_target(void *arg)
 
 	must(accept_hub(target));
 	while (true) {
+		const struct keeper *keeper = &target->end.keeper;
 		uint64_t newest = 0, count;
+		bool busy;
 
 		while ((count = read_notice(&target->end)) != 0)
 			newest = count;
-		if (newest > target->answered)
-			answer(target, newest);
-		else if (page->spin)
+		busy = newest > target->answered;
+		if (busy)
+			(page->full ? take_full : take_bare)(target, newest);
+		if (store_records(&target->end, target->index)) {
+			busy = true;
+			if (keeper->stored >=
+			    target->told_stored + target->tell_every)
+				answer(target, keeper->stored);
+		}
+		if (busy)
+			continue;
+		if (page->spin)
 			sched_yield();
 		else
 			nap(&target->end, -1);
@@ -336,32 +422,59 @@ static void *map_shared(size_t bytes)
 	return at == MAP_FAILED ? NULL : at;
 }
 
+/* What two of the three disks have, or all of them. */
+static uint64_t reached_disks(void)
+{
+	uint64_t a = petal_load(&page->stored[0], PETAL_ACQUIRE(STAR));
+	uint64_t b = petal_load(&page->stored[1], PETAL_ACQUIRE(STAR));
+	uint64_t c = petal_load(&page->stored[HUB], PETAL_ACQUIRE(STAR));
+	uint64_t low = a < b ? a : b, high = a < b ? b : a;
+
+	if (page->all)
+		return c < low ? c : low;
+	return c < low ? low : c < high ? c : high;
+}
+
 static uint64_t reached(void)
 {
 	uint64_t a = petal_load(&page->answered[0], PETAL_ACQUIRE(STAR));
 	uint64_t b = petal_load(&page->answered[1], PETAL_ACQUIRE(STAR));
 
+	if (page->full && page->disk)
+		return reached_disks();
 	if (page->targets == 1)
 		return a;
 	return page->all ? (a < b ? a : b) : (a > b ? a : b);
 }
 
-static bool take_answers(struct end *end)
+static void wake_source(void)
 {
-	uint64_t word, wanted;
-	bool any = false;
+	uint64_t wanted = petal_load(&page->wanted, PETAL_SEQ_CST(NAP));
 
-	while ((word = read_notice(end)) != 0) {
-		petal_store(&page->answered[word >> COUNT_BITS],
-			    word & COUNT_MASK, PETAL_SEQ_CST(NAP));
-		any = true;
-	}
-	wanted = any ? petal_load(&page->wanted, PETAL_SEQ_CST(NAP)) : 0;
 	if (wanted != 0 && reached() >= wanted) {
 		petal_store(&page->wanted, 0, PETAL_RELAXED);
 		petal_add(&page->news, 1, PETAL_RELAXED);
 		syscall(SYS_futex, &page->news, FUTEX_WAKE, 1, NULL, NULL, 0);
 	}
+}
+
+static bool take_answers(struct end *end)
+{
+	uint64_t word;
+	bool any = false;
+
+	while ((word = read_notice(end)) != 0) {
+		uint64_t count = word & COUNT_MASK;
+
+		petal_store(&page->stored[word >> INDEX_SHIFT],
+			    count - (word >> COUNT_BITS & LAG_MASK),
+			    PETAL_SEQ_CST(NAP));
+		petal_store(&page->answered[word >> INDEX_SHIFT], count,
+			    PETAL_SEQ_CST(NAP));
+		any = true;
+	}
+	if (any)
+		wake_source();
 	return any;
 }
 
@@ -405,6 +518,8 @@ static bool post_new(struct end *end, uint64_t *posted)
 	while (*posted < published) {
 		uint64_t run = run_of(*posted, published);
 
+		if (page->full)
+			check_records(end, HUB, region, *posted + run);
 		for (unsigned i = 0; i < page->targets; i++)
 			post_write(end, i, *posted, run);
 		*posted += run;
@@ -447,6 +562,12 @@ static void serve_hub(void *arg)
 		bool busy = post_new(end, &posted);
 
 		busy |= take_answers(end);
+		if (store_records(end, HUB)) {
+			petal_store(&page->stored[HUB], end->keeper.stored,
+				    PETAL_SEQ_CST(NAP));
+			wake_source();
+			busy = true;
+		}
 		if (busy)
 			continue;
 		if (page->spin) {
@@ -498,7 +619,7 @@ static int start(struct petal_nest *nest)
 	int err = 0;
 
 	page = map_shared(sizeof(*page));
-	region = map_shared(REGION_BYTES);
+	region = map_shared(KEEPER_REGION_BYTES);
 	hub_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	if (!page || !region || hub_fd < 0)
 		return -ENOMEM;
@@ -508,7 +629,7 @@ static int start(struct petal_nest *nest)
 	processes = nest->count;
 	err = petal_nest_fork(nest, serve_hub, &hub);
 	for (unsigned i = 0; i < TARGETS && err == 0; i++) {
-		targets[i].memory = map_shared(REGION_BYTES);
+		targets[i].memory = map_shared(KEEPER_REGION_BYTES);
 		if (!targets[i].memory)
 			return -ENOMEM;
 		err = open_file(nest, &targets[i]);
@@ -531,6 +652,8 @@ static int star_open(struct trial_system *system, struct petal_nest *nest)
 	int err = running ? 0 : start(nest);
 
 	running = err == 0;
+	system->first = processes;
+	system->count = running ? NODES : 0;
 	snprintf(system->version, sizeof(system->version),
 		 "libfabric %u.%u, tcp", FI_MAJOR(api), FI_MINOR(api));
 	if (err < 0)
@@ -543,9 +666,12 @@ static int star_open(struct trial_system *system, struct petal_nest *nest)
 static int star_begin(struct trial_system *system, const struct trial_leg *leg)
 {
 	page->base = petal_load(&page->published, PETAL_RELAXED);
-	page->bytes = leg->bytes;
-	page->slots = REGION_BYTES / leg->bytes;
-	if (page->slots > SLOTS_MAX)
+	page->full = system == &replicate_star_full;
+	source_bytes = leg->bytes;
+	page->bytes = page->full ? keeper_slot_bytes(leg->bytes) : leg->bytes;
+	page->slots =
+		(page->full ? KEEPER_REGION_BYTES : REGION_BYTES) / page->bytes;
+	if (!page->full && page->slots > SLOTS_MAX)
 		page->slots = SLOTS_MAX;
 	page->spin = system->spin;
 	page->disk = leg->level >= REPLICATE_DISK2;
@@ -556,19 +682,24 @@ static int star_begin(struct trial_system *system, const struct trial_leg *leg)
 	return leg->window > page->slots ? -EMSGSIZE : 0;
 }
 
-/* A slot is free when all have it, and the first has answered its source. */
-static int wait_slowest(uint64_t count)
+/* Waits until each node has reached @count. A disk takes too long for a loop without sleep. */
+static int wait_slowest(const struct petal_u64 *counts, uint64_t count)
 {
+	const struct timespec moment = { .tv_nsec = 100000 };
+	unsigned nodes = page->full ? NODES : page->targets;
 	uint64_t end_ns = 0;
 	int err = 0;
 
-	for (unsigned i = 0; i < page->targets; i++)
-		while (err == 0 && petal_load(&page->answered[i],
-					      PETAL_ACQUIRE(STAR)) < count) {
+	for (unsigned i = 0; i < nodes; i++)
+		while (err == 0 &&
+		       petal_load(&counts[i], PETAL_ACQUIRE(STAR)) < count) {
 			if (end_ns == 0)
 				end_ns = petal_clock_now_ns() +
 					 PETAL_S(TRIAL_ANSWER_S);
-			sched_yield();
+			if (page->full)
+				nanosleep(&moment, NULL);
+			else
+				sched_yield();
 			err = petal_clock_now_ns() > end_ns ? -ETIMEDOUT
 							    : check();
 		}
@@ -585,12 +716,21 @@ static int star_post(struct trial_system *system, uint64_t sequence)
 	(void)sequence;
 	(void)system;
 	if (count - page->base >= page->slots)
-		err = wait_slowest(count + 1 - page->slots);
+		err = wait_slowest(page->full ? page->stored : page->answered,
+				   count + 1 - page->slots);
 	if (err < 0)
 		return err;
-	petal_payload_fill(region + slot * page->bytes, page->bytes, count + 1);
+	if (page->full)
+		keeper_fill(region + slot * page->bytes, source_bytes,
+			    count + 1);
+	else
+		petal_payload_fill(region + slot * page->bytes, source_bytes,
+				   count + 1);
 	petal_store(&page->published, count + 1, PETAL_SEQ_CST(NAP));
-	if (petal_load(&page->hub_naps, PETAL_SEQ_CST(NAP)) &&
+	if (!petal_load(&page->hub_naps, PETAL_SEQ_CST(NAP)))
+		return 0;
+	/* One call wakes the hub, however many records follow before it runs. */
+	if (petal_swap(&page->hub_naps, 0, PETAL_SEQ_CST(NAP)) &&
 	    write(hub_fd, &one, sizeof(one)) < 0)
 		return -errno;
 	return 0;
@@ -633,7 +773,8 @@ static int star_await(struct trial_system *system, unsigned least)
 
 static int star_end(struct trial_system *system)
 {
-	int err = wait_slowest(petal_load(&page->published, PETAL_RELAXED));
+	int err = wait_slowest(page->full ? page->settled : page->answered,
+			       petal_load(&page->published, PETAL_RELAXED));
 
 	(void)system;
 	page->spin = 0;
@@ -648,6 +789,31 @@ static void star_close(struct trial_system *system)
 	hub_fd = -1;
 }
 
+/* Makes the journals, and sends records once around, so that each page has been touched. */
+static int full_open(struct trial_system *system, struct petal_nest *nest)
+{
+	const struct trial_leg leg = { .level = REPLICATE_DISK3,
+				       .window = 1,
+				       .bytes = TRIAL_BYTES_MAX / 4 };
+	char path[PETAL_NEST_PATH];
+	int err = star_open(system, nest);
+
+	for (unsigned node = 0; node < NODES && err == 0; node++) {
+		journal_path(node, path);
+		err = keeper_prepare(path);
+		if (err < 0)
+			snprintf(
+				system->reason, sizeof(system->reason),
+				"no journal with io_uring and O_DIRECT in %.100s: %s",
+				nest->dir, petal_strerror(err));
+	}
+	if (err == 0)
+		err = star_begin(system, &leg);
+	for (uint64_t i = 0; err == 0 && i < page->slots; i++)
+		err = star_post(system, i);
+	return err == 0 ? star_end(system) : err;
+}
+
 #define ALL_LEVELS ((1u << REPLICATE_LEVELS) - 1)
 
 struct trial_system replicate_star_sleeping = {
@@ -658,6 +824,21 @@ struct trial_system replicate_star_sleeping = {
 	.remark = "two writes, two answers; all sleep in poll",
 	TRIAL_CALLS(star),
 	.end = star_end,
+};
+
+struct trial_system replicate_star_full = {
+	.impl = "full-star",
+	.levels = ALL_LEVELS,
+	.large = true,
+	.floor = true,
+	.remark =
+		"three nodes also check each record and write it to a journal",
+	.open = full_open,
+	.begin = star_begin,
+	.post = star_post,
+	.await = star_await,
+	.end = star_end,
+	.close = star_close,
 };
 
 struct trial_system replicate_star_spinning = {

@@ -30,7 +30,7 @@
 #define BYTES_MAX (UINT64_C(16) << 10)
 #define TMPFS 0x01021994
 #define EXT4 0xef53
-#define NOTE_BYTES 512u
+#define NOTE_BYTES 768u
 
 /* What one leg gave. */
 struct score {
@@ -375,15 +375,18 @@ static int run_rounds(struct run *run)
 
 /* The rows. */
 
-/* The median over the rounds of ours over theirs. */
-static double ratio_of(const double *ours, const double *theirs,
-		       unsigned rounds)
+/* Notes ours over theirs: the median and the range of the rounds. */
+static void write_ratio(const char *what, const double *ours,
+			const double *theirs, unsigned rounds, char *note)
 {
-	double ratios[PETAL_OPTIONS_ROUNDS_MAX];
+	double ratios[PETAL_OPTIONS_ROUNDS_MAX], median;
 
 	for (unsigned i = 0; i < rounds; i++)
 		ratios[i] = ours[i] / theirs[i];
-	return petal_median(ratios, rounds);
+	/* This call also sorts them. */
+	median = petal_median(ratios, rounds);
+	petal_note_add(note, NOTE_BYTES, " %s x %.2f (%.2f to %.2f)", what,
+		       median, ratios[0], ratios[rounds - 1]);
 }
 
 static double p99_ns(const struct entry *entry)
@@ -404,13 +407,13 @@ static void write_against(const struct run *run, unsigned s, unsigned l,
 		return;
 	petal_note_add(note, NOTE_BYTES,
 		       "; against %s:", system_of(run, other)->impl);
-	if (run->legs[l].window == 1)
-		petal_note_add(note, NOTE_BYTES, " p50 x %.2f, p99 x %.2f",
-			       ratio_of(ours->p50_ns, theirs->p50_ns, rounds),
-			       p99_ns(ours) / p99_ns(theirs));
-	else
-		petal_note_add(note, NOTE_BYTES, " rate x %.2f",
-			       ratio_of(ours->rate, theirs->rate, rounds));
+	if (run->legs[l].window > 1) {
+		write_ratio("rate", ours->rate, theirs->rate, rounds, note);
+		return;
+	}
+	write_ratio("p50", ours->p50_ns, theirs->p50_ns, rounds, note);
+	petal_note_add(note, NOTE_BYTES, ", p99 x %.2f",
+		       p99_ns(ours) / p99_ns(theirs));
 }
 
 static unsigned count_kept(const struct entry *entry)

@@ -3,15 +3,15 @@
  * etcd: three members, each of which syncs its log before it votes; Put calls
  * to the leader, on one connection, as many at a time as the window holds.
  *
- * gRPC is spoken here as far as that needs: one HTTP/2 stream a call, headers
- * that no table remembers, bodies of two fields. A stream that ends after a
- * body was answered; one that ends without has failed. Calls that are under
- * way together end in any order, and are counted in that of their ends.
+ * The calls go through gRPC's library for C, with one completion queue and without optional
+ * filters. A request has only two fields, so it needs no code of protobuf. Calls that are under way
+ * together end in any order, and are counted in that of their ends.
  */
 #include <errno.h>
+#include <grpc/grpc.h>
+#include <grpc/grpc_security.h>
 #include <poll.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "bench/method/payload.h"
@@ -23,169 +23,29 @@
 #define NODES 3u
 #define KEYS 4096u
 #define KEY_BYTES 4u
-#define FRAME_BYTES 9u
-#define PREFIX_BYTES 5u
+/* The tags and lengths of a request, and its key. */
+#define HEAD_BYTES_MAX 24u
 
-/* Of HTTP/2: RFC 9113. */
-enum {
-	FRAME_DATA = 0,
-	FRAME_HEADERS = 1,
-	FRAME_RST_STREAM = 3,
-	FRAME_SETTINGS = 4,
-	FRAME_PING = 6,
-	FRAME_GOAWAY = 7,
-	FRAME_WINDOW_UPDATE = 8,
+struct call {
+	grpc_call *call;
+	grpc_byte_buffer *request;
+	grpc_byte_buffer *answer;
+	grpc_metadata_array head;
+	grpc_metadata_array tail;
+	grpc_status_code status;
+	grpc_slice details;
+	struct call *next_free;
 };
-#define FLAG_ACK 1u
-#define FLAG_END_STREAM 1u
-#define FLAG_END_HEADERS 4u
-#define WINDOW_FIRST 65535
 
 static struct etcd {
 	uint16_t ports[2 * NODES];
 	unsigned leader;
-	struct petal_talk talk;
-	uint8_t headers[128];
-	size_t headers_bytes;
-	uint32_t stream;
-	int64_t window; /* bytes that the server will take now */
-	bool body[2 * TRIAL_WINDOW_MAX];
-	unsigned done;
+	grpc_channel *channel;
+	grpc_completion_queue *queue;
+	struct call calls[TRIAL_WINDOW_MAX];
+	struct call *free;
 	uint64_t bytes;
-	uint8_t *call;
 } etcd;
-
-/* Frames. */
-
-static void put_u32(uint8_t *at, uint32_t value)
-{
-	for (int i = 0; i < 4; i++)
-		at[i] = (uint8_t)(value >> (24 - 8 * i));
-}
-
-static uint32_t get_u32(const uint8_t *at)
-{
-	return (uint32_t)at[0] << 24 | (uint32_t)at[1] << 16 |
-	       (uint32_t)at[2] << 8 | at[3];
-}
-
-static int put_frame(uint8_t type, uint8_t flags, uint32_t stream,
-		     const void *bytes, size_t length)
-{
-	uint8_t head[FRAME_BYTES];
-	int err;
-
-	put_u32(head, (uint32_t)length << 8 | type);
-	head[4] = flags;
-	put_u32(head + 5, stream);
-	err = petal_talk_put(&etcd.talk, head, sizeof(head));
-	return err == 0 ? petal_talk_put(&etcd.talk, bytes, length) : err;
-}
-
-static int take_frame(uint8_t type, uint8_t flags, uint32_t stream,
-		      const uint8_t *bytes, size_t length)
-{
-	bool *body = &etcd.body[stream / 2 % (2 * TRIAL_WINDOW_MAX)];
-
-	if (type == FRAME_DATA)
-		*body = true;
-	if (type == FRAME_WINDOW_UPDATE && stream == 0 && length == 4)
-		etcd.window += get_u32(bytes);
-	if (type == FRAME_RST_STREAM || type == FRAME_GOAWAY)
-		return -ECONNRESET;
-	if (type == FRAME_SETTINGS && !(flags & FLAG_ACK))
-		return put_frame(FRAME_SETTINGS, FLAG_ACK, 0, NULL, 0);
-	if (type == FRAME_PING && !(flags & FLAG_ACK))
-		return put_frame(FRAME_PING, FLAG_ACK, 0, bytes, length);
-	if (type != FRAME_HEADERS || !(flags & FLAG_END_STREAM))
-		return 0;
-	if (!*body)
-		return -EREMOTEIO;
-	*body = false;
-	etcd.done++;
-	return 0;
-}
-
-/* Waits for one frame. */
-static int read_frame(void)
-{
-	uint8_t *bytes, type, flags;
-	size_t length;
-	uint32_t stream;
-	int err = petal_talk_need(&etcd.talk, FRAME_BYTES, &bytes);
-
-	if (err < 0)
-		return err;
-	length = get_u32(bytes) >> 8;
-	type = bytes[3];
-	flags = bytes[4];
-	stream = get_u32(bytes + 5) & INT32_MAX;
-	err = petal_talk_need(&etcd.talk, FRAME_BYTES + length, &bytes);
-	if (err < 0)
-		return err;
-	petal_talk_skip(&etcd.talk, FRAME_BYTES + length);
-	err = take_frame(type, flags, stream, bytes + FRAME_BYTES, length);
-	/* What it was answered goes out with the next calls, or now. */
-	if (err == 0 && petal_talk_ready(&etcd.talk) == 0)
-		err = petal_talk_flush(&etcd.talk);
-	return err;
-}
-
-/* A name of the static table with a value of ours, to be remembered nowhere. */
-static void add_header(unsigned index, const char *value)
-{
-	uint8_t *at = etcd.headers + etcd.headers_bytes;
-	size_t length = strlen(value);
-
-	if (index < 15) {
-		*at++ = (uint8_t)index;
-	} else {
-		*at++ = 15;
-		*at++ = (uint8_t)(index - 15);
-	}
-	*at++ = (uint8_t)length;
-	memcpy(at, value, length);
-	etcd.headers_bytes = (size_t)(at - etcd.headers) + length;
-}
-
-static void write_headers(uint16_t port)
-{
-	static const uint8_t trailers[] = "\0\2te\10trailers";
-	char authority[32];
-
-	snprintf(authority, sizeof(authority), "127.0.0.1:%u", port);
-	etcd.headers[0] = 0x83; /* :method POST */
-	etcd.headers[1] = 0x86; /* :scheme http */
-	etcd.headers_bytes = 2;
-	add_header(4, "/etcdserverpb.KV/Put"); /* :path */
-	add_header(1, authority);              /* :authority */
-	add_header(31, "application/grpc");    /* content-type */
-	memcpy(etcd.headers + etcd.headers_bytes, trailers,
-	       sizeof(trailers) - 1);
-	etcd.headers_bytes += sizeof(trailers) - 1;
-}
-
-static int greet(uint16_t port)
-{
-	/* No table for headers; streams and the connection may send a lot. */
-	static const uint8_t settings[] = { 0, 1, 0,    0, 0, 0,
-					    0, 4, 0x3f, 0, 0, 0 };
-	static const uint8_t more[] = { 0x3f, 0, 0, 0 };
-	static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-	int err = petal_talk_open(&etcd.talk, port, 1);
-
-	write_headers(port);
-	etcd.window = WINDOW_FIRST;
-	etcd.stream = 1;
-	if (err == 0)
-		err = petal_talk_put(&etcd.talk, preface, sizeof(preface) - 1);
-	if (err == 0)
-		err = put_frame(FRAME_SETTINGS, 0, 0, settings,
-				sizeof(settings));
-	if (err == 0)
-		err = put_frame(FRAME_WINDOW_UPDATE, 0, 0, more, sizeof(more));
-	return err == 0 ? petal_talk_flush(&etcd.talk) : err;
-}
 
 /* The members. */
 
@@ -268,29 +128,58 @@ static int etcd_open(struct trial_system *system, struct petal_nest *nest)
 
 	if (!petal_nest_find("etcd", program))
 		return -ENOENT;
-	etcd.call = malloc(TRIAL_BYTES_MAX);
-	err = etcd.call ? petal_nest_ports(etcd.ports, 2 * NODES) : -ENOMEM;
+	err = petal_nest_ports(etcd.ports, 2 * NODES);
 	for (unsigned i = 0; i < NODES && err == 0; i++)
 		err = start_node(nest, program, i);
-	if (err == 0)
-		err = find_leader(system);
-	return err == 0 ? greet(etcd.ports[2 * etcd.leader]) : err;
+	return err == 0 ? find_leader(system) : err;
 }
 
 /* A leg. */
 
+/* gRPC starts threads, so it begins only when all servers have been forked. */
+static void open_channel(void)
+{
+	grpc_arg options[] = {
+		{ GRPC_ARG_INTEGER,
+		  (char[]){ GRPC_ARG_MINIMAL_STACK },
+		  { .integer = 1 } },
+		{ GRPC_ARG_INTEGER,
+		  (char[]){ GRPC_ARG_ENABLE_HTTP_PROXY },
+		  { .integer = 0 } },
+	};
+	const grpc_channel_args args = { 2, options };
+	grpc_channel_credentials *plain;
+	char target[32];
+
+	grpc_init();
+	snprintf(target, sizeof(target), "ipv4:127.0.0.1:%u",
+		 etcd.ports[2 * etcd.leader]);
+	plain = grpc_insecure_credentials_create();
+	etcd.channel = grpc_channel_create(target, plain, &args);
+	grpc_channel_credentials_release(plain);
+	etcd.queue = grpc_completion_queue_create_for_next(NULL);
+	for (unsigned i = 0; i < TRIAL_WINDOW_MAX; i++) {
+		etcd.calls[i].next_free = etcd.free;
+		etcd.free = &etcd.calls[i];
+	}
+}
+
 static int etcd_begin(struct trial_system *system, const struct trial_leg *leg)
 {
 	(void)system;
+	if (!etcd.channel)
+		open_channel();
 	etcd.bytes = leg->bytes;
 	return 0;
 }
 
 /* A PutRequest: field 1 is the key, field 2 the value. */
-static size_t write_call(uint64_t sequence)
+static grpc_byte_buffer *make_request(uint64_t sequence)
 {
-	uint8_t *at = etcd.call + PREFIX_BYTES;
+	grpc_slice slice = grpc_slice_malloc(HEAD_BYTES_MAX + etcd.bytes);
+	uint8_t *start = GRPC_SLICE_START_PTR(slice), *at = start;
 	uint64_t length = etcd.bytes;
+	grpc_byte_buffer *request;
 
 	*at++ = 1 << 3 | 2;
 	*at++ = KEY_BYTES;
@@ -301,54 +190,88 @@ static size_t write_call(uint64_t sequence)
 		*at++ = (uint8_t)(length | 128);
 	*at++ = (uint8_t)length;
 	petal_payload_fill(at, etcd.bytes, sequence);
-	at += etcd.bytes;
-	etcd.call[0] = 0; /* not compressed */
-	put_u32(etcd.call + 1,
-		(uint32_t)(at - etcd.call) - (uint32_t)PREFIX_BYTES);
-	return (size_t)(at - etcd.call);
+	GRPC_SLICE_SET_LENGTH(slice, (size_t)(at - start) + etcd.bytes);
+	request = grpc_raw_byte_buffer_create(&slice, 1);
+	grpc_slice_unref(slice);
+	return request;
+}
+
+static int start_call(struct call *call)
+{
+	const grpc_op ops[] = {
+		{ .op = GRPC_OP_SEND_INITIAL_METADATA },
+		{ .op = GRPC_OP_SEND_MESSAGE,
+		  .data.send_message = { call->request } },
+		{ .op = GRPC_OP_SEND_CLOSE_FROM_CLIENT },
+		{ .op = GRPC_OP_RECV_INITIAL_METADATA,
+		  .data.recv_initial_metadata = { &call->head } },
+		{ .op = GRPC_OP_RECV_MESSAGE,
+		  .data.recv_message = { &call->answer } },
+		{ .op = GRPC_OP_RECV_STATUS_ON_CLIENT,
+		  .data.recv_status_on_client = { &call->tail, &call->status,
+						  &call->details, NULL } },
+	};
+	grpc_call_error error = grpc_call_start_batch(
+		call->call, ops, sizeof(ops) / sizeof(*ops), call, NULL);
+
+	return error == GRPC_CALL_OK ? 0 : -EIO;
 }
 
 static int etcd_post(struct trial_system *system, uint64_t sequence)
 {
-	size_t length = write_call(sequence);
-	int err = 0;
+	struct call *call = etcd.free;
 
 	(void)system;
-	while (err == 0 && etcd.window < (int64_t)length) {
-		err = petal_talk_flush(&etcd.talk);
-		if (err == 0)
-			err = read_frame();
-	}
-	if (err == 0)
-		err = put_frame(FRAME_HEADERS, FLAG_END_HEADERS, etcd.stream,
-				etcd.headers, etcd.headers_bytes);
-	if (err == 0)
-		err = put_frame(FRAME_DATA, FLAG_END_STREAM, etcd.stream,
-				etcd.call, length);
-	etcd.window -= (int64_t)length;
-	etcd.stream += 2;
-	return err;
+	etcd.free = call->next_free;
+	*call = (struct call){ .request = make_request(sequence) };
+	call->call = grpc_channel_create_call(
+		etcd.channel, NULL, GRPC_PROPAGATE_DEFAULTS, etcd.queue,
+		grpc_slice_from_static_string("/etcdserverpb.KV/Put"), NULL,
+		gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
+	return start_call(call);
+}
+
+static int end_call(struct call *call)
+{
+	grpc_byte_buffer_destroy(call->request);
+	grpc_byte_buffer_destroy(call->answer);
+	grpc_metadata_array_destroy(&call->head);
+	grpc_metadata_array_destroy(&call->tail);
+	grpc_slice_unref(call->details);
+	grpc_call_unref(call->call);
+	call->next_free = etcd.free;
+	etcd.free = call;
+	return call->status == GRPC_STATUS_OK ? 0 : -EREMOTEIO;
 }
 
 static int etcd_await(struct trial_system *system, unsigned least)
 {
-	int err = petal_talk_flush(&etcd.talk);
-	unsigned done;
+	const gpr_timespec late = gpr_time_add(
+		gpr_now(GPR_CLOCK_MONOTONIC),
+		gpr_time_from_seconds(TRIAL_ANSWER_S, GPR_TIMESPAN));
+	const gpr_timespec past = gpr_inf_past(GPR_CLOCK_MONOTONIC);
 
 	(void)system;
-	while (err == 0 && (etcd.done < least || petal_talk_ready(&etcd.talk)))
-		err = read_frame();
-	done = etcd.done;
-	etcd.done = 0;
-	return err < 0 ? err : (int)done;
+	for (unsigned done = 0;; done++) {
+		grpc_event event = grpc_completion_queue_next(
+			etcd.queue, done < least ? late : past, NULL);
+		int err;
+
+		if (event.type != GRPC_OP_COMPLETE)
+			return done < least ? -ETIMEDOUT : (int)done;
+		err = end_call(event.tag);
+		if (err < 0)
+			return err;
+	}
 }
 
+/* After a failure, calls may still use the queue. So it stays until the process ends. */
 static void etcd_close(struct trial_system *system)
 {
 	(void)system;
-	petal_talk_close(&etcd.talk);
-	free(etcd.call);
-	etcd.call = NULL;
+	if (etcd.channel)
+		grpc_channel_destroy(etcd.channel);
+	etcd.channel = NULL;
 }
 
 struct trial_system replicate_etcd = {
