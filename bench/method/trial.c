@@ -660,15 +660,51 @@ static void close_all(struct run *run)
 	petal_nest_close(&run->nest);
 }
 
+/* Returns a bit for each leg that the name means: CASE, or CASE:LEVEL. */
+static uint32_t legs_named(const struct trial *trial, const char *name,
+			   size_t length)
+{
+	uint32_t legs = 0;
+
+	for (unsigned l = 0; l < trial->leg_count; l++) {
+		const struct trial_leg *leg = &trial->legs[l];
+		char full[64];
+
+		snprintf(full, sizeof(full), "%s:%s", leg->question,
+			 trial->levels[leg->level]);
+		if ((length == strlen(full) ||
+		     length == strlen(leg->question)) &&
+		    strncmp(name, full, length) == 0)
+			legs |= 1u << l;
+	}
+	return legs;
+}
+
+/* --case has names with commas between them. */
 static int choose_legs(struct run *run)
 {
-	const char *question = run->options.question;
+	const char *name = run->options.question;
 	const struct trial *trial = run->trial;
+	uint32_t chosen = name ? 0 : UINT32_MAX;
 
+	while (name) {
+		size_t length = strcspn(name, ",");
+		uint32_t legs = legs_named(trial, name, length);
+
+		if (legs == 0) {
+			fprintf(stderr,
+				"%s: there is no case '%.*s', expected a name from the column \"case\", such as %s\n",
+				trial->bench, (int)length, name,
+				trial->legs[0].question);
+			return -EINVAL;
+		}
+		chosen |= legs;
+		name = name[length] ? name + length + 1 : NULL;
+	}
 	for (unsigned l = 0; l < trial->leg_count; l++) {
 		struct trial_leg *leg = &run->legs[run->leg_count];
 
-		if (question && strcmp(question, trial->legs[l].question) != 0)
+		if ((chosen >> l & 1) == 0)
 			continue;
 		*leg = trial->legs[l];
 		if (leg->bytes == 0)
@@ -676,12 +712,7 @@ static int choose_legs(struct run *run)
 							: BYTES;
 		run->leg_count++;
 	}
-	if (run->leg_count > 0)
-		return 0;
-	fprintf(stderr,
-		"%s: there is no case '%s', expected a name from the column \"case\", such as %s\n",
-		trial->bench, question, trial->legs[0].question);
-	return -EINVAL;
+	return 0;
 }
 
 int trial_main(const struct trial *trial, int argc, char **argv)
