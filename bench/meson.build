@@ -185,6 +185,9 @@ if with_bench
   executable('reach', 'reach.c', 'peers/erl.c',
     dependencies: bench_dep, kwargs: bench_install)
 
+  # figures/ runs it under valgrind.
+  executable('misses', 'misses.c', dependencies: libpetalith_dep)
+
   foreach name : bench_programs
     executable(name, name + '.c', dependencies: bench_dep, kwargs: bench_install)
   endforeach

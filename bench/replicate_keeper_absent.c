@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A build without liburing has no full star: its rows say so, and all other systems are measured. */
+/* A build without liburing has no full star: its rows say so, and the others are measured. */
 #include <errno.h>
 
 #include "bench/replicate_keeper.h"

@@ -15,8 +15,8 @@
  * between looks where there are fewer CPUs than processes.
  *
  * The full star has the same processes, and does what any system with these levels must do
- * (replicate_keeper.h). The hub and both targets check each record and write it to a journal. A slot
- * is free when all three journals have its record. An answer also says how much is on the disk.
+ * (replicate_keeper.h). The hub and both targets check each record and write it to a journal. A
+ * slot is free when all three journals have its record. An answer also says how much is stored.
  *
  * What can go wrong: a process ends, which the source notices after its
  * patience; its reason lies in the page.
@@ -422,7 +422,7 @@ static void *map_shared(size_t bytes)
 	return at == MAP_FAILED ? NULL : at;
 }
 
-/* What two of the three disks have, or all of them. */
+/* Returns the count that two of the three disks have, or all of them. */
 static uint64_t reached_disks(void)
 {
 	uint64_t a = petal_load(&page->stored[0], PETAL_ACQUIRE(STAR));

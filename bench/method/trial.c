@@ -693,7 +693,8 @@ static int choose_legs(struct run *run)
 
 		if (legs == 0) {
 			fprintf(stderr,
-				"%s: there is no case '%.*s', expected a name from the column \"case\", such as %s\n",
+				"%s: there is no case '%.*s', expected a name from "
+				"the column \"case\", such as %s\n",
 				trial->bench, (int)length, name,
 				trial->legs[0].question);
 			return -EINVAL;

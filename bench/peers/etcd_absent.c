@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* etcd in a build without gRPC: its rows say what is missing, and all other systems are measured. */
+/* etcd in a build without gRPC: its rows say what is missing, and the others are measured. */
 #include <errno.h>
 
 #include "bench/replicate.h"

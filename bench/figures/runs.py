@@ -1,0 +1,149 @@
+"""The runs behind the figures: their commands, and how their rows are made, kept and read."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import signal
+import subprocess
+import time
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Any
+
+Row = dict[str, Any]
+
+# The limit of the whole measurement. A run that does not fit any more is left out.
+TOTAL_S = 530
+# A program that has reached its limit gets so long to end its servers.
+GRACE_S = 5
+
+# Name: limit in seconds, rounds, and the arguments of `petal bench`.
+# The headline figures come first.
+RUNS: dict[str, tuple[int, int, str]] = {
+    "rtt": (80, 10, "rtt --quick --bytes 8"),
+    "channel": (100, 10, "channel --quick"),
+    "stream": (45, 10, "stream --quick --bytes 64"),
+    "queue": (120, 10, "queue --quick --case w1:memory,w64:disk --dir {disk}"),
+    "ladder": (30, 10, "ladder --quick --case w1 --dir {disk}"),
+    "rates": (60, 10, "replicate --only petal --case w256:mem2,1MiB --dir /dev/shm"),
+    "disks": (70, 8, "replicate --only petal --case w256:disk2,1MiB --dir {disk}"),
+    "failover": (70, 10, "failover --quick --dir {disk}"),
+    "actors": (60, 3, "actors --quick"),
+    "reach": (25, 5, "reach --quick"),
+    "gather": (10, 5, "gather --quick"),
+    "seal": (25, 15, "seal --quick"),
+    "polls": (35, 10, "polls --quick --dir /dev/shm"),
+    "afar": (30, 10, "afar --quick --dir /dev/shm"),
+    "distance": (35, 5, "distance --quick --dir /dev/shm"),
+    "engines": (25, 10, "engines --quick --case w64 --dir {disk}"),
+    "idle": (25, 3, "idle --quick --dir /dev/shm"),
+    "pullers": (30, 1, "pullers --quick --dir /dev/shm"),
+    "entity": (20, 1, "entity --quick --dir /dev/shm"),
+    "fanin": (70, 5, "fanin --quick"),
+    "large-ring": (60, 5, "failover --quick --bytes 536870912 --only primary --dir {disk}"),
+}
+
+
+@dataclass
+class Run:
+    """The lines of one program. The fault is empty if the program has ended with status 0."""
+
+    command: str
+    fault: str = ""
+    seconds: float = 0
+    lines: list[Row] = field(default_factory=list)
+
+    def save(self, path: Path) -> None:
+        path.write_text(json.dumps(asdict(self)) + "\n")
+
+    @staticmethod
+    def load(path: Path) -> Run | None:
+        try:
+            return Run(**json.loads(path.read_text()))
+        except (OSError, ValueError, TypeError):
+            return None
+
+
+def read_lines(output: str) -> list[Row]:
+    """A program that was killed may leave half a line."""
+    lines = []
+    for text in output.splitlines():
+        try:
+            line = json.loads(text)
+        except ValueError:
+            continue
+        if isinstance(line, dict):
+            lines.append(line)
+    return lines
+
+
+def execute(argv: list[str], limit_s: float, scratch: Path) -> tuple[str, str, str]:
+    """Returns the output, the errors, and the fault. Files take the output, so that a server
+    which outlives the program cannot hold us up."""
+    if limit_s <= 0:
+        return "", "", "no time was left for it"
+    with open(scratch / "output", "w+", errors="replace") as output, \
+            open(scratch / "errors", "w+", errors="replace") as errors:
+        try:
+            child = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=output, stderr=errors)
+        except OSError as error:
+            return "", "", f"cannot start {os.path.basename(argv[0])}: {error.strerror}"
+        fault = ""
+        try:
+            child.wait(limit_s)
+        except subprocess.TimeoutExpired:
+            fault = f"it did not end within {limit_s:.0f} s"
+        finally:
+            stop(child)
+        output.seek(0)
+        errors.seek(0)
+        words = errors.read()
+        if child.returncode != 0 and not fault:
+            fault = (words.strip().splitlines() or [f"status {child.returncode}"])[-1]
+        return output.read(), words, fault
+
+
+def stop(child: subprocess.Popen[bytes]) -> None:
+    child.send_signal(signal.SIGTERM)
+    try:
+        child.wait(GRACE_S)
+    except subprocess.TimeoutExpired:
+        child.kill()
+        child.wait()
+
+
+def bench(petal: Path, arguments: list[str], limit_s: float, scratch: Path) -> Run:
+    output, _, fault = execute([str(petal), "bench", *arguments, "--json"], limit_s, scratch)
+    return Run(" ".join(["petal bench", *arguments]), fault, lines=read_lines(output))
+
+
+COUNTS = {"instructions": "I +refs", "code": "I1 +misses", "data": "D1 +misses",
+          "last": "LL +misses"}
+CACHES = ["--I1=32768,8,64", "--D1=49152,12,64", "--LL=33554432,16,64"]
+MESSAGES = (200_000, 400_000)
+
+
+def misses(build: Path, limit_s: float, scratch: Path) -> Run:
+    """Counts instructions and cache misses. The difference of two runs leaves out the start."""
+    end = time.monotonic() + limit_s
+    program = str(build / "bench/misses")
+    run = Run(f"valgrind --tool=cachegrind --cache-sim=yes {' '.join(CACHES)}")
+    for actors in (2, 1000, 100_000):
+        row: Row = {"actors": actors, "n": MESSAGES[1] - MESSAGES[0], **dict.fromkeys(COUNTS, 0)}
+        for sign, messages in zip((-1, 1), MESSAGES):
+            if run.fault:
+                return run
+            _, report, run.fault = execute(
+                [*run.command.split(), "--cachegrind-out-file=/dev/null", program, str(actors),
+                 str(messages)], end - time.monotonic(), scratch)
+            for key, title in COUNTS.items():
+                found = re.search(title + r": +([\d,]+)", report)
+                if found:
+                    row[key] += sign * int(found[1].replace(",", "")) / row["n"]
+                else:
+                    run.fault = run.fault or "valgrind has printed no counts"
+        if not run.fault:
+            run.lines.append(row)
+    return run

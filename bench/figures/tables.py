@@ -1,0 +1,336 @@
+"""The tables of the pages. Each function yields the heading, and then the lines of its table."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+
+from cells import (CPU_US, MILLIONS, P99_US, RATE, RATIO, SHARE, US, Sheet, Show, noted, number,
+                   paragraph, scaled)
+from runs import COUNTS, Row, Run
+
+Lines = Iterator[list[str]]
+TABLES: dict[str, Callable[[Sheet], Lines]] = {}
+
+
+def table(function: Callable[[Sheet], Lines]) -> Callable[[Sheet], Lines]:
+    TABLES[function.__name__] = function
+    return function
+
+
+def machines(sheet: Sheet) -> dict[str, Row]:
+    return {name: line["machine"] for name, run in sheet.results.items() for line in run.lines
+            if "machine" in line}
+
+
+def all_of(sheet: Sheet, form: str) -> str:
+    """Runs that were resumed may differ in their day or commit, so this names each value."""
+    values = {form.format_map(host): None for host in machines(sheet).values()}
+    return "; ".join(values) or "unknown"
+
+
+@table
+def machine(sheet: Sheet) -> Lines:
+    busy = [f"`{name}`" for name, host in machines(sheet).items() if host["busy"]]
+    versions = {row["version"]: None for run in sheet.results.values() for row in run.lines
+                if row.get("peer") and row["n"] and not re.match("Linux|$", row["version"])}
+    seconds = sum(run.seconds for run in sheet.results.values())
+    yield ["", ""]
+    yield ["machine", all_of(sheet, "{cpus} CPUs of {cpu}, Linux {kernel}")]
+    yield ["disk", f"{sheet.disk}, shared by all nodes"]
+    yield ["run",
+           f"{all_of(sheet, '{date:.10}')}, commit {all_of(sheet, '{commit}')}, {seconds:.0f} s"]
+    yield ["other programs", f"used the CPUs at the start of {', '.join(busy)}" if busy
+           else "used less than a quarter of the CPUs at the start of each run"]
+    yield ["other systems", "; ".join(versions) or "none"]
+
+
+@table
+def headline(sheet: Sheet) -> Lines:
+    def line(title: str, show: Show, unit: str, run: str, ours: str, peers: dict[str, str],
+             **keys: object) -> list[str]:
+        figure = sheet.cell(lambda row: show(row) + unit, run, impl=ours, **keys)
+        return [title, figure, ", ".join(f"{name} {sheet.cell(show, run, impl=impl, **keys)}"
+                                         for name, impl in peers.items())]
+
+    sockets = {"iceoryx": "iceoryx", "TCP": "tcp", "gRPC": "grpc-tcp"}
+    yield ["", "Petalith", "others"]
+    yield line("64 B through a channel and back, with the default options", US, " us", "channel",
+               "call-default", {}, case="trip")
+    yield line("the same from Python to Python", US, " us", "channel", "petalith",
+               {"`multiprocessing.Pipe`": "pipe", "pyzmq": "pyzmq"}, case="python")
+    yield line("8 B through rings and back, both processes spin", US, " us", "rtt", "petal-spsc",
+               sockets, wait="spin", bytes=8)
+    yield line("the same, both processes sleep while they wait", US, " us", "rtt", "petal-spsc",
+               sockets, wait="sleep", bytes=8)
+    yield line("64 B from one producer to one consumer", MILLIONS, " million/s", "stream",
+               "petal-spsc", {"DPDK `rte_ring`": "rte_ring zc"}, window=1)
+    yield line("256 B through a queue on two of three disks, 64 at a time", RATE, "/s", "queue",
+               "petal-ring", {"Redis streams": "redis-stream-aof", "RabbitMQ": "rabbitmq"},
+               case="w64", level="disk")
+
+
+@table
+def rtt(sheet: Sheet) -> Lines:
+    shows = [US, P99_US, RATIO]
+    yield ["transport", "spin, p50", "p99", "x floor", "sleep, p50", "p99", "x floor"]
+    yield ["floor: a cache line, a futex", *sheet.cells(shows, "rtt", impl="line-floor"),
+           *sheet.cells(shows, "rtt", impl="futex-floor")]
+    for title, impl in (("Petalith `spsc`", "petal-spsc"), ("UCX", "ucx-shm"),
+                        ("iceoryx", "iceoryx"),
+                        ("AF_UNIX", "af_unix"), ("TCP", "tcp"), ("ZeroMQ", "zeromq"),
+                        ("gRPC, unix socket", "grpc-unix"), ("gRPC, TCP", "grpc-tcp"),
+                        ("Cap'n Proto", "capnp-unix")):
+        yield [title, *(cell for wait in ("spin", "sleep")
+                        for cell in sheet.cells(shows, "rtt", impl=impl, wait=wait, bytes=8))]
+
+
+@table
+def stream(sheet: Sheet) -> Lines:
+    yield ["ring", "messages at once", "millions a second", "time, x memcpy"]
+    for title, impl, windows in (("Petalith `spsc`", "petal-spsc", (1, 32)),
+                                 ("DPDK `rte_ring`, zero copy", "rte_ring zc", (1, 32)),
+                                 ("Concurrency Kit `ck_ring`", "ck_ring", (1,))):
+        for window in windows:
+            yield [title, str(window),
+                   *sheet.cells([MILLIONS, RATIO], "stream", impl=impl, window=window)]
+
+
+@table
+def fanin(sheet: Sheet) -> Lines:
+    yield ["", "1 producer", "4 producers", "16 producers"]
+    for title, impl in (("Petalith `mpsc`", "petal-mpsc"), ("CAF", "caf"),
+                        ("`rte_ring`", "rte_ring"),
+                        ("`ck_ring`", "ck_ring"), ("Erlang", "erlang")):
+        yield [title, *(sheet.cell(MILLIONS, "fanin", impl=impl, window=1, producers=producers)
+                        for producers in (1, 4, 16))]
+
+
+@table
+def channel(sheet: Sheet) -> Lines:
+    us, ns = scaled("p50_ns", 1e3, " us"), scaled("p50_ns", 1, " ns")
+    rate = scaled("msgs_per_s", 1e6, " million/s")
+    pipe = "a bare `petal_pipe`"
+    yield ["case", "work", "result", "compared with", "ratio of the times"]
+    for case, impl, work, show, floor in (
+        ("trip", "call-default", "a call of 64 B and its answer, default options", us, pipe),
+        ("trip", "call-claim", "the same, written in place; both sides spin", us, pipe),
+        ("trip", "call-copy", "the same, copied; both sides spin", us, pipe),
+        ("trip", "two-queues", "a queue each way, in place; both sides spin", us, pipe),
+        ("epoll", "channel-fd", "64 B there and back; both sleep in epoll", us, "a bare eventfd"),
+        ("epoll-busy", "channel-fd", "the same without pauses", us, "a bare eventfd"),
+        ("stream", "queue", "64 B through a queue to a spinning reader", rate, pipe),
+        ("stream", "pool", "the same through a pool", rate, pipe),
+        ("stream", "broadcast", "the same through a broadcast, which may drop", rate, pipe),
+        ("stream", "lossless", "the same through a lossless broadcast", rate, pipe),
+        ("stream", "pool-3", "a pool with three readers that may sleep", rate, pipe),
+        ("stream", "lossless-3", "a lossless broadcast with three such readers", rate, pipe),
+        ("large", "call-64m", "a call of 64 MiB; first and last word touched", us,
+         "a call of 64 B"),
+        ("open", "open-2000", "an open, while a program creates 2,000 channels", us,
+         "250 channels"),
+        ("language", "c++", "one call in C++; a thread sends and receives 64 B", ns, "C"),
+        ("language", "rust", "the same in Rust", ns, "C"),
+        ("python", "petalith", "64 B there and back in Python, default options", us, ""),
+        ("python", "pipe", "the same by `multiprocessing.Pipe`", us, "Petalith in Python"),
+        ("python", "pyzmq", "the same by pyzmq over ipc", us, "Petalith in Python"),
+        ("numpy", "array-64m", "an array of 64 MiB to three subscribers", us, "an array of 64 B"),
+    ):
+        figure, ratio = sheet.cells([show, RATIO], "channel", case=case, impl=impl)
+        yield [f"`{case}`", work, figure, floor, ratio if floor else ""]
+    for impl, kind in (("queue", "a queue"), ("lossless", "a lossless broadcast"),
+                       ("call", "calls")):
+        yield ["`count`", f"all messages of {kind} after the first; both sides spin",
+               sheet.cell(lambda row: f"{row['note'].split(';')[0]} in {row['n']:,} messages",
+                          "channel", case="count", impl=impl), "", ""]
+
+
+@table
+def actors(sheet: Sheet) -> Lines:
+    def times(row: Row) -> str:
+        return f"{number(row['p50_ns'] / 1e6)} ({number(row['max_ns'] / 1e6)})"
+
+    yield ["program", "Petalith", "Erlang", "CAF", "the faster of these two, x Petalith"]
+    for case in ("fork-join-create", "chameneos", "thread-ring", "big", "ping-pong", "fork-join",
+                 "counting", "bank", "radix-sort", "sieve", "trapezoid"):
+        yield [case, *(sheet.cell(times, "actors", case=case, impl=impl)
+                       for impl in ("petal-sched", "erlang", "caf")),
+               sheet.cell(noted(r"takes ([\d.]+) x"), "actors", case=case, impl="petal-sched")]
+
+
+@table
+def requests(sheet: Sheet) -> Lines:
+    us = scaled("p50_ns", 1e3, " us")
+    yield ["an actor", "Petalith", "distributed Erlang"]
+    yield ["asks an actor of another process, with 64 B",
+           *(sheet.cell(us, "reach", case="ask", impl=impl) for impl in ("petalith", "erlang"))]
+    for case, what in (("all", "all answers"), ("quorum", "a majority"),
+                       ("first", "the first answer")):
+        yield [f"asks 64 others at once, and waits for {what}",
+               sheet.cell(us, "gather", case=case), ""]
+
+
+@table
+def misses(sheet: Sheet) -> Lines:
+    def count(key: str) -> Show:
+        return lambda row: number(round(row[key], 1))
+
+    yield ["actors that take turns", "instructions", "L1 misses, code", "L1 misses, data",
+           "misses of the last level"]
+    for many in (2, 1000, 100_000):
+        yield [f"{many:,}", *sheet.cells([count(key) for key in COUNTS], "misses", actors=many)]
+
+
+@table
+def queue(sheet: Sheet) -> Lines:
+    yield ["system", "in memory, one at a time, us",
+           "on two of three disks, 64 at a time, a second"]
+    for title, memory, disk in (
+        ("Petalith: `mpmc`, and a durable ring", "petal", "petal-ring"),
+        ("Petalith `mpmc`, with a worker that sleeps in another process", "petal-worker", ""),
+        ("Redis streams", "redis-stream", "redis-stream-aof"),
+        ("RabbitMQ: a classic queue, and a quorum queue", "rabbitmq", "rabbitmq"),
+        ("NATS JetStream", "nats", ""),
+        ("beanstalkd", "beanstalkd", ""),
+    ):
+        yield [title, sheet.cell(US, "queue", impl=memory, case="w1", level="memory"),
+               disk and sheet.cell(RATE, "queue", impl=disk, case="w64", level="disk")]
+
+
+@table
+def pullers(sheet: Sheet) -> Lines:
+    gain = noted(r"([\d.]+) times the rate")
+    yield ["programs", "rate at `local`, x one program", "at `mem2`",
+           "messages of each program at `mem2`", "CPU for a message, us"]
+    for many in (8, 16, 64):
+        yield [str(many), sheet.cell(gain, "pullers", case="sleep-local", consumers=many),
+               *sheet.cells([gain, noted(r"each took (\d+ to \d+)"), CPU_US], "pullers",
+                            case="sleep-mem2", consumers=many)]
+    yield ["8, and a ninth that needs 1 s for a message", "",
+           sheet.cell(noted(r"rate x ([\d.]+), p99 x ([\d.]+)",
+                            r"\1 x the rate of 8, and \2 x their p99"),
+                      "pullers", case="beside-mem2"), "", ""]
+
+
+@table
+def entity(sheet: Sheet) -> Lines:
+    workers = (1, 2, 4, 8, 16, 32, 64)
+    yield ["workers", *map(str, workers)]
+    yield [f"part of the limit ({sheet.cell(RATE, 'entity', case='limit')} a second)",
+           *(sheet.cell(noted(r"(\d+ %)"), "entity", case="pool", producers=n) for n in workers)]
+
+
+@table
+def ladder(sheet: Sheet) -> Lines:
+    yield ["level", "p50", "p99", "the record then survives"]
+    for level, survives in (("none", "nothing yet"), ("held", "the death of its producer"),
+                            ("local", "the death of its producer"),
+                            ("mem2", "the loss of any node"),
+                            ("mem3", "the loss of any two nodes"),
+                            ("disk2", "a power cut, and the loss of one disk"),
+                            ("disk3", "a power cut, and the loss of two disks")):
+        yield [f"`{level}`", *sheet.cells([US, P99_US], "ladder", impl="put", level=level),
+               survives]
+
+
+@table
+def rates(sheet: Sheet) -> Lines:
+    of_full = noted(r"against full-star: rate x ([\d.]+ \([^)]*\))")
+    yield ["records", "journals", "records a second", "share of the bare star",
+           "share of the full star", "CPU for a record, us", "the same in the full star"]
+    for title, run, case, level in (("256 B, 256 at a time", "rates", "w256", "mem2"),
+                                    ("1 MiB, 4 at a time", "rates", "1MiB", "mem2"),
+                                    ("256 B, 256 at a time", "disks", "w256", "disk2"),
+                                    ("1 MiB, 4 at a time", "disks", "1MiB", "mem2")):
+        yield [f"{title}, `{level}`", sheet.disk if run == "disks" else "in memory",
+               *sheet.cells([RATE, SHARE, of_full, CPU_US], run, impl="petal", case=case,
+                            level=level),
+               sheet.cell(CPU_US, run, impl="full-star", case=case, level=level)]
+
+
+@table
+def distance(sheet: Sheet) -> Lines:
+    yield ["system", "records a second", "share of the floor"]
+    for title, impl in (("floor: one bare connection", "bare-write"),
+                        ("a ring of 128 MiB", "petal")):
+        yield [title, *sheet.cells([RATE, SHARE], "distance", impl=impl)]
+
+
+@table
+def engines(sheet: Sheet) -> Lines:
+    yield ["`journal_engine`", "records a second", "time, x io_uring", "CPU for a record, us"]
+    for impl in ("io_uring", "posix"):
+        yield [f"`{impl}`", *sheet.cells([RATE, RATIO, CPU_US], "engines", impl=impl)]
+
+
+@table
+def polls(sheet: Sheet) -> Lines:
+    yield ["system", "`mem2`", "x floor", "`mem3`", "x floor"]
+    for title, impl, wait in (("floor: the bare star, polling", "bare-star", "spin"),
+                              ("`poll_us = 1000`", "petal-polls", "spin"),
+                              ("`poll_us = auto`", "petal", "sleep"),
+                              ("`poll_us = 0`", "petal-sleeps", "sleep"),
+                              ("Redis with WAIT, in memory", "redis-wait", "sleep")):
+        yield [title, *(cell for level in ("mem2", "mem3")
+                        for cell in sheet.cells([US, RATIO], "polls", impl=impl, wait=wait,
+                                                level=level))]
+
+
+@table
+def afar(sheet: Sheet) -> Lines:
+    yield ["provider", "call", "on the primary's host", "over TCP", "through relays"]
+    for provider in ("tcp", "tcp;ofi_rxm"):
+        for case, title in (("put", "put at `mem2`"), ("take", "take")):
+            yield [f"`{provider}`", title,
+                   *(sheet.cell(US, "afar", case=case, impl=impl, part=f"provider {provider}")
+                     for impl in ("same host", "tcp gateway", "relay"))]
+
+
+@table
+def idle(sheet: Sheet) -> Lines:
+    share = noted(r"([\d.]+) % of a CPU for a node (\([^)]*\))", r"\1 \2")
+    yield ["node", "% of a CPU"]
+    for title, impl in (("floor: bare heartbeats over TCP, every 20 ms", "bare-beats"),
+                        ("`petald` with the default times", "petal"),
+                        ("the same with `poll_us = 1000`", "petal-polls"),
+                        ("`heartbeat_ms = 100`, `suspect_beats = 30`, `election_ms = 3000`",
+                         "petal-patient")):
+        yield [title, sheet.cell(share, "idle", impl=impl)]
+
+
+@table
+def failover(sheet: Sheet) -> Lines:
+    shows = [scaled("p50_ns", 1e6), scaled("max_ns", 1e6), lambda row: str(row["n"])]
+    yield ["killed", "level", "median", "longest", "kills"]
+    for case, title in (("primary", "the primary"), ("leader",
+                                                     "the primary, which also led the registry")):
+        for level in ("mem2", "disk2"):
+            yield [title, f"`{level}`", *sheet.cells(shows, "failover", case=case, level=level)]
+    for size in (16, 512):
+        yield [f"the primary of a ring of {size} MiB, in which about 1,000 records wait", "`mem2`",
+               *sheet.cells(shows, "large-ring", case=f"primary-{size}M")]
+
+
+@table
+def seal(sheet: Sheet) -> Lines:
+    cases = ("seal", "unseal", "sign", "verify")
+    yield ["length", *(title for case in cases for title in (case, "x libsodium"))]
+    for title, length in (("64 B", 64), ("1 KiB", 1 << 10), ("16 KiB", 16 << 10),
+                          ("1 MiB", 1 << 20)):
+        yield [title, *(cell for case in cases for cell in
+                        sheet.cells([US, RATIO], "seal", impl="petalith", case=case, bytes=length))]
+
+
+def write(name: str, results: dict[str, Run], disk: str) -> str:
+    """Returns a table in Markdown, with its commands and the reasons for its gaps."""
+    sheet = Sheet(results, disk)
+    heading, *lines = TABLES[name](sheet)
+    rows = ["".join(f"| {cell} " if cell else "| " for cell in line) + "|"
+            for line in (heading, *lines)]
+    rows.insert(1, "|---" * len(heading) + "|")
+    if name == "headline":
+        host = all_of(sheet, "{cpus} CPUs of {cpu} on {date:.10}")
+        below = [paragraph(f"These figures are from one run on {host}.")]
+    else:
+        below = [sheet.commands() if sheet.used else "", "\n".join(sheet.remarks())]
+    return "\n\n".join(part for part in ("\n".join(rows), *below) if part)
