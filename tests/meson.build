@@ -577,6 +577,11 @@ if with_tests
       timeout: patience * 120)
   endif
 
+  test('figures', find_program('source/figures.py'),
+    args: [meson.project_source_root(), meson.project_build_root()],
+    suite: 'system',
+    timeout: patience * 60)
+
   test('clocks', find_program('source/clocks.sh'),
     suite: 'system',
     timeout: patience * 60)

@@ -128,9 +128,6 @@ def others(shell, architecture, guarantees, latency, performance, rdma, **_):
     shell.do(latency.block("before.jsonl") + "grep -c petal-doorbell before.jsonl")
     latency.leave(MEASURES, "--wait spin")
     performance.leave(MEASURES, "petal bench --report")
-    shell.write("misses.c", performance.block("/* misses.c"))
-    compiles, counts = performance.lines("cc -O2 misses.c")
-    shell.do(f"{compiles}\n{counts[counts.index('./misses'):]}")
 
     rdma.leave("it needs an adapter; `./dev prove rdma` has guests with soft-RoCE",
                "--provider verbs", "rdma link add", "arp_ignore")

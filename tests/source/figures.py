@@ -1,0 +1,79 @@
+#!/usr/bin/env python3
+# The command that measures all figures fills each table of the pages, also if a program fails or
+# another system is missing. It changes nothing outside the markers. A script stands in for petal.
+#
+#   tests/source/figures.py ROOT BUILD
+
+import json
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+
+ROOT, BUILD = map(pathlib.Path, sys.argv[1:3])
+PAGES = ("README.md", "docs/performance.md")
+MACHINE = {"cpu": "Abacus", "cpus": 3, "kernel": "6.1", "busy": False, "commit": "c0ffee",
+           "date": "2001-02-03T04:05:06Z"}
+PETAL = """#!/bin/sh
+cd "${0%/*}" && echo "$2" >>calls
+cat "$2" 2>/dev/null
+[ "$2" != stream ] || [ -e stream ] || { echo "stream: it broke" >&2; exit 1; }
+"""
+
+
+def row(impl, **keys):
+    return json.dumps({"impl": impl, "wait": "spin", "bytes": 8, "window": 1, "n": 9, "note": "",
+                       "p50_ns": 1234, "p99_ns": 56789, "msgs_per_s": 7e6, "floor_ratio": 1.5,
+                       **keys}) + "\n"
+
+
+def outside(text):
+    return re.sub(r"<!-- figures: .*?<!-- end -->", "", text, flags=re.S)
+
+
+def measure(work, *options):
+    done = subprocess.run([sys.executable, "-B", ROOT / "bench/figures/measure.py", work, "--pages",
+                           work, "--dir", work, *options], capture_output=True, text=True)
+    if "is in memory" in done.stderr:
+        print("the build directory is not on a disk")
+        sys.exit(77)
+    # The stand-in has no bench/misses, so that run always fails.
+    assert done.returncode == 1 and "Traceback" not in done.stderr, done
+    for page in PAGES:
+        assert outside((work / page).read_text()) == outside((ROOT / page).read_text()), page
+    return [(work / page).read_text() for page in PAGES]
+
+
+def main(work):
+    (work / "docs").mkdir()
+    (work / "fabric").mkdir()
+    for page in PAGES:
+        (work / page).write_text((ROOT / page).read_text())
+    (work / "fabric/petal").write_text(PETAL)
+    (work / "fabric/petal").chmod(0o755)
+    (work / "fabric/rtt").write_text(
+        json.dumps({"machine": MACHINE}) + "\n" +
+        row("petal-spsc", note="ratio 1.25 to 2.00 in 10 rounds") +
+        row("iceoryx", n=0, note="not run: iceoryx is not installed") + '{"half a li')
+
+    readme, page = measure(work)
+    assert "| 1.23 us | iceoryx not run," in readme and "Abacus on 2001-02-03" in readme, readme
+    for text in ("| Petalith `spsc` | 1.23 | 56.8 | 1.50 (1.25 to 2.00) |",
+                 "- `iceoryx`: not run: iceoryx is not installed.",
+                 "| Petalith `spsc` | 1 | failed | failed |",
+                 "- The run `stream` failed: stream: it broke.", "commit c0ffee"):
+        assert text in page, text
+
+    (work / "fabric/calls").unlink()
+    (work / "fabric/stream").write_text(row("petal-spsc"))
+    _, page = measure(work, "--resume")
+    assert (work / "fabric/calls").read_text() == "stream\n"
+    assert "| Petalith `spsc` | 1 | 7.00 | 1.50 |" in page and "| 1.23 |" in page
+
+    _, page = measure(work, "--seconds", "0")
+    assert "`rtt` failed: no time was left for it" in page and "| 1.23 |" not in page
+
+
+with tempfile.TemporaryDirectory(dir=BUILD) as directory:
+    main(pathlib.Path(directory).resolve())
