@@ -13,6 +13,7 @@ static struct lone lone;
 static struct replica *d;
 static uint64_t ended_revision;
 static int ended;
+static uint64_t from_cookie = 1;
 
 static void done(struct replica *daemon, const struct daemon_swap *swap,
 		 int status)
@@ -36,6 +37,7 @@ static uint64_t submit(enum daemon_swap_kind kind, uint32_t from,
 	swap = daemon_swaps_add(d, kind, done, "key", 1, "", 0);
 	assert_non_null(swap);
 	swap->from_peer = from;
+	swap->from_cookie = from_cookie;
 	daemon_swaps_step(d);
 	return swap->cookie;
 }
@@ -52,18 +54,24 @@ static void forwarded__reaches_a_leader_that_was_added_later(void **state)
 	assert_int_equal(ended_revision, 9);
 }
 
+static void assert_refused(uint32_t from, uint32_t led_by)
+{
+	submit(DAEMON_SWAP_FORWARDED, from, led_by);
+	assert_int_equal(lone.sent_to, 0);
+	assert_int_equal(ended, -PETAL_ENOTLEADER);
+}
+
 static void forwarded__never_goes_in_a_circle(void **state)
 {
-	static const uint32_t cases[][2] = {
-		{ 3, 1 }, { 3, 3 }, { 4, 3 }, { 1, 1 }, { 1, 0 }
-	};
-
 	(void)state;
-	for (unsigned i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-		submit(DAEMON_SWAP_FORWARDED, cases[i][0], cases[i][1]);
-		assert_int_equal(lone.sent_to, 0);
-		assert_int_equal(ended, -PETAL_ENOTLEADER);
-	}
+	assert_refused(3, 3);
+	assert_refused(1, 0);
+	/* The next node gets this cookie, and does not pass the swap on again. */
+	from_cookie = submit(DAEMON_SWAP_FORWARDED, 3, 1);
+	assert_int_equal(lone.sent_to, 1);
+	assert_refused(3, 1);
+	assert_refused(1, 4);
+	from_cookie = 1;
 }
 
 /* On a hung disk, the node's own registry never gets the leader's revision. */
