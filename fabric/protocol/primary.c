@@ -646,6 +646,9 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
 		halt(p);
 		return count;
 	}
+	/* A delay must not begin before its put, which may be later than the time of this step. */
+	if (p->memos.now_ns > now_ns)
+		now_ns = p->memos.now_ns;
 	primary_since_note(p, now_ns);
 	petal_times_accepted(p->times, p->accepted.lsn);
 	free_buried(p);
