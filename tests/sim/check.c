@@ -19,6 +19,7 @@
 #include "fabric/replica/space.h"
 #include "fabric/replica/voices.h"
 
+#define FORGOTTEN_NS PETAL_S(4) /* a backup asks its primary once a second */
 #define NOTE_DIGITS 13u /* of each name, in the note of a former member */
 
 struct daemon_ring *sim_slot(const struct sim_node *node,
@@ -475,8 +476,62 @@ static void watch_quota(struct sim_node *node)
 			   journal.capacity_bytes + 3 * node->unruled_bytes;
 }
 
+/* A handover needs two disks. Each probe for it costs a record, so hopeless ones fill the ring. */
+static void watch_probe(struct sim_ring *ring, const struct daemon_ring *slot)
+{
+	const struct petal_primary *p = &slot->primary;
+	struct sim_epoch *epoch = &ring->epochs.at[slot->config.epoch];
+	uint64_t end_ns = slot->reshape.probe_end_ns;
+	bool has_one = false;
+
+	for (unsigned i = 0; p->journal_frozen && i < PETAL_LOG_MEMBERS; i++)
+		has_one |= i != p->self && !p->members[i].attached;
+	SIM_EXPECT(ring->sim,
+		   !has_one || !epoch->has_one_disk ||
+			   end_ns <= epoch->probe_end_ns,
+		   "r%u probes for a handover with one disk", ring->index);
+	epoch->has_one_disk = has_one;
+	epoch->probe_end_ns = end_ns;
+}
+
+/* Whether a producer could put a message now that is longer than the journals' window. */
+static bool may_overshoot(const struct daemon_ring *slot)
+{
+	const struct petal_quota *quota = &slot->primary.quota;
+
+	return daemon_slots_is_current(slot) &&
+	       quota->stage != PETAL_QUOTA_ROOMY && quota->window_bytes != 0 &&
+	       quota->window_bytes <= PETAL_LOG_RECORD_BYTES_MAX &&
+	       petal_load(&slot->log.marks->long_bytes, PETAL_RELAXED) == 0;
+}
+
+/* A backup must not take itself for joined while its primary waits for an offer. */
+static void watch_backup(struct sim_node *node, const struct sim_ring *ring,
+			 const struct daemon_ring *slot)
+{
+	const struct sim_node *at = &node->sim->nodes[slot->config.primary];
+	const struct daemon_ring *primary = sim_slot(at, ring);
+	uint64_t *since_ns = &node->forgotten_ns[ring->index];
+
+	if (!slot->backup.started || node->stage != SIM_RUNS ||
+	    primary == NULL || primary->role != DAEMON_PRIMARY ||
+	    primary->config.epoch != slot->config.epoch ||
+	    primary->primary.deposed ||
+	    primary->primary.members[slot->self].attached) {
+		*since_ns = 0;
+		return;
+	}
+	if (*since_ns < slot->start_ns)
+		*since_ns = node->d->now_ns;
+	SIM_EXPECT(node->sim, node->d->now_ns < *since_ns + FORGOTTEN_NS,
+		   "n%u does not offer its memory for r%u again", node->id,
+		   ring->index);
+}
+
 void sim_check_node(struct sim_node *node)
 {
+	unsigned overshoots = 0;
+
 	if (node->d != NULL && node->stage == SIM_RUNS)
 		watch_quota(node);
 	for (unsigned i = 0; node->d != NULL && i < node->sim->ring_count;
@@ -501,8 +556,18 @@ void sim_check_node(struct sim_node *node)
 		ring->is_tight |=
 			node->d->forget_ns != 0 ||
 			node->d->refused_full + node->d->refused_reserve != 0;
-		if (slot->role == DAEMON_PRIMARY)
+		if (slot->role == DAEMON_PRIMARY) {
 			watch_primary(ring, slot);
+			watch_probe(ring, slot);
+			SIM_EXPECT(
+				node->sim,
+				!may_overshoot(slot) || overshoots++ == 0,
+				"two rings of n%u have a turn for long messages",
+				node->id);
+		}
+		if (slot->role == DAEMON_BACKUP &&
+		    daemon_slots_is_current(slot))
+			watch_backup(node, ring, slot);
 		if (slot->role == DAEMON_HEIR && slot->older != NULL &&
 		    slot->older->role == DAEMON_BACKUP &&
 		    slot->config.epoch > ring->cold_epoch &&
@@ -601,7 +666,7 @@ static void check_fenced(struct sim_node *node, struct sim_ring *ring,
 		   node->id, ring->index);
 }
 
-void sim_check_message(struct sim_node *node, const void *bytes)
+void sim_check_message(struct sim_node *node, uint32_t to, const void *bytes)
 {
 	const struct message_epoch *message = bytes;
 	const struct daemon_ring *slot;
@@ -616,6 +681,10 @@ void sim_check_message(struct sim_node *node, const void *bytes)
 	if (type != MESSAGE_FENCED && type != MESSAGE_SUSPECT &&
 	    type != MESSAGE_OFFER)
 		return;
+	if (type == MESSAGE_OFFER) {
+		node->sim->offered_by = node->id;
+		node->sim->offered_to = to;
+	}
 	ring = find_ring(node->sim, message->ring);
 	if (ring == NULL || node->drive.directory.is_old)
 		return;

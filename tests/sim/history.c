@@ -55,6 +55,9 @@ struct history {
 	bool is_reckless; /* two disks may be lost, and the operator accepts losses early */
 	bool is_crowded; /* large rings with long messages fill the journals */
 	bool deletes;    /* rings are deleted in the middle of a failover */
+	uint64_t delays_ns[SIM_NODES + 1]
+			  [SIM_NODES + 1]; /* the longest one of each link */
+	bool was_hung[SIM_NODES + 1];
 	bool is_over;
 	uint64_t held_ns[SIM_NODES + 1]; /* nobody starts the node before */
 };
@@ -96,11 +99,12 @@ static uint32_t victim(struct history *h)
 
 /* The end of a fault. */
 
-enum mend { LINK, ISOLATION, SUSPENSION, DISK, MEMORY, TAKERS };
+enum mend { LINK, ISOLATION, SUSPENSION, DISK, MEMORY, DELAY, TAKERS };
 
 static void mend(void *arg, const void *bytes, size_t length)
 {
-	struct sim *sim = ((struct history *)arg)->sim;
+	struct history *h = arg;
+	struct sim *sim = h->sim;
 	uint64_t word = sim_word(bytes);
 	uint32_t a = word >> 8 & 0xff, b = word >> 16 & 0xff;
 
@@ -126,6 +130,11 @@ static void mend(void *arg, const void *bytes, size_t length)
 		/* Without memory at its start, a node has not read its journal. */
 		if (sim->nodes[a].began_starved)
 			sim_node_term(&sim->nodes[a]);
+		break;
+	case DELAY:
+		for (uint32_t to = 1; to <= SIM_NODES; to++)
+			petal_link_delay(sim->links[a][to], PETAL_US(50),
+					 h->delays_ns[a][to]);
 		break;
 	case TAKERS:
 		sim->rings[a].takes = true;
@@ -210,6 +219,16 @@ static void move_cut(struct history *h, uint32_t node)
 	if (ring->exists && dice(h, 3) == 0)
 		sim_kill(h->sim, ring->config.primary,
 			 dice(h, 2) == 0 ? SIM_PROCESS : SIM_POWER);
+}
+
+/* The registry has connections of its own, so its news may overtake the node's messages. */
+static void congest(struct history *h, uint32_t node)
+{
+	sim_tell(h->sim, "* the messages of n%u are late", node);
+	for (uint32_t to = 1; to <= SIM_NODES; to++)
+		petal_link_delay(h->sim->links[node][to], PETAL_MS(10),
+				 PETAL_MS(90));
+	mend_after(h, a_while_ns(h) / 4, DELAY, node, 0);
 }
 
 static void disconnect(struct history *h, uint32_t node)
@@ -443,6 +462,38 @@ static void move_ring(struct history *h, uint32_t node)
 	move_to(h, node, ring, any_node(h));
 }
 
+/* petal run creates its ring at each start, and its file may name any size by then. */
+static void create_again(struct history *h, const struct sim_ring *ring)
+{
+	sim_errand_begin(
+		h->sim, any_node(h), PETAL_S(2),
+		"{'op':'ring-create','name':'r%u','data_bytes':1073741824,"
+		"'queues':[{'name':'work','slots':4,'lease_ns':1000000}]}",
+		ring->index);
+}
+
+/* The operator looks at the rings now and then, and takes the lead away from a bad disk. */
+static void attend(void *arg, const void *bytes, size_t length)
+{
+	struct history *h = arg;
+	struct sim *sim = h->sim;
+	const struct sim_ring *ring = any_ring(h);
+	uint32_t node = ring->config.primary;
+
+	(void)bytes;
+	(void)length;
+	if (h->is_over)
+		return;
+	if (ring->exists && sim->nodes[node].d != NULL &&
+	    (sim->nodes[node].d->hang.is_hung ||
+	     sim->nodes[node].drive.has_failed))
+		move_to(h, node, ring,
+			sim_member(sim, ring->index, 1 + (unsigned)dice(h, 2)));
+	else if (operator_is_free(h) && dice(h, 64) == 0)
+		create_again(h, ring);
+	sim_after(sim, dice(h, PETAL_MS(300)), attend, h, 0);
+}
+
 static void add_queue(struct history *h, uint32_t node)
 {
 	const struct sim_ring *ring = any_ring(h);
@@ -560,29 +611,18 @@ static void back_up_or_restore(struct history *h, uint32_t id)
 }
 
 static const struct trouble troubles[] = {
-	{ cut_link, 4 },
-	{ cut_one_way, 2 },
-	{ isolate, 4 },
-	{ move_cut, 4 },
-	{ disconnect, 4 },
-	{ suspend, 3 },
-	{ kill_process, 6 },
-	{ cut_power, 4 },
-	{ stop, 3 },
-	{ end_all, 2 },
-	{ lose_disk, 3 },
-	{ slow_disk, 4 },
-	{ hang_disk, 3 },
-	{ fail_disk, 2 },
-	{ starve, 1 },
-	{ rest_takers, 2 },
-	{ damage, 3 },
-	{ create_or_delete, 2 },
-	{ resize, 5 },
-	{ move_ring, 8 },
-	{ add_queue, 1 },
-	{ change_nodes, 3 },
-	{ back_up_or_restore, 3 },
+	{ cut_link, 4 },         { cut_one_way, 2 },
+	{ isolate, 4 },          { move_cut, 4 },
+	{ congest, 2 },          { disconnect, 4 },
+	{ suspend, 3 },          { kill_process, 6 },
+	{ cut_power, 4 },        { stop, 3 },
+	{ end_all, 2 },          { lose_disk, 3 },
+	{ slow_disk, 4 },        { hang_disk, 5 },
+	{ fail_disk, 2 },        { starve, 1 },
+	{ rest_takers, 2 },      { damage, 3 },
+	{ create_or_delete, 2 }, { resize, 5 },
+	{ move_ring, 8 },        { add_queue, 1 },
+	{ change_nodes, 3 },     { back_up_or_restore, 3 },
 	{ recover, 3 },
 };
 
@@ -614,15 +654,33 @@ static void strike_at_change(struct history *h)
 	const struct sim_ring *ring = &sim->rings[entry->key % SIM_RINGS];
 
 	if (h->deletes && sim->ring_count > 1 && ring->exists &&
-	    ring->config.recovering && operator_is_free(h) && dice(h, 4) == 0)
-		sim_errand_begin(sim,
-				 sim->leader != 0 ? sim->leader : any_node(h),
-				 PETAL_S(2),
+	    ring->config.recovering && operator_is_free(h) && dice(h, 4) == 0) {
+		uint32_t node = sim->leader != 0 ? sim->leader : any_node(h);
+
+		sim_errand_begin(sim, node, PETAL_S(2),
 				 "{'op':'ring-delete','name':'r%u'}",
 				 ring->index);
-	else if (dice(h, 4) == 0)
+		if (dice(h, 4) != 0)
+			congest(h, node);
+	} else if (dice(h, 4) == 0) {
 		sim_after(sim, dice(h, PETAL_MS(1) << 2 * dice(h, 4)), go_wrong,
 			  h, 0);
+	}
+}
+
+/* A primary is held up while a backup offers its memory, and their connection is replaced. */
+static void strike_at_offer(struct history *h)
+{
+	struct sim *sim = h->sim;
+	uint32_t to = sim->offered_to;
+
+	sim->offered_to = 0;
+	if (to == 0 || !sim->has_old_wire || dice(h, 4) != 0)
+		return;
+	sim_suspend(sim, to, true);
+	mend_after(h, dice(h, 4 * sim->options.heartbeat_ns), SUSPENSION, to,
+		   0);
+	sim_disconnect(sim, sim->offered_by, to);
 }
 
 static void strike_at_new_run(struct history *h)
@@ -633,6 +691,30 @@ static void strike_at_new_run(struct history *h)
 		if (node->drive.has_part && node->d != NULL && dice(h, 4) == 0)
 			cut_power(h, id);
 		node->drive.has_part = false;
+	}
+}
+
+/* A node has just given its disk up, and another member of one of its rings fails, too. */
+static void strike_at_hang(struct history *h)
+{
+	struct sim *sim = h->sim;
+	const struct sim_node *node = sim->local;
+	bool is_hung = node->d != NULL && node->d->hang.is_hung;
+	bool is_new = is_hung && !h->was_hung[node->id];
+
+	h->was_hung[node->id] = is_hung;
+	for (unsigned i = 0; is_new && i < sim->ring_count; i++) {
+		uint32_t other;
+
+		if (!sim->rings[i].exists ||
+		    sim->rings[i].config.primary != node->id)
+			continue;
+		other = sim_member(sim, i, 1 + (unsigned)dice(h, 2));
+		if (dice(h, 4) != 0) {
+			sim_kill(sim, other, SIM_PROCESS);
+			hold(h, other, PETAL_S(1) + a_while_ns(h));
+		}
+		return;
 	}
 }
 
@@ -661,8 +743,9 @@ static void draw_network(struct history *h)
 		for (uint32_t b = 1; b <= SIM_NODES; b++) {
 			struct petal_link *link = h->sim->links[a][b];
 
+			h->delays_ns[a][b] = more_ns >> 2 * dice(h, 3);
 			petal_link_delay(link, PETAL_US(50),
-					 more_ns >> 2 * dice(h, 3));
+					 h->delays_ns[a][b]);
 			petal_link_lose(link, per_million, PETAL_MS(200));
 		}
 	}
@@ -684,8 +767,10 @@ static void begin(struct history *h, uint64_t seed)
 	draw_network(h);
 	sim->memory_ns = dice(h, 4) == 0 ? PETAL_MS(300) : 0;
 	sim->is_careless = dice(h, 2) == 0;
+	sim->is_preempted = dice(h, 3) == 0;
+	sim->has_old_wire = dice(h, 3) == 0;
 	h->is_reckless = dice(h, 6) == 0;
-	h->deletes = dice(h, 5) == 0;
+	h->deletes = dice(h, 3) == 0;
 	h->gap_ns = PETAL_MS(300) << dice(h, 4);
 	while (h->total_weight < 12) {
 		for (unsigned i = 0; i < COUNT(troubles); i++) {
@@ -700,6 +785,7 @@ static void begin(struct history *h, uint64_t seed)
 	}
 	sim_after(sim, dice(h, h->gap_ns), go_wrong, h, 1);
 	sim_after(sim, 0, supervise, h, 0);
+	sim_after(sim, 0, attend, h, 0);
 }
 
 static void end_faults(struct history *h)
@@ -708,10 +794,10 @@ static void end_faults(struct history *h)
 
 	sim_tell(sim, "* the faults end");
 	h->is_over = true;
-	sim->is_careless = false;
+	sim->is_careless = sim->is_preempted = false;
 	for (uint32_t id = 1; id <= SIM_NODES; id++) {
 		h->held_ns[id] = 0;
-		for (enum mend what = ISOLATION; what <= MEMORY; what++)
+		for (enum mend what = ISOLATION; what <= DELAY; what++)
 			mend_after(h, 0, what, id, 0);
 		for (uint32_t to = 1; to <= SIM_NODES; to++)
 			petal_link_lose(sim->links[id][to], 0, 0);
@@ -890,12 +976,32 @@ static void begin_move(struct history *h, const struct sim_ring *ring)
 		petal_kernel_step(sim->kernel, PETAL_CLOCK_NEVER);
 }
 
+/* The primary gets its next epoch, and loses its link to the leader of the registry. */
+static void cut_off_leader(struct history *h, const struct sim_ring *ring)
+{
+	struct sim *sim = h->sim;
+	uint32_t epoch = ring->config.epoch;
+
+	if (operator_is_free(h))
+		sim_errand_begin(
+			sim, ring->config.primary, PETAL_S(2),
+			"{'op':'ring-move','name':'r%u','primary':%u}",
+			ring->index,
+			sim_member(sim, ring->index,
+				   1 + (sim_member(sim, ring->index, 1) ==
+					sim->leader)));
+	while (!operator_is_free(h) && ring->config.epoch == epoch)
+		petal_kernel_step(sim->kernel, PETAL_CLOCK_NEVER);
+	if (sim->leader != 0)
+		sim_cut(sim, ring->config.primary, sim->leader, true);
+}
+
 /* One fault that lasts stops neither mem2 nor disk2, whatever the operator tries meanwhile. */
 static void outlast(struct history *h, struct sim_ring *ring)
 {
 	struct sim *sim = h->sim;
 	uint32_t node = sim_member(sim, ring->index, (unsigned)dice(h, 3));
-	uint64_t side = dice(h, 8);
+	uint64_t side = dice(h, 11);
 
 	if (!ring->exists || ring->shape.least == PETAL_LEVEL_MEM3 ||
 	    ring->shape.least == PETAL_LEVEL_DISK3 || ring->is_damaged ||
@@ -909,6 +1015,8 @@ static void outlast(struct history *h, struct sim_ring *ring)
 		sim_kill(sim, node, SIM_POWER);
 	else if (side == 2 && node != ring->config.primary)
 		sim_isolate(sim, node, true);
+	else if (side >= 8)
+		cut_off_leader(h, ring);
 	else
 		sim_disk(sim, node, side == 3 ? SIM_DISK_FAILS : SIM_DISK_HUNG);
 	if (dice(h, 4) == 0)
@@ -949,6 +1057,8 @@ void history_run(uint64_t seed, unsigned steps, struct history_counts *counts)
 		if (changes != sim->entries.count)
 			strike_at_change(&h);
 		strike_at_new_run(&h);
+		strike_at_offer(&h);
+		strike_at_hang(&h);
 		changes = sim->entries.count;
 	}
 	end_faults(&h);

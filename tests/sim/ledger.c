@@ -104,6 +104,10 @@ static void note_delay(struct sim_ring *ring, struct sim_epoch *epoch,
 		       const struct sim_deed *deed)
 {
 	uint64_t now_ns = sim_now_ns(ring->sim);
+	uint64_t delay_ns =
+		deed->queue == 0 && deed->numbers[0] != 0
+			? sim_message_delay_ns(ring, deed->numbers[0], SIM_WORK)
+			: 0;
 
 	if (record->record.type == PETAL_RECORD_TYPE_MEMO)
 		epoch->delayed_ns = 0;
@@ -113,10 +117,15 @@ static void note_delay(struct sim_ring *ring, struct sim_epoch *epoch,
 			   record->lsn < epoch->delayed_lsn + MEMO_RECORDS,
 		   "r%u writes no memo for the delay of lsn %" PRIu64,
 		   ring->index, epoch->delayed_lsn);
-	if (epoch->delayed_ns == 0 && deed->queue == 0 &&
-	    deed->numbers[0] != 0 &&
-	    sim_message_delay_ns(ring, deed->numbers[0], SIM_WORK) >
-		    PETAL_S(3)) {
+	SIM_EXPECT(ring->sim,
+		   delay_ns == 0 ||
+			   epoch->slot->primary.memos.accepted_ns >=
+				   deed->published_ns +
+					   sim_node_of(epoch->slot->daemon)
+						   ->clock_ns,
+		   "r%u dates the delay of lsn %" PRIu64 " before its put",
+		   ring->index, record->lsn);
+	if (epoch->delayed_ns == 0 && delay_ns > PETAL_S(3)) {
 		epoch->delayed_ns = now_ns;
 		epoch->delayed_lsn = record->lsn;
 	}

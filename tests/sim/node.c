@@ -125,6 +125,10 @@ static void world_say(const struct replica *d, enum daemon_level level,
 	node->was_full |= strstr(text, "no room for the old log") != NULL ||
 			  strstr(text, "drops its copy before") != NULL;
 	sim_tell(node->sim, "n%u: %s", node->id, text);
+	/* The wire of 0.2.0 may send an answer by a new connection, before its HELLO. */
+	if (node->sim->has_old_wire &&
+	    strstr(text, "a message of node") != NULL)
+		return;
 	SIM_EXPECT(node->sim, strstr(text, "cannot be read") == NULL,
 		   "n%u cannot read what a node has written", node->id);
 }
@@ -267,11 +271,21 @@ void sim_node_wake(struct sim_node *node)
 		step_by(node, sim_dice(node->sim, PETAL_US(100)));
 }
 
+/* A step is atomic. But the node may have read its clock at any time since the last one. */
+static uint64_t read_clock(struct sim_node *node)
+{
+	uint64_t now_ns = world_now_ns(node->d);
+
+	if (!node->sim->is_preempted || sim_dice(node->sim, 4) != 0)
+		return now_ns;
+	return now_ns - sim_dice(node->sim, now_ns - node->d->now_ns + 1);
+}
+
 static uint64_t step(struct sim_node *node)
 {
 	struct replica *d = node->d;
 
-	d->now_ns = world_now_ns(d);
+	d->now_ns = read_clock(node);
 	d->wire_ready = true;
 	d->journal_ready |= node->drive.ended_count > 0;
 	if (node->stage <= SIM_DRAINS && sim_registry_has_events(node))

@@ -12,6 +12,28 @@ static void finish(struct sim *sim, int status)
 	sim->errand = (struct sim_errand){ .status = status };
 }
 
+/* A node that has the ring says that it exists, whatever size is asked for. */
+static void check_create(struct sim *sim, int err)
+{
+	const json_t *request = sim->errand.request;
+	const char *name = json_string_value(json_object_get(request, "name"));
+	const char *op = json_string_value(json_object_get(request, "op"));
+
+	if (err != -EINVAL || op == NULL || name == NULL ||
+	    strcmp(op, "ring-create") != 0)
+		return;
+	for (unsigned i = 0; i < sim->ring_count; i++) {
+		const struct sim_ring *ring = &sim->rings[i];
+
+		SIM_EXPECT(sim,
+			   strcmp(name, ring->config.name) != 0 ||
+				   sim_slot(&sim->nodes[sim->errand.node],
+					    ring) == NULL,
+			   "n%u does not say that %s exists", sim->errand.node,
+			   name);
+	}
+}
+
 void sim_errand_answered(struct sim *sim, const json_t *answer)
 {
 	struct sim_errand *errand = &sim->errand;
@@ -23,6 +45,7 @@ void sim_errand_answered(struct sim *sim, const json_t *answer)
 	    json_integer_value(json_object_get(answer, "id")) != errand->id)
 		return;
 	errand->id = 0;
+	check_create(sim, err);
 	if (err == 0 && json_is_false(json_object_get(answer, "done")))
 		errand->status = -EINPROGRESS;
 	else if (err != errand->status || err == 0)

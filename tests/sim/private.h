@@ -210,6 +210,8 @@ struct sim_node {
 	uint32_t returned[SIM_RINGS];
 	/* The process that has closed each ring after its deletion. */
 	uint64_t closed_life[SIM_RINGS];
+	uint64_t forgotten_ns
+		[SIM_RINGS]; /* since when it has joined a primary that lacks it */
 	bool was_full; /* it has given up a log, because its journal was full */
 	bool kept_quota; /* its load has fitted, at some time since its journal is full */
 	uint64_t unruled_bytes; /* that its rings have got while its quota did not count */
@@ -221,6 +223,7 @@ struct sim_deed {
 	uint32_t numbers[2]; /* of messages, from 1 on; 0: none */
 	uint8_t queue;       /* in which it acknowledges them; 0: it puts one */
 	bool is_repeated;
+	uint64_t published_ns;
 	struct sim_spot spot; /* lsn 0: no primary has accepted it */
 };
 
@@ -242,6 +245,8 @@ struct sim_epoch {
 	const struct daemon_ring *slot;
 	uint64_t delayed_ns; /* since when a delay waits for its memo; 0: none does */
 	uint64_t delayed_lsn;
+	uint64_t probe_end_ns; /* of its primary, at the last look */
+	bool has_one_disk;
 	bool is_known;
 };
 
@@ -333,9 +338,13 @@ struct sim {
 	struct petal_link *links[SIM_NODES + 1][SIM_NODES + 1];
 	struct sim_ring rings[SIM_RINGS];
 	unsigned ring_count;
+	uint32_t offered_by,
+		offered_to;   /* the last OFFER that was sent; 0: none */
 	uint64_t next_number; /* for connections, keys and requests */
 	uint64_t memory_ns; /* a thread needs so long for the memory of a log */
-	bool is_careless;   /* programs die, stall and forget messages */
+	bool is_preempted; /* a node may get no CPU between the reading of its clock and its step */
+	bool has_old_wire; /* one poll may end a connection and begin the next one, as in 0.2.0 */
+	bool is_careless;       /* programs die, stall and forget messages */
 	struct sim_node *local; /* the host whose clock a program reads */
 	/* The registry. */
 	SIM_LIST(struct sim_entry) entries;
@@ -467,7 +476,7 @@ void sim_check(struct sim *sim, struct sim_node *node);
 void sim_check_stop(struct sim_node *node);
 /* The node has read its journal, and must have found what the checker counts on. */
 void sim_check_restored(struct sim_node *node);
-void sim_check_message(struct sim_node *node, const void *bytes);
+void sim_check_message(struct sim_node *node, uint32_t to, const void *bytes);
 
 /* ledger.c */
 /* Whether the log that ends at @end has the record @spot. */

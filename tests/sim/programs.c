@@ -156,6 +156,7 @@ static void find(struct sim_program *p)
 
 static void note_deed(struct sim_program *p, struct sim_deed deed)
 {
+	deed.published_ns = sim_now_ns(p->ring->sim);
 	*SIM_PUSH(p->ring->openings.at[p->opening].deeds) = deed;
 }
 

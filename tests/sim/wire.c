@@ -255,9 +255,11 @@ static int wire_poll(struct petal_wire *self, struct petal_wire_event *events,
 				event->cookie = take_cookie(peer);
 				continue;
 			}
-			/* The next UP has to come in a later call. */
 			peer->state = SIM_APART;
-			break;
+			/* The next UP has to come in a later call. */
+			if (!node->sim->has_old_wire)
+				break;
+			continue;
 		}
 		if (packet == NULL)
 			break;
@@ -331,7 +333,7 @@ static int wire_send(struct petal_wire *self, uint32_t id, const void *bytes,
 	if (peer->sends == PETAL_WIRE_SENDS_MAX)
 		return -EAGAIN;
 	peer->sends++;
-	sim_check_message(node, bytes);
+	sim_check_message(node, id, bytes);
 	post(node, id,
 	     (struct sim_packet){ .kind = MESSAGE,
 				  .connection = peer->connection,
