@@ -145,6 +145,7 @@ fabric_sources = journal_sources + journal_engines + files(
   'registry/transport.c',
   'registry/truncate.c',
   'replica/promise.c',
+  'router/rdma.c',
   'wire/gate.c',
   'wire/nameless.c',
   'wire/ofi.c',

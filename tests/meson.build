@@ -120,6 +120,7 @@ unit_fabric = {
     'about': 30,
     'begin': 30,
     'carried': 30,
+    'carrier': 120,
     'carry': 60,
     'config': 30,
     'control': 60,
@@ -265,6 +266,7 @@ unit_sources = {
   'alarm': files('../fabric/pipeline/alarm.c'),
   'begin': files('../fabric/program/begin.c'),
   'board': files('../fabric/pipeline/board.c'),
+  'carrier': files('../fabric/router/cxl.c', '../fabric/router/cxl_carrier.c'),
   'crew': files('../fabric/pipeline/crew.c'),
   'doctor': get_variable('doctor_sources', []),
   'end': lone_sources,
@@ -410,6 +412,7 @@ system_tests = {
   'accepted': 240,
   'adapter': 240,
   'badinput': 300,
+  'carriers': 120,
   'channel_commands': 120,
   'clerks': 300,
   'compare': 120,
@@ -1033,6 +1036,9 @@ if with_tests and with_fabric
     endif
     # Which petal runs by its name.
     uses = []
+    if name == 'carriers'
+      uses += petal_router
+    endif
     if name == 'failover' and with_bench
       uses += bench_failover
     endif

@@ -4,7 +4,12 @@
 
 #include <stddef.h>
 
+#include "fabric/router/cxl_carrier.h"
+#include "fabric/router/rdma.h"
+
 const struct router_carrier *const router_carriers[] = {
 	&router_tcp,
+	&router_rdma,
+	&router_cxl,
 	NULL,
 };

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_ROUTER_CXL_CARRIER_H
+#define PETAL_ROUTER_CXL_CARRIER_H
+
+#include "fabric/router/carrier.h"
+
+/**
+ * DOC: cxl_carrier - the streams of cxl.h in a DAX device or a file
+ *
+ * An address is the name of the other router and an absolute path, such as "n2/dev/dax0.0". The
+ * router whose name sorts first is side 0. It holds a lock on byte 0 of the device, and side 1 on
+ * byte 1. These locks exclude only processes of the same host.
+ *
+ * If another host has written this side's board last, listen() waits for PETAL_CXL_WATCH_NS.
+ */
+
+extern const struct router_carrier router_cxl;
+
+#endif

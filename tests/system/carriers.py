@@ -1,0 +1,131 @@
+"""Two routers carry channels over each carrier, while first one and then the other is killed.
+
+    carriers.py PETAL
+"""
+import json
+import os
+import pathlib
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+
+LIMIT_S = 120  # ends a hang only
+LINES = 20000
+PETAL = os.path.abspath(sys.argv[1])
+
+
+def until(look):
+    end = time.monotonic() + LIMIT_S
+    while not look():
+        assert time.monotonic() < end, "the event has not come"
+        time.sleep(0.02)
+
+
+class Host:
+    def __init__(self, base, node, *options):
+        self.env = {**os.environ, "PETAL_CHANNEL_DIR": str(base / node)}
+        self.words = ["router", "--node", node, "--key", base / "key", "--provider", "tcp",
+                      *options]
+        self.started = []
+        self.router = None
+
+    def start(self, *words, **options):
+        self.started.append(subprocess.Popen([PETAL, *map(str, words)], env=self.env, **options))
+        return self.started[-1]
+
+    def run(self, *words, feed=b""):
+        return subprocess.run([PETAL, *map(str, words)], env=self.env, input=feed, check=False,
+                              capture_output=True, timeout=LIMIT_S)
+
+    def restart(self):
+        if self.router:
+            self.router.kill()
+            self.router.wait()
+        self.router = self.start(*self.words)
+
+    def links(self):
+        said = self.run("router", "status", "--json").stdout or b'{"routers": []}'
+        return [link for router in json.loads(said)["routers"] for link in router["links"]]
+
+    def end(self):
+        for process in self.started:
+            process.kill()
+            process.wait()
+
+
+def numbers(batch):
+    return b"".join(b"%d\n" % number for number in range(batch * LINES, (batch + 1) * LINES))
+
+
+def survive(base, a, b):
+    with (base / "lines").open("wb") as out:
+        receiver = b.start("channel", "receive", "lines", "--count", 3 * LINES, stdout=out)
+    sender = a.start("channel", "send", "lines@b", stdin=subprocess.PIPE)
+    sent = b""
+    for batch, victim in enumerate((a, b, None)):
+        sender.stdin.write(numbers(batch))
+        sender.stdin.flush()
+        until(lambda before=len(sent): (base / "lines").stat().st_size > before)
+        sent += numbers(batch)
+        if victim:
+            victim.restart()
+    sender.stdin.close()
+    assert receiver.wait(LIMIT_S) == 0 and sender.wait(LIMIT_S) == 0
+    assert (base / "lines").read_bytes() == sent
+
+
+def carry(base, carrier, of_b, to_b):
+    a = Host(base, "a", "--peer", f"b={to_b}")
+    b = Host(base, "b", "--listen", of_b, "--export", "lines,large")
+    try:
+        b.restart()
+        a.restart()
+        survive(base, a, b)
+        large = os.urandom(5 << 20)
+        (base / "large").write_bytes(large)
+        sender = a.start("channel", "send", "large@b", "--file", base / "large")
+        assert b.run("channel", "receive", "large", "--whole").stdout == large
+        assert sender.wait(LIMIT_S) == 0
+        for host in (a, b):
+            until(lambda host=host: any(
+                (link["carrier"], link["up"], link["encrypted"]) == (carrier, True, False)
+                for link in host.links()))
+        for host in (a, b):
+            host.router.terminate()
+            assert host.router.wait(LIMIT_S) == 0
+    finally:
+        a.end()
+        b.end()
+
+
+def refuse(base, words, *options):
+    host = Host(base, "c", *options)
+    ended = host.run(*host.words)
+    assert ended.returncode == 1 and ended.stderr.count(b"\n") == 1, ended
+    assert words in ended.stderr.decode(), ended
+
+
+def free_port():
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return probe.getsockname()[1]
+
+
+def main():
+    with tempfile.TemporaryDirectory() as folder:
+        base = pathlib.Path(folder)
+        subprocess.run([PETAL, "router", "key", base / "key"], check=True)
+        memory = base / "memory"
+        address = f"rdma://127.0.0.1:{free_port()}"
+        refuse(base, "no provider 'none'", "--peer", f"b={address}", "--provider", "none")
+        refuse(base, "does not exist", "--peer", f"b=cxl://b{memory}")
+        memory.write_bytes(b"mine".ljust(9 << 20, b"\0"))
+        refuse(base, "holds other data", "--listen", f"cxl://b{memory}")
+        memory.write_bytes(bytes(9 << 20))
+        carry(base, "cxl", f"cxl://a{memory}", f"cxl://b{memory}")
+        carry(base, "rdma", address, address)
+
+
+main()

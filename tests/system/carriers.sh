@@ -1,0 +1,13 @@
+#!/bin/bash
+# petal router over RDMA (the provider tcp) and over shared memory (a file).
+#
+#   tests/system/carriers.sh PETAL
+
+set -euo pipefail
+
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=tests/system/sandbox.sh
+source "$here/sandbox.sh"
+
+(inside python3 -B "$here/carriers.py" "${1:?the petal program}")
+nothing_left 'the routers'
