@@ -213,13 +213,13 @@ class Guest(Machine):
 
     @ports: for the switch: the names of the adapters that may connect; for the others: the
     names of their own adapters
-    @hardware: more options of QEMU
+    @hardware: more options of QEMU. They come last, because a device goes to the newest bus
     """
 
     def __init__(self, lab: Lab, name: str, ports: list[str],
                  disk: pathlib.Path | None = None, switch: bool = False,
                  hardware: tuple[str, ...] = ()) -> None:
-        wires = list(hardware)
+        wires: list[str] = []
         if switch:
             wires += ["-netdev", "hubport,id=own,hubid=0",
                       "-device", f"virtio-net-pci,netdev=own,mac={mac(name)}"]
@@ -240,7 +240,7 @@ class Guest(Machine):
             "-kernel", str(lab.place / "kernel"), "-initrd", str(lab.place / "initrd"),
             "-append", "console=ttyS0 quiet panic=-1 mitigations=off no_timer_check tsc=reliable",
             "-virtfs", "local,path=/,mount_tag=host,security_model=none,readonly=on,"
-            "multidevs=remap", *wires])
+            "multidevs=remap", *wires, *hardware])
         lab.guests.append(self)
 
 
