@@ -321,6 +321,7 @@ unit_link_args = {
     '-Wl,--wrap=petal_log_open,--wrap=petal_log_segment_open',
     '-Wl,--wrap=petal_segment_room',
   ],
+  'carrier': '-Wl,--wrap=petal_clock_realtime_ns',
   'journal_file': '-Wl,--wrap=fsync',
   'say': '-Wl,--wrap=poll',
   'wire_adapter': '-Wl,--wrap=eventfd_read,--wrap=eventfd_write',

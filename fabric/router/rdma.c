@@ -113,7 +113,7 @@ static const char *why_ended(int err, bool was_up)
 	switch (err) {
 	case -ECONNREFUSED:
 		return "no router listens for RDMA there, or it has another "
-		       "key, or its clock differs by more than 30 s";
+		       "key";
 	case -ETIMEDOUT:
 		return was_up ? "the other router has been silent for 5 s"
 			      : "the other host does not answer over RDMA";
@@ -190,7 +190,6 @@ static bool has_refused(const struct hub *hub)
 
 	petal_wire_counters(hub->wire, &now);
 	return now.refused_token != hub->told.refused_token ||
-	       now.refused_clock != hub->told.refused_clock ||
 	       now.refused_resources != hub->told.refused_resources;
 }
 
@@ -537,20 +536,14 @@ static int tell_refusal(struct hub *hub, char why[ROUTER_WHY_BYTES])
 
 	petal_wire_counters(hub->wire, &hub->told);
 	if (hub->told.refused_token != before.refused_token) {
-		snprintf(why, ROUTER_WHY_BYTES,
-			 "the caller at %s does not have this router's key",
-			 petal_wire_stranger(hub->wire));
+		snprintf(
+			why, ROUTER_WHY_BYTES,
+			"it calls from %s, and does not have this router's key",
+			petal_wire_stranger(hub->wire));
 		return -PETAL_EAUTH;
 	}
-	if (hub->told.refused_clock != before.refused_clock) {
-		snprintf(why, ROUTER_WHY_BYTES,
-			 "a caller's clock differs by %lld s, expected at most "
-			 "30 s",
-			 llabs(hub->told.clock_ahead_ns / (int64_t)PETAL_S(1)));
-		return -ETIME;
-	}
 	snprintf(why, ROUTER_WHY_BYTES,
-		 "a caller was refused, because this router has too many "
+		 "this router has too many "
 		 "connections, or may lock too little memory (RLIMIT_MEMLOCK)");
 	return -ECONNREFUSED;
 }

@@ -12,7 +12,10 @@
  *
  * All nameless wires have the node id 0. A peer's id is only the number of a connection, and the
  * two ends may have different numbers for it. So two wires may have many connections. No connection
- * replaces another one, and no calls cross. A token proves only that the caller has the key.
+ * replaces another one, and no calls cross.
+ *
+ * A token of any time is valid, so the hosts' clocks need not agree. The token keeps out callers
+ * that have neither the key nor a copy of a token. So the wire's user must prove the key again.
  */
 
 /** petal_wire_set_nameless() - call it directly after petal_wire_open() with the node id 0 */

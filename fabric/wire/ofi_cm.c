@@ -455,10 +455,10 @@ int wire_cm_judge(struct petal_wire *wire, const uint8_t *data, size_t size,
 						&peer);
 	if ((err == 0 || err == -ETIME) && peer >= PETAL_WIRE_PEER_MAX)
 		err = -PETAL_EAUTH;
+	if ((err == 0 || err == -ETIME) && wire->is_nameless)
+		err = petal_wire_spare_peer(wire, &peer);
 	if (err == -ETIME)
 		return cm_judge_clock(wire, data, peer, &now);
-	if (err == 0 && wire->is_nameless)
-		err = petal_wire_spare_peer(wire, &peer);
 	if (err == -PETAL_EAUTH)
 		wire->counters.refused_token++;
 	else if (err != 0)

@@ -32,6 +32,16 @@ static struct {
 	unsigned fds;
 } t;
 
+uint64_t __wrap_petal_clock_realtime_ns(void);
+
+/* The time of day jumps by an hour at each look, so no two routers agree on it. */
+uint64_t __wrap_petal_clock_realtime_ns(void)
+{
+	static uint64_t now_ns = PETAL_S(1700000000);
+
+	return now_ns += PETAL_S(3600);
+}
+
 /* Polls all streams, and sleeps, until @goal has one of the bits @wanted. */
 static void await(struct router_stream *goal, unsigned wanted)
 {
