@@ -46,7 +46,7 @@ end() {
 
 # files_of FOLDER: what is in its files, and which these are.
 files_of() {
-	(cd "$sandbox/$1" && find . -type f -exec sha256sum {} + | sort)
+	(cd "$sandbox/$1" && find . -type f -exec cksum {} + | sort)
 }
 
 mkdir "$sandbox/original"

@@ -108,7 +108,7 @@ def lose_files(hosts, page):
         a.do(f"echo {message} | petal put orders.pipeline orders")
         settle(hosts)
     a.do("systemctl stop petald\njournal=/var/lib/petalith/journal.0\n"
-         "for at in $(grep -abo damaged-on-a $journal | cut -d: -f1); do\n"
+         "for at in $(head -c 16M $journal | grep -abo damaged-on-a | cut -d: -f1); do\n"
          "    printf X | dd of=$journal bs=1 seek=$at conv=notrunc status=none\ndone\n"
          "systemctl start petald\npetal", "DAMAGED", status=1)
     a.until("petal rings")

@@ -439,7 +439,7 @@ configuration_is_checked() {
 
 # Nothing is changed by what is refused.
 contents() {
-	find "$sandbox/1" -type f -print0 | sort -z | xargs -0 sha256sum
+	find "$sandbox/1" -type f -print0 | sort -z | xargs -0 cksum
 }
 
 key_is_for_its_owner_alone() {
