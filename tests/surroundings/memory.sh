@@ -3,6 +3,7 @@
 # shellcheck shell=bash disable=SC2154
 
 LIMIT_BYTES=$((8 << 20))
+memory=16M
 
 # where TYPE PATTERN: the mount point of such a hierarchy.
 where() {

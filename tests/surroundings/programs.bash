@@ -20,12 +20,11 @@
 source "$here/sandbox.sh"
 
 LIMIT_S=240 # ends a hang
-# "At once" takes longer where others want the CPUs as well.
-REFUSAL_S=$((10 + 10 * $(cut -d. -f1 /proc/loadavg) / $(nproc)))
 tests=$(dirname "$petal")/../tests
 work=$sandbox/work
 plan=$work/shop.pipeline
 programs='ring strangers petald pipeline demo probe'
+memory=1M # of the pipeline's ring
 failures=0
 mkdir "$work"
 
@@ -51,6 +50,11 @@ complain() {
 	failures=$((failures + 1))
 }
 
+# "At once" takes longer where others want the CPUs as well. They may have begun after this test.
+at_once_s() {
+	echo $((10 + 10 * $(cut -d. -f1 /proc/loadavg) / $(nproc)))
+}
+
 # judge PROGRAM STATUS SECONDS: a row of the table. What the program said is in $sandbox/PROGRAM.err.
 judge() {
 	local want did said lines verdict=''
@@ -72,7 +76,7 @@ judge() {
 			verdict="expected: ${want#works|}"
 		elif ((lines != 1)); then
 			verdict="$lines lines, expected one"
-		elif (($3 > REFUSAL_S)); then
+		elif (($3 > $(at_once_s))); then
 			verdict="only after $3 s"
 		fi
 		did+=": $said"
@@ -223,14 +227,15 @@ keep_pipeline() {
 # The pipeline, and those who use it. Where it does not start, they use one that was started as usual.
 try_pipeline() {
 	local status=0 begin=$SECONDS
-	cat >"$plan" <<-'END'
+	cat >"$plan" <<-END
 		[pipeline]
 		queues = in, out, kept
+		memory = $memory
 
 		[worker mark]
 		take = in
 		put = out
-		command = sed 's/$/ marked/'
+		command = sed 's/\$/ marked/'
 	END
 	if start_run surrounded; then
 		started
