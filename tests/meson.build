@@ -1072,7 +1072,9 @@ if with_tests and with_fabric
       args: [files('system' / name + '.sh'), petal, example],
       depends: [petald, petal_probe, petal_metrics, petal_router, uses],
       suite: 'system',
-      priority: seconds,
+      # It compares two rates, so it runs alone, after the others.
+      is_parallel: name != 'pullers',
+      priority: name == 'pullers' ? -1 : seconds,
       timeout: patience * seconds)
   endforeach
 

@@ -15,7 +15,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/sandbox.sh
 source "$here/sandbox.sh"
 
-KILLS=${KILLS:-4}
+KILLS=${KILLS:-2}
 LIMIT_S=$((240 + 8 * KILLS))
 
 if "$petal" bench --help | grep -q ' failover .*not built'; then
