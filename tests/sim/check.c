@@ -15,6 +15,7 @@
 
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/message.h"
+#include "fabric/replica/replace.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
 #include "fabric/replica/voices.h"
@@ -476,6 +477,19 @@ static void watch_quota(struct sim_node *node)
 			   journal.capacity_bytes + 3 * node->unruled_bytes;
 }
 
+static bool is_heir_unproven(const struct sim_ring *ring,
+			     const struct daemon_ring *slot)
+{
+	const struct daemon_reshape *reshape = &slot->reshape;
+	int i = petal_ring_config_member(&slot->config, reshape->heir);
+
+	return i >= 0 && slot->primary.members[i].attached &&
+	       ring->sim->nodes[reshape->heir].drive.state != SIM_DISK_WELL &&
+	       slot->primary.members[i].disk_pos < reshape->probe_pos &&
+	       slot->daemon->now_ns <
+		       reshape->probe_ns + DAEMON_REPLACE_PROBE_NS;
+}
+
 /* A handover needs two disks. Each probe for it costs a record, so hopeless ones fill the ring. */
 static void watch_probe(struct sim_ring *ring, const struct daemon_ring *slot)
 {
@@ -490,6 +504,12 @@ static void watch_probe(struct sim_ring *ring, const struct daemon_ring *slot)
 		   !has_one || !epoch->has_one_disk ||
 			   end_ns <= epoch->probe_end_ns,
 		   "r%u probes for a handover with one disk", ring->index);
+	SIM_EXPECT(ring->sim,
+		   slot->reshape.heir == epoch->heir ||
+			   !is_heir_unproven(ring, slot),
+		   "r%u stops for an heir whose disk has not answered",
+		   ring->index);
+	epoch->heir = slot->reshape.heir;
 	epoch->has_one_disk = has_one;
 	epoch->probe_end_ns = end_ns;
 }

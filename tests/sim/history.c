@@ -215,10 +215,15 @@ static void move_cut(struct history *h, uint32_t node)
 
 	for (uint32_t id = 1; id <= SIM_NODES; id++)
 		sim_isolate(h->sim, id, false);
-	isolate(h, node);
-	if (ring->exists && dice(h, 3) == 0)
-		sim_kill(h->sim, ring->config.primary,
-			 dice(h, 2) == 0 ? SIM_PROCESS : SIM_POWER);
+	if (!ring->exists || dice(h, 2) == 0) {
+		isolate(h, node);
+		return;
+	}
+	/* This cut may outlast the restart of the primary, and the wait for a third member. */
+	sim_isolate(h->sim, node, true);
+	mend_after(h, dice(h, PETAL_S(5)), ISOLATION, node, 0);
+	sim_kill(h->sim, ring->config.primary,
+		 dice(h, 2) == 0 ? SIM_PROCESS : SIM_POWER);
 }
 
 /* The registry has connections of its own, so its news may overtake the node's messages. */
@@ -315,6 +320,26 @@ static void spoil_disk(struct history *h, uint32_t node, enum sim_disk state,
 static void slow_disk(struct history *h, uint32_t node)
 {
 	spoil_disk(h, node, SIM_DISK_SLOW, 2 * a_while_ns(h));
+}
+
+static void cut_all_power(void *arg, const void *bytes, size_t length)
+{
+	struct history *h = arg;
+
+	(void)bytes;
+	(void)length;
+	for (unsigned i = 0; !h->is_over && i < h->sim->list.count; i++)
+		cut_power(h, h->sim->list.at[i].member.node);
+}
+
+/* All disks lag behind the memory when the power goes, so that a recovery loses records. */
+static void brown_out(struct history *h, uint32_t node)
+{
+	(void)node;
+	for (unsigned i = 0; i < h->sim->list.count; i++)
+		spoil_disk(h, h->sim->list.at[i].member.node, SIM_DISK_SLOW,
+			   PETAL_MS(600));
+	sim_after(h->sim, dice(h, PETAL_MS(600)), cut_all_power, h, 0);
 }
 
 static void hang_disk(struct history *h, uint32_t node)
@@ -477,20 +502,25 @@ static void attend(void *arg, const void *bytes, size_t length)
 {
 	struct history *h = arg;
 	struct sim *sim = h->sim;
-	const struct sim_ring *ring = any_ring(h);
-	uint32_t node = ring->config.primary;
 
 	(void)bytes;
 	(void)length;
 	if (h->is_over)
 		return;
-	if (ring->exists && sim->nodes[node].d != NULL &&
-	    (sim->nodes[node].d->hang.is_hung ||
-	     sim->nodes[node].drive.has_failed))
-		move_to(h, node, ring,
-			sim_member(sim, ring->index, 1 + (unsigned)dice(h, 2)));
-	else if (operator_is_free(h) && dice(h, 64) == 0)
-		create_again(h, ring);
+	for (unsigned i = 0; i < sim->ring_count; i++) {
+		const struct sim_ring *ring = &sim->rings[i];
+		const struct sim_node *node = &sim->nodes[ring->config.primary];
+
+		if (ring->exists && node->d != NULL &&
+		    (node->d->hang.is_hung || node->drive.has_failed))
+			move_to(h, node->id, ring,
+				sim_member(sim, i,
+					   sim_is_up(sim, sim_member(sim, i, 1))
+						   ? 1
+						   : 2));
+	}
+	if (operator_is_free(h) && dice(h, 64) == 0)
+		create_again(h, any_ring(h));
 	sim_after(sim, dice(h, PETAL_MS(300)), attend, h, 0);
 }
 
@@ -611,18 +641,31 @@ static void back_up_or_restore(struct history *h, uint32_t id)
 }
 
 static const struct trouble troubles[] = {
-	{ cut_link, 4 },         { cut_one_way, 2 },
-	{ isolate, 4 },          { move_cut, 4 },
-	{ congest, 2 },          { disconnect, 4 },
-	{ suspend, 3 },          { kill_process, 6 },
-	{ cut_power, 4 },        { stop, 3 },
-	{ end_all, 2 },          { lose_disk, 3 },
-	{ slow_disk, 4 },        { hang_disk, 5 },
-	{ fail_disk, 2 },        { starve, 1 },
-	{ rest_takers, 2 },      { damage, 3 },
-	{ create_or_delete, 2 }, { resize, 5 },
-	{ move_ring, 8 },        { add_queue, 1 },
-	{ change_nodes, 3 },     { back_up_or_restore, 3 },
+	{ cut_link, 4 },
+	{ cut_one_way, 2 },
+	{ isolate, 4 },
+	{ move_cut, 4 },
+	{ congest, 2 },
+	{ disconnect, 4 },
+	{ suspend, 3 },
+	{ kill_process, 6 },
+	{ cut_power, 4 },
+	{ stop, 3 },
+	{ end_all, 2 },
+	{ brown_out, 2 },
+	{ lose_disk, 3 },
+	{ slow_disk, 4 },
+	{ hang_disk, 5 },
+	{ fail_disk, 2 },
+	{ starve, 1 },
+	{ rest_takers, 2 },
+	{ damage, 3 },
+	{ create_or_delete, 2 },
+	{ resize, 5 },
+	{ move_ring, 8 },
+	{ add_queue, 1 },
+	{ change_nodes, 3 },
+	{ back_up_or_restore, 3 },
 	{ recover, 3 },
 };
 
@@ -1001,7 +1044,7 @@ static void outlast(struct history *h, struct sim_ring *ring)
 {
 	struct sim *sim = h->sim;
 	uint32_t node = sim_member(sim, ring->index, (unsigned)dice(h, 3));
-	uint64_t side = dice(h, 11);
+	uint64_t side = dice(h, 9);
 
 	if (!ring->exists || ring->shape.least == PETAL_LEVEL_MEM3 ||
 	    ring->shape.least == PETAL_LEVEL_DISK3 || ring->is_damaged ||
@@ -1063,7 +1106,7 @@ void history_run(uint64_t seed, unsigned steps, struct history_counts *counts)
 	}
 	end_faults(&h);
 	settle_all(&h);
-	if (dice(&h, 4) != 0) {
+	for (uint64_t n = 1 + dice(&h, 2); n > 0; n--) {
 		outlast(&h, any_ring(&h));
 		settle_all(&h);
 	}

@@ -246,6 +246,7 @@ struct sim_epoch {
 	uint64_t delayed_ns; /* since when a delay waits for its memo; 0: none does */
 	uint64_t delayed_lsn;
 	uint64_t probe_end_ns; /* of its primary, at the last look */
+	uint32_t heir;
 	bool has_one_disk;
 	bool is_known;
 };

@@ -3,10 +3,9 @@
  * A second failure hits a ring during its recovery. The ring keeps what the levels promise, and
  * reports each loss. Most assertions are those of the simulator's checker.
  */
-#include "tests/unit/fabric/scene.h"
-
 #include "tests/sim/private.h"
 #include "tests/sim/sim.h"
+#include "tests/unit/fabric/scene.h"
 
 #define RUN_UNTIL(condition)                                             \
 	for (uint64_t end_ns = sim_now_ns(sim) + LONG_NS; !(condition);) \
