@@ -2,12 +2,15 @@
 # share is how two processes are paired, timed, counted and printed.
 bench_support_sources = files(
   '../fabric/program/begin.c',
+  '../fabric/report/headline.c',
+  '../fabric/report/table.c',
   'method/contest.c',
   'method/contest_rows.c',
   'method/duplex.c',
   'method/flow.c',
   'method/flow_leg.c',
   'method/limit.c',
+  'method/machine.c',
   'method/median.c',
   'method/nest.c',
   'method/note.c',
@@ -133,7 +136,7 @@ if with_bench
 
   bench_dep = declare_dependency(
     link_with: bench_support,
-    dependencies: [with_fabric ? node_dep : libpetalith_dep, threads_dep])
+    dependencies: [with_fabric ? node_dep : libpetalith_dep, threads_dep, cc.find_library('m')])
 
   # Rings of other people that are compiled into the caller: ck_ring is headers
   # only, and of DPDK nothing but its ring is linked.

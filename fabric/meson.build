@@ -453,8 +453,13 @@ petal_sources = doctor_sources + files(
   'report/bench.c',
   'report/bench_change.c',
   'report/bench_compare.c',
+  'report/bench_percentiles.c',
+  'report/bench_plot.c',
   'report/bench_report.c',
+  'report/bench_rows.c',
   'report/bench_run.c',
+  'report/headline.c',
+  'report/table.c',
 )
 
 # Loaded before libfabric, although petald calls nothing of them: absent/absent.h.

@@ -1,14 +1,14 @@
 #include "bench/method/row.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <limits.h>
-#include <poll.h>
-#include <sched.h>
+#include <math.h>
+#include <stdlib.h>
 #include <string.h>
-#include <sys/utsname.h>
 #include <time.h>
+#include <unistd.h>
+
+#include "fabric/report/table.h"
 
 /* The build writes it; a program built by hand does not know its commit. */
 #if __has_include("bench/commit.h")
@@ -18,17 +18,11 @@
 #endif
 
 #define BAR_MAX 60u
-#define BUSY_SAMPLE_MS 100
-/* From this share on, other programs disturb a measurement. */
-#define BUSY_PERCENT 25u
 
-struct machine {
-	char cpu[128];
-	int cpus;
-	struct utsname kernel;
-	bool hugepages;
-	char date[32];
-};
+/* A program prints one table, even if it has several sinks. */
+static struct petal_table table;
+/* The process that prints the table. Its children inherit its handlers of exit(). */
+static pid_t printer;
 
 void petal_row_init(struct petal_row *row, const char *bench)
 {
@@ -45,6 +39,55 @@ void petal_row_init(struct petal_row *row, const char *bench)
 	row->window = 1;
 }
 
+/* The middle of a bucket, as shm/histogram.h draws them. */
+static double bucket_ns(unsigned bucket)
+{
+	unsigned each = 1u << PETAL_HISTOGRAM_BITS;
+
+	if (bucket < 2 * each)
+		return bucket;
+	return ldexp(each + bucket % each + 0.5, (int)(bucket / each) - 1);
+}
+
+static void take_moments(struct petal_row *row,
+			 const struct petal_histogram *histogram)
+{
+	double mean = 0, variance = 0, n = (double)histogram->count;
+
+	for (unsigned i = 0; i < PETAL_HISTOGRAM_BUCKETS; i++)
+		mean += (double)histogram->bucket[i] / n * bucket_ns(i);
+	for (unsigned i = 0; i < PETAL_HISTOGRAM_BUCKETS; i++)
+		variance += (double)histogram->bucket[i] / n *
+			    (bucket_ns(i) - mean) * (bucket_ns(i) - mean);
+	row->mean_ns = mean;
+	row->deviation_ns = sqrt(variance);
+}
+
+static void take_percentile(struct petal_row *row,
+			    const struct petal_histogram *histogram,
+			    uint32_t ppm)
+{
+	row->percentiles[row->percentile_count++] = (struct petal_percentile){
+		.ppm = ppm,
+		.ns = petal_histogram_quantile(histogram, ppm),
+	};
+}
+
+/* Seven steps for each further nine, as long as a sample lies above the step. */
+static void take_percentiles(struct petal_row *row,
+			     const struct petal_histogram *histogram)
+{
+	static const uint32_t above[] = { 100, 75, 50, 40, 30, 20, 15 };
+
+	for (uint32_t unit = 10000; unit > 0; unit /= 10)
+		for (size_t i = 0; i < sizeof(above) / sizeof(*above); i++)
+			if (row->n * above[i] * unit >= PETAL_HISTOGRAM_MAX)
+				take_percentile(row, histogram,
+						PETAL_HISTOGRAM_MAX -
+							above[i] * unit);
+	take_percentile(row, histogram, PETAL_HISTOGRAM_MAX);
+}
+
 void petal_row_take(struct petal_row *row,
 		    const struct petal_histogram *histogram)
 {
@@ -54,6 +97,11 @@ void petal_row_take(struct petal_row *row,
 	row->p999_ns =
 		petal_histogram_quantile(histogram, PETAL_HISTOGRAM_P999);
 	row->max_ns = histogram->max;
+	row->percentile_count = 0;
+	if (row->n == 0)
+		return;
+	take_moments(row, histogram);
+	take_percentiles(row, histogram);
 }
 
 static void print_string(FILE *out, const char *text)
@@ -110,6 +158,27 @@ static void print_key_fraction(FILE *out, const char *key, double value)
 	print_key_parts(out, key, value, 3);
 }
 
+static void print_optional_keys(FILE *out, const struct petal_row *row)
+{
+	if (row->due_per_s > 0)
+		print_key_count(out, "due_per_s", row->due_per_s);
+	if (row->two_hosts)
+		print_key_fraction(out, "far_cpu_ns_per_msg",
+				   row->far_cpu_ns_per_msg);
+	if (row->energy_nj_per_msg > 0)
+		print_key_fraction(out, "energy_nj_per_msg",
+				   row->energy_nj_per_msg);
+	if (row->n == 0 || row->percentile_count == 0)
+		return;
+	print_key_fraction(out, "mean_ns", row->mean_ns);
+	print_key_fraction(out, "deviation_ns", row->deviation_ns);
+	fputs(",\"percentiles\":[", out);
+	for (unsigned i = 0; i < row->percentile_count; i++)
+		fprintf(out, "%s[%" PRIu32 ",%" PRIu64 "]", i ? "," : "",
+			row->percentiles[i].ppm, row->percentiles[i].ns);
+	fputc(']', out);
+}
+
 static void print_json(FILE *out, const struct petal_row *row)
 {
 	fputs("{\"bench\":", out);
@@ -135,49 +204,8 @@ static void print_json(FILE *out, const struct petal_row *row)
 	print_key_fraction(out, "floor_ratio", row->floor_ratio);
 	print_key_string(out, "version", row->version);
 	print_key_string(out, "note", row->note);
+	print_optional_keys(out, row);
 	fputs("}\n", out);
-}
-
-/* From how many producers to how many consumers, and how many at a time. */
-static void print_heading(FILE *out)
-{
-	fprintf(out,
-		"%-8s %-11s %-14s %-5s %-5s %7s %5s %6s %9s %9s %9s %9s %10s"
-		" %10s %10s %8s  %s\n",
-		"bench", "case", "impl", "wait", "level", "bytes", "N:M",
-		"window", "n", "p50 us", "p99 us", "p99.9 us", "max us",
-		"msgs/s", "cpu us/msg", "x floor", "version; note");
-}
-
-/* A bench of rates has no latencies. */
-static void print_us(FILE *out, const struct petal_row *row, int width,
-		     uint64_t ns)
-{
-	if (row->n > 0 && row->max_ns > 0)
-		fprintf(out, " %*.2f", width, (double)ns / 1e3);
-	else
-		fprintf(out, " %*s", width, "-");
-}
-
-static void print_text(FILE *out, const struct petal_row *row)
-{
-	fprintf(out,
-		"%-8s %-11s %-14s %-5s %-5s %7" PRIu64 " %2u:%-2u %6u"
-		" %9" PRIu64,
-		row->bench, *row->question ? row->question : "-", row->impl,
-		row->wait, row->level, row->bytes, row->producers,
-		row->consumers, row->window, row->n);
-	print_us(out, row, 9, row->p50_ns);
-	print_us(out, row, 9, row->p99_ns);
-	print_us(out, row, 9, row->p999_ns);
-	print_us(out, row, 10, row->max_ns);
-	if (row->n > 0)
-		fprintf(out, " %10.0f %10.3f %8.2f", row->msgs_per_s,
-			row->cpu_ns_per_msg / 1e3, row->floor_ratio);
-	else
-		fprintf(out, " %10s %10s %8s", "-", "-", "-");
-	fprintf(out, "  %s%s%s\n", row->version,
-		*row->version && *row->note ? "; " : "", row->note);
 }
 
 /* A row that did not reach its reader must not look like one that did. */
@@ -189,17 +217,40 @@ static int flush(FILE *out)
 	return 0;
 }
 
+int petal_row_finish(struct petal_row_sink *sink)
+{
+	petal_table_finish(&table, sink->out);
+	return flush(sink->out);
+}
+
+static void finish_at_exit(void)
+{
+	struct petal_row_sink sink = { .out = stdout };
+
+	/* The program has already reported an earlier error of the stream. */
+	if (getpid() != printer || ferror(stdout) ||
+	    petal_row_finish(&sink) == 0)
+		return;
+	fprintf(stderr, "%s: cannot write to standard output\n",
+		program_invocation_short_name);
+	_exit(1);
+}
+
 int petal_row_print(struct petal_row_sink *sink, const struct petal_row *row)
 {
+	int err;
+
 	if (sink->json) {
 		print_json(sink->out, row);
 		return flush(sink->out);
 	}
-	if (!sink->headed)
-		print_heading(sink->out);
+	if (sink->out == stdout && printer == 0) {
+		printer = getpid();
+		atexit(finish_at_exit);
+	}
 	sink->headed = true;
-	print_text(sink->out, row);
-	return flush(sink->out);
+	err = petal_table_add(&table, sink->out, row);
+	return err < 0 ? err : flush(sink->out);
 }
 
 static void print_usl_json(FILE *out, const struct petal_row *row,
@@ -229,12 +280,10 @@ int petal_row_usl_print(struct petal_row_sink *sink,
 		print_usl_json(sink->out, row, points, usl);
 	else
 		fprintf(sink->out,
-			"%-8s %-11s %-14s %-5s window %-3u sigma %.4f, kappa "
-			"%.5f, lambda %.2f M/s; %u rows, off by %.0f %% at "
-			"most\n",
-			row->bench, *row->question ? row->question : "-",
-			row->impl, row->wait, row->window, usl->sigma,
-			usl->kappa, usl->lambda / 1e6, points,
+			" %s %s %s x%u: sigma %.4f, kappa %.5f, lambda %.2f M/s; "
+			"%u rows, off by %.0f %%\n",
+			row->impl, row->question, row->wait, row->window,
+			usl->sigma, usl->kappa, usl->lambda / 1e6, points,
 			usl->error * 100);
 	return flush(sink->out);
 }
@@ -304,151 +353,49 @@ int petal_row_ticks_print(struct petal_row_sink *sink,
 	return flush(sink->out);
 }
 
-/* Not every architecture has a model name; its own name is better than none. */
-static void read_cpu(struct machine *machine)
+int petal_row_host_print(struct petal_row_sink *sink, const char *key,
+			 const struct petal_machine *machine)
 {
-	FILE *file = fopen("/proc/cpuinfo", "re");
-	char line[512];
-
-	snprintf(machine->cpu, sizeof(machine->cpu), "%.120s",
-		 machine->kernel.machine);
-	if (!file)
-		return;
-	while (fgets(line, sizeof(line), file)) {
-		char *value = strstr(line, ": ");
-
-		if (!value || strncmp(line, "model name", 10) != 0)
-			continue;
-		value[strcspn(value, "\n")] = '\0';
-		snprintf(machine->cpu, sizeof(machine->cpu), "%.120s",
-			 value + 2);
-		break;
-	}
-	fclose(file);
-}
-
-static int read_cpus(void)
-{
-	cpu_set_t set;
-
-	if (sched_getaffinity(0, sizeof(set), &set) != 0)
-		return 0;
-	return CPU_COUNT(&set);
-}
-
-static bool read_pool(const char *size)
-{
-	char path[PATH_MAX];
-	unsigned long pages = 0;
-	FILE *file;
-
-	snprintf(path, sizeof(path), "/sys/kernel/mm/hugepages/%s/nr_hugepages",
-		 size);
-	file = fopen(path, "re");
-	if (!file)
-		return false;
-	if (fscanf(file, "%lu", &pages) != 1)
-		pages = 0;
-	fclose(file);
-	return pages > 0;
-}
-
-static bool read_hugepages(void)
-{
-	DIR *dir = opendir("/sys/kernel/mm/hugepages");
-	struct dirent *entry;
-	bool any = false;
-
-	if (!dir)
-		return false;
-	while (!any && (entry = readdir(dir)))
-		any = entry->d_name[0] != '.' && read_pool(entry->d_name);
-	closedir(dir);
-	return any;
-}
-
-/* Adds up the ticks of the CPUs that this process may use. */
-static void read_ticks(uint64_t *ret_all, uint64_t *ret_idle)
-{
-	FILE *file = fopen("/proc/stat", "re");
-	uint64_t user, nice, system, idle, io;
-	char line[256];
-	cpu_set_t set;
-	int cpu;
-
-	*ret_all = *ret_idle = 0;
-	if (!file)
-		return;
-	if (sched_getaffinity(0, sizeof(set), &set) != 0)
-		CPU_ZERO(&set);
-	while (fgets(line, sizeof(line), file) && !strncmp(line, "cpu", 3))
-		if (line[3] != ' ' &&
-		    sscanf(line + 3,
-			   "%d %" SCNu64 " %" SCNu64 " %" SCNu64 " %" SCNu64
-			   " %" SCNu64,
-			   &cpu, &user, &nice, &system, &idle, &io) == 6 &&
-		    CPU_ISSET(cpu, &set)) {
-			*ret_all += user + nice + system + idle + io;
-			*ret_idle += idle + io;
-		}
-	fclose(file);
-}
-
-/* This process sleeps meanwhile, so all CPU time is that of others. */
-static unsigned read_busy_percent(void)
-{
-	uint64_t all[2], idle[2];
-
-	read_ticks(&all[0], &idle[0]);
-	poll(NULL, 0, BUSY_SAMPLE_MS);
-	read_ticks(&all[1], &idle[1]);
-	if (idle[1] < idle[0] || idle[1] - idle[0] >= all[1] - all[0])
-		return 0;
-	return (unsigned)(100 - 100 * (idle[1] - idle[0]) / (all[1] - all[0]));
-}
-
-static void read_machine(struct machine *machine)
-{
+	char verdict[PETAL_MACHINE_VERDICT_BYTES], date[32], line[768];
+	bool busy = petal_machine_judge(machine, verdict);
 	time_t now = time(NULL);
+	FILE *out = sink->out;
 	struct tm utc;
 
-	memset(machine, 0, sizeof(*machine));
-	uname(&machine->kernel);
-	read_cpu(machine);
-	machine->cpus = read_cpus();
-	machine->hugepages = read_hugepages();
-	gmtime_r(&now, &utc);
-	strftime(machine->date, sizeof(machine->date), "%Y-%m-%dT%H:%M:%SZ",
-		 &utc);
+	strftime(date, sizeof(date), "%Y-%m-%dT%H:%M:%SZ",
+		 gmtime_r(&now, &utc));
+	if (!sink->json) {
+		bool is_own = strcmp(key, "machine") == 0;
+
+		table.busy |= busy;
+		snprintf(line, sizeof(line),
+			 "%s%s, %u cpus, Linux %s, hugepages %s%s%s%s",
+			 is_own ? "" : "Listener: ", machine->cpu,
+			 machine->cpus, machine->kernel,
+			 machine->hugepages ? "yes" : "no", is_own ? ", " : "",
+			 is_own ? date : "", is_own ? ", " PETAL_COMMIT : "");
+		petal_table_wrap(out, "", line);
+		if (*verdict)
+			petal_table_wrap(out, "  ", verdict);
+		return flush(out);
+	}
+	fprintf(out, "{\"%s\":{\"cpu\":", key);
+	print_string(out, machine->cpu);
+	print_key_count(out, "cpus", machine->cpus);
+	print_key_string(out, "kernel", machine->kernel);
+	print_key_bool(out, "hugepages", machine->hugepages);
+	print_key_bool(out, "busy", busy);
+	print_key_string(out, "verdict", verdict);
+	print_key_string(out, "date", date);
+	print_key_string(out, "commit", PETAL_COMMIT);
+	fputs("}}\n", out);
+	return flush(out);
 }
 
 int petal_row_machine_print(struct petal_row_sink *sink)
 {
-	struct machine machine;
-	FILE *out = sink->out;
-	bool busy;
+	struct petal_machine machine;
 
-	read_machine(&machine);
-	busy = read_busy_percent() >= BUSY_PERCENT;
-	if (!sink->json) {
-		fprintf(out, "%s, %d cpus, Linux %s, hugepages %s, %s, %s\n",
-			machine.cpu, machine.cpus, machine.kernel.release,
-			machine.hugepages ? "yes" : "no", machine.date,
-			PETAL_COMMIT);
-		if (busy)
-			fputs("Other programs use the CPUs, so these figures "
-			      "are worse than on a quiet machine.\n",
-			      out);
-		return flush(out);
-	}
-	fputs("{\"machine\":{\"cpu\":", out);
-	print_string(out, machine.cpu);
-	print_key_count(out, "cpus", (uint64_t)machine.cpus);
-	print_key_string(out, "kernel", machine.kernel.release);
-	print_key_bool(out, "hugepages", machine.hugepages);
-	print_key_bool(out, "busy", busy);
-	print_key_string(out, "date", machine.date);
-	print_key_string(out, "commit", PETAL_COMMIT);
-	fputs("}}\n", out);
-	return flush(out);
+	petal_machine_read(&machine);
+	return petal_row_host_print(sink, "machine", &machine);
 }

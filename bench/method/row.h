@@ -6,7 +6,9 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "bench/method/machine.h"
 #include "bench/method/usl.h"
+#include "fabric/report/row.h"
 #include "shm/histogram.h"
 
 #ifdef __cplusplus
@@ -17,69 +19,27 @@ extern "C" {
  * DOC: row - one result, as a line
  *
  * Every bench program prints the same lines: first the machine, then one row
- * per thing measured. As JSON each is one object on one line, with all keys
+ * per thing measured. As JSON each is one object on one line, with these keys
  * always there and always in this order, so that a reader needs no schema:
  *
  *    {"machine":{"cpu":"...","cpus":2,"kernel":"...","hugepages":true,
- *     "busy":false,"date":"...","commit":"..."}}
+ *     "busy":false,"verdict":"","date":"...","commit":"..."}}
  *    {"bench":"rpc","case":"","impl":"af_unix","peer":true,"floor":false,
  *     "bytes":256,"producers":1,"consumers":1,"window":1,"wait":"sleep",
  *     "level":"none","rounds":10,"n":4000,"p50_ns":0,"p99_ns":0,"p999_ns":0,
  *     "max_ns":0,"msgs_per_s":0,"cpu_ns_per_msg":0,"floor_ratio":0,
  *     "version":"...","note":""}
  *
- * Otherwise as text, aligned, with the units in the heading. Something that
- * could not run is a row too: n is 0 and the note says why.
+ * More keys follow in the rows that have them: due_per_s, far_cpu_ns_per_msg,
+ * energy_nj_per_msg, and from a histogram mean_ns, deviation_ns and
+ * percentiles, which is a list of [parts per million, nanoseconds].
+ *
+ * As text, the rows are a table (fabric/report/table.h). Its notes and its
+ * headline follow when the program exits. Something that could not run is a row
+ * too: n is 0 and the note says why.
  *
  * Strings are bytes of UTF-8; what JSON cannot hold is escaped.
  */
-
-/**
- * struct petal_row - one result
- * @bench: the question
- * @question: the sub-question, "" if there is none; the key "case"
- * @impl: who answered it
- * @wait: "spin" or "sleep"
- * @level: the level of the guarantee, "none" without one
- * @version: of what answered
- * @note: whatever a reader must know to judge the row; "" if nothing
- * @peer: something that a user could take instead of us
- * @floor: what the machine can do at all
- * @bytes: of payload per message; 0 when none moves
- * @producers: parties that send
- * @consumers: parties that receive
- * @window: messages in flight, or in one call
- * @rounds: in how many the samples were taken
- * @n: samples; 0 means that it did not run
- * @p50_ns: and the following: what n samples gave
- * @msgs_per_s: rate
- * @cpu_ns_per_msg: processor time of all parties together
- * @floor_ratio: this p50 over the floor's p50 of the same rounds; 0 if unknown
- */
-struct petal_row {
-	const char *bench;
-	const char *question;
-	const char *impl;
-	const char *wait;
-	const char *level;
-	const char *version;
-	const char *note;
-	bool peer;
-	bool floor;
-	uint64_t bytes;
-	unsigned producers;
-	unsigned consumers;
-	unsigned window;
-	unsigned rounds;
-	uint64_t n;
-	uint64_t p50_ns;
-	uint64_t p99_ns;
-	uint64_t p999_ns;
-	uint64_t max_ns;
-	double msgs_per_s;
-	double cpu_ns_per_msg;
-	double floor_ratio;
-};
 
 /**
  * struct petal_row_sink - where rows go
@@ -104,8 +64,8 @@ struct petal_row_sink {
 void petal_row_init(struct petal_row *row, const char *bench);
 
 /**
- * petal_row_take() - take n, p50, p99, p99.9 and the maximum from samples
- * @row: whose five fields are written
+ * petal_row_take() - take n, the percentiles, the mean and the deviation from samples
+ * @row: whose fields are written
  * @histogram: of nanoseconds
  */
 void petal_row_take(struct petal_row *row,
@@ -153,16 +113,30 @@ int petal_row_ticks_print(struct petal_row_sink *sink,
 			  unsigned count, uint64_t tick_ns);
 
 /**
- * petal_row_machine_print() - print the line that describes this machine
+ * petal_row_machine_print() - judge this machine, and print the line that describes it
  * @sink: where to
  *
- * cpus counts those that this process may use. hugepages says whether any are
- * set aside. busy says whether other programs used a quarter of these CPUs during
- * the 100 ms that this call takes. The date is UTC. The commit is the one of the build.
+ * The call takes 200 ms. The date is UTC. The commit is the one of the build.
  *
  * Return: 0, or -errno if the stream did not take it.
  */
 int petal_row_machine_print(struct petal_row_sink *sink);
+
+/**
+ * petal_row_host_print() - the same for a machine that is already judged
+ * @key: "machine" for this one, or "listener"
+ */
+int petal_row_host_print(struct petal_row_sink *sink, const char *key,
+			 const struct petal_machine *machine);
+
+/**
+ * petal_row_finish() - print the notes and the headline of the text rows so far
+ *
+ * For standard output, exit() makes this call. A second call prints nothing.
+ *
+ * Return: 0, or -errno if the stream did not take it.
+ */
+int petal_row_finish(struct petal_row_sink *sink);
 
 #ifdef __cplusplus
 }

@@ -53,7 +53,8 @@ static const struct cli_bench_program programs[] = {
 	{ "idle", "CPU time of a node that has nothing to do", false },
 	{ "seal", "what it costs to seal a message, beside bare libsodium",
 	  false },
-	{ "rpc", "round trip through the kernel's sockets", false },
+	{ "rpc", "a request and its answer, on one host or between two",
+	  false },
 	{ "rpc_grpc", "round trip of a gRPC call", false },
 };
 
@@ -62,6 +63,7 @@ static const struct cli_bench_program programs[] = {
 static void usage(FILE *to)
 {
 	fputs("Usage: petal bench NAME [OPTION]...\n"
+	      "       petal bench NAME [OPTION]... --report DIR\n"
 	      "       petal bench --report DIR [NAME]... [-- OPTION...]\n"
 	      "       petal bench --compare [--json] OLD NEW [NAME]... [-- OPTION...]\n\n"
 	      "Measures latency, throughput and CPU time with one of these programs:\n\n",
@@ -117,6 +119,7 @@ struct report {
 	char *options[CLI_BENCH_OPTIONS_MAX];
 	unsigned option_count;
 	bool plots_missing;
+	bool prints; /* the terminal gets the table, too */
 };
 
 static FILE *rows_file(const struct report *report, const char *name)
@@ -154,10 +157,16 @@ static int report_program(struct report *report, FILE *page,
 		return -ENOMEM;
 	fprintf(stderr, "petal: bench %s\n", program->name);
 	err = run_one(report, program, rows);
-	if (err == 0) {
-		err = cli_bench_report_add(page, report->directory, program,
-					   rows);
-		report->plots_missing |= err > 0;
+	/* A program that has failed in one row may have measured the others. */
+	if (err == 0 || (err == -ECHILD && json_array_size(rows) > 1)) {
+		int added = cli_bench_report_add(page, report->directory,
+						 program, rows);
+
+		if (added >= 0 && report->prints &&
+		    cli_bench_print(stdout, rows) < 0)
+			added = -ENOMEM;
+		report->plots_missing |= added > 0;
+		err = added < 0 ? added : err;
 	}
 	if (err < 0)
 		fprintf(stderr, "petal: bench %s: %s\n", program->name,
@@ -187,7 +196,7 @@ static int report_run(struct report *report)
 	if (cli_bench_report_end(page) < 0)
 		err = 1;
 	if (report->plots_missing)
-		fputs("petal: no plots, because gnuplot is not installed "
+		fputs("petal: some plots are missing, because gnuplot is not installed "
 		      "(package gnuplot-nox)\n",
 		      stderr);
 	printf("%s/index.html\n", report->directory);
@@ -221,6 +230,30 @@ static int report_parse(struct report *report, int argc, char **argv)
 	return 0;
 }
 
+/* NAME [OPTION]..., with --report DIR among the options. Returns 1 without --report. */
+static int report_parse_one(struct report *report, int argc, char **argv)
+{
+	int at = 1;
+
+	while (at < argc && strcmp(argv[at], "--report") != 0)
+		at++;
+	report->chosen[0] = cli_bench_named(argv[0]);
+	if (at == argc || !report->chosen[0])
+		return 1;
+	if (at + 1 == argc || argc - 3 >= CLI_BENCH_OPTIONS_MAX)
+		return -EINVAL;
+	report->directory = argv[at + 1];
+	report->count = 1;
+	report->prints = true;
+	for (int i = 1; i < argc; i++) {
+		if (strcmp(argv[i], "--json") == 0)
+			report->prints = false;
+		else if (i != at && i != at + 1)
+			report->options[report->option_count++] = argv[i];
+	}
+	return 0;
+}
+
 /* What is not built here is left out, and said. */
 static void report_trim(struct report *report)
 {
@@ -241,6 +274,7 @@ static void report_trim(struct report *report)
 int cli_bench(int argc, char **argv)
 {
 	struct report report = { 0 };
+	int err;
 
 	if (argc < 2 || strcmp(argv[1], "--help") == 0) {
 		usage(stdout);
@@ -249,9 +283,12 @@ int cli_bench(int argc, char **argv)
 	if (strcmp(argv[1], "--compare") == 0)
 		return cli_bench_compare(argc - 1, argv + 1, programs,
 					 PROGRAMS);
-	if (strcmp(argv[1], "--report") != 0)
+	err = strcmp(argv[1], "--report") == 0
+		      ? report_parse(&report, argc - 1, argv + 1)
+		      : report_parse_one(&report, argc - 1, argv + 1);
+	if (err > 0)
 		return become(argv + 1);
-	if (report_parse(&report, argc - 1, argv + 1) < 0) {
+	if (err < 0) {
 		usage(stderr);
 		return 2;
 	}

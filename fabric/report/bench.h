@@ -14,6 +14,8 @@
  *    DIR/NAME.gp       how: gnuplot can draw it again
  *    DIR/NAME.svg      the plot
  *    DIR/NAME_ticks.*  the same, of rows that say how often samples fell where
+ *    DIR/NAME_percentiles.N.svg   the plots of percentiles, which need no gnuplot
+ *    DIR/NAME.N.IMPL.hgrm         the percentiles of row N, as HdrHistogram prints them
  *    DIR/index.html    all of it on one page
  */
 
@@ -28,7 +30,7 @@ struct cli_bench_program {
 	bool headroom;
 };
 
-#define CLI_BENCH_OPTIONS_MAX 16
+#define CLI_BENCH_OPTIONS_MAX 32
 
 /** cli_bench_named() - the program of that name, or NULL */
 const struct cli_bench_program *cli_bench_named(const char *name);
@@ -76,12 +78,15 @@ FILE *cli_bench_report_begin(const char *directory);
  * @program: whose
  * @rows: a JSON array: the machine, then the rows
  *
- * Return: 0; 1 when there is no gnuplot, so that the page has no plots; or
+ * Return: 0; 1 when there is no gnuplot, so that the page lacks some plots; or
  * -errno.
  */
 int cli_bench_report_add(FILE *page, const char *directory,
 			 const struct cli_bench_program *program,
 			 const json_t *rows);
+
+/** cli_bench_print() - print the rows as the program does without --json. Return: 0 or -ENOMEM. */
+int cli_bench_print(FILE *out, const json_t *rows);
 
 /** cli_bench_report_end() - finish the page. Return: 0 or -errno. */
 int cli_bench_report_end(FILE *page);

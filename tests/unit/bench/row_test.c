@@ -170,10 +170,59 @@ print__text_has_one_heading_and_a_dash_for_what_did_not_run(void **state)
 	f->row.impl = "grpc-tcp";
 	f->row.note = "not run: no gRPC";
 	printed(f);
-	text = printed(f);
-	assert_non_null(strstr(text, "p50 us"));
-	assert_null(strstr(strstr(text, "p50 us") + 1, "p50 us"));
-	assert_non_null(strstr(text, " -  not run: no gRPC\n"));
+	printed(f);
+	assert_int_equal(petal_row_finish(&f->sink), 0);
+	text = f->text;
+	assert_non_null(strstr(text, "p50"));
+	assert_null(strstr(strstr(text, "p50") + 1, "p50"));
+	assert_non_null(strstr(text, " -   1\n"));
+	assert_non_null(strstr(text, "\n  1 not run: no gRPC\n"));
+	assert_null(strstr(text, "\n  2 "));
+}
+
+static void print_timed(struct fixture *f, const char *impl, const char *wait,
+			uint64_t p50_ns)
+{
+	f->sink.json = false;
+	f->row.impl = impl;
+	f->row.peer = strncmp(impl, "petal", 5) != 0;
+	f->row.wait = wait;
+	f->row.bytes = 64;
+	f->row.n = 1;
+	f->row.p50_ns = f->row.max_ns = p50_ns;
+	printed(f);
+}
+
+static void finish__headline_takes_the_best_peer_that_waits_alike(void **state)
+{
+	struct fixture *f = *state;
+
+	print_timed(f, "petal", "sleep", 20000);
+	print_timed(f, "slow", "sleep", 90000);
+	print_timed(f, "best", "sleep", 10000);
+	print_timed(f, "spinner", "spin", 1000);
+	assert_int_equal(petal_row_finish(&f->sink), 0);
+	assert_non_null(strstr(f->text, "petal takes 20.0 us"));
+	assert_non_null(strstr(f->text, "2.0 times as slow as best"));
+	assert_null(strstr(f->text, "as spinner"));
+}
+
+static void finish__no_line_is_wider_than_100_columns(void **state)
+{
+	struct fixture *f = *state;
+	char note[400] = "";
+
+	memset(note, 'x', sizeof(note) - 1);
+	note[50] = ' ';
+	f->row.note = note;
+	f->row.question = "a-case-with-a-very-long-name";
+	f->row.msgs_per_s = 999.9e6;
+	f->row.cpu_ns_per_msg = 999999;
+	f->row.floor_ratio = 123456789;
+	print_timed(f, "petal-with-a-long-name", "sleep", 999999999999);
+	assert_int_equal(petal_row_finish(&f->sink), 0);
+	for (const char *at = f->text; *at; at = strchr(at, '\n') + 1)
+		assert_in_range(strcspn(at, "\n"), 0, 100);
 }
 
 static void print__full_disk_is_reported(void **state)
@@ -188,7 +237,7 @@ static void print__full_disk_is_reported(void **state)
 	assert_int_equal(petal_row_print(&f->sink, &f->row), -ENOSPC);
 }
 
-static void take__histogram_fills_the_five_fields(void **state)
+static void take__histogram_gives_the_percentiles(void **state)
 {
 	struct fixture *f = *state;
 	struct petal_histogram *h = malloc(sizeof(*h));
@@ -204,6 +253,11 @@ static void take__histogram_fills_the_five_fields(void **state)
 	assert_int_equal(f->row.p99_ns, 198);
 	assert_int_equal(f->row.p999_ns, 200);
 	assert_int_equal(f->row.max_ns, 200);
+	assert_non_null(
+		strstr(printed(f),
+		       "\"mean_ns\":100.500,\"deviation_ns\":57.734,"
+		       "\"percentiles\":[[0,1],[250000,50],[500000,100],"));
+	assert_non_null(strstr(f->text, ",[995000,199],[1000000,200]]}\n"));
 }
 
 static void machine__json_has_every_key_in_order(void **state)
@@ -263,8 +317,10 @@ int main(void)
 		TEST(print__json_escapes_what_it_cannot_hold),
 		TEST(print__numbers_that_json_lacks_become_zero),
 		TEST(print__text_has_one_heading_and_a_dash_for_what_did_not_run),
+		TEST(finish__headline_takes_the_best_peer_that_waits_alike),
+		TEST(finish__no_line_is_wider_than_100_columns),
 		TEST(print__full_disk_is_reported),
-		TEST(take__histogram_fills_the_five_fields),
+		TEST(take__histogram_gives_the_percentiles),
 		TEST(machine__json_has_every_key_in_order),
 		TEST(machine__names_other_programs_on_its_cpus),
 	};
