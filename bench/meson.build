@@ -224,6 +224,35 @@ if with_bench
       dependencies: [bench_dep, grpc_dep], kwargs: bench_install)
   endif
 
+  # Packages are built without other peers, but with this one.
+  if with_fabric
+    if peers.disabled() and bench.enabled()
+      add_languages('cpp', native: false)
+      grpc_dep = dependency('grpc++')
+    elif not with_grpc
+      grpc_dep = dependency('', required: false)
+    endif
+    bench_remote_deps = [bench_dep, router_dep, libfabric_dep, sodium_dep, dependency('gnutls'),
+      grpc_dep]
+    bench_remote = static_library('petalith-bench-remote',
+      'remote/caller.c',
+      'remote/client.c',
+      'remote/line.c',
+      'remote/listener.c',
+      'remote/side.c',
+      'remote/way_channel.c',
+      grpc_dep.found() ? 'remote/way_grpc.cc' : 'remote/way_grpc_absent.c',
+      'remote/way_ofi.c',
+      'remote/way_perftest.c',
+      'remote/way_ring.c',
+      'remote/way_router.c',
+      'remote/way_tcp.c',
+      dependencies: bench_remote_deps,
+      build_by_default: false)
+    bench_rpc_hosts = executable('rpc_hosts', 'rpc_hosts.c', link_with: bench_remote,
+      dependencies: bench_remote_deps, kwargs: bench_install)
+  endif
+
   # Without the library, a row of RabbitMQ says that it is missing.
   rabbit_dep = dependency('librabbitmq', required: peers_wanted, include_type: 'system')
   rabbit_sources = files(rabbit_dep.found() ? 'peers/rabbit.c' : 'peers/rabbit_absent.c')

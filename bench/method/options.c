@@ -48,6 +48,8 @@ static const struct line lines[] = {
 };
 
 #define LINES (sizeof(lines) / sizeof(*lines))
+/* What getopt returns for the first extra option. */
+#define EXTRA 256
 
 static bool is_known(const struct petal_options_form *form,
 		     const struct line *line)
@@ -81,6 +83,12 @@ static void print_help(const struct petal_options_form *form,
 		puts(form->bytes_help);
 }
 
+void petal_options_extras_print(const struct petal_options_extra *extras)
+{
+	for (; extras && extras->name; extras++)
+		printf("  --%s %-*s  %s\n", extras->name, 17 - (int)strlen(extras->name), extras->value, extras->help);
+}
+
 static void print_usage(const struct petal_options_form *form)
 {
 	printf("usage: %s [OPTION...]\n", program_invocation_short_name);
@@ -96,6 +104,7 @@ static void print_usage(const struct petal_options_form *form)
 		printf("  %-20s  ", text);
 		print_help(form, line);
 	}
+	petal_options_extras_print(form->extras);
 }
 
 static int complain(const char *what, const char *value)
@@ -201,6 +210,10 @@ static int parse_value(const struct petal_options_form *form,
 static int parse_one(const struct petal_options_form *form,
 		     struct petal_options *options, int letter)
 {
+	if (letter >= EXTRA) {
+		form->extra_values[letter - EXTRA] = optarg;
+		return 0;
+	}
 	switch (letter) {
 	case 'h':
 		print_usage(form);
@@ -222,7 +235,7 @@ static int parse_one(const struct petal_options_form *form,
 static int parse_all(const struct petal_options_form *form,
 		     struct petal_options *options, int argc, char **argv)
 {
-	struct option known[LINES + 1] = { 0 };
+	struct option known[LINES + PETAL_OPTIONS_EXTRAS_MAX + 1] = { 0 };
 	size_t count = 0;
 	int letter;
 
@@ -233,6 +246,8 @@ static int parse_all(const struct petal_options_form *form,
 				.has_arg = lines[i].value != NULL,
 				.val = lines[i].letter,
 			};
+	for (int i = 0; form->extras && form->extras[i].name; i++)
+		known[count++] = (struct option){ .name = form->extras[i].name, .has_arg = 1, .val = EXTRA + i };
 	while ((letter = getopt_long(argc, argv, ":", known, NULL)) != -1) {
 		int err;
 

@@ -17,6 +17,15 @@ extern "C" {
  * CLIENT,SERVER and --one-cpu; those whose servers write files --dir DIR.
  */
 
+#define PETAL_OPTIONS_EXTRAS_MAX 8u
+
+/** struct petal_options_extra - an option with a value, which only one program has */
+struct petal_options_extra {
+	const char *name;
+	const char *value;
+	const char *help;
+};
+
 /**
  * struct petal_options_form - what differs between programs
  * @bytes_max: the largest --bytes; 0: it is not understood
@@ -27,6 +36,8 @@ extern "C" {
  * @places: --wait, --cpus and --one-cpu are understood
  * @stores: --dir is understood
  * @cases: --case is understood
+ * @extras: up to PETAL_OPTIONS_EXTRAS_MAX, and then one without a name; may be NULL
+ * @extra_values: gets the value of each extra option that is given, at its index
  */
 struct petal_options_form {
 	uint64_t bytes_max;
@@ -37,6 +48,8 @@ struct petal_options_form {
 	bool places;
 	bool stores;
 	bool cases;
+	const struct petal_options_extra *extras;
+	const char **extra_values;
 };
 
 /**
@@ -83,6 +96,9 @@ struct petal_options {
  */
 int petal_options_parse(const struct petal_options_form *form, int argc,
 			char **argv, struct petal_options *ret_options);
+
+/** petal_options_extras_print() - print the lines of --help for extra options */
+void petal_options_extras_print(const struct petal_options_extra *extras);
 
 struct petal_row_sink;
 

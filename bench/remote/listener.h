@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_BENCH_REMOTE_LISTENER_H
+#define PETAL_BENCH_REMOTE_LISTENER_H
+
+#include "bench/remote/way.h"
+
+/**
+ * DOC: listener - starts the servers that a caller asks for
+ *
+ * The listener asks for no key, so it trusts nothing that it hears. A caller only chooses one of
+ * the listener's ways, and numbers within the bounds of way.h. No caller names a program, a file or
+ * an address. Callers are served one after the other. A caller loses its turn if it is silent for
+ * 30 s between legs, if a leg lasts two minutes, or after an hour.
+ */
+
+/** struct rpc_listener - what a listener offers */
+struct rpc_listener {
+	const struct rpc_way *const *ways; /* ends with NULL */
+	const char *device;                /* shared CXL memory; may be NULL */
+	int fd;                            /* from rpc_listen() */
+	int cpu;                           /* of the servers */
+	uint16_t data_port;                /* of the servers; 0: any free port */
+	bool is_quiet;                     /* no line about each caller */
+};
+
+/** rpc_listener_run() - serve callers until a signal comes. Return: only -errno. */
+int rpc_listener_run(const struct rpc_listener *listener);
+
+#endif

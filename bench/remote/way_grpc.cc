@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * gRPC: unary calls in clear, set up for latency as in bench/peers/peers_grpc.cc. The messages are
+ * byte buffers without protobuf, and each side has one thread that polls one completion queue.
+ */
+#include <chrono>
+#include <memory>
+#include <string>
+
+#include <grpc/grpc.h>
+#include <grpcpp/generic/async_generic_service.h>
+#include <grpcpp/generic/generic_stub.h>
+#include <grpcpp/grpcpp.h>
+
+#include "bench/method/payload.h"
+#include "bench/remote/way.h"
+
+namespace
+{
+
+/* Returns 0 for an event, 1 at the deadline, or -errno. */
+int next_event(const rpc_end *end, grpc::CompletionQueue &queue, std::uint64_t deadline_ns,
+	       void **tag, bool *ok)
+{
+	const bool never = deadline_ns == PETAL_CLOCK_NEVER;
+
+	while (true) {
+		gpr_timespec until = gpr_inf_past(GPR_CLOCK_MONOTONIC);
+
+		if (!end->leg->spin && never)
+			until = gpr_inf_future(GPR_CLOCK_MONOTONIC);
+		else if (!end->leg->spin)
+			until = gpr_time_add(
+				gpr_now(GPR_CLOCK_MONOTONIC),
+				gpr_time_from_nanos(static_cast<std::int64_t>(deadline_ns - petal_clock_now_ns()),
+						    GPR_TIMESPAN));
+		auto status = queue.AsyncNext(tag, ok, until);
+		if (status != grpc::CompletionQueue::TIMEOUT)
+			return status == grpc::CompletionQueue::GOT_EVENT ? 0 : -ESHUTDOWN;
+		if (!never && petal_clock_has_come(deadline_ns))
+			return 1;
+	}
+}
+
+grpc::ByteBuffer buffer_of(grpc_slice raw)
+{
+	grpc::Slice slice(raw, grpc::Slice::STEAL_REF);
+
+	return grpc::ByteBuffer(&slice, 1);
+}
+
+/* A large message arrives in pieces, and costs a copy. After an error, the slice is empty. */
+grpc::Slice slice_of(const grpc::ByteBuffer &buffer)
+{
+	grpc::Slice slice;
+
+	if (buffer.TrySingleSlice(&slice).ok() || buffer.DumpToSingleSlice(&slice).ok())
+		return slice;
+	return grpc::Slice();
+}
+
+/* One call at the server. */
+struct Served {
+	enum { REQUESTED, READING, FINISHED } state = REQUESTED;
+	grpc::GenericServerContext context;
+	grpc::GenericServerAsyncReaderWriter stream{ &context };
+	grpc::ByteBuffer request;
+};
+
+int answer(const rpc_end *end, Served *call)
+{
+	grpc_slice raw = grpc_slice_malloc(end->leg->answer_bytes);
+	grpc::Slice request = slice_of(call->request);
+	int err = rpc_work(end, request.begin(), request.size(), GRPC_SLICE_START_PTR(raw));
+
+	call->state = Served::FINISHED;
+	if (err == 0)
+		call->stream.WriteAndFinish(buffer_of(raw), grpc::WriteOptions(), grpc::Status::OK, call);
+	return err;
+}
+
+int serve(rpc_end *end)
+{
+	grpc::AsyncGenericService service;
+	grpc::ServerBuilder builder;
+	int port = 0, err = 0;
+	void *tag;
+	bool ok;
+
+	builder.AddListeningPort(end->address.text, grpc::InsecureServerCredentials(), &port);
+	builder.AddChannelArgument(GRPC_ARG_OPTIMIZATION_TARGET, "latency");
+	builder.AddChannelArgument(GRPC_ARG_MINIMAL_STACK, 1);
+	builder.AddChannelArgument(GRPC_ARG_ALLOW_REUSEPORT, 0);
+	builder.SetMaxReceiveMessageSize(static_cast<int>(end->leg->bytes));
+	builder.RegisterAsyncGenericService(&service);
+	auto queue = builder.AddCompletionQueue();
+	auto server = builder.BuildAndStart();
+	auto expect = [&] {
+		auto *call = new Served;
+
+		service.RequestCall(&call->context, &call->stream, queue.get(), queue.get(), call);
+	};
+
+	if (!server || port <= 0)
+		rpc_exit(end, -EADDRNOTAVAIL);
+	for (unsigned i = 0; i <= end->leg->window; i++)
+		expect();
+	rpc_ready(end);
+	while (err == 0 && (err = next_event(end, *queue, PETAL_CLOCK_NEVER, &tag, &ok)) == 0) {
+		auto *call = static_cast<Served *>(tag);
+
+		if (!ok || call->state == Served::FINISHED) {
+			delete call;
+		} else if (call->state == Served::REQUESTED) {
+			expect();
+			call->state = Served::READING;
+			call->stream.Read(&call->request, call);
+		} else {
+			err = answer(end, call);
+		}
+	}
+	/* A return would run gRPC's destructors in the middle of its work. */
+	rpc_exit(end, err);
+}
+
+struct Client {
+	grpc::CompletionQueue queue;
+	std::unique_ptr<grpc::GenericStub> stub;
+};
+
+/* One call at the client. */
+struct Asked {
+	grpc::ClientContext context;
+	std::unique_ptr<grpc::GenericClientAsyncResponseReader> reader;
+	grpc::ByteBuffer answer;
+	grpc::Status status;
+};
+
+int dial(rpc_end *end)
+{
+	grpc::ChannelArguments arguments;
+
+	snprintf(end->board->version, sizeof(end->board->version), "gRPC C++ %s", grpc::Version().c_str());
+	arguments.SetString(GRPC_ARG_OPTIMIZATION_TARGET, "latency");
+	arguments.SetInt(GRPC_ARG_MINIMAL_STACK, 1);
+	arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
+	arguments.SetMaxReceiveMessageSize(RPC_BYTES_MAX);
+	/* With this prefix, gRPC asks no name server. */
+	auto channel = grpc::CreateCustomChannel(
+		std::string(*end->address.text == '[' ? "ipv6:" : "ipv4:") + end->address.text,
+		grpc::InsecureChannelCredentials(), arguments);
+	auto *client = new Client;
+
+	end->state = client;
+	client->stub = std::make_unique<grpc::GenericStub>(channel);
+	return 0;
+}
+
+int post(rpc_end *end, std::uint64_t sequence)
+{
+	static const std::string method = "/petalith.Bench/Trip";
+	auto *client = static_cast<Client *>(end->state);
+	grpc_slice raw = grpc_slice_malloc(end->bytes);
+	auto *call = new Asked;
+
+	petal_payload_fill(GRPC_SLICE_START_PTR(raw), end->bytes, sequence);
+	call->reader = client->stub->PrepareUnaryCall(&call->context, method, buffer_of(raw), &client->queue);
+	call->reader->StartCall();
+	call->reader->Finish(&call->answer, &call->status, call);
+	return 0;
+}
+
+int await(rpc_end *end, std::uint64_t deadline_ns, std::uint64_t *ret_sequence)
+{
+	void *tag;
+	bool ok;
+	int err = next_event(end, static_cast<Client *>(end->state)->queue, deadline_ns, &tag, &ok);
+
+	if (err != 0)
+		return err;
+	std::unique_ptr<Asked> call(static_cast<Asked *>(tag));
+	if (!ok || !call->status.ok())
+		return rpc_fail(end, -ECONNRESET, "gRPC: %s", call->status.error_message().c_str());
+	grpc::Slice slice = slice_of(call->answer);
+	return rpc_check(end, slice.begin(), slice.size(), ret_sequence);
+}
+
+constexpr rpc_way way()
+{
+	rpc_way way = {};
+
+	way.name = "grpc";
+	way.remark = "unary calls in clear, without protobuf, with the minimal stack; asleep, its "
+		     "timers count whole milliseconds, which delays requests at a fixed rate";
+	way.peer = true;
+	way.serve = serve;
+	way.connect = dial;
+	way.post = post;
+	way.await = await;
+	return way;
+}
+
+} // namespace
+
+const rpc_way rpc_grpc = way();

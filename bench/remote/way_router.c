@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A channel across hosts. The router is embedded in the program, or is a process that runs the loop
+ * of `petal router`. A sleeping router shares the CPU of its program, so that it has no more CPUs
+ * than the other contenders. A spinning router takes the other CPUs.
+ */
+#include <poll.h>
+#include <sched.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "bench/method/payload.h"
+#include "bench/remote/way_channel.h"
+#include "fabric/router.h"
+
+#define IDLE_PEERS 50u
+
+enum { CLEAR = 0, TLS = 1, RDMA = 2, CXL = 3, CARRIER = 3, EMBEDDED = 4 };
+
+static struct petal_router *embedded;
+
+/* The last sentence of a router often explains a later timeout. */
+static void say(void *context, const char *sentence)
+{
+	rpc_fail(context, 0, "%s", sentence);
+}
+
+static int router_open(struct rpc_end *end, const char *node, const char *folder,
+		       struct petal_router **ret_router)
+{
+	const struct rpc_leg *leg = end->leg;
+	unsigned carrier = leg->way->variant & CARRIER;
+	bool is_server = strcmp(node, "far") == 0;
+	char address[512], peers[520];
+	const struct petal_router_options options = {
+		.size = sizeof(options),
+		.flags = (carrier == CLEAR ? PETAL_ROUTER_IN_CLEAR : 0) |
+			 (leg->spin ? PETAL_ROUTER_SPIN : 0),
+		.node = node,
+		.listen = is_server ? address : NULL,
+		.peers = is_server ? NULL : peers,
+		.exports = is_server ? "bench, bulk" : NULL,
+		.key = leg->key,
+		.folder = folder,
+		.provider = carrier == RDMA ? leg->provider : NULL,
+		.connections = leg->pairs > 1 ? leg->pairs : 0,
+		.say = say,
+		.context = end,
+	};
+	int err;
+
+	if (carrier == CXL && !end->device)
+		return rpc_fail(end, -ENODEV, "the option --cxl is missing");
+	snprintf(address, sizeof(address), "%s%s",
+		 carrier == CXL ? "cxl://" : carrier == RDMA ? "rdma://" : "",
+		 carrier == CXL ? end->device : end->address.text);
+	snprintf(peers, sizeof(peers), "far=%s", address);
+	err = petal_router_open(&options, ret_router);
+	return err < 0 ? rpc_fail(end, err, "%s", petal_router_explain()) : 0;
+}
+
+/* The parent of a leg's first process is not bound, so its CPUs are all that may be used. */
+static void leave_cpu(pid_t unbound, int cpu)
+{
+	cpu_set_t others;
+
+	if (sched_getaffinity(unbound, sizeof(others), &others) < 0)
+		return;
+	CPU_CLR(cpu, &others);
+	if (CPU_COUNT(&others) > 0)
+		sched_setaffinity(0, sizeof(others), &others);
+}
+
+static int router_start(struct rpc_end *end, const char *node)
+{
+	pid_t unbound = getppid(), pid;
+	struct petal_router *router;
+	int ends[2], err;
+
+	if (end->leg->way->variant & EMBEDDED)
+		return router_open(end, node, end->folder, &embedded);
+	pid = pipe(ends) < 0 ? -1 : fork();
+	if (pid < 0)
+		return -errno;
+	if (pid > 0) {
+		rpc_count(end, pid);
+		close(ends[1]);
+		return read(ends[0], &err, sizeof(err)) == sizeof(err) ? err : -ECHILD;
+	}
+	if (end->leg->spin)
+		leave_cpu(unbound, end->cpu);
+	err = router_open(end, node, end->folder, &router);
+	if (write(ends[1], &err, sizeof(err)) < 0 || err < 0)
+		_exit(1);
+	while (err == 0)
+		err = petal_router_step(router, PETAL_CLOCK_NEVER);
+	rpc_exit(end, err);
+}
+
+static int open_channel(const char *name, enum petal_channel_role role,
+			const struct petal_channel_setup *setup, struct petal_channel **ret_channel)
+{
+	return embedded ? petal_router_open_channel(embedded, name, role, setup, ret_channel)
+			: petal_channel_open_with(name, role, setup, ret_channel);
+}
+
+static int router_serve(struct rpc_end *end)
+{
+	int err;
+
+	/* Only one thread may use an embedded router. */
+	if ((end->leg->way->variant & EMBEDDED) && end->leg->bulk_bytes)
+		return rpc_fail(end, -EINVAL, "an embedded router takes no bulk");
+	err = router_start(end, "far");
+	return err < 0 ? err : rpc_channel_serve(end, open_channel);
+}
+
+static int router_begin(struct rpc_end *end)
+{
+	return router_start(end, "near");
+}
+
+static int router_connect(struct rpc_end *end)
+{
+	return rpc_channel_connect(end, open_channel, "@far");
+}
+
+#define WAY(its_name, its_variant, its_remark)                                             \
+	{                                                                                  \
+		.name = (its_name), .variant = (its_variant), .remark = (its_remark),      \
+		.needs_cpu = !((its_variant) & EMBEDDED), .serve = router_serve,           \
+		.begin = router_begin, .connect = router_connect, .post = rpc_channel_post, \
+		.await = rpc_channel_await,                                                \
+	}
+#define INSIDE "a channel whose programs embed their routers, "
+#define BESIDE "a channel through a router process on each host, "
+
+const struct rpc_way rpc_embedded = WAY("petal-embedded", EMBEDDED | CLEAR, INSIDE "TCP in clear");
+const struct rpc_way rpc_embedded_tls = WAY("petal-embedded-tls", EMBEDDED | TLS, INSIDE "TLS");
+const struct rpc_way rpc_embedded_rdma = WAY("petal-embedded-rdma", EMBEDDED | RDMA, INSIDE "libfabric");
+const struct rpc_way rpc_embedded_cxl = WAY("petal-embedded-cxl", EMBEDDED | CXL, INSIDE "CXL memory");
+const struct rpc_way rpc_router = WAY("petal-router", CLEAR, BESIDE "TCP in clear");
+const struct rpc_way rpc_router_tls = WAY("petal-router-tls", TLS, BESIDE "TLS");
+const struct rpc_way rpc_router_rdma = WAY("petal-router-rdma", RDMA, BESIDE "libfabric");
+const struct rpc_way rpc_router_cxl = WAY("petal-router-cxl", CXL, BESIDE "CXL memory");
+
+/* A new router makes one call, so that its link is up. */
+static int idle_join(struct rpc_end *end, unsigned number, struct petal_router **ret_router)
+{
+	struct petal_channel_message answer;
+	struct petal_channel *channel;
+	char node[16], folder[512];
+	uint8_t request[64];
+	int err;
+
+	snprintf(node, sizeof(node), "n%u", number);
+	snprintf(folder, sizeof(folder), "%s/%s", end->folder, node);
+	petal_payload_fill(request, sizeof(request), number);
+	err = router_open(end, node, folder, ret_router);
+	if (err == 0)
+		err = petal_router_open_channel(*ret_router, "bench@far", PETAL_CHANNEL_CALL, NULL,
+						&channel);
+	return err < 0 ? err
+		       : petal_channel_call(channel, request, sizeof(request), RPC_PATIENCE_NS, &answer);
+}
+
+static int idle_run(struct rpc_end *end)
+{
+	struct petal_router *routers[IDLE_PEERS];
+	struct pollfd fds[IDLE_PEERS];
+	uint64_t begin_ns;
+	int err = 0;
+
+	for (unsigned i = 0; i < IDLE_PEERS; i++) {
+		err = idle_join(end, i, &routers[i]);
+		if (err < 0)
+			return err;
+		fds[i] = (struct pollfd){ .fd = petal_router_fd(routers[i]), .events = POLLIN };
+	}
+	err = rpc_mark(end, false);
+	begin_ns = petal_clock_now_ns();
+	while (err == 0 && !petal_clock_has_come(begin_ns + end->leg->for_ns)) {
+		poll(fds, IDLE_PEERS, 100);
+		for (unsigned i = 0; i < IDLE_PEERS && err == 0; i++)
+			if (fds[i].revents)
+				err = petal_router_step(routers[i], 0);
+	}
+	end->board->wall_ns = petal_clock_now_ns() - begin_ns;
+	end->board->answered = end->leg->for_ns / PETAL_S(1);
+	return err < 0 ? err : rpc_mark(end, true);
+}
+
+const struct rpc_way rpc_idle = {
+	.name = "petal-idle",
+	.variant = TLS,
+	.remark = "a router process and its server, with an open channel from each of 50 routers; "
+		  "a message is a second without traffic",
+	.serve = router_serve,
+	.run = idle_run,
+};
