@@ -232,7 +232,7 @@ if with_bench
     elif not with_grpc
       grpc_dep = dependency('', required: false)
     endif
-    bench_remote_deps = [bench_dep, router_dep, libfabric_dep, sodium_dep, dependency('gnutls'),
+    bench_remote_deps = [bench_dep, router_dep, libfabric_dep, sodium_dep, gnutls_dep,
       grpc_dep]
     bench_remote = static_library('petalith-bench-remote',
       'remote/caller.c',
@@ -251,6 +251,15 @@ if with_bench
       build_by_default: false)
     bench_rpc_hosts = executable('rpc_hosts', 'rpc_hosts.c', link_with: bench_remote,
       dependencies: bench_remote_deps, kwargs: bench_install)
+    executable('hosts',
+      'hosts.c',
+      'method/delay.c',
+      'peers/erl.c',
+      'remote/way_erlang.c',
+      'remote/way_nats.c',
+      zmq_dep.found() ? 'remote/way_zmq.c' : 'remote/way_zmq_absent.c',
+      link_with: bench_remote,
+      dependencies: [bench_remote_deps, zmq_dep], kwargs: bench_install)
   endif
 
   # Without the library, a row of RabbitMQ says that it is missing.

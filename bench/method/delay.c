@@ -60,7 +60,7 @@ static int write_file(const char *path, const char *text)
 }
 
 /* Another user than root becomes root of a user namespace, so that ip may change the network. */
-static int enter_namespaces(void)
+int petal_delay_unshare(void)
 {
 	char users[32], groups[32];
 	int err;
@@ -93,20 +93,20 @@ static int open_device(void)
 	return err < 0 ? err : fd;
 }
 
-static int set_routes(void)
+int petal_delay_configure(const char *program, const char *commands)
 {
-	char ip[PETAL_NEST_PATH];
+	char path[PETAL_NEST_PATH];
 	int ends[2], status = 1;
 	pid_t pid;
 
-	if (!petal_nest_find("ip", ip))
+	if (!petal_nest_find(program, path))
 		return -ENOENT;
 	if (pipe2(ends, O_CLOEXEC) < 0)
 		return -errno;
-	pid = write(ends[1], routes, strlen(routes)) < 0 ? -1 : fork();
+	pid = write(ends[1], commands, strlen(commands)) < 0 ? -1 : fork();
 	if (pid == 0) {
 		dup2(ends[0], STDIN_FILENO);
-		execl(ip, "ip", "-batch", "-", (char *)NULL);
+		execl(path, program, "-batch", "-", (char *)NULL);
 		_exit(127);
 	}
 	close(ends[0]);
@@ -178,14 +178,14 @@ static int fail(const char *bench, const char *what, int err)
 
 int petal_delay_enter(const char *bench, uint64_t delay_ns)
 {
-	int fd, err = enter_namespaces();
+	int fd, err = petal_delay_unshare();
 
 	if (err < 0)
 		return fail(bench, "a network namespace", err);
 	fd = open_device();
 	if (fd < 0)
 		return fail(bench, "/dev/net/tun", fd);
-	err = set_routes();
+	err = petal_delay_configure("ip", routes);
 	if (err < 0)
 		fail(bench, "the program ip (iproute2), and routing rules",
 		     err);

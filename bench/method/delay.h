@@ -24,4 +24,18 @@
  */
 int petal_delay_enter(const char *bench, uint64_t delay_ns);
 
+/**
+ * petal_delay_unshare() - only the first step: move into a new network without interfaces
+ *
+ * Return: 0 or -errno.
+ */
+int petal_delay_unshare(void);
+
+/**
+ * petal_delay_configure() - give lines of commands to "ip" or "tc"
+ *
+ * Return: 0 or -errno.
+ */
+int petal_delay_configure(const char *program, const char *commands);
+
 #endif

@@ -19,7 +19,8 @@ static const char boot[] =
 	"{ok, M, B} = compile:forms(Split(os:getenv(\"" MODULE "\"), [])), "
 	"{module, M} = code:load_binary(M, \"\", B), M:main().";
 
-static _Noreturn void run(const char *module, pid_t parent, int in, int out)
+static _Noreturn void run(const struct petal_erl *erl, const char *module,
+			  pid_t parent, int in, int out)
 {
 	cpu_set_t all;
 
@@ -29,7 +30,8 @@ static _Noreturn void run(const char *module, pid_t parent, int in, int out)
 		_exit(1);
 	/* Its schedulers are as many as the CPUs. */
 	memset(&all, 0xff, sizeof(all));
-	sched_setaffinity(0, sizeof(all), &all);
+	if (!erl->keeps_cpus)
+		sched_setaffinity(0, sizeof(all), &all);
 	dup2(in, STDIN_FILENO);
 	dup2(out, STDOUT_FILENO);
 	execl(PETAL_ERL_PATH, PETAL_ERL_PATH, "-noshell", "-eval", boot,
@@ -69,7 +71,8 @@ int petal_erl_open(struct petal_erl *erl, const char *module)
 		return -errno;
 	child = fork();
 	if (child == 0)
-		run(module, parent, in[0], out[1]);
+		run(erl, module, parent, in[0], out[1]);
+	erl->pid = child;
 	close(in[0]);
 	close(out[1]);
 	return child < 0 ? -errno : listen_to(erl, in[1], out[0]);

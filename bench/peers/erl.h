@@ -2,7 +2,9 @@
 #ifndef PETAL_BENCH_PEERS_ERL_H
 #define PETAL_BENCH_PEERS_ERL_H
 
+#include <stdbool.h>
 #include <stdio.h>
+#include <sys/types.h>
 
 /**
  * DOC: erl - a virtual machine of Erlang, as a child that is talked to by lines
@@ -18,13 +20,15 @@ struct petal_erl {
 	FILE *to; /* NULL: it was not started */
 	FILE *from;
 	char version[48];
+	pid_t pid;
+	bool keeps_cpus; /* set by the caller: it stays on the CPUs of this process */
 };
 
 /**
  * petal_erl_open() - start one
  * @module: its text; it exports main/0, which first says its release as a line
  *
- * On all CPUs, whoever of us is bound to one.
+ * On all CPUs, whoever of us is bound to one, unless @keeps_cpus is set.
  *
  * Return: 0; -errno; -EPIPE when it ends at once.
  */

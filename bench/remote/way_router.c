@@ -26,8 +26,8 @@ static void say(void *context, const char *sentence)
 	rpc_fail(context, 0, "%s", sentence);
 }
 
-static int router_open(struct rpc_end *end, const char *node, const char *folder,
-		       struct petal_router **ret_router)
+static int router_open(struct rpc_end *end, const char *node,
+		       const char *folder, struct petal_router **ret_router)
 {
 	const struct rpc_leg *leg = end->leg;
 	unsigned carrier = leg->way->variant & CARRIER;
@@ -52,9 +52,12 @@ static int router_open(struct rpc_end *end, const char *node, const char *folder
 
 	if (carrier == CXL && !end->device)
 		return rpc_fail(end, -ENODEV, "the option --cxl is missing");
-	snprintf(address, sizeof(address), "%s%s",
-		 carrier == CXL ? "cxl://" : carrier == RDMA ? "rdma://" : "",
-		 carrier == CXL ? end->device : end->address.text);
+	if (carrier == CXL)
+		snprintf(address, sizeof(address), "cxl://%s%s",
+			 is_server ? "near" : "far", end->device);
+	else
+		snprintf(address, sizeof(address), "%s%s",
+			 carrier == RDMA ? "rdma://" : "", end->address.text);
 	snprintf(peers, sizeof(peers), "far=%s", address);
 	err = petal_router_open(&options, ret_router);
 	return err < 0 ? rpc_fail(end, err, "%s", petal_router_explain()) : 0;
@@ -86,7 +89,9 @@ static int router_start(struct rpc_end *end, const char *node)
 	if (pid > 0) {
 		rpc_count(end, pid);
 		close(ends[1]);
-		return read(ends[0], &err, sizeof(err)) == sizeof(err) ? err : -ECHILD;
+		return read(ends[0], &err, sizeof(err)) == sizeof(err)
+			       ? err
+			       : -ECHILD;
 	}
 	if (end->leg->spin)
 		leave_cpu(unbound, end->cpu);
@@ -99,10 +104,13 @@ static int router_start(struct rpc_end *end, const char *node)
 }
 
 static int open_channel(const char *name, enum petal_channel_role role,
-			const struct petal_channel_setup *setup, struct petal_channel **ret_channel)
+			const struct petal_channel_setup *setup,
+			struct petal_channel **ret_channel)
 {
-	return embedded ? petal_router_open_channel(embedded, name, role, setup, ret_channel)
-			: petal_channel_open_with(name, role, setup, ret_channel);
+	return embedded ? petal_router_open_channel(embedded, name, role, setup,
+						    ret_channel)
+			: petal_channel_open_with(name, role, setup,
+						  ret_channel);
 }
 
 static int router_serve(struct rpc_end *end)
@@ -111,7 +119,8 @@ static int router_serve(struct rpc_end *end)
 
 	/* Only one thread may use an embedded router. */
 	if ((end->leg->way->variant & EMBEDDED) && end->leg->bulk_bytes)
-		return rpc_fail(end, -EINVAL, "an embedded router takes no bulk");
+		return rpc_fail(end, -EINVAL,
+				"an embedded router takes no bulk");
 	err = router_start(end, "far");
 	return err < 0 ? err : rpc_channel_serve(end, open_channel);
 }
@@ -126,27 +135,37 @@ static int router_connect(struct rpc_end *end)
 	return rpc_channel_connect(end, open_channel, "@far");
 }
 
-#define WAY(its_name, its_variant, its_remark)                                             \
-	{                                                                                  \
-		.name = (its_name), .variant = (its_variant), .remark = (its_remark),      \
-		.needs_cpu = !((its_variant) & EMBEDDED), .serve = router_serve,           \
-		.begin = router_begin, .connect = router_connect, .post = rpc_channel_post, \
-		.await = rpc_channel_await,                                                \
+#define WAY(its_name, its_variant, its_remark)                                 \
+	{                                                                      \
+		.name = (its_name), .variant = (its_variant),                  \
+		.remark = (its_remark),                                        \
+		.needs_cpu = !((its_variant)&EMBEDDED), .serve = router_serve, \
+		.begin = router_begin, .connect = router_connect,              \
+		.post = rpc_channel_post, .await = rpc_channel_await,          \
 	}
 #define INSIDE "a channel whose programs embed their routers, "
 #define BESIDE "a channel through a router process on each host, "
 
-const struct rpc_way rpc_embedded = WAY("petal-embedded", EMBEDDED | CLEAR, INSIDE "TCP in clear");
-const struct rpc_way rpc_embedded_tls = WAY("petal-embedded-tls", EMBEDDED | TLS, INSIDE "TLS");
-const struct rpc_way rpc_embedded_rdma = WAY("petal-embedded-rdma", EMBEDDED | RDMA, INSIDE "libfabric");
-const struct rpc_way rpc_embedded_cxl = WAY("petal-embedded-cxl", EMBEDDED | CXL, INSIDE "CXL memory");
-const struct rpc_way rpc_router = WAY("petal-router", CLEAR, BESIDE "TCP in clear");
-const struct rpc_way rpc_router_tls = WAY("petal-router-tls", TLS, BESIDE "TLS");
-const struct rpc_way rpc_router_rdma = WAY("petal-router-rdma", RDMA, BESIDE "libfabric");
-const struct rpc_way rpc_router_cxl = WAY("petal-router-cxl", CXL, BESIDE "CXL memory");
+const struct rpc_way rpc_embedded =
+	WAY("petal-embedded", EMBEDDED | CLEAR, INSIDE "TCP in clear");
+const struct rpc_way rpc_embedded_tls =
+	WAY("petal-embedded-tls", EMBEDDED | TLS, INSIDE "TLS");
+const struct rpc_way rpc_embedded_rdma =
+	WAY("petal-embedded-rdma", EMBEDDED | RDMA, INSIDE "libfabric");
+const struct rpc_way rpc_embedded_cxl =
+	WAY("petal-embedded-cxl", EMBEDDED | CXL, INSIDE "CXL memory");
+const struct rpc_way rpc_router =
+	WAY("petal-router", CLEAR, BESIDE "TCP in clear");
+const struct rpc_way rpc_router_tls =
+	WAY("petal-router-tls", TLS, BESIDE "TLS");
+const struct rpc_way rpc_router_rdma =
+	WAY("petal-router-rdma", RDMA, BESIDE "libfabric");
+const struct rpc_way rpc_router_cxl =
+	WAY("petal-router-cxl", CXL, BESIDE "CXL memory");
 
 /* A new router makes one call, so that its link is up. */
-static int idle_join(struct rpc_end *end, unsigned number, struct petal_router **ret_router)
+static int idle_join(struct rpc_end *end, unsigned number,
+		     struct petal_router **ret_router)
 {
 	struct petal_channel_message answer;
 	struct petal_channel *channel;
@@ -159,10 +178,12 @@ static int idle_join(struct rpc_end *end, unsigned number, struct petal_router *
 	petal_payload_fill(request, sizeof(request), number);
 	err = router_open(end, node, folder, ret_router);
 	if (err == 0)
-		err = petal_router_open_channel(*ret_router, "bench@far", PETAL_CHANNEL_CALL, NULL,
+		err = petal_router_open_channel(*ret_router, "bench@far",
+						PETAL_CHANNEL_CALL, NULL,
 						&channel);
 	return err < 0 ? err
-		       : petal_channel_call(channel, request, sizeof(request), RPC_PATIENCE_NS, &answer);
+		       : petal_channel_call(channel, request, sizeof(request),
+					    RPC_PATIENCE_NS, &answer);
 }
 
 static int idle_run(struct rpc_end *end)
@@ -176,7 +197,8 @@ static int idle_run(struct rpc_end *end)
 		err = idle_join(end, i, &routers[i]);
 		if (err < 0)
 			return err;
-		fds[i] = (struct pollfd){ .fd = petal_router_fd(routers[i]), .events = POLLIN };
+		fds[i] = (struct pollfd){ .fd = petal_router_fd(routers[i]),
+					  .events = POLLIN };
 	}
 	err = rpc_mark(end, false);
 	begin_ns = petal_clock_now_ns();
@@ -194,8 +216,9 @@ static int idle_run(struct rpc_end *end)
 const struct rpc_way rpc_idle = {
 	.name = "petal-idle",
 	.variant = TLS,
-	.remark = "a router process and its server, with an open channel from each of 50 routers; "
-		  "a message is a second without traffic",
+	.remark =
+		"a router process and its server, with an open channel from each of 50 routers; "
+		"a message is a second without traffic",
 	.serve = router_serve,
 	.run = idle_run,
 };

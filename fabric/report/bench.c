@@ -55,6 +55,9 @@ static const struct cli_bench_program programs[] = {
 	  false },
 	{ "rpc", "a request and its answer, on one host or between two",
 	  false },
+	{ "hosts",
+	  "channels between two network namespaces, beside their targets",
+	  false },
 	{ "rpc_grpc", "round trip of a gRPC call", false },
 };
 

@@ -121,8 +121,8 @@ static void say_against(char *text, const struct petal_row *row,
 	else
 		say(text, "%.*f times as %s", factor < 9.95, factor,
 		    gain < 1 ? "slow" : "fast");
-	say(text, " as %s%s (%s)", other->floor ? "the floor " : "",
-	    other->impl, figure_of(other, measure).text);
+	say(text, " as %s (%s%s)", other->impl,
+	    other->floor ? "the floor, " : "", figure_of(other, measure).text);
 }
 
 bool petal_headline(const struct petal_table *table, unsigned index,

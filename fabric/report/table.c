@@ -7,7 +7,7 @@
 #include <string.h>
 
 /* The name and the case share these columns. */
-#define NAME_COLUMNS 17
+#define NAME_COLUMNS 19
 #define WHO_COLUMNS 32
 #define FIGURES " %-5s %5s %6s %6s %6s %6s %6s %6s %7s"
 

@@ -202,6 +202,8 @@ static void finish__headline_takes_the_best_peer_that_waits_alike(void **state)
 	print_timed(f, "best", "sleep", 10000);
 	print_timed(f, "spinner", "spin", 1000);
 	assert_int_equal(petal_row_finish(&f->sink), 0);
+	for (char *at = f->text; (at = strchr(at, '\n'));)
+		*at = ' ';
 	assert_non_null(strstr(f->text, "petal takes 20.0 us"));
 	assert_non_null(strstr(f->text, "2.0 times as slow as best"));
 	assert_null(strstr(f->text, "as spinner"));

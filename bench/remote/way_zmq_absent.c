@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "bench/remote/way.h"
+
+static int lack(struct rpc_end *end)
+{
+	return rpc_fail(end, RPC_LACKS,
+			"the build has no ZeroMQ (libzmq3-dev)");
+}
+
+const struct rpc_way rpc_zmq = {
+	.name = "zeromq", .peer = true, .serve = lack, .run = lack
+};

@@ -1,0 +1,70 @@
+#!/bin/bash
+# `petal bench rpc --listen` and `--to` on the loopback: each contender gets figures, the listener
+# refuses what is out of bounds and goes on, the report has its files, and nothing stays.
+#
+#   tests/system/rpc_bench.sh PETAL
+
+set -euo pipefail
+
+petal=${1:?the program petal}
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=tests/system/sandbox.sh
+source "$here/sandbox.sh"
+
+mkfifo "$sandbox/said"
+inside "$petal" bench rpc --listen 127.0.0.1:0 >"$sandbox/said" 2>"$sandbox/log" &
+listener=$!
+exec {said}<"$sandbox/said"
+read -r -u "$said" _ _ address _ || fail "no listener: $(cat "$sandbox/log")"
+
+# answers LINE ANSWER: the listener's answer to this line matches the pattern.
+answers() {
+	local fd line
+
+	exec {fd}<>"/dev/tcp/127.0.0.1/${address#*:}"
+	read -r -u "$fd" line
+	echo "$1" >&"$fd"
+	read -r -u "$fd" line
+	exec {fd}>&-
+	[[ $line =~ $2 ]] || fail "to '$1', expected '$2', but the listener said '$line'"
+}
+
+key=$(printf %064d 0)
+answers "leg tcp 16777217 8 0 1 1 0 tcp $key" '^fails a request must have'
+answers "leg tcp 16777216 8 0 256 1 0 tcp $key" '^fails .* 256 MiB'
+answers "leg tcp 64 64 0 1 1 0 ../tcp $key" '^fails a provider'
+answers "leg erlang 64 64 0 1 1 0 tcp $key" '^lacks '
+answers 'hello' '^fails expected'
+
+# measure OPTION...: one short round.
+measure() {
+	(inside "$petal" bench rpc --to "$address" --quick --rounds 1 --wait sleep "$@") \
+		>"$sandbox/out" || fail "$*: $(cat "$sandbox/out" "$sandbox/log")"
+}
+
+measure --report "$sandbox/report"
+for impl in tcp tls libfabric petal-{embedded,router}{,-tls} petal-channel; do
+	grep -qE "\"impl\":\"$impl\".*\"n\":[1-9].*\"percentiles\"" "$sandbox/report/rpc.jsonl" ||
+		fail "$impl has no figures: $(cat "$sandbox/out")"
+done
+grep -qE '"impl":"grpc".*("n":[1-9]|has no gRPC)' "$sandbox/report/rpc.jsonl" ||
+	fail "gRPC has no figures: $(cat "$sandbox/out")"
+grep -q '^With sleeping processes and 64 B, petal-' "$sandbox/out" ||
+	fail "no headline: $(cat "$sandbox/out")"
+! grep -v '/index.html$' "$sandbox/out" | grep -E '.{101}' || fail 'a line has more than 100 columns'
+grep -q 'class="headline"' "$sandbox/report/index.html" || fail 'the report has no headline'
+grep -q petal-embedded "$sandbox/report/rpc_percentiles.1.svg" || fail 'the plot lacks a line'
+grep -q 'Total count' "$sandbox/report/rpc.1.tcp.hgrm" || fail 'the .hgrm has no footer'
+
+# 40 requests are due in 40 ms, and each of them counts, however slow the machine is.
+measure --json --rate 1000 --sizes 8,70000 --only embedded-tls
+(($(grep -c '"n":40,.*"due_per_s":1000,' "$sandbox/out") == 4)) ||
+	fail "expected four rows of 40 requests: $(cat "$sandbox/out")"
+
+kill "$listener"
+wait "$listener" || true
+status=0
+(inside "$petal" bench rpc --to "$address") 2>"$sandbox/out" || status=$?
+((status == 1)) && grep -q "cannot reach $address" "$sandbox/out" ||
+	fail "without a listener, the status is $status: $(cat "$sandbox/out")"
+nothing_left 'the bench'
