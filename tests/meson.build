@@ -693,6 +693,14 @@ if with_tests
       timeout: patience * 300)
   endif
 
+  if with_bench and with_fabric
+    test('rpc-bench', find_program('apart'),
+      args: [files('system/rpc_bench.sh'), petal],
+      depends: bench_rpc_hosts,
+      suite: 'system',
+      timeout: patience * 300)
+  endif
+
   # It links programs as their users do, who have no sanitizer.
   if with_fabric and with_arena and with_bench and sanitize == 'none'
     foreach name, release : {'compat': '1', 'compat-2': '2'}

@@ -1272,7 +1272,12 @@ ring. The demo takes about half a minute, and removes all its processes and file
 comparison, the program also measures other products, and the limit of the machine. Without a name,
 the command lists the programs: _rtt_, _load_, _stream_, _fanin_, _fanout_, _actors_, _reach_,
 _wake_, _bell_, _errands_, _gather_, _queue_, _pullers_, _ladder_, _entity_, _replicate_, _polls_,
-_distance_, _afar_, _engines_, _failover_, _idle_, _seal_, _rpc_ and _rpc_grpc_.
+_distance_, _afar_, _engines_, _failover_, _idle_, _seal_, _rpc_, _hosts_ and _rpc_grpc_.
+
+*petal bench rpc --listen* _ADDRESS_ on one host, and *petal bench rpc --to* _ADDRESS_ on another
+one, compare channels across these hosts with TCP, TLS, gRPC and libfabric. The listener uses the
+TCP ports 7620 and 7621, unless _ADDRESS_ names another port. It asks for no key, and serves only
+the measurement.
 
 _OPTION_
 	An option of the program, such as *--json*, *--quick* or *--rounds* _N_. *petal bench*
@@ -1280,7 +1285,8 @@ _OPTION_
 
 *--report* _DIR_
 	Run all programs, or only the named ones, and write their results to the directory _DIR_, as
-	JSON, tables and plots. The command draws plots only if *gnuplot*(1) is installed.
+	JSON, tables, plots and files of HdrHistogram. Some plots need *gnuplot*(1). Among the
+	options of one program, *--report* _DIR_ also prints the table.
 
 *--compare* _OLD_ _NEW_
 	Run the programs of two builds in turns, and report what is slower in _NEW_: see *COMPARING

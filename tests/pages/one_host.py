@@ -127,6 +127,7 @@ def others(shell, architecture, guarantees, latency, performance, rdma, **_):
 
     shell.do(latency.block("before.jsonl") + "grep -c petal-doorbell before.jsonl")
     latency.leave(MEASURES, "--wait spin")
+    latency.leave("it needs two hosts; the test rpc-bench runs both commands", "rpc --listen")
     performance.leave(MEASURES, "petal bench --report")
 
     rdma.leave("it needs an adapter; `./dev prove rdma` has guests with soft-RoCE",
