@@ -121,7 +121,7 @@ static int ask_server(struct rpc_caller *caller, struct rpc_entry *entry)
 	return 0;
 }
 
-/* A client that was killed may have left the answer to a mark. */
+/* The answer to a mark and the word "broken" may come first. */
 static int end_server(struct rpc_caller *caller, struct rpc_entry *entry)
 {
 	uint64_t deadline_ns = petal_clock_now_ns() + RPC_PATIENCE_NS;
@@ -130,7 +130,7 @@ static int end_server(struct rpc_caller *caller, struct rpc_entry *entry)
 	int err = rpc_line_say(caller->fd, "end");
 
 	for (unsigned i = 0; err == 0 && strncmp(line, ended, strlen(ended)) != 0; i++)
-		err = i < 2 ? rpc_line_hear(caller->fd, deadline_ns, line) : -EPROTO;
+		err = i < 4 ? rpc_line_hear(caller->fd, deadline_ns, line) : -EPROTO;
 	if (err == 0 && entry->err < 0 && entry->err != RPC_LACKS && line[strlen(ended)])
 		petal_note_add(entry->words, sizeof(entry->words), "; at the listener, %s",
 			       line + strlen(ended));

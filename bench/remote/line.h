@@ -13,6 +13,7 @@
  *    leg WAY BYTES ANSWER BULK WINDOW PAIRS SPIN   port PORT, or lacks WORDS, or fails WORDS
  *        PROVIDER KEY
  *    mark                                          CPU_NS ENERGY_UJ SERVED
+ *                                                  broken, as soon as the server has failed
  *    end                                           ended, and WORDS if the server has failed
  *    wait                                          nothing
  *
@@ -20,6 +21,7 @@
  */
 
 #define RPC_GREETING "petalith-bench-rpc 1"
+#define RPC_BROKEN "broken"
 #define RPC_PORT 7620u
 #define RPC_LINE_BYTES 512u
 

@@ -2,6 +2,7 @@
 #include "bench/remote/listener.h"
 
 #include <inttypes.h>
+#include <poll.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
@@ -81,8 +82,30 @@ static int serve(struct rpc_end *end)
 	return end->leg->way->serve(end);
 }
 
+/* Waits for a line. Meanwhile the caller learns if the server has ended, and need not wait for it. */
+static int hear_beside(const struct session *session, const struct rpc_side *side,
+		       uint64_t deadline_ns, char line[RPC_LINE_BYTES])
+{
+	int err;
+
+	while (rpc_poll(session->fd, POLLIN, petal_clock_now_ns() + PETAL_S(1)) == 1 &&
+	       !petal_clock_has_come(deadline_ns)) {
+		bool has_crashed = petal_nest_check(&side->nest, 0, 1) < 0 && !side->end.board->has_exited;
+
+		if (has_crashed)
+			side->end.board->err = rpc_fail(&side->end, -ECHILD, "a signal has ended the server");
+		if (side->end.board->err == 0)
+			continue;
+		err = rpc_line_say(session->fd, RPC_BROKEN);
+		if (err < 0)
+			return err;
+		break;
+	}
+	return petal_clock_has_come(deadline_ns) ? -ETIMEDOUT : rpc_line_hear(session->fd, deadline_ns, line);
+}
+
 /* Answers marks until the caller ends the leg. */
-static int attend(struct session *session, const struct rpc_board *board)
+static int attend(struct session *session, const struct rpc_side *side)
 {
 	uint64_t deadline_ns = petal_clock_now_ns() + LEG_MAX_NS;
 	char line[RPC_LINE_BYTES];
@@ -90,15 +113,14 @@ static int attend(struct session *session, const struct rpc_board *board)
 	int err = 0;
 
 	while (err == 0) {
-		err = petal_clock_has_come(deadline_ns) ? -ETIMEDOUT
-							: rpc_line_hear(session->fd, deadline_ns, line);
+		err = hear_beside(session, side, deadline_ns, line);
 		if (err < 0 || strcmp(line, "end") == 0)
 			break;
 		if (strcmp(line, "mark") != 0) {
 			session->fault = "expected mark or end";
 			return -EPROTO;
 		}
-		rpc_meter_read(board, &meter);
+		rpc_meter_read(side->end.board, &meter);
 		err = rpc_line_say(session->fd, "%" PRIu64 " %" PRIu64 " %" PRIu64, meter.cpu_ns,
 				   meter.energy_uj, meter.served);
 	}
@@ -125,7 +147,7 @@ static int run_leg(struct session *session, const struct rpc_leg *leg)
 	}
 	err = rpc_line_say(session->fd, "port %u", side.end.address.port);
 	if (err == 0)
-		err = attend(session, side.end.board);
+		err = attend(session, &side);
 	if (side.end.board->err < 0)
 		rpc_side_explain(&side, side.end.board->err, words);
 	rpc_side_close(&side);

@@ -8,11 +8,13 @@
 #include <stdio.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "bench/method/machine.h"
 #include "bench/method/pair.h"
 #include "bench/method/payload.h"
+#include "bench/remote/line.h"
 #include "shm/error.h"
 
 static bool is_size(uint32_t bytes)
@@ -65,6 +67,7 @@ void rpc_exit(const struct rpc_end *end, int err)
 {
 	if (err < 0)
 		end->board->err = err;
+	end->board->has_exited = true;
 	rpc_ready(end);
 	_exit(err < 0);
 }
@@ -169,6 +172,14 @@ static void become(void *arg)
 	rpc_exit(end, err < 0 ? err : side->main(end));
 }
 
+/* Only looks, because the answers to marks are for the client. */
+static bool is_server_broken(int control_fd)
+{
+	char line[sizeof(RPC_BROKEN)] = "";
+
+	return control_fd >= 0 && (recv(control_fd, line, sizeof(line) - 1, MSG_PEEK | MSG_DONTWAIT) == 0 || strcmp(line, RPC_BROKEN) == 0);
+}
+
 int rpc_side_run(struct rpc_side *side, int (*main)(struct rpc_end *end), uint64_t timeout_ns)
 {
 	uint64_t deadline_ns = petal_clock_now_ns() + timeout_ns;
@@ -186,6 +197,8 @@ int rpc_side_run(struct rpc_side *side, int (*main)(struct rpc_end *end), uint64
 			return read(side->news_fd, &news, 1) == 1 ? side->end.board->err : -EIO;
 		if (has_ended)
 			return rpc_fail(&side->end, -ECHILD, "a signal has ended the process");
+		if (is_server_broken(side->end.control_fd))
+			return -ECONNRESET;
 		if (petal_clock_has_come(deadline_ns))
 			err = -ETIMEDOUT;
 	}

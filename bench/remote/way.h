@@ -73,6 +73,7 @@ struct rpc_meter {
 struct rpc_board {
 	pid_t processes[RPC_PROCESSES_MAX]; /* whose CPU time counts */
 	unsigned process_count;
+	bool has_exited;
 	int err;
 	char words[RPC_WORDS_BYTES]; /* about @err */
 	char version[64];
