@@ -88,8 +88,8 @@ struct petal_channel *mirror_channel_open(struct router_mirror *mirror,
 		.folder = mirror->router->folder
 	};
 	struct petal_channel *channel = NULL;
-	int err = petal_far_open(mirror->file, role, &setup, key,
-				 keep_ns(mirror), &channel);
+	int err = petal_far_sit(mirror->file, role, &setup, key,
+				keep_ns(mirror), &channel);
 	int fd = err ? err : petal_channel_fd(channel);
 
 	err = fd < 0 ? fd

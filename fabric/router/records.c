@@ -78,7 +78,7 @@ static void large_send(struct router_mirror *mirror, struct source *source)
 	if (!is_last)
 		return;
 	if (!source->copy)
-		petal_far_pass(source->channel, piece->way, &source->large);
+		petal_far_advance(source->channel, piece->way, &source->large);
 	petal_mirror_mark(&mirror->step, piece->way, source->large.end);
 	free(source->copy);
 	source->copy = NULL;
@@ -97,7 +97,7 @@ static void large_begin(struct router_mirror *mirror, struct source *source,
 			return;
 		}
 		memcpy(source->copy, record->bytes, record->length);
-		if (!petal_far_pass(source->channel, way, record)) {
+		if (!petal_far_advance(source->channel, way, record)) {
 			free(source->copy);
 			source->copy = NULL;
 			return;
@@ -142,7 +142,7 @@ static bool way_send(struct router_mirror *mirror, struct source *source,
 			return false;
 		petal_batch_set_length(to + frame.length, record.length);
 		memcpy(to + frame.length + 4, record.bytes, record.length);
-		if (!petal_far_pass(source->channel, way, &record))
+		if (!petal_far_advance(source->channel, way, &record))
 			break;
 		frame.length += 4 + record.length;
 		frame.total++;

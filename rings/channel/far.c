@@ -84,9 +84,9 @@ static void seat_begin(struct petal_channel *channel)
 	}
 }
 
-int petal_far_open(const char *name, enum petal_channel_role role,
-		   const struct petal_channel_setup *setup, uint64_t key,
-		   uint64_t keep_ns, struct petal_channel **ret_channel)
+int petal_far_sit(const char *name, enum petal_channel_role role,
+		  const struct petal_channel_setup *setup, uint64_t key,
+		  uint64_t keep_ns, struct petal_channel **ret_channel)
 {
 	const struct channel_manner manner = { .is_routed = true, .key = key };
 	struct petal_channel *channel;
@@ -321,8 +321,8 @@ int petal_far_peek(struct petal_channel *channel, uint32_t index,
 	return 0;
 }
 
-bool petal_far_pass(struct petal_channel *channel, uint32_t index,
-		    const struct petal_far_record *record)
+bool petal_far_advance(struct petal_channel *channel, uint32_t index,
+		       const struct petal_far_record *record)
 {
 	struct channel_way *way = channel->ways[CHANNEL_WRITERS][index];
 

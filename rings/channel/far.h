@@ -81,9 +81,9 @@ void petal_far_unhost(struct petal_channel *channel);
 int petal_far_watch(const char *name, enum petal_channel_role role,
 		    const char *folder, struct petal_channel **ret_channel);
 /* Opens a channel, in the seat that is kept under @key. With the key 0, no seat is kept. */
-int petal_far_open(const char *name, enum petal_channel_role role,
-		   const struct petal_channel_setup *setup, uint64_t key,
-		   uint64_t keep_ns, struct petal_channel **ret_channel);
+int petal_far_sit(const char *name, enum petal_channel_role role,
+		  const struct petal_channel_setup *setup, uint64_t key,
+		  uint64_t keep_ns, struct petal_channel **ret_channel);
 /* Closes a channel, and leaves its seat kept. petal_channel_close() frees the seat. */
 void petal_far_abandon(struct petal_channel *channel);
 /* Patrols, and keeps the seat for another @keep_ns. Return: 0 or -EIDRM. */
@@ -116,7 +116,7 @@ struct petal_far_record {
 	uint64_t number;
 	uint64_t end;
 	uint32_t entry;
-	bool is_stable; /* false: only petal_far_pass() says whether a copy is whole */
+	bool is_stable; /* false: only petal_far_advance() says whether a copy is whole */
 };
 
 /* The first writer from @way on; PETAL_CHANNEL_PEERS_MAX: there is none. */
@@ -128,8 +128,8 @@ int petal_far_way_start(struct petal_channel *channel, uint32_t way,
 int petal_far_peek(struct petal_channel *channel, uint32_t way,
 		   struct petal_far_record *ret_record);
 /* Goes on behind a record. Return: false: the publisher has overwritten it meanwhile. */
-bool petal_far_pass(struct petal_channel *channel, uint32_t way,
-		    const struct petal_far_record *record);
+bool petal_far_advance(struct petal_channel *channel, uint32_t way,
+		       const struct petal_far_record *record);
 /* Finishes a writer's records up to the field @end of one of them. */
 void petal_far_confirm(struct petal_channel *channel, uint32_t way,
 		       uint64_t end);
