@@ -22,6 +22,7 @@
 #include "bench/remote/line.h"
 #include "bench/remote/listener.h"
 #include "fabric/program/signals.h"
+#include "fabric/report/table.h"
 #include "shm/error.h"
 
 #define WAYS_MAX 10u
@@ -277,15 +278,19 @@ static void print_target(const struct target *target, bool json)
 		       figure, units[target->kind], other, side, target->bound,
 		       verdict);
 	else
-		printf(" %-7s %-19s %6.2f %-13s %-7s  %-8s %-4g %s\n",
+		printf(" %-7s %-19s %6s %-13s %-7s  %-8s %-4g %s\n",
 		       questions[target->question].name, target->ours->name,
-		       figure, units[target->kind], other, side, target->bound,
+		       petal_figure(PETAL_UNIT_COUNT, figure, "").text,
+		       units[target->kind], other, side, target->bound,
 		       verdict);
 }
 
 static bool is_asked(const struct petal_options *options,
 		     enum question question)
 {
+	if (question == IDLE &&
+	    !petal_options_want(options->only, rpc_idle.name))
+		return false;
 	return !options->question ||
 	       strcmp(options->question, questions[question].name) == 0;
 }

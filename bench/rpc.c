@@ -25,7 +25,8 @@ static bool has_option(char **argv, const char *name)
 	size_t length = strlen(name);
 
 	while (*++argv)
-		if (strncmp(*argv, "--", 2) == 0 && strcspn(*argv + 2, "=") == length &&
+		if (strncmp(*argv, "--", 2) == 0 &&
+		    strcspn(*argv + 2, "=") == length &&
 		    strncmp(*argv + 2, name, length) == 0)
 			return true;
 	return false;
@@ -39,8 +40,9 @@ static int become_hosts(char **argv)
 		snprintf(path, sizeof(path), "%s_hosts", self);
 		execv(path, argv);
 	}
-	fprintf(stderr, "rpc: two hosts need '%s', which is built with the fabric: %s\n", path,
-		strerrordesc_np(errno));
+	fprintf(stderr,
+		"rpc: two hosts need '%s', which is built with the fabric: %s\n",
+		path, strerrordesc_np(errno));
 	return 1;
 }
 

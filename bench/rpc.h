@@ -23,14 +23,22 @@ enum rpc_option {
 };
 
 static const struct petal_options_extra rpc_options[RPC_OPTIONS + 1] = {
-	[RPC_LISTEN] = { "listen", "ADDRESS", "serve --to at HOST[:PORT]; needs PORT (7620) and the next port" },
-	[RPC_TO] = { "to", "ADDRESS", "measure between this host and a listener" },
-	[RPC_SIZES] = { "sizes", "N,N...", "bytes each way, 8 to 16777216 (default 64)" },
-	[RPC_WINDOW] = { "window", "N", "requests under way, 1 to 256 (default 1, or 64 with --rate)" },
-	[RPC_RATE] = { "rate", "N", "N requests a second, each counted from when it was due" },
-	[RPC_PROVIDER] = { "provider", "NAME", "libfabric's provider, such as verbs; adds the carrier RDMA" },
-	[RPC_CXL] = { "cxl", "DEVICE", "memory that both hosts share; adds the carrier CXL; for both sides" },
-	[RPC_DIR] = { "dir", "DIR", "the directory of this host's petald; adds the levels of its cluster" },
+	[RPC_LISTEN] = { "listen", "ADDRESS",
+			 "serve --to at HOST[:PORT]; needs PORT (7620) and the next port" },
+	[RPC_TO] = { "to", "ADDRESS",
+		     "measure between this host and a listener" },
+	[RPC_SIZES] = { "sizes", "N,N...",
+			"bytes each way, 8 to 16777216 (default 64)" },
+	[RPC_WINDOW] = { "window", "N",
+			 "requests under way, 1 to 256 (default 1, or 64 with --rate)" },
+	[RPC_RATE] = { "rate", "N",
+		       "N requests a second, each counted from when it was due" },
+	[RPC_PROVIDER] = { "provider", "NAME",
+			   "libfabric's provider, such as verbs; adds the carrier RDMA" },
+	[RPC_CXL] = { "cxl", "DEVICE",
+		      "memory that both hosts share; adds the carrier CXL; for both sides" },
+	[RPC_DIR] = { "dir", "DIR",
+		      "the directory of this host's petald; adds the levels of its cluster" },
 };
 
 #endif

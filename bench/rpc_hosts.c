@@ -26,11 +26,11 @@
 
 /* The first one is the measure of the others. */
 static const struct rpc_way *const ways[] = {
-	&rpc_tcp, &rpc_tls, &rpc_ofi, &rpc_perftest,
+	&rpc_tcp,      &rpc_tls,          &rpc_ofi,           &rpc_perftest,
 	&rpc_embedded, &rpc_embedded_tls, &rpc_embedded_rdma, &rpc_embedded_cxl,
-	&rpc_router, &rpc_router_tls, &rpc_router_rdma, &rpc_router_cxl,
-	&rpc_grpc, &rpc_channel,
-	&rpc_local, &rpc_mem2, &rpc_mem3, &rpc_disk2, &rpc_disk3, NULL,
+	&rpc_router,   &rpc_router_tls,   &rpc_router_rdma,   &rpc_router_cxl,
+	&rpc_grpc,     &rpc_channel,      &rpc_local,         &rpc_mem2,
+	&rpc_mem3,     &rpc_disk2,        &rpc_disk3,         NULL,
 };
 
 #define WAYS (sizeof(ways) / sizeof(*ways) - 1)
@@ -51,7 +51,8 @@ static int refuse(const char *option, const char *value, const char *why)
 }
 
 /* Reads up to @room numbers from 1 to @max, with commas between them. Returns their count, or 0. */
-static unsigned parse_list(const char *text, uint64_t max, uint64_t *numbers, unsigned room)
+static unsigned parse_list(const char *text, uint64_t max, uint64_t *numbers,
+			   unsigned room)
 {
 	char copy[256], *at = copy;
 	unsigned count = 0;
@@ -61,7 +62,9 @@ static unsigned parse_list(const char *text, uint64_t max, uint64_t *numbers, un
 	for (char *comma = copy; (comma = strchr(comma, ','));)
 		*comma = ' ';
 	for (; at; count++)
-		if (count == room || !rpc_line_numbers(&at, max, &numbers[count], 1) || !numbers[count])
+		if (count == room ||
+		    !rpc_line_numbers(&at, max, &numbers[count], 1) ||
+		    !numbers[count])
 			return 0;
 	return count;
 }
@@ -69,22 +72,29 @@ static unsigned parse_list(const char *text, uint64_t max, uint64_t *numbers, un
 static int parse_load(struct plan *plan)
 {
 	const char *const *values = plan->values;
-	const char *provider = values[RPC_PROVIDER] ? values[RPC_PROVIDER] : "tcp";
+	const char *provider = values[RPC_PROVIDER] ? values[RPC_PROVIDER]
+						    : "tcp";
 	struct rpc_leg *leg = &plan->leg;
 	uint64_t window = values[RPC_RATE] ? 64 : 1;
 
-	if (values[RPC_RATE] && !parse_list(values[RPC_RATE], RATE_MAX, &leg->due_per_s, 1))
-		return refuse("rate", values[RPC_RATE], "expected 1 to 10000000");
-	if (values[RPC_WINDOW] && !parse_list(values[RPC_WINDOW], RPC_WINDOW_MAX, &window, 1))
-		return refuse("window", values[RPC_WINDOW], "expected 1 to 256");
+	if (values[RPC_RATE] &&
+	    !parse_list(values[RPC_RATE], RATE_MAX, &leg->due_per_s, 1))
+		return refuse("rate", values[RPC_RATE],
+			      "expected 1 to 10000000");
+	if (values[RPC_WINDOW] &&
+	    !parse_list(values[RPC_WINDOW], RPC_WINDOW_MAX, &window, 1))
+		return refuse("window", values[RPC_WINDOW],
+			      "expected 1 to 256");
 	if (strlen(provider) >= sizeof(leg->provider))
-		return refuse("provider", provider, "expected a name such as tcp or verbs");
+		return refuse("provider", provider,
+			      "expected a name such as tcp or verbs");
 	snprintf(leg->provider, sizeof(leg->provider), "%s", provider);
 	leg->window = (uint32_t)window;
 	leg->pairs = 1;
 	leg->for_ns = plan->options.leg_ns;
 	leg->warm_ns = leg->for_ns / 8;
-	if (leg->due_per_s && leg->for_ns < PETAL_S(RATE_SAMPLES_MIN) / leg->due_per_s)
+	if (leg->due_per_s &&
+	    leg->for_ns < PETAL_S(RATE_SAMPLES_MIN) / leg->due_per_s)
 		leg->for_ns = PETAL_S(RATE_SAMPLES_MIN) / leg->due_per_s;
 	return 0;
 }
@@ -94,9 +104,13 @@ static int parse_sizes(struct plan *plan)
 	const char *sizes = plan->values[RPC_SIZES];
 
 	plan->sizes[0] = plan->options.bytes ? plan->options.bytes : 64;
-	plan->size_count = sizes ? parse_list(sizes, RPC_BYTES_MAX, plan->sizes, SIZES_MAX) : 1;
+	plan->size_count =
+		sizes ? parse_list(sizes, RPC_BYTES_MAX, plan->sizes, SIZES_MAX)
+		      : 1;
 	if (plan->size_count == 0)
-		return refuse("sizes", sizes, "expected up to 16 sizes of 8 to 16777216, such as 64,4096");
+		return refuse(
+			"sizes", sizes,
+			"expected up to 16 sizes of 8 to 16777216, such as 64,4096");
 	for (unsigned i = 0; i < plan->size_count; i++) {
 		const char *fault;
 
@@ -116,12 +130,15 @@ static int check_role(const struct plan *plan)
 	const char *const *values = plan->values;
 
 	if (!values[RPC_LISTEN] == !values[RPC_TO]) {
-		fputs("rpc: expected either --listen ADDRESS or --to ADDRESS (--help explains)\n", stderr);
+		fputs("rpc: expected either --listen ADDRESS or --to ADDRESS (--help explains)\n",
+		      stderr);
 		return -EINVAL;
 	}
-	if (values[RPC_LISTEN] && (values[RPC_SIZES] || values[RPC_WINDOW] || values[RPC_RATE] ||
-				   values[RPC_PROVIDER] || values[RPC_DIR] || plan->options.bytes)) {
-		fputs("rpc: --listen takes only --cpus and --cxl; give the other options to --to\n", stderr);
+	if (values[RPC_LISTEN] &&
+	    (values[RPC_SIZES] || values[RPC_WINDOW] || values[RPC_RATE] ||
+	     values[RPC_PROVIDER] || values[RPC_DIR] || plan->options.bytes)) {
+		fputs("rpc: --listen takes only --cpus and --cxl; give the other options to --to\n",
+		      stderr);
 		return -EINVAL;
 	}
 	return 0;
@@ -131,7 +148,8 @@ static int parse(struct plan *plan, int argc, char **argv)
 {
 	const struct petal_options_form form = {
 		.bytes_max = RPC_BYTES_MAX,
-		.bytes_help = "bytes of payload each way, 8 to 16777216 (default 64)",
+		.bytes_help =
+			"bytes of payload each way, 8 to 16777216 (default 64)",
 		.rounds = 10,
 		.quick_rounds = 3,
 		.places = true,
@@ -150,9 +168,12 @@ static int parse(struct plan *plan, int argc, char **argv)
 	if (err != 0)
 		return err;
 	plan->options.dir = plan->values[RPC_DIR];
-	text = plan->values[RPC_TO] ? plan->values[RPC_TO] : plan->values[RPC_LISTEN];
+	text = plan->values[RPC_TO] ? plan->values[RPC_TO]
+				    : plan->values[RPC_LISTEN];
 	err = rpc_address_parse(text, &plan->address, &why);
-	return err < 0 ? refuse(plan->values[RPC_TO] ? "to" : "listen", text, why) : 0;
+	return err < 0 ? refuse(plan->values[RPC_TO] ? "to" : "listen", text,
+				why)
+		       : 0;
 }
 
 static int listen_at(struct plan *plan)
@@ -164,20 +185,27 @@ static int listen_at(struct plan *plan)
 		.cpu = plan->options.cpus[1],
 		.data_port = plan->address.port ? plan->address.port + 1 : 0,
 	};
-	int err = listener.fd < 0 ? listener.fd : rpc_address_of(listener.fd, false, &plan->address);
+	int err = listener.fd < 0
+			  ? listener.fd
+			  : rpc_address_of(listener.fd, false, &plan->address);
 
 	if (err == 0) {
-		bool is_any = strspn(plan->address.host, "0.:") == strlen(plan->address.host);
+		bool is_any = strspn(plan->address.host, "0.:") ==
+			      strlen(plan->address.host);
 
-		printf("Listening at %s until Ctrl-C. On the other host, run:\n", plan->address.text);
+		printf("Listening at %s until Ctrl-C. On the other host, run:\n",
+		       plan->address.text);
 		if (is_any)
-			printf("  petal bench rpc --to THIS_HOST:%u\n", plan->address.port);
+			printf("  petal bench rpc --to THIS_HOST:%u\n",
+			       plan->address.port);
 		else
-			printf("  petal bench rpc --to %s\n", plan->address.text);
+			printf("  petal bench rpc --to %s\n",
+			       plan->address.text);
 		fflush(stdout);
 		err = rpc_listener_run(&listener);
 	}
-	fprintf(stderr, "rpc: cannot listen at %s: %s\n", plan->address.text, petal_strerror(err));
+	fprintf(stderr, "rpc: cannot listen at %s: %s\n", plan->address.text,
+		petal_strerror(err));
 	return err;
 }
 
@@ -199,7 +227,8 @@ static bool joins(const struct plan *plan, const struct rpc_way *way, bool spin)
 	return !way->level || plan->values[RPC_DIR];
 }
 
-static int compare(struct rpc_caller *caller, const struct plan *plan, uint32_t bytes, bool spin)
+static int compare(struct rpc_caller *caller, const struct plan *plan,
+		   uint32_t bytes, bool spin)
 {
 	struct rpc_entry *entries = calloc(WAYS, sizeof(*entries));
 	char question[32] = "";
@@ -211,7 +240,8 @@ static int compare(struct rpc_caller *caller, const struct plan *plan, uint32_t 
 		return -ENOMEM;
 	}
 	if (plan->leg.due_per_s)
-		snprintf(question, sizeof(question), "%u/s", (unsigned)plan->leg.due_per_s);
+		snprintf(question, sizeof(question), "%u/s",
+			 (unsigned)plan->leg.due_per_s);
 	for (size_t i = 0; i < WAYS; i++) {
 		struct rpc_entry *entry = &entries[count];
 
@@ -231,7 +261,8 @@ static int compare(struct rpc_caller *caller, const struct plan *plan, uint32_t 
 
 static int call(const struct plan *plan)
 {
-	struct petal_row_sink sink = { .out = stdout, .json = plan->options.json };
+	struct petal_row_sink sink = { .out = stdout,
+				       .json = plan->options.json };
 	struct rpc_caller caller = { .bench = "rpc",
 				     .options = &plan->options,
 				     .sink = &sink,
@@ -249,13 +280,16 @@ static int call(const struct plan *plan)
 	}
 	for (unsigned i = 0; i < plan->size_count && err == 0; i++) {
 		if (plan->options.sleep)
-			err = compare(&caller, plan, (uint32_t)plan->sizes[i], false);
+			err = compare(&caller, plan, (uint32_t)plan->sizes[i],
+				      false);
 		if (plan->options.spin && err == 0)
-			err = compare(&caller, plan, (uint32_t)plan->sizes[i], true);
+			err = compare(&caller, plan, (uint32_t)plan->sizes[i],
+				      true);
 	}
 	if (err < 0 || !caller.has_failed)
 		return err;
-	fputs("rpc: a contender has failed, and the note of its row says why\n", stderr);
+	fputs("rpc: a contender has failed, and the note of its row says why\n",
+	      stderr);
 	return -EIO;
 }
 

@@ -48,7 +48,7 @@ static const struct line lines[] = {
 };
 
 #define LINES (sizeof(lines) / sizeof(*lines))
-/* What getopt returns for the first extra option. */
+/* The result of getopt for the first extra option. */
 #define EXTRA 256
 
 static bool is_known(const struct petal_options_form *form,
@@ -86,7 +86,9 @@ static void print_help(const struct petal_options_form *form,
 void petal_options_extras_print(const struct petal_options_extra *extras)
 {
 	for (; extras && extras->name; extras++)
-		printf("  --%s %-*s  %s\n", extras->name, 17 - (int)strlen(extras->name), extras->value, extras->help);
+		printf("  --%s %-*s  %s\n", extras->name,
+		       17 - (int)strlen(extras->name), extras->value,
+		       extras->help);
 }
 
 static void print_usage(const struct petal_options_form *form)
@@ -247,7 +249,9 @@ static int parse_all(const struct petal_options_form *form,
 				.val = lines[i].letter,
 			};
 	for (int i = 0; form->extras && form->extras[i].name; i++)
-		known[count++] = (struct option){ .name = form->extras[i].name, .has_arg = 1, .val = EXTRA + i };
+		known[count++] = (struct option){ .name = form->extras[i].name,
+						  .has_arg = 1,
+						  .val = EXTRA + i };
 	while ((letter = getopt_long(argc, argv, ":", known, NULL)) != -1) {
 		int err;
 

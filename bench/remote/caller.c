@@ -44,7 +44,8 @@ static bool greeting_parse(char *line, struct petal_machine *machine)
 	return true;
 }
 
-int rpc_caller_open(struct rpc_caller *caller, const struct rpc_address *address)
+int rpc_caller_open(struct rpc_caller *caller,
+		    const struct rpc_address *address)
 {
 	char line[RPC_LINE_BYTES];
 	int err;
@@ -54,15 +55,21 @@ int rpc_caller_open(struct rpc_caller *caller, const struct rpc_address *address
 	if (caller->fd < 0) {
 		fprintf(stderr,
 			"%s: cannot reach %s: %s; expected 'petal bench rpc --listen' there\n",
-			caller->bench, address->text, petal_strerror(caller->fd));
+			caller->bench, address->text,
+			petal_strerror(caller->fd));
 		return caller->fd;
 	}
-	if (rpc_poll(caller->fd, POLLIN, petal_clock_now_ns() + PETAL_S(2)) == 1)
-		fprintf(stderr, "%s: waiting for %s, which may be serving another caller\n",
+	if (rpc_poll(caller->fd, POLLIN, petal_clock_now_ns() + PETAL_S(2)) ==
+	    1)
+		fprintf(stderr,
+			"%s: waiting for %s, which may be serving another caller\n",
 			caller->bench, address->text);
-	err = rpc_line_hear(caller->fd, petal_clock_now_ns() + 4 * RPC_PATIENCE_NS, line);
-	if (err == -EPROTO || (err == 0 && !greeting_parse(line, &caller->there))) {
-		fprintf(stderr, "%s: %s is no 'petal bench rpc --listen' of this version\n",
+	err = rpc_line_hear(caller->fd,
+			    petal_clock_now_ns() + 4 * RPC_PATIENCE_NS, line);
+	if (err == -EPROTO ||
+	    (err == 0 && !greeting_parse(line, &caller->there))) {
+		fprintf(stderr,
+			"%s: %s is no 'petal bench rpc --listen' of this version\n",
 			caller->bench, address->text);
 		return -EPROTO;
 	}
@@ -71,11 +78,13 @@ int rpc_caller_open(struct rpc_caller *caller, const struct rpc_address *address
 
 static bool is_one_machine(const struct rpc_caller *caller)
 {
-	return *caller->here.boot && strcmp(caller->here.boot, caller->there.boot) == 0;
+	return *caller->here.boot &&
+	       strcmp(caller->here.boot, caller->there.boot) == 0;
 }
 
 /* Returns why a leg cannot be measured fairly, or NULL. */
-static const char *refusal_of(const struct rpc_caller *caller, const struct rpc_leg *leg)
+static const char *refusal_of(const struct rpc_caller *caller,
+			      const struct rpc_leg *leg)
 {
 	unsigned each = leg->way->needs_cpu ? 2 : 1;
 	bool has_both = leg->way->is_local || is_one_machine(caller);
@@ -87,7 +96,8 @@ static const char *refusal_of(const struct rpc_caller *caller, const struct rpc_
 	return NULL;
 }
 
-static void fail(struct rpc_entry *entry, int err, const char *where, const char *words)
+static void fail(struct rpc_entry *entry, int err, const char *where,
+		 const char *words)
 {
 	entry->err = err;
 	snprintf(entry->words, sizeof(entry->words), "%s%.255s", where, words);
@@ -105,19 +115,25 @@ static int ask_server(struct rpc_caller *caller, struct rpc_entry *entry)
 	if (getrandom(leg->key, sizeof(leg->key), 0) < 0)
 		return -errno;
 	sodium_bin2hex(key, sizeof(key), leg->key, sizeof(leg->key));
-	err = rpc_line_say(caller->fd, "leg %s %u %u %u %u %u %d %s %s", leg->way->name, leg->bytes,
-			   leg->answer_bytes, leg->bulk_bytes, leg->window, leg->pairs, leg->spin,
+	err = rpc_line_say(caller->fd, "leg %s %u %u %u %u %u %d %s %s",
+			   leg->way->name, leg->bytes, leg->answer_bytes,
+			   leg->bulk_bytes, leg->window, leg->pairs, leg->spin,
 			   leg->provider, key);
 	if (err == 0)
-		err = rpc_line_hear(caller->fd, petal_clock_now_ns() + 2 * RPC_PATIENCE_NS, line);
+		err = rpc_line_hear(caller->fd,
+				    petal_clock_now_ns() + 2 * RPC_PATIENCE_NS,
+				    line);
 	if (err < 0)
 		return err;
 	verb = strsep(&at, " ");
 	if (strcmp(verb, "port") == 0)
-		return rpc_line_numbers(&at, UINT16_MAX, &port, 1) && port ? (int)port : -EPROTO;
+		return rpc_line_numbers(&at, UINT16_MAX, &port, 1) && port
+			       ? (int)port
+			       : -EPROTO;
 	if (!at)
 		return -EPROTO;
-	fail(entry, strcmp(verb, "lacks") == 0 ? RPC_LACKS : -EREMOTEIO, "at the listener, ", at);
+	fail(entry, strcmp(verb, "lacks") == 0 ? RPC_LACKS : -EREMOTEIO,
+	     "at the listener, ", at);
 	return 0;
 }
 
@@ -129,11 +145,14 @@ static int end_server(struct rpc_caller *caller, struct rpc_entry *entry)
 	char line[RPC_LINE_BYTES] = "";
 	int err = rpc_line_say(caller->fd, "end");
 
-	for (unsigned i = 0; err == 0 && strncmp(line, ended, strlen(ended)) != 0; i++)
-		err = i < 4 ? rpc_line_hear(caller->fd, deadline_ns, line) : -EPROTO;
-	if (err == 0 && entry->err < 0 && entry->err != RPC_LACKS && line[strlen(ended)])
-		petal_note_add(entry->words, sizeof(entry->words), "; at the listener, %s",
-			       line + strlen(ended));
+	for (unsigned i = 0;
+	     err == 0 && strncmp(line, ended, strlen(ended)) != 0; i++)
+		err = i < 4 ? rpc_line_hear(caller->fd, deadline_ns, line)
+			    : -EPROTO;
+	if (err == 0 && entry->err < 0 && entry->err != RPC_LACKS &&
+	    line[strlen(ended)])
+		petal_note_add(entry->words, sizeof(entry->words),
+			       "; at the listener, %s", line + strlen(ended));
 	return err;
 }
 
@@ -145,24 +164,29 @@ static uint64_t growth(uint64_t before, uint64_t after)
 static void take_round(const struct rpc_caller *caller, struct rpc_entry *entry,
 		       const struct rpc_board *board)
 {
-	const struct rpc_meter *before = board->meters[0], *after = board->meters[1];
+	const struct rpc_meter *before = board->meters[0],
+			       *after = board->meters[1];
 	const struct rpc_leg *leg = &entry->leg;
-	bool is_timed = board->samples.count > 0 && (leg->window * leg->pairs == 1 || leg->due_per_s);
+	bool is_timed = board->samples.count > 0 &&
+			(leg->window * leg->pairs == 1 || leg->due_per_s);
 	bool has_two = !leg->way->is_local && !is_one_machine(caller);
 	uint64_t here_uj = growth(before[0].energy_uj, after[0].energy_uj);
-	uint64_t there_uj = has_two ? growth(before[1].energy_uj, after[1].energy_uj) : 0;
+	uint64_t there_uj =
+		has_two ? growth(before[1].energy_uj, after[1].energy_uj) : 0;
 
 	if (entry->rounds == 0)
 		petal_histogram_init(&entry->samples);
 	petal_histogram_merge(&entry->samples, &board->samples);
 	entry->cost_ns[entry->rounds++] =
-		is_timed ? (double)petal_histogram_quantile(&board->samples, PETAL_HISTOGRAM_P50)
+		is_timed ? (double)petal_histogram_quantile(&board->samples,
+							    PETAL_HISTOGRAM_P50)
 			 : (double)board->wall_ns / (double)board->answered;
 	entry->answered += board->answered;
 	entry->unsent += board->unsent;
 	entry->wall_ns += board->wall_ns;
 	for (unsigned host = 0; host < 2; host++)
-		entry->cpu_ns[host] += growth(before[host].cpu_ns, after[host].cpu_ns);
+		entry->cpu_ns[host] +=
+			growth(before[host].cpu_ns, after[host].cpu_ns);
 	if (here_uj > 0 && (there_uj > 0 || !has_two)) {
 		entry->energy_uj += here_uj + there_uj;
 		entry->energy_answered += board->answered;
@@ -170,15 +194,18 @@ static void take_round(const struct rpc_caller *caller, struct rpc_entry *entry,
 	snprintf(entry->version, sizeof(entry->version), "%s", board->version);
 }
 
-static void run_client(struct rpc_caller *caller, struct rpc_entry *entry, uint16_t port)
+static void run_client(struct rpc_caller *caller, struct rpc_entry *entry,
+		       uint16_t port)
 {
 	const struct rpc_leg *leg = &entry->leg;
-	struct rpc_side side = { .end = { .leg = leg,
-					  .address = caller->address,
-					  .dir = caller->options->dir,
-					  .device = caller->device,
-					  .cpu = caller->options->cpus[1],
-					  .control_fd = leg->way->is_local ? -1 : caller->fd } };
+	struct rpc_side side = {
+		.end = { .leg = leg,
+			 .address = caller->address,
+			 .dir = caller->options->dir,
+			 .device = caller->device,
+			 .cpu = caller->options->cpus[1],
+			 .control_fd = leg->way->is_local ? -1 : caller->fd }
+	};
 	char words[RPC_WORDS_BYTES];
 	int err = rpc_side_open(&side);
 
@@ -187,8 +214,9 @@ static void run_client(struct rpc_caller *caller, struct rpc_entry *entry, uint1
 		err = rpc_side_run(&side, leg->way->serve, RPC_PATIENCE_NS);
 	side.end.cpu = caller->options->cpus[0];
 	if (err == 0)
-		err = rpc_side_run(&side, rpc_client_run,
-				   2 * (leg->warm_ns + leg->for_ns + RPC_PATIENCE_NS));
+		err = rpc_side_run(
+			&side, rpc_client_run,
+			2 * (leg->warm_ns + leg->for_ns + RPC_PATIENCE_NS));
 	if (err == 0) {
 		take_round(caller, entry, side.end.board);
 	} else {
@@ -220,10 +248,12 @@ static int run_leg(struct rpc_caller *caller, struct rpc_entry *entry)
 }
 
 /* Sorts the ratios of the rounds, and returns their number. */
-static unsigned ratios_of(const struct rpc_entry *entry, const struct rpc_entry *other,
-			  double *ratios, double *ret_median)
+static unsigned ratios_of(const struct rpc_entry *entry,
+			  const struct rpc_entry *other, double *ratios,
+			  double *ret_median)
 {
-	unsigned count = entry->rounds < other->rounds ? entry->rounds : other->rounds;
+	unsigned count = entry->rounds < other->rounds ? entry->rounds
+						       : other->rounds;
 
 	for (unsigned i = 0; i < count; i++)
 		ratios[i] = entry->cost_ns[i] / other->cost_ns[i];
@@ -231,7 +261,8 @@ static unsigned ratios_of(const struct rpc_entry *entry, const struct rpc_entry 
 	return count;
 }
 
-double rpc_entry_ratio(const struct rpc_entry *entry, const struct rpc_entry *other)
+double rpc_entry_ratio(const struct rpc_entry *entry,
+		       const struct rpc_entry *other)
 {
 	double ratios[PETAL_OPTIONS_ROUNDS_MAX], median;
 
@@ -249,10 +280,11 @@ static void fill_row(struct petal_row *row, const struct rpc_entry *entry)
 	row->rounds = entry->rounds;
 	row->msgs_per_s = answered * 1e9 / (double)entry->wall_ns;
 	row->far_cpu_ns_per_msg = (double)entry->cpu_ns[1] / answered;
-	row->cpu_ns_per_msg = (double)(entry->cpu_ns[0] + entry->cpu_ns[1]) / answered;
+	row->cpu_ns_per_msg =
+		(double)(entry->cpu_ns[0] + entry->cpu_ns[1]) / answered;
 	if (entry->energy_answered > 0)
-		row->energy_nj_per_msg =
-			(double)entry->energy_uj * 1e3 / (double)entry->energy_answered;
+		row->energy_nj_per_msg = (double)entry->energy_uj * 1e3 /
+					 (double)entry->energy_answered;
 }
 
 static int print_row(struct rpc_caller *caller, const struct rpc_entry *entry,
@@ -283,35 +315,42 @@ static int print_row(struct rpc_caller *caller, const struct rpc_entry *entry,
 	count = ratios_of(entry, floor, ratios, &row.floor_ratio);
 	if (entry->err < 0)
 		petal_note_add(note, sizeof(note), "%s: %s",
-			       entry->err == RPC_LACKS ? "not run" : "failed", entry->words);
+			       entry->err == RPC_LACKS ? "not run" : "failed",
+			       entry->words);
 	else if (entry->unsent > 0)
-		petal_note_add(note, sizeof(note),
-			       "too slow for this rate: some requests never left, so "
-			       "the true times are longer");
+		petal_note_add(
+			note, sizeof(note),
+			"too slow for this rate: some requests never left, so "
+			"the true times are longer");
 	/* On a terminal, a note means that something needs attention. */
 	if (caller->sink->json && entry->rounds > 0) {
 		row.version = entry->version;
-		petal_note_add(note, sizeof(note), "%s%s", *note ? "; " : "", way->remark);
+		petal_note_add(note, sizeof(note), "%s%s", *note ? "; " : "",
+			       way->remark);
 		if (count > 1 && entry != floor)
-			petal_note_add(note, sizeof(note), "; %.2f to %.2f x %s in the rounds",
-				       ratios[0], ratios[count - 1], floor->leg.way->name);
+			petal_note_add(note, sizeof(note),
+				       "; %.2f to %.2f x %s in the rounds",
+				       ratios[0], ratios[count - 1],
+				       floor->leg.way->name);
 	}
 	caller->has_failed |= entry->err < 0 && entry->err != RPC_LACKS;
 	return petal_row_print(caller->sink, &row);
 }
 
-int rpc_caller_compare(struct rpc_caller *caller, struct rpc_entry *entries, unsigned count,
-		       unsigned rounds)
+int rpc_caller_compare(struct rpc_caller *caller, struct rpc_entry *entries,
+		       unsigned count, unsigned rounds)
 {
 	int err = 0;
 
 	/* Every second round runs backwards, so that a drift of the machine favours nobody. */
 	for (unsigned turn = 0; turn < rounds * count && err == 0; turn++) {
 		unsigned round = turn / count, place = turn % count;
-		struct rpc_entry *entry = &entries[round % 2 ? count - 1 - place : place];
+		struct rpc_entry *entry =
+			&entries[round % 2 ? count - 1 - place : place];
 
-		petal_note_progress("round %u of %u: %s, %u B, %s", round + 1, rounds,
-				    entry->leg.way->name, entry->leg.bytes,
+		petal_note_progress("round %u of %u: %s, %u B, %s", round + 1,
+				    rounds, entry->leg.way->name,
+				    entry->leg.bytes,
 				    entry->leg.spin ? "spinning" : "sleeping");
 		if (entry->err == 0)
 			err = run_leg(caller, entry);
@@ -322,6 +361,7 @@ int rpc_caller_compare(struct rpc_caller *caller, struct rpc_entry *entries, uns
 	for (unsigned i = 0; i < count && err == 0; i++)
 		err = print_row(caller, &entries[i], &entries[0]);
 	if (err < 0)
-		fprintf(stderr, "%s: cannot write the rows: %s\n", caller->bench, petal_strerror(err));
+		fprintf(stderr, "%s: cannot write the rows: %s\n",
+			caller->bench, petal_strerror(err));
 	return err;
 }

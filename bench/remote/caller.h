@@ -36,12 +36,14 @@ struct rpc_entry {
 	/* The result of each round: the median with one request under way, else 1 / rate. */
 	double cost_ns[PETAL_OPTIONS_ROUNDS_MAX];
 	uint64_t answered, unsent, wall_ns, cpu_ns[2];
-	uint64_t energy_uj, energy_answered; /* of the rounds in which both hosts told it */
+	uint64_t energy_uj,
+		energy_answered; /* of the rounds in which both hosts told it */
 	struct petal_histogram samples;
 };
 
 /** rpc_caller_open() - connect to a listener, and hear what its machine is */
-int rpc_caller_open(struct rpc_caller *caller, const struct rpc_address *address);
+int rpc_caller_open(struct rpc_caller *caller,
+		    const struct rpc_address *address);
 
 /**
  * rpc_caller_compare() - measure entries in turns, and print a row for each
@@ -49,10 +51,11 @@ int rpc_caller_open(struct rpc_caller *caller, const struct rpc_address *address
  *
  * Return: 0, also if a row has failed; -errno: the listener or the output is lost.
  */
-int rpc_caller_compare(struct rpc_caller *caller, struct rpc_entry *entries, unsigned count,
-		       unsigned rounds);
+int rpc_caller_compare(struct rpc_caller *caller, struct rpc_entry *entries,
+		       unsigned count, unsigned rounds);
 
 /** rpc_entry_ratio() - the median over the rounds of how many times as long @entry takes; or 0 */
-double rpc_entry_ratio(const struct rpc_entry *entry, const struct rpc_entry *other);
+double rpc_entry_ratio(const struct rpc_entry *entry,
+		       const struct rpc_entry *other);
 
 #endif

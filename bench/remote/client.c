@@ -34,7 +34,9 @@ static int meter_ask(const struct rpc_end *end, struct rpc_meter *ret_meter)
 	int err = rpc_line_say(end->control_fd, "mark");
 
 	if (err == 0)
-		err = rpc_line_hear(end->control_fd, petal_clock_now_ns() + RPC_PATIENCE_NS, line);
+		err = rpc_line_hear(end->control_fd,
+				    petal_clock_now_ns() + RPC_PATIENCE_NS,
+				    line);
 	if (err < 0)
 		return err;
 	if (!rpc_line_numbers(&at, UINT64_MAX, numbers, 3))
@@ -71,18 +73,22 @@ static int post(struct driver *driver, uint64_t due_ns)
 	return 0;
 }
 
-static int await(struct driver *driver, uint64_t deadline_ns, uint64_t *ret_now_ns)
+static int await(struct driver *driver, uint64_t deadline_ns,
+		 uint64_t *ret_now_ns)
 {
 	uint64_t sequence = 0;
-	int err = driver->end.leg->way->await(&driver->end, deadline_ns, &sequence);
+	int err = driver->end.leg->way->await(&driver->end, deadline_ns,
+					      &sequence);
 	unsigned slot = sequence % RPC_WINDOW_MAX;
 
 	*ret_now_ns = petal_clock_now_ns();
 	if (err != 0)
 		return err < 0 ? err : 0;
-	if (driver->slots[slot].due_ns == 0 || driver->slots[slot].sequence != sequence)
+	if (driver->slots[slot].due_ns == 0 ||
+	    driver->slots[slot].sequence != sequence)
 		return -EBADMSG;
-	petal_histogram_record(&driver->samples, *ret_now_ns - driver->slots[slot].due_ns);
+	petal_histogram_record(&driver->samples,
+			       *ret_now_ns - driver->slots[slot].due_ns);
 	driver->slots[slot].due_ns = 0;
 	driver->free[driver->free_count++] = slot;
 	driver->answered++;
@@ -95,12 +101,15 @@ static uint64_t due_after_ns(const struct rpc_leg *leg, uint64_t requests)
 }
 
 /* A request that never left has waited at least until now. */
-static void count_unsent(struct driver *driver, uint64_t begin_ns, uint64_t sent, uint64_t now_ns)
+static void count_unsent(struct driver *driver, uint64_t begin_ns,
+			 uint64_t sent, uint64_t now_ns)
 {
 	const struct rpc_leg *leg = driver->end.leg;
 
 	for (; due_after_ns(leg, sent) < driver->for_ns; sent++) {
-		petal_histogram_record(&driver->samples, now_ns - begin_ns - due_after_ns(leg, sent));
+		petal_histogram_record(&driver->samples,
+				       now_ns - begin_ns -
+					       due_after_ns(leg, sent));
 		driver->unsent++;
 	}
 }
@@ -109,14 +118,18 @@ static void count_unsent(struct driver *driver, uint64_t begin_ns, uint64_t sent
 static int call(struct driver *driver)
 {
 	const struct rpc_leg *leg = driver->end.leg;
-	uint64_t begin_ns = petal_clock_now_ns(), now_ns = begin_ns, before = driver->posted;
+	uint64_t begin_ns = petal_clock_now_ns(), now_ns = begin_ns,
+		 before = driver->posted;
 	uint64_t end_ns = begin_ns + driver->for_ns;
 	int err = 0;
 
 	while (err == 0) {
 		uint64_t sent = driver->posted - before;
-		uint64_t due_ns = leg->due_per_s ? begin_ns + due_after_ns(leg, sent) : now_ns;
-		bool has_more = due_ns < end_ns && now_ns < end_ns + driver->for_ns;
+		uint64_t due_ns = leg->due_per_s
+					  ? begin_ns + due_after_ns(leg, sent)
+					  : now_ns;
+		bool has_more = due_ns < end_ns &&
+				now_ns < end_ns + driver->for_ns;
 		bool may_post = has_more && driver->free_count > 0;
 
 		if (may_post && due_ns <= now_ns) {
@@ -126,7 +139,9 @@ static int call(struct driver *driver)
 			else if (driver->free_count > 0)
 				now_ns = petal_clock_now_ns();
 		} else if (driver->free_count < leg->window) {
-			err = await(driver, may_post ? due_ns : PETAL_CLOCK_NEVER, &now_ns);
+			err = await(driver,
+				    may_post ? due_ns : PETAL_CLOCK_NEVER,
+				    &now_ns);
 		} else if (has_more) {
 			if (!leg->spin)
 				rpc_poll(-1, 0, due_ns);
@@ -145,12 +160,14 @@ static int stream(struct driver *driver)
 {
 	struct rpc_end *end = &driver->end;
 	const struct rpc_way *way = end->leg->way;
-	uint64_t end_ns = petal_clock_now_ns() + driver->for_ns, before = driver->posted, unused;
+	uint64_t end_ns = petal_clock_now_ns() + driver->for_ns,
+		 before = driver->posted, unused;
 	struct rpc_meter far = { 0 };
 	int err = 0;
 
-	while (err >= 0 && (driver->posted % STREAM_BATCH || driver->posted == before ||
-			    !petal_clock_has_come(end_ns))) {
+	while (err >= 0 &&
+	       (driver->posted % STREAM_BATCH || driver->posted == before ||
+		!petal_clock_has_come(end_ns))) {
 		err = way->post(end, driver->posted);
 		driver->posted += err == 0;
 		if (err == -EAGAIN)
@@ -189,7 +206,8 @@ static int drive_all(const struct rpc_leg *leg, uint64_t for_ns)
 	for (unsigned i = 0; i < leg->pairs; i++)
 		drivers[i].for_ns = for_ns;
 	for (unsigned i = 1; i < leg->pairs && err == 0; i++)
-		err = -pthread_create(&drivers[i].thread, NULL, drive_thread, &drivers[i]);
+		err = -pthread_create(&drivers[i].thread, NULL, drive_thread,
+				      &drivers[i]);
 	if (err == 0)
 		err = drive(&drivers[0]);
 	for (unsigned i = 1; i < leg->pairs && err == 0; i++)
@@ -197,7 +215,8 @@ static int drive_all(const struct rpc_leg *leg, uint64_t for_ns)
 	return err;
 }
 
-static int connect_one(struct driver *driver, const struct rpc_end *end, bool is_bulk)
+static int connect_one(struct driver *driver, const struct rpc_end *end,
+		       bool is_bulk)
 {
 	driver->end = *end;
 	driver->end.is_bulk = is_bulk;
@@ -220,7 +239,9 @@ static int connect_all(struct rpc_end *end)
 	/* The bulk runs until the process ends. */
 	bulk->for_ns = PETAL_S(3600);
 	err = connect_one(bulk, end, true);
-	return err < 0 ? err : -pthread_create(&bulk->thread, NULL, drive_thread, bulk);
+	return err < 0 ? err
+		       : -pthread_create(&bulk->thread, NULL, drive_thread,
+					 bulk);
 }
 
 static int measure(struct rpc_end *end)

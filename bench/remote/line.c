@@ -20,11 +20,12 @@ void rpc_address_move(struct rpc_address *address, uint16_t port)
 	bool is_v6 = strchr(address->host, ':') != NULL;
 
 	address->port = port;
-	snprintf(address->text, sizeof(address->text), "%s%s%s:%u", is_v6 ? "[" : "",
-		 address->host, is_v6 ? "]" : "", port);
+	snprintf(address->text, sizeof(address->text), "%s%s%s:%u",
+		 is_v6 ? "[" : "", address->host, is_v6 ? "]" : "", port);
 }
 
-static int address_from(const struct sockaddr *name, socklen_t size, struct rpc_address *address)
+static int address_from(const struct sockaddr *name, socklen_t size,
+			struct rpc_address *address)
 {
 	static const char mapped[] = "::ffff:";
 	char host[sizeof(address->host)], port[8];
@@ -33,8 +34,10 @@ static int address_from(const struct sockaddr *name, socklen_t size, struct rpc_
 	if (getnameinfo(name, size, host, sizeof(host), port, sizeof(port),
 			NI_NUMERICHOST | NI_NUMERICSERV) != 0)
 		return -EINVAL;
-	is_mapped = strncmp(host, mapped, strlen(mapped)) == 0 && strchr(host, '.');
-	snprintf(address->host, sizeof(address->host), "%s", host + (is_mapped ? strlen(mapped) : 0));
+	is_mapped = strncmp(host, mapped, strlen(mapped)) == 0 &&
+		    strchr(host, '.');
+	snprintf(address->host, sizeof(address->host), "%s",
+		 host + (is_mapped ? strlen(mapped) : 0));
 	rpc_address_move(address, (uint16_t)strtoul(port, NULL, 10));
 	return 0;
 }
@@ -45,12 +48,14 @@ int rpc_address_of(int fd, bool of_peer, struct rpc_address *ret_address)
 	struct sockaddr *name = (struct sockaddr *)&storage;
 	socklen_t size = sizeof(storage);
 
-	if ((of_peer ? getpeername(fd, name, &size) : getsockname(fd, name, &size)) < 0)
+	if ((of_peer ? getpeername(fd, name, &size)
+		     : getsockname(fd, name, &size)) < 0)
 		return -errno;
 	return address_from(name, size, ret_address);
 }
 
-int rpc_address_parse(const char *text, struct rpc_address *ret_address, const char **ret_why)
+int rpc_address_parse(const char *text, struct rpc_address *ret_address,
+		      const char **ret_why)
 {
 	const struct addrinfo hints = { .ai_socktype = SOCK_STREAM };
 	char copy[300], *host = copy, *rest;
@@ -89,7 +94,8 @@ int rpc_address_parse(const char *text, struct rpc_address *ret_address, const c
 
 static int open_socket(const struct rpc_address *address, bool listens)
 {
-	const struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST };
+	const struct addrinfo hints = { .ai_socktype = SOCK_STREAM,
+					.ai_flags = AI_NUMERICHOST };
 	struct timeval patience = { .tv_sec = DIAL_S };
 	struct addrinfo *found;
 	int fd, err = 0, on = 1;
@@ -100,11 +106,15 @@ static int open_socket(const struct rpc_address *address, bool listens)
 		return -EINVAL;
 	fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	/* An accepted socket inherits TCP_NODELAY. */
-	if (fd < 0 || setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)) < 0 ||
+	if (fd < 0 ||
+	    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)) < 0 ||
 	    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) < 0 ||
-	    (listens ? bind(fd, found->ai_addr, found->ai_addrlen) < 0 || listen(fd, 64) < 0
-		     : setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience)) < 0 ||
-			       connect(fd, found->ai_addr, found->ai_addrlen) < 0))
+	    (listens ? bind(fd, found->ai_addr, found->ai_addrlen) < 0 ||
+			       listen(fd, 64) < 0
+		     : setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience,
+				  sizeof(patience)) < 0 ||
+			       connect(fd, found->ai_addr, found->ai_addrlen) <
+				       0))
 		err = errno == EINPROGRESS ? -ETIMEDOUT : -errno;
 	freeaddrinfo(found);
 	if (err < 0 && fd >= 0)
@@ -136,8 +146,10 @@ int rpc_poll(int fd, short events, uint64_t deadline_ns)
 {
 	struct pollfd one = { .fd = fd, .events = events };
 	uint64_t now_ns = petal_clock_now_ns();
-	struct timespec left = petal_clock_timespec(deadline_ns > now_ns ? deadline_ns - now_ns : 0);
-	int ready = ppoll(&one, 1, deadline_ns == PETAL_CLOCK_NEVER ? NULL : &left, NULL);
+	struct timespec left = petal_clock_timespec(
+		deadline_ns > now_ns ? deadline_ns - now_ns : 0);
+	int ready = ppoll(
+		&one, 1, deadline_ns == PETAL_CLOCK_NEVER ? NULL : &left, NULL);
 
 	return ready < 0 ? -errno : ready == 0;
 }
@@ -161,14 +173,18 @@ int rpc_line_say(int fd, const char *format, ...)
 			line[length] = '?';
 	line[length++] = '\n';
 	/* A peer that reads its answers never fills the socket. */
-	return send(fd, line, length, MSG_NOSIGNAL | MSG_DONTWAIT) == (ssize_t)length ? 0
-										     : -ECONNRESET;
+	return send(fd, line, length, MSG_NOSIGNAL | MSG_DONTWAIT) ==
+			       (ssize_t)length
+		       ? 0
+		       : -ECONNRESET;
 }
 
 int rpc_line_hear(int fd, uint64_t deadline_ns, char line[RPC_LINE_BYTES])
 {
 	for (size_t used = 0; used < RPC_LINE_BYTES;) {
-		int err = petal_nest_stopped() ? -EINTR : rpc_poll(fd, POLLIN, deadline_ns);
+		int err = petal_nest_stopped()
+				  ? -EINTR
+				  : rpc_poll(fd, POLLIN, deadline_ns);
 		ssize_t got;
 		char *end;
 
@@ -177,7 +193,10 @@ int rpc_line_hear(int fd, uint64_t deadline_ns, char line[RPC_LINE_BYTES])
 		got = recv(fd, line + used, RPC_LINE_BYTES - used, MSG_PEEK);
 		end = got > 0 ? memchr(line + used, '\n', (size_t)got) : NULL;
 		if (got > 0)
-			got = recv(fd, line + used, end ? (size_t)(end + 1 - line) - used : (size_t)got, 0);
+			got = recv(fd, line + used,
+				   end ? (size_t)(end + 1 - line) - used
+				       : (size_t)got,
+				   0);
 		if (got <= 0)
 			return -ECONNRESET;
 		for (; got > 0 && line + used != end; got--)
@@ -191,12 +210,14 @@ int rpc_line_hear(int fd, uint64_t deadline_ns, char line[RPC_LINE_BYTES])
 	return -EPROTO;
 }
 
-bool rpc_line_numbers(char **at, uint64_t max, uint64_t *numbers, unsigned count)
+bool rpc_line_numbers(char **at, uint64_t max, uint64_t *numbers,
+		      unsigned count)
 {
 	for (unsigned i = 0; i < count; i++) {
 		const char *word = strsep(at, " ");
 
-		if (!word || !*word || word[strspn(word, "0123456789")] || strlen(word) > 19)
+		if (!word || !*word || word[strspn(word, "0123456789")] ||
+		    strlen(word) > 19)
 			return false;
 		numbers[i] = strtoull(word, NULL, 10);
 		if (numbers[i] > max)

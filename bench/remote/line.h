@@ -31,7 +31,8 @@
  *
  * Return: 0; -EINVAL: the text has another form; -EHOSTUNREACH: the name is unknown.
  */
-int rpc_address_parse(const char *text, struct rpc_address *ret_address, const char **ret_why);
+int rpc_address_parse(const char *text, struct rpc_address *ret_address,
+		      const char **ret_why);
 
 /** rpc_address_of() - get the address of a socket's own end, or of its peer */
 int rpc_address_of(int fd, bool of_peer, struct rpc_address *ret_address);
@@ -40,7 +41,8 @@ int rpc_address_of(int fd, bool of_peer, struct rpc_address *ret_address);
 void rpc_address_move(struct rpc_address *address, uint16_t port);
 
 /** rpc_line_say() - send a line; other characters than printable ASCII become '?' */
-int rpc_line_say(int fd, const char *format, ...) __attribute__((format(printf, 2, 3)));
+int rpc_line_say(int fd, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
 
 /**
  * rpc_line_hear() - wait for a line, and drop its end
@@ -50,6 +52,7 @@ int rpc_line_say(int fd, const char *format, ...) __attribute__((format(printf, 
 int rpc_line_hear(int fd, uint64_t deadline_ns, char line[RPC_LINE_BYTES]);
 
 /** rpc_line_numbers() - take decimal numbers, up to @max each, from the beginning of *@at */
-bool rpc_line_numbers(char **at, uint64_t max, uint64_t *numbers, unsigned count);
+bool rpc_line_numbers(char **at, uint64_t max, uint64_t *numbers,
+		      unsigned count);
 
 #endif

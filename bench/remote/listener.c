@@ -22,7 +22,8 @@ struct session {
 	const char *fault; /* of the caller */
 };
 
-static const struct rpc_way *way_named(const struct rpc_listener *listener, const char *name)
+static const struct rpc_way *way_named(const struct rpc_listener *listener,
+				       const char *name)
 {
 	for (const struct rpc_way *const *way = listener->ways; *way; way++)
 		if (!(*way)->is_local && strcmp((*way)->name, name) == 0)
@@ -31,13 +32,16 @@ static const struct rpc_way *way_named(const struct rpc_listener *listener, cons
 }
 
 /* Returns what is wrong with the line, or NULL. An unknown way is NULL in the leg. */
-static const char *leg_parse(const struct rpc_listener *listener, char *at, struct rpc_leg *leg)
+static const char *leg_parse(const struct rpc_listener *listener, char *at,
+			     struct rpc_leg *leg)
 {
-	const char *verb = strsep(&at, " "), *name = strsep(&at, " "), *provider;
+	const char *verb = strsep(&at, " "), *name = strsep(&at, " "),
+		   *provider;
 	uint64_t numbers[6];
 	size_t length = 0;
 
-	if (strcmp(verb, "leg") != 0 || !rpc_line_numbers(&at, UINT32_MAX, numbers, 6))
+	if (strcmp(verb, "leg") != 0 ||
+	    !rpc_line_numbers(&at, UINT32_MAX, numbers, 6))
 		return "expected the word leg, a contender and six numbers";
 	*leg = (struct rpc_leg){
 		.way = way_named(listener, name),
@@ -50,7 +54,8 @@ static const char *leg_parse(const struct rpc_listener *listener, char *at, stru
 	};
 	provider = strsep(&at, " ");
 	if (!at || strlen(provider) >= sizeof(leg->provider) ||
-	    sodium_hex2bin(leg->key, sizeof(leg->key), at, strlen(at), NULL, &length, NULL) != 0 ||
+	    sodium_hex2bin(leg->key, sizeof(leg->key), at, strlen(at), NULL,
+			   &length, NULL) != 0 ||
 	    length != sizeof(leg->key))
 		return "expected a provider, and a key of 64 hexadecimal digits";
 	snprintf(leg->provider, sizeof(leg->provider), "%s", provider);
@@ -67,8 +72,8 @@ static int choose_address(const struct session *session, struct rpc_end *end)
 	rpc_address_move(&end->address, session->listener->data_port);
 	fd = rpc_listen(&end->address);
 	if (fd < 0)
-		return rpc_fail(end, fd, "cannot listen at %s: %s", end->address.text,
-				petal_strerror(fd));
+		return rpc_fail(end, fd, "cannot listen at %s: %s",
+				end->address.text, petal_strerror(fd));
 	err = rpc_address_of(fd, false, &end->address);
 	close(fd);
 	return err;
@@ -82,18 +87,23 @@ static int serve(struct rpc_end *end)
 	return end->leg->way->serve(end);
 }
 
-/* Waits for a line. Meanwhile the caller learns if the server has ended, and need not wait for it. */
-static int hear_beside(const struct session *session, const struct rpc_side *side,
-		       uint64_t deadline_ns, char line[RPC_LINE_BYTES])
+/* Waits for a line. If the server fails meanwhile, the caller is told. */
+static int hear_beside(const struct session *session,
+		       const struct rpc_side *side, uint64_t deadline_ns,
+		       char line[RPC_LINE_BYTES])
 {
 	int err;
 
-	while (rpc_poll(session->fd, POLLIN, petal_clock_now_ns() + PETAL_S(1)) == 1 &&
+	while (rpc_poll(session->fd, POLLIN,
+			petal_clock_now_ns() + PETAL_S(1)) == 1 &&
 	       !petal_clock_has_come(deadline_ns)) {
-		bool has_crashed = petal_nest_check(&side->nest, 0, 1) < 0 && !side->end.board->has_exited;
+		bool has_crashed = petal_nest_check(&side->nest, 0, 1) < 0 &&
+				   !side->end.board->has_exited;
 
 		if (has_crashed)
-			side->end.board->err = rpc_fail(&side->end, -ECHILD, "a signal has ended the server");
+			side->end.board->err =
+				rpc_fail(&side->end, -ECHILD,
+					 "a signal has ended the server");
 		if (side->end.board->err == 0)
 			continue;
 		err = rpc_line_say(session->fd, RPC_BROKEN);
@@ -101,7 +111,9 @@ static int hear_beside(const struct session *session, const struct rpc_side *sid
 			return err;
 		break;
 	}
-	return petal_clock_has_come(deadline_ns) ? -ETIMEDOUT : rpc_line_hear(session->fd, deadline_ns, line);
+	return petal_clock_has_come(deadline_ns)
+		       ? -ETIMEDOUT
+		       : rpc_line_hear(session->fd, deadline_ns, line);
 }
 
 /* Answers marks until the caller ends the leg. */
@@ -121,8 +133,9 @@ static int attend(struct session *session, const struct rpc_side *side)
 			return -EPROTO;
 		}
 		rpc_meter_read(side->end.board, &meter);
-		err = rpc_line_say(session->fd, "%" PRIu64 " %" PRIu64 " %" PRIu64, meter.cpu_ns,
-				   meter.energy_uj, meter.served);
+		err = rpc_line_say(session->fd,
+				   "%" PRIu64 " %" PRIu64 " %" PRIu64,
+				   meter.cpu_ns, meter.energy_uj, meter.served);
 	}
 	return err;
 }
@@ -143,7 +156,9 @@ static int run_leg(struct session *session, const struct rpc_leg *leg)
 	if (err < 0) {
 		rpc_side_explain(&side, err, words);
 		rpc_side_close(&side);
-		return rpc_line_say(session->fd, "%s %s", err == RPC_LACKS ? "lacks" : "fails", words);
+		return rpc_line_say(session->fd, "%s %s",
+				    err == RPC_LACKS ? "lacks" : "fails",
+				    words);
 	}
 	err = rpc_line_say(session->fd, "port %u", side.end.address.port);
 	if (err == 0)
@@ -159,8 +174,9 @@ static int greet(int fd)
 	struct petal_machine machine;
 
 	petal_machine_read(&machine);
-	return rpc_line_say(fd, RPC_GREETING " %u %u %d %d %s %s %s", machine.cpus,
-			    machine.busy_percent, machine.hugepages, machine.saves_power,
+	return rpc_line_say(fd, RPC_GREETING " %u %u %d %d %s %s %s",
+			    machine.cpus, machine.busy_percent,
+			    machine.hugepages, machine.saves_power,
 			    machine.boot, machine.kernel, machine.cpu);
 }
 
@@ -172,7 +188,9 @@ static int run_session(struct session *session)
 	int err = greet(session->fd);
 
 	while (err == 0 && !petal_clock_has_come(end_ns)) {
-		err = rpc_line_hear(session->fd, petal_clock_now_ns() + RPC_PATIENCE_NS, line);
+		err = rpc_line_hear(session->fd,
+				    petal_clock_now_ns() + RPC_PATIENCE_NS,
+				    line);
 		if (err < 0)
 			return err == -ECONNRESET ? 0 : err;
 		if (strcmp(line, "wait") == 0)
@@ -181,7 +199,9 @@ static int run_session(struct session *session)
 		if (session->fault)
 			return -EPROTO;
 		err = leg.way ? run_leg(session, &leg)
-			      : rpc_line_say(session->fd, "lacks this contender is not built");
+			      : rpc_line_say(
+					session->fd,
+					"lacks this contender is not built");
 	}
 	return err < 0 ? err : -ETIMEDOUT;
 }
@@ -189,7 +209,8 @@ static int run_session(struct session *session)
 int rpc_listener_run(const struct rpc_listener *listener)
 {
 	while (true) {
-		struct session session = { .listener = listener, .fd = rpc_accept(listener->fd) };
+		struct session session = { .listener = listener,
+					   .fd = rpc_accept(listener->fd) };
 		struct rpc_address caller = { .text = "?" };
 		int err;
 
@@ -205,7 +226,8 @@ int rpc_listener_run(const struct rpc_listener *listener)
 			rpc_line_say(session.fd, "fails %s", session.fault);
 		if (err < 0)
 			fprintf(stderr, "rpc: %s is dropped: %s\n", caller.text,
-				session.fault ? session.fault : petal_strerror(err));
+				session.fault ? session.fault
+					      : petal_strerror(err));
 		else if (!listener->is_quiet)
 			fprintf(stderr, "rpc: %s is done\n", caller.text);
 		close(session.fd);

@@ -19,8 +19,8 @@ struct rpc_listener {
 	const char *device;                /* shared CXL memory; may be NULL */
 	int fd;                            /* from rpc_listen() */
 	int cpu;                           /* of the servers */
-	uint16_t data_port;                /* of the servers; 0: any free port */
-	bool is_quiet;                     /* no line about each caller */
+	uint16_t data_port; /* of the servers; 0: any free port */
+	bool is_quiet;      /* no line about each caller */
 };
 
 /** rpc_listener_run() - serve callers until a signal comes. Return: only -errno. */

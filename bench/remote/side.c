@@ -26,9 +26,11 @@ const char *rpc_leg_fault(const struct rpc_leg *leg)
 {
 	static const char letters[] = "abcdefghijklmnopqrstuvwxyz0123456789_;";
 
-	if (!is_size(leg->bytes) || (leg->bulk_bytes && !is_size(leg->bulk_bytes)))
+	if (!is_size(leg->bytes) ||
+	    (leg->bulk_bytes && !is_size(leg->bulk_bytes)))
 		return "a request must have 8 to 16777216 bytes";
-	if (leg->answer_bytes && (!is_size(leg->answer_bytes) || leg->answer_bytes > leg->bytes))
+	if (leg->answer_bytes &&
+	    (!is_size(leg->answer_bytes) || leg->answer_bytes > leg->bytes))
 		return "an answer must have at least 8 bytes, and no more than its request";
 	if (leg->window < 1 || leg->window > RPC_WINDOW_MAX)
 		return "1 to 256 requests may be under way";
@@ -83,7 +85,8 @@ pid_t rpc_spawn(const struct rpc_end *end, const char *const *argv, int out_fd)
 	if (pid == 0) {
 		if (out_fd < 0)
 			out_fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
-		if (dup2(out_fd, STDOUT_FILENO) >= 0 && dup2(out_fd, STDERR_FILENO) >= 0)
+		if (dup2(out_fd, STDOUT_FILENO) >= 0 &&
+		    dup2(out_fd, STDERR_FILENO) >= 0)
 			execv(path, (char *const *)argv);
 		_exit(127);
 	}
@@ -93,7 +96,8 @@ pid_t rpc_spawn(const struct rpc_end *end, const char *const *argv, int out_fd)
 	return pid;
 }
 
-int rpc_work(const struct rpc_end *end, const void *request, size_t length, void *answer)
+int rpc_work(const struct rpc_end *end, const void *request, size_t length,
+	     void *answer)
 {
 	const struct rpc_leg *leg = end->leg;
 	uint64_t sequence;
@@ -104,7 +108,8 @@ int rpc_work(const struct rpc_end *end, const void *request, size_t length, void
 	if (petal_payload_check(request, length, sequence) < 0)
 		return -EBADMSG;
 	if (leg->answer_bytes > 0) {
-		petal_payload_fill(answer, leg->answer_bytes, PETAL_PAYLOAD_ANSWER(sequence));
+		petal_payload_fill(answer, leg->answer_bytes,
+				   PETAL_PAYLOAD_ANSWER(sequence));
 		return 0;
 	}
 	/* The messages of a stream are numbered from 0. */
@@ -120,7 +125,8 @@ int rpc_check(const struct rpc_end *end, const void *answer, size_t length,
 	if (length != end->leg->answer_bytes)
 		return -EBADMSG;
 	*ret_sequence = PETAL_PAYLOAD_ANSWER(petal_payload_sequence(answer));
-	return petal_payload_check(answer, length, PETAL_PAYLOAD_ANSWER(*ret_sequence));
+	return petal_payload_check(answer, length,
+				   PETAL_PAYLOAD_ANSWER(*ret_sequence));
 }
 
 void rpc_meter_read(const struct rpc_board *board, struct rpc_meter *ret_meter)
@@ -134,7 +140,8 @@ void rpc_meter_read(const struct rpc_board *board, struct rpc_meter *ret_meter)
 	for (unsigned i = 0; i < board->process_count; i++)
 		if (clock_getcpuclockid(board->processes[i], &clock) == 0 &&
 		    clock_gettime(clock, &time) == 0)
-			ret_meter->cpu_ns += PETAL_S(time.tv_sec) + (uint64_t)time.tv_nsec;
+			ret_meter->cpu_ns +=
+				PETAL_S(time.tv_sec) + (uint64_t)time.tv_nsec;
 	ret_meter->energy_uj = petal_machine_energy_uj();
 }
 
@@ -164,7 +171,9 @@ static void become(void *arg)
 {
 	struct rpc_side *side = arg;
 	struct rpc_end *end = &side->end;
-	int err = end->leg->pairs == 1 && !end->leg->bulk_bytes ? petal_pair_pin(end->cpu) : 0;
+	int err = end->leg->pairs == 1 && !end->leg->bulk_bytes
+			  ? petal_pair_pin(end->cpu)
+			  : 0;
 
 	/* By default a sleep may end 50 us late, which would count at a fixed rate. */
 	prctl(PR_SET_TIMERSLACK, 1);
@@ -177,10 +186,13 @@ static bool is_server_broken(int control_fd)
 {
 	char line[sizeof(RPC_BROKEN)] = "";
 
-	return control_fd >= 0 && (recv(control_fd, line, sizeof(line) - 1, MSG_PEEK | MSG_DONTWAIT) == 0 || strcmp(line, RPC_BROKEN) == 0);
+	return control_fd >= 0 && (recv(control_fd, line, sizeof(line) - 1,
+					MSG_PEEK | MSG_DONTWAIT) == 0 ||
+				   strcmp(line, RPC_BROKEN) == 0);
 }
 
-int rpc_side_run(struct rpc_side *side, int (*main)(struct rpc_end *end), uint64_t timeout_ns)
+int rpc_side_run(struct rpc_side *side, int (*main)(struct rpc_end *end),
+		 uint64_t timeout_ns)
 {
 	uint64_t deadline_ns = petal_clock_now_ns() + timeout_ns;
 	char news;
@@ -189,14 +201,21 @@ int rpc_side_run(struct rpc_side *side, int (*main)(struct rpc_end *end), uint64
 	side->main = main;
 	err = petal_nest_fork(&side->nest, become, side);
 	while (err == 0) {
-		bool has_ended = petal_nest_check(&side->nest, side->nest.count - 1, 1) < 0;
+		bool has_ended = petal_nest_check(&side->nest,
+						  side->nest.count - 1, 1) < 0;
 
 		if (petal_nest_stopped())
 			return -EINTR;
-		if (rpc_poll(side->news_fd, POLLIN, has_ended ? 0 : petal_clock_now_ns() + PETAL_S(1)) == 0)
-			return read(side->news_fd, &news, 1) == 1 ? side->end.board->err : -EIO;
+		if (rpc_poll(side->news_fd, POLLIN,
+			     has_ended
+				     ? 0
+				     : petal_clock_now_ns() + PETAL_S(1)) == 0)
+			return read(side->news_fd, &news, 1) == 1
+				       ? side->end.board->err
+				       : -EIO;
 		if (has_ended)
-			return rpc_fail(&side->end, -ECHILD, "a signal has ended the process");
+			return rpc_fail(&side->end, -ECHILD,
+					"a signal has ended the process");
 		if (is_server_broken(side->end.control_fd))
 			return -ECONNRESET;
 		if (petal_clock_has_come(deadline_ns))
@@ -205,12 +224,14 @@ int rpc_side_run(struct rpc_side *side, int (*main)(struct rpc_end *end), uint64
 	return err;
 }
 
-void rpc_side_explain(const struct rpc_side *side, int err, char words[RPC_WORDS_BYTES])
+void rpc_side_explain(const struct rpc_side *side, int err,
+		      char words[RPC_WORDS_BYTES])
 {
 	const struct rpc_board *board = side->end.board;
 
 	if (!board)
-		snprintf(words, RPC_WORDS_BYTES, "no memory in /dev/shm: %s", petal_strerror(err));
+		snprintf(words, RPC_WORDS_BYTES, "no memory in /dev/shm: %s",
+			 petal_strerror(err));
 	else
 		snprintf(words, RPC_WORDS_BYTES, "%.255s",
 			 *board->words ? board->words : petal_strerror(err));

@@ -28,10 +28,12 @@ int rpc_side_open(struct rpc_side *side);
  *
  * Return: 0, or -errno. Then the board may have words about it.
  */
-int rpc_side_run(struct rpc_side *side, int (*main)(struct rpc_end *end), uint64_t timeout_ns);
+int rpc_side_run(struct rpc_side *side, int (*main)(struct rpc_end *end),
+		 uint64_t timeout_ns);
 
 /** rpc_side_explain() - say why a side has failed with @err */
-void rpc_side_explain(const struct rpc_side *side, int err, char words[RPC_WORDS_BYTES]);
+void rpc_side_explain(const struct rpc_side *side, int err,
+		      char words[RPC_WORDS_BYTES]);
 
 /** rpc_side_close() - end the processes, and remove the folder */
 void rpc_side_close(struct rpc_side *side);

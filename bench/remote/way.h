@@ -39,7 +39,7 @@ extern "C" {
 #define RPC_NAME_BYTES 32u
 #define RPC_WORDS_BYTES 256u
 #define RPC_PROCESSES_MAX 8u
-/* What takes longer than this does not happen any more. */
+/* The longest wait for a process, a connection or an answer. */
 #define RPC_PATIENCE_NS PETAL_S(30)
 /* The error for something that a machine does not have, which is no failure. */
 #define RPC_LACKS (-ENOPKG)
@@ -51,9 +51,9 @@ struct rpc_leg {
 	const struct rpc_way *way;
 	uint32_t bytes;        /* of a request */
 	uint32_t answer_bytes; /* 0: a stream without answers */
-	uint32_t bulk_bytes;   /* of the requests of one more client; 0: there is none */
-	uint32_t window;       /* requests under way, for each pair */
-	uint32_t pairs;        /* clients, with a thread and a connection each */
+	uint32_t bulk_bytes; /* of the requests of one more client; 0: there is none */
+	uint32_t window; /* requests under way, for each pair */
+	uint32_t pairs;  /* clients, with a thread and a connection each */
 	bool spin;
 	char provider[RPC_NAME_BYTES]; /* of libfabric */
 	uint8_t key[RPC_KEY_BYTES];
@@ -99,8 +99,8 @@ struct rpc_end {
 	const char *folder; /* private, and removed after the leg */
 	const char *dir;    /* the option --dir of this host */
 	const char *device; /* the option --cxl of this host */
-	int cpu;            /* to which the process is bound, if there is one pair */
-	int control_fd;     /* -1: the server is on this host */
+	int cpu; /* to which the process is bound, if there is one pair */
+	int control_fd; /* -1: the server is on this host */
 	int ready_fd;
 	bool is_bulk;
 	uint32_t bytes; /* of this client's requests */
@@ -135,14 +135,17 @@ struct rpc_way {
 	int (*begin)(struct rpc_end *end);
 	int (*connect)(struct rpc_end *end);
 	int (*post)(struct rpc_end *end, uint64_t sequence);
-	int (*await)(struct rpc_end *end, uint64_t deadline_ns, uint64_t *ret_sequence);
+	int (*await)(struct rpc_end *end, uint64_t deadline_ns,
+		     uint64_t *ret_sequence);
 	void (*finish)(struct rpc_end *end);
 	int (*run)(struct rpc_end *end);
 };
 
 extern const struct rpc_way rpc_tcp, rpc_tls, rpc_grpc, rpc_ofi, rpc_perftest;
-extern const struct rpc_way rpc_channel, rpc_embedded, rpc_embedded_tls, rpc_router, rpc_router_tls;
-extern const struct rpc_way rpc_embedded_rdma, rpc_router_rdma, rpc_embedded_cxl, rpc_router_cxl;
+extern const struct rpc_way rpc_channel, rpc_embedded, rpc_embedded_tls,
+	rpc_router, rpc_router_tls;
+extern const struct rpc_way rpc_embedded_rdma, rpc_router_rdma,
+	rpc_embedded_cxl, rpc_router_cxl;
 extern const struct rpc_way rpc_local, rpc_mem2, rpc_mem3, rpc_disk2, rpc_disk3;
 extern const struct rpc_way rpc_idle, rpc_erlang, rpc_nats, rpc_zmq;
 
@@ -168,7 +171,8 @@ void rpc_exit(const struct rpc_end *end, int err) __attribute__((noreturn));
 pid_t rpc_spawn(const struct rpc_end *end, const char *const *argv, int out_fd);
 
 /** rpc_work() - the server's work: check a request, and fill @answer. Return: 0 or -EBADMSG. */
-int rpc_work(const struct rpc_end *end, const void *request, size_t length, void *answer);
+int rpc_work(const struct rpc_end *end, const void *request, size_t length,
+	     void *answer);
 
 /** rpc_check() - the client's work: check an answer. Return: 0 or -EBADMSG. */
 int rpc_check(const struct rpc_end *end, const void *answer, size_t length,

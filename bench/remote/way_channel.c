@@ -15,11 +15,12 @@ struct port {
 
 static int explain(const struct port *port, int err)
 {
-	return rpc_fail(port->end, err, "%s", petal_channel_explain(port->channel, err));
+	return rpc_fail(port->end, err, "%s",
+			petal_channel_explain(port->channel, err));
 }
 
-static int port_open(struct port *port, rpc_channel_opener *opener, const char *name,
-		     enum petal_channel_role role)
+static int port_open(struct port *port, rpc_channel_opener *opener,
+		     const char *name, enum petal_channel_role role)
 {
 	const struct rpc_leg *leg = port->end->leg;
 	uint64_t need = (uint64_t)leg->bytes * (leg->window + 1);
@@ -39,11 +40,14 @@ static int answer_one(struct port *port)
 	uint32_t answer_bytes = port->end->leg->answer_bytes;
 	struct petal_channel_message request;
 	void *answer = NULL;
-	int err = petal_channel_next(port->channel, &request, PETAL_CHANNEL_FOREVER);
+	int err = petal_channel_next(port->channel, &request,
+				     PETAL_CHANNEL_FOREVER);
 
 	if (err == 0 && answer_bytes > 0)
-		err = petal_channel_claim(port->channel, answer_bytes, RPC_PATIENCE_NS, &answer);
-	if (err == 0 && rpc_work(port->end, request.bytes, request.length, answer) < 0)
+		err = petal_channel_claim(port->channel, answer_bytes,
+					  RPC_PATIENCE_NS, &answer);
+	if (err == 0 &&
+	    rpc_work(port->end, request.bytes, request.length, answer) < 0)
 		return -EBADMSG;
 	if (err == 0 && answer_bytes > 0)
 		err = petal_channel_answer(port->channel, answer, answer_bytes);
@@ -64,8 +68,9 @@ static void *answer_all(void *arg)
 int rpc_channel_serve(struct rpc_end *end, rpc_channel_opener *opener)
 {
 	static struct port small, bulk;
-	enum petal_channel_role role =
-		end->leg->answer_bytes ? PETAL_CHANNEL_SERVE : PETAL_CHANNEL_RECEIVE;
+	enum petal_channel_role role = end->leg->answer_bytes
+					       ? PETAL_CHANNEL_SERVE
+					       : PETAL_CHANNEL_RECEIVE;
 	pthread_t thread;
 	int err;
 
@@ -82,7 +87,8 @@ int rpc_channel_serve(struct rpc_end *end, rpc_channel_opener *opener)
 	return 0;
 }
 
-int rpc_channel_connect(struct rpc_end *end, rpc_channel_opener *opener, const char *node)
+int rpc_channel_connect(struct rpc_end *end, rpc_channel_opener *opener,
+			const char *node)
 {
 	struct port *port = calloc(1, sizeof(*port));
 	char name[32];
@@ -91,9 +97,11 @@ int rpc_channel_connect(struct rpc_end *end, rpc_channel_opener *opener, const c
 	if (!port)
 		return -ENOMEM;
 	port->end = end;
-	snprintf(name, sizeof(name), "%s%s", end->is_bulk ? "bulk" : "bench", node);
+	snprintf(name, sizeof(name), "%s%s", end->is_bulk ? "bulk" : "bench",
+		 node);
 	return port_open(port, opener, name,
-			 end->leg->answer_bytes ? PETAL_CHANNEL_CALL : PETAL_CHANNEL_SEND);
+			 end->leg->answer_bytes ? PETAL_CHANNEL_CALL
+						: PETAL_CHANNEL_SEND);
 }
 
 int rpc_channel_post(struct rpc_end *end, uint64_t sequence)
@@ -101,22 +109,26 @@ int rpc_channel_post(struct rpc_end *end, uint64_t sequence)
 	struct port *port = end->state;
 	void *request;
 	uint32_t id;
-	int err = petal_channel_claim(port->channel, end->bytes, port->open ? 0 : RPC_PATIENCE_NS,
+	int err = petal_channel_claim(port->channel, end->bytes,
+				      port->open ? 0 : RPC_PATIENCE_NS,
 				      &request);
 
 	if (err < 0)
-		return err == -ETIMEDOUT && port->open ? -EAGAIN : explain(port, err);
+		return err == -ETIMEDOUT && port->open ? -EAGAIN
+						       : explain(port, err);
 	petal_payload_fill(request, end->bytes, sequence);
 	if (end->leg->answer_bytes == 0) {
 		petal_channel_publish(port->channel);
 		return 0;
 	}
 	port->open++;
-	err = petal_channel_ask(port->channel, request, end->bytes, 0, RPC_PATIENCE_NS, &id);
+	err = petal_channel_ask(port->channel, request, end->bytes, 0,
+				RPC_PATIENCE_NS, &id);
 	return err < 0 ? explain(port, err) : 0;
 }
 
-int rpc_channel_await(struct rpc_end *end, uint64_t deadline_ns, uint64_t *ret_sequence)
+int rpc_channel_await(struct rpc_end *end, uint64_t deadline_ns,
+		      uint64_t *ret_sequence)
 {
 	struct port *port = end->state;
 	uint64_t timeout_ns = PETAL_CHANNEL_FOREVER;
@@ -151,7 +163,8 @@ static int local_connect(struct rpc_end *end)
 const struct rpc_way rpc_channel = {
 	.name = "petal-channel",
 	.question = "one host",
-	.remark = "a channel in shared memory, with both programs on the caller's host",
+	.remark =
+		"a channel in shared memory, with both programs on the caller's host",
 	.is_local = true,
 	.serve = local_serve,
 	.connect = local_connect,

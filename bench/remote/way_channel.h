@@ -17,9 +17,11 @@ typedef int rpc_channel_opener(const char *name, enum petal_channel_role role,
 int rpc_channel_serve(struct rpc_end *end, rpc_channel_opener *opener);
 
 /** rpc_channel_connect() - @node: "@NODE", or "" for this host */
-int rpc_channel_connect(struct rpc_end *end, rpc_channel_opener *opener, const char *node);
+int rpc_channel_connect(struct rpc_end *end, rpc_channel_opener *opener,
+			const char *node);
 
 int rpc_channel_post(struct rpc_end *end, uint64_t sequence);
-int rpc_channel_await(struct rpc_end *end, uint64_t deadline_ns, uint64_t *ret_sequence);
+int rpc_channel_await(struct rpc_end *end, uint64_t deadline_ns,
+		      uint64_t *ret_sequence);
 
 #endif

@@ -19,8 +19,8 @@ namespace
 {
 
 /* Returns 0 for an event, 1 at the deadline, or -errno. */
-int next_event(const rpc_end *end, grpc::CompletionQueue &queue, std::uint64_t deadline_ns,
-	       void **tag, bool *ok)
+int next_event(const rpc_end *end, grpc::CompletionQueue &queue,
+	       std::uint64_t deadline_ns, void **tag, bool *ok)
 {
 	const bool never = deadline_ns == PETAL_CLOCK_NEVER;
 
@@ -32,11 +32,16 @@ int next_event(const rpc_end *end, grpc::CompletionQueue &queue, std::uint64_t d
 		else if (!end->leg->spin)
 			until = gpr_time_add(
 				gpr_now(GPR_CLOCK_MONOTONIC),
-				gpr_time_from_nanos(static_cast<std::int64_t>(deadline_ns - petal_clock_now_ns()),
-						    GPR_TIMESPAN));
+				gpr_time_from_nanos(
+					static_cast<std::int64_t>(
+						deadline_ns -
+						petal_clock_now_ns()),
+					GPR_TIMESPAN));
 		auto status = queue.AsyncNext(tag, ok, until);
 		if (status != grpc::CompletionQueue::TIMEOUT)
-			return status == grpc::CompletionQueue::GOT_EVENT ? 0 : -ESHUTDOWN;
+			return status == grpc::CompletionQueue::GOT_EVENT
+				       ? 0
+				       : -ESHUTDOWN;
 		if (!never && petal_clock_has_come(deadline_ns))
 			return 1;
 	}
@@ -54,7 +59,8 @@ grpc::Slice slice_of(const grpc::ByteBuffer &buffer)
 {
 	grpc::Slice slice;
 
-	if (buffer.TrySingleSlice(&slice).ok() || buffer.DumpToSingleSlice(&slice).ok())
+	if (buffer.TrySingleSlice(&slice).ok() ||
+	    buffer.DumpToSingleSlice(&slice).ok())
 		return slice;
 	return grpc::Slice();
 }
@@ -71,11 +77,14 @@ int answer(const rpc_end *end, Served *call)
 {
 	grpc_slice raw = grpc_slice_malloc(end->leg->answer_bytes);
 	grpc::Slice request = slice_of(call->request);
-	int err = rpc_work(end, request.begin(), request.size(), GRPC_SLICE_START_PTR(raw));
+	int err = rpc_work(end, request.begin(), request.size(),
+			   GRPC_SLICE_START_PTR(raw));
 
 	call->state = Served::FINISHED;
 	if (err == 0)
-		call->stream.WriteAndFinish(buffer_of(raw), grpc::WriteOptions(), grpc::Status::OK, call);
+		call->stream.WriteAndFinish(buffer_of(raw),
+					    grpc::WriteOptions(),
+					    grpc::Status::OK, call);
 	return err;
 }
 
@@ -87,7 +96,8 @@ int serve(rpc_end *end)
 	void *tag;
 	bool ok;
 
-	builder.AddListeningPort(end->address.text, grpc::InsecureServerCredentials(), &port);
+	builder.AddListeningPort(end->address.text,
+				 grpc::InsecureServerCredentials(), &port);
 	builder.AddChannelArgument(GRPC_ARG_OPTIMIZATION_TARGET, "latency");
 	builder.AddChannelArgument(GRPC_ARG_MINIMAL_STACK, 1);
 	builder.AddChannelArgument(GRPC_ARG_ALLOW_REUSEPORT, 0);
@@ -98,7 +108,8 @@ int serve(rpc_end *end)
 	auto expect = [&] {
 		auto *call = new Served;
 
-		service.RequestCall(&call->context, &call->stream, queue.get(), queue.get(), call);
+		service.RequestCall(&call->context, &call->stream, queue.get(),
+				    queue.get(), call);
 	};
 
 	if (!server || port <= 0)
@@ -106,7 +117,8 @@ int serve(rpc_end *end)
 	for (unsigned i = 0; i <= end->leg->window; i++)
 		expect();
 	rpc_ready(end);
-	while (err == 0 && (err = next_event(end, *queue, PETAL_CLOCK_NEVER, &tag, &ok)) == 0) {
+	while (err == 0 && (err = next_event(end, *queue, PETAL_CLOCK_NEVER,
+					     &tag, &ok)) == 0) {
 		auto *call = static_cast<Served *>(tag);
 
 		if (!ok || call->state == Served::FINISHED) {
@@ -140,14 +152,16 @@ int dial(rpc_end *end)
 {
 	grpc::ChannelArguments arguments;
 
-	snprintf(end->board->version, sizeof(end->board->version), "gRPC C++ %s", grpc::Version().c_str());
+	snprintf(end->board->version, sizeof(end->board->version),
+		 "gRPC C++ %s", grpc::Version().c_str());
 	arguments.SetString(GRPC_ARG_OPTIMIZATION_TARGET, "latency");
 	arguments.SetInt(GRPC_ARG_MINIMAL_STACK, 1);
 	arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
 	arguments.SetMaxReceiveMessageSize(RPC_BYTES_MAX);
 	/* With this prefix, gRPC asks no name server. */
 	auto channel = grpc::CreateCustomChannel(
-		std::string(*end->address.text == '[' ? "ipv6:" : "ipv4:") + end->address.text,
+		std::string(*end->address.text == '[' ? "ipv6:" : "ipv4:") +
+			end->address.text,
 		grpc::InsecureChannelCredentials(), arguments);
 	auto *client = new Client;
 
@@ -164,7 +178,8 @@ int post(rpc_end *end, std::uint64_t sequence)
 	auto *call = new Asked;
 
 	petal_payload_fill(GRPC_SLICE_START_PTR(raw), end->bytes, sequence);
-	call->reader = client->stub->PrepareUnaryCall(&call->context, method, buffer_of(raw), &client->queue);
+	call->reader = client->stub->PrepareUnaryCall(
+		&call->context, method, buffer_of(raw), &client->queue);
 	call->reader->StartCall();
 	call->reader->Finish(&call->answer, &call->status, call);
 	return 0;
@@ -174,13 +189,15 @@ int await(rpc_end *end, std::uint64_t deadline_ns, std::uint64_t *ret_sequence)
 {
 	void *tag;
 	bool ok;
-	int err = next_event(end, static_cast<Client *>(end->state)->queue, deadline_ns, &tag, &ok);
+	int err = next_event(end, static_cast<Client *>(end->state)->queue,
+			     deadline_ns, &tag, &ok);
 
 	if (err != 0)
 		return err;
 	std::unique_ptr<Asked> call(static_cast<Asked *>(tag));
 	if (!ok || !call->status.ok())
-		return rpc_fail(end, -ECONNRESET, "gRPC: %s", call->status.error_message().c_str());
+		return rpc_fail(end, -ECONNRESET, "gRPC: %s",
+				call->status.error_message().c_str());
 	grpc::Slice slice = slice_of(call->answer);
 	return rpc_check(end, slice.begin(), slice.size(), ret_sequence);
 }
@@ -190,8 +207,9 @@ constexpr rpc_way way()
 	rpc_way way = {};
 
 	way.name = "grpc";
-	way.remark = "unary calls in clear, without protobuf, with the minimal stack; asleep, its "
-		     "timers count whole milliseconds, which delays requests at a fixed rate";
+	way.remark =
+		"unary calls in clear, without protobuf, with the minimal stack; asleep, its "
+		"timers count whole milliseconds, which delays requests at a fixed rate";
 	way.peer = true;
 	way.serve = serve;
 	way.connect = dial;

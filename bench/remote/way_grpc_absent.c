@@ -3,7 +3,10 @@
 
 static int lack(struct rpc_end *end)
 {
-	return rpc_fail(end, RPC_LACKS, "the build has no gRPC (libgrpc++-dev)");
+	return rpc_fail(end, RPC_LACKS,
+			"the build has no gRPC (libgrpc++-dev)");
 }
 
-const struct rpc_way rpc_grpc = { .name = "grpc", .peer = true, .serve = lack, .run = lack };
+const struct rpc_way rpc_grpc = {
+	.name = "grpc", .peer = true, .serve = lack, .run = lack
+};

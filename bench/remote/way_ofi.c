@@ -37,7 +37,8 @@ static int explain(const struct rpc_end *end, int err)
 {
 	if (err >= 0 || *end->board->words)
 		return err;
-	return rpc_fail(end, err, "libfabric's provider %s: %s", end->leg->provider, fi_strerror(-err));
+	return rpc_fail(end, err, "libfabric's provider %s: %s",
+			end->leg->provider, fi_strerror(-err));
 }
 
 static uint8_t *buffer_of(const struct rpc_end *end, size_t slot)
@@ -59,26 +60,30 @@ static int open_fabric(struct rpc_end *end, bool is_server)
 	hints->mode = FI_CONTEXT | FI_CONTEXT2;
 	hints->ep_attr->type = FI_EP_MSG;
 	hints->domain_attr->threading = FI_THREAD_DOMAIN;
-	hints->domain_attr->mr_mode = FI_MR_LOCAL | FI_MR_VIRT_ADDR | FI_MR_ALLOCATED | FI_MR_PROV_KEY;
+	hints->domain_attr->mr_mode = FI_MR_LOCAL | FI_MR_VIRT_ADDR |
+				      FI_MR_ALLOCATED | FI_MR_PROV_KEY;
 	/* The floor of "verbs;ofi_rxm" is verbs. */
-	hints->fabric_attr->prov_name = strndup(provider, strcspn(provider, ";"));
+	hints->fabric_attr->prov_name =
+		strndup(provider, strcspn(provider, ";"));
 	snprintf(port, sizeof(port), "%u", end->address.port);
-	err = fi_getinfo(FI_VERSION(1, 17), end->address.host, port, is_server ? FI_SOURCE : 0, hints,
-			 &ofi.info);
+	err = fi_getinfo(FI_VERSION(1, 17), end->address.host, port,
+			 is_server ? FI_SOURCE : 0, hints, &ofi.info);
 	fi_freeinfo(hints);
 	if (err == -FI_ENODATA)
-		return rpc_fail(end, RPC_LACKS,
-				"libfabric has no connected endpoint of the provider %s for %s",
-				provider, end->address.host);
+		return rpc_fail(
+			end, RPC_LACKS,
+			"libfabric has no connected endpoint of the provider %s for %s",
+			provider, end->address.host);
 	if (err == 0)
 		err = fi_fabric(ofi.info->fabric_attr, &ofi.fabric, NULL);
-	return err < 0 ? err : fi_eq_open(ofi.fabric, &events, &ofi.events, NULL);
+	return err < 0 ? err
+		       : fi_eq_open(ofi.fabric, &events, &ofi.events, NULL);
 }
 
 static int receive(const struct rpc_end *end, size_t slot)
 {
-	return (int)fi_recv(ofi.endpoint, buffer_of(end, slot), end->leg->bytes, ofi.descriptor, 0,
-			    &ofi.contexts[slot]);
+	return (int)fi_recv(ofi.endpoint, buffer_of(end, slot), end->leg->bytes,
+			    ofi.descriptor, 0, &ofi.contexts[slot]);
 }
 
 static int open_endpoint(struct rpc_end *end, struct fi_info *info)
@@ -86,7 +91,8 @@ static int open_endpoint(struct rpc_end *end, struct fi_info *info)
 	const struct rpc_leg *leg = end->leg;
 	struct fi_cq_attr queue = { .format = FI_CQ_FORMAT_MSG,
 				    .size = (size_t)4 * RPC_WINDOW_MAX,
-				    .wait_obj = leg->spin ? FI_WAIT_NONE : FI_WAIT_FD };
+				    .wait_obj = leg->spin ? FI_WAIT_NONE
+							  : FI_WAIT_FD };
 	size_t size = (size_t)2 * leg->window * leg->bytes;
 	int err = fi_domain(ofi.fabric, info, &ofi.domain, NULL);
 
@@ -94,7 +100,8 @@ static int open_endpoint(struct rpc_end *end, struct fi_info *info)
 	if (!ofi.memory)
 		return -ENOMEM;
 	if (err == 0)
-		err = fi_mr_reg(ofi.domain, ofi.memory, size, FI_SEND | FI_RECV, 0, 1, 0, &ofi.region, NULL);
+		err = fi_mr_reg(ofi.domain, ofi.memory, size, FI_SEND | FI_RECV,
+				0, 1, 0, &ofi.region, NULL);
 	if (err == 0)
 		err = fi_cq_open(ofi.domain, &queue, &ofi.queue, NULL);
 	if (err == 0 && !leg->spin)
@@ -104,7 +111,8 @@ static int open_endpoint(struct rpc_end *end, struct fi_info *info)
 	if (err == 0)
 		err = fi_ep_bind(ofi.endpoint, &ofi.events->fid, 0);
 	if (err == 0)
-		err = fi_ep_bind(ofi.endpoint, &ofi.queue->fid, FI_SEND | FI_RECV);
+		err = fi_ep_bind(ofi.endpoint, &ofi.queue->fid,
+				 FI_SEND | FI_RECV);
 	if (err == 0)
 		err = fi_enable(ofi.endpoint);
 	for (unsigned slot = 0; err == 0 && slot < leg->window; slot++) {
@@ -123,7 +131,8 @@ static int await_event(uint32_t expected, struct fi_info **ret_info)
 	ssize_t got = fi_eq_sread(ofi.events, &event, &entry, sizeof(entry),
 				  (int)(RPC_PATIENCE_NS / PETAL_MS(1)), 0);
 
-	if (got == -FI_EAVAIL && fi_eq_readerr(ofi.events, &failure, 0) > 0 && failure.err > 0)
+	if (got == -FI_EAVAIL && fi_eq_readerr(ofi.events, &failure, 0) > 0 &&
+	    failure.err > 0)
 		return -failure.err;
 	if (got < 0)
 		return got == -FI_EAGAIN ? -ETIMEDOUT : (int)got;
@@ -142,12 +151,14 @@ static int progress(const struct rpc_end *end, uint64_t deadline_ns)
 	size_t slot;
 
 	while ((got = fi_cq_read(ofi.queue, &entry, 1)) == -FI_EAGAIN) {
-		if (deadline_ns != PETAL_CLOCK_NEVER && petal_clock_has_come(deadline_ns))
+		if (deadline_ns != PETAL_CLOCK_NEVER &&
+		    petal_clock_has_come(deadline_ns))
 			return 1;
 		if (!end->leg->spin && fi_trywait(ofi.fabric, &fid, 1) == 0)
 			rpc_poll(ofi.fd, POLLIN, deadline_ns);
 	}
-	if (got == -FI_EAVAIL && fi_cq_readerr(ofi.queue, &failure, 0) > 0 && failure.err > 0)
+	if (got == -FI_EAVAIL && fi_cq_readerr(ofi.queue, &failure, 0) > 0 &&
+	    failure.err > 0)
 		return -failure.err;
 	if (got < 0)
 		return (int)got;
@@ -178,19 +189,24 @@ static int send_buffer(const struct rpc_end *end, size_t length)
 	int err;
 
 	do
-		err = (int)(is_small ? fi_inject(ofi.endpoint, buffer_of(end, slot), length, 0)
-				     : fi_send(ofi.endpoint, buffer_of(end, slot), length,
-					       ofi.descriptor, 0, &ofi.contexts[slot]));
+		err = (int)(is_small
+				    ? fi_inject(ofi.endpoint,
+						buffer_of(end, slot), length, 0)
+				    : fi_send(ofi.endpoint,
+					      buffer_of(end, slot), length,
+					      ofi.descriptor, 0,
+					      &ofi.contexts[slot]));
 	while (err == -FI_EAGAIN && (err = progress(end, 0)) >= 0);
 	if (is_small)
 		ofi.free[ofi.free_count++] = slot;
 	return err;
 }
 
-static int await_message(const struct rpc_end *end, uint64_t deadline_ns, size_t *ret_slot,
-			 size_t *ret_length)
+static int await_message(const struct rpc_end *end, uint64_t deadline_ns,
+			 size_t *ret_slot, size_t *ret_length)
 {
-	const struct fi_cq_msg_entry *entry = &ofi.came[ofi.taken_count % RPC_WINDOW_MAX];
+	const struct fi_cq_msg_entry *entry =
+		&ofi.came[ofi.taken_count % RPC_WINDOW_MAX];
 	int err = 0;
 
 	while (err == 0 && ofi.came_count == ofi.taken_count)
@@ -198,7 +214,8 @@ static int await_message(const struct rpc_end *end, uint64_t deadline_ns, size_t
 	if (err != 0)
 		return err;
 	ofi.taken_count++;
-	*ret_slot = (size_t)((struct fi_context2 *)entry->op_context - ofi.contexts);
+	*ret_slot = (size_t)((struct fi_context2 *)entry->op_context -
+			     ofi.contexts);
 	*ret_length = entry->len;
 	return 0;
 }
@@ -249,8 +266,9 @@ static int ofi_connect(struct rpc_end *end)
 {
 	int err = open_fabric(end, false);
 
-	snprintf(end->board->version, sizeof(end->board->version), "libfabric %u.%u, %s",
-		 FI_MAJOR(fi_version()), FI_MINOR(fi_version()), end->leg->provider);
+	snprintf(end->board->version, sizeof(end->board->version),
+		 "libfabric %u.%u, %s", FI_MAJOR(fi_version()),
+		 FI_MINOR(fi_version()), end->leg->provider);
 	if (err == 0)
 		err = open_endpoint(end, ofi.info);
 	if (err == 0)
@@ -269,13 +287,15 @@ static int ofi_post(struct rpc_end *end, uint64_t sequence)
 	return explain(end, send_buffer(end, end->bytes));
 }
 
-static int ofi_await(struct rpc_end *end, uint64_t deadline_ns, uint64_t *ret_sequence)
+static int ofi_await(struct rpc_end *end, uint64_t deadline_ns,
+		     uint64_t *ret_sequence)
 {
 	size_t slot = 0, length = 0;
 	int err = await_message(end, deadline_ns, &slot, &length);
 
 	if (err == 0)
-		err = rpc_check(end, buffer_of(end, slot), length, ret_sequence);
+		err = rpc_check(end, buffer_of(end, slot), length,
+				ret_sequence);
 	return explain(end, err == 0 ? receive(end, slot) : err);
 }
 

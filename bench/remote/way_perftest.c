@@ -31,8 +31,9 @@ static bool has_device(void)
 static pid_t start(struct rpc_end *end, const char *host, int out_fd)
 {
 	char port[8], bytes[16];
-	const char *const argv[] = { "ib_write_lat", "-R", "-F", "-H", "-n", "5000",
-				     "-p", port, "-s", bytes, host, NULL };
+	const char *const argv[] = { "ib_write_lat", "-R",   "-F", "-H",
+				     "-n",           "5000", "-p", port,
+				     "-s",           bytes,  host, NULL };
 
 	if (!has_device())
 		return rpc_fail(end, RPC_LACKS, "there is no RDMA device");
@@ -64,7 +65,8 @@ static void take_line(struct rpc_end *end, char *line)
 		end->board->wall_ns += ns;
 		end->board->answered++;
 	} else if (*line && !strstr(line, "---")) {
-		rpc_fail(end, 0, "ib_write_lat says: %s", line + strspn(line, " "));
+		rpc_fail(end, 0, "ib_write_lat says: %s",
+			 line + strspn(line, " "));
 	}
 }
 
@@ -94,7 +96,8 @@ static int perftest_run(struct rpc_end *end)
 	int err = -ECONNREFUSED;
 
 	if (end->leg->window > 1 || end->leg->due_per_s)
-		return rpc_fail(end, RPC_LACKS, "ib_write_lat has no window and no fixed rate");
+		return rpc_fail(end, RPC_LACKS,
+				"ib_write_lat has no window and no fixed rate");
 	for (unsigned i = 0; i < TRIES && err == -ECONNREFUSED; i++) {
 		poll(NULL, 0, TRY_GAP_MS);
 		err = try_once(end);
@@ -105,8 +108,9 @@ static int perftest_run(struct rpc_end *end)
 
 const struct rpc_way rpc_perftest = {
 	.name = "ib_write_lat",
-	.remark = "twice the time that perftest prints; it checks no payload, and its CPU time is "
-		  "not measured",
+	.remark =
+		"twice the time that perftest prints; it checks no payload, and its CPU time is "
+		"not measured",
 	.floor = true,
 	.only_spins = true,
 	.serve = perftest_serve,

@@ -47,19 +47,24 @@ static int ring_connect(struct rpc_end *end)
 	signal(SIGTERM, stop);
 	snprintf(ours.name, sizeof(ours.name), "bench-rpc-%08x", number);
 	if (err == 0)
-		err = petal_ring_create(&ours.node, ours.name, DATA_BYTES, NULL, 0);
+		err = petal_ring_create(&ours.node, ours.name, DATA_BYTES, NULL,
+					0);
 	ours.exists = err == 0;
-	while (ours.exists && !is_stopped && !petal_clock_has_come(deadline_ns) &&
+	while (ours.exists && !is_stopped &&
+	       !petal_clock_has_come(deadline_ns) &&
 	       (err = petal_ring_open(&ours.node, ours.name, &ours.ring)) < 0 &&
 	       (err == -EAGAIN || err == -ENOENT))
 		poll(NULL, 0, 10);
 	if (is_stopped && err == 0)
 		return -EINTR;
 	if (err < 0)
-		return rpc_fail(end, err, "%s", *ours.node.error ? ours.node.error : petal_strerror(err));
+		return rpc_fail(end, err, "%s",
+				*ours.node.error ? ours.node.error
+						 : petal_strerror(err));
 	ours.is_open = true;
 	if (end->bytes > petal_ring_length_max(&ours.ring))
-		return rpc_fail(end, RPC_LACKS, "a record may have at most %u B",
+		return rpc_fail(end, RPC_LACKS,
+				"a record may have at most %u B",
 				petal_ring_length_max(&ours.ring));
 	return 0;
 }
@@ -73,22 +78,28 @@ static int ring_post(struct rpc_end *end, uint64_t sequence)
 		return -EINTR;
 	petal_payload_fill(ours.payload, end->bytes, sequence);
 	err = petal_ring_publish_until(&ours.ring, 0, ours.payload, end->bytes,
-				       petal_clock_now_ns() + RPC_PATIENCE_NS, &ours.tickets[at]);
+				       petal_clock_now_ns() + RPC_PATIENCE_NS,
+				       &ours.tickets[at]);
 	ours.sequences[at] = sequence;
 	ours.posted += err == 0;
 	return err == -EAGAIN ? -ETIMEDOUT : err;
 }
 
-static int ring_await(struct rpc_end *end, uint64_t deadline_ns, uint64_t *ret_sequence)
+static int ring_await(struct rpc_end *end, uint64_t deadline_ns,
+		      uint64_t *ret_sequence)
 {
 	bool has_deadline = deadline_ns != PETAL_CLOCK_NEVER;
 	unsigned at = ours.answered % RPC_WINDOW_MAX;
-	int err = petal_ring_wait(&ours.ring, &ours.tickets[at], (enum petal_level)end->leg->way->variant,
-				  has_deadline ? deadline_ns : petal_clock_now_ns() + RPC_PATIENCE_NS,
+	int err = petal_ring_wait(&ours.ring, &ours.tickets[at],
+				  (enum petal_level)end->leg->way->variant,
+				  has_deadline ? deadline_ns
+					       : petal_clock_now_ns() +
+							 RPC_PATIENCE_NS,
 				  NULL);
 
 	if (err == PETAL_RING_DEGRADED)
-		return rpc_fail(end, RPC_LACKS, "the ring has only two members");
+		return rpc_fail(end, RPC_LACKS,
+				"the ring has only two members");
 	if (err < 0)
 		return err == -ETIMEDOUT && has_deadline ? 1 : err;
 	*ret_sequence = ours.sequences[at];
@@ -103,21 +114,28 @@ static void ring_finish(struct rpc_end *end)
 
 	if (ours.is_open)
 		petal_ring_close(&ours.ring);
-	while (ours.exists && (err = petal_ring_delete(&ours.node, ours.name)) == -EBUSY &&
+	while (ours.exists &&
+	       (err = petal_ring_delete(&ours.node, ours.name)) == -EBUSY &&
 	       !petal_clock_has_come(deadline_ns))
 		poll(NULL, 0, 10);
 	if (err < 0)
-		rpc_exit(end, rpc_fail(end, err, "the ring %s stays, and needs 'petal ring delete': %s",
-				       ours.name, petal_strerror(err)));
+		rpc_exit(
+			end,
+			rpc_fail(
+				end, err,
+				"the ring %s stays, and needs 'petal ring delete': %s",
+				ours.name, petal_strerror(err)));
 }
 
 #define WAY(its_level, number)                                                                 \
 	{                                                                                      \
-		.name = "petal-ring", .question = "cluster", .level = (its_level),             \
-		.remark = "a record until it has this level; the CPU time lacks that of petald", \
+		.name = "petal-ring", .question = "cluster",                                   \
+		.level = (its_level),                                                          \
+		.remark =                                                                      \
+			"a record until it has this level; the CPU time lacks that of petald", \
 		.variant = (number), .is_local = true, .only_sleeps = true,                    \
-		.connect = ring_connect, .post = ring_post, .await = ring_await,               \
-		.finish = ring_finish,                                                         \
+		.connect = ring_connect, .post = ring_post,                                    \
+		.await = ring_await, .finish = ring_finish,                                    \
 	}
 
 const struct rpc_way rpc_local = WAY("local", PETAL_LEVEL_LOCAL);

@@ -186,6 +186,16 @@ static int idle_join(struct rpc_end *end, unsigned number,
 					    RPC_PATIENCE_NS, &answer);
 }
 
+/* Only the router's CPU time counts, and not that of the program behind it. */
+static int idle_serve(struct rpc_end *end)
+{
+	int err;
+
+	end->board->process_count = 0;
+	err = router_start(end, "far");
+	return err < 0 ? err : rpc_channel_serve(end, open_channel);
+}
+
 static int idle_run(struct rpc_end *end)
 {
 	struct petal_router *routers[IDLE_PEERS];
@@ -217,8 +227,8 @@ const struct rpc_way rpc_idle = {
 	.name = "petal-idle",
 	.variant = TLS,
 	.remark =
-		"a router process and its server, with an open channel from each of 50 routers; "
+		"a router process with an open channel from each of 50 routers; "
 		"a message is a second without traffic",
-	.serve = router_serve,
+	.serve = idle_serve,
 	.run = idle_run,
 };

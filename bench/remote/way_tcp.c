@@ -41,7 +41,8 @@ static ssize_t pull(gnutls_transport_ptr_t arg, void *bytes, size_t length)
 	struct buffer *sealed = &link->sealed;
 
 	if (sealed->begin == sealed->end) {
-		ssize_t got = recv(link->fd, sealed->bytes, sealed->size, link->flags);
+		ssize_t got = recv(link->fd, sealed->bytes, sealed->size,
+				   link->flags);
 
 		if (got <= 0)
 			return got;
@@ -55,14 +56,16 @@ static ssize_t pull(gnutls_transport_ptr_t arg, void *bytes, size_t length)
 	return (ssize_t)length;
 }
 
-static ssize_t push(gnutls_transport_ptr_t arg, const void *bytes, size_t length)
+static ssize_t push(gnutls_transport_ptr_t arg, const void *bytes,
+		    size_t length)
 {
 	const struct link *link = arg;
 
 	return send(link->fd, bytes, length, link->flags | MSG_NOSIGNAL);
 }
 
-static int give_key(gnutls_session_t session, const char *user, gnutls_datum_t *key)
+static int give_key(gnutls_session_t session, const char *user,
+		    gnutls_datum_t *key)
 {
 	const struct link *link = gnutls_transport_get_ptr(session);
 
@@ -77,7 +80,8 @@ static int give_key(gnutls_session_t session, const char *user, gnutls_datum_t *
 
 static int set_key(struct link *link, bool is_server)
 {
-	gnutls_datum_t key = { (unsigned char *)link->end.leg->key, RPC_KEY_BYTES };
+	gnutls_datum_t key = { (unsigned char *)link->end.leg->key,
+			       RPC_KEY_BYTES };
 	gnutls_psk_server_credentials_t server;
 	gnutls_psk_client_credentials_t client;
 	int err = is_server ? gnutls_psk_allocate_server_credentials(&server)
@@ -88,16 +92,19 @@ static int set_key(struct link *link, bool is_server)
 	if (is_server)
 		gnutls_psk_set_server_credentials_function(server, give_key);
 	else
-		err = gnutls_psk_set_client_credentials(client, "bench", &key, GNUTLS_PSK_KEY_RAW);
+		err = gnutls_psk_set_client_credentials(client, "bench", &key,
+							GNUTLS_PSK_KEY_RAW);
 	return err < 0 ? err
 		       : gnutls_credentials_set(link->session, GNUTLS_CRD_PSK,
-						is_server ? (void *)server : (void *)client);
+						is_server ? (void *)server
+							  : (void *)client);
 }
 
 static int shake_hands(struct link *link, bool is_server)
 {
 	int err = gnutls_init(&link->session,
-			      (is_server ? GNUTLS_SERVER : GNUTLS_CLIENT) | GNUTLS_NO_TICKETS);
+			      (is_server ? GNUTLS_SERVER : GNUTLS_CLIENT) |
+				      GNUTLS_NO_TICKETS);
 
 	if (err == 0)
 		err = gnutls_priority_set_direct(link->session, PRIORITY, NULL);
@@ -110,12 +117,15 @@ static int shake_hands(struct link *link, bool is_server)
 		gnutls_handshake_set_timeout(link->session, 0);
 		err = gnutls_handshake(link->session);
 	}
-	return err < 0 ? rpc_fail(&link->end, -EPROTO, "TLS: %s", gnutls_strerror(err)) : 0;
+	return err < 0 ? rpc_fail(&link->end, -EPROTO, "TLS: %s",
+				  gnutls_strerror(err))
+		       : 0;
 }
 
 static bool buffer_init(struct buffer *buffer, size_t message_bytes)
 {
-	buffer->size = message_bytes < BATCH_BYTES ? BATCH_BYTES : message_bytes;
+	buffer->size = message_bytes < BATCH_BYTES ? BATCH_BYTES
+						   : message_bytes;
 	buffer->bytes = malloc(buffer->size);
 	return buffer->bytes != NULL;
 }
@@ -124,11 +134,14 @@ static int link_begin(struct link *link, bool is_server)
 {
 	uint32_t answer_bytes = link->end.leg->answer_bytes;
 
-	if (!buffer_init(&link->in, is_server ? link->end.bytes : answer_bytes) ||
-	    !buffer_init(&link->out, is_server ? answer_bytes : link->end.bytes) ||
+	if (!buffer_init(&link->in,
+			 is_server ? link->end.bytes : answer_bytes) ||
+	    !buffer_init(&link->out,
+			 is_server ? answer_bytes : link->end.bytes) ||
 	    !buffer_init(&link->sealed, 0))
 		return -ENOMEM;
-	return link->end.leg->way->variant == TLS ? shake_hands(link, is_server) : 0;
+	return link->end.leg->way->variant == TLS ? shake_hands(link, is_server)
+						  : 0;
 }
 
 /* Turns the result of a transfer into a number of bytes or -errno. */
@@ -150,9 +163,10 @@ static int flush(struct link *link, bool blocks)
 	while (out->begin < out->end) {
 		const uint8_t *at = out->bytes + out->begin;
 		size_t left = out->end - out->begin;
-		ssize_t sent = outcome_of(link, link->session
-							? gnutls_record_send(link->session, at, left)
-							: push(link, at, left));
+		ssize_t sent = outcome_of(
+			link, link->session ? gnutls_record_send(link->session,
+								 at, left)
+					    : push(link, at, left));
 
 		if (sent < 0)
 			return (int)sent;
@@ -174,10 +188,12 @@ static int fill(struct link *link, bool blocks)
 		in->begin = 0;
 	}
 	link->flags = blocks ? 0 : MSG_DONTWAIT;
-	got = outcome_of(link, link->session ? gnutls_record_recv(link->session, in->bytes + in->end,
-								  in->size - in->end)
-					     : recv(link->fd, in->bytes + in->end, in->size - in->end,
-						    link->flags));
+	got = outcome_of(link, link->session
+				       ? gnutls_record_recv(link->session,
+							    in->bytes + in->end,
+							    in->size - in->end)
+				       : recv(link->fd, in->bytes + in->end,
+					      in->size - in->end, link->flags));
 	if (got < 0)
 		return (int)got;
 	in->end += (size_t)got;
@@ -186,12 +202,14 @@ static int fill(struct link *link, bool blocks)
 
 static int answer_all(struct link *link)
 {
-	uint32_t bytes = link->end.bytes, answer_bytes = link->end.leg->answer_bytes;
+	uint32_t bytes = link->end.bytes,
+		 answer_bytes = link->end.leg->answer_bytes;
 	struct buffer *in = &link->in, *out = &link->out;
 	int err = 0;
 
 	while (err == 0 && in->end - in->begin >= bytes) {
-		err = rpc_work(&link->end, in->bytes + in->begin, bytes, out->bytes + out->end);
+		err = rpc_work(&link->end, in->bytes + in->begin, bytes,
+			       out->bytes + out->end);
 		in->begin += bytes;
 		out->end += answer_bytes;
 		if (err == 0 && out->size - out->end < answer_bytes)
@@ -207,7 +225,9 @@ static void *serve_link(void *arg)
 	char is_bulk;
 	int err = recv(link->fd, &is_bulk, 1, 0) == 1 ? 0 : -ECONNRESET;
 
-	link->end.bytes = err == 0 && is_bulk && leg->bulk_bytes ? leg->bulk_bytes : leg->bytes;
+	link->end.bytes = err == 0 && is_bulk && leg->bulk_bytes
+				  ? leg->bulk_bytes
+				  : leg->bytes;
 	if (err == 0)
 		err = link_begin(link, true);
 	while (err == 0 || err == -EAGAIN) {
@@ -221,16 +241,21 @@ static void *serve_link(void *arg)
 static int tcp_serve(struct rpc_end *end)
 {
 	static struct link links[RPC_PAIRS_MAX + 1];
-	int listener = rpc_listen(&end->address), err = listener < 0 ? listener : 0;
+	int listener = rpc_listen(&end->address),
+	    err = listener < 0 ? listener : 0;
 	pthread_t thread;
 
 	if (err < 0)
 		return err;
 	rpc_ready(end);
-	for (unsigned i = 0; err == 0 && i < end->leg->pairs + (end->leg->bulk_bytes > 0); i++) {
-		links[i] = (struct link){ .end = *end, .fd = rpc_accept(listener) };
+	for (unsigned i = 0;
+	     err == 0 && i < end->leg->pairs + (end->leg->bulk_bytes > 0);
+	     i++) {
+		links[i] = (struct link){ .end = *end,
+					  .fd = rpc_accept(listener) };
 		err = links[i].fd < 0 ? links[i].fd
-				      : -pthread_create(&thread, NULL, serve_link, &links[i]);
+				      : -pthread_create(&thread, NULL,
+							serve_link, &links[i]);
 	}
 	return err < 0 ? err : rpc_poll(-1, 0, PETAL_CLOCK_NEVER);
 }
@@ -243,14 +268,18 @@ static int tcp_connect(struct rpc_end *end)
 	end->state = link;
 	if (!link)
 		return -ENOMEM;
-	snprintf(end->board->version, sizeof(end->board->version), "%s%s", is_tls ? "GnuTLS " : "",
+	snprintf(end->board->version, sizeof(end->board->version), "%s%s",
+		 is_tls ? "GnuTLS " : "",
 		 is_tls ? gnutls_check_version(NULL) : petal_note_kernel());
 	link->end = *end;
 	link->fd = rpc_dial(&end->address);
 	if (link->fd < 0)
-		return rpc_fail(end, link->fd, "cannot reach %s, which a firewall may block: %s",
-				end->address.text, strerrordesc_np(-link->fd));
-	return push(link, &end->is_bulk, 1) < 0 ? -errno : link_begin(link, false);
+		return rpc_fail(
+			end, link->fd,
+			"cannot reach %s, which a firewall may block: %s",
+			end->address.text, strerrordesc_np(-link->fd));
+	return push(link, &end->is_bulk, 1) < 0 ? -errno
+						: link_begin(link, false);
 }
 
 static int tcp_post(struct rpc_end *end, uint64_t sequence)
@@ -264,7 +293,8 @@ static int tcp_post(struct rpc_end *end, uint64_t sequence)
 	return 0;
 }
 
-static int tcp_await(struct rpc_end *end, uint64_t deadline_ns, uint64_t *ret_sequence)
+static int tcp_await(struct rpc_end *end, uint64_t deadline_ns,
+		     uint64_t *ret_sequence)
 {
 	const struct rpc_leg *leg = end->leg;
 	struct link *link = end->state;
@@ -282,20 +312,26 @@ static int tcp_await(struct rpc_end *end, uint64_t deadline_ns, uint64_t *ret_se
 			return unsent;
 		if (was_full && !unsent)
 			return 1;
-		err = fill(link, !leg->spin && !unsent && deadline_ns == PETAL_CLOCK_NEVER);
+		err = fill(link, !leg->spin && !unsent &&
+					 deadline_ns == PETAL_CLOCK_NEVER);
 		if (err == -EAGAIN && leg->spin)
-			err = deadline_ns != PETAL_CLOCK_NEVER && petal_clock_has_come(deadline_ns);
+			err = deadline_ns != PETAL_CLOCK_NEVER &&
+			      petal_clock_has_come(deadline_ns);
 		else if (err == -EAGAIN)
-			err = rpc_poll(link->fd, unsent ? POLLIN | POLLOUT : POLLIN, deadline_ns);
+			err = rpc_poll(link->fd,
+				       unsent ? POLLIN | POLLOUT : POLLIN,
+				       deadline_ns);
 	}
 	if (err != 0)
 		return err;
 	in->begin += leg->answer_bytes;
-	return rpc_check(end, in->bytes + in->begin - leg->answer_bytes, leg->answer_bytes,
-			 ret_sequence);
+	return rpc_check(end, in->bytes + in->begin - leg->answer_bytes,
+			 leg->answer_bytes, ret_sequence);
 }
 
-#define CALLS .serve = tcp_serve, .connect = tcp_connect, .post = tcp_post, .await = tcp_await
+#define CALLS                                                         \
+	.serve = tcp_serve, .connect = tcp_connect, .post = tcp_post, \
+	.await = tcp_await
 
 const struct rpc_way rpc_tcp = {
 	.name = "tcp",

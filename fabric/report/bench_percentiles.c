@@ -28,6 +28,7 @@ enum {
 };
 
 struct plot {
+	const struct petal_table *table;
 	const struct petal_row *rows[LINES_MAX]; /* the slowest median first */
 	unsigned count;
 	double nines;     /* at the right edge */
@@ -114,17 +115,38 @@ static void grid_write(FILE *svg, const struct plot *plot)
 	}
 }
 
+static const struct petal_row *namesake_of(const struct petal_table *table,
+					   const struct petal_row *row)
+{
+	const struct petal_row *first = table->rows;
+
+	while (strcmp(first->impl, row->impl) != 0 ||
+	       strcmp(first->question, row->question) != 0 ||
+	       strcmp(first->level, row->level) != 0)
+		first++;
+	return first;
+}
+
+/* A name has the same shade in all plots. */
+static unsigned shade_of(const struct petal_table *table,
+			 const struct petal_row *row)
+{
+	const struct petal_row *first = namesake_of(table, row);
+	unsigned shade = 0;
+
+	for (const struct petal_row *at = table->rows; at < first; at++)
+		shade += namesake_of(table, at) == at &&
+			 cli_bench_colour(at, 0) == cli_bench_colour(row, 0);
+	return shade % 12;
+}
+
 /* Lines of one kind differ in their shade, and from the fifth one on in their dashes. */
 static void line_write(FILE *svg, const struct plot *plot, unsigned at)
 {
 	const struct petal_row *row = plot->rows[at];
 	char label[PETAL_TABLE_LABEL_BYTES];
-	unsigned shade = 0, y = TOP + 10 + at * LINE;
+	unsigned shade = shade_of(plot->table, row), y = TOP + 10 + at * LINE;
 
-	for (unsigned i = 0; i < plot->count; i++)
-		shade += plot->rows[i] < row &&
-			 cli_bench_colour(plot->rows[i], 0) ==
-				 cli_bench_colour(row, 0);
 	fprintf(svg,
 		"<path fill='none' stroke='#%06x' stroke-width='%s' "
 		"stroke-dasharray='%s' stroke-linejoin='round' d='M%d %uh26",
@@ -181,7 +203,7 @@ static bool plot_init(struct plot *plot, const struct petal_table *table,
 {
 	const struct petal_row *like = &table->rows[at];
 
-	*plot = (struct plot){ .nines = 1, .low = INFINITY };
+	*plot = (struct plot){ .table = table, .nines = 1, .low = INFINITY };
 	for (size_t i = 0; i < table->count && plot->count < LINES_MAX; i++) {
 		if (!belongs(&table->rows[i], like))
 			continue;

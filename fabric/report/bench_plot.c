@@ -20,10 +20,11 @@ static void data_row(FILE *data, const json_t *line)
 
 	cli_bench_row(line, &row);
 	petal_table_label(&row, label);
-	fprintf(data, "%s %s, %.0f B, %s\t%g\t%g\t%g\t%g\t0x%06x\n", row.impl,
-		label, (double)row.bytes, row.wait, (double)row.p50_ns / 1e3,
-		(double)row.p99_ns / 1e3, (double)row.p999_ns / 1e3,
-		row.msgs_per_s, cli_bench_colour(&row, 0));
+	fprintf(data, "%s%s%s, %.0f B, %s\t%g\t%g\t%g\t%g\t0x%06x\n", row.impl,
+		*label ? " " : "", label, (double)row.bytes, row.wait,
+		(double)row.p50_ns / 1e3, (double)row.p99_ns / 1e3,
+		(double)row.p999_ns / 1e3, row.msgs_per_s,
+		cli_bench_colour(&row, 0));
 }
 
 /* How many rows there are to plot, and whether they have quantiles. */

@@ -116,6 +116,13 @@ static void row_write(FILE *page, const struct petal_row *row,
 	text_cell(page, label);
 	text_cell(page, row->wait);
 	cell(page, true, "%.0f", (double)row->bytes);
+	if (row->n == 0) {
+		fprintf(page, "<td class=\"note\" colspan=\"%d\">",
+			8 + columns.far + columns.energy);
+		cli_bench_html(page, row->note);
+		fputs("</td></tr>\n", page);
+		return;
+	}
 	figure(page, PETAL_UNIT_NS, (double)row->p50_ns);
 	figure(page, PETAL_UNIT_NS, (double)row->p99_ns);
 	figure(page, PETAL_UNIT_NS, (double)row->p999_ns);
@@ -127,12 +134,10 @@ static void row_write(FILE *page, const struct petal_row *row,
 		figure(page, PETAL_UNIT_NS, row->far_cpu_ns_per_msg);
 	if (columns.energy)
 		figure(page, PETAL_UNIT_NJ, row->energy_nj_per_msg);
-	cell(page, row->n > 0 && row->floor_ratio > 0, "%.2f",
-	     row->floor_ratio);
+	figure(page, PETAL_UNIT_COUNT, row->floor_ratio);
 	fputs("<td class=\"note\">", page);
 	if (*row->note || *row->version) {
-		fprintf(page, "<details%s><summary>note</summary>",
-			row->n > 0 ? "" : " open");
+		fputs("<details><summary>note</summary>", page);
 		cli_bench_html(page, row->note);
 		fputs("<br>", page);
 		cli_bench_html(page, row->version);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* From the JSON of a bench program back to its rows. */
 #include <limits.h>
+#include <string.h>
 
 #include "fabric/report/bench_page.h"
 
@@ -76,6 +77,11 @@ void cli_bench_row(const json_t *line, struct petal_row *ret_row)
 	}
 }
 
+static bool is_warning(const char *note)
+{
+	return strstr(note, "failed") || strstr(note, "too slow");
+}
+
 int cli_bench_table(const json_t *rows, FILE *out, struct petal_table *table)
 {
 	struct petal_row row;
@@ -92,8 +98,8 @@ int cli_bench_table(const json_t *rows, FILE *out, struct petal_table *table)
 		if (!json_object_get(line, "impl"))
 			continue;
 		cli_bench_row(line, &row);
-		/* On a terminal, only a row without figures needs its note. */
-		if (out && row.n > 0)
+		/* On a terminal, only some notes are worth their lines. */
+		if (out && row.n > 0 && !is_warning(row.note))
 			row.note = row.version = "";
 		err = petal_table_add(table, out, &row);
 		if (err < 0)

@@ -160,6 +160,10 @@ static void print_last(const struct petal_table *table, FILE *out)
 
 	if (table->count == 1)
 		print_heading(out, row->two_hosts);
+	/* Between two hosts, each comparison begins with its floors. */
+	else if (row->two_hosts && row->floor &&
+		 !petal_table_alike(row, row - 1))
+		fputc('\n', out);
 	petal_table_label(row, label);
 	snprintf(who, sizeof(who), "%-*.37s %.60s", NAME_COLUMNS, row->impl,
 		 label);
