@@ -193,10 +193,56 @@ static void print_others(struct cli_metrics *out, const json_t *others)
 	}
 }
 
+static const struct family of_links[] = {
+	{ "petal_link_up", "1 if the link between two routers works.", NULL,
+	  "up" },
+	{ "petal_link_round_trip_seconds", "The link's last round trip.", NULL,
+	  "round_trip_ns" },
+	{ "petal_link_sent_bytes_total", "Bytes sent over the link.", NULL,
+	  "sent_bytes" },
+	{ "petal_link_received_bytes_total", "Bytes received over the link.",
+	  NULL, "received_bytes" },
+	{ "petal_link_channels", "Channels that use the link.", NULL,
+	  "channels" },
+	{ "petal_link_waiting_messages",
+	  "Messages and requests that wait for the other node.", NULL,
+	  "waiting" },
+	{ "petal_link_unconfirmed_bytes",
+	  "Bytes that the other node has not confirmed.", NULL,
+	  "unconfirmed_bytes" },
+	{ "petal_link_held_bytes", "Bytes that wait for a reader on this host.",
+	  NULL, "held_bytes" },
+};
+
+static void print_links(struct cli_metrics *out, const struct family *family,
+			const json_t *routers)
+{
+	const json_t *router, *link;
+	size_t i, j;
+
+	cli_metrics_head(out, family->name, family->help);
+	json_array_foreach (routers, i, router) {
+		json_array_foreach (json_object_get(router, "links"), j, link) {
+			fputs(family->name, out->to);
+			out->has_labels = false;
+			label(out, router, "folder");
+			cli_metrics_label(out, "peer",
+					  json_object_get(link, "node"));
+			label(out, link, "direction");
+			label(out, link, "carrier");
+			if (json_is_true(json_object_get(link, family->key)))
+				fputs("} 1\n", out->to);
+			else
+				end(out, link, family->key);
+		}
+	}
+}
+
 void cli_metrics_channels(FILE *to, enum cli_metrics_form form,
 			  const json_t *picture)
 {
 	const json_t *channels = json_object_get(picture, "channels");
+	const json_t *routers = json_object_get(picture, "routers");
 	struct cli_metrics out = { .to = to, .form = form };
 
 	for (unsigned i = 0; i < COUNT(of_channels); i++)
@@ -206,4 +252,6 @@ void cli_metrics_channels(FILE *to, enum cli_metrics_form form,
 	print_holders(&out, channels);
 	print_times(&out, channels);
 	print_others(&out, json_object_get(picture, "others"));
+	for (unsigned i = 0; i < COUNT(of_links) && routers != NULL; i++)
+		print_links(&out, &of_links[i], routers);
 }

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "fabric/cli/glance.h"
+#include "fabric/cli/router_view.h"
 #include "fabric/program/ask.h"
 #include "rings/channel_look.h"
 
@@ -24,7 +25,7 @@ struct cli_view_past {
 /* One call of cli_view_take(). */
 struct round {
 	struct cli_view *view;
-	json_t *channels, *others;
+	json_t *channels, *others, *routers;
 	const char *folder;
 	json_t *folder_text, *user;
 	struct cli_view_past *past;
@@ -432,6 +433,7 @@ static void add_folder(void *self, const struct cli_folder *folder)
 				     : json_sprintf("%u", folder->owner);
 	if (err == 0)
 		err = petal_channel_list(folder->path, add_file, round);
+	json_array_append_new(round->routers, cli_router_look(folder->path));
 	/* A default folder may go with its last channel. */
 	if (err < 0 && (err != -ENOENT || folder->err < 0))
 		add_other(round, "", err);
@@ -480,7 +482,8 @@ json_t *cli_view_take(struct cli_view *view)
 {
 	struct round round = { .view = view,
 			       .channels = json_array(),
-			       .others = json_array() };
+			       .others = json_array(),
+			       .routers = json_array() };
 	json_t *faults = json_array(), *channels, *others;
 
 	cli_folders_visit(&view->folders, add_folder, &round);
@@ -492,9 +495,14 @@ json_t *cli_view_take(struct cli_view *view)
 		      compare_past);
 	channels = make_sorted(round.channels, faults);
 	others = make_sorted(round.others, faults);
-	return json_pack("{s:b, s:o, s:o, s:o}", "healthy",
+	if (json_array_size(round.routers) == 0) {
+		json_decref(round.routers);
+		round.routers = NULL;
+	}
+	return json_pack("{s:b, s:o, s:o, s:o, s:o*}", "healthy",
 			 json_array_size(faults) == 0, "faults", faults,
-			 "channels", channels, "others", others);
+			 "channels", channels, "others", others, "routers",
+			 round.routers);
 }
 
 bool cli_view_is_healthy(const json_t *picture)

@@ -22,6 +22,7 @@
 #include "fabric/cli/channel_table.h"
 #include "fabric/cli/channel_view.h"
 #include "fabric/cli/glance.h"
+#include "fabric/cli/router_view.h"
 #include "fabric/cli/screen.h"
 #include "fabric/cli/survey.h"
 #include "fabric/config/quote.h"
@@ -118,14 +119,25 @@ static void look_at_channels(struct top *top)
 	top->pictures++;
 }
 
+static unsigned link_rows(const struct top *top)
+{
+	char line[CLI_ROUTER_LINE_BYTES];
+	unsigned rows = 0;
+
+	while (cli_router_line(json_object_get(top->picture, "routers"), rows,
+			       line) >= 0)
+		rows++;
+	return rows;
+}
+
 /* Whether there is something to show, although the default node does not answer. */
 static bool can_do_without(struct top *top, int err)
 {
 	const struct cli_folders *folders = &top->view.folders;
 
 	if (!top->is_node_optional ||
-	    (cli_table_rows(top->picture) == 0 && !folders->has_all &&
-	     folders->named.count == 0))
+	    (cli_table_rows(top->picture) + link_rows(top) == 0 &&
+	     !folders->has_all && folders->named.count == 0))
 		return false;
 	top->is_node_down = err != -EACCES &&
 			    (err != -ENOENT ||
@@ -511,7 +523,7 @@ static void draw_cluster(struct top *top)
 	const char *bottleneck = cli_ask_text(top->glance, "bottleneck");
 	const char *fault = cli_ask_text(top->glance, "fault");
 	unsigned rows = top->screen.rows;
-	unsigned below = cli_table_rows(top->picture);
+	unsigned below = cli_table_rows(top->picture) + link_rows(top);
 
 	cli_screen_sentence(&top->screen, CLI_SCREEN_BOLD, UINT_MAX,
 			    "BOTTLENECK  %s", bottleneck);
@@ -545,6 +557,31 @@ static void draw_without_cluster(struct top *top)
 				"there is no channel");
 }
 
+/* The links get what the channels leave, but at least half of the room. */
+static void draw_links(struct top *top)
+{
+	size_t room = room_left(top, top->screen.is_terminal),
+	       channels = cli_table_rows(top->picture);
+	size_t rows = link_rows(top),
+	       most = channels < room / 2 ? room - channels : room / 2;
+	char line[CLI_ROUTER_LINE_BYTES];
+
+	for (unsigned i = 0; i < rows && i < most; i++) {
+		int is_fault = cli_router_line(
+			json_object_get(top->picture, "routers"), i, line);
+
+		if (rows > most && i + 1 == most)
+			cli_screen_line(
+				&top->screen, CLI_SCREEN_PLAIN,
+				"... and more, which petal router status lists");
+		else
+			cli_screen_line(&top->screen,
+					is_fault ? CLI_SCREEN_BOLD
+						 : CLI_SCREEN_PLAIN,
+					"%s", line);
+	}
+}
+
 static int draw(struct top *top)
 {
 	if (!cli_screen_begin(&top->screen))
@@ -553,6 +590,7 @@ static int draw(struct top *top)
 		draw_cluster(top);
 	else
 		draw_without_cluster(top);
+	draw_links(top);
 	cli_table_draw(&top->screen, top->picture, "recent",
 		       room_left(top, top->screen.is_terminal));
 	draw_keys(top);

@@ -846,6 +846,12 @@ public:
 	{
 		static_cast<void>(send(bytes, forever));
 	}
+	/** NAME@NODE: waits until that host has all messages. Returns false after the timeout. */
+	bool flush(Timeout timeout = forever)
+	{
+		return open().in_time(
+			petal_channel_flush(open().channel, timeout.ns()));
+	}
 
 protected:
 	using Channel::Channel;

@@ -188,6 +188,7 @@ PyObject *handle_collect(struct handle *handle, PyObject *const *args,
 PyObject *handle_cancel(struct handle *handle, PyObject *number);
 PyObject *handle_call(struct handle *handle, PyObject *const *args,
 		      Py_ssize_t count);
+PyObject *handle_flush(struct handle *handle, PyObject *timeout);
 PyObject *handle_peers(struct handle *handle, PyObject *const *args,
 		       Py_ssize_t count);
 PyObject *ticket_reply(struct ticket *ticket, PyObject *data);

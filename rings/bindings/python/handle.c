@@ -371,6 +371,7 @@ static PyMethodDef methods[] = {
 	{ "collect", CORE_FUNCTION(handle_collect), METH_FASTCALL, NULL },
 	{ "cancel", CORE_FUNCTION(handle_cancel), METH_O, NULL },
 	{ "call", CORE_FUNCTION(handle_call), METH_FASTCALL, NULL },
+	{ "flush", CORE_FUNCTION(handle_flush), METH_O, NULL },
 	{ "peers", CORE_FUNCTION(handle_peers), METH_FASTCALL, NULL },
 	{ "look", CORE_FUNCTION(handle_look), METH_NOARGS, NULL },
 	{ "memory", CORE_FUNCTION(handle_memory), METH_NOARGS, NULL },

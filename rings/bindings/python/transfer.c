@@ -315,6 +315,21 @@ PyObject *handle_peers(struct handle *handle, PyObject *const *args,
 	return run_with_number(handle, &input, args, count);
 }
 
+static int flush_step(struct handle *handle, struct job *job, uint64_t wait_ns)
+{
+	int err = CALL(handle, job, wait_ns,
+		       petal_channel_flush(handle->channel, wait_ns));
+
+	return err ? err : input_end((struct input *)job, Py_NewRef(Py_None));
+}
+
+PyObject *handle_flush(struct handle *handle, PyObject *timeout)
+{
+	struct input input = { .job.step = flush_step };
+
+	return input_run(handle, &input, timeout);
+}
+
 /*
  * Keeps the last message if its ticket is still alive. That happens as late as possible, because it
  * confirms a receiver's message.

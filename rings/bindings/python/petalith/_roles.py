@@ -49,6 +49,10 @@ class _Writer(_Lender):
         """Send a loan, or the bytes of a contiguous object. Wait while the channel is full."""
         self._handle.send(data, timeout)
 
+    def flush(self, timeout: float | None = None) -> None:
+        """For NAME@NODE: wait until the channel on that host has all messages."""
+        self._handle.flush(timeout)
+
     def send_array(self, array: ArrayLike, timeout: float | None = None) -> None:
         """Send a copy of an array, with its shape and dtype."""
         whole = _arrays.as_array(array)

@@ -141,6 +141,14 @@ methods!(Sender, Publisher => {
     pub fn send(&mut self, bytes: &[u8], timeout: Duration) -> io::Result<()> {
         Payload::of(bytes).send(&mut self.0, timeout)
     }
+
+    /// For `NAME@NODE`: waits until the channel on that host has all messages.
+    pub fn flush(&mut self, timeout: Duration) -> io::Result<()> {
+        let raw = self.0.raw;
+        // SAFETY: only this thread uses the channel.
+        let result = self.0.wait(timeout, |ns| unsafe { sys::petal_channel_flush(raw, ns) });
+        self.0.check(result, timeout).map(|_| ())
+    }
 });
 
 methods!(Receiver, Subscriber => {
