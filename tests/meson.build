@@ -109,6 +109,7 @@ unit_core = {
     'kernel': 30,
     'member': 60,
     'member_mesh': 60,
+    'mirror': 30,
     'place': 60,
   },
 }
@@ -415,6 +416,7 @@ system_tests = {
   'badinput': 300,
   'carriers': 120,
   'channel_commands': 120,
+  'router': 60,
   'clerks': 300,
   'compare': 120,
   'copies': 180,
@@ -504,6 +506,7 @@ proofs = {
   'demo': 900,
   'faults': 300,
   'order': 900,
+  'router': 120,
 }
 
 # These build what they prove, each in its own ways, and need no petal.
@@ -713,7 +716,7 @@ if with_tests
   endif
 
   if with_fabric and with_arena and with_bench and microhttpd_dep.found() and sanitize == 'none'
-    foreach walk : ['channels', 'clusters', 'embedding', 'others', 'pipelines', 'readme',
+    foreach walk : ['channels', 'clusters', 'embedding', 'hosts', 'others', 'pipelines', 'readme',
                     'schedulers', 'sources', 'native']
       test('pages-' + walk, find_program('apart'),
         args: [files('pages/run.py'), walk, meson.project_build_root()],
@@ -809,6 +812,12 @@ if with_tests and with_fabric
       craft_args + ['-DSNAPSHOT_THRESHOLD=20', '-DSNAPSHOT_TRAILING=5'],
     'registry_truncate': craft_args,
   }
+  test('router',
+    executable('router_test', 'unit/fabric/router_test.c',
+      dependencies: [router_static_dep, cmocka_dep]),
+    suite: 'unit',
+    timeout: patience * 60)
+
   foreach folder, units : unit_fabric
     foreach unit, seconds : units
       unit_test = executable(unit + '_test', 'unit' / folder / unit + '_test.c',
@@ -1086,10 +1095,12 @@ if with_tests and with_fabric
       timeout: patience * seconds)
   endforeach
 
+  traffic = [petal_router, executable('router-traffic', 'proofs/router/traffic.c',
+    dependencies: libpetalith_dep)]
   foreach name, seconds : proofs
     test(name + '-proof', find_program('prove' / name),
       args: ['--quick', '--petal', petal],
-      depends: [petald, name == 'faults' ? slow_disk : []],
+      depends: [petald, name == 'faults' ? slow_disk : [], name == 'router' ? traffic : []],
       suite: 'prove',
       is_parallel: false,
       priority: seconds,

@@ -40,6 +40,10 @@ _ADDRESS_]
 *petal* *channel* *serve* [_OPTION_]... _NAME_ *--* _PROGRAM_ [_ARG_]...++
 *petal* *channel* *remove* [*--folder* _DIR_] _NAME_
 
+*petal* *router* [*--config* _FILE_] [_OPTION_]...++
+*petal* *router* *key* _FILE_++
+*petal* *router* *status* [*--folder* _DIR_]... [*--all*] [*--json*]
+
 *petal* *node* *add* [*--domain* _DOMAIN_] [*--ports* _F_,_R_,_C_] [*--dir* _DIR_]
 _NAME_=_ADDRESS_++
 *petal* *node* *move* [*--ports* _F_,_R_,_C_] [*--dir* _DIR_] _NAME_=_ADDRESS_++
@@ -664,7 +668,8 @@ _NAME_
 # CHANNEL
 
 *petal channel* lets a script take part in a channel. The other side may be any program, and may
-start earlier or later.
+start earlier or later. For *send*, *publish*, *call* and *subscribe*, _NAME_@_NODE_ is a channel of
+another host: see *ROUTER*. *send* and *publish* then wait until that host has their messages.
 
 |[ *send*, *receive*
 :< Each message goes to one receiver, and waits in the channel until then.
@@ -731,6 +736,54 @@ on standard error, and then ends with status 1.
 	The memory of a new channel: huge pages, these NUMA nodes, the nearest node without CPUs, or
 	a DAX device, which the channel overwrites. If the channel cannot get this memory, the
 	command fails.
+
+# ROUTER
+
+*petal router* carries channels between hosts, until it gets SIGTERM, SIGINT or SIGHUP. It needs no
+*petald*. A router that is killed and starts again loses and repeats no message. *petal router key*
+makes the key, of which each host needs a copy. *petal router status* shows the links, and ends with
+the status 1 if no router runs, or if a link has a problem. Its *--folder*, *--all* and *--json* are
+as for *petal channels*. The page docs/hosts.md describes its columns and keys.
+
+*--key* _FILE_
+	The key. It is required, and so is *--listen* or *--peer*.
+
+*--node* _NAME_
+	This router's name, which its peers must use. Default: the host's name, up to its first dot.
+
+*--listen* _ADDRESS_
+	Let other routers in at _HOST_ or _HOST_:_PORT_. The default port is 7601. May be repeated.
+
+*--export* _NAME_
+	A channel that other routers may open. A star stands for any letters. May be repeated.
+
+*--peer* _NODE_=_ADDRESS_
+	A node that programs of this host may name. May be repeated.
+
+*--folder* _DIR_
+	The folder of the channels, as for *petal channel*. A folder has at most one router.
+
+*--connections* _N_
+	Connections to each peer for channels with messages above 64 KiB, up to 64. Default: 4.
+
+*--patience* _SECONDS_
+	How long publishers wait for a lossless subscriber whose link is broken. Default: 60.
+
+*--in-clear*
+	TCP only proves the key, and encrypts nothing. Both routers of a link need this option.
+
+*--spin*
+	Wait in a loop, which uses a whole CPU.
+
+*--provider* _NAME_
+	libfabric's provider, for the carrier RDMA.
+
+*--overwrite*
+	The carrier CXL may overwrite a device that has other contents.
+
+*--config* _FILE_
+	Read these options, without their dashes, from the section [router] of _FILE_. An option
+	replaces the file's value, or adds to it if it may be repeated.
 
 # NODE
 

@@ -311,8 +311,9 @@ static bool far_take(struct router_mirror *mirror, struct requests *far,
 		       frame->length);
 	if (far->claim && frame->offset + frame->length == frame->total &&
 	    !is_cancelled)
-		err = petal_far_ask(far->channel, frame->total, frame->value,
-				    ticket, &far->slots[ticket % SLOTS].id);
+		err = petal_far_forward(far->channel, frame->total,
+					frame->value, ticket,
+					&far->slots[ticket % SLOTS].id);
 	if (err && err != -ETIMEDOUT && err != -ENOBUFS)
 		mirror_fail_by(mirror, far->channel, err);
 	return !err;

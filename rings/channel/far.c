@@ -415,8 +415,9 @@ uint64_t petal_far_time_left_ns(const struct petal_channel *channel,
 	return deadline_ns > now_ns ? deadline_ns - now_ns : 0;
 }
 
-int petal_far_ask(struct petal_channel *channel, uint32_t length,
-		  uint64_t timeout_ns, uint64_t far_ticket, uint32_t *ret_id)
+int petal_far_forward(struct petal_channel *channel, uint32_t length,
+		      uint64_t timeout_ns, uint64_t far_ticket,
+		      uint32_t *ret_id)
 {
 	uint64_t ticket = channel->own->pos;
 	struct channel_origin *origin =

@@ -158,8 +158,9 @@ uint64_t petal_far_time_left_ns(const struct petal_channel *channel,
 /* ---- a caller in a kept seat ---- */
 
 /* Sends the claimed bytes as the request with a far ticket. Return: as petal_channel_ask(). */
-int petal_far_ask(struct petal_channel *channel, uint32_t length,
-		  uint64_t timeout_ns, uint64_t far_ticket, uint32_t *ret_id);
+int petal_far_forward(struct petal_channel *channel, uint32_t length,
+		      uint64_t timeout_ns, uint64_t far_ticket,
+		      uint32_t *ret_id);
 /* All far tickets below this one were asked, or will never be. */
 uint64_t petal_far_asked(const struct petal_channel *channel);
 /* The far ticket of the request in a slot, whose number ends an id; 0: there is none. */

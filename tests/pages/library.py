@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import signal
 
 from page import ROOT, Page
 from shell import Shell, Skipped, expect
@@ -59,6 +60,26 @@ def channels(shell, channels):
     shell.compile(page, "ask.c")
     shell.do("./ask", "request 1: 42\nrequest 0: 42\n")
     shell.do(page.block("install -d").replace("-g users", f"-g {os.getgid()}"), "buy 5\n")
+
+
+def hosts(shell, hosts):
+    """Both hosts are this one, with a folder of channels for each."""
+    page = hosts
+    far, near = (f"export PETAL_CHANNEL_DIR=/dev/shm/{node}\n" for node in ("n2", "n1"))
+    shell.do(page.block("petal router key"))
+    n2 = shell.start(far + page.block("--node n2") + "wait").says("listening at")
+    router, send, status = page.lines("--node n1")
+    n1 = shell.start(f"{near}{router.replace('10.0.0.2', '127.0.0.1')}\nwait").says("linked")
+    shell.do(near + send)
+    n2.says("sell 3\n")
+    shell.until(near + status, "tcp+tls")
+    shell.write("quote.c", page.block("/* quote.c").replace("10.0.0.2", "127.0.0.1"))
+    shell.do(f"cc quote.c $({page.inline('pkg-config')}) -o quote")
+    shell.do(f"{far}petal channel serve quotes.eu --count 1 -- tr a-z A-Z &\n./quote\nwait $!",
+             "PRICE?")
+    for job in (n1, n2):
+        os.killpg(job.process.pid, signal.SIGTERM)
+        job.wait()
 
 
 def checkout(folder):

@@ -28,6 +28,7 @@ from shell import Shell, Skipped  # noqa: E402
 WALKS = {
     "readme": (one_host.readme, ["README.md"]),
     "channels": (library.channels, ["docs/channels.md"]),
+    "hosts": (library.hosts, ["docs/hosts.md"]),
     "embedding": (library.embedding, ["docs/embedding.md"]),
     "native": (bindings.native, ["docs/cpp.md", "docs/rust.md"]),
     "pipelines": (one_host.pipelines, ["docs/pipelines.md"]),

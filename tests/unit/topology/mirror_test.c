@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The protocol between routers, without sockets: frames that are damaged or out of place, and
- * seeded runs in which connections break. PETAL_TEST_ROUNDS gives more seeds.
+ * seeded runs in which connections break. PETAL_TEST_HARDER gives more seeds.
  */
 #include "tests/check.h"
 
@@ -30,25 +30,40 @@ static void assert_refused(struct petal_frame frame, const char *words)
 	const char *why = "";
 
 	frame.payload = frame.payload ? frame.payload : zeros;
-	assert_outcome(petal_frame_read(encoded, encode(&frame), false, &frame, &why), -EPROTO);
+	assert_outcome(petal_frame_read(encoded, encode(&frame), false, &frame,
+					&why),
+		       -EPROTO);
 	assert_non_null(strstr(why, words));
 }
 
-static void read__no_changed_bit_and_no_part_of_a_frame_is_accepted(void **state)
+static void
+read__no_changed_bit_and_no_part_of_a_frame_is_accepted(void **state)
 {
-	struct petal_frame frame = { .type = PETAL_FRAME_PIECE, .mirror = 7, .way = 3, .number = 9, .value = 11, .total = 8, .offset = 3, .length = 5, .payload = (const uint8_t *)"hello" }, got;
+	struct petal_frame frame = { .type = PETAL_FRAME_PIECE,
+				     .mirror = 7,
+				     .way = 3,
+				     .number = 9,
+				     .value = 11,
+				     .total = 8,
+				     .offset = 3,
+				     .length = 5,
+				     .payload = (const uint8_t *)"hello" },
+			   got;
 	size_t length = encode(&frame);
 	const char *why;
 
 	(void)state;
 	assert_ok(petal_frame_read(encoded, length, false, &got, &why));
-	assert_true(got.mirror == 7 && got.way == 3 && got.number == 9 && got.value == 11);
+	assert_true(got.mirror == 7 && got.way == 3 && got.number == 9 &&
+		    got.value == 11);
 	assert_memory_equal(got.payload, "hello", 5);
 	for (size_t i = 0; i < length; i++)
-		assert_outcome(petal_frame_read(encoded, i, false, &got, &why), -EAGAIN);
+		assert_outcome(petal_frame_read(encoded, i, false, &got, &why),
+			       -EAGAIN);
 	for (size_t bit = 0; bit < 8 * length; bit++) {
 		encoded[bit / 8] ^= (uint8_t)(1 << bit % 8);
-		assert_true(petal_frame_read(encoded, sizeof(encoded), false, &got, &why) < 0);
+		assert_true(petal_frame_read(encoded, sizeof(encoded), false,
+					     &got, &why) < 0);
 		encoded[bit / 8] ^= (uint8_t)(1 << bit % 8);
 	}
 }
@@ -58,17 +73,51 @@ static void read__a_frame_that_contradicts_itself_is_refused(void **state)
 	static const uint8_t beyond[] = { 0xff, 0xff, 0xff, 0xff, 0 };
 
 	(void)state;
-	assert_refused((struct petal_frame){ .type = 99, .mirror = 1 }, "unknown type");
-	assert_refused((struct petal_frame){ .type = PETAL_FRAME_PING, .mirror = 1 }, "mirror");
-	assert_refused((struct petal_frame){ .type = PETAL_FRAME_CREDIT }, "mirror");
-	assert_refused((struct petal_frame){ .type = PETAL_FRAME_BYE, .length = 320 }, "too long");
-	assert_refused((struct petal_frame){ .type = PETAL_FRAME_BATCH, .mirror = 1 }, "batch");
-	assert_refused((struct petal_frame){ .type = PETAL_FRAME_BATCH, .mirror = 1, .total = 3, .length = 8 }, "batch");
-	assert_refused((struct petal_frame){ .type = PETAL_FRAME_BATCH, .mirror = 1, .total = 1, .length = 5, .payload = beyond }, "batch");
-	assert_refused((struct petal_frame){ .type = PETAL_FRAME_PIECE, .mirror = 1, .number = UINT64_MAX }, "too high");
-	assert_refused((struct petal_frame){ .type = PETAL_FRAME_PIECE, .mirror = 1, .total = UINT32_MAX, .length = 1 }, "too long");
-	assert_refused((struct petal_frame){ .type = PETAL_FRAME_PIECE, .mirror = 1, .total = 8, .offset = 4, .length = 5 }, "outside");
-	assert_refused((struct petal_frame){ .type = PETAL_FRAME_PIECE, .mirror = 1, .total = 8, .offset = UINT32_MAX, .length = 5 }, "outside");
+	assert_refused((struct petal_frame){ .type = 99, .mirror = 1 },
+		       "unknown type");
+	assert_refused((struct petal_frame){ .type = PETAL_FRAME_PING,
+					     .mirror = 1 },
+		       "mirror");
+	assert_refused((struct petal_frame){ .type = PETAL_FRAME_CREDIT },
+		       "mirror");
+	assert_refused((struct petal_frame){ .type = PETAL_FRAME_BYE,
+					     .length = 320 },
+		       "too long");
+	assert_refused((struct petal_frame){ .type = PETAL_FRAME_BATCH,
+					     .mirror = 1 },
+		       "batch");
+	assert_refused((struct petal_frame){ .type = PETAL_FRAME_BATCH,
+					     .mirror = 1,
+					     .total = 3,
+					     .length = 8 },
+		       "batch");
+	assert_refused((struct petal_frame){ .type = PETAL_FRAME_BATCH,
+					     .mirror = 1,
+					     .total = 1,
+					     .length = 5,
+					     .payload = beyond },
+		       "batch");
+	assert_refused((struct petal_frame){ .type = PETAL_FRAME_PIECE,
+					     .mirror = 1,
+					     .number = UINT64_MAX },
+		       "too high");
+	assert_refused((struct petal_frame){ .type = PETAL_FRAME_PIECE,
+					     .mirror = 1,
+					     .total = UINT32_MAX,
+					     .length = 1 },
+		       "too long");
+	assert_refused((struct petal_frame){ .type = PETAL_FRAME_PIECE,
+					     .mirror = 1,
+					     .total = 8,
+					     .offset = 4,
+					     .length = 5 },
+		       "outside");
+	assert_refused((struct petal_frame){ .type = PETAL_FRAME_PIECE,
+					     .mirror = 1,
+					     .total = 8,
+					     .offset = UINT32_MAX,
+					     .length = 5 },
+		       "outside");
 }
 
 static int hear(struct petal_mirror *mirror, struct petal_frame frame)
@@ -80,17 +129,29 @@ static int hear(struct petal_mirror *mirror, struct petal_frame frame)
 
 static void hear__a_frame_out_of_place_is_refused(void **state)
 {
-	struct petal_frame piece = { .type = PETAL_FRAME_PIECE, .total = 30, .length = 10 };
+	struct petal_frame piece = { .type = PETAL_FRAME_PIECE,
+				     .total = 30,
+				     .length = 10 };
 	struct petal_mirror mirror = { .id = 1 };
 	unsigned frames = 0;
 
 	(void)state;
 	assert_outcome(hear(&mirror, piece), -EPROTO);
-	assert_outcome(hear(&mirror, (struct petal_frame){ .type = PETAL_FRAME_ACCEPT }), -EPROTO);
-	assert_ok(hear(&mirror, (struct petal_frame){ .type = PETAL_FRAME_OPEN }));
-	assert_outcome(hear(&mirror, (struct petal_frame){ .type = PETAL_FRAME_OPEN }), -EPROTO);
-	assert_outcome(hear(&mirror, (struct petal_frame){ .type = PETAL_FRAME_MOVE }), -EPROTO);
-	assert_outcome(hear(&mirror, (struct petal_frame){ .type = PETAL_FRAME_CREDIT, .number = 1 }), -EPROTO);
+	assert_outcome(hear(&mirror,
+			    (struct petal_frame){ .type = PETAL_FRAME_ACCEPT }),
+		       -EPROTO);
+	assert_ok(hear(&mirror,
+		       (struct petal_frame){ .type = PETAL_FRAME_OPEN }));
+	assert_outcome(hear(&mirror,
+			    (struct petal_frame){ .type = PETAL_FRAME_OPEN }),
+		       -EPROTO);
+	assert_outcome(hear(&mirror,
+			    (struct petal_frame){ .type = PETAL_FRAME_MOVE }),
+		       -EPROTO);
+	assert_outcome(hear(&mirror,
+			    (struct petal_frame){ .type = PETAL_FRAME_CREDIT,
+						  .number = 1 }),
+		       -EPROTO);
 	assert_ok(hear(&mirror, piece));
 	piece.offset = 20;
 	assert_outcome(hear(&mirror, piece), -EPROTO);
@@ -101,7 +162,8 @@ static void hear__a_frame_out_of_place_is_refused(void **state)
 	piece.total = piece.length = PETAL_MIRROR_PAYLOAD_MAX;
 	while (frames < 100 && hear(&mirror, piece) == 0)
 		frames++;
-	assert_int_equal(frames, PETAL_MIRROR_WINDOW / PETAL_MIRROR_PAYLOAD_MAX - 1);
+	assert_int_equal(frames,
+			 PETAL_MIRROR_WINDOW / PETAL_MIRROR_PAYLOAD_MAX - 1);
 }
 
 /* ---- seeded runs ---- */
@@ -141,19 +203,34 @@ static bool pop(struct queue *queue, struct petal_frame *ret_frame)
 
 static void connect_anew(struct world *world)
 {
-	world->now = (struct connection){ .source = { .id = 1, .is_opener = true }, .sink = { .id = 1 }, .next = world->finished };
-	assert_ok(hear(&world->now.sink, (struct petal_frame){ .type = PETAL_FRAME_OPEN }));
-	push(&world->now.back, (struct petal_frame){ .type = PETAL_FRAME_ACCEPT });
+	world->now =
+		(struct connection){ .source = { .id = 1, .is_opener = true },
+				     .sink = { .id = 1 },
+				     .next = world->finished };
+	assert_ok(hear(&world->now.sink,
+		       (struct petal_frame){ .type = PETAL_FRAME_OPEN }));
+	push(&world->now.back,
+	     (struct petal_frame){ .type = PETAL_FRAME_ACCEPT });
 }
 
 static void source_send(struct world *world)
 {
 	struct connection *now = &world->now;
-	uint32_t total = now->next % 50 == 7 ? 3 * PETAL_MIRROR_WINDOW / 2 : 100, left = total - now->offset;
-	struct petal_frame frame = { .type = PETAL_FRAME_PIECE, .number = now->next, .total = total, .offset = now->offset,
-		.length = left < PETAL_MIRROR_PAYLOAD_MAX ? left : PETAL_MIRROR_PAYLOAD_MAX };
+	uint32_t total = now->next % 50 == 7 ? 3 * PETAL_MIRROR_WINDOW / 2
+					     : 100,
+		 left = total - now->offset;
+	struct petal_frame frame = {
+		.type = PETAL_FRAME_PIECE,
+		.number = now->next,
+		.total = total,
+		.offset = now->offset,
+		.length = left < PETAL_MIRROR_PAYLOAD_MAX
+				  ? left
+				  : PETAL_MIRROR_PAYLOAD_MAX
+	};
 
-	world->stalls += now->source.is_open && !petal_mirror_may_send(&now->source);
+	world->stalls += now->source.is_open &&
+			 !petal_mirror_may_send(&now->source);
 	if (now->next == MESSAGES || !petal_mirror_may_send(&now->source))
 		return;
 	frame.flags = frame.length == left ? PETAL_FRAME_URGENT : 0;
@@ -182,8 +259,11 @@ static void sink_take(struct world *world)
 
 	if (!pop(&world->now.held, &frame))
 		return;
-	assert_int_not_equal(petal_mirror_judge(world->expected, frame.number), PETAL_MIRROR_JUMP);
-	if (frame.offset + frame.length == frame.total && petal_mirror_judge(world->expected, frame.number) == PETAL_MIRROR_NEXT)
+	assert_int_not_equal(petal_mirror_judge(world->expected, frame.number),
+			     PETAL_MIRROR_JUMP);
+	if (frame.offset + frame.length == frame.total &&
+	    petal_mirror_judge(world->expected, frame.number) ==
+		    PETAL_MIRROR_NEXT)
 		assert_int_equal(frame.number, world->expected++);
 	else if (frame.offset + frame.length == frame.total)
 		world->repetitions++;
@@ -192,7 +272,8 @@ static void sink_take(struct world *world)
 		push(&world->now.back, frame);
 }
 
-static void mirror__each_message_arrives_once_whenever_connections_break(void **state)
+static void
+mirror__each_message_arrives_once_whenever_connections_break(void **state)
 {
 	static struct world world;
 
@@ -219,7 +300,9 @@ static void mirror__each_message_arrives_once_whenever_connections_break(void **
 				assert_ok(hear(&world.now.sink, frame));
 				push(&world.now.held, frame);
 			}
-			assert_true(world.now.sink.received - world.now.sink.taken <= PETAL_MIRROR_WINDOW);
+			assert_true(world.now.sink.received -
+					    world.now.sink.taken <=
+				    PETAL_MIRROR_WINDOW);
 		}
 		assert_int_equal(world.expected, MESSAGES);
 	}
@@ -229,10 +312,13 @@ static void mirror__each_message_arrives_once_whenever_connections_break(void **
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(read__no_changed_bit_and_no_part_of_a_frame_is_accepted),
-		cmocka_unit_test(read__a_frame_that_contradicts_itself_is_refused),
+		cmocka_unit_test(
+			read__no_changed_bit_and_no_part_of_a_frame_is_accepted),
+		cmocka_unit_test(
+			read__a_frame_that_contradicts_itself_is_refused),
 		cmocka_unit_test(hear__a_frame_out_of_place_is_refused),
-		cmocka_unit_test(mirror__each_message_arrives_once_whenever_connections_break),
+		cmocka_unit_test(
+			mirror__each_message_arrives_once_whenever_connections_break),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
