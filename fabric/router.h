@@ -139,9 +139,10 @@ int petal_router_add_peer(struct petal_router *router, const char *node,
  * @name: NAME@NODE, or a name of this host, in any role
  * @setup: as for petal_channel_open_with(); the folder is always that of the router
  *
- * A message or an answer leaves in the call that sends it. A request of petal_channel_ask() leaves
- * at the next wait. Nothing arrives while the program makes no call. The program must use
- * petal_router_fd() instead of petal_channel_fd().
+ * A message or an answer leaves in the call that sends it, as far as the link has space. A request
+ * of petal_channel_ask() leaves at the next wait. Nothing moves while the program makes no call, so
+ * a sender calls petal_channel_flush() before it ends. The program must use petal_router_fd()
+ * instead of petal_channel_fd().
  *
  * Return: as petal_channel_open_with().
  */
@@ -154,7 +155,8 @@ int petal_router_open_channel(struct petal_router *router, const char *name,
  * petal_router_step() - wait for work, and do it
  * @timeout_ns: how long to wait at most; 0: do not wait. The call may return earlier.
  *
- * Return: 0; -EINTR: petal_router_interrupt() was called; or an error of epoll_wait(2).
+ * Return: 0; -EINTR: petal_router_interrupt() was called; -EIDRM: somebody has removed the router's
+ * files from its folder; or an error of epoll_wait(2).
  */
 int petal_router_step(struct petal_router *router, uint64_t timeout_ns);
 

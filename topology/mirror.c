@@ -12,7 +12,7 @@
 
 /* Little-endian. */
 struct head {
-	uint32_t crc; /* of all later bytes of the frame */
+	uint32_t crc; /* of the rest of the head, so that a damaged length makes nobody wait */
 	uint32_t length;
 	uint32_t mirror;
 	uint8_t type;
@@ -22,23 +22,27 @@ struct head {
 	uint64_t value;
 	uint32_t total;
 	uint32_t offset;
+	uint32_t payload_crc;
+	uint32_t reserved;
 };
 
 static_assert(sizeof(struct head) == PETAL_MIRROR_HEAD_BYTES, "layout");
 
 /* ---- frames ---- */
 
-static uint32_t crc_of(const struct head *head, const struct petal_frame *frame,
-		       bool is_sealed)
+static uint32_t head_crc(const struct head *head)
 {
-	uint32_t crc = petal_crc32c(0,
+	return htole32(petal_crc32c(0,
 				    (const uint8_t *)head + sizeof(head->crc),
-				    sizeof(*head) - sizeof(head->crc));
+				    sizeof(*head) - sizeof(head->crc)));
+}
 
-	return htole32(
-		is_sealed || frame->length == 0
-			? crc
-			: petal_crc32c(crc, frame->payload, frame->length));
+static uint32_t payload_crc(const struct petal_frame *frame, bool is_sealed)
+{
+	return is_sealed || frame->length == 0
+		       ? 0
+		       : htole32(petal_crc32c(0, frame->payload,
+					      frame->length));
 }
 
 void petal_frame_write(const struct petal_frame *frame, bool is_sealed,
@@ -54,9 +58,10 @@ void petal_frame_write(const struct petal_frame *frame, bool is_sealed,
 		.value = htole64(frame->value),
 		.total = htole32(frame->total),
 		.offset = htole32(frame->offset),
+		.payload_crc = payload_crc(frame, is_sealed),
 	};
 
-	head.crc = crc_of(&head, frame, is_sealed);
+	head.crc = head_crc(&head);
 	memcpy(ret_head, &head, sizeof(head));
 }
 
@@ -107,6 +112,10 @@ int petal_frame_read(const uint8_t *bytes, size_t length, bool is_sealed,
 	if (length < sizeof(head))
 		return -EAGAIN;
 	memcpy(&head, bytes, sizeof(head));
+	if (head.crc != head_crc(&head)) {
+		*ret_why = "a damaged frame";
+		return -EPROTO;
+	}
 	frame = (struct petal_frame){
 		.length = le32toh(head.length),
 		.mirror = le32toh(head.mirror),
@@ -127,7 +136,7 @@ int petal_frame_read(const uint8_t *bytes, size_t length, bool is_sealed,
 	}
 	if (length - sizeof(head) < frame.length)
 		return -EAGAIN;
-	*ret_why = head.crc == crc_of(&head, &frame, is_sealed)
+	*ret_why = head.payload_crc == payload_crc(&frame, is_sealed)
 			   ? frame_fault(&frame)
 			   : "a damaged frame";
 	if (*ret_why)

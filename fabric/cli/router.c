@@ -121,9 +121,10 @@ static int wishes_read(int argc, char **argv, struct wishes *wishes)
 {
 	static struct cli_texts texts[IN_CLEAR];
 	char error[PETAL_SETTINGS_ERROR_BYTES] = "";
-	struct petal_settings file = {
-		.error = error, .self = wishes, .strict = true, .set = file_set
-	};
+	/* A strict reader would refuse a second line for a list. */
+	struct petal_settings file = { .error = error,
+				       .self = wishes,
+				       .set = file_set };
 	struct cli_option options[SETTINGS + 2] = {
 		[SETTINGS] = { "config", .text = &file.path }
 	};

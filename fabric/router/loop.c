@@ -293,6 +293,12 @@ int petal_router_step(struct petal_router *router, uint64_t timeout_ns)
 			     : timeout_ns,
 		     false);
 
+	if (!err && router->is_removed)
+		return router_refuse(
+			-EIDRM,
+			"somebody has removed the router's files in '%s', "
+			"as systemd does at a logout: start it again",
+			router->folder);
 	if (err || !router->is_interrupted)
 		return err;
 	router->is_interrupted = false;

@@ -72,10 +72,10 @@ void mirror_fail_by(struct router_mirror *mirror, struct petal_channel *channel,
 static uint64_t keep_ns(const struct router_mirror *mirror)
 {
 	uint64_t patience_ns = mirror->router->patience_ns;
+	bool holds_up = mirror->kind == &router_broadcast && !mirror->is_near;
 
-	return mirror->kind == &router_broadcast || patience_ns > ROUTER_KEEP_NS
-		       ? patience_ns
-		       : ROUTER_KEEP_NS;
+	return holds_up || patience_ns > ROUTER_KEEP_NS ? patience_ns
+							: ROUTER_KEEP_NS;
 }
 
 struct petal_channel *mirror_channel_open(struct router_mirror *mirror,

@@ -349,7 +349,7 @@ void petal_router_close(struct petal_router *router)
 	mirrors_reap(router);
 	peers_free(router);
 	tls_fini(router);
-	if (router->status_fd >= 0) {
+	if (router->status_fd >= 0 && !router->is_removed) {
 		unlinkat(router->folder_fd, PETAL_FAR_DOOR, 0);
 		unlinkat(router->folder_fd, ROUTER_REPORT_FILE, 0);
 	}

@@ -177,6 +177,7 @@ struct petal_router {
 	gnutls_priority_t priority;
 
 	int epoll_fd, timer_fd, wake_fd, door_fd, status_fd, folder_fd;
+	bool is_removed; /* programs cannot find the router's files any more */
 	bool is_interrupted, has_knock, has_faults, has_callers, is_restless;
 	uint64_t now_ns; /* when the router has last looked at its descriptors */
 	uint64_t timer_ns; /* when timer_fd fires */

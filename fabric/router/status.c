@@ -3,6 +3,7 @@
 #include "fabric/router/private.h"
 
 #include <stdio.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "fabric/router/report.h"
@@ -102,7 +103,10 @@ void status_write(struct petal_router *router)
 	const size_t checked = offsetof(struct router_report, count);
 	struct router_report *report;
 	size_t bytes = sizeof(*report);
+	struct stat door;
 
+	router->is_removed = fstat(router->door_fd, &door) == 0 &&
+			     door.st_nlink == 0;
 	for (const struct router_link *link = router->links; link;
 	     link = link->next)
 		bytes += sizeof(report->links[0]);

@@ -156,13 +156,13 @@ bool tls_prove(struct router_link *link)
 
 void tls_seal(struct router_link *link, const void *bytes, size_t length)
 {
-	for (size_t done = 0; done < length;) {
+	for (size_t done = 0, tries = 0; done < length;) {
 		ssize_t more = gnutls_record_send(link->tls,
 						  (const uint8_t *)bytes + done,
 						  length - done);
 
 		/* GnuTLS asks for another call after it has changed its keys. */
-		if (more == GNUTLS_E_AGAIN || more == GNUTLS_E_INTERRUPTED)
+		if (more == GNUTLS_E_AGAIN && ++tries < 16)
 			continue;
 		if (more <= 0) {
 			link_fail(link, -ENOLINK, "TLS has failed: %s",

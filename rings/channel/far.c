@@ -156,10 +156,14 @@ static uint64_t queue_backlog(struct petal_channel *stub,
 	uint64_t pos = CHANNEL_TAKEN_POS(
 		petal_load(&way->seat->taken, PETAL_ACQUIRE(DRAIN)));
 	struct channel_found found;
+	int err = channel_way_map(stub, way);
 	uint32_t count;
 
-	if (channel_way_map(stub, way) || channel_record_read(way, pos, &found))
-		return 0;
+	if (!err)
+		err = channel_record_read(way, pos, &found);
+	/* A ring that cannot be read now may have messages. */
+	if (err)
+		return err != -EAGAIN;
 	count = (uint32_t)petal_load(&way->seat->count, PETAL_RELAXED) -
 		found.number;
 	return count && count < INT32_MAX ? count : 1;
@@ -251,6 +255,14 @@ int petal_far_way_start(struct petal_channel *channel, uint32_t index,
 	return 0;
 }
 
+static void unpin(struct petal_channel *channel, struct channel_way *way)
+{
+	if (way->pinned)
+		channel_set_drop(&channel_entry(way, way->pinned - 1)->pins,
+				 channel->index);
+	way->pinned = 0;
+}
+
 /* Return: as petal_far_peek(); -EBUSY: the record was gone, so try the next one. */
 static int broadcast_peek(struct petal_channel *channel,
 			  struct channel_way *way, struct channel_found *found,
@@ -270,6 +282,8 @@ static int broadcast_peek(struct petal_channel *channel,
 	err = channel_reader_pin(channel, way, found, buffer);
 	if (err)
 		found->payload = NULL;
+	else
+		way->pinned = buffer->entry + 1;
 	if (err == -EBUSY)
 		way->pos = found->end;
 	return err;
@@ -293,6 +307,8 @@ int petal_far_peek(struct petal_channel *channel, uint32_t index,
 			err = channel_found_payload(channel, way, &found,
 						    &buffer);
 	} else {
+		/* The router may have left the last record for later, and it may be gone now. */
+		unpin(channel, way);
 		err = -EBUSY;
 		for (uint32_t i = 0; i < 2 * CHANNEL_ENTRIES && err == -EBUSY;
 		     i++)
@@ -314,7 +330,6 @@ int petal_far_peek(struct petal_channel *channel, uint32_t index,
 		.flags = petal_load(&way->seat->flags, PETAL_RELAXED),
 		.number = way->number,
 		.end = found.end,
-		.entry = buffer.entry,
 		.is_stable = channel->kind == CHANNEL_QUEUE ||
 			     buffer.entry != CHANNEL_NONE,
 	};
@@ -328,9 +343,7 @@ bool petal_far_advance(struct petal_channel *channel, uint32_t index,
 
 	if (!record->is_stable && channel_reader_is_lapped(way))
 		return false;
-	if (channel->kind == CHANNEL_BROADCAST && record->entry != CHANNEL_NONE)
-		channel_set_drop(&channel_entry(way, record->entry)->pins,
-				 channel->index);
+	unpin(channel, way);
 	way->pos = record->end;
 	way->number = record->number + 1;
 	channel->count++;

@@ -115,7 +115,6 @@ struct petal_far_record {
 	uint32_t flags; /* of its writer */
 	uint64_t number;
 	uint64_t end;
-	uint32_t entry;
 	bool is_stable; /* false: only petal_far_advance() says whether a copy is whole */
 };
 

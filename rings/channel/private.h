@@ -84,6 +84,7 @@ struct channel_way {
 	/* A subscriber may read in place from this position on. */
 	uint64_t safe_pos;
 	struct channel_cursor *cursor;
+	uint32_t pinned; /* a router: 1 + the entry of the buffer at which it has looked last */
 	bool is_started;
 	bool is_counting; /* a subscriber knows the number of its next message */
 	bool is_lapped;

@@ -121,6 +121,39 @@ static int free_lock(struct petal_channel *channel, uint32_t index)
 	return 0;
 }
 
+/* Seats of routers that never return must not shut programs out. Return: as channel_lock(). */
+static int forsaken_lock(struct petal_channel *channel, uint32_t *ret_index)
+{
+	uint64_t oldest_ns = UINT64_MAX;
+	int err;
+
+	channel_set_for_each (i,
+			      &channel_shared(channel)->made[channel->side]) {
+		const struct channel_seat *seat =
+			channel_seat(channel, channel->side, i);
+		uint64_t kept_ns = petal_load(&seat->kept_ns, PETAL_RELAXED);
+
+		if (petal_load(&seat->key, PETAL_ACQUIRE(SEATED)) &&
+		    kept_ns < oldest_ns &&
+		    !channel_is_locked(channel,
+				       CHANNEL_LOCK_SEAT(channel->side, i))) {
+			oldest_ns = kept_ns;
+			*ret_index = i;
+		}
+	}
+	err = oldest_ns == UINT64_MAX
+		      ? -EAGAIN
+		      : channel_lock(channel,
+				     CHANNEL_LOCK_SEAT(channel->side,
+						       *ret_index),
+				     F_WRLCK);
+	if (!err)
+		petal_store(
+			&channel_seat(channel, channel->side, *ret_index)->key,
+			0, PETAL_RELEASE(SEATED));
+	return err;
+}
+
 static int seat_lock(struct petal_channel *channel, uint32_t *ret_index)
 {
 	bool tried[CHANNEL_SEATS] = { false };
@@ -132,6 +165,8 @@ static int seat_lock(struct petal_channel *channel, uint32_t *ret_index)
 			return err;
 		tried[*ret_index] = true;
 	}
+	if (forsaken_lock(channel, ret_index) == 0)
+		return 0;
 	return channel_refuse(
 		-EUSERS,
 		"all %u seats for the %s of the channel '%s' are taken",

@@ -32,7 +32,12 @@ def until(holds):
 
 
 def log_has(node, words):
-    return until(lambda: re.search(words, pathlib.Path(f"{node}.log").read_text(encoding="utf-8")))
+    def look():
+        log = pathlib.Path(f"{node}.log").read_text(encoding="utf-8")
+        assert all(router.poll() is None for router in running), f"a router has ended: {log}"
+        return re.search(words, log)
+
+    return until(look)
 
 
 def start(node, options, first_words):
@@ -114,8 +119,11 @@ def main():
     address = start("n2", "--config n2.conf", r"listening at (\S+)\n")[1]
     start("n1", f"--key key --peer n2={address}", "linked")
     assert petal("channel receive --folder n2 orders --count 2").endswith("two\n")
-    while running:
-        stop(running.pop())
+    stop(running.pop())
+    os.remove("n2/+router")
+    assert running[0].wait(LIMIT_S) == 1
+    running.pop()
+    log_has("n2", "somebody has removed")
 
 
 with tempfile.TemporaryDirectory() as folder:

@@ -29,7 +29,8 @@ static uint64_t words[LARGE_BYTES / 8 + 64];
 
 static void die(const char *what, uint64_t number)
 {
-	fprintf(stderr, "router-traffic: message %" PRIu64 ": %s\n", number, what);
+	fprintf(stderr, "router-traffic: message %" PRIu64 ": %s\n", number,
+		what);
 	exit(1);
 }
 
@@ -43,7 +44,8 @@ static void must(int err, uint64_t number)
 static uint32_t message_make(uint64_t writer, uint64_t number)
 {
 	uint64_t hash = petal_mix(number * WRITERS_MAX + writer);
-	uint32_t length = 16 + (uint32_t)(hash % 48) + (each && number % each == each - 1 ? LARGE_BYTES : 0);
+	uint32_t length = 16 + (uint32_t)(hash % 48) +
+			  (each && number % each == each - 1 ? LARGE_BYTES : 0);
 
 	words[0] = writer;
 	words[1] = number;
@@ -52,13 +54,17 @@ static uint32_t message_make(uint64_t writer, uint64_t number)
 	return length;
 }
 
-static void message_check(const struct petal_channel_message *message, uint64_t writer, uint64_t number)
+static void message_check(const struct petal_channel_message *message,
+			  uint64_t writer, uint64_t number)
 {
 	const uint64_t *got = message->bytes;
 
 	if (message->length >= 16 && got[1] != number)
-		die(got[1] < number ? "an earlier one came again" : "it is lost or late", number);
-	if (message->length != message_make(writer, number) || memcmp(got, words, message->length) != 0 || message->again)
+		die(got[1] < number ? "an earlier one came again"
+				    : "it is lost or late",
+		    number);
+	if (message->length != message_make(writer, number) ||
+	    memcmp(got, words, message->length) != 0 || message->again)
 		die("it is damaged", number);
 }
 
@@ -73,7 +79,9 @@ static void write_all(bool waits_for_reader)
 	if (waits_for_reader)
 		must(petal_channel_peers(channel, 1, WAIT_NS), 0);
 	for (uint64_t i = 0; i < count; i++) {
-		must(petal_channel_send(channel, words, message_make(writers, i), WAIT_NS), i);
+		must(petal_channel_send(channel, words,
+					message_make(writers, i), WAIT_NS),
+		     i);
 		if (i == 0)
 			go_wait();
 	}
@@ -89,13 +97,16 @@ static void read_all(bool may_lose, bool answers)
 		uint64_t writer;
 
 		must(petal_channel_next(channel, &message, WAIT_NS), done);
-		writer = message.length < 16 ? WRITERS_MAX : *(const uint64_t *)message.bytes;
+		writer = message.length < 16 ? WRITERS_MAX
+					     : *(const uint64_t *)message.bytes;
 		if (writer >= writers || (message.lost && !may_lose))
 			die("it has a wrong writer, or follows a loss", done);
 		next[writer] += message.lost;
 		message_check(&message, writer, next[writer]);
 		if (answers && next[writer] % UNANSWERED_EACH != 1)
-			must(petal_channel_answer(channel, message.bytes, message.length), done);
+			must(petal_channel_answer(channel, message.bytes,
+						  message.length),
+			     done);
 		next[writer]++;
 		lost += message.lost;
 		done += 1 + message.lost;
@@ -117,15 +128,22 @@ static void call_all(void)
 
 		if (done == 1)
 			go_wait();
-		for (; asked < count && asked - done < (done ? OPEN_REQUESTS : 1); asked++) {
-			must(petal_channel_ask(channel, words, message_make(writers, asked), WAIT_NS, PETAL_CHANNEL_FOREVER, &id), asked);
+		for (;
+		     asked < count && asked - done < (done ? OPEN_REQUESTS : 1);
+		     asked++) {
+			must(petal_channel_ask(channel, words,
+					       message_make(writers, asked),
+					       WAIT_NS, PETAL_CHANNEL_FOREVER,
+					       &id),
+			     asked);
 			numbers[id % PETAL_CHANNEL_REQUESTS_MAX] = asked;
 		}
 		err = petal_channel_next(channel, &answer, WAIT_NS);
 		must(err == -ENODATA ? 0 : err, done);
 		number = numbers[answer.id % PETAL_CHANNEL_REQUESTS_MAX];
 		if ((err == -ENODATA) != (number % UNANSWERED_EACH == 1))
-			die("its answer is missing, or was never given", number);
+			die("its answer is missing, or was never given",
+			    number);
 		if (!err)
 			message_check(&answer, writers, number);
 	}
@@ -146,7 +164,8 @@ int main(int argc, char **argv)
 		{ "call", PETAL_CHANNEL_CALL, 0 },
 		{ "serve", PETAL_CHANNEL_SERVE, 0 },
 	};
-	struct petal_channel_setup setup = { .size = sizeof(setup), .arena_bytes = UINT64_C(1) << 20 };
+	struct petal_channel_setup setup = { .size = sizeof(setup),
+					     .arena_bytes = UINT64_C(1) << 20 };
 	size_t i = 0;
 
 	while (argc == 7 && i < 7 && strcmp(argv[1], roles[i].name) != 0)
@@ -158,13 +177,17 @@ int main(int argc, char **argv)
 	count = strtoull(argv[4], NULL, 10);
 	writers = strtoull(argv[5], NULL, 10) % WRITERS_MAX;
 	each = strtoull(argv[6], NULL, 10);
-	must(petal_channel_open_with(argv[2], roles[i].role, &setup, &channel), 0);
+	must(petal_channel_open_with(argv[2], roles[i].role, &setup, &channel),
+	     0);
 	if (roles[i].role == PETAL_CHANNEL_CALL)
 		call_all();
-	else if (roles[i].role == PETAL_CHANNEL_SEND || roles[i].role == PETAL_CHANNEL_PUBLISH)
+	else if (roles[i].role == PETAL_CHANNEL_SEND ||
+		 roles[i].role == PETAL_CHANNEL_PUBLISH)
 		write_all(roles[i].role == PETAL_CHANNEL_PUBLISH);
 	else
-		read_all(!roles[i].flags && roles[i].role == PETAL_CHANNEL_SUBSCRIBE, roles[i].role == PETAL_CHANNEL_SERVE);
+		read_all(!roles[i].flags &&
+				 roles[i].role == PETAL_CHANNEL_SUBSCRIBE,
+			 roles[i].role == PETAL_CHANNEL_SERVE);
 	petal_channel_close(channel);
 	return 0;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Two routers on the loopback. The near one is embedded in the test, and a thread steps the far one.
+ * Two routers on the loopback. The near one is embedded in the test, and a thread steps the other.
  * tests/prove/router kills routers, and tests/system/router.py tests the commands.
  */
 #include "tests/check.h"
@@ -42,7 +42,13 @@ static void say(void *context, const char *sentence)
 
 static int set_up(void **state, uint32_t flags)
 {
-	struct petal_router_options options = { .size = sizeof(options), .flags = flags, .node = "far", .listen = "127.0.0.1:0", .exports = "*", .key = key, .patience_ms = 1 };
+	struct petal_router_options options = { .size = sizeof(options),
+						.flags = flags,
+						.node = "far",
+						.listen = "127.0.0.1:0",
+						.exports = "*",
+						.key = key,
+						.patience_ms = 1 };
 	struct fixture *f = calloc(1, sizeof(*f));
 
 	assert_non_null(f);
@@ -55,7 +61,8 @@ static int set_up(void **state, uint32_t flags)
 	options.say = say;
 	options.context = f;
 	assert_ok(petal_router_open(&options, &f->near));
-	assert_ok(petal_router_add_peer(f->near, "far", petal_router_address(f->far, 0)));
+	assert_ok(petal_router_add_peer(f->near, "far",
+					petal_router_address(f->far, 0)));
 	assert_ok(pthread_create(&f->thread, NULL, far_run, f->far));
 	*state = f;
 	return 0;
@@ -84,18 +91,26 @@ static int tear_down(void **state)
 	return 0;
 }
 
-static struct petal_channel *near_open(struct fixture *f, const char *name, enum petal_channel_role role, uint32_t flags)
+static struct petal_channel *near_open(struct fixture *f, const char *name,
+				       enum petal_channel_role role,
+				       uint32_t flags)
 {
-	const struct petal_channel_setup setup = { .size = sizeof(setup), .flags = flags };
+	const struct petal_channel_setup setup = { .size = sizeof(setup),
+						   .flags = flags };
 	struct petal_channel *channel = NULL;
 
-	assert_ok(petal_router_open_channel(f->near, name, role, &setup, &channel));
+	assert_ok(petal_router_open_channel(f->near, name, role, &setup,
+					    &channel));
 	return channel;
 }
 
-static struct petal_channel *far_open(struct fixture *f, const char *name, enum petal_channel_role role, uint32_t flags)
+static struct petal_channel *far_open(struct fixture *f, const char *name,
+				      enum petal_channel_role role,
+				      uint32_t flags)
 {
-	const struct petal_channel_setup setup = { .size = sizeof(setup), .flags = flags, .folder = f->far_folder };
+	const struct petal_channel_setup setup = { .size = sizeof(setup),
+						   .flags = flags,
+						   .folder = f->far_folder };
 	struct petal_channel *channel = NULL;
 
 	assert_ok(petal_channel_open_with(name, role, &setup, &channel));
@@ -103,28 +118,34 @@ static struct petal_channel *far_open(struct fixture *f, const char *name, enum 
 }
 
 /* Steps the near router until a condition holds. A test that hangs here ends by its time limit. */
-#define UNTIL(f, condition) \
+#define UNTIL(f, condition)  \
 	while (!(condition)) \
 	assert_ok(petal_router_step((f)->near, PETAL_MS(1)))
 
-static void assert_text(const struct petal_channel_message *message, const char *text)
+static void assert_text(const struct petal_channel_message *message,
+			const char *text)
 {
 	assert_int_equal(message->length, strlen(text));
 	assert_memory_equal(message->bytes, text, message->length);
 }
 
-static void send__a_full_channel_stops_its_sender_and_no_other_channel(void **state)
+static void
+send__a_full_channel_stops_its_sender_and_no_other_channel(void **state)
 {
 	struct fixture *f = *state;
-	struct petal_channel *slow = near_open(f, "slow@far", PETAL_CHANNEL_SEND, 0);
-	struct petal_channel *quick = near_open(f, "quick@far", PETAL_CHANNEL_SEND, 0);
-	struct petal_channel *receiver = far_open(f, "slow", PETAL_CHANNEL_RECEIVE, 0);
+	struct petal_channel *slow =
+		near_open(f, "slow@far", PETAL_CHANNEL_SEND, 0);
+	struct petal_channel *quick =
+		near_open(f, "quick@far", PETAL_CHANNEL_SEND, 0);
+	struct petal_channel *receiver =
+		far_open(f, "slow", PETAL_CHANNEL_RECEIVE, 0);
 	struct petal_channel_message message;
 	uint32_t words[1024] = { 0 };
 
 	/* Each of the two rings holds 63 of these messages. */
 	for (; words[0] < 120; words[0]++)
-		assert_ok(petal_channel_send(slow, words, sizeof(words), WAIT_NS));
+		assert_ok(petal_channel_send(slow, words, sizeof(words),
+					     WAIT_NS));
 	while (petal_channel_send(slow, words, sizeof(words), PETAL_MS(5)) == 0)
 		assert_true(++words[0] <= 2 * 63);
 	assert_ok(petal_channel_send(quick, "", 0, WAIT_NS));
@@ -140,14 +161,19 @@ static void send__a_full_channel_stops_its_sender_and_no_other_channel(void **st
 	petal_channel_close(slow);
 }
 
-static void send__channels_with_large_messages_get_connections_of_their_own(void **state)
+static void
+send__channels_with_large_messages_get_connections_of_their_own(void **state)
 {
 	static uint8_t large[1 << 20];
 	struct fixture *f = *state;
-	struct petal_channel *senders[] = { near_open(f, "a@far", PETAL_CHANNEL_SEND, 0), near_open(f, "b@far", PETAL_CHANNEL_SEND, 0) };
+	struct petal_channel *senders[] = {
+		near_open(f, "a@far", PETAL_CHANNEL_SEND, 0),
+		near_open(f, "b@far", PETAL_CHANNEL_SEND, 0)
+	};
 
 	for (int i = 0; i < 2; i++) {
-		assert_ok(petal_channel_send(senders[i], large, sizeof(large), WAIT_NS));
+		assert_ok(petal_channel_send(senders[i], large, sizeof(large),
+					     WAIT_NS));
 		assert_ok(petal_channel_flush(senders[i], WAIT_NS));
 		assert_true(f->near->peers->lanes[1 + i]->sent > sizeof(large));
 	}
@@ -156,23 +182,31 @@ static void send__channels_with_large_messages_get_connections_of_their_own(void
 	petal_channel_close(senders[1]);
 }
 
-static void ask__a_pool_answers_in_any_order_and_gets_no_cancelled_request(void **state)
+static void
+ask__a_pool_answers_in_any_order_and_gets_no_cancelled_request(void **state)
 {
 	struct fixture *f = *state;
-	struct petal_channel *caller = near_open(f, "quotes@far", PETAL_CHANNEL_CALL, 0), *servers[2];
+	struct petal_channel *caller = near_open(f, "quotes@far",
+						 PETAL_CHANNEL_CALL, 0),
+			     *servers[2];
 	struct petal_channel_message requests[2], answer;
 	uint32_t ids[3];
 
-	assert_outcome(petal_channel_call(caller, "late", 4, PETAL_MS(5), &answer), -ETIMEDOUT);
-	assert_ok(petal_channel_ask(caller, "gone", 4, 0, PETAL_CHANNEL_FOREVER, &ids[2]));
+	assert_outcome(petal_channel_call(caller, "late", 4, PETAL_MS(5),
+					  &answer),
+		       -ETIMEDOUT);
+	assert_ok(petal_channel_ask(caller, "gone", 4, 0, PETAL_CHANNEL_FOREVER,
+				    &ids[2]));
 	assert_ok(petal_router_step(f->near, 0));
 	assert_ok(petal_channel_cancel(caller, ids[2]));
 	/* This answer shows that the far router has heard all that was sent before. */
 	assert_ok(petal_router_step(f->near, 0));
 	petal_channel_close(near_open(f, "other@far", PETAL_CHANNEL_CALL, 0));
 	for (int i = 0; i < 2; i++) {
-		servers[i] = far_open(f, "quotes", PETAL_CHANNEL_SERVE, PETAL_CHANNEL_SHARED);
-		assert_ok(petal_channel_ask(caller, i ? "two" : "one", 3, 0, WAIT_NS, &ids[i]));
+		servers[i] = far_open(f, "quotes", PETAL_CHANNEL_SERVE,
+				      PETAL_CHANNEL_SHARED);
+		assert_ok(petal_channel_ask(caller, i ? "two" : "one", 3, 0,
+					    WAIT_NS, &ids[i]));
 		UNTIL(f, petal_channel_next(servers[i], &requests[i], 0) == 0);
 		assert_text(&requests[i], i ? "two" : "one");
 	}
@@ -190,12 +224,16 @@ static void ask__a_pool_answers_in_any_order_and_gets_no_cancelled_request(void 
 static void subscribe__replays_by_the_routers_descriptor(void **state)
 {
 	struct fixture *f = *state;
-	struct petal_channel *publisher = far_open(f, "prices", PETAL_CHANNEL_PUBLISH, 0), *subscriber;
-	struct pollfd wish = { .fd = petal_router_fd(f->near), .events = POLLIN };
+	struct petal_channel *publisher = far_open(f, "prices",
+						   PETAL_CHANNEL_PUBLISH, 0),
+			     *subscriber;
+	struct pollfd wish = { .fd = petal_router_fd(f->near),
+			       .events = POLLIN };
 	struct petal_channel_message message;
 
 	assert_ok(petal_channel_send(publisher, "old", 3, 0));
-	subscriber = near_open(f, "prices@far", PETAL_CHANNEL_SUBSCRIBE, PETAL_CHANNEL_REPLAY);
+	subscriber = near_open(f, "prices@far", PETAL_CHANNEL_SUBSCRIBE,
+			       PETAL_CHANNEL_REPLAY);
 	for (int i = 0; i < 2; i++) {
 		while (petal_channel_next(subscriber, &message, 0) != 0) {
 			assert_int_equal(poll(&wish, 1, -1), 1);
@@ -209,18 +247,23 @@ static void subscribe__replays_by_the_routers_descriptor(void **state)
 	petal_channel_close(publisher);
 }
 
-static void publish__waits_for_a_lost_subscriber_only_for_the_patience(void **state)
+static void
+publish__waits_for_a_lost_subscriber_only_for_the_patience(void **state)
 {
 	static uint8_t bytes[16384];
 	struct fixture *f = *state;
-	struct petal_channel *publisher = far_open(f, "prices", PETAL_CHANNEL_PUBLISH, 0);
-	struct petal_channel *subscriber = near_open(f, "prices@far", PETAL_CHANNEL_SUBSCRIBE, PETAL_CHANNEL_LOSSLESS);
+	struct petal_channel *publisher =
+		far_open(f, "prices", PETAL_CHANNEL_PUBLISH, 0);
+	struct petal_channel *subscriber = near_open(f, "prices@far",
+						     PETAL_CHANNEL_SUBSCRIBE,
+						     PETAL_CHANNEL_LOSSLESS);
 
 	UNTIL(f, petal_channel_peers(publisher, 0, 0) == 1);
 	petal_router_close(f->near);
 	f->near = NULL;
 	for (int i = 0; i < 100; i++)
-		assert_ok(petal_channel_send(publisher, bytes, sizeof(bytes), WAIT_NS));
+		assert_ok(petal_channel_send(publisher, bytes, sizeof(bytes),
+					     WAIT_NS));
 	petal_channel_close(subscriber);
 	petal_channel_close(publisher);
 }
@@ -232,17 +275,27 @@ static void link__a_wrong_frame_gets_a_sentence_and_loses_nothing(void **state)
 		const char *words;
 	} wrongs[] = {
 		{ { .type = 77 }, "received a frame of an unknown type" },
-		{ { .type = PETAL_FRAME_NOTE, .length = 400 }, "received a frame that is too long" },
-		{ { .type = PETAL_FRAME_CREDIT, .number = 5 }, "credit for data" },
-		{ { .type = PETAL_FRAME_PIECE, .way = 999 }, "has not announced" },
-		{ { .type = PETAL_FRAME_PIECE, .total = 9, .offset = 5, .length = 4 }, "does not follow" },
+		{ { .type = PETAL_FRAME_NOTE, .length = 400 },
+		  "received a frame that is too long" },
+		{ { .type = PETAL_FRAME_CREDIT, .number = 5 },
+		  "credit for data" },
+		{ { .type = PETAL_FRAME_PIECE, .way = 999 },
+		  "has not announced" },
+		{ { .type = PETAL_FRAME_PIECE,
+		    .total = 9,
+		    .offset = 5,
+		    .length = 4 },
+		  "does not follow" },
 		{ { .type = PETAL_FRAME_WAY }, "damaged announcement" },
-		{ { .type = PETAL_FRAME_OPEN, .number = 1, .length = 4 }, "damaged request to open" },
+		{ { .type = PETAL_FRAME_OPEN, .number = 1, .length = 4 },
+		  "damaged request to open" },
 	};
 	static const uint8_t payload[400] = "../x";
 	struct fixture *f = *state;
-	struct petal_channel *sender = near_open(f, "orders@far", PETAL_CHANNEL_SEND, 0);
-	struct petal_channel *receiver = far_open(f, "orders", PETAL_CHANNEL_RECEIVE, 0);
+	struct petal_channel *sender =
+		near_open(f, "orders@far", PETAL_CHANNEL_SEND, 0);
+	struct petal_channel *receiver =
+		far_open(f, "orders", PETAL_CHANNEL_RECEIVE, 0);
 	struct petal_channel_message message;
 
 	for (size_t i = 0; i < sizeof(wrongs) / sizeof(wrongs[0]); i++) {
@@ -253,7 +306,8 @@ static void link__a_wrong_frame_gets_a_sentence_and_loses_nothing(void **state)
 		assert_ok(petal_channel_next(receiver, &message, WAIT_NS));
 		assert_int_equal(*(const size_t *)message.bytes, i);
 		UNTIL(f, f->near->mirrors->end);
-		frame.mirror = f->near->mirrors->step.id + (frame.type == PETAL_FRAME_OPEN);
+		frame.mirror = f->near->mirrors->step.id +
+			       (frame.type == PETAL_FRAME_OPEN);
 		frame.payload = payload;
 		link_put(f->near->mirrors->link, &frame, true);
 		UNTIL(f, strstr(f->said, wrongs[i].words));
@@ -265,10 +319,13 @@ static void link__a_wrong_frame_gets_a_sentence_and_loses_nothing(void **state)
 static void listen__silent_callers_are_limited_and_harm_no_link(void **state)
 {
 	struct fixture *f = *state;
-	struct petal_channel *sender = near_open(f, "orders@far", PETAL_CHANNEL_SEND, 0);
+	struct petal_channel *sender =
+		near_open(f, "orders@far", PETAL_CHANNEL_SEND, 0);
 	const struct sockaddr_in address = {
 		.sin_family = AF_INET,
-		.sin_port = htons((uint16_t)strtoul(strchr(petal_router_address(f->near, 0), ':') + 1, NULL, 10)),
+		.sin_port = htons((uint16_t)strtoul(
+			strchr(petal_router_address(f->near, 0), ':') + 1, NULL,
+			10)),
 		.sin_addr.s_addr = htonl(INADDR_LOOPBACK),
 	};
 	int fds[70];
@@ -276,7 +333,8 @@ static void listen__silent_callers_are_limited_and_harm_no_link(void **state)
 
 	for (int i = 0; i < 70; i++) {
 		fds[i] = socket(AF_INET, SOCK_STREAM, 0);
-		assert_ok(connect(fds[i], (const struct sockaddr *)&address, sizeof(address)));
+		assert_ok(connect(fds[i], (const struct sockaddr *)&address,
+				  sizeof(address)));
 	}
 	UNTIL(f, recv(fds[0], &byte, 1, MSG_DONTWAIT) == 0);
 	assert_non_null(strstr(f->said, "refused the caller 127.0.0.1"));
@@ -287,18 +345,90 @@ static void listen__silent_callers_are_limited_and_harm_no_link(void **state)
 	petal_channel_close(sender);
 }
 
-#define BOTH(test) cmocka_unit_test_setup_teardown(test, with_tls, tear_down), cmocka_unit_test_setup_teardown(test, in_clear, tear_down)
+static void
+peek__a_buffer_that_was_left_for_later_does_not_stay_pinned(void **state)
+{
+	struct fixture *f = *state;
+	const struct petal_channel_setup setup = { .size = sizeof(setup),
+						   .folder = f->far_folder,
+						   .bytes = 4096 };
+	struct petal_channel *publisher, *subscriber;
+	struct petal_far_record record;
+	uint64_t first;
+	void *bytes;
+
+	assert_ok(petal_far_sit("frames", PETAL_CHANNEL_SUBSCRIBE, &setup, 1, 0,
+				&subscriber));
+	publisher = far_open(f, "frames", PETAL_CHANNEL_PUBLISH, 0);
+	assert_ok(petal_far_way_start(subscriber, 0, &first));
+	/* A publisher has 1024 buffers, and the small messages overwrite its ring. */
+	for (int i = 0; i < 1100; i++) {
+		assert_ok(petal_channel_loan(publisher, 8, 0, &bytes));
+		petal_channel_publish(publisher);
+		while (petal_far_peek(subscriber, 0, &record) == 0 &&
+		       !record.is_stable)
+			petal_far_advance(subscriber, 0, &record);
+		for (int j = 0; j < 8; j++)
+			assert_ok(petal_channel_send(publisher, f->said, 1000,
+						     0));
+	}
+	petal_channel_close(publisher);
+	petal_channel_close(subscriber);
+}
+
+static void open__takes_a_kept_seat_only_if_no_other_is_left(void **state)
+{
+	struct fixture *f = *state;
+	const struct petal_channel_setup setup = { .size = sizeof(setup),
+						   .folder = f->far_folder,
+						   .bytes = 4096 };
+	struct petal_channel *sender;
+
+	for (uint64_t key_of_seat = 1;
+	     key_of_seat <= PETAL_CHANNEL_PEERS_MAX + 1; key_of_seat++) {
+		assert_ok(petal_far_sit("orders", PETAL_CHANNEL_SEND, &setup,
+					key_of_seat,
+					PETAL_S(3600 + key_of_seat), &sender));
+		petal_far_expect(sender, 7);
+		petal_far_abandon(sender);
+	}
+	for (uint64_t key_of_seat = 2; key_of_seat > 0; key_of_seat--) {
+		assert_ok(petal_far_sit("orders", PETAL_CHANNEL_SEND, &setup,
+					key_of_seat, 0, &sender));
+		assert_int_equal(petal_far_expected(sender),
+				 key_of_seat == 2 ? 7 : PETAL_FAR_UNKNOWN);
+		petal_channel_close(sender);
+	}
+}
+
+#define BOTH(test)                                                  \
+	cmocka_unit_test_setup_teardown(test, with_tls, tear_down), \
+		cmocka_unit_test_setup_teardown(test, in_clear, tear_down)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(
+			peek__a_buffer_that_was_left_for_later_does_not_stay_pinned,
+			with_tls, tear_down),
+		cmocka_unit_test_setup_teardown(
+			open__takes_a_kept_seat_only_if_no_other_is_left,
+			with_tls, tear_down),
 		BOTH(send__a_full_channel_stops_its_sender_and_no_other_channel),
 		BOTH(send__channels_with_large_messages_get_connections_of_their_own),
 		BOTH(link__a_wrong_frame_gets_a_sentence_and_loses_nothing),
-		cmocka_unit_test_setup_teardown(ask__a_pool_answers_in_any_order_and_gets_no_cancelled_request, with_tls, tear_down),
-		cmocka_unit_test_setup_teardown(subscribe__replays_by_the_routers_descriptor, with_tls, tear_down),
-		cmocka_unit_test_setup_teardown(publish__waits_for_a_lost_subscriber_only_for_the_patience, with_tls, tear_down),
-		cmocka_unit_test_setup_teardown(listen__silent_callers_are_limited_and_harm_no_link, with_tls, tear_down),
+		cmocka_unit_test_setup_teardown(
+			ask__a_pool_answers_in_any_order_and_gets_no_cancelled_request,
+			with_tls, tear_down),
+		cmocka_unit_test_setup_teardown(
+			subscribe__replays_by_the_routers_descriptor, with_tls,
+			tear_down),
+		cmocka_unit_test_setup_teardown(
+			publish__waits_for_a_lost_subscriber_only_for_the_patience,
+			with_tls, tear_down),
+		cmocka_unit_test_setup_teardown(
+			listen__silent_callers_are_limited_and_harm_no_link,
+			with_tls, tear_down),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

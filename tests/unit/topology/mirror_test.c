@@ -62,8 +62,9 @@ read__no_changed_bit_and_no_part_of_a_frame_is_accepted(void **state)
 			       -EAGAIN);
 	for (size_t bit = 0; bit < 8 * length; bit++) {
 		encoded[bit / 8] ^= (uint8_t)(1 << bit % 8);
-		assert_true(petal_frame_read(encoded, sizeof(encoded), false,
-					     &got, &why) < 0);
+		assert_outcome(petal_frame_read(encoded, length, false, &got,
+						&why),
+			       -EPROTO);
 		encoded[bit / 8] ^= (uint8_t)(1 << bit % 8);
 	}
 }
