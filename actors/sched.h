@@ -74,6 +74,17 @@ extern "C" {
  * A scheduler can connect to up to 127 other processes, which must all belong to the same user, and
  * must trust each other.
  *
+ * Other hosts (since 0.3.0): petal_sched_find("stock@till@n2") finds an actor of the process till
+ * on the node n2. Both processes need a home, and a router for its directory (docs/actors.md). The
+ * rules for other processes apply, with these differences:
+ * - A link that breaks and returns within the routers' patience is a pause. No message is lost,
+ *   repeated or reordered.
+ * - After a longer break, or the end of a router, monitors report the reason -EHOSTUNREACH on both
+ *   hosts, and messages may be lost. The actors may still live, but their old addresses stay dead.
+ *   petal_sched_find() returns new ones.
+ * - A request carries the time that is left, so the clocks of the hosts need not agree.
+ * - The messages in an inbox may exceed inbox_max by up to 512 KiB.
+ *
  * Traces (actors/trace.h): while an actor handles a message of a trace, all messages, requests,
  * answers and timers that it sends join the same trace. Messages about file descriptors, and
  * reports about ends and crashes, do not join this trace.
@@ -244,8 +255,9 @@ struct petal_sched_report {
 	/*
 	 * Why the actor has ended. 0: the actor has stopped. -ESHUTDOWN: petal_sched_end() was
 	 * called. -ESRCH: the actor had already ended when another actor began to monitor it, or
-	 * linked to it, so the reason is unknown. -EOWNERDEAD: the actor's process has ended. Any
-	 * other value: the reason of the actor's own crash, or of the crash of a linked actor.
+	 * linked to it, so the reason is unknown. -EOWNERDEAD: the actor's process has ended.
+	 * -EHOSTUNREACH: the actor's host cannot be reached. Any other value: the reason of the
+	 * actor's own crash, or of the crash of a linked actor.
 	 */
 	int reason;
 	uint32_t reserved; /* 0, so that the struct can be sent as a message */
@@ -360,7 +372,7 @@ int petal_sched_name(struct petal_sched *sched, struct petal_address who,
  * The name "stock@till" means the actor stock in the process till: see home in struct
  * petal_sched_options. If the scheduler must first ask the other process, a behaviour gets -EAGAIN,
  * and should return PETAL_ACTOR_LATER to try again. An ordinary thread waits for the answer, for at
- * most a second.
+ * most a second. The name "stock@till@n2" means the same on the node n2, and may take ten seconds.
  *
  * Return: 0, or one of these:
  *
@@ -370,6 +382,16 @@ int petal_sched_name(struct petal_sched *sched, struct petal_address who,
  *    -ENOSPC          the scheduler is already connected to 127 other processes
  *    -PETAL_EAUTH     the other process belongs to another user
  *    another error    a negated error of socket(2) or connect(2)
+ *
+ * For another node, the call may also return one of these. The router's log has a sentence:
+ *
+ *    -ENOTCONN        no router runs for the directory of this scheduler's home
+ *    -ENXIO           the router does not know the node
+ *    -EHOSTUNREACH    the router has got no link to the node for five seconds
+ *    -EACCES          the node does not export the process
+ *    -PETAL_EAUTH     the routers have different keys, or a router belongs to another user
+ *    -EINVAL          the name of one of the two processes has other characters than letters,
+ *                     digits, '.', '_' and '-'
  */
 int petal_sched_find(struct petal_sched *sched, const char *name,
 		     struct petal_address *ret_address);
@@ -383,6 +405,8 @@ enum petal_sched_distance {
 	 * messages may be lost.
 	 */
 	PETAL_SCHED_BESIDE,
+	/* The actor lives on another host, so a long break of the link may also lose messages. */
+	PETAL_SCHED_AFAR,
 };
 
 /**
@@ -632,6 +656,7 @@ struct petal_sched_reply {
  *    -EAGAIN       the request could not be sent before the deadline
  *    -ESRCH        the actor has ended before it answered, or an actor to which it passed the
  *                  request has ended
+ *    -EHOSTUNREACH the actor's host cannot be reached. The actor may have handled the request
  *    -EMSGSIZE     the request is too long, or the answer is longer than length_max
  *    -EINVAL       an argument is invalid, or the scheduler has no threads
  */

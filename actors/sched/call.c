@@ -51,6 +51,17 @@ static int take_answer(struct petal_sched_reply *reply,
 	return 0;
 }
 
+/* An actor of a host that cannot be reached may still live. */
+static int take_end(const struct petal_mail *mail)
+{
+	const struct petal_sched_report *report = mail->bytes;
+
+	return is_outside(mail->from) && report->reason == -EHOSTUNREACH &&
+			       report->crash.reason != -EHOSTUNREACH
+		       ? -EHOSTUNREACH
+		       : -ESRCH;
+}
+
 static int hear(struct petal_actor *actor, void *state,
 		const struct petal_mail *mail)
 {
@@ -66,7 +77,7 @@ static int hear(struct petal_actor *actor, void *state,
 	call = hearer->call;
 	if (call != NULL) {
 		call->outcome = mail->is_answer ? take_answer(call->reply, mail)
-						: -ESRCH;
+						: take_end(mail);
 		call->is_over = true;
 		petal_doorbell_ring(&call->bell, PETAL_DOORBELL_ALL);
 		drop_letter(sched_thread, hearer->farewell);

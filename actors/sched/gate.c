@@ -30,15 +30,16 @@
 #define LETTERS_MAX 64u /* taken in one look */
 #define HELD_NS PETAL_MS(1)
 
-static const struct petal_pipe_geometry geometry = {
-	.data_bytes = GATE_RING_BYTES,
-};
-
 /* ---- addresses ---- */
 
 static bool is_open(const struct gate *gate)
 {
 	return petal_load(&gate->is_open, PETAL_RELAXED) != 0;
+}
+
+static bool is_afar(const struct gate *gate)
+{
+	return petal_load(&gate->is_afar, PETAL_RELAXED) != 0;
 }
 
 /*
@@ -185,9 +186,11 @@ bool sched_gate_is_open(const struct petal_sched *sched,
 int petal_sched_distance(const struct petal_sched *sched,
 			 struct petal_address who)
 {
-	if (!is_outside(who))
-		return PETAL_SCHED_HERE;
-	return gate_of(sched, who) != NULL ? PETAL_SCHED_BESIDE : -ESRCH;
+	const struct gate *gate = gate_of(sched, who);
+
+	if (gate == NULL)
+		return is_outside(who) ? -ESRCH : PETAL_SCHED_HERE;
+	return is_afar(gate) ? PETAL_SCHED_AFAR : PETAL_SCHED_BESIDE;
 }
 
 /* ---- letters that wait, here or there ---- */
@@ -212,6 +215,17 @@ uint64_t sched_gates_until(const struct petal_sched *sched, uint64_t until_ns)
 struct petal_doorbell *sched_gates_bell(const struct petal_sched *sched)
 {
 	return petal_segment_body(&sched->gates->bells);
+}
+
+/* Call this with one of the two locks. */
+static void wake_other(const struct gate *gate)
+{
+	struct petal_doorbell *bell = petal_segment_body(&gate->bells);
+
+	if (is_afar(gate))
+		petal_doorbell_ring_fd(bell, gate->wake_fd);
+	else
+		petal_doorbell_ring(bell, 1);
 }
 
 /* ---- out, with out_lock ---- */
@@ -276,7 +290,7 @@ static void send_waiting(struct thread *t, struct gate *gate)
 		petal_doorbell_ring(&t->sched->bell, 1);
 	t->talks |= has_sent;
 	if (has_sent)
-		petal_doorbell_ring(petal_segment_body(&gate->bells), 1);
+		wake_other(gate);
 }
 
 static uint32_t row_of(struct petal_address address)
@@ -510,6 +524,9 @@ static void say_full(struct gate *gate, uint32_t row, uint32_t place,
 
 	gate->full[row][place] = who;
 	petal_store(&gate->ours->full[row][place], word, PETAL_RELAXED);
+	/* Senders look again by themselves, but a router has to tell them. */
+	if (word == 0 && is_afar(gate))
+		wake_other(gate);
 }
 
 static void raise_flag(struct gate *gate, struct petal_address to)
@@ -766,42 +783,14 @@ void sched_gates_look(struct thread *t)
 
 /* ---- for the porter ---- */
 
-uint64_t sched_gate_bytes(void)
-{
-	return sizeof(struct gate_shared) + 2 * petal_pipe_bytes(&geometry);
-}
-
-static uint8_t *ring_of(const struct petal_segment *rings, unsigned side)
-{
-	return (uint8_t *)petal_segment_body(rings) +
-	       sizeof(struct gate_shared) + side * petal_pipe_bytes(&geometry);
-}
-
-int sched_gate_format(const struct petal_segment *rings)
-{
-	int err = petal_pipe_format(ring_of(rings, 0), &geometry);
-
-	return err < 0 ? err : petal_pipe_format(ring_of(rings, 1), &geometry);
-}
-
 int sched_gate_begin(struct gate *gate, unsigned side)
 {
 	struct gate_shared *shared = petal_segment_body(&gate->rings);
-	uint64_t bytes = petal_pipe_bytes(&geometry);
 	struct petal_pipe out, in;
-	int err;
+	int err = gate_rings_attach(&gate->rings, side, &out, &in);
 
-	if (petal_segment_body_bytes(&gate->rings) < sched_gate_bytes())
-		return -PETAL_EGEOMETRY;
-	err = petal_pipe_attach(ring_of(&gate->rings, side), bytes,
-				PETAL_PIPE_PRODUCER, &out);
-	if (err == 0)
-		err = petal_pipe_attach(ring_of(&gate->rings, 1 - side), bytes,
-					PETAL_PIPE_CONSUMER, &in);
 	if (err < 0)
 		return err;
-	if (out.data_bytes != GATE_RING_BYTES)
-		return -PETAL_EGEOMETRY;
 	pthread_mutex_lock(&gate->in_lock);
 	pthread_mutex_lock(&gate->out_lock);
 	gate->out = out;
@@ -838,7 +827,8 @@ static void move_on(struct gate *gate)
 	petal_store(&gate->newest, 0, PETAL_RELAXED);
 }
 
-static void tell_of_end(struct thread *t, struct petal_letter *circle)
+static void tell_of_end(struct thread *t, struct petal_letter *circle,
+			int reason)
 {
 	while (circle != NULL) {
 		struct petal_letter *letter =
@@ -846,7 +836,7 @@ static void tell_of_end(struct thread *t, struct petal_letter *circle)
 		struct petal_sched_report *report = (void *)letter->bytes;
 		struct petal_address who = watched_by(letter);
 
-		report->reason = -EOWNERDEAD;
+		report->reason = reason;
 		letter->request = 0;
 		letter->deadline_ns = 0;
 		sched_tell(t, who, letter);
@@ -874,5 +864,5 @@ void sched_gate_end(struct thread *t, struct gate *gate)
 	pthread_mutex_unlock(&gate->out_lock);
 	pthread_mutex_unlock(&gate->in_lock);
 	for (unsigned i = 0; i < GATE_CIRCLES; i++)
-		tell_of_end(t, watchers[i]);
+		tell_of_end(t, watchers[i], gate->reason);
 }

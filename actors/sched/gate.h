@@ -4,10 +4,9 @@
 
 #include <sys/types.h>
 
+#include "actors/sched/gate_layout.h"
 #include "actors/sched/private.h"
-#include "rings/pipe.h"
 #include "shm/peer.h"
-#include "shm/segment.h"
 
 /**
  * DOC: gate - the connection to the actors of one other process
@@ -35,6 +34,8 @@
  * reaches nobody. An ordinary thread has no address in its own process. Here it
  * gets that of the process, without a generation, which only identifies the
  * process.
+ *
+ * The other process may be a router, which plays a process of another host.
  *
  * Trust: the processes belong to the same user. Bytes from another process are
  * copied once, and then checked.
@@ -64,38 +65,7 @@
  */
 
 #define GATES_MAX 127u
-#define GATE_RING_BYTES (UINT64_C(1) << 18)
-#define GATE_ROWS 64u    /* rows of flags */
-#define GATE_ROW 8u      /* flags in a row, which is a cache line */
 #define GATE_CIRCLES 64u /* circles of watchers */
-
-/* The flags of one side. */
-struct gate_side {
-	struct petal_u64 full[GATE_ROWS][GATE_ROW]; /* addresses; 0: none */
-};
-
-struct gate_shared {
-	struct gate_side sides[2]; /* of the caller, and of the other */
-				   /* The two rings follow. */
-};
-
-/*
- * The head of a letter in the ring. The type of its record has the letter's
- * flags.
- */
-struct gate_head {
-	uint64_t to;
-	uint64_t from;
-	uint64_t deadline_ns; /* monotonic, of this host */
-	uint32_t request;
-	uint32_t type;
-};
-
-static_assert(sizeof(struct gate_side) == 4096, "layout");
-static_assert(sizeof(struct gate_head) == 32, "layout");
-static_assert(sizeof(struct gate_head) + PETAL_LETTER_LENGTH_MAX <=
-		      GATE_RING_BYTES / 4 - PETAL_PIPE_HEADER_BYTES,
-	      "the longest message has room, with its trace");
 
 enum gate_state {
 	GATE_FREE,
@@ -110,7 +80,10 @@ struct gate {
 	enum gate_state state;
 	char name[PETAL_SCHED_NAME_BYTES]; /* of the other process */
 	struct petal_address porter;       /* of the porter there */
-	int socket; /* After the greeting, only its end matters. */
+	int socket;  /* After the greeting, only its end matters. */
+	int reason;  /* why it ends, for watchers and questions */
+	int wake_fd; /* of a router's doorbell; -1: none */
+	struct petal_u32 is_afar;
 	struct petal_peer peer;
 	struct petal_segment rings;
 	struct petal_segment bells; /* with the doorbell of the other process */
@@ -141,7 +114,8 @@ struct gate {
 
 /* A name that is being looked for in another process. */
 struct question {
-	char text[2 * PETAL_SCHED_NAME_BYTES]; /* "": none */
+	char text[PETAL_SCHED_NAME_BYTES + GATE_FAR_BYTES]; /* "": none */
+	char gate[PETAL_SCHED_NAME_BYTES];                  /* its name */
 	uint64_t asked_ns;
 	uint32_t request; /* number of the porter's; 0: not sent yet */
 	int outcome;      /* -EAGAIN: not known yet */
@@ -165,8 +139,6 @@ struct sched_gates {
 };
 
 /* gate.c, for the porter. */
-uint64_t sched_gate_bytes(void);
-int sched_gate_format(const struct petal_segment *rings);
 /* The address of all ordinary threads of the process there. */
 struct petal_address sched_gate_process(const struct gate *gate);
 /* Opens the gate for letters. @side: 0: this process has called. */

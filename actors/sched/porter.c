@@ -11,11 +11,15 @@
  * A name in another process is asked of the porter there. The answer is ready
  * when the same name is looked for again.
  *
+ * For "till@n2", the porter calls the router in its directory, which plays that
+ * process. If both hosts call at once, the routers choose the gate that stays.
+ *
  * These things can go wrong:
  * - There is no such process.
  * - It does not answer. Then the search fails after a second.
  * - It dies, which its pidfd proves.
  * - It closes its scheduler, and hangs up.
+ * - A router hangs up, and says why. If it dies, the host cannot be reached.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -31,34 +35,16 @@
 #include <unistd.h>
 
 #include "actors/sched/gate.h"
-#include "shm/kernel/descriptor.h"
 #include "shm/packet.h"
 
-/* "PETALGAT" in memory. */
-#define HELLO_MAGIC UINT64_C(0x5441474c41544550)
-#define HELLO_LAYOUT 3u
 #define PATIENCE_NS PETAL_S(1)
+/* A router gives its verdict sooner. */
+#define FAR_PATIENCE_NS PETAL_S(10)
 #define NAP_NS PETAL_US(100)
 #define BREATHER_NS PETAL_MS(10) /* pause when there are no file descriptors */
 
 /* Types of messages to the porter. Only WHO may come from another process. */
 enum { READY = 1, SEEK, WHO };
-
-struct hello {
-	uint64_t magic;
-	uint32_t layout;
-	uint32_t reserved;
-	uint64_t porter;
-	char name[PETAL_SCHED_NAME_BYTES];
-};
-
-static_assert(sizeof(struct hello) == 56, "layout");
-
-/*
- * Descriptors with a hello: the doorbell, and from the calling process also the
- * rings.
- */
-enum { BELLS, RINGS, FDS };
 
 /* The answer to WHO. */
 struct found {
@@ -74,15 +60,31 @@ static const char *process_of(const char *text)
 	return strchr(text, '@') + 1;
 }
 
-static void forget_questions(struct sched_gates *gates, const char *process)
+static bool is_far(const char *process)
+{
+	return strchr(process, '@') != NULL;
+}
+
+static uint64_t patience_for(const char *text)
+{
+	return is_far(process_of(text)) ? FAR_PATIENCE_NS : PATIENCE_NS;
+}
+
+/* Ends the open questions of a gate. @outcome: -EAGAIN: they are posed again. */
+static void end_questions(struct sched_gates *gates, const char *gate,
+			  int outcome)
 {
 	pthread_mutex_lock(&gates->questions_lock);
 	for (unsigned i = 0; i < QUESTIONS_MAX; i++) {
 		struct question *question = &gates->questions[i];
 
-		if (question->text[0] != 0 && question->outcome == -EAGAIN &&
-		    strcmp(process_of(question->text), process) == 0)
+		if (question->outcome != -EAGAIN ||
+		    strcmp(question->gate, gate) != 0)
+			continue;
+		if (outcome == -EAGAIN)
 			question->text[0] = 0;
+		question->outcome = outcome;
+		question->asked_ns = petal_clock_now_ns();
 	}
 	pthread_mutex_unlock(&gates->questions_lock);
 }
@@ -117,6 +119,7 @@ static int pose(struct petal_sched *sched, const char *text, uint64_t now_ns)
 	struct question *question = place_for_question(sched->gates);
 
 	*question = (struct question){ .asked_ns = now_ns, .outcome = -EAGAIN };
+	gate_name(process_of(text), question->gate);
 	if (petal_sched_send(sched, sched->gates->porter, SEEK, text,
 			     (uint32_t)strlen(text) + 1) == 0)
 		strcpy(question->text, text);
@@ -134,8 +137,9 @@ static int look_up(struct petal_sched *sched, const char *text,
 
 	if (question == NULL)
 		return pose(sched, text, now_ns);
-	is_old = now_ns - question->asked_ns > PATIENCE_NS;
 	outcome = question->outcome;
+	is_old = now_ns - question->asked_ns >
+		 (outcome == -EAGAIN ? patience_for(text) : PATIENCE_NS);
 	if (outcome == -EAGAIN && !is_old)
 		return outcome;
 	question->text[0] = 0;
@@ -153,7 +157,7 @@ static int await_answer(struct petal_sched *sched, const char *text,
 			struct petal_address *ret_address)
 {
 	const struct timespec nap = petal_clock_timespec(NAP_NS);
-	uint64_t until_ns = petal_clock_now_ns() + PATIENCE_NS;
+	uint64_t until_ns = petal_clock_now_ns() + patience_for(text);
 	int err;
 
 	for (;;) {
@@ -168,6 +172,13 @@ static int await_answer(struct petal_sched *sched, const char *text,
 	}
 }
 
+/* Whether "till" or "till@n2" has a possible length. */
+static bool is_process(const char *process)
+{
+	return strcspn(process, "@") < PETAL_SCHED_NAME_BYTES &&
+	       strlen(process) < GATE_FAR_BYTES;
+}
+
 int sched_find_out(struct petal_sched *sched, const char *text,
 		   struct petal_address *ret_address)
 {
@@ -175,8 +186,7 @@ int sched_find_out(struct petal_sched *sched, const char *text,
 	const char *at = strchr(text, '@');
 	size_t length = at == NULL ? 0 : (size_t)(at - text);
 
-	if (length == 0 || length >= sizeof(name) ||
-	    strlen(at + 1) >= sizeof(name))
+	if (length == 0 || length >= sizeof(name) || !is_process(at + 1))
 		return -ENOENT;
 	if (strcmp(at + 1, sched->gates->name) != 0)
 		return await_answer(sched, text, ret_address);
@@ -201,44 +211,49 @@ static int address_of_process(const struct sched_gates *gates, const char *name,
 	return 0;
 }
 
+/* @far: the process for which a router is called, or NULL. */
 static int send_hello(struct petal_sched *sched, const struct gate *gate,
-		      unsigned count)
+		      const char *far)
 {
 	const struct sched_gates *gates = sched->gates;
-	const int fds[FDS] = { gates->bells.fd, gate->rings.fd };
-	struct hello hello = {
-		.magic = HELLO_MAGIC,
-		.layout = HELLO_LAYOUT,
-		.porter = petal_sched_self(sched).word,
-	};
+	const int fds[] = { gates->bells.fd, gate->rings.fd };
+	struct gate_far_hello
+		packet = { .hello = {
+				   .magic = GATE_MAGIC,
+				   .layout = GATE_LAYOUT,
+				   .word = is_far(gate->name) ? GATE_AFAR : 0,
+				   .porter = petal_sched_self(sched).word,
+			   } };
 
-	strcpy(hello.name, gates->name);
-	return petal_packet_send(gate->socket, &hello, sizeof(hello), fds,
-				 count, MSG_DONTWAIT);
-}
-
-static bool is_hello(const struct hello *hello, ssize_t length)
-{
-	return length == sizeof(*hello) && hello->magic == HELLO_MAGIC &&
-	       hello->layout == HELLO_LAYOUT &&
-	       strnlen(hello->name, sizeof(hello->name)) < sizeof(hello->name);
+	strcpy(packet.hello.name, gates->name);
+	strcpy(packet.far, far == NULL ? "" : far);
+	return petal_packet_send(
+		gate->socket, &packet,
+		far == NULL ? sizeof(packet.hello) : sizeof(packet), fds,
+		gate->state == GATE_CALLING ? 2 : 1, MSG_DONTWAIT);
 }
 
 /*
  * Return: -EAGAIN: nothing has come; -EPIPE: nothing will come. The caller
  * closes the descriptors.
  */
-static int receive_hello(int socket, struct hello *ret_hello, int ret_fds[FDS])
+static int receive_hello(struct gate *gate, struct gate_hello *ret_hello,
+			 int ret_fds[GATE_FDS])
 {
-	ssize_t length = petal_packet_receive(socket, ret_hello,
-					      sizeof(*ret_hello), ret_fds, FDS,
-					      MSG_DONTWAIT);
+	ssize_t length = petal_packet_receive(gate->socket, ret_hello,
+					      sizeof(*ret_hello), ret_fds,
+					      GATE_FDS, MSG_DONTWAIT);
 
 	if (length < 0)
 		return (int)length;
 	if (length == 0)
 		return -EPIPE;
-	return is_hello(ret_hello, length) ? 0 : -EPROTO;
+	if (length != sizeof(*ret_hello) || !gate_hello_is_sound(ret_hello))
+		return -EPROTO;
+	if (ret_hello->word >= 0)
+		return 0;
+	gate->reason = ret_hello->word;
+	return -EPIPE;
 }
 
 /* ---- gates ---- */
@@ -281,6 +296,8 @@ static void let_go(struct gate *gate)
 	/* This also works if a child has a copy of the socket. */
 	shutdown(gate->socket, SHUT_RDWR);
 	close(gate->socket);
+	if (gate->wake_fd >= 0)
+		close(gate->wake_fd);
 	petal_peer_close(&gate->peer);
 	petal_segment_close(&gate->rings);
 	petal_segment_close(&gate->bells);
@@ -289,22 +306,21 @@ static void let_go(struct gate *gate)
 
 static void close_gate(struct petal_sched *sched, struct gate *gate)
 {
+	bool is_refused = gate->state == GATE_CALLING && is_far(gate->name);
+	struct gate_hello hello;
+	int fds[GATE_FDS];
+
+	/* A router's last packet may not have been read yet. */
+	receive_hello(gate, &hello, fds);
+	petal_packet_close(fds, GATE_FDS);
 	if (gate->state == GATE_OPEN)
 		sched_gate_end(sched_thread, gate);
 	if (gate->state != GATE_CALLED)
-		forget_questions(sched->gates, gate->name);
+		end_questions(sched->gates, gate->name,
+			      is_refused ? gate->reason : -EAGAIN);
 	petal_sched_unwatch(sched, gate->socket);
 	petal_sched_unwatch(sched, petal_peer_fd(&gate->peer));
 	let_go(gate);
-}
-
-static bool is_ours(int socket)
-{
-	struct ucred who;
-	socklen_t size = sizeof(who);
-
-	return getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &who, &size) == 0 &&
-	       who.uid == geteuid();
 }
 
 /* Takes a gate for a new connection. After an error, the socket is closed. */
@@ -314,7 +330,7 @@ static int take_place(struct petal_sched *sched, int socket,
 	struct gate *gate = free_gate(sched->gates);
 	int err = gate == NULL ? -ENOSPC : 0;
 
-	if (err == 0 && !is_ours(socket))
+	if (err == 0 && !gate_is_same_user(socket))
 		err = -PETAL_EAUTH;
 	if (err == 0)
 		err = petal_peer_open_socket(socket, &gate->peer);
@@ -325,6 +341,8 @@ static int take_place(struct petal_sched *sched, int socket,
 	gate->socket = socket;
 	gate->state = state;
 	gate->name[0] = 0;
+	gate->reason = -EAGAIN;
+	gate->wake_fd = -1;
 	err = petal_sched_watch(sched, socket, POLLIN, READY);
 	if (err == 0)
 		err = petal_sched_watch(sched, petal_peer_fd(&gate->peer),
@@ -336,53 +354,34 @@ static int take_place(struct petal_sched *sched, int socket,
 	return err;
 }
 
-static int make_rings(struct gate *gate)
-{
-	const struct petal_segment_options options = {
-		.name = "petalith gate",
-		.body_bytes = sched_gate_bytes(),
-	};
-	int err = petal_segment_open(&options, &gate->rings);
-
-	return err < 0 ? err : sched_gate_format(&gate->rings);
-}
-
-static int dial(const struct sched_gates *gates, const char *name,
-		int *ret_socket)
+/* Return: as gate_dial(). */
+static int dial(const struct sched_gates *gates, const char *name)
 {
 	struct sockaddr_un address;
 	int err = address_of_process(gates, name, &address);
-	int fd = petal_descriptor_raise(socket(
-		AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
 
-	if (fd < 0)
-		return fd;
-	if (err == 0 &&
-	    connect(fd, (const struct sockaddr *)&address, sizeof(address)) < 0)
-		err = errno == ECONNREFUSED ? -ENOENT : -errno;
-	if (err < 0)
-		close(fd);
-	else
-		*ret_socket = fd;
-	return err;
+	return err < 0 ? err : gate_dial(&address);
 }
 
-static int call(struct petal_sched *sched, const char *name)
+static int call(struct petal_sched *sched, const char *process)
 {
+	const char *far = is_far(process) ? process : NULL;
+	int socket = dial(sched->gates, far == NULL ? process : GATE_ROUTER);
 	struct gate *gate = NULL;
-	int socket, err = dial(sched->gates, name, &socket);
+	int err = socket < 0 ? socket
+			     : take_place(sched, socket, GATE_CALLING, &gate);
 
-	if (err == 0)
-		err = take_place(sched, socket, GATE_CALLING, &gate);
 	if (err < 0)
 		return err;
-	err = make_rings(gate);
+	gate_name(process, gate->name);
+	err = gate_rings_make(&gate->rings);
 	if (err == 0)
-		err = send_hello(sched, gate, FDS);
-	if (err < 0)
+		err = send_hello(sched, gate, far);
+	if (err < 0) {
+		/* The caller ends the questions. */
+		gate->name[0] = 0;
 		close_gate(sched, gate);
-	else
-		strcpy(gate->name, name);
+	}
 	return err;
 }
 
@@ -398,7 +397,7 @@ static void ask(struct petal_sched *sched, const struct gate *gate,
 	 * If there is no memory, no answer comes, and the name is asked again.
 	 */
 	petal_sched_ask(sched, gate->porter, WHO, question->text, length,
-			PATIENCE_NS, &question->request);
+			patience_for(question->text), &question->request);
 }
 
 static void ask_all(struct petal_sched *sched, const struct gate *gate)
@@ -411,7 +410,7 @@ static void ask_all(struct petal_sched *sched, const struct gate *gate)
 
 		if (question->text[0] != 0 && question->outcome == -EAGAIN &&
 		    question->request == 0 &&
-		    strcmp(process_of(question->text), gate->name) == 0)
+		    strcmp(question->gate, gate->name) == 0)
 			ask(sched, gate, question);
 	}
 	pthread_mutex_unlock(&gates->questions_lock);
@@ -422,41 +421,50 @@ static void ask_all(struct petal_sched *sched, const struct gate *gate)
  * and one of them has to give way. Return: -EALREADY: close this gate.
  */
 static int give_way(struct petal_sched *sched, const struct gate *gate,
-		    const struct hello *hello)
+		    const struct gate_hello *hello)
 {
 	struct gate *other = gate_named(sched->gates, hello->name);
 
 	if (other == NULL)
 		return 0;
-	if (other->state == GATE_CALLING
-		    ? strcmp(sched->gates->name, hello->name) < 0
-		    : memcmp(&other->peer.id, &gate->peer.id,
-			     sizeof(gate->peer.id)) == 0)
+	if (!is_far(hello->name) &&
+	    (other->state == GATE_CALLING
+		     ? strcmp(sched->gates->name, hello->name) < 0
+		     : memcmp(&other->peer.id, &gate->peer.id,
+			      sizeof(gate->peer.id)) == 0))
 		return -EALREADY;
 	close_gate(sched, other);
 	return 0;
 }
 
 static int meet(struct petal_sched *sched, struct gate *gate,
-		const struct hello *hello, const int fds[FDS])
+		const struct gate_hello *hello, int fds[GATE_FDS])
 {
 	bool was_called = gate->state == GATE_CALLED;
-	int err = (fds[RINGS] >= 0) == was_called ? 0 : -EPROTO;
+	bool is_afar = is_far(hello->name);
+	int *last = &fds[was_called ? GATE_FD_RINGS + 1 : GATE_FD_RINGS];
+	int err;
 
-	if (err == 0)
-		err = petal_segment_attach(fds[BELLS], true, &gate->bells);
+	if ((*last >= 0) != is_afar)
+		return -EPROTO;
+	gate->wake_fd = *last;
+	*last = -1;
+	petal_store(&gate->is_afar, is_afar, PETAL_RELAXED);
+	strcpy(gate->name, hello->name);
+	err = petal_segment_attach(fds[GATE_FD_BELLS], true, &gate->bells);
 	if (err == 0 && was_called)
 		err = give_way(sched, gate, hello);
 	if (err == 0 && was_called)
-		err = petal_segment_attach(fds[RINGS], true, &gate->rings);
+		err = petal_segment_attach(fds[GATE_FD_RINGS], true,
+					   &gate->rings);
 	if (err == 0 && was_called)
-		err = send_hello(sched, gate, 1);
+		err = send_hello(sched, gate, NULL);
 	if (err == 0)
 		err = sched_gate_begin(gate, was_called);
 	if (err < 0)
 		return err;
 	gate->state = GATE_OPEN;
-	strcpy(gate->name, hello->name);
+	gate->reason = is_afar ? -EHOSTUNREACH : -EOWNERDEAD;
 	gate->porter =
 		petal_sched_translate(sched, sched_gate_process(gate),
 				      (struct petal_address){ hello->porter });
@@ -470,16 +478,16 @@ static int meet(struct petal_sched *sched, struct gate *gate,
  */
 static int hear(struct petal_sched *sched, struct gate *gate)
 {
-	struct hello hello;
-	int fds[FDS], err;
+	struct gate_hello hello;
+	int fds[GATE_FDS], err;
 
 	if (petal_peer_dead(&gate->peer) == 1)
 		return -EOWNERDEAD;
-	err = receive_hello(gate->socket, &hello, fds);
+	err = receive_hello(gate, &hello, fds);
 	if (err == 0)
 		err = gate->state == GATE_OPEN ? -EPROTO
 					       : meet(sched, gate, &hello, fds);
-	petal_packet_close(fds, FDS);
+	petal_packet_close(fds, GATE_FDS);
 	return err;
 }
 
@@ -522,17 +530,6 @@ static int tend(struct petal_sched *sched, const struct petal_mail *mail)
 	return err < 0 ? PETAL_ACTOR_LATER : 0;
 }
 
-static void settle(struct sched_gates *gates, const char *text, int outcome)
-{
-	struct question *question;
-
-	pthread_mutex_lock(&gates->questions_lock);
-	question = question_of(gates, text);
-	if (question != NULL)
-		question->outcome = outcome;
-	pthread_mutex_unlock(&gates->questions_lock);
-}
-
 /*
  * Whether the message looks like one of pose(), because another process may
  * send anything.
@@ -543,19 +540,25 @@ static bool is_question(const struct petal_mail *mail)
 
 	if (mail->length > 0 && text[mail->length - 1] == 0)
 		at = strchr(text, '@');
-	return at != NULL && strlen(at + 1) < PETAL_SCHED_NAME_BYTES;
+	return at != NULL && is_process(at + 1);
 }
 
 static int seek(struct petal_sched *sched, const char *text)
 {
-	struct gate *gate = gate_named(sched->gates, process_of(text));
-	int err = gate == NULL ? call(sched, process_of(text)) : 0;
+	const char *process = process_of(text);
+	char name[PETAL_SCHED_NAME_BYTES];
+	struct gate *gate;
+	int err;
 
-	/* The other process has just ended. */
-	if (err == -ESRCH || err == -EPIPE || err == -ECONNRESET)
-		err = -ENOENT;
+	gate_name(process, name);
+	gate = gate_named(sched->gates, name);
+	err = gate == NULL ? call(sched, process) : 0;
+	/* The other process may have ended just now. */
+	if (err == -ENOENT || err == -ESRCH || err == -EPIPE ||
+	    err == -ECONNRESET)
+		err = is_far(process) ? -ENOTCONN : -ENOENT;
 	if (err < 0)
-		settle(sched->gates, text, err);
+		end_questions(sched->gates, name, err);
 	else if (gate != NULL && gate->state == GATE_OPEN)
 		ask_all(sched, gate);
 	return 0;
@@ -587,7 +590,8 @@ static void hear_who(struct petal_sched *sched, const struct petal_mail *mail)
 	if (mail->type == WHO && mail->length == sizeof(found))
 		memcpy(&found, mail->bytes, sizeof(found));
 	found.address = petal_sched_translate(sched, mail->from, found.address);
-	if (found.outcome == 0 && found.address.word == 0)
+	if (found.outcome > 0 ||
+	    (found.outcome == 0 && found.address.word == 0))
 		found.outcome = -ENOENT;
 	pthread_mutex_lock(&gates->questions_lock);
 	for (unsigned i = 0; i < QUESTIONS_MAX; i++) {
@@ -598,6 +602,7 @@ static void hear_who(struct petal_sched *sched, const struct petal_mail *mail)
 			continue;
 		question->outcome = found.outcome;
 		question->address = found.address;
+		question->asked_ns = petal_clock_now_ns();
 	}
 	pthread_mutex_unlock(&gates->questions_lock);
 }
@@ -606,15 +611,16 @@ static int behave(struct petal_actor *actor, void *state,
 		  const struct petal_mail *mail)
 {
 	struct petal_sched *sched = state;
+	/* Another process can give only a request a sender of this process. */
+	bool is_own = mail->request == 0 && !is_outside(mail->from);
 
 	(void)actor;
 	if (mail->is_answer)
 		hear_who(sched, mail);
-	else if (mail->type == READY &&
+	else if (is_own && mail->type == READY &&
 		 mail->length == sizeof(struct petal_sched_ready))
 		return tend(sched, mail);
-	else if (mail->type == SEEK && is_question(mail) &&
-		 petal_sched_distance(sched, mail->from) == PETAL_SCHED_HERE)
+	else if (is_own && mail->type == SEEK && is_question(mail))
 		return seek(sched, mail->bytes);
 	else if (mail->type == WHO && mail->request != 0)
 		return say_who(sched, mail);
@@ -670,15 +676,14 @@ static ino_t inode_at(const char *path)
 static int take_home(struct sched_gates *gates)
 {
 	struct sockaddr_un address;
-	int fd, err = dial(gates, gates->name, &fd);
+	int err, fd = dial(gates, gates->name);
 
-	if (err == 0)
+	if (fd >= 0)
 		close(fd);
-	if (err != -ENOENT)
-		return err < 0 ? err : -EADDRINUSE;
+	if (fd != -ENOENT)
+		return fd < 0 ? fd : -EADDRINUSE;
 	err = address_of_process(gates, gates->name, &address);
-	gates->listener = petal_descriptor_raise(socket(
-		AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+	gates->listener = gate_socket();
 	if (err < 0 || gates->listener < 0)
 		return err < 0 ? err : gates->listener;
 	unlink(address.sun_path);
@@ -784,6 +789,7 @@ int sched_spawn_porter(struct petal_sched *sched)
 	const struct petal_sched_spec spec = {
 		.behave = behave,
 		.state = sched,
+		.traps_exits = true, /* so no other process can end it */
 		.first = { READY, sizeof(ready), &ready },
 	};
 

@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_ACTORS_SCHED_GATE_LAYOUT_H
+#define PETAL_ACTORS_SCHED_GATE_LAYOUT_H
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "actors/sched.h"
+#include "actors/sched/letter.h"
+#include "rings/pipe.h"
+#include "shm/kernel/descriptor.h"
+#include "shm/segment.h"
+
+/**
+ * DOC: gate_layout - what the two sides of a gate share, and how they greet
+ *
+ * A side is a scheduler (gate.h), or a router that plays a process of another
+ * host (fabric/router/gates.h). The caller makes the rings.
+ *
+ *    packet                  from, to               descriptors
+ *    struct gate_hello       caller, scheduler      doorbell, rings
+ *    struct gate_far_hello   scheduler, router      doorbell, rings
+ *    struct gate_hello       the answer to both     doorbell
+ *
+ * A router sleeps in epoll, so it adds an eventfd as the last descriptor.
+ * Before it hangs up, it sends a last hello with the reason.
+ */
+
+#define GATE_RING_BYTES (UINT64_C(1) << 18)
+#define GATE_ROWS 64u /* rows of flags */
+#define GATE_ROW 8u   /* flags in a row, which is a cache line */
+
+/* The flags of one side. */
+struct gate_side {
+	struct petal_u64 full[GATE_ROWS][GATE_ROW]; /* addresses; 0: none */
+};
+
+struct gate_shared {
+	struct gate_side sides[2]; /* of the caller, and of the other */
+				   /* The two rings follow. */
+};
+
+/*
+ * The head of a letter in the ring. The type of its record has the letter's
+ * flags.
+ */
+struct gate_head {
+	uint64_t to;
+	uint64_t from;
+	uint64_t deadline_ns; /* monotonic, of this host */
+	uint32_t request;
+	uint32_t type;
+};
+
+static_assert(sizeof(struct gate_side) == 4096, "layout");
+static_assert(sizeof(struct gate_head) == 32, "layout");
+static_assert(sizeof(struct gate_head) + PETAL_LETTER_LENGTH_MAX <=
+		      GATE_RING_BYTES / 4 - PETAL_PIPE_HEADER_BYTES,
+	      "the longest message has room, with its trace");
+
+/* "PETALGAT" in memory. */
+#define GATE_MAGIC UINT64_C(0x5441474c41544550)
+#define GATE_LAYOUT 3u
+#define GATE_AFAR 1
+/* The router's socket, beside the homes. No process can have this name. */
+#define GATE_ROUTER "@router"
+#define GATE_FAR_BYTES (PETAL_SCHED_NAME_BYTES + 64u)
+
+struct gate_hello {
+	uint64_t magic;
+	uint32_t layout;
+	/*
+	 * 0: between two schedulers. GATE_AFAR: from a router, or from a
+	 * scheduler that will use the router's eventfd. < 0: why the gate ends.
+	 */
+	int32_t word;
+	uint64_t porter;
+	char name[PETAL_SCHED_NAME_BYTES];
+};
+
+struct gate_far_hello {
+	struct gate_hello hello;
+	char far[GATE_FAR_BYTES]; /* "till@n2" */
+};
+
+static_assert(sizeof(struct gate_hello) == 56, "layout");
+static_assert(sizeof(struct gate_far_hello) == 152, "layout");
+
+enum { GATE_FD_BELLS, GATE_FD_RINGS, GATE_FDS = 3 };
+
+static inline bool gate_hello_is_sound(const struct gate_hello *hello)
+{
+	return hello->magic == GATE_MAGIC && hello->layout == GATE_LAYOUT &&
+	       strnlen(hello->name, sizeof(hello->name)) < sizeof(hello->name);
+}
+
+/* The name of a process in a hello. A long "till@n2" becomes its hash. */
+static inline void gate_name(const char *process,
+			     char ret_name[PETAL_SCHED_NAME_BYTES])
+{
+	uint64_t hash = UINT64_C(14695981039346656037); /* FNV-1a */
+	size_t length = strlen(process);
+
+	if (length < PETAL_SCHED_NAME_BYTES) {
+		memcpy(ret_name, process, length + 1);
+		return;
+	}
+	for (; *process != 0; process++)
+		hash = (hash ^ (uint8_t)*process) * UINT64_C(1099511628211);
+	snprintf(ret_name, PETAL_SCHED_NAME_BYTES, "@%" PRIx64, hash);
+}
+
+/* ---- sockets ---- */
+
+static inline int gate_socket(void)
+{
+	return petal_descriptor_raise(socket(
+		AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+}
+
+/* Return: a socket; -ENOENT: nobody listens there; or another error. */
+static inline int gate_dial(const struct sockaddr_un *address)
+{
+	int fd = gate_socket(), err;
+
+	if (fd < 0 || connect(fd, (const struct sockaddr *)address,
+			      sizeof(*address)) == 0)
+		return fd;
+	err = errno == ECONNREFUSED ? -ENOENT : -errno;
+	close(fd);
+	return err;
+}
+
+static inline bool gate_is_same_user(int socket)
+{
+	struct ucred who;
+	socklen_t size = sizeof(who);
+
+	return getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &who, &size) == 0 &&
+	       who.uid == geteuid();
+}
+
+/* ---- rings ---- */
+
+static const struct petal_pipe_geometry gate_geometry = {
+	.data_bytes = GATE_RING_BYTES,
+};
+
+/* Where the ring of a side begins. The side 2 gives the size of all. */
+static inline uint64_t gate_ring_offset(unsigned side)
+{
+	return sizeof(struct gate_shared) +
+	       side * petal_pipe_bytes(&gate_geometry);
+}
+
+static inline uint8_t *gate_ring(const struct petal_segment *rings,
+				 unsigned side)
+{
+	return (uint8_t *)petal_segment_body(rings) + gate_ring_offset(side);
+}
+
+static inline int gate_rings_make(struct petal_segment *ret_rings)
+{
+	const struct petal_segment_options options = {
+		.name = "petalith gate",
+		.body_bytes = gate_ring_offset(2),
+	};
+	int err = petal_segment_open(&options, ret_rings);
+
+	for (unsigned side = 0; err == 0 && side < 2; side++)
+		err = petal_pipe_format(gate_ring(ret_rings, side),
+					&gate_geometry);
+	return err;
+}
+
+/* @side: 0: the caller. */
+static inline int gate_rings_attach(const struct petal_segment *rings,
+				    unsigned side, struct petal_pipe *ret_out,
+				    struct petal_pipe *ret_in)
+{
+	uint64_t bytes = petal_pipe_bytes(&gate_geometry);
+	int err;
+
+	if (petal_segment_body_bytes(rings) < gate_ring_offset(2))
+		return -PETAL_EGEOMETRY;
+	err = petal_pipe_attach(gate_ring(rings, side), bytes,
+				PETAL_PIPE_PRODUCER, ret_out);
+	if (err == 0)
+		err = petal_pipe_attach(gate_ring(rings, 1 - side), bytes,
+					PETAL_PIPE_CONSUMER, ret_in);
+	return err == 0 && ret_out->data_bytes != GATE_RING_BYTES
+		       ? -PETAL_EGEOMETRY
+		       : err;
+}
+
+#endif
