@@ -75,6 +75,9 @@ enum petal_router_flag {
  *	router is dead. 0: 60 s.
  * @say: gets a sentence about each event that an operator should know. It must not call the router.
  * @context: the first argument of @say
+ * @homes: the directory of the homes of schedulers (actors/sched.h). Their actors can then find
+ *	ACTOR@PROCESS@NODE, and @exports also names processes. Actors wait for a broken link for
+ *	@patience_ms, by default 5 s. A thread must call petal_router_step(). NULL: no actors.
  */
 struct petal_router_options {
 	uint32_t size;
@@ -91,6 +94,7 @@ struct petal_router_options {
 	uint32_t patience_ms;
 	void (*say)(void *context, const char *sentence);
 	void *context;
+	const char *homes;
 };
 
 struct petal_router;

@@ -717,7 +717,7 @@ if with_tests
 
   if with_fabric and with_arena and with_bench and microhttpd_dep.found() and sanitize == 'none'
     foreach walk : ['channels', 'clusters', 'embedding', 'hosts', 'others', 'pipelines', 'readme',
-                    'schedulers', 'sources', 'native']
+                    'schedulers', 'sources', 'native', 'actors']
       test('pages-' + walk, find_program('apart'),
         args: [files('pages/run.py'), walk, meson.project_build_root()],
         suite: walk in ['native', 'sources'] ? 'install' : 'system',
@@ -859,6 +859,13 @@ if with_tests and with_fabric
         timeout: patience * seconds)
     endforeach
   endforeach
+
+  test('router_actors',
+    executable('router_actors_test', 'unit/fabric/router_actors_test.c',
+      dependencies: [router_static_dep, cmocka_dep]),
+    suite: 'unit',
+    priority: 60,
+    timeout: patience * 60)
 endif
 
 if with_tests and with_bench

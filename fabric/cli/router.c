@@ -25,6 +25,7 @@ enum setting {
 	NODE,
 	KEY,
 	FOLDER,
+	HOMES,
 	PROVIDER,
 	CONNECTIONS,
 	PATIENCE, /* texts */
@@ -38,8 +39,9 @@ enum setting {
 };
 
 static const char *const names[SETTINGS] = {
-	"node",   "key",  "folder", "provider", "connections", "patience",
-	"listen", "peer", "export", "in-clear", "spin",        "overwrite",
+	"node",        "key",      "folder",    "homes", "provider",
+	"connections", "patience", "listen",    "peer",  "export",
+	"in-clear",    "spin",     "overwrite",
 };
 
 struct wishes {
@@ -64,9 +66,11 @@ static void usage(FILE *to)
 	      "  --peer NODE=ADDRESS  a node that programs of this host may name\n"
 	      "  --folder DIR         the channels' folder (default: PETAL_CHANNEL_DIR, or\n"
 	      "                       /dev/shm/petalith.UID)\n"
+	      "  --homes DIR          carry actors, too, for schedulers with a home in DIR;\n"
+	      "                       --export then also names their processes\n"
 	      "  --connections N      connections to each peer for large messages (default 4)\n"
 	      "  --patience SECONDS   how long publishers wait for a lossless subscriber whose\n"
-	      "                       link is broken (default 60)\n"
+	      "                       link is broken (default 60), and actors (default 5)\n"
 	      "  --in-clear           TCP only proves the key, and encrypts nothing\n"
 	      "  --spin               wait in a loop, which uses a whole CPU\n"
 	      "  --provider NAME      libfabric's provider for rdma:// addresses\n"
@@ -107,7 +111,7 @@ static int file_set(struct petal_settings *settings, const char *section,
 	if (setting == SETTINGS)
 		return petal_settings_unknown(
 			settings, "[router]", name,
-			"node, key, folder, provider, connections, patience, listen, peer, "
+			"node, key, folder, homes, provider, connections, patience, listen, peer, "
 			"export, in-clear, spin, overwrite");
 	if (setting >= IN_CLEAR)
 		return petal_settings_bool(settings, name, value,
@@ -253,6 +257,7 @@ static int wishes_serve(const struct wishes *wishes)
 		.exports = wishes->texts[EXPORT],
 		.key_file = wishes->texts[KEY],
 		.folder = wishes->texts[FOLDER],
+		.homes = wishes->texts[HOMES],
 		.provider = wishes->texts[PROVIDER],
 		.say = say,
 	};

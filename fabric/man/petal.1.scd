@@ -763,11 +763,16 @@ as for *petal channels*. The page docs/hosts.md describes its columns and keys.
 *--folder* _DIR_
 	The folder of the channels, as for *petal channel*. A folder has at most one router.
 
+*--homes* _DIR_
+	Carry actors, too, for the schedulers of this user that have their home in _DIR_. *--export*
+	then also names their processes. The page docs/actors.md has an example.
+
 *--connections* _N_
 	Connections to each peer for channels with messages above 64 KiB, up to 64. Default: 4.
 
 *--patience* _SECONDS_
 	How long publishers wait for a lossless subscriber whose link is broken. Default: 60.
+	Actors wait as long for a broken link, but by default for 5 seconds.
 
 *--in-clear*
 	TCP only proves the key, and encrypts nothing. Both routers of a link need this option.

@@ -296,6 +296,8 @@ static void frame_hear(struct router_link *link,
 		   (link->state == LINK_GREETING)) {
 		link_refuse(link,
 			    "a frame that the connection does not expect");
+	} else if (frame->mirror == ROUTER_GATE_MIRROR) {
+		gates_hear(link, frame);
 	} else if (frame->mirror) {
 		mirrors_hear(link, frame);
 	} else if (frame->type == PETAL_FRAME_HELLO) {
@@ -379,6 +381,7 @@ void link_receive(struct router_link *link)
 
 void link_end(struct router_link *link)
 {
+	gates_leave(link);
 	if (link->lookup) {
 		router_unwatch(link->router, lookup_fd(link->lookup));
 		lookup_free(link->lookup);

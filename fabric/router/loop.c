@@ -65,6 +65,7 @@ static bool work(struct petal_router *router)
 {
 	bool has_more = mirrors_pump(router);
 
+	has_more |= gates_pump(router);
 	reap(router);
 	for (struct router_link *link = router->links; link;
 	     link = link->next) {
@@ -159,6 +160,7 @@ static void chores(struct petal_router *router)
 	peers_chores(router);
 	reap(router);
 	stubs_chores(router);
+	gates_chores(router);
 }
 
 /* ---- events ---- */
@@ -247,6 +249,7 @@ static int timeout_ms(uint64_t timeout_ns)
 static bool sleep_prepare(struct petal_router *router)
 {
 	mirrors_arm(router, true);
+	gates_arm(router);
 	return !work(router) && !carriers_poll(router, true);
 }
 

@@ -3,6 +3,8 @@ router_sources = files(
   'carriers.c',
   'cxl.c',
   'cxl_carrier.c',
+  'homes.c',
+  'letters.c',
   'link.c',
   'loop.c',
   'mirrors.c',

@@ -214,7 +214,7 @@ static void link_enter(struct router_mirror *mirror, struct router_link *link,
 
 void mirror_attach(struct router_mirror *mirror, struct router_link *link)
 {
-	if (link->last_id == UINT32_MAX) {
+	if (link->last_id == ROUTER_GATE_MIRROR - 1) {
 		link_fail(link, -ENOLINK,
 			  "the connection has used all numbers of mirrors");
 		return;
@@ -233,7 +233,7 @@ void mirror_attach(struct router_mirror *mirror, struct router_link *link)
 		    mirror->name.name);
 }
 
-static bool is_exported(const struct petal_router *router, const char *name)
+bool router_is_exported(const struct petal_router *router, const char *name)
 {
 	const char *list = router->exports, *word;
 
@@ -283,7 +283,7 @@ static void far_open(struct router_mirror *mirror,
 			mirror, -PETAL_EVERSION,
 			"the router '%s' is too old for this kind of channel",
 			router->node);
-	else if (!is_exported(router, mirror->file))
+	else if (!router_is_exported(router, mirror->file))
 		mirror_fail(mirror, -EACCES,
 			    "the node '%s' does not export '%s': expected the "
 			    "option --export %s for its router",

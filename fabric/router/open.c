@@ -275,6 +275,8 @@ static int start(struct petal_router *router,
 	if (!err)
 		err = descriptors_open(router);
 	if (!err)
+		err = gates_open(router, options);
+	if (!err)
 		err = peers_add(router, options->peers);
 	return err ? err : listeners_add(router, options->listen);
 }
@@ -347,6 +349,7 @@ void petal_router_close(struct petal_router *router)
 			    router->node);
 	}
 	mirrors_reap(router);
+	gates_close(router);
 	peers_free(router);
 	tls_fini(router);
 	if (router->status_fd >= 0 && !router->is_removed) {

@@ -26,6 +26,7 @@
  *    records.c    the kind of mirror for queues and broadcasts
  *    requests.c   the kind of mirror for calls
  *    stubs.c      the channels that programs of this host have opened as NAME@NODE
+ *    gates.h      actors across hosts: homes.c and letters.c
  *    status.c     the report for `petal router status`
  *    loop.c       steps, and embedded channels
  *    open.c       options
@@ -38,6 +39,7 @@
 #define ROUTER_NODE_BYTES (PETAL_FAR_NODE_MAX + 1)
 #define ROUTER_LISTENERS 16u
 #define ROUTER_BUCKETS 64u
+#define ROUTER_GATE_MIRROR UINT32_MAX /* in all frames of gates */
 #define ROUTER_TICK_NS PETAL_MS(500)
 /* A longer message moves its mirror to a lane for large messages. */
 #define ROUTER_SMALL_BYTES (64u << 10)
@@ -189,6 +191,7 @@ struct petal_router {
 	struct router_peer *peers;
 	struct router_link *links;
 	struct router_mirror *mirrors;
+	struct router_gates *gates; /* NULL: the router serves no schedulers */
 	struct router_guest
 		*guests; /* the channels of petal_router_open_channel() */
 
@@ -329,6 +332,7 @@ void mirror_send(struct router_mirror *mirror, struct petal_frame *frame);
 void mirror_send_piece(struct router_mirror *mirror, struct petal_frame *frame,
 		       const void *message);
 void mirror_attach(struct router_mirror *mirror, struct router_link *link);
+bool router_is_exported(const struct petal_router *router, const char *name);
 void mirrors_hear(struct router_link *link, const struct petal_frame *frame);
 /* Return: whether there is more to do at once. */
 bool mirrors_pump(struct petal_router *router);
@@ -344,6 +348,19 @@ void stubs_scan(struct petal_router *router);
 void stub_check(struct router_mirror *mirror);
 /* Attaches the mirrors whose links are up. */
 void stubs_chores(struct petal_router *router);
+
+/* ---- homes.c and letters.c ---- */
+
+int gates_open(struct petal_router *router,
+	       const struct petal_router_options *options);
+void gates_hear(struct router_link *link, const struct petal_frame *frame);
+/* Pauses the gates of a link that ends. */
+void gates_leave(struct router_link *link);
+void gates_arm(struct petal_router *router);
+/* Return: whether there is more to do at once. */
+bool gates_pump(struct petal_router *router);
+void gates_chores(struct petal_router *router);
+void gates_close(struct petal_router *router);
 
 /* ---- status.c ---- */
 

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fabric/router/gates.h"
 #include "fabric/router/report.h"
 #include "shm/crc32c.h"
 
@@ -97,6 +98,29 @@ static void mirror_add(struct router_report *report,
 		COPY(row->problem, mirror->text);
 }
 
+/* A gate counts as a channel with the name of its called process. */
+static void gate_add(struct router_report *report,
+		     const struct router_gate *gate)
+{
+	struct router_link_report *row =
+		gate->is_joined ? row_find(report, gate->node, gate->is_near)
+				: NULL;
+	uint64_t held = bytes_used(&gate->held);
+	/* Fewer bytes get their credit late, because nobody waits for it. */
+	uint64_t unconfirmed = gate->unconfirmed_bytes < GATE_CREDIT_BYTES
+				       ? 0
+				       : gate->unconfirmed_bytes;
+
+	if (!row)
+		return;
+	if (unconfirmed + held >
+	    row->waiting + row->unconfirmed_bytes + row->held_bytes)
+		COPY(row->channel, gate->is_near ? gate->there : gate->here);
+	row->channels++;
+	row->unconfirmed_bytes += unconfirmed;
+	row->held_bytes += held;
+}
+
 void status_write(struct petal_router *router)
 {
 	uint64_t since_ns = router->now_ns - router->status_ns + 1;
@@ -134,6 +158,10 @@ void status_write(struct petal_router *router)
 		if (mirror->watch)
 			mirror_add(report, mirror);
 	}
+	for (const struct router_gate *gate =
+		     router->gates ? router->gates->first : NULL;
+	     gate; gate = gate->next)
+		gate_add(report, gate);
 	bytes = sizeof(*report) + report->count * sizeof(report->links[0]);
 	report->crc = petal_crc32c(0, (const uint8_t *)report + checked,
 				   bytes - checked);

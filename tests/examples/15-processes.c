@@ -7,6 +7,12 @@
  *    cc 15-processes.c $(pkg-config --cflags --libs petalith) && ./a.out
  *
  * Prints how many apples are left after each sale, and how the store has ended, and exits with 0.
+ *
+ * The two processes can also run on two hosts, each with a router (docs/actors.md). Then you end
+ * the store yourself:
+ *
+ *    ./a.out market HOMES
+ *    ./a.out till HOMES store@market@NODE
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -28,12 +34,12 @@
 enum { OPEN = 1, BUY };
 
 static struct petal_sched *sched;
-static char directory[] = "/tmp/15-processes-XXXXXX";
+static const char *directory, *store_name = "store@market";
 
 /* Schedulers with a home in this directory find each other. */
 static int settle(const char *name)
 {
-	char home[64];
+	char home[256];
 	const struct petal_sched_options options = {
 		.threads = 1,
 		.home = home,
@@ -95,11 +101,16 @@ static int buy(struct petal_address store)
 
 static int open_till(struct petal_address *ret_store)
 {
-	int err = petal_sched_find(sched, "store@market", ret_store);
+	int err = petal_sched_find(sched, store_name, ret_store);
 
 	/* The store may not have started yet. */
 	if (err == -ENOENT)
 		return petal_sched_after(sched, PETAL_MS(10), OPEN, NULL, 0);
+	if (err < 0 && err != -EAGAIN) {
+		fprintf(stderr, "15-processes: cannot find %s: %s\n",
+			store_name, petal_strerror(err));
+		_exit(EXIT_FAILURE);
+	}
 	if (err == 0)
 		err = petal_sched_monitor(sched, *ret_store);
 	return err == 0 ? buy(*ret_store) : err;
@@ -145,7 +156,8 @@ static int trade(pid_t market)
 	if (err < 0)
 		return err;
 	sem_wait(&sold_out);
-	kill(market, SIGKILL);
+	if (market > 0)
+		kill(market, SIGKILL);
 	sem_wait(&closed);
 	petal_sched_close(sched);
 	return 0;
@@ -161,15 +173,15 @@ static void clean_up(void)
 	rmdir(directory);
 }
 
-int main(void)
+static int run_both(void)
 {
+	static char path[] = "/tmp/15-processes-XXXXXX";
 	pid_t parent = getpid(), market;
 	int err;
 
-	sem_init(&sold_out, 0, 0);
-	sem_init(&closed, 0, 0);
-	if (mkdtemp(directory) == NULL)
-		return EXIT_FAILURE;
+	directory = mkdtemp(path);
+	if (directory == NULL)
+		return -errno;
 	market = fork();
 	if (market == 0)
 		keep_store(parent);
@@ -177,6 +189,30 @@ int main(void)
 	if (market > 0)
 		waitpid(market, NULL, 0);
 	clean_up();
+	return err;
+}
+
+static int run_one(int argc, char **argv)
+{
+	if (argc == 3 && strcmp(argv[1], "market") == 0) {
+		directory = argv[2];
+		keep_store(getppid());
+	}
+	if (argc != 4 || strcmp(argv[1], "till") != 0)
+		return -EINVAL;
+	directory = argv[2];
+	store_name = argv[3];
+	return trade(0);
+}
+
+int main(int argc, char **argv)
+{
+	int err;
+
+	setvbuf(stdout, NULL, _IOLBF, 0);
+	sem_init(&sold_out, 0, 0);
+	sem_init(&closed, 0, 0);
+	err = argc == 1 ? run_both() : run_one(argc, argv);
 	if (err < 0)
 		fprintf(stderr, "15-processes: %s\n", petal_strerror(err));
 	return err < 0 ? EXIT_FAILURE : EXIT_SUCCESS;

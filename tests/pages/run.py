@@ -16,6 +16,7 @@ import sys
 import tempfile
 
 sys.dont_write_bytecode = True
+import actors  # noqa: E402
 import bindings  # noqa: E402
 import clusters  # noqa: E402
 import library  # noqa: E402
@@ -29,6 +30,7 @@ WALKS = {
     "readme": (one_host.readme, ["README.md"]),
     "channels": (library.channels, ["docs/channels.md"]),
     "hosts": (library.hosts, ["docs/hosts.md"]),
+    "actors": (actors.actors, ["docs/actors.md"]),
     "embedding": (library.embedding, ["docs/embedding.md"]),
     "native": (bindings.native, ["docs/cpp.md", "docs/rust.md"]),
     "pipelines": (one_host.pipelines, ["docs/pipelines.md"]),

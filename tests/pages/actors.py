@@ -1,0 +1,49 @@
+"""The walk through the page about actors on two hosts."""
+
+import os
+import signal
+
+from hosts import make_hosts
+from page import ROOT
+from shell import expect
+
+
+def kill(job):
+    os.killpg(job.process.pid, signal.SIGKILL)
+    job.wait()
+
+
+def actors(shell, actors):
+    page = actors
+    n1, n2 = make_hosts(shell.folder.parent, {"n1": "10.0.0.1", "n2": "10.0.0.2"})
+    n1.write("15-processes.c", (ROOT / "tests/examples/15-processes.c").read_text())
+    n1.do(page.block("cc 15-processes.c").replace("n2:", f"n2:{n2.folder}/"))
+    far_router, market = page.lines("--export market")
+    near_router, till = page.lines("--peer n2")
+
+    def ended(job, reason):
+        expect(job.says(f"the store has ended: {reason}").wait() == 0, "the status 0")
+
+    n1.do(f"mkdir homes\n{till}", "cannot find store@market@n2", status=1)
+    far = n2.start(far_router).says("listening at")
+    near = n1.start(near_router).says("linked to")
+
+    store = n2.start(market)
+    buyer = n1.start(till).says("2 left\n1 left\n0 left\n")
+    kill(store)
+    ended(buyer, "Owner died")
+
+    # The new router does not know the till's gate, and says so at once.
+    store = n2.start(market)
+    buyer = n1.start(till).says("0 left\n")
+    kill(far)
+    far = n2.start(far_router).says("listening at")
+    ended(buyer, "No route to host")
+    kill(store)
+
+    store = n2.start(market)
+    buyer = n1.start(till).says("0 left\n")
+    kill(near)
+    ended(buyer, "No route to host")
+    kill(store)
+    far.interrupt()
