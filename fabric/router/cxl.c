@@ -31,8 +31,8 @@
 
 /* A sleep that is shorter than this costs more than it saves. */
 #define NAP_MIN_NS PETAL_US(10)
-#define NAP_MAX_NS PETAL_MS(8)
-/* Without a stream, only a call can come. */
+#define NAP_MAX_NS PETAL_MS(20)
+/* Without a stream, or without the other side, no message can come. */
 #define NAP_ALONE_NS PETAL_MS(50)
 
 static size_t least(size_t a, size_t b)
@@ -391,7 +391,7 @@ uint64_t petal_cxl_nap_ns(const struct petal_cxl *cxl, uint64_t now_ns)
 	if (cxl->has_moved || now_ns < cxl->moved_ns || nap_ns < NAP_MIN_NS)
 		return 0;
 	for (unsigned i = 0; i < PETAL_CXL_LANES; i++) {
-		if (cxl->streams[i] != NULL)
+		if (cxl->streams[i] != NULL && has_met(cxl))
 			most_ns = NAP_MAX_NS;
 	}
 	return nap_ns < most_ns ? nap_ns : most_ns;
