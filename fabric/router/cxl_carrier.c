@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -401,9 +402,11 @@ static unsigned cxl_poll(struct router_stream *stream, unsigned wanted,
 	unsigned found = 0;
 	uint64_t nap_ns;
 
-	(void)will_sleep;
 	/* A stream that has seen this round already begins the next one. */
 	if (s->round == device->round) {
+		/* A program that shares this CPU may be about to answer. */
+		if (will_sleep && stream->nap_ns == 1)
+			sched_yield();
 		device->round++;
 		device->now_ns = petal_clock_now_ns();
 		petal_cxl_step(&device->cxl, device->now_ns);
