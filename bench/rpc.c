@@ -61,6 +61,7 @@ int main(int argc, char **argv)
 	if (status == 0 && has_option(argv, "help")) {
 		puts("Between two hosts: Petalith's channels beside TCP, TLS, gRPC and libfabric");
 		petal_options_extras_print(rpc_options);
+		puts("  --report DIR          also write plots, JSON and .hgrm files");
 	}
 	return status;
 }

@@ -168,18 +168,22 @@ static int measure(struct contest_run *run, struct contest_entry *entry,
 	struct petal_pair *pair = &entry->who->pair;
 	uint64_t cpu_before_ns;
 	uint64_t cpu_after_ns;
+	uint64_t before_uj;
 	int err;
 
 	err = warm_up(entry, petal_clock_now_ns() + leg_ns / 8);
+	before_uj = petal_machine_energy_uj();
 	if (err == 0)
 		err = petal_pair_cpu_ns(pair, &cpu_before_ns);
 	if (err == 0)
 		err = count_trips(run, entry, leg_ns);
 	if (err == 0)
 		err = petal_pair_cpu_ns(pair, &cpu_after_ns);
-	if (err == 0)
-		entry->cpu_ns += cpu_after_ns - cpu_before_ns;
-	return err;
+	if (err != 0)
+		return err;
+	entry->cpu_ns += cpu_after_ns - cpu_before_ns;
+	petal_energy_add(&entry->energy, before_uj, run->leg.count);
+	return 0;
 }
 
 /* What the server says of itself is nearer to the cause than a lost peer. */
@@ -287,6 +291,7 @@ static void entry_reset(struct contest_entry *entry)
 	entry->ratios.count = 0;
 	entry->wall_ns = 0;
 	entry->cpu_ns = 0;
+	entry->energy = (struct petal_energy){ 0 };
 }
 
 static void entry_fini(struct contest_entry *entry)

@@ -20,6 +20,7 @@ struct contest_entry {
 	uint64_t trips;             /* over both ways of waiting */
 	uint64_t wall_ns;
 	uint64_t cpu_ns;
+	struct petal_energy energy;
 	int fault;
 };
 

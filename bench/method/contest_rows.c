@@ -40,6 +40,7 @@ static void fill_row(struct petal_row *row, const struct contest_run *run,
 {
 	petal_row_take(row, entry->total);
 	row->rounds = entry->rounds;
+	row->energy_nj_per_msg = petal_energy_nj(&entry->energy);
 	if (entry->wall_ns > 0)
 		row->msgs_per_s = (double)row->n * 1e9 / (double)entry->wall_ns;
 	if (row->n > 0)

@@ -195,3 +195,21 @@ uint64_t petal_machine_energy_uj(void)
 	globfree(&found);
 	return sum_uj;
 }
+
+void petal_energy_add(struct petal_energy *energy, uint64_t before_uj,
+		      uint64_t messages)
+{
+	uint64_t after_uj = petal_machine_energy_uj();
+
+	if (after_uj <= before_uj)
+		return;
+	energy->uj += after_uj - before_uj;
+	energy->messages += messages;
+}
+
+double petal_energy_nj(const struct petal_energy *energy)
+{
+	return energy->messages
+		       ? (double)energy->uj * 1e3 / (double)energy->messages
+		       : 0;
+}

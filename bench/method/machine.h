@@ -41,4 +41,17 @@ bool petal_machine_judge(const struct petal_machine *machine,
  */
 uint64_t petal_machine_energy_uj(void);
 
+/** struct petal_energy - the energy of the legs in which it was known; all zero at first */
+struct petal_energy {
+	uint64_t uj;
+	uint64_t messages;
+};
+
+/** petal_energy_add() - add a leg that ends now, and that began with the counters at @before_uj */
+void petal_energy_add(struct petal_energy *energy, uint64_t before_uj,
+		      uint64_t messages);
+
+/** petal_energy_nj() - nanojoules for each message; 0 if unknown */
+double petal_energy_nj(const struct petal_energy *energy);
+
 #endif

@@ -46,6 +46,7 @@ struct entry {
 	unsigned rounds;
 	uint64_t records;
 	uint64_t cpu_ns;
+	struct petal_energy energy;
 };
 
 struct run {
@@ -172,10 +173,11 @@ static int run_leg(struct run *run, unsigned s, unsigned l,
 	struct course course = { .system = system,
 				 .window = run->legs[l].window };
 	uint64_t leg_ns = run->options.leg_ns / (s == 0 ? 2 : 1);
-	uint64_t before_ns;
+	uint64_t before_ns, before_uj;
 	int err = system->begin(system, &run->legs[l]);
 
 	petal_histogram_init(run->scratch);
+	before_uj = petal_machine_energy_uj();
 	before_ns = cpu_ns(run, system);
 	if (err == 0)
 		err = run_course(run, &course, leg_ns, &ret_score->rate);
@@ -185,6 +187,7 @@ static int run_leg(struct run *run, unsigned s, unsigned l,
 		return err;
 	entry->cpu_ns += cpu_ns(run, system) - before_ns;
 	entry->records += course.answered;
+	petal_energy_add(&entry->energy, before_uj, course.answered);
 	petal_histogram_merge(entry->total, run->scratch);
 	ret_score->p50_ns = (double)petal_histogram_quantile(
 		run->scratch, PETAL_HISTOGRAM_P50);
@@ -491,6 +494,7 @@ static int print_entry(struct run *run, unsigned s, unsigned l)
 	if (row.msgs_per_s > 0)
 		petal_row_take(&row, entry->total);
 	row.cpu_ns_per_msg = (double)entry->cpu_ns / (double)entry->records;
+	row.energy_nj_per_msg = petal_energy_nj(&entry->energy);
 	row.floor_ratio = petal_ratios_median(&entry->ratios);
 	return petal_row_print(&run->sink, &row);
 }

@@ -188,8 +188,8 @@ static void take_round(const struct rpc_caller *caller, struct rpc_entry *entry,
 		entry->cpu_ns[host] +=
 			growth(before[host].cpu_ns, after[host].cpu_ns);
 	if (here_uj > 0 && (there_uj > 0 || !has_two)) {
-		entry->energy_uj += here_uj + there_uj;
-		entry->energy_answered += board->answered;
+		entry->energy.uj += here_uj + there_uj;
+		entry->energy.messages += board->answered;
 	}
 	snprintf(entry->version, sizeof(entry->version), "%s", board->version);
 }
@@ -282,9 +282,7 @@ static void fill_row(struct petal_row *row, const struct rpc_entry *entry)
 	row->far_cpu_ns_per_msg = (double)entry->cpu_ns[1] / answered;
 	row->cpu_ns_per_msg =
 		(double)(entry->cpu_ns[0] + entry->cpu_ns[1]) / answered;
-	if (entry->energy_answered > 0)
-		row->energy_nj_per_msg = (double)entry->energy_uj * 1e3 /
-					 (double)entry->energy_answered;
+	row->energy_nj_per_msg = petal_energy_nj(&entry->energy);
 }
 
 static int print_row(struct rpc_caller *caller, const struct rpc_entry *entry,

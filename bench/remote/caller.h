@@ -36,8 +36,8 @@ struct rpc_entry {
 	/* The result of each round: the median with one request under way, else 1 / rate. */
 	double cost_ns[PETAL_OPTIONS_ROUNDS_MAX];
 	uint64_t answered, unsent, wall_ns, cpu_ns[2];
-	uint64_t energy_uj,
-		energy_answered; /* of the rounds in which both hosts told it */
+	struct petal_energy
+		energy; /* of the rounds in which both hosts told it */
 	struct petal_histogram samples;
 };
 

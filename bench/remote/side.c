@@ -9,6 +9,7 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "bench/method/machine.h"
@@ -151,6 +152,7 @@ int rpc_side_open(struct rpc_side *side)
 	void *board;
 
 	side->news_fd = side->end.ready_fd = -1;
+	prctl(PR_SET_CHILD_SUBREAPER, 1);
 	if (err < 0)
 		return err;
 	side->end.folder = side->nest.dir;
@@ -240,8 +242,13 @@ void rpc_side_explain(const struct rpc_side *side, int err,
 void rpc_side_close(struct rpc_side *side)
 {
 	static const int signals[] = { SIGINT, SIGTERM, SIGHUP };
+	unsigned count = side->nest.count;
 
 	petal_nest_close(&side->nest);
+	/* The children of a server, such as its router, hold the port until they have ended. */
+	for (unsigned i = 0; i < count; i++)
+		while (waitpid(-side->nest.children[i], NULL, 0) > 0)
+			;
 	/* Between two legs, a signal may end the program at once. */
 	for (size_t i = 0; i < sizeof(signals) / sizeof(*signals); i++)
 		signal(signals[i], SIG_DFL);

@@ -46,9 +46,10 @@ static int ring_connect(struct rpc_end *end)
 		return -errno;
 	signal(SIGTERM, stop);
 	snprintf(ours.name, sizeof(ours.name), "bench-rpc-%08x", number);
-	if (err == 0)
-		err = petal_ring_create(&ours.node, ours.name, DATA_BYTES, NULL,
-					0);
+	if (err < 0)
+		return rpc_fail(end, err, "no petald answers in '%s': %s",
+				end->dir, petal_strerror(err));
+	err = petal_ring_create(&ours.node, ours.name, DATA_BYTES, NULL, 0);
 	ours.exists = err == 0;
 	while (ours.exists && !is_stopped &&
 	       !petal_clock_has_come(deadline_ns) &&
@@ -129,8 +130,7 @@ static void ring_finish(struct rpc_end *end)
 
 #define WAY(its_level, number)                                                                 \
 	{                                                                                      \
-		.name = "petal-ring", .question = "cluster",                                   \
-		.level = (its_level),                                                          \
+		.name = "petal-ring", .question = "put", .level = (its_level),                 \
 		.remark =                                                                      \
 			"a record until it has this level; the CPU time lacks that of petald", \
 		.variant = (number), .is_local = true, .only_sleeps = true,                    \

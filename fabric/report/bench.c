@@ -122,6 +122,7 @@ struct report {
 	char *options[CLI_BENCH_OPTIONS_MAX];
 	unsigned option_count;
 	bool plots_missing;
+	bool is_one; /* the command names one program, and then its options */
 	bool prints; /* the terminal gets the table, too */
 };
 
@@ -158,7 +159,8 @@ static int report_program(struct report *report, FILE *page,
 
 	if (!rows)
 		return -ENOMEM;
-	fprintf(stderr, "petal: bench %s\n", program->name);
+	if (!report->is_one)
+		fprintf(stderr, "petal: bench %s\n", program->name);
 	err = run_one(report, program, rows);
 	/* A program that has failed in one row may have measured the others. */
 	if (err == 0 || (err == -ECHILD && json_array_size(rows) > 1)) {
@@ -202,7 +204,8 @@ static int report_run(struct report *report)
 		fputs("petal: some plots are missing, because gnuplot is not installed "
 		      "(package gnuplot-nox)\n",
 		      stderr);
-	printf("%s/index.html\n", report->directory);
+	printf("%s%s/index.html\n", report->prints ? "\n" : "",
+	       report->directory);
 	return err;
 }
 
@@ -247,7 +250,7 @@ static int report_parse_one(struct report *report, int argc, char **argv)
 		return -EINVAL;
 	report->directory = argv[at + 1];
 	report->count = 1;
-	report->prints = true;
+	report->is_one = report->prints = true;
 	for (int i = 1; i < argc; i++) {
 		if (strcmp(argv[i], "--json") == 0)
 			report->prints = false;

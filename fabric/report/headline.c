@@ -8,6 +8,8 @@
 
 /* Below this factor, two figures of one run are called equal. */
 #define SAME 1.05
+/* Below this share of a fixed rate, a contender works at its full speed. */
+#define KEEPS_UP 0.9
 
 enum kind { OURS, PEER, FLOOR };
 enum measure { TIME, RATE, CPU };
@@ -22,6 +24,8 @@ static enum kind kind_of(const struct petal_row *row)
 /* With many messages under way at full speed, a latency only tells the length of the queue. */
 static enum measure measure_of(const struct petal_row *row)
 {
+	if (row->msgs_per_s < KEEPS_UP * (double)row->due_per_s)
+		return RATE;
 	if (row->p50_ns > 0 &&
 	    (row->window <= 1 || row->due_per_s > 0 || row->msgs_per_s <= 0))
 		return TIME;

@@ -157,6 +157,7 @@ static void print_last(const struct petal_table *table, FILE *out)
 {
 	const struct petal_row *row = &table->rows[table->count - 1];
 	char label[PETAL_TABLE_LABEL_BYTES], who[PETAL_TABLE_COLUMNS];
+	int width = NAME_COLUMNS;
 
 	if (table->count == 1)
 		print_heading(out, row->two_hosts);
@@ -165,10 +166,10 @@ static void print_last(const struct petal_table *table, FILE *out)
 		 !petal_table_alike(row, row - 1))
 		fputc('\n', out);
 	petal_table_label(row, label);
-	snprintf(who, sizeof(who), "%-*.37s %.60s", NAME_COLUMNS, row->impl,
-		 label);
-	if (strlen(who) > WHO_COLUMNS)
-		snprintf(who, sizeof(who), "%.37s %.60s", row->impl, label);
+	/* A long case takes the room that its name leaves. */
+	while (width > 0 && (size_t)width + 1 + strlen(label) > WHO_COLUMNS)
+		width--;
+	snprintf(who, sizeof(who), "%-*.37s %.60s", width, row->impl, label);
 	if (strlen(who) > WHO_COLUMNS)
 		fprintf(out, " %s\n %*s", who, WHO_COLUMNS, "");
 	else
