@@ -15,11 +15,18 @@
 
 /* --- views ---------------------------------------------------------------- */
 
+/* @at and the width are multiples of 8, so the compiler joins 8 stamps at once. */
 void view_join(struct view *into, const struct view *from, unsigned at)
 {
-	for (unsigned i = at; i < width; i++)
-		into->at[i] = into->at[i] > from->at[i] ? into->at[i]
-							: from->at[i];
+	_Static_assert(CLOCKS % 8 == 0, "the clocks are whole vectors");
+
+	for (size_t i = at, end = width; i < end; i += 8) {
+		uint16_t *ours = &into->at[i], theirs[8];
+
+		memcpy(theirs, &from->at[i], sizeof(theirs));
+		for (size_t j = 0; j < 8; j++)
+			ours[j] = ours[j] > theirs[j] ? ours[j] : theirs[j];
+	}
 }
 
 static void view_copy(struct view *into, const struct view *from)

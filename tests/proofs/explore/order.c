@@ -124,19 +124,24 @@ static const struct explore_model *who_notices(unsigned edge, bool is_excused,
 	/* What has a reason to go unnoticed is not searched for to the end. */
 	uint64_t searched =
 		options.weakened.searched / (is_excused ? EXCUSED_LESS : 1);
-	struct explore_budget budget = options.weakened;
+	uint64_t random = options.weakened.random, seed = options.weakened.seed;
+	/* The cheap looks at all of them before the thorough one at any. */
+	const struct explore_budget budgets[] = {
+		{ .random = random / 100, .seed = seed },
+		{ .random = random / 10, .seed = seed },
+		{ .random = random, .seed = seed },
+		{ .searched = searched, .seed = seed },
+	};
 
-	/* The cheap look at all of them before the thorough one at any. */
-	for (unsigned pass = 0; pass < 2; pass++) {
-		budget.random = pass == 0 ? options.weakened.random : 0;
-		budget.searched = pass == 0 ? 0 : searched;
+	for (size_t pass = 0; pass < sizeof(budgets) / sizeof(*budgets);
+	     pass++) {
 		for (unsigned i = 0; explore_models[i]; i++) {
 			const struct explore_model *model = explore_models[i];
 			struct explore_result result;
 
 			if (!passes[i][edge])
 				continue;
-			run(model, &budget, &result);
+			run(model, &budgets[pass], &result);
 			if (!result.failed)
 				continue;
 			snprintf(ret_what, bytes, "%s", result.what);
