@@ -16,11 +16,17 @@ import sys
 import threading
 import time
 
+from proofs.fuzz import build
+
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-FLAGS = ["-std=gnu17", "-g", "-D_GNU_SOURCE", "-I", ".", "-Wall", "-Wextra",
-         "-Wshadow", "-Wstrict-prototypes", "-Wmissing-prototypes", "-Wundef",
-         "-Wvla", "-Wpointer-arith", "-Wcast-align", "-Wwrite-strings",
-         "-Wimplicit-fallthrough"]
+FLAGS = ["-Wstrict-prototypes", "-Wmissing-prototypes", "-Wpointer-arith", "-Wcast-align",
+         "-Wwrite-strings", "-Wimplicit-fallthrough"]
+# The calls of step_tick() use the stack below the stack pointer.
+COUNTED = ["-DSTEP_COUNTED=1", "-mno-red-zone"]
+INSTRUCTION = re.compile(r"^\t[a-z].*", re.MULTILINE)
+# These are stepped by the trap flag. A trap before rdtsc lets each short pause end at once, so
+# that the same seed gives the same run.
+TRACED = re.compile(r"\t(rep (stos|movs)|rdtsc|(call|jmp)\t_*(mem|str)\w*@PLT)")
 # Whether a keeper is dead is for the subject to say.
 WRAPPED = ["-Wl,--wrap=petal_peer_identify"]
 INCLUDE = re.compile(r'^\s*#\s*include\s+"([^"]+)\.h"', re.MULTILINE)
@@ -62,25 +68,27 @@ def needed(program):
     return sorted(sources)
 
 
-def compiled(build, program, cc, optimise):
+def translate_counted(root, command, target):
+    """Compiles a source so that it counts its instructions: see step.h."""
+    def counted(match):
+        trace = "\tcall step_trace\n" if TRACED.match(match[0]) else ""
+        return f"\tcall step_tick\n{trace}{match[0]}"
+
+    text = subprocess.run([*command, "-S", "-o", "-"], cwd=root, check=True,
+                          stdout=subprocess.PIPE, text=True).stdout
+    if not command[-1].endswith("/step.c"):
+        text = INSTRUCTION.sub(counted, text)
+    subprocess.run([command[0], "-x", "assembler", "-c", "-", "-o", target],
+                   input=text, text=True, check=True)
+
+
+def compiled(top, program, cc, optimise, counted=False):
     """Returns the program, built by one compiler in one way."""
-    label = f"{cc}{optimise}"
-    place = build / "proofs" / label
-    objects = []
-
-    def compile_one(source):
-        target = place / (source.replace("/", "_") + ".o")
-        subprocess.run([cc, optimise, *FLAGS, "-c", source, "-o", target],
-                       cwd=ROOT, check=True)
-        return target
-
-    place.mkdir(parents=True, exist_ok=True)
-    with concurrent.futures.ThreadPoolExecutor(len(processors())) as pool:
-        objects = list(pool.map(compile_one, needed(program)))
+    place = top.resolve() / "proofs" / f"{cc}{optimise}{'-counted' * counted}"
+    made = build.objects(ROOT, place, cc, [optimise, *FLAGS, *COUNTED * counted],
+                         needed(program), translate_counted if counted else build.translate)
     # Bound at once, or stepping would lead through the dynamic linker.
-    subprocess.run([cc, *objects, "-Wl,-z,now", *WRAPPED, "-o",
-                    place / program], check=True)
-    return place / program
+    return build.program(place, program, cc, made, ["-Wl,-z,now", *WRAPPED])
 
 
 def kinds(only):

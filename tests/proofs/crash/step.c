@@ -15,6 +15,10 @@
 
 #define TRAP_FLAG 0x100
 
+#ifndef STEP_COUNTED
+#define STEP_COUNTED 0
+#endif
+
 enum mode {
 	MODE_FREE,   /* until a mark */
 	MODE_RUN,    /* some instructions */
@@ -36,6 +40,40 @@ static struct step_control *control;
 static uint8_t *before;
 static uint64_t count_before;
 static bool any_before;
+
+/*
+ * For counted code: see step.h. Neither function changes a register or an
+ * arithmetic flag. step_tick() stops before the next instruction if the count
+ * has run out. From 0 it never does: in the parent, and in a child that runs
+ * freely. step_trace() sets the trap flag until the next step_tick().
+ */
+__attribute__((used)) static uint64_t ticks_left;
+__attribute__((used)) static uint64_t trace_flag;
+extern const char step_tick[], step_tick_due[];
+
+__asm__(".pushsection .text\n"
+	".globl step_tick, step_tick_due, step_trace\n"
+	"step_tick:\n"
+	"	pushq %rcx\n"
+	"	movq ticks_left(%rip), %rcx\n"
+	"	leaq -1(%rcx), %rcx\n"
+	"	movq %rcx, ticks_left(%rip)\n"
+	"	jrcxz 1f\n"
+	"	popq %rcx\n"
+	"	ret\n"
+	"1:	popq %rcx\n"
+	"	int3\n"
+	"step_tick_due:\n"
+	"	ret\n"
+	"step_trace:\n"
+	"	pushfq\n"
+	"	pushq %rcx\n"
+	"	movq trace_flag(%rip), %rcx\n"
+	"	orq %rcx, 8(%rsp)\n"
+	"	popq %rcx\n"
+	"	popfq\n"
+	"	ret\n"
+	".popsection\n");
 
 void step_watch(const struct step_watched *what)
 {
@@ -100,6 +138,29 @@ static void on_trap(int number, siginfo_t *info, void *context)
 		registers[REG_EFL] &= ~(greg_t)TRAP_FLAG;
 }
 
+/* In counted code, each step costs a trap only between step_trace() and step_tick(). */
+static void on_counted_trap(int number, siginfo_t *info, void *context)
+{
+	greg_t *registers = ((ucontext_t *)context)->uc_mcontext.gregs;
+	uintptr_t place = (uintptr_t)registers[REG_RIP];
+
+	(void)number;
+	if (place == (uintptr_t)step_tick) {
+		registers[REG_EFL] &= ~(greg_t)TRAP_FLAG;
+		return;
+	}
+	if (info->si_code != SI_KERNEL && --ticks_left != 0)
+		return;
+	/* The place of interest is that of the caller. */
+	if (place == (uintptr_t)step_tick_due)
+		memcpy(&place, (void *)(uintptr_t)registers[REG_RSP],
+		       sizeof(place));
+	control->place = place;
+	kill(getpid(), SIGSTOP);
+	ticks_left = control->left;
+	trace_flag = TRAP_FLAG;
+}
+
 static bool is_in(const void *address, const void *range, uint64_t bytes)
 {
 	return (uint64_t)((const uint8_t *)address - (const uint8_t *)range) <
@@ -124,7 +185,8 @@ static void on_fault(int number, siginfo_t *info, void *context)
 static void child_run(void (*run)(void *argument), void *argument)
 {
 	static const int ours[] = { SIGALRM, SIGBUS, SIGABRT };
-	struct sigaction trap = { .sa_sigaction = on_trap,
+	struct sigaction trap = { .sa_sigaction = STEP_COUNTED ? on_counted_trap
+							       : on_trap,
 				  .sa_flags = SA_SIGINFO };
 	struct sigaction fault = { .sa_sigaction = on_fault,
 				   .sa_flags = SA_SIGINFO };
@@ -194,7 +256,8 @@ static enum step told(struct step_child *child, enum mode mode, uint64_t count,
 	shared->done = 0;
 	kill(child->pid, SIGCONT);
 	step = awaited(child);
-	*ret_done = shared->done;
+	/* A counted child tells nothing when it ends. */
+	*ret_done = STEP_COUNTED ? count : shared->done;
 	if (step != STEP_RUNNING)
 		forget(child);
 	return step;

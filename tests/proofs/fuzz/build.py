@@ -2,6 +2,7 @@
 # project has not: again only what has changed since.
 
 import concurrent.futures
+import fcntl
 import os
 import subprocess
 
@@ -66,15 +67,22 @@ def is_new(root, target):
                for path in paths)
 
 
-def objects(root, place, cc, flags, sources):
+def translate(root, command, target):
+    subprocess.run([*command, "-c", "-o", target], cwd=root, check=True)
+
+
+def objects(root, place, cc, flags, sources, how=translate):
     """Compiles what is not new. The objects, in the order of the sources."""
     place.mkdir(parents=True, exist_ok=True)
 
     def one(source):
         target = place / (source.replace("/", "_")[:-2] + ".o")
-        if not is_new(root, target):
-            subprocess.run([cc, *FLAGS, *flags, "-MD", "-c", source,
-                            "-o", target], cwd=root, check=True)
+        # Another proof or thread may want the same object.
+        with open(target.with_suffix(".lock"), "wb") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            if not is_new(root, target):
+                how(root, [cc, *FLAGS, *flags, "-MMD", "-MT", "object", "-MF",
+                           target.with_suffix(".d"), source], target)
         return target
 
     lanes = len(os.sched_getaffinity(0))
