@@ -5,6 +5,7 @@
  */
 #include "tests/check.h"
 
+#include <dlfcn.h>
 #include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
@@ -153,7 +154,9 @@ static void begin__process_1_stays_behind(void **state)
 	(void)state;
 	if (as_first(number) == PETAL_TEST_SKIPPED)
 		skip();
-	assert_int_equal(as_first(number), 2);
+	/* ThreadSanitizer starts a thread in each process, and that of process 1 has the 2. */
+	assert_int_equal(as_first(number),
+			 dlsym(RTLD_DEFAULT, "__tsan_init") ? 3 : 2);
 	assert_int_equal(as_first(tell_first), 128 + SIGTERM);
 	assert_int_equal(as_first(leave_orphan), 42);
 }
