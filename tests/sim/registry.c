@@ -218,9 +218,10 @@ static int apply(struct sim *sim, const struct swap *swap,
 	*ret_version = swap->key == OTHER_KEY ? 0 : sim->versions[swap->key];
 	if (swap->key == OTHER_KEY || *ret_version != swap->expected)
 		return -PETAL_ECONFLICT;
-	*SIM_PUSH(sim->entries) =
-		(struct sim_entry){ swap->key, swap->length,
-				    strndup(swap->value, swap->length) };
+	*SIM_PUSH(sim->entries) = (struct sim_entry){
+		swap->key, swap->length,
+		memcpy(calloc(1, swap->length + 1), swap->value, swap->length)
+	};
 	*ret_version = sim->entries.count;
 	sim->versions[swap->key] = swap->length > 0 ? *ret_version : 0;
 	if (swap->key == NODES_KEY) {
