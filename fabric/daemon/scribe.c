@@ -49,11 +49,14 @@ static void *thread_main(void *arg)
 static bool await(struct daemon_scribe *s, uint64_t age_ns)
 {
 	struct timespec end = petal_clock_timespec(s->begun_ns + age_ns);
+	int value;
 
 	while (s->busy && sem_clockwait(&s->done, CLOCK_MONOTONIC, &end) != 0) {
 		if (errno != EINTR)
 			return false;
 	}
+	/* ThreadSanitizer does not know sem_clockwait(). This call shows it the hand-over. */
+	sem_getvalue(&s->done, &value);
 	s->busy = false;
 	return true;
 }
