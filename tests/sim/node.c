@@ -122,9 +122,9 @@ static void world_say(const struct replica *d, enum daemon_level level,
 	struct sim_node *node = sim_node_of(d);
 
 	(void)level;
+	sim_tell(node->sim, "n%u: %s", node->id, text);
 	node->was_full |= strstr(text, "no room for the old log") != NULL ||
 			  strstr(text, "drops its copy before") != NULL;
-	sim_tell(node->sim, "n%u: %s", node->id, text);
 	/* The wire of 0.2.0 may send an answer by a new connection, before its HELLO. */
 	if (node->sim->has_old_wire &&
 	    strstr(text, "a message of node") != NULL)
