@@ -522,6 +522,23 @@ proofs_built = {
   'power': 600,
 }
 
+# The quick proofs take turns. First, those that compute run together. Then kill runs alone, which
+# also ends the first turn. Then those that mostly wait for real nodes run together. A proof that
+# is not named here runs alone at the end, because it measures time or wants all CPUs.
+alone = {'is_parallel': false}
+proof_turn = {'mutants': {'priority': 5}, 'kill': alone + {'priority': 2}}
+foreach priority, names : {
+  '4': ['crash', 'hostile', 'interleave', 'lease', 'order'],
+  '3': ['corrupt', 'disk', 'model', 'replay', 'sim', 'stream'],
+  '1': ['consistency', 'demo', 'faults', 'nodes', 'pipeline'],
+}
+  foreach name : names
+    proof_turn += {name: {'priority': priority.to_int()}}
+  endforeach
+endforeach
+# These would share the ports of the loopback interface.
+proofs_apart = ['demo', 'faults', 'pipeline']
+
 # A subproject's tests are not those of the project that uses it.
 tests = get_option('tests').disable_auto_if(meson.is_subproject())
 cmocka_dep = dependency('cmocka', required: tests)
@@ -919,8 +936,7 @@ if with_tests
     test(name + '-proof', find_program('prove' / name),
       args: ['--quick', '--build', meson.project_build_root()],
       suite: 'prove',
-      is_parallel: false,
-      priority: seconds,
+      kwargs: proof_turn.get(name, alone),
       timeout: patience * seconds)
   endforeach
 endif
@@ -952,7 +968,7 @@ if with_tests and with_fabric
     args: ['--quick', '--build', meson.project_build_root()],
     depends: prove_sim,
     suite: 'prove',
-    is_parallel: false,
+    kwargs: proof_turn['sim'],
     timeout: patience * 600)
 endif
 
@@ -972,7 +988,7 @@ if with_tests
       args: ['--quick', '--build', meson.project_build_root()],
       depends: uses,
       suite: 'prove',
-      is_parallel: false,
+      kwargs: proof_turn.get(name, alone),
       timeout: patience * 300)
   endforeach
 endif
@@ -1105,12 +1121,11 @@ if with_tests and with_fabric
   traffic = [petal_router, executable('router-traffic', 'proofs/router/traffic.c',
     dependencies: libpetalith_dep)]
   foreach name, seconds : proofs
-    test(name + '-proof', find_program('prove' / name),
-      args: ['--quick', '--petal', petal],
+    test(name + '-proof', find_program(name in proofs_apart ? 'apart' : 'prove' / name),
+      args: [name in proofs_apart ? files('prove' / name) : [], '--quick', '--petal', petal],
       depends: [petald, name == 'faults' ? slow_disk : [], name == 'router' ? traffic : []],
       suite: 'prove',
-      is_parallel: false,
-      priority: seconds,
+      kwargs: proof_turn.get(name, alone),
       timeout: patience * seconds)
   endforeach
 
@@ -1124,11 +1139,14 @@ if with_tests and with_fabric
     'pipeline': petald,
     'scale': [petald, actors['tree']],
   }
-    test(name + '-proof', find_program('prove' / name),
-      args: ['--quick', '--build', meson.project_build_root()],
+    test(name + '-proof', find_program(name in proofs_apart ? 'apart' : 'prove' / name),
+      args: [
+        name in proofs_apart ? files('prove' / name) : [],
+        '--quick', '--build', meson.project_build_root(),
+      ],
       depends: [uses, petal, clients['successor']],
       suite: 'prove',
-      is_parallel: false,
+      kwargs: proof_turn.get(name, alone),
       timeout: patience * 300)
   endforeach
 endif
