@@ -78,6 +78,7 @@ static bool report_read(int fd, struct router_report *report, size_t size)
 			    petal_crc32c(0, (const uint8_t *)report + checked,
 					 bytes - checked))
 			return true;
+		usleep(2000);
 	}
 	return false;
 }

@@ -124,6 +124,9 @@ static ssize_t tcp_send(struct router_stream *stream, const struct iovec *parts,
 					parts->iov_len, MSG_NOSIGNAL)
 				 : sendmsg(stream->fd, &message, MSG_NOSIGNAL);
 
+	/* The peer may have said why it has closed, so receive() reports this end. */
+	if (length < 0 && (errno == EPIPE || errno == ECONNRESET))
+		return -EAGAIN;
 	return length < 0 ? -errno : length;
 }
 

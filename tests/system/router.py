@@ -118,7 +118,7 @@ def main():
     stop(running.pop())
     address = start("n2", "--config n2.conf", r"listening at (\S+)\n")[1]
     start("n1", f"--key key --peer n2={address}", "linked")
-    assert petal("channel receive --folder n2 orders --count 2").endswith("two\n")
+    petal("channel receive --folder n2 orders --count 2", "one\n", "two\n")
     stop(running.pop())
     os.remove("n2/+router")
     assert running[0].wait(LIMIT_S) == 1

@@ -142,8 +142,8 @@ send__a_full_channel_stops_its_sender_and_no_other_channel(void **state)
 	struct petal_channel_message message;
 	uint32_t words[1024] = { 0 };
 
-	/* Each of the two rings holds 63 of these messages. */
-	for (; words[0] < 120; words[0]++)
+	/* Each of the two rings holds 63 of these messages, and credit comes for at most 15 at once. */
+	for (; words[0] < 100; words[0]++)
 		assert_ok(petal_channel_send(slow, words, sizeof(words),
 					     WAIT_NS));
 	while (petal_channel_send(slow, words, sizeof(words), PETAL_MS(5)) == 0)
