@@ -658,6 +658,7 @@ if with_tests
         libpetalith_arena,
         libpetalith_node,
         libpetalith_fabric,
+        libpetalith_router,
       ],
       suite: 'install',
       timeout: patience * 120)

@@ -85,7 +85,7 @@ static bool report_read(int fd, struct router_report *report, size_t size)
 
 static json_t *router_of(const struct router_report *report, const char *folder)
 {
-	uint64_t now_ns = petal_clock_realtime_ns();
+	uint64_t now_ns = petal_clock_now_ns();
 	json_t *links = json_array();
 
 	for (uint32_t i = report->count; i-- > 0;)
@@ -150,9 +150,10 @@ static void link_row(const json_t *link, char *line)
 	snprintf(carrier, sizeof(carrier), "%.7s%s",
 		 is_up ? text(link, "carrier") : "down",
 		 json_is_true(json_object_get(link, "encrypted")) ? "+tls"
+		 : is_up                                          ? " clear"
 								  : "");
 	snprintf(line, CLI_ROUTER_LINE_BYTES,
-		 "  %-4s %-12s %-8s %7.0f %8.2f %8.2f %8" PRId64 " %8" PRId64
+		 "  %-4s %-12s %-10s %7.0f %8.2f %8.2f %8" PRId64 " %8" PRId64
 		 "%s%.16s%s%s",
 		 text(link, "direction"), text(link, "node"), carrier,
 		 (double)cli_view_number(link, "round_trip_ns") / 1e3,
@@ -183,7 +184,7 @@ static int router_line(const json_t *router, unsigned *index, char *line)
 	}
 	if (json_array_size(links) && (*index)-- == 0) {
 		snprintf(line, CLI_ROUTER_LINE_BYTES,
-			 "  %-17s %-8s %7s %8s %8s %8s %8s", "link", "carrier",
+			 "  %-17s %-10s %7s %8s %8s %8s %8s", "link", "carrier",
 			 "trip us", "out MB/s", "in MB/s", "channels",
 			 "waiting");
 		return 0;

@@ -299,7 +299,7 @@ void peers_accept(struct petal_router *router)
 			 err == -ENOBUFS)
 			listeners_rest(router, err);
 		else if (err != -EAGAIN && listener->why[0])
-			router_say_refusal(router, "refused a caller: %s",
+			router_say_refusal(router, "cannot accept a caller: %s",
 					   listener->why);
 	}
 	strangers_limit(router);

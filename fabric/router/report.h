@@ -37,7 +37,7 @@ struct router_report {
 	uint32_t crc; /* of all later bytes */
 	uint32_t count;
 	uint32_t pid;
-	uint64_t written_ns; /* by the time of day */
+	uint64_t written_ns; /* by petal_clock_now_ns() */
 	uint64_t refusals;
 	char node[64];
 	struct router_link_report links[];

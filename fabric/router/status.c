@@ -145,7 +145,7 @@ void status_write(struct petal_router *router)
 	router->status_ns = router->now_ns;
 	report->magic = ROUTER_REPORT_MAGIC;
 	report->pid = (uint32_t)getpid();
-	report->written_ns = petal_clock_realtime_ns();
+	report->written_ns = petal_clock_now_ns();
 	report->refusals = router->refusals;
 	COPY(report->node, router->node);
 	for (struct router_link *link = router->links; link;

@@ -70,6 +70,7 @@ void payloads_keep_their_bytes()
 	Receiver receiver("types");
 
 	sender.send("text");
+	CHECK(sender.flush());
 	sender.send(std::string("a\0b", 3));
 	sender.send(std::string_view("view"));
 	sender.send(std::vector<std::uint32_t>(5));

@@ -68,6 +68,7 @@ class Messages(Case):
         self.assertRaisesRegex(TimeoutError, "is 1, expected 2", publisher.wait_for_peers, 2, 0.01)
         self.assertIsNone(publisher.look().quantile(0.5))
         publisher.send(b"12345")
+        self.assertIsNone(publisher.flush(0))
         subscriber.receive(0)
         snapshot = petalith.look("test", folder=folder)
         self.assertEqual((snapshot.role, snapshot.sent, snapshot.sent_bytes), ("publish", 1, 5))

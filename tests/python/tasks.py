@@ -50,6 +50,7 @@ class Tasks(Case):
             await publisher.wait_for_peers()
             for number in range(10):
                 await publisher.send_array(large(number))
+            await publisher.flush()
 
         filming, seen = asyncio.create_task(film()), []
         async for frame in subscriber.arrays():

@@ -63,6 +63,7 @@ fn payloads_keep_their_bytes() -> io::Result<()> {
 
     sender.send(&[], FOREVER)?;
     sender.send(bytes_of(&tick), FOREVER)?;
+    sender.flush(FOREVER)?;
     drop(sender.claim(8, FOREVER)?);
     let mut claim = sender.claim(100, FOREVER)?;
     claim.truncate(16);
