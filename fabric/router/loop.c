@@ -359,6 +359,8 @@ static void host_leave(struct petal_far_host *host,
 	guest = *at;
 	if (!guest)
 		return;
+	/* The channel's last requests or answers may not have left yet. */
+	work(router_of(host));
 	router_unwatch(router_of(host), petal_channel_fd(channel));
 	*at = guest->next;
 	free(guest);

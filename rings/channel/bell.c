@@ -19,6 +19,8 @@
 #include "shm/barrier.h"
 #include "shm/kernel/descriptor.h"
 
+#define BEHIND_REQUESTS 4u
+
 /* The name of a channel contains neither "+" nor "~". */
 static void fifo_path(const struct petal_channel *channel,
 		      enum channel_side side, uint32_t index,
@@ -137,6 +139,22 @@ static void pollers_wake(struct petal_channel *channel,
 	errno = saved;
 }
 
+/* Whether an embedded router sends now. A server that is far behind sends its answers together. */
+static bool is_urgent(const struct petal_channel *channel)
+{
+	if (channel->mode != CHANNEL_SERVER)
+		return channel->mode == CHANNEL_WRITER;
+	for (uint32_t i = 0; i < channel->busy_count; i++) {
+		const struct channel_way *way = channel->busy[i];
+		uint64_t ticket = way->pos + BEHIND_REQUESTS - 1;
+
+		if (petal_load(&channel_slot(way, ticket)->ticket,
+			       PETAL_RELAXED) == ticket)
+			return false;
+	}
+	return true;
+}
+
 void channel_wake(struct petal_channel *channel, struct channel_bell *bell,
 		  bool all)
 {
@@ -146,9 +164,7 @@ void channel_wake(struct petal_channel *channel, struct channel_bell *bell,
 	if (all || petal_load(&bell->is_polled, PETAL_RELAXED))
 		pollers_wake(channel, bell);
 	if (channel->host && !all)
-		channel->host->push(channel->host,
-				    channel->mode == CHANNEL_WRITER ||
-					    channel->mode == CHANNEL_SERVER);
+		channel->host->push(channel->host, is_urgent(channel));
 }
 
 void channel_announce(struct petal_channel *channel)

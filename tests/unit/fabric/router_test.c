@@ -142,7 +142,7 @@ send__a_full_channel_stops_its_sender_and_no_other_channel(void **state)
 	struct petal_channel_message message;
 	uint32_t words[1024] = { 0 };
 
-	/* Each of the two rings holds 63 of these messages, and credit comes for at most 15 at once. */
+	/* Each of the two rings holds 63 of these messages, and a frame has at most 15. */
 	for (; words[0] < 100; words[0]++)
 		assert_ok(petal_channel_send(slow, words, sizeof(words),
 					     WAIT_NS));
@@ -219,6 +219,37 @@ ask__a_pool_answers_in_any_order_and_gets_no_cancelled_request(void **state)
 		petal_channel_close(servers[i]);
 	}
 	petal_channel_close(caller);
+}
+
+static void answer__of_an_embedded_server_leaves_without_a_wait(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_channel *server = near_open(f, "quotes",
+						 PETAL_CHANNEL_SERVE, 0),
+			     *caller;
+	struct petal_channel_message message;
+	uint32_t id;
+
+	/* The near router calls itself. */
+	assert_ok(petal_router_add_peer(f->near, "near",
+					petal_router_address(f->near, 0)));
+	caller = near_open(f, "quotes@near", PETAL_CHANNEL_CALL, 0);
+	for (int i = 0; i < 20; i++)
+		assert_ok(petal_channel_ask(caller, "?", 1, 0, WAIT_NS, &id));
+	for (int i = 0; i < 20; i++) {
+		assert_ok(petal_channel_next(server, &message, WAIT_NS));
+		assert_ok(petal_channel_answer(server, "42", 2));
+	}
+	for (const struct router_mirror *mirror = f->near->mirrors; mirror;
+	     mirror = mirror->next) {
+		if (!mirror->is_near)
+			assert_int_equal(mirror->step.sent,
+					 20 * (PETAL_MIRROR_HEAD_BYTES + 2));
+	}
+	for (int i = 0; i < 20; i++)
+		assert_ok(petal_channel_next(caller, &message, WAIT_NS));
+	petal_channel_close(caller);
+	petal_channel_close(server);
 }
 
 static void subscribe__replays_by_the_routers_descriptor(void **state)
@@ -408,6 +439,9 @@ static void open__takes_a_kept_seat_only_if_no_other_is_left(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(
+			answer__of_an_embedded_server_leaves_without_a_wait,
+			with_tls, tear_down),
 		cmocka_unit_test_setup_teardown(
 			peek__a_buffer_that_was_left_for_later_does_not_stay_pinned,
 			with_tls, tear_down),
