@@ -91,6 +91,12 @@ if with_bench
   savina_sources = files('actors.c', 'peers/erl.c', 'savina_bare.c', 'peers/savina_erl.c',
     'savina_petal.c')
   caf_dep = dependency('', required: false)
+  grpc_dep = dependency('', required: false)
+  # Packages are built without the other peers, but with gRPC.
+  if peers.disabled() and bench.enabled() and add_languages('cpp', native: false, required: false)
+    grpc_dep = dependency('grpc++', required: false)
+    with_grpc = grpc_dep.found()
+  endif
   if not peers.disabled() and add_languages('cpp', native: false, required: bench)
     grpc_dep = dependency('grpc++', required: bench)
     with_grpc = grpc_dep.found()
@@ -224,14 +230,7 @@ if with_bench
       dependencies: [bench_dep, grpc_dep], kwargs: bench_install)
   endif
 
-  # Packages are built without other peers, but with this one.
   if with_fabric
-    if peers.disabled() and bench.enabled()
-      add_languages('cpp', native: false)
-      grpc_dep = dependency('grpc++')
-    elif not with_grpc
-      grpc_dep = dependency('', required: false)
-    endif
     bench_remote_deps = [bench_dep, router_dep, libfabric_dep, sodium_dep, gnutls_dep,
       grpc_dep]
     bench_remote = static_library('petalith-bench-remote',

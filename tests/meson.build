@@ -714,7 +714,8 @@ if with_tests
       timeout: patience * 300)
   endif
 
-  if with_bench and with_fabric
+  # gRPC and libfabric are not built for the sanitizers.
+  if with_bench and with_fabric and sanitize == 'none'
     test('rpc-bench', find_program('apart'),
       args: [files('system/rpc_bench.sh'), petal],
       depends: bench_rpc_hosts,

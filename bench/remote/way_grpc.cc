@@ -93,6 +93,7 @@ int serve(rpc_end *end)
 	grpc::AsyncGenericService service;
 	grpc::ServerBuilder builder;
 	int port = 0, err = 0;
+	unsigned calls = 0;
 	void *tag;
 	bool ok;
 
@@ -108,6 +109,9 @@ int serve(rpc_end *end)
 	auto expect = [&] {
 		auto *call = new Served;
 
+		/* A client must not fill the memory with more calls than it has announced. */
+		if (++calls > 4 * end->leg->window + 64)
+			rpc_exit(end, -ENOBUFS);
 		service.RequestCall(&call->context, &call->stream, queue.get(),
 				    queue.get(), call);
 	};
@@ -123,6 +127,7 @@ int serve(rpc_end *end)
 
 		if (!ok || call->state == Served::FINISHED) {
 			delete call;
+			calls--;
 		} else if (call->state == Served::REQUESTED) {
 			expect();
 			call->state = Served::READING;

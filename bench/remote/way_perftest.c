@@ -32,7 +32,7 @@ static pid_t start(struct rpc_end *end, const char *host, int out_fd)
 {
 	char port[8], bytes[16];
 	const char *const argv[] = { "ib_write_lat", "-R",   "-F", "-H",
-				     "-n",           "5000", "-p", port,
+				     "-n",           "1000", "-p", port,
 				     "-s",           bytes,  host, NULL };
 
 	if (!has_device())
