@@ -413,13 +413,15 @@ static void tell_tenure(const struct replica *d, struct daemon_ring *ring)
 
 /*
  * Only results of takers fill more than half of a ring (fabric/protocol/room.h). Long ones may
- * leave no room for the result of the oldest message, and then only a larger ring helps.
+ * leave no room for the result of the oldest message, and then only a larger ring helps. A full
+ * journal has a log line of its own.
  */
 static void say_jam(const struct replica *d, struct daemon_ring *ring)
 {
 	const struct petal_primary *p = &ring->primary;
 
 	if (p->accepted.pos - p->trim_pos <= ring->config.data_bytes / 2 ||
+	    p->quota.stage >= PETAL_QUOTA_FULL ||
 	    p->trim_pos != ring->jam_pos || ring->jam_ns == 0) {
 		ring->jam_pos = p->trim_pos;
 		ring->jam_ns = d->now_ns;

@@ -581,11 +581,16 @@ static void recover(struct history *h, uint32_t node)
 			ring, h->is_reckless ? "true" : "false");
 }
 
+/* A node that has yet to see the present directory may forget the copy's when it does. */
 static bool tells(const struct daemon_marks *marks,
-		  const struct daemon_marks *copy, uint32_t node)
+		  const struct daemon_marks *copy, const struct sim_node *node)
 {
 	return marks != NULL &&
-	       daemon_marks_is_older(&copy->own, &marks->seen[node]);
+	       (memcmp(marks->seen[node->id].disk, node->drive.directory.uuid,
+		       DAEMON_MARKS_DISK_BYTES) == 0 ||
+		memcmp(marks->seen[node->id].disk, copy->own.disk,
+		       DAEMON_MARKS_DISK_BYTES) == 0) &&
+	       daemon_marks_is_older(&copy->own, &marks->seen[node->id]);
 }
 
 /*
@@ -603,9 +608,9 @@ static bool is_known_as_old(struct sim *sim, const struct sim_node *node)
 			sim_disk_marks(&other->drive.directory);
 
 		if (other != node &&
-		    (!tells(marks, copy, node->id) ||
+		    (!tells(marks, copy, node) ||
 		     (other->d != NULL &&
-		      !tells(&other->d->witness.marks, copy, node->id))))
+		      !tells(&other->d->witness.marks, copy, node))))
 			return false;
 	}
 	return copy != NULL;
@@ -856,13 +861,24 @@ static void end_faults(struct history *h)
 	while (!operator_is_free(h) && sim->errand.end_ns != 0);
 }
 
-/* A node may be removed just as a ring is created on it. */
-static bool has_removed_member(const struct sim *sim,
-			       const struct sim_ring *ring)
+/*
+ * Whether a member is as good as a lost disk. It may have been removed just as the ring was created
+ * on it. Or the registry names its kept memory, which has never had the ring: see may_speak() in
+ * fabric/replica/restore.c.
+ */
+static bool has_mute_member(const struct sim *sim, const struct sim_ring *ring)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		if (petal_nodes_find(&sim->list, ring->config.members[i]) ==
-		    NULL)
+		const struct sim_node *node =
+			&sim->nodes[ring->config.members[i]];
+		const struct daemon_ring *slot = sim_slot(node, ring);
+
+		if (petal_nodes_find(&sim->list, node->id) == NULL)
+			return true;
+		if (slot != NULL && node->d->resumed && ring->lost_disks > 0 &&
+		    strcmp(node->d->inc, ring->config.incs[i]) == 0 &&
+		    slot->role == DAEMON_BACKUP && slot->older == NULL &&
+		    !slot->backup.whole && !slot->backup.remembers)
 			return true;
 	}
 	return false;
@@ -886,7 +902,7 @@ static void help(struct history *h, const struct sim_ring *ring)
 		 log->primary.halted)
 		sim_kill(sim, node, SIM_POWER);
 	else if (sim_primary(sim, ring->index) == 0 &&
-		 (ring->lost_disks >= 2 || has_removed_member(sim, ring)))
+		 (ring->lost_disks >= 2 || has_mute_member(sim, ring)))
 		sim_ask(sim, node,
 			"{'op':'ring-recover','name':'r%u','accept_loss':true}",
 			ring->index);

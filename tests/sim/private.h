@@ -214,7 +214,7 @@ struct sim_node {
 		[SIM_RINGS]; /* since when it has joined a primary that lacks it */
 	bool was_full; /* it has given up a log, because its journal was full */
 	bool kept_quota; /* its load has fitted, at some time since its journal is full */
-	uint64_t unruled_bytes; /* that its rings have got while its quota did not count */
+	uint64_t unruled_bytes; /* that its rings have got, and that its quota could not stop */
 	unsigned doublings; /* of its journal_bytes, by the operator */
 };
 
