@@ -269,20 +269,22 @@ static void print_target(const struct target *target, bool json)
 			      : holds     ? "holds"
 					  : "missed";
 	const char *side = target->kind == SPEED ? "at least" : "at most";
+	char text[PETAL_TABLE_COLUMNS + 1];
 
+	snprintf(text, sizeof(text),
+		 " %-7s %-19s %6.6s %-13s %-7s  %-8s %-4g %s",
+		 questions[target->question].name, target->ours->name,
+		 petal_figure(PETAL_UNIT_COUNT, figure, "").text,
+		 units[target->kind], other, side, target->bound, verdict);
 	if (json)
 		printf("{\"target\":{\"bench\":\"hosts\",\"case\":\"%s\",\"impl\":\"%s\","
 		       "\"figure\":%.3f,\"unit\":\"%s\",\"other\":\"%s\",\"side\":\"%s\","
-		       "\"bound\":%g,\"verdict\":\"%s\"}}\n",
+		       "\"bound\":%g,\"verdict\":\"%s\",\"text\":\"%s\"}}\n",
 		       questions[target->question].name, target->ours->name,
 		       figure, units[target->kind], other, side, target->bound,
-		       verdict);
+		       verdict, text);
 	else
-		printf(" %-7s %-19s %6s %-13s %-7s  %-8s %-4g %s\n",
-		       questions[target->question].name, target->ours->name,
-		       petal_figure(PETAL_UNIT_COUNT, figure, "").text,
-		       units[target->kind], other, side, target->bound,
-		       verdict);
+		puts(text);
 }
 
 static bool is_asked(const struct petal_options *options,

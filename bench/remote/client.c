@@ -92,6 +92,11 @@ static int await(struct driver *driver, uint64_t deadline_ns,
 	driver->slots[slot].due_ns = 0;
 	driver->free[driver->free_count++] = slot;
 	driver->answered++;
+	/* Without this gap, the short pauses of the bulk would give most of the samples. */
+	if (driver->end.leg->bulk_bytes && !driver->end.is_bulk) {
+		poll(NULL, 0, 1);
+		*ret_now_ns = petal_clock_now_ns();
+	}
 	return 0;
 }
 

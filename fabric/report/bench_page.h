@@ -22,6 +22,9 @@ void cli_bench_row(const json_t *line, struct petal_row *ret_row);
 /** cli_bench_table() - add all rows to a table, as petal_table_add() does */
 int cli_bench_table(const json_t *rows, FILE *out, struct petal_table *table);
 
+/** cli_bench_targets() - write the line of each target that a program has judged */
+void cli_bench_targets(FILE *out, const json_t *rows, bool as_html);
+
 /** cli_bench_colour() - 0xRRGGBB: a blue for Petalith, an orange for peers, a grey for floors */
 unsigned cli_bench_colour(const struct petal_row *row, unsigned shade);
 

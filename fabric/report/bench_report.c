@@ -232,6 +232,7 @@ int cli_bench_report_add(FILE *page, const char *directory,
 	fputs(legend, page);
 	table_write(page, &table);
 	laws_write(page, rows);
+	cli_bench_targets(page, rows, true);
 	if (drawn == 0)
 		fprintf(page, "<p><img src=\"%s.svg\" alt=\"%s\"></p>\n",
 			program->name, program->question);

@@ -108,12 +108,38 @@ int cli_bench_table(const json_t *rows, FILE *out, struct petal_table *table)
 	return 0;
 }
 
+void cli_bench_targets(FILE *out, const json_t *rows, bool as_html)
+{
+	const json_t *line;
+	bool has_any = false;
+	size_t i;
+
+	json_array_foreach (rows, i, line) {
+		const char *text =
+			cli_bench_text(json_object_get(line, "target"), "text");
+
+		if (!*text)
+			continue;
+		if (!has_any)
+			fputs(as_html ? "<pre>" : "\n", out);
+		has_any = true;
+		if (as_html)
+			cli_bench_html(out, text);
+		else
+			fputs(text, out);
+		fputc('\n', out);
+	}
+	if (has_any && as_html)
+		fputs("</pre>\n", out);
+}
+
 int cli_bench_print(FILE *out, const json_t *rows)
 {
 	struct petal_table table = { 0 };
 	int err = cli_bench_table(rows, out, &table);
 
 	petal_table_finish(&table, out);
+	cli_bench_targets(out, rows, false);
 	return err;
 }
 
