@@ -156,8 +156,9 @@ static __attribute__((noinline)) int claim_wait(struct petal_channel *channel,
 	channel_wait_end(channel, wait);
 	channel->caller->wants_space = err == -ETIMEDOUT;
 	channel->was_rung = false;
-	/* This wait may have used up the wake-up for an answer. */
-	if (answered_find(channel) < channel->caller->open_count)
+	/* This wait may have used up the wake-up for an answer. A router does not wait here. */
+	if (!channel->is_routed &&
+	    answered_find(channel) < channel->caller->open_count)
 		channel_fd_poke(channel);
 	return err;
 }

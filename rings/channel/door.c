@@ -130,7 +130,10 @@ int channel_far_greet(struct petal_channel *channel)
 
 		if (!channel_far_knock(channel) && waited_ns > GRACE_NS)
 			return refuse_alone(channel, -ENOTCONN);
-		if (waited_ns > (reported_err(channel) ? GRACE_NS : VERDICT_NS))
+		/* The knock may have brought a refusal. */
+		if (waited_ns >
+			    (reported_err(channel) ? GRACE_NS : VERDICT_NS) &&
+		    !is_answered(channel, asked))
 			return 0;
 		while (!is_answered(channel, asked) &&
 		       channel_wait(channel, &wait) == 0)

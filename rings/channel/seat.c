@@ -281,6 +281,13 @@ int channel_seat_take(struct petal_channel *channel)
 		channel_repair_dead(channel);
 		err = seat_lock(channel, &index);
 	}
+	/*
+	 * A router must get all requests of its predecessor before any later one. So it tries again
+	 * while another program repairs that seat.
+	 */
+	if (!err && channel->is_routed && channel->mode == CHANNEL_SERVER &&
+	    index != 0)
+		err = -EAGAIN;
 	if (!err)
 		err = seat_make(channel, index);
 	/* A dead writer of records stays present, because its tail may lack its last record. */

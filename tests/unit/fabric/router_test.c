@@ -5,6 +5,7 @@
  */
 #include "tests/check.h"
 
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <pthread.h>
@@ -12,6 +13,7 @@
 #include <unistd.h>
 
 #include "fabric/router/private.h"
+#include "rings/channel/layout.h"
 
 #define WAIT_NS PETAL_S(100)
 
@@ -432,6 +434,81 @@ static void open__takes_a_kept_seat_only_if_no_other_is_left(void **state)
 	}
 }
 
+/* Otherwise later requests could overtake those that the dead router had taken. */
+static void serve__waits_while_a_dead_routers_seat_is_repaired(void **state)
+{
+	struct fixture *f = *state;
+	const struct petal_channel_setup setup = { .size = sizeof(setup),
+						   .folder = f->far_folder };
+	const struct flock lock = { .l_type = F_WRLCK,
+				    .l_start = CHANNEL_LOCK_SEAT(
+					    CHANNEL_READERS, 0),
+				    .l_len = 1 };
+	struct petal_channel *caller = far_open(f, "quotes", PETAL_CHANNEL_CALL,
+						0),
+			     *server;
+	struct petal_channel_message request;
+	char path[sizeof(f->far_folder) + 8];
+	uint64_t ticket;
+	uint32_t id;
+	int fd;
+
+	assert_ok(petal_far_sit("quotes", PETAL_CHANNEL_SERVE, &setup, 0, 0,
+				&server));
+	assert_ok(petal_channel_ask(caller, "one", 3, 0, WAIT_NS, &id));
+	assert_ok(petal_channel_ask(caller, "two", 3, 0, WAIT_NS, &id));
+	assert_ok(petal_far_request(server, &request, &ticket));
+	petal_far_abandon(server);
+
+	/* The caller's patrol has locked the seat, and is preempted. */
+	snprintf(path, sizeof(path), "%s/quotes", f->far_folder);
+	fd = open(path, O_RDWR | O_CLOEXEC);
+	assert_ok(fcntl(fd, F_OFD_SETLK, &lock));
+	assert_outcome(petal_far_sit("quotes", PETAL_CHANNEL_SERVE, &setup, 0,
+				     0, &server),
+		       -EAGAIN);
+	close(fd);
+	assert_ok(petal_far_sit("quotes", PETAL_CHANNEL_SERVE, &setup, 0, 0,
+				&server));
+	assert_ok(petal_far_request(server, &request, &ticket));
+	assert_text(&request, "one");
+	petal_channel_close(server);
+	petal_channel_close(caller);
+}
+
+/* Otherwise a router spins while it has space neither for a request nor for an answer. */
+static void ask__without_space_does_not_wake_its_own_router(void **state)
+{
+	static uint8_t large[1 << 19];
+	struct fixture *f = *state;
+	const struct petal_channel_setup setup = { .size = sizeof(setup),
+						   .folder = f->far_folder,
+						   .arena_bytes = 1 << 20 };
+	struct petal_channel *server, *caller;
+	struct petal_channel_message request;
+	uint32_t id;
+	char byte;
+	int fd, err;
+
+	assert_ok(petal_far_sit("quotes", PETAL_CHANNEL_CALL, &setup, 1, 0,
+				&caller));
+	server = far_open(f, "quotes", PETAL_CHANNEL_SERVE, 0);
+	assert_ok(petal_channel_ask(caller, "?", 1, 0, WAIT_NS, &id));
+	assert_ok(petal_channel_next(server, &request, 0));
+	assert_ok(petal_channel_answer(server, "42", 2));
+	fd = petal_channel_fd(caller);
+	while (read(fd, &byte, 1) == 1)
+		continue;
+	do
+		err = petal_channel_ask(caller, large, sizeof(large), 0,
+					WAIT_NS, &id);
+	while (!err);
+	assert_outcome(err, -ETIMEDOUT);
+	assert_int_equal(read(fd, &byte, 1), -1);
+	petal_channel_close(caller);
+	petal_channel_close(server);
+}
+
 #define BOTH(test)                                                  \
 	cmocka_unit_test_setup_teardown(test, with_tls, tear_down), \
 		cmocka_unit_test_setup_teardown(test, in_clear, tear_down)
@@ -447,6 +524,12 @@ int main(void)
 			with_tls, tear_down),
 		cmocka_unit_test_setup_teardown(
 			open__takes_a_kept_seat_only_if_no_other_is_left,
+			with_tls, tear_down),
+		cmocka_unit_test_setup_teardown(
+			serve__waits_while_a_dead_routers_seat_is_repaired,
+			with_tls, tear_down),
+		cmocka_unit_test_setup_teardown(
+			ask__without_space_does_not_wake_its_own_router,
 			with_tls, tear_down),
 		BOTH(send__a_full_channel_stops_its_sender_and_no_other_channel),
 		BOTH(send__channels_with_large_messages_get_connections_of_their_own),
