@@ -2,6 +2,7 @@
 
     carriers.py PETAL
 """
+import contextlib
 import json
 import os
 import pathlib
@@ -82,6 +83,7 @@ def carry(base, carrier, of_b, to_b):
     try:
         b.restart()
         a.restart()
+        until(a.links)  # A sender waits only for a second until its router runs.
         survive(base, a, b)
         large = os.urandom(5 << 20)
         (base / "large").write_bytes(large)
@@ -108,9 +110,12 @@ def refuse(base, words, *options):
 
 
 def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
+    """Below the ports that the kernel chooses, so no dial can take it while its router is down."""
+    for port in range(7601, 7701):
+        with socket.socket() as probe, contextlib.suppress(OSError):
+            probe.bind(("127.0.0.1", port))
+            return port
+    raise AssertionError("no port is free")
 
 
 def main():
