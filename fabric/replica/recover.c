@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "fabric/replica/end.h"
 #include "fabric/replica/epochs.h"
@@ -320,6 +321,27 @@ static int refuse_recovery(const struct replica *d,
 }
 
 /*
+ * A member that was far behind drops its log from memory, and gets the primary's. Until that is
+ * whole, only its disk has a log. Returns such a node, or 0.
+ */
+static uint32_t find_unread(const struct daemon_ring *ring)
+{
+	const struct replica *d = ring->daemon;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		uint32_t node = ring->config.members[i];
+		bool is_self = i == ring->self;
+
+		if ((is_self || d->peers[node].up) &&
+		    ring->failover.members[i].mute &&
+		    strcmp(is_self ? d->disk : d->peers[node].disk,
+			   ring->config.disks[i]) == 0)
+			return node;
+	}
+	return 0;
+}
+
+/*
  * Describes why the ring waits: for a node that may have more records, or for a
  * second member.
  */
@@ -337,6 +359,14 @@ static void describe_need(const struct daemon_ring *ring, int chosen,
 			 "acknowledged records that no other member has: "
 			 "start it, or repair its network; only if it is",
 			 awaited);
+	else if (find_unread(ring) != 0)
+		snprintf(
+			text, room,
+			"node %" PRIu32
+			" has no log in its memory, but may have one on "
+			"its disk: start its petald again; only if that does not help, "
+			"and the other logs are",
+			find_unread(ring));
 	else
 		snprintf(text, room,
 			 "two %s are needed, and only %snode %" PRIu32 " is "

@@ -374,6 +374,20 @@ static int journal_replay(struct petal_journal *journal,
 	return err;
 }
 
+/* Both files share one engine here, so the writes to the old file end first. */
+static int journal_open_anew(const struct petal_journal *journal,
+			     const struct petal_journal_options *options,
+			     enum petal_journal_engine engine,
+			     struct petal_journal **ret_anew)
+{
+	struct sim_node *node = node_of(journal->io);
+
+	while (node->drive.write_count > 0)
+		end_write(node);
+	node->drive.ended_count = 0;
+	return petal_journal_open_anew(journal, options, engine, ret_anew);
+}
+
 static void journal_wait(struct petal_journal *anew)
 {
 	if (node_of(anew->io)->drive.write_count > 0)
@@ -394,7 +408,7 @@ const struct replica_journal sim_journal = {
 	.is_stalled = petal_journal_is_stalled,
 	.uuid = petal_journal_uuid,
 	.stats = petal_journal_stats,
-	.open_anew = petal_journal_open_anew,
+	.open_anew = journal_open_anew,
 	.wait = journal_wait,
 	.replace = petal_journal_replace,
 	.close = petal_journal_close,

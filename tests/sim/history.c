@@ -906,6 +906,9 @@ static void help(struct history *h, const struct sim_ring *ring)
 		sim_ask(sim, node,
 			"{'op':'ring-recover','name':'r%u','accept_loss':true}",
 			ring->index);
+	else if (sim_primary(sim, ring->index) == 0 && ring->lost_disks > 0 &&
+		 slot != NULL && slot->failover.members[slot->self].mute)
+		sim_node_term(&sim->nodes[node]); /* as petal recover advises */
 }
 
 /* Another ring that stays closed may keep the oldest space of the journals. */

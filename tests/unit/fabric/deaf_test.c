@@ -122,6 +122,36 @@ static void new_ring__replaces_a_removed_member(void)
 	assert_false(is_member(last));
 }
 
+static bool has_dropped_its_log(const struct sim *self, unsigned node)
+{
+	const struct daemon_ring *slot =
+		sim_slot(&self->nodes[node], &self->rings[RING]);
+
+	return slot != NULL && slot->backup.counts.starts == 0 &&
+	       slot->backup.whole_pos > 0 && !slot->backup.remembers;
+}
+
+/* All memory and one disk are lost while a member begins to catch up. Two disks are left. */
+static void learner__votes_by_its_disk_after_a_restart(void)
+{
+	begin_at_rest(3);
+	sim_kill(sim, last, SIM_POWER);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK2);
+	sim_take(sim, RING);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK2);
+	sim_start(sim, last);
+	assert_true(sim_await(sim, has_dropped_its_log, last));
+	sim_kill(sim, first, SIM_POWER);
+	sim_kill(sim, other, SIM_DISK);
+	sim_start(sim, first);
+	sim_start(sim, other);
+	assert_waits(first, -PETAL_EDATALOSS, "start its petald again");
+	sim_kill(sim, last, SIM_PROCESS);
+	sim_start(sim, last);
+	assert_whole(sim, RING);
+	assert_int_equal(sim_take(sim, RING), 3 * BATCH);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -130,6 +160,7 @@ int main(void)
 		SCENE(heir__is_cut_off_from_the_leader),
 		SCENE(new_ring__loses_its_primary_at_once),
 		SCENE(new_ring__replaces_a_removed_member),
+		SCENE(learner__votes_by_its_disk_after_a_restart),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
