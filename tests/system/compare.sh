@@ -81,7 +81,7 @@ compare 0 old old rtt # Neither has it.
 
 for call in 'old' 'old nowhere' 'old /proc/version' 'bench old' \
 	'old old nothing' \
-	'old old queue -- 1 2 3 4 5 6 7 8 9 10 11 12 13 14'; do
+	"old old queue -- $(seq -s ' ' 30)"; do
 	# shellcheck disable=SC2086 # words
 	compare 2 $call
 	(($(wc -l <"$sandbox/errors") == 1)) ||

@@ -31,9 +31,9 @@ want = {(level, window, impl, wait)
         for level in ("mem2", "mem3", "disk2", "disk3")
         for window in (1, 256)
         for impl, wait in (("petal", "sleep"), ("bare-star", "sleep"),
-                           ("bare-star", "spin"))}
+                           ("bare-star", "spin"), ("full-star", "sleep"))}
 want |= {("mem2", 4, impl, "sleep")
-         for impl in ("petal", "bare-star", "bare-write")}
+         for impl in ("petal", "bare-star", "full-star", "bare-write")}
 want |= {("disk2", 256, f"device-{n}", "sleep") for n in (1, 3)}
 have = {(r["level"], r["window"], r["impl"], r["wait"]) for r in rows}
 assert have == want, have ^ want
