@@ -7,6 +7,7 @@
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/eventfd.h>
 #include <sys/time.h>
 #include <unistd.h>
@@ -18,7 +19,7 @@
 #define REPEAT_NS PETAL_S(60)
 
 /* For the signal handler. */
-static volatile sig_atomic_t caught;
+static volatile sig_atomic_t caught, is_opening_far;
 static struct petal_channel *volatile interrupted;
 static int stop_fd = -1;
 
@@ -26,6 +27,9 @@ static void on_end(int number)
 {
 	int before = errno;
 
+	/* Nothing interrupts an open, and nothing is sent yet. The router removes the stub. */
+	if (is_opening_far)
+		_exit(SIGNALLED + number);
 	caught = number;
 	eventfd_write(stop_fd, 1);
 	if (interrupted != NULL)
@@ -137,8 +141,10 @@ static int try_peers(struct cli_script *script, void *self, uint64_t timeout_ns)
 
 int cli_script_open(struct cli_script *script)
 {
-	int err = catch_signals();
+	int err;
 
+	is_opening_far = strchr(script->name, '@') != NULL;
+	err = catch_signals();
 	if (err < 0) {
 		cli_script_say(script, "cannot wait for signals: %s",
 			       petal_strerror(err));
@@ -147,6 +153,7 @@ int cli_script_open(struct cli_script *script)
 	script->stop_fd = stop_fd;
 	err = petal_channel_open_with(script->name, script->role,
 				      &script->setup, &script->channel);
+	is_opening_far = false;
 	if (err < 0) {
 		cli_script_fail(script, err);
 		return err == -EINVAL || err == -ENAMETOOLONG ? 2 : 1;

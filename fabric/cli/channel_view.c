@@ -28,6 +28,7 @@ struct round {
 	json_t *channels, *others, *routers;
 	const char *folder;
 	json_t *folder_text, *user;
+	json_t *router; /* of the folder; NULL: none runs */
 	struct cli_view_past *past;
 	size_t past_count, past_room;
 };
@@ -136,6 +137,41 @@ static void name_holder(const struct petal_channel_state *state,
 			 holder->is_foreign ? holder->host : "");
 }
 
+/* The router of NAME@NODE only stands for that node. Returns false if the cause is on this host. */
+static bool name_node(const struct round *round, const char *name,
+		      const struct petal_channel_state *state,
+		      char words[WORDS_BYTES])
+{
+	const char *node = strchr(name, '@');
+	const json_t *link;
+	size_t i, length;
+
+	if (node == NULL ||
+	    (state->role != PETAL_CHANNEL_SEND &&
+	     state->role != PETAL_CHANNEL_CALL) ||
+	    (state->holder != NULL && is_suspended(state->holder)))
+		return false;
+	length = strcspn(++node, "@");
+	json_array_foreach (json_object_get(round->router, "links"), i, link) {
+		const char *its = cli_ask_text(link, "node");
+
+		if (strlen(its) != length || strncmp(its, node, length) != 0 ||
+		    strcmp(cli_ask_text(link, "direction"), "to") != 0)
+			continue;
+		snprintf(words, WORDS_BYTES, ", because it %s the node '%s'",
+			 !json_is_true(json_object_get(link, "up"))
+				 ? "has no link to"
+			 : state->holder == NULL ||
+					 cli_ask_text(link, "problem")[0] !=
+						 '\0'
+				 ? "waits for"
+				 : "waits for the programs on",
+			 its);
+		return true;
+	}
+	return false;
+}
+
 static void add_hold(const struct round *round, const char *name,
 		     const struct petal_channel_snapshot *snapshot,
 		     json_t *channel)
@@ -147,9 +183,20 @@ static void add_hold(const struct round *round, const char *name,
 
 	put(channel, "waits_ns", state->held_ns);
 	put(channel, "held_ns", is_held ? state->held_ns : 0);
+	if (round->router == NULL && strchr(name, '@') != NULL &&
+	    (state->depth > 0 || state->writers > 0 || state->readers > 0)) {
+		json_object_set_new(
+			channel, "fault",
+			json_sprintf(
+				"channel %s/%s needs a router, but none runs: "
+				"start one by petal router",
+				json_string_value(round->folder_text), name));
+		return;
+	}
 	if (!is_held || state->held_ns < STUCK_NS)
 		return;
-	name_holder(state, words);
+	if (!name_node(round, name, state, words))
+		name_holder(state, words);
 	json_object_set_new(
 		channel, "fault",
 		json_sprintf("channel %s/%s has been held up for %s%s",
@@ -431,9 +478,10 @@ static void add_folder(void *self, const struct cli_folder *folder)
 	round->user = err < 0        ? json_string("")
 		      : user != NULL ? make_text(user->pw_name)
 				     : json_sprintf("%u", folder->owner);
+	round->router = cli_router_look(folder->path);
 	if (err == 0)
 		err = petal_channel_list(folder->path, add_file, round);
-	json_array_append_new(round->routers, cli_router_look(folder->path));
+	json_array_append_new(round->routers, round->router);
 	/* A default folder may go with its last channel. */
 	if (err < 0 && (err != -ENOENT || folder->err < 0))
 		add_other(round, "", err);

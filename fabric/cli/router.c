@@ -97,11 +97,25 @@ static void wish_set(struct wishes *wishes, enum setting setting,
 	free(before);
 }
 
+/* Whether each word of a list has a '='. The router checks the rest. */
+static bool are_peers(const char *list)
+{
+	while (*(list += strspn(list, ", \t")) != '\0') {
+		size_t length = strcspn(list, ", \t");
+
+		if (memchr(list, '=', length) == NULL)
+			return false;
+		list += length;
+	}
+	return true;
+}
+
 static int file_set(struct petal_settings *settings, const char *section,
 		    const char *name, const char *value)
 {
 	struct wishes *wishes = settings->self;
 	enum setting setting = NODE;
+	uint64_t number;
 
 	if (strcmp(section, "router") != 0)
 		return petal_settings_complain(settings, "the section", section,
@@ -116,6 +130,16 @@ static int file_set(struct petal_settings *settings, const char *section,
 	if (setting >= IN_CLEAR)
 		return petal_settings_bool(settings, name, value,
 					   &wishes->switches[setting]);
+	if ((setting == CONNECTIONS || setting == PATIENCE) &&
+	    !petal_settings_number(settings, name, value, 1,
+				   setting == PATIENCE
+					   ? PATIENCE_MAX_S
+					   : PETAL_ROUTER_CONNECTIONS_MAX,
+				   &number))
+		return 0;
+	if (setting == PEER && !are_peers(value))
+		return petal_settings_complain(settings, name, value,
+					       "NODE=ADDRESS, without blanks");
 	wish_set(wishes, setting, value);
 	return 1;
 }

@@ -205,6 +205,30 @@ void link_refuse(struct router_link *link, const char *what)
 	bye(link, -ENOLINK, theirs, ours);
 }
 
+/* ---- signs of life ---- */
+
+void link_ping(struct router_link *link)
+{
+	if (link->state != LINK_UP || link->ping_ns)
+		return;
+	link->ping_ns = petal_clock_now_ns();
+	link_put(link,
+		 &(struct petal_frame){ .type = PETAL_FRAME_PING,
+					.number = link->ping_ns },
+		 true);
+}
+
+uint64_t link_silence_ns(const struct router_link *link)
+{
+	uint64_t now_ns = link->router->now_ns;
+	uint64_t since_ns = link->ping_ns > link->heard_ns ? link->ping_ns
+							   : link->heard_ns;
+	bool is_asked = link->state == LINK_UP ? link->ping_ns != 0
+					       : link->stream != NULL;
+
+	return is_asked && now_ns > since_ns ? now_ns - since_ns : 0;
+}
+
 /* ---- the greeting ---- */
 
 static bool is_in_clear(const struct router_link *link)
@@ -253,11 +277,8 @@ static void hello_hear(struct router_link *link,
 		out_seal(link);
 		tls_end(link);
 	}
-	link->ping_ns = petal_clock_now_ns();
-	link_put(link,
-		 &(struct petal_frame){ .type = PETAL_FRAME_PING,
-					.number = link->ping_ns },
-		 true);
+	link_ping(link);
+	link->router->has_new_link = true;
 	router_chores_at(link->router, 0);
 }
 
@@ -269,6 +290,7 @@ void link_begin(struct router_link *link, struct router_stream *stream)
 
 	link->stream = stream;
 	link->state = LINK_PROVING;
+	link->heard_ns = link->router->now_ns;
 	link->due_ns = link->router->now_ns + GREETING_NS;
 	if (err)
 		carrier_fail(link, err);
@@ -370,6 +392,7 @@ void link_receive(struct router_link *link)
 	}
 	bytes->end += (size_t)length;
 	link->received += (uint64_t)length;
+	link->heard_ns = link->router->now_ns;
 	if (link->state != LINK_UP)
 		greeting_go_on(link);
 	if (link->state != LINK_UP)

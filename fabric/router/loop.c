@@ -140,11 +140,7 @@ static void tick(struct petal_router *router)
 		if (!pings || link->state != LINK_UP || link->lane > 0 ||
 		    link->ping_ns)
 			continue;
-		link->ping_ns = petal_clock_now_ns();
-		link_put(link,
-			 &(struct petal_frame){ .type = PETAL_FRAME_PING,
-						.number = link->ping_ns },
-			 true);
+		link_ping(link);
 		link_flush(link);
 	}
 	reap(router);
@@ -159,6 +155,8 @@ static void chores(struct petal_router *router)
 	router->chores_ns = router->tick_ns;
 	peers_chores(router);
 	reap(router);
+	if (router->has_new_link)
+		status_write(router);
 	stubs_chores(router);
 	gates_chores(router);
 }

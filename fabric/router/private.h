@@ -97,6 +97,7 @@ struct router_link {
 	uint64_t pause_ns;
 	uint32_t dials;
 	uint64_t ping_ns, round_trip_ns;
+	uint64_t heard_ns; /* the last bytes from the peer, or the dial */
 	uint64_t sent, received, sent_before, received_before; /* bytes */
 };
 
@@ -180,6 +181,7 @@ struct petal_router {
 
 	int epoll_fd, timer_fd, wake_fd, door_fd, status_fd, folder_fd;
 	bool is_removed; /* programs cannot find the router's files any more */
+	bool has_new_link; /* the status does not show it yet */
 	bool is_interrupted, has_knock, has_faults, has_callers, is_restless;
 	uint64_t now_ns; /* when the router has last looked at its descriptors */
 	uint64_t timer_ns; /* when timer_fd fires */
@@ -280,6 +282,10 @@ void link_refuse(struct router_link *link, const char *what);
 void link_begin(struct router_link *link, struct router_stream *stream);
 void link_receive(struct router_link *link);
 void link_flush(struct router_link *link);
+/* Asks for a sign of life, unless the link is down or such a question is open. */
+void link_ping(struct router_link *link);
+/* For how long the peer has owed an answer, and has sent nothing. */
+uint64_t link_silence_ns(const struct router_link *link);
 /* Whether the link should get no more data now. */
 bool link_is_full(const struct router_link *link);
 /* Appends a frame. Unless @is_urgent, it waits for the next urgent frame, or for the next tick. */
@@ -346,7 +352,7 @@ void mirrors_reap(struct petal_router *router);
 void stubs_scan(struct petal_router *router);
 /* Ends the mirror of a stub that nobody needs. */
 void stub_check(struct router_mirror *mirror);
-/* Attaches the mirrors whose links are up. */
+/* Attaches the mirrors whose links are up, and tells programs of silent nodes. */
 void stubs_chores(struct petal_router *router);
 
 /* ---- homes.c and letters.c ---- */

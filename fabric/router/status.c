@@ -10,6 +10,8 @@
 #include "fabric/router/report.h"
 #include "shm/crc32c.h"
 
+/* A link has a problem if its peer has owed an answer for so long. */
+#define SILENCE_NS PETAL_S(2)
 #define COPY(to, from) router_text_copy(to, sizeof(to), from, strlen(from))
 
 static struct router_link_report *row_find(struct router_report *report,
@@ -36,7 +38,8 @@ static void link_add(struct router_report *report, struct router_link *link,
 	struct router_link_report *row =
 		row_find(report, link->peer ? link->peer->node : link->node,
 			 link->peer != NULL);
-	double seconds = (double)since_ns / 1e9;
+	/* An early report must not turn a greeting into a high rate. */
+	double seconds = since_ns < PETAL_S(1) ? 1 : (double)since_ns / 1e9;
 
 	if (!row)
 		return;
@@ -60,6 +63,11 @@ static void link_add(struct router_report *report, struct router_link *link,
 			   : link->err            ? link->text
 						  : "it has not answered yet");
 	row->is_up = link->state == LINK_UP;
+	if (row->is_up && link_silence_ns(link) >= SILENCE_NS)
+		snprintf(
+			row->problem, sizeof(row->problem),
+			"it has not answered for %u s: it is cut off, suspended or busy",
+			(unsigned)(link_silence_ns(link) / PETAL_S(1)));
 	row->is_encrypted = row->is_up && link->tls;
 	row->round_trip_ns = link->round_trip_ns;
 }
@@ -143,6 +151,7 @@ void status_write(struct petal_router *router)
 	if (!report)
 		return;
 	router->status_ns = router->now_ns;
+	router->has_new_link = false;
 	report->magic = ROUTER_REPORT_MAGIC;
 	report->pid = (uint32_t)getpid();
 	report->written_ns = petal_clock_now_ns();

@@ -8,6 +8,8 @@
 
 /* A program that waits for its verdict shortens the pause between two dials to this. */
 #define HURRY_NS PETAL_MS(50)
+/* Programs hear of a node that has owed an answer for so long. Its link stays. */
+#define SILENCE_NS PETAL_MS(500)
 
 void stub_check(struct router_mirror *mirror)
 {
@@ -59,6 +61,29 @@ static void stubs_check(struct petal_router *router)
 	mirrors_reap(router);
 }
 
+/* Tells the programs whether their node answers. stub_attach() reports a link that has failed. */
+static void silence_report(const struct router_mirror *mirror, bool is_verdict)
+{
+	const struct router_link *link = mirror->peer->lanes[0];
+	uint64_t silence_ns = link->err ? 0 : link_silence_ns(link);
+	char text[ROUTER_TEXT_BYTES];
+
+	if (silence_ns >= SILENCE_NS) {
+		snprintf(text, sizeof(text),
+			 "the node '%s' does not answer: it is cut off, "
+			 "or its router is suspended or busy",
+			 mirror->peer->node);
+		petal_far_report(mirror->watch, -ENOLINK, text, is_verdict);
+		return;
+	}
+	if (mirror->end)
+		petal_far_report(mirror->watch, 0, "", is_verdict);
+	if (link->ping_ns)
+		router_chores_at(mirror->router, mirror->router->now_ns +
+							 SILENCE_NS -
+							 silence_ns);
+}
+
 void stubs_scan(struct petal_router *router)
 {
 	/* A new stub may have the name of one that was removed. */
@@ -73,7 +98,9 @@ void stubs_scan(struct petal_router *router)
 		if (!mirror->is_near)
 			continue;
 		if (mirror->end)
-			petal_far_report(mirror->watch, 0, "", true);
+			silence_report(mirror, true);
+		if (link)
+			link_ping(mirror->peer->lanes[0]);
 		mirror->due_ns = 0;
 		if (link && link->state == LINK_DOWN &&
 		    link->due_ns > router->now_ns + HURRY_NS)
@@ -84,12 +111,19 @@ void stubs_scan(struct petal_router *router)
 
 static void unknown_report(const struct router_mirror *mirror)
 {
-	char text[ROUTER_TEXT_BYTES];
+	const struct router_peer *peer = mirror->router->peers;
+	char text[2 * ROUTER_TEXT_BYTES], known[2 * ROUTER_NODE_BYTES] = "";
+	size_t used = 0;
 
+	/* Each name that begins in the first half fits. */
+	for (; peer && used + 4 < ROUTER_NODE_BYTES; peer = peer->next)
+		used += (size_t)snprintf(known + used, sizeof(known) - used,
+					 "'%s', ", peer->node);
 	snprintf(text, sizeof(text),
 		 "the router '%s' does not know the node '%s': expected "
-		 "its option --peer %s=ADDRESS",
-		 mirror->router->node, mirror->name.node, mirror->name.node);
+		 "%s%s%sits option --peer %s=ADDRESS",
+		 mirror->router->node, mirror->name.node, known,
+		 peer ? "..., " : "", used ? "or " : "", mirror->name.node);
 	petal_far_report(mirror->watch, -EHOSTUNREACH, text, true);
 }
 
@@ -132,7 +166,11 @@ void stubs_chores(struct petal_router *router)
 {
 	for (struct router_mirror *mirror = router->mirrors; mirror;
 	     mirror = mirror->next) {
-		if (!mirror->is_near || mirror->link || mirror->fault)
+		if (!mirror->is_near || mirror->fault)
+			continue;
+		if (mirror->peer)
+			silence_report(mirror, false);
+		if (mirror->link)
 			continue;
 		if (router->now_ns >= mirror->due_ns)
 			stub_attach(mirror);

@@ -164,15 +164,22 @@ void channel_far_explain(struct petal_channel *channel, int err)
 		refuse_alone(channel, err);
 	else if (reported_err(channel))
 		refuse_reported(channel, err);
+	else if (peers == 0 &&
+		 !is_answered(channel,
+			      petal_load(&channel_shared(channel)->far_asked,
+					 PETAL_RELAXED)))
+		channel_refuse(
+			err,
+			"the channel '%s@%s' has no answer from the router of this host",
+			far.name, far.node);
 	else if (peers == 0)
 		channel_refuse(err,
 			       "the channel '%s' has no %s on the node '%s'",
 			       far.name, nouns[far.role], far.node);
 	else
-		channel_refuse(
-			err,
-			"the channel '%s@%s' waits for its link, or for its %" PRIu32
-			" %s%s on that node",
-			far.name, far.node, peers, nouns[far.role],
-			peers == 1 ? "" : "s");
+		channel_refuse(err,
+			       "the channel '%s@%s' waits for its %" PRIu32
+			       " %s%s on the node '%s'",
+			       far.name, far.node, peers, nouns[far.role],
+			       peers == 1 ? "" : "s", far.node);
 }

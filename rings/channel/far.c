@@ -208,7 +208,9 @@ void petal_far_report(struct petal_channel *stub, int err, const char *text,
 	bool is_new = petal_load(&shared->far_errno, PETAL_RELAXED) !=
 		      (uint32_t)-err;
 
-	if (err)
+	/* A program may be reading the text, so the same one is not written again. */
+	if (err &&
+	    strncmp(shared->far_text, text, sizeof(shared->far_text) - 1) != 0)
 		snprintf(shared->far_text, sizeof(shared->far_text), "%s",
 			 text);
 	petal_store(&shared->far_errno, (uint32_t)-err, PETAL_RELEASE(SEATED));

@@ -4,6 +4,7 @@ import json
 import os
 import pathlib
 import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -68,13 +69,18 @@ def wrong_options():
         petal(f"router --key key --folder unused {option}", words, status=2)
     pathlib.Path("wrong.conf").write_text("[router]\nexprot = a\n", encoding="utf-8")
     petal("router --config wrong.conf", "wrong.conf", "'export'", status=2)
+    for line, words in (("patience = soon", "'soon'"), ("peer = n2 10.0.0.2", "NODE=ADDRESS")):
+        pathlib.Path("wrong.conf").write_text(f"[router]\n{line}\n", encoding="utf-8")
+        petal("router --config wrong.conf", "wrong.conf:2", words, status=2)
     petal("router status --folder unused", "no router runs", status=1)
 
 
 def refusals(address):
     petal("channel send --folder unused orders@n2 x", "needs a router", status=1)
-    petal("channel send --folder n1 orders@n9 x", "does not know the node 'n9'", status=1)
-    petal("channel send --folder n1 secret@n2 x", "does not export 'secret'", status=1)
+    petal("channel send --folder n1 orders@n9 x", "does not know the node 'n9'", "expected 'n2'",
+          status=1)
+    # A refusal that comes after the open shows at the timeout, and a call leaves no message.
+    petal("channel call --folder n1 secret@n2 x --timeout 20", "does not export 'secret'", status=1)
     petal("channel receive --folder n1 orders@n2", "expected 'orders'", status=2)
     petal("channel send --folder n1 orders@n2@n3 x", "NAME or NAME@NODE", status=2)
     petal(f"router --key key --folder n1 --peer n2={address}", "has a router already", status=1)
@@ -83,10 +89,38 @@ def refusals(address):
                                  ("n5", f"--key key --peer n2={address} --peer n7={address}",
                                   "has the name 'n2'")):
         start(node, options, words)
-        petal(f"channel send --folder {node} orders@{'n7' if node == 'n5' else 'n2'} x", words,
-              status=1)
+        name = "orders@n7" if node == "n5" else "orders@n2"
+        petal(f"channel send --folder {node} {name} x --timeout 20", words, status=1)
         stop(running.pop())
     log_has("n2", "refused")
+
+
+def until_said(command, words):
+    until(lambda: words in " ".join(petal(command, status=None).split()))
+
+
+def silence(far, near):
+    far.send_signal(signal.SIGSTOP)
+    os.waitpid(far.pid, os.WUNTRACED)
+    until_said("channel call --folder n1 prices.us@n2 x --timeout 0.1", "'n2' does not answer")
+    until_said("router status --folder n1", "has not answered for")
+    petal("router status --folder n1", "tcp+tls", status=1)
+    far.send_signal(signal.SIGCONT)
+    until(lambda: not link("n1")["problem"])
+
+    near.send_signal(signal.SIGSTOP)
+    os.waitpid(near.pid, os.WUNTRACED)
+    running.append(subprocess.Popen([PETAL, "channel", "call", "--folder", "n1", "a@n2", "x"]))
+    until(lambda: list(pathlib.Path("n1").glob("a@n2@*")))
+    running[-1].terminate()
+    assert running[-1].wait(LIMIT_S) == 128 + signal.SIGTERM
+    running.pop()
+    near.send_signal(signal.SIGCONT)
+    # The next open makes the router look for stubs that nobody needs.
+    until_said("channel call --folder n1 prices.eu@n2 x --timeout 0.1",
+               "no server on the node 'n2'")
+    until(lambda: not list(pathlib.Path("n1").glob("a@n2@*")))
+    until(lambda: not link("n1")["problem"])
 
 
 def main():
@@ -99,10 +133,10 @@ def main():
     address = start("n2", "--config n2.conf", r"listening at (\S+)\n")[1]
     start("n1", f"--key key --peer n2={address}", "linked to the node 'n2'")
     petal("channel send --folder n1 orders@n2 one")
+    assert link("n1")["up"]
     refusals(address)
-    petal("channel call --folder n1 orders@n2 x", "is a queue", status=1)
-    petal("channel call --folder n1 prices.eu@n2 x --timeout 0.1", "no server on the node 'n2'",
-          status=1)
+    petal("channel call --folder n1 orders@n2 x --timeout 20", "is a queue", status=1)
+    silence(*running)
 
     until(lambda: link("n1").get("round_trip_ns"))
     petal("top --channels --folder n1 --once", "router n1", "tcp+tls")
@@ -116,6 +150,8 @@ def main():
     until(lambda: link("n1")["waiting"] == 1 and not link("n1")["up"])
     petal("router status --folder n1", "orders for the link", status=1)
     stop(running.pop())
+    petal("top --channels --folder n1 --once", "orders@n2", "FAULT", status=1)
+    petal("channels --folder n1 --json", "orders@n2 needs a router", status=1)
     address = start("n2", "--config n2.conf", r"listening at (\S+)\n")[1]
     start("n1", f"--key key --peer n2={address}", "linked")
     petal("channel receive --folder n2 orders --count 2", "one\n", "two\n")
