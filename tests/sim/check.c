@@ -381,10 +381,12 @@ static void count_unruled(struct sim_ring *ring, const struct daemon_ring *slot)
 				      ? !p->journal_frozen
 				      : member->attached && member->whole &&
 						!member->disk_failed;
+		uint64_t *bytes = &ring->unruled_bytes[slot->config.members[i]];
 
 		if (!counts && ring->end_pos > before_pos)
-			ring->sim->nodes[slot->config.members[i]]
-				.unruled_bytes += ring->end_pos - before_pos;
+			*bytes += ring->end_pos - before_pos;
+		if (*bytes > ring->end_pos - p->trim_pos)
+			*bytes = ring->end_pos - p->trim_pos;
 	}
 }
 
@@ -468,13 +470,19 @@ static void watch_deleted(struct sim_node *node, const struct sim_ring *ring)
 static void watch_quota(struct sim_node *node)
 {
 	struct petal_quota_journal journal;
+	uint64_t unruled_bytes = 0;
 
+	node->looked_ns = node->d->now_ns;
+	if (node->d->quota.stage != PETAL_QUOTA_OVERFULL)
+		node->roomy_ns = node->looked_ns;
 	node->kept_quota &= node->d->journal_full;
 	if (!node->d->journal_full || node->kept_quota)
 		return;
 	journal = daemon_space_load(node->d);
+	for (unsigned i = 0; i < node->sim->ring_count; i++)
+		unruled_bytes += node->sim->rings[i].unruled_bytes[node->id];
 	node->kept_quota = journal.load_bytes <=
-			   journal.capacity_bytes + 3 * node->unruled_bytes;
+			   journal.capacity_bytes + 3 * unruled_bytes;
 }
 
 static bool is_heir_unproven(const struct sim_ring *ring,

@@ -946,7 +946,7 @@ static bool grow_journals(struct history *h)
 	return any;
 }
 
-/* Results of more than a sixteenth of a ring may fill it to its end, which the primary says. */
+/* Long results, or those of a followed queue, may fill a ring to its end. The primary says so. */
 static bool is_jammed(const struct sim *sim, const struct sim_ring *ring)
 {
 	const struct daemon_ring *slot =
@@ -955,7 +955,8 @@ static bool is_jammed(const struct sim *sim, const struct sim_ring *ring)
 	uint64_t longest = ring->shape.message_bytes;
 
 	/* A worker's record has up to two results. */
-	return slot != NULL && slot->said_jam && longest > bytes / 16 &&
+	return slot != NULL && slot->said_jam &&
+	       (longest > bytes / 16 || ring->shape.is_followed) &&
 	       slot->primary.accepted.pos - slot->primary.trim_pos +
 			       2 * longest >
 		       bytes - PETAL_JOURNAL_BLOCK_BYTES;

@@ -214,7 +214,8 @@ struct sim_node {
 		[SIM_RINGS]; /* since when it has joined a primary that lacks it */
 	bool was_full; /* it has given up a log, because its journal was full */
 	bool kept_quota; /* its load has fitted, at some time since its journal is full */
-	uint64_t unruled_bytes; /* that its rings have got, and that its quota could not stop */
+	uint64_t roomy_ns; /* when its journal was last below the stage OVERFULL */
+	uint64_t looked_ns; /* when the checker last looked at that */
 	unsigned doublings; /* of its journal_bytes, by the operator */
 };
 
@@ -309,6 +310,8 @@ struct sim_ring {
 	struct sim_spot acked[PETAL_LEVEL_COUNT];
 	uint64_t done_pos; /* a primary has needed no record before it */
 	uint64_t end_pos;  /* of the log that was looked at last */
+	/* For each node: unfinished bytes that its quota could not stop. */
+	uint64_t unruled_bytes[SIM_NODES + 1];
 	/* So many memories, and disks, were lost at a time since the ring was last safe. */
 	unsigned lost_memories, lost_disks;
 	bool accepts_loss; /* an operator has said so since then */

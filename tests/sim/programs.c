@@ -268,16 +268,34 @@ static int put_slowly(struct sim_program *p, struct sim_put *put)
 	return err;
 }
 
+/* Whether the primary has known for a while that its own journal has no room for new work. */
+static bool is_overfull(const struct sim_program *p)
+{
+	const struct sim_node *node = p->node;
+	const struct daemon_ring *slot = sim_slot(node, p->ring);
+
+	return slot != NULL && slot->role == DAEMON_PRIMARY &&
+	       slot->config.epoch == p->handle.log.geometry.epoch &&
+	       !slot->primary.journal_frozen && !slot->primary.halted &&
+	       node->looked_ns > node->roomy_ns + PETAL_MS(200) &&
+	       slot->primary.accepted.pos - slot->primary.trim_pos >
+		       PETAL_LOG_DATA_BYTES_MIN;
+}
+
 static bool send_one(struct sim_program *p, struct sim_put *put)
 {
 	const struct sim_shape *shape = &p->ring->shape;
 	bool is_plain = !shape->has_ids && shape->delay_ns == 0;
+	bool had_claim = p->handle.claimed;
 
 	p->handle.waits_for = put->level;
 	if ((p->handle.claimed || (is_plain && slips(p, 16))
 		     ? put_slowly(p, put)
 		     : put_whole(p, put->number, &put->ticket)) < 0)
 		return false;
+	SIM_EXPECT(p->ring->sim, had_claim || !is_overfull(p),
+		   "r%u takes a new message, although its journal is overfull",
+		   p->ring->index);
 	put->session = p->handle.session;
 	note_deed(p, (struct sim_deed){ .numbers = { put->number } });
 	return true;
@@ -398,7 +416,7 @@ static void count_results(struct sim_ring *ring, uint64_t bytes)
 
 		if (node->d != NULL &&
 		    node->d->quota.stage == PETAL_QUOTA_OVERFULL)
-			node->unruled_bytes += bytes;
+			ring->unruled_bytes[node->id] += bytes;
 	}
 }
 
