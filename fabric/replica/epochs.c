@@ -593,8 +593,10 @@ static bool take_kept(struct daemon_ring *ring)
  */
 static void stay(struct daemon_ring *older)
 {
-	if (older != NULL)
-		older->superseded = false;
+	if (older == NULL)
+		return;
+	older->superseded = false;
+	older->stands_in = true;
 }
 
 static void open_failed(struct daemon_ring *ring, int err)

@@ -338,6 +338,9 @@ int daemon_send_call(struct replica *d, uint32_t peer,
 				   JSON_COMPACT);
 
 	json_decref(object);
+	/* Such a slot has changed its configuration, which the registry never had in this form. */
+	if (ring->stands_in)
+		return -ESTALE;
 	if (length == 0 || length > sizeof(bytes) - sizeof(message))
 		return -EMSGSIZE;
 	message.length = (uint32_t)length;

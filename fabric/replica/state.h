@@ -265,7 +265,8 @@ struct daemon_ring {
 	uint32_t generation;
 	unsigned unreported; /* our writes whose end is not reported yet */
 	bool closing;
-	bool superseded;  /* a later epoch of the ring has its own slot */
+	bool superseded; /* a later epoch of the ring has its own slot */
+	bool stands_in; /* that slot could not be opened: see stay() in epochs.c */
 	bool journaling;  /* the journal reads from this slot's memory */
 	bool accept_loss; /* an operator accepts a loss: one log is enough */
 	/*

@@ -898,8 +898,9 @@ static void help(struct history *h, const struct sim_ring *ring)
 	if (sim->leader == 0 && sim->nodes[any].drive.directory.joins)
 		sim_ask(sim, any,
 			"{'op':'registry-recover','accept_loss':true}");
-	else if (log != NULL && log->role == DAEMON_PRIMARY &&
-		 log->primary.halted)
+	else if (log != NULL &&
+		 (slot->mend.active ||
+		  (log->role == DAEMON_PRIMARY && log->primary.halted)))
 		sim_kill(sim, node, SIM_POWER);
 	else if (sim_primary(sim, ring->index) == 0 &&
 		 (ring->lost_disks >= 2 || has_mute_member(sim, ring)))
