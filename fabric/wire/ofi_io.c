@@ -545,13 +545,14 @@ unsigned wire_link_rise(struct wire_link *link, struct petal_wire_event *event)
 
 int wire_link_arm(struct wire_link *link)
 {
-	struct fid *fid = &link->cq->fid;
+	struct fid *fid;
 	int err;
 
 	if (link->armed)
 		return 0;
 	if (link->rdm != NULL)
 		return wire_rdm_arm(link);
+	fid = &link->cq->fid;
 	err = fi_trywait(link->wire->fabric, &fid, 1);
 	link->armed = err == 0;
 	return err;
