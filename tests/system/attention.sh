@@ -17,7 +17,7 @@ mkdir "$dir"
 
 # answers CHANGE: a stand-in for petald that is well but for this, a Python statement.
 answers() {
-	(inside python3 - "$dir/petald.sock" "$1" <<-'END'
+	(inside "$python" -S - "$dir/petald.sock" "$1" <<-'END'
 		import json, os, socket, sys
 		journal = {"engine": "posix", "direct": True, "used_bytes": 1 << 20,
 		           "capacity_bytes": 63 << 20, "batches": 5, "full": False,

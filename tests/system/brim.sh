@@ -24,7 +24,7 @@ LINES_EACH=330 # of 1000 bytes each: as much as a ring takes
 
 # asked NODE JSON...: requests, as petald(8) has them; each has to be granted.
 asked() {
-	(inside python3 - "$sandbox/$1/petald.sock" "${@:2}" <<-'END'
+	(inside "$python" -S - "$sandbox/$1/petald.sock" "${@:2}" <<-'END'
 		import socket, sys
 		s = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
 		s.connect(sys.argv[1])

@@ -9,5 +9,5 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/sandbox.sh
 source "$here/sandbox.sh"
 
-(inside python3 -B "$here/channel_commands.py" "${1:?the petal program}" "${@:2}")
+(inside "$python" -S -B "$here/channel_commands.py" "${1:?the petal program}" "${@:2}")
 nothing_left 'the commands of channels'

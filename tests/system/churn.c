@@ -34,6 +34,7 @@
 
 #define RING_BYTES (UINT64_C(1) << 20)
 #define RECORD_BYTES 4096u
+#define BUSY_BYTES 32768u
 #define LOOPS 40u
 
 static struct petal_node node;
@@ -70,12 +71,12 @@ static int end(const char *name, struct petal_ring *ring)
 	return err < 0 ? fail(name, err) : 0;
 }
 
-static int send(struct petal_ring *ring, uint32_t queue)
+static int send(struct petal_ring *ring, uint32_t queue, uint32_t length)
 {
-	static uint8_t bytes[RECORD_BYTES];
+	static uint8_t bytes[BUSY_BYTES];
 
-	return petal_ring_send(ring, queue, bytes, sizeof(bytes),
-			       PETAL_LEVEL_DISK3, until(), NULL);
+	return petal_ring_send(ring, queue, bytes, length, PETAL_LEVEL_DISK3,
+			       until(), NULL);
 }
 
 /* A number of the node's status. */
@@ -105,10 +106,10 @@ static int ring_at_rest_keeps_no_space(void)
 	if (err == 0)
 		err = make("busy", &busy);
 	if (err == 0)
-		err = send(&resting, 0);
+		err = send(&resting, 0, RECORD_BYTES);
 	for (uint64_t sent = 0; err == 0 && sent < 2 * bytes;
-	     sent += RECORD_BYTES)
-		err = send(&busy, 0);
+	     sent += BUSY_BYTES)
+		err = send(&busy, 0, BUSY_BYTES);
 	if (err < 0)
 		return fail("a ring beside one at rest", err);
 	err = end("busy", &busy);
@@ -207,7 +208,7 @@ static int leave(void)
 	int err = make("left", &ring);
 
 	for (unsigned n = 0; err == 0 && n < 16; n++)
-		err = send(&ring, 1);
+		err = send(&ring, 1, RECORD_BYTES);
 	if (err < 0)
 		return fail("left", err);
 	petal_ring_close(&ring);
@@ -451,7 +452,7 @@ static int close_of_the_old_leaves_the_new_alone(const char *other_dir)
 	if (err < 0)
 		return fail("made again", err);
 	petal_ring_close(&old);
-	err = send(&new, 1);
+	err = send(&new, 1, RECORD_BYTES);
 	if (err < 0)
 		return fail("the new one, when the old one is closed", err);
 	return end("again", &new);

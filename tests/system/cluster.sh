@@ -122,7 +122,7 @@ must up moved
 must down moved
 
 # The first start may fill a large journal for minutes. A node can be ended meanwhile.
-(inside python3 -c '
+(inside "$python" -S -c '
 import fcntl, time
 journal = open("moved/a/journal.0.new", "w")
 fcntl.flock(journal, fcntl.LOCK_EX)

@@ -71,7 +71,7 @@ stop live
 mv "$sandbox/live" "$sandbox/moved"
 address=$(sed -n 's/^registry = //p' "$sandbox/moved/shop.pipeline.petals/b.conf" | head -n 1)
 mkfifo "$sandbox/held"
-(inside python3 -c '
+(inside "$python" -S -c '
 import socket, sys
 host, port = sys.argv[1].split(":")
 held = socket.create_server((host, int(port)))

@@ -77,7 +77,7 @@ with keep_memory_ms $'0\\njournal_engine = io_uring'
 both_fail io-uring "$deny" io_uring_setup EPERM
 
 with node 1
-(inside python3 -c '
+(inside "$python" -S -c '
 import socket, sys, time
 server = socket.create_server(("127.0.0.1", int(sys.argv[1])))
 print("listens", flush=True)

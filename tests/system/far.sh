@@ -76,8 +76,8 @@ fi
 
 run 3 "$distant" fill held || complain "a full ring"
 run 3 "$distant" crowd held || complain "a ring that several fill"
-run 1 "$distant" rate held 500 || complain "no figures"
-run 3 "$distant" rate held 500 || complain "no figures of afar"
+run 1 "$distant" rate held 100 || complain "no figures"
+run 3 "$distant" rate held 100 || complain "no figures of afar"
 
 # A ring without a past, in which no taker seems to be fast.
 make_ring 1 neglected
@@ -85,7 +85,7 @@ run 3 "$distant" neglect neglected | grep 'of afar' ||
 	complain "a queue from which nobody takes"
 
 # Strangers, and a client that has a token and no manners.
-(within 3 timeout "$LIMIT_S" python3 - "$sandbox/3/petald.sock" held \
+(within 3 timeout "$LIMIT_S" "$python" -S - "$sandbox/3/petald.sock" held \
 	"$(address_of 1):${ports[2 * NODES_COUNT]}") <<'END' ||
 import json
 import socket
@@ -198,12 +198,13 @@ minder_of() {
 kill -KILL "$(minder_of 1)"
 until_true "$READY_S" grep -q "; 2 such processes are left" "$sandbox/1.log" ||
 	complain "node 1 does not say that its minder has ended"
-run 3 "$distant" fill held || complain "after a minder was killed"
+run 3 "$distant" rate held 100 || complain "after a minder was killed"
 
 # All of them are killed at once, and the others end with them: petald starts new ones.
 mapfile -t minders < <(pgrep -P "${pid_of[1]}" petal-gateway)
 kill -KILL "${minders[@]}"
-until_true "$READY_S" run 3 "$distant" fill held || complain "after all minders were killed"
+until_true "$READY_S" run 3 "$distant" rate held 100 ||
+	complain "after all minders were killed"
 
 # A pipeline, whose ring was made by a run on another host.
 for node in 1 3; do

@@ -41,7 +41,7 @@ is_told() {
 }
 
 start_all
-(inside python3 - "$sandbox/1/petald.sock" "$SLOTS" <<-'END'
+(inside "$python" -S - "$sandbox/1/petald.sock" "$SLOTS" <<-'END'
 	import json, socket, sys
 	s = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
 	s.connect(sys.argv[1])

@@ -24,7 +24,7 @@ tells() {
 
 # asked NODE JSON: one request, as petald(8) has them; prints the answer.
 asked() {
-	(inside python3 - "$sandbox/$1/petald.sock" "$2" <<-'END'
+	(inside "$python" -S - "$sandbox/$1/petald.sock" "$2" <<-'END'
 		import socket, sys
 		s = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
 		s.connect(sys.argv[1])
@@ -55,7 +55,7 @@ sed "s|^key = .*|key = $sandbox/none|" "$sandbox/1.conf" >"$sandbox/bad.conf"
 	fail "a start that fails: $(cat "$sandbox/errors")"
 
 # A service manager hears when the first node is ready.
-(inside timeout "$LIMIT_S" python3 - "$sandbox/notify" <<-'END'
+(inside timeout "$LIMIT_S" "$python" -S - "$sandbox/notify" <<-'END'
 	import socket, sys
 	with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as s:
 	    s.bind(sys.argv[1])

@@ -23,11 +23,11 @@ for node in 1 2 3; do
 	start "$node"
 done
 until_true "$READY_S" all_are_up || complain 'node 1 does not see all nodes'
-(inside timeout "$READY_S" python3 "$here/manual.py" create "$sandbox/1" "$ring") ||
+(inside timeout "$READY_S" "$python" -S "$here/manual.py" create "$sandbox/1" "$ring") ||
 	complain 'no ring'
 await 1 'r.get("role") == "primary" and whole'
 await 2 'r.get("role") == "backup"'
-(inside timeout "$READY_S" python3 "$here/manual.py" keys "$man" "$sandbox/1" "$sandbox/2") ||
+(inside timeout "$READY_S" "$python" -S "$here/manual.py" keys "$man" "$sandbox/1" "$sandbox/2") ||
 	complain 'the manual of petald differs'
 (inside timeout "$LOOK_S" "$petal" rings --metrics --dir "$sandbox/1") >"$sandbox/metrics" || :
 python3 "$here/manual.py" metrics "$man" "$sandbox/metrics" ||

@@ -21,7 +21,7 @@ ring=told
 at=127.0.0.1:7501
 
 scrape() {
-	(inside python3 "$here/metrics.py" "$@")
+	(inside "$python" -S "$here/metrics.py" "$@")
 }
 
 # soon COMMAND...: what petald has counted may be told a moment later.
@@ -56,7 +56,7 @@ scrape page "$at" "petald in '$sandbox/1' does not answer"
 browser_shows "petald in '$sandbox/1' does not answer" || complain "$(cat "$sandbox/shown")"
 
 start_all
-(inside timeout "$READY_S" python3 "$here/manual.py" create "$sandbox/1" "$ring") ||
+(inside timeout "$READY_S" "$python" -S "$here/manual.py" create "$sandbox/1" "$ring") ||
 	complain 'no ring'
 await 1 'r.get("role") == "primary" and whole'
 soon value "$at" petal_node_running 1

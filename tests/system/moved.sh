@@ -88,7 +88,7 @@ goes_on() {
 	local try third
 	for try in 1 2 3; do
 		begin
-		(within "$user" python3 "$sandbox/untold.py" "$sandbox/$user/petald.sock" \
+		(within "$user" "$python" -S "$sandbox/untold.py" "$sandbox/$user/petald.sock" \
 			"$ring") >>"$sandbox/events" 2>>"$sandbox/errors" &
 		happens 1 begins
 		"$2"

@@ -29,7 +29,7 @@ expect() {
 
 # hold CONNECTIONS [REQUEST]: a process that keeps so many connections to node 1, as $holder.
 hold() {
-	(inside python3 - "$sandbox/1/petald.sock" "$@" <<-'END'
+	(inside "$python" -S - "$sandbox/1/petald.sock" "$@" <<-'END'
 		import signal, socket, sys
 		held = [socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
 		        for _ in range(int(sys.argv[2]))]

@@ -67,7 +67,7 @@ for node in 1 2 3; do
 	start "$node"
 done
 until_true "$READY_S" all_are_up || complain 'node 1 does not see all nodes'
-(inside python3 - "$sandbox/1/petald.sock" <<-'END'
+(inside "$python" -S - "$sandbox/1/petald.sock" <<-'END'
 	import json, socket, sys
 	s = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
 	s.connect(sys.argv[1])

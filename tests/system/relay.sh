@@ -129,7 +129,7 @@ must_log 1 'the relay has no connection to the relay of node 2'
 run 2 "$distant" fill held || complain 'a full ring'
 
 # A program of 0.1.0 does not ask for the relay, and gets none. A relay spares nobody the token.
-(within 2 timeout "$LIMIT_S" python3 - "$sandbox/2/petald.sock") <<'END' ||
+(within 2 timeout "$LIMIT_S" "$python" -S - "$sandbox/2/petald.sock") <<'END' ||
 import json
 import socket
 import struct

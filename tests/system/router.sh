@@ -9,5 +9,5 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/sandbox.sh
 source "$here/sandbox.sh"
 
-(inside python3 -B "$here/router.py" "${1:?the petal program}")
+(inside "$python" -S -B "$here/router.py" "${1:?the petal program}")
 nothing_left 'the routers'

@@ -14,8 +14,10 @@ SEED=${SEED:-1}
 RANDOM=$SEED
 
 # Tests start Python thousands of times, and need only its own library. So they pass by the script
-# of a version manager, and by the packages of the site.
-python=$(python3 -S -c 'import sys; print(sys.executable)')
+# of a version manager, and by the packages of the site. The system's Python starts fastest.
+# `inside` cannot call a function, so write "$python" -S there.
+python=/usr/bin/python3
+[[ -x $python ]] || python=$(python3 -S -c 'import sys; print(sys.executable)')
 python3() {
 	"$python" -S "$@"
 }

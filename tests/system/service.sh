@@ -53,7 +53,7 @@ pasted 'petal down' || fail "$(cat "$sandbox/said")"
 
 # down_says LINE...: a stand-in for node a logs these lines at its stop, and petal down fails.
 down_says() {
-	(inside python3 - "$folder" "$@" <<-'END'
+	(inside "$python" -S - "$folder" "$@" <<-'END'
 		import fcntl, signal, sys
 		signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
 		node = f"{sys.argv[1]}/a"

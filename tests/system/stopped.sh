@@ -39,7 +39,7 @@ for signal in INT TERM; do
 done
 
 # Only with a terminal does SIGHUP mean the end.
-(inside python3 - "$petald" --config "$sandbox/1.conf" --allow-same-host <<-'END'
+(inside "$python" -S - "$petald" --config "$sandbox/1.conf" --allow-same-host <<-'END'
 	import os, pty, signal, sys
 	child, terminal = pty.fork()
 	if child == 0:

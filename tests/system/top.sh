@@ -73,7 +73,7 @@ also="^$ring +n1 +1 +[0-9]+ +[0-9]+%  n2 0, n3 0$" \
 (($(grep -c '^BOTTLENECK' "$sandbox/said") > 1)) || complain "one round: $(cat "$sandbox/said")"
 ! grep -q $'\033' "$sandbox/said" || complain 'sequences for a terminal in a pipe'
 
-(inside timeout "$READY_S" python3 "$here/top.py" "$petal" "$sandbox"/[123]) ||
+(inside timeout "$READY_S" "$python" -S "$here/top.py" "$petal" "$sandbox"/[123]) ||
 	complain 'in a terminal'
 
 # One node hangs, and lacks each record that comes meanwhile.

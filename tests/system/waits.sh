@@ -134,9 +134,9 @@ interrupted "$second_pid" 2 "$sandbox/said"
 exec 5>&-
 
 # A full ring, whose first message takes longer than petal put is patient where nobody works.
-called put "$plan" slow < <(seq -f %0200g 1000) || fail "a full ring: $(cat "$sandbox/said")"
+called put "$plan" slow < <(seq -f %02000g 100) || fail "a full ring: $(cat "$sandbox/said")"
 grep -q '^petal put: waits: the ring is full' "$sandbox/said" &&
-	[[ $(tail -n 1 "$sandbox/said") == 'petal put: 1000 messages at disk2' ]] ||
+	[[ $(tail -n 1 "$sandbox/said") == 'petal put: 100 messages at disk2' ]] ||
 	fail "a full ring: $(cat "$sandbox/said")"
 
 # Nobody takes from a queue: its producer says so, and another queue goes on.

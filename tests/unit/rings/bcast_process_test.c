@@ -512,8 +512,10 @@ static void *churn(void *arg)
 		struct petal_bcast_view view;
 		uint64_t expected;
 
-		if (petal_bcast_join(f->memory, f->bytes, &options, &reader))
+		if (petal_bcast_join(f->memory, f->bytes, &options, &reader)) {
+			sched_yield();
 			continue;
+		}
 		expected = reader.ordinal;
 		for (unsigned i = 0; i < 50; i++) {
 			int outcome = petal_bcast_peek(&reader, &view);
@@ -527,6 +529,8 @@ static void *churn(void *arg)
 		}
 		petal_bcast_leave(&reader);
 		petal_add(&churn->joins, 1, PETAL_RELAXED);
+		/* A thread that loses its CPU while it has a seat stops the publisher. */
+		sched_yield();
 	}
 	return NULL;
 }

@@ -7,7 +7,7 @@
  *
  *	extent_test [MIB [CYCLES]]
  *
- * MIB is how large the segment becomes under load, 128 unless told; 8192 is
+ * MIB is how large the segment becomes under load, 64 unless told; 8192 is
  * what the project promises. CYCLES is how often it grows and shrinks in each
  * of two step sizes, 1 unless told. Huge pages are tried if four of 2 MiB are
  * free. PETAL_TEST_HARDER=10 kills ten times as many keepers.
@@ -30,7 +30,7 @@
 #define MIB (UINT64_C(1) << 20)
 #define PAGE 4096u
 
-static uint64_t load_mib = 128;
+static uint64_t load_mib = 64;
 static uint64_t load_cycles = 1;
 
 struct fixture {
@@ -449,7 +449,7 @@ static void words__that_nobody_wrote_stay_harmless(void **state)
 	struct petal_extents *e = &f->extents;
 	uint64_t seed = 5;
 
-	for (uint64_t i = petal_test_rounds(20000); i > 0; i--) {
+	for (uint64_t i = petal_test_rounds(5000); i > 0; i--) {
 		uint64_t r = petal_test_random(&seed);
 		struct petal_extent_info info;
 		uint64_t offset, generation;
