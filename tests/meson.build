@@ -400,6 +400,7 @@ clients_node = {
   'relay': ['successor', 'distant'],
   'brim': ['rude'],
   'full': ['rude'],
+  'pullers': ['rude'],
   'quiet': ['sender'],
   'reminders': ['reminders'],
   'restart': ['successor', 'outage'],
@@ -501,6 +502,9 @@ system_tests = {
   'watched': 600,
   'whole': 240,
 }
+
+# These are of the suite install, which only .ci/run runs: see README.md.
+system_install = ['compare', 'failover', 'pullers', 'replicate', 'surroundings']
 
 proofs = {
   'demo': 900,
@@ -632,7 +636,7 @@ if with_tests
   test('cxx', find_program('source/cxx.sh'),
     args: libpetalith,
     env: cxx_env,
-    suite: 'system',
+    suite: 'install',
     timeout: patience * 120)
 
   # The project that uses Petalith is built without a sanitizer.
@@ -703,14 +707,14 @@ if with_tests
   }
     test(name, find_program('apart'),
       args: [files(script), party],
-      suite: 'system',
+      suite: name == 'channel-matrix' ? 'system' : 'install',
       priority: 300,
       timeout: patience * 300)
   endforeach
   if with_bench
     test('channel-bench', find_program('apart'),
       args: [files('system/channel_bench.sh'), bench_channel],
-      suite: 'system',
+      suite: 'install',
       timeout: patience * 300)
   endif
 
@@ -719,7 +723,7 @@ if with_tests
     test('rpc-bench', find_program('apart'),
       args: [files('system/rpc_bench.sh'), petal],
       depends: bench_rpc_hosts,
-      suite: 'system',
+      suite: 'install',
       timeout: patience * 300)
   endif
 
@@ -728,7 +732,7 @@ if with_tests
     foreach name, release : {'compat': '1', 'compat-2': '2'}
       test(name, find_program('apart'),
         args: [files('compat/compat.sh'), meson.project_build_root(), release],
-        suite: 'system',
+        suite: 'install',
         priority: 600,
         timeout: patience * 900)
     endforeach
@@ -739,7 +743,7 @@ if with_tests
                     'schedulers', 'sources', 'native', 'actors']
       test('pages-' + walk, find_program('apart'),
         args: [files('pages/run.py'), walk, meson.project_build_root()],
-        suite: walk in ['native', 'sources'] ? 'install' : 'system',
+        suite: walk == 'readme' ? 'system' : 'install',
         priority: walk == 'clusters' ? 600 : 300,
         timeout: patience * 600)
     endforeach
@@ -1113,8 +1117,8 @@ if with_tests and with_fabric
     test(name + '-system', find_program('apart'),
       args: [files('system' / name + '.sh'), petal, example],
       depends: [petald, petal_probe, petal_metrics, petal_router, uses],
-      suite: 'system',
-      # It compares two rates, so it runs alone, after the others.
+      suite: name in system_install ? 'install' : 'system',
+      # Its 65 takers would starve other tests, so it runs alone, after them.
       is_parallel: name != 'pullers',
       priority: name == 'pullers' ? -1 : seconds,
       timeout: patience * seconds)

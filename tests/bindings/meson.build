@@ -4,7 +4,7 @@ if get_option('b_sanitize') == 'none'
     test(name, find_program('../apart'),
       args: [files(name + '.sh'), meson.project_build_root()],
       depends: libpetalith_static,
-      suite: name == 'installed' ? 'install' : 'system',
+      suite: 'install',
       priority: 120,
       timeout: patience * 120)
   endforeach

@@ -4,7 +4,7 @@ foreach name : ['roles', 'stubs', 'tasks', 'together', 'views']
     args: ['-B', '-X', 'dev', files(name + '.py')],
     env: {'PYTHONPATH': python_path},
     depends: python_module,
-    suite: 'system',
+    suite: name == 'stubs' ? 'install' : 'system',
     timeout: patience * 120)
 endforeach
 
