@@ -503,8 +503,12 @@ system_tests = {
   'whole': 240,
 }
 
-# These are of the suite install, which only .ci/run runs: see README.md.
-system_install = ['compare', 'failover', 'pullers', 'replicate', 'surroundings']
+# These system tests are of the suite long, which plain ./dev test leaves out: see README.md.
+system_long = [
+  'backlog', 'brim', 'compare', 'degrade', 'engine', 'failover', 'far', 'former', 'full',
+  'lostdir', 'mend', 'metrics', 'pairs', 'probe', 'pullers', 'replicate', 'reshape', 'restart',
+  'surroundings', 'survivor', 'turns', 'versions', 'waits', 'watched',
+]
 
 proofs = {
   'demo': 900,
@@ -714,7 +718,7 @@ if with_tests
   if with_bench
     test('channel-bench', find_program('apart'),
       args: [files('system/channel_bench.sh'), bench_channel],
-      suite: 'install',
+      suite: 'long',
       timeout: patience * 300)
   endif
 
@@ -723,7 +727,7 @@ if with_tests
     test('rpc-bench', find_program('apart'),
       args: [files('system/rpc_bench.sh'), petal],
       depends: bench_rpc_hosts,
-      suite: 'install',
+      suite: 'long',
       timeout: patience * 300)
   endif
 
@@ -752,7 +756,7 @@ if with_tests
   if with_fabric and sanitize == 'none'
     test('slips-system', find_program('apart'),
       args: [files('system/slips.sh'), meson.project_build_root()],
-      suite: 'system',
+      suite: 'install',
       timeout: patience * 300)
   endif
 
@@ -861,7 +865,7 @@ if with_tests and with_fabric
         }
           test(unit + '_' + way, unit_test,
             args: arguments,
-            suite: 'unit',
+            suite: 'long',
             priority: seconds,
             timeout: patience * seconds)
         endforeach
@@ -870,14 +874,14 @@ if with_tests and with_fabric
         test(unit + '_' + way, unit_test,
           env: variables,
           depends: liar,
-          suite: 'unit',
+          suite: 'long',
           priority: seconds,
           timeout: patience * seconds)
       endforeach
       test(unit, unit_test,
         args: other,
         depends: unit in unit_liar ? [liar] : [],
-        suite: 'unit',
+        suite: unit == 'registry_outage' ? 'long' : 'unit',
         priority: seconds,
         timeout: patience * seconds)
     endforeach
@@ -1117,7 +1121,7 @@ if with_tests and with_fabric
     test(name + '-system', find_program('apart'),
       args: [files('system' / name + '.sh'), petal, example],
       depends: [petald, petal_probe, petal_metrics, petal_router, uses],
-      suite: name in system_install ? 'install' : 'system',
+      suite: name in system_long ? 'long' : 'system',
       # Its 65 takers would starve other tests, so it runs alone, after them.
       is_parallel: name != 'pullers',
       priority: name == 'pullers' ? -1 : seconds,
