@@ -136,8 +136,10 @@ if with_bench
 
   bench_support = static_library('petalith-bench',
     bench_support_sources,
+    with_fabric ? files('../fabric/local/layout.c', '../fabric/local/ports.c') : [],
     commit_h,
     include_directories: root_inc,
+    dependencies: sodium_dep,
     build_by_default: false)
 
   bench_dep = declare_dependency(

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "bench/method/trio.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -9,8 +10,6 @@
 #include "fabric/seal.h"
 
 #define NAME_BYTES 32u
-/* A busy machine must not look like the loss of a node. */
-#define PATIENT_TIMES "heartbeat_ms = 100\nsuspect_beats = 50\n"
 
 /* The name of a file or process of node @n: "petal.1", "mine-petal.1". */
 static void name_of(const struct petal_trio *trio, const char *what, unsigned n,
@@ -22,41 +21,25 @@ static void name_of(const struct petal_trio *trio, const char *what, unsigned n,
 
 static int write_config(const struct petal_trio *trio, unsigned n)
 {
-	const struct petal_nest *nest = trio->nest;
-	char name[NAME_BYTES], path[PETAL_NEST_PATH];
-	FILE *file;
+	char name[NAME_BYTES], path[PETAL_NEST_PATH], relay[NAME_BYTES] = "";
 
 	name_of(trio, "petal.conf.", n, name);
-	petal_nest_path(nest, name, path);
-	file = fopen(path, "we");
-	if (!file)
-		return -errno;
-	fprintf(file,
-		"[petal]\ncluster = bench\nnode = %u\ndir = %s\n"
-		"key = %s/cluster.key\nprovider = %s\njournal_bytes = %s\n"
-		"journal_engine = %s\npoll_us = %s\n%s"
+	petal_nest_path(trio->nest, name, path);
+	if (trio->relays && n < 2)
+		snprintf(relay, sizeof(relay), "relay_port = %u\n",
+			 trio->layout.nodes[n].relay);
+	return cli_layout_write(
+		&trio->layout, n, path,
+		"dir = %s\nkey = %s/cluster.key\nprovider = %s\njournal_bytes = %s\n"
+		"journal_engine = %s\npoll_us = %s\n%s%s"
 		"allow_same_host = yes\nkeep_memory_ms = %u\n",
-		n + 1, trio->dirs[n], nest->dir,
+		trio->dirs[n], trio->nest->dir,
 		trio->provider ? trio->provider : "tcp",
 		trio->journal_bytes ? trio->journal_bytes : "128M",
 		trio->journal_engine ? trio->journal_engine : "auto",
 		trio->poll_us ? trio->poll_us : "auto",
-		trio->times ? trio->times : PATIENT_TIMES,
+		trio->times ? trio->times : CLI_LAYOUT_PATIENT, relay,
 		trio->keep_memory_ms);
-	if (trio->relays && n < 2)
-		fprintf(file, "relay_port = %u\n",
-			trio->ports[3 * PETAL_TRIO + n]);
-	for (unsigned i = 0; i < PETAL_TRIO; i++) {
-		fprintf(file,
-			"\n[node %u]\nname = n%u\ndomain = rack-%u\n"
-			"fabric = 127.0.0.1:%u\nregistry = 127.0.0.1:%u\n",
-			i + 1, i + 1, i + 1, trio->ports[2 * i],
-			trio->ports[2 * i + 1]);
-		if (trio->relays)
-			fprintf(file, "clients = 127.0.0.1:%u\n",
-				trio->ports[2 * PETAL_TRIO + i]);
-	}
-	return fclose(file) == 0 ? 0 : -errno;
 }
 
 /* Where the build has it, or where it was installed. */
@@ -96,12 +79,15 @@ int petal_trio_start(struct petal_trio *trio, struct petal_nest *nest)
 	char key[PETAL_NEST_PATH];
 	int err = find_petald(trio->petald);
 
+	trio->layout = (struct cli_layout){ .cluster = "bench",
+					    .count = PETAL_TRIO,
+					    .has_clients = trio->relays,
+					    .replaces = true };
 	trio->nest = nest;
 	trio->first = nest->count;
 	petal_nest_path(nest, "cluster.key", key);
 	if (err == 0)
-		err = petal_nest_ports(trio->ports,
-				       (trio->relays ? 4 : 2) * PETAL_TRIO);
+		err = cli_layout_place(&trio->layout, htonl(INADDR_LOOPBACK));
 	/* Another trio of the nest may have made it. */
 	if (err == 0 && access(key, F_OK) != 0)
 		err = petal_seal_key_create(key);

@@ -5,6 +5,7 @@
 #include <stdint.h>
 
 #include "bench/method/nest.h"
+#include "fabric/local/layout.h"
 
 /**
  * DOC: trio - three petald on the loopback, provider tcp, in a nest
@@ -27,7 +28,7 @@
  * @petald: the program
  * @dirs: of node 1, 2, 3; for petal_node_attach()
  * @first: node 1's number in the nest
- * @ports: two for each, and behind these two more for each, for @relays
+ * @layout: their names and ports
  * @keep_memory_ms: see petal_trio_keep()
  */
 struct petal_trio {
@@ -42,7 +43,7 @@ struct petal_trio {
 	char petald[PETAL_NEST_PATH];
 	char dirs[PETAL_TRIO][PETAL_NEST_PATH];
 	unsigned first;
-	uint16_t ports[4 * PETAL_TRIO];
+	struct cli_layout layout;
 	unsigned keep_memory_ms;
 };
 

@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "fabric/demo/demo.h"
-#include "fabric/local/lastword.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -57,12 +56,10 @@ static const char *reason(const struct demo *demo, int err)
  */
 static int fail_ring(struct demo *demo, int err)
 {
-	const struct cli_petal *petal = &demo->petals.at[0];
 	static const char cannot[] = "petald: cannot ";
-	long from = petal->heard;
-	char error[CLI_PETALS_ERROR_BYTES];
+	char error[CLI_PETAL_ERROR_BYTES];
 
-	cli_lastword_read(petal->name, petal->log, &from, error, sizeof(error));
+	cli_petal_last_error(&demo->petals.at[0], error);
 	return demo_fail(demo, "cannot make the ring: %s",
 			 strncmp(error, cannot, sizeof(cannot) - 1) == 0
 				 ? error

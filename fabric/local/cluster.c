@@ -10,7 +10,6 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/syscall.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "fabric/config.h"
@@ -19,7 +18,6 @@
 #include "fabric/program/option.h"
 #include "fabric/program/holder.h"
 #include "fabric/ring/attach.h"
-#include "shm/clock.h"
 #include "shm/peer.h"
 
 #define SUFFIX ".conf"
@@ -52,8 +50,9 @@ static int is_config(const struct dirent *entry)
 
 static bool add_node(struct cli_cluster *c, const char *file)
 {
-	struct cli_cluster_node *node = &c->nodes[c->node_count];
-	char path[PATH_MAX + 256], error[PETAL_CONFIG_ERROR_BYTES];
+	struct cli_petal *node = &c->nodes[c->node_count];
+	char path[PATH_MAX + 256], name[NAME_MAX + 1],
+		error[PETAL_CONFIG_ERROR_BYTES];
 	static struct petal_config config;
 
 	if (c->node_count == PETAL_MEMBER_MAX) {
@@ -73,13 +72,13 @@ static bool add_node(struct cli_cluster *c, const char *file)
 			path);
 		return false;
 	}
-	snprintf(node->name, sizeof(node->name), "%.*s",
+	snprintf(name, sizeof(name), "%.*s",
 		 (int)(strlen(file) - strlen(SUFFIX)), file);
 	node->number = config.self;
-	if (config.dir[0] == '/')
-		strcpy(node->dir, config.dir);
-	else if (snprintf(node->dir, sizeof(node->dir), "%s/%s", c->dir,
-			  config.dir) >= (int)sizeof(node->dir)) {
+	if (cli_petal_init(node, c->dir, name) < 0 ||
+	    snprintf(node->dir, PATH_MAX, "%s%s%s",
+		     config.dir[0] == '/' ? "" : c->dir,
+		     config.dir[0] == '/' ? "" : "/", config.dir) >= PATH_MAX) {
 		fprintf(stderr, "petal: the path of '%s' is too long\n",
 			c->called);
 		return false;
@@ -107,22 +106,6 @@ static bool find_nodes(struct cli_cluster *c)
 	return good;
 }
 
-static void lock(const struct cli_cluster *c)
-{
-	const struct timespec pause = petal_clock_timespec(PETAL_MS(50));
-	unsigned turns = 0;
-
-	while (flock(c->lock_fd, LOCK_EX | LOCK_NB) < 0 &&
-	       errno == EWOULDBLOCK) {
-		if (turns++ == PETAL_S(2) / PETAL_MS(50))
-			fprintf(stderr,
-				"petal: waits for another petal that is at "
-				"work in '%s'\n",
-				c->called);
-		nanosleep(&pause, NULL);
-	}
-}
-
 bool cli_cluster_open(const char *dir, struct cli_cluster *ret_cluster)
 {
 	struct cli_cluster *c = ret_cluster;
@@ -135,8 +118,14 @@ bool cli_cluster_open(const char *dir, struct cli_cluster *ret_cluster)
 			strerrordesc_np(errno));
 		return false;
 	}
-	if (c->lock_fd >= 0)
-		lock(c);
+	if (c->lock_fd >= 0 &&
+	    cli_petal_lock(c->lock_fd, 2000) == -EWOULDBLOCK) {
+		fprintf(stderr,
+			"petal: waits for another petal that is at work in '%s'\n",
+			dir);
+		while (flock(c->lock_fd, LOCK_EX) < 0 && errno == EINTR)
+			continue;
+	}
 	if (realpath(dir, c->dir) == NULL)
 		c->dir[0] = '\0';
 	if (find_nodes(c))
@@ -149,7 +138,7 @@ bool cli_cluster_open(const char *dir, struct cli_cluster *ret_cluster)
  * A new journal has another name until it is complete. That name is looked at
  * first, because the file may be renamed meanwhile.
  */
-static pid_t find_holder(const struct cli_cluster_node *node)
+static pid_t find_holder(const struct cli_petal *node)
 {
 	static const char *const names[] = { "journal.0.new", "journal.0" };
 	char path[PATH_MAX + 16];
@@ -162,7 +151,7 @@ static pid_t find_holder(const struct cli_cluster_node *node)
 	return pid;
 }
 
-int cli_cluster_petald(const struct cli_cluster_node *node)
+int cli_cluster_petald(const struct cli_petal *node)
 {
 	struct petal_node attached;
 	struct petal_peer peer;

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include "fabric/local/petal.h"
 #include "fabric/program/folder.h"
 #include "topology/member.h"
 
@@ -28,18 +29,12 @@
 #define CLI_HOST_CONFIG "/etc/petalith/petald.conf"
 #define CLI_HOST_KEY "/etc/petalith/" CLI_CLUSTER_KEY
 
-struct cli_cluster_node {
-	char name[NAME_MAX + 1]; /* of its configuration, without .conf */
-	char dir[PATH_MAX];
-	uint32_t number;
-};
-
 struct cli_cluster {
 	const char *called; /* the directory, as the user did */
 	char dir[PATH_MAX]; /* absolute */
 	int lock_fd;
 	unsigned node_count;
-	struct cli_cluster_node nodes[PETAL_MEMBER_MAX];
+	struct cli_petal nodes[PETAL_MEMBER_MAX];
 };
 
 /* The last line of their help texts. */
@@ -71,7 +66,7 @@ bool cli_cluster_open(const char *dir, struct cli_cluster *ret_cluster);
  *
  * Return: its pidfd; 0 when none runs; or a negative error.
  */
-int cli_cluster_petald(const struct cli_cluster_node *node);
+int cli_cluster_petald(const struct cli_petal *node);
 
 void cli_cluster_close(struct cli_cluster *cluster);
 

@@ -29,14 +29,10 @@ struct stop {
 };
 
 /* Before the signal, and as a descriptor, because logrotate may rename the file. */
-static struct stop open_stop(const struct cli_cluster *c,
-			     const struct cli_cluster_node *node)
+static struct stop open_stop(const struct cli_petal *node)
 {
-	struct stop stop = { .status = -1 };
-	char path[PATH_MAX + NAME_MAX + 8];
+	struct stop stop = { .log = fopen(node->log, "re"), .status = -1 };
 
-	snprintf(path, sizeof(path), "%s/%s.log", c->dir, node->name);
-	stop.log = fopen(path, "re");
 	if (stop.log != NULL)
 		fseek(stop.log, 0, SEEK_END);
 	return stop;
@@ -141,7 +137,7 @@ int cli_down(int argc, char **argv)
 	code = 0;
 	/* All are asked at once, so that no ring gets another primary in between. */
 	for (unsigned i = 0; i < cluster.node_count; i++) {
-		stops[i] = open_stop(&cluster, &cluster.nodes[i]);
+		stops[i] = open_stop(&cluster.nodes[i]);
 		pidfds[i] = cli_cluster_petald(&cluster.nodes[i]);
 		if (pidfds[i] > 0 && syscall(SYS_pidfd_send_signal, pidfds[i],
 					     SIGTERM, NULL, 0) < 0)

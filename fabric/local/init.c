@@ -6,7 +6,6 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <getopt.h>
-#include <inttypes.h>
 #include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -20,8 +19,8 @@
 #include "fabric/config/quote.h"
 #include "fabric/journal.h"
 #include "fabric/local/cluster.h"
+#include "fabric/local/layout.h"
 #include "fabric/local/pairs.h"
-#include "fabric/local/ports.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
 #include "fabric/seal.h"
@@ -31,21 +30,13 @@
 #define LOCAL_MOST 26u /* a letter for each */
 #define JOURNAL_DEFAULT "256M"
 
-struct init_node {
-	char name[PETAL_MEMBER_NAME_BYTES];
-	char host[CLI_PORTS_HOST_BYTES];
-	unsigned fabric, registry, clients;
-};
-
 struct init {
 	const char *dir;
-	const char *cluster;
 	const char *journal;
 	const char *list; /* of hosts; NULL: all nodes run here */
 	const char *keys; /* the option; NULL: not given */
 	bool has_pairs;
-	unsigned count;
-	struct init_node nodes[PETAL_MEMBER_MAX];
+	struct cli_layout layout;
 };
 
 static void usage(FILE *to)
@@ -83,7 +74,7 @@ static int read_count(struct init *init, const char *value)
 	if (petal_settings_parse(value, LOCAL_MOST, &count) < 0 ||
 	    count < NODES_LEAST)
 		return complain("-n", value, "a number from 3 to 26");
-	init->count = (unsigned)count;
+	init->layout.count = (unsigned)count;
 	return 0;
 }
 
@@ -127,7 +118,7 @@ static int read_options(int argc, char **argv, struct init *init)
 	const struct cli_option options[] = {
 		{ "n", .text = &count },
 		{ "nodes", .text = &init->list },
-		{ "cluster", .text = &init->cluster },
+		{ "cluster", .text = &init->layout.cluster },
 		{ "journal", .text = &init->journal },
 		{ "keys", .text = &init->keys },
 		{ 0 },
@@ -135,13 +126,14 @@ static int read_options(int argc, char **argv, struct init *init)
 	int code;
 
 	*init = (struct init){ .dir = CLI_CLUSTER_DIR,
-			       .cluster = "petalith",
+			       .layout = { .cluster = "petalith",
+					   .has_clients = true },
 			       .journal = JOURNAL_DEFAULT };
 	code = cli_option_read(argc, argv, options, usage);
 	if (code >= 0)
 		return code;
 	if ((count != NULL && read_count(init, count) != 0) ||
-	    check_cluster(init->cluster) != 0 ||
+	    check_cluster(init->layout.cluster) != 0 ||
 	    check_journal(init->journal) != 0 ||
 	    (init->keys != NULL && check_keys(init->keys) != 0))
 		return 2;
@@ -155,7 +147,7 @@ static int read_options(int argc, char **argv, struct init *init)
 			argv[optind]);
 		return 2;
 	}
-	if (init->list == NULL || init->count == 0)
+	if (init->list == NULL || init->layout.count == 0)
 		return -1;
 	fputs("petal init: expected one of -n and --nodes\n", stderr);
 	return 2;
@@ -172,7 +164,7 @@ static int refuse_twice(const char *what, const char *value)
 
 static int add_host(struct init *init, char *item)
 {
-	struct init_node *node = &init->nodes[init->count];
+	struct cli_layout_node *node = &init->layout.nodes[init->layout.count];
 	char *address = strchr(item, '=');
 
 	if (address == NULL)
@@ -186,7 +178,7 @@ static int add_host(struct init *init, char *item)
 		return complain("the address of a node", address,
 				CLI_PORTS_HOST_EXPECTED);
 	if (cli_ports_is_loopback(node->host) !=
-	    cli_ports_is_loopback(init->nodes[0].host))
+	    cli_ports_is_loopback(init->layout.nodes[0].host))
 		return complain("--nodes", init->list,
 				"no loopback address beside others, because "
 				"other hosts cannot reach it");
@@ -194,13 +186,13 @@ static int add_host(struct init *init, char *item)
 	node->fabric = CLI_PORT_FABRIC;
 	node->registry = CLI_PORT_REGISTRY;
 	node->clients = CLI_PORT_CLIENTS;
-	for (unsigned i = 0; i < init->count; i++) {
-		if (strcmp(init->nodes[i].name, node->name) == 0)
+	for (unsigned i = 0; i < init->layout.count; i++) {
+		if (strcmp(init->layout.nodes[i].name, node->name) == 0)
 			return refuse_twice("name", node->name);
-		if (strcmp(init->nodes[i].host, node->host) == 0)
+		if (strcmp(init->layout.nodes[i].host, node->host) == 0)
 			return refuse_twice("address", node->host);
 	}
-	init->count++;
+	init->layout.count++;
 	return 0;
 }
 
@@ -210,14 +202,14 @@ static int read_hosts(struct init *init)
 	int code = 0;
 
 	while (code == 0 && (item = strsep(&rest, ",")) != NULL) {
-		if (init->count == PETAL_MEMBER_MAX)
+		if (init->layout.count == PETAL_MEMBER_MAX)
 			code = complain("--nodes", init->list,
 					"64 nodes at most");
 		else
 			code = add_host(init, item);
 	}
 	free(list);
-	if (code == 0 && init->count < NODES_LEAST)
+	if (code == 0 && init->layout.count < NODES_LEAST)
 		code = complain("--nodes", init->list, "three nodes or more");
 	return code;
 }
@@ -225,34 +217,22 @@ static int read_hosts(struct init *init)
 /* All nodes share the loopback address, so each needs ports of its own. */
 static int choose_ports(struct init *init)
 {
-	uint16_t ports[3 * LOCAL_MOST];
 	int err;
 
-	if (init->count == 0)
-		init->count = NODES_LEAST;
-	err = cli_ports_choose(htonl(INADDR_LOOPBACK), ports, 3 * init->count);
-	if (err < 0) {
+	if (init->layout.count == 0)
+		init->layout.count = NODES_LEAST;
+	err = cli_layout_place(&init->layout, htonl(INADDR_LOOPBACK));
+	if (err < 0)
 		fprintf(stderr, "petal init: cannot find free ports: %s\n",
 			petal_strerror(err));
-		return 1;
-	}
-	for (unsigned i = 0; i < init->count; i++) {
-		struct init_node *node = &init->nodes[i];
-
-		node->name[0] = (char)('a' + i);
-		strcpy(node->host, "127.0.0.1");
-		node->fabric = ports[3 * i];
-		node->registry = ports[3 * i + 1];
-		node->clients = ports[3 * i + 2];
-	}
-	return 0;
+	return err < 0;
 }
 
 /* The files. */
 
 static unsigned count_files(const struct init *init)
 {
-	return init->count * (init->has_pairs ? 2 : 1) + 1;
+	return init->layout.count * (init->has_pairs ? 2 : 1) + 1;
 }
 
 /* First the configurations, then any secret keys, and last the file that all nodes share. */
@@ -262,86 +242,46 @@ static void name_file(const struct init *init, unsigned i, char path[PATH_MAX])
 		snprintf(path, PATH_MAX, "%s/%s", init->dir,
 			 init->has_pairs ? CLI_PAIRS_PUBLIC : CLI_CLUSTER_KEY);
 	else
-		snprintf(
-			path, PATH_MAX, "%s/%s.%s", init->dir,
-			init->nodes[i < init->count ? i : i - init->count].name,
-			i < init->count ? "conf" : CLI_PAIRS_SECRET);
-}
-
-static void write_key_lines(const struct init *init, unsigned self, FILE *file)
-{
-	if (!init->has_pairs)
-		fprintf(file, "key = %s\n",
-			init->list != NULL ? CLI_HOST_KEY : CLI_CLUSTER_KEY);
-	else if (init->list != NULL)
-		fputs("node_key = " CLI_PAIRS_HOST_DIR CLI_PAIRS_SECRET "\n"
-		      "public_keys = " CLI_PAIRS_HOST_DIR CLI_PAIRS_PUBLIC "\n",
-		      file);
-	else
-		fprintf(file,
-			"node_key = %s." CLI_PAIRS_SECRET "\n"
-			"public_keys = " CLI_PAIRS_PUBLIC "\n",
-			init->nodes[self].name);
-}
-
-static void write_petal(const struct init *init, unsigned self, FILE *file)
-{
-	fprintf(file,
-		"# A node of a Petalith cluster. petald.conf(5) describes each "
-		"key.\n\n"
-		"[petal]\n"
-		"node = %u\n"
-		"cluster = %s\n",
-		self + 1, init->cluster);
-	fprintf(file, "dir = %s\n",
-		init->list != NULL ? CLI_HOST_DIR : init->nodes[self].name);
-	write_key_lines(init, self, file);
-	if (init->list == NULL)
-		fputs("allow_same_host = yes\n"
-		      "# A node that gets no CPU for some seconds keeps its "
-		      "connections.\n"
-		      "heartbeat_ms = 100\n"
-		      "suspect_beats = 50\n",
-		      file);
-	fprintf(file,
-		"# At least four times the memory of all rings. A change "
-		"needs a new journal.\n"
-		"journal_bytes = %s\n\n"
-		"# All nodes have the same list. When the cluster has started, "
-		"petal node changes it. A\n"
-		"# domain names what fails together, such as a host or a rack.\n",
-		init->journal);
+		snprintf(path, PATH_MAX, "%s/%s.%s", init->dir,
+			 init->layout
+				 .nodes[i < init->layout.count
+						? i
+						: i - init->layout.count]
+				 .name,
+			 i < init->layout.count ? "conf" : CLI_PAIRS_SECRET);
 }
 
 static int write_config(const struct init *init, unsigned self,
 			const char *path)
 {
-	FILE *file = fopen(path, "wxe");
-	int err = 0;
+	const char *name = init->layout.nodes[self].name;
+	bool is_here = init->list == NULL;
+	char keys[CLI_PAIRS_LINES_BYTES];
 
-	if (file == NULL)
-		return -errno;
-	write_petal(init, self, file);
-	for (unsigned i = 0; i < init->count; i++) {
-		const struct init_node *node = &init->nodes[i];
-
-		fprintf(file,
-			"\n[node %u]\n"
-			"name = %s\n"
-			"domain = %s\n"
-			"fabric = %s:%u\n"
-			"registry = %s:%u\n"
-			"clients = %s:%u\n",
-			i + 1, node->name, node->name, node->host, node->fabric,
-			node->host, node->registry, node->host, node->clients);
-	}
-	if (ferror(file) || fflush(file) != 0 || fsync(fileno(file)) < 0)
-		err = errno == 0 ? -EIO : -errno;
-	if (fclose(file) != 0 && err == 0)
-		err = -errno;
-	if (err < 0)
-		unlink(path);
-	return err;
+	if (!init->has_pairs)
+		snprintf(keys, sizeof(keys), "key = %s\n",
+			 is_here ? CLI_CLUSTER_KEY : CLI_HOST_KEY);
+	else if (is_here)
+		snprintf(keys, sizeof(keys),
+			 "node_key = %s." CLI_PAIRS_SECRET "\n"
+			 "public_keys = " CLI_PAIRS_PUBLIC "\n",
+			 name);
+	else
+		strcpy(keys,
+		       "node_key = " CLI_PAIRS_HOST_DIR CLI_PAIRS_SECRET "\n"
+		       "public_keys = " CLI_PAIRS_HOST_DIR CLI_PAIRS_PUBLIC
+		       "\n");
+	return cli_layout_write(
+		&init->layout, self, path,
+		"dir = %s\n%s%s"
+		"# At least four times the memory of all rings.\n"
+		"journal_bytes = %s\n",
+		is_here ? name : CLI_HOST_DIR, keys,
+		is_here ? "allow_same_host = yes\n"
+			  "# A node that gets no CPU for some seconds "
+			  "keeps its connections.\n" CLI_LAYOUT_PATIENT
+			: "",
+		init->journal);
 }
 
 static int write_public_keys(const struct init *init, const char *path)
@@ -350,10 +290,10 @@ static int write_public_keys(const struct init *init, const char *path)
 	char secret[PATH_MAX];
 	int err = 0;
 
-	for (unsigned i = 0; err == 0 && i < init->count; i++) {
-		name_file(init, init->count + i, secret);
-		err = petal_keyring_entry(secret, i + 1, init->nodes[i].name,
-					  &entry);
+	for (unsigned i = 0; err == 0 && i < init->layout.count; i++) {
+		name_file(init, init->layout.count + i, secret);
+		err = petal_keyring_entry(secret, i + 1,
+					  init->layout.nodes[i].name, &entry);
 		if (err == 0)
 			err = petal_roster_put(path, entry.name, &entry);
 	}
@@ -364,7 +304,7 @@ static int write_public_keys(const struct init *init, const char *path)
 
 static int write_file(const struct init *init, unsigned i, const char *path)
 {
-	if (i < init->count)
+	if (i < init->layout.count)
 		return write_config(init, i, path);
 	return init->has_pairs && i + 1 == count_files(init)
 		       ? write_public_keys(init, path)
@@ -438,9 +378,9 @@ static void print_hosts(const struct init *init)
 	puts(", over a connection that you trust.\n"
 	     "   This key must belong to the user of petald, with mode 0600.\n"
 	     "2. Copy the configuration to " CLI_HOST_CONFIG ":\n");
-	for (unsigned i = 0; i < init->count; i++)
-		printf("     %-16s %s/%s.conf\n", init->nodes[i].host,
-		       init->dir, init->nodes[i].name);
+	for (unsigned i = 0; i < init->layout.count; i++)
+		printf("     %-16s %s/%s.conf\n", init->layout.nodes[i].host,
+		       init->dir, init->layout.nodes[i].name);
 	puts("\n3. Start petald: systemctl enable --now petald\n\n"
 	     "The cluster begins when its first three nodes are up. petal shows "
 	     "that.");
@@ -463,7 +403,7 @@ int cli_init(int argc, char **argv)
 	else
 		printf("'%s' has the keys and the configurations of %u nodes. "
 		       "Start them:\n\n  petal up%s%s\n",
-		       init.dir, init.count,
+		       init.dir, init.layout.count,
 		       strcmp(init.dir, CLI_CLUSTER_DIR) == 0 ? "" : " ",
 		       strcmp(init.dir, CLI_CLUSTER_DIR) == 0
 			       ? ""

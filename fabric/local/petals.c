@@ -9,11 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
-#include "fabric/local/lastword.h"
 #include "fabric/program/access.h"
 #include "fabric/program/program.h"
 #include "shm/clock.h"
@@ -40,25 +38,6 @@ int cli_petals_fail(struct cli_petals *petals, const char *format, ...)
 	return -1;
 }
 
-static void name_all(struct cli_petals *petals)
-{
-	char dir[PATH_MAX - 16];
-
-	/* Without the copy, gcc takes parts of one struct for overlapping. */
-	snprintf(dir, sizeof(dir), "%.*s", (int)sizeof(dir) - 1, petals->dir);
-	for (unsigned i = 0; i < CLI_PETALS; i++) {
-		struct cli_petal *petal = &petals->at[i];
-		char name = (char)('a' + i);
-
-		petal->name[0] = name;
-		snprintf(petal->dir, sizeof(petal->dir), "%s/%c", dir, name);
-		snprintf(petal->config, sizeof(petal->config), "%s/%c.conf",
-			 dir, name);
-		snprintf(petal->log, sizeof(petal->log), "%s/%c.log", dir,
-			 name);
-	}
-}
-
 static int start(struct cli_petals *petals, struct cli_petal *petal)
 {
 	/* Its configuration cannot say every path, but can say those from here. */
@@ -70,7 +49,6 @@ static int start(struct cli_petals *petals, struct cli_petal *petal)
 			       "--allow-same-host",
 			       NULL };
 	struct petal_supervisor_pass log = { .to = STDERR_FILENO };
-	struct stat file;
 	struct petal_supervisor_spec spec = {
 		.name = petal->name,
 		.argv = argv,
@@ -89,27 +67,12 @@ static int start(struct cli_petals *petals, struct cli_petal *petal)
 	if (log.from < 0)
 		return cli_petals_fail(petals, "cannot write '%s': %s",
 				       petal->log, strerrordesc_np(errno));
-	if (fstat(log.from, &file) == 0)
-		petal->heard = (long)file.st_size;
+	cli_petal_skip_log(petal);
 	err = petal_supervisor_start(petals->supervisor, &spec, &petal->child);
 	close(log.from);
 	return err < 0 ? cli_petals_fail(petals, "cannot start '%s': %s",
 					 petals->petald, petal_strerror(err))
 		       : 0;
-}
-
-/* Who only looks, as is_locked(), holds it for a moment. */
-static bool lock(int fd)
-{
-	const struct timespec pause = { .tv_nsec = (long)PETAL_MS(10) };
-	unsigned tries = 20;
-
-	while (flock(fd, LOCK_EX | LOCK_NB) < 0) {
-		if (--tries == 0)
-			return false;
-		nanosleep(&pause, NULL);
-	}
-	return true;
 }
 
 int cli_petals_open(struct cli_petals *petals, const char *dir,
@@ -142,13 +105,20 @@ int cli_petals_open(struct cli_petals *petals, const char *dir,
 	if (petals->lock_fd < 0)
 		return cli_petals_fail(petals, "cannot open '%s': %s", dir,
 				       strerrordesc_np(errno));
-	if (!lock(petals->lock_fd))
+	/* is_locked() of another process holds the lock for a moment. */
+	if (cli_petal_lock(petals->lock_fd, 200) < 0)
 		return cli_petals_fail(
 			petals,
 			"'%s' is in use: another process runs it "
 			"already",
 			dir);
-	name_all(petals);
+	for (unsigned i = 0; i < CLI_PETALS; i++) {
+		const char name[] = { (char)('a' + i), '\0' };
+
+		if (cli_petal_init(&petals->at[i], petals->dir, name) < 0)
+			return cli_petals_fail(
+				petals, "the path '%.300s' is too long", dir);
+	}
 	if (!cli_program_beside("petald", petals->petald))
 		return cli_petals_fail(petals, "the program '%s' is missing",
 				       petals->petald);
@@ -163,16 +133,6 @@ int cli_petals_open(struct cli_petals *petals, const char *dir,
 			return -1;
 	}
 	return 0;
-}
-
-/* The last error of a petald; nothing of an earlier life. */
-static int say_last_words(struct cli_petals *petals, struct cli_petal *petal)
-{
-	char error[CLI_PETALS_ERROR_BYTES];
-
-	cli_lastword_read(petal->name, petal->log, &petal->heard, error,
-			  sizeof(error));
-	return cli_petals_fail(petals, "%s", error);
 }
 
 static int note(struct cli_petals *petals,
@@ -192,7 +152,11 @@ static int note(struct cli_petals *petals,
 					       petal->name,
 					       petal_strerror(event->status));
 		/* Killed is what is done to them; anything else is theirs. */
-		return event->signal == 0 ? say_last_words(petals, petal) : 0;
+		if (event->signal != 0)
+			return 0;
+		cli_petal_last_error(petal, petals->error);
+		cli_petal_skip_log(petal);
+		return -1;
 	case PETAL_SUPERVISOR_GAVE_UP:
 		petal->again_ns =
 			petal_clock_after_ns(petal_clock_now_ns(), AGAIN_NS);

@@ -5,9 +5,9 @@
 #include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
-#include <sys/types.h>
 
 #include "actors/supervisor.h"
+#include "fabric/local/petal.h"
 #include "fabric/node.h"
 
 /**
@@ -24,18 +24,6 @@
  */
 
 #define CLI_PETALS 3u
-#define CLI_PETALS_ERROR_BYTES 512u
-
-struct cli_petal {
-	uint32_t child;
-	pid_t pid;
-	long heard; /* bytes of its log that were there when it last ended */
-	uint64_t again_ns; /* start it then: it was given up; 0: it was not */
-	char name[2];
-	char dir[PATH_MAX];
-	char config[PATH_MAX];
-	char log[PATH_MAX];
-};
 
 struct cli_petals {
 	char dir[PATH_MAX];
@@ -46,7 +34,7 @@ struct cli_petals {
 	struct petal_supervisor *supervisor;
 	int lock_fd; /* of the directory, as long as it is ours */
 	struct cli_petal at[CLI_PETALS];
-	char error[CLI_PETALS_ERROR_BYTES];
+	char error[CLI_PETAL_ERROR_BYTES];
 };
 
 /**

@@ -19,7 +19,6 @@
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -29,55 +28,10 @@
 #include "fabric/config.h"
 #include "fabric/config/host.h"
 #include "fabric/config/replace.h"
+#include "fabric/local/layout.h"
 #include "fabric/replica/marks.h"
-#include "fabric/local/ports.h"
 #include "fabric/seal.h"
 #include "shm/error.h"
-
-/* Each petald has a port for its fabric, and one for its registry. */
-#define PORTS (2 * CLI_PETALS)
-
-static int write_config(struct cli_petals *petals, unsigned n, in_addr_t host,
-			const uint16_t ports[PORTS])
-{
-	const char *address = inet_ntoa((struct in_addr){ host });
-	struct cli_petal *petal = &petals->at[n];
-	char *text = NULL;
-	size_t length;
-	FILE *file = open_memstream(&text, &length);
-	int err;
-
-	if (file == NULL)
-		return cli_petals_fail(petals, "cannot write '%s': %s",
-				       petal->config, strerrordesc_np(errno));
-	fprintf(file,
-		"[petal]\n"
-		"cluster = own\n"
-		"node = %u\n"
-		"dir = %s\n"
-		"key = cluster.key\n"
-		"provider = %s\n"
-		"journal_bytes = %" PRIu64 "\n"
-		"heartbeat_ms = 100\n"
-		"suspect_beats = 50\n",
-		n + 1, petal->name, petals->provider, petals->journal_bytes);
-	for (unsigned i = 0; i < CLI_PETALS; i++)
-		fprintf(file,
-			"\n[node %u]\n"
-			"name = %s\n"
-			"domain = rack-%u\n"
-			"fabric = %s:%u\n"
-			"registry = %s:%u\n",
-			i + 1, petals->at[i].name, i + 1, address, ports[2 * i],
-			address, ports[2 * i + 1]);
-	err = fclose(file) != 0
-		      ? -ENOMEM
-		      : petal_file_replace(petal->config, text, length);
-	free(text);
-	return err < 0 ? cli_petals_fail(petals, "cannot write '%s': %s",
-					 petal->config, petal_strerror(err))
-		       : 0;
-}
 
 /* This host's loopback has 16 million, and other programs use the first. */
 static in_addr_t choose_host(const struct cli_petals *petals)
@@ -90,10 +44,13 @@ static in_addr_t choose_host(const struct cli_petals *petals)
 static int write_configs(struct cli_petals *petals)
 {
 	in_addr_t host = choose_host(petals);
-	uint16_t ports[PORTS];
-	int err;
+	/* The registry of an existing directory knows these names and domains. */
+	struct cli_layout layout = { .cluster = "own",
+				     .count = CLI_PETALS,
+				     .has_racks = true,
+				     .replaces = true };
+	int err = cli_layout_place(&layout, host);
 
-	err = cli_ports_choose(host, ports, PORTS);
 	if (err < 0)
 		return cli_petals_fail(petals,
 				       "cannot find free ports at %s: %s",
@@ -101,8 +58,17 @@ static int write_configs(struct cli_petals *petals)
 				       petal_strerror(err));
 	/* That of the last one says that all is made. */
 	for (unsigned i = 0; i < CLI_PETALS; i++) {
-		if (write_config(petals, i, host, ports) < 0)
-			return -1;
+		const struct cli_petal *petal = &petals->at[i];
+
+		err = cli_layout_write(
+			&layout, i, petal->config,
+			"dir = %s\nkey = cluster.key\nprovider = %s\n"
+			"journal_bytes = %" PRIu64 "\n" CLI_LAYOUT_PATIENT,
+			petal->name, petals->provider, petals->journal_bytes);
+		if (err < 0)
+			return cli_petals_fail(petals, "cannot write '%s': %s",
+					       petal->config,
+					       petal_strerror(err));
 	}
 	return 0;
 }

@@ -12,7 +12,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
@@ -21,7 +20,6 @@
 
 #include "fabric/config/quote.h"
 #include "fabric/local/cluster.h"
-#include "fabric/local/lastword.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/program.h"
@@ -41,21 +39,11 @@ struct up {
 	struct cli_cluster cluster;
 	char petald[PATH_MAX];
 	int pidfds[PETAL_MEMBER_MAX];
-	int started[PETAL_MEMBER_MAX]; /* its pid; 0: the node ran already */
-	long logs[PETAL_MEMBER_MAX];   /* where this life begins in the log */
 };
-
-static void name_log(const struct cli_cluster *c,
-		     const struct cli_cluster_node *node, char log[PATH_MAX])
-{
-	snprintf(log, PATH_MAX, "%.*s/%s.log", PATH_MAX - NAME_MAX - 8, c->dir,
-		 node->name);
-}
 
 /* Start. */
 
-static int spawn(const struct up *up, const struct cli_cluster_node *node,
-		 const char *log)
+static int spawn(const struct up *up, const struct cli_petal *node)
 {
 	char config[NAME_MAX + 8];
 	char *argv[] = { (char *)up->petald,    (char *)"--config",      config,
@@ -71,7 +59,7 @@ static int spawn(const struct up *up, const struct cli_cluster_node *node,
 	posix_spawn_file_actions_init(&files);
 	posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null",
 					 O_RDONLY, 0);
-	posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, log,
+	posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, node->log,
 					 O_WRONLY | O_CREAT | O_APPEND, 0600);
 	posix_spawn_file_actions_adddup2(&files, STDOUT_FILENO, STDERR_FILENO);
 	/* A lock or a pipe of our starter must not live as long as the node. */
@@ -85,17 +73,15 @@ static int spawn(const struct up *up, const struct cli_cluster_node *node,
 /* Returns whether the node runs or starts. */
 static bool start(struct up *up, unsigned i)
 {
-	const struct cli_cluster_node *node = &up->cluster.nodes[i];
-	char log[PATH_MAX];
-	struct stat file;
-	int pid, err = cli_cluster_petald(node);
+	struct cli_petal *node = &up->cluster.nodes[i];
+	int err = cli_cluster_petald(node);
 
-	name_log(&up->cluster, node, log);
-	up->logs[i] = stat(log, &file) == 0 ? (long)file.st_size : 0;
+	cli_petal_skip_log(node);
 	if (err == 0) {
-		pid = spawn(up, node, log);
-		up->started[i] = pid;
-		err = pid < 0 ? pid : (int)syscall(SYS_pidfd_open, pid, 0);
+		node->pid = spawn(up, node);
+		err = node->pid < 0
+			      ? node->pid
+			      : (int)syscall(SYS_pidfd_open, node->pid, 0);
 		if (err == -1)
 			err = -errno;
 	}
@@ -117,21 +103,19 @@ static bool adopt(struct up *up, unsigned i)
 		return false;
 	close(up->pidfds[i]);
 	up->pidfds[i] = pidfd;
-	up->started[i] = 0;
+	up->cluster.nodes[i].pid = 0;
 	return true;
 }
 
 static bool has_ended(struct up *up, unsigned i)
 {
 	struct pollfd end = { .fd = up->pidfds[i], .events = POLLIN };
-	const struct cli_cluster_node *node = &up->cluster.nodes[i];
-	char log[PATH_MAX], error[512];
-	long from = up->logs[i];
+	const struct cli_petal *node = &up->cluster.nodes[i];
+	char error[CLI_PETAL_ERROR_BYTES];
 
-	if (poll(&end, 1, 0) != 1 || (up->started[i] != 0 && adopt(up, i)))
+	if (poll(&end, 1, 0) != 1 || (node->pid != 0 && adopt(up, i)))
 		return false;
-	name_log(&up->cluster, node, log);
-	cli_lastword_read(node->name, log, &from, error, sizeof(error));
+	cli_petal_last_error(node, error);
 	fprintf(stderr, "petal up: node '%s' has ended: %s\n", node->name,
 		error);
 	return true;
@@ -200,7 +184,7 @@ static bool judge(const struct cli_cluster *c, const char *dir,
  */
 static int look(struct up *up, unsigned i, char why[WHY_BYTES])
 {
-	const struct cli_cluster_node *node = &up->cluster.nodes[i];
+	const struct cli_petal *node = &up->cluster.nodes[i];
 	const char *stale;
 	struct petal_node attached;
 	json_t *status = NULL;
@@ -223,9 +207,8 @@ static int look(struct up *up, unsigned i, char why[WHY_BYTES])
 	petal_node_detach(&attached);
 	serves = judge(&up->cluster, node->dir, status, why);
 	if (status != NULL &&
-	    json_integer_value(json_object_get(status, "pid")) !=
-		    up->started[i] &&
-	    up->started[i] != 0)
+	    json_integer_value(json_object_get(status, "pid")) != node->pid &&
+	    node->pid != 0)
 		adopt(up, i);
 	stale = cli_ask_text(status, "stale_address");
 	if (stale[0] != '\0') {
@@ -296,9 +279,8 @@ static bool await(struct up *up)
 	return true;
 }
 
-static void print_nodes(const struct up *up)
+static void print_nodes(const struct cli_cluster *c)
 {
-	const struct cli_cluster *c = &up->cluster;
 	bool is_default = strcmp(c->called, CLI_CLUSTER_DIR) == 0;
 	const char *first = PETAL_QUOTED(c->nodes[0].dir);
 
@@ -306,9 +288,9 @@ static void print_nodes(const struct up *up)
 	       "directories of its nodes:\n\n",
 	       c->called);
 	for (unsigned i = 0; i < c->node_count; i++) {
-		if (up->started[i] > 0)
+		if (c->nodes[i].pid > 0)
 			printf("  %s   started as process %d\n",
-			       c->nodes[i].dir, up->started[i]);
+			       c->nodes[i].dir, c->nodes[i].pid);
 		else
 			printf("  %s   was running\n", c->nodes[i].dir);
 	}
@@ -351,7 +333,7 @@ int cli_up(int argc, char **argv)
 	if (code == 0 && !await(&up))
 		code = 1;
 	if (code == 0)
-		print_nodes(&up);
+		print_nodes(&up.cluster);
 	cli_cluster_close(&up.cluster);
 	return code;
 }
