@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-# Follows docs/clusters.md and docs/operations.md on three virtual hosts that run systemd.
+# Follows docs/install.md, clusters.md and operations.md on three virtual hosts that run systemd.
 #
 #   tests/debian/systemd.py ROOT
 #
@@ -146,7 +146,7 @@ class Trial:
     def __init__(self, hosts: list[Host]) -> None:
         self.hosts = hosts
         self.a, self.b, self.c = hosts
-        self.packages = section("operations.md", "Install from packages")
+        self.packages = (HERE.parents[1] / "docs/install.md").read_text()
         self.restarts = section("operations.md", "End and start a node")
         self.count = 0
 

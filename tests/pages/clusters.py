@@ -206,12 +206,12 @@ def lose_two_hosts(hosts, page):
     each([a, b], "systemctl stop petald")
 
 
-def clusters(shell, clusters, operations, formats):
+def clusters(shell, clusters, install, operations, formats):
     hosts = make_hosts(shell.folder.parent, {name: f"10.0.0.{number}"
                                              for number, name in enumerate("abcd", 1)})
     a, b, c, d = hosts
     clusters.leave(FRESH, "apt-get install")
-    operations.leave(PACKAGES, "apt-get install", "runuser")
+    install.leave(PACKAGES, "apt-get install", "runuser")
     on_one_host(shell, clusters)
     set_up(hosts, clusters)
     shows(a.do(formats.block("od -An")), formats, "")

@@ -1,4 +1,4 @@
-"""The walks through docs/embedding.md and docs/channels.md."""
+"""The walks through docs/embedding.md, workers.md, channels.md and hosts.md."""
 
 import os
 import shutil
@@ -38,7 +38,20 @@ def programs(shell, page=None):
     shell.do("./repair", "delivered again: 1")
 
 
-def embedding(shell, embedding):
+def workers_and_entities(shell, page):
+    """In the folder of a cluster that runs."""
+    shell.write("words.c", (ROOT / "tests/examples/words.c").read_text())
+    shell.write("split.pipeline", page.block("# split.pipeline"))
+    build, run, *others = page.lines("cc -shared")
+    shell.do(build)
+    job = shell.pipeline(run)
+    shell.do("\n".join(others), "to\n", "be\n", "or\n", "not\n")
+    job.interrupt()
+    shell.write("seats.c", page.block("/* seats.c"))
+    shell.do(page.block("cc seats.c"), "ann\n", "bob\n", "cy\n", "sold out\n")
+
+
+def embedding(shell, embedding, workers):
     page, clusters = embedding, Page("docs/clusters.md")
     page.leave("the walk `sources` runs it", "meson setup build")
     page.leave(FRESH, "apt-get install")
@@ -49,7 +62,9 @@ def embedding(shell, embedding):
     shell.do(page.block("cc job.c"))
     shell.compile(page, "secret.c", "petalith-node")
     shell.do("petal ring create shop --queue orders --dir petalith/a\n"
-             "petal key orders.key\n./secret petalith/a shop orders.key\npetal down")
+             "petal key orders.key\n./secret petalith/a shop orders.key")
+    workers_and_entities(shell, workers)
+    shell.do("petal down")
 
 
 def channels(shell, channels):
