@@ -130,6 +130,8 @@ def subscribers_get_all_or_report_losses(host):
         exact = host.start("channel", "subscribe", "b", "--lossless", "--count", 2001,
                            "--size", "4K", stdout=file)
     slow = host.start("channel", "subscribe", "b", "--size", "4K")
+    # A publisher that came first would make a ring of the default size, in which nothing is lost.
+    host.channel("b", lambda one: one["readers"] > 0)
     host.run("channel", "publish", "b", "--wait", 2, "first")
     assert slow.stdout.readline() == b"first\n"
     slow.send_signal(signal.SIGSTOP)
