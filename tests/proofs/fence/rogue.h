@@ -45,14 +45,16 @@ struct rogue_page {
 	_Atomic uint64_t hold;  /* promises take for ever, like a slow disk */
 	_Atomic uint64_t drop;  /* end the connection with this node, once */
 	_Atomic uint64_t plant; /* a bug: memory stays open to writes for ever */
+	_Atomic uint64_t victim; /* notes no keys of later epochs; 0: of all */
 	_Atomic uint64_t posted;
 	_Atomic uint64_t posted_bytes;
 	_Atomic uint64_t refused; /* by our own provider, when we posted */
 	_Atomic uint64_t ended;   /* connections that ended meanwhile */
 	_Atomic uint64_t targets; /* keys that it knows */
-	_Atomic uint64_t fences;
-	_Atomic uint64_t looks;   /* at all that is watched */
-	_Atomic uint64_t reads;   /* of what was fenced, by petald */
+	_Atomic uint64_t led; /* the last epoch in which it was the primary */
+	_Atomic uint64_t fenced; /* the last epoch that it fenced as a backup */
+	_Atomic uint64_t looks;  /* at all that is watched */
+	_Atomic uint64_t reads;  /* of what was fenced, by petald */
 	_Atomic uint64_t changed; /* looks or reads that found another byte */
 	_Atomic uint64_t moved;   /* logs that went on after the fence */
 	_Atomic uint64_t by_act[ROGUE_ACTS];

@@ -91,13 +91,22 @@ static void note_records(struct target *target, const uint8_t *bytes,
 	target->end = offset + length;
 }
 
+/* A node that leads again has keys that are valid. An attack with them would prove nothing. */
+static bool takes_notes(void)
+{
+	uint64_t victim = atomic_load(&rogue_page->victim);
+
+	return atomic_load(&rogue_page->attack) == 0 &&
+	       (victim == 0 || atomic_load(&rogue_page->led) <= victim);
+}
+
 void rogue_note_data(struct petal_wire *wire, uint32_t peer,
 		     const struct petal_wire_key *to, const void *bytes,
 		     uint64_t length, uint64_t offset)
 {
 	struct target *target;
 
-	if (atomic_load(&rogue_page->attack) != 0)
+	if (!takes_notes())
 		return;
 	target = target_of(wire, peer, to);
 	target->is_data = true;
@@ -108,7 +117,7 @@ void rogue_note_data(struct petal_wire *wire, uint32_t peer,
 void rogue_note_lines(struct petal_wire *wire, uint32_t peer,
 		      const struct petal_wire_key *to)
 {
-	if (atomic_load(&rogue_page->attack) == 0)
+	if (takes_notes())
 		target_of(wire, peer, to);
 }
 

@@ -142,7 +142,8 @@ void __wrap_petal_backup_fence(struct petal_backup *backup)
 	one->from = backup->trim_pos;
 	one->to = backup->cursor.pos;
 	one->digest = digest_bytes(one->log, one->from, one->to);
-	rogue_page->fences++;
+	if (rogue_page->fenced < one->log->geometry.epoch)
+		rogue_page->fenced = one->log->geometry.epoch;
 }
 
 static void read_of(const struct petal_recovery *recovery)
@@ -202,8 +203,11 @@ int __wrap_petal_backup_step(struct petal_backup *backup)
 
 int __wrap_petal_primary_step(struct petal_primary *primary, uint64_t now_ns)
 {
-	int more = __real_petal_primary_step(primary, now_ns);
+	int more;
 
+	if (rogue_page->led < primary->log->geometry.epoch)
+		rogue_page->led = primary->log->geometry.epoch;
+	more = __real_petal_primary_step(primary, now_ns);
 	rogue_watch_now(primary->log, primary->trim_pos, primary->accepted.pos);
 	return more;
 }
