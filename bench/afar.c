@@ -17,6 +17,7 @@
 
 #include "bench/method/options.h"
 #include "bench/method/row.h"
+#include "bench/method/steady.h"
 #include "bench/method/trio.h"
 #include "fabric/ring.h"
 #include "shm/clock.h"
@@ -195,6 +196,8 @@ static int run_provider(struct petal_row_sink *sink,
 	err = petal_trio_start(&trio, &nest);
 	if (err == 0)
 		err = open_ways(&trio);
+	if (err == 0)
+		err = petal_steady_await(&trio, "afar");
 	for (unsigned i = 0; i < count && err == 0; i++)
 		err = petal_nest_stopped()
 			      ? -EINTR

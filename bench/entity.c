@@ -33,6 +33,7 @@
 #include "bench/method/nest.h"
 #include "bench/method/options.h"
 #include "bench/method/row.h"
+#include "bench/method/steady.h"
 #include "bench/method/trio.h"
 #include "fabric/program/signals.h"
 #include "fabric/ring.h"
@@ -242,7 +243,7 @@ static int start_trio(void)
 	}
 	if (*words != '\0')
 		fprintf(stderr, "entity: %s\n", words);
-	return err;
+	return err < 0 ? err : petal_steady_await(&bench.trio, RING);
 }
 
 static int start(const struct petal_options *options)

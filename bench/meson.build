@@ -137,6 +137,7 @@ if with_bench
   bench_support = static_library('petalith-bench',
     bench_support_sources,
     with_fabric ? files('../fabric/local/layout.c', '../fabric/local/ports.c') : [],
+    with_fabric ? 'method/steady.c' : [],
     commit_h,
     include_directories: root_inc,
     dependencies: sodium_dep,

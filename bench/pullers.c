@@ -33,6 +33,7 @@
 #include "bench/method/payload.h"
 #include "bench/method/row.h"
 #include "bench/method/scaling.h"
+#include "bench/method/steady.h"
 #include "bench/method/trio.h"
 #include "fabric/program/signals.h"
 #include "fabric/ring.h"
@@ -255,7 +256,7 @@ static int open_trio(struct pullers *run)
 	while (err == 0 && open_ring(run) < 0)
 		err = petal_clock_now_ns() > end_ns ? -ETIMEDOUT
 						    : nap(run, LOOK_NS);
-	return err;
+	return err < 0 ? err : petal_steady_await(&run->trio, RING);
 }
 
 /* The first one that something went wrong for. */

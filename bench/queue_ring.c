@@ -11,6 +11,7 @@
 #include "actors/batch.h"
 #include "bench/ladder.h"
 #include "bench/method/payload.h"
+#include "bench/method/steady.h"
 #include "bench/method/trio.h"
 #include "bench/queue.h"
 #include "fabric/ring.h"
@@ -113,6 +114,8 @@ static int ring_open(struct trial_system *system, struct petal_nest *nest)
 		else if (petal_clock_now_ns() > end_ns)
 			err = -ETIMEDOUT;
 	}
+	if (err == 0)
+		err = petal_steady_await(&ours.trio, RING);
 	return err < 0 || system != &ladder_put
 		       ? err
 		       : petal_nest_fork(nest, work, ours.trio.dirs[0]);

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "bench/method/payload.h"
+#include "bench/method/steady.h"
 #include "bench/method/trio.h"
 #include "bench/replicate.h"
 #include "fabric/node.h"
@@ -170,7 +171,9 @@ static int petal_open(struct trial_system *system, struct petal_nest *nest)
 		ours->opened++;
 	}
 	snprintf(system->version, sizeof(system->version), "petald, tcp");
-	return err < 0 ? err : go_around(ours);
+	if (err == 0)
+		err = go_around(ours);
+	return err < 0 ? err : petal_steady_await(&ours->trio, RING);
 }
 
 /* A leg. */

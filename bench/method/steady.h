@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_BENCH_METHOD_STEADY_H
+#define PETAL_BENCH_METHOD_STEADY_H
+
+#include "bench/method/trio.h"
+
+/**
+ * petal_steady_await() - wait until the three petald have done the one-time work for a new ring
+ * @ring: its name
+ *
+ * A moment after a ring has opened, each member makes the memory for the next epoch
+ * (fabric/daemon/stock.h). That work would count as the cost of the first records.
+ *
+ * Return: 0; -EINTR after a signal; -ECHILD if a petald has ended; or -ETIMEDOUT.
+ */
+int petal_steady_await(const struct petal_trio *trio, const char *ring);
+
+#endif
