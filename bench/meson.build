@@ -140,7 +140,7 @@ if with_bench
     with_fabric ? 'method/steady.c' : [],
     commit_h,
     include_directories: root_inc,
-    dependencies: sodium_dep,
+    dependencies: [jansson_dep, sodium_dep],
     build_by_default: false)
 
   bench_dep = declare_dependency(
