@@ -237,15 +237,16 @@ static int liar_endpoint(struct fid_domain *domain, struct fi_info *info,
 		ep_false = *ep_true;
 		ep_false.close = liar_ep_close;
 	}
+	if (lies("gone") && cm_false.accept == NULL) {
+		cm_false = *(*ep)->cm;
+		cm_false.accept = liar_accept;
+	}
 	pthread_mutex_unlock(&tables);
 	if (getenv("PETAL_LIAR_HOLD") != NULL)
 		(*ep)->fid.ops = &ep_false;
 	(*ep)->rma = &rma_false;
-	if (lies("gone")) {
-		cm_false = *(*ep)->cm;
-		cm_false.accept = liar_accept;
+	if (lies("gone"))
 		(*ep)->cm = &cm_false;
-	}
 	return 0;
 }
 

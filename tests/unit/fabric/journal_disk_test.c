@@ -8,6 +8,7 @@
 #include <sched.h>
 #include <signal.h>
 
+#include <sys/eventfd.h>
 #include <sys/mount.h>
 #include <sys/resource.h>
 
@@ -343,6 +344,20 @@ static void attach__without_locked_memory_works_unregistered(void **state)
 }
 
 /*
+ * Waits for the end of a write, of which the journal learns nothing yet. The
+ * read shows ThreadSanitizer that the writing thread has left the area.
+ */
+static void wait_written(struct fixture *f)
+{
+	int fd = petal_journal_fd(f->journal);
+	eventfd_t signals;
+
+	wait_readable(fd);
+	assert_ok(eventfd_read(fd, &signals));
+	assert_ok(eventfd_write(fd, signals));
+}
+
+/*
  * The first write of a stalled batch may put anything on the disk. The test
  * plays that by taking the write back. The second batch wraps around the area.
  */
@@ -364,8 +379,8 @@ static void stall__writes_the_batch_again_from_a_copy(void **state)
 	assert_true(petal_journal_is_stalled(f->journal));
 	assert_outcome(append(f, &f->rings[1], 64), -EAGAIN);
 	assert_ok(petal_journal_retire(f->journal, ring->id));
+	wait_written(f);
 	memset(ring->data, 0xee, ring->data_bytes);
-	wait_readable(petal_journal_fd(f->journal));
 	image_put(f, image);
 	free(image);
 	wait_done(f, 1, 0);
