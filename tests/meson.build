@@ -628,6 +628,10 @@ if with_tests
       args: [meson.project_source_root(), meson.project_build_root()],
       suite: 'system',
       timeout: patience * 60)
+    test('threads', find_program('source/threads.py'),
+      args: [meson.project_source_root(), meson.project_build_root()],
+      suite: 'system',
+      timeout: patience * 60)
   endif
 
   # A sanitizer's runtime is of the compiler that built the library.
@@ -886,6 +890,12 @@ if with_tests and with_fabric
         timeout: patience * seconds)
     endforeach
   endforeach
+
+  test('lookup',
+    executable('lookup_test', 'unit/fabric/lookup_test.c',
+      dependencies: [router_static_dep, cmocka_dep]),
+    suite: 'unit',
+    timeout: patience * 60)
 
   test('router_actors',
     executable('router_actors_test', 'unit/fabric/router_actors_test.c',
