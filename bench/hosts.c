@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "bench/method/delay.h"
+#include "bench/method/note.h"
 #include "bench/method/pair.h"
 #include "bench/remote/caller.h"
 #include "bench/remote/line.h"
@@ -114,7 +115,7 @@ static _Noreturn void listen_far(int fd, bool is_delayed, int cpu)
 {
 	struct rpc_listener listener = { .ways = all_ways,
 					 .cpu = cpu,
-					 .is_quiet = true };
+					 .is_private = true };
 	struct rpc_address address;
 	const char *why;
 	char step;
@@ -239,19 +240,46 @@ static const struct rpc_entry *entry_of(enum question question,
 	return NULL;
 }
 
-/* 0: not measured. */
-static double figure_of(const struct target *target)
+/* The figure of a target, with @way in the place of ours. */
+static struct rpc_ratio figure_of(const struct target *target,
+				  const struct rpc_way *way)
 {
-	const struct rpc_entry *ours = entry_of(target->question, target->ours);
+	const struct rpc_entry *ours = entry_of(target->question, way);
 	const struct rpc_entry *other =
 		entry_of(target->question, target->other);
+	double percent;
 
 	if (!ours || !other)
-		return 0;
-	if (target->kind == CPU)
-		return 100.0 * (double)ours->cpu_ns[1] / (double)ours->wall_ns;
-	return target->kind == TIME ? rpc_entry_ratio(ours, other)
-				    : rpc_entry_ratio(other, ours);
+		return (struct rpc_ratio){ 0 };
+	if (target->kind != CPU)
+		return target->kind == TIME ? rpc_entry_ratio(ours, other)
+					    : rpc_entry_ratio(other, ours);
+	percent = 100.0 * (double)ours->cpu_ns[1] / (double)ours->wall_ns;
+	return (struct rpc_ratio){ percent, percent, percent, 1 };
+}
+
+/* A bare socket shows how much faster than a peer any system can be. NULL: there is no peer. */
+static const struct rpc_way *floor_of(const struct target *target)
+{
+	if (!target->other->peer)
+		return NULL;
+	return target->ours == &rpc_embedded_tls ||
+			       target->ours == &rpc_router_tls
+		       ? &rpc_tls
+		       : &rpc_tcp;
+}
+
+static void figure_add(char *text, size_t size, const char *before,
+		       double figure, const char *after)
+{
+	petal_note_add(text, size, "%s%s%s", before,
+		       petal_figure(PETAL_UNIT_COUNT, figure, "").text, after);
+}
+
+static void print_ratio(const char *prefix, struct rpc_ratio ratio)
+{
+	printf("\"%sfigure\":%.3f,\"%slow\":%.3f,\"%shigh\":%.3f,", prefix,
+	       ratio.median, prefix, ratio.low, prefix, ratio.high);
 }
 
 static void print_target(const struct target *target, bool json)
@@ -262,29 +290,46 @@ static void print_target(const struct target *target, bool json)
 		[CPU] = "% of a CPU",
 	};
 	const char *other = target->kind == CPU ? "" : target->other->name;
-	double figure = figure_of(target);
-	bool holds = target->kind == SPEED ? figure >= target->bound
-					   : figure <= target->bound;
-	const char *verdict = figure == 0 ? "not measured"
-			      : holds     ? "holds"
-					  : "missed";
+	const struct rpc_way *floor = floor_of(target);
+	struct rpc_ratio ours = figure_of(target, target->ours),
+			 bare = figure_of(target, floor);
+	bool holds = target->kind == SPEED ? ours.median >= target->bound
+					   : ours.median <= target->bound;
+	const char *verdict = ours.rounds == 0 ? "not measured"
+			      : holds          ? "holds"
+					       : "missed";
 	const char *side = target->kind == SPEED ? "at least" : "at most";
-	char text[PETAL_TABLE_COLUMNS + 1];
+	char text[PETAL_TABLE_COLUMNS + 1] = "", figure[32] = "";
 
-	snprintf(text, sizeof(text),
-		 " %-7s %-19s %6.6s %-13s %-7s  %-8s %-4g %s",
-		 questions[target->question].name, target->ours->name,
-		 petal_figure(PETAL_UNIT_COUNT, figure, "").text,
-		 units[target->kind], other, side, target->bound, verdict);
-	if (json)
-		printf("{\"target\":{\"bench\":\"hosts\",\"case\":\"%s\",\"impl\":\"%s\","
-		       "\"figure\":%.3f,\"unit\":\"%s\",\"other\":\"%s\",\"side\":\"%s\","
-		       "\"bound\":%g,\"verdict\":\"%s\",\"text\":\"%s\"}}\n",
+	figure_add(figure, sizeof(figure), "", ours.median, "");
+	if (ours.rounds > 1) {
+		figure_add(figure, sizeof(figure), " (", ours.low, " to ");
+		figure_add(figure, sizeof(figure), "", ours.high, ")");
+	}
+	petal_note_add(text, sizeof(text),
+		       " %-6s %-18s %-20s %-13s %-6s %-8s %-3g %s",
 		       questions[target->question].name, target->ours->name,
 		       figure, units[target->kind], other, side, target->bound,
-		       verdict, text);
-	else
+		       verdict);
+	if (floor && ours.rounds > 0 && bare.rounds > 0 && !holds) {
+		petal_note_add(text, sizeof(text), "; %s", floor->name);
+		figure_add(text, sizeof(text), ": ", bare.median, "");
+	}
+	if (!json) {
 		puts(text);
+		return;
+	}
+	printf("{\"target\":{\"bench\":\"hosts\",\"case\":\"%s\",\"impl\":\"%s\",",
+	       questions[target->question].name, target->ours->name);
+	print_ratio("", ours);
+	if (floor && bare.rounds > 0) {
+		printf("\"floor\":\"%s\",", floor->name);
+		print_ratio("floor_", bare);
+	}
+	printf("\"rounds\":%u,\"unit\":\"%s\",\"other\":\"%s\",\"side\":\"%s\","
+	       "\"bound\":%g,\"verdict\":\"%s\",\"text\":\"%s\"}}\n",
+	       ours.rounds, units[target->kind], other, side, target->bound,
+	       verdict, text);
 }
 
 static bool is_asked(const struct petal_options *options,
@@ -315,8 +360,8 @@ static int run(const struct petal_options *options)
 		return err;
 	petal_row_finish(&sink);
 	if (!options->json)
-		printf("\n %-7s %-19s %-29s %s\n", "case", "name", "  measured",
-		       "target");
+		printf("\n %-6s %-18s %-41s %s\n", "case", "name",
+		       "median (range of the rounds)", "target");
 	for (size_t i = 0; i < sizeof(targets) / sizeof(*targets); i++)
 		if (is_asked(options, targets[i].question))
 			print_target(&targets[i], options->json);

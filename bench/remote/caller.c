@@ -247,27 +247,20 @@ static int run_leg(struct rpc_caller *caller, struct rpc_entry *entry)
 	return end_server(caller, entry);
 }
 
-/* Sorts the ratios of the rounds, and returns their number. */
-static unsigned ratios_of(const struct rpc_entry *entry,
-			  const struct rpc_entry *other, double *ratios,
-			  double *ret_median)
+struct rpc_ratio rpc_entry_ratio(const struct rpc_entry *entry,
+				 const struct rpc_entry *other)
 {
 	unsigned count = entry->rounds < other->rounds ? entry->rounds
 						       : other->rounds;
-
-	for (unsigned i = 0; i < count; i++)
-		ratios[i] = entry->cost_ns[i] / other->cost_ns[i];
-	*ret_median = petal_median(ratios, count);
-	return count;
-}
-
-double rpc_entry_ratio(const struct rpc_entry *entry,
-		       const struct rpc_entry *other)
-{
 	double ratios[PETAL_OPTIONS_ROUNDS_MAX], median;
 
-	ratios_of(entry, other, ratios, &median);
-	return median;
+	if (count == 0)
+		return (struct rpc_ratio){ 0 };
+	for (unsigned i = 0; i < count; i++)
+		ratios[i] = entry->cost_ns[i] / other->cost_ns[i];
+	median = petal_median(ratios, count);
+	return (struct rpc_ratio){ median, ratios[0], ratios[count - 1],
+				   count };
 }
 
 static void fill_row(struct petal_row *row, const struct rpc_entry *entry)
@@ -290,10 +283,9 @@ static int print_row(struct rpc_caller *caller, const struct rpc_entry *entry,
 {
 	const struct rpc_leg *leg = &entry->leg;
 	const struct rpc_way *way = leg->way;
-	double ratios[PETAL_OPTIONS_ROUNDS_MAX];
+	struct rpc_ratio ratio = rpc_entry_ratio(entry, floor);
 	struct petal_row row;
 	char note[768] = "";
-	unsigned count;
 
 	petal_row_init(&row, caller->bench);
 	row.question = way->question ? way->question : entry->question;
@@ -310,7 +302,7 @@ static int print_row(struct rpc_caller *caller, const struct rpc_entry *entry,
 	row.note = note;
 	if (entry->rounds > 0)
 		fill_row(&row, entry);
-	count = ratios_of(entry, floor, ratios, &row.floor_ratio);
+	row.floor_ratio = ratio.median;
 	if (entry->err < 0)
 		petal_note_add(note, sizeof(note), "%s: %s",
 			       entry->err == RPC_LACKS ? "not run" : "failed",
@@ -320,15 +312,19 @@ static int print_row(struct rpc_caller *caller, const struct rpc_entry *entry,
 			note, sizeof(note),
 			"too slow for this rate: some requests never left, so "
 			"the true times are longer");
+	else if (way->spins_first && !leg->spin)
+		petal_note_add(
+			note, sizeof(note),
+			"it spins for up to 20 us before it sleeps, unlike the floors");
 	/* On a terminal, a note means that something needs attention. */
 	if (caller->sink->json && entry->rounds > 0) {
 		row.version = entry->version;
 		petal_note_add(note, sizeof(note), "%s%s", *note ? "; " : "",
 			       way->remark);
-		if (count > 1 && entry != floor)
+		if (ratio.rounds > 1 && entry != floor)
 			petal_note_add(note, sizeof(note),
 				       "; %.2f to %.2f x %s in the rounds",
-				       ratios[0], ratios[count - 1],
+				       ratio.low, ratio.high,
 				       floor->leg.way->name);
 	}
 	caller->has_failed |= entry->err < 0 && entry->err != RPC_LACKS;
@@ -352,6 +348,16 @@ int rpc_caller_compare(struct rpc_caller *caller, struct rpc_entry *entries,
 				    entry->leg.spin ? "spinning" : "sleeping");
 		if (entry->err == 0)
 			err = run_leg(caller, entry);
+		/* Behind a firewall, each other contender would wait for its own timeout. */
+		if (err == 0 && turn == 0 && entry->err < 0 &&
+		    entry->err != RPC_LACKS) {
+			petal_note_progress_end();
+			fprintf(stderr,
+				"%s: %s has failed, so nothing is measured: %s\n",
+				caller->bench, entry->leg.way->name,
+				entry->words);
+			return entry->err;
+		}
 	}
 	if (err < 0)
 		return lose(caller, err);

@@ -49,13 +49,20 @@ int rpc_caller_open(struct rpc_caller *caller,
  * rpc_caller_compare() - measure entries in turns, and print a row for each
  * @entries: all wait in the same way; the first one is the measure of "x floor"
  *
- * Return: 0, also if a row has failed; -errno: the listener or the output is lost.
+ * Return: 0, also if a row has failed; -errno: the listener or the output is lost, or the
+ * first leg has failed.
  */
 int rpc_caller_compare(struct rpc_caller *caller, struct rpc_entry *entries,
 		       unsigned count, unsigned rounds);
 
-/** rpc_entry_ratio() - the median over the rounds of how many times as long @entry takes; or 0 */
-double rpc_entry_ratio(const struct rpc_entry *entry,
-		       const struct rpc_entry *other);
+/** struct rpc_ratio - a ratio in the rounds; all zero without a round */
+struct rpc_ratio {
+	double median, low, high;
+	unsigned rounds;
+};
+
+/** rpc_entry_ratio() - how many times as long @entry takes as @other, round by round */
+struct rpc_ratio rpc_entry_ratio(const struct rpc_entry *entry,
+				 const struct rpc_entry *other);
 
 #endif

@@ -17,7 +17,8 @@
  *    end                                           ended, and WORDS if the server has failed
  *    wait                                          nothing
  *
- * The listener answers anything else with "fails WORDS", and hangs up.
+ * The energy counts from the first mark of a leg. The listener answers anything else with
+ * "fails WORDS", and hangs up.
  */
 
 #define RPC_GREETING "petalith-bench-rpc 1"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "bench/remote/listener.h"
 
+#include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <sodium.h>
@@ -15,6 +16,9 @@
 
 #define LEG_MAX_NS PETAL_S(120)
 #define CALLER_MAX_NS PETAL_S(3600)
+#define MARKS_MAX 2u
+/* Fine readings of the energy betray what other programs calculate, so Linux hides the counters. */
+#define ENERGY_MIN_NS PETAL_MS(20)
 
 struct session {
 	const struct rpc_listener *listener;
@@ -59,6 +63,9 @@ static const char *leg_parse(const struct rpc_listener *listener, char *at,
 	    length != sizeof(leg->key))
 		return "expected a provider, and a key of 64 hexadecimal digits";
 	snprintf(leg->provider, sizeof(leg->provider), "%s", provider);
+	if (!listener->is_private &&
+	    (leg->pairs > 1 || leg->bulk_bytes || !leg->answer_bytes))
+		return "expected one pair, with answers and without bulk";
 	return rpc_leg_fault(leg);
 }
 
@@ -81,6 +88,13 @@ static int choose_address(const struct session *session, struct rpc_end *end)
 
 static int serve(struct rpc_end *end)
 {
+	int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
+
+	/* The caller has the key of a router, and could fill the memory. Then the server dies first. */
+	if (fd >= 0) {
+		dprintf(fd, "1000");
+		close(fd);
+	}
 	/* Only the listener talks to the caller. */
 	close(end->control_fd);
 	end->control_fd = -1;
@@ -122,9 +136,10 @@ static int attend(struct session *session, const struct rpc_side *side)
 	uint64_t deadline_ns = petal_clock_now_ns() + LEG_MAX_NS;
 	char line[RPC_LINE_BYTES];
 	struct rpc_meter meter;
+	uint64_t first_ns = 0, first_uj = 0;
 	int err = 0;
 
-	while (err == 0) {
+	for (unsigned marks = 0; err == 0; marks++) {
 		err = hear_beside(session, side, deadline_ns, line);
 		if (err < 0 || strcmp(line, "end") == 0)
 			break;
@@ -132,10 +147,22 @@ static int attend(struct session *session, const struct rpc_side *side)
 			session->fault = "expected mark or end";
 			return -EPROTO;
 		}
+		if (marks == MARKS_MAX && !session->listener->is_private) {
+			session->fault = "expected end after two marks";
+			return -EPROTO;
+		}
 		rpc_meter_read(side->end.board, &meter);
+		if (marks == 0) {
+			first_ns = petal_clock_now_ns();
+			first_uj = meter.energy_uj;
+		}
+		if (marks == 0 || meter.energy_uj < first_uj ||
+		    !petal_clock_has_come(first_ns + ENERGY_MIN_NS))
+			meter.energy_uj = first_uj;
 		err = rpc_line_say(session->fd,
 				   "%" PRIu64 " %" PRIu64 " %" PRIu64,
-				   meter.cpu_ns, meter.energy_uj, meter.served);
+				   meter.cpu_ns, meter.energy_uj - first_uj,
+				   meter.served);
 	}
 	return err;
 }
@@ -217,7 +244,7 @@ int rpc_listener_run(const struct rpc_listener *listener)
 		if (session.fd < 0)
 			return session.fd;
 		rpc_address_of(session.fd, true, &caller);
-		if (!listener->is_quiet)
+		if (!listener->is_private)
 			fprintf(stderr, "rpc: %s measures\n", caller.text);
 		err = run_session(&session);
 		if (err == -EPROTO && !session.fault)
@@ -228,7 +255,7 @@ int rpc_listener_run(const struct rpc_listener *listener)
 			fprintf(stderr, "rpc: %s is dropped: %s\n", caller.text,
 				session.fault ? session.fault
 					      : petal_strerror(err));
-		else if (!listener->is_quiet)
+		else if (!listener->is_private)
 			fprintf(stderr, "rpc: %s is done\n", caller.text);
 		close(session.fd);
 	}

@@ -11,6 +11,9 @@
  * the listener's ways, and numbers within the bounds of way.h. No caller names a program, a file or
  * an address. Callers are served one after the other. A caller loses its turn if it is silent for
  * 30 s between legs, if a leg lasts two minutes, or after an hour.
+ *
+ * Unless it is private, a listener takes only the legs of `petal bench rpc --to`: one pair, with
+ * answers, without bulk, and with two marks. It also prints a line about each caller.
  */
 
 /** struct rpc_listener - what a listener offers */
@@ -20,7 +23,7 @@ struct rpc_listener {
 	int fd;                            /* from rpc_listen() */
 	int cpu;                           /* of the servers */
 	uint16_t data_port; /* of the servers; 0: any free port */
-	bool is_quiet;      /* no line about each caller */
+	bool is_private;    /* only this program can reach it */
 };
 
 /** rpc_listener_run() - serve callers until a signal comes. Return: only -errno. */

@@ -114,6 +114,7 @@ struct rpc_end {
  * @variant: for the way's own use
  * @is_local: its server, if it has one, runs on the caller's host
  * @needs_cpu: if it spins, each host needs a second CPU
+ * @spins_first: it spins for a moment before it sleeps, and its sleeping row says so
  * @serve: calls rpc_ready(), and answers until it is killed
  * @begin: runs once in the client, before all threads; may be NULL
  * @connect: runs once for each thread of the client
@@ -130,7 +131,7 @@ struct rpc_way {
 	const char *level;
 	unsigned variant;
 	bool peer, floor;
-	bool is_local, only_sleeps, only_spins, needs_cpu;
+	bool is_local, only_sleeps, only_spins, needs_cpu, spins_first;
 	int (*serve)(struct rpc_end *end);
 	int (*begin)(struct rpc_end *end);
 	int (*connect)(struct rpc_end *end);

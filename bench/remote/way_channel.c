@@ -166,6 +166,7 @@ const struct rpc_way rpc_channel = {
 	.remark =
 		"a channel in shared memory, with both programs on the caller's host",
 	.is_local = true,
+	.spins_first = true,
 	.serve = local_serve,
 	.connect = local_connect,
 	.post = rpc_channel_post,

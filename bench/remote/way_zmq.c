@@ -32,6 +32,9 @@ static int dealer_serve(struct rpc_end *end)
 	while (err == 0) {
 		int got = zmq_recv(dealer, in, end->leg->bytes, 0);
 
+		/* ZeroMQ returns the whole length of a message that it has cut. */
+		if (got > (int)end->leg->bytes)
+			return -EBADMSG;
 		err = got < 0 ? -errno : rpc_work(end, in, (size_t)got, out);
 		if (err == 0 &&
 		    zmq_send(dealer, out, end->leg->answer_bytes, 0) < 0)

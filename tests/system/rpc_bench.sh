@@ -17,14 +17,16 @@ listener=$!
 exec {said}<"$sandbox/said"
 read -r -u "$said" _ _ address _ || fail "no listener: $(cat "$sandbox/log")"
 
-# answers LINE ANSWER: the listener's answer to this line matches the pattern.
+# answers LINES ANSWER [N]: the listener's first or Nth answer matches the pattern.
 answers() {
-	local fd line
+	local fd line i
 
 	exec {fd}<>"/dev/tcp/127.0.0.1/${address#*:}"
 	read -r -u "$fd" line
 	echo "$1" >&"$fd"
-	read -r -u "$fd" line
+	for ((i = 0; i < ${3:-1}; i++)); do
+		read -r -u "$fd" line
+	done
 	exec {fd}>&-
 	[[ $line =~ $2 ]] || fail "to '$1', expected '$2', but the listener said '$line'"
 }
@@ -34,6 +36,10 @@ answers "leg tcp 16777217 8 0 1 1 0 tcp $key" '^fails a request must have'
 answers "leg tcp 16777216 8 0 256 1 0 tcp $key" '^fails .* 256 MiB'
 answers "leg tcp 64 64 0 1 1 0 ../tcp $key" '^fails a provider'
 answers "leg erlang 64 64 0 1 1 0 tcp $key" '^lacks '
+for numbers in '64 0 1 2' '64 64 1 1' '0 0 1 1'; do
+	answers "leg tcp 64 $numbers 0 tcp $key" '^fails expected one pair'
+done
+answers "leg tcp 64 64 0 1 1 0 tcp $key"$'\nmark\nmark\nmark' '^fails expected end after two' 4
 answers 'hello' '^fails expected'
 
 # measure OPTION...: one short round.
@@ -67,4 +73,21 @@ status=0
 (inside "$petal" bench rpc --to "$address") 2>"$sandbox/out" || status=$?
 ((status == 1)) && grep -q "cannot reach $address" "$sandbox/out" ||
 	fail "without a listener, the status is $status: $(cat "$sandbox/out")"
+
+# This listener names a port that refuses, as a firewall would, and serves only one leg.
+exec {said}< <(python3 -c '
+import socket
+with socket.create_server(("127.0.0.1", 0)) as door, socket.socket() as closed:
+    closed.bind(("127.0.0.1", 0))
+    door.settimeout(60)
+    print(door.getsockname()[1], flush=True)
+    line = door.accept()[0].makefile("rw")
+    for words in ("petalith-bench-rpc 1 2 0 0 0 b k c", f"port {closed.getsockname()[1]}", "ended "):
+        print(words, file=line, flush=True)
+        line.readline()')
+read -r -u "$said" port
+status=0
+(inside "$petal" bench rpc --to "127.0.0.1:$port" --quick) >"$sandbox/out" 2>&1 || status=$?
+((status == 1)) && grep -q 'nothing is measured: cannot reach .* firewall' "$sandbox/out" ||
+	fail "with a closed port, the status is $status: $(cat "$sandbox/out")"
 nothing_left 'the bench'
