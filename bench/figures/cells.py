@@ -69,25 +69,32 @@ class Sheet:
         self.used: dict[str, Run] = {}
         self.gaps: dict[str, None] = {}
 
+    def lines(self, name: str) -> list[Row]:
+        self.used[name] = self.results[name]
+        return self.used[name].lines
+
     def find(self, name: str, **keys: object) -> Row | None:
         """Returns the last row with these values. The key `part` asks for a part of the note."""
-        run = self.used[name] = self.results[name]
         part = keys.pop("part", None)
-        for row in reversed(run.lines):
+        for row in reversed(self.lines(name)):
             if all(row.get(key) == value for key, value in keys.items()) and \
                     part in (None, *row.get("note", "").split("; ")):
                 return row
         return None
 
+    def gap(self, row: Row) -> str:
+        """Returns the words for the cell of a row without figures, and remembers the reason."""
+        fault = re.search(r"(not run|failed)\b.*", row.get("note", ""))
+        if not fault and row["n"] > 0:
+            return ""
+        self.gaps[f"`{row['impl']}`: {fault[0] if fault else 'no samples'}"] = None
+        return fault[1] if fault else "failed"
+
     def cell(self, show: Show, name: str, **keys: object) -> str:
         row = self.find(name, **keys)
         if row is None:
             return "failed" if self.results[name].fault else "not run"
-        fault = re.search(r"(not run|failed)\b.*", row.get("note", ""))
-        if fault or row["n"] == 0:
-            self.gaps[f"`{row['impl']}`: {fault[0] if fault else 'no samples'}"] = None
-            return fault[1] if fault else "failed"
-        return show(row)
+        return self.gap(row) or show(row)
 
     def cells(self, shows: list[Show], name: str, **keys: object) -> list[str]:
         return [self.cell(show, name, **keys) for show in shows]

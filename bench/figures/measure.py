@@ -32,6 +32,8 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--rounds", type=int, metavar="N", help="rounds of each program, for a try")
     parser.add_argument("--seconds", type=int, default=runs.TOTAL_S, metavar="N",
                         help="the limit of the whole measurement (default %(default)s)")
+    parser.add_argument("--only", metavar="NAME,...",
+                        help="measure and write only the tables with these names")
     parser.add_argument("--resume", action="store_true",
                         help="keep the rows of the last time, and repeat only the runs that failed")
     return parser.parse_args()
@@ -58,6 +60,19 @@ def check_pages(root: Path) -> None:
             sys.exit(f"figures: {root / page} names the table '{name}', expected one of tables.py")
 
 
+def runs_of(only: str | None) -> list[str]:
+    """Returns the names of the runs that these tables need, or of all runs."""
+    names = [*runs.RUNS, "misses"]
+    if only is None:
+        return names
+    needs = {table: tables.needs(table, names) for table in tables.TABLES}
+    for table in only.split(","):
+        if not needs.get(table):
+            sys.exit(f"figures: --only names '{table}', expected some of "
+                     + ", ".join(name for name in needs if needs[name]))
+    return [name for name in names if any(name in needs[table] for table in only.split(","))]
+
+
 def measure_one(name: str, options: argparse.Namespace, left_s: float, folder: Path) -> runs.Run:
     if name == "misses":
         return runs.misses(options.build.resolve(), min(MISSES_S, left_s), folder)
@@ -72,7 +87,7 @@ def measure(options: argparse.Namespace) -> dict[str, runs.Run]:
     folder.mkdir(exist_ok=True)
     end = time.monotonic() + options.seconds
     results = {}
-    for name in [*runs.RUNS, "misses"]:
+    for name in runs_of(options.only):
         path = folder / f"{name}.json"
         if not options.resume:
             path.unlink(missing_ok=True)
@@ -89,11 +104,16 @@ def measure(options: argparse.Namespace) -> dict[str, runs.Run]:
     return results
 
 
-def write_page(path: Path, results: dict[str, runs.Run], disk: str) -> None:
+def write_page(path: Path, results: dict[str, runs.Run], disk: str, only: str | None) -> None:
     def fill(found: re.Match[str]) -> str:
-        return f"{found[1]}\n{tables.write(found[2], results, disk)}\n\n{found[3]}"
+        if only and found[2] not in only.split(","):
+            return found[0]
+        return f"{found[1]}\n{tables.write(found[2], results, disk, bool(only))}\n\n{found[3]}"
 
-    text = PLACE.sub(fill, path.read_text())
+    old = path.read_text()
+    text = PLACE.sub(fill, old)
+    if text == old:
+        return
     new = path.with_name(path.name + "~")
     new.write_text(text)
     new.replace(path)
@@ -106,7 +126,7 @@ def main() -> int:
     check_pages(options.pages)
     results = measure(options)
     for page in PAGES:
-        write_page(options.pages / page, results, disk)
+        write_page(options.pages / page, results, disk, options.only)
     failed = [name for name, run in results.items() if run.fault]
     if failed:
         print(f"figures: {', '.join(failed)} failed; --resume repeats only these", file=sys.stderr)

@@ -15,7 +15,7 @@ from typing import Any
 Row = dict[str, Any]
 
 # The limit of the whole measurement. A run that does not fit any more is left out.
-TOTAL_S = 530
+TOTAL_S = 720
 # A program that has reached its limit gets so long to end its servers.
 GRACE_S = 5
 
@@ -43,6 +43,7 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "entity": (20, 1, "entity --quick --dir /dev/shm"),
     "fanin": (70, 5, "fanin --quick"),
     "large-ring": (60, 5, "failover --quick --bytes 536870912 --only primary --dir {disk}"),
+    "hosts": (240, 15, "hosts"),
 }
 
 

@@ -321,7 +321,54 @@ def seal(sheet: Sheet) -> Lines:
                         sheet.cells([US, RATIO], "seal", impl="petalith", case=case, bytes=length))]
 
 
-def write(name: str, results: dict[str, Run], disk: str) -> str:
+def targets(sheet: Sheet, run: str) -> Lines:
+    """The table of a program that prints lines {"target": ...}, as bench/hosts.c does."""
+    def figure(target: Row, prefix: str) -> str:
+        median, low, high = (number(target[prefix + key]) for key in ("figure", "low", "high"))
+        return f"{median} ({low} to {high})" if target["rounds"] > 1 else median
+
+    yield ["case", "Petalith", "measured", "", "target", "", "the floor in its place"]
+    for line in sheet.lines(run):
+        if "impl" in line:
+            sheet.gap(line)
+        if target := line.get("target"):
+            yield [f"`{target['case']}`", f"`{target['impl']}`",
+                   figure(target, "") if target["rounds"] else "",
+                   target["unit"] + (f" `{target['other']}`" if target["other"] else ""),
+                   f"{target['side']} {target['bound']:g}", target["verdict"],
+                   f"`{target['floor']}`: {figure(target, 'floor_')}" if "floor" in target else ""]
+
+
+@table
+def hosts(sheet: Sheet) -> Lines:
+    return targets(sheet, "hosts")
+
+
+@table
+def trips(sheet: Sheet) -> Lines:
+    yield ["contender", "p50", "p99", "CPU time of both hosts"]
+    for impl in ("tcp", "tls", "petal-embedded", "petal-embedded-tls", "petal-router",
+                 "petal-router-tls", "erlang", "zeromq", "nats", "grpc"):
+        yield [f"`{impl}`", *sheet.cells([US, P99_US, CPU_US], "hosts", case="trip", impl=impl)]
+
+
+def needs(name: str, runs: list[str]) -> set[str]:
+    """Returns those of the runs that a table reads."""
+    sheet = Sheet({run: Run("") for run in runs}, "")
+    list(TABLES[name](sheet))
+    return set(sheet.used)
+
+
+def origin(sheet: Sheet) -> str:
+    """The table `machine` does not describe a table that was measured alone."""
+    own = Sheet(sheet.used, sheet.disk)
+    is_busy = any(host["busy"] for host in machines(own).values())
+    host = all_of(own, "{cpus} CPUs of {cpu} on {date:.10}, at commit {commit}")
+    warning = " **Other programs used the CPUs, so do not quote these figures.**" if is_busy else ""
+    return paragraph(f"This table is from a separate run on {host}.{warning}")
+
+
+def write(name: str, results: dict[str, Run], disk: str, is_alone: bool) -> str:
     """Returns a table in Markdown, with its commands and the reasons for its gaps."""
     sheet = Sheet(results, disk)
     heading, *lines = TABLES[name](sheet)
@@ -332,5 +379,6 @@ def write(name: str, results: dict[str, Run], disk: str) -> str:
         host = all_of(sheet, "{cpus} CPUs of {cpu} on {date:.10}")
         below = [paragraph(f"These figures are from one run on {host}.")]
     else:
-        below = [sheet.commands() if sheet.used else "", "\n".join(sheet.remarks())]
+        below = [sheet.commands() if sheet.used else "", origin(sheet) if is_alone else "",
+                 "\n".join(sheet.remarks())]
     return "\n\n".join(part for part in ("\n".join(rows), *below) if part)

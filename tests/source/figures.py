@@ -39,7 +39,7 @@ def measure(work, *options):
         print("the build directory is not on a disk")
         sys.exit(77)
     # The stand-in has no bench/misses, so that run always fails.
-    assert done.returncode == 1 and "Traceback" not in done.stderr, done
+    assert done.returncode == ("--only" not in options) and "Traceback" not in done.stderr, done
     for page in PAGES:
         assert outside((work / page).read_text()) == outside((ROOT / page).read_text()), page
     return [(work / page).read_text() for page in PAGES]
@@ -73,6 +73,20 @@ def main(work):
 
     _, page = measure(work, "--seconds", "0")
     assert "`rtt` failed: no time was left for it" in page and "| 1.23 |" not in page
+
+    # --only runs what its table needs, and leaves all other tables as they are.
+    (work / "fabric/calls").unlink()
+    target = {"case": "trip", "impl": "ours", "figure": 2.5, "low": 2, "high": 3.25, "rounds": 9,
+              "unit": "x as fast as", "other": "grpc", "side": "at least", "bound": 3,
+              "verdict": "missed"}
+    (work / "fabric/hosts").write_text(json.dumps({"machine": {**MACHINE, "busy": True}}) + "\n" +
+                                       json.dumps({"target": target}))
+    before, after = page.split("<!-- figures: hosts -->")
+    _, page = measure(work, "--only", "hosts")
+    assert (work / "fabric/calls").read_text() == "hosts\n"
+    assert page.startswith(before) and page.endswith(after.split("<!-- end -->", 1)[1])
+    assert "| 2.50 (2.00 to 3.25) | x as fast as `grpc` | at least 3 | missed |" in page
+    assert "separate run on 3 CPUs of Abacus" in page and "**Other" in page
 
 
 with tempfile.TemporaryDirectory(dir=BUILD) as directory:
