@@ -90,7 +90,7 @@ static int serve(struct rpc_end *end)
 {
 	int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
 
-	/* The caller has the key of a router, and could fill the memory. Then the server dies first. */
+	/* A caller could fill the memory through a router. Then the server dies first. */
 	if (fd >= 0) {
 		dprintf(fd, "1000");
 		close(fd);

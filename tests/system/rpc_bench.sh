@@ -82,7 +82,8 @@ with socket.create_server(("127.0.0.1", 0)) as door, socket.socket() as closed:
     door.settimeout(60)
     print(door.getsockname()[1], flush=True)
     line = door.accept()[0].makefile("rw")
-    for words in ("petalith-bench-rpc 1 2 0 0 0 b k c", f"port {closed.getsockname()[1]}", "ended "):
+    port = closed.getsockname()[1]
+    for words in ("petalith-bench-rpc 1 2 0 0 0 b k c", f"port {port}", "ended "):
         print(words, file=line, flush=True)
         line.readline()')
 read -r -u "$said" port
