@@ -79,7 +79,8 @@ void cli_bench_row(const json_t *line, struct petal_row *ret_row)
 
 static bool is_warning(const char *note)
 {
-	return strstr(note, "failed") || strstr(note, "too slow");
+	return strstr(note, "failed") || strstr(note, "too slow") ||
+	       strstr(note, "unlike the floors");
 }
 
 int cli_bench_table(const json_t *rows, FILE *out, struct petal_table *table)

@@ -58,6 +58,7 @@ grep -qE '"impl":"grpc".*("n":[1-9]|has no gRPC)' "$sandbox/report/rpc.jsonl" ||
 grep -q '^With sleeping processes and 64 B, petal-' "$sandbox/out" ||
 	fail "no headline: $(cat "$sandbox/out")"
 ! grep -v '/index.html$' "$sandbox/out" | grep -E '.{101}' || fail 'a line is too wide'
+grep -q 'it spins for up to' "$sandbox/out" || fail 'the local channel does not say that it spins'
 grep -q 'class="headline"' "$sandbox/report/index.html" || fail 'the report has no headline'
 grep -q petal-embedded "$sandbox/report/rpc_percentiles.1.svg" || fail 'the plot lacks a line'
 grep -q 'Total count' "$sandbox/report/rpc.1.tcp.hgrm" || fail 'the .hgrm has no footer'
