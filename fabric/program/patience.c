@@ -24,10 +24,10 @@ static void begin(struct cli_patience *ret_patience, const char *dir,
 		  int silence_ms)
 {
 	*ret_patience = (struct cli_patience){
-		.dir = dir,
 		.silence_ms = silence_ms,
 		.end_fd = eventfd(0, EFD_CLOEXEC),
 	};
+	snprintf(ret_patience->dir, sizeof(ret_patience->dir), "%s", dir);
 	if (ret_patience->end_fd < 0 ||
 	    pthread_create(&ret_patience->thread, NULL, run, ret_patience) == 0)
 		return;

@@ -2,6 +2,7 @@
 #ifndef PETAL_FABRIC_PROGRAM_PATIENCE_H
 #define PETAL_FABRIC_PROGRAM_PATIENCE_H
 
+#include <limits.h>
 #include <pthread.h>
 
 /**
@@ -14,13 +15,13 @@
  */
 
 struct cli_patience {
-	const char *dir; /* of the petald that is to answer */
-	int silence_ms;  /* until the sentence */
-	int end_fd;      /* -1: there is no thread, and nothing is said */
+	char dir[PATH_MAX]; /* of the petald that is to answer */
+	int silence_ms;     /* until the sentence */
+	int end_fd;         /* -1: there is no thread, and nothing is said */
 	pthread_t thread;
 };
 
-/** cli_patience_begin() - from now on somebody waits; the text stays the caller's */
+/** cli_patience_begin() - from now on somebody waits; the call copies @dir */
 void cli_patience_begin(struct cli_patience *ret_patience, const char *dir);
 
 /** cli_patience_begin_late() - the same, for a caller who mostly speaks itself after two seconds */
