@@ -223,6 +223,8 @@ static void print_links(struct cli_metrics *out, const struct family *family,
 	cli_metrics_head(out, family->name, family->help);
 	json_array_foreach (routers, i, router) {
 		json_array_foreach (json_object_get(router, "links"), j, link) {
+			if (json_is_null(json_object_get(link, family->key)))
+				continue;
 			fputs(family->name, out->to);
 			out->has_labels = false;
 			label(out, router, "folder");

@@ -22,6 +22,7 @@
 static volatile sig_atomic_t caught, is_opening_far;
 static struct petal_channel *volatile interrupted;
 static int stop_fd = -1;
+static char far_sentence[512];
 
 static void on_end(int number)
 {
@@ -37,9 +38,16 @@ static void on_end(int number)
 	errno = before;
 }
 
-static void on_nothing(int number)
+/* The library says nothing during an open, so a tick of the timer does. */
+static void on_other(int number)
 {
-	(void)number;
+	static volatile sig_atomic_t ticks;
+	int before = errno;
+
+	if (number == SIGALRM && is_opening_far &&
+	    ++ticks == CLI_SCRIPT_SILENCE_NS / PETAL_S(1) &&
+	    write(STDERR_FILENO, far_sentence, strlen(far_sentence)) < 0)
+		errno = before;
 }
 
 /* Handlers instead of SIG_IGN, which a command would inherit. */
@@ -49,7 +57,7 @@ static int catch_signals(void)
 	static const int others[] = { SIGALRM, SIGPIPE, SIGXFSZ };
 	const struct itimerval tick = { { .tv_sec = 1 }, { .tv_sec = 1 } };
 	const struct sigaction end = { .sa_handler = on_end };
-	const struct sigaction nothing = { .sa_handler = on_nothing };
+	const struct sigaction other = { .sa_handler = on_other };
 
 	stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	if (stop_fd < 0)
@@ -57,7 +65,7 @@ static int catch_signals(void)
 	for (unsigned i = 0; i < 3; i++) {
 		if (ends[i] != SIGHUP || !petal_signals_ignored(SIGHUP))
 			sigaction(ends[i], &end, NULL);
-		sigaction(others[i], &nothing, NULL);
+		sigaction(others[i], &other, NULL);
 	}
 	return setitimer(ITIMER_REAL, &tick, NULL) < 0 ? -errno : 0;
 }
@@ -143,6 +151,10 @@ int cli_script_open(struct cli_script *script)
 {
 	int err;
 
+	snprintf(far_sentence, sizeof(far_sentence),
+		 "%s: still waiting: the router of this host has not answered "
+		 "the request to open the channel\n",
+		 script->command);
 	is_opening_far = strchr(script->name, '@') != NULL;
 	err = catch_signals();
 	if (err < 0) {

@@ -42,15 +42,17 @@ static json_int_t number_of(uint64_t number)
 static json_t *link_of(const struct router_link_report *link)
 {
 	return json_pack(
-		"{so ss so so sb sb sI sI sI sI sI sI sI sI sI sI so so}",
+		"{so ss so so sb sb sI sI so sI sI sI sI sI sI sI so so}",
 		"node", TEXT(link->node), "direction",
 		link->is_dialled ? "to" : "from", "address",
 		TEXT(link->address), "carrier", TEXT(link->carrier), "up",
 		link->is_up, "encrypted", link->is_encrypted, "connections",
 		number_of(link->connections), "channels",
 		number_of(link->channels), "round_trip_ns",
-		number_of(link->round_trip_ns), "sent_bytes",
-		number_of(link->sent_bytes), "received_bytes",
+		link->round_trip_ns
+			? json_integer(number_of(link->round_trip_ns))
+			: json_null(),
+		"sent_bytes", number_of(link->sent_bytes), "received_bytes",
 		number_of(link->received_bytes), "sent_rate",
 		number_of(link->sent_rate), "received_rate",
 		number_of(link->received_rate), "waiting",
@@ -145,18 +147,20 @@ static void link_row(const json_t *link, char *line)
 			? ""
 		: is_up ? "for that node"
 			: "for the link";
-	char carrier[16];
+	int64_t trip_ns = cli_view_number(link, "round_trip_ns");
+	char carrier[16], trip[24] = "-";
 
+	if (trip_ns)
+		snprintf(trip, sizeof(trip), "%.0f", (double)trip_ns / 1e3);
 	snprintf(carrier, sizeof(carrier), "%.7s%s",
 		 is_up ? text(link, "carrier") : "down",
 		 json_is_true(json_object_get(link, "encrypted")) ? "+tls"
 		 : is_up                                          ? " clear"
 								  : "");
 	snprintf(line, CLI_ROUTER_LINE_BYTES,
-		 "  %-4s %-12s %-10s %7.0f %8.2f %8.2f %8" PRId64 " %8" PRId64
+		 "  %-4s %-12s %-10s %7s %8.2f %8.2f %8" PRId64 " %8" PRId64
 		 "%s%.16s%s%s",
-		 text(link, "direction"), text(link, "node"), carrier,
-		 (double)cli_view_number(link, "round_trip_ns") / 1e3,
+		 text(link, "direction"), text(link, "node"), carrier, trip,
 		 (double)cli_view_number(link, "sent_rate") / 1e6,
 		 (double)cli_view_number(link, "received_rate") / 1e6,
 		 cli_view_number(link, "channels"),

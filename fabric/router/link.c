@@ -185,9 +185,8 @@ static void text_put(struct router_link *link, struct petal_frame frame,
 	link_put(link, &frame, true);
 }
 
-/* Both routers get a sentence in which "it" is the other one. */
-static void bye(struct router_link *link, int err, const char *theirs,
-		const char *ours)
+void link_bye(struct router_link *link, int err, const char *theirs,
+	      const char *ours)
 {
 	text_put(link,
 		 (struct petal_frame){ .type = PETAL_FRAME_BYE,
@@ -202,7 +201,7 @@ void link_refuse(struct router_link *link, const char *what)
 
 	snprintf(theirs, sizeof(theirs), "it has received %s", what);
 	snprintf(ours, sizeof(ours), "it has sent %s", what);
-	bye(link, -ENOLINK, theirs, ours);
+	link_bye(link, -ENOLINK, theirs, ours);
 }
 
 /* ---- signs of life ---- */
@@ -262,7 +261,7 @@ static void hello_hear(struct router_link *link,
 	    !petal_far_is_name(link->node, frame->length, PETAL_FAR_NODE_MAX))
 		link_refuse(link, "a damaged greeting");
 	else if (!(frame->value & HELLO_IN_CLEAR) == is_in_clear(link))
-		bye(link, -PETAL_EAUTH, clear, clear);
+		link_bye(link, -PETAL_EAUTH, clear, clear);
 	else if (link->peer && strcmp(link->node, link->peer->node) != 0)
 		link_fail(link, -PETAL_EAUTH,
 			  "the router there has the name '%s'", link->node);
@@ -289,6 +288,7 @@ void link_begin(struct router_link *link, struct router_stream *stream)
 						(uintptr_t)link);
 
 	link->stream = stream;
+	link->router->grown += RECEIVE_BYTES;
 	link->state = LINK_PROVING;
 	link->heard_ns = link->router->now_ns;
 	link->due_ns = link->router->now_ns + GREETING_NS;
@@ -330,6 +330,7 @@ static void frame_hear(struct router_link *link,
 						.number = frame->number },
 			 true);
 	} else if (link->ping_ns && frame->number == link->ping_ns) {
+		link->router->has_new_link |= link->round_trip_ns == 0;
 		link->round_trip_ns = petal_clock_now_ns() - link->ping_ns;
 		link->ping_ns = 0;
 	}
@@ -392,6 +393,7 @@ void link_receive(struct router_link *link)
 	}
 	bytes->end += (size_t)length;
 	link->received += (uint64_t)length;
+	link->router->grown += (size_t)length;
 	link->heard_ns = link->router->now_ns;
 	if (link->state != LINK_UP)
 		greeting_go_on(link);

@@ -226,7 +226,9 @@ static void events_serve(struct petal_router *router)
 			link_flush(link);
 		}
 	}
-	reap(router);
+	do
+		reap(router);
+	while (memory_limit(router));
 	if (router->has_knock)
 		stubs_scan(router);
 	router->has_knock = false;

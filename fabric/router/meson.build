@@ -7,6 +7,7 @@ router_sources = files(
   'letters.c',
   'link.c',
   'loop.c',
+  'memory.c',
   'mirrors.c',
   'open.c',
   'peers.c',

@@ -210,6 +210,7 @@ static void link_enter(struct router_mirror *mirror, struct router_link *link,
 	mirror->next_in_bucket = *bucket;
 	*bucket = mirror;
 	link->mirror_count++;
+	link->router->grown += ROUTER_MIRROR_BYTES;
 }
 
 void mirror_attach(struct router_mirror *mirror, struct router_link *link)
@@ -525,6 +526,7 @@ static void detach(struct router_mirror *mirror)
 	*at = mirror->next_in_bucket;
 	link->mirror_count--;
 	bytes_free(&mirror->held);
+	mirror->copy_bytes = 0;
 	mirror->link = NULL;
 	mirror->end = NULL;
 }
@@ -562,7 +564,8 @@ void mirrors_reap(struct petal_router *router)
 			continue;
 		}
 		if (mirror->link && !mirror->is_near && !is_link_fault &&
-		    !mirror->is_told && mirror->fault != -EAGAIN)
+		    !mirror->is_told && mirror->fault != -EAGAIN &&
+		    mirror->fault != -ENOBUFS)
 			router_say_refusal(
 				router,
 				"refused a channel to the node '%s': %s",

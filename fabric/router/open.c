@@ -300,6 +300,7 @@ int petal_router_open(const struct petal_router_options *options,
 		.patience_ns = PETAL_MS(options->patience_ms
 						? options->patience_ms
 						: PATIENCE_MS),
+		.memory_max = ROUTER_MEMORY_MAX,
 		.say = options->say,
 		.context = options->context,
 		.epoll_fd = -1,

@@ -23,6 +23,7 @@
  *    link.c       one connection: its greeting, and its frames
  *    peers.c      dialling, listening, and the end of connections
  *    mirrors.c    opening and closing mirrors, credit and back-pressure
+ *    memory.c     the limit for the memory that other routers occupy
  *    records.c    the kind of mirror for queues and broadcasts
  *    requests.c   the kind of mirror for calls
  *    stubs.c      the channels that programs of this host have opened as NAME@NODE
@@ -45,6 +46,9 @@
 #define ROUTER_SMALL_BYTES (64u << 10)
 /* The least time for which the seat of a far sender or caller waits for its router. */
 #define ROUTER_KEEP_NS PETAL_S(3600)
+#define ROUTER_MEMORY_MAX (512u << 20)
+/* What the state of a mirror counts towards that limit. */
+#define ROUTER_MIRROR_BYTES (32u << 10)
 
 #define PRINTS(at) __attribute__((format(printf, at, (at) + 1)))
 
@@ -99,6 +103,7 @@ struct router_link {
 	uint64_t ping_ns, round_trip_ns;
 	uint64_t heard_ns; /* the last bytes from the peer, or the dial */
 	uint64_t sent, received, sent_before, received_before; /* bytes */
+	size_t memory; /* with that of its mirrors, at the last count */
 };
 
 struct router_peer {
@@ -150,6 +155,7 @@ struct router_mirror {
 	struct petal_channel *watch;
 	uint32_t changes, peers;
 	struct router_bytes held; /* frames for which the channel has no space */
+	size_t copy_bytes;        /* of a large message that is being sent */
 	int fault;       /* why the mirror must leave its link; 0: it is well */
 	bool is_told;    /* the other router knows of the fault */
 	uint64_t due_ns; /* the next OPEN */
@@ -196,6 +202,9 @@ struct petal_router {
 	struct router_gates *gates; /* NULL: the router serves no schedulers */
 	struct router_guest
 		*guests; /* the channels of petal_router_open_channel() */
+
+	size_t memory_max;
+	size_t grown; /* bytes that may have been added since the last count */
 
 	uint64_t refusals; /* callers and mirrors */
 	char refusal[ROUTER_TEXT_BYTES];
@@ -277,6 +286,9 @@ void tls_end(struct router_link *link);
 
 void link_fail(struct router_link *link, int err, const char *format, ...)
 	PRINTS(3);
+/* Ends a link. Each router gets a sentence, in which "it" is the other one. */
+void link_bye(struct router_link *link, int err, const char *theirs,
+	      const char *ours);
 /* Ends a link whose peer has sent @what. */
 void link_refuse(struct router_link *link, const char *what);
 void link_begin(struct router_link *link, struct router_stream *stream);
@@ -345,6 +357,11 @@ bool mirrors_pump(struct petal_router *router);
 void mirrors_tick(struct petal_router *router);
 /* Detaches or frees the mirrors that have a fault, or whose link has one. */
 void mirrors_reap(struct petal_router *router);
+
+/* ---- memory.c ---- */
+
+/* Return: whether it has given a mirror or a link a fault. Then reap that, and call again. */
+bool memory_limit(struct petal_router *router);
 
 /* ---- stubs.c ---- */
 

@@ -83,6 +83,7 @@ static void large_send(struct router_mirror *mirror, struct source *source)
 	free(source->copy);
 	source->copy = NULL;
 	source->has_large = false;
+	mirror->copy_bytes = 0;
 }
 
 static void large_begin(struct router_mirror *mirror, struct source *source,
@@ -102,6 +103,8 @@ static void large_begin(struct router_mirror *mirror, struct source *source,
 			source->copy = NULL;
 			return;
 		}
+		mirror->copy_bytes = record->length;
+		mirror->router->grown += record->length;
 	}
 	source->has_large = true;
 	source->large = *record;

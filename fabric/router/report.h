@@ -24,7 +24,7 @@ struct router_link_report {
 	char problem[320]; /* why the link is down, or why a channel is refused */
 	uint8_t is_dialled, is_up, is_encrypted, reserved[5];
 	uint32_t connections, channels;
-	uint64_t round_trip_ns;
+	uint64_t round_trip_ns; /* 0: not measured yet */
 	uint64_t sent_bytes, received_bytes;
 	uint64_t sent_rate, received_rate; /* bytes a second */
 	uint64_t waiting; /* messages and requests of this host that are not confirmed */

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
+#include <sys/ioctl.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -16,6 +17,8 @@
 /* A router that was started together with the program gets this time to appear. */
 #define GRACE_NS PETAL_S(1)
 #define VERDICT_NS PETAL_S(10)
+/* A router that has read none of so many knocks is suspended. A pause of the whole host is one knock. */
+#define UNREAD_MAX 50u
 
 int channel_far_file(const char *name, enum petal_channel_role *role,
 		     char ret_file[CHANNEL_FILE_MAX + 1])
@@ -55,7 +58,8 @@ static int folder_length(const struct petal_channel *channel)
 	return (int)(channel->name - channel->path) - 1;
 }
 
-bool channel_far_knock(const struct petal_channel *channel)
+/* @ret_unread: the earlier knocks that are still in the pipe */
+static bool knock(const struct petal_channel *channel, int *ret_unread)
 {
 	const int flags = O_NONBLOCK | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY;
 	char path[PATH_MAX];
@@ -75,9 +79,29 @@ bool channel_far_knock(const struct petal_channel *channel)
 	if (fd < 0)
 		return false;
 	is_there = fstat(fd, &status) == 0 && S_ISFIFO(status.st_mode) &&
+		   ioctl(fd, FIONREAD, ret_unread) == 0 &&
 		   (write(fd, "", 1) == 1 || errno == EAGAIN);
 	close(fd);
 	return is_there;
+}
+
+bool channel_far_knock(const struct petal_channel *channel)
+{
+	int unread;
+
+	return knock(channel, &unread);
+}
+
+static int refuse_unheard(const struct petal_channel *channel)
+{
+	struct petal_far_name far = { 0 };
+
+	petal_far_name_parse(channel->name, &far);
+	return channel_refuse(
+		-ETIMEDOUT,
+		"cannot open the channel '%s@%s', because the router of the folder '%.*s' "
+		"does not answer: it is suspended, or its program is busy",
+		far.name, far.node, folder_length(channel), channel->path);
 }
 
 static int refuse_alone(const struct petal_channel *channel, int err)
@@ -122,17 +146,23 @@ int channel_far_greet(struct petal_channel *channel)
 				   PETAL_SEQ_CST(SEATED)) +
 			 1;
 	uint64_t begun_ns = petal_clock_now_ns();
+	uint32_t unheard = 0;
 	int err;
 
 	while (!is_answered(channel, asked)) {
 		struct channel_wait wait = { .timeout_ns = KNOCK_NS };
 		uint64_t waited_ns = petal_clock_now_ns() - begun_ns;
+		int unread = 0;
 
-		if (!channel_far_knock(channel) && waited_ns > GRACE_NS)
+		if (!knock(channel, &unread) && waited_ns > GRACE_NS)
 			return refuse_alone(channel, -ENOTCONN);
+		unheard = unread ? unheard + 1 : 0;
+		if (unheard > UNREAD_MAX)
+			return refuse_unheard(channel);
 		/* The knock may have brought a refusal. */
-		if (waited_ns >
-			    (reported_err(channel) ? GRACE_NS : VERDICT_NS) &&
+		if ((reported_err(channel)
+			     ? waited_ns > GRACE_NS
+			     : waited_ns > VERDICT_NS && !unheard) &&
 		    !is_answered(channel, asked))
 			return 0;
 		while (!is_answered(channel, asked) &&

@@ -115,6 +115,8 @@ def silence(far, near):
     running[-1].terminate()
     assert running[-1].wait(LIMIT_S) == 128 + signal.SIGTERM
     running.pop()
+    petal("channel call --folder n1 a@n2 x", "still waiting", "does not answer: it is suspended",
+          status=1)
     near.send_signal(signal.SIGCONT)
     # The next open makes the router look for stubs that nobody needs.
     until_said("channel call --folder n1 prices.eu@n2 x --timeout 0.1",
@@ -148,7 +150,12 @@ def main():
     petal("channel send --folder n1 orders@n2 two --timeout 0.1", "no link", "will deliver",
           status=1)
     until(lambda: link("n1")["waiting"] == 1 and not link("n1")["up"])
-    petal("router status --folder n1", "orders for the link", status=1)
+    said = petal("router status --folder n1", "orders for the link", status=1)
+    # A link without a round trip shows no figure.
+    assert re.search(r"n2 +down +- ", said), said
+    assert link("n1")["round_trip_ns"] is None
+    assert "petal_link_round_trip_seconds{" not in petal("channels --folder n1 --metrics",
+                                                         "petal_link_up{", status=None)
     stop(running.pop())
     petal("top --channels --folder n1 --once", "orders@n2", "FAULT", status=1)
     petal("channels --folder n1 --json", "orders@n2 needs a router", status=1)

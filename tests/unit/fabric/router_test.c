@@ -349,6 +349,71 @@ static void link__a_wrong_frame_gets_a_sentence_and_loses_nothing(void **state)
 	petal_channel_close(sender);
 }
 
+/* The near router calls itself, and the receiver reads nothing at first. */
+static void
+memory__past_the_limit_refuses_only_the_largest_channel(void **state)
+{
+	const struct petal_channel_setup setup = { .size = sizeof(setup),
+						   .bytes = 8 << 20 };
+	struct fixture *f = *state;
+	struct petal_channel *other = near_open(f, "other@far",
+						PETAL_CHANNEL_SEND, 0),
+			     *receiver = near_open(f, "heap",
+						   PETAL_CHANNEL_RECEIVE, 0),
+			     *sender;
+	struct petal_channel_message message;
+	uint32_t words[1024] = { 0 };
+
+	f->near->memory_max = 6 << 20;
+	assert_ok(petal_router_add_peer(f->near, "near",
+					petal_router_address(f->near, 0)));
+	assert_ok(petal_router_open_channel(
+		f->near, "heap@near", PETAL_CHANNEL_SEND, &setup, &sender));
+	for (; words[0] < 1800; words[0]++)
+		assert_ok(petal_channel_send(sender, words, sizeof(words),
+					     WAIT_NS));
+	UNTIL(f, strstr(f->said, "holds more than 6 MiB"));
+	assert_non_null(strstr(f->said, "most of it for the node 'near'"));
+	assert_ok(petal_channel_send(other, "", 0, WAIT_NS));
+	assert_ok(petal_channel_flush(other, WAIT_NS));
+	assert_null(strstr(f->said, "no link"));
+	f->near->memory_max = ROUTER_MEMORY_MAX;
+	for (uint32_t i = 0; i < words[0]; i++) {
+		assert_ok(petal_channel_next(receiver, &message, WAIT_NS));
+		assert_int_equal(*(const uint32_t *)message.bytes, i);
+	}
+	petal_channel_close(sender);
+	petal_channel_close(receiver);
+	petal_channel_close(other);
+}
+
+/* The near router calls itself, and asks for signs of life without reading the answers. */
+static void memory__past_the_limit_ends_only_the_largest_link(void **state)
+{
+	const struct petal_frame ping = { .type = PETAL_FRAME_PING };
+	struct fixture *f = *state;
+	struct petal_channel *other =
+		near_open(f, "other@far", PETAL_CHANNEL_SEND, 0);
+	struct router_link *link;
+
+	f->near->memory_max = 6 << 20;
+	assert_ok(petal_router_add_peer(f->near, "near",
+					petal_router_address(f->near, 0)));
+	link = f->near->peers->lanes[0];
+	UNTIL(f, link->state == LINK_UP);
+	router_unwatch(f->near, link->stream->fd);
+	while (!strstr(f->said, "holds more than 6 MiB")) {
+		for (int i = 0; i < 1000 && !link_is_full(link); i++)
+			link_put(link, &ping, true);
+		link->is_stuck = false;
+		assert_ok(petal_router_step(f->near, 0));
+	}
+	assert_ok(petal_channel_send(other, "", 0, WAIT_NS));
+	assert_ok(petal_channel_flush(other, WAIT_NS));
+	assert_null(strstr(f->said, "no link to the node 'far'"));
+	petal_channel_close(other);
+}
+
 static void listen__silent_callers_are_limited_and_harm_no_link(void **state)
 {
 	struct fixture *f = *state;
@@ -531,6 +596,12 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			ask__without_space_does_not_wake_its_own_router,
 			with_tls, tear_down),
+		cmocka_unit_test_setup_teardown(
+			memory__past_the_limit_refuses_only_the_largest_channel,
+			in_clear, tear_down),
+		cmocka_unit_test_setup_teardown(
+			memory__past_the_limit_ends_only_the_largest_link,
+			in_clear, tear_down),
 		BOTH(send__a_full_channel_stops_its_sender_and_no_other_channel),
 		BOTH(send__channels_with_large_messages_get_connections_of_their_own),
 		BOTH(link__a_wrong_frame_gets_a_sentence_and_loses_nothing),
