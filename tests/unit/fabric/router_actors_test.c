@@ -29,9 +29,11 @@ struct host {
 	bool is_frozen;
 	struct petal_address clerk; /* "clerk", of this host */
 	/* The clerk's findings. */
-	uint64_t count, wrong, count_at_end;
+	uint64_t count, wrong;
 	struct petal_address found;
-	int outcome;
+	/* Atomic, because ThreadSanitizer sees no order through a gate's two mappings. */
+	_Atomic uint64_t count_at_end;
+	atomic_int outcome;
 	sem_t heard;
 };
 
