@@ -139,8 +139,9 @@ static int folder_make(const char *folder, bool is_private)
 	if (mkdir(path, 0700))
 		return -errno;
 	/* The umask may take away even the owner's rights. */
-	if (lstat(path, &status) == 0 && (status.st_mode & 0700) != 0700)
-		fchmodat(AT_FDCWD, path, 0700, AT_SYMLINK_NOFOLLOW);
+	if (lstat(path, &status) == 0 && (status.st_mode & 0700) != 0700 &&
+	    fchmodat(AT_FDCWD, path, 0700, AT_SYMLINK_NOFOLLOW))
+		return -errno;
 	return 0;
 }
 
