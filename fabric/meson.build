@@ -94,9 +94,7 @@ fabric_sources = journal_sources + journal_engines + files(
   'daemon/keeper.c',
   'daemon/promise_file.c',
   'gateway/gateway.c',
-  'gateway/relay.c',
   'gateway/serve.c',
-  'gateway/tunnel.c',
   'probe/answer.c',
   'probe/ask.c',
   'probe/probe.c',
@@ -146,6 +144,7 @@ fabric_sources = journal_sources + journal_engines + files(
   'registry/truncate.c',
   'replica/promise.c',
   'router/rdma.c',
+  'router/tunnel.c',
   'wire/gate.c',
   'wire/nameless.c',
   'wire/ofi.c',
@@ -484,7 +483,7 @@ absent = [
 petald = executable('petald',
   petald_sources,
   c_args: program_args,
-  dependencies: [replica_dep, fabric_dep],
+  dependencies: [replica_dep, fabric_dep, router_dep],
   link_args: ['-Wl,--no-as-needed', absent[0].full_path(), absent[1].full_path(),
     '-Wl,--as-needed'],
   link_depends: absent,
@@ -509,7 +508,7 @@ petal_probe = executable('petal-probe',
   install: true,
   install_dir: get_option('libexecdir') / 'petalith')
 
-# `petal router`: the one command that needs GnuTLS.
+# `petal router`, so that `petal` needs no GnuTLS.
 petal_router = executable('petal-router',
   'cli/channel_folders.c',
   'cli/router.c',

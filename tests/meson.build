@@ -317,6 +317,7 @@ disk_link_args = [
   '-Wl,--wrap=mmap,--wrap=munmap,--wrap=renameat',
 ]
 unit_link_args = {
+  'relay_stream': ['-Wl,--undefined=petal_rdma_carrier'],
   'bench_change': '-lm',
   # The stock lies below the node's table, so its test holds back the library.
   'stock': [
@@ -858,7 +859,8 @@ if with_tests and with_fabric
         c_args: unit_c_args.get(unit, []),
         link_with: unit in unit_trio ? trio : [],
         link_args: unit_link_args.get(unit, []),
-        dependencies: [replica_dep, fabric_static_dep, cmocka_dep])
+        dependencies: [replica_dep, fabric_static_dep, cmocka_dep,
+          unit == 'relay_stream' ? router_static_dep : []])
       other = []
       if unit in unit_liar
         other += meson.current_build_dir()
@@ -1031,7 +1033,7 @@ if with_tests and with_fabric
     'proofs/fence/rogue_watch.c',
     c_args: program_args,
     link_args: '-Wl,--wrap=' + ',--wrap='.join(rogue_wrapped),
-    dependencies: [replica_dep, fabric_static_dep])
+    dependencies: [replica_dep, fabric_static_dep, router_static_dep])
 endif
 
 # Refuses system calls to a command, as the profile of a container does.

@@ -25,7 +25,7 @@
 #include "fabric/daemon/journal.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/watch.h"
-#include "fabric/gateway/relay.h"
+#include "fabric/router/relay.h"
 #include "fabric/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"

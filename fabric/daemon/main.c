@@ -33,7 +33,7 @@
 #include "fabric/daemon/start.h"
 #include "fabric/daemon/stock.h"
 #include "fabric/daemon/watch.h"
-#include "fabric/gateway/relay.h"
+#include "fabric/router/relay.h"
 #include "fabric/program/begin.h"
 #include "fabric/program/service.h"
 #include "fabric/program/signals.h"

@@ -104,6 +104,8 @@ struct daemon_keys {
 struct daemon_tunnel {
 	char address[PETAL_MEMBER_ADDRESS_BYTES];
 	bool said_start; /* that it cannot listen */
+	bool said_older
+		[PETAL_WIRE_PEER_MAX]; /* that a node has the relay of 0.2.0 */
 	uint64_t restarts, failures;
 	uint64_t quiet_ns; /* no log line before */
 };

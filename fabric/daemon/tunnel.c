@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * petald's part in the work of its relay (fabric/gateway/relay.h). Two nodes
+ * petald's part in the work of its relay (fabric/router/relay.h). Two nodes
  * with relays tell each other their ports. petald then makes a pair of sockets
  * for each program that opens a ring of the other node. No call here waits for
  * the relay, except at the start.
@@ -17,7 +17,7 @@
 
 #include "fabric/config/names.h"
 #include "fabric/daemon/say.h"
-#include "fabric/gateway/relay.h"
+#include "fabric/router/relay.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/packet.h"
@@ -169,22 +169,21 @@ int daemon_tunnel_way(struct daemon *d, uint32_t node, json_t *way, int *ret_fd,
 	return 0;
 }
 
-static const char *why_failed(int err)
+/* A relay of 0.2.0 speaks another protocol. */
+static void say_older(struct daemon *d)
 {
-	switch (err) {
-	case -ECONNREFUSED:
-		return "no relay listens there, or that relay refuses this one";
-	case -ECONNRESET:
-	case -ESTALE:
-		return "that relay has ended the connection";
-	case -ETIMEDOUT:
-		return "that relay does not answer, expected a network and a "
-		       "firewall that let its relay_port through";
-	case -ENOMEM:
-		return "this relay has too little memory, or may lock too "
-		       "little (RLIMIT_MEMLOCK)";
-	default:
-		return petal_strerror(err);
+	for (unsigned i = 0; i < d->node.config.node_count; i++) {
+		uint32_t node = d->node.config.nodes[i].member.node;
+		bool is_older = d->node.peers[node].has_older_relay;
+
+		if (is_older && !d->tunnel.said_older[node])
+			daemon_say(DAEMON_WARNING,
+				   "node %" PRIu32
+				   " has the relay of 0.2.0, so "
+				   "programs use TCP ('clients') to and from "
+				   "that node until it is upgraded",
+				   node);
+		d->tunnel.said_older[node] = is_older;
 	}
 }
 
@@ -196,6 +195,7 @@ void daemon_tunnel_step(struct daemon *d)
 
 	if (d->node.relay_port == 0)
 		return;
+	say_older(d);
 	c = &d->gateway.counts->relay;
 	starts = petal_load(&c->starts, PETAL_RELAXED);
 	failures = petal_load(&c->failures, PETAL_RELAXED);
@@ -216,33 +216,35 @@ void daemon_tunnel_step(struct daemon *d)
 		r->quiet_ns = d->node.now_ns + QUIET_NS;
 		daemon_say(DAEMON_WARNING,
 			   "the relay has no connection to the relay of node "
-			   "%" PRIu32 ": %s",
+			   "%" PRIu32 ": %.*s",
 			   petal_load(&c->failed_node, PETAL_RELAXED),
-			   why_failed(-(int)petal_load(&c->failed_errno,
-						       PETAL_RELAXED)));
+			   (int)sizeof(c->failure), c->failure);
 	}
 }
 
 json_t *daemon_tunnel_json(const struct daemon *d)
 {
 	const struct petal_relay_counts *c;
-	json_t *nodes;
+	json_t *nodes, *older;
 
 	if (!has_relay(d))
 		return json_null();
 	c = &d->gateway.counts->relay;
 	nodes = json_array();
+	older = json_array();
 	for (unsigned i = 0; i < d->node.config.node_count; i++) {
 		uint32_t node = d->node.config.nodes[i].member.node;
 
 		if (d->node.peers[node].has_relay)
 			json_array_append_new(nodes, json_integer(node));
+		if (d->node.peers[node].has_older_relay)
+			json_array_append_new(older, json_integer(node));
 	}
 	return json_pack(
-		"{s:s, s:s, s:b, s:o, s:i, s:i, s:I, s:I, s:I}", "address",
+		"{s:s, s:s, s:b, s:o, s:o, s:i, s:i, s:I, s:I, s:I}", "address",
 		d->tunnel.address, "provider", d->node.config.provider,
-		"listens", start_error(d) == 0, "nodes", nodes, "out",
-		(int)petal_load(&c->called, PETAL_RELAXED), "in",
+		"listens", start_error(d) == 0, "nodes", nodes, "older_nodes",
+		older, "out", (int)petal_load(&c->called, PETAL_RELAXED), "in",
 		(int)petal_load(&c->answered, PETAL_RELAXED), "starts",
 		(json_int_t)petal_load(&c->starts, PETAL_RELAXED), "failures",
 		(json_int_t)petal_load(&c->failures, PETAL_RELAXED), "refused",

@@ -80,7 +80,7 @@ struct petal_gateway_seed {
 	struct petal_keyring_files keys;
 };
 
-#define SEED_VERSION "petal-gateway 1"
+#define SEED_VERSION "petal-gateway 2"
 
 static void count(struct petal_u64 *counter)
 {
@@ -401,24 +401,16 @@ static void turn(struct door *door)
 	petal_store(&door->counts->open, door->clients, PETAL_RELAXED);
 }
 
-int petal_gateway_keyring(const struct petal_gateway_options *options,
-			  const char *purpose, struct petal_keyring *keyring)
-{
-	char error[PETAL_CONFIG_ERROR_BYTES];
-	int err = petal_keyring_load(keyring, options->keys, options->node,
-				     options->dir, error);
-
-	if (err == 0)
-		petal_keyring_narrow(keyring, purpose);
-	return err;
-}
-
 static void door_main(struct door *door)
 {
+	char error[PETAL_CONFIG_ERROR_BYTES];
+
 	count(&door->counts->doors);
-	if (petal_gateway_keyring(&door->options, PETAL_GATEWAY_PURPOSE,
-				  &door->keyring) < 0)
+	if (petal_keyring_load(&door->keyring, door->options.keys,
+			       door->options.node, door->options.dir,
+			       error) < 0)
 		return;
+	petal_keyring_narrow(&door->keyring, PETAL_GATEWAY_PURPOSE);
 	petal_seal_clock_open(&door->clock, petal_clock_realtime_ns(),
 			      petal_clock_now_ns());
 	for (;;)

@@ -28,8 +28,8 @@
  * its own program again instead: see petal_gateway_renew(). petald keeps the
  * listening socket, so callers wait meanwhile.
  *
- * If the node has a relay (relay.h), the minder also starts that, and starts it
- * again when it dies. The door then has callers from the relay, too.
+ * If the node has a relay (fabric/router/relay.h), the minder also starts that,
+ * and starts it again when it dies. The door then has callers from the relay, too.
  *
  * A caller without a valid token may use one of PETAL_GATEWAY_STRANGERS places,
  * for two seconds at most. If all places are in use, the oldest one is freed
@@ -60,9 +60,10 @@ struct petal_relay_counts {
 	/* Streams at this moment: of this host's programs, and of other hosts'. */
 	struct petal_u32 called, answered;
 	struct petal_u64 refused; /* callers without a valid token */
-	/* How often programs have lost a tunnel, or have waited for one in vain. */
+	/* How often programs have lost a link, or have waited for one in vain. */
 	struct petal_u64 failures;
-	struct petal_u32 failed_node, failed_errno; /* of the last failure */
+	struct petal_u32 failed_node; /* of the last failure */
+	char failure[256]; /* its reason, which may change while petald reads it */
 };
 
 /*
@@ -125,16 +126,6 @@ struct petal_gateway {
  */
 int petal_gateway_open(const struct petal_gateway_options *options,
 		       struct petal_gateway *ret_gateway);
-
-/**
- * petal_gateway_keyring() - read the node's keys for one purpose, in a process of the gateway
- *
- * A wire gets them by petal_wire_set_keyring().
- *
- * Return: 0, or an error of petal_keyring_load().
- */
-int petal_gateway_keyring(const struct petal_gateway_options *options,
-			  const char *purpose, struct petal_keyring *keyring);
 
 /**
  * petal_gateway_reap() - clean up after a minder that has ended

@@ -229,11 +229,11 @@ time. The data after the token is neither encrypted nor authenticated. So use a 
 trust, or an encrypted tunnel.
 
 Programs connect over TCP, unless their own node and the primary both have *relay_port*. Then a
-process named _petal-relay_ on each of the two hosts carries the connection over the provider. The
+router named _petal-relay_ on each of the two hosts carries the connection over the provider. The
 program needs a token, as over TCP. If a relay dies, a _petal-gateway_ process starts a new one. The
 programs that used the dead relay must open their rings again. If the relays cannot reach each
 other, the programs cannot open the ring, and the log says why. Programs with the library of 0.1.0
-always use TCP.
+always use TCP. So do all programs between a node of 0.2.0 and a newer node.
 
 # SOCKET
 
@@ -462,6 +462,8 @@ _clients_ has the counters of programs on other hosts. _clients_ is null if the 
 |  _nodes_
 :  the other nodes that have a relay. Between this node and any node that is not listed, programs
    use TCP
+|  _older_nodes_
+:  the other nodes that have the relay of 0.2.0. Programs use TCP to and from them
 |  _in_, _out_
 :  connections that the relay carries at this moment, from other hosts and to other hosts
 |  _starts_

@@ -44,7 +44,7 @@ enum message_type {
 	MESSAGE_ABOUT,  /* struct daemon_about; with MESSAGE_KNOWS_ABOUT */
 	MESSAGE_PROXY,  /* only to nodes with MESSAGE_KNOWS_RESHAPE */
 	MESSAGE_PROXY_ANSWER,
-	MESSAGE_TUNNEL, /* only between nodes with MESSAGE_KNOWS_TUNNEL */
+	MESSAGE_TUNNEL, /* only between nodes with MESSAGE_KNOWS_ROUTER */
 	MESSAGE_QUOTA,  /* only to nodes with MESSAGE_KNOWS_QUOTA */
 };
 
@@ -60,7 +60,8 @@ struct message_head {
 #define MESSAGE_KNOWS_RESHAPE 0x10u /* PROXY, and resized rings */
 #define MESSAGE_KNOWS_QUOTA 0x08u   /* the message QUOTA */
 #define MESSAGE_KNOWS_STAMPS 0x20u  /* fabric/protocol/stamps.h */
-#define MESSAGE_KNOWS_TUNNEL 0x40u  /* it has the key relay_port */
+#define MESSAGE_KNOWS_TUNNEL 0x40u  /* it has the key relay_port, in 0.2.0 */
+#define MESSAGE_KNOWS_ROUTER 0x04u  /* the same, from 0.3.0 on */
 
 struct message_hello {
 	struct message_head head;

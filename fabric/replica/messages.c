@@ -72,7 +72,8 @@ static bool on_hello(struct replica *d, uint32_t peer, const void *bytes,
 	hello.follows_nodes = message.knows & MESSAGE_KNOWS_NODES;
 	hello.tells_about = message.knows & MESSAGE_KNOWS_ABOUT;
 	hello.journal_kib = message.journal_kib;
-	d->peers[peer].has_relay = message.knows & MESSAGE_KNOWS_TUNNEL;
+	d->peers[peer].has_relay = message.knows & MESSAGE_KNOWS_ROUTER;
+	d->peers[peer].has_older_relay = message.knows & MESSAGE_KNOWS_TUNNEL;
 	d->peers[peer].relay_port = 0;
 	d->peers[peer].lacks_stamps = !(message.knows & MESSAGE_KNOWS_STAMPS);
 	if (d->peers[peer].has_relay && d->relay_port != 0)

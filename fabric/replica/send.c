@@ -29,7 +29,7 @@ void daemon_send_hello(struct replica *d, uint32_t peer)
 			MESSAGE_KNOWS_NODES | MESSAGE_KNOWS_STAMPS;
 	message.knows |= MESSAGE_KNOWS_QUOTA;
 	if (d->relay_port != 0)
-		message.knows |= MESSAGE_KNOWS_TUNNEL;
+		message.knows |= MESSAGE_KNOWS_ROUTER;
 	message.journal_kib = (uint32_t)(journal.capacity_bytes >> 10);
 	message.knows |= MESSAGE_KNOWS_RESHAPE;
 	strcpy(message.address,

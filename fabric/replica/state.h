@@ -513,6 +513,7 @@ struct daemon_peer {
 	bool follows_nodes;   /* it follows changes of the list of nodes */
 	uint32_t journal_kib; /* size of its journal; 0: unknown */
 	bool has_relay;       /* it has the key relay_port */
+	bool has_older_relay; /* instead: that of 0.2.0, which ours cannot use */
 	uint16_t relay_port;  /* 0 until its message TUNNEL */
 	bool lacks_stamps;    /* it runs a release before 0.3.0 */
 	bool reshapes; /* it knows PROXY, and rings that change their size */

@@ -79,7 +79,7 @@ int petal_ring_watch(struct petal_ring *ring, struct petal_ring_watch *watch,
  *	of the other node's relay, if the program has to use @relay_fd
  * @moved_fd: becomes readable when another node leads the ring; -1: this petald
  *	is too old for that. After a success the ring owns it.
- * @relay_fd: a socket to the relay of this node (fabric/gateway/relay.h), or -1.
+ * @relay_fd: a socket to the relay of this node (fabric/router/relay.h), or -1.
  *	The call always takes it.
  * @ring: the caller sets name and node
  *

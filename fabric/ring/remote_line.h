@@ -28,7 +28,7 @@
  * take.
  *
  * After the hello, both sides send frames, over TCP or through two relays
- * (fabric/gateway/relay.h):
+ * (fabric/router/relay.h):
  *
  *    byte 0      4        8
  *    +-----------+--------+----------------------+-------+---------+

@@ -91,6 +91,7 @@ void place_address(const struct petal_router *router,
 		   struct router_address *ret_address)
 {
 	*ret_address = (struct router_address){
+		.member = router->relay ? &router->relay->member : NULL,
 		.text = place->text,
 		.provider = router->provider,
 		.node = router->node,

@@ -8,12 +8,16 @@
 #include <sys/types.h>
 #include <sys/uio.h>
 
+#include "fabric/auth/keyring.h"
+
 /**
  * DOC: carrier - a reliable, ordered stream of bytes between two routers
  *
  * A carrier knows no frame and no key. The router proves the key by a TLS handshake over each
- * stream, whatever its carrier. A router dials each peer that its programs name: one stream for
- * small messages, and more for large ones. It dials again after a stream has ended.
+ * stream, whatever its carrier; rdma.h has the one exception.
+ *
+ * A router dials each peer that its programs name: one stream for small messages, and more for
+ * large ones. It dials again after a stream has ended.
  *
  * No call may block, and one thread makes all calls. The carrier must end a stream whose other host
  * has died. The other router may make no call for a long time, because its program is busy.
@@ -30,8 +34,16 @@
 #define ROUTER_READABLE 1u /* receive() or accept() has a result, or an error */
 #define ROUTER_WRITABLE 2u
 
+/* A router that belongs to a node of a cluster. Its peers' names are the numbers of their nodes. */
+struct router_member {
+	struct petal_keyring keyring;
+	uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES];
+};
+
 struct router_address {
-	const char *text;     /* as the user wrote it, without "CARRIER://" */
+	struct router_member
+		*member;  /* or NULL. Only the carrier rdma serves members */
+	const char *text; /* as the user wrote it, without "CARRIER://" */
 	const char *provider; /* the option, or NULL */
 	const char *node;     /* this router's name */
 	const char *peer;     /* of a dial: the other router's name */
@@ -46,6 +58,7 @@ struct router_address {
 struct router_stream {
 	const struct router_carrier *carrier;
 	int fd; /* -1: none. It never changes, and no other stream has it */
+	uint32_t node; /* of a member's stream: the other node, which the carrier has proved */
 	uint64_t nap_ns; /* longest sleep after the last poll(); 0: no limit */
 	/* A listener: its own address, with the real port. Otherwise the other end. No prefix. */
 	char address[ROUTER_ADDRESS_BYTES];

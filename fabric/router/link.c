@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * One connection. Both routers prove the key by a TLS handshake. Then the dialler sends HELLO, and
- * the listener answers with HELLO or BYE. A link in clear ends TLS after these two frames.
+ * the listener answers with HELLO or BYE. A link in clear ends TLS after these two frames. The
+ * routers of nodes begin with HELLO, because their carrier has proved the keys.
  */
 #include "fabric/router/private.h"
 
@@ -260,6 +261,9 @@ static void hello_hear(struct router_link *link,
 	if (frame->number == 0 || frame->length > PETAL_FAR_NODE_MAX ||
 	    !petal_far_is_name(link->node, frame->length, PETAL_FAR_NODE_MAX))
 		link_refuse(link, "a damaged greeting");
+	else if (link->router->relay &&
+		 strtoul(link->node, NULL, 10) != link->stream->node)
+		link_refuse(link, "the name of another node");
 	else if (!(frame->value & HELLO_IN_CLEAR) == is_in_clear(link))
 		link_bye(link, -PETAL_EAUTH, clear, clear);
 	else if (link->peer && strcmp(link->node, link->peer->node) != 0)
@@ -289,14 +293,16 @@ void link_begin(struct router_link *link, struct router_stream *stream)
 
 	link->stream = stream;
 	link->router->grown += RECEIVE_BYTES;
-	link->state = LINK_PROVING;
+	link->state = link->router->relay ? LINK_GREETING : LINK_PROVING;
 	link->heard_ns = link->router->now_ns;
 	link->due_ns = link->router->now_ns + GREETING_NS;
 	if (err)
 		carrier_fail(link, err);
-	else
+	else if (!link->router->relay)
 		tls_begin(link);
-	if (!link->fault)
+	else if (link->peer)
+		hello_put(link);
+	if (!link->fault && link->tls)
 		tls_prove(link);
 	link->is_urgent = true;
 }
@@ -395,9 +401,9 @@ void link_receive(struct router_link *link)
 	link->received += (uint64_t)length;
 	link->router->grown += (size_t)length;
 	link->heard_ns = link->router->now_ns;
-	if (link->state != LINK_UP)
+	if (link->state != LINK_UP && link->tls)
 		greeting_go_on(link);
-	if (link->state != LINK_UP)
+	if (link->state != LINK_UP && link->tls)
 		return;
 	if (link->tls && !link->fault)
 		tls_unseal(link);
@@ -428,6 +434,7 @@ void link_end(struct router_link *link)
 	link->ready = 0;
 	link->is_stuck = link->is_watching_out = link->is_urgent = false;
 	link->ping_ns = link->round_trip_ns = 0;
+	link->is_reported = false;
 	link->last_id = 0;
 	link->err = link->fault;
 	link->fault = 0;

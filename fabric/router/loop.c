@@ -82,7 +82,7 @@ static void mirrors_arm(struct petal_router *router, bool is_armed)
 {
 	for (struct router_mirror *mirror = router->mirrors; mirror;
 	     mirror = mirror->next) {
-		if (mirror->end && !mirror->fault)
+		if (mirror->end && !mirror->fault && mirror->watch)
 			mirror->kind->arm(mirror, is_armed);
 	}
 }
@@ -157,7 +157,8 @@ static void chores(struct petal_router *router)
 	reap(router);
 	if (router->has_new_link)
 		status_write(router);
-	stubs_chores(router);
+	if (!router->relay)
+		stubs_chores(router);
 	gates_chores(router);
 }
 
@@ -199,6 +200,14 @@ static void event_note(struct petal_router *router,
 	case EVENT_LOOKUP:
 		router->chores_ns = 0;
 		break;
+	case EVENT_SOCKET:
+		relay_note(router,
+			   event->data.u64 == EVENT_SOCKET
+				   ? NULL
+				   : (void *)((char *)event->data.ptr -
+					      EVENT_SOCKET),
+			   event->events);
+		break;
 	default:
 		if (link->stream->carrier->poll)
 			break;
@@ -232,17 +241,11 @@ static void events_serve(struct petal_router *router)
 	if (router->has_knock)
 		stubs_scan(router);
 	router->has_knock = false;
+	if (router->relay)
+		relay_serve(router);
 	if (router->now_ns >= router->chores_ns)
 		chores(router);
 	wake_at(router, router->chores_ns);
-}
-
-static int timeout_ms(uint64_t timeout_ns)
-{
-	/* The timer ends each sleep after a tick. */
-	return timeout_ns > ROUTER_TICK_NS
-		       ? -1
-		       : (int)((timeout_ns + PETAL_MS(1) - 1) / PETAL_MS(1));
 }
 
 /* Return: whether the router may sleep. */
@@ -264,8 +267,14 @@ static int step(struct petal_router *router, uint64_t timeout_ns,
 		work(router);
 	else if (!sleep_prepare(router))
 		timeout_ns = 0;
+	/*
+	 * The timer ends each sleep, at the latest after a tick. A timeout of epoll_wait() would
+	 * count whole milliseconds, and would start a timer of the kernel for each message.
+	 */
+	else if (timeout_ns <= ROUTER_TICK_NS)
+		wake_at(router, petal_clock_now_ns() + timeout_ns);
 	count = epoll_wait(router->epoll_fd, events, EVENTS,
-			   timeout_ms(timeout_ns));
+			   timeout_ns ? -1 : 0);
 	if (count < 0 && errno != EINTR)
 		return router_refuse(-errno, "the router cannot wait: %s",
 				     petal_strerror(-errno));

@@ -13,6 +13,7 @@ router_sources = files(
   'peers.c',
   'rdma_load.c',
   'records.c',
+  'relay.c',
   'requests.c',
   'status.c',
   'stubs.c',

@@ -15,35 +15,45 @@
 
 /* The place of a kind is its number in OPEN, and never changes. */
 static const struct router_kind *const kinds[] = {
-	&router_queue,
-	&router_broadcast,
-	&router_publishing,
-	&router_requests,
+	&router_queue,    &router_broadcast,     &router_publishing,
+	&router_requests, &router_socket_stream,
 };
 
 #define KINDS (sizeof(kinds) / sizeof(kinds[0]))
 
-static uint32_t kind_of_role(enum petal_channel_role role)
+static uint16_t kind_number(const struct router_kind *kind)
 {
-	uint32_t i = 0;
+	uint16_t i = 0;
 
-	while (i + 1 < KINDS && kinds[i]->far_role != role)
+	while (kinds[i] != kind)
 		i++;
 	return i;
 }
 
-struct router_mirror *mirror_new(struct petal_router *router,
-				 enum petal_channel_role role)
+struct router_mirror *mirror_new_of(struct petal_router *router,
+				    const struct router_kind *kind)
 {
 	struct router_mirror *mirror = calloc(1, sizeof(*mirror));
 
 	if (!mirror)
 		return NULL;
 	mirror->router = router;
-	mirror->kind = kinds[kind_of_role(role)];
+	mirror->kind = kind;
+	/* No other mirror continues a stream. */
+	mirror->is_over = kind == &router_socket_stream;
 	mirror->next = router->mirrors;
 	router->mirrors = mirror;
 	return mirror;
+}
+
+struct router_mirror *mirror_new(struct petal_router *router,
+				 enum petal_channel_role role)
+{
+	uint32_t i = 0;
+
+	while (kinds[i] != &router_requests && kinds[i]->far_role != role)
+		i++;
+	return mirror_new_of(router, kinds[i]);
 }
 
 void mirror_fail(struct router_mirror *mirror, int err, const char *format, ...)
@@ -224,7 +234,7 @@ void mirror_attach(struct router_mirror *mirror, struct router_link *link)
 	control_put(mirror,
 		    (struct petal_frame){
 			    .type = PETAL_FRAME_OPEN,
-			    .way = (uint16_t)kind_of_role(mirror->name.role),
+			    .way = kind_number(mirror->kind),
 			    .number = mirror->key,
 			    .value = mirror->kind == &router_broadcast
 					     ? petal_far_flags(mirror->watch)
@@ -252,6 +262,8 @@ static uint32_t peers_count(struct router_mirror *mirror)
 {
 	int count;
 
+	if (!mirror->watch)
+		return 0;
 	mirror->changes = petal_far_changes(mirror->watch);
 	count = petal_channel_peers(mirror->watch, 0, 0);
 	return count < 0 ? 0 : (uint32_t)count;
@@ -273,18 +285,34 @@ static void predecessor_end(const struct router_mirror *mirror)
 	}
 }
 
+static void far_watch(struct router_mirror *mirror)
+{
+	int err = petal_far_watch(mirror->file, mirror->kind->far_role,
+				  mirror->router->folder, &mirror->watch);
+
+	if (err)
+		mirror_fail_by(mirror, NULL, err);
+	else
+		predecessor_end(mirror);
+}
+
 static void far_open(struct router_mirror *mirror,
 		     const struct petal_frame *frame)
 {
 	struct petal_router *router = mirror->router;
-	int err;
 
 	if (frame->way >= KINDS)
 		mirror_fail(
 			mirror, -PETAL_EVERSION,
 			"the router '%s' is too old for this kind of channel",
 			router->node);
-	else if (!router_is_exported(router, mirror->file))
+	else if ((mirror->kind == &router_socket_stream) !=
+		 (router->relay != NULL))
+		mirror_fail(
+			mirror, -EACCES,
+			"the router '%s' does not carry this kind of channel",
+			router->node);
+	else if (!router->relay && !router_is_exported(router, mirror->file))
 		mirror_fail(mirror, -EACCES,
 			    "the node '%s' does not export '%s': expected the "
 			    "option --export %s for its router",
@@ -299,13 +327,10 @@ static void far_open(struct router_mirror *mirror,
 	mirror->flags = (uint32_t)frame->value &
 			(PETAL_CHANNEL_REPLAY | PETAL_CHANNEL_LOSSLESS);
 	mirror->is_bulk = frame->total != 0;
-	err = petal_far_watch(mirror->file, mirror->kind->far_role,
-			      router->folder, &mirror->watch);
-	if (err) {
-		mirror_fail_by(mirror, NULL, err);
+	if (!router->relay)
+		far_watch(mirror);
+	if (mirror->fault)
 		return;
-	}
-	predecessor_end(mirror);
 	mirror->kind->open(mirror);
 	mirror->peers = peers_count(mirror);
 	if (!mirror->fault)
@@ -329,7 +354,7 @@ static void open_hear(struct router_link *link, const struct petal_frame *frame)
 		return;
 	}
 	link->last_id = frame->mirror;
-	mirror = mirror_new(link->router, kinds[frame->way % KINDS]->far_role);
+	mirror = mirror_new_of(link->router, kinds[frame->way % KINDS]);
 	if (!mirror) {
 		link_fail(link, -ENOLINK, "there is no memory for its channel");
 		return;
@@ -344,7 +369,7 @@ static void accept_hear(struct router_mirror *mirror,
 			const struct petal_frame *frame)
 {
 	mirror->kind->open(mirror);
-	if (mirror->fault)
+	if (mirror->fault || !mirror->watch)
 		return;
 	mirror->text[0] = '\0';
 	petal_far_report_peers(mirror->watch, (uint32_t)frame->number);
@@ -410,6 +435,8 @@ void mirrors_hear(struct router_link *link, const struct petal_frame *frame)
 		accept_hear(mirror, frame);
 	else if (frame->type == PETAL_FRAME_CLOSE)
 		close_hear(mirror, frame);
+	else if (!mirror->watch)
+		return;
 	else if (frame->type == PETAL_FRAME_MOVE)
 		move(mirror);
 	else if (frame->type == PETAL_FRAME_PEERS)
@@ -466,7 +493,7 @@ bool mirrors_pump(struct petal_router *router)
 		if (!is_working(mirror))
 			continue;
 		has_more |= held_offer(mirror);
-		if (!mirror->is_near &&
+		if (!mirror->is_near && mirror->watch &&
 		    mirror->changes != petal_far_changes(mirror->watch))
 			peers_tell(mirror);
 		if (petal_mirror_credit(&mirror->step, &credit))
@@ -488,6 +515,10 @@ void mirrors_tick(struct petal_router *router)
 {
 	for (struct router_mirror *mirror = router->mirrors; mirror;
 	     mirror = mirror->next) {
+		if (!bytes_used(&mirror->held))
+			bytes_free(&mirror->held);
+		if (router->relay)
+			continue;
 		if (mirror->is_near)
 			stub_check(mirror);
 		if (!is_working(mirror))
@@ -497,8 +528,6 @@ void mirrors_tick(struct petal_router *router)
 			mirror_channel_tick(mirror, mirror->watch);
 			peers_tell(mirror);
 		}
-		if (!bytes_used(&mirror->held))
-			bytes_free(&mirror->held);
 	}
 }
 
@@ -579,6 +608,7 @@ void mirrors_reap(struct petal_router *router)
 		}
 		*at = mirror->next;
 		petal_channel_close(mirror->watch);
+		relay_socket_close(mirror);
 		free(mirror);
 	}
 }

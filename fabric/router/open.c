@@ -246,7 +246,7 @@ static int descriptors_open(struct petal_router *router)
 		err = router_watch(router, router->timer_fd, EVENT_TIMER);
 	if (!err)
 		err = router_watch(router, router->wake_fd, EVENT_WAKE);
-	if (!err)
+	if (!err && !router->relay)
 		err = router_watch(router, router->door_fd, EVENT_DOOR);
 	return err ? router_refuse(err, "cannot start the router: %s",
 				   petal_strerror(err))
@@ -281,18 +281,13 @@ static int start(struct petal_router *router,
 	return err ? err : listeners_add(router, options->listen);
 }
 
-int petal_router_open(const struct petal_router_options *options,
-		      struct petal_router **ret_router)
+static struct petal_router *
+router_new(const struct petal_router_options *options)
 {
-	struct petal_router *router;
-	int err = options_check(options);
+	struct petal_router *router = malloc(sizeof(*router));
 
-	if (err)
-		return err;
-	router = malloc(sizeof(*router));
 	if (!router)
-		return router_refuse(-ENOMEM,
-				     "there is no memory for the router");
+		return NULL;
 	*router = (struct petal_router){
 		.flags = options->flags,
 		.connections = options->connections ? options->connections
@@ -309,11 +304,26 @@ int petal_router_open(const struct petal_router_options *options,
 		.door_fd = -1,
 		.status_fd = -1,
 		.folder_fd = -1,
-		.has_knock = true,
 		.now_ns = petal_clock_now_ns(),
 		.timer_ns = PETAL_CLOCK_NEVER,
 	};
 	router_host_init(router);
+	return router;
+}
+
+int petal_router_open(const struct petal_router_options *options,
+		      struct petal_router **ret_router)
+{
+	struct petal_router *router;
+	int err = options_check(options);
+
+	if (err)
+		return err;
+	router = router_new(options);
+	if (!router)
+		return router_refuse(-ENOMEM,
+				     "there is no memory for the router");
+	router->has_knock = true;
 	err = start(router, options);
 	if (err) {
 		petal_router_close(router);
@@ -321,6 +331,28 @@ int petal_router_open(const struct petal_router_options *options,
 	}
 	status_write(router);
 	router_chores_at(router, 0);
+	*ret_router = router;
+	return 0;
+}
+
+int router_open_relay(struct router_relay *relay, const char *provider,
+		      struct petal_router **ret_router)
+{
+	struct petal_router *router =
+		router_new(&(struct petal_router_options){ 0 });
+	int err;
+
+	if (!router)
+		return -ENOMEM;
+	router->relay = relay;
+	snprintf(router->node, sizeof(router->node), "%" PRIu32,
+		 relay->member.keyring.self);
+	router->provider = strdup(provider);
+	err = router->provider ? descriptors_open(router) : -ENOMEM;
+	if (err) {
+		petal_router_close(router);
+		return err;
+	}
 	*ret_router = router;
 	return 0;
 }

@@ -291,6 +291,8 @@ void peers_accept(struct petal_router *router)
 		int err = listener->carrier->accept(listener, &stream);
 		struct router_link *link = err ? NULL : link_new(router);
 
+		if (router->relay)
+			router->relay->refused += err == -PETAL_EAUTH;
 		if (link)
 			link_begin(link, stream);
 		else if (!err)

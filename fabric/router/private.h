@@ -26,6 +26,7 @@
  *    memory.c     the limit for the memory that other routers occupy
  *    records.c    the kind of mirror for queues and broadcasts
  *    requests.c   the kind of mirror for calls
+ *    relay.c      the kind of mirror for sockets, and the router of a node, which has only that
  *    stubs.c      the channels that programs of this host have opened as NAME@NODE
  *    gates.h      actors across hosts: homes.c and letters.c
  *    status.c     the report for `petal router status`
@@ -47,7 +48,7 @@
 /* The least time for which the seat of a far sender or caller waits for its router. */
 #define ROUTER_KEEP_NS PETAL_S(3600)
 #define ROUTER_MEMORY_MAX (512u << 20)
-/* What the state of a mirror counts towards that limit. */
+/* The state of a mirror counts so much towards that limit. */
 #define ROUTER_MIRROR_BYTES (32u << 10)
 
 #define PRINTS(at) __attribute__((format(printf, at, (at) + 1)))
@@ -88,7 +89,8 @@ struct router_link {
 	bool is_stuck;  /* the carrier has refused bytes */
 	bool is_watching_out; /* epoll reports when it takes bytes again */
 	bool is_urgent;       /* the frames in @out must not wait for more */
-	bool is_unavailable;  /* the carrier has no such lane */
+	bool is_unavailable; /* the carrier has no such lane, or nobody needs it */
+	bool is_reported;    /* petald knows of its fault */
 	struct router_bytes in, out;           /* frames */
 	struct router_bytes wire_in, wire_out; /* records of TLS */
 	struct router_mirror *buckets[ROUTER_BUCKETS];
@@ -125,7 +127,7 @@ struct router_kind {
 	/* Takes a data frame. Return: false: the channel is full, so offer it again later. */
 	bool (*take)(struct router_mirror *mirror,
 		     const struct petal_frame *frame);
-	/* Hears of a NOTE or a CREDIT. */
+	/* Hears of a NOTE or a CREDIT. A kind without channels lacks this call and the next two. */
 	void (*note)(struct router_mirror *mirror,
 		     const struct petal_frame *frame);
 	/* Asks for a wake-up when pump() or take() may get further, or takes that wish back. */
@@ -133,6 +135,18 @@ struct router_kind {
 	void (*tick)(struct router_mirror *mirror);
 	/* Frees @end. Unless @is_final, another mirror will continue. */
 	void (*close)(struct router_mirror *mirror, bool is_final);
+};
+
+/* The end of a mirror of relay.c. */
+struct router_socket {
+	int fd;
+	bool is_open;
+	bool is_readable; /* it may have bytes */
+	bool has_hung_up; /* it will get no more bytes */
+	bool is_full;
+	bool is_waiting;  /* epoll reports when it has room */
+	uint32_t written; /* of the frame for which it had no room */
+	uint32_t unasked; /* bytes sent since the last request for credit */
 };
 
 /* A near mirror lives as long as its stub. A far mirror ends with its link. */
@@ -150,9 +164,10 @@ struct router_mirror {
 	bool is_over;   /* its program has ended, so no seat is kept */
 	bool is_leaving; /* the router ends */
 	uint32_t lane;
-	uint32_t flags; /* of a far subscriber */
-	uint64_t key;   /* the id of the stub */
-	struct petal_channel *watch;
+	uint32_t flags;              /* of a far subscriber */
+	uint64_t key;                /* the id of the stub */
+	struct petal_channel *watch; /* NULL in a node's router */
+	struct router_socket socket;
 	uint32_t changes, peers;
 	struct router_bytes held; /* frames for which the channel has no space */
 	size_t copy_bytes;        /* of a large message that is being sent */
@@ -168,6 +183,15 @@ struct router_mirror {
 struct router_guest {
 	struct router_guest *next;
 	struct petal_channel *channel;
+};
+
+/* The state that only the router of a node has. */
+struct router_relay {
+	struct router_member member;
+	int calls_fd, door_fd;
+	bool has_call;
+	uint64_t refused; /* callers without a valid token */
+	struct petal_relay_counts *counts;
 };
 
 struct petal_router {
@@ -199,6 +223,7 @@ struct petal_router {
 	struct router_peer *peers;
 	struct router_link *links;
 	struct router_mirror *mirrors;
+	struct router_relay *relay; /* NULL: the router has a folder instead */
 	struct router_gates *gates; /* NULL: the router serves no schedulers */
 	struct router_guest
 		*guests; /* the channels of petal_router_open_channel() */
@@ -219,6 +244,7 @@ enum router_event {
 	EVENT_DOOR,
 	EVENT_CALLER,
 	EVENT_LOOKUP,
+	EVENT_SOCKET, /* plus the address of its mirror; without one: a call of petald */
 };
 
 /* ---- text.c ---- */
@@ -325,8 +351,10 @@ void peers_free(struct petal_router *router);
 /* ---- mirrors.c ---- */
 
 extern const struct router_kind router_queue, router_broadcast,
-	router_publishing, router_requests;
+	router_publishing, router_requests, router_socket_stream;
 
+struct router_mirror *mirror_new_of(struct petal_router *router,
+				    const struct router_kind *kind);
 struct router_mirror *mirror_new(struct petal_router *router,
 				 enum petal_channel_role role);
 void mirror_fail(struct router_mirror *mirror, int err, const char *format, ...)
@@ -363,6 +391,15 @@ void mirrors_reap(struct petal_router *router);
 /* Return: whether it has given a mirror or a link a fault. Then reap that, and call again. */
 bool memory_limit(struct petal_router *router);
 
+/* ---- relay.c ---- */
+
+/* Notes the events of epoll for a mirror's socket, or for petald's calls if @mirror is NULL. */
+void relay_note(struct petal_router *router, struct router_mirror *mirror,
+		uint32_t events);
+/* Takes a call of petald, and finds links for the streams that wait. */
+void relay_serve(struct petal_router *router);
+void relay_socket_close(struct router_mirror *mirror);
+
 /* ---- stubs.c ---- */
 
 /* Finds new stubs, and answers the programs that have opened one. */
@@ -388,6 +425,12 @@ void gates_close(struct petal_router *router);
 /* ---- status.c ---- */
 
 void status_write(struct petal_router *router);
+
+/* ---- open.c ---- */
+
+/* Opens the router of a node, which does not listen yet. */
+int router_open_relay(struct router_relay *relay, const char *provider,
+		      struct petal_router **ret_router);
 
 /* ---- loop.c ---- */
 

@@ -21,8 +21,8 @@
 
 #include <sodium.h>
 
-#include "fabric/gateway/tunnel.h"
 #include "fabric/router/parts.h"
+#include "fabric/router/tunnel.h"
 #include "fabric/wire/ofi.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -48,7 +48,8 @@ struct stream {
 	uint32_t peer; /* 0: no connection, or no more */
 	int err;       /* not 0: the connection has ended, or will */
 	struct petal_tunnel tunnel;
-	const uint8_t *frame; /* the next one, if it has arrived */
+	struct petal_keyring_pin pin; /* by which a member has admitted it */
+	const uint8_t *frame;         /* the next one, if it has arrived */
 	struct petal_tunnel_head head;
 	uint32_t taken_bytes; /* of that frame */
 	bool has_said_end;
@@ -62,8 +63,10 @@ struct hub {
 	const char *node;      /* stands for the router */
 	char host[TEXT_BYTES]; /* the local address, with the port 0 */
 	struct petal_wire *wire;
-	struct stream *listener; /* or NULL */
-	struct stream *streams;  /* with the listener */
+	struct router_member *member; /* or NULL */
+	uint64_t keys_ns;             /* the next look at its key files */
+	struct stream *listener;      /* or NULL */
+	struct stream *streams;       /* with the listener */
 	struct stream *peers[PETAL_WIRE_PEER_MAX];
 	uint64_t round, now_ns, wake_ns;
 	bool is_armed;
@@ -116,7 +119,10 @@ static const char *why_ended(int err, bool was_up)
 		       "key";
 	case -ETIMEDOUT:
 		return was_up ? "the other router has been silent for 5 s"
-			      : "the other host does not answer over RDMA";
+			      : "the other host does not answer over RDMA, expected a "
+				"network and a firewall that let its port through";
+	case -EKEYREVOKED:
+		return "its key is revoked";
 	case -ENOMEM:
 		return "this router has too little memory, or may lock too "
 		       "little (RLIMIT_MEMLOCK); a connection needs 3 MiB";
@@ -189,7 +195,8 @@ static bool has_refused(const struct hub *hub)
 	struct petal_wire_counters now;
 
 	petal_wire_counters(hub->wire, &now);
-	return now.refused_token != hub->told.refused_token ||
+	return now.refused_token + now.refused_clock !=
+		       hub->told.refused_token ||
 	       now.refused_resources != hub->told.refused_resources;
 }
 
@@ -218,6 +225,29 @@ static unsigned readiness(struct stream *s)
 
 /* The work of a hub. */
 
+/* Ends the streams of nodes whose keys are not valid any more. Heartbeats wake the router. */
+static void follow_keys(struct hub *hub)
+{
+	char error[PETAL_CONFIG_ERROR_BYTES];
+
+	hub->keys_ns = hub->now_ns + PETAL_TUNNEL_BEAT_NS;
+	petal_keyring_follow(&hub->member->keyring, error);
+	for (struct stream *s = hub->streams; s != NULL; s = s->next) {
+		if (petal_keyring_has_lost(&hub->member->keyring, &s->pin))
+			stream_end(s, -EKEYREVOKED);
+	}
+}
+
+static int on_up(struct hub *hub, struct stream *s)
+{
+	if (hub->member != NULL) {
+		follow_keys(hub);
+		s->base.node = petal_wire_peer_node(hub->wire, s->peer);
+		s->pin = petal_keyring_pin(&hub->member->keyring, s->base.node);
+	}
+	return petal_tunnel_open(&s->tunnel, hub->wire, s->peer, hub->now_ns);
+}
+
 static void on_event(struct hub *hub, const struct petal_wire_event *event)
 {
 	struct stream *s = hub->peers[event->peer];
@@ -240,8 +270,7 @@ static void on_event(struct hub *hub, const struct petal_wire_event *event)
 		s->peer = 0;
 		err = event->status;
 	} else if (s->err == 0 && event->type == PETAL_WIRE_UP) {
-		err = petal_tunnel_open(&s->tunnel, hub->wire, s->peer,
-					hub->now_ns);
+		err = on_up(hub, s);
 	} else if (s->err == 0) {
 		err = petal_tunnel_event(&s->tunnel, event, hub->now_ns);
 	}
@@ -275,6 +304,8 @@ static void hub_step(struct hub *hub, bool will_sleep)
 	hub->round++;
 	hub->now_ns = petal_clock_now_ns();
 	hub->wake_ns = PETAL_CLOCK_NEVER;
+	if (hub->member != NULL && hub->now_ns >= hub->keys_ns)
+		follow_keys(hub);
 	count = petal_wire_poll(hub->wire, events, EVENTS);
 	for (int i = 0; i < count; i++)
 		on_event(hub, &events[i]);
@@ -344,6 +375,12 @@ static int hub_open(const struct router_address *address, const char *listen,
 	if (hub == NULL)
 		return -ENOMEM;
 	petal_seal_key_derive(address->key, "router rdma", options.key);
+	hub->member = address->member;
+	if (hub->member != NULL) {
+		options.node = hub->member->keyring.self;
+		memcpy(options.cluster, hub->member->cluster,
+		       sizeof(options.cluster));
+	}
 	err = petal_wire_open(&options, &hub->wire);
 	sodium_memzero(options.key, sizeof(options.key));
 	if (err != 0) {
@@ -351,6 +388,8 @@ static int hub_open(const struct router_address *address, const char *listen,
 		return explain(err, options.provider, host, why);
 	}
 	petal_wire_set_nameless(hub->wire);
+	if (hub->member != NULL)
+		petal_wire_set_keyring(hub->wire, &hub->member->keyring);
 	hub->node = address->node;
 	snprintf(hub->host, sizeof(hub->host), "%s", host);
 	pthread_mutex_lock(&lock);
@@ -361,6 +400,7 @@ static int hub_open(const struct router_address *address, const char *listen,
 	return 0;
 }
 
+/* A member dials from the address at which it listens. */
 static struct hub *hub_find(const char *node, const char *host)
 {
 	struct hub *hub;
@@ -368,7 +408,8 @@ static struct hub *hub_find(const char *node, const char *host)
 	pthread_mutex_lock(&lock);
 	hub = hubs;
 	while (hub != NULL &&
-	       (hub->node != node || strcmp(hub->host, host) != 0))
+	       (hub->node != node ||
+		(hub->member == NULL && strcmp(hub->host, host) != 0)))
 		hub = hub->next;
 	pthread_mutex_unlock(&lock);
 	return hub;
@@ -516,6 +557,10 @@ static int rdma_dial(const struct router_address *address,
 	wire_address_format((const struct sockaddr *)&address->socket, text,
 			    sizeof(text));
 	err = petal_wire_spare_peer(hub->wire, &peer);
+	if (err == 0 && hub->member != NULL)
+		petal_wire_set_peer_node(hub->wire, peer,
+					 (uint32_t)strtoul(address->peer, NULL,
+							   10));
 	if (err != 0)
 		snprintf(why, ROUTER_WHY_BYTES,
 			 "this router has 255 connections over RDMA already");
@@ -532,16 +577,18 @@ static int rdma_dial(const struct router_address *address,
 
 static int tell_refusal(struct hub *hub, char why[ROUTER_WHY_BYTES])
 {
-	struct petal_wire_counters before = hub->told;
+	struct petal_wire_counters now;
 
-	petal_wire_counters(hub->wire, &hub->told);
-	if (hub->told.refused_token != before.refused_token) {
+	petal_wire_counters(hub->wire, &now);
+	if (hub->told.refused_token != now.refused_token + now.refused_clock) {
+		hub->told.refused_token++;
 		snprintf(
 			why, ROUTER_WHY_BYTES,
 			"it calls from %s, and does not have this router's key",
 			petal_wire_stranger(hub->wire));
 		return -PETAL_EAUTH;
 	}
+	hub->told.refused_resources = now.refused_resources;
 	snprintf(why, ROUTER_WHY_BYTES,
 		 "this router has too many "
 		 "connections, or may lock too little memory (RLIMIT_MEMLOCK)");

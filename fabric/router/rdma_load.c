@@ -20,7 +20,9 @@ static const int signals[] = {
 #define SIGNALS (sizeof(signals) / sizeof(signals[0]))
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static const struct router_carrier *loaded;
+/* Not NULL if the program is linked with that library, as petald is. */
+#pragma weak petal_rdma_carrier
+static const struct router_carrier *loaded = &petal_rdma_carrier;
 
 /* The library beside this one belongs to the same build, so it comes first. */
 static void *open_library(void)

@@ -137,6 +137,8 @@ void status_write(struct petal_router *router)
 	size_t bytes = sizeof(*report);
 	struct stat door;
 
+	if (router->relay)
+		return;
 	router->is_removed = fstat(router->door_fd, &door) == 0 &&
 			     door.st_nlink == 0;
 	for (const struct router_link *link = router->links; link;

@@ -15,13 +15,25 @@ int petal_wire_spare_peer(struct petal_wire *wire, uint32_t *ret_peer)
 {
 	for (unsigned i = 1; i < PETAL_WIRE_PEER_MAX; i++) {
 		wire->spare = wire->spare % (PETAL_WIRE_PEER_MAX - 1) + 1;
-		if (wire->current[wire->spare] == NULL &&
+		if (wire->spare != wire->node &&
+		    wire->current[wire->spare] == NULL &&
 		    wire->coming[wire->spare] == NULL) {
 			*ret_peer = wire->spare;
 			return 0;
 		}
 	}
 	return -EMLINK;
+}
+
+void petal_wire_set_peer_node(struct petal_wire *wire, uint32_t peer,
+			      uint32_t node)
+{
+	wire->nodes[peer] = node;
+}
+
+uint32_t petal_wire_peer_node(const struct petal_wire *wire, uint32_t peer)
+{
+	return wire->nodes[peer];
 }
 
 static bool find_peer(const struct wire_link *link,

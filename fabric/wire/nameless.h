@@ -16,9 +16,12 @@
  *
  * A token of any time is valid, so the hosts' clocks need not agree. The token keeps out callers
  * that have neither the key nor a copy of a token. So the wire's user must prove the key again.
+ *
+ * A wire with a node id may number its connections in the same way. Its tokens stay those of nodes,
+ * with their keyrings and their clocks. So it knows the node of each connection.
  */
 
-/** petal_wire_set_nameless() - call it directly after petal_wire_open() with the node id 0 */
+/** petal_wire_set_nameless() - call it directly after petal_wire_open() */
 void petal_wire_set_nameless(struct petal_wire *wire);
 
 /**
@@ -28,6 +31,13 @@ void petal_wire_set_nameless(struct petal_wire *wire);
  * Return: 0; -EMLINK: each number has a connection.
  */
 int petal_wire_spare_peer(struct petal_wire *wire, uint32_t *ret_peer);
+
+/** petal_wire_set_peer_node() - with a node id: say whom petal_wire_connect() will call */
+void petal_wire_set_peer_node(struct petal_wire *wire, uint32_t peer,
+			      uint32_t node);
+
+/** petal_wire_peer_node() - with a node id: the node that a connected peer has proved to be */
+uint32_t petal_wire_peer_node(const struct petal_wire *wire, uint32_t peer);
 
 /** petal_wire_peer_address() - write the address of a connected peer, or "?" */
 void petal_wire_peer_address(const struct petal_wire *wire, uint32_t peer,

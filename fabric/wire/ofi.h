@@ -207,6 +207,8 @@ struct petal_wire {
 	bool waits;
 	bool relief;
 	bool is_nameless;
+	uint32_t nodes
+		[PETAL_WIRE_PEER_MAX]; /* if nameless: of each connection, or 0 */
 	uint32_t spare;
 	bool closing;
 	uint64_t timer_ns;
@@ -242,7 +244,8 @@ static inline bool wire_needs_local(const struct petal_wire *wire)
 /* The id by which a called node checks the token and makes its answer. */
 static inline uint32_t wire_link_called(const struct wire_link *link)
 {
-	return link->wire->is_nameless ? link->wire->node : link->peer;
+	return link->wire->is_nameless ? link->wire->nodes[link->peer]
+				       : link->peer;
 }
 
 /* ofi.c */

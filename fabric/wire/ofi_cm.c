@@ -455,8 +455,15 @@ int wire_cm_judge(struct petal_wire *wire, const uint8_t *data, size_t size,
 						&peer);
 	if ((err == 0 || err == -ETIME) && peer >= PETAL_WIRE_PEER_MAX)
 		err = -PETAL_EAUTH;
-	if ((err == 0 || err == -ETIME) && wire->is_nameless)
+	if (err == -ETIME && wire->is_nameless && wire->node == 0)
+		err = 0;
+	if (err == 0 && wire->is_nameless) {
+		uint32_t node = wire->node == 0 ? 0 : peer;
+
 		err = petal_wire_spare_peer(wire, &peer);
+		if (err == 0)
+			wire->nodes[peer] = node;
+	}
 	if (err == -ETIME)
 		return cm_judge_clock(wire, data, peer, &now);
 	if (err == -PETAL_EAUTH)
@@ -776,13 +783,14 @@ void wire_cm_token(struct wire_link *link)
 		&wire->clock, petal_clock_realtime_ns(), petal_clock_now_ns());
 
 	/* A token from a node to itself is not valid, so the caller takes the next id. */
-	if (wire->is_nameless)
+	if (wire->is_nameless && wire->node == 0)
 		petal_seal_token_make(wire->keyring.cluster_key, wire->cluster,
 				      wire->node + 1, wire->node, time_ns,
 				      link->token);
 	else
 		petal_keyring_token_make(&wire->keyring, wire->cluster,
-					 link->peer, time_ns, link->token);
+					 wire_link_called(link), time_ns,
+					 link->token);
 }
 
 static void cm_call_send(struct wire_link *link, const struct fi_info *info)

@@ -17,7 +17,7 @@
 /* A router that was started together with the program gets this time to appear. */
 #define GRACE_NS PETAL_S(1)
 #define VERDICT_NS PETAL_S(10)
-/* A router that has read none of so many knocks is suspended. A pause of the whole host is one knock. */
+/* A router that has read none of so many knocks is suspended. */
 #define UNREAD_MAX 50u
 
 int channel_far_file(const char *name, enum petal_channel_role *role,

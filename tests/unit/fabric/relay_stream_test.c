@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Two real relays on the loopback. This test plays their petald, their programs
+ * The routers of two nodes on the loopback. This test plays their petald, their programs
  * and their doors. In some cases it also plays one of the relays, by a tunnel of
  * its own. PETAL_TEST_PROVIDER names the provider. system/relay.sh has real nodes.
  */
@@ -11,10 +11,11 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 
-#include "fabric/gateway/relay.h"
-#include "fabric/gateway/tunnel.h"
+#include "fabric/router/relay.h"
+#include "fabric/router/tunnel.h"
 #include "shm/error.h"
 #include "shm/packet.h"
+#include "topology/mirror.h"
 
 #define WAIT_MS 60000
 
@@ -441,6 +442,7 @@ static void relay__whose_key_is_revoked_loses_its_tunnel(void **state)
 	assert_ok(petal_keyring_revoke(f->dir, revoked.key));
 	expect_end(ends.far);
 	expect_end(ends.near);
+	assert_string_equal(f->a.counts->failure, "its key is revoked");
 }
 
 /* This test as the relay of b. */
@@ -478,46 +480,115 @@ static struct petal_wire *open_own_wire(const struct hosts *f)
 	return wire;
 }
 
+/* Return: false: the tunnel is full. */
+static bool put_frame(struct petal_tunnel *tunnel, struct petal_frame frame)
+{
+	static const uint8_t payload[PETAL_TUNNEL_LENGTH_MAX] = "2";
+	uint8_t *room = petal_tunnel_claim(tunnel);
+
+	if (room == NULL)
+		return false;
+	if (frame.payload == NULL)
+		frame.payload = payload;
+	petal_frame_write(&frame, false, room);
+	memcpy(room + PETAL_MIRROR_HEAD_BYTES, frame.payload, frame.length);
+	petal_tunnel_publish(tunnel, (struct petal_tunnel_head){
+					     .length = PETAL_MIRROR_HEAD_BYTES +
+						       frame.length });
+	return true;
+}
+
+/* Sends a frame so often, and waits until the router says @words and closes the connection. */
+static void expect_refusal(struct petal_wire *wire, struct petal_tunnel *tunnel,
+			   struct petal_frame frame, unsigned count,
+			   const char *words)
+{
+	uint64_t limit_ns = petal_clock_now_ns() + WAIT_NS;
+	struct petal_tunnel_head head = { 0 };
+	bool is_said = false;
+
+	while (head.kind == 0) {
+		const void *bytes;
+
+		assert_true(run_tunnel(wire, tunnel));
+		assert_true(petal_clock_now_ns() < limit_ns);
+		if (count > 0 && put_frame(tunnel, frame))
+			count--;
+		bytes = petal_tunnel_peek(tunnel, &head);
+		if (bytes == NULL) {
+			poll(NULL, 0, 1);
+			continue;
+		}
+		is_said |= memmem(bytes, head.length, words, strlen(words)) !=
+			   NULL;
+		petal_tunnel_release(tunnel, head.length, petal_clock_now_ns());
+	}
+	assert_true(is_said);
+	petal_wire_drop(wire, 1);
+	await_true(!run_tunnel(wire, tunnel));
+}
+
+static void connect_tunnel(struct petal_wire *wire, struct petal_tunnel *tunnel,
+			   const struct host *to)
+{
+	assert_ok(petal_wire_connect(wire, 1, to->address));
+	await_true(run_tunnel(wire, tunnel) &&
+		   petal_tunnel_claim(tunnel) != NULL);
+}
+
 static void frames__that_make_no_sense_end_the_tunnel(void **state)
 {
 	/* Each case has opened stream 1, whose socket nobody reads. */
-	static const struct petal_tunnel_head cases[] = {
-		{ .stream = 1, .kind = PETAL_RELAY_END + 1 },
-		{ .stream = 1, .kind = PETAL_RELAY_OPEN },
-		{ .stream = 2, .kind = PETAL_RELAY_OPEN },
-		{ .stream = 1, .kind = PETAL_RELAY_CREDIT, .value = 1 },
-		{ .stream = 1,
-		  .kind = PETAL_RELAY_BYTES,
-		  .length = PETAL_TUNNEL_LENGTH_MAX },
+	static const struct {
+		struct petal_frame frame;
+		const char *words;
+	} cases[] = {
+		{ { .type = PETAL_FRAME_PIECE + 1 }, "an unknown type" },
+		{ { .type = PETAL_FRAME_OPEN, .number = 1, .length = 1 },
+		  "a damaged request to open" },
+		{ { .type = PETAL_FRAME_WAY }, "a frame that no stream has" },
+		{ { .type = PETAL_FRAME_CREDIT, .number = 1 },
+		  "credit for data" },
+		{ { .type = PETAL_FRAME_PIECE, .length = 30000, .total = 30000 },
+		  "more data than its credit allows" },
 	};
-	const struct petal_tunnel_head first = { .stream = 1,
-						 .kind = PETAL_RELAY_OPEN };
+	static const struct petal_frame first[] = {
+		{ .type = PETAL_FRAME_HELLO,
+		  .number = 1,
+		  .value = 1,
+		  .length = 1 },
+		{ .type = PETAL_FRAME_OPEN,
+		  .mirror = 1,
+		  .way = 4,
+		  .number = 1,
+		  .length = 1 },
+		{ .type = PETAL_FRAME_PIECE,
+		  .mirror = 1,
+		  .length = 1,
+		  .total = 1 },
+	};
 	struct hosts *f = *state;
 	struct petal_wire *wire = open_own_wire(f);
+	struct petal_tunnel tunnel = { 0 };
+	struct petal_frame frame;
 
 	for (unsigned i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		connect_tunnel(wire, &tunnel, &f->a);
+		for (unsigned j = 0; j < 3; j++)
+			assert_true(put_frame(&tunnel, first[j]));
+		frame = cases[i].frame;
+		frame.mirror = 1;
 		/* Bytes are nonsense only beyond the credit. */
-		unsigned left = cases[i].length > 0 ? UINT32_MAX : 1;
-		struct petal_tunnel tunnel = { 0 };
-
-		assert_ok(petal_wire_connect(wire, 1, f->a.address));
-		await_true(run_tunnel(wire, &tunnel) &&
-			   petal_tunnel_claim(&tunnel) != NULL);
-		petal_tunnel_publish(&tunnel, first);
-		for (uint64_t end_ns = petal_clock_now_ns() + WAIT_NS;
-		     run_tunnel(wire, &tunnel); poll(NULL, 0, 1)) {
-			assert_true(petal_clock_now_ns() < end_ns);
-			if (left == 0 || petal_tunnel_claim(&tunnel) == NULL)
-				continue;
-			petal_tunnel_publish(&tunnel, cases[i]);
-			left--;
-		}
+		expect_refusal(wire, &tunnel, frame, frame.total > 0 ? 100 : 1,
+			       cases[i].words);
 		await_true(petal_load(&f->a.counts->failures, PETAL_RELAXED) ==
 			   i + 1);
-		assert_int_equal(petal_load(&f->a.counts->failed_errno,
-					    PETAL_RELAXED),
-				 PETAL_ECORRUPT);
+		assert_non_null(strstr(f->a.counts->failure, cases[i].words));
 	}
+	frame = first[0];
+	frame.payload = (const uint8_t *)"3";
+	connect_tunnel(wire, &tunnel, &f->a);
+	expect_refusal(wire, &tunnel, frame, 1, "the name of another node");
 	petal_wire_close(wire);
 }
 
@@ -537,12 +608,12 @@ static void frame__counts_only_when_whole_and_only_once(void **state)
 	for (size_t late = 0; late < size; late++) {
 		memcpy(t.in, t.out, size);
 		t.in[late] ^= 0x10;
-		assert_null(petal_tunnel_next(&t, 0, &head));
+		assert_null(petal_tunnel_peek(&t, &head));
 	}
 	memcpy(t.in, t.out, size);
-	assert_memory_equal(petal_tunnel_next(&t, 0, &head), "12345678", 8);
+	assert_memory_equal(petal_tunnel_peek(&t, &head), "12345678", 8);
 	t.own.read = PETAL_TUNNEL_BYTES;
-	assert_null(petal_tunnel_next(&t, 0, &head));
+	assert_null(petal_tunnel_peek(&t, &head));
 	assert_outcome(petal_tunnel_flush(&t, PETAL_TUNNEL_SILENCE_NS),
 		       -ETIMEDOUT);
 	petal_tunnel_close(&t);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fabric/gateway/tunnel.h"
+#include "fabric/router/tunnel.h"
 
 #include <errno.h>
 #include <stddef.h>
@@ -168,16 +168,6 @@ void petal_tunnel_release(struct petal_tunnel *tunnel, uint32_t length,
 {
 	tunnel->own.read = behind(tunnel->own.read, length);
 	tunnel->heard_ns = now_ns;
-}
-
-const void *petal_tunnel_next(struct petal_tunnel *tunnel, uint64_t now_ns,
-			      struct petal_tunnel_head *ret_head)
-{
-	const void *bytes = petal_tunnel_peek(tunnel, ret_head);
-
-	if (bytes != NULL)
-		petal_tunnel_release(tunnel, ret_head->length, now_ns);
-	return bytes;
 }
 
 /* Asks for a WROTE event once in each quarter, because each event costs a wake-up. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#ifndef PETAL_FABRIC_GATEWAY_TUNNEL_H
-#define PETAL_FABRIC_GATEWAY_TUNNEL_H
+#ifndef PETAL_ROUTER_TUNNEL_H
+#define PETAL_ROUTER_TUNNEL_H
 
 #include <assert.h>
 #include <stdbool.h>
@@ -9,7 +9,7 @@
 #include "fabric/wire.h"
 
 /**
- * DOC: tunnel - carries frames between two relays or routers, by one-sided writes
+ * DOC: tunnel - carries frames between two routers, by one-sided writes
  *
  * A tunnel uses one connection of a wire. Each side has two circular buffers. The sender builds
  * frames in its buffer "out", and writes them to the same offsets of the peer's buffer "in":
@@ -50,11 +50,8 @@ struct petal_tunnel_head {
 	uint32_t crc; /* of all that follows, with the bytes */
 	uint32_t length;
 	uint64_t mark;
-	/* The tunnel's user gives these a meaning. */
-	uint32_t stream;
-	uint16_t kind;
-	uint16_t reserved;
-	uint64_t value;
+	uint32_t kind; /* the tunnel's user gives it a meaning */
+	uint32_t reserved[3];
 };
 
 struct petal_tunnel_note {
@@ -115,7 +112,7 @@ void *petal_tunnel_claim(const struct petal_tunnel *tunnel);
 
 /**
  * petal_tunnel_publish() - complete the claimed frame; petal_tunnel_flush() sends it
- * @head: has the length, the stream, the kind and the value
+ * @head: has the length and the kind
  */
 void petal_tunnel_publish(struct petal_tunnel *tunnel,
 			  struct petal_tunnel_head head);
@@ -134,14 +131,6 @@ const void *petal_tunnel_peek(const struct petal_tunnel *tunnel,
  */
 void petal_tunnel_release(struct petal_tunnel *tunnel, uint32_t length,
 			  uint64_t now_ns);
-
-/**
- * petal_tunnel_next() - peek at the next frame, and release it
- *
- * Return: the frame's bytes, which are valid until the next petal_tunnel_flush(); or NULL.
- */
-const void *petal_tunnel_next(struct petal_tunnel *tunnel, uint64_t now_ns,
-			      struct petal_tunnel_head *ret_head);
 
 /**
  * petal_tunnel_flush() - give the published frames to the wire, and a note if one is due
