@@ -136,6 +136,7 @@ unit_fabric = {
     'shrink': 60,
     'failover': 30,
     'far': 60,
+    'relay_older': 30,
     'relay_stream': 120,
     'follow': 60,
     'groups': 60,
@@ -273,6 +274,7 @@ unit_sources = {
   'doctor': get_variable('doctor_sources', []),
   'end': lone_sources,
   'epochs': lone_sources,
+  'relay_older': lone_sources + files('../fabric/daemon/tunnel.c'),
   'resized': lone_sources + files('../fabric/daemon/locks.c'),
   'retain': lone_sources,
   'stock': lone_sources + files('../fabric/daemon/stock.c'),
@@ -317,6 +319,7 @@ disk_link_args = [
   '-Wl,--wrap=mmap,--wrap=munmap,--wrap=renameat',
 ]
 unit_link_args = {
+  'relay_older': ['-Wl,--wrap=daemon_say'],
   'relay_stream': ['-Wl,--undefined=petal_rdma_carrier'],
   'bench_change': '-lm',
   # The stock lies below the node's table, so its test holds back the library.
