@@ -14,6 +14,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -308,15 +309,79 @@ static int find_copy(int log_fd, struct dirent **names, int count)
 	return copy;
 }
 
+/* Returns the last index of a snapshot; 0: @name is no snapshot that has both of its files. */
+static uint64_t snapshot_index(int log_fd, const char *name)
+{
+	char meta[NAME_MAX + sizeof(".meta")];
+	uint64_t index = 0;
+	struct stat file;
+	int length = 0;
+
+	snprintf(meta, sizeof(meta), "%s.meta", name);
+	if (sscanf(name, "snapshot-%*[0-9]-%" SCNu64 "-%*[0-9]%n", &index,
+		   &length) != 1 ||
+	    name[length] != '\0' || faccessat(log_fd, meta, F_OK, 0) < 0 ||
+	    fstatat(log_fd, name, &file, 0) < 0 || file.st_size == 0)
+		return 0;
+	return index;
+}
+
+/* Whether an open file may have an entry. */
+static bool is_used(int log_fd, const char *name)
+{
+	struct reader reader = { 0 };
+	size_t end;
+	bool used;
+
+	/* A file without a batch has no version yet. */
+	if (reader_open(&reader, log_fd, name))
+		used = reader.size >= 3 * WORD_BYTES &&
+		       is_whole(reader, WORD_BYTES, &end);
+	else
+		used = reader.bytes != NULL && word_at(&reader, 0) != 0;
+	free(reader.bytes);
+	return used;
+}
+
+/* Whether a snapshot has more entries than the log, whose last closed file is @last. */
+static bool is_overtaken(int log_fd, const char *last)
+{
+	struct dirent **names = NULL;
+	int count = scandirat(log_fd, ".", &names, NULL, NULL);
+	bool is_behind = false, goes_on = false;
+	struct range range = { 0 };
+
+	read_range(last, &range);
+	for (int i = 0; i < count; i++)
+		if (snapshot_index(log_fd, names[i]->d_name) > range.last)
+			is_behind = true;
+	for (int i = 0; i < count; i++) {
+		if (is_behind && is_open(names[i]) &&
+		    is_used(log_fd, names[i]->d_name))
+			goes_on = true;
+		free(names[i]);
+	}
+	free(names);
+	return is_behind && !goes_on;
+}
+
+static int remove_files(int log_fd, struct dirent **names, int count)
+{
+	for (int i = 0; i < count; i++)
+		if (unlinkat(log_fd, names[i]->d_name, 0) < 0)
+			return -errno;
+	return fsync(log_fd) < 0 ? -PETAL_EDISK : 0;
+}
+
 static int mend(int log_fd, struct dirent **names, int count)
 {
 	int copy = find_copy(log_fd, names, count);
 
-	if (copy < 0 || copy == count)
-		return copy < 0 ? copy : 0;
-	if (unlinkat(log_fd, names[copy]->d_name, 0) < 0)
-		return -errno;
-	return fsync(log_fd) < 0 ? -PETAL_EDISK : 0;
+	if (copy < 0)
+		return copy;
+	if (count > 0 && is_overtaken(log_fd, names[count - 1]->d_name))
+		return remove_files(log_fd, names, count);
+	return copy == count ? 0 : remove_files(log_fd, names + copy, 1);
 }
 
 int registry_segments_mend(int dir_fd, const char *name)

@@ -22,6 +22,11 @@
  * loss of a file with confirmed entries leaves the same gap. So C-Raft refuses such a log, and an
  * operator has to rename the node's directory (docs/operations.md).
  *
+ * A member that gets its leader's snapshot writes it, and then removes its closed files. A kill
+ * between these steps leaves closed files that end before the snapshot. C-Raft would number the
+ * entries of a later open file from their end, and so refuse the log or apply the wrong entries.
+ * The snapshot has all that those files have, so they are removed while no open file has an entry.
+ *
  * C-Raft cuts an open file at the first batch with a wrong checksum. This is right only if the
  * write of that batch was not finished. An open file is made of zeros, and a disk writes whole
  * sectors. So an unfinished batch has a sector of zeros, and no whole batch follows it. Any other
@@ -37,7 +42,7 @@
 int registry_segments_check(int dir_fd, const char *name);
 
 /**
- * registry_segments_mend() - remove the copies of unfinished truncations from a log
+ * registry_segments_mend() - remove what an unfinished truncation or snapshot has left in a log
  * @dir_fd: the registry's directory
  * @name: the log's directory in it
  *

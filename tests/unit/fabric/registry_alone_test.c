@@ -816,6 +816,96 @@ static void open__refuses_a_gap_instead_of_forgetting(void **state)
 	assert_ok(petal_registry_get(a->registry, "last", NULL, 0, NULL, NULL));
 }
 
+/* Gives the closed files in a folder a name in another one, by rename() or link(). */
+static void name_closed(struct alone *a, const char *from, const char *to,
+			int (*name)(const char *, const char *))
+{
+	char path[600];
+	glob_t found;
+
+	snprintf(path, sizeof(path), "%s/%s", a->dir, to);
+	assert_true(mkdir(path, 0700) == 0 || errno == EEXIST);
+	snprintf(path, sizeof(path), "%s/%s/0*", a->dir, from);
+	assert_ok(glob(path, 0, NULL, &found));
+	for (size_t i = 0; i < found.gl_pathc; i++) {
+		snprintf(path, sizeof(path), "%s/%s%s", a->dir, to,
+			 strrchr(found.gl_pathv[i], '/'));
+		assert_ok(name(found.gl_pathv[i], path));
+	}
+	globfree(&found);
+}
+
+static void alone_stop(struct alone *a)
+{
+	petal_registry_close(a->registry);
+	a->registry = NULL;
+}
+
+static bool has_snapshot(const struct alone *a)
+{
+	char path[600];
+	glob_t found;
+
+	snprintf(path, sizeof(path), "%s/log/snapshot-*[0-9]", a->dir);
+	if (glob(path, 0, NULL, &found) != 0)
+		return false;
+	globfree(&found);
+	return true;
+}
+
+/* Leaves the files of a member that was killed just after it wrote its leader's snapshot. */
+static void leave_log_behind_snapshot(struct alone *a)
+{
+	alone_start(a);
+	put_and_wait(a, "before");
+	alone_stop(a);
+	name_closed(a, "log", "old", link);
+	alone_start(a);
+	while (!has_snapshot(a))
+		put_and_wait(a, "k");
+	alone_stop(a);
+	name_closed(a, "log", "new", rename);
+	name_closed(a, "old", "log", rename);
+}
+
+static void open__takes_a_snapshot_beside_older_and_unused_files(void **state)
+{
+	struct alone *a = *state;
+	char path[600];
+	int fd;
+
+	leave_log_behind_snapshot(a);
+	snprintf(path, sizeof(path), "%s/log/open-1", a->dir);
+	fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	assert_ok(ftruncate(fd, OPEN_BYTES));
+	close(fd);
+	alone_start(a);
+	assert_ok(petal_registry_get(a->registry, "k", NULL, 0, NULL, NULL));
+}
+
+/* C-Raft would number the entries of the open file from the end of the older files. */
+static void open__keeps_the_entries_after_such_a_snapshot(void **state)
+{
+	struct alone *a = *state;
+	char path[600];
+	glob_t found;
+
+	leave_log_behind_snapshot(a);
+	alone_start(a);
+	put_and_wait(a, "after");
+	alone_stop(a);
+	/* A second kill leaves the last file open. */
+	snprintf(path, sizeof(path), "%s/log/0*", a->dir);
+	assert_ok(glob(path, 0, NULL, &found));
+	snprintf(path, sizeof(path), "%s/log/open-1", a->dir);
+	assert_ok(rename(found.gl_pathv[found.gl_pathc - 1], path));
+	globfree(&found);
+	assert_ok(truncate(path, OPEN_BYTES));
+	alone_start(a);
+	assert_ok(
+		petal_registry_get(a->registry, "after", NULL, 0, NULL, NULL));
+}
+
 static void leave_word(void *path)
 {
 	close(open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
@@ -865,6 +955,8 @@ int main(void)
 		ALONE(open__refuses_two_files_for_the_same_entries),
 		ALONE(open__takes_back_a_truncation_that_was_killed),
 		ALONE(open__refuses_a_gap_instead_of_forgetting),
+		ALONE(open__takes_a_snapshot_beside_older_and_unused_files),
+		ALONE(open__keeps_the_entries_after_such_a_snapshot),
 		ALONE(get__says_what_is_missing_or_too_small),
 		ALONE(close__ends_well_with_changes_under_way),
 		ALONE(disk_error__stops_the_voter_and_says_so),
