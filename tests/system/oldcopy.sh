@@ -15,6 +15,10 @@ source "$here/nodes.sh"
 asks() { (inside timeout "$LOOK_S" "$petal" "${@:2}" --dir "$sandbox/$1") >/dev/null 2>&1; }
 are_well() { asks 1 status && asks 2 status && asks 3 status; }
 await_well() { until_true "$READY_S" are_well || complain "not well $1"; }
+has_leader() {
+	{ (inside timeout "$LOOK_S" "$petal" status --json --dir "$sandbox/1") || :; } |
+		grep -Eq '"leader": *[12]'
+}
 says() { until_true "$READY_S" grep -q "$2" "$sandbox/$1.log" || complain "node $1 lacks '$2'"; }
 save() { cp -a "$sandbox/$1" "$sandbox/$1.$2"; }
 restore() { rm -r "${sandbox:?}/$1" && cp -a "$sandbox/$1.$2" "$sandbox/$1"; }
@@ -87,5 +91,10 @@ restore 1 late
 restore 2 late
 restore 3 early
 rm "$sandbox"/[123]/marks*
-start_each 'without marks'
+# As docs/operations.md says, the oldest copy starts after the election.
+start 1
+start 2
+until_true "$READY_S" has_leader || complain 'nodes 1 and 2 elect nobody'
+start 3
+await_well 'without marks'
 end 1 2 3
