@@ -347,6 +347,15 @@ if with_bench
   endif
 
   if with_fabric
+    bench_exec = executable('exec',
+      'exec.c',
+      'exec_cases.c',
+      'exec_lean.c',
+      'exec_leg.c',
+      'method/delay.c',
+      '../fabric/program/program.c',
+      c_args: program_args,
+      dependencies: bench_dep, kwargs: bench_install)
     executable('afar', 'afar.c', 'method/trio.c',
       dependencies: bench_dep, kwargs: bench_install)
   endif

@@ -15,7 +15,7 @@ from typing import Any
 Row = dict[str, Any]
 
 # The limit of the whole measurement. A run that does not fit any more is left out.
-TOTAL_S = 720
+TOTAL_S = 870
 # A program that has reached its limit gets so long to end its servers.
 GRACE_S = 5
 
@@ -44,6 +44,7 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "fanin": (70, 5, "fanin --quick"),
     "large-ring": (60, 5, "failover --quick --bytes 536870912 --only primary --dir {disk}"),
     "hosts": (240, 15, "hosts"),
+    "exec": (240, 5, "exec"),
 }
 
 

@@ -352,6 +352,35 @@ def trips(sheet: Sheet) -> Lines:
         yield [f"`{impl}`", *sheet.cells([US, P99_US, CPU_US], "hosts", case="trip", impl=impl)]
 
 
+@table
+def unchanged(sheet: Sheet) -> Lines:
+    def spread(target: Row, prefix: str) -> str:
+        if prefix + "figure" not in target:
+            return ""
+        median, low, high = (number(target[prefix + key]) for key in ("figure", "low", "high"))
+        return f"{median} ({low} to {high})"
+
+    def cells(target: Row) -> list[str]:
+        if not target["rounds"]:
+            return [""] * 6
+        packets = number(target["packets_figure"])
+        if "memory_mib" in target:
+            return ["", f"{target['wakes_per_s']:g} wake-ups a second, {target['memory_mib']:g} MiB",
+                    "", packets, "", f"none, {target['memory_bound']} MiB"]
+        return [sheet.cell(RATE, "exec", case=target["case"], impl="tcp"), spread(target, ""),
+                spread(target, "cpu_"), packets, spread(target, "unix_"),
+                f"{target['bound']:g}" + (f", CPU {target['cpu_bound']:g}"
+                                          if target["cpu_bound"] else "")]
+
+    yield ["case", "by TCP, a second", "x the rate", "x the CPU time", "x the packets",
+           "AF_UNIX, x the rate", "target", ""]
+    for line in sheet.lines("exec"):
+        if "impl" in line:
+            sheet.gap(line)
+        if target := line.get("target"):
+            yield [f"`{target['case']}`", *cells(target), target["verdict"]]
+
+
 def needs(name: str, runs: list[str]) -> set[str]:
     """Returns those of the runs that a table reads."""
     sheet = Sheet({run: Run("") for run in runs}, "")

@@ -58,6 +58,8 @@ static const struct cli_bench_program programs[] = {
 	{ "hosts",
 	  "channels between two network namespaces, beside their targets",
 	  false },
+	{ "exec", "unchanged programs under petal exec, beside plain TCP",
+	  false },
 	{ "rpc_grpc", "round trip of a gRPC call", false },
 };
 
