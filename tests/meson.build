@@ -741,6 +741,20 @@ if with_tests
       timeout: patience * 300)
   endif
 
+  # They preload the library into programs that have no sanitizer.
+  if with_fabric and sanitize == 'none'
+    test('exec', find_program('apart'),
+      args: [files('system/exec.sh'), petal],
+      suite: 'system',
+      timeout: patience * 240)
+    if with_bench
+      test('exec-bench', find_program('apart'),
+        args: [files('system/exec_bench.sh'), bench_exec],
+        suite: 'long',
+        timeout: patience * 300)
+    endif
+  endif
+
   # It links programs as their users do, who have no sanitizer.
   if with_fabric and with_arena and with_bench and sanitize == 'none'
     foreach name, release : {'compat': '1', 'compat-2': '2'}
@@ -754,7 +768,7 @@ if with_tests
 
   if with_fabric and with_arena and with_bench and microhttpd_dep.found() and sanitize == 'none'
     foreach walk : ['channels', 'clusters', 'embedding', 'hosts', 'others', 'pipelines', 'readme',
-                    'schedulers', 'sources', 'native', 'actors']
+                    'schedulers', 'sources', 'native', 'actors', 'exec']
       test('pages-' + walk, find_program('apart'),
         args: [files('pages/run.py'), walk, meson.project_build_root()],
         suite: walk == 'readme' ? 'system' : 'install',

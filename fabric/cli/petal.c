@@ -62,6 +62,8 @@ static const struct command commands[] = {
 	  "send, receive, call or serve through a channel, or remove one" },
 	{ "router", become_router,
 	  "carry channels between hosts, or show the links" },
+	{ "exec", cli_exec,
+	  "run an unchanged program, whose local TCP connections take rings" },
 	{ "node", cli_node,
 	  "add a node to a running cluster, move one, or remove one" },
 	{ "replace", cli_replace,
@@ -172,6 +174,9 @@ static int choose(int argc, char **argv)
 
 int main(int argc, char **argv)
 {
+	/* Its program must find the process as we found it. */
+	if (argc > 1 && strcmp(argv[1], "exec") == 0)
+		return cli_end(cli_exec(argc - 1, argv + 1));
 	petal_begin();
 	if (sodium_init() < 0) {
 		fputs("petal: cannot start libsodium\n", stderr);

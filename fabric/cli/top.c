@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * petal top: a cluster and this host's channels on one screen. A thread for each node asks
- * it once a second, so that a petald that hangs holds up neither the others nor the keys.
+ * petal top: a cluster, and this host's channels and connections, on one screen. A thread for each
+ * node asks it once a second, so that a petald that hangs holds up neither the others nor the keys.
  */
 #include <assert.h>
 #include <errno.h>
@@ -26,6 +26,7 @@
 #include "fabric/cli/screen.h"
 #include "fabric/cli/survey.h"
 #include "fabric/config/quote.h"
+#include "fabric/exec/connections.h"
 #include "fabric/local/petals.h"
 #include "fabric/pipeline/call.h"
 #include "fabric/pipeline/plan.h"
@@ -72,8 +73,11 @@ struct top {
 	struct source sources[DIRS_MAX];
 	const char *dirs[DIRS_MAX];
 	json_t *answers[DIRS_MAX];
-	unsigned count;        /* 0: only channels are shown */
-	bool has_no_node;      /* --channels */
+	unsigned count;   /* 0: only channels are shown */
+	bool has_no_node; /* --channels or --connections */
+	bool hides_channels;
+	bool hides_connections;
+	bool is_json;
 	bool is_node_optional; /* the user has named none */
 	bool is_node_down;     /* this host has one, which did not answer */
 	bool is_once;
@@ -83,6 +87,7 @@ struct top {
 	struct cli_view view;
 	json_t *picture;     /* of the channels */
 	uint64_t picture_ns; /* when it was taken */
+	json_t *connections; /* of programs under petal exec */
 	unsigned pictures;
 	unsigned besides; /* rows that are kept for the channels */
 	struct cli_screen screen;
@@ -111,11 +116,14 @@ static void *follow(void *self)
 	return NULL;
 }
 
-static void look_at_channels(struct top *top)
+static void look_at_host(struct top *top)
 {
 	json_decref(top->picture);
 	top->picture_ns = petal_clock_now_ns();
-	top->picture = cli_view_take(&top->view);
+	top->picture = top->hides_channels ? NULL : cli_view_take(&top->view);
+	json_decref(top->connections);
+	top->connections = top->hides_connections ? NULL
+						  : cli_connections_gather();
 	top->pictures++;
 }
 
@@ -130,14 +138,29 @@ static unsigned link_rows(const struct top *top)
 	return rows;
 }
 
+/* With the heading. */
+static unsigned connection_rows(const struct top *top)
+{
+	size_t count = json_array_size(top->connections);
+
+	return count == 0 ? 0 : (unsigned)count + 1;
+}
+
+/* The rows of all that needs no node. */
+static unsigned host_rows(const struct top *top)
+{
+	return cli_table_rows(top->picture) + link_rows(top) +
+	       connection_rows(top);
+}
+
 /* Whether there is something to show, although the default node does not answer. */
 static bool can_do_without(struct top *top, int err)
 {
 	const struct cli_folders *folders = &top->view.folders;
 
 	if (!top->is_node_optional ||
-	    (cli_table_rows(top->picture) + link_rows(top) == 0 &&
-	     !folders->has_all && folders->named.count == 0))
+	    (host_rows(top) == 0 && !folders->has_all &&
+	     folders->named.count == 0))
 		return false;
 	top->is_node_down = err != -EACCES &&
 			    (err != -ENOENT ||
@@ -226,7 +249,7 @@ static unsigned look(struct top *top)
 
 	/* A rate of less time is a guess. */
 	if (petal_clock_now_ns() - top->picture_ns >= ROUND_NS / 2)
-		look_at_channels(top);
+		look_at_host(top);
 	rounds = top->pictures;
 	if (top->count == 0)
 		return rounds;
@@ -523,7 +546,7 @@ static void draw_cluster(struct top *top)
 	const char *bottleneck = cli_ask_text(top->glance, "bottleneck");
 	const char *fault = cli_ask_text(top->glance, "fault");
 	unsigned rows = top->screen.rows;
-	unsigned below = cli_table_rows(top->picture) + link_rows(top);
+	unsigned below = host_rows(top);
 
 	cli_screen_sentence(&top->screen, CLI_SCREEN_BOLD, UINT_MAX,
 			    "BOTTLENECK  %s", bottleneck);
@@ -552,9 +575,35 @@ static void draw_without_cluster(struct top *top)
 				"channels are shown",
 				CLI_DIR_DEFAULT);
 	cli_table_faults(&top->screen, top->picture);
-	if (cli_table_rows(top->picture) == 0)
-		cli_screen_line(&top->screen, CLI_SCREEN_PLAIN,
-				"there is no channel");
+	if (cli_table_rows(top->picture) + connection_rows(top) == 0)
+		cli_screen_line(
+			&top->screen, CLI_SCREEN_PLAIN, "%s",
+			top->hides_channels
+				? "no program under petal exec has a busy connection"
+				: "there is no channel");
+}
+
+/* The connections get what the others leave, but at least a third of the room. */
+static void draw_connections(struct top *top)
+{
+	size_t room = room_left(top, top->screen.is_terminal);
+	size_t rows = connection_rows(top), others = host_rows(top) - rows;
+	size_t most = others < room - room / 3 ? room - others : room / 3;
+	char line[CLI_CONNECTIONS_LINE_BYTES];
+	struct cli_connections_table table;
+
+	if (rows == 0 || most < 2)
+		return;
+	table = cli_connections_heading(top->connections, line);
+	cli_screen_line(&top->screen, CLI_SCREEN_REVERSE, "%s", line);
+	for (size_t i = 1; i < rows && i < most; i++) {
+		cli_connections_line(
+			table, json_array_get(top->connections, i - 1), line);
+		if (rows > most && i + 1 == most)
+			snprintf(line, sizeof(line), "... and %zu more",
+				 rows - i);
+		cli_screen_line(&top->screen, CLI_SCREEN_PLAIN, "%s", line);
+	}
 }
 
 /* The links get what the channels leave, but at least half of the room. */
@@ -590,6 +639,7 @@ static int draw(struct top *top)
 		draw_cluster(top);
 	else
 		draw_without_cluster(top);
+	draw_connections(top);
 	draw_links(top);
 	cli_table_draw(&top->screen, top->picture, "recent",
 		       room_left(top, top->screen.is_terminal));
@@ -722,14 +772,18 @@ static int show_all(struct top *top)
 static void usage(FILE *to)
 {
 	fputs("Usage: petal top [--dir DIR... | FILE | --channels] [--folder DIR]... [--all]\n"
-	      "                 [--once]\n\n"
+	      "                 [--once]\n"
+	      "       petal top --connections [--once | --json]\n\n"
 	      "Shows nodes, rings, queues, the bottleneck and the channels of this host, and\n"
-	      "refreshes them each second. Channels need no petald.\n\n"
+	      "the connections of petal exec, and refreshes them each second. Channels and\n"
+	      "connections need no petald.\n\n"
 	      "  --dir DIR     directory of a node (default " CLI_DIR_DEFAULT
 	      "). Any node\n"
 	      "                shows the whole cluster. Further nodes add their own views\n"
 	      "  FILE          a running pipeline, instead of --dir\n"
 	      "  --channels    show only channels, and ask no node\n"
+	      "  --connections show only the connections of programs under petal exec\n"
+	      "  --json        print only these connections, once, as JSON\n"
 	      "  --folder DIR  folder of channels, as for petal channels\n"
 	      "  --all         also the folders of all running programs\n"
 	      "  --once        print the tables once, as text, and end\n\n"
@@ -779,7 +833,9 @@ static int read_options(int argc, char **argv, struct top *top)
 	const struct cli_option options[] = {
 		{ "dir", .texts = &dirs },
 		{ "once", .flag = &top->is_once },
-		{ "channels", .flag = &top->has_no_node },
+		{ "channels", .flag = &top->hides_connections },
+		{ "connections", .flag = &top->hides_channels },
+		{ "json", .flag = &top->is_json },
 		{ "folder", .texts = &top->view.folders.named },
 		{ "all", .flag = &top->view.folders.has_all },
 		{ 0 },
@@ -793,10 +849,20 @@ static int read_options(int argc, char **argv, struct top *top)
 			DIRS_MAX);
 		return 2;
 	}
+	top->hides_channels |= top->is_json;
+	top->has_no_node = top->hides_channels || top->hides_connections;
+	if (top->hides_channels && top->hides_connections) {
+		fprintf(stderr,
+			"petal top: --%s shows only connections, so it does not go with --channels\n",
+			top->is_json ? "json" : "connections");
+		return 2;
+	}
 	if (top->has_no_node && (dirs.count > 0 || optind < argc)) {
-		fputs("petal top: --channels asks no node, so it takes neither "
-		      "--dir nor a FILE\n",
-		      stderr);
+		fprintf(stderr,
+			"petal top: --%s asks no node, so it takes neither --dir nor a FILE\n",
+			top->is_json          ? "json"
+			: top->hides_channels ? "connections"
+					      : "channels");
 		return 2;
 	}
 	for (; top->count < dirs.count; top->count++)
@@ -816,6 +882,16 @@ static int read_options(int argc, char **argv, struct top *top)
 	return 2;
 }
 
+static int print_connections(json_t *connections)
+{
+	json_t *answer = json_pack("{sO}", "connections", connections);
+	int err = json_dumpf(answer, stdout, JSON_COMPACT);
+
+	putchar('\n');
+	json_decref(answer);
+	return err < 0;
+}
+
 int cli_top(int argc, char **argv)
 {
 	static struct top top = { .sort = COLUMNS - 1 };
@@ -823,7 +899,9 @@ int cli_top(int argc, char **argv)
 
 	if (code >= 0)
 		return code;
-	look_at_channels(&top);
+	look_at_host(&top);
+	if (top.is_json)
+		return print_connections(top.connections);
 	if (!attach_all(&top))
 		return 1;
 	top.signals = open_signals();

@@ -28,7 +28,8 @@ _DIR_] _NAME_++
 
 *petal* *place* [*--apply*] [*--json*] [*--dir* _DIR_]
 
-*petal* *top* [*--dir* _DIR_... | _FILE_ | *--channels*] [*--folder* _DIR_]... [*--all*] [*--once*]
+*petal* *top* [*--dir* _DIR_... | _FILE_ | *--channels*] [*--folder* _DIR_]... [*--all*] [*--once*]++
+*petal* *top* *--connections* [*--once* | *--json*]
 
 *petal* *metrics* [*--dir* _DIR_ | *--channels*] [*--folder* _DIR_]... [*--all*] [*--listen*
 _ADDRESS_]
@@ -43,6 +44,9 @@ _ADDRESS_]
 *petal* *router* [*--config* _FILE_] [_OPTION_]...++
 *petal* *router* *key* _FILE_++
 *petal* *router* *status* [*--folder* _DIR_]... [*--all*] [*--json*]
+
+*petal* *exec* [*--report*] [*--folder* _DIR_] [*--*] _COMMAND_ [_ARG_]...++
+*petal* *exec* *--library*
 
 *petal* *node* *add* [*--domain* _DOMAIN_] [*--ports* _F_,_R_,_C_] [*--dir* _DIR_]
 _NAME_=_ADDRESS_++
@@ -110,6 +114,8 @@ _QUEUE_
 :  show the channels of this host, and which program holds one up
 |  *channel*
 :  send, receive, call or serve through a channel, or remove one
+|  *exec*
+:  run an unchanged program, whose local TCP connections take rings
 |  *node*
 :  add, move or remove a node of a running cluster
 |  *replace*
@@ -485,7 +491,10 @@ queues below the tables.
 If this host has channels, the table of *petal channels* follows, and their faults stand at the top.
 Its quantiles are those of the last second. If the screen is too small for all channels, those with
 faults and the busiest ones are shown. Without *--dir* and _FILE_, the command needs no *petald*: if
-none answers, it shows only the channels.
+none answers, it shows only the channels and connections.
+
+If programs run under *petal exec*, a table lists their open connections that have made 128 reads
+and writes: see *EXEC*. Only root sees the programs of other users.
 
 *--dir* _DIR_
 	The directory of a node on this host. To ask several nodes, give the option once for each of
@@ -496,6 +505,15 @@ _FILE_
 
 *--channels*
 	Show only channels, even if there is none yet, and ask no node.
+
+*--connections*
+	Show only the connections of *petal exec*, even if there is none yet, and ask no node.
+
+*--json*
+	Print only these connections, once, as the list _connections_ of one object. Each end of a
+	connection has the keys _program_, _pid_, _fd_, _local_, _remote_, _open_, _calls_,
+	_ring_sent_bytes_, _ring_received_bytes_, _tcp_sent_bytes_, _tcp_received_bytes_, _reason_
+	and _reason_text_.
 
 *--folder* _DIR_, *--all*
 	Where to look for channels: see *CHANNELS*.
@@ -789,6 +807,38 @@ as for *petal channels*. The page docs/hosts.md describes its columns and keys.
 *--config* _FILE_
 	Read these options, without their dashes, from the section [router] of _FILE_. An option
 	replaces the file's value, or adds to it if it may be repeated.
+
+# EXEC
+
+*petal exec* runs _COMMAND_ with _libpetalith-socket.so_ at the end of *LD_PRELOAD*. If both ends of
+a TCP connection run so on one host, their bytes take rings in shared memory. Every other connection
+stays plain TCP. The program takes the place of *petal*, so it keeps the pid, the descriptors and
+the signals. Its children inherit the library.
+
+Go, static linking, another C library, setuid, setgid and file capabilities each keep a program on
+plain TCP. *petal exec* says so in one sentence, and runs the program. It judges a script by its
+interpreter.
+
+*--report*
+	When the program has ended, list its first 65,536 connections and those of its children on
+	standard error. A line has the bytes by ring, the bytes by TCP, and the reason for TCP.
+	*petal* stays as the program's parent, passes signals on, and ends as the program did.
+
+*--folder* _DIR_
+	Also meet peers of other network namespaces that share this directory. Each user who may
+	write to _DIR_ is trusted. If all users may, both ends must have the same user.
+
+*--library*
+	Print the path of the library, for *LD_PRELOAD* in a systemd unit or a container.
+
+Captures, traffic shaping and later firewall rules miss the bytes in the rings. The library does not
+see system calls that pass glibc's functions by. It then goes back to TCP without a loss, except in
+two cases. In these, it resets the connection if it notices them:
+
+- Bytes lie in a ring, the reader reads unseen, and the writer is killed or writes unseen, too.
+- An unseen *epoll_ctl*(2) changes a registration that the library has seen.
+
+_exec.md_ in the documentation explains the reasons for TCP, and has all limits.
 
 # NODE
 
@@ -1425,7 +1475,8 @@ A record that has reached a level survives these failures:
 	- *demo*: the demo could not run, was interrupted, or has lost or repeated a record.
 	- *doctor*: the host has a fault.
 	- *top*: no *petald* runs in the directories; without *--dir*, only if there is no channel
-	  either. With *--once* also: each problem for which *status* or *channels* ends with 1. A
+	  and no connection either.
+	  With *--once* also: each problem for which *status* or *channels* ends with 1. A
 	  host that has never had a node needs no *petald* for status 0.
 	- *channels*: any line _FAULT_, or _NAME_ is no channel with counters.
 	- *channel*: a timeout has passed before the work was done, a request got no answer, a
@@ -1438,6 +1489,10 @@ A record that has reached a level survives these failures:
 *2*
 	An option, the file of the pipeline, or a key file that the pipeline names is wrong.
 
+*126*, *127*
+	*exec* cannot run the program (126), or does not find it (127). Otherwise *exec* ends as its
+	program does.
+
 *130*, *143*
 	Ctrl-C (130) or SIGTERM (143) has ended *put*. *put* has printed how many messages it has
 	put. The same holds for a writer of *channel*, and for a reader before its *--count*.
@@ -1446,6 +1501,9 @@ A record that has reached a level survives these failures:
 
 *PETAL_CHANNEL_DIR*
 	The default folder of channels.
+
+*PETAL_SOCKET_FOLDER*
+	The same as *exec --folder*, as an absolute path of at most 80 bytes. The library reads it.
 
 *TMPDIR*
 	The directory in which *demo* creates its temporary directory. Default: _/tmp_.

@@ -34,7 +34,10 @@ _petal()
 			;;
 		esac
 	done
-	if [[ $current == -* ]]; then
+	if [[ ${command[0]-} == exec && $current != -* &&
+		${COMP_WORDS[COMP_CWORD - 1]} == @(exec|--report|--) ]]; then
+		words=$(compgen -c -- "$current")
+	elif [[ $current == -* ]]; then
 		words=$(_petal_options "$program" "${command[@]}")
 	elif [[ ${program##*/} == petal && ${COMP_WORDS[COMP_CWORD - 1]} != -* ]] &&
 		[[ ${#command[@]} == 0 || ${command[0]} == bench ||

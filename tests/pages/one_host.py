@@ -5,7 +5,7 @@ import re
 import shutil
 
 from library import FRESH
-from page import ROOT
+from page import ROOT, Page
 from shell import Shell, expect
 
 MEASURES = "it measures for minutes; other tests run each bench program"
@@ -31,6 +31,9 @@ def readme(shell, README):
     install, compiles = page.lines("cc receive.c")
     expect(install.startswith("meson install"), f"the install first: {FRESH}")
     shell.do(compiles)
+
+    expect(page.block("petal exec") == Page("docs/exec.md").block("petal exec"),
+           "the commands that the walk 'exec' runs")
 
     shutil.copy(ROOT / "README.md", shell.folder)
     shell.write("words.pipeline", page.block("# words.pipeline"))

@@ -22,6 +22,7 @@ import clusters  # noqa: E402
 import library  # noqa: E402
 import one_host  # noqa: E402
 import package  # noqa: E402
+import unchanged  # noqa: E402
 from page import ROOT, Failed, Page  # noqa: E402
 from shell import Shell, Skipped  # noqa: E402
 
@@ -29,6 +30,7 @@ from shell import Shell, Skipped  # noqa: E402
 WALKS = {
     "readme": (one_host.readme, ["README.md"]),
     "channels": (library.channels, ["docs/channels.md"]),
+    "exec": (unchanged.walk, ["docs/exec.md"]),
     "hosts": (library.hosts, ["docs/hosts.md"]),
     "actors": (actors.actors, ["docs/actors.md"]),
     "embedding": (library.embedding, ["docs/embedding.md", "docs/workers.md"]),

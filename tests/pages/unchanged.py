@@ -1,0 +1,25 @@
+"""The walk through docs/exec.md."""
+
+import re
+import shutil
+
+from shell import Skipped, expect
+
+
+def walk(shell, **pages):
+    page = pages["exec"]
+    if not shutil.which("redis-server"):
+        raise Skipped("the page needs Redis")
+    server, client = page.lines("redis-benchmark")
+    job = shell.start(server).says("Ready to accept")
+    said = shell.do(client, "20000 requests completed", "BY RING")
+    expect(re.search(r"^redis-benchmark .* :6379 ", said, re.M), "the connection in the report")
+    shell.do(page.block("petal top --json"), '{"connections":[')
+    shell.do(page.block("--folder"), "PONG")
+    job.interrupt()
+
+    # The test has no containers, so a shell stands in for one.
+    find, run = page.lines("docker run")
+    variable = re.search(r'-e ("[^"]+")', run)[1]
+    name = page.block("Environment=").strip().rpartition("/")[2]
+    shell.do(f"{find}\nenv {variable} cat /proc/self/maps | grep {name}")
