@@ -130,7 +130,8 @@ static const struct exec_client lean = {
 const struct exec_case exec_cases[] = {
 	{ "sockperf", "ping-pong of 64 B",
 	  { { &sockperf_server }, &sockperf,
-	    .command = "exec $RUN sockperf ping-pong --tcp -i $HOST -p 7000 -m 64 -t 1 --mps 2000000" },
+	    .command = "exec $RUN sockperf ping-pong --tcp -i $HOST -p 7000 -m 64 -t 1 "
+		       "--mps 2000000" },
 	  .rate_min = 7 },
 	{ "memcached", "get, by a lean client",
 	  { { &memcached }, &lean, LEAN("memcached 1"), .size = 15000 },

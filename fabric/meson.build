@@ -410,6 +410,7 @@ petal_sources = doctor_sources + files(
   'exec/connections.c',
   'exec/exec.c',
   'exec/fit.c',
+  'exec/young.c',
   'local/cluster.c',
   'local/down.c',
   'local/init.c',

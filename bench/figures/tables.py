@@ -365,8 +365,8 @@ def unchanged(sheet: Sheet) -> Lines:
             return [""] * 6
         packets = number(target["packets_figure"])
         if "memory_mib" in target:
-            return ["", f"{target['wakes_per_s']:g} wake-ups a second, {target['memory_mib']:g} MiB",
-                    "", packets, "", f"none, {target['memory_bound']} MiB"]
+            idle = f"{target['wakes_per_s']:g} wake-ups a second, {target['memory_mib']:g} MiB"
+            return ["", idle, "", packets, "", f"none, {target['memory_bound']} MiB"]
         return [sheet.cell(RATE, "exec", case=target["case"], impl="tcp"), spread(target, ""),
                 spread(target, "cpu_"), packets, spread(target, "unix_"),
                 f"{target['bound']:g}" + (f", CPU {target['cpu_bound']:g}"

@@ -579,7 +579,7 @@ static void draw_without_cluster(struct top *top)
 		cli_screen_line(
 			&top->screen, CLI_SCREEN_PLAIN, "%s",
 			top->hides_channels
-				? "no program under petal exec has a busy connection"
+				? "no program under petal exec has a connection"
 				: "there is no channel");
 }
 
@@ -853,7 +853,7 @@ static int read_options(int argc, char **argv, struct top *top)
 	top->has_no_node = top->hides_channels || top->hides_connections;
 	if (top->hides_channels && top->hides_connections) {
 		fprintf(stderr,
-			"petal top: --%s shows only connections, so it does not go with --channels\n",
+			"petal top: --%s shows only connections, expected no --channels\n",
 			top->is_json ? "json" : "connections");
 		return 2;
 	}

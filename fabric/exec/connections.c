@@ -16,11 +16,13 @@
 #include <unistd.h>
 
 #include "fabric/cli/glance.h"
+#include "fabric/exec/young.h"
 #include "fabric/program/ask.h"
 #include "rings/socket/report.h"
 
 #define ROWS_MAX (1u << 18) /* of a list */
 #define ADDRESS_BYTES (INET6_ADDRSTRLEN + 8)
+#define SOCKET "socket:["
 #define LINK "/memfd:" PETAL_SOCKET_BOARD " (deleted)"
 
 static const struct {
@@ -243,16 +245,12 @@ static enum choice choice_for(int fds)
 		       : OPEN;
 }
 
-static void gather_file(int fds, const char *name, struct rows *rows)
+static void gather_board(int fds, const char *name, struct rows *rows)
 {
-	char link[sizeof(LINK)];
+	int fd =
+		openat(fds, name, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
 	struct stat file;
-	int fd;
 
-	if (readlinkat(fds, name, link, sizeof(link)) != sizeof(LINK) - 1 ||
-	    memcmp(link, LINK, sizeof(LINK) - 1) != 0)
-		return;
-	fd = openat(fds, name, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
 	if (fd < 0)
 		return;
 	if (fstat(fd, &file) == 0 && S_ISREG(file.st_mode) &&
@@ -261,34 +259,112 @@ static void gather_file(int fds, const char *name, struct rows *rows)
 	close(fd);
 }
 
-static void gather_process(const char *pid, struct rows *rows)
+static FILE *open_file(const char *pid, const char *name)
 {
 	char path[NAME_MAX + 16];
+
+	snprintf(path, sizeof(path), "/proc/%s/%s", pid, name);
+	return fopen(path, "re");
+}
+
+/* Returns whether the process has loaded the library, and then its name. */
+static bool has_library(const char *pid, char program[16])
+{
+	FILE *file = open_file(pid, "maps");
+	char line[PATH_MAX + 128];
+	bool has = false;
+
+	while (file != NULL && !has && fgets(line, sizeof(line), file) != NULL)
+		has = strstr(line, "/" PETAL_SOCKET_LIBRARY) != NULL;
+	if (file != NULL)
+		fclose(file);
+	file = has ? open_file(pid, "comm") : NULL;
+	if (file != NULL && fgets(program, 16, file) != NULL)
+		program[strcspn(program, "\n")] = '\0';
+	if (file != NULL)
+		fclose(file);
+	return has;
+}
+
+struct search {
+	struct rows counted; /* by the library */
+	struct rows known;   /* to the kernel */
+	struct cli_young young;
+};
+
+static void gather_process(const char *pid, struct search *search)
+{
+	char path[NAME_MAX + 16], program[16] = "";
 	const struct dirent *entry;
+	struct petal_socket_row row;
+	bool is_judged = false, has = false;
 	DIR *fds;
 
 	snprintf(path, sizeof(path), "/proc/%s/fd", pid);
 	fds = opendir(path);
 	if (fds == NULL)
 		return;
-	while ((entry = readdir(fds)) != NULL)
-		gather_file(dirfd(fds), entry->d_name, rows);
+	while ((entry = readdir(fds)) != NULL) {
+		char link[sizeof(LINK) + 1] = "";
+
+		if (readlinkat(dirfd(fds), entry->d_name, link, sizeof(LINK)) <
+		    0)
+			continue;
+		if (strcmp(link, LINK) == 0)
+			gather_board(dirfd(fds), entry->d_name,
+				     &search->counted);
+		if (strncmp(link, SOCKET, strlen(SOCKET)) != 0)
+			continue;
+		has = is_judged ? has : has_library(pid, program);
+		is_judged = true;
+		if (!has ||
+		    !cli_young_take(&search->young,
+				    strtoull(link + strlen(SOCKET), NULL, 10),
+				    &row))
+			continue;
+		row.pid = (int32_t)strtol(pid, NULL, 10);
+		row.fd = (int32_t)strtol(entry->d_name, NULL, 10);
+		memcpy(row.program, program, sizeof(row.program));
+		add_row(&search->known, &row);
+	}
 	closedir(fds);
+}
+
+/* The addresses and the ports follow each other in a row. */
+static int compare_ends(const void *a, const void *b)
+{
+	const size_t from = offsetof(struct petal_socket_row, local);
+
+	return memcmp((const char *)a + from, (const char *)b + from,
+		      offsetof(struct petal_socket_row, taken_back) - from);
 }
 
 json_t *cli_connections_gather(void)
 {
 	DIR *processes = opendir("/proc");
+	struct search search = { 0 };
+	struct rows *rows = &search.counted;
 	const struct dirent *entry;
-	struct rows rows = { 0 };
+	size_t count;
 
 	while (processes != NULL && (entry = readdir(processes)) != NULL) {
 		if (entry->d_name[0] >= '1' && entry->d_name[0] <= '9')
-			gather_process(entry->d_name, &rows);
+			gather_process(entry->d_name, &search);
 	}
 	if (processes != NULL)
 		closedir(processes);
-	return list_of(&rows);
+	count = rows->count;
+	if (count > 0)
+		qsort(rows->at, count, sizeof(*rows->at), compare_ends);
+	for (size_t i = 0; i < search.known.count; i++) {
+		if (count == 0 ||
+		    bsearch(&search.known.at[i], rows->at, count,
+			    sizeof(*rows->at), compare_ends) == NULL)
+			add_row(rows, &search.known.at[i]);
+	}
+	free(search.known.at);
+	cli_young_fini(&search.young);
+	return list_of(rows);
 }
 
 /* --- the table --- */

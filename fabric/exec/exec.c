@@ -117,7 +117,7 @@ static bool set_folder(const char *folder)
 		err = ENOTDIR;
 	if (err != 0)
 		fprintf(stderr,
-			"petal exec: --folder is '%s', expected a directory that you may write to: %s\n",
+			"petal exec: --folder is '%s', expected a writable directory: %s\n",
 			folder, strerrordesc_np(err));
 	else if (strlen(path) > PETAL_SOCKET_FOLDER_MAX)
 		fprintf(stderr,
@@ -198,7 +198,7 @@ static int await(pid_t program, const sigset_t *all)
 	for (;;) {
 		if (sigwaitinfo(all, &info) < 0)
 			continue;
-		/* The terminal signals the program itself, but hangs up only on a session's leader. */
+		/* The terminal signals the program itself, but hangs up only on a leader. */
 		if (info.si_signo != SIGCHLD && info.si_pid != program &&
 		    (info.si_code != SI_KERNEL || info.si_signo == SIGALRM ||
 		     (info.si_signo == SIGHUP && getsid(0) == getpid())))

@@ -28,7 +28,8 @@ _DIR_] _NAME_++
 
 *petal* *place* [*--apply*] [*--json*] [*--dir* _DIR_]
 
-*petal* *top* [*--dir* _DIR_... | _FILE_ | *--channels*] [*--folder* _DIR_]... [*--all*] [*--once*]++
+*petal* *top* [*--dir* _DIR_... | _FILE_ | *--channels*] [*--folder* _DIR_]... [*--all*]
+[*--once*]++
 *petal* *top* *--connections* [*--once* | *--json*]
 
 *petal* *metrics* [*--dir* _DIR_ | *--channels*] [*--folder* _DIR_]... [*--all*] [*--listen*
@@ -493,8 +494,9 @@ Its quantiles are those of the last second. If the screen is too small for all c
 faults and the busiest ones are shown. Without *--dir* and _FILE_, the command needs no *petald*: if
 none answers, it shows only the channels and connections.
 
-If programs run under *petal exec*, a table lists their open connections that have made 128 reads
-and writes: see *EXEC*. Only root sees the programs of other users.
+If programs run under *petal exec*, a table lists their open connections: see *EXEC*. Only root sees
+the programs of other users. A connection of another network namespace appears after 128 reads and
+writes.
 
 *--dir* _DIR_
 	The directory of a node on this host. To ask several nodes, give the option once for each of

@@ -8,6 +8,7 @@ import pathlib
 import re
 import shutil
 import signal
+import socket
 import struct
 import subprocess
 import sys
@@ -202,6 +203,24 @@ def names_a_missing_peer():
     assert "no peer under petal exec" in pair.finish()
 
 
+def shows_young_connections():
+    with socket.create_server(("127.0.0.1", 0)) as door:
+        port = door.getsockname()[1]
+        client = start(PETAL, "exec", *PYTHON, "import socket, sys\n"
+                       f"peer = socket.create_connection(('127.0.0.1', {port}))\n"
+                       "peer.send(b'hello'); peer.recv(2); print(flush=True); sys.stdin.read()")
+        with door.accept()[0] as peer:
+            peer.recv(5)
+            peer.send(b"hi")
+            client.stdout.readline()
+            ends = json.loads(run("top", "--json").stdout)["connections"]
+        client.communicate(timeout=LIMIT_S)
+    # Our own end does not run under petal exec.
+    assert [(end["pid"], end["reason"], end["tcp_sent_bytes"], end["tcp_received_bytes"])
+            for end in ends if f"127.0.0.1:{port}" in (end["local"], end["remote"])] == \
+        [(client.pid, "young", 5, 2)], ends
+
+
 def ip(commands, *entry):
     subprocess.run([*entry, "ip", "-batch", "-"], input=commands, text=True, check=True)
 
@@ -230,7 +249,8 @@ def joins_sidecars():
 
 
 CASES = [keeps_the_process, keeps_other_libraries, refuses_bad_input, names_unfit_programs,
-         report_ends_alike, shows_connections, names_a_missing_peer, joins_sidecars]
+         report_ends_alike, shows_connections, names_a_missing_peer, shows_young_connections,
+         joins_sidecars]
 
 with tempfile.TemporaryDirectory() as place:
     os.chdir(place)
