@@ -163,16 +163,22 @@ static void assert_all_back(const struct petal_letter_pool *pool, size_t shelf)
 
 static void end_all(void)
 {
-	uint64_t count = sched->cells.used / CELL_BYTES;
+	uint64_t count = sched->cells.used / CELL_BYTES, living = 0;
+	struct petal_address *addresses = calloc(count + 1, sizeof(*addresses));
 
+	assert_non_null(addresses);
+	/* The first end wakes the threads, so all cells are read before it. */
 	for (uint64_t i = 0; i < count; i++) {
 		const struct cell *cell =
 			(void *)(sched->cells.memory + i * CELL_BYTES);
 
 		assert_null(cell->asked);
 		if (cell->lives)
-			petal_sched_end(sched, address_of(sched, cell));
+			addresses[living++] = address_of(sched, cell);
 	}
+	for (uint64_t i = 0; i < living; i++)
+		petal_sched_end(sched, addresses[i]);
+	free(addresses);
 	rest();
 	assert_int_equal(counts().ended, counts().spawned);
 }

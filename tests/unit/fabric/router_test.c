@@ -362,14 +362,15 @@ memory__past_the_limit_refuses_only_the_largest_channel(void **state)
 						   PETAL_CHANNEL_RECEIVE, 0),
 			     *sender;
 	struct petal_channel_message message;
-	uint32_t words[1024] = { 0 };
+	uint32_t words[7680] = { 0 };
 
 	f->near->memory_max = 6 << 20;
 	assert_ok(petal_router_add_peer(f->near, "near",
 					petal_router_address(f->near, 0)));
 	assert_ok(petal_router_open_channel(
 		f->near, "heap@near", PETAL_CHANNEL_SEND, &setup, &sender));
-	for (; words[0] < 1800; words[0]++)
+	/* Each message may get a frame of its own, and only so many frames are under way. */
+	for (; words[0] < PETAL_MIRROR_MARKS - 16; words[0]++)
 		assert_ok(petal_channel_send(sender, words, sizeof(words),
 					     WAIT_NS));
 	UNTIL(f, strstr(f->said, "holds more than 6 MiB"));
