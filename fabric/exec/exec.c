@@ -53,7 +53,8 @@ static const char *find_library(char path[PATH_MAX])
 {
 	char found[PATH_MAX];
 
-	if (!cli_program_find("rings/socket", PETAL_SOCKET_LIBRARY, found) ||
+	if (!cli_program_find_library("rings/socket", PETAL_SOCKET_LIBRARY,
+				      found) ||
 	    realpath(found, path) == NULL) {
 		strcpy(path, found);
 		return "is missing";

@@ -27,6 +27,10 @@ bool cli_program_beside(const char *name, char path[PATH_MAX]);
 bool cli_program_find(const char *folder, const char *name,
 		      char path[PATH_MAX]);
 
+/** cli_program_find_library() - the same for a library, which packages do not make executable */
+bool cli_program_find_library(const char *folder, const char *name,
+			      char path[PATH_MAX]);
+
 /**
  * cli_program_become() - run it in the place of petal
  * @argv: what it gets; ends with NULL
