@@ -28,8 +28,8 @@ _DIR_] _NAME_++
 
 *petal* *place* [*--apply*] [*--json*] [*--dir* _DIR_]
 
-*petal* *top* [*--dir* _DIR_... | _FILE_ | *--channels*] [*--folder* _DIR_]... [*--all*]
-[*--once*]++
+*petal* *top* [*--dir* _DIR_... | _FILE_ | *--channels*] [*--folder* _DIR_]... [*--all*] [*--once*]
+
 *petal* *top* *--connections* [*--once* | *--json*]
 
 *petal* *metrics* [*--dir* _DIR_ | *--channels*] [*--folder* _DIR_]... [*--all*] [*--listen*
