@@ -106,6 +106,7 @@ with_fabric = (libfabric_dep.found() and raft_dep.found() and uv_dep.found()
   and jansson_dep.found() and inih_dep.found() and gnutls_dep.found())
 with_uring = uring_dep.found()
 
+subdir('rings/socket')
 subdir('actors')
 subdir('topology')
 

@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+
+/* The writing side of the board that report.h describes. */
+
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+
+#include "rings/socket/private.h"
+
+#define OWN_ROWS 16383
+#define OWN_BYTES (sizeof(*board) + OWN_ROWS * sizeof(*board->rows))
+
+bool board_is_common;
+
+static struct petal_socket_board *board;
+static uint64_t capacity;
+static struct own_fd file;
+static uint64_t next_free; /* no row before this one is free */
+
+void board_join(const char *path)
+{
+	int fd = (int)KERNEL(openat, AT_FDCWD, path,
+			     O_RDWR | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+	struct petal_socket_board head = { 0 };
+	struct stat status = { 0 };
+
+	if (fd < 0)
+		return;
+	if (!KERNEL(fstat, fd, &status) && S_ISREG(status.st_mode) &&
+	    KERNEL(pread64, fd, &head, sizeof(head)) == sizeof(head) &&
+	    head.magic == PETAL_SOCKET_BOARD_MAGIC &&
+	    head.capacity < (size_t)status.st_size / sizeof(*board->rows)) {
+		capacity = head.capacity;
+		board = kernel_map(NULL, (size_t)status.st_size, fd);
+		board_is_common = board;
+	}
+	KERNEL(close, fd);
+}
+
+/* Makes the process's own board, or a new file for it if the program closed ours. */
+static void publish(void)
+{
+	static const struct petal_socket_board empty = {
+		.magic = PETAL_SOCKET_BOARD_MAGIC, .capacity = OWN_ROWS
+	};
+	const struct petal_socket_board *old = board ? board : &empty;
+	int fd = kernel_memfd(PETAL_SOCKET_BOARD, OWN_BYTES);
+	void *memory;
+
+	if (fd < 0)
+		return;
+	KERNEL(pwrite64, fd, old,
+	       sizeof(*old) + LEAST(old->used, OWN_ROWS) * sizeof(*old->rows));
+	memory = kernel_map(board, OWN_BYTES, fd);
+	if (memory)
+		board = memory;
+	capacity = OWN_ROWS;
+	own_keep(&file, fd);
+}
+
+static struct petal_socket_row *take_row(void)
+{
+	uint64_t index;
+
+	if (!board_is_common) {
+		if (!own_valid(&file))
+			publish();
+		if (!board)
+			return NULL;
+		for (; next_free < LEAST(board->used, capacity); next_free++)
+			if (board->rows[next_free].state != PETAL_SOCKET_OPEN)
+				return &board->rows[next_free];
+	}
+	index = __atomic_fetch_add(&board->used, 1, __ATOMIC_RELAXED);
+	return index < capacity ? &board->rows[index] : NULL;
+}
+
+/* The caller holds the process's lock. */
+void board_add(struct slot *slot, int fd, const struct ends *ends)
+{
+	struct petal_socket_row *row = take_row();
+	struct stream stream = { 0 };
+
+	if (!row)
+		return;
+	*row = (struct petal_socket_row){ .pid = PEEK(*process.pid),
+					  .fd = fd,
+					  .local_port = ends->local_port,
+					  .remote_port = ends->remote_port };
+	memcpy(row->local, ends->local, sizeof(row->local));
+	memcpy(row->remote, ends->remote, sizeof(row->remote));
+	memcpy(row->program, program_invocation_short_name,
+	       strnlen(program_invocation_short_name, sizeof(row->program)));
+
+	/* The kernel knows the bytes of the calls before this row. */
+	if (slot->calls && kernel_stream(fd, &stream)) {
+		uint64_t queued = (uint64_t)kernel_queued(fd);
+
+		row->calls = board_is_common ? 0 : slot->calls - 1;
+		row->tcp_sent = stream.sent;
+		row->tcp_received =
+			stream.received - LEAST(queued, stream.received);
+	}
+	/* Pairs with the reader's look at the state before the other fields. */
+	__atomic_store_n(&row->state, PETAL_SOCKET_OPEN, __ATOMIC_RELEASE);
+	slot->row = row;
+}
+
+void board_reason(struct slot *slot, int reason)
+{
+	struct petal_socket_row *row = PEEK(slot->row);
+
+	if (row)
+		__atomic_store_n(&row->reason, (uint32_t)reason,
+				 __ATOMIC_RELAXED);
+}
+
+void board_remove(struct slot *slot)
+{
+	struct petal_socket_row *row;
+
+	if (!PEEK(slot->row))
+		return;
+	lock_take(&process.lock);
+	row = atomic_exchange(&slot->row, NULL);
+	if (row) {
+		row->state = PETAL_SOCKET_CLOSED;
+		next_free = LEAST(next_free, (uint64_t)(row - board->rows));
+	}
+	lock_drop(&process.lock);
+}
+
+void board_forked(void)
+{
+	if (board_is_common || !board)
+		return;
+	own_close(&file);
+	KERNEL(munmap, board, OWN_BYTES);
+	board = NULL;
+	next_free = 0;
+}

@@ -1,0 +1,301 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+
+/*
+ * epoll. The kernel keeps every registration. The library notes one for each
+ * descriptor, so that it can add a ring's event to the kernel's.
+ */
+
+#include <poll.h>
+#include <signal.h>
+#include <sys/epoll.h>
+
+#include "rings/socket/private.h"
+
+#define SETS 1024
+#define READABLE (EPOLLIN | EPOLLRDNORM)
+
+/* A set's number is its index here, plus SETS for each use of that index. */
+static struct set {
+	_Alignas(64) _Atomic uint32_t number;
+	_Atomic int holders; /* descriptors */
+	_Atomic int sleepers;
+} sets[SETS];
+
+static bool exists(uint32_t number)
+{
+	return number && sets[number % SETS].number == number &&
+	       sets[number % SETS].holders;
+}
+
+void epoll_created(int fd)
+{
+	struct slot *slot = process_ready() ? slot_make(fd) : NULL;
+
+	if (!slot)
+		return;
+	slot_opened(fd);
+	for (uint32_t i = 0; i < SETS; i++) {
+		int none = 0;
+
+		if (!atomic_compare_exchange_strong(&sets[i].holders, &none, 1))
+			continue;
+		sets[i].number = (sets[i].number / SETS + 1) * SETS + i;
+		sets[i].sleepers = 0;
+		slot->is_set = sets[i].number;
+		return;
+	}
+}
+
+void epoll_hold(uint32_t set, int change)
+{
+	sets[set % SETS].holders += change;
+}
+
+/* Says whether a thread sleeps in epoll for bytes of this descriptor. */
+bool epoll_sleeps(const struct slot *slot)
+{
+	uint32_t set = slot->epoll_set;
+
+	return slot->epoll_events & READABLE && exists(set) &&
+	       sets[set % SETS].sleepers;
+}
+
+/*
+ * The kernel's answer shows that an unseen call has changed a registration. An
+ * event that we have reported since then may have been stale.
+ */
+static void contradicted(struct slot *slot)
+{
+	struct link *link = link_lock(slot);
+
+	if (!link)
+		return;
+	if (link->promised)
+		link_reset(link, PETAL_SOCKET_HOLE);
+	else
+		link_end(link, PETAL_SOCKET_UNSEEN);
+	link_unlock(link);
+}
+
+/* Runs after epoll_ctl(). @error is 0 or its errno. */
+void epoll_changed(int set_fd, int operation, int fd,
+		   const struct epoll_event *event, int error)
+{
+	struct slot *slot = process_ready() ? slot_make(fd) : NULL;
+	struct slot *set_slot = slot_find(set_fd);
+	uint32_t set = set_slot ? PEEK(set_slot->is_set) : 0;
+	bool noted, was_there;
+	struct link *link;
+
+	if (!slot || (error && error != EEXIST && error != ENOENT))
+		return;
+	noted = set && PEEK(slot->epoll_set) == set;
+	was_there = operation == EPOLL_CTL_ADD ? error : !error;
+	if (noted != was_there && set && PEEK(slot->link)) {
+		contradicted(slot);
+		slot->epoll_set = 0;
+	}
+	if (error)
+		return;
+	if (operation == EPOLL_CTL_DEL) {
+		if (noted)
+			POKE(slot->epoll_set, 0);
+		return;
+	}
+
+	/* The outer set of two sleeps where we do not see it. */
+	if (PEEK(slot->is_set))
+		sets[slot->is_set % SETS].sleepers++;
+	if (!set || event->events & (EPOLLONESHOT | EPOLLEXCLUSIVE) ||
+	    (!noted && exists(PEEK(slot->epoll_set)))) {
+		slot->epoll_set = 0;
+		if (!PEEK(slot->barred))
+			slot_bar(fd, PETAL_SOCKET_EPOLL);
+		return;
+	}
+	POKE(slot->epoll_data, event->data.u64);
+	POKE(slot->epoll_events, event->events);
+	slot->epoll_set = set;
+
+	link = slot->link;
+	if (link)
+		POKE(link->edge, 0);
+	if (link && epoll_sleeps(slot) && (link = link_lock(slot))) {
+		gate_shut(link);
+		link_unlock(link);
+	}
+}
+
+struct epoll_call {
+	struct wait wait;
+	int fd;
+	struct epoll_event *events;
+	int most;
+	int ms;
+	const struct timespec *limit; /* of epoll_pwait2() */
+	const sigset_t *mask;
+};
+
+/* An edge carries all that is true of the socket, as the kernel's does. */
+static uint32_t events_of(const struct watched *watched)
+{
+	uint32_t wanted = PEEK(watched->slot->epoll_events);
+	struct pollfd one = { .fd = watched->link->fd,
+			      .events = (short)wanted };
+	struct timespec zero = { 0 };
+
+	if (watched->by_edge && wanted & (EPOLLOUT | EPOLLWRNORM))
+		KERNEL(ppoll, &one, 1, &zero);
+	return (wanted & READABLE) | ((uint16_t)one.revents & ~POLLNVAL);
+}
+
+static int merge(struct wait *wait, int found)
+{
+	static _Thread_local unsigned turn;
+	struct epoll_call *call = (struct epoll_call *)wait;
+	const int from_kernel = found;
+	unsigned first = turn;
+
+	for (int i = 0; i < wait->count; i++) {
+		unsigned index = (first + (unsigned)i) % (unsigned)wait->count;
+		const struct watched *watched = &wait->watched[index];
+		uint64_t data = PEEK(watched->slot->epoll_data);
+		int at = 0;
+
+		if (!watched->ready || !PEEK(watched->slot->epoll_set))
+			continue;
+		while (at < from_kernel && call->events[at].data.u64 != data)
+			at++;
+		if (at < from_kernel) {
+			call->events[at].events |=
+				PEEK(watched->slot->epoll_events) & READABLE;
+		} else if (found < call->most) {
+			call->events[found++] =
+				(struct epoll_event){ events_of(watched),
+						      { .u64 = data } };
+			/* The next wait starts with the rings that found no room. */
+			turn = found == call->most ? index + 1 : turn;
+		} else {
+			continue;
+		}
+		wait_promise(watched);
+	}
+	return found;
+}
+
+static int run(struct epoll_call *call, int (*kernel)(struct wait *, bool))
+{
+	struct wait *wait = &call->wait;
+	struct slot *own = process_ready() ? slot_find(call->fd) : NULL;
+	uint32_t set = own ? PEEK(own->is_set) : 0;
+
+	if (!set)
+		return kernel(wait, true);
+	wait->count = 0;
+	wait->sleepers = &sets[set % SETS].sleepers;
+	wait->kernel = kernel;
+	wait->merge = merge;
+	for (struct link *at = NULL;
+	     PEEK(gate_hot_count) && (at = link_next(gate_hot, at));) {
+		struct slot *slot = at->slot;
+
+		if (slot && slot->epoll_set == set &&
+		    PEEK(slot->epoll_events) & READABLE)
+			wait_add(wait, slot, 0,
+				 PEEK(slot->epoll_events) & EPOLLET);
+	}
+	return wait_run(wait);
+}
+
+static int kernel_wait(struct wait *wait, bool sleep);
+static int kernel_pwait(struct wait *wait, bool sleep);
+static int kernel_pwait2(struct wait *wait, bool sleep);
+
+/* The table of watched links is large, so no initializer clears it. */
+static void prepare(struct epoll_call *call, int fd, struct epoll_event *events,
+		    int most, int ms, const sigset_t *mask)
+{
+	call->wait.instant = !ms;
+	call->fd = fd;
+	call->events = events;
+	call->most = most;
+	call->ms = ms;
+	call->mask = mask;
+}
+
+HOOK(int, epoll_wait, int fd, struct epoll_event *events, int most, int ms)
+{
+	struct epoll_call call;
+
+	prepare(&call, fd, events, most, ms, NULL);
+	return run(&call, kernel_wait);
+}
+
+HOOK(int, epoll_pwait, int fd, struct epoll_event *events, int most, int ms,
+     const sigset_t *mask)
+{
+	struct epoll_call call;
+
+	prepare(&call, fd, events, most, ms, mask);
+	return run(&call, kernel_pwait);
+}
+
+HOOK(int, epoll_pwait2, int fd, struct epoll_event *events, int most,
+     const struct timespec *limit, const sigset_t *mask)
+{
+	struct epoll_call call;
+
+	prepare(&call, fd, events, most, !wait_is_short(limit), mask);
+	call.limit = limit;
+	return run(&call, kernel_pwait2);
+}
+
+static int kernel_wait(struct wait *wait, bool sleep)
+{
+	struct epoll_call *call = (struct epoll_call *)wait;
+
+	return REAL(epoll_wait)(call->fd, call->events, call->most,
+				sleep ? call->ms : 0);
+}
+
+static int kernel_pwait(struct wait *wait, bool sleep)
+{
+	struct epoll_call *call = (struct epoll_call *)wait;
+
+	return REAL(epoll_pwait)(call->fd, call->events, call->most,
+				 sleep ? call->ms : 0, call->mask);
+}
+
+static int kernel_pwait2(struct wait *wait, bool sleep)
+{
+	static const struct timespec zero;
+	struct epoll_call *call = (struct epoll_call *)wait;
+
+	return REAL(epoll_pwait2)(call->fd, call->events, call->most,
+				  sleep ? call->limit : &zero, call->mask);
+}
+
+HOOK(int, epoll_create, int size)
+{
+	int fd = REAL(epoll_create)(size);
+
+	epoll_created(fd);
+	return fd;
+}
+
+HOOK(int, epoll_create1, int flags)
+{
+	int fd = REAL(epoll_create1)(flags);
+
+	epoll_created(fd);
+	return fd;
+}
+
+HOOK(int, epoll_ctl, int set_fd, int operation, int fd,
+     struct epoll_event *event)
+{
+	int result = REAL(epoll_ctl)(set_fd, operation, fd, event);
+
+	epoll_changed(set_fd, operation, fd, event, result ? errno : 0);
+	return result;
+}

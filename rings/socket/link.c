@@ -1,0 +1,313 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+
+/*
+ * The life of a link: one end's hold on the rings of a connection.
+ *
+ * Either end may end the rings. Each end then takes back what it wrote, and
+ * drains what it was sent. The link goes away when both rings are empty.
+ */
+
+#include <netinet/in.h>
+#include <sys/mman.h>
+
+#include "rings/socket/private.h"
+
+#define PATIENCE (1000 * MS)
+#define CLOSE_RECALL (100 * MS)
+#define HAND_OVER_RECALL (500 * MS)
+
+struct link links[PETAL_SOCKET_LINKS];
+link_set link_used;
+_Atomic int link_count;
+
+static _Atomic int wide_count;
+
+/* Returns a free link, locked. The caller holds the process's lock. */
+static struct link *find_free(void)
+{
+	for (struct link *link = links; link < links + PETAL_SOCKET_LINKS;
+	     link++) {
+		if (!link_in(link_used, link)) {
+			lock_take(&link->lock);
+			return link;
+		}
+	}
+	return NULL;
+}
+
+static void attach(struct link *link, struct slot *slot, int fd, int side)
+{
+	struct ring *rings = (struct ring *)(void *)link->memory;
+	unsigned char *bytes = link->memory + RING_PAGE;
+
+	memset(&link->heir, 0, sizeof(*link) - offsetof(struct link, heir));
+	link->fd = fd;
+	link->cookie = kernel_cookie(fd);
+	link->print = 0;
+	link->out = &rings[side];
+	link->in = &rings[!side];
+	link->out_bytes = bytes + (size_t)side * RING_BYTES;
+	link->in_bytes = bytes + (size_t)!side * RING_BYTES;
+	link->patience = PATIENCE;
+	link->slot = slot;
+	link_mark(link_used, link, true);
+	link_count++;
+	slot->kind = SLOT_SETTLED;
+	slot->link = link;
+}
+
+void link_read_options(struct link *link)
+{
+	/* The kernel counts its own overhead in the buffer's size. */
+	int buffer = kernel_option(link->fd, SOL_SOCKET, SO_SNDBUF);
+
+	link->room = LEAST((uint32_t)buffer / 2, RING_BYTES);
+	link->says_inq = kernel_option(link->fd, IPPROTO_TCP, TCP_INQ);
+	atomic_store(&link->in->no_delay,
+		     kernel_option(link->fd, IPPROTO_TCP, TCP_NODELAY));
+}
+
+/* The caller holds the process's lock. */
+bool link_open(struct slot *slot, int fd, const struct ends *ends, int memfd,
+	       int side)
+{
+	struct link *link = find_free();
+	void *memory;
+
+	if (!link)
+		return false;
+	memory = kernel_map(link->memory, RING_MEMORY, memfd);
+	if (memory) {
+		/* A core dump would fill in every page. */
+		KERNEL(madvise, memory, RING_MEMORY, MADV_DONTDUMP);
+		link->memory = memory;
+		link->ends = *ends;
+		attach(link, slot, fd, side);
+		link_read_options(link);
+		if (process.force) {
+			gate_heat(link);
+			gate_open(link);
+		}
+	}
+	lock_drop(&link->lock);
+	return memory;
+}
+
+/* Gives the copy of a descriptor a link of its own to the same rings. */
+void link_copy(struct slot *from, struct slot *to, int fd)
+{
+	struct link *old, *link;
+	long memory;
+
+	if (!from->link)
+		return;
+	lock_take(&process.lock);
+	old = link_lock(from);
+	link = old ? find_free() : NULL;
+	if (link) {
+		memory = KERNEL(mremap, old->memory, 0, RING_MEMORY,
+				MREMAP_MAYMOVE |
+					(link->memory ? MREMAP_FIXED : 0),
+				link->memory);
+		if (memory > 0) {
+			memcpy(&link->memory, &memory, sizeof(memory));
+			attach(link, to, fd, old->out > old->in);
+			link->heir = true;
+			gate_heat(link);
+		}
+		lock_drop(&link->lock);
+	}
+	if (old)
+		link_unlock(old);
+	lock_drop(&process.lock);
+}
+
+/* Waits look at rings without a lock, so zeros replace the memory. */
+static void release(struct link *link)
+{
+	kernel_map(link->memory, RING_MEMORY, -1);
+	gate_cool(link);
+	wide_count -= link->wide;
+	link->slot->link = NULL;
+	link->slot = NULL;
+	link_mark(link_used, link, false);
+	if (!--link_count)
+		watchdog_rouse();
+}
+
+/* Returns the slot's link, locked, or NULL. */
+struct link *link_lock(struct slot *slot)
+{
+	struct link *link = slot->link;
+
+	if (!link)
+		return NULL;
+	lock_take(&link->lock);
+	if (link->slot == slot)
+		return link;
+	lock_drop(&link->lock);
+	return NULL;
+}
+
+static bool is_spent(const struct link *link)
+{
+	uint64_t in = link->in->word, out;
+
+	if (!(in & RING_ENDED) || ring_held(in) || link->promised)
+		return false;
+	out = link->out->word;
+	return link->heir || (out & RING_ENDED && !ring_held(out));
+}
+
+static bool has_rings(const struct slot *slot)
+{
+	const struct petal_socket_row *row = slot->row;
+
+	return row && (row->reason == PETAL_SOCKET_RING ||
+		       row->reason == PETAL_SOCKET_NO_SPIN);
+}
+
+void link_unlock(struct link *link)
+{
+	if (link->slot && is_spent(link)) {
+		if (has_rings(link->slot) && !link->out->closed &&
+		    !link->in->closed)
+			board_reason(link->slot, PETAL_SOCKET_PEER_LEFT);
+		release(link);
+	}
+	lock_drop(&link->lock);
+}
+
+bool link_widen(struct link *link)
+{
+	if (!link->wide && ++wide_count <= PETAL_SOCKET_WIDE_RINGS)
+		link->wide = true;
+	else if (!link->wide)
+		wide_count--;
+	return link->wide;
+}
+
+static void mark_ended(struct link *link, int reason)
+{
+	if (reason && has_rings(link->slot))
+		board_reason(link->slot, reason);
+	atomic_fetch_or(&link->out->word, RING_ENDED);
+	atomic_fetch_or(&link->in->word, RING_ENDED);
+}
+
+/* Drops the link of a descriptor that was closed unseen. */
+void link_lose(struct link *link)
+{
+	if (!link->heir)
+		mark_ended(link, PETAL_SOCKET_UNSEEN);
+	release(link);
+}
+
+/* Says whether the descriptor is still our socket. If not, the link may be gone. */
+bool link_is_ours(struct link *link)
+{
+	if (!link->slot)
+		return false;
+	if (kernel_cookie(link->fd) == link->cookie)
+		return true;
+	if (!process_borrowed())
+		link_lose(link);
+	return false;
+}
+
+/*
+ * Reads the kernel's counts, and checks the descriptor as link_is_ours() does.
+ * A socket whose packet counts and round-trip time are unchanged is the same
+ * socket, so this is one system call while the rings carry all bytes.
+ */
+bool link_stream(struct link *link, struct stream *ret_stream)
+{
+	bool is_tcp = kernel_stream(link->fd, ret_stream);
+
+	if (is_tcp && ret_stream->print == link->print)
+		return true;
+	if (!link_is_ours(link) || !is_tcp)
+		return false;
+	link->print = ret_stream->print;
+	return true;
+}
+
+/* Ends the rings, and takes back our bytes. The link may be gone afterwards. */
+void link_end(struct link *link, int reason)
+{
+	mark_ended(link, reason);
+	send_flush(link);
+}
+
+/* Resets the connection for both ends and all holders. The link is gone afterwards. */
+void link_reset(struct link *link, int reason)
+{
+	struct sockaddr nowhere = { .sa_family = AF_UNSPEC };
+
+	if (!link_is_ours(link))
+		return;
+	mark_ended(link, reason);
+	board_reason(link->slot, reason);
+	KERNEL(connect, link->fd, &nowhere, sizeof(nowhere));
+	release(link);
+}
+
+/*
+ * Waits until the peer has taken back what the ended ring holds for us. Returns
+ * false if the peer never can: it is gone, or it has sent newer bytes.
+ */
+bool link_recall(struct link *link, uint64_t ns)
+{
+	uint64_t until = kernel_now() + ns;
+	struct stream stream;
+
+	while (link->slot && ring_held(link->in->word) &&
+	       link_stream(link, &stream)) {
+		uint64_t word = link->in->word;
+
+		if (ring_held(word) && stream.state > STATE_FIN_WAIT2)
+			return false;
+		if (ring_unread(word) && stream.received > link->in->base &&
+		    word == link->in->word)
+			return false;
+		if (kernel_now() > until)
+			break;
+		kernel_poll(-1, 0, 200 * US);
+	}
+	return true;
+}
+
+/* Prepares for a user who cannot see the rings. */
+void link_hand_over(struct link *link, int reason)
+{
+	link_end(link, reason);
+	if (!link_recall(link, HAND_OVER_RECALL))
+		link_reset(link, PETAL_SOCKET_HOLE);
+}
+
+/*
+ * The last close of a socket with unread bytes owes the peer a reset. Only the
+ * kernel knows whether this close is the last, so the bytes go there first.
+ */
+void link_close(struct link *link)
+{
+	if (!link->heir && link_is_ours(link)) {
+		atomic_store(&link->in->closed, 1);
+		link_end(link, 0);
+		link_recall(link, CLOSE_RECALL);
+		if (link->slot && ring_unread(link->out->word))
+			watchdog_look(link);
+	}
+	if (link->slot)
+		release(link);
+}
+
+/* A child never writes into its parent's rings, but it may have to drain one. */
+void link_forked(void)
+{
+	for (int i = 0; i < PETAL_SOCKET_LINKS && links[i].memory; i++) {
+		links[i].lock = 0;
+		links[i].heir = true;
+		links[i].counts_reads = false;
+	}
+}

@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+
+/*
+ * A lock's word names its holder. So a signal handler that leaves by longjmp()
+ * can release exactly the locks that its thread held.
+ */
+
+#include <linux/futex.h>
+
+#include "rings/socket/private.h"
+
+#define WAITERS 1u
+#define DEPTH 4 /* the process, a link, a second link, and one to spare */
+
+_Thread_local int lock_depth;
+static _Thread_local lock_t *wanted[DEPTH];
+static _Thread_local uint32_t me;
+
+static void enter(lock_t *lock)
+{
+	static _Atomic uint32_t threads;
+
+	lock_depth++;
+	atomic_signal_fence(memory_order_seq_cst);
+	wanted[lock_depth - 1] = lock;
+	while (!me)
+		me = atomic_fetch_add(&threads, 2);
+}
+
+bool lock_try(lock_t *lock)
+{
+	uint32_t word = 0;
+
+	enter(lock);
+	if (atomic_compare_exchange_strong(lock, &word, me))
+		return true;
+	lock_depth--;
+	return false;
+}
+
+void lock_take(lock_t *lock)
+{
+	uint32_t word = 0;
+
+	enter(lock);
+	for (int i = 0; i < 100; i++, word = 0) {
+		if (atomic_compare_exchange_strong(lock, &word, me))
+			return;
+		spin_pause();
+	}
+	while (!atomic_compare_exchange_strong(lock, &word, me | WAITERS)) {
+		if (atomic_compare_exchange_strong(lock, &word, word | WAITERS))
+			KERNEL(futex, lock, FUTEX_WAIT_PRIVATE, word | WAITERS);
+		word = 0;
+	}
+}
+
+void lock_drop(lock_t *lock)
+{
+	if (atomic_exchange(lock, 0) & WAITERS)
+		KERNEL(futex, lock, FUTEX_WAKE_PRIVATE, 1);
+	lock_depth--;
+}
+
+/* The interrupted call may have left a link's counts wrong, so its rings end. */
+void lock_abandon(void)
+{
+	while (lock_depth) {
+		lock_t *lock = wanted[lock_depth - 1];
+
+		if (lock && (atomic_load(lock) & ~WAITERS) == me) {
+			struct link *link = (struct link *)(void *)lock;
+
+			if (lock != &process.lock && link->slot) {
+				link->counts_reads = false;
+				link_end(link, PETAL_SOCKET_UNSEEN);
+			}
+			atomic_store(lock, 0);
+		}
+		if (lock)
+			KERNEL(futex, lock, FUTEX_WAKE_PRIVATE, INT32_MAX);
+		lock_depth--;
+	}
+}

@@ -1,0 +1,469 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+
+/*
+ * The meeting of the two ends of a connection. No step waits.
+ *
+ * Both ends derive one name from the connection's addresses. The first end
+ * listens there on a unix socket: its offer. The second end connects, checks
+ * who listens, and sends a sealed memfd. The first end checks who has come at
+ * one of its later calls.
+ *
+ * In one network namespace the name is abstract, and sock_diag says which user
+ * the other end must have. Between namespaces the name is a file in the shared
+ * folder, and the folder's permissions are the trust.
+ */
+
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <netinet/in.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include "rings/socket/private.h"
+
+#define OFFERS 64
+#define OFFER_CALLS 1024 /* an offer's life */
+
+struct place {
+	struct sockaddr_un name;
+	socklen_t size;
+	bool in_folder;
+	bool only_own_user;
+};
+
+static struct offer {
+	struct slot *slot; /* NULL: unused */
+	struct own_fd listener, guest;
+	struct ends ends;
+	struct place place;
+	uint64_t cookie;
+	uint64_t since;      /* ns */
+	uint32_t first_call; /* the slot's calls at the start */
+} offers[OFFERS];
+
+union one_descriptor {
+	struct cmsghdr head;
+	char space[CMSG_SPACE(sizeof(int))];
+};
+
+static struct ends mirrored(const struct ends *ends)
+{
+	struct ends other = { .local_port = ends->remote_port,
+			      .remote_port = ends->local_port };
+
+	memcpy(other.local, ends->remote, sizeof(other.local));
+	memcpy(other.remote, ends->local, sizeof(other.remote));
+	return other;
+}
+
+static bool is_loopback(const uint8_t *address)
+{
+	struct in6_addr six;
+
+	memcpy(&six, address, sizeof(six));
+	return IN6_IS_ADDR_LOOPBACK(&six) ||
+	       (IN6_IS_ADDR_V4MAPPED(&six) && address[12] == 127);
+}
+
+/* Two connections may get one name. The hello tells them apart. */
+static void name_place(struct place *place, const struct ends *ends,
+		       uint64_t space)
+{
+	struct ends other = mirrored(ends);
+	const uint8_t *first = memcmp(ends, &other, sizeof(other)) < 0
+				       ? (const uint8_t *)ends
+				       : (const uint8_t *)&other;
+	uint64_t hash = RING_MAGIC ^ space;
+	char *at = place->name.sun_path;
+
+	for (size_t i = 0; i < sizeof(other); i++)
+		hash = (hash ^ first[i]) * UINT64_C(0x100000001b3);
+	place->name.sun_family = AF_UNIX;
+	if (place->in_folder)
+		at = stpcpy(stpcpy(at, process.folder), "/petalith-");
+	else
+		at = stpcpy(at + 1, "petalith-socket-");
+	for (int shift = 60; shift >= 0; shift -= 4)
+		*at++ = "0123456789abcdef"[hash >> shift & 15];
+	place->size = (socklen_t)(at - (char *)&place->name);
+}
+
+/* Returns 0, or the reason why the ends cannot meet. */
+static int find_place(int fd, const struct ends *ends, struct place *place)
+{
+	struct owner owner;
+	struct stat status = { 0 };
+	uint64_t space = 0;
+	socklen_t size = sizeof(space);
+	int error = kernel_owner(ends, &owner);
+
+	*place = (struct place){ .in_folder = error };
+	if (error == -EMFILE)
+		return PETAL_SOCKET_LIMIT;
+	if (error && !process.folder)
+		return error != -ENOENT            ? PETAL_SOCKET_NO_DIAG
+		       : is_loopback(ends->remote) ? PETAL_SOCKET_NO_PEER
+						   : PETAL_SOCKET_ELSEWHERE;
+	if (error) {
+		if (process.folder[0] != '/' ||
+		    strlen(process.folder) > PETAL_SOCKET_FOLDER_MAX ||
+		    KERNEL(newfstatat, AT_FDCWD, process.folder, &status))
+			return PETAL_SOCKET_FOLDER;
+		place->only_own_user = status.st_mode & S_IWOTH;
+		/* Each namespace has the loopback addresses for itself. */
+		if (is_loopback(ends->remote) &&
+		    KERNEL(getsockopt, fd, SOL_SOCKET, SO_NETNS_COOKIE, &space,
+			   &size))
+			return PETAL_SOCKET_NO_DIAG;
+	}
+	name_place(place, ends, space);
+	return 0;
+}
+
+/* Says whether the process behind the unix socket @fd may be the other end. */
+static bool is_trusted(int fd, const struct place *place,
+		       const struct ends *ends)
+{
+	struct ucred peer = { 0 };
+	socklen_t size = sizeof(peer);
+	struct owner owner;
+
+	if (KERNEL(getsockopt, fd, SOL_SOCKET, SO_PEERCRED, &peer, &size))
+		return false;
+	if (place->in_folder)
+		return !place->only_own_user ||
+		       (peer.uid == geteuid() && machine_knows_user(peer.uid));
+	return !kernel_owner(ends, &owner) && owner.accepted &&
+	       owner.user == peer.uid && machine_knows_user(peer.uid);
+}
+
+/* Returns 0, or the reason why this end can never have rings. */
+static int find_obstacle(int fd)
+{
+	static const int options[][3] = {
+		{ SOL_SOCKET, SO_RCVLOWAT, 1 },
+		{ SOL_SOCKET, SO_PEEK_OFF, -1 },
+		{ SOL_SOCKET, SO_TIMESTAMP, 0 },
+		{ SOL_SOCKET, SO_TIMESTAMPNS, 0 },
+		{ SOL_SOCKET, SO_TIMESTAMPING, 0 },
+		{ SOL_SOCKET, SO_ZEROCOPY, 0 },
+		{ IPPROTO_TCP, TCP_ULP, 0 },
+		{ IPPROTO_TCP, TCP_NOTSENT_LOWAT, 0 },
+	};
+	struct stream stream;
+
+	for (size_t i = 0; i < sizeof(options) / sizeof(*options); i++) {
+		int value = kernel_option(fd, options[i][0], options[i][1]);
+		socklen_t size = sizeof(value);
+
+		/* Zero is also the answer of a kernel without the option. */
+		if (value != options[i][2] &&
+		    (value || !KERNEL(getsockopt, fd, options[i][0],
+				      options[i][1], &value, &size)))
+			return PETAL_SOCKET_OPTION;
+	}
+	/* Bytes in a SYN would upset the guard's count. */
+	if (KERNEL(fcntl, fd, F_GETFL) & O_ASYNC ||
+	    !kernel_stream(fd, &stream) || stream.fast_open)
+		return PETAL_SOCKET_OPTION;
+	if (machine_has_io_uring())
+		return PETAL_SOCKET_IO_URING;
+	spin_allowed = machine_may_spin();
+	return 0;
+}
+
+static int linked(void)
+{
+	return spin_allowed ? PETAL_SOCKET_RING : PETAL_SOCKET_NO_SPIN;
+}
+
+/* The second end's part. @host is connected to the offer. */
+static int visit(struct slot *slot, int fd, const struct ends *ends, int host)
+{
+	struct ring_hello hello = { .magic = RING_MAGIC, .ends = *ends };
+	struct iovec part = { &hello, sizeof(hello) };
+	union one_descriptor control = { .head = { CMSG_LEN(sizeof(int)),
+						   SOL_SOCKET, SCM_RIGHTS } };
+	struct msghdr message = { .msg_iov = &part,
+				  .msg_iovlen = 1,
+				  .msg_control = &control,
+				  .msg_controllen = sizeof(control) };
+	struct stream stream = { 0 };
+	int memfd, reason = find_obstacle(fd);
+
+	if (reason)
+		return reason;
+	memfd = kernel_memfd("petalith-socket-rings", RING_MEMORY);
+	if (memfd < 0)
+		return PETAL_SOCKET_LIMIT;
+	kernel_stream(fd, &stream);
+	hello.sent = stream.sent;
+	hello.received = stream.received;
+	memcpy(CMSG_DATA(&control.head), &memfd, sizeof(memfd));
+	if (KERNEL(sendmsg, host, &message, MSG_DONTWAIT | MSG_NOSIGNAL) < 0)
+		reason = PETAL_SOCKET_NO_PEER;
+	else if (!link_open(slot, fd, ends, memfd, 1))
+		reason = PETAL_SOCKET_LIMIT;
+	KERNEL(close, memfd);
+	return reason ? reason : linked();
+}
+
+/* No access to such a file can raise SIGBUS. */
+static bool is_safe_memory(int memfd)
+{
+	long seals = KERNEL(fcntl, memfd, F_GET_SEALS);
+	struct statfs system = { 0 };
+	struct stat status = { 0 };
+
+	return seals >= 0 && seals & F_SEAL_SHRINK &&
+	       !KERNEL(fstatfs, memfd, &system) &&
+	       system.f_type == TMPFS_MAGIC && !KERNEL(fstat, memfd, &status) &&
+	       status.st_size == RING_MEMORY;
+}
+
+static bool mirrors(const struct ring_hello *hello, const struct offer *offer,
+		    int fd)
+{
+	struct ends expected = mirrored(&offer->ends);
+	struct stream stream;
+
+	/* The guard compares the counts exactly, before each write. */
+	return hello->magic == RING_MAGIC &&
+	       !memcmp(&hello->ends, &expected, sizeof(expected)) &&
+	       kernel_stream(fd, &stream) && hello->received <= stream.sent;
+}
+
+/* The first end's part. Returns 0 while the guest has said nothing. */
+static int hear(struct offer *offer, int fd, int guest)
+{
+	struct ring_hello hello = { 0 };
+	struct iovec part = { &hello, sizeof(hello) };
+	union one_descriptor control = { 0 };
+	/* The length has room for exactly one descriptor. */
+	struct msghdr message = { .msg_iov = &part,
+				  .msg_iovlen = 1,
+				  .msg_control = &control,
+				  .msg_controllen = CMSG_LEN(sizeof(int)) };
+	long size = KERNEL(recvmsg, guest, &message,
+			   MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
+	int memfd, reason = PETAL_SOCKET_STRANGER;
+
+	if (size == -EAGAIN)
+		return 0;
+	if (control.head.cmsg_type != SCM_RIGHTS ||
+	    control.head.cmsg_len != CMSG_LEN(sizeof(int)))
+		return size > 0 ? reason : PETAL_SOCKET_NO_PEER;
+	memcpy(&memfd, CMSG_DATA(&control.head), sizeof(memfd));
+	if (size == sizeof(hello) && mirrors(&hello, offer, fd) &&
+	    is_safe_memory(memfd)) {
+		reason = find_obstacle(fd);
+		if (!reason)
+			reason = link_open(offer->slot, fd, &offer->ends, memfd,
+					   0)
+					 ? linked()
+					 : PETAL_SOCKET_LIMIT;
+	}
+	KERNEL(close, memfd);
+	return reason;
+}
+
+static void withdraw(struct offer *offer, bool inherited)
+{
+	if (offer->place.in_folder && !inherited)
+		KERNEL(unlinkat, AT_FDCWD, offer->place.name.sun_path);
+	own_close(&offer->guest);
+	own_close(&offer->listener);
+	offer->slot = NULL;
+}
+
+static struct offer *offer_of(const struct slot *slot)
+{
+	for (struct offer *offer = offers; offer < offers + OFFERS; offer++)
+		if (offer->slot == slot)
+			return offer;
+	return NULL;
+}
+
+void meet_withdraw(struct slot *slot)
+{
+	struct offer *offer = offer_of(slot);
+
+	if (offer)
+		withdraw(offer, false);
+}
+
+void meet_withdraw_all(bool inherited)
+{
+	for (struct offer *offer = offers; offer < offers + OFFERS; offer++)
+		if (offer->slot)
+			withdraw(offer, inherited);
+}
+
+/* Looks whether somebody has come. Returns 0 while the offer stands. */
+static int tend(struct offer *offer, int fd)
+{
+	long guest;
+
+	if (!own_valid(&offer->listener) || kernel_cookie(fd) != offer->cookie)
+		return PETAL_SOCKET_NO_PEER;
+	if (!own_valid(&offer->guest)) {
+		guest = KERNEL(accept4, offer->listener.fd, 0, 0, SOCK_CLOEXEC);
+		if (guest < 0)
+			return 0;
+		if (!is_trusted((int)guest, &offer->place, &offer->ends)) {
+			KERNEL(close, guest);
+			return PETAL_SOCKET_STRANGER;
+		}
+		if (!own_keep(&offer->guest, (int)guest))
+			return PETAL_SOCKET_LIMIT;
+	}
+	return hear(offer, fd, offer->guest.fd);
+}
+
+/* The offer of a quiet connection makes room after a second. */
+static struct offer *free_offer(uint64_t now)
+{
+	struct offer *offer = offer_of(NULL);
+
+	for (int i = 0; !offer && i < OFFERS; i++) {
+		if (now - offers[i].since < SECOND)
+			continue;
+		offer = &offers[i];
+		withdraw(offer, false);
+	}
+	return offer;
+}
+
+/* Takes over @listener, which is bound. Returns 0 if the offer stands. */
+static int make_offer(struct offer *offer, int listener)
+{
+	int saved = errno;
+
+	/* The folder's mode decides who may come, not this process's umask. */
+	if (offer->place.in_folder)
+		fchmodat(AT_FDCWD, offer->place.name.sun_path, 0666,
+			 AT_SYMLINK_NOFOLLOW);
+	errno = saved;
+	KERNEL(listen, listener, 1);
+	if (own_keep(&offer->listener, listener))
+		return 0;
+	withdraw(offer, false);
+	return PETAL_SOCKET_LIMIT;
+}
+
+/* Visits the other end's offer, or makes one. Returns 0 if the meeting goes on. */
+static int arrive(struct slot *slot, int fd, const struct ends *ends)
+{
+	uint64_t now = kernel_now();
+	struct offer *offer;
+	struct place place;
+	int own, reason = find_place(fd, ends, &place);
+	long error;
+
+	if (reason)
+		return reason;
+	own = (int)KERNEL(socket, AF_UNIX,
+			  SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK);
+	if (own < 0)
+		return PETAL_SOCKET_LIMIT;
+
+	error = KERNEL(connect, own, &place.name, place.size);
+	if (!error) {
+		reason = is_trusted(own, &place, ends)
+				 ? visit(slot, fd, ends, own)
+				 : PETAL_SOCKET_STRANGER;
+	} else if ((offer = free_offer(now))) {
+		/* A killed process has left its file. */
+		if (place.in_folder && error == -ECONNREFUSED)
+			KERNEL(unlinkat, AT_FDCWD, place.name.sun_path);
+		error = KERNEL(bind, own, &place.name, place.size);
+		if (!error) {
+			*offer = (struct offer){ .slot = slot,
+						 .ends = *ends,
+						 .place = place,
+						 .cookie = kernel_cookie(fd),
+						 .since = now,
+						 .first_call = slot->calls };
+			return make_offer(offer, own);
+		}
+		if (error != -EADDRINUSE)
+			reason = place.in_folder ? PETAL_SOCKET_FOLDER
+						 : PETAL_SOCKET_LIMIT;
+	}
+	KERNEL(close, own);
+	return reason;
+}
+
+static void step(struct slot *slot, int fd)
+{
+	struct offer *offer = offer_of(slot);
+	uint32_t calls = slot->calls, pause = 1 + calls / 32;
+	struct ends ends;
+	int reason = slot->barred ? slot->barred : process.barred;
+
+	/* The streams of stdio use the first three descriptors unseen. */
+	if (!reason && fd <= STDERR_FILENO)
+		reason = PETAL_SOCKET_UNSEEN;
+	if (!reason && link_count == PETAL_SOCKET_LINKS)
+		reason = PETAL_SOCKET_LIMIT;
+	if (!reason && offer) {
+		reason = tend(offer, fd);
+		pause = 1 + (calls - offer->first_call) / 2;
+		if (!reason && calls - offer->first_call > OFFER_CALLS)
+			reason = PETAL_SOCKET_NO_PEER;
+	} else if (!reason) {
+		reason = kernel_ends(fd, &ends) ? arrive(slot, fd, &ends)
+						: PETAL_SOCKET_NO_PEER;
+		if (offer_of(slot))
+			pause = 1;
+	}
+	board_reason(slot, reason ? reason : PETAL_SOCKET_NO_PEER);
+	if (reason) {
+		meet_withdraw(slot);
+		pause = calls + 1;
+	}
+	slot->due = calls + pause;
+
+	/* Only a lack may pass. The next try comes after as many calls again. */
+	if (calls > UINT32_MAX / 4 || (reason && reason != PETAL_SOCKET_LIMIT &&
+				       reason != PETAL_SOCKET_NO_PEER))
+		slot->kind = SLOT_SETTLED;
+}
+
+static void examine(struct slot *slot, int fd)
+{
+	struct ends ends;
+
+	if (kernel_option(fd, SOL_SOCKET, SO_PROTOCOL) != IPPROTO_TCP ||
+	    kernel_option(fd, SOL_SOCKET, SO_TYPE) != SOCK_STREAM) {
+		slot->kind = SLOT_OTHER;
+	} else if (kernel_ends(fd, &ends)) {
+		board_add(slot, fd, &ends);
+		slot->due = process.force ? 0 : PETAL_SOCKET_MEET_CALLS;
+		slot->kind = SLOT_MEETING;
+	}
+}
+
+/* Does the next step for a descriptor whose calls have reached its mark. */
+void meet_step(struct slot *slot, int fd)
+{
+	/* A seccomp filter may kill the process for a call that it does not expect. */
+	if (process.barred == PETAL_SOCKET_SECCOMP && !board_is_common) {
+		if (slot->kind == SLOT_MEETING)
+			board_reason(slot, PETAL_SOCKET_SECCOMP);
+		slot->kind = slot->row ? SLOT_SETTLED : SLOT_OTHER;
+		return;
+	}
+	if (process_borrowed())
+		return;
+	lock_take(&process.lock);
+	if (slot->kind == SLOT_YOUNG)
+		examine(slot, fd);
+	if (slot->kind == SLOT_MEETING &&
+	    (slot->calls >= slot->due ||
+	     (process.force && slot->calls < PETAL_SOCKET_MEET_CALLS)))
+		step(slot, fd);
+	lock_drop(&process.lock);
+}

@@ -1,0 +1,440 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_RINGS_SOCKET_PRIVATE_H
+#define PETAL_RINGS_SOCKET_PRIVATE_H
+
+/*
+ * The inside of the library. README.md has the rules that it keeps.
+ *
+ * Hooks run in signal handlers and in children of vfork(). So nothing here uses
+ * malloc() or stdio, and errno changes only if the program's call fails. Slots
+ * and links are never freed, so a stale pointer to one is safe to follow.
+ */
+
+#include <errno.h>
+#include <linux/tcp.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/types.h>
+#include <sys/uio.h>
+#include <time.h>
+
+#include "rings/socket/real.h"
+#include "rings/socket/report.h"
+#include "rings/socket/ring.h"
+
+#define US UINT64_C(1000)
+#define MS (1000 * US)
+#define SECOND (1000 * MS)
+
+#define LEAST(a, b) ((a) < (b) ? (a) : (b))
+#define PEEK(atomic) atomic_load_explicit(&(atomic), memory_order_relaxed)
+#define POKE(atomic, value) \
+	atomic_store_explicit(&(atomic), value, memory_order_relaxed)
+
+/* kernel.c: system calls and questions about sockets */
+
+/* Returns a negative error, keeps errno, and is no cancellation point. */
+long kernel_call(long number, long a, long b, long c, long d, long e, long f);
+#define KERNEL_6(n, a, b, c, d, e, f, ...)                                    \
+	kernel_call(n, (long)(a), (long)(b), (long)(c), (long)(d), (long)(e), \
+		    (long)(f))
+#define KERNEL_ANY(...) KERNEL_6(__VA_ARGS__)
+#define KERNEL(...) KERNEL_ANY(SYS_##__VA_ARGS__, 0, 0, 0, 0, 0, 0, 0)
+
+enum { STATE_ESTABLISHED = 1, STATE_SYN_SENT, STATE_SYN_RECV };
+enum { STATE_FIN_WAIT1 = 4, STATE_FIN_WAIT2, STATE_CLOSE_WAIT = 8 };
+enum { STATE_LISTEN = 10 };
+
+/* The kernel's view of one end of a connection. */
+struct stream {
+	int state;
+	bool acknowledged; /* the peer's kernel has all that was sent */
+	bool fast_open;
+	uint64_t sent;     /* bytes that any holder has written */
+	uint64_t received; /* bytes that have arrived */
+	uint64_t print;    /* changes with each packet */
+};
+
+/* The kernel's view of the other end. */
+struct owner {
+	bool accepted;
+	uid_t user;
+	uint32_t unread; /* bytes */
+};
+
+/* A descriptor of ours. The program may close it and use its number again. */
+struct own_fd {
+	int fd; /* 0: none */
+	uint64_t device, inode;
+};
+
+uint64_t kernel_now(void);
+void kernel_poll(int fd, short events, uint64_t ns);
+void *kernel_map(void *at, size_t size, int fd);
+int kernel_memfd(const char *name, size_t size);
+int kernel_option(int fd, int level, int name);
+void kernel_set_option(int fd, int level, int name, int value);
+uint64_t kernel_cookie(int fd);
+int kernel_queued(int fd);
+bool kernel_stream(int fd, struct stream *ret_stream);
+bool kernel_ends(int fd, struct ends *ret_ends);
+int kernel_owner(const struct ends *ends, struct owner *ret_owner);
+bool own_keep(struct own_fd *own, int fd);
+bool own_valid(const struct own_fd *own);
+void own_close(struct own_fd *own);
+
+/* lock.c: locks that signal handlers and longjmp() cannot leave stuck */
+
+typedef _Atomic uint32_t lock_t;
+
+/* Locks that this thread holds. A hook that finds any is in a signal handler. */
+extern _Thread_local int lock_depth;
+
+void lock_take(lock_t *lock);
+bool lock_try(lock_t *lock);
+void lock_drop(lock_t *lock);
+void lock_abandon(void);
+
+/* process.c: the settings, fork, exec and exit */
+
+struct process {
+	_Atomic int *pid; /* on a page that every fork wipes; NULL: not started */
+	bool force;
+	_Atomic int barred; /* a reason against all rings; 0: none */
+	lock_t lock;        /* for meetings and rows; taken before a link's */
+	const char *folder; /* NULL: none */
+};
+
+extern struct process process;
+
+void process_forked(void);
+bool process_borrowed(void);
+void process_bar(int reason);
+void process_spawn(void);
+void process_exec(void);
+void process_exit(void);
+
+/* Says whether a hook may use the library's state. */
+static inline bool process_ready(void)
+{
+	if (!process.pid || lock_depth)
+		return false;
+	if (!PEEK(*process.pid))
+		process_forked();
+	return true;
+}
+
+/* machine.c: facts from /proc and /sys */
+
+bool machine_may_spin(void);
+bool machine_has_io_uring(void);
+bool machine_knows_user(uid_t user);
+
+/* slot.c: the state of each descriptor */
+
+enum slot_kind {
+	SLOT_YOUNG,   /* not examined yet */
+	SLOT_OTHER,   /* no TCP connection */
+	SLOT_MEETING, /* looks for its peer now and then */
+	SLOT_SETTLED, /* has a link, or stays on TCP */
+};
+
+struct slot {
+	_Alignas(64) struct link *_Atomic link;
+	struct petal_socket_row *_Atomic row;
+	_Atomic uint64_t epoll_data;
+	_Atomic uint32_t epoll_events;
+	_Atomic uint32_t epoll_set; /* the set that watches it; 0: none */
+	_Atomic uint32_t is_set;    /* the set that it is; 0: none */
+	_Atomic uint32_t life;      /* times that the number was closed */
+	_Atomic uint32_t calls;
+	_Atomic uint32_t due; /* @calls at the next step of the meeting */
+	_Atomic int readers;  /* threads in a read of the kernel */
+	_Atomic int writers;
+	_Atomic uint8_t kind;
+	_Atomic uint8_t barred; /* a reason against rings; 0: none */
+};
+
+#define SLOT_CHUNK 256
+#define SLOT_CHUNKS 4096
+
+extern struct slot *_Atomic slot_chunks[SLOT_CHUNKS];
+
+static inline struct slot *slot_find(int fd)
+{
+	struct slot *chunk;
+
+	if ((unsigned)fd >= SLOT_CHUNK * SLOT_CHUNKS)
+		return NULL;
+	chunk = atomic_load(&slot_chunks[fd / SLOT_CHUNK]);
+	return chunk ? &chunk[fd % SLOT_CHUNK] : NULL;
+}
+
+struct slot *slot_make(int fd);
+struct slot *slot_for_io(int fd);
+void slot_moved(struct slot *slot, int fd, size_t bytes);
+void slot_bar(int fd, int reason);
+void slot_hand_over(int fd, int reason);
+void slot_close(int fd);
+void slot_close_range(unsigned first, unsigned last);
+void slot_opened(int fd);
+void slot_copied(int fd, int copy);
+void slot_forked(void);
+
+/* board.c: the counters that `petal top` and `--report` read */
+
+#define COUNT(slot, field, n)                                                  \
+	do {                                                                   \
+		struct petal_socket_row *row_ = PEEK((slot)->row);             \
+		if (row_)                                                      \
+			__atomic_fetch_add(&row_->field, n, __ATOMIC_RELAXED); \
+	} while (0)
+
+extern bool board_is_common;
+
+void board_join(const char *path);
+void board_add(struct slot *slot, int fd, const struct ends *ends);
+void board_reason(struct slot *slot, int reason);
+void board_remove(struct slot *slot);
+void board_forked(void);
+
+/* meet.c: finding the other end */
+
+void meet_step(struct slot *slot, int fd);
+void meet_withdraw(struct slot *slot);
+void meet_withdraw_all(bool inherited);
+
+/* link.c: the life of one end's rings */
+
+struct link {
+	_Alignas(64) lock_t lock;
+	struct slot *_Atomic slot; /* NULL: the link is free */
+	int fd;
+	uint64_t cookie;
+	uint64_t print; /* of the stream when @cookie last matched */
+	struct ends ends;
+
+	/* The address stays mapped when the link is free. */
+	unsigned char *memory;
+	struct ring *_Atomic in;
+	struct ring *out;
+	unsigned char *in_bytes, *out_bytes;
+
+	bool heir;     /* a second holder, which only drains the ring */
+	bool says_inq; /* TCP_INQ is on */
+
+	/* Reading */
+	bool counts_reads; /* @consumed is valid */
+	uint64_t consumed;
+	bool owes_ack;    /* the last message came by TCP */
+	bool nonblocking; /* a guess */
+	unsigned guesses;
+	_Atomic bool promised;     /* a wait has reported the ring's bytes */
+	_Atomic uint32_t edge;     /* the tail + 1 at the last edge; 0: none */
+	_Atomic uint32_t idle;     /* waits since the last read */
+	_Atomic uint64_t patience; /* ns left for a slow take-back */
+
+	/* Writing */
+	bool counts_writes; /* @sent is valid */
+	uint64_t sent;
+	uint64_t base;  /* the ring's base, out of the peer's reach */
+	uint32_t taken; /* bytes of the current take-back that are sent */
+	uint32_t room;  /* bytes that a take-back can send at once */
+	bool wide;
+	uint64_t put;      /* bytes ever put into the ring */
+	uint64_t put_then; /* @put at the watchdog's last look */
+	uint32_t stuck;    /* looks at bytes that cannot be taken back */
+	uint32_t penalty, shunned; /* writes that avoid the ring */
+};
+
+/* A set of links. */
+#define LINK_WORDS (PETAL_SOCKET_LINKS / 64)
+typedef _Atomic uint64_t link_set[LINK_WORDS];
+
+extern struct link links[PETAL_SOCKET_LINKS];
+extern _Atomic int link_count;
+
+static inline bool link_in(link_set set, const struct link *link)
+{
+	size_t i = (size_t)(link - links);
+
+	return atomic_load(&set[i / 64]) >> i % 64 & 1;
+}
+
+/* Returns whether the set has changed. */
+static inline bool link_mark(link_set set, const struct link *link, bool in)
+{
+	size_t i = (size_t)(link - links);
+
+	if (link_in(set, link) == in)
+		return false;
+	atomic_fetch_xor(&set[i / 64], UINT64_C(1) << i % 64);
+	return true;
+}
+
+/* The first member of @set after @link; NULL stands before and after all. */
+static inline struct link *link_next(link_set set, const struct link *link)
+{
+	size_t i = link ? (size_t)(link - links) + 1 : 0;
+
+	for (; i < PETAL_SOCKET_LINKS; i = (i | 63) + 1) {
+		uint64_t bits = atomic_load(&set[i / 64]) >> i % 64;
+
+		if (bits)
+			return &links[i + (size_t)__builtin_ctzll(bits)];
+	}
+	return NULL;
+}
+
+extern link_set link_used;
+
+bool link_open(struct slot *slot, int fd, const struct ends *ends, int memfd,
+	       int side);
+void link_copy(struct slot *from, struct slot *to, int fd);
+struct link *link_lock(struct slot *slot);
+void link_forked(void);
+
+/* The caller of these holds the link's lock. */
+void link_unlock(struct link *link);
+void link_read_options(struct link *link);
+bool link_widen(struct link *link);
+bool link_is_ours(struct link *link);
+bool link_stream(struct link *link, struct stream *ret_stream);
+void link_end(struct link *link, int reason);
+bool link_recall(struct link *link, uint64_t ns);
+void link_hand_over(struct link *link, int reason);
+void link_reset(struct link *link, int reason);
+void link_close(struct link *link);
+void link_lose(struct link *link);
+
+/* send.c and receive.c: a program's reads and writes */
+
+struct transfer {
+	int fd;
+	int flags;
+	const struct iovec *vector;
+	size_t count;
+	struct msghdr *message;   /* of recvmsg() and sendmsg() */
+	struct sockaddr *address; /* of recvfrom() and sendto() */
+	socklen_t *address_size;
+	bool is_file_call; /* read(), write() and their vector forms */
+	bool needs_kernel;
+	int file; /* of sendfile(), if @offset is set */
+	off_t *offset;
+	off_t *original; /* the offset that the program gave */
+	ssize_t (*kernel)(const struct transfer *transfer); /* the real call */
+};
+
+/* A place in a vector. */
+struct cursor {
+	const struct iovec *part;
+	size_t offset;
+};
+
+/* Steps over up to *@size bytes, and returns them. The vector has that many. */
+static inline void *cursor_step(struct cursor *at, size_t *size)
+{
+	while (at->offset == at->part->iov_len) {
+		at->part++;
+		at->offset = 0;
+	}
+	*size = LEAST(*size, at->part->iov_len - at->offset);
+	at->offset += *size;
+	return (char *)at->part->iov_base + at->offset - *size;
+}
+
+ssize_t transfer_size(const struct transfer *transfer);
+ssize_t transfer_rest(const struct transfer *transfer, size_t done, int flags,
+		      bool sending);
+ssize_t transfer_send(const struct transfer *transfer);
+ssize_t transfer_receive(const struct transfer *transfer);
+
+enum take_back { BACK_DONE, BACK_FULL, BACK_NEVER };
+
+enum take_back send_take_back(struct link *link);
+void send_flush(struct link *link);
+void send_penalize(struct link *link);
+int receive_queued(struct link *link, int *ret_bytes);
+
+/* gate.c: which rings may receive. The caller holds the link's lock. */
+
+extern link_set gate_hot;
+extern _Atomic int gate_hot_count;
+
+void gate_heat(struct link *link);
+void gate_cool(struct link *link);
+void gate_open(struct link *link);
+uint64_t gate_shut(struct link *link);
+
+/* spin.c: whether a thread spins before it sleeps */
+
+#define SPIN_NS (50 * US)
+
+extern _Atomic bool spin_allowed;
+
+bool spin_wanted(void);
+void spin_ended(bool found);
+bool spin_count(int events);
+
+static inline void spin_pause(void)
+{
+#if defined(__x86_64__)
+	__builtin_ia32_pause();
+#elif defined(__aarch64__)
+	__asm__ volatile("yield");
+#endif
+}
+
+/* wait.c: the steps that epoll, poll and select share */
+
+struct wait {
+	struct watched {
+		struct link *link;
+		struct slot *slot;
+		int index; /* the caller's */
+		bool by_edge;
+		bool ready;
+	} watched[PETAL_SOCKET_GATES];
+	int count;
+	bool instant; /* the time-out is too short for a spin */
+	_Atomic int *sleepers;
+
+	/* The real call: with the program's time-out, or with none. */
+	int (*kernel)(struct wait *wait, bool sleep);
+	/* Adds the ready rings to @found results of the kernel. */
+	int (*merge)(struct wait *wait, int found);
+};
+
+/* Says whether a spin would stretch a time-out too much. NULL means none. */
+static inline bool wait_is_short(const struct timespec *limit)
+{
+	return limit && limit->tv_sec <= 0 &&
+	       limit->tv_nsec < (long)(4 * SPIN_NS);
+}
+
+void wait_add(struct wait *wait, struct slot *slot, int index, bool by_edge);
+void wait_promise(const struct watched *watched);
+int wait_run(struct wait *wait);
+
+/* epoll.c: the program's epoll sets */
+
+struct epoll_event;
+
+void epoll_created(int fd);
+void epoll_hold(uint32_t set, int change);
+bool epoll_sleeps(const struct slot *slot);
+void epoll_changed(int set_fd, int operation, int fd,
+		   const struct epoll_event *event, int error);
+
+/* watchdog.c: the thread that takes back unread bytes */
+
+bool watchdog_watch(struct link *link);
+void watchdog_look(struct link *link);
+void watchdog_rouse(void);
+void watchdog_forked(void);
+
+#endif

@@ -1,0 +1,571 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+
+/*
+ * The reader. It takes the ring's bytes first, because they are older than the
+ * kernel's. It reads from the kernel only behind a shut gate, so no byte can
+ * enter the ring meanwhile.
+ */
+
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <poll.h>
+#include <pthread.h>
+#include <sys/ioctl.h>
+
+#include "rings/socket/private.h"
+
+#define PROBE_NS (10 * US) /* between a spinning reader's looks at the kernel */
+#define ROUNDS 1000        /* more mean that the peer plays with the word */
+
+struct reading {
+	const struct transfer *transfer;
+	struct slot *slot;
+	struct link *link; /* locked; NULL: none */
+	size_t size, done;
+	struct stream stream; /* as it was before the last look at the ring */
+	bool has_spun;
+	bool reopen;  /* the gate was open, or should be */
+	bool is_wait; /* the call counts as a wait of this thread */
+};
+
+/* Forgets a link that the last call has released. */
+static bool has_link(struct reading *r)
+{
+	if (r->link && !r->link->slot) {
+		link_unlock(r->link);
+		r->link = NULL;
+	}
+	return r->link;
+}
+
+static bool has_news(const struct link *link, const struct stream *stream)
+{
+	return stream->state != STATE_ESTABLISHED || !link->counts_reads ||
+	       stream->received != link->consumed;
+}
+
+/* Copies @size bytes at @head to the place after @skip bytes of the vector. */
+static void copy_out(const struct reading *r, uint32_t head, size_t size)
+{
+	struct cursor to = { r->transfer->vector, 0 };
+
+	for (size_t skip = r->done, piece; skip; skip -= piece) {
+		piece = skip;
+		cursor_step(&to, &piece);
+	}
+	for (size_t piece; size; size -= piece, head += (uint32_t)piece) {
+		void *place;
+
+		piece = ring_piece(head, size);
+		place = cursor_step(&to, &piece);
+		memcpy(place, r->link->in_bytes + head % RING_BYTES, piece);
+	}
+}
+
+/* Returns false if the writer or another holder took the bytes first. */
+static bool take(struct reading *r, uint64_t word)
+{
+	struct link *link = r->link;
+	uint32_t head = ring_head(word);
+	uint32_t size = (uint32_t)LEAST(ring_unread(word), r->size - r->done);
+	int flags = r->transfer->flags;
+
+	if (!(flags & MSG_TRUNC))
+		copy_out(r, head, size);
+	if (flags & MSG_PEEK) {
+		/* An ended ring may have a second reader. */
+		word = link->in->word;
+		if (ring_head(word) != head || ring_unread(word) < size)
+			return false;
+		r->done += size;
+		link->promised = true;
+		return true;
+	}
+	for (int i = 0; !atomic_compare_exchange_strong(
+		     &link->in->word, &word,
+		     ring_with(word, head + size, ring_tail(word)));
+	     i++)
+		if (ring_head(word) != head || ring_unread(word) < size ||
+		    i == RING_TRIES)
+			return false;
+
+	r->done += size;
+	POKE(link->promised, false);
+	if (ring_unread(word) == size)
+		POKE(link->edge, 0);
+	COUNT(r->slot, ring_reads, 1);
+	COUNT(r->slot, ring_received, size);
+	return true;
+}
+
+/* Says whether an unseen read has taken newer bytes than the ring's. */
+static bool is_overtaken(const struct reading *r, uint64_t word)
+{
+	struct link *link = r->link;
+	uint64_t base = link->in->base;
+
+	return r->stream.received > base &&
+	       r->stream.received - base > (uint64_t)kernel_queued(link->fd) &&
+	       link->in->word == word;
+}
+
+static bool is_on_its_way(const struct link *link, const struct stream *stream)
+{
+	uint64_t word = link->in->word;
+
+	return word & (RING_TAKING | RING_TAKEN) && link->patience &&
+	       stream->state <= STATE_FIN_WAIT2 &&
+	       stream->received < link->in->taken_base + ring_span(word);
+}
+
+/*
+ * Waits for bytes that the writer is taking back. Their write has returned, and
+ * a wait may have reported them, so a read must not miss them. With @all false,
+ * any byte in the kernel ends the wait. A stopped or faulty peer can use up
+ * only the link's patience.
+ */
+static void await_take_back(struct link *link, struct stream *stream, bool all)
+{
+	uint64_t start = 0, waited = 0;
+
+	while (is_on_its_way(link, stream)) {
+		bool has_some = kernel_queued(link->fd);
+
+		/* The rest may not fit before the program reads. */
+		if (has_some && (!all || waited > 20 * MS))
+			return;
+		start = start ? start : kernel_now();
+		kernel_set_option(link->fd, IPPROTO_TCP, TCP_QUICKACK, 2);
+		kernel_poll(has_some ? -1 : link->fd, POLLIN,
+			    has_some ? 50 * US : MS);
+		waited = kernel_now() - start;
+		if (!link_stream(link, stream))
+			return;
+		if (waited >= link->patience) {
+			link->patience = 0;
+			link_end(link, PETAL_SOCKET_PEER_LEFT);
+			return;
+		}
+	}
+	if (waited > 20 * MS)
+		link->patience -= waited / 2;
+}
+
+/* A writer that died in a take-back has left the rest of its bytes in the ring. */
+static bool revive(struct link *link, const struct stream *stream,
+		   bool was_reset)
+{
+	uint64_t word = link->in->word, base = link->in->taken_base;
+	uint64_t received = stream->received + (was_reset && stream->received);
+
+	if (!(word & RING_TAKING) || received < base ||
+	    received - base >= ring_span(word))
+		return false;
+	atomic_store(&link->in->base, received);
+	return atomic_compare_exchange_strong(
+		&link->in->word, &word,
+		ring_with(word, ring_head(word) + (uint32_t)(received - base),
+			  ring_tail(word)) |
+			RING_ENDED);
+}
+
+/*
+ * An unseen write may slip between the guard and the send of a take-back. The
+ * ring still has the taken bytes, so the reader can compare.
+ */
+static bool is_reordered(const struct reading *r, size_t size)
+{
+	struct link *link = r->link;
+	uint64_t word = link->in->word;
+	uint64_t into = link->consumed - link->in->taken_base;
+	struct cursor at = { r->transfer->vector, 0 };
+	uint32_t head = ring_head(word) + (uint32_t)into;
+	size_t left, piece;
+	struct stream stream;
+
+	if (!(word & (RING_TAKING | RING_TAKEN)) || into >= ring_span(word) ||
+	    !link->counts_reads || r->done || r->slot->readers != 1 ||
+	    r->transfer->flags & MSG_TRUNC)
+		return false;
+	for (left = LEAST(size, ring_span(word) - into); left; left -= piece) {
+		const void *got;
+
+		piece = ring_piece(head, left);
+		got = cursor_step(&at, &piece);
+		if (memcmp(got, link->in_bytes + head % RING_BYTES, piece) != 0)
+			break;
+		head += (uint32_t)piece;
+	}
+	if (!left)
+		return false;
+	/* After an unseen read, our count points at the wrong bytes. */
+	left = (size_t)kernel_queued(link->fd);
+	return link_stream(link, &stream) && stream.state <= STATE_FIN_WAIT2 &&
+	       stream.received - left == link->consumed + size;
+}
+
+/* Notes @got bytes from the kernel. Returns false if they must not be used. */
+static bool note(struct reading *r, size_t got)
+{
+	struct link *link = r->link;
+
+	if (is_reordered(r, got)) {
+		link_reset(link, PETAL_SOCKET_HOLE);
+		return false;
+	}
+	if (!link->slot)
+		return true;
+	link->consumed += got;
+	link->owes_ack = true;
+	POKE(link->promised, false);
+	POKE(link->edge, 0);
+	if (link->counts_reads)
+		atomic_store(&link->in->consumed, link->consumed);
+	return true;
+}
+
+/*
+ * Makes the program's own call, or goes on after the ring's bytes. The caller
+ * has counted this thread among the slot's readers, and holds no lock. Returns
+ * with the link locked, if there is one.
+ */
+static ssize_t by_kernel(struct reading *r)
+{
+	const struct transfer *transfer = r->transfer;
+	uint32_t life = PEEK(r->slot->life);
+	int flags = transfer->flags;
+	ssize_t got;
+
+	if (!r->done)
+		got = transfer->kernel(transfer);
+	else
+		got = transfer_rest(transfer, r->done,
+				    flags & MSG_WAITALL ? flags
+							: flags | MSG_DONTWAIT,
+				    false);
+	r->link = NULL;
+	if (life != PEEK(r->slot->life))
+		return got;
+	r->link = link_lock(r->slot);
+	if (got > 0 && !(flags & MSG_PEEK)) {
+		COUNT(r->slot, tcp_received, got);
+		if (r->link && !note(r, (size_t)got)) {
+			errno = ECONNRESET;
+			got = -1;
+		}
+	}
+	r->slot->readers--;
+	return got;
+}
+
+/* Spins without the lock until the ring or the kernel has something. */
+static void spin(struct reading *r)
+{
+	struct link *link = r->link;
+	struct ring *ring = link->in;
+	uint64_t start = kernel_now(), now = start, probe = start + PROBE_NS;
+	struct pollfd one = { .fd = link->fd, .events = POLLIN };
+	struct timespec zero = { 0 };
+	bool found = false, in_kernel = false;
+
+	link_unlock(link);
+	while (!found && now - start < SPIN_NS) {
+		uint64_t word = ring->word;
+
+		found = ring_held(word) ||
+			(word & (RING_OPEN | RING_ENDED)) != RING_OPEN;
+		if (!found && now >= probe) {
+			found = in_kernel = KERNEL(ppoll, &one, 1, &zero);
+			probe = now + PROBE_NS;
+		}
+		spin_pause();
+		now = kernel_now();
+	}
+	spin_ended(found && now - start < 2 * SPIN_NS);
+	r->link = link_lock(r->slot);
+	if (r->link && in_kernel)
+		link_stream(r->link, &r->stream);
+}
+
+static bool would_block(struct reading *r)
+{
+	if (r->transfer->flags & MSG_DONTWAIT)
+		return false;
+	r->link->nonblocking = KERNEL(fcntl, r->link->fd, F_GETFL) & O_NONBLOCK;
+	return !r->link->nonblocking;
+}
+
+/* A blocking read is a seen wait. The guess saves other reads a system call. */
+static bool may_be_wait(struct reading *r)
+{
+	struct link *link = r->link;
+
+	if (r->transfer->flags & MSG_DONTWAIT)
+		return false;
+	if (link->guesses++ % 256 == 0)
+		would_block(r);
+	return !link->nonblocking;
+}
+
+enum next { NEXT_RETURN, NEXT_KERNEL, NEXT_AGAIN, NEXT_EMPTY };
+
+static enum next from_ring(struct reading *r, uint64_t word)
+{
+	struct link *link = r->link;
+	int flags = r->transfer->flags;
+
+	if (ring_span(word) > RING_BYTES) {
+		link_reset(link, PETAL_SOCKET_FAULTY);
+		return NEXT_KERNEL;
+	}
+	if (is_overtaken(r, word)) {
+		link_reset(link, PETAL_SOCKET_HOLE);
+		return NEXT_KERNEL;
+	}
+	/* A peek cannot wait in two places. */
+	if (flags & MSG_PEEK && flags & MSG_WAITALL && !r->has_spun &&
+	    ring_unread(word) < r->size && would_block(r)) {
+		r->has_spun = true;
+		link_end(link, PETAL_SOCKET_OPTION);
+		link_recall(link, 500 * MS);
+		return NEXT_AGAIN;
+	}
+	if (!take(r, word))
+		return NEXT_AGAIN;
+	if (r->done == r->size)
+		return NEXT_RETURN;
+	if (flags & MSG_PEEK) {
+		if (r->stream.received > link->in->base)
+			r->done += (size_t)transfer_rest(r->transfer, r->done,
+							 flags | MSG_DONTWAIT,
+							 false);
+		return NEXT_RETURN;
+	}
+	/* Edge-triggered programs take a short read for an empty socket. */
+	return flags & MSG_WAITALL || r->stream.received > link->in->base
+		       ? NEXT_AGAIN
+		       : NEXT_RETURN;
+}
+
+/* Decides what a read does while the ring is empty. */
+static enum next without_ring(struct reading *r, uint64_t word)
+{
+	struct link *link = r->link;
+
+	if (r->done && !(r->transfer->flags & MSG_WAITALL))
+		return NEXT_KERNEL;
+	if (is_on_its_way(link, &r->stream)) {
+		await_take_back(link, &r->stream, true);
+		return NEXT_KERNEL;
+	}
+	if ((word & (RING_OPEN | RING_ENDED)) != RING_OPEN ||
+	    has_news(link, &r->stream))
+		return NEXT_KERNEL;
+	if (!would_block(r))
+		return r->done ? NEXT_RETURN : NEXT_EMPTY;
+	if (r->has_spun || !spin_wanted())
+		return NEXT_KERNEL;
+	r->has_spun = true;
+	spin(r);
+	return NEXT_AGAIN;
+}
+
+/* Says whether only the kernel can have bytes, and no check is needed. */
+static bool is_plain(const struct link *link, uint64_t word)
+{
+	if (word & RING_OPEN || ring_held(word))
+		return false;
+	return !(word & RING_TAKEN) ||
+	       (link->counts_reads &&
+		link->consumed >= link->in->taken_base + ring_span(word));
+}
+
+/* Reads the ring. For NEXT_KERNEL, the gate is shut and the ring is empty. */
+static enum next look(struct reading *r)
+{
+	if (!has_link(r) || is_plain(r->link, r->link->in->word) ||
+	    !link_stream(r->link, &r->stream))
+		return NEXT_KERNEL;
+
+	for (int round = 0; has_link(r); round++) {
+		uint64_t word = r->link->in->word;
+		enum next next;
+
+		if (round > ROUNDS + (long)r->done) {
+			link_reset(r->link, PETAL_SOCKET_FAULTY);
+			break;
+		}
+		next = ring_unread(word) ? from_ring(r, word)
+					 : without_ring(r, word);
+		if (next == NEXT_KERNEL && has_link(r)) {
+			r->reopen |= !r->is_wait && word & RING_OPEN;
+			/* The writer may have come just before the gate was shut. */
+			if (ring_unread(gate_shut(r->link)) ||
+			    (r->link->in->word ^ word) &
+				    (RING_TAKING | RING_TAKEN))
+				continue;
+		}
+		if (next != NEXT_AGAIN)
+			return next;
+	}
+	return NEXT_KERNEL;
+}
+
+/* Fills in what the kernel tells beside the bytes. */
+static void describe(const struct reading *r)
+{
+	struct msghdr *message = r->transfer->message;
+	struct cmsghdr *head;
+	int left;
+
+	if (r->transfer->address && r->transfer->address_size)
+		*r->transfer->address_size = 0;
+	if (!message)
+		return;
+	head = r->link && r->link->says_inq && message->msg_control &&
+			       message->msg_controllen >= CMSG_LEN(sizeof(left))
+		       ? message->msg_control
+		       : NULL;
+	if (message->msg_name)
+		message->msg_namelen = 0;
+	message->msg_flags = r->transfer->flags & MSG_CMSG_CLOEXEC;
+	message->msg_controllen =
+		head ? LEAST(message->msg_controllen, CMSG_SPACE(sizeof(left)))
+		     : 0;
+	if (!head)
+		return;
+	left = (int)ring_held(r->link->in->word);
+	if (has_news(r->link, &r->stream))
+		left += kernel_queued(r->link->fd);
+	if (!left && r->stream.state > STATE_FIN_WAIT2)
+		left = 1;
+	*head = (struct cmsghdr){ CMSG_LEN(sizeof(left)), IPPROTO_TCP,
+				  TCP_CM_INQ };
+	memcpy(CMSG_DATA(head), &left, sizeof(left));
+}
+
+/* Runs after the kernel had no bytes. Returns true if the ring has some now. */
+static bool after_nothing(struct reading *r, ssize_t got)
+{
+	struct link *link = r->link;
+	int error = got < 0 ? errno : 0;
+
+	/* The kernel had counted bytes that it does not have. */
+	if (error == EAGAIN && link->counts_reads && !r->slot->readers &&
+	    r->stream.received > link->consumed)
+		link_end(link, PETAL_SOCKET_UNSEEN);
+	if (!link->slot || (error && error != ECONNRESET))
+		return false;
+	link->promised = false;
+	return r->size && link->in->word & RING_TAKING &&
+	       link_stream(link, &r->stream) &&
+	       r->stream.state > STATE_FIN_WAIT2 &&
+	       revive(link, &r->stream, error);
+}
+
+static ssize_t by_link(struct reading *r)
+{
+	bool from_kernel = false;
+	ssize_t got = 0;
+	enum next next;
+
+	if (r->link && r->link->heir)
+		link_end(r->link, 0);
+	r->is_wait = r->link && may_be_wait(r);
+	while ((next = look(r)) == NEXT_KERNEL) {
+		r->slot->readers++;
+		if (r->link)
+			link_unlock(r->link);
+		got = by_kernel(r);
+		from_kernel = !r->done;
+		if (got > 0)
+			r->done += (size_t)got;
+		if (got > 0 || !has_link(r) || !after_nothing(r, got))
+			break;
+		from_kernel = false;
+	}
+	if (next == NEXT_EMPTY) {
+		errno = EAGAIN;
+		got = -1;
+	} else if (!from_kernel) {
+		describe(r);
+	}
+
+	if (has_link(r)) {
+		if (r->done)
+			gate_heat(r->link);
+		if (r->is_wait && r->done)
+			r->reopen |= spin_count(1);
+		if (r->is_wait && !r->has_spun && !r->reopen)
+			spin_wanted();
+		if (r->reopen || process.force)
+			gate_open(r->link);
+		link_unlock(r->link);
+	}
+	return r->done ? (ssize_t)r->done : got;
+}
+
+ssize_t transfer_receive(const struct transfer *transfer)
+{
+	struct reading r = { transfer, slot_for_io(transfer->fd),
+			     NULL,     0,
+			     0,        { 0 },
+			     false,    false,
+			     false };
+	ssize_t got;
+
+	if (!r.slot || transfer->flags & (MSG_OOB | MSG_ERRQUEUE))
+		return transfer->kernel(transfer);
+	if (PEEK(r.slot->link)) {
+		got = transfer_size(transfer);
+		if (!got && transfer->is_file_call)
+			return transfer->kernel(transfer);
+		if (got < 0) {
+			/* The kernel says what is wrong, but may fill a part first. */
+			slot_hand_over(transfer->fd, PETAL_SOCKET_OPTION);
+			return transfer->kernel(transfer);
+		}
+		pthread_testcancel();
+		r.size = (size_t)got;
+		r.link = link_lock(r.slot);
+		got = by_link(&r);
+	} else {
+		/* A link that another thread makes now sees this count. */
+		r.slot->readers++;
+		if (r.slot->link) {
+			r.slot->readers--;
+			return transfer_receive(transfer);
+		}
+		got = by_kernel(&r);
+		if (r.link)
+			link_unlock(r.link);
+	}
+	if (got > 0 && !(transfer->flags & MSG_PEEK))
+		slot_moved(r.slot, transfer->fd, (size_t)got);
+	return got;
+}
+
+/* Answers FIONREAD. Returns 0, or -1 if the kernel should answer. */
+int receive_queued(struct link *link, int *ret_bytes)
+{
+	struct stream stream;
+
+	for (int round = 0; round < ROUNDS && link->slot; round++) {
+		uint64_t word = link->in->word;
+		int bytes;
+
+		if (is_plain(link, word) || !link_stream(link, &stream))
+			break;
+		await_take_back(link, &stream, true);
+		bytes = kernel_queued(link->fd);
+		if (!link->slot || ring_span(word) > RING_BYTES)
+			break;
+		if (link->in->word != word && round < 3)
+			continue;
+		if ((link->in->word ^ word) & (RING_TAKING | RING_TAKEN))
+			continue;
+		*ret_bytes = bytes + (int)ring_unread(word);
+		return 0;
+	}
+	return -1;
+}

@@ -1,0 +1,204 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+
+/*
+ * The table of descriptors. A descriptor is examined only after many calls. So
+ * files and short connections cost no system call, and an inherited socket is
+ * treated like a new one.
+ */
+
+#include <sys/mman.h>
+
+#include "rings/socket/private.h"
+
+#define CHUNK_BYTES (SLOT_CHUNK * sizeof(struct slot))
+#define BYTES_PER_CALL 16384
+
+struct slot *_Atomic slot_chunks[SLOT_CHUNKS];
+
+struct slot *slot_make(int fd)
+{
+	struct slot *slot = slot_find(fd), *none = NULL, *chunk;
+
+	if (slot || (unsigned)fd >= SLOT_CHUNK * SLOT_CHUNKS)
+		return slot;
+	chunk = kernel_map(NULL, CHUNK_BYTES, -1);
+	if (chunk && !atomic_compare_exchange_strong(
+			     &slot_chunks[fd / SLOT_CHUNK], &none, chunk))
+		KERNEL(munmap, chunk, CHUNK_BYTES);
+	return slot_find(fd);
+}
+
+/* Returns NULL if a read or write of @fd is no business of ours. */
+struct slot *slot_for_io(int fd)
+{
+	struct slot *slot = process_ready() ? slot_make(fd) : NULL;
+
+	if (!slot || PEEK(slot->kind) == SLOT_OTHER)
+		return NULL;
+	if (process.force && PEEK(slot->kind) != SLOT_SETTLED)
+		meet_step(slot, fd);
+	return slot;
+}
+
+/* Counts a call that moved bytes. Threads may lose a count, which only delays. */
+void slot_moved(struct slot *slot, int fd, size_t bytes)
+{
+	uint32_t before = PEEK(slot->calls);
+	uint32_t calls = before + 1 + (uint32_t)(bytes / BYTES_PER_CALL);
+	int kind = PEEK(slot->kind);
+
+	if (kind != SLOT_SETTLED) {
+		POKE(slot->calls, calls);
+		if (kind == SLOT_YOUNG ? calls >= PETAL_SOCKET_MEET_CALLS ||
+						 board_is_common
+				       : calls >= PEEK(slot->due))
+			meet_step(slot, fd);
+	}
+	COUNT(slot, calls, 1);
+}
+
+static void stop(int fd, int reason, void (*end)(struct link *, int))
+{
+	struct slot *slot;
+	struct link *link;
+
+	if (!process_ready() || !(slot = slot_make(fd)))
+		return;
+	/* A child of vfork() may have given the number to another file. */
+	if (PEEK(slot->barred) || !process_borrowed()) {
+		lock_take(&process.lock);
+		atomic_store(&slot->barred, (uint8_t)reason);
+		if (slot->kind == SLOT_MEETING) {
+			meet_withdraw(slot);
+			board_reason(slot, reason);
+			slot->kind = SLOT_SETTLED;
+		}
+		lock_drop(&process.lock);
+	}
+	link = link_lock(slot);
+	if (!link)
+		return;
+	if (link_is_ours(link))
+		end(link, reason);
+	link_unlock(link);
+}
+
+/* Keeps a connection on TCP. Seen reads still drain its ring. */
+void slot_bar(int fd, int reason)
+{
+	stop(fd, reason, link_end);
+}
+
+/* Keeps a connection on TCP, and empties its rings for an unseen user. */
+void slot_hand_over(int fd, int reason)
+{
+	stop(fd, reason, link_hand_over);
+}
+
+static void clear(struct slot *slot, void (*end)(struct link *))
+{
+	struct link *link;
+
+	if (slot->kind > SLOT_OTHER) {
+		lock_take(&process.lock);
+		meet_withdraw(slot);
+		slot->kind = SLOT_OTHER;
+		lock_drop(&process.lock);
+	}
+	link = link_lock(slot);
+	if (link) {
+		end(link);
+		link_unlock(link);
+	}
+	board_remove(slot);
+	if (PEEK(slot->is_set))
+		epoll_hold(atomic_exchange(&slot->is_set, 0), -1);
+	POKE(slot->life, PEEK(slot->life) + 1);
+	POKE(slot->epoll_set, 0);
+	POKE(slot->epoll_events, 0);
+	POKE(slot->calls, 0);
+	POKE(slot->due, 0);
+	POKE(slot->readers, 0);
+	POKE(slot->writers, 0);
+	POKE(slot->barred, 0);
+	atomic_store(&slot->kind, SLOT_YOUNG);
+}
+
+/* Runs before the program closes @fd. */
+void slot_close(int fd)
+{
+	struct slot *slot = process_ready() ? slot_find(fd) : NULL;
+	bool matters;
+
+	if (!slot)
+		return;
+	/* A child of vfork() must not clear its parent's slot. */
+	matters = PEEK(slot->kind) > SLOT_OTHER || PEEK(slot->epoll_set) ||
+		  PEEK(slot->is_set) || PEEK(slot->barred) ||
+		  PEEK(slot->readers) || PEEK(slot->writers);
+	if (!matters || !process_borrowed())
+		clear(slot, link_close);
+}
+
+void slot_close_range(unsigned first, unsigned last)
+{
+	if (!process_ready() || process_borrowed())
+		return;
+	last = LEAST(last, SLOT_CHUNK * SLOT_CHUNKS - 1);
+	for (unsigned fd = first; fd <= last; fd++) {
+		struct slot *slot = slot_find((int)fd);
+
+		if (slot)
+			clear(slot, link_close);
+		else
+			fd |= SLOT_CHUNK - 1;
+	}
+}
+
+/* Runs when the kernel has handed out @fd. Its last close may have been unseen. */
+void slot_opened(int fd)
+{
+	struct slot *slot = process_ready() ? slot_find(fd) : NULL;
+
+	if (slot && (PEEK(slot->kind) <= SLOT_OTHER || !process_borrowed()))
+		clear(slot, link_lose);
+}
+
+/* Runs after dup(). The copy can drain what the ring of @fd still holds. */
+void slot_copied(int fd, int copy)
+{
+	struct slot *from, *to;
+
+	if (!process_ready() || process_borrowed())
+		return;
+	from = slot_make(fd);
+	to = slot_make(copy);
+	if (!from || !to)
+		return;
+	clear(to, link_lose);
+	to->barred = PETAL_SOCKET_SHARED;
+	to->is_set = from->is_set;
+	if (to->is_set)
+		epoll_hold(to->is_set, 1);
+	link_copy(from, to, copy);
+}
+
+/* Rows, meetings and sleeping threads belong to the parent. */
+void slot_forked(void)
+{
+	for (int i = 0; i < SLOT_CHUNKS; i++) {
+		struct slot *chunk = PEEK(slot_chunks[i]);
+
+		for (int j = 0; chunk && j < SLOT_CHUNK; j++) {
+			struct slot *slot = &chunk[j];
+
+			if (slot->kind <= SLOT_OTHER && !slot->readers &&
+			    !slot->writers)
+				continue;
+			slot->row = NULL;
+			slot->readers = slot->writers = 0;
+			slot->calls = slot->due = 0;
+			slot->kind = slot->link ? SLOT_SETTLED : SLOT_YOUNG;
+		}
+	}
+}

@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+
+/*
+ * A wait for several descriptors: look, spin, shut the gates, and sleep.
+ *
+ * The sleep is the program's own call, so signals, time-outs and cancellation
+ * stay the kernel's. A wait that misses a ring's bytes is only late, because
+ * the writer's watchdog sends them through the kernel.
+ */
+
+#include "rings/socket/private.h"
+
+#define PROBE_NS (3 * US) /* between two looks at the kernel in a spin */
+#define IDLE_WAITS 4096   /* without a read, before a link cools */
+
+/* Adds a descriptor from which the program wants to read. */
+void wait_add(struct wait *wait, struct slot *slot, int index, bool by_edge)
+{
+	struct link *link = slot->link;
+
+	if (link && wait->count < PETAL_SOCKET_GATES && link_in(gate_hot, link))
+		wait->watched[wait->count++] =
+			(struct watched){ link, slot, index, by_edge, false };
+}
+
+/* Notes that the program is told of the ring's bytes. */
+void wait_promise(const struct watched *watched)
+{
+	struct link *link = watched->link;
+
+	POKE(link->promised, true);
+	if (watched->by_edge)
+		POKE(link->edge, ring_tail(link->in->word) + 1);
+}
+
+static bool is_ready(const struct watched *watched)
+{
+	struct link *link = watched->link;
+	uint64_t word = link->in->word;
+
+	if (!ring_held(word) || link->slot != watched->slot)
+		return false;
+	if (word & RING_TAKING && !PEEK(link->patience))
+		return false;
+	return !watched->by_edge || PEEK(link->edge) != ring_tail(word) + 1;
+}
+
+/*
+ * Marks the rings that have bytes. Bytes from before the wait need @check,
+ * because the program may have closed their descriptor unseen since.
+ */
+static bool look(struct wait *wait, bool check)
+{
+	bool any = false;
+
+	for (int i = 0; i < wait->count; i++) {
+		struct watched *watched = &wait->watched[i];
+		struct link *link;
+
+		watched->ready = is_ready(watched);
+		if (watched->ready && check) {
+			link = link_lock(watched->slot);
+			watched->ready = link && link_is_ours(link);
+			if (link)
+				link_unlock(link);
+		}
+		any |= watched->ready;
+	}
+	return any;
+}
+
+/* Returns whether any gate is open. */
+static bool count_idle(struct wait *wait)
+{
+	bool any = false;
+
+	for (int i = 0; i < wait->count; i++) {
+		struct link *link = wait->watched[i].link;
+		uint32_t idle = PEEK(link->idle) + 1;
+
+		POKE(link->idle, idle);
+		if (idle > IDLE_WAITS && !process.force &&
+		    (link = link_lock(wait->watched[i].slot))) {
+			if (!link->heir && !ring_held(gate_shut(link)))
+				gate_cool(link);
+			link_unlock(link);
+		}
+		any |= !!(wait->watched[i].link->in->word & RING_OPEN);
+	}
+	return any;
+}
+
+static void move_gates(struct wait *wait, bool open)
+{
+	for (int i = 0; i < wait->count; i++) {
+		struct link *link = wait->watched[i].link;
+
+		if (!!(link->in->word & RING_OPEN) == open ||
+		    !(link = link_lock(wait->watched[i].slot)))
+			continue;
+		if (open)
+			gate_open(link);
+		else
+			gate_shut(link);
+		link_unlock(link);
+	}
+}
+
+static int ask(struct wait *wait)
+{
+	int found = wait->kernel(wait, false);
+
+	return found < 0 ? found : wait->merge(wait, found);
+}
+
+static int spin(struct wait *wait)
+{
+	uint64_t start = kernel_now(), now = start, probe = start + PROBE_NS;
+	int found = 0;
+
+	while (!found && now - start < SPIN_NS) {
+		if (look(wait, false)) {
+			/* The kernel had nothing a moment ago, unless we were preempted. */
+			found = now > probe + PROBE_NS ? ask(wait)
+						       : wait->merge(wait, 0);
+		} else if (now >= probe) {
+			found = ask(wait);
+			probe = now + PROBE_NS;
+		} else {
+			spin_pause();
+		}
+		now = kernel_now();
+	}
+	spin_ended(found && now - start < 2 * SPIN_NS);
+	return found;
+}
+
+static int doze(struct wait *wait)
+{
+	int found = 0;
+
+	if (wait->sleepers)
+		++*wait->sleepers;
+	move_gates(wait, false);
+	if (look(wait, false))
+		found = ask(wait);
+	if (!found)
+		found = wait->kernel(wait, true);
+	if (wait->sleepers)
+		--*wait->sleepers;
+	return found;
+}
+
+int wait_run(struct wait *wait)
+{
+	bool is_open = count_idle(wait), ready = look(wait, true);
+	bool spins = !ready && !wait->instant && wait->count && spin_wanted();
+	int found = 0;
+
+	if (spins || process.force)
+		move_gates(wait, true);
+	if (ready || spins || (is_open && !wait->instant))
+		found = ask(wait);
+	if (!found && spins)
+		found = spin(wait);
+	if (!found && wait->instant && !ready)
+		return wait->kernel(wait, true);
+	if (!found)
+		found = doze(wait);
+	if (found > 0 && wait->count && spin_count(found))
+		move_gates(wait, true);
+	return found;
+}
