@@ -109,35 +109,33 @@ static bool is_overtaken(const struct reading *r, uint64_t word)
 	       link->in->word == word;
 }
 
-static bool is_on_its_way(const struct link *link, const struct stream *stream)
+/* Returns the bytes of a take-back that have not arrived yet. */
+static uint32_t on_their_way(const struct link *link, uint64_t word,
+			     const struct stream *stream)
 {
-	uint64_t word = link->in->word;
+	uint64_t missing =
+		link->in->taken_base + ring_span(word) - stream->received;
 
-	return word & (RING_TAKING | RING_TAKEN) && link->patience &&
-	       stream->state <= STATE_FIN_WAIT2 &&
-	       stream->received < link->in->taken_base + ring_span(word);
+	if (!(word & (RING_TAKING | RING_TAKEN)) || !link->patience ||
+	    stream->state > STATE_FIN_WAIT2 || missing > RING_BYTES)
+		return 0;
+	return (uint32_t)missing;
 }
 
 /*
  * Waits for bytes that the writer is taking back. Their write has returned, and
- * a wait may have reported them, so a read must not miss them. With @all false,
- * any byte in the kernel ends the wait. A stopped or faulty peer can use up
- * only the link's patience.
+ * a wait may have reported them, so a read must not miss them. A stopped or
+ * faulty peer can use up only the link's patience.
  */
-static void await_take_back(struct link *link, struct stream *stream, bool all)
+static void await_take_back(struct link *link, struct stream *stream)
 {
-	uint64_t start = 0, waited = 0;
+	uint64_t start = kernel_now(), waited = 0;
 
-	while (is_on_its_way(link, stream)) {
-		bool has_some = kernel_queued(link->fd);
-
-		/* The rest may not fit before the program reads. */
-		if (has_some && (!all || waited > 20 * MS))
-			return;
-		start = start ? start : kernel_now();
+	while (on_their_way(link, link->in->word, stream) &&
+	       !kernel_queued(link->fd)) {
+		/* Nagle's rule may hold them for our ACK. */
 		kernel_set_option(link->fd, IPPROTO_TCP, TCP_QUICKACK, 2);
-		kernel_poll(has_some ? -1 : link->fd, POLLIN,
-			    has_some ? 50 * US : MS);
+		kernel_poll(link->fd, POLLIN, MS);
 		waited = kernel_now() - start;
 		if (!link_stream(link, stream))
 			return;
@@ -147,8 +145,8 @@ static void await_take_back(struct link *link, struct stream *stream, bool all)
 			return;
 		}
 	}
-	if (waited > 20 * MS)
-		link->patience -= waited / 2;
+	if (waited > 10 * MS)
+		link->patience -= waited;
 }
 
 /* A writer that died in a take-back has left the rest of its bytes in the ring. */
@@ -354,8 +352,8 @@ static enum next without_ring(struct reading *r, uint64_t word)
 
 	if (r->done && !(r->transfer->flags & MSG_WAITALL))
 		return NEXT_KERNEL;
-	if (is_on_its_way(link, &r->stream)) {
-		await_take_back(link, &r->stream, true);
+	if (on_their_way(link, word, &r->stream)) {
+		await_take_back(link, &r->stream);
 		return NEXT_KERNEL;
 	}
 	if ((word & (RING_OPEN | RING_ENDED)) != RING_OPEN ||
@@ -548,23 +546,25 @@ ssize_t transfer_receive(const struct transfer *transfer)
 /* Answers FIONREAD. Returns 0, or -1 if the kernel should answer. */
 int receive_queued(struct link *link, int *ret_bytes)
 {
-	struct stream stream;
+	struct stream before, after;
 
-	for (int round = 0; round < ROUNDS && link->slot; round++) {
+	for (int round = 0; round < ROUNDS; round++) {
 		uint64_t word = link->in->word;
 		int bytes;
 
-		if (is_plain(link, word) || !link_stream(link, &stream))
+		if (is_plain(link, word) || ring_span(word) > RING_BYTES ||
+		    !link_stream(link, &before))
 			break;
-		await_take_back(link, &stream, true);
-		bytes = kernel_queued(link->fd);
-		if (!link->slot || ring_span(word) > RING_BYTES)
+		bytes = has_news(link, &before) ? kernel_queued(link->fd) : 0;
+		after = before;
+		if (bytes && !link_stream(link, &after))
 			break;
-		if (link->in->word != word && round < 3)
+		/* A take-back must count once, wherever its bytes are. */
+		if (after.received != before.received ||
+		    (link->in->word ^ word) & (RING_TAKING | RING_TAKEN))
 			continue;
-		if ((link->in->word ^ word) & (RING_TAKING | RING_TAKEN))
-			continue;
-		*ret_bytes = bytes + (int)ring_unread(word);
+		*ret_bytes = bytes + (int)(ring_unread(word) +
+					   on_their_way(link, word, &after));
 		return 0;
 	}
 	return -1;

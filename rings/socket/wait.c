@@ -40,7 +40,10 @@ static bool is_ready(const struct watched *watched)
 
 	if (!ring_held(word) || link->slot != watched->slot)
 		return false;
-	if (word & RING_TAKING && !PEEK(link->patience))
+	/* The program may have read the bytes of a take-back before it ends. */
+	if (word & RING_TAKING &&
+	    (!PEEK(link->patience) || link->heir ||
+	     link->in->consumed >= link->in->taken_base + ring_span(word)))
 		return false;
 	return !watched->by_edge || PEEK(link->edge) != ring_tail(word) + 1;
 }
