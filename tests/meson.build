@@ -745,11 +745,13 @@ if with_tests
   if with_fabric and sanitize == 'none'
     test('exec', find_program('apart'),
       args: [files('system/exec.sh'), petal],
+      depends: libpetalith_socket,
       suite: 'system',
       timeout: patience * 240)
     if with_bench
       test('exec-bench', find_program('apart'),
         args: [files('system/exec_bench.sh'), bench_exec],
+        depends: [petal, libpetalith_socket],
         suite: 'long',
         timeout: patience * 300)
     endif
