@@ -918,5 +918,6 @@ int cli_top(int argc, char **argv)
 		_exit(0);
 	return top.is_once &&
 	       (json_object_get(top.glance, "fault") != NULL ||
-		top.is_node_down || !cli_view_is_healthy(top.picture));
+		top.is_node_down ||
+		(!top.hides_channels && !cli_view_is_healthy(top.picture)));
 }

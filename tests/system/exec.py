@@ -193,6 +193,7 @@ def shows_connections():
     # This host has no node and no channel.
     shown = subprocess.run([PETAL, "top", "--once"], capture_output=True, text=True, check=False)
     assert len(re.findall(line, shown.stdout, re.M)) == 1, shown
+    assert re.search(line, run("top", "--connections", "--once").stdout, re.M)
     said = pair.finish()
     assert re.search(line, said, re.M) and said.count("\n") == 2, said
 
