@@ -521,6 +521,7 @@ proofs = {
   'faults': 300,
   'order': 900,
   'router': 120,
+  'socket': 600,
 }
 
 # These build what they prove, each in its own ways, and need no petal.
@@ -544,14 +545,14 @@ proof_turn = {'mutants': {'priority': 5}, 'kill': alone + {'priority': 2}}
 foreach priority, names : {
   '4': ['crash', 'hostile', 'interleave', 'lease', 'order'],
   '3': ['corrupt', 'disk', 'model', 'replay', 'sim', 'stream'],
-  '1': ['consistency', 'demo', 'faults', 'nodes', 'pipeline'],
+  '1': ['consistency', 'demo', 'faults', 'nodes', 'pipeline', 'socket'],
 }
   foreach name : names
     proof_turn += {name: {'priority': priority.to_int()}}
   endforeach
 endforeach
 # These would share the ports of the loopback interface.
-proofs_apart = ['demo', 'faults', 'pipeline']
+proofs_apart = ['demo', 'faults', 'pipeline', 'socket']
 
 # A subproject's tests are not those of the project that uses it.
 tests = get_option('tests').disable_auto_if(meson.is_subproject())
@@ -945,6 +946,7 @@ endif
 
 if with_tests
   subdir('proofs/explore')
+  subdir('proofs/socket')
 endif
 
 if with_tests
@@ -1163,10 +1165,11 @@ if with_tests and with_fabric
 
   traffic = [petal_router, executable('router-traffic', 'proofs/router/traffic.c',
     dependencies: libpetalith_dep)]
+  proof_uses = {'faults': slow_disk, 'router': traffic, 'socket': [socket_pair, libpetalith_socket]}
   foreach name, seconds : proofs
     test(name + '-proof', find_program(name in proofs_apart ? 'apart' : 'prove' / name),
       args: [name in proofs_apart ? files('prove' / name) : [], '--quick', '--petal', petal],
-      depends: [petald, name == 'faults' ? slow_disk : [], name == 'router' ? traffic : []],
+      depends: [petald, proof_uses.get(name, [])],
       suite: 'prove',
       kwargs: proof_turn.get(name, alone),
       timeout: patience * seconds)
