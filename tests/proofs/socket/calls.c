@@ -500,7 +500,9 @@ void read_piece(struct end *end, size_t size, bool unseen)
 		end->own->call = reads[call];
 		got = read_once(end, call, size);
 		check_bytes(end, got, size);
-		if (got < 0 && errno == EAGAIN && wait_first && wait < RAW_POLL)
+		/* A raw read finds the bytes of a ring only later. */
+		if (got < 0 && errno == EAGAIN && wait_first &&
+		    wait < RAW_POLL && call != RAW)
 			fail(end, "no bytes, though %s reported some",
 			     waits[wait]);
 		if (!got || (got < 0 && (errno != EAGAIN || blocks)))

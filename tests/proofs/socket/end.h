@@ -54,6 +54,7 @@ struct end {
 	uint64_t plan; /* the random numbers that both ends draw */
 	uint64_t dice; /* the random numbers of this end alone */
 	bool nonblocking;
+	bool no_delay;
 	bool interrupted; /* signals arrive all the time */
 	bool threaded;    /* another thread uses the socket */
 };

@@ -390,7 +390,7 @@ static void shut(struct end *end, bool first)
 	}
 }
 
-/* The reader kills the writer in the middle of a stream. */
+/* The reader kills the writer in the middle of a stream, and may stop it first. */
 static void murder(struct end *end, bool writer)
 {
 	uint64_t until = end->own->read + draw(&end->plan, 300000);
@@ -405,6 +405,13 @@ static void murder(struct end *end, bool writer)
 			fail(end, "the stream ends early");
 	if (!draw(&end->plan, 4))
 		usleep(draw(&end->plan, 12000));
+	if (draw(&end->plan, 2)) {
+		kill(end->peer->pid, SIGSTOP);
+		while (end->own->read < end->peer->written)
+			if (read_some(end, BUFFERED) <= 0)
+				fail(end,
+				     "the bytes of a stopped writer are missing");
+	}
 	kill(end->peer->pid, SIGKILL);
 	read_to_end(end);
 }
@@ -431,8 +438,8 @@ static void desert(struct end *end, bool writer)
 	}
 	note(end, "the reader leaves in way %u", way);
 	got = read_some(end, 1);
-	/* After an unseen end, the kernel knows of no unread bytes, and may send FIN for RST. */
-	if (way == 0 || got > 0 || (got < 0 && errno != ECONNRESET))
+	/* The kernel sends FIN for RST if the bytes are still in a ring. */
+	if (got > 0 || (got < 0 && errno != ECONNRESET))
 		note_result(end, "a read", got);
 	while (write_some(end, 100, 0) > 0)
 		usleep(200);
@@ -445,7 +452,7 @@ static void run_step(struct end *end, bool writer, bool may_hide)
 
 	if (kind < 20)
 		silence(end);
-	else if (kind < 40)
+	else if (kind < 40 && end->no_delay)
 		look(end, writer);
 	else if (kind < 52)
 		both_ways(end);
@@ -470,6 +477,7 @@ void run_steps(struct end *end)
 
 	setsockopt(end->fd, IPPROTO_TCP, TCP_NODELAY, &no_delay,
 		   sizeof(no_delay));
+	end->no_delay = no_delay;
 	for (uint32_t step = 0; step < steps + hidden; step++) {
 		bool writer = (int)draw(&end->plan, 2) == end->side;
 
