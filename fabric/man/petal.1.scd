@@ -828,7 +828,8 @@ interpreter.
 
 *--folder* _DIR_
 	Also meet peers of other network namespaces that share this directory. Each user who may
-	write to _DIR_ is trusted. If all users may, both ends must have the same user.
+	write to _DIR_ is trusted. Both ends must have the same user, unless _DIR_ is closed to
+	others (mode 0770).
 
 *--library*
 	Print the path of the library, for *LD_PRELOAD* in a systemd unit or a container.
@@ -837,7 +838,8 @@ Captures, traffic shaping and later firewall rules miss the bytes in the rings. 
 see system calls that pass glibc's functions by. It then goes back to TCP without a loss, except in
 two cases. In these, it resets the connection if it notices them:
 
-- Bytes lie in a ring, the reader reads unseen, and the writer is killed or writes unseen, too.
+- Bytes lie in a ring, the reader reads unseen, and the writer is killed or writes unseen, too. Or
+  an unseen write comes just while the library moves bytes from the ring to TCP.
 - An unseen *epoll_ctl*(2) changes a registration that the library has seen.
 
 _exec.md_ in the documentation explains the reasons for TCP, and has all limits.
