@@ -23,7 +23,6 @@
 #include "rings/socket/report.h"
 
 #define CASES_MAX 32u
-#define LONG_ROUNDS 3u /* at most, for legs of a second */
 /* A gain counts only if the rings have saved most of the packets. */
 #define PACKETS_MAX 0.5
 /* The most memory that the narrow rings of a process can touch. */
@@ -208,8 +207,6 @@ static bool measure(struct petal_row_sink *sink, const struct exec_case *one,
 	char words[EXEC_WORDS_BYTES + 40] = "";
 	int err = -ENOTSUP;
 
-	if (work.size == 0 && rounds > LONG_ROUNDS)
-		rounds = LONG_ROUNDS;
 	if (options->quick && !work.stays)
 		work.size /= 2;
 	if (program)
@@ -379,9 +376,8 @@ static int run(const struct petal_options *options)
 int main(int argc, char **argv)
 {
 	static const struct petal_options_form form = {
-		.rounds = 5,
+		.rounds = 3,
 		.quick_rounds = 1,
-		.rounds_help = "rounds; at most 3 for legs of a second",
 		.cases = true,
 	};
 	struct petal_options options;

@@ -44,7 +44,7 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "fanin": (70, 5, "fanin --quick"),
     "large-ring": (60, 5, "failover --quick --bytes 536870912 --only primary --dir {disk}"),
     "hosts": (240, 15, "hosts"),
-    "exec": (240, 5, "exec"),
+    "exec": (240, 3, "exec"),
 }
 
 
