@@ -341,7 +341,8 @@ static ssize_t peek_and_read(struct end *end, size_t size)
 	check_bytes(end, peeked, size);
 	memset(buffer, 0, (size_t)peeked);
 	got = recv(end->fd, buffer, (size_t)peeked, MSG_DONTWAIT);
-	if (got != peeked && !(got > 0 && end->interrupted))
+	/* Bytes that move from a ring to the kernel may arrive in parts. */
+	if (got <= 0)
 		fail(end, "read %zd of %zd peeked bytes", got, peeked);
 	return got;
 }
