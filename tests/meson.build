@@ -573,6 +573,16 @@ if with_tests
     endforeach
   endforeach
 
+  # A sanitizer's runtime must be the first library, and the preloaded one comes before it.
+  test('socket',
+    executable('socket_test', 'unit/rings/socket_test.c',
+      override_options: ['b_sanitize=none'],
+      include_directories: root_inc,
+      dependencies: [cmocka_dep, threads_dep, dependency('dl')]),
+    args: libpetalith_socket,
+    suite: 'unit',
+    timeout: patience * 30)
+
   examples_alone = {}
   foreach example, seconds : examples_core
     program = executable('example-' + example, 'examples' / example + '.c',

@@ -149,6 +149,33 @@ static uint32_t events_of(const struct watched *watched)
 	return (wanted & READABLE) | ((uint16_t)one.revents & ~POLLNVAL);
 }
 
+/*
+ * The kernel lists events in the order of their arrival. Programs lean on that:
+ * a client writes on one connection, then on another, and expects that order.
+ */
+static void sort_by_arrival(struct epoll_call *call, int found)
+{
+	const struct wait *wait = &call->wait;
+	uint64_t times[PETAL_SOCKET_GATES];
+
+	for (int i = 0; i < found; i++) {
+		struct epoll_event event = call->events[i];
+		uint64_t time = 0;
+		int at = i;
+
+		for (int j = 0; !time && j < wait->count; j++)
+			if (PEEK(wait->watched[j].slot->epoll_data) ==
+			    event.data.u64)
+				time = PEEK(wait->watched[j].link->in->since);
+		for (; at && times[at - 1] > time; at--) {
+			times[at] = times[at - 1];
+			call->events[at] = call->events[at - 1];
+		}
+		times[at] = time;
+		call->events[at] = event;
+	}
+}
+
 static int merge(struct wait *wait, int found)
 {
 	static _Thread_local unsigned turn;
@@ -162,7 +189,8 @@ static int merge(struct wait *wait, int found)
 		uint64_t data = PEEK(watched->slot->epoll_data);
 		int at = 0;
 
-		if (!watched->ready || !PEEK(watched->slot->epoll_set))
+		if (!watched->ready || !PEEK(watched->slot->epoll_set) ||
+		    !(PEEK(watched->slot->epoll_events) & READABLE))
 			continue;
 		while (at < from_kernel && call->events[at].data.u64 != data)
 			at++;
@@ -180,6 +208,8 @@ static int merge(struct wait *wait, int found)
 		}
 		wait_promise(watched);
 	}
+	if (found > from_kernel && found > 1 && found <= PETAL_SOCKET_GATES)
+		sort_by_arrival(call, found);
 	return found;
 }
 

@@ -128,6 +128,13 @@ HOOK(void, _Exit, int status)
 	REAL(_Exit)(status);
 }
 
+HOOK(void, pthread_exit, void *result)
+{
+	if (process_ready() && KERNEL(gettid) == PEEK(*process.pid))
+		watchdog_dismiss();
+	REAL(pthread_exit)(result);
+}
+
 #define HOOK_JUMP(name)                          \
 	HOOK(void, name, void *place, int value) \
 	{                                        \

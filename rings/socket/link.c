@@ -12,7 +12,6 @@
 
 #include "rings/socket/private.h"
 
-#define PATIENCE (1000 * MS)
 #define CLOSE_RECALL (100 * MS)
 #define HAND_OVER_RECALL (500 * MS)
 
@@ -48,7 +47,7 @@ static void attach(struct link *link, struct slot *slot, int fd, int side)
 	link->in = &rings[!side];
 	link->out_bytes = bytes + (size_t)side * RING_BYTES;
 	link->in_bytes = bytes + (size_t)!side * RING_BYTES;
-	link->patience = PATIENCE;
+	link->patience = LINK_PATIENCE;
 	link->slot = slot;
 	link_mark(link_used, link, true);
 	link_count++;
@@ -131,8 +130,7 @@ static void release(struct link *link)
 	link->slot->link = NULL;
 	link->slot = NULL;
 	link_mark(link_used, link, false);
-	if (!--link_count)
-		watchdog_rouse();
+	link_count--;
 }
 
 /* Returns the slot's link, locked, or NULL. */
@@ -232,11 +230,36 @@ bool link_stream(struct link *link, struct stream *ret_stream)
 	return true;
 }
 
+/*
+ * Sleeps a moment, or returns false at @until. After one time-out, no wait is
+ * made for a second. So a stopped peer with many connections stalls us once.
+ */
+static bool nap(uint64_t until)
+{
+	static _Atomic uint64_t impatient_until;
+	uint64_t now = kernel_now();
+
+	if (now > until)
+		impatient_until = now + SECOND;
+	if (now < impatient_until)
+		return false;
+	kernel_poll(-1, 0, 200 * US);
+	return true;
+}
+
 /* Ends the rings, and takes back our bytes. The link may be gone afterwards. */
 void link_end(struct link *link, int reason)
 {
 	mark_ended(link, reason);
 	send_flush(link);
+	if (link->heir && !link->has_waited) {
+		/* The first holder's bytes must reach the kernel before ours. */
+		uint64_t until = kernel_now() + HAND_OVER_RECALL;
+
+		link->has_waited = true;
+		while (ring_held(link->out->word) && nap(until))
+			continue;
+	}
 }
 
 /* Resets the connection for both ends and all holders. The link is gone afterwards. */
@@ -270,9 +293,8 @@ bool link_recall(struct link *link, uint64_t ns)
 		if (ring_unread(word) && stream.received > link->in->base &&
 		    word == link->in->word)
 			return false;
-		if (kernel_now() > until)
+		if (!nap(until))
 			break;
-		kernel_poll(-1, 0, 200 * US);
 	}
 	return true;
 }

@@ -57,6 +57,9 @@ void lock_take(lock_t *lock)
 
 void lock_drop(lock_t *lock)
 {
+	/* A longjmp() within a signal handler has released it already. */
+	if (!lock_depth)
+		return;
 	if (atomic_exchange(lock, 0) & WAITERS)
 		KERNEL(futex, lock, FUTEX_WAKE_PRIVATE, 1);
 	lock_depth--;

@@ -111,7 +111,10 @@ static int find_place(int fd, const struct ends *ends, struct place *place)
 		    strlen(process.folder) > PETAL_SOCKET_FOLDER_MAX ||
 		    KERNEL(newfstatat, AT_FDCWD, process.folder, &status))
 			return PETAL_SOCKET_FOLDER;
-		place->only_own_user = status.st_mode & S_IWOTH;
+		/* A user who may only enter the folder can visit an offer, too. */
+		place->only_own_user = status.st_mode & S_IXOTH ||
+				       (status.st_mode & (S_IWGRP | S_IXGRP)) ==
+					       S_IXGRP;
 		/* Each namespace has the loopback addresses for itself. */
 		if (is_loopback(ends->remote) &&
 		    KERNEL(getsockopt, fd, SOL_SOCKET, SO_NETNS_COOKIE, &space,
@@ -168,6 +171,10 @@ static int find_obstacle(int fd)
 	if (KERNEL(fcntl, fd, F_GETFL) & O_ASYNC ||
 	    !kernel_stream(fd, &stream) || stream.fast_open)
 		return PETAL_SOCKET_OPTION;
+	/* Two holders with rings of their own would not see each other's bytes. */
+	if (KERNEL(fcntl, fd, F_SETLK, &(struct flock){ .l_type = F_WRLCK }) ==
+	    -EAGAIN)
+		return PETAL_SOCKET_SHARED;
 	if (machine_has_io_uring())
 		return PETAL_SOCKET_IO_URING;
 	spin_allowed = machine_may_spin();

@@ -224,8 +224,9 @@ struct link {
 	struct ring *out;
 	unsigned char *in_bytes, *out_bytes;
 
-	bool heir;     /* a second holder, which only drains the ring */
-	bool says_inq; /* TCP_INQ is on */
+	bool heir;       /* a second holder, which only drains the ring */
+	bool has_waited; /* for the first holder's take-back */
+	bool says_inq;   /* TCP_INQ is on */
 
 	/* Reading */
 	bool counts_reads; /* @consumed is valid */
@@ -250,6 +251,8 @@ struct link {
 	uint32_t stuck;    /* looks at bytes that cannot be taken back */
 	uint32_t penalty, shunned; /* writes that avoid the ring */
 };
+
+#define LINK_PATIENCE SECOND
 
 /* A set of links. */
 #define LINK_WORDS (PETAL_SOCKET_LINKS / 64)
@@ -434,7 +437,7 @@ void epoll_changed(int set_fd, int operation, int fd,
 
 bool watchdog_watch(struct link *link);
 void watchdog_look(struct link *link);
-void watchdog_rouse(void);
+void watchdog_dismiss(void);
 void watchdog_forked(void);
 
 #endif

@@ -22,7 +22,7 @@
 	X(fcntl) X(fcntl64) X(ioctl) X(fdopen) X(syscall) X(prctl) \
 	X(execve) X(execveat) X(fexecve) X(execv) X(execvp) X(execvpe) \
 	X(posix_spawn) X(posix_spawnp) X(posix_spawn_file_actions_adddup2) \
-	X(system) X(popen) X(_exit) X(_Exit) \
+	X(system) X(popen) X(pthread_exit) X(_exit) X(_Exit) \
 	X(longjmp) X(_longjmp) X(siglongjmp) X(__longjmp_chk)
 /* clang-format on */
 

@@ -44,15 +44,22 @@ static bool has_news(const struct link *link, const struct stream *stream)
 	       stream->received != link->consumed;
 }
 
-/* Copies @size bytes at @head to the place after @skip bytes of the vector. */
-static void copy_out(const struct reading *r, uint32_t head, size_t size)
+/* Returns the place after the bytes that the call has got so far. */
+static struct cursor cursor_after(const struct reading *r)
 {
-	struct cursor to = { r->transfer->vector, 0 };
+	struct cursor at = { r->transfer->vector, 0 };
 
 	for (size_t skip = r->done, piece; skip; skip -= piece) {
 		piece = skip;
-		cursor_step(&to, &piece);
+		cursor_step(&at, &piece);
 	}
+	return at;
+}
+
+static void copy_out(const struct reading *r, uint32_t head, size_t size)
+{
+	struct cursor to = cursor_after(r);
+
 	for (size_t piece; size; size -= piece, head += (uint32_t)piece) {
 		void *place;
 
@@ -145,8 +152,7 @@ static void await_take_back(struct link *link, struct stream *stream)
 			return;
 		}
 	}
-	if (waited > 10 * MS)
-		link->patience -= waited;
+	link->patience -= waited;
 }
 
 /* A writer that died in a take-back has left the rest of its bytes in the ring. */
@@ -176,13 +182,13 @@ static bool is_reordered(const struct reading *r, size_t size)
 	struct link *link = r->link;
 	uint64_t word = link->in->word;
 	uint64_t into = link->consumed - link->in->taken_base;
-	struct cursor at = { r->transfer->vector, 0 };
+	struct cursor at = cursor_after(r);
 	uint32_t head = ring_head(word) + (uint32_t)into;
 	size_t left, piece;
 	struct stream stream;
 
 	if (!(word & (RING_TAKING | RING_TAKEN)) || into >= ring_span(word) ||
-	    !link->counts_reads || r->done || r->slot->readers != 1 ||
+	    !link->counts_reads || r->slot->readers != 1 ||
 	    r->transfer->flags & MSG_TRUNC)
 		return false;
 	for (left = LEAST(size, ring_span(word) - into); left; left -= piece) {
@@ -199,7 +205,9 @@ static bool is_reordered(const struct reading *r, size_t size)
 	/* After an unseen read, our count points at the wrong bytes. */
 	left = (size_t)kernel_queued(link->fd);
 	return link_stream(link, &stream) && stream.state <= STATE_FIN_WAIT2 &&
-	       stream.received - left == link->consumed + size;
+	       stream.received - left ==
+		       link->consumed +
+			       (r->transfer->flags & MSG_PEEK ? 0 : size);
 }
 
 /* Notes @got bytes from the kernel. Returns false if they must not be used. */
@@ -211,10 +219,12 @@ static bool note(struct reading *r, size_t got)
 		link_reset(link, PETAL_SOCKET_HOLE);
 		return false;
 	}
-	if (!link->slot)
+	if (!link->slot || r->transfer->flags & MSG_PEEK)
 		return true;
 	link->consumed += got;
 	link->owes_ack = true;
+	if (link->patience && link->patience < LINK_PATIENCE)
+		POKE(link->patience, link->patience + 50 * US);
 	POKE(link->promised, false);
 	POKE(link->edge, 0);
 	if (link->counts_reads)
@@ -245,12 +255,11 @@ static ssize_t by_kernel(struct reading *r)
 	if (life != PEEK(r->slot->life))
 		return got;
 	r->link = link_lock(r->slot);
-	if (got > 0 && !(flags & MSG_PEEK)) {
+	if (got > 0 && !(flags & MSG_PEEK))
 		COUNT(r->slot, tcp_received, got);
-		if (r->link && !note(r, (size_t)got)) {
-			errno = ECONNRESET;
-			got = -1;
-		}
+	if (got > 0 && r->link && !note(r, (size_t)got)) {
+		errno = ECONNRESET;
+		got = -1;
 	}
 	r->slot->readers--;
 	return got;

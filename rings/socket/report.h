@@ -29,8 +29,8 @@
 
 /*
  * The absolute path of a folder in which the ends of two network namespaces
- * meet. Each user who may write there is trusted. If all users may, the two
- * ends must have the same user.
+ * meet. Both ends must have the same user, unless the folder is closed to all
+ * but its owner and a group that may write (mode 0700 or 0770).
  */
 #define PETAL_SOCKET_ENV_FOLDER "PETAL_SOCKET_FOLDER"
 #define PETAL_SOCKET_FOLDER_MAX 80 /* bytes */

@@ -43,6 +43,8 @@ struct ring {
 	_Alignas(128) _Atomic uint64_t word;
 	_Atomic uint64_t base; /* the count that the unread bytes follow */
 	_Atomic uint64_t taken_base; /* the count that the taken bytes follow */
+	_Atomic uint64_t
+		since; /* ns at the oldest unread write, by ring or TCP */
 
 	/* The reader writes these. */
 	_Alignas(128) _Atomic uint64_t consumed; /* the count that it has read */

@@ -87,6 +87,16 @@ void send_penalize(struct link *link)
 	link->penalty = LEAST(2 * link->penalty + 1, LONGEST_PENALTY);
 }
 
+/* The reader may know of the bytes, so neither Nagle's rule nor a cork may hold them. */
+static void push(int fd)
+{
+	int no_delay = kernel_option(fd, IPPROTO_TCP, TCP_NODELAY);
+
+	kernel_set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+	if (!no_delay)
+		kernel_set_option(fd, IPPROTO_TCP, TCP_NODELAY, 0);
+}
+
 /* Claims the unread bytes for a take-back. */
 static enum take_back claim(struct link *link)
 {
@@ -151,6 +161,7 @@ enum take_back send_take_back(struct link *link)
 		COUNT(link->slot, tcp_sent, sent);
 		COUNT(link->slot, ring_sent, -sent);
 	}
+	push(link->fd);
 	COUNT(link->slot, taken_back, 1);
 	atomic_fetch_xor(&link->out->word, RING_TAKING | RING_TAKEN);
 	return BACK_DONE;
@@ -379,6 +390,9 @@ static ssize_t by_link(struct slot *slot, const struct transfer *transfer)
 	uint64_t since = 0;
 	size_t done = 0;
 
+	if (link && !ring_held(link->out->word) &&
+	    (!link->counts_writes || link->sent == link->out->consumed))
+		POKE(link->out->since, kernel_now());
 	if (link && link->heir)
 		link_end(link, 0);
 	else if (link && transfer->flags & (MSG_OOB | MSG_ZEROCOPY))

@@ -60,7 +60,7 @@ static bool look(struct wait *wait, bool check)
 		struct watched *watched = &wait->watched[i];
 		struct link *link;
 
-		watched->ready = is_ready(watched);
+		watched->ready = watched->ready || is_ready(watched);
 		if (watched->ready && check) {
 			link = link_lock(watched->slot);
 			watched->ready = link && link_is_ours(link);
@@ -109,11 +109,22 @@ static void move_gates(struct wait *wait, bool open)
 	}
 }
 
+static int merge(struct wait *wait, int found)
+{
+	/* Bytes that came before those that were found belong into this result. */
+	if (found || wait->count > 1)
+		look(wait, false);
+	found = wait->merge(wait, found);
+	for (int i = 0; i < wait->count; i++)
+		wait->watched[i].ready = false;
+	return found;
+}
+
 static int ask(struct wait *wait)
 {
 	int found = wait->kernel(wait, false);
 
-	return found < 0 ? found : wait->merge(wait, found);
+	return found < 0 ? found : merge(wait, found);
 }
 
 static int spin(struct wait *wait)
@@ -125,7 +136,7 @@ static int spin(struct wait *wait)
 		if (look(wait, false)) {
 			/* The kernel had nothing a moment ago, unless we were preempted. */
 			found = now > probe + PROBE_NS ? ask(wait)
-						       : wait->merge(wait, 0);
+						       : merge(wait, 0);
 		} else if (now >= probe) {
 			found = ask(wait);
 			probe = now + PROBE_NS;

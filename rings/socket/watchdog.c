@@ -5,7 +5,7 @@
  * reader who cannot see the ring gets them late, but in order.
  *
  * The thread starts with the first write into a ring. It ticks only while rings
- * are written, and it ends a second after the last link.
+ * are written.
  */
 
 #include <linux/futex.h>
@@ -23,6 +23,7 @@ enum { ABSENT, AWAKE, ASLEEP };
 
 static _Atomic uint32_t state;
 static link_set watched;
+static _Atomic bool dismissed;
 
 /*
  * The ring holds bytes that an unseen write has overtaken. A seen reader still
@@ -88,7 +89,7 @@ static void tick(void)
 /* Returns false if the thread should end. */
 static bool sleep_until_needed(void)
 {
-	struct timespec linger = { .tv_sec = 1 };
+	struct timespec linger = { .tv_nsec = 10 * TICK };
 
 	for (;;) {
 		uint32_t asleep = ASLEEP;
@@ -98,7 +99,7 @@ static bool sleep_until_needed(void)
 		if (link_next(watched, NULL))
 			break;
 		if (KERNEL(futex, &state, FUTEX_WAIT_PRIVATE, ASLEEP,
-			   link_count ? NULL : &linger) == -ETIMEDOUT &&
+			   dismissed ? &linger : NULL) == -ETIMEDOUT &&
 		    atomic_compare_exchange_strong(&state, &asleep, ABSENT))
 			return false;
 	}
@@ -139,7 +140,7 @@ static bool start(void)
 	return !error;
 }
 
-void watchdog_rouse(void)
+static void rouse(void)
 {
 	uint32_t asleep = ASLEEP;
 
@@ -155,7 +156,7 @@ bool watchdog_watch(struct link *link)
 
 	if (!link_mark(watched, link, true))
 		return true;
-	watchdog_rouse();
+	rouse();
 	running = state != ABSENT;
 	if (!running && !process_borrowed() &&
 	    !atomic_exchange(&starting, true)) {
@@ -171,6 +172,16 @@ bool watchdog_watch(struct link *link)
 	if (!running)
 		link_mark(watched, link, false);
 	return running;
+}
+
+/*
+ * Runs when the main thread ends. The process must end with its last thread, so
+ * from now on the watchdog ends whenever it has no work.
+ */
+void watchdog_dismiss(void)
+{
+	dismissed = true;
+	rouse();
 }
 
 void watchdog_forked(void)

@@ -1,0 +1,717 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * socket_test LIBRARY: the preload library, in the forcing mode.
+ *
+ * Each case puts bytes into a ring, and then makes one end leave the library.
+ * The watchdog may come at any moment, so each check holds with it and without.
+ */
+#include "tests/check.h"
+
+#include <dlfcn.h>
+#include <fcntl.h>
+#include <linux/io_uring.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <sys/epoll.h>
+#include <sys/ioctl.h>
+#include <sys/mman.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/un.h>
+#include <sys/wait.h>
+
+#include "rings/socket/ring.h"
+
+enum { ROWS = 1024, STRANGER = 54321, DESCRIPTORS = 1024 };
+
+static struct petal_socket_board *board;
+static long (*unseen)(long number, ...); /* libc's own syscall() */
+static int listener, writer, reader;
+
+static const struct petal_socket_row *row_of(int fd)
+{
+	for (uint64_t i = board->used; i--;)
+		if (board->rows[i].fd == fd && board->rows[i].pid == getpid())
+			return &board->rows[i];
+	abort();
+}
+
+static void say(int fd, const char *text)
+{
+	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
+}
+
+static void expect(int fd, const char *text)
+{
+	char got[64] = "";
+
+	assert_int_equal(recv(fd, got, strlen(text), MSG_WAITALL),
+			 strlen(text));
+	assert_string_equal(got, text);
+}
+
+static void expect_end(int fd, int error)
+{
+	char byte;
+
+	errno = 0;
+	assert_int_equal(read(fd, &byte, 1), error ? -1 : 0);
+	assert_int_equal(errno, error);
+}
+
+static void expect_exit(pid_t child, int expected)
+{
+	int status = -1;
+
+	assert_int_equal(waitpid(child, &status, 0), child);
+	assert_int_equal(status, expected);
+}
+
+/* A failure in a child must not run the later cases there. */
+static void fail_alone(void)
+{
+	setenv("CMOCKA_TEST_ABORT", "1", 1);
+}
+
+static void say_by_ring(int fd, const char *text)
+{
+	uint64_t before = row_of(fd)->ring_writes;
+
+	say(fd, text);
+	assert_int_equal(row_of(fd)->ring_writes, before + 1);
+}
+
+/* The writer's end then waits at the meeting. */
+static void dial(void)
+{
+	struct sockaddr_in address;
+	socklen_t size = sizeof(address);
+
+	assert_int_equal(
+		getsockname(listener, (struct sockaddr *)&address, &size), 0);
+	writer = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	assert_int_equal(connect(writer, (struct sockaddr *)&address, size), 0);
+}
+
+static void answer(void)
+{
+	reader = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
+	assert_true(reader >= 0);
+}
+
+static void start(void)
+{
+	dial();
+	answer();
+	say_by_ring(writer, "one ");
+}
+
+static int hang_up(void **state)
+{
+	(void)state;
+	close(writer);
+	close(reader);
+	return 0;
+}
+
+static void the_reader_calls_exec(void **state)
+{
+	int out[2], go[2];
+	char got[8] = "";
+	pid_t child;
+
+	(void)state;
+	assert_int_equal(pipe2(out, O_CLOEXEC), 0);
+	assert_int_equal(pipe2(go, O_CLOEXEC), 0);
+	start();
+	expect(reader, "one ");
+	if (!(child = fork())) {
+		if (read(go[0], got, 1) != 1)
+			_exit(1);
+		dup2(reader, 0);
+		dup2(out[1], 1);
+		execlp("head", "head", "-c4", NULL);
+		_exit(1);
+	}
+	say_by_ring(writer, "two ");
+	say(go[1], "g");
+	expect_exit(child, 0);
+	assert_int_equal(read(out[0], got, sizeof(got)), 4);
+	assert_string_equal(got, "two ");
+	for (int i = 0; i < 2; i++) {
+		close(out[i]);
+		close(go[i]);
+	}
+}
+
+union control {
+	struct cmsghdr head;
+	char space[CMSG_SPACE(sizeof(int))];
+};
+
+static bool pass(int over, int fd, void *bytes, size_t size)
+{
+	union control control = { .head = { CMSG_LEN(sizeof(fd)), SOL_SOCKET,
+					    SCM_RIGHTS } };
+	struct msghdr message = { .msg_iov = &(struct iovec){ bytes, size },
+				  .msg_iovlen = 1,
+				  .msg_control = &control,
+				  .msg_controllen = sizeof(control) };
+
+	memcpy(CMSG_DATA(&control.head), &fd, sizeof(fd));
+	return sendmsg(over, &message, 0) == (ssize_t)size;
+}
+
+static void the_reader_passes_the_socket(void **state)
+{
+	union control control;
+	struct msghdr message = { .msg_control = &control,
+				  .msg_controllen = sizeof(control) };
+	int pair[2];
+
+	(void)state;
+	assert_int_equal(socketpair(AF_UNIX, SOCK_DGRAM, 0, pair), 0);
+	start();
+	assert_true(pass(pair[0], reader, NULL, 0));
+	close(reader);
+	assert_int_equal(recvmsg(pair[1], &message, 0), 0);
+	memcpy(&reader, CMSG_DATA(&control.head), sizeof(reader));
+	say(writer, "two");
+	expect(reader, "one two");
+	close(pair[0]);
+	close(pair[1]);
+}
+
+static void the_reader_uses_stdio(void **state)
+{
+	char line[16];
+	FILE *file;
+
+	(void)state;
+	start();
+	file = fdopen(reader, "r");
+	say(writer, "two\n");
+	assert_string_equal(fgets(line, sizeof(line), file), "one two\n");
+	fclose(file);
+	reader = -1;
+}
+
+/* Only the watchdog can end this wait. */
+static void the_reader_waits_in_a_nested_epoll(void **state)
+{
+	struct epoll_event event = { .events = EPOLLIN };
+	int inner = epoll_create1(0), outer = epoll_create1(0);
+
+	(void)state;
+	start();
+	assert_int_equal(epoll_ctl(inner, EPOLL_CTL_ADD, reader, &event), 0);
+	assert_int_equal(epoll_ctl(outer, EPOLL_CTL_ADD, inner, &event), 0);
+	assert_int_equal(epoll_wait(outer, &event, 1, -1), 1);
+	expect(reader, "one ");
+	close(inner);
+	close(outer);
+}
+
+static void the_writer_closes(void **state)
+{
+	char got[8] = "";
+
+	(void)state;
+	start();
+	close(writer);
+	writer = -1;
+	assert_int_equal(unseen(SYS_read, reader, got, sizeof(got)), 4);
+	assert_string_equal(got, "one ");
+	expect_end(reader, 0);
+}
+
+/* Returns the rings of the only connection. The end that dialled writes the first. */
+static struct ring *find_rings(void)
+{
+	FILE *maps = fopen("/proc/self/maps", "r");
+	void *rings = NULL;
+	char line[512];
+
+	while (!rings && fgets(line, sizeof(line), maps))
+		if (strstr(line, "petalith-socket-rings"))
+			assert_int_equal(sscanf(line, "%p", &rings), 1);
+	fclose(maps);
+	assert_non_null(rings);
+	return rings;
+}
+
+/* A child writes into the ring, and is killed. */
+static void start_and_kill(void)
+{
+	int ready[2], go[2];
+	pid_t child;
+	char byte;
+
+	assert_int_equal(pipe(ready), 0);
+	assert_int_equal(pipe(go), 0);
+	if (!(child = fork())) {
+		fail_alone();
+		dial();
+		say(ready[1], "r");
+		if (read(go[0], &byte, 1) == 1)
+			say_by_ring(writer, "one ");
+		raise(SIGKILL);
+	}
+	assert_int_equal(read(ready[0], &byte, 1), 1);
+	answer();
+	say(go[1], "g");
+	expect_exit(child, SIGKILL);
+	writer = -1;
+	for (int i = 0; i < 2; i++) {
+		close(ready[i]);
+		close(go[i]);
+	}
+	assert_int_equal(poll(&(struct pollfd){ reader, POLLRDHUP, 0 }, 1, -1),
+			 1);
+}
+
+static void the_writer_is_killed(void **state)
+{
+	(void)state;
+	start_and_kill();
+	expect(reader, "one ");
+	expect_end(reader, 0);
+}
+
+static void the_writer_dies_in_a_take_back(void **state)
+{
+	struct ring *ring;
+
+	(void)state;
+	start_and_kill();
+	ring = find_rings();
+	if (ring_unread(ring->word))
+		ring->word |= RING_TAKING;
+	expect(reader, "one ");
+	expect_end(reader, 0);
+}
+
+static void a_copy_drains_the_ring_of_a_killed_writer(void **state)
+{
+	int copy;
+
+	(void)state;
+	start_and_kill();
+	expect(reader, "o");
+	copy = dup(reader);
+	close(reader);
+	reader = copy;
+	expect(reader, "ne ");
+	expect_end(reader, 0);
+}
+
+/* The first hole: stdio cannot get what only the ring has. */
+static void lost_bytes_reset_the_connection(void **state)
+{
+	char got[8];
+	FILE *file;
+	bool is_lost;
+
+	(void)state;
+	start_and_kill();
+	is_lost = ring_held(find_rings()->word);
+	file = fdopen(reader, "r");
+	errno = 0;
+	assert_int_equal(fread(got, 1, sizeof(got), file), is_lost ? 0 : 4);
+	assert_int_equal(errno, is_lost ? ECONNRESET : 0);
+	fclose(file);
+	reader = -1;
+}
+
+/* The second hole: the program was told of an event that it had given up. */
+static void a_stale_event_resets_the_connection(void **state)
+{
+	struct epoll_event event = { .events = EPOLLIN };
+	int set = epoll_create1(0), stale;
+
+	(void)state;
+	start();
+	assert_int_equal(epoll_ctl(set, EPOLL_CTL_ADD, reader, &event), 0);
+	assert_int_equal(
+		unseen(SYS_epoll_ctl, set, EPOLL_CTL_DEL, reader, NULL), 0);
+	stale = epoll_wait(set, &event, 1, 0);
+	assert_int_equal(epoll_ctl(set, EPOLL_CTL_ADD, reader, &event), 0);
+	if (stale)
+		expect_end(reader, ECONNRESET);
+	else
+		expect(reader, "one ");
+	close(set);
+}
+
+static void the_writer_writes_unseen(void **state)
+{
+	(void)state;
+	start();
+	expect(reader, "one ");
+	assert_int_equal(unseen(SYS_write, writer, "two ", 4), 4);
+	say(writer, "three");
+	expect(reader, "two three");
+	assert_int_equal(row_of(writer)->reason, PETAL_SOCKET_UNSEEN);
+}
+
+static void the_writer_reuses_its_descriptor_unseen(void **state)
+{
+	int file = memfd_create("file", 0);
+	char got[8] = "";
+
+	(void)state;
+	start();
+	expect(reader, "one ");
+	assert_int_equal(unseen(SYS_dup3, file, writer, 0), writer);
+	say(writer, "secret");
+	expect_end(reader, 0);
+	assert_int_equal(pread(file, got, sizeof(got), 0), 6);
+	close(file);
+}
+
+static void an_option_ends_the_rings(void **state)
+{
+	(void)state;
+	start();
+	assert_int_equal(setsockopt(reader, SOL_SOCKET, SO_RCVLOWAT,
+				    &(int){ 2 }, sizeof(int)),
+			 0);
+	say(writer, "two");
+	expect(reader, "one two");
+	assert_int_equal(row_of(reader)->reason, PETAL_SOCKET_OPTION);
+	assert_int_equal(row_of(writer)->ring_writes, 1);
+}
+
+static void *read_for_ever(void *unused)
+{
+	char byte;
+
+	while (read(reader, &byte, 1) == 1)
+		continue;
+	return unused;
+}
+
+static void a_reader_is_cancelled(void **state)
+{
+	pthread_t thread;
+	void *result;
+
+	(void)state;
+	start();
+	expect(reader, "one ");
+	assert_int_equal(pthread_create(&thread, NULL, read_for_ever, NULL), 0);
+	assert_int_equal(pthread_cancel(thread), 0);
+	assert_int_equal(pthread_join(thread, &result), 0);
+	assert_ptr_equal(result, PTHREAD_CANCELED);
+	say(writer, "two");
+	expect(reader, "two");
+}
+
+static void a_child_of_vfork_changes_nothing(void **state)
+{
+	pid_t child;
+
+	(void)state;
+	start();
+	expect(reader, "one ");
+	/* NOLINTBEGIN: programs do this, so the library must bear it. */
+	if (!(child = vfork())) {
+		close(reader);
+		closefrom(3);
+		_exit(0);
+	}
+	/* NOLINTEND */
+	expect_exit(child, 0);
+	say_by_ring(writer, "two");
+	expect(reader, "two");
+}
+
+/* The watchdog must not keep the process alive. */
+static void the_last_thread_leaves(void **state)
+{
+	pid_t child;
+
+	(void)state;
+	fflush(NULL);
+	if (!(child = fork())) {
+		fail_alone();
+		start();
+		pthread_exit(NULL);
+	}
+	writer = reader = -1;
+	expect_exit(child, 0);
+}
+
+static void io_uring_keeps_a_process_on_tcp(void **state)
+{
+	pid_t child = fork();
+
+	(void)state;
+	if (!child) {
+		fail_alone();
+		start();
+		if (syscall(SYS_io_uring_setup, 1,
+			    &(struct io_uring_params){ 0 }) < 0)
+			_exit(0);
+		say(writer, "two");
+		expect(reader, "one two");
+		_exit(row_of(writer)->reason != PETAL_SOCKET_IO_URING ||
+		      row_of(writer)->ring_writes != 1);
+	}
+	writer = reader = -1;
+	expect_exit(child, 0);
+}
+
+static void a_damaged_ring_resets_the_connection(void **state)
+{
+	(void)state;
+	start_and_kill();
+	find_rings()->word = ring_with(RING_OPEN, 0, RING_BYTES + 1);
+
+	expect_end(reader, ECONNRESET);
+	assert_int_equal(row_of(reader)->reason, PETAL_SOCKET_FAULTY);
+}
+
+static uint64_t draw(void)
+{
+	static uint64_t x = 88172645463325252;
+
+	x ^= x << 13;
+	x ^= x >> 7;
+	return x ^= x << 17;
+}
+
+/* No call may crash, hang, or write past its buffer. */
+static void a_faulty_peer_writes_anything(void **state)
+{
+	static char bytes[3000];
+
+	for (int round = 0; round < 60; round++) {
+		struct ring *rings;
+		int count;
+
+		start();
+		rings = find_rings();
+		for (int i = 0; i < 2; i++) {
+			uint64_t word = draw();
+
+			rings[i].taken_base = draw();
+			rings[i].base = draw() % 2 ? draw() : 0;
+			rings[i].consumed = draw() % 2 ? draw() : 0;
+			rings[i].word =
+				draw() % 2 ? word
+					   : (ring_with(word, ring_head(word),
+							ring_head(word) +
+								draw() % 9000) &
+					      ~RING_ENDED) |
+						     RING_OPEN;
+		}
+		for (int i = 0; i < 4; i++) {
+			int fd = i % 2 ? reader : writer;
+
+			bytes[2000] = 'x';
+			poll(&(struct pollfd){ fd, POLLIN, 0 }, 1, 0);
+			ioctl(fd, FIONREAD, &count);
+			assert_true(recv(fd, bytes, 2000, MSG_DONTWAIT) <=
+				    2000);
+			assert_int_equal(bytes[2000], 'x');
+			assert_true(send(fd, bytes, 2000, MSG_DONTWAIT) <=
+				    2000);
+		}
+		hang_up(state);
+	}
+	writer = reader = -1;
+}
+
+/* Returns the library's listening socket in this process. */
+static int find_offer(struct sockaddr_un *name, socklen_t *size)
+{
+	for (int fd = 3; fd < DESCRIPTORS; fd++) {
+		*size = sizeof(*name);
+		memset(name, 0, sizeof(*name));
+		if (!getsockname(fd, (struct sockaddr *)name, size) &&
+		    name->sun_family == AF_UNIX &&
+		    !strncmp(name->sun_path + 1, "petalith-socket-", 16))
+			return fd;
+	}
+	abort();
+}
+
+static void become(uid_t user)
+{
+	if (user != geteuid() && setuid(user))
+		_exit(PETAL_TEST_SKIPPED);
+}
+
+static bool has_stranger(void)
+{
+	pid_t child = fork();
+	int status = -1;
+
+	if (!child) {
+		become(STRANGER);
+		_exit(0);
+	}
+	waitpid(child, &status, 0);
+	return !status;
+}
+
+/* A child of @user visits the writer's offer with a right hello. Returns the reason. */
+static unsigned visit_as(uid_t user, int seals)
+{
+	struct ring_hello hello = { .magic = RING_MAGIC };
+	const struct petal_socket_row *row;
+	struct sockaddr_un name;
+	socklen_t size;
+	pid_t child;
+
+	dial();
+	reader = (int)unseen(SYS_accept4, listener, NULL, NULL, 0);
+	find_offer(&name, &size);
+	row = row_of(writer);
+	memcpy(hello.ends.local, row->remote, 16);
+	memcpy(hello.ends.remote, row->local, 16);
+	hello.ends.local_port = row->remote_port;
+	hello.ends.remote_port = row->local_port;
+	if (!(child = fork())) {
+		int memory = memfd_create("memory", MFD_ALLOW_SEALING), over;
+
+		become(user);
+		over = socket(AF_UNIX, SOCK_SEQPACKET, 0);
+		_exit(ftruncate(memory, RING_MEMORY) ||
+		      fcntl(memory, F_ADD_SEALS, seals) ||
+		      connect(over, (struct sockaddr *)&name, size) ||
+		      !pass(over, memory, &hello, sizeof(hello)));
+	}
+	expect_exit(child, 0);
+	say(writer, "one");
+	return row->reason;
+}
+
+static void memory_that_may_shrink_is_refused(void **state)
+{
+	assert_in_range(visit_as(geteuid(), F_SEAL_SHRINK), PETAL_SOCKET_RING,
+			PETAL_SOCKET_NO_SPIN);
+	hang_up(state);
+	assert_int_equal(visit_as(geteuid(), 0), PETAL_SOCKET_STRANGER);
+	expect(reader, "one");
+}
+
+static void another_user_cannot_pose_as_the_peer(void **state)
+{
+	(void)state;
+	writer = reader = -1;
+	if (!has_stranger())
+		skip();
+	assert_int_equal(visit_as(STRANGER, F_SEAL_SHRINK),
+			 PETAL_SOCKET_STRANGER);
+	expect(reader, "one");
+}
+
+static void a_squatter_gets_no_memory(void **state)
+{
+	struct sockaddr_un name;
+	socklen_t size;
+	int ready[2];
+	pid_t child;
+	char byte;
+
+	(void)state;
+	writer = reader = -1;
+	if (!has_stranger())
+		skip();
+	assert_int_equal(pipe(ready), 0);
+	dial();
+	close(find_offer(&name, &size));
+	if (!(child = fork())) {
+		int own;
+
+		become(STRANGER);
+		own = socket(AF_UNIX, SOCK_SEQPACKET, 0);
+		if (bind(own, (struct sockaddr *)&name, size) || listen(own, 1))
+			_exit(1);
+		say(ready[1], "r");
+		_exit(read(accept(own, NULL, NULL), &byte, 1) != 0);
+	}
+	close(ready[1]);
+	assert_int_equal(read(ready[0], &byte, 1), 1);
+	close(ready[0]);
+	answer();
+	expect_exit(child, 0);
+	assert_int_equal(row_of(reader)->reason, PETAL_SOCKET_STRANGER);
+	say(writer, "one");
+	expect(reader, "one");
+}
+
+#define BOARD_BYTES (sizeof(*board) + ROWS * sizeof(*board->rows))
+#define BOARD_FD 100
+
+static void run_preloaded(char *program, const char *library)
+{
+	const struct petal_socket_board head = {
+		.magic = PETAL_SOCKET_BOARD_MAGIC, .capacity = ROWS
+	};
+	int fd = dup2(memfd_create("board", MFD_CLOEXEC), BOARD_FD);
+
+	if (ftruncate(fd, BOARD_BYTES) || write(fd, &head, sizeof(head)) < 0)
+		return;
+	setenv("LD_PRELOAD", library, 1);
+	setenv(PETAL_SOCKET_ENV_FORCE, "1", 1);
+	setenv(PETAL_SOCKET_ENV_REPORT, "/proc/self/fd/100", 1);
+	execl("/proc/self/exe", program, NULL);
+}
+
+int main(int argc, char **argv)
+{
+#define CASE(name) cmocka_unit_test_teardown(name, hang_up)
+	const struct CMUnitTest tests[] = {
+		CASE(the_reader_calls_exec),
+		CASE(the_reader_passes_the_socket),
+		CASE(the_reader_uses_stdio),
+		CASE(the_reader_waits_in_a_nested_epoll),
+		CASE(the_writer_closes),
+		CASE(the_writer_is_killed),
+		CASE(the_writer_writes_unseen),
+		CASE(the_writer_reuses_its_descriptor_unseen),
+		CASE(the_writer_dies_in_a_take_back),
+		CASE(a_copy_drains_the_ring_of_a_killed_writer),
+		CASE(lost_bytes_reset_the_connection),
+		CASE(a_stale_event_resets_the_connection),
+		CASE(an_option_ends_the_rings),
+		CASE(a_reader_is_cancelled),
+		CASE(a_child_of_vfork_changes_nothing),
+		CASE(the_last_thread_leaves),
+		CASE(io_uring_keeps_a_process_on_tcp),
+		CASE(a_damaged_ring_resets_the_connection),
+		CASE(memory_that_may_shrink_is_refused),
+		CASE(another_user_cannot_pose_as_the_peer),
+		CASE(a_squatter_gets_no_memory),
+		CASE(a_faulty_peer_writes_anything),
+	};
+	struct sockaddr_in loopback = {
+		.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)
+	};
+	void *found = dlsym(dlopen("libc.so.6", RTLD_NOW), "syscall");
+
+	if (argc == 2) {
+		run_preloaded(argv[0], argv[1]);
+		return 1;
+	}
+	memcpy(&unseen, &found, sizeof(found));
+	signal(SIGPIPE, SIG_IGN);
+	board = mmap(NULL, BOARD_BYTES, PROT_READ, MAP_SHARED, BOARD_FD, 0);
+	listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (board == MAP_FAILED ||
+	    bind(listener, (struct sockaddr *)&loopback, sizeof(loopback)) ||
+	    listen(listener, 1))
+		return 1;
+	dial();
+	answer();
+	if (row_of(reader)->reason == PETAL_SOCKET_NO_DIAG)
+		petal_test_skip("the kernel has no sock_diag for TCP");
+	hang_up(NULL);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
