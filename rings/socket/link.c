@@ -12,6 +12,7 @@
 
 #include "rings/socket/private.h"
 
+#define LONELY_CALLS 8192
 #define CLOSE_RECALL (100 * MS)
 #define HAND_OVER_RECALL (500 * MS)
 
@@ -83,6 +84,8 @@ bool link_open(struct slot *slot, int fd, const struct ends *ends, int memfd,
 		link->ends = *ends;
 		attach(link, slot, fd, side);
 		link_read_options(link);
+		link->lonely = side;
+		atomic_store(&link->in->present, 1);
 		if (process.force) {
 			gate_heat(link);
 			gate_open(link);
@@ -162,14 +165,39 @@ static bool has_rings(const struct slot *slot)
 	const struct petal_socket_row *row = slot->row;
 
 	return row && (row->reason == PETAL_SOCKET_RING ||
-		       row->reason == PETAL_SOCKET_NO_SPIN);
+		       row->reason == PETAL_SOCKET_NO_SPIN ||
+		       row->reason == PETAL_SOCKET_NO_PEER);
+}
+
+static void mark_ended(struct link *link, int reason)
+{
+	if (reason && has_rings(link->slot))
+		board_reason(link->slot, reason);
+	atomic_fetch_or(&link->out->word, RING_ENDED);
+	atomic_fetch_or(&link->in->word, RING_ENDED);
+}
+
+/* The peer may have withdrawn its offer before it heard of our visit. */
+static void await_peer(struct link *link)
+{
+	if (link->out->present) {
+		link->lonely = 0;
+		if (has_rings(link->slot))
+			board_reason(link->slot, link_reason());
+	} else if (++link->lonely == LONELY_CALLS) {
+		mark_ended(link, 0);
+		link->slot->due = 2 * link->slot->calls;
+		link->slot->kind = SLOT_MEETING;
+	}
 }
 
 void link_unlock(struct link *link)
 {
+	if (link->slot && link->lonely && !link->heir)
+		await_peer(link);
 	if (link->slot && is_spent(link)) {
-		if (has_rings(link->slot) && !link->out->closed &&
-		    !link->in->closed)
+		if (has_rings(link->slot) && !link->lonely &&
+		    !link->out->closed && !link->in->closed)
 			board_reason(link->slot, PETAL_SOCKET_PEER_LEFT);
 		release(link);
 	}
@@ -183,14 +211,6 @@ bool link_widen(struct link *link)
 	else if (!link->wide)
 		wide_count--;
 	return link->wide;
-}
-
-static void mark_ended(struct link *link, int reason)
-{
-	if (reason && has_rings(link->slot))
-		board_reason(link->slot, reason);
-	atomic_fetch_or(&link->out->word, RING_ENDED);
-	atomic_fetch_or(&link->in->word, RING_ENDED);
 }
 
 /* Drops the link of a descriptor that was closed unseen. */

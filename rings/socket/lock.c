@@ -10,7 +10,7 @@
 #include "rings/socket/private.h"
 
 #define WAITERS 1u
-#define DEPTH 4 /* the process, a link, a second link, and one to spare */
+#define DEPTH 3 /* the process, a link, and a second link */
 
 _Thread_local int lock_depth;
 static _Thread_local lock_t *wanted[DEPTH];
@@ -23,6 +23,7 @@ static void enter(lock_t *lock)
 	lock_depth++;
 	atomic_signal_fence(memory_order_seq_cst);
 	wanted[lock_depth - 1] = lock;
+	atomic_signal_fence(memory_order_seq_cst);
 	while (!me)
 		me = atomic_fetch_add(&threads, 2);
 }

@@ -181,11 +181,6 @@ static int find_obstacle(int fd)
 	return 0;
 }
 
-static int linked(void)
-{
-	return spin_allowed ? PETAL_SOCKET_RING : PETAL_SOCKET_NO_SPIN;
-}
-
 /* The second end's part. @host is connected to the offer. */
 static int visit(struct slot *slot, int fd, const struct ends *ends, int host)
 {
@@ -214,7 +209,8 @@ static int visit(struct slot *slot, int fd, const struct ends *ends, int host)
 	else if (!link_open(slot, fd, ends, memfd, 1))
 		reason = PETAL_SOCKET_LIMIT;
 	KERNEL(close, memfd);
-	return reason ? reason : linked();
+	/* The link changes the reason when the peer has mapped the rings. */
+	return reason ? reason : PETAL_SOCKET_NO_PEER;
 }
 
 /* No access to such a file can raise SIGBUS. */
@@ -269,7 +265,7 @@ static int hear(struct offer *offer, int fd, int guest)
 		if (!reason)
 			reason = link_open(offer->slot, fd, &offer->ends, memfd,
 					   0)
-					 ? linked()
+					 ? link_reason()
 					 : PETAL_SOCKET_LIMIT;
 	}
 	KERNEL(close, memfd);
@@ -468,7 +464,7 @@ void meet_step(struct slot *slot, int fd)
 	lock_take(&process.lock);
 	if (slot->kind == SLOT_YOUNG)
 		examine(slot, fd);
-	if (slot->kind == SLOT_MEETING &&
+	if (slot->kind == SLOT_MEETING && !slot->link &&
 	    (slot->calls >= slot->due ||
 	     (process.force && slot->calls < PETAL_SOCKET_MEET_CALLS)))
 		step(slot, fd);

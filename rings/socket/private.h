@@ -225,6 +225,7 @@ struct link {
 	unsigned char *in_bytes, *out_bytes;
 
 	bool heir;       /* a second holder, which only drains the ring */
+	uint32_t lonely; /* calls since our visit, until the peer is present */
 	bool has_waited; /* for the first holder's take-back */
 	bool says_inq;   /* TCP_INQ is on */
 
@@ -378,6 +379,12 @@ uint64_t gate_shut(struct link *link);
 #define SPIN_NS (50 * US)
 
 extern _Atomic bool spin_allowed;
+
+/* The reason that the board shows for a connection with rings. */
+static inline int link_reason(void)
+{
+	return spin_allowed ? PETAL_SOCKET_RING : PETAL_SOCKET_NO_SPIN;
+}
 
 bool spin_wanted(void);
 void spin_ended(bool found);

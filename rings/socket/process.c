@@ -28,7 +28,9 @@ void process_forked(void)
 /* Says whether this is a child of vfork(), which has its parent's tables. */
 bool process_borrowed(void)
 {
-	return KERNEL(getpid) != PEEK(*process.pid);
+	/* A filter may forbid the question, and no rings are left to protect. */
+	return PEEK(process.barred) != PETAL_SOCKET_SECCOMP &&
+	       KERNEL(getpid) != PEEK(*process.pid);
 }
 
 static void each_link(void (*visit)(struct link *link, int), int argument)

@@ -49,6 +49,7 @@ struct ring {
 	/* The reader writes these. */
 	_Alignas(128) _Atomic uint64_t consumed; /* the count that it has read */
 	_Atomic uint32_t no_delay; /* its socket has TCP_NODELAY */
+	_Atomic uint32_t present;  /* it has mapped the rings */
 	_Atomic uint32_t closed;   /* it ended the rings by closing */
 };
 

@@ -20,6 +20,7 @@
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
+#include <sys/time.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 
@@ -410,6 +411,34 @@ static void a_reader_is_cancelled(void **state)
 	expect(reader, "two");
 }
 
+static sigjmp_buf before_read;
+
+static void jump_out(int number)
+{
+	siglongjmp(before_read, number);
+}
+
+/* The signals come at all stages of the read, so some find a lock held. */
+static void a_handler_jumps_out_of_a_read(void **state)
+{
+	signal(SIGALRM, jump_out);
+	for (volatile int us = 1; us < 60; us++) {
+		start();
+		expect(reader, "one ");
+		if (!sigsetjmp(before_read, 1)) {
+			setitimer(ITIMER_REAL,
+				  &(struct itimerval){ .it_value.tv_usec = us },
+				  NULL);
+			read_for_ever(NULL);
+			fail();
+		}
+		say(writer, "two");
+		expect(reader, "two");
+		hang_up(state);
+	}
+	writer = reader = -1;
+}
+
 static void a_child_of_vfork_changes_nothing(void **state)
 {
 	pid_t child;
@@ -682,6 +711,7 @@ int main(int argc, char **argv)
 		CASE(a_stale_event_resets_the_connection),
 		CASE(an_option_ends_the_rings),
 		CASE(a_reader_is_cancelled),
+		CASE(a_handler_jumps_out_of_a_read),
 		CASE(a_child_of_vfork_changes_nothing),
 		CASE(the_last_thread_leaves),
 		CASE(io_uring_keeps_a_process_on_tcp),
