@@ -468,7 +468,8 @@ static void hold_and_drop(struct growing *g, int in, int out)
 	struct petal_ledger ledger;
 	struct petal_ref ref;
 
-	if (petal_ledger_attach(g->memory, g->memory_bytes, 1, &ledger))
+	if (petal_ledger_attach(g->memory, g->memory_bytes, 1, &ledger) ||
+	    write(out, "", 1) != 1)
 		_exit(1);
 	while (read(in, &ref, sizeof(ref)) == sizeof(ref)) {
 		const unsigned char *bytes = g->range + petal_ref_offset(ref);
@@ -521,6 +522,8 @@ static void grow__memory_comes_with_loans_and_goes_with_the_last(void **state)
 		close(there[1]);
 		hold_and_drop(&g, there[0], back[1]);
 	}
+	/* A buffer can be forwarded only to a holder that has attached. */
+	assert_int_equal(read(back[0], &done, 1), 1);
 	for (uint64_t round = 0; round < 2; round++) {
 		for (uint64_t i = 0; i < count; i++) {
 			assert_ok(petal_arena_loan(g.arena, MIB(4), &refs[i],
