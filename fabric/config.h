@@ -38,7 +38,7 @@ extern "C" {
  *    poll_us = auto              how long to poll for the next event before a sleep
  *    allow_same_host = no        yes: for a trial, nodes of different domains may run on one host
  *    group = apps                a Unix group whose members may use this node
- *    relay_port = 7401           programs reach other nodes over the provider, by this port
+ *    relay_port = 7611           programs reach other nodes over the provider, by this port
  *    when_out = replace          for new rings: what the ring does when a member stays away
  *    member_out_ms = 30000       how long a member may be away before the ring reacts
  *

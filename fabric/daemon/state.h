@@ -106,8 +106,9 @@ struct daemon_tunnel {
 	bool said_start; /* that it cannot listen */
 	bool said_older
 		[PETAL_WIRE_PEER_MAX]; /* that a node has the relay of 0.2.0 */
-	uint64_t restarts, failures;
-	uint64_t quiet_ns; /* no log line before */
+	uint64_t restarts, stalls, failures;
+	uint64_t quiet_ns;         /* no line about failures before */
+	uint64_t restart_quiet_ns; /* no line about a restart before */
 };
 
 /* See stock.h. */

@@ -187,11 +187,20 @@ static void say_older(struct daemon *d)
 	}
 }
 
+/* Starts a quiet minute. Returns the end of a line that may have waited for the last one. */
+static const char *begin_quiet(const struct daemon *d, uint64_t *quiet_ns)
+{
+	bool is_late = *quiet_ns != 0 && d->node.now_ns < *quiet_ns + QUIET_NS;
+
+	*quiet_ns = d->node.now_ns + QUIET_NS;
+	return is_late ? " (this line sums up the last minute)" : "";
+}
+
 void daemon_tunnel_step(struct daemon *d)
 {
 	struct daemon_tunnel *r = &d->tunnel;
 	const struct petal_relay_counts *c;
-	uint64_t failures, starts;
+	uint64_t failures, starts, stalls;
 
 	if (d->node.relay_port == 0)
 		return;
@@ -202,23 +211,27 @@ void daemon_tunnel_step(struct daemon *d)
 	if (start_error(d) < 0 && !r->said_start)
 		say_start(d, start_error(d));
 	r->said_start = start_error(d) < 0;
-	if (d->node.now_ns < r->quiet_ns)
-		return;
-	if (starts > r->restarts + 1) {
+	stalls = petal_load(&c->stalls, PETAL_RELAXED);
+	if (stalls > r->stalls)
+		daemon_say(DAEMON_WARNING,
+			   "the relay was suspended or stuck for five seconds, "
+			   "so this node kills it and starts another one");
+	r->stalls = stalls;
+	if (starts > r->restarts + 1 && d->node.now_ns >= r->restart_quiet_ns) {
 		r->restarts = starts - 1;
-		r->quiet_ns = d->node.now_ns + QUIET_NS;
 		daemon_say(DAEMON_WARNING,
 			   "the relay has ended and was started again, so its "
-			   "programs have to open their rings again");
+			   "programs have to open their rings again%s",
+			   begin_quiet(d, &r->restart_quiet_ns));
 	}
-	if (failures > r->failures) {
+	if (failures > r->failures && d->node.now_ns >= r->quiet_ns) {
 		r->failures = failures;
-		r->quiet_ns = d->node.now_ns + QUIET_NS;
 		daemon_say(DAEMON_WARNING,
 			   "the relay has no connection to the relay of node "
-			   "%" PRIu32 ": %.*s",
+			   "%" PRIu32 ": %.*s%s",
 			   petal_load(&c->failed_node, PETAL_RELAXED),
-			   (int)sizeof(c->failure), c->failure);
+			   (int)sizeof(c->failure), c->failure,
+			   begin_quiet(d, &r->quiet_ns));
 	}
 }
 

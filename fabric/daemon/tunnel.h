@@ -17,7 +17,7 @@ int daemon_tunnel_await(struct daemon *d);
  */
 int daemon_tunnel_way(struct daemon *d, uint32_t node, json_t *way, int *ret_fd,
 		      char *message, size_t room);
-/* Logs what the relay has reported, at most once a minute. */
+/* Logs what the relay has reported. Restarts and failures get a line a minute each. */
 void daemon_tunnel_step(struct daemon *d);
 /* The state of the relay, or null. */
 json_t *daemon_tunnel_json(const struct daemon *d);

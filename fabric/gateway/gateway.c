@@ -32,6 +32,8 @@
 #define LISTEN_TRIES 100
 #define REAP_NS PETAL_S(1)
 #define NODES 256u
+#define LOOK_NS PETAL_S(1)
+#define STALL_LOOKS 5u
 
 struct stranger {
 	int fd;
@@ -80,7 +82,7 @@ struct petal_gateway_seed {
 	struct petal_keyring_files keys;
 };
 
-#define SEED_VERSION "petal-gateway 2"
+#define SEED_VERSION "petal-gateway 3"
 
 static void count(struct petal_u64 *counter)
 {
@@ -460,10 +462,87 @@ static int start_relay(struct door *door)
 	_exit(1);
 }
 
+/* A minder's last look at its relay. */
+struct watch {
+	uint64_t first_turns, turns;
+	uint64_t look_ns;
+	unsigned stalled_looks;
+};
+
+static bool is_stopped(int pid)
+{
+	siginfo_t info = { 0 };
+
+	return waitid(P_PID, (id_t)pid, &info, WSTOPPED | WNOHANG | WNOWAIT) ==
+		       0 &&
+	       info.si_pid == pid;
+}
+
+/* False for a process that waits for a CPU or a disk, and if /proc hides it. */
+static bool is_asleep(int pid)
+{
+	char text[128];
+	const char *state = NULL;
+	FILE *file;
+
+	snprintf(text, sizeof(text), "/proc/%d/stat", pid);
+	file = fopen(text, "re");
+	if (file == NULL)
+		return false;
+	if (fgets(text, sizeof(text), file) != NULL)
+		state = strrchr(text, ')');
+	fclose(file);
+	return state != NULL && strncmp(state, ") S", 3) == 0;
+}
+
+/*
+ * Kills a relay whose loop stands still, unless it only waits for a CPU. A provider
+ * may sleep for long before the first turn. The minder counts its own looks, and
+ * not the time, because the whole host may have been suspended.
+ */
+static void watch_relay(struct watch *watch, int pid,
+			struct petal_relay_counts *counts)
+{
+	uint64_t turns = petal_load(&counts->turns, PETAL_RELAXED);
+	uint64_t now_ns = petal_clock_now_ns();
+
+	if (now_ns < watch->look_ns)
+		return;
+	watch->look_ns = now_ns + LOOK_NS;
+	if (turns != watch->turns ||
+	    !(is_stopped(pid) ||
+	      (turns != watch->first_turns && is_asleep(pid)))) {
+		watch->stalled_looks = 0;
+	} else if (++watch->stalled_looks == STALL_LOOKS) {
+		count(&counts->stalls);
+		kill(pid, SIGKILL);
+	}
+	watch->turns = turns;
+}
+
+/* Returns the pid of a child that has ended, or 0 after LOOK_NS at the latest. */
+static int await_child(void)
+{
+	const struct timespec timeout = petal_clock_timespec(LOOK_NS);
+	sigset_t child;
+	int pid;
+
+	sigemptyset(&child);
+	sigaddset(&child, SIGCHLD);
+	sigprocmask(SIG_BLOCK, &child, NULL);
+	pid = waitpid(-1, NULL, WNOHANG);
+	if (pid != 0)
+		return pid;
+	sigtimedwait(&child, NULL, &timeout);
+	return waitpid(-1, NULL, WNOHANG);
+}
+
 static void minder_main(struct door *door)
 {
 	const struct timespec pause = petal_clock_timespec(PETAL_MS(100));
 	int door_pid = -1, relay_pid = door->options.relay != NULL ? -1 : 0;
+	struct petal_relay_counts *relay = &door->counts->relay;
+	struct watch watch = { 0 };
 	int ended;
 
 	prctl(PR_SET_NAME, "petal-gateway", 0, 0, 0);
@@ -473,15 +552,26 @@ static void minder_main(struct door *door)
 	for (;;) {
 		if (door_pid < 0)
 			door_pid = start_door(door);
-		if (relay_pid < 0)
+		if (relay_pid < 0) {
+			watch = (struct watch){
+				.first_turns =
+					petal_load(&relay->turns, PETAL_RELAXED)
+			};
 			relay_pid = start_relay(door);
-		ended = waitpid(-1, NULL,
-				door_pid < 0 || relay_pid < 0 ? WNOHANG : 0);
+		}
+		if (relay_pid > 0)
+			watch_relay(&watch, relay_pid, relay);
+		if (door_pid < 0 || relay_pid < 0)
+			ended = waitpid(-1, NULL, WNOHANG);
+		else
+			ended = relay_pid > 0 ? await_child()
+					      : waitpid(-1, NULL, 0);
 		if (ended > 0 && ended == door_pid)
 			door_pid = -1;
 		if (ended > 0 && ended == relay_pid)
 			relay_pid = -1;
-		nanosleep(&pause, NULL);
+		if (door_pid < 0 || relay_pid < 0)
+			nanosleep(&pause, NULL);
 	}
 }
 

@@ -56,7 +56,9 @@ struct petal_gateway_options;
 struct petal_relay_counts {
 	struct petal_u64 starts; /* relays that have begun to listen */
 	struct petal_u32
-		start_errno; /* why the last one could not; 0: it could */
+		start_errno;     /* why the last one could not; 0: it could */
+	struct petal_u64 turns;  /* of its loop; an idle relay also has some */
+	struct petal_u64 stalls; /* relays that a minder has killed */
 	/* Streams at this moment: of this host's programs, and of other hosts'. */
 	struct petal_u32 called, answered;
 	struct petal_u64 refused; /* callers without a valid token */

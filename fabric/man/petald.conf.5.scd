@@ -82,7 +82,7 @@ Each section consists of lines _key_ = _value_, with these rules:
 	registry of another cluster. Default: _petalith_.
 
 *relay_port* = _PORT_
-	The port of this node's relay, for example 7601. The relay is a separate process, which
+	The port of this node's relay, for example 7611. The relay is a separate process, which
 	listens at the IP address of *fabric*. If two nodes both have a relay, programs of one node
 	reach the rings of the other over the *provider* instead of TCP. Nodes on one host need
 	different ports. The node must also have *clients*. Default: none, so programs use TCP. See

@@ -215,6 +215,10 @@ int peers_listen(struct petal_router *router, const struct router_place *place)
 	const char *prefix = place->carrier == router_carriers[0]
 				     ? ""
 				     : place->carrier->name;
+	const char *last = place->text + strlen(place->text) - 1;
+	/* The default port, if the address names none. */
+	const char *port =
+		*last == ']' || !strchr(place->text, ':') ? place->port : "";
 	uint32_t index = router->listener_count;
 	char why[ROUTER_WHY_BYTES] = "";
 	struct router_address address;
@@ -246,8 +250,8 @@ int peers_listen(struct petal_router *router, const struct router_place *place)
 		router->addresses[index] = NULL;
 		err = -ENOMEM;
 	}
-	return err ? router_refuse(err, "cannot listen at '%s': %s",
-				   place->text,
+	return err ? router_refuse(err, "cannot listen at '%s%s%s': %s",
+				   place->text, port[0] ? ":" : "", port,
 				   why[0] ? why : petal_strerror(err))
 		   : 0;
 }

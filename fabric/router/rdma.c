@@ -119,8 +119,8 @@ static const char *why_ended(int err, bool was_up)
 		       "key";
 	case -ETIMEDOUT:
 		return was_up ? "the other router has been silent for 5 s"
-			      : "the other host does not answer over RDMA, expected a "
-				"network and a firewall that let its port through";
+			      : "the other router does not answer, expected a running router, "
+				"and a network and a firewall that let its port through";
 	case -EKEYREVOKED:
 		return "its key is revoked";
 	case -ENOMEM:

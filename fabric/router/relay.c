@@ -333,8 +333,11 @@ int petal_relay_run(const struct petal_gateway_options *options, int calls_fd,
 	petal_store(&counts->start_errno, (uint32_t)-err, PETAL_RELAXED);
 	if (!err)
 		petal_add(&counts->starts, 1, PETAL_RELAXED);
-	while (!err)
+	/* Each step ends after a tick at the latest. The minder watches the count. */
+	while (!err) {
+		petal_add(&counts->turns, 1, PETAL_RELAXED);
 		err = petal_router_step(router, PETAL_CLOCK_NEVER);
+	}
 	petal_router_close(router);
 	return err;
 }

@@ -31,7 +31,7 @@
  * it. A stream has at most PETAL_RELAY_WINDOW unconfirmed bytes in each direction.
  *
  * Failures: a stream ends with its link, as a TCP connection would. The gateway's minder starts the
- * next router after a death.
+ * next router after a death. It kills a router whose loop stands still.
  *
  * Trust: the carrier proves the nodes to each other by their keyrings, and ends a connection whose
  * key is revoked (rdma.h). So these links need no TLS.

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Programs use a ring of another host through relays, over the cluster's provider. Four hosts have
 # networks of their own where that can be had, and host 4 has no relay. Programs and relays are
-# killed, a link is cut, and the primary's host dies.
+# killed, a relay is suspended, a link is cut, and the primary's host dies.
 #
 #   tests/system/relay.sh PETAL SUCCESSOR DISTANT
 #
@@ -125,6 +125,14 @@ for node in 2 1; do
 done
 must_log 2 'the relay has ended and was started again'
 must_log 1 'the relay has no connection to the relay of node 2'
+# The failure of its link does not delay the line about its own relay.
+must_log 1 'the relay has ended and was started again.*rings again$'
+
+kill -STOP "$(relay_of 3)"
+must_log 3 'the relay was suspended or stuck'
+hold 3
+kill_holder
+comes_back 3 'a suspended relay'
 
 run 2 "$distant" fill held || complain 'a full ring'
 
