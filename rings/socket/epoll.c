@@ -133,7 +133,6 @@ struct epoll_call {
 	int most;
 	int ms;
 	const struct timespec *limit; /* of epoll_pwait2() */
-	const sigset_t *mask;
 };
 
 /* An edge carries all that is true of the socket, as the kernel's does. */
@@ -250,7 +249,7 @@ static void prepare(struct epoll_call *call, int fd, struct epoll_event *events,
 	call->events = events;
 	call->most = most;
 	call->ms = ms;
-	call->mask = mask;
+	call->wait.mask = mask;
 }
 
 HOOK(int, epoll_wait, int fd, struct epoll_event *events, int most, int ms)
@@ -293,7 +292,7 @@ static int kernel_pwait(struct wait *wait, bool sleep)
 	struct epoll_call *call = (struct epoll_call *)wait;
 
 	return REAL(epoll_pwait)(call->fd, call->events, call->most,
-				 sleep ? call->ms : 0, call->mask);
+				 sleep ? call->ms : 0, call->wait.mask);
 }
 
 static int kernel_pwait2(struct wait *wait, bool sleep)
@@ -302,7 +301,7 @@ static int kernel_pwait2(struct wait *wait, bool sleep)
 	struct epoll_call *call = (struct epoll_call *)wait;
 
 	return REAL(epoll_pwait2)(call->fd, call->events, call->most,
-				  sleep ? call->limit : &zero, call->mask);
+				  sleep ? call->limit : &zero, call->wait.mask);
 }
 
 HOOK(int, epoll_create, int size)

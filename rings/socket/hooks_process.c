@@ -139,6 +139,7 @@ HOOK(void, pthread_exit, void *result)
 	HOOK(void, name, void *place, int value) \
 	{                                        \
 		lock_abandon();                  \
+		signal_depth = 0;                \
 		REAL(name)(place, value);        \
 	}
 

@@ -18,7 +18,6 @@ struct poll_call {
 	nfds_t count;
 	int ms;
 	const struct timespec *limit;
-	const sigset_t *mask;
 };
 
 static bool has_hot_links(void)
@@ -71,6 +70,7 @@ HOOK(int, poll, struct pollfd *fds, nfds_t count, int ms)
 		return REAL(poll)(fds, count, ms);
 	call.wait.instant = !ms;
 	call.wait.kernel = kernel_poll_ms;
+	call.wait.mask = NULL;
 	call.ms = ms;
 	return run_poll(&call, fds, count);
 }
@@ -85,7 +85,7 @@ HOOK(int, ppoll, struct pollfd *fds, nfds_t count, const struct timespec *limit,
 	call.wait.instant = wait_is_short(limit);
 	call.wait.kernel = kernel_ppoll;
 	call.limit = limit;
-	call.mask = mask;
+	call.wait.mask = mask;
 	return run_poll(&call, fds, count);
 }
 
@@ -118,7 +118,7 @@ static int kernel_ppoll(struct wait *wait, bool sleep)
 	struct poll_call *call = (struct poll_call *)wait;
 
 	return REAL(ppoll)(call->fds, call->count, sleep ? call->limit : &zero,
-			   sleep ? call->mask : NULL);
+			   sleep ? wait->mask : NULL);
 }
 
 struct select_call {
@@ -128,7 +128,6 @@ struct select_call {
 	fd_set asked[3];
 	struct timeval *left; /* of select() */
 	const struct timespec *limit;
-	const sigset_t *mask;
 	bool is_pselect;
 	bool has_slept;
 };
@@ -165,12 +164,21 @@ static int merge_select(struct wait *wait, int found)
 	return found;
 }
 
+static void restore_sets(struct select_call *call)
+{
+	for (int i = 0; call->wait.count && i < 3; i++)
+		if (call->sets[i])
+			memcpy(call->sets[i], &call->asked[i],
+			       set_bytes(call->count));
+}
+
 static int kernel_select(struct wait *wait, bool sleep);
 
 static int run_select(struct select_call *call, int count, fd_set *in,
 		      fd_set *out, fd_set *urgent)
 {
 	struct wait *wait = &call->wait;
+	int found;
 
 	call->count = count;
 	call->sets[0] = in;
@@ -197,7 +205,10 @@ static int run_select(struct select_call *call, int count, fd_set *in,
 		if (call->sets[i])
 			memcpy(&call->asked[i], call->sets[i],
 			       set_bytes(count));
-	return wait_run(wait);
+	found = wait_run(wait);
+	if (found < 0)
+		restore_sets(call);
+	return found;
 }
 
 HOOK(int, select, int count, fd_set *in, fd_set *out, fd_set *urgent,
@@ -212,6 +223,7 @@ HOOK(int, select, int count, fd_set *in, fd_set *out, fd_set *urgent,
 		return REAL(select)(count, in, out, urgent, left);
 	call.wait.instant = left && left->tv_sec <= 0 &&
 			    left->tv_usec < (long)(4 * SPIN_NS / US);
+	call.wait.mask = NULL;
 	call.is_pselect = false;
 	call.left = left;
 	start = left ? kernel_now() : 0;
@@ -242,7 +254,7 @@ HOOK(int, pselect, int count, fd_set *in, fd_set *out, fd_set *urgent,
 	call.wait.instant = wait_is_short(limit);
 	call.is_pselect = true;
 	call.limit = limit;
-	call.mask = mask;
+	call.wait.mask = mask;
 	return run_select(&call, count, in, out, urgent);
 }
 
@@ -251,15 +263,12 @@ static int kernel_select(struct wait *wait, bool sleep)
 	struct select_call *call = (struct select_call *)wait;
 	fd_set **sets = call->sets;
 
-	for (int i = 0; wait->count && i < 3; i++)
-		if (sets[i])
-			memcpy(sets[i], &call->asked[i],
-			       set_bytes(call->count));
+	restore_sets(call);
 	call->has_slept = sleep;
 	if (sleep && !call->is_pselect)
 		return REAL(select)(call->count, sets[0], sets[1], sets[2],
 				    call->left);
 	return REAL(pselect)(call->count, sets[0], sets[1], sets[2],
 			     sleep ? call->limit : &zero,
-			     sleep ? call->mask : NULL);
+			     sleep ? wait->mask : NULL);
 }

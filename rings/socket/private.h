@@ -12,6 +12,7 @@
 
 #include <errno.h>
 #include <linux/tcp.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -98,6 +99,15 @@ void lock_take(lock_t *lock);
 bool lock_try(lock_t *lock);
 void lock_drop(lock_t *lock);
 void lock_abandon(void);
+
+/* signal.c: the program's signal handlers */
+
+/* A bit for each signal whose handler has run. A call that may wait clears it first. */
+extern _Thread_local _Atomic uint64_t signal_handled;
+extern _Thread_local _Atomic int signal_depth; /* handlers that run now */
+
+bool signal_ends_wait(const sigset_t *mask);
+bool signal_ends_transfer(int fd, int option, size_t done);
 
 /* process.c: the settings, fork, exec and exit */
 
@@ -412,6 +422,7 @@ struct wait {
 	int count;
 	bool instant; /* the time-out is too short for a spin */
 	_Atomic int *sleepers;
+	const sigset_t *mask; /* of ppoll() and its kin; NULL: none */
 
 	/* The real call: with the program's time-out, or with none. */
 	int (*kernel)(struct wait *wait, bool sleep);

@@ -23,6 +23,7 @@
 	X(execve) X(execveat) X(fexecve) X(execv) X(execvp) X(execvpe) \
 	X(posix_spawn) X(posix_spawnp) X(posix_spawn_file_actions_adddup2) \
 	X(system) X(popen) X(pthread_exit) X(_exit) X(_Exit) \
+	X(sigaction) X(signal) X(__sysv_signal) \
 	X(longjmp) X(_longjmp) X(siglongjmp) X(__longjmp_chk)
 /* clang-format on */
 

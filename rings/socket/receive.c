@@ -314,7 +314,7 @@ static bool may_be_wait(struct reading *r)
 	return !link->nonblocking;
 }
 
-enum next { NEXT_RETURN, NEXT_KERNEL, NEXT_AGAIN, NEXT_EMPTY };
+enum next { NEXT_RETURN, NEXT_KERNEL, NEXT_AGAIN, NEXT_EMPTY, NEXT_SIGNAL };
 
 static enum next from_ring(struct reading *r, uint64_t word)
 {
@@ -370,6 +370,8 @@ static enum next without_ring(struct reading *r, uint64_t word)
 		return NEXT_KERNEL;
 	if (!would_block(r))
 		return r->done ? NEXT_RETURN : NEXT_EMPTY;
+	if (signal_ends_transfer(link->fd, SO_RCVTIMEO, r->done))
+		return r->done ? NEXT_RETURN : NEXT_SIGNAL;
 	if (r->has_spun || !spin_wanted())
 		return NEXT_KERNEL;
 	r->has_spun = true;
@@ -491,8 +493,8 @@ static ssize_t by_link(struct reading *r)
 			break;
 		from_kernel = false;
 	}
-	if (next == NEXT_EMPTY) {
-		errno = EAGAIN;
+	if (next == NEXT_EMPTY || next == NEXT_SIGNAL) {
+		errno = next == NEXT_EMPTY ? EAGAIN : EINTR;
 		got = -1;
 	} else if (!from_kernel) {
 		describe(r);
@@ -533,6 +535,7 @@ ssize_t transfer_receive(const struct transfer *transfer)
 			return transfer->kernel(transfer);
 		}
 		pthread_testcancel();
+		POKE(signal_handled, 0);
 		r.size = (size_t)got;
 		r.link = link_lock(r.slot);
 		got = by_link(&r);

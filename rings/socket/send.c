@@ -339,7 +339,8 @@ static size_t put(struct link *link, const struct transfer *transfer,
 }
 
 /* Waits for room as the program's own write would. Returns false with errno set. */
-static bool await_buffer(const struct transfer *transfer, uint64_t since)
+static bool await_buffer(const struct transfer *transfer, uint64_t since,
+			 size_t done)
 {
 	struct pollfd one = { .fd = transfer->fd, .events = POLLOUT };
 	struct timeval limit = { 0 };
@@ -352,6 +353,10 @@ static bool await_buffer(const struct transfer *transfer, uint64_t since)
 	    KERNEL(fcntl, one.fd, F_GETFL) & O_NONBLOCK ||
 	    (ns && kernel_now() - since > ns)) {
 		errno = EAGAIN;
+		return false;
+	}
+	if (signal_ends_transfer(one.fd, SO_SNDTIMEO, done)) {
+		errno = EINTR;
 		return false;
 	}
 	pthread_testcancel();
@@ -410,7 +415,7 @@ static ssize_t by_link(struct slot *slot, const struct transfer *transfer)
 	while (link && link->slot && send_take_back(link) == BACK_FULL) {
 		link_unlock(link);
 		since = since ? since : kernel_now();
-		if (!await_buffer(transfer, since))
+		if (!await_buffer(transfer, since, done))
 			return done ? (ssize_t)done : -1;
 		link = link_lock(slot);
 	}
@@ -434,6 +439,7 @@ ssize_t transfer_send(const struct transfer *transfer)
 		return transfer->kernel(transfer);
 	if (PEEK(slot->link)) {
 		pthread_testcancel();
+		POKE(signal_handled, 0);
 		sent = by_link(slot, transfer);
 	} else {
 		/* A link that another thread makes now sees this count. */

@@ -149,7 +149,8 @@ static int spin(struct wait *wait)
 	return found;
 }
 
-static int doze(struct wait *wait)
+/* @has_asked: the kernel had nothing, so a signal since then ends the wait. */
+static int doze(struct wait *wait, bool has_asked)
 {
 	int found = 0;
 
@@ -158,6 +159,10 @@ static int doze(struct wait *wait)
 	move_gates(wait, false);
 	if (look(wait, false))
 		found = ask(wait);
+	if (!found && has_asked && signal_ends_wait(wait->mask)) {
+		errno = EINTR;
+		found = -1;
+	}
 	if (!found)
 		found = wait->kernel(wait, true);
 	if (wait->sleepers)
@@ -169,18 +174,20 @@ int wait_run(struct wait *wait)
 {
 	bool is_open = count_idle(wait), ready = look(wait, true);
 	bool spins = !ready && !wait->instant && wait->count && spin_wanted();
+	bool asks = ready || spins || (is_open && !wait->instant);
 	int found = 0;
 
+	POKE(signal_handled, 0);
 	if (spins || process.force)
 		move_gates(wait, true);
-	if (ready || spins || (is_open && !wait->instant))
+	if (asks)
 		found = ask(wait);
 	if (!found && spins)
 		found = spin(wait);
 	if (!found && wait->instant && !ready)
 		return wait->kernel(wait, true);
 	if (!found)
-		found = doze(wait);
+		found = doze(wait, asks && !wait->instant);
 	if (found > 0 && wait->count && spin_count(found))
 		move_gates(wait, true);
 	return found;

@@ -158,7 +158,8 @@ bool watchdog_watch(struct link *link)
 		return true;
 	rouse();
 	running = state != ABSENT;
-	if (!running && !process_borrowed() &&
+	/* pthread_create() is not safe in a signal handler. */
+	if (!running && !signal_depth && !process_borrowed() &&
 	    !atomic_exchange(&starting, true)) {
 		uint32_t absent = ABSENT;
 

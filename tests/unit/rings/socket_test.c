@@ -18,6 +18,7 @@
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
+#include <sys/select.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
@@ -439,6 +440,200 @@ static void a_handler_jumps_out_of_a_read(void **state)
 	writer = reader = -1;
 }
 
+/* The library calls the next two functions instead of libc's. */
+#define REPLACES(name) __asm__(#name) __attribute__((visibility("default")))
+int read_clock(clockid_t clock, struct timespec *now) REPLACES(clock_gettime);
+int start_thread(pthread_t *thread, const pthread_attr_t *attributes,
+		 void *(*run)(void *), void *argument) REPLACES(pthread_create);
+
+static _Thread_local volatile bool signal_in_spin;
+static volatile int threads_started;
+static bool threads_idle;
+
+/* A spin begins with a look at the clock. */
+int read_clock(clockid_t clock, struct timespec *now)
+{
+	if (signal_in_spin) {
+		signal_in_spin = false;
+		raise(SIGUSR1);
+	}
+	return (int)syscall(SYS_clock_gettime, clock, now);
+}
+
+static void *do_nothing(void *unused)
+{
+	return unused;
+}
+
+int start_thread(pthread_t *thread, const pthread_attr_t *attributes,
+		 void *(*run)(void *), void *argument)
+{
+	void *found = dlsym(RTLD_NEXT, "pthread_create");
+	__typeof__(&start_thread) real;
+
+	memcpy(&real, &found, sizeof(real));
+	threads_started++;
+	return real(thread, attributes, threads_idle ? do_nothing : run,
+		    argument);
+}
+
+static void ignore(int number)
+{
+	(void)number;
+}
+
+static void handle(int number, void (*handler)(int), int flags)
+{
+	struct sigaction action = { .sa_handler = handler, .sa_flags = flags };
+
+	assert_int_equal(sigaction(number, &action, NULL), 0);
+}
+
+#define EXPECT_EINTR(call)                      \
+	do {                                    \
+		signal_in_spin = true;          \
+		assert_int_equal(call, -1);     \
+		assert_int_equal(errno, EINTR); \
+	} while (0)
+
+static void a_signal_in_the_spin_ends_the_call(void **state)
+{
+	struct epoll_event event = { .events = EPOLLIN };
+	struct pollfd one = { .events = POLLIN };
+	int set = epoll_create1(0);
+	sigset_t mask;
+	fd_set in;
+	char byte;
+
+	(void)state;
+	start();
+	expect(reader, "one ");
+	one.fd = reader;
+	handle(SIGUSR1, ignore, 0);
+	EXPECT_EINTR(read(reader, &byte, 1));
+
+	/* These calls never restart. */
+	assert_true(signal(SIGUSR1, ignore) == ignore);
+	EXPECT_EINTR(poll(&one, 1, -1));
+	FD_ZERO(&in);
+	FD_SET(reader, &in);
+	EXPECT_EINTR(select(reader + 1, &in, NULL, NULL, NULL));
+	assert_true(FD_ISSET(reader, &in));
+	assert_int_equal(epoll_ctl(set, EPOLL_CTL_ADD, reader, &event), 0);
+	EXPECT_EINTR(epoll_wait(set, &event, 1, -1));
+	close(set);
+
+	sigfillset(&mask);
+	signal_in_spin = true;
+	assert_int_equal(ppoll(&one, 1,
+			       &(struct timespec){ .tv_nsec = 1000000 }, &mask),
+			 0);
+	assert_false(signal_in_spin);
+}
+
+static void say_two(int number)
+{
+	(void)number;
+	say(writer, "two");
+}
+
+/* The second signal comes in the sleep, or at any time before it. */
+static void ask_for_two(int number)
+{
+	(void)number;
+	setitimer(ITIMER_REAL, &(struct itimerval){ .it_value.tv_usec = 2000 },
+		  NULL);
+}
+
+static void a_read_restarts_after_a_signal_in_the_spin(void **state)
+{
+	char byte;
+
+	(void)state;
+	start();
+	expect(reader, "one ");
+	handle(SIGUSR1, ask_for_two, SA_RESTART);
+	handle(SIGALRM, say_two, SA_RESTART);
+	signal_in_spin = true;
+	assert_int_equal(read(reader, &byte, 1), 1);
+	expect(reader, "wo");
+}
+
+/* The buffer shrinks unseen, so the ring gets more than a take-back can send. */
+static void a_signal_ends_a_write_behind_a_take_back(void **state)
+{
+	static char bytes[400000];
+	struct itimerval timer = { { 0, 2000 }, { 0, 2000 } };
+	ssize_t sent, total = 0;
+	int size = 4096, error;
+
+	(void)state;
+	start();
+	expect(reader, "one ");
+	unseen(SYS_setsockopt, writer, SOL_SOCKET, SO_SNDBUF, &size,
+	       sizeof(size));
+	handle(SIGALRM, ignore, 0);
+	setitimer(ITIMER_REAL, &timer, NULL);
+	while ((sent = write(writer, bytes, sizeof(bytes))) > 0)
+		total += sent;
+	error = errno;
+	setitimer(ITIMER_REAL, &(struct itimerval){ 0 }, NULL);
+	assert_int_equal(error, EINTR);
+
+	size = sizeof(bytes);
+	unseen(SYS_setsockopt, writer, SOL_SOCKET, SO_SNDBUF, &size,
+	       sizeof(size));
+	for (; total; total -= sent)
+		assert_in_range(sent = read(reader, bytes, sizeof(bytes)), 1,
+				total);
+}
+
+static void say_one(int number)
+{
+	(void)number;
+	say(writer, "one ");
+}
+
+static void a_handler_starts_no_thread(void **state)
+{
+	pid_t child = fork();
+
+	(void)state;
+	if (!child) {
+		fail_alone();
+		threads_started = 0;
+		dial();
+		answer();
+		handle(SIGUSR1, say_one, 0);
+		raise(SIGUSR1);
+		assert_int_equal(threads_started, 0);
+		expect(reader, "one ");
+		say_by_ring(writer, "two");
+		_exit(threads_started != 1);
+	}
+	writer = reader = -1;
+	expect_exit(child, 0);
+}
+
+/* The watchdog is idle here, so the unseen write cannot fall into a take-back. */
+static void an_unseen_write_follows_the_bytes_in_the_ring(void **state)
+{
+	pid_t child = fork();
+
+	(void)state;
+	if (!child) {
+		fail_alone();
+		threads_idle = true;
+		start();
+		assert_int_equal(unseen(SYS_write, writer, "two ", 4), 4);
+		say(writer, "three");
+		expect(reader, "one two three");
+		_exit(0);
+	}
+	writer = reader = -1;
+	expect_exit(child, 0);
+}
+
 static void a_child_of_vfork_changes_nothing(void **state)
 {
 	pid_t child;
@@ -712,6 +907,11 @@ int main(int argc, char **argv)
 		CASE(an_option_ends_the_rings),
 		CASE(a_reader_is_cancelled),
 		CASE(a_handler_jumps_out_of_a_read),
+		CASE(a_signal_in_the_spin_ends_the_call),
+		CASE(a_read_restarts_after_a_signal_in_the_spin),
+		CASE(a_signal_ends_a_write_behind_a_take_back),
+		CASE(a_handler_starts_no_thread),
+		CASE(an_unseen_write_follows_the_bytes_in_the_ring),
 		CASE(a_child_of_vfork_changes_nothing),
 		CASE(the_last_thread_leaves),
 		CASE(io_uring_keeps_a_process_on_tcp),

@@ -1,0 +1,145 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+
+/*
+ * The program's signal handlers. Each runs through a relay, which tells a spin
+ * that it was interrupted, and a write that it is in a handler.
+ *
+ * A relay belongs to one handler for good. So it is a true stand-in, also for
+ * a program that learns its address by a raw call, and no lock is needed.
+ */
+
+#include <signal.h>
+#include <sys/time.h>
+
+#include "rings/socket/private.h"
+
+/* The kernel passes three arguments to both kinds of handler. */
+typedef void (*handler_t)(int, siginfo_t *, void *);
+
+_Thread_local _Atomic uint64_t signal_handled;
+_Thread_local _Atomic int signal_depth;
+
+/* clang-format off */
+#define EIGHT(X, n) X(n##0) X(n##1) X(n##2) X(n##3) X(n##4) X(n##5) X(n##6) X(n##7)
+#define EACH_RELAY(X) EIGHT(X, 00) EIGHT(X, 01) EIGHT(X, 02) EIGHT(X, 03)
+/* clang-format on */
+#define RELAYS 32
+
+static _Atomic(handler_t) handlers[RELAYS];
+
+static uint64_t bit_of(int number)
+{
+	return UINT64_C(1) << ((unsigned)number - 1) % 64;
+}
+
+__attribute__((noinline)) static void relay(int number, siginfo_t *info,
+					    void *context, int index)
+{
+	handler_t handler = handlers[index];
+	int depth = signal_depth++;
+
+	handler(number, info, context);
+	signal_depth = depth;
+	signal_handled |= bit_of(number);
+}
+
+#define RELAY(index)                                                          \
+	static void relay_##index(int number, siginfo_t *info, void *context) \
+	{                                                                     \
+		relay(number, info, context, index);                          \
+	}
+EACH_RELAY(RELAY)
+
+#define RELAY_NAME(index) relay_##index,
+static const handler_t relays[RELAYS] = { EACH_RELAY(RELAY_NAME) };
+
+/* Replaces the handler of @action by its relay, if one is left. */
+static void wrap(int number, struct sigaction *action)
+{
+	/* A fault interrupts no wait, and its handler may lack thread-local data. */
+	if (number == SIGSEGV || number == SIGBUS || number == SIGILL ||
+	    number == SIGFPE || number == SIGTRAP || number == SIGSYS ||
+	    action->sa_handler == SIG_DFL || action->sa_handler == SIG_IGN ||
+	    action->sa_handler == SIG_ERR)
+		return;
+	for (int i = 0; i < RELAYS && action->sa_sigaction != relays[i]; i++) {
+		handler_t found = NULL;
+
+		if (atomic_compare_exchange_strong(&handlers[i], &found,
+						   action->sa_sigaction) ||
+		    found == action->sa_sigaction) {
+			action->sa_sigaction = relays[i];
+			return;
+		}
+	}
+}
+
+static void unwrap(struct sigaction *action)
+{
+	for (int i = 0; i < RELAYS; i++) {
+		if (action->sa_sigaction == relays[i]) {
+			action->sa_sigaction = handlers[i];
+			return;
+		}
+	}
+}
+
+HOOK(int, sigaction, int number, const struct sigaction *action,
+     struct sigaction *old)
+{
+	struct sigaction copy;
+	int result;
+
+	if (action) {
+		copy = *action;
+		wrap(number, &copy);
+	}
+	result = REAL(sigaction)(number, action ? &copy : NULL, old);
+	if (!result && old)
+		unwrap(old);
+	return result;
+}
+
+#define HOOK_SIGNAL(name)                                                  \
+	HOOK(sighandler_t, name, int number, sighandler_t handler)         \
+	{                                                                  \
+		struct sigaction action = { .sa_handler = handler };       \
+                                                                           \
+		wrap(number, &action);                                     \
+		action.sa_handler = REAL(name)(number, action.sa_handler); \
+		unwrap(&action);                                           \
+		return action.sa_handler;                                  \
+	}
+
+HOOK_SIGNAL(signal)
+HOOK_SIGNAL(__sysv_signal)
+
+/* Says whether a handler would have ended poll() or its kin. @mask may be NULL. */
+bool signal_ends_wait(const sigset_t *mask)
+{
+	for (uint64_t left = PEEK(signal_handled); left; left &= left - 1)
+		if (!mask || !sigismember(mask, __builtin_ctzll(left) + 1))
+			return true;
+	return false;
+}
+
+/* The same for a read or write that has moved @done bytes. @option names its time-out. */
+bool signal_ends_transfer(int fd, int option, size_t done)
+{
+	uint64_t left = PEEK(signal_handled);
+	struct timeval limit = { 0 };
+	socklen_t size = sizeof(limit);
+	struct sigaction action;
+
+	if (!left)
+		return false;
+	KERNEL(getsockopt, fd, SOL_SOCKET, option, &limit, &size);
+	if (done || limit.tv_sec || limit.tv_usec)
+		return true;
+	for (; left; left &= left - 1)
+		if (!REAL(sigaction)(__builtin_ctzll(left) + 1, NULL,
+				     &action) &&
+		    !(action.sa_flags & SA_RESTART))
+			return true;
+	return false;
+}
