@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/sockios.h>
 #include <poll.h>
 #include <spawn.h>
 #include <stdio.h>
@@ -332,6 +333,15 @@ static void check_bytes(struct end *end, ssize_t got, size_t size)
 		fail(end, "wrong bytes among the %zd at %" PRIu64, got, at);
 }
 
+/*
+ * The library gives up on a stalled peer, and a read may then miss bytes that were reported. That
+ * takes a second, or a tenth of one if the socket changes hands. A younger connection has no excuse.
+ */
+static bool may_have_stalled(const struct end *end, enum call call)
+{
+	return now_ms() - end->born_ms >= (call < RAW ? 1000 : 100);
+}
+
 static ssize_t peek_and_read(struct end *end, size_t size)
 {
 	ssize_t peeked = recv(end->fd, buffer, size, MSG_PEEK), got;
@@ -341,6 +351,8 @@ static ssize_t peek_and_read(struct end *end, size_t size)
 	check_bytes(end, peeked, size);
 	memset(buffer, 0, (size_t)peeked);
 	got = recv(end->fd, buffer, (size_t)peeked, MSG_DONTWAIT);
+	if (got < 0 && errno == EAGAIN && may_have_stalled(end, PEEK_OR_MORE))
+		return recv(end->fd, buffer, (size_t)peeked, 0);
 	/* Bytes that move from a ring to the kernel may arrive in parts. */
 	if (got <= 0)
 		fail(end, "read %zd of %zd peeked bytes", got, peeked);
@@ -503,7 +515,8 @@ void read_piece(struct end *end, size_t size, bool unseen)
 		check_bytes(end, got, size);
 		/* A raw read finds the bytes of a ring only later. */
 		if (got < 0 && errno == EAGAIN && wait_first &&
-		    wait < RAW_POLL && call != RAW)
+		    wait < RAW_POLL && call != RAW &&
+		    !may_have_stalled(end, call))
 			fail(end, "no bytes, though %s reported some",
 			     waits[wait]);
 		if (!got || (got < 0 && (errno != EAGAIN || blocks)))
@@ -524,6 +537,10 @@ void write_piece(struct end *end, size_t size, bool unseen)
 
 	note(end, "%s of %zu, %s", writes[call], size, waits[wait]);
 	end->own->offered = end->own->written + size;
+	/* This question empties the ring, so the watchdog has nothing to take back during the write. */
+	if ((call == RAW || call == STDIO) &&
+	    ioctl(end->fd, SIOCOUTQ, &(int){ 0 }))
+		fail(end, "SIOCOUTQ fails");
 	while (size) {
 		ssize_t sent;
 

@@ -8,7 +8,8 @@
  *
  * A call is "seen" if it passes through libc's exported function, on the first descriptor of the
  * socket, in the first process. No step lets both ends make unseen calls on the same bytes, because
- * the library does not promise an order there.
+ * the library does not promise an order there. For the same reason, no unseen write can fall into a
+ * take-back.
  */
 #ifndef PETAL_TESTS_PROOFS_SOCKET_END_H
 #define PETAL_TESTS_PROOFS_SOCKET_END_H
@@ -53,6 +54,7 @@ struct end {
 	uint32_t mark;
 	uint64_t plan; /* the random numbers that both ends draw */
 	uint64_t dice; /* the random numbers of this end alone */
+	uint64_t born_ms;
 	bool nonblocking;
 	bool no_delay;
 	bool interrupted; /* signals arrive all the time */
@@ -75,6 +77,7 @@ void note_result(struct end *end, const char *what, long result);
 void pass_mark(struct end *end);
 void await_mark(struct end *end);
 void meet(struct end *end);
+uint64_t now_ms(void);
 
 /* calls.c. With "unseen", some of the calls may be unseen. */
 void write_piece(struct end *end, size_t size, bool unseen);

@@ -23,6 +23,7 @@
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
 enum { HANG_S = 60 };
@@ -103,6 +104,14 @@ void meet(struct end *end)
 {
 	pass_mark(end);
 	await_peer(end);
+}
+
+uint64_t now_ms(void)
+{
+	struct timespec now;
+
+	clock_gettime(CLOCK_MONOTONIC, &now);
+	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
 static void need(bool holds, const char *what)
@@ -217,6 +226,7 @@ static void connect_peer(struct end *end, const union address *address)
 static void run_end(struct end *end, int listener, const union address *address)
 {
 	end->own->call = "the opening";
+	end->born_ms = now_ms();
 	if (end->side)
 		connect_peer(end, address);
 	else

@@ -390,6 +390,25 @@ static void shut(struct end *end, bool first)
 	}
 }
 
+/* A writer that is stopped in a take-back holds back its bytes. They must come after its death. */
+static void stop_and_drain(struct end *end)
+{
+	struct timeval limit = { .tv_sec = 1 };
+
+	setsockopt(end->fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof(limit));
+	kill(end->peer->pid, SIGSTOP);
+	while (end->own->read < end->peer->written) {
+		ssize_t got = read_some(end, BUFFERED);
+
+		if (got < 0 && errno == EAGAIN)
+			break;
+		if (got <= 0)
+			fail(end, "the bytes of a stopped writer are missing");
+	}
+	limit.tv_sec = 0;
+	setsockopt(end->fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof(limit));
+}
+
 /* The reader kills the writer in the middle of a stream, and may stop it first. */
 static void murder(struct end *end, bool writer)
 {
@@ -405,13 +424,8 @@ static void murder(struct end *end, bool writer)
 			fail(end, "the stream ends early");
 	if (!draw(&end->plan, 4))
 		usleep(draw(&end->plan, 12000));
-	if (draw(&end->plan, 2)) {
-		kill(end->peer->pid, SIGSTOP);
-		while (end->own->read < end->peer->written)
-			if (read_some(end, BUFFERED) <= 0)
-				fail(end,
-				     "the bytes of a stopped writer are missing");
-	}
+	if (draw(&end->plan, 2))
+		stop_and_drain(end);
 	kill(end->peer->pid, SIGKILL);
 	read_to_end(end);
 }
