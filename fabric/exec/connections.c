@@ -37,7 +37,7 @@ static const struct {
 	[PETAL_SOCKET_ELSEWHERE] = { "elsewhere",
 				     "the peer is on another host, or needs --folder" },
 	[PETAL_SOCKET_STRANGER] = { "stranger",
-				    "a process posed as the other end" },
+				    "another user came; a folder for two users needs mode 0770" },
 	[PETAL_SOCKET_FOLDER] = { "folder", "the folder cannot be used" },
 	[PETAL_SOCKET_NO_DIAG] = { "no-diag",
 				   "the kernel does not name the peer's user" },
@@ -165,13 +165,37 @@ static json_int_t counted(uint64_t count)
 	return count > INT64_MAX / 2 ? INT64_MAX / 2 : (json_int_t)count;
 }
 
+static unsigned reason_of(const struct petal_socket_row *row)
+{
+	uint64_t calls = row->calls + (row->tcp_sent + row->tcp_received) /
+					      PETAL_SOCKET_CALL_BYTES;
+
+	/* The meeting takes some calls, so the peer may still come. */
+	if (row->reason == PETAL_SOCKET_NO_PEER &&
+	    calls / 2 < PETAL_SOCKET_MEET_CALLS)
+		return PETAL_SOCKET_YOUNG;
+	return row->reason < PETAL_SOCKET_REASONS ? row->reason
+						  : PETAL_SOCKET_REASONS;
+}
+
+static const char *words_for(const struct petal_socket_row *row,
+			     unsigned reason)
+{
+	if (reason == PETAL_SOCKET_RING &&
+	    row->ring_sent + row->ring_received <
+		    (row->tcp_sent + row->tcp_received) / 10)
+		return "mostly TCP: the start, and a reader that lagged or slept";
+	if (reason == PETAL_SOCKET_NO_PEER &&
+	    memcmp(row->local, row->remote, sizeof(row->local)) != 0)
+		return "no peer under petal exec came; a sidecar needs the same --folder";
+	return reasons[reason].words;
+}
+
 static json_t *end_of(const struct petal_socket_row *row)
 {
 	char local[ADDRESS_BYTES], remote[ADDRESS_BYTES];
 	char program[sizeof(row->program) + 1] = "";
-	unsigned reason = row->reason < PETAL_SOCKET_REASONS
-				  ? row->reason
-				  : PETAL_SOCKET_REASONS;
+	unsigned reason = reason_of(row);
 
 	for (size_t i = 0; i < sizeof(row->program) && row->program[i]; i++) {
 		program[i] = row->program[i];
@@ -189,7 +213,7 @@ static json_t *end_of(const struct petal_socket_row *row)
 			 counted(row->tcp_sent), "tcp_received_bytes",
 			 counted(row->tcp_received), "reason",
 			 reasons[reason].key, "reason_text",
-			 reasons[reason].words);
+			 words_for(row, reason));
 }
 
 /* Frees the rows. */

@@ -46,6 +46,7 @@
 
 /* Reads and writes before the ends meet. Each 16 KiB count as one call more. */
 #define PETAL_SOCKET_MEET_CALLS 128
+#define PETAL_SOCKET_CALL_BYTES 16384
 
 /*
  * The limits of one process. A connection touches at most 4 KiB and two narrow

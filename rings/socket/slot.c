@@ -11,7 +11,6 @@
 #include "rings/socket/private.h"
 
 #define CHUNK_BYTES (SLOT_CHUNK * sizeof(struct slot))
-#define BYTES_PER_CALL 16384
 
 struct slot *_Atomic slot_chunks[SLOT_CHUNKS];
 
@@ -44,7 +43,8 @@ struct slot *slot_for_io(int fd)
 void slot_moved(struct slot *slot, int fd, size_t bytes)
 {
 	uint32_t before = PEEK(slot->calls);
-	uint32_t calls = before + 1 + (uint32_t)(bytes / BYTES_PER_CALL);
+	uint32_t calls =
+		before + 1 + (uint32_t)(bytes / PETAL_SOCKET_CALL_BYTES);
 	int kind = PEEK(slot->kind);
 
 	if (kind != SLOT_SETTLED) {
