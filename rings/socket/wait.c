@@ -37,13 +37,15 @@ static bool is_ready(const struct watched *watched)
 {
 	struct link *link = watched->link;
 	uint64_t word = link->in->word;
+	struct stream stream;
 
 	if (!ring_held(word) || link->slot != watched->slot)
 		return false;
-	/* The program may have read the bytes of a take-back before it ends. */
+	/* Once a take-back has arrived, only the kernel knows whether it was read. */
 	if (word & RING_TAKING &&
 	    (!PEEK(link->patience) || link->heir ||
-	     link->in->consumed >= link->in->taken_base + ring_span(word)))
+	     !kernel_stream(link->fd, &stream) ||
+	     stream.received >= link->in->taken_base + ring_span(word)))
 		return false;
 	return !watched->by_edge || PEEK(link->edge) != ring_tail(word) + 1;
 }

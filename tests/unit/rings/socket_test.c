@@ -10,6 +10,7 @@
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <linux/io_uring.h>
+#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
@@ -634,6 +635,26 @@ static void an_unseen_write_follows_the_bytes_in_the_ring(void **state)
 	expect_exit(child, 0);
 }
 
+/* The writer has sent the bytes, but has not marked the end of its take-back yet. */
+static void bytes_that_were_read_unseen_are_not_reported(void **state)
+{
+	pid_t child = fork();
+	char got[4];
+
+	(void)state;
+	if (!child) {
+		fail_alone();
+		threads_idle = true;
+		start();
+		assert_int_equal(ioctl(writer, SIOCOUTQ, &(int){ 0 }), 0);
+		assert_int_equal(unseen(SYS_read, reader, got, 4), 4);
+		find_rings()->word ^= RING_TAKING | RING_TAKEN;
+		_exit(poll(&(struct pollfd){ reader, POLLIN, 0 }, 1, 0));
+	}
+	writer = reader = -1;
+	expect_exit(child, 0);
+}
+
 static void a_child_of_vfork_changes_nothing(void **state)
 {
 	pid_t child;
@@ -912,6 +933,7 @@ int main(int argc, char **argv)
 		CASE(a_signal_ends_a_write_behind_a_take_back),
 		CASE(a_handler_starts_no_thread),
 		CASE(an_unseen_write_follows_the_bytes_in_the_ring),
+		CASE(bytes_that_were_read_unseen_are_not_reported),
 		CASE(a_child_of_vfork_changes_nothing),
 		CASE(the_last_thread_leaves),
 		CASE(io_uring_keeps_a_process_on_tcp),
