@@ -335,7 +335,7 @@ static void check_bytes(struct end *end, ssize_t got, size_t size)
 
 /*
  * The library gives up on a stalled peer, and a read may then miss bytes that were reported. That
- * takes a second, or a tenth of one if the socket changes hands. A younger connection has no excuse.
+ * takes a second, or a tenth of one if the socket changes hands. No younger connection may.
  */
 static bool may_have_stalled(const struct end *end, enum call call)
 {
@@ -537,7 +537,7 @@ void write_piece(struct end *end, size_t size, bool unseen)
 
 	note(end, "%s of %zu, %s", writes[call], size, waits[wait]);
 	end->own->offered = end->own->written + size;
-	/* This question empties the ring, so the watchdog has nothing to take back during the write. */
+	/* This question empties the ring, so no take-back can run during the write. */
 	if ((call == RAW || call == STDIO) &&
 	    ioctl(end->fd, SIOCOUTQ, &(int){ 0 }))
 		fail(end, "SIOCOUTQ fails");
