@@ -57,18 +57,6 @@ const char *cli_glance_time(double seconds, char ret_text[CLI_GLANCE_BYTES])
 	return ret_text;
 }
 
-const char *cli_glance_size(int64_t bytes, char ret_text[CLI_GLANCE_BYTES])
-{
-	static const char *const units[] = { "B", "KiB", "MiB", "GiB" };
-	unsigned unit = 0;
-
-	for (; bytes >= 10240 && unit < 3; unit++)
-		bytes >>= 10;
-	snprintf(ret_text, CLI_GLANCE_BYTES, "%" PRId64 " %s", bytes,
-		 units[unit]);
-	return ret_text;
-}
-
 /* The object of a list that has these texts; @other may be NULL. */
 static json_t *find(const json_t *list, const char *key, const char *text,
 		    const char *other, const char *other_text)

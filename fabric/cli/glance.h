@@ -52,7 +52,4 @@ const char *cli_glance_count(int64_t count, char ret_text[CLI_GLANCE_BYTES]);
 /** cli_glance_time() - "12 s", "5 min", "3 h" or "2 days" */
 const char *cli_glance_time(double seconds, char ret_text[CLI_GLANCE_BYTES]);
 
-/** cli_glance_size() - "12 B", "5 KiB" or "3 MiB" */
-const char *cli_glance_size(int64_t bytes, char ret_text[CLI_GLANCE_BYTES]);
-
 #endif

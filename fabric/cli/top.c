@@ -36,6 +36,7 @@
 #include "fabric/program/option.h"
 #include "fabric/program/patience.h"
 #include "fabric/program/signals.h"
+#include "fabric/program/size.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -348,7 +349,7 @@ static void write_backup(const json_t *backup, char *to, size_t bytes)
 	else
 		snprintf(to, bytes, "%s%s%s %s (%s)", node, is_in ? "" : " ",
 			 is_in ? "" : state, cli_glance_count(lag, records),
-			 cli_glance_size(number(backup, "lag_bytes"), size));
+			 cli_size_text(number(backup, "lag_bytes"), size));
 }
 
 /* A longer name would move the columns behind it. In a file, it stays whole. */

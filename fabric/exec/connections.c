@@ -15,9 +15,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "fabric/cli/glance.h"
 #include "fabric/exec/young.h"
 #include "fabric/program/ask.h"
+#include "fabric/program/size.h"
 #include "rings/socket/report.h"
 
 #define ROWS_MAX (1u << 18) /* of a list */
@@ -438,16 +438,16 @@ cli_connections_heading(const json_t *list,
 void cli_connections_line(struct cli_connections_table table, const json_t *end,
 			  char line[CLI_CONNECTIONS_LINE_BYTES])
 {
-	char ends[2 * ADDRESS_BYTES], ring[CLI_GLANCE_BYTES];
-	char tcp[CLI_GLANCE_BYTES];
+	char ends[2 * ADDRESS_BYTES], ring[CLI_SIZE_BYTES];
+	char tcp[CLI_SIZE_BYTES];
 
 	write_ends(end, ends);
-	cli_glance_size(number(end, "ring_sent_bytes") +
-				number(end, "ring_received_bytes"),
-			ring);
-	cli_glance_size(number(end, "tcp_sent_bytes") +
-				number(end, "tcp_received_bytes"),
-			tcp);
+	cli_size_text(number(end, "ring_sent_bytes") +
+			      number(end, "ring_received_bytes"),
+		      ring);
+	cli_size_text(number(end, "tcp_sent_bytes") +
+			      number(end, "tcp_received_bytes"),
+		      tcp);
 	snprintf(line, CLI_CONNECTIONS_LINE_BYTES,
 		 "%-*s %7" PRId64 "  %-*s %9s %9s  %s", table.program,
 		 cli_ask_text(end, "program"), number(end, "pid"), table.ends,

@@ -73,7 +73,7 @@ static struct petal_socket_row *take_row(void)
 			if (board->rows[next_free].state != PETAL_SOCKET_OPEN)
 				return &board->rows[next_free];
 	}
-	index = __atomic_fetch_add(&board->used, 1, __ATOMIC_RELAXED);
+	index = petal_add(BOARD_WORD(board->used), 1, PETAL_RELAXED);
 	return index < capacity ? &board->rows[index] : NULL;
 }
 
@@ -85,7 +85,7 @@ void board_add(struct slot *slot, int fd, const struct ends *ends)
 
 	if (!row)
 		return;
-	*row = (struct petal_socket_row){ .pid = PEEK(*process.pid),
+	*row = (struct petal_socket_row){ .pid = (int32_t)PEEK(*process.pid),
 					  .fd = fd,
 					  .local_port = ends->local_port,
 					  .remote_port = ends->remote_port };
@@ -95,26 +95,30 @@ void board_add(struct slot *slot, int fd, const struct ends *ends)
 	       strnlen(program_invocation_short_name, sizeof(row->program)));
 
 	/* The kernel knows the bytes of the calls before this row. */
-	if (slot->calls && kernel_stream(fd, &stream)) {
+	if (petal_load(&slot->calls, PETAL_SEQ_CST(MEET)) &&
+	    kernel_stream(fd, &stream)) {
 		uint64_t queued = (uint64_t)kernel_queued(fd);
 
-		row->calls = board_is_common ? 0 : slot->calls - 1;
+		row->calls = board_is_common ? 0
+					     : petal_load(&slot->calls,
+							  PETAL_SEQ_CST(MEET)) -
+						       1;
 		row->tcp_sent = stream.sent;
 		row->tcp_received =
 			stream.received - LEAST(queued, stream.received);
 	}
-	/* Pairs with the reader's look at the state before the other fields. */
-	__atomic_store_n(&row->state, PETAL_SOCKET_OPEN, __ATOMIC_RELEASE);
-	slot->row = row;
+	petal_store(BOARD_WORD(row->state), PETAL_SOCKET_OPEN,
+		    PETAL_SEQ_CST(ROW));
+	petal_store(&slot->row, (uintptr_t)row, PETAL_SEQ_CST(ROW));
 }
 
 void board_reason(struct slot *slot, int reason)
 {
-	struct petal_socket_row *row = PEEK(slot->row);
+	struct petal_socket_row *row = pointer_in(PEEK(slot->row));
 
 	if (row)
-		__atomic_store_n(&row->reason, (uint32_t)reason,
-				 __ATOMIC_RELAXED);
+		petal_store(BOARD_WORD(row->reason), (uint32_t)reason,
+			    PETAL_RELAXED);
 }
 
 void board_remove(struct slot *slot)
@@ -124,7 +128,7 @@ void board_remove(struct slot *slot)
 	if (!PEEK(slot->row))
 		return;
 	lock_take(&process.lock);
-	row = atomic_exchange(&slot->row, NULL);
+	row = pointer_in(petal_swap(&slot->row, 0, PETAL_SEQ_CST(ROW)));
 	if (row) {
 		row->state = PETAL_SOCKET_CLOSED;
 		next_free = LEAST(next_free, (uint64_t)(row - board->rows));

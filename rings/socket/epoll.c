@@ -16,15 +16,17 @@
 
 /* A set's number is its index here, plus SETS for each use of that index. */
 static struct set {
-	_Alignas(64) _Atomic uint32_t number;
-	_Atomic int holders; /* descriptors */
-	_Atomic int sleepers;
+	_Alignas(64) struct petal_u32 number;
+	struct petal_u32 holders; /* descriptors */
+	struct petal_u32 sleepers;
 } sets[SETS];
 
 static bool exists(uint32_t number)
 {
-	return number && sets[number % SETS].number == number &&
-	       sets[number % SETS].holders;
+	return number &&
+	       petal_load(&sets[number % SETS].number, PETAL_SEQ_CST(EPOLL)) ==
+		       number &&
+	       petal_load(&sets[number % SETS].holders, PETAL_SEQ_CST(EPOLL));
 }
 
 void epoll_created(int fd)
@@ -35,29 +37,35 @@ void epoll_created(int fd)
 		return;
 	slot_opened(fd);
 	for (uint32_t i = 0; i < SETS; i++) {
-		int none = 0;
+		uint32_t none = 0, number;
 
-		if (!atomic_compare_exchange_strong(&sets[i].holders, &none, 1))
+		if (!petal_cas(&sets[i].holders, &none, 1,
+			       PETAL_SEQ_CST(EPOLL)))
 			continue;
-		sets[i].number = (sets[i].number / SETS + 1) * SETS + i;
-		sets[i].sleepers = 0;
-		slot->is_set = sets[i].number;
+		number = petal_load(&sets[i].number, PETAL_SEQ_CST(EPOLL));
+		number = (number / SETS + 1) * SETS + i;
+		petal_store(&sets[i].number, number, PETAL_SEQ_CST(EPOLL));
+		petal_store(&sets[i].sleepers, 0, PETAL_SEQ_CST(SLEEP));
+		petal_store(&slot->is_set, number, PETAL_SEQ_CST(EPOLL));
 		return;
 	}
 }
 
 void epoll_hold(uint32_t set, int change)
 {
-	sets[set % SETS].holders += change;
+	petal_add(&sets[set % SETS].holders, (uint32_t)change,
+		  PETAL_SEQ_CST(EPOLL));
 }
 
 /* Says whether a thread sleeps in epoll for bytes of this descriptor. */
 bool epoll_sleeps(const struct slot *slot)
 {
-	uint32_t set = slot->epoll_set;
+	uint32_t set = petal_load(&slot->epoll_set, PETAL_SEQ_CST(EPOLL));
 
-	return slot->epoll_events & READABLE && exists(set) &&
-	       sets[set % SETS].sleepers;
+	return petal_load(&slot->epoll_events, PETAL_SEQ_CST(EPOLL)) &
+		       READABLE &&
+	       exists(set) &&
+	       petal_load(&sets[set % SETS].sleepers, PETAL_SEQ_CST(SLEEP));
 }
 
 /*
@@ -70,7 +78,7 @@ static void contradicted(struct slot *slot)
 
 	if (!link)
 		return;
-	if (link->promised)
+	if (petal_load(&link->promised, PETAL_SEQ_CST(PROMISE)))
 		link_reset(link, PETAL_SOCKET_HOLE);
 	else
 		link_end(link, PETAL_SOCKET_UNSEEN);
@@ -83,7 +91,7 @@ void epoll_changed(int set_fd, int operation, int fd,
 {
 	struct slot *slot = process_ready() ? slot_make(fd) : NULL;
 	struct slot *set_slot = slot_find(set_fd);
-	uint32_t set = set_slot ? PEEK(set_slot->is_set) : 0;
+	uint32_t set = set_slot ? PEEK(set_slot->is_set) : 0, inner;
 	bool noted, was_there;
 	struct link *link;
 
@@ -93,7 +101,7 @@ void epoll_changed(int set_fd, int operation, int fd,
 	was_there = operation == EPOLL_CTL_ADD ? error : !error;
 	if (noted != was_there && set && PEEK(slot->link)) {
 		contradicted(slot);
-		slot->epoll_set = 0;
+		petal_store(&slot->epoll_set, 0, PETAL_SEQ_CST(EPOLL));
 	}
 	if (error)
 		return;
@@ -104,20 +112,22 @@ void epoll_changed(int set_fd, int operation, int fd,
 	}
 
 	/* The outer set of two sleeps where we do not see it. */
-	if (PEEK(slot->is_set))
-		sets[slot->is_set % SETS].sleepers++;
+	inner = petal_load(&slot->is_set, PETAL_SEQ_CST(EPOLL));
+	if (inner)
+		petal_add(&sets[inner % SETS].sleepers, 1,
+			  PETAL_SEQ_CST(SLEEP));
 	if (!set || event->events & (EPOLLONESHOT | EPOLLEXCLUSIVE) ||
 	    (!noted && exists(PEEK(slot->epoll_set)))) {
-		slot->epoll_set = 0;
+		petal_store(&slot->epoll_set, 0, PETAL_SEQ_CST(EPOLL));
 		if (!PEEK(slot->barred))
 			slot_bar(fd, PETAL_SOCKET_EPOLL);
 		return;
 	}
 	POKE(slot->epoll_data, event->data.u64);
 	POKE(slot->epoll_events, event->events);
-	slot->epoll_set = set;
+	petal_store(&slot->epoll_set, set, PETAL_SEQ_CST(EPOLL));
 
-	link = slot->link;
+	link = slot_link(slot);
 	if (link)
 		POKE(link->edge, 0);
 	if (link && epoll_sleeps(slot) && (link = link_lock(slot))) {
@@ -165,7 +175,8 @@ static void sort_by_arrival(struct epoll_call *call, int found)
 		for (int j = 0; !time && j < wait->count; j++)
 			if (PEEK(wait->watched[j].slot->epoll_data) ==
 			    event.data.u64)
-				time = PEEK(wait->watched[j].link->in->since);
+				time = PEEK(link_inbound(wait->watched[j].link)
+						    ->since);
 		for (; at && times[at - 1] > time; at--) {
 			times[at] = times[at - 1];
 			call->events[at] = call->events[at - 1];
@@ -226,9 +237,10 @@ static int run(struct epoll_call *call, int (*kernel)(struct wait *, bool))
 	wait->merge = merge;
 	for (struct link *at = NULL;
 	     PEEK(gate_hot_count) && (at = link_next(gate_hot, at));) {
-		struct slot *slot = at->slot;
+		struct slot *slot = link_slot(at);
 
-		if (slot && slot->epoll_set == set &&
+		if (slot &&
+		    petal_load(&slot->epoll_set, PETAL_SEQ_CST(EPOLL)) == set &&
 		    PEEK(slot->epoll_events) & READABLE)
 			wait_add(wait, slot, 0,
 				 PEEK(slot->epoll_events) & EPOLLET);

@@ -8,37 +8,41 @@
 #include "rings/socket/private.h"
 
 link_set gate_hot;
-_Atomic int gate_hot_count;
+struct petal_u32 gate_hot_count;
 
 /* Returns the word as it is after the shutting. */
 uint64_t gate_shut(struct link *link)
 {
-	uint64_t word = link->in->word;
+	uint64_t word = ring_word(link_inbound(link));
 
 	if (!(word & RING_OPEN))
 		return word;
 	/* The count makes a writer ask the guard again. */
-	atomic_fetch_and(&link->in->word, ~RING_OPEN);
-	return atomic_fetch_add(&link->in->word, RING_SHUTTING) + RING_SHUTTING;
+	petal_and(&link_inbound(link)->word, ~RING_OPEN, PETAL_SEQ_CST(WORD));
+	return petal_add(&link_inbound(link)->word, RING_SHUTTING,
+			 PETAL_SEQ_CST(WORD)) +
+	       RING_SHUTTING;
 }
 
 void gate_cool(struct link *link)
 {
 	if (link_mark(gate_hot, link, false))
-		gate_hot_count--;
+		petal_add(&gate_hot_count, MINUS_ONE, PETAL_SEQ_CST(MEMBERS));
 }
 
 /* Tries to cool one link that was not read since the last turn of the hand. */
 static void make_room(void)
 {
-	static struct link *_Atomic hand;
-	struct link *link = link_next(gate_hot, hand);
+	static struct petal_u64 hand; /* struct link * */
+	struct link *link = link_next(
+		gate_hot,
+		pointer_in(petal_load(&hand, PETAL_SEQ_CST(MEMBERS))));
 
-	hand = link;
-	if (!link || atomic_fetch_add(&link->idle, 1) < 2 ||
+	petal_store(&hand, (uintptr_t)link, PETAL_SEQ_CST(MEMBERS));
+	if (!link || petal_add(&link->idle, 1, PETAL_SEQ_CST(PROMISE)) < 2 ||
 	    !lock_try(&link->lock))
 		return;
-	if (link->slot && !link->heir && !ring_held(gate_shut(link)))
+	if (link_slot(link) && !link->heir && !ring_held(gate_shut(link)))
 		gate_cool(link);
 	lock_drop(&link->lock);
 }
@@ -49,12 +53,14 @@ void gate_heat(struct link *link)
 	POKE(link->idle, 0);
 	if (link_in(gate_hot, link))
 		return;
-	if (gate_hot_count >= PETAL_SOCKET_GATES)
+	if ((int)petal_load(&gate_hot_count, PETAL_SEQ_CST(MEMBERS)) >=
+	    PETAL_SOCKET_GATES)
 		make_room();
-	if (++gate_hot_count <= PETAL_SOCKET_GATES)
+	if ((int)petal_add(&gate_hot_count, 1, PETAL_SEQ_CST(MEMBERS)) <
+	    PETAL_SOCKET_GATES)
 		link_mark(gate_hot, link, true);
 	else
-		gate_hot_count--;
+		petal_add(&gate_hot_count, MINUS_ONE, PETAL_SEQ_CST(MEMBERS));
 }
 
 /* Learns how many bytes the socket's holders have read from the kernel so far. */
@@ -71,19 +77,22 @@ static bool count_reads(struct link *link)
 		return false;
 	link->consumed = after.received - (uint64_t)queued;
 	link->counts_reads = true;
-	atomic_store(&link->in->consumed, link->consumed);
+	petal_store(&link_inbound(link)->consumed, link->consumed,
+		    PETAL_SEQ_CST(COUNTS));
 	return true;
 }
 
 /* The link may be gone afterwards. */
 void gate_open(struct link *link)
 {
-	if (link->in->word & (RING_OPEN | RING_ENDED) || link->heir ||
-	    !link_in(gate_hot, link))
+	if (ring_word(link_inbound(link)) & (RING_OPEN | RING_ENDED) ||
+	    link->heir || !link_in(gate_hot, link))
 		return;
 	/* A ring cannot wake a thread that sleeps in the kernel. */
-	if (link->slot->readers || epoll_sleeps(link->slot))
+	if (petal_load(&link_slot(link)->readers, PETAL_SEQ_CST(SLEEP)) ||
+	    epoll_sleeps(link_slot(link)))
 		return;
 	if (link->counts_reads || count_reads(link))
-		atomic_fetch_or(&link->in->word, RING_OPEN);
+		petal_or(&link_inbound(link)->word, RING_OPEN,
+			 PETAL_SEQ_CST(WORD));
 }

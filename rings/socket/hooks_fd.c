@@ -84,7 +84,8 @@ HOOK(int, shutdown, int fd, int how)
 	if (link && (how == SHUT_RD || how == SHUT_RDWR) &&
 	    link_is_ours(link)) {
 		/* Bytes that come after this call would reset the connection. */
-		atomic_store(&link->in->closed, 1);
+		petal_store(&link_inbound(link)->closed, 1,
+			    PETAL_SEQ_CST(NOTES));
 		link_end(link, 0);
 		link_recall(link, 100 * MS);
 	} else if (link) {

@@ -135,12 +135,12 @@ HOOK(void, pthread_exit, void *result)
 	REAL(pthread_exit)(result);
 }
 
-#define HOOK_JUMP(name)                          \
-	HOOK(void, name, void *place, int value) \
-	{                                        \
-		lock_abandon();                  \
-		signal_depth = 0;                \
-		REAL(name)(place, value);        \
+#define HOOK_JUMP(name)                                                \
+	HOOK(void, name, void *place, int value)                       \
+	{                                                              \
+		lock_abandon();                                        \
+		petal_store(&signal_depth, 0, PETAL_SEQ_CST(HANDLER)); \
+		REAL(name)(place, value);                              \
 	}
 
 HOOK_JUMP(longjmp)

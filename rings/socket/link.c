@@ -18,9 +18,9 @@
 
 struct link links[PETAL_SOCKET_LINKS];
 link_set link_used;
-_Atomic int link_count;
+struct petal_u32 link_count;
 
-static _Atomic int wide_count;
+static struct petal_u32 wide_count;
 
 /* Returns a free link, locked. The caller holds the process's lock. */
 static struct link *find_free(void)
@@ -45,15 +45,15 @@ static void attach(struct link *link, struct slot *slot, int fd, int side)
 	link->cookie = kernel_cookie(fd);
 	link->print = 0;
 	link->out = &rings[side];
-	link->in = &rings[!side];
+	petal_store(&link->in, (uintptr_t)&rings[!side], PETAL_SEQ_CST(LINK));
 	link->out_bytes = bytes + (size_t)side * RING_BYTES;
 	link->in_bytes = bytes + (size_t)!side * RING_BYTES;
-	link->patience = LINK_PATIENCE;
-	link->slot = slot;
+	petal_store(&link->patience, LINK_PATIENCE, PETAL_SEQ_CST(PROMISE));
+	petal_store(&link->slot, (uintptr_t)slot, PETAL_SEQ_CST(LINK));
 	link_mark(link_used, link, true);
-	link_count++;
-	slot->kind = SLOT_SETTLED;
-	slot->link = link;
+	petal_add(&link_count, 1, PETAL_SEQ_CST(MEMBERS));
+	petal_store(&slot->kind, SLOT_SETTLED, PETAL_SEQ_CST(MEET));
+	petal_store(&slot->link, (uintptr_t)link, PETAL_SEQ_CST(LINK));
 }
 
 void link_read_options(struct link *link)
@@ -63,8 +63,9 @@ void link_read_options(struct link *link)
 
 	link->room = LEAST((uint32_t)buffer / 2, RING_BYTES);
 	link->says_inq = kernel_option(link->fd, IPPROTO_TCP, TCP_INQ);
-	atomic_store(&link->in->no_delay,
-		     kernel_option(link->fd, IPPROTO_TCP, TCP_NODELAY));
+	petal_store(&link_inbound(link)->no_delay,
+		    kernel_option(link->fd, IPPROTO_TCP, TCP_NODELAY),
+		    PETAL_SEQ_CST(NOTES));
 }
 
 /* The caller holds the process's lock. */
@@ -85,7 +86,8 @@ bool link_open(struct slot *slot, int fd, const struct ends *ends, int memfd,
 		attach(link, slot, fd, side);
 		link_read_options(link);
 		link->lonely = side;
-		atomic_store(&link->in->present, 1);
+		petal_store(&link_inbound(link)->present, 1,
+			    PETAL_SEQ_CST(NOTES));
 		if (process.force) {
 			gate_heat(link);
 			gate_open(link);
@@ -101,7 +103,7 @@ void link_copy(struct slot *from, struct slot *to, int fd)
 	struct link *old, *link;
 	long memory;
 
-	if (!from->link)
+	if (!slot_link(from))
 		return;
 	lock_take(&process.lock);
 	old = link_lock(from);
@@ -113,7 +115,7 @@ void link_copy(struct slot *from, struct slot *to, int fd)
 				link->memory);
 		if (memory > 0) {
 			memcpy(&link->memory, &memory, sizeof(memory));
-			attach(link, to, fd, old->out > old->in);
+			attach(link, to, fd, old->out > link_inbound(old));
 			link->heir = true;
 			gate_heat(link);
 		}
@@ -129,22 +131,23 @@ static void release(struct link *link)
 {
 	kernel_map(link->memory, RING_MEMORY, -1);
 	gate_cool(link);
-	wide_count -= link->wide;
-	link->slot->link = NULL;
-	link->slot = NULL;
+	if (link->wide)
+		petal_add(&wide_count, MINUS_ONE, PETAL_SEQ_CST(MEMBERS));
+	petal_store(&link_slot(link)->link, 0, PETAL_SEQ_CST(LINK));
+	petal_store(&link->slot, 0, PETAL_SEQ_CST(LINK));
 	link_mark(link_used, link, false);
-	link_count--;
+	petal_add(&link_count, MINUS_ONE, PETAL_SEQ_CST(MEMBERS));
 }
 
 /* Returns the slot's link, locked, or NULL. */
 struct link *link_lock(struct slot *slot)
 {
-	struct link *link = slot->link;
+	struct link *link = slot_link(slot);
 
 	if (!link)
 		return NULL;
 	lock_take(&link->lock);
-	if (link->slot == slot)
+	if (link_slot(link) == slot)
 		return link;
 	lock_drop(&link->lock);
 	return NULL;
@@ -152,17 +155,18 @@ struct link *link_lock(struct slot *slot)
 
 static bool is_spent(const struct link *link)
 {
-	uint64_t in = link->in->word, out;
+	uint64_t in = ring_word(link_inbound(link)), out;
 
-	if (!(in & RING_ENDED) || ring_held(in) || link->promised)
+	if (!(in & RING_ENDED) || ring_held(in) ||
+	    petal_load(&link->promised, PETAL_SEQ_CST(PROMISE)))
 		return false;
-	out = link->out->word;
+	out = ring_word(link->out);
 	return link->heir || (out & RING_ENDED && !ring_held(out));
 }
 
 static bool has_rings(const struct slot *slot)
 {
-	const struct petal_socket_row *row = slot->row;
+	const struct petal_socket_row *row = slot_row(slot);
 
 	return row && (row->reason == PETAL_SOCKET_RING ||
 		       row->reason == PETAL_SOCKET_NO_SPIN ||
@@ -171,34 +175,40 @@ static bool has_rings(const struct slot *slot)
 
 static void mark_ended(struct link *link, int reason)
 {
-	if (reason && has_rings(link->slot))
-		board_reason(link->slot, reason);
-	atomic_fetch_or(&link->out->word, RING_ENDED);
-	atomic_fetch_or(&link->in->word, RING_ENDED);
+	if (reason && has_rings(link_slot(link)))
+		board_reason(link_slot(link), reason);
+	petal_or(&link->out->word, RING_ENDED, PETAL_SEQ_CST(WORD));
+	petal_or(&link_inbound(link)->word, RING_ENDED, PETAL_SEQ_CST(WORD));
 }
 
 /* The peer may have withdrawn its offer before it heard of our visit. */
 static void await_peer(struct link *link)
 {
-	if (link->out->present) {
+	if (petal_load(&link->out->present, PETAL_SEQ_CST(NOTES))) {
 		link->lonely = 0;
-		if (has_rings(link->slot))
-			board_reason(link->slot, link_reason());
+		if (has_rings(link_slot(link)))
+			board_reason(link_slot(link), link_reason());
 	} else if (++link->lonely == LONELY_CALLS) {
 		mark_ended(link, 0);
-		link->slot->due = 2 * link->slot->calls;
-		link->slot->kind = SLOT_MEETING;
+		petal_store(&link_slot(link)->due,
+			    2 * petal_load(&link_slot(link)->calls,
+					   PETAL_SEQ_CST(MEET)),
+			    PETAL_SEQ_CST(MEET));
+		petal_store(&link_slot(link)->kind, SLOT_MEETING,
+			    PETAL_SEQ_CST(MEET));
 	}
 }
 
 void link_unlock(struct link *link)
 {
-	if (link->slot && link->lonely && !link->heir)
+	if (link_slot(link) && link->lonely && !link->heir)
 		await_peer(link);
-	if (link->slot && is_spent(link)) {
-		if (has_rings(link->slot) && !link->lonely &&
-		    !link->out->closed && !link->in->closed)
-			board_reason(link->slot, PETAL_SOCKET_PEER_LEFT);
+	if (link_slot(link) && is_spent(link)) {
+		if (has_rings(link_slot(link)) && !link->lonely &&
+		    !petal_load(&link->out->closed, PETAL_SEQ_CST(NOTES)) &&
+		    !petal_load(&link_inbound(link)->closed,
+				PETAL_SEQ_CST(NOTES)))
+			board_reason(link_slot(link), PETAL_SOCKET_PEER_LEFT);
 		release(link);
 	}
 	lock_drop(&link->lock);
@@ -206,10 +216,12 @@ void link_unlock(struct link *link)
 
 bool link_widen(struct link *link)
 {
-	if (!link->wide && ++wide_count <= PETAL_SOCKET_WIDE_RINGS)
+	if (!link->wide &&
+	    (int)petal_add(&wide_count, 1, PETAL_SEQ_CST(MEMBERS)) <
+		    PETAL_SOCKET_WIDE_RINGS)
 		link->wide = true;
 	else if (!link->wide)
-		wide_count--;
+		petal_add(&wide_count, MINUS_ONE, PETAL_SEQ_CST(MEMBERS));
 	return link->wide;
 }
 
@@ -224,7 +236,7 @@ void link_lose(struct link *link)
 /* Says whether the descriptor is still our socket. If not, the link may be gone. */
 bool link_is_ours(struct link *link)
 {
-	if (!link->slot)
+	if (!link_slot(link))
 		return false;
 	if (kernel_cookie(link->fd) == link->cookie)
 		return true;
@@ -256,12 +268,13 @@ bool link_stream(struct link *link, struct stream *ret_stream)
  */
 static bool nap(uint64_t until)
 {
-	static _Atomic uint64_t impatient_until;
+	static struct petal_u64 impatient_until;
 	uint64_t now = kernel_now();
 
 	if (now > until)
-		impatient_until = now + SECOND;
-	if (now < impatient_until)
+		petal_store(&impatient_until, now + SECOND,
+			    PETAL_SEQ_CST(PROMISE));
+	if (now < petal_load(&impatient_until, PETAL_SEQ_CST(PROMISE)))
 		return false;
 	kernel_poll(-1, 0, 200 * US);
 	return true;
@@ -277,7 +290,7 @@ void link_end(struct link *link, int reason)
 		uint64_t until = kernel_now() + HAND_OVER_RECALL;
 
 		link->has_waited = true;
-		while (ring_held(link->out->word) && nap(until))
+		while (ring_held(ring_word(link->out)) && nap(until))
 			continue;
 	}
 }
@@ -290,7 +303,7 @@ void link_reset(struct link *link, int reason)
 	if (!link_is_ours(link))
 		return;
 	mark_ended(link, reason);
-	board_reason(link->slot, reason);
+	board_reason(link_slot(link), reason);
 	KERNEL(connect, link->fd, &nowhere, sizeof(nowhere));
 	release(link);
 }
@@ -304,14 +317,16 @@ bool link_recall(struct link *link, uint64_t ns)
 	uint64_t until = kernel_now() + ns;
 	struct stream stream;
 
-	while (link->slot && ring_held(link->in->word) &&
+	while (link_slot(link) && ring_held(ring_word(link_inbound(link))) &&
 	       link_stream(link, &stream)) {
-		uint64_t word = link->in->word;
+		uint64_t word = ring_word(link_inbound(link));
 
 		if (ring_held(word) && stream.state > STATE_FIN_WAIT2)
 			return false;
-		if (ring_unread(word) && stream.received > link->in->base &&
-		    word == link->in->word)
+		if (ring_unread(word) &&
+		    stream.received > petal_load(&link_inbound(link)->base,
+						 PETAL_SEQ_CST(COUNTS)) &&
+		    word == ring_word(link_inbound(link)))
 			return false;
 		if (!nap(until))
 			break;
@@ -334,13 +349,14 @@ void link_hand_over(struct link *link, int reason)
 void link_close(struct link *link)
 {
 	if (!link->heir && link_is_ours(link)) {
-		atomic_store(&link->in->closed, 1);
+		petal_store(&link_inbound(link)->closed, 1,
+			    PETAL_SEQ_CST(NOTES));
 		link_end(link, 0);
 		link_recall(link, CLOSE_RECALL);
-		if (link->slot && ring_unread(link->out->word))
+		if (link_slot(link) && ring_unread(ring_word(link->out)))
 			watchdog_look(link);
 	}
-	if (link->slot)
+	if (link_slot(link))
 		release(link);
 }
 
@@ -348,7 +364,7 @@ void link_close(struct link *link)
 void link_forked(void)
 {
 	for (int i = 0; i < PETAL_SOCKET_LINKS && links[i].memory; i++) {
-		links[i].lock = 0;
+		petal_store(&links[i].lock, 0, PETAL_SEQ_CST(LOCK));
 		links[i].heir = true;
 		links[i].counts_reads = false;
 	}

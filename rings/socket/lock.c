@@ -18,14 +18,14 @@ static _Thread_local uint32_t me;
 
 static void enter(lock_t *lock)
 {
-	static _Atomic uint32_t threads;
+	static struct petal_u32 threads;
 
 	lock_depth++;
-	atomic_signal_fence(memory_order_seq_cst);
+	petal_compiler_fence(PETAL_SEQ_CST(ABANDON));
 	wanted[lock_depth - 1] = lock;
-	atomic_signal_fence(memory_order_seq_cst);
+	petal_compiler_fence(PETAL_SEQ_CST(ABANDON));
 	while (!me)
-		me = atomic_fetch_add(&threads, 2);
+		me = petal_add(&threads, 2, PETAL_SEQ_CST(LOCK));
 }
 
 bool lock_try(lock_t *lock)
@@ -33,7 +33,7 @@ bool lock_try(lock_t *lock)
 	uint32_t word = 0;
 
 	enter(lock);
-	if (atomic_compare_exchange_strong(lock, &word, me))
+	if (petal_cas(lock, &word, me, PETAL_SEQ_CST(LOCK)))
 		return true;
 	lock_depth--;
 	return false;
@@ -45,12 +45,12 @@ void lock_take(lock_t *lock)
 
 	enter(lock);
 	for (int i = 0; i < 100; i++, word = 0) {
-		if (atomic_compare_exchange_strong(lock, &word, me))
+		if (petal_cas(lock, &word, me, PETAL_SEQ_CST(LOCK)))
 			return;
 		spin_pause();
 	}
-	while (!atomic_compare_exchange_strong(lock, &word, me | WAITERS)) {
-		if (atomic_compare_exchange_strong(lock, &word, word | WAITERS))
+	while (!petal_cas(lock, &word, me | WAITERS, PETAL_SEQ_CST(LOCK))) {
+		if (petal_cas(lock, &word, word | WAITERS, PETAL_SEQ_CST(LOCK)))
 			KERNEL(futex, lock, FUTEX_WAIT_PRIVATE, word | WAITERS);
 		word = 0;
 	}
@@ -61,7 +61,7 @@ void lock_drop(lock_t *lock)
 	/* A longjmp() within a signal handler has released it already. */
 	if (!lock_depth)
 		return;
-	if (atomic_exchange(lock, 0) & WAITERS)
+	if (petal_swap(lock, 0, PETAL_SEQ_CST(LOCK)) & WAITERS)
 		KERNEL(futex, lock, FUTEX_WAKE_PRIVATE, 1);
 	lock_depth--;
 }
@@ -72,14 +72,15 @@ void lock_abandon(void)
 	while (lock_depth) {
 		lock_t *lock = wanted[lock_depth - 1];
 
-		if (lock && (atomic_load(lock) & ~WAITERS) == me) {
+		if (lock &&
+		    (petal_load(lock, PETAL_SEQ_CST(LOCK)) & ~WAITERS) == me) {
 			struct link *link = (struct link *)(void *)lock;
 
-			if (lock != &process.lock && link->slot) {
+			if (lock != &process.lock && link_slot(link)) {
 				link->counts_reads = false;
 				link_end(link, PETAL_SOCKET_UNSEEN);
 			}
-			atomic_store(lock, 0);
+			petal_store(lock, 0, PETAL_SEQ_CST(LOCK));
 		}
 		if (lock)
 			KERNEL(futex, lock, FUTEX_WAKE_PRIVATE, INT32_MAX);

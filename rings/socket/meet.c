@@ -177,7 +177,7 @@ static int find_obstacle(int fd)
 		return PETAL_SOCKET_SHARED;
 	if (machine_has_io_uring())
 		return PETAL_SOCKET_IO_URING;
-	spin_allowed = machine_may_spin();
+	petal_store(&spin_allowed, machine_may_spin(), PETAL_SEQ_CST(MEET));
 	return 0;
 }
 
@@ -388,7 +388,9 @@ static int arrive(struct slot *slot, int fd, const struct ends *ends)
 						 .place = place,
 						 .cookie = kernel_cookie(fd),
 						 .since = now,
-						 .first_call = slot->calls };
+						 .first_call = petal_load(
+							 &slot->calls,
+							 PETAL_SEQ_CST(MEET)) };
 			return make_offer(offer, own);
 		}
 		if (error != -EADDRINUSE)
@@ -402,14 +404,20 @@ static int arrive(struct slot *slot, int fd, const struct ends *ends)
 static void step(struct slot *slot, int fd)
 {
 	struct offer *offer = offer_of(slot);
-	uint32_t calls = slot->calls, pause = 1 + calls / 32;
+	uint32_t calls = petal_load(&slot->calls, PETAL_SEQ_CST(MEET)),
+		 pause = 1 + calls / 32;
 	struct ends ends;
-	int reason = slot->barred ? slot->barred : process.barred;
+	int reason =
+		(int)(petal_load(&slot->barred, PETAL_SEQ_CST(MEET))
+			      ? petal_load(&slot->barred, PETAL_SEQ_CST(MEET))
+			      : petal_load(&process.barred,
+					   PETAL_SEQ_CST(MEET)));
 
 	/* The streams of stdio use the first three descriptors unseen. */
 	if (!reason && fd <= STDERR_FILENO)
 		reason = PETAL_SOCKET_UNSEEN;
-	if (!reason && link_count == PETAL_SOCKET_LINKS)
+	if (!reason && petal_load(&link_count, PETAL_SEQ_CST(MEMBERS)) ==
+			       PETAL_SOCKET_LINKS)
 		reason = PETAL_SOCKET_LIMIT;
 	if (!reason && offer) {
 		reason = tend(offer, fd);
@@ -427,12 +435,12 @@ static void step(struct slot *slot, int fd)
 		meet_withdraw(slot);
 		pause = calls + 1;
 	}
-	slot->due = calls + pause;
+	petal_store(&slot->due, calls + pause, PETAL_SEQ_CST(MEET));
 
 	/* Only a lack may pass. The next try comes after as many calls again. */
 	if (calls > UINT32_MAX / 4 || (reason && reason != PETAL_SOCKET_LIMIT &&
 				       reason != PETAL_SOCKET_NO_PEER))
-		slot->kind = SLOT_SETTLED;
+		petal_store(&slot->kind, SLOT_SETTLED, PETAL_SEQ_CST(MEET));
 }
 
 static void examine(struct slot *slot, int fd)
@@ -441,11 +449,13 @@ static void examine(struct slot *slot, int fd)
 
 	if (kernel_option(fd, SOL_SOCKET, SO_PROTOCOL) != IPPROTO_TCP ||
 	    kernel_option(fd, SOL_SOCKET, SO_TYPE) != SOCK_STREAM) {
-		slot->kind = SLOT_OTHER;
+		petal_store(&slot->kind, SLOT_OTHER, PETAL_SEQ_CST(MEET));
 	} else if (kernel_ends(fd, &ends)) {
 		board_add(slot, fd, &ends);
-		slot->due = process.force ? 0 : PETAL_SOCKET_MEET_CALLS;
-		slot->kind = SLOT_MEETING;
+		petal_store(&slot->due,
+			    process.force ? 0 : PETAL_SOCKET_MEET_CALLS,
+			    PETAL_SEQ_CST(MEET));
+		petal_store(&slot->kind, SLOT_MEETING, PETAL_SEQ_CST(MEET));
 	}
 }
 
@@ -453,20 +463,28 @@ static void examine(struct slot *slot, int fd)
 void meet_step(struct slot *slot, int fd)
 {
 	/* A seccomp filter may kill the process for a call that it does not expect. */
-	if (process.barred == PETAL_SOCKET_SECCOMP && !board_is_common) {
-		if (slot->kind == SLOT_MEETING)
+	if (petal_load(&process.barred, PETAL_SEQ_CST(MEET)) ==
+		    PETAL_SOCKET_SECCOMP &&
+	    !board_is_common) {
+		if (petal_load(&slot->kind, PETAL_SEQ_CST(MEET)) ==
+		    SLOT_MEETING)
 			board_reason(slot, PETAL_SOCKET_SECCOMP);
-		slot->kind = slot->row ? SLOT_SETTLED : SLOT_OTHER;
+		petal_store(&slot->kind,
+			    slot_row(slot) ? SLOT_SETTLED : SLOT_OTHER,
+			    PETAL_SEQ_CST(MEET));
 		return;
 	}
 	if (process_borrowed())
 		return;
 	lock_take(&process.lock);
-	if (slot->kind == SLOT_YOUNG)
+	if (petal_load(&slot->kind, PETAL_SEQ_CST(MEET)) == SLOT_YOUNG)
 		examine(slot, fd);
-	if (slot->kind == SLOT_MEETING && !slot->link &&
-	    (slot->calls >= slot->due ||
-	     (process.force && slot->calls < PETAL_SOCKET_MEET_CALLS)))
+	if (petal_load(&slot->kind, PETAL_SEQ_CST(MEET)) == SLOT_MEETING &&
+	    !slot_link(slot) &&
+	    (petal_load(&slot->calls, PETAL_SEQ_CST(MEET)) >=
+		     petal_load(&slot->due, PETAL_SEQ_CST(MEET)) ||
+	     (process.force && petal_load(&slot->calls, PETAL_SEQ_CST(MEET)) <
+				       PETAL_SOCKET_MEET_CALLS)))
 		step(slot, fd);
 	lock_drop(&process.lock);
 }

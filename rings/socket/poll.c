@@ -190,7 +190,7 @@ static int run_select(struct select_call *call, int count, fd_set *in,
 	wait->kernel = kernel_select;
 	wait->merge = merge_select;
 	for (struct link *at = NULL; (at = link_next(gate_hot, at));) {
-		struct slot *slot = at->slot;
+		struct slot *slot = link_slot(at);
 		int fd = at->fd;
 
 		if (!slot || fd >= count || !(*set_word(in, fd) & set_bit(fd)))

@@ -8,12 +8,34 @@
  * Hooks run in signal handlers and in children of vfork(). So nothing here uses
  * malloc() or stdio, and errno changes only if the program's call fails. Slots
  * and links are never freed, so a stale pointer to one is safe to follow.
+ *
+ * The edges within a process (shm/atomic.h). ring.h has those between the ends.
+ *
+ * [START] store of the pid -> load: the hooks of a new process may run.
+ * [LOCK] drop -> take: the new holder sees all that the lock protects.
+ * [ABANDON] note a lock, take it <-> a handler's longjmp(): the handler finds
+ *	each lock that its thread holds.
+ * [HANDLER] store of a handler, its depth or its bit -> load: a relay finds its
+ *	handler, and the interrupted call learns of the signal.
+ * [CHUNK] swap of a chunk -> load: its slots are mapped.
+ * [MEET] store of a slot's kind, counts or bar -> load: the earlier steps of the
+ *	meeting or of the close are done.
+ * [ROW] store of a row's state or address -> load, or pread(): the row is filled.
+ * [LINK] store of a pointer of a link or to it -> load: the link is filled.
+ * [SLEEP] count a thread in the kernel, look for a link <-> attach or heat a
+ *	link, load the count: at least one thread sees the other.
+ * [EPOLL] store of a set's number -> load: the registration is filled.
+ * [MEMBERS] change of a set of links or of its count -> load: the link is ready
+ *	for that set's users.
+ * [PROMISE] store of a promise or of patience -> load: a thread without the
+ *	link's lock sees the steps before it.
+ * [WATCH] store ASLEEP, look at the set <-> mark a link, load the state: the
+ *	watchdog never sleeps while a link is marked.
  */
 
 #include <errno.h>
 #include <linux/tcp.h>
 #include <signal.h>
-#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
@@ -32,9 +54,15 @@
 #define SECOND (1000 * MS)
 
 #define LEAST(a, b) ((a) < (b) ? (a) : (b))
-#define PEEK(atomic) atomic_load_explicit(&(atomic), memory_order_relaxed)
-#define POKE(atomic, value) \
-	atomic_store_explicit(&(atomic), value, memory_order_relaxed)
+#define PEEK(word) petal_load(&(word), PETAL_RELAXED)
+#define POKE(word, value) petal_store(&(word), value, PETAL_RELAXED)
+#define MINUS_ONE UINT32_MAX /* for petal_add() on a word of 32 bits */
+
+/* Threads share a pointer as a word of 64 bits. */
+static inline void *pointer_in(uint64_t value)
+{
+	return (void *)(uintptr_t)value;
+}
 
 /* kernel.c: system calls and questions about sockets */
 
@@ -90,7 +118,7 @@ void own_close(struct own_fd *own);
 
 /* lock.c: locks that signal handlers and longjmp() cannot leave stuck */
 
-typedef _Atomic uint32_t lock_t;
+typedef struct petal_u32 lock_t;
 
 /* Locks that this thread holds. A hook that finds any is in a signal handler. */
 extern _Thread_local int lock_depth;
@@ -103,8 +131,8 @@ void lock_abandon(void);
 /* signal.c: the program's signal handlers */
 
 /* A bit for each signal whose handler has run. A call that may wait clears it first. */
-extern _Thread_local _Atomic uint64_t signal_handled;
-extern _Thread_local _Atomic int signal_depth; /* handlers that run now */
+extern _Thread_local struct petal_u64 signal_handled;
+extern _Thread_local struct petal_u32 signal_depth; /* handlers that run now */
 
 bool signal_ends_wait(const sigset_t *mask);
 bool signal_ends_transfer(int fd, int option, size_t done);
@@ -112,9 +140,10 @@ bool signal_ends_transfer(int fd, int option, size_t done);
 /* process.c: the settings, fork, exec and exit */
 
 struct process {
-	_Atomic int *pid; /* on a page that every fork wipes; NULL: not started */
+	struct petal_u32
+		*pid; /* on a page that every fork wipes; NULL: not started */
 	bool force;
-	_Atomic int barred; /* a reason against all rings; 0: none */
+	struct petal_u32 barred; /* a reason against all rings; 0: none */
 	lock_t lock;        /* for meetings and rows; taken before a link's */
 	const char *folder; /* NULL: none */
 };
@@ -154,25 +183,25 @@ enum slot_kind {
 };
 
 struct slot {
-	_Alignas(64) struct link *_Atomic link;
-	struct petal_socket_row *_Atomic row;
-	_Atomic uint64_t epoll_data;
-	_Atomic uint32_t epoll_events;
-	_Atomic uint32_t epoll_set; /* the set that watches it; 0: none */
-	_Atomic uint32_t is_set;    /* the set that it is; 0: none */
-	_Atomic uint32_t life;      /* times that the number was closed */
-	_Atomic uint32_t calls;
-	_Atomic uint32_t due; /* @calls at the next step of the meeting */
-	_Atomic int readers;  /* threads in a read of the kernel */
-	_Atomic int writers;
-	_Atomic uint8_t kind;
-	_Atomic uint8_t barred; /* a reason against rings; 0: none */
+	_Alignas(64) struct petal_u64 link; /* struct link * */
+	struct petal_u64 row;               /* struct petal_socket_row * */
+	struct petal_u64 epoll_data;
+	struct petal_u32 epoll_events;
+	struct petal_u32 epoll_set; /* the set that watches it; 0: none */
+	struct petal_u32 is_set;    /* the set that it is; 0: none */
+	struct petal_u32 life;      /* times that the number was closed */
+	struct petal_u32 calls;
+	struct petal_u32 due;     /* @calls at the next step of the meeting */
+	struct petal_u32 readers; /* threads in a read of the kernel */
+	struct petal_u32 writers;
+	struct petal_u32 kind;
+	struct petal_u32 barred; /* a reason against rings; 0: none */
 };
 
 #define SLOT_CHUNK 256
 #define SLOT_CHUNKS 4096
 
-extern struct slot *_Atomic slot_chunks[SLOT_CHUNKS];
+extern struct petal_u64 slot_chunks[SLOT_CHUNKS]; /* struct slot * */
 
 static inline struct slot *slot_find(int fd)
 {
@@ -180,8 +209,19 @@ static inline struct slot *slot_find(int fd)
 
 	if ((unsigned)fd >= SLOT_CHUNK * SLOT_CHUNKS)
 		return NULL;
-	chunk = atomic_load(&slot_chunks[fd / SLOT_CHUNK]);
+	chunk = pointer_in(petal_load(&slot_chunks[fd / SLOT_CHUNK],
+				      PETAL_SEQ_CST(CHUNK)));
 	return chunk ? &chunk[fd % SLOT_CHUNK] : NULL;
+}
+
+static inline struct link *slot_link(const struct slot *slot)
+{
+	return pointer_in(petal_load(&slot->link, PETAL_SEQ_CST(LINK)));
+}
+
+static inline struct petal_socket_row *slot_row(const struct slot *slot)
+{
+	return pointer_in(petal_load(&slot->row, PETAL_SEQ_CST(ROW)));
 }
 
 struct slot *slot_make(int fd);
@@ -197,11 +237,17 @@ void slot_forked(void);
 
 /* board.c: the counters that `petal top` and `--report` read */
 
+/* The board's format has plain integers, because its readers take copies. */
+#define BOARD_WORD(field)                                         \
+	_Generic(field, uint32_t                                  \
+		 : (struct petal_u32 *)(void *)&(field), uint64_t \
+		 : (struct petal_u64 *)(void *)&(field))
+
 #define COUNT(slot, field, n)                                                  \
 	do {                                                                   \
-		struct petal_socket_row *row_ = PEEK((slot)->row);             \
+		struct petal_socket_row *row_ = pointer_in(PEEK((slot)->row)); \
 		if (row_)                                                      \
-			__atomic_fetch_add(&row_->field, n, __ATOMIC_RELAXED); \
+			petal_add(BOARD_WORD(row_->field), n, PETAL_RELAXED);  \
 	} while (0)
 
 extern bool board_is_common;
@@ -222,7 +268,7 @@ void meet_withdraw_all(bool inherited);
 
 struct link {
 	_Alignas(64) lock_t lock;
-	struct slot *_Atomic slot; /* NULL: the link is free */
+	struct petal_u64 slot; /* a pointer; 0: the link is free */
 	int fd;
 	uint64_t cookie;
 	uint64_t print; /* of the stream when @cookie last matched */
@@ -230,7 +276,7 @@ struct link {
 
 	/* The address stays mapped when the link is free. */
 	unsigned char *memory;
-	struct ring *_Atomic in;
+	struct petal_u64 in; /* struct ring * */
 	struct ring *out;
 	unsigned char *in_bytes, *out_bytes;
 
@@ -245,10 +291,10 @@ struct link {
 	bool owes_ack;    /* the last message came by TCP */
 	bool nonblocking; /* a guess */
 	unsigned guesses;
-	_Atomic bool promised;     /* a wait has reported the ring's bytes */
-	_Atomic uint32_t edge;     /* the tail + 1 at the last edge; 0: none */
-	_Atomic uint32_t idle;     /* waits since the last read */
-	_Atomic uint64_t patience; /* ns left for a slow take-back */
+	struct petal_u32 promised; /* a wait has reported the ring's bytes */
+	struct petal_u32 edge;     /* the tail + 1 at the last edge; 0: none */
+	struct petal_u32 idle;     /* waits since the last read */
+	struct petal_u64 patience; /* ns left for a slow take-back */
 
 	/* Writing */
 	bool counts_writes; /* @sent is valid */
@@ -263,30 +309,44 @@ struct link {
 	uint32_t penalty, shunned; /* writes that avoid the ring */
 };
 
+static inline struct slot *link_slot(const struct link *link)
+{
+	return pointer_in(petal_load(&link->slot, PETAL_SEQ_CST(LINK)));
+}
+
+static inline struct ring *link_inbound(const struct link *link)
+{
+	return pointer_in(petal_load(&link->in, PETAL_SEQ_CST(LINK)));
+}
+
 #define LINK_PATIENCE SECOND
 
 /* A set of links. */
 #define LINK_WORDS (PETAL_SOCKET_LINKS / 64)
-typedef _Atomic uint64_t link_set[LINK_WORDS];
+typedef struct petal_u64 link_set[LINK_WORDS];
 
 extern struct link links[PETAL_SOCKET_LINKS];
-extern _Atomic int link_count;
+extern struct petal_u32 link_count;
 
 static inline bool link_in(link_set set, const struct link *link)
 {
 	size_t i = (size_t)(link - links);
 
-	return atomic_load(&set[i / 64]) >> i % 64 & 1;
+	return petal_load(&set[i / 64], PETAL_SEQ_CST(MEMBERS)) >> i % 64 & 1;
 }
 
 /* Returns whether the set has changed. */
 static inline bool link_mark(link_set set, const struct link *link, bool in)
 {
 	size_t i = (size_t)(link - links);
+	uint64_t bit = UINT64_C(1) << i % 64;
 
 	if (link_in(set, link) == in)
 		return false;
-	atomic_fetch_xor(&set[i / 64], UINT64_C(1) << i % 64);
+	if (in)
+		petal_or(&set[i / 64], bit, PETAL_SEQ_CST(MEMBERS));
+	else
+		petal_and(&set[i / 64], ~bit, PETAL_SEQ_CST(MEMBERS));
 	return true;
 }
 
@@ -296,7 +356,9 @@ static inline struct link *link_next(link_set set, const struct link *link)
 	size_t i = link ? (size_t)(link - links) + 1 : 0;
 
 	for (; i < PETAL_SOCKET_LINKS; i = (i | 63) + 1) {
-		uint64_t bits = atomic_load(&set[i / 64]) >> i % 64;
+		uint64_t bits =
+			petal_load(&set[i / 64], PETAL_SEQ_CST(MEMBERS)) >>
+			i % 64;
 
 		if (bits)
 			return &links[i + (size_t)__builtin_ctzll(bits)];
@@ -377,7 +439,7 @@ int receive_queued(struct link *link, int *ret_bytes);
 /* gate.c: which rings may receive. The caller holds the link's lock. */
 
 extern link_set gate_hot;
-extern _Atomic int gate_hot_count;
+extern struct petal_u32 gate_hot_count;
 
 void gate_heat(struct link *link);
 void gate_cool(struct link *link);
@@ -388,12 +450,14 @@ uint64_t gate_shut(struct link *link);
 
 #define SPIN_NS (50 * US)
 
-extern _Atomic bool spin_allowed;
+extern struct petal_u32 spin_allowed;
 
 /* The reason that the board shows for a connection with rings. */
 static inline int link_reason(void)
 {
-	return spin_allowed ? PETAL_SOCKET_RING : PETAL_SOCKET_NO_SPIN;
+	return petal_load(&spin_allowed, PETAL_SEQ_CST(MEET))
+		       ? PETAL_SOCKET_RING
+		       : PETAL_SOCKET_NO_SPIN;
 }
 
 bool spin_wanted(void);
@@ -421,7 +485,7 @@ struct wait {
 	} watched[PETAL_SOCKET_GATES];
 	int count;
 	bool instant; /* the time-out is too short for a spin */
-	_Atomic int *sleepers;
+	struct petal_u32 *sleepers;
 	const sigset_t *mask; /* of ppoll() and its kin; NULL: none */
 
 	/* The real call: with the program's time-out, or with none. */

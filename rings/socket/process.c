@@ -14,8 +14,9 @@ struct process process;
 /* Runs in the child of a fork. After a raw clone(), its first hook runs it. */
 void process_forked(void)
 {
-	atomic_store(process.pid, (int)KERNEL(getpid));
-	atomic_store(&process.lock, 0);
+	petal_store(process.pid, (uint32_t)KERNEL(getpid),
+		    PETAL_SEQ_CST(START));
+	petal_store(&process.lock, 0, PETAL_SEQ_CST(LOCK));
 	lock_take(&process.lock);
 	watchdog_forked();
 	link_forked();
@@ -37,7 +38,7 @@ static void each_link(void (*visit)(struct link *link, int), int argument)
 {
 	for (struct link *at = NULL; (at = link_next(link_used, at));) {
 		lock_take(&at->lock);
-		if (at->slot)
+		if (link_slot(at))
 			visit(at, argument);
 		link_unlock(at);
 	}
@@ -66,7 +67,7 @@ void process_bar(int reason)
 	if (!process_ready() || process_borrowed())
 		return;
 	lock_take(&process.lock);
-	atomic_store(&process.barred, reason);
+	petal_store(&process.barred, (uint32_t)reason, PETAL_SEQ_CST(MEET));
 	meet_withdraw_all(false);
 	lock_drop(&process.lock);
 	each_link(link_end, reason);
@@ -108,7 +109,7 @@ static void finish(struct link *link, int unused)
 	(void)unused;
 	if (link->heir)
 		return;
-	atomic_store(&link->in->closed, 1);
+	petal_store(&link_inbound(link)->closed, 1, PETAL_SEQ_CST(NOTES));
 	link_end(link, PETAL_SOCKET_YOUNG);
 }
 
@@ -117,7 +118,7 @@ __attribute__((destructor)) void process_exit(void)
 	if (!process_ready() || process_borrowed())
 		return;
 	lock_take(&process.lock);
-	atomic_store(&process.barred, PETAL_SOCKET_LIMIT);
+	petal_store(&process.barred, PETAL_SOCKET_LIMIT, PETAL_SEQ_CST(MEET));
 	meet_withdraw_all(false);
 	lock_drop(&process.lock);
 	each_link(finish, 0);
@@ -142,7 +143,7 @@ static void read_settings(void)
 
 __attribute__((constructor)) static void process_start(void)
 {
-	_Atomic int *pid = kernel_map(NULL, sizeof(*pid), -1);
+	struct petal_u32 *pid = kernel_map(NULL, sizeof(*pid), -1);
 
 	/* dlsym() is not safe later, in a signal handler. */
 	for (int i = 0; i < REAL_COUNT; i++)
@@ -151,6 +152,6 @@ __attribute__((constructor)) static void process_start(void)
 	    pthread_atfork(before_fork, NULL, in_child))
 		return;
 	read_settings();
-	atomic_store(pid, (int)KERNEL(getpid));
+	petal_store(pid, (uint32_t)KERNEL(getpid), PETAL_SEQ_CST(START));
 	process.pid = pid;
 }

@@ -31,7 +31,7 @@ struct reading {
 /* Forgets a link that the last call has released. */
 static bool has_link(struct reading *r)
 {
-	if (r->link && !r->link->slot) {
+	if (r->link && !link_slot(r->link)) {
 		link_unlock(r->link);
 		r->link = NULL;
 	}
@@ -81,16 +81,17 @@ static bool take(struct reading *r, uint64_t word)
 		copy_out(r, head, size);
 	if (flags & MSG_PEEK) {
 		/* An ended ring may have a second reader. */
-		word = link->in->word;
+		word = ring_word(link_inbound(link));
 		if (ring_head(word) != head || ring_unread(word) < size)
 			return false;
 		r->done += size;
-		link->promised = true;
+		petal_store(&link->promised, true, PETAL_SEQ_CST(PROMISE));
 		return true;
 	}
-	for (int i = 0; !atomic_compare_exchange_strong(
-		     &link->in->word, &word,
-		     ring_with(word, head + size, ring_tail(word)));
+	for (int i = 0;
+	     !petal_cas(&link_inbound(link)->word, &word,
+			ring_with(word, head + size, ring_tail(word)),
+			PETAL_SEQ_CST(WORD));
 	     i++)
 		if (ring_head(word) != head || ring_unread(word) < size ||
 		    i == RING_TRIES)
@@ -109,21 +110,24 @@ static bool take(struct reading *r, uint64_t word)
 static bool is_overtaken(const struct reading *r, uint64_t word)
 {
 	struct link *link = r->link;
-	uint64_t base = link->in->base;
+	uint64_t base =
+		petal_load(&link_inbound(link)->base, PETAL_SEQ_CST(COUNTS));
 
 	return r->stream.received > base &&
 	       r->stream.received - base > (uint64_t)kernel_queued(link->fd) &&
-	       link->in->word == word;
+	       ring_word(link_inbound(link)) == word;
 }
 
 /* Returns the bytes of a take-back that have not arrived yet. */
 static uint32_t on_their_way(const struct link *link, uint64_t word,
 			     const struct stream *stream)
 {
-	uint64_t missing =
-		link->in->taken_base + ring_span(word) - stream->received;
+	uint64_t missing = petal_load(&link_inbound(link)->taken_base,
+				      PETAL_SEQ_CST(COUNTS)) +
+			   ring_span(word) - stream->received;
 
-	if (!(word & (RING_TAKING | RING_TAKEN)) || !link->patience ||
+	if (!(word & (RING_TAKING | RING_TAKEN)) ||
+	    !petal_load(&link->patience, PETAL_SEQ_CST(PROMISE)) ||
 	    stream->state > STATE_FIN_WAIT2 || missing > RING_BYTES)
 		return 0;
 	return (uint32_t)missing;
@@ -138,7 +142,7 @@ static void await_take_back(struct link *link, struct stream *stream)
 {
 	uint64_t start = kernel_now(), waited = 0;
 
-	while (on_their_way(link, link->in->word, stream) &&
+	while (on_their_way(link, ring_word(link_inbound(link)), stream) &&
 	       !kernel_queued(link->fd)) {
 		/* Nagle's rule may hold them for our ACK. */
 		kernel_set_option(link->fd, IPPROTO_TCP, TCP_QUICKACK, 2);
@@ -146,31 +150,35 @@ static void await_take_back(struct link *link, struct stream *stream)
 		waited = kernel_now() - start;
 		if (!link_stream(link, stream))
 			return;
-		if (waited >= link->patience) {
-			link->patience = 0;
+		if (waited >=
+		    petal_load(&link->patience, PETAL_SEQ_CST(PROMISE))) {
+			petal_store(&link->patience, 0, PETAL_SEQ_CST(PROMISE));
 			link_end(link, PETAL_SOCKET_PEER_LEFT);
 			return;
 		}
 	}
-	link->patience -= waited;
+	petal_add(&link->patience, -waited, PETAL_SEQ_CST(PROMISE));
 }
 
 /* A writer that died in a take-back has left the rest of its bytes in the ring. */
 static bool revive(struct link *link, const struct stream *stream,
 		   bool was_reset)
 {
-	uint64_t word = link->in->word, base = link->in->taken_base;
+	uint64_t word = ring_word(link_inbound(link)),
+		 base = petal_load(&link_inbound(link)->taken_base,
+				   PETAL_SEQ_CST(COUNTS));
 	uint64_t received = stream->received + (was_reset && stream->received);
 
 	if (!(word & RING_TAKING) || received < base ||
 	    received - base >= ring_span(word))
 		return false;
-	atomic_store(&link->in->base, received);
-	return atomic_compare_exchange_strong(
-		&link->in->word, &word,
+	petal_store(&link_inbound(link)->base, received, PETAL_SEQ_CST(COUNTS));
+	return petal_cas(
+		&link_inbound(link)->word, &word,
 		ring_with(word, ring_head(word) + (uint32_t)(received - base),
 			  ring_tail(word)) |
-			RING_ENDED);
+			RING_ENDED,
+		PETAL_SEQ_CST(WORD));
 }
 
 /*
@@ -180,15 +188,18 @@ static bool revive(struct link *link, const struct stream *stream,
 static bool is_reordered(const struct reading *r, size_t size)
 {
 	struct link *link = r->link;
-	uint64_t word = link->in->word;
-	uint64_t into = link->consumed - link->in->taken_base;
+	uint64_t word = ring_word(link_inbound(link));
+	uint64_t into =
+		link->consumed - petal_load(&link_inbound(link)->taken_base,
+					    PETAL_SEQ_CST(COUNTS));
 	struct cursor at = cursor_after(r);
 	uint32_t head = ring_head(word) + (uint32_t)into;
 	size_t left, piece;
 	struct stream stream;
 
 	if (!(word & (RING_TAKING | RING_TAKEN)) || into >= ring_span(word) ||
-	    !link->counts_reads || r->slot->readers != 1 ||
+	    !link->counts_reads ||
+	    petal_load(&r->slot->readers, PETAL_SEQ_CST(SLEEP)) != 1 ||
 	    r->transfer->flags & MSG_TRUNC)
 		return false;
 	for (left = LEAST(size, ring_span(word) - into); left; left -= piece) {
@@ -219,16 +230,20 @@ static bool note(struct reading *r, size_t got)
 		link_reset(link, PETAL_SOCKET_HOLE);
 		return false;
 	}
-	if (!link->slot || r->transfer->flags & MSG_PEEK)
+	if (!link_slot(link) || r->transfer->flags & MSG_PEEK)
 		return true;
 	link->consumed += got;
 	link->owes_ack = true;
-	if (link->patience && link->patience < LINK_PATIENCE)
-		POKE(link->patience, link->patience + 50 * US);
+	if (petal_load(&link->patience, PETAL_SEQ_CST(PROMISE)) &&
+	    petal_load(&link->patience, PETAL_SEQ_CST(PROMISE)) < LINK_PATIENCE)
+		POKE(link->patience,
+		     petal_load(&link->patience, PETAL_SEQ_CST(PROMISE)) +
+			     50 * US);
 	POKE(link->promised, false);
 	POKE(link->edge, 0);
 	if (link->counts_reads)
-		atomic_store(&link->in->consumed, link->consumed);
+		petal_store(&link_inbound(link)->consumed, link->consumed,
+			    PETAL_SEQ_CST(COUNTS));
 	return true;
 }
 
@@ -261,7 +276,7 @@ static ssize_t by_kernel(struct reading *r)
 		errno = ECONNRESET;
 		got = -1;
 	}
-	r->slot->readers--;
+	petal_add(&r->slot->readers, MINUS_ONE, PETAL_SEQ_CST(SLEEP));
 	return got;
 }
 
@@ -269,7 +284,7 @@ static ssize_t by_kernel(struct reading *r)
 static void spin(struct reading *r)
 {
 	struct link *link = r->link;
-	struct ring *ring = link->in;
+	struct ring *ring = link_inbound(link);
 	uint64_t start = kernel_now(), now = start, probe = start + PROBE_NS;
 	struct pollfd one = { .fd = link->fd, .events = POLLIN };
 	struct timespec zero = { 0 };
@@ -277,7 +292,7 @@ static void spin(struct reading *r)
 
 	link_unlock(link);
 	while (!found && now - start < SPIN_NS) {
-		uint64_t word = ring->word;
+		uint64_t word = ring_word(ring);
 
 		found = ring_held(word) ||
 			(word & (RING_OPEN | RING_ENDED)) != RING_OPEN;
@@ -342,14 +357,18 @@ static enum next from_ring(struct reading *r, uint64_t word)
 	if (r->done == r->size)
 		return NEXT_RETURN;
 	if (flags & MSG_PEEK) {
-		if (r->stream.received > link->in->base)
+		if (r->stream.received > petal_load(&link_inbound(link)->base,
+						    PETAL_SEQ_CST(COUNTS)))
 			r->done += (size_t)transfer_rest(r->transfer, r->done,
 							 flags | MSG_DONTWAIT,
 							 false);
 		return NEXT_RETURN;
 	}
 	/* Edge-triggered programs take a short read for an empty socket. */
-	return flags & MSG_WAITALL || r->stream.received > link->in->base
+	return flags & MSG_WAITALL ||
+			       r->stream.received >
+				       petal_load(&link_inbound(link)->base,
+						  PETAL_SEQ_CST(COUNTS))
 		       ? NEXT_AGAIN
 		       : NEXT_RETURN;
 }
@@ -386,18 +405,21 @@ static bool is_plain(const struct link *link, uint64_t word)
 		return false;
 	return !(word & RING_TAKEN) ||
 	       (link->counts_reads &&
-		link->consumed >= link->in->taken_base + ring_span(word));
+		link->consumed >= petal_load(&link_inbound(link)->taken_base,
+					     PETAL_SEQ_CST(COUNTS)) +
+					  ring_span(word));
 }
 
 /* Reads the ring. For NEXT_KERNEL, the gate is shut and the ring is empty. */
 static enum next look(struct reading *r)
 {
-	if (!has_link(r) || is_plain(r->link, r->link->in->word) ||
+	if (!has_link(r) ||
+	    is_plain(r->link, ring_word(link_inbound(r->link))) ||
 	    !link_stream(r->link, &r->stream))
 		return NEXT_KERNEL;
 
 	for (int round = 0; has_link(r); round++) {
-		uint64_t word = r->link->in->word;
+		uint64_t word = ring_word(link_inbound(r->link));
 		enum next next;
 
 		if (round > ROUNDS + (long)r->done) {
@@ -410,7 +432,7 @@ static enum next look(struct reading *r)
 			r->reopen |= !r->is_wait && word & RING_OPEN;
 			/* The writer may have come just before the gate was shut. */
 			if (ring_unread(gate_shut(r->link)) ||
-			    (r->link->in->word ^ word) &
+			    (ring_word(link_inbound(r->link)) ^ word) &
 				    (RING_TAKING | RING_TAKEN))
 				continue;
 		}
@@ -443,7 +465,7 @@ static void describe(const struct reading *r)
 		     : 0;
 	if (!head)
 		return;
-	left = (int)ring_held(r->link->in->word);
+	left = (int)ring_held(ring_word(link_inbound(r->link)));
 	if (has_news(r->link, &r->stream))
 		left += kernel_queued(r->link->fd);
 	if (!left && r->stream.state > STATE_FIN_WAIT2)
@@ -460,13 +482,14 @@ static bool after_nothing(struct reading *r, ssize_t got)
 	int error = got < 0 ? errno : 0;
 
 	/* The kernel had counted bytes that it does not have. */
-	if (error == EAGAIN && link->counts_reads && !r->slot->readers &&
+	if (error == EAGAIN && link->counts_reads &&
+	    !petal_load(&r->slot->readers, PETAL_SEQ_CST(SLEEP)) &&
 	    r->stream.received > link->consumed)
 		link_end(link, PETAL_SOCKET_UNSEEN);
-	if (!link->slot || (error && error != ECONNRESET))
+	if (!link_slot(link) || (error && error != ECONNRESET))
 		return false;
-	link->promised = false;
-	return r->size && link->in->word & RING_TAKING &&
+	petal_store(&link->promised, false, PETAL_SEQ_CST(PROMISE));
+	return r->size && ring_word(link_inbound(link)) & RING_TAKING &&
 	       link_stream(link, &r->stream) &&
 	       r->stream.state > STATE_FIN_WAIT2 &&
 	       revive(link, &r->stream, error);
@@ -482,7 +505,7 @@ static ssize_t by_link(struct reading *r)
 		link_end(r->link, 0);
 	r->is_wait = r->link && may_be_wait(r);
 	while ((next = look(r)) == NEXT_KERNEL) {
-		r->slot->readers++;
+		petal_add(&r->slot->readers, 1, PETAL_SEQ_CST(SLEEP));
 		if (r->link)
 			link_unlock(r->link);
 		got = by_kernel(r);
@@ -541,9 +564,10 @@ ssize_t transfer_receive(const struct transfer *transfer)
 		got = by_link(&r);
 	} else {
 		/* A link that another thread makes now sees this count. */
-		r.slot->readers++;
-		if (r.slot->link) {
-			r.slot->readers--;
+		petal_add(&r.slot->readers, 1, PETAL_SEQ_CST(SLEEP));
+		if (slot_link(r.slot)) {
+			petal_add(&r.slot->readers, MINUS_ONE,
+				  PETAL_SEQ_CST(SLEEP));
 			return transfer_receive(transfer);
 		}
 		got = by_kernel(&r);
@@ -561,7 +585,7 @@ int receive_queued(struct link *link, int *ret_bytes)
 	struct stream before, after;
 
 	for (int round = 0; round < ROUNDS; round++) {
-		uint64_t word = link->in->word;
+		uint64_t word = ring_word(link_inbound(link));
 		int bytes;
 
 		if (is_plain(link, word) || ring_span(word) > RING_BYTES ||
@@ -573,7 +597,8 @@ int receive_queued(struct link *link, int *ret_bytes)
 			break;
 		/* A take-back must count once, wherever its bytes are. */
 		if (after.received != before.received ||
-		    (link->in->word ^ word) & (RING_TAKING | RING_TAKEN))
+		    (ring_word(link_inbound(link)) ^ word) &
+			    (RING_TAKING | RING_TAKEN))
 			continue;
 		*ret_bytes = bytes + (int)(ring_unread(word) +
 					   on_their_way(link, word, &after));

@@ -13,19 +13,24 @@
  *    63      46     45      44      43     42   41    21 20     0
  *   | shuttings | TAKEN | TAKING | ENDED | OPEN |  tail  |  head  |
  *
- * All accesses to the word are sequentially consistent. The swap that publishes
- * bytes pairs with the reader's load. The swap that moves the head pairs with
- * the writer's load before it uses the room again.
+ * The edges (shm/atomic.h) are sequentially consistent. A failed swap is
+ * relaxed, so only another swap or load lets its caller touch the bytes.
+ *
+ * [WORD] swap of the tail -> the reader's load: the bytes are written.
+ *	Swap of the head -> the writer's load: the room is free.
+ * [COUNTS] store of a count, change the word <-> load the word, then the count:
+ *	the count is at least as new as the word.
+ * [NOTES] store of a note of the reader -> the writer's load: the step is done.
  *
  * The peer may write anything here. Positions are masked, and lengths checked.
  */
 
-#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include "rings/socket/report.h"
+#include "shm/atomic.h"
 
 #define RING_BYTES PETAL_SOCKET_WIDE
 #define RING_PAGE 4096
@@ -40,17 +45,17 @@
 
 /* Counts are bytes of the TCP stream since its start. */
 struct ring {
-	_Alignas(128) _Atomic uint64_t word;
-	_Atomic uint64_t base; /* the count that the unread bytes follow */
-	_Atomic uint64_t taken_base; /* the count that the taken bytes follow */
-	_Atomic uint64_t
+	_Alignas(128) struct petal_u64 word;
+	struct petal_u64 base; /* the count that the unread bytes follow */
+	struct petal_u64 taken_base; /* the count that the taken bytes follow */
+	struct petal_u64
 		since; /* ns at the oldest unread write, by ring or TCP */
 
 	/* The reader writes these. */
-	_Alignas(128) _Atomic uint64_t consumed; /* the count that it has read */
-	_Atomic uint32_t no_delay; /* its socket has TCP_NODELAY */
-	_Atomic uint32_t present;  /* it has mapped the rings */
-	_Atomic uint32_t closed;   /* it ended the rings by closing */
+	_Alignas(128) struct petal_u64 consumed; /* the count that it has read */
+	struct petal_u32 no_delay; /* its socket has TCP_NODELAY */
+	struct petal_u32 present;  /* it has mapped the rings */
+	struct petal_u32 closed;   /* it ended the rings by closing */
 };
 
 /* The first message of a meeting. The memfd comes with it. */
@@ -69,6 +74,11 @@ struct ring_hello {
 
 /* A change of anything in this file needs a new magic. */
 #define RING_MAGIC UINT64_C(0x31676e6972737470) /* "ptsring1" */
+
+static inline uint64_t ring_word(const struct ring *ring)
+{
+	return petal_load(&ring->word, PETAL_SEQ_CST(WORD));
+}
 
 static inline uint32_t ring_head(uint64_t word)
 {
@@ -114,5 +124,17 @@ static inline size_t ring_piece(uint32_t position, size_t size)
 
 /* An honest peer cannot win so many races for the word in a row. */
 #define RING_TRIES 10000
+
+/* Inverts @flags in one step. Returns false if the peer wins all races. */
+static inline bool ring_flip(struct ring *ring, uint64_t flags)
+{
+	uint64_t word = ring_word(ring);
+
+	for (int i = 0; i < RING_TRIES; i++)
+		if (petal_cas(&ring->word, &word, word ^ flags,
+			      PETAL_SEQ_CST(WORD)))
+			return true;
+	return false;
+}
 
 #endif

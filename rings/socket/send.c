@@ -100,14 +100,14 @@ static void push(int fd)
 /* Claims the unread bytes for a take-back. */
 static enum take_back claim(struct link *link)
 {
-	uint64_t word = link->out->word;
+	uint64_t word = ring_word(link->out);
 
 	link->taken = 0;
-	atomic_store(&link->out->taken_base, link->base);
+	petal_store(&link->out->taken_base, link->base, PETAL_SEQ_CST(COUNTS));
 	for (int i = 0; i < RING_TRIES; i++) {
 		if (!ring_unread(word) ||
-		    atomic_compare_exchange_strong(&link->out->word, &word,
-						   word | RING_TAKING))
+		    petal_cas(&link->out->word, &word, word | RING_TAKING,
+			      PETAL_SEQ_CST(WORD)))
 			return BACK_DONE;
 	}
 	link_reset(link, PETAL_SOCKET_FAULTY);
@@ -120,7 +120,7 @@ static enum take_back claim(struct link *link)
  */
 enum take_back send_take_back(struct link *link)
 {
-	uint64_t word = link->out->word;
+	uint64_t word = ring_word(link->out);
 	struct stream stream;
 
 	if (link->heir || !ring_held(word))
@@ -131,15 +131,16 @@ enum take_back send_take_back(struct link *link)
 	/* After an unseen write, newer bytes are in the kernel already. */
 	if (stream.sent !=
 	    link->base + (word & RING_TAKING ? link->taken : 0)) {
-		atomic_fetch_or(&link->out->word, RING_ENDED);
-		atomic_fetch_or(&link->in->word, RING_ENDED);
-		board_reason(link->slot, PETAL_SOCKET_UNSEEN);
+		petal_or(&link->out->word, RING_ENDED, PETAL_SEQ_CST(WORD));
+		petal_or(&link_inbound(link)->word, RING_ENDED,
+			 PETAL_SEQ_CST(WORD));
+		board_reason(link_slot(link), PETAL_SOCKET_UNSEEN);
 		return BACK_NEVER;
 	}
 	if (!(word & RING_TAKING) && claim(link) != BACK_DONE)
 		return BACK_NEVER;
 
-	word = link->out->word;
+	word = ring_word(link->out);
 	if (!(word & RING_TAKING))
 		return BACK_DONE;
 	if (ring_span(word) > LEAST(link->put, RING_BYTES)) {
@@ -158,13 +159,15 @@ enum take_back send_take_back(struct link *link)
 			return sent == -EAGAIN ? BACK_FULL : BACK_NEVER;
 		link->taken += (uint32_t)sent;
 		link->sent += (uint64_t)sent;
-		COUNT(link->slot, tcp_sent, sent);
-		COUNT(link->slot, ring_sent, -sent);
+		COUNT(link_slot(link), tcp_sent, sent);
+		COUNT(link_slot(link), ring_sent, -sent);
 	}
 	push(link->fd);
-	COUNT(link->slot, taken_back, 1);
-	atomic_fetch_xor(&link->out->word, RING_TAKING | RING_TAKEN);
-	return BACK_DONE;
+	COUNT(link_slot(link), taken_back, 1);
+	if (ring_flip(link->out, RING_TAKING | RING_TAKEN))
+		return BACK_DONE;
+	link_reset(link, PETAL_SOCKET_FAULTY);
+	return BACK_NEVER;
 }
 
 /* Takes back before a call that cannot fail for a full buffer, such as close(). */
@@ -172,7 +175,7 @@ void send_flush(struct link *link)
 {
 	uint64_t until;
 
-	if (!link->slot || send_take_back(link) != BACK_FULL)
+	if (!link_slot(link) || send_take_back(link) != BACK_FULL)
 		return;
 	/* The ring's limit makes this rare. A seen reader can finish from the ring. */
 	until = kernel_now() + FLUSH_NS;
@@ -184,7 +187,8 @@ void send_flush(struct link *link)
 /* The guard: the socket is ours, and the reader has read all that the kernel got. */
 static bool guard(struct link *link)
 {
-	uint64_t consumed = link->out->consumed;
+	uint64_t consumed =
+		petal_load(&link->out->consumed, PETAL_SEQ_CST(COUNTS));
 	struct stream stream;
 
 	if (link->counts_writes && link->sent != consumed)
@@ -261,8 +265,8 @@ static bool publish(struct link *link, uint64_t word, uint32_t size)
 					  : ring_with(word, ring_head(word),
 						      ring_tail(first) + size);
 
-		if (atomic_compare_exchange_strong(&link->out->word, &word,
-						   next))
+		if (petal_cas(&link->out->word, &word, next,
+			      PETAL_SEQ_CST(WORD)))
 			return true;
 	}
 	return false;
@@ -274,7 +278,7 @@ static bool await_room(struct link *link, uint64_t word)
 	uint64_t until = kernel_now() + 2 * SPIN_NS;
 
 	while (PEEK(spin_allowed) && kernel_now() < until) {
-		if (link->out->word != word)
+		if (ring_word(link->out) != word)
 			return true;
 		spin_pause();
 	}
@@ -287,11 +291,12 @@ static bool await_room(struct link *link, uint64_t word)
 static size_t put(struct link *link, const struct transfer *transfer,
 		  size_t size)
 {
-	const uint64_t first = link->out->word;
+	const uint64_t first = ring_word(link->out);
 	struct cursor from = { transfer->vector, 0 };
 	size_t done = 0;
 
-	if (!is_still_open(first, first) || link->slot->writers)
+	if (!is_still_open(first, first) ||
+	    petal_load(&link_slot(link)->writers, PETAL_SEQ_CST(SLEEP)))
 		return 0;
 	if (link->shunned) {
 		link->shunned--;
@@ -301,11 +306,12 @@ static size_t put(struct link *link, const struct transfer *transfer,
 		return 0;
 	if (link->base != link->sent) {
 		link->base = link->sent;
-		atomic_store(&link->out->base, link->base);
+		petal_store(&link->out->base, link->base,
+			    PETAL_SEQ_CST(COUNTS));
 	}
 
 	for (int stalls = 0; done < size && stalls < 64;) {
-		uint64_t word = link->out->word;
+		uint64_t word = ring_word(link->out);
 		size_t piece = room(link, word, LEAST(size - done, PIECE));
 
 		if (!is_still_open(word, first))
@@ -326,13 +332,14 @@ static size_t put(struct link *link, const struct transfer *transfer,
 	if (!done)
 		return 0;
 
-	COUNT(link->slot, ring_writes, 1);
-	COUNT(link->slot, ring_sent, done);
+	COUNT(link_slot(link), ring_writes, 1);
+	COUNT(link_slot(link), ring_sent, done);
 	/*
 	 * An answer by ring carries no ACK, and Nagle's rule would hold the
 	 * peer's next message for it. The value 2 keeps later ACKs delayed.
 	 */
-	if (link->owes_ack && !link->out->no_delay)
+	if (link->owes_ack &&
+	    !petal_load(&link->out->no_delay, PETAL_SEQ_CST(NOTES)))
 		kernel_set_option(link->fd, IPPROTO_TCP, TCP_QUICKACK, 2);
 	link->owes_ack = false;
 	return done;
@@ -380,7 +387,7 @@ static ssize_t by_kernel(struct slot *slot, const struct transfer *transfer,
 	link = link_lock(slot);
 	if (link && sent > 0)
 		link->sent += (uint64_t)sent;
-	slot->writers--;
+	petal_add(&slot->writers, MINUS_ONE, PETAL_SEQ_CST(SLEEP));
 	if (link)
 		link_unlock(link);
 	if (sent > 0)
@@ -395,8 +402,10 @@ static ssize_t by_link(struct slot *slot, const struct transfer *transfer)
 	uint64_t since = 0;
 	size_t done = 0;
 
-	if (link && !ring_held(link->out->word) &&
-	    (!link->counts_writes || link->sent == link->out->consumed))
+	if (link && !ring_held(ring_word(link->out)) &&
+	    (!link->counts_writes ||
+	     link->sent ==
+		     petal_load(&link->out->consumed, PETAL_SEQ_CST(COUNTS))))
 		POKE(link->out->since, kernel_now());
 	if (link && link->heir)
 		link_end(link, 0);
@@ -412,19 +421,19 @@ static ssize_t by_link(struct slot *slot, const struct transfer *transfer)
 		link_unlock(link);
 		return size;
 	}
-	while (link && link->slot && send_take_back(link) == BACK_FULL) {
+	while (link && link_slot(link) && send_take_back(link) == BACK_FULL) {
 		link_unlock(link);
 		since = since ? since : kernel_now();
 		if (!await_buffer(transfer, since, done))
 			return done ? (ssize_t)done : -1;
 		link = link_lock(slot);
 	}
-	slot->writers++;
+	petal_add(&slot->writers, 1, PETAL_SEQ_CST(SLEEP));
 	if (link)
 		link_unlock(link);
 	if (done && transfer->offset) {
 		/* The hook has the kernel send the rest of the file. */
-		slot->writers--;
+		petal_add(&slot->writers, MINUS_ONE, PETAL_SEQ_CST(SLEEP));
 		return (ssize_t)done;
 	}
 	return (ssize_t)done + by_kernel(slot, transfer, done);
@@ -443,9 +452,10 @@ ssize_t transfer_send(const struct transfer *transfer)
 		sent = by_link(slot, transfer);
 	} else {
 		/* A link that another thread makes now sees this count. */
-		slot->writers++;
-		if (slot->link) {
-			slot->writers--;
+		petal_add(&slot->writers, 1, PETAL_SEQ_CST(SLEEP));
+		if (slot_link(slot)) {
+			petal_add(&slot->writers, MINUS_ONE,
+				  PETAL_SEQ_CST(SLEEP));
 			return transfer_send(transfer);
 		}
 		sent = by_kernel(slot, transfer, 0);

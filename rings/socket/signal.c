@@ -16,8 +16,8 @@
 /* The kernel passes three arguments to both kinds of handler. */
 typedef void (*handler_t)(int, siginfo_t *, void *);
 
-_Thread_local _Atomic uint64_t signal_handled;
-_Thread_local _Atomic int signal_depth;
+_Thread_local struct petal_u64 signal_handled;
+_Thread_local struct petal_u32 signal_depth;
 
 /* clang-format off */
 #define EIGHT(X, n) X(n##0) X(n##1) X(n##2) X(n##3) X(n##4) X(n##5) X(n##6) X(n##7)
@@ -25,7 +25,13 @@ _Thread_local _Atomic int signal_depth;
 /* clang-format on */
 #define RELAYS 32
 
-static _Atomic(handler_t) handlers[RELAYS];
+static struct petal_u64 handlers[RELAYS];
+
+static handler_t handler_of(int index)
+{
+	return (handler_t)(uintptr_t)petal_load(&handlers[index],
+						PETAL_SEQ_CST(HANDLER));
+}
 
 static uint64_t bit_of(int number)
 {
@@ -35,12 +41,12 @@ static uint64_t bit_of(int number)
 __attribute__((noinline)) static void relay(int number, siginfo_t *info,
 					    void *context, int index)
 {
-	handler_t handler = handlers[index];
-	int depth = signal_depth++;
+	handler_t handler = handler_of(index);
+	uint32_t depth = petal_add(&signal_depth, 1, PETAL_SEQ_CST(HANDLER));
 
 	handler(number, info, context);
-	signal_depth = depth;
-	signal_handled |= bit_of(number);
+	petal_store(&signal_depth, depth, PETAL_SEQ_CST(HANDLER));
+	petal_or(&signal_handled, bit_of(number), PETAL_SEQ_CST(HANDLER));
 }
 
 #define RELAY(index)                                                          \
@@ -63,11 +69,11 @@ static void wrap(int number, struct sigaction *action)
 	    action->sa_handler == SIG_ERR)
 		return;
 	for (int i = 0; i < RELAYS && action->sa_sigaction != relays[i]; i++) {
-		handler_t found = NULL;
+		uint64_t handler = (uintptr_t)action->sa_sigaction, found = 0;
 
-		if (atomic_compare_exchange_strong(&handlers[i], &found,
-						   action->sa_sigaction) ||
-		    found == action->sa_sigaction) {
+		if (petal_cas(&handlers[i], &found, handler,
+			      PETAL_SEQ_CST(HANDLER)) ||
+		    found == handler) {
 			action->sa_sigaction = relays[i];
 			return;
 		}
@@ -78,7 +84,7 @@ static void unwrap(struct sigaction *action)
 {
 	for (int i = 0; i < RELAYS; i++) {
 		if (action->sa_sigaction == relays[i]) {
-			action->sa_sigaction = handlers[i];
+			action->sa_sigaction = handler_of(i);
 			return;
 		}
 	}

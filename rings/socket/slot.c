@@ -12,17 +12,18 @@
 
 #define CHUNK_BYTES (SLOT_CHUNK * sizeof(struct slot))
 
-struct slot *_Atomic slot_chunks[SLOT_CHUNKS];
+struct petal_u64 slot_chunks[SLOT_CHUNKS]; /* struct slot * */
 
 struct slot *slot_make(int fd)
 {
-	struct slot *slot = slot_find(fd), *none = NULL, *chunk;
+	struct slot *slot = slot_find(fd), *chunk;
+	uint64_t none = 0;
 
 	if (slot || (unsigned)fd >= SLOT_CHUNK * SLOT_CHUNKS)
 		return slot;
 	chunk = kernel_map(NULL, CHUNK_BYTES, -1);
-	if (chunk && !atomic_compare_exchange_strong(
-			     &slot_chunks[fd / SLOT_CHUNK], &none, chunk))
+	if (chunk && !petal_cas(&slot_chunks[fd / SLOT_CHUNK], &none,
+				(uintptr_t)chunk, PETAL_SEQ_CST(CHUNK)))
 		KERNEL(munmap, chunk, CHUNK_BYTES);
 	return slot_find(fd);
 }
@@ -45,7 +46,7 @@ void slot_moved(struct slot *slot, int fd, size_t bytes)
 	uint32_t before = PEEK(slot->calls);
 	uint32_t calls =
 		before + 1 + (uint32_t)(bytes / PETAL_SOCKET_CALL_BYTES);
-	int kind = PEEK(slot->kind);
+	uint32_t kind = PEEK(slot->kind);
 
 	if (kind != SLOT_SETTLED) {
 		POKE(slot->calls, calls);
@@ -67,11 +68,14 @@ static void stop(int fd, int reason, void (*end)(struct link *, int))
 	/* A child of vfork() may have given the number to another file. */
 	if (PEEK(slot->barred) || !process_borrowed()) {
 		lock_take(&process.lock);
-		atomic_store(&slot->barred, (uint8_t)reason);
-		if (slot->kind == SLOT_MEETING) {
+		petal_store(&slot->barred, (uint32_t)reason,
+			    PETAL_SEQ_CST(MEET));
+		if (petal_load(&slot->kind, PETAL_SEQ_CST(MEET)) ==
+		    SLOT_MEETING) {
 			meet_withdraw(slot);
 			board_reason(slot, reason);
-			slot->kind = SLOT_SETTLED;
+			petal_store(&slot->kind, SLOT_SETTLED,
+				    PETAL_SEQ_CST(MEET));
 		}
 		lock_drop(&process.lock);
 	}
@@ -99,10 +103,10 @@ static void clear(struct slot *slot, void (*end)(struct link *))
 {
 	struct link *link;
 
-	if (slot->kind > SLOT_OTHER) {
+	if (petal_load(&slot->kind, PETAL_SEQ_CST(MEET)) > SLOT_OTHER) {
 		lock_take(&process.lock);
 		meet_withdraw(slot);
-		slot->kind = SLOT_OTHER;
+		petal_store(&slot->kind, SLOT_OTHER, PETAL_SEQ_CST(MEET));
 		lock_drop(&process.lock);
 	}
 	link = link_lock(slot);
@@ -112,7 +116,8 @@ static void clear(struct slot *slot, void (*end)(struct link *))
 	}
 	board_remove(slot);
 	if (PEEK(slot->is_set))
-		epoll_hold(atomic_exchange(&slot->is_set, 0), -1);
+		epoll_hold(petal_swap(&slot->is_set, 0, PETAL_SEQ_CST(EPOLL)),
+			   -1);
 	POKE(slot->life, PEEK(slot->life) + 1);
 	POKE(slot->epoll_set, 0);
 	POKE(slot->epoll_events, 0);
@@ -121,7 +126,7 @@ static void clear(struct slot *slot, void (*end)(struct link *))
 	POKE(slot->readers, 0);
 	POKE(slot->writers, 0);
 	POKE(slot->barred, 0);
-	atomic_store(&slot->kind, SLOT_YOUNG);
+	petal_store(&slot->kind, SLOT_YOUNG, PETAL_SEQ_CST(MEET));
 }
 
 /* Runs before the program closes @fd. */
@@ -176,10 +181,12 @@ void slot_copied(int fd, int copy)
 	if (!from || !to)
 		return;
 	clear(to, link_lose);
-	to->barred = PETAL_SOCKET_SHARED;
-	to->is_set = from->is_set;
-	if (to->is_set)
-		epoll_hold(to->is_set, 1);
+	petal_store(&to->barred, PETAL_SOCKET_SHARED, PETAL_SEQ_CST(MEET));
+	petal_store(&to->is_set,
+		    petal_load(&from->is_set, PETAL_SEQ_CST(EPOLL)),
+		    PETAL_SEQ_CST(EPOLL));
+	if (petal_load(&to->is_set, PETAL_SEQ_CST(EPOLL)))
+		epoll_hold(petal_load(&to->is_set, PETAL_SEQ_CST(EPOLL)), 1);
 	link_copy(from, to, copy);
 }
 
@@ -187,18 +194,24 @@ void slot_copied(int fd, int copy)
 void slot_forked(void)
 {
 	for (int i = 0; i < SLOT_CHUNKS; i++) {
-		struct slot *chunk = PEEK(slot_chunks[i]);
+		struct slot *chunk = pointer_in(PEEK(slot_chunks[i]));
 
 		for (int j = 0; chunk && j < SLOT_CHUNK; j++) {
 			struct slot *slot = &chunk[j];
 
-			if (slot->kind <= SLOT_OTHER && !slot->readers &&
-			    !slot->writers)
+			if (petal_load(&slot->kind, PETAL_SEQ_CST(MEET)) <=
+				    SLOT_OTHER &&
+			    !petal_load(&slot->readers, PETAL_SEQ_CST(SLEEP)) &&
+			    !petal_load(&slot->writers, PETAL_SEQ_CST(SLEEP)))
 				continue;
-			slot->row = NULL;
-			slot->readers = slot->writers = 0;
-			slot->calls = slot->due = 0;
-			slot->kind = slot->link ? SLOT_SETTLED : SLOT_YOUNG;
+			petal_store(&slot->row, 0, PETAL_SEQ_CST(ROW));
+			petal_store(&slot->writers, 0, PETAL_SEQ_CST(SLEEP));
+			petal_store(&slot->readers, 0, PETAL_SEQ_CST(SLEEP));
+			petal_store(&slot->due, 0, PETAL_SEQ_CST(MEET));
+			petal_store(&slot->calls, 0, PETAL_SEQ_CST(MEET));
+			petal_store(&slot->kind,
+				    slot_link(slot) ? SLOT_SETTLED : SLOT_YOUNG,
+				    PETAL_SEQ_CST(MEET));
 		}
 	}
 }

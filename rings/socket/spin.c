@@ -18,7 +18,7 @@
 #define DEBT_LIMIT (3 * MISS)
 #define LONGEST_REST 1024 /* waits */
 
-_Atomic bool spin_allowed;
+struct petal_u32 spin_allowed;
 
 static _Thread_local struct {
 	uint64_t since; /* ns at the window's start */

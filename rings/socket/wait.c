@@ -16,7 +16,7 @@
 /* Adds a descriptor from which the program wants to read. */
 void wait_add(struct wait *wait, struct slot *slot, int index, bool by_edge)
 {
-	struct link *link = slot->link;
+	struct link *link = slot_link(slot);
 
 	if (link && wait->count < PETAL_SOCKET_GATES && link_in(gate_hot, link))
 		wait->watched[wait->count++] =
@@ -30,22 +30,24 @@ void wait_promise(const struct watched *watched)
 
 	POKE(link->promised, true);
 	if (watched->by_edge)
-		POKE(link->edge, ring_tail(link->in->word) + 1);
+		POKE(link->edge, ring_tail(ring_word(link_inbound(link))) + 1);
 }
 
 static bool is_ready(const struct watched *watched)
 {
 	struct link *link = watched->link;
-	uint64_t word = link->in->word;
+	uint64_t word = ring_word(link_inbound(link));
 	struct stream stream;
 
-	if (!ring_held(word) || link->slot != watched->slot)
+	if (!ring_held(word) || link_slot(link) != watched->slot)
 		return false;
 	/* Once a take-back has arrived, only the kernel knows whether it was read. */
 	if (word & RING_TAKING &&
 	    (!PEEK(link->patience) || link->heir ||
 	     !kernel_stream(link->fd, &stream) ||
-	     stream.received >= link->in->taken_base + ring_span(word)))
+	     stream.received >= petal_load(&link_inbound(link)->taken_base,
+					   PETAL_SEQ_CST(COUNTS)) +
+					ring_span(word)))
 		return false;
 	return !watched->by_edge || PEEK(link->edge) != ring_tail(word) + 1;
 }
@@ -90,7 +92,8 @@ static bool count_idle(struct wait *wait)
 				gate_cool(link);
 			link_unlock(link);
 		}
-		any |= !!(wait->watched[i].link->in->word & RING_OPEN);
+		any |= !!(ring_word(link_inbound(wait->watched[i].link)) &
+			  RING_OPEN);
 	}
 	return any;
 }
@@ -100,7 +103,7 @@ static void move_gates(struct wait *wait, bool open)
 	for (int i = 0; i < wait->count; i++) {
 		struct link *link = wait->watched[i].link;
 
-		if (!!(link->in->word & RING_OPEN) == open ||
+		if (!!(ring_word(link_inbound(link)) & RING_OPEN) == open ||
 		    !(link = link_lock(wait->watched[i].slot)))
 			continue;
 		if (open)
@@ -157,7 +160,7 @@ static int doze(struct wait *wait, bool has_asked)
 	int found = 0;
 
 	if (wait->sleepers)
-		++*wait->sleepers;
+		petal_add(wait->sleepers, 1, PETAL_SEQ_CST(SLEEP));
 	move_gates(wait, false);
 	if (look(wait, false))
 		found = ask(wait);
@@ -168,7 +171,7 @@ static int doze(struct wait *wait, bool has_asked)
 	if (!found)
 		found = wait->kernel(wait, true);
 	if (wait->sleepers)
-		--*wait->sleepers;
+		petal_add(wait->sleepers, MINUS_ONE, PETAL_SEQ_CST(SLEEP));
 	return found;
 }
 

@@ -21,9 +21,9 @@
 
 enum { ABSENT, AWAKE, ASLEEP };
 
-static _Atomic uint32_t state;
+static struct petal_u32 state;
 static link_set watched;
-static _Atomic bool dismissed;
+static struct petal_u32 dismissed;
 
 /*
  * The ring holds bytes that an unseen write has overtaken. A seen reader still
@@ -38,13 +38,13 @@ static bool is_overtaken(struct link *link)
 	       stream.state == STATE_ESTABLISHED &&
 	       !kernel_owner(&link->ends, &peer) && peer.accepted &&
 	       stream.sent > link->base + peer.unread &&
-	       ring_unread(link->out->word);
+	       ring_unread(ring_word(link->out));
 }
 
 /* Deals with bytes that have waited too long. The link may be gone afterwards. */
 void watchdog_look(struct link *link)
 {
-	if (send_take_back(link) != BACK_NEVER || !link->slot)
+	if (send_take_back(link) != BACK_NEVER || !link_slot(link))
 		return;
 	if (is_overtaken(link))
 		link_reset(link, PETAL_SOCKET_HOLE);
@@ -55,7 +55,8 @@ void watchdog_look(struct link *link)
 /* Returns whether the link needs another tick. */
 static bool tend(struct link *link)
 {
-	uint64_t word = link->out->word, fresh = link->put - link->put_then;
+	uint64_t word = ring_word(link->out),
+		 fresh = link->put - link->put_then;
 	uint32_t held = ring_held(word);
 
 	link->put_then = link->put;
@@ -71,7 +72,7 @@ static bool tend(struct link *link)
 		return ++link->stuck < 60 * SECOND / TICK;
 	send_penalize(link);
 	watchdog_look(link);
-	return link->slot && ring_held(link->out->word);
+	return link_slot(link) && ring_held(ring_word(link->out));
 }
 
 static void tick(void)
@@ -80,7 +81,7 @@ static void tick(void)
 		/* The holder may itself wait for this thread. */
 		if (!lock_try(&at->lock))
 			continue;
-		if (!at->slot || at->heir || !tend(at))
+		if (!link_slot(at) || at->heir || !tend(at))
 			link_mark(watched, at, false);
 		link_unlock(at);
 	}
@@ -95,15 +96,17 @@ static bool sleep_until_needed(void)
 		uint32_t asleep = ASLEEP;
 
 		/* This store and look pair with those of watchdog_watch(). */
-		state = ASLEEP;
+		petal_store(&state, ASLEEP, PETAL_SEQ_CST(WATCH));
 		if (link_next(watched, NULL))
 			break;
 		if (KERNEL(futex, &state, FUTEX_WAIT_PRIVATE, ASLEEP,
-			   dismissed ? &linger : NULL) == -ETIMEDOUT &&
-		    atomic_compare_exchange_strong(&state, &asleep, ABSENT))
+			   petal_load(&dismissed, PETAL_SEQ_CST(WATCH))
+				   ? &linger
+				   : NULL) == -ETIMEDOUT &&
+		    petal_cas(&state, &asleep, ABSENT, PETAL_SEQ_CST(WATCH)))
 			return false;
 	}
-	state = AWAKE;
+	petal_store(&state, AWAKE, PETAL_SEQ_CST(WATCH));
 	return true;
 }
 
@@ -144,31 +147,35 @@ static void rouse(void)
 {
 	uint32_t asleep = ASLEEP;
 
-	if (atomic_compare_exchange_strong(&state, &asleep, AWAKE))
+	/* A failed swap is relaxed, so the load is this end of the edge. */
+	if (petal_load(&state, PETAL_SEQ_CST(WATCH)) == ASLEEP &&
+	    petal_cas(&state, &asleep, AWAKE, PETAL_SEQ_CST(WATCH)))
 		KERNEL(futex, &state, FUTEX_WAKE_PRIVATE, 1);
 }
 
 /* Runs before a write into the ring. Returns false if there is no watchdog. */
 bool watchdog_watch(struct link *link)
 {
-	static _Atomic bool starting;
+	static struct petal_u32 starting;
 	bool running;
 
 	if (!link_mark(watched, link, true))
 		return true;
 	rouse();
-	running = state != ABSENT;
+	running = petal_load(&state, PETAL_SEQ_CST(WATCH)) != ABSENT;
 	/* pthread_create() is not safe in a signal handler. */
-	if (!running && !signal_depth && !process_borrowed() &&
-	    !atomic_exchange(&starting, true)) {
+	if (!running && !petal_load(&signal_depth, PETAL_SEQ_CST(HANDLER)) &&
+	    !process_borrowed() &&
+	    !petal_swap(&starting, true, PETAL_SEQ_CST(WATCH))) {
 		uint32_t absent = ABSENT;
 
-		running = state != ABSENT || start();
+		running = petal_load(&state, PETAL_SEQ_CST(WATCH)) != ABSENT ||
+			  start();
 		if (running)
-			atomic_compare_exchange_strong(&state, &absent, AWAKE);
+			petal_cas(&state, &absent, AWAKE, PETAL_SEQ_CST(WATCH));
 		else
 			link_end(link, PETAL_SOCKET_LIMIT);
-		starting = false;
+		petal_store(&starting, false, PETAL_SEQ_CST(WATCH));
 	}
 	if (!running)
 		link_mark(watched, link, false);
@@ -181,13 +188,13 @@ bool watchdog_watch(struct link *link)
  */
 void watchdog_dismiss(void)
 {
-	dismissed = true;
+	petal_store(&dismissed, true, PETAL_SEQ_CST(WATCH));
 	rouse();
 }
 
 void watchdog_forked(void)
 {
-	state = ABSENT;
+	petal_store(&state, ABSENT, PETAL_SEQ_CST(WATCH));
 	for (int i = 0; i < LINK_WORDS; i++)
-		watched[i] = 0;
+		petal_store(&watched[i], 0, PETAL_SEQ_CST(MEMBERS));
 }

@@ -222,6 +222,22 @@ def shows_young_connections():
         [(client.pid, "young", 5, 2)], ends
 
 
+def explains_rows():
+    # The program fills the first row of its board (rings/socket/report.h).
+    fill = ("import os, sys; board = os.open(os.environ['PETAL_SOCKET_REPORT'], os.O_RDWR)\n"
+            "os.pwrite(board, (1).to_bytes(8, sys.byteorder), 16)\n"
+            "os.pwrite(board, bytes.fromhex(sys.argv[1]), 128)")
+    ring, no_peer, stranger = 1, 3, 5
+    for reason, remote, calls, ring_bytes, words in (
+            (ring, b"a", 300, 99, "mostly TCP: the start"), (ring, b"a", 300, 100, "  the start"),
+            (no_peer, b"a", 255, 0, "too few messages"), (no_peer, b"a", 256, 0, "the other end"),
+            (no_peer, b"b", 256, 0, "the same --folder"), (stranger, b"a", 300, 0, "mode 0770")):
+        row = struct.pack("=II8x16s16s24xQ16x4Q", 2, reason, b"a", remote, calls,
+                          ring_bytes, 0, 1000, 0)
+        said = run("exec", "--report", *PYTHON, fill, row.hex()).stderr
+        assert words in said, said
+
+
 def ip(commands, *entry):
     subprocess.run([*entry, "ip", "-batch", "-"], input=commands, text=True, check=True)
 
@@ -251,7 +267,7 @@ def joins_sidecars():
 
 CASES = [keeps_the_process, keeps_other_libraries, refuses_bad_input, names_unfit_programs,
          report_ends_alike, shows_connections, names_a_missing_peer, shows_young_connections,
-         joins_sidecars]
+         explains_rows, joins_sidecars]
 
 with tempfile.TemporaryDirectory() as place:
     os.chdir(place)

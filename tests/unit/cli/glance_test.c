@@ -8,6 +8,7 @@
 #include "fabric/cli/faults.h"
 #include "fabric/cli/glance.h"
 #include "fabric/program/ask.h"
+#include "fabric/program/size.h"
 
 #define NODES_MAX 3u
 
@@ -333,10 +334,9 @@ static void test_writes_numbers(void **state)
 	assert_string_equal(cli_glance_time(120, text), "2 min");
 	assert_string_equal(cli_glance_time(7200, text), "2 h");
 	assert_string_equal(cli_glance_time(1e6, text), "11 days");
-	assert_string_equal(cli_glance_size(10239, text), "10239 B");
-	assert_string_equal(cli_glance_size(10240, text), "10 KiB");
-	assert_string_equal(cli_glance_size(INT64_C(1) << 40, text),
-			    "1024 GiB");
+	assert_string_equal(cli_size_text(10239, text), "10239 B");
+	assert_string_equal(cli_size_text(10240, text), "10 KiB");
+	assert_string_equal(cli_size_text(INT64_C(1) << 40, text), "1024 GiB");
 }
 
 int main(void)

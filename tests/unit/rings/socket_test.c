@@ -291,8 +291,8 @@ static void the_writer_dies_in_a_take_back(void **state)
 	(void)state;
 	start_and_kill();
 	ring = find_rings();
-	if (ring_unread(ring->word))
-		ring->word |= RING_TAKING;
+	if (ring_unread(ring_word(ring)))
+		petal_or(&ring->word, RING_TAKING, PETAL_SEQ_CST(WORD));
 	expect(reader, "one ");
 	expect_end(reader, 0);
 }
@@ -320,7 +320,7 @@ static void lost_bytes_reset_the_connection(void **state)
 
 	(void)state;
 	start_and_kill();
-	is_lost = ring_held(find_rings()->word);
+	is_lost = ring_held(ring_word(find_rings()));
 	file = fdopen(reader, "r");
 	errno = 0;
 	assert_int_equal(fread(got, 1, sizeof(got), file), is_lost ? 0 : 4);
@@ -648,7 +648,7 @@ static void bytes_that_were_read_unseen_are_not_reported(void **state)
 		start();
 		assert_int_equal(ioctl(writer, SIOCOUTQ, &(int){ 0 }), 0);
 		assert_int_equal(unseen(SYS_read, reader, got, 4), 4);
-		find_rings()->word ^= RING_TAKING | RING_TAKEN;
+		assert_true(ring_flip(find_rings(), RING_TAKING | RING_TAKEN));
 		_exit(poll(&(struct pollfd){ reader, POLLIN, 0 }, 1, 0));
 	}
 	writer = reader = -1;
@@ -714,7 +714,9 @@ static void a_damaged_ring_resets_the_connection(void **state)
 {
 	(void)state;
 	start_and_kill();
-	find_rings()->word = ring_with(RING_OPEN, 0, RING_BYTES + 1);
+	petal_store(&find_rings()->word,
+		    ring_with(RING_OPEN, 0, RING_BYTES + 1),
+		    PETAL_SEQ_CST(WORD));
 
 	expect_end(reader, ECONNRESET);
 	assert_int_equal(row_of(reader)->reason, PETAL_SOCKET_FAULTY);
@@ -743,16 +745,21 @@ static void a_faulty_peer_writes_anything(void **state)
 		for (int i = 0; i < 2; i++) {
 			uint64_t word = draw();
 
-			rings[i].taken_base = draw();
-			rings[i].base = draw() % 2 ? draw() : 0;
-			rings[i].consumed = draw() % 2 ? draw() : 0;
-			rings[i].word =
+			petal_store(&rings[i].taken_base, draw(),
+				    PETAL_SEQ_CST(COUNTS));
+			petal_store(&rings[i].base, draw() % 2 ? draw() : 0,
+				    PETAL_SEQ_CST(COUNTS));
+			petal_store(&rings[i].consumed, draw() % 2 ? draw() : 0,
+				    PETAL_SEQ_CST(COUNTS));
+			petal_store(
+				&rings[i].word,
 				draw() % 2 ? word
 					   : (ring_with(word, ring_head(word),
 							ring_head(word) +
 								draw() % 9000) &
 					      ~RING_ENDED) |
-						     RING_OPEN;
+						     RING_OPEN,
+				PETAL_SEQ_CST(WORD));
 		}
 		for (int i = 0; i < 4; i++) {
 			int fd = i % 2 ? reader : writer;
