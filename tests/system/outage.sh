@@ -94,9 +94,14 @@ says_of_recovery() {
 	grep -qF -- "$3" "$sandbox/answer"
 }
 
+# A node that starts may cause an election, during which petal recover only tells of that.
+has_elected() {
+	says_of_recovery "$@" || ! grep -q 'they elect a leader within seconds' "$sandbox/answer"
+}
+
 recovers() {
-	says_of_recovery "$@" || complain "petal recover does not say '$3':" \
-		"$(cat "$sandbox/answer")"
+	until_true "$READY_S" has_elected "$@" && grep -qF -- "$3" "$sandbox/answer" ||
+		complain "petal recover does not say '$3':" "$(cat "$sandbox/answer")"
 }
 
 # Flips a byte in the payload of a batch that the newest header calls durable and needed. Just after
