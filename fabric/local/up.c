@@ -101,6 +101,8 @@ static bool adopt(struct up *up, unsigned i)
 
 	if (pidfd <= 0)
 		return false;
+	/* Ours waits for the journal's lock, and would get it after the next petal down. */
+	syscall(SYS_pidfd_send_signal, up->pidfds[i], SIGKILL, NULL, 0);
 	close(up->pidfds[i]);
 	up->pidfds[i] = pidfd;
 	up->cluster.nodes[i].pid = 0;
@@ -279,6 +281,32 @@ static bool await(struct up *up)
 	return true;
 }
 
+/* After a failure, waits until petal down can find each started node that has not ended. */
+static void await_started(const struct up *up)
+{
+	uint64_t end_ns = petal_clock_now_ns() + LIMIT_NS;
+
+	for (unsigned i = 0; i < up->cluster.node_count; i++) {
+		struct pollfd end = { .fd = up->pidfds[i], .events = POLLIN };
+		const struct cli_petal *node = &up->cluster.nodes[i];
+		uint64_t say_ns = petal_clock_now_ns() + SILENCE_NS;
+		int found = 0;
+
+		while (node->pid > 0 && petal_clock_now_ns() < end_ns &&
+		       (found = cli_cluster_petald(node)) == 0 &&
+		       poll(&end, 1, (int)(LOOK_NS / PETAL_MS(1))) != 1) {
+			if (petal_clock_now_ns() < say_ns)
+				continue;
+			fprintf(stderr,
+				"petal up: waits, because node '%s' is starting\n",
+				node->name);
+			say_ns = UINT64_MAX;
+		}
+		if (found > 0)
+			close(found);
+	}
+}
+
 static void print_nodes(const struct cli_cluster *c)
 {
 	bool is_default = strcmp(c->called, CLI_CLUSTER_DIR) == 0;
@@ -334,6 +362,8 @@ int cli_up(int argc, char **argv)
 		code = 1;
 	if (code == 0)
 		print_nodes(&up.cluster);
+	else
+		await_started(&up);
 	cli_cluster_close(&up.cluster);
 	return code;
 }

@@ -7,7 +7,9 @@
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
-pid_t petal_file_holder(const char *path)
+#define PASSES 3u
+
+static pid_t look(const char *path)
 {
 	FILE *locks = fopen("/proc/locks", "re");
 	char line[256], wanted[64];
@@ -31,5 +33,15 @@ pid_t petal_file_holder(const char *path)
 		}
 	}
 	fclose(locks);
+	return holder;
+}
+
+/* The kernel lists the locks in parts. A pass misses a line if another lock ends between two. */
+pid_t petal_file_holder(const char *path)
+{
+	pid_t holder = 0;
+
+	for (unsigned i = 0; i < PASSES && holder == 0; i++)
+		holder = look(path);
 	return holder;
 }

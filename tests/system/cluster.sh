@@ -112,6 +112,17 @@ sed -i '$d' moved/c.conf
 chmod 644 moved/petalith.key
 refused "chmod 600" up moved
 chmod 600 moved/petalith.key
+# One node ends at once, and the others are slow to start. Yet `petal down` finds them.
+mkdir slow
+cp "$petal" slow/petal
+printf '#!/bin/sh\n[ "$2" != c.conf ] || exit 1\nsleep 0.5\nexec "%s" "$@"\n' "${petal}d" \
+	>slow/petald
+chmod +x slow/petald
+built=${petal%/*}
+LD_LIBRARY_PATH=$built:$built/..:$built/client petal=$PWD/slow/petal \
+	refused "node 'c' has ended" up moved
+must down moved
+says '2 nodes'
 # From here on, the key is behind symbolic links, as in a secret of Kubernetes.
 mkdir moved/..1
 mv moved/petalith.key moved/..1
