@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_FRONT_RELEASED_H
+#define PETAL_FABRIC_FRONT_RELEASED_H
+
+#include "fabric/front/seed.h"
+
+/**
+ * DOC: released - serves the protocol of fabric/ring/remote_line.h
+ *
+ * The functions of fabric/ring.h use this protocol for a ring whose primary is on another host.
+ * The caller proves itself by a token from its own petald, and needs no client key.
+ *
+ * The loop checks the token. Each admitted caller then gets a thread, because the protocol's
+ * requests wait, and because each caller is an opening of the ring with a session of its own. To
+ * petald, the thread is a program of this host.
+ *
+ * A caller without a valid token may use one of FRONT_RELEASED_STRANGERS places, for two seconds at
+ * most. If all places are in use, the oldest one is freed for the newest caller.
+ *
+ * Threads: the thread of the loop makes all calls.
+ */
+
+#define FRONT_RELEASED_STRANGERS 32u
+#define FRONT_RELEASED_STRANGER_NS UINT64_C(2000000000)
+/* The purpose of the tokens, for petal_seal_key_derive(). */
+#define FRONT_RELEASED_PURPOSE "clients"
+
+struct front;
+struct front_released;
+
+/* Return: 0, an error of petal_keyring_load(), or an error of the kernel. */
+int front_released_open(struct front *front, const struct front_seed *seed,
+			struct front_gateway_counts *counts,
+			struct front_released **ret_released);
+
+/* Takes over a non-blocking socket that still has all its bytes. */
+void front_released_adopt(struct front_released *released, int fd);
+
+#endif

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_FRONT_RIGHTS_H
+#define PETAL_FABRIC_FRONT_RIGHTS_H
+
+#include <jansson.h>
+#include <stdbool.h>
+
+/**
+ * DOC: rights - what the key of a client may do
+ *
+ * The rights are a JSON object with a list of patterns for each of "put", "take" and "manage". No
+ * right includes another one. In a pattern, a star stands for any characters of one name.
+ *
+ *    RING/QUEUE    these queues, for the native protocol
+ *    RING          all queues of these rings
+ *    sqs:NAME      these queues of SQS
+ *    a star alone  all queues of both kinds
+ *
+ * All functions accept NULL for @rights, which allows nothing.
+ */
+
+#define FRONT_KEY_PREFIX "key/" /* in the store */
+#define FRONT_KEY_NAME_MAX 48u
+#define FRONT_KEY_ID_CHARS 20u
+#define FRONT_KEY_SECRET_CHARS 40u
+
+/* The argument @wanted of a function is a set of these. One of them is enough. */
+enum front_right {
+	FRONT_PUT = 1,
+	FRONT_TAKE = 2,   /* also acknowledge, extend and release */
+	FRONT_MANAGE = 4, /* create, change, purge and delete */
+	FRONT_ANY = 7,    /* enough to see a queue, and its counts */
+};
+
+/* "put", "take" and "manage", in the order of their bits. */
+extern const char *const front_right_names[3];
+
+/* Whether a pattern has one of the four forms. */
+bool front_rights_is_pattern(const char *pattern);
+
+/* @queue: NULL: the right is wanted for all queues that the ring may ever have. */
+bool front_rights_allow(const json_t *rights, unsigned wanted, const char *ring,
+			const char *queue);
+
+/* Whether any right may apply to a queue of @ring, so that the client may open the ring. */
+bool front_rights_allow_ring(const json_t *rights, const char *ring);
+
+bool front_rights_allow_sqs(const json_t *rights, unsigned wanted,
+			    const char *name);
+
+/**
+ * front_rights_allow_request() - whether a client may pass a request to petald
+ *
+ * A request that reads one ring needs any right for that ring. A request that changes one ring
+ * needs "manage" for all its queues. The list of rings needs no right, but its answer must pass
+ * front_rights_filter(). No key allows other requests, such as those for nodes and keys.
+ */
+bool front_rights_allow_request(const json_t *rights, const json_t *request);
+
+/* Removes the rings that the client may not open from the list "rings" of @answer. */
+void front_rights_filter(const json_t *rights, json_t *answer);
+
+#endif

@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_FRONT_SEED_H
+#define PETAL_FABRIC_FRONT_SEED_H
+
+#include <limits.h>
+#include <stdint.h>
+
+#include "fabric/auth/keyring.h"
+#include "shm/atomic.h"
+
+/**
+ * DOC: seed - what petald gives to its front, and what the front tells petald
+ *
+ * petald runs the program petal-front with the descriptor of a memfd, which has a struct
+ * front_shared. petald keeps this memory and the listening socket. So callers wait while the front
+ * starts again, and the counters go on.
+ */
+
+#define FRONT_PROGRAM "petal-front"
+
+/* The files of a newer release may have replaced the program while petald runs. */
+#define FRONT_SEED_VERSION "petal-front 1"
+
+enum front_fd {
+	FRONT_FD_LISTEN, /* TCP, at "clients" */
+	FRONT_FD_RELAYED, /* each packet has a socket from the relay; -1: no relay */
+	FRONT_FD_CHANGED, /* an eventfd: the registry has changed */
+	FRONT_FDS,
+};
+
+struct front_seed {
+	char version[32];
+	int parent; /* the pid of petald */
+	int fds[FRONT_FDS];
+	uint32_t node;
+	uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES];
+	char dir[PATH_MAX];
+	struct petal_keyring_files keys;
+	char tls_certificate[PATH_MAX]; /* "": none */
+	char tls_key[PATH_MAX];
+};
+
+/* The counters of the object "front" in the status. Each X has a name, a JSON key and a text. */
+/* clang-format off */
+#define FRONT_GAUGES(X) \
+	X(NATIVE_OPEN, "native", "Connections of the native protocol") \
+	X(HTTP_OPEN, "http", "Connections of HTTP") \
+	X(RINGS_OPEN, "rings", "Rings that the front has open") \
+	X(KEYS, "keys", "Keys of clients that the front knows")
+#define FRONT_COUNTERS(X) \
+	X(ACCEPTED, "accepted", "Connections that were accepted") \
+	X(NATIVE_CALLS, "native_calls", "Calls of the native protocol") \
+	X(SQS_REQUESTS, "sqs_requests", "Requests of SQS") \
+	X(SQS_ERRORS, "sqs_errors", "Requests of SQS that got an error") \
+	X(BAD_KEYS, "bad_keys", "Callers with an unknown key or a wrong secret") \
+	X(DENIED, "denied", "Requests for which a key had no right") \
+	X(MALFORMED, "malformed", "Requests that were malformed or too long") \
+	X(SLOW, "slow", "Connections that were closed because they were too slow") \
+	X(TLS_FAILURES, "tls_failures", "Handshakes of TLS that failed") \
+	X(PLAIN, "plain", "Callers of other hosts that were refused for lack of TLS") \
+	X(FULL, "full", "Callers that were refused for lack of descriptors or memory")
+/* clang-format on */
+
+enum front_count {
+#define FRONT_COUNT_NAME(name, key, text) FRONT_##name,
+	FRONT_GAUGES(FRONT_COUNT_NAME) FRONT_COUNTERS(FRONT_COUNT_NAME)
+#undef FRONT_COUNT_NAME
+		FRONT_COUNTS,
+};
+
+/* The counters of the released protocol: the object "gateway" in the status. */
+struct front_gateway_counts {
+	struct petal_u64 open;     /* clients at this moment */
+	struct petal_u64 admitted; /* callers with a valid token */
+	/* Callers without one, or with another version. */
+	struct petal_u64 refused;
+	/* Callers that sent nothing, took too long, or lost their place. */
+	struct petal_u64 silent;
+	struct petal_u64 full; /* callers for which no thread could be started */
+	/* Callers with a valid token that came when too many had come before. */
+	struct petal_u64 busy;
+	struct petal_u64 broken; /* clients that sent nonsense */
+};
+
+/* petald may read the text while the front changes it. */
+struct front_certificate_counts {
+	struct petal_u64 loads;     /* certificates that were taken into use */
+	struct petal_u64 refusals;  /* files that could not be used */
+	struct petal_u64 expires_s; /* of the one in use, since 1970; 0: none */
+	char refusal[512]; /* why the present files are not in use, or "" */
+};
+
+struct front_counts {
+	struct petal_u64 counts[FRONT_COUNTS];
+	struct petal_u64 turns; /* of the loop; an idle one has one a second */
+	struct petal_u64 revision; /* see front_store_revision() */
+	struct front_gateway_counts gateway;
+	struct front_certificate_counts certificate;
+	char failure[256]; /* why the last front has ended by itself, or "" */
+};
+
+struct front_shared {
+	struct front_seed seed;
+	struct front_counts counts;
+};
+
+/* Only the thread of the loop may call this. @by is negative for a gauge that falls. */
+static inline void front_count(struct front_counts *counts,
+			       enum front_count which, int64_t by)
+{
+	struct petal_u64 *count = &counts->counts[which];
+
+	petal_store(count, petal_load(count, PETAL_RELAXED) + (uint64_t)by,
+		    PETAL_RELAXED);
+}
+
+#endif
