@@ -1,0 +1,339 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLIENT_H
+#define PETAL_FABRIC_CLIENT_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "actors/port.h"
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/**
+ * DOC: client - one handle for the queues of a durable ring, from any host
+ *
+ * A client puts, takes, extends, acknowledges and forwards messages. Its address says where the
+ * ring is:
+ *
+ *    petal://HOST[:PORT],.../RING    at the fronts of these nodes; this host needs no petald
+ *    RING@DIR,...                    at the nodes of this host that use these directories
+ *    RING                            at the fronts in $PETAL_URL, or else at this host's node
+ *
+ * A front is the process of a node that serves programs of other hosts. A client with directories
+ * also uses it if the ring's primary is on another host, or if the ring has no free opening.
+ *
+ * A client follows failovers and restarts by itself, and its calls wait meanwhile. On the primary's
+ * host, it puts each message once. Through a front, it does so if the queue has known_ids
+ * (fabric/node.h). Otherwise a put that was under way when a front failed may arrive twice.
+ *
+ * A message comes with a lease, which is the right to work on the message until a deadline. A
+ * receipt names the lease. When the lease ends without an acknowledgement, the queue hands out the
+ * message again.
+ *
+ * Each operation has two forms. A function such as petal_client_put() waits for the result.
+ * petal_client_start() returns at once, so that many calls can be under way.
+ *
+ * Deadlines are monotonic times: petal_clock_now_ns() plus a duration, or PETAL_CLOCK_NEVER. A take
+ * looks at its queue once, even if its deadline has passed.
+ *
+ * A signal handler ends a function that waits. The result is then -EINTR if nothing was done.
+ *
+ * Threads: only one thread at a time may use a client.
+ *
+ * Crash: the messages that a program had taken and not acknowledged return to their queues.
+ */
+
+struct petal_client;
+
+struct petal_client_options {
+	size_t size; /* sizeof(struct petal_client_options) */
+	/* The client's key, for a front. NULL: $PETAL_KEY_ID and $PETAL_KEY_SECRET. */
+	const char *key_id, *key_secret;
+	/* The certificates that the client trusts. NULL: $PETAL_CA_FILE, or those of the host. */
+	const char *ca_file;
+	/* The level that a put or an acknowledgement must reach. 0: the ring's least level. */
+	enum petal_level level;
+	uint32_t flags;
+	/* Directories of nodes, for an address that is only a ring's name. They are copied. */
+	const char *const *dirs;
+	unsigned dir_count;
+};
+
+/*
+ * For a client with directories: put each message once, also without known_ids. If the primary is
+ * on another host, the client uses a far ring (fabric/ring.h) while that has a free opening. Its
+ * steps then wait for the network, and it polls for messages.
+ */
+#define PETAL_CLIENT_ONCE 1u
+
+#define PETAL_RECEIPT_BYTES 48u
+
+/* The name of a lease. The bytes are opaque, and may be copied. */
+struct petal_receipt {
+	uint8_t opaque[PETAL_RECEIPT_BYTES];
+};
+
+/** petal_receipt_queue() - the number of the queue whose lease a receipt names */
+static inline uint32_t petal_receipt_queue(const struct petal_receipt *receipt)
+{
+	return receipt->opaque[0];
+}
+
+/* The longest lists of a call, and the most messages of a take. */
+#define PETAL_CLIENT_RECEIPTS_MAX 64u
+#define PETAL_CLIENT_OUTPUTS_MAX 256u
+#define PETAL_CLIENT_TAKE_MAX 256u
+
+/* A message under a lease. The library owns this struct. */
+struct petal_client_message {
+	size_t size;
+	const void *bytes;
+	uint32_t length;
+	uint32_t queue;       /* number of the queue, from 1 on */
+	uint32_t redelivered; /* how often the message was handed out before */
+	uint32_t index;       /* place in its record, from 0 on */
+	uint64_t lsn;         /* number of its record in the ring */
+	uint64_t key;         /* the key with which it was put; 0: none */
+	uint64_t lapse_ns;    /* monotonic time when it expires; 0: never */
+	const char *name; /* an idempotency key: see petal_ring_message_name() */
+	const struct petal_trace *trace; /* NULL: none */
+	struct petal_ends ends;          /* how the earlier leases ended */
+	struct petal_receipt receipt;
+};
+
+enum petal_client_verb {
+	/* Acknowledge all receipts and put all outputs, in one step. Either list may be empty. */
+	PETAL_CLIENT_FORWARD = 1,
+	/* Lease 1 to "most" messages of "queue" for "for_ns"; 0: for the queue's usual time. */
+	PETAL_CLIENT_TAKE,
+	/* Let the leases of the receipts last "for_ns" from now on. */
+	PETAL_CLIENT_EXTEND,
+	/* Give the messages of the receipts back, to be handed out again after "for_ns". */
+	PETAL_CLIENT_RELEASE,
+	/*
+	 * Wait until the message "lsn", "index" of "queue" has the fate "until". The result is its
+	 * last known fate (actors/queue.h), also at the deadline.
+	 */
+	PETAL_CLIENT_AWAIT,
+	/* Wait until all messages that "queue" has now are acknowledged, or give -ETIMEDOUT. */
+	PETAL_CLIENT_DRAIN,
+	/*
+	 * Answer with JSON: {"ring", "id", "epoch", "data_bytes", "used_bytes", "length_max",
+	 * "record_max", "queues": [{"name", "slots", "lease_ns", "known_ids", "follows", "given",
+	 * "outside", and the fields of struct petal_queue_counts}]}. "outside" counts the messages
+	 * that wait for a slot. If "given" is false, more may wait.
+	 */
+	PETAL_CLIENT_LOOK,
+	/*
+	 * Pass "request" to a node, and answer with its JSON. petald(8) lists the requests. A
+	 * refusal is a negative result. -PETAL_EUNKNOWN: the node ended before its answer.
+	 */
+	PETAL_CLIENT_ASK,
+};
+
+/*
+ * For a take: the leases outlive the connection to a front, and any client of the ring that has
+ * their receipts may use them.
+ */
+#define PETAL_CLIENT_DETACHED 1u
+
+/*
+ * A call under way. The caller owns the struct, and sets the fields that its verb does not use to
+ * zero. The struct and all that it points to must stay valid until done() is called.
+ */
+struct petal_client_call {
+	size_t size; /* sizeof(struct petal_client_call) */
+	enum petal_client_verb verb;
+	uint32_t flags;
+	uint64_t deadline_ns;
+	/*
+	 * Called once, inside a later call for this client. It may start and cancel calls, but must
+	 * not step, wait or close.
+	 */
+	void (*done)(struct petal_client_call *call);
+	void *context; /* for the caller */
+
+	const struct petal_receipt *receipts;
+	const struct petal_output *outputs;
+	uint32_t receipt_count, output_count;
+	enum petal_level level; /* 0: as in the options */
+	uint32_t queue, most;
+	int32_t reason; /* of a release: -errno, or 0 */
+	uint64_t for_ns;
+	uint32_t until; /* enum petal_fate */
+	const char *request;
+
+	/* The first output of a forward is stored here, and the others have the next indexes. */
+	uint32_t index;
+	uint64_t lsn;
+
+	/* 0 or a negative error, as for the functions below. A take gives its count of messages. */
+	int result;
+	/* These three are valid only inside done(). */
+	const struct petal_client_message *const *messages;
+	const char *answer;
+	const char *why; /* explains a negative result in one sentence */
+
+	uint64_t private_words[16]; /* for the library */
+};
+
+/**
+ * petal_client_open() - make a client
+ * @address: see above. Without a ring, the client can only ask
+ * @options: may be NULL
+ * @deadline_ns: until when to try. With 0, the call does not wait, and the first calls do
+ * @ret_client: also set after a failure, for petal_client_why(); NULL only without memory
+ *
+ * Return: 0, -EINVAL, -ENOENT (no such ring), -EACCES, -ETIMEDOUT or -ENOMEM.
+ */
+int petal_client_open(const char *address,
+		      const struct petal_client_options *options,
+		      uint64_t deadline_ns, struct petal_client **ret_client);
+
+/** petal_client_close() - end all calls with -ECANCELED, and free the client; it may be NULL */
+void petal_client_close(struct petal_client *client);
+
+/** petal_client_why() - explain the last error or the present wait, in one sentence */
+const char *petal_client_why(const struct petal_client *client);
+
+/**
+ * petal_client_waits() - what keeps the calls under way from their end
+ *
+ * Return: 0; -EAGAIN if the ring has no room; or -ETIMEDOUT if the client has not reached the ring.
+ */
+int petal_client_waits(const struct petal_client *client);
+
+/**
+ * petal_client_queue() - find the number of a queue by its name
+ *
+ * Return: the number, 1 or higher; -ENOENT; or -EAGAIN if the client has not reached the ring yet.
+ */
+int petal_client_queue(struct petal_client *client, const char *name);
+
+/** petal_client_length_max() - the greatest length of a message; 0: not known yet */
+uint32_t petal_client_length_max(const struct petal_client *client);
+
+/**
+ * petal_client_start() - begin a call
+ *
+ * The next petal_client_step() sends all calls that were begun, together. A queue accepts the
+ * outputs of one client in the order of their calls. Only in a full ring, a call with receipts may
+ * overtake others.
+ *
+ * Return: 0, and done() will be called; or -EINVAL or -ENOMEM, and it will not.
+ */
+int petal_client_start(struct petal_client *client,
+		       struct petal_client_call *call);
+
+/** petal_client_cancel() - move the deadline of a call to now; done() is still called */
+void petal_client_cancel(struct petal_client *client,
+			 struct petal_client_call *call);
+
+/**
+ * petal_client_step() - send what was begun, and call done() for the calls that have ended
+ * @deadline_ns: until when to wait if no call has ended; 0: do not wait
+ *
+ * Return: the number of ended calls, or -EINTR after a signal.
+ */
+int petal_client_step(struct petal_client *client, uint64_t deadline_ns);
+
+/**
+ * petal_client_fd() - get a descriptor for epoll
+ *
+ * The descriptor is readable when petal_client_step() has work, also for a deadline. It stays the
+ * same through failovers. Call petal_client_step() after petal_client_start(), before you sleep.
+ */
+int petal_client_fd(const struct petal_client *client);
+
+/**
+ * petal_client_forward() - acknowledge messages and put others, all or nothing
+ *
+ * Return: 0, or one of these:
+ *
+ *    -ESTALE       a lease had ended, so nothing was acknowledged or put
+ *    -EAGAIN       the ring was full or closed until the deadline, so nothing was done
+ *    -ETIMEDOUT    the outcome was unknown at the deadline
+ *    -EMSGSIZE     an output is longer than petal_client_length_max()
+ *    -EINVAL       a queue does not exist, or a list is too long
+ *    -EACCES       the client's key lacks the right, or was revoked
+ *    -ENOENT       the ring does not exist
+ *    -EIDRM        the ring was deleted, and another ring has its name: open a new client
+ *    -ENODATA      the ring was recovered from disks, and has forgotten the outcome
+ */
+int petal_client_forward(struct petal_client *client,
+			 const struct petal_receipt *receipts,
+			 unsigned receipt_count,
+			 const struct petal_output *outputs,
+			 unsigned output_count, uint64_t deadline_ns);
+
+/** petal_client_put() - petal_client_forward() without receipts */
+int petal_client_put(struct petal_client *client,
+		     const struct petal_output *outputs, unsigned count,
+		     uint64_t deadline_ns);
+
+/** petal_client_ack() - petal_client_forward() without outputs */
+int petal_client_ack(struct petal_client *client,
+		     const struct petal_receipt *receipts, unsigned count,
+		     uint64_t deadline_ns);
+
+/**
+ * petal_client_take() - lease 1 to @most messages
+ * @ret_messages: room for @most pointers. The messages are valid until the next take
+ *
+ * Return: the number of messages; 0 if none came before the deadline; or a negative error.
+ */
+int petal_client_take(struct petal_client *client, uint32_t queue,
+		      unsigned most, uint64_t deadline_ns,
+		      const struct petal_client_message **ret_messages);
+
+/**
+ * petal_client_extend() - let leases last @for_ns from now on
+ *
+ * Return: 0, -ESTALE if one of the leases had ended, or another negative error.
+ */
+int petal_client_extend(struct petal_client *client,
+			const struct petal_receipt *receipts, unsigned count,
+			uint64_t for_ns, uint64_t deadline_ns);
+
+/**
+ * petal_client_release() - give messages back unfinished, to be handed out after @after_ns
+ *
+ * Return: as petal_client_extend().
+ */
+int petal_client_release(struct petal_client *client,
+			 const struct petal_receipt *receipts, unsigned count,
+			 uint64_t after_ns, uint64_t deadline_ns);
+
+/**
+ * petal_client_call() - begin any call, and wait for its end
+ *
+ * The call's done() may be NULL. Its answer and its messages stay valid until the next call.
+ *
+ * Return: call->result.
+ */
+int petal_client_call(struct petal_client *client,
+		      struct petal_client_call *call);
+
+/*
+ * For workers (actors/worker.h). The argument self of each function is a struct petal_client. A
+ * message is valid until the first take after its forward or release. own() returns -EOPNOTSUPP.
+ */
+extern const struct petal_port petal_client_port;
+
+/**
+ * petal_client_port_message() - get the name and the receipt of a message from petal_client_port
+ *
+ * Return: the message, or NULL if it is no longer valid.
+ */
+const struct petal_client_message *
+petal_client_port_message(const struct petal_client *client,
+			  const struct petal_message *message);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

@@ -1,0 +1,242 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLIENT_PRIVATE_H
+#define PETAL_FABRIC_CLIENT_PRIVATE_H
+
+#include <assert.h>
+
+#include "fabric/client.h"
+#include "fabric/log.h"
+
+/**
+ * DOC: client_private - what the files of a client share
+ *
+ *    client.c     calls, deadlines, the descriptor
+ *    address.c    reads an address and the options
+ *    wait.c       the functions that wait, and the port
+ *    near.c       the backend for directories: finds the ring, and passes each call to
+ *      opening.c    an opening of the ring, or to
+ *      remote.c     a front. This is also the backend for petal://
+ *    link.c       requests to petald, without waiting
+ *
+ * No function of a backend blocks. A backend may call client_end() in each of its functions and
+ * callbacks. done() runs at once, but the calls that it starts or cancels only reach the backend
+ * after the backend has returned.
+ */
+
+#define CLIENT_OF(pointer, type, field) \
+	((type *)(void *)((char *)(pointer)-offsetof(type, field)))
+
+/* A circular list. A zeroed link is in no list. */
+struct __attribute__((may_alias)) client_list {
+	struct client_list *next, *previous;
+};
+
+static inline void client_list_init(struct client_list *list)
+{
+	list->next = list->previous = list;
+}
+
+static inline bool client_list_is_empty(const struct client_list *list)
+{
+	return list->next == list;
+}
+
+static inline void client_list_remove(struct client_list *link)
+{
+	if (link->next == NULL)
+		return;
+	link->next->previous = link->previous;
+	link->previous->next = link->next;
+	link->next = link->previous = NULL;
+}
+
+/* Moves @link out of its list, and in front of @place. A list's own link stands for its end. */
+static inline void client_list_move(struct client_list *place,
+				    struct client_list *link)
+{
+	client_list_remove(link);
+	link->next = place;
+	link->previous = place->previous;
+	link->next->previous = link->previous->next = link;
+}
+
+struct __attribute__((may_alias)) client_timer {
+	void (*fire)(struct petal_client *client, struct client_timer *timer);
+	uint32_t place; /* in the heap, from 1 on; 0: not set */
+};
+
+/* A descriptor in the client's epoll set. */
+struct client_watch {
+	void (*ready)(struct petal_client *client, struct client_watch *watch,
+		      uint32_t events);
+	int fd;
+	uint32_t events; /* 0: not watched */
+};
+
+/* The private words of a call. */
+struct __attribute__((may_alias)) client_state {
+	/* For the backend that has the call. client_end() takes it out of its list. */
+	struct client_list link;
+	struct client_timer timer;
+	uint64_t serial; /* rises with each call of the client */
+	/* Not 0: the ring may have this forward as this record (fabric/sessions.h). */
+	uint64_t session, sequence;
+	uint32_t first; /* index of the call's first output in that record */
+	uint8_t stage;  /* for client.c */
+	bool is_cancelled;
+	/* A front may have got this forward. So its outputs keep the ids of client_output(). */
+	bool is_doubtful;
+	bool is_counted;   /* for near.c */
+	uint64_t words[8]; /* for the backend; zero at its start() */
+};
+
+static_assert(sizeof(struct client_state) ==
+		      sizeof(((struct petal_client_call *)NULL)->private_words),
+	      "layout");
+
+static inline struct client_state *client_state(struct petal_client_call *call)
+{
+	return (struct client_state *)(void *)call->private_words;
+}
+
+static inline struct petal_client_call *client_call_of(struct client_list *link)
+{
+	return CLIENT_OF(link, struct petal_client_call, private_words);
+}
+
+/* Returns NULL if the list is empty. */
+static inline struct petal_client_call *
+client_list_first(const struct client_list *list)
+{
+	return client_list_is_empty(list) ? NULL : client_call_of(list->next);
+}
+
+/*
+ * A verb that only near.c starts, and that a front passes on like the others: has the ring the
+ * record "for_ns" of the session "lsn"? The result is 1 when the record has reached "level", and
+ * "lsn" is then its lsn. 0: the ring will never have it. -ENODATA: the ring has forgotten that.
+ */
+#define CLIENT_OUTCOME ((enum petal_client_verb)(PETAL_CLIENT_ASK + 1))
+
+struct client_backend;
+
+struct client_operations {
+	/* Takes a call, whose counts and level are checked. Its deadline may have passed. */
+	void (*start)(struct client_backend *backend,
+		      struct petal_client_call *call);
+	/* Sends what was started. Runs in each step, after all starts and callbacks. */
+	void (*flush)(struct client_backend *backend);
+	/*
+	 * The call is cancelled, or its time is over; flush() has run since its start. Must call
+	 * client_end(), client_give_up() or client_postpone().
+	 */
+	void (*expire)(struct client_backend *backend,
+		       struct petal_client_call *call);
+	/* Moves all calls that have not ended to @calls, in any order, and frees the backend. */
+	void (*close)(struct client_backend *backend,
+		      struct client_list *calls);
+};
+
+struct client_backend {
+	const struct client_operations *operations;
+	struct petal_client *client;
+};
+
+/* The facts that a backend has learned about the ring. */
+struct client_ring {
+	uint64_t id;
+	uint32_t length_max;
+	uint32_t queue_count;
+	uint32_t with_ids; /* bit n: queue n + 1 has known_ids */
+	char names[PETAL_LOG_QUEUES_MAX][PETAL_QUEUE_NAME_BYTES];
+};
+
+/* The address and the options, with the environment applied. Texts may be NULL. */
+struct client_settings {
+	char ring[32]; /* "": none */
+	char *hosts; /* "HOST[:PORT],..." of petal://; NULL: there are directories */
+	char **dirs;
+	unsigned dir_count;
+	char *key_id, *key_secret, *ca_file;
+	enum petal_level level;
+	uint32_t flags;
+	/* Not NULL: the client belongs to a front, which gave this to client_open_shared(). */
+	void *front;
+};
+
+/* client.c */
+
+/* Makes the client of a front. Its death is no fault of its messages. @ring may be "". */
+int client_open_shared(const char *dir, const char *ring, void *front,
+		       struct petal_client **ret_client);
+
+const struct client_settings *
+client_settings(const struct petal_client *client);
+
+/* Returns NULL until a backend has reached the ring. */
+const struct client_ring *client_ring(const struct petal_client *client);
+
+/* Notes a ring that the backend has reached. Returns 0, or -EIDRM if it had another id before. */
+int client_reach(struct petal_client *client, const struct client_ring *ring);
+
+/* Sets the result of petal_client_waits(), and its sentence unless @why is NULL. */
+void client_wait_for(struct petal_client *client, int waits, const char *why);
+
+/* Ends a call. Set its messages, answer, lsn and index first. @why may be NULL. */
+void client_end(struct petal_client *client, struct petal_client_call *call,
+		int result, const char *why);
+
+/* Ends a call with the result that its verb has at a deadline. It sees is_doubtful and session. */
+void client_give_up(struct petal_client *client,
+		    struct petal_client_call *call);
+
+/* Lets expire() come again at @at_ns. */
+void client_postpone(struct petal_client *client,
+		     struct petal_client_call *call, uint64_t at_ns);
+
+/*
+ * Gets output @i of a forward. If the call is_doubtful and the queue has known_ids, an output
+ * without an id gets one, which is the same each time. So set is_doubtful before the first send.
+ */
+struct petal_output client_output(const struct petal_client *client,
+				  struct petal_client_call *call, unsigned i);
+
+/* Sets or moves a timer, which fires once. PETAL_CLOCK_NEVER stops it. At most 32 at a time. */
+void client_timer(struct petal_client *client, struct client_timer *timer,
+		  uint64_t at_ns);
+
+/* Watches @fd for @events of epoll, or changes them. Returns 0, or an error of the kernel. */
+int client_watch(struct petal_client *client, struct client_watch *watch,
+		 int fd, uint32_t events);
+
+/* Call this before you close the descriptor. The watch need not be set. */
+void client_unwatch(struct petal_client *client, struct client_watch *watch);
+
+/* remote.c */
+
+/* The way to one front. The texts are valid only during client_remote_open(). */
+struct client_way {
+	const char *
+		dir; /* the front of the node with this directory; or NULL, and: */
+	uint32_t node; /* the front of this node, for a client of a front */
+	const char *address; /* numeric HOST:PORT */
+	/*
+	 * The backend calls this once, when its connection has failed or ended. It does not
+	 * connect again, and keeps its calls until close(). -EPROTONOSUPPORT: there is no front, or
+	 * the other end is an earlier release.
+	 */
+	void (*lose)(void *context, int err, const char *why);
+	void *context;
+};
+
+/*
+ * With @way NULL, the backend uses the hosts of the settings, and connects again by itself.
+ * petal_client_open() waits for the end of a PETAL_CLIENT_LOOK if there is a ring.
+ *
+ * Return: 0; -EPROTONOSUPPORT as above; or another error, after client_wait_for() with a sentence.
+ */
+int client_remote_open(struct petal_client *client,
+		       const struct client_way *way,
+		       struct client_backend **ret_backend);
+
+#endif
