@@ -38,6 +38,7 @@ extern "C" {
  *    poll_us = auto              how long to poll for the next event before a sleep
  *    allow_same_host = no        yes: for a trial, nodes of different domains may run on one host
  *    group = apps                a Unix group whose members may use this node
+ *    numa_node = 2               the NUMA node for the memory of this node's rings
  *    relay_port = 7611           programs reach other nodes over the provider, by this port
  *    when_out = replace          for new rings: what the ring does when a member stays away
  *    member_out_ms = 30000       how long a member may be away before the ring reacts
@@ -48,6 +49,7 @@ extern "C" {
  *    fabric = 10.0.0.1:7101      where the node listens for other nodes
  *    registry = 10.0.0.1:7201    where the node's registry listens for other nodes
  *    clients = 10.0.0.1:7301     where the node listens for programs of other hosts
+ *    role = server               or client: the node has no vote, and no copy of a ring
  *
  * Several nodes may run on one host, for example one for each disk. These nodes must have the same
  * domain. A ring never has two members in one domain, so it never has two copies on one host.
@@ -91,6 +93,8 @@ struct petal_config_node {
 	 * which this node is the primary.
 	 */
 	char clients[PETAL_MEMBER_ADDRESS_BYTES];
+	/* The key "role" is "client": the node gets no vote and no copy of a ring. Since 0.3.0. */
+	bool is_client;
 };
 
 /*
@@ -174,6 +178,19 @@ int petal_config_group(const char *path,
  */
 int petal_config_relay_port(const char *path, uint16_t *ret_port,
 			    char ret_error[PETAL_CONFIG_ERROR_BYTES]);
+
+/**
+ * petal_config_numa_node() - read the key "numa_node" of a configuration file
+ * @ret_node: the number of the NUMA node, or -1 if the file does not have the key
+ * @ret_error: after a failure, one sentence
+ *
+ * As for petal_config_group(), the caller must first check the file by petal_config_load(). The
+ * call does not check whether this host has the NUMA node.
+ *
+ * Return: the result of petal_config_load().
+ */
+int petal_config_numa_node(const char *path, int *ret_node,
+			   char ret_error[PETAL_CONFIG_ERROR_BYTES]);
 
 /**
  * petal_config_hosts() - refuse a configuration that has two domains on one host

@@ -319,6 +319,7 @@ petald_sources = files(
   'daemon/locks.c',
   'daemon/main.c',
   'daemon/notify.c',
+  'daemon/numa.c',
   'daemon/own.c',
   'daemon/probe.c',
   'daemon/refusals.c',

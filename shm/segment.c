@@ -129,11 +129,42 @@ static uint64_t free_huge_bytes(void)
 	return pages * SEGMENT_HUGE_2M_BYTES;
 }
 
+static uint64_t confined_nodes;
+
+int petal_segment_confine(uint64_t nodes)
+{
+	/* A cpuset or a seccomp filter may forbid the nodes, so try them. */
+	void *page =
+		mmap(NULL, 1, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	int outcome;
+
+	if (page == MAP_FAILED)
+		return -errno;
+	outcome = nodes ? petal_numa_bind(page, 1, nodes) : 0;
+	munmap(page, 1);
+	if (!outcome)
+		confined_nodes = nodes;
+	return outcome;
+}
+
+uint64_t petal_segment_confined(void)
+{
+	return confined_nodes;
+}
+
+/* The count of free huge pages is that of all nodes, so a confined process cannot rely on it. */
+static uint64_t usable_huge_bytes(void)
+{
+	return confined_nodes ? 0 : free_huge_bytes();
+}
+
 uint64_t petal_segment_room_bytes(void)
 {
 	uint64_t bytes = available_bytes(), left = cgroup_memory_left("");
-	uint64_t huge = free_huge_bytes();
+	uint64_t huge = usable_huge_bytes();
 
+	if (confined_nodes && petal_numa_available(confined_nodes, &bytes))
+		bytes = 0;
 	if (left < bytes)
 		bytes = left;
 	return huge > bytes ? huge : bytes;
@@ -141,9 +172,9 @@ uint64_t petal_segment_room_bytes(void)
 
 int petal_segment_room(uint64_t bytes)
 {
-	int outcome = segment_memory_check(0, bytes);
+	int outcome = segment_memory_check(confined_nodes, bytes);
 
-	return outcome && free_huge_bytes() >= bytes ? 0 : outcome;
+	return outcome && usable_huge_bytes() >= bytes ? 0 : outcome;
 }
 
 /*
@@ -587,8 +618,11 @@ static int choose_nodes(const struct petal_segment_options *options,
 	int outcome;
 
 	*ret_nodes = options->nodes;
-	if (options->place == PETAL_SEGMENT_PLACE_ANY)
+	if (options->place == PETAL_SEGMENT_PLACE_ANY) {
+		if (options->backing == PETAL_SEGMENT_MEMFD)
+			*ret_nodes = confined_nodes;
 		return 0;
+	}
 	if (options->place == PETAL_SEGMENT_PLACE_SLOW)
 		return petal_numa_slow(ret_nodes);
 	outcome = petal_numa_nodes(&exist);

@@ -340,6 +340,24 @@ int petal_segment_room(uint64_t bytes);
 uint64_t petal_segment_room_bytes(void);
 
 /**
+ * petal_segment_confine() - choose the NUMA nodes for this process's further memfds
+ * @nodes: a set of nodes (shm/numa.h); 0: any node
+ *
+ * The choice applies to each memfd that is opened with PETAL_SEGMENT_PLACE_ANY, also to pages
+ * that another process touches first. petal_segment_room() then counts only the memory of these
+ * nodes. Call the function before other threads use segments. Since 0.3.0.
+ *
+ * Return: 0.
+ * -ENODEV: a node of the set does not exist, or has no memory.
+ * -ENOSYS: the kernel has no NUMA support.
+ * Other errors come from mbind(2), such as -EINVAL if this process's cpuset lacks the nodes.
+ */
+int petal_segment_confine(uint64_t nodes);
+
+/** petal_segment_confined() - the set of petal_segment_confine(); 0: any node */
+uint64_t petal_segment_confined(void);
+
+/**
  * petal_segment_open() - create a segment and map it for writing
  * @options: the segment to create
  * @ret_segment: the segment; its body is zeroed

@@ -473,6 +473,7 @@ system_tests = {
   'attention': 60,
   'group': 180,
   'grown': 240,
+  'client_nodes': 300,
   'cluster': 300,
   'ring': 180,
   'stopped': 120,
@@ -513,7 +514,7 @@ system_tests = {
 system_long = [
   'backlog', 'brim', 'compare', 'degrade', 'engine', 'failover', 'far', 'former', 'full',
   'lostdir', 'mend', 'metrics', 'pairs', 'probe', 'pullers', 'replicate', 'reshape', 'restart',
-  'surroundings', 'survivor', 'turns', 'versions', 'waits', 'watched',
+  'surroundings', 'survivor', 'turns', 'versions', 'waits', 'watched', 'client_nodes',
 ]
 
 proofs = {
@@ -841,6 +842,7 @@ if with_tests and with_fabric
     'outage',
     'replace',
     'reshape',
+    'roles',
     'sim',
     'survivor',
   ]

@@ -63,6 +63,13 @@ static const json_t *find_node(const json_t *list, long long node)
 	return NULL;
 }
 
+static bool is_client(const struct verdict *v, const json_t *node)
+{
+	return is_text(find_node(json_object_get(v->answer, "nodes"),
+				 number(node, "node")),
+		       "role", "client");
+}
+
 static const char *name_of(const struct verdict *v, long long node)
 {
 	const json_t *line =
@@ -109,6 +116,11 @@ static void judge_member(struct verdict *v, const json_t *ring,
 	const char *node = name_of(v, number(member, "node"));
 	unsigned kinds = CLI_FAULTS_COPIES;
 
+	if (is_client(v, member))
+		say(v, kinds,
+		    "ring %s still has a copy on client %s: 'petal node role%s %s "
+		    "client' moves it",
+		    name, node, cli_ask_text(v->answer, "dir_option"), node);
 	if (is_text(member, "state", "self"))
 		kinds |= OWN;
 	if (strcmp(word, "away") == 0 || is_text(member, "state", "away"))
@@ -244,7 +256,7 @@ static void judge_registry(struct verdict *v, const json_t *node)
 		say(v, CLI_FAULTS_OTHER | OWN,
 		    "the registry has stopped on node %s: %s", name,
 		    petal_strerror((int)number(registry, "failed")));
-	if (is_true(registry, "joins"))
+	if (is_true(registry, "joins") && !is_client(v, node))
 		say(v, CLI_FAULTS_COPIES | OWN,
 		    "node %s has no vote in the registry yet: do not stop "
 		    "another node until it has one",
@@ -295,7 +307,7 @@ static void judge_programs(struct verdict *v, const json_t *node)
 static void judge_node(struct verdict *v, const json_t *node)
 {
 	if (json_object_get(node, "unknown") != NULL &&
-	    !is_true(node, "is_older"))
+	    !is_true(node, "is_older") && !is_client(v, node))
 		say(v, CLI_FAULTS_OTHER | copies_of(v, node),
 		    "the state of node %s is unknown, because %s",
 		    cli_ask_text(node, "name"), cli_ask_text(node, "unknown"));
@@ -311,7 +323,8 @@ json_t *cli_faults(const json_t *answer, unsigned kinds)
 	size_t i;
 
 	json_array_foreach (json_object_get(answer, "nodes"), i, object) {
-		if (!is_true(object, "up"))
+		if (!is_true(object, "up") &&
+		    !is_text(object, "role", "client"))
 			say(&v, CLI_FAULTS_OTHER,
 			    "node %s is %s, so its rings have fewer copies",
 			    cli_ask_text(object, "name"),

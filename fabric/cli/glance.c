@@ -92,11 +92,12 @@ static void add_node(json_t *nodes, const json_t *line)
 							known, "state_s"))) {
 		return;
 	}
-	json_object_set_new(known, "state",
-			    json_string(is_up ? "up"
-					: is_text(line, "state", "silent")
-						? "silent"
-						: "gone"));
+	json_object_set_new(
+		known, "state",
+		json_string(is_up                              ? "up"
+			    : is_text(line, "role", "client")  ? "off"
+			    : is_text(line, "state", "silent") ? "silent"
+							       : "gone"));
 	if (json_object_get(line, "state_ns") != NULL)
 		json_object_set_new(known, "state_s", json_real(state_s));
 }

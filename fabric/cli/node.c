@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * petal node: adds a node to a running cluster, gives a node another address, or removes a node.
- * Any node of the cluster takes the order. While the cluster cannot carry it out yet, the command
- * tries again, and says why. An order that was carried out already is no error.
+ * petal node: adds a node to a running cluster, gives a node another address or role, or removes a
+ * node. Any node of the cluster takes the order. While the cluster cannot carry it out yet, the
+ * command tries again, and says why. An order that was carried out already is no error.
  */
 #include <errno.h>
 #include <getopt.h>
@@ -16,6 +16,8 @@
 #include <jansson.h>
 
 #include "fabric/cli/readdress.h"
+#include "fabric/cli/reshape.h"
+#include "fabric/config/votes.h"
 #include "fabric/local/cluster.h"
 #include "fabric/local/pairs.h"
 #include "fabric/local/ports.h"
@@ -27,6 +29,7 @@
 #include "fabric/settings.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/numa.h"
 
 #define AGAIN_NS PETAL_MS(500)
 #define LIMIT_NS PETAL_S(180)
@@ -34,7 +37,10 @@
 
 struct order {
 	const char *dir;
-	const char *domain; /* NULL: the name of the node */
+	const char *domain;    /* NULL: the name of the node */
+	const char *role;      /* NULL: not named */
+	const char *numa_node; /* NULL: not named */
+	bool is_client;
 	struct cli_place place;
 	uint16_t ports[PORTS]; /* 0: no ports were named */
 	uint16_t relay_port;   /* 0: that of the node that is asked */
@@ -46,17 +52,22 @@ struct order {
 static void usage(FILE *to)
 {
 	fputs("Usage: petal node add NAME=ADDRESS [--domain DOMAIN] [--ports F,R,C]\n"
+	      "                      [--role ROLE] [--numa-node N]\n"
+	      "       petal node role NAME ROLE\n"
 	      "       petal node move NAME=ADDRESS [--ports F,R,C]\n"
 	      "       petal node move --stopped [NAME=ADDRESS,...] [--config FILE]\n"
 	      "       petal node remove NAME\n\n"
 	      "Changes the nodes of a running cluster. Run the command on any host of the\n"
 	      "cluster. ADDRESS is an IP address or a host name.\n\n"
 	      "  add      add a node, and print its petald.conf\n"
+	      "  role     make a node a 'server', or a 'client' without a vote and copies\n"
 	      "  move     give a node another address. First end its petald\n"
 	      "  remove   remove a node, and replace it in its rings. First end its petald\n\n"
 	      "  --domain DOMAIN  failure domain of the new node (default: the node's name)\n"
 	      "  --ports F,R,C    ports of the node for other nodes, the registry and clients\n"
 	      "                   (default: 7101,7201,7301; for move: the same ports as before)\n"
+	      "  --role ROLE      role of the new node: server (default) or client\n"
+	      "  --numa-node N    NUMA node for the memory of the new node's rings\n"
 	      "  --stopped        move nodes without a majority: end all nodes, and run the\n"
 	      "                   command on each host. Without NAME=ADDRESS, the addresses\n"
 	      "                   come from the configuration\n"
@@ -127,17 +138,28 @@ static int read_name(struct order *order, const char *value)
 	return 0;
 }
 
+/* The arguments without an option. */
+enum operands { PLACE, NAME, NAME_AND_ROLE };
+
 /* -1 to go on, or the exit code. */
-static int read_order(int argc, char **argv, bool has_address,
+static int read_order(int argc, char **argv, enum operands operands,
 		      struct order *order)
 {
+	static const char *const expected[] = {
+		[PLACE] = "one NAME=ADDRESS, such as d=10.0.0.4",
+		[NAME] = "one NAME of a node",
+		[NAME_AND_ROLE] = "the NAME of a node, and server or client",
+	};
 	const char *ports = NULL;
 	const struct cli_option options[] = {
 		{ "domain", .text = &order->domain },
 		{ "ports", .text = &ports },
+		{ "role", .text = &order->role },
+		{ "numa-node", .text = &order->numa_node },
 		{ "dir", .text = &order->dir },
 		{ 0 },
 	};
+	uint64_t numa_node;
 	int code;
 
 	*order = (struct order){ .dir = CLI_DIR_DEFAULT };
@@ -146,14 +168,23 @@ static int read_order(int argc, char **argv, bool has_address,
 		return code;
 	if (ports != NULL && read_ports(order, ports) != 0)
 		return 2;
-	if (argc - optind != 1) {
-		fprintf(stderr, "petal node: expected one %s\n",
-			has_address ? "NAME=ADDRESS, such as d=10.0.0.4"
-				    : "NAME of a node");
+	if (argc - optind != (operands == NAME_AND_ROLE ? 2 : 1)) {
+		fprintf(stderr, "petal node: expected %s\n",
+			expected[operands]);
 		return 2;
 	}
-	code = has_address ? read_place(&order->place, argv[optind])
-			   : read_name(order, argv[optind]);
+	if (operands == NAME_AND_ROLE)
+		order->role = argv[optind + 1];
+	if (order->role != NULL &&
+	    petal_votes_role_parse(order->role, &order->is_client) < 0)
+		return complain("the role", order->role, "server or client");
+	if (order->numa_node != NULL &&
+	    petal_settings_parse(order->numa_node, PETAL_NUMA_NODES_MAX - 1,
+				 &numa_node) < 0)
+		return complain("--numa-node", order->numa_node,
+				"a number from 0 to 63");
+	code = operands == PLACE ? read_place(&order->place, argv[optind])
+				 : read_name(order, argv[optind]);
 	return code == 0 ? -1 : code;
 }
 
@@ -203,6 +234,26 @@ static bool is_listed(struct order *order)
 	return is_found;
 }
 
+/* An older petald would ignore the role, and add a server. */
+static bool ignores_roles(struct order *order)
+{
+	json_t *request = json_pack("{s:s}", "op", "status"), *answer = NULL;
+	bool ignores =
+		ask_once(order, request, &answer) == 0 &&
+		json_object_get(json_array_get(json_object_get(answer, "nodes"),
+					       0),
+				"role") == NULL;
+
+	json_decref(answer);
+	json_decref(request);
+	if (ignores)
+		fprintf(stderr,
+			"petal node: the node in '%s' runs an earlier release, "
+			"which knows no roles: upgrade all nodes first\n",
+			order->dir);
+	return ignores;
+}
+
 /*
  * Asks until the order is carried out, or refused for good. Returns the answer, or
  * NULL after a sentence.
@@ -215,6 +266,10 @@ static json_t *ask(struct order *order, json_t *request)
 	json_t *answer = NULL;
 	int err = cli_ask_attach(order->dir, &order->node);
 
+	if (err == 0 && order->role != NULL && ignores_roles(order)) {
+		petal_node_detach(&order->node);
+		err = -PETAL_EVERSION;
+	}
 	if (err < 0) {
 		json_decref(request);
 		return NULL;
@@ -261,6 +316,8 @@ static void print_node(const json_t *node)
 	       cli_ask_text(node, "fabric"), cli_ask_text(node, "registry"));
 	if (clients[0] != '\0')
 		printf("clients = %s\n", clients);
+	if (strcmp(cli_ask_text(node, "role"), "client") == 0)
+		puts("role = client");
 }
 
 /* Whether the new node is not the only one of its host. */
@@ -346,6 +403,8 @@ static void print_config(const struct order *order, const json_t *answer,
 		printf("%s = %" JSON_INTEGER_FORMAT "\n", key,
 		       json_integer_value(value));
 	print_settings(order, answer, is_here);
+	if (order->numa_node != NULL)
+		printf("numa_node = %s\n", order->numa_node);
 	json_array_foreach (json_object_get(answer, "nodes"), i, node)
 		print_node(node);
 }
@@ -376,8 +435,9 @@ static int add(struct order *order)
 			petal_strerror(err));
 		return 1;
 	}
-	request = json_pack("{s:s, s:s, s:s, s:b}", "op", "node-add", "name",
-			    order->place.name, "domain",
+	request = json_pack("{s:s, s:s, s:s, s:s, s:b}", "op", "node-add",
+			    "role", petal_votes_role_name(order->is_client),
+			    "name", order->place.name, "domain",
 			    order->domain == NULL ? order->place.name
 						  : order->domain,
 			    "any_ports", (int)any);
@@ -405,11 +465,6 @@ static int move(struct order *order)
 	const json_t *node;
 	size_t i;
 
-	if (order->domain != NULL) {
-		json_decref(request);
-		return complain("--domain", order->domain,
-				"it only for a new node");
-	}
 	if (order->ports[0] == 0)
 		json_object_set_new(request, "host",
 				    json_string(order->place.host));
@@ -453,20 +508,76 @@ static int leave(struct order *order)
 			 : 0;
 }
 
+static int move_copy(const struct order *order, const json_t *answer)
+{
+	uint32_t to =
+		(uint32_t)json_integer_value(json_object_get(answer, "to"));
+	const char *ring = cli_ask_text(answer, "ring");
+	struct cli_reshape reshape;
+	int err = cli_reshape_open(order->dir, &reshape);
+
+	if (err < 0)
+		return err;
+	err = cli_reshape_copy(&reshape, ring, number_of(answer), to);
+	if (err == 0)
+		printf("ring %s: its copy has moved from node %s to node %s\n",
+		       ring, order->place.name, cli_reshape_name(&reshape, to));
+	fflush(stdout);
+	cli_reshape_close(&reshape);
+	return err;
+}
+
+/* The first request changes the list. Later answers name a ring to move, until none is left. */
+static int change_role(struct order *order)
+{
+	for (unsigned asked = 0;; asked++) {
+		json_t *answer = ask(order, json_pack("{s:s, s:s, s:s}", "op",
+						      "node-role", "name",
+						      order->place.name, "role",
+						      order->role));
+		bool has_ring = json_object_get(answer, "ring") != NULL;
+		bool fails = answer == NULL ||
+			     (has_ring && move_copy(order, answer) < 0);
+
+		json_decref(answer);
+		if (fails)
+			return 1;
+		if (!has_ring && (asked > 0 || !order->is_client))
+			break;
+	}
+	printf(order->is_client
+		       ? "node %s is a client: it has no vote and no copies\n"
+		       : "node %s is a server: petal place --apply gives it copies\n",
+	       order->place.name);
+	return 0;
+}
+
 /* Which command. */
 
-static int run(int argc, char **argv, bool has_address,
+static int run(int argc, char **argv, enum operands operands,
 	       int (*carry_out)(struct order *order))
 {
 	struct order order;
-	int code = read_order(argc, argv, has_address, &order);
+	int code = read_order(argc, argv, operands, &order);
 
-	return code >= 0 ? code : carry_out(&order);
+	if (code >= 0)
+		return code;
+	if (carry_out == move && order.domain != NULL)
+		return complain("--domain", order.domain,
+				"it only for a new node");
+	if (carry_out != add && order.numa_node != NULL)
+		return complain("--numa-node", order.numa_node,
+				"it only for a new node: otherwise write "
+				"numa_node into the node's petald.conf");
+	if (carry_out != add && carry_out != change_role && order.role != NULL)
+		return complain("--role", order.role,
+				"it only for a new node: see petal node role");
+	return carry_out(&order);
 }
 
 static int run_add(int argc, char **argv)
 {
-	return run(argc, argv, true, add);
+	return run(argc, argv, PLACE, add);
 }
 
 static int read_places(char *list, struct cli_place *places, unsigned *count)
@@ -510,26 +621,30 @@ static int run_move(int argc, char **argv)
 		if (strcmp(argv[i], "--stopped") == 0)
 			return run_stopped(argc, argv);
 	}
-	return run(argc, argv, true, move);
+	return run(argc, argv, PLACE, move);
 }
 
 static int run_remove(int argc, char **argv)
 {
-	return run(argc, argv, false, leave);
+	return run(argc, argv, NAME, leave);
+}
+
+static int run_role(int argc, char **argv)
+{
+	return run(argc, argv, NAME_AND_ROLE, change_role);
 }
 
 int cli_node(int argc, char **argv)
 {
 	static char command[] = "petal node";
 	static const struct cli_verb verbs[] = {
-		{ "add", run_add },
-		{ "move", run_move },
-		{ "remove", run_remove },
+		{ "add", run_add },   { "role", run_role },
+		{ "move", run_move }, { "remove", run_remove },
 		{ NULL, NULL },
 	};
 	static const struct cli_verbs node = {
 		.command = command,
-		.expected = "add, move or remove",
+		.expected = "add, role, move or remove",
 		.hint = "petal shows the nodes",
 		.usage = usage,
 		.verbs = verbs,

@@ -17,7 +17,7 @@
 #include "shm/clock.h"
 #include "topology/balance.h"
 
-#define RINGS_MAX 64u
+#define RINGS_MAX 1024u
 #define MOVES_MAX 256u
 #define MEASURE_NS PETAL_S(1)
 
@@ -126,6 +126,8 @@ static void read_cluster(struct place *p)
 
 		if (b->node_count == PETAL_MEMBER_MAX)
 			break;
+		if (strcmp(cli_ask_text(line, "role"), "client") == 0)
+			continue;
 		node->node = (uint32_t)number(line, "node");
 		node->up = is(line, "up");
 		snprintf(node->domain, sizeof(node->domain), "%s",

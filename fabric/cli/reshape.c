@@ -301,6 +301,11 @@ static int check_copy(struct cli_reshape *r, const json_t *ring, uint32_t from,
 			    "node '%s' is a member already; --primary makes a "
 			    "member the primary",
 			    target);
+	if (strcmp(cli_ask_text(find_node(r, to), "role"), "client") == 0)
+		return tell(name,
+			    "node '%s' is a client, so it keeps no copies: see "
+			    "petal node role",
+			    target);
 	load = cli_reshape_load(r, to);
 	if (load == NULL)
 		err = tell(name, "%s", reason(r, -EAGAIN));

@@ -355,7 +355,11 @@ static void print_json(const struct look *look, json_t *answer)
 
 static const char *node_word(const json_t *node)
 {
-	if (json_is_true(json_object_get(node, "up")))
+	bool is_up = json_is_true(json_object_get(node, "up"));
+
+	if (strcmp(text(node, "role"), "client") == 0)
+		return is_up ? "up, client" : "off, client";
+	if (is_up)
 		return "up";
 	return strcmp(text(node, "state"), "silent") == 0 ? "SILENT" : "GONE";
 }
@@ -495,6 +499,14 @@ static void print_others(const json_t *others)
 		       number(journal, "capacity_bytes") >> 20);
 		head = "";
 	}
+}
+
+static void print_numa(const json_t *memory)
+{
+	if (json_object_get(memory, "numa_node") != NULL)
+		printf("memory   this node keeps its rings on NUMA node %" PRId64
+		       "\n",
+		       number(memory, "numa_node"));
 }
 
 /* A registry that works needs no line. */
@@ -916,6 +928,7 @@ int cli_status(int argc, char **argv)
 		print_releases(json_object_get(answer, "nodes"));
 		print_journal(json_object_get(answer, "journal"));
 		print_others(json_object_get(answer, "others"));
+		print_numa(json_object_get(answer, "memory"));
 		if (has_stale_address(answer))
 			printf("address  WRONG: %s\n",
 			       text(answer, "stale_address"));

@@ -301,8 +301,8 @@ static void write_node(const json_t *node, char *to, size_t bytes)
 	const char *state = cli_ask_text(node, "state"), *word = "SILENT";
 	char time[CLI_GLANCE_BYTES] = "";
 
-	if (strcmp(state, "up") == 0)
-		word = "up";
+	if (strcmp(state, "up") == 0 || strcmp(state, "off") == 0)
+		word = state;
 	else if (strcmp(state, "gone") == 0)
 		word = "GONE";
 	if (state_s != NULL)

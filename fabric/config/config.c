@@ -18,11 +18,16 @@
 #include "fabric/settings.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/numa.h"
+#include "topology/place.h"
 
 #define JOURNAL_BYTES_DEFAULT (UINT64_C(64) << 20)
 #define DIAL_NS_DEFAULT PETAL_S(1)
 #define STALL_NS_DEFAULT PETAL_S(1)
 #define MEMBER_OUT_NS_DEFAULT PETAL_S(30)
+
+static_assert(sizeof(struct petal_config_node) == 264,
+	      "programs of 0.1.0 allocate this struct");
 
 /* struct petal_config must keep its size, so the key files are beside it. */
 struct reading {
@@ -274,6 +279,9 @@ static int read_petal(struct petal_settings *settings, const char *name,
 	if (strcmp(name, "relay_port") == 0) /* petal_config_relay_port() */
 		return petal_settings_number(settings, name, value, 1,
 					     UINT16_MAX, &number);
+	if (strcmp(name, "numa_node") == 0) /* petal_config_numa_node() */
+		return petal_settings_number(settings, name, value, 0,
+					     PETAL_NUMA_NODES_MAX - 1, &number);
 	if (strcmp(name, "poll_us") == 0)
 		return read_poll(settings, name, value);
 	return petal_settings_unknown(
@@ -282,7 +290,7 @@ static int read_petal(struct petal_settings *settings, const char *name,
 		"cluster, provider, journal_bytes, "
 		"journal_engine, poll_us, heartbeat_ms, suspect_beats, dial_ms, "
 		"election_ms, stall_ms, when_out, member_out_ms, "
-		"keep_memory_ms, relay_port, group or allow_same_host");
+		"keep_memory_ms, numa_node, relay_port, group or allow_same_host");
 }
 
 static struct petal_config_node *node_of(struct petal_config *c, uint32_t id)
@@ -329,9 +337,13 @@ static int read_node(struct petal_settings *settings, const char *section,
 	if (strcmp(name, "clients") == 0)
 		return petal_settings_text(settings, name, value, node->clients,
 					   sizeof(node->clients));
+	if (strcmp(name, "role") == 0)
+		return petal_votes_role_parse(value, &node->is_client) == 0 ||
+		       petal_settings_complain(settings, name, value,
+					       "server or client");
 	return petal_settings_unknown(
 		settings, "a key of [node]", name,
-		"name, domain, fabric, registry or clients");
+		"name, domain, role, fabric, registry or clients");
 }
 
 static int set(struct petal_settings *settings, const char *section,
@@ -472,6 +484,20 @@ static int check_addresses(const struct petal_config *c, const char *path,
 	return 0;
 }
 
+static int check_roles(const struct petal_config *c, const char *path,
+		       char *error)
+{
+	unsigned servers = petal_votes_servers(c->nodes, c->node_count);
+
+	if (servers == c->node_count || servers >= PETAL_PLACE_MEMBERS)
+		return 0;
+	snprintf(error, PETAL_CONFIG_ERROR_BYTES,
+		 "%s: %u of the nodes are servers, expected at least three "
+		 "beside those with 'role = client'",
+		 path, servers);
+	return -EINVAL;
+}
+
 static int check_members(struct petal_config *c, const char *path, bool strict,
 			 char *error)
 {
@@ -570,6 +596,8 @@ static int load(const char *path, enum strict strict, struct petal_config *c,
 	if (err == 0)
 		err = check_members(c, path, strict == STRICT_ALL, error);
 	if (err == 0)
+		err = check_roles(c, path, error);
+	if (err == 0)
 		petal_votes_give(c->nodes, c->node_count);
 	return err;
 }
@@ -634,26 +662,51 @@ int petal_config_group(const char *path,
 	return petal_settings_read(&settings);
 }
 
-static int set_relay_port(struct petal_settings *settings, const char *section,
-			  const char *name, const char *value)
+struct wanted {
+	const char *name;
+	uint64_t most, number;
+};
+
+static int set_number(struct petal_settings *settings, const char *section,
+		      const char *name, const char *value)
 {
-	if (strcmp(section, "petal") != 0 || strcmp(name, "relay_port") != 0)
+	struct wanted *wanted = settings->self;
+
+	if (strcmp(section, "petal") != 0 || strcmp(name, wanted->name) != 0)
 		return 1;
-	return petal_settings_number(settings, name, value, 1, UINT16_MAX,
-				     settings->self);
+	return petal_settings_number(settings, name, value, 0, wanted->most,
+				     &wanted->number);
+}
+
+/* Reads one key of [petal]. Without the key, the number stays as it is. */
+static int read_number(const char *path, struct wanted *wanted, char *error)
+{
+	struct petal_settings settings = {
+		.path = path, .error = error, .self = wanted, .set = set_number
+	};
+
+	return petal_settings_read(&settings);
 }
 
 int petal_config_relay_port(const char *path, uint16_t *ret_port,
 			    char ret_error[PETAL_CONFIG_ERROR_BYTES])
 {
-	uint64_t port = 0;
-	struct petal_settings settings = { .path = path,
-					   .error = ret_error,
-					   .self = &port,
-					   .set = set_relay_port };
-	int err = petal_settings_read(&settings);
+	struct wanted port = { "relay_port", UINT16_MAX, 0 };
+	int err = read_number(path, &port, ret_error);
 
 	if (err == 0)
-		*ret_port = (uint16_t)port;
+		*ret_port = (uint16_t)port.number;
+	return err;
+}
+
+int petal_config_numa_node(const char *path, int *ret_node,
+			   char ret_error[PETAL_CONFIG_ERROR_BYTES])
+{
+	struct wanted node = { "numa_node", PETAL_NUMA_NODES_MAX - 1,
+			       UINT64_MAX };
+	int err = read_number(path, &node, ret_error);
+
+	if (err == 0)
+		*ret_node = node.number == UINT64_MAX ? -1 : (int)node.number;
 	return err;
 }

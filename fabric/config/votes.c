@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/config/votes.h"
 
+#include <errno.h>
 #include <string.h>
 
 #include "fabric/registry.h"
@@ -11,23 +12,24 @@ static bool is_same_domain(const struct petal_config_node *one,
 	return strcmp(one->member.domain, other->member.domain) == 0;
 }
 
-/* Returns how many nodes of the same domain come before this one. */
+/* Returns how many servers of the same domain come before this one. */
 static unsigned rank(const struct petal_config_node *nodes, unsigned i)
 {
 	unsigned before = 0;
 
 	for (unsigned j = 0; j < i; j++)
-		before += is_same_domain(&nodes[i], &nodes[j]);
+		before += !nodes[j].is_client &&
+			  is_same_domain(&nodes[i], &nodes[j]);
 	return before;
 }
 
-static unsigned domain_count(const struct petal_config_node *nodes,
+unsigned petal_votes_domains(const struct petal_config_node *nodes,
 			     unsigned count)
 {
 	unsigned domains = 0;
 
 	for (unsigned i = 0; i < count; i++)
-		domains += rank(nodes, i) == 0;
+		domains += !nodes[i].is_client && rank(nodes, i) == 0;
 	return domains;
 }
 
@@ -58,15 +60,38 @@ void petal_votes_give(struct petal_config_node *nodes, unsigned count)
 	for (unsigned turn = 0; turn < count; turn++) {
 		for (unsigned i = 0; i < count; i++) {
 			if (given == PETAL_REGISTRY_VOTERS_MAX ||
-			    rank(nodes, i) != turn)
+			    nodes[i].is_client || rank(nodes, i) != turn)
 				continue;
 			nodes[i].votes = true;
 			given++;
 		}
 	}
-	while (domain_count(nodes, count) >= 3 &&
+	while (petal_votes_domains(nodes, count) >= 3 &&
 	       (node = too_many(nodes, count, given)) != NULL) {
 		node->votes = false;
 		given--;
 	}
+}
+
+unsigned petal_votes_servers(const struct petal_config_node *nodes,
+			     unsigned count)
+{
+	unsigned servers = 0;
+
+	for (unsigned i = 0; i < count; i++)
+		servers += !nodes[i].is_client;
+	return servers;
+}
+
+const char *petal_votes_role_name(bool is_client)
+{
+	return is_client ? "client" : "server";
+}
+
+int petal_votes_role_parse(const char *name, bool *ret_is_client)
+{
+	if (strcmp(name, "client") != 0 && strcmp(name, "server") != 0)
+		return -EINVAL;
+	*ret_is_client = strcmp(name, "client") == 0;
+	return 0;
 }

@@ -30,6 +30,7 @@
 #include "fabric/daemon/journal.h"
 #include "fabric/daemon/keys.h"
 #include "fabric/daemon/locks.h"
+#include "fabric/daemon/numa.h"
 #include "fabric/daemon/own.h"
 #include "fabric/daemon/probe.h"
 #include "fabric/daemon/promise_file.h"
@@ -385,6 +386,8 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 	err = daemon_access_find(d, call->config);
 	if (err == 0)
 		err = daemon_tunnel_find(d, call->config);
+	if (err == 0)
+		err = daemon_numa_find(call->config);
 	if (err < 0) {
 		d->node.misconfigured = true;
 		return err;

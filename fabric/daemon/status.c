@@ -6,11 +6,14 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "fabric/config/votes.h"
 #include "fabric/daemon/gateway.h"
+#include "fabric/daemon/numa.h"
 #include "fabric/daemon/stock.h"
 #include "fabric/daemon/tunnel.h"
 #include "fabric/protocol/room.h"
 #include "fabric/replica/former.h"
+#include "fabric/replica/nodes.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/quota.h"
 #include "fabric/replica/recover.h"
@@ -429,6 +432,10 @@ static json_t *nodes_json(const struct daemon *d)
 				  node_state(&d->node.members, line->node),
 				  "state_ns", state_ns(d, line->node), "votes",
 				  (int)has_vote(d, line->node)));
+		json_object_set_new(
+			json_array_get(list, i), "role",
+			json_string(petal_votes_role_name(
+				daemon_nodes_is_client(&d->node, line->node))));
 		add_release(d, line->node, json_array_get(list, i));
 	}
 	return list;
@@ -570,9 +577,10 @@ static json_t *memory_json(const struct daemon *d)
 {
 	bool kept = petal_keep_is_there(&d->node.keep);
 
-	return json_pack("{s:b, s:i, s:i}", "kept", kept, "keeper",
+	return json_pack("{s:b, s:i, s:i, s:o*}", "kept", kept, "keeper",
 			 kept ? d->node.keep.pid : 0, "resumed_rings",
-			 (int)d->node.kept_rings);
+			 (int)d->node.kept_rings, "numa_node",
+			 daemon_numa_json());
 }
 
 static json_t *clients_json(const struct daemon *d)

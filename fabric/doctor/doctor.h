@@ -72,6 +72,7 @@ struct doctor_finding {
  * @keys: the key files of @config
  * @group: the key "group" of @file, or ""
  * @relay_port: the key "relay_port" of @file, or 0
+ * @numa_node: the key "numa_node" of @file, or -1
  * @said: the error or warning of petal_config_load()
  * @uid: the user who runs petald, or DOCTOR_USER_UNKNOWN
  * @caller: the user who runs the doctor
@@ -98,6 +99,7 @@ struct doctor_host {
 	struct petal_keyring_files keys;
 	char group[PETAL_CONFIG_GROUP_BYTES];
 	uint16_t relay_port;
+	int numa_node;
 	char said[PETAL_CONFIG_ERROR_BYTES];
 	uid_t uid;
 	uid_t caller;

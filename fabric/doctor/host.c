@@ -205,6 +205,7 @@ static void read_config(struct doctor_host *host, bool is_below_root)
 		doctor_names_find(host);
 		petal_config_group(path, host->group, error);
 		petal_config_relay_port(path, &host->relay_port, error);
+		petal_config_numa_node(path, &host->numa_node, error);
 	}
 	free(path);
 }

@@ -283,6 +283,50 @@ static void look_huge(const struct doctor_host *host,
 	}
 }
 
+/* The memory of the NUMA node of the configuration; 0: there is no such node. */
+static uint64_t numa_bytes(const struct doctor_host *host)
+{
+	FILE *file = doctor_open(host,
+				 "/sys/devices/system/node/node%d/meminfo",
+				 host->numa_node);
+	uint64_t kib = 0;
+	char line[128];
+
+	while (file != NULL && kib == 0 && fgets(line, sizeof(line), file)) {
+		const char *total = strstr(line, "MemTotal:");
+
+		if (total != NULL)
+			kib = strtoull(total + strlen("MemTotal:"), NULL, 10);
+	}
+	if (file != NULL)
+		fclose(file);
+	return kib << 10;
+}
+
+static void look_numa(const struct doctor_host *host,
+		      struct doctor_finding *finding)
+{
+	uint64_t bytes = host->numa_node < 0 ? 0 : numa_bytes(host);
+
+	if (host->numa_node < 0) {
+		doctor_say(finding, DOCTOR_IDLE,
+			   "rings may lie on any NUMA node");
+	} else if (bytes > 0) {
+		doctor_say(finding, DOCTOR_HEALTHY,
+			   "rings lie on NUMA node %d, which has %s",
+			   host->numa_node, doctor_size(bytes).text);
+	} else {
+		doctor_say(
+			finding, DOCTOR_FAULT,
+			"numa_node is %d, but this host has no such NUMA node with memory",
+			host->numa_node);
+		doctor_effect(finding, "petald does not start");
+		doctor_mend(
+			finding,
+			"choose a number in /sys/devices/system/node/has_memory");
+	}
+}
+
 /* Durable rings need nothing there. */
 static void look_shm(const struct doctor_host *host,
 		     struct doctor_finding *finding)
@@ -313,8 +357,7 @@ static void look_shm(const struct doctor_host *host,
 }
 
 const struct doctor_check doctor_memory[] = {
-	{ "memory", look_memory, true },
-	{ "huge-pages", look_huge, false },
-	{ "dev-shm", look_shm, false },
+	{ "memory", look_memory, true }, { "huge-pages", look_huge, false },
+	{ "numa", look_numa, true },     { "dev-shm", look_shm, false },
 	{ NULL, NULL, false },
 };

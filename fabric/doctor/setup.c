@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "fabric/config/quote.h"
+#include "fabric/config/votes.h"
 #include "fabric/seal.h"
 #include "shm/error.h"
 
@@ -45,26 +46,13 @@ static void look_config(const struct doctor_host *host,
 		   self->member.node, self->member.name, host->config.cluster);
 }
 
-static unsigned count_domains(const struct petal_config *config)
-{
-	unsigned count = 0;
-
-	for (unsigned i = 0; i < config->node_count; i++) {
-		unsigned j = 0;
-
-		while (j < i && strcmp(config->nodes[i].member.domain,
-				       config->nodes[j].member.domain) != 0)
-			j++;
-		count += j == i;
-	}
-	return count;
-}
-
 static void look_nodes(const struct doctor_host *host,
 		       struct doctor_finding *finding)
 {
-	unsigned nodes = host->config.node_count;
-	unsigned domains = count_domains(&host->config);
+	unsigned nodes = petal_votes_servers(host->config.nodes,
+					     host->config.node_count);
+	unsigned domains = petal_votes_domains(host->config.nodes,
+					       host->config.node_count);
 
 	if (nodes >= 3 && (domains >= 3 || host->config.allow_same_host)) {
 		doctor_say(finding, DOCTOR_HEALTHY,

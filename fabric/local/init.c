@@ -25,6 +25,7 @@
 #include "fabric/program/option.h"
 #include "fabric/seal.h"
 #include "shm/error.h"
+#include "shm/numa.h"
 
 #define NODES_LEAST 3u
 #define LOCAL_MOST 26u /* a letter for each */
@@ -33,8 +34,10 @@
 struct init {
 	const char *dir;
 	const char *journal;
-	const char *list; /* of hosts; NULL: all nodes run here */
-	const char *keys; /* the option; NULL: not given */
+	const char *list;    /* of hosts; NULL: all nodes run here */
+	const char *keys;    /* the option; NULL: not given */
+	const char *clients; /* names of the nodes with that role; NULL: none */
+	const char *numa_node; /* NULL: none */
 	bool has_pairs;
 	struct cli_layout layout;
 };
@@ -49,6 +52,9 @@ static void usage(FILE *to)
 	      "                  starts (default 3)\n"
 	      "  --nodes LIST    write configurations for nodes on several hosts, such as\n"
 	      "                  a=10.0.0.1,b=10.0.0.2,c=host3.example.org\n"
+	      "  --client-nodes LIST\n"
+	      "                  names of the nodes that get no vote and no copies, such as d,e\n"
+	      "  --numa-node N   NUMA node on which the other nodes keep their rings\n"
 	      "  --cluster NAME  name of the cluster (default petalith)\n"
 	      "  --keys KIND     'pairs' for a key pair for each node (default with --nodes),\n"
 	      "                  or 'cluster' for one key that all nodes share\n"
@@ -121,8 +127,11 @@ static int read_options(int argc, char **argv, struct init *init)
 		{ "cluster", .text = &init->layout.cluster },
 		{ "journal", .text = &init->journal },
 		{ "keys", .text = &init->keys },
+		{ "client-nodes", .text = &init->clients },
+		{ "numa-node", .text = &init->numa_node },
 		{ 0 },
 	};
+	uint64_t numa_node;
 	int code;
 
 	*init = (struct init){ .dir = CLI_CLUSTER_DIR,
@@ -137,6 +146,11 @@ static int read_options(int argc, char **argv, struct init *init)
 	    check_journal(init->journal) != 0 ||
 	    (init->keys != NULL && check_keys(init->keys) != 0))
 		return 2;
+	if (init->numa_node != NULL &&
+	    petal_settings_parse(init->numa_node, PETAL_NUMA_NODES_MAX - 1,
+				 &numa_node) < 0)
+		return complain("--numa-node", init->numa_node,
+				"a number from 0 to 63");
 	/* On one host, each node could read the secret keys of the others anyway. */
 	init->has_pairs = init->keys == NULL ? init->list != NULL
 					     : strcmp(init->keys, "pairs") == 0;
@@ -228,6 +242,34 @@ static int choose_ports(struct init *init)
 	return err < 0;
 }
 
+static int mark_clients(struct init *init)
+{
+	struct cli_layout *layout = &init->layout;
+	char *list = strdup(init->clients), *rest = list, *name;
+	unsigned servers = layout->count;
+	int code = 0;
+
+	while (code == 0 && (name = strsep(&rest, ",")) != NULL) {
+		unsigned i = 0;
+
+		while (i < layout->count &&
+		       strcmp(layout->nodes[i].name, name) != 0)
+			i++;
+		if (i == layout->count) {
+			code = complain("a name in --client-nodes", name,
+					"that of a node");
+		} else if (!layout->nodes[i].is_client) {
+			layout->nodes[i].is_client = true;
+			servers--;
+		}
+	}
+	free(list);
+	if (code == 0 && servers < NODES_LEAST)
+		code = complain("--client-nodes", init->clients,
+				"that three other nodes remain");
+	return code;
+}
+
 /* The files. */
 
 static unsigned count_files(const struct init *init)
@@ -256,8 +298,11 @@ static int write_config(const struct init *init, unsigned self,
 {
 	const char *name = init->layout.nodes[self].name;
 	bool is_here = init->list == NULL;
-	char keys[CLI_PAIRS_LINES_BYTES];
+	char keys[CLI_PAIRS_LINES_BYTES], numa[32] = "";
 
+	if (init->numa_node != NULL && !init->layout.nodes[self].is_client)
+		snprintf(numa, sizeof(numa), "numa_node = %lu\n",
+			 strtoul(init->numa_node, NULL, 10));
 	if (!init->has_pairs)
 		snprintf(keys, sizeof(keys), "key = %s\n",
 			 is_here ? CLI_CLUSTER_KEY : CLI_HOST_KEY);
@@ -273,10 +318,10 @@ static int write_config(const struct init *init, unsigned self,
 		       "\n");
 	return cli_layout_write(
 		&init->layout, self, path,
-		"dir = %s\n%s%s"
+		"dir = %s\n%s%s%s"
 		"# At least four times the memory of all rings.\n"
 		"journal_bytes = %s\n",
-		is_here ? name : CLI_HOST_DIR, keys,
+		is_here ? name : CLI_HOST_DIR, keys, numa,
 		is_here ? "allow_same_host = yes\n"
 			  "# A node that gets no CPU for some seconds "
 			  "keeps its connections.\n" CLI_LAYOUT_PATIENT
@@ -394,6 +439,8 @@ int cli_init(int argc, char **argv)
 	if (code >= 0)
 		return code;
 	code = init.list != NULL ? read_hosts(&init) : choose_ports(&init);
+	if (code == 0 && init.clients != NULL)
+		code = mark_clients(&init);
 	if (code == 0)
 		code = write_all(&init);
 	if (code != 0)

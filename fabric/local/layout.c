@@ -47,6 +47,8 @@ static void print_nodes(const struct cli_layout *layout, FILE *file)
 		if (layout->has_clients)
 			fprintf(file, "clients = %s:%u\n", node->host,
 				node->clients);
+		if (node->is_client)
+			fputs("role = client\n", file);
 	}
 }
 

@@ -19,6 +19,7 @@ struct cli_layout {
 		char name[PETAL_MEMBER_NAME_BYTES];
 		char host[CLI_PORTS_HOST_BYTES];
 		uint16_t fabric, registry, clients, relay;
+		bool is_client;
 	} nodes[PETAL_MEMBER_MAX];
 };
 

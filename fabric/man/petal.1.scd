@@ -177,6 +177,13 @@ command writes nothing.
 	_nodes.pub_. _cluster_: write one key, _petalith.key_, which all nodes share. Default:
 	_pairs_ with *--nodes*, and otherwise _cluster_.
 
+*--client-nodes* _NAME_,...
+	The nodes that get the role _client_, and so no vote and no copies. Three other nodes must
+	remain.
+
+*--numa-node* _N_
+	The NUMA node on which the other nodes keep their rings.
+
 *--cluster* _NAME_
 	The name of the cluster: 1 to 31 letters, digits, - or \_. Default: _petalith_.
 
@@ -863,6 +870,11 @@ again. _ADDRESS_ is an IP address or a host name.
 	key into the directory of the public keys instead. The command adds the public key to the
 	file that *public_keys* names in this host's *petald.conf*(5). Copy that file to all hosts.
 
+*role* _NAME_ _server_|_client_
+	Change the role of a node (*petald.conf*(5)). A new client loses its vote, and the command
+	moves its copies to servers. At least three servers must remain. A new server asks for a
+	vote, and may get copies.
+
 *move* _NAME_=_ADDRESS_
 	Give a node another address. First end its *petald*. Then change the node's own section in
 	its *petald.conf*(5), and start *petald* again. The command prints this section.
@@ -884,6 +896,12 @@ again. _ADDRESS_ is an IP address or a host name.
 
 *--domain* _DOMAIN_
 	The failure domain of the new node. Default: the name of the node.
+
+*--role* _ROLE_
+	The role of the new node: _server_ or _client_. Default: _server_.
+
+*--numa-node* _N_
+	The NUMA node on which the new node keeps its rings.
 
 *--ports* _F_,_R_,_C_
 	The ports at which the node listens for other nodes, for the registry and for clients.
@@ -992,7 +1010,7 @@ These are the names of the checks, and the faults that they find:
 |  *locked-memory*, *descriptors*, *file-size*
 :  The limits of *petald* are too low: for locked memory, for open files, or for the size of the
    journal's file.
-|  *memory*, *huge-pages*, *dev-shm*
+|  *memory*, *huge-pages*, *numa*, *dev-shm*
 :  The host, the container or the service has too little memory for a ring.
 |  *logout*
 :  systemd removes the channels of the user who runs *petal doctor* when this user logs out

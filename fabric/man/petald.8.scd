@@ -302,6 +302,8 @@ _nodes_ has an object for each node of the cluster:
 :  whether this node can reach that node
 |  _state_, _state_ns_
 :  *up*, *silent* or *gone*; and how long that node has been up, or has not been up
+|  _role_
+:  *server*, or *client* for a node that gets no vote and no copies
 |  _votes_
 :  whether that node has a vote in the registry
 |  _release_
@@ -424,6 +426,8 @@ _memory_:
 :  process id of _petal-keeper_, or 0
 |  _resumed_rings_
 :  rings that this *petald* found complete in memory when it started
+|  _numa_node_
+:  the NUMA node of the rings' memory; only if the configuration has this key
 
 _clients_ has the counters of programs on other hosts. _clients_ is null if the configuration has no
 *clients* for this node:
@@ -846,6 +850,12 @@ Only a backup adds _backup_ to a ring:
 	*petal node move* sends this request. If the request has _host_ instead of the addresses,
 	the node keeps its ports. The answer and the errors are those of *node-add*. EBUSY: the node
 	is up.
+
+*{"op": "node-role", "name": S, "role": S}*
+	*petal node role* sends this request, with the role _server_ or _client_. *node-add* also
+	takes _role_. The answer and the errors are those of *node-add*. But if the node is a client
+	already, and still has a copy, the answer has only _node_, _ring_ and _to_. The caller then
+	moves the copy of that ring to the node _to_, and repeats the request.
 
 *{"op": "keys"}*
 	Ask which keys this node uses. The answer has _key_, _old_key_ and _node_key_, each true if

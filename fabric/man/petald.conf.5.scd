@@ -128,6 +128,11 @@ Each section consists of lines _key_ = _value_, with these rules:
 	as large as each ring, and four times as large as the waiting messages. Otherwise *petald*
 	logs a warning, and runs with the old size.
 
+*numa_node* = _N_
+	The NUMA node, from 0 to 63, on which this node keeps the memory of its rings, also that for
+	their next epochs. *petald* does not start if the host has no such NUMA node with memory.
+	Default: the kernel chooses.
+
 *journal_engine* = *auto* | *io_uring* | *posix*
 	The kernel interface by which *petald* writes the journal. *io_uring* and *posix* write the
 	same file format and give the same guarantees. So you may change this key between two
@@ -270,7 +275,7 @@ Each section consists of lines _key_ = _value_, with these rules:
 
 _N_ is the number of the node, from 1 to 255. The file may have up to 64 of these sections. To
 create a ring, you need at least three nodes, because each ring has three members. Each section must
-have all keys below, except *clients*.
+have all keys below, except *clients* and *role*.
 
 After the first start of the cluster, *petal node* changes the list of nodes: see *NODE* in
 *petal*(1). From then on, the list is stored in the registry. *petald* then uses only the addresses
@@ -293,6 +298,12 @@ primary is the node of this domain that is the primary of the fewest rings.
 	The failure domain of the node, up to 31 bytes. Nodes that may fail together must have the
 	same domain. A domain is for example a host, a rack, a power feed or a CXL pod. The three
 	members of a ring are in three different domains, unless *allow_same_host* is _yes_.
+
+*role* = _server_ | _client_
+	A client has no vote in the registry, and gets no copy of a ring. So the cluster loses
+	nothing when a client is switched off. A file with a client must have three servers, and all
+	nodes must run 0.3.0 or later. After the first start, only *petal node role* changes the
+	role. Default: _server_.
 
 *fabric* = _ADDRESS_
 	The address and port at which the node listens for other nodes, such as _10.0.0.1:7101_,

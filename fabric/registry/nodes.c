@@ -14,6 +14,8 @@
 #include "topology/place.h"
 
 #define VALUE_VERSION 1
+#define VALUE_VERSION_ROLES 2
+#define VOTES_CLIENT (-1)
 
 /* The fields of a node in the value. */
 enum field { NUMBER, VOTES, NAME, DOMAIN, FABRIC, REGISTRY, CLIENTS, FIELDS };
@@ -94,6 +96,8 @@ static int refuse(int err, char why[PETAL_NODES_WHY_BYTES], const char *text)
 
 static const char *find_fault(const struct petal_config_node *node)
 {
+	if (node->is_client && node->votes)
+		return "a client has a vote";
 	if (petal_host_check(node->member.address) < 0)
 		return "the fabric address is no address such as 10.0.0.1:7101";
 	if (petal_host_check(node->registry) < 0)
@@ -216,6 +220,7 @@ int petal_nodes_add(struct petal_nodes *list,
 	int err;
 
 	if (present != NULL && petal_nodes_is_same_place(present, node) &&
+	    present->is_client == node->is_client &&
 	    strcmp(present->member.name, node->member.name) == 0 &&
 	    strcmp(present->member.domain, node->member.domain) == 0)
 		return refuse(-EALREADY, ret_why, "the cluster has this node");
@@ -281,6 +286,39 @@ static void distribute(struct petal_nodes *list)
 			voters[i].votes;
 }
 
+/* Whether a node is one of the last three servers. */
+static bool is_needed(const struct petal_nodes *list, unsigned i)
+{
+	return !list->at[i].is_client &&
+	       petal_votes_servers(list->at, list->count) <=
+		       PETAL_PLACE_MEMBERS;
+}
+
+int petal_nodes_role(struct petal_nodes *list, uint32_t node, bool is_client,
+		     char ret_why[PETAL_NODES_WHY_BYTES])
+{
+	unsigned i = place_of(list, node);
+	struct petal_nodes next = *list;
+	int err;
+
+	if (i == list->count)
+		return refuse(-ENOENT, ret_why, "the cluster has no such node");
+	if (list->at[i].is_client == is_client)
+		return refuse(-EALREADY, ret_why, "the node has this role");
+	if (is_needed(list, i))
+		return refuse(-EINVAL, ret_why,
+			      "a ring needs three servers, so they have to "
+			      "stay: add another server first");
+	next.at[i].is_client = is_client;
+	next.at[i].votes = false;
+	distribute(&next);
+	next.generation++;
+	err = petal_nodes_check(&next, ret_why);
+	if (err == 0)
+		*list = next;
+	return err;
+}
+
 int petal_nodes_remove(struct petal_nodes *list, uint32_t node,
 		       char ret_why[PETAL_NODES_WHY_BYTES])
 {
@@ -290,7 +328,7 @@ int petal_nodes_remove(struct petal_nodes *list, uint32_t node,
 
 	if (i == list->count)
 		return refuse(-ENOENT, ret_why, "the cluster has no such node");
-	if (list->count <= PETAL_PLACE_MEMBERS)
+	if (is_needed(list, i))
 		return refuse(-EINVAL, ret_why,
 			      "a ring needs three nodes, so they have to stay: "
 			      "add another node first");
@@ -342,6 +380,8 @@ static bool vote_pair(struct petal_nodes *list, unsigned i, unsigned second,
 {
 	struct petal_nodes next = *list;
 
+	if (list->at[i].is_client || list->at[second].is_client)
+		return false;
 	next.at[i].votes = next.at[second].votes = true;
 	distribute(&next);
 	if (!next.at[i].votes || !next.at[second].votes ||
@@ -387,6 +427,8 @@ static const char *shorten(const char *address, const char *fabric)
 int petal_nodes_encode(const struct petal_nodes *list,
 		       char ret_value[PETAL_REGISTRY_VALUE_MAX])
 {
+	bool has_clients = petal_votes_servers(list->at, list->count) <
+			   list->count;
 	json_t *nodes = json_array(), *value;
 	size_t length;
 
@@ -397,7 +439,9 @@ int petal_nodes_encode(const struct petal_nodes *list,
 		if (json_array_append_new(
 			    nodes,
 			    json_pack("[i, i, s, s, s, s, s]",
-				      (int)node->member.node, (int)node->votes,
+				      (int)node->member.node,
+				      node->is_client ? VOTES_CLIENT
+						      : node->votes,
 				      node->member.name, node->member.domain,
 				      fabric, shorten(node->registry, fabric),
 				      shorten(node->clients, fabric))) < 0) {
@@ -405,7 +449,8 @@ int petal_nodes_encode(const struct petal_nodes *list,
 			return -EILSEQ;
 		}
 	}
-	value = json_pack("{s:i, s:I, s:i, s:o}", "version", VALUE_VERSION,
+	value = json_pack("{s:i, s:I, s:i, s:o}", "version",
+			  has_clients ? VALUE_VERSION_ROLES : VALUE_VERSION,
 			  "generation", (json_int_t)list->generation, "last",
 			  (int)list->last, "nodes", nodes);
 	length = json_dumpb(value, ret_value, PETAL_REGISTRY_VALUE_MAX,
@@ -434,6 +479,7 @@ static bool read_text(const json_t *node, enum field field, const char *fabric,
 static bool read_node(const json_t *node, struct petal_config_node *ret_node)
 {
 	json_int_t number = json_integer_value(json_array_get(node, NUMBER));
+	json_int_t votes = json_integer_value(json_array_get(node, VOTES));
 	struct petal_member_node *member = &ret_node->member;
 
 	*ret_node = (struct petal_config_node){ 0 };
@@ -441,7 +487,8 @@ static bool read_node(const json_t *node, struct petal_config_node *ret_node)
 	    number > PETAL_MEMBER_NODE_MAX)
 		return false;
 	member->node = (uint32_t)number;
-	ret_node->votes = json_integer_value(json_array_get(node, VOTES)) != 0;
+	ret_node->votes = votes > 0;
+	ret_node->is_client = votes == VOTES_CLIENT;
 	return read_text(node, NAME, NULL, member->name,
 			 sizeof(member->name)) &&
 	       read_text(node, DOMAIN, NULL, member->domain,
@@ -463,7 +510,7 @@ static int read_list(const json_t *value, struct petal_nodes *ret_list)
 	char why[PETAL_NODES_WHY_BYTES];
 
 	if (json_integer_value(json_object_get(value, "version")) >
-	    VALUE_VERSION)
+	    VALUE_VERSION_ROLES)
 		return -PETAL_EVERSION;
 	if (generation < 2 || generation > UINT32_MAX || last < 0 ||
 	    last > PETAL_MEMBER_NODE_MAX ||

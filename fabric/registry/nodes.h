@@ -29,8 +29,10 @@
  *      [1, 1, "a", "rack-1", "10.0.0.1:7101", ":7201", ":7301"], ...]}
  *       |  |   |      |         fabric      registry  clients, or ""
  *       |  |  name  domain
- *       |  1: it votes
+ *       |  1: it votes; 0: it does not; -1: it is a client, which never votes
  *       number
+ *
+ * A list with a client has version 2, because 0.2.0 would give that node a vote and copies.
  *
  * "last" is the number of the node that was added last, even if that node has left.
  *
@@ -128,6 +130,18 @@ int petal_nodes_add(struct petal_nodes *list,
  */
 int petal_nodes_move(struct petal_nodes *list,
 		     const struct petal_config_node *node,
+		     char ret_why[PETAL_NODES_WHY_BYTES]);
+
+/**
+ * petal_nodes_role() - make the next list, in which a node is a client or a server
+ * @ret_why: after a failure, what is wrong, as a part of a sentence
+ *
+ * A new client loses its vote. A new server may ask for one.
+ *
+ * Return: 0; -EALREADY: the node has this role; -ENOENT: there is no such node;
+ * -EINVAL: too few servers would be left. After a failure, the list has not changed.
+ */
+int petal_nodes_role(struct petal_nodes *list, uint32_t node, bool is_client,
 		     char ret_why[PETAL_NODES_WHY_BYTES]);
 
 /**

@@ -14,6 +14,7 @@
 #include "fabric/replica/clients.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/opens.h"
+#include "fabric/replica/nodes.h"
 #include "fabric/replica/place.h"
 #include "fabric/replica/propose.h"
 #include "fabric/replica/queues.h"
@@ -184,7 +185,8 @@ static bool place(struct replica *d, struct daemon_client *client,
 	int err;
 
 	d->world.journal.stats(d->journal, &stats);
-	if (config->data_bytes > stats.capacity_bytes / 2) {
+	if (!daemon_nodes_is_client(d, d->config.self) &&
+	    config->data_bytes > stats.capacity_bytes / 2) {
 		refuse_size(d, client, config, d->config.self,
 			    stats.capacity_bytes >> 10);
 		return false;
@@ -222,7 +224,8 @@ static void create(struct replica *d, struct daemon_client *client,
 	}
 	if (!place(d, client, config))
 		return;
-	daemon_space_warn(d, config->name, config->data_bytes);
+	if (!daemon_nodes_is_client(d, d->config.self))
+		daemon_space_warn(d, config->name, config->data_bytes);
 	submit(d, client, DAEMON_SWAP_CREATE, config);
 }
 

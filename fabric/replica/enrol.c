@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Requests of programs to add a node to the cluster, to give a node other
- * addresses, and to remove a node. The answer comes when the registry has
+ * addresses or another role, and to remove a node.
+ * The answer comes when the registry has
  * decided. It describes the cluster, so that the caller can write a petald.conf
  * for the node.
  *
@@ -16,6 +17,7 @@
 #include <string.h>
 
 #include "fabric/config/host.h"
+#include "fabric/config/votes.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/nodes.h"
@@ -33,11 +35,12 @@
 
 static json_t *node_json(const struct petal_config_node *node)
 {
-	return json_pack("{s:i, s:s, s:s, s:s, s:s, s:s}", "node",
+	return json_pack("{s:i, s:s, s:s, s:s, s:s, s:s, s:s}", "node",
 			 (int)node->member.node, "name", node->member.name,
 			 "domain", node->member.domain, "fabric",
 			 node->member.address, "registry", node->registry,
-			 "clients", node->clients);
+			 "clients", node->clients, "role",
+			 petal_votes_role_name(node->is_client));
 }
 
 /* The other keys of [petal] that a new node takes over. Keys that are not set are missing. */
@@ -144,6 +147,15 @@ static bool read_node(const json_t *request, struct petal_config_node *ret_node)
 			 sizeof(ret_node->clients));
 }
 
+static bool read_role(const json_t *request, bool *ret_is_client)
+{
+	const json_t *role = json_object_get(request, "role");
+
+	return role == NULL || (json_is_string(role) &&
+				petal_votes_role_parse(json_string_value(role),
+						       ret_is_client) == 0);
+}
+
 /* The number in the request, or that of the node with this name; 0: none. */
 static uint32_t find_number(const struct petal_nodes *list,
 			    const json_t *request, const char *name)
@@ -168,16 +180,18 @@ static uint32_t find_old(const struct replica *d,
 			 const struct petal_nodes *list, uint32_t changed)
 {
 	const struct petal_config_node *fresh = petal_nodes_find(list, changed);
-	bool has_name = fresh != NULL && petal_nodes_has_name(fresh);
+	bool is_new = fresh != NULL &&
+		      (fresh->is_client || petal_nodes_has_name(fresh));
 
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		uint32_t node = d->config.nodes[i].member.node;
 		const struct daemon_peer *peer = &d->peers[node];
 
 		if (peer->version == 0 ||
-		    (!peer->up && (fresh == NULL || node == changed)))
+		    (!peer->up &&
+		     (fresh == NULL || (node == changed && !fresh->is_client))))
 			continue;
-		if (has_name ? !peer->has_marks : !peer->follows_nodes)
+		if (is_new ? !peer->has_marks : !peer->follows_nodes)
 			return node;
 	}
 	return 0;
@@ -221,6 +235,9 @@ static bool begin(struct replica *d, struct daemon_client *client,
 		daemon_clients_refuse(d, client, -EINVAL,
 				      "expected a name and a domain of at most "
 				      "31 bytes, and addresses of at most 63");
+	} else if (!read_role(request, &ret_node->is_client)) {
+		daemon_clients_refuse(d, client, -EINVAL,
+				      "expected the role server or client");
 	} else {
 		return true;
 	}
@@ -266,7 +283,7 @@ static bool is_there(const struct petal_nodes *list, const json_t *request,
 		petal_nodes_named(list, node->member.name);
 
 	return json_is_true(json_object_get(request, "any_ports")) &&
-	       named != NULL &&
+	       named != NULL && named->is_client == node->is_client &&
 	       petal_host_alike(named->member.address, node->member.address);
 }
 
@@ -474,6 +491,70 @@ void daemon_enrol_remove(struct replica *d, struct daemon_client *client,
 		leave_rings(d, client, ring, number);
 	else if (ring == NULL && daemon_tie_find(d, number, &config))
 		refuse_closed(d, client, config.name, number);
+	else
+		propose(d, client, &list, version, number);
+}
+
+/*
+ * Names the next ring that has a copy on a client, and a server for that copy. The caller makes the
+ * move, and asks again.
+ */
+static void name_move(struct replica *d, struct daemon_client *client,
+		      uint32_t node)
+{
+	const struct daemon_ring *ring = find_ring(d, node);
+	struct petal_ring_config config;
+	uint32_t spare =
+		ring == NULL ? 0 : daemon_place_spare(d, &ring->config, node);
+
+	if (ring == NULL && daemon_tie_find(d, node, &config))
+		refuse_closed(d, client, config.name, node);
+	else if (ring == NULL)
+		answer(d, client, node);
+	else if (spare == 0 ||
+		 petal_ring_config_member(&ring->config, node) < 0)
+		leave_rings(d, client, ring, node);
+	else
+		daemon_clients_answer(d, client,
+				      json_pack("{s:b, s:i, s:s, s:i}", "ok", 1,
+						"node", (int)node, "ring",
+						ring->config.name, "to",
+						(int)spare),
+				      NULL, 0);
+}
+
+void daemon_enrol_role(struct replica *d, struct daemon_client *client,
+		       const json_t *request)
+{
+	char why[PETAL_NODES_WHY_BYTES];
+	struct petal_config_node node;
+	struct petal_nodes list;
+	uint64_t version;
+	uint32_t number;
+	int err;
+
+	if (!begin(d, client, request, &list, &version, &node))
+		return;
+	daemon_nodes_look(d);
+	number = find_number(&list, request, node.member.name);
+	err = petal_nodes_role(&list, number, node.is_client, why);
+	if (err == -EALREADY && node.is_client)
+		name_move(d, client, number);
+	else if (err == -EALREADY)
+		answer(d, client, number);
+	else if (err < 0)
+		daemon_clients_refuse(d, client, err, why);
+	else if (node.is_client && !d->config.allow_same_host &&
+		 petal_votes_domains(list.at, list.count) < PETAL_LOG_MEMBERS)
+		daemon_clients_refuse(
+			d, client, -EINVAL,
+			"a ring needs servers in three failure domains: add "
+			"a server first");
+	else if (!daemon_nodes_have_majority(d, &list))
+		daemon_clients_refuse(
+			d, client, -PETAL_ENOQUORUM,
+			"fewer than half of the other voting nodes "
+			"are up: start them first");
 	else
 		propose(d, client, &list, version, number);
 }

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fabric/config/votes.h"
 #include "fabric/replica/peers.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/swaps.h"
@@ -45,6 +46,25 @@ static const struct petal_config_node *find(const struct petal_config *config,
 	return NULL;
 }
 
+bool daemon_nodes_is_client(const struct replica *d, uint32_t node)
+{
+	const struct petal_config_node *found = find(&d->config, node);
+
+	return found != NULL && found->is_client;
+}
+
+bool daemon_nodes_can_follow(const struct replica *d, uint32_t peer)
+{
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		const struct petal_config_node *node = &d->config.nodes[i];
+
+		if (node->is_client ||
+		    (d->nodes_version != 0 && petal_nodes_has_name(node)))
+			return d->peers[peer].has_marks;
+	}
+	return d->nodes_version == 0 || d->peers[peer].follows_nodes;
+}
+
 static bool is_same(const struct petal_config_node *one,
 		    const struct petal_config_node *other)
 {
@@ -59,7 +79,8 @@ static bool is_in_file(const struct replica *d, const struct petal_nodes *list)
 		const struct petal_config_node *node =
 			find(&d->config, list->at[i].member.node);
 
-		if (node == NULL || !is_same(node, &list->at[i]))
+		if (node == NULL || !is_same(node, &list->at[i]) ||
+		    node->is_client != list->at[i].is_client)
 			return false;
 	}
 	return list->count == d->config.node_count;
@@ -150,11 +171,19 @@ static void take(struct replica *d, struct petal_nodes *list)
 		part(d, list);
 	for (unsigned i = 0; i < list->count; i++) {
 		struct petal_config_node *node = &list->at[i];
-		bool votes = node->votes;
+		const struct petal_config_node *known =
+			find(&d->config, node->member.node);
+		bool votes = node->votes, is_client = node->is_client;
 
+		if (known != NULL && known->is_client != is_client)
+			replica_say(d, DAEMON_NOTICE,
+				    "node %" PRIu32 " '%s' is a %s now",
+				    node->member.node, node->member.name,
+				    petal_votes_role_name(is_client));
 		if (node->member.node == d->config.self) {
 			*node = *self;
 			node->votes = votes;
+			node->is_client = is_client;
 		} else if (d->wire != NULL) {
 			meet(d, node);
 		}

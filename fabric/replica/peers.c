@@ -13,8 +13,8 @@
 #include <string.h>
 
 #include "fabric/config/notes.h"
-#include "fabric/registry/nodes.h"
 #include "fabric/replica/message.h"
+#include "fabric/replica/nodes.h"
 #include "fabric/replica/rings.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
@@ -108,25 +108,12 @@ static bool is_elsewhere(struct replica *d, uint32_t peer, uint64_t host)
 	return false;
 }
 
-static bool has_names(const struct replica *d)
-{
-	for (unsigned i = 0; i < d->config.node_count; i++) {
-		if (petal_nodes_has_name(&d->config.nodes[i]))
-			return true;
-	}
-	return false;
-}
-
-/*
- * A node of 0.1.0 cannot read a changed list of nodes, and one of 0.2.0 no host
- * names. It would seem to be up, but have no vote, and learn of no new primary.
- */
+/* A node that cannot follow the list of nodes would seem to be up, but have no vote. */
 static bool can_follow(struct replica *d, uint32_t peer)
 {
 	struct daemon_peer *one = &d->peers[peer];
 
-	if (d->nodes_version == 0 ||
-	    (has_names(d) ? one->has_marks : one->follows_nodes))
+	if (daemon_nodes_can_follow(d, peer))
 		return true;
 	daemon_refusals_say(d, DAEMON_REFUSAL_MESSAGE,
 			    "node %u, whose release %s cannot read the present "

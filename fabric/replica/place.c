@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "fabric/replica/former.h"
+#include "fabric/replica/nodes.h"
 #include "fabric/replica/slots.h"
 #include "topology/place.h"
 
@@ -25,8 +26,9 @@ static uint32_t list_nodes(struct replica *d, struct petal_place_node *nodes)
 
 		*node = (struct petal_place_node){ .node = line->node };
 		memcpy(node->domain, line->domain, sizeof(node->domain));
-		node->up = line->node == d->config.self ||
-			   (peer->up && peer->inc[0] != '\0');
+		node->up = !daemon_nodes_is_client(d, line->node) &&
+			   (line->node == d->config.self ||
+			    (peer->up && peer->inc[0] != '\0'));
 		for (unsigned r = 0; r < d->slots_end; r++) {
 			const struct daemon_ring *ring = &d->rings[r];
 
@@ -82,7 +84,9 @@ int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 	struct petal_place_node nodes[PETAL_MEMBER_MAX];
 	struct petal_place_policy policy = {
 		.allow_same_host = d->config.allow_same_host,
-		.primary = d->config.self,
+		.primary = daemon_nodes_is_client(d, d->config.self)
+				   ? 0
+				   : d->config.self,
 	};
 	uint32_t count = list_nodes(d, nodes), small;
 	int err;

@@ -23,6 +23,7 @@
 #include <string.h>
 
 #include "fabric/replica/former.h"
+#include "fabric/replica/nodes.h"
 #include "fabric/replica/place.h"
 #include "fabric/replica/propose.h"
 #include "fabric/replica/say.h"
@@ -72,6 +73,9 @@ int daemon_replace_begin(struct replica *d, struct daemon_ring *ring,
 		*ret_why = "the configuration has no node of that number";
 	else if (petal_ring_config_member(&ring->config, to) >= 0)
 		*ret_why = "the new node is a member of the ring already";
+	else if (daemon_nodes_is_client(d, to))
+		*ret_why = "the new node has the role client, so it keeps no "
+			   "copies: see petal node role";
 	else if (!d->peers[to].up)
 		*ret_why = "the new node is not up";
 	else if (!d->config.allow_same_host &&

@@ -399,6 +399,8 @@ static void serve(struct replica *d, struct daemon_client *client,
 		daemon_enrol_add(d, client, request);
 	else if (strcmp(op, "node-move") == 0)
 		daemon_enrol_move(d, client, request);
+	else if (strcmp(op, "node-role") == 0)
+		daemon_enrol_role(d, client, request);
 	else if (strcmp(op, "node-remove") == 0)
 		daemon_enrol_remove(d, client, request);
 	else if (strcmp(op, "outcome") == 0 && name != NULL)

@@ -658,6 +658,7 @@ static const struct plant plants[] = {
 	  .is_alone = true },
 	{ "memory", WARNING, "end other programs",
 	  .setting = "journal_bytes = 100G" },
+	{ "numa", FAULT, "has_memory", .setting = "numa_node = 5" },
 	{ "huge-pages", ADVICE, "node1/hugepages",
 	  .files = { { "/proc/meminfo", "MemAvailable: 16000000 kB\n"
 					"HugePages_Total: 512\n"

@@ -354,7 +354,7 @@ static void parse__refuses_each_damaged_value(void **state)
 	static const char good[] =
 		"{\"version\":1,\"generation\":2,\"nodes\":[[1,1,\"a\",\"a\","
 		"\"10.0.0.1:7101\",\":7201\",\"\"]]}";
-	static const char later[] = "{\"version\":2,\"what\":\"comes next\"}";
+	static const char later[] = "{\"version\":3,\"what\":\"comes next\"}";
 	struct petal_nodes list;
 
 	(void)state;
@@ -373,6 +373,49 @@ static void parse__refuses_each_damaged_value(void **state)
 			       -PETAL_ECORRUPT);
 }
 
+static void client__never_votes(void **state)
+{
+	struct petal_nodes list = list_make("abcde"), back;
+	char why[PETAL_NODES_WHY_BYTES], value[PETAL_REGISTRY_VALUE_MAX];
+	int length;
+
+	(void)state;
+	assert_ok(petal_nodes_role(&list, 1, true, why));
+	assert_outcome(petal_nodes_role(&list, 1, true, why), -EALREADY);
+	assert_outcome(petal_nodes_role(&list, 9, true, why), -ENOENT);
+	assert_false(vote(&list, 1, ""));
+	assert_ok(petal_nodes_role(&list, 5, true, why));
+	assert_votes(&list, "-bcd-");
+	/* The clients do not make up for one of the last three servers. */
+	assert_outcome(petal_nodes_role(&list, 2, true, why), -EINVAL);
+	assert_outcome(petal_nodes_remove(&list, 2, why), -EINVAL);
+	assert_ok(petal_nodes_remove(&list, 5, why));
+
+	/* Release 0.2.0 refuses the list only while it has a client. */
+	length = petal_nodes_encode(&list, value);
+	assert_memory_equal(value, "{\"version\":2,", 13);
+	assert_ok(petal_nodes_parse(value, (uint32_t)length, &back));
+	assert_true(back.at[0].is_client && !back.at[1].is_client);
+	assert_votes(&back, "-bcd");
+	assert_ok(petal_nodes_role(&list, 1, false, why));
+	assert_true(petal_nodes_encode(&list, value) > 0);
+	assert_memory_equal(value, "{\"version\":1,", 13);
+	assert_true(vote(&list, 1, ""));
+}
+
+/* A second vote would restore the balance, but the only candidate is a client. */
+static void client__does_not_balance_a_domain(void **state)
+{
+	struct petal_nodes list = list_make("abcad");
+
+	(void)state;
+	list.at[3].votes = list.at[4].votes = false;
+	list.at[4].is_client = true;
+	assert_false(vote(&list, 4, ""));
+	list.at[4].is_client = false;
+	assert_true(vote(&list, 4, ""));
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
@@ -387,6 +430,8 @@ int main(void)
 		cmocka_unit_test(vote__follows_the_domains),
 		cmocka_unit_test(
 			vote__goes_to_two_nodes_if_one_would_tip_the_balance),
+		cmocka_unit_test(client__never_votes),
+		cmocka_unit_test(client__does_not_balance_a_domain),
 		cmocka_unit_test(value__brings_back_the_same_list),
 		cmocka_unit_test(
 			value__has_room_for_all_nodes_with_usual_names),
