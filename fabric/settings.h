@@ -17,7 +17,8 @@ extern "C" {
  * The sentence contains the file, the line, the key, the value, and what was expected. The parser
  * reports only the first error.
  *
- * An unknown key is an error. A line of more than some 200 characters is also an error.
+ * An unknown key is an error. A line of more than some 200 characters is also an error, except for
+ * petal_settings_read_long().
  *
  * Release 0.1.0 accepted some lines, but read them in a way that their writer probably did not
  * expect. For example, a comment after a value became a part of the value. If the field strict is
@@ -26,6 +27,8 @@ extern "C" {
  */
 
 #define PETAL_SETTINGS_ERROR_BYTES 512u
+#define PETAL_SETTINGS_LINE_MAX \
+	4000u /* bytes, for petal_settings_read_long() */
 
 struct petal_settings {
 	const char *path; /* the file to read */
@@ -59,6 +62,13 @@ struct petal_settings {
  *    -ENOENT or another error    the file cannot be read
  */
 int petal_settings_read(struct petal_settings *settings);
+
+/**
+ * petal_settings_read_long() - like petal_settings_read(), but for longer values
+ *
+ * If the field semicolons is true, a line may have PETAL_SETTINGS_LINE_MAX bytes. Since 0.3.0.
+ */
+int petal_settings_read_long(struct petal_settings *settings);
 
 /**
  * petal_settings_complain() - report "PATH:LINE: WHERE is 'VALUE', expected EXPECTED"

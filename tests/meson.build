@@ -494,6 +494,7 @@ system_tests = {
   'puts': 240,
   'quiet': 120,
   'kept': 60,
+  'crawler': 180,
   'register': 240,
   'relay': 300,
   'reminders': 180,

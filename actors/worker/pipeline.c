@@ -8,17 +8,21 @@
 
 #include "actors/keys.h"
 #include "actors/route.h"
+#include "actors/worker/graph.h"
 #include "shm/clock.h"
 
 /* A path through the pipeline, as far as the search has come. */
 struct way {
-	const struct petal_pipeline *pipeline;
+	const struct petal_graph *pipeline;
 	char *error;
-	unsigned workers[PETAL_PIPELINE_WORKERS_MAX];
+	unsigned workers[PETAL_GRAPH_QUEUES_MAX];
 	/* from which each of them takes */
-	uint32_t queues[PETAL_PIPELINE_WORKERS_MAX];
+	uint32_t queues[PETAL_GRAPH_QUEUES_MAX];
 	unsigned length;
 	uint64_t takes_ns;
+	/* By the number of a queue: whether all paths from it are good, and their longest time. */
+	bool is_known[PETAL_GRAPH_QUEUES_MAX + 1];
+	uint64_t rest_ns[PETAL_GRAPH_QUEUES_MAX + 1];
 };
 
 static int fail(char *error, const char *format, ...)
@@ -34,25 +38,33 @@ static int fail(char *error, const char *format, ...)
 	return -EINVAL;
 }
 
-static const char *name_of(const struct petal_pipeline *pipeline,
-			   uint32_t queue)
+static const char *name_of(const struct petal_graph *pipeline, uint32_t queue)
 {
 	return pipeline->queues[queue - 1].name;
 }
 
-uint32_t petal_pipeline_queue(const struct petal_pipeline *pipeline,
-			      const char *name)
+uint32_t petal_graph_dead(const struct petal_graph *pipeline)
+{
+	uint32_t queue = 1;
+
+	while (queue <= pipeline->queue_count &&
+	       strcmp(name_of(pipeline, queue), PETAL_PIPELINE_DEAD) != 0)
+		queue++;
+	return queue;
+}
+
+uint32_t petal_graph_queue(const struct petal_graph *pipeline, const char *name)
 {
 	for (unsigned i = 0; i < pipeline->queue_count; i++) {
 		if (strcmp(pipeline->queues[i].name, name) == 0)
 			return i + 1;
 	}
 	return strcmp(name, PETAL_PIPELINE_DEAD) == 0
-		       ? petal_pipeline_dead(pipeline)
+		       ? petal_graph_dead(pipeline)
 		       : 0;
 }
 
-static int check_lease(const struct petal_pipeline *pipeline,
+static int check_lease(const struct petal_graph *pipeline,
 		       const struct petal_pipeline_worker *worker,
 		       uint32_t queue, char *error)
 {
@@ -86,9 +98,9 @@ static bool is_among(const uint32_t *queues, unsigned count, uint32_t queue)
  * Checks the shares of the queues from which a worker takes, or into which it
  * puts. The queues exist.
  */
-static int check_shares(const struct petal_pipeline *pipeline,
-			const char *worker, const uint32_t *queues,
-			const uint32_t *shares, unsigned count, char *error)
+static int check_shares(const struct petal_graph *pipeline, const char *worker,
+			const uint32_t *queues, const uint32_t *shares,
+			unsigned count, char *error)
 {
 	for (unsigned i = 0; i < count; i++) {
 		if (is_among(queues, i, queues[i]))
@@ -104,7 +116,7 @@ static int check_shares(const struct petal_pipeline *pipeline,
 	return 0;
 }
 
-static int check_inputs(const struct petal_pipeline *pipeline,
+static int check_inputs(const struct petal_graph *pipeline,
 			const struct petal_pipeline_worker *worker, char *error)
 {
 	unsigned with_share = 0;
@@ -126,7 +138,7 @@ static int check_inputs(const struct petal_pipeline *pipeline,
 			    worker->input_shares, worker->input_count, error);
 }
 
-static int check_route(const struct petal_pipeline *pipeline,
+static int check_route(const struct petal_graph *pipeline,
 		       const struct petal_pipeline_worker *route, char *error)
 {
 	for (unsigned i = 0; i < route->output_count; i++) {
@@ -139,7 +151,7 @@ static int check_route(const struct petal_pipeline *pipeline,
 		    route->name);
 }
 
-static int check_worker(const struct petal_pipeline *pipeline,
+static int check_worker(const struct petal_graph *pipeline,
 			const struct petal_pipeline_worker *worker, char *error)
 {
 	int err = 0;
@@ -177,13 +189,13 @@ static int check_worker(const struct petal_pipeline *pipeline,
 	return err < 0 ? err : check_inputs(pipeline, worker, error);
 }
 
-static int check_queue(const struct petal_pipeline *pipeline, uint32_t queue,
+static int check_queue(const struct petal_graph *pipeline, uint32_t queue,
 		       char *error)
 {
 	const char *name = name_of(pipeline, queue);
 	uint32_t follows = pipeline->queues[queue - 1].follows;
 
-	if (petal_pipeline_queue(pipeline, name) != queue)
+	if (petal_graph_queue(pipeline, name) != queue)
 		return fail(error, "two queues are named '%s'", name);
 	if (strcmp(name, PETAL_PIPELINE_DEAD) == 0 &&
 	    pipeline->queues[queue - 1].slots > 0)
@@ -207,7 +219,7 @@ static int check_queue(const struct petal_pipeline *pipeline, uint32_t queue,
 static void describe(const struct way *way, uint32_t end, char *text,
 		     size_t size)
 {
-	const struct petal_pipeline *pipeline = way->pipeline;
+	const struct petal_graph *pipeline = way->pipeline;
 	size_t used = 0;
 
 	text[0] = '\0';
@@ -243,7 +255,7 @@ static bool takes_from(const struct petal_pipeline_worker *worker,
  * Whether a worker gets messages of a queue, perhaps through another one that
  * follows it.
  */
-static bool has_messages_of(const struct petal_pipeline *pipeline,
+static bool has_messages_of(const struct petal_graph *pipeline,
 			    const struct petal_pipeline_worker *worker,
 			    uint32_t queue)
 {
@@ -257,7 +269,7 @@ static bool has_messages_of(const struct petal_pipeline *pipeline,
 	return false;
 }
 
-bool petal_pipeline_stays(const struct petal_pipeline *pipeline, uint32_t queue)
+bool petal_graph_stays(const struct petal_graph *pipeline, uint32_t queue)
 {
 	for (unsigned i = 0; i < pipeline->worker_count; i++) {
 		if (!pipeline->workers[i].leaves &&
@@ -279,22 +291,40 @@ static uint64_t longest_ns(const struct petal_pipeline_worker *worker)
 						   : one_ns * worker->tries;
 }
 
+static bool may_cycle(const struct petal_graph *pipeline, unsigned worker)
+{
+	return pipeline->cycles != NULL && pipeline->cycles[worker];
+}
+
+static bool is_too_long(const struct petal_graph *pipeline, uint64_t takes_ns)
+{
+	return pipeline->within_ns != 0 && takes_ns > pipeline->within_ns;
+}
+
 /*
- * Searches every path from a queue on. There are few, because each queue is at
- * most once in a path.
+ * Searches the paths from a queue on. A path ends at a worker that may close a cycle. There may be
+ * millions of paths, so the search enters a queue again only to describe one that takes too long.
  */
 static int follow(struct way *way, uint32_t queue)
 {
-	const struct petal_pipeline *pipeline = way->pipeline;
+	const struct petal_graph *pipeline = way->pipeline;
 	char text[PETAL_PIPELINE_ERROR_BYTES / 2];
 	uint64_t before_ns = way->takes_ns;
 	int err = 0;
 
+	if (way->is_known[queue] &&
+	    !is_too_long(pipeline,
+			 petal_clock_after_ns(before_ns, way->rest_ns[queue])))
+		return 0;
 	describe(way, queue, text, sizeof(text));
 	if (has_been_at(way, queue))
-		return fail(way->error,
-			    "%s is a cycle, which would fill the ring", text);
-	if (pipeline->within_ns != 0 && before_ns > pipeline->within_ns)
+		return fail(
+			way->error,
+			"%s is a cycle, which would fill the ring%s", text,
+			pipeline->cycles == NULL
+				? ""
+				: ": expected 'cycle = yes' in the worker that leads back");
+	if (is_too_long(pipeline, before_ns))
 		return fail(way->error,
 			    "%s may take %" PRIu64 " ms with all tries, "
 			    "expected at most %" PRIu64 " ms",
@@ -304,21 +334,32 @@ static int follow(struct way *way, uint32_t queue)
 		const struct petal_pipeline_worker *worker =
 			&pipeline->workers[i];
 
-		if (!has_messages_of(pipeline, worker, queue))
+		if (may_cycle(pipeline, i) ||
+		    !has_messages_of(pipeline, worker, queue))
 			continue;
 		way->queues[way->length] = queue;
 		way->workers[way->length++] = i;
 		way->takes_ns =
 			petal_clock_after_ns(before_ns, longest_ns(worker));
-		for (unsigned o = 0; err == 0 && o < worker->output_count; o++)
-			err = follow(way, worker->outputs[o]);
+		for (unsigned o = 0; err == 0 && o < worker->output_count;
+		     o++) {
+			uint32_t next = worker->outputs[o];
+			uint64_t rest_ns;
+
+			err = follow(way, next);
+			rest_ns = petal_clock_after_ns(way->rest_ns[next],
+						       longest_ns(worker));
+			if (rest_ns > way->rest_ns[queue])
+				way->rest_ns[queue] = rest_ns;
+		}
 		way->length--;
 		way->takes_ns = before_ns;
 	}
+	way->is_known[queue] = true;
 	return err;
 }
 
-static bool is_named_before(const struct petal_pipeline *pipeline, unsigned i)
+static bool is_named_before(const struct petal_graph *pipeline, unsigned i)
 {
 	for (unsigned j = 0; j < i; j++) {
 		if (strcmp(pipeline->workers[i].name,
@@ -328,9 +369,10 @@ static bool is_named_before(const struct petal_pipeline *pipeline, unsigned i)
 	return false;
 }
 
-int petal_pipeline_check(const struct petal_pipeline *pipeline,
-			 char ret_error[PETAL_PIPELINE_ERROR_BYTES])
+int petal_graph_check(const struct petal_graph *pipeline,
+		      char ret_error[PETAL_PIPELINE_ERROR_BYTES])
 {
+	struct way way = { .pipeline = pipeline, .error = ret_error };
 	int err = 0;
 
 	if (pipeline->queue_count == 0)
@@ -344,25 +386,28 @@ int petal_pipeline_check(const struct petal_pipeline *pipeline,
 		if (is_named_before(pipeline, i))
 			err = fail(ret_error, "two workers are named '%s'",
 				   pipeline->workers[i].name);
+		else if (may_cycle(pipeline, i) && pipeline->within_ns != 0)
+			err = fail(
+				ret_error,
+				"worker '%s' has 'cycle', so a message may take any "
+				"time: expected no within_ms",
+				pipeline->workers[i].name);
 		else
 			err = check_worker(pipeline, &pipeline->workers[i],
 					   ret_error);
 	}
 	for (uint32_t queue = 1; err == 0 && queue <= pipeline->queue_count;
-	     queue++) {
-		struct way way = { .pipeline = pipeline, .error = ret_error };
-
+	     queue++)
 		err = follow(&way, queue);
-	}
 	return err;
 }
 
 /* ---- routes ---- */
 
-static bool is_accepted(const struct petal_pipeline *pipeline, uint32_t queue,
+static bool is_accepted(const struct petal_graph *pipeline, uint32_t queue,
 			const void *bytes, uint32_t length)
 {
-	bool stays = petal_pipeline_stays(pipeline, queue);
+	bool stays = petal_graph_stays(pipeline, queue);
 
 	for (unsigned i = 0; i < pipeline->worker_count; i++) {
 		const struct petal_pipeline_worker *worker =
@@ -377,9 +422,9 @@ static bool is_accepted(const struct petal_pipeline *pipeline, uint32_t queue,
 	return true;
 }
 
-uint32_t petal_pipeline_route(const struct petal_pipeline *pipeline,
-			      const struct petal_pipeline_worker *route,
-			      const void *bytes, uint32_t length, uint64_t key)
+uint32_t petal_graph_route(const struct petal_graph *pipeline,
+			   const struct petal_pipeline_worker *route,
+			   const void *bytes, uint32_t length, uint64_t key)
 {
 	struct petal_route_way ways[PETAL_PIPELINE_OUTPUTS_MAX];
 	const char *word;
@@ -400,8 +445,7 @@ uint32_t petal_pipeline_route(const struct petal_pipeline *pipeline,
 	return petal_route_queue(ways, count, key);
 }
 
-uint32_t petal_pipeline_again(const struct petal_pipeline *pipeline,
-			      uint32_t queue)
+uint32_t petal_graph_again(const struct petal_graph *pipeline, uint32_t queue)
 {
 	for (unsigned i = 0; i < pipeline->worker_count; i++) {
 		const struct petal_pipeline_worker *worker =
@@ -454,7 +498,7 @@ static void draw_worker(const struct petal_pipeline_worker *worker, FILE *file)
 	fputs("\"];\n", file);
 }
 
-static void draw_outputs(const struct petal_pipeline *pipeline,
+static void draw_outputs(const struct petal_graph *pipeline,
 			 const struct petal_pipeline_worker *worker, FILE *file)
 {
 	uint32_t sum = 0;
@@ -472,22 +516,21 @@ static void draw_outputs(const struct petal_pipeline *pipeline,
 	}
 }
 
-void petal_pipeline_draw(const struct petal_pipeline *pipeline,
-			 const struct petal_queue_counts *counts, FILE *file)
+void petal_graph_draw(const struct petal_graph *pipeline,
+		      const struct petal_queue_counts *counts, FILE *file)
 {
 	fputs("digraph pipeline {\n  rankdir=LR;\n"
 	      "  node [fontname=\"sans-serif\", fontsize=11];\n",
 	      file);
 	for (unsigned i = 0; i < pipeline->queue_count; i++) {
-		if (i + 1 != petal_pipeline_dead(pipeline))
+		if (i + 1 != petal_graph_dead(pipeline))
 			draw_queue(pipeline->queues[i].name,
 				   counts == NULL ? NULL : &counts[i], false,
 				   file);
 	}
 	if (counts != NULL)
 		draw_queue(PETAL_PIPELINE_DEAD,
-			   &counts[petal_pipeline_dead(pipeline) - 1], true,
-			   file);
+			   &counts[petal_graph_dead(pipeline) - 1], true, file);
 	for (unsigned i = 0; i < pipeline->queue_count; i++) {
 		if (pipeline->queues[i].follows != 0)
 			fprintf(file,
@@ -508,4 +551,48 @@ void petal_pipeline_draw(const struct petal_pipeline *pipeline,
 		draw_outputs(pipeline, worker, file);
 	}
 	fputs("}\n", file);
+}
+
+/* ---- struct petal_pipeline ---- */
+
+#define GRAPH_OF(pipeline)                                    \
+	(&(const struct petal_graph){                         \
+		(pipeline)->within_ns, (pipeline)->queues,    \
+		(pipeline)->queue_count, (pipeline)->workers, \
+		(pipeline)->worker_count, NULL })
+
+uint32_t petal_pipeline_queue(const struct petal_pipeline *pipeline,
+			      const char *name)
+{
+	return petal_graph_queue(GRAPH_OF(pipeline), name);
+}
+
+bool petal_pipeline_stays(const struct petal_pipeline *pipeline, uint32_t queue)
+{
+	return petal_graph_stays(GRAPH_OF(pipeline), queue);
+}
+
+int petal_pipeline_check(const struct petal_pipeline *pipeline,
+			 char ret_error[PETAL_PIPELINE_ERROR_BYTES])
+{
+	return petal_graph_check(GRAPH_OF(pipeline), ret_error);
+}
+
+uint32_t petal_pipeline_route(const struct petal_pipeline *pipeline,
+			      const struct petal_pipeline_worker *route,
+			      const void *bytes, uint32_t length, uint64_t key)
+{
+	return petal_graph_route(GRAPH_OF(pipeline), route, bytes, length, key);
+}
+
+uint32_t petal_pipeline_again(const struct petal_pipeline *pipeline,
+			      uint32_t queue)
+{
+	return petal_graph_again(GRAPH_OF(pipeline), queue);
+}
+
+void petal_pipeline_draw(const struct petal_pipeline *pipeline,
+			 const struct petal_queue_counts *counts, FILE *file)
+{
+	petal_graph_draw(GRAPH_OF(pipeline), counts, file);
 }

@@ -32,7 +32,6 @@
 #define SIZE_DEFAULT (UINT64_C(16) << 20)
 #define SIZE_LEAST (UINT64_C(64) << 10)
 #define SIZE_MOST (UINT64_C(64) << 30)
-#define LINE_MOST 190u /* characters in a line of a pipeline file */
 #define QUEUE_SLOTS 4096
 #define QUEUE_LEASE_NS PETAL_S(60)
 #define COMMANDS "create, resize, move, delete or list"
@@ -250,7 +249,7 @@ static bool fits_plan(const char *dir)
 		    (at[0] == ' ' && (at[1] == ';' || at[1] == '\0')))
 			return false;
 	}
-	return strlen("nodes = ") + strlen(dir) <= LINE_MOST;
+	return strlen("nodes = ") + strlen(dir) <= PETAL_SETTINGS_LINE_MAX;
 }
 
 /* With all nodes of a cluster on this host, programs go on when one of these nodes has ended. */
@@ -269,7 +268,7 @@ static void print_nodes(const struct change *c)
 		is_among |= strcmp(dirs[i], dir) == 0;
 	for (unsigned i = 0; is_among && i < count; i++) {
 		if (strcmp(dirs[i], dir) != 0 && fits_plan(dirs[i]) &&
-		    columns + 2 + strlen(dirs[i]) <= LINE_MOST)
+		    columns + 2 + strlen(dirs[i]) <= PETAL_SETTINGS_LINE_MAX)
 			columns += printf(", %s", dirs[i]);
 	}
 	putchar('\n');
@@ -325,15 +324,7 @@ static void print_made(struct change *c)
 	putchar('\n');
 	warn_of_journal(c, ring);
 	json_decref(ring);
-	if (c->queue_count <= PETAL_PIPELINE_QUEUES_MAX)
-		print_plan(c);
-	else
-		fprintf(stderr,
-			"petal ring: there is no pipeline file for ring '%s', "
-			"because petal run, put and take use rings with at "
-			"most %u queues; programs can use the ring by "
-			"fabric/ring.h\n",
-			c->name, PETAL_PIPELINE_QUEUES_MAX);
+	print_plan(c);
 }
 
 /* Prints the file of the ring that exists, because the shell may have emptied the first one. */
@@ -351,7 +342,7 @@ static void print_existing(struct change *c)
 		    i < PETAL_LOG_QUEUES_MAX)
 			c->queues[c->queue_count++] = name;
 	}
-	if (c->queue_count > 0 && c->queue_count <= PETAL_PIPELINE_QUEUES_MAX) {
+	if (c->queue_count > 0) {
 		printf("# ring %s existed before, and is not changed\n",
 		       c->name);
 		print_plan(c);

@@ -14,6 +14,8 @@
 #define LINES_MOST 100000u
 #define SAID_MOST 1024u
 #define NAME_BYTES 64u
+#define SHOWN_BYTES \
+	200 /* of a wrong value, so that the sentence has room for its end */
 
 /*
  * Removes control characters. The message repeats values of the file, which
@@ -32,8 +34,9 @@ int petal_settings_complain(struct petal_settings *settings, const char *where,
 {
 	if (settings->error[0] == '\0')
 		snprintf(settings->error, PETAL_SETTINGS_ERROR_BYTES,
-			 "%s:%u: %s is '%s', expected %s", settings->path,
-			 settings->line, where, value, expected);
+			 "%s:%u: %s is '%.*s%s', expected %s", settings->path,
+			 settings->line, where, SHOWN_BYTES, value,
+			 strlen(value) > SHOWN_BYTES ? "..." : "", expected);
 	return 0; /* inih takes 0 for an error */
 }
 
@@ -117,7 +120,6 @@ void petal_settings_keep(char error[PETAL_SETTINGS_ERROR_BYTES])
  * This character replaces a semicolon, because inih would take that for a
  * comment.
  */
-#define VALUE_BYTES 256u /* the lines that inih reads are shorter */
 #define SEMICOLON '\x1f'
 
 static void exchange(char *text, char from, char to)
@@ -134,6 +136,10 @@ struct reader {
 	const char *odd;
 	unsigned count;
 	uint64_t said[SAID_MOST]; /* a hash of section and key */
+	bool allows_long;
+	/* The whole line, and inih's buffer if that has only the start of the line; else NULL. */
+	char line[PETAL_SETTINGS_LINE_MAX + 2];
+	const char *start;
 };
 
 static int refuse_line(struct petal_settings *settings, const char *why)
@@ -189,9 +195,14 @@ static bool is_value(const char *text)
  * take the rest for another line. If a line began with a blank, inih would
  * append it to the previous one.
  */
-static char *read_line(char *text, int size, void *stream)
+static char *read_line(char *start, int start_size, void *stream)
 {
-	struct petal_settings *settings = ((struct reader *)stream)->settings;
+	struct reader *reader = stream;
+	struct petal_settings *settings = reader->settings;
+	char *text = reader->line;
+	int size = reader->allows_long || start_size > (int)sizeof(reader->line)
+			   ? (int)sizeof(reader->line)
+			   : start_size;
 	const char *fault;
 	char too_long[64];
 	size_t blanks, mark;
@@ -229,7 +240,14 @@ static char *read_line(char *text, int size, void *stream)
 		memmove(text, text + blanks, strlen(text + blanks) + 1);
 	if (settings->semicolons && text[0] != ';')
 		exchange(text, ';', SEMICOLON);
-	return text;
+	reader->start = snprintf(start, (size_t)start_size, "%s", text) >=
+					start_size
+				? start
+				: NULL;
+	/* Newer versions of inih read on if a full buffer has no newline. */
+	if (reader->start != NULL)
+		start[start_size - 2] = '\n';
+	return start;
 }
 
 int petal_settings_parse(const char *text, uint64_t most, uint64_t *ret_value)
@@ -327,14 +345,26 @@ static bool has_comment(const char *name, const char *value)
 	return at != NULL;
 }
 
+/* inih has found the start of the value in its buffer. The rest is in the whole line. */
+static const char *whole_value(struct reader *reader, const char *value)
+{
+	char *whole = reader->line + (value - reader->start);
+	size_t length = strlen(whole);
+
+	while (length > 0 && isspace((unsigned char)whole[length - 1]))
+		whole[--length] = '\0';
+	return whole + strspn(whole, " \t");
+}
+
 static int visit(void *arg, const char *section, const char *name,
 		 const char *value)
 {
 	struct reader *reader = arg;
 	struct petal_settings *settings = reader->settings;
-	char text[VALUE_BYTES];
+	char text[sizeof(reader->line)];
 
-	snprintf(text, sizeof(text), "%s", value);
+	snprintf(text, sizeof(text), "%s",
+		 reader->start == NULL ? value : whole_value(reader, value));
 	exchange(text, SEMICOLON, ';');
 	if (settings->strict && has_comment(name, text))
 		return petal_settings_complain(
@@ -353,9 +383,10 @@ static int say_unreadable(struct petal_settings *settings, int err)
 	return err;
 }
 
-int petal_settings_read(struct petal_settings *settings)
+static int read_file(struct petal_settings *settings, bool allows_long)
 {
-	struct reader reader = { .settings = settings };
+	struct reader reader = { .settings = settings,
+				 .allows_long = allows_long };
 	size_t length;
 	int line;
 
@@ -381,4 +412,14 @@ int petal_settings_read(struct petal_settings *settings)
 			 "; line %u has %s", reader.odd_line, reader.odd);
 	petal_settings_clean(settings->error);
 	return settings->error[0] == '\0' ? 0 : -EINVAL;
+}
+
+int petal_settings_read(struct petal_settings *settings)
+{
+	return read_file(settings, false);
+}
+
+int petal_settings_read_long(struct petal_settings *settings)
+{
+	return read_file(settings, settings->semicolons);
 }

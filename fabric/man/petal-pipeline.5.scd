@@ -35,29 +35,28 @@ primary fails, another node becomes the primary. When a worker takes a message, 
 right to work on the message for a limited time.
 
 The file has a section *[pipeline]*. The file may also have a section *[queue* _NAME_*]* for each
-queue, and up to 16 sections *[worker* _NAME_*]*. A pipeline without workers is enough for *petal
+queue, and up to 256 sections *[worker* _NAME_*]*. A pipeline without workers is enough for *petal
 put* and *petal take*. A section consists of lines _key_ = _value_, with these rules:
 
 - A comment needs its own line, which begins with *;* or *#*.
 - Blanks before a key are ignored.
-- A line has at most about 198 characters. Write a longer command into a script.
+- A line has at most 4000 bytes, and the value of *accepts* at most 191.
 - A name has up to 31 letters, digits, - and \_.
 - An unknown key, or a key that is given twice, is an error.
-- All times are in milliseconds, up to 3600000 (an hour).
+- All times are in milliseconds, up to 1209600000 (14 days).
 
 *petal run* reads the file again when it changes: see *VERSIONS*.
 
 # THE SECTION [pipeline]
 
 *queues* = _NAME_, ...
-	The names of 1 to 7 queues, in any order. This key must come before the sections that name
+	The names of 1 to 23 queues, in any order. This key must come before the sections that name
 	the queues. Required.
 
 	Each pipeline also has the queue _dead_, which contains the messages that the pipeline has
 	given up.
 
-	*petal run --add-queues* adds queues to an existing ring. After that, the ring can have at
-	most 6 queues besides _dead_, and not 7, because _dead_ then takes one of the 7 places.
+	*petal run --add-queues* adds queues to an existing ring.
 
 *level* = _LEVEL_
 	The failures that each message must survive before it counts as put: see *LEVELS* in
@@ -202,6 +201,10 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	as few groups as possible. For example, change _old 99, new 1_ to _old 90, new 10_. Then the
 	queue _new_ keeps its groups, and also gets some groups of the queue _old_.
 
+*cycle* = _yes_ | _no_
+	The results of this worker may lead back to its own queue, or to an earlier one: see
+	*CYCLES*. Default: _no_.
+
 *by* = _N_
 	Only with shares in *put*: messages with the same _N_-th word form a group. _N_ is 1 to 64.
 	Default: messages with the same key (*petal put --key*) form a group. Messages without a key
@@ -273,8 +276,8 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 
 *count* = _N_ | _N_ to _N_
 	The number of processes of this worker. With a range, *petal run* starts more processes
-	while many messages wait, and ends some while few messages wait. All workers together can
-	have at most 64 processes. Default: 1.
+	while many messages wait, and ends some while few messages wait. A worker can have 256
+	processes, and all workers together 1024. Default: 1.
 
 	If a process dies, *petal run* starts it again at once, and other processes get its
 	messages. At most 95 programs can use a ring at a time. If 95 programs use the ring already,
@@ -482,6 +485,22 @@ than a sixth of the memory, the ring becomes slower, because it has to move them
 for the three eighths. So while a worker has a message of the largest length, a new message of more
 than an eighth of the memory waits.
 
+# CYCLES
+
+Each cycle of queues needs one worker with *cycle* = _yes_. A pipeline with this key cannot have
+*within_ms*.
+
+*petal put --until done* waits only for the messages that it has put, and not for their results.
+*petal run --until-done* ends when the whole cycle is empty.
+
+A cycle that makes more messages than it finishes fills the *memory*. So a worker with *cycle* takes
+no message while the ring is more than half full. After two seconds without a finished message,
+*petal run* reports that the cycle stands still. No message is lost, and the worker continues when
+*petal take* has removed messages, or *petal ring resize* has enlarged the ring. With
+*--until-done*, *petal run* waits for this for 20 seconds, and then ends with status 1. While a
+worker has a message, both times begin only after the longest time that all tries of a message may
+take.
+
 # GROUPS
 
 Two groups of workers can work independently of each other, and each group gets all messages:
@@ -558,7 +577,7 @@ the old settings, also for workers that it starts later.
 
 When you remove a worker from the file, its processes end if other workers take from its queues.
 Otherwise one process of the removed worker continues until these queues have been empty for a
-second. Until then, the removed worker counts towards the limit of 16 workers. If you add a worker
+second. Until then, the removed worker counts towards the limit of 256 workers. If you add a worker
 with the same name during this time, the old worker continues instead, with its old command.
 
 To return to the old version, write *put* = _old 1, new 0_. After about 0.2 seconds, the queue _new_
@@ -673,11 +692,10 @@ petal run: words.pipeline:7: a key of [worker] is 'comand', expected 'command'
 
 *petal run* also refuses a file that has one of these faults:
 
-- a cycle, in which the results of a worker could return to its own queue, because such results
-  could fill the memory
+- a cycle in which no worker has *cycle*, because the cycle could fill the memory
 - a *timeout_ms* that is not less than *lease_ms* of the queue, because another worker would get the
   message during the try
-- more than 64 processes of all workers together
+- more than 1024 processes of all workers together
 
 Release 0.1.0 accepted two mistakes:
 

@@ -2,6 +2,7 @@
 #include "fabric/pipeline/board.h"
 
 #include <fcntl.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "shm/atomic.h"
@@ -58,11 +59,24 @@ void cli_board_post(struct cli_board *board, const struct cli_plan *plan)
 	board->count++;
 	/* The count that was stored last is seen before what follows. */
 	petal_fence(PETAL_RELEASE(LAP));
-	notices->plans[board->count % 2] = *plan;
+	memcpy(&notices->plans[board->count % 2], plan, cli_plan_bytes(plan));
 	petal_store(&notices->count, board->count, PETAL_RELEASE(POST));
 }
 
-void cli_board_read(struct cli_board *board, struct cli_plan *plan)
+static void copy_for(const char *worker, const struct cli_plan *from,
+		     struct cli_plan *to)
+{
+	memcpy(to, from, offsetof(struct cli_plan, workers));
+	/* The copy may be torn, so the loop does not trust its count. */
+	for (unsigned i = 0; i < CLI_PLAN_WORKERS_MAX; i++) {
+		if (strncmp(to->pipeline.workers[i].name, worker,
+			    PETAL_QUEUE_NAME_BYTES) == 0)
+			to->workers[i] = from->workers[i];
+	}
+}
+
+void cli_board_read(struct cli_board *board, const char *worker,
+		    struct cli_plan *plan)
 {
 	const struct notices *notices = petal_segment_body(&board->segment);
 	uint64_t count = petal_load(&notices->count, PETAL_ACQUIRE(POST));
@@ -70,7 +84,7 @@ void cli_board_read(struct cli_board *board, struct cli_plan *plan)
 	/* Again only if another was posted meanwhile: ten a second at most. */
 	while (count != board->count) {
 		board->count = count;
-		*plan = notices->plans[count % 2];
+		copy_for(worker, &notices->plans[count % 2], plan);
 		plan->called = plan->path;
 		petal_fence(PETAL_ACQUIRE(LAP));
 		count = petal_load(&notices->count, PETAL_ACQUIRE(POST));

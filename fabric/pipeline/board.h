@@ -58,8 +58,12 @@ int cli_board_attach(int fd, struct cli_board *ret_board);
 /** cli_board_post() - from now on this plan counts */
 void cli_board_post(struct cli_board *board, const struct cli_plan *plan);
 
-/** cli_board_read() - take over the last plan, if that is a new one; costs a load */
-void cli_board_read(struct cli_board *board, struct cli_plan *plan);
+/**
+ * cli_board_read() - take over the last plan, if that is a new one; costs a load
+ * @worker: the name of the only worker whose entry in plan->workers is copied
+ */
+void cli_board_read(struct cli_board *board, const char *worker,
+		    struct cli_plan *plan);
 
 /**
  * cli_board_say_busy() - whether this process works on something that no queue shows

@@ -77,8 +77,8 @@ int cli_call_find(struct cli_call *call, struct petal_node *node,
 	}
 	if (err < 0)
 		return cli_call_refused(call, node, err);
-	call->queue =
-		petal_pipeline_queue(&call->plan.pipeline, call->queue_name);
+	call->queue = petal_graph_queue(CLI_GRAPH(&call->plan.pipeline),
+					call->queue_name);
 	return 0;
 }
 
@@ -145,7 +145,7 @@ static bool read_values(struct cli_call *call)
 static int read_queue(struct cli_call *call, const char *name)
 {
 	call->queue_name = name;
-	call->queue = petal_pipeline_queue(&call->plan.pipeline, name);
+	call->queue = petal_graph_queue(CLI_GRAPH(&call->plan.pipeline), name);
 	if (call->queue != 0) {
 		call->level = cli_plan_level(&call->plan, &call->queue, 1);
 		return -1;

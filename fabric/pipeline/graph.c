@@ -13,7 +13,7 @@
 
 static int graph(struct cli_call *call)
 {
-	const struct petal_pipeline *pipeline = &call->plan.pipeline;
+	const struct cli_pipeline *pipeline = &call->plan.pipeline;
 	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX] = { 0 };
 	struct petal_node node;
 	struct petal_ring ring;
@@ -27,7 +27,7 @@ static int graph(struct cli_call *call)
 		return cli_call_complain(call, "cannot start dot", -errno);
 	if (live)
 		petal_ring_depths(&ring, &depths, counts);
-	petal_pipeline_draw(pipeline, live ? counts : NULL, to);
+	petal_graph_draw(CLI_GRAPH(pipeline), live ? counts : NULL, to);
 	if (live) {
 		petal_ring_close(&ring);
 		petal_node_detach(&node);

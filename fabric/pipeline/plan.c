@@ -14,6 +14,7 @@
 
 #include "actors/keys.h"
 #include "actors/route.h"
+#include "actors/scaler.h"
 #include "actors/seen.h"
 #include "fabric/config.h"
 #include "fabric/config/text.h"
@@ -29,12 +30,13 @@
 #define SILENCE_LEAST_MS 2000u /* we look at workers ten times a second */
 #define DONE_MOST 1000000u
 #define MEMORY_BYTES (UINT64_C(16) << 20)
-#define MOST_MS 3600000u /* an hour, as of a ring's leases */
+#define MOST_MS (14u * 24 * 3600 * 1000) /* as for the leases of a ring */
+#define SHOWN_BYTES 200u                 /* of a wrong value in a sentence */
 #define WORDS_MOST 64u
 #define RING_SPELLED 26u /* letters of a ring's name before a hash */
-/* All workers together: a ring has 95 users, and others put and take. */
-#define CREW_MOST 64u
 
+static_assert(PETAL_LOG_QUEUES_MAX <= PETAL_GRAPH_QUEUES_MAX,
+	      "the checker has room for all queues");
 static_assert(PETAL_PIPELINE_OUTPUTS_MAX <= CLI_FILTER_OUTPUTS_MAX,
 	      "a descriptor for each output");
 
@@ -76,7 +78,7 @@ static int read_queues(struct petal_settings *settings, const char *name,
 		       const char *value)
 {
 	struct cli_plan *plan = settings->self;
-	struct petal_pipeline *pipeline = &plan->pipeline;
+	struct cli_pipeline *pipeline = &plan->pipeline;
 	char list[sizeof(plan->queues)];
 	char *rest = list, *item;
 
@@ -89,10 +91,11 @@ static int read_queues(struct petal_settings *settings, const char *name,
 			&pipeline->queues[pipeline->queue_count];
 
 		if (!is_name(item) ||
-		    pipeline->queue_count == PETAL_PIPELINE_QUEUES_MAX)
+		    pipeline->queue_count == CLI_PLAN_QUEUES_MAX)
 			return petal_settings_complain(
-				settings, name, value,
-				"1 to 7 names of letters, digits, '-' or '_', "
+				settings, name,
+				strlen(value) < SHOWN_BYTES ? value : item,
+				"1 to 23 names of letters, digits, '-' or '_', "
 				"and commas between them");
 		*queue = (struct petal_pipeline_queue){
 			.slots = SLOTS,
@@ -177,7 +180,7 @@ static int read_follows(struct petal_settings *settings, const char *name,
 			const char *value, struct petal_pipeline_queue *queue)
 {
 	const struct cli_plan *plan = settings->self;
-	uint32_t number = petal_pipeline_queue(&plan->pipeline, value);
+	uint32_t number = petal_graph_queue(CLI_GRAPH(&plan->pipeline), value);
 
 	if (number == 0 || number > plan->pipeline.queue_count)
 		return petal_settings_complain(
@@ -191,8 +194,8 @@ static int read_queue(struct petal_settings *settings, const char *section,
 		      const char *name, const char *value)
 {
 	struct cli_plan *plan = settings->self;
-	uint32_t number = petal_pipeline_queue(&plan->pipeline,
-					       section + strlen("queue "));
+	uint32_t number = petal_graph_queue(CLI_GRAPH(&plan->pipeline),
+					    section + strlen("queue "));
 	struct petal_pipeline_queue *queue;
 	uint64_t slots;
 
@@ -213,12 +216,10 @@ static int read_queue(struct petal_settings *settings, const char *section,
 		return read_level(settings, value, &plan->levels[number - 1]);
 	if (strcmp(name, "key") == 0)
 		return petal_settings_text(settings, name, value,
-					   plan->keys[number - 1],
-					   CLI_PLAN_COMMAND_BYTES);
+					   plan->keys[number - 1], PATH_MAX);
 	if (strcmp(name, "signers") == 0)
 		return petal_settings_text(settings, name, value,
-					   plan->signers[number - 1],
-					   CLI_PLAN_COMMAND_BYTES);
+					   plan->signers[number - 1], PATH_MAX);
 	if (strcmp(name, "alarm_ready") == 0)
 		return petal_settings_number(settings, name, value, 1,
 					     PETAL_QUEUE_SLOTS_MAX - 1,
@@ -252,11 +253,11 @@ static int read_count(struct petal_settings *settings, const char *value,
 		most = least;
 	else if (n != 2)
 		most = 0;
-	if (most == 0 || most > CREW_MOST || least > most)
+	if (most == 0 || most > PETAL_SCALER_WORKERS_MAX || least > most)
 		return petal_settings_complain(
 			settings, "count", value,
 			"a number such as 2, or a range such as 1 to 8, up to "
-			"64");
+			"256");
 	worker->least = least;
 	worker->most = most;
 	return 1;
@@ -266,14 +267,14 @@ static int read_count(struct petal_settings *settings, const char *value,
 static struct petal_pipeline_worker *worker_of(struct cli_plan *plan,
 					       const char *name)
 {
-	struct petal_pipeline *pipeline = &plan->pipeline;
+	struct cli_pipeline *pipeline = &plan->pipeline;
 	struct petal_pipeline_worker *worker = pipeline->workers;
 
 	for (unsigned i = 0; i < pipeline->worker_count; i++, worker++) {
 		if (strcmp(worker->name, name) == 0)
 			return worker;
 	}
-	if (pipeline->worker_count == PETAL_PIPELINE_WORKERS_MAX)
+	if (pipeline->worker_count == CLI_PLAN_WORKERS_MAX)
 		return NULL;
 	*worker = (struct petal_pipeline_worker){
 		.least = 1,
@@ -284,6 +285,8 @@ static struct petal_pipeline_worker *worker_of(struct cli_plan *plan,
 		.silence_ns = PETAL_MS(SILENCE_MS),
 	};
 	strcpy(worker->name, name);
+	memset(&plan->workers[pipeline->worker_count], 0,
+	       sizeof(plan->workers[0]));
 	pipeline->worker_count++;
 	return worker;
 }
@@ -314,7 +317,7 @@ static int read_delivery(struct petal_settings *settings, const char *value,
 static int read_cpus(struct petal_settings *settings, const char *value,
 		     struct cli_plan_worker *program)
 {
-	char list[CLI_PLAN_COMMAND_BYTES] = "";
+	char list[CLI_PLAN_LINE_BYTES] = "";
 	char *rest = list, *item;
 
 	if (CPU_COUNT(&program->cpus) > 0)
@@ -372,7 +375,7 @@ static int read_worker(struct petal_settings *settings, const char *section,
 		return petal_settings_complain(
 			settings, "a section", section,
 			"[worker NAME], a name of letters, digits, '-' or '_', "
-			"16 at most");
+			"and at most 256 workers");
 	program = &plan->workers[worker - plan->pipeline.workers];
 	if (strcmp(name, "take") == 0)
 		return petal_settings_text(settings, name, value, program->take,
@@ -386,13 +389,16 @@ static int read_worker(struct petal_settings *settings, const char *section,
 					   sizeof(program->command));
 	if (strcmp(name, "object") == 0)
 		return petal_settings_text(settings, name, value,
-					   program->object,
-					   CLI_PLAN_COMMAND_BYTES);
+					   program->object, PATH_MAX);
 	if (strcmp(name, "kept") == 0)
 		return read_kept(settings, value, program);
 	if (strcmp(name, "lines") == 0)
 		return petal_settings_bool(settings, name, value,
 					   &program->lines);
+	if (strcmp(name, "cycle") == 0)
+		return petal_settings_bool(
+			settings, name, value,
+			&plan->pipeline.cycles[program - plan->workers]);
 	if (strcmp(name, "spared") == 0)
 		return petal_settings_bool(settings, name, value,
 					   &program->spared);
@@ -427,13 +433,13 @@ static int read_worker(struct petal_settings *settings, const char *section,
 		return read_ms(settings, name, value, 1, &worker->retry_ns);
 	if (strcmp(name, "sign") == 0)
 		return petal_settings_text(settings, name, value, program->sign,
-					   CLI_PLAN_COMMAND_BYTES);
+					   PATH_MAX);
 	if (strcmp(name, "tries") != 0)
 		return petal_settings_unknown(
 			settings, "a key of [worker]", name,
 			"take, put, command, object, kept, lines, count, tries, "
 			"timeout_ms, retry_ms, silence_ms, done_least, "
-			"delivery, cpus, accepts, by, sign or spared");
+			"delivery, cpus, accepts, by, cycle, sign or spared");
 	if (petal_settings_number(settings, name, value, 1, 1000, &tries) == 0)
 		return 0;
 	worker->tries = (unsigned)tries;
@@ -480,7 +486,7 @@ static int read_list(const struct cli_plan *plan, const char *text,
 		     uint32_t *ret_queues, uint32_t *ret_shares, unsigned most,
 		     unsigned *ret_count)
 {
-	char list[CLI_PLAN_COMMAND_BYTES];
+	char list[CLI_PLAN_LIST_BYTES];
 	char *rest = text[0] == '\0' ? NULL : list, *item;
 	unsigned shares = 0;
 
@@ -489,7 +495,8 @@ static int read_list(const struct cli_plan *plan, const char *text,
 		int cut = *ret_count == most
 				  ? -EINVAL
 				  : cut_share(item, &ret_shares[*ret_count]);
-		uint32_t queue = petal_pipeline_queue(&plan->pipeline, item);
+		uint32_t queue =
+			petal_graph_queue(CLI_GRAPH(&plan->pipeline), item);
 
 		if (cut < 0 || queue == 0 || queue > plan->pipeline.queue_count)
 			return -EINVAL;
@@ -600,13 +607,13 @@ static int resolve_program(const struct cli_plan *plan,
 static int name_stranger(const struct cli_plan *plan, const char *worker,
 			 const char *verb, const char *text, char *error)
 {
-	char list[CLI_PLAN_COMMAND_BYTES];
+	char list[CLI_PLAN_LIST_BYTES];
 	char *rest = text[0] == '\0' ? NULL : strcpy(list, text), *item;
 	uint32_t share;
 
 	while ((item = next_item(&rest)) != NULL) {
 		if (cut_share(item, &share) >= 0 && item[0] != '\0' &&
-		    petal_pipeline_queue(&plan->pipeline, item) == 0)
+		    petal_graph_queue(CLI_GRAPH(&plan->pipeline), item) == 0)
 			return snprintf(
 				error, PETAL_SETTINGS_ERROR_BYTES,
 				"%s: [worker %s] %s '%s', expected one of the queues %s",
@@ -653,7 +660,7 @@ static int resolve_worker(struct cli_plan *plan, unsigned i, char *error)
 /* A queue has the messages of the one that it follows, and so its key, too. */
 static int resolve_keys(struct cli_plan *plan, char *error)
 {
-	const struct petal_pipeline *pipeline = &plan->pipeline;
+	const struct cli_pipeline *pipeline = &plan->pipeline;
 
 	for (unsigned i = 0; i < pipeline->queue_count; i++) {
 		const struct petal_pipeline_queue *queue = &pipeline->queues[i];
@@ -694,7 +701,7 @@ static int resolve_keys(struct cli_plan *plan, char *error)
 /* All results of a worker without a key of its own would be refused. */
 static int check_signs(const struct cli_plan *plan, char *error)
 {
-	const struct petal_pipeline *pipeline = &plan->pipeline;
+	const struct cli_pipeline *pipeline = &plan->pipeline;
 
 	for (unsigned i = 0; i < pipeline->worker_count; i++) {
 		const struct petal_pipeline_worker *worker =
@@ -720,7 +727,7 @@ static int check_signs(const struct cli_plan *plan, char *error)
 /* A queue never shows more messages than it has slots. */
 static int check_alarms(const struct cli_plan *plan, char *error)
 {
-	const struct petal_pipeline *pipeline = &plan->pipeline;
+	const struct cli_pipeline *pipeline = &plan->pipeline;
 
 	for (unsigned i = 0; i < pipeline->queue_count; i++) {
 		if (plan->alarms[i].ready >= pipeline->queues[i].slots)
@@ -838,19 +845,19 @@ static int find_nodes(struct cli_plan *plan, char *error)
 int cli_plan_check(const struct cli_plan *plan,
 		   char ret_error[PETAL_SETTINGS_ERROR_BYTES])
 {
-	const struct petal_pipeline *pipeline = &plan->pipeline;
+	const struct cli_pipeline *pipeline = &plan->pipeline;
 	char words[PETAL_PIPELINE_ERROR_BYTES];
 	unsigned most = 0;
 
 	for (unsigned i = 0; i < pipeline->worker_count; i++)
 		most += pipeline->workers[i].leaves ? 0
 						    : pipeline->workers[i].most;
-	if (most > CREW_MOST)
+	if (most > CLI_PLAN_PROCESSES_MAX)
 		snprintf(ret_error, PETAL_SETTINGS_ERROR_BYTES,
 			 "%s: up to %u workers would run together, expected %u "
 			 "at most",
-			 plan->called, most, CREW_MOST);
-	else if (petal_pipeline_check(pipeline, words) < 0)
+			 plan->called, most, CLI_PLAN_PROCESSES_MAX);
+	else if (petal_graph_check(CLI_GRAPH(pipeline), words) < 0)
 		snprintf(ret_error, PETAL_SETTINGS_ERROR_BYTES, "%s: %s",
 			 plan->called, words);
 	else
@@ -869,14 +876,15 @@ static int load(const char *path, bool strict, struct cli_plan *ret_plan,
 					   .set = set };
 	int err;
 
-	*ret_plan = (struct cli_plan){ .called = path,
-				       .level = PETAL_LEVEL_COUNT,
-				       .memory_bytes = MEMORY_BYTES };
-	for (unsigned i = 0; i < PETAL_PIPELINE_QUEUES_MAX; i++)
+	memset(ret_plan, 0, offsetof(struct cli_plan, workers));
+	ret_plan->called = path;
+	ret_plan->level = PETAL_LEVEL_COUNT;
+	ret_plan->memory_bytes = MEMORY_BYTES;
+	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++)
 		ret_plan->levels[i] = PETAL_LEVEL_COUNT;
 	/* What changes while we read is found at the next look. */
 	stat(path, &ret_plan->file);
-	err = petal_settings_read(&settings);
+	err = petal_settings_read_long(&settings);
 	if (err == 0)
 		err = find_path(ret_plan, path);
 	if (err < 0)

@@ -5,10 +5,12 @@
 #include <limits.h>
 #include <sched.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <sys/stat.h>
 
 #include "actors/pipeline.h"
 #include "actors/port.h"
+#include "actors/worker/graph.h"
 #include "fabric/pipeline/filter.h"
 #include "fabric/ring.h"
 #include "fabric/settings.h"
@@ -34,12 +36,33 @@
  */
 
 #define CLI_PLAN_NODES_MAX 8u
-#define CLI_PLAN_COMMAND_BYTES 192u /* inih's lines are no longer */
+#define CLI_PLAN_QUEUES_MAX (PETAL_LOG_QUEUES_MAX - 1) /* besides "dead" */
+#define CLI_PLAN_WORKERS_MAX 256u                      /* sections */
+#define CLI_PLAN_PROCESSES_MAX 1024u /* of all workers together */
+#define CLI_PLAN_LIST_BYTES 256u /* the queues of a worker, with their shares */
+#define CLI_PLAN_LINE_BYTES (PETAL_SETTINGS_LINE_MAX + 1)
+
+/* A struct petal_pipeline with room for all queues of a ring, and for more workers. */
+struct cli_pipeline {
+	uint64_t within_ns;
+	struct petal_pipeline_queue queues[PETAL_LOG_QUEUES_MAX];
+	unsigned queue_count;
+	struct petal_pipeline_worker workers[CLI_PLAN_WORKERS_MAX];
+	bool cycles[CLI_PLAN_WORKERS_MAX]; /* the worker may close a cycle */
+	unsigned worker_count;
+};
+
+/* The first argument for the functions of actors/worker/graph.h. */
+#define CLI_GRAPH(pipeline)                                   \
+	(&(const struct petal_graph){                         \
+		(pipeline)->within_ns, (pipeline)->queues,    \
+		(pipeline)->queue_count, (pipeline)->workers, \
+		(pipeline)->worker_count, (pipeline)->cycles })
 
 struct cli_plan_worker {
-	char take[CLI_PLAN_COMMAND_BYTES]; /* names, and commas between them */
-	char put[CLI_PLAN_COMMAND_BYTES];
-	char command[CLI_PLAN_COMMAND_BYTES];
+	char take[CLI_PLAN_LIST_BYTES]; /* names, and commas between them */
+	char put[CLI_PLAN_LIST_BYTES];
+	char command[CLI_PLAN_LINE_BYTES];
 	char object[PATH_MAX]; /* in its place: see object.h; absolute */
 	char sign[PATH_MAX]; /* its key file as an originator, absolute; or "" */
 	enum cli_filter_kept kept;
@@ -66,24 +89,32 @@ struct cli_plan {
 	 * the plan goes on with the old ring; "" otherwise.
 	 */
 	char old_ring[32], new_ring[32];
-	char queues[CLI_PLAN_COMMAND_BYTES];
-	char nodes[CLI_PLAN_COMMAND_BYTES];
+	char queues[CLI_PLAN_LINE_BYTES];
+	char nodes[CLI_PLAN_LINE_BYTES];
 	enum petal_level level;
 	/* Of each queue; PETAL_LEVEL_COUNT: it has none of its own. */
-	enum petal_level levels[PETAL_PIPELINE_QUEUES_MAX];
+	enum petal_level levels[PETAL_LOG_QUEUES_MAX];
 	uint64_t memory_bytes;
-	struct petal_pipeline pipeline;
-	struct cli_plan_worker workers[PETAL_PIPELINE_WORKERS_MAX];
-	struct cli_plan_alarm alarms[PETAL_PIPELINE_QUEUES_MAX];
+	struct cli_pipeline pipeline;
+	struct cli_plan_alarm alarms[PETAL_LOG_QUEUES_MAX];
 	/* The key file of each queue, absolute; "": its messages are not sealed. */
-	char keys[PETAL_PIPELINE_QUEUES_MAX][PATH_MAX];
+	char keys[PETAL_LOG_QUEUES_MAX][PATH_MAX];
 	/* The file of signers of each queue, absolute; "": its messages are not signed. */
-	char signers[PETAL_PIPELINE_QUEUES_MAX][PATH_MAX];
+	char signers[PETAL_LOG_QUEUES_MAX][PATH_MAX];
 	/* Where the nodes are: those of the file, or what petals.h makes. */
 	char own[PATH_MAX]; /* that directory; empty: they are not our own */
 	char dirs[CLI_PLAN_NODES_MAX][PATH_MAX];
 	unsigned dir_count;
+	/* This array has megabytes, so nobody touches the entries behind worker_count. */
+	struct cli_plan_worker workers[CLI_PLAN_WORKERS_MAX];
 };
+
+/** cli_plan_bytes() - how many bytes at the start of a plan are in use, to copy or compare them */
+static inline size_t cli_plan_bytes(const struct cli_plan *plan)
+{
+	return offsetof(struct cli_plan, workers) +
+	       plan->pipeline.worker_count * sizeof(plan->workers[0]);
+}
 
 /** cli_plan_key() - the key file of a queue; NULL: its messages are not sealed */
 static inline const char *cli_plan_key(const struct cli_plan *plan,

@@ -17,8 +17,8 @@
 /* The queues of a file that has changed get the numbers that they have while it runs. */
 static bool has_same_queues(const struct cli_plan *plan, struct cli_plan *fresh)
 {
-	const struct petal_pipeline *pipeline = &plan->pipeline;
-	struct petal_queue_geometry queues[PETAL_PIPELINE_QUEUES_MAX + 1];
+	const struct cli_pipeline *pipeline = &plan->pipeline;
+	struct petal_queue_geometry queues[PETAL_LOG_QUEUES_MAX + 1];
 	unsigned count = pipeline->queue_count;
 
 	for (unsigned i = 0; i < count; i++) {
@@ -27,7 +27,7 @@ static bool has_same_queues(const struct cli_plan *plan, struct cli_plan *fresh)
 		queues[i].follows = pipeline->queues[i].follows;
 	}
 	/* Else it has a place among them. */
-	if (petal_pipeline_dead(pipeline) > count)
+	if (petal_graph_dead(CLI_GRAPH(pipeline)) > count)
 		strcpy(queues[count++].name, PETAL_PIPELINE_DEAD);
 	if (cli_plan_arrange(fresh, queues, count) != NULL)
 		return false;
@@ -45,8 +45,7 @@ static bool has_same_queues(const struct cli_plan *plan, struct cli_plan *fresh)
  * Where a worker of this name is; behind all others when there is none. A free place has
  * no name.
  */
-static unsigned place_of(const struct petal_pipeline *pipeline,
-			 const char *name)
+static unsigned place_of(const struct cli_pipeline *pipeline, const char *name)
 {
 	unsigned i = 0;
 
@@ -71,7 +70,7 @@ static void take_over(struct petal_pipeline_worker *worker,
 
 static int merge(struct cli_plan *plan, const struct cli_plan *fresh)
 {
-	struct petal_pipeline *pipeline = &plan->pipeline;
+	struct cli_pipeline *pipeline = &plan->pipeline;
 
 	memcpy(plan->alarms, fresh->alarms, sizeof(plan->alarms));
 	for (unsigned i = 0; i < pipeline->worker_count; i++) {
@@ -91,10 +90,11 @@ static int merge(struct cli_plan *plan, const struct cli_plan *fresh)
 		if (at < pipeline->worker_count)
 			continue;
 		at = place_of(pipeline, "");
-		if (at == PETAL_PIPELINE_WORKERS_MAX)
+		if (at == CLI_PLAN_WORKERS_MAX)
 			return -ENOSPC;
 		pipeline->worker_count += at == pipeline->worker_count;
 		pipeline->workers[at] = *worker;
+		pipeline->cycles[at] = fresh->pipeline.cycles[i];
 		plan->workers[at] = fresh->workers[i];
 	}
 	return 0;
@@ -106,7 +106,8 @@ static bool is_as_started(const struct cli_plan *plan, unsigned at,
 {
 	const size_t skip = offsetof(struct cli_plan_worker, command);
 
-	return memcmp(&plan->pipeline.workers[at], &fresh->pipeline.workers[i],
+	return plan->pipeline.cycles[at] == fresh->pipeline.cycles[i] &&
+	       memcmp(&plan->pipeline.workers[at], &fresh->pipeline.workers[i],
 		      sizeof(plan->pipeline.workers[at])) == 0 &&
 	       memcmp((const char *)&plan->workers[at] + skip,
 		      (const char *)&fresh->workers[i] + skip,
@@ -134,6 +135,7 @@ void cli_plan_free(struct cli_plan *plan, unsigned worker)
 {
 	plan->pipeline.workers[worker] =
 		(struct petal_pipeline_worker){ .leaves = true };
+	plan->pipeline.cycles[worker] = false;
 	/* What was refused for its sake may be followed now. */
 	plan->file = (struct stat){ 0 };
 }
@@ -168,7 +170,7 @@ int cli_plan_follow(struct cli_plan *plan,
 	plan->file = fresh.file;
 	if (err < 0)
 		return err;
-	merged = *plan;
+	memcpy(&merged, plan, cli_plan_bytes(plan));
 	if (!has_same_queues(&merged, &fresh) || merge(&merged, &fresh) < 0) {
 		snprintf(ret_error, PETAL_SETTINGS_ERROR_BYTES,
 			 "%s: while the pipeline runs, its queues cannot "
@@ -181,8 +183,8 @@ int cli_plan_follow(struct cli_plan *plan,
 	if (err < 0)
 		return err;
 	say_what_waits(&merged, &fresh);
-	if (memcmp(&merged, plan, sizeof(merged)) == 0)
+	if (memcmp(&merged, plan, cli_plan_bytes(plan)) == 0)
 		return 0;
-	*plan = merged;
+	memcpy(plan, &merged, cli_plan_bytes(&merged));
 	return 1;
 }

@@ -20,7 +20,7 @@
 
 /* Numbers of queues, by those that they had in the plan; 0: the ring has it not. */
 struct moves {
-	uint32_t to[PETAL_PIPELINE_QUEUES_MAX + 2];
+	uint32_t to[PETAL_LOG_QUEUES_MAX + 2];
 };
 
 static void move_all(const struct moves *moves, uint32_t *queues,
@@ -36,10 +36,11 @@ static void place_queues(const struct cli_plan *plan,
 			 unsigned count, struct cli_plan *to,
 			 struct moves *moves)
 {
-	const struct petal_pipeline *from = &plan->pipeline;
+	const struct cli_pipeline *from = &plan->pipeline;
 
 	for (unsigned i = 0; i < count; i++) {
-		uint32_t old = petal_pipeline_queue(from, queues[i].name);
+		uint32_t old =
+			petal_graph_queue(CLI_GRAPH(from), queues[i].name);
 		bool is_named = old != 0 && old <= from->queue_count;
 		struct petal_pipeline_queue *queue = &to->pipeline.queues[i];
 
@@ -80,17 +81,17 @@ const char *cli_plan_arrange(struct cli_plan *plan,
 			     unsigned count)
 {
 	static struct cli_plan to;
-	const struct petal_pipeline *from = &plan->pipeline;
-	uint32_t dead = petal_pipeline_dead(from);
+	const struct cli_pipeline *from = &plan->pipeline;
+	uint32_t dead = petal_graph_dead(CLI_GRAPH(from));
 	struct moves moves = { { 0 } };
 
 	/* Behind all others it has no place of its own. */
 	if (count > 0 &&
 	    strcmp(queues[count - 1].name, PETAL_PIPELINE_DEAD) == 0)
 		moves.to[dead] = count--;
-	if (count > PETAL_PIPELINE_QUEUES_MAX)
+	if (count > PETAL_LOG_QUEUES_MAX)
 		return PETAL_PIPELINE_DEAD;
-	to = *plan;
+	memcpy(&to, plan, offsetof(struct cli_plan, workers));
 	place_queues(plan, queues, count, &to, &moves);
 	for (uint32_t i = 1; i <= from->queue_count; i++) {
 		if (moves.to[i] == 0)
@@ -110,7 +111,7 @@ const char *cli_plan_arrange(struct cli_plan *plan,
 		move_all(&moves, worker->inputs, worker->input_count);
 		move_all(&moves, worker->outputs, worker->output_count);
 	}
-	*plan = to;
+	memcpy(plan, &to, offsetof(struct cli_plan, workers));
 	return NULL;
 }
 

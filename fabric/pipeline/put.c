@@ -363,7 +363,7 @@ static int put_all(struct put *put)
 
 static void count_dead(struct put *put, struct drops *drops)
 {
-	uint32_t dead = petal_pipeline_dead(&put->call.plan.pipeline);
+	uint32_t dead = petal_graph_dead(CLI_GRAPH(&put->call.plan.pipeline));
 	uint64_t end_ns = petal_clock_now_ns() + PETAL_MS(500);
 	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX];
 	struct petal_ring *ring = &put->sender.ring;
@@ -596,7 +596,7 @@ int cli_put(int argc, char **argv)
 
 	if (code >= 0)
 		return code;
-	if (call->queue == petal_pipeline_dead(&call->plan.pipeline)) {
+	if (call->queue == petal_graph_dead(CLI_GRAPH(&call->plan.pipeline))) {
 		fputs("petal put: queue is 'dead', expected one that workers "
 		      "take from\n",
 		      stderr);

@@ -28,6 +28,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -39,6 +40,7 @@
 #include "fabric/pipeline/board.h"
 #include "fabric/pipeline/chaos.h"
 #include "fabric/pipeline/crew.h"
+#include "fabric/pipeline/cycle.h"
 #include "fabric/pipeline/lookup.h"
 #include "fabric/pipeline/plan.h"
 #include "fabric/pipeline/remains.h"
@@ -62,7 +64,10 @@
 #define AWAY_NS PETAL_S(10)
 #define TELL_NS PETAL_S(60)  /* so often of the same trouble */
 #define LINGER_NS PETAL_S(1) /* what was put before a change is there by then */
-#define IDLE_LOOKS 4u        /* what is between two queues is there by then */
+#define FILES_EACH \
+	8u /* descriptors for a crew, and for each of its processes */
+#define FILES_BESIDE 128u
+#define IDLE_LOOKS 4u /* what is between two queues is there by then */
 
 struct run {
 	struct cli_plan plan;
@@ -84,7 +89,7 @@ struct run {
 	bool attached;
 	bool was_attached; /* ever */
 	bool is_made;      /* the ring, perhaps with its primary elsewhere */
-	struct cli_crew crews[PETAL_PIPELINE_WORKERS_MAX];
+	struct cli_crew crews[CLI_PLAN_WORKERS_MAX];
 	unsigned crew_count;
 	unsigned ended;    /* of their processes, when we last looked */
 	uint64_t begin_ns; /* the petalds answer, and can make a ring */
@@ -93,12 +98,14 @@ struct run {
 	uint64_t why_ns;   /* look then why there is no ring; 0: there is */
 	char why[CLI_WHY_BYTES]; /* as it was told; "": it was not */
 	unsigned idle;           /* looks that found nothing to do */
+	uint64_t done;           /* messages of all queues, at the last look */
+	struct cli_cycle cycle;
 	struct cli_chaos chaos;
 	struct petal_ring_depths depths; /* at the last look, as counts */
 	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX];
 	/* Of each worker, those at work on what no queue shows any more. */
-	unsigned unseen[PETAL_PIPELINE_WORKERS_MAX];
-	struct cli_alarm alarms[PETAL_PIPELINE_QUEUES_MAX];
+	unsigned unseen[CLI_PLAN_WORKERS_MAX];
+	struct cli_alarm alarms[PETAL_LOG_QUEUES_MAX];
 	uint64_t busy_ns[PETAL_LOG_QUEUES_MAX]; /* or may have been, the last time */
 	uint64_t told_ns;    /* of a petald that ends: not again before */
 	unsigned processes;  /* of all crews, at the last look */
@@ -132,7 +139,7 @@ static int fail(const char *format, ...)
  */
 static void expect_messages(struct run *run)
 {
-	const struct petal_pipeline *pipeline = &run->plan.pipeline;
+	const struct cli_pipeline *pipeline = &run->plan.pipeline;
 	uint64_t now_ns = petal_clock_now_ns();
 
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++)
@@ -168,7 +175,7 @@ node_queue(const struct petal_pipeline_queue *queue)
 
 /* The first queue of the file that the ring has not, or NULL. */
 static const struct petal_pipeline_queue *
-find_missing(const struct petal_pipeline *pipeline, const json_t *ring)
+find_missing(const struct cli_pipeline *pipeline, const json_t *ring)
 {
 	const json_t *queue;
 	size_t j;
@@ -246,9 +253,9 @@ static int add_queues(const struct run *run)
 /* It may be too early, or somebody else's turn: then a later look finds it. */
 static int make_ring(struct run *run)
 {
-	const struct petal_pipeline *pipeline = &run->plan.pipeline;
-	struct petal_node_queue queues[PETAL_PIPELINE_QUEUES_MAX + 1];
-	uint32_t dead = petal_pipeline_dead(pipeline) - 1;
+	const struct cli_pipeline *pipeline = &run->plan.pipeline;
+	struct petal_node_queue queues[PETAL_LOG_QUEUES_MAX + 1];
+	uint32_t dead = petal_graph_dead(CLI_GRAPH(pipeline)) - 1;
 	struct petal_node node;
 	int err = attach_any(run, &node);
 
@@ -291,6 +298,7 @@ static void detach(struct run *run)
 	petal_node_detach(&run->node);
 	run->attached = false;
 	run->idle = 0;
+	run->cycle.moved_ns = 0;
 }
 
 /* The program may come later, so this is no error. */
@@ -384,7 +392,7 @@ static int attach(struct run *run)
 			    petal_strerror(err));
 	run->attached = run->is_made = true;
 	/* Its queues may count anew. */
-	for (unsigned i = 0; i < PETAL_PIPELINE_QUEUES_MAX; i++)
+	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++)
 		run->alarms[i].age = (struct petal_age){ 0 };
 	expect_messages(run);
 	if (!run->was_attached && greet(run) < 0)
@@ -433,11 +441,26 @@ static void end_remains(struct run *run)
 
 /* The crews. */
 
+/* Programs inherit the limit, and some fail with a high one. So it rises only as far as needed. */
+static void allow_files(const struct cli_pipeline *pipeline)
+{
+	rlim_t wanted = FILES_BESIDE;
+	struct rlimit limit;
+
+	for (unsigned i = 0; i < pipeline->worker_count; i++)
+		wanted += (rlim_t)FILES_EACH * (1 + pipeline->workers[i].most);
+	if (getrlimit(RLIMIT_NOFILE, &limit) < 0 || limit.rlim_cur >= wanted)
+		return;
+	limit.rlim_cur = wanted < limit.rlim_max ? wanted : limit.rlim_max;
+	setrlimit(RLIMIT_NOFILE, &limit);
+}
+
 /* Of the workers that have none yet. */
 static int open_crews(struct run *run)
 {
 	int err = 0;
 
+	allow_files(&run->plan.pipeline);
 	run->crew_count = run->plan.pipeline.worker_count;
 	for (unsigned i = 0; err == 0 && i < run->crew_count; i++) {
 		struct petal_pipeline_worker *worker =
@@ -536,7 +559,7 @@ static bool is_needed(const struct run *run,
 
 		if ((now_ns < run->settled_ns ||
 		     now_ns < run->busy_ns[queue - 1] + LINGER_NS) &&
-		    !petal_pipeline_stays(&run->plan.pipeline, queue))
+		    !petal_graph_stays(CLI_GRAPH(&run->plan.pipeline), queue))
 			return true;
 	}
 	return false;
@@ -633,15 +656,20 @@ static uint64_t waiting(const struct petal_queue_counts *counts)
 
 static void look_at_queues(struct run *run, uint64_t now_ns)
 {
-	uint64_t leased = 0;
+	uint64_t leased = 0, done = 0;
 
 	/* Of one that was lost we know what we knew. */
 	petal_ring_depths(&run->ring, &run->depths, run->counts);
-	for (unsigned i = 0; i <= run->plan.pipeline.queue_count; i++) {
+	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
 		if (waiting(&run->counts[i]) > 0)
 			run->busy_ns[i] = now_ns;
 		leased += run->counts[i].leased;
+		done += run->counts[i].done;
 	}
+	/* A look is no snapshot, so it can miss a message that goes round a cycle. */
+	if (done != run->done)
+		run->idle = 0;
+	run->done = done;
 	/* After the queues: who was done before has put what came of it. */
 	for (unsigned i = 0; i < run->crew_count; i++) {
 		run->unseen[i] = run->plan.workers[i].once
@@ -667,6 +695,51 @@ static void look_at_alarms(struct run *run, uint64_t now_ns)
 					  : "is below its alarm limits again",
 			     alarm->ready, (double)alarm->age_ns / 1e9);
 	}
+}
+
+/* Returns -1 if petal run --until-done would wait for ever. */
+static int look_at_cycle(struct run *run, uint64_t now_ns)
+{
+	const struct cli_pipeline *pipeline = &run->plan.pipeline;
+	uint64_t data_bytes = run->ring.log.geometry.data_bytes;
+	struct cli_cycle_sample sample = {
+		.done = run->done,
+		.is_full = run->depths.used_bytes > data_bytes / 8 * 3,
+	};
+	const struct petal_pipeline_worker *closer = NULL;
+	enum cli_cycle_news news;
+
+	for (unsigned i = 0; i < pipeline->worker_count; i++) {
+		const struct petal_pipeline_worker *worker =
+			&pipeline->workers[i];
+		struct petal_queue_counts counts = counts_of(run, worker);
+		uint64_t takes_ns =
+			worker->tries * (worker->timeout_ns + worker->retry_ns);
+
+		sample.ready += counts.ready;
+		sample.leased += counts.leased + run->unseen[i];
+		if (takes_ns > sample.longest_ns)
+			sample.longest_ns = takes_ns;
+		if (pipeline->cycles[i])
+			closer = worker;
+	}
+	news = closer == NULL ? CLI_CYCLE_NOTHING
+			      : cli_cycle_look(&run->cycle, now_ns, &sample);
+	if (news == CLI_CYCLE_MOVES)
+		fail("the cycle of worker '%s' moves again", closer->name);
+	else if (news == CLI_CYCLE_STANDS && sample.is_full)
+		fail("the cycle of worker '%s' stands still, because its ring "
+		     "is full: remove messages by petal take, or enlarge the "
+		     "ring by petal ring resize %s",
+		     closer->name, run->plan.ring);
+	else if (news == CLI_CYCLE_STANDS)
+		fail("the cycle of worker '%s' stands still: petal status %s "
+		     "shows whether a journal is full, or a node is away",
+		     closer->name, PETAL_QUOTED(run->plan.path));
+	else if (news == CLI_CYCLE_HOPELESS && run->until_done)
+		return fail(
+			"gives up, because the ring stays full; its messages are kept");
+	return 0;
 }
 
 /* Nothing waits for this worker, and nothing is on its way to it. */
@@ -704,8 +777,8 @@ static bool is_any_parked(const struct run *run)
 
 static void show(const struct run *run)
 {
-	const struct petal_pipeline *pipeline = &run->plan.pipeline;
-	unsigned dead = petal_pipeline_dead(pipeline) - 1;
+	const struct cli_pipeline *pipeline = &run->plan.pipeline;
+	unsigned dead = petal_graph_dead(CLI_GRAPH(pipeline)) - 1;
 
 	if (!isatty(STDERR_FILENO))
 		return;
@@ -856,6 +929,8 @@ static int turn(struct run *run)
 		       run->crews, run->crew_count);
 	look_at_queues(run, now_ns);
 	look_at_alarms(run, now_ns);
+	if (look_at_cycle(run, now_ns) < 0)
+		return -1;
 	show(run);
 	err = fit_crews(run, now_ns);
 	look_at_places(run, now_ns);
@@ -881,7 +956,8 @@ static void say_refused(const struct run *run)
 static int work(struct run *run)
 {
 	const struct petal_queue_counts *dead =
-		&run->counts[petal_pipeline_dead(&run->plan.pipeline) - 1];
+		&run->counts[petal_graph_dead(CLI_GRAPH(&run->plan.pipeline)) -
+			     1];
 	int err = open_crews(run);
 	bool is_parked;
 

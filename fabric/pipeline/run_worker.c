@@ -22,6 +22,7 @@
 #include "actors/worker.h"
 #include "fabric/pipeline/board.h"
 #include "fabric/pipeline/crew.h"
+#include "fabric/pipeline/cycle.h"
 #include "fabric/pipeline/filter.h"
 #include "fabric/pipeline/object.h"
 #include "fabric/pipeline/plan.h"
@@ -42,8 +43,10 @@
 #define FORWARD_LEAST_NS PETAL_S(1)
 /* Who has a message may be killed, or stopped, for other reasons than that. */
 #define VAIN_TIMES 4u
-#define OBJECT_NS PETAL_S(4) /* it may just be built anew */
-#define BATCH 32u            /* of a program that stays */
+#define OBJECT_NS PETAL_S(4)   /* it may just be built anew */
+#define PAUSE_NS PETAL_MS(100) /* between two looks at a full ring */
+#define PUT_BYTES 256u /* the most that a message needs beside its bytes */
+#define BATCH 32u      /* of a program that stays */
 #define BATCH_NS PETAL_MS(5) /* so long their acknowledgement may wait */
 #define BATCH_BYTES (UINT32_C(1) << 20)
 #define SCHEMA_SHOWN 32   /* bytes of one that is refused */
@@ -53,6 +56,7 @@ struct hand {
 	struct petal_ring ring; /* first: who has it has the hand, too */
 	struct cli_board board;
 	struct cli_plan plan;
+	const char *section; /* the name of the worker */
 	const struct petal_pipeline_worker *worker;
 	const struct cli_plan_worker *program;
 	struct petal_node node;
@@ -69,6 +73,8 @@ struct hand {
 	const struct petal_message *taken; /* as it is in the queue */
 	struct petal_message message;      /* the same, unsealed */
 	uint64_t forward_ns; /* how long its outcome may wait for room */
+	/* In a cycle: the bytes that it may put before it looks at the ring's memory again. */
+	int64_t credit;
 };
 
 static petal_flag stop;
@@ -139,7 +145,7 @@ static int put_all(struct hand *hand, struct petal_outputs *outputs)
 static void let_expire(const struct hand *hand, struct petal_outputs *outputs,
 		       unsigned first)
 {
-	const struct petal_pipeline *pipeline = &hand->plan.pipeline;
+	const struct cli_pipeline *pipeline = &hand->plan.pipeline;
 
 	for (unsigned i = first; i < outputs->count; i++) {
 		struct petal_output *output = &outputs->list[i];
@@ -150,7 +156,7 @@ static void let_expire(const struct hand *hand, struct petal_outputs *outputs,
 			output->expires_ns =
 				pipeline->queues[output->queue - 1].expires_ns;
 		output->outlives |=
-			!petal_pipeline_stays(pipeline, output->queue);
+			!petal_graph_stays(CLI_GRAPH(pipeline), output->queue);
 	}
 }
 
@@ -220,9 +226,9 @@ static int give_up(struct hand *hand, const char *reason,
 		" tries: %s\n",
 		hand->worker->name, hand->name, message->redelivered + 1,
 		reason);
-	return petal_deadletter_put(outputs,
-				    petal_pipeline_dead(&hand->plan.pipeline),
-				    message, petal_clock_realtime_ns(), reason);
+	return petal_deadletter_put(
+		outputs, petal_graph_dead(CLI_GRAPH(&hand->plan.pipeline)),
+		message, petal_clock_realtime_ns(), reason);
 }
 
 /* What stands there may be anything, and is for a terminal. */
@@ -249,9 +255,9 @@ static int refuse(struct hand *hand, const struct petal_message *message,
 static int hand_on(struct hand *hand, const struct petal_message *message,
 		   struct petal_outputs *outputs)
 {
-	uint32_t queue = petal_pipeline_route(&hand->plan.pipeline,
-					      hand->worker, message->bytes,
-					      message->length, message->key);
+	uint32_t queue = petal_graph_route(CLI_GRAPH(&hand->plan.pipeline),
+					   hand->worker, message->bytes,
+					   message->length, message->key);
 	int err;
 
 	if (queue == 0)
@@ -367,7 +373,8 @@ static bool is_for_others(const struct hand *hand,
 			  const struct petal_message *message)
 {
 	return hand->worker->leaves && !hand->program->once &&
-	       petal_pipeline_stays(&hand->plan.pipeline, message->queue);
+	       petal_graph_stays(CLI_GRAPH(&hand->plan.pipeline),
+				 message->queue);
 }
 
 /*
@@ -433,7 +440,7 @@ static int handle(struct hand *hand, struct petal_message *message,
 	if (message->ends.last[0].kind == PETAL_END_DIED &&
 	    hand->program->command[0] != '\0')
 		cli_remains_end(CLI_REMAINS_DEAD, 0);
-	cli_board_read(&hand->board, &hand->plan);
+	cli_board_read(&hand->board, hand->section, &hand->plan);
 	err = cli_secrets_unseal(&hand->secrets, message);
 	if (err < 0)
 		return refuse_sealed(hand, err, outputs);
@@ -506,6 +513,8 @@ static int behave(void *state, const struct petal_message *message,
 	outputs->bytes_limit += hand->seals_bytes;
 	if (err == 0)
 		err = finish(hand, outputs, mark);
+	for (unsigned i = mark.count; i < outputs->count; i++)
+		hand->credit -= (int64_t)outputs->list[i].length + PUT_BYTES;
 	if (err < 0)
 		cli_secrets_forget(&hand->secrets, message);
 	cli_pulse_end(&hand->pulse, err == 0);
@@ -550,18 +559,40 @@ static unsigned place_of(const struct hand *hand)
 	return (unsigned)(hand->worker - hand->plan.pipeline.workers);
 }
 
-/* Until it takes the next one, it works on what no queue shows any more. */
-static int take_once(void *self, uint32_t queue, uint64_t deadline_ns,
-		     struct petal_message *ret_message)
+/* Whether a worker that closes a cycle must leave its messages in their queues: see cycle.h. */
+static bool pauses(struct hand *hand)
 {
-	const struct hand *hand = self;
-	unsigned place = place_of(hand);
+	uint64_t data_bytes = hand->ring.log.geometry.data_bytes;
+	struct petal_ring_depths depths;
+
+	if (!hand->plan.pipeline.cycles[place_of(hand)] || hand->credit > 0 ||
+	    petal_ring_look(&hand->ring) < 0 ||
+	    petal_ring_depths(&hand->ring, &depths, NULL) < 0)
+		return false;
+	if (cli_cycle_pauses(depths.used_bytes, data_bytes))
+		return true;
+	hand->credit = (int64_t)(data_bytes / 16 / hand->worker->most);
+	return false;
+}
+
+/* At most once: until it takes the next message, it works on what no queue shows any more. */
+static int take(void *self, uint32_t queue, uint64_t deadline_ns,
+		struct petal_message *ret_message)
+{
+	const struct timespec pause = petal_clock_timespec(PAUSE_NS);
+	struct hand *hand = self;
 	int err;
 
-	cli_board_say_busy(&hand->board, place, false);
+	if (hand->program->once)
+		cli_board_say_busy(&hand->board, place_of(hand), false);
+	if (pauses(hand)) {
+		if (deadline_ns != 0)
+			nanosleep(&pause, NULL);
+		return 1;
+	}
 	err = petal_ring_port.take(self, queue, deadline_ns, ret_message);
-	if (err == 0)
-		cli_board_say_busy(&hand->board, place, true);
+	if (err == 0 && hand->program->once)
+		cli_board_say_busy(&hand->board, place_of(hand), true);
 	return err;
 }
 
@@ -695,6 +726,7 @@ static int run(struct hand *hand)
 	};
 	int err = find(hand);
 
+	port.take = take;
 	for (unsigned i = 1; i < hand->worker->input_count; i++)
 		options.others[i - 1] = hand->worker->inputs[i];
 	for (unsigned i = 0; i < hand->worker->input_count; i++)
@@ -720,7 +752,6 @@ static int run(struct hand *hand)
 				   PARTS_BYTES + hand->seals_bytes;
 	options.memory_bytes = options.output_bytes_max + BATCH_BYTES;
 	if (options.once) {
-		port.take = take_once;
 		options.memory_bytes += options.output_bytes_max;
 	}
 	options.memory = malloc(options.memory_bytes);
@@ -774,7 +805,7 @@ int cli_run_worker(int argc, char **argv)
 	if (err == 0)
 		err = cli_board_attach(CLI_BOARD_FD, &hand.board);
 	if (err == 0)
-		cli_board_read(&hand.board, &hand.plan);
+		cli_board_read(&hand.board, argv[2], &hand.plan);
 	if (err == 0)
 		err = attach_seen(&hand);
 	if (err < 0) {
@@ -796,6 +827,7 @@ int cli_run_worker(int argc, char **argv)
 		strcpy(dir, hand.plan.path);
 		if (chdir(dirname(dir)) < 0)
 			return complain(&hand, hand.plan.path, -errno);
+		hand.section = argv[2];
 		hand.program = &hand.plan.workers[i];
 		if (CPU_COUNT(&hand.program->cpus) > 0 &&
 		    sched_setaffinity(0, sizeof(hand.program->cpus),

@@ -167,7 +167,7 @@ int cli_secrets_open(const struct cli_plan *plan, const struct petal_ring *ring,
 static struct petal_secret *secret_of(const struct cli_secrets *secrets,
 				      uint32_t queue)
 {
-	return queue > 0 && queue <= PETAL_PIPELINE_QUEUES_MAX
+	return queue > 0 && queue <= PETAL_LOG_QUEUES_MAX
 		       ? secrets->of[queue - 1]
 		       : NULL;
 }
@@ -192,7 +192,7 @@ int cli_secrets_identify(struct cli_secrets *secrets, const char *sign)
 
 	if (sign == NULL || sign[0] == '\0')
 		return 0;
-	for (unsigned i = 0; err == 0 && i < PETAL_PIPELINE_QUEUES_MAX; i++) {
+	for (unsigned i = 0; err == 0 && i < PETAL_LOG_QUEUES_MAX; i++) {
 		if (secrets->is_signed[i])
 			err = petal_secret_identify(secrets->of[i], sign);
 	}
@@ -321,7 +321,7 @@ uint32_t cli_secrets_seals_bytes(const struct cli_secrets *secrets)
 
 void cli_secrets_close(struct cli_secrets *secrets)
 {
-	for (unsigned i = 0; i < PETAL_PIPELINE_QUEUES_MAX; i++)
+	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++)
 		petal_secret_free(secrets->of[i]);
 	if (secrets->room != NULL)
 		sodium_memzero(secrets->room, secrets->room_bytes);

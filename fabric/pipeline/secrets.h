@@ -17,9 +17,8 @@
 	6 /* of each worker, when it begins: a struct petal_secret_seen */
 
 struct cli_secrets {
-	struct petal_secret
-		*of[PETAL_PIPELINE_QUEUES_MAX]; /* NULL: it has no key */
-	bool is_signed[PETAL_PIPELINE_QUEUES_MAX];
+	struct petal_secret *of[PETAL_LOG_QUEUES_MAX]; /* NULL: it has no key */
+	bool is_signed[PETAL_LOG_QUEUES_MAX];
 	struct petal_secret_origin
 		origin; /* of the message that was unsealed last */
 	uint8_t *room; /* for one message, sealed or not; NULL: no queue has a key */

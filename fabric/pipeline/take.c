@@ -66,7 +66,7 @@ static const char *end_text(const struct petal_end *end)
 	}
 }
 
-/* What became of the tries before the last, the oldest first. */
+/* Prints how the tries before the last one ended, the oldest first. */
 static void print_ends(const struct petal_ends *ends)
 {
 	const char *before = "; before that: ";
@@ -126,7 +126,7 @@ static int take_some(struct cli_call *call, struct petal_ring *ring,
 		     uint64_t wait_ns, struct petal_message *messages,
 		     unsigned *ret_count)
 {
-	/* What goes back has to fit into one record. */
+	/* A letter that goes back has to fit into one record. */
 	uint64_t most = call->back                      ? 1
 			: call->count < PETAL_BATCH_MAX ? call->count
 							: PETAL_BATCH_MAX;
@@ -221,8 +221,8 @@ static int settle(struct cli_call *call, struct petal_ring *ring,
 }
 
 /*
- * The primary was lost before it answered. What was acknowledged does not come again, and so it
- * counts. What was not comes again, and is shown again.
+ * The primary was lost before it answered. Acknowledged messages do not come again, so they count.
+ * The others come again, and are shown again.
  */
 static int count_unsure(struct cli_call *call, struct petal_ring *ring)
 {
@@ -259,9 +259,9 @@ static int give_up(struct cli_call *call, struct petal_ring *ring,
 	if (memory == NULL)
 		return -ENOMEM;
 	petal_outputs_init(&outputs, memory, bytes);
-	err = petal_deadletter_put(&outputs,
-				   petal_pipeline_dead(&call->plan.pipeline),
-				   message, petal_clock_realtime_ns(), reason);
+	err = petal_deadletter_put(
+		&outputs, petal_graph_dead(CLI_GRAPH(&call->plan.pipeline)),
+		message, petal_clock_realtime_ns(), reason);
 	if (err == 0)
 		err = settle(call, ring, message, 1, outputs.list, 1);
 	free(memory);
@@ -295,10 +295,11 @@ static uint32_t queue_again(const struct cli_call *call, uint32_t queue)
 {
 	return cli_plan_key(&call->plan, queue) != NULL
 		       ? queue
-		       : petal_pipeline_again(&call->plan.pipeline, queue);
+		       : petal_graph_again(CLI_GRAPH(&call->plan.pipeline),
+					   queue);
 }
 
-/* What cannot be shown is not taken. */
+/* A message that cannot be shown is not removed. */
 static int handle(struct cli_call *call, struct petal_ring *ring,
 		  struct petal_message *messages, unsigned count)
 {
@@ -433,7 +434,7 @@ static int take_withheld(struct cli_call *call, struct petal_ring *ring,
 	return err;
 }
 
-/* What was only looked at goes back when the ring is closed. */
+/* Messages that were only shown go back when the ring is closed. */
 static int take_all(struct cli_call *call, struct petal_ring *ring)
 {
 	struct petal_message messages[PETAL_BATCH_MAX];
@@ -563,7 +564,8 @@ int cli_take(int argc, char **argv)
 	}
 	if (call.count == 0)
 		call.count = call.whole ? 1 : UINT64_MAX;
-	call.is_dead = call.queue == petal_pipeline_dead(&call.plan.pipeline);
+	call.is_dead = call.queue ==
+		       petal_graph_dead(CLI_GRAPH(&call.plan.pipeline));
 	if ((call.back || call.remove) &&
 	    (!call.is_dead || call.back == call.remove)) {
 		fputs("petal take: --back and --remove are for queue 'dead', "

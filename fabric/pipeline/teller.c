@@ -106,7 +106,7 @@ static void describe(struct cli_teller *teller, uint32_t wait, char *text)
 				      "messages, or are done with them",
 	};
 	uint32_t jam = petal_load(&teller->jam_queue, PETAL_RELAXED);
-	const struct petal_pipeline *pipeline = &teller->plan->pipeline;
+	const struct cli_pipeline *pipeline = &teller->plan->pipeline;
 	char cause[CLI_WHY_BYTES];
 
 	cli_teller_cause(teller, cause);

@@ -70,22 +70,16 @@ refused 1 "a ring of this name exists already" create pairs --size 1M
 refused 1 "there is no ring 'pears'; did you mean 'pairs'?" delete pears --yes
 ring 1 delete pairs --yes || complain "not deleted: $(cat "$sandbox/said")"
 
-# A pipeline has at most seven queues, so a ring with more of them gets no file.
+# A ring with all its queues has a pipeline file, too.
 queues=()
-for n in {1..8}; do
-	queues+=(--queue "q$n")
+for n in {1..23}; do
+	queues+=(--queue "queue-number-$n")
 done
-ring 1 create eight --size 256K "${queues[@]}" || complain "not made: $(cat "$sandbox/said")"
-grep -q "no pipeline file for ring 'eight', because .* at most 7 queues" "$sandbox/said" ||
-	complain "it does not say why there is no pipeline: $(cat "$sandbox/said")"
-! grep -qF '[pipeline]' "$sandbox/said" || complain 'it prints a pipeline that nothing accepts'
-ring 1 delete eight --yes || complain "not deleted: $(cat "$sandbox/said")"
-ring 1 create seven --size 256K "${queues[@]:0:14}" ||
-	complain "not made: $(cat "$sandbox/said")"
-sed -n '/^\[pipeline\]/,$p' "$sandbox/said" >"$sandbox/seven.pipeline"
-(inside timeout "$LIMIT_S" "$petal" put "$sandbox/seven.pipeline" q7) \
+ring 1 create wide --size 256K "${queues[@]}" || complain "not made: $(cat "$sandbox/said")"
+sed -n '/^\[pipeline\]/,$p' "$sandbox/said" >"$sandbox/wide.pipeline"
+(inside timeout "$LIMIT_S" "$petal" put "$sandbox/wide.pipeline" queue-number-23) \
 	<<<one 2>"$sandbox/errors" || complain 'cannot put'
-ring 1 delete seven --yes || complain "not deleted: $(cat "$sandbox/said")"
+ring 1 delete wide --yes || complain "not deleted: $(cat "$sandbox/said")"
 
 # Mistakes.
 refused 1 "there is no command 'crate'; did you mean 'create'?" crate jobs

@@ -5,6 +5,7 @@
  */
 #include "tests/check.h"
 
+#include "fabric/pipeline/cycle.h"
 #include "fabric/pipeline/plan.h"
 
 #define BEGIN "[pipeline]\nqueues = clicks, mails, bills\nnodes = /n\n"
@@ -74,16 +75,17 @@ static void arrange__gives_the_numbers_of_the_ring(void **state)
 		{ .name = "mails" }, { .name = "clicks" }, { .name = "dead" },
 		{ .name = "bills" }, { .name = "others" },
 	};
-	const struct petal_pipeline *pipeline = &plan.pipeline;
+	const struct cli_pipeline *pipeline = &plan.pipeline;
 
 	(void)state;
 	assert_ok(load(BEGIN "[queue bills]\nalarm_ready = 7\n" END
 			     "put = bills\n"));
 	for (unsigned twice = 0; twice < 2; twice++) {
 		assert_null(cli_plan_arrange(&plan, ring, 5));
-		assert_int_equal(petal_pipeline_queue(pipeline, "mails"), 1);
+		assert_int_equal(
+			petal_graph_queue(CLI_GRAPH(pipeline), "mails"), 1);
 		assert_int_equal(pipeline->workers[0].inputs[0], 2);
-		assert_int_equal(petal_pipeline_dead(pipeline), 3);
+		assert_int_equal(petal_graph_dead(CLI_GRAPH(pipeline)), 3);
 		assert_int_equal(pipeline->workers[0].outputs[0], 4);
 		assert_int_equal(plan.alarms[3].ready, 7);
 		assert_ok(cli_plan_check(&plan, error));
@@ -93,13 +95,15 @@ static void arrange__gives_the_numbers_of_the_ring(void **state)
 	assert_int_equal(pipeline->workers[0].outputs[0], 4);
 	assert_ok(load(BEGIN END));
 	assert_string_equal(cli_plan_arrange(&plan, ring, 2), "bills");
-	assert_int_equal(petal_pipeline_dead(pipeline), 4);
+	assert_int_equal(petal_graph_dead(CLI_GRAPH(pipeline)), 4);
 }
 
 static enum petal_level level(const char *a, const char *b)
 {
-	const uint32_t queues[] = { petal_pipeline_queue(&plan.pipeline, a),
-				    petal_pipeline_queue(&plan.pipeline, b) };
+	const uint32_t queues[] = {
+		petal_graph_queue(CLI_GRAPH(&plan.pipeline), a),
+		petal_graph_queue(CLI_GRAPH(&plan.pipeline), b)
+	};
 
 	return cli_plan_level(&plan, queues, 2);
 }
@@ -262,10 +266,153 @@ static void load__ends_although_the_text_does_not(void **state)
 	}
 }
 
+static char long_text[1 << 16];
+
+#define ADD(...)                                \
+	snprintf(long_text + strlen(long_text), \
+		 sizeof(long_text) - strlen(long_text), __VA_ARGS__)
+
+/* Each worker leads from one queue to the next, so there are more than 11^22 paths. */
+static int load_wide(unsigned queues, unsigned workers, const char *more)
+{
+	long_text[0] = '\0';
+	ADD("[pipeline]\n%s\nqueues = a-queue-with-a-long-name-0", more);
+	for (unsigned i = 1; i < queues; i++)
+		ADD(", a-queue-with-a-long-name-%u", i);
+	for (unsigned i = 0; i < workers; i++)
+		ADD("\n[worker w%u]\ncommand = cat\ntake = "
+		    "a-queue-with-a-long-name-%u\nput = "
+		    "a-queue-with-a-long-name-%u",
+		    i, i % (queues - 1), i % (queues - 1) + 1);
+	return load(long_text);
+}
+
+static void load__takes_23_queues_and_256_workers(void **state)
+{
+	(void)state;
+	assert_ok(load_wide(23, 256, ""));
+	assert_int_equal(plan.pipeline.workers[255].outputs[0], 255 % 22 + 2);
+	assert_int_equal(petal_graph_dead(CLI_GRAPH(&plan.pipeline)), 24);
+	/* A worker may take 55 s. */
+	assert_ok(load_wide(23, 256, "within_ms = 1210000"));
+	assert_outcome(load_wide(23, 256, "within_ms = 1209999"), -EINVAL);
+	assert_non_null(strstr(error, "may take 1210000 ms"));
+	assert_outcome(load_wide(24, 1, ""), -EINVAL);
+	assert_non_null(strstr(error, "expected 1 to 23 names"));
+	assert_outcome(load_wide(23, 257, ""), -EINVAL);
+	assert_non_null(strstr(error, "at most 256 workers"));
+	assert_ok(load(BEGIN END "count = 256\n"));
+	assert_outcome(load(BEGIN END "count = 257\n"), -EINVAL);
+}
+
+/* The search has been at 'b' before, by a shorter path. */
+static void within__counts_the_longest_path(void **state)
+{
+	(void)state;
+	assert_outcome(
+		load("[pipeline]\nqueues = b, a, c\nwithin_ms = 109999\n"
+		     "[worker v]\ntake = b\nput = c\ncommand = cat\n[worker "
+		     "w]\ntake = a\nput = b\ncommand = cat\n"),
+		-EINVAL);
+	assert_non_null(strstr(error, "a > w > b > v > c may take 110000 ms"));
+}
+
+static void load__takes_long_lines(void **state)
+{
+	const unsigned most = PETAL_SETTINGS_LINE_MAX - strlen("command = ");
+	const unsigned lengths[] = { 186, 187, 188, 189, 190, 191, most };
+
+	(void)state;
+	for (unsigned i = 0; i < sizeof(lengths) / sizeof(lengths[0]); i++) {
+		long_text[0] = '\0';
+		ADD(BEGIN
+		    "#%0300d\n[worker w]\ncommand = %0*d ; b\ntake =%300s\r\n",
+		    0, (int)lengths[i] - 4, 7, "mails");
+		assert_ok(load(long_text));
+		assert_int_equal(strlen(plan.workers[0].command), lengths[i]);
+		assert_string_equal(plan.workers[0].command + lengths[i] - 5,
+				    "7 ; b");
+		assert_string_equal(plan.workers[0].take, "mails");
+	}
+	long_text[0] = '\0';
+	ADD(BEGIN "[worker w]\ncommand = %0*d\n", (int)most + 1, 0);
+	assert_outcome(load(long_text), -EINVAL);
+	assert_non_null(strstr(error, "line 5 is longer than 4000"));
+}
+
+static void times__last_up_to_14_days(void **state)
+{
+	(void)state;
+	assert_ok(load(BEGIN "[queue clicks]\nlease_ms = 1209600000\n" END
+			     "timeout_ms = 1209599999\n"));
+	assert_true(plan.pipeline.queues[0].lease_ns == PETAL_S(1209600));
+	assert_outcome(load(BEGIN "[queue clicks]\nlease_ms = 1209600001\n"),
+		       -EINVAL);
+}
+
+#define ROUND \
+	END "put = mails\n[worker back]\ntake = mails\nput = clicks\ncommand = cat\n"
+
+static void cycle__needs_a_worker_that_says_so(void **state)
+{
+	(void)state;
+	assert_outcome(load(BEGIN ROUND), -EINVAL);
+	assert_non_null(strstr(error, "expected 'cycle = yes'"));
+	assert_ok(load(BEGIN ROUND "cycle = yes\n"));
+	assert_outcome(
+		load(BEGIN ROUND
+		     "cycle = yes\n[worker other]\ntake = bills\nput = bills\ncommand = cat\n"),
+		-EINVAL);
+	assert_non_null(strstr(error, "bills > other > bills is a cycle"));
+	assert_outcome(load(BEGIN "within_ms = 999999\n" ROUND "cycle = yes\n"),
+		       -EINVAL);
+	assert_non_null(strstr(error, "expected no within_ms"));
+}
+
+static void cycle__that_stands_still_is_told_once(void **state)
+{
+	static const struct {
+		unsigned second, done, ready, leased;
+		bool is_full;
+		enum cli_cycle_news news;
+	} rows[] = {
+		{ 1, 0, 9, 0, true, CLI_CYCLE_NOTHING },
+		{ 3, 0, 9, 0, true, CLI_CYCLE_STANDS },
+		{ 20, 0, 9, 0, true, CLI_CYCLE_NOTHING },
+		{ 21, 0, 9, 0, true, CLI_CYCLE_HOPELESS },
+		{ 24, 1, 9, 1, true, CLI_CYCLE_MOVES },
+		/* A slow message gets its time. */
+		{ 125, 1, 9, 1, true, CLI_CYCLE_NOTHING },
+		{ 126, 1, 9, 1, false, CLI_CYCLE_STANDS },
+		{ 999, 1, 9, 1, false, CLI_CYCLE_NOTHING },
+		{ 1000, 1, 0, 0, true, CLI_CYCLE_MOVES },
+		{ 2000, 1, 0, 0, true, CLI_CYCLE_NOTHING },
+	};
+	struct cli_cycle cycle = { 0 };
+
+	(void)state;
+	for (unsigned i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+		const struct cli_cycle_sample sample = {
+			rows[i].done, rows[i].ready, rows[i].leased,
+			rows[i].is_full, PETAL_S(100)
+		};
+
+		assert_int_equal(cli_cycle_look(&cycle, PETAL_S(rows[i].second),
+						&sample),
+				 rows[i].news);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(arrange__gives_the_numbers_of_the_ring),
+		cmocka_unit_test(load__takes_23_queues_and_256_workers),
+		cmocka_unit_test(load__takes_long_lines),
+		cmocka_unit_test(within__counts_the_longest_path),
+		cmocka_unit_test(times__last_up_to_14_days),
+		cmocka_unit_test(cycle__needs_a_worker_that_says_so),
+		cmocka_unit_test(cycle__that_stands_still_is_told_once),
 		cmocka_unit_test(load__names_what_an_editor_hides),
 		cmocka_unit_test(load__ends_although_the_text_does_not),
 		cmocka_unit_test(ring__has_a_name_that_no_other_file_has),
