@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLIENT_REMOTE_H
+#define PETAL_FABRIC_CLIENT_REMOTE_H
+
+#include "fabric/config/host.h"
+
+/* A front passes this struct to client_open_shared(). The remote backend keeps it up to date. */
+struct remote_route {
+	/* The front to which the client's calls go; "": the client has no remote backend. */
+	char primary[PETAL_HOST_ADDRESS_BYTES];
+};
+
+#endif

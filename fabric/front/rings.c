@@ -1,0 +1,189 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The rings in use. Each has one client, which all connections share. */
+#include "fabric/front/rings.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fabric/client/private.h"
+#include "fabric/client/remote.h"
+#include "fabric/front/front_private.h"
+#include "shm/clock.h"
+#include "shm/crc32c.h"
+
+#define IDLE_NS PETAL_S(10)
+
+struct front_ring {
+	struct front *front;
+	struct petal_client *client;
+	char name[32];
+	unsigned references;
+	uint64_t dropped_ns; /* when the last reference ended */
+	LIST_ENTRY(front_ring) link;
+	struct front_watch watch;
+	struct front_task step;
+	struct front_timer idle;
+	struct remote_route route; /* remote.c writes it */
+	/* The state that the followers know. */
+	struct remote_route told_route;
+	struct client_ring told;
+	LIST_HEAD(, front_follower) followers;
+};
+
+static void ring_close(struct front_ring *ring)
+{
+	/* The last calls end here, and may drop their references. */
+	front_unwatch(ring->front, &ring->watch);
+	petal_client_close(ring->client);
+	front_cancel(&ring->step);
+	front_timer(ring->front, &ring->idle, PETAL_CLOCK_NEVER);
+	front_count(ring->front->counts, FRONT_RINGS_OPEN, -1);
+	LIST_REMOVE(ring, link);
+	free(ring);
+}
+
+static void ring_idle(struct front_timer *timer)
+{
+	struct front_ring *ring = FRONT_OF(timer, struct front_ring, idle);
+	struct front *front = ring->front;
+
+	if (ring->references > 0 ||
+	    front->now_ns < ring->dropped_ns + IDLE_NS ||
+	    client_has_leases(ring->client))
+		front_timer(front, timer, front->now_ns + IDLE_NS);
+	else
+		ring_close(ring);
+}
+
+static void ring_step(struct front_task *task)
+{
+	struct front_ring *ring = FRONT_OF(task, struct front_ring, step);
+	const struct client_ring *facts;
+
+	petal_client_step(ring->client, 0);
+	facts = client_ring(ring->client);
+	if (!facts ||
+	    (memcmp(facts, &ring->told, sizeof(*facts)) == 0 &&
+	     strcmp(ring->route.primary, ring->told_route.primary) == 0))
+		return;
+	memcpy(&ring->told, facts, sizeof(*facts));
+	ring->told_route = ring->route;
+	for (struct front_follower *next, *one = LIST_FIRST(&ring->followers);
+	     one; one = next) {
+		next = LIST_NEXT(one, link);
+		one->changed(one);
+	}
+}
+
+static void ring_ready(struct front_watch *watch, uint32_t events)
+{
+	struct front_ring *ring = FRONT_OF(watch, struct front_ring, watch);
+
+	(void)events;
+	front_soon(ring->front, &ring->step);
+}
+
+static int ring_open(struct front *front, const char *name,
+		     struct front_ring **ret_ring)
+{
+	struct front_ring *ring = calloc(1, sizeof(*ring));
+	int err;
+
+	if (!ring)
+		return -ENOMEM;
+	ring->front = front;
+	strcpy(ring->name, name);
+	ring->watch.ready = ring_ready;
+	ring->step.run = ring_step;
+	ring->idle.fire = ring_idle;
+	err = client_open_shared(front->dir, name, &ring->route, &ring->client);
+	if (err == 0)
+		err = front_watch(front, &ring->watch,
+				  petal_client_fd(ring->client), EPOLLIN);
+	if (err < 0) {
+		petal_client_close(ring->client);
+		free(ring);
+		return err;
+	}
+	front_soon(front, &ring->step);
+	front_timer(front, &ring->idle, front->now_ns + IDLE_NS);
+	front_count(front->counts, FRONT_RINGS_OPEN, 1);
+	*ret_ring = ring;
+	return 0;
+}
+
+int front_ring(struct front *front, const char *name,
+	       struct front_ring **ret_ring)
+{
+	size_t length = strlen(name);
+	uint32_t chain = petal_crc32c(0, name, length) % FRONT_RING_CHAINS;
+	struct front_ring *ring = LIST_FIRST(&front->rings[chain]);
+
+	if (length >= sizeof(ring->name))
+		return -EINVAL;
+	while (ring && strcmp(ring->name, name) != 0)
+		ring = LIST_NEXT(ring, link);
+	if (!ring) {
+		int err = ring_open(front, name, &ring);
+
+		if (err < 0)
+			return err;
+		LIST_INSERT_HEAD(&front->rings[chain], ring, link);
+	}
+	ring->references++;
+	*ret_ring = ring;
+	return 0;
+}
+
+void front_ring_drop(struct front_ring *ring)
+{
+	ring->references--;
+	ring->dropped_ns = ring->front->now_ns;
+}
+
+struct petal_client *front_ring_client(const struct front_ring *ring)
+{
+	return ring->client;
+}
+
+const char *front_ring_name(const struct front_ring *ring)
+{
+	return ring->name;
+}
+
+const char *front_ring_primary(const struct front_ring *ring)
+{
+	return ring->route.primary;
+}
+
+void front_ring_follow(struct front_ring *ring, struct front_follower *follower)
+{
+	LIST_INSERT_HEAD(&ring->followers, follower, link);
+}
+
+int front_ring_start(struct front_ring *ring, struct petal_client_call *call)
+{
+	front_soon(ring->front, &ring->step);
+	return petal_client_start(ring->client, call);
+}
+
+void front_ring_cancel(struct front_ring *ring, struct petal_client_call *call)
+{
+	front_soon(ring->front, &ring->step);
+	petal_client_cancel(ring->client, call);
+}
+
+void front_rings_close(struct front *front)
+{
+	for (unsigned chain = 0; chain < FRONT_RING_CHAINS; chain++) {
+		struct front_ring *ring = LIST_FIRST(&front->rings[chain]);
+
+		while (ring) {
+			struct front_ring *next = LIST_NEXT(ring, link);
+
+			ring_close(ring);
+			ring = next;
+		}
+	}
+}

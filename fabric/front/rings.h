@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_FRONT_RINGS_H
+#define PETAL_FABRIC_FRONT_RINGS_H
+
+#include <sys/queue.h>
+
+#include "fabric/front/front.h"
+
+/* A user of a ring that wants to know when its queues or its primary change. */
+struct front_follower {
+	/* Must not remove another follower. */
+	void (*changed)(struct front_follower *follower);
+	LIST_ENTRY(front_follower) link; /* LIST_REMOVE() ends the notices */
+};
+
+void front_ring_follow(struct front_ring *ring,
+		       struct front_follower *follower);
+const char *front_ring_name(const struct front_ring *ring);
+/* The address of the front to which the ring's calls go; "": they stay at this node. */
+const char *front_ring_primary(const struct front_ring *ring);
+
+#endif
