@@ -93,8 +93,6 @@ fabric_sources = journal_sources + journal_engines + files(
   'config/names.c',
   'daemon/keeper.c',
   'daemon/promise_file.c',
-  'gateway/gateway.c',
-  'gateway/serve.c',
   'probe/answer.c',
   'probe/ask.c',
   'probe/probe.c',
@@ -242,6 +240,8 @@ program_args = [
     get_option('prefix') / get_option('libexecdir') / 'petalith'),
 ]
 
+subdir('front')
+
 # The node without a world. Its users add fabric_dep or fabric_static_dep, which have promise.c.
 replica_sources = files(
   'replica/about.c',
@@ -309,9 +309,11 @@ replica_dep = declare_dependency(
 
 petald_sources = files(
   'daemon/access.c',
+  'daemon/child.c',
   'daemon/death.c',
   'daemon/files.c',
   'daemon/flush.c',
+  'daemon/front.c',
   'daemon/gateway.c',
   'daemon/journal.c',
   'daemon/keys.c',
@@ -331,13 +333,16 @@ petald_sources = files(
   'daemon/status.c',
   'daemon/stock.c',
   'daemon/stopwatch.c',
+  'daemon/store.c',
   'daemon/trail.c',
   'daemon/tunnel.c',
   'daemon/watch.c',
   'daemon/world.c',
   'program/begin.c',
+  'program/below.c',
   'program/holder.c',
   'program/outlet.c',
+  'program/program.c',
   'program/service.c',
 )
 # The checks of `petal doctor`, which their tests link, too.
@@ -491,7 +496,8 @@ petald = executable('petald',
   dependencies: [replica_dep, fabric_dep, router_dep],
   link_args: ['-Wl,--no-as-needed', absent[0].full_path(), absent[1].full_path(),
     '-Wl,--as-needed'],
-  link_depends: absent,
+  # petald starts the front, so a build of petald includes it.
+  link_depends: absent + [petal_front],
   # The second folder serves an installed copy that was moved.
   install_rpath: ':'.join([absent_dir, '$ORIGIN/../libexec/petalith', bin_rpath]).strip(':'),
   install: true)

@@ -893,7 +893,8 @@ if with_tests and with_fabric
         link_with: unit in unit_trio ? trio : [],
         link_args: unit_link_args.get(unit, []),
         dependencies: [replica_dep, fabric_static_dep, cmocka_dep,
-          unit == 'relay_stream' ? router_static_dep : []])
+          unit == 'relay_stream' ? router_static_dep : [],
+          unit in ['far', 'client_keys'] ? front_dep : []])
       other = []
       if unit in unit_liar
         other += meson.current_build_dir()

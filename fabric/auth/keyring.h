@@ -52,6 +52,8 @@ struct petal_keyring_files {
 	char old_key[PATH_MAX];
 	char node_key[PATH_MAX];
 	char public_keys[PATH_MAX];
+	char tls_certificate[PATH_MAX]; /* these two are for the front */
+	char tls_key[PATH_MAX];
 };
 
 struct petal_keyring {

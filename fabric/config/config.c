@@ -245,6 +245,12 @@ static int read_petal(struct petal_settings *settings, const char *name,
 	if (strcmp(name, "public_keys") == 0)
 		return read_path(settings, name, value, files->public_keys,
 				 PATH_MAX);
+	if (strcmp(name, "tls_certificate") == 0)
+		return read_path(settings, name, value, files->tls_certificate,
+				 PATH_MAX);
+	if (strcmp(name, "tls_key") == 0)
+		return read_path(settings, name, value, files->tls_key,
+				 PATH_MAX);
 	if (strcmp(name, "provider") == 0)
 		return petal_settings_text(settings, name, value, c->provider,
 					   sizeof(c->provider));
@@ -287,6 +293,7 @@ static int read_petal(struct petal_settings *settings, const char *name,
 	return petal_settings_unknown(
 		settings, "a key of [petal]", name,
 		"node, dir, key, node_key, public_keys, old_key, "
+		"tls_certificate, tls_key, "
 		"cluster, provider, journal_bytes, "
 		"journal_engine, poll_us, heartbeat_ms, suspect_beats, dial_ms, "
 		"election_ms, stall_ms, when_out, member_out_ms, "
@@ -360,6 +367,9 @@ static int set(struct petal_settings *settings, const char *section,
 /* Returns the key of [petal] that the other key files need, or NULL. */
 static const char *find_missing_file(const struct petal_keyring_files *files)
 {
+	if ((files->tls_key[0] == '\0') != (files->tls_certificate[0] == '\0'))
+		return files->tls_key[0] == '\0' ? "tls_key"
+						 : "tls_certificate";
 	if (files->node_key[0] != '\0')
 		return files->public_keys[0] == '\0' ? "public_keys" : NULL;
 	if (files->public_keys[0] != '\0' || files->old_key[0] != '\0')

@@ -3,7 +3,7 @@
  * Looks after the key pairs of the nodes (fabric/auth/keyring.h).
  *
  * The registry's key "revoked" has the latest revoked public keys, 32 bytes each. Each node copies
- * them into a file of its directory, and never removes one. The wire, the registry and the gateway
+ * them into a file of its directory, and never removes one. The wire, the registry and the front
  * read this file. So a revoked key is also refused before the registry has started.
  */
 #include "fabric/daemon/keys.h"
@@ -223,7 +223,7 @@ static void propose(struct daemon *d, struct daemon_client *client,
 		memmove(revoked.keys[0], revoked.keys[1],
 			--revoked.count * sizeof(revoked.keys[0]));
 	memcpy(revoked.keys[revoked.count++], key, PETAL_SEAL_KEY_BYTES);
-	swap = daemon_swaps_add(&d->node, DAEMON_SWAP_REVOKE, decided,
+	swap = daemon_swaps_add(&d->node, DAEMON_SWAP_VALUE, decided,
 				REGISTRY_KEY, revoked.version,
 				(const char *)revoked.keys,
 				revoked.count * PETAL_SEAL_KEY_BYTES);

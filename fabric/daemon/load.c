@@ -2,13 +2,10 @@
 /* Says what "petal place" has to know about this node. */
 #include "fabric/daemon/load.h"
 
-#include <stdio.h>
-#include <string.h>
-
+#include "fabric/daemon/front.h"
 #include "fabric/daemon/stock.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/slots.h"
-#include "shm/text.h"
 
 /* An unknown amount is told as this one, which JSON and all readers can hold. */
 #define FREE_BYTES_MAX (UINT64_C(1) << 50)
@@ -21,15 +18,6 @@ static uint64_t free_bytes(const struct daemon *d)
 				      : FREE_BYTES_MAX;
 }
 
-static bool is_gateway(int pid)
-{
-	char path[32], name[32];
-
-	snprintf(path, sizeof(path), "/proc/%d/comm", pid);
-	return petal_text_read(AT_FDCWD, path, name, sizeof(name)) == 0 &&
-	       strcmp(name, "petal-gateway\n") == 0;
-}
-
 /* Whether a program of this host uses the ring through shared memory. */
 static bool is_used_here(const struct daemon *d, const struct daemon_ring *ring)
 {
@@ -38,7 +26,7 @@ static bool is_used_here(const struct daemon *d, const struct daemon_ring *ring)
 				  ? daemon_opens_pid(&d->node, ring, owner)
 				  : 0;
 
-		if (pid != 0 && !is_gateway(pid))
+		if (pid != 0 && !daemon_front_is(d, pid))
 			return true;
 	}
 	return false;

@@ -24,7 +24,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fabric/daemon/gateway.h"
+#include "fabric/daemon/front.h"
 #include "fabric/daemon/keys.h"
 #include "fabric/daemon/notify.h"
 #include "fabric/daemon/refusals.h"
@@ -32,8 +32,8 @@
 #include "fabric/daemon/socket.h"
 #include "fabric/daemon/start.h"
 #include "fabric/daemon/stock.h"
+#include "fabric/daemon/store.h"
 #include "fabric/daemon/watch.h"
-#include "fabric/router/relay.h"
 #include "fabric/program/begin.h"
 #include "fabric/program/service.h"
 #include "fabric/program/signals.h"
@@ -76,6 +76,7 @@ static void on_signal(struct daemon *d)
 		return;
 	if (!petal_service_ends((int)info.ssi_signo)) {
 		reopen_log(sigabbrev_np((int)info.ssi_signo));
+		daemon_front_reload(d);
 		return;
 	}
 	if (!d->node.stopping)
@@ -99,6 +100,7 @@ static void on_ready(struct daemon *d, uint64_t tagged)
 		break;
 	case DAEMON_TAG_REGISTRY:
 		replica_poll_registry(&d->node);
+		daemon_store_step(d, true);
 		break;
 	case DAEMON_TAG_SIGNAL:
 		on_signal(d);
@@ -115,8 +117,8 @@ static void on_ready(struct daemon *d, uint64_t tagged)
 	case DAEMON_TAG_BELL:
 		replica_rang(&d->node, index);
 		break;
-	case DAEMON_TAG_GATEWAY:
-		daemon_gateway_ended(d, index);
+	case DAEMON_TAG_CHILD:
+		daemon_front_ended(d, index);
 		break;
 	}
 }
@@ -144,7 +146,8 @@ static int wait_ready(struct daemon *d, uint64_t timeout_ns)
 static bool step_all(struct daemon *d)
 {
 	daemon_refusals_step(d);
-	daemon_gateway_step(d);
+	daemon_front_step(d);
+	daemon_store_step(d, false);
 	daemon_stock_step(d);
 	daemon_keys_step(d);
 	return replica_step(&d->node);
@@ -341,7 +344,7 @@ int main(int argc, char **argv)
 	struct daemon *d = &the_daemon;
 	int code, err;
 
-	petal_gateway_main(argc, argv, petal_relay_run);
+	daemon_front_main(argc, argv);
 	petal_begin();
 	petal_signals_reset();
 	code = read_call(argc, argv, &call);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Logs what the wire and the gateway refuse. They only count their refusals, so their counters are
+ * Logs what the wire and the front refuse. They only count their refusals, so their counters are
  * read each second.
  */
 #include "fabric/daemon/refusals.h"
@@ -55,15 +55,18 @@ static void look_at_wire(struct daemon *d)
 				    "sent nothing");
 }
 
-static void look_at_gateway(struct daemon *d)
+static void look_at_front(struct daemon *d)
 {
-	const struct petal_gateway_counts *c = d->gateway.counts;
+	const struct daemon_shared *shared = d->front.shared;
+	const struct front_gateway_counts *c;
 
-	if (c == NULL)
+	if (shared == NULL)
 		return;
+	c = &shared->front.counts.gateway;
 	if (has_grown(d, DAEMON_REFUSAL_FAR,
 		      petal_load(&c->refused, PETAL_RELAXED) +
-			      petal_load(&c->relay.refused, PETAL_RELAXED)))
+			      petal_load(&shared->relay.refused,
+					 PETAL_RELAXED)))
 		daemon_refusals_say(&d->node, DAEMON_REFUSAL_FAR,
 				    "a program of another host that has no "
 				    "valid token of this cluster, or another "
@@ -72,10 +75,8 @@ static void look_at_gateway(struct daemon *d)
 		      petal_load(&c->full, PETAL_RELAXED)))
 		daemon_refusals_say(
 			&d->node, DAEMON_REFUSAL_FULL,
-			"a program of another host, because this "
-			"node serves %u such programs, which is its "
-			"limit for all rings together",
-			PETAL_GATEWAY_CLIENTS);
+			"a program of another host, because the front has no memory, threads or "
+			"descriptors left");
 	if (has_grown(d, DAEMON_REFUSAL_BUSY,
 		      petal_load(&c->busy, PETAL_RELAXED)))
 		daemon_refusals_say(
@@ -92,6 +93,6 @@ void daemon_refusals_step(struct daemon *d)
 		return;
 	d->refusals_ns = d->node.now_ns + LOOK_NS;
 	look_at_wire(d);
-	look_at_gateway(d);
+	look_at_front(d);
 	daemon_tunnel_step(d);
 }

@@ -8,10 +8,12 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fabric/daemon/front.h"
 #include "fabric/daemon/gateway.h"
 #include "fabric/daemon/keys.h"
 #include "fabric/daemon/load.h"
 #include "fabric/daemon/status.h"
+#include "fabric/daemon/store.h"
 #include "fabric/daemon/tunnel.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/slots.h"
@@ -33,11 +35,10 @@ static uint64_t asked_ns_of(const struct daemon_client *client,
 		       : 0;
 }
 
-/* Answers for a ring whose primary is another node. */
+/* Answers with the way to the front of the ring's primary, if @far. */
 static void open_elsewhere(struct daemon *d, struct daemon_client *client,
-			   struct daemon_ring *ring, const json_t *request)
+			   struct daemon_ring *ring, bool far, bool by_relay)
 {
-	bool far = json_is_true(json_object_get(request, "far"));
 	int err, fds[2] = { -1, -1 };
 	json_t *way = NULL;
 	char message[256];
@@ -49,7 +50,7 @@ static void open_elsewhere(struct daemon *d, struct daemon_client *client,
 		  : -PETAL_ENOTPRIMARY;
 	if (err == 0)
 		fds[0] = daemon_gateway_follow(ring);
-	if (fds[0] >= 0 && json_is_true(json_object_get(request, "relay")))
+	if (fds[0] >= 0 && by_relay)
 		err = daemon_tunnel_way(d, ring->config.primary, way, &fds[1],
 					message, sizeof(message));
 	if (err < 0) {
@@ -61,6 +62,23 @@ static void open_elsewhere(struct daemon *d, struct daemon_client *client,
 			      (fds[0] >= 0) + (fds[1] >= 0));
 	if (fds[1] >= 0)
 		close(fds[1]);
+}
+
+static void on_front_way(struct daemon *d, struct daemon_client *client,
+			 struct daemon_ring *ring)
+{
+	if (ring == NULL)
+		daemon_clients_refuse(&d->node, client, -ENOENT,
+				      "there is no such ring");
+	else
+		open_elsewhere(d, client, ring, true, false);
+}
+
+/* A thread of the front has lost its client (fabric/front/visit.c). */
+static void on_bury(struct daemon *d, struct daemon_client *client)
+{
+	daemon_front_end_rings(client, petal_primary_bury);
+	daemon_clients_agree(&d->node, client);
 }
 
 static void on_times(struct daemon *d, struct daemon_client *client,
@@ -114,13 +132,18 @@ bool daemon_serve(struct replica *node, struct daemon_client *client,
 		on_times(d, client, name);
 	else if (strcmp(op, "ring-open") == 0 && name != NULL)
 		open_elsewhere(d, client, daemon_slots_find(node, name),
-			       request);
+			       json_is_true(json_object_get(request, "far")),
+			       json_is_true(json_object_get(request, "relay")));
+	else if (strcmp(op, "front-way") == 0 && name != NULL)
+		on_front_way(d, client, daemon_slots_find(node, name));
+	else if (strcmp(op, "ring-bury") == 0)
+		on_bury(d, client);
 	else if (strcmp(op, "keys") == 0)
 		daemon_keys_tell(d, client);
 	else if (strcmp(op, "key-revoke") == 0)
 		daemon_keys_revoke(d, client, request);
 	else
-		return false;
+		return daemon_store_serve(d, client, op, request);
 	return true;
 }
 

@@ -21,6 +21,7 @@
 
 #include "fabric/config/local.h"
 #include "fabric/daemon/access.h"
+#include "fabric/daemon/front.h"
 #include "fabric/daemon/watch.h"
 #include "fabric/node.h"
 #include "fabric/replica/clients.h"
@@ -62,6 +63,9 @@ static void forget(struct daemon *d, struct daemon_client *client)
 	struct petal_peer *peer = &connection_of(d, client)->peer;
 
 	end_socket(d, client);
+	/* The death of the front is not the fault of its clients' messages. */
+	if (daemon_front_is(d, client->pid))
+		daemon_front_end_rings(client, petal_primary_quit);
 	replica_bury(&d->node, client);
 	daemon_unwatch(d, petal_peer_fd(peer));
 	petal_peer_close(peer);

@@ -26,6 +26,7 @@
 #include "fabric/config/host.h"
 #include "fabric/daemon/access.h"
 #include "fabric/daemon/flush.h"
+#include "fabric/daemon/front.h"
 #include "fabric/daemon/gateway.h"
 #include "fabric/daemon/journal.h"
 #include "fabric/daemon/keys.h"
@@ -273,7 +274,6 @@ static void watch_all(struct daemon *d)
 		     0);
 	daemon_watch(d, petal_registry_fd(d->node.registry),
 		     DAEMON_TAG_REGISTRY, 0);
-	daemon_gateway_watch(d);
 }
 
 /* Opens everything that reads files, while a thread wakes libfabric. */
@@ -300,10 +300,6 @@ static int open_parts(struct daemon *d)
 	int err;
 
 	petal_seal_cluster_id(d->node.config.cluster, cluster);
-	/* The relay is a fork, so it must not inherit the libfabric of the probe. */
-	err = d->node.relay_port != 0 ? daemon_gateway_open(d, cluster) : 0;
-	if (err < 0)
-		return err;
 	err = daemon_keys_load(d, &keyring);
 	if (err < 0)
 		return err;
@@ -315,12 +311,12 @@ static int open_parts(struct daemon *d)
 	if (err == 0)
 		err = daemon_witness_open(&d->node);
 	/*
-	 * The next two calls fork processes, which must have neither the key
+	 * The keeper is a fork, which must have neither the key
 	 * nor a copy of much memory.
 	 */
 	petal_keyring_fini(&keyring);
 	if (err == 0)
-		err = daemon_gateway_open(d, cluster);
+		err = daemon_front_open(d, cluster);
 	if (err == 0)
 		err = open_keep(d, cluster);
 	if (err == 0)
@@ -426,6 +422,7 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 void daemon_start_close(struct daemon *d)
 {
 	daemon_stop_begin(d);
+	daemon_front_close(d);
 	daemon_gateway_close(d);
 	daemon_socket_close(d);
 	daemon_stop_await(d);

@@ -8,10 +8,12 @@
 
 #include "fabric/auth/keyring.h"
 #include "fabric/config/turn.h"
+#include "fabric/daemon/child.h"
 #include "fabric/daemon/keeper.h"
-#include "fabric/gateway/gateway.h"
+#include "fabric/front/seed.h"
 #include "fabric/protocol/poll.h"
 #include "fabric/replica/state.h"
+#include "fabric/router/relay.h"
 #include "fabric/seal.h"
 #include "shm/peer.h"
 
@@ -42,9 +44,12 @@
  *    journal.c         opens the journal
  *    stopwatch.c       ends a stop that a hung disk holds up
  *
- *    gateway.c         processes of other hosts, and the way to primaries on other hosts
+ *    child.c           keeps a program running
+ *    front.c           starts the front and the relay, which serve other hosts
+ *    store.c           the front's keys of the registry
+ *    gateway.c         the way to primaries on other hosts
  *    tunnel.c          the way to these primaries over the provider of the cluster
- *    refusals.c        log lines about refusals that the wire and the gateway have counted
+ *    refusals.c        log lines about refusals that the wire and the front have counted
  *    keys.c            follows the key files, and revokes keys
  *    load.c            the room and the work of this node, for petal place
  *    status.c          the state of the node as JSON
@@ -82,11 +87,32 @@ struct daemon_files {
 	char jot_path[PATH_MAX + 32];
 };
 
-/* The means to make tokens, which the gateways of other nodes accept. */
+/* The means to make tokens and passes, which the fronts accept. */
 struct daemon_tokens {
-	struct petal_keyring keyring;
+	struct petal_keyring keyring, passes;
 	uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES];
 	struct petal_seal_clock clock;
+};
+
+/* The memory that petald shares with its children. The front maps only the first field. */
+struct daemon_shared {
+	struct front_shared front;
+	int relay_fds[2];
+	char relay_address[PETAL_MEMBER_ADDRESS_BYTES];
+	char provider[sizeof(((struct petal_config *)0)->provider)];
+	struct petal_relay_counts relay;
+};
+
+/* See front.h. */
+struct daemon_front {
+	struct daemon_shared *shared; /* NULL: the node has no front */
+	struct daemon_child front, relay;
+	int calls_fd;  /* for packets to the relay */
+	char why[256]; /* the last front has ended */
+	uint64_t said_stalls, said_loads, said_refusals;
+	uint64_t quiet_ns; /* no line about another failed start before */
+	uint64_t told_revision; /* of the registry, at the last signal to the front */
+	unsigned swaps;         /* of store.c that are under way */
 };
 
 /* The key files, and what keys.c has last seen in them. */
@@ -137,9 +163,7 @@ struct daemon {
 	struct daemon_stock stock;
 	struct petal_segment trail; /* of the journal; the keeper has it */
 	uint64_t trail_id; /* its id at the keeper; 0: it is not there */
-	struct petal_gateway gateway;
-	uint64_t renew_ns; /* no minder of the gateway is replaced before */
-	uint64_t renew_pause_ns; /* the pause until then */
+	struct daemon_front front;
 	struct daemon_tokens tokens;
 	struct daemon_keys keys;
 	struct daemon_tunnel tunnel;

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "fabric/config/votes.h"
-#include "fabric/daemon/gateway.h"
+#include "fabric/daemon/front.h"
 #include "fabric/daemon/numa.h"
 #include "fabric/daemon/stock.h"
 #include "fabric/daemon/tunnel.h"
@@ -585,12 +585,12 @@ static json_t *memory_json(const struct daemon *d)
 
 static json_t *clients_json(const struct daemon *d)
 {
-	json_t *clients = daemon_gateway_json(d);
+	json_t *clients = daemon_front_clients_json(d);
 
 	if (!json_is_object(clients))
 		return clients;
 	json_object_set_new(clients, "limit",
-			    json_integer(PETAL_GATEWAY_CLIENTS));
+			    json_integer(DAEMON_PROGRAMS_MAX));
 	json_object_set_new(clients, "relay", daemon_tunnel_json(d));
 	return clients;
 }
@@ -608,7 +608,7 @@ json_t *daemon_status_node(const struct daemon *d)
 {
 	return json_pack(
 		"{s:b, s:i, s:s, s:I, s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:o, "
-		"s:o, s:o, s:s, s:b}",
+		"s:o, s:o, s:o, s:s, s:b}",
 		"ok", 1, "node", (int)d->node.config.self, "name",
 		petal_member_find(&d->node.members, d->node.config.self)->name,
 		"pid", (json_int_t)getpid(), "incarnation", d->node.inc,
@@ -616,8 +616,9 @@ json_t *daemon_status_node(const struct daemon *d)
 		"programs", programs_json(d), "members", members_json(d),
 		"wire", wire_json(d), "registry", registry_json(d), "journal",
 		journal_json(d), "memory", memory_json(d), "counts",
-		counts_json(d), "clients", clients_json(d), "stale_address",
-		d->node.stale_address, "complete", d->node.checked);
+		counts_json(d), "clients", clients_json(d), "front",
+		daemon_front_json(d), "stale_address", d->node.stale_address,
+		"complete", d->node.checked);
 }
 
 json_t *daemon_status_json(struct daemon *d, uint64_t asked_ns)

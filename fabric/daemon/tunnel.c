@@ -75,7 +75,7 @@ int daemon_tunnel_find(struct daemon *d, const char *config)
 
 static int start_error(const struct daemon *d)
 {
-	return -(int)petal_load(&d->gateway.counts->relay.start_errno,
+	return -(int)petal_load(&d->front.shared->relay.start_errno,
 				PETAL_RELAXED);
 }
 
@@ -94,8 +94,7 @@ int daemon_tunnel_await(struct daemon *d)
 	bool has_said = false;
 
 	while (d->node.relay_port != 0 &&
-	       petal_load(&d->gateway.counts->relay.starts, PETAL_RELAXED) ==
-		       0) {
+	       petal_load(&d->front.shared->relay.starts, PETAL_RELAXED) == 0) {
 		uint64_t waited_ns = petal_clock_now_ns() - begin_ns;
 		int err = waited_ns < START_NS ? start_error(d) : -ETIMEDOUT;
 
@@ -120,7 +119,7 @@ static int call(const struct daemon *d, const struct petal_relay_call *packet)
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0,
 		       ends) < 0)
 		return -errno;
-	err = petal_packet_send(d->gateway.relay_fd, packet, sizeof(*packet),
+	err = petal_packet_send(d->front.calls_fd, packet, sizeof(*packet),
 				&ends[1], 1, MSG_DONTWAIT);
 	close(ends[1]);
 	if (err == 0)
@@ -129,10 +128,9 @@ static int call(const struct daemon *d, const struct petal_relay_call *packet)
 	return err;
 }
 
-/* Without a minder, no relay runs, but programs can still use TCP. */
 static bool has_relay(const struct daemon *d)
 {
-	return d->node.relay_port != 0 && petal_gateway_left(&d->gateway) > 0;
+	return d->node.relay_port != 0;
 }
 
 int daemon_tunnel_way(struct daemon *d, uint32_t node, json_t *way, int *ret_fd,
@@ -205,13 +203,13 @@ void daemon_tunnel_step(struct daemon *d)
 	if (d->node.relay_port == 0)
 		return;
 	say_older(d);
-	c = &d->gateway.counts->relay;
+	c = &d->front.shared->relay;
 	starts = petal_load(&c->starts, PETAL_RELAXED);
 	failures = petal_load(&c->failures, PETAL_RELAXED);
 	if (start_error(d) < 0 && !r->said_start)
 		say_start(d, start_error(d));
 	r->said_start = start_error(d) < 0;
-	stalls = petal_load(&c->stalls, PETAL_RELAXED);
+	stalls = d->front.relay.stalls;
 	if (stalls > r->stalls)
 		daemon_say(DAEMON_WARNING,
 			   "the relay was suspended or stuck for five seconds, "
@@ -242,7 +240,7 @@ json_t *daemon_tunnel_json(const struct daemon *d)
 
 	if (!has_relay(d))
 		return json_null();
-	c = &d->gateway.counts->relay;
+	c = &d->front.shared->relay;
 	nodes = json_array();
 	older = json_array();
 	for (unsigned i = 0; i < d->node.config.node_count; i++) {

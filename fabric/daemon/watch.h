@@ -14,7 +14,7 @@ enum daemon_tag {
 	DAEMON_TAG_CLIENT,
 	DAEMON_TAG_DEATH,
 	DAEMON_TAG_BELL,
-	DAEMON_TAG_GATEWAY,
+	DAEMON_TAG_CHILD,
 };
 
 int daemon_watch(struct daemon *d, int fd, enum daemon_tag tag, unsigned index);

@@ -21,6 +21,10 @@
 /* The files of a newer release may have replaced the program while petald runs. */
 #define FRONT_SEED_VERSION "petal-front 1"
 
+/* The purposes of the tokens of released.h, and of the passes of keys.h, for the keyring. */
+#define FRONT_TOKEN_PURPOSE "clients"
+#define FRONT_PASS_PURPOSE "passes of the front"
+
 enum front_fd {
 	FRONT_FD_LISTEN, /* TCP, at "clients" */
 	FRONT_FD_RELAYED, /* each packet has a socket from the relay; -1: no relay */
@@ -36,8 +40,6 @@ struct front_seed {
 	uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES];
 	char dir[PATH_MAX];
 	struct petal_keyring_files keys;
-	char tls_certificate[PATH_MAX]; /* "": none */
-	char tls_key[PATH_MAX];
 };
 
 /* The counters of the object "front" in the status. Each X has a name, a JSON key and a text. */
@@ -68,7 +70,7 @@ enum front_count {
 		FRONT_COUNTS,
 };
 
-/* The counters of the released protocol: the object "gateway" in the status. */
+/* The counters of the released protocol: the object "clients" in the status. */
 struct front_gateway_counts {
 	struct petal_u64 open;     /* clients at this moment */
 	struct petal_u64 admitted; /* callers with a valid token */
@@ -92,7 +94,7 @@ struct front_certificate_counts {
 
 struct front_counts {
 	struct petal_u64 counts[FRONT_COUNTS];
-	struct petal_u64 turns; /* of the loop; an idle one has one a second */
+	struct petal_u64 turns;    /* of the loop; two a second */
 	struct petal_u64 revision; /* see front_store_revision() */
 	struct front_gateway_counts gateway;
 	struct front_certificate_counts certificate;

@@ -28,6 +28,8 @@
 #define FRONT_STORE_VALUE_MAX 4096u
 
 struct front;
+struct front_counts;
+struct front_seed;
 struct front_store;
 
 /*
@@ -46,14 +48,9 @@ typedef void front_store_done(void *arg, int status);
 typedef void front_store_visit(void *arg, const char *key, const json_t *value,
 			       uint64_t version);
 
-/**
- * front_store_open() - begin to follow the registry
- * @dir: the directory of the node, whose petald need not listen yet
- * @changed_fd: an eventfd that petald signals; the caller keeps it
- *
- * Return: 0, or an error of the kernel.
- */
-int front_store_open(struct front *front, const char *dir, int changed_fd,
+/* Begins to follow the registry, and counts its revision. Return: 0, or an error of the kernel. */
+int front_store_open(struct front *front, const struct front_seed *seed,
+		     struct front_counts *counts,
 		     struct front_store **ret_store);
 
 /* @store may be NULL. */

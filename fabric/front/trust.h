@@ -25,6 +25,7 @@
 	"this node has no certificate, so it serves only clients on its own " \
 	"host: set tls_certificate and tls_key in its petald.conf"
 
+struct front_proof;
 struct front_trust;
 
 /*
@@ -54,5 +55,14 @@ bool front_trust_has_certificate(const struct front_trust *trust);
 int front_trust_begin(struct front_trust *trust, gnutls_session_t *ret_session);
 /* Takes the place of gnutls_deinit(). */
 void front_trust_end(gnutls_session_t session);
+
+/*
+ * Gives the priorities and the present certificate to a session that another library has made.
+ * Return the result after the end of that session. NULL: no memory.
+ */
+struct front_proof *front_trust_lend(struct front_trust *trust,
+				     gnutls_session_t session);
+/* @proof may be NULL. */
+void front_trust_return(struct front_proof *proof);
 
 #endif

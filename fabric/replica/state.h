@@ -453,9 +453,9 @@ enum daemon_swap_kind {
 	DAEMON_SWAP_EPOCH,     /* a ring's next epoch or state: see propose.c */
 	DAEMON_SWAP_FORWARDED, /* another node has asked for it */
 	DAEMON_SWAP_BARRIER,   /* changes nothing: see check.c */
-	DAEMON_SWAP_PROBE,  /* a barrier that does not wait for our registry */
-	DAEMON_SWAP_NODES,  /* the list of nodes: see enrol.c */
-	DAEMON_SWAP_REVOKE, /* the revoked keys: see daemon/keys.c */
+	DAEMON_SWAP_PROBE, /* a barrier that does not wait for our registry */
+	DAEMON_SWAP_NODES, /* the list of nodes: see enrol.c */
+	DAEMON_SWAP_VALUE, /* see keys.c and store.c in fabric/daemon/ */
 };
 
 /* A compare-and-swap of the registry, and the caller that waits for it. */

@@ -10,7 +10,7 @@
  *    struct petal_ring --- log.marks, log.owners: a local copy, as of the last news
  *                     \--- far: the connection (remote_line.h) to a process that
  *                               has the ring open beside its primary
- *                               (fabric/gateway/gateway.h)
+ *                               (fabric/front/released.h)
  *
  * ring.c reads the ring's memory. If the ring is far, this is a local copy, in
  * which a record's position is its sequence. So the same code serves waiting,
@@ -20,7 +20,7 @@
  * each of them returns -PETAL_EUNKNOWN from then on.
  *
  * Some records are sent without an answer, as far as the ring has reserved room
- * for them (fabric/gateway/serve.c). All others are answered, so that their
+ * for them (fabric/front/visit.c). All others are answered, so that their
  * producer hears "no room". If that answer is lost, the record may be in the
  * ring. Then the put returns 0, and a later wait returns -PETAL_EUNKNOWN, as
  * for a record without an answer.

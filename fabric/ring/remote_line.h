@@ -12,7 +12,7 @@
 /**
  * DOC: far_line - the protocol between a program and a ring of another host
  *
- *    the program (remote.h)                 the primary's host (fabric/gateway/gateway.h)
+ *    the program (remote.h)                 the primary's host (fabric/front/released.h)
  *      hello: a token, the ring's name ---->
  *      <---------------------- the answer to the token
  *      <---------------------- ANSWER: struct petal_far_opened, or an error

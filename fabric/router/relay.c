@@ -305,7 +305,7 @@ static int relay_listen(struct petal_router *router, const char *address)
 	return err;
 }
 
-int petal_relay_run(const struct petal_gateway_options *options, int calls_fd,
+int petal_relay_run(const struct petal_relay_options *options, int calls_fd,
 		    int door_fd, struct petal_relay_counts *counts)
 {
 	static struct router_relay relay;
@@ -329,11 +329,11 @@ int petal_relay_run(const struct petal_gateway_options *options, int calls_fd,
 	if (!err)
 		err = router_watch(router, calls_fd, EVENT_SOCKET);
 	if (!err)
-		err = relay_listen(router, options->relay_address);
+		err = relay_listen(router, options->address);
 	petal_store(&counts->start_errno, (uint32_t)-err, PETAL_RELAXED);
 	if (!err)
 		petal_add(&counts->starts, 1, PETAL_RELAXED);
-	/* Each step ends after a tick at the latest. The minder watches the count. */
+	/* Each step ends after a tick at the latest. petald watches the count. */
 	while (!err) {
 		petal_add(&counts->turns, 1, PETAL_RELAXED);
 		err = petal_router_step(router, PETAL_CLOCK_NEVER);

@@ -4,18 +4,18 @@
 
 #include <stdint.h>
 
-#include "fabric/gateway/gateway.h"
+#include "fabric/auth/keyring.h"
+#include "shm/atomic.h"
 #include "topology/member.h"
 
 /**
  * DOC: relay - the router that a node with the key relay_port starts
  *
- *    program --unix socket--> router ==rdma==> router --unix socket--> door, and then the
- *                                                                      process of the client
+ *    program --unix socket--> router ==rdma==> router --unix socket--> front
  *
  * This router has no folder, and only mirrors of one kind: each is the byte stream of a socket. So
  * a program loads no libfabric, and petald's loop carries none of its bytes. The program sends the
- * same token and frames as over TCP (fabric/ring/remote_line.h), and the same door checks them.
+ * same token and frames as over TCP (fabric/ring/remote_line.h), and the same front checks them.
  *
  * A stream begins like this:
  *
@@ -25,12 +25,12 @@
  *       program closes its socket.
  *    3. After OPEN and ACCEPT, the router sends the program one byte, which means "connected".
  *    4. For the program's first bytes, the other router makes a pair of sockets, and gives one end
- *       to its door.
+ *       to its front.
  *
  * Each PIECE is a whole message. An empty one follows the last bytes of a socket, and CLOSE answers
  * it. A stream has at most PETAL_RELAY_WINDOW unconfirmed bytes in each direction.
  *
- * Failures: a stream ends with its link, as a TCP connection would. The gateway's minder starts the
+ * Failures: a stream ends with its link, as a TCP connection would. petald starts the
  * next router after a death. It kills a router whose loop stands still.
  *
  * Trust: the carrier proves the nodes to each other by their keyrings, and ends a connection whose
@@ -52,12 +52,38 @@ struct petal_relay_call {
 	char address[PETAL_MEMBER_ADDRESS_BYTES]; /* of that node's router */
 };
 
+/* The counters of the relay. */
+struct petal_relay_counts {
+	struct petal_u64 starts; /* relays that have begun to listen */
+	struct petal_u32
+		start_errno;    /* why the last one could not; 0: it could */
+	struct petal_u64 turns; /* of its loop; an idle relay also has some */
+	/* Streams at this moment: of this host's programs, and of other hosts'. */
+	struct petal_u32 called, answered;
+	struct petal_u64 refused; /* callers without a valid token */
+	/* How often programs have lost a link, or have waited for one in vain. */
+	struct petal_u64 failures;
+	struct petal_u32 failed_node; /* of the last failure */
+	char failure[256]; /* its reason, which may change while petald reads it */
+};
+
+struct petal_relay_options {
+	uint32_t node;
+	const char *dir; /* of its petald */
+	const struct petal_keyring_files *keys;
+	uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES];
+	const char *address;
+	const char *provider;
+};
+
 /**
- * petal_relay_run() - be the router of a node; a petal_gateway_relay
+ * petal_relay_run() - be the router of a node
+ * @calls_fd: petald's packets come here
+ * @door_fd: leads to the front. Each packet has the socket of a new caller
  *
  * Return: only after a failure, which is also in @counts.
  */
-int petal_relay_run(const struct petal_gateway_options *options, int calls_fd,
+int petal_relay_run(const struct petal_relay_options *options, int calls_fd,
 		    int door_fd, struct petal_relay_counts *counts);
 
 #endif

@@ -188,23 +188,11 @@ END
 ring=held await_primary 'r["queues"][0]["ready"] == r["queues"][0]["delayed"] == 0'
 run 3 "$distant" fill held || complain "after strangers"
 
-# The working minder is killed: the next one takes over.
-minder_of() {
-	local pid
-	for pid in $(pgrep -P "${pid_of[$1]}" petal-gateway); do
-		! pgrep -P "$pid" >/dev/null || echo "$pid"
-	done
-}
-kill -KILL "$(minder_of 1)"
-until_true "$READY_S" grep -q "; 2 such processes are left" "$sandbox/1.log" ||
-	complain "node 1 does not say that its minder has ended"
-run 3 "$distant" rate held 100 || complain "after a minder was killed"
-
-# All of them are killed at once, and the others end with them: petald starts new ones.
-mapfile -t minders < <(pgrep -P "${pid_of[1]}" petal-gateway)
-kill -KILL "${minders[@]}"
-until_true "$READY_S" run 3 "$distant" rate held 100 ||
-	complain "after all minders were killed"
+# The front is killed: petald starts the next one, for which callers wait.
+kill -KILL "$(pgrep -P "${pid_of[1]}" petal-front)"
+until_true "$READY_S" grep -q "the front has ended.*signal 9" "$sandbox/1.log" ||
+	complain "node 1 does not say that its front has ended"
+run 3 "$distant" rate held 100 || complain "after the front was killed"
 
 # A pipeline, whose ring was made by a run on another host.
 for node in 1 3; do
@@ -259,7 +247,7 @@ exec 4>"$sandbox/tell"
 until_true "$READY_S" grep -q primary "$sandbox/heard" ||
 	complain "the client does not begin"
 ring=followed await_work
-# Its primary is only stopped, and its gateway is not.
+# Its primary is only stopped, and its front is not.
 watch 3 held
 kill -STOP "${pid_of[1]}"
 is_told "a primary that is stopped"
@@ -270,10 +258,10 @@ status=0
 wait "$client" || status=$?
 ((status == 0)) || complain "the client: exit $status: $(cat "$sandbox/heard")"
 tail -1 "$sandbox/heard"
-end_gateways() {
-	(($(count_running petal-gateway) <= 4 * 4))
+end_fronts() {
+	(($(count_running petal-front) <= 4))
 }
-until_true "$READY_S" end_gateways || complain "the gateways of dead nodes live on"
+until_true "$READY_S" end_fronts || complain "the fronts of dead nodes live on"
 
 # All of a host stands still, as when its container is paused: its kernel answers.
 family() {

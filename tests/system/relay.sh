@@ -54,7 +54,7 @@ configure() {
 }
 
 relay_of() {
-	pgrep -P "$(pgrep -d, -P "${pid_of[$1]}" petal-gateway)" petal-relay
+	pgrep -P "${pid_of[$1]}" petal-relay
 }
 
 # refuses PATTERN: node 1 does not start, and says why.

@@ -21,7 +21,7 @@ within() {
 }
 
 is_served() {
-	(($(count_running petal-gateway) == 4))
+	(($(count_running petal-front) == 1))
 }
 
 make_key "$sandbox/key"

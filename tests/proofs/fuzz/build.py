@@ -146,7 +146,7 @@ def cluster(root):
 def gateway():
     """What a process of another host speaks to, and with."""
     parts = ("config/host", "config/turn",
-             "gateway/gateway", "gateway/serve", "ring/control",
+             "front/front", "front/loop", "front/released", "front/visit", "ring/control",
              "ring/copies", "ring/fate", "ring/held", "ring/look", "ring/name", "ring/node",
              "ring/remote", "ring/remote_line", "ring/ring", "ring/take")
     return [*keyring(), *(f"fabric/{part}.c" for part in parts)]

@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 # What a test of whole fabrics starts beside the programs that it is given.
-BESIDE = ["fabric/petald", "fabric/petal-probe"]
+BESIDE = ["fabric/petald", "fabric/petal-probe", "fabric/front/petal-front"]
 
 
 def of_test(build, name):

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Frames between hosts, and who gets as far as sending any: a real gateway on the
+ * Frames between hosts, and who gets as far as sending any: a real front on the
  * loopback, beside which no petald runs. Then a client whose other side is this test, and
- * says what a gateway says only when luck wills it. The rest is in system/far.sh.
+ * says what a front says only when luck wills it. The rest is in system/far.sh.
  */
 #include "tests/check.h"
 
@@ -12,12 +12,16 @@
 #include <pthread.h>
 #include <signal.h>
 #include <sys/eventfd.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <sys/wait.h>
 
 #include "fabric/config.h"
 #include "fabric/config/host.h"
-#include "fabric/gateway/gateway.h"
+#include "fabric/front/front_private.h"
+#include "fabric/front/released.h"
 #include "fabric/ring/remote.h"
 #include "fabric/ring/remote_line.h"
 #include "shm/clock.h"
@@ -124,19 +128,27 @@ static void frame__cut_in_the_middle_is_an_end_and_no_frame(void **state)
 	close_pair(&pair);
 }
 
-/* The gateway. */
+/* The front. */
+
+/* More than the 96 that a node of 0.2.0 serves. */
+#define CROWD 120u
 
 struct fixture {
 	char *dir;
-	char key_path[256];
 	char address[64];
 	uint8_t key[PETAL_SEAL_KEY_BYTES];
-	struct petal_keyring_files keys;
-	struct petal_gateway_options options;
-	struct petal_gateway gateway;
+	struct front_shared *shared;
+	struct front_gateway_counts *counts;
+	int pid;
 };
 
-static void find_address(struct fixture *f)
+/* This front opens no shared rings, so the test needs no fabric/client/. */
+void front_rings_close(struct front *front)
+{
+	(void)front;
+}
+
+static int listen_anywhere(struct fixture *f)
 {
 	struct sockaddr_in address = { .sin_family = AF_INET };
 	socklen_t size = sizeof(address);
@@ -146,29 +158,48 @@ static void find_address(struct fixture *f)
 	assert_int_equal(bind(fd, (struct sockaddr *)&address, size), 0);
 	assert_int_equal(getsockname(fd, (struct sockaddr *)&address, &size),
 			 0);
+	assert_int_equal(listen(fd, 2 * CROWD), 0);
 	snprintf(f->address, sizeof(f->address), "127.0.0.1:%u",
 		 ntohs(address.sin_port));
-	close(fd);
+	return fd;
+}
+
+static void be_front(const struct fixture *f, int fd)
+{
+	struct front_released *released;
+	struct front *front;
+
+	prctl(PR_SET_PDEATHSIG, SIGKILL);
+	if (front_open(f->dir, &f->shared->counts, &front) == 0 &&
+	    front_released_open(front, &f->shared->seed, f->counts,
+				&released) == 0 &&
+	    front_listen(front, fd) == 0)
+		front_run(front);
+	_exit(1);
 }
 
 static int set_up(void **state)
 {
 	struct fixture *f = calloc(1, sizeof(*f));
+	int fd = listen_anywhere(f);
+	struct front_seed *seed;
 
 	f->dir = petal_test_tmpdir();
-	snprintf(f->key_path, sizeof(f->key_path), "%s/key", f->dir);
-	assert_ok(petal_seal_key_create(f->key_path));
-	assert_ok(petal_seal_key_load(f->key_path, f->key));
-	petal_seal_key_derive(f->key, PETAL_GATEWAY_PURPOSE, f->key);
-	find_address(f);
-	strcpy(f->keys.key, f->key_path);
-	f->options = (struct petal_gateway_options){
-		.node = CALLED,
-		.address = f->address,
-		.dir = f->dir,
-		.keys = &f->keys,
-	};
-	assert_ok(petal_gateway_open(&f->options, &f->gateway));
+	f->shared = mmap(NULL, sizeof(*f->shared), PROT_READ | PROT_WRITE,
+			 MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	f->counts = &f->shared->counts.gateway;
+	seed = &f->shared->seed;
+	seed->node = CALLED;
+	seed->fds[FRONT_FD_RELAYED] = -1;
+	strcpy(seed->dir, f->dir);
+	snprintf(seed->keys.key, sizeof(seed->keys.key), "%s/key", f->dir);
+	assert_ok(petal_seal_key_create(seed->keys.key));
+	assert_ok(petal_seal_key_load(seed->keys.key, f->key));
+	petal_seal_key_derive(f->key, FRONT_TOKEN_PURPOSE, f->key);
+	f->pid = fork();
+	if (f->pid == 0)
+		be_front(f, fd);
+	close(fd);
 	*state = f;
 	return 0;
 }
@@ -177,7 +208,9 @@ static int tear_down(void **state)
 {
 	struct fixture *f = *state;
 
-	petal_gateway_close(&f->gateway);
+	kill(f->pid, SIGKILL);
+	waitpid(f->pid, NULL, 0);
+	munmap(f->shared, sizeof(*f->shared));
 	petal_test_tmpdir_remove(f->dir);
 	free(f);
 	return 0;
@@ -191,7 +224,7 @@ static struct petal_far_hello hello_of(const struct fixture *f, uint32_t to)
 		.ring = "ring",
 	};
 
-	petal_seal_token_make(f->key, f->options.cluster, CALLER, to,
+	petal_seal_token_make(f->key, f->shared->seed.cluster, CALLER, to,
 			      petal_clock_realtime_ns(), hello.token);
 	return hello;
 }
@@ -225,8 +258,8 @@ static bool is_admitted(const struct fixture *f,
 	close(fd);
 	if (n != sizeof(answer))
 		return false;
-	assert_ok(petal_seal_answer_check(f->key, f->options.cluster, CALLED,
-					  hello->token, answer));
+	assert_ok(petal_seal_answer_check(f->key, f->shared->seed.cluster,
+					  CALLED, hello->token, answer));
 	return true;
 }
 
@@ -251,8 +284,8 @@ static void hello__only_a_fresh_token_for_this_node_gets_in(void **state)
 	assert_false(is_admitted(f, &hello, sizeof(hello)));
 	hello = hello_of(f, CALLED);
 	assert_false(is_admitted(f, &hello, sizeof(hello) - 1));
-	assert_int_equal(counted(&f->gateway.counts->admitted), 2);
-	assert_int_equal(counted(&f->gateway.counts->refused), 6);
+	assert_int_equal(counted(&f->counts->admitted), 2);
+	assert_int_equal(counted(&f->counts->refused), 6);
 }
 
 static void client__is_told_that_no_petald_runs(void **state)
@@ -281,67 +314,19 @@ static void strangers__the_oldest_makes_room_for_the_newest(void **state)
 {
 	struct fixture *f = *state;
 	struct petal_far_hello hello = hello_of(f, CALLED);
-	int fds[PETAL_GATEWAY_STRANGERS + 1];
+	int fds[FRONT_RELEASED_STRANGERS + 1];
 	char byte;
 
-	for (unsigned i = 0; i < PETAL_GATEWAY_STRANGERS + 1; i++)
-		fds[i] = call(f, "", 0);
+	for (unsigned i = 0; i < FRONT_RELEASED_STRANGERS + 1; i++)
+		fds[i] = call(f, &hello, sizeof(hello.magic));
 	assert_int_equal(recv(fds[0], &byte, 1, 0), 0);
 	assert_true(is_admitted(f, &hello, sizeof(hello)));
 	/* And all others have their time. */
-	for (unsigned i = 1; i < PETAL_GATEWAY_STRANGERS + 1; i++)
+	for (unsigned i = 1; i < FRONT_RELEASED_STRANGERS + 1; i++)
 		assert_int_equal(recv(fds[i], &byte, 1, 0), 0);
-	assert_true(counted(&f->gateway.counts->silent) >=
-		    PETAL_GATEWAY_STRANGERS);
-	for (unsigned i = 0; i < PETAL_GATEWAY_STRANGERS + 1; i++)
+	assert_true(counted(&f->counts->silent) >= FRONT_RELEASED_STRANGERS);
+	for (unsigned i = 0; i < FRONT_RELEASED_STRANGERS + 1; i++)
 		close(fds[i]);
-}
-
-/* Who falls between two of them comes again, as clients do. */
-static void await_admission(const struct fixture *f)
-{
-	struct petal_far_hello hello;
-
-	do
-		hello = hello_of(f, CALLED);
-	while (!is_admitted(f, &hello, sizeof(hello)));
-}
-
-static void minder__that_is_killed_is_followed_by_the_next(void **state)
-{
-	struct fixture *f = *state;
-
-	await_admission(f);
-	for (unsigned left = PETAL_GATEWAY_MINDERS; left-- > 1;) {
-		int pid = (int)petal_load(&f->gateway.counts->minder,
-					  PETAL_RELAXED);
-		unsigned i = 0;
-
-		while (f->gateway.minders[i].pid != pid)
-			i++;
-		kill(pid, SIGKILL);
-		assert_int_equal(petal_gateway_reap(&f->gateway, i), left);
-		await_admission(f);
-	}
-	assert_int_equal(counted(&f->gateway.counts->doors),
-			 PETAL_GATEWAY_MINDERS);
-}
-
-static void minders__that_are_all_killed_are_replaced(void **state)
-{
-	struct fixture *f = *state;
-
-	for (unsigned round = 0; round < 2; round++) {
-		for (unsigned i = 0; i < PETAL_GATEWAY_MINDERS; i++)
-			kill(f->gateway.minders[i].pid, SIGKILL);
-		for (unsigned i = 0; i < PETAL_GATEWAY_MINDERS; i++)
-			petal_gateway_reap(&f->gateway, i);
-		for (unsigned i = 0; i < PETAL_GATEWAY_MINDERS; i++)
-			assert_ok(petal_gateway_renew(&f->gateway, i));
-		assert_int_equal(petal_gateway_left(&f->gateway),
-				 PETAL_GATEWAY_MINDERS);
-		await_admission(f);
-	}
 }
 
 static void health_check__is_no_wrong_token(void **state)
@@ -350,91 +335,41 @@ static void health_check__is_no_wrong_token(void **state)
 	struct petal_far_hello hello = hello_of(f, CALLED);
 
 	assert_false(is_admitted(f, &hello, 0));
-	assert_int_equal(counted(&f->gateway.counts->silent), 1);
-	assert_int_equal(counted(&f->gateway.counts->refused), 0);
+	assert_int_equal(counted(&f->counts->silent), 1);
+	assert_int_equal(counted(&f->counts->refused), 0);
 }
 
-/* Returns the status with which the door answers, and its sentence. */
-static int refusal_of(const struct fixture *f,
-		      const struct petal_far_hello *hello, char why[256])
+/* The test is the petald, and sees each caller's thread ask for its ring. */
+static void crowd__is_served_by_one_process(void **state)
 {
-	uint8_t answer[PETAL_SEAL_ANSWER_BYTES];
-	struct petal_far_answer refusal;
-	struct petal_far_frame frame;
-	struct petal_far_line line;
-	int fd = call(f, hello, sizeof(*hello));
-
-	assert_int_equal(recv(fd, answer, sizeof(answer), MSG_WAITALL),
-			 sizeof(answer));
-	petal_far_line_init(&line, fd, PETAL_FAR_MORE_BYTES);
-	assert_ok(
-		petal_far_line_wait(&line, petal_clock_now_ns() + PETAL_S(20)));
-	assert_ok(receive(&line, &frame));
-	memcpy(&refusal, frame.body, sizeof(refusal));
-	snprintf(why, 256, "%.*s", (int)(frame.length - sizeof(refusal)),
-		 (const char *)frame.body + sizeof(refusal));
-	petal_far_line_fini(&line);
-	return refusal.status;
-}
-
-/* Suspends the process of each client, when it asks for its petald. */
-static void fill_door(const struct fixture *f, int pids[PETAL_GATEWAY_CLIENTS])
-{
+	struct fixture *f = *state;
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
 	int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
+	int callers[CROWD], threads[CROWD];
 
 	snprintf(address.sun_path, sizeof(address.sun_path), "%s/petald.sock",
 		 f->dir);
 	assert_ok(bind(fd, (struct sockaddr *)&address, sizeof(address)));
-	assert_ok(listen(fd, 2 * PETAL_GATEWAY_CLIENTS));
-	for (unsigned i = 0; i < PETAL_GATEWAY_CLIENTS; i++) {
+	assert_ok(listen(fd, CROWD));
+	for (unsigned i = 0; i < CROWD; i++) {
+		struct petal_far_hello hello = hello_of(f, CALLED);
 		socklen_t size = sizeof(struct ucred);
-		struct ucred client;
-		int client_fd;
+		struct ucred asker;
 
-		await_admission(f);
-		client_fd = accept4(fd, NULL, NULL, SOCK_CLOEXEC);
-		assert_ok(getsockopt(client_fd, SOL_SOCKET, SO_PEERCRED,
-				     &client, &size));
-		pids[i] = client.pid;
-		assert_ok(kill(pids[i], SIGSTOP));
-		close(client_fd);
+		callers[i] = call(f, &hello, sizeof(hello));
+		threads[i] = accept4(fd, NULL, NULL, SOCK_CLOEXEC);
+		assert_ok(getsockopt(threads[i], SOL_SOCKET, SO_PEERCRED,
+				     &asker, &size));
+		assert_int_equal(asker.pid, f->pid);
+	}
+	for (unsigned i = 0; i < CROWD; i++) {
+		close(threads[i]);
+		close(callers[i]);
 	}
 	close(fd);
-}
-
-static void full_door__names_its_limit_and_opens_again(void **state)
-{
-	struct fixture *f = *state;
-	int pids[PETAL_GATEWAY_CLIENTS], err;
-	struct petal_far_hello hello, turned;
-	char why[256];
-
-	fill_door(f, pids);
-	for (unsigned i = 0; i < PETAL_SEAL_REPLAY_MAX + 1; i++) {
-		turned = hello_of(f, CALLED);
-		assert_outcome(refusal_of(f, &turned, why), -EUSERS);
-	}
-	assert_non_null(strstr(why, "serves 96 programs"));
-	assert_int_equal(counted(&f->gateway.counts->refused), 0);
-	assert_ok(kill(pids[0], SIGKILL));
-	while ((err = refusal_of(f, &turned, why)) == -EUSERS)
-		;
-	/* The token of a caller that was turned away opens nothing later. */
-	assert_outcome(err, -EAGAIN);
-	hello = hello_of(f, CALLED);
-	assert_outcome(refusal_of(f, &hello, why), -ECONNREFUSED);
-}
-
-static void address__that_is_taken_or_none_is_an_error(void **state)
-{
-	struct fixture *f = *state;
-	struct petal_gateway other = { 0 };
-
-	assert_outcome(petal_gateway_open(&f->options, &other), -EADDRINUSE);
-	f->options.address = "localhost:80";
-	assert_outcome(petal_gateway_open(&f->options, &other), -EINVAL);
-	assert_int_equal(petal_gateway_left(&other), 0);
+	while (counted(&f->counts->open) != 0)
+		poll(NULL, 0, 1);
+	assert_int_equal(counted(&f->counts->full), 0);
 }
 
 /* The client. */
@@ -450,7 +385,7 @@ struct client {
 
 static const uint8_t greeting[PETAL_SEAL_ANSWER_BYTES];
 
-/* What a gateway does until the ring is open. */
+/* Plays the front until the ring is open. */
 static void *let_in(void *self)
 {
 	struct client *c = self;
@@ -676,7 +611,7 @@ struct willing {
 	_Atomic unsigned asked; /* how often for something */
 };
 
-/* A gateway to a ring where all that is asked for is there. */
+/* A front of a ring where all that is asked for is there. */
 static void *do_all(void *self)
 {
 	const struct {
@@ -813,7 +748,7 @@ static void side__that_is_silent_is_lost_and_a_slow_one_is_not(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
-int main(int argc, char **argv)
+int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(frames__come_whole_aligned_and_in_order),
@@ -824,11 +759,8 @@ int main(int argc, char **argv)
 		TEST(hello__only_a_fresh_token_for_this_node_gets_in),
 		TEST(client__is_told_that_no_petald_runs),
 		TEST(strangers__the_oldest_makes_room_for_the_newest),
-		TEST(minders__that_are_all_killed_are_replaced),
 		TEST(health_check__is_no_wrong_token),
-		TEST(full_door__names_its_limit_and_opens_again),
-		TEST(minder__that_is_killed_is_followed_by_the_next),
-		TEST(address__that_is_taken_or_none_is_an_error),
+		TEST(crowd__is_served_by_one_process),
 		cmocka_unit_test(open__a_call_is_given_up_when_the_node_says),
 		cmocka_unit_test(put__whose_answer_is_lost_may_be_in_the_ring),
 		cmocka_unit_test(signal__tells_of_what_came_with_other_news),
@@ -838,6 +770,5 @@ int main(int argc, char **argv)
 			side__that_is_silent_is_lost_and_a_slow_one_is_not),
 	};
 
-	petal_gateway_main(argc, argv, NULL);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -118,7 +118,7 @@ static void expect_lists(size_t nodes, size_t older_nodes)
 
 static void older_relay__means_tcp_and_one_sentence(void **state)
 {
-	static struct petal_gateway_counts counts;
+	static struct daemon_shared shared;
 	struct replica *d = lone_begin(&lone, 1, NULL);
 	struct replica_world world = d->world;
 	char message[256];
@@ -142,8 +142,7 @@ static void older_relay__means_tcp_and_one_sentence(void **state)
 	assert_ok(replica_init(d, &world));
 	daemon_peers_event(d, PETAL_MEMBER_START, 0, 0);
 	d->relay_port = 7601;
-	lone.daemon.gateway.counts = &counts;
-	lone.daemon.gateway.minders[0].pid = 1;
+	lone.daemon.front.shared = &shared;
 	hear((struct petal_wire_event){ .type = PETAL_WIRE_UP });
 	assert_int_equal(lone.sent[MESSAGE_HELLO], 1);
 	assert_int_equal(own_knows & (KNOWS_OLDER_RELAY | MESSAGE_KNOWS_ROUTER),

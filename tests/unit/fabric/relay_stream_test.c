@@ -24,7 +24,7 @@ struct host {
 	int calls[2], door[2]; /* the relay has the second ends */
 	char address[PETAL_MEMBER_ADDRESS_BYTES];
 	struct petal_keyring_files keys;
-	struct petal_gateway_options options;
+	struct petal_relay_options options;
 	struct petal_relay_counts *counts;
 };
 
@@ -79,11 +79,11 @@ static void open_host(struct host *h, uint32_t node, const struct hosts *f)
 	h->counts = mmap(NULL, sizeof(*h->counts), PROT_READ | PROT_WRITE,
 			 MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	strcpy(h->keys.key, f->key);
-	h->options = (struct petal_gateway_options){
+	h->options = (struct petal_relay_options){
 		.node = node,
 		.dir = f->dir,
 		.keys = &h->keys,
-		.relay_address = h->address,
+		.address = h->address,
 		.provider = wire_provider(),
 	};
 }

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Serves one client. To petald, this process is a program of its own host that
+ * Serves one client of released.h. To petald, this thread is a program of its own host that
  * has the ring open.
  *
  *    sleep until the client, the ring or petald has something new
  *    for each complete frame: do what it requests, and answer
  *    if the client's records have come further: tell it
  *
- * If the client has to wait, this process waits in short steps, and checks the
- * connection in between. When this process ends, all messages of the client go
+ * If the client has to wait, this thread waits in short steps, and checks the
+ * connection in between. When this thread ends, all messages of the client go
  * back.
  *
  * A record without an answer must get into the ring, because the client goes on
@@ -39,17 +39,19 @@
  * for each client. The client waits only if a put needs more, or if more than
  * 5/16 of the ring is in use.
  *
- * The gateway takes no messages in advance, because their leases would begin
+ * The thread takes no messages in advance, because their leases would begin
  * too early. A primary that is cut off cannot name its successor, so the
- * client's own petald signals that by an eventfd. Price: a process for each
- * open ring, and two more context switches for each call. For thousands of
- * clients, one process should serve many.
+ * client's own petald signals that by an eventfd. Price: a thread for each
+ * open ring, and two more context switches for each call. Thousands of
+ * clients use fabric/client.h, where they share one opening.
  */
-#include "fabric/gateway/gateway.h"
+#include "fabric/front/visit.h"
 
 #include <errno.h>
+#include <jansson.h>
 #include <poll.h>
 #include <stdbool.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
@@ -76,6 +78,7 @@ struct visit {
 	struct petal_far_line line;
 	struct petal_node node;
 	struct petal_ring ring;
+	bool has_node, has_ring;
 	enum petal_level level; /* the level that the client wants to hear of */
 	uint64_t ends[ENDS];    /* the ends of its records, by sequence */
 	uint64_t put_bytes; /* bytes of all its records, and up to each one */
@@ -477,6 +480,7 @@ static int serve_ask(struct visit *v, const struct petal_far_frame *frame)
 		return serve_depths(v);
 	case PETAL_FAR_CLOSE:
 		petal_ring_close(&v->ring);
+		v->has_ring = false;
 		answer(v, 0);
 		return -EPIPE;
 	default:
@@ -505,7 +509,7 @@ static int serve_frames(struct visit *v)
 }
 
 /*
- * Returns how long to sleep. Nothing wakes this process when petald is stopped,
+ * Returns how long to sleep. Nothing wakes this thread when petald is stopped,
  * so it has to look by itself, to tell the client.
  */
 static int patience_ms(const struct visit *v)
@@ -575,8 +579,10 @@ static int open_ring(struct visit *v, const char *dir, const char *name)
 	struct petal_far_opened opened = { 0 };
 	int err = petal_node_attach(dir, &v->node);
 
+	v->has_node = err == 0;
 	if (err == 0)
 		err = find_ring(v, name);
+	v->has_ring = err == 0;
 	if (err < 0)
 		return say_refusal(v, err);
 	v->level = PETAL_LEVEL_LOCAL;
@@ -592,12 +598,29 @@ static int open_ring(struct visit *v, const char *dir, const char *name)
 			   (struct iovec[]){ { &opened, sizeof(opened) } }, 1);
 }
 
-int petal_gateway_serve(int fd, const char *dir, const char *ring)
+/*
+ * The client has not closed the ring, so its messages count as those of a dead process. The
+ * request of petal_ring_close() would say otherwise, so that call gets no connection.
+ */
+static void bury(struct visit *v)
 {
-	static struct visit visit;
-	struct visit *v = &visit;
+	json_t *request = json_pack("{s:s}", "op", "ring-bury");
+	int fd = v->node.fd;
+
+	v->node.fd = -1;
+	petal_ring_close(&v->ring);
+	v->node.fd = fd;
+	petal_node_tell(&v->node, request);
+	json_decref(request);
+}
+
+int front_visit(int fd, const char *dir, const char *ring)
+{
+	struct visit *v = calloc(1, sizeof(*v));
 	int err;
 
+	if (v == NULL)
+		return -ENOMEM;
 	petal_far_line_init(&v->line, fd, PETAL_FAR_MORE_BYTES);
 	err = open_ring(v, dir, ring);
 	while (err == 0) {
@@ -605,5 +628,12 @@ int petal_gateway_serve(int fd, const char *dir, const char *ring)
 		if (err == 0)
 			err = listen_to_all(v);
 	}
+	if (v->has_ring)
+		bury(v);
+	if (v->has_node)
+		petal_node_detach(&v->node);
+	v->line.fd = -1;
+	petal_far_line_fini(&v->line);
+	free(v);
 	return err == -EPIPE || err == -ECONNRESET ? 0 : err;
 }

@@ -1,0 +1,31 @@
+front_sources = files(
+  'certificate.c',
+  'front.c',
+  'keys.c',
+  'loop.c',
+  'released.c',
+  'rights.c',
+  'store.c',
+  'trust.c',
+  'visit.c',
+)
+
+front_deps = [node_dep, gnutls_dep]
+
+# All but main(), for the unit tests.
+front_dep = declare_dependency(
+  link_with: static_library('petalith-front',
+    front_sources,
+    c_args: '-ffunction-sections',
+    dependencies: front_deps,
+    build_by_default: false),
+  dependencies: front_deps)
+
+petal_front = executable('petal-front',
+  'main.c',
+  '../program/below.c',
+  dependencies: front_dep,
+  link_args: '-Wl,--gc-sections',
+  install_rpath: libexec_rpath,
+  install: true,
+  install_dir: get_option('libexecdir') / 'petalith')
