@@ -2,6 +2,7 @@ actors_sources = files(
   'queue/age.c',
   'queue/fate.c',
   'queue/keys.c',
+  'queue/lasting.c',
   'queue/marks.c',
   'queue/port.c',
   'queue/queue.c',

@@ -234,7 +234,11 @@ struct petal_queue_history {
 	uint64_t ends; /* the four counts of struct petal_ends, 16 bits each */
 	uint64_t last; /* the last four ends, 16 bits each */
 	uint32_t deliveries; /* how often the message was handed out */
-	uint32_t reserved;
+	union {
+		uint32_t reserved;
+		/* The owner of a lease that goes on in the next table; 0: none. */
+		uint32_t holder;
+	};
 };
 
 struct petal_queue_shared; /* the shared memory: actors/queue/private.h */
@@ -546,7 +550,7 @@ int petal_queue_put_again(struct petal_queue *queue,
  * petal_queue_tries() - find out how often a message was handed out, and how its leases ended
  * @ordinal: the message's ordinal, or its slot
  * @ret_history: includes a lease that is in force, and the end that has begun a delay
- * @ret_due_ns: the end of that delay; 0: the message is not delayed
+ * @ret_due_ns: the end of that delay, or of the lease of a holder; 0: neither exists
  *
  * Return: true; or false when the message was never handed out, has expired, or is settled.
  */
@@ -682,6 +686,13 @@ int petal_queue_lapse(struct petal_queue *queue, uint64_t ordinal,
 		      uint64_t *next_ns);
 
 /**
+ * petal_queue_purge() - let all messages up to a certain record expire now, and end their leases
+ *
+ * Since 0.3.0.
+ */
+void petal_queue_purge(struct petal_queue *queue, uint64_t lsn);
+
+/**
  * petal_queue_newest() - find the newest message of a key, unless all messages of the key are done
  *
  * Return: whether the key has such a message.
@@ -751,6 +762,21 @@ uint64_t petal_queue_released(const struct petal_queue *queue);
  */
 void petal_queue_counts(const struct petal_queue *queue,
 			struct petal_queue_counts *ret_counts);
+
+/**
+ * petal_queue_tell_outside() - for the keeper: store how many messages have no slot
+ * @outside: only ready, delayed and behind are used. Since 0.3.0
+ */
+void petal_queue_tell_outside(struct petal_queue *queue,
+			      const struct petal_queue_counts *outside);
+
+/**
+ * petal_queue_add_outside() - add the messages without a slot to ready, delayed and behind
+ *
+ * A message counts as ready until the keeper has read its terms. Since 0.3.0.
+ */
+void petal_queue_add_outside(const struct petal_queue *queue,
+			     struct petal_queue_counts *counts);
 
 #ifdef __cplusplus
 }

@@ -327,9 +327,8 @@ int petal_ring_publish(struct petal_ring *ring, uint32_t queue,
  * (fabric/node.h), the primary refuses each message with an id, and petal_ring_wait() returns
  * -EINVAL.
  *
- * To remember ids, the ring keeps the records of finished messages in up to a quarter of its
- * memory, or in up to a tenth if the ring is smaller than 128 MiB. If these records need more
- * memory, or if the journal of a member is nearly full, the queue forgets its oldest ids early.
+ * All queues of a ring together remember at most one id for each PETAL_LOG_ID_BYTES of its memory.
+ * docs/guarantees.md says when a queue forgets its oldest ids early.
  *
  * Return: 0, or an error of petal_ring_claim() or petal_ring_commit().
  */

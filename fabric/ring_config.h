@@ -65,6 +65,11 @@ extern "C" {
  *           these epochs has all acknowledged records, and may continue alone if the other two
  *           members are lost. epoch is 0 if the ring does not wait for all three members.
  *
+ * known_ms  optional: the queues forget an id this long after they have accepted its message.
+ *
+ * queues    If a lease is longer than an hour, "long" has its duration in milliseconds, and
+ *           "lease_ns" has an hour, which is the most that nodes before 0.3.0 accept.
+ *
  * members   inc: the incarnation of the member, which is a random name for its memory. disk: the
  *           uuid of its journal, the file in which the node stores the records of all its rings. If
  *           a member comes back with empty memory or with another journal, its inc or disk is new,
@@ -154,6 +159,7 @@ struct petal_ring_config {
 	char disks[PETAL_LOG_MEMBERS][PETAL_RING_CONFIG_INC_BYTES];
 	uint64_t data_bytes;  /* size of the ring's data area */
 	unsigned queue_count; /* number of used entries in queues */
+	uint32_t known_ms; /* since 0.3.0; earlier releases have padding here */
 	struct petal_queue_geometry queues[PETAL_LOG_QUEUES_MAX];
 };
 
@@ -227,7 +233,7 @@ int petal_ring_config_level_parse(const char *name,
 				  enum petal_level *ret_level);
 
 /**
- * petal_ring_config_shape() - parse "queues" and "data_bytes"
+ * petal_ring_config_shape() - parse "queues", "data_bytes" and "known_ms"
  * @object: a value of the registry, or a request to create a ring
  *
  * If "slots" is missing or 0, the queue gets 4096 slots. Two queues must not have the same name.

@@ -150,7 +150,9 @@ unit_fabric = {
     'keep': 60,
     'keyring': 60,
     'known': 60,
+    'known_copy': 60,
     'lapse': 60,
+    'lasting': 60,
     'log': 120,
     'marks': 30,
     'memo': 60,
@@ -228,7 +230,9 @@ unit_trio = [
   'carry',
   'groups',
   'hang',
+  'known_copy',
   'lapse',
+  'lasting',
   'memo',
   'mend',
   'primary',
@@ -508,11 +512,13 @@ system_tests = {
   'waits': 600,
   'versions': 300,
   'watched': 600,
+  'walls': 300,
   'whole': 240,
 }
 
 # These system tests are of the suite long, which plain ./dev test leaves out: see README.md.
 system_long = [
+  'walls',
   'backlog', 'brim', 'compare', 'degrade', 'engine', 'failover', 'far', 'former', 'full',
   'lostdir', 'mend', 'metrics', 'pairs', 'probe', 'pullers', 'replicate', 'reshape', 'restart',
   'surroundings', 'survivor', 'turns', 'versions', 'waits', 'watched', 'client_nodes',

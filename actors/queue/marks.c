@@ -179,6 +179,9 @@ bool petal_queue_tries(const struct petal_queue *queue, uint64_t ordinal,
 		history.last = history.last << END_BITS |
 			       end_word(PETAL_END_RETURNED, reason);
 		*ret_due_ns = deadline & ~DEADLINE_MASK;
+	} else if (is_lasting(queue, word) && deadline_is_of(deadline, word)) {
+		history.holder = owner_of(word);
+		*ret_due_ns = deadline & ~DEADLINE_MASK;
 	}
 	*ret_history = history;
 	return true;
@@ -295,4 +298,20 @@ int petal_queue_lapse(struct petal_queue *queue, uint64_t ordinal,
 		return 0;
 	}
 	return -ENOENT;
+}
+
+void petal_queue_purge(struct petal_queue *queue, uint64_t lsn)
+{
+	uint64_t low = petal_load(&queue->shared->low, PETAL_RELAXED);
+	uint64_t end = end_of(queue, low);
+	struct petal_queue_found found;
+
+	for (; low < end; low++) {
+		if (petal_queue_look(queue, low, &found) == -ENOENT ||
+		    found.item.lsn > lsn)
+			continue;
+		queue_set_lapse(queue, low, 1);
+		if (owner_of(found.lease.word) != NOBODY)
+			petal_queue_release(queue, &found.lease);
+	}
 }

@@ -7,6 +7,7 @@
 #include <stddef.h>
 
 #include "actors/queue.h"
+#include "actors/queue/lasting.h"
 #include "shm/atomic.h"
 
 /**
@@ -16,6 +17,7 @@
  *    fate.c    how far messages have come, for processes that wait for them
  *    marks.c   what only few messages have: an expiry, or leases that ended badly
  *    room.c    messages that wait make room for others
+ *    lasting.c leases that go on in the next table
  */
 
 #define NOBODY 0u /* owner of messages that are delayed or BEHIND */
@@ -114,7 +116,8 @@ struct petal_queue_shared {
 	alignas(64) struct petal_u32 owner; /* 0: any process may take */
 	struct petal_u64 due_ns; /* of messages delayed since the last expire */
 	struct petal_u64 lapsed;
-	struct petal_u32 marked; /* 1: a message with a mark was put */
+	struct petal_u32 marked;  /* 1: a message with a mark was put */
+	struct petal_u32 lasting; /* 1: owners have the parts of lasting.h */
 
 	/*
 	 * Written by the keeper so often that it has a cache line which takers
@@ -127,6 +130,9 @@ struct petal_queue_shared {
 	 * reads only this cache line.
 	 */
 	alignas(64) struct petal_u64 depth;
+	struct petal_u64 outside_ready; /* messages without a slot */
+	struct petal_u64 outside_delayed;
+	struct petal_u64 outside_behind;
 
 	alignas(64) struct petal_queue_slot slots[];
 };
@@ -234,6 +240,42 @@ static inline bool is_untouched(const struct petal_queue_slot *slot,
 	       (uint32_t)generation_of(word) ==
 		       petal_load(&slot->put_generation, PETAL_RELAXED);
 }
+
+static inline bool allows_lasting(const struct petal_queue *queue)
+{
+	return petal_load(&queue->shared->lasting, PETAL_RELAXED) != 0;
+}
+
+static inline uint32_t taker_of(const struct petal_queue *queue, uint32_t owner)
+{
+	return owner > PETAL_QUEUE_TAKER && allows_lasting(queue)
+		       ? owner & PETAL_QUEUE_TAKER
+		       : owner;
+}
+
+static inline bool is_lasting(const struct petal_queue *queue, uint64_t word)
+{
+	return (owner_of(word) & PETAL_QUEUE_LASTING) != 0 &&
+	       allows_lasting(queue);
+}
+
+static inline bool is_detached(const struct petal_queue *queue, uint64_t word)
+{
+	return (owner_of(word) & PETAL_QUEUE_DETACHED) != 0 &&
+	       is_lasting(queue, word);
+}
+
+/* Whether the lease has come from an earlier table, so that no taker reads its message. */
+static inline bool is_absent(const struct petal_queue *queue, uint64_t word)
+{
+	return (owner_of(word) & PETAL_QUEUE_TAKER) == PETAL_QUEUE_ABSENT &&
+	       is_lasting(queue, word);
+}
+
+/* queue.c. Gives a lease this deadline, whether it has one or not. */
+void queue_set_deadline(struct petal_queue *queue,
+			const struct petal_queue_lease *lease,
+			uint64_t deadline_ns);
 
 /* marks.c. Sets the time from which on no taker gets the message. */
 void queue_set_lapse(struct petal_queue *queue, uint64_t ordinal,

@@ -268,7 +268,7 @@ int petal_queue_take(struct petal_queue *queue, uint32_t owner, uint64_t now_ns,
 	uint64_t hint, at, low, end, word = 0;
 	struct petal_queue_slot *slot;
 
-	if (clerk != 0 && clerk != owner)
+	if (clerk != 0 && clerk != taker_of(queue, owner))
 		return -EPERM;
 	hint = petal_load(&shared->hint, PETAL_ACQUIRE(HINT));
 	/* [OFFER] Acquire: all slots before end are filled. */
@@ -331,6 +331,19 @@ int petal_queue_release(struct petal_queue *queue,
 	return 0;
 }
 
+/* Whether a lease ends with a taker. A detached one does only before the taker has its copy. */
+static bool ends_with(const struct petal_queue *queue, uint64_t ordinal,
+		      uint64_t word, uint32_t taker)
+{
+	if (state_of(word) != PETAL_QUEUE_LEASED ||
+	    taker_of(queue, owner_of(word)) != taker)
+		return false;
+	return !is_detached(queue, word) ||
+	       (!is_absent(queue, word) &&
+		petal_load(&slot_at(queue, ordinal)->settled_pos,
+			   PETAL_RELAXED) != word);
+}
+
 unsigned petal_queue_quit(struct petal_queue *queue, uint32_t owner)
 {
 	uint64_t low = petal_load(&queue->shared->low, PETAL_RELAXED);
@@ -343,7 +356,7 @@ unsigned petal_queue_quit(struct petal_queue *queue, uint32_t owner)
 			petal_load(&slot_at(queue, low)->word, PETAL_RELAXED),
 		};
 
-		count += owner_of(lease.word) == owner &&
+		count += ends_with(queue, low, lease.word, owner) &&
 			 petal_queue_release(queue, &lease) == 0;
 	}
 	return count;
@@ -379,6 +392,17 @@ int petal_queue_extend(struct petal_queue *queue,
 	if (deadline_ns < (before_ns & ~DEADLINE_MASK))
 		tell_due(queue, deadline_ns == 0 ? 1 : deadline_ns);
 	return 0;
+}
+
+void queue_set_deadline(struct petal_queue *queue,
+			const struct petal_queue_lease *lease,
+			uint64_t deadline_ns)
+{
+	struct petal_queue_slot *slot = slot_at(queue, lease->ordinal);
+
+	deadline_set(slot, lease->word, deadline_ns);
+	deadline_move(slot, lease->word, deadline_ns);
+	tell_due(queue, deadline_ns);
 }
 
 int petal_queue_delay(struct petal_queue *queue,
@@ -522,7 +546,8 @@ static void show(struct petal_queue *queue, uint64_t ordinal, uint64_t word,
 __attribute__((noinline)) static int
 put_on_terms(struct petal_queue *queue, uint64_t ordinal, uint64_t generation,
 	     const struct petal_queue_item *item,
-	     const struct petal_queue_terms *terms, uint32_t deliveries)
+	     const struct petal_queue_terms *terms, uint32_t deliveries,
+	     uint32_t holder)
 {
 	enum petal_queue_state state = terms->due_ns == 0 ? PETAL_QUEUE_READY
 							  : PETAL_QUEUE_LEASED;
@@ -536,7 +561,8 @@ put_on_terms(struct petal_queue *queue, uint64_t ordinal, uint64_t generation,
 	}
 	if (terms->lapse_ns != 0)
 		queue_set_lapse(queue, ordinal, terms->lapse_ns);
-	word = word_of(state, NOBODY, generation + 1);
+	word = word_of(state, state == PETAL_QUEUE_LEASED ? holder : NOBODY,
+		       generation + 1);
 	petal_store(&slot_at(queue, ordinal)->deadline,
 		    terms->due_ns == 0 ? 0 : deadline_of(word, terms->due_ns),
 		    PETAL_RELEASE(UNTIL));
@@ -563,7 +589,7 @@ int petal_queue_put(struct petal_queue *queue,
 		return -EAGAIN;
 	if (terms != NULL)
 		return put_on_terms(queue, end, generation_of(word), item,
-				    terms, 0);
+				    terms, 0, NOBODY);
 	show(queue, end, word_of(PETAL_QUEUE_READY, 0, generation_of(word)),
 	     item, 0);
 	return 0;
@@ -584,7 +610,7 @@ int petal_queue_put_again(struct petal_queue *queue,
 	again.carried = true;
 	petal_add(&queue->shared->lifted, 1, PETAL_RELAXED);
 	return put_on_terms(queue, end, generation_of(word), item, &again,
-			    history->deliveries);
+			    history->deliveries, NOBODY);
 }
 
 int petal_queue_put_tried(struct petal_queue *queue,
@@ -594,15 +620,20 @@ int petal_queue_put_tried(struct petal_queue *queue,
 {
 	uint64_t end = petal_load(&queue->shared->end, PETAL_RELAXED);
 	uint64_t word = petal_load(&slot_at(queue, end)->word, PETAL_RELAXED);
+	uint32_t holder = history->holder == 0 || !allows_lasting(queue)
+				  ? NOBODY
+				  : (history->holder & PETAL_QUEUE_HOLDER) |
+					    PETAL_QUEUE_LASTING |
+					    PETAL_QUEUE_ABSENT;
 
 	if (state_of(word) != PETAL_QUEUE_FREE)
 		return -EAGAIN;
-	if (terms->due_ns == 0)
+	if (terms->due_ns == 0 || holder != NOBODY)
 		queue_set_history(queue, end, history);
 	else
 		queue_set_delayed(queue, end, generation_of(word) + 1, history);
 	return put_on_terms(queue, end, generation_of(word), item, terms,
-			    history->deliveries);
+			    history->deliveries, holder);
 }
 
 /* Only the keeper writes this count, so it needs no atomic addition. */
@@ -896,7 +927,7 @@ static bool is_held(const struct petal_queue *queue, uint64_t ordinal,
 	uint64_t word =
 		petal_load(&slot_at(queue, ordinal)->word, PETAL_RELAXED);
 
-	return state_of(word) == PETAL_QUEUE_LEASED && owner_of(word) == owner;
+	return ends_with(queue, ordinal, word, owner);
 }
 
 void petal_queue_blame(struct petal_queue *queue, uint32_t owner)
@@ -922,8 +953,7 @@ unsigned petal_queue_reclaim(struct petal_queue *queue, uint32_t owner)
 		uint64_t word =
 			petal_load(&slot_at(queue, low)->word, PETAL_RELAXED);
 
-		if (state_of(word) == PETAL_QUEUE_LEASED &&
-		    owner_of(word) == owner)
+		if (ends_with(queue, low, word, owner))
 			count += end_lease(queue, low, word, PETAL_END_DIED);
 	}
 	find_stray(queue);

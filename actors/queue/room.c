@@ -101,7 +101,8 @@ int petal_queue_look(const struct petal_queue *queue, uint64_t ordinal,
 	if (state_of(word) != PETAL_QUEUE_READY &&
 	    deadline_is_of(deadline, word))
 		ret_found->due_ns = deadline & ~DEADLINE_MASK;
-	return is_read_in_place(slot, word) ? -EBUSY : 0;
+	return is_read_in_place(slot, word) && !is_absent(queue, word) ? -EBUSY
+								       : 0;
 }
 
 int petal_queue_lift(struct petal_queue *queue, uint64_t ordinal,
@@ -177,7 +178,7 @@ int petal_queue_move(struct petal_queue *queue, uint64_t ordinal, uint64_t pos,
 		return -ENOENT;
 	if (offset > before)
 		return -ERANGE;
-	if (is_read_in_place(slot, word))
+	if (is_read_in_place(slot, word) && !is_absent(queue, word))
 		return -EBUSY;
 	petal_store(&slot->pos, pos - offset, PETAL_RELEASE(REUSE));
 	/*
@@ -188,4 +189,29 @@ int petal_queue_move(struct petal_queue *queue, uint64_t ordinal, uint64_t pos,
 		return 0;
 	petal_store(&slot->pos, old_pos, PETAL_RELEASE(REUSE));
 	return -EBUSY;
+}
+
+/* Observers keep the cache line while the count stays the same. */
+static void tell(struct petal_u64 *word, uint64_t count)
+{
+	if (petal_load(word, PETAL_RELAXED) != count)
+		petal_store(word, count, PETAL_RELAXED);
+}
+
+void petal_queue_tell_outside(struct petal_queue *queue,
+			      const struct petal_queue_counts *outside)
+{
+	tell(&queue->shared->outside_ready, outside->ready);
+	tell(&queue->shared->outside_delayed, outside->delayed);
+	tell(&queue->shared->outside_behind, outside->behind);
+}
+
+void petal_queue_add_outside(const struct petal_queue *queue,
+			     struct petal_queue_counts *counts)
+{
+	const struct petal_queue_shared *shared = queue->shared;
+
+	counts->ready += petal_load(&shared->outside_ready, PETAL_RELAXED);
+	counts->delayed += petal_load(&shared->outside_delayed, PETAL_RELAXED);
+	counts->behind += petal_load(&shared->outside_behind, PETAL_RELAXED);
 }

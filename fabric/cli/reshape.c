@@ -229,6 +229,15 @@ int cli_reshape_size(struct cli_reshape *r, const char *ring, uint64_t bytes)
 				ring, "data_bytes", (json_int_t)bytes));
 }
 
+int cli_reshape_slots(struct cli_reshape *r, const char *ring,
+		      const char *queue, uint64_t slots)
+{
+	return insist(r, ring, 0,
+		      json_pack("{s:s, s:s, s:s*, s:I}", "op", "ring-resize",
+				"name", ring, "queue", queue, "slots",
+				(json_int_t)slots));
+}
+
 int cli_reshape_primary(struct cli_reshape *r, const char *ring, uint32_t node)
 {
 	return insist(r, ring, 0,

@@ -38,6 +38,9 @@ json_t *cli_reshape_load(struct cli_reshape *reshape, uint32_t node);
 
 int cli_reshape_size(struct cli_reshape *reshape, const char *ring,
 		     uint64_t bytes);
+/* Gives a queue so many slots. @queue: NULL: each queue of the ring. */
+int cli_reshape_slots(struct cli_reshape *reshape, const char *ring,
+		      const char *queue, uint64_t slots);
 int cli_reshape_primary(struct cli_reshape *reshape, const char *ring,
 			uint32_t node);
 

@@ -40,6 +40,7 @@ struct change {
 	const char *dir;
 	const char *name; /* of the ring */
 	uint64_t bytes;
+	uint64_t slots; /* 0: not given */
 	const char *level;
 	const char *queues[PETAL_LOG_QUEUES_MAX];
 	unsigned queue_count;
@@ -52,16 +53,18 @@ struct change {
 static void usage(FILE *to)
 {
 	fputs("Usage: petal ring create NAME [--size SIZE] [--queue QUEUE]... [--level LEVEL]\n"
-	      "       petal ring resize NAME --size SIZE\n"
+	      "                              [--slots N]\n"
+	      "       petal ring resize NAME [--size SIZE] [--slots N [--queue QUEUE]...]\n"
 	      "       petal ring move NAME [--from NODE --to NODE] [--primary NODE]\n"
 	      "       petal ring delete NAME [--yes]\n"
 	      "       petal ring list [--json|--metrics]\n\n"
 	      "  create   create a ring: one or more queues, of which three nodes keep a copy\n"
-	      "  resize   give a ring more or less memory, while programs use it\n"
+	      "  resize   give a ring more or less memory or slots, while programs use it\n"
 	      "  move     move a copy of a ring, or its primary, while programs use it\n"
 	      "  delete   delete a ring and its messages\n"
 	      "  list     show the rings, as petal rings does\n\n"
 	      "  --size SIZE     memory for the messages of the ring (default 16M)\n"
+	      "  --slots N       most messages of a queue that are leased at once (default 4096)\n"
 	      "  --queue QUEUE   name of a queue; give this option once for each queue\n"
 	      "                  (default: one queue with the name of the ring)\n"
 	      "  --level LEVEL   level that each message must reach before a worker gets it:\n"
@@ -92,6 +95,16 @@ static int read_size(struct change *c, const char *value)
 		return 0;
 	return complain("--size", value,
 			"a power of two from 64K to 64G, such as 64M");
+}
+
+static int read_slots(struct change *c, const char *value)
+{
+	if (petal_config_bytes(value, &c->slots) == 0 && c->slots >= 2 &&
+	    c->slots <= PETAL_QUEUE_SLOTS_MAX &&
+	    (c->slots & (c->slots - 1)) == 0)
+		return 0;
+	return complain("--slots", value,
+			"a power of two from 2 to 1048576, such as 65536");
 }
 
 static int read_queue(struct change *c, const char *value)
@@ -134,13 +147,13 @@ static int read_level(struct change *c, const char *value)
 static int read_change(int argc, char **argv, const char *letters,
 		       struct change *c)
 {
-	const char *size = NULL, *level = "mem2";
+	const char *size = NULL, *slots = NULL, *level = "mem2";
 	struct cli_texts queues = { 0 };
 	const struct cli_option all[] = {
 		{ "size", .text = &size },   { "queue", .texts = &queues },
 		{ "level", .text = &level }, { "from", .text = &c->from },
 		{ "to", .text = &c->to },    { "primary", .text = &c->primary },
-		{ "yes", .flag = &c->yes },
+		{ "yes", .flag = &c->yes },  { "slots", .text = &slots },
 	};
 	struct cli_option options[CLI_OPTIONS_MAX] = { { "dir",
 							 .text = &c->dir } };
@@ -156,6 +169,7 @@ static int read_change(int argc, char **argv, const char *letters,
 		return code;
 	c->has_size = size != NULL;
 	if ((c->has_size && read_size(c, size) != 0) ||
+	    (slots != NULL && read_slots(c, slots) != 0) ||
 	    read_level(c, level) != 0)
 		return 2;
 	for (unsigned i = 0; i < queues.count; i++) {
@@ -232,9 +246,11 @@ static json_t *queues_json(const struct change *c)
 	json_t *queues = json_array();
 
 	for (unsigned i = 0; i < c->queue_count; i++)
-		json_array_append_new(queues,
-				      queue_json(c->queues[i], QUEUE_SLOTS,
-						 QUEUE_LEASE_NS));
+		json_array_append_new(
+			queues, queue_json(c->queues[i],
+					   c->slots != 0 ? (unsigned)c->slots
+							 : QUEUE_SLOTS,
+					   QUEUE_LEASE_NS));
 	json_array_append_new(queues, queue_json(PETAL_PIPELINE_DEAD,
 						 CLI_PLAN_DEAD_SLOTS,
 						 CLI_PLAN_DEAD_LEASE_NS));
@@ -506,6 +522,17 @@ static int act_resize(const struct change *c, struct cli_reshape *r)
 {
 	json_t *ring;
 
+	for (unsigned i = 0; c->slots != 0 && (i == 0 || i < c->queue_count);
+	     i++) {
+		if (cli_reshape_slots(r, c->name, c->queues[i], c->slots) < 0)
+			return 1;
+		printf("%s%s of ring %s has %" PRIu64 " slots\n",
+		       c->queue_count == 0 ? "each queue" : "queue ",
+		       c->queue_count == 0 ? "" : c->queues[i], c->name,
+		       c->slots);
+	}
+	if (!c->has_size)
+		return 0;
 	if (cli_reshape_size(r, c->name, c->bytes) < 0)
 		return 1;
 	printf("ring %s has %" PRIu64 " KiB\n", c->name, c->bytes >> 10);
@@ -518,13 +545,15 @@ static int act_resize(const struct change *c, struct cli_reshape *r)
 static int resize(int argc, char **argv)
 {
 	struct change c;
-	int code = read_change(argc, argv, "s", &c);
+	int code = read_change(argc, argv, "sq", &c);
 
 	if (code >= 0)
 		return code;
-	if (c.has_size)
+	if (c.slots != 0 || (c.has_size && c.queue_count == 0))
 		return reshape(&c, act_resize);
-	fputs("petal ring: expected the new size, such as --size 64M\n",
+	fputs(c.queue_count > 0
+		      ? "petal ring: expected --slots for this queue, such as --slots 65536\n"
+		      : "petal ring: expected the new size, such as --size 64M\n",
 	      stderr);
 	return 2;
 }

@@ -12,7 +12,10 @@
 #include "topology/member.h"
 
 #define SLOTS_DEFAULT 4096
-#define LEASE_NS_MAX PETAL_S(3600)
+#define LEASE_NS_MAX PETAL_S(14 * 24 * 3600)
+/* Nodes before 0.3.0 close a ring whose "lease_ns" is higher. They ignore "long". */
+#define OLD_LEASE_NS_MAX PETAL_S(3600)
+#define KNOWN_MS_MAX (LEASE_NS_MAX / PETAL_MS(1))
 
 int petal_ring_config_name_check(const char *name)
 {
@@ -28,14 +31,26 @@ int petal_ring_config_name_check(const char *name)
 	return 0;
 }
 
+/* Returns the duration of a lease in ns; 0 if it is not valid. */
+static json_int_t lease_of(const json_t *queue)
+{
+	const json_t *given = json_object_get(queue, "long");
+	json_int_t ms = json_integer_value(given);
+
+	if (given == NULL)
+		return json_integer_value(json_object_get(queue, "lease_ns"));
+	return (uint64_t)ms > LEASE_NS_MAX / PETAL_MS(1)
+		       ? 0
+		       : (json_int_t)PETAL_MS(ms);
+}
+
 static int parse_queue(const json_t *object, unsigned index,
 		       struct petal_queue_geometry *queue)
 {
 	const char *name = json_string_value(json_object_get(object, "name"));
 	const json_t *given = json_object_get(object, "slots");
 	json_int_t slots = json_integer_value(given);
-	json_int_t lease_ns =
-		json_integer_value(json_object_get(object, "lease_ns"));
+	json_int_t lease_ns = lease_of(object);
 	const json_t *ids = json_object_get(object, "known_ids");
 	json_int_t known_ids = json_integer_value(ids);
 	const json_t *other = json_object_get(object, "follows");
@@ -82,8 +97,14 @@ int petal_ring_config_shape(const json_t *object,
 	const json_t *queues = json_object_get(object, "queues");
 	json_int_t bytes =
 		json_integer_value(json_object_get(object, "data_bytes"));
+	const json_t *known = json_object_get(object, "known_ms");
+	json_int_t known_ms = json_integer_value(known);
 	struct petal_log_geometry geometry;
 
+	if ((known != NULL && !json_is_integer(known)) || known_ms < 0 ||
+	    (uint64_t)known_ms > KNOWN_MS_MAX)
+		return -EINVAL;
+	config->known_ms = (uint32_t)known_ms;
 	if (bytes <= 0 || (queues != NULL && !json_is_array(queues)) ||
 	    json_array_size(queues) > PETAL_LOG_QUEUES_MAX)
 		return -EINVAL;
@@ -380,6 +401,23 @@ static json_t *sealed_json(const struct petal_record_cursor *sealed)
 			 (json_int_t)sealed->crc);
 }
 
+static json_t *queue_json(const struct petal_queue_geometry *queue)
+{
+	bool is_long = queue->lease_ns > OLD_LEASE_NS_MAX;
+
+	return json_pack(
+		"{s:s, s:I, s:I, s:o*, s:I, s:I}", "name", queue->name, "slots",
+		(json_int_t)queue->slot_count, "lease_ns",
+		(json_int_t)(is_long ? OLD_LEASE_NS_MAX : queue->lease_ns),
+		"long",
+		is_long ? json_integer((json_int_t)((queue->lease_ns - 1) /
+							    PETAL_MS(1) +
+						    1))
+			: NULL,
+		"known_ids", (json_int_t)queue->known_ids, "follows",
+		(json_int_t)queue->follows);
+}
+
 json_t *petal_ring_config_json(const struct petal_ring_config *config)
 {
 	json_t *members = json_array();
@@ -391,20 +429,10 @@ json_t *petal_ring_config_json(const struct petal_ring_config *config)
 						(int)config->members[i], "inc",
 						config->incs[i], "disk",
 						config->disks[i]));
-	for (unsigned i = 0; i < config->queue_count; i++) {
-		const struct petal_queue_geometry *queue = &config->queues[i];
-
-		json_array_append_new(
-			queues,
-			json_pack("{s:s, s:I, s:I, s:I, s:I}", "name",
-				  queue->name, "slots",
-				  (json_int_t)queue->slot_count, "lease_ns",
-				  (json_int_t)queue->lease_ns, "known_ids",
-				  (json_int_t)queue->known_ids, "follows",
-				  (json_int_t)queue->follows));
-	}
+	for (unsigned i = 0; i < config->queue_count; i++)
+		json_array_append_new(queues, queue_json(&config->queues[i]));
 	return json_pack(
-		"{s:I, s:I, s:i, s:s, s:o, s:o, s:s, s:o, s:o, s:I, s:o, s:o}",
+		"{s:I, s:I, s:i, s:s, s:o, s:o, s:s, s:o, s:o, s:I, s:o, s:o, s:o*}",
 		"id", (json_int_t)config->id, "epoch",
 		(json_int_t)config->epoch, "primary", (int)config->primary,
 		"state", petal_ring_config_state(config), "sealed",
@@ -414,7 +442,8 @@ json_t *petal_ring_config_json(const struct petal_ring_config *config)
 		degraded_json(&config->degraded), "level",
 		level_json(&config->level), "data_bytes",
 		(json_int_t)config->data_bytes, "members", members, "queues",
-		queues);
+		queues, "known_ms",
+		config->known_ms == 0 ? NULL : json_integer(config->known_ms));
 }
 
 struct petal_log_geometry

@@ -140,10 +140,9 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 	results. A later change of the value has no effect on an existing ring. Default: 0, the
 	queue refuses messages with an id.
 
-	To remember an id, the ring must keep the finished message. Such messages may take a tenth
-	of *memory*, or up to a quarter if *memory* is 128M or more. For example, 16M are enough for
-	the ids of some 12000 short messages. If there is not enough room for _N_ ids, the queue
-	forgets the oldest ids early, and *petal rings* shows how many.
+	The length of the messages does not matter. All queues together remember one id for each 64
+	bytes of *memory* at most. Beyond that, a queue forgets its oldest ids early, and *petal
+	rings* shows how many.
 
 	The queue may also forget ids early while the journal of a node is full or nearly full. A
 	larger *journal_bytes* avoids this: see *petald.conf*(5).

@@ -19,9 +19,10 @@ _SIZE_] [*--keys* _KIND_] [_DIR_]
 
 *petal* *ready* [*--dir* _DIR_]
 
-*petal* *ring* *create* [*--size* _SIZE_] [*--queue* _QUEUE_]... [*--level* _LEVEL_] [*--dir*
-_DIR_] _NAME_++
-*petal* *ring* *resize* *--size* _SIZE_ [*--dir* _DIR_] _NAME_++
+*petal* *ring* *create* [*--size* _SIZE_] [*--queue* _QUEUE_]... [*--level* _LEVEL_] [*--slots*
+_N_] [*--dir* _DIR_] _NAME_++
+*petal* *ring* *resize* [*--size* _SIZE_] [*--slots* _N_ [*--queue* _QUEUE_]...] [*--dir* _DIR_]
+_NAME_++
 *petal* *ring* *move* [*--from* _NODE_ *--to* _NODE_] [*--primary* _NODE_] [*--dir* _DIR_] _NAME_++
 *petal* *ring* *delete* [*--yes*] [*--dir* _DIR_] _NAME_++
 *petal* *ring* *list* [*--dir* _DIR_ | _FILE_] [*--json* | *--metrics*]
@@ -391,6 +392,13 @@ command changes nothing, prints the pipeline file of that ring, and ends with st
 	The level that each message must reach before a worker gets it: _mem2_, _mem3_, _disk2_ or
 	_disk3_. See *LEVELS*. Default: _mem2_.
 
+*--slots* _N_
+	How many messages of each queue can be leased at a time: a power of two from 2 to 1048576.
+	A slot takes up to 116 bytes on each of the three nodes. Default: 4096.
+
+*petal ring resize* _NAME_ *--slots* _N_ changes this number for each queue of the ring, or for
+the queues that *--queue* names. All three members must be up, and have the memory.
+
 *petal ring resize* _NAME_ *--size* _SIZE_ gives a ring more or less memory, and keeps its messages.
 The command refuses the change, and says why, unless all of this is true:
 
@@ -404,8 +412,7 @@ The command refuses the change, and says why, unless all of this is true:
 - The new size is at least 64 bytes times the largest *known_ids* of the ring's queues (see
   *petal-pipeline*(5)).
 
-A smaller ring remembers ids for a shorter time. A program that puts a message which is too long for
-the smaller ring gets an error.
+A program that puts a message which is too long for the smaller ring gets an error.
 
 *petal ring move* _NAME_ gives a copy of a ring to another node, gives the ring another primary, or
 does both. _NODE_ is the name or the number of a node.

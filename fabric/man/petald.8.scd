@@ -719,13 +719,17 @@ Only a backup adds _backup_ to a ring:
 	- _name_: the queue's name, different from those of the ring's other queues.
 	- _slots_: how many messages can be ready or leased at a time, a power of two from 2 to
 	  1048576. Default: 4096.
-	- _lease_ns_: how long a taker may keep a message, in nanoseconds, from 1 to 3600000000000
-	  (an hour).
+	- _lease_ns_: how long a taker may keep a message, in nanoseconds, up to 1209600000000000
+	  (14 days). A primary of release 0.2.0 uses an hour at most.
 	- _known_ids_: how many message ids the queue remembers. The queue drops a new message whose
 	  id it remembers. The number must be at most a 64th of _data_bytes_. Default: 0.
 	- _follows_: the number of another queue in this list, from 1 on. The new queue also gets
 	  all messages of that other queue. The other queue itself must not follow a queue. Default:
 	  0, the queue follows no other queue.
+
+	_known_ms_ (optional): each queue forgets an id this long after it has accepted the id's
+	message, up to 14 days. After a failover, an id may last a little longer. Default: 0, a
+	queue forgets an id only to make room for a newer one.
 
 	_when_out_ (optional): what the ring does when a member stays away: see *petald.conf*(5).
 	Default: the value in the configuration of this node.
@@ -768,13 +772,14 @@ Only a backup adds _backup_ to a ring:
 	- -5009: another node is the primary.
 
 *{"op": "ring-resize", "name": S, "data_bytes": N}*++
+*{"op": "ring-resize", "name": S, "slots": N, "queue": S}*++
 *{"op": "ring-move", "name": S, "primary": N}*++
 *{"op": "ring-move", "name": S, "from": N, "to": N}*
 	Give the ring another size, make a backup the primary, or give the place of a backup to
 	another node. You may send these requests to any node, which passes them to the primary.
 	Each request makes one step of the change. So repeat the request while the answer is EAGAIN,
 	or has _done_ with the value false. The answer also has the present _epoch_. *petal*(1)
-	lists the conditions under *RING*.
+	lists the conditions under *RING*. Without _queue_, each queue of the ring gets the _slots_.
 
 	Errors:
 
@@ -819,6 +824,18 @@ Only a backup adds _backup_ to a ring:
 	- ENOMEM: a member has not enough memory for the slots of the queue.
 	- EAGAIN: the ring is being changed, or no other member has all records.
 	- -5009: another node is the primary.
+
+*{"op": "queue-purge", "name": S, "queue": S, "lsn": N}*
+	Let all messages of a queue expire at once, also delayed and leased ones. You may send this
+	request to any node. Omit _lsn_ at first. The answer has the _lsn_ of the ring's last
+	record, and later messages stay. _done_ is true when no failover can bring a purged message
+	back. Until then, you may repeat the request with this _lsn_.
+
+	Errors:
+
+	- ENOENT: there is no such ring, or no such queue.
+	- EINVAL: the ring has no record _lsn_, or its primary runs release 0.2.0.
+	- EAGAIN: the ring is getting another primary or epoch.
 
 *{"op": "ring-delete", "name": S}*
 	Delete a ring with all its messages, at all nodes.

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 int petal_aside_open(struct petal_aside *aside, uint32_t capacity)
 {
@@ -31,6 +32,42 @@ void petal_aside_close(struct petal_aside *aside)
 	free(aside->ready.places);
 	free(aside->later.places);
 	*aside = (struct petal_aside){ 0 };
+}
+
+/* Enters the newest message of each key again, because the buckets depend on the capacity. */
+static void copy_keys(const struct petal_aside *from, struct petal_aside *to)
+{
+	for (uint32_t place = 0; place < from->end; place++) {
+		const struct petal_keys_link *link = &from->keys.links[place];
+
+		if (link->key != 0 && link->newer == 0)
+			petal_keys_add(&to->keys, place, link->key);
+		else if (link->key != 0)
+			to->keys.links[place] = *link;
+	}
+}
+
+int petal_aside_grow(struct petal_aside *aside)
+{
+	struct petal_aside more, grown = *aside;
+
+	if (aside->capacity > UINT32_MAX / 2 ||
+	    petal_aside_open(&more, 2 * aside->capacity) < 0)
+		return -ENOMEM;
+	copy_keys(aside, &more);
+	grown.messages = memcpy(more.messages, aside->messages,
+				aside->end * sizeof(*more.messages));
+	grown.holds.slots = memcpy(more.holds.slots, aside->holds.slots,
+				   aside->end * sizeof(*more.holds.slots));
+	grown.ready.places = memcpy(more.ready.places, aside->ready.places,
+				    aside->ready.count * sizeof(uint32_t));
+	grown.later.places = memcpy(more.later.places, aside->later.places,
+				    aside->later.count * sizeof(uint32_t));
+	grown.keys = more.keys;
+	grown.capacity = grown.holds.slot_count = more.capacity;
+	petal_aside_close(aside);
+	*aside = grown;
+	return 0;
 }
 
 /*
@@ -89,6 +126,19 @@ static uint32_t heap_take(const struct petal_aside *aside,
 	}
 	heap->places[at] = last;
 	return top;
+}
+
+void petal_aside_purge(struct petal_aside *aside, uint64_t lsn)
+{
+	uint32_t count = aside->later.count;
+
+	for (uint32_t place = 0; place < aside->end; place++) {
+		if (aside->messages[place].item.lsn - 1 < lsn)
+			aside->messages[place].terms.lapse_ns = 1;
+	}
+	aside->later.count = 0;
+	for (uint32_t at = 0; at < count; at++)
+		heap_put(aside, &aside->later, aside->later.places[at]);
 }
 
 bool petal_aside_has(const struct petal_aside *aside, uint64_t key)

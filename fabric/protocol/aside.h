@@ -24,11 +24,12 @@
  * Always true: a message is behind all messages of its key that were put before
  * it.
  *
+ * The table doubles when it is full, so only the ring limits the number of these
+ * messages. A place takes 148 bytes.
+ *
  * Threads: the ring's replicator. Crash: the next primary reads the messages
  * from the log.
  */
-
-#define PETAL_ASIDE_MAX (1u << 18)
 
 struct petal_aside_message {
 	struct petal_queue_item item; /* lsn 0: the place is free */
@@ -66,6 +67,18 @@ struct petal_aside {
  */
 int petal_aside_open(struct petal_aside *aside, uint32_t capacity);
 void petal_aside_close(struct petal_aside *aside);
+
+/**
+ * petal_aside_grow() - double the capacity; each message keeps its place
+ *
+ * Return: 0, or -ENOMEM.
+ */
+int petal_aside_grow(struct petal_aside *aside);
+
+/**
+ * petal_aside_purge() - let all messages up to a record expire now
+ */
+void petal_aside_purge(struct petal_aside *aside, uint64_t lsn);
 
 /**
  * petal_aside_has() - whether a message of this key is aside; 0: no key

@@ -3,8 +3,14 @@
 
 #include <stddef.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <sodium.h>
+
+#include "shm/clock.h"
+
+/* A copy knows the age of an id to this part of the age limit. */
+#define RUNS 512u
 
 /*
  * A caller could choose ids that all fall into one place of a table whose hash
@@ -31,19 +37,75 @@ static uint64_t permute(const struct petal_known *known, uint64_t id)
 	return (uint64_t)left << 32 | right;
 }
 
-struct petal_known *petal_known_open(uint32_t count)
+/* Undoes permute(). */
+static uint64_t restore(const struct petal_known *known, uint64_t permuted)
 {
-	struct petal_known *known = malloc(offsetof(struct petal_known, seen) +
-					   petal_seen_bytes(count, 0));
+	uint32_t left = (uint32_t)(permuted >> 32), right = (uint32_t)permuted;
+
+	for (unsigned i = PETAL_KNOWN_ROUNDS; i-- > 0;) {
+		const uint64_t *key = known->keys[i];
+		uint32_t last = right ^
+				(uint32_t)((key[0] * left + key[1]) >> 32);
+
+		right = left;
+		left = last;
+	}
+	return (uint64_t)left << 32 | right;
+}
+
+struct petal_known *petal_known_open_for(uint32_t count, uint64_t for_ns)
+{
+	uint32_t time_bytes = for_ns == 0 ? 0 : sizeof(uint64_t);
+	uint64_t bytes = petal_seen_bytes(count, time_bytes);
+	struct petal_known *known =
+		calloc(1, offsetof(struct petal_known, seen) + bytes);
 
 	if (known == NULL)
 		return NULL;
-	*known = (struct petal_known){
-		.stride = (count + PETAL_KNOWN_MARKS - 1) / PETAL_KNOWN_MARKS,
-	};
+	known->for_ns = for_ns;
+	known->stride = (count + PETAL_KNOWN_MARKS - 1) / PETAL_KNOWN_MARKS;
 	randombytes_buf(known->keys, sizeof(known->keys));
-	petal_seen_init(&known->seen, count, 0);
+	/* petal_seen_init() would touch all pages of the table. */
+	known->seen.count = count;
+	known->seen.answer_bytes = time_bytes;
+	known->seen.places =
+		(uint32_t)((bytes - sizeof(known->seen) -
+			    count * (sizeof(uint64_t) + time_bytes)) /
+			   sizeof(uint32_t));
 	return known;
+}
+
+static uint64_t first_of(const struct petal_known *known)
+{
+	return known->seen.added - known->seen.known;
+}
+
+/* actors/seen.h has the layout. The answer of an id is its time. */
+static uint64_t *id_at(const struct petal_known *known, uint64_t number)
+{
+	return (uint64_t *)(uintptr_t)(&known->seen + 1) +
+	       number % known->seen.count;
+}
+
+static uint64_t *time_at(const struct petal_known *known, uint64_t number)
+{
+	return id_at(known, number) + known->seen.count;
+}
+
+void petal_known_age(struct petal_known *known, uint64_t now_ns)
+{
+	if (known->for_ns == 0)
+		return;
+	known->now_ns = now_ns;
+	for (uint64_t n = first_of(known);
+	     known->has_undated && n < known->seen.added; n++) {
+		if (*time_at(known, n) > now_ns)
+			*time_at(known, n) = now_ns;
+	}
+	known->has_undated = false;
+	while (known->seen.known > 0 &&
+	       *time_at(known, first_of(known)) + known->for_ns <= now_ns)
+		petal_seen_forget(&known->seen);
 }
 
 /*
@@ -59,9 +121,11 @@ static int add(struct petal_known *known, uint64_t id, uint64_t pos)
 {
 	uint64_t number = known->seen.added;
 	bool is_first = known->seen.known == 0;
-	int err = petal_seen_add(&known->seen, permute(known, id), NULL);
+	int err = petal_seen_add(&known->seen, permute(known, id),
+				 &known->now_ns);
 
-	if (err == 0 && (is_first || number % known->stride == 0))
+	if (err == 0 && (is_first || number % known->stride == 0 ||
+			 pos < *mark_of(known, number)))
 		*mark_of(known, number) = pos;
 	return err;
 }
@@ -85,17 +149,120 @@ void petal_known_recall(struct petal_known *known, uint64_t id, uint64_t pos)
 		petal_seen_forget(&known->seen);
 }
 
+/* Returns the first number of the stride with the lowest mark. There must be an id. */
+static uint64_t lowest_of(struct petal_known *known)
+{
+	uint64_t first = first_of(known), stride = known->stride,
+		 lowest = first;
+
+	if (first >= known->sorted)
+		return first;
+	if (known->lowest <= first / stride) {
+		for (uint64_t n = first - first % stride + stride;
+		     n < known->seen.added; n += stride) {
+			if (*mark_of(known, n) < *mark_of(known, lowest))
+				lowest = n;
+		}
+		known->lowest = lowest / stride + 1;
+	}
+	lowest = (known->lowest - 1) * stride;
+	return lowest < first ? first : lowest;
+}
+
+void petal_known_forget(struct petal_known *known)
+{
+	petal_seen_forget(&known->seen);
+	known->early++;
+}
+
 uint64_t petal_known_trim(struct petal_known *known, uint64_t least_pos)
 {
-	const struct petal_seen *seen = &known->seen;
-
-	while (seen->known > 0) {
-		uint64_t pos = *mark_of(known, seen->added - seen->known);
+	while (known->seen.known > 0) {
+		uint64_t pos = *mark_of(known, lowest_of(known));
 
 		if (pos >= least_pos)
 			return pos;
-		petal_seen_forget(&known->seen);
-		known->early++;
+		petal_known_forget(known);
 	}
 	return UINT64_MAX;
+}
+
+void petal_known_clear(struct petal_known *known)
+{
+	while (known->seen.known > 0)
+		petal_seen_forget(&known->seen);
+}
+
+void petal_known_recalled(struct petal_known *known)
+{
+	known->sorted = known->seen.added;
+	known->lowest = 0;
+	known->has_undated = true;
+}
+
+struct petal_known_range petal_known_oldest(struct petal_known *known,
+					    uint64_t most)
+{
+	uint64_t from = lowest_of(known), stride = known->stride;
+	uint64_t to =
+		(from + (most > stride ? most : stride)) / stride * stride;
+
+	return (struct petal_known_range){ from, to < known->seen.added
+							 ? to
+							 : known->seen.added };
+}
+
+/* Returns where a run ends. Its ids get the time of the last one, so none ends too early. */
+static uint64_t end_of_run(const struct petal_known *known, uint64_t from,
+			   uint64_t to, uint64_t *ret_ns)
+{
+	uint64_t end = from;
+
+	if (known->for_ns == 0)
+		return to;
+	*ret_ns = *time_at(known, from);
+	while (++end < to && *time_at(known, end) >= *ret_ns &&
+	       *time_at(known, end) - *time_at(known, from) <=
+		       known->for_ns / RUNS)
+		*ret_ns = *time_at(known, end);
+	return end;
+}
+
+uint32_t petal_known_write(const struct petal_known *known,
+			   struct petal_known_range range, uint64_t now_ns,
+			   uint8_t *to)
+{
+	size_t words = 0;
+
+	while (range.from < range.to) {
+		uint64_t ns = now_ns;
+		uint64_t end = end_of_run(known, range.from, range.to, &ns);
+		const struct petal_known_run run = {
+			(uint32_t)(end - range.from),
+			ns < now_ns ? (uint32_t)((now_ns - ns) / PETAL_MS(1))
+				    : 0,
+		};
+
+		if (to != NULL)
+			memcpy(to + 8 * words, &run, sizeof(run));
+		for (uint32_t n = 0; to != NULL && n < run.count; n++) {
+			uint64_t id =
+				restore(known, *id_at(known, range.from + n));
+
+			memcpy(to + 8 * (words + 1 + n), &id, sizeof(id));
+		}
+		words += 1 + run.count;
+		range.from = end;
+	}
+	return (uint32_t)words;
+}
+
+void petal_known_copied(struct petal_known *known,
+			struct petal_known_range range, uint64_t pos)
+{
+	for (uint64_t n = range.from - range.from % known->stride; n < range.to;
+	     n += known->stride)
+		*mark_of(known, n) = pos;
+	known->sorted = known->seen.added;
+	known->lowest = 0;
 }

@@ -2,6 +2,7 @@
 #ifndef PETAL_FABRIC_PROTOCOL_KNOWN_H
 #define PETAL_FABRIC_PROTOCOL_KNOWN_H
 
+#include <assert.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -17,29 +18,72 @@
  * Only the log outlives a primary. So the log is kept from the oldest known id
  * on. The next primary reads the same ids from it, in the same order.
  *
- * Always true: an id is known until the table is full of newer ones, or until
- * its record is too old to be kept. This does not depend on whether the id
- * comes again, or whether its message is done.
+ * The records may take a quarter of the ring, or a tenth in rings below 128 MiB.
+ * Beyond that, the primary copies the ids alone to the end of the log, behind
+ * the head of a record MEMO (fabric/protocol/memo.h), and moves their marks:
+ *
+ *    | memo's head 24 | petal_known_copy 16 | run 8 | ids, 8 each | run 8 | ids ...
+ *
+ * Ids are numbered in the order in which they were accepted. A copy says by how
+ * many ids its first one lies back, so the next primary finds the same order.
+ * The primary copies again when finished records take half as much as the ids.
+ *
+ * Always true: an id is known until the table is full of newer ones, or until it
+ * has the table's age limit. This does not depend on whether the id comes again,
+ * or whether its message is done. An id is forgotten early only if:
+ * - the ids of all queues need more than an eighth of the ring;
+ * - they keep a record of nearly the greatest length out of an empty ring;
+ * - a journal is full, and a copy would win nothing; or
+ * - a node runs a release before 0.3.0, which skips the copies. Then the primary
+ *   makes none, so that such a node finds as many records as it always did.
  *
  * Threads: the ring's replicator. Crash: the next primary reads the ids from
  * the log.
  *
  * A repetition does not prolong an id, because a producer could then keep it
  * for ever. A queue without known_ids refuses ids, so that no producer relies
- * on them in vain. Price: the records take up to a quarter of the ring, or a
- * tenth in rings below 128 MiB. Ids that last for days would need a table on
- * disk.
+ * on them in vain. Price: with as many ids as the ring allows, the copies take
+ * twice the bytes of all other records.
  */
 
 #define PETAL_KNOWN_MARKS 1024u
 #define PETAL_KNOWN_ROUNDS 3u
+#define PETAL_KNOWN_MAGIC UINT32_C(0x31736469) /* "ids1" */
+
+struct petal_known_copy {
+	uint32_t magic;
+	uint32_t queue; /* from 1 on */
+	/* The ids that the queue has accepted before this record, from the first copied one on. */
+	uint32_t back;
+	uint32_t words; /* of 8 bytes, which follow */
+};
+
+/* The head of some ids that were accepted at about the same time. */
+struct petal_known_run {
+	uint32_t count;
+	uint32_t age_ms; /* at the time of the memo; 0 without an age limit */
+};
+
+static_assert(sizeof(struct petal_known_copy) == 16, "layout");
+static_assert(sizeof(struct petal_known_run) == 8, "layout");
+
+/* The numbers of some ids; "to" is not among them. */
+struct petal_known_range {
+	uint64_t from, to;
+};
 
 struct petal_known {
 	uint64_t dropped; /* ids that came again */
 	/* Ids that were forgotten because the ring needed their room. */
 	uint64_t early;
+	uint64_t for_ns; /* the age limit; 0: none */
+	uint64_t now_ns; /* the time that a new id gets */
+	/* From this number on, the marks are in the order of the log. */
+	uint64_t sorted;
+	/* The stride with the lowest mark, + 1, while some are not sorted; 0: not known. */
+	uint64_t lowest;
 	uint32_t stride; /* ids per mark */
-	uint32_t reserved;
+	bool has_undated;
 	uint64_t keys[PETAL_KNOWN_ROUNDS][2]; /* secret: see known.c */
 	/* Positions of records, used in turn. */
 	uint64_t marks[PETAL_KNOWN_MARKS + 1];
@@ -47,12 +91,24 @@ struct petal_known {
 };
 
 /**
- * petal_known_open() - make an empty table
+ * petal_known_open_for() - make an empty table; unused places cost no memory
  * @count: the number of ids that it shall know, 1 to PETAL_SEEN_COUNT_MAX
+ * @for_ns: the age limit; 0: none
  *
  * Return: the table, which free() releases; NULL: there is no memory for it.
  */
-struct petal_known *petal_known_open(uint32_t count);
+struct petal_known *petal_known_open_for(uint32_t count, uint64_t for_ns);
+
+static inline struct petal_known *petal_known_open(uint32_t count)
+{
+	return petal_known_open_for(count, 0);
+}
+
+/**
+ * petal_known_age() - forget the ids that have the age limit, and set the time of new ones
+ * @now_ns: the ring's clock. Recalled ids with a later time get this one
+ */
+void petal_known_age(struct petal_known *known, uint64_t now_ns);
 
 /**
  * petal_known_add() - note the id of a message that is put
@@ -84,5 +140,35 @@ void petal_known_recall(struct petal_known *known, uint64_t id, uint64_t pos);
  * UINT64_MAX: no id is known.
  */
 uint64_t petal_known_trim(struct petal_known *known, uint64_t least_pos);
+
+/** petal_known_forget() - forget the oldest id early; there must be one */
+void petal_known_forget(struct petal_known *known);
+
+/** petal_known_clear() - forget all ids, before they are recalled */
+void petal_known_clear(struct petal_known *known);
+
+/** petal_known_recalled() - note that the recalled ids may lie in the log in any order */
+void petal_known_recalled(struct petal_known *known);
+
+/**
+ * petal_known_oldest() - find the ids that need the oldest record, and some that follow
+ * @most: ids; but the range has whole strides, and at least one. The table must not be empty
+ */
+struct petal_known_range petal_known_oldest(struct petal_known *known,
+					    uint64_t most);
+
+/**
+ * petal_known_write() - write the runs and ids of a copy
+ * @to: NULL: only count
+ *
+ * Return: the number of words.
+ */
+uint32_t petal_known_write(const struct petal_known *known,
+			   struct petal_known_range range, uint64_t now_ns,
+			   uint8_t *to);
+
+/** petal_known_copied() - note that the log has these ids from @pos on */
+void petal_known_copied(struct petal_known *known,
+			struct petal_known_range range, uint64_t pos);
 
 #endif

@@ -25,12 +25,14 @@
  * A copy may outlive the memos of its message, so the memo of the carrying TXN
  * repeats what they say.
  *
- * The primary writes a record MEMO only while messages wait:
+ * The primary writes a record MEMO only while messages wait, or ids have an age
+ * limit (fabric/protocol/known.h):
  * - after a put with a delay or an expiry, in the same step; if many such puts
  *   come, once in 10 ms;
  * - one second after any other put. In a backlog the pause grows to a minute;
- * - within 100 ms after a message was given back for later, and within about two
- *   seconds after another try has begun or ended;
+ * - within 100 ms after a message was given back for later, or a lasting lease has
+ *   changed (fabric/protocol/lasting.h); within about two seconds after another
+ *   try has begun or ended;
  * - before a planned end of the epoch, if anything is missing;
  * - within a second after a member has joined, or the time of day has jumped.
  * So a ring in which nothing happens writes nothing. A full ring may have no room
@@ -88,8 +90,8 @@ struct petal_memo_date {
 struct petal_memo_tries {
 	uint64_t lsn;
 	uint32_t index;
-	uint32_t queue;  /* from 1 on */
-	uint64_t due_ns; /* of the next try; 0: at once */
+	uint32_t queue; /* from 1 on */
+	uint64_t due_ns; /* of the next try, or the end of a lasting lease; 0: at once */
 	struct petal_queue_history history;
 };
 

@@ -10,6 +10,12 @@ struct date {
 	uint64_t ns;
 };
 
+/* The sort needs the order in which the entries came. */
+struct entry {
+	struct petal_memo_tries tries;
+	uint64_t number;
+};
+
 /* Returns a new entry at the end of a list; NULL: there is no memory. */
 static void *append(struct petal_past *past, struct petal_past_list *list,
 		    size_t size)
@@ -70,14 +76,12 @@ void petal_past_memo(struct petal_past *past, const struct petal_memo *memo,
 	past->last = memo->head;
 	past->last_epoch = epoch;
 	for (unsigned n = 0; n < memo->head.tries_count; n++) {
-		struct petal_memo_tries *tries =
-			append(past, &past->tries, sizeof(*tries));
+		struct entry *entry =
+			append(past, &past->tries, sizeof(*entry));
 
-		if (tries == NULL)
+		if (entry == NULL)
 			return;
-		*tries = memo->tries[n];
-		/* The sort needs the order in which the entries came. */
-		tries->history.reserved = past->tries.count;
+		*entry = (struct entry){ memo->tries[n], past->tries.count };
 	}
 }
 
@@ -120,11 +124,10 @@ static int compare_names(const void *a, const void *b)
 
 static int compare_tries(const void *a, const void *b)
 {
-	const struct petal_memo_tries *x = a, *y = b;
+	const struct entry *x = a, *y = b;
 	int order = compare_names(a, b);
 
-	return order != 0 ? order
-			  : compare(x->history.reserved, y->history.reserved);
+	return order != 0 ? order : compare(x->number, y->number);
 }
 
 static void sort(struct petal_past_list *list, size_t size,
@@ -168,7 +171,7 @@ static void end_stamps(struct petal_past_list *list)
 /* Keeps the last entry for each message. */
 static void end_tries(struct petal_past_list *list)
 {
-	struct petal_memo_tries *tries = list->at;
+	struct entry *tries = list->at;
 	uint32_t count = 0;
 
 	sort(list, sizeof(*tries), compare_tries);
@@ -176,8 +179,7 @@ static void end_tries(struct petal_past_list *list)
 		if (n + 1 < list->count &&
 		    compare_names(&tries[n], &tries[n + 1]) == 0)
 			continue;
-		tries[count] = tries[n];
-		tries[count++].history.reserved = 0;
+		tries[count++] = tries[n];
 	}
 	list->count = count;
 }
@@ -221,7 +223,7 @@ const struct petal_memo_tries *petal_past_tries(const struct petal_past *past,
 	return past->tries.count == 0
 		       ? NULL
 		       : bsearch(&wanted, past->tries.at, past->tries.count,
-				 sizeof(wanted), compare_names);
+				 sizeof(struct entry), compare_names);
 }
 
 void petal_past_forget_tries(struct petal_past *past)

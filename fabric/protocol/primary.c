@@ -99,6 +99,8 @@ static int judge_content(struct petal_primary *p,
 		return -PETAL_ECORRUPT;
 	if (view->type == PETAL_RECORD_TYPE_TXN)
 		return judge_txn(p, view);
+	if (view->type == PETAL_RECORD_TYPE_MEMO && view->owner == 0)
+		primary_accept_ids(p, view);
 	if (view->type >= PETAL_RECORD_TYPE_OURS)
 		return view->owner == 0 ? 0 : -EINVAL;
 	if (record->queue > p->log->geometry.queue_count)
@@ -666,6 +668,7 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
 	primary_tell_turns(p, now_ns);
 	primary_order(p, now_ns);
 	more = primary_lapse(p, now_ns);
+	more |= primary_carry_ids(p, now_ns);
 	carried = primary_carry(p, now_ns);
 	if (carried < 0) {
 		halt(p);
@@ -740,6 +743,21 @@ static int take_over(struct petal_primary *p, const struct petal_recovery *r)
 	p->sessions = *r->sessions;
 	p->memos.clock = r->clock;
 	return primary_recall(p, r->base.pos, r->end.pos);
+}
+
+int primary_publish(struct petal_primary *p,
+		    const struct petal_mpsc_claim *claim, uint32_t type,
+		    uint32_t length)
+{
+	struct petal_record_durable *record = (void *)claim->record;
+
+	record->record.type = type;
+	record->queue = 0;
+	record->session = 0;
+	record->sequence = 0;
+	record->flags = 0;
+	record->payload_crc = petal_record_payload_crc(record, length);
+	return petal_mpsc_publish(&p->log->ring, claim);
 }
 
 int primary_put(struct petal_primary *p, uint32_t type)

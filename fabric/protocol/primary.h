@@ -119,6 +119,8 @@ struct petal_primary_port {
 	 * fabric/protocol/stamps.h. NULL: always 0.
 	 */
 	uint32_t (*tag)(void *self);
+	/* The age at which the queues forget an id; 0: none. */
+	uint64_t known_ns;
 };
 
 struct petal_primary_member {
@@ -174,6 +176,8 @@ struct petal_primary_lapse {
 	/* With next == 0 and queue == 0 no search is going on. */
 	unsigned queue;
 	bool had_no_room; /* for the last TXN */
+	/* The messages of each queue up to this lsn expire at once. */
+	uint64_t purged_lsn[PETAL_LOG_QUEUES_MAX];
 };
 
 static_assert(PETAL_LOG_QUEUES_MAX <= 32, "a bit for each queue");
@@ -249,6 +253,13 @@ struct petal_primary_stamps {
 	uint64_t ask_ns; /* of the next call of the port's tag */
 };
 
+/* The state of fabric/protocol/known.h. */
+struct petal_primary_ids {
+	uint64_t pos;       /* the log is kept for ids from here on */
+	uint64_t clear_pos; /* the ids before it are copied at any cost */
+	bool has_copies;    /* the log of the older epochs has some */
+};
+
 struct petal_primary {
 	struct petal_log *log;
 	struct petal_primary_port port;
@@ -302,6 +313,7 @@ struct petal_primary {
 	uint64_t expire_ns;     /* of the next look at the leases */
 	uint64_t expired_ns;    /* of the last look */
 	uint64_t expire_gap_ns; /* between two looks */
+	bool has_absent;        /* see primary_grace_ns() */
 	uint64_t order_ns;
 	uint64_t bury_ns;     /* of the next look at dead owners; 0: at once */
 	uint64_t stalled_pos; /* of a claim that is not published */
@@ -324,6 +336,7 @@ struct petal_primary {
 	struct petal_primary_turn turn;
 	struct petal_primary_memos memos;
 	struct petal_primary_stamps stamps;
+	struct petal_primary_ids ids;
 	struct petal_past past;
 	bool halted;
 	bool deposed;
@@ -474,6 +487,19 @@ uint64_t petal_primary_stamp(const struct petal_primary *primary, uint64_t lsn);
 uint64_t petal_primary_waited_ns(const struct petal_primary *primary,
 				 unsigned queue, uint64_t ordinal,
 				 uint64_t now_ns);
+
+/**
+ * petal_primary_purge() - let all messages of a queue up to a record expire, also leased ones
+ * @queue: from 0 on
+ * @lsn: at most that of the last accepted record
+ *
+ * The next steps acknowledge these messages. The next epoch knows only these acknowledgements, so
+ * repeat the call until it returns true.
+ *
+ * Return: whether all these messages are done.
+ */
+bool petal_primary_purge(struct petal_primary *primary, unsigned queue,
+			 uint64_t lsn);
 
 /**
  * petal_primary_note_all() - let the next step write all times and tries
@@ -674,7 +700,7 @@ void petal_primary_thaw(struct petal_primary *primary);
 void petal_primary_refresh(struct petal_primary *primary);
 
 /**
- * petal_primary_forget() - forget the older half of the ids that keep the log
+ * petal_primary_forget() - copy or forget the older half of the ids that keep the log
  * @trim_pos: the start of the log in a journal that is short of space. Another
  *	call with the same position forgets nothing more.
  *

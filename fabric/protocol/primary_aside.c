@@ -5,24 +5,19 @@
 #include "fabric/protocol/primary_private.h"
 #include "shm/clock.h"
 
-/* The ring has one place aside for each so many bytes. */
-#define PLACE_BYTES 256u
+#define FIRST_PLACES 256u
 /*
  * A message that is due within this time keeps its slot. After a search without
  * a result, the next one waits as long.
  */
 #define SOON_NS PETAL_MS(100)
 
-static int open_aside(struct petal_primary *p, unsigned i)
+/* Makes sure that a place is free. Returns 0, or -ENOMEM. */
+static int make_place(struct petal_aside *aside)
 {
-	uint64_t capacity = p->log->geometry.data_bytes / PLACE_BYTES;
-
-	return p->aside[i].messages != NULL
-		       ? 0
-		       : petal_aside_open(&p->aside[i],
-					  capacity < PETAL_ASIDE_MAX
-						  ? (uint32_t)capacity
-						  : PETAL_ASIDE_MAX);
+	if (aside->messages == NULL)
+		return petal_aside_open(aside, FIRST_PLACES);
+	return aside->count < aside->capacity ? 0 : petal_aside_grow(aside);
 }
 
 /* Whether another message of its key has a slot, and none is aside. */
@@ -54,16 +49,28 @@ int primary_put_aside(struct petal_primary *p, unsigned i,
 {
 	uint64_t ordinal;
 	bool behind = is_behind(p, i, terms, &ordinal);
+	struct petal_queue_history tried = { 0 };
+	struct petal_queue_terms delayed;
 	uint32_t place;
-	int err = open_aside(p, i);
+	int err = make_place(&p->aside[i]);
 
 	if (err != 0)
 		return err;
+	if (history != NULL)
+		tried = *history;
+	/* A lease needs a slot. So it becomes a delay, which ends when the lease would. */
+	if (tried.holder != 0) {
+		delayed = *terms;
+		if ((tried.holder & PETAL_QUEUE_DETACHED) == 0 &&
+		    delayed.due_ns > primary_grace_ns(p))
+			delayed.due_ns = primary_grace_ns(p);
+		terms = &delayed;
+		tried.holder = 0;
+	}
 	err = petal_aside_put(&p->aside[i], item, terms, behind, &place);
 	if (err != 0)
 		return err;
-	if (history != NULL)
-		p->aside[i].messages[place].history = *history;
+	p->aside[i].messages[place].history = tried;
 	primary_hold(p, &p->aside[i].holds, place, item->pos,
 		     primary_cost(item));
 	if (behind)
@@ -87,7 +94,7 @@ static bool lift(struct petal_primary *p, unsigned i, uint64_t ordinal,
 	struct petal_queue_terms terms;
 	uint32_t place;
 
-	if (aside->count == aside->capacity ||
+	if (make_place(aside) < 0 ||
 	    petal_queue_lift(&p->log->queues[i], ordinal, until_ns, &found,
 			     &history) < 0)
 		return false;
@@ -120,7 +127,7 @@ bool primary_lift(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	uint64_t end = petal_queue_end(table);
 	unsigned count = 0;
 
-	if (now_ns < p->lift_ns[i] || open_aside(p, i) < 0)
+	if (now_ns < p->lift_ns[i])
 		return false;
 	/*
 	 * A program may watch a message that loses its slot here. Until the

@@ -406,14 +406,8 @@ int primary_put_batch(struct petal_primary *p,
 		petal_memo_write((uint8_t *)record + PETAL_RECORD_HEADER_BYTES +
 					 length - memo_bytes,
 				 &memo);
-	record->record.type = PETAL_RECORD_TYPE_TXN;
-	record->queue = 0;
-	record->session = 0;
-	record->sequence = 0;
-	record->flags = 0;
-	record->payload_crc = petal_record_payload_crc(record, length);
 	*ret_end_pos = claim.end;
-	return petal_mpsc_publish(&p->log->ring, &claim);
+	return primary_publish(p, &claim, PETAL_RECORD_TYPE_TXN, length);
 }
 
 /*

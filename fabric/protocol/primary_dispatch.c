@@ -113,6 +113,13 @@ struct entry {
 	uint64_t due_ns;
 };
 
+/* Whether the message keeps its lease of an older epoch: see fabric/protocol/lasting.h. */
+static bool is_kept(const struct entry *e)
+{
+	return e->history != NULL && e->history->holder != 0 &&
+	       e->terms->due_ns != 0;
+}
+
 static int put_into(struct petal_queue *table, const struct entry *e)
 {
 	if (e->aside != NULL && e->aside->had_slot)
@@ -220,7 +227,7 @@ static bool put_ready(struct petal_primary *p, unsigned i, struct turn *turn)
  * Gives a message of an older epoch the tries that it had. A delay that is over
  * leaves the terms, so that the message keeps its place in the queue.
  */
-static void resume(const struct petal_primary *p, unsigned i, uint64_t now_ns,
+static void resume(struct petal_primary *p, unsigned i, uint64_t now_ns,
 		   struct entry *e, struct petal_queue_terms *terms)
 {
 	*terms = e->terms == NULL ? (struct petal_queue_terms){ 0 } : *e->terms;
@@ -230,6 +237,17 @@ static void resume(const struct petal_primary *p, unsigned i, uint64_t now_ns,
 		terms->due_ns = 0;
 	if (e->terms != NULL || e->history != NULL)
 		e->terms = terms;
+	p->has_absent |= is_kept(e);
+}
+
+/* Lets a message expire at once, and drops its lease. */
+static void purge(struct entry *e, struct petal_queue_terms *terms)
+{
+	*terms = (struct petal_queue_terms){
+		.key = e->terms == NULL ? 0 : e->terms->key,
+		.lapse_ns = 1,
+	};
+	e->terms = terms;
 }
 
 /* Puts a message into a slot, or aside. Returns false if there is no slot. */
@@ -245,7 +263,11 @@ static bool put(struct petal_primary *p, unsigned i, struct turn *turn,
 
 	if (item->lsn < p->first_lsn)
 		resume(p, i, turn->clock_ns, &e, &resumed);
-	if ((has_to || primary_needs_no_slot(p, i, e.terms, turn->clock_ns)) &&
+	if (item->lsn <= p->lapse.purged_lsn[i])
+		purge(&e, &resumed);
+	if ((has_to ||
+	     (!is_kept(&e) &&
+	      primary_needs_no_slot(p, i, e.terms, turn->clock_ns))) &&
 	    primary_put_aside(p, i, item, e.terms, e.history) == 0)
 		return true;
 	return !has_to && put_ready(p, i, turn) && put_slot(p, i, turn, &e);
@@ -549,6 +571,17 @@ int primary_put_late_aside(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	return catch_up(p, i, &turn);
 }
 
+static void tell_outside(struct petal_primary *p, unsigned i)
+{
+	const struct petal_aside *aside = &p->aside[i];
+	struct petal_queue_counts outside;
+
+	outside.ready = p->waiting[i] + aside->ready.count;
+	outside.delayed = aside->later.count;
+	outside.behind = aside->count - aside->ready.count - aside->later.count;
+	petal_queue_tell_outside(&p->log->queues[i], &outside);
+}
+
 static void tell_takers(struct petal_primary *p, const struct turn *turn)
 {
 	struct petal_log_marks *marks = p->log->marks;
@@ -563,6 +596,7 @@ static void tell_takers(struct petal_primary *p, const struct turn *turn)
 		    p->aside[i].count)
 			petal_store(&marks->aside[i], p->aside[i].count,
 				    PETAL_RELAXED);
+		tell_outside(p, i);
 		/*
 		 * [GIVEN] All messages before this position are in the table,
 		 * or counted as put aside.

@@ -68,3 +68,13 @@ uint64_t primary_held_pos(const struct petal_primary *p)
 	}
 	return oldest_pos;
 }
+
+uint64_t primary_waiting_bytes(const struct petal_primary *p)
+{
+	uint64_t bytes = 0;
+
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
+		bytes += p->holds[i].bytes + p->aside[i].holds.bytes +
+			 p->waiting_bytes[i];
+	return bytes;
+}

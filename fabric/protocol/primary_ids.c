@@ -18,7 +18,7 @@ int primary_open_ids(struct petal_primary *p)
 
 		if (count == 0)
 			continue;
-		p->known[i] = petal_known_open(count);
+		p->known[i] = petal_known_open_for(count, p->port.known_ns);
 		if (p->known[i] == NULL)
 			return -ENOMEM;
 	}
@@ -45,11 +45,23 @@ int primary_check_ids(const struct petal_primary *p,
 	return 0;
 }
 
+static void age(struct petal_primary *p)
+{
+	uint64_t now_ns = primary_memo_head(p).clock_ns;
+
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		if (p->known[i] != NULL)
+			petal_known_age(p->known[i], now_ns);
+	}
+}
+
 void primary_drop_known(struct petal_primary *p, const struct petal_txn *txn,
 			const struct petal_mpsc_view *view)
 {
 	struct petal_record_durable *record = (void *)view->record;
 
+	if (p->port.known_ns != 0)
+		age(p);
 	for (unsigned i = 0; i < txn->put_count; i++) {
 		if (txn->puts[i].id == 0 ||
 		    petal_known_add(p->known[txn->puts[i].queue - 1],
@@ -107,19 +119,30 @@ static uint64_t forget_before(struct petal_primary *p, uint64_t least_pos)
 	return low;
 }
 
-uint64_t primary_trim_ids(struct petal_primary *p)
+uint64_t primary_ids_span(const struct petal_primary *p)
 {
 	uint64_t bytes = bytes_for_ids(p->log);
 
 	if (p->shrink.bytes != 0)
 		bytes /= p->log->geometry.data_bytes / p->shrink.bytes;
-	return forget_before(
+	return bytes;
+}
+
+uint64_t primary_trim_ids(struct petal_primary *p)
+{
+	uint64_t bytes = primary_copies_ids(p) ? UINT64_MAX
+					       : primary_ids_span(p);
+
+	if (p->port.known_ns != 0)
+		age(p);
+	p->ids.pos = forget_before(
 		p, p->accepted.pos < bytes ? 0 : p->accepted.pos - bytes);
+	return p->ids.pos;
 }
 
 void petal_primary_forget(struct petal_primary *p, uint64_t trim_pos)
 {
-	uint64_t end_pos = p->accepted.pos;
+	uint64_t end_pos = p->accepted.pos, half_pos;
 
 	/* From there on, waiting messages keep the log anyway. */
 	if (end_pos > primary_all_given_pos(p))
@@ -130,6 +153,7 @@ void petal_primary_forget(struct petal_primary *p, uint64_t trim_pos)
 	 * The + 1 is for a single id that is left, so that it is forgotten,
 	 * too.
 	 */
-	if (trim_pos < end_pos)
-		forget_before(p, trim_pos + (end_pos - trim_pos) / 2 + 1);
+	half_pos = trim_pos + (end_pos - trim_pos) / 2 + 1;
+	if (trim_pos < end_pos && !primary_clear_ids(p, trim_pos, half_pos))
+		forget_before(p, half_pos);
 }

@@ -42,6 +42,36 @@ int64_t primary_since(const struct petal_primary *p,
 	return (int64_t)p->since.ns[next % PETAL_PRIMARY_PARTS];
 }
 
+/* Whether a queue has got all its messages up to a record. */
+static bool has_got(const struct petal_primary *p, unsigned i, uint64_t lsn)
+{
+	uint64_t pos = (p->late >> i & 1) != 0 ? p->places[i].pos
+					       : p->dispatched_pos;
+	const struct petal_record_durable *next =
+		(void *)petal_log_at(p->log, pos);
+
+	if (p->copies_from[i] < p->copies_to[i] &&
+	    p->copies[p->copies_from[i]].item.lsn <= lsn)
+		return false;
+	return pos == p->accepted.pos || next->lsn > lsn;
+}
+
+bool petal_primary_purge(struct petal_primary *p, unsigned i, uint64_t lsn)
+{
+	struct petal_queue *table = &p->log->queues[i];
+	uint64_t from = 0;
+
+	if (lsn > p->lapse.purged_lsn[i]) {
+		p->lapse.purged_lsn[i] = lsn;
+		petal_aside_purge(&p->aside[i], lsn);
+	}
+	petal_queue_purge(table, lsn);
+	primary_lapse_at(p, 1);
+	return has_got(p, i, lsn) &&
+	       !petal_aside_has_name(&p->aside[i], lsn, UINT32_MAX) &&
+	       petal_queue_is_done(table, lsn, primary_visible_pos(p), &from);
+}
+
 static bool is_under_way(const struct petal_primary *p)
 {
 	return p->lapse.next > 0 || p->lapse.queue > 0;

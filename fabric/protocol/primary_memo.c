@@ -117,6 +117,7 @@ int primary_open_memos(struct petal_primary *p)
 {
 	p->memos.due_ns = PETAL_CLOCK_NEVER;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		petal_queue_allow_lasting(&p->log->queues[i]);
 		p->memos.slots[i] = calloc(p->log->queues[i].slot_count,
 					   sizeof(*p->memos.slots[i]));
 		if (p->memos.slots[i] == NULL)
@@ -149,7 +150,8 @@ static uint64_t hash_of(const struct petal_queue_item *item,
 {
 	return petal_mix(petal_mix(petal_mix(item->lsn << 8 | item->index) +
 				   history->deliveries) +
-			 history->ends);
+			 history->ends) +
+	       history->holder;
 }
 
 void primary_memo_slot(struct petal_primary *p, unsigned i, uint64_t ordinal,
@@ -191,11 +193,11 @@ uint64_t petal_primary_waited_ns(const struct petal_primary *p, unsigned i,
 
 /* The content of a memo. */
 
-static void begin(const struct petal_primary *p, struct petal_memo *memo)
+struct petal_memo_head primary_memo_head(const struct petal_primary *p)
 {
 	const struct petal_primary_memos *memos = &p->memos;
 
-	memo->head = (struct petal_memo_head){
+	return (struct petal_memo_head){
 		.magic = PETAL_MEMO_MAGIC,
 		.clock_ns = ring_ns(p, (int64_t)memos->now_ns),
 		.day_ns = memos->now_ns + (uint64_t)memos->day_ns,
@@ -275,7 +277,7 @@ uint32_t primary_memo_copies(const struct petal_primary *p,
 
 	if (!is_on(p) || batch->copy_count == 0)
 		return 0;
-	begin(p, ret_memo);
+	ret_memo->head = primary_memo_head(p);
 	for (unsigned n = 0; n < batch->copy_count; n++) {
 		date_copy(p, ret_memo, batch->old[n].lsn, &first_ns);
 		add_copy(p, ret_memo, &batch->old[n]);
@@ -287,7 +289,7 @@ uint32_t primary_memo_copies(const struct petal_primary *p,
 
 static void begin_record(const struct petal_primary *p, struct petal_memo *memo)
 {
-	begin(p, memo);
+	memo->head = primary_memo_head(p);
 	memo->dates[memo->head.date_count++] = (struct petal_memo_date){
 		p->accepted.lsn,
 		ring_ns(p, (int64_t)p->memos.accepted_ns),
@@ -312,13 +314,7 @@ static bool publish(struct petal_primary *p, struct petal_memo *memo)
 		return false;
 	record = (void *)claim.record;
 	petal_memo_write(record + 1, memo);
-	record->record.type = PETAL_RECORD_TYPE_MEMO;
-	record->queue = 0;
-	record->session = 0;
-	record->sequence = 0;
-	record->flags = 0;
-	record->payload_crc = petal_record_payload_crc(record, length);
-	if (petal_mpsc_publish(&p->log->ring, &claim) != 0)
+	if (primary_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length) != 0)
 		return false;
 	p->memos.due_ns = PETAL_CLOCK_NEVER;
 	p->memos.count++;
@@ -362,17 +358,18 @@ static bool make_room(struct petal_primary *p, struct look *look)
 
 /*
  * Whether the tries of a slot belong into a memo. Most first leases end with an
- * acknowledgement, so such a lease is noted only if two looks find it.
+ * acknowledgement, so such a lease is noted only if it lasts, or two looks find it.
  */
 static bool is_news(const struct petal_primary *p,
 		    struct petal_primary_slot *slot,
 		    const struct petal_queue_found *found, uint64_t hash,
-		    uint32_t deliveries)
+		    const struct petal_queue_history *history)
 {
 	if (slot->noted == hash)
 		return false;
-	if (deliveries > 1 || petal_queue_lease_owner(&found->lease) == 0 ||
-	    p->memos.wants_all || slot->noted == ~hash)
+	if (history->deliveries > 1 || history->holder != 0 ||
+	    petal_queue_lease_owner(&found->lease) == 0 || p->memos.wants_all ||
+	    slot->noted == ~hash)
 		return true;
 	slot->noted = ~hash;
 	return false;
@@ -393,11 +390,13 @@ static bool look_at_slots(struct petal_primary *p, unsigned i,
 		    petal_queue_look(table, at, &found) == -ENOENT)
 			continue;
 		hash = hash_of(&found.item, &history);
-		if (!is_news(p, slot, &found, hash, history.deliveries))
+		if (history.holder != 0)
+			hash += petal_mix(due_ns);
+		if (!is_news(p, slot, &found, hash, &history))
 			continue;
 		if (!make_room(p, look))
 			return false;
-		if (due_ns != 0 && due_ns <= INT64_MAX)
+		if (due_ns != 0 && due_ns <= INT64_MAX && history.holder == 0)
 			slot->ready_ns = (int64_t)due_ns;
 		look->marks[look->memo.head.tries_count].noted = &slot->noted;
 		look->marks[look->memo.head.tries_count].hash = hash;
@@ -449,6 +448,11 @@ static bool any_waits(const struct petal_primary *p)
 	return primary_held_pos(p) != UINT64_MAX || p->late != 0;
 }
 
+static bool any_id_ages(const struct petal_primary *p)
+{
+	return p->port.known_ns != 0 && p->ids.pos != UINT64_MAX;
+}
+
 static void write_by(struct petal_primary *p, uint64_t due_ns)
 {
 	if (due_ns < p->memos.due_ns)
@@ -463,7 +467,7 @@ static uint64_t age_pause_ns(const struct petal_primary *p)
 			    primary_accepted_ns(p, oldest->lsn)) /
 			   AGE_PART;
 
-	if (pause_ns < (int64_t)AGE_LEAST_NS)
+	if (pause_ns < (int64_t)AGE_LEAST_NS || p->port.known_ns != 0)
 		return AGE_LEAST_NS;
 	return pause_ns > (int64_t)AGE_MOST_NS ? AGE_MOST_NS
 					       : (uint64_t)pause_ns;
@@ -532,7 +536,8 @@ static void write_date(struct petal_primary *p)
 	struct petal_memo memo;
 
 	p->memos.due_ns = PETAL_CLOCK_NEVER;
-	if (!any_waits(p) && p->dispatched_pos >= p->memos.work_pos)
+	if (!any_waits(p) && !any_id_ages(p) &&
+	    p->dispatched_pos >= p->memos.work_pos)
 		return;
 	if (p->memos.timed_ns + BURST_NS < p->memos.now_ns)
 		p->memos.timed_ns = p->memos.now_ns - BURST_NS;

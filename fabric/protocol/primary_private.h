@@ -2,6 +2,7 @@
 #ifndef PETAL_FABRIC_PROTOCOL_PRIMARY_PRIVATE_H
 #define PETAL_FABRIC_PROTOCOL_PRIMARY_PRIVATE_H
 
+#include "fabric/protocol/lasting.h"
 #include "fabric/protocol/primary.h"
 #include "fabric/txn.h"
 #include "shm/clock.h"
@@ -11,6 +12,7 @@
  *
  *    primary.c          accept, journal, levels, owners, and the step
  *    primary_ids.c      drop messages whose id is known
+ *    primary_known.c    copy ids to the end of the log
  *    primary_members.c  the two backups
  *    primary_dispatch.c put messages into the lease tables of their queues
  *    primary_queues.c   leases, and the room that messages take
@@ -18,7 +20,7 @@
  *    primary_carry.c    move waiting messages forward in the log
  *    primary_holds.c    which records the messages need
  *    primary_room.c     queues that may go on in a full ring
- *    primary_lapse.c    messages that expired before a taker came
+ *    primary_lapse.c    messages that expired before a taker came, or were purged
  *    primary_memo.c     write times and tries into the log
  *    primary_stamps.c   the random part of the messages' names
  *    primary_recover.c  read what older epochs have left
@@ -57,6 +59,11 @@ primary_disk_pos(const struct petal_primary_member *member)
 		       ? 0
 		       : member->disk_pos;
 }
+
+/* Completes and publishes a record of the primary itself, whose payload is written. */
+int primary_publish(struct petal_primary *p,
+		    const struct petal_mpsc_claim *claim, uint32_t type,
+		    uint32_t length);
 
 /* Publishes a record without a payload. The next step accepts it. */
 int primary_put(struct petal_primary *p, uint32_t type);
@@ -168,6 +175,13 @@ static inline uint64_t primary_all_given_pos(const struct petal_primary *p)
  * aside, or yet to be given. Messages that are not due do not wait for a slot.
  */
 bool primary_oldest_lacks_slot(const struct petal_primary *p, unsigned i);
+
+/* Returns when the leases of older epochs end whose takers are still absent. */
+static inline uint64_t primary_grace_ns(const struct petal_primary *p)
+{
+	return p->since.start_ns + PETAL_LASTING_GRACE_NS;
+}
+
 uint64_t primary_expire_ns(const struct petal_primary *p);
 void primary_expire(struct petal_primary *p, uint64_t now_ns);
 /* Trims the log. Returns 0, or -PETAL_ECORRUPT. */
@@ -260,6 +274,8 @@ int primary_open_memos(struct petal_primary *p);
 void primary_close_memos(struct petal_primary *p);
 /* Sets the ring's clock, if this is the first step. */
 void primary_memo_begin(struct petal_primary *p);
+/* Returns the head of an empty memo, with the times of this step. */
+struct petal_memo_head primary_memo_head(const struct petal_primary *p);
 /* Notes the time of the records that this step has accepted. */
 void primary_memo_puts(struct petal_primary *p);
 
@@ -414,6 +430,9 @@ int primary_put_late_aside(struct petal_primary *p, unsigned n,
  */
 uint64_t primary_held_pos(const struct petal_primary *p);
 
+/* Returns the bytes that all waiting messages need when they are put again. */
+uint64_t primary_waiting_bytes(const struct petal_primary *p);
+
 /* Counts a finished message of the n-th queue, from 0 on. */
 void primary_count_done(struct petal_primary *p, unsigned n);
 
@@ -515,5 +534,29 @@ void primary_recall_ids(struct petal_primary *p, const struct petal_txn *txn,
 
 /* Returns from where on the log is kept for ids, or UINT64_MAX. */
 uint64_t primary_trim_ids(struct petal_primary *p);
+
+/* Returns how much of the log may be kept for ids, before they are copied or forgotten. */
+uint64_t primary_ids_span(const struct petal_primary *p);
+
+/* Whether all nodes read copies of ids. The same nodes know stamps. */
+static inline bool primary_copies_ids(const struct petal_primary *p)
+{
+	return p->stamps.tag != 0;
+}
+
+/* Copies ids that keep too much of the log. Returns whether there is more to do at once. */
+bool primary_carry_ids(struct petal_primary *p, uint64_t now_ns);
+/* Lets the next steps copy the ids of a part of the log. Returns false if that wins nothing. */
+bool primary_clear_ids(struct petal_primary *p, uint64_t from_pos,
+		       uint64_t to_pos);
+/* Completes a record of the primary itself if it has copies of ids. */
+void primary_accept_ids(struct petal_primary *p,
+			const struct petal_mpsc_view *view);
+/* Whether a record has copies of ids. */
+bool primary_has_ids(const struct petal_primary *p,
+		     const struct petal_mpsc_view *view);
+/* Reads the ids again, with their copies and times. Returns 0, or an error. */
+int primary_recall_known(struct petal_primary *p, uint64_t from_pos,
+			 uint64_t to_pos);
 
 #endif

@@ -59,7 +59,7 @@ int primary_settle(struct petal_primary *p, const struct petal_txn *txn,
 
 		lease.ordinal = ack->ordinal;
 		lease.word = ack->lease;
-		if (petal_queue_lease_owner(&lease) != owner)
+		if (!petal_queue_is_for(queue, &lease, owner))
 			err = -EPERM;
 		else
 			err = petal_queue_match(queue, &lease, ack->lsn,
@@ -88,6 +88,8 @@ uint64_t primary_expire_ns(const struct petal_primary *p)
 {
 	uint64_t next_ns = p->expire_ns;
 
+	if (p->has_absent && primary_grace_ns(p) < next_ns)
+		next_ns = primary_grace_ns(p);
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		uint64_t due_ns = petal_queue_due_ns(&p->log->queues[i]);
 
@@ -103,13 +105,17 @@ void primary_expire(struct petal_primary *p, uint64_t now_ns)
 {
 	uint64_t next_ns = now_ns + EXPIRE_IDLE_NS;
 	uint64_t least_ns = EXPIRE_LEAST_NS;
+	bool ends_grace = p->has_absent && now_ns >= primary_grace_ns(p);
 
 	if (now_ns < primary_expire_ns(p))
 		return;
+	p->has_absent &= !ends_grace;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		struct petal_queue *queue = &p->log->queues[i];
 		uint64_t queue_next_ns;
 
+		if (ends_grace)
+			petal_queue_quit(queue, PETAL_QUEUE_ABSENT);
 		petal_queue_expire(queue, now_ns, &queue_next_ns);
 		if (least_ns < queue->slot_count * EXPIRE_SLOT_NS)
 			least_ns = queue->slot_count * EXPIRE_SLOT_NS;
@@ -181,7 +187,8 @@ static uint64_t taken_lsn(const struct petal_primary *p, unsigned i,
 		if (petal_queue_look(&p->log->queues[i], slot, &found) !=
 			    -ENOENT &&
 		    petal_queue_lease_owner(&found.lease) != 0) {
-			*ret_owner = petal_queue_lease_owner(&found.lease);
+			*ret_owner = petal_queue_taker(&p->log->queues[i],
+						       &found.lease);
 			return found.item.lsn;
 		}
 		petal_holds_step(holds, &walk, slot);
@@ -230,7 +237,8 @@ static void give_turn(struct petal_primary *p, uint64_t now_ns)
 		if (!petal_room_asked(p->log, turn->owner, &queue, &ordinal) ||
 		    petal_queue_look(&p->log->queues[queue], ordinal, &found) ==
 			    -ENOENT ||
-		    petal_queue_lease_owner(&found.lease) != turn->owner ||
+		    !petal_queue_is_for(&p->log->queues[queue], &found.lease,
+					turn->owner) ||
 		    turn->owner == 0)
 			continue;
 		turn->queue = queue;

@@ -133,6 +133,11 @@ static void recall_past(struct petal_primary *p,
 			petal_past_date(&p->past, memo.dates[n].which,
 					memo.dates[n].accepted_ns);
 	}
+	/* A member that was away may lack these copies: see carry.h. */
+	if (primary_has_ids(p, view)) {
+		p->ids.has_copies = true;
+		p->carry.end_pos = view->end;
+	}
 }
 
 /* How many messages the TXNs acknowledge, and how many of these they carry. */
@@ -288,6 +293,8 @@ int primary_recall(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos)
 
 	if (err == 0)
 		err = petal_past_end(&p->past);
+	if (err == 0 && (p->ids.has_copies || p->port.known_ns != 0))
+		err = primary_recall_known(p, from_pos, to_pos);
 	if (err < 0 || recall.done_count == 0)
 		return err;
 	p->done = calloc(recall.done_count, sizeof(*p->done));

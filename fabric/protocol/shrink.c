@@ -3,16 +3,6 @@
 
 #include "fabric/protocol/primary_private.h"
 
-static uint64_t waiting_bytes(const struct petal_primary *p)
-{
-	uint64_t bytes = 0;
-
-	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
-		bytes += p->holds[i].bytes + p->aside[i].holds.bytes +
-			 p->waiting_bytes[i];
-	return bytes;
-}
-
 /* Whether a message is so long that its copy would not fit either. */
 static bool has_long(const struct petal_holds *holds, uint64_t bytes)
 {
@@ -56,7 +46,7 @@ static enum petal_shrink_outcome look(struct petal_primary *p)
 {
 	const struct petal_shrink *s = &p->shrink;
 
-	if (waiting_bytes(p) > s->bytes / 4)
+	if (primary_waiting_bytes(p) > s->bytes / 4)
 		return PETAL_SHRINK_TOO_MANY;
 	walk_on(p);
 	if (s->misfit_pos > p->trim_pos)

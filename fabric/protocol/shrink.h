@@ -17,7 +17,7 @@
  *
  * While a shrink is prepared, the primary carries such messages to the end of
  * the log, even if that wins no room (fabric/protocol/carry.h). The primary
- * also keeps ids only for the share of the log that the smaller ring allows.
+ * does the same with ids (fabric/protocol/known.h).
  *
  * No promise depends on this preparation. Each member checks its own log again
  * when the next epoch begins.

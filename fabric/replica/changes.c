@@ -308,9 +308,10 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 			"expected data_bytes to be a power of two from 64K on "
 			"and at most half of the journal, and at most 24 "
 			"queues, each with a name of its own, slots that are "
-			"a power of two, lease_ns of at most an hour, "
+			"a power of two, lease_ns of at most 14 days, "
 			"known_ids of at most a 64th of data_bytes, and in "
-			"follows the number of a queue that follows none");
+			"follows the number of a queue that follows none; "
+			"and known_ms of at most 14 days");
 		return;
 	}
 	if (daemon_slots_find(d, name) == NULL || !refresh(d, client, &config))

@@ -7,6 +7,7 @@
 
 #include "fabric/replica/clients.h"
 #include "fabric/replica/message.h"
+#include "fabric/replica/queues.h"
 #include "fabric/replica/reshape.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
@@ -27,7 +28,7 @@ bool daemon_proxy_serves(const char *op)
 {
 	return strcmp(op, "ring-resize") == 0 || strcmp(op, "ring-move") == 0 ||
 	       strcmp(op, "load") == 0 || strcmp(op, "status-of") == 0 ||
-	       strcmp(op, "ring-of") == 0;
+	       strcmp(op, "ring-of") == 0 || strcmp(op, "queue-purge") == 0;
 }
 
 static json_t *refusal(int err, const char *message)
@@ -58,14 +59,12 @@ static struct daemon_ring *ring_of(struct replica *d, const json_t *request)
 static int reshape(struct replica *d, struct daemon_ring *ring,
 		   const json_t *request, char why[DAEMON_RESHAPE_WHY_BYTES])
 {
-	json_int_t bytes =
-		json_integer_value(json_object_get(request, "data_bytes"));
 	uint32_t primary = node_of(d, request, "primary");
 	uint32_t from = node_of(d, request, "from");
 	uint32_t to = node_of(d, request, "to");
 
 	if (is(request, "ring-resize"))
-		return daemon_reshape_size(ring, (uint64_t)bytes, why);
+		return daemon_reshape_size(ring, request, why);
 	if (primary != 0 && from == 0 && to == 0)
 		return daemon_reshape_primary(ring, primary, why);
 	if (primary == 0 && from != 0 && to != 0)
@@ -74,6 +73,17 @@ static int reshape(struct replica *d, struct daemon_ring *ring,
 		 "expected either primary, or from and to, to be numbers of "
 		 "nodes");
 	return -EINVAL;
+}
+
+static json_t *purge(struct daemon_ring *ring, const json_t *request)
+{
+	const char *why;
+	uint64_t lsn;
+	int outcome = daemon_queues_purge(ring, request, &lsn, &why);
+
+	return outcome < 0 ? refusal(outcome, why)
+			   : json_pack("{s:b, s:b, s:I}", "ok", 1, "done",
+				       outcome == 0, "lsn", (json_int_t)lsn);
 }
 
 /* Serves a request at this node, and returns the answer. */
@@ -86,12 +96,14 @@ static json_t *serve(struct replica *d, const json_t *request)
 	if (is(request, "load") || is(request, "status-of"))
 		return d->world.programs.report(d, request);
 	if (!is(request, "ring-resize") && !is(request, "ring-move") &&
-	    !is(request, "ring-of"))
+	    !is(request, "ring-of") && !is(request, "queue-purge"))
 		return refusal(-EINVAL, "no such operation");
 	if (ring == NULL || ring->config.primary != d->config.self)
 		return refusal(-EAGAIN, "the ring is getting another primary");
 	if (is(request, "ring-of"))
 		return d->world.programs.report(d, request);
+	if (is(request, "queue-purge"))
+		return purge(ring, request);
 	outcome = reshape(d, ring, request, why);
 	return outcome < 0 ? refusal(outcome, why)
 			   : json_pack("{s:b, s:b, s:I}", "ok", 1, "done",

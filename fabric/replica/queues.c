@@ -5,6 +5,8 @@
  * tables of all queues from the log, as after a failover. The new queue is
  * empty.
  *
+ * A purge needs no epoch: the primary lets the queue's messages expire.
+ *
  * Failures:
  * - A member lacks the memory for the queue's lease table. Then nothing has
  *   happened.
@@ -14,6 +16,7 @@
 #include "fabric/replica/queues.h"
 
 #include <errno.h>
+#include <string.h>
 
 #include "fabric/replica/slots.h"
 #include "shm/error.h"
@@ -75,4 +78,41 @@ int daemon_queues_draft(const struct daemon_ring *ring, const json_t *queue,
 	config.recovering = true;
 	*ret_config = config;
 	return 0;
+}
+
+int daemon_queues_find(const struct petal_ring_config *config,
+		       const json_t *request)
+{
+	const char *name = json_string_value(json_object_get(request, "queue"));
+
+	for (unsigned i = 0; name != NULL && i < config->queue_count; i++) {
+		if (strcmp(config->queues[i].name, name) == 0)
+			return (int)i;
+	}
+	return -ENOENT;
+}
+
+int daemon_queues_purge(struct daemon_ring *ring, const json_t *request,
+			uint64_t *ret_lsn, const char **ret_why)
+{
+	const json_t *given = json_object_get(request, "lsn");
+	struct petal_primary *primary = &ring->primary;
+	int i = daemon_queues_find(&ring->config, request);
+
+	if (i < 0) {
+		*ret_why = "the ring has no such queue";
+		return -ENOENT;
+	}
+	if (ring->role != DAEMON_PRIMARY || ring->config.recovering ||
+	    primary->deposed || primary->halted || primary->is_paused) {
+		*ret_why = "the ring is getting another epoch";
+		return -EAGAIN;
+	}
+	*ret_lsn = given == NULL ? primary->accepted.lsn
+				 : (uint64_t)json_integer_value(given);
+	if (*ret_lsn == 0 || *ret_lsn > primary->accepted.lsn) {
+		*ret_why = "expected lsn to be that of an earlier answer";
+		return -EINVAL;
+	}
+	return petal_primary_purge(primary, (unsigned)i, *ret_lsn) ? 0 : 1;
 }

@@ -12,4 +12,16 @@ int daemon_queues_draft(const struct daemon_ring *ring, const json_t *queue,
 			struct petal_ring_config *ret_config,
 			const char **ret_why);
 
+/* Returns the index of the queue that the key "queue" of a request names, or -ENOENT. */
+int daemon_queues_find(const struct petal_ring_config *config,
+		       const json_t *request);
+
+/*
+ * Serves the request "queue-purge".
+ *
+ * Return: 0 if all messages up to @ret_lsn are done; 1 if not yet; or an error, with @ret_why.
+ */
+int daemon_queues_purge(struct daemon_ring *ring, const json_t *request,
+			uint64_t *ret_lsn, const char **ret_why);
+
 #endif

@@ -29,10 +29,12 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/intake.h"
 #include "fabric/replica/propose.h"
+#include "fabric/replica/queues.h"
 #include "fabric/replica/replace.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
@@ -306,7 +308,12 @@ static void size_decided(struct replica *d, const struct daemon_swap *swap,
 	/* After a success, further records might not fit into the new size. */
 	if (ring != NULL && status != 0)
 		daemon_intake_open(ring);
-	if (ring != NULL && status == 0)
+	if (ring != NULL && status == 0 &&
+	    ring->reshape.data_bytes == ring->config.data_bytes)
+		replica_say(d, DAEMON_INFO,
+			    "ring '%s' gets other numbers of slots",
+			    ring->config.name);
+	else if (ring != NULL && status == 0)
 		replica_say(d, DAEMON_INFO,
 			    "ring '%s' is resized from %" PRIu64 " to %" PRIu64
 			    " KiB",
@@ -330,7 +337,7 @@ static int propose_size(struct daemon_ring *ring,
 	ring->reshape.data_bytes = config->data_bytes;
 	if (config->data_bytes < ring->config.data_bytes)
 		pause_ring(ring);
-	else
+	else if (config->data_bytes > ring->config.data_bytes)
 		daemon_space_warn(ring->daemon, config->name,
 				  config->data_bytes - ring->config.data_bytes);
 	/* Each member opens the new epoch's log beside the old one. */
@@ -350,17 +357,53 @@ static int check_resized(const struct daemon_ring *ring, char *ret_why)
 	return 0;
 }
 
-int daemon_reshape_size(struct daemon_ring *ring, uint64_t data_bytes,
+/* Sets the slots of the queue that a request names, or else of all queues. */
+static int read_slots(const json_t *request, struct petal_ring_config *config,
+		      char *ret_why)
+{
+	json_int_t slots =
+		json_integer_value(json_object_get(request, "slots"));
+	int named = daemon_queues_find(config, request);
+
+	if (slots < 2 || slots > PETAL_QUEUE_SLOTS_MAX ||
+	    (slots & (slots - 1)) != 0)
+		return refuse(
+			ret_why, -EINVAL,
+			"expected slots to be a power of two from 2 to %u",
+			PETAL_QUEUE_SLOTS_MAX);
+	if (named < 0 && json_object_get(request, "queue") != NULL)
+		return refuse(ret_why, -ENOENT, "the ring has no such queue");
+	for (int i = 0; i < (int)config->queue_count; i++) {
+		if (named < 0 || i == named)
+			config->queues[i].slot_count = (uint32_t)slots;
+	}
+	return 0;
+}
+
+static int read_shape(const json_t *request, struct petal_ring_config *config,
+		      char *ret_why)
+{
+	const json_t *bytes = json_object_get(request, "data_bytes");
+	bool has_slots = json_object_get(request, "slots") != NULL;
+	int err = has_slots ? read_slots(request, config, ret_why) : 0;
+
+	if (bytes != NULL || !has_slots)
+		config->data_bytes = (uint64_t)json_integer_value(bytes);
+	return err < 0 ? err : check_size(config, ret_why);
+}
+
+int daemon_reshape_size(struct daemon_ring *ring, const json_t *request,
 			char ret_why[DAEMON_RESHAPE_WHY_BYTES])
 {
 	struct petal_ring_config config = ring->config;
-	int err;
+	int err = read_shape(request, &config, ret_why);
+	uint64_t data_bytes = config.data_bytes;
 
-	config.data_bytes = data_bytes;
-	err = check_size(&config, ret_why);
 	if (err == 0)
 		err = check_open(ring, ret_why);
-	if (err == 0 && data_bytes == ring->config.data_bytes)
+	if (err == 0 && data_bytes == ring->config.data_bytes &&
+	    memcmp(config.queues, ring->config.queues, sizeof(config.queues)) ==
+		    0)
 		return check_resized(ring, ret_why);
 	if (err == 0)
 		err = check_memory(ring, data_bytes, ret_why);
@@ -372,7 +415,8 @@ int daemon_reshape_size(struct daemon_ring *ring, uint64_t data_bytes,
 		return err;
 	if (data_bytes < ring->config.data_bytes)
 		err = prepare_shrink(ring, data_bytes, ret_why);
-	if (err == 0 && !daemon_space_has_room(ring))
+	if (err == 0 && data_bytes != ring->config.data_bytes &&
+	    !daemon_space_has_room(ring))
 		err = refuse(
 			ret_why, -EAGAIN,
 			"the journal of node '%s' has no room for a second "

@@ -21,7 +21,8 @@
 
 #define DAEMON_RESHAPE_WHY_BYTES 256u
 
-int daemon_reshape_size(struct daemon_ring *ring, uint64_t data_bytes,
+/* Gives the ring the "data_bytes" or the "slots" of a request. */
+int daemon_reshape_size(struct daemon_ring *ring, const json_t *request,
 			char ret_why[DAEMON_RESHAPE_WHY_BYTES]);
 
 /* Hands the ring to the member @node. */

@@ -9,7 +9,9 @@
 
 #include "actors/seen.h"
 #include "fabric/ring_config.h"
+#include "fabric/registry.h"
 #include "fabric/wire.h"
+#include "shm/clock.h"
 
 #define MEMBER_2 "{\"node\":2,\"inc\":\"b\",\"disk\":\"e\"},"
 
@@ -217,11 +219,12 @@ static void json__of_the_largest_ring_fits_into_a_message(void **state)
 	config.sealed.pos = config.sealed.lsn = config.loss.lsn = INT64_MAX;
 	config.data_bytes = PETAL_LOG_DATA_BYTES_MAX;
 	config.source = PETAL_RING_CONFIG_ONE_DISK;
+	config.known_ms = 14 * 24 * 3600 * 1000;
 	config.queue_count = PETAL_LOG_QUEUES_MAX;
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
 		memset(config.queues[i].name, 'q', PETAL_QUEUE_NAME_BYTES - 1);
 		config.queues[i].slot_count = PETAL_QUEUE_SLOTS_MAX;
-		config.queues[i].lease_ns = UINT64_C(3600000000000);
+		config.queues[i].lease_ns = PETAL_S(14 * 24 * 3600);
 		config.queues[i].known_ids = PETAL_SEEN_COUNT_MAX;
 		config.queues[i].follows = PETAL_LOG_QUEUES_MAX;
 	}
@@ -232,6 +235,33 @@ static void json__of_the_largest_ring_fits_into_a_message(void **state)
 	object = petal_ring_config_json(&config);
 	assert_true(json_dumpb(object, NULL, 0, JSON_COMPACT) <
 		    PETAL_WIRE_MESSAGE_MAX - 256);
+	/* The numbers of nodes and epochs may get more digits than they have here. */
+	assert_in_range(json_dumpb(object, NULL, 0, JSON_COMPACT), 0,
+			PETAL_REGISTRY_VALUE_MAX - 100);
+	json_decref(object);
+}
+
+/* Earlier releases close a ring whose "lease_ns" is above an hour. */
+static void json__hides_a_long_lease_from_earlier_releases(void **state)
+{
+	struct petal_ring_config config, again;
+	json_t *object, *queue;
+
+	(void)state;
+	assert_ok(parse(good, &config));
+	config.queues[0].lease_ns = PETAL_S(14 * 24 * 3600);
+	config.known_ms = 300000;
+	object = petal_ring_config_json(&config);
+	queue = json_array_get(json_object_get(object, "queues"), 0);
+	assert_int_equal(json_integer_value(json_object_get(queue, "lease_ns")),
+			 PETAL_S(3600));
+	again = config;
+	again.known_ms = 0;
+	again.queues[0].lease_ns = 0;
+	assert_ok(petal_ring_config_shape(object, &again));
+	assert_memory_equal(&again, &config, sizeof(config));
+	json_object_set_new(object, "known_ms", json_integer(-1));
+	assert_int_equal(petal_ring_config_shape(object, &again), -EINVAL);
 	json_decref(object);
 }
 
@@ -321,7 +351,7 @@ static void parse__anything_wrong_is_corrupt(void **state)
 		{ "\"lease_ns\":1}", "\"lease_ns\":0}" },
 		{ ",\"lease_ns\":1}", "}" },
 		{ "\"lease_ns\":1}", "\"lease_ns\":-1}" },
-		{ "\"lease_ns\":1}", "\"lease_ns\":3600000000001}" },
+		{ "\"lease_ns\":1}", "\"lease_ns\":1209600000000001}" },
 		{ "\"lease_ns\":1}", "\"lease_ns\":1,\"known_ids\":-1}" },
 		{ "\"lease_ns\":1}", "\"lease_ns\":1,\"known_ids\":\"9\"}" },
 		{ "\"lease_ns\":1}",
@@ -430,6 +460,8 @@ int main(void)
 		cmocka_unit_test(name__only_letters_digits_dash_and_underline),
 		cmocka_unit_test(shape__without_queues_is_a_plain_log),
 		cmocka_unit_test(json__of_the_largest_ring_fits_into_a_message),
+		cmocka_unit_test(
+			json__hides_a_long_lease_from_earlier_releases),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

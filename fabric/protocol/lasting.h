@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_PROTOCOL_LASTING_H
+#define PETAL_FABRIC_PROTOCOL_LASTING_H
+
+#include <errno.h>
+
+#include "actors/queue/lasting.h"
+#include "fabric/log.h"
+#include "shm/clock.h"
+
+/**
+ * DOC: lasting - leases that go on in the next epoch
+ *
+ * A plain lease ends with its epoch. A taker chooses a lasting lease by the owner that it passes
+ * to petal_queue_take() (actors/queue/lasting.h). The primary writes the holders and deadlines of
+ * such leases into its memos (fabric/protocol/memo.h), and the next primary hides their messages:
+ *
+ *    epoch 1   take ... [MEMO: holder, deadline]
+ *    epoch 2   the holder is ABSENT --- resume ---> extend, release or acknowledge
+ *                                   `-- no resume in PETAL_LASTING_GRACE_NS --> ready
+ *
+ * The holder may have died with the old primary's host. Without the grace time, its message would
+ * then wait for a deadline that may be days away. A detached lease has no holder that could die, so
+ * it ends only at its deadline.
+ *
+ * Always true: a message has at most one lease in a table, and the ring accepts at most one
+ * acknowledgement for it. A missing memo can only let a lease end early or late.
+ *
+ * Nodes before 0.3.0 allow no lasting leases, and skip the memos.
+ *
+ * Price: 48 bytes in the log for each lasting lease that has changed, every 100 ms. A resume
+ * searches the queue's slots. Rejected: a record before each delivery, which costs a round trip.
+ */
+
+#define PETAL_LASTING_GRACE_NS PETAL_S(10)
+
+static_assert(PETAL_LOG_OWNERS <= PETAL_QUEUE_ABSENT,
+	      "a number for each taker");
+
+/**
+ * petal_lasting_holder() - get the owner with which an opening takes a message for a lasting lease
+ * @queue: 1 to queue_count
+ */
+static inline uint32_t petal_lasting_holder(const struct petal_log *log,
+					    uint32_t queue, uint32_t owner,
+					    bool is_detached)
+{
+	return petal_queue_holder(&log->queues[queue - 1], owner,
+				  log->geometry.epoch, is_detached);
+}
+
+/**
+ * petal_lasting_changed() - ask for a memo, after leases of a queue were taken, moved or given back
+ *
+ * Return: whether the caller has to wake the primary.
+ */
+static inline bool petal_lasting_changed(struct petal_log *log, uint32_t queue)
+{
+	return petal_queue_want_look(&log->queues[queue - 1]);
+}
+
+/**
+ * petal_lasting_resume() - make the lease of a message usable for this opening
+ * @message: from any epoch of this ring; its queue is 1 to queue_count. See petal_queue_resume()
+ *
+ * Return: 0; -ESTALE if the lease has ended; -EAGAIN if the primary cannot tell yet.
+ */
+static inline int petal_lasting_resume(struct petal_log *log, uint32_t owner,
+				       uint64_t now_ns,
+				       struct petal_message *message)
+{
+	uint64_t visible_pos = petal_load(
+		&log->marks->level_pos[PETAL_LEVEL_MEM2], PETAL_RELAXED);
+	bool is_given = visible_pos != 0 &&
+			petal_log_is_given(log, message->queue, visible_pos);
+	int err;
+
+	if (!petal_log_hands_out(log, now_ns))
+		return -EAGAIN;
+	err = petal_queue_resume(&log->queues[message->queue - 1], owner,
+				 now_ns, message);
+	return err == -EAGAIN && is_given ? -ESTALE : err;
+}
+
+#endif

@@ -1,0 +1,320 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Tests leases that go on in later epochs (fabric/protocol/lasting.h), and queues with many leases
+ * or many delayed messages. The purge of a queue has to end all of these.
+ */
+#include "tests/unit/fabric/heirs.h"
+
+#define DAY_NS PETAL_S(24 * 3600)
+#define MEMO_NS PETAL_MS(100)
+
+static void changed(struct fixture *f)
+{
+	if (petal_lasting_changed(&f->d.worker.log, DUO_WORK))
+		rest(f);
+}
+
+static struct petal_message take_lasting(struct fixture *f, bool is_detached)
+{
+	struct trio_actor holder = f->d.worker;
+	struct petal_message message;
+
+	holder.owner = petal_lasting_holder(&holder.log, DUO_WORK, holder.owner,
+					    is_detached);
+	assert_ok(trio_take(&holder, DUO_WORK, &message));
+	assert_true(petal_queue_leave(
+		queue_of(f),
+		&(struct petal_queue_lease){ message.ordinal, message.lease }));
+	changed(f);
+	return message;
+}
+
+static int resume(struct fixture *f, struct trio_actor *actor,
+		  struct petal_message *message)
+{
+	return petal_lasting_resume(&actor->log, actor->owner, f->d.t.now_ns,
+				    message);
+}
+
+static void extend(struct fixture *f, struct petal_message message,
+		   uint64_t for_ns)
+{
+	assert_ok(resume(f, &f->d.worker, &message));
+	assert_ok(petal_queue_extend(
+		queue_of(f),
+		&(struct petal_queue_lease){ message.ordinal, message.lease },
+		f->d.t.now_ns + for_ns));
+	changed(f);
+}
+
+static int ack(struct fixture *f, struct trio_actor *actor,
+	       struct petal_message message)
+{
+	const struct petal_log_owner *line = &actor->log.owners[actor->owner];
+	int64_t err = resume(f, actor, &message);
+
+	if (err == 0) {
+		uint64_t sequence = trio_forward(actor, &message, 1, NULL, 0);
+
+		rest(f);
+		assert_int_equal(petal_load(&line->accepted_sequence,
+					    PETAL_RELAXED),
+				 sequence);
+		err = (int64_t)petal_load(
+			&line->outcomes[sequence % PETAL_LOG_WINDOW].lsn,
+			PETAL_RELAXED);
+	}
+	return err < 0 ? (int)err : 0;
+}
+
+static struct petal_queue_counts counts_of(struct fixture *f)
+{
+	struct petal_queue_counts counts;
+
+	petal_queue_counts(queue_of(f), &counts);
+	petal_queue_add_outside(queue_of(f), &counts);
+	return counts;
+}
+
+static void put_many(struct fixture *f, unsigned count,
+		     struct petal_output output)
+{
+	struct petal_output outputs[100];
+
+	output.queue = DUO_WORK;
+	for (unsigned n = 0; n < count; n += 100) {
+		for (unsigned i = 0; i < 100; i++)
+			outputs[i] = output;
+		assert_true(trio_forward(&f->d.source, NULL, 0, outputs, 100) >
+			    0);
+		rest(f);
+	}
+}
+
+static void lease__goes_on_through_each_kind_of_epoch(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_message message;
+
+	put(f, (struct petal_output){ .key = 1 });
+	put(f, (struct petal_output){ .key = 1 });
+	message = take_lasting(f, false);
+	extend(f, message, 14 * DAY_NS);
+	run(f, MEMO_NS);
+	fail_over(f, PETAL_S(1));
+	assert_none(f);
+	assert_int_equal(counts_of(f).leased, 1);
+	plan(f);
+	assert_ok(resume(f, &f->d.worker, &message));
+	/* The lease is this opening's now. */
+	assert_int_equal(ack(f, &f->d.source, message), -ESTALE);
+	run(f, PETAL_S(60));
+	carry_all(f);
+	reboot(f, 13 * DAY_NS);
+	assert_none(f);
+	assert_ok(ack(f, &f->d.worker, message));
+	assert_int_equal(ack(f, &f->d.worker, message), -ESTALE);
+	assert_int_equal(take(f).lsn, message.lsn + 1);
+}
+
+static void detached_lease__ends_at_its_deadline(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_message message, again;
+
+	put_plain(f);
+	message = take_lasting(f, true);
+	run(f, MEMO_NS);
+	fail_over(f, PETAL_S(1));
+	/* The ring frees the record, although no taker has said that it has a copy. */
+	carry_all(f);
+	extend(f, message, PETAL_S(100));
+	run(f, MEMO_NS);
+	reboot(f, PETAL_S(20) - MEMO_NS);
+	again = take_after(f, PETAL_S(80));
+	assert_int_equal(again.redelivered, 1);
+	assert_int_equal(again.ends.late, 1);
+	assert_int_equal(ack(f, &f->d.worker, message), -ESTALE);
+}
+
+static void absent_holder__loses_its_lease_after_the_grace_time(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_message message, again;
+
+	put_plain(f);
+	message = take_lasting(f, false);
+	plan(f);
+	run(f, PETAL_LASTING_GRACE_NS - 1);
+	assert_none(f);
+	run(f, NEAR_NS);
+	assert_int_equal(resume(f, &f->d.worker, &message), -ESTALE);
+	again = take(f);
+	assert_int_equal(again.redelivered, 1);
+	assert_int_equal(again.ends.late + again.ends.died, 0);
+}
+
+static void plain_and_released_leases__end_with_the_epoch(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_message plain, released;
+
+	put_plain(f);
+	put_plain(f);
+	plain = take(f);
+	released = take_lasting(f, false);
+	run(f, MEMO_NS);
+	assert_ok(petal_queue_release(
+		queue_of(f), &(struct petal_queue_lease){ released.ordinal,
+							  released.lease }));
+	changed(f);
+	run(f, MEMO_NS);
+	fail_over(f, PETAL_S(1));
+	assert_int_equal(resume(f, &f->d.worker, &plain), -ESTALE);
+	assert_int_equal(resume(f, &f->d.worker, &released), -ESTALE);
+	assert_int_equal(take(f).lsn, plain.lsn);
+	assert_int_equal(take(f).lsn, released.lsn);
+}
+
+/* No memo has the first lease, so the second one has the same number of deliveries. */
+static void missed_lease__is_not_taken_for_the_next_one(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_message first, second;
+
+	put_plain(f);
+	first = take_lasting(f, true);
+	fail_over(f, PETAL_S(1));
+	second = take_lasting(f, true);
+	assert_int_equal(second.redelivered, first.redelivered);
+	plan(f);
+	assert_int_equal(ack(f, &f->d.worker, first), -ESTALE);
+	assert_ok(ack(f, &f->d.worker, second));
+}
+
+static void detached_lease__is_revived_until_the_next_take(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_message missed, late;
+
+	put_plain(f);
+	put_plain(f);
+	missed = take_lasting(f, true);
+	fail_over(f, PETAL_S(1));
+	assert_int_equal(counts_of(f).ready, 2);
+	assert_ok(ack(f, &f->d.source, missed));
+	late = take_lasting(f, true);
+	run(f, LEASE_NS + NEAR_NS);
+	assert_int_equal(counts_of(f).ready, 1);
+	assert_ok(resume(f, &f->d.source, &late));
+	assert_none(f);
+	run(f, PETAL_S(6));
+	assert_ok(ack(f, &f->d.source, late));
+	assert_int_equal(counts_of(f).done, 2);
+}
+
+static void death__ends_only_leases_that_are_not_detached(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_message attached, detached;
+
+	put_plain(f);
+	put_plain(f);
+	detached = take_lasting(f, true);
+	attached = take_lasting(f, false);
+	petal_primary_bury(f->p, f->d.worker.owner);
+	rest(f);
+	reopen(f, &f->d.worker);
+	assert_int_equal(take(f).lsn, attached.lsn);
+	assert_none(f);
+	assert_ok(ack(f, &f->d.source, detached));
+}
+
+static void more_slots__allow_more_leases_and_keep_the_others(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_message messages[300];
+
+	put_many(f, 300, (struct petal_output){ 0 });
+	for (unsigned n = 0; n < 256; n++)
+		messages[n] = take_lasting(f, true);
+	assert_none(f);
+	f->slots = 512;
+	plan(f);
+	for (unsigned n = 256; n < 300; n++)
+		messages[n] = take_lasting(f, true);
+	assert_none(f);
+	/* With fewer slots than leases, a lease waits for its slot. */
+	f->slots = 256;
+	plan(f);
+	assert_int_equal(resume(f, &f->d.worker, &messages[299]), -EAGAIN);
+	for (unsigned n = 0; n < 300; n++) {
+		assert_none(f);
+		assert_ok(ack(f, &f->d.worker, messages[n]));
+	}
+}
+
+static void ready_message__passes_270000_delayed_ones(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_queue_counts counts;
+
+	f->data_bytes = 32u << 20;
+	plan(f);
+	put_many(f, 300, (struct petal_output){ .after_ns = 1, .key = 7 });
+	put_many(f, 270000, (struct petal_output){ .after_ns = DAY_NS });
+	put(f, (struct petal_output){ .key = 7 });
+	put_plain(f);
+	run(f, NEAR_NS);
+	counts = counts_of(f);
+	assert_int_equal(counts.ready, 2);
+	assert_int_equal(counts.delayed, 270000);
+	assert_int_equal(counts.behind, 300);
+	assert_int_equal(take(f).index, 0);
+	assert_int_equal(take(f).length, 4);
+	assert_none(f);
+}
+
+static void purge__ends_messages_in_each_state(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_message leased;
+	uint64_t lsn;
+
+	plan(f);
+	put_plain(f);
+	leased = take_lasting(f, true);
+	put_many(f, 300, (struct petal_output){ .after_ns = DAY_NS });
+	put_many(f, 300, (struct petal_output){ .key = 1 });
+	put_many(f, 500, (struct petal_output){ 0 });
+	lsn = f->p->accepted.lsn;
+	assert_false(petal_primary_purge(f->p, 0, lsn));
+	assert_none(f);
+	put(f, (struct petal_output){ .key = 1 });
+	run(f, PETAL_S(1));
+	assert_true(petal_primary_purge(f->p, 0, lsn));
+	assert_int_equal(ack(f, &f->d.worker, leased), -ESTALE);
+	plan(f);
+	assert_true(take(f).lsn > lsn);
+	assert_int_equal(counts_of(f).enqueued, 1);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(lease__goes_on_through_each_kind_of_epoch),
+		TEST(detached_lease__ends_at_its_deadline),
+		TEST(absent_holder__loses_its_lease_after_the_grace_time),
+		TEST(plain_and_released_leases__end_with_the_epoch),
+		TEST(missed_lease__is_not_taken_for_the_next_one),
+		TEST(detached_lease__is_revived_until_the_next_take),
+		TEST(death__ends_only_leases_that_are_not_detached),
+		TEST(more_slots__allow_more_leases_and_keep_the_others),
+		TEST(ready_message__passes_270000_delayed_ones),
+		TEST(purge__ends_messages_in_each_state),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
