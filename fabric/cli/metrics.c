@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "actors/port.h"
+#include "fabric/program/ask.h"
 
 /* One number of each object of a kind. */
 struct family {
@@ -275,6 +276,10 @@ static void print_sample(struct cli_metrics *out, const struct family *family,
 		family->key);
 
 	if (value == NULL || (family->is != NULL && !json_is_string(value)))
+		return;
+	/* A client that is switched off must not raise an alert. */
+	if (kind->families == of_nodes && json_is_false(value) &&
+	    strcmp(cli_ask_text(object, "role"), "client") == 0)
 		return;
 	fputs(family->name, out->to);
 	out->has_labels = false;

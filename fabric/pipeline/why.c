@@ -51,6 +51,8 @@ static bool may_be_made(const json_t *status, char *text)
 	size_t i;
 
 	json_array_foreach (nodes, i, node) {
+		if (strcmp(text_of(node, "role"), "client") == 0)
+			continue;
 		up += is_up(node);
 		if (!is_up(node) && missing == NULL)
 			missing = node;

@@ -319,6 +319,12 @@ static void connect_to(struct replica *d, uint32_t node)
 		daemon_peers_event(d, PETAL_MEMBER_DISCONNECTED, node, err);
 }
 
+/* The absence of a client is no fault. */
+static enum daemon_level weight_of(const struct replica *d, uint32_t node)
+{
+	return daemon_nodes_is_client(d, node) ? DAEMON_INFO : DAEMON_WARNING;
+}
+
 static const char *why_gone(int status)
 {
 	switch (status) {
@@ -360,7 +366,7 @@ static void carry_out(struct replica *d, const struct petal_member_action *a)
 		break;
 	case PETAL_MEMBER_DOWN:
 		if (d->peers[a->node].said_up)
-			replica_say(d, DAEMON_WARNING,
+			replica_say(d, weight_of(d, a->node),
 				    "node %u '%s' is gone: %s", a->node,
 				    name_of(d, a->node), why_gone(a->status));
 		d->peers[a->node].said_up = false;
@@ -511,7 +517,7 @@ static void say_missing(struct replica *d)
 		if (one->node == d->config.self || d->peers[one->node].up ||
 		    d->peers[one->node].known)
 			continue;
-		replica_say(d, DAEMON_WARNING,
+		replica_say(d, weight_of(d, one->node),
 			    "this node waits for node %u '%s' at %s: %s",
 			    one->node, one->name, one->address,
 			    why_missing(d, one->node));

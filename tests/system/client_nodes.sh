@@ -94,6 +94,17 @@ kill -KILL "$(pid_of a)"
 await b 'not s["nodes"][0]["up"]'
 until_true "$LIMIT_S" petal status --dir petalith/b || fail "a fault: $(cat said errors)"
 grep -q ' off, client$' said || fail "petal status: $(cat said)"
+if [[ -x $petal-metrics ]] && command -v curl >/dev/null; then
+	(inside "$petal" metrics --dir petalith/b --listen 127.0.0.1:7509) >told 2>&1 &
+	until_true "$LIMIT_S" grep -q '/metrics$' told || fail "petal metrics: $(cat told)"
+	scrape() {
+		curl -sf --noproxy '*' -o said "$(grep -o 'http://.*/metrics$' told)" &&
+			grep -qF 'petal_node_up{node="2"}' said
+	}
+	until_true "$LIMIT_S" scrape || fail "no metrics: $(cat told)"
+	! grep -F 'petal_node_up{node="1"}' said || fail 'a client that is off raises an alert'
+	kill $!
+fi
 must take jobs.pipeline jobs
 [[ $(<said) == $(seq 3) ]] || fail "the messages are: $(cat said)"
 
