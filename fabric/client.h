@@ -25,9 +25,10 @@ extern "C" {
  * A front is the process of a node that serves programs of other hosts. A client with directories
  * also uses it if the ring's primary is on another host, or if the ring has no free opening.
  *
- * A client follows failovers and restarts by itself, and its calls wait meanwhile. On the primary's
- * host, it puts each message once. Through a front, it does so if the queue has known_ids
- * (fabric/node.h). Otherwise a put that was under way when a front failed may arrive twice.
+ * A client follows failovers and restarts by itself, and its calls wait meanwhile. It puts each
+ * message once. The exception is a put through a front, if the primary or its front fails before
+ * the answer. Such a message may arrive twice, unless its queue has known_ids (fabric/node.h). In
+ * the same case, -ESTALE may mean that the first try of an acknowledgement has succeeded.
  *
  * A message comes with a lease, which is the right to work on the message until a deadline. A
  * receipt names the lease. When the lease ends without an acknowledgement, the queue hands out the
@@ -37,11 +38,15 @@ extern "C" {
  * petal_client_start() returns at once, so that many calls can be under way.
  *
  * Deadlines are monotonic times: petal_clock_now_ns() plus a duration, or PETAL_CLOCK_NEVER. A take
- * looks at its queue once, even if its deadline has passed.
+ * looks at its queue once, even if its deadline has passed. If a front hangs, a call may end up to
+ * 4 s late.
  *
  * A signal handler ends a function that waits. The result is then -EINTR if nothing was done.
  *
  * Threads: only one thread at a time may use a client.
+ *
+ * Fork: a child must not use the client of its parent, but should close it. That does not disturb
+ * the parent.
  *
  * Crash: the messages that a program had taken and not acknowledged return to their queues.
  */
@@ -111,7 +116,10 @@ enum petal_client_verb {
 	PETAL_CLIENT_TAKE,
 	/* Let the leases of the receipts last "for_ns" from now on. */
 	PETAL_CLIENT_EXTEND,
-	/* Give the messages of the receipts back, to be handed out again after "for_ns". */
+	/*
+	 * Give the messages of the receipts back, to be handed out again after "for_ns". Like an
+	 * extension, a release also serves the other receipts if one is stale.
+	 */
 	PETAL_CLIENT_RELEASE,
 	/*
 	 * Wait until the message "lsn", "index" of "queue" has the fate "until". The result is its
@@ -177,7 +185,7 @@ struct petal_client_call {
 	const char *answer;
 	const char *why; /* explains a negative result in one sentence */
 
-	uint64_t private_words[16]; /* for the library */
+	uint64_t private_words[20]; /* for the library */
 };
 
 /**
@@ -212,6 +220,9 @@ int petal_client_waits(const struct petal_client *client);
  * Return: the number, 1 or higher; -ENOENT; or -EAGAIN if the client has not reached the ring yet.
  */
 int petal_client_queue(struct petal_client *client, const char *name);
+
+/** petal_client_ring() - the name of the ring in the client's address; "": none */
+const char *petal_client_ring(const struct petal_client *client);
 
 /** petal_client_length_max() - the greatest length of a message; 0: not known yet */
 uint32_t petal_client_length_max(const struct petal_client *client);

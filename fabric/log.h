@@ -287,13 +287,18 @@ struct petal_log_owner {
 	 */
 	struct petal_u64 signal_pos;
 	struct petal_u32 signal_level; /* enum petal_level (actors/port.h) */
-	uint32_t reserved;
+	/* The queues in which a taker awaits a message by a signal: see fabric/protocol/wants.h. */
+	struct petal_u32 wants;
 	/*
 	 * Written by a taker that finds no room for an acknowledgement: the queue and the slot of
 	 * the message; 0: none.
 	 */
 	struct petal_u64 asked;
-	uint64_t reserved_words[4];
+	/* Written by the replicator. 1: it looks at the fields wants and is_shared. */
+	struct petal_u32 hears_wants;
+	/* Written by a front. 1: the owner's death is no fault of its messages. */
+	struct petal_u32 is_shared;
+	uint64_t reserved_words[3];
 
 	/*
 	 * The level and the position for which the producer sleeps (petal_log_wait()).

@@ -232,6 +232,7 @@ pkgconfig.generate(libpetalith_fabric,
 meson.override_dependency('petalith-node', node_dep)
 meson.override_dependency('petalith-fabric', fabric_dep)
 
+subdir('client')
 subdir('router')
 
 # petal looks for petald beside itself and for other programs here.

@@ -14,8 +14,9 @@
  *    address.c    reads an address and the options
  *    wait.c       the functions that wait, and the port
  *    near.c       the backend for directories: finds the ring, and passes each call to
- *      opening.c    an opening of the ring, or to
+ *      opening.c    an opening of the ring (with records.c and leases.c), or to
  *      remote.c     a front. This is also the backend for petal://
+ *    asks.c       the calls that near.c passes to petald
  *    link.c       requests to petald, without waiting
  *
  * No function of a backend blocks. A backend may call client_end() in each of its functions and
@@ -60,13 +61,28 @@ static inline void client_list_move(struct client_list *place,
 	link->next->previous = link->previous->next = link;
 }
 
+/* Moves all links of @list in front of @place. */
+static inline void client_list_splice(struct client_list *place,
+				      struct client_list *list)
+{
+	if (client_list_is_empty(list))
+		return;
+	list->next->previous = place->previous;
+	list->previous->next = place;
+	place->previous->next = list->next;
+	place->previous = list->previous;
+	client_list_init(list);
+}
+
 struct __attribute__((may_alias)) client_timer {
+	/* May be NULL, because a flush follows. */
 	void (*fire)(struct petal_client *client, struct client_timer *timer);
 	uint32_t place; /* in the heap, from 1 on; 0: not set */
 };
 
 /* A descriptor in the client's epoll set. */
 struct client_watch {
+	/* May be NULL, because a flush follows. */
 	void (*ready)(struct petal_client *client, struct client_watch *watch,
 		      uint32_t events);
 	int fd;
@@ -86,7 +102,9 @@ struct __attribute__((may_alias)) client_state {
 	bool is_cancelled;
 	/* A front may have got this forward. So its outputs keep the ids of client_output(). */
 	bool is_doubtful;
-	bool is_counted;   /* for near.c */
+	uint8_t place; /* for near.c */
+	/* For remote.c, through all backends. Zero at first, unless a front has set it. */
+	uint64_t name[4];
 	uint64_t words[8]; /* for the backend; zero at its start() */
 };
 
@@ -147,6 +165,7 @@ struct client_ring {
 	uint64_t id;
 	uint32_t length_max;
 	uint32_t queue_count;
+	uint64_t lease_ns[PETAL_LOG_QUEUES_MAX];
 	uint32_t with_ids; /* bit n: queue n + 1 has known_ids */
 	char names[PETAL_LOG_QUEUES_MAX][PETAL_QUEUE_NAME_BYTES];
 };
@@ -160,6 +179,7 @@ struct client_settings {
 	char *key_id, *key_secret, *ca_file;
 	enum petal_level level;
 	uint32_t flags;
+	uint64_t origin[2]; /* random: tells this client from all others */
 	/* Not NULL: the client belongs to a front, which gave this to client_open_shared(). */
 	void *front;
 };
@@ -176,7 +196,7 @@ client_settings(const struct petal_client *client);
 /* Returns NULL until a backend has reached the ring. */
 const struct client_ring *client_ring(const struct petal_client *client);
 
-/* Notes a ring that the backend has reached. Returns 0, or -EIDRM if it had another id before. */
+/* Notes a ring that the backend has reached. Returns -EIDRM for a new id, except in a front. */
 int client_reach(struct petal_client *client, const struct client_ring *ring);
 
 /* Sets the result of petal_client_waits(), and its sentence unless @why is NULL. */
@@ -211,6 +231,41 @@ int client_watch(struct petal_client *client, struct client_watch *watch,
 
 /* Call this before you close the descriptor. The watch need not be set. */
 void client_unwatch(struct petal_client *client, struct client_watch *watch);
+
+/* Whether this process is a child of the client's. close() must then say nothing to any peer. */
+bool client_is_inherited(const struct petal_client *client);
+
+bool client_has_calls(const struct petal_client *client);
+bool client_is_stepping(const struct petal_client *client);
+
+/* The number of forwards that a backend has got, and that have not ended. */
+size_t client_forwards(const struct petal_client *client);
+
+/* The deadline of the last lease that the client has taken or extended as an opening; 0: none. */
+uint64_t client_leases_ns(const struct petal_client *client);
+void client_lease_until(struct petal_client *client, uint64_t until_ns);
+
+/* Returns the usual sentence for an error. */
+const char *client_words(int err);
+
+/* Keeps the sentence for petal_client_why(), and returns @err. */
+__attribute__((format(printf, 3, 4))) int
+client_fail(struct petal_client *client, int err, const char *format, ...);
+
+/* The memory of wait.c. */
+struct client_kept;
+struct client_kept **client_kept(struct petal_client *client);
+void client_kept_free(struct client_kept *kept);
+
+/* address.c. Returns 0, -ENOMEM, or -EINVAL after client_fail(). */
+int client_settings_read(struct petal_client *client, const char *address,
+			 const struct petal_client_options *options,
+			 struct client_settings *settings);
+void client_settings_free(struct client_settings *settings);
+
+/* near.c. Returns 0 or -ENOMEM. */
+int client_near_open(struct petal_client *client,
+		     struct client_backend **ret_backend);
 
 /* remote.c */
 

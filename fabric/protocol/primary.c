@@ -20,6 +20,7 @@
 #include "fabric/protocol/owner.h"
 #include "fabric/protocol/pace.h"
 #include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/wants.h"
 #include "fabric/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -425,6 +426,17 @@ static void tell_owners(struct petal_primary *p)
 	}
 }
 
+/* Signals each owner for which a queue has a message. */
+static void tell_takers(struct petal_primary *p, uint64_t now_ns)
+{
+	petal_owner_look();
+	for (uint32_t i = 1; i < p->owners_end; i++) {
+		if (p->owners[i].attached &&
+		    petal_wants_take(p->log, i, now_ns))
+			p->port.signal(p->port.self, i);
+	}
+}
+
 static uint64_t lower(uint64_t a, uint64_t b)
 {
 	return a < b ? a : b;
@@ -510,6 +522,7 @@ int petal_primary_attach(struct petal_primary *p, uint32_t owner,
 	petal_store(&line->accepted_sequence, 0, PETAL_RELAXED);
 	petal_store(&line->signal_pos, 0, PETAL_RELAXED);
 	petal_store(&line->wait, 0, PETAL_RELAXED);
+	petal_wants_open(line);
 	return 0;
 }
 
@@ -563,7 +576,9 @@ static void blame(struct petal_primary *p, uint32_t owner)
  */
 static void free_owner(struct petal_primary *p, uint32_t i)
 {
-	bool quits = p->owners[i].quits;
+	bool quits = p->owners[i].quits ||
+		     petal_load(&p->log->owners[i].is_shared, PETAL_RELAXED) !=
+			     0;
 
 	if (!quits)
 		blame(p, i);
@@ -674,6 +689,7 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
 		halt(p);
 		return carried;
 	}
+	tell_takers(p, now_ns);
 	return more || carried > 0 || dispatched > 0 ||
 	       count == (int)PETAL_PRIMARY_STEP_RECORDS;
 }

@@ -65,6 +65,23 @@ ring_operations(const struct petal_ring *ring)
 				 : &ring_far_operations;
 }
 
+/* The next three functions are for fabric/client/, which must not wait for petald. */
+
+/* Makes an opening from petald's answer to "ring-open". Always takes the descriptors. */
+int petal_ring_enter(struct petal_node *node, const char *name,
+		     struct json_t *answer, int fds[3],
+		     struct petal_ring *ret_ring);
+
+/* Closes a ring of this host without a word. Returns the request "ring-close", or NULL. */
+struct json_t *petal_ring_unmap(struct petal_ring *ring);
+
+/*
+ * Takes a message from a ring of this host, without waiting and without a copy. @holder is the
+ * owner's number in the lease. Returns as petal_ring_take().
+ */
+int petal_ring_lease(struct petal_ring *ring, uint32_t queue, uint32_t holder,
+		     struct petal_message *ret_message);
+
 /* The entries of ring_local_operations that are not in ring.c. */
 int ring_local_await(struct petal_ring *ring, uint32_t queue, uint64_t lsn,
 		     uint32_t index, enum petal_fate until,

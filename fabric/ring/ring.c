@@ -74,11 +74,43 @@ static int mapped(struct petal_ring *ring, json_t *answer, int segment_fd)
 	return map_memory(ring, segment_fd);
 }
 
+int petal_ring_enter(struct petal_node *node, const char *name,
+		     struct json_t *answer, int fds[3],
+		     struct petal_ring *ret_ring)
+{
+	struct petal_ring ring = { .node = node };
+	int err;
+
+	snprintf(ring.name, sizeof(ring.name), "%s", name);
+	if (json_object_get(answer, "address") != NULL) {
+		err = petal_far_open(&ring, answer, fds[0], fds[1]);
+		fds[1] = -1;
+		if (err == 0)
+			fds[0] = -1;
+	} else {
+		ring.bell_fd = fds[1];
+		ring.signal_fd = fds[2];
+		err = mapped(&ring, answer, fds[0]);
+	}
+	for (unsigned i = 0; i < 3; i++) {
+		if (fds[i] >= 0 && (i == 0 || err < 0))
+			close(fds[i]);
+		fds[i] = -1;
+	}
+	/*
+	 * Each ring has the same session numbers, and messages of many rings
+	 * may have one trace. So the seed also has the time.
+	 */
+	ring.span_seed = petal_mix(ring.session) ^ petal_trace_now_ns();
+	if (err == 0)
+		*ret_ring = ring;
+	return err;
+}
+
 /* @far: the ring may be at another host */
 static int open_ring(struct petal_node *node, const char *name, bool far,
 		     struct petal_ring *ret_ring)
 {
-	struct petal_ring ring = { .node = node };
 	json_t *request, *answer;
 	int fds[3];
 	int err;
@@ -91,29 +123,8 @@ static int open_ring(struct petal_node *node, const char *name, bool far,
 	json_decref(request);
 	if (err < 0)
 		return err;
-	snprintf(ring.name, sizeof(ring.name), "%s", name);
-	if (json_object_get(answer, "address") != NULL) {
-		err = petal_far_open(&ring, answer, fds[0], fds[1]);
-		fds[1] = -1;
-		if (err == 0)
-			fds[0] = -1;
-	} else {
-		ring.bell_fd = fds[1];
-		ring.signal_fd = fds[2];
-		err = mapped(&ring, answer, fds[0]);
-	}
+	err = petal_ring_enter(node, name, answer, fds, ret_ring);
 	json_decref(answer);
-	for (unsigned i = 0; i < 3; i++) {
-		if (fds[i] >= 0 && (i == 0 || err < 0))
-			close(fds[i]);
-	}
-	/*
-	 * Each ring has the same session numbers, and messages of many rings
-	 * may have one trace. So the seed also has the time.
-	 */
-	ring.span_seed = petal_mix(ring.session) ^ petal_trace_now_ns();
-	if (err == 0)
-		*ret_ring = ring;
 	return err;
 }
 
@@ -240,20 +251,27 @@ static bool node_is_silent(const struct petal_ring *ring)
 	return alive_ns != 0 && petal_clock_now_ns() > alive_ns;
 }
 
-static void local_close(struct petal_ring *ring)
+struct json_t *petal_ring_unmap(struct petal_ring *ring)
 {
 	json_t *request = json_pack("{s:s, s:s, s:I, s:I}", "op", "ring-close",
 				    "name", ring->name, "ring",
 				    (json_int_t)ring->log.geometry.ring,
 				    "session", (json_int_t)ring->session);
-	bool is_silent = node_is_silent(ring);
-	json_t *answer;
 
 	ring_copies_close(ring);
 	petal_segment_close(&ring->shown);
 	petal_log_close(&ring->log);
 	close(ring->bell_fd);
 	close(ring->signal_fd);
+	return request;
+}
+
+static void local_close(struct petal_ring *ring)
+{
+	bool is_silent = node_is_silent(ring);
+	json_t *request = petal_ring_unmap(ring);
+	json_t *answer;
+
 	/*
 	 * If the node is gone, so is our owner number. A stopped node reads the
 	 * message later.

@@ -90,12 +90,11 @@ static int message_of(struct petal_ring *ring, uint32_t queue,
 			&ring->log.queues[queue - 1], lease->ordinal);
 	if (item->is_traced)
 		ret_message->trace = petal_txn_trace(ret_message->bytes);
-	ring_copy(ring, ret_message);
 	return 0;
 }
 
-static int take_now(struct petal_ring *ring, uint32_t queue,
-		    struct petal_message *ret_message)
+int petal_ring_lease(struct petal_ring *ring, uint32_t queue, uint32_t holder,
+		     struct petal_message *ret_message)
 {
 	uint64_t now_ns = petal_clock_now_ns();
 	struct petal_queue_lease lease;
@@ -107,11 +106,21 @@ static int take_now(struct petal_ring *ring, uint32_t queue,
 		return -PETAL_EUNKNOWN;
 	if (!petal_log_hands_out(&ring->log, now_ns))
 		return 1;
-	err = petal_queue_take(&ring->log.queues[queue - 1], ring->owner,
-			       now_ns, &item, &lease, &redelivered);
+	err = petal_queue_take(&ring->log.queues[queue - 1], holder, now_ns,
+			       &item, &lease, &redelivered);
 	if (err != 0)
 		return err;
 	return message_of(ring, queue, &item, &lease, redelivered, ret_message);
+}
+
+static int take_now(struct petal_ring *ring, uint32_t queue,
+		    struct petal_message *ret_message)
+{
+	int err = petal_ring_lease(ring, queue, ring->owner, ret_message);
+
+	if (err == 0)
+		ring_copy(ring, ret_message);
+	return err;
 }
 
 int petal_ring_take(struct petal_ring *ring, uint32_t queue,
@@ -173,10 +182,13 @@ int ring_local_release(struct petal_ring *ring,
 	if (err < 0)
 		return err;
 	if (after_ns == 0)
-		return petal_queue_release(queue, &lease);
-	err = petal_queue_delay(
-		queue, &lease,
-		petal_clock_after_ns(petal_clock_now_ns(), after_ns), reason);
+		err = petal_queue_release(queue, &lease);
+	else
+		err = petal_queue_delay(
+			queue, &lease,
+			petal_clock_after_ns(petal_clock_now_ns(), after_ns),
+			reason);
+	/* Only the primary can wake a taker that waits by epoll. */
 	if (err == 0)
 		ring_wake_node(ring);
 	return err;

@@ -1,0 +1,165 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the address and the options of a client. */
+#include <errno.h>
+#include <sodium.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fabric/client/private.h"
+
+#define SCHEME "petal://"
+#define HOST_DIR "/var/lib/petalith"
+#define NAME_LETTERS                 \
+	"abcdefghijklmnopqrstuvwxyz" \
+	"ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
+
+static const char *variable(const char *name)
+{
+	const char *value = secure_getenv(name);
+
+	return value == NULL || value[0] == '\0' ? NULL : value;
+}
+
+static int copy_text(const char *text, const char *name, char **ret_copy)
+{
+	if (text == NULL)
+		text = variable(name);
+	*ret_copy = text == NULL ? NULL : strdup(text);
+	return text != NULL && *ret_copy == NULL ? -ENOMEM : 0;
+}
+
+static int read_ring(struct petal_client *client, const char *name,
+		     size_t length, struct client_settings *settings)
+{
+	if (length >= sizeof(settings->ring) ||
+	    strspn(name, NAME_LETTERS) < length)
+		return client_fail(client, -EINVAL,
+				   "'%.*s' is not the name of a ring: expected "
+				   "up to 31 letters, digits, '-' or '_'",
+				   length > 200 ? 200 : (int)length, name);
+	memcpy(settings->ring, name, length);
+	settings->ring[length] = '\0';
+	return 0;
+}
+
+static int read_hosts(struct petal_client *client, const char *url,
+		      struct client_settings *settings)
+{
+	const char *hosts = url + strlen(SCHEME);
+	size_t length = strncmp(url, SCHEME, strlen(SCHEME)) == 0
+				? strcspn(hosts, "/")
+				: 0;
+
+	if (length == 0)
+		return client_fail(client, -EINVAL,
+				   "'%.200s' names no host: expected "
+				   "petal://HOST[:PORT],.../RING",
+				   url);
+	settings->hosts = strndup(hosts, length);
+	if (settings->hosts == NULL)
+		return -ENOMEM;
+	/* A ring in the address goes before one in $PETAL_URL. */
+	if (hosts[length] == '\0' || settings->ring[0] != '\0')
+		return 0;
+	return read_ring(client, hosts + length + 1, strlen(hosts + length + 1),
+			 settings);
+}
+
+static int add_dir(struct petal_client *client, const char *dir, size_t length,
+		   struct client_settings *settings)
+{
+	char **dirs;
+
+	if (length == 0)
+		return client_fail(
+			client, -EINVAL,
+			"a directory of the address is empty: expected RING@DIR,...");
+	dirs = reallocarray(settings->dirs, settings->dir_count + 1,
+			    sizeof(*dirs));
+	if (dirs == NULL)
+		return -ENOMEM;
+	settings->dirs = dirs;
+	dirs[settings->dir_count] = strndup(dir, length);
+	if (dirs[settings->dir_count] == NULL)
+		return -ENOMEM;
+	settings->dir_count++;
+	return 0;
+}
+
+static int read_place(struct petal_client *client, const char *address,
+		      const struct petal_client_options *options,
+		      struct client_settings *settings)
+{
+	size_t length = strcspn(address, "@");
+	const char *url = variable("PETAL_URL");
+	int err;
+
+	if (strncmp(address, SCHEME, strlen(SCHEME)) == 0)
+		return read_hosts(client, address, settings);
+	err = read_ring(client, address, length, settings);
+	while (err == 0 && address[length] != '\0') {
+		address += length + 1;
+		length = strcspn(address, ",");
+		err = add_dir(client, address, length, settings);
+	}
+	if (err < 0 || settings->dir_count > 0)
+		return err;
+	for (unsigned i = 0; err == 0 && i < options->dir_count; i++)
+		err = add_dir(client, options->dirs[i],
+			      strlen(options->dirs[i]), settings);
+	if (err < 0 || settings->dir_count > 0)
+		return err;
+	return url != NULL
+		       ? read_hosts(client, url, settings)
+		       : add_dir(client, HOST_DIR, strlen(HOST_DIR), settings);
+}
+
+int client_settings_read(struct petal_client *client, const char *address,
+			 const struct petal_client_options *options,
+			 struct client_settings *settings)
+{
+	static const struct petal_client_options usual = {
+		.size = sizeof(usual),
+	};
+	int err;
+
+	if (options == NULL)
+		options = &usual;
+	if (options->size < sizeof(*options))
+		return client_fail(client, -EINVAL,
+				   "the field size of the options is not set");
+	if ((unsigned)options->level >= PETAL_LEVEL_COUNT ||
+	    (options->flags & ~PETAL_CLIENT_ONCE) != 0)
+		return client_fail(client, -EINVAL,
+				   "the options have an unknown level or flag");
+	/* No record reaches mem2 before it has reached the ring's least level. */
+	settings->level = options->level == PETAL_LEVEL_NONE ? PETAL_LEVEL_MEM2
+							     : options->level;
+	settings->flags = options->flags;
+	err = read_place(client, address == NULL ? "" : address, options,
+			 settings);
+	if (err == 0)
+		err = copy_text(options->key_id, "PETAL_KEY_ID",
+				&settings->key_id);
+	if (err == 0)
+		err = copy_text(options->key_secret, "PETAL_KEY_SECRET",
+				&settings->key_secret);
+	if (err == 0)
+		err = copy_text(options->ca_file, "PETAL_CA_FILE",
+				&settings->ca_file);
+	return err;
+}
+
+void client_settings_free(struct client_settings *settings)
+{
+	for (unsigned i = 0; i < settings->dir_count; i++)
+		free(settings->dirs[i]);
+	if (settings->key_secret != NULL)
+		sodium_memzero(settings->key_secret,
+			       strlen(settings->key_secret));
+	free(settings->dirs);
+	free(settings->hosts);
+	free(settings->key_id);
+	free(settings->key_secret);
+	free(settings->ca_file);
+}

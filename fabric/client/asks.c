@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/client/asks.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "fabric/client/link.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define LINKS 16u
+#define AGAIN_NS PETAL_MS(100)
+
+struct asks;
+
+struct ask {
+	struct client_link link;
+	struct asks *asks;
+	struct petal_client_call *call; /* NULL: the place is free */
+};
+
+struct asks {
+	struct client_backend backend;
+	struct client_list waiting;
+	struct client_timer timer; /* set while no node can be reached */
+	const unsigned *first;
+	struct ask places[LINKS];
+};
+
+static struct asks *asks_of(struct client_backend *backend)
+{
+	return CLIENT_OF(backend, struct asks, backend);
+}
+
+static struct petal_client_call *vacate(struct ask *ask)
+{
+	struct petal_client_call *call = ask->call;
+
+	ask->call = NULL;
+	client_link_close(ask->asks->backend.client, &ask->link);
+	return call;
+}
+
+static void on_answer(struct client_link *link, struct client_answer *answer)
+{
+	struct ask *ask = CLIENT_OF(link, struct ask, link);
+	struct petal_client *client = ask->asks->backend.client;
+	struct petal_client_call *call = vacate(ask);
+	char *text;
+
+	if (answer->err == -EPIPE) {
+		client_end(client, call, -PETAL_EUNKNOWN,
+			   "petald has ended before its answer");
+		return;
+	}
+	json_object_del(answer->object, "id");
+	call->answer = text = json_dumps(answer->object, JSON_COMPACT);
+	if (text == NULL)
+		client_end(client, call, -ENOMEM, NULL);
+	else
+		client_end(client, call, answer->err, link->node.error);
+	free(text);
+}
+
+static int connect_any(struct asks *asks, struct client_link *link)
+{
+	struct petal_client *client = asks->backend.client;
+	const struct client_settings *settings = client_settings(client);
+	int err = -ECONNREFUSED;
+
+	for (unsigned i = 0; err < 0 && i < settings->dir_count; i++)
+		err = client_link_open(client, link,
+				       settings->dirs[(*asks->first + i) %
+						      settings->dir_count]);
+	return err;
+}
+
+/* Returns false if the call has to wait for a node. */
+static bool send_request(struct ask *ask, struct petal_client_call *call)
+{
+	struct petal_client *client = ask->asks->backend.client;
+	json_t *request =
+		json_loads(call->request, JSON_REJECT_DUPLICATES, NULL);
+	int err;
+
+	if (!json_is_object(request)) {
+		json_decref(request);
+		client_end(client, call, -EINVAL,
+			   "the request is not a JSON object");
+		return true;
+	}
+	err = connect_any(ask->asks, &ask->link);
+	if (err < 0) {
+		json_decref(request);
+		if (err != -EACCES)
+			return false;
+		client_end(client, call, err, ask->link.node.error);
+		return true;
+	}
+	client_list_remove(&client_state(call)->link);
+	ask->call = call;
+	err = client_link_ask(&ask->link, request);
+	if (err < 0)
+		client_end(client, vacate(ask), err, NULL);
+	return true;
+}
+
+static void asks_flush(struct client_backend *backend)
+{
+	struct asks *asks = asks_of(backend);
+	struct petal_client_call *call;
+	unsigned i = 0;
+
+	while (asks->timer.place == 0 && i < LINKS &&
+	       (call = client_list_first(&asks->waiting)) != NULL) {
+		struct ask *ask = &asks->places[i];
+
+		if (ask->call != NULL) {
+			i++;
+		} else if (!send_request(ask, call)) {
+			client_wait_for(backend->client, -ETIMEDOUT,
+					ask->link.node.error);
+			client_timer(backend->client, &asks->timer,
+				     petal_clock_now_ns() + AGAIN_NS);
+		} else if (client_settings(backend->client)->ring[0] == '\0') {
+			client_wait_for(backend->client, 0, NULL);
+		}
+	}
+}
+
+static void asks_start(struct client_backend *backend,
+		       struct petal_client_call *call)
+{
+	client_list_move(&asks_of(backend)->waiting, &client_state(call)->link);
+}
+
+static void asks_expire(struct client_backend *backend,
+			struct petal_client_call *call)
+{
+	for (unsigned i = 0; i < LINKS; i++) {
+		if (asks_of(backend)->places[i].call == call)
+			vacate(&asks_of(backend)->places[i]);
+	}
+	client_give_up(backend->client, call);
+}
+
+static void asks_close(struct client_backend *backend,
+		       struct client_list *calls)
+{
+	struct asks *asks = asks_of(backend);
+
+	for (unsigned i = 0; i < LINKS; i++) {
+		if (asks->places[i].call != NULL)
+			client_list_move(
+				calls,
+				&client_state(vacate(&asks->places[i]))->link);
+	}
+	client_list_splice(calls, &asks->waiting);
+	client_timer(backend->client, &asks->timer, PETAL_CLOCK_NEVER);
+	free(asks);
+}
+
+struct client_backend *client_asks_open(struct petal_client *client,
+					const unsigned *first)
+{
+	static const struct client_operations operations = {
+		.start = asks_start,
+		.flush = asks_flush,
+		.expire = asks_expire,
+		.close = asks_close,
+	};
+	struct asks *asks = calloc(1, sizeof(*asks));
+
+	if (asks == NULL)
+		return NULL;
+	asks->backend = (struct client_backend){ &operations, client };
+	asks->first = first;
+	client_list_init(&asks->waiting);
+	for (unsigned i = 0; i < LINKS; i++) {
+		asks->places[i].asks = asks;
+		asks->places[i].link.answer = on_answer;
+	}
+	return &asks->backend;
+}

@@ -1,0 +1,664 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The part of a client that all backends share. A step has these rounds:
+ *
+ *    descriptors -> new calls to the backend -> flush -> due timers
+ *                    ^________________________________________|  while they make more work
+ *
+ * One heap has all timers, and one timerfd stands for the earliest. The timerfd is only set to an
+ * earlier time, because most calls end long before their deadlines.
+ */
+#include <errno.h>
+#include <poll.h>
+#include <sodium.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
+
+#include "fabric/client/private.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+#include "shm/kernel/descriptor.h"
+#include "shm/mix.h"
+
+#define BACKEND_TIMERS 32u
+#define EVENTS 8
+/* After so many rounds, a step returns, so that the caller's other work gets its turn. */
+#define ROUNDS 4u
+
+enum stage { ENDED, FRESH, STARTED };
+
+struct due {
+	uint64_t at_ns;
+	struct client_timer *timer;
+};
+
+struct petal_client {
+	struct client_settings settings;
+	struct client_backend *backend; /* NULL: the client is closed */
+	struct client_list fresh; /* calls that the backend has not got yet */
+	size_t calls, forwards;
+	uint64_t serial, seed, leases_ns;
+	unsigned ended; /* in this step */
+	bool is_stepping;
+
+	struct due *heap; /* from place 1 on */
+	uint32_t heap_count;
+	size_t heap_room;
+	struct client_watch clock;
+	uint64_t clock_ns; /* when the timerfd fires */
+
+	pid_t pid;
+	int fd;
+	struct epoll_event events[EVENTS];
+
+	struct client_ring ring;
+	struct client_kept *kept;
+	int waits;
+	char waits_why[512], why[512];
+};
+
+/* Timers. */
+
+static void place(struct petal_client *client, uint32_t at, struct due due)
+{
+	client->heap[at] = due;
+	due.timer->place = at;
+}
+
+/* Puts @due at the right place, beginning with the empty place @at. */
+static void sift(struct petal_client *client, uint32_t at, struct due due)
+{
+	const struct due *heap = client->heap;
+
+	for (; at > 1 && heap[at / 2].at_ns > due.at_ns; at /= 2)
+		place(client, at, heap[at / 2]);
+	while (at <= client->heap_count / 2) {
+		uint32_t child = 2 * at;
+
+		if (child < client->heap_count &&
+		    heap[child + 1].at_ns < heap[child].at_ns)
+			child++;
+		if (heap[child].at_ns >= due.at_ns)
+			break;
+		place(client, at, heap[child]);
+		at = child;
+	}
+	place(client, at, due);
+}
+
+static void set_clock(struct petal_client *client, uint64_t at_ns)
+{
+	struct itimerspec time = { 0 };
+
+	if (at_ns >= client->clock_ns)
+		return;
+	client->clock_ns = at_ns;
+	time.it_value = petal_clock_timespec(at_ns == 0 ? 1 : at_ns);
+	timerfd_settime(client->clock.fd, TFD_TIMER_ABSTIME, &time, NULL);
+}
+
+static void on_clock(struct petal_client *client, struct client_watch *watch,
+		     uint32_t events)
+{
+	(void)watch;
+	(void)events;
+	client->clock_ns = PETAL_CLOCK_NEVER;
+}
+
+void client_timer(struct petal_client *client, struct client_timer *timer,
+		  uint64_t at_ns)
+{
+	uint32_t at = timer->place;
+
+	if (at_ns != PETAL_CLOCK_NEVER) {
+		sift(client, at != 0 ? at : ++client->heap_count,
+		     (struct due){ at_ns, timer });
+		if (!client->is_stepping)
+			set_clock(client, at_ns);
+	} else if (at != 0) {
+		struct due last = client->heap[client->heap_count--];
+
+		timer->place = 0;
+		if (last.timer != timer)
+			sift(client, at, last);
+	}
+}
+
+static bool fire_timers(struct petal_client *client)
+{
+	uint64_t now_ns = client->heap_count == 0 ? 0 : petal_clock_now_ns();
+	bool has_fired = false;
+
+	while (client->heap_count > 0 && client->heap[1].at_ns <= now_ns) {
+		struct client_timer *timer = client->heap[1].timer;
+
+		client_timer(client, timer, PETAL_CLOCK_NEVER);
+		if (timer->fire != NULL)
+			timer->fire(client, timer);
+		has_fired = true;
+	}
+	return has_fired;
+}
+
+/* Makes room for the timer of one more call, so that client_timer() cannot fail. */
+static int reserve_timer(struct petal_client *client)
+{
+	size_t needed = client->calls + BACKEND_TIMERS + 2;
+	struct due *heap;
+
+	if (needed <= client->heap_room)
+		return 0;
+	heap = reallocarray(client->heap, 2 * needed, sizeof(*heap));
+	if (heap == NULL)
+		return -ENOMEM;
+	client->heap = heap;
+	client->heap_room = 2 * needed;
+	return 0;
+}
+
+/* Descriptors. */
+
+int client_watch(struct petal_client *client, struct client_watch *watch,
+		 int fd, uint32_t events)
+{
+	struct epoll_event event = { .events = events, .data.ptr = watch };
+
+	if (watch->events == events)
+		return 0;
+	if (epoll_ctl(client->fd,
+		      watch->events == 0 ? EPOLL_CTL_ADD : EPOLL_CTL_MOD, fd,
+		      &event) < 0)
+		return -errno;
+	watch->fd = fd;
+	watch->events = events;
+	return 0;
+}
+
+void client_unwatch(struct petal_client *client, struct client_watch *watch)
+{
+	if (watch->events == 0)
+		return;
+	/* A child shares the epoll set with its parent. */
+	if (!client_is_inherited(client))
+		epoll_ctl(client->fd, EPOLL_CTL_DEL, watch->fd, NULL);
+	watch->events = 0;
+	for (int i = 0; i < EVENTS; i++) {
+		if (client->events[i].data.ptr == watch)
+			client->events[i].data.ptr = NULL;
+	}
+}
+
+static void serve_descriptors(struct petal_client *client)
+{
+	int count = epoll_wait(client->fd, client->events, EVENTS, 0);
+
+	for (int i = 0; i < count; i++) {
+		struct client_watch *watch = client->events[i].data.ptr;
+
+		if (watch != NULL && watch->ready != NULL)
+			watch->ready(client, watch, client->events[i].events);
+	}
+}
+
+int petal_client_fd(const struct petal_client *client)
+{
+	return client->fd;
+}
+
+/* The knowledge of a client. */
+
+int client_fail(struct petal_client *client, int err, const char *format, ...)
+{
+	char why[sizeof(client->why)];
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(why, sizeof(why), format, arguments);
+	va_end(arguments);
+	memcpy(client->why, why, strlen(why) + 1);
+	return err;
+}
+
+void client_wait_for(struct petal_client *client, int waits, const char *why)
+{
+	client->waits = waits;
+	if (why == NULL)
+		return;
+	snprintf(client->waits_why, sizeof(client->waits_why), "%s", why);
+	client_fail(client, 0, "%s", why);
+}
+
+const char *petal_client_why(const struct petal_client *client)
+{
+	if (client == NULL)
+		return "there is no memory for a client";
+	return client->calls > 0 && client->waits != 0 ? client->waits_why
+						       : client->why;
+}
+
+int petal_client_waits(const struct petal_client *client)
+{
+	return client->waits;
+}
+
+const struct client_settings *client_settings(const struct petal_client *client)
+{
+	return &client->settings;
+}
+
+const struct client_ring *client_ring(const struct petal_client *client)
+{
+	return client->ring.id == 0 ? NULL : &client->ring;
+}
+
+int client_reach(struct petal_client *client, const struct client_ring *ring)
+{
+	if (client->ring.id != 0 && client->ring.id != ring->id &&
+	    client->settings.front == NULL)
+		return -EIDRM;
+	client->ring = *ring;
+	return 0;
+}
+
+int petal_client_queue(struct petal_client *client, const char *name)
+{
+	if (client_ring(client) == NULL)
+		return client_fail(client, -EAGAIN,
+				   "the client has not reached a ring yet");
+	for (uint32_t i = 0; i < client->ring.queue_count; i++) {
+		if (strcmp(client->ring.names[i], name) == 0)
+			return (int)i + 1;
+	}
+	return client_fail(client, -ENOENT, "the ring '%s' has no queue '%s'",
+			   client->settings.ring, name);
+}
+
+const char *petal_client_ring(const struct petal_client *client)
+{
+	return client->settings.ring;
+}
+
+uint32_t petal_client_length_max(const struct petal_client *client)
+{
+	return client->ring.length_max;
+}
+
+bool client_has_calls(const struct petal_client *client)
+{
+	return client->calls > 0;
+}
+
+bool client_is_stepping(const struct petal_client *client)
+{
+	return client->is_stepping;
+}
+
+size_t client_forwards(const struct petal_client *client)
+{
+	return client->forwards;
+}
+
+bool client_is_inherited(const struct petal_client *client)
+{
+	return client->pid != getpid();
+}
+
+uint64_t client_leases_ns(const struct petal_client *client)
+{
+	return client->leases_ns;
+}
+
+void client_lease_until(struct petal_client *client, uint64_t until_ns)
+{
+	if (until_ns > client->leases_ns)
+		client->leases_ns = until_ns;
+}
+
+struct client_kept **client_kept(struct petal_client *client)
+{
+	return &client->kept;
+}
+
+struct petal_output client_output(const struct petal_client *client,
+				  struct petal_client_call *call, unsigned i)
+{
+	const struct client_state *state = client_state(call);
+	struct petal_output output = call->outputs[i];
+
+	if (state->is_doubtful && output.id == 0 &&
+	    output.queue - 1 < PETAL_LOG_QUEUES_MAX &&
+	    (client->ring.with_ids >> (output.queue - 1) & 1) != 0)
+		output.id = petal_mix(client->seed + i +
+				      state->serial * PETAL_CLIENT_OUTPUTS_MAX);
+	return output;
+}
+
+/* Calls. */
+
+const char *client_words(int err)
+{
+	switch (err) {
+	case -ESTALE:
+		return "the lease of a message had ended";
+	case -ECANCELED:
+		return "the client was closed";
+	case -ENODATA:
+		return "the ring has forgotten whether it got the messages";
+	case -EIDRM:
+		return "the ring was deleted, and another ring has its name";
+	case -EPERM:
+		return "another program is the only taker of this queue";
+	default:
+		return petal_strerror(err);
+	}
+}
+
+void client_end(struct petal_client *client, struct petal_client_call *call,
+		int result, const char *why)
+{
+	struct client_state *state = client_state(call);
+
+	client_list_remove(&state->link);
+	client_timer(client, &state->timer, PETAL_CLOCK_NEVER);
+	client->forwards -= call->verb == PETAL_CLIENT_FORWARD &&
+			    state->stage == STARTED;
+	client->ended += call->verb != CLIENT_OUTCOME;
+	client->calls--;
+	state->stage = ENDED;
+	call->result = result;
+	call->why = NULL;
+	if (result < 0) {
+		client_fail(client, 0, "%s",
+			    why != NULL ? why : client_words(result));
+		call->why = client->why;
+	}
+	if (call->done != NULL)
+		call->done(call);
+}
+
+void client_give_up(struct petal_client *client, struct petal_client_call *call)
+{
+	const struct client_state *state = client_state(call);
+	const char *why = client->waits != 0
+				  ? client->waits_why
+				  : "no answer came before the deadline";
+
+	if (call->verb == PETAL_CLIENT_TAKE || call->verb == PETAL_CLIENT_AWAIT)
+		client_end(client, call, 0, NULL);
+	else if (call->verb == PETAL_CLIENT_FORWARD && !state->is_doubtful &&
+		 state->session == 0)
+		client_end(client, call, -EAGAIN, why);
+	else
+		client_end(client, call, -ETIMEDOUT, why);
+}
+
+void client_postpone(struct petal_client *client,
+		     struct petal_client_call *call, uint64_t at_ns)
+{
+	client_timer(client, &client_state(call)->timer, at_ns);
+}
+
+static void on_deadline(struct petal_client *client, struct client_timer *timer)
+{
+	struct client_state *state =
+		CLIENT_OF(timer, struct client_state, timer);
+
+	client->backend->operations->expire(client->backend,
+					    client_call_of(&state->link));
+}
+
+/* Returns the sentence about a fault of the call, or NULL. */
+static const char *fault_of(const struct petal_client *client,
+			    const struct petal_client_call *call)
+{
+	if (call->size < sizeof(*call))
+		return "the call's field size is not set";
+	if (call->verb < PETAL_CLIENT_FORWARD || call->verb > CLIENT_OUTCOME)
+		return "the call has an unknown verb";
+	if ((call->flags & ~PETAL_CLIENT_DETACHED) != 0)
+		return "the call has an unknown flag";
+	if ((unsigned)call->level >= PETAL_LEVEL_COUNT)
+		return "the call has an unknown level";
+	if (call->receipt_count > PETAL_CLIENT_RECEIPTS_MAX)
+		return "a call may have at most 64 receipts";
+	if (call->output_count > PETAL_CLIENT_OUTPUTS_MAX)
+		return "a call may have at most 256 outputs";
+	if ((call->receipt_count > 0 && call->receipts == NULL) ||
+	    (call->output_count > 0 && call->outputs == NULL))
+		return "a list of the call is NULL";
+	if (call->verb == PETAL_CLIENT_TAKE && call->most == 0)
+		return "a take must ask for at least one message";
+	if (call->verb == PETAL_CLIENT_AWAIT &&
+	    (call->lsn == 0 || call->until > PETAL_FATE_DONE))
+		return "an await needs the lsn of a message, and a fate";
+	if (call->verb == PETAL_CLIENT_ASK)
+		return call->request == NULL ? "the call has no request" : NULL;
+	return client->settings.ring[0] == '\0'
+		       ? "the client's address names no ring"
+		       : NULL;
+}
+
+int petal_client_start(struct petal_client *client,
+		       struct petal_client_call *call)
+{
+	struct client_state *state = client_state(call);
+	const char *fault = fault_of(client, call);
+	struct client_state fresh = {
+		.timer.fire = on_deadline,
+		.serial = client->serial + 1,
+		.stage = FRESH,
+	};
+
+	if (client->backend == NULL)
+		fault = "the client is closed, or could not be opened";
+	if (fault != NULL)
+		return client_fail(client, -EINVAL, "%s", fault);
+	if (reserve_timer(client) < 0)
+		return client_fail(client, -ENOMEM,
+				   "there is no memory for a call");
+	if (client->settings.front != NULL)
+		memcpy(fresh.name, state->name, sizeof(fresh.name));
+	*state = fresh;
+	if (call->level == PETAL_LEVEL_NONE)
+		call->level = client->settings.level;
+	if (call->most > PETAL_CLIENT_TAKE_MAX)
+		call->most = PETAL_CLIENT_TAKE_MAX;
+	call->messages = NULL;
+	call->answer = NULL;
+	client->serial++;
+	client->calls++;
+	client_list_move(&client->fresh, &state->link);
+	return 0;
+}
+
+void petal_client_cancel(struct petal_client *client,
+			 struct petal_client_call *call)
+{
+	struct client_state *state = client_state(call);
+
+	if (state->stage == ENDED || state->is_cancelled)
+		return;
+	state->is_cancelled = true;
+	if (state->stage == STARTED)
+		client_postpone(client, call, 0);
+}
+
+/* Gives the backend the calls that were begun before this function. */
+static void hand_over(struct petal_client *client)
+{
+	uint64_t last = client->serial;
+	struct petal_client_call *call;
+
+	while ((call = client_list_first(&client->fresh)) != NULL &&
+	       client_state(call)->serial <= last) {
+		struct client_state *state = client_state(call);
+
+		client_list_remove(&state->link);
+		state->stage = STARTED;
+		client->forwards += call->verb == PETAL_CLIENT_FORWARD;
+		client_postpone(client, call,
+				state->is_cancelled ? 0 : call->deadline_ns);
+		client->backend->operations->start(client->backend, call);
+	}
+}
+
+static void work(struct petal_client *client)
+{
+	bool has_more = true;
+
+	client->is_stepping = true;
+	serve_descriptors(client);
+	for (unsigned round = 0; has_more && round < ROUNDS; round++) {
+		hand_over(client);
+		client->backend->operations->flush(client->backend);
+		has_more = fire_timers(client) ||
+			   !client_list_is_empty(&client->fresh);
+	}
+	client->is_stepping = false;
+	if (has_more)
+		set_clock(client, 0);
+	else if (client->heap_count > 0)
+		set_clock(client, client->heap[1].at_ns);
+}
+
+/* Unlike epoll_wait(), ppoll() goes on after SIGSTOP and SIGCONT. */
+static int sleep_until(const struct petal_client *client, uint64_t deadline_ns)
+{
+	struct pollfd any = { .fd = client->fd, .events = POLLIN };
+	uint64_t now_ns = deadline_ns == 0 ? 0 : petal_clock_now_ns();
+	struct timespec left;
+
+	if (now_ns >= deadline_ns)
+		return 0;
+	left = petal_clock_timespec(deadline_ns - now_ns);
+	return ppoll(&any, 1, deadline_ns == PETAL_CLOCK_NEVER ? NULL : &left,
+		     NULL) < 0
+		       ? -errno
+		       : 1;
+}
+
+int petal_client_step(struct petal_client *client, uint64_t deadline_ns)
+{
+	int err;
+
+	if (client->backend == NULL || client->is_stepping)
+		return client_fail(
+			client, -EINVAL,
+			"the client is not open, or is inside of done()");
+	client->ended = 0;
+	do {
+		work(client);
+		if (client->ended > 0)
+			return (int)client->ended;
+		err = sleep_until(client, deadline_ns);
+	} while (err > 0);
+	return err;
+}
+
+/* Opening and closing. */
+
+static int open_descriptors(struct petal_client *client)
+{
+	client->fd = petal_descriptor_raise(epoll_create1(EPOLL_CLOEXEC));
+	if (client->fd < 0)
+		return client->fd;
+	client->clock.fd = petal_descriptor_raise(
+		timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK));
+	if (client->clock.fd < 0)
+		return client->clock.fd;
+	return client_watch(client, &client->clock, client->clock.fd,
+			    EPOLLIN | EPOLLET);
+}
+
+static int make(const char *address, const struct petal_client_options *options,
+		void *front, struct petal_client **ret_client)
+{
+	struct petal_client *client = calloc(1, sizeof(*client));
+	int err;
+
+	*ret_client = client;
+	if (client == NULL)
+		return -ENOMEM;
+	client->fd = client->clock.fd = -1;
+	client->pid = getpid();
+	client->clock.ready = on_clock;
+	client->clock_ns = PETAL_CLOCK_NEVER;
+	client->settings.front = front;
+	client_list_init(&client->fresh);
+	err = client_settings_read(client, address, options, &client->settings);
+	if (err == 0)
+		err = sodium_init() < 0 ? -EIO : reserve_timer(client);
+	if (err == 0)
+		err = open_descriptors(client);
+	if (err == 0) {
+		randombytes_buf(&client->seed, sizeof(client->seed));
+		randombytes_buf(client->settings.origin,
+				sizeof(client->settings.origin));
+		err = client->settings.hosts != NULL
+			      ? client_remote_open(client, NULL,
+						   &client->backend)
+			      : client_near_open(client, &client->backend);
+	}
+	if (err < 0 && client->why[0] == '\0')
+		client_fail(client, 0, "cannot make a client: %s",
+			    petal_strerror(err));
+	return err;
+}
+
+int client_open_shared(const char *dir, const char *ring, void *front,
+		       struct petal_client **ret_client)
+{
+	const struct petal_client_options options = {
+		.size = sizeof(options),
+		.dirs = &dir,
+		.dir_count = 1,
+	};
+
+	return make(ring, &options, front, ret_client);
+}
+
+int petal_client_open(const char *address,
+		      const struct petal_client_options *options,
+		      uint64_t deadline_ns, struct petal_client **ret_client)
+{
+	struct petal_client_call look = {
+		.size = sizeof(look),
+		.verb = PETAL_CLIENT_LOOK,
+		.deadline_ns = deadline_ns,
+	};
+	int err = make(address, options, NULL, ret_client);
+
+	if (err < 0 || deadline_ns == 0 ||
+	    (*ret_client)->settings.ring[0] == '\0')
+		return err;
+	return petal_client_call(*ret_client, &look);
+}
+
+void petal_client_close(struct petal_client *client)
+{
+	struct client_backend *backend;
+	struct petal_client_call *call;
+
+	if (client == NULL)
+		return;
+	backend = client->backend;
+	client->backend = NULL;
+	client->is_stepping = true;
+	if (backend != NULL)
+		backend->operations->close(backend, &client->fresh);
+	while ((call = client_list_first(&client->fresh)) != NULL)
+		client_end(client, call, -ECANCELED, NULL);
+	if (client->clock.fd >= 0)
+		close(client->clock.fd);
+	if (client->fd >= 0)
+		close(client->fd);
+	client_settings_free(&client->settings);
+	client_kept_free(client->kept);
+	free(client->heap);
+	free(client);
+}

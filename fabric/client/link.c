@@ -1,0 +1,141 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/client/link.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "fabric/config/local.h"
+#include "fabric/ring/control.h"
+#include "shm/error.h"
+#include "shm/kernel/descriptor.h"
+
+static int refusal_of(struct client_link *link, const json_t *answer)
+{
+	json_int_t err = json_integer_value(json_object_get(answer, "error"));
+	const char *why = json_string_value(json_object_get(answer, "message"));
+
+	if (json_is_true(json_object_get(answer, "ok")))
+		return 0;
+	snprintf(link->node.error, sizeof(link->node.error), "%s",
+		 why == NULL ? "petald has given no reason" : why);
+	return err < 0 && err > INT16_MIN && err != -EPIPE ? (int)err
+							   : -PETAL_ECORRUPT;
+}
+
+static void on_ready(struct petal_client *client, struct client_watch *watch,
+		     uint32_t events)
+{
+	struct client_link *link = CLIENT_OF(watch, struct client_link, watch);
+	struct client_answer answer = { .fds = { -1, -1, -1 } };
+	int err = petal_control_receive(watch->fd, &answer.object, answer.fds,
+					CLIENT_LINK_FDS);
+	const json_t *id;
+
+	(void)events;
+	/* A node that refuses a program says why, and closes the socket. Its words come second. */
+	if (err == -EPIPE)
+		err = petal_control_receive(watch->fd, &answer.object,
+					    answer.fds, CLIENT_LINK_FDS);
+	if (err == -EAGAIN)
+		return;
+	if (err < 0) {
+		answer.err = -EPIPE;
+		if (!link->has_refused)
+			snprintf(link->node.error, sizeof(link->node.error),
+				 "petald has ended");
+		client_link_close(client, link);
+		link->answer(link, &answer);
+		return;
+	}
+	id = json_object_get(answer.object, "id");
+	if (id == NULL ||
+	    (uint64_t)json_integer_value(id) == link->node.request_id) {
+		answer.err = refusal_of(link, answer.object);
+		link->has_refused = answer.err < 0;
+		link->answer(link, &answer);
+	}
+	json_decref(answer.object);
+	for (unsigned i = 0; i < CLIENT_LINK_FDS; i++) {
+		if (answer.fds[i] >= 0)
+			close(answer.fds[i]);
+	}
+}
+
+static int watch_socket(struct petal_client *client, struct client_link *link)
+{
+	int err;
+
+	link->watch.ready = on_ready;
+	link->has_refused = false;
+	err = client_watch(client, &link->watch, link->node.fd, EPOLLIN);
+	if (err < 0)
+		close(link->node.fd);
+	return err;
+}
+
+static int connect_to(const char *dir)
+{
+	struct petal_local local;
+	int fd, err = petal_local_open(dir, PETAL_NODE_SOCKET, &local);
+
+	if (err < 0)
+		return err;
+	fd = petal_descriptor_raise(socket(
+		AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+	if (fd >= 0 && connect(fd, (const struct sockaddr *)&local.address,
+			       sizeof(local.address)) < 0) {
+		err = -errno;
+		close(fd);
+		fd = err;
+	}
+	petal_local_close(&local);
+	return fd;
+}
+
+int client_link_open(struct petal_client *client, struct client_link *link,
+		     const char *dir)
+{
+	int err = connect_to(dir);
+
+	if (err >= 0) {
+		link->node.fd = err;
+		err = watch_socket(client, link);
+	}
+	if (err == -ENOENT || err == -ECONNREFUSED)
+		snprintf(link->node.error, sizeof(link->node.error),
+			 "no petald runs in '%s'", dir);
+	else if (err < 0)
+		snprintf(link->node.error, sizeof(link->node.error),
+			 "cannot connect to the petald in '%s': %s", dir,
+			 petal_strerror(err));
+	return err == -ENOENT ? -ECONNREFUSED : err;
+}
+
+int client_link_move(struct petal_client *client, struct client_link *from,
+		     struct client_link *to)
+{
+	client_unwatch(client, &from->watch);
+	to->node = from->node;
+	return watch_socket(client, to);
+}
+
+int client_link_ask(struct client_link *link, json_t *request)
+{
+	int err = request == NULL ? -ENOMEM
+				  : petal_node_tell(&link->node, request);
+
+	json_decref(request);
+	/* After -EPIPE, the socket is readable, and may have a refusal. */
+	return err == -EPIPE ? 0 : err;
+}
+
+void client_link_close(struct petal_client *client, struct client_link *link)
+{
+	if (!client_link_is_open(link))
+		return;
+	client_unwatch(client, &link->watch);
+	petal_node_detach(&link->node);
+}

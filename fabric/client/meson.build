@@ -1,0 +1,54 @@
+# The handle of fabric/client.h.
+client_sources = files(
+  'address.c',
+  'asks.c',
+  'client.c',
+  'leases.c',
+  'link.c',
+  'near.c',
+  'opening.c',
+  'records.c',
+  'remote.c',
+  'wait.c',
+)
+
+client_headers = files('../client.h')
+
+client_deps = [jansson_dep, sodium_dep, threads_dep]
+
+# The front and the unit tests link the archive, because they use client/private.h.
+client_static = static_library('petalith-client-core',
+  client_sources,
+  include_directories: root_inc,
+  dependencies: client_deps,
+  pic: true,
+  build_by_default: false)
+
+client_static_dep = declare_dependency(
+  link_with: client_static,
+  dependencies: [node_dep, client_deps])
+
+libpetalith_client = shared_library('petalith-client',
+  link_whole: client_static,
+  dependencies: [node_dep, client_deps],
+  link_args: exports,
+  link_depends: exports_file,
+  version: soversion,
+  soversion: soversion,
+  install_rpath: lib_rpath,
+  install: true)
+
+client_dep = declare_dependency(
+  link_with: [libpetalith_client, libpetalith],
+  include_directories: root_inc)
+
+install_headers(client_headers, subdir: 'petalith' / 'fabric')
+
+pkgconfig.generate(libpetalith_client,
+  name: 'petalith-client',
+  filebase: 'petalith-client',
+  description: 'Durable queues, from any host',
+  requires: libpetalith,
+  subdirs: 'petalith')
+
+meson.override_dependency('petalith-client', client_dep)

@@ -1,0 +1,634 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/client/opening.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+
+#include "fabric/ring/private.h"
+#include "fabric/ring/remote.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+/* A turn in a full ring lasts 10 ms (fabric/protocol/room.h), so polls come more often. */
+#define PAUSE_MIN_NS PETAL_US(100)
+#define PAUSE_MAX_NS PETAL_MS(8)
+#define ALIVE_NS PETAL_MS(250)
+
+static_assert(sizeof(struct petal_ring_watch) <=
+		      sizeof(((struct client_state *)NULL)->words),
+	      "an await keeps its watch in the call");
+
+static struct opening *opening_of(struct client_backend *backend)
+{
+	return CLIENT_OF(backend, struct opening, backend);
+}
+
+void opening_end(struct opening *opening, struct petal_client_call *call,
+		 int result, const char *why)
+{
+	if (opening->asker == call)
+		opening->asker = NULL;
+	opening->pause_ns = PAUSE_MIN_NS;
+	client_end(opening->backend.client, call, result, why);
+}
+
+void opening_refuse(struct opening *opening, struct petal_client_call *call,
+		    uint32_t queue)
+{
+	char why[100];
+
+	snprintf(why, sizeof(why),
+		 "the ring '%s' has no queue with the number %u",
+		 opening->ring.name, queue);
+	opening_end(opening, call, -EINVAL, why);
+}
+
+void opening_lose(struct opening *opening, const char *why)
+{
+	if (opening->is_lost)
+		return;
+	opening->is_lost = true;
+	opening->lose(opening->context, -PETAL_EUNKNOWN, why);
+}
+
+/* Questions to petald. */
+
+/* petal_ring_message_name() may use the connection, too, and then drops our answer. */
+static bool may_ask(const struct opening *opening)
+{
+	return opening->asked_id == 0 ||
+	       opening->asked_id != opening->link.node.request_id;
+}
+
+static void ask(struct opening *opening, struct petal_client_call *call,
+		json_t *request)
+{
+	if (client_link_ask(&opening->link, request) < 0)
+		return;
+	opening->asker = call;
+	opening->asked_id = opening->link.node.request_id;
+}
+
+/* Outcomes. */
+
+static uint64_t number_of(const json_t *object, const char *key)
+{
+	return (uint64_t)json_integer_value(json_object_get(object, key));
+}
+
+/* Serves the first call and the next ones for the same record. */
+static void on_outcome(struct opening *opening, struct petal_client_call *call,
+		       const struct client_answer *answer)
+{
+	uint64_t session = call->lsn, sequence = call->for_ns;
+
+	if (answer->err == 0 &&
+	    !json_is_true(json_object_get(answer->object, "decided")))
+		return;
+	do {
+		if (answer->err == 0) {
+			opening_record(call)->ticket.end_pos =
+				number_of(answer->object, "pos");
+			opening_record(call)->lsn =
+				number_of(answer->object, "lsn");
+			opening_record(call)->after = opening->ring.sequence;
+			opening_enter(&opening->levels[call->level], call);
+		} else {
+			opening_end(opening, call,
+				    answer->err == -ENOENT ? 0 : answer->err,
+				    NULL);
+		}
+		call = client_list_first(&opening->outcomes);
+	} while (call != NULL && call->lsn == session &&
+		 call->for_ns == sequence);
+	opening->is_due = true;
+}
+
+static void find_far_outcomes(struct opening *opening)
+{
+	struct petal_client_call *call;
+
+	while ((call = client_list_first(&opening->outcomes)) != NULL) {
+		uint64_t lsn = 0;
+		int err = petal_producer_outcome(&opening->ring, call->lsn,
+						 call->for_ns, call->level, 0,
+						 &lsn);
+
+		if (err == 1 || err == -ETIMEDOUT || err == -PETAL_EUNKNOWN)
+			return;
+		call->lsn = lsn;
+		opening_end(opening, call,
+			    err >= 0         ? 1
+			    : err == -ENOENT ? 0
+					     : err,
+			    NULL);
+	}
+}
+
+static void find_outcomes(struct opening *opening)
+{
+	struct petal_client_call *call = client_list_first(&opening->outcomes);
+
+	if (call == NULL)
+		return;
+	opening->wants_poll = true;
+	if (!opening->is_due)
+		return;
+	if (petal_ring_is_far(&opening->ring))
+		find_far_outcomes(opening);
+	else if (may_ask(opening))
+		ask(opening, call,
+		    json_pack("{s:s, s:s, s:I, s:I}", "op", "outcome", "name",
+			      opening->ring.name, "session",
+			      (json_int_t)call->lsn, "sequence",
+			      (json_int_t)call->for_ns));
+}
+
+/* Fates. */
+
+static struct petal_ring_watch watch_of(struct petal_client_call *call)
+{
+	struct petal_ring_watch watch;
+
+	memcpy(&watch, client_state(call)->words, sizeof(watch));
+	return watch;
+}
+
+/* Returns whether the call has ended. */
+static bool note_fate(struct opening *opening, struct petal_client_call *call,
+		      int fate)
+{
+	bool is_drain = call->verb == PETAL_CLIENT_DRAIN;
+
+	if (fate == -PETAL_EUNKNOWN)
+		return false;
+	call->result = fate;
+	if (fate >= 0 && fate < (int)(is_drain ? PETAL_FATE_DONE : call->until))
+		return false;
+	opening_end(opening, call, is_drain && fate > 0 ? 0 : fate,
+		    fate == -ENOENT ? "the ring has no such record yet" : NULL);
+	return true;
+}
+
+/* petald has not put the message aside. So it is done, unless it has got a slot meanwhile. */
+static void on_not_aside(struct opening *opening,
+			 struct petal_client_call *call)
+{
+	const struct petal_ring_watch watch = watch_of(call);
+	const struct petal_log *log = &opening->ring.log;
+	const struct petal_queue *queue = &log->queues[watch.queue - 1];
+	uint64_t from = 0;
+	uint64_t visible_pos = petal_load(
+		&log->marks->level_pos[PETAL_LEVEL_MEM2], PETAL_RELAXED);
+
+	if (watch.all
+		    ? petal_queue_is_done(queue, watch.lsn, visible_pos, &from)
+		    : petal_queue_fate(queue, watch.lsn, watch.index,
+				       visible_pos, &from) == -ENOENT)
+		note_fate(opening, call, PETAL_FATE_DONE);
+}
+
+static int far_fate(struct opening *opening, struct petal_client_call *call)
+{
+	int err;
+
+	if (call->verb == PETAL_CLIENT_AWAIT)
+		return petal_ring_await(&opening->ring, call->queue, call->lsn,
+					call->index, call->until, 0);
+	err = petal_ring_drain(&opening->ring, call->queue, 0);
+	if (err == -ETIMEDOUT)
+		return PETAL_FATE_WAITS;
+	return err == 0 ? PETAL_FATE_DONE : err;
+}
+
+static bool look_at_fate(struct opening *opening,
+			 struct petal_client_call *call)
+{
+	struct petal_ring_watch watch = watch_of(call);
+	int fate;
+
+	if (petal_ring_is_far(&opening->ring))
+		return note_fate(opening, call, far_fate(opening, call));
+	/* The watch leaves each question for petald to us. */
+	watch.ask_ns = PETAL_CLOCK_NEVER;
+	fate = petal_ring_watch(&opening->ring, &watch, 0);
+	memcpy(client_state(call)->words, &watch, sizeof(watch));
+	if (note_fate(opening, call, fate))
+		return true;
+	if (watch.is_put_off && may_ask(opening))
+		ask(opening, call,
+		    json_pack("{s:s, s:s, s:i, s:I, s:I}", "op", "aside",
+			      "name", opening->ring.name, "queue",
+			      (int)watch.queue, "lsn", (json_int_t)watch.lsn,
+			      "index",
+			      (json_int_t)(watch.all ? UINT32_MAX
+						     : watch.index)));
+	return false;
+}
+
+static void begin_watch(struct opening *opening, struct petal_client_call *call)
+{
+	bool is_drain = call->verb == PETAL_CLIENT_DRAIN;
+	struct petal_ring_watch watch = { 0 };
+
+	call->result = PETAL_FATE_WAITS;
+	if (!petal_ring_is_far(&opening->ring))
+		petal_ring_watch_init(&opening->ring, call->queue,
+				      is_drain ? 0 : call->lsn, call->index,
+				      is_drain ? PETAL_FATE_DONE : call->until,
+				      &watch);
+	memcpy(client_state(call)->words, &watch, sizeof(watch));
+}
+
+/* Counts. */
+
+static json_t *queue_json(const struct opening *opening, unsigned i,
+			  bool is_given,
+			  const struct petal_queue_counts *counts)
+{
+	const struct petal_log *log = &opening->ring.log;
+	const struct petal_queue_geometry *queue = &log->geometry.queues[i];
+	const struct {
+		const char *key;
+		uint64_t value;
+	} numbers[] = {
+		{ "slots", queue->slot_count },
+		{ "lease_ns", queue->lease_ns },
+		{ "known_ids", queue->known_ids },
+		{ "follows", queue->follows },
+		{ "outside", petal_load(&log->marks->aside[i], PETAL_RELAXED) },
+		{ "enqueued", counts->enqueued },
+		{ "done", counts->done },
+		{ "lapsed", counts->lapsed },
+		{ "ready", counts->ready },
+		{ "leased", counts->leased },
+		{ "delayed", counts->delayed },
+		{ "behind", counts->behind },
+		{ "redelivered", counts->redelivered },
+		{ "expired", counts->expired },
+		{ "reclaimed", counts->reclaimed },
+		{ "stale", counts->stale },
+		{ "carried", counts->carried },
+		{ "oldest", counts->oldest },
+		{ "end", counts->end },
+	};
+	json_t *object = json_pack("{s:s, s:b}", "name", log->queues[i].name,
+				   "given", is_given);
+
+	for (size_t n = 0; n < sizeof(numbers) / sizeof(numbers[0]); n++)
+		json_object_set_new(object, numbers[n].key,
+				    json_integer((json_int_t)numbers[n].value));
+	return object;
+}
+
+static bool look_at_counts(struct opening *opening,
+			   struct petal_client_call *call)
+{
+	struct petal_ring *ring = &opening->ring;
+	const struct petal_log_geometry *geometry = &ring->log.geometry;
+	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX];
+	struct petal_ring_depths depths;
+	json_t *queues, *answer;
+	char *text;
+
+	if (petal_ring_depths(ring, &depths, counts) < 0)
+		return false;
+	queues = json_array();
+	for (unsigned i = 0; i < geometry->queue_count; i++)
+		json_array_append_new(queues,
+				      queue_json(opening, i,
+						 depths.given >> (i + 1) & 1,
+						 &counts[i]));
+	answer = json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:o}", "ring",
+			   ring->name, "id", (json_int_t)geometry->ring,
+			   "epoch", (json_int_t)geometry->epoch, "data_bytes",
+			   (json_int_t)geometry->data_bytes, "used_bytes",
+			   (json_int_t)depths.used_bytes, "length_max",
+			   (json_int_t)petal_ring_length_max(ring),
+			   "record_max",
+			   (json_int_t)(ring->log.ring.length_max -
+					PETAL_RECORD_ENVELOPE_BYTES),
+			   "queues", queues);
+	call->answer = text = json_dumps(answer, JSON_COMPACT);
+	json_decref(answer);
+	opening_end(opening, call, text == NULL ? -ENOMEM : 0, NULL);
+	free(text);
+	return true;
+}
+
+/* The backend. */
+
+static void try_call(struct opening *opening, struct petal_client_call *call)
+{
+	bool has_ended;
+
+	if (opening->is_lost)
+		has_ended = false;
+	else if (call->verb == PETAL_CLIENT_LOOK)
+		has_ended = look_at_counts(opening, call);
+	else if (call->verb == PETAL_CLIENT_AWAIT ||
+		 call->verb == PETAL_CLIENT_DRAIN)
+		has_ended = look_at_fate(opening, call);
+	else
+		has_ended = opening_change(opening, call);
+	if (!has_ended)
+		opening_enter(&opening->polled, call);
+}
+
+static void poll_calls(struct opening *opening)
+{
+	struct petal_client_call *call;
+	struct client_list calls;
+
+	client_list_init(&calls);
+	client_list_splice(&calls, &opening->polled);
+	while ((call = client_list_first(&calls)) != NULL)
+		try_call(opening, call);
+}
+
+static void on_answer(struct client_link *link, struct client_answer *answer)
+{
+	struct opening *opening = CLIENT_OF(link, struct opening, link);
+	struct petal_client_call *call = opening->asker;
+
+	opening->asker = NULL;
+	opening->asked_id = 0;
+	if (answer->err == -EPIPE || answer->err == -PETAL_ENOTPRIMARY)
+		opening_lose(opening, link->node.error);
+	else if (call == NULL)
+		return;
+	else if (call->verb == CLIENT_OUTCOME)
+		on_outcome(opening, call, answer);
+	else if (json_is_false(json_object_get(answer->object, "waits")))
+		on_not_aside(opening, call);
+	else /* The next call gets its turn to ask. */
+		opening_enter(&opening->polled, call);
+}
+
+/* Also notices a stopped petald. That is only of use if another node can be asked. */
+static void look_at_node(struct opening *opening)
+{
+	struct petal_ring *ring = &opening->ring;
+	const struct petal_log_marks *marks = ring->log.marks;
+	uint64_t alive_ns = petal_load(&marks->alive_ns, PETAL_RELAXED);
+
+	if (petal_ring_is_far(ring)) {
+		if (petal_ring_look(ring) < 0)
+			opening_lose(
+				opening,
+				"the connection to the ring's primary has ended");
+	} else if (petal_log_is_orphaned(&ring->log)) {
+		opening_lose(opening, "petald has ended");
+	} else if (petal_load(&marks->state, PETAL_RELAXED) != PETAL_LOG_OPEN) {
+		opening_lose(opening, "the ring's epoch has ended");
+	} else if (client_settings(opening->backend.client)->dir_count > 1 &&
+		   alive_ns != 0 && petal_clock_now_ns() > alive_ns) {
+		opening_lose(opening, "petald does not answer");
+	}
+}
+
+/* A stopped petald signals nothing, so a client with calls and a choice of nodes has to look. */
+static void plan_look(struct opening *opening)
+{
+	struct petal_client *client = opening->backend.client;
+	uint64_t at_ns, alive_ns;
+
+	if (opening->alive.place != 0 || !client_has_calls(client) ||
+	    client_settings(client)->dir_count < 2)
+		return;
+	at_ns = petal_clock_now_ns() + ALIVE_NS;
+	alive_ns =
+		petal_load(&opening->ring.log.marks->alive_ns, PETAL_RELAXED);
+	if (alive_ns > at_ns && alive_ns != PETAL_CLOCK_NEVER)
+		at_ns = alive_ns;
+	client_timer(client, &opening->alive, at_ns);
+}
+
+static void opening_flush(struct client_backend *backend)
+{
+	struct opening *opening = opening_of(backend);
+
+	opening->wants_poll = false;
+	look_at_node(opening);
+	opening_collect(opening);
+	if (opening->is_lost)
+		return;
+	opening_send(opening);
+	find_outcomes(opening);
+	if (opening->is_due)
+		poll_calls(opening);
+	opening_take(opening);
+	opening->is_due = false;
+	if (opening->wants_poll || !client_list_is_empty(&opening->polled)) {
+		if (opening->poll.place == 0)
+			client_timer(backend->client, &opening->poll,
+				     petal_clock_now_ns() + opening->pause_ns);
+	}
+	plan_look(opening);
+}
+
+static void on_poll(struct petal_client *client, struct client_timer *timer)
+{
+	struct opening *opening = CLIENT_OF(timer, struct opening, poll);
+
+	(void)client;
+	opening->is_due = true;
+	opening->pause_ns += opening->pause_ns / 2;
+	if (opening->pause_ns > PAUSE_MAX_NS)
+		opening->pause_ns = PAUSE_MAX_NS;
+}
+
+static void opening_start(struct client_backend *backend,
+			  struct petal_client_call *call)
+{
+	struct opening *opening = opening_of(backend);
+	bool is_watch = call->verb == PETAL_CLIENT_AWAIT ||
+			call->verb == PETAL_CLIENT_DRAIN;
+
+	if (call->verb == PETAL_CLIENT_FORWARD) {
+		opening_forward(opening, call);
+	} else if (call->verb == CLIENT_OUTCOME) {
+		opening->is_due = true;
+		opening_enter(&opening->outcomes, call);
+	} else if ((is_watch || call->verb == PETAL_CLIENT_TAKE) &&
+		   !opening_has_queue(opening, call->queue)) {
+		opening_refuse(opening, call, call->queue);
+	} else if (call->verb == PETAL_CLIENT_TAKE) {
+		opening->wanted |= UINT32_C(1) << (call->queue - 1);
+		opening_enter(&opening->takes[call->queue - 1], call);
+	} else {
+		if (is_watch)
+			begin_watch(opening, call);
+		look_at_node(opening);
+		try_call(opening, call);
+	}
+}
+
+static void opening_expire(struct client_backend *backend,
+			   struct petal_client_call *call)
+{
+	struct opening *opening = opening_of(backend);
+
+	if (opening->asker == call)
+		opening->asker = NULL;
+	if (call->verb == PETAL_CLIENT_AWAIT)
+		client_end(backend->client, call, call->result, NULL);
+	else
+		client_give_up(backend->client, call);
+}
+
+/* Waits for petald only if a program closes a ring that works, because it may delete it next. */
+static void close_ring(struct opening *opening)
+{
+	struct petal_client *client = opening->backend.client;
+	struct petal_ring *ring = &opening->ring;
+	bool is_ours = !client_is_inherited(client);
+	json_t *request;
+
+	if (petal_ring_is_far(ring)) {
+		if (is_ours)
+			petal_ring_close(ring);
+	} else if (is_ours && !opening->is_lost &&
+		   client_settings(client)->front == NULL) {
+		petal_ring_close(ring);
+	} else {
+		request = petal_ring_unmap(ring);
+		if (is_ours && client_link_is_open(&opening->link))
+			client_link_ask(&opening->link, request);
+		else
+			json_decref(request);
+	}
+}
+
+static void for_each_list(struct opening *opening, struct client_list *calls,
+			  void (*visit)(struct client_list *calls,
+					struct client_list *list))
+{
+	visit(calls, &opening->acks);
+	visit(calls, &opening->puts);
+	visit(calls, &opening->held_acks);
+	visit(calls, &opening->held_puts);
+	visit(calls, &opening->polled);
+	visit(calls, &opening->outcomes);
+	for (unsigned i = 0; i < PETAL_LEVEL_COUNT; i++)
+		visit(calls, &opening->levels[i]);
+	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++)
+		visit(calls, &opening->takes[i]);
+}
+
+static void opening_close(struct client_backend *backend,
+			  struct client_list *calls)
+{
+	struct opening *opening = opening_of(backend);
+	struct petal_client *client = backend->client;
+
+	for_each_list(opening, calls, client_list_splice);
+	client_timer(client, &opening->poll, PETAL_CLOCK_NEVER);
+	client_timer(client, &opening->alive, PETAL_CLOCK_NEVER);
+	client_unwatch(client, &opening->signal);
+	close_ring(opening);
+	client_link_close(client, &opening->link);
+	free(opening);
+}
+
+static void init_list(struct client_list *calls, struct client_list *list)
+{
+	(void)calls;
+	client_list_init(list);
+}
+
+static int describe(struct opening *opening)
+{
+	const struct petal_log *log = &opening->ring.log;
+	struct client_ring ring = {
+		.id = log->geometry.ring,
+		.length_max = petal_ring_length_max(&opening->ring),
+		.queue_count = log->geometry.queue_count,
+	};
+
+	for (unsigned i = 0; i < ring.queue_count; i++) {
+		memcpy(ring.names[i], log->queues[i].name,
+		       sizeof(ring.names[i]));
+		ring.lease_ns[i] = log->queues[i].lease_ns;
+		if (log->geometry.queues[i].known_ids != 0)
+			ring.with_ids |= UINT32_C(1) << i;
+	}
+	return client_reach(opening->backend.client, &ring);
+}
+
+static int enter(struct opening *opening, struct client_link *link,
+		 struct client_answer *answer)
+{
+	struct petal_client *client = opening->backend.client;
+	struct petal_ring *ring = &opening->ring;
+	int err = client_link_move(client, link, &opening->link);
+
+	if (err < 0)
+		return err;
+	opening->link.node.error[0] = '\0';
+	err = petal_ring_enter(&opening->link.node,
+			       client_settings(client)->ring, answer->object,
+			       answer->fds, ring);
+	if (err < 0) {
+		strcpy(link->node.error, opening->link.node.error);
+		client_link_close(client, &opening->link);
+	} else if (!petal_ring_is_far(ring) &&
+		   client_settings(client)->front != NULL) {
+		petal_store(&ring->log.owners[ring->owner].is_shared, 1,
+			    PETAL_RELAXED);
+	}
+	return err;
+}
+
+int client_opening_open(struct petal_client *client, struct client_link *link,
+			struct client_answer *answer,
+			void (*lose)(void *context, int err, const char *why),
+			void *context, struct client_backend **ret_backend)
+{
+	static const struct client_operations operations = {
+		.start = opening_start,
+		.flush = opening_flush,
+		.expire = opening_expire,
+		.close = opening_close,
+	};
+	struct opening *opening =
+		aligned_alloc(alignof(struct opening), sizeof(*opening));
+	int err = -ENOMEM;
+
+	link->node.error[0] = '\0';
+	if (opening != NULL) {
+		*opening = (struct opening){
+			.backend = { &operations, client },
+			.link.answer = on_answer,
+			.lose = lose,
+			.context = context,
+			.poll.fire = on_poll,
+			.pause_ns = PAUSE_MIN_NS,
+		};
+		for_each_list(opening, NULL, init_list);
+		err = enter(opening, link, answer);
+	}
+	client_link_close(client, link);
+	if (err < 0) {
+		free(opening);
+	} else {
+		/* Nobody reads the eventfd: each signal is an edge. */
+		err = client_watch(client, &opening->signal,
+				   opening->ring.signal_fd, EPOLLIN | EPOLLET);
+		if (err == 0)
+			err = describe(opening);
+		if (err < 0) {
+			opening->is_lost = true;
+			opening_close(&opening->backend, NULL);
+		}
+	}
+	if (err == 0)
+		*ret_backend = &opening->backend;
+	else if (link->node.error[0] == '\0')
+		snprintf(link->node.error, sizeof(link->node.error), "%s",
+			 client_words(err));
+	return err;
+}

@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLIENT_OPENING_H
+#define PETAL_FABRIC_CLIENT_OPENING_H
+
+#include "fabric/client/link.h"
+#include "fabric/ring.h"
+
+/**
+ * DOC: opening - the backend that serves all calls of a client by one opening of the ring
+ *
+ *    opening.c    open, lose and close; outcomes, fates and counts
+ *    records.c    forwards: pack them into records, and wait for their levels
+ *    leases.c     take, extend and release; receipts
+ *
+ * petald signals one eventfd when a record has reached its level, or when a queue has a message
+ * (fabric/protocol/wants.h). The backend polls for all else: for room in a full ring, for fates,
+ * and for messages under a petald before 0.3.0 or in a far ring.
+ */
+
+/**
+ * client_opening_open() - make the backend from petald's answer to "ring-open"
+ * @link: the connection of the answer. It is closed after the call
+ * @lose: as in struct client_way
+ *
+ * Return: 0, or an error after which link->node.error has a sentence.
+ */
+int client_opening_open(struct petal_client *client, struct client_link *link,
+			struct client_answer *answer,
+			void (*lose)(void *context, int err, const char *why),
+			void *context, struct client_backend **ret_backend);
+
+/* The rest is for the three files. */
+
+struct opening {
+	struct client_backend backend;
+	struct client_link link;
+	struct petal_ring ring;
+	struct client_watch signal;
+	void (*lose)(void *context, int err, const char *why);
+	void *context;
+	bool is_lost;
+
+	struct client_timer poll, alive;
+	uint64_t pause_ns; /* between polls; grows while nothing happens */
+	bool is_due;       /* this flush is a poll */
+	bool wants_poll;   /* this flush has found something to poll for */
+
+	/* Forwards that wait for a record: those without outputs, and the others. */
+	struct client_list acks, puts;
+	/* Forwards that have found no room: those with receipts, and the others. */
+	struct client_list held_acks, held_puts;
+	uint32_t held_queues; /* a bit for each queue of held_puts */
+	/* Calls that wait for a level, in the order of the log. */
+	struct client_list levels[PETAL_LEVEL_COUNT];
+
+	struct client_list takes[PETAL_LOG_QUEUES_MAX];
+	uint32_t wanted; /* a bit for each queue that may have takes */
+
+	struct client_list polled; /* calls that are tried again at each poll */
+	struct client_list
+		outcomes; /* calls of CLIENT_OUTCOME, before their answers */
+	/* The call for which petald was asked, or NULL; and the id of that request, or 0. */
+	struct petal_client_call *asker;
+	uint64_t asked_id;
+};
+
+/* The words of a call that waits for a level. */
+struct __attribute__((may_alias)) opening_record {
+	/* The sequence is 0 for a record of an earlier opening. */
+	struct petal_ring_ticket ticket;
+	uint64_t lsn;   /* of such a record */
+	uint64_t after; /* the opening's last sequence when the wait began */
+	bool is_packed; /* the record has other calls, too */
+	bool is_alone; /* the ring has refused a record with this call and others */
+};
+
+static inline struct opening_record *
+opening_record(struct petal_client_call *call)
+{
+	return (struct opening_record *)(void *)client_state(call)->words;
+}
+
+static inline void opening_enter(struct client_list *list,
+				 struct petal_client_call *call)
+{
+	client_list_move(list, &client_state(call)->link);
+}
+
+static inline bool opening_has_queue(const struct opening *opening,
+				     uint32_t queue)
+{
+	return queue - 1 < opening->ring.log.geometry.queue_count;
+}
+
+/* Ends a call. The opening's next poll comes soon. */
+void opening_end(struct opening *opening, struct petal_client_call *call,
+		 int result, const char *why);
+/* Ends a call with -EINVAL, because the ring has no such queue. */
+void opening_refuse(struct opening *opening, struct petal_client_call *call,
+		    uint32_t queue);
+void opening_lose(struct opening *opening, const char *why);
+
+/* records.c */
+
+void opening_forward(struct opening *opening, struct petal_client_call *call);
+/* Ends the calls whose records have reached their levels, also in a lost ring. */
+void opening_collect(struct opening *opening);
+void opening_send(struct opening *opening);
+
+/* leases.c */
+
+/* Returns 0, -ESTALE, or -EAGAIN if a new primary cannot say yet. */
+int opening_lease(struct opening *opening, const struct petal_receipt *receipt,
+		  struct petal_message *ret_message);
+/* Serves an extension or a release. Returns false if the call has to be tried again. */
+bool opening_change(struct opening *opening, struct petal_client_call *call);
+void opening_take(struct opening *opening);
+
+#endif

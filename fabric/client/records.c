@@ -1,0 +1,385 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Packs the forwards of a round into few records, and waits for their levels.
+ *
+ * The ring accepts or refuses a record as a whole. So a record has only puts, or only
+ * acknowledgements, or one call with both. If a record of several calls is refused, each of them is
+ * sent again alone.
+ *
+ * A full ring may have room only for the acknowledgement of one message (fabric/protocol/room.h).
+ * So each poll tries the held acknowledgements one by one. A held put holds all later puts for its
+ * queues, and no others.
+ */
+#include <errno.h>
+#include <stdio.h>
+
+#include "fabric/client/opening.h"
+#include "fabric/ring/private.h"
+#include "fabric/txn.h"
+#include "shm/error.h"
+
+/* After a failover, the next primary must know the outcome of each record under way. */
+#define WINDOW (PETAL_SESSION_WINDOW - 8)
+/* The ring keeps a record until its last message is done, so packed records stay short. */
+#define PACK_BYTES (PETAL_LOG_LONG_BYTES / 2)
+#define PACK_SHARE 128u
+#define HELD_TRIES 64u
+
+static_assert(PETAL_CLIENT_RECEIPTS_MAX == PETAL_TXN_ACKS_MAX &&
+		      PETAL_CLIENT_OUTPUTS_MAX == PETAL_TXN_PUTS_MAX,
+	      "a call is one record");
+
+struct pack {
+	struct petal_message inputs[PETAL_TXN_ACKS_MAX];
+	struct petal_output outputs[PETAL_TXN_PUTS_MAX];
+	unsigned input_count, output_count, call_count;
+	uint64_t bytes;
+	enum petal_level level;
+};
+
+static uint32_t queues_of(const struct petal_client_call *call)
+{
+	uint32_t queues = 0;
+
+	for (unsigned i = 0; i < call->output_count; i++)
+		queues |= UINT32_C(1) << (call->outputs[i].queue - 1);
+	return queues;
+}
+
+static uint64_t bytes_of(const struct petal_client_call *call)
+{
+	uint32_t bytes;
+
+	return petal_txn_bytes(call->receipt_count, call->outputs,
+			       call->output_count, &bytes) < 0
+		       ? UINT32_MAX
+		       : bytes;
+}
+
+static void refuse_length(struct opening *opening,
+			  struct petal_client_call *call)
+{
+	char why[160];
+
+	snprintf(why, sizeof(why),
+		 "the messages of the call are too long: the ring '%s' accepts "
+		 "%u bytes at once",
+		 opening->ring.name, petal_ring_length_max(&opening->ring));
+	opening_end(opening, call, -EMSGSIZE, why);
+}
+
+/* Returns false if the output has ended the call. */
+static bool check_output(struct opening *opening,
+			 struct petal_client_call *call,
+			 const struct petal_output *output)
+{
+	const struct petal_ring *ring = &opening->ring;
+
+	if (!opening_has_queue(opening, output->queue))
+		opening_refuse(opening, call, output->queue);
+	else if (call->receipt_count == 0 &&
+		 output->length > petal_ring_length_max(ring))
+		refuse_length(opening, call);
+	else if (output->id != 0 &&
+		 ring->log.geometry.queues[output->queue - 1].known_ids == 0)
+		opening_end(
+			opening, call, -EINVAL,
+			"a message has an id, but its queue has no known_ids");
+	else
+		return true;
+	return false;
+}
+
+void opening_forward(struct opening *opening, struct petal_client_call *call)
+{
+	for (unsigned i = 0; i < call->output_count; i++) {
+		if (!check_output(opening, call, &call->outputs[i]))
+			return;
+	}
+	if (call->output_count > 0)
+		opening_enter(&opening->puts, call);
+	else if (call->receipt_count > 0)
+		opening_enter(&opening->acks, call);
+	else
+		opening_end(opening, call, 0, NULL);
+}
+
+/* Levels. */
+
+/* Returns 0 if the call's record has reached its level; 1 if not yet; or the refusal. */
+static int reached(struct opening *opening, struct petal_client_call *call,
+		   uint64_t *ret_lsn)
+{
+	const struct petal_ring_ticket *ticket = &opening_record(call)->ticket;
+	struct petal_ring *ring = &opening->ring;
+	uint64_t pos;
+	int err;
+
+	if (petal_ring_is_far(ring)) {
+		err = petal_ring_wait(ring, ticket, call->level, 0, ret_lsn);
+		if (err == -ETIMEDOUT || err == -PETAL_EUNKNOWN)
+			return 1;
+		return err < 0 ? err : 0;
+	}
+	/* [MARK] The outcomes before this position can be read. */
+	pos = petal_load(
+		&ring->log.marks->level_pos[ring_awaited(ring, call->level)],
+		PETAL_ACQUIRE(MARK));
+	*ret_lsn = opening_record(call)->lsn;
+	err = ticket->sequence == 0
+		      ? 0
+		      : petal_ring_outcome(ring, ticket->sequence, ret_lsn);
+	return err != 0 ? err : pos < ticket->end_pos;
+}
+
+static void collect_level(struct opening *opening, struct client_list *list)
+{
+	struct client_list *first_put = opening->puts.next;
+	struct petal_client_call *call;
+
+	while ((call = client_list_first(list)) != NULL) {
+		struct client_state *state = client_state(call);
+		uint64_t lsn = 0;
+		int err = reached(opening, call, &lsn);
+
+		if (err == 1)
+			return;
+		if (err < 0 && opening_record(call)->is_packed) {
+			opening_record(call)->is_alone = true;
+			state->session = 0;
+			opening_enter(call->output_count > 0 ? first_put
+							     : &opening->acks,
+				      call);
+			continue;
+		}
+		call->lsn = lsn;
+		call->index = state->first;
+		opening_end(opening, call,
+			    call->verb == CLIENT_OUTCOME ? 1 : err, NULL);
+	}
+}
+
+void opening_collect(struct opening *opening)
+{
+	for (unsigned i = PETAL_LEVEL_LOCAL; i < PETAL_LEVEL_COUNT; i++) {
+		if (!client_list_is_empty(&opening->levels[i]))
+			collect_level(opening, &opening->levels[i]);
+	}
+}
+
+/* The eventfd serves one level. It gets the lowest, and the others are polled. */
+static void ask_for_signal(struct opening *opening)
+{
+	bool has_asked = false;
+
+	for (unsigned i = PETAL_LEVEL_LOCAL; i < PETAL_LEVEL_COUNT; i++) {
+		struct petal_client_call *call =
+			client_list_first(&opening->levels[i]);
+
+		if (call == NULL)
+			continue;
+		if (has_asked || petal_ring_is_far(&opening->ring))
+			opening->wants_poll = true;
+		if (!has_asked)
+			petal_ring_signal(&opening->ring,
+					  &opening_record(call)->ticket,
+					  call->level);
+		has_asked = true;
+	}
+}
+
+/* Sending. */
+
+static bool may_send(struct opening *opening)
+{
+	for (unsigned i = PETAL_LEVEL_LOCAL; i < PETAL_LEVEL_COUNT; i++) {
+		struct petal_client_call *call =
+			client_list_first(&opening->levels[i]);
+
+		if (call != NULL &&
+		    opening->ring.sequence - opening_record(call)->after >=
+			    WINDOW)
+			return false;
+	}
+	return !opening->is_lost;
+}
+
+static void hold(struct opening *opening, struct petal_client_call *call)
+{
+	if (call->receipt_count == 0)
+		opening->held_queues |= queues_of(call);
+	opening_enter(call->receipt_count == 0 ? &opening->held_puts
+					       : &opening->held_acks,
+		      call);
+}
+
+static bool is_behind(const struct opening *opening,
+		      const struct petal_client_call *call)
+{
+	return opening->held_queues != 0 && call->receipt_count == 0 &&
+	       (queues_of(call) & opening->held_queues) != 0;
+}
+
+static bool goes_alone(struct petal_client_call *call)
+{
+	return opening_record(call)->is_alone ||
+	       (call->receipt_count > 0 && call->output_count > 0);
+}
+
+static bool fits(const struct opening *opening, const struct pack *pack,
+		 struct petal_client_call *call)
+{
+	uint64_t bytes = pack->bytes + bytes_of(call);
+
+	return !goes_alone(call) && !is_behind(opening, call) &&
+	       pack->input_count + call->receipt_count <= PETAL_TXN_ACKS_MAX &&
+	       pack->output_count + call->output_count <= PETAL_TXN_PUTS_MAX &&
+	       bytes <= PACK_BYTES &&
+	       bytes <= opening->ring.log.geometry.data_bytes / PACK_SHARE;
+}
+
+/* Returns 0, or an error of opening_lease(). */
+static int add(struct opening *opening, struct pack *pack,
+	       struct petal_client_call *call)
+{
+	for (unsigned i = 0; i < call->receipt_count; i++) {
+		int err = opening_lease(opening, &call->receipts[i],
+					&pack->inputs[pack->input_count + i]);
+
+		if (err < 0)
+			return err;
+	}
+	pack->input_count += call->receipt_count;
+	client_state(call)->first = pack->output_count;
+	for (unsigned i = 0; i < call->output_count; i++)
+		pack->outputs[pack->output_count++] =
+			client_output(opening->backend.client, call, i);
+	pack->bytes += bytes_of(call);
+	pack->call_count++;
+	if (call->level > pack->level)
+		pack->level = call->level;
+	return 0;
+}
+
+/* Packs up to @most calls, which then are the first of @list. Ends or holds the unfit ones. */
+static void gather(struct opening *opening, struct client_list *list,
+		   unsigned most, struct pack *pack)
+{
+	struct client_list *link = list->next;
+
+	pack->input_count = pack->output_count = pack->call_count = 0;
+	pack->bytes = 0;
+	pack->level = PETAL_LEVEL_LOCAL;
+	while (link != list && pack->call_count < most) {
+		struct petal_client_call *call = client_call_of(link);
+		int err;
+
+		link = link->next;
+		if (pack->call_count > 0 && !fits(opening, pack, call))
+			return;
+		err = is_behind(opening, call) ? -EAGAIN
+					       : add(opening, pack, call);
+		if (err == -EAGAIN)
+			hold(opening, call);
+		else if (err < 0)
+			opening_end(opening, call, err, NULL);
+		else if (goes_alone(call))
+			return;
+	}
+}
+
+static int publish(struct petal_ring *ring, const struct pack *pack,
+		   struct petal_ring_ticket *ret_ticket)
+{
+	ring->waits_for = pack->level;
+	if (pack->input_count == 0 && pack->output_count == 1)
+		return petal_ring_put(ring, pack->outputs, 0, ret_ticket);
+	return petal_ring_pass(ring, pack->inputs, pack->input_count,
+			       pack->outputs, pack->output_count, 0,
+			       ret_ticket);
+}
+
+static void note_sent(struct opening *opening, struct client_list *list,
+		      unsigned count, const struct petal_ring_ticket *ticket)
+{
+	for (unsigned i = 0; i < count; i++) {
+		struct petal_client_call *call = client_call_of(list->next);
+
+		client_state(call)->session = opening->ring.session;
+		client_state(call)->sequence = ticket->sequence;
+		opening_record(call)->ticket = *ticket;
+		opening_record(call)->after = ticket->sequence;
+		opening_record(call)->is_packed = count > 1;
+		opening_enter(&opening->levels[call->level], call);
+	}
+}
+
+static void note_failure(struct opening *opening,
+			 struct petal_client_call *call, int err)
+{
+	if (err == -EAGAIN)
+		hold(opening, call);
+	else if (err == -EMSGSIZE)
+		refuse_length(opening, call);
+	else if (err == -PETAL_EUNKNOWN ||
+		 (err == -ESTALE && call->receipt_count == 0))
+		opening_lose(opening, "the ring's epoch has ended");
+	else
+		opening_end(opening, call, err, NULL);
+}
+
+/* Sends records of up to @most calls each, until @list is empty or the window is full. */
+static void send_list(struct opening *opening, struct client_list *list,
+		      unsigned most)
+{
+	struct petal_ring_ticket ticket;
+	unsigned count = most;
+	struct pack pack;
+	int err;
+
+	while (!client_list_is_empty(list) && may_send(opening)) {
+		gather(opening, list, count, &pack);
+		if (pack.call_count == 0)
+			return;
+		err = publish(&opening->ring, &pack, &ticket);
+		if (err == 0)
+			note_sent(opening, list, pack.call_count, &ticket);
+		else if (pack.call_count == 1)
+			note_failure(opening, client_call_of(list->next), err);
+		count = err == 0 ? most : 1;
+	}
+}
+
+static void retry_held(struct opening *opening)
+{
+	struct client_list some;
+
+	client_list_init(&some);
+	for (unsigned i = 0;
+	     i < HELD_TRIES && !client_list_is_empty(&opening->held_acks); i++)
+		client_list_move(&some, opening->held_acks.next);
+	send_list(opening, &some, 1);
+	client_list_splice(opening->held_acks.next, &some);
+	client_list_splice(opening->puts.next, &opening->held_puts);
+	opening->held_queues = 0;
+}
+
+void opening_send(struct opening *opening)
+{
+	struct petal_client *client = opening->backend.client;
+	bool is_full;
+
+	if (client_list_is_empty(&opening->held_puts))
+		opening->held_queues = 0;
+	if (opening->is_due)
+		retry_held(opening);
+	send_list(opening, &opening->acks, PETAL_TXN_ACKS_MAX);
+	send_list(opening, &opening->puts, PETAL_TXN_PUTS_MAX);
+	ask_for_signal(opening);
+	is_full = !client_list_is_empty(&opening->held_acks) ||
+		  !client_list_is_empty(&opening->held_puts);
+	opening->wants_poll |= is_full;
+	if (is_full != (petal_client_waits(client) == -EAGAIN))
+		client_wait_for(client, is_full ? -EAGAIN : 0,
+				is_full ? "the ring is full" : NULL);
+}
