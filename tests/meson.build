@@ -410,6 +410,7 @@ clients_node = {
   'relay': ['successor', 'distant'],
   'brim': ['rude'],
   'full': ['rude'],
+  'handle': ['handle'],
   'pullers': ['rude'],
   'quiet': ['sender'],
   'reminders': ['reminders'],
@@ -505,6 +506,7 @@ system_tests = {
   'restart': 300,
   'restarted': 120,
   'sealed': 300,
+  'handle': 300,
   'sender': 120,
   'shop': 300,
   'traced': 240,
@@ -1116,6 +1118,8 @@ if with_tests and with_fabric
       name == 'successor' ? bench_succession : [],
       dependencies: [node_dep, threads_dep])}
   endforeach
+  clients += {'handle': executable('handle', 'system/handle.c',
+    dependencies: [client_dep, jansson_dep])}
   examples = {}
   foreach name, title : examples_node
     if title not in examples

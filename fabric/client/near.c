@@ -630,7 +630,7 @@ static void search(struct near *near)
 {
 	bool is_needed = near->is_new || !client_list_is_empty(&near->waiting);
 
-	if (!near->is_asking && near->timer.place == 0) {
+	if (near->is_new || (!near->is_asking && near->timer.place == 0)) {
 		if (is_needed)
 			begin_round(near);
 		else if (near->since_ns != 0)

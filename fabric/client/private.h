@@ -271,10 +271,8 @@ int client_near_open(struct petal_client *client,
 
 /* The way to one front. The texts are valid only during client_remote_open(). */
 struct client_way {
-	const char *
-		dir; /* the front of the node with this directory; or NULL, and: */
-	uint32_t node; /* the front of this node, for a client of a front */
-	const char *address; /* numeric HOST:PORT */
+	const char *address;             /* numeric HOST:PORT */
+	const char *key_id, *key_secret; /* from petald */
 	/*
 	 * The backend calls this once, when its connection has failed or ended. It does not
 	 * connect again, and keeps its calls until close(). -EPROTONOSUPPORT: there is no front, or

@@ -1,0 +1,42 @@
+#!/bin/bash
+# The handle of fabric/client.h at the nodes of its own host. tests/system/handle.c has the checks,
+# and tells this script what to do to the nodes.
+#
+#   tests/system/handle.sh PETAL HANDLE
+
+set -euo pipefail
+
+petal=${1:?the petal program}
+handle=${2:?the program of system/handle.c}
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+NODES_CLIENTS=yes
+# shellcheck source=tests/system/nodes.sh
+source "$here/nodes.sh"
+
+LIMIT_S=240
+ring='jobs'
+
+obey() {
+	case $1 in
+	lead) await_lead "$2" ;;
+	stop) kill -STOP "${pid_of[$2]}" ;;
+	continue) kill -CONT "${pid_of[$2]}" ;;
+	kill) killed "${@:2}" ;;
+	start) for node in "${@:2}"; do start "$node"; done ;;
+	*) complain "the program says '$*'" ;;
+	esac
+}
+
+start_all
+mkfifo "$sandbox/orders" "$sandbox/answers"
+(inside timeout "$LIMIT_S" "$handle" "$sandbox"/[1-3]) \
+	>"$sandbox/orders" <"$sandbox/answers" 2>"$sandbox/errors" &
+handle_pid=$!
+exec 4<"$sandbox/orders" 5>"$sandbox/answers"
+while read -ra order <&4; do
+	obey "${order[@]}"
+	echo >&5
+done
+wait "$handle_pid" || complain 'a check has failed'
+exec 4<&- 5>&-
+end 1 2 3
