@@ -3,18 +3,24 @@ client_sources = files(
   'address.c',
   'asks.c',
   'client.c',
+  'frame.c',
   'leases.c',
+  'line.c',
   'link.c',
   'near.c',
   'opening.c',
   'records.c',
   'remote.c',
+  'remote_dial.c',
+  'tls.c',
   'wait.c',
 )
 
 client_headers = files('../client.h')
 
-client_deps = [jansson_dep, sodium_dep, threads_dep]
+# GnuTLS is loaded when it is needed: tls.h.
+client_deps = [jansson_dep, sodium_dep, threads_dep, cc.find_library('dl', required: false),
+  gnutls_dep.partial_dependency(compile_args: true, includes: true)]
 
 # The front and the unit tests link the archive, because they use client/private.h.
 client_static = static_library('petalith-client-core',

@@ -1,14 +1,968 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include <errno.h>
+/*
+ * The backend that passes calls to a front.
+ *
+ *    waiting calls --> the current session --> a front
+ *                      the other session: on its way to the primary's front; or retired
+ *
+ * A session is one connection with its calls under way. When it fails, its calls wait again, and go
+ * to the next host. A forward keeps its name (frame.h), so the primary's front executes it once.
+ *
+ * The client moves to the primary's front without a pause. The retired session finishes its calls.
+ * It stays open if it has delivered messages, because its end would end their leases.
+ *
+ * A call that was sent ends only by its answer or with its session. So no message arrives for a
+ * take that has ended. Pings find a front that hangs.
+ */
+#include "fabric/client/remote.h"
 
-#include "fabric/client/private.h"
+#include <errno.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+
+#include "fabric/client/remote_dial.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define PING_NS PETAL_S(1)
+#define PING_NS_MAX PETAL_S(60)
+/* For a ping, and for each step of a new connection. It doubles with the first failed rounds. */
+#define PATIENCE_NS PETAL_S(3)
+/* A client leaves a front that has not reached the ring for so long. */
+#define STUCK_NS PETAL_S(4)
+/* After a round in which each host has failed. */
+#define REST_NS PETAL_MS(10)
+#define REST_NS_MAX PETAL_MS(500)
+/* A new session holds its calls so long for the primary's front, so as not to be retired later. */
+#define HOLD_NS PETAL_MS(250)
+/* Between two moves, and after a move that has failed. */
+#define MOVE_NS PETAL_S(1)
+#define SHUN_NS PETAL_S(30)
+#define EXPIRE_AGAIN_NS PETAL_MS(100)
+
+/* The backend's words of a call. */
+struct __attribute__((may_alias)) errand {
+	struct session *session; /* NULL: the call waits */
+	uint32_t tag, length;
+	enum frame_kind kind;
+	bool is_recalled; /* the front has got a CANCEL */
+	bool is_repeated; /* a front that was lost may have got the call */
+};
+
+static_assert(sizeof(struct errand) <=
+		      sizeof(((struct client_state *)NULL)->words),
+	      "layout");
+
+struct slot {
+	struct petal_client_call *call; /* NULL: the slot is free */
+	uint32_t next_free;             /* its tag + 1; 0: none */
+};
+
+struct session {
+	struct dial dial;
+	struct remote *remote;
+	struct client_timer timer;
+	/* All that follows is zero in a new session, except for the lists. */
+	struct client_list sent[FRAME_KINDS]; /* by their serials */
+	uint32_t costs[FRAME_KINDS];
+	struct slot *slots; /* by tag */
+	uint32_t slot_count, slot_room, first_free;
+	bool has_ring, is_reaching, has_delivered, is_retired, is_full;
+	uint64_t timer_ns;  /* 0: the timer is not set */
+	uint64_t heard;     /* line.received at the last sign of life */
+	uint64_t silent_ns; /* since when an answer is due; 0: none is */
+	uint64_t pinged_ns, ping_every_ns;
+	uint64_t stuck_ns; /* since when the front lacks the ring; 0: it has it */
+	char primary[PETAL_HOST_ADDRESS_BYTES]; /* as the front has told it */
+};
+
+struct remote {
+	struct client_backend backend;
+	struct dial_book book;
+	struct client_list waiting[FRAME_KINDS]; /* by their serials */
+	struct session sessions[2], *current, *other;
+	struct client_timer wake; /* only causes a flush */
+	uint64_t origin[2];
+	unsigned next_host;
+	unsigned failures, refusals; /* of connections in a row */
+	uint64_t dial_ns;            /* no new connection before this time */
+	uint64_t hold_ns;            /* no call is sent before this time */
+	uint64_t move_ns;            /* no move before this time */
+	uint64_t begun_ns;           /* when the current session began */
+	bool is_new;                 /* no connection was tried yet */
+	/* For a backend with a way: */
+	void (*lose)(void *context, int err, const char *why);
+	void *context;
+	int lost;
+	struct client_timer loss;
+};
+
+static struct errand *errand_of(struct petal_client_call *call)
+{
+	return (struct errand *)(void *)client_state(call)->words;
+}
+
+static uint64_t serial_of(struct petal_client_call *call)
+{
+	return client_state(call)->serial;
+}
+
+static bool has_calls(const struct client_list *lists, unsigned kinds)
+{
+	for (unsigned kind = 0; kind < kinds; kind++) {
+		if (!client_list_is_empty(&lists[kind]))
+			return true;
+	}
+	return false;
+}
+
+static bool is_up(const struct session *session)
+{
+	return session->dial.stage == DIAL_UP;
+}
+
+static void insert(struct client_list *list, struct petal_client_call *call)
+{
+	struct client_list *place = list;
+
+	client_list_remove(&client_state(call)->link);
+	if (!client_list_is_empty(list) &&
+	    serial_of(call) < serial_of(client_list_first(list)))
+		place = list->next;
+	while (place->previous != list &&
+	       serial_of(client_call_of(place->previous)) > serial_of(call))
+		place = place->previous;
+	client_list_move(place, &client_state(call)->link);
+}
+
+static void let_wait(struct remote *remote, struct petal_client_call *call)
+{
+	struct errand *errand = errand_of(call);
+
+	errand->session = NULL;
+	errand->is_recalled = false;
+	insert(&remote->waiting[errand->kind], call);
+}
+
+/* Ends the waiting calls. With @keeps_asks, those that need no ring go on. */
+static void end_waiting(struct remote *remote, bool keeps_asks, int err,
+			const char *why)
+{
+	for (unsigned kind = 0; kind < FRAME_KINDS; kind++) {
+		struct client_list *list = &remote->waiting[kind];
+
+		for (struct client_list *next, *link = list->next; link != list;
+		     link = next) {
+			struct petal_client_call *call = client_call_of(link);
+
+			next = link->next;
+			if (!keeps_asks || call->verb != PETAL_CLIENT_ASK)
+				client_end(remote->backend.client, call, err,
+					   why);
+		}
+	}
+}
+
+/* Sessions. */
+
+static void set_route(struct remote *remote, const struct dial_host *host)
+{
+	struct remote_route *route =
+		client_settings(remote->backend.client)->front;
+
+	if (route &&
+	    (!host ||
+	     snprintf(route->primary, sizeof(route->primary),
+		      strchr(host->name, ':') ? "[%s]:%u" : "%s:%u", host->name,
+		      host->port) >= (int)sizeof(route->primary)))
+		route->primary[0] = '\0';
+}
+
+static void session_clear(struct session *session)
+{
+	memset(session->sent, 0,
+	       sizeof(*session) - offsetof(struct session, sent));
+	for (unsigned kind = 0; kind < FRAME_KINDS; kind++)
+		client_list_init(&session->sent[kind]);
+}
+
+/* Its calls wait again. A request to petald may have taken effect, so it is not repeated. */
+static void session_end(struct session *session)
+{
+	struct remote *remote = session->remote;
+	struct petal_client *client = remote->backend.client;
+
+	dial_end(&session->dial);
+	client_timer(client, &session->timer, PETAL_CLOCK_NEVER);
+	for (unsigned kind = 0; kind < FRAME_KINDS; kind++) {
+		struct client_list *sent = &session->sent[kind];
+
+		while (!client_list_is_empty(sent)) {
+			struct petal_client_call *call =
+				client_call_of(sent->previous);
+
+			errand_of(call)->is_repeated = true;
+			if (call->verb == PETAL_CLIENT_ASK)
+				client_end(client, call, -PETAL_EUNKNOWN,
+					   session->dial.why);
+			else
+				let_wait(remote, call);
+		}
+	}
+	free(session->slots);
+	session_clear(session);
+}
+
+static void swap_sessions(struct remote *remote)
+{
+	struct session *current = remote->current;
+
+	remote->current = remote->other;
+	remote->other = current;
+	remote->current->is_retired = false;
+}
+
+static void report_loss(struct petal_client *client, struct client_timer *timer)
+{
+	struct remote *remote = CLIENT_OF(timer, struct remote, loss);
+
+	(void)client;
+	remote->lose(remote->context, remote->lost, remote->current->dial.why);
+}
+
+static void plan_next_dial(struct remote *remote)
+{
+	unsigned count = remote->book.host_count;
+	unsigned rounds = ++remote->failures / count;
+	uint32_t rest_ns = rounds < 6 ? REST_NS << rounds : REST_NS_MAX;
+
+	remote->next_host = (remote->next_host + 1) % count;
+	/* Chance keeps many clients from coming all at once. */
+	if (remote->failures % count == 0)
+		remote->dial_ns = petal_clock_now_ns() + rest_ns / 2 +
+				  randombytes_uniform(rest_ns / 2);
+}
+
+static void session_fail(struct session *session, int err)
+{
+	struct remote *remote = session->remote;
+	struct petal_client *client = remote->backend.client;
+	bool was_retired = session->is_retired;
+
+	session_end(session);
+	remote->hold_ns = 0;
+	if (session != remote->current) {
+		if (!was_retired)
+			remote->move_ns = petal_clock_now_ns() + SHUN_NS;
+		return;
+	}
+	if (remote->other->is_retired) {
+		swap_sessions(remote);
+		return;
+	}
+	client_wait_for(client, -ETIMEDOUT, session->dial.why);
+	if (remote->lose) {
+		set_route(remote, NULL);
+		remote->lost = err;
+		client_timer(client, &remote->loss, 0);
+		return;
+	}
+	if (session->dial.has_next_address && !session->dial.is_key_refused)
+		return;
+	plan_next_dial(remote);
+	remote->refusals = err == -EACCES || err == -EPROTONOSUPPORT
+				   ? remote->refusals + 1
+				   : 0;
+	if (session->dial.is_key_refused ||
+	    remote->refusals >= remote->book.host_count)
+		end_waiting(remote, false, err, session->dial.why);
+}
+
+static uint64_t patience_ns(const struct session *session)
+{
+	const struct remote *remote = session->remote;
+	unsigned rounds = remote->failures / remote->book.host_count;
+
+	return PATIENCE_NS << (is_up(session) ? 0 : rounds < 2 ? rounds : 2);
+}
+
+/* A front with many clients lets those that only wait for messages ping less often. */
+static uint64_t ping_due_ns(const struct session *session)
+{
+	bool only_waits = !session->is_reaching &&
+			  !has_calls(session->sent, FRAME_WAITS) &&
+			  client_list_is_empty(&session->sent[FRAME_ASKS]);
+
+	if (!only_waits)
+		return session->pinged_ns + PING_NS;
+	if (client_list_is_empty(&session->sent[FRAME_WAITS]))
+		return PETAL_CLOCK_NEVER;
+	return session->pinged_ns + (session->ping_every_ns > PING_NS
+					     ? session->ping_every_ns
+					     : PING_NS);
+}
+
+/* The timer only moves to earlier times, because the next flush sets it again. */
+static void session_arm(struct session *session)
+{
+	uint64_t at_ns = session->silent_ns != 0
+				 ? session->silent_ns + patience_ns(session)
+				 : ping_due_ns(session);
+
+	if (at_ns == PETAL_CLOCK_NEVER ||
+	    (session->timer_ns != 0 && session->timer_ns <= at_ns))
+		return;
+	session->timer_ns = at_ns;
+	client_timer(session->remote->backend.client, &session->timer, at_ns);
+}
+
+static void session_begin(struct session *session, struct dial_host *host)
+{
+	int err = dial_begin(&session->dial, host);
+
+	session->silent_ns = petal_clock_now_ns();
+	session->is_reaching = session->remote->book.hello.ring[0] != '\0';
+	if (err < 0)
+		session_fail(session, err);
+	else
+		session_arm(session);
+}
+
+static void recall(struct petal_client_call *call)
+{
+	struct errand *errand = errand_of(call);
+
+	if (!errand->is_recalled)
+		line_note(&errand->session->dial.line, FRAME_CANCEL, 0,
+			  errand->tag, "");
+	errand->is_recalled = true;
+}
+
+/* The other session has reached the ring. */
+static void move(struct remote *remote)
+{
+	struct session *old = remote->current;
+	struct client_list *waits = &old->sent[FRAME_WAITS];
+
+	swap_sessions(remote);
+	remote->hold_ns = 0;
+	if (!is_up(old)) {
+		session_end(old);
+		return;
+	}
+	old->is_retired = true;
+	for (struct client_list *link = waits->next; link != waits;
+	     link = link->next)
+		recall(client_call_of(link));
+}
+
+static void begin_move(struct remote *remote, uint64_t now_ns)
+{
+	struct session *current = remote->current, *other = remote->other;
+	struct dial_host host;
+
+	if (remote->lose || !current->primary[0] || now_ns < remote->move_ns ||
+	    (other->dial.stage != DIAL_NONE && !other->is_retired) ||
+	    has_calls(other->sent, FRAME_KINDS))
+		return;
+	remote->move_ns = now_ns + MOVE_NS;
+	/* The front's loopback is not that of this host. */
+	if (!dial_host_read(current->primary, strlen(current->primary),
+			    &host) ||
+	    (petal_host_is_loopback(current->primary) &&
+	     !current->dial.is_loopback))
+		return;
+	/* A new primary has ended the leases of the retired session. */
+	session_end(other);
+	if (current->slot_count == 0)
+		remote->hold_ns = now_ns + HOLD_NS;
+	session_begin(other, &host);
+}
+
+/* Frames from the front. Each function returns 0, or an error after dial_fail(). */
+
+static int on_ring(struct session *session, const struct frame *frame)
+{
+	struct remote *remote = session->remote;
+	struct petal_client *client = remote->backend.client;
+	struct client_ring ring;
+	const char *primary = frame_ring_read(frame, &ring);
+
+	if (!primary || ring.id == 0)
+		return dial_lose(&session->dial, -EBADMSG);
+	if (session->is_retired)
+		return 0;
+	session->is_reaching = false;
+	session->has_ring = client_reach(client, &ring) == 0;
+	strcpy(session->primary, primary);
+	if (session != remote->current)
+		move(remote);
+	client_wait_for(client, 0, NULL);
+	if (session->has_ring)
+		set_route(remote, &session->dial.host);
+	else
+		end_waiting(
+			remote, true, -EIDRM,
+			"the ring was deleted, and another ring has its name");
+	remote->failures = remote->refusals = 0;
+	return 0;
+}
+
+/* The front cannot serve the ring, so another one may be better. */
+static bool may_leave(const struct session *session)
+{
+	return session != session->remote->current ||
+	       (session->remote->book.host_count > 1 &&
+		client_list_is_empty(&session->sent[FRAME_ASKS]));
+}
+
+static int on_no_ring(struct session *session, const struct frame *frame)
+{
+	struct remote *remote = session->remote;
+	const char *text = NULL;
+	const struct frame_note *note = frame_note_read(frame, &text);
+
+	if (!note || note->status == 0)
+		return dial_lose(&session->dial, -EBADMSG);
+	session->is_reaching = false;
+	if (session != remote->current ||
+	    (note->status == -ETIMEDOUT && may_leave(session)))
+		return dial_fail(&session->dial, -ETIMEDOUT, "says: %s", text);
+	remote->failures = remote->refusals = 0;
+	if (note->status == -ETIMEDOUT)
+		client_wait_for(remote->backend.client, -ETIMEDOUT, text);
+	else
+		end_waiting(remote, true, note->status, text);
+	return 0;
+}
+
+static int on_state(struct session *session, const struct frame *frame,
+		    uint64_t now_ns)
+{
+	const char *text = NULL;
+	const struct frame_note *note = frame_note_read(frame, &text);
+
+	if (!note)
+		return dial_lose(&session->dial, -EBADMSG);
+	session->ping_every_ns = PETAL_MS(note->value) < PING_NS_MAX
+					 ? PETAL_MS(note->value)
+					 : PING_NS_MAX;
+	session->is_full = note->status == -EAGAIN;
+	if (note->status != -ETIMEDOUT)
+		session->stuck_ns = 0;
+	else if (session->stuck_ns == 0)
+		session->stuck_ns = now_ns;
+	else if (now_ns > session->stuck_ns + STUCK_NS && may_leave(session))
+		return dial_fail(&session->dial, -ETIMEDOUT, "says: %s", text);
+	if (session == session->remote->current)
+		client_wait_for(session->remote->backend.client, note->status,
+				note->status != 0 ? text : NULL);
+	return 0;
+}
+
+/* Whether a call that waits has ended only because the front has cut it short. */
+static bool is_unfinished(const struct petal_client_call *call, int result)
+{
+	if (call->verb == PETAL_CLIENT_TAKE)
+		return result == 0;
+	if (call->verb == PETAL_CLIENT_AWAIT)
+		return result >= 0 && (uint32_t)result < call->until;
+	return result == -ETIMEDOUT;
+}
+
+static bool must_repeat(struct remote *remote, struct petal_client_call *call,
+			int result, uint64_t now_ns)
+{
+	struct frame_name *name = frame_name_of(call);
+
+	/* near.c has held this call back, while later ones had passed. */
+	if (result == -EALREADY && call->verb == PETAL_CLIENT_FORWARD &&
+	    memcmp(name->origin, remote->origin, sizeof(name->origin)) == 0) {
+		randombytes_buf(name->origin, sizeof(name->origin));
+		return true;
+	}
+	return errand_of(call)->kind == FRAME_WAITS &&
+	       is_unfinished(call, result) && now_ns < call->deadline_ns &&
+	       !client_state(call)->is_cancelled;
+}
+
+static void free_slot(struct session *session, const struct errand *errand)
+{
+	session->slots[errand->tag] =
+		(struct slot){ .next_free = session->first_free };
+	session->first_free = errand->tag + 1;
+	session->costs[errand->kind] -=
+		frame_cost(errand->kind, errand->length);
+}
+
+static bool fits(const struct petal_client_call *call,
+		 const struct frame_answer *answer, const char *text)
+{
+	if (answer->result < 0)
+		return answer->message_count == 0;
+	if (call->verb == PETAL_CLIENT_TAKE)
+		return answer->message_count == answer->result &&
+		       answer->message_count <= call->most;
+	return answer->message_count == 0 &&
+	       (text || frame_kind(call) != FRAME_ASKS);
+}
+
+static int on_answer(struct session *session, const struct frame *frame,
+		     uint64_t now_ns)
+{
+	struct petal_client_message messages[PETAL_CLIENT_TAKE_MAX];
+	const struct petal_client_message *list[PETAL_CLIENT_TAKE_MAX];
+	struct remote *remote = session->remote;
+	struct petal_client *client = remote->backend.client;
+	const char *text = NULL;
+	const struct frame_answer *answer =
+		frame_answer_read(frame, now_ns, messages, &text);
+	struct petal_client_call *call =
+		answer && answer->tag < session->slot_count
+			? session->slots[answer->tag].call
+			: NULL;
+
+	if (!call || !fits(call, answer, text))
+		return dial_lose(&session->dial, -EBADMSG);
+	free_slot(session, errand_of(call));
+	if (must_repeat(remote, call, answer->result, now_ns)) {
+		let_wait(remote, call);
+		return 0;
+	}
+	for (unsigned i = 0; i < answer->message_count; i++)
+		list[i] = &messages[i];
+	session->has_delivered |= answer->message_count > 0;
+	if (call->verb == PETAL_CLIENT_FORWARD ||
+	    call->verb == CLIENT_OUTCOME) {
+		call->lsn = answer->lsn;
+		call->index = answer->index;
+	}
+	if (answer->result == 0 && errand_of(call)->kind == FRAME_PUTS) {
+		session->is_full = false;
+		session->stuck_ns = 0;
+		client_wait_for(client, 0, NULL);
+	}
+	if (answer->result == -ESTALE && errand_of(call)->is_repeated &&
+	    call->verb == PETAL_CLIENT_FORWARD)
+		text = "a lease has ended with a front, which may have executed this call before";
+	call->messages = answer->message_count > 0 ? list : NULL;
+	call->answer = answer->result >= 0 ? text : NULL;
+	client_end(client, call, answer->result, text);
+	return 0;
+}
+
+static int on_frame(struct session *session, const struct frame *frame,
+		    uint64_t now_ns)
+{
+	switch (frame->type) {
+	case FRAME_ANSWER:
+		return on_answer(session, frame, now_ns);
+	case FRAME_RING:
+		return on_ring(session, frame);
+	case FRAME_NO_RING:
+		return on_no_ring(session, frame);
+	case FRAME_STATE:
+		return on_state(session, frame, now_ns);
+	case FRAME_BYE:
+		return dial_bye(&session->dial, frame);
+	default:
+		return dial_lose(&session->dial, -EBADMSG);
+	}
+}
+
+static int receive(struct session *session)
+{
+	struct dial *dial = &session->dial;
+	enum dial_stage stage = dial->stage;
+	int err = is_up(session) ? line_read(&dial->line) : dial_step(dial);
+	uint64_t now_ns = petal_clock_now_ns();
+	struct frame frame;
+	int result;
+
+	if (dial->line.received != session->heard || dial->stage != stage)
+		session->silent_ns = is_up(session) ? 0 : now_ns;
+	session->heard = dial->line.received;
+	if (!is_up(session))
+		return err;
+	if (stage != DIAL_UP)
+		session->pinged_ns = now_ns;
+	if (stage != DIAL_UP && !session->is_reaching) {
+		session->remote->failures = session->remote->refusals = 0;
+		client_wait_for(session->remote->backend.client, 0, NULL);
+	}
+	while ((result = line_next(&dial->line, FRAME_ANSWER_MAX, &frame)) ==
+	       0) {
+		result = on_frame(session, &frame, now_ns);
+		if (result < 0)
+			return result;
+	}
+	return result < 0 || err < 0
+		       ? dial_lose(dial, result < 0 ? result : err)
+		       : 0;
+}
+
+static void session_ready(struct petal_client *client,
+			  struct client_watch *watch, uint32_t events)
+{
+	struct session *session = CLIENT_OF(watch, struct session, dial.watch);
+	int err = events == EPOLLOUT && is_up(session) ? 0 : receive(session);
+
+	(void)client;
+	if (err < 0)
+		session_fail(session, err);
+}
+
+/* The program may not have stepped for long, so an answer may have come. */
+static void session_tick(struct petal_client *client,
+			 struct client_timer *timer)
+{
+	struct session *session = CLIENT_OF(timer, struct session, timer);
+	uint64_t now_ns = petal_clock_now_ns();
+	int err = session->silent_ns != 0 ? receive(session) : 0;
+
+	(void)client;
+	session->timer_ns = 0;
+	if (err == 0 && session->silent_ns != 0 &&
+	    now_ns >= session->silent_ns + patience_ns(session))
+		err = dial_fail(
+			&session->dial, -ETIMEDOUT,
+			session->dial.stage == DIAL_NAME
+				? "has no address: the resolver does not answer"
+				: "does not answer");
+	if (err < 0) {
+		session_fail(session, err);
+	} else if (session->silent_ns == 0 && now_ns >= ping_due_ns(session)) {
+		line_frame(&session->dial.line, FRAME_PING, 0);
+		session->silent_ns = session->pinged_ns = now_ns;
+	}
+}
+
+/* Calls to the front. */
+
+static bool take_slot(struct session *session, struct petal_client_call *call)
+{
+	uint32_t tag = session->first_free ? session->first_free - 1
+					   : session->slot_count;
+
+	if (tag == session->slot_room) {
+		struct slot *slots = reallocarray(session->slots, 2 * tag + 4,
+						  sizeof(*slots));
+
+		if (!slots)
+			return false;
+		session->slots = slots;
+		session->slot_room = 2 * tag + 4;
+	}
+	if (session->first_free)
+		session->first_free = session->slots[tag].next_free;
+	else
+		session->slot_count++;
+	session->slots[tag].call = call;
+	errand_of(call)->tag = tag;
+	return true;
+}
+
+static uint64_t floor_of(const struct remote *remote)
+{
+	const struct client_list *lists[] = { remote->waiting,
+					      remote->current->sent,
+					      remote->other->sent };
+	uint64_t floor = UINT64_MAX;
+
+	for (unsigned i = 0; i < 3; i++) {
+		for (unsigned kind = 0; kind <= FRAME_ACKS; kind++) {
+			struct petal_client_call *call =
+				client_list_first(&lists[i][kind]);
+
+			if (call && serial_of(call) < floor)
+				floor = serial_of(call);
+		}
+	}
+	return floor;
+}
+
+static uint64_t wait_ns_of(struct petal_client_call *call, uint64_t now_ns)
+{
+	if (client_state(call)->is_cancelled || call->deadline_ns <= now_ns)
+		return 0;
+	return call->deadline_ns == PETAL_CLOCK_NEVER
+		       ? PETAL_CLOCK_NEVER
+		       : call->deadline_ns - now_ns;
+}
+
+static bool send_call(struct session *session, struct petal_client_call *call,
+		      uint64_t floor, uint64_t now_ns)
+{
+	struct remote *remote = session->remote;
+	struct frame_name *name = frame_name_of(call);
+	struct errand *errand = errand_of(call);
+	bool is_forward = call->verb == PETAL_CLIENT_FORWARD;
+	void *to = take_slot(session, call)
+			   ? line_frame(&session->dial.line, FRAME_CALL,
+					errand->length)
+			   : NULL;
+
+	if (!to) {
+		session->dial.line.err = -ENOMEM;
+		return false;
+	}
+	if (is_forward && !frame_is_named(name))
+		*name = (struct frame_name){
+			{ remote->origin[0], remote->origin[1] },
+			serial_of(call),
+			floor,
+		};
+	client_state(call)->is_doubtful |= is_forward;
+	to = frame_call_write(to, call, errand->tag, wait_ns_of(call, now_ns),
+			      name);
+	for (unsigned i = 0; is_forward && i < call->output_count; i++) {
+		struct petal_output output =
+			client_output(remote->backend.client, call, i);
+
+		to = frame_output_write(to, &output);
+	}
+	errand->session = session;
+	session->costs[errand->kind] +=
+		frame_cost(errand->kind, errand->length);
+	insert(&session->sent[errand->kind], call);
+	return true;
+}
+
+/* Whether an output of an earlier call could arrive after those of @call. */
+static bool would_overtake(const struct remote *remote,
+			   struct petal_client_call *call)
+{
+	bool is_put = errand_of(call)->kind == FRAME_PUTS;
+	struct petal_client_call *rival = client_list_first(
+		&remote->waiting[is_put ? FRAME_PASSES : FRAME_PUTS]);
+
+	if (!is_put && (remote->current->is_full || remote->other->is_full))
+		return false;
+	return (rival && serial_of(rival) < serial_of(call)) ||
+	       has_calls(remote->other->sent, FRAME_ACKS);
+}
+
+static struct petal_client_call *next_call(const struct remote *remote)
+{
+	const struct session *session = remote->current;
+	struct petal_client_call *next = NULL;
+
+	for (unsigned kind = 0; kind < FRAME_KINDS; kind++) {
+		const struct client_list *list = &remote->waiting[kind];
+		struct petal_client_call *call = client_list_first(list);
+
+		/* Only a request to petald can do without the ring. */
+		while (call && !session->has_ring &&
+		       call->verb != PETAL_CLIENT_ASK) {
+			struct client_list *link =
+				client_state(call)->link.next;
+
+			call = kind != FRAME_ASKS || link == list
+				       ? NULL
+				       : client_call_of(link);
+		}
+		if (call && session->costs[kind] < frame_window(kind) &&
+		    (kind >= FRAME_ACKS || !would_overtake(remote, call)) &&
+		    (!next || serial_of(call) < serial_of(next)))
+			next = call;
+	}
+	return next;
+}
+
+static void send_calls(struct remote *remote, uint64_t now_ns)
+{
+	struct session *session = remote->current;
+	uint64_t floor = floor_of(remote);
+	struct petal_client_call *call;
+
+	if (!has_calls(session->sent, FRAME_KINDS) && !session->is_reaching)
+		session->pinged_ns = now_ns;
+	while ((call = next_call(remote)) != NULL &&
+	       send_call(session, call, floor, now_ns))
+		;
+	if (!session->has_ring && !session->is_reaching &&
+	    remote->book.hello.ring[0] &&
+	    has_calls(remote->waiting, FRAME_KINDS)) {
+		line_frame(&session->dial.line, FRAME_REACH, 0);
+		session->is_reaching = true;
+	}
+}
+
+static void session_flush(struct session *session)
+{
+	int err;
+
+	if (session->is_retired && !session->has_delivered &&
+	    !has_calls(session->sent, FRAME_KINDS))
+		session_end(session);
+	if (session->dial.stage == DIAL_NONE)
+		return;
+	err = is_up(session) ? dial_write(&session->dial) : 0;
+	/* The front may have said why it has closed the connection. */
+	if (err < 0) {
+		int told = receive(session);
+
+		session_fail(session, told < 0 ? told : err);
+		client_timer(session->remote->backend.client,
+			     &session->remote->wake, 0);
+	} else {
+		session_arm(session);
+	}
+}
+
+static void begin_dial(struct remote *remote, uint64_t now_ns)
+{
+	if (remote->lost != 0 ||
+	    (!remote->is_new && !has_calls(remote->waiting, FRAME_KINDS)))
+		return;
+	if (now_ns >= remote->dial_ns) {
+		remote->is_new = false;
+		remote->begun_ns = now_ns;
+		session_begin(remote->current,
+			      &remote->book.hosts[remote->next_host]);
+	}
+	if (remote->current->dial.stage == DIAL_NONE)
+		client_timer(remote->backend.client, &remote->wake,
+			     remote->dial_ns);
+}
+
+/* The operations. */
+
+static void remote_flush(struct client_backend *backend)
+{
+	struct remote *remote = CLIENT_OF(backend, struct remote, backend);
+	uint64_t now_ns = petal_clock_now_ns();
+
+	if (remote->current->dial.stage == DIAL_NONE)
+		begin_dial(remote, now_ns);
+	if (is_up(remote->current)) {
+		begin_move(remote, now_ns);
+		if (now_ns >= remote->hold_ns)
+			send_calls(remote, now_ns);
+		else
+			client_timer(backend->client, &remote->wake,
+				     remote->hold_ns);
+	}
+	session_flush(&remote->sessions[0]);
+	session_flush(&remote->sessions[1]);
+}
+
+static void remote_start(struct client_backend *backend,
+			 struct petal_client_call *call)
+{
+	struct remote *remote = CLIENT_OF(backend, struct remote, backend);
+	uint64_t length = frame_call_length(call);
+
+	if (call->verb == PETAL_CLIENT_ASK &&
+	    length > sizeof(struct frame_call) + FRAME_REQUEST_MAX) {
+		client_end(backend->client, call, -EMSGSIZE,
+			   "a request may have at most 64 KiB");
+	} else if (length > FRAME_CALL_MAX) {
+		client_end(backend->client, call, -EMSGSIZE,
+			   "the outputs of a call may have at most 16 MiB");
+	} else {
+		*errand_of(call) = (struct errand){
+			.length = (uint32_t)length,
+			.kind = frame_kind(call),
+			.is_repeated = client_state(call)->is_doubtful,
+		};
+		let_wait(remote, call);
+	}
+}
+
+static void remote_expire(struct client_backend *backend,
+			  struct petal_client_call *call)
+{
+	struct remote *remote = CLIENT_OF(backend, struct remote, backend);
+	bool is_cancelled = client_state(call)->is_cancelled;
+	uint64_t now_ns = petal_clock_now_ns();
+	/* A take looks at its queue once, so it waits a moment for a connection. */
+	bool is_early = call->verb == PETAL_CLIENT_TAKE && !is_cancelled &&
+			remote->failures == 0 && remote->lost == 0 &&
+			now_ns < remote->begun_ns + PING_NS;
+
+	if (!errand_of(call)->session && !is_early) {
+		client_give_up(backend->client, call);
+		return;
+	}
+	if (is_cancelled)
+		recall(call);
+	client_postpone(backend->client, call, now_ns + EXPIRE_AGAIN_NS);
+}
+
+static void hand_back(struct client_list *lists, struct client_list *calls)
+{
+	for (unsigned kind = 0; kind < FRAME_KINDS; kind++)
+		client_list_splice(calls, &lists[kind]);
+}
+
+static void remote_close(struct client_backend *backend,
+			 struct client_list *calls)
+{
+	struct remote *remote = CLIENT_OF(backend, struct remote, backend);
+
+	for (unsigned i = 0; i < 2; i++) {
+		hand_back(remote->sessions[i].sent, calls);
+		session_end(&remote->sessions[i]);
+	}
+	hand_back(remote->waiting, calls);
+	set_route(remote, NULL);
+	client_timer(backend->client, &remote->wake, PETAL_CLOCK_NEVER);
+	client_timer(backend->client, &remote->loss, PETAL_CLOCK_NEVER);
+	dial_book_fini(&remote->book);
+	free(remote);
+}
+
+static void wake(struct petal_client *client, struct client_timer *timer)
+{
+	(void)client;
+	(void)timer;
+}
 
 int client_remote_open(struct petal_client *client,
 		       const struct client_way *way,
 		       struct client_backend **ret_backend)
 {
-	(void)way;
-	(void)ret_backend;
-	return client_fail(client, -EPROTONOSUPPORT,
-			   "this library cannot reach a front");
+	static const struct client_operations operations = {
+		.start = remote_start,
+		.flush = remote_flush,
+		.expire = remote_expire,
+		.close = remote_close,
+	};
+	struct remote *remote = calloc(1, sizeof(*remote));
+	int err = remote ? dial_book_init(&remote->book, client, way) : -ENOMEM;
+
+	if (err < 0) {
+		if (remote)
+			dial_book_fini(&remote->book);
+		free(remote);
+		return err;
+	}
+	remote->backend = (struct client_backend){ &operations, client };
+	for (unsigned kind = 0; kind < FRAME_KINDS; kind++)
+		client_list_init(&remote->waiting[kind]);
+	for (unsigned i = 0; i < 2; i++) {
+		struct session *session = &remote->sessions[i];
+
+		session->remote = remote;
+		session->dial.book = &remote->book;
+		session->dial.watch.ready = session_ready;
+		session->timer.fire = session_tick;
+		session_clear(session);
+	}
+	remote->current = &remote->sessions[0];
+	remote->other = &remote->sessions[1];
+	remote->wake.fire = wake;
+	remote->loss.fire = report_loss;
+	remote->lose = way ? way->lose : NULL;
+	remote->context = way ? way->context : NULL;
+	remote->is_new = true;
+	randombytes_buf(remote->origin, sizeof(remote->origin));
+	client_wait_for(client, -ETIMEDOUT, "no front has answered yet");
+	client_timer(client, &remote->wake, 0);
+	*ret_backend = &remote->backend;
+	return 0;
 }

@@ -15,6 +15,7 @@
 
 #include "fabric/front/front.h"
 #include "fabric/front/keys.h"
+#include "fabric/front/native.h"
 #include "fabric/front/released.h"
 #include "fabric/program/below.h"
 #include "shm/clock.h"
@@ -27,6 +28,7 @@ static struct {
 	struct front *front;
 	struct front_parts parts;
 	struct front_released *released;
+	struct native *native;
 	struct front_timer tick;
 	struct front_watch hangups;
 } the;
@@ -97,6 +99,7 @@ static void open_parts(void)
 	need(front_released_open(the.front, seed, &parts->counts->gateway,
 				 &the.released),
 	     "serve programs with tokens");
+	need(native_open(the.front, parts, &the.native), "serve clients");
 	need(front_listen(the.front, seed->fds[FRONT_FD_LISTEN]), "listen");
 }
 

@@ -3,14 +3,19 @@ front_sources = files(
   'front.c',
   'keys.c',
   'loop.c',
+  'native.c',
+  'native_calls.c',
+  'native_leases.c',
+  'native_names.c',
   'released.c',
   'rights.c',
+  'rings.c',
   'store.c',
   'trust.c',
   'visit.c',
 )
 
-front_deps = [node_dep, gnutls_dep]
+front_deps = [client_static_dep, gnutls_dep]
 
 # All but main(), for the unit tests.
 front_dep = declare_dependency(

@@ -50,7 +50,7 @@ static void ring_idle(struct front_timer *timer)
 
 	if (ring->references > 0 ||
 	    front->now_ns < ring->dropped_ns + IDLE_NS ||
-	    client_has_leases(ring->client))
+	    front->now_ns < client_leases_ns(ring->client))
 		front_timer(front, timer, front->now_ns + IDLE_NS);
 	else
 		ring_close(ring);

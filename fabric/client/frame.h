@@ -1,0 +1,263 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLIENT_FRAME_H
+#define PETAL_FABRIC_CLIENT_FRAME_H
+
+#include <assert.h>
+
+#include "fabric/client/private.h"
+#include "fabric/config/host.h"
+
+/**
+ * DOC: frame - the native protocol between a client and a front
+ *
+ *    client                                       front
+ *      preamble ------------------------------->
+ *      <----------------------------------------  preamble
+ *      <============== TLS 1.3, or nothing on loopback ==============>
+ *      HELLO: ring, key's id, proof; REACH ---->
+ *      <----------------------------------------  WELCOME: proof; or BYE
+ *      <----------------------------------------  RING, and again after each change
+ *      CALL, CALL, CANCEL, PING, ... ---------->
+ *      <----------------------------------------  ANSWER for each CALL, in any order; STATE
+ *
+ *    byte 0      4        8
+ *    +-----------+--------+----------------------+---------------------+
+ *    | length    | type   | the struct of a type | lists, texts, bytes |
+ *    +-----------+--------+----------------------+---------------------+
+ *                         |<----------------- length ----------------->|
+ *
+ * Each part is padded with zeros to a multiple of 8 bytes. A text ends with a NUL. Integers are
+ * little-endian. Times are durations, because the clocks of two hosts differ.
+ *
+ * The functions of this header are pure, and accept any bytes at an address that is a multiple of
+ * 8. Their results point into these bytes.
+ */
+
+#define FRAME_MAGIC "PRq"
+#define FRAME_VERSION 1u
+#define FRAME_PROOF_BYTES 32u
+/* The greatest lengths: of a note's text, of a request to petald, and of frames. */
+#define FRAME_NOTE_MAX 512u
+#define FRAME_REQUEST_MAX 65536u
+#define FRAME_HELLO_MAX 2048u /* until WELCOME */
+#define FRAME_CALL_MAX (17u << 20)
+#define FRAME_ANSWER_MAX (64u << 20)
+
+/* Flags of a preamble. The front repeats FRAME_TLS if it agrees, and sets it if it insists. */
+#define FRAME_TLS 1u
+#define FRAME_CERTIFIED 2u /* the front has the operator's certificate */
+
+/* The same in all versions, so that each side can say that the versions differ. */
+struct frame_preamble {
+	char magic[3];
+	uint8_t version;
+	uint32_t flags;
+	uint8_t nonce[32];
+};
+
+enum frame_type {
+	/* Sent by the client: */
+	FRAME_HELLO = 1, /* frame_hello */
+	FRAME_REACH,     /* nothing; asks for RING */
+	/* frame_call; then frame_name for a forward, receipts, and outputs or a request. */
+	FRAME_CALL,
+	FRAME_CANCEL, /* frame_note: "value" is a tag */
+	FRAME_PING,   /* nothing; asks for STATE */
+	/* Sent by the front: */
+	FRAME_WELCOME, /* the front's proof */
+	FRAME_BYE,     /* frame_note: why the connection ends */
+	FRAME_RING,    /* frame_ring */
+	FRAME_NO_RING, /* frame_note: why the front has not reached the ring */
+	FRAME_ANSWER,  /* frame_answer, a text, messages */
+	/* frame_note: petal_client_waits(). "value": ms between pings of a client that waits. */
+	FRAME_STATE,
+};
+
+struct frame_head {
+	uint32_t length;
+	uint32_t type;
+};
+
+struct frame_hello {
+	uint8_t proof[FRAME_PROOF_BYTES]; /* see line_prove() */
+	char ring[32];
+	char key_id[256];
+};
+
+/* A text follows. */
+struct frame_note {
+	int32_t status;
+	uint32_t value;
+};
+
+struct frame_ring {
+	uint64_t id;
+	uint32_t length_max, queue_count, with_ids, reserved;
+	uint64_t lease_ns[PETAL_LOG_QUEUES_MAX];
+	char names[PETAL_LOG_QUEUES_MAX][PETAL_QUEUE_NAME_BYTES];
+	/* The front to which this one passes calls; "": none. */
+	char primary[PETAL_HOST_ADDRESS_BYTES];
+};
+
+/* The other fields are those of struct petal_client_call. */
+struct frame_call {
+	/* Unique among the connection's calls under way, and at most one above all earlier tags. */
+	uint32_t tag;
+	uint8_t verb, flags, level, until;
+	uint64_t wait_ns; /* until the deadline; PETAL_CLOCK_NEVER: none */
+	uint64_t for_ns, lsn;
+	uint32_t index, queue, most;
+	int32_t reason;
+	uint32_t receipt_count, output_count;
+};
+
+/*
+ * The name of a forward, which is the same on each connection and through each front. A front
+ * executes a name once, and gives its result to all that ask. A name below the client's floor gets
+ * -EALREADY. An origin of zeros stands for no name.
+ */
+struct __attribute__((may_alias)) frame_name {
+	uint64_t origin[2]; /* the client's random number */
+	uint64_t number;
+	uint64_t floor; /* the client has the answers to all lower numbers */
+};
+
+static inline struct frame_name *frame_name_of(struct petal_client_call *call)
+{
+	return (struct frame_name *)(void *)client_state(call)->name;
+}
+
+static inline bool frame_is_named(const struct frame_name *name)
+{
+	return (name->origin[0] | name->origin[1]) != 0;
+}
+
+/* Flags of an output or a message. A trace follows its struct, and then its bytes. */
+#define FRAME_HAS_TRACE 1u
+#define FRAME_OUTLIVES 2u
+#define FRAME_HAS_SPAN 4u
+
+struct frame_output {
+	uint32_t length;
+	uint16_t queue, flags;
+	uint64_t after_ns, expires_ns, key, id;
+};
+
+struct frame_answer {
+	uint32_t tag;
+	int32_t result;
+	uint64_t lsn;
+	uint32_t index;
+	uint16_t message_count, reserved;
+	/* With padding; 0: no text. The text is the call's "why" or its "answer". */
+	uint64_t text_bytes;
+};
+
+struct frame_message {
+	struct petal_receipt receipt;
+	uint64_t lsn, key;
+	uint64_t left_ns; /* until it expires; 0: never */
+	uint32_t length, redelivered, index;
+	uint16_t queue, flags;
+	struct petal_ends ends;
+	char name[48];
+};
+
+static_assert(sizeof(struct frame_preamble) == 40, "layout");
+static_assert(sizeof(struct frame_hello) == 320, "layout");
+static_assert(sizeof(struct frame_ring) == 1048, "layout");
+static_assert(sizeof(struct frame_call) == 56, "layout");
+static_assert(sizeof(struct frame_output) == 40, "layout");
+static_assert(sizeof(struct frame_answer) == 32, "layout");
+static_assert(sizeof(struct frame_message) == 160, "layout");
+
+/*
+ * Each kind of call has a window on a connection. So the front's memory is bounded, and puts that
+ * wait for room do not hold up the acknowledgements that make room. A client may send a call while
+ * the costs of its kind's calls under way are below the window.
+ */
+enum frame_kind {
+	FRAME_PUTS,   /* forwards without receipts */
+	FRAME_PASSES, /* forwards with receipts and outputs */
+	FRAME_ACKS,   /* other calls with receipts */
+	FRAME_WAITS,  /* take, await, drain and outcome */
+	FRAME_ASKS,   /* look and ask */
+	FRAME_KINDS,
+};
+
+enum frame_kind frame_kind(const struct petal_client_call *call);
+
+static inline uint32_t frame_window(enum frame_kind kind)
+{
+	return kind == FRAME_WAITS ? 32u << 20 : 4u << 20;
+}
+
+/* @length: that of the call's frame. */
+static inline uint32_t frame_cost(enum frame_kind kind, uint32_t length)
+{
+	return length + (kind == FRAME_ASKS ? 65536u : 512u);
+}
+
+/* More calls than all windows hold. */
+#define FRAME_TAGS 131072u
+
+struct frame {
+	uint32_t type, length;
+	const void *body;
+};
+
+/*
+ * Finds the first frame. It takes sizeof(struct frame_head) + length bytes.
+ * Return: 0; 1: it is not complete; -EMSGSIZE: its length is above @most; or -EBADMSG.
+ */
+int frame_next(const void *bytes, size_t length, uint32_t most,
+	       struct frame *ret_frame);
+
+/* These three return NULL if the frame is malformed. */
+const struct frame_hello *frame_hello_read(const struct frame *frame);
+const struct frame_note *frame_note_read(const struct frame *frame,
+					 const char **ret_text);
+/* Returns the field "primary". */
+const char *frame_ring_read(const struct frame *frame,
+			    struct client_ring *ret_ring);
+
+void frame_ring_write(void *to, const struct client_ring *ring,
+		      const char *primary);
+
+/* The room that frame_call_read() needs for outputs; at most PETAL_CLIENT_OUTPUTS_MAX. */
+unsigned frame_call_outputs(const struct frame *frame);
+
+/*
+ * Sets the fields of @call that come from a client, with its name, and without its deadline.
+ * Returns NULL if the frame is malformed.
+ */
+const struct frame_call *frame_call_read(const struct frame *frame,
+					 struct petal_client_call *call,
+					 struct petal_output *outputs);
+
+/* The length of a call's frame, which may be above FRAME_CALL_MAX. */
+uint64_t frame_call_length(const struct petal_client_call *call);
+
+/* Writes all but the outputs, and returns their place. @name is used for a forward. */
+void *frame_call_write(void *to, const struct petal_client_call *call,
+		       uint32_t tag, uint64_t wait_ns,
+		       const struct frame_name *name);
+/* Returns the place behind the output. */
+void *frame_output_write(void *to, const struct petal_output *output);
+
+/*
+ * @messages has room for PETAL_CLIENT_TAKE_MAX. *@ret_text is NULL if there is no text.
+ * Returns NULL if the frame is malformed.
+ */
+const struct frame_answer *
+frame_answer_read(const struct frame *frame, uint64_t now_ns,
+		  struct petal_client_message *messages, const char **ret_text);
+
+/* These four give the length of a part with its padding, or write it and return its end. */
+size_t frame_text_length(const char *text);
+void *frame_text_write(void *to, const char *text);
+size_t frame_message_length(const struct petal_client_message *message);
+void *frame_message_write(void *to, const struct petal_client_message *message,
+			  uint64_t now_ns);
+
+#endif

@@ -1,0 +1,356 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/client/line.h"
+
+#include <errno.h>
+#include <netinet/tcp.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* The most that one call reads, so that one connection cannot delay the others. */
+#define READ_BYTES 65536u
+#define SEAL_BYTES 262144u
+#define RECORD_BYTES 16384u
+#define EXPORTER "EXPORTER-petalith-front"
+
+static int fail(struct line *line, int err)
+{
+	if (line->err == 0)
+		line->err = err;
+	return line->err;
+}
+
+static int fail_tls(struct line *line, int code)
+{
+	if (line->err == 0)
+		line->tls_error = line->tls->strerror(code);
+	return fail(line, -EPROTO);
+}
+
+static void bytes_free(struct line_bytes *bytes)
+{
+	free(bytes->at);
+	*bytes = (struct line_bytes){ 0 };
+}
+
+/* Returns room for @length more bytes, or NULL. */
+static uint8_t *reserve(struct line *line, struct line_bytes *bytes,
+			size_t length)
+{
+	size_t used = line_used(bytes), room;
+	uint8_t *at;
+
+	if (bytes->room - bytes->end >= length)
+		return bytes->at + bytes->end;
+	/* Frames stay aligned, also after a part of one was sent. */
+	if (bytes->begin >= 8 && bytes->begin >= used) {
+		size_t gone = bytes->begin & ~(size_t)7;
+
+		memmove(bytes->at, bytes->at + gone, bytes->end - gone);
+		bytes->begin -= gone;
+		bytes->end -= gone;
+		if (bytes->room - bytes->end >= length)
+			return bytes->at + bytes->end;
+	}
+	room = bytes->end + length;
+	if (room < 2 * bytes->room)
+		room = 2 * bytes->room;
+	if (room < RECORD_BYTES)
+		room = RECORD_BYTES;
+	at = realloc(bytes->at, room);
+	if (!at) {
+		fail(line, -ENOMEM);
+		return NULL;
+	}
+	bytes->at = at;
+	bytes->room = room;
+	return at + bytes->end;
+}
+
+static bool append(struct line *line, struct line_bytes *bytes,
+		   const void *from, size_t length)
+{
+	uint8_t *to = reserve(line, bytes, length);
+
+	if (!to)
+		return false;
+	memcpy(to, from, length);
+	bytes->end += length;
+	return true;
+}
+
+void line_fini(struct line *line)
+{
+	if (line->fd >= 0)
+		close(line->fd);
+	line->fd = -1;
+	bytes_free(&line->in);
+	bytes_free(&line->out);
+	bytes_free(&line->wire);
+}
+
+int line_greet(struct line *line, uint32_t flags)
+{
+	static const int options[][3] = {
+		{ IPPROTO_TCP, TCP_NODELAY, 1 },
+		{ SOL_SOCKET, SO_KEEPALIVE, 1 },
+		{ IPPROTO_TCP, TCP_KEEPIDLE, 30 },
+		{ IPPROTO_TCP, TCP_KEEPINTVL, 5 },
+		{ IPPROTO_TCP, TCP_KEEPCNT, 3 },
+	};
+
+	for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++)
+		setsockopt(line->fd, options[i][0], options[i][1],
+			   &options[i][2], sizeof(int));
+	memcpy(line->mine.magic, FRAME_MAGIC, sizeof(line->mine.magic));
+	line->mine.version = FRAME_VERSION;
+	line->mine.flags = flags;
+	randombytes_buf(line->mine.nonce, sizeof(line->mine.nonce));
+	append(line, &line->wire, &line->mine, sizeof(line->mine));
+	return line_write(line) < 0 ? line->err : 0;
+}
+
+/* Returns the number of bytes, which may be 0, or an error. */
+static ssize_t receive(struct line *line, void *to, size_t most)
+{
+	ssize_t got = recv(line->fd, to, most, MSG_DONTWAIT);
+
+	if (got > 0) {
+		line->received += (size_t)got;
+		return got;
+	}
+	if (got < 0 && (errno == EAGAIN || errno == EINTR))
+		return 0;
+	return fail(line, got == 0 ? -EPIPE : -errno);
+}
+
+int line_read_preamble(struct line *line)
+{
+	ssize_t got = receive(line, (char *)&line->theirs + line->received,
+			      sizeof(line->theirs) - line->received);
+
+	return got < 0 ? (int)got : line->received < sizeof(line->theirs);
+}
+
+static ssize_t push(gnutls_transport_ptr_t pointer, const void *bytes,
+		    size_t length)
+{
+	struct line *line = pointer;
+
+	if (append(line, &line->wire, bytes, length))
+		return (ssize_t)length;
+	line->tls->transport_set_errno(line->session, ENOMEM);
+	return -1;
+}
+
+static ssize_t pull(gnutls_transport_ptr_t pointer, void *bytes, size_t length)
+{
+	struct line *line = pointer;
+
+	if (line->raw_length == 0) {
+		line->tls->transport_set_errno(line->session, EAGAIN);
+		return -1;
+	}
+	if (length > line->raw_length)
+		length = line->raw_length;
+	memcpy(bytes, line->raw, length);
+	line->raw += length;
+	line->raw_length -= length;
+	return (ssize_t)length;
+}
+
+static int pull_wait(gnutls_transport_ptr_t pointer, unsigned timeout_ms)
+{
+	const struct line *line = pointer;
+
+	(void)timeout_ms;
+	return line->raw_length > 0;
+}
+
+static void shake(struct line *line)
+{
+	size_t left;
+	int code;
+
+	do {
+		left = line->raw_length;
+		code = line->tls->handshake(line->session);
+	} while (code != 0 && !line->tls->error_is_fatal(code) &&
+		 line->raw_length > 0 && line->raw_length < left);
+	if (code == 0 &&
+	    line->tls->protocol_get_version(line->session) != GNUTLS_TLS1_3)
+		code = GNUTLS_E_UNSUPPORTED_VERSION_PACKET;
+	if (code == 0)
+		line->is_shaking = false;
+	else if (line->tls->error_is_fatal(code) || line->raw_length > 0)
+		fail_tls(line, code);
+}
+
+void line_secure(struct line *line, const struct tls *tls,
+		 gnutls_session_t session)
+{
+	line->tls = tls;
+	line->session = session;
+	line->is_shaking = true;
+	tls->handshake_set_timeout(session, 0);
+	tls->transport_set_ptr(session, line);
+	tls->transport_set_push_function(session, push);
+	tls->transport_set_pull_function(session, pull);
+	tls->transport_set_pull_timeout_function(session, pull_wait);
+	shake(line);
+}
+
+void line_prove(const struct line *line, bool is_front, bool for_front,
+		const struct frame_hello *hello, const char *secret,
+		uint8_t ret_proof[FRAME_PROOF_BYTES])
+{
+	struct {
+		char role[8];
+		struct frame_preamble client, front;
+		char exported[32];
+		char ring[sizeof(hello->ring)], key_id[sizeof(hello->key_id)];
+	} text = { .client = is_front ? line->theirs : line->mine,
+		   .front = is_front ? line->mine : line->theirs };
+	crypto_auth_hmacsha256_state state;
+
+	strcpy(text.role, for_front ? "front" : "client");
+	memcpy(text.ring, hello->ring, sizeof(text.ring));
+	memcpy(text.key_id, hello->key_id, sizeof(text.key_id));
+	/* A proof without its binding must fail. */
+	if (line->session &&
+	    line->tls->prf_rfc5705(line->session, strlen(EXPORTER), EXPORTER, 0,
+				   NULL, sizeof(text.exported),
+				   text.exported) != 0)
+		randombytes_buf(text.exported, sizeof(text.exported));
+	crypto_auth_hmacsha256_init(&state, (const uint8_t *)secret,
+				    strlen(secret));
+	crypto_auth_hmacsha256_update(&state, (const uint8_t *)&text,
+				      sizeof(text));
+	crypto_auth_hmacsha256_final(&state, ret_proof);
+}
+
+static void unseal(struct line *line)
+{
+	while (line->err == 0 &&
+	       (line->raw_length > 0 ||
+		line->tls->record_check_pending(line->session) > 0)) {
+		uint8_t *to = reserve(line, &line->in, RECORD_BYTES);
+		size_t left = line->raw_length;
+		ssize_t got = to ? line->tls->record_recv(line->session, to,
+							  RECORD_BYTES)
+				 : GNUTLS_E_MEMORY_ERROR;
+
+		if (got > 0)
+			line->in.end += (size_t)got;
+		else if (got == 0)
+			fail(line, -EPIPE);
+		else if (got != GNUTLS_E_AGAIN || line->raw_length == left)
+			fail_tls(line, (int)got);
+	}
+}
+
+int line_read(struct line *line)
+{
+	uint8_t raw[READ_BYTES];
+	ssize_t got = receive(line, raw, sizeof(raw));
+
+	if (got <= 0)
+		return (int)got;
+	if (!line->session)
+		return append(line, &line->in, raw, (size_t)got) ? 0 : -ENOMEM;
+	line->raw = raw;
+	line->raw_length = (size_t)got;
+	if (line->is_shaking)
+		shake(line);
+	if (!line->is_shaking)
+		unseal(line);
+	line->raw = NULL;
+	line->raw_length = 0;
+	return line->err;
+}
+
+int line_next(struct line *line, uint32_t most, struct frame *ret_frame)
+{
+	struct line_bytes *in = &line->in;
+	int result;
+
+	if (line_used(in) == 0) {
+		bytes_free(in);
+		return 1;
+	}
+	result = frame_next(in->at + in->begin, line_used(in), most, ret_frame);
+	if (result == 0)
+		in->begin += sizeof(struct frame_head) + ret_frame->length;
+	return result;
+}
+
+void *line_frame(struct line *line, enum frame_type type, size_t length)
+{
+	struct frame_head *head =
+		(void *)reserve(line, &line->out, sizeof(*head) + length);
+
+	if (!head)
+		return NULL;
+	*head = (struct frame_head){ (uint32_t)length, type };
+	line->out.end += sizeof(*head) + length;
+	return head + 1;
+}
+
+void line_note(struct line *line, enum frame_type type, int status,
+	       uint32_t value, const char *text)
+{
+	char cut[FRAME_NOTE_MAX];
+	struct frame_note *note;
+
+	snprintf(cut, sizeof(cut), "%s", text ? text : "");
+	note = line_frame(line, type, sizeof(*note) + frame_text_length(cut));
+	if (!note)
+		return;
+	*note = (struct frame_note){ status, value };
+	frame_text_write(note + 1, cut);
+}
+
+static void seal(struct line *line)
+{
+	struct line_bytes *out = &line->out;
+
+	for (unsigned tries = 0; line->err == 0 && line_used(out) > 0 &&
+				 line_used(&line->wire) < SEAL_BYTES;) {
+		ssize_t done = line->tls->record_send(
+			line->session, out->at + out->begin, line_used(out));
+
+		if (done > 0)
+			out->begin += (size_t)done;
+		/* GnuTLS asks for another call after it has changed its keys. */
+		else if (done != GNUTLS_E_AGAIN || ++tries == 16)
+			fail_tls(line, (int)done);
+	}
+}
+
+int line_write(struct line *line)
+{
+	while (line->err == 0) {
+		struct line_bytes *next = &line->wire;
+		ssize_t sent;
+
+		if (line->session && !line->is_shaking)
+			seal(line);
+		if (!line->session && line_used(next) == 0)
+			next = &line->out;
+		if (line_used(next) == 0)
+			break;
+		sent = send(line->fd, next->at + next->begin, line_used(next),
+			    MSG_DONTWAIT | MSG_NOSIGNAL);
+		if (sent < 0 && (errno == EAGAIN || errno == EINTR))
+			return 1;
+		if (sent < 0)
+			return fail(line, -errno);
+		next->begin += (size_t)sent;
+	}
+	if (line_used(&line->out) == 0)
+		bytes_free(&line->out);
+	bytes_free(&line->wire);
+	return line->err;
+}

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLIENT_LINE_H
+#define PETAL_FABRIC_CLIENT_LINE_H
+
+#include "fabric/client/frame.h"
+#include "fabric/client/tls.h"
+
+/**
+ * DOC: line - one connection of the native protocol, at either end
+ *
+ *    socket --> [TLS] --> in --> line_next()
+ *    line_frame() --> out --> [TLS --> wire] --> socket
+ *
+ * GnuTLS works only on memory, so one system call moves many frames. An empty buffer is freed, so
+ * a connection that waits costs little. No function blocks.
+ */
+
+struct line_bytes {
+	uint8_t *at;
+	size_t begin, end, room;
+};
+
+/* A line begins as zeros, with its socket. It must not move. */
+struct line {
+	int fd;
+	int err; /* the first error, after which the line is useless */
+	const char *tls_error; /* explains -EPROTO */
+	const struct tls *tls;
+	gnutls_session_t session; /* NULL: in clear */
+	bool is_shaking;          /* the handshake of TLS has not ended */
+	struct line_bytes in, out, wire;
+	const uint8_t *raw; /* bytes for GnuTLS, during line_read() */
+	size_t raw_length;
+	uint64_t received; /* bytes from the socket */
+	struct frame_preamble mine, theirs;
+};
+
+/* Closes the socket, and frees the buffers. The caller ends the session. */
+void line_fini(struct line *line);
+
+/* Sends this end's preamble, and lets the kernel notice a peer that has vanished. */
+int line_greet(struct line *line, uint32_t flags);
+/* Reads the other end's preamble. Return: 0; 1: it is not complete; -EPIPE; or another error. */
+int line_read_preamble(struct line *line);
+/* Begins TLS. line_read() goes on with its handshake. */
+void line_secure(struct line *line, const struct tls *tls,
+		 gnutls_session_t session);
+
+/*
+ * Makes a proof that this end has the key's secret: HMAC-SHA-256 of the prover's role, both
+ * preambles, the exporter of the TLS session, and the hello's ring and id. So a proof is useless on
+ * each other connection.
+ */
+void line_prove(const struct line *line, bool is_front, bool for_front,
+		const struct frame_hello *hello, const char *secret,
+		uint8_t ret_proof[FRAME_PROOF_BYTES]);
+
+/* Reads once. Return: 0, also if nothing has come; -EPIPE at the end; -EPROTO; or another error. */
+int line_read(struct line *line);
+/* As frame_next(). The frame is valid until the next line_next() or line_read(). */
+int line_next(struct line *line, uint32_t most, struct frame *ret_frame);
+
+/* Appends a frame, whose body the caller must fill. Returns NULL, and sets err, without memory. */
+void *line_frame(struct line *line, enum frame_type type, size_t length);
+/* Appends a frame with a note. A long text is cut. */
+void line_note(struct line *line, enum frame_type type, int status,
+	       uint32_t value, const char *text);
+/* Sends as much as the socket takes. Return: 0; 1: bytes are left; or an error. */
+int line_write(struct line *line);
+
+static inline size_t line_used(const struct line_bytes *bytes)
+{
+	return bytes->end - bytes->begin;
+}
+
+static inline size_t line_backlog(const struct line *line)
+{
+	return line_used(&line->out) + line_used(&line->wire);
+}
+
+#endif

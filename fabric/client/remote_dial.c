@@ -1,0 +1,554 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/client/remote_dial.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <gnutls/x509.h>
+#include <netdb.h>
+#include <pthread.h>
+#include <signal.h>
+#include <sodium.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <unistd.h>
+
+#include "shm/error.h"
+#include "shm/kernel/descriptor.h"
+
+#define PRIORITY                                                    \
+	"NORMAL:-VERS-ALL:+VERS-TLS1.3:-CIPHER-ALL:+AES-128-GCM:"   \
+	"+AES-256-GCM:+CHACHA20-POLY1305:-GROUP-ALL:+GROUP-X25519:" \
+	"+GROUP-SECP256R1"
+
+union address {
+	struct sockaddr any;
+	struct sockaddr_in four;
+	struct sockaddr_in6 six;
+};
+
+/* The answer of the resolver. */
+struct found {
+	int code;     /* of getaddrinfo() */
+	bool is_last; /* of the addresses of its name */
+	union address address;
+};
+
+struct lookup {
+	struct dial_host host;
+	int fd; /* takes a struct found */
+};
+
+bool dial_host_read(const char *text, size_t length, struct dial_host *ret_host)
+{
+	const char *end = text + length, *name = text, *name_end, *rest;
+	unsigned long port = DIAL_PORT;
+
+	if (length > 0 && text[0] == '[') {
+		name_end = memchr(++name, ']', length - 1);
+		if (!name_end)
+			return false;
+		rest = name_end + 1;
+	} else {
+		name_end = memchr(text, ':', length);
+		rest = name_end = name_end ? name_end : end;
+	}
+	if (rest < end) {
+		if (*rest++ != ':')
+			return false;
+		for (port = 0; rest < end && port <= UINT16_MAX; rest++) {
+			if (*rest < '0' || *rest > '9')
+				return false;
+			port = 10 * port + (unsigned long)(*rest - '0');
+		}
+	}
+	if (name == name_end || port == 0 || port > UINT16_MAX ||
+	    (size_t)(name_end - name) >= sizeof(ret_host->name))
+		return false;
+	*ret_host = (struct dial_host){ .port = (uint16_t)port };
+	memcpy(ret_host->name, name, (size_t)(name_end - name));
+	return true;
+}
+
+__attribute__((format(printf, 2, 3))) static int
+refuse(const struct dial_book *book, const char *format, ...)
+{
+	char why[FRAME_NOTE_MAX];
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(why, sizeof(why), format, arguments);
+	va_end(arguments);
+	client_wait_for(book->client, 0, why);
+	return -EINVAL;
+}
+
+static int read_hosts(struct dial_book *book, const char *list)
+{
+	unsigned count = 1;
+
+	for (const char *at = list; *at; at++)
+		count += *at == ',';
+	book->hosts = calloc(count, sizeof(*book->hosts));
+	if (!book->hosts)
+		return -ENOMEM;
+	for (; book->host_count < count; book->host_count++) {
+		size_t length = strcspn(list, ",");
+
+		if (!dial_host_read(list, length,
+				    &book->hosts[book->host_count]))
+			return refuse(book,
+				      "'%.*s' is no address of a front: "
+				      "expected HOST, HOST:PORT or [IPV6]:PORT",
+				      (int)length, list);
+		list += length + 1;
+	}
+	return 0;
+}
+
+/* A host without certificates of its own is no error here, because each check will fail. */
+static int load_trust(struct dial_book *book)
+{
+	const char *file = client_settings(book->client)->ca_file;
+	const struct tls *tls = tls_load();
+
+	if (!tls)
+		return refuse(book, "TLS needs " TLS_LIBRARY
+				    ", which cannot be loaded");
+	if (book->trust)
+		return 0;
+	if (tls->certificate_allocate_credentials(&book->trust) != 0) {
+		book->trust = NULL;
+		return -ENOMEM;
+	}
+	if (book->is_pass)
+		return 0;
+	if (!file)
+		tls->certificate_set_x509_system_trust(book->trust);
+	else if (tls->certificate_set_x509_trust_file(book->trust, file,
+						      GNUTLS_X509_FMT_PEM) <= 0)
+		return refuse(
+			book,
+			"cannot read a certificate from '%s': expected a file in the format PEM",
+			file);
+	return 0;
+}
+
+int dial_book_init(struct dial_book *book, struct petal_client *client,
+		   const struct client_way *way)
+{
+	const struct client_settings *settings = client_settings(client);
+	const char *id = way ? way->key_id : settings->key_id;
+	const char *secret = way ? way->key_secret : settings->key_secret;
+	int err;
+
+	*book = (struct dial_book){ .client = client, .is_pass = way != NULL };
+	err = read_hosts(book, way ? way->address : settings->hosts);
+	if (err < 0)
+		return err;
+	if (!id || !secret || !id[0] || !secret[0]) {
+		refuse(book,
+		       "a front needs a client key: set PETAL_KEY_ID and PETAL_KEY_SECRET");
+		return -EACCES;
+	}
+	if (strlen(id) >= sizeof(book->hello.key_id))
+		return refuse(
+			book,
+			"the id of the client key has %zu characters: expected 20",
+			strlen(id));
+	strcpy(book->hello.key_id, id);
+	strcpy(book->hello.ring, settings->ring);
+	book->secret = strdup(secret);
+	if (!book->secret)
+		return -ENOMEM;
+	return !way && settings->ca_file ? load_trust(book) : 0;
+}
+
+void dial_book_fini(struct dial_book *book)
+{
+	if (book->trust)
+		tls_load()->certificate_free_credentials(book->trust);
+	if (book->secret)
+		sodium_memzero(book->secret, strlen(book->secret));
+	free(book->secret);
+	free(book->hosts);
+}
+
+int dial_fail(struct dial *dial, int err, const char *format, ...)
+{
+	const char *name = dial->host.name;
+	int length = snprintf(dial->why, sizeof(dial->why),
+			      strchr(name, ':') ? "the front at [%s]:%u "
+						: "the front at %s:%u ",
+			      name, dial->host.port);
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(dial->why + length, sizeof(dial->why) - (size_t)length,
+		  format, arguments);
+	va_end(arguments);
+	return err;
+}
+
+int dial_lose(struct dial *dial, int err)
+{
+	if (err == -EPIPE || err == -ECONNRESET)
+		return dial_fail(dial, err, "has closed the connection");
+	if (err == -EBADMSG || err == -EMSGSIZE)
+		return dial_fail(dial, err, "has sent a malformed frame");
+	if (dial->line.tls_error)
+		return dial_fail(dial, err, "has failed in TLS: %s",
+				 dial->line.tls_error);
+	/* A firewall's -EACCES is no refusal by the front. */
+	return dial_fail(dial, -ENOLINK, "cannot be reached: %s",
+			 petal_strerror(err));
+}
+
+int dial_bye(struct dial *dial, const struct frame *frame)
+{
+	const char *text = NULL;
+	const struct frame_note *note = frame_note_read(frame, &text);
+
+	if (!note)
+		return dial_lose(dial, -EBADMSG);
+	dial->is_key_refused = note->status == -EACCES;
+	return dial_fail(dial, dial->is_key_refused ? -EACCES : -ECONNABORTED,
+			 "says: %s", text);
+}
+
+static int watch(struct dial *dial, uint32_t events)
+{
+	int err = client_watch(dial->book->client, &dial->watch, dial->line.fd,
+			       events);
+
+	return err < 0 ? dial_lose(dial, err) : 0;
+}
+
+int dial_write(struct dial *dial)
+{
+	int left = line_write(&dial->line);
+
+	return left < 0 ? dial_lose(dial, left)
+			: watch(dial, left ? EPOLLIN | EPOLLOUT : EPOLLIN);
+}
+
+/* Each try takes the next address of a name. */
+static struct found find(const struct dial_host *host, int flags)
+{
+	const struct addrinfo hints = { .ai_flags = flags | AI_NUMERICSERV,
+					.ai_socktype = SOCK_STREAM };
+	struct addrinfo *list, *one;
+	struct found found;
+	unsigned count = 1;
+	char port[8];
+
+	memset(&found, 0, sizeof(found));
+	snprintf(port, sizeof(port), "%u", host->port);
+	found.code = getaddrinfo(host->name, port, &hints, &list);
+	if (found.code != 0)
+		return found;
+	for (one = list; one->ai_next; one = one->ai_next)
+		count++;
+	one = list;
+	for (unsigned i = host->tries % count; i > 0 && one->ai_next; i--)
+		one = one->ai_next;
+	found.is_last = one->ai_next == NULL;
+	if (one->ai_addrlen <= sizeof(found.address))
+		memcpy(&found.address, one->ai_addr, one->ai_addrlen);
+	freeaddrinfo(list);
+	return found;
+}
+
+/* The thread shares no memory with the client, which may be closed meanwhile. */
+static void *look_up(void *arg)
+{
+	struct lookup *lookup = arg;
+	struct found found = find(&lookup->host, 0);
+
+	send(lookup->fd, &found, sizeof(found), MSG_NOSIGNAL);
+	close(lookup->fd);
+	free(lookup);
+	return NULL;
+}
+
+static int begin_lookup(struct dial *dial)
+{
+	struct lookup *lookup = malloc(sizeof(*lookup));
+	sigset_t all, before;
+	pthread_t thread;
+	int fds[2], err;
+
+	if (!lookup ||
+	    socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) < 0) {
+		err = -errno;
+		free(lookup);
+		return dial_lose(dial, err);
+	}
+	dial->line.fd = fds[0];
+	dial->stage = DIAL_NAME;
+	*lookup = (struct lookup){ dial->host, fds[1] };
+	sigfillset(&all);
+	pthread_sigmask(SIG_BLOCK, &all, &before);
+	err = -pthread_create(&thread, NULL, look_up, lookup);
+	pthread_sigmask(SIG_SETMASK, &before, NULL);
+	if (err != 0) {
+		close(fds[1]);
+		free(lookup);
+		return dial_lose(dial, err);
+	}
+	pthread_detach(thread);
+	return watch(dial, EPOLLIN);
+}
+
+static int begin_connect(struct dial *dial, const union address *to)
+{
+	bool is_four = to->any.sa_family == AF_INET;
+	int fd = petal_descriptor_raise(
+		socket(to->any.sa_family,
+		       SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+
+	if (fd < 0)
+		return dial_lose(dial, fd);
+	dial->line.fd = fd;
+	dial->stage = DIAL_CONNECT;
+	dial->is_loopback = is_four ? ntohl(to->four.sin_addr.s_addr) >> 24 ==
+					      127
+				    : IN6_IS_ADDR_LOOPBACK(&to->six.sin6_addr);
+	if (connect(fd, &to->any,
+		    is_four ? sizeof(to->four) : sizeof(to->six)) < 0 &&
+	    errno != EINPROGRESS)
+		return dial_lose(dial, -errno);
+	return watch(dial, EPOLLOUT);
+}
+
+int dial_begin(struct dial *dial, struct dial_host *host)
+{
+	struct found found = find(host, AI_NUMERICHOST);
+
+	dial->host = *host;
+	dial->line = (struct line){ .fd = -1 };
+	dial->is_key_refused = dial->has_next_address = false;
+	host->tries++;
+	return found.code == 0 ? begin_connect(dial, &found.address)
+			       : begin_lookup(dial);
+}
+
+void dial_end(struct dial *dial)
+{
+	if (dial->stage == DIAL_NONE)
+		return;
+	client_unwatch(dial->book->client, &dial->watch);
+	if (dial->line.session)
+		dial->line.tls->deinit(dial->line.session);
+	line_fini(&dial->line);
+	dial->stage = DIAL_NONE;
+}
+
+static int step_name(struct dial *dial)
+{
+	struct found found;
+
+	if (recv(dial->line.fd, &found, sizeof(found), MSG_DONTWAIT) !=
+	    (ssize_t)sizeof(found))
+		return 0;
+	dial_end(dial);
+	if (found.code != 0)
+		return dial_fail(dial, -ENXIO, "has no address: %s",
+				 gai_strerror(found.code));
+	dial->has_next_address = !found.is_last;
+	return begin_connect(dial, &found.address);
+}
+
+static int step_connect(struct dial *dial)
+{
+	const struct dial_book *book = dial->book;
+	bool wants_tls = !dial->is_loopback || (!book->is_pass && book->trust);
+	union address peer;
+	socklen_t length = sizeof(peer), size = sizeof(int);
+	int err = 0;
+
+	if (getpeername(dial->line.fd, &peer.any, &length) < 0) {
+		getsockopt(dial->line.fd, SOL_SOCKET, SO_ERROR, &err, &size);
+		return err == 0 ? 0 : dial_lose(dial, -err);
+	}
+	dial->stage = DIAL_PREAMBLE;
+	line_greet(&dial->line, wants_tls ? FRAME_TLS : 0);
+	return dial_write(dial);
+}
+
+static int say_hello(struct dial *dial)
+{
+	const struct dial_book *book = dial->book;
+	struct frame_hello *hello =
+		line_frame(&dial->line, FRAME_HELLO, sizeof(*hello));
+
+	if (hello) {
+		*hello = book->hello;
+		line_prove(&dial->line, false, false, hello, book->secret,
+			   hello->proof);
+	}
+	if (book->hello.ring[0])
+		line_frame(&dial->line, FRAME_REACH, 0);
+	dial->stage = DIAL_PROOF;
+	return dial_write(dial);
+}
+
+static int begin_tls(struct dial *dial)
+{
+	const char *name = dial->host.name;
+	const struct tls *tls = tls_load();
+	gnutls_session_t session;
+	struct in_addr numbers;
+	int code;
+
+	if (!tls)
+		return dial_fail(dial, -EPROTONOSUPPORT,
+				 "needs TLS, but " TLS_LIBRARY
+				 " cannot be loaded");
+	if (load_trust(dial->book) < 0 ||
+	    tls->init(&session,
+		      GNUTLS_CLIENT | GNUTLS_NONBLOCK | GNUTLS_NO_TICKETS) != 0)
+		return dial_lose(dial, -ENOMEM);
+	code = tls->priority_set_direct(session, PRIORITY, NULL);
+	if (code == 0)
+		code = tls->credentials_set(session, GNUTLS_CRD_CERTIFICATE,
+					    dial->book->trust);
+	if (code != 0) {
+		tls->deinit(session);
+		return dial_fail(dial, -EPROTONOSUPPORT,
+				 "needs TLS 1.3, which this host refuses: %s",
+				 tls->strerror(code));
+	}
+	if (!strchr(name, ':') && inet_pton(AF_INET, name, &numbers) != 1)
+		tls->server_name_set(session, GNUTLS_NAME_DNS, name,
+				     strlen(name));
+	line_secure(&dial->line, tls, session);
+	dial->stage = DIAL_TLS;
+	return dial_write(dial);
+}
+
+static int step_preamble(struct dial *dial)
+{
+	const struct frame_preamble *theirs = &dial->line.theirs;
+	int result = line_read_preamble(&dial->line);
+
+	if (dial->line.received >= sizeof(theirs->magic) &&
+	    memcmp(theirs->magic, FRAME_MAGIC, sizeof(theirs->magic)) != 0)
+		return dial_fail(
+			dial, -EPROTONOSUPPORT,
+			"speaks another protocol: expected the address 'clients' of a node");
+	if (result != 0)
+		return result < 0 ? dial_lose(dial, result) : 0;
+	if (theirs->version != FRAME_VERSION)
+		return dial_fail(
+			dial, -EPROTONOSUPPORT,
+			"speaks version %u of the protocol: expected %u",
+			theirs->version, FRAME_VERSION);
+	/* The front's flags cannot take TLS away. */
+	if (!((dial->line.mine.flags | theirs->flags) & FRAME_TLS))
+		return say_hello(dial);
+	if (!dial->book->is_pass && !dial->is_loopback &&
+	    !(theirs->flags & FRAME_CERTIFIED))
+		return dial_fail(
+			dial, -EACCES,
+			"has no certificate, so it serves only clients on its own "
+			"host: set tls_certificate and tls_key in its petald.conf");
+	return begin_tls(dial);
+}
+
+static unsigned faults_for(struct dial *dial, char *name)
+{
+	char purpose[] = GNUTLS_KP_TLS_WWW_SERVER;
+	gnutls_typed_vdata_st wanted[] = {
+		{ GNUTLS_DT_DNS_HOSTNAME, (unsigned char *)name, 0 },
+		{ GNUTLS_DT_KEY_PURPOSE_OID, (unsigned char *)purpose, 0 },
+	};
+	unsigned faults = 0;
+
+	return dial->line.tls->certificate_verify_peers(dial->line.session,
+							wanted, 2, &faults) == 0
+		       ? faults
+		       : GNUTLS_CERT_INVALID;
+}
+
+/* A client gets the primary's address in numbers. So each host of its list is a valid name. */
+static int check_certificate(struct dial *dial)
+{
+	const struct dial_book *book = dial->book;
+	unsigned faults = faults_for(dial, dial->host.name);
+
+	for (unsigned i = 0; faults != 0 && i < book->host_count; i++) {
+		if (faults_for(dial, book->hosts[i].name) == 0)
+			faults = 0;
+	}
+	if (faults == 0)
+		return 0;
+	if (faults & (GNUTLS_CERT_EXPIRED | GNUTLS_CERT_NOT_ACTIVATED))
+		return dial_fail(
+			dial, -EACCES,
+			"has a certificate that has expired, or is not valid yet");
+	if (faults == (GNUTLS_CERT_INVALID | GNUTLS_CERT_UNEXPECTED_OWNER))
+		return dial_fail(dial, -EACCES,
+				 "has a certificate for another name");
+	return dial_fail(dial, -EACCES,
+			 "has a certificate that this client does not trust: "
+			 "set PETAL_CA_FILE to the certificate of its issuer");
+}
+
+static int step_tls(struct dial *dial)
+{
+	const struct dial_book *book = dial->book;
+	int err = line_read(&dial->line);
+
+	if (err < 0)
+		return dial_lose(dial, err);
+	if (dial->line.is_shaking)
+		return dial_write(dial);
+	if (!book->is_pass && (dial->line.mine.flags & FRAME_TLS))
+		err = check_certificate(dial);
+	return err < 0 ? err : say_hello(dial);
+}
+
+static int step_proof(struct dial *dial)
+{
+	uint8_t proof[FRAME_PROOF_BYTES];
+	struct frame frame;
+	int err = line_read(&dial->line);
+	int result = line_next(&dial->line, FRAME_HELLO_MAX, &frame);
+
+	if (result == 1)
+		return err < 0 ? dial_lose(dial, err) : dial_write(dial);
+	if (result == 0 && frame.type == FRAME_BYE)
+		return dial_bye(dial, &frame);
+	if (result < 0 || frame.type != FRAME_WELCOME ||
+	    frame.length != sizeof(proof))
+		return dial_lose(dial, -EBADMSG);
+	line_prove(&dial->line, false, true, &dial->book->hello,
+		   dial->book->secret, proof);
+	if (sodium_memcmp(proof, frame.body, sizeof(proof)) != 0)
+		return dial_fail(dial, -EACCES,
+				 "has not proved that it knows the client key");
+	dial->stage = DIAL_UP;
+	dial->has_next_address = false;
+	return 0;
+}
+
+int dial_step(struct dial *dial)
+{
+	switch (dial->stage) {
+	case DIAL_NAME:
+		return step_name(dial);
+	case DIAL_CONNECT:
+		return step_connect(dial);
+	case DIAL_PREAMBLE:
+		return step_preamble(dial);
+	case DIAL_TLS:
+		return step_tls(dial);
+	case DIAL_PROOF:
+		return step_proof(dial);
+	default:
+		return 0;
+	}
+}

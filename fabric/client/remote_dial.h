@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLIENT_REMOTE_DIAL_H
+#define PETAL_FABRIC_CLIENT_REMOTE_DIAL_H
+
+#include "fabric/client/line.h"
+
+/* A client's way from the name of a host to a line on which both ends have proved the key. */
+
+#define DIAL_PORT 7301u
+
+struct dial_host {
+	char name[256]; /* or numbers, without brackets */
+	uint16_t port;
+	unsigned tries; /* chooses among the addresses of a name */
+};
+
+/* The part that all connections of a client share. */
+struct dial_book {
+	struct petal_client *client;
+	struct dial_host *hosts;
+	unsigned host_count;
+	struct frame_hello hello;
+	char *secret;
+	bool is_pass; /* the key comes from a petald, so no certificate is checked */
+	gnutls_certificate_credentials_t trust; /* NULL: not needed so far */
+};
+
+enum dial_stage {
+	DIAL_NONE,
+	DIAL_NAME,
+	DIAL_CONNECT,
+	DIAL_PREAMBLE,
+	DIAL_TLS,
+	DIAL_PROOF,
+	DIAL_UP,
+};
+
+struct dial {
+	struct dial_book *book;
+	struct client_watch watch; /* the owner sets its function */
+	struct line line;
+	enum dial_stage stage;
+	struct dial_host host;
+	bool is_loopback;
+	bool has_next_address; /* the host's name has another one to try */
+	/* The front has refused the key, so the other fronts would do so, too. */
+	bool is_key_refused;
+	char why[FRAME_NOTE_MAX + 320];
+};
+
+/* Reads "HOST[:PORT]" or "[HOST][:PORT]". Returns false if the text has another form. */
+bool dial_host_read(const char *text, size_t length,
+		    struct dial_host *ret_host);
+
+/* Returns 0, -ENOMEM, or -EINVAL after client_wait_for(). Call dial_book_fini() in each case. */
+int dial_book_init(struct dial_book *book, struct petal_client *client,
+		   const struct client_way *way);
+void dial_book_fini(struct dial_book *book);
+
+/*
+ * dial_step() goes on when the watch is ready. After an error, "why" has a sentence, and the owner
+ * calls dial_end(). -EACCES and -EPROTONOSUPPORT would come again at the next try.
+ */
+int dial_begin(struct dial *dial, struct dial_host *host);
+int dial_step(struct dial *dial);
+void dial_end(struct dial *dial);
+
+/* Sends what the line has, and watches the socket. Returns as dial_step(). */
+int dial_write(struct dial *dial);
+
+/* These two set "why", and return @err. The second one explains an error of the line. */
+__attribute__((format(printf, 3, 4))) int dial_fail(struct dial *dial, int err,
+						    const char *format, ...);
+int dial_lose(struct dial *dial, int err);
+/* Returns the error of a frame BYE. */
+int dial_bye(struct dial *dial, const struct frame *frame);
+
+#endif

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLIENT_TLS_H
+#define PETAL_FABRIC_CLIENT_TLS_H
+
+#include <gnutls/gnutls.h>
+
+/*
+ * GnuTLS, loaded at the first connection that needs it. Its libraries would otherwise delay the
+ * start of each program that has a client.
+ */
+
+/* clang-format off */
+#define TLS_FUNCTIONS(X) \
+	X(certificate_allocate_credentials) X(certificate_free_credentials) \
+	X(certificate_set_x509_system_trust) X(certificate_set_x509_trust_file) \
+	X(certificate_verify_peers) X(credentials_set) X(deinit) X(error_is_fatal) X(handshake) \
+	X(handshake_set_timeout) X(init) X(prf_rfc5705) X(priority_set_direct) \
+	X(protocol_get_version) X(record_check_pending) X(record_recv) X(record_send) \
+	X(server_name_set) X(strerror) X(transport_set_errno) X(transport_set_ptr) \
+	X(transport_set_pull_function) X(transport_set_pull_timeout_function) \
+	X(transport_set_push_function)
+/* clang-format on */
+
+#define TLS_LIBRARY "libgnutls.so.30"
+
+/* Each field is the function with the prefix gnutls_. */
+struct tls {
+#define TLS_FIELD(name) __typeof__(gnutls_##name) *(name);
+	TLS_FUNCTIONS(TLS_FIELD)
+#undef TLS_FIELD
+};
+
+/* Returns NULL if the library cannot be loaded. Any thread may call this. */
+const struct tls *tls_load(void);
+
+#endif

@@ -1,0 +1,532 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The connections of the native protocol: the greeting, the frames, and the end. */
+#include <errno.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <unistd.h>
+
+#include "fabric/front/native_private.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+/* From the first byte until the key is proved. */
+#define GREETING_NS PETAL_S(5)
+#define GREETING_BYTES 16384u
+/* A frame that has begun must end, or grow by PACE_BYTES, in each PACE_NS. */
+#define PACE_NS PETAL_S(10)
+#define PACE_BYTES 16384u
+/* After a connection's end, its forwards go on for so long, because the client may come back. */
+#define LINGER_NS PETAL_S(30)
+#define REACH_NS PETAL_S(2)
+/* Strangers must not make the registry write all the time. */
+#define SYNC_REST_NS PETAL_MS(200)
+#define NO_COUNT FRONT_COUNTS
+#define NO_REGISTRY \
+	"this node does not know the client key, and cannot reach the registry"
+
+static void caller_close(struct native_caller *caller)
+{
+	struct native *native = caller->native;
+
+	if (caller->stage == NATIVE_CLOSED)
+		return;
+	if (caller->stage == NATIVE_UP)
+		LIST_REMOVE(&caller->follower, link);
+	caller->stage = NATIVE_CLOSED;
+	front_unwatch(native->front, &caller->watch);
+	front_cancel(&caller->flush);
+	if (caller->line.session)
+		front_trust_end(caller->line.session);
+	line_fini(&caller->line);
+	front_key_drop(caller->key);
+	caller->key = NULL;
+	TAILQ_REMOVE(&native->open, caller, link);
+	native->open_count--;
+	front_count(native->parts->counts, FRONT_NATIVE_OPEN, -1);
+	native_calls_cancel(caller, true);
+	native_calls_leave(caller);
+	front_timer(native->front, &caller->timer,
+		    front_now_ns(native->front) + LINGER_NS);
+	native_caller_drop(caller);
+}
+
+/* Ends the connection with a sentence, if the socket takes that at once. */
+static void refuse(struct native_caller *caller, enum front_count count,
+		   int status, const char *why)
+{
+	if (count != NO_COUNT)
+		front_count(caller->native->parts->counts, count, 1);
+	if (caller->stage != NATIVE_PREAMBLE) {
+		line_note(&caller->line, FRAME_BYE, status, 0, why);
+		line_write(&caller->line);
+	}
+	caller_close(caller);
+}
+
+static void refuse_frame(struct native_caller *caller, int err)
+{
+	if (err == -ENOMEM)
+		refuse(caller, FRONT_FULL, err, "the front has no memory");
+	else
+		refuse(caller, FRONT_MALFORMED, err,
+		       err == -EMSGSIZE  ? "a frame is too long"
+		       : err == -ENOBUFS ? "too many calls are under way"
+					 : "a frame is malformed");
+}
+
+/* The client is not too slow while the front does not read. */
+static void pace(struct native_caller *caller, bool has_frame)
+{
+	struct front *front = caller->native->front;
+
+	if (line_used(&caller->line.in) == 0 || caller->is_throttled) {
+		if (caller->paced != 0)
+			front_timer(front, &caller->timer, PETAL_CLOCK_NEVER);
+		caller->paced = 0;
+	} else if (caller->paced == 0 || has_frame ||
+		   caller->line.received >= caller->paced + PACE_BYTES) {
+		caller->paced = caller->line.received;
+		front_timer(front, &caller->timer,
+			    front_now_ns(front) + PACE_NS);
+	}
+}
+
+static void flush(struct front_task *task)
+{
+	struct native_caller *caller =
+		FRONT_OF(task, struct native_caller, flush);
+	int left = line_write(&caller->line);
+	bool was_throttled = caller->is_throttled;
+	uint32_t events = left == 1 ? EPOLLOUT : 0;
+
+	caller->is_throttled = line_backlog(&caller->line) > NATIVE_BACKLOG;
+	if (!caller->is_throttled && caller->stage != NATIVE_KEY)
+		events |= EPOLLIN;
+	if (left < 0 || front_watch(caller->native->front, &caller->watch,
+				    caller->line.fd, events) < 0) {
+		caller_close(caller);
+		return;
+	}
+	if (caller->is_throttled == was_throttled)
+		return;
+	pace(caller, false);
+	if (caller->is_throttled)
+		native_calls_cancel(caller, true);
+}
+
+/* The ring. */
+
+static void tell_ring(struct native_caller *caller)
+{
+	const struct client_ring *ring =
+		client_ring(front_ring_client(caller->ring));
+	const json_t *rights = caller->key->rights;
+	void *to;
+
+	/* The numbers of its queues have another meaning now. */
+	if (caller->ring_id != 0 && caller->ring_id != ring->id) {
+		refuse(caller, NO_COUNT, -EIDRM,
+		       "the ring was deleted, and another ring has its name");
+		return;
+	}
+	caller->ring_id = ring->id;
+	caller->may_put = caller->may_take = 0;
+	for (uint32_t i = 0; !caller->key->is_pass && i < ring->queue_count;
+	     i++) {
+		if (front_rights_allow(rights, FRONT_PUT, caller->hello.ring,
+				       ring->names[i]))
+			caller->may_put |= 1u << i;
+		if (front_rights_allow(rights, FRONT_TAKE, caller->hello.ring,
+				       ring->names[i]))
+			caller->may_take |= 1u << i;
+	}
+	to = line_frame(&caller->line, FRAME_RING, sizeof(struct frame_ring));
+	if (to)
+		frame_ring_write(to, ring, front_ring_primary(caller->ring));
+	front_soon(caller->native->front, &caller->flush);
+}
+
+static void ring_changed(struct front_follower *follower)
+{
+	struct native_caller *caller =
+		FRONT_OF(follower, struct native_caller, follower);
+
+	if (caller->ring_id != 0)
+		tell_ring(caller);
+}
+
+static void reached(struct petal_client_call *call)
+{
+	struct native_caller *caller =
+		FRONT_OF(call, struct native_caller, reach);
+
+	caller->is_reaching = false;
+	if (caller->stage == NATIVE_UP && call->result < 0) {
+		line_note(&caller->line, FRAME_NO_RING, call->result, 0,
+			  call->why);
+		front_soon(caller->native->front, &caller->flush);
+	} else if (caller->stage == NATIVE_UP) {
+		tell_ring(caller);
+	}
+	native_caller_drop(caller);
+}
+
+/* The front's knowledge may be that of a deleted ring, so each connection looks for itself. */
+static int reach(struct native_caller *caller)
+{
+	int err;
+
+	if (caller->is_reaching || caller->hello.ring[0] == '\0')
+		return -EBADMSG;
+	caller->reach = (struct petal_client_call){
+		.size = sizeof(caller->reach),
+		.verb = PETAL_CLIENT_LOOK,
+		.deadline_ns = caller->read_ns + REACH_NS,
+		.done = reached,
+	};
+	err = front_ring_start(caller->ring, &caller->reach);
+	if (err == 0) {
+		caller->is_reaching = true;
+		caller->holds++;
+	}
+	return err;
+}
+
+/* The greeting. */
+
+static void welcome(struct native_caller *caller, struct front_key *key)
+{
+	struct native *native = caller->native;
+	const struct frame_hello *hello = &caller->hello;
+	uint8_t proof[FRAME_PROOF_BYTES], *to;
+	char why[FRAME_NOTE_MAX];
+	int err;
+
+	line_prove(&caller->line, true, false, hello, key ? key->secret : "",
+		   proof);
+	if (!key || sodium_memcmp(proof, hello->proof, sizeof(proof)) != 0) {
+		refuse(caller, FRONT_BAD_KEYS, -EACCES,
+		       "the client key is unknown or revoked, or its secret is wrong");
+		return;
+	}
+	if (!key->is_pass && !caller->is_loopback &&
+	    !(caller->line.mine.flags & FRAME_CERTIFIED)) {
+		refuse(caller, FRONT_PLAIN, -EACCES,
+		       FRONT_TRUST_NO_CERTIFICATE);
+		return;
+	}
+	if (!key->is_pass && hello->ring[0] &&
+	    !front_rights_allow_ring(key->rights, hello->ring)) {
+		snprintf(why, sizeof(why),
+			 "the key '%s' has no right for the ring '%s'",
+			 key->name, hello->ring);
+		refuse(caller, FRONT_DENIED, -EACCES, why);
+		return;
+	}
+	err = front_ring(native->front, hello->ring, &caller->ring);
+	if (err < 0) {
+		snprintf(why, sizeof(why), "cannot open the ring: %s",
+			 petal_strerror(err));
+		refuse(caller, err == -EINVAL ? FRONT_MALFORMED : FRONT_FULL,
+		       err, why);
+		return;
+	}
+	caller->key = front_key_hold(key);
+	caller->stage = NATIVE_UP;
+	front_ring_follow(caller->ring, &caller->follower);
+	front_timer(native->front, &caller->timer, PETAL_CLOCK_NEVER);
+	to = line_frame(&caller->line, FRAME_WELCOME, sizeof(proof));
+	if (to)
+		line_prove(&caller->line, true, true, hello, key->secret, to);
+}
+
+static struct front_key *key_of(const struct native_caller *caller)
+{
+	return front_keys_find(caller->native->parts->keys,
+			       caller->hello.key_id,
+			       strlen(caller->hello.key_id));
+}
+
+static void want_sync(struct native *native)
+{
+	if (!native->is_syncing)
+		front_timer(native->front, &native->sync,
+			    native->synced_ns + SYNC_REST_NS);
+}
+
+static int on_hello(struct native_caller *caller, const struct frame *frame)
+{
+	const struct frame_hello *hello =
+		frame->type == FRAME_HELLO ? frame_hello_read(frame) : NULL;
+	struct front_key *key;
+
+	if (!hello)
+		return -EBADMSG;
+	caller->hello = *hello;
+	key = key_of(caller);
+	if (key || strlen(hello->key_id) != FRONT_KEY_ID_CHARS) {
+		welcome(caller, key);
+		return 0;
+	}
+	caller->stage = NATIVE_KEY;
+	caller->sync = caller->native->syncs + 1;
+	want_sync(caller->native);
+	return 0;
+}
+
+static int on_frame(struct native_caller *caller, const struct frame *frame)
+{
+	const struct frame_note *note;
+	const char *text;
+
+	if (caller->stage == NATIVE_HELLO)
+		return on_hello(caller, frame);
+	switch (frame->type) {
+	case FRAME_CALL:
+		return native_call_begin(caller, frame);
+	case FRAME_CANCEL:
+		note = frame_note_read(frame, &text);
+		if (note)
+			native_call_cancel(caller, note->value);
+		return note ? 0 : -EBADMSG;
+	case FRAME_REACH:
+		return reach(caller);
+	case FRAME_PING:
+		native_tell_state(caller);
+		return 0;
+	default:
+		return -EBADMSG;
+	}
+}
+
+/* The caller of this function holds the connection. */
+static void read_frames(struct native_caller *caller)
+{
+	bool has_frame = false;
+	struct frame frame;
+	int result = 0;
+
+	caller->read_ns = petal_clock_now_ns();
+	while (result == 0 &&
+	       (caller->stage == NATIVE_HELLO || caller->stage == NATIVE_UP)) {
+		result = line_next(&caller->line,
+				   caller->stage == NATIVE_UP ? FRAME_CALL_MAX
+							      : FRAME_HELLO_MAX,
+				   &frame);
+		has_frame = has_frame || result == 0;
+		if (result == 0)
+			result = on_frame(caller, &frame);
+	}
+	if (result < 0)
+		refuse_frame(caller, result);
+	if (caller->stage == NATIVE_CLOSED)
+		return;
+	if (caller->stage == NATIVE_UP) {
+		pace(caller, has_frame);
+		/* The client's ping is behind a long frame. */
+		if (!has_frame &&
+		    caller->read_ns > caller->told_ns + PETAL_S(1))
+			native_tell_state(caller);
+	}
+	if (caller->stage == NATIVE_KEY || caller->line.err != 0 ||
+	    line_backlog(&caller->line) > 0 ||
+	    !(caller->watch.events & EPOLLIN))
+		front_soon(caller->native->front, &caller->flush);
+}
+
+static void synced(void *arg, int status)
+{
+	struct native *native = arg;
+
+	native->is_syncing = false;
+	for (struct native_caller *next, *caller = TAILQ_FIRST(&native->open);
+	     caller; caller = next) {
+		next = TAILQ_NEXT(caller, link);
+		if (caller->stage != NATIVE_KEY)
+			continue;
+		if (caller->sync > native->syncs) {
+			want_sync(native);
+		} else if (status < 0 && !key_of(caller)) {
+			refuse(caller, NO_COUNT, -EAGAIN, NO_REGISTRY);
+		} else {
+			caller->holds++;
+			welcome(caller, key_of(caller));
+			read_frames(caller);
+			native_caller_drop(caller);
+		}
+	}
+	native_drop(native);
+}
+
+static void begin_sync(struct front_timer *timer)
+{
+	struct native *native = FRONT_OF(timer, struct native, sync);
+	int err;
+
+	native->syncs++;
+	native->synced_ns = front_now_ns(native->front);
+	native->is_syncing = true;
+	native->holds++;
+	err = front_store_sync(native->parts->store, synced, native);
+	if (err < 0)
+		synced(native, err);
+}
+
+static void read_preamble(struct native_caller *caller)
+{
+	struct front_trust *trust = caller->native->parts->trust;
+	struct line *line = &caller->line;
+	int result = line_read_preamble(line);
+	bool has_tls = (line->theirs.flags & FRAME_TLS) || !caller->is_loopback;
+	uint32_t flags = has_tls ? FRAME_TLS : 0;
+	const struct tls *tls = has_tls ? tls_load() : NULL;
+	gnutls_session_t session;
+
+	if (result == 1 && (line->received <= sizeof(line->theirs.magic) ||
+			    line->theirs.version == FRAME_VERSION))
+		return;
+	if (front_trust_has_certificate(trust))
+		flags |= FRAME_CERTIFIED;
+	if (result < 0 || line_greet(line, flags) < 0) {
+		caller_close(caller);
+	} else if (line->theirs.version != FRAME_VERSION) {
+		refuse(caller, FRONT_MALFORMED, -PETAL_EVERSION, NULL);
+	} else if (has_tls &&
+		   (!tls || front_trust_begin(trust, &session) < 0)) {
+		refuse(caller, FRONT_FULL, -ENOMEM, NULL);
+	} else {
+		if (has_tls)
+			line_secure(line, tls, session);
+		caller->stage = NATIVE_HELLO;
+	}
+}
+
+static void receive(struct native_caller *caller)
+{
+	int err = line_read(&caller->line);
+
+	if (err == -EPROTO)
+		front_count(caller->native->parts->counts, FRONT_TLS_FAILURES,
+			    1);
+	/* The last frames may have come together with the end. */
+	read_frames(caller);
+	if (err < 0)
+		caller_close(caller);
+	else if (caller->stage < NATIVE_UP &&
+		 caller->line.received > GREETING_BYTES)
+		refuse_frame(caller, -EMSGSIZE);
+}
+
+static void caller_ready(struct front_watch *watch, uint32_t events)
+{
+	struct native_caller *caller =
+		FRONT_OF(watch, struct native_caller, watch);
+
+	caller->holds++;
+	if (events & EPOLLOUT)
+		front_soon(caller->native->front, &caller->flush);
+	if (caller->stage == NATIVE_PREAMBLE)
+		read_preamble(caller);
+	else if (events & EPOLLIN)
+		receive(caller);
+	else if (events & (EPOLLERR | EPOLLHUP))
+		caller_close(caller);
+	native_caller_drop(caller);
+}
+
+static void caller_late(struct front_timer *timer)
+{
+	struct native_caller *caller =
+		FRONT_OF(timer, struct native_caller, timer);
+
+	if (caller->stage == NATIVE_CLOSED)
+		native_calls_cancel(caller, false);
+	else if (caller->stage == NATIVE_KEY)
+		refuse(caller, NO_COUNT, -EAGAIN, NO_REGISTRY);
+	else
+		refuse(caller, FRONT_SLOW, -ETIMEDOUT,
+		       "the client has sent a frame too slowly");
+}
+
+static void adopt(void *context, int fd, bool is_loopback)
+{
+	struct native *native = context;
+	struct native_caller *caller = calloc(1, sizeof(*caller));
+
+	if (!caller ||
+	    front_watch(native->front, &caller->watch, fd, EPOLLIN) < 0) {
+		front_count(native->parts->counts, FRONT_FULL, 1);
+		free(caller);
+		close(fd);
+		return;
+	}
+	caller->native = native;
+	caller->holds = 1;
+	caller->is_loopback = is_loopback;
+	caller->line.fd = fd;
+	caller->watch.ready = caller_ready;
+	caller->flush.run = flush;
+	caller->timer.fire = caller_late;
+	caller->follower.changed = ring_changed;
+	front_timer(native->front, &caller->timer,
+		    front_now_ns(native->front) + GREETING_NS);
+	TAILQ_INSERT_TAIL(&native->open, caller, link);
+	native->open_count++;
+	native->holds++;
+	front_count(native->parts->counts, FRONT_NATIVE_OPEN, 1);
+}
+
+static void revoked(void *arg, const struct front_key *key)
+{
+	struct native *native = arg;
+
+	for (struct native_caller *next, *caller = TAILQ_FIRST(&native->open);
+	     caller; caller = next) {
+		next = TAILQ_NEXT(caller, link);
+		if (caller->key != key)
+			continue;
+		native_calls_cancel(caller, false);
+		refuse(caller, NO_COUNT, -EACCES, "the client key was revoked");
+	}
+}
+
+int native_open(struct front *front, const struct front_parts *parts,
+		struct native **ret_native)
+{
+	struct native *native = calloc(1, sizeof(*native));
+	int err = native ? front_keys_watch(parts->keys, revoked, native)
+			 : -ENOMEM;
+	uint64_t seed;
+
+	if (err < 0) {
+		free(native);
+		return err;
+	}
+	native->front = front;
+	native->parts = parts;
+	native->holds = 1;
+	native->sync.fire = begin_sync;
+	TAILQ_INIT(&native->open);
+	randombytes_buf(&seed, sizeof(seed));
+	native_names_init(&native->names, seed);
+	front_serve(front, FRONT_NATIVE, adopt, native);
+	*ret_native = native;
+	return 0;
+}
+
+void native_close(struct native *native)
+{
+	if (!native)
+		return;
+	front_serve(native->front, FRONT_NATIVE, NULL, NULL);
+	front_timer(native->front, &native->sync, PETAL_CLOCK_NEVER);
+	for (struct native_caller *next, *caller = TAILQ_FIRST(&native->open);
+	     caller; caller = next) {
+		next = TAILQ_NEXT(caller, link);
+		caller_close(caller);
+	}
+	native_drop(native);
+}

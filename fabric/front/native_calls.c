@@ -1,0 +1,564 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The calls of native connections: rights, execution and answers.
+ *
+ * A forward whose name is running already becomes a twin of that call, and gets its result.
+ */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fabric/front/native_private.h"
+#include "shm/clock.h"
+
+/* An answer gets no more messages when the connection has so many unsent bytes. */
+#define BACKLOG_MAX (32u << 20)
+/* The primary may end a lease somewhat late. */
+#define LEASE_SLACK_NS PETAL_S(5)
+#define GIVE_BACK_NS PETAL_S(30)
+#define TELL_NS PETAL_S(1)
+
+/* The outputs and a copy of the frame follow. */
+struct native_call {
+	struct petal_client_call call;
+	struct native_caller *caller;
+	struct front_ring *ring;  /* its own reference for an ask */
+	struct native_name *name; /* of a running forward, and of its twins */
+	struct native_call *twin; /* the next one */
+	uint32_t tag, cost;
+	enum frame_kind kind;
+	bool is_answered;
+	struct petal_output outputs[];
+};
+
+/* A release that nobody waits for. */
+struct give_back {
+	struct petal_client_call call;
+	struct native_caller *caller;
+	struct petal_receipt receipts[PETAL_CLIENT_RECEIPTS_MAX];
+};
+
+void native_drop(struct native *native)
+{
+	if (--native->holds > 0)
+		return;
+	native_names_fini(&native->names);
+	free(native);
+}
+
+void native_caller_drop(struct native_caller *caller)
+{
+	if (--caller->holds > 0)
+		return;
+	front_timer(caller->native->front, &caller->timer, PETAL_CLOCK_NEVER);
+	if (caller->ring)
+		front_ring_drop(caller->ring);
+	native_drop(caller->native);
+	free(caller->calls);
+	free(caller);
+}
+
+static uint64_t now_of(const struct native_caller *caller)
+{
+	return front_now_ns(caller->native->front);
+}
+
+/* A full ring concerns only a connection with outputs under way. */
+static int waits_of(const struct native_caller *caller)
+{
+	int waits = petal_client_waits(front_ring_client(caller->ring));
+
+	if (caller->hello.ring[0] == '\0' ||
+	    (waits == -EAGAIN &&
+	     caller->costs[FRAME_PUTS] + caller->costs[FRAME_PASSES] == 0))
+		return 0;
+	return waits;
+}
+
+/* All clients that wait send at most 250 pings a second together. */
+void native_tell_state(struct native_caller *caller)
+{
+	int waits = waits_of(caller);
+
+	line_note(&caller->line, FRAME_STATE, waits,
+		  4 * caller->native->open_count,
+		  waits ? petal_client_why(front_ring_client(caller->ring))
+			: "");
+	caller->told_ns = now_of(caller);
+	caller->told_waits = waits;
+}
+
+/* Leases. */
+
+static void given_back(struct petal_client_call *call)
+{
+	struct give_back *back = FRONT_OF(call, struct give_back, call);
+
+	native_caller_drop(back->caller);
+	free(back);
+}
+
+static void send_back(struct give_back *back)
+{
+	if (!back)
+		return;
+	if (front_ring_start(back->caller->ring, &back->call) == 0)
+		back->caller->holds++;
+	else
+		free(back);
+}
+
+/* Adds a receipt to @back, which is NULL at first. Without memory, the lease runs out. */
+static struct give_back *give_back(struct native_caller *caller,
+				   struct give_back *back,
+				   const struct petal_receipt *receipt)
+{
+	if (!back) {
+		back = malloc(sizeof(*back));
+		if (!back)
+			return NULL;
+		back->caller = caller;
+		back->call = (struct petal_client_call){
+			.size = sizeof(back->call),
+			.verb = PETAL_CLIENT_RELEASE,
+			.deadline_ns = now_of(caller) + GIVE_BACK_NS,
+			.done = given_back,
+			.receipts = back->receipts,
+		};
+	}
+	back->receipts[back->call.receipt_count++] = *receipt;
+	if (back->call.receipt_count < PETAL_CLIENT_RECEIPTS_MAX)
+		return back;
+	send_back(back);
+	return NULL;
+}
+
+static bool ends_leases(const struct petal_client_call *call)
+{
+	return call->verb == PETAL_CLIENT_FORWARD ||
+	       call->verb == PETAL_CLIENT_RELEASE;
+}
+
+void native_calls_leave(struct native_caller *caller)
+{
+	struct native_leases *leases = &caller->leases;
+	struct give_back *back = NULL;
+
+	/* An acknowledgement that is under way keeps its chance. */
+	for (uint32_t tag = 0; tag < caller->tags; tag++) {
+		const struct native_call *one = caller->calls[tag];
+
+		for (unsigned i = 0; one && ends_leases(&one->call) &&
+				     i < one->call.receipt_count;
+		     i++)
+			native_leases_remove(leases, &one->call.receipts[i]);
+	}
+	for (uint32_t i = 0; i < leases->room; i++) {
+		if (leases->places[i].until_ns > now_of(caller))
+			back = give_back(caller, back,
+					 &leases->places[i].receipt);
+	}
+	send_back(back);
+	free(leases->places);
+	*leases = (struct native_leases){ 0 };
+}
+
+static uint64_t lease_end_ns(const struct native_caller *caller,
+			     uint64_t for_ns, uint32_t queue)
+{
+	const struct client_ring *ring =
+		client_ring(front_ring_client(caller->ring));
+
+	if (for_ns == 0 && ring && queue - 1 < PETAL_LOG_QUEUES_MAX)
+		for_ns = ring->lease_ns[queue - 1];
+	return petal_clock_after_ns(now_of(caller) + LEASE_SLACK_NS, for_ns);
+}
+
+/* Notes what a call has done to the leases of its receipts. */
+static void follow_leases(struct native_call *one, int result)
+{
+	const struct petal_client_call *call = &one->call;
+	struct native_caller *caller = one->caller;
+	bool is_done = result >= 0 || (result == -ESTALE &&
+				       call->verb != PETAL_CLIENT_FORWARD);
+	struct give_back *back = NULL;
+
+	for (unsigned i = 0; i < call->receipt_count; i++) {
+		const struct petal_receipt *receipt = &call->receipts[i];
+		struct native_lease *lease;
+
+		if (call->verb == PETAL_CLIENT_EXTEND) {
+			lease = native_leases_find(&caller->leases, receipt);
+			if (lease && is_done)
+				lease->until_ns = lease_end_ns(
+					caller, call->for_ns,
+					petal_receipt_queue(receipt));
+		} else if (is_done) {
+			native_leases_remove(&caller->leases, receipt);
+		} else if (caller->stage == NATIVE_CLOSED &&
+			   result == -ESTALE) {
+			back = give_back(caller, back, receipt);
+		}
+	}
+	send_back(back);
+}
+
+/* Answers. */
+
+/* Returns how many of the @count messages the answer takes, and gives the others back. */
+static unsigned pack(struct native_call *one, unsigned count, size_t *length)
+{
+	const struct petal_client_call *call = &one->call;
+	struct native_caller *caller = one->caller;
+	struct give_back *back = NULL;
+	uint64_t until_ns = lease_end_ns(caller, call->for_ns, call->queue);
+	unsigned packed = 0;
+
+	for (unsigned i = 0; i < count; i++) {
+		const struct petal_client_message *message = call->messages[i];
+
+		if (caller->stage == NATIVE_CLOSED ||
+		    line_backlog(&caller->line) + *length > BACKLOG_MAX) {
+			back = give_back(caller, back, &message->receipt);
+			continue;
+		}
+		*length += frame_message_length(message);
+		packed++;
+		if (!(call->flags & PETAL_CLIENT_DETACHED))
+			native_leases_add(&caller->leases, &message->receipt,
+					  until_ns, now_of(caller));
+	}
+	send_back(back);
+	return packed;
+}
+
+static void answer(struct native_call *one, int result, const char *text)
+{
+	struct native_caller *caller = one->caller;
+	size_t length = sizeof(struct frame_answer) + frame_text_length(text);
+	struct frame_answer *head;
+	unsigned count = 0;
+	int waits;
+	void *to;
+
+	if (one->is_answered)
+		return;
+	if (one->call.verb == PETAL_CLIENT_TAKE && result > 0) {
+		count = pack(one, (unsigned)result, &length);
+		result = (int)count;
+	}
+	one->is_answered = true;
+	caller->calls[one->tag] = NULL;
+	caller->costs[one->kind] -= one->cost;
+	if (caller->stage == NATIVE_CLOSED)
+		return;
+	front_soon(caller->native->front, &caller->flush);
+	/* A client whose calls are short never pings. */
+	waits = waits_of(caller);
+	if ((waits != 0 || caller->told_waits != 0) &&
+	    now_of(caller) >= caller->told_ns + TELL_NS)
+		native_tell_state(caller);
+	head = line_frame(&caller->line, FRAME_ANSWER, length);
+	if (!head)
+		return;
+	*head = (struct frame_answer){ .tag = one->tag,
+				       .result = result,
+				       .lsn = one->call.lsn,
+				       .index = one->call.index,
+				       .message_count = (uint16_t)count,
+				       .text_bytes = frame_text_length(text) };
+	to = frame_text_write(head + 1, text);
+	for (unsigned i = 0; i < count; i++)
+		to = frame_message_write(to, one->call.messages[i],
+					 now_of(caller));
+}
+
+static void finish(struct native_call *one, int result, const char *text)
+{
+	struct native_caller *caller = one->caller;
+
+	follow_leases(one, result);
+	answer(one, result, text);
+	if (one->ring != caller->ring)
+		front_ring_drop(one->ring);
+	free(one);
+	native_caller_drop(caller);
+}
+
+static void finish_name(struct native_call *one, int result, const char *why)
+{
+	struct native_name *name = one->name;
+
+	name->running = NULL;
+	name->result = result;
+	name->lsn = one->call.lsn;
+	name->index = one->call.index;
+	for (struct native_call *next, *twin = one->twin; twin; twin = next) {
+		next = twin->twin;
+		twin->call.lsn = name->lsn;
+		twin->call.index = name->index;
+		finish(twin, result, why);
+	}
+	/* The front has cancelled the call, and its client may come back. */
+	if (result == -EAGAIN && one->caller->stage == NATIVE_CLOSED)
+		native_names_forget(&one->caller->native->names, name);
+}
+
+static void finish_ask(struct native_call *one)
+{
+	const struct front_key *key = one->caller->key;
+	json_t *json = key ? json_loads(one->call.answer, 0, NULL) : NULL;
+	char *text;
+
+	if (json)
+		front_rights_filter(key->rights, json);
+	text = json ? json_dumps(json, JSON_COMPACT) : NULL;
+	finish(one, text ? one->call.result : -ENOMEM, text);
+	free(text);
+	json_decref(json);
+}
+
+static void done(struct petal_client_call *call)
+{
+	struct native_call *one = FRONT_OF(call, struct native_call, call);
+	const struct front_key *key = one->caller->key;
+	char why[FRAME_NOTE_MAX];
+	const char *text = call->answer;
+
+	/* The next call of the client may overwrite its sentence. */
+	if (call->result < 0) {
+		snprintf(why, sizeof(why), "%s", call->why ? call->why : "");
+		text = why;
+	}
+	if (one->name)
+		finish_name(one, call->result, text);
+	if (call->verb == PETAL_CLIENT_ASK && call->result >= 0 &&
+	    !(key && key->is_pass))
+		finish_ask(one);
+	else
+		finish(one, call->result, text);
+}
+
+/* Rights. Each function returns 0, or an error with a sentence in @why. */
+
+static int check_queue(const struct native_caller *caller, unsigned right,
+		       uint32_t queue, char why[FRAME_NOTE_MAX])
+{
+	uint32_t allowed = (right & FRONT_PUT ? caller->may_put : 0) |
+			   (right & FRONT_TAKE ? caller->may_take : 0);
+	const struct client_ring *ring;
+
+	if (queue - 1 < PETAL_LOG_QUEUES_MAX && (allowed >> (queue - 1) & 1))
+		return 0;
+	if (front_rights_allow(caller->key->rights, right, caller->hello.ring,
+			       NULL))
+		return 0;
+	ring = client_ring(front_ring_client(caller->ring));
+	if (!ring || queue - 1 >= ring->queue_count) {
+		snprintf(why, FRAME_NOTE_MAX, "the ring '%s' has no queue %u",
+			 caller->hello.ring, queue);
+		return -EINVAL;
+	}
+	snprintf(why, FRAME_NOTE_MAX,
+		 "the key '%s' lacks the right '%s' for %s/%s",
+		 caller->key->name, right & FRONT_PUT ? "put" : "take",
+		 caller->hello.ring, ring->names[queue - 1]);
+	return -EACCES;
+}
+
+static int check_request(const struct native_caller *caller,
+			 const char *request, char why[FRAME_NOTE_MAX])
+{
+	json_t *json = json_loads(request, JSON_REJECT_DUPLICATES, NULL);
+	int err = json_is_object(json) ? 0 : -EINVAL;
+
+	if (err == 0 && !front_rights_allow_request(caller->key->rights, json))
+		err = -EACCES;
+	json_decref(json);
+	if (err == -EINVAL)
+		snprintf(why, FRAME_NOTE_MAX, "the request is no JSON object");
+	else
+		snprintf(why, FRAME_NOTE_MAX,
+			 "the key '%s' lacks the right for this request",
+			 caller->key->name);
+	return err;
+}
+
+static int check(const struct native_caller *caller,
+		 const struct petal_client_call *call, char why[FRAME_NOTE_MAX])
+{
+	int err = 0;
+
+	if (caller->key->is_pass)
+		return 0;
+	if (call->verb == CLIENT_OUTCOME) {
+		snprintf(why, FRAME_NOTE_MAX,
+			 "only a node may ask for outcomes");
+		return -EACCES;
+	}
+	if (call->verb == PETAL_CLIENT_ASK)
+		return check_request(caller, call->request, why);
+	if (call->verb == PETAL_CLIENT_TAKE)
+		return check_queue(caller, FRONT_TAKE, call->queue, why);
+	if (call->verb == PETAL_CLIENT_AWAIT ||
+	    call->verb == PETAL_CLIENT_DRAIN)
+		return check_queue(caller, FRONT_ANY, call->queue, why);
+	for (unsigned i = 0; err == 0 && i < call->receipt_count; i++)
+		err = check_queue(caller, FRONT_TAKE,
+				  petal_receipt_queue(&call->receipts[i]), why);
+	for (unsigned i = 0; err == 0 && i < call->output_count; i++)
+		err = check_queue(caller, FRONT_PUT, call->outputs[i].queue,
+				  why);
+	return err;
+}
+
+/* Beginning and cancelling. */
+
+/* Returns whether the call is new, and must be executed. */
+static bool claim_name(struct native_call *one)
+{
+	struct native_name *name = NULL;
+	int known = native_names_claim(&one->caller->native->names,
+				       frame_name_of(&one->call), one,
+				       now_of(one->caller), &name);
+
+	one->name = name;
+	if (known < 0) {
+		finish(one, known, NULL);
+	} else if (known && name->running) {
+		struct native_call *first = name->running;
+
+		one->twin = first->twin;
+		first->twin = one;
+	} else if (known) {
+		one->call.lsn = name->lsn;
+		one->call.index = name->index;
+		finish(one, name->result, NULL);
+	}
+	return known == 0;
+}
+
+static void execute(struct native_call *one)
+{
+	struct native *native = one->caller->native;
+	struct petal_client_call *call = &one->call;
+	char why[FRAME_NOTE_MAX];
+	int err;
+
+	why[0] = '\0';
+	err = check(one->caller, call, why);
+	if (err == -EACCES)
+		front_count(native->parts->counts, FRONT_DENIED, 1);
+	if (err == 0 && call->verb == PETAL_CLIENT_ASK &&
+	    one->caller->hello.ring[0])
+		err = front_ring(native->front, "", &one->ring);
+	if (err < 0) {
+		finish(one, err, why[0] ? why : NULL);
+		return;
+	}
+	if (frame_is_named(frame_name_of(call)) && !claim_name(one))
+		return;
+	call->result = front_ring_start(one->ring, call);
+	if (call->result < 0) {
+		call->why = petal_client_why(front_ring_client(one->ring));
+		done(call);
+	}
+}
+
+static int claim_tag(struct native_caller *caller, uint32_t tag)
+{
+	if (tag > caller->tags || (tag < caller->tags && caller->calls[tag]))
+		return -EBADMSG;
+	if (tag == caller->tag_room) {
+		struct native_call **calls =
+			reallocarray(caller->calls, 2 * tag + 4,
+				     sizeof(struct native_call *));
+
+		if (!calls)
+			return -ENOMEM;
+		caller->calls = calls;
+		caller->tag_room = 2 * tag + 4;
+	}
+	caller->tags += tag == caller->tags;
+	return 0;
+}
+
+int native_call_begin(struct native_caller *caller, const struct frame *frame)
+{
+	unsigned outputs = frame_call_outputs(frame);
+	struct native_call *one =
+		malloc(sizeof(*one) + outputs * sizeof(one->outputs[0]) +
+		       frame->length);
+	struct frame copy = *frame;
+	const struct frame_call *head;
+	int err = -EBADMSG;
+
+	if (!one)
+		return -ENOMEM;
+	*one = (struct native_call){
+		.call = { .size = sizeof(one->call), .done = done },
+		.caller = caller,
+		.ring = caller->ring,
+	};
+	copy.body = memcpy(one->outputs + outputs, frame->body, frame->length);
+	head = frame_call_read(&copy, &one->call, one->outputs);
+	if (head) {
+		one->kind = frame_kind(&one->call);
+		err = caller->costs[one->kind] < frame_window(one->kind)
+			      ? claim_tag(caller, head->tag)
+			      : -ENOBUFS;
+	}
+	if (err < 0) {
+		free(one);
+		return err;
+	}
+	one->tag = head->tag;
+	one->cost = frame_cost(one->kind, frame->length);
+	one->call.deadline_ns =
+		petal_clock_after_ns(caller->read_ns, head->wait_ns);
+	caller->calls[one->tag] = one;
+	caller->costs[one->kind] += one->cost;
+	caller->holds++;
+	front_count(caller->native->parts->counts, FRONT_NATIVE_CALLS, 1);
+	execute(one);
+	return 0;
+}
+
+/* Whether another connection still waits for the result of this forward. */
+static bool is_shared(const struct native_call *one)
+{
+	for (const struct native_call *twin = one->name->running; twin;
+	     twin = twin->twin) {
+		if (twin != one && !twin->is_answered &&
+		    twin->caller->stage != NATIVE_CLOSED)
+			return true;
+	}
+	return false;
+}
+
+void native_call_cancel(struct native_caller *caller, uint32_t tag)
+{
+	struct native_call *one = tag < caller->tags ? caller->calls[tag]
+						     : NULL;
+
+	if (!one)
+		return;
+	if (one->name && is_shared(one)) {
+		answer(one, -ETIMEDOUT,
+		       "the call is still under way on another connection");
+		return;
+	}
+	if (one->name)
+		one = one->name->running;
+	front_ring_cancel(one->ring, &one->call);
+}
+
+void native_calls_cancel(struct native_caller *caller, bool only_waits)
+{
+	for (uint32_t tag = 0; tag < caller->tags; tag++) {
+		if (caller->calls[tag] &&
+		    (!only_waits || caller->calls[tag]->kind == FRAME_WAITS))
+			native_call_cancel(caller, tag);
+	}
+}

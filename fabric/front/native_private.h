@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_FRONT_NATIVE_PRIVATE_H
+#define PETAL_FABRIC_FRONT_NATIVE_PRIVATE_H
+
+#include "fabric/client/line.h"
+#include "fabric/front/keys.h"
+#include "fabric/front/native.h"
+#include "fabric/front/native_leases.h"
+#include "fabric/front/native_names.h"
+#include "fabric/front/rings.h"
+
+/* native.c has the connections, and native_calls.c has their calls. */
+
+/* With so many unsent bytes, a connection is not read, and its takes are cut short. */
+#define NATIVE_BACKLOG (4u << 20)
+
+TAILQ_HEAD(native_callers, native_caller);
+
+struct native {
+	struct front *front;
+	const struct front_parts *parts;
+	struct native_callers open;
+	unsigned open_count;
+	/* One for the owner, one for each caller, and one for a sync. */
+	unsigned holds;
+	/* An unknown key may be new, so the front catches up with the registry first. */
+	uint64_t syncs, synced_ns;
+	bool is_syncing;
+	struct front_timer sync;
+	struct native_names names;
+};
+
+enum native_stage {
+	NATIVE_PREAMBLE,
+	NATIVE_HELLO,
+	NATIVE_KEY, /* it waits for a sync */
+	NATIVE_UP,
+	NATIVE_CLOSED,
+};
+
+/* A connection. The struct stays until its last call has ended. */
+struct native_caller {
+	struct native *native;
+	TAILQ_ENTRY(native_caller) link;
+	enum native_stage stage;
+	unsigned holds;
+	bool is_loopback, is_throttled, is_reaching;
+	struct line line;
+	struct front_watch watch;
+	struct front_task flush;
+	/* Ends a slow greeting or frame; after the end, cancels the last calls. */
+	struct front_timer timer;
+	uint64_t paced; /* line.received when the timer was set for a frame; 0: it is not */
+	uint64_t read_ns; /* of the last read */
+	uint64_t told_ns; /* of the last STATE */
+	int told_waits;
+
+	struct frame_hello hello;
+	uint64_t sync; /* the number of the sync for which it waits */
+	struct front_key *key;
+	struct front_ring *ring;
+	struct front_follower follower;
+	struct petal_client_call reach;
+	uint64_t ring_id; /* 0: it has got no RING */
+	/* Bit n: the key has the right for queue n + 1. */
+	uint32_t may_put, may_take;
+
+	struct native_call **calls; /* by tag */
+	uint32_t tags, tag_room;
+	uint32_t costs[FRAME_KINDS];
+	struct native_leases leases;
+};
+
+void native_drop(struct native *native);
+void native_caller_drop(struct native_caller *caller);
+void native_tell_state(struct native_caller *caller);
+
+/* Return: 0; -EBADMSG; -ENOBUFS if the call is beyond its window; or -ENOMEM. */
+int native_call_begin(struct native_caller *caller, const struct frame *frame);
+void native_call_cancel(struct native_caller *caller, uint32_t tag);
+/* Cancels all calls, or only those that wait for messages. */
+void native_calls_cancel(struct native_caller *caller, bool only_waits);
+/* Gives back the leases of a connection that has ended. */
+void native_calls_leave(struct native_caller *caller);
+
+#endif
