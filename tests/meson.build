@@ -404,6 +404,7 @@ clients_node = {
   'degrade': ['successor'],
   'mend': ['outage'],
   'moved': ['distant'],
+  'native': ['native'],
   'outage': ['outage'],
   'parted': ['distant'],
   'register': ['register'],
@@ -449,6 +450,7 @@ system_tests = {
   'overfill': 180,
   'restored': 120,
   'lostdir': 600,
+  'native': 300,
   'names': 300,
   'oldcopy': 240,
   'keepers': 240,
@@ -1120,6 +1122,7 @@ if with_tests and with_fabric
   endforeach
   clients += {'handle': executable('handle', 'system/handle.c',
     dependencies: [client_dep, jansson_dep])}
+  clients += {'native': executable('native', 'system/native.c', dependencies: front_dep)}
   examples = {}
   foreach name, title : examples_node
     if title not in examples
