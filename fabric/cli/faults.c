@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdbool.h>
 #include <string.h>
+#include <time.h>
 
 #include "fabric/cli/survey.h"
 #include "fabric/program/ask.h"
@@ -280,6 +281,8 @@ static void judge_programs(struct verdict *v, const json_t *node)
 {
 	const json_t *programs = json_object_get(node, "programs");
 	const json_t *clients = json_object_get(node, "clients");
+	long long expires_s =
+		number(json_object_get(node, "front"), "certificate_expires_s");
 	const char *name = cli_ask_text(node, "name");
 
 	if (has_no_place(programs))
@@ -297,6 +300,10 @@ static void judge_programs(struct verdict *v, const json_t *node)
 		say(v, CLI_FAULTS_CROWD,
 		    "programs of other hosts cannot connect to node %s: "
 		    "restart its petald",
+		    name);
+	if (expires_s != 0 && expires_s < time(NULL))
+		say(v, CLI_FAULTS_CROWD,
+		    "the certificate of node %s has expired, so clients refuse that node",
 		    name);
 	if (is_false(json_object_get(clients, "relay"), "listens"))
 		say(v, CLI_FAULTS_CROWD,

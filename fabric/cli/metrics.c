@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "actors/port.h"
+#include "fabric/front/seed.h"
 #include "fabric/program/ask.h"
 
 /* One number of each object of a kind. */
@@ -61,6 +62,21 @@ static const struct family of_node[] = {
 	{ "petal_node_remote_programs_limit",
 	  "The most programs of other hosts that this node serves.", "clients",
 	  "limit", NULL },
+	{ "petal_front_down", "1 if the front does not start, otherwise 0.",
+	  "front", "down", NULL },
+	{ "petal_front_starts_total", "How often the front was started.",
+	  "front", "starts", NULL },
+	{ "petal_front_certificate_expiry",
+	  "End of the certificate, in seconds since 1970; 0: none.", "front",
+	  "certificate_expires_s", NULL },
+#define GAUGE(name, key, text) \
+	{ "petal_front_" key, text ".", "front", key, NULL },
+#define COUNTER(name, key, text) \
+	{ "petal_front_" key "_total", text ".", "front", key, NULL },
+	/* clang-format off */
+	FRONT_GAUGES(GAUGE)
+	FRONT_COUNTERS(COUNTER)
+	/* clang-format on */
 	{ "petal_node_failovers_total",
 	  "Epochs that this node began as the primary.", "counts", "failovers",
 	  NULL },

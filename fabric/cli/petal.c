@@ -33,6 +33,12 @@ static int become_router(int argc, char **argv)
 	return cli_program_become("fabric", "petal-router", argv);
 }
 
+static int become_certificate(int argc, char **argv)
+{
+	(void)argc;
+	return cli_program_become("fabric/front", "petal-certificate", argv);
+}
+
 struct command {
 	const char *name;
 	int (*run)(int argc, char **argv);
@@ -66,6 +72,10 @@ static const struct command commands[] = {
 	  "run an unchanged program, whose local TCP connections take rings" },
 	{ "node", cli_node,
 	  "add a node to a running cluster, move one, or remove one" },
+	{ "client", cli_client,
+	  "add, list or revoke the keys of clients on other hosts" },
+	{ "certificate", become_certificate,
+	  "make the certificate with which a node serves these clients" },
 	{ "replace", cli_replace,
 	  "replace a member of the rings by another node" },
 	{ "recover", cli_recover,
@@ -99,7 +109,7 @@ static void usage(FILE *to)
 	fputs("Usage: petal [COMMAND] [OPTION]...\n\n", to);
 	for (unsigned i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
 		if (commands[i].what != NULL)
-			fprintf(to, "  %-10s %s\n", commands[i].name,
+			fprintf(to, "  %-11s %s\n", commands[i].name,
 				commands[i].what);
 	}
 	fputs("\npetal COMMAND --help lists the options of a command. petal(1) "

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include <jansson.h>
 
@@ -554,6 +555,27 @@ static void print_clients(const json_t *clients)
 		     "more: restart petald");
 }
 
+static void print_front(const json_t *front)
+{
+	time_t expires_s = number(front, "certificate_expires_s");
+	char day[32] = "?";
+	struct tm fields;
+
+	if (!json_is_object(front))
+		return;
+	printf("front    %" PRId64 " native and %" PRId64
+	       " HTTP connections, %" PRId64 " client key%s, ",
+	       number(front, "native"), number(front, "http"),
+	       number(front, "keys"), number(front, "keys") == 1 ? "" : "s");
+	if (gmtime_r(&expires_s, &fields) != NULL)
+		strftime(day, sizeof(day), "%F", &fields);
+	if (expires_s == 0)
+		puts("no certificate");
+	else
+		printf("certificate %s %s\n",
+		       expires_s < time(NULL) ? "EXPIRED on" : "until", day);
+}
+
 /* Says over which network the programs of this host and of others use far rings. */
 static void print_way(const json_t *answer)
 {
@@ -934,6 +956,7 @@ int cli_status(int argc, char **argv)
 			       text(answer, "stale_address"));
 		print_registry(answer);
 		print_clients(json_object_get(answer, "clients"));
+		print_front(json_object_get(answer, "front"));
 		print_way(answer);
 		print_rings(answer);
 		print_verdict(answer);

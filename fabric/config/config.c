@@ -367,9 +367,8 @@ static int set(struct petal_settings *settings, const char *section,
 /* Returns the key of [petal] that the other key files need, or NULL. */
 static const char *find_missing_file(const struct petal_keyring_files *files)
 {
-	if ((files->tls_key[0] == '\0') != (files->tls_certificate[0] == '\0'))
-		return files->tls_key[0] == '\0' ? "tls_key"
-						 : "tls_certificate";
+	if (files->tls_key[0] != '\0' && files->tls_certificate[0] == '\0')
+		return "tls_certificate";
 	if (files->node_key[0] != '\0')
 		return files->public_keys[0] == '\0' ? "public_keys" : NULL;
 	if (files->public_keys[0] != '\0' || files->old_key[0] != '\0')

@@ -75,10 +75,14 @@ static void step_child(struct daemon *d, struct daemon_child *child,
 
 	if (outcome > 0)
 		daemon_watch(d, child->pidfd, DAEMON_TAG_CHILD, index);
-	else if (outcome < 0 && child->failures == 1)
-		daemon_say(DAEMON_ERROR,
-			   "cannot start %s, expected at '%.900s': %s",
-			   child->name, child->path, petal_strerror(outcome));
+	if (outcome >= 0 || child->failures > 1)
+		return;
+	if (index == FRONT)
+		snprintf(d->front.why, sizeof(d->front.why),
+			 "its program cannot be run: %s",
+			 petal_strerror(outcome));
+	daemon_say(DAEMON_ERROR, "cannot start %s, expected at '%.900s': %s",
+		   child->name, child->path, petal_strerror(outcome));
 }
 
 /* Copies a text of the front, which may change meanwhile, as printable ASCII. */
@@ -112,7 +116,7 @@ static void say_certificate(struct daemon *d)
 			DAEMON_WARNING, "%s; %s", text,
 			counted(&c->expires_s) != 0
 				? "the front keeps the certificate that it has"
-				: "the front serves no clients of other hosts");
+				: "clients with keys must be on this host");
 	f->said_loads = loads;
 	f->said_refusals = refusals;
 }
@@ -193,26 +197,31 @@ void daemon_front_end_rings(struct daemon_client *client,
 
 /* The status. */
 
+const char *daemon_front_address(const struct daemon *d, uint32_t node)
+{
+	for (unsigned i = 0; i < d->node.config.node_count; i++) {
+		if (d->node.config.nodes[i].member.node == node)
+			return d->node.config.nodes[i].clients;
+	}
+	return "";
+}
+
 json_t *daemon_front_clients_json(const struct daemon *d)
 {
 	const struct daemon_front *f = &d->front;
 	const struct front_gateway_counts *c;
-	const char *address = "";
 
 	if (f->shared == NULL)
 		return json_null();
 	c = &f->shared->front.counts.gateway;
-	for (unsigned i = 0; i < d->node.config.node_count; i++) {
-		if (d->node.config.nodes[i].member.node == d->node.config.self)
-			address = d->node.config.nodes[i].clients;
-	}
 	return json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:i}",
-			 "address", address, "open", counted(&c->open),
-			 "admitted", counted(&c->admitted), "refused",
-			 counted(&c->refused), "silent", counted(&c->silent),
-			 "full", counted(&c->full), "busy", counted(&c->busy),
-			 "broken", counted(&c->broken), "doors",
-			 (json_int_t)f->front.starts, "minders",
+			 "address",
+			 daemon_front_address(d, d->node.config.self), "open",
+			 counted(&c->open), "admitted", counted(&c->admitted),
+			 "refused", counted(&c->refused), "silent",
+			 counted(&c->silent), "full", counted(&c->full), "busy",
+			 counted(&c->busy), "broken", counted(&c->broken),
+			 "doors", (json_int_t)f->front.starts, "minders",
 			 (int)!daemon_child_is_down(&f->front));
 }
 
@@ -232,13 +241,14 @@ json_t *daemon_front_json(const struct daemon *d)
 		return json_null();
 	c = &f->shared->front.counts;
 	object = json_pack(
-		"{s:i, s:b, s:s, s:I, s:I, s:I, s:I, s:I, s:s}", "pid",
+		"{s:i, s:b, s:s, s:I, s:I, s:I, s:I, s:I, s:b, s:s}", "pid",
 		f->front.pid, "down", daemon_child_is_down(&f->front),
 		"last_end", f->why, "starts", (json_int_t)f->front.starts,
 		"stalls", (json_int_t)f->front.stalls, "revision",
 		counted(&c->revision), "certificate_loads",
 		counted(&c->certificate.loads), "certificate_expires_s",
-		counted(&c->certificate.expires_s), "certificate_refusal",
+		counted(&c->certificate.expires_s), "certificate_names_node",
+		counted(&c->certificate.names_node) != 0, "certificate_refusal",
 		copy_text(refusal, c->certificate.refusal, sizeof(refusal)));
 	for (unsigned i = 0; i < FRONT_COUNTS; i++)
 		json_object_set_new(object, keys[i],
@@ -339,6 +349,7 @@ static void fill_seed(struct daemon *d, const uint8_t cluster[16])
 	memcpy(seed->fds, d->front.front.fds, sizeof(seed->fds));
 	seed->node = d->node.config.self;
 	memcpy(seed->cluster, cluster, sizeof(seed->cluster));
+	strcpy(seed->address, daemon_front_address(d, d->node.config.self));
 	strcpy(seed->dir, d->node.config.dir);
 	seed->keys = d->keys.files;
 }

@@ -34,6 +34,9 @@ bool daemon_front_is(const struct daemon *d, int pid);
 void daemon_front_end_rings(struct daemon_client *client,
 			    void (*end)(struct petal_primary *, uint32_t));
 
+/* The key "clients" of a node, as it is written; "": none. */
+const char *daemon_front_address(const struct daemon *d, uint32_t node);
+
 /* The objects "clients" and "front" of the status; JSON's null if the node has no front. */
 json_t *daemon_front_clients_json(const struct daemon *d);
 json_t *daemon_front_json(const struct daemon *d);

@@ -24,18 +24,10 @@
 #include <unistd.h>
 
 #include "fabric/config/names.h"
+#include "fabric/daemon/front.h"
 #include "fabric/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"
-
-static const char *address_of(const struct daemon *d, uint32_t node)
-{
-	for (unsigned i = 0; i < d->node.config.node_count; i++) {
-		if (d->node.config.nodes[i].member.node == node)
-			return d->node.config.nodes[i].clients;
-	}
-	return "";
-}
 
 void daemon_gateway_seal(struct daemon *d, const uint8_t cluster[16],
 			 const struct petal_keyring *keyring)
@@ -112,7 +104,7 @@ int daemon_gateway_way(struct daemon *d, uint32_t node, json_t **ret_way,
 			 node);
 		return -EAGAIN;
 	}
-	if (address_of(d, node)[0] == '\0') {
+	if (daemon_front_address(d, node)[0] == '\0') {
 		snprintf(message, room,
 			 "the ring's primary is node %" PRIu32 ", and [node "
 			 "%" PRIu32 "] of petald.conf has no 'clients', the "
@@ -120,12 +112,12 @@ int daemon_gateway_way(struct daemon *d, uint32_t node, json_t **ret_way,
 			 node, node);
 		return -PETAL_ENOTPRIMARY;
 	}
-	if (petal_names_find(address_of(d, node), address) < 0) {
+	if (petal_names_find(daemon_front_address(d, node), address) < 0) {
 		snprintf(
 			message, room,
 			"the ring's primary is at '%s', for which the resolver "
 			"has no address yet",
-			address_of(d, node));
+			daemon_front_address(d, node));
 		return -EAGAIN;
 	}
 	*ret_way = make_way(d, node, address);

@@ -436,6 +436,9 @@ static json_t *nodes_json(const struct daemon *d)
 			json_array_get(list, i), "role",
 			json_string(petal_votes_role_name(
 				daemon_nodes_is_client(&d->node, line->node))));
+		json_object_set_new(
+			json_array_get(list, i), "clients",
+			json_string(daemon_front_address(d, line->node)));
 		add_release(d, line->node, json_array_get(list, i));
 	}
 	return list;

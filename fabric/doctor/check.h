@@ -31,6 +31,7 @@ extern const struct doctor_check doctor_memory[];
 extern const struct doctor_check doctor_logout[];
 extern const struct doctor_check doctor_disk[];
 extern const struct doctor_check doctor_network[];
+extern const struct doctor_check doctor_front[];
 extern const struct doctor_check doctor_firewall[];
 extern const struct doctor_check doctor_rdma[];
 extern const struct doctor_check doctor_cpu[];
@@ -98,6 +99,9 @@ bool doctor_service_config(const struct doctor_host *host,
 
 /** doctor_names_find() - look up the host names in host->config, and fill in host->bad_name */
 void doctor_names_find(struct doctor_host *host);
+
+/** doctor_front_find() - ask petald, and fill in host->front */
+void doctor_front_find(struct doctor_host *host);
 
 /** doctor_self() - the configuration's section for this node; never NULL */
 const struct petal_config_node *doctor_self(const struct doctor_host *host);

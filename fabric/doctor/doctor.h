@@ -78,6 +78,7 @@ struct doctor_finding {
  * @caller: the user who runs the doctor
  * @channel_dir: PETAL_CHANNEL_DIR of this process's environment, or ""
  * @petald: its PID, or DOCTOR_PETALD_*
+ * @front: the object "front" of its status, or NULL
  * @service: the settings of its systemd service, lines KEY=VALUE, or NULL
  * @service_file: the unit's path
  * @interfaces: as getifaddrs() lists them
@@ -105,6 +106,7 @@ struct doctor_host {
 	uid_t caller;
 	const char *channel_dir;
 	pid_t petald;
+	struct json_t *front;
 	char *service;
 	char service_file[PATH_MAX];
 	struct ifaddrs *interfaces;

@@ -4,6 +4,7 @@
  * refuses to tell stays at a value that raises no alarm.
  */
 #include <errno.h>
+#include <jansson.h>
 #include <linux/io_uring.h>
 #include <stdlib.h>
 #include <string.h>
@@ -236,12 +237,15 @@ void doctor_host_open(const char *root, const char *file,
 		find_file(ret_host);
 	if (ret_host->file[0] != '\0')
 		read_config(ret_host, file == NULL);
-	if (ret_host->has_config)
-		look_at_dir(ret_host);
+	if (!ret_host->has_config)
+		return;
+	look_at_dir(ret_host);
+	doctor_front_find(ret_host);
 }
 
 void doctor_host_close(struct doctor_host *host)
 {
 	freeifaddrs(host->interfaces);
 	free(host->service);
+	json_decref(host->front);
 }

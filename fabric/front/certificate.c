@@ -50,9 +50,9 @@ static int set_files(gnutls_certificate_credentials_t credentials,
 		fault = read_file(paths[i], &data[i]);
 		if (fault != NULL)
 			snprintf(why, FRONT_CERTIFICATE_WHY,
-				 "cannot read %s '%.300s': %s",
-				 i == 0 ? "tls_certificate" : "tls_key",
-				 paths[i], fault);
+				 "cannot read the %s '%.300s': %s",
+				 i == 0 ? "certificate" : "key", paths[i],
+				 fault);
 	}
 	if (fault == NULL)
 		err = gnutls_certificate_set_x509_key_mem(
@@ -75,24 +75,32 @@ static int set_files(gnutls_certificate_credentials_t credentials,
 	return fault != NULL || err < 0 ? -EINVAL : 0;
 }
 
-static int check_time(gnutls_certificate_credentials_t credentials,
-		      const char *chain, char *why, int64_t *ret_expires_s)
+gnutls_x509_crt_t
+front_certificate_first(gnutls_certificate_credentials_t credentials)
 {
-	time_t now = time(NULL), from = 0, until = 0;
-	gnutls_x509_crt_t *list;
-	char day[32] = "?";
-	struct tm fields;
+	gnutls_x509_crt_t *list, first;
 	unsigned count;
 
-	if (gnutls_certificate_get_x509_crt(credentials, 0, &list, &count) ==
-	    0) {
-		from = gnutls_x509_crt_get_activation_time(list[0]);
-		until = gnutls_x509_crt_get_expiration_time(list[0]);
-		while (count > 0)
-			gnutls_x509_crt_deinit(list[--count]);
-		gnutls_free(list);
-	}
-	*ret_expires_s = until > 0 ? until : 1;
+	if (gnutls_certificate_get_x509_crt(credentials, 0, &list, &count) < 0)
+		return NULL;
+	first = list[0];
+	while (count > 1)
+		gnutls_x509_crt_deinit(list[--count]);
+	gnutls_free(list);
+	return first;
+}
+
+static int check_time(gnutls_certificate_credentials_t credentials,
+		      const char *chain, char *why)
+{
+	gnutls_x509_crt_t first = front_certificate_first(credentials);
+	time_t from = gnutls_x509_crt_get_activation_time(first);
+	time_t until = gnutls_x509_crt_get_expiration_time(first);
+	time_t now = time(NULL);
+	char day[32] = "?";
+	struct tm fields;
+
+	gnutls_x509_crt_deinit(first);
 	if (from <= now && now <= until)
 		return 0;
 	if (gmtime_r(now < from ? &from : &until, &fields) != NULL)
@@ -105,8 +113,7 @@ static int check_time(gnutls_certificate_credentials_t credentials,
 
 int front_certificate_load(const char *chain, const char *key,
 			   char why[FRONT_CERTIFICATE_WHY],
-			   gnutls_certificate_credentials_t *ret_credentials,
-			   int64_t *ret_expires_s)
+			   gnutls_certificate_credentials_t *ret_credentials)
 {
 	gnutls_certificate_credentials_t credentials;
 
@@ -119,7 +126,7 @@ int front_certificate_load(const char *chain, const char *key,
 		return -EINVAL;
 	}
 	*ret_credentials = credentials;
-	return check_time(credentials, chain, why, ret_expires_s);
+	return check_time(credentials, chain, why);
 }
 
 static int add_host(gnutls_x509_crt_t crt, const char *host)

@@ -3,7 +3,6 @@
 #define PETAL_FABRIC_FRONT_CERTIFICATE_H
 
 #include <gnutls/x509.h>
-#include <stdint.h>
 
 /**
  * DOC: certificate - read and make certificates of X.509
@@ -23,14 +22,16 @@ struct front_certificate {
 /**
  * front_certificate_load() - read a chain of certificates and its key, for a server
  * @why: one sentence, unless the result is 0
- * @ret_expires_s: the end of the first certificate, in seconds since 1970
  *
  * Return: 0; 1 if the certificate has expired or is not valid yet, but was loaded; or -EINVAL.
  */
 int front_certificate_load(const char *chain, const char *key,
 			   char why[FRONT_CERTIFICATE_WHY],
-			   gnutls_certificate_credentials_t *ret_credentials,
-			   int64_t *ret_expires_s);
+			   gnutls_certificate_credentials_t *ret_credentials);
+
+/* Return: a copy of the first certificate, for gnutls_x509_crt_deinit(); NULL: no memory. */
+gnutls_x509_crt_t
+front_certificate_first(gnutls_certificate_credentials_t credentials);
 
 /**
  * front_certificate_make() - make a key and a certificate for FRONT_CERTIFICATE_DAYS

@@ -34,3 +34,13 @@ petal_front = executable('petal-front',
   install_rpath: libexec_rpath,
   install: true,
   install_dir: get_option('libexecdir') / 'petalith')
+
+petal_certificate = executable('petal-certificate',
+  'authority.c',
+  'certificate.c',
+  '../program/begin.c',
+  '../program/option.c',
+  dependencies: [node_dep, gnutls_dep],
+  install_rpath: libexec_rpath,
+  install: true,
+  install_dir: get_option('libexecdir') / 'petalith')

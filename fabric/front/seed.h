@@ -38,6 +38,7 @@ struct front_seed {
 	int fds[FRONT_FDS];
 	uint32_t node;
 	uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES];
+	char address[PETAL_MEMBER_ADDRESS_BYTES]; /* "clients", as it is written */
 	char dir[PATH_MAX];
 	struct petal_keyring_files keys;
 };
@@ -89,6 +90,7 @@ struct front_certificate_counts {
 	struct petal_u64 loads;     /* certificates that were taken into use */
 	struct petal_u64 refusals;  /* files that could not be used */
 	struct petal_u64 expires_s; /* of the one in use, since 1970; 0: none */
+	struct petal_u64 names_node; /* 1: that one names the host of "clients" */
 	char refusal[512]; /* why the present files are not in use, or "" */
 };
 

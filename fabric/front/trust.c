@@ -28,7 +28,8 @@ struct sight {
 };
 
 struct front_trust {
-	const struct petal_keyring_files *files;
+	const char *chain, *key; /* the files */
+	const char *address;
 	struct front_certificate_counts *counts;
 	gnutls_priority_t priority;
 	struct front_proof *proof; /* NULL: none was needed yet */
@@ -71,14 +72,34 @@ static struct sight look_at(const char *path)
 			       (uint64_t)file.st_ctim.tv_nsec };
 }
 
+static void note_certificate(const struct front_trust *trust)
+{
+	gnutls_x509_crt_t first =
+		front_certificate_first(trust->proof->credentials);
+	time_t expires_s = gnutls_x509_crt_get_expiration_time(first);
+	struct front_certificate_counts *counts = trust->counts;
+	const char *from = trust->address + (trust->address[0] == '[');
+	char host[sizeof(((struct front_seed *)0)->address)];
+
+	snprintf(host, sizeof(host), "%.*s",
+		 (int)strcspn(from, from == trust->address ? ":" : "]"), from);
+	counts->refusal[0] = '\0';
+	petal_store(&counts->names_node,
+		    first != NULL &&
+			    gnutls_x509_crt_check_hostname(first, host) != 0,
+		    PETAL_RELAXED);
+	petal_store(&counts->expires_s, expires_s > 0 ? (uint64_t)expires_s : 1,
+		    PETAL_RELAXED);
+	petal_add(&counts->loads, 1, PETAL_RELAXED);
+	gnutls_x509_crt_deinit(first);
+}
+
 /* Files that are not valid now are better than none, because they may become valid. */
 static bool load(struct front_trust *trust, char why[FRONT_CERTIFICATE_WHY])
 {
 	gnutls_certificate_credentials_t credentials;
-	int64_t expires_s;
-	int outcome = front_certificate_load(trust->files->tls_certificate,
-					     trust->files->tls_key, why,
-					     &credentials, &expires_s);
+	int outcome = front_certificate_load(trust->chain, trust->key, why,
+					     &credentials);
 
 	if (outcome < 0)
 		return false;
@@ -91,10 +112,7 @@ static bool load(struct front_trust *trust, char why[FRONT_CERTIFICATE_WHY])
 		return false;
 	}
 	trust->is_operators = true;
-	trust->counts->refusal[0] = '\0';
-	petal_store(&trust->counts->expires_s, (uint64_t)expires_s,
-		    PETAL_RELAXED);
-	petal_add(&trust->counts->loads, 1, PETAL_RELAXED);
+	note_certificate(trust);
 	return true;
 }
 
@@ -109,10 +127,10 @@ void front_trust_follow(struct front_trust *trust, bool is_forced)
 	struct sight seen[2];
 	bool is_new;
 
-	if (trust->files->tls_certificate[0] == '\0')
+	if (trust->chain[0] == '\0')
 		return;
-	seen[0] = look_at(trust->files->tls_certificate);
-	seen[1] = look_at(trust->files->tls_key);
+	seen[0] = look_at(trust->chain);
+	seen[1] = look_at(trust->key);
 	is_new = memcmp(seen, trust->seen, sizeof(seen)) != 0;
 	if (!is_new && !is_forced && !trust->has_failed)
 		return;
@@ -187,7 +205,10 @@ int front_trust_open(const struct front_seed *seed, struct front_counts *counts,
 		free(trust);
 		return -EOPNOTSUPP;
 	}
-	trust->files = &seed->keys;
+	trust->chain = seed->keys.tls_certificate;
+	trust->key = seed->keys.tls_key[0] != '\0' ? seed->keys.tls_key
+						   : trust->chain;
+	trust->address = seed->address;
 	trust->counts = &counts->certificate;
 	petal_store(&trust->counts->expires_s, 0, PETAL_RELAXED);
 	front_trust_follow(trust, true);

@@ -23,7 +23,7 @@
 /* For a client of another host, if the front has no certificate. */
 #define FRONT_TRUST_NO_CERTIFICATE                                            \
 	"this node has no certificate, so it serves only clients on its own " \
-	"host: set tls_certificate and tls_key in its petald.conf"
+	"host: set tls_certificate in its petald.conf"
 
 struct front_proof;
 struct front_trust;

@@ -18,11 +18,13 @@
  *    DIR/a.conf ...      a petald.conf(5) for each node
  *    DIR/a/ ...          the directory of the node              by petal up
  *    DIR/a.log ...       all that its petald has said
+ *    DIR/client.env      a client key, for a shell
  *
  * Relative paths in the configurations begin in DIR. So a directory that was moved still works.
  */
 
 #define CLI_CLUSTER_KEY "petalith.key"
+#define CLI_CLUSTER_ENV "client.env"
 
 /* Where a node with a host of its own has its files. */
 #define CLI_HOST_DIR "/var/lib/petalith"

@@ -5,13 +5,17 @@
  */
 #include <arpa/inet.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <getopt.h>
 #include <limits.h>
+#include <signal.h>
+#include <spawn.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "fabric/auth/keyring.h"
@@ -23,12 +27,14 @@
 #include "fabric/local/pairs.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
+#include "fabric/program/program.h"
 #include "fabric/seal.h"
 #include "shm/error.h"
 #include "shm/numa.h"
 
 #define NODES_LEAST 3u
-#define LOCAL_MOST 26u /* a letter for each */
+#define LOCAL_MOST 26u     /* a letter for each */
+#define TLS_FILE "tls.pem" /* on the node's own host; elsewhere NAME.tls.pem */
 #define JOURNAL_DEFAULT "256M"
 
 struct init {
@@ -272,25 +278,35 @@ static int mark_clients(struct init *init)
 
 /* The files. */
 
-static unsigned count_files(const struct init *init)
+/* The configurations, any secret keys, and the file that all nodes share. */
+static unsigned count_plain(const struct init *init)
 {
 	return init->layout.count * (init->has_pairs ? 2 : 1) + 1;
 }
 
-/* First the configurations, then any secret keys, and last the file that all nodes share. */
+/* Several hosts then get a certificate each, and the two files of their authority. */
+static unsigned count_files(const struct init *init)
+{
+	return count_plain(init) +
+	       (init->list != NULL ? 2 + init->layout.count : 0);
+}
+
 static void name_file(const struct init *init, unsigned i, char path[PATH_MAX])
 {
-	if (i + 1 == count_files(init))
-		snprintf(path, PATH_MAX, "%s/%s", init->dir,
-			 init->has_pairs ? CLI_PAIRS_PUBLIC : CLI_CLUSTER_KEY);
-	else
+	const char *const shared[] = { init->has_pairs ? CLI_PAIRS_PUBLIC
+						       : CLI_CLUSTER_KEY,
+				       "ca.pem", "ca.key" };
+	unsigned count = init->layout.count, first = count_plain(init) - 1;
+
+	if (i < first)
 		snprintf(path, PATH_MAX, "%s/%s.%s", init->dir,
-			 init->layout
-				 .nodes[i < init->layout.count
-						? i
-						: i - init->layout.count]
-				 .name,
-			 i < init->layout.count ? "conf" : CLI_PAIRS_SECRET);
+			 init->layout.nodes[i < count ? i : i - count].name,
+			 i < count ? "conf" : CLI_PAIRS_SECRET);
+	else if (i < first + 3)
+		snprintf(path, PATH_MAX, "%s/%s", init->dir, shared[i - first]);
+	else
+		snprintf(path, PATH_MAX, "%s/%s." TLS_FILE, init->dir,
+			 init->layout.nodes[i - first - 3].name);
 }
 
 static int write_config(const struct init *init, unsigned self,
@@ -325,7 +341,7 @@ static int write_config(const struct init *init, unsigned self,
 		is_here ? "allow_same_host = yes\n"
 			  "# A node that gets no CPU for some seconds "
 			  "keeps its connections.\n" CLI_LAYOUT_PATIENT
-			: "",
+			: "tls_certificate = " CLI_PAIRS_HOST_DIR TLS_FILE "\n",
 		init->journal);
 }
 
@@ -347,13 +363,45 @@ static int write_public_keys(const struct init *init, const char *path)
 	return err;
 }
 
-static int write_file(const struct init *init, unsigned i, const char *path)
+/* The first call also makes the authority. */
+static int write_certificate(const struct cli_layout_node *node, char *path)
 {
+	char program[PATH_MAX], host[CLI_PORTS_HOST_BYTES], end[] = "--";
+	char *argv[] = { program, end, path, host, NULL };
+	posix_spawn_file_actions_t files;
+	int err, status = 0;
+	pid_t pid;
+
+	snprintf(host, sizeof(host), "%s", node->host + (node->host[0] == '['));
+	host[strcspn(host, "]")] = '\0';
+	if (!cli_program_find("fabric/front", "petal-certificate", program))
+		fprintf(stderr, "petal init: there is no '%s'\n", program);
+	/* A starter that ignores this signal would hide the status. */
+	signal(SIGCHLD, SIG_DFL);
+	posix_spawn_file_actions_init(&files);
+	posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null",
+					 O_WRONLY, 0);
+	err = posix_spawn(&pid, program, &files, NULL, argv, environ);
+	posix_spawn_file_actions_destroy(&files);
+	if (err != 0)
+		return -err;
+	return waitpid(pid, &status, 0) == pid && status == 0 ? 0 : -EIO;
+}
+
+static int write_file(const struct init *init, unsigned i, char *path)
+{
+	unsigned plain = count_plain(init);
+
 	if (i < init->layout.count)
 		return write_config(init, i, path);
-	return init->has_pairs && i + 1 == count_files(init)
-		       ? write_public_keys(init, path)
-		       : petal_seal_key_create(path);
+	if (i >= plain)
+		return i < plain + 2
+			       ? 0
+			       : write_certificate(
+					 &init->layout.nodes[i - plain - 2],
+					 path);
+	return init->has_pairs && i + 1 == plain ? write_public_keys(init, path)
+						 : petal_seal_key_create(path);
 }
 
 static bool is_free(const struct init *init)
@@ -373,7 +421,7 @@ static bool is_free(const struct init *init)
 	return true;
 }
 
-/* Returns the exit code. The keys come last, so a cluster without them is not whole. */
+/* Returns the exit code. */
 static int write_all(const struct init *init)
 {
 	bool is_new = mkdir(init->dir, 0777) == 0;
@@ -420,15 +468,21 @@ static void print_hosts(const struct init *init)
 	else
 		printf("1. Copy %s/" CLI_CLUSTER_KEY " to " CLI_HOST_KEY,
 		       init->dir);
-	puts(", over a connection that you trust.\n"
-	     "   This key must belong to the user of petald, with mode 0600.\n"
-	     "2. Copy the configuration to " CLI_HOST_CONFIG ":\n");
+	printf(", over a connection that you trust.\n"
+	       "   Move its %s/NAME." TLS_FILE
+	       " to " CLI_PAIRS_HOST_DIR TLS_FILE ", too.\n"
+	       "   These keys must belong to the user of petald, with mode 0600.\n"
+	       "2. Copy the configuration to " CLI_HOST_CONFIG ":\n\n",
+	       init->dir);
 	for (unsigned i = 0; i < init->layout.count; i++)
 		printf("     %-16s %s/%s.conf\n", init->layout.nodes[i].host,
 		       init->dir, init->layout.nodes[i].name);
 	puts("\n3. Start petald: systemctl enable --now petald\n\n"
 	     "The cluster begins when its first three nodes are up. petal shows "
 	     "that.");
+	printf("Clients on other hosts need a key of petal client add, and a copy of %s/ca.pem.\n"
+	       "Keep %s/ca.key secret: petal certificate needs it for further certificates.\n",
+	       init->dir, init->dir);
 }
 
 int cli_init(int argc, char **argv)

@@ -20,6 +20,7 @@
 
 #include "fabric/config/quote.h"
 #include "fabric/local/cluster.h"
+#include "fabric/local/welcome.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/program.h"
@@ -362,6 +363,8 @@ int cli_up(int argc, char **argv)
 		code = 1;
 	if (code == 0)
 		print_nodes(&up.cluster);
+	if (code == 0)
+		cli_welcome(&up.cluster);
 	else
 		await_started(&up);
 	cli_cluster_close(&up.cluster);

@@ -56,6 +56,13 @@ _NAME_=_ADDRESS_++
 *petal* *node* *move* *--stopped* [*--config* _FILE_] [_NAME_=_ADDRESS_,...]++
 *petal* *node* *remove* [*--dir* _DIR_] _NAME_
 
+*petal* *client* *add* [*--put*|*--take*|*--manage*|*--all* _PATTERN_]... [*--json*] [*--dir* _DIR_]
+_NAME_++
+*petal* *client* *list* [*--json*] [*--dir* _DIR_]++
+*petal* *client* *revoke* [*--json*] [*--dir* _DIR_] _NAME_
+
+*petal* *certificate* [*--authority* _DIR_] _FILE_ _HOST_...
+
 *petal* *replace* [*--dir* _DIR_] _OLD_ _NEW_
 
 *petal* *recover* [*--dir* _DIR_] [*--json*] [*--accept-loss*] _RING_++
@@ -120,6 +127,10 @@ _QUEUE_
 :  run an unchanged program, whose local TCP connections take rings
 |  *node*
 :  add, move or remove a node of a running cluster
+|  *client*
+:  add, list or revoke the keys of clients on other hosts
+|  *certificate*
+:  make the certificate with which a node serves these clients
 |  *replace*
 :  replace a member of the rings by another node
 |  *recover*
@@ -172,6 +183,7 @@ command writes nothing.
 	(for other nodes), 7201 (for the registry) and 7301 (for programs of other hosts), and keeps
 	its data in _/var/lib/petalith_. Copy the configuration of each host to
 	_/etc/petalith/petald.conf_ on that host. The command prints where you must copy the keys.
+	It also writes a certificate _NAME.tls.pem_ for each host, as *petal certificate* does.
 
 *--keys* _KIND_
 	_pairs_: write a secret key _NAME.node.key_ for each node, and all public keys to
@@ -198,6 +210,10 @@ command writes nothing.
 already run, the command starts only the others. The command returns when programs can connect to
 all nodes. The command also prints the directory of each node, which other commands expect as
 *--dir*. The first start takes longer, because each node fills its journal with zeros.
+
+The first *petal up* also adds the client key _up_, which has all rights. Each call prints the
+variables that clients need, as commands of a shell, and writes them to _DIR/client.env_. If you
+delete this file, the next call replaces the key.
 
 The nodes continue to run after the command and its terminal have ended. If a node fails later, run
 *petal up* again to restart it. Each node writes its log to a file such as _DIR/a.log_, which it
@@ -597,6 +613,9 @@ following metrics of the node. The full name of each metric has petal_node\_ bef
 - refused_token_total (refused connections from programs or nodes without the cluster's key)
 - refused_clock_total (refused connections from nodes with a wrong clock).
 
+The metrics that begin with _petal_front\__ have the numbers of _front_ in the status.
+_petal_front_certificate_expiry_ is in seconds since 1970.
+
 The section *status* in *petald*(8) explains these values in more detail.
 
 *--listen* _ADDRESS_
@@ -918,6 +937,46 @@ again. _ADDRESS_ is an IP address or a host name.
 *--dir* _DIR_
 	The directory of a node that runs on this host. Default: _/var/lib/petalith_.
 
+# CLIENT
+
+A client of SQS or of _petal://_ needs a key. The registry has all keys, so they hold at all nodes.
+*add* and *revoke* return when all fronts know the change, and name each node that has not confirmed
+it. The secrets lie in clear in each node's directory, and cross the network between the nodes.
+
+*add* _NAME_
+	Make a key, and print its variables as commands of a shell. No command shows the secret
+	again. _NAME_ has 1 to 48 letters, digits, -, \_ or dots.
+
+*list*
+	Show the name, the id, the day and the rights of each key.
+
+*revoke* _NAME_
+	Delete the key with this name or this id.
+
+*--put* _PATTERN_, *--take* _PATTERN_, *--manage* _PATTERN_, *--all* _PATTERN_
+	Let the key put messages; take and acknowledge them; create, change, purge and delete
+	queues; or do all that. A _PATTERN_ is _RING_/_QUEUE_, _RING_ for all its queues, or
+	sqs:_NAME_ for a queue of SQS. In a name, \* stands for any characters. A \* alone
+	stands for all queues.
+
+*--json*
+	Print JSON. A key has _name_, _id_, _created_ in seconds since 1970, and the lists _put_,
+	_take_ and _manage_. *add* also prints _secret_ and _variables_, *list* prints the list
+	_keys_, and *revoke* prints _name_ and _id_.
+
+*--dir* _DIR_
+	The directory of a node that runs on this host. Default: _/var/lib/petalith_.
+
+# CERTIFICATE
+
+*petal certificate* writes a new certificate and its key into _FILE_, for *tls_certificate* in
+*petald.conf*(5). The command replaces an older _FILE_. Each _HOST_ is a name or an address by which
+clients reach the node. The certificate lasts ten years.
+
+*--authority* _DIR_
+	The directory with _ca.pem_ and _ca.key_, which sign the certificate. The command makes them
+	if both are missing. Clients need a copy of _ca.pem_. Default: the directory of _FILE_.
+
 # REPLACE
 
 *petal replace* _OLD_ _NEW_ moves copies of rings from node _OLD_ to node _NEW_, permanently. _OLD_
@@ -1027,6 +1086,9 @@ These are the names of the checks, and the faults that they find:
    file system. The disk is full, or its file system does not keep the journal's space. The
    directory belongs to another node, cluster or list of nodes. Its files are gone, or their heads
    are damaged.
+|  *front*, *certificate*
+:  The front of the running node does not start. Its certificate cannot be used, is for other hosts,
+   or ends within 14 days.
 |  *answer*
 :  *petald* runs, but is suspended or does not answer.
 |  *membership*, *moved*, *names*, *address*, *port*, *outgoing-ports*, *link*, *time-outs*,

@@ -135,8 +135,8 @@ seconds. If the disk makes no progress for 10 seconds, has failed, or has no roo
 
 After SIGHUP or SIGUSR1, *petald* goes on. If standard error is a file, *petald* opens the name that
 this file had at the start, so that *logrotate*(8) can rename the log. The name must not be a
-symbolic link. *petald* does not read its configuration again. Only if standard error is a terminal,
-SIGHUP ends *petald* like SIGTERM.
+symbolic link. *petald* does not read its configuration again, but the front reads its certificate.
+Only if standard error is a terminal, SIGHUP ends *petald* like SIGTERM.
 
 # LOG
 
@@ -215,22 +215,26 @@ _end: status S_ (info)
 
 # OTHER HOSTS
 
-If the configuration has *clients* for this node, programs of other hosts can use the rings whose
-primary is this node. For these programs, *petald* starts some processes named _petal-gateway_,
-which end together with *petald*. One of them, the listening process, accepts the connections.
+If the configuration has *clients* for this node, *petald* starts the process _petal-front_, which
+serves all programs of other hosts. *petald* starts another front if this one dies, or stands still
+for five seconds. The front ends together with *petald*.
+
+Clients of SQS and of _petal://_ need a key of *petal client*, and TLS unless they are on loopback:
+see *tls_certificate* in *petald.conf*(5). The rest of this section is about programs that use
+*petalith/fabric/ring.h* beside another *petald*. The front has a thread for each of their rings.
 
 When a program's connection ends, the messages that the program had taken return to their queues. If
 the program's host fails or is cut off, the messages return only after some seconds.
 
 A program needs a token to connect, which it gets from the *petald* of its own host. A token is
-valid for 30 seconds and for one connection. If a program sends no token within two seconds, the
-listening process closes the connection. At most 32 connections without a token can be open at a
-time. The data after the token is neither encrypted nor authenticated. So use a network that you
+valid for 30 seconds and for one connection. If a program sends no token within seconds, the front
+closes the connection.
+The data after the token is neither encrypted nor authenticated. So use a network that you
 trust, or an encrypted tunnel.
 
 Programs connect over TCP, unless their own node and the primary both have *relay_port*. Then a
 router named _petal-relay_ on each of the two hosts carries the connection over the provider. The
-program needs a token, as over TCP. If a relay dies, a _petal-gateway_ process starts a new one. The
+program needs a token, as over TCP. If a relay dies, *petald* starts a new one. The
 programs that used the dead relay must open their rings again. If the relays cannot reach each
 other, the programs cannot open the ring, and the log says why. Programs with the library of 0.1.0
 always use TCP. So do all programs between a node of 0.2.0 and a newer node.
@@ -302,6 +306,8 @@ _nodes_ has an object for each node of the cluster:
 :  whether this node can reach that node
 |  _state_, _state_ns_
 :  *up*, *silent* or *gone*; and how long that node has been up, or has not been up
+|  _clients_
+:  the address of that node's front, or ""
 |  _role_
 :  *server*, or *client* for a node that gets no vote and no copies
 |  _votes_
@@ -429,8 +435,33 @@ _memory_:
 |  _numa_node_
 :  the NUMA node of the rings' memory; only if the configuration has this key
 
-_clients_ has the counters of programs on other hosts. _clients_ is null if the configuration has no
-*clients* for this node:
+_front_ is null if the configuration has no *clients* for this node. Its counters go on when the
+front starts again:
+
+|[ _pid_, _starts_, _stalls_
+:< the front's process, or 0; how often a front was started; how often one was killed as stuck
+|  _down_, _last_end_
+:  whether the front fails at its start; why the last front has ended
+|  _revision_
+:  the registry's revision that the front has reached, as in *store-list*; 0 at its start
+|  _certificate_expires_s_
+:  the end of the certificate in use, in seconds since 1970; 0: the front has none
+|  _certificate_names_node_
+:  whether this certificate is valid for the host of *clients*
+|  _certificate_loads_, _certificate_refusal_
+:  how often a certificate was taken into use; why the present files are not in use, or ""
+|  _native_, _http_, _rings_, _keys_
+:  open connections of both kinds, open rings, and known client keys
+|  _accepted_, _native_calls_, _sqs_requests_, _sqs_errors_
+:  connections, calls and requests so far, and requests of SQS that got an error
+|  _bad_keys_, _denied_
+:  callers with an unknown key or a wrong secret; requests for which a key had no right
+|  _malformed_, _slow_, _tls_failures_
+:  requests that were malformed or too long; connections that were too slow; failed handshakes
+|  _plain_, _full_
+:  callers that were refused for lack of TLS; or for lack of descriptors or memory
+
+_clients_ is null in the same case. It counts the programs of other hosts that use tokens:
 
 |[ _address_
 :< address to which these programs connect
@@ -441,21 +472,20 @@ _clients_ has the counters of programs on other hosts. _clients_ is null if the 
 |  _refused_
 :  connections that were refused, because the token was wrong, or the program has another version
 |  _silent_
-:  connections that were closed before a token came: by the caller, after two seconds, or to make
+:  connections that were closed before a token came: by the caller, after some seconds, or to make
    room for others
 |  _limit_
 :  the most connections that may be open
 |  _full_
-:  connections that were refused, because 96 connections were open, for all rings together
+:  connections that were refused, because the front had no memory, thread or descriptor
 |  _busy_
 :  connections that were refused for now, because 1,024 had come within half a minute
 |  _broken_
 :  connections that were closed, because the program had sent invalid data
 |  _doors_
-:  how often the listening process was started
+:  how often the front was started
 |  _minders_
-:  number of processes that can still restart the listening process. *petald* replaces each one that
-   ends. If the number stays 0, programs cannot connect, and the log says why
+:  1, or 0 while the front does not start. The log then says why
 |  _relay_
 :  null without *relay_port*, or else an object: see the next table
 
@@ -884,6 +914,27 @@ Only a backup adds _backup_ to a ring:
 	answer comes when the registry has the revocation. EAGAIN: repeat the request. EBUSY: the
 	key belongs to the node that got the request. ENOKEY: this node has no key pair.
 
+*{"op": "store-list", "prefix": S, "after": S, "since": N, "all": B}*
+	List the front's values in the registry, whose keys begin with _prefix_ and sort behind
+	_after_. Answer: _revision_; _entries_, each with _key_, _version_ and _value_; _more_, if
+	another page follows; and perhaps _count_, the number of all keys with the prefix. With the
+	_revision_ of an earlier answer as _since_, only changed values come, and with _all_ also
+	the other keys. Only the front gets the field _secret_ of a value. EAGAIN: the node has not
+	read the registry yet.
+
+*{"op": "store-swap", "key": S, "version": N, "value": OBJECT}*, *{"op": "store-sync"}*
+	Change such a value if it has this version, or delete it if _value_ is missing. Version 0
+	means that the key must not exist. *store-sync* only waits until this node has all earlier
+	changes. Answer: _revision_. EAGAIN: repeat the request. *petal client* sends these three.
+
+*{"op": "front-way", "name": S}*
+	Get the _address_ of the front of the ring's primary, and in _front_ the _id_ and the
+	_secret_ of a pass, which this front accepts for 30 seconds. A primary before 0.3.0 gets no
+	_front_. The answer of *ring-open* for a ring on another host has the same keys.
+
+*{"op": "ring-bury"}*
+	End all openings of this connection, as if its process had died.
+
 *{"op": "node-remove", "name": S}*
 	*petal node remove* sends this request. The answer and the errors are those of *node-add*.
 	EBUSY: the node is up. The error is also EAGAIN if the node is a member of a ring, and the
@@ -1029,7 +1080,7 @@ Only a backup adds _backup_ to a ring:
 |  queues in all rings
 :  512
 |  programs that use a node
-:  192, of which 96 may be on other hosts. A program on another host counts once for each open ring
+:  192. A program on another host counts once for each open ring
 |  rings that one program has open
 :  8
 |  programs that use one ring

@@ -57,6 +57,14 @@ Each section consists of lines _key_ = _value_, with these rules:
 	for the file of *key* apply to this file, too. *petal init* and *petal key --node* create
 	the file. Default: the node has no key pair.
 
+*tls_certificate* = _FILE_, *tls_key* = _FILE_
+	The certificate of the node's front with any intermediate ones, and its private key, in PEM.
+	Without *tls_key*, the first file must have the key, too. Without a certificate, the front
+	accepts client keys only from loopback. *petal certificate* makes such a file. New in 0.3.0.
+
+	The front reads changed files within a second. If they cannot be used, *petald* logs the
+	reason, and the front keeps its certificate.
+
 *public_keys* = _FILE_
 	The file with the public keys of all nodes, including this node. Required with *node_key*.
 	Each line has the number of a node, its key, and optionally its name, as *petal key --node*
@@ -319,12 +327,9 @@ primary is the node of this domain that is the primary of the fewest rings.
 	same as for *fabric*, but the port must be different.
 
 *clients* = _ADDRESS_
-	The address and port to which programs of other hosts connect, over TCP, to use the rings
-	whose primary is this node. The form is the same as for *fabric*. Without this key, only
-	programs of the node's own host can use these rings.
-
-	The programs need no key, but a *petald* of the cluster must run on their own host. The data
-	of their connections is not encrypted: see *OTHER HOSTS* in *petald*(8).
+	The address and port at which the node's front serves programs of other hosts, over TCP. The
+	form is the same as for *fabric*. Without this key, the node has no front, and only programs
+	of its own host can use the rings whose primary it is. See *OTHER HOSTS* in *petald*(8).
 
 To change the address of a node, use *petal node move*: see *petal*(1). With *--stopped*, the
 command needs no majority. The other nodes refuse a node whose address differs from their list.

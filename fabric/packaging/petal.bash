@@ -2,8 +2,8 @@
 # options they take, so this file needs no change when they change.
 # shellcheck shell=bash
 
-# The names in the second paragraph of a help text: commands of petal, petal ring, petal node
-# and petal channel, and programs of petal bench.
+# The names in the second paragraph of a help text: commands of petal, petal ring, petal node,
+# petal client and petal channel, and programs of petal bench.
 _petal_names()
 {
 	"$@" --help 2>/dev/null | awk -v RS= -v FS='\n' 'NR == 2 {
@@ -41,7 +41,7 @@ _petal()
 		words=$(_petal_options "$program" "${command[@]}")
 	elif [[ ${program##*/} == petal && ${COMP_WORDS[COMP_CWORD - 1]} != -* ]] &&
 		[[ ${#command[@]} == 0 || ${command[0]} == bench ||
-			${COMP_WORDS[COMP_CWORD - 1]} == @(ring|node|channel) ]]; then
+			${COMP_WORDS[COMP_CWORD - 1]} == @(ring|node|channel|client) ]]; then
 		words=$(_petal_names "$program" "${command[@]}")
 	fi
 	# Without a match, bash completes names of files.

@@ -32,6 +32,7 @@ int cli_recover(int argc, char **argv);
 int cli_doctor(int argc, char **argv);
 int cli_run(int argc, char **argv);
 int cli_key(int argc, char **argv);
+int cli_client(int argc, char **argv);
 int cli_put(int argc, char **argv);
 int cli_take(int argc, char **argv);
 int cli_graph(int argc, char **argv);

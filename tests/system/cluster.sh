@@ -61,7 +61,7 @@ must down
 says '3 nodes'
 (($(count_running petald) == 0)) || fail 'petal down returns before the nodes have ended'
 until_true 30 nobody_runs || fail 'somebody runs on'
-! grep -h ' warning petald: .*restarts the listener' petalith/*.log ||
+! grep -h ' warning petald: .*the front has ended' petalith/*.log ||
 	fail 'the end is not in order'
 must down
 says 'no node runs'
@@ -149,6 +149,7 @@ must init --nodes a=10.0.0.1,b=10.0.0.2,c=2001:db8::3 --cluster orders hosts
 says '10.0.0.2'
 says 'nodes.pub'
 [[ $(stat -c %a hosts/*.node.key | xargs) == '600 600 600' ]] || fail 'no secret keys'
+[[ $(stat -c %a hosts/*.tls.pem | xargs) == '600 600 600' ]] || fail 'no certificates'
 grep -qx 'fabric = \[2001:db8::3\]:7101' hosts/a.conf || fail 'an address is missing'
 grep -qx 'cluster = orders' hosts/b.conf || fail 'the name is missing'
 diff hosts/a.conf hosts/b.conf >"$sandbox/said" || :

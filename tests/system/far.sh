@@ -193,6 +193,9 @@ kill -KILL "$(pgrep -P "${pid_of[1]}" petal-front)"
 until_true "$READY_S" grep -q "the front has ended.*signal 9" "$sandbox/1.log" ||
 	complain "node 1 does not say that its front has ended"
 run 3 "$distant" rate held 100 || complain "after the front was killed"
+kill -STOP "$(pgrep -P "${pid_of[1]}" petal-front)"
+until_true "$READY_S" grep -q "the front has ended.*suspended" "$sandbox/1.log" ||
+	complain "a suspended front stays"
 
 # A pipeline, whose ring was made by a run on another host.
 for node in 1 3; do

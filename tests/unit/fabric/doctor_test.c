@@ -13,6 +13,7 @@
 
 #include <arpa/inet.h>
 #include <grp.h>
+#include <jansson.h>
 #include <net/if.h>
 #include <pwd.h>
 #include <sys/stat.h>
@@ -421,6 +422,36 @@ static void add_clients(struct fixture *f)
 	strcpy(f->host.config.nodes[0].clients, "10.0.0.1:7301");
 }
 
+static void report_front(struct fixture *f, bool is_down, int days,
+			 bool names_node)
+{
+	add_clients(f);
+	f->host.front = json_pack(
+		"{s:b, s:I, s:b}", "down", is_down, "certificate_expires_s",
+		(json_int_t)time(NULL) + (json_int_t)days * 86400,
+		"certificate_names_node", names_node);
+}
+
+static void fail_front(struct fixture *f)
+{
+	report_front(f, true, 100, true);
+}
+
+static void expire_certificate(struct fixture *f)
+{
+	report_front(f, false, -1, true);
+}
+
+static void age_certificate(struct fixture *f)
+{
+	report_front(f, false, 5, true);
+}
+
+static void misname_certificate(struct fixture *f)
+{
+	report_front(f, false, 100, false);
+}
+
 static void use_ethernet(struct fixture *f)
 {
 	add_clients(f);
@@ -724,6 +755,13 @@ static const struct plant plants[] = {
 	  .files = { { "/var/lib/petalith/marks", "damaged" } } },
 	{ "membership", FAULT, "petal node add",
 	  .files = { { "/var/lib/petalith/removed", "" } } },
+	{ "front", FAULT, "log of petald", .change = fail_front },
+	{ "certificate", FAULT, "petal certificate",
+	  .change = expire_certificate },
+	{ "certificate", WARNING, "petal certificate",
+	  .change = age_certificate },
+	{ "certificate", WARNING, "petal certificate",
+	  .change = misname_certificate },
 	{ "relay", FAULT, "'clients'", .setting = "relay_port = 7601" },
 	{ "port", FAULT, "ss -ltnp sport = :7601", "relay_port = 7601",
 	  .files = { { "/proc/net/tcp",
