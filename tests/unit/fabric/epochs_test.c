@@ -440,6 +440,16 @@ static void rest__ring_gives_way_where_the_table_is_full(void **state)
 
 #define ID_BYTES 16000u
 
+static void step_primary(struct daemon_ring *ring)
+{
+	int more;
+
+	do
+		more = petal_primary_step(&ring->primary, ring->daemon->now_ns);
+	while (more > 0);
+	assert_ok(more);
+}
+
 /* A TXN of the node's own, which the other members have. */
 static void publish(struct daemon_ring *ring, const struct petal_message *input,
 		    const struct petal_output *output)
@@ -457,9 +467,9 @@ static void publish(struct daemon_ring *ring, const struct petal_message *input,
 	petal_txn_write(record + 1, input, acks, output, puts, 0);
 	record->payload_crc = petal_record_payload_crc(record, length);
 	assert_ok(petal_mpsc_publish(&ring->log.ring, &claim));
-	assert_ok(petal_primary_step(&ring->primary, ring->daemon->now_ns));
+	step_primary(ring);
 	acknowledge(ring);
-	assert_ok(petal_primary_step(&ring->primary, ring->daemon->now_ns));
+	step_primary(ring);
 }
 
 /* A message that is done: nothing but its id keeps the log. */
@@ -507,11 +517,9 @@ static struct daemon_ring *open_with_ids(struct fixture *f, uint64_t id)
 }
 
 /* All that they have is done, and yet together it is more than the journal holds. */
-static void rest__rings_forget_ids_before_the_journal_is_full(void **state)
+static void fill_with_ids(struct fixture *f, struct daemon_ring *rings[RINGS])
 {
-	struct fixture *f = *state;
 	struct petal_journal_stats stats;
-	struct daemon_ring *rings[RINGS];
 
 	for (unsigned i = 0; i < RINGS; i++) {
 		rings[i] = open_with_ids(f, RING + i);
@@ -525,6 +533,25 @@ static void rest__rings_forget_ids_before_the_journal_is_full(void **state)
 	}
 	petal_journal_stats(f->d->journal, &stats);
 	assert_int_equal(stats.refused_full, 0);
+}
+
+static void rest__rings_copy_ids_before_the_journal_is_full(void **state)
+{
+	struct daemon_ring *rings[RINGS];
+
+	fill_with_ids(*state, rings);
+	for (unsigned i = 0; i < RINGS; i++)
+		assert_int_equal(rings[i]->primary.known[0]->seen.known, 100);
+}
+
+/* An older node would not read copies of the ids. */
+static void rest__rings_forget_ids_before_the_journal_is_full(void **state)
+{
+	struct fixture *f = *state;
+	struct daemon_ring *rings[RINGS];
+
+	f->d->peers[SELF + 1].lacks_stamps = true;
+	fill_with_ids(f, rings);
 	/* The oldest go first. */
 	assert_true(rings[0]->primary.known[0]->early > 0);
 	assert_true(rings[RINGS - 1]->primary.known[0]->seen.known > 10);
@@ -920,6 +947,9 @@ int main(void)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			rest__ring_gives_way_where_the_table_is_full, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(
+			rest__rings_copy_ids_before_the_journal_is_full, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
 			rest__rings_forget_ids_before_the_journal_is_full,
