@@ -159,6 +159,7 @@ unit_fabric = {
     'memo': 60,
     'mend': 60,
     'names': 60,
+    'native': 60,
     'node': 60,
     'nodes': 30,
     'notify': 30,
@@ -524,6 +525,7 @@ system_tests = {
 
 # These system tests are of the suite long, which plain ./dev test leaves out: see README.md.
 system_long = [
+  'native',
   'walls',
   'backlog', 'brim', 'compare', 'degrade', 'engine', 'failover', 'far', 'former', 'full',
   'lostdir', 'mend', 'metrics', 'pairs', 'probe', 'pullers', 'replicate', 'reshape', 'restart',
@@ -906,7 +908,7 @@ if with_tests and with_fabric
         link_args: unit_link_args.get(unit, []),
         dependencies: [replica_dep, fabric_static_dep, cmocka_dep,
           unit == 'relay_stream' ? router_static_dep : [],
-          unit in ['far', 'client_keys'] ? front_dep : []])
+          unit in ['far', 'client_keys', 'native'] ? front_dep : []])
       other = []
       if unit in unit_liar
         other += meson.current_build_dir()
