@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 
+#include "fabric/client/remote.h"
 #include "fabric/ring/private.h"
 #include "fabric/ring/remote.h"
 #include "shm/clock.h"
@@ -519,6 +520,14 @@ static void for_each_list(struct opening *opening, struct client_list *calls,
 		visit(calls, &opening->takes[i]);
 }
 
+static void show_log(struct petal_client *client, const struct petal_log *log)
+{
+	struct remote_route *route = client_settings(client)->front;
+
+	if (route != NULL)
+		route->log = log;
+}
+
 static void opening_close(struct client_backend *backend,
 			  struct client_list *calls)
 {
@@ -529,6 +538,7 @@ static void opening_close(struct client_backend *backend,
 	client_timer(client, &opening->poll, PETAL_CLOCK_NEVER);
 	client_timer(client, &opening->alive, PETAL_CLOCK_NEVER);
 	client_unwatch(client, &opening->signal);
+	show_log(client, NULL);
 	close_ring(opening);
 	client_link_close(client, &opening->link);
 	free(opening);
@@ -579,6 +589,7 @@ static int enter(struct opening *opening, struct client_link *link,
 		   client_settings(client)->front != NULL) {
 		petal_store(&ring->log.owners[ring->owner].is_shared, 1,
 			    PETAL_RELAXED);
+		show_log(client, &ring->log);
 	}
 	return err;
 }

@@ -4,10 +4,13 @@
 
 #include "fabric/config/host.h"
 
-/* A front passes this struct to client_open_shared(). The remote backend keeps it up to date. */
+struct petal_log;
+
+/* A front passes this struct to client_open_shared(). The backends keep it up to date. */
 struct remote_route {
 	/* The front to which the client's calls go; "": the client has no remote backend. */
 	char primary[PETAL_HOST_ADDRESS_BYTES];
+	const struct petal_log *log; /* of an opening at this node; NULL: none */
 };
 
 #endif

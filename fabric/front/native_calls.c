@@ -69,6 +69,8 @@ static int waits_of(const struct native_caller *caller)
 {
 	int waits = petal_client_waits(front_ring_client(caller->ring));
 
+	if (front_ring_is_cut_off(caller->ring))
+		return -ETIMEDOUT;
 	if (caller->hello.ring[0] == '\0' ||
 	    (waits == -EAGAIN &&
 	     caller->costs[FRAME_PUTS] + caller->costs[FRAME_PASSES] == 0))
@@ -80,11 +82,12 @@ static int waits_of(const struct native_caller *caller)
 void native_tell_state(struct native_caller *caller)
 {
 	int waits = waits_of(caller);
+	const char *why = petal_client_why(front_ring_client(caller->ring));
 
+	if (front_ring_is_cut_off(caller->ring))
+		why = "the ring's primary is stopped, or cut off from the other members";
 	line_note(&caller->line, FRAME_STATE, waits,
-		  4 * caller->native->open_count,
-		  waits ? petal_client_why(front_ring_client(caller->ring))
-			: "");
+		  4 * caller->native->open_count, waits ? why : "");
 	caller->told_ns = now_of(caller);
 	caller->told_waits = waits;
 }

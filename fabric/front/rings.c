@@ -24,7 +24,7 @@ struct front_ring {
 	struct front_watch watch;
 	struct front_task step;
 	struct front_timer idle;
-	struct remote_route route; /* remote.c writes it */
+	struct remote_route route; /* the client writes it */
 	/* The state that the followers know. */
 	struct remote_route told_route;
 	struct client_ring told;
@@ -155,6 +155,12 @@ const char *front_ring_name(const struct front_ring *ring)
 const char *front_ring_primary(const struct front_ring *ring)
 {
 	return ring->route.primary;
+}
+
+bool front_ring_is_cut_off(const struct front_ring *ring)
+{
+	return ring->route.log &&
+	       !petal_log_hands_out(ring->route.log, ring->front->now_ns);
 }
 
 void front_ring_follow(struct front_ring *ring, struct front_follower *follower)

@@ -18,5 +18,7 @@ void front_ring_follow(struct front_ring *ring,
 const char *front_ring_name(const struct front_ring *ring);
 /* The address of the front to which the ring's calls go; "": they stay at this node. */
 const char *front_ring_primary(const struct front_ring *ring);
+/* Whether this node leads the ring, but its petald is stopped or cut off from the other members. */
+bool front_ring_is_cut_off(const struct front_ring *ring);
 
 #endif

@@ -38,6 +38,7 @@ enum { PLAIN = 1, KNOWN, OTHER };
 static char **dirs, **ports, **pids;
 static const char *ca_file;
 static char everywhere[128];
+static unsigned survivor;           /* a node that has not been killed */
 static struct petal_client *talker; /* its sentence may explain a failure */
 
 static void need_at(int line, const char *text, bool fact)
@@ -113,7 +114,7 @@ static json_int_t front_fact(unsigned node, const char *key)
 
 static unsigned primary(void)
 {
-	json_t *list = ask(0, json_pack("{s:s}", "op", "rings"), 0);
+	json_t *list = ask(survivor, json_pack("{s:s}", "op", "rings"), 0);
 	json_int_t id = json_integer_value(json_object_get(
 		json_array_get(json_object_get(list, "rings"), 0), "primary"));
 
@@ -456,9 +457,12 @@ static void a_client_moves_to_the_primary(void)
 		open_at(address_of(first, "jobs"), ALL_ID, ca_file);
 
 	for (uint64_t end_ns = late(); front_fact(first, "native") > 0;) {
+		struct petal_client_call look = call_of(PETAL_CLIENT_LOOK, 0);
+
 		need(petal_clock_now_ns() < end_ns);
-		is_empty(client, PLAIN);
+		need(petal_client_call(client, &look) == 0);
 	}
+	is_empty(client, PLAIN);
 	need(front_fact(primary(), "accepted") > accepted);
 	finish(client);
 }
@@ -758,7 +762,37 @@ static void kill_servers(unsigned turn)
 	if (turn == 2) {
 		need(kill(number(pids[node]), SIGKILL) == 0);
 		printf("%u\n", node + 1);
+		survivor = (node + 1) % 3;
 	}
+}
+
+/* The front still answers, so only its word can send the clients to another node. */
+static void a_front_tells_of_its_stopped_node(void)
+{
+	unsigned node = primary();
+	struct line line;
+
+	for (uint64_t end_ns = late(); (node + 1) % 3 == survivor;
+	     node = primary())
+		need(petal_clock_now_ns() < end_ns);
+	raw_open(&line, node);
+	need(kill(number(pids[survivor]), SIGSTOP) == 0);
+	need(kill(number(pids[(survivor + 1) % 3]), SIGSTOP) == 0);
+	for (uint64_t end_ns = late();; poll(NULL, 0, 100)) {
+		const struct frame_note *note;
+		struct frame frame;
+		const char *text;
+
+		line_frame(&line, FRAME_PING, 0);
+		frame = raw_expect(&line, FRAME_STATE);
+		note = frame_note_read(&frame, &text);
+		need(note && petal_clock_now_ns() < end_ns);
+		if (note->status == -ETIMEDOUT)
+			break;
+	}
+	need(kill(number(pids[survivor]), SIGCONT) == 0);
+	need(kill(number(pids[(survivor + 1) % 3]), SIGCONT) == 0);
+	line_fini(&line);
 }
 
 /* The first host takes connections, and never answers. */
@@ -817,5 +851,6 @@ int main(int argc, char **argv)
 	close(mute_fd);
 	put_once_in_spite_of(cut_connections, PLAIN);
 	put_once_in_spite_of(kill_servers, KNOWN);
+	a_front_tells_of_its_stopped_node();
 	return 0;
 }
