@@ -404,18 +404,15 @@ static json_t *sealed_json(const struct petal_record_cursor *sealed)
 static json_t *queue_json(const struct petal_queue_geometry *queue)
 {
 	bool is_long = queue->lease_ns > OLD_LEASE_NS_MAX;
+	uint64_t ms = (queue->lease_ns - 1) / PETAL_MS(1) + 1;
 
-	return json_pack(
-		"{s:s, s:I, s:I, s:o*, s:I, s:I}", "name", queue->name, "slots",
-		(json_int_t)queue->slot_count, "lease_ns",
-		(json_int_t)(is_long ? OLD_LEASE_NS_MAX : queue->lease_ns),
-		"long",
-		is_long ? json_integer((json_int_t)((queue->lease_ns - 1) /
-							    PETAL_MS(1) +
-						    1))
-			: NULL,
-		"known_ids", (json_int_t)queue->known_ids, "follows",
-		(json_int_t)queue->follows);
+	return json_pack("{s:s, s:I, s:I, s:o*, s:I, s:I}", "name", queue->name,
+			 "slots", (json_int_t)queue->slot_count, "lease_ns",
+			 (json_int_t)(is_long ? OLD_LEASE_NS_MAX
+					      : queue->lease_ns),
+			 "long", is_long ? json_integer((json_int_t)ms) : NULL,
+			 "known_ids", (json_int_t)queue->known_ids, "follows",
+			 (json_int_t)queue->follows);
 }
 
 json_t *petal_ring_config_json(const struct petal_ring_config *config)
