@@ -206,6 +206,9 @@ if with_fabric
 endif
 
 subdir('rings/bindings')
+if with_fabric
+  subdir('fabric/bindings')
+endif
 subdir('rings/bindings/python')
 subdir('docs')
 subdir('bench')

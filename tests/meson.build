@@ -704,6 +704,7 @@ if with_tests
         libpetalith_node,
         libpetalith_fabric,
         libpetalith_router,
+        libpetalith_client,
       ],
       suite: 'install',
       timeout: patience * 120)

@@ -33,7 +33,9 @@ rust_sources = files(
   'rust/src/message.rs',
   'rust/src/options.rs',
   'rust/src/plain.rs',
+  'rust/src/queues.rs',
   'rust/src/roles.rs',
   'rust/src/snapshot.rs',
   'rust/src/sys.rs',
+  'rust/src/sys/client.rs',
 )

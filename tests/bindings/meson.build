@@ -39,3 +39,30 @@ test('languages', find_program('../apart'),
   env: with_python ? {'PYTHONPATH': python_path} : {},
   suite: 'system',
   timeout: patience * 120)
+
+if with_fabric
+  queue_programs = []
+  if add_languages('cpp', native: false, required: false)
+    queue_programs += executable('queues-cpp', 'queues.cc',
+      cpp_args: strict,
+      override_options: ['optimization=0', 'cpp_std=c++17'],
+      dependencies: client_cpp_dep)
+  endif
+  if with_rust
+    client_folder = meson.project_build_root() / 'fabric/client'
+    queue_programs += custom_target('queues-rust',
+      input: 'queues.rs',
+      output: 'queues-rust',
+      command: [rust_program, '--cfg', 'feature="queues"', '-L', 'native=' + client_folder,
+        '-l', 'dylib=petalith-client', '-Clink-arg=-Wl,-rpath,' + client_folder],
+      depends: libpetalith_client,
+      depend_files: rust_sources,
+      build_by_default: true)
+  endif
+  test('queues-languages', find_program('../apart'),
+    args: [files('queues.sh'), petal, queue_programs,
+      with_python and get_option('b_sanitize') == 'none' ? python.full_path() : []],
+    env: with_python ? {'PYTHONPATH': python_path} : {},
+    suite: 'long',
+    timeout: patience * 300)
+endif

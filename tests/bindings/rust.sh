@@ -14,6 +14,10 @@ needs cargo rustc rustdoc
 export PETALITH_LIB_DIR=$build CARGO_TARGET_DIR=$scratch/target CARGO_INCREMENTAL=0
 export CARGO_PROFILE_DEV_DEBUG=false RUSTFLAGS='-D warnings' RUSTDOCFLAGS='-D warnings'
 crate=(--offline --locked --jobs 1 --manifest-path "$root/rings/bindings/rust/Cargo.toml")
+if [[ -e $build/fabric/client/libpetalith-client.so ]]; then
+	crate+=(--features queues)
+	export LD_LIBRARY_PATH=$build/fabric/client
+fi
 
 version=$(sed -n "s/^  version: '\(.*\)',$/\1/p" "$root/meson.build")
 grep -qx "version = \"$version\"" "$root/rings/bindings/rust/Cargo.toml" ||

@@ -1,10 +1,27 @@
 """The walk through docs/cpp.md and docs/rust.md."""
 
+import contextlib
 import os
+import re
 import subprocess
 
 from page import ROOT
 from shell import Skipped, expect
+
+
+def has_client():
+    """Whether the install of this walk has the fabric."""
+    return os.path.exists(os.environ.get("LD_LIBRARY_PATH", "") + "/libpetalith-client.so")
+
+
+@contextlib.contextmanager
+def cluster(shell):
+    """Starts a cluster, and yields the commands that give a terminal its address and its key."""
+    try:
+        said = shell.do("petal init --journal 64M cluster; petal up cluster")
+        yield "".join(re.findall(r"^ *export .*\n", said, re.M))
+    finally:
+        shell.do("petal down cluster")
 
 
 def native(shell, cpp, rust):
@@ -31,3 +48,15 @@ def native(shell, cpp, rust):
     expect(reader.wait() == 0 and feed.wait() == 0, "status 0 of the reader and of the feed")
     shell.write("reader/src/main.rs", rust.block("// A server"))
     shell.do(f"cd reader; {rust.inline('cargo run')}", "HELLO\n")
+
+    if not has_client():
+        cpp.leave("this build has no fabric", "// shop.cc", "c++ -std=c++17 shop.cc")
+        rust.leave("this build has no fabric", "// A producer")
+        return
+    shell.write("shop.cc", cpp.block("// shop.cc"))
+    shell.write("reader/src/main.rs", rust.block("// A producer"))
+    features = rust.inline("features =")
+    shell.do(f"sed -i '/^petalith/s/ }}/, {features} }}/' reader/Cargo.toml")
+    with cluster(shell) as exports:
+        shell.do(exports + cpp.block("c++ -std=c++17 shop.cc"), "one\ntwo\n")
+        shell.do(f"{exports}cd reader; cargo run", "one\ntwo\n")

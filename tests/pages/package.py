@@ -3,10 +3,12 @@
 import os
 import subprocess
 
+from bindings import cluster, has_client
 from library import checkout
 from shell import Skipped, expect
 
 NEEDS = "import mesonpy, numpy, pip, venv"
+REQUEST = 'import web; web.application({"QUERY_STRING": "order=1"}, print)'
 
 
 def python(shell, python):
@@ -36,3 +38,14 @@ def python(shell, python):
     shell.do(inside + film)
     viewer.says("".join(f"(1080, 1920, 3) uint8 {number}\n" for number in range(100))).interrupt()
     shell.do(inside + "python upper.py", "[b'ONE', b'TWO']")
+
+    if not has_client():
+        page.leave("this build has no fabric", "# web.py", "# worker.py")
+        return
+    for file in ("web.py", "worker.py"):
+        shell.write(file, page.block(f"# {file}"))
+    shell.write("request.py", REQUEST)
+    with cluster(shell) as exports:
+        worker = shell.start(exports + inside + "python worker.py")
+        shell.until(exports + inside + "python request.py", "202 Accepted")
+        worker.says("order=1\n").interrupt()

@@ -9,7 +9,7 @@ foreach name : ['roles', 'stubs', 'tasks', 'together', 'views']
 endforeach
 
 test('pages-python', find_program('../apart'),
-  args: [files('../pages/run.py'), 'python'],
+  args: [files('../pages/run.py'), 'python', with_fabric ? meson.project_build_root() : []],
   suite: 'install',
   priority: 300,
   timeout: patience * 300)

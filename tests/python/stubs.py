@@ -22,8 +22,11 @@ ignore_missing_imports = True
 if not importlib.util.find_spec("mypy"):
     print(f"python: {sys.executable} has no mypy")
     sys.exit(77)
+# A build without the fabric has no queues.
+BUILT = pathlib.Path(os.environ["PYTHONPATH"], "petalith").glob("*.abi3.so")
+MODULES = {"petalith._core", *("petalith." + path.name.partition(".")[0] for path in BUILT)}
 with tempfile.TemporaryDirectory() as folder:
     pathlib.Path(folder, "mypy.ini").write_text(CONFIG, encoding="ascii")
     subprocess.run([sys.executable, "-B", "-m", "mypy.stubtest", "--mypy-config-file", "mypy.ini",
-                    "petalith._core"], cwd=folder, check=True,
+                    *MODULES], cwd=folder, check=True,
                    env={**os.environ, "MYPYPATH": os.environ["PYTHONPATH"]})

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Finds libpetalith.a. Programs link it statically, so they start without a search path.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{exit, Command};
 use std::{env, fs};
 
 const ARCHIVE: &str = "libpetalith.a";
+const CLIENT: &str = "libpetalith-client.so";
 
 fn variable(name: &str) -> Option<PathBuf> {
     println!("cargo:rerun-if-env-changed={name}");
@@ -35,6 +36,26 @@ fn folders_of_pkg_config() -> Result<Vec<PathBuf>, String> {
         .collect())
 }
 
+/// The client needs GnuTLS and jansson, so it stays a shared library.
+fn link_client(folders: &[PathBuf], out: &Path) -> Result<(), String> {
+    // A build folder has it in fabric/client.
+    let library = folders
+        .iter()
+        .flat_map(|folder| {
+            [
+                folder.join(CLIENT),
+                folder.join("fabric/client").join(CLIENT),
+            ]
+        })
+        .find(|path| path.is_file())
+        .ok_or_else(|| format!("the feature queues needs {CLIENT}, which is not in {folders:?}"))?;
+    let _ = fs::remove_file(out.join(CLIENT));
+    std::os::unix::fs::symlink(&library, out.join(CLIENT))
+        .map_err(|error| format!("cannot link to {}: {error}", library.display()))?;
+    println!("cargo:rustc-link-lib=dylib=petalith-client");
+    Ok(())
+}
+
 fn link() -> Result<(), String> {
     let folders = match variable("PETALITH_LIB_DIR") {
         Some(folder) => vec![folder],
@@ -53,6 +74,9 @@ fn link() -> Result<(), String> {
     println!("cargo:rerun-if-changed={}", archive.display());
     println!("cargo:rustc-link-search=native={}", out.display());
     println!("cargo:rustc-link-lib=static=petalith");
+    if env::var_os("CARGO_FEATURE_QUEUES").is_some() {
+        link_client(&folders, &out)?;
+    }
     Ok(())
 }
 

@@ -4,9 +4,12 @@ python_sources = [
   '_channel.py',
   '_core.pyi',
   '_look.py',
+  '_queues.pyi',
+  '_queuing.py',
   '_roles.py',
   'aio.py',
   'py.typed',
+  'queues.py',
 ]
 python_copies = []
 foreach source : python_sources
@@ -29,23 +32,35 @@ python_core = not is_wheel ? core_static : static_library('petalith-rings',
   pic: true)
 
 # python.extension_module() knows the limited API only since meson 1.3.
-python_module = shared_module('_core',
-  files('../core.c', '../handle.c', '../look.c', '../pages.c', '../ticket.c', '../transfer.c'),
-  name_prefix: '',
-  name_suffix: 'abi3.so',
-  c_args: [
+python_extension = {
+  'name_prefix': '',
+  'name_suffix': 'abi3.so',
+  'c_args': [
     '-isystem' + python_include,
     '-DPy_LIMITED_API=0x030b0000',
     '-DCORE_VERSION="@0@"'.format(meson.project_version()),
     # The slots of a type are functions as `void *`.
     '-Wno-pedantic',
   ],
-  include_directories: root_inc,
+  'include_directories': root_inc,
+  'link_depends': python_copies,
+  'gnu_symbol_visibility': 'hidden',
+  'install': true,
+  'install_dir': python_folder,
+  'install_tag': 'python-runtime',
+}
+
+python_module = shared_module('_core',
+  files('../core.c', '../handle.c', '../look.c', '../pages.c', '../ticket.c', '../transfer.c'),
   link_with: python_core,
-  link_depends: python_copies,
   link_args: ['-Wl,--exclude-libs,ALL'],
   dependencies: dependency('threads'),
-  gnu_symbol_visibility: 'hidden',
-  install: true,
-  install_dir: python_folder,
-  install_tag: 'python-runtime')
+  kwargs: python_extension)
+
+# The module of a wheel links no library. It gets the installed one when it is imported.
+if is_wheel or with_fabric
+  python_queues = shared_module('_queues', files('../../../../fabric/bindings/python.c'),
+    dependencies: is_wheel ? [] : client_dep,
+    install_rpath: is_wheel or lib_rpath == '' ? '' : get_option('prefix') / get_option('libdir'),
+    kwargs: python_extension)
+endif

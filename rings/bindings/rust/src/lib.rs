@@ -21,6 +21,8 @@
 //! # std::io::Result::Ok(())
 //! ```
 //!
+//! With the feature `queues`, the module `queues` has the durable queues of a cluster.
+//!
 //! The C header `rings/channel.h` has all limits, and says what each crash leaves behind.
 //!
 //! # Errors and timeouts
@@ -118,6 +120,8 @@ mod error;
 mod message;
 mod options;
 mod plain;
+#[cfg(feature = "queues")]
+pub mod queues;
 mod roles;
 mod snapshot;
 mod sys;

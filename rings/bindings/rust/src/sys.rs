@@ -47,6 +47,9 @@ macro_rules! interface {
     };
 }
 
+#[cfg(feature = "queues")]
+pub mod client;
+
 #[repr(C)]
 pub struct petal_channel([u8; 0]);
 #[repr(C)]
@@ -215,6 +218,8 @@ mod check {
             $(impl InC for $rust { fn in_c() -> String { $c.into() } })*
         };
     }
+    #[cfg(feature = "queues")]
+    pub(super) use in_c;
 
     in_c! {
         () = "void",
@@ -248,10 +253,8 @@ mod check {
     }
 
     /// Returns the compiler's complaints.
-    fn doubts(facts: &[String]) -> Option<String> {
-        let mut source = String::from(
-            "#include <errno.h>\n#include <stddef.h>\n#include \"rings/channel_look.h\"\n",
-        );
+    pub fn doubts(header: &str, facts: &[String]) -> Option<String> {
+        let mut source = format!("#include <errno.h>\n#include <stddef.h>\n#include <{header}>\n");
         for fact in facts {
             source.extend(["_Static_assert(", fact, ", \"", fact, "\");\n"]);
         }
@@ -270,8 +273,9 @@ mod check {
 
     #[test]
     fn constants_structs_and_functions_are_those_of_the_headers() {
-        assert!(doubts(&[same_type("petal_channel_fd", "int(int)")]).is_some());
-        if let Some(complaints) = doubts(&facts()) {
+        let header = "rings/channel_look.h";
+        assert!(doubts(header, &[same_type("petal_channel_fd", "int(int)")]).is_some());
+        if let Some(complaints) = doubts(header, &facts()) {
             panic!("{complaints}");
         }
     }

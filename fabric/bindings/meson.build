@@ -1,0 +1,6 @@
+# rings/bindings/python builds python.c, because the module belongs into that package.
+install_headers('petalith_queues.hpp', subdir: 'petalith')
+
+client_cpp_dep = declare_dependency(
+  dependencies: [client_dep, libpetalith_cpp_dep],
+  include_directories: '.')

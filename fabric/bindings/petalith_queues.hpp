@@ -1,0 +1,632 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETALITH_QUEUES_HPP
+#define PETALITH_QUEUES_HPP
+
+/**
+ * DOC: petalith_queues.hpp - the durable queues of a cluster for C++17, from any host
+ *
+ *    petalith::queues::Client client("petal://a,b,c/shop");
+ *    auto jobs = client.queue("jobs");
+ *
+ *    jobs.put("hello");
+ *    while (auto message = jobs.take()) {
+ *            std::cout << message->text() << std::endl;
+ *            message->ack();
+ *    }
+ *
+ * fabric/client.h describes what a client does, and all errors. This header adds ownership. A
+ * failure throws petalith::Error. Its code is ESTALE if a lease has ended.
+ *
+ * Lifetime: queues, messages and pending calls keep their connection open. A Message owns its
+ * bytes. If it is destroyed unfinished, as by an exception, the queue hands it out again a second
+ * later.
+ *
+ * Threads: only one thread at a time may use a client and the objects that came from it.
+ *
+ * Since 0.3.0.
+ */
+
+#include <petalith.hpp>
+
+#include <thread>
+
+/* A function there has the name of a struct. */
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wshadow"
+#include "fabric/client.h"
+#pragma GCC diagnostic pop
+#include "shm/clock.h"
+
+namespace petalith::queues
+{
+
+/** Empty texts stand for $PETAL_KEY_ID, $PETAL_KEY_SECRET and $PETAL_CA_FILE. */
+struct Options {
+	std::string key_id{};
+	std::string key_secret{};
+	std::string ca_file{};
+	/* The level for which puts and acknowledgements wait. NONE: the ring's least level. */
+	petal_level level = PETAL_LEVEL_NONE;
+	/* The time that each call may take, except for a take and a drain. */
+	Timeout timeout = std::chrono::minutes(1);
+};
+
+/** The settings of a new ring. Without queues, it gets one that has the name of the ring. */
+struct Ring {
+	std::vector<std::string> queues{};
+	std::uint64_t size = 16 << 20; /* bytes, a power of two */
+	Timeout lease = std::chrono::minutes(1);
+	std::optional<std::uint64_t> known_ids{}; /* default: up to 16,384 */
+	petal_level level = PETAL_LEVEL_MEM2;
+};
+
+/** A message to put, from Queue::output(). struct petal_output describes the options. */
+struct Output {
+	std::uint32_t queue = 0;
+	std::string data{};
+	Timeout delay = no_wait;
+	Timeout expires = no_wait; /* zero: never */
+	std::uint64_t key = 0;
+	std::uint64_t id = 0;
+};
+
+namespace detail
+{
+
+struct Taken {
+	std::string data, name;
+	std::uint32_t redelivered;
+	std::uint64_t key;
+	petal_receipt receipt;
+};
+
+inline std::uint64_t deadline(Timeout timeout) noexcept
+{
+	const std::uint64_t now = petal_clock_now_ns();
+
+	return now + std::min(timeout.ns(), UINT64_MAX - now);
+}
+
+/* A call and all that it points to. It owns itself while it is under way. */
+struct Call {
+	struct petal_client_call raw {
+	};
+	petal_client *client;
+	std::shared_ptr<Call> self;
+	std::vector<petal_receipt> receipts;
+	std::vector<Output> outputs;
+	std::vector<petal_output> raw_outputs;
+	std::string request,
+		text; /* text: the answer, or the sentence of a failure */
+	std::vector<Taken> taken;
+
+	Call(petal_client *its_client, petal_client_verb verb, Timeout timeout)
+	    : client(its_client)
+	{
+		raw.size = sizeof(raw);
+		raw.verb = verb;
+		raw.deadline_ns = deadline(timeout);
+		raw.done = done;
+		raw.context = this;
+	}
+	Call(const Call &) = delete;
+	Call &operator=(const Call &) = delete;
+	/* Gives back the messages that the program has never seen. */
+	~Call()
+	{
+		for (const Taken &each : taken)
+			give_back(client, each.receipt, no_wait);
+	}
+
+	static void done(struct petal_client_call *call) noexcept
+	{
+		const auto self =
+			std::move(static_cast<Call *>(call->context)->self);
+		const char *text = call->result < 0 ? call->why : call->answer;
+
+		try {
+			self->text = text == nullptr ? "" : text;
+			for (int i = 0; call->verb == PETAL_CLIENT_TAKE &&
+					i < call->result;
+			     i++) {
+				const petal_client_message &m =
+					*call->messages[i];
+
+				self->taken.push_back(
+					{ { static_cast<const char *>(m.bytes),
+					    m.length },
+					  m.name == nullptr ? "" : m.name,
+					  m.redelivered,
+					  m.key,
+					  m.receipt });
+			}
+		} catch (const std::bad_alloc &) {
+			call->result = -ENOMEM;
+		}
+	}
+
+	static void start(const std::shared_ptr<Call> &call)
+	{
+		using petalith::detail::length;
+		struct petal_client_call &raw = call->raw;
+
+		for (const Output &each : call->outputs)
+			call->raw_outputs.push_back(
+				{ each.queue, length(each.data.size()),
+				  each.data.data(), each.delay.ns(),
+				  each.expires.ns(), false, false, nullptr,
+				  each.key, each.id });
+		raw.outputs = call->raw_outputs.data();
+		raw.output_count = length(call->raw_outputs.size());
+		raw.receipts = call->receipts.data();
+		raw.receipt_count = length(call->receipts.size());
+		if (raw.verb == PETAL_CLIENT_ASK)
+			raw.request = petalith::detail::c_text(call->request);
+		if (const int err = petal_client_start(call->client, &raw))
+			throw Error(-err, petal_client_why(call->client));
+		call->self = call;
+	}
+
+	/* Returns false after a failure. The message then returns when its lease ends. */
+	static bool give_back(petal_client *client,
+			      const petal_receipt &receipt,
+			      Timeout delay) noexcept
+	{
+		try {
+			const auto call = std::make_shared<Call>(
+				client, PETAL_CLIENT_RELEASE,
+				std::chrono::seconds(10));
+
+			call->receipts.push_back(receipt);
+			call->raw.for_ns = delay.ns();
+			start(call);
+			return true;
+		} catch (const std::exception &) {
+			return false;
+		}
+	}
+};
+
+struct Open {
+	petal_client *client = nullptr;
+	std::string address;
+	Timeout timeout = forever;
+
+	Open() = default;
+	Open(const Open &) = delete;
+	Open &operator=(const Open &) = delete;
+	~Open()
+	{
+		petal_client_close(client);
+	}
+	std::shared_ptr<Call> call(petal_client_verb verb) const
+	{
+		return std::make_shared<Call>(client, verb, timeout);
+	}
+};
+
+inline std::string quote(const std::string &text)
+{
+	std::string quoted = "\"";
+
+	for (const char c : text)
+		quoted.append(c == '"' || c == '\\' ? 1 : 0, '\\') += c;
+	return quoted + '"';
+}
+
+} // namespace detail
+
+class Message;
+
+/**
+ * A call under way, like a std::future. Its client sends it at the next wait or step(). A take that
+ * is destroyed gives its messages back. Other calls go on while the client is in use.
+ */
+template <class T> class [[nodiscard]] Pending
+{
+public:
+	Pending(std::shared_ptr<detail::Open> open,
+		std::shared_ptr<detail::Call> call)
+	    : open_(std::move(open)), call_(std::move(call))
+	{
+		detail::Call::start(call_);
+	}
+	Pending(Pending &&) noexcept = default;
+	Pending &operator=(Pending other) noexcept
+	{
+		std::swap(open_, other.open_);
+		std::swap(call_, other.call_);
+		return *this;
+	}
+	~Pending()
+	{
+		if (call_ && call_->self &&
+		    call_->raw.verb == PETAL_CLIENT_TAKE)
+			petal_client_cancel(open_->client, &call_->raw);
+	}
+
+	/** Whether an earlier wait or step has brought the result. */
+	bool ready() const noexcept
+	{
+		return call_ && !call_->self;
+	}
+	/** Waits for the result, once. Other calls of the client go on meanwhile. */
+	T get()
+	{
+		if (!call_)
+			throw Error(EINVAL, "the result was taken already");
+		const auto call = std::move(call_);
+
+		while (call->self)
+			petal_client_step(open_->client, UINT64_MAX);
+		if (call->raw.result < 0)
+			throw Error(-call->raw.result, call->text);
+		if constexpr (std::is_same_v<T, std::string>) {
+			return std::move(call->text);
+		} else if constexpr (!std::is_void_v<T>) {
+			T messages;
+
+			messages.reserve(call->taken.size());
+			for (detail::Taken &each : call->taken)
+				messages.emplace_back(open_, std::move(each));
+			call->taken.clear();
+			return messages;
+		}
+	}
+
+private:
+	std::shared_ptr<detail::Open> open_;
+	std::shared_ptr<detail::Call> call_;
+};
+
+/** A message under a lease. Its bytes stay readable after it is finished. */
+class Message
+{
+public:
+	Message(std::shared_ptr<detail::Open> open,
+		detail::Taken taken) noexcept
+	    : open_(std::move(open)), taken_(std::move(taken))
+	{
+	}
+	Message(Message &&) noexcept = default;
+	Message &operator=(Message other) noexcept
+	{
+		std::swap(open_, other.open_);
+		std::swap(taken_, other.taken_);
+		return *this;
+	}
+	~Message()
+	{
+		if (open_ &&
+		    detail::Call::give_back(open_->client, taken_.receipt,
+					    std::chrono::seconds(1)))
+			petal_client_step(open_->client, 0);
+	}
+
+	std::string_view text() const noexcept
+	{
+		return taken_.data;
+	}
+	const std::byte *data() const noexcept
+	{
+		return reinterpret_cast<const std::byte *>(taken_.data.data());
+	}
+	std::size_t size() const noexcept
+	{
+		return taken_.data.size();
+	}
+	/** A copy of the bytes as a value of this type. Throws EBADMSG for another size. */
+	template <class T> T as() const
+	{
+		T value;
+
+		petalith::detail::check_type<T>(size());
+		std::memcpy(&value, data(), sizeof(value));
+		return value;
+	}
+	/** A text that is the same in each delivery, to recognize work that was done already. */
+	const std::string &name() const noexcept
+	{
+		return taken_.name;
+	}
+	/** How often the message was handed out before. */
+	std::uint32_t redelivered() const noexcept
+	{
+		return taken_.redelivered;
+	}
+	std::uint64_t key() const noexcept
+	{
+		return taken_.key;
+	}
+
+	/** Finishes the message. */
+	void ack()
+	{
+		forward({});
+	}
+	/** Finishes the message and puts others, all or nothing. */
+	void forward(std::vector<Output> outputs)
+	{
+		run(PETAL_CLIENT_FORWARD, no_wait, std::move(outputs));
+		open_.reset();
+	}
+	/** Lets the lease last so long from now on. */
+	void extend(Timeout lease)
+	{
+		run(PETAL_CLIENT_EXTEND, lease, {});
+	}
+	/** Gives the message back, to be handed out again after the delay. */
+	void release(Timeout delay = no_wait)
+	{
+		run(PETAL_CLIENT_RELEASE, delay, {});
+		open_.reset();
+	}
+
+private:
+	friend class Client;
+
+	const petal_receipt &receipt() const
+	{
+		if (!open_)
+			throw Error(
+				EINVAL,
+				"the message was finished, released or moved");
+		return taken_.receipt;
+	}
+	void run(petal_client_verb verb, Timeout time,
+		 std::vector<Output> outputs)
+	{
+		const petal_receipt &its = receipt();
+		auto call = open_->call(verb);
+
+		call->receipts.push_back(its);
+		call->outputs = std::move(outputs);
+		call->raw.for_ns = time.ns();
+		Pending<void>(open_, std::move(call)).get();
+	}
+
+	std::shared_ptr<detail::Open>
+		open_; /* empty: the lease is not ours any more */
+	detail::Taken taken_;
+};
+
+/** A queue of a ring, from Client::queue(). With a lease of zero, the queue's own time counts. */
+class Queue
+{
+public:
+	Queue(std::shared_ptr<detail::Open> open, std::uint32_t number) noexcept
+	    : open_(std::move(open)), number_(number)
+	{
+	}
+
+	/** Makes a message for this queue, whose options can be set before it is put. */
+	Output output(Bytes bytes) const
+	{
+		return { number_,
+			 { reinterpret_cast<const char *>(bytes.data()),
+			   bytes.size() } };
+	}
+	/** Puts a message, and waits until it is safe. */
+	void put(Bytes bytes) const
+	{
+		start_put(bytes).get();
+	}
+	Pending<void> start_put(Bytes bytes) const
+	{
+		auto call = open_->call(PETAL_CLIENT_FORWARD);
+
+		call->outputs.push_back(output(bytes));
+		return { open_, std::move(call) };
+	}
+	/** Waits for a message. The result is empty after the timeout. */
+	std::optional<Message> take(Timeout timeout = forever,
+				    Timeout lease = no_wait) const
+	{
+		auto messages = take_many(1, timeout, lease);
+
+		if (messages.empty())
+			return std::nullopt;
+		return std::move(messages.front());
+	}
+	/** Waits for a message, and takes up to @most. */
+	std::vector<Message> take_many(std::uint32_t most,
+				       Timeout timeout = forever,
+				       Timeout lease = no_wait) const
+	{
+		return start_take(most, timeout, lease).get();
+	}
+	Pending<std::vector<Message>> start_take(std::uint32_t most,
+						 Timeout timeout = forever,
+						 Timeout lease = no_wait) const
+	{
+		auto call = waiting(PETAL_CLIENT_TAKE, timeout);
+
+		call->raw.most = std::min(most, PETAL_CLIENT_TAKE_MAX);
+		call->raw.for_ns = lease.ns();
+		return { open_, std::move(call) };
+	}
+	/** Waits until workers have finished all messages that the queue has now; or ETIMEDOUT. */
+	void drain(Timeout timeout = forever) const
+	{
+		Pending<void>(open_, waiting(PETAL_CLIENT_DRAIN, timeout)).get();
+	}
+
+private:
+	std::shared_ptr<detail::Call> waiting(petal_client_verb verb,
+					      Timeout timeout) const
+	{
+		auto call = std::make_shared<detail::Call>(open_->client, verb,
+							   timeout);
+
+		call->raw.queue = number_;
+		return call;
+	}
+
+	std::shared_ptr<detail::Open> open_;
+	std::uint32_t number_;
+};
+
+/** A connection to the queues of one ring. Copies share it. */
+class Client
+{
+public:
+	/** Notes where a ring is: petal://HOST,HOST/RING, RING@DIR or RING. It does not wait. */
+	explicit Client(const std::string &address, const Options &options = {})
+	{
+		using petalith::detail::c_path;
+		petal_client_options raw{};
+
+		raw.size = sizeof(raw);
+		raw.key_id = c_path(options.key_id);
+		raw.key_secret = c_path(options.key_secret);
+		raw.ca_file = c_path(options.ca_file);
+		raw.level = options.level;
+		open_->address = address;
+		open_->timeout = options.timeout;
+		if (const int err =
+			    petal_client_open(petalith::detail::c_text(address),
+					      &raw, 0, &open_->client))
+			throw Error(-err, open_->client ? petal_client_why(
+								  open_->client)
+							: petal_strerror(err));
+	}
+
+	/** Finds a queue. The first call waits until the client has reached the ring. */
+	Queue queue(const std::string &name) const
+	{
+		const char *c_name = petalith::detail::c_text(name);
+
+		if (petal_client_queue(open_->client, c_name) < 0)
+			look();
+		const int number = petal_client_queue(open_->client, c_name);
+
+		if (number < 0)
+			throw Error(ENOENT, "'" + open_->address +
+						    "' has no queue '" + name +
+						    "'");
+		return { open_, static_cast<std::uint32_t>(number) };
+	}
+	/** Creates the ring, unless it exists. */
+	void create(const Ring &ring = {}) const
+	{
+		try {
+			ask(creation(ring));
+		} catch (const Error &error) {
+			if (error.code().value() != EEXIST)
+				throw;
+		}
+		/* A node may need a moment to learn of a new ring. */
+		for (unsigned tries = 0;; tries++) {
+			try {
+				look();
+				return;
+			} catch (const Error &error) {
+				if (error.code().value() != ENOENT ||
+				    tries == 500)
+					throw;
+			}
+			std::this_thread::sleep_for(
+				std::chrono::milliseconds(20));
+		}
+	}
+	/** The settings and the counts of the ring and its queues, as JSON. */
+	std::string look() const
+	{
+		return Pending<std::string>(open_,
+					    open_->call(PETAL_CLIENT_LOOK))
+			.get();
+	}
+	/** Sends one of the requests of petald(8) to a node. Both texts are JSON. */
+	std::string ask(std::string request) const
+	{
+		auto call = open_->call(PETAL_CLIENT_ASK);
+
+		call->request = std::move(request);
+		return Pending<std::string>(open_, std::move(call)).get();
+	}
+
+	/** Finishes up to 64 messages and puts up to 256 others, all or nothing. */
+	void forward(std::vector<Message> messages,
+		     std::vector<Output> outputs) const
+	{
+		start_forward(std::move(messages), std::move(outputs)).get();
+	}
+	Pending<void> start_forward(std::vector<Message> messages,
+				    std::vector<Output> outputs) const
+	{
+		return start(messages.data(), messages.size(),
+			     std::move(outputs));
+	}
+	/** Puts up to 256 messages with their options, all or nothing. */
+	void put(std::vector<Output> outputs) const
+	{
+		forward({}, std::move(outputs));
+	}
+	/** Finishes messages. Each group of 64 is finished as a whole, or not at all. */
+	void ack(std::vector<Message> messages) const
+	{
+		const std::size_t most = PETAL_CLIENT_RECEIPTS_MAX;
+		std::vector<Pending<void>> groups;
+
+		for (std::size_t at = 0; at < messages.size(); at += most)
+			groups.push_back(start(
+				&messages[at],
+				std::min(most, messages.size() - at), {}));
+		for (auto &group : groups)
+			group.get();
+	}
+
+	/** A descriptor for epoll. Call step() when it is readable, and after a start. */
+	int fd() const noexcept
+	{
+		return petal_client_fd(open_->client);
+	}
+	/** Sends the calls that were begun, and takes the answers that have come. */
+	void step() const noexcept
+	{
+		petal_client_step(open_->client, 0);
+	}
+
+private:
+	Pending<void> start(Message *messages, std::size_t count,
+			    std::vector<Output> outputs) const
+	{
+		auto call = open_->call(PETAL_CLIENT_FORWARD);
+
+		for (std::size_t i = 0; i < count; i++)
+			call->receipts.push_back(messages[i].receipt());
+		call->outputs = std::move(outputs);
+		Pending<void> pending(open_, std::move(call));
+
+		for (std::size_t i = 0; i < count; i++)
+			messages[i].open_.reset();
+		return pending;
+	}
+	std::string creation(const Ring &ring) const
+	{
+		const std::string name = petal_client_ring(open_->client);
+		const std::uint64_t ids = ring.known_ids.value_or(
+			std::min<std::uint64_t>(ring.size / 64, 16384));
+		std::string queues;
+
+		for (const std::string &queue :
+		     ring.queues.empty() ? std::vector{ name } : ring.queues)
+			queues += (queues.empty() ? R"({"name":)"
+						  : R"(,{"name":)") +
+				  detail::quote(queue) + R"(,"lease_ns":)" +
+				  std::to_string(ring.lease.ns()) +
+				  R"(,"known_ids":)" + std::to_string(ids) +
+				  "}";
+		return R"({"op":"ring-create","name":)" + detail::quote(name) +
+		       R"(,"data_bytes":)" + std::to_string(ring.size) +
+		       R"(,"level":)" +
+		       detail::quote(petal_level_name(ring.level)) +
+		       R"(,"queues":[)" + queues + "]}";
+	}
+
+	std::shared_ptr<detail::Open> open_ = std::make_shared<detail::Open>();
+};
+
+} // namespace petalith::queues
+
+#endif

@@ -1,0 +1,248 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The common part of Client and AsyncClient. It starts calls, and never waits."""
+
+from __future__ import annotations
+
+import errno
+import importlib
+import json
+import os
+import threading
+import weakref
+from collections.abc import Iterable, Sequence
+from typing import Any, Generic, NamedTuple, TypeVar
+
+from ._core import ClosedError
+
+
+def load_library() -> None:
+    """The module of a wheel needs a library that the wheel does not have."""
+    import ctypes
+    try:
+        ctypes.CDLL("libpetalith-client.so.0", os.RTLD_GLOBAL)
+    except OSError as error:
+        raise ImportError("petalith.queues needs the library libpetalith-client: install the "
+                          f"package libpetalith0, or Petalith with its fabric ({error})") from None
+
+
+try:
+    importlib.import_module("._queues", __package__)
+except ImportError:
+    load_library()
+
+from . import _queues  # noqa: E402
+from ._queues import Call, Handle  # noqa: E402
+
+Data = bytes | bytearray | memoryview | str
+Key = int | bytes | str
+Fields = tuple[int, bytes, int, int, int, int]
+
+FOREVER = 2**64 - 1
+RETRY_S = 1.0  # the delay of a message whose block has raised an exception
+OUTPUT_BYTES = 128  # at least what a record needs for an output, beside the data
+
+
+class LeaseError(OSError):
+    """The lease of a message has ended, so its queue hands the message out again."""
+
+
+class BusyError(TimeoutError):
+    """The ring was full or closed until the timeout. Nothing was done, so a retry is safe."""
+
+
+def translate(error: OSError) -> Exception:
+    if error.errno == errno.ECANCELED:
+        return ClosedError("the client is closed")
+    kind = {errno.ESTALE: LeaseError, errno.EAGAIN: BusyError}.get(error.errno)
+    return kind(*error.args) if kind else error
+
+
+def result_of(call: Call) -> Any:
+    try:
+        return call.result()
+    except OSError as error:
+        raise translate(error) from None
+
+
+def ns(seconds: float | None) -> int:
+    if seconds is None or seconds > 1e10:
+        return FOREVER
+    if not seconds >= 0:
+        raise ValueError(f"a time is {seconds}, expected 0 seconds or more")
+    return int(seconds * 1e9)
+
+
+def to_bytes(data: Data) -> bytes:
+    return data.encode() if isinstance(data, str) else bytes(memoryview(data))
+
+
+def to_number(key: Key) -> int:
+    return key if isinstance(key, int) else _queues.hash(to_bytes(key))
+
+
+class Output(NamedTuple):
+    """A message for forward(). The options are those of put()."""
+    queue: str
+    data: Data
+    delay: float = 0
+    expires: float = 0
+    key: Key = 0
+    id: Key = 0
+
+
+C = TypeVar("C", bound="BaseClient")
+
+
+class BaseMessage(Generic[C]):
+    __slots__ = ("_client", "_receipt", "_is_open", "data", "name", "redelivered", "key")
+
+    def __init__(self, client: C, data: bytes, receipt: bytes, name: str, redelivered: int,
+                 key: int) -> None:
+        self._client = client
+        self._receipt = receipt
+        self._is_open = True
+        self.data = data
+        self.name = name
+        self.redelivered = redelivered
+        self.key = key
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.name}, {len(self.data)} bytes>"
+
+
+clients: weakref.WeakSet[BaseClient] = weakref.WeakSet()
+
+
+def after_fork() -> None:
+    for client in clients:
+        client._forget()
+
+
+os.register_at_fork(after_in_child=after_fork)
+
+
+class BaseClient:
+    def __init__(self, address: str, *, key_id: str | None = None, key_secret: str | None = None,
+                 ca_file: str | os.PathLike[str] | None = None, level: str | None = None,
+                 timeout: float | None = 60) -> None:
+        """Note where a ring is. The first call connects.
+
+        address: petal://HOST,HOST/RING; RING@DIR; or RING, at $PETAL_URL or this host's node
+        key_id, key_secret: the client's key; default: $PETAL_KEY_ID and $PETAL_KEY_SECRET
+        ca_file: the trusted certificates; default: $PETAL_CA_FILE, or those of the host
+        level: what a put or an acknowledgement waits for, such as "disk2"; default: as the ring
+        timeout: the seconds that each call may take, except for take() and drain()
+        """
+        self.address = address
+        self._options = key_id, key_secret, None if ca_file is None else os.fspath(ca_file), level
+        self._timeout_ns = ns(timeout)
+        self._is_closed = False
+        self._handle: Handle | None = None
+        self._lock = threading.RLock()
+        clients.add(self)
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.address}>"
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return restore, (type(self), self.address, self._options, self._timeout_ns)
+
+    def _forget(self) -> None:
+        """A child process connects for itself."""
+        handle, self._handle, self._lock = self._handle, None, threading.RLock()
+        if handle:
+            handle.close()
+
+    def _open(self) -> Handle:
+        with self._lock:
+            if self._is_closed:
+                raise ClosedError("the client is closed")
+            if not self._handle:
+                self._handle = Handle(os.fsencode(self.address), *self._options)
+            return self._handle
+
+    def _close(self) -> None:
+        with self._lock:
+            handle, self._handle, self._is_closed = self._handle, None, True
+        if handle:
+            handle.close()
+
+    def _start(self, verb: int, *, timeout_ns: int | None = None, receipts: bytes = b"",
+               outputs: tuple[Fields, ...] = (), queue: int = 0, most: int = 0, for_ns: int = 0,
+               request: bytes = b"") -> Call:
+        try:
+            return (self._handle or self._open()).start(
+                verb, self._timeout_ns if timeout_ns is None else timeout_ns, receipts, outputs,
+                queue, most, for_ns, request)
+        except OSError as error:
+            raise translate(error) from None
+
+    def _find(self, queue: str, is_final: bool = False) -> int:
+        """The number of a queue; 0: look at the ring, and ask again."""
+        try:
+            number = (self._handle or self._open()).queue(queue)
+        except OSError as error:
+            raise translate(error) from None
+        if is_final and not number:
+            raise FileNotFoundError(errno.ENOENT, f"'{self.address}' has no queue '{queue}'")
+        return number
+
+    def _start_puts(self, queue: int, items: Iterable[Data], delay: float, expires: float, key: Key,
+                    id: Key) -> list[Call]:
+        """Splits the messages into calls that each fit into a record."""
+        options = ns(delay), ns(expires), to_number(key), to_number(id)
+        datas = [data if type(data) is bytes else to_bytes(data) for data in items]
+        most = 1
+        if len(datas) > 1:
+            length_max, longest = self._open().length_max(), max(map(len, datas))
+            if longest > length_max:
+                raise OSError(errno.EMSGSIZE,
+                              f"a message has {longest} bytes, expected at most {length_max}")
+            most = min(max(length_max // (longest + OUTPUT_BYTES), 1), _queues.OUTPUTS_MAX)
+        outputs: tuple[Any, ...] = tuple([(queue, data) + options for data in datas])
+        return [self._start(_queues.FORWARD, outputs=outputs[at:at + most])
+                for at in range(0, len(outputs), most)]
+
+    def _start_take(self, queue: int, most: int, timeout: float | None, lease: float) -> Call:
+        if most < 1:
+            raise ValueError(f"most is {most}, expected 1 or more")
+        return self._start(_queues.TAKE, timeout_ns=ns(timeout), queue=queue,
+                           most=min(most, _queues.TAKE_MAX), for_ns=ns(lease))
+
+    def _start_leases(self, verb: int, messages: Iterable[BaseMessage[Any]],
+                      seconds: float = 0) -> list[Call]:
+        for_ns, most, receipts = ns(seconds), _queues.RECEIPTS_MAX, []
+        for message in messages:
+            receipts.append(message._receipt)
+            if verb != _queues.EXTEND:
+                message._is_open = False
+        return [self._start(verb, receipts=b"".join(receipts[at:at + most]), for_ns=for_ns)
+                for at in range(0, len(receipts), most)]
+
+    def _start_forward(self, messages: Sequence[BaseMessage[Any]],
+                       outputs: Sequence[Output]) -> Call:
+        return self._start(
+            _queues.FORWARD, receipts=b"".join([message._receipt for message in messages]),
+            outputs=tuple([(self._find(each.queue, True), to_bytes(each.data), ns(each.delay),
+                            ns(each.expires), to_number(each.key), to_number(each.id))
+                           for each in outputs]))
+
+    def _start_ask(self, request: dict[str, Any]) -> Call:
+        return self._start(_queues.ASK, request=json.dumps(request).encode())
+
+    def _ring(self) -> str:
+        return self._open().ring()
+
+    def _start_create(self, queues: Sequence[str], size: int, lease: float, known_ids: int | None,
+                      level: str) -> Call:
+        ids = min(size // 64, 16384) if known_ids is None else known_ids
+        return self._start_ask({
+            "op": "ring-create", "name": self._ring(), "data_bytes": size, "level": level,
+            "queues": [{"name": name, "lease_ns": ns(lease), "known_ids": ids}
+                       for name in queues or [self._ring()]]})
+
+
+def restore(kind: type[C], address: str, options: Any, timeout_ns: int) -> C:
+    client = kind(address)
+    client._options, client._timeout_ns = options, timeout_ns
+    return client

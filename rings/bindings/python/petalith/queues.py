@@ -1,0 +1,477 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The durable queues of a cluster, from any host.
+
+    jobs = Client("petal://a,b,c/shop").queue("jobs")
+    jobs.put(b"hello")
+
+    for message in jobs:
+        with message:               # acknowledges it; an exception gives it back
+            print(message.data)
+
+Threads may share a Client. After a fork, the child connects for itself. A wait releases the GIL,
+and Ctrl-C ends it. A failover is only a pause. AsyncClient has the same calls for asyncio.
+
+Times are in seconds. A failure is an OSError:
+
+    LeaseError          the lease has ended, so the message goes to another worker
+    BusyError           the ring was full or closed until the timeout, and nothing was done
+    TimeoutError        otherwise: the outcome was not known in time
+    PermissionError     the key is wrong, or lacks the right
+    FileNotFoundError   there is no such ring or queue
+
+After close(), each call raises ClosedError, and each `for` loop ends.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import time
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from ._core import ClosedError
+from ._queuing import (FOREVER, RETRY_S, BaseClient, BaseMessage, BusyError, Data, Key, LeaseError,
+                       Output, ns, result_of)
+from ._queues import DRAIN, EXTEND, FORWARD, LOOK, RELEASE, Call
+
+# The import of asyncio takes longer than that of this whole package.
+if TYPE_CHECKING:
+    import asyncio
+
+__all__ = ["AsyncClient", "AsyncMessage", "AsyncQueue", "BusyError", "Client", "ClosedError",
+           "LeaseError", "Message", "Output", "Pending", "Queue"]
+
+T = TypeVar("T")
+
+SPREAD_TRIES = 500  # a node may need a moment to learn of a new ring
+SPREAD_S = 0.02
+
+
+class Pending(Generic[T]):
+    """A call under way. Its client sends it at the next wait or step()."""
+
+    __slots__ = ("_client", "_calls", "_convert")
+
+    def __init__(self, client: Client, calls: list[Call], convert: Callable[[Any], T]) -> None:
+        self._client = client
+        self._calls = calls
+        self._convert = convert
+
+    def done(self) -> bool:
+        """Whether result() would return at once."""
+        return all([call.wait(0) for call in self._calls])
+
+    def result(self) -> T:
+        """Wait for the end. An exception of a signal handler, as for Ctrl-C, cancels the call."""
+        value = None
+        try:
+            for call in self._calls:
+                call.wait(FOREVER)
+        except BaseException:
+            self.cancel()
+            raise
+        for call in self._calls:
+            value = result_of(call)
+        return self._convert(value)
+
+    def cancel(self) -> None:
+        """End the call soon. A take gives its messages back. A put may still happen."""
+        for call in self._calls:
+            call.cancel()
+        if handle := self._client._handle:
+            handle.step()
+
+
+def nothing(value: object) -> None:
+    pass
+
+
+class Message(BaseMessage["Client"]):
+    """A message under a lease. The end of a `with` block acknowledges it.
+
+    If an exception leaves the block, the queue hands the message out again after a second.
+
+    data: its bytes
+    name: a text that is the same in each delivery, to recognize work that was done already
+    redelivered: how often it was handed out before
+    key: the number of its key; 0: none
+    """
+
+    __slots__ = ()
+
+    def ack(self) -> None:
+        """Finish the message."""
+        self._client.ack([self])
+
+    def release(self, delay: float = 0) -> None:
+        """Give the message back, to be handed out again after the delay."""
+        self._client.release([self], delay)
+
+    def extend(self, lease: float) -> None:
+        """Let the lease last so long from now on."""
+        self._client.extend([self], lease)
+
+    def forward(self, queue: str, data: Data, **options: Any) -> None:
+        """Finish the message and put another one, both or neither. The options are put()'s."""
+        self._client.forward([self], [Output(queue, data, **options)])
+
+    def __enter__(self) -> Message:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if self._is_open and not kind:
+            self.ack()
+        elif self._is_open:
+            # The program's own exception matters more, and must not wait for a lost cluster.
+            with contextlib.suppress(OSError, ClosedError):
+                self._client._start_leases(RELEASE, [self], RETRY_S)[0].wait(ns(RETRY_S))
+
+
+class Queue:
+    """A queue of a ring, from Client.queue(). A `for` loop takes one message after the other."""
+
+    def __init__(self, client: Client, name: str) -> None:
+        self.client = client
+        self.name = name
+
+    def put(self, data: Data, *, delay: float = 0, expires: float = 0, key: Key = 0,
+            id: Key = 0) -> None:
+        """Put a message, and wait until it is safe. A str is sent as UTF-8.
+
+        delay: the time before a worker can get the message
+        expires: the time after which no worker gets it; 0: never
+        key: messages with the same key are handed out in order, and one at a time
+        id: the queue drops the message if it remembers this id
+        """
+        client = self.client
+        client._wait(client._start_puts(client._number(self.name), [data], delay, expires, key, id))
+
+    def start_put(self, items: Iterable[Data], *, delay: float = 0, expires: float = 0,
+                  key: Key = 0) -> Pending[None]:
+        """Begin put_many(), and do not wait."""
+        if isinstance(items, str | bytes):
+            raise TypeError("expected a list of messages, and not a single one")
+        client = self.client
+        calls = client._start_puts(client._number(self.name), items, delay, expires, key, 0)
+        return Pending(client, calls, nothing)
+
+    def put_many(self, items: Iterable[Data], *, delay: float = 0, expires: float = 0,
+                 key: Key = 0) -> None:
+        """Put any number of messages, in order. After a failure, some of them may be there."""
+        self.start_put(items, delay=delay, expires=expires, key=key).result()
+
+    def start_take(self, most: int, timeout: float | None = None, *,
+                   lease: float = 0) -> Pending[list[Message]]:
+        """Begin take_many(), and do not wait."""
+        client = self.client
+        call = client._start_take(client._number(self.name), most, timeout, lease)
+        return Pending(client, [call], lambda taken: [Message(client, *fields) for fields in taken])
+
+    def take_many(self, most: int, timeout: float | None = None, *,
+                  lease: float = 0) -> list[Message]:
+        """Wait for a message, and take up to `most`. The list is empty after the timeout."""
+        return self.start_take(most, timeout, lease=lease).result()
+
+    def take(self, timeout: float | None = None, *, lease: float = 0) -> Message | None:
+        """Wait for a message; None after the timeout. With lease=0, the queue's own time counts."""
+        return next(iter(self.take_many(1, timeout, lease=lease)), None)
+
+    def batches(self, most: int, *, lease: float = 0) -> Iterator[list[Message]]:
+        """Yield the results of take_many() until the client is closed."""
+        with contextlib.suppress(ClosedError):
+            while True:
+                if batch := self.take_many(most, lease=lease):
+                    yield batch
+
+    def __iter__(self) -> Iterator[Message]:
+        return (batch[0] for batch in self.batches(1))
+
+    def drain(self, timeout: float | None = None) -> None:
+        """Wait until workers have finished all messages that the queue has now."""
+        client, number = self.client, self.client._number(self.name)
+        client._wait([client._start(DRAIN, timeout_ns=ns(timeout), queue=number)])
+
+
+class Client(BaseClient):
+    """A connection to the queues of one ring. The end of a `with` block closes it."""
+
+    def _wait(self, calls: list[Call]) -> Any:
+        return Pending(self, calls, lambda value: value).result()
+
+    def _number(self, queue: str) -> int:
+        if number := self._find(queue):
+            return number
+        self.look()
+        return self._find(queue, True)
+
+    def queue(self, name: str | None = None) -> Queue:
+        """The queue of this name; by default, the queue that has the name of the ring."""
+        return Queue(self, name or self._ring())
+
+    def create(self, *queues: str, size: int = 16 << 20, lease: float = 60,
+               known_ids: int | None = None, level: str = "mem2") -> None:
+        """Create the ring with these queues, or with one of the ring's name, unless it exists.
+
+        size: the ring's memory in bytes, a power of two
+        lease: how long a worker may keep a message
+        known_ids: how many ids each queue remembers; by default up to 16,384
+        level: the least level of the ring
+        """
+        with contextlib.suppress(FileExistsError):
+            self._wait([self._start_create(queues, size, lease, known_ids, level)])
+        for _ in range(SPREAD_TRIES):
+            with contextlib.suppress(FileNotFoundError):
+                self.look()
+                return
+            time.sleep(SPREAD_S)
+        self.look()
+
+    def look(self) -> dict[str, Any]:
+        """The settings and the counts of the ring, with a list "queues"."""
+        return dict(json.loads(self._wait([self._start(LOOK)])))
+
+    def ask(self, request: dict[str, Any]) -> dict[str, Any]:
+        """Send one of the requests of petald(8) to a node."""
+        return dict(json.loads(self._wait([self._start_ask(request)])))
+
+    def start_ack(self, messages: Iterable[Message]) -> Pending[None]:
+        """Begin ack(), and do not wait."""
+        return Pending(self, self._start_leases(FORWARD, messages), nothing)
+
+    def ack(self, messages: Iterable[Message]) -> None:
+        """Finish messages. Each group of 64 is finished as a whole, or not at all."""
+        self.start_ack(messages).result()
+
+    def release(self, messages: Iterable[Message], delay: float = 0) -> None:
+        """Give messages back, to be handed out again after the delay."""
+        self._wait(self._start_leases(RELEASE, messages, delay))
+
+    def extend(self, messages: Iterable[Message], lease: float) -> None:
+        """Let the leases last so long from now on."""
+        self._wait(self._start_leases(EXTEND, messages, lease))
+
+    def forward(self, messages: Sequence[Message], outputs: Sequence[Output]) -> None:
+        """Finish up to 64 messages and put up to 256 others, all or nothing."""
+        for name in {output.queue for output in outputs}:
+            self._number(name)
+        self._wait([self._start_forward(messages, outputs)])
+        for message in messages:
+            message._is_open = False
+
+    def fileno(self) -> int:
+        """A descriptor for an event loop. Call step() when it is readable, and after a start."""
+        return self._open().fileno()
+
+    def step(self) -> None:
+        """Send the calls that were begun, and take the answers that have come."""
+        self._open().step()
+
+    def close(self) -> None:
+        """Wait for the puts and acknowledgements under way, and give unfinished messages back."""
+        try:
+            while (handle := self._handle) and (call := handle.unfinished()):
+                call.wait(FOREVER)
+        finally:
+            self._close()
+
+    def __enter__(self) -> Client:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind:
+            self._close()
+        self.close()
+
+
+class AsyncMessage(BaseMessage["AsyncClient"]):
+    """As Message, for `async with`."""
+
+    __slots__ = ()
+
+    async def ack(self) -> None:
+        await self._client.ack([self])
+
+    async def release(self, delay: float = 0) -> None:
+        await self._client.release([self], delay)
+
+    async def extend(self, lease: float) -> None:
+        await self._client.extend([self], lease)
+
+    async def forward(self, queue: str, data: Data, **options: Any) -> None:
+        await self._client.forward([self], [Output(queue, data, **options)])
+
+    async def __aenter__(self) -> AsyncMessage:
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if self._is_open and not kind:
+            await self.ack()
+        elif self._is_open:
+            with contextlib.suppress(OSError, ClosedError):
+                self._client._start_leases(RELEASE, [self], RETRY_S)
+                self._client._step()
+
+
+class AsyncQueue:
+    """As Queue, for `async for`. A take that is cancelled gives its messages back."""
+
+    def __init__(self, client: AsyncClient, name: str) -> None:
+        self.client = client
+        self.name = name
+
+    async def put(self, data: Data, *, delay: float = 0, expires: float = 0, key: Key = 0,
+                  id: Key = 0) -> None:
+        client, number = self.client, await self.client._number(self.name)
+        await client._wait(client._start_puts(number, [data], delay, expires, key, id))
+
+    async def put_many(self, items: Iterable[Data], *, delay: float = 0, expires: float = 0,
+                       key: Key = 0) -> None:
+        if isinstance(items, str | bytes):
+            raise TypeError("expected a list of messages, and not a single one")
+        client, number = self.client, await self.client._number(self.name)
+        await client._wait(client._start_puts(number, items, delay, expires, key, 0))
+
+    async def take_many(self, most: int, timeout: float | None = None, *,
+                        lease: float = 0) -> list[AsyncMessage]:
+        client, number = self.client, await self.client._number(self.name)
+        taken = await client._wait([client._start_take(number, most, timeout, lease)])
+        return [AsyncMessage(client, *fields) for fields in taken]
+
+    async def take(self, timeout: float | None = None, *, lease: float = 0) -> AsyncMessage | None:
+        return next(iter(await self.take_many(1, timeout, lease=lease)), None)
+
+    async def batches(self, most: int, *, lease: float = 0) -> AsyncIterator[list[AsyncMessage]]:
+        with contextlib.suppress(ClosedError):
+            while True:
+                if batch := await self.take_many(most, lease=lease):
+                    yield batch
+
+    def __aiter__(self) -> AsyncIterator[AsyncMessage]:
+        return (batch[0] async for batch in self.batches(1))
+
+    async def drain(self, timeout: float | None = None) -> None:
+        client, number = self.client, await self.client._number(self.name)
+        await client._wait([client._start(DRAIN, timeout_ns=ns(timeout), queue=number)])
+
+
+class AsyncClient(BaseClient):
+    """As Client, for the tasks of one event loop. The calls of all tasks are sent together."""
+
+    _loop: asyncio.AbstractEventLoop | None = None
+    _futures: dict[Call, list[asyncio.Future[None]]]
+    _steps_soon = False
+
+    def _forget(self) -> None:
+        self._loop = None
+        super()._forget()
+
+    def _step(self) -> None:
+        self._steps_soon = False
+        # The list has the newest call first.
+        for call in reversed(self._handle.step() if self._handle and self._loop else []):
+            self._wake(call)
+
+    def _wake(self, call: Call) -> None:
+        for future in self._futures.pop(call, ()):
+            if not future.done():
+                future.set_result(None)
+
+    def _attach(self) -> asyncio.AbstractEventLoop:
+        import asyncio
+        loop = asyncio.get_running_loop()
+        if loop is not self._loop:
+            if self._loop and not self._loop.is_closed():
+                raise RuntimeError("the client belongs to another event loop")
+            loop.add_reader(self._open().fileno(), self._step)
+            self._loop, self._futures, self._steps_soon = loop, {}, False
+        if not self._steps_soon:
+            self._steps_soon = True
+            loop.call_soon(self._step)
+        return loop
+
+    async def _end_of(self, call: Call) -> None:
+        if not call.done():
+            future = self._attach().create_future()
+            self._futures.setdefault(call, []).append(future)
+            await future
+
+    async def _wait(self, calls: list[Call]) -> Any:
+        value = None
+        try:
+            for call in calls:
+                await self._end_of(call)
+        except BaseException:
+            for call in calls:
+                call.cancel()
+            self._step()
+            raise
+        for call in calls:
+            value = result_of(call)
+        return value
+
+    async def _number(self, queue: str) -> int:
+        if number := self._find(queue):
+            return number
+        await self.look()
+        return self._find(queue, True)
+
+    def queue(self, name: str | None = None) -> AsyncQueue:
+        return AsyncQueue(self, name or self._ring())
+
+    async def create(self, *queues: str, size: int = 16 << 20, lease: float = 60,
+                     known_ids: int | None = None, level: str = "mem2") -> None:
+        import asyncio
+        with contextlib.suppress(FileExistsError):
+            await self._wait([self._start_create(queues, size, lease, known_ids, level)])
+        for _ in range(SPREAD_TRIES):
+            with contextlib.suppress(FileNotFoundError):
+                await self.look()
+                return
+            await asyncio.sleep(SPREAD_S)
+        await self.look()
+
+    async def look(self) -> dict[str, Any]:
+        return dict(json.loads(await self._wait([self._start(LOOK)])))
+
+    async def ask(self, request: dict[str, Any]) -> dict[str, Any]:
+        return dict(json.loads(await self._wait([self._start_ask(request)])))
+
+    async def ack(self, messages: Iterable[AsyncMessage]) -> None:
+        await self._wait(self._start_leases(FORWARD, messages))
+
+    async def release(self, messages: Iterable[AsyncMessage], delay: float = 0) -> None:
+        await self._wait(self._start_leases(RELEASE, messages, delay))
+
+    async def extend(self, messages: Iterable[AsyncMessage], lease: float) -> None:
+        await self._wait(self._start_leases(EXTEND, messages, lease))
+
+    async def forward(self, messages: Sequence[AsyncMessage], outputs: Sequence[Output]) -> None:
+        for name in {output.queue for output in outputs}:
+            await self._number(name)
+        await self._wait([self._start_forward(messages, outputs)])
+        for message in messages:
+            message._is_open = False
+
+    def _close(self) -> None:
+        loop, self._loop = self._loop, None
+        if loop and self._handle:
+            loop.remove_reader(self._handle.fileno())
+        super()._close()
+        for call in list(self._futures) if loop and not loop.is_closed() else []:
+            self._wake(call)
+
+    async def close(self) -> None:
+        try:
+            while (handle := self._handle) and (call := handle.unfinished()):
+                await self._end_of(call)
+        finally:
+            self._close()
+
+    async def __aenter__(self) -> AsyncClient:
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind:
+            self._close()
+        await self.close()

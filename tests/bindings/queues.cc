@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: Apache-2.0
+// The durable queues in C++, at the fronts of queues.sh: ownership, exceptions and calls under way.
+#include <petalith_queues.hpp>
+
+#include <cstdio>
+#include <cstdlib>
+
+#include <poll.h>
+
+using namespace petalith::queues;
+using namespace std::chrono_literals;
+
+#define CHECK(condition) \
+	check(static_cast<bool>(condition), #condition, __LINE__)
+#define FAILS(code, call) \
+	CHECK(code_of([&] { static_cast<void>(call); }) == (code))
+
+namespace
+{
+
+static_assert(!std::is_copy_constructible_v<Message> &&
+	      std::is_nothrow_move_constructible_v<Message>);
+static_assert(!std::is_copy_constructible_v<Pending<void>>);
+
+constexpr auto limit = 120s; // ends a hang only
+
+void check(bool holds, const char *what, int line)
+{
+	if (holds)
+		return;
+	std::fprintf(stderr, "queues.cc:%d: expected %s\n", line, what);
+	std::_Exit(1);
+}
+
+template <class Call> int code_of(Call call)
+{
+	try {
+		call();
+	} catch (const petalith::Error &error) {
+		CHECK(error.what()[0] != '\0');
+		return error.code().value();
+	}
+	return 0;
+}
+
+Message next(const Queue &queue)
+{
+	auto message = queue.take(limit);
+
+	if (!message)
+		throw petalith::Error(ETIMEDOUT, "a message is missing");
+	return std::move(*message);
+}
+
+void unfinished_messages_come_again(const Queue &a, const Queue &b)
+{
+	CHECK(!a.take(petalith::no_wait));
+	a.put(std::uint64_t{ 42 });
+	const std::string name = next(a).name();
+	Message again = next(a);
+
+	CHECK(again.name() == name && again.redelivered() == 1 &&
+	      again.as<std::uint64_t>() == 42);
+	again.extend(limit);
+	Output output = b.output("next");
+
+	output.key = 7;
+	again.forward({ output });
+	FAILS(EINVAL, again.ack());
+	next(b).release();
+	again = next(b);
+	CHECK(again.text() == "next" && again.key() == 7);
+	again.ack();
+}
+
+void many_calls_are_under_way(const Client &client, const Queue &a)
+{
+	std::vector<Pending<void>> puts;
+	std::vector<Message> all;
+
+	puts.reserve(100);
+	for (int i = 0; i < 100; i++)
+		puts.push_back(a.start_put(std::to_string(i)));
+	// Nobody reads the result of this take, so its messages return.
+	for (auto unread = a.start_take(100); client.step(), !unread.ready();) {
+		pollfd ready = { client.fd(), POLLIN, 0 };
+
+		CHECK(poll(&ready, 1, 120000) == 1);
+	}
+	for (auto &put : puts)
+		put.get();
+	FAILS(EINVAL, puts[0].get());
+	while (all.size() < 100) {
+		auto batch = a.take_many(1000, limit);
+
+		CHECK(!batch.empty());
+		std::move(batch.begin(), batch.end(), std::back_inserter(all));
+	}
+	client.ack(std::move(all));
+	a.drain(limit);
+}
+
+} // namespace
+
+int main()
+try {
+	Options options;
+	Ring ring = { { "a", "b" }, 1 << 20, 10 * limit };
+
+	options.timeout = limit;
+	Client client("cpp", options);
+
+	FAILS(EINVAL, Client("no ring"));
+	FAILS(ENOENT, client.queue("a"));
+	FAILS(EINVAL, client.create({ { "a\"b" } }));
+	client.create(ring);
+	client.create(ring);
+	FAILS(ENOENT, client.queue("none"));
+	// The queue keeps its connection open.
+	const Queue a = Client("cpp", options).queue("a");
+
+	FAILS(EMSGSIZE, a.put(std::string(1 << 20, 'x')));
+	unfinished_messages_come_again(a, client.queue("b"));
+	many_calls_are_under_way(client, client.queue("a"));
+	return 0;
+} catch (const std::exception &error) {
+	std::fprintf(stderr, "queues.cc: %s\n", error.what());
+	return 1;
+}

@@ -1,0 +1,195 @@
+"""petalith.queues, in the cluster of queues.sh. The argument is an address with {} for a ring."""
+
+import asyncio
+import concurrent.futures
+import errno
+import os
+import pickle
+import select
+import signal
+import sys
+import threading
+import time
+import unittest
+
+from petalith.queues import AsyncClient, Client, ClosedError, LeaseError, Output
+
+ADDRESS = sys.argv.pop(1).format(f"python-{os.getpid()}")
+LIMIT_S = 120  # ends a hang only
+QUEUES = "a", "b"
+
+
+def setUpModule():
+    with Client(ADDRESS, timeout=LIMIT_S) as client:
+        client.create(*QUEUES, size=1 << 20, lease=10 * LIMIT_S)
+        client.create(*QUEUES)
+
+
+def take_all(queue, count):
+    messages = []
+    while len(messages) < count:
+        batch = queue.take_many(count - len(messages), LIMIT_S)
+        assert batch, "a message is missing"
+        messages += batch
+    return messages
+
+
+class Case(unittest.TestCase):
+    def setUp(self):
+        self.client = self.enterContext(Client(ADDRESS, timeout=LIMIT_S))
+        self.a, self.b = map(self.client.queue, QUEUES)
+
+    def tearDown(self):
+        """Each test finishes all that it has put."""
+        self.a.drain(LIMIT_S)
+        self.b.drain(LIMIT_S)
+
+
+class Sync(Case):
+    def test_block_acknowledges_and_exception_gives_back(self):
+        self.assertIsNone(self.a.take(0))
+        self.a.put("grüß")
+        with self.assertRaises(KeyError), self.a.take() as first:
+            raise KeyError
+        with next(iter(self.a)) as second:
+            second.extend(LIMIT_S)
+        self.assertEqual((second.data, second.name, second.redelivered),
+                         ("grüß".encode(), first.name, 1))
+        self.assertRaises(LeaseError, first.ack)
+
+    def test_batches_are_split_and_keep_their_order(self):
+        items = [b"%d" % i for i in range(600)] + [bytearray(b"x"), memoryview(b"")]
+        self.a.put_many(items)
+        self.a.put_many([])
+        messages = take_all(self.a, len(items))
+        self.assertEqual([message.data for message in messages], items)
+        self.client.ack(messages)
+
+    def test_forward_keys_and_ids(self):
+        for _ in range(2):
+            self.a.put(b"once", key="alice", id=f"order-{os.getpid()}")
+        with self.a.take() as message:
+            self.assertNotEqual(message.key, 0)
+            message.forward("b", b"next", key=7)
+        self.client.forward([result := self.b.take()], [Output("a", b"last")])
+        self.assertEqual((result.data, result.key), (b"next", 7))
+        with self.a.take() as message:
+            self.assertEqual(message.data, b"last")
+
+    def test_mistakes(self):
+        self.assertRaises(FileNotFoundError, self.client.queue("none").put, b"")
+        self.assertRaises(FileNotFoundError, Client(ADDRESS.replace("python-", "none-")).look)
+        self.assertRaises(OSError, Client("no ring").look)
+        self.assertRaises(ValueError, Client(ADDRESS, level="high").look)
+        self.assertRaises(TypeError, self.a.put, 5)
+        self.assertRaises(TypeError, self.a.put_many, b"one")
+        self.assertRaises(ValueError, self.a.take, -1)
+        self.assertRaises(OverflowError, self.a.put, b"", key=-1)
+        for put in (lambda: self.a.put(bytes(1 << 20)),
+                    lambda: self.a.put_many([b"", bytes(1 << 20)])):
+            with self.assertRaises(OSError) as caught:
+                put()
+            self.assertEqual(caught.exception.errno, errno.EMSGSIZE)
+
+    def test_calls_under_way_in_an_event_loop(self):
+        calls = [self.a.start_take(1), *(self.a.start_put([b"%d" % i]) for i in range(3))]
+        while not all([call.done() for call in calls]):
+            select.select([self.client], [], [], 0.1)
+        self.assertEqual(calls[0].result()[0].data, b"0")
+        self.client.ack(calls[0].result() + take_all(self.a, 2))
+
+    def test_close_finishes_puts_and_ends_loops(self):
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            with Client(ADDRESS, timeout=LIMIT_S) as client:
+                loop = pool.submit(list, client.queue("b"))
+                client.queue("a").start_put([b"late"])
+            self.assertEqual(loop.result(LIMIT_S), [])
+        self.assertRaises(ClosedError, client.look)
+        self.a.take(LIMIT_S).ack()
+
+    def test_cancelled_take_gives_back(self):
+        self.a.put(b"unseen")
+        pending = self.a.start_take(1)
+        while not pending.done():
+            time.sleep(0.001)
+        pending.cancel()
+        self.assertEqual(pending.result(), [])
+        self.a.take(LIMIT_S).ack()
+
+    def test_ctrl_c_ends_a_wait(self):
+        frames = []
+        self.client.look()
+
+        def interrupt(_, frame):
+            """Only a wait stays in one frame for two signals."""
+            if frame in frames and frame.f_code.co_name == "result":
+                raise KeyboardInterrupt
+            frames.append(frame)
+            signal.setitimer(signal.ITIMER_REAL, 0.02)
+
+        signal.signal(signal.SIGALRM, interrupt)
+        with self.assertRaises(KeyboardInterrupt):
+            signal.setitimer(signal.ITIMER_REAL, 0.02)
+            self.a.take()
+        self.a.put(b"after")
+        self.a.take(LIMIT_S).ack()
+
+    def test_threads_share_a_client(self):
+        def echo():
+            for _ in range(20):
+                self.a.take(LIMIT_S).forward("b", b"echo")
+
+        def ask():
+            for _ in range(20):
+                self.a.put(b"call")
+                self.b.take(LIMIT_S).ack()
+
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:
+            for each in [pool.submit(work) for work in [echo, ask] * 4]:
+                each.result()
+
+    def test_child_connects_for_itself(self):
+        self.a.put(b"parent")
+        held = self.a.take()
+        waiter = threading.Thread(target=lambda: self.b.take().ack())
+        waiter.start()
+        if (pid := os.fork()) == 0:
+            try:
+                self.b.put(b"child")
+                self.client.close()
+                os._exit(0)
+            finally:
+                os._exit(1)
+        self.assertEqual(os.waitpid(pid, 0)[1], 0)
+        waiter.join()
+        held.ack()
+        with pickle.loads(pickle.dumps(self.client)) as copy:
+            self.assertEqual([queue["name"] for queue in copy.look()["queues"]], list(QUEUES))
+
+
+class Async(Case):
+    def test_tasks_share_a_client(self):
+        async def work(queue, seen):
+            async for message in queue:
+                async with message:
+                    seen.append(int(message.data))
+
+        async def main():
+            seen = []
+            async with AsyncClient(ADDRESS, timeout=LIMIT_S) as client:
+                await client.create(*QUEUES)
+                a, b = map(client.queue, QUEUES)
+                with self.assertRaises(TimeoutError):
+                    await asyncio.wait_for(b.take(), 0.01)
+                await a.put_many([b"100"])
+                await (await a.take()).forward("b", b"100")
+                workers = [asyncio.create_task(work(b, seen)) for _ in range(4)]
+                await asyncio.gather(*(b.put(str(i)) for i in range(100)))
+                await b.drain(LIMIT_S)
+            await asyncio.gather(*workers)
+            self.assertEqual(sorted(seen), list(range(101)))
+
+        asyncio.run(main())
+
+
+unittest.main()

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+//! The durable queues in Rust, at the fronts of queues.sh: ownership, errors and calls under way.
+
+use petalith::queues::{is_stale, Client, Options, Pending, Ring};
+use petalith::NO_WAIT;
+use std::io::{self, ErrorKind};
+use std::thread;
+use std::time::Duration;
+
+const LIMIT: Duration = Duration::from_secs(120); // ends a hang only
+
+fn unfinished_messages_come_again(client: &Client) -> io::Result<()> {
+    let (a, mut b) = (client.queue("a")?, client.queue("b")?);
+    assert!(a.recv(NO_WAIT)?.is_none());
+    a.put("first")?;
+    let name = a.recv(LIMIT)?.unwrap().name().to_owned();
+    let again = a.recv(LIMIT)?.unwrap();
+    assert_eq!(
+        (&*again, again.name(), again.redelivered()),
+        (&b"first"[..], &*name, 1)
+    );
+    again.extend(LIMIT)?;
+    again.forward([b.output("").key(7)])?;
+    let brief = b.clone().with_lease(Duration::from_millis(100));
+    let late = brief.recv(LIMIT)?.unwrap();
+    let last = b.next().unwrap()?;
+    assert_eq!((last.len(), last.key()), (0, 7));
+    assert!(is_stale(&late.ack().unwrap_err()));
+    last.ack()
+}
+
+fn many_calls_are_under_way(client: &Client) -> io::Result<()> {
+    let a = client.queue("a")?;
+    let puts: Vec<_> = (0..100)
+        .map(|i| a.start_put([i.to_string()]))
+        .collect::<Result<_, _>>()?;
+    // Nobody reads the result of this take, so its messages return.
+    let unread = a.start_recv(100, LIMIT)?;
+    puts.into_iter().try_for_each(Pending::wait)?;
+    while !unread.is_done() {
+        client.look()?;
+    }
+    drop(unread);
+    let mut all = Vec::new();
+    while all.len() < 100 {
+        let batch = a.recv_many(1000, LIMIT)?;
+        assert!(!batch.is_empty());
+        all.extend(batch);
+    }
+    client.ack(all)?;
+    a.drain(LIMIT)
+}
+
+fn main() -> io::Result<()> {
+    let client = Client::open_with("rust", Options::new().timeout(LIMIT))?;
+    let ring = Ring {
+        queues: &["a", "b"],
+        size: 1 << 20,
+        lease: 10 * LIMIT,
+        ..Ring::default()
+    };
+    assert_eq!(
+        Client::open("no ring").unwrap_err().kind(),
+        ErrorKind::InvalidInput
+    );
+    client.create(&ring)?;
+    client.create(&ring)?;
+    assert_eq!(
+        client.queue("none").unwrap_err().kind(),
+        ErrorKind::NotFound
+    );
+    assert!(!format!("{:?}", Options::new().key("id", "hidden")).contains("hidden"));
+    unfinished_messages_come_again(&client)?;
+    thread::spawn(move || many_calls_are_under_way(&client))
+        .join()
+        .unwrap()
+}

@@ -1,0 +1,39 @@
+#!/bin/bash
+# The durable queues in each language, at the fronts of one cluster. Python also uses directories.
+#
+#   tests/bindings/queues.sh PETAL [PROGRAM | PYTHON]...
+
+set -euo pipefail
+
+petal=$(realpath "${1:?the petal program}")
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+programs=()
+for each in "${@:2}"; do
+	programs+=("$(realpath -s "$each")")
+done
+# shellcheck source=tests/system/sandbox.sh
+source "$here/../system/sandbox.sh"
+
+cd "$sandbox"
+(inside "$petal" init --journal 32M) >said
+(inside "$petal" up) >said 2>&1 || fail "petal up: $(cat said)"
+eval "$(grep -E '^ *export ' said)"
+
+jobs=()
+for program in "${programs[@]}"; do
+	if [[ ${program##*/} == python* ]]; then
+		for address in '{}' "{}@$sandbox/petalith/b"; do
+			(inside "$program" -B -X dev "$here/queues.py" "$address") &
+			jobs+=($!)
+		done
+	else
+		(inside "$program") &
+		jobs+=($!)
+	fi
+done
+for job in "${jobs[@]}"; do
+	wait "$job" || fail "a program ends with $?"
+done
+(inside "$petal" down) >said
+nothing_left 'the end'
+echo "queues: ${#jobs[@]} programs have put, taken and acknowledged"
