@@ -8,7 +8,7 @@ if with_arena
 endif
 if with_fabric
   reference_modules += {'petalith-node': node_headers, 'petalith-fabric': fabric_headers,
-    'petalith-router': files('../fabric/router.h')}
+    'petalith-client': client_headers, 'petalith-router': files('../fabric/router.h')}
 endif
 
 reference_headers = []

@@ -383,6 +383,7 @@ examples_node = {
   'durable': '03-durable',
   'errands': '14-errands',
   'far': '03-durable',
+  'handle': '28-queue',
   'keepers': '24-keepers',
   'places': '22-places',
   'projection': '18-projection',
@@ -725,6 +726,7 @@ if with_tests
         topology_headers,
         arena_headers,
         node_headers,
+        client_headers,
         fabric_headers,
       ],
       suite: 'install',
@@ -1099,10 +1101,11 @@ if with_tests and with_fabric
     executable('consistency-client',
       'proofs/consistency/client.c',
       'proofs/consistency/count.c',
+      'proofs/consistency/handle.c',
       'proofs/consistency/put.c',
       'proofs/consistency/send.c',
       'proofs/consistency/take.c',
-      dependencies: [node_dep, threads_dep]),
+      dependencies: [client_dep, node_dep, threads_dep]),
     executable('consistency-relay', 'proofs/consistency/relay.c'),
   ]
   clients = {}
@@ -1133,7 +1136,7 @@ if with_tests and with_fabric
     if title not in examples
       examples += {title: executable('example-' + title,
         'examples' / title + '.c',
-        dependencies: [node_dep, threads_dep])}
+        dependencies: [client_dep, node_dep, threads_dep])}
     endif
   endforeach
   slow_disk = shared_module('slow', 'doubles/slow.c', name_prefix: 'lib',

@@ -11,6 +11,7 @@
 
 #include "actors/trace.h"
 #include "fabric/client/opening.h"
+#include "fabric/protocol/lasting.h"
 #include "fabric/protocol/stamps.h"
 #include "fabric/protocol/wants.h"
 #include "fabric/ring/private.h"
@@ -104,8 +105,10 @@ int opening_lease(struct opening *opening, const struct petal_receipt *opaque,
 	};
 	if (petal_ring_is_far(&opening->ring))
 		return 0;
-	if (receipt.epoch != log->geometry.epoch)
-		return -ESTALE;
+	if (receipt.epoch != log->geometry.epoch ||
+	    (receipt.flags & PETAL_CLIENT_DETACHED) != 0)
+		return petal_lasting_resume(log, opening->ring.owner,
+					    petal_clock_now_ns(), ret_message);
 	if (petal_queue_look(&log->queues[receipt.queue - 1], receipt.ordinal,
 			     &found) != -ENOENT)
 		ret_message->pos = found.item.pos;
@@ -113,6 +116,16 @@ int opening_lease(struct opening *opening, const struct petal_receipt *opaque,
 }
 
 /* Extending and releasing. */
+
+/* Lets the primary write the leases into the log, for the next epoch. */
+static void note_change(struct opening *opening, uint32_t queue)
+{
+	struct petal_ring *ring = &opening->ring;
+
+	if (!petal_ring_is_far(ring) &&
+	    petal_lasting_changed(&ring->log, queue))
+		ring_wake_node(ring);
+}
 
 static int change_one(struct opening *opening,
 		      const struct petal_client_call *call,
@@ -148,6 +161,9 @@ bool opening_change(struct opening *opening, struct petal_client_call *call)
 			return false;
 		if (err < 0)
 			call->result = err;
+		else
+			note_change(opening, petal_receipt_queue(
+						     &call->receipts[*next]));
 	}
 	opening_end(opening, call, call->result, NULL);
 	return true;
@@ -162,7 +178,15 @@ static int lease(struct opening *opening, const struct petal_client_call *call,
 
 	if (petal_ring_is_far(ring))
 		return petal_ring_take(ring, call->queue, 0, ret_message);
-	return petal_ring_lease(ring, call->queue, ring->owner, ret_message);
+	/* The log would get no word of this lease before the epoch ends. */
+	if (petal_load(&ring->log.marks->is_paused, PETAL_RELAXED) != 0)
+		return -PETAL_EUNKNOWN;
+	return petal_ring_lease(
+		ring, call->queue,
+		petal_lasting_holder(&ring->log, call->queue, ring->owner,
+				     (call->flags & PETAL_CLIENT_DETACHED) !=
+					     0),
+		ret_message);
 }
 
 /* Returns 0; -ESTALE if the lease has ended, so that the bytes may be wrong; or another error. */
@@ -250,6 +274,7 @@ static bool serve(struct opening *opening, struct petal_client_call *call)
 		for_ns = opening->ring.log.queues[call->queue - 1].lease_ns;
 	client_lease_until(opening->backend.client,
 			   petal_clock_after_ns(petal_clock_now_ns(), for_ns));
+	note_change(opening, call->queue);
 	call->messages = messages;
 	opening_end(opening, call, count > 0 ? (int)count : err, NULL);
 	while (count > 0)
@@ -282,7 +307,9 @@ void opening_take(struct opening *opening)
 	if (opening->wanted == 0)
 		return;
 	line = petal_ring_is_far(ring) ? NULL : &ring->log.owners[ring->owner];
+	/* With a wish, a paused primary would signal again and again. */
 	if (line == NULL ||
+	    petal_load(&ring->log.marks->is_paused, PETAL_RELAXED) != 0 ||
 	    petal_load(&line->hears_wants, PETAL_RELAXED) == 0 ||
 	    !petal_log_hands_out(&ring->log, petal_clock_now_ns()))
 		opening->wants_poll = true;

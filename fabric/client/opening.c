@@ -252,6 +252,11 @@ static json_t *queue_json(const struct opening *opening, unsigned i,
 {
 	const struct petal_log *log = &opening->ring.log;
 	const struct petal_queue_geometry *queue = &log->geometry.queues[i];
+	struct petal_queue_counts outside = { 0 };
+
+	if (!petal_ring_is_far(&opening->ring))
+		petal_queue_add_outside(&log->queues[i], &outside);
+
 	const struct {
 		const char *key;
 		uint64_t value;
@@ -260,7 +265,7 @@ static json_t *queue_json(const struct opening *opening, unsigned i,
 		{ "lease_ns", queue->lease_ns },
 		{ "known_ids", queue->known_ids },
 		{ "follows", queue->follows },
-		{ "outside", petal_load(&log->marks->aside[i], PETAL_RELAXED) },
+		{ "outside", outside.ready + outside.delayed + outside.behind },
 		{ "enqueued", counts->enqueued },
 		{ "done", counts->done },
 		{ "lapsed", counts->lapsed },

@@ -450,9 +450,65 @@ static void check_failover(void)
 	petal_client_close(other);
 }
 
+/* A planned change of the primary keeps each lease. A detached one also outlives its client. */
+static void check_lasting_leases(void)
+{
+	struct petal_client *other = open_at("jobs", 0, 3, 0);
+	struct petal_client_call *call;
+	struct petal_receipt receipt;
+
+	IS(put(client, PLAIN, 1), 0);
+	call = prepare(0, PETAL_CLIENT_TAKE);
+	call->queue = PLAIN;
+	call->most = 1;
+	call->flags = PETAL_CLIENT_DETACHED;
+	IS(petal_client_call(other, call), 1);
+	receipt = errands[0].receipt;
+	petal_client_close(other);
+	order("lead 1");
+	IS(petal_client_ack(client, &receipt, 1, NEVER), 0);
+	work_off(client, PLAIN, 0, 0);
+}
+
+/* Node 2 is a backup, so its client goes through the front of node 1. So does the 91st client. */
+static void check_fronts(void)
+{
+	struct petal_client *crowd[100], *far = open_at("jobs", 1, 1, 0);
+
+	for (unsigned i = 0; i < 100; i++) {
+		crowd[i] = open_at("jobs", 0, 1, 0);
+		IS(put(crowd[i], PLAIN, i), 0);
+	}
+	work_off(far, PLAIN, 0, 100);
+	for (unsigned i = 0; i < 100; i++)
+		petal_client_close(crowd[i]);
+	check_fates_by_the_port(far);
+	/* The client changes to the memory of its own node, and back to a front. */
+	for (unsigned i = 0; i < 2; i++) {
+		order(i == 0 ? "lead 2" : "lead 1");
+		IS(put(far, WITH_IDS, i), 0);
+		work_off(far, WITH_IDS, i, i + 1);
+	}
+	petal_client_close(far);
+}
+
 /* Calls wait while no petald runs. */
 static void check_restart(void)
 {
+	/* All earlier acknowledgements get to the disks. */
+	start_put(client, 1, WITH_IDS, PETAL_LEVEL_DISK2);
+	IS(finish(client, 1, false), 0);
+	errands[1].receipt = take(client, WITH_IDS, 1)->receipt;
+	IS(petal_client_call(client,
+			     &(struct petal_client_call){
+				     .size = sizeof(struct petal_client_call),
+				     .verb = PETAL_CLIENT_FORWARD,
+				     .deadline_ns = NEVER,
+				     .receipts = &errands[1].receipt,
+				     .receipt_count = 1,
+				     .level = PETAL_LEVEL_DISK2,
+			     }),
+	   0);
 	order("kill 1 2 3");
 	start_take(client, 0);
 	start_put(client, 1, PLAIN, PETAL_LEVEL_DISK2);
@@ -462,6 +518,7 @@ static void check_restart(void)
 	order("start 1 2 3");
 	IS(finish(client, 1, true), 0);
 	IS(finish(client, 0, true), 1);
+	IS(errands[0].number, 1);
 }
 
 int main(int argc, char **argv)
@@ -478,6 +535,8 @@ int main(int argc, char **argv)
 	check_fates_by_the_port(client);
 	check_full_ring();
 	check_failover();
+	check_lasting_leases();
+	check_fronts();
 	check_restart();
 	petal_client_close(client);
 	return 0;

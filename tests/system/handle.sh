@@ -2,12 +2,13 @@
 # The handle of fabric/client.h at the nodes of its own host. tests/system/handle.c has the checks,
 # and tells this script what to do to the nodes.
 #
-#   tests/system/handle.sh PETAL HANDLE
+#   tests/system/handle.sh PETAL EXAMPLE HANDLE
 
 set -euo pipefail
 
 petal=${1:?the petal program}
-handle=${2:?the program of system/handle.c}
+example=${2:?the program of examples/28-queue.c}
+handle=${3:?the program of system/handle.c}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 NODES_CLIENTS=yes
 # shellcheck source=tests/system/nodes.sh
@@ -39,4 +40,7 @@ while read -ra order <&4; do
 done
 wait "$handle_pid" || complain 'a check has failed'
 exec 4<&- 5>&-
+said=$(inside timeout "$LIMIT_S" "$example" "$ring@$sandbox/1" ids one two 2>"$sandbox/errors") ||
+	complain 'the example has failed'
+[[ $said == $'one\ntwo' ]] || complain "the example has printed '$said'"
 end 1 2 3

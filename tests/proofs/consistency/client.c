@@ -207,6 +207,7 @@ static const struct {
 	{ "put", client_put, false },       { "send", client_send, false },
 	{ "ids", client_put_by_id, false }, { "take", client_take, true },
 	{ "step", client_take, true },      { "count", client_count, true },
+	{ "push", client_push, false },     { "pull", client_pull, true },
 };
 
 int main(int argc, char **argv)

@@ -21,6 +21,10 @@
  * | take | takes and acknowledges |
  * | step | takes, and acknowledges in the record that puts the message into NEXT |
  * | count | an entity: each message in QUEUE is counted, and its number put into NEXT |
+ * | push | puts by a handle (fabric/client.h), with many calls under way |
+ * | pull | take or step, by a handle |
+ *
+ * For a handle, DIR may also be petal://HOST,...
  *
  * Takers crash at times, come late, and give messages back. After SIGUSR1 they do
  * not, and producers put nothing more. SIGTERM ends all.
@@ -111,5 +115,7 @@ void client_put_by_id(void);
 void client_send(void);
 void client_take(void);
 void client_count(void);
+void client_push(void);
+void client_pull(void);
 
 #endif

@@ -115,6 +115,16 @@ class Failures:
         signal_client(self.draw.choice(self.clients), signal.SIGKILL, self.draw)
         return 0
 
+    def kill_front(self, host: int, _other: int) -> float:
+        self.lab.signal_host(signal.SIGKILL, host, "petal-front")
+        return 0
+
+    def kill_primary_front(self, host: int, other: int) -> float:
+        return self.kill_front(self.lab.primary("front") or host, other)
+
+    def stop_front(self, host: int, _other: int) -> None:
+        self.lab.signal_host(signal.SIGSTOP, host, "petal-front")
+
     def kill(self, host: int, _other: int) -> None:
         self.lab.kill(host)
 
@@ -222,7 +232,7 @@ class Failures:
         if not failure or failure in CUTS:
             lab.heal()
             lab.undelay()
-        if not failure or failure in STOPS:
+        if not failure or failure in (*STOPS, "stop_front"):
             for host in lab.hosts:
                 lab.signal_host(signal.SIGCONT, host)
         if not failure or failure.startswith("disk"):

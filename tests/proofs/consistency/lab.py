@@ -322,14 +322,15 @@ class Lab:
         return [host for host, node in self.nodes.items()
                 if node.poll() is None]
 
-    def signal_host(self, number: int, host: int) -> None:
-        """To all processes of a host; its kernel still answers."""
+    def signal_host(self, number: int, host: int, name: str = "") -> None:
+        """To all processes of a host, or those of one name; its kernel still answers."""
         pids = sh("ip", "netns", "pids", f"h{host}", check=False).stdout
         for pid in map(int, pids.split()):
             if pid != self.holders[host].pid:
                 try:
-                    os.kill(pid, number)
-                except ProcessLookupError:
+                    if name in ("", pathlib.Path(f"/proc/{pid}/comm").read_text().strip()):
+                        os.kill(pid, number)
+                except (ProcessLookupError, FileNotFoundError):
                     pass
 
     # What the nodes say.

@@ -7,7 +7,7 @@ from typing import Any
 from profiles import Profile
 
 # These end by themselves when they are asked to put nothing more.
-PRODUCERS = ("put", "send", "ids", "pipe-put")
+PRODUCERS = ("put", "send", "ids", "push", "pipe-put")
 # A ring that `petal run` makes, and uses.
 PIPE = "pipe"
 
@@ -23,6 +23,7 @@ class Client:
     queue: str
     level: str
     into: str = ""
+    by_url: bool = False  # it knows only the fronts, and no node of its host
 
 
 @dataclasses.dataclass(frozen=True)
@@ -95,6 +96,19 @@ def pipe(profile: Profile) -> Ring:
         Client(2, "pipe-take", "done", level)])
 
 
+def front(profile: Profile) -> Ring:
+    """Handles, by directories and by the addresses of the fronts. Ids keep their puts single."""
+    level, takers = profile.survives, profile.takers
+    queues = (*({"name": name, "known_ids": 4096} for name in ("direct", "in", "out")),
+              {"name": "copy", "follows": 1})
+    return Ring("front", queues, [
+        Client(1, "push", "direct", level), Client(2, "push", "direct", "disk2", by_url=True),
+        Client(2, "push", "in", level), Client(3, "push", "in", level, by_url=True),
+        Client(3, "pull", "direct", takers), Client(1, "pull", "direct", takers, by_url=True),
+        Client(1, "pull", "in", takers, "out"), Client(2, "pull", "in", takers, "out", True),
+        Client(2, "pull", "out", takers), Client(3, "pull", "copy", takers, by_url=True)])
+
+
 def spread(clients: list[Client], hosts: int) -> list[Client]:
     """Half of the clients move to the hosts beyond the third."""
     return [dataclasses.replace(client, host=client.host + 2)
@@ -114,6 +128,7 @@ def of(profile: Profile, senders: str, draw: random.Random, leaver: int) -> list
     rings = [usual(profile, senders, draw)]
     for name in profile.rings:
         rings.append(counter(profile) if name == "counter" else
+                     front(profile) if name == "front" else
                      pipe(profile) if name == PIPE else small(name, profile))
     return [dataclasses.replace(
         ring, clients=vacate(ring.clients, leaver) if leaver else

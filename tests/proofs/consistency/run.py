@@ -27,7 +27,7 @@ import schedules
 import waits
 from changes import Changes
 from failures import Failures
-from lab import WORK, Lab, Trouble, directory, sh, wait
+from lab import WORK, Lab, Trouble, address, directory, sh, wait
 from profiles import BOUND_S, PROFILES, RESHAPES
 from reshapes import Reshapes
 
@@ -36,6 +36,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 FOR_EVER_S = 180
 RING_BYTES = 4 << 20
 EEXIST = -17
+CERTIFICATE = WORK / "front.pem"
 
 
 class Run:
@@ -47,7 +48,8 @@ class Run:
         self.draw = random.Random(f"{options.profile} {options.seed}")
         self.lab = Lab(options.build, self.profile.nodes, options.seed, [
             f"keep_memory_ms = {self.profile.keep_memory_ms}",
-            f"member_out_ms = {self.profile.member_out_ms}"],
+            f"member_out_ms = {self.profile.member_out_ms}",
+            *([f"tls_certificate = {CERTIFICATE}"] if "front" in self.profile.rings else [])],
             self.profile.clocks)
         if self.profile.change == "grow":
             self.lab.leaver = self.draw.choice((1, 2, 3))
@@ -84,6 +86,20 @@ class Run:
         if not wait(is_made, FOR_EVER_S):
             raise Trouble(f"ring {ring.name} cannot be made: {answer}")
 
+    def make_key(self) -> None:
+        """For the clients of the fronts, which find it in their environment."""
+        def is_made() -> bool:
+            done = self.lab.petal(1, "client", "add", f"key{time.monotonic_ns()}", "--all", "*",
+                                  "--json")
+            if done.returncode == 0:
+                key = json.loads(done.stdout)
+                os.environ.update(PETAL_KEY_ID=key["id"], PETAL_KEY_SECRET=key["secret"],
+                                  PETAL_CA_FILE=str(WORK / "ca.pem"))
+            return done.returncode == 0
+
+        if not wait(is_made, FOR_EVER_S):
+            raise Trouble("no key of a client can be made")
+
     def command(self, number: int, ring: rings.Ring,
                 client: rings.Client) -> list[str]:
         notes = f"{WORK}/{ring.name}.{number}-{client.mode}-" \
@@ -99,8 +115,9 @@ class Run:
                     client.mode.removeprefix("pipe-"), petal, str(plan),
                     str(number), notes]
         rate = self.schedule.rate if self.schedule else 60
+        url = "petal://" + ",".join(f"{address(host)}:7301" for host in self.lab.hosts)
         return [str(self.build / "tests/consistency-client"), client.mode,
-                str(directory(client.host)), ring.name, client.queue,
+                url if client.by_url else str(directory(client.host)), ring.name, client.queue,
                 client.level, str(number), str(self.seed), notes, str(rate),
                 *([client.into] if client.into else [])]
 
@@ -118,10 +135,14 @@ class Run:
         if self.draw.random() < 0.25:
             lab.slow[self.draw.choice(lab.hosts)] = 200
             lab.mend_disks()
+        if "front" in self.names:
+            sh(self.build / "fabric/petal", "certificate", CERTIFICATE, *map(address, lab.hosts))
         lab.start()
         for number, ring in enumerate(self.rings):
             if ring.queues:
                 self.make_ring(ring, lab.hosts[number % len(lab.hosts)])
+        if "front" in self.names:
+            self.make_key()
         clients = [(ring, client) for ring in self.rings
                    for client in ring.clients]
         for number, (ring, client) in enumerate(clients, 1):
