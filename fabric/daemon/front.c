@@ -343,7 +343,11 @@ static int prepare_relay(struct daemon *d)
 static void fill_seed(struct daemon *d, const uint8_t cluster[16])
 {
 	struct front_seed *seed = &d->front.shared->front.seed;
+	uint8_t secret[sizeof(seed->own_secret) / 2];
 
+	randombytes_buf(secret, sizeof(secret));
+	sodium_bin2hex(seed->own_secret, sizeof(seed->own_secret), secret,
+		       sizeof(secret));
 	strcpy(seed->version, FRONT_SEED_VERSION);
 	seed->parent = getpid();
 	memcpy(seed->fds, d->front.front.fds, sizeof(seed->fds));

@@ -84,6 +84,16 @@ static json_t *make_way(struct daemon *d, uint32_t node, const char *address)
 
 	if (!has_front(d, node))
 		return way;
+	if (node == d->node.config.self) {
+		if (d->front.shared != NULL)
+			json_object_set_new(
+				way, "front",
+				json_pack(
+					"{s:s, s:s}", "id", FRONT_OWN_PASS,
+					"secret",
+					d->front.shared->front.seed.own_secret));
+		return way;
+	}
 	proof = make_proof(d, &d->tokens.passes, node);
 	json_object_set_new(way, "front",
 			    json_pack("{s:s+, s:s}", "id", "@", proof.token,

@@ -138,6 +138,19 @@ static void on_change(void *arg, const char *key, const json_t *value,
 
 /* Passes. */
 
+static struct front_key *add_pass(struct front_keys *keys, struct known *pass,
+				  uint32_t node)
+{
+	snprintf(pass->key.name, sizeof(pass->key.name), "node %" PRIu32, node);
+	snprintf(pass->key.id, sizeof(pass->key.id), "@%" PRIu32, node);
+	pass->key.is_pass = true;
+	pass->key.holds = 1;
+	pass->key.rights = json_incref(keys->all_rights);
+	pass->pin = petal_keyring_pin(&keys->keyring, node);
+	LIST_INSERT_HEAD(&keys->passes, pass, link);
+	return &pass->key;
+}
+
 /* A token may come twice, because it opens nothing without its secret. */
 static struct front_key *check_pass(struct front_keys *keys, const char *digits,
 				    size_t length)
@@ -162,14 +175,18 @@ static struct front_key *check_pass(struct front_keys *keys, const char *digits,
 	sodium_bin2hex(pass->key.secret, sizeof(pass->key.secret), secret,
 		       sizeof(secret));
 	sodium_memzero(secret, sizeof(secret));
-	snprintf(pass->key.name, sizeof(pass->key.name), "node %" PRIu32, node);
-	snprintf(pass->key.id, sizeof(pass->key.id), "@%" PRIu32, node);
-	pass->key.is_pass = true;
-	pass->key.holds = 1;
-	pass->key.rights = json_incref(keys->all_rights);
-	pass->pin = petal_keyring_pin(&keys->keyring, node);
-	LIST_INSERT_HEAD(&keys->passes, pass, link);
-	return &pass->key;
+	return add_pass(keys, pass, node);
+}
+
+static struct front_key *own_pass(struct front_keys *keys)
+{
+	struct known *pass = calloc(1, sizeof(*pass));
+
+	if (pass == NULL)
+		return NULL;
+	memcpy(pass->key.secret, keys->seed->own_secret,
+	       sizeof(keys->seed->own_secret) - 1);
+	return add_pass(keys, pass, keys->seed->node);
 }
 
 void front_keys_follow(struct front_keys *keys)
@@ -192,6 +209,9 @@ struct front_key *front_keys_find(struct front_keys *keys, const char *id,
 {
 	struct front_key wanted = { 0 }, **found;
 
+	if (length == strlen(FRONT_OWN_PASS) &&
+	    memcmp(id, FRONT_OWN_PASS, length) == 0)
+		return own_pass(keys);
 	if (length > 0 && id[0] == '@')
 		return check_pass(keys, id + 1, length - 1);
 	if (length != FRONT_KEY_ID_CHARS)

@@ -32,6 +32,9 @@ enum front_fd {
 	FRONT_FDS,
 };
 
+/* The id of the pass for programs of the front's own node. */
+#define FRONT_OWN_PASS "@own"
+
 struct front_seed {
 	char version[32];
 	int parent; /* the pid of petald */
@@ -41,6 +44,8 @@ struct front_seed {
 	char address[PETAL_MEMBER_ADDRESS_BYTES]; /* "clients", as it is written */
 	char dir[PATH_MAX];
 	struct petal_keyring_files keys;
+	/* The random secret of FRONT_OWN_PASS, because a node makes no token for itself. */
+	char own_secret[33];
 };
 
 /* The counters of the object "front" in the status. Each X has a name, a JSON key and a text. */
