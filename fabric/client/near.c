@@ -280,7 +280,9 @@ static void on_lose(void *context, int err, const char *why)
 	struct near *near = context;
 
 	near->is_lost = true;
-	near->lacks_front = err == -EPROTONOSUPPORT;
+	/* A client that a front refuses may still get one of the last openings. */
+	near->lacks_front = err == -EPROTONOSUPPORT ||
+			    (err == -EACCES && near->is_crowded);
 	client_wait_for(near->backend.client, -ETIMEDOUT, why);
 }
 
