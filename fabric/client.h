@@ -32,8 +32,7 @@ extern "C" {
  *
  * A message comes with a lease, which is the right to work on the message until a deadline. A
  * receipt names the lease. When the lease ends without an acknowledgement, the queue hands out the
- * message again. A lease outlives a failover if it is some 100 ms old, and if its receipt is used
- * within 10 s after the failover.
+ * message again. A failover may end a lease: docs/queues.md says when.
  *
  * Each operation has two forms. A function such as petal_client_put() waits for the result.
  * petal_client_start() returns at once, so that many calls can be under way.
