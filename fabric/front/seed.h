@@ -90,7 +90,11 @@ struct front_gateway_counts {
 	struct petal_u64 broken; /* clients that sent nonsense */
 };
 
-/* petald may read the text while the front changes it. */
+/*
+ * petald may read the text while the front changes it.
+ *
+ *    [REFUSAL] the front adds to refusals (release) -> petald loads it (acquire), and logs the text
+ */
 struct front_certificate_counts {
 	struct petal_u64 loads;     /* certificates that were taken into use */
 	struct petal_u64 refusals;  /* files that could not be used */

@@ -140,7 +140,6 @@ void front_trust_follow(struct front_trust *trust, bool is_forced)
 	    (!is_forced && (is_new || strcmp(why, counts->refusal) == 0)))
 		return;
 	snprintf(counts->refusal, sizeof(counts->refusal), "%s", why);
-	/* [REFUSAL] petald reads the text after this count. */
 	petal_add(&counts->refusals, 1, PETAL_RELEASE(REFUSAL));
 }
 
