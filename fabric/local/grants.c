@@ -135,7 +135,10 @@ json_t *cli_grants_find(const struct cli_grants *grants, const char *name)
 
 /* Changes. */
 
-/* A node without a front, or with one that is down, lets nobody in. */
+/*
+ * A node without a front, or with one that is down, lets nobody in. Nodes of 0.1.0 and 0.2.0 have
+ * none, and refuse the request.
+ */
 static bool has_followed(struct cli_grants *grants, const json_t *node,
 			 json_int_t revision)
 {
@@ -146,7 +149,7 @@ static bool has_followed(struct cli_grants *grants, const json_t *node,
 		      &answer);
 	const json_t *front = json_object_get(answer, "front");
 	bool follows =
-		err == -PETAL_EVERSION ||
+		err == -PETAL_EVERSION || err == -EINVAL ||
 		(err == 0 && (!json_is_object(front) ||
 			      json_is_true(json_object_get(front, "down")) ||
 			      number(front, "revision") >= revision));
