@@ -551,6 +551,7 @@ proofs_built = {
   'kill': 600,
   'model': 300,
   'mutants': 1200,
+  'parsers': 600,
   'power': 600,
 }
 
@@ -560,7 +561,7 @@ proofs_built = {
 alone = {'is_parallel': false}
 proof_turn = {'mutants': {'priority': 5}, 'kill': alone + {'priority': 2}}
 foreach priority, names : {
-  '4': ['crash', 'hostile', 'interleave', 'lease', 'order'],
+  '4': ['crash', 'hostile', 'interleave', 'lease', 'order', 'parsers'],
   '3': ['corrupt', 'disk', 'model', 'replay', 'sim', 'stream'],
   '1': ['consistency', 'demo', 'faults', 'nodes', 'pipeline', 'socket'],
 }
