@@ -70,7 +70,7 @@ struct petal_client_options {
 /*
  * For a client with directories: put each message once, also without known_ids. If the primary is
  * on another host, the client uses a far ring (fabric/ring.h) while that has a free opening. Its
- * steps then wait for the network, and it polls for messages.
+ * steps then wait for the network, and it polls for messages. Each call has a record of its own.
  */
 #define PETAL_CLIENT_ONCE 1u
 

@@ -443,6 +443,7 @@ petal_sources = doctor_sources + files(
   'pipeline/graph.c',
   'pipeline/input.c',
   'pipeline/jam.c',
+  'pipeline/link.c',
   'pipeline/lookup.c',
   'pipeline/object.c',
   'pipeline/plan.c',
@@ -458,6 +459,7 @@ petal_sources = doctor_sources + files(
   'pipeline/take.c',
   'pipeline/teller.c',
   'pipeline/why.c',
+  'pipeline/window.c',
   'program/access.c',
   'program/ask.c',
   'program/begin.c',
@@ -513,7 +515,7 @@ petal = executable('petal',
   petal_sources,
   c_args: program_args,
   link_depends: petal_certificate, # for petal init
-  dependencies: [node_dep, cc.find_library('m')],
+  dependencies: [client_dep, node_dep, cc.find_library('m')],
   install_rpath: bin_rpath,
   install: true)
 

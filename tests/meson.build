@@ -506,6 +506,7 @@ system_tests = {
   'quiet': 120,
   'kept': 60,
   'crawler': 180,
+  'hostless': 300,
   'register': 240,
   'relay': 300,
   'reminders': 180,

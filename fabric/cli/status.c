@@ -16,7 +16,7 @@
 #include "fabric/config/quote.h"
 #include "fabric/local/petals.h"
 #include "fabric/pipeline/call.h"
-#include "fabric/pipeline/plan.h"
+#include "fabric/pipeline/link.h"
 #include "fabric/pipeline/why.h"
 #include "fabric/program/access.h"
 #include "fabric/program/ask.h"
@@ -183,8 +183,8 @@ static int attach_pipeline(const char *path, struct cli_survey *survey,
 		fprintf(stderr, "petal: %s\n", reason);
 		return -EACCES;
 	}
-	err = cli_plan_find(&plan, petal_clock_now_ns() + PATIENCE_NS, &node,
-			    &ring);
+	err = cli_link_open_ring(&plan, petal_clock_now_ns() + PATIENCE_NS,
+				 &node, &ring);
 	if (err == 0) {
 		if (petal_ring_is_far(&ring))
 			ret_far->queues = read_queues(&ring);

@@ -333,10 +333,14 @@ static void send_list(struct opening *opening, struct client_list *list,
 		      unsigned most)
 {
 	struct petal_ring_ticket ticket;
-	unsigned count = most;
 	struct pack pack;
+	unsigned count;
 	int err;
 
+	if ((client_settings(opening->backend.client)->flags &
+	     PETAL_CLIENT_ONCE) != 0)
+		most = 1;
+	count = most;
 	while (!client_list_is_empty(list) && may_send(opening)) {
 		gather(opening, list, count, &pack);
 		if (pack.call_count == 0)

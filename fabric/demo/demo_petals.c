@@ -96,7 +96,7 @@ int demo_petals_open(struct demo *demo)
 
 	demo_progress(demo, "starting three nodes");
 	if (cli_petals_open(&demo->petals, demo->dir, demo->options.provider,
-			    demo->options.address, DATA_BYTES) < 0)
+			    demo->options.address, DATA_BYTES, false) < 0)
 		return demo_fail(demo, "%s", demo->petals.error);
 	if (wait_attached(demo) < 0 || create_ring(demo) < 0)
 		return -1;

@@ -77,7 +77,7 @@ static int start(struct cli_petals *petals, struct cli_petal *petal)
 
 int cli_petals_open(struct cli_petals *petals, const char *dir,
 		    const char *provider, const char *address,
-		    uint64_t ring_bytes)
+		    uint64_t ring_bytes, bool has_fronts)
 {
 	static const struct petal_supervisor_options options = {
 		.strategy = PETAL_SUPERVISOR_ONE_FOR_ONE,
@@ -89,6 +89,7 @@ int cli_petals_open(struct cli_petals *petals, const char *dir,
 	*petals = (struct cli_petals){
 		.provider = provider,
 		.address = address,
+		.has_fronts = has_fronts,
 		.journal_bytes = JOURNAL_RINGS * ring_bytes,
 	};
 	if (petals->journal_bytes < JOURNAL_BYTES_LEAST)

@@ -30,6 +30,7 @@ struct cli_petals {
 	const char *provider;
 	const char *address;    /* see cli_petals_open() */
 	uint64_t journal_bytes; /* of each */
+	bool has_fronts;
 	char petald[PATH_MAX];
 	struct petal_supervisor *supervisor;
 	int lock_fd; /* of the directory, as long as it is ours */
@@ -43,12 +44,13 @@ struct cli_petals {
  * @provider: libfabric's name of it
  * @address: where they listen from the first start on, IPv4; NULL: a loopback address
  * @ring_bytes: the memory of their ring, for which their journals are made or enlarged
+ * @has_fronts: the nodes get addresses for clients, if they have none yet
  *
  * Return: 0; -1 with petals->error. Either way cli_petals_close().
  */
 int cli_petals_open(struct cli_petals *petals, const char *dir,
 		    const char *provider, const char *address,
-		    uint64_t ring_bytes);
+		    uint64_t ring_bytes, bool has_fronts);
 
 /**
  * cli_petals_poll() - start again what has ended

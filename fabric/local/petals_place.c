@@ -47,6 +47,7 @@ static int write_configs(struct cli_petals *petals)
 	/* The registry of an existing directory knows these names and domains. */
 	struct cli_layout layout = { .cluster = "own",
 				     .count = CLI_PETALS,
+				     .has_clients = petals->has_fronts,
 				     .has_racks = true,
 				     .replaces = true };
 	int err = cli_layout_place(&layout, host);
@@ -155,7 +156,8 @@ static bool is_any_taken(const struct petal_config *config)
 {
 	for (unsigned i = 0; i < config->node_count; i++) {
 		if (is_taken(config->nodes[i].member.address) ||
-		    is_taken(config->nodes[i].registry))
+		    is_taken(config->nodes[i].registry) ||
+		    is_taken(config->nodes[i].clients))
 			return true;
 	}
 	return false;
@@ -214,6 +216,8 @@ static int look_at_configs(struct cli_petals *petals)
 		is_stale |= is_elsewhere(config.dir, petal->dir) ||
 			    !have_same_nodes(&first, &config);
 	}
+	is_stale |= petals->has_fronts && first.nodes[0].clients[0] == '\0';
+	petals->has_fronts |= first.nodes[0].clients[0] != '\0';
 	if (petals->journal_bytes > first.journal_bytes)
 		return check_room(petals) < 0 ? -1 : 1;
 	petals->journal_bytes = first.journal_bytes;

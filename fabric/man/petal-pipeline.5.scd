@@ -64,12 +64,17 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 	level. A queue may have its own level. Default with *nodes*: _mem2_. Default without
 	*nodes*: _disk2_, because all three nodes run on one host, and may be killed together.
 
+*nodes* = petal://_HOST_[:_PORT_], ...
+	The *clients* addresses of some nodes, for a host without a *petald*: see *NODES OF A
+	PIPELINE* in *petal*(1). The option *--url* replaces both forms of this key.
+
 *nodes* = _DIR_, ...
 	The directories of up to 8 nodes on this host, as absolute paths. The first node that
 	answers creates the ring. Later, a node on another host may become the ring's primary. Then
 	the pipeline can use the ring only if *petald.conf*(5) has *clients* for that node.
 
-	Default: *petal run* starts three nodes of its own, in the directory _FILE.petals_. These
+	Default: the nodes in *PETAL_URL*, if this variable is set and _FILE.petals_ does not exist.
+	Otherwise *petal run* starts three nodes of its own, in the directory _FILE.petals_. These
 	nodes end together with *petal run*. The messages stay in this directory, and the next
 	*petal run* continues with them. If _FILE_ is a symbolic link, the directory is next to the
 	link. In this case, use the name of the link for *petal put* and the other commands, too.
@@ -263,8 +268,8 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 *object* = _FILE_
 	A shared object instead of a command. A relative path begins in the directory of the
 	pipeline's file. The object must export the function *petal_behave()*, which the header
-	*actors/worker.h* describes. The function runs in the worker's own process, and reads the
-	message without a copy. The function selects a queue of *put* by its number, from 1 to 4. If
+	*actors/worker.h* describes. The function runs in the worker's own process.
+	The function selects a queue of *put* by its number, from 1 to 4. If
 	the function crashes or takes longer than *timeout_ms*, the worker's process ends, and
 	*petal run* starts it again. If the results of a message are too long for a single record of
 	the ring, the message goes to the queue _dead_.
@@ -279,9 +284,12 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	processes, and all workers together 1024. Default: 1.
 
 	If a process dies, *petal run* starts it again at once, and other processes get its
-	messages. At most 95 programs can use a ring at a time. If 95 programs use the ring already,
-	a new process waits until one of them ends, and *petal put* and *petal take* fail.
-	*petal run* prints a warning when its workers leave no place for these commands.
+	messages.
+
+	The first 90 programs of a ring use its memory directly. Further ones go through the front
+	of its primary, which needs *clients* in *petald.conf*(5). Without a front, they wait until
+	one of 95 programs ends, and say so. The nodes of *petal run* get fronts if the workers can
+	have more than 64 processes when it starts.
 
 *cpus* = _LIST_
 	The CPUs on which the processes of the worker and their programs run, such as _0-3, 6_.

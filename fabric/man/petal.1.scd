@@ -74,7 +74,7 @@ _NAME_++
 *petal* *probe* *--config* _FILE_ [*--peer* _NODE_] [*--provider* _NAME_]... [*--json*] _ADDRESS_
 
 *petal* *run* [*--until-done*] [*--add-queues*] [*--spans* _OUT_] [*--chaos* _SECONDS_ [*--seed*
-_N_]] _FILE_
+_N_]] [*--url* _URL_] [*--patience* _SECONDS_] _FILE_
 
 *petal* *key* [*--add* | *--next* | *--drop*] _FILE_++
 *petal* *key* *--signer* _NAME_ _FILE_++
@@ -82,12 +82,13 @@ _N_]] _FILE_
 *petal* *key* *--revoke* [*--dir* _DIR_] _NODE_
 
 *petal* *put* [*--whole* | *--raw*] [*--delay* _MS_] [*--expire* _MS_] [*--id* _ID_ |
-*--until* _taken_|_done_] [*--key* _KEY_] [*--sign* _KEYFILE_] [*--trace*] _FILE_ _QUEUE_
+*--until* _taken_|_done_] [*--key* _KEY_] [*--sign* _KEYFILE_] [*--trace*] [*--url* _URL_]
+[*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 
-*petal* *take* [*--count* _N_ | *--whole*] [*--follow*] [*--names*] [*--back* | *--remove*] _FILE_
-_QUEUE_
+*petal* *take* [*--count* _N_ | *--whole*] [*--follow*] [*--names*] [*--back* | *--remove*]
+[*--url* _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 
-*petal* *graph* [*--svg*] _FILE_
+*petal* *graph* [*--svg*] [*--url* _URL_] _FILE_
 
 *petal* *demo* [_OPTION_]...
 
@@ -396,10 +397,8 @@ command changes nothing, prints the pipeline file of that ring, and ends with st
 	Default: 16M. The command warns if all rings of a node can fill its journal.
 
 *--queue* _QUEUE_
-	The name of a queue. Give the option once for each queue, up to 23 times. But *petal run*,
-	*petal put* and *petal take* can only use a ring with at most 7 of these queues. For a ring
-	with more queues, the command prints no pipeline file. Default: one queue with the name of
-	the ring.
+	The name of a queue. Give the option once for each queue, up to 23 times. Default: one queue
+	with the name of the ring.
 
 	Each ring also gets the queue _dead_, for messages that workers have given up. All queues
 	have the default settings of *petal-pipeline*(5).
@@ -1232,6 +1231,36 @@ workers first, and then itself.
 	A number from 1 to 4294967295, from which *--chaos* derives the moments and the order of the
 	kills.
 
+*--url* _URL_, *--patience* _SECONDS_
+	See *NODES OF A PIPELINE*.
+
+# NODES OF A PIPELINE
+
+*petal run*, *put*, *take* and *graph* also work on a host without a *petald*. They then use the
+nodes of a _URL_, which has the form petal://_HOST_[:_PORT_],... and names the *clients* addresses
+of some nodes (see *petald.conf*(5)). The commands need a client key in *PETAL_KEY_ID* and
+*PETAL_KEY_SECRET*. The key needs the rights _put_ and _take_ for the queues, and _manage_ if
+*petal run* is to create the ring or to add queues.
+
+*--url* _URL_
+	Use these nodes, whatever *nodes* in _FILE_ says. Without the option and without *nodes*,
+	the commands use *PETAL_URL*, unless the directory _FILE.petals_ exists.
+
+*petal put* and *petal take* accept _URL_/_RING_ in place of _FILE_. They then wait for _mem2_, or
+for the ring's level if that is higher. Sealed queues, and *--back* through a worker with shares,
+need the file.
+
+If the ring does not answer, the commands say after two seconds what they wait for. Once they have
+reached the ring, *petal put* and *petal take --follow* wait for it without a limit, so they outlive
+a restart of any length. If the nodes belong to a *petal run* that has ended, they give up after 20
+seconds. *petal run* and its workers wait without a limit. With a _URL_, the commands go on with
+another node of the list.
+
+*--patience* _SECONDS_|_forever_
+	Give up with status 1 when the ring has not answered for this time. For *petal put* and
+	*petal take*, the value also replaces each wait of 20 seconds: for a ring that they have not
+	reached yet, and for a full ring.
+
 # KEY
 
 *petal key* _FILE_ creates a file with a random key, whose mode is 0600. The command does not change
@@ -1275,7 +1304,8 @@ Two options are for the key pairs of nodes (see *node_key* in *petald.conf*(5)):
 *petal put* _FILE_ _QUEUE_ puts each line of standard input that is not empty into a queue, as one
 message. The command returns when all messages have reached the level of the queue (see *LEVELS*),
 and prints the number of messages. The queue gets each message once, even if the ring loses its
-primary while the command runs.
+primary while the command runs. With a _URL_, or if 90 programs use the ring already, this needs a
+queue with *known_ids*: otherwise a failover may repeat up to 64 messages.
 
 - A line may end with LF or CRLF, and the last line needs no end. The command removes these bytes,
   and a byte-order mark before a line. The command refuses an input in UTF-16.
@@ -1319,7 +1349,8 @@ primary while the command runs.
 *--id* _ID_
 	Give each message an id, made from the text _ID_ and the line's number. If you put the same
 	input again with the same _ID_, the queue drops the messages whose ids it remembers. The
-	command prints the number of dropped messages. Different inputs need a different _ID_.
+	command prints the number of dropped messages, if the ring's primary is on this host.
+	Different inputs need a different _ID_.
 	_known_ids_ in the pipeline's file sets how many ids the queue remembers.
 
 *--until* _taken_|_done_
@@ -1337,6 +1368,9 @@ primary while the command runs.
 	Begin a new trace for each message. If the environment has *TRACEPARENT*, in the format of
 	W3C's Trace Context, all messages belong to that trace instead. If the flags in
 	*TRACEPARENT* say that the trace is not recorded, the messages have no trace.
+
+*--url* _URL_, *--patience* _SECONDS_
+	See *NODES OF A PIPELINE*.
 
 # TAKE
 
@@ -1359,6 +1393,9 @@ command then waits for 20 seconds, and ends with status 1.
 *--follow*
 	Wait for more messages. For the queue _dead_ without *--back* or *--remove*, wait until it
 	has one message, or as many as *--count* says. Then print the messages, and end.
+
+*--url* _URL_, *--patience* _SECONDS_
+	See *NODES OF A PIPELINE*.
 
 *--whole*
 	Print one message without adding a newline.
@@ -1395,6 +1432,9 @@ too slow.
 
 *--svg*
 	Draw the graph with *dot*(1), as SVG.
+
+*--url* _URL_
+	See *NODES OF A PIPELINE*.
 
 # DEMO
 
@@ -1592,6 +1632,10 @@ A record that has reached a level survives these failures:
 
 *PETAL_CHANNEL_DIR*
 	The default folder of channels.
+
+*PETAL_URL*, *PETAL_KEY_ID*, *PETAL_KEY_SECRET*, *PETAL_CA_FILE*
+	Nodes of other hosts, a client key, and the certificates to trust in place of the host's:
+	see *NODES OF A PIPELINE*.
 
 *PETAL_SOCKET_FOLDER*
 	The same as *exec --folder*, as an absolute path of at most 80 bytes. The library reads it.

@@ -13,6 +13,7 @@
 #include "fabric/pipeline/why.h"
 #include "fabric/program/access.h"
 #include "fabric/program/cli.h"
+#include "fabric/program/patience.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -23,15 +24,6 @@ int cli_call_complain(const struct cli_call *call, const char *what, int err)
 {
 	fprintf(stderr, "petal %s: %s: %s\n", call->name, what,
 		petal_strerror(err));
-	return 1;
-}
-
-int cli_call_refused(const struct cli_call *call, const struct petal_node *node,
-		     int err)
-{
-	fprintf(stderr, "petal %s: cannot open the pipeline's ring: %s\n",
-		call->name,
-		node->error[0] != '\0' ? node->error : petal_strerror(err));
 	return 1;
 }
 
@@ -47,57 +39,117 @@ static bool await_run(const struct cli_call *call)
 	return cli_petals_await(own, petal_clock_now_ns() + START_NS);
 }
 
-int cli_call_find(struct cli_call *call, struct petal_node *node,
-		  struct petal_ring *ring)
+/* Waits for the ring, and says after two seconds for what. Returns as cli_link_find(). */
+static int await_ring(struct cli_call *call, char ret_why[CLI_WHY_BYTES])
 {
-	const char *own = call->plan.own;
+	const struct cli_plan *plan = &call->plan;
+	uint64_t end_ns = petal_clock_after_ns(petal_clock_now_ns(),
+					       cli_call_patience(call));
+	char said[CLI_WHY_BYTES] = "";
+
+	for (;;) {
+		uint64_t soon_ns = petal_clock_now_ns() + CLI_WHY_NS;
+		struct cli_patience patience = { .end_fd = -1 };
+		bool is_late;
+		int err;
+
+		/* A request to a stopped node returns long after the deadline. */
+		if (said[0] == '\0' && !cli_plan_is_remote(plan))
+			cli_patience_begin_late(
+				&patience, plan->dir_count == 1 ? plan->dirs[0]
+								: plan->path);
+		err = cli_link_find(&call->link,
+				    soon_ns < end_ns ? soon_ns : end_ns);
+		is_late = soon_ns >= end_ns;
+		if (err == -ENODATA)
+			snprintf(
+				ret_why, CLI_WHY_BYTES,
+				"ring '%s' has no queue '%s' yet; petal run --add-queues adds it",
+				plan->ring, call->link.missing);
+		else if (err == -ENOENT && cli_plan_is_remote(plan))
+			snprintf(
+				ret_why, CLI_WHY_BYTES,
+				"there is no ring '%s' yet; petal run or petal ring "
+				"create makes it",
+				plan->ring);
+		else if (err == -EUSERS)
+			snprintf(ret_why, CLI_WHY_BYTES, "%s", call->link.why);
+		else if (err == -ETIMEDOUT || err == -ENOENT)
+			cli_why(plan, call->link.why, ret_why);
+		else
+			is_late = true;
+		cli_patience_end(&patience);
+		if (is_late)
+			return err;
+		if (strcmp(said, ret_why) != 0)
+			fprintf(stderr, "petal %s: waits: %s\n", call->name,
+				ret_why);
+		strcpy(said, ret_why);
+	}
+}
+
+int cli_call_find(struct cli_call *call)
+{
 	char reason[CLI_ACCESS_BYTES], why[CLI_WHY_BYTES];
 	int err;
 
-	if (cli_call_is_denied(&call->plan, reason)) {
+	if (!cli_plan_is_remote(&call->plan) &&
+	    cli_call_is_denied(&call->plan, reason)) {
 		fprintf(stderr, "petal %s: %s\n", call->name, reason);
 		return 1;
 	}
-	if (own[0] != '\0' && !await_run(call)) {
+	if (call->plan.own[0] != '\0' && call->patience_ns == 0 &&
+	    !await_run(call)) {
 		fprintf(stderr,
 			"petal %s: '%s' is not running: start it with 'petal "
 			"run' in another terminal\n",
 			call->name, call->plan.path);
 		return 1;
 	}
-	err = cli_why_find(call->name, &call->plan,
-			   petal_clock_now_ns() + CLI_CALL_PATIENCE_NS, node,
-			   ring);
-	if (err == -EINVAL)
-		return 1;
-	if (err == -ETIMEDOUT) {
-		cli_why(&call->plan, node->error, why);
+	cli_link_close(&call->link);
+	err = await_ring(call, why);
+	if (err == 0)
+		call->queue = petal_graph_queue(CLI_GRAPH(&call->plan.pipeline),
+						call->queue_name);
+	else if (err == -ENODATA || err == -ENOTUNIQ)
+		cli_link_say_other(&call->link);
+	else if (err == -ETIMEDOUT || err == -ENOENT || err == -EUSERS)
 		fprintf(stderr, "petal %s: gives up: %s\n", call->name, why);
-		return 1;
-	}
-	if (err < 0)
-		return cli_call_refused(call, node, err);
-	call->queue = petal_graph_queue(CLI_GRAPH(&call->plan.pipeline),
-					call->queue_name);
-	return 0;
+	else
+		fprintf(stderr,
+			"petal %s: cannot open the pipeline's ring: %s\n",
+			call->name, call->link.why);
+	return err < 0;
 }
 
-int cli_call_work(struct petal_ring *ring, uint64_t *ret_done,
-		  uint64_t *ret_held)
+bool cli_call_outwaits(const struct cli_call *call, uint64_t since_ns)
 {
-	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX] = { 0 };
-	struct petal_ring_depths depths;
-	int err = petal_ring_depths(ring, &depths, counts);
+	return petal_clock_now_ns() - since_ns < cli_call_patience(call) ||
+	       (call->patience_ns == 0 &&
+		(call->plan.own[0] == '\0' ||
+		 cli_petals_await(call->plan.own, 0)));
+}
 
-	if (err < 0)
-		return err;
-	*ret_done = 0;
-	*ret_held = 0;
-	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
-		*ret_done += counts[i].done;
-		*ret_held += counts[i].leased + counts[i].delayed;
+bool cli_call_read_patience(const char *command, const char *text,
+			    uint64_t *ret_ns)
+{
+	uint64_t seconds = 0;
+
+	if (text != NULL && strcmp(text, "forever") == 0) {
+		*ret_ns = PETAL_CLOCK_NEVER;
+		return true;
 	}
-	return 0;
+	if (text == NULL ||
+	    (petal_settings_parse(text, UINT32_MAX, &seconds) == 0 &&
+	     seconds > 0)) {
+		*ret_ns = seconds * PETAL_S(1);
+		return true;
+	}
+	fprintf(stderr,
+		"petal %s: --patience is '%s', expected a number of "
+		"seconds from 1 on, or forever\n",
+		command, text);
+	return false;
 }
 
 static bool read_number(const struct cli_call *call, const char *option,
@@ -132,7 +184,9 @@ static bool read_values(struct cli_call *call)
 {
 	const struct cli_call_texts *given = &call->given;
 
-	return read_number(call, "count", given->count, UINT64_MAX,
+	return cli_call_read_patience(call->name, given->patience,
+				      &call->patience_ns) &&
+	       read_number(call, "count", given->count, UINT64_MAX,
 			   &call->count) &&
 	       read_number(call, "delay", given->delay, LONGEST_MS,
 			   &call->delay_ms) &&
@@ -160,9 +214,11 @@ int cli_call_read(int argc, char **argv, const struct cli_option *options,
 		  struct cli_call *call)
 {
 	char error[PETAL_SETTINGS_ERROR_BYTES];
+	bool has_url;
 	int code;
 
-	*call = (struct cli_call){ .name = argv[0] };
+	call->name = argv[0];
+	call->link.plan = &call->plan;
 	code = cli_option_read(argc, argv, options, usage);
 	if (code >= 0)
 		return code;
@@ -179,7 +235,13 @@ int cli_call_read(int argc, char **argv, const struct cli_option *options,
 			call->name);
 		return 2;
 	}
-	if (wants_queue && access(argv[optind], F_OK) < 0 &&
+	has_url = wants_queue && cli_plan_is_url(argv[optind]);
+	if (has_url && call->given.url != NULL) {
+		fprintf(stderr, "petal %s: expected --url only with a FILE\n",
+			call->name);
+		return 2;
+	}
+	if (wants_queue && !has_url && access(argv[optind], F_OK) < 0 &&
 	    access(argv[optind + 1], F_OK) == 0) {
 		fprintf(stderr,
 			"petal %s: the file comes first: petal %s %s %s\n",
@@ -187,7 +249,10 @@ int cli_call_read(int argc, char **argv, const struct cli_option *options,
 			PETAL_QUOTED(argv[optind]));
 		return 2;
 	}
-	if (cli_plan_load(argv[optind], &call->plan, error) < 0) {
+	if ((has_url ? cli_plan_of_url(argv[optind], argv[optind + 1],
+				       &call->plan, error)
+		     : cli_plan_load_at(argv[optind], call->given.url,
+					&call->plan, error)) < 0) {
 		fprintf(stderr, "petal %s: %s\n", call->name, error);
 		return 2;
 	}
@@ -199,6 +264,14 @@ int cli_call_read(int argc, char **argv, const struct cli_option *options,
 bool cli_call_is_denied(const struct cli_plan *plan,
 			char ret_reason[CLI_ACCESS_BYTES])
 {
+	if (cli_plan_is_remote(plan)) {
+		snprintf(
+			ret_reason, CLI_ACCESS_BYTES,
+			"this command needs a node on this host, but the "
+			"pipeline uses %.100s: run it there, or use petal graph",
+			plan->url);
+		return true;
+	}
 	if (plan->own[0] != '\0')
 		return cli_access_refused(plan->own, ret_reason);
 	for (unsigned i = 0; i < plan->dir_count; i++) {

@@ -6,27 +6,28 @@
 #include <stdint.h>
 
 #include "actors/trace.h"
-#include "fabric/pipeline/plan.h"
+#include "fabric/pipeline/link.h"
 #include "fabric/program/access.h"
 #include "fabric/program/option.h"
-#include "fabric/ring.h"
 
 /**
  * DOC: call - what petal put, take and graph were called with
  */
 
-/* For room, an answer, or another primary, while nothing moves. */
+/* The default time for a ring that is full, or was never reached. */
 #define CLI_CALL_PATIENCE_NS PETAL_S(20)
 
 /* Values of options that cli_call_read() turns into numbers; NULL: not given. */
 struct cli_call_texts {
-	const char *count, *delay, *expire, *key, *id;
+	const char *count, *delay, *expire, *key, *id, *patience, *url;
 };
 
 struct cli_call {
 	const char *name; /* of the command */
 	struct cli_call_texts given;
 	struct cli_plan plan;
+	struct cli_link link;
+	uint64_t patience_ns;   /* 0: the option is not given */
 	const char *queue_name; /* NULL: the command names none */
 	uint32_t queue;
 	enum petal_level level;
@@ -42,9 +43,6 @@ struct cli_call {
 	bool svg;     /* graph */
 	uint64_t count;
 	uint64_t back_lsn; /* take: of the first that was put back; 0: none was */
-	/* take: an acknowledgement whose end was not heard, and of how many messages; 0: none */
-	uint64_t unsure_session, unsure_sequence;
-	unsigned unsure_count;
 	uint64_t delay_ms;  /* put */
 	uint64_t expire_ms; /* 0: as the queue says */
 	uint64_t key;
@@ -58,7 +56,7 @@ struct cli_call {
 
 /**
  * cli_call_read() - read options, the pipeline's file, and the queue
- * @options: they point into @call
+ * @options: they point into @call, which must be zero
  * @wants_queue: the command has a queue behind the file
  *
  * Return: -1 to go on; or the exit code, and the reason is said.
@@ -68,33 +66,42 @@ int cli_call_read(int argc, char **argv, const struct cli_option *options,
 		  struct cli_call *call);
 
 /**
- * cli_call_find() - open the pipeline's ring, whose number the queue has then
+ * cli_call_read_patience() - read the value of --patience
+ * @text: seconds, or "forever"; NULL: the option is not given, and *@ret_ns becomes 0
+ *
+ * Return: false after a sentence on standard error.
+ */
+bool cli_call_read_patience(const char *command, const char *text,
+			    uint64_t *ret_ns);
+
+/**
+ * cli_call_find() - open call->link, and learn the number of the queue
  *
  * Return: 0; or the exit code, and the reason is said.
  */
-int cli_call_find(struct cli_call *call, struct petal_node *node,
-		  struct petal_ring *ring);
+int cli_call_find(struct cli_call *call);
+
+/** cli_call_patience() - how long to wait for a ring that is full, or was never reached */
+static inline uint64_t cli_call_patience(const struct cli_call *call)
+{
+	return call->patience_ns != 0 ? call->patience_ns
+				      : CLI_CALL_PATIENCE_NS;
+}
 
 /**
- * cli_call_work() - how far all queues of a ring are
- * @ret_done: messages that are done, ever
- * @ret_held: that somebody has, or that come again later
+ * cli_call_outwaits() - whether a running command still waits for a ring that does not answer
+ * @since_ns: when the wait began
  *
- * Return: 0, or -PETAL_EUNKNOWN, and nothing has changed.
+ * Without --patience, the wait ends only if the nodes belong to a petal run that has ended.
  */
-int cli_call_work(struct petal_ring *ring, uint64_t *ret_done,
-		  uint64_t *ret_held);
+bool cli_call_outwaits(const struct cli_call *call, uint64_t since_ns);
 
 /**
- * cli_call_is_denied() - whether this user may use none of the nodes that serve a pipeline here
+ * cli_call_is_denied() - whether this user can use no node of the pipeline on this host
  * @ret_reason: as for cli_access_refused()
  */
 bool cli_call_is_denied(const struct cli_plan *plan,
 			char ret_reason[CLI_ACCESS_BYTES]);
-
-/** cli_call_refused() - say why a node did not open the ring; returns 1 */
-int cli_call_refused(const struct cli_call *call, const struct petal_node *node,
-		     int err);
 
 /** cli_call_complain() - "petal NAME: WHAT: the error"; returns 1 */
 int cli_call_complain(const struct cli_call *call, const char *what, int err);

@@ -6,32 +6,35 @@
 #include <signal.h>
 #include <stdio.h>
 
+#include "fabric/local/petals.h"
 #include "fabric/pipeline/call.h"
 #include "fabric/program/cli.h"
-#include "fabric/ring.h"
 #include "shm/clock.h"
+
+#define FIND_NS PETAL_S(2)
 
 static int graph(struct cli_call *call)
 {
 	const struct cli_pipeline *pipeline = &call->plan.pipeline;
-	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX] = { 0 };
-	struct petal_node node;
-	struct petal_ring ring;
 	FILE *to = call->svg ? popen("dot -Tsvg", "we") : stdout;
-	struct petal_ring_depths depths;
-	bool live = cli_plan_find(&call->plan, 0, &node, &ring) == 0;
+	const char *own = call->plan.own;
+	int err = own[0] != '\0' && !cli_petals_await(own, 0)
+			  ? -ETIMEDOUT
+			  : cli_link_find(&call->link,
+					  petal_clock_now_ns() + FIND_NS);
 
-	/* Of a dot that is not there. */
+	cli_link_close(&call->link);
+	if (err == -ENODATA || err == -ENOTUNIQ)
+		cli_link_say_other(&call->link);
+	else if (err < 0 && own[0] == '\0')
+		fprintf(stderr, "petal graph: the graph has no counts: %s\n",
+			call->link.why);
+	/* The program dot may be missing. */
 	signal(SIGPIPE, SIG_IGN);
 	if (to == NULL)
 		return cli_call_complain(call, "cannot start dot", -errno);
-	if (live)
-		petal_ring_depths(&ring, &depths, counts);
-	petal_graph_draw(CLI_GRAPH(pipeline), live ? counts : NULL, to);
-	if (live) {
-		petal_ring_close(&ring);
-		petal_node_detach(&node);
-	}
+	petal_graph_draw(CLI_GRAPH(pipeline),
+			 err == 0 ? call->link.look.counts : NULL, to);
 	if (call->svg && pclose(to) != 0) {
 		fputs("petal graph: dot failed; apt-get install graphviz "
 		      "installs it\n",
@@ -43,10 +46,11 @@ static int graph(struct cli_call *call)
 
 static void usage(FILE *to)
 {
-	fputs("Usage: petal graph [--svg] FILE\n\n"
+	fputs("Usage: petal graph [--svg] [--url URL] FILE\n\n"
 	      "Prints a pipeline in the language of Graphviz. If the pipeline is running, the\n"
 	      "graph also shows how many messages wait in each queue.\n\n"
-	      "  --svg       print an SVG image, which the program dot draws\n",
+	      "  --svg       print an SVG image, which the program dot draws\n"
+	      "  --url URL   use the nodes at petal://HOST,HOST, whatever FILE says\n",
 	      to);
 }
 
@@ -55,6 +59,7 @@ int cli_graph(int argc, char **argv)
 	static struct cli_call call;
 	const struct cli_option options[] = {
 		{ "svg", .flag = &call.svg },
+		{ "url", .text = &call.given.url },
 		{ 0 },
 	};
 	int code = cli_call_read(argc, argv, options, usage, false, &call);

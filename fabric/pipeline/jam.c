@@ -1,16 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/pipeline/jam.h"
 
-uint32_t cli_jam_look(struct cli_jam *jam, struct petal_ring *ring)
+uint32_t cli_jam_look(struct cli_jam *jam, const struct cli_look *look)
 {
-	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX] = { 0 };
-	struct petal_ring_depths depths;
+	const struct petal_queue_counts *counts = look->counts;
 	uint64_t all = 0, most = 0;
 	uint32_t queue = 0;
 	bool is_idle = false;
 
-	if (petal_ring_depths(ring, &depths, counts) < 0)
-		return 0;
 	jam->ready = 0;
 	for (uint32_t i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
 		if (counts[i].ready > most) {

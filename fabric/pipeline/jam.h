@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "fabric/ring.h"
+#include "fabric/pipeline/link.h"
 
 /**
  * DOC: jam - which queue leaves no room for new messages
@@ -18,7 +18,7 @@ struct cli_jam {
 	uint64_t done[PETAL_LOG_QUEUES_MAX]; /* at the last look */
 };
 
-/** cli_jam_look() - the number of that queue, from 1 on; 0: there is none, or no answer */
-uint32_t cli_jam_look(struct cli_jam *jam, struct petal_ring *ring);
+/** cli_jam_look() - the number of that queue, from 1 on; 0: there is none */
+uint32_t cli_jam_look(struct cli_jam *jam, const struct cli_look *look);
 
 #endif

@@ -775,7 +775,7 @@ static void name_ring(struct cli_plan *plan)
 	char old[sizeof(plan->ring)] = "";
 
 	spell(base, strcspn(base, "."), sizeof(old) - 1, old);
-	if (plan->nodes[0] == '\0') {
+	if (plan->nodes[0] == '\0' && !cli_plan_is_remote(plan)) {
 		strcpy(plan->ring, old);
 		return;
 	}
@@ -817,16 +817,60 @@ static int name_own(struct cli_plan *plan)
 		       : -ENAMETOOLONG;
 }
 
+/* Copies "petal://HOST,..." without blanks, and without a slash at its end. */
+static bool copy_url(const char *text, size_t length, struct cli_plan *plan)
+{
+	const char *hosts = plan->url + strlen(CLI_PLAN_SCHEME);
+	size_t used = 0;
+
+	if (!cli_plan_is_url(text) || length >= sizeof(plan->url))
+		return false;
+	for (size_t i = 0; i < length; i++) {
+		if (!isblank((unsigned char)text[i]))
+			plan->url[used++] = text[i];
+	}
+	used -= plan->url[used - 1] == '/';
+	plan->url[used] = '\0';
+	return used > strlen(CLI_PLAN_SCHEME) && is_made_of(hosts, "-_.,:[]%");
+}
+
+/* The option comes first, then the file. A pipeline with nodes of its own keeps them. */
+static int find_url(struct cli_plan *plan, const char *url, char *error)
+{
+	const char *source = "--url";
+
+	if ((url == NULL || url[0] == '\0') && plan->nodes[0] != '\0') {
+		source = "nodes";
+		url = cli_plan_is_url(plan->nodes) ? plan->nodes : NULL;
+	} else if (url == NULL || url[0] == '\0') {
+		bool has_run = name_own(plan) == 0 &&
+			       access(plan->own, F_OK) == 0;
+
+		plan->own[0] = '\0';
+		source = "PETAL_URL";
+		url = has_run ? NULL : getenv(source);
+	}
+	if (url == NULL || url[0] == '\0' || copy_url(url, strlen(url), plan))
+		return 0;
+	return snprintf(
+		error, PETAL_SETTINGS_ERROR_BYTES,
+		"%s: %s is '%.200s', expected petal://HOST,HOST without "
+		"a ring, which the key 'ring' names",
+		plan->called, source, url);
+}
+
 static int find_nodes(struct cli_plan *plan, char *error)
 {
 	char *rest = plan->nodes[0] == '\0' ? NULL : plan->nodes, *item;
 
+	if (cli_plan_is_remote(plan))
+		return 0;
 	while ((item = next_item(&rest)) != NULL) {
 		if (item[0] != '/' || plan->dir_count == CLI_PLAN_NODES_MAX)
 			return snprintf(error, PETAL_SETTINGS_ERROR_BYTES,
 					"%s: nodes has '%s', expected up to 8 "
 					"directories of petald, each an "
-					"absolute path",
+					"absolute path, or petal://HOST,HOST",
 					plan->called, item);
 		strcpy(plan->dirs[plan->dir_count++], item);
 	}
@@ -842,16 +886,24 @@ static int find_nodes(struct cli_plan *plan, char *error)
 	return 0;
 }
 
-int cli_plan_check(const struct cli_plan *plan,
-		   char ret_error[PETAL_SETTINGS_ERROR_BYTES])
+unsigned cli_plan_processes(const struct cli_plan *plan)
 {
 	const struct cli_pipeline *pipeline = &plan->pipeline;
-	char words[PETAL_PIPELINE_ERROR_BYTES];
 	unsigned most = 0;
 
 	for (unsigned i = 0; i < pipeline->worker_count; i++)
 		most += pipeline->workers[i].leaves ? 0
 						    : pipeline->workers[i].most;
+	return most;
+}
+
+int cli_plan_check(const struct cli_plan *plan,
+		   char ret_error[PETAL_SETTINGS_ERROR_BYTES])
+{
+	const struct cli_pipeline *pipeline = &plan->pipeline;
+	char words[PETAL_PIPELINE_ERROR_BYTES];
+	unsigned most = cli_plan_processes(plan);
+
 	if (most > CLI_PLAN_PROCESSES_MAX)
 		snprintf(ret_error, PETAL_SETTINGS_ERROR_BYTES,
 			 "%s: up to %u workers would run together, expected %u "
@@ -865,7 +917,49 @@ int cli_plan_check(const struct cli_plan *plan,
 	return -EINVAL;
 }
 
-static int load(const char *path, bool strict, struct cli_plan *ret_plan,
+static void begin(const char *called, struct cli_plan *ret_plan)
+{
+	memset(ret_plan, 0, offsetof(struct cli_plan, workers));
+	ret_plan->called = called;
+	ret_plan->level = PETAL_LEVEL_COUNT;
+	ret_plan->memory_bytes = MEMORY_BYTES;
+	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++)
+		ret_plan->levels[i] = PETAL_LEVEL_COUNT;
+}
+
+int cli_plan_of_url(const char *url, const char *queue,
+		    struct cli_plan *ret_plan,
+		    char ret_error[PETAL_SETTINGS_ERROR_BYTES])
+{
+	const char *slash = strrchr(url, '/');
+
+	begin(url, ret_plan);
+	ret_error[0] = '\0';
+	if (!copy_url(url, (size_t)(slash - url), ret_plan) ||
+	    !is_name(slash + 1))
+		snprintf(
+			ret_error, PETAL_SETTINGS_ERROR_BYTES,
+			"the address is '%.200s', expected petal://HOST,HOST/RING",
+			url);
+	else if (!is_name(queue))
+		snprintf(
+			ret_error, PETAL_SETTINGS_ERROR_BYTES,
+			"queue is '%.200s', expected a name of letters, digits, '-' or '_'",
+			queue);
+	petal_settings_clean(ret_error);
+	if (ret_error[0] != '\0')
+		return -EINVAL;
+	ret_plan->adopts = true;
+	ret_plan->level = PETAL_LEVEL_MEM2;
+	strcpy(ret_plan->ring, slash + 1);
+	strcpy(ret_plan->queues, queue);
+	strcpy(ret_plan->pipeline.queues[0].name, queue);
+	ret_plan->pipeline.queue_count = 1;
+	return 0;
+}
+
+static int load(const char *path, const char *url, bool strict,
+		struct cli_plan *ret_plan,
 		char ret_error[PETAL_SETTINGS_ERROR_BYTES])
 {
 	struct petal_settings settings = { .path = path,
@@ -876,12 +970,7 @@ static int load(const char *path, bool strict, struct cli_plan *ret_plan,
 					   .set = set };
 	int err;
 
-	memset(ret_plan, 0, offsetof(struct cli_plan, workers));
-	ret_plan->called = path;
-	ret_plan->level = PETAL_LEVEL_COUNT;
-	ret_plan->memory_bytes = MEMORY_BYTES;
-	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++)
-		ret_plan->levels[i] = PETAL_LEVEL_COUNT;
+	begin(path, ret_plan);
 	/* What changes while we read is found at the next look. */
 	stat(path, &ret_plan->file);
 	err = petal_settings_read_long(&settings);
@@ -889,6 +978,8 @@ static int load(const char *path, bool strict, struct cli_plan *ret_plan,
 		err = find_path(ret_plan, path);
 	if (err < 0)
 		return err;
+	if (find_url(ret_plan, url, ret_error) != 0)
+		return -EINVAL;
 	if (ret_plan->ring[0] == '\0')
 		name_ring(ret_plan);
 	if (ret_plan->queues[0] == '\0') {
@@ -933,12 +1024,19 @@ static void name_invisible(char *error)
 int cli_plan_load(const char *path, struct cli_plan *ret_plan,
 		  char ret_error[PETAL_SETTINGS_ERROR_BYTES])
 {
+	return cli_plan_load_at(path, NULL, ret_plan, ret_error);
+}
+
+int cli_plan_load_at(const char *path, const char *url,
+		     struct cli_plan *ret_plan,
+		     char ret_error[PETAL_SETTINGS_ERROR_BYTES])
+{
 	char error[PETAL_SETTINGS_ERROR_BYTES];
-	int err = load(path, true, ret_plan, ret_error);
+	int err = load(path, url, true, ret_plan, ret_error);
 
 	if (err == -EINVAL)
 		name_invisible(ret_error);
-	if (err != -EINVAL || load(path, false, ret_plan, error) < 0 ||
+	if (err != -EINVAL || load(path, url, false, ret_plan, error) < 0 ||
 	    !has_data(ret_plan))
 		return err;
 	petal_settings_keep(ret_error);

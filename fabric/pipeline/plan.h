@@ -6,6 +6,7 @@
 #include <sched.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "actors/pipeline.h"
@@ -32,7 +33,7 @@
  * A worker that has shares in "put = old 99, new 1" is a route, and needs no program.
  *
  * Its queues lie in one ring. That is kept by the nodes whose directories it
- * names, or by three petald of its own, in a directory beside the file.
+ * names, by nodes of other hosts, or by three petald of its own, in a directory beside the file.
  */
 
 #define CLI_PLAN_NODES_MAX 8u
@@ -92,7 +93,7 @@ struct cli_plan {
 	char queues[CLI_PLAN_LINE_BYTES];
 	char nodes[CLI_PLAN_LINE_BYTES];
 	enum petal_level level;
-	/* Of each queue; PETAL_LEVEL_COUNT: it has none of its own. */
+	/* The level of each queue; PETAL_LEVEL_COUNT: it has none of its own. */
 	enum petal_level levels[PETAL_LOG_QUEUES_MAX];
 	uint64_t memory_bytes;
 	struct cli_pipeline pipeline;
@@ -105,6 +106,10 @@ struct cli_plan {
 	char own[PATH_MAX]; /* that directory; empty: they are not our own */
 	char dirs[CLI_PLAN_NODES_MAX][PATH_MAX];
 	unsigned dir_count;
+	/* "petal://HOST,..." in place of own and dirs; "": the nodes are on this host. */
+	char url[CLI_PLAN_LINE_BYTES];
+	/* There is no file. The plan gets the ring's queues, and "queues" names one of them. */
+	bool adopts;
 	/* This array has megabytes, so nobody touches the entries behind worker_count. */
 	struct cli_plan_worker workers[CLI_PLAN_WORKERS_MAX];
 };
@@ -114,6 +119,18 @@ static inline size_t cli_plan_bytes(const struct cli_plan *plan)
 {
 	return offsetof(struct cli_plan, workers) +
 	       plan->pipeline.worker_count * sizeof(plan->workers[0]);
+}
+
+#define CLI_PLAN_SCHEME "petal://"
+
+static inline bool cli_plan_is_url(const char *text)
+{
+	return strncmp(text, CLI_PLAN_SCHEME, strlen(CLI_PLAN_SCHEME)) == 0;
+}
+
+static inline bool cli_plan_is_remote(const struct cli_plan *plan)
+{
+	return plan->url[0] != '\0';
 }
 
 /** cli_plan_key() - the key file of a queue; NULL: its messages are not sealed */
@@ -144,6 +161,27 @@ static inline const char *cli_plan_signers(const struct cli_plan *plan,
  */
 int cli_plan_load(const char *path, struct cli_plan *ret_plan,
 		  char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
+
+/**
+ * cli_plan_load_at() - cli_plan_load() for other nodes than the file says
+ * @url: "petal://HOST,..."; NULL or "": those of the file
+ */
+int cli_plan_load_at(const char *path, const char *url,
+		     struct cli_plan *ret_plan,
+		     char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
+
+/**
+ * cli_plan_of_url() - make a plan without a file, for one queue
+ * @url: "petal://HOST,.../RING"
+ *
+ * Return: 0; or -EINVAL, with one sentence in @ret_error.
+ */
+int cli_plan_of_url(const char *url, const char *queue,
+		    struct cli_plan *ret_plan,
+		    char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
+
+/** cli_plan_processes() - the most processes that its workers have together */
+unsigned cli_plan_processes(const struct cli_plan *plan);
 
 /**
  * cli_plan_check() - whether its workers can run together
@@ -222,6 +260,9 @@ void cli_plan_dirs(const struct cli_plan *plan,
  */
 int cli_plan_choose(struct cli_plan *plan);
 
+/** cli_plan_try_old() - go on with the old name, and keep the present one in new_ring */
+void cli_plan_try_old(struct cli_plan *plan);
+
 /*
  * The lease of the dead in each ring that "petal run" makes. Release 0.1.0 made its rings with
  * one nanosecond less. So a ring says whether several files may have meant it, and the mark
@@ -229,27 +270,5 @@ int cli_plan_choose(struct cli_plan *plan);
  */
 #define CLI_PLAN_DEAD_LEASE_NS (PETAL_S(60) + 1)
 #define CLI_PLAN_DEAD_SLOTS 16384u
-
-/**
- * cli_plan_find() - open the pipeline's ring at whichever node is its primary
- * @plan: its queues are arranged as the ring's, and it has the ring's name
- * @deadline_ns: tried again until then, also while the ring lacks a queue of the plan, because
- *	petal run --add-queues may be about to add it
- *
- * Return: as petal_ring_find(); -EINVAL, which is said, when it lacks queues of the plan: it
- * is another pipeline's, or of before the file was changed.
- */
-int cli_plan_find(struct cli_plan *plan, uint64_t deadline_ns,
-		  struct petal_node *ret_node, struct petal_ring *ret_ring);
-
-/**
- * cli_plan_await() - cli_plan_find(), which says nothing
- * @ret_missing: the queue that the ring lacks, or NULL
- *
- * Return: as cli_plan_find(); -ENODATA when the queue may still be added.
- */
-int cli_plan_await(struct cli_plan *plan, uint64_t deadline_ns,
-		   struct petal_node *ret_node, struct petal_ring *ret_ring,
-		   const char **ret_missing);
 
 #endif

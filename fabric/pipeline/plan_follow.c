@@ -166,7 +166,7 @@ int cli_plan_follow(struct cli_plan *plan,
 
 	if (!has_changed(plan))
 		return 0;
-	err = cli_plan_load(plan->path, &fresh, ret_error);
+	err = cli_plan_load_at(plan->path, plan->url, &fresh, ret_error);
 	plan->file = fresh.file;
 	if (err < 0)
 		return err;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Finds the ring of a pipeline, and gives the pipeline's queues their numbers in this ring.
+ * Chooses the ring of a pipeline, and gives the pipeline's queues their numbers in this ring.
  *
  * The number of a queue in a ring never changes. But a pipeline's file may list the queues in
  * another order. And if queues were added to a ring, they come after the queue "dead", which is the
@@ -11,12 +11,9 @@
 
 #include <errno.h>
 #include <jansson.h>
-#include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include "fabric/ring/attach.h"
-#include "shm/clock.h"
 
 /* Numbers of queues, by those that they had in the plan; 0: the ring has it not. */
 struct moves {
@@ -147,8 +144,7 @@ static bool has_ring(const json_t *status, const char *name)
 	return false;
 }
 
-/* It is there, and whose it is its queues will say. */
-static void try_old(struct cli_plan *plan)
+void cli_plan_try_old(struct cli_plan *plan)
 {
 	strcpy(plan->new_ring, plan->ring);
 	strcpy(plan->ring, plan->old_ring);
@@ -161,7 +157,7 @@ int cli_plan_choose(struct cli_plan *plan)
 	json_t *status = NULL;
 	bool is_complete;
 
-	if (plan->old_ring[0] == '\0')
+	if (plan->old_ring[0] == '\0' || cli_plan_is_remote(plan))
 		return 1;
 	if (cli_plan_attach(plan, &node) < 0)
 		return -EAGAIN;
@@ -172,123 +168,9 @@ int cli_plan_choose(struct cli_plan *plan)
 	if (is_complete && has_ring(status, plan->ring))
 		plan->old_ring[0] = '\0';
 	else if (is_complete && has_ring(status, plan->old_ring))
-		try_old(plan);
+		cli_plan_try_old(plan);
 	json_decref(status);
 	if (!is_complete)
 		return -EAGAIN;
 	return plan->old_ring[0] == '\0';
-}
-
-/* Until one of both is there, or somebody else is to make one. */
-static void await_choice(struct cli_plan *plan, uint64_t deadline_ns)
-{
-	const struct timespec pause = petal_clock_timespec(PETAL_MS(50));
-
-	while (cli_plan_choose(plan) != 1 && petal_clock_now_ns() < deadline_ns)
-		nanosleep(&pause, NULL);
-}
-
-/* Whether release 0.1.0 made a ring for a pipeline: then it may be that of this file. */
-static bool is_old(const struct petal_ring *ring)
-{
-	const struct petal_log_geometry *geometry = &ring->log.geometry;
-
-	for (unsigned i = 0; i < geometry->queue_count; i++) {
-		if (strcmp(geometry->queues[i].name, PETAL_PIPELINE_DEAD) == 0)
-			return geometry->queues[i].lease_ns !=
-			       CLI_PLAN_DEAD_LEASE_NS;
-	}
-	return false;
-}
-
-static int say_other(const struct cli_plan *plan, const char *missing)
-{
-	if (plan->new_ring[0] != '\0')
-		fprintf(stderr,
-			"petal: ring '%s', which release 0.1.0 used for '%s', "
-			"has other queues, and may belong to another "
-			"pipeline: write 'ring = %s' into [pipeline] to use "
-			"it all the same, or 'ring = %s' for a new ring\n",
-			plan->ring, plan->called, plan->ring, plan->new_ring);
-	else if (strcmp(missing, PETAL_PIPELINE_DEAD) == 0)
-		fprintf(stderr,
-			"petal: ring '%s' has other queues than '%s': "
-			"expected the queues with which the ring was created, "
-			"or the name of another ring (ring = NAME)\n",
-			plan->ring, plan->called);
-	else
-		fprintf(stderr,
-			"petal: ring '%s' has other queues than '%s', and no "
-			"'%s': expected the queues with which the ring was "
-			"created, the name of another ring (ring = NAME), or "
-			"petal run --add-queues\n",
-			plan->ring, plan->called, missing);
-	return -EINVAL;
-}
-
-static int find(struct cli_plan *plan, uint64_t deadline_ns,
-		struct petal_node *ret_node, struct petal_ring *ret_ring)
-{
-	const char *dirs[CLI_PLAN_NODES_MAX];
-
-	cli_plan_dirs(plan, dirs);
-	return petal_ring_find(dirs, plan->dir_count, plan->ring, deadline_ns,
-			       ret_node, ret_ring);
-}
-
-/* As cli_plan_find(), and -EINVAL where the ring has no queue *@ret_missing. */
-static int try_find(struct cli_plan *plan, uint64_t deadline_ns,
-		    struct petal_node *ret_node, struct petal_ring *ret_ring,
-		    const char **ret_missing)
-{
-	const struct petal_log_geometry *geometry = &ret_ring->log.geometry;
-	int err;
-
-	*ret_missing = NULL;
-	await_choice(plan, deadline_ns);
-	err = find(plan, deadline_ns, ret_node, ret_ring);
-	if (err == 0 && plan->new_ring[0] != '\0' && !is_old(ret_ring)) {
-		petal_ring_close(ret_ring);
-		petal_node_detach(ret_node);
-		strcpy(plan->ring, plan->new_ring);
-		plan->new_ring[0] = '\0';
-		err = find(plan, deadline_ns, ret_node, ret_ring);
-	}
-	if (err < 0)
-		return err;
-	*ret_missing =
-		cli_plan_arrange(plan, geometry->queues, geometry->queue_count);
-	if (*ret_missing == NULL)
-		return 0;
-	petal_ring_close(ret_ring);
-	petal_node_detach(ret_node);
-	return -EINVAL;
-}
-
-int cli_plan_await(struct cli_plan *plan, uint64_t deadline_ns,
-		   struct petal_node *ret_node, struct petal_ring *ret_ring,
-		   const char **ret_missing)
-{
-	const struct timespec pause = petal_clock_timespec(PETAL_MS(100));
-	int err;
-
-	while ((err = try_find(plan, deadline_ns, ret_node, ret_ring,
-			       ret_missing)) == -EINVAL &&
-	       *ret_missing != NULL && plan->new_ring[0] == '\0' &&
-	       strcmp(*ret_missing, PETAL_PIPELINE_DEAD) != 0) {
-		if (petal_clock_now_ns() >= deadline_ns)
-			return -ENODATA;
-		nanosleep(&pause, NULL);
-	}
-	return err;
-}
-
-int cli_plan_find(struct cli_plan *plan, uint64_t deadline_ns,
-		  struct petal_node *ret_node, struct petal_ring *ret_ring)
-{
-	const char *missing = NULL;
-	int err =
-		cli_plan_await(plan, deadline_ns, ret_node, ret_ring, &missing);
-
-	return missing == NULL ? err : say_other(plan, missing);
 }

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <jansson.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,44 +19,41 @@
 #include "fabric/pipeline/jam.h"
 #include "fabric/pipeline/secrets.h"
 #include "fabric/pipeline/teller.h"
+#include "fabric/pipeline/window.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
 #include "fabric/ring.h"
-#include "fabric/sender.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
 #define SLICE_NS \
-	PETAL_S(1) /* of a wait: then we look who works, and at signals */
-
-#define QUIET_MS \
-	50 /* between two looks at messages in flight, while no input comes */
+	PETAL_MS(200)         /* of a wait; then the command looks at signals */
+#define LOOK_NS PETAL_MS(500) /* between two looks at a full ring */
+#define GRACE_NS PETAL_S(1)   /* for the messages under way, after a signal */
 
 struct put {
 	struct cli_call call;
-	struct petal_sender sender;
-	const char
-		*dirs[CLI_PLAN_NODES_MAX]; /* which the sender looks at again */
+	struct cli_window window;
 	struct cli_teller teller;
 	struct cli_secrets secrets; /* of the queue */
 	bool is_unread;             /* some of the input, after an error */
 	bool has_grown;             /* the input file, while it was read */
-	uint64_t line; /* the first of the input that the sender has not, from 1 on */
-	/* When something last went on, or a wait began, and what the queues had done by then. */
-	uint64_t moved_ns;
-	uint64_t done;
-	uint64_t acknowledged;
+	uint64_t line; /* the first of the input that the window has not, from 1 on */
+	uint64_t moved_ns; /* when something last went on, or a wait began */
+	uint64_t answers;  /* of the window, at that time */
+	uint64_t look_ns;  /* when to look at the full ring again */
+	uint64_t end_ns; /* after a signal: when to cancel the puts; 0: none has come */
+	enum cli_teller_wait wait; /* at the last step */
 	struct cli_jam jam;
-	uint32_t length_max;       /* of the ring, when it was last open */
-	char cause[CLI_WHY_BYTES]; /* of the wait that the command gave up, or "" */
+	uint32_t length_max; /* of the ring, when it was last open */
 };
 
-/* What a primary has dropped since its epoch began, because its queue knew the ids. */
+/* The duplicates that a primary has dropped since its epoch began. */
 struct drops {
 	json_int_t epoch; /* 0: nobody has told */
 	json_int_t count;
-	/* The messages that the queue "dead" has got, as this opening of the ring saw them. */
-	uint64_t dead, session;
+	/* The messages that the queue "dead" has got, as they were counted in this epoch. */
+	uint64_t dead, dead_epoch;
 };
 
 static struct put the_put;
@@ -85,73 +83,6 @@ static void trace_one(struct cli_call *call, struct petal_output *output,
 	output->has_span = true;
 }
 
-/* Patience. */
-
-/* Whether messages are worked on: some are done since, or somebody has one. */
-static bool is_worked_on(struct put *put)
-{
-	uint64_t before = put->done, held;
-
-	if (put->sender.attached)
-		cli_teller_jam(&put->teller,
-			       cli_jam_look(&put->jam, &put->sender.ring));
-	return put->sender.attached &&
-	       cli_call_work(&put->sender.ring, &put->done, &held) == 0 &&
-	       (held > 0 || put->done != before);
-}
-
-/* Whether to try again what has failed with @err. */
-static bool is_worth_waiting(struct put *put, int err)
-{
-	uint64_t now_ns = petal_clock_now_ns();
-
-	petal_store(&put->teller.done, put->sender.acknowledged, PETAL_RELAXED);
-	petal_store(&put->teller.sent, put->sender.sent, PETAL_RELAXED);
-	cli_teller_waits(&put->teller, err == -EAGAIN ? CLI_TELLER_ROOM
-				       : err == -ETIMEDOUT
-					       ? CLI_TELLER_ANSWER
-					       : CLI_TELLER_NOTHING);
-	if (err == 0 || put->acknowledged != put->sender.acknowledged ||
-	    (err == -EAGAIN && is_worked_on(put)))
-		put->moved_ns = now_ns;
-	put->acknowledged = put->sender.acknowledged;
-	if (err == -EAGAIN || err == -ETIMEDOUT)
-		cli_teller_cause(&put->teller, put->cause);
-	return (err == -EAGAIN || err == -ETIMEDOUT) &&
-	       cli_teller_signal(&put->teller) == 0 &&
-	       now_ns < put->moved_ns + CLI_CALL_PATIENCE_NS;
-}
-
-static int flush(struct put *put)
-{
-	int err;
-
-	put->moved_ns = petal_clock_now_ns();
-	if (put->call.until != NULL)
-		cli_teller_waits(&put->teller, CLI_TELLER_OTHERS);
-	do
-		err = petal_sender_flush(&put->sender);
-	while (is_worth_waiting(put, err));
-	return err;
-}
-
-/*
- * Completes the messages in flight while no input comes, because the ring may not know later
- * whether it has them. Returns 1 while some are left; 0; or an error.
- */
-static int look_after(struct put *put)
-{
-	int left = petal_sender_poll(&put->sender);
-
-	if (left < 0 && left != -EAGAIN && left != -ETIMEDOUT)
-		return left;
-	/* The wait has no limit, because no line is held up. */
-	is_worth_waiting(put, left <= 0                 ? left
-			      : put->call.until == NULL ? -ETIMEDOUT
-							: 0);
-	return left != 0;
-}
-
 /* Opening. */
 
 static enum petal_fate until_of(const struct cli_call *call)
@@ -162,11 +93,10 @@ static enum petal_fate until_of(const struct cli_call *call)
 						 : PETAL_FATE_DONE;
 }
 
-static bool takes_ids(const struct cli_call *call,
-		      const struct petal_ring *ring)
+static bool takes_ids(const struct cli_call *call)
 {
 	const struct petal_queue_geometry *queue =
-		&ring->log.geometry.queues[call->queue - 1];
+		&call->link.look.queues[call->queue - 1];
 
 	if (call->id == 0 || queue->known_ids > 0)
 		return true;
@@ -177,60 +107,160 @@ static bool takes_ids(const struct cli_call *call,
 	return false;
 }
 
-/* Finds the queue, and opens its key and the sender. Returns the exit status, and says why. */
+/* Finds the queue, and opens its key. Returns the exit status, and says why. */
 static int open_queue(struct put *put)
 {
-	struct petal_sender_options options = {
-		.dirs = put->dirs,
-		.dir_count = put->call.plan.dir_count,
-		.ring = put->call.plan.ring,
-		.level = put->call.level,
-		.until = until_of(&put->call),
-		.patience_ns = CLI_CALL_PATIENCE_NS,
-	};
-	struct petal_node node;
-	struct petal_ring ring;
-	int code = cli_call_find(&put->call, &node, &ring), err;
+	int err;
 
-	if (code != 0)
-		return code;
-	code = takes_ids(&put->call, &ring) ? 0 : 1;
-	err = cli_secrets_open(&put->call.plan, &ring, put->call.queue, NULL,
+	if (cli_call_find(&put->call) != 0 || !takes_ids(&put->call))
+		return 1;
+	put->length_max = petal_client_length_max(put->call.link.client);
+	err = cli_secrets_open(&put->call.link, put->call.queue, NULL,
 			       &put->secrets);
 	if (err == 0)
 		err = cli_secrets_identify(&put->secrets, put->call.sign);
-	if (err < 0)
-		code = cli_call_complain(
-			&put->call, "cannot read the key of the queue", err);
-	petal_ring_close(&ring);
-	petal_node_detach(&node);
-	if (code != 0)
-		return code;
-	cli_plan_dirs(&put->call.plan, put->dirs);
-	err = petal_sender_open(&put->sender, &options);
-	put->sender.options.patience_ns = SLICE_NS;
-	return err < 0 ? cli_call_refused(&put->call, &put->sender.node, err)
+	return err < 0 ? cli_call_complain(&put->call,
+					   "cannot read the key of the queue",
+					   err)
 		       : 0;
 }
 
-/* Goes on with the new ring of the same name, if no message depends on the deleted one. */
-static bool opens_again(struct put *put)
+/* Goes on with the new ring of the same name. */
+static void open_again(struct put *put)
 {
-	uint64_t count = put->sender.sent;
-	int code;
-
-	if (put->sender.acknowledged < count)
-		return false;
-	fprintf(stderr,
-		"petal put: ring '%s' was deleted and created again: the next "
-		"messages are for the new ring\n",
-		put->call.plan.ring);
-	petal_sender_close(&put->sender);
-	put->sender = (struct petal_sender){ 0 };
+	cli_teller_waits(&put->teller, CLI_TELLER_NOTHING);
+	cli_link_close(&put->call.link);
 	cli_secrets_close(&put->secrets);
-	code = open_queue(put);
-	put->sender.sent = put->sender.acknowledged = count;
-	return code == 0;
+	if (open_queue(put) != 0)
+		cli_window_fail(&put->window, -EIDRM, NULL);
+	else
+		fprintf(stderr,
+			"petal put: ring '%s' was deleted and created again: the next "
+			"messages are for the new ring\n",
+			put->call.plan.ring);
+	cli_window_repeat(&put->window, put->call.queue);
+}
+
+/* Waiting. */
+
+/* Whether messages are worked on: some are done since the last look, or somebody has one. */
+static bool is_worked_on(struct put *put, uint64_t now_ns)
+{
+	const struct cli_look *look = &put->call.link.look;
+	uint64_t before = look->done, held = 0;
+
+	if (now_ns < put->look_ns || now_ns < put->moved_ns + SLICE_NS ||
+	    cli_link_look(&put->call.link, now_ns + SLICE_NS) < 0)
+		return false;
+	put->look_ns = now_ns + LOOK_NS;
+	cli_teller_jam(&put->teller, cli_jam_look(&put->jam, look));
+	for (unsigned i = 0; i < look->queue_count; i++)
+		held += look->counts[i].leased + look->counts[i].delayed;
+	return held > 0 || look->done != before;
+}
+
+static enum cli_teller_wait wait_of(const struct put *put)
+{
+	int waits;
+
+	if (put->window.first == put->window.end ||
+	    put->call.link.client == NULL)
+		return CLI_TELLER_NOTHING;
+	waits = petal_client_waits(put->call.link.client);
+	if (waits == -EAGAIN)
+		return CLI_TELLER_ROOM;
+	return waits < 0 || cli_window_puts(&put->window) ? CLI_TELLER_ANSWER
+							  : CLI_TELLER_OTHERS;
+}
+
+static void give_up(struct put *put, enum cli_teller_wait wait)
+{
+	char cause[CLI_WHY_BYTES];
+
+	cli_teller_cause(&put->teller, cause);
+	cli_window_fail(&put->window, -ETIMEDOUT,
+			cause[0] != '\0'          ? cause
+			: wait != CLI_TELLER_ROOM ? "the ring does not answer"
+			: put->jam.ready > 0
+				? "the ring is full, and nobody takes messages"
+				: "the ring has no room");
+	/* This ends the waits for workers, too. */
+	if (wait == CLI_TELLER_ANSWER && !cli_window_puts(&put->window))
+		cli_link_close(&put->call.link);
+}
+
+/*
+ * Lets the client work, tells for what the messages wait, and ends a wait that is too long. The
+ * patience has no effect while @has_time, because no line is held up.
+ */
+static void step(struct put *put, uint64_t deadline_ns, bool has_time)
+{
+	struct cli_window *window = &put->window;
+	enum cli_teller_wait wait;
+	uint64_t now_ns;
+
+	if (cli_window_step(window, deadline_ns))
+		open_again(put);
+	now_ns = petal_clock_now_ns();
+	wait = wait_of(put);
+	petal_store(&put->teller.done, window->acknowledged, PETAL_RELAXED);
+	petal_store(&put->teller.sent, window->end, PETAL_RELAXED);
+	if (put->answers != window->answers)
+		cli_teller_waits(&put->teller, CLI_TELLER_NOTHING);
+	if (put->answers != window->answers || wait == CLI_TELLER_NOTHING ||
+	    wait == CLI_TELLER_OTHERS ||
+	    (wait == CLI_TELLER_ROOM && is_worked_on(put, now_ns)) ||
+	    (wait == CLI_TELLER_ROOM) != (put->wait == CLI_TELLER_ROOM))
+		put->moved_ns = now_ns;
+	put->answers = window->answers;
+	put->wait = wait;
+	cli_teller_waits(&put->teller, has_time && wait == CLI_TELLER_OTHERS
+					       ? CLI_TELLER_NOTHING
+					       : wait);
+	if (wait == CLI_TELLER_ANSWER && cli_plan_is_remote(&put->call.plan) &&
+	    petal_client_waits(put->call.link.client) < 0)
+		cli_teller_blame(&put->teller,
+				 petal_client_why(put->call.link.client));
+	if (put->end_ns == 0 && cli_teller_signal(&put->teller) != 0)
+		put->end_ns = now_ns + GRACE_NS;
+	if (put->end_ns != 0 && now_ns >= put->end_ns)
+		cli_window_fail(window, -ECANCELED, NULL);
+	else if (!has_time &&
+		 (wait == CLI_TELLER_ROOM
+			  ? now_ns - put->moved_ns >=
+				    cli_call_patience(&put->call)
+			  : !cli_call_outwaits(&put->call, put->moved_ns)))
+		give_up(put, wait);
+}
+
+/* Waits until at most @most messages are under way. */
+static void collect(struct put *put, uint64_t most)
+{
+	put->moved_ns = petal_clock_now_ns();
+	while (put->window.end - put->window.first > most)
+		step(put, petal_clock_now_ns() + SLICE_NS, false);
+}
+
+/* Serves the client until there is input, a signal, or a failure. */
+static int await_input(struct put *put)
+{
+	struct pollfd fds[] = {
+		{ .fd = STDIN_FILENO, .events = POLLIN },
+		{ .fd = put->teller.stop_fd, .events = POLLIN },
+		{ .events = POLLIN },
+	};
+
+	do {
+		step(put, 0, true);
+		if (put->window.err != 0)
+			return put->window.err;
+		fds[2].fd = petal_client_fd(put->call.link.client);
+		poll(fds, 3,
+		     put->window.first == put->window.end
+			     ? -1
+			     : (int)(SLICE_NS / PETAL_MS(1)));
+	} while (fds[0].revents == 0 && fds[1].revents == 0);
+	return 0;
 }
 
 /* Putting. */
@@ -240,8 +270,9 @@ static uint32_t longest(struct put *put)
 {
 	uint32_t most;
 
-	if (put->sender.attached)
-		put->length_max = petal_ring_length_max(&put->sender.ring);
+	if (put->call.link.client != NULL && put->window.err == 0)
+		put->length_max =
+			petal_client_length_max(put->call.link.client);
 	most = put->length_max;
 	/* The ring may have grown since the room for a seal was made. */
 	if (put->secrets.room != NULL && most > put->secrets.room_bytes)
@@ -261,7 +292,7 @@ static void say_too_long(const struct put *put, uint32_t most)
 		most);
 }
 
-static int try_one(struct put *put, const char *bytes, size_t length)
+static int add_one(struct put *put, const char *bytes, size_t length)
 {
 	struct cli_call *call = &put->call;
 	const struct petal_pipeline_queue *queue =
@@ -290,24 +321,18 @@ static int try_one(struct put *put, const char *bytes, size_t length)
 		return err;
 	if (call->traced)
 		trace_one(call, &output, &own);
-	/* The input may have been silent for long. */
-	put->moved_ns = petal_clock_now_ns();
-	if (call->until != NULL &&
-	    put->sender.sent - put->sender.acknowledged == PETAL_SENDER_WINDOW)
-		cli_teller_waits(&put->teller, CLI_TELLER_OTHERS);
-	do
-		err = petal_sender_put(&put->sender, &output);
-	while (is_worth_waiting(put, err));
-	return err;
+	return cli_window_add(&put->window, &output, put->line);
 }
 
 static int put_one(struct put *put, const char *bytes, size_t length)
 {
 	int err;
 
-	do
-		err = try_one(put, bytes, length);
-	while (err == -EIDRM && opens_again(put));
+	if (put->window.end - put->window.first == CLI_WINDOW)
+		collect(put, CLI_WINDOW - 1);
+	err = put->window.err < 0 ? put->window.err
+	      : put->end_ns != 0  ? -ECANCELED
+				  : add_one(put, bytes, length);
 	/* Messages of one input are told apart by their place in it. */
 	put->call.id += put->call.id != 0;
 	return err;
@@ -319,14 +344,13 @@ static int put_lines(struct put *put, struct cli_input *input)
 	size_t length;
 	int err;
 
+	input->quiet_ms = 0;
 	while ((err = cli_input_line(input, &line, &length)) > 0) {
 		if (err == CLI_INPUT_QUIET) {
-			err = look_after(put);
-			input->quiet_ms = err == 0 ? -1 : QUIET_MS;
+			err = await_input(put);
 		} else {
 			err = length > 0 ? put_one(put, line, length) : 0;
 			put->line += err == 0;
-			input->quiet_ms = QUIET_MS;
 		}
 		if (err < 0)
 			return err;
@@ -365,40 +389,55 @@ static void count_dead(struct put *put, struct drops *drops)
 {
 	uint32_t dead = petal_graph_dead(CLI_GRAPH(&put->call.plan.pipeline));
 	uint64_t end_ns = petal_clock_now_ns() + PETAL_MS(500);
-	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX];
-	struct petal_ring *ring = &put->sender.ring;
-	struct petal_ring_depths depths;
-	int err;
+	struct cli_link *link = &put->call.link;
+	int err = 0;
 
+	if (link->client == NULL || dead > link->look.queue_count)
+		return;
 	/* A message is done a moment before its dead letter is in the queue. */
-	while ((err = petal_ring_depths(ring, &depths, counts)) == 0 &&
-	       put->sender.acknowledged > 0 &&
-	       (depths.given >> dead & 1) == 0 && !petal_clock_has_come(end_ns))
+	while (put->window.acknowledged > 0 &&
+	       (err = cli_link_look(link, end_ns + CLI_WHY_NS)) == 0 &&
+	       (link->look.given >> dead & 1) == 0 &&
+	       !petal_clock_has_come(end_ns))
 		usleep(1000);
 	if (err < 0)
 		return;
-	drops->dead = counts[dead - 1].enqueued;
-	drops->session = ring->session;
+	drops->dead = link->look.counts[dead - 1].enqueued;
+	drops->dead_epoch = link->look.epoch;
+}
+
+/* Only the primary counts duplicates, so it must be on this host. Returns the ring, or NULL. */
+static json_t *ask_primary(const struct cli_plan *plan)
+{
+	const char *dirs[CLI_PLAN_NODES_MAX];
+	struct petal_node node;
+	struct petal_ring ring;
+	json_t *answer;
+
+	cli_plan_dirs(plan, dirs);
+	if (cli_plan_is_remote(plan) ||
+	    petal_ring_find(dirs, plan->dir_count, plan->ring, 0, &node,
+			    &ring) < 0)
+		return NULL;
+	petal_ring_close(&ring);
+	answer = cli_ask_ring(&node, plan->ring);
+	petal_node_detach(&node);
+	return answer;
 }
 
 static struct drops read_drops(struct put *put)
 {
 	struct drops drops = { .epoch = 0 };
-	const char *name =
-		put->call.plan.pipeline.queues[put->call.queue - 1].name;
+	const char *name = put->call.queue_name;
 	json_t *ring, *queue;
-	const char *role;
 	size_t i;
 
-	if (put->sender.attached &&
-	    put->sender.options.until == PETAL_FATE_DONE)
+	if (put->window.until == PETAL_FATE_DONE)
 		count_dead(put, &drops);
-	if (put->call.id == 0 || !put->sender.attached)
+	if (put->call.id == 0)
 		return drops;
-	ring = cli_ask_ring(&put->sender.node, put->call.plan.ring);
-	role = json_string_value(json_object_get(ring, "role"));
-	/* Only the primary counts. */
-	if (role != NULL && strcmp(role, "primary") == 0)
+	ring = ask_primary(&put->call.plan);
+	if (strcmp(cli_ask_text(ring, "role"), "primary") == 0)
 		drops.epoch =
 			json_integer_value(json_object_get(ring, "epoch"));
 	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
@@ -413,7 +452,7 @@ static struct drops read_drops(struct put *put)
 	return drops;
 }
 
-/* A later primary has counted from 0 on. What the one before it had counted is not known. */
+/* A later primary has counted from 0 on. The count of the one before it is not known. */
 static void say_sum(const struct put *put, struct drops before,
 		    struct drops now)
 {
@@ -421,9 +460,9 @@ static void say_sum(const struct put *put, struct drops before,
 	json_int_t dropped = now.count - (is_same ? before.count : 0);
 
 	fprintf(stderr, "petal put: %" PRIu64 " message%s %s",
-		put->sender.acknowledged,
-		put->sender.acknowledged == 1 ? "" : "s", put->teller.what);
-	if (now.session == before.session && now.dead > before.dead)
+		put->window.acknowledged,
+		put->window.acknowledged == 1 ? "" : "s", put->teller.what);
+	if (now.dead_epoch == before.dead_epoch && now.dead > before.dead)
 		fprintf(stderr,
 			"; meanwhile the workers gave up %" PRIu64
 			": see the queue 'dead'",
@@ -436,30 +475,27 @@ static void say_sum(const struct put *put, struct drops before,
 	fputc('\n', stderr);
 }
 
-static void say_failure(const struct put *put, int err, bool is_cut,
-			bool is_late)
+static void say_failure(const struct put *put, int err, bool is_cut)
 {
-	const char *reason =
-		(err == -EAGAIN || err == -ETIMEDOUT) && put->cause[0] != '\0'
-			? put->cause
-		: err == -EIDRM  ? "the ring was deleted"
-		: err != -EAGAIN ? petal_strerror(err)
-		: put->jam.ready > 0
-			? "the ring is full, and nobody takes messages"
-			: "the ring has no room";
+	const struct cli_window *window = &put->window;
+	const char *reason = window->err == -EIDRM ? "the ring was deleted"
+			     : window->err < 0     ? window->why
+						   : petal_strerror(err);
 	char rest[64] = "the message was not put";
 
+	is_cut |= window->rest_line != 0;
 	if (!put->call.whole)
 		snprintf(rest, sizeof(rest),
 			 "the rest, from line %" PRIu64 " on, was not put",
-			 put->line);
-	if (is_late)
+			 window->rest_line != 0 ? window->rest_line
+						: put->line);
+	if (window->unsure > 0)
 		fprintf(stderr,
 			"petal put: some messages may be missing from the "
 			"queue: %s; the last %" PRIu64
 			" are not confirmed%s%s\n",
-			reason, put->sender.sent - put->sender.acknowledged,
-			is_cut ? ", and " : "", is_cut ? rest : "");
+			reason, window->unsure, is_cut ? ", and " : "",
+			is_cut ? rest : "");
 	else if (err == -ECANCELED || cli_teller_signal(&put->teller) != 0)
 		fprintf(stderr, "petal put: interrupted: %s\n", rest);
 	else if (err == -EILSEQ)
@@ -470,23 +506,25 @@ static void say_failure(const struct put *put, int err, bool is_cut,
 	else if (put->is_unread)
 		cli_call_complain(&put->call, "cannot read standard input",
 				  err);
-	else if (err == -EAGAIN)
+	else if (window->err == -ETIMEDOUT)
 		fprintf(stderr, "petal put: %s: %s\n", reason, rest);
 	else
 		fprintf(stderr, "petal put: %s: %s\n", rest, reason);
 }
 
-/* What is under way counts, too, also when no more went in. */
+/* The messages under way are completed, also after an error. */
 static int send(struct put *put)
 {
 	struct drops before = read_drops(put);
-	int err = put_all(put), late = flush(put);
-	int signal = cli_teller_signal(&put->teller);
+	int err = put_all(put), signal;
 	bool is_cut = err < 0;
 
-	err = is_cut ? err : late;
+	collect(put, 0);
+	signal = cli_teller_signal(&put->teller);
+	if (!is_cut && put->window.acknowledged < put->window.end)
+		err = put->window.err;
 	cli_teller_close(&put->teller);
-	if (put->sender.acknowledged > 0 || !put->is_unread || signal != 0)
+	if (put->window.acknowledged > 0 || !put->is_unread || signal != 0)
 		say_sum(put, before, read_drops(put));
 	if (put->has_grown)
 		fprintf(stderr,
@@ -494,34 +532,45 @@ static int send(struct put *put)
 			"lines, from line %" PRIu64 " on, were not put\n",
 			put->line);
 	if (err < 0)
-		say_failure(put, err, is_cut, late < 0);
+		say_failure(put, err, is_cut);
 	return signal != 0 ? 128 + signal : err < 0 ? 1 : 0;
 }
 
 static int run(struct put *put)
 {
 	static char what[16];
-	int code = open_queue(put), err;
+	struct cli_call *call = &put->call;
+	struct cli_window *window = &put->window;
+	int code, err;
 
-	snprintf(what, sizeof(what), "%s%s",
-		 put->call.until == NULL ? "at " : "",
-		 put->call.until == NULL ? petal_level_name(put->call.level)
-					 : put->call.until);
+	if (call->until != NULL)
+		snprintf(what, sizeof(what), "%s", call->until);
+
+	else
+		snprintf(what, sizeof(what), "at %s",
+			 petal_level_name(call->level));
+	call->link.flags = PETAL_CLIENT_ONCE;
+	window->link = &call->link;
+	window->until = until_of(call);
+	window->level = cli_link_level(call->level);
+	/* Below mem2, a lost message could look as if it were done. */
+	if (call->until != NULL && window->level == PETAL_LEVEL_LOCAL)
+		window->level = PETAL_LEVEL_MEM2;
 	put->line = 1;
+	code = open_queue(put);
 	if (code == 0) {
-		err = cli_teller_open(&put->teller, what, &put->call.plan,
-				      put->sender.options.level);
-		code = err < 0 ? cli_call_complain(&put->call, "cannot start",
-						   err)
+		err = cli_teller_open(&put->teller, what, &call->plan,
+				      window->level);
+		code = err < 0 ? cli_call_complain(call, "cannot start", err)
 			       : send(put);
 	}
-	petal_sender_close(&put->sender);
+	cli_window_close(window);
 	return code;
 }
 
 /* The command. */
 
-/* Of what is dropped nobody could say what became of the first one. */
+/* Nobody could tell the fate of the first message whose duplicate was dropped. */
 static bool until_is_good(const struct cli_call *call)
 {
 	if (call->until == NULL)
@@ -556,7 +605,8 @@ static void usage(FILE *to)
 {
 	fputs("Usage: petal put [--whole | --raw] [--delay MS] [--expire MS] [--key KEY]\n"
 	      "                 [--id ID | --until taken|done] [--sign KEYFILE] [--trace]\n"
-	      "                 FILE QUEUE\n\n"
+	      "                 [--url URL] [--patience SECONDS|forever] FILE QUEUE\n"
+	      "       petal put [OPTION...] petal://HOST,HOST/RING QUEUE\n\n"
 	      "Puts each line of standard input that is not empty into a queue, "
 	      "as one message.\n\n"
 	      "  --whole      put the whole input as one message, and change no byte\n"
@@ -572,7 +622,10 @@ static void usage(FILE *to)
 	      "  --sign KEYFILE\n"
 	      "               sign the messages with this key, for a queue that has signers\n"
 	      "  --trace      begin a trace for each message, or continue the trace in the\n"
-	      "               environment variable TRACEPARENT\n",
+	      "               environment variable TRACEPARENT\n"
+	      "  --url URL    use the nodes at petal://HOST,HOST, whatever FILE says\n"
+	      "  --patience SECONDS|forever\n"
+	      "               give up when the ring has been full or silent for this time\n",
 	      to);
 }
 
@@ -589,6 +642,8 @@ int cli_put(int argc, char **argv)
 		{ "until", .text = &call->until },
 		{ "sign", .text = &call->sign },
 		{ "trace", .flag = &call->traced },
+		{ "url", .text = &call->given.url },
+		{ "patience", .text = &call->given.patience },
 		{ 0 },
 	};
 	char error[PETAL_SETTINGS_ERROR_BYTES];

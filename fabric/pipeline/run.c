@@ -6,9 +6,8 @@
  *                +-- crew (crew.h) --+-- petal run-worker FILE NAME --+-- COMMAND
  *                +-- crew ...        +-- ...
  *
- * One loop looks at the queues twice a second, fits the crews to them, and finds
- * the ring again when its primary was lost, here or at another host. Where that one lets
- * nobody in (clients of petald.conf(5)) it waits. A run on each host is how a pipeline
+ * One loop looks at the queues twice a second, fits the crews to them, and says why
+ * the ring does not answer. The workers wait meanwhile. A run on each host is how a pipeline
  * outlives one. It follows its file, and tells its workers (board.h): those that are new
  * begin, those that are gone end as soon as no message needs them, and no other stops for it.
  *
@@ -26,6 +25,7 @@
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -38,11 +38,12 @@
 #include "fabric/local/petals.h"
 #include "fabric/pipeline/alarm.h"
 #include "fabric/pipeline/board.h"
+#include "fabric/pipeline/call.h"
 #include "fabric/pipeline/chaos.h"
 #include "fabric/pipeline/crew.h"
 #include "fabric/pipeline/cycle.h"
+#include "fabric/pipeline/link.h"
 #include "fabric/pipeline/lookup.h"
-#include "fabric/pipeline/plan.h"
 #include "fabric/pipeline/remains.h"
 #include "fabric/pipeline/secrets.h"
 #include "fabric/pipeline/spans.h"
@@ -52,7 +53,6 @@
 #include "fabric/program/option.h"
 #include "fabric/program/outlet.h"
 #include "fabric/program/signals.h"
-#include "fabric/ring.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -60,10 +60,11 @@
 #define FIT_NS PETAL_MS(500)
 #define START_NS PETAL_S(60)
 #define GRACE_NS PETAL_S(30)
-#define JOIN_NS PETAL_S(2) /* a new worker usually has its place by then */
-#define AWAY_NS PETAL_S(10)
+#define ASK_NS PETAL_S(2)    /* for an answer of a node on another host */
 #define TELL_NS PETAL_S(60)  /* so often of the same trouble */
 #define LINGER_NS PETAL_S(1) /* what was put before a change is there by then */
+#define DIRECT_MOST \
+	64u /* workers that leave enough openings of a ring without a front */
 #define FILES_EACH \
 	8u /* descriptors for a crew, and for each of its processes */
 #define FILES_BESIDE 128u
@@ -84,11 +85,12 @@ struct run {
 	char self[PATH_MAX];
 	int signal_fd;
 	struct cli_petals petals;
-	struct petal_node node;
-	struct petal_ring ring;
-	bool attached;
-	bool was_attached; /* ever */
-	bool is_made;      /* the ring, perhaps with its primary elsewhere */
+	struct cli_link link;
+	uint64_t epoch;       /* of the ring, at the last look */
+	uint64_t patience_ns; /* for a ring that does not answer; 0: no limit */
+	bool attached;        /* the link has found the ring */
+	bool was_attached;    /* ever */
+	bool is_made;         /* the ring, perhaps with its primary elsewhere */
 	struct cli_crew crews[CLI_PLAN_WORKERS_MAX];
 	unsigned crew_count;
 	unsigned ended;    /* of their processes, when we last looked */
@@ -101,17 +103,11 @@ struct run {
 	uint64_t done;           /* messages of all queues, at the last look */
 	struct cli_cycle cycle;
 	struct cli_chaos chaos;
-	struct petal_ring_depths depths; /* at the last look, as counts */
-	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX];
 	/* Of each worker, those at work on what no queue shows any more. */
 	unsigned unseen[CLI_PLAN_WORKERS_MAX];
 	struct cli_alarm alarms[PETAL_LOG_QUEUES_MAX];
 	uint64_t busy_ns[PETAL_LOG_QUEUES_MAX]; /* or may have been, the last time */
 	uint64_t told_ns;    /* of a petald that ends: not again before */
-	unsigned processes;  /* of all crews, at the last look */
-	uint64_t grown_ns;   /* when that number last rose */
-	uint64_t places_ns;  /* when to look for a free place; 0: not at all */
-	uint64_t crowded_ns; /* no sentence about places before this time */
 	uint64_t settled_ns; /* by then all follow the file as it is */
 };
 
@@ -250,12 +246,117 @@ static int add_queues(const struct run *run)
 		run->plan.ring);
 }
 
+/* The queues of a new ring. Returns their number. */
+static unsigned
+list_queues(const struct cli_pipeline *pipeline,
+	    struct petal_node_queue ret_queues[PETAL_LOG_QUEUES_MAX])
+{
+	uint32_t dead = petal_graph_dead(CLI_GRAPH(pipeline)) - 1;
+
+	for (unsigned i = 0; i < pipeline->queue_count; i++)
+		ret_queues[i] = node_queue(&pipeline->queues[i]);
+	ret_queues[dead] = (struct petal_node_queue){ PETAL_PIPELINE_DEAD,
+						      CLI_PLAN_DEAD_SLOTS,
+						      CLI_PLAN_DEAD_LEASE_NS, 0,
+						      0 };
+	return pipeline->queue_count + (dead == pipeline->queue_count);
+}
+
+static json_t *queue_json(struct petal_node_queue queue)
+{
+	return json_pack("{s:s, s:I, s:I, s:I, s:I}", "name", queue.name,
+			 "slots", (json_int_t)queue.slots, "lease_ns",
+			 (json_int_t)queue.lease_ns, "known_ids",
+			 (json_int_t)queue.known_ids, "follows",
+			 (json_int_t)queue.follows);
+}
+
+/* Sends a request to a node, and frees the request. run->link.why explains a failure. */
+static int ask_remote(struct run *run, const char *url, json_t *request)
+{
+	char *text = json_dumps(request, JSON_COMPACT);
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_ASK,
+		.deadline_ns = petal_clock_now_ns() + ASK_NS,
+		.request = text,
+	};
+	struct petal_client *client = NULL;
+	int err = text == NULL ? -ENOMEM
+			       : petal_client_open(url, NULL, 0, &client);
+
+	if (err == 0)
+		err = petal_client_call(client, &call);
+	snprintf(run->link.why, sizeof(run->link.why), "%s",
+		 client == NULL ? petal_strerror(err)
+				: petal_client_why(client));
+	petal_client_close(client);
+	json_decref(request);
+	free(text);
+	return err;
+}
+
+static bool is_final(int err)
+{
+	return err == -EINVAL || err == -EUSERS || err == -ENOMEM ||
+	       err == -EACCES;
+}
+
+/* Only the primary adds a queue, so each host is asked. Returns 0 to look again, or -1. */
+static int add_remote(struct run *run)
+{
+	const struct cli_plan *plan = &run->plan;
+	uint32_t queue = petal_graph_queue(CLI_GRAPH(&plan->pipeline),
+					   run->link.missing);
+	char hosts[sizeof(plan->url)], url[sizeof(plan->url)];
+	char *rest = strcpy(hosts, plan->url + strlen(CLI_PLAN_SCHEME)), *host;
+	int err = -EAGAIN;
+
+	while (err < 0 && !is_final(err) &&
+	       (host = strsep(&rest, ",")) != NULL) {
+		snprintf(url, sizeof(url), CLI_PLAN_SCHEME "%s", host);
+		err = ask_remote(
+			run, url,
+			json_pack("{s:s, s:s, s:o}", "op", "ring-queue", "name",
+				  plan->ring, "queue",
+				  queue_json(node_queue(
+					  &plan->pipeline.queues[queue - 1]))));
+	}
+	return is_final(err)
+		       ? fail("cannot add queue '%s' to ring '%s': %s",
+			      run->link.missing, plan->ring, run->link.why)
+		       : 0;
+}
+
+static int make_remote(struct run *run)
+{
+	struct petal_node_queue queues[PETAL_LOG_QUEUES_MAX];
+	unsigned count = list_queues(&run->plan.pipeline, queues);
+	json_t *list = json_array();
+	int err = 0;
+
+	for (unsigned i = 0; i < count; i++)
+		err |= json_array_append_new(list, queue_json(queues[i]));
+	if (err != 0) {
+		json_decref(list);
+		return fail("cannot make ring '%s': %s", run->plan.ring,
+			    petal_strerror(-ENOMEM));
+	}
+	err = ask_remote(run, run->plan.url,
+			 json_pack("{s:s, s:s, s:I, s:o}", "op", "ring-create",
+				   "name", run->plan.ring, "data_bytes",
+				   (json_int_t)run->plan.memory_bytes, "queues",
+				   list));
+	run->is_made = err == 0 || err == -EEXIST;
+	return is_final(err) ? fail("cannot make ring '%s': %s", run->plan.ring,
+				    run->link.why)
+			     : 0;
+}
+
 /* It may be too early, or somebody else's turn: then a later look finds it. */
 static int make_ring(struct run *run)
 {
-	const struct cli_pipeline *pipeline = &run->plan.pipeline;
-	struct petal_node_queue queues[PETAL_LOG_QUEUES_MAX + 1];
-	uint32_t dead = petal_graph_dead(CLI_GRAPH(pipeline)) - 1;
+	struct petal_node_queue queues[PETAL_LOG_QUEUES_MAX];
 	struct petal_node node;
 	int err = attach_any(run, &node);
 
@@ -271,34 +372,15 @@ static int make_ring(struct run *run)
 		petal_node_detach(&node);
 		return 0;
 	}
-	for (unsigned i = 0; i < pipeline->queue_count; i++)
-		queues[i] = node_queue(&pipeline->queues[i]);
-	queues[dead] = (struct petal_node_queue){ PETAL_PIPELINE_DEAD,
-						  CLI_PLAN_DEAD_SLOTS,
-						  CLI_PLAN_DEAD_LEASE_NS, 0,
-						  0 };
 	err = petal_ring_create(&node, run->plan.ring, run->plan.memory_bytes,
 				queues,
-				dead < pipeline->queue_count
-					? pipeline->queue_count
-					: pipeline->queue_count + 1);
+				list_queues(&run->plan.pipeline, queues));
 	petal_node_detach(&node);
 	run->is_made = err == 0 || err == -EEXIST;
 	if (err == -EINVAL || err == -EUSERS || err == -ENOMEM)
 		return fail("cannot make ring '%s': %s", run->plan.ring,
 			    node.error[0] ? node.error : petal_strerror(err));
 	return 0;
-}
-
-static void detach(struct run *run)
-{
-	if (!run->attached)
-		return;
-	petal_ring_close(&run->ring);
-	petal_node_detach(&run->node);
-	run->attached = false;
-	run->idle = 0;
-	run->cycle.moved_ns = 0;
 }
 
 /* The program may come later, so this is no error. */
@@ -326,7 +408,9 @@ static void say_ring(const struct run *run)
 		fprintf(stderr,
 			"petal run: the queues are in ring '%s' of %s; all "
 			"pipelines that use this ring share them\n",
-			run->plan.ring, run->plan.dirs[0]);
+			run->plan.ring,
+			cli_plan_is_remote(&run->plan) ? run->plan.url
+						       : run->plan.dirs[0]);
 	if (run->plan.new_ring[0] != '\0')
 		fprintf(stderr,
 			"petal run: ring '%s' was named by release 0.1.0, and "
@@ -338,7 +422,7 @@ static void say_ring(const struct run *run)
 /* A ring stays as it was made, whatever the file says by now. */
 static int greet(struct run *run)
 {
-	const struct petal_log_geometry *made = &run->ring.log.geometry;
+	const struct cli_look *made = &run->link.look;
 	char error[PETAL_SETTINGS_ERROR_BYTES];
 
 	for (unsigned i = 0; i < run->plan.pipeline.queue_count; i++) {
@@ -364,40 +448,70 @@ static int greet(struct run *run)
 		fprintf(stderr,
 			"petal run: the ring keeps the %" PRIu64 " KiB of "
 			"memory that it has; petal ring resize %s --size "
-			"%" PRIu64 "K --dir %s gives it the size in the file\n",
+			"%" PRIu64 "K%s%s gives it the size in the file\n",
 			made->data_bytes >> 10, run->plan.ring,
 			run->plan.memory_bytes >> 10,
-			PETAL_QUOTED(run->plan.dirs[0]));
+			cli_plan_is_remote(&run->plan) ? " at a node"
+						       : " --dir ",
+			cli_plan_is_remote(&run->plan)
+				? ""
+				: PETAL_QUOTED(run->plan.dirs[0]));
 	return 0;
 }
 
-static int attach(struct run *run)
+/* The queues may count anew. */
+static void begin_epoch(struct run *run)
 {
-	int err = run->adds && !run->was_attached ? add_queues(run) : 0;
-
-	if (err != 0)
-		return err < 0 ? err : 0;
-	err = cli_plan_find(&run->plan, 0, &run->node, &run->ring);
-
-	if (err == -ETIMEDOUT)
-		return run->is_made ? 0 : make_ring(run);
-	/* Others have all the places at it: we ask again. */
-	if (err == -EUSERS)
-		return 0;
-	/* cli_plan_find() has said what is wrong with it. */
-	if (err == -EINVAL)
-		return -1;
-	if (err < 0)
-		return fail("cannot open ring '%s': %s", run->plan.ring,
-			    petal_strerror(err));
-	run->attached = run->is_made = true;
-	/* Its queues may count anew. */
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++)
 		run->alarms[i].age = (struct petal_age){ 0 };
 	expect_messages(run);
+	run->epoch = run->link.look.epoch;
+	run->idle = 0;
+}
+
+/* Returns 1 with a new look at the ring; 0 if there is none yet; or -1. */
+static int attach(struct run *run)
+{
+	bool is_remote = cli_plan_is_remote(&run->plan);
+	bool adds = run->adds && !run->was_attached;
+	int err = adds && !is_remote ? add_queues(run) : 0;
+
+	if (err != 0)
+		return err < 0 ? err : 0;
+	err = cli_link_find(&run->link, petal_clock_now_ns() + LOOK_NS);
+	if (err == -ENODATA && adds)
+		return is_remote ? add_remote(run) : 0;
+	if (err == -ENOENT || (err == -ETIMEDOUT && !is_remote))
+		return run->is_made ? 0
+		       : is_remote  ? make_remote(run)
+				    : make_ring(run);
+	if (err == -ETIMEDOUT || err == -EUSERS)
+		return 0;
+	if (err == -ENODATA || err == -ENOTUNIQ) {
+		cli_link_say_other(&run->link);
+		return -1;
+	}
+	if (err < 0)
+		return fail("cannot open ring '%s': %s", run->plan.ring,
+			    run->link.why);
+	run->attached = run->is_made = true;
+	begin_epoch(run);
 	if (!run->was_attached && greet(run) < 0)
 		return -1;
 	run->was_attached = true;
+	return 1;
+}
+
+/* Returns as attach(). */
+static int look(struct run *run)
+{
+	int err = cli_link_look(&run->link, petal_clock_now_ns() + LOOK_NS);
+
+	if (err == 0 || err == -ETIMEDOUT)
+		return err == 0;
+	/* attach() waits for a new ring, or says why the nodes refuse us. */
+	cli_link_close(&run->link);
+	run->attached = false;
 	return 0;
 }
 
@@ -538,7 +652,7 @@ counts_of(const struct run *run, const struct petal_pipeline_worker *worker)
 
 	for (unsigned i = 0; i < worker->input_count; i++) {
 		const struct petal_queue_counts *counts =
-			&run->counts[worker->inputs[i] - 1];
+			&run->link.look.counts[worker->inputs[i] - 1];
 
 		sum.ready += counts->ready;
 		sum.leased += counts->leased;
@@ -610,13 +724,6 @@ static int fit_crews(struct run *run, uint64_t now_ns)
 		       : fail("cannot start a worker: %s", petal_strerror(err));
 }
 
-/* The ring is elsewhere: who would look for it would do so for nothing. */
-static void rest_crews(struct run *run)
-{
-	for (unsigned i = 0; i < run->crew_count; i++)
-		cli_crew_rest(&run->crews[i]);
-}
-
 /* What is cut short comes again, but not what is acknowledged already. */
 static uint64_t grace_of(const struct run *run)
 {
@@ -656,15 +763,12 @@ static uint64_t waiting(const struct petal_queue_counts *counts)
 
 static void look_at_queues(struct run *run, uint64_t now_ns)
 {
-	uint64_t leased = 0, done = 0;
+	uint64_t leased = 0, done = run->link.look.done;
 
-	/* Of one that was lost we know what we knew. */
-	petal_ring_depths(&run->ring, &run->depths, run->counts);
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
-		if (waiting(&run->counts[i]) > 0)
+		if (waiting(&run->link.look.counts[i]) > 0)
 			run->busy_ns[i] = now_ns;
-		leased += run->counts[i].leased;
-		done += run->counts[i].done;
+		leased += run->link.look.counts[i].leased;
 	}
 	/* A look is no snapshot, so it can miss a message that goes round a cycle. */
 	if (done != run->done)
@@ -687,7 +791,7 @@ static void look_at_alarms(struct run *run, uint64_t now_ns)
 		struct cli_alarm *alarm = &run->alarms[i];
 
 		if (cli_alarm_look(alarm, &run->plan.alarms[i], now_ns,
-				   &run->counts[i]))
+				   &run->link.look.counts[i]))
 			fail("queue '%s' %s: %" PRIu64 " messages are ready, "
 			     "the oldest for %.1f s",
 			     run->plan.pipeline.queues[i].name,
@@ -701,10 +805,10 @@ static void look_at_alarms(struct run *run, uint64_t now_ns)
 static int look_at_cycle(struct run *run, uint64_t now_ns)
 {
 	const struct cli_pipeline *pipeline = &run->plan.pipeline;
-	uint64_t data_bytes = run->ring.log.geometry.data_bytes;
+	uint64_t data_bytes = run->link.look.data_bytes;
 	struct cli_cycle_sample sample = {
 		.done = run->done,
-		.is_full = run->depths.used_bytes > data_bytes / 8 * 3,
+		.is_full = run->link.look.used_bytes > data_bytes / 8 * 3,
 	};
 	const struct petal_pipeline_worker *closer = NULL;
 	enum cli_cycle_news news;
@@ -749,8 +853,8 @@ static bool has_nothing(const struct run *run,
 	for (unsigned i = 0; i < worker->input_count; i++) {
 		uint32_t queue = worker->inputs[i];
 
-		if ((run->depths.given >> queue & 1) == 0 ||
-		    waiting(&run->counts[queue - 1]) > 0)
+		if ((run->link.look.given >> queue & 1) == 0 ||
+		    waiting(&run->link.look.counts[queue - 1]) > 0)
 			return false;
 	}
 	return true;
@@ -784,7 +888,8 @@ static void show(const struct run *run)
 		return;
 	fputs("\r\033[K", stderr);
 	for (unsigned i = 0; i < pipeline->queue_count || i == dead; i++) {
-		const struct petal_queue_counts *counts = &run->counts[i];
+		const struct petal_queue_counts *counts =
+			&run->link.look.counts[i];
 
 		/* The dead, and queues of other files, show only messages. */
 		if ((i == dead || pipeline->queues[i].slots == 0) &&
@@ -833,7 +938,7 @@ static void say_wait(struct run *run, uint64_t now_ns)
 	if (now_ns < run->why_ns)
 		return;
 	run->why_ns = now_ns + CLI_WHY_NS;
-	cli_why(&run->plan, run->node.error, why);
+	cli_why(&run->plan, run->link.why, why);
 	if (strcmp(why, run->why) != 0)
 		fail("waits: %s", why);
 	strcpy(run->why, why);
@@ -855,43 +960,19 @@ static void look_at_keys(struct run *run, uint64_t now_ns)
 	run->are_keys_bad = are_bad;
 }
 
-/*
- * Workers may take the last places of the ring, of its primary or of this node. So petal run tries
- * to open the ring as a producer would, a few times after it has started more workers.
- */
-static void look_at_places(struct run *run, uint64_t now_ns)
+/* Returns 0 to wait on. */
+static int await_ring(struct run *run, uint64_t now_ns)
 {
-	const char *dirs[CLI_PLAN_NODES_MAX];
-	unsigned before = run->processes;
-	struct petal_node node;
-	struct petal_ring ring;
-	int err;
-
-	run->processes = 0;
-	for (unsigned i = 0; i < run->crew_count; i++)
-		run->processes += run->crews[i].count;
-	if (run->processes > before) {
-		run->grown_ns = now_ns;
-		run->places_ns = now_ns + JOIN_NS;
-	}
-	if (run->places_ns == 0 || now_ns < run->places_ns ||
-	    now_ns < run->crowded_ns)
-		return;
-	run->places_ns = now_ns < run->grown_ns + START_NS
-				 ? 2 * now_ns - run->grown_ns
-				 : 0;
-	cli_plan_dirs(&run->plan, dirs);
-	err = petal_ring_find(dirs, run->plan.dir_count, run->plan.ring, 0,
-			      &node, &ring);
-	if (err == 0) {
-		petal_ring_close(&ring);
-		petal_node_detach(&node);
-	} else if (err == -EUSERS) {
-		fail("no place is left for petal put and petal take, because "
-		     "%s; this run has %u workers: lower 'count'",
-		     node.error, run->processes);
-		run->crowded_ns = now_ns + TELL_NS;
-	}
+	say_wait(run, now_ns);
+	if (run->patience_ns != 0 && now_ns - run->seen_ns >= run->patience_ns)
+		return fail("gives up: %s",
+			    run->why[0] != '\0' ? run->why : run->link.why);
+	if (!run->was_attached && run->plan.own[0] != '\0' &&
+	    run->patience_ns == 0 && now_ns >= run->begin_ns + START_NS)
+		return fail(
+			"the ring did not open within a minute: see the logs in '%s'",
+			run->plan.own);
+	return 0;
 }
 
 static int turn(struct run *run)
@@ -899,31 +980,26 @@ static int turn(struct run *run)
 	uint64_t now_ns = petal_clock_now_ns();
 	int err;
 
-	if (run->plan.own[0] != '\0' && look_at_petals(run, now_ns) < 0)
+	if ((run->plan.own[0] != '\0' && look_at_petals(run, now_ns) < 0) ||
+	    follow_file(run) < 0)
 		return -1;
-	if (run->attached && petal_ring_look(&run->ring) < 0)
-		detach(run);
-	if (follow_file(run) < 0 || (!run->attached && attach(run) < 0))
+	err = run->attached ? look(run) : attach(run);
+	if (err < 0)
 		return -1;
 	look_at_keys(run, now_ns);
 	poll_crews(run);
 	end_remains(run);
-	if (run->attached) {
-		run->seen_ns = now_ns;
-		run->why[0] = '\0';
-		run->why_ns = 0;
-	} else {
-		say_wait(run, now_ns);
-	}
-	if (now_ns - run->seen_ns > AWAY_NS)
-		rest_crews(run);
-	if (!run->attached)
-		return run->was_attached || run->plan.own[0] == '\0' ||
-				       now_ns < run->begin_ns + START_NS
-			       ? 0
-			       : fail("the ring did not open within a minute: "
-				      "see the logs in '%s'",
-				      run->plan.own);
+	if (err == 0)
+		return await_ring(run, now_ns);
+	now_ns = petal_clock_now_ns();
+	/* The time without the ring says nothing about a cycle. */
+	if (now_ns - run->seen_ns > CLI_WHY_NS && !run->cycle.is_said)
+		run->cycle.moved_ns = 0;
+	run->seen_ns = now_ns;
+	run->why[0] = '\0';
+	run->why_ns = 0;
+	if (run->epoch != run->link.look.epoch)
+		begin_epoch(run);
 	cli_chaos_step(&run->chaos, now_ns,
 		       run->plan.own[0] == '\0' ? NULL : &run->petals,
 		       run->crews, run->crew_count);
@@ -933,7 +1009,6 @@ static int turn(struct run *run)
 		return -1;
 	show(run);
 	err = fit_crews(run, now_ns);
-	look_at_places(run, now_ns);
 	run->idle = is_idle(run) ? run->idle + 1 : 0;
 	return err;
 }
@@ -956,12 +1031,13 @@ static void say_refused(const struct run *run)
 static int work(struct run *run)
 {
 	const struct petal_queue_counts *dead =
-		&run->counts[petal_graph_dead(CLI_GRAPH(&run->plan.pipeline)) -
-			     1];
+		&run->link.look.counts[petal_graph_dead(
+					       CLI_GRAPH(&run->plan.pipeline)) -
+				       1];
 	int err = open_crews(run);
 	bool is_parked;
 
-	run->begin_ns = petal_clock_now_ns();
+	run->begin_ns = run->seen_ns = petal_clock_now_ns();
 	while (err == 0 && !(run->until_done && run->idle >= IDLE_LOOKS) &&
 	       !is_told_to_end(run))
 		err = turn(run);
@@ -1010,6 +1086,16 @@ static int open_seen(struct run *run)
 	return 0;
 }
 
+/* The workers change their directory. */
+static void anchor_certificates(void)
+{
+	const char *given = getenv("PETAL_CA_FILE");
+	char path[PATH_MAX];
+
+	if (given != NULL && given[0] != '/' && realpath(given, path) != NULL)
+		setenv("PETAL_CA_FILE", path, 1);
+}
+
 static int start(struct run *run)
 {
 	ssize_t n = readlink("/proc/self/exe", run->self, PATH_MAX - 1);
@@ -1019,6 +1105,8 @@ static int start(struct run *run)
 	if (n <= 0 || run->signal_fd < 0)
 		return fail("cannot start: %s", strerrordesc_np(errno));
 	run->self[n] = '\0';
+	run->link.plan = &run->plan;
+	anchor_certificates();
 	cli_remains_name();
 	prctl(PR_SET_CHILD_SUBREAPER, 1);
 	err = cli_board_open(&run->board);
@@ -1033,7 +1121,8 @@ static int start(struct run *run)
 		return fail("cannot make '%s': %s", run->plan.own,
 			    strerrordesc_np(errno));
 	return cli_petals_open(&run->petals, run->plan.own, "tcp", NULL,
-			       run->plan.memory_bytes) < 0
+			       run->plan.memory_bytes,
+			       cli_plan_processes(&run->plan) > DIRECT_MOST) < 0
 		       ? fail("%s", run->petals.error)
 		       : 0;
 }
@@ -1041,7 +1130,8 @@ static int start(struct run *run)
 static void usage(FILE *to)
 {
 	fputs("Usage: petal run [--until-done] [--add-queues] [--spans OUT]\n"
-	      "                 [--chaos SECONDS [--seed N]] FILE\n\n"
+	      "                 [--chaos SECONDS [--seed N]] [--url URL]\n"
+	      "                 [--patience SECONDS|forever] FILE\n\n"
 	      "Runs the pipeline that FILE describes: queues, and workers that take and put\n"
 	      "their messages. Meanwhile, you can use petal put, petal take and petal graph in\n"
 	      "other terminals.\n\n"
@@ -1052,20 +1142,25 @@ static void usage(FILE *to)
 	      "  --chaos SECONDS  test the pipeline: kill one of its processes about every\n"
 	      "                   SECONDS seconds, 2 to 3600\n"
 	      "  --seed N         number from which --chaos derives the moments and the order\n"
-	      "                   of the kills\n",
+	      "                   of the kills\n"
+	      "  --url URL        use the nodes at petal://HOST,HOST, whatever FILE says\n"
+	      "  --patience SECONDS|forever\n"
+	      "                   end when the ring has been silent for this time\n",
 	      to);
 }
 
 int cli_run(int argc, char **argv)
 {
 	struct run *run = &the_run;
-	const char *seconds = NULL, *seed = NULL;
+	const char *seconds = NULL, *seed = NULL, *url = NULL, *patience = NULL;
 	const struct cli_option options[] = {
 		{ "until-done", .flag = &run->until_done },
 		{ "add-queues", .flag = &run->adds },
 		{ "spans", .text = &run->spans_path },
 		{ "chaos", .text = &seconds },
 		{ "seed", .text = &seed },
+		{ "url", .text = &url },
+		{ "patience", .text = &patience },
 		{ 0 },
 	};
 	char error[PETAL_SETTINGS_ERROR_BYTES];
@@ -1073,13 +1168,14 @@ int cli_run(int argc, char **argv)
 
 	if (code >= 0)
 		return code;
-	if (!cli_chaos_read(&run->chaos, seconds, seed))
+	if (!cli_chaos_read(&run->chaos, seconds, seed) ||
+	    !cli_call_read_patience("run", patience, &run->patience_ns))
 		return 2;
 	if (optind != argc - 1) {
 		usage(stderr);
 		return 2;
 	}
-	if (cli_plan_load(argv[optind], &run->plan, error) < 0) {
+	if (cli_plan_load_at(argv[optind], url, &run->plan, error) < 0) {
 		fail("%s", error);
 		return 2;
 	}
@@ -1093,7 +1189,7 @@ int cli_run(int argc, char **argv)
 	petal_outlet_open("petal run");
 	open_spans(run);
 	code = start(run) == 0 ? work(run) : 1;
-	detach(run);
+	cli_link_close(&run->link);
 	cli_spans_close(&run->spans);
 	petal_segment_close(&run->board.segment);
 	petal_segment_close(&run->seen);

@@ -24,6 +24,7 @@
 #include "fabric/pipeline/crew.h"
 #include "fabric/pipeline/cycle.h"
 #include "fabric/pipeline/filter.h"
+#include "fabric/pipeline/link.h"
 #include "fabric/pipeline/object.h"
 #include "fabric/pipeline/plan.h"
 #include "fabric/pipeline/pulse.h"
@@ -32,19 +33,19 @@
 #include "fabric/pipeline/spans.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/outlet.h"
-#include "fabric/ring.h"
 #include "fabric/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
-#define FIND_NS PETAL_S(2)
+#define FIND_NS PETAL_MS(500)
 #define RUN_NS PETAL_S(1) /* so often we say that we still take messages */
 /* A lease outlasts one try, and waiting for room after it. */
 #define FORWARD_LEAST_NS PETAL_S(1)
 /* Who has a message may be killed, or stopped, for other reasons than that. */
 #define VAIN_TIMES 4u
-#define OBJECT_NS PETAL_S(4)   /* it may just be built anew */
-#define PAUSE_NS PETAL_MS(100) /* between two looks at a full ring */
+#define OBJECT_NS PETAL_S(4) /* it may just be built anew */
+#define PAUSE_NS \
+	PETAL_MS(100)  /* between two looks at a full ring, or at signals */
 #define PUT_BYTES 256u /* the most that a message needs beside its bytes */
 #define BATCH 32u      /* of a program that stays */
 #define BATCH_NS PETAL_MS(5) /* so long their acknowledgement may wait */
@@ -53,13 +54,13 @@
 #define PARTS_BYTES 4096u /* what a record needs beside the messages */
 
 struct hand {
-	struct petal_ring ring; /* first: who has it has the hand, too */
+	struct cli_link link;
+	uint32_t length_max; /* of the ring, when the buffers were made */
 	struct cli_board board;
 	struct cli_plan plan;
 	const char *section; /* the name of the worker */
 	const struct petal_pipeline_worker *worker;
 	const struct cli_plan_worker *program;
-	struct petal_node node;
 	struct cli_filter filter;
 	bool works; /* the filter, on the message that we were given last */
 	bool has_doubts; /* a surplus line has come after an answer */
@@ -426,9 +427,8 @@ static int handle(struct hand *hand, struct petal_message *message,
 	if (hand->works)
 		return attempt(hand, message, outputs);
 	*message = *hand->taken;
-	err = petal_ring_message_name(&hand->ring, message, hand->name);
-	if (err < 0)
-		return err;
+	snprintf(hand->name, sizeof(hand->name), "%s",
+		 petal_client_port_message(hand->link.client, message)->name);
 	if (deaths_of(hand, message) >= hand->worker->tries ||
 	    (unsigned)message->ends.died + message->ends.late >=
 		    VAIN_TIMES * hand->worker->tries)
@@ -471,8 +471,7 @@ static bool fits_record(const struct hand *hand,
 	}
 	return petal_txn_bytes(!hand->program->once, bare, count, &bytes) ==
 		       0 &&
-	       bytes <= hand->ring.log.ring.length_max -
-				PETAL_RECORD_ENVELOPE_BYTES;
+	       bytes <= hand->link.look.record_max;
 }
 
 /* Results that can never be put would come again for ever, and hold up their queue. */
@@ -531,27 +530,53 @@ static void say_span(void *state, uint32_t queue, const struct petal_span *span)
 
 /* The ring. */
 
-/*
- * Those that we follow may still have all the places at it. And each of its petalds may
- * be one that is stopped, and is asked twice, for each name that the ring may have.
- */
+static bool is_stopped(void)
+{
+	return atomic_load_explicit(&stop, memory_order_relaxed);
+}
+
+static int refuse_ring(const struct hand *hand, const char *why, int err)
+{
+	fprintf(stderr, "petal run: worker '%s': cannot use the ring: %s\n",
+		hand->worker->name, why);
+	return err;
+}
+
+/* Waits for any time, while petal run says why. Returns -ETIMEDOUT if the worker is to end. */
 static int find(struct hand *hand)
 {
-	const struct timespec pause = petal_clock_timespec(PETAL_MS(50));
-	uint64_t most_ns =
-		FIND_NS + 4 * hand->plan.dir_count * PETAL_NODE_REQUEST_NS;
+	/* Each petald may be stopped, and is asked for the name of the ring. */
+	uint64_t most_ns = FIND_NS +
+			   4 * hand->plan.dir_count * PETAL_NODE_REQUEST_NS +
+			   RUN_NS;
+	bool is_said = false;
 	int err;
 
-	for (;;) {
+	hand->link.plan = &hand->plan;
+	/* Its results have no lease that would keep them from being put twice. */
+	hand->link.flags = hand->program->once ? PETAL_CLIENT_ONCE : 0;
+	do {
+		if (is_stopped())
+			return -ETIMEDOUT;
 		cli_pulse_expect(&hand->pulse, most_ns);
-		err = cli_plan_find(&hand->plan, petal_clock_now_ns() + FIND_NS,
-				    &hand->node, &hand->ring);
-		if ((err != -ETIMEDOUT && err != -EUSERS) ||
-		    atomic_load_explicit(&stop, memory_order_relaxed))
-			return err == -EUSERS ? -ETIMEDOUT : err;
-		if (err == -EUSERS)
-			nanosleep(&pause, NULL);
-	}
+		err = cli_link_find(&hand->link,
+				    petal_clock_now_ns() + FIND_NS);
+		/* petal run has its own opening, so it does not notice this. */
+		if (err == -EUSERS && !is_said)
+			fprintf(stderr,
+				"petal run: worker '%s' waits: %s; more programs need "
+				"'clients' in petald.conf(5), or a restart of petal run "
+				"if the nodes are its own\n",
+				hand->worker->name, hand->link.why);
+		is_said |= err == -EUSERS;
+	} while (err == -ETIMEDOUT || err == -ENOENT || err == -EUSERS);
+	if (err == -ENODATA || err == -ENOTUNIQ)
+		cli_link_say_other(&hand->link);
+	else if (err < 0)
+		refuse_ring(hand, hand->link.why, err);
+	else
+		hand->length_max = petal_client_length_max(hand->link.client);
+	return err;
 }
 
 static unsigned place_of(const struct hand *hand)
@@ -562,17 +587,25 @@ static unsigned place_of(const struct hand *hand)
 /* Whether a worker that closes a cycle must leave its messages in their queues: see cycle.h. */
 static bool pauses(struct hand *hand)
 {
-	uint64_t data_bytes = hand->ring.log.geometry.data_bytes;
-	struct petal_ring_depths depths;
+	const struct cli_look *look = &hand->link.look;
+	int err;
 
-	if (!hand->plan.pipeline.cycles[place_of(hand)] || hand->credit > 0 ||
-	    petal_ring_look(&hand->ring) < 0 ||
-	    petal_ring_depths(&hand->ring, &depths, NULL) < 0)
+	if (!hand->plan.pipeline.cycles[place_of(hand)] || hand->credit > 0)
 		return false;
-	if (cli_cycle_pauses(depths.used_bytes, data_bytes))
+	err = cli_link_look(&hand->link, petal_clock_now_ns() + PAUSE_NS);
+	if (err < 0)
+		return err == -ETIMEDOUT;
+	if (cli_cycle_pauses(look->used_bytes, look->data_bytes))
 		return true;
-	hand->credit = (int64_t)(data_bytes / 16 / hand->worker->most);
+	hand->credit = (int64_t)(look->data_bytes / 16 / hand->worker->most);
 	return false;
+}
+
+static int release(void *self, const struct petal_message *message,
+		   uint64_t after_ns, int reason)
+{
+	return petal_client_port.release(((struct hand *)self)->link.client,
+					 message, after_ns, reason);
 }
 
 /* At most once: until it takes the next message, it works on what no queue shows any more. */
@@ -590,17 +623,45 @@ static int take(void *self, uint32_t queue, uint64_t deadline_ns,
 			nanosleep(&pause, NULL);
 		return 1;
 	}
-	err = petal_ring_port.take(self, queue, deadline_ns, ret_message);
+	err = petal_client_port.take(hand->link.client, queue, deadline_ns,
+				     ret_message);
+	if (err >= 0 &&
+	    petal_client_length_max(hand->link.client) != hand->length_max) {
+		if (err == 0)
+			release(hand, ret_message, 0, 0);
+		return -EREMCHG;
+	}
 	if (err == 0 && hand->program->once)
 		cli_board_say_busy(&hand->board, place_of(hand), true);
 	return err;
 }
 
-static void let_go(struct hand *hand)
+/*
+ * The deadline may be days away, so SIGTERM ends the wait, and the messages come again. With
+ * at-most-once they would be lost, so the signal has to wait.
+ */
+static int forward(void *self, const struct petal_message *inputs,
+		   unsigned input_count, const struct petal_output *outputs,
+		   unsigned output_count, enum petal_level level,
+		   uint64_t deadline_ns)
 {
-	cli_pulse_expect(&hand->pulse, PETAL_NODE_REQUEST_NS);
-	petal_ring_close(&hand->ring);
-	petal_node_detach(&hand->node);
+	struct hand *hand = self;
+	sigset_t term;
+	int err;
+
+	sigemptyset(&term);
+	sigaddset(&term, SIGTERM);
+	if (hand->program->once)
+		pthread_sigmask(SIG_BLOCK, &term, NULL);
+	else if (is_stopped() &&
+		 petal_client_waits(hand->link.client) == -ETIMEDOUT)
+		deadline_ns = petal_clock_now_ns() + RUN_NS;
+	err = petal_client_port.forward(hand->link.client, inputs, input_count,
+					outputs, output_count, level,
+					deadline_ns);
+	if (hand->program->once)
+		pthread_sigmask(SIG_UNBLOCK, &term, NULL);
+	return err == -ENODATA ? -PETAL_EUNKNOWN : err;
 }
 
 static int take_messages(struct hand *hand, struct petal_worker *worker)
@@ -629,25 +690,16 @@ static int take_messages(struct hand *hand, struct petal_worker *worker)
 static int work(struct hand *hand, struct petal_worker_options *options)
 {
 	static struct petal_worker worker;
-	uint32_t length_max = petal_ring_length_max(&hand->ring);
-	int err = 0;
+	int err = petal_worker_init(&worker, options);
 
-	while (err == 0) {
-		err = petal_worker_init(&worker, options);
-		if (err == 0)
-			err = take_messages(hand, &worker);
-		if (err != -PETAL_EUNKNOWN)
-			break;
-		let_go(hand);
-		err = find(hand);
-		if (err < 0)
-			return err == -ETIMEDOUT ? 0 : err;
-		/* The ring was resized. The next worker has buffers that fit. */
-		if (petal_ring_length_max(&hand->ring) != length_max)
-			break;
-	}
-	let_go(hand);
-	return err;
+	if (err == 0)
+		err = take_messages(hand, &worker);
+	if (err == -EACCES)
+		return refuse_ring(hand, petal_client_why(hand->link.client),
+				   err);
+	/* The next process waits for the ring, and has buffers that fit its new size. */
+	return err == -EREMCHG || err == -EUSERS || cli_link_is_gone(err) ? 0
+									  : err;
 }
 
 static int open_object(struct hand *hand)
@@ -677,7 +729,7 @@ static int open_filter(struct hand *hand)
 		.kept = hand->program->kept,
 		.output_count =
 			hand->program->kept ? 1 : hand->worker->output_count,
-		.bytes_max = petal_ring_length_max(&hand->ring) - PARTS_BYTES,
+		.bytes_max = hand->length_max - PARTS_BYTES,
 		.timeout_ns = hand->worker->timeout_ns,
 	};
 
@@ -705,10 +757,12 @@ static int run(struct hand *hand)
 {
 	bool is_object = hand->program->object[0] != '\0';
 	bool stays = hand->program->command[0] == '\0' || hand->program->kept;
-	struct petal_port port = petal_ring_port;
+	static const struct petal_port port = { .take = take,
+						.forward = forward,
+						.release = release };
 	struct petal_worker_options options = {
 		.port = &port,
-		.port_self = &hand->ring,
+		.port_self = hand,
 		.behave = behave,
 		.state = hand,
 		.say_span = hand->spans.fd < 0 ? NULL : say_span,
@@ -726,16 +780,13 @@ static int run(struct hand *hand)
 	};
 	int err = find(hand);
 
-	port.take = take;
 	for (unsigned i = 1; i < hand->worker->input_count; i++)
 		options.others[i - 1] = hand->worker->inputs[i];
 	for (unsigned i = 0; i < hand->worker->input_count; i++)
 		options.shares[i] = hand->worker->input_shares[i];
 	if (err < 0)
-		return err == -ETIMEDOUT
-			       ? 0
-			       : complain(hand, "cannot open the ring", err);
-	err = cli_secrets_open(&hand->plan, &hand->ring, CLI_SECRETS_ALL,
+		return err != -ETIMEDOUT;
+	err = cli_secrets_open(&hand->link, CLI_SECRETS_ALL,
 			       hand->seen.base == NULL
 				       ? NULL
 				       : petal_segment_body(&hand->seen),
@@ -748,8 +799,8 @@ static int run(struct hand *hand)
 				err);
 	}
 	hand->seals_bytes = cli_secrets_seals_bytes(&hand->secrets);
-	options.output_bytes_max = petal_ring_length_max(&hand->ring) +
-				   PARTS_BYTES + hand->seals_bytes;
+	options.output_bytes_max =
+		hand->length_max + PARTS_BYTES + hand->seals_bytes;
 	options.memory_bytes = options.output_bytes_max + BATCH_BYTES;
 	if (options.once) {
 		options.memory_bytes += options.output_bytes_max;
@@ -838,6 +889,7 @@ int cli_run_worker(int argc, char **argv)
 					-errno);
 		hand.forward_ns = forward_ns(&hand);
 		err = run(&hand);
+		cli_link_close(&hand.link);
 		cli_spans_close(&hand.spans);
 		return hand.has_doubts ? CLI_CREW_DOUBTS : err;
 	}

@@ -139,14 +139,21 @@ static int open_queue(const struct cli_plan *plan,
 	return 0;
 }
 
-int cli_secrets_open(const struct cli_plan *plan, const struct petal_ring *ring,
-		     uint32_t queue, struct petal_secret_seen *seen,
+int cli_secrets_open(const struct cli_link *link, uint32_t queue,
+		     struct petal_secret_seen *seen,
 		     struct cli_secrets *ret_secrets)
 {
+	const struct cli_plan *plan = link->plan;
+	/* petal_secret_load() reads only the names. */
+	struct petal_ring ring = { .log.geometry.queue_count =
+					   link->look.queue_count };
 	int first = 0;
 
+	strcpy(ring.name, plan->ring);
+	memcpy(ring.log.geometry.queues, link->look.queues,
+	       sizeof(link->look.queues));
 	*ret_secrets = (struct cli_secrets){
-		.room_bytes = petal_ring_length_max(ring),
+		.room_bytes = petal_client_length_max(link->client),
 	};
 	for (uint32_t i = 1; i <= plan->pipeline.queue_count; i++) {
 		const char *path = cli_plan_key(plan, i);
@@ -158,7 +165,7 @@ int cli_secrets_open(const struct cli_plan *plan, const struct petal_ring *ring,
 			ret_secrets->room = malloc(ret_secrets->room_bytes);
 		if (ret_secrets->room == NULL)
 			return -ENOMEM;
-		err = open_queue(plan, ring, i, seen, ret_secrets);
+		err = open_queue(plan, &ring, i, seen, ret_secrets);
 		first = first == 0 ? err : first;
 	}
 	return first;

@@ -3,7 +3,7 @@
 #define PETAL_FABRIC_PIPELINE_SECRETS_H
 
 #include "actors/outputs.h"
-#include "fabric/pipeline/plan.h"
+#include "fabric/pipeline/link.h"
 #include "fabric/secret.h"
 
 /**
@@ -49,14 +49,14 @@ int cli_secrets_check_all(const struct cli_plan *plan,
 
 /**
  * cli_secrets_open() - read the key of a queue, or of all queues
- * @plan: with the queues of @ring
+ * @link: which has found its ring
  * @seen: as petal_secret_load()
  *
  * Return: 0, or -errno of the first key that cannot be read: the others can be used all the same.
  * cli_secrets_close() in all cases.
  */
-int cli_secrets_open(const struct cli_plan *plan, const struct petal_ring *ring,
-		     uint32_t queue, struct petal_secret_seen *seen,
+int cli_secrets_open(const struct cli_link *link, uint32_t queue,
+		     struct petal_secret_seen *seen,
 		     struct cli_secrets *ret_secrets);
 
 /**

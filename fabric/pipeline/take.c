@@ -9,17 +9,16 @@
 #include <string.h>
 #include <time.h>
 
-#include "actors/batch.h"
 #include "actors/deadletter.h"
 #include "actors/trace.h"
 #include "fabric/pipeline/call.h"
 #include "fabric/pipeline/secrets.h"
 #include "fabric/pipeline/why.h"
 #include "fabric/program/cli.h"
-#include "fabric/ring.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
+#define BATCH PETAL_CLIENT_RECEIPTS_MAX
 #define ROOM_NS PETAL_S(2) /* a longer wait is told */
 #define SOON_NS PETAL_S(1)
 #define LOOK_NS PETAL_MS(10)
@@ -35,7 +34,7 @@ static struct cli_secrets secrets;
 
 /* A message that its queue's key does not open. */
 struct refused {
-	struct petal_message message;
+	const struct petal_client_message *taken;
 	int err;
 };
 
@@ -121,24 +120,20 @@ static void print_message(const struct cli_call *call, const char *name,
 	putchar('\n');
 }
 
-/* The oldest ones, at most as many as go into one acknowledgement. */
-static int take_some(struct cli_call *call, struct petal_ring *ring,
-		     uint64_t wait_ns, struct petal_message *messages,
-		     unsigned *ret_count)
+static struct petal_message message_of(const struct petal_client_message *taken)
 {
-	/* A letter that goes back has to fit into one record. */
-	uint64_t most = call->back                      ? 1
-			: call->count < PETAL_BATCH_MAX ? call->count
-							: PETAL_BATCH_MAX;
-	int err = petal_ring_take(ring, call->queue, wait_ns, &messages[0]);
-
-	for (*ret_count = 0; err == 0;) {
-		if (++*ret_count == most)
-			return 0;
-		err = petal_ring_take(ring, call->queue, 0,
-				      &messages[*ret_count]);
-	}
-	return *ret_count > 0 ? 0 : err;
+	return (struct petal_message){
+		.bytes = taken->bytes,
+		.length = taken->length,
+		.queue = taken->queue,
+		.lsn = taken->lsn,
+		.index = taken->index,
+		.redelivered = taken->redelivered,
+		.trace = taken->trace,
+		.key = taken->key,
+		.lapse_ns = taken->lapse_ns,
+		.ends = taken->ends,
+	};
 }
 
 /*
@@ -153,123 +148,168 @@ static bool is_news(const struct cli_call *call,
 	       letter->lsn > call->back_lsn;
 }
 
-/* Waits until an acknowledgement has reached the queue's level. */
-static int await_level(const struct cli_call *call, struct petal_ring *ring,
-		       const struct petal_ring_ticket *ticket,
-		       uint64_t *ret_lsn)
-{
-	uint64_t begun_ns = petal_clock_now_ns();
-	char why[CLI_WHY_BYTES];
-	int err = petal_ring_wait(ring, ticket, call->level,
-				  begun_ns + CLI_WHY_NS, ret_lsn);
+/* Waiting. */
 
-	if (err != -ETIMEDOUT)
-		return err;
-	cli_why_stalls(&call->plan, false, call->level, why);
-	fprintf(stderr, "petal take: waits for its acknowledgement: %s\n", why);
-	return petal_ring_wait(ring, ticket, call->level,
-			       begun_ns + CLI_CALL_PATIENCE_NS, ret_lsn);
+static bool is_patient(const struct cli_call *call, uint64_t since_ns)
+{
+	return call->follow ? cli_call_outwaits(call, since_ns)
+			    : petal_clock_now_ns() - since_ns <
+				      cli_call_patience(call);
 }
 
 /*
- * Acknowledge them, and put those that go back. A ring that is full gives room first to those
- * who work on its oldest messages. Until it is our turn the messages stay ours, for they have
- * been shown. Without --follow we wait no longer than others get something done.
+ * Looks at the ring, and says why that takes long.
+ * @since_ns: since when the ring may have been silent
+ *
+ * Returns 0; -ECONNABORTED after a sentence; or an error of the client.
  */
-static int settle(struct cli_call *call, struct petal_ring *ring,
-		  const struct petal_message *messages, unsigned count,
-		  const struct petal_output *outputs, unsigned back)
+static int look(struct cli_call *call, uint64_t since_ns)
 {
-	uint64_t moved_ns = petal_clock_now_ns(), done = 0, before, held;
-	struct petal_ring_ticket ticket;
-	bool is_said = false;
-	uint64_t lsn = 0;
+	uint64_t say_ns = since_ns + CLI_WHY_NS;
+	char why[CLI_WHY_BYTES], said[CLI_WHY_BYTES] = "";
 	int err;
 
-	while ((err = petal_ring_pass(ring, messages, count, outputs, back,
-				      petal_clock_now_ns() + ROOM_NS,
-				      &ticket)) == -EAGAIN) {
-		if (!is_said)
-			fputs("petal take: waits: the ring is full, and has room "
-			      "again when older messages are done\n",
-			      stderr);
-		before = done;
-		if (cli_call_work(ring, &done, &held) == 0 && is_said &&
-		    done != before)
-			moved_ns = petal_clock_now_ns();
-		is_said = true;
-		if (!call->follow &&
-		    petal_clock_now_ns() >= moved_ns + CLI_CALL_PATIENCE_NS)
-			return -EAGAIN;
-		for (unsigned i = 0; err == -EAGAIN && i < count; i++)
-			err = petal_ring_extend(ring, &messages[i], KEEP_NS) < 0
-				      ? -ESTALE
-				      : -EAGAIN;
-		if (err != -EAGAIN)
-			return err;
-	}
-	if (err == 0)
-		err = await_level(call, ring, &ticket, &lsn);
-	if (back > 0 && call->back_lsn == 0)
-		call->back_lsn = lsn;
-	if (err == -PETAL_EUNKNOWN) {
-		call->unsure_session = ring->session;
-		call->unsure_sequence = ticket.sequence;
-		call->unsure_count = count;
+	while ((err = cli_link_look(&call->link, say_ns)) == -ETIMEDOUT) {
+		cli_why(&call->plan, call->link.why, why);
+		if (!is_patient(call, since_ns)) {
+			fprintf(stderr, "petal take: gives up: %s\n", why);
+			return -ECONNABORTED;
+		}
+		if (strcmp(why, said) != 0)
+			fprintf(stderr, "petal take: waits: %s\n", why);
+		strcpy(said, why);
+		say_ns = petal_clock_now_ns() + SOON_NS;
 	}
 	return err;
 }
 
-/*
- * The primary was lost before it answered. Acknowledged messages do not come again, so they count.
- * The others come again, and are shown again.
- */
-static int count_unsure(struct cli_call *call, struct petal_ring *ring)
-{
-	int err;
+/* An acknowledgement under way. */
+struct settling {
+	struct petal_client_call call;
+	bool is_over;
+	bool is_full_said, is_wait_said;
+	uint64_t moved_ns; /* when it began, or when others last finished a message */
+};
 
-	if (call->unsure_count == 0)
-		return 0;
-	err = petal_producer_outcome(
-		ring, call->unsure_session, call->unsure_sequence, call->level,
-		petal_clock_now_ns() + CLI_CALL_PATIENCE_NS, NULL);
-	if (err == -PETAL_EUNKNOWN)
-		return err;
-	if (err == 0 || err == PETAL_RING_DEGRADED)
-		call->count -= call->unsure_count;
-	call->unsure_count = 0;
+static void has_settled(struct petal_client_call *call)
+{
+	((struct settling *)call->context)->is_over = true;
+}
+
+/*
+ * A full ring gives room first to the takers of its oldest messages. Until then the messages stay
+ * ours, because they were shown. Returns 0 to wait on, or the reason to give up.
+ */
+static int await_room(struct cli_call *call, struct settling *settling)
+{
+	uint64_t before = call->link.look.done, now_ns = petal_clock_now_ns();
+
+	if (!settling->is_full_said)
+		fputs("petal take: waits: the ring is full, and has room "
+		      "again when older messages are done\n",
+		      stderr);
+	if (cli_link_look(&call->link, now_ns + ROOM_NS) == 0 &&
+	    settling->is_full_said && call->link.look.done != before)
+		settling->moved_ns = now_ns;
+	settling->is_full_said = true;
+	if ((!call->follow || call->patience_ns != 0) &&
+	    now_ns - settling->moved_ns >= cli_call_patience(call))
+		return -EAGAIN;
+	/* If a lease has ended, the acknowledgement learns that, too. */
+	petal_client_extend(call->link.client, settling->call.receipts,
+			    settling->call.receipt_count, KEEP_NS,
+			    now_ns + ROOM_NS);
 	return 0;
 }
 
-/* As a worker would. */
-static int give_up(struct cli_call *call, struct petal_ring *ring,
-		   const struct refused *refused)
+static int await_level(struct cli_call *call, struct settling *settling)
 {
-	static struct petal_outputs outputs;
-	const struct petal_message *message = &refused->message;
-	const char *reason = petal_secret_reason(refused->err);
-	uint32_t bytes = message->length + 2 * PETAL_DEADLETTER_HEAD_BYTES;
-	char name[PETAL_RING_NAME_BYTES];
-	int err = petal_ring_message_name(ring, message, name);
-	void *memory;
+	char why[CLI_WHY_BYTES];
+
+	if (!settling->is_wait_said) {
+		cli_why_stalls(&call->plan, false, call->level, why);
+		fprintf(stderr,
+			"petal take: waits for its acknowledgement: %s\n",
+			why[0] != '\0' ? why
+			: petal_client_waits(call->link.client) < 0
+				? petal_client_why(call->link.client)
+				: "the ring does not answer");
+	}
+	settling->is_wait_said = true;
+	return is_patient(call, settling->moved_ns) ? 0 : -ETIMEDOUT;
+}
+
+/* Acknowledges messages, and puts those that go back. */
+static int settle(struct cli_call *call, const struct petal_receipt *receipts,
+		  unsigned count, const struct petal_output *outputs,
+		  unsigned back)
+{
+	struct petal_client *client = call->link.client;
+	struct settling settling = {
+		.call = { .size = sizeof(settling.call),
+			  .verb = PETAL_CLIENT_FORWARD,
+			  .deadline_ns = PETAL_CLOCK_NEVER,
+			  .done = has_settled,
+			  .context = &settling,
+			  .receipts = receipts,
+			  .receipt_count = count,
+			  .outputs = outputs,
+			  .output_count = back,
+			  .level = cli_link_level( call->level), },
+		.moved_ns = petal_clock_now_ns(),
+	};
+	uint64_t next_ns = settling.moved_ns + ROOM_NS;
+	int err = petal_client_start(client, &settling.call);
 
 	if (err < 0)
 		return err;
-	memory = malloc(bytes);
+	while (!settling.is_over) {
+		petal_client_step(client, next_ns);
+		if (settling.is_over || !petal_clock_has_come(next_ns))
+			continue;
+		if (err == 0)
+			err = petal_client_waits(client) == -EAGAIN
+				      ? await_room(call, &settling)
+				      : await_level(call, &settling);
+		if (err < 0 && !settling.is_over)
+			petal_client_cancel(client, &settling.call);
+		next_ns = petal_clock_now_ns() + ROOM_NS;
+	}
+	if (settling.call.result < 0)
+		return err < 0 ? err : settling.call.result;
+	if (back > 0 && call->back_lsn == 0)
+		call->back_lsn = settling.call.lsn;
+	call->count -= count;
+	return 0;
+}
+
+/* Taking. */
+
+/* As a worker would. */
+static int give_up(struct cli_call *call, const struct refused *refused)
+{
+	static struct petal_outputs outputs;
+	const struct petal_message message = message_of(refused->taken);
+	const char *reason = petal_secret_reason(refused->err);
+	uint32_t bytes = message.length + 2 * PETAL_DEADLETTER_HEAD_BYTES;
+	void *memory = malloc(bytes);
+	int err;
+
 	if (memory == NULL)
 		return -ENOMEM;
 	petal_outputs_init(&outputs, memory, bytes);
 	err = petal_deadletter_put(
 		&outputs, petal_graph_dead(CLI_GRAPH(&call->plan.pipeline)),
-		message, petal_clock_realtime_ns(), reason);
+		&message, petal_clock_realtime_ns(), reason);
 	if (err == 0)
-		err = settle(call, ring, message, 1, outputs.list, 1);
+		err = settle(call, &refused->taken->receipt, 1, outputs.list,
+			     1);
 	free(memory);
 	if (err < 0)
 		return err;
 	fprintf(stderr,
 		"petal take: message %s is given up, and in queue 'dead': %s\n",
-		name, reason);
+		refused->taken->name, reason);
 	call->refused = true;
 	return err;
 }
@@ -300,11 +340,13 @@ static uint32_t queue_again(const struct cli_call *call, uint32_t queue)
 }
 
 /* A message that cannot be shown is not removed. */
-static int handle(struct cli_call *call, struct petal_ring *ring,
-		  struct petal_message *messages, unsigned count)
+static int handle(struct cli_call *call,
+		  const struct petal_client_message *const *taken,
+		  unsigned count)
 {
-	struct petal_output outputs[PETAL_BATCH_MAX];
-	struct refused refused[PETAL_BATCH_MAX];
+	struct petal_receipt receipts[BATCH];
+	struct petal_output outputs[BATCH];
+	struct refused refused[BATCH];
 	unsigned refused_count = 0, kept = 0;
 	struct petal_deadletter head;
 	unsigned back = 0;
@@ -312,62 +354,72 @@ static int handle(struct cli_call *call, struct petal_ring *ring,
 
 	for (unsigned i = 0; i < count; i++) {
 		struct petal_output *output = &outputs[back];
-		struct petal_message message = messages[i];
-		char name[PETAL_RING_NAME_BYTES];
+		struct petal_message message = message_of(taken[i]);
 		bool is_letter;
 
 		err = cli_secrets_unseal(&secrets, &message);
 		if (err < 0) {
 			refused[refused_count++] =
-				(struct refused){ message, err };
+				(struct refused){ taken[i], err };
 			continue;
 		}
-		messages[kept++] = messages[i];
+		receipts[kept++] = taken[i]->receipt;
 		*output = (struct petal_output){ .bytes = message.bytes,
 						 .length = message.length };
-		is_letter =
-			call->is_dead &&
-			petal_deadletter_read(&messages[i], &head, output) == 0;
-		if (is_letter && is_news(call, &messages[i]))
+		is_letter = call->is_dead &&
+			    petal_deadletter_read(&message, &head, output) == 0;
+		if (is_letter && is_news(call, &message)) {
+			call->count -= count;
 			return 0;
+		}
 		if (is_letter)
-			print_dead(call, &head, messages[i].trace);
+			print_dead(call, &head, message.trace);
 		else if (call->back)
 			return -PETAL_ECORRUPT;
 		if (is_letter && !call->back)
 			unseal_letter(&head, output);
 		output->queue = queue_again(call, output->queue);
 		back += call->back;
-		if (call->back)
-			continue;
-		err = petal_ring_message_name(ring, &messages[i], name);
-		if (err < 0)
-			return err;
-		print_message(call, name, &messages[i], output);
+		if (!call->back)
+			print_message(call, taken[i]->name, &message, output);
 	}
 	/* An earlier write may have failed, of a message longer than the buffer. */
 	if (fflush(stdout) != 0 || ferror(stdout))
 		return errno == 0 ? -EIO : -errno;
-	if (call->look)
+	if (call->look) {
+		call->count -= count;
 		return 0;
-	err = kept == 0 ? 0 : settle(call, ring, messages, kept, outputs, back);
+	}
+	err = kept == 0 ? 0 : settle(call, receipts, kept, outputs, back);
 	for (unsigned i = 0; err >= 0 && i < refused_count; i++)
-		err = give_up(call, ring, &refused[i]);
+		err = give_up(call, &refused[i]);
 	return err;
 }
 
-/*
- * Messages that wait behind another of their key, or for a slot, are ready soon after that one
- * is done.
- */
-static bool has_more(const struct cli_call *call, struct petal_ring *ring)
+/* Handles the oldest messages. Returns 0, 1 if none has come, or an error. */
+static int take_some(struct cli_call *call, uint64_t deadline_ns)
 {
-	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX] = { 0 };
-	struct petal_ring_depths depths;
+	const struct petal_client_message *taken[BATCH];
+	/* A letter that goes back has to fit into one record. */
+	uint64_t most = call->back            ? 1
+			: call->count < BATCH ? call->count
+					      : BATCH;
+	int count = petal_client_take(call->link.client, call->queue,
+				      (unsigned)most, deadline_ns, taken);
+	uint64_t taken_ns = petal_clock_now_ns(), epoch = call->link.look.epoch;
+	int err;
 
-	return petal_ring_depths(ring, &depths, counts) == 0 &&
-	       (counts[call->queue - 1].behind > 0 ||
-		(depths.given >> call->queue & 1) == 0);
+	if (count <= 0)
+		return count == 0 || count == -EINTR ? 1 : count;
+	err = handle(call, taken, (unsigned)count);
+	if (err != -ESTALE)
+		return err;
+	/* After the loss of a primary or a front, the messages come again, and are shown again. */
+	if (petal_clock_now_ns() - taken_ns <
+	    call->link.look.queues[call->queue - 1].lease_ns / 2)
+		return 0;
+	err = look(call, petal_clock_now_ns());
+	return err < 0 || call->link.look.epoch != epoch ? err : -ESTALE;
 }
 
 static void say_waits(const struct cli_call *call)
@@ -380,105 +432,108 @@ static void say_waits(const struct cli_call *call)
  * Waits until there are enough dead letters to show. It takes none meanwhile, because --back and
  * --remove could not get those.
  */
-static int await_letters(const struct cli_call *call, struct petal_ring *ring)
+static int await_letters(struct cli_call *call)
 {
 	const struct timespec pause = petal_clock_timespec(AGAIN_NS);
 	uint64_t wanted = call->count == UINT64_MAX ? 1 : call->count;
-	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX] = { 0 };
-	struct petal_ring_depths depths;
 
 	for (uint64_t looks = 0;; looks++) {
-		if (petal_ring_look(ring) < 0 ||
-		    petal_ring_depths(ring, &depths, counts) < 0)
-			return -PETAL_EUNKNOWN;
-		if (counts[call->queue - 1].ready >= wanted)
-			return 0;
+		int err = look(call, petal_clock_now_ns());
+
+		if (err < 0 ||
+		    call->link.look.counts[call->queue - 1].ready >= wanted)
+			return err;
 		if (looks == ROOM_NS / AGAIN_NS)
 			say_waits(call);
 		nanosleep(&pause, NULL);
 	}
 }
 
-static bool has_ready(const struct cli_call *call, struct petal_ring *ring)
+static int follow(struct cli_call *call)
 {
-	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX] = { 0 };
-	struct petal_ring_depths depths;
+	uint64_t say_ns = petal_clock_now_ns() + ROOM_NS;
+	int err = 0;
 
-	return petal_ring_depths(ring, &depths, counts) < 0 ||
-	       counts[call->queue - 1].ready > 0;
+	while (err >= 0 && call->count > 0) {
+		uint64_t begun_ns = petal_clock_now_ns();
+
+		err = take_some(call, begun_ns + SOON_NS);
+		if (err != 1) {
+			say_ns = PETAL_CLOCK_NEVER;
+		} else if (petal_client_waits(call->link.client) ==
+			   -ETIMEDOUT) {
+			err = look(call, begun_ns);
+		} else if (petal_clock_has_come(say_ns)) {
+			say_waits(call);
+			say_ns = PETAL_CLOCK_NEVER;
+		}
+	}
+	return err < 0 ? err : 0;
 }
 
 /*
- * A primary that is cut off from the other members hands out nothing, but its queue is not empty.
- * Returns as take_some(), or -ENOLINK.
+ * Looks for messages in a queue that has seemed to be empty. Messages that wait behind another of
+ * their key, or for a slot, are ready soon. A primary that is cut off from the other members hands
+ * out nothing, although messages are ready. Returns as take_some(), or -ENOLINK.
  */
-static int take_withheld(struct cli_call *call, struct petal_ring *ring,
-			 struct petal_message *messages, unsigned *ret_count)
+static int take_late(struct cli_call *call)
 {
-	uint64_t begun_ns = petal_clock_now_ns();
+	const struct cli_look *seen = &call->link.look;
+	const struct petal_queue_counts *counts =
+		&seen->counts[call->queue - 1];
+	uint64_t begun_ns = 0, epoch = 0;
 	bool is_said = false;
 	int err = 1;
 
-	while (err == 1 && has_ready(call, ring)) {
+	while (err == 1 && (err = look(call, petal_clock_now_ns())) == 0) {
 		uint64_t now_ns = petal_clock_now_ns();
+		bool has_more = counts->behind > 0 ||
+				(seen->given >> call->queue & 1) == 0;
 
-		if (now_ns >= begun_ns + CLI_CALL_PATIENCE_NS)
+		if (begun_ns == 0 || seen->epoch != epoch)
+			begun_ns = now_ns;
+		epoch = seen->epoch;
+		if (counts->ready == 0 &&
+		    (!has_more || now_ns >= begun_ns + SOON_NS))
+			return 1;
+		if (counts->ready > 0 &&
+		    now_ns - begun_ns >= cli_call_patience(call))
 			return -ENOLINK;
 		if (!is_said && now_ns >= begun_ns + ROOM_NS) {
 			fputs("petal take: waits: " WITHHELD "\n", stderr);
 			is_said = true;
 		}
-		err = take_some(call, ring, now_ns + AGAIN_NS, messages,
-				ret_count);
+		err = take_some(call, now_ns + (counts->ready > 0 ? AGAIN_NS
+								  : LOOK_NS));
 	}
 	return err;
 }
 
-/* Messages that were only shown go back when the ring is closed. */
-static int take_all(struct cli_call *call, struct petal_ring *ring)
+/* Messages that were only shown go back when the client is closed. */
+static int take_all(struct cli_call *call)
 {
-	struct petal_message messages[PETAL_BATCH_MAX];
-	uint64_t wait_ns = call->follow && !call->look ? PETAL_CLOCK_NEVER : 0;
-	uint64_t soon_ns;
-	bool is_silent = wait_ns != 0; /* nothing has come yet */
-	unsigned count;
-	int err = call->follow && call->look ? await_letters(call, ring) : 0;
+	int err;
 
-	soon_ns = petal_clock_now_ns() + SOON_NS;
-	while (err >= 0 && err != 1 && call->count > 0) {
-		err = take_some(call, ring,
-				is_silent ? petal_clock_now_ns() + ROOM_NS
-					  : wait_ns,
-				messages, &count);
-		if (err == 1 && is_silent) {
-			say_waits(call);
-			err = take_some(call, ring, wait_ns, messages, &count);
-		}
-		is_silent = false;
-		while (err == 1 && petal_clock_now_ns() < soon_ns &&
-		       has_more(call, ring))
-			err = take_some(call, ring,
-					petal_clock_now_ns() + LOOK_NS,
-					messages, &count);
+	if (call->follow && !call->look)
+		return follow(call);
+	err = call->follow ? await_letters(call) : 0;
+	while (err == 0 && call->count > 0) {
+		err = take_some(call, 0);
 		if (err == 1)
-			err = take_withheld(call, ring, messages, &count);
-		if (err == 0)
-			err = handle(call, ring, messages, count);
-		soon_ns = petal_clock_now_ns() + SOON_NS;
-		call->count -= err >= 0 && err != 1 ? count : 0;
+			err = take_late(call);
 	}
 	return err < 0 ? err : 0;
 }
 
 /* Without the keys, the dead still have their reasons, and go back. */
-static int open_secrets(struct cli_call *call, const struct petal_ring *ring)
+static int open_secrets(struct cli_call *call)
 {
 	static _Alignas(64) struct petal_secret_seen seen;
 	int err;
 
 	if (secrets.room_bytes > 0 || call->back)
 		return 0;
-	err = cli_secrets_open(&call->plan, ring,
+	err = cli_secrets_open(&call->link,
 			       call->is_dead ? CLI_SECRETS_ALL : call->queue,
 			       call->is_dead ? NULL : &seen, &secrets);
 	return call->is_dead ? 0 : err;
@@ -486,22 +541,24 @@ static int open_secrets(struct cli_call *call, const struct petal_ring *ring)
 
 static int take(struct cli_call *call)
 {
-	struct petal_node node;
-	struct petal_ring ring;
-	int err, code;
+	int err;
 
+	call->link.flags = PETAL_CLIENT_ONCE;
 	do {
-		code = cli_call_find(call, &node, &ring);
-		if (code != 0)
-			return code;
-		err = open_secrets(call, &ring);
-		if (err == 0)
-			err = count_unsure(call, &ring);
-		if (err == 0)
-			err = take_all(call, &ring);
-		petal_ring_close(&ring);
-		petal_node_detach(&node);
-	} while (err == -PETAL_EUNKNOWN);
+		err = cli_call_find(call) != 0 ? -ECONNABORTED
+					       : open_secrets(call);
+		if (err < 0)
+			break;
+		err = take_all(call);
+	} while ((cli_link_is_gone(err) || err == -EUSERS) && !ferror(stdout));
+	if (err == -EACCES && !ferror(stdout)) {
+		fprintf(stderr, "petal take: cannot take: %s\n",
+			petal_client_why(call->link.client));
+		err = -ECONNABORTED;
+	}
+	cli_link_close(&call->link);
+	if (err == -ECONNABORTED)
+		return 1;
 	/* cli_end() says so. */
 	if (ferror(stdout)) {
 		errno = -err;
@@ -525,7 +582,8 @@ static int take(struct cli_call *call)
 static void usage(FILE *to)
 {
 	fputs("Usage: petal take [--count N | --whole] [--follow] [--names] [--back|--remove]\n"
-	      "                  FILE QUEUE\n\n"
+	      "                  [--url URL] [--patience SECONDS|forever] FILE QUEUE\n"
+	      "       petal take [OPTION...] petal://HOST,HOST/RING QUEUE\n\n"
 	      "Prints the messages of a queue, one on each line, and removes them from the\n"
 	      "queue. The queue 'dead' has the messages that the pipeline has given up. These\n"
 	      "messages are printed with the reason, and stay in the queue.\n\n"
@@ -535,7 +593,10 @@ static void usage(FILE *to)
 	      "  --names     print the name, trace and originator of each message before it;\n"
 	      "              a message that is handed out again has the same name\n"
 	      "  --back      put the messages of 'dead' back into the queues where they failed\n"
-	      "  --remove    remove the messages of 'dead'\n",
+	      "  --remove    remove the messages of 'dead'\n"
+	      "  --url URL   use the nodes at petal://HOST,HOST, whatever FILE says\n"
+	      "  --patience SECONDS|forever\n"
+	      "              give up when the ring has been full or silent for this time\n",
 	      to);
 }
 
@@ -549,6 +610,8 @@ int cli_take(int argc, char **argv)
 		{ "names", .flag = &call.names },
 		{ "whole", .flag = &call.whole },
 		{ "remove", .flag = &call.remove },
+		{ "url", .text = &call.given.url },
+		{ "patience", .text = &call.given.patience },
 		{ 0 },
 	};
 	char error[PETAL_SETTINGS_ERROR_BYTES];

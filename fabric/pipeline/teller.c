@@ -87,6 +87,14 @@ static void begin_to_ask(struct cli_teller *teller)
 	pthread_mutex_unlock(&teller->lock);
 }
 
+void cli_teller_blame(struct cli_teller *teller, const char *cause)
+{
+	pthread_mutex_lock(&teller->lock);
+	snprintf(teller->cause, sizeof(teller->cause), "%s", cause);
+	teller->cause_ns = get(&teller->waits_ns);
+	pthread_mutex_unlock(&teller->lock);
+}
+
 void cli_teller_cause(struct cli_teller *teller, char ret_cause[CLI_WHY_BYTES])
 {
 	pthread_mutex_lock(&teller->lock);
@@ -134,7 +142,7 @@ static void say_wait(struct cli_teller *teller, uint64_t *said_ns, char *said)
 	if (wait == CLI_TELLER_NOTHING || since_ns == 0 ||
 	    now_ns < since_ns + WAIT_NS / 2)
 		return;
-	if (wait != CLI_TELLER_OTHERS)
+	if (wait != CLI_TELLER_OTHERS && !cli_plan_is_remote(teller->plan))
 		begin_to_ask(teller);
 	describe(teller, wait, text);
 	if (now_ns < since_ns + WAIT_NS ||

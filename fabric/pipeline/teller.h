@@ -71,6 +71,9 @@ void cli_teller_waits(struct cli_teller *teller, enum cli_teller_wait wait);
 /** cli_teller_jam() - why there is no room, as far as is known */
 void cli_teller_jam(struct cli_teller *teller, uint32_t queue);
 
+/** cli_teller_blame() - give the cause of the present wait, if the nodes are on other hosts */
+void cli_teller_blame(struct cli_teller *teller, const char *cause);
+
 /** cli_teller_cause() - what the nodes have said about the present wait, or "" */
 void cli_teller_cause(struct cli_teller *teller, char ret_cause[CLI_WHY_BYTES]);
 

@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/pipeline/why.h"
 
-#include <errno.h>
 #include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "fabric/program/ask.h"
-#include "fabric/program/patience.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -124,9 +122,12 @@ void cli_why(const struct cli_plan *plan, const char *refusal,
 {
 	json_t *status = NULL, *ring;
 	struct petal_node node;
-	int err = cli_plan_attach(plan, &node);
 
-	if (err < 0) {
+	if (cli_plan_is_remote(plan)) {
+		snprintf(ret_text, CLI_WHY_BYTES, "%s", refusal);
+		return;
+	}
+	if (cli_plan_attach(plan, &node) < 0) {
 		if (plan->own[0] == '\0')
 			snprintf(ret_text, CLI_WHY_BYTES,
 				 "no petald answers in '%.300s'",
@@ -235,6 +236,8 @@ void cli_why_stalls(const struct cli_plan *plan, bool wants_room,
 	struct petal_node node;
 
 	ret_text[0] = '\0';
+	if (cli_plan_is_remote(plan))
+		return;
 	if (cli_plan_attach(plan, &node) == 0) {
 		ring = ask_ring(&node, plan->ring);
 		petal_node_status(&node, &status);
@@ -251,35 +254,4 @@ void cli_why_stalls(const struct cli_plan *plan, bool wants_room,
 	}
 	json_decref(ring);
 	json_decref(status);
-}
-
-int cli_why_find(const char *name, struct cli_plan *plan, uint64_t deadline_ns,
-		 struct petal_node *ret_node, struct petal_ring *ret_ring)
-{
-	uint64_t soon_ns = petal_clock_now_ns() + CLI_WHY_NS;
-	const char *missing = NULL;
-	struct cli_patience patience;
-	char text[CLI_WHY_BYTES];
-	int err;
-
-	if (soon_ns >= deadline_ns)
-		return cli_plan_find(plan, deadline_ns, ret_node, ret_ring);
-	/* A request to a stopped node returns long after the deadline. */
-	cli_patience_begin_late(&patience, plan->dir_count == 1 ? plan->dirs[0]
-								: plan->path);
-	err = cli_plan_await(plan, soon_ns, ret_node, ret_ring, &missing);
-	cli_patience_end(&patience);
-	if (err == -EINVAL)
-		return cli_plan_find(plan, 0, ret_node, ret_ring);
-	if (err == -ENODATA)
-		snprintf(text, sizeof(text),
-			 "ring '%s' has no queue '%s' yet; petal run "
-			 "--add-queues adds it",
-			 plan->ring, missing);
-	else if (err == -ETIMEDOUT)
-		cli_why(plan, ret_node->error, text);
-	else
-		return err;
-	fprintf(stderr, "petal %s: waits: %s\n", name, text);
-	return cli_plan_find(plan, deadline_ns, ret_node, ret_ring);
 }

@@ -1,7 +1,7 @@
 #!/bin/bash
 # A kept program with names gives each message its own result, whatever else it prints. A surplus
 # line of a program without names is reported. petal put reads lines however they were saved.
-# petal run says when its workers lock producers out.
+# Workers say when they find no place at a ring whose nodes have no front.
 #
 #   tests/system/kept.sh PETAL
 
@@ -120,13 +120,13 @@ must put jobs.pipeline lines < <(seq 2)
 	fail "a run with a surplus line: $(cat said)"
 
 # Two more runs take all places of the ring.
-sed -i 's/^kept = yes$/count = 46/' second.pipeline
+sed -i 's/^kept = yes$/count = 48/' second.pipeline
 crowd=()
 for name in one two; do
 	(inside "$petal" run second.pipeline) 2>"crowd.$name" &
 	crowd+=($!)
 done
-until_true "$LIMIT_S" grep -qs 'no place is left for petal put.* 95 programs' crowd.{one,two} ||
+until_true "$LIMIT_S" grep -qs "worker 'twice' waits: .* 95 programs" crowd.{one,two} ||
 	fail "no warning: $(cat crowd.*)"
 kill -TERM "${crowd[@]}"
 wait "${crowd[@]}" || fail "a run ends with $?: $(cat crowd.*)"

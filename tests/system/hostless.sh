@@ -1,0 +1,102 @@
+#!/bin/bash
+# petal run, put and take use a cluster by its address and a client key. They outlive a restart of
+# all nodes, as they do beside a node, and say for what they wait.
+#
+#   tests/system/hostless.sh PETAL
+
+set -euo pipefail
+
+petal=$(realpath "${1:?the petal program}")
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=tests/system/sandbox.sh
+source "$here/sandbox.sh"
+
+LIMIT_S=120 # ends a hang only
+cd "$sandbox"
+
+called() {
+	(inside timeout "$LIMIT_S" "$petal" "$@") 2>said
+}
+
+must() {
+	called "$@" || fail "petal $*: $(cat said)"
+}
+
+# refused STATUS WORDS ARGUMENT...
+refused() {
+	local status=0
+	called "${@:3}" </dev/null || status=$?
+	((status == $1)) || fail "petal ${*:3} ends with $status: $(cat said)"
+	grep -qF -- "$2" said || fail "petal ${*:3} does not say '$2': $(cat said)"
+}
+
+says() {
+	until_true "$LIMIT_S" grep -qsE -- "$2" "$1" || fail "$1 lacks '$2': $(tail errors* "$1")"
+}
+
+must init -n 3 --journal 16M >/dev/null
+must up >/dev/null
+# shellcheck source=/dev/null
+source petalith/client.env
+export PETAL_URL PETAL_KEY_ID PETAL_KEY_SECRET
+cat >jobs.pipeline <<'END'
+[pipeline]
+queues = jobs, results
+memory = 1M
+level = disk2
+
+[worker shout]
+take = jobs
+put = results
+command = tr a-z A-Z
+END
+sed "2a nodes = $PWD/petalith/a, $PWD/petalith/b, $PWD/petalith/c\nring = jobs" jobs.pipeline \
+	>near.pipeline
+
+begin_run errors jobs.pipeline
+[[ ! -e jobs.pipeline.petals ]] || fail 'petal run has started nodes of its own'
+must put --until 'done' "$PETAL_URL/jobs" jobs <<<first
+[[ $(must take --follow --count 1 "$PETAL_URL/jobs" results) == FIRST ]] || fail 'no result'
+
+refused 1 "ring 'jobs' has no queue 'other'" put "$PETAL_URL/jobs" other
+refused 2 'expected petal://HOST,HOST/RING' put "$PETAL_URL" jobs
+refused 2 "--url is 'http://a'" take --url http://a jobs.pipeline jobs
+PETAL_KEY_SECRET=${PETAL_KEY_SECRET//?/x} refused 1 'key' take jobs.pipeline jobs
+
+# Each command has reached the ring before the nodes end.
+mkfifo far near
+pids=()
+(inside "$petal" put jobs.pipeline jobs) <far 2>errors.far &
+pids+=($!)
+(inside "$petal" put near.pipeline jobs) <near 2>errors.near &
+pids+=($!)
+(inside "$petal" take --follow jobs.pipeline results) >got 2>errors.take &
+taker=$!
+exec 4>far 5>near
+echo a >&4
+echo b >&5
+says got A
+says got B
+must down >/dev/null 4>&- 5>&-
+echo c >&4
+echo d >&5
+exec 4>&- 5>&-
+refused 1 'gives up' take --patience 1 jobs.pipeline jobs
+for file in errors errors.far errors.near errors.take; do
+	says "$file" 'waits: '
+done
+must up >/dev/null
+for pid in "${pids[@]}"; do
+	wait "$pid" || fail "petal put ends with $?: $(tail errors*)"
+done
+says got C
+says got D
+kill -TERM "$taker" "$run_pid"
+wait "$run_pid" || fail "petal run ends with $?: $(cat errors)"
+
+sed -i 's/^queues = .*/&, added/' jobs.pipeline
+must run --add-queues --until-done jobs.pipeline
+must put jobs.pipeline added <<<one
+must down >/dev/null
+nothing_left 'the end'
+echo 'hostless: the commands need no node on their host, and outlive a restart'
