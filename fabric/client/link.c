@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "fabric/config/local.h"
@@ -130,6 +131,12 @@ int client_link_ask(struct client_link *link, json_t *request)
 	json_decref(request);
 	/* After -EPIPE, the socket is readable, and may have a refusal. */
 	return err == -EPIPE ? 0 : err;
+}
+
+void client_link_withdraw(struct petal_client *client, struct client_link *link)
+{
+	shutdown(link->watch.fd, SHUT_RD);
+	on_ready(client, &link->watch, EPOLLIN);
 }
 
 void client_link_close(struct petal_client *client, struct client_link *link)

@@ -44,6 +44,10 @@ int client_link_move(struct petal_client *client, struct client_link *from,
 /* Sends @request, and releases it. Returns 0, or an error if no answer will come. */
 int client_link_ask(struct client_link *link, json_t *request);
 
+/* Passes on an answer that has come. petald cannot send a later one, and notices that. */
+void client_link_withdraw(struct petal_client *client,
+			  struct client_link *link);
+
 /* The link need not be open. */
 void client_link_close(struct petal_client *client, struct client_link *link);
 

@@ -359,8 +359,34 @@ static void drop_inner(struct near *near)
 
 /* The search. */
 
+/* petald keeps an opening after the end of its connection, until the process ends. */
+static void return_opening(struct probe *probe)
+{
+	json_t *answer = probe->answer.object;
+	json_int_t owner = json_integer_value(json_object_get(answer, "owner"));
+	struct petal_log log;
+
+	if (owner <= 0 || probe->answer.fds[0] < 0 ||
+	    !client_link_is_open(&probe->link) ||
+	    client_is_inherited(probe->near->backend.client) ||
+	    petal_log_attach(probe->answer.fds[0], (uint32_t)owner, &log) < 0)
+		return;
+	client_link_ask(&probe->link,
+			json_pack("{s:s, s:s, s:I, s:O}", "op", "ring-close",
+				  "name", settings_of(probe->near)->ring,
+				  "ring", (json_int_t)log.geometry.ring,
+				  "session",
+				  json_object_get(answer, "session")));
+	petal_log_close(&log);
+}
+
 static void clear_probe(struct probe *probe)
 {
+	if (!probe->has_answer && client_link_is_open(&probe->link) &&
+	    !client_is_inherited(probe->near->backend.client))
+		client_link_withdraw(probe->near->backend.client, &probe->link);
+	if (probe->has_answer)
+		return_opening(probe);
 	for (unsigned i = 0; probe->has_answer && i < CLIENT_LINK_FDS; i++) {
 		if (probe->answer.fds[i] >= 0)
 			close(probe->answer.fds[i]);

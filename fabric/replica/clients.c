@@ -4,8 +4,8 @@
 
 #include <errno.h>
 
-void daemon_clients_answer(struct replica *d, struct daemon_client *client,
-			   json_t *object, const int *fds, unsigned fd_count)
+int daemon_clients_answer(struct replica *d, struct daemon_client *client,
+			  json_t *object, const int *fds, unsigned fd_count)
 {
 	int err;
 
@@ -13,7 +13,7 @@ void daemon_clients_answer(struct replica *d, struct daemon_client *client,
 		daemon_clients_refuse(d, client, -EILSEQ,
 				      "the answer contains a text that is not "
 				      "UTF-8");
-		return;
+		return -EILSEQ;
 	}
 	if (client->request_id != 0)
 		json_object_set_new(object, "id",
@@ -26,6 +26,7 @@ void daemon_clients_answer(struct replica *d, struct daemon_client *client,
 	if (err == -EMSGSIZE)
 		daemon_clients_refuse(d, client, err,
 				      "the answer is too long for the socket");
+	return err;
 }
 
 void daemon_clients_refuse(struct replica *d, struct daemon_client *client,

@@ -4,9 +4,9 @@
 
 #include "fabric/replica/state.h"
 
-/* Answers the client's present request. Takes the reference to @object. */
-void daemon_clients_answer(struct replica *d, struct daemon_client *client,
-			   json_t *object, const int *fds, unsigned fd_count);
+/* Answers the present request. Takes the reference to @object. Returns 0 if the answer is sent. */
+int daemon_clients_answer(struct replica *d, struct daemon_client *client,
+			  json_t *object, const int *fds, unsigned fd_count);
 void daemon_clients_agree(struct replica *d, struct daemon_client *client);
 void daemon_clients_refuse(struct replica *d, struct daemon_client *client,
 			   int err, const char *message);

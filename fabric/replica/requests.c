@@ -52,7 +52,7 @@ static void open_for(struct replica *d, struct daemon_client *client,
 	struct daemon_open *open = daemon_opens_free(client);
 	uint32_t owner = daemon_opens_free_owner(ring);
 	uint64_t session;
-	int fds[3];
+	int fds[3], err;
 
 	if (open == NULL || owner == 0) {
 		daemon_clients_refuse(
@@ -78,7 +78,7 @@ static void open_for(struct replica *d, struct daemon_client *client,
 	fds[0] = ring->log.segment.fd;
 	fds[1] = ring->bell_fd;
 	fds[2] = open->signal_fd;
-	daemon_clients_answer(
+	err = daemon_clients_answer(
 		d, client,
 		json_pack("{s:b, s:i, s:I, s:I, s:I, s:I}", "ok", 1, "owner",
 			  (int)owner, "session", (json_int_t)session,
@@ -87,6 +87,9 @@ static void open_for(struct replica *d, struct daemon_client *client,
 			  "degraded_epoch",
 			  (json_int_t)ring->config.degraded.epoch),
 		fds, 3);
+	/* A process that has given up its request never gets the ring's memory. */
+	if (err < 0)
+		daemon_opens_end(open, petal_primary_quit);
 }
 
 static void on_ring_open(struct replica *d, struct daemon_client *client,
