@@ -107,7 +107,7 @@ enum {
 	 * The largest number of rings that a journal can have, attached or with batches in the
 	 * file.
 	 */
-	PETAL_JOURNAL_RINGS_MAX = 1024,
+	PETAL_JOURNAL_RINGS_MAX = 4096,
 	/** The largest number of batches in a file, even if the file has room for more. */
 	PETAL_JOURNAL_BATCHES_MAX = 1 << 20,
 	/** The format's version, which changes with the layout of the file. */
@@ -470,6 +470,14 @@ int petal_journal_fd(const struct petal_journal *journal);
  */
 int petal_journal_attach(struct petal_journal *journal, uint64_t ring,
 			 const void *data, uint64_t data_bytes);
+
+/**
+ * petal_journal_attach_sparse() - petal_journal_attach() for memory whose pages come and go
+ *
+ * The journal lets the kernel pin no page of this memory. Since 0.3.0.
+ */
+int petal_journal_attach_sparse(struct petal_journal *journal, uint64_t ring,
+				const void *data, uint64_t data_bytes);
 
 /**
  * petal_journal_detach() - forget a ring, and free the space of all its batches

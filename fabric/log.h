@@ -398,6 +398,32 @@ int petal_log_open_in(const struct petal_log_geometry *geometry,
 		      const struct petal_segment *segment,
 		      struct petal_log *ret_log);
 
+/**
+ * petal_log_open_sparse() - make an empty log whose data area gets its pages at their first use
+ *
+ * The primary gives pages back when it releases their records. Programs of 0.2.0 and earlier
+ * cannot attach such a log. Since 0.3.0.
+ *
+ * Return: the same as petal_log_open().
+ */
+int petal_log_open_sparse(const struct petal_log_geometry *geometry,
+			  struct petal_log *ret_log);
+
+/**
+ * petal_log_is_sparse() - whether petal_log_open_sparse() has made the log
+ */
+static inline bool petal_log_is_sparse(const struct petal_log *log)
+{
+	return log->segment.extent_bytes != 0;
+}
+
+/**
+ * petal_log_clear() - set the bytes between two positions to 0
+ *
+ * A sparse log gives their whole pages back to the kernel. Since 0.3.0.
+ */
+void petal_log_clear(const struct petal_log *log, uint64_t pos, uint64_t end);
+
 /*
  * A program maps so much of a log at once, and each later page at its first access. Otherwise a
  * failover would take longer with a larger ring.

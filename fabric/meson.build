@@ -247,10 +247,12 @@ subdir('front')
 # The node without a world. Its users add fabric_dep or fabric_static_dep, which have promise.c.
 replica_sources = files(
   'replica/about.c',
+  'replica/awake.c',
   'replica/changes.c',
   'replica/check.c',
   'replica/clients.c',
   'replica/disks.c',
+  'replica/doze.c',
   'replica/end.c',
   'replica/enrol.c',
   'replica/epochs.c',
@@ -258,6 +260,7 @@ replica_sources = files(
   'replica/former.c',
   'replica/had.c',
   'replica/hang.c',
+  'replica/idle.c',
   'replica/intake.c',
   'replica/join.c',
   'replica/keep.c',

@@ -140,7 +140,7 @@ struct petal_node_queue {
  *
  *    -EEXIST               a ring has that name
  *    -EINVAL               a name, size or queue is out of range
- *    -EUSERS               the cluster would have more than 64 rings or 512 queues
+ *    -EUSERS               the cluster has as many rings or queues as it can have
  *    -ENOMEM               one of the three nodes lacks memory for the ring. If node->error says
  *                          that the ring was created, the caller must delete it
  *    -PETAL_ENOQUORUM      fewer than three nodes are running
@@ -169,7 +169,7 @@ int petal_ring_create(struct petal_node *node, const char *name,
  *
  *    -ENOENT               no ring has that name
  *    -EINVAL               the queue is invalid, its name is taken, or the ring has 24 queues
- *    -EUSERS               the cluster already has 512 queues
+ *    -EUSERS               the cluster has 512 queues, and a node of an older release
  *    -ENOMEM               a member has no memory for the queue; the ring did not change
  *    -PETAL_ENOTPRIMARY    @node is not the ring's primary
  *    -EAGAIN               another change of the ring is in progress, or no other member has all

@@ -72,7 +72,7 @@ extern "C" {
 /* A key is 1 to 63 printable ASCII characters without a space. */
 #define PETAL_REGISTRY_KEY_MAX 63
 #define PETAL_REGISTRY_VALUE_MAX 4096
-#define PETAL_REGISTRY_KEYS_MAX 1024
+#define PETAL_REGISTRY_KEYS_MAX 4096
 
 /*
  * The largest number of compare-and-swaps whose result the caller has not got by

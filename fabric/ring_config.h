@@ -70,6 +70,9 @@ extern "C" {
  * queues    If a lease is longer than an hour, "long" has its duration in milliseconds, and
  *           "lease_ns" has an hour, which is the most that nodes before 0.3.0 accept.
  *
+ * sparse    true: the ring takes memory only for its records, and none for its next epoch. Other
+ *           rings do not have this key.
+ *
  * members   inc: the incarnation of the member, which is a random name for its memory. disk: the
  *           uuid of its journal, the file in which the node stores the records of all its rings. If
  *           a member comes back with empty memory or with another journal, its inc or disk is new,
@@ -148,6 +151,7 @@ struct petal_ring_config {
 	uint32_t epoch;   /* number of the present epoch, from 1 on */
 	uint32_t primary; /* id of the primary */
 	bool recovering;  /* the state is not "open" */
+	bool is_sparse;   /* since 0.3.0 */
 	enum petal_ring_config_source source; /* valid if recovering */
 	struct petal_record_cursor sealed;    /* see rings/record.h */
 	struct petal_ring_config_loss loss;

@@ -415,7 +415,10 @@ static void lines_zero_around(struct petal_mpsc *ring, uint64_t from_pos,
 	}
 }
 
-void petal_mpsc_release(struct petal_mpsc *ring, uint64_t to_pos)
+void petal_mpsc_release_by(struct petal_mpsc *ring, uint64_t to_pos,
+			   void (*freed)(void *arg, uint64_t from_pos,
+					 uint64_t to_pos),
+			   void *arg)
 {
 	struct petal_mpsc_shared *shared = ring->shared;
 	uint64_t head = petal_mpsc_head(ring);
@@ -427,6 +430,8 @@ void petal_mpsc_release(struct petal_mpsc *ring, uint64_t to_pos)
 	petal_store(&shared->freeing, to_pos, PETAL_RELAXED);
 	if (petal_load(&shared->fenced, PETAL_RELAXED) == 0) {
 		lines_zero(ring, head, to_pos);
+		if (freed != NULL)
+			freed(arg, head, to_pos);
 	} else {
 		petal_mpsc_unfence(ring, head, to_pos);
 		lines_zero_around(ring, head, to_pos);
@@ -438,4 +443,9 @@ void petal_mpsc_release(struct petal_mpsc *ring, uint64_t to_pos)
 	petal_store(&shared->head, to_pos, PETAL_RELEASE(DRAIN));
 	petal_store(&shared->gauge_head, to_pos, PETAL_RELAXED);
 	petal_store(&shared->gauge_tail, ring->tail_seen, PETAL_RELAXED);
+}
+
+void petal_mpsc_release(struct petal_mpsc *ring, uint64_t to_pos)
+{
+	petal_mpsc_release_by(ring, to_pos, NULL, NULL);
 }

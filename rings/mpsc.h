@@ -344,6 +344,16 @@ static inline int petal_mpsc_peek(struct petal_mpsc *ring, uint64_t pos,
 void petal_mpsc_release(struct petal_mpsc *ring, uint64_t to_pos);
 
 /**
+ * petal_mpsc_release_by() - petal_mpsc_release(), with a call before producers get the memory
+ * @freed: may set the bytes between its two positions to 0, for example by giving their pages to
+ *	the kernel. It is not called while the claim of a stopped producer is fenced. Since 0.3.0
+ */
+void petal_mpsc_release_by(struct petal_mpsc *ring, uint64_t to_pos,
+			   void (*freed)(void *arg, uint64_t from_pos,
+					 uint64_t to_pos),
+			   void *arg);
+
+/**
  * petal_mpsc_repair() - turn the open claims of dead owners into padding
  * @from_pos: the consumer's position
  * @dead: bitmap of the dead owners, with PETAL_MPSC_OWNERS_MAX bits. The death of each owner must

@@ -269,7 +269,7 @@ static int map(struct petal_segment *segment)
 	return 0;
 }
 
-static int map_new(struct petal_segment *segment, uint64_t nodes)
+static int map_new(struct petal_segment *segment, uint64_t nodes, bool is_plain)
 {
 	int outcome;
 
@@ -291,7 +291,8 @@ static int map_new(struct petal_segment *segment, uint64_t nodes)
 	if (segment->backing == PETAL_SEGMENT_MEMFD &&
 	    segment->pages == PETAL_SEGMENT_PAGES_PLAIN &&
 	    segment->total_bytes >= SEGMENT_HUGE_2M_BYTES)
-		madvise(segment->base, segment->total_bytes, MADV_HUGEPAGE);
+		madvise(segment->base, segment->total_bytes,
+			is_plain ? MADV_NOHUGEPAGE : MADV_HUGEPAGE);
 	return allocate(segment);
 }
 
@@ -389,7 +390,10 @@ static int make(struct petal_segment *segment,
 	int outcome = check_memory(segment, nodes);
 
 	if (!outcome)
-		outcome = map_new(segment, nodes);
+		outcome = map_new(segment, nodes,
+				  segment->extent_bytes != 0 &&
+					  options->huge ==
+						  PETAL_SEGMENT_HUGE_OFF);
 	if (!outcome && segment->backing == PETAL_SEGMENT_DAX)
 		outcome = clear_device(segment, options->overwrite);
 	if (!outcome)
@@ -763,6 +767,22 @@ void petal_segment_close(struct petal_segment *segment)
 	munmap(segment->base, segment->total_bytes);
 	close(segment->fd);
 	*segment = (struct petal_segment){ .fd = -1 };
+}
+
+void petal_segment_clear(const struct petal_segment *segment, void *at,
+			 uint64_t bytes)
+{
+	uint64_t unit = page_bytes(segment->pages);
+	uint64_t head = -(uintptr_t)at & (unit - 1);
+	uint64_t whole = bytes > head ? (bytes - head) & ~(unit - 1) : 0;
+	unsigned char *pages = (unsigned char *)at + head;
+
+	if (whole == 0 || madvise(pages, whole, MADV_REMOVE) != 0) {
+		memset(at, 0, bytes);
+		return;
+	}
+	memset(at, 0, head);
+	memset(pages + whole, 0, bytes - head - whole);
 }
 
 void *petal_segment_body(const struct petal_segment *segment)

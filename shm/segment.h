@@ -435,6 +435,16 @@ int petal_segment_attach_first(int fd, bool writable, uint64_t bytes,
 			       struct petal_segment *ret_segment);
 
 /**
+ * petal_segment_clear() - set bytes to 0, and give their whole pages back to the kernel
+ * @at: an address in an extent of the segment
+ *
+ * The next access to such a page allocates it again. No device may have pinned the pages.
+ * Since 0.3.0.
+ */
+void petal_segment_clear(const struct petal_segment *segment, void *at,
+			 uint64_t bytes);
+
+/**
  * petal_segment_attach_owned() - map the segment of a trusted owner
  * @fd: the file, device or memfd. The call duplicates @fd, so the caller must
  *	close its own descriptor.

@@ -213,17 +213,22 @@ static void ask_others(struct cli_survey *survey, json_t *answer)
 	json_object_set_new(answer, "others", others);
 }
 
+static int ask_page(void *survey, json_t *question, json_t **ret_answer)
+{
+	return request(survey, json_incref(question), ret_answer);
+}
+
 int cli_survey_ask(struct cli_survey *survey, enum cli_survey_reach reach,
 		   json_t **ret_answer)
 {
+	json_t *question = json_pack("{s:s, s:b}", "op", "status",
+				     "ask_primaries", reach != CLI_SURVEY_NODE);
 	int err = cli_survey_attach(survey);
 
 	if (err == 0)
-		err = request(survey,
-			      json_pack("{s:s, s:b}", "op", "status",
-					"ask_primaries",
-					reach != CLI_SURVEY_NODE),
-			      ret_answer);
+		err = petal_control_ask_pages(question, ask_page, survey,
+					      ret_answer);
+	json_decref(question);
 	if (err == 0 && strcmp(survey->dir, CLI_DIR_DEFAULT) != 0)
 		json_object_set_new(*ret_answer, "dir_option",
 				    json_sprintf(" --dir %s",

@@ -109,6 +109,7 @@ int petal_ring_config_shape(const json_t *object,
 	    json_array_size(queues) > PETAL_LOG_QUEUES_MAX)
 		return -EINVAL;
 	config->data_bytes = (uint64_t)bytes;
+	config->is_sparse = json_is_true(json_object_get(object, "sparse"));
 	config->queue_count = (unsigned)json_array_size(queues);
 	for (unsigned i = 0; i < config->queue_count; i++) {
 		if (parse_queue(json_array_get(queues, i), i,
@@ -429,7 +430,7 @@ json_t *petal_ring_config_json(const struct petal_ring_config *config)
 	for (unsigned i = 0; i < config->queue_count; i++)
 		json_array_append_new(queues, queue_json(&config->queues[i]));
 	return json_pack(
-		"{s:I, s:I, s:i, s:s, s:o, s:o, s:s, s:o, s:o, s:I, s:o, s:o, s:o*}",
+		"{s:I, s:I, s:i, s:s, s:o, s:o, s:s, s:o, s:o, s:I, s:o, s:o, s:o*, s:o*}",
 		"id", (json_int_t)config->id, "epoch",
 		(json_int_t)config->epoch, "primary", (int)config->primary,
 		"state", petal_ring_config_state(config), "sealed",
@@ -440,7 +441,8 @@ json_t *petal_ring_config_json(const struct petal_ring_config *config)
 		level_json(&config->level), "data_bytes",
 		(json_int_t)config->data_bytes, "members", members, "queues",
 		queues, "known_ms",
-		config->known_ms == 0 ? NULL : json_integer(config->known_ms));
+		config->known_ms == 0 ? NULL : json_integer(config->known_ms),
+		"sparse", config->is_sparse ? json_true() : NULL);
 }
 
 struct petal_log_geometry

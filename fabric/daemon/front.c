@@ -191,7 +191,7 @@ bool daemon_front_is(const struct daemon *d, int pid)
 void daemon_front_end_rings(struct daemon_client *client,
 			    void (*end)(struct petal_primary *, uint32_t))
 {
-	for (unsigned i = 0; i < DAEMON_OPENS_MAX; i++)
+	for (unsigned i = 0; i < client->open_count; i++)
 		daemon_opens_end(&client->opens[i], end);
 }
 

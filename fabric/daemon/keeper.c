@@ -32,7 +32,8 @@
 #define KEEP_MAGIC UINT32_C(0x7065656b)
 #define KEEP_VERSION 1u
 #define ANSWER_MS 1000 /* a keeper that takes longer keeps nothing */
-#define HELLO_MS 100   /* to read from a caller that is refused */
+
+#define HELLO_MS 100 /* to read from a caller that is refused */
 #define BACKLOG 4
 
 enum keep_op {
@@ -44,7 +45,7 @@ enum keep_op {
 	KEEP_END,
 	/* Answers of the keeper: */
 	KEEP_HELD,        /* item, a descriptor */
-	KEEP_THAT_IS_ALL, /* name, pid, a descriptor */
+	KEEP_THAT_IS_ALL, /* name, pid, a descriptor; item.reserved: its places */
 	KEEP_BUSY,
 };
 
@@ -183,6 +184,7 @@ static bool hello(struct keeper *k, const struct keep_packet *packet)
 			return false;
 	}
 	answer.op = KEEP_THAT_IS_ALL;
+	answer.item = (struct petal_keep_item){ .reserved = PETAL_KEEP_MAX };
 	answer.pid = (int32_t)getpid();
 	memcpy(answer.name, k->name, sizeof(answer.name));
 	return send_packet(k->client_fd, &answer, k->self_fd, 0) == 0;
@@ -303,24 +305,34 @@ static void keep(struct keeper *k)
 	}
 }
 
-/* Closes all descriptors but these two. */
-static void close_others(int a, int b)
+static bool is_needed(const struct keeper *k, int fd)
 {
-	unsigned low = (unsigned)(a < b ? a : b);
-	unsigned high = (unsigned)(a < b ? b : a);
+	for (unsigned i = 0; i < PETAL_KEEP_MAX && k->items[i].id != 0; i++) {
+		if (k->fds[i] == fd)
+			return true;
+	}
+	return fd == k->listen_fd || fd == k->client_fd;
+}
 
-	if (low > 0)
-		syscall(SYS_close_range, 0, low - 1, 0);
-	if (low + 1 < high)
-		syscall(SYS_close_range, low + 1, high - 1, 0);
-	syscall(SYS_close_range, high + 1, UINT_MAX, 0);
+/* Closes all descriptors that a new keeper does not need. */
+static void close_others(const struct keeper *k)
+{
+	int last = k->listen_fd > k->client_fd ? k->listen_fd : k->client_fd;
+
+	for (unsigned i = 0; i < PETAL_KEEP_MAX && k->items[i].id != 0; i++)
+		last = k->fds[i] > last ? k->fds[i] : last;
+	for (int fd = 0; fd < last; fd++) {
+		if (!is_needed(k, fd))
+			close(fd);
+	}
+	syscall(SYS_close_range, last + 1, UINT_MAX, 0);
 }
 
 static void keeper_main(struct keeper *k)
 {
 	sigset_t none;
 
-	close_others(k->listen_fd, k->client_fd);
+	close_others(k);
 	k->self_fd = (int)syscall(SYS_pidfd_open, getpid(), 0);
 	sigemptyset(&none);
 	sigprocmask(SIG_SETMASK, &none, NULL);
@@ -373,14 +385,18 @@ static int bind_socket(const struct sockaddr_un *address)
 	return err;
 }
 
-/* Returns our end of its socket. */
+/* The new keeper holds what @held lists. Returns our end of its socket. */
 static int make_keeper(const struct sockaddr_un *address,
-		       const struct petal_keep_owner *owner)
+		       const struct petal_keep_owner *owner,
+		       const struct petal_keep *held)
 {
 	static struct keeper keeper; /* the keeper's, from the fork on */
 	int pair[2], err;
 
 	keeper = (struct keeper){ .owner = *owner };
+	memcpy(keeper.name, held->name, sizeof(keeper.name));
+	memcpy(keeper.items, held->items, held->count * sizeof(*held->items));
+	memcpy(keeper.fds, held->fds, held->count * sizeof(*held->fds));
 	keeper.listen_fd = bind_socket(address);
 	if (keeper.listen_fd < 0)
 		return keeper.listen_fd;
@@ -461,7 +477,7 @@ static int take_held(struct petal_keep *keep, const struct keep_packet *packet,
 	return 0;
 }
 
-/* Asks for everything that the keeper holds. */
+/* Asks for everything that the keeper holds. Returns 1 if it has too few places. */
 static int greet(struct petal_keep *keep, const struct petal_keep_owner *owner,
 		 uint64_t linger_ns)
 {
@@ -489,7 +505,8 @@ static int greet(struct petal_keep *keep, const struct petal_keep_owner *owner,
 	keep->pidfd = fd;
 	keep->pid = packet.pid;
 	memcpy(keep->name, packet.name, sizeof(keep->name));
-	return 0;
+	limit(keep->fd, SO_SNDTIMEO, ANSWER_MS);
+	return packet.item.reserved < PETAL_KEEP_MAX;
 }
 
 static void clear(struct petal_keep *keep)
@@ -513,6 +530,16 @@ int petal_keep_open(const char *dir, const struct petal_keep_owner *owner,
 		return err;
 	keep->fd = reach(&local.address);
 	err = keep->fd < 0 ? keep->fd : greet(keep, owner, linger_ns);
+	/* A keeper outlives an upgrade. That of an older release has room for 64 rings only. */
+	if (err == 1) {
+		int fd = make_keeper(&local.address, owner, keep);
+
+		close_held(keep);
+		give_up(keep);
+		clear(keep);
+		keep->fd = fd;
+		err = fd < 0 ? fd : greet(keep, owner, linger_ns);
+	}
 	if (err < 0 && err != -EBUSY) {
 		/*
 		 * The keeper is gone or stopped, or belongs to another node. So
@@ -521,7 +548,7 @@ int petal_keep_open(const char *dir, const struct petal_keep_owner *owner,
 		close_held(keep);
 		give_up(keep);
 		clear(keep);
-		keep->fd = make_keeper(&local.address, owner);
+		keep->fd = make_keeper(&local.address, owner, keep);
 		err = keep->fd < 0 ? keep->fd : greet(keep, owner, linger_ns);
 	}
 	petal_local_close(&local);
@@ -549,13 +576,12 @@ void petal_keep_end(const char *dir)
 }
 
 /*
- * Sends a packet without an answer. A keeper that does not take it at once is
- * ended.
+ * Sends a packet without an answer. A keeper that does not take it within ANSWER_MS
+ * is ended.
  */
 static void say(struct petal_keep *keep, struct keep_packet *packet, int fd)
 {
-	if (keep->fd >= 0 &&
-	    send_packet(keep->fd, packet, fd, MSG_DONTWAIT) < 0)
+	if (keep->fd >= 0 && send_packet(keep->fd, packet, fd, 0) < 0)
 		give_up(keep);
 }
 

@@ -23,7 +23,7 @@
  * from its memory. With a part of it, a member would vote that lacks
  * acknowledged records (I10). So anything unexpected ends the keeper, and
  * nothing is kept. Examples are an unknown packet, one without room, another
- * layout, another node, or a packet that the keeper does not take at once.
+ * layout, another node, or a packet that the keeper does not take in time.
  *
  * Trust: only the node's user can open the socket. Even so, no byte of a packet
  * or of the memory is trusted.

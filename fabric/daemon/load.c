@@ -4,10 +4,13 @@
 
 #include "fabric/daemon/front.h"
 #include "fabric/daemon/stock.h"
+#include "fabric/replica/awake.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/slots.h"
 
 /* An unknown amount is told as this one, which JSON and all readers can hold. */
+/* So many rings fit into one message. With more, the answer omits the idle ones. */
+#define RINGS_TOLD 80u
 #define FREE_BYTES_MAX (UINT64_C(1) << 50)
 
 static uint64_t free_bytes(const struct daemon *d)
@@ -23,7 +26,7 @@ static bool is_used_here(const struct daemon *d, const struct daemon_ring *ring)
 {
 	for (uint32_t owner = 1; owner < PETAL_LOG_OWNERS; owner++) {
 		int pid = ring->primary.owners[owner].attached
-				  ? daemon_opens_pid(&d->node, ring, owner)
+				  ? daemon_opens_pid(ring, owner)
 				  : 0;
 
 		if (pid != 0 && !daemon_front_is(d, pid))
@@ -50,7 +53,10 @@ json_t *daemon_load_json(const struct daemon *d)
 		const struct daemon_ring *ring = &d->node.rings[i];
 
 		if (daemon_slots_is_current(ring) &&
-		    ring->role == DAEMON_PRIMARY)
+		    ring->role == DAEMON_PRIMARY &&
+		    json_array_size(rings) < RINGS_TOLD &&
+		    (d->node.slots_end <= RINGS_TOLD ||
+		     !daemon_awake_sleeps(ring)))
 			json_array_append_new(
 				rings,
 				json_pack("{s:s, s:I, s:b}", "name",

@@ -11,31 +11,31 @@
 #include "fabric/config/replace.h"
 #include "shm/error.h"
 
-static int put(void *self, const void *block, int64_t offset, bool is_patient)
+static int put(void *self, const void *block, size_t length, int64_t offset,
+	       bool is_patient)
 {
 	const struct petal_promise *p = self;
 
 	(void)is_patient;
-	return pwrite(p->fd, block, PETAL_PROMISE_BLOCK_BYTES, offset) ==
-			       PETAL_PROMISE_BLOCK_BYTES
+	return pwrite(p->fd, block, length, offset) == (ssize_t)length
 		       ? 0
 		       : -PETAL_EDISK;
 }
 
 static int read_blocks(struct petal_promise *p)
 {
-	uint8_t bytes[2 * PETAL_PROMISE_BLOCK_BYTES];
+	uint8_t bytes[2 * PETAL_PROMISE_WIDE_BYTES];
 	ssize_t length = pread(p->fd, bytes, sizeof(bytes), 0);
 
 	return length < 0 ? -errno
 			  : petal_promise_read(p, bytes, (size_t)length);
 }
 
-static int put_aside(void *self, const void *block, int64_t offset,
-		     bool is_patient)
+static int put_aside(void *self, const void *block, size_t length,
+		     int64_t offset, bool is_patient)
 {
 	(void)is_patient;
-	memcpy((uint8_t *)self + offset, block, PETAL_PROMISE_BLOCK_BYTES);
+	memcpy((uint8_t *)self + offset, block, length);
 	return 0;
 }
 

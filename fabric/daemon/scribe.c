@@ -26,7 +26,8 @@ struct daemon_scribe {
 	uint64_t begun_ns;
 	int64_t offset; /* -1: no block was written yet */
 	int result;
-	uint8_t block[PETAL_PROMISE_BLOCK_BYTES];
+	size_t length;
+	uint8_t block[PETAL_PROMISE_WIDE_BYTES];
 };
 
 static void *thread_main(void *arg)
@@ -38,8 +39,8 @@ static void *thread_main(void *arg)
 			continue;
 		if (s->closing)
 			return NULL;
-		if (pwrite(s->fd, s->block, sizeof(s->block), s->offset) !=
-		    (ssize_t)sizeof(s->block))
+		if (pwrite(s->fd, s->block, s->length, s->offset) !=
+		    (ssize_t)s->length)
 			s->result = -PETAL_EDISK;
 		sem_post(&s->done);
 	}
@@ -61,7 +62,8 @@ static bool await(struct daemon_scribe *s, uint64_t age_ns)
 	return true;
 }
 
-static int put(void *self, const void *block, int64_t offset, bool is_patient)
+static int put(void *self, const void *block, size_t length, int64_t offset,
+	       bool is_patient)
 {
 	struct daemon_scribe *s = self;
 	uint64_t age_ns = is_patient ? DAEMON_HANG_NS : TRY_NS;
@@ -69,10 +71,11 @@ static int put(void *self, const void *block, int64_t offset, bool is_patient)
 	if (!await(s, age_ns))
 		return -EAGAIN;
 	/* An earlier call may have given up on this very block. */
-	if (s->result < 0 || (offset == s->offset &&
-			      memcmp(block, s->block, sizeof(s->block)) == 0))
+	if (s->result < 0 || (offset == s->offset && length == s->length &&
+			      memcmp(block, s->block, s->length) == 0))
 		return s->result;
-	memcpy(s->block, block, sizeof(s->block));
+	s->length = length;
+	memcpy(s->block, block, s->length);
 	s->offset = offset;
 	s->busy = true;
 	s->begun_ns = petal_clock_now_ns();

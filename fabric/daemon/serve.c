@@ -99,22 +99,22 @@ static void on_status(struct daemon *d, struct daemon_client *client,
 {
 	uint64_t asked_ns = asked_ns_of(client, request);
 
-	daemon_clients_answer(&d->node, client, daemon_status_json(d, asked_ns),
-			      NULL, 0);
+	daemon_clients_answer(&d->node, client,
+			      daemon_status_json(d, request, asked_ns), NULL,
+			      0);
 }
 
 static void on_rings(struct daemon *d, struct daemon_client *client,
 		     const json_t *request)
 {
-	uint64_t asked_ns = asked_ns_of(client, request);
+	json_t *answer = json_pack("{s:b, s:b, s:b}", "ok", 1, "complete",
+				   d->node.checked && !d->node.is_sweep_due,
+				   "joins",
+				   (int)petal_registry_joins(d->node.registry));
 
-	daemon_clients_answer(
-		&d->node, client,
-		json_pack("{s:b, s:b, s:b, s:o}", "ok", 1, "complete",
-			  d->node.checked, "joins",
-			  (int)petal_registry_joins(d->node.registry), "rings",
-			  daemon_status_rings(d, asked_ns)),
-		NULL, 0);
+	daemon_status_add_rings(d, request, asked_ns_of(client, request),
+				answer);
+	daemon_clients_answer(&d->node, client, answer, NULL, 0);
 }
 
 bool daemon_serve(struct replica *node, struct daemon_client *client,

@@ -101,7 +101,8 @@ static void turn_away(struct daemon *d, int fd, int err, const char *why)
 
 static void refuse_surplus(struct daemon *d, struct daemon_client *client)
 {
-	struct daemon_programs programs = daemon_opens_programs(&d->node);
+	struct daemon_programs programs =
+		daemon_opens_programs(&d->node, d->programs_max);
 	char why[160];
 
 	snprintf(why, sizeof(why),
@@ -132,7 +133,7 @@ static bool only_watches(const json_t *request)
 
 /*
  * An operator must see a node whose places are all taken. So further connections get the places
- * behind DAEMON_PROGRAMS_MAX, where each new one pushes out the oldest. Only those stay that say
+ * behind programs_max, where each new one pushes out the oldest. Only those stay that say
  * "watches" in their hello, and they may only ask for the state.
  *
  * Return: whether @request may be served. Otherwise the client was refused, and is gone.
@@ -141,8 +142,7 @@ static bool admit(struct daemon *d, struct daemon_client *client,
 		  const json_t *request)
 {
 	connection_of(d, client)->mute_ns = 0;
-	if (client < &d->node.clients[DAEMON_PROGRAMS_MAX] ||
-	    only_watches(request))
+	if (client < &d->node.clients[d->programs_max] || only_watches(request))
 		return true;
 	refuse_surplus(d, client);
 	return false;
@@ -208,17 +208,17 @@ static void accept_spare(struct daemon *d)
  */
 static unsigned make_place(struct daemon *d)
 {
-	unsigned chosen = DAEMON_PROGRAMS_MAX;
+	unsigned chosen = d->programs_max;
 
-	for (unsigned i = 0; i < DAEMON_CLIENTS_MAX; i++) {
+	for (unsigned i = 0; i < d->programs_max + DAEMON_WATCHERS_MAX; i++) {
 		const struct daemon_client *client = &d->node.clients[i];
 		uint64_t mute_ns = d->connections[i].mute_ns;
 
-		if (i == DAEMON_PROGRAMS_MAX && chosen < i)
+		if (i == d->programs_max && chosen < i)
 			break;
 		if (!client->used)
 			return i;
-		if (i < DAEMON_PROGRAMS_MAX
+		if (i < d->programs_max
 			    ? mute_ns != 0 && d->node.now_ns > mute_ns + MUTE_NS
 			    : client->generation <
 				      d->node.clients[chosen].generation)
@@ -250,7 +250,7 @@ static bool watch_client(struct daemon *d, int fd, struct petal_peer *ret_peer)
 
 void daemon_socket_accept(struct daemon *d)
 {
-	/* An answer that lists all rings has to fit into one packet. */
+	/* A page of the list of rings has to fit into one packet. */
 	const int room = PETAL_CONTROL_BYTES_MAX;
 	struct petal_peer peer;
 	unsigned index;
@@ -308,7 +308,7 @@ void daemon_socket_close(struct daemon *d)
 {
 	char path[PATH_MAX + sizeof(PETAL_NODE_SOCKET) + 1];
 
-	for (unsigned i = 0; i < DAEMON_CLIENTS_MAX; i++) {
+	for (unsigned i = 0; i < d->node.clients_end; i++) {
 		if (d->node.clients[i].used)
 			forget(d, &d->node.clients[i]);
 	}

@@ -53,7 +53,8 @@
 #include "shm/error.h"
 
 #define BOOT_PATH "/proc/sys/kernel/random/boot_id"
-#define FILES_MAX 4096
+#define FILES_MAX 65536
+#define PROGRAMS_LEAST 192u
 #define DIR_BYTES_MAX 900
 
 /*
@@ -254,16 +255,22 @@ static void settle_polling(struct daemon *d)
 		d->node.config.poll_us = 0;
 }
 
-/* All clients together may need more than the usual 1024 descriptors. */
-static void raise_files(void)
+/* A program needs three descriptors, and so may a ring. Programs get 3/5 of all. */
+static void raise_files(struct daemon *d)
 {
-	struct rlimit files;
+	struct rlimit files = { 0 };
 
-	if (getrlimit(RLIMIT_NOFILE, &files) < 0 || files.rlim_cur >= FILES_MAX)
-		return;
-	files.rlim_cur = files.rlim_max < FILES_MAX ? files.rlim_max
-						    : FILES_MAX;
-	setrlimit(RLIMIT_NOFILE, &files);
+	if (getrlimit(RLIMIT_NOFILE, &files) == 0 &&
+	    files.rlim_cur < FILES_MAX) {
+		files.rlim_cur = files.rlim_max < FILES_MAX ? files.rlim_max
+							    : FILES_MAX;
+		setrlimit(RLIMIT_NOFILE, &files);
+	}
+	d->programs_max = files.rlim_cur / 5 < DAEMON_PROGRAMS_MAX
+				  ? (unsigned)(files.rlim_cur / 5)
+				  : DAEMON_PROGRAMS_MAX;
+	if (d->programs_max < PROGRAMS_LEAST)
+		d->programs_max = PROGRAMS_LEAST;
 }
 
 static void watch_all(struct daemon *d)
@@ -403,7 +410,7 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 	if (d->epoll_fd < 0)
 		return daemon_say_failed("start", "epoll", -errno);
 	d->node.host = hash_host(d);
-	raise_files();
+	raise_files(d);
 	err = replica_init(&d->node, &daemon_world);
 	if (err < 0)
 		return daemon_say_failed("use the nodes of", call->config, err);

@@ -144,6 +144,9 @@ struct daemon_stock {
 	uint64_t step_ns;  /* the next look at them */
 	uint64_t quiet_ns; /* no piece is made ahead before */
 	uint64_t room_ns;  /* the next look at the host's free memory */
+	/* While the node has this generation, all rings have their pieces. */
+	uint32_t generation;
+	uint64_t check_ns; /* they are checked again then */
 };
 
 struct daemon {
@@ -156,7 +159,8 @@ struct daemon {
 	int epoll_fd;
 	int signal_fd;
 	int listen_fd;
-	int spare_fd; /* closed when no other descriptor is left */
+	int spare_fd;          /* closed when no other descriptor is left */
+	unsigned programs_max; /* as many as the descriptors allow */
 	struct petal_poll poll;
 	struct petal_turn turn;
 	uint64_t progress; /* of all rings, at the last look */

@@ -4,6 +4,8 @@
 
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "fabric/config/votes.h"
@@ -12,6 +14,7 @@
 #include "fabric/daemon/stock.h"
 #include "fabric/daemon/tunnel.h"
 #include "fabric/protocol/room.h"
+#include "fabric/replica/awake.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/nodes.h"
 #include "fabric/replica/opens.h"
@@ -25,6 +28,9 @@
 
 /* So many queues fit into one message to another node, with their ring. */
 #define QUEUES_TOLD 8u
+/* A page of the list of rings fits into a packet, and takes the loop a few milliseconds. */
+#define PAGE_RINGS 128u
+#define PAGE_QUEUES 512u
 
 /*
  * The position of the first message that waits for a slot. It was put aside, or
@@ -290,7 +296,9 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 		object, "served",
 		json_boolean(daemon_recover_serves(&d->node, ring)));
 	daemon_quota_add_json(&d->node, ring, object);
-	if (ring->role != DAEMON_NOT_MEMBER)
+	if (ring->config.is_sparse)
+		json_object_set_new(object, "sparse", json_true());
+	if (ring->role != DAEMON_NOT_MEMBER && daemon_stock_state(ring) != NULL)
 		json_object_set_new(object, "next_memory",
 				    json_string(daemon_stock_state(ring)));
 	if (ring->mend.active)
@@ -311,6 +319,8 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 			json_boolean(daemon_voices_of(ring, ring->self) ==
 				     PETAL_FAILOVER_MEMORY));
 	if (ring->role == DAEMON_PRIMARY) {
+		if (daemon_awake_sleeps(ring))
+			daemon_rings_tell(ring);
 		add_room(&ring->primary, object);
 		json_object_set_new(object, "levels", levels_json(&ring->log));
 		json_object_set_new(object, "counts",
@@ -357,17 +367,49 @@ json_t *daemon_status_ring(struct daemon *d, struct daemon_ring *ring,
 	return object;
 }
 
-json_t *daemon_status_rings(struct daemon *d, uint64_t asked_ns)
+static int compare_names(const void *a, const void *b)
 {
+	return strcmp((*(struct daemon_ring *const *)a)->config.name,
+		      (*(struct daemon_ring *const *)b)->config.name);
+}
+
+void daemon_status_add_rings(struct daemon *d, const json_t *request,
+			     uint64_t asked_ns, json_t *answer)
+{
+	const char *after =
+		json_string_value(json_object_get(request, "after"));
+	const char *only = json_string_value(json_object_get(request, "only"));
+	struct daemon_ring *rings[DAEMON_SLOTS_MAX];
+	unsigned count = 0, queues = 0;
 	json_t *list = json_array();
 
 	for (unsigned i = 0; i < d->node.slots_end; i++) {
-		if (daemon_slots_is_current(&d->node.rings[i]))
-			json_array_append_new(list,
-					      ring_json(d, &d->node.rings[i],
-							asked_ns));
+		struct daemon_ring *ring = &d->node.rings[i];
+
+		if (!daemon_slots_is_current(ring) ||
+		    (only != NULL && strcmp(ring->config.name, only) != 0) ||
+		    (after != NULL && strcmp(ring->config.name, after) <= 0))
+			continue;
+		rings[count++] = ring;
+		queues += ring->config.queue_count;
 	}
-	return list;
+	if (after != NULL &&
+	    (after[0] != '\0' || count > PAGE_RINGS || queues > PAGE_QUEUES))
+		qsort((void *)rings, count, sizeof(struct daemon_ring *),
+		      compare_names);
+	queues = 0;
+	for (unsigned i = 0; i < count; i++) {
+		queues += rings[i]->config.queue_count;
+		if (after != NULL && i > 0 &&
+		    (i == PAGE_RINGS || queues > PAGE_QUEUES)) {
+			json_object_set_new(
+				answer, "next",
+				json_string(rings[i - 1]->config.name));
+			break;
+		}
+		json_array_append_new(list, ring_json(d, rings[i], asked_ns));
+	}
+	json_object_set_new(answer, "rings", list);
 }
 
 static const char *node_state(const struct petal_member *members, uint32_t node)
@@ -600,10 +642,11 @@ static json_t *clients_json(const struct daemon *d)
 
 static json_t *programs_json(const struct daemon *d)
 {
-	struct daemon_programs programs = daemon_opens_programs(&d->node);
+	struct daemon_programs programs =
+		daemon_opens_programs(&d->node, d->programs_max);
 
 	return json_pack("{s:i, s:i, s:i, s:i}", "open", (int)programs.open,
-			 "limit", (int)DAEMON_PROGRAMS_MAX, "most",
+			 "limit", (int)d->programs_max, "most",
 			 (int)programs.most, "most_pid", programs.most_pid);
 }
 
@@ -621,15 +664,16 @@ json_t *daemon_status_node(const struct daemon *d)
 		journal_json(d), "memory", memory_json(d), "counts",
 		counts_json(d), "clients", clients_json(d), "front",
 		daemon_front_json(d), "stale_address", d->node.stale_address,
-		"complete", d->node.checked);
+		"complete", d->node.checked && !d->node.is_sweep_due);
 }
 
-json_t *daemon_status_json(struct daemon *d, uint64_t asked_ns)
+json_t *daemon_status_json(struct daemon *d, const json_t *request,
+			   uint64_t asked_ns)
 {
 	json_t *object = daemon_status_node(d);
 
 	json_object_set_new(object, "nodes", nodes_json(d));
-	json_object_set_new(object, "rings", daemon_status_rings(d, asked_ns));
+	daemon_status_add_rings(d, request, asked_ns, object);
 	return object;
 }
 

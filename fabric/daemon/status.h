@@ -8,8 +8,10 @@
  * petald(8) describes all keys. @asked_ns: when the primaries on other nodes were asked for their
  * views (replica/views.h); 0: they were not.
  */
-json_t *daemon_status_json(struct daemon *d, uint64_t asked_ns);
-json_t *daemon_status_rings(struct daemon *d, uint64_t asked_ns);
+json_t *daemon_status_json(struct daemon *d, const json_t *request,
+			   uint64_t asked_ns);
+void daemon_status_add_rings(struct daemon *d, const json_t *request,
+			     uint64_t asked_ns, json_t *answer);
 
 /* For another node, in one message each: this node without its lists, and a part of a ring. */
 json_t *daemon_status_node(const struct daemon *d);

@@ -32,8 +32,10 @@
 
 /* After an epoch has begun, threads leave the CPUs to the failover for so long. */
 #define QUIET_NS PETAL_MS(100)
+#define PIECES_MAX 64u /* further rings make their memory when they need it */
 #define STEP_NS PETAL_MS(10)
-#define ROOM_NS PETAL_S(1)   /* between two looks at the free memory */
+#define ROOM_NS PETAL_S(1)  /* between two looks at the free memory */
+#define CHECK_NS PETAL_S(5) /* between two searches for rings without a piece */
 #define WANTED_NS PETAL_S(5) /* a piece waits for the epoch that asked for it */
 
 enum stage { MAKING, READY, LACKING, USED, FREEING };
@@ -90,7 +92,8 @@ static void *unmake(void *arg)
 	petal_wire_unregister(piece->region);
 	piece->region = NULL;
 	/* One long munmap() would hold up each mmap() of the loop. */
-	for (uint64_t at = 0; at + UNMAP_BYTES <= piece->segment.total_bytes;
+	for (uint64_t at = 0; piece->segment.extent_bytes == 0 &&
+			      at + UNMAP_BYTES <= piece->segment.total_bytes;
 	     at += UNMAP_BYTES)
 		madvise((uint8_t *)piece->segment.base + at, UNMAP_BYTES,
 			MADV_DONTNEED);
@@ -123,6 +126,7 @@ static struct daemon_piece *add(struct daemon *d, enum stage stage)
 
 	if (piece == NULL)
 		return NULL;
+	d->stock.check_ns = 0;
 	piece->stage = stage;
 	piece->wire = petal_wire_shares_regions(d->node.wire) ? d->node.wire
 							      : NULL;
@@ -139,6 +143,7 @@ static void forget(struct daemon *d, struct daemon_piece *piece)
 		at = &(*at)->next;
 	*at = piece->next;
 	free(piece);
+	d->stock.check_ns = 0;
 }
 
 static struct daemon_piece *piece_of(const struct daemon *d, uint64_t ring)
@@ -155,6 +160,13 @@ static uint64_t bytes_of(const struct petal_ring_config *config)
 	struct petal_log_geometry geometry = petal_ring_config_geometry(config);
 
 	return petal_log_bytes(&geometry);
+}
+
+/* An adapter that pins memory needs all pages, so there the ring is as any other. */
+static bool is_sparse(const struct daemon *d,
+		      const struct petal_ring_config *config)
+{
+	return config->is_sparse && !d->locks_memory;
 }
 
 static bool suits(const struct daemon_piece *piece,
@@ -226,7 +238,7 @@ bool daemon_stock_is_coming(struct daemon *d,
 {
 	struct daemon_piece *piece = piece_of(d, config->id);
 
-	if (!d->stock.is_open)
+	if (!d->stock.is_open || is_sparse(d, config))
 		return false;
 	if (piece != NULL && piece->stage == MAKING && piece->is_over)
 		join_making(d, piece);
@@ -257,6 +269,8 @@ static int open_log(struct daemon_ring *ring,
 	struct daemon_piece *piece = piece_of(d, ring->config.id);
 	int err;
 
+	if (is_sparse(d, &ring->config))
+		return petal_log_open_sparse(geometry, &ring->log);
 	if (!suits(piece, &ring->config) || piece->stage != READY) {
 		if (d->stock.pieces != NULL &&
 		    !has_room(d, petal_log_bytes(geometry)))
@@ -390,6 +404,16 @@ static bool is_busy(const struct daemon *d)
 	return false;
 }
 
+static bool is_full(const struct daemon *d)
+{
+	unsigned count = 0;
+
+	for (const struct daemon_piece *piece = d->stock.pieces; piece != NULL;
+	     piece = piece->next)
+		count += piece->ring != 0;
+	return count >= PIECES_MAX;
+}
+
 /* Whether the ring has the memory of two epochs. */
 static bool has_two(const struct daemon *d, const struct daemon_ring *ring)
 {
@@ -435,11 +459,18 @@ void daemon_stock_step(struct daemon *d)
 	if (is_busy(d) || d->node.now_ns < d->stock.quiet_ns)
 		return;
 	give_way(d);
-	for (unsigned i = 0; i < d->node.slots_end && !is_busy(d); i++) {
+	if (d->stock.generation == d->node.next_generation &&
+	    d->node.now_ns < d->stock.check_ns)
+		return;
+	d->stock.generation = d->node.next_generation;
+	d->stock.check_ns = d->node.now_ns + CHECK_NS;
+	for (unsigned i = 0;
+	     i < d->node.slots_end && !is_busy(d) && !is_full(d); i++) {
 		struct daemon_ring *ring = &d->node.rings[i];
 
 		if (daemon_slots_is_current(ring) &&
 		    ring->role != DAEMON_NOT_MEMBER &&
+		    !is_sparse(d, &ring->config) &&
 		    piece_of(d, ring->config.id) == NULL && !has_two(d, ring))
 			order_next(d, ring);
 	}
@@ -466,7 +497,7 @@ uint64_t daemon_stock_bytes(const struct daemon *d)
 	for (const struct daemon_piece *piece = d->stock.pieces; piece != NULL;
 	     piece = piece->next) {
 		if (piece->stage == READY || piece->stage == USED)
-			bytes += piece->segment.total_bytes;
+			bytes += piece->segment.fixed_bytes;
 		else if (piece->stage == MAKING)
 			bytes += piece->bytes;
 	}
@@ -490,16 +521,22 @@ int daemon_stock_room(const struct daemon *d, uint64_t bytes)
 	for (unsigned i = 0; i < d->node.slots_end; i++) {
 		if (daemon_slots_is_current(&d->node.rings[i]) &&
 		    d->node.rings[i].role != DAEMON_NOT_MEMBER)
-			more_bytes += bytes_of(&d->node.rings[i].config);
+			more_bytes +=
+				d->locks_memory
+					? bytes_of(&d->node.rings[i].config)
+					: daemon_slots_bytes(
+						  &d->node.rings[i].config);
 	}
 	return room_beyond(d, more_bytes) < 0;
 }
 
 const char *daemon_stock_state(const struct daemon_ring *ring)
 {
-	const struct daemon_piece *piece =
-		piece_of(daemon_of(ring->daemon), ring->config.id);
+	const struct daemon *d = daemon_of(ring->daemon);
+	const struct daemon_piece *piece = piece_of(d, ring->config.id);
 
+	if (piece == NULL && (is_sparse(d, &ring->config) || is_full(d)))
+		return NULL;
 	if (!suits(piece, &ring->config) || piece->stage == MAKING)
 		return "coming";
 	return piece->stage == READY ? "ready" : "lacking";

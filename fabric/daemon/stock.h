@@ -16,6 +16,8 @@
  * Always true: a ring has one piece in stock at most. Its next piece is made only when the memory
  * of its last epoch is freed. So a node needs twice the size of its rings, as without a stock.
  *
+ * Sparse rings get no piece, because their memory is made at once. At most 64 others get one.
+ *
  * The stock is never the reason why something does not fit. It is made only if memory is left
  * after it. It is given up when a ring needs the memory, or when the host runs short.
  *
@@ -60,7 +62,7 @@ uint64_t daemon_stock_bytes(const struct daemon *d);
  */
 int daemon_stock_room(const struct daemon *d, uint64_t bytes);
 
-/* "ready", "coming" or "lacking": the memory for the ring's next epoch. */
+/* "ready", "coming" or "lacking": the memory for the ring's next epoch. NULL: it gets none. */
 const char *daemon_stock_state(const struct daemon_ring *ring);
 
 #endif

@@ -180,6 +180,7 @@ const struct replica_world daemon_world = {
 	.journal = {
 		.replay = petal_journal_replay,
 		.attach = petal_journal_attach,
+		.attach_sparse = petal_journal_attach_sparse,
 		.detach = petal_journal_detach,
 		.retire = petal_journal_retire,
 		.append = petal_journal_append,

@@ -232,11 +232,19 @@ static bool ring_known(const struct journal_ring *ring)
 static struct journal_ring *ring_find(struct petal_journal *journal,
 				      uint64_t id)
 {
+	uint16_t *hint = &journal->hints[id * UINT64_C(0x9e3779b97f4a7c15) >>
+					 (64 - HINT_BITS)];
+
+	if (journal->rings[*hint].id == id &&
+	    ring_known(&journal->rings[*hint]))
+		return &journal->rings[*hint];
 	for (unsigned int i = 0; i < journal->rings_used; i++) {
 		struct journal_ring *ring = &journal->rings[i];
 
-		if (ring->id == id && ring_known(ring))
+		if (ring->id == id && ring_known(ring)) {
+			*hint = (uint16_t)i;
 			return ring;
+		}
 	}
 	return NULL;
 }
@@ -249,6 +257,9 @@ struct journal_ring *petal_journal_ring_add(struct petal_journal *journal,
 
 	if (ring)
 		return ring;
+	while (journal->rings_used > 0 &&
+	       !ring_known(&journal->rings[journal->rings_used - 1]))
+		journal->rings_used--;
 	while (i < journal->rings_used && ring_known(&journal->rings[i]))
 		i++;
 	if (i == PETAL_JOURNAL_RINGS_MAX)
@@ -267,6 +278,8 @@ static void ring_let_go(struct petal_journal *journal,
 		journal->engine->unregister_buffer(
 			journal->io,
 			AREA_BUFFER + petal_journal_ring_index(journal, ring));
+	journal->stats.areas -= ring->attached;
+	journal->stats.areas_fixed -= ring->fixed;
 	ring->fixed = false;
 	ring->attached = false;
 	ring->data = NULL;
@@ -278,8 +291,8 @@ static void ring_let_go(struct petal_journal *journal,
  */
 #define FIXED_BYTES_MAX (UINT64_C(32) << 20)
 
-int petal_journal_attach(struct petal_journal *journal, uint64_t ring_id,
-			 const void *data, uint64_t data_bytes)
+int petal_journal_attach_sparse(struct petal_journal *journal, uint64_t ring_id,
+				const void *data, uint64_t data_bytes)
 {
 	struct journal_ring *ring;
 
@@ -295,11 +308,24 @@ int petal_journal_attach(struct petal_journal *journal, uint64_t ring_id,
 	ring->attached = true;
 	ring->data = data;
 	ring->data_bytes = data_bytes;
-	ring->fixed = data_bytes <= FIXED_BYTES_MAX &&
-		      buffer_register(journal,
-				      AREA_BUFFER + petal_journal_ring_index(
-							    journal, ring),
-				      data, data_bytes);
+	journal->stats.areas++;
+	return 0;
+}
+
+int petal_journal_attach(struct petal_journal *journal, uint64_t ring_id,
+			 const void *data, uint64_t data_bytes)
+{
+	int err =
+		petal_journal_attach_sparse(journal, ring_id, data, data_bytes);
+	struct journal_ring *ring;
+
+	if (err || data_bytes > FIXED_BYTES_MAX)
+		return err;
+	ring = ring_find(journal, ring_id);
+	ring->fixed = buffer_register(
+		journal, AREA_BUFFER + petal_journal_ring_index(journal, ring),
+		data, data_bytes);
+	journal->stats.areas_fixed += ring->fixed;
 	return 0;
 }
 
@@ -545,11 +571,16 @@ static void stats_rings(const struct petal_journal *journal,
 			struct petal_journal_stats *stats)
 {
 	const struct journal_entry *entry;
+	unsigned int known = 0;
 
-	for (unsigned int i = 0; i < journal->rings_used; i++) {
-		stats->areas += journal->rings[i].attached;
-		stats->areas_fixed += journal->rings[i].fixed;
+	/* A deleted ring keeps its entry until its batches are freed, so rings can run out. */
+	if (journal->rings_used >= PETAL_JOURNAL_RINGS_MAX / 2) {
+		for (unsigned int i = 0; i < journal->rings_used; i++)
+			known += ring_known(&journal->rings[i]);
 	}
+	if (known >= PETAL_JOURNAL_RINGS_MAX / 2 &&
+	    stats->table_used < stats->table_batches / 2)
+		stats->table_used = stats->table_batches / 2;
 	stats->live_batches = journal->end - journal->oldest;
 	if (journal->oldest == journal->end)
 		return;

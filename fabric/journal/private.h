@@ -42,6 +42,7 @@ enum {
 	HEADER_NOTE = 1,
 	HEADER_DROPPED = 2, /* in a note: earlier batches were dropped */
 	RING_NONE = UINT16_MAX,
+	HINT_BITS = 10,
 	/*
 	 * Registered buffers: first the bounce blocks, then an area for each
 	 * ring.
@@ -196,6 +197,8 @@ struct petal_journal {
 	struct journal_slot slots[SLOTS];
 	unsigned int rings_used;
 	struct journal_ring rings[PETAL_JOURNAL_RINGS_MAX];
+	/* Where a ring was found last, by a hash of its id. */
+	uint16_t hints[1 << HINT_BITS];
 	struct petal_journal_damage damage;
 	struct petal_journal_stats stats;
 };

@@ -270,7 +270,7 @@ their queues.
 	A program that speaks several versions names the newest one in _version_, and the oldest
 	one in _least_. Then _version_ in the answer is the newest version that both sides speak.
 
-	While programs have all 192 connections, eight more are open to programs that add
+	While programs have all their connections, eight more are open to programs that add
 	_watches_: true. They may only send *status*, *rings*, *status-of*, *ring-of* and *times*. A
 	ninth connection ends the oldest of them. But first, a connection that has sent nothing in
 	its first two seconds loses its place to the new one.
@@ -552,6 +552,10 @@ true, the node first asks the primaries on other nodes, and waits for their answ
 second. Then the answer has _at_primary_ for each member. _ask_primaries_ is optional, and the
 request *status* accepts it, too.
 
+Both requests also accept _only_, the name of one ring, and _after_. A list of more than 128 rings
+or 512 queues needs pages: send _after_: "" first. While an answer has _next_, repeat the request
+with that value as _after_. *petal_node_request*(3) does this by itself.
+
 The node answers with these keys:
 
 |[ _complete_
@@ -574,7 +578,10 @@ Each ring has:
 |  _served_
 :  whether the ring has a primary that works, as far as this node knows
 |  _next_memory_
-:  only at members: whether the memory for the ring's next epoch is *ready*, *coming* or *lacking*
+:  only at members that make it ahead: whether the memory for the ring's next epoch is *ready*,
+   *coming* or *lacking*
+|  _sparse_
+:  true for a sparse ring; otherwise missing
 |  _role_
 :  role of this node: see below
 |  _level_
@@ -740,10 +747,13 @@ Only a backup adds _backup_ to a ring:
 
 	_name_: 1 to 31 letters, digits, - or \_.
 
+	_sparse_: optional. If true, the ring takes memory only for its records, and its primary is
+	the node with the fewest primaries.
+
 	_data_bytes_: the size of the ring's memory: a power of two, at least 65536, and less than
 	half of *journal_bytes* at this node and at each node that keeps the ring.
 
-	_queues_: up to 24 queues. All rings together may have 512 queues. Each queue is an object
+	_queues_: up to 24 queues. Each queue is an object
 	with these keys:
 
 	- _name_: the queue's name, different from those of the ring's other queues.
@@ -779,7 +789,8 @@ Only a backup adds _backup_ to a ring:
 	- EINVAL: a value is wrong. The message says which values are valid.
 	- -5006: fewer than three nodes are running.
 	- ENOTUNIQ: the running nodes are in fewer than three domains.
-	- EUSERS: the cluster would have more than 64 rings, or more than 512 queues.
+	- EUSERS: the cluster has 1,024 rings. Or the ring is sparse, or would be beyond 64 rings or
+	  512 queues, and a node has not said that it runs 0.3.0 or later.
 	- ENOMEM: the host or the control group of a member has not enough memory. The message says
 	  whether the ring exists nevertheless.
 	- EAGAIN: too many changes are in progress, or this node could not read the list of rings
@@ -850,7 +861,7 @@ Only a backup adds _backup_ to a ring:
 	- ENOENT: there is no such ring.
 	- EINVAL: a value of the queue is wrong, its name is taken, or the ring already has 24
 	  queues.
-	- EUSERS: the cluster has 512 queues.
+	- EUSERS: the cluster has 512 queues, and a node has not said that it runs 0.3.0 or later.
 	- ENOMEM: a member has not enough memory for the slots of the queue.
 	- EAGAIN: the ring is being changed, or no other member has all records.
 	- -5009: another node is the primary.
@@ -868,7 +879,8 @@ Only a backup adds _backup_ to a ring:
 	- EAGAIN: the ring is getting another primary or epoch.
 
 *{"op": "ring-delete", "name": S}*
-	Delete a ring with all its messages, at all nodes.
+	Delete a ring with all its messages, at all nodes. With _force_: true, programs may have it
+	open at this node, too.
 
 	Errors:
 
@@ -971,6 +983,9 @@ Only a backup adds _backup_ to a ring:
 *{"op": "ring-open", "name": S, "far": B, "relay": B}*
 	Open a ring for this process. _far_ says whether the process can also use a ring whose
 	primary is another node. _relay_ says whether the process can use a relay for such a ring.
+	With _patient_: true, an unknown ring gets EAGAIN until the registry's leader has confirmed
+	that it does not exist, and then ENOENT with _sure_: true. An opening with _front_: true
+	keeps nobody from deleting the ring.
 	If this node is the primary, the answer has:
 
 	- _owner_: the place of this opening in the ring's memory, from 1 to 95.
@@ -1009,7 +1024,7 @@ Only a backup adds _backup_ to a ring:
 	  replaced it yet.
 	- -5000: a program has damaged the ring's memory, and no other member has become the primary
 	  yet.
-	- EUSERS: 95 programs have the ring open, or this process has 8 rings open.
+	- EUSERS: 95 programs have the ring open, or this connection has 1,024 rings open.
 
 *{"op": "ring-close", "name": S, "ring": N, "session": N}*
 	Close a ring. _ring_ is the _id_ of the ring in *rings*. _session_ is the number from
@@ -1076,13 +1091,14 @@ Only a backup adds _backup_ to a ring:
 # LIMITS
 
 |[ rings in a cluster
-:< 64
-|  queues in all rings
-:  512
+:< 1,024
+|  queues in a ring
+:  24
 |  programs that use a node
-:  192. A program on another host counts once for each open ring
-|  rings that one program has open
-:  8
+:  a fifth of the hard limit of open files, from 192 to 4,096. A program on another host counts once
+   for each open ring
+|  rings that one connection has open
+:  1,024
 |  programs that use one ring
 :  95
 

@@ -71,11 +71,16 @@ const char *cli_ask_text(const json_t *object, const char *key)
 
 json_t *cli_ask_ring(struct petal_node *node, const char *name)
 {
+	json_t *request = json_pack("{s:s, s:s}", "op", "rings", "only", name);
 	json_t *answer, *ring, *found = NULL;
+	int err = request == NULL
+			  ? -EINVAL
+			  : petal_node_request(node, request, NULL, 0, &answer);
 	const char *its;
 	size_t i;
 
-	if (petal_ring_list(node, &answer) < 0)
+	json_decref(request);
+	if (err < 0)
 		return NULL;
 	json_array_foreach (json_object_get(answer, "rings"), i, ring) {
 		its = json_string_value(json_object_get(ring, "name"));

@@ -147,10 +147,7 @@ static unsigned advance(struct petal_backup *b, uint64_t to_pos, unsigned most,
  */
 static void clear_from(struct petal_backup *b, uint64_t pos, uint64_t end)
 {
-	uint64_t run = petal_log_run(b->log, pos, end);
-
-	memset(petal_log_at(b->log, pos), 0, run);
-	memset(b->log->data, 0, end - pos - run);
+	petal_log_clear(b->log, pos, end);
 }
 
 /* The disk has the whole log, up to the cursor. */

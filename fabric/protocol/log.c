@@ -189,6 +189,12 @@ uint64_t petal_log_bytes(const struct petal_log_geometry *geometry)
 	return places_of(geometry).bytes;
 }
 
+/* The data area of a sparse log lies behind the body, in the segment's one extent. */
+static uint64_t usable_bytes(const struct petal_segment *segment)
+{
+	return segment->total_bytes - segment->header_bytes;
+}
+
 int petal_log_segment_open(uint64_t bytes, struct petal_segment *ret_segment)
 {
 	const struct petal_segment_options options = { .name = "petalith-log",
@@ -209,7 +215,7 @@ int petal_log_open_in(const struct petal_log_geometry *geometry,
 	if (err < 0)
 		return err;
 	places = places_of(geometry);
-	if (places.bytes > petal_segment_body_bytes(segment))
+	if (places.bytes > usable_bytes(segment))
 		return -EINVAL;
 	point(&log, &places);
 	err = format_parts(&log, &places);
@@ -235,6 +241,44 @@ int petal_log_open(const struct petal_log_geometry *geometry,
 	if (err < 0)
 		petal_segment_close(&segment);
 	return err;
+}
+
+int petal_log_open_sparse(const struct petal_log_geometry *geometry,
+			  struct petal_log *ret_log)
+{
+	struct petal_segment_options options = {
+		.name = "petalith-log",
+		.huge = PETAL_SEGMENT_HUGE_OFF,
+		.extent_bytes = geometry->data_bytes,
+	};
+	struct petal_segment segment;
+	int err = petal_log_geometry_check(geometry);
+
+	if (err < 0)
+		return err;
+	options.reserve_bytes = petal_log_bytes(geometry);
+	options.body_bytes = options.reserve_bytes - geometry->data_bytes;
+	err = petal_segment_open(&options, &segment);
+	if (err < 0)
+		return err;
+	err = petal_log_open_in(geometry, &segment, ret_log);
+	if (err < 0)
+		petal_segment_close(&segment);
+	return err;
+}
+
+void petal_log_clear(const struct petal_log *log, uint64_t pos, uint64_t end)
+{
+	while (pos < end) {
+		uint64_t run = petal_log_run(log, pos, end);
+
+		if (petal_log_is_sparse(log))
+			petal_segment_clear(&log->segment,
+					    petal_log_at(log, pos), run);
+		else
+			memset(petal_log_at(log, pos), 0, run);
+		pos += run;
+	}
 }
 
 /*
@@ -267,7 +311,7 @@ static int read_geometry(const struct petal_segment *segment,
 		geometry->queues[i].lease_ns = 1;
 	}
 	if (petal_log_geometry_check(geometry) < 0 ||
-	    places_of(geometry).bytes > body_bytes)
+	    places_of(geometry).bytes > usable_bytes(segment))
 		return -PETAL_EGEOMETRY;
 	return 0;
 }

@@ -344,6 +344,20 @@ static uint64_t releasable_pos(const struct petal_primary *p)
 	return pos;
 }
 
+/*
+ * The last release has left the page in which it ended. No program can claim the rest of that page
+ * meanwhile, because it lies in the ring's reserve.
+ */
+static void give_back(void *arg, uint64_t from_pos, uint64_t to_pos)
+{
+	const struct petal_log *log = arg;
+	uint64_t page_pos = from_pos - from_pos % PETAL_LOG_RESERVE_BYTES;
+
+	if (petal_mpsc_tail(&log->ring) <= page_pos + log->geometry.data_bytes)
+		from_pos = page_pos;
+	petal_log_clear(log, from_pos, to_pos);
+}
+
 void primary_release(struct petal_primary *p)
 {
 	uint64_t to_pos = releasable_pos(p);
@@ -359,7 +373,9 @@ void primary_release(struct petal_primary *p)
 	if (to_pos < p->head.pos + least)
 		return;
 	petal_log_walk(p->log, &p->head, to_pos);
-	petal_mpsc_release(&p->log->ring, p->head.pos);
+	petal_mpsc_release_by(&p->log->ring, p->head.pos,
+			      petal_log_is_sparse(p->log) ? give_back : NULL,
+			      p->log);
 	/* Producers that found the ring full sleep on this bell, too. */
 	petal_doorbell_ring(&p->log->marks->bell, INT_MAX);
 }

@@ -85,6 +85,7 @@ static void decided(struct replica *d, const struct daemon_swap *swap,
 	if (client == NULL)
 		return;
 	daemon_epochs_reconcile(d);
+	daemon_epochs_fetch(d, swap->key + strlen(PETAL_RING_CONFIG_PREFIX));
 	if (status == 0 && is_unopened(d, swap))
 		daemon_clients_refuse(
 			d, client, -ENOMEM,
@@ -109,6 +110,10 @@ static void decided(struct replica *d, const struct daemon_swap *swap,
 				  "again"
 				: "another change of the ring came first: try "
 				  "again");
+	else if (status == -ENOSPC)
+		daemon_clients_refuse(
+			d, client, -EUSERS,
+			"the registry has as many keys as it can have");
 	else if (status == -PETAL_ECONFLICT)
 		daemon_clients_refuse(
 			d, client, -EEXIST,
@@ -206,6 +211,26 @@ static bool place(struct replica *d, struct daemon_client *client,
 	return err == 0;
 }
 
+static_assert(DAEMON_RINGS_MAX == 1024 && DAEMON_OLD_RINGS_MAX == 64 &&
+		      DAEMON_OLD_QUEUES_MAX == 512,
+	      "the refusals below name these limits");
+
+/* A cluster that is past the old limits already refuses old nodes: see peers.c. */
+static bool refuse_for_old(struct replica *d, struct daemon_client *client)
+{
+	uint32_t node = daemon_slots_old_node(d);
+	char message[256];
+
+	if (node == 0 || daemon_slots_are_beyond_old(d))
+		return false;
+	snprintf(message, sizeof(message),
+		 "a sparse ring, and more than 64 rings or 512 queues, need "
+		 "release 0.3.0 on all nodes: upgrade or start node '%s'",
+		 petal_member_find(&d->members, node)->name);
+	daemon_clients_refuse(d, client, -EUSERS, message);
+	return true;
+}
+
 static void create(struct replica *d, struct daemon_client *client,
 		   struct petal_ring_config *config)
 {
@@ -214,17 +239,21 @@ static void create(struct replica *d, struct daemon_client *client,
 				      "a ring of this name exists already");
 		return;
 	}
-	if (daemon_slots_full(d) ||
-	    daemon_slots_queues(d) + config->queue_count > DAEMON_QUEUES_MAX) {
+	if (daemon_slots_full(d)) {
 		daemon_clients_refuse(
 			d, client, -EUSERS,
-			"the cluster has as many rings, or queues, as it can "
-			"have");
+			"the cluster has as many rings as it can have, which is 1,024");
 		return;
 	}
+	if ((config->is_sparse ||
+	     daemon_slots_rings(d) >= DAEMON_OLD_RINGS_MAX ||
+	     daemon_slots_queues(d) + config->queue_count >
+		     DAEMON_OLD_QUEUES_MAX) &&
+	    refuse_for_old(d, client))
+		return;
 	if (!place(d, client, config))
 		return;
-	if (!daemon_nodes_is_client(d, d->config.self))
+	if (!daemon_nodes_is_client(d, d->config.self) && !config->is_sparse)
 		daemon_space_warn(d, config->name, config->data_bytes);
 	submit(d, client, DAEMON_SWAP_CREATE, config);
 }
@@ -265,6 +294,54 @@ static bool refresh(struct replica *d, struct daemon_client *client,
 	swap->give_up_ns = d->now_ns + FRESH_NS;
 	daemon_swaps_await(swap, client);
 	return true;
+}
+
+static void missed(struct replica *d, const struct daemon_swap *swap,
+		   int status)
+{
+	struct daemon_client *client = daemon_swaps_client(swap);
+	char key[PETAL_REGISTRY_KEY_MAX + 1];
+
+	if (client == NULL)
+		return;
+	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%.31s",
+		 swap->value);
+	if (status == 0 && d->world.registry.get(d->registry, key, NULL, 0,
+						 NULL, NULL) == -ENOENT)
+		daemon_clients_answer(d, client,
+				      json_pack("{s:b, s:i, s:s, s:b}", "ok", 0,
+						"error", -ENOENT, "message",
+						"there is no such ring", "sure",
+						1),
+				      NULL, 0);
+	else
+		daemon_clients_refuse(d, client, -EAGAIN,
+				      "this node does not know the ring yet");
+}
+
+void daemon_changes_miss(struct replica *d, struct daemon_client *client,
+			 const char *name)
+{
+	struct daemon_swap *swap = NULL;
+
+	if (petal_ring_config_name_check(name) < 0) {
+		daemon_clients_refuse(
+			d, client, -EINVAL,
+			"expected a ring's name of 1 to 31 letters, digits, '-' or '_'");
+		return;
+	}
+	if (d->checked && d->swaps_end < DAEMON_SWAPS_MAX / 2)
+		swap = daemon_swaps_add(d, DAEMON_SWAP_BARRIER, missed,
+					"barrier", UINT64_MAX, "", 0);
+	if (swap == NULL) {
+		daemon_clients_refuse(
+			d, client, -EAGAIN,
+			"this node does not know yet which rings there are");
+		return;
+	}
+	strcpy(swap->value, name);
+	swap->give_up_ns = d->now_ns + FRESH_NS;
+	daemon_swaps_await(swap, client);
 }
 
 void daemon_changes_create(struct replica *d, struct daemon_client *client,
@@ -336,7 +413,7 @@ static int find_unopened(struct replica *d, const char *name,
 }
 
 void daemon_changes_delete(struct replica *d, struct daemon_client *client,
-			   const char *name)
+			   const char *name, bool is_forced)
 {
 	struct daemon_ring *ring = daemon_slots_find(d, name);
 	struct petal_ring_config config = { 0 };
@@ -347,7 +424,7 @@ void daemon_changes_delete(struct replica *d, struct daemon_client *client,
 	if (ring == NULL && find_unopened(d, name, &config) < 0)
 		daemon_clients_refuse(d, client, -ENOENT,
 				      "there is no such ring");
-	else if (ring != NULL && daemon_opens_have(d, ring))
+	else if (ring != NULL && daemon_opens_have(ring) && !is_forced)
 		daemon_clients_refuse(d, client, -EBUSY,
 				      "a process has the ring open");
 	else

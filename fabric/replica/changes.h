@@ -6,8 +6,16 @@
 
 void daemon_changes_create(struct replica *d, struct daemon_client *client,
 			   const char *name, const json_t *request);
+/*
+ * Answers a patient "ring-open" for a ring that has no slot here. Another node may just have
+ * created it. So the answer is -ENOENT only after a question to the registry's leader.
+ */
+void daemon_changes_miss(struct replica *d, struct daemon_client *client,
+			 const char *name);
+
+/* @is_forced: also while programs of this host have the ring open */
 void daemon_changes_delete(struct replica *d, struct daemon_client *client,
-			   const char *name);
+			   const char *name, bool is_forced);
 /* Lets another node take the place of a member. */
 void daemon_changes_replace(struct replica *d, struct daemon_client *client,
 			    const char *name, const json_t *request);

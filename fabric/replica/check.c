@@ -13,6 +13,7 @@
  */
 #include "fabric/replica/check.h"
 
+#include "fabric/replica/disks.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/keep.h"
 #include "fabric/replica/restore.h"
@@ -34,7 +35,7 @@ static bool is_member(struct replica *d, uint64_t id)
 static bool is_note_needed(const struct replica *d, uint32_t at)
 {
 	return d->promise.rings[at].silent_run != 0 &&
-	       d->promise.count <= PETAL_PROMISE_RINGS_MAX / 2 &&
+	       d->promise.count <= daemon_disks_notes_max(d) &&
 	       daemon_space_is_half_full(d);
 }
 
@@ -76,6 +77,15 @@ static void checked(struct replica *d, const struct daemon_swap *swap,
 	}
 	d->checked = true;
 	daemon_epochs_reconcile(d);
+	d->is_sweep_due = true;
+	daemon_check_step(d);
+}
+
+void daemon_check_step(struct replica *d)
+{
+	if (!d->is_sweep_due || d->is_behind)
+		return;
+	d->is_sweep_due = false;
 	daemon_restore_sweep(d, is_member);
 	daemon_keep_sweep(d, is_member);
 	sweep_promises(d);

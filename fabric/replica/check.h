@@ -10,4 +10,7 @@
  */
 void daemon_check_begin(struct replica *d);
 
+/* Ends the check, if it has waited until all rings are open. */
+void daemon_check_step(struct replica *d);
+
 #endif

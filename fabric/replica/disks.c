@@ -18,6 +18,7 @@
 
 #include "fabric/replica/had.h"
 #include "fabric/replica/say.h"
+#include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
 #include "fabric/replica/tie.h"
 #include "shm/error.h"
@@ -47,7 +48,10 @@ bool daemon_disks_is_new(struct replica *d, uint64_t id)
 
 static int attach(struct daemon_ring *ring, uint32_t run)
 {
-	return ring->daemon->world.journal.attach(
+	const struct replica_journal *journal = &ring->daemon->world.journal;
+
+	return (petal_log_is_sparse(&ring->log) ? journal->attach_sparse
+						: journal->attach)(
 		ring->daemon->journal, PETAL_RUNS_KEY(ring->config.id, run),
 		ring->log.data, ring->config.data_bytes);
 }
@@ -56,10 +60,14 @@ int daemon_disks_move(struct daemon_ring *ring)
 {
 	struct daemon_disk *disk =
 		daemon_disks_of(ring->daemon, ring->config.id);
+	int err;
 
 	if (disk == NULL)
 		return -ENOSPC;
-	return disk->runs.run == 0 ? 0 : attach(ring, disk->runs.run);
+	err = disk->runs.run == 0 ? 0 : attach(ring, disk->runs.run);
+	if (err == 0)
+		disk->reader = ring;
+	return err;
 }
 
 /*
@@ -248,6 +256,7 @@ static int append(struct daemon_ring *ring, struct daemon_disk *disk,
 		d->journaled_bytes += range->to_pos - range->from_pos +
 				      PETAL_JOURNAL_BLOCK_BYTES;
 		disk->batch_at = d->journaled_bytes;
+		disk->has_left = false;
 	}
 	if (err != -EAGAIN || refused_full(d) == d->refused_full)
 		return err;
@@ -342,6 +351,7 @@ int daemon_disks_journal(struct daemon_ring *ring,
 	if (run != before) {
 		disk->trimmed_pos = 0;
 		disk->is_resized |= disk->data_bytes != ring->config.data_bytes;
+		d->has_resized |= disk->is_resized;
 	}
 	disk->data_bytes = ring->config.data_bytes;
 	disk->last = *to;
@@ -376,6 +386,13 @@ bool daemon_disks_retire(struct replica *d, uint64_t id)
 		       -EBUSY;
 }
 
+uint32_t daemon_disks_notes_max(const struct replica *d)
+{
+	return (daemon_slots_are_beyond_old(d) ? PETAL_PROMISE_RINGS_MAX
+					       : PETAL_PROMISE_NARROW_MAX) /
+	       2;
+}
+
 bool daemon_disks_forget(struct replica *d, uint64_t id)
 {
 	struct daemon_disk *disk = daemon_space_find(d, id);
@@ -396,7 +413,7 @@ bool daemon_disks_forget(struct replica *d, uint64_t id)
 	 * know that they may be dropped.
 	 */
 	if (tie == DAEMON_TIE_NONE && daemon_space_is_half_full(d) &&
-	    d->promise.count < PETAL_PROMISE_RINGS_MAX / 2)
+	    d->promise.count < daemon_disks_notes_max(d))
 		silence(d, id, disk->runs.highest);
 	keys[0] = PETAL_RUNS_KEY(id, disk->runs.before);
 	keys[1] = PETAL_RUNS_KEY(id, disk->runs.run);

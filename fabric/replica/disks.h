@@ -46,4 +46,7 @@ bool daemon_disks_retire(struct replica *d, uint64_t id);
  */
 bool daemon_disks_forget(struct replica *d, uint64_t id);
 
+/* While the file of promises has fewer entries, it gets one for each deleted ring. */
+uint32_t daemon_disks_notes_max(const struct replica *d);
+
 #endif

@@ -164,7 +164,8 @@ static void add_unopened(const struct replica *d, struct daemon_note *text)
 	for (unsigned i = 0; i < d->had_count; i++) {
 		bool is_open = false;
 
-		for (unsigned n = 0; n < d->slots_end; n++)
+		for (unsigned n = 0;
+		     d->had[i].ring != 0 && !is_open && n < d->slots_end; n++)
 			is_open |= d->rings[n].used &&
 				   d->rings[n].config.id == d->had[i].ring;
 		if (!is_open && d->had[i].ring != 0)

@@ -40,8 +40,10 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
+#include "fabric/replica/awake.h"
 #include "fabric/replica/disks.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/intake.h"
@@ -61,7 +63,10 @@
 
 #define CLOSE_NS PETAL_S(5)  /* how long CLOSED of others is awaited */
 #define REOPEN_NS PETAL_S(1) /* the loop never sleeps longer */
-#define SPARE_NS PETAL_S(1)  /* for others to open their memory */
+/* A round opens so many logs, and more only if it has time left. */
+#define ROUND_LOGS 8u
+#define ROUND_NS PETAL_MS(5)
+#define SPARE_NS PETAL_S(1) /* for others to open their memory */
 
 static enum daemon_role role_of(const struct replica *d,
 				const struct petal_ring_config *config)
@@ -103,12 +108,19 @@ static void spare_members(const struct daemon_ring *ring)
 				   d->world.now_ns(d) + SPARE_NS);
 }
 
+bool daemon_epochs_must_pause(const struct replica *d)
+{
+	return d->opened >= ROUND_LOGS &&
+	       d->world.now_ns(d) >= d->now_ns + ROUND_NS;
+}
+
 static int open_memory(struct daemon_ring *ring, uint64_t start_pos)
 {
 	int err = ring->daemon->world.memory.take(ring, start_pos);
 
 	if (err < 0)
 		return err;
+	ring->daemon->opened++;
 	ring->log.outlives = ring->daemon->keep.fd >= 0;
 	daemon_keep_put(ring);
 	return 0;
@@ -153,6 +165,7 @@ static void close_ring(struct daemon_ring *ring)
 	if (ring->moved_fd >= 0)
 		d->world.programs.close(d, ring->moved_fd);
 	ring->used = false;
+	daemon_awake_skip(ring, NULL);
 	while (d->slots_end > 0 && !d->rings[d->slots_end - 1].used)
 		d->slots_end--;
 }
@@ -238,6 +251,20 @@ int daemon_epochs_leaves(const struct daemon_ring *speaker,
 }
 
 /*
+ * Whether the primary's node has a later process, which never led this epoch. To shut it out would
+ * only disturb the other rings of the two nodes.
+ */
+static bool is_restarted(const struct daemon_ring *ring, unsigned i)
+{
+	const struct daemon_peer *peer =
+		&ring->daemon->peers[ring->config.members[i]];
+
+	return peer->up && peer->inc[0] != '\0' &&
+	       (ring->lost_epoch == ring->config.epoch ||
+		strcmp(peer->inc, ring->config.incs[i]) != 0);
+}
+
+/*
  * Whether a member may write to this memory: the primary writes records and
  * orders, and a backup writes acknowledgements.
  */
@@ -247,7 +274,8 @@ static bool is_writer(const struct daemon_ring *ring, unsigned i)
 		return false;
 	return ring->role == DAEMON_PRIMARY
 		       ? ring->members[i].keyed
-		       : ring->config.members[i] == ring->config.primary;
+		       : ring->config.members[i] == ring->config.primary &&
+				 !is_restarted(ring, i);
 }
 
 /*
@@ -308,7 +336,7 @@ void daemon_epochs_fence(struct daemon_ring *ring, uint32_t heir)
 
 static void begin_closing(struct daemon_ring *ring)
 {
-	ring->closing = true;
+	daemon_awake_ring(ring)->closing = true;
 	ring->close_ns = ring->daemon->now_ns + CLOSE_NS;
 }
 
@@ -469,6 +497,7 @@ static struct daemon_ring *begin_slot(struct replica *d,
 	ring->used = true;
 	ring->seen = true;
 	ring->daemon = d;
+	daemon_awake_ring(ring);
 	ring->config = *config;
 	ring->generation = ++d->next_generation;
 	ring->bell_fd = -1;
@@ -724,7 +753,7 @@ static void expel(struct daemon_ring *ring, uint32_t epoch)
 	if (petal_primary_stalled_ns(&ring->primary) == PETAL_CLOCK_NEVER)
 		return;
 	if (petal_primary_expel(&ring->primary, &owner) == 0)
-		pid = daemon_opens_pid(d, ring, owner);
+		pid = daemon_opens_pid(ring, owner);
 	d->counts.stalls++;
 	replica_say(d, DAEMON_WARNING,
 		    "ring '%s' goes on in epoch %" PRIu32 " without a record "
@@ -740,7 +769,8 @@ static bool awaits_memory(struct replica *d, struct daemon_ring *ring,
 			  const struct petal_ring_config *config)
 {
 	if (role_of(d, config) != DAEMON_BACKUP ||
-	    !d->world.memory.is_coming(d, config))
+	    !(daemon_epochs_must_pause(d) ||
+	      d->world.memory.is_coming(d, config)))
 		return false;
 	if (config->primary != ring->config.primary)
 		daemon_opens_moved(ring);
@@ -864,6 +894,7 @@ void daemon_epochs_learn(struct replica *d,
 	}
 	/* The configuration may be known already, by another way. */
 	if (config->version > ring->config.version) {
+		daemon_awake_ring(ring);
 		if (config->epoch > ring->config.epoch) {
 			if (!awaits_memory(d, ring, config))
 				supersede(d, ring, config);
@@ -882,6 +913,7 @@ void daemon_epochs_learn(struct replica *d,
 struct visit {
 	struct replica *daemon;
 	uint64_t version; /* the highest one that was found */
+	bool is_cut;      /* the round has no time for the other values */
 };
 
 static int visit_config(void *arg, const char *key, const void *value,
@@ -891,10 +923,17 @@ static int visit_config(void *arg, const char *key, const void *value,
 	struct visit *visit = arg;
 	struct replica *d = visit->daemon;
 	struct petal_ring_config config;
-	struct daemon_ring *ring;
+	struct daemon_ring *ring = daemon_slots_find(d, name);
 
 	if (version > visit->version)
 		visit->version = version;
+	if (ring != NULL && ring->config.version == version && !ring->unread) {
+		ring->seen = true;
+		return 0;
+	}
+	visit->is_cut = daemon_epochs_must_pause(d);
+	if (visit->is_cut)
+		return 1;
 	if (petal_ring_config_parse(name, value, length, version, &config) <
 	    0) {
 		if (version > d->said_version)
@@ -907,7 +946,6 @@ static int visit_config(void *arg, const char *key, const void *value,
 		 * A later release may have written the value, so the ring still
 		 * exists.
 		 */
-		ring = daemon_slots_find(d, name);
 		if (ring != NULL)
 			ring->seen = true;
 		return 0;
@@ -933,6 +971,11 @@ void daemon_epochs_reconcile(struct replica *d)
 		d->rings[i].seen = false;
 	d->world.registry.each(d->registry, PETAL_RING_CONFIG_PREFIX,
 			       visit_config, &visit);
+	d->is_behind = visit.is_cut;
+	if (visit.is_cut) {
+		d->reopen_ns = d->now_ns;
+		return;
+	}
 	d->said_version = visit.version;
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		struct daemon_ring *ring = &d->rings[i];
@@ -951,6 +994,25 @@ void daemon_epochs_reconcile(struct replica *d)
 			    ring->config.name);
 		begin_closing(ring);
 	}
+}
+
+void daemon_epochs_fetch(struct replica *d, const char *name)
+{
+	char key[PETAL_REGISTRY_KEY_MAX + 1], value[PETAL_REGISTRY_VALUE_MAX];
+	struct petal_ring_config config;
+	uint64_t version;
+	uint32_t length;
+
+	if (!d->is_behind || petal_ring_config_name_check(name) < 0)
+		return;
+	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", name);
+	if (d->world.registry.get(d->registry, key, value, sizeof(value),
+				  &length, &version) == 0 &&
+	    petal_ring_config_parse(name, value, length, version, &config) ==
+		    0 &&
+	    (daemon_slots_find(d, name) == NULL ||
+	     daemon_slots_by_id(d, config.id) != NULL))
+		daemon_epochs_learn(d, &config);
 }
 
 void daemon_epochs_reopen(struct replica *d)

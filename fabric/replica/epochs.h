@@ -7,8 +7,20 @@
 /* How often the loop looks whether a thread has made the memory that a ring waits for. */
 #define DAEMON_STOCK_LOOK_NS UINT64_C(5000000)
 
-/* Opens and closes rings until they are as the registry says. */
+/*
+ * Whether this round has opened so many logs that the next one has to wait. Otherwise a failover
+ * of many rings would hold up the heartbeats.
+ */
+bool daemon_epochs_must_pause(const struct replica *d);
+
+/*
+ * Opens and closes rings until they are as the registry says. If it must pause, it sets
+ * d->is_behind, and the next round goes on.
+ */
 void daemon_epochs_reconcile(struct replica *d);
+
+/* Opens one ring ahead of its turn while d->is_behind is set, because a program asks for it. */
+void daemon_epochs_fetch(struct replica *d, const char *name);
 /* Tries once a second to open rings that could not be opened. */
 void daemon_epochs_reopen(struct replica *d);
 /*

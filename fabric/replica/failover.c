@@ -20,6 +20,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "fabric/replica/awake.h"
 #include "fabric/replica/end.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/former.h"
@@ -31,12 +32,14 @@
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/swaps.h"
 #include "fabric/replica/voices.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
 #define TELL_NS PETAL_MS(20)
 #define CALL_NS PETAL_MS(100)
+#define SELDOM_NS PETAL_S(1) /* the same with many rings */
 #define REMIND_NS PETAL_MS(300)
 #define LOST_SAID_NS PETAL_S(2)
 #define RETRY_NS PETAL_S(1) /* for an heir without memory for the ring */
@@ -126,6 +129,8 @@ static void propose_from(struct daemon_ring *ring, uint32_t primary,
 {
 	struct petal_ring_config config = ring->config;
 
+	if (daemon_swaps_are_busy(ring->daemon))
+		return;
 	daemon_propose_next(&config);
 	config.primary = primary;
 	config.recovering = true;
@@ -215,7 +220,7 @@ static void tell_suspicion(struct replica *d, struct daemon_ring *ring,
 		end = daemon_epochs_end(speaker);
 		lacks = daemon_end_lacks(d, speaker, &end);
 	}
-	ring->tell_ns = d->now_ns + TELL_NS;
+
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		uint32_t node = ring->config.members[i];
 		bool counts = speaker != NULL &&
@@ -225,6 +230,8 @@ static void tell_suspicion(struct replica *d, struct daemon_ring *ring,
 		if (i != ring->self && d->peers[node].up)
 			daemon_send_suspect(d, node, ring, counts, &end, lacks);
 	}
+	ring->tell_ns = daemon_send_again_ns(ring, TELL_NS,
+					     PETAL_FAILOVER_FRESH_NS / 2);
 }
 
 /*
@@ -302,7 +309,10 @@ static void remind_heir(struct replica *d, struct daemon_ring *ring)
 		return;
 	if (ring->remind_ns != 0)
 		daemon_send_call(d, ring->config.primary, ring);
-	ring->remind_ns = ring->config.recovering ? d->now_ns + REMIND_NS : 0;
+	ring->remind_ns =
+		ring->config.recovering
+			? daemon_send_again_ns(ring, REMIND_NS, SELDOM_NS)
+			: 0;
 }
 
 /* Steps a backup, or a former primary that has lost its memory. */
@@ -373,7 +383,7 @@ void daemon_failover_suspected(struct replica *d, uint32_t peer, uint64_t id,
 			       const struct petal_record_cursor *end,
 			       uint64_t lacks)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, id);
+	struct daemon_ring *ring = daemon_awake_find(d, id);
 	int i = ring == NULL ? -ENOENT
 			     : petal_ring_config_member(&ring->config, peer);
 
@@ -424,7 +434,7 @@ static void note_answer(struct replica *d, uint64_t ring, uint32_t epoch,
 void daemon_failover_fence(struct replica *d, uint32_t peer, uint64_t id,
 			   uint32_t epoch)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, id);
+	struct daemon_ring *ring = daemon_awake_find(d, id);
 
 	if (ring == NULL || ring->config.epoch > epoch ||
 	    petal_promise_raise(&d->promise, id, epoch) < 0)
@@ -436,7 +446,7 @@ void daemon_failover_fence(struct replica *d, uint32_t peer, uint64_t id,
 
 static void give_answer(struct replica *d, const struct daemon_answer *answer)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, answer->ring);
+	struct daemon_ring *ring = daemon_awake_find(d, answer->ring);
 	uint64_t lacks = PETAL_FAILOVER_UNKNOWN;
 	struct petal_record_cursor end = { 0 };
 	struct daemon_ring *speaker;
@@ -503,7 +513,7 @@ void daemon_failover_fenced(struct replica *d, uint32_t peer, uint64_t id,
 			    const struct petal_record_cursor *end,
 			    uint64_t lacks)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, id);
+	struct daemon_ring *ring = daemon_awake_find(d, id);
 	int i;
 
 	if (ring == NULL || ring->role != DAEMON_HEIR)
@@ -534,7 +544,7 @@ static void tell_fence(struct replica *d, struct daemon_ring *ring)
 
 	if (d->now_ns < ring->tell_ns)
 		return;
-	ring->tell_ns = d->now_ns + TELL_NS;
+
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		uint32_t node = ring->config.members[i];
 
@@ -551,6 +561,7 @@ static void tell_fence(struct replica *d, struct daemon_ring *ring)
 			daemon_send_fence(d, node, ring->config.id,
 					  ring->config.epoch);
 	}
+	ring->tell_ns = daemon_send_again_ns(ring, TELL_NS, SELDOM_NS);
 }
 
 /*
@@ -564,7 +575,7 @@ static void tell_call(struct replica *d, struct daemon_ring *ring)
 	if (d->now_ns < ring->tell_ns && !opens)
 		return;
 	ring->told_open |= opens;
-	ring->tell_ns = d->now_ns + CALL_NS;
+
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		uint32_t node = ring->config.members[i];
 
@@ -573,6 +584,7 @@ static void tell_call(struct replica *d, struct daemon_ring *ring)
 		     !ring->primary.members[i].attached))
 			daemon_send_call(d, node, ring);
 	}
+	ring->tell_ns = daemon_send_again_ns(ring, CALL_NS, SELDOM_NS);
 }
 
 static void say_degraded(struct replica *d, const struct daemon_ring *ring)
@@ -633,6 +645,10 @@ static void inherit(struct replica *d, struct daemon_ring *ring)
 	bool changed = daemon_out_changed(ring, ring->older);
 	int err;
 
+	if (daemon_epochs_must_pause(d)) {
+		ring->tell_ns = d->now_ns;
+		return;
+	}
 	ring->tell_ns = 0;
 	ring->has_all = ring->lost == 0 ||
 			!daemon_voices_may_lose(&ring->config);
@@ -914,7 +930,7 @@ static bool is_starved(struct replica *d, struct daemon_ring *ring)
 
 	if (d->now_ns >= since_ns + STARVED_STALLS * d->config.stall_ns ||
 	    petal_primary_staller(&ring->primary, &owner) != 0 ||
-	    d->world.programs.is_busy(d, daemon_opens_pid(d, ring, owner)) <= 0)
+	    d->world.programs.is_busy(d, daemon_opens_pid(ring, owner)) <= 0)
 		return false;
 	ring->spared_ns = d->now_ns + d->config.stall_ns;
 	return true;
@@ -993,7 +1009,7 @@ static void step_primary(struct replica *d, struct daemon_ring *ring)
 
 void daemon_failover_step(struct replica *d)
 {
-	for (unsigned i = 0; i < d->slots_end; i++) {
+	DAEMON_EACH_AWAKE (d, i) {
 		struct daemon_ring *ring = &d->rings[i];
 
 		if (!daemon_slots_is_current(ring))
@@ -1029,7 +1045,7 @@ uint64_t daemon_failover_next_ns(const struct replica *d)
 {
 	uint64_t next_ns = PETAL_CLOCK_NEVER;
 
-	for (unsigned i = 0; i < d->slots_end; i++) {
+	DAEMON_EACH_AWAKE (d, i) {
 		const struct daemon_ring *ring = &d->rings[i];
 
 		if (!daemon_slots_is_current(ring))

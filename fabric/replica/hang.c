@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "fabric/protocol/pace.h"
+#include "fabric/replica/awake.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
 #include "shm/clock.h"
@@ -109,9 +110,11 @@ bool daemon_hang_step(struct replica *d)
 		return false;
 	has_changed = is_hung != h->is_hung;
 	h->is_hung = is_hung;
-	if (has_changed)
+	if (has_changed) {
 		say_change(d);
-	for (unsigned i = 0; i < d->slots_end; i++) {
+		daemon_awake_all(d);
+	}
+	DAEMON_EACH_AWAKE (d, i) {
 		struct daemon_ring *ring = &d->rings[i];
 
 		if (!daemon_slots_is_current(ring))

@@ -23,6 +23,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "fabric/replica/restore.h"
@@ -77,8 +78,8 @@ static void drop(struct replica *d, struct daemon_kept *kept)
 
 static void choose(struct replica *d)
 {
-	for (unsigned i = 0; i < PETAL_KEEP_MAX; i++) {
-		for (unsigned j = 0; j < PETAL_KEEP_MAX; j++) {
+	for (unsigned i = 0; i < d->kept_count; i++) {
+		for (unsigned j = 0; j < d->kept_count; j++) {
 			struct daemon_kept *a = &d->kept[i], *b = &d->kept[j];
 
 			if (i != j && a->item.id != 0 && b->item.id != 0 &&
@@ -112,6 +113,10 @@ static int attach_all(struct replica *d)
 
 	if (d->keep.name[0] == '\0')
 		return -ENODATA;
+	d->kept = calloc(d->keep.count + 1, sizeof(*d->kept));
+	if (d->kept == NULL)
+		return -ENOMEM;
+	d->kept_count = d->keep.count;
 	for (unsigned i = 0; i < d->keep.count && err == 0; i++) {
 		if (is_of_no_use(d, &d->keep.items[i])) {
 			d->world.keep.drop(&d->keep, d->keep.items[i].id);
@@ -156,7 +161,7 @@ int daemon_keep_find(struct replica *d)
 		d->resumed = true;
 		choose(d);
 	} else {
-		for (unsigned i = 0; i < PETAL_KEEP_MAX; i++)
+		for (unsigned i = 0; i < d->kept_count; i++)
 			let_go(d, &d->kept[i]);
 		d->world.keep.begin(&d->keep, d->inc);
 	}
@@ -165,7 +170,7 @@ int daemon_keep_find(struct replica *d)
 
 static struct daemon_kept *find(struct replica *d, uint64_t id)
 {
-	for (unsigned i = 0; i < PETAL_KEEP_MAX; i++) {
+	for (unsigned i = 0; i < d->kept_count; i++) {
 		if (d->kept[i].item.id != 0 && d->kept[i].item.ring == id)
 			return &d->kept[i];
 	}
@@ -226,12 +231,17 @@ void daemon_keep_return(struct daemon_ring *ring)
 void daemon_keep_sweep(struct replica *d,
 		       bool (*is_known)(struct replica *d, uint64_t id))
 {
-	for (unsigned i = 0; i < PETAL_KEEP_MAX; i++) {
+	bool is_needed = false;
+
+	for (unsigned i = 0; i < d->kept_count; i++) {
 		struct daemon_kept *kept = &d->kept[i];
 
 		if (kept->item.id != 0 && !is_known(d, kept->item.ring))
 			drop(d, kept);
+		is_needed |= kept->item.id != 0;
 	}
+	if (!is_needed)
+		daemon_keep_free(d);
 }
 
 /* The memory of this petald. */
@@ -317,8 +327,16 @@ void daemon_keep_forget(struct replica *d, uint64_t id)
 	}
 }
 
+void daemon_keep_free(struct replica *d)
+{
+	free(d->kept);
+	d->kept = NULL;
+	d->kept_count = 0;
+}
+
 void daemon_keep_close(struct replica *d)
 {
-	for (unsigned i = 0; i < PETAL_KEEP_MAX; i++)
+	for (unsigned i = 0; i < d->kept_count; i++)
 		let_go(d, &d->kept[i]);
+	daemon_keep_free(d);
 }

@@ -42,4 +42,7 @@ void daemon_keep_sweep(struct replica *d,
 /* Closes the logs that no slot has taken. */
 void daemon_keep_close(struct replica *d);
 
+/* Frees only the list of kept logs. */
+void daemon_keep_free(struct replica *d);
+
 #endif

@@ -6,7 +6,7 @@
 
 /* The node's view of the process that holds its memory: see fabric/daemon/keeper.h. */
 
-#define PETAL_KEEP_MAX 256u
+#define PETAL_KEEP_MAX 3080u
 #define PETAL_KEEP_NAME_BYTES 33u
 
 enum petal_keep_flag {

@@ -46,6 +46,8 @@ enum message_type {
 	MESSAGE_PROXY_ANSWER,
 	MESSAGE_TUNNEL, /* only between nodes with MESSAGE_KNOWS_ROUTER */
 	MESSAGE_QUOTA,  /* only to nodes with MESSAGE_KNOWS_QUOTA */
+	MESSAGE_REST,   /* only to nodes of 0.3.0 and later */
+	MESSAGE_WAKE,
 };
 
 struct message_head {
@@ -112,6 +114,14 @@ struct message_tunnel {
 struct message_quota {
 	struct message_head head;
 	struct petal_quota quota;
+};
+
+/* REST and WAKE: see doze.h. */
+struct message_doze {
+	struct message_head head;
+	uint64_t ring;
+	uint32_t epoch;
+	uint32_t reserved;
 };
 
 struct message_beat {
@@ -229,10 +239,13 @@ struct message_members {
 	struct daemon_views views[];
 };
 
+/* After an answer with so many views, another one follows. */
+#define MESSAGE_VIEWS_MAX 256u
+
 static_assert(sizeof(struct message_members) +
-			      DAEMON_RINGS_MAX * sizeof(struct daemon_views) <=
+			      MESSAGE_VIEWS_MAX * sizeof(struct daemon_views) <=
 		      PETAL_WIRE_MESSAGE_MAX,
-	      "the views of all rings go with one answer");
+	      "these views go with one answer");
 
 /*
  * The sender is the primary of a new epoch. The receiver takes this

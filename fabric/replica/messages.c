@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "fabric/config/host.h"
+#include "fabric/replica/doze.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/failover.h"
 #include "fabric/replica/mend.h"
@@ -30,6 +31,8 @@
 #include "shm/error.h"
 
 #define EVENTS_MAX 64
+/* A round with many rings takes long, so it polls once more for so many of them. */
+#define POLL_RINGS 64u
 #define ASK_VIEWS_NS PETAL_S(1)
 
 static bool is_hex(const char id[PETAL_RING_CONFIG_INC_BYTES])
@@ -107,6 +110,7 @@ static bool on_beat(struct replica *d, uint32_t peer, const void *bytes,
 	memcpy(&message, bytes, sizeof(message));
 	if (!petal_tenure_heard(tenure, &message.beat, d->now_ns))
 		return false;
+	d->awake.has_beat = true;
 	/*
 	 * This is the first beat on this connection. Takers of the other node
 	 * may wait for our answer, so it is sent at once.
@@ -116,7 +120,7 @@ static bool on_beat(struct replica *d, uint32_t peer, const void *bytes,
 	/* A backup offers its memory again if its primary sees it as away. */
 	if (d->now_ns >= d->ask_views_ns) {
 		d->ask_views_ns = d->now_ns + ASK_VIEWS_NS;
-		daemon_views_ask(d);
+		daemon_views_ask_awake(d);
 	}
 	return true;
 }
@@ -356,7 +360,7 @@ static bool on_room(struct replica *d, uint32_t peer, enum message_type type,
 static bool on_members(struct replica *d, uint32_t peer, const uint8_t *bytes,
 		       uint32_t length)
 {
-	struct daemon_views views[DAEMON_RINGS_MAX];
+	struct daemon_views views[MESSAGE_VIEWS_MAX];
 	struct message_members message;
 	uint32_t rest = length - (uint32_t)sizeof(message);
 
@@ -434,6 +438,10 @@ static bool take(struct replica *d, const struct petal_wire_event *event)
 	case MESSAGE_QUOTA:
 		return daemon_quota_heard(d, event->peer, event->bytes,
 					  event->length);
+	case MESSAGE_REST:
+	case MESSAGE_WAKE:
+		return daemon_doze_heard(d, event->peer, event->bytes,
+					 event->length);
 	case MESSAGE_TUNNEL:
 		return on_tunnel(d, event->peer, event->bytes, event->length);
 	case MESSAGE_REFUSED:
@@ -512,7 +520,7 @@ struct found {
 	bool more; /* the rest of the loop may have more than one round to do */
 };
 
-static void poll_once(struct replica *d, struct found *found)
+static int poll_once(struct replica *d, struct found *found)
 {
 	struct petal_wire_event events[EVENTS_MAX];
 	int count = d->world.wire.poll(d->wire, events, EVENTS_MAX);
@@ -530,6 +538,7 @@ static void poll_once(struct replica *d, struct found *found)
 			       !is_beat(&events[i]);
 		on_event(d, &events[i]);
 	}
+	return count;
 }
 
 int daemon_messages_poll(struct replica *d)
@@ -538,7 +547,10 @@ int daemon_messages_poll(struct replica *d)
 
 	poll_once(d, &found);
 	/* The next poll takes their buffers back, and the loop may sleep. */
-	if (found.messages)
-		poll_once(d, &found);
+	for (unsigned i = 0; found.messages && i <= d->awake.count / POLL_RINGS;
+	     i++) {
+		if (poll_once(d, &found) <= 0 || daemon_epochs_must_pause(d))
+			break;
+	}
 	return found.more ? 2 : found.any;
 }

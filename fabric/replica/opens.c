@@ -5,6 +5,10 @@
  */
 #include "fabric/replica/opens.h"
 
+#include <stdlib.h>
+
+#include "fabric/replica/awake.h"
+
 uint32_t daemon_opens_free_owner(const struct daemon_ring *ring)
 {
 	for (uint32_t i = 1; i < PETAL_LOG_OWNERS; i++) {
@@ -26,8 +30,11 @@ void daemon_opens_end(struct daemon_open *open,
 {
 	if (open->ring == NULL)
 		return;
-	if (daemon_opens_is_live(open))
-		bury(&open->ring->primary, open->owner);
+	if (daemon_opens_is_live(open)) {
+		bury(&daemon_awake_ring(open->ring)->primary, open->owner);
+		open->ring->owners[open->owner] = (struct daemon_owner){ 0 };
+		open->ring->open_count--;
+	}
 	open->ring->daemon->world.programs.close(open->ring->daemon,
 						 open->signal_fd);
 	open->ring = NULL;
@@ -35,42 +42,35 @@ void daemon_opens_end(struct daemon_open *open,
 
 struct daemon_open *daemon_opens_free(struct daemon_client *client)
 {
-	for (unsigned i = 0; i < DAEMON_OPENS_MAX; i++) {
+	struct daemon_open *opens;
+
+	for (unsigned i = 0; i < client->open_count; i++) {
 		if (!daemon_opens_is_live(&client->opens[i])) {
 			daemon_opens_end(&client->opens[i], petal_primary_bury);
 			return &client->opens[i];
 		}
 	}
-	return NULL;
+	if (client->open_count == DAEMON_OPENS_MAX)
+		return NULL;
+	opens = reallocarray(client->opens, client->open_count + 1,
+			     sizeof(*opens));
+	if (opens == NULL)
+		return NULL;
+	client->opens = opens;
+	opens[client->open_count] = (struct daemon_open){ 0 };
+	return &opens[client->open_count++];
 }
 
-int daemon_opens_pid(const struct replica *d, const struct daemon_ring *ring,
-		     uint32_t owner)
+int daemon_opens_pid(const struct daemon_ring *ring, uint32_t owner)
 {
-	for (unsigned i = 0; i < DAEMON_CLIENTS_MAX; i++) {
-		for (unsigned j = 0; j < DAEMON_OPENS_MAX; j++) {
-			const struct daemon_open *open =
-				&d->clients[i].opens[j];
-
-			if (d->clients[i].used && open->ring == ring &&
-			    daemon_opens_is_live(open) && open->owner == owner)
-				return d->clients[i].pid;
-		}
-	}
-	return 0;
+	return owner < PETAL_LOG_OWNERS ? ring->owners[owner].pid : 0;
 }
 
-bool daemon_opens_have(const struct replica *d, const struct daemon_ring *ring)
+bool daemon_opens_have(const struct daemon_ring *ring)
 {
-	for (unsigned i = 0; i < DAEMON_CLIENTS_MAX; i++) {
-		for (unsigned j = 0; j < DAEMON_OPENS_MAX; j++) {
-			const struct daemon_open *open =
-				&d->clients[i].opens[j];
-
-			if (d->clients[i].used && open->ring == ring &&
-			    daemon_opens_is_live(open))
-				return true;
-		}
+	for (unsigned i = 0; i < PETAL_LOG_OWNERS; i++) {
+		if (ring->owners[i].is_open && !ring->owners[i].is_front)
+			return true;
 	}
 	return false;
 }
@@ -78,15 +78,8 @@ bool daemon_opens_have(const struct replica *d, const struct daemon_ring *ring)
 void daemon_opens_signal(struct replica *d, const struct daemon_ring *ring,
 			 uint32_t owner)
 {
-	for (unsigned i = 0; i < DAEMON_CLIENTS_MAX; i++) {
-		for (unsigned j = 0; j < DAEMON_OPENS_MAX; j++) {
-			struct daemon_open *open = &d->clients[i].opens[j];
-
-			if (d->clients[i].used && open->ring == ring &&
-			    daemon_opens_is_live(open) && open->owner == owner)
-				d->world.programs.signal(d, open->signal_fd);
-		}
-	}
+	if (ring->owners[owner].is_open)
+		d->world.programs.signal(d, ring->owners[owner].signal_fd);
 }
 
 void daemon_opens_moved(struct daemon_ring *ring)
@@ -101,23 +94,29 @@ void daemon_opens_moved(struct daemon_ring *ring)
 	ring->moved_fd = -1;
 }
 
-struct daemon_programs daemon_opens_programs(const struct replica *d)
+static int compare_pids(const void *a, const void *b)
+{
+	return (*(const int *)a > *(const int *)b) -
+	       (*(const int *)a < *(const int *)b);
+}
+
+struct daemon_programs daemon_opens_programs(const struct replica *d,
+					     unsigned places)
 {
 	struct daemon_programs programs = { 0 };
 	int pids[DAEMON_PROGRAMS_MAX];
+	unsigned count = 0;
 
-	for (unsigned i = 0; i < DAEMON_PROGRAMS_MAX; i++) {
-		int pid = d->clients[i].pid;
-		unsigned count = 0;
-
-		if (!d->clients[i].used)
-			continue;
-		pids[programs.open++] = pid;
-		for (unsigned j = 0; j < programs.open; j++)
-			count += pids[j] == pid;
+	for (unsigned i = 0; i < places && i < d->clients_end; i++) {
+		if (d->clients[i].used)
+			pids[programs.open++] = d->clients[i].pid;
+	}
+	qsort(pids, programs.open, sizeof(*pids), compare_pids);
+	for (unsigned i = 0; i < programs.open; i++) {
+		count = i > 0 && pids[i] == pids[i - 1] ? count + 1 : 1;
 		if (count > programs.most) {
 			programs.most = count;
-			programs.most_pid = pid;
+			programs.most_pid = pids[i];
 		}
 	}
 	return programs;

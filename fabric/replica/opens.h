@@ -29,12 +29,12 @@ void daemon_opens_signal(struct replica *d, const struct daemon_ring *ring,
  * would wait for the old one.
  */
 void daemon_opens_moved(struct daemon_ring *ring);
-/* Whether any process has the ring open. */
-bool daemon_opens_have(const struct replica *d, const struct daemon_ring *ring);
+
+/* Whether any process but the front has the ring open. */
+bool daemon_opens_have(const struct daemon_ring *ring);
 
 /* The process that is this owner of the ring; 0: none is. */
-int daemon_opens_pid(const struct replica *d, const struct daemon_ring *ring,
-		     uint32_t owner);
+int daemon_opens_pid(const struct daemon_ring *ring, uint32_t owner);
 
 /* The connections of programs, and the process that has most of them. */
 struct daemon_programs {
@@ -43,6 +43,8 @@ struct daemon_programs {
 	int most_pid;
 };
 
-struct daemon_programs daemon_opens_programs(const struct replica *d);
+/* @places: the first so many clients are programs, and the others only watch */
+struct daemon_programs daemon_opens_programs(const struct replica *d,
+					     unsigned places);
 
 #endif

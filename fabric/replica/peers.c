@@ -13,11 +13,13 @@
 #include <string.h>
 
 #include "fabric/config/notes.h"
+#include "fabric/replica/awake.h"
 #include "fabric/replica/message.h"
 #include "fabric/replica/nodes.h"
 #include "fabric/replica/rings.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
+#include "fabric/replica/slots.h"
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/witness.h"
 #include "fabric/seal.h"
@@ -108,11 +110,28 @@ static bool is_elsewhere(struct replica *d, uint32_t peer, uint64_t host)
 	return false;
 }
 
+static bool is_beyond_old(const struct replica *d)
+{
+	struct petal_registry_status status;
+
+	d->world.registry.status(d->registry, &status);
+	return status.keys > DAEMON_OLD_KEYS_MAX ||
+	       daemon_slots_are_beyond_old(d);
+}
+
 /* A node that cannot follow the list of nodes would seem to be up, but have no vote. */
 static bool can_follow(struct replica *d, uint32_t peer)
 {
 	struct daemon_peer *one = &d->peers[peer];
 
+	if (!one->has_marks && is_beyond_old(d)) {
+		daemon_refusals_say(
+			d, DAEMON_REFUSAL_MESSAGE,
+			"node %u, whose release %s cannot serve so many rings, "
+			"queues or keys as the cluster has: upgrade it",
+			peer, one->release);
+		return false;
+	}
 	if (daemon_nodes_can_follow(d, peer))
 		return true;
 	daemon_refusals_say(d, DAEMON_REFUSAL_MESSAGE,
@@ -130,6 +149,7 @@ void daemon_peers_told(struct replica *d, uint32_t peer,
 	struct daemon_peer *one = &d->peers[peer];
 
 	strcpy(one->release, about->release);
+	one->is_current = one->has_marks;
 	one->version = daemon_about_agree(ours, about->messages);
 	if (one->version != 0 && can_follow(d, peer)) {
 		d->world.registry.admit(d->registry, peer);
@@ -175,6 +195,7 @@ bool daemon_peers_greeted(struct replica *d, uint32_t peer,
 	 * result until one of them is restarted.
 	 */
 	one->refuses = strcmp(one->refuser, hello->inc) == 0;
+	daemon_awake_all(d);
 	one->known = true;
 	one->answers_room = hello->answers_room;
 	one->answers_members = hello->answers_members;
@@ -349,6 +370,7 @@ static void carry_out(struct replica *d, const struct petal_member_action *a)
 		d->world.wire.drop(d->wire, a->node);
 		break;
 	case PETAL_MEMBER_UP:
+		daemon_awake_all(d);
 		d->peers[a->node].up = true;
 		d->peers[a->node].changed_ns = d->now_ns;
 		d->peers[a->node].shunned = d->witness.is_outdated;
@@ -372,6 +394,7 @@ static void carry_out(struct replica *d, const struct petal_member_action *a)
 		d->peers[a->node].said_up = false;
 		d->peers[a->node].up = false;
 		d->peers[a->node].changed_ns = d->now_ns;
+		daemon_awake_all(d);
 		daemon_rings_peer_down(d, a->node);
 		daemon_swaps_peer_down(d, a->node);
 		d->world.registry.miss(d->registry, a->node);
@@ -407,6 +430,7 @@ void daemon_peers_remove(struct replica *d, uint32_t node)
 {
 	d->world.wire.drop(d->wire, node);
 	daemon_peers_event(d, PETAL_MEMBER_DISCONNECTED, node, -ECANCELED);
+	daemon_awake_all(d);
 	petal_member_remove(&d->members, node);
 	d->peers[node] = (struct daemon_peer){ 0 };
 }

@@ -84,7 +84,8 @@ int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 	struct petal_place_node nodes[PETAL_MEMBER_MAX];
 	struct petal_place_policy policy = {
 		.allow_same_host = d->config.allow_same_host,
-		.primary = daemon_nodes_is_client(d, d->config.self)
+		.primary = config->is_sparse || daemon_nodes_is_client(
+							d, d->config.self)
 				   ? 0
 				   : d->config.self,
 	};
@@ -201,11 +202,28 @@ static uint32_t find_spare(struct replica *d,
 	return 0;
 }
 
+/* Each ring of a lost node asks each second, and the search reads all rings. */
+static bool has_other_node(const struct replica *d,
+			   const struct petal_ring_config *config)
+{
+	for (uint32_t i = 0; petal_member_at(&d->members, i) != NULL; i++) {
+		uint32_t node = petal_member_at(&d->members, i)->node;
+
+		if (petal_ring_config_member(config, node) < 0 &&
+		    (node == d->config.self || d->peers[node].up))
+			return true;
+	}
+	return false;
+}
+
 uint32_t daemon_place_spare(struct replica *d,
 			    const struct petal_ring_config *config,
 			    uint32_t leaves)
 {
-	uint32_t spare = find_spare(d, config, leaves, true);
+	uint32_t spare;
 
+	if (!has_other_node(d, config))
+		return 0;
+	spare = find_spare(d, config, leaves, true);
 	return spare != 0 ? spare : find_spare(d, config, leaves, false);
 }

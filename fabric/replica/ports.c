@@ -11,7 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/replica/awake.h"
 #include "fabric/replica/disks.h"
+#include "fabric/replica/doze.h"
 #include "fabric/replica/had.h"
 #include "fabric/replica/keep.h"
 #include "fabric/replica/memos.h"
@@ -41,7 +43,7 @@ static_assert(DAEMON_FLIGHTS < FLIGHT_LAST &&
 static uint64_t cookie_of(const struct daemon_ring *ring, unsigned member,
 			  unsigned flight)
 {
-	return (uint64_t)ring->generation << 32 | member << 16 | flight << 8 |
+	return (uint64_t)ring->generation << 32 | member << 24 | flight << 16 |
 	       (uint64_t)(ring - ring->daemon->rings);
 }
 
@@ -54,6 +56,8 @@ static int put_line(struct daemon_ring *ring, unsigned member, const void *line,
 {
 	if (!ring->members[member].keyed)
 		return -ENOTCONN;
+	if (daemon_doze_end(ring, member) < 0)
+		return -EAGAIN;
 	return ring->daemon->world.wire.put(
 		ring->daemon->wire, ring->config.members[member], line,
 		PETAL_LOG_LINE_BYTES, &ring->members[member].lines, offset);
@@ -86,7 +90,7 @@ static struct traffic traffic_to(const struct replica *d, uint32_t node)
 {
 	struct traffic traffic = { 0 };
 
-	for (unsigned n = 0; n < d->slots_end; n++) {
+	DAEMON_EACH_AWAKE (d, n) {
 		const struct daemon_ring *ring = &d->rings[n];
 		int i;
 
@@ -150,6 +154,8 @@ static int write_data(struct daemon_ring *ring, unsigned member, uint64_t pos,
 static int port_write(void *self, unsigned member, uint64_t pos,
 		      uint64_t length, enum petal_primary_told told)
 {
+	if (daemon_doze_end(self, member) < 0)
+		return -EAGAIN;
 	return told == PETAL_TOLD_NOBODY ? push_data(self, member, pos, length)
 					 : write_data(self, member, pos, length,
 						      told == PETAL_TOLD_BOTH);
@@ -275,6 +281,7 @@ static void admitted(struct replica *d, const struct daemon_swap *swap,
 
 	if (!ring->used || ring->generation != swap->ring_generation)
 		return;
+	daemon_awake_ring(ring);
 	/* After a success the new configuration tells it, as on every node. */
 	if (status < 0)
 		ring->primary.members[swap->member].asked = false;
@@ -307,6 +314,11 @@ static void port_admit(void *self, unsigned member)
 	struct daemon_swap *swap = NULL;
 	json_t *object;
 	char *text;
+
+	if (daemon_swaps_are_busy(d)) {
+		ring->primary.members[member].asked = false;
+		return;
+	}
 
 	/*
 	 * The epoch has to open first. Two changes of the registry's value at a

@@ -28,6 +28,11 @@
  *    | head 32, 16 a ring     | the same            |   written in turns
  *    +------------------------+---------------------+
  *
+ * With more than 128 entries, the file has version 2, and two wide copies take the place of the
+ * blocks. Older releases refuse it. A wide copy has the same head, whose CRC covers its first
+ * 4 KiB. Its last four bytes are a CRC of all others. The file gets version 1 again at a later
+ * start, if the entries fit.
+ *
  * Always true: one of the two blocks is whole. If both are whole, the one
  * with the higher sequence has every promise for which petal_promise_flush()
  * returned 0.
@@ -44,7 +49,10 @@
 
 #define PETAL_PROMISE_FILE "promise"
 #define PETAL_PROMISE_BLOCK_BYTES 4096u
-#define PETAL_PROMISE_RINGS_MAX 128u
+#define PETAL_PROMISE_NARROW_MAX 128u /* rings in a block */
+#define PETAL_PROMISE_RINGS_MAX 2048u
+#define PETAL_PROMISE_WIDE_BYTES \
+	((size_t)9 * PETAL_PROMISE_BLOCK_BYTES) /* a wide copy */
 
 struct petal_promise_ring {
 	uint64_t ring;
@@ -56,15 +64,18 @@ struct petal_promise_ring {
 struct petal_promise {
 	int fd;
 	/* Writes a block durably. It may give up with -EAGAIN: see daemon/scribe.h. */
-	int (*put)(void *self, const void *block, int64_t offset,
+	int (*put)(void *self, const void *block, size_t length, int64_t offset,
 		   bool is_patient);
 	void *put_self;
 	int failed; /* 0, or the error after which nothing is written */
 	bool dirty;
 	bool forgetful; /* promises may have been lost */
+	bool wants_wide;
+	unsigned wide_copies; /* of the file: 0, 1 (only the second one) or 2 */
 	uint32_t count;
 	uint64_t sequence; /* of the newest block */
-	struct petal_promise_ring rings[PETAL_PROMISE_RINGS_MAX];
+	struct petal_promise_ring
+		rings[PETAL_PROMISE_RINGS_MAX]; /* sorted by id */
 };
 
 /**

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/replica/awake.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/say.h"
@@ -23,7 +24,7 @@ void daemon_propose_swapped(struct replica *d, const struct daemon_swap *swap,
 	struct petal_ring_config config;
 
 	if (swap->ring->used && swap->ring->generation == swap->ring_generation)
-		swap->ring->swapping = false;
+		daemon_awake_ring(swap->ring)->swapping = false;
 	/*
 	 * Our own registry may get the change later, and nothing has to wait
 	 * for that. But the ring may have been deleted since.
@@ -58,7 +59,7 @@ struct daemon_swap *daemon_propose_draft(struct daemon_ring *ring,
 		return NULL;
 	swap->ring = ring;
 	swap->ring_generation = ring->generation;
-	ring->swapping = true;
+	daemon_awake_ring(ring)->swapping = true;
 	return swap;
 }
 
@@ -66,7 +67,8 @@ void daemon_propose(struct daemon_ring *ring,
 		    const struct petal_ring_config *config)
 {
 	/* If no swap is free, the next step tries again. */
-	if (daemon_propose_draft(ring, config) != NULL)
+	if (!daemon_swaps_are_busy(ring->daemon) &&
+	    daemon_propose_draft(ring, config) != NULL)
 		daemon_swaps_step(ring->daemon);
 }
 

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fabric/replica/awake.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/message.h"
 #include "fabric/replica/queues.h"
@@ -102,6 +103,7 @@ static json_t *serve(struct replica *d, const json_t *request)
 		return refusal(-EAGAIN, "the ring is getting another primary");
 	if (is(request, "ring-of"))
 		return d->world.programs.report(d, request);
+	daemon_awake_ring(ring);
 	if (is(request, "queue-purge"))
 		return purge(ring, request);
 	outcome = reshape(d, ring, request, why);
@@ -194,7 +196,7 @@ static void end_wait(struct daemon_client *client)
 static void answered(struct replica *d, uint32_t peer, uint64_t cookie,
 		     json_t *answer)
 {
-	for (unsigned i = 0; i < DAEMON_CLIENTS_MAX; i++) {
+	for (unsigned i = 0; i < d->clients_end; i++) {
 		struct daemon_client *client = &d->clients[i];
 
 		if (!waits(client) || client->proxy.node != peer ||
@@ -234,7 +236,7 @@ void daemon_proxy_step(struct replica *d)
 	if (!d->proxies)
 		return;
 	d->proxies = false;
-	for (unsigned i = 0; i < DAEMON_CLIENTS_MAX; i++) {
+	for (unsigned i = 0; i < d->clients_end; i++) {
 		struct daemon_client *client = &d->clients[i];
 		uint32_t node = client->proxy.node;
 

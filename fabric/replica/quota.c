@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "fabric/replica/awake.h"
+#include "fabric/replica/doze.h"
 #include "fabric/replica/message.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
@@ -33,6 +35,8 @@ static void look(struct replica *d)
 	if (is_equal(&quota, &d->quota) || (!is_lower(&quota, &d->quota) &&
 					    d->now_ns < d->quota_ns + RAISE_NS))
 		return;
+	if (quota.stage != d->quota.stage)
+		daemon_awake_all(d);
 	d->quota = quota;
 	d->quota_ns = d->now_ns;
 	d->is_quota_due = true;
@@ -78,15 +82,28 @@ static bool is_led(const struct daemon_ring *ring)
 /* If no other ring waits, the turn stays where it is. */
 static void pass_turn(struct replica *d)
 {
-	for (unsigned n = 1; n <= d->slots_end; n++) {
-		unsigned slot = (d->turn_slot + n) % d->slots_end;
+	unsigned next = DAEMON_SLOTS_MAX;
 
+	DAEMON_EACH_AWAKE (d, slot) {
 		if (is_led(&d->rings[slot]) &&
-		    petal_primary_wants_turn(&d->rings[slot].primary)) {
-			d->turn_slot = slot;
-			d->turn_ns = d->now_ns;
-			return;
-		}
+		    petal_primary_wants_turn(&d->rings[slot].primary) &&
+		    (next == DAEMON_SLOTS_MAX ||
+		     (next <= d->turn_slot && slot > d->turn_slot)))
+			next = slot;
+	}
+	if (next == DAEMON_SLOTS_MAX)
+		return;
+	d->turn_slot = next;
+	d->turn_ns = d->now_ns;
+}
+
+/* A dozing ring gets its full window with its next record. */
+static void narrow(struct petal_quota quotas[PETAL_LOG_MEMBERS])
+{
+	for (unsigned n = 0; n < PETAL_LOG_MEMBERS; n++) {
+		if (quotas[n].stage == PETAL_QUOTA_ROOMY &&
+		    quotas[n].window_bytes >= DAEMON_SPACE_DOZING)
+			quotas[n].window_bytes /= DAEMON_SPACE_DOZING;
 	}
 }
 
@@ -97,7 +114,7 @@ void daemon_quota_step(struct replica *d)
 		tell_peers(d);
 	if (d->now_ns >= d->turn_ns + TURN_NS)
 		pass_turn(d);
-	for (unsigned i = 0; i < d->slots_end; i++) {
+	DAEMON_EACH_AWAKE (d, i) {
 		struct daemon_ring *ring = &d->rings[i];
 		struct petal_quota quotas[PETAL_LOG_MEMBERS];
 
@@ -105,6 +122,8 @@ void daemon_quota_step(struct replica *d)
 			continue;
 		for (unsigned n = 0; n < PETAL_LOG_MEMBERS; n++)
 			quotas[n] = quota_of(d, ring->config.members[n]);
+		if (daemon_space_is_crowded(d) && daemon_doze_is_agreed(ring))
+			narrow(quotas);
 		petal_primary_limit(&ring->primary, quotas, i == d->turn_slot);
 	}
 }
@@ -128,6 +147,8 @@ bool daemon_quota_heard(struct replica *d, uint32_t peer, const void *bytes,
 	if (message.quota.stage > PETAL_QUOTA_OVERFULL ||
 	    message.quota.window_bytes > PETAL_JOURNAL_BYTES_MAX)
 		return false;
+	if (message.quota.stage != d->peers[peer].quota.stage)
+		daemon_awake_all(d);
 	d->peers[peer].quota = message.quota;
 	return true;
 }
@@ -144,15 +165,15 @@ static void add_node(json_t *object, const char *key, uint32_t node)
 	json_array_append_new(json_object_get(object, key), json_integer(node));
 }
 
-void daemon_quota_add_json(const struct replica *d,
-			   const struct daemon_ring *ring, json_t *object)
+void daemon_quota_add_json(struct replica *d, const struct daemon_ring *ring,
+			   json_t *object)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		uint32_t node = ring->config.members[i];
 
 		if (daemon_quota_refuses(d, node))
 			add_node(object, "full_journals", node);
-		if (daemon_space_is_small(d, node))
+		if (!ring->config.is_sparse && daemon_space_is_small(d, node))
 			add_node(object, "small_journals", node);
 	}
 }

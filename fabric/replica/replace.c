@@ -22,6 +22,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "fabric/replica/awake.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/nodes.h"
 #include "fabric/replica/place.h"
@@ -134,6 +135,7 @@ void daemon_replace_leaver(struct replica *d, uint32_t node)
 		    petal_ring_config_member(&ring->config, node) < 0 ||
 		    !is_other_in(ring, node))
 			continue;
+		daemon_awake_ring(ring);
 		spare = daemon_place_spare(d, &ring->config, node);
 		if (spare != 0 &&
 		    daemon_replace_begin(d, ring, node, spare, &why) == 0)
@@ -213,7 +215,7 @@ static void step(struct replica *d, struct daemon_ring *ring)
 
 void daemon_replace_step(struct replica *d)
 {
-	for (unsigned i = 0; i < d->slots_end; i++) {
+	DAEMON_EACH_AWAKE (d, i) {
 		struct daemon_ring *ring = &d->rings[i];
 
 		if (daemon_slots_is_current(ring) &&

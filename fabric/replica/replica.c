@@ -3,12 +3,15 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "fabric/replica/awake.h"
 #include "fabric/replica/check.h"
 #include "fabric/replica/end.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/failover.h"
+#include "fabric/replica/idle.h"
 #include "fabric/replica/intake.h"
 #include "fabric/replica/join.h"
 #include "fabric/replica/keep.h"
@@ -234,6 +237,8 @@ bool replica_step(struct replica *d)
 {
 	bool more = d->wire_ready && daemon_messages_poll(d) > 1;
 
+	d->opened = 0;
+	daemon_awake_due(d);
 	daemon_peers_step(d);
 	daemon_space_look(d);
 	if (d->journal_ready)
@@ -241,13 +246,16 @@ bool replica_step(struct replica *d)
 	d->journal_ready = false;
 	daemon_swaps_step(d);
 	daemon_epochs_reopen(d);
+	daemon_check_step(d);
 	daemon_join_step(d);
 	daemon_nodes_step(d);
 	daemon_proxy_step(d);
 	if (d->held > 0)
 		daemon_requests_release(d);
 	more |= step_rings(d);
-	return daemon_hang_step(d) || more;
+	more |= daemon_hang_step(d);
+	daemon_idle_step(d);
+	return more;
 }
 
 /* Programs. */
@@ -265,6 +273,8 @@ struct daemon_client *replica_connect(struct replica *d, unsigned index,
 		.pid = pid,
 		.generation = ++d->next_generation,
 	};
+	if (index >= d->clients_end)
+		d->clients_end = index + 1;
 	return &d->clients[index];
 }
 
@@ -282,7 +292,7 @@ bool replica_hang_up(struct replica *d, struct daemon_client *client)
 	d->held -= client->held != NULL;
 	json_decref(client->held);
 	client->held = NULL;
-	for (unsigned i = 0; i < DAEMON_OPENS_MAX; i++)
+	for (unsigned i = 0; i < client->open_count; i++)
 		has_rings |= daemon_opens_is_live(&client->opens[i]);
 	return has_rings;
 }
@@ -290,8 +300,11 @@ bool replica_hang_up(struct replica *d, struct daemon_client *client)
 void replica_bury(struct replica *d, struct daemon_client *client)
 {
 	replica_hang_up(d, client);
-	for (unsigned i = 0; i < DAEMON_OPENS_MAX; i++)
+	for (unsigned i = 0; i < client->open_count; i++)
 		daemon_opens_end(&client->opens[i], petal_primary_bury);
+	free(client->opens);
+	client->opens = NULL;
+	client->open_count = 0;
 	client->used = false;
 }
 
@@ -299,6 +312,7 @@ void replica_bury(struct replica *d, struct daemon_client *client)
 
 bool replica_drains(struct replica *d)
 {
+	daemon_awake_all(d);
 	return daemon_intake_end(d);
 }
 
@@ -329,7 +343,10 @@ void replica_forget(struct replica *d)
 		if (d->rings[i].used && d->rings[i].role == DAEMON_PRIMARY)
 			petal_primary_close(&d->rings[i].primary);
 	}
-	for (unsigned i = 0; i < DAEMON_CLIENTS_MAX; i++)
+	for (unsigned i = 0; i < d->clients_end; i++) {
 		json_decref(d->clients[i].held);
+		free(d->clients[i].opens);
+	}
+	daemon_keep_free(d);
 	daemon_restore_drop(d);
 }

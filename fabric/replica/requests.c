@@ -10,13 +10,16 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fabric/replica/awake.h"
 #include "fabric/replica/changes.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/enrol.h"
+#include "fabric/replica/epochs.h"
 #include "fabric/replica/join.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/proxy.h"
 #include "fabric/replica/recover.h"
+#include "fabric/replica/rings.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/views.h"
 #include "fabric/ring/control.h"
@@ -30,7 +33,7 @@
 /* And so long a question waits for the primaries of rings. */
 #define ASKED_NS_MAX PETAL_S(1)
 
-static_assert(DAEMON_OPENS_MAX == 8 && PETAL_LOG_OWNERS == 96,
+static_assert(DAEMON_OPENS_MAX == 1024 && PETAL_LOG_OWNERS == 96,
 	      "a refusal below names these limits");
 
 static const char *outcome_words(int err)
@@ -47,7 +50,7 @@ static const char *outcome_words(int err)
 }
 
 static void open_for(struct replica *d, struct daemon_client *client,
-		     struct daemon_ring *ring)
+		     struct daemon_ring *ring, bool is_front)
 {
 	struct daemon_open *open = daemon_opens_free(client);
 	uint32_t owner = daemon_opens_free_owner(ring);
@@ -58,7 +61,7 @@ static void open_for(struct replica *d, struct daemon_client *client,
 		daemon_clients_refuse(
 			d, client, -EUSERS,
 			open == NULL
-				? "this process has 8 rings open, which is the limit"
+				? "this connection has 1,024 rings open, which is the limit"
 				: "95 programs have the ring open, which is the limit");
 		return;
 	}
@@ -75,6 +78,11 @@ static void open_for(struct replica *d, struct daemon_client *client,
 	open->owner = owner;
 	open->session = session;
 	open->id = ring->config.id;
+	ring->owners[owner] = (struct daemon_owner){ client->pid,
+						     open->signal_fd, true,
+						     is_front };
+	ring->open_count++;
+	daemon_rings_tell(ring); /* it may have slept */
 	fds[0] = ring->log.segment.fd;
 	fds[1] = ring->bell_fd;
 	fds[2] = open->signal_fd;
@@ -97,7 +105,9 @@ static void on_ring_open(struct replica *d, struct daemon_client *client,
 {
 	struct daemon_ring *ring = daemon_slots_find(d, name);
 
-	if (ring == NULL) {
+	if (ring == NULL && json_is_true(json_object_get(request, "patient"))) {
+		daemon_changes_miss(d, client, name);
+	} else if (ring == NULL) {
 		daemon_clients_refuse(d, client, -ENOENT,
 				      "there is no such ring");
 	} else if (ring->role == DAEMON_PRIMARY && ring->primary.halted) {
@@ -106,7 +116,8 @@ static void on_ring_open(struct replica *d, struct daemon_client *client,
 			"the ring is halted: something wrote over its memory");
 	} else if (ring->role == DAEMON_PRIMARY && !ring->config.recovering &&
 		   !ring->primary.deposed) {
-		open_for(d, client, ring);
+		open_for(d, client, ring,
+			 json_is_true(json_object_get(request, "front")));
 	} else if (ring->role == DAEMON_PRIMARY && !ring->config.recovering) {
 		daemon_clients_refuse(
 			d, client, -EAGAIN,
@@ -317,7 +328,7 @@ static void on_ring_close(struct replica *d, struct daemon_client *client,
 	json_int_t session =
 		json_integer_value(json_object_get(request, "session"));
 
-	for (unsigned i = 0; i < DAEMON_OPENS_MAX; i++) {
+	for (unsigned i = 0; i < client->open_count; i++) {
 		struct daemon_open *open = &client->opens[i];
 
 		if (open->ring != NULL && open->id == (uint64_t)id &&
@@ -331,9 +342,11 @@ static void on_ring_close(struct replica *d, struct daemon_client *client,
 			      "this process does not have the ring open");
 }
 
+/* The later pages of a list use the answers that the first page has waited for. */
 static bool asks_primaries(const json_t *request)
 {
-	return json_is_true(json_object_get(request, "ask_primaries"));
+	return json_is_true(json_object_get(request, "ask_primaries")) &&
+	       json_string_length(json_object_get(request, "after")) == 0;
 }
 
 /* The version of the socket that both sides speak; 0: there is none. */
@@ -380,12 +393,18 @@ static void serve(struct replica *d, struct daemon_client *client,
 	client->request_id = json_integer_value(json_object_get(request, "id"));
 	if (op == NULL)
 		op = "";
+	if (name != NULL) {
+		daemon_epochs_fetch(d, name);
+		daemon_awake_ring(daemon_slots_find(d, name));
+	}
 	if (strcmp(op, "hello") == 0)
 		on_hello(d, client, request);
 	else if (strcmp(op, "ring-create") == 0 && name != NULL)
 		daemon_changes_create(d, client, name, request);
 	else if (strcmp(op, "ring-delete") == 0 && name != NULL)
-		daemon_changes_delete(d, client, name);
+		daemon_changes_delete(
+			d, client, name,
+			json_is_true(json_object_get(request, "force")));
 	else if (strcmp(op, "ring-open") == 0 && name != NULL)
 		on_ring_open(d, client, name, request);
 	else if (strcmp(op, "ring-replace") == 0 && name != NULL)
@@ -486,7 +505,7 @@ static void release(struct replica *d, struct daemon_client *client)
 
 void daemon_requests_release(struct replica *d)
 {
-	for (unsigned i = 0; i < DAEMON_CLIENTS_MAX; i++) {
+	for (unsigned i = 0; i < d->clients_end; i++) {
 		struct daemon_client *client = &d->clients[i];
 		uint64_t most_ns;
 

@@ -31,6 +31,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fabric/replica/awake.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/intake.h"
 #include "fabric/replica/propose.h"
@@ -685,7 +686,7 @@ static void step(struct replica *d, struct daemon_ring *ring)
 
 void daemon_reshape_step(struct replica *d)
 {
-	for (unsigned i = 0; i < d->slots_end; i++) {
+	DAEMON_EACH_AWAKE (d, i) {
 		struct daemon_ring *ring = &d->rings[i];
 
 		if (daemon_slots_is_current(ring) &&

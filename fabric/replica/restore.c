@@ -17,11 +17,13 @@
 
 static struct daemon_restored *find(struct replica *d, uint64_t key)
 {
-	for (unsigned i = 0; i < DAEMON_RESTORED_MAX; i++) {
+	for (unsigned i = 0; i < d->restored_end; i++) {
 		if (d->restored[i].key == key)
 			return &d->restored[i];
 	}
-	return NULL;
+	return key == 0 && d->restored_end < DAEMON_RESTORED_MAX
+		       ? &d->restored[d->restored_end++]
+		       : NULL;
 }
 
 static void forget(struct daemon_restored *r)
@@ -145,7 +147,7 @@ static struct daemon_restored *speaker_of(struct replica *d, uint64_t id)
 {
 	struct daemon_restored *best = NULL;
 
-	for (unsigned i = 0; i < DAEMON_RESTORED_MAX; i++) {
+	for (unsigned i = 0; i < d->restored_end; i++) {
 		struct daemon_restored *r = &d->restored[i];
 
 		if (r->key != 0 && PETAL_RUNS_KEY_RING(r->key) == id &&
@@ -163,15 +165,15 @@ static void drop(struct replica *d, struct daemon_restored *r)
 
 /*
  * Drops the runs by which this node has promised not to speak. Some of their
- * batches may be missing, and nobody knows which.
+ * batches may be missing, and nobody knows which. @only: one ring; 0: all.
  */
-static void drop_silent(struct replica *d)
+static void drop_silent(struct replica *d, uint64_t only)
 {
-	for (unsigned i = 0; i < DAEMON_RESTORED_MAX; i++) {
+	for (unsigned i = 0; i < d->restored_end; i++) {
 		struct daemon_restored *r = &d->restored[i];
 		uint64_t id = PETAL_RUNS_KEY_RING(r->key);
 
-		if (r->key != 0 &&
+		if (r->key != 0 && (only == 0 || id == only) &&
 		    PETAL_RUNS_KEY_RUN(r->key) <=
 			    petal_promise_silent(&d->promise, id))
 			drop(d, r);
@@ -212,8 +214,8 @@ static int add_rest(struct replica *d, const struct daemon_rest *rest)
  */
 static int choose(struct replica *d)
 {
-	drop_silent(d);
-	for (unsigned i = 0; i < DAEMON_RESTORED_MAX; i++) {
+	drop_silent(d, 0);
+	for (unsigned i = 0; i < d->restored_end; i++) {
 		struct daemon_restored *r = &d->restored[i];
 		struct daemon_restored *speaker;
 		struct daemon_disk *disk;
@@ -340,7 +342,7 @@ uint64_t daemon_restore_bytes(struct replica *d,
 {
 	const struct daemon_restored *r;
 
-	drop_silent(d);
+	drop_silent(d, config->id);
 	r = speaker_of(d, config->id);
 	return r == NULL || r->data == NULL || r->epoch > config->epoch
 		       ? config->data_bytes
@@ -356,7 +358,7 @@ void daemon_restore_adopt(struct replica *d, struct daemon_ring *ring)
 	 * The log may have waited here since this node was replaced in the
 	 * ring.
 	 */
-	drop_silent(d);
+	drop_silent(d, ring->config.id);
 	r = speaker_of(d, ring->config.id);
 	if (r == NULL) {
 		/*
@@ -411,7 +413,7 @@ void daemon_restore_pass(struct replica *d, uint64_t id)
 void daemon_restore_sweep(struct replica *d,
 			  bool (*is_known)(struct replica *d, uint64_t id))
 {
-	for (unsigned i = 0; i < DAEMON_RESTORED_MAX; i++) {
+	for (unsigned i = 0; i < d->restored_end; i++) {
 		struct daemon_restored *r = &d->restored[i];
 
 		if (r->key == 0 || is_known(d, PETAL_RUNS_KEY_RING(r->key)))
@@ -423,6 +425,6 @@ void daemon_restore_sweep(struct replica *d,
 
 void daemon_restore_drop(struct replica *d)
 {
-	for (unsigned i = 0; i < DAEMON_RESTORED_MAX; i++)
+	for (unsigned i = 0; i < d->restored_end; i++)
 		forget(&d->restored[i]);
 }

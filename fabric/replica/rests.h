@@ -13,6 +13,7 @@
  * A full journal may drop the last batch of a ring whose records are all finished (disks.c). The
  * disk still has to vote with the end of that log. Otherwise an older log of another member would
  * win, and finished messages would come again. So a file gets the end before the batch goes.
+ * With many rings, the last batches of sleeping rings go in the same way (space.c).
  *
  * An entry is a whole run without records (fabric/protocol/runs.h). It counts only if the journal
  * has no whole run of the ring. An older release ignores the file, and may write such a run.
@@ -25,7 +26,8 @@
  */
 
 #define DAEMON_RESTS_FILE "rests"
-#define DAEMON_RESTS_MAX 64u
+#define DAEMON_RESTS_MAX 1024u
+#define DAEMON_RESTS_STEP 64u /* the file has a multiple of so many entries */
 
 struct replica;
 
@@ -52,5 +54,15 @@ int daemon_rests_read(struct replica *d);
 
 /* Notes the end of a ring's log, and waits for the disk. False: the last batch has to stay. */
 bool daemon_rests_note(struct replica *d, const struct daemon_rest *rest);
+
+/*
+ * The same in steps, for many rings: free the entries of rings that have left the journal, put the
+ * ends, and write the file. Then the last batch of a ring may go if the file has its end.
+ */
+void daemon_rests_sweep(struct replica *d);
+void daemon_rests_put(struct replica *d, const struct daemon_rest *rest);
+bool daemon_rests_write(struct replica *d);
+bool daemon_rests_have(struct replica *d, uint64_t id,
+		       const struct petal_record_cursor *end);
 
 #endif

@@ -8,7 +8,9 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "fabric/replica/awake.h"
 #include "fabric/replica/disks.h"
+#include "fabric/replica/doze.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/intake.h"
 #include "fabric/replica/keep.h"
@@ -50,7 +52,7 @@ static bool is_answered(const struct daemon_ring *ring, unsigned i,
 void daemon_rings_offered(struct replica *d, uint32_t peer,
 			  const struct daemon_offer *offer)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, offer->ring);
+	struct daemon_ring *ring = daemon_awake_find(d, offer->ring);
 	struct petal_record_cursor start;
 	bool voter, exact;
 	int i;
@@ -90,7 +92,7 @@ void daemon_rings_offered(struct replica *d, uint32_t peer,
 void daemon_rings_started(struct replica *d, uint32_t peer,
 			  const struct daemon_start *start)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, start->ring);
+	struct daemon_ring *ring = daemon_awake_find(d, start->ring);
 	int i;
 
 	if (ring == NULL || ring->role != DAEMON_BACKUP ||
@@ -119,7 +121,7 @@ void daemon_rings_started(struct replica *d, uint32_t peer,
 void daemon_rings_called(struct replica *d, uint64_t id, uint32_t epoch,
 			 bool has_all)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, id);
+	struct daemon_ring *ring = daemon_awake_find(d, id);
 
 	/*
 	 * An heir takes no offers. It is the primary now, so the offer is
@@ -190,9 +192,9 @@ static uint64_t written_pos(const struct daemon_member *m)
 /* The cookie is from cookie_of() in ports.c. */
 void daemon_rings_wrote(struct replica *d, uint64_t cookie, int status)
 {
-	unsigned slot = cookie & 0xff;
-	unsigned flight = cookie >> 8 & 0xff;
-	unsigned member = cookie >> 16 & 0xff;
+	unsigned slot = cookie & 0xffff;
+	unsigned flight = cookie >> 16 & 0xff;
+	unsigned member = cookie >> 24 & 0xff;
 	struct daemon_member *m;
 	struct daemon_ring *ring;
 
@@ -201,7 +203,7 @@ void daemon_rings_wrote(struct replica *d, uint64_t cookie, int status)
 	ring = &d->rings[slot];
 	if (!ring->used || ring->generation != cookie >> 32)
 		return;
-	ring->unreported--;
+	daemon_awake_ring(ring)->unreported--;
 	if (flight >= DAEMON_FLIGHTS)
 		return;
 	m = &ring->members[member];
@@ -219,7 +221,7 @@ void daemon_rings_wrote(struct replica *d, uint64_t cookie, int status)
 
 void daemon_rings_landed(struct replica *d, uint32_t peer, uint64_t data)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, data);
+	struct daemon_ring *ring = daemon_awake_find(d, data);
 
 	if (ring != NULL && ring->role == DAEMON_BACKUP &&
 	    ring->config.primary == peer)
@@ -241,7 +243,7 @@ void daemon_rings_journaled(struct replica *d,
 			    const struct petal_journal_done *done)
 {
 	struct daemon_ring *ring = daemon_slots_journaled(
-		daemon_slots_by_id(d, PETAL_RUNS_KEY_RING(done->ring)));
+		daemon_awake_find(d, PETAL_RUNS_KEY_RING(done->ring)));
 
 	if (done->status < 0)
 		say_failed_write(d);
@@ -348,7 +350,7 @@ static void disarm_bell(struct daemon_ring *ring)
 
 void daemon_rings_rang(struct replica *d, unsigned slot)
 {
-	struct daemon_ring *ring = &d->rings[slot];
+	struct daemon_ring *ring = daemon_awake_ring(&d->rings[slot]);
 
 	/*
 	 * The process that has rung disarms the bell after it has written to
@@ -381,6 +383,35 @@ static void tell_alive(const struct replica *d, struct daemon_ring *ring)
 		    PETAL_RELAXED);
 }
 
+static uint64_t tenure_ns(const struct replica *d,
+			  const struct daemon_sleeper *s)
+{
+	struct petal_tenure_member others[PETAL_LOG_MEMBERS - 1];
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS - 1; i++)
+		others[i] = (struct petal_tenure_member){
+			d->peers[s->others[i]].tenure.ours_ns,
+			s->follows[i],
+		};
+	return petal_tenure_end(others, PETAL_LOG_MEMBERS - 1, silence_ns(d),
+				s->may_go_alone ? d->config.member_out_ns
+						: PETAL_CLOCK_NEVER);
+}
+
+static void note_others(const struct daemon_ring *ring,
+			struct daemon_sleeper *s)
+{
+	unsigned count = 0;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (i == ring->self)
+			continue;
+		s->others[count] = (uint8_t)ring->config.members[i];
+		s->follows[count++] = ring->primary.members[i].attached;
+	}
+	s->may_go_alone = ring->config.level.epoch != 0;
+}
+
 /*
  * Tells takers until when this primary may hand out messages: see
  * fabric/protocol/tenure.h. Takers read this word all the time, so it is
@@ -388,27 +419,45 @@ static void tell_alive(const struct replica *d, struct daemon_ring *ring)
  */
 static void tell_tenure(const struct replica *d, struct daemon_ring *ring)
 {
-	const struct petal_ring_config *config = &ring->config;
 	struct petal_u64 *told = &ring->log.marks->tenure_ns;
-	struct petal_tenure_member others[PETAL_LOG_MEMBERS];
-	unsigned count = 0;
+	struct daemon_sleeper others = { 0 };
 	uint64_t end_ns;
 
 	if (ring->primary.deposed || ring->primary.halted)
 		return;
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		if (i != ring->self)
-			others[count++] = (struct petal_tenure_member){
-				d->peers[config->members[i]].tenure.ours_ns,
-				ring->primary.members[i].attached,
-			};
-	}
-	end_ns = petal_tenure_end(others, count, silence_ns(d),
-				  config->level.epoch != 0
-					  ? d->config.member_out_ns
-					  : PETAL_CLOCK_NEVER);
+	note_others(ring, &others);
+	end_ns = tenure_ns(d, &others);
 	if (petal_load(told, PETAL_RELAXED) != end_ns)
 		petal_store(told, end_ns, PETAL_RELAXED);
+}
+
+void daemon_rings_tell(struct daemon_ring *ring)
+{
+	tell_alive(ring->daemon, ring);
+	tell_tenure(ring->daemon, ring);
+}
+
+void daemon_rings_note_tenure(struct daemon_ring *ring,
+			      struct daemon_sleeper *sleeper)
+{
+	if (ring->role != DAEMON_PRIMARY || ring->open_count == 0)
+		return;
+	sleeper->tenure = &ring->log.marks->tenure_ns;
+	note_others(ring, sleeper);
+}
+
+static void tell_sleepers(struct replica *d)
+{
+	d->awake.has_beat = false;
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		struct daemon_sleeper *sleeper = &d->awake.sleepers[i];
+
+		if (sleeper->tenure == NULL ||
+		    sleeper->tenure_ns == tenure_ns(d, sleeper))
+			continue;
+		sleeper->tenure_ns = tenure_ns(d, sleeper);
+		petal_store(sleeper->tenure, sleeper->tenure_ns, PETAL_RELAXED);
+	}
 }
 
 /*
@@ -438,20 +487,31 @@ static void say_jam(const struct replica *d, struct daemon_ring *ring)
 		    ring->config.name, JAM_NS / PETAL_S(1));
 }
 
+/* A backup that this primary has given up must notice that: see is_forgotten(). */
+static void wake_forgotten(struct daemon_ring *ring)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (ring->members[i].doze != DAEMON_DOZE_NONE &&
+		    !ring->primary.members[i].attached)
+			daemon_doze_end(ring, i);
+	}
+}
+
 static int step_primary(struct replica *d, struct daemon_ring *ring)
 {
 	int more;
 
-	tell_alive(d, ring);
-	tell_tenure(d, ring);
+	daemon_rings_tell(ring);
 	daemon_epochs_attach_journal(ring);
 	read_acks(d, ring);
+	wake_forgotten(ring);
 	/*
 	 * The bell is armed before the log is read. Otherwise nobody would see
 	 * a record that comes in between. While the loop looks for records, no
-	 * bell is needed: the step before a sleep sees all other news.
+	 * bell is needed: the step before a sleep sees all other news. A ring
+	 * that is about to sleep needs its bell in any case.
 	 */
-	if (!d->looks)
+	if (!d->looks || daemon_doze_is_agreed(ring))
 		arm_bell(d, ring);
 	else if (ring->bell_armed)
 		disarm_bell(ring);
@@ -511,10 +571,12 @@ static int step_backup(struct replica *d, struct daemon_ring *ring)
 	}
 	if (may_offer(d, ring) && d->now_ns >= ring->offer_ns) {
 		daemon_send_offer(d, ring);
-		ring->offer_ns = d->now_ns + OFFER_NS;
+		ring->offer_ns =
+			daemon_send_again_ns(ring, OFFER_NS, 5 * OFFER_NS);
 	}
 	more = petal_backup_step(&ring->backup);
 	daemon_keep_tell(ring);
+	daemon_doze_answer(ring);
 	daemon_disks_trim(ring, ring->backup.trim_pos, ring->backup.seen_pos,
 			  ring->backup.disk_pos);
 	if (ring->older != NULL && ring->backup.whole)
@@ -522,33 +584,44 @@ static int step_backup(struct replica *d, struct daemon_ring *ring)
 	return more;
 }
 
+static bool step_slot(struct replica *d, struct daemon_ring *ring)
+{
+	if (!ring->used)
+		return false;
+	ring->has_more = false;
+	if (ring->closing)
+		daemon_epochs_step_closing(d, ring);
+	else if (ring->superseded)
+		return false;
+	else if (ring->role == DAEMON_PRIMARY)
+		ring->has_more = step_primary(d, ring);
+	else if (ring->role == DAEMON_BACKUP)
+		ring->has_more = step_backup(d, ring);
+	else if (ring->retains)
+		daemon_retain_step(d, ring);
+	return ring->has_more;
+}
+
 int daemon_rings_step(struct replica *d)
 {
-	unsigned end = d->slots_end; /* a slot that closes may lower it */
-	int more = 0;
-
 	/*
 	 * The slots take turns in being the first one, because the journal and
 	 * the wire take only so many requests at a time.
 	 */
-	d->first_slot++;
-	for (unsigned i = 0; i < end; i++) {
-		struct daemon_ring *ring = &d->rings[(d->first_slot + i) % end];
+	unsigned first = daemon_awake_next(d, d->first_slot + 1);
+	bool more = false;
 
-		if (!ring->used)
-			continue;
-		if (ring->closing) {
-			daemon_epochs_step_closing(d, ring);
-		} else if (ring->superseded) {
-			continue;
-		} else if (ring->role == DAEMON_PRIMARY) {
-			more |= step_primary(d, ring);
-		} else if (ring->role == DAEMON_BACKUP) {
-			more |= step_backup(d, ring);
-		} else if (ring->retains) {
-			daemon_retain_step(d, ring);
-		}
-	}
+	if (first >= d->slots_end)
+		first = daemon_awake_next(d, 0);
+	d->first_slot = first;
+	if (d->awake.has_beat)
+		tell_sleepers(d);
+	for (unsigned i = first; i < d->slots_end;
+	     i = daemon_awake_next(d, i + 1))
+		more |= step_slot(d, &d->rings[i]);
+	for (unsigned i = daemon_awake_next(d, 0); i < first;
+	     i = daemon_awake_next(d, i + 1))
+		more |= step_slot(d, &d->rings[i]);
 	return more;
 }
 
@@ -556,10 +629,12 @@ uint64_t daemon_rings_progress(const struct replica *d)
 {
 	uint64_t sum = 0;
 
-	for (unsigned n = 0; n < d->slots_end; n++) {
+	DAEMON_EACH_AWAKE (d, n) {
 		const struct daemon_ring *ring = &d->rings[n];
 
-		if (!daemon_slots_is_current(ring))
+		/* The timer of an idle ring is no reason to look for records. */
+		if (!daemon_slots_is_current(ring) ||
+		    daemon_doze_is_agreed(ring))
 			continue;
 		if (ring->role == DAEMON_BACKUP)
 			sum += ring->backup.cursor.pos;
@@ -580,10 +655,10 @@ bool daemon_rings_news(struct replica *d)
 {
 	bool any = false;
 
-	for (unsigned i = 0; i < d->slots_end && !any; i++) {
+	DAEMON_EACH_AWAKE (d, i) {
 		struct daemon_ring *ring = &d->rings[i];
 
-		if (!daemon_slots_is_current(ring))
+		if (any || !daemon_slots_is_current(ring))
 			continue;
 		if (ring->role == DAEMON_PRIMARY)
 			any = petal_primary_news(&ring->primary);
@@ -595,7 +670,7 @@ bool daemon_rings_news(struct replica *d)
 
 bool daemon_rings_hurry(const struct replica *d)
 {
-	for (unsigned i = 0; i < d->slots_end; i++) {
+	DAEMON_EACH_AWAKE (d, i) {
 		const struct daemon_ring *ring = &d->rings[i];
 
 		if (!daemon_slots_is_current(ring))
@@ -612,7 +687,7 @@ bool daemon_rings_hurry(const struct replica *d)
 
 bool daemon_rings_published(const struct replica *d)
 {
-	for (unsigned i = 0; i < d->slots_end; i++) {
+	DAEMON_EACH_AWAKE (d, i) {
 		const struct daemon_ring *ring = &d->rings[i];
 
 		if (daemon_slots_is_current(ring) &&
@@ -634,7 +709,9 @@ uint64_t daemon_rings_next_ns(const struct replica *d)
 {
 	uint64_t next_ns = d->reopen_ns != 0 ? d->reopen_ns : PETAL_CLOCK_NEVER;
 
-	for (unsigned i = 0; i < d->slots_end; i++) {
+	if (d->awake.next_ns != 0 && d->awake.next_ns < next_ns)
+		next_ns = d->awake.next_ns;
+	DAEMON_EACH_AWAKE (d, i) {
 		const struct daemon_ring *ring = &d->rings[i];
 		uint64_t ring_ns = PETAL_CLOCK_NEVER;
 

@@ -8,6 +8,13 @@ int daemon_rings_step(struct replica *d); /* 1: more to do at once */
 uint64_t daemon_rings_next_ns(const struct replica *d);
 /* For how long the oldest message of a queue has been ready, at the primary. */
 uint64_t daemon_rings_age_ns(struct daemon_ring *ring, unsigned queue);
+/* Tells programs that this primary works, and until when it may hand out messages. */
+void daemon_rings_tell(struct daemon_ring *ring);
+
+/* Notes what the loop needs to go on with the latter while the ring sleeps. */
+void daemon_rings_note_tenure(struct daemon_ring *ring,
+			      struct daemon_sleeper *sleeper);
+
 void daemon_rings_peer_down(struct replica *d, uint32_t peer);
 void daemon_rings_wrote(struct replica *d, uint64_t cookie, int status);
 /* A write of @peer has arrived in this node's memory, and is complete. */

@@ -8,11 +8,48 @@
 #include <string.h>
 
 #include "fabric/replica/message.h"
+#include "shm/clock.h"
 
 static struct message_head head_of(enum message_type type)
 {
 	return (struct message_head){ MESSAGE_MAGIC, MESSAGE_VERSION,
 				      (uint16_t)type };
+}
+
+/* So many rings repeat their messages at the full rate. */
+#define FEW_RINGS 32u
+#define BUSY_NS PETAL_MS(2)
+
+static bool is_busy(const struct replica *d, uint32_t peer)
+{
+	return d->awake.count >= FEW_RINGS &&
+	       d->peers[peer].busy_ns == d->now_ns;
+}
+
+/* Sends a message that its ring repeats. */
+static int send_repeated(struct replica *d, uint32_t peer, const void *bytes,
+			 uint32_t length)
+{
+	int err = is_busy(d, peer)
+			  ? -EAGAIN
+			  : d->world.wire.send(d->wire, peer, bytes, length);
+
+	if (err == -EAGAIN)
+		d->peers[peer].busy_ns = d->now_ns;
+	return err;
+}
+
+uint64_t daemon_send_again_ns(const struct daemon_ring *ring, uint64_t pause_ns,
+			      uint64_t most_ns)
+{
+	const struct replica *d = ring->daemon;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (is_busy(d, ring->config.members[i]))
+			return d->now_ns + BUSY_NS;
+	}
+	pause_ns *= 1 + d->awake.count / FEW_RINGS;
+	return d->now_ns + (pause_ns < most_ns ? pause_ns : most_ns);
 }
 
 void daemon_send_hello(struct replica *d, uint32_t peer)
@@ -177,8 +214,8 @@ int daemon_send_offer(struct replica *d, const struct daemon_ring *ring)
 					       &message.data);
 	if (err < 0)
 		return err;
-	return d->world.wire.send(d->wire, ring->config.primary, &message,
-				  sizeof(message));
+	return send_repeated(d, ring->config.primary, &message,
+			     sizeof(message));
 }
 
 int daemon_send_start(struct replica *d, const struct daemon_ring *ring,
@@ -270,7 +307,7 @@ static int send_epoch(struct replica *d, uint32_t peer, enum message_type type,
 	struct message_epoch message = *fields;
 
 	message.head = head_of(type);
-	return d->world.wire.send(d->wire, peer, &message, sizeof(message));
+	return send_repeated(d, peer, &message, sizeof(message));
 }
 
 /* Puts both values into one word: see counts in struct message_epoch. */
@@ -332,10 +369,14 @@ int daemon_send_call(struct replica *d, uint32_t peer,
 	struct message_call message = { .head = head_of(MESSAGE_CALL),
 					.version = config->version,
 					.has_all = ring->has_all };
-	json_t *object = petal_ring_config_json(config);
-	size_t length = json_dumpb(object, (char *)bytes + sizeof(message),
-				   sizeof(bytes) - sizeof(message),
-				   JSON_COMPACT);
+	json_t *object;
+	size_t length;
+
+	if (is_busy(d, peer))
+		return -EAGAIN;
+	object = petal_ring_config_json(config);
+	length = json_dumpb(object, (char *)bytes + sizeof(message),
+			    sizeof(bytes) - sizeof(message), JSON_COMPACT);
 
 	json_decref(object);
 	/* Such a slot has changed its configuration, which the registry never had in this form. */
@@ -346,6 +387,6 @@ int daemon_send_call(struct replica *d, uint32_t peer,
 	message.length = (uint32_t)length;
 	strcpy(message.name, config->name);
 	memcpy(bytes, &message, sizeof(message));
-	return d->world.wire.send(d->wire, peer, bytes,
-				  (uint32_t)(sizeof(message) + length));
+	return send_repeated(d, peer, bytes,
+			     (uint32_t)(sizeof(message) + length));
 }

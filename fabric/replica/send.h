@@ -57,4 +57,11 @@ int daemon_send_call(struct replica *d, uint32_t peer,
 int daemon_send_proxy(struct replica *d, uint32_t peer, bool is_answer,
 		      uint64_t cookie, const json_t *object);
 
+/*
+ * When a ring repeats the messages that it has just sent: after @pause_ns. If many rings are awake,
+ * the pause grows up to @most_ns, or the repeats would leave the wire no room for first messages.
+ */
+uint64_t daemon_send_again_ns(const struct daemon_ring *ring, uint64_t pause_ns,
+			      uint64_t most_ns);
+
 #endif

@@ -7,27 +7,51 @@
 
 #include <string.h>
 
+#include "shm/crc32c.h"
+
 bool daemon_slots_is_current(const struct daemon_ring *ring)
 {
 	return ring->used && !ring->closing && !ring->superseded;
 }
 
+static bool has_name(const struct daemon_ring *ring, const char *name)
+{
+	return daemon_slots_is_current(ring) &&
+	       strcmp(ring->config.name, name) == 0;
+}
+
 struct daemon_ring *daemon_slots_find(struct replica *d, const char *name)
 {
+	uint16_t *hint = &d->name_hints[daemon_slots_hint(
+		petal_crc32c(0, name, strlen(name)))];
+
+	if (has_name(&d->rings[*hint], name))
+		return &d->rings[*hint];
 	for (unsigned i = 0; i < d->slots_end; i++) {
-		if (daemon_slots_is_current(&d->rings[i]) &&
-		    strcmp(d->rings[i].config.name, name) == 0)
+		if (has_name(&d->rings[i], name)) {
+			*hint = (uint16_t)i;
 			return &d->rings[i];
+		}
 	}
 	return NULL;
 }
 
+static bool has_id(const struct daemon_ring *ring, uint64_t id)
+{
+	return daemon_slots_is_current(ring) && ring->config.id == id;
+}
+
 struct daemon_ring *daemon_slots_by_id(struct replica *d, uint64_t id)
 {
+	uint16_t *hint = &d->id_hints[daemon_slots_hint(id)];
+
+	if (has_id(&d->rings[*hint], id))
+		return &d->rings[*hint];
 	for (unsigned i = 0; i < d->slots_end; i++) {
-		if (daemon_slots_is_current(&d->rings[i]) &&
-		    d->rings[i].config.id == id)
+		if (has_id(&d->rings[i], id)) {
+			*hint = (uint16_t)i;
 			return &d->rings[i];
+		}
 	}
 	return NULL;
 }
@@ -36,13 +60,53 @@ struct daemon_ring *daemon_slots_by_id(struct replica *d, uint64_t id)
  * A deleted ring counts until its slot is closed. The slot of an older epoch
  * does not count, because its ring has a newer one.
  */
-bool daemon_slots_full(const struct replica *d)
+unsigned daemon_slots_rings(const struct replica *d)
 {
 	unsigned count = 0;
 
 	for (unsigned i = 0; i < d->slots_end; i++)
 		count += d->rings[i].used && !d->rings[i].superseded;
-	return count >= DAEMON_RINGS_MAX;
+	return count;
+}
+
+bool daemon_slots_full(const struct replica *d)
+{
+	return d->slots_end >= DAEMON_RINGS_MAX &&
+	       daemon_slots_rings(d) >= DAEMON_RINGS_MAX;
+}
+
+bool daemon_slots_are_beyond_old(const struct replica *d)
+{
+	unsigned rings = 0, queues = 0;
+
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		if (!daemon_slots_is_current(&d->rings[i]))
+			continue;
+		queues += d->rings[i].config.queue_count;
+		if (++rings > DAEMON_OLD_RINGS_MAX ||
+		    queues > DAEMON_OLD_QUEUES_MAX)
+			return true;
+	}
+	return false;
+}
+
+uint32_t daemon_slots_old_node(const struct replica *d)
+{
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		uint32_t node = d->config.nodes[i].member.node;
+
+		if (node != d->config.self && !d->peers[node].is_current)
+			return node;
+	}
+	return 0;
+}
+
+uint64_t daemon_slots_bytes(const struct petal_ring_config *config)
+{
+	struct petal_log_geometry geometry = petal_ring_config_geometry(config);
+
+	return petal_log_bytes(&geometry) -
+	       (config->is_sparse ? config->data_bytes : 0);
 }
 
 unsigned daemon_slots_queues(const struct replica *d)

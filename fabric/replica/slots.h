@@ -7,6 +7,16 @@
 /* Whether this is the newest slot of a ring that was not deleted. */
 bool daemon_slots_is_current(const struct daemon_ring *ring);
 
+/*
+ * The place of a key in a table of hints. A hint says where the last search for this key has ended.
+ * Each search checks its hint, so nobody has to keep the hints right.
+ */
+static inline unsigned daemon_slots_hint(uint64_t key)
+{
+	return (unsigned)(key * UINT64_C(0x9e3779b97f4a7c15) >>
+			  (64 - DAEMON_HINT_BITS));
+}
+
 /* The current slot of a ring, or NULL. */
 struct daemon_ring *daemon_slots_find(struct replica *d, const char *name);
 struct daemon_ring *daemon_slots_by_id(struct replica *d, uint64_t id);
@@ -17,7 +27,17 @@ struct daemon_ring *daemon_slots_journaled(struct daemon_ring *ring);
 /* Whether there are as many rings as a cluster may have. */
 bool daemon_slots_full(const struct replica *d);
 
-/* The number of queues of all rings. */
+/* The number of rings, and that of their queues. */
+unsigned daemon_slots_rings(const struct replica *d);
 unsigned daemon_slots_queues(const struct replica *d);
+
+/* Whether the cluster has more rings or queues than a node before 0.3.0 can serve. */
+bool daemon_slots_are_beyond_old(const struct replica *d);
+
+/* A node of the cluster that has not said that it runs 0.3.0 or later; 0: all have. */
+uint32_t daemon_slots_old_node(const struct replica *d);
+
+/* The memory that a member needs for the ring while it is empty. */
+uint64_t daemon_slots_bytes(const struct petal_ring_config *config);
 
 #endif

@@ -5,6 +5,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "fabric/replica/awake.h"
+#include "fabric/replica/doze.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
 #include "shm/error.h"
@@ -38,9 +40,15 @@
 
 struct daemon_disk *daemon_space_find(struct replica *d, uint64_t id)
 {
+	uint16_t *hint = &d->disk_hints[daemon_slots_hint(id)];
+
+	if (id != 0 && d->disks[*hint].ring == id)
+		return &d->disks[*hint];
 	for (unsigned i = 0; i < d->disk_count; i++) {
-		if (d->disks[i].ring == id)
+		if (d->disks[i].ring == id) {
+			*hint = (uint16_t)i;
 			return &d->disks[i];
+		}
 	}
 	return NULL;
 }
@@ -50,9 +58,9 @@ struct daemon_disk *daemon_space_find(struct replica *d, uint64_t id)
  * batches does not fit at the end of the file. A batch has at least one whole
  * record, which may be long.
  */
-static uint64_t gap_bytes(const struct daemon_ring *ring, uint64_t bytes)
+static uint64_t gap_bytes(uint64_t data_bytes, uint64_t bytes)
 {
-	uint64_t gap = ring->config.data_bytes / 4 + PETAL_RECORD_ALIGN;
+	uint64_t gap = data_bytes / 4 + PETAL_RECORD_ALIGN;
 
 	if (gap > PETAL_LOG_RECORD_BYTES_MAX)
 		gap = PETAL_LOG_RECORD_BYTES_MAX;
@@ -63,7 +71,7 @@ static uint64_t gap_bytes(const struct daemon_ring *ring, uint64_t bytes)
 
 static uint64_t with_gap(const struct daemon_ring *ring, uint64_t bytes)
 {
-	return bytes + gap_bytes(ring, bytes);
+	return bytes + gap_bytes(ring->config.data_bytes, bytes);
 }
 
 /* The space that a renewal still needs in the journal. */
@@ -127,13 +135,14 @@ static uint64_t resized_bytes(const struct daemon_ring *ring)
 /* Whether a ring may take @bytes of the journal beside the resized rings. */
 static bool spares_resized(const struct daemon_ring *ring, uint64_t bytes)
 {
-	const struct replica *d = ring->daemon;
+	struct replica *d = ring->daemon;
 	struct petal_journal_stats stats;
 	uint64_t needed = 0;
 	bool any = false;
 
-	for (unsigned i = 0; i < d->disk_count; i++)
+	for (unsigned i = 0; d->has_resized && i < d->disk_count; i++)
 		any |= d->disks[i].is_resized;
+	d->has_resized = any;
 	for (unsigned i = 0; any && i < d->slots_end; i++)
 		needed += resized_bytes(&d->rings[i]);
 	if (needed == 0 || resized_bytes(ring) != 0)
@@ -174,66 +183,112 @@ static uint64_t kept_bytes(const struct daemon_ring *ring)
 }
 
 /* The space that these bytes take in a journal. */
+static uint64_t with_headers(uint64_t bytes)
+{
+	return bytes + (bytes / PETAL_LOG_BATCH_BYTES + 1) * RENEW_BATCH_BYTES;
+}
+
 static uint64_t live_bytes(const struct daemon_ring *ring)
 {
-	uint64_t bytes = kept_bytes(ring);
-
-	return bytes + (bytes / PETAL_LOG_BATCH_BYTES + 1) * RENEW_BATCH_BYTES;
+	return with_headers(kept_bytes(ring));
 }
 
 /*
  * Whether the journal keeps the records of this slot. A closed ring may have only a log from before
  * the start, which the journal has never read from memory.
  */
-static bool is_kept(const struct replica *d, const struct daemon_ring *ring)
+static bool is_kept(struct replica *d, const struct daemon_ring *ring)
 {
+	const struct daemon_disk *disk;
+
 	if (!ring->used || ring->journaling || !ring->superseded ||
 	    ring->closing)
 		return ring->used && ring->journaling;
-	for (unsigned i = 0; i < d->slots_end; i++) {
-		if (d->rings[i].used && d->rings[i].journaling &&
-		    d->rings[i].config.id == ring->config.id)
-			return false;
-	}
-	return true;
+	disk = daemon_space_find(d, ring->config.id);
+	return disk == NULL || disk->reader == NULL || !disk->reader->used ||
+	       !disk->reader->journaling ||
+	       disk->reader->config.id != ring->config.id;
 }
 
-struct petal_quota_journal daemon_space_load(const struct replica *d)
+static void add_load(struct daemon_load *load, uint64_t kept,
+		     uint64_t data_bytes, bool dozes)
+{
+	uint64_t live = with_headers(kept);
+	/* Empty rings must not fill a small journal by their headers. */
+	uint64_t bytes = kept < RENEW_BATCH_BYTES ? kept : live;
+
+	if (gap_bytes(data_bytes, bytes) > load->quota_gap)
+		load->quota_gap = gap_bytes(data_bytes, bytes);
+	if (gap_bytes(data_bytes, live) > load->live_gap)
+		load->live_gap = gap_bytes(data_bytes, live);
+	load->quota_bytes += bytes;
+	load->live_bytes += live;
+	load->memory_bytes += data_bytes;
+	load->count++;
+	load->dozing += dozes;
+}
+
+void daemon_space_note_load(const struct daemon_ring *ring,
+			    struct daemon_sleeper *sleeper)
+{
+	sleeper->kept_bytes = kept_bytes(ring);
+	sleeper->data_bytes = ring->journaling ? ring->config.data_bytes : 0;
+}
+
+static struct daemon_load load_of(struct replica *d)
+{
+	struct daemon_load load = { 0 };
+
+	for (unsigned i = 0; !d->awake.has_load && i < d->slots_end; i++) {
+		const struct daemon_sleeper *sleeper = &d->awake.sleepers[i];
+
+		if (sleeper->data_bytes != 0)
+			add_load(&load, sleeper->kept_bytes,
+				 sleeper->data_bytes, true);
+	}
+	if (!d->awake.has_load)
+		d->awake.load = load;
+	d->awake.has_load = true;
+	load = d->awake.load;
+	DAEMON_EACH_AWAKE (d, i) {
+		const struct daemon_ring *ring = &d->rings[i];
+
+		if (is_kept(d, ring))
+			add_load(&load, kept_bytes(ring),
+				 ring->config.data_bytes,
+				 daemon_doze_is_agreed(ring));
+	}
+	return load;
+}
+
+bool daemon_space_is_crowded(const struct replica *d)
+{
+	return d->disk_count > DAEMON_OLD_RINGS_MAX;
+}
+
+struct petal_quota_journal daemon_space_load(struct replica *d)
 {
 	struct petal_quota_journal journal = { .is_blocked = d->journal_full };
+	struct daemon_load load = load_of(d);
 	struct petal_journal_stats stats;
-	uint64_t gap = 0;
 
 	d->world.journal.stats(d->journal, &stats);
 	journal.capacity_bytes = stats.capacity_bytes;
-	for (unsigned i = 0; i < d->slots_end && !stats.frozen; i++) {
-		const struct daemon_ring *ring = &d->rings[i];
-		uint64_t bytes;
-
-		if (!is_kept(d, ring))
-			continue;
-		/* Empty rings must not fill a small journal by their headers. */
-		bytes = kept_bytes(ring);
-		bytes = bytes < RENEW_BATCH_BYTES ? bytes : live_bytes(ring);
-		if (gap_bytes(ring, bytes) > gap)
-			gap = gap_bytes(ring, bytes);
-		journal.load_bytes += 2 * bytes;
-		journal.memory_bytes += ring->config.data_bytes;
-		journal.ring_count++;
-	}
-	journal.load_bytes += gap;
+	if (stats.frozen)
+		return journal;
+	journal.load_bytes = 2 * load.quota_bytes + load.quota_gap;
+	journal.memory_bytes = load.memory_bytes;
+	journal.ring_count = load.count;
+	if (daemon_space_is_crowded(d) && d->quota.stage == PETAL_QUOTA_ROOMY &&
+	    load.dozing > 0)
+		journal.ring_count -=
+			load.dozing - 1 - load.dozing / DAEMON_SPACE_DOZING;
 	return journal;
 }
 
-static uint64_t all_live_bytes(const struct replica *d)
+static uint64_t all_live_bytes(struct replica *d)
 {
-	uint64_t bytes = 0;
-
-	for (unsigned i = 0; i < d->slots_end; i++) {
-		if (is_kept(d, &d->rings[i]))
-			bytes += live_bytes(&d->rings[i]);
-	}
-	return bytes;
+	return load_of(d).live_bytes;
 }
 
 /*
@@ -270,19 +325,14 @@ static uint64_t reserve_bytes(struct replica *d, const struct daemon_ring *ring,
 			      const struct petal_journal_stats *stats)
 {
 	const struct daemon_ring *oldest = oldest_ring(d, stats);
-	uint64_t all = stats->capacity_bytes, live = all_live_bytes(d);
-	uint64_t copied = live, gap = 0, need;
+	struct daemon_load load = load_of(d);
+	uint64_t all = stats->capacity_bytes, live = load.live_bytes;
+	uint64_t copied = live, gap = load.live_gap, need;
 
 	if (ring != NULL &&
 	    ring->config.id == PETAL_RUNS_KEY_RING(stats->oldest_ring))
 		copied -= live_bytes(ring) < live ? live_bytes(ring) : live;
 	/* The copies pass the end of the file once, so the largest gap counts. */
-	for (unsigned i = 0; i < d->slots_end; i++) {
-		const struct daemon_ring *one = &d->rings[i];
-
-		if (is_kept(d, one) && gap_bytes(one, live_bytes(one)) > gap)
-			gap = gap_bytes(one, live_bytes(one));
-	}
 	need = copied + (copied < gap ? copied : gap);
 	if (need <= RESERVE_SHORT(all) ||
 	    (live + need + RESERVE_DONE(all) <= all && oldest != NULL &&
@@ -349,12 +399,12 @@ bool daemon_space_is_waiting(const struct replica *d,
 	       d->now_ns < disk->refused_ns + RETRY_NS;
 }
 
-void daemon_space_note_waiting(const struct replica *d,
-			       struct daemon_disk *disk)
+void daemon_space_note_waiting(struct replica *d, struct daemon_disk *disk)
 {
 	if (!daemon_space_is_waiting(d, disk))
 		disk->waits_ns = d->now_ns;
 	disk->refused_ns = d->now_ns;
+	d->waiting_end_ns = d->now_ns + RETRY_NS;
 }
 
 /* Since when a ring waits for room; or PETAL_CLOCK_NEVER. */
@@ -362,7 +412,8 @@ static uint64_t waiting_since_ns(const struct replica *d)
 {
 	uint64_t since_ns = PETAL_CLOCK_NEVER;
 
-	for (unsigned i = 0; i < d->disk_count; i++) {
+	for (unsigned i = 0; d->now_ns < d->waiting_end_ns && i < d->disk_count;
+	     i++) {
 		if (daemon_space_is_waiting(d, &d->disks[i]) &&
 		    d->disks[i].waits_ns < since_ns)
 			since_ns = d->disks[i].waits_ns;
@@ -400,9 +451,10 @@ static void refresh_old(struct replica *d, uint64_t used_bytes)
 
 		if (disk->ring == 0 ||
 		    disk->runs.trim_pos < disk->runs.end.pos ||
+		    disk->has_left ||
 		    d->journaled_bytes - disk->batch_at < used_bytes / 2)
 			continue;
-		ring = daemon_slots_by_id(d, disk->ring);
+		ring = daemon_awake_find(d, disk->ring);
 		if (ring == NULL)
 			continue;
 		if (ring->role == DAEMON_PRIMARY)
@@ -410,6 +462,59 @@ static void refresh_old(struct replica *d, uint64_t used_bytes)
 		else if (ring->role == DAEMON_BACKUP)
 			petal_backup_refresh(&ring->backup);
 	}
+}
+
+/* Whether a sleeping ring has a batch in the journal only to tell where its log ends. */
+static bool may_leave(struct replica *d, const struct daemon_disk *disk)
+{
+	const struct daemon_ring *ring;
+
+	if (disk == NULL || disk->ring == 0 || disk->has_left ||
+	    !disk->runs.whole || disk->last.lsn == 0 ||
+	    disk->runs.trim_pos < disk->runs.end.pos)
+		return false;
+	ring = daemon_slots_by_id(d, disk->ring);
+	return ring != NULL && daemon_awake_sleeps(ring);
+}
+
+/*
+ * A record for each of many idle rings, in each lap of the journal, would slow the busy rings down.
+ * So one write of a file notes where all their logs end: see rests.h.
+ */
+static bool let_sleepers_go(struct replica *d,
+			    const struct petal_journal_stats *stats)
+{
+	if (d->hang.is_hung || d->now_ns < d->leave_ns ||
+	    !may_leave(d, daemon_space_find(
+				  d, PETAL_RUNS_KEY_RING(stats->oldest_ring))))
+		return false;
+	daemon_rests_sweep(d);
+	for (unsigned i = 0; i < d->disk_count; i++) {
+		const struct daemon_disk *disk = &d->disks[i];
+
+		if (may_leave(d, disk))
+			daemon_rests_put(
+				d, &(struct daemon_rest){
+					   PETAL_RUNS_KEY(disk->ring,
+							  disk->runs.run),
+					   disk->data_bytes, disk->last });
+	}
+	if (!daemon_rests_write(d)) {
+		d->leave_ns = d->now_ns + RETRY_NS;
+		return false;
+	}
+	for (unsigned i = 0; i < d->disk_count; i++) {
+		struct daemon_disk *disk = &d->disks[i];
+
+		if (!may_leave(d, disk) ||
+		    !daemon_rests_have(d, disk->ring, &disk->last))
+			continue;
+		disk->has_left = true;
+		d->world.journal.trim(
+			d->journal, PETAL_RUNS_KEY(disk->ring, disk->runs.run),
+			disk->runs.end.pos);
+	}
+	return true;
 }
 
 /* Whether batches wait for room, or soon will. */
@@ -476,6 +581,8 @@ static void forget_ids(struct replica *d, const struct daemon_ring *oldest,
 		    (ring != oldest &&
 		     (is_one || live_bytes(ring) * d->slots_end < shared)))
 			continue;
+		if (ring == oldest || kept_bytes(ring) > 0)
+			daemon_awake_ring(ring);
 		if (ring->role == DAEMON_PRIMARY)
 			petal_primary_forget(&ring->primary,
 					     ring->primary.trim_pos);
@@ -494,6 +601,8 @@ void daemon_space_renew(struct replica *d)
 	if (stats.used_bytes < RENEW_USED(stats.capacity_bytes) &&
 	    !is_table_full(&stats) && waiting_since_ns(d) == PETAL_CLOCK_NEVER)
 		return;
+	if (daemon_space_is_crowded(d) && let_sleepers_go(d, &stats))
+		d->world.journal.stats(d->journal, &stats);
 	refresh_old(d, stats.used_bytes);
 	if (renewing(d) != NULL)
 		return;
@@ -503,6 +612,7 @@ void daemon_space_renew(struct replica *d)
 		forget_ids(d, ring, &stats);
 		return;
 	}
+	daemon_awake_ring(ring);
 	if (ring->role == DAEMON_PRIMARY)
 		err = petal_primary_renew(&ring->primary);
 	else if (ring->role == DAEMON_BACKUP)
@@ -628,6 +738,7 @@ static struct memory memory_of(const struct replica *d, uint32_t node,
 		const struct daemon_ring *ring = &d->rings[i];
 
 		if (!ring->used || ring->closing || ring->superseded ||
+		    ring->config.is_sparse ||
 		    petal_ring_config_member(&ring->config, node) < 0)
 			continue;
 		memory.bytes += ring->config.data_bytes;
@@ -651,9 +762,15 @@ static bool is_small(const struct replica *d, uint32_t node,
 	       petal_quota_is_small(bytes, memory.bytes, memory.largest_bytes);
 }
 
-bool daemon_space_is_small(const struct replica *d, uint32_t node)
+bool daemon_space_is_small(struct replica *d, uint32_t node)
 {
-	return is_small(d, node, memory_of(d, node, 0));
+	struct daemon_peer *peer = &d->peers[node];
+
+	/* A list of many rings asks for each of them. */
+	if (peer->small_ns != d->now_ns || !daemon_space_is_crowded(d))
+		peer->is_small = is_small(d, node, memory_of(d, node, 0));
+	peer->small_ns = d->now_ns;
+	return peer->is_small;
 }
 
 void daemon_space_warn(struct replica *d, const char *name, uint64_t data_bytes)

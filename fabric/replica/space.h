@@ -50,8 +50,7 @@ bool daemon_space_leaves_reserve(struct daemon_ring *ring,
 bool daemon_space_is_waiting(const struct replica *d,
 			     const struct daemon_disk *disk);
 /* Notes that a batch of this ring was refused, for lack of room. */
-void daemon_space_note_waiting(const struct replica *d,
-			       struct daemon_disk *disk);
+void daemon_space_note_waiting(struct replica *d, struct daemon_disk *disk);
 /*
  * Frees space in the journal if little is left: see fabric/protocol/renewal.h.
  * Call it when a batch is durable.
@@ -72,9 +71,20 @@ void daemon_space_look(struct replica *d);
 /* The name of the ring that has the journal's oldest batch; "": none. */
 const char *daemon_space_oldest(const struct replica *d);
 /* Measures the journal for its quota. */
-struct petal_quota_journal daemon_space_load(const struct replica *d);
+struct petal_quota_journal daemon_space_load(struct replica *d);
+
+/* Notes what a ring adds to that measure while it sleeps. */
+void daemon_space_note_load(const struct daemon_ring *ring,
+			    struct daemon_sleeper *sleeper);
+
+/*
+ * Whether the journal has had more rings at a time than releases before 0.3.0 allow. Then so many
+ * dozing rings (doze.h) share the window of one ring.
+ */
+#define DAEMON_SPACE_DOZING 64u
+bool daemon_space_is_crowded(const struct replica *d);
 /* Whether new messages may fill a node's journal before they fill its rings. */
-bool daemon_space_is_small(const struct replica *d, uint32_t node);
+bool daemon_space_is_small(struct replica *d, uint32_t node);
 /* Warns if the journal may be too small for all rings and the new one. */
 void daemon_space_warn(struct replica *d, const char *name,
 		       uint64_t data_bytes);

@@ -42,20 +42,22 @@
  *    about.c      the releases and versions that nodes tell each other
  *    clients.c    answers to programs of this host
  *    slots.c      the table of rings
+ *    awake.c      which slots the loop steps
  *    former.c     the registry's note of a replaced member that keeps its log
  *    tie.c        whether the registry names this node as a member of a ring
  *    opens.c      rings that programs of this host have open
  *    send.c       control messages to other nodes; message.h has their format
  *    swaps.c      compare-and-swaps under way in the registry
  *    views.c      how primaries on other nodes see the members of their rings
+ *    doze.c       members agree that they need not watch the memory of an idle ring
  *    memos.c      clocks and random numbers for the protocol
  *
  *    promise.c    epochs that this node has promised not to go below
  *    had.c        how far the memory of each ring had come before the last end
  *    hang.c       treats a disk without progress as failed, until it is back
+ *    rests.c      where the logs ended of which the journal has no batch any more
  *    space.c      shares the journal's space among the rings
  *    quota.c      tells primaries how much new work the journal takes
- *    rests.c      where the logs ended of which the journal has no batch any more
  *    disks.c      the log of each ring in the journal
  *    restore.c    logs that the journal held at the start
  *    tidy.c       writes the journal into a new file, if it is full or gets another size
@@ -71,6 +73,7 @@
  *    check.c      drops the logs of deleted rings
  *    retain.c     keeps the log of a ring in which this node was replaced
  *    rings.c      steps the rings, and takes messages from their other members
+ *    idle.c       decides which rings need no steps
  *    room.c       decides whether this node has room for a new or a resized ring
  *    stop.c       writes all records before the end, or says what is missing
  *    mend.c       fetches damaged records from other members
@@ -95,23 +98,24 @@
  *    replica.c    the start, a round of the loop, and the end
  */
 
-#define DAEMON_RINGS_MAX 64u
-/*
- * Queues of all rings together. The answer that lists them has to fit into one
- * packet.
- */
-#define DAEMON_QUEUES_MAX 512u
+#define DAEMON_RINGS_MAX 1024u
+/* The limits of a cluster while a node runs a release before 0.3.0. */
+#define DAEMON_OLD_RINGS_MAX 64u
+#define DAEMON_OLD_QUEUES_MAX 512u
+#define DAEMON_OLD_KEYS_MAX 1024u
 /*
  * A ring may need three slots: one for its epoch, one for the older log that
  * still speaks for this member, and one that is closing.
  */
 #define DAEMON_SLOTS_MAX (3 * DAEMON_RINGS_MAX)
 #define DAEMON_ANSWERS_MAX 64u
-#define DAEMON_RESTORED_MAX 1024u /* PETAL_JOURNAL_RINGS_MAX */
-#define DAEMON_PROGRAMS_MAX 192u
+#define DAEMON_RESTORED_MAX 4096u /* PETAL_JOURNAL_RINGS_MAX */
+#define DAEMON_PROGRAMS_MAX 4096u
 /* Connections that only watch have eight more places: see daemon/socket.h. */
-#define DAEMON_CLIENTS_MAX (DAEMON_PROGRAMS_MAX + 8u)
-#define DAEMON_OPENS_MAX 8u /* rings that one client may have open */
+#define DAEMON_WATCHERS_MAX 8u
+#define DAEMON_CLIENTS_MAX (DAEMON_PROGRAMS_MAX + DAEMON_WATCHERS_MAX)
+#define DAEMON_HINT_BITS 15u   /* see daemon_slots_hint() */
+#define DAEMON_OPENS_MAX 1024u /* rings that one client may have open */
 #define DAEMON_SWAPS_MAX 64u
 #define DAEMON_LINES_BYTES \
 	8192u /* the acks page and the orders page of a log */
@@ -148,11 +152,20 @@ enum daemon_role {
 	DAEMON_LOST,
 };
 
+/* Between the primary and one backup: see doze.h. */
+enum daemon_doze {
+	DAEMON_DOZE_NONE,
+	DAEMON_DOZE_ASKED,  /* REST is not answered yet */
+	DAEMON_DOZE_AGREED, /* WAKE comes before the next write of each side */
+	DAEMON_DOZE_STIRRED, /* the backup has sent its WAKE, and the primary not yet */
+};
+
 /* Another member of the ring: its memory, and our writes to it. */
 struct daemon_member {
 	struct petal_wire_key data;  /* a primary writes records there */
 	struct petal_wire_key lines; /* and orders; a backup writes its acks */
 	bool keyed;
+	enum daemon_doze doze;
 	/* The end of its log, in the offer that our START has answered. */
 	struct petal_record_cursor offered;
 	bool closed; /* it has sent CLOSED: it does not write here any more */
@@ -254,6 +267,14 @@ struct daemon_reshape {
 	bool has_leader;       /* the registry has decided that swap */
 };
 
+/* The program that is one owner of a ring. */
+struct daemon_owner {
+	int pid; /* may be 0, in another PID namespace */
+	int signal_fd;
+	bool is_open;
+	bool is_front; /* it keeps nobody from deleting the ring */
+};
+
 /* A ring in one epoch. */
 struct daemon_ring {
 	bool used;
@@ -351,6 +372,44 @@ struct daemon_ring {
 	uint8_t views[PETAL_LOG_MEMBERS]; /* enum daemon_view; see views.h */
 	uint8_t views_disks;              /* as in struct daemon_views */
 	uint64_t views_ns;                /* the question that these answer */
+	uint64_t doze_ns;                 /* the primary sends no REST before */
+	bool has_more;                    /* its last step has left work */
+	unsigned open_count;              /* of owners */
+	struct daemon_owner owners[PETAL_LOG_OWNERS];
+};
+
+/* All that the loop reads of a slot that is not awake, so that it touches little memory. */
+struct daemon_sleeper {
+	uint64_t until_ns; /* its next step; 0: the slot is awake or free */
+	uint64_t kept_bytes;
+	uint64_t data_bytes; /* 0: the journal does not have the ring */
+	struct petal_u64
+		*tenure;    /* of a primary that programs have open, or NULL */
+	uint64_t tenure_ns; /* as it was told last */
+	uint8_t others[PETAL_LOG_MEMBERS - 1]; /* the backups' nodes */
+	bool follows[PETAL_LOG_MEMBERS - 1];
+	bool may_go_alone;
+};
+
+/* Sums over the rings that the journal keeps: see space.c. */
+struct daemon_load {
+	uint64_t live_bytes, live_gap;
+	uint64_t quota_bytes, quota_gap;
+	uint64_t memory_bytes;
+	unsigned count;
+	unsigned dozing; /* of these rings */
+};
+
+/* See awake.h. */
+struct daemon_awake {
+	uint64_t skipped[DAEMON_SLOTS_MAX /
+			 64]; /* a bit for each slot that sleeps, or was closed */
+	unsigned count; /* of the slots that were awake when this round began */
+	uint64_t next_ns; /* no sleeper needs a step before; 0: unknown */
+	bool has_load;    /* load is up to date */
+	bool has_beat;    /* a heartbeat has come since the tenures were told */
+	struct daemon_load load; /* of the sleepers */
+	struct daemon_sleeper sleepers[DAEMON_SLOTS_MAX];
 };
 
 /* A backup offers its memory to its primary, and says how far its log goes. */
@@ -407,6 +466,8 @@ struct daemon_disk {
 		last;        /* the run's end, even if it cannot go on there */
 	uint64_t data_bytes; /* the ring's size in the batches of this run */
 	bool is_resized; /* this run began because the ring got another size */
+	const struct daemon_ring *reader; /* the last slot that was journaling */
+	bool has_left; /* the file "rests" has its end instead of a batch: see space.c */
 	/* The trim position that the journal knows for this run. */
 	uint64_t trimmed_pos;
 	uint64_t batch_at; /* daemon.journaled_bytes at its last batch */
@@ -443,7 +504,8 @@ struct daemon_client {
 	json_t *held;          /* a request that waits: see requests.h */
 	uint64_t held_ns;      /* since when it waits */
 	struct daemon_proxy proxy;
-	struct daemon_open opens[DAEMON_OPENS_MAX];
+	struct daemon_open *opens; /* on the heap */
+	unsigned open_count;
 };
 
 enum daemon_swap_kind {
@@ -526,7 +588,12 @@ struct daemon_peer {
 	bool said_host;
 	bool said_clock;
 	bool said_older;
-	bool has_marks;          /* it runs 0.3.0 or later: see marks.h */
+	bool has_marks; /* it runs 0.3.0 or later: see marks.h */
+	/* The same by its last ABOUT, also while it is away or connects again. */
+	bool is_current;
+	uint64_t busy_ns; /* the last round in which the wire had no room for a message to it */
+	bool is_small; /* its journal, at small_ns: see space.h */
+	uint64_t small_ns;
 	int call_err;            /* error of the last connection, or attempt */
 	uint64_t clock_refusals; /* its calls refused for its clock */
 	char inc[33];            /* incarnation; "" until its HELLO */
@@ -693,8 +760,10 @@ struct replica {
 	uint64_t reopen_ns;
 	uint64_t ask_views_ns; /* the next question how primaries see this node */
 	struct daemon_restored restored[DAEMON_RESTORED_MAX];
+	unsigned restored_end; /* no entry from here on is used */
 	struct petal_keep keep;
-	struct daemon_kept kept[PETAL_KEEP_MAX];
+	struct daemon_kept *kept; /* on the heap */
+	unsigned kept_count;
 	bool has_read_note; /* so this node has to leave one: see end.c */
 	struct daemon_note note;
 	struct daemon_had had[DAEMON_RINGS_MAX];
@@ -716,7 +785,11 @@ struct replica {
 	uint64_t checked_revision;
 	struct daemon_disk disks[DAEMON_RESTORED_MAX];
 	unsigned disk_count;
+	uint16_t disk_hints[1u << DAEMON_HINT_BITS];
+	uint64_t waiting_end_ns; /* no batch waits for room from then on */
+	bool has_resized; /* an entry of disks may be that of a resized ring */
 	struct daemon_rests rests;
+	bool are_rests_dirty; /* the file lacks a change of them */
 	/* Batches that the journal had refused as full at the last look. */
 	uint64_t refused_full;
 	uint64_t refused_reserve; /* batches that the reserve has held back */
@@ -733,14 +806,22 @@ struct replica {
 	uint64_t journaled_bytes; /* bytes of all rings since the start */
 	/* The last ring whose log was written to the journal again; 0: none. */
 	uint64_t renewing;
+	uint64_t leave_ns; /* the next try to write "rests" for sleeping rings */
 	uint64_t forget_ns; /* rings forget ids at this time, at the earliest */
 	struct daemon_peer peers[PETAL_WIRE_PEER_MAX];
 	struct daemon_ring rings[DAEMON_SLOTS_MAX];
 	unsigned slots_end;  /* no slot from here on is used */
 	unsigned first_slot; /* where the last step began */
+	uint16_t id_hints[1u << DAEMON_HINT_BITS];
+	uint16_t name_hints[1u << DAEMON_HINT_BITS];
+	struct daemon_awake awake;
+	unsigned opened; /* logs that this round has opened: see daemon_epochs_must_pause() */
+	bool is_behind; /* the last look at the registry has left rings for the next round */
+	bool is_sweep_due; /* see check.c */
 	struct petal_promise promise;
 	struct daemon_answer answers[DAEMON_ANSWERS_MAX];
 	struct daemon_client clients[DAEMON_CLIENTS_MAX];
+	unsigned clients_end; /* no client from here on was ever used */
 	struct daemon_witness witness;
 	struct daemon_swap swaps[DAEMON_SWAPS_MAX];
 	unsigned swaps_end; /* no swap from here on is used */

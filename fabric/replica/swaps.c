@@ -12,9 +12,12 @@
 #include <string.h>
 
 #include "fabric/replica/send.h"
+#include "fabric/replica/slots.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
+/* The leader needs places for the swaps of other nodes, and programs need some, too. */
+#define RINGS_SWAPS (DAEMON_SWAPS_MAX / 4)
 #define RETRY_NS PETAL_MS(20)
 #define LOST_NS PETAL_S(2) /* after that, the answer counts as lost */
 #define GIVE_UP_NS PETAL_S(8)
@@ -53,6 +56,15 @@ struct daemon_swap *daemon_swaps_add(
 	strcpy(swap->key, key);
 	memcpy(swap->value, value, length);
 	return swap;
+}
+
+bool daemon_swaps_are_busy(const struct replica *d)
+{
+	unsigned count = 0;
+
+	for (unsigned i = 0; i < d->swaps_end; i++)
+		count += d->swaps[i].used && d->swaps[i].ring != NULL;
+	return count >= RINGS_SWAPS;
 }
 
 uint64_t daemon_swaps_revision(const struct replica *d)
@@ -123,11 +135,31 @@ static bool may_send(const struct daemon_swap *swap, uint32_t leader)
 		(swap->from_cookie & PASSED_ON) == 0);
 }
 
+/*
+ * The registry of a node before 0.3.0 would refuse a key that the others accept. The margin is for
+ * the swaps that are under way.
+ */
+static bool is_key_too_many(const struct replica *d,
+			    const struct daemon_swap *swap)
+{
+	struct petal_registry_status status;
+
+	if (swap->expected != 0 || daemon_slots_old_node(d) == 0)
+		return false;
+	d->world.registry.status(d->registry, &status);
+	return status.keys + 2 * DAEMON_SWAPS_MAX >= DAEMON_OLD_KEYS_MAX &&
+	       status.keys <= DAEMON_OLD_KEYS_MAX;
+}
+
 static void submit(struct replica *d, struct daemon_swap *swap)
 {
 	uint32_t leader = find_leader(d, swap);
 	int err = -PETAL_ENOTLEADER;
 
+	if (is_key_too_many(d, swap)) {
+		finish(d, swap, -ENOSPC);
+		return;
+	}
 	swap->asked = 0;
 	swap->retry_ns = d->now_ns + RETRY_NS;
 	if (leader == d->config.self) {
@@ -170,8 +202,7 @@ void daemon_swaps_room(struct replica *d, uint32_t node, uint64_t cookie,
 void daemon_swaps_ask_room(struct replica *d, struct daemon_swap *swap,
 			   const struct petal_ring_config *config)
 {
-	struct petal_log_geometry geometry = petal_ring_config_geometry(config);
-	uint64_t bytes = petal_log_bytes(&geometry), cookie = swap->cookie;
+	uint64_t bytes = daemon_slots_bytes(config), cookie = swap->cookie;
 	bool resizes = swap->ring != NULL &&
 		       swap->ring->config.data_bytes != config->data_bytes;
 

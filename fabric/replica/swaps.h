@@ -48,4 +48,7 @@ uint64_t daemon_swaps_revision(const struct replica *d);
 void daemon_swaps_changed(struct replica *d);
 void daemon_swaps_peer_down(struct replica *d, uint32_t peer);
 
+/* Whether rings have so many swaps under way that the next ring should wait. */
+bool daemon_swaps_are_busy(const struct replica *d);
+
 #endif

@@ -147,7 +147,7 @@ static int write_logs(struct replica *d, struct petal_journal *anew,
 	d->world.journal.stats(anew, &stats);
 	if (batch_bytes > stats.range_bytes_max)
 		batch_bytes = stats.range_bytes_max;
-	for (unsigned i = 0; err == 0 && i < DAEMON_RESTORED_MAX; i++) {
+	for (unsigned i = 0; err == 0 && i < d->restored_end; i++) {
 		if (has_records(&d->restored[i]))
 			err = write_log(d, anew, &d->restored[i], batch_bytes);
 	}
@@ -165,7 +165,7 @@ static bool measure(const struct replica *d, struct left *ret_left)
 {
 	struct left left = { 0 };
 
-	for (unsigned i = 0; i < DAEMON_RESTORED_MAX; i++) {
+	for (unsigned i = 0; i < d->restored_end; i++) {
 		const struct daemon_restored *r = &d->restored[i];
 		uint64_t bytes, pos;
 

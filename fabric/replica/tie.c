@@ -5,11 +5,14 @@
  */
 #include "fabric/replica/tie.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "fabric/replica/former.h"
+#include "fabric/replica/slots.h"
 
 struct search {
+	struct replica *daemon;
 	uint64_t ring;
 	uint32_t member;
 	enum daemon_tie tie;
@@ -26,7 +29,14 @@ static int visit_config(void *arg, const char *key, const void *value,
 {
 	const char *name = key + strlen(PETAL_RING_CONFIG_PREFIX);
 	struct search *search = arg;
+	const struct daemon_ring *known =
+		daemon_slots_find(search->daemon, name);
 	struct petal_ring_config config;
+
+	/* Parsing the values of all other rings would take milliseconds. */
+	if (known != NULL && known->config.version == version &&
+	    known->config.id != search->ring)
+		return 0;
 
 	/*
 	 * A value that this release cannot read may belong to any ring. So the
@@ -43,10 +53,20 @@ static int visit_config(void *arg, const char *key, const void *value,
 
 enum daemon_tie daemon_tie_of(struct replica *d, uint64_t id)
 {
-	struct search search = { .ring = id, .member = d->config.self };
+	struct search search = { .daemon = d,
+				 .ring = id,
+				 .member = d->config.self };
+	const struct daemon_ring *ring = daemon_slots_by_id(d, id);
+	char key[PETAL_REGISTRY_KEY_MAX + 1];
 
-	d->world.registry.each(d->registry, PETAL_RING_CONFIG_PREFIX,
-			       visit_config, &search);
+	if (ring != NULL) {
+		snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s",
+			 ring->config.name);
+		d->world.registry.each(d->registry, key, visit_config, &search);
+	}
+	if (search.tie != DAEMON_TIE_MEMBER)
+		d->world.registry.each(d->registry, PETAL_RING_CONFIG_PREFIX,
+				       visit_config, &search);
 	return search.tie;
 }
 

@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "fabric/replica/awake.h"
+#include "fabric/replica/message.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
 
@@ -97,19 +99,27 @@ static bool is_led_elsewhere(const struct replica *d,
 	       ring->config.primary != d->config.self;
 }
 
+static void ask(struct replica *d, const struct daemon_ring *ring)
+{
+	struct daemon_peer *peer = &d->peers[ring->config.primary];
+
+	if (!is_led_elsewhere(d, ring) || !peer->up || !peer->answers_members ||
+	    peer->asked_ns == d->now_ns)
+		return;
+	peer->asked_ns = d->now_ns;
+	daemon_send_members(d, ring->config.primary, d->now_ns, NULL, 0);
+}
+
 void daemon_views_ask(struct replica *d)
 {
-	for (unsigned i = 0; i < d->slots_end; i++) {
-		const struct daemon_ring *ring = &d->rings[i];
-		struct daemon_peer *peer = &d->peers[ring->config.primary];
+	for (unsigned i = 0; i < d->slots_end; i++)
+		ask(d, &d->rings[i]);
+}
 
-		if (!is_led_elsewhere(d, ring) || !peer->up ||
-		    !peer->answers_members || peer->asked_ns == d->now_ns)
-			continue;
-		peer->asked_ns = d->now_ns;
-		daemon_send_members(d, ring->config.primary, d->now_ns, NULL,
-				    0);
-	}
+void daemon_views_ask_awake(struct replica *d)
+{
+	DAEMON_EACH_AWAKE (d, i)
+		ask(d, &d->rings[i]);
 }
 
 bool daemon_views_are_told(const struct replica *d, uint64_t asked_ns)
@@ -174,17 +184,18 @@ enum daemon_view daemon_views_told(const struct replica *d,
 
 void daemon_views_asked(struct replica *d, uint32_t peer, uint64_t asked_ns)
 {
-	struct daemon_views views[DAEMON_RINGS_MAX] = { 0 };
+	struct daemon_views views[MESSAGE_VIEWS_MAX];
 	unsigned count = 0;
 
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		const struct daemon_ring *ring = &d->rings[i];
 
 		if (!daemon_slots_is_current(ring) ||
-		    ring->role != DAEMON_PRIMARY || count == DAEMON_RINGS_MAX)
+		    ring->role != DAEMON_PRIMARY)
 			continue;
-		views[count].ring = ring->config.id;
-		views[count].epoch = ring->config.epoch;
+		views[count] =
+			(struct daemon_views){ .ring = ring->config.id,
+					       .epoch = ring->config.epoch };
 		for (unsigned n = 0; n < PETAL_LOG_MEMBERS; n++) {
 			views[count].of[n] =
 				(uint8_t)daemon_views_see(d, ring, n);
@@ -192,7 +203,10 @@ void daemon_views_asked(struct replica *d, uint32_t peer, uint64_t asked_ns)
 				(uint8_t)(daemon_views_see_disk(d, ring, n)
 					  << n * DISK_BITS);
 		}
-		count++;
+		if (++count < MESSAGE_VIEWS_MAX)
+			continue;
+		daemon_send_members(d, peer, asked_ns, views, count);
+		count = 0;
 	}
 	daemon_send_members(d, peer, asked_ns, views, count);
 }
@@ -211,5 +225,6 @@ void daemon_views_heard(struct replica *d, uint32_t peer, uint64_t asked_ns,
 		ring->views_disks = views[i].disks;
 		ring->views_ns = asked_ns;
 	}
-	d->peers[peer].told_ns = asked_ns;
+	if (count < MESSAGE_VIEWS_MAX)
+		d->peers[peer].told_ns = asked_ns;
 }

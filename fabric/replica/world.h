@@ -109,6 +109,8 @@ struct replica_journal {
 		      void *arg);
 	int (*attach)(struct petal_journal *journal, uint64_t ring,
 		      const void *data, uint64_t data_bytes);
+	int (*attach_sparse)(struct petal_journal *journal, uint64_t ring,
+			     const void *data, uint64_t data_bytes);
 	int (*detach)(struct petal_journal *journal, uint64_t ring);
 	int (*retire)(struct petal_journal *journal, uint64_t ring);
 	int (*append)(struct petal_journal *journal,

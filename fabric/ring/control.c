@@ -3,6 +3,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -59,4 +60,43 @@ int petal_control_receive(int fd, json_t **ret_object, int *ret_fds,
 	}
 	*ret_object = object;
 	return 0;
+}
+
+int petal_control_ask_pages(const json_t *request,
+			    int (*ask)(void *arg, json_t *request,
+				       json_t **ret_answer),
+			    void *arg, json_t **ret_answer)
+{
+	json_t *asked = json_deep_copy(request), *whole = NULL, *page;
+	int err = json_object_set_new(asked, "after", json_string("")) < 0
+			  ? -ENOMEM
+			  : 0;
+
+	while (err == 0 && (err = ask(arg, asked, &page)) == 0) {
+		const char *after =
+			json_string_value(json_object_get(asked, "after"));
+		const char *next =
+			json_string_value(json_object_get(page, "next"));
+		bool is_last = next == NULL;
+
+		if (!is_last && strcmp(next, after) <= 0)
+			err = -PETAL_ECORRUPT;
+		else if (!is_last)
+			json_object_set_new(asked, "after", json_string(next));
+		if (whole == NULL)
+			whole = json_incref(page);
+		else
+			json_array_extend(json_object_get(whole, "rings"),
+					  json_object_get(page, "rings"));
+		json_decref(page);
+		if (is_last)
+			break;
+	}
+	json_decref(asked);
+	json_object_del(whole, "next");
+	if (err == 0)
+		*ret_answer = whole;
+	else
+		json_decref(whole);
+	return err;
 }

@@ -40,4 +40,15 @@ int petal_control_send(int fd, const json_t *object, const int *fds,
 int petal_control_receive(int fd, json_t **ret_object, int *ret_fds,
 			  unsigned fd_max);
 
+/**
+ * petal_control_ask_pages() - send "rings" or "status", and join the pages of the answer
+ * @ask: sends one request, and gets its answer. It returns 0 or an error
+ *
+ * Return: 0, or the first error.
+ */
+int petal_control_ask_pages(const json_t *request,
+			    int (*ask)(void *arg, json_t *request,
+				       json_t **ret_answer),
+			    void *arg, json_t **ret_answer);
+
 #endif

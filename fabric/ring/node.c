@@ -158,10 +158,23 @@ static int request_within(struct petal_node *node, json_t *request,
 	return 0;
 }
 
+static int ask_page(void *node, json_t *request, json_t **ret_answer)
+{
+	return request_within(node, request, PETAL_NODE_REQUEST_NS, NULL, 0,
+			      ret_answer);
+}
+
 int petal_node_request(struct petal_node *node, struct json_t *request,
 		       int *ret_fds, unsigned fd_max,
 		       struct json_t **ret_answer)
 {
+	const char *op = json_string_value(json_object_get(request, "op"));
+
+	if (op != NULL && fd_max == 0 &&
+	    json_object_get(request, "after") == NULL &&
+	    (strcmp(op, "rings") == 0 || strcmp(op, "status") == 0))
+		return petal_control_ask_pages(request, ask_page, node,
+					       ret_answer);
 	return request_within(node, request, PETAL_NODE_REQUEST_NS, ret_fds,
 			      fd_max, ret_answer);
 }

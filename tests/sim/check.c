@@ -13,6 +13,7 @@
  */
 #include "tests/sim/private.h"
 
+#include "fabric/replica/awake.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/message.h"
 #include "fabric/replica/replace.h"
@@ -58,7 +59,7 @@ struct sim_copy sim_check_memory(struct sim_node *node,
 	const struct replica *d = node->d;
 	struct petal_record_cursor end;
 
-	for (unsigned i = 0; slot == NULL && i < d->keep.count; i++) {
+	for (unsigned i = 0; slot == NULL && i < d->kept_count; i++) {
 		if (d->kept[i].item.id != 0 &&
 		    d->kept[i].item.ring == ring->config.id)
 			return copy_at(&d->kept[i].backup.cursor);
@@ -556,6 +557,26 @@ static void watch_backup(struct sim_node *node, const struct sim_ring *ring,
 		   ring->index);
 }
 
+/* A primary's timer would hide for a second that it has missed something. */
+static void watch_sleeper(struct sim_node *node, const struct daemon_ring *slot)
+{
+	bool leads = slot->role == DAEMON_PRIMARY;
+
+	SIM_EXPECT(
+		node->sim,
+		daemon_slots_is_current(slot) && !slot->swapping &&
+			(!slot->config.recovering ||
+			 slot->role == DAEMON_NOT_MEMBER) &&
+			!(leads &&
+			  (slot->primary.deposed ||
+			   slot->primary.journal_busy ||
+			   slot->replace_to != 0 || slot->primary.is_paused)) &&
+			(slot->role != DAEMON_BACKUP ||
+			 (slot->backup.started && !slot->backup.journal_busy)),
+		"ring '%s' sleeps on n%u, although it has work",
+		slot->config.name, node->id);
+}
+
 void sim_check_node(struct sim_node *node)
 {
 	unsigned overshoots = 0;
@@ -584,6 +605,8 @@ void sim_check_node(struct sim_node *node)
 		ring->is_tight |=
 			node->d->forget_ns != 0 ||
 			node->d->refused_full + node->d->refused_reserve != 0;
+		if (daemon_awake_sleeps(slot))
+			watch_sleeper(node, slot);
 		if (slot->role == DAEMON_PRIMARY) {
 			watch_primary(ring, slot);
 			watch_probe(ring, slot);

@@ -397,6 +397,7 @@ static void journal_wait(struct petal_journal *anew)
 const struct replica_journal sim_journal = {
 	.replay = journal_replay,
 	.attach = petal_journal_attach,
+	.attach_sparse = petal_journal_attach_sparse,
 	.detach = petal_journal_detach,
 	.retire = petal_journal_retire,
 	.append = petal_journal_append,
@@ -417,14 +418,15 @@ const struct replica_journal sim_journal = {
 /* The small files. */
 
 /* As the scribe of petald: the caller waits for a disk that is well, and else only if patient. */
-static int put_promise(void *self, const void *block, int64_t offset,
-		       bool is_patient)
+static int put_promise(void *self, const void *block, size_t length,
+		       int64_t offset, bool is_patient)
 {
 	struct sim_node *node = self;
 	struct sim_drive *drive = &node->drive;
 	bool waits = drive->state != SIM_DISK_HUNG &&
 		     (drive->state != SIM_DISK_SLOW || is_patient);
 
+	assert_int_equal(length, PETAL_PROMISE_BLOCK_BYTES);
 	if (drive->state == SIM_DISK_FAILS)
 		return -PETAL_EDISK;
 	if (drive->promise_offset >= 0 && !waits)

@@ -424,6 +424,7 @@ static struct sim_shape draw_shape(struct history *h)
 	shape.is_followed = dice(h, 4) == 0;
 	shape.delay_ns = dice(h, 2) == 0 ? PETAL_MS(100) << dice(h, 7) : 0;
 	shape.has_ids = dice(h, 4) == 0;
+	shape.is_sparse = (h->sim->options.seed + h->sim->ring_count) % 3 == 0;
 	if (h->is_crowded) {
 		shape.data_bytes = PETAL_LOG_DATA_BYTES_MIN
 				   << (2 + (dice(h, 4) != 0));

@@ -29,7 +29,9 @@ static int memory_take(struct daemon_ring *ring, uint64_t start_pos)
 	if (node->is_starved)
 		return -ENOMEM;
 	geometry.start_pos = start_pos;
-	assert_ok(petal_log_open(&geometry, &ring->log));
+	assert_ok(ring->config.is_sparse
+			  ? petal_log_open_sparse(&geometry, &ring->log)
+			  : petal_log_open(&geometry, &ring->log));
 	ring->data_region =
 		sim_wire_register(node, ring->log.data, geometry.data_bytes);
 	ring->lines_region =

@@ -160,14 +160,14 @@ static void crash(struct sim_node *node, bool has_power)
 	if (has_power && node->view.last_word != NULL)
 		node->view.last_word(node->view.last_arg);
 	sim_disk_close(node, false, has_power);
+	for (unsigned i = 0; i < d->kept_count; i++) {
+		if (d->kept[i].item.id != 0)
+			petal_log_close(&d->kept[i].log);
+	}
 	replica_forget(d);
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		if (d->rings[i].used && d->rings[i].log.marks != NULL)
 			petal_log_close(&d->rings[i].log);
-	}
-	for (unsigned i = 0; d->resumed && i < PETAL_KEEP_MAX; i++) {
-		if (d->kept[i].item.id != 0)
-			petal_log_close(&d->kept[i].log);
 	}
 	release(node, has_power);
 }
@@ -228,7 +228,7 @@ static uint64_t step_stop(struct sim_node *node)
 	if (node->stage == SIM_DRAINS) {
 		node->stage = SIM_FLUSHES;
 		node->stop_ns = sim_now_ns(node->sim);
-		for (unsigned i = 0; i < DAEMON_CLIENTS_MAX; i++) {
+		for (unsigned i = 0; i < d->clients_end; i++) {
 			if (d->clients[i].used)
 				replica_bury(d, &d->clients[i]);
 		}
@@ -408,7 +408,7 @@ static void configure(struct sim_node *node, struct petal_config *config)
 		config->nodes[config->node_count++] = node->place;
 }
 
-/* A node has 12 MiB. Most of them are slots for rings, which it uses from the first one on. */
+/* Most of a node are slots for rings, which it uses from the first one on. */
 static struct sim_process *clear_process(uint32_t id)
 {
 	static struct sim_process processes[SIM_NODES];

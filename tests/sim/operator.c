@@ -182,11 +182,12 @@ void sim_errand_create(struct sim *sim, uint32_t node,
 	sim_errand_begin(
 		sim, node, PETAL_S(10),
 		"{'op':'ring-create','name':'r%u','level':'%s','when_out':'%s',"
-		"'data_bytes':%" PRIu64
+		"'sparse':%s,'data_bytes':%" PRIu64
 		",'queues':[{'name':'work','known_ids':%u,"
 		"%s},{'name':'done',%s}%s]}",
 		ring->index, petal_level_name(s->least),
-		petal_ring_config_out_name(s->when_out), s->data_bytes,
+		petal_ring_config_out_name(s->when_out),
+		s->is_sparse ? "true" : "false", s->data_bytes,
 		s->has_ids ? 4 * SIM_WINDOW : 0, sizes, sizes, copy);
 }
 

@@ -511,8 +511,14 @@ static void act(void *arg, const void *bytes, size_t length)
 	if (p->node == NULL)
 		find(p);
 	if (p->node != NULL) {
+		const struct daemon_ring *slot = sim_slot(p->node, p->ring);
+
 		sim->local = p->node;
 		works = p->queue == 0 ? produce(p) : consume(p);
+		/* Only the bell tells a sleeping ring of a record. */
+		if (works && slot != NULL)
+			replica_rang(p->node->d,
+				     (unsigned)(slot - p->node->d->rings));
 		if (works || p->held_count + p->put_count > 0)
 			sim_node_wake(p->node);
 	}

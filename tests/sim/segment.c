@@ -34,7 +34,8 @@ void __wrap_petal_segment_close(struct petal_segment *segment);
 int __wrap_petal_segment_open(const struct petal_segment_options *options,
 			      struct petal_segment *ret_segment)
 {
-	uint64_t bytes = PAGE_BYTES + options->body_bytes;
+	uint64_t bytes =
+		PAGE_BYTES + options->body_bytes + options->extent_bytes;
 	void *base;
 	int fd = 0;
 
@@ -48,7 +49,8 @@ int __wrap_petal_segment_open(const struct petal_segment_options *options,
 		.fd = fd,
 		.writable = true,
 		.header_bytes = PAGE_BYTES,
-		.fixed_bytes = bytes,
+		.fixed_bytes = bytes - options->extent_bytes,
+		.extent_bytes = options->extent_bytes,
 	};
 	return __wrap_petal_segment_attach_first(fd, true, 0, ret_segment);
 }

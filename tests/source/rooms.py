@@ -47,6 +47,7 @@ KERNEL = {
     "petal_segment_open": "log.c makes the memory of a ring, before any step",
     "petal_segment_attach_first": "the same",
     "petal_segment_close": "the same, after all steps",
+    "petal_segment_clear": "it gives pages back, and waits for nobody",
     "petal_segment_body": "it adds to a pointer",
     "petal_segment_body_bytes": "the same",
     "petal_barrier_enrolled": "a flag that a process sets when it starts",

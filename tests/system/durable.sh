@@ -247,28 +247,26 @@ print(done)
 END
 }
 
-# As many rings as a cluster may have, and one more; the answer that lists them all.
+# More rings and queues than release 0.2.0 allows; their list has two pages.
 cluster_has_so_many_rings() {
 	local queues='' n made=() gone=()
 	for n in 1 2 3 4 5 6 7 8; do
 		queues+=",{\"name\": \"q$n\", \"slots\": 2, \"lease_ns\": 1}"
 	done
-	for ((n = 0; n < 64; n++)); do
+	for ((n = 0; n < 65; n++)); do
 		made+=('{"op": "ring-create", "name": "many'"$n"'",
 			"data_bytes": 65536, "queues": ['"${queues:1}"']}')
 		gone+=('{"op": "ring-delete", "name": "many'"$n"'"}')
 	done
-	[[ $(surely 1 -17 "${made[@]}") == 64 ]] ||
-		complain "64 rings cannot be made"
-	answers 1 '{"op": "ring-create", "name": "more", "data_bytes": 65536}' \
-		'as many rings'
+	[[ $(surely 1 -17 "${made[@]}") == 65 ]] ||
+		complain "65 rings cannot be made"
 	# The status of the command tells whether all members are in already.
 	look 1 status --json || :
 	[[ $(python3 -c 'import json, sys
-print(len(json.load(sys.stdin)["rings"]))' <"$sandbox/answer") == 64 ]] ||
-		complain "status of 64 rings: $(cat "$sandbox/errors")"
-	[[ $(surely 1 -2 "${gone[@]}") == 64 ]] ||
-		complain "64 rings cannot be deleted"
+print(len(json.load(sys.stdin)["rings"]))' <"$sandbox/answer") == 65 ]] ||
+		complain "status of 65 rings: $(cat "$sandbox/errors")"
+	[[ $(surely 1 -2 "${gone[@]}") == 65 ]] ||
+		complain "65 rings cannot be deleted"
 }
 
 rested() {

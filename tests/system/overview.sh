@@ -12,6 +12,7 @@ NODES_BEATS=600 # A node that is stopped for a while stays connected.
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
+ulimit -n 960 # A node then serves only 192 programs.
 ring='jobs'
 plan=$sandbox/jobs.pipeline
 

@@ -795,9 +795,10 @@ static void heir__from_memory_says_that_all_is_there(void **state)
 
 static int put_says;
 
-static int put(void *self, const void *block, int64_t offset, bool is_patient)
+static int put(void *self, const void *block, size_t length, int64_t offset,
+	       bool is_patient)
 {
-	(void)self, (void)block, (void)offset, (void)is_patient;
+	(void)self, (void)block, (void)length, (void)offset, (void)is_patient;
 	return put_says;
 }
 

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/un.h>
@@ -217,6 +218,18 @@ static void begin__what_was_held_is_gone(void **state)
 	assert_string_equal(f->keep.name, "other");
 }
 
+/* A keeper that is made from now on can hold all that it has room for. */
+static void need_descriptors(void)
+{
+	struct rlimit files;
+
+	assert_ok(getrlimit(RLIMIT_NOFILE, &files));
+	if (files.rlim_max < PETAL_KEEP_MAX + 100)
+		skip();
+	files.rlim_cur = files.rlim_max;
+	assert_ok(setrlimit(RLIMIT_NOFILE, &files));
+}
+
 static void fill(struct petal_keep *keep)
 {
 	petal_keep_begin(keep, "full");
@@ -228,6 +241,7 @@ static void put__as_many_as_there_is_room_for(void **state)
 {
 	struct fixture *f = *state;
 
+	need_descriptors();
 	in_another(f, fill);
 	reopen(f);
 	assert_int_equal(f->keep.count, PETAL_KEEP_MAX);
@@ -253,6 +267,7 @@ static void put__one_too_many_and_nothing_is_kept(void **state)
 {
 	struct fixture *f = *state;
 
+	need_descriptors();
 	in_another(f, overfill);
 	assert_nothing_kept(f);
 }

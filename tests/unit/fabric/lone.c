@@ -344,8 +344,15 @@ static const struct replica_world world = {
 struct replica *lone_begin(struct lone *lone, uint32_t self, const char *dir)
 {
 	struct replica *d = &lone->daemon.node;
+	char *rest = (char *)(d->rings + DAEMON_SLOTS_MAX);
+	size_t used = 0;
 
-	memset(&lone->daemon, 0, sizeof(lone->daemon));
+	/* Most of a node are slots, which it uses from the first one on. */
+	while (used < DAEMON_SLOTS_MAX &&
+	       (d->rings[used].daemon != NULL || d->rings[used].config.id != 0))
+		used++;
+	memset(d, 0, (size_t)((char *)(d->rings + used) - (char *)d));
+	memset(rest, 0, (size_t)((char *)(&lone->daemon + 1) - rest));
 	d->world = world;
 	d->wire = (void *)lone;
 	d->registry = (void *)lone;

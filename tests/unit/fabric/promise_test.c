@@ -108,14 +108,76 @@ static void raise__table_is_bounded(void **state)
 
 	for (uint64_t ring = 1; ring <= PETAL_PROMISE_RINGS_MAX; ring++)
 		assert_ok(petal_promise_raise(&f->p, ring, 1));
-	assert_int_equal(petal_promise_raise(&f->p, 1000, 1), -ENOSPC);
+	assert_int_equal(petal_promise_raise(&f->p, 9000, 1), -ENOSPC);
 	petal_promise_forget(&f->p, 3);
-	promise(f, 1000, 9);
+	promise(f, 9000, 9);
 	reopen(f);
 	assert_int_equal(petal_promise_epoch(&f->p, 3), 0);
-	assert_int_equal(petal_promise_epoch(&f->p, 1000), 9);
+	assert_int_equal(petal_promise_epoch(&f->p, 9000), 9);
 	assert_int_equal(petal_promise_epoch(&f->p, PETAL_PROMISE_RINGS_MAX),
 			 1);
+}
+
+/* The version at the beginning of the file, which is all that older releases look at. */
+static uint32_t version_of(const struct fixture *f)
+{
+	uint32_t version = 0;
+
+	assert_int_equal(pread(f->p.fd, &version, sizeof(version), 8), 4);
+	return version;
+}
+
+static void promise_many(struct fixture *f)
+{
+	petal_promise_settle(&f->p);
+	for (uint64_t ring = 300; ring > 0; ring--)
+		assert_ok(petal_promise_raise(&f->p, ring, 2));
+	assert_ok(petal_promise_flush(&f->p));
+}
+
+static void many_rings__need_version_2_until_they_are_gone(void **state)
+{
+	struct fixture *f = *state;
+
+	/* Either copy may be the newer one at each change of the version. */
+	for (unsigned writes = 0; writes < 4; writes++) {
+		promise_many(f);
+		assert_int_equal(version_of(f), 2);
+		for (unsigned i = 0; i < writes; i++)
+			promise(f, 200, 3 + i);
+		reopen(f);
+		assert_false(f->p.forgetful);
+		assert_int_equal(petal_promise_epoch(&f->p, 200), 2 + writes);
+		for (uint64_t ring = 2; ring <= 300; ring++)
+			petal_promise_forget(&f->p, ring);
+		petal_promise_settle(&f->p);
+		assert_int_equal(version_of(f), 1);
+		if (writes % 2 == 0)
+			promise(f, 400, 1 + writes);
+		reopen(f);
+		assert_false(f->p.forgetful);
+		assert_int_equal(petal_promise_epoch(&f->p, 1), 2);
+		assert_int_equal(petal_promise_epoch(&f->p, 200), 0);
+	}
+}
+
+static void torn_wide_copy__leaves_the_other_one(void **state)
+{
+	struct fixture *f = *state;
+
+	promise_many(f);
+	for (uint32_t epoch = 3; epoch < 7; epoch += 2) {
+		promise(f, 300, epoch);
+		if (epoch == 5)
+			promise(f, 299, epoch);
+		promise(f, 300, epoch + 1);
+		flip(f, f->p.sequence % 2 * PETAL_PROMISE_WIDE_BYTES +
+				2 * (uint64_t)BLOCK);
+		reopen(f);
+		assert_true(f->p.forgetful);
+		assert_int_equal(petal_promise_epoch(&f->p, 300), epoch);
+		petal_promise_settle(&f->p);
+	}
 }
 
 /* A run is silent for good, whatever is promised besides. */
@@ -215,6 +277,11 @@ int main(void)
 			silence__is_there_after_a_restart, setup, teardown),
 		cmocka_unit_test_setup_teardown(raise__never_goes_back, setup,
 						teardown),
+		cmocka_unit_test_setup_teardown(
+			many_rings__need_version_2_until_they_are_gone, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(
+			torn_wide_copy__leaves_the_other_one, setup, teardown),
 		cmocka_unit_test_setup_teardown(raise__table_is_bounded, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(

@@ -474,10 +474,10 @@ static void checked__notes_leave_half_of_the_places(void **state)
 
 	say_value(VALUE("3"));
 	fill(f, OTHER);
-	for (unsigned i = 0; i < PETAL_PROMISE_RINGS_MAX; i++)
+	for (unsigned i = 0; i < PETAL_PROMISE_NARROW_MAX; i++)
 		assert_ok(petal_promise_silence(&f->d->promise, 100 + i, 1));
 	check(f->d);
-	assert_int_equal(f->d->promise.count, PETAL_PROMISE_RINGS_MAX / 2);
+	assert_int_equal(f->d->promise.count, PETAL_PROMISE_NARROW_MAX / 2);
 }
 
 /* ---- what memory had at the end ---- */
