@@ -89,6 +89,8 @@ uv_dep = dependency('libuv', required: ofi)
 jansson_dep = dependency('jansson', required: ofi)
 inih_dep = dependency('inih', required: ofi)
 gnutls_dep = dependency('gnutls', version: '>= 3.6.5', required: ofi)
+nettle_dep = dependency('nettle', required: ofi)
+http_dep = dependency('libmicrohttpd', required: ofi)
 sodium_dep = dependency('libsodium')
 threads_dep = dependency('threads')
 microhttpd_dep = dependency('libmicrohttpd', required: get_option('metrics'))
@@ -103,7 +105,8 @@ jemalloc_dep = cc.find_library('jemalloc_pic',
 with_arena = jemalloc_dep.found()
 
 with_fabric = (libfabric_dep.found() and raft_dep.found() and uv_dep.found()
-  and jansson_dep.found() and inih_dep.found() and gnutls_dep.found())
+  and jansson_dep.found() and inih_dep.found() and gnutls_dep.found()
+  and nettle_dep.found() and http_dep.found())
 with_uring = uring_dep.found()
 
 subdir('rings/socket')

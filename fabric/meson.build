@@ -242,6 +242,7 @@ program_args = [
     get_option('prefix') / get_option('libexecdir') / 'petalith'),
 ]
 
+subdir('sqs')
 subdir('front')
 
 # The node without a world. Its users add fabric_dep or fabric_static_dep, which have promise.c.

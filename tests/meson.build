@@ -121,6 +121,7 @@ unit_fabric = {
     'about': 30,
     'begin': 30,
     'carried': 30,
+    'sqs': 30,
     'carrier': 120,
     'carry': 60,
     'client_keys': 60,
@@ -272,6 +273,7 @@ unit_sources = {
     '../fabric/daemon/say.c',
     '../fabric/program/outlet.c',
   ),
+  'sqs': get_variable('sqs_pure_sources', []),
   'alarm': files('../fabric/pipeline/alarm.c'),
   'begin': files('../fabric/program/begin.c'),
   'board': files('../fabric/pipeline/board.c'),
@@ -516,6 +518,7 @@ system_tests = {
   'handle': 300,
   'sender': 120,
   'shop': 300,
+  'sqs': 300,
   'traced': 240,
   'users': 180,
   'waits': 600,
@@ -540,6 +543,7 @@ proofs = {
   'order': 900,
   'router': 120,
   'socket': 600,
+  'sqs': 600,
 }
 
 # These build what they prove, each in its own ways, and need no petal.
@@ -564,7 +568,7 @@ proof_turn = {'mutants': {'priority': 5}, 'kill': alone + {'priority': 2}}
 foreach priority, names : {
   '4': ['crash', 'hostile', 'interleave', 'lease', 'order', 'parsers'],
   '3': ['corrupt', 'disk', 'model', 'replay', 'sim', 'stream'],
-  '1': ['consistency', 'demo', 'faults', 'nodes', 'pipeline', 'socket'],
+  '1': ['consistency', 'demo', 'faults', 'nodes', 'pipeline', 'socket', 'sqs'],
 }
   foreach name : names
     proof_turn += {name: {'priority': priority.to_int()}}
@@ -802,7 +806,7 @@ if with_tests
 
   if with_fabric and with_arena and with_bench and microhttpd_dep.found() and sanitize == 'none'
     foreach walk : ['channels', 'clusters', 'embedding', 'hosts', 'others', 'pipelines', 'readme',
-                    'schedulers', 'sources', 'native', 'actors', 'exec']
+                    'schedulers', 'sources', 'native', 'actors', 'sqs', 'exec']
       test('pages-' + walk, find_program('apart'),
         args: [files('pages/run.py'), walk, meson.project_build_root()],
         suite: walk == 'readme' ? 'system' : 'install',
@@ -912,6 +916,7 @@ if with_tests and with_fabric
         link_with: unit in unit_trio ? trio : [],
         link_args: unit_link_args.get(unit, []),
         dependencies: [replica_dep, fabric_static_dep, cmocka_dep,
+          unit == 'sqs' ? nettle_dep : [],
           unit == 'relay_stream' ? router_static_dep : [],
           unit in ['far', 'client_keys', 'native'] ? front_dep : []])
       other = []
@@ -1199,6 +1204,13 @@ if with_tests and with_fabric
       priority: name == 'pullers' ? -1 : seconds,
       timeout: patience * seconds)
   endforeach
+
+  test('sqs-long', find_program('apart'),
+    args: [files('system/sqs.sh'), petal,
+      'actions', 'https', 'native', 'interrupted', 'patience'],
+    depends: [petald, libpetalith_client],
+    suite: 'long',
+    timeout: patience * 300)
 
   traffic = [petal_router, executable('router-traffic', 'proofs/router/traffic.c',
     dependencies: libpetalith_dep)]

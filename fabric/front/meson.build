@@ -27,9 +27,11 @@ front_dep = declare_dependency(
   dependencies: front_deps)
 
 petal_front = executable('petal-front',
-  'main.c',
+  # It has a folder of its own, because it calls fabric/sqs/, which calls this folder.
+  'main/main.c',
   '../program/below.c',
-  dependencies: front_dep,
+  sqs_sources,
+  dependencies: [front_dep, http_dep, nettle_dep],
   link_args: '-Wl,--gc-sections',
   install_rpath: libexec_rpath,
   install: true,

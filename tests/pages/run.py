@@ -31,6 +31,7 @@ WALKS = {
     "readme": (one_host.readme, ["README.md"]),
     "channels": (library.channels, ["docs/channels.md"]),
     "exec": (unchanged.walk, ["docs/exec.md"]),
+    "sqs": (unchanged.sqs, ["docs/sqs.md"]),
     "hosts": (library.hosts, ["docs/hosts.md"]),
     "actors": (actors.actors, ["docs/actors.md"]),
     "embedding": (library.embedding, ["docs/embedding.md", "docs/workers.md"]),

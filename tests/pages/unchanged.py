@@ -1,7 +1,9 @@
-"""The walk through docs/exec.md."""
+"""The walks through the pages for unchanged programs: docs/exec.md and docs/sqs.md."""
 
+import pathlib
 import re
 import shutil
+import socket
 
 from shell import Skipped, expect
 
@@ -23,3 +25,12 @@ def walk(shell, **pages):
     variable = re.search(r'-e ("[^"]+")', run)[1]
     name = page.block("Environment=").strip().rpartition("/")[2]
     shell.do(f"{find}\nenv {variable} cat /proc/self/maps | grep {name}")
+
+
+def sqs(shell, **pages):
+    if not pathlib.Path("/usr/lib/python3/dist-packages/boto3").exists():
+        raise Skipped("the page needs python3-boto3")
+    if len(socket.if_nameindex()) > 1:
+        raise Skipped("a client of SQS needs a network that has only loopback")
+    shell.do("export AWS_EC2_METADATA_DISABLED=true\n" + pages["sqs"].block("import boto3"),
+             "\nhello\n")

@@ -18,6 +18,7 @@
 #include "fabric/front/native.h"
 #include "fabric/front/released.h"
 #include "fabric/program/below.h"
+#include "fabric/sqs/sqs.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -100,6 +101,7 @@ static void open_parts(void)
 				 &the.released),
 	     "serve programs with tokens");
 	need(native_open(the.front, parts, &the.native), "serve clients");
+	need(sqs_open(the.front, parts), "serve SQS");
 	need(front_listen(the.front, seed->fds[FRONT_FD_LISTEN]), "listen");
 }
 

@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_SQS_ACTIONS_H
+#define PETAL_FABRIC_SQS_ACTIONS_H
+
+#include "fabric/sqs/envelope.h"
+#include "fabric/sqs/job.h"
+
+/* The actions of SQS. Each one is the first step of a job, and leads to one answer. */
+
+/* actions.c: checks the signature and the rights, and runs the action. */
+void sqs_actions_run(struct sqs_job *job, const struct sqs_http *http);
+/* Whether the head of a request names a key of this cluster. */
+bool sqs_actions_know_key(struct sqs_jobs *jobs, const struct sqs_http *http);
+/* Return: false after it has answered that the key has none of @rights for the queue @name. */
+bool sqs_actions_allow(struct sqs_job *job, unsigned rights, const char *name);
+
+/* send.c */
+sqs_step sqs_send, sqs_send_batch;
+/* The terms for a message. @group and @id count only in a FIFO queue. */
+struct petal_output sqs_send_output(const struct sqs_queue *queue,
+				    const char *group, const char *id);
+
+#define SQS_SEQUENCE_BYTES 25u
+/* The SequenceNumber of a message, which grows both as a number and as a text. */
+void sqs_send_sequence(uint64_t lsn, uint32_t index,
+		       char ret_text[SQS_SEQUENCE_BYTES]);
+
+/* receive.c */
+sqs_step sqs_receive;
+
+/* receipts.c */
+#define SQS_HANDLE_BYTES ((PETAL_RECEIPT_BYTES + 6) / 3 * 4 + 1)
+sqs_step sqs_delete, sqs_delete_batch, sqs_change, sqs_change_batch;
+void sqs_receipts_handle(const struct sqs_queue *queue,
+			 const struct petal_receipt *receipt,
+			 char ret_handle[SQS_HANDLE_BYTES]);
+
+/* look.c */
+sqs_step sqs_get_url, sqs_get_attributes, sqs_list, sqs_list_sources,
+	sqs_list_tags;
+
+/* manage.c */
+sqs_step sqs_create, sqs_delete_queue, sqs_purge, sqs_set_attributes, sqs_tag,
+	sqs_untag;
+/* Finishes what interrupted jobs have left. Return: whether it should be called again. */
+bool sqs_manage_sweep(struct sqs_jobs *jobs);
+/* Whether a value of the store, which may be NULL, has such work now or soon. */
+bool sqs_manage_is_unfinished(const json_t *value);
+
+#endif

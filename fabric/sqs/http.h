@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_SQS_HTTP_H
+#define PETAL_FABRIC_SQS_HTTP_H
+
+#include <sys/queue.h>
+
+#include "fabric/sqs/job.h"
+
+/* The connections of HTTP and HTTPS. Each complete request becomes a job. */
+
+struct sqs_servers {
+	struct sqs_jobs *jobs;
+	LIST_HEAD(, sqs_server) all;
+	size_t body_bytes; /* of all requests that are arriving or at work */
+};
+
+/* Takes over a connection, from which nobody has read yet. */
+void sqs_servers_adopt(struct sqs_servers *servers, int fd, bool is_tls,
+		       bool is_loopback);
+
+#endif

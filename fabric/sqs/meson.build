@@ -1,0 +1,22 @@
+# The files without state, which the tests and the load generator link, too.
+sqs_pure_sources = files(
+  'answer.c',
+  'envelope.c',
+  'fault.c',
+  'queue.c',
+  'request.c',
+  'signature.c',
+  'text.c',
+)
+
+sqs_sources = sqs_pure_sources + files(
+  'actions.c',
+  'http.c',
+  'job.c',
+  'look.c',
+  'manage.c',
+  'receipts.c',
+  'receive.c',
+  'send.c',
+  'sqs.c',
+)

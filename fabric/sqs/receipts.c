@@ -1,0 +1,257 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * DeleteMessage, ChangeMessageVisibility and their batches. A receipt handle is a receipt of the
+ * client and the end of the ring's name, in base64. Only the ring can check a receipt.
+ */
+#include <errno.h>
+#include <nettle/base64.h>
+
+#include "fabric/sqs/actions.h"
+
+#define TAG_BYTES 6u
+#define RAW_BYTES (PETAL_RECEIPT_BYTES + TAG_BYTES)
+
+static_assert(BASE64_ENCODE_RAW_LENGTH(RAW_BYTES) + 1 == SQS_HANDLE_BYTES,
+	      "a handle has no padding");
+
+struct settling {
+	const json_t *entries; /* NULL: the request is no batch */
+	bool is_change;
+	unsigned count, valid_count, waiting;
+	/* The valid entries, and their receipts. */
+	unsigned valid[SQS_BATCH_MAX];
+	struct petal_receipt receipts[SQS_BATCH_MAX];
+	uint32_t seconds[SQS_BATCH_MAX];
+	struct sqs_call calls[SQS_BATCH_MAX];
+	struct sqs_fault faults[SQS_BATCH_MAX];
+};
+
+static void tag_of(const struct sqs_queue *queue, uint8_t ret_tag[TAG_BYTES])
+{
+	size_t length = strlen(queue->ring);
+
+	for (size_t i = 0; i < TAG_BYTES; i++)
+		ret_tag[i] = i < length ? (uint8_t)queue->ring[length - 1 - i]
+					: 0;
+}
+
+void sqs_receipts_handle(const struct sqs_queue *queue,
+			 const struct petal_receipt *receipt,
+			 char ret_handle[SQS_HANDLE_BYTES])
+{
+	uint8_t raw[RAW_BYTES];
+
+	tag_of(queue, raw);
+	memcpy(raw + TAG_BYTES, receipt, PETAL_RECEIPT_BYTES);
+	base64_encode_raw(ret_handle, sizeof(raw), raw);
+	ret_handle[SQS_HANDLE_BYTES - 1] = '\0';
+}
+
+static bool get_receipt(const struct sqs_queue *queue, const json_t *entry,
+			struct petal_receipt *ret_receipt,
+			struct sqs_fault *fault)
+{
+	const json_t *handle = json_object_get(entry, "ReceiptHandle");
+	uint8_t raw[BASE64_DECODE_LENGTH(SQS_HANDLE_BYTES)], tag[TAG_BYTES];
+	struct base64_decode_ctx decoder;
+	size_t length = sizeof(raw);
+
+	if (json_string_length(handle) == 0)
+		return SQS_FAULT(
+			fault, MISSING,
+			"The request must contain the parameter ReceiptHandle.");
+	tag_of(queue, tag);
+	base64_decode_init(&decoder);
+	if (json_string_length(handle) != SQS_HANDLE_BYTES - 1 ||
+	    !base64_decode_update(&decoder, &length, raw, SQS_HANDLE_BYTES - 1,
+				  json_string_value(handle)) ||
+	    length != RAW_BYTES || memcmp(raw, tag, TAG_BYTES) != 0 ||
+	    raw[TAG_BYTES] != SQS_QUEUE)
+		return SQS_FAULT(
+			fault, BAD_RECEIPT,
+			"The receipt handle '%.80s' does not come from the queue %s.",
+			json_string_value(handle), queue->name);
+	memcpy(ret_receipt, raw + TAG_BYTES, PETAL_RECEIPT_BYTES);
+	return true;
+}
+
+static bool get_seconds(const json_t *entry, uint32_t *ret_seconds,
+			struct sqs_fault *fault)
+{
+	if (sqs_request_get(entry, "VisibilityTimeout") == NULL)
+		return SQS_FAULT(
+			fault, MISSING,
+			"The request must contain the parameter VisibilityTimeout.");
+	return sqs_request_number(entry, "VisibilityTimeout", 0,
+				  SQS_VISIBILITY_MAX_S, ret_seconds, fault);
+}
+
+static const char *id_of(const struct settling *settling, unsigned i)
+{
+	return json_string_value(
+		json_object_get(json_array_get(settling->entries, i), "Id"));
+}
+
+static void say_all(struct sqs_job *job)
+{
+	const struct settling *settling = job->work;
+	struct sqs_answer *answer;
+
+	/* Clients repeat a request by themselves only if it fails as a whole. */
+	for (unsigned i = 0; i < settling->count; i++) {
+		enum sqs_error error = settling->faults[i].error;
+
+		if (error != SQS_FINE &&
+		    (settling->entries == NULL || error == SQS_E_NO_QUEUE ||
+		     error == SQS_E_UNAVAILABLE)) {
+			job->fault = settling->faults[i];
+			sqs_job_fail(job);
+			return;
+		}
+	}
+	answer = sqs_job_begin(job);
+	if (settling->entries == NULL) {
+		sqs_job_answer(job);
+		return;
+	}
+	sqs_answer_list(answer, "Successful");
+	for (unsigned i = 0; i < settling->count; i++) {
+		if (settling->faults[i].error != SQS_FINE)
+			continue;
+		sqs_answer_item(
+			answer,
+			settling->is_change
+				? "ChangeMessageVisibilityBatchResultEntry"
+				: "DeleteMessageBatchResultEntry");
+		sqs_answer_field(answer, "Id", id_of(settling, i));
+		sqs_answer_close(answer);
+	}
+	sqs_answer_close(answer);
+	sqs_answer_list(answer, "Failed");
+	for (unsigned i = 0; i < settling->count; i++)
+		if (settling->faults[i].error != SQS_FINE)
+			sqs_answer_failed(answer, id_of(settling, i),
+					  &settling->faults[i]);
+	sqs_job_answer(job);
+}
+
+static void one_less(struct sqs_job *job)
+{
+	struct settling *settling = job->work;
+
+	if (--settling->waiting == 0)
+		say_all(job);
+}
+
+static void settled_one(struct sqs_call *call)
+{
+	struct settling *settling = call->job->work;
+	struct sqs_fault *fault =
+		&settling->faults[settling->valid[call - settling->calls]];
+	int err = call->call.result;
+
+	if (err == -EINVAL)
+		sqs_fault_set(fault, SQS_E_BAD_RECEIPT,
+			      "The receipt handle is not valid.");
+	else if (err == -ESTALE && settling->is_change)
+		sqs_fault_set(fault, SQS_E_NOT_IN_FLIGHT,
+			      "The message is not in flight with this handle.");
+	/* SQS lets a deletion with an old handle succeed without effect. */
+	else if (err < 0 && err != -ESTALE)
+		sqs_call_explain(call, fault);
+	one_less(call->job);
+}
+
+static void settle_each(struct sqs_job *job)
+{
+	struct settling *settling = job->work;
+
+	settling->waiting = settling->valid_count + 1;
+	for (unsigned i = 0; i < settling->valid_count; i++) {
+		struct petal_client_call *call = &settling->calls[i].call;
+
+		call->receipts = &settling->receipts[i];
+		call->receipt_count = 1;
+		call->deadline_ns = job->deadline_ns;
+		call->for_ns = SQS_SECONDS(settling->seconds[i]);
+		call->verb = call->for_ns > 0 ? PETAL_CLIENT_EXTEND
+					      : PETAL_CLIENT_RELEASE;
+		if (!settling->is_change) {
+			call->verb = PETAL_CLIENT_FORWARD;
+			call->level = job->queue.level;
+		}
+		sqs_job_call(job, job->queue.ring, &settling->calls[i],
+			     settled_one);
+	}
+	one_less(job);
+}
+
+/* One bad receipt makes the ring refuse the whole record. */
+static void deleted_together(struct sqs_call *call)
+{
+	if (call->call.result == -ESTALE || call->call.result == -EINVAL)
+		settle_each(call->job);
+	else if (call->call.result < 0)
+		sqs_call_fail(call);
+	else
+		say_all(call->job);
+}
+
+static void settle(struct sqs_job *job, bool is_batch, bool is_change)
+{
+	const json_t *entries = json_object_get(job->request, "Entries");
+	struct settling *settling = sqs_job_work(job, sizeof(*settling));
+
+	if (settling == NULL)
+		return;
+	if (is_batch && !sqs_request_check_batch(entries, &job->fault)) {
+		sqs_job_fail(job);
+		return;
+	}
+	settling->entries = is_batch ? entries : NULL;
+	settling->is_change = is_change;
+	settling->count = is_batch ? (unsigned)json_array_size(entries) : 1;
+	for (unsigned i = 0; i < settling->count; i++) {
+		const json_t *entry = is_batch ? json_array_get(entries, i)
+					       : job->request;
+		unsigned n = settling->valid_count;
+
+		if (get_receipt(&job->queue, entry, &settling->receipts[n],
+				&settling->faults[i]) &&
+		    (!is_change || get_seconds(entry, &settling->seconds[n],
+					       &settling->faults[i])))
+			settling->valid[settling->valid_count++] = i;
+	}
+	if (is_change || settling->valid_count < 2) {
+		settle_each(job);
+		return;
+	}
+	job->call.call = (struct petal_client_call){
+		.verb = PETAL_CLIENT_FORWARD,
+		.receipts = settling->receipts,
+		.receipt_count = settling->valid_count,
+		.level = job->queue.level,
+		.deadline_ns = job->deadline_ns,
+	};
+	sqs_job_call(job, job->queue.ring, &job->call, deleted_together);
+}
+
+void sqs_delete(struct sqs_job *job)
+{
+	settle(job, false, false);
+}
+
+void sqs_delete_batch(struct sqs_job *job)
+{
+	settle(job, true, false);
+}
+
+void sqs_change(struct sqs_job *job)
+{
+	settle(job, false, true);
+}
+
+void sqs_change_batch(struct sqs_job *job)
+{
+	settle(job, true, true);
+}

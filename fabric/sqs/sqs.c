@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/sqs/sqs.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "fabric/sqs/actions.h"
+#include "fabric/sqs/http.h"
+
+#define SWEEP_NS SQS_SECONDS(2)
+
+struct sqs {
+	struct sqs_jobs jobs;
+	struct sqs_servers servers;
+	struct front_timer sweep;
+	bool will_sweep;
+};
+
+static void adopt_http(void *context, int fd, bool is_loopback)
+{
+	sqs_servers_adopt(context, fd, false, is_loopback);
+}
+
+static void adopt_https(void *context, int fd, bool is_loopback)
+{
+	sqs_servers_adopt(context, fd, true, is_loopback);
+}
+
+static void sweep_soon(struct sqs *sqs)
+{
+	if (!sqs->will_sweep)
+		front_timer(sqs->jobs.front, &sqs->sweep,
+			    front_now_ns(sqs->jobs.front) + SWEEP_NS);
+	sqs->will_sweep = true;
+}
+
+static void sweep(struct front_timer *timer)
+{
+	struct sqs *sqs = FRONT_OF(timer, struct sqs, sweep);
+
+	sqs->will_sweep = false;
+	if (sqs_manage_sweep(&sqs->jobs))
+		sweep_soon(sqs);
+}
+
+static void changed(void *arg, const char *key, const json_t *value,
+		    uint64_t version)
+{
+	(void)key;
+	(void)version;
+	if (sqs_manage_is_unfinished(value))
+		sweep_soon(arg);
+}
+
+int sqs_open(struct front *front, const struct front_parts *parts)
+{
+	struct sqs *sqs = calloc(1, sizeof(*sqs));
+	int err;
+
+	if (sqs == NULL)
+		return -ENOMEM;
+	sqs->jobs.front = front;
+	sqs->jobs.parts = parts;
+	sqs->servers.jobs = &sqs->jobs;
+	sqs->sweep.fire = sweep;
+	err = front_store_watch(parts->store, SQS_PREFIX, changed, sqs);
+	if (err < 0) {
+		free(sqs);
+		return err;
+	}
+	front_serve(front, FRONT_HTTP, adopt_http, &sqs->servers);
+	front_serve(front, FRONT_HTTPS, adopt_https, &sqs->servers);
+	sweep_soon(sqs);
+	return 0;
+}

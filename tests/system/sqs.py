@@ -1,0 +1,253 @@
+"""The cases of sqs.sh. Without names, the short ones run. The suite long names the others."""
+
+import ctypes
+import errno
+import pathlib
+import re
+import socket
+import ssl
+import struct
+import subprocess
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
+import cluster  # noqa: E402
+import script  # noqa: E402
+import wire  # noqa: E402
+from cluster import until  # noqa: E402
+
+petal, folder, *chosen = sys.argv[1:]
+
+
+def client(node, other_key=None, tls=None):
+    return wire.Client(f"127.0.0.{node}", nodes.port, other_key or key, tls)
+
+
+def queue(name, node=1, **attributes):
+    s = script.Script(client(node))
+    s.create(name, **attributes)
+    return s
+
+
+def at(node, s, other_key=None):
+    """The same queue by another connection."""
+    other = script.Script(client(node, other_key))
+    other.url = s.url
+    return other
+
+
+def same(found, expected):
+    assert found == expected, f"{found!r}, expected {expected!r}"
+
+
+def is_empty(s):
+    until("the queue is empty", lambda: s.get(*script.COUNTS) == ["0", "0", "0"])
+
+
+def connect(data):
+    line = socket.create_connection(("127.0.0.1", nodes.port), timeout=cluster.LIMIT_S)
+    line.sendall(data)
+    return line
+
+
+def status_of(line):
+    with line:
+        return line.recv(4096)[9:12]
+
+
+def long_poll(node, s, other_key=None):
+    """Returns a client whose poll has reached the front."""
+    before, poller = nodes.front(node)["sqs_requests"], client(node, other_key)
+    poller.begin("ReceiveMessage", QueueUrl=s.url, WaitTimeSeconds=20, MaxNumberOfMessages=10,
+                 VisibilityTimeout=script.LONG)
+    until("the poll has begun", lambda: nodes.front(node)["sqs_requests"] > before)
+    return poller
+
+
+def actions():
+    same(script.run(client(2)).others, [])
+
+
+def any_node():
+    s = queue("any")
+    at(2, s)("SendMessage", MessageBody="a")
+    [message] = at(3, s).take(1)
+    same(at(2, s).change(message, 1000), {})
+    same(s.delete(message), {})
+    is_empty(s)
+    same(queue("other").delete(message), "ReceiptHandleIsInvalid")
+
+    s("SendMessage", MessageBody="returns")
+    s.take(1, VisibilityTimeout=1)
+    same([one["Body"] for one in s.take(1)], ["returns"])
+
+    # All clients create a new queue at once, and each node has used the old one.
+    s("DeleteQueue")
+    clients = [client(node) for node in cluster.NODES * 2]
+    for one in clients:
+        one.begin("CreateQueue", QueueName="any")
+    for one in clients:
+        one("SendMessage", QueueUrl=one.end()["QueueUrl"], MessageBody="new")
+    same([one["Body"] for one in s.take(6)], ["new"] * 6)
+
+
+def query():
+    s = queue("query")
+    s.client.query("Action=SendMessage&MessageBody=%3Ca+%26%0D", "/000000000000/query")
+    status, xml = s.client.query(f"Action=ReceiveMessage&WaitTimeSeconds=20&QueueUrl={s.url}")
+    same((status, re.findall("<Body>.*</Body>", xml)), (200, ["<Body>&lt;a &amp;&#xD;</Body>"]))
+    for text, code in [("Action=Nonsense", "InvalidAction"), ("a=b", "MissingAction"),
+                       ("Action=%zz", "MalformedQueryString"),
+                       ("Action=SendMessage", "MissingParameter"),
+                       ("Action=PurgeQueue&QueueUrl=/0/no", script.OLD + "NonExistentQueue")]:
+        status, xml = s.client.query(text)
+        same((status, re.findall("<Code>(.*)</Code>", xml)), (400, [code]))
+
+
+def https():
+    secure = script.Script(client(3, tls=ssl.create_default_context(cafile=f"{folder}/ca.pem")))
+    same(secure.create("secure"), f"https://127.0.0.3:{nodes.port}/000000000000/secure")
+    body = "é" * (1 << 19)
+    secure("SendMessage", MessageBody=body)
+    assert [one["Body"] for one in secure.take(1)] == [body]
+
+
+def rights():
+    s, other = queue("mine-a"), queue("theirs")
+    for bad, code in [(("AKIA", key[1]), "InvalidClientTokenId"),
+                      ((key[0], "wrong"), "SignatureDoesNotMatch")]:
+        for length in 1, 200000:
+            same(at(1, s, bad)("SendMessage", MessageBody="x" * length), code)
+    same(s("SendMessage", MessageBody="a", age_s=3600), "RequestExpired")
+    same(status_of(connect(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n")), b"403")
+
+    worker = nodes.add_key("worker", "--take", "sqs:mine-*", "--manage", "sqs:mine-b")
+    w = at(1, s, worker)
+    same(w("ListQueues"), {"QueueUrls": [s.url]})
+    same(w.create("mine-a"), s.url)
+    policy = '{"deadLetterTargetArn": "%s"}' % other.get("QueueArn")[0]
+    for action, values in [
+            ("SendMessage", {"MessageBody": "a"}), ("PurgeQueue", {}), ("DeleteQueue", {}),
+            ("ReceiveMessage", {"QueueUrl": other.url}), ("GetQueueUrl", {"QueueName": "theirs"}),
+            ("CreateQueue", {"QueueName": "mine-c"}),
+            ("CreateQueue", {"QueueName": "mine-b", "Attributes": {"RedrivePolicy": policy}})]:
+        same(w(action, **values), "AccessDenied")
+
+    poller = long_poll(1, s, worker)
+    nodes.must("client", "revoke", "worker")
+    until("the key is revoked", lambda: w("ListQueues") == "InvalidClientTokenId")
+    s("SendMessage", MessageBody="secret")
+    try:
+        same(poller.end(), "no answer for a revoked key")
+    except wire.Refused as refused:
+        same(refused.args[0], "AccessDenied")
+    same([one["Body"] for one in s.take(1)], ["secret"])
+
+
+def polls():
+    s = queue("polls")
+    # More than one daemon of the HTTP library has.
+    before = nodes.front(2)["sqs_requests"]
+    crowd = [client(2) for _ in range(130)]
+    for one in crowd:
+        one.begin("ReceiveMessage", QueueUrl=s.url, WaitTimeSeconds=20,
+                  VisibilityTimeout=script.LONG)
+    until("all polls have begun", lambda: nodes.front(2)["sqs_requests"] == before + len(crowd))
+    for one in crowd:
+        one.line.close()
+    until("the front has noticed that the clients have gone", lambda: nodes.front(2)["http"] == 0)
+    poller = long_poll(3, s)
+    s("SendMessage", MessageBody="a")
+    got = poller.end().get("Messages") or s.take(1)
+    same([one["Body"] for one in got], ["a"])
+
+
+def bad_requests():
+    half = connect(b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 10\r\n\r\nhalf")
+    for request, status in [
+            (b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 99999999\r\n\r\n", b"413"),
+            (b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: x\r\n\r\n", b"400"),
+            (b"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n", b"400")]:
+        same(status_of(connect(request)), status)
+    same(script.Script(client(1))("ListQueues", QueueNamePrefix="none"), {})
+    half.close()
+
+
+def native():
+    s = queue("native")
+    [ring] = s.get("PetalRing")
+    assert re.fullmatch("sqs-native-[0-9a-f]{8}", ring) and ring in nodes.rings(1), ring
+    library = ctypes.CDLL(str(pathlib.Path(petal).parent / "client/libpetalith-client.so"))
+    handle, never = ctypes.c_void_p(), ctypes.c_uint64(2**64 - 1)
+    address = f"{ring}@" + ",".join(f"{folder}/{node}" for node in cluster.NODES)
+    same(library.petal_client_open(address.encode(), None, never, ctypes.byref(handle)), 0)
+    for data, body in (b"plain", "plain"), (b"\0\xff", "AP8="):
+        kept = ctypes.create_string_buffer(data)
+        # The first fields of a struct petal_output.
+        output = struct.pack("IIP", 1, len(data), ctypes.addressof(kept)) + bytes(64)
+        same(library.petal_client_put(handle, output, 1, never), 0)
+        [message] = s.take(1)
+        same((message["Body"], "MessageAttributes" in message), (body, body != "plain"))
+        s.delete(message)
+    sent = s("SendMessage", MessageBody="wrapped")
+    message = ctypes.c_void_p()
+    same(library.petal_client_take(handle, 1, 1, never, ctypes.byref(message)), 1)
+    _, where, length = struct.unpack("NPI", ctypes.string_at(message, struct.calcsize("NPI")))
+    taken = ctypes.string_at(where, length).decode()
+    assert re.fullmatch(f"sqs1 {sent['MessageId']} [0-9]+ all\nwrapped", taken), taken
+    library.petal_client_close(handle)
+
+    same(s("SetQueueAttributes", Attributes={"PetalMemory": "8388608", "PetalSlots": "64"}), {})
+    until("the ring has its size", lambda: nodes.rings(1)[ring]["data_bytes"] == 8388608)
+    same(s("CreateQueue", QueueName="huge", Attributes={"PetalMemory": str(1 << 36)}),
+         "InvalidAttributeValue")
+    s.create("huge")
+
+
+def interrupted():
+    """Each value is what a front leaves that is killed between two steps."""
+    def ring(name):
+        nodes.insist(-errno.EEXIST, op="ring-create", name=name, data_bytes=1 << 23, sparse=True,
+                     queues=[{"name": "messages", "lease_ns": 10**9}])
+        return name
+
+    def unmade(name, ring_name, created):
+        nodes.store(f"sqs/{name}", {"name": name, "ring": ring_name, "made": False,
+                                    "created": created, "attributes": {}, "tags": {}})
+
+    now = int(queue("clock").get("CreatedTimestamp")[0])
+    unmade("no-ring", "sqs-no-ring-1", now)
+    unmade("has-ring", ring("sqs-has-ring-1"), now)
+    nodes.store("sqs/gone", {"name": "gone", "gone": [ring("sqs-gone-1"), "sqs-gone-2"]})
+    unmade("abandoned", ring("sqs-abandoned-1"), now - 3600)
+    for name in "no-ring", "has-ring", "gone":
+        same(script.Script(client(2))("GetQueueUrl", QueueName=name),
+             script.OLD + "NonExistentQueue")
+        s = queue(name, 2)
+        s("SendMessage", MessageBody=name)
+        same(s.take(1)[0]["Body"], name)
+    until("the old rings are deleted",
+          lambda: not {"sqs-gone-1", "sqs-abandoned-1"} & set(nodes.rings(1)))
+
+
+def patience():
+    slow = connect(b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 10\r\n\r\nhalf")
+    s = queue("full", PetalMemory="8388608")
+    count = 0
+    while (answer := s("SendMessage", MessageBody="x" * 500000)) != "RequestThrottled":
+        assert "MessageId" in answer and count < 20, answer
+        count += 1
+    same(status_of(slow), b"408")
+    for _ in range(count):
+        s.delete(s.take(1)[0])
+    is_empty(s)
+    assert "MessageId" in s("SendMessage", MessageBody="x" * 500000)
+
+
+subprocess.run([petal, "certificate", f"{folder}/front.pem", "127.0.0.3"], check=True,
+               stdout=subprocess.DEVNULL)
+with cluster.Cluster(petal, folder, f"tls_certificate = {folder}/front.pem") as nodes:
+    key = nodes.add_key("all")
+    for case in [globals()[name] for name in chosen] or [
+            polls, any_node, query, rights, bad_requests]:
+        case()
