@@ -509,6 +509,7 @@ system_tests = {
   'kept': 60,
   'crawler': 180,
   'hostless': 300,
+  'throng': 400,
   'register': 240,
   'relay': 300,
   'reminders': 180,
@@ -534,7 +535,7 @@ system_long = [
   'walls',
   'backlog', 'brim', 'compare', 'degrade', 'engine', 'failover', 'far', 'former', 'full',
   'lostdir', 'mend', 'metrics', 'pairs', 'probe', 'pullers', 'replicate', 'reshape', 'restart',
-  'surroundings', 'survivor', 'turns', 'versions', 'waits', 'watched', 'client_nodes',
+  'surroundings', 'survivor', 'throng', 'turns', 'versions', 'waits', 'watched', 'client_nodes',
 ]
 
 proofs = {
