@@ -82,11 +82,11 @@ _N_]] [*--url* _URL_] [*--patience* _SECONDS_] _FILE_
 *petal* *key* *--revoke* [*--dir* _DIR_] _NODE_
 
 *petal* *put* [*--whole* | *--raw*] [*--delay* _MS_] [*--expire* _MS_] [*--id* _ID_ |
-*--until* _taken_|_done_] [*--key* _KEY_] [*--sign* _KEYFILE_] [*--trace*] [*--url* _URL_]
-[*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
+*--until* _taken_|_done_] [*--key* _KEY_] [*--sign* _KEYFILE_] [*--trace*] [*--url*
+_URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 
-*petal* *take* [*--count* _N_ | *--whole*] [*--follow*] [*--names*] [*--back* | *--remove*]
-[*--url* _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
+*petal* *take* [*--count* _N_ | *--whole*] [*--follow*] [*--names*] [*--back* |
+*--remove*] [*--url* _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 
 *petal* *graph* [*--svg*] [*--url* _URL_] _FILE_
 

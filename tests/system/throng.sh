@@ -57,7 +57,8 @@ round() {
 begin_run errors throng.pipeline
 round
 primary=$({ called status --json throng.pipeline || :; } |
-	python3 -c 'import json, sys; print("abc"[json.load(sys.stdin)["rings"][0]["primary"] - 1])')
+	python3 -c 'import json, sys
+print("abc"[json.load(sys.stdin)["rings"][0]["primary"] - 1])')
 for pid in $(running); do
 	! grep -qsF "/$primary.conf" "/proc/$pid/cmdline" || kill -KILL "$pid"
 done
