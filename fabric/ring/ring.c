@@ -382,7 +382,7 @@ static uint64_t accepted_sequence(const struct petal_ring *ring)
 
 /*
  * Returns how full the ring may be for a record. A gateway has reserved room
- * for its promised records: see fabric/gateway/serve.c.
+ * for its promised records: see fabric/front/visit.c.
  */
 static uint64_t share_of(const struct petal_ring *ring,
 			 const struct petal_message *inputs,
