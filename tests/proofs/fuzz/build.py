@@ -145,11 +145,15 @@ def cluster(root):
 
 def gateway():
     """What a process of another host speaks to, and with."""
-    parts = ("config/host", "config/turn",
-             "front/front", "front/loop", "front/released", "front/visit", "ring/control",
+    parts = ("config/host", "config/turn", "ring/control",
              "ring/copies", "ring/fate", "ring/held", "ring/look", "ring/name", "ring/node",
              "ring/remote", "ring/remote_line", "ring/ring", "ring/take")
     return [*keyring(), *(f"fabric/{part}.c" for part in parts)]
+
+
+def front():
+    """The front of the released protocol. Its test must define front_rings_close()."""
+    return [f"fabric/front/{part}.c" for part in ("front", "loop", "released", "visit")]
 
 
 def keyring():
