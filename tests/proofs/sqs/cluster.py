@@ -5,6 +5,7 @@ import os
 import pathlib
 import socket
 import subprocess
+import sys
 import time
 
 NODES = (1, 2, 3)
@@ -54,9 +55,13 @@ class Cluster:
     def __exit__(self, kind, *_):
         for n in list(self.running):
             self.kill(n)
-        for n in NODES if kind else ():
-            print(f"==> node {n} <==", *(self.folder / f"{n}.log").read_text().splitlines()[-15:],
-                  sep="\n", flush=True)
+        if kind:
+            self.show_logs()
+
+    def show_logs(self):
+        for n in NODES:
+            print(f"==> node {n} <==", *(self.folder / f"{n}.log").read_text().splitlines()[-40:],
+                  sep="\n", file=sys.stderr)
 
     def start(self, *nodes):
         pipes = []
