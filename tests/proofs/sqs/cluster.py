@@ -101,7 +101,9 @@ class Cluster:
     def is_whole(self):
         """Whether the primary of each ring has both backups."""
         rings = {n: self.rings(n) for n in NODES}
-        led = [rings[ring["primary"]].get(name, {}) for name, ring in rings[1].items()]
+        # A node that has just started does not list all rings yet.
+        led = [rings[ring["primary"]].get(name, {})
+               for n in NODES for name, ring in rings[n].items()]
         return all(sorted(member["state"] for member in ring.get("members", [])) ==
                    ["in", "in", "self"] for ring in led)
 
