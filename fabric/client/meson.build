@@ -16,8 +16,6 @@ client_sources = files(
   'wait.c',
 )
 
-client_headers = files('../client.h')
-
 # GnuTLS is loaded when it is needed: tls.h.
 client_deps = [jansson_dep, sodium_dep, threads_dep, cc.find_library('dl', required: false),
   gnutls_dep.partial_dependency(compile_args: true, includes: true)]
