@@ -290,6 +290,7 @@ replica_sources = files(
   'replica/rests.c',
   'replica/retain.c',
   'replica/rings.c',
+  'replica/roles.c',
   'replica/room.c',
   'replica/say.c',
   'replica/send.c',

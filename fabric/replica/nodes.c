@@ -46,25 +46,6 @@ static const struct petal_config_node *find(const struct petal_config *config,
 	return NULL;
 }
 
-bool daemon_nodes_is_client(const struct replica *d, uint32_t node)
-{
-	const struct petal_config_node *found = find(&d->config, node);
-
-	return found != NULL && found->is_client;
-}
-
-bool daemon_nodes_can_follow(const struct replica *d, uint32_t peer)
-{
-	for (unsigned i = 0; i < d->config.node_count; i++) {
-		const struct petal_config_node *node = &d->config.nodes[i];
-
-		if (node->is_client ||
-		    (d->nodes_version != 0 && petal_nodes_has_name(node)))
-			return d->peers[peer].has_marks;
-	}
-	return d->nodes_version == 0 || d->peers[peer].follows_nodes;
-}
-
 static bool is_same(const struct petal_config_node *one,
 		    const struct petal_config_node *other)
 {

@@ -16,13 +16,6 @@ int daemon_nodes_read(struct replica *d, struct petal_nodes *ret_list,
 /* Whether enough voters of a list are up. */
 bool daemon_nodes_have_majority(const struct replica *d,
 				const struct petal_nodes *list);
-/* Whether a node has the role "client", so that it must get no copy of a ring. */
-bool daemon_nodes_is_client(const struct replica *d, uint32_t node);
-/*
- * Whether the release of a peer understands the present list. A node of 0.1.0 cannot read a changed
- * list, and one of 0.2.0 no host names. Both would give a client a vote and copies.
- */
-bool daemon_nodes_can_follow(const struct replica *d, uint32_t peer);
 /* Takes over the list in the registry, if it is a new one. */
 void daemon_nodes_look(struct replica *d);
 /* Asks for a vote, if this node should have one by now. */

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "fabric/replica/former.h"
-#include "fabric/replica/nodes.h"
+#include "fabric/replica/roles.h"
 #include "fabric/replica/slots.h"
 #include "topology/place.h"
 

@@ -24,9 +24,9 @@
 
 #include "fabric/replica/awake.h"
 #include "fabric/replica/former.h"
-#include "fabric/replica/nodes.h"
 #include "fabric/replica/place.h"
 #include "fabric/replica/propose.h"
+#include "fabric/replica/roles.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/voices.h"

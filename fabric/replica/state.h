@@ -41,6 +41,7 @@
  *    say.c        log lines, and their limit for refusals
  *    about.c      the releases and versions that nodes tell each other
  *    clients.c    answers to programs of this host
+ *    roles.c      which nodes are clients, and which releases can follow the list of nodes
  *    slots.c      the table of rings
  *    awake.c      which slots the loop steps
  *    former.c     the registry's note of a replaced member that keeps its log
@@ -73,7 +74,6 @@
  *    check.c      drops the logs of deleted rings
  *    retain.c     keeps the log of a ring in which this node was replaced
  *    rings.c      steps the rings, and takes messages from their other members
- *    idle.c       decides which rings need no steps
  *    room.c       decides whether this node has room for a new or a resized ring
  *    stop.c       writes all records before the end, or says what is missing
  *    mend.c       fetches damaged records from other members
@@ -82,6 +82,7 @@
  *    replace.c    replaces a member by another node
  *    reshape.c    gives a ring another size, primary or member, on request
  *    out.c        applies when_out to a member that stays away
+ *    idle.c       decides which rings need no steps
  *    recover.c    petal recover: why a ring waits, and how an operator lets it go on
  *    failover.c   detects that a primary is lost, and elects the next one
  *

@@ -60,9 +60,13 @@ def keys(man: str, *directories: str) -> None:
     start = text.index('*{"op": "status"}*')
     documented = named(text[start:text.index('*{"op": "ring-create"', start)])
     question = {"op": "status", "ask_primaries": True}
+    ask(directories[0],
+        {"op": "ring-create", "name": "thin", "data_bytes": 1 << 20, "sparse": True})
     answered = keys_of([ask(at, question) for at in directories])
+    ask(directories[0], {"op": "ring-delete", "name": "thin"})
     elsewhere = set(re.findall(r"^\*([a-z_]+)\* =", settings, re.MULTILINE))
-    elsewhere |= {"slots", "ask_primaries"}  # of requests
+    elsewhere |= {"slots", "ask_primaries", "after", "only"}  # of requests
+    elsewhere |= {"next"}  # of a list with pages, which durable.sh reads
     complain("documented, and never answered",
              documented - answered - elsewhere - AFTER_FAILURE)
     complain("answered, and not documented", answered - documented - LEVELS - {"ok"})

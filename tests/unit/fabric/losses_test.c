@@ -160,6 +160,8 @@ static void disk_without_its_last_batch__knows_where_the_log_ends(void)
 		sim_put(sim, busy, BATCH, PETAL_LEVEL_DISK3);
 		sim_take(sim, busy);
 	}
+	/* A power cut in the middle of a write would rightly be reported as a possible loss. */
+	sim_run(sim, PETAL_S(1));
 	/* The second start has to find what the first one has found. */
 	for (unsigned i = 0; i < 2; i++) {
 		sim_kill(sim, other, SIM_POWER);
