@@ -241,7 +241,7 @@ json_t *daemon_front_json(const struct daemon *d)
 		return json_null();
 	c = &f->shared->front.counts;
 	object = json_pack(
-		"{s:i, s:b, s:s, s:I, s:I, s:I, s:I, s:I, s:b, s:s}", "pid",
+		"{s:i, s:b, s:s, s:I, s:I, s:I, s:I, s:I, s:b, s:s}", "process",
 		f->front.pid, "down", daemon_child_is_down(&f->front),
 		"last_end", f->why, "starts", (json_int_t)f->front.starts,
 		"stalls", (json_int_t)f->front.stalls, "revision",

@@ -438,7 +438,7 @@ _memory_:
 _front_ is null if the configuration has no *clients* for this node. Its counters go on when the
 front starts again:
 
-|[ _pid_, _starts_, _stalls_
+|[ _process_, _starts_, _stalls_
 :< the front's process, or 0; how often a front was started; how often one was killed as stuck
 |  _down_, _last_end_
 :  whether the front fails at its start; why the last front has ended

@@ -110,7 +110,7 @@ with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as node:
         answers = [json.loads(node.recv(4096)) for _ in range(8)]
         assert all(answer["ok"] for answer in answers), answers
 END
-kill -KILL "$(front b pid)"
+kill -KILL "$(front b process)"
 until_true "$LIMIT_S" front_has b starts 2 || fail 'no new front is started'
 must client revoke 17 --dir petalith/a
 all_know 32

@@ -755,7 +755,7 @@ static void cut_connections(unsigned turn)
 static void kill_servers(unsigned turn)
 {
 	unsigned node = primary();
-	int pid = (int)front_fact(node, "pid");
+	int pid = (int)front_fact(node, "process");
 
 	if (turn == 0)
 		need(pid > 0 && kill(pid, SIGKILL) == 0);
