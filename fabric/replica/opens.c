@@ -52,8 +52,8 @@ struct daemon_open *daemon_opens_free(struct daemon_client *client)
 	}
 	if (client->open_count == DAEMON_OPENS_MAX)
 		return NULL;
-	opens = reallocarray(client->opens, client->open_count + 1,
-			     sizeof(*opens));
+	opens = realloc(client->opens,
+			(client->open_count + 1) * sizeof(*opens));
 	if (opens == NULL)
 		return NULL;
 	client->opens = opens;

@@ -29,7 +29,7 @@ FREE = re.compile(r"""(__)?(mem(cpy|move|set|cmp|chr)|str(len|cmp|ncmp|nlen)|
 # A node may also work on text, and on JSON in memory.
 TEXT = re.compile(r"""(__)?(isoc\d+_)?(str(cpy|chr|rchr|spn|tol|toul)
     |stpcpy|vsnprintf|sscanf)(_chk)?$
-    |__ctype_b_loc|json_(array|object|integer|string|pack|delete|dump[bs]|loadb)""", re.X)
+    |__ctype_b_loc|json_(array|object|integer|string|true|pack|delete|dump[bs]|loadb)""", re.X)
 
 # A node may call these, although their files reach the kernel.
 PURE = {
