@@ -100,3 +100,11 @@ void daemon_check_begin(struct replica *d)
 	daemon_swaps_add(d, DAEMON_SWAP_BARRIER, checked, "barrier", UINT64_MAX,
 			 "", 0);
 }
+
+void daemon_check_resume(struct replica *d)
+{
+	if (!d->checks_late || d->world.registry.joins(d->registry))
+		return;
+	d->checks_late = false;
+	daemon_check_begin(d);
+}

@@ -10,6 +10,9 @@
  */
 void daemon_check_begin(struct replica *d);
 
+/* Begins a check that was put off, unless the registry still waits for its vote. */
+void daemon_check_resume(struct replica *d);
+
 /* Ends the check, if it has waited until all rings are open. */
 void daemon_check_step(struct replica *d);
 

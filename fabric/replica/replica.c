@@ -180,10 +180,7 @@ void replica_poll_registry(struct replica *d)
 	}
 	if (changed) {
 		daemon_nodes_look(d);
-		if (d->checks_late && !d->world.registry.joins(d->registry)) {
-			d->checks_late = false;
-			daemon_check_begin(d);
-		}
+		daemon_check_resume(d);
 		daemon_epochs_reconcile(d);
 		daemon_swaps_changed(d);
 	}
@@ -246,6 +243,8 @@ bool replica_step(struct replica *d)
 	d->journal_ready = false;
 	daemon_swaps_step(d);
 	daemon_epochs_reopen(d);
+	/* The registry's wait for a vote can end without a change of a key. */
+	daemon_check_resume(d);
 	daemon_check_step(d);
 	daemon_join_step(d);
 	daemon_nodes_step(d);
