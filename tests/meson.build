@@ -1116,6 +1116,7 @@ if with_tests and with_fabric
       dependencies: [client_dep, node_dep, threads_dep]),
     executable('consistency-relay', 'proofs/consistency/relay.c'),
   ]
+  test('consistency-plants', find_program('proofs/consistency/plant_test.py'), suite: 'unit')
   clients = {}
   foreach name : [
     'churn',

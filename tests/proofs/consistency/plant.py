@@ -31,12 +31,20 @@ def usual(notes: Notes) -> tuple[Put, list[Take]]:
     """A message from the middle of the run, not the last of its producer, and its takes."""
     taken = sorted(take.uid for take in notes.takes if take.queue == "direct")
     last = {uid >> 32: uid for uid in taken}
-    puts = [put for put in notes.puts.values()
+    puts = [put for put in map(notes.puts.__getitem__, taken)
             if put.survives("mem2") and put.queue == "direct" and put.lsn and
             put.uid < last.get(put.uid >> 32, 0)]
     put = puts[len(puts) // 2]
     return put, [take for take in notes.takes
                  if take.uid == put.uid and take.queue == "direct"]
+
+
+def two_in_a_row(notes: Notes) -> tuple[list[Take], list[Take]]:
+    """The takes of the usual message, and those of the next message of its producer."""
+    put, takes = usual(notes)
+    later = [take for take in notes.takes if take.queue == "direct" and take.uid > put.uid]
+    next_uid = min(take.uid for take in later)
+    return takes, [take for take in later if take.uid == next_uid]
 
 
 @fault()
@@ -94,33 +102,25 @@ def again(notes: Notes) -> None:
 @fault()
 def order(notes: Notes) -> None:
     """A message and the next one of its producer change their places."""
-    put, takes = usual(notes)
-    later = [take for take in notes.takes if take.queue == "direct" and
-             take.uid > put.uid and take.uid >> 32 == put.uid >> 32]
-    next_uid = min(take.uid for take in later)
-    place = takes[0].place
-    for take in takes:
-        take.place = next(take.place for take in later
-                          if take.uid == next_uid)
-    for take in later:
-        if take.uid == next_uid:
+    firsts, seconds = two_in_a_row(notes)
+    for takes, place in ((firsts, seconds[0].place), (seconds, firsts[0].place)):
+        for take in takes:
             take.place = place
 
 
 @fault()
 def key(notes: Notes) -> None:
     """A message is taken while another one of its key is in hand."""
-    keyed = [take for take in notes.takes if take.queue == "direct" and
-             notes.puts[take.uid].key]
-    first = keyed[len(keyed) // 2]
-    second = next(take for take in keyed if take.place > first.place and
-                  notes.puts[take.uid].key == notes.puts[first.uid].key)
-    second.at_ns = first.at_ns + 1
+    firsts, seconds = two_in_a_row(notes)
+    unused = max(put.key for put in notes.puts.values()) + 1
+    notes.puts[firsts[0].uid].key = notes.puts[seconds[0].uid].key = unused
+    seconds[0].at_ns = min(take.at_ns for take in firsts) + 1
 
 
 @fault()
 def old_epoch(notes: Notes) -> None:
-    notes.takes.append(dataclasses.replace(notes.takes[-1], epoch=0))
+    last = max(notes.takes, key=lambda take: take.begin_ns)
+    notes.takes.append(dataclasses.replace(last, epoch=0))
 
 
 @fault()
@@ -133,15 +133,15 @@ def nodes(notes: Notes) -> None:
 @fault("counter")
 def count(notes: Notes) -> None:
     """Two messages, an early one and a late one, change their numbers."""
-    first, last = notes.values[0], max(notes.values,
-                                       key=lambda each: each.at_ns)
+    first = min(notes.values, key=lambda each: each.value)
+    last = max(notes.values, key=lambda each: each.value)
     first.value, last.value = last.value, first.value
 
 
 @fault("pipe", "twice")
 def worked_twice(notes: Notes) -> None:
     """A message comes out of the pipeline under a second name."""
-    notes.takes.append(dataclasses.replace(notes.takes[0], place=(1, 0)))
+    notes.takes.append(dataclasses.replace(notes.takes[0], place=(0, 1000000)))
 
 
 @fault("pipe", "lost")
@@ -149,3 +149,4 @@ def worked_never(notes: Notes) -> None:
     put = next(put for put in notes.puts.values() if put.end == "A")
     put.level = "disk3"
     notes.takes = [take for take in notes.takes if take.uid != put.uid]
+    notes.acks = [ack for ack in notes.acks if ack.uid != put.uid]
