@@ -410,6 +410,7 @@ petal_sources = doctor_sources + files(
   'cli/ring.c',
   'cli/router_view.c',
   'cli/screen.c',
+  'cli/sim.c',
   'cli/status.c',
   'cli/survey.c',
   'cli/top.c',

@@ -92,6 +92,8 @@ static const struct command commands[] = {
 	{ "take", cli_take, "print the messages of a queue, and remove them" },
 	{ "graph", cli_graph,
 	  "draw a pipeline, and how many messages wait in it" },
+	{ "sim", cli_sim,
+	  "predict the queues and latencies of a pipeline, or simulate networks" },
 	{ "demo", cli_demo,
 	  "start three nodes, kill some, and check that nothing is lost" },
 	{ "bench", cli_bench,

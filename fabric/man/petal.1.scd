@@ -90,6 +90,8 @@ _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 
 *petal* *graph* [*--svg*] [*--url* _URL_] _FILE_
 
+*petal* *sim* *figures* [_OPTION_]...
+
 *petal* *demo* [_OPTION_]...
 
 *petal* *bench* [_NAME_ [_OPTION_]...]++
@@ -150,6 +152,8 @@ _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 :  print the messages of a queue, and remove them from the queue
 |  *graph*
 :  draw a pipeline
+|  *sim*
+:  predict the queues and latencies of a pipeline, or simulate networks
 |  *demo*
 :  start a cluster on this machine, kill parts of it, and check that no record is lost
 |  *bench*
@@ -1435,6 +1439,10 @@ too slow.
 
 *--url* _URL_
 	See *NODES OF A PIPELINE*.
+
+# SIM
+
+*petal sim* runs simulations in virtual time. It needs no node.
 
 # DEMO
 

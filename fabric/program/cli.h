@@ -36,6 +36,8 @@ int cli_client(int argc, char **argv);
 int cli_put(int argc, char **argv);
 int cli_take(int argc, char **argv);
 int cli_graph(int argc, char **argv);
+int cli_sim(int argc, char **argv);
+int cli_sim_figures(int argc, char **argv);
 int cli_demo(int argc, char **argv);
 int cli_bench(int argc, char **argv);
 
