@@ -106,6 +106,7 @@ unit_core = {
   },
   'topology': {
     'balance': 60,
+    'faults': 30,
     'kernel': 30,
     'member': 60,
     'member_mesh': 60,
