@@ -27,8 +27,10 @@ bool daemon_awake_sleeps(const struct daemon_ring *ring)
 
 struct daemon_ring *daemon_awake_ring(struct daemon_ring *ring)
 {
-	if (ring != NULL && ring->used)
-		wake(ring->daemon, slot_of(ring));
+	if (ring == NULL || !ring->used)
+		return ring;
+	wake(ring->daemon, slot_of(ring));
+	ring->has_more = true;
 	return ring;
 }
 
@@ -39,10 +41,8 @@ struct daemon_ring *daemon_awake_find(struct replica *d, uint64_t id)
 
 void daemon_awake_all(struct replica *d)
 {
-	for (unsigned i = 0; i < d->slots_end; i++) {
-		if (d->awake.sleepers[i].until_ns != 0)
-			wake(d, i);
-	}
+	for (unsigned i = 0; i < d->slots_end; i++)
+		daemon_awake_ring(&d->rings[i]);
 }
 
 void daemon_awake_due(struct replica *d)

@@ -14,7 +14,8 @@
  *                 its value in the registry, the end of a program that has it open
  *    all slots    a node comes or goes, the disk hangs, a journal gets full or has room again
  *
- * Code that changes a ring outside its step must wake it. A needless call costs one step.
+ * Code that changes a ring outside its step must wake it. The slot then gets a step before it may
+ * sleep again, even if this round has passed it. A needless call costs one step.
  */
 
 /* The first slot from @slot on that is awake; d->slots_end or more: there is none. */

@@ -93,6 +93,8 @@ static void pass_turn(struct replica *d)
 	}
 	if (next == DAEMON_SLOTS_MAX)
 		return;
+	/* The ring that loses its turn has to tell its producers. */
+	daemon_awake_ring(&d->rings[d->turn_slot]);
 	d->turn_slot = next;
 	d->turn_ns = d->now_ns;
 }
@@ -117,6 +119,7 @@ void daemon_quota_step(struct replica *d)
 	DAEMON_EACH_AWAKE (d, i) {
 		struct daemon_ring *ring = &d->rings[i];
 		struct petal_quota quotas[PETAL_LOG_MEMBERS];
+		uint32_t stage = ring->primary.quota.stage;
 
 		if (!is_led(ring))
 			continue;
@@ -125,6 +128,9 @@ void daemon_quota_step(struct replica *d)
 		if (daemon_space_is_crowded(d) && daemon_doze_is_agreed(ring))
 			narrow(quotas);
 		petal_primary_limit(&ring->primary, quotas, i == d->turn_slot);
+		/* The next step may have to carry messages. */
+		if (ring->primary.quota.stage != stage)
+			daemon_awake_ring(ring);
 	}
 }
 

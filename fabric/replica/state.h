@@ -374,8 +374,8 @@ struct daemon_ring {
 	uint8_t views_disks;              /* as in struct daemon_views */
 	uint64_t views_ns;                /* the question that these answer */
 	uint64_t doze_ns;                 /* the primary sends no REST before */
-	bool has_more;                    /* its last step has left work */
-	unsigned open_count;              /* of owners */
+	bool has_more;       /* it needs one more step: see awake.h */
+	unsigned open_count; /* of owners */
 	struct daemon_owner owners[PETAL_LOG_OWNERS];
 };
 

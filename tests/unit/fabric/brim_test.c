@@ -95,6 +95,34 @@ static void waiting_messages__keep_no_room_of_another_ring(void)
 	sim_take(sim, 1);
 }
 
+/* No program has a ring open between its messages, so it sleeps. check.c counts the turns. */
+static void sleeping_ring__gives_up_its_turn(void)
+{
+	const struct sim_shape shape = { .data_bytes = 512 << 10,
+					 .message_bytes = 15000,
+					 .is_sparse = true };
+	const struct replica *d;
+	unsigned turns = 0;
+
+	begin_rings(0);
+	d = sim->nodes[1].d;
+	for (unsigned ring = 0; ring < SIM_RINGS; ring++) {
+		sim_create(sim, 1, &shape);
+		assert_ok(sim_order(
+			sim, 1, "{'op':'ring-move','name':'r%u','primary':1}",
+			ring));
+	}
+	for (unsigned n = 0; d->quota.stage < PETAL_QUOTA_FULL; n++) {
+		unsigned slot = d->turn_slot;
+
+		sim_put(sim, n % SIM_RINGS, 1, PETAL_LEVEL_DISK3);
+		sim_run(sim, PETAL_MS(500));
+		turns += d->quota.stage == PETAL_QUOTA_CROWDED &&
+			 slot != d->turn_slot;
+	}
+	assert_true(turns >= 2);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -102,6 +130,7 @@ int main(void)
 		SCENE(deleted_rings__give_their_room_back),
 		SCENE(full_journals__let_rings_open_after_a_failover),
 		SCENE(waiting_messages__keep_no_room_of_another_ring),
+		SCENE(sleeping_ring__gives_up_its_turn),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
