@@ -19,6 +19,10 @@
 #include "fabric/replica/voices.h"
 #include "shm/error.h"
 
+#define UNREAD_TEXT                                                       \
+	"node %" PRIu32 " has no log in its memory, but may have one on " \
+	"its disk: start its petald again"
+
 bool daemon_recover_serves(const struct replica *d,
 			   const struct daemon_ring *ring)
 {
@@ -182,14 +186,44 @@ static void describe_chosen(const struct daemon_ring *ring, int chosen,
 		 node, lsn, words);
 }
 
+/*
+ * A member that was far behind drops its log from memory, and gets the primary's. Until that is
+ * whole, only its disk has a log. Returns such a node, or 0.
+ */
+static uint32_t find_unread(const struct daemon_ring *ring)
+{
+	const struct replica *d = ring->daemon;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		uint32_t node = ring->config.members[i];
+		bool is_self = i == ring->self;
+
+		if ((is_self || d->peers[node].up) &&
+		    ring->failover.members[i].mute &&
+		    strcmp(is_self ? d->disk : d->peers[node].disk,
+			   ring->config.disks[i]) == 0)
+			return node;
+	}
+	return 0;
+}
+
 static void say_no_log(const struct daemon_ring *ring, char *message,
 		       size_t room)
 {
-	size_t length = (size_t)snprintf(
-		message, room,
-		"no member that is up has the ring on its disk: "
-		"start one that has");
+	uint32_t unread = find_unread(ring);
+	size_t length;
 
+	if (unread != 0)
+		length = (size_t)snprintf(message, room,
+					  UNREAD_TEXT
+					  "; if that does not help, "
+					  "start another member",
+					  unread);
+	else
+		length = (size_t)snprintf(
+			message, room,
+			"no member that is up has the ring on its disk: "
+			"start one that has");
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS && length < room; i++) {
 		uint32_t former = daemon_former_of(&ring->config, i);
 
@@ -321,27 +355,6 @@ static int refuse_recovery(const struct replica *d,
 }
 
 /*
- * A member that was far behind drops its log from memory, and gets the primary's. Until that is
- * whole, only its disk has a log. Returns such a node, or 0.
- */
-static uint32_t find_unread(const struct daemon_ring *ring)
-{
-	const struct replica *d = ring->daemon;
-
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		uint32_t node = ring->config.members[i];
-		bool is_self = i == ring->self;
-
-		if ((is_self || d->peers[node].up) &&
-		    ring->failover.members[i].mute &&
-		    strcmp(is_self ? d->disk : d->peers[node].disk,
-			   ring->config.disks[i]) == 0)
-			return node;
-	}
-	return 0;
-}
-
-/*
  * Describes why the ring waits: for a node that may have more records, or for a
  * second member.
  */
@@ -360,13 +373,10 @@ static void describe_need(const struct daemon_ring *ring, int chosen,
 			 "start it, or repair its network; only if it is",
 			 awaited);
 	else if (find_unread(ring) != 0)
-		snprintf(
-			text, room,
-			"node %" PRIu32
-			" has no log in its memory, but may have one on "
-			"its disk: start its petald again; only if that does not help, "
-			"and the other logs are",
-			find_unread(ring));
+		snprintf(text, room,
+			 UNREAD_TEXT "; only if that does not help, "
+				     "and the other logs are",
+			 find_unread(ring));
 	else
 		snprintf(text, room,
 			 "two %s are needed, and only %snode %" PRIu32 " is "

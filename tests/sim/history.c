@@ -885,6 +885,22 @@ static bool has_mute_member(const struct sim *sim, const struct sim_ring *ring)
 	return false;
 }
 
+/* The refusal may name a node that has to start again first. */
+static void accept_loss(struct sim *sim, uint32_t node,
+			const struct sim_ring *ring)
+{
+	char advice[64];
+	unsigned before;
+
+	snprintf(advice, sizeof(advice), "answers: node %u has no log", node);
+	before = sim_marks(sim, advice);
+	sim_ask(sim, node,
+		"{'op':'ring-recover','name':'r%u','accept_loss':true}",
+		ring->index);
+	if (sim_marks(sim, advice) > before)
+		sim_node_term(&sim->nodes[node]);
+}
+
 /* The operator follows the manual if a ring stays closed. */
 static void help(struct history *h, const struct sim_ring *ring)
 {
@@ -905,9 +921,7 @@ static void help(struct history *h, const struct sim_ring *ring)
 		sim_kill(sim, node, SIM_POWER);
 	else if (sim_primary(sim, ring->index) == 0 &&
 		 (ring->lost_disks >= 2 || has_mute_member(sim, ring)))
-		sim_ask(sim, node,
-			"{'op':'ring-recover','name':'r%u','accept_loss':true}",
-			ring->index);
+		accept_loss(sim, node, ring);
 	else if (sim_primary(sim, ring->index) == 0 && ring->lost_disks > 0 &&
 		 slot != NULL && slot->failover.members[slot->self].mute)
 		sim_node_term(&sim->nodes[node]); /* as petal recover advises */

@@ -131,8 +131,7 @@ static bool has_dropped_its_log(const struct sim *self, unsigned node)
 	       slot->backup.whole_pos > 0 && !slot->backup.remembers;
 }
 
-/* All memory and one disk are lost while a member begins to catch up. Two disks are left. */
-static void learner__votes_by_its_disk_after_a_restart(void)
+static void begin_catching_up(void)
 {
 	begin_at_rest(3);
 	sim_kill(sim, last, SIM_POWER);
@@ -141,6 +140,12 @@ static void learner__votes_by_its_disk_after_a_restart(void)
 	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK2);
 	sim_start(sim, last);
 	assert_true(sim_await(sim, has_dropped_its_log, last));
+}
+
+/* All memory and one disk are lost while a member begins to catch up. Two disks are left. */
+static void learner__votes_by_its_disk_after_a_restart(void)
+{
+	begin_catching_up();
 	sim_kill(sim, first, SIM_POWER);
 	sim_kill(sim, other, SIM_DISK);
 	sim_start(sim, first);
@@ -152,6 +157,25 @@ static void learner__votes_by_its_disk_after_a_restart(void)
 	assert_int_equal(sim_take(sim, RING), 3 * BATCH);
 }
 
+/* Only the learner's disk is left. The answer must not say that no disk has the ring. */
+static void learner__is_named_if_it_has_the_last_disk(void)
+{
+	begin_catching_up();
+	sim_kill(sim, first, SIM_POWER);
+	sim_kill(sim, other, SIM_POWER);
+	sim_lose_journal(sim, first);
+	sim_lose_journal(sim, other);
+	sim_start(sim, first);
+	sim_start(sim, other);
+	assert_waits(first, -ENODATA, "start its petald again");
+	assert_waits(last, -ENODATA, "start its petald again");
+	sim_kill(sim, last, SIM_PROCESS);
+	sim_start(sim, last);
+	assert_waits(last, -PETAL_EDATALOSS, "--accept-loss goes on");
+	assert_ok(sim_ask(sim, last, ACCEPT_LOSS));
+	assert_whole(sim, RING);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -161,6 +185,7 @@ int main(void)
 		SCENE(new_ring__loses_its_primary_at_once),
 		SCENE(new_ring__replaces_a_removed_member),
 		SCENE(learner__votes_by_its_disk_after_a_restart),
+		SCENE(learner__is_named_if_it_has_the_last_disk),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
