@@ -370,6 +370,21 @@ static bool opens_ring(const struct daemon_ring *ring,
 		range->to_pos - range->from_pos <= PETAL_JOURNAL_BLOCK_BYTES);
 }
 
+/*
+ * Whether only the takers of this ring can free the journal: it has the oldest batch, and no room
+ * for a renewal. At a disk level, their acknowledgements count only when they are on disks. The
+ * quota keeps new messages out of the reserve.
+ */
+static bool unblocks_takers(const struct daemon_ring *ring,
+			    const struct petal_journal_range *range,
+			    const struct petal_journal_stats *stats)
+{
+	return range->ring == stats->oldest_ring &&
+	       petal_ring_config_least(&ring->config) >= PETAL_LEVEL_DISK2 &&
+	       ring->daemon->quota.stage >= PETAL_QUOTA_FULL &&
+	       !fits_again(ring, stats);
+}
+
 bool daemon_space_leaves_reserve(struct daemon_ring *ring,
 				 const struct daemon_disk *disk,
 				 const struct petal_journal_range *range)
@@ -386,7 +401,8 @@ bool daemon_space_leaves_reserve(struct daemon_ring *ring,
 	bytes += stats.used_bytes;
 	if (bytes < RENEW_USED(stats.capacity_bytes) || stats.frozen ||
 	    stats.live_batches == 0 || frees_oldest(ring, range, &stats) ||
-	    opens_ring(ring, range, &stats))
+	    opens_ring(ring, range, &stats) ||
+	    unblocks_takers(ring, range, &stats))
 		return true;
 	reserve = reserve_bytes(ring->daemon, ring, &stats);
 	return reserve == 0 || bytes + reserve <= stats.capacity_bytes;

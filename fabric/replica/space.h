@@ -41,7 +41,8 @@ bool daemon_space_leaves_room(struct daemon_ring *ring,
 /*
  * Whether this batch leaves the reserve, or may use it. Batches that free space
  * may use it: those of a run that replaces another one, those that finish the
- * oldest batch, and those without which nobody could take a ring's messages.
+ * oldest batch, and those without which nobody could take or finish a ring's
+ * messages.
  */
 bool daemon_space_leaves_reserve(struct daemon_ring *ring,
 				 const struct daemon_disk *disk,
