@@ -14,8 +14,6 @@
 
 #define GATES_MOST 4096u
 #define EVENTS 64
-#define PATIENCE_MS 5000u
-#define OPENING_NS PETAL_S(5)
 /* While a gate waits, its link is dialled so often. */
 #define HURRY_NS PETAL_MS(100)
 /* A scheduler wakes nobody when its ring has room again. */
@@ -38,7 +36,7 @@ static void unwatch(const struct router_gates *gates, int fd)
 
 /* ---- a gate and its process ---- */
 
-struct router_gate *gate_new(struct petal_router *router, enum gate_phase phase)
+struct router_gate *gate_new(struct petal_router *router, bool is_near)
 {
 	struct router_gates *gates = router->gates;
 	struct router_gate *gate =
@@ -47,10 +45,8 @@ struct router_gate *gate_new(struct petal_router *router, enum gate_phase phase)
 	if (!gate)
 		return NULL;
 	gate->router = router;
-	gate->phase = phase;
-	gate->is_near = phase == PHASE_CALLED;
+	petal_gate_init(&gate->step, &gate_world, is_near, gates->patience_ns);
 	gate->socket = -1;
-	gate->due_ns = router->now_ns + OPENING_NS;
 	gate->next = gates->first;
 	gates->first = gate;
 	gates->count++;
@@ -63,6 +59,7 @@ static int process_take(struct router_gate *gate, int socket)
 	int err = petal_peer_open_socket(socket, &gate->process);
 
 	gate->socket = socket;
+	gate->step.has_process = true;
 	if (err)
 		gate->process.fd = -1;
 	if (!gate_is_same_user(socket))
@@ -86,39 +83,21 @@ static void process_drop(struct router_gate *gate)
 	gate->socket = -1;
 }
 
-void gate_end(struct router_gate *gate, int reason)
+void gate_part(struct petal_gate *step, int reason)
 {
-	struct gate_hello hello = { .magic = GATE_MAGIC,
-				    .layout = GATE_LAYOUT,
-				    .word = reason };
+	struct router_gate *gate = gate_of(step);
+	const struct gate_hello hello = { .magic = GATE_MAGIC,
+					  .layout = GATE_LAYOUT,
+					  .word = reason };
 
-	if (gate->phase == PHASE_OVER)
-		return;
-	if (gate->phase == PHASE_OPEN && reason != -EOWNERDEAD)
-		hello.word = -EHOSTUNREACH;
+	if (step->is_damaged)
+		router_say(gate->router,
+			   "the process '%s' has damaged its gate to '%s@%s'",
+			   step->here, step->there, gate->node);
 	if (gate->socket >= 0)
 		petal_packet_send(gate->socket, &hello, sizeof(hello), NULL, 0,
 				  MSG_DONTWAIT);
-	if (gate->link)
-		gate_refuse(gate->link, gate->key, reason);
 	process_drop(gate);
-	gate->link = NULL;
-	gate->is_joined = false;
-	gate->phase = PHASE_OVER;
-}
-
-static int rings_attach(struct router_gate *gate)
-{
-	struct gate_shared *shared = petal_segment_body(&gate->rings);
-	int err = gate_rings_attach(&gate->rings, gate->is_near, &gate->to,
-				    &gate->from);
-
-	if (err)
-		return err;
-	gate->ours = &shared->sides[gate->is_near];
-	gate->theirs = &shared->sides[!gate->is_near];
-	gate->sent_pos = petal_pipe_pos(&gate->from);
-	return gate->from.data_bytes == GATE_RING_BYTES ? 0 : -PETAL_EGEOMETRY;
 }
 
 static int process_call(struct router_gate *gate)
@@ -127,34 +106,36 @@ static int process_call(struct router_gate *gate)
 	size_t at = strlen(address.sun_path) - strlen(GATE_ROUTER);
 	int socket, err;
 
-	if (at + strlen(gate->here) >= sizeof(address.sun_path))
+	if (at + strlen(gate->step.here) >= sizeof(address.sun_path))
 		return -ENOENT;
-	strcpy(address.sun_path + at, gate->here);
+	strcpy(address.sun_path + at, gate->step.here);
 	socket = gate_dial(&address);
 	err = socket < 0 ? socket : process_take(gate, socket);
 	if (!err)
 		err = gate_rings_make(&gate->rings);
-	return err ? err : rings_attach(gate);
+	return err ? err : petal_gate_attach(&gate->step, &gate->rings);
 }
 
-int gate_greet(struct router_gate *gate)
+int gate_greet(struct petal_gate *step)
 {
+	struct router_gate *gate = gate_of(step);
 	const struct router_gates *gates = gate->router->gates;
 	struct gate_hello hello = { .magic = GATE_MAGIC,
 				    .layout = GATE_LAYOUT,
 				    .word = GATE_AFAR,
-				    .porter = gate->far_porter };
-	int err = gate->is_near ? 0 : process_call(gate);
+				    .porter = gate->step.far_porter };
+	int err = gate->step.is_near ? 0 : process_call(gate);
 	const int fds[] = { gates->bells.fd,
-			    gate->is_near ? gates->wake_fd : gate->rings.fd,
+			    gate->step.is_near ? gates->wake_fd
+					       : gate->rings.fd,
 			    gates->wake_fd };
 	char name[GATE_FAR_BYTES];
 
-	snprintf(name, sizeof(name), "%s@%s", gate->there, gate->node);
+	snprintf(name, sizeof(name), "%s@%s", gate->step.there, gate->node);
 	gate_name(name, hello.name);
 	if (!err)
 		err = petal_packet_send(gate->socket, &hello, sizeof(hello),
-					fds, gate->is_near ? 2 : 3,
+					fds, gate->step.is_near ? 2 : 3,
 					MSG_DONTWAIT);
 	/* The process has just ended. */
 	return err == -ESRCH || err == -EPIPE || err == -ECONNRESET ? -ENOENT
@@ -170,13 +151,10 @@ static bool has_hung_up(const struct router_gate *gate)
 	       petal_peer_dead(&gate->process) == 1;
 }
 
-/* The letters that an ended process has left in its ring still arrive. */
 static void process_leave(struct router_gate *gate)
 {
-	if (gate->phase == PHASE_OPEN)
-		process_drop(gate);
-	else
-		gate_end(gate, gate->is_near ? -EOWNERDEAD : -EAGAIN);
+	petal_gate_lose_process(&gate->step);
+	process_drop(gate);
 }
 
 struct router_gate *gate_twin(const struct router_gate *gate)
@@ -184,8 +162,8 @@ struct router_gate *gate_twin(const struct router_gate *gate)
 	for (struct router_gate *other = gate->router->gates->first; other;
 	     other = other->next) {
 		if (other == gate || other->socket < 0 ||
-		    strcmp(other->here, gate->here) != 0 ||
-		    strcmp(other->there, gate->there) != 0 ||
+		    strcmp(other->step.here, gate->step.here) != 0 ||
+		    strcmp(other->step.there, gate->step.there) != 0 ||
 		    strcmp(other->node, gate->node) != 0)
 			continue;
 		if (!has_hung_up(other))
@@ -205,40 +183,40 @@ static int call_hear(struct router_gate *gate,
 	if (!memchr(packet->far, 0, sizeof(packet->far)) ||
 	    !petal_far_name_parse(packet->far, &name) ||
 	    name.role != PETAL_CHANNEL_SEND ||
-	    strlen(name.name) >= sizeof(gate->there) ||
+	    strlen(name.name) >= sizeof(gate->step.there) ||
 	    !petal_far_is_name(packet->hello.name, strlen(packet->hello.name),
-			       sizeof(gate->here) - 1)) {
+			       sizeof(gate->step.here) - 1)) {
 		router_say_refusal(
 			router,
 			"refused a scheduler: expected names of letters, digits, '.', '_' and '-'");
 		return -EINVAL;
 	}
-	strcpy(gate->here, packet->hello.name);
-	strcpy(gate->there, name.name);
+	strcpy(gate->step.here, packet->hello.name);
+	strcpy(gate->step.there, name.name);
 	strcpy(gate->node, name.node);
 	if (!peer_find(router, gate->node)) {
 		router_say_refusal(
 			router,
 			"the process '%s' looks for the unknown node '%s': "
 			"expected the option --peer %s=ADDRESS",
-			gate->here, gate->node, gate->node);
+			gate->step.here, gate->node, gate->node);
 		return -ENXIO;
 	}
 	if (gate_twin(gate))
 		return -EAGAIN;
 	err = petal_segment_attach(rings_fd, true, &gate->rings);
-	if (!err && getrandom(&gate->key, sizeof(gate->key), 0) < 0)
+	if (!err && getrandom(&gate->step.key, sizeof(gate->step.key), 0) < 0)
 		err = -errno;
-	gate->phase = PHASE_OPENING;
-	return err ? err : rings_attach(gate);
+	gate->step.phase = PHASE_OPENING;
+	return err ? err : petal_gate_attach(&gate->step, &gate->rings);
 }
 
 static int hello_hear(struct router_gate *gate,
 		      const struct gate_far_hello *packet, ssize_t length,
 		      const int fds[GATE_FDS])
 {
-	size_t expected = gate->is_near ? sizeof(*packet)
-					: sizeof(packet->hello);
+	size_t expected = gate->step.is_near ? sizeof(*packet)
+					     : sizeof(packet->hello);
 	int err;
 
 	if ((size_t)length != expected || !gate_hello_is_sound(&packet->hello))
@@ -247,12 +225,11 @@ static int hello_hear(struct router_gate *gate,
 	if (err || petal_segment_body_bytes(&gate->bells) <
 			   sizeof(struct petal_doorbell))
 		return err ? err : -PETAL_EGEOMETRY;
-	gate->porter = packet->hello.porter;
+	gate->step.porter = packet->hello.porter;
 	gate->is_polled = packet->hello.word != GATE_AFAR;
-	if (gate->is_near)
+	if (gate->step.is_near)
 		return call_hear(gate, packet, fds[GATE_FD_RINGS]);
-	gate->phase = PHASE_OPEN;
-	gate_accept(gate);
+	petal_gate_accept(&gate->step);
 	return 0;
 }
 
@@ -266,14 +243,14 @@ static void process_hear(struct router_gate *gate)
 		return;
 	length = petal_packet_receive(gate->socket, &packet, sizeof(packet),
 				      fds, GATE_FDS, MSG_DONTWAIT);
-	if (length > 0 &&
-	    (gate->phase == PHASE_CALLED || gate->phase == PHASE_CALLING))
+	if (length > 0 && (gate->step.phase == PHASE_CALLED ||
+			   gate->step.phase == PHASE_CALLING))
 		err = hello_hear(gate, &packet, length, fds);
 	else if (length != -EAGAIN || petal_peer_dead(&gate->process) == 1)
 		process_leave(gate);
 	petal_packet_close(fds, GATE_FDS);
 	if (err)
-		gate_end(gate, err);
+		petal_gate_end(&gate->step, err);
 }
 
 static void caller_accept(struct petal_router *router)
@@ -281,14 +258,13 @@ static void caller_accept(struct petal_router *router)
 	struct router_gates *gates = router->gates;
 	int fd = petal_descriptor_raise(accept4(gates->listener, NULL, NULL,
 						SOCK_CLOEXEC | SOCK_NONBLOCK));
-	struct router_gate *gate = fd < 0 ? NULL
-					  : gate_new(router, PHASE_CALLED);
+	struct router_gate *gate = fd < 0 ? NULL : gate_new(router, true);
 	int err = gate ? process_take(gate, fd) : fd < 0 ? fd : -ENOSPC;
 
 	if (!gate && fd >= 0)
 		close(fd);
 	if (gate && err)
-		gate_end(gate, err);
+		petal_gate_end(&gate->step, err);
 	if (!err || err == -EAGAIN || err == -ECONNABORTED || err == -ESRCH)
 		return;
 	/* The listener stays readable, or the scheduler calls again at once. */
@@ -306,11 +282,12 @@ static void link_seek(struct router_gate *gate)
 	struct router_link *link = peer_find(router, gate->node)->lanes[0];
 
 	if (link->state == LINK_UP && !link->fault) {
-		gate_ask(gate, link);
+		petal_gate_ask(&gate->step, link);
 	} else if (link->state != LINK_DOWN) {
 		return;
-	} else if (link->err == -PETAL_EAUTH && gate->phase == PHASE_OPENING) {
-		gate_end(gate, link->err);
+	} else if (link->err == -PETAL_EAUTH &&
+		   gate->step.phase == PHASE_OPENING) {
+		petal_gate_end(&gate->step, link->err);
 	} else if (link->due_ns > router->now_ns + HURRY_NS) {
 		link->due_ns = router->now_ns + HURRY_NS;
 		router_chores_at(router, link->due_ns);
@@ -319,16 +296,16 @@ static void link_seek(struct router_gate *gate)
 
 static void gate_give_up(struct router_gate *gate)
 {
-	bool is_slow = gate->link && gate->phase != PHASE_OPEN;
+	bool has_name = gate->step.phase != PHASE_CALLED;
+	bool is_slow = petal_gate_give_up(&gate->step) == -ETIMEDOUT;
 
-	if (gate->phase != PHASE_CALLED)
+	if (has_name)
 		router_say(
 			gate->router,
-			"the process '%s' cannot reach '%s@%s': %s", gate->here,
-			gate->there, gate->node,
+			"the process '%s' cannot reach '%s@%s': %s",
+			gate->step.here, gate->step.there, gate->node,
 			is_slow ? "one of them has not answered for five seconds"
 				: "the link has been down for too long");
-	gate_end(gate, is_slow ? -ETIMEDOUT : -EHOSTUNREACH);
 }
 
 void gates_chores(struct petal_router *router)
@@ -350,14 +327,14 @@ void gates_chores(struct petal_router *router)
 			caller_accept(router);
 	}
 	for (struct router_gate *gate = gates->first; gate; gate = gate->next) {
-		if (gate->phase == PHASE_OVER || gate->is_joined ||
-		    gate->is_end_heard)
+		uint64_t due_ns = petal_gate_due_ns(&gate->step);
+
+		if (due_ns == PETAL_CLOCK_NEVER)
 			continue;
-		router_chores_at(router, gate->due_ns);
-		if (router->now_ns >= gate->due_ns)
+		router_chores_at(router, due_ns);
+		if (router->now_ns >= due_ns)
 			gate_give_up(gate);
-		else if (gate->is_near && gate->phase != PHASE_CALLED &&
-			 !gate->link)
+		else if (petal_gate_needs_link(&gate->step))
 			link_seek(gate);
 	}
 }
@@ -371,10 +348,10 @@ bool gates_pump(struct petal_router *router)
 		return false;
 	for (struct router_gate **at = &gates->first, *gate;
 	     (gate = *at) != NULL;) {
-		if (gate->phase == PHASE_OPEN)
+		if (gate->step.phase == PHASE_OPEN)
 			has_more |= gate_pump(gate);
-		if (gate->phase != PHASE_OVER) {
-			if (gate->is_polled || bytes_used(&gate->held))
+		if (gate->step.phase != PHASE_OVER) {
+			if (gate->is_polled || gate->step.held_bytes)
 				router_chores_at(router,
 						 router->now_ns + POLL_NS);
 			at = &gate->next;
@@ -384,7 +361,7 @@ bool gates_pump(struct petal_router *router)
 		gates->count--;
 		petal_segment_close(&gate->rings);
 		petal_segment_close(&gate->bells);
-		bytes_free(&gate->held);
+		free(gate->step.held);
 		free(gate);
 	}
 	return has_more;
@@ -477,7 +454,7 @@ int gates_open(struct petal_router *router,
 		.listener = -1,
 		.patience_ns = PETAL_MS(options->patience_ms
 						? options->patience_ms
-						: PATIENCE_MS),
+						: GATE_PATIENCE_MS),
 	};
 	err = descriptors_open(router, gates);
 	if (!err)
@@ -504,7 +481,7 @@ void gates_close(struct petal_router *router)
 		close(gates->listener);
 	}
 	for (struct router_gate *gate = gates->first; gate; gate = gate->next)
-		gate_end(gate, -EHOSTUNREACH);
+		petal_gate_end(&gate->step, -EHOSTUNREACH);
 	gates_pump(router);
 	if (gates->epoll_fd >= 0)
 		close(gates->epoll_fd);

@@ -111,19 +111,21 @@ static void gate_add(struct router_report *report,
 		     const struct router_gate *gate)
 {
 	struct router_link_report *row =
-		gate->is_joined ? row_find(report, gate->node, gate->is_near)
-				: NULL;
-	uint64_t held = bytes_used(&gate->held);
+		gate->step.is_joined
+			? row_find(report, gate->node, gate->step.is_near)
+			: NULL;
+	uint64_t held = gate->step.held_bytes;
 	/* Fewer bytes get their credit late, because nobody waits for it. */
-	uint64_t unconfirmed = gate->unconfirmed_bytes < GATE_CREDIT_BYTES
+	uint64_t unconfirmed = gate->step.unconfirmed_bytes < GATE_CREDIT_BYTES
 				       ? 0
-				       : gate->unconfirmed_bytes;
+				       : gate->step.unconfirmed_bytes;
 
 	if (!row)
 		return;
 	if (unconfirmed + held >
 	    row->waiting + row->unconfirmed_bytes + row->held_bytes)
-		COPY(row->channel, gate->is_near ? gate->there : gate->here);
+		COPY(row->channel,
+		     gate->step.is_near ? gate->step.there : gate->step.here);
 	row->channels++;
 	row->unconfirmed_bytes += unconfirmed;
 	row->held_bytes += held;

@@ -284,12 +284,12 @@ static void cut(const struct host *host)
 
 static bool has_no_flags(const struct router_gate *gate)
 {
-	return !gate->has_flags;
+	return !gate->step.has_flags;
 }
 
 static bool holds_letters(const struct router_gate *gate)
 {
-	return gate->taken < gate->received;
+	return gate->step.taken < gate->step.received;
 }
 
 static bool gate_is(const struct host *host,
@@ -498,7 +498,7 @@ static void await_open(const struct host *host)
 {
 	const struct router_gates *gates = host->router->gates;
 
-	while (!gates->first || !gates->first->link) {
+	while (!gates->first || !gates->first->step.link) {
 		poll(NULL, 0, 1);
 		gates_chores(host->router);
 	}
@@ -543,13 +543,13 @@ static void forge(struct petal_frame frame, const char *why)
 
 	pthread_mutex_lock(&lock);
 	gate = shop.router->gates->first;
-	link = gate->link;
+	link = gate->step.link;
 	frame.mirror = ROUTER_GATE_MIRROR;
-	frame.value = gate->key;
-	frame.number += gate->sent;
+	frame.value = gate->step.key;
+	frame.number += gate->step.sent;
 	link_put(link, &frame, true);
 	link_flush(link);
-	while (gate->link) {
+	while (gate->step.link) {
 		assert_ok(petal_router_step(till.router, PETAL_MS(1)));
 		assert_ok(petal_router_step(shop.router, 0));
 	}
