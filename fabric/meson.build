@@ -382,7 +382,7 @@ doctor_sources = files(
   'replica/marks.c',
   'replica/promise.c',
 )
-petal_sources = doctor_sources + files(
+petal_sources = doctor_sources + figures_sources + files(
   'cli/channel.c',
   'cli/channel_child.c',
   'cli/channel_folders.c',
@@ -411,6 +411,7 @@ petal_sources = doctor_sources + files(
   'cli/router_view.c',
   'cli/screen.c',
   'cli/sim.c',
+  'cli/sim_figures.c',
   'cli/status.c',
   'cli/survey.c',
   'cli/top.c',

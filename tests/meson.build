@@ -111,6 +111,7 @@ unit_core = {
     'member': 60,
     'member_mesh': 60,
     'mirror': 30,
+    'overlay': 60,
     'place': 60,
   },
 }

@@ -51,7 +51,7 @@ enum {
 	/** Largest broadcast, in bytes. */
 	PETAL_OVERLAY_PAYLOAD_MAX = 1 << 20,
 	/** A SEND has at most so many bytes beyond the payload of a broadcast. */
-	PETAL_OVERLAY_CONTROL_MAX = 2048,
+	PETAL_OVERLAY_CONTROL_MAX = 4096,
 };
 
 struct petal_overlay;
