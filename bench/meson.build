@@ -337,6 +337,24 @@ if with_bench
   endif
 
   if with_fabric
+    porch_sources = files('porch.c', 'method/trial.c', 'method/trio.c',
+      '../fabric/front/certificate.c')
+    porch_deps = [bench_dep, client_dep, gnutls_dep, nettle_dep]
+    bench_fronts = []
+    foreach name, sources : {
+      'front': ['queue_front.c', 'queue_ring.c', 'peers/nats.c', 'peers/queue_nats.c'],
+      'crowd': 'queue_front.c',
+      'python': ['peers/redis.c', rabbit_dep.found() ? rabbit_sources : []],
+      'sqs': [sqs_pure_sources, rabbit_sources, rabbit_dep.found() ? 'peers/sqs_rabbit.c' : []],
+    }
+      bench_fronts += executable(name, name + '.c', sources, porch_sources,
+        c_args: rabbit_dep.found() ? '-DWITH_RABBIT' : [],
+        dependencies: [porch_deps, rabbit_dep], kwargs: bench_install)
+    endforeach
+    fs.copyfile('python.py', install: true, install_dir: bench_install['install_dir'])
+  endif
+
+  if with_fabric
     executable('ladder', 'ladder.c', 'queue_ring.c', 'method/trial.c', 'method/trio.c',
       dependencies: bench_dep, kwargs: bench_install)
   endif

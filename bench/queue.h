@@ -29,4 +29,10 @@ extern struct trial_system queue_nats;
 extern struct trial_system queue_nats_disk;
 extern struct trial_system queue_rabbit;
 
+/* These have three copies, and their level is PETAL_LEVEL_MEM2. */
+extern struct trial_system queue_ring_local;
+extern struct trial_system queue_front;
+extern struct trial_system queue_front_crowded;
+extern struct trial_system queue_nats_three;
+
 #endif

@@ -228,6 +228,14 @@ struct trial_system queue_ring = {
 	TRIAL_CALLS(ring),
 };
 
+struct trial_system queue_ring_local = {
+	.impl = "petal-local",
+	.levels = 1u << PETAL_LEVEL_MEM2,
+	.ours = true,
+	.remark = "fabric/ring.h on the primary's host, three petald",
+	TRIAL_CALLS(ring),
+};
+
 /* Its records are for no queue, but where it waits for the worker. */
 struct trial_system ladder_put = {
 	.impl = "put",

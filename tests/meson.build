@@ -778,6 +778,11 @@ if with_tests
       depends: bench_rpc_hosts,
       suite: 'long',
       timeout: patience * 300)
+    test('front-bench', find_program('apart'),
+      args: [files('system/front_bench.sh'), petal, with_python ? 'python' : []],
+      depends: [bench_fronts, with_python ? [python_module, python_queues] : []],
+      suite: 'long',
+      timeout: patience * 300)
   endif
 
   # They preload the library into programs that have no sanitizer.

@@ -15,7 +15,7 @@ from typing import Any
 Row = dict[str, Any]
 
 # The limit of the whole measurement. A run that does not fit any more is left out.
-TOTAL_S = 870
+TOTAL_S = 1100
 # A program that has reached its limit gets so long to end its servers.
 GRACE_S = 5
 
@@ -45,6 +45,10 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "large-ring": (60, 5, "failover --quick --bytes 536870912 --only primary --dir {disk}"),
     "hosts": (240, 15, "hosts"),
     "exec": (240, 3, "exec"),
+    "front": (90, 10, "front --case w64 --dir /dev/shm"),
+    "python": (120, 10, "python --case w64 --dir /dev/shm"),
+    "sqs": (120, 10, "sqs --case w64:mem2 --dir /dev/shm"),
+    "crowd": (150, 20, "crowd --dir /dev/shm"),
 }
 
 

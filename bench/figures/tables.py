@@ -198,6 +198,48 @@ def queue(sheet: Sheet) -> Lines:
 
 
 @table
+def fronts(sheet: Sheet) -> Lines:
+    def judged(show: Show, side: str, bound: float) -> list[Show]:
+        def verdict(row: Row) -> str:
+            found = re.match(r"[\d.]+", show(row).replace(",", ""))
+            if not found:
+                return ""
+            is_met = float(found[0]) >= bound if side == "at least" else float(found[0]) <= bound
+            return "met" if is_met else "missed"
+        return [show, lambda row: f"{side} {bound:g}", verdict]
+
+    def rate(run: str, impl: str) -> str:
+        # A record of the bench sqs is a batch of 10 messages.
+        shows = [scaled("msgs_per_s", 0.1), scaled("cpu_ns_per_msg", 1e4)] if run == "sqs" \
+            else [RATE, CPU_US]
+        return sheet.cell(lambda row: f"{shows[0](row)} a second, {shows[1](row)} us of CPU each",
+                          run, impl=impl, case="w64")
+
+    yield ["client", "Petalith", "other", "its figure", "Petalith / other", "target", ""]
+    yield ["C", rate("front", "petal-front"), "a program on the primary's host",
+           rate("front", "petal-local"),
+           *sheet.cells(judged(SHARE, "at least", 0.5), "front", impl="petal-front", case="w64")]
+    for client, run, ours, title, other, bound in (
+        ("C", "front", "petal-front", "NATS JetStream", "nats-r3", 3),
+        ("Python", "python", "petalith", "Redis streams", "redis-stream", 3),
+        ("Python", "python", "petalith", "RabbitMQ", "rabbitmq", 3),
+        ("SQS", "sqs", "petal-sqs", "RabbitMQ", "rabbitmq", 2),
+    ):
+        against = noted(rf"against {other}: rate x ([\d.]+ \(.*?\))")
+        yield [client, rate(run, ours), title, rate(run, other),
+               *sheet.cells(judged(against, "at least", bound), run, impl=ours, case="w64")]
+    crowd = sheet.cell(noted(r"(\d+) clients wait", r"C, beside \1 clients that wait"), "crowd",
+                       impl="petal-crowded")
+    p50 = scaled("p50_ns", 1e3, " us")
+    yield [crowd, sheet.cell(p50, "crowd", impl="petal-crowded"), "the same without them",
+           sheet.cell(p50, "crowd", impl="petal-front"),
+           *sheet.cells(judged(RATIO, "at most", 1.2), "crowd", impl="petal-crowded")]
+    memory, *target = sheet.cells(judged(noted(r"([\d.]+ KiB) each"), "at most", 64), "crowd",
+                                  impl="petal-crowded")
+    yield ["each client that waits", memory, "", "", "", *target]
+
+
+@table
 def pullers(sheet: Sheet) -> Lines:
     gain = noted(r"([\d.]+) times the rate")
     yield ["programs", "rate at `local`, x one program", "at `mem2`",

@@ -76,7 +76,8 @@ static uint64_t cpu_ns(const struct run *run, const struct trial_system *system)
 
 	clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &own);
 	return PETAL_S(own.tv_sec) + (uint64_t)own.tv_nsec +
-	       petal_nest_cpu_ns(&run->nest, system->first, system->count);
+	       petal_nest_cpu_ns(&run->nest, system->first, system->count) +
+	       (system->more_cpu_ns ? system->more_cpu_ns(system) : 0);
 }
 
 static void sleep_until(uint64_t at_ns)

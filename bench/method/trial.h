@@ -76,6 +76,7 @@ struct trial_leg {
  * @await: until at least @least more are answered; returns how many were
  * @end: wait until nothing of the leg is under way any more; may be NULL
  * @tell: add to the note of a leg's row; may be NULL
+ * @more_cpu_ns: the CPU time of its processes that the nest has not started; may be NULL
  * @close: let go; the processes end with the nest. Also after a failed @open
  */
 struct trial_system {
@@ -102,6 +103,7 @@ struct trial_system {
 	int (*end)(struct trial_system *system);
 	void (*tell)(struct trial_system *system, const struct trial_leg *leg,
 		     char *note, size_t size);
+	uint64_t (*more_cpu_ns)(const struct trial_system *system);
 	void (*close)(struct trial_system *system);
 };
 

@@ -81,7 +81,8 @@ int petal_trio_start(struct petal_trio *trio, struct petal_nest *nest)
 
 	trio->layout = (struct cli_layout){ .cluster = "bench",
 					    .count = PETAL_TRIO,
-					    .has_clients = trio->relays,
+					    .has_clients = trio->relays ||
+							   trio->fronts,
 					    .replaces = true };
 	trio->nest = nest;
 	trio->first = nest->count;

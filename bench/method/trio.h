@@ -25,6 +25,7 @@
  * @provider: the same; NULL: tcp
  * @times: lines of petald.conf(5) about heartbeats; NULL: a node may be silent for 5 s
  * @relays: all nodes have "clients", and nodes 1 and 2 have a relay
+ * @fronts: all nodes have "clients"
  * @petald: the program
  * @dirs: of node 1, 2, 3; for petal_node_attach()
  * @first: node 1's number in the nest
@@ -38,7 +39,7 @@ struct petal_trio {
 	const char *journal_bytes;
 	const char *provider;
 	const char *times;
-	bool relays;
+	bool relays, fronts;
 	struct petal_nest *nest;
 	char petald[PETAL_NEST_PATH];
 	char dirs[PETAL_TRIO][PETAL_NEST_PATH];

@@ -2,9 +2,14 @@
 #include "bench/peers/nats.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "shm/clock.h"
+
+#define NODES 3u
 
 int petal_nats_start(struct petal_nest *nest, const char *name,
 		     const char *config)
@@ -161,4 +166,89 @@ int petal_nats_confirm(struct petal_nats *nats)
 	return memmem(message.bytes, message.length, key, sizeof(key) - 1)
 		       ? 0
 		       : -EREMOTEIO;
+}
+
+static int start_node(struct petal_nest *nest, const uint16_t *ports,
+		      unsigned n)
+{
+	char name[32], config[1024];
+
+	snprintf(name, sizeof(name), "nats-%u", n);
+	snprintf(config, sizeof(config),
+		 "server_name: n%u\nlisten: 127.0.0.1:%u\n"
+		 "jetstream { store_dir: \"%s/nats-%u\" }\n"
+		 "cluster {\n  name: bench\n  listen: 127.0.0.1:%u\n"
+		 "  routes: [ nats://127.0.0.1:%u, nats://127.0.0.1:%u,\n"
+		 "            nats://127.0.0.1:%u ]\n}\n",
+		 n, ports[2 * n], nest->dir, n, ports[2 * n + 1], ports[1],
+		 ports[3], ports[5]);
+	return petal_nats_start(nest, name, config);
+}
+
+/* The server that leads the stream, once there is one; -EAGAIN before. */
+static int find_leader(struct petal_nats *nats, unsigned *ret_leader)
+{
+	const char *leader;
+	json_t *answer;
+	int err = petal_nats_ask(nats, "STREAM.INFO", "", &answer);
+
+	if (err < 0)
+		return err;
+	leader = json_string_value(
+		json_object_get(json_object_get(answer, "cluster"), "leader"));
+	err = leader && sscanf(leader, "n%u", ret_leader) == 1 &&
+			      *ret_leader < NODES
+		      ? 0
+		      : -EAGAIN;
+	json_decref(answer);
+	return err;
+}
+
+static int create_stream(struct petal_nats *nats, const char *settings,
+			 unsigned *ret_leader)
+{
+	char config[512];
+	uint64_t end_ns = petal_clock_now_ns() + PETAL_S(TRIAL_START_S);
+	json_t *answer;
+	int err;
+
+	snprintf(config, sizeof(config),
+		 "{\"name\":\"" PETAL_NATS_STREAM
+		 "\",\"subjects\":[\"" PETAL_NATS_SUBJECT "\"],"
+		 "\"storage\":\"memory\",\"num_replicas\":3,%s}",
+		 settings);
+	/* The servers must meet first, and elect one that makes streams. */
+	do {
+		err = petal_nats_ask(nats, "STREAM.CREATE", config, &answer);
+		if (err == 0)
+			json_decref(answer);
+		if (err == 0)
+			err = find_leader(nats, ret_leader);
+		if (err == 0 || petal_nest_stopped())
+			return err;
+		poll(NULL, 0, 100);
+	} while ((err == -EAGAIN || err == -ETIMEDOUT) &&
+		 petal_clock_now_ns() < end_ns);
+	return err;
+}
+
+int petal_nats_three(struct petal_nats *nats, struct trial_system *system,
+		     struct petal_nest *nest, const char *settings,
+		     uint16_t *ret_port)
+{
+	uint16_t ports[2 * NODES];
+	unsigned leader = 0;
+	int err = petal_nest_ports(ports, 2 * NODES);
+
+	for (unsigned i = 0; i < NODES && err == 0; i++)
+		err = start_node(nest, ports, i);
+	if (err == 0)
+		err = petal_nats_open(nats, system, ports[0], TRIAL_START_S);
+	if (err == 0)
+		err = create_stream(nats, settings, &leader);
+	if (err < 0)
+		return err;
+	petal_talk_close(&nats->talk);
+	*ret_port = ports[2 * leader];
+	return petal_nats_open(nats, system, *ret_port, TRIAL_START_S);
 }

@@ -57,6 +57,15 @@ int petal_nats_open(struct petal_nats *nats, struct trial_system *system,
 		    uint16_t port, unsigned seconds);
 
 /**
+ * petal_nats_three() - start three servers with a stream in memory, and connect to its leader
+ * @settings: more members of the stream's JSON object
+ * @ret_port: the leader's
+ */
+int petal_nats_three(struct petal_nats *nats, struct trial_system *system,
+		     struct petal_nest *nest, const char *settings,
+		     uint16_t *ret_port);
+
+/**
  * petal_nats_read() - wait for a message
  *
  * Return: 0, an error of bench/method/talk.h, -EPROTO, or -EAGAIN: nobody serves the

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "actors/port.h"
 #include "bench/method/payload.h"
 #include "bench/peers/nats.h"
 #include "bench/queue.h"
@@ -25,9 +26,13 @@ static struct nats memory = { .putter.inbox = "_INBOX.putter",
 			      .taker.inbox = TAKER };
 static struct nats disk = { .putter.inbox = "_INBOX.putter",
 			    .taker.inbox = TAKER };
+static struct nats three = { .putter.inbox = "_INBOX.putter",
+			     .taker.inbox = TAKER };
 
 static struct nats *of(const struct trial_system *system)
 {
+	if (system == &queue_nats_three)
+		return &three;
 	return system == &queue_nats ? &memory : &disk;
 }
 
@@ -75,12 +80,13 @@ static int ask(struct petal_nats *nats, const char *request, const char *body)
 	return err;
 }
 
+static const char consumer[] =
+	"{\"stream_name\":\"" PETAL_NATS_STREAM "\",\"config\":{"
+	"\"deliver_subject\":\"" TAKER "\",\"ack_policy\":\"explicit\","
+	"\"ack_wait\":60000000000}}";
+
 static int create(const struct trial_system *system)
 {
-	static const char consumer[] =
-		"{\"stream_name\":\"" PETAL_NATS_STREAM "\",\"config\":{"
-		"\"deliver_subject\":\"" TAKER "\",\"ack_policy\":\"explicit\","
-		"\"ack_wait\":60000000000}}";
 	struct nats *nats = of(system);
 	char stream[256];
 	int err;
@@ -94,6 +100,17 @@ static int create(const struct trial_system *system)
 	return err == 0 ? ask(&nats->putter, "CONSUMER.CREATE", consumer) : err;
 }
 
+static int open_three(struct trial_system *system, struct petal_nest *nest)
+{
+	uint16_t port = 0;
+	int err = petal_nats_three(&three.putter, system, nest,
+				   "\"retention\":\"workqueue\"", &port);
+
+	if (err == 0)
+		err = petal_nats_open(&three.taker, system, port, 1);
+	return err == 0 ? ask(&three.putter, "CONSUMER.CREATE", consumer) : err;
+}
+
 static int nats_open(struct trial_system *system, struct petal_nest *nest)
 {
 	struct nats *nats = of(system);
@@ -101,6 +118,8 @@ static int nats_open(struct trial_system *system, struct petal_nest *nest)
 	int err;
 
 	nats->payload = malloc(TRIAL_BYTES_MAX);
+	if (nats->payload && nats == &three)
+		return open_three(system, nest);
 	err = nats->payload ? petal_nest_ports(&port, 1) : -ENOMEM;
 	if (err == 0)
 		err = start(system, nest, port);
@@ -181,6 +200,16 @@ struct trial_system queue_nats_disk = {
 	.levels = 1u << QUEUE_DISK,
 	.peer = true,
 	.remark = "JetStream, pushed; one server, sync_interval always; "
+		  "acknowledgements are not answered",
+	TRIAL_CALLS(nats),
+};
+
+struct trial_system queue_nats_three = {
+	.impl = "nats-r3",
+	.package = "nats-server",
+	.levels = 1u << PETAL_LEVEL_MEM2,
+	.peer = true,
+	.remark = "JetStream, three replicas in memory, pushed, no TLS; "
 		  "acknowledgements are not answered",
 	TRIAL_CALLS(nats),
 };

@@ -234,7 +234,7 @@ int petal_rabbit_post(struct petal_rabbit *rabbit, const char *queue,
 
 static void take_answer(struct petal_rabbit *rabbit, uint64_t tag)
 {
-	bool *answered = &rabbit->answered[tag % (2 * TRIAL_WINDOW_MAX)];
+	bool *answered = &rabbit->answered[tag % PETAL_RABBIT_UNDER_WAY_MAX];
 
 	rabbit->confirmed += !*answered;
 	*answered = true;
@@ -258,8 +258,8 @@ static int read_answer(struct petal_rabbit *rabbit)
 		take_answer(rabbit, i);
 	take_answer(rabbit, ack->delivery_tag);
 	while (rabbit->oldest <= rabbit->published &&
-	       rabbit->answered[rabbit->oldest % (2 * TRIAL_WINDOW_MAX)]) {
-		rabbit->answered[rabbit->oldest % (2 * TRIAL_WINDOW_MAX)] =
+	       rabbit->answered[rabbit->oldest % PETAL_RABBIT_UNDER_WAY_MAX]) {
+		rabbit->answered[rabbit->oldest % PETAL_RABBIT_UNDER_WAY_MAX] =
 			false;
 		rabbit->oldest++;
 	}

@@ -17,6 +17,7 @@
  */
 
 #define PETAL_RABBIT_NODES_MAX 3u
+#define PETAL_RABBIT_UNDER_WAY_MAX 1024u
 
 /**
  * struct petal_rabbit - a connection
@@ -27,7 +28,7 @@ struct petal_rabbit {
 	uint8_t payload[TRIAL_BYTES_MAX];
 	uint64_t published; /* tags count from 1 */
 	uint64_t oldest;    /* not confirmed yet */
-	bool answered[2 * TRIAL_WINDOW_MAX];
+	bool answered[PETAL_RABBIT_UNDER_WAY_MAX];
 	unsigned confirmed;
 	int corked;
 };

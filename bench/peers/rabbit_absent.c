@@ -7,6 +7,7 @@
 
 #include "bench/queue.h"
 #include "bench/replicate.h"
+#include "bench/sqs.h"
 
 #define REASON                                                    \
 	"this build has no librabbitmq-dev; ./dev bench --peers " \
@@ -30,6 +31,14 @@ struct trial_system queue_rabbit = {
 struct trial_system replicate_rabbit = {
 	.impl = "rabbitmq",
 	.levels = 1u << REPLICATE_DISK2,
+	.peer = true,
+	.reason = REASON,
+	.open = absent_open,
+};
+
+struct trial_system sqs_rabbit = {
+	.impl = "rabbitmq",
+	.levels = SQS_BENCH_LEVELS,
 	.peer = true,
 	.reason = REASON,
 	.open = absent_open,

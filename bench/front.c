@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * front - a queue from another host
+ *
+ * The question: what does a client lose that puts, takes and acknowledges through a front, with
+ * TLS? The measure is a program on the primary's host. All systems keep three copies in memory.
+ */
+#include "actors/port.h"
+#include "bench/queue.h"
+
+static struct trial_system *const systems[] = {
+	&queue_ring_local,
+	&queue_front,
+	&queue_nats_three,
+};
+
+static const struct trial_leg legs[] = {
+	{ .question = "w1", .level = PETAL_LEVEL_MEM2, .window = 1 },
+	{ .question = "w64", .level = PETAL_LEVEL_MEM2, .window = 64 },
+};
+
+int main(int argc, char **argv)
+{
+	static const struct trial trial = {
+		.bench = "front",
+		TRIAL_TABLES,
+		.levels = { [PETAL_LEVEL_MEM2] = "mem2" },
+		.consumers = 1,
+	};
+
+	return trial_main(&trial, argc, argv);
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_BENCH_PORCH_H
+#define PETAL_BENCH_PORCH_H
+
+#include "bench/method/trio.h"
+#include "fabric/client.h"
+
+/**
+ * DOC: porch - three petald with fronts, a certificate for 127.0.0.1, a client key and a ring
+ *
+ * The key has all rights. The ring has the queues PORCH_WORK and PORCH_QUIET, and node 1 leads it.
+ */
+
+#define PORCH_RING "bench"
+#define PORCH_WORK 1u  /* "work" */
+#define PORCH_QUIET 2u /* "quiet" */
+#define PORCH_KEY_ID "AKIABENCHBENCHBENCH0"
+
+struct porch {
+	struct petal_trio trio; /* the caller sets its name */
+	char config[3 * PETAL_NEST_PATH];
+	char address[128]; /* petal:// with all nodes, and the ring */
+	char ca_file[PETAL_NEST_PATH];
+	char secret[41];
+	int fronts[PETAL_TRIO]; /* their pids */
+};
+
+/* Returns 0, or -errno. After -ECHILD, @reason has the last words of a petald. */
+int porch_start(struct porch *porch, struct petal_nest *nest, char *reason,
+		size_t size);
+
+/* Opens a client as one of another host: with TLS, and by the key. */
+int porch_client(const struct porch *porch, uint64_t deadline_ns,
+		 struct petal_client **ret_client);
+
+/* The CPU time of the three fronts. */
+uint64_t porch_cpu_ns(const struct porch *porch);
+/* The resident memory of the three fronts. */
+uint64_t porch_bytes(const struct porch *porch);
+
+#endif

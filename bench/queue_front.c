@@ -1,0 +1,341 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Ours through a front: a client of fabric/client.h, with TLS. Each message is a put of its own.
+ * One take is always under way, and one call acknowledges what it has brought. A message is
+ * answered when its put and its acknowledgement have reached mem2.
+ *
+ * In a crowd, more clients wait for messages of another queue. They are in processes of their own.
+ */
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/epoll.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "bench/method/note.h"
+#include "bench/method/payload.h"
+#include "bench/porch.h"
+#include "bench/queue.h"
+#include "shm/clock.h"
+
+#define CROWD 10000u
+#define CROWD_A_PROCESS 1000u
+/* The descriptors of a front that are not those of the crowd. */
+#define SPARE_FILES 200u
+
+struct put {
+	struct petal_client_call call;
+	struct petal_output output;
+};
+
+struct ack {
+	struct petal_client_call call;
+	struct petal_receipt receipts[PETAL_CLIENT_RECEIPTS_MAX];
+};
+
+struct user {
+	struct porch porch;
+	struct petal_client *client;
+	struct petal_client_call take;
+	struct put puts[TRIAL_WINDOW_MAX];
+	struct ack acks[TRIAL_WINDOW_MAX];
+	uint8_t *payloads;
+	uint64_t bytes, posted, ack_calls, stored, acked, answered;
+	int err;
+};
+
+static struct user alone = { .porch.trio.name = "front-" };
+static struct user crowded = { .porch.trio.name = "crowd-" };
+
+static struct {
+	unsigned count;
+	unsigned next; /* the clients of the next process */
+	int ready[2]; /* a pipe, with a byte for each process whose clients wait */
+	uint64_t bytes; /* in the fronts, for each client */
+} crowd;
+
+static struct user *of(const struct trial_system *system)
+{
+	return system == &queue_front ? &alone : &crowded;
+}
+
+static uint64_t soon(void)
+{
+	return petal_clock_now_ns() + PETAL_S(TRIAL_ANSWER_S);
+}
+
+static void note(struct user *user, int err)
+{
+	if (user->err == 0 && err < 0)
+		user->err = err;
+}
+
+static void on_put(struct petal_client_call *call)
+{
+	struct user *user = call->context;
+
+	note(user, call->result);
+	user->stored++;
+}
+
+static void on_ack(struct petal_client_call *call)
+{
+	struct user *user = call->context;
+
+	note(user, call->result);
+	user->acked += call->receipt_count;
+}
+
+static void on_take(struct petal_client_call *call)
+{
+	struct user *user = call->context;
+	struct ack *ack = &user->acks[user->ack_calls++ % TRIAL_WINDOW_MAX];
+
+	note(user, call->result);
+	if (call->result <= 0)
+		return;
+	for (int i = 0; i < call->result; i++) {
+		const void *bytes = call->messages[i]->bytes;
+
+		note(user, call->messages[i]->length != user->bytes
+				   ? -EPROTO
+				   : petal_payload_check(
+					     bytes, user->bytes,
+					     petal_payload_sequence(bytes)));
+		ack->receipts[i] = call->messages[i]->receipt;
+	}
+	ack->call = (struct petal_client_call){
+		.size = sizeof(ack->call),
+		.verb = PETAL_CLIENT_FORWARD,
+		.deadline_ns = PETAL_CLOCK_NEVER,
+		.done = on_ack,
+		.context = user,
+		.receipts = ack->receipts,
+		.receipt_count = (uint32_t)call->result,
+	};
+	note(user, petal_client_start(user->client, &ack->call));
+	note(user, petal_client_start(user->client, call));
+}
+
+static struct petal_client_call take_of(uint32_t queue)
+{
+	return (struct petal_client_call){
+		.size = sizeof(struct petal_client_call),
+		.verb = PETAL_CLIENT_TAKE,
+		.deadline_ns = PETAL_CLOCK_NEVER,
+		.queue = queue,
+		.most = PETAL_CLIENT_RECEIPTS_MAX,
+	};
+}
+
+static void step_ready(int epoll_fd, int timeout_ms)
+{
+	struct epoll_event events[64];
+	int count = epoll_wait(epoll_fd, events, 64, timeout_ms);
+
+	/* No call of the crowd may end. */
+	for (int i = 0; i < count; i++) {
+		if (petal_client_step(events[i].data.ptr, 0) != 0)
+			exit(1);
+	}
+}
+
+static void wait_in_crowd(void *arg)
+{
+	static struct petal_client_call takes[CROWD_A_PROCESS];
+	int epoll_fd = epoll_create1(0);
+
+	for (unsigned i = 0; i < crowd.next; i++) {
+		struct epoll_event event = { .events = EPOLLIN };
+		struct petal_client *client;
+
+		takes[i] = take_of(PORCH_QUIET);
+		if (porch_client(arg, soon(), &client) < 0 ||
+		    petal_client_start(client, &takes[i]) < 0 ||
+		    petal_client_step(client, 0) != 0)
+			exit(1);
+		event.data.ptr = client;
+		if (epoll_ctl(epoll_fd, EPOLL_CTL_ADD, petal_client_fd(client),
+			      &event) < 0)
+			exit(1);
+		step_ready(epoll_fd, 0);
+	}
+	if (write(crowd.ready[1], "", 1) != 1)
+		exit(1);
+	for (;;)
+		step_ready(epoll_fd, -1);
+}
+
+/* Raises the limit of descriptors, which also limits the crowd. */
+static unsigned size_crowd(void)
+{
+	const char *text = getenv("PETAL_BENCH_CROWD");
+	unsigned long count = text ? strtoul(text, NULL, 10) : CROWD;
+	struct rlimit files = { 0 };
+
+	getrlimit(RLIMIT_NOFILE, &files);
+	files.rlim_cur = files.rlim_max;
+	setrlimit(RLIMIT_NOFILE, &files);
+	if (count > 5 * CROWD)
+		count = 5 * CROWD;
+	if (count + SPARE_FILES > files.rlim_max)
+		count = files.rlim_max > SPARE_FILES
+				? files.rlim_max - SPARE_FILES
+				: 0;
+	return (unsigned)count;
+}
+
+static int await_crowd(struct petal_nest *nest, unsigned first)
+{
+	struct pollfd ready = { .fd = crowd.ready[0], .events = POLLIN };
+	char byte;
+
+	while (poll(&ready, 1, 100) != 1) {
+		if (petal_nest_stopped())
+			return -EINTR;
+		if (petal_nest_check(nest, first, nest->count - first) < 0)
+			return -ECHILD;
+	}
+	return read(ready.fd, &byte, 1) == 1 ? 0 : -EIO;
+}
+
+static int open_crowd(struct porch *porch, struct petal_nest *nest)
+{
+	uint64_t before = porch_bytes(porch);
+	unsigned first = nest->count;
+	int err = pipe(crowd.ready) < 0 ? -errno : 0;
+
+	crowd.count = size_crowd();
+	for (unsigned left = crowd.count; err == 0 && left > 0;
+	     left -= crowd.next) {
+		crowd.next = left < CROWD_A_PROCESS ? left : CROWD_A_PROCESS;
+		err = petal_nest_fork(nest, wait_in_crowd, porch);
+		if (err == 0)
+			err = await_crowd(nest, first);
+	}
+	if (err == 0 && crowd.count == 0)
+		err = -EMFILE;
+	if (err == 0 && porch_bytes(porch) > before)
+		crowd.bytes = (porch_bytes(porch) - before) / crowd.count;
+	return err;
+}
+
+static int front_open(struct trial_system *system, struct petal_nest *nest)
+{
+	struct user *user = of(system);
+	int err = porch_start(&user->porch, nest, system->reason,
+			      sizeof(system->reason));
+
+	if (err == 0) {
+		err = porch_client(&user->porch, soon(), &user->client);
+		if (err < 0)
+			snprintf(system->reason, sizeof(system->reason), "%s",
+				 petal_client_why(user->client));
+	}
+	if (err == 0 && user == &crowded)
+		err = open_crowd(&user->porch, nest);
+	if (err < 0)
+		return err;
+	user->take = take_of(PORCH_WORK);
+	user->take.done = on_take;
+	user->take.context = user;
+	return petal_client_start(user->client, &user->take);
+}
+
+static int front_begin(struct trial_system *system, const struct trial_leg *leg)
+{
+	struct user *user = of(system);
+
+	free(user->payloads);
+	user->bytes = leg->bytes;
+	user->payloads = calloc(TRIAL_WINDOW_MAX, leg->bytes);
+	return user->payloads ? 0 : -ENOMEM;
+}
+
+static int front_post(struct trial_system *system, uint64_t sequence)
+{
+	struct user *user = of(system);
+	uint64_t place = user->posted++ % TRIAL_WINDOW_MAX;
+	uint8_t *payload = user->payloads + place * user->bytes;
+	struct put *put = &user->puts[place];
+
+	petal_payload_fill(payload, user->bytes, sequence);
+	put->output = (struct petal_output){ .queue = PORCH_WORK,
+					     .length = (uint32_t)user->bytes,
+					     .bytes = payload };
+	put->call = (struct petal_client_call){
+		.size = sizeof(put->call),
+		.verb = PETAL_CLIENT_FORWARD,
+		.deadline_ns = PETAL_CLOCK_NEVER,
+		.done = on_put,
+		.context = user,
+		.outputs = &put->output,
+		.output_count = 1,
+	};
+	return petal_client_start(user->client, &put->call);
+}
+
+static int front_await(struct trial_system *system, unsigned least)
+{
+	struct user *user = of(system);
+	uint64_t end = user->answered + least, deadline_ns = soon();
+
+	/* The new puts leave even if enough messages are answered already. */
+	int ended = petal_client_step(user->client, 0);
+
+	while (ended >= 0 && user->err == 0 &&
+	       (user->stored < end || user->acked < end)) {
+		ended = petal_client_step(user->client, deadline_ns);
+		if (ended == 0)
+			return -ETIMEDOUT;
+	}
+	note(user, ended);
+	user->answered = end;
+	return user->err < 0 ? user->err : (int)least;
+}
+
+static uint64_t front_cpu_ns(const struct trial_system *system)
+{
+	return porch_cpu_ns(&of(system)->porch);
+}
+
+static void crowd_tell(struct trial_system *system, const struct trial_leg *leg,
+		       char *note, size_t size)
+{
+	(void)system;
+	(void)leg;
+	petal_note_add(note, size,
+		       "; %u clients wait, with %.1f KiB each in the fronts",
+		       crowd.count, (double)crowd.bytes / 1024);
+}
+
+static void front_close(struct trial_system *system)
+{
+	struct user *user = of(system);
+
+	petal_client_close(user->client);
+	user->client = NULL;
+	free(user->payloads);
+	user->payloads = NULL;
+}
+
+struct trial_system queue_front = {
+	.impl = "petal-front",
+	.levels = 1u << PETAL_LEVEL_MEM2,
+	.ours = true,
+	.remark = "a client with TLS at the primary's front, three petald",
+	.more_cpu_ns = front_cpu_ns,
+	TRIAL_CALLS(front),
+};
+
+struct trial_system queue_front_crowded = {
+	.impl = "petal-crowded",
+	.levels = 1u << PETAL_LEVEL_MEM2,
+	.ours = true,
+	.remark = "the same in another cluster",
+	.more_cpu_ns = front_cpu_ns,
+	.tell = crowd_tell,
+	TRIAL_CALLS(front),
+};

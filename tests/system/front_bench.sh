@@ -1,0 +1,27 @@
+#!/bin/bash
+# One short round of each bench of the fronts, without peers: it has figures, and nothing stays.
+#
+#   tests/system/front_bench.sh PETAL [python]
+
+set -euo pipefail
+
+petal=${1:?the program petal}
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=tests/system/sandbox.sh
+source "$here/sandbox.sh"
+
+# measure BENCH CASE IMPL
+measure() {
+	(inside env PETAL_BENCH_CROWD=20 "$petal" bench "$1" --json --quick --rounds 1 --case "$2" \
+		--only petal) >"$sandbox/rows" || fail "$1 has failed: $(cat "$sandbox/rows")"
+	grep -q "\"impl\":\"$3\".*\"n\":[1-9]" "$sandbox/rows" ||
+		fail "expected figures of $3: $(cat "$sandbox/rows")"
+}
+
+measure front w64 petal-front
+measure sqs w64:mem2 petal-sqs
+measure crowd w1 petal-crowded
+grep -q '; 20 clients wait, with [0-9.]* KiB each' "$sandbox/rows" ||
+	fail "expected the memory of the crowd: $(cat "$sandbox/rows")"
+[[ ${2-} != python ]] || measure python w64 petalith
+nothing_left 'the benches'
