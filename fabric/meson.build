@@ -409,6 +409,7 @@ petal_sources = doctor_sources + figures_sources + files(
   'cli/reshape.c',
   'cli/ring.c',
   'cli/router_view.c',
+  'cli/rules.c',
   'cli/screen.c',
   'cli/sim.c',
   'cli/sim_figures.c',

@@ -50,11 +50,13 @@ extern "C" {
  *	link need this flag.
  * @PETAL_ROUTER_SPIN: petal_router_step() waits in a loop, and never sleeps
  * @PETAL_ROUTER_OVERWRITE: a carrier may overwrite shared memory that has other contents
+ * @PETAL_ROUTER_FAULTS: the router's user and root may give it rules by `petal fault`
  */
 enum petal_router_flag {
 	PETAL_ROUTER_IN_CLEAR = 1 << 0,
 	PETAL_ROUTER_SPIN = 1 << 1,
 	PETAL_ROUTER_OVERWRITE = 1 << 2,
+	PETAL_ROUTER_FAULTS = 1 << 3,
 };
 
 /**

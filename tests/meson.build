@@ -437,6 +437,7 @@ system_tests = {
   'carriers': 120,
   'channel_commands': 120,
   'router': 60,
+  'rules': 120,
   'clerks': 300,
   'clients': 300,
   'compare': 120,
@@ -1167,6 +1168,9 @@ if with_tests and with_fabric
     endforeach
     if name in ['adapter', 'probe', 'tight']
       example += liar
+    endif
+    if name == 'rules'
+      example += examples_alone['15-processes']
     endif
     if name in ['doctor', 'engine']
       example += deny

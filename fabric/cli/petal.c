@@ -68,6 +68,8 @@ static const struct command commands[] = {
 	  "send, receive, call or serve through a channel, or remove one" },
 	{ "router", become_router,
 	  "carry channels between hosts, or show the links" },
+	{ "fault", cli_fault,
+	  "make routers delay or drop messages, cut links or kill programs" },
 	{ "exec", cli_exec,
 	  "run an unchanged program, whose local TCP connections take rings" },
 	{ "node", cli_node,

@@ -34,14 +34,15 @@ enum setting {
 	EXPORT, /* lists */
 	IN_CLEAR,
 	SPIN,
+	FAULTS,
 	OVERWRITE, /* switches */
 	SETTINGS,
 };
 
 static const char *const names[SETTINGS] = {
-	"node",        "key",      "folder",    "homes", "provider",
-	"connections", "patience", "listen",    "peer",  "export",
-	"in-clear",    "spin",     "overwrite",
+	"node",        "key",      "folder", "homes",     "provider",
+	"connections", "patience", "listen", "peer",      "export",
+	"in-clear",    "spin",     "faults", "overwrite",
 };
 
 struct wishes {
@@ -73,6 +74,7 @@ static void usage(FILE *to)
 	      "                       link is broken (default 60), and actors (default 5)\n"
 	      "  --in-clear           TCP only proves the key, and encrypts nothing\n"
 	      "  --spin               wait in a loop, which uses a whole CPU\n"
+	      "  --faults             allow petal fault to drop messages and kill programs\n"
 	      "  --provider NAME      libfabric's provider for rdma:// addresses\n"
 	      "  --overwrite          a cxl:// device may have other contents\n"
 	      "  --config FILE        read these options from the section [router] of FILE\n\n"
@@ -126,7 +128,7 @@ static int file_set(struct petal_settings *settings, const char *section,
 		return petal_settings_unknown(
 			settings, "[router]", name,
 			"node, key, folder, homes, provider, connections, patience, listen, peer, "
-			"export, in-clear, spin, overwrite");
+			"export, in-clear, spin, faults, overwrite");
 	if (setting >= IN_CLEAR)
 		return petal_settings_bool(settings, name, value,
 					   &wishes->switches[setting]);
@@ -272,6 +274,7 @@ static int wishes_serve(const struct wishes *wishes)
 		.size = sizeof(options),
 		.flags = (wishes->switches[IN_CLEAR] ? PETAL_ROUTER_IN_CLEAR
 						     : 0) |
+			 (wishes->switches[FAULTS] ? PETAL_ROUTER_FAULTS : 0) |
 			 (wishes->switches[SPIN] ? PETAL_ROUTER_SPIN : 0) |
 			 (wishes->switches[OVERWRITE] ? PETAL_ROUTER_OVERWRITE
 						      : 0),

@@ -14,8 +14,9 @@
 #include "shm/clock.h"
 #include "shm/crc32c.h"
 
-#define BYTES_MAX                       \
-	(sizeof(struct router_report) + \
+#define BYTES_MAX                                               \
+	(sizeof(struct router_report) +                         \
+	 ROUTER_RULES_MAX * sizeof(struct router_rule_report) + \
 	 ROUTER_REPORT_LINKS_MAX * sizeof(struct router_link_report))
 /* A router writes its report once a second, unless it is suspended, or its program is busy. */
 #define STALE_NS PETAL_S(10)
@@ -62,6 +63,27 @@ static json_t *link_of(const struct router_link_report *link)
 		"problem", TEXT(link->problem));
 }
 
+static json_int_t left_of(uint64_t at_ns, uint64_t now_ns)
+{
+	return number_of(at_ns > now_ns ? at_ns - now_ns : 0);
+}
+
+static json_t *rules_of(const struct router_report *report, uint64_t now_ns)
+{
+	const struct router_rule_report *rule = router_report_rules(report);
+	json_t *rules = json_array();
+
+	for (uint32_t i = 0; i < report->rule_count; i++, rule++)
+		json_array_append_new(
+			rules,
+			json_pack("{sI so sI sI sI}", "id", number_of(rule->id),
+				  "rule", TEXT(rule->text), "begins_in_ns",
+				  left_of(rule->begin_ns, now_ns), "ends_in_ns",
+				  left_of(rule->end_ns, now_ns), "hits",
+				  number_of(rule->hits)));
+	return rules;
+}
+
 /* The router may be writing the file meanwhile. */
 static bool report_read(int fd, struct router_report *report, size_t size)
 {
@@ -69,12 +91,12 @@ static bool report_read(int fd, struct router_report *report, size_t size)
 
 	for (int tries = 0; tries < 100; tries++) {
 		ssize_t length = pread(fd, report, size, 0);
-		size_t bytes = sizeof(*report) +
-			       report->count * sizeof(report->links[0]);
+		size_t bytes = router_report_bytes(report);
 
 		if (length >= (ssize_t)sizeof(*report) &&
 		    report->magic == ROUTER_REPORT_MAGIC &&
 		    report->count <= ROUTER_REPORT_LINKS_MAX &&
+		    report->rule_count <= ROUTER_RULES_MAX &&
 		    bytes <= (size_t)length &&
 		    report->crc ==
 			    petal_crc32c(0, (const uint8_t *)report + checked,
@@ -92,14 +114,14 @@ static json_t *router_of(const struct router_report *report, const char *folder)
 
 	for (uint32_t i = report->count; i-- > 0;)
 		json_array_append_new(links, link_of(&report->links[i]));
-	return json_pack("{so so* sI sI sI so}", "node", TEXT(report->node),
+	return json_pack("{so so* sI sI sI so so}", "node", TEXT(report->node),
 			 "folder", json_string(folder), "pid",
 			 number_of(report->pid), "age_ns",
 			 number_of(now_ns > report->written_ns
 					   ? now_ns - report->written_ns
 					   : 0),
 			 "refusals", number_of(report->refusals), "links",
-			 links);
+			 links, "rules", rules_of(report, now_ns));
 }
 
 json_t *cli_router_look(const char *folder)
@@ -169,10 +191,25 @@ static void link_row(const json_t *link, char *line)
 		 where);
 }
 
+void cli_router_rule_line(const json_t *rule,
+			  char ret_line[CLI_ROUTER_LINE_BYTES])
+{
+	int64_t begins_ns = cli_view_number(rule, "begins_in_ns");
+	int64_t ns = begins_ns ? begins_ns
+			       : cli_view_number(rule, "ends_in_ns");
+
+	snprintf(ret_line, CLI_ROUTER_LINE_BYTES,
+		 "  rule %" PRId64 " %s in %.0f s, hits %" PRId64 ": %s",
+		 cli_view_number(rule, "id"), begins_ns ? "begins" : "ends",
+		 (double)ns / 1e9, cli_view_number(rule, "hits"),
+		 text(rule, "rule"));
+}
+
 /* Counts @index down. Return: as cli_router_line(). */
 static int router_line(const json_t *router, unsigned *index, char *line)
 {
 	const json_t *links = json_object_get(router, "links"), *link;
+	const json_t *rules = json_object_get(router, "rules");
 	bool is_stale = (uint64_t)cli_view_number(router, "age_ns") > STALE_NS;
 	size_t i;
 
@@ -185,6 +222,12 @@ static int router_line(const json_t *router, unsigned *index, char *line)
 				? " is suspended or busy, so these figures are old"
 				: "");
 		return is_stale;
+	}
+	for (i = 0; i < json_array_size(rules); i++) {
+		if ((*index)-- == 0) {
+			cli_router_rule_line(json_array_get(rules, i), line);
+			return 1;
+		}
 	}
 	if (json_array_size(links) && (*index)-- == 0) {
 		snprintf(line, CLI_ROUTER_LINE_BYTES,

@@ -28,6 +28,10 @@ json_t *cli_router_look(const char *folder);
 int cli_router_line(const json_t *routers, unsigned index,
 		    char ret_line[CLI_ROUTER_LINE_BYTES]);
 
+/** cli_router_rule_line() - the line for an entry of a router's "rules" */
+void cli_router_rule_line(const json_t *rule,
+			  char ret_line[CLI_ROUTER_LINE_BYTES]);
+
 /** cli_router_status() - petal router status; returns the exit code */
 int cli_router_status(int argc, char **argv, void (*usage)(FILE *to));
 

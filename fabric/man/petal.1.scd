@@ -47,6 +47,10 @@ _ADDRESS_]
 *petal* *router* *key* _FILE_++
 *petal* *router* *status* [*--folder* _DIR_]... [*--all*] [*--json*]
 
+*petal* *fault* [*add*] _RULE_ [*--folder* _DIR_]... [*--all*] [*--json*]++
+*petal* *fault* *list* [_OPTION_]...++
+*petal* *fault* *clear* [_NUMBER_] [_OPTION_]...
+
 *petal* *exec* [*--report*] [*--folder* _DIR_] [*--*] _COMMAND_ [_ARG_]...++
 *petal* *exec* *--library*
 
@@ -836,6 +840,9 @@ as for *petal channels*. The page docs/hosts.md describes its columns and keys.
 *--spin*
 	Wait in a loop, which uses a whole CPU.
 
+*--faults*
+	Let the router's user and root give it rules by *petal fault*.
+
 *--provider* _NAME_
 	libfabric's provider, for the carrier RDMA.
 
@@ -845,6 +852,15 @@ as for *petal channels*. The page docs/hosts.md describes its columns and keys.
 *--config* _FILE_
 	Read these options, without their dashes, from the section [router] of _FILE_. An option
 	replaces the file's value, or adds to it if it may be repeated.
+
+# FAULT
+
+*petal fault* gives a rule to the routers of this host that run with *--faults*. A rule delays,
+drops, repeats, reorders or damages the messages that arrive there, cuts a link, or kills a process.
+Examples are "drop 5% to orders@n2 for 30s", "cut n1 n2 at 2s for 1s" and "crash till@n2". A rule
+ends after a minute, or after its own time of at most an hour. *petal fault list* shows the rules,
+and *petal fault clear* ends one or all. *--folder*, *--all* and *--json* are as for
+*petal channels*. The page docs/faults.md describes the rules.
 
 # EXEC
 

@@ -25,6 +25,7 @@ int cli_place(int argc, char **argv);
 int cli_top(int argc, char **argv);
 int cli_channels(int argc, char **argv);
 int cli_channel(int argc, char **argv);
+int cli_fault(int argc, char **argv);
 int cli_exec(int argc, char **argv);
 int cli_node(int argc, char **argv);
 int cli_replace(int argc, char **argv);

@@ -30,7 +30,8 @@ struct router_gate {
 	int socket; /* -1: there is none */
 	struct petal_peer process;
 	struct petal_segment rings, bells;
-	bool is_polled; /* it is of 0.2.0, and cannot wake a router */
+	struct fault_line *line; /* NULL: no rule has seen its letters */
+	bool is_polled;          /* it is of 0.2.0, and cannot wake a router */
 };
 
 static inline struct router_gate *gate_of(struct petal_gate *step)

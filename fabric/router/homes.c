@@ -10,6 +10,7 @@
 #include <sys/random.h>
 #include <sys/stat.h>
 
+#include "fabric/router/fault.h"
 #include "shm/packet.h"
 
 #define GATES_MOST 4096u
@@ -90,6 +91,7 @@ void gate_part(struct petal_gate *step, int reason)
 					  .layout = GATE_LAYOUT,
 					  .word = reason };
 
+	faults_leave(gate->line);
 	if (step->is_damaged)
 		router_say(gate->router,
 			   "the process '%s' has damaged its gate to '%s@%s'",

@@ -2,6 +2,8 @@
 /* The gates on the router's links: see gates.h. */
 #include "fabric/router/gates.h"
 
+#include "fabric/router/fault.h"
+
 static_assert(GATE_MIRROR == ROUTER_GATE_MIRROR, "one number");
 
 static uint8_t *space(void *link, size_t length)
@@ -35,6 +37,7 @@ bool gate_pump(struct router_gate *gate)
 
 	if (link && !link->fault)
 		room = link_is_full(link) ? GATE_LINK_FULL : GATE_LINK_FREE;
+	gate->step.deliver = gate->router->has_rules ? faults_letter : NULL;
 	return petal_gate_pump(&gate->step, room);
 }
 

@@ -11,6 +11,8 @@
 #include <stdio.h>
 #include <sys/epoll.h>
 
+#include "fabric/router/fault.h"
+
 #define GREETING_NS PETAL_S(10)
 #define GREETING_BYTES 4096u
 #define RECEIVE_BYTES (320u << 10)
@@ -269,6 +271,8 @@ static void hello_hear(struct router_link *link,
 	else if (link->peer && strcmp(link->node, link->peer->node) != 0)
 		link_fail(link, -PETAL_EAUTH,
 			  "the router there has the name '%s'", link->node);
+	if (link->router->has_rules)
+		faults_cut(link);
 	if (link->fault)
 		return;
 	if (!link->peer) {

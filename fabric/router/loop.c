@@ -12,6 +12,8 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
+#include "fabric/router/fault.h"
+
 #define EVENTS 64
 #define PING_NS PETAL_S(5)
 /* An embedded router whose program never waits looks at its connections so often. */
@@ -153,6 +155,7 @@ static void chores(struct petal_router *router)
 	if (router->now_ns >= router->tick_ns)
 		tick(router);
 	router->chores_ns = router->tick_ns;
+	faults_chores(router);
 	peers_chores(router);
 	reap(router);
 	if (router->has_new_link)

@@ -3,6 +3,8 @@ router_sources = files(
   'carriers.c',
   'cxl.c',
   'cxl_carrier.c',
+  'fault_lines.c',
+  'fault_rules.c',
   'homes.c',
   'letters.c',
   'link.c',

@@ -9,6 +9,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "fabric/router/fault.h"
+
 #define MIRRORS_MAX 4096u /* of one link */
 #define RETRY_NS PETAL_S(1)
 #define HURRY_NS PETAL_MS(5)
@@ -394,8 +396,11 @@ static void close_hear(struct router_mirror *mirror,
 
 static bool take(struct router_mirror *mirror, const struct petal_frame *frame)
 {
-	if (!mirror->kind->take(mirror, frame) || mirror->fault ||
-	    mirror->link->fault)
+	bool is_taken = mirror->router->has_rules
+				? faults_take(mirror, frame)
+				: mirror->kind->take(mirror, frame);
+
+	if (!is_taken || mirror->fault || mirror->link->fault)
 		return false;
 	petal_mirror_take(&mirror->step, frame);
 	return true;

@@ -13,12 +13,14 @@
 #include <unistd.h>
 
 #include "fabric/auth/keyring.h"
+#include "fabric/router/fault.h"
 #include "fabric/router/report.h"
 #include "fabric/seal.h"
 #include "shm/kernel/descriptor.h"
 
-#define FLAGS_ALL \
-	(PETAL_ROUTER_IN_CLEAR | PETAL_ROUTER_SPIN | PETAL_ROUTER_OVERWRITE)
+#define FLAGS_ALL                                                             \
+	(PETAL_ROUTER_IN_CLEAR | PETAL_ROUTER_SPIN | PETAL_ROUTER_OVERWRITE | \
+	 PETAL_ROUTER_FAULTS)
 #define FILE_FLAGS (O_RDWR | O_NONBLOCK | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY)
 #define CONNECTIONS 4u
 #define PATIENCE_MS 60000u
@@ -277,6 +279,8 @@ static int start(struct petal_router *router,
 	if (!err)
 		err = gates_open(router, options);
 	if (!err)
+		err = faults_open(router);
+	if (!err)
 		err = peers_add(router, options->peers);
 	return err ? err : listeners_add(router, options->listen);
 }
@@ -383,6 +387,7 @@ void petal_router_close(struct petal_router *router)
 	}
 	mirrors_reap(router);
 	gates_close(router);
+	faults_close(router);
 	peers_free(router);
 	tls_fini(router);
 	if (router->status_fd >= 0 && !router->is_removed) {

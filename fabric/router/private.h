@@ -29,6 +29,7 @@
  *    relay.c      the kind of mirror for sockets, and the router of a node, which has only that
  *    stubs.c      the channels that programs of this host have opened as NAME@NODE
  *    gates.h      actors across hosts: homes.c and letters.c
+ *    fault.h      the rules of `petal fault`: fault_rules.c and fault_lines.c
  *    status.c     the report for `petal router status`
  *    loop.c       steps, and embedded channels
  *    open.c       options
@@ -167,6 +168,7 @@ struct router_mirror {
 	uint32_t flags;              /* of a far subscriber */
 	uint64_t key;                /* the id of the stub */
 	struct petal_channel *watch; /* NULL in a node's router */
+	struct fault_line *line;     /* NULL: no rule has seen its messages */
 	struct router_socket socket;
 	uint32_t changes, peers;
 	struct router_bytes held; /* frames for which the channel has no space */
@@ -225,6 +227,8 @@ struct petal_router {
 	struct router_mirror *mirrors;
 	struct router_relay *relay; /* NULL: the router has a folder instead */
 	struct router_gates *gates; /* NULL: the router serves no schedulers */
+	struct router_faults *faults; /* NULL: the router allows no rules */
+	bool has_rules; /* or messages that a rule has held back */
 	struct router_guest
 		*guests; /* the channels of petal_router_open_channel() */
 

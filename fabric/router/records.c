@@ -5,6 +5,7 @@
  */
 #include "fabric/router/private.h"
 
+#include "fabric/router/fault.h"
 #include "shm/mix.h"
 
 #define WAYS PETAL_CHANNEL_PEERS_MAX
@@ -251,9 +252,10 @@ static bool batch_take(struct router_mirror *mirror, struct sink *sink,
 	for (; sink->done < frame->total; sink->done++) {
 		const uint8_t *at = frame->payload + sink->done_bytes;
 		uint32_t length = petal_batch_length(at);
-		int err = is_new(seat, frame->number + sink->done)
-				  ? petal_channel_send(seat, at + 4, length, 0)
-				  : 0;
+		int err = !is_new(seat, frame->number + sink->done) ? 0
+			  : mirror->router->has_rules
+				  ? faults_send(mirror, seat, at + 4, length)
+				  : petal_channel_send(seat, at + 4, length, 0);
 
 		if (err)
 			return sink_fail(mirror, sink, seat, err);
@@ -377,6 +379,7 @@ static void records_close(struct router_mirror *mirror, bool is_final)
 	const struct sink *sink = mirror->end;
 	struct source *source = mirror->end;
 
+	faults_leave(mirror->line);
 	if (is_source(mirror)) {
 		mirror_channel_close(mirror, source->channel,
 				     is_final || mirror->is_near);

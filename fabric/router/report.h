@@ -2,7 +2,10 @@
 #ifndef PETAL_ROUTER_REPORT_H
 #define PETAL_ROUTER_REPORT_H
 
+#include <stddef.h>
 #include <stdint.h>
+
+#include "topology/faults.h"
 
 /**
  * DOC: report - what a router says about its links
@@ -14,6 +17,8 @@
 #define ROUTER_REPORT_FILE "+router.status"
 #define ROUTER_REPORT_MAGIC UINT32_C(0x31525450) /* "PTR1" */
 #define ROUTER_REPORT_LINKS_MAX 4096u
+#define ROUTER_RULES_FILE "+router.faults"
+#define ROUTER_RULES_MAX 16u
 
 /* All connections to a node, or all connections from it. */
 struct router_link_report {
@@ -32,6 +37,13 @@ struct router_link_report {
 	uint64_t held_bytes; /* received, but their channels on this host are full */
 };
 
+struct router_rule_report {
+	uint32_t id, reserved;
+	uint64_t hits;
+	uint64_t begin_ns, end_ns;
+	char text[PETAL_FAULT_TEXT_BYTES];
+};
+
 struct router_report {
 	uint32_t magic;
 	uint32_t crc; /* of all later bytes */
@@ -40,7 +52,33 @@ struct router_report {
 	uint64_t written_ns; /* by petal_clock_now_ns() */
 	uint64_t refusals;
 	char node[64];
+	uint32_t rule_count, reserved; /* the rules follow the links */
 	struct router_link_report links[];
+};
+
+static inline struct router_rule_report *
+router_report_rules(const struct router_report *report)
+{
+	return (void *)(report->links + report->count);
+}
+
+static inline size_t router_report_bytes(const struct router_report *report)
+{
+	return sizeof(*report) + report->count * sizeof(report->links[0]) +
+	       report->rule_count * sizeof(struct router_rule_report);
+}
+
+enum { ROUTER_RULE_LIST, ROUTER_RULE_ADD, ROUTER_RULE_CLEAR };
+
+/*
+ * A datagram of `petal fault` to the socket ROUTER_RULES_FILE. It brings a socket, which proves the
+ * user. The router rewrites its report, and then returns the request there, with the outcome.
+ */
+struct router_rule_request {
+	uint32_t verb;
+	uint32_t id; /* of the rule to clear; 0: all */
+	int32_t err;
+	char text[PETAL_FAULT_TEXT_BYTES]; /* the rule; or a sentence for @err */
 };
 
 #endif

@@ -6,6 +6,8 @@
  */
 #include "fabric/router/private.h"
 
+#include "fabric/router/fault.h"
+
 #define SLOTS PETAL_CHANNEL_REQUESTS_MAX
 /* A longer answer occupies its server's arena, so its DONE does not wait for the next request. */
 #define LAZY_BYTES 4096u
@@ -402,6 +404,7 @@ static void requests_close(struct router_mirror *mirror, bool is_final)
 {
 	struct requests *requests = mirror->end;
 
+	faults_leave(mirror->line);
 	mirror_channel_close(mirror, requests->channel,
 			     is_final || mirror->is_near);
 	free(requests);

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fabric/router/fault.h"
 #include "fabric/router/gates.h"
 #include "fabric/router/report.h"
 #include "shm/crc32c.h"
@@ -151,7 +152,8 @@ void status_write(struct petal_router *router)
 		bytes += mirror->is_near && !mirror->peer
 				 ? sizeof(report->links[0])
 				 : 0;
-	report = calloc(1, bytes);
+	report = calloc(1, bytes + ROUTER_RULES_MAX *
+					   sizeof(struct router_rule_report));
 	if (!report)
 		return;
 	router->status_ns = router->now_ns;
@@ -175,7 +177,8 @@ void status_write(struct petal_router *router)
 		     router->gates ? router->gates->first : NULL;
 	     gate; gate = gate->next)
 		gate_add(report, gate);
-	bytes = sizeof(*report) + report->count * sizeof(report->links[0]);
+	report->rule_count = faults_report(router, router_report_rules(report));
+	bytes = router_report_bytes(report);
 	report->crc = petal_crc32c(0, (const uint8_t *)report + checked,
 				   bytes - checked);
 	/* After a failure, monitors see that the report is old. */

@@ -383,8 +383,13 @@ void petal_far_expect(struct petal_channel *channel, uint64_t number)
 	if (expected != PETAL_FAR_UNKNOWN && strchr(channel->name, '@'))
 		channel_writer_skip(channel, number - expected);
 	else
-		petal_store(&channel->seat->origin, number - channel->count,
-			    PETAL_RELEASE(FILL));
+		petal_far_renumber(channel, number);
+}
+
+void petal_far_renumber(struct petal_channel *channel, uint64_t number)
+{
+	petal_store(&channel->seat->origin, number - channel->count,
+		    PETAL_RELEASE(FILL));
 }
 
 void petal_far_imitate(struct petal_channel *channel, uint32_t flags)

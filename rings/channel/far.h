@@ -139,6 +139,8 @@ void petal_far_confirm(struct petal_channel *channel, uint32_t way,
 uint64_t petal_far_expected(const struct petal_channel *channel);
 /* Makes @number the next one. The subscribers of a stub count the numbers before it as lost. */
 void petal_far_expect(struct petal_channel *channel, uint64_t number);
+/* The same, but no subscriber counts a loss, and @number may be lower than before. */
+void petal_far_renumber(struct petal_channel *channel, uint64_t number);
 /* Takes over what the flags of the far writer mean for the subscribers. */
 void petal_far_imitate(struct petal_channel *channel, uint32_t flags);
 

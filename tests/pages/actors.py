@@ -1,4 +1,4 @@
-"""The walk through the page about actors on two hosts."""
+"""The walk through the pages about actors on two hosts, and about faults."""
 
 import os
 import signal
@@ -13,7 +13,18 @@ def kill(job):
     job.wait()
 
 
-def actors(shell, actors):
+def lose(shell, page):
+    key, far_router, near_router = page.lines("--faults")
+    shell.do(key)
+    far = shell.start(far_router).says("listening at")
+    near = shell.start(near_router).says("linked to")
+    shell.do(page.block("petal fault"), "one\nthree\nthree\n", "hits 1: drop", "has no rule")
+    near.interrupt()
+    far.interrupt()
+
+
+def actors(shell, actors, faults):
+    lose(shell, faults)
     page = actors
     n1, n2 = make_hosts(shell.folder.parent, {"n1": "10.0.0.1", "n2": "10.0.0.2"})
     n1.write("15-processes.c", (ROOT / "tests/examples/15-processes.c").read_text())

@@ -33,7 +33,7 @@ WALKS = {
     "exec": (unchanged.walk, ["docs/exec.md"]),
     "sqs": (unchanged.sqs, ["docs/sqs.md"]),
     "hosts": (library.hosts, ["docs/hosts.md"]),
-    "actors": (actors.actors, ["docs/actors.md"]),
+    "actors": (actors.actors, ["docs/actors.md", "docs/faults.md"]),
     "embedding": (library.embedding, ["docs/embedding.md", "docs/workers.md"]),
     "native": (bindings.native, ["docs/cpp.md", "docs/rust.md"]),
     "pipelines": (one_host.pipelines, ["docs/pipelines.md"]),

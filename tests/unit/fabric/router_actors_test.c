@@ -12,6 +12,7 @@
 #include <semaphore.h>
 #include <stdatomic.h>
 
+#include "fabric/router/fault.h"
 #include "fabric/router/gates.h"
 
 /* With this name, "till@NODE" does not fit into a hello. */
@@ -223,6 +224,7 @@ static void host_start(struct host *host, const char *node, const char *process,
 	char folder[128];
 	const struct petal_router_options options = {
 		.size = sizeof(options),
+		.flags = PETAL_ROUTER_FAULTS,
 		.node = node,
 		.listen = "127.0.0.1:0",
 		.exports = "shop, till, gone",
@@ -603,6 +605,61 @@ static void frames__that_are_wrong_end_only_the_connection(void **state)
 	}
 }
 
+/* These rules never end. */
+static void rules_set(const struct host *host, const char *words)
+{
+	struct fault_rule *rule = host->router->faults->rules;
+	char why[PETAL_FAULT_TEXT_BYTES];
+
+	pthread_mutex_lock(&lock);
+	for (; petal_fault_parse(&words, &rule->fault, why) == 0; rule++) {
+		rule->id = ++host->router->faults->last_id;
+		rule->end_ns = PETAL_CLOCK_NEVER;
+	}
+	faults_chores(host->router);
+	pthread_mutex_unlock(&lock);
+}
+
+static _Atomic uint64_t noted[8];
+
+static int note(struct petal_actor *actor, void *state,
+		const struct petal_mail *mail)
+{
+	struct host *host = state;
+
+	(void)actor;
+	noted[host->count++ % 8] = *(const uint64_t *)mail->bytes;
+	return tell(host, 0);
+}
+
+static void rules__act_on_the_messages_to_the_named_actor(void **state)
+{
+	struct petal_address notary, clerk;
+
+	(void)state;
+	hosts_start(LONG_MS);
+	spawn(&till, note, "notary");
+	rules_set(
+		&till,
+		"drop message 1 to notary@till@*; repeat message 2 to notary@*@*;"
+		"reorder by 1h message 3 to notary@*@*; damage message 4 to notary@*@*");
+	notary = find(&shop, "notary@till@" N2);
+	clerk = find(&shop, "clerk@till@" N2);
+	for (uint64_t number = 1; number <= 5; number++) {
+		assert_int_equal(ask(&shop, clerk, ECHO, number), number);
+		send_number(&shop, notary, number, 8);
+	}
+	/* The reordered message arrives before the end of its sender's process. */
+	ask(&shop, clerk, ECHO, 0);
+	petal_sched_close(shop.sched);
+	sched_start(&shop, "shop");
+	for (int i = 0; i < 5; i++)
+		heard(&till);
+	assert_true(noted[0] == 2 && noted[1] == 2);
+	assert_int_equal(__builtin_popcountll(noted[2] ^ 4), 1);
+	assert_true(noted[3] == 5 && noted[4] == 3);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -623,6 +680,9 @@ int main(void)
 			hosts_stop),
 		cmocka_unit_test_teardown(
 			monitor__hears_of_a_long_break_and_old_addresses_stay_dead,
+			hosts_stop),
+		cmocka_unit_test_teardown(
+			rules__act_on_the_messages_to_the_named_actor,
 			hosts_stop),
 		cmocka_unit_test_teardown(find__of_both_at_once_makes_one_gate,
 					  hosts_stop),
