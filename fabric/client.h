@@ -319,14 +319,14 @@ int petal_client_release(struct petal_client *client,
 			 uint64_t after_ns, uint64_t deadline_ns);
 
 /**
- * petal_client_call() - begin any call, and wait for its end
+ * petal_client_run() - begin any call, and wait for its end
  *
  * The call's done() may be NULL. Its answer and its messages stay valid until the next call.
  *
  * Return: call->result.
  */
-int petal_client_call(struct petal_client *client,
-		      struct petal_client_call *call);
+int petal_client_run(struct petal_client *client,
+		     struct petal_client_call *call);
 
 /*
  * For workers (actors/worker.h). The argument self of each function is a struct petal_client. A

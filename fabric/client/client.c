@@ -636,7 +636,7 @@ int petal_client_open(const char *address,
 	if (err < 0 || deadline_ns == 0 ||
 	    (*ret_client)->settings.ring[0] == '\0')
 		return err;
-	return petal_client_call(*ret_client, &look);
+	return petal_client_run(*ret_client, &look);
 }
 
 void petal_client_close(struct petal_client *client)

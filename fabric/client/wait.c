@@ -172,8 +172,8 @@ static bool await_end(struct petal_client_call *call, struct waiter *waiter)
 	return has_signal;
 }
 
-int petal_client_call(struct petal_client *client,
-		      struct petal_client_call *call)
+int petal_client_run(struct petal_client *client,
+		     struct petal_client_call *call)
 {
 	struct waiter waiter;
 	int err;
@@ -225,7 +225,7 @@ static int forward(struct petal_client *client,
 		.level = level,
 	};
 
-	return petal_client_call(client, &call);
+	return petal_client_run(client, &call);
 }
 
 int petal_client_forward(struct petal_client *client,
@@ -265,7 +265,7 @@ int petal_client_take(struct petal_client *client, uint32_t queue,
 		.queue = queue,
 		.most = most,
 	};
-	int count = petal_client_call(client, &call);
+	int count = petal_client_run(client, &call);
 
 	for (int i = 0; i < count; i++)
 		ret_messages[i] = call.messages[i];
@@ -287,7 +287,7 @@ static int change_leases(struct petal_client *client,
 		.reason = reason,
 	};
 
-	return petal_client_call(client, &call);
+	return petal_client_run(client, &call);
 }
 
 int petal_client_extend(struct petal_client *client,

@@ -286,7 +286,7 @@ static int ask_remote(struct run *run, const char *url, json_t *request)
 			       : petal_client_open(url, NULL, 0, &client);
 
 	if (err == 0)
-		err = petal_client_call(client, &call);
+		err = petal_client_run(client, &call);
 	snprintf(run->link.why, sizeof(run->link.why), "%s",
 		 client == NULL ? petal_strerror(err)
 				: petal_client_why(client));

@@ -175,7 +175,7 @@ static json_int_t count_of(struct petal_client *by, const char *key)
 	json_int_t count = -1;
 	json_t *answer;
 
-	IS(petal_client_call(by, call), 0);
+	IS(petal_client_run(by, call), 0);
 	answer = json_loads(call->answer, 0, NULL);
 	IS(json_unpack(answer, "{s:[{s:I}]}", "queues", key, &count), 0);
 	json_decref(answer);
@@ -187,7 +187,7 @@ static int ask(const char *request)
 	struct petal_client_call *call = prepare(0, PETAL_CLIENT_ASK);
 
 	call->request = request;
-	return petal_client_call(client, call);
+	return petal_client_run(client, call);
 }
 
 static void check_addresses(void)
@@ -377,7 +377,7 @@ static void check_fates_by_the_port(struct petal_client *by)
 	drain = prepare(2, PETAL_CLIENT_DRAIN);
 	await->queue = drain->queue = PLAIN;
 	drain->deadline_ns = 0;
-	IS(petal_client_call(by, drain), -ETIMEDOUT);
+	IS(petal_client_run(by, drain), -ETIMEDOUT);
 	drain->deadline_ns = NEVER;
 	errands[2].has_ended = false;
 	IS(petal_client_start(by, await), 0);
@@ -462,7 +462,7 @@ static void check_lasting_leases(void)
 	call->queue = PLAIN;
 	call->most = 1;
 	call->flags = PETAL_CLIENT_DETACHED;
-	IS(petal_client_call(other, call), 1);
+	IS(petal_client_run(other, call), 1);
 	receipt = errands[0].receipt;
 	petal_client_close(other);
 	order("lead 1");
@@ -499,15 +499,15 @@ static void check_restart(void)
 	start_put(client, 1, WITH_IDS, PETAL_LEVEL_DISK2);
 	IS(finish(client, 1, false), 0);
 	errands[1].receipt = take(client, WITH_IDS, 1)->receipt;
-	IS(petal_client_call(client,
-			     &(struct petal_client_call){
-				     .size = sizeof(struct petal_client_call),
-				     .verb = PETAL_CLIENT_FORWARD,
-				     .deadline_ns = NEVER,
-				     .receipts = &errands[1].receipt,
-				     .receipt_count = 1,
-				     .level = PETAL_LEVEL_DISK2,
-			     }),
+	IS(petal_client_run(client,
+			    &(struct petal_client_call){
+				    .size = sizeof(struct petal_client_call),
+				    .verb = PETAL_CLIENT_FORWARD,
+				    .deadline_ns = NEVER,
+				    .receipts = &errands[1].receipt,
+				    .receipt_count = 1,
+				    .level = PETAL_LEVEL_DISK2,
+			    }),
 	   0);
 	order("kill 1 2 3");
 	start_take(client, 0);

@@ -407,7 +407,7 @@ static void each_verb_works_with_tls(struct petal_client *client)
 	need(petal_client_queue(client, "other") == OTHER);
 	call.outputs = &output;
 	call.output_count = 1;
-	need(petal_client_call(client, &call) == 0);
+	need(petal_client_run(client, &call) == 0);
 	lsn = call.lsn;
 	message = take(client, PLAIN, "one");
 	need(message->lsn == lsn && message->key == 5 && message->name[0]);
@@ -424,17 +424,17 @@ static void each_verb_works_with_tls(struct petal_client *client)
 	call = call_of(PETAL_CLIENT_AWAIT, PLAIN);
 	call.lsn = lsn;
 	call.until = PETAL_FATE_DONE;
-	need(petal_client_call(client, &call) == PETAL_FATE_DONE);
+	need(petal_client_run(client, &call) == PETAL_FATE_DONE);
 	work_off(client, OTHER, "one");
 	call = call_of(PETAL_CLIENT_DRAIN, OTHER);
-	need(petal_client_call(client, &call) == 0);
+	need(petal_client_run(client, &call) == 0);
 	need(petal_client_take(client, PLAIN, 1, 0, &message) == 0);
 	call = call_of(PETAL_CLIENT_ASK, 0);
 	call.request = "{\"op\": \"rings\"}";
-	need(petal_client_call(client, &call) == 0 &&
+	need(petal_client_run(client, &call) == 0 &&
 	     strstr(call.answer, "jobs"));
 	call.request = "{\"op\": \"ring-delete\", \"name\": \"jobs\"}";
-	refused(petal_client_call(client, &call), -EACCES, "lacks the right");
+	refused(petal_client_run(client, &call), -EACCES, "lacks the right");
 
 	output.length = petal_client_length_max(client);
 	output.trace = NULL;
@@ -460,7 +460,7 @@ static void a_client_moves_to_the_primary(void)
 		struct petal_client_call look = call_of(PETAL_CLIENT_LOOK, 0);
 
 		need(petal_clock_now_ns() < end_ns);
-		need(petal_client_call(client, &look) == 0);
+		need(petal_client_run(client, &look) == 0);
 	}
 	is_empty(client, PLAIN);
 	need(front_fact(primary(), "accepted") > accepted);
