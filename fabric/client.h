@@ -32,7 +32,9 @@ extern "C" {
  *
  * A message comes with a lease, which is the right to work on the message until a deadline. A
  * receipt names the lease. When the lease ends without an acknowledgement, the queue hands out the
- * message again. A failover may end a lease: docs/queues.md says when.
+ * message again. A client keeps its leases through a failover if it steps within 10 s. A program
+ * that works longer without a call should step meanwhile, or use PETAL_CLIENT_DETACHED.
+ * docs/queues.md lists the failures that end a lease.
  *
  * Each operation has two forms. A function such as petal_client_put() waits for the result.
  * petal_client_start() returns at once, so that many calls can be under way.
@@ -143,7 +145,7 @@ enum petal_client_verb {
 };
 
 /*
- * For a take: the leases outlive the connection to a front, and any client of the ring that has
+ * For a take: the leases outlive their client and failovers, and any client of the ring that has
  * their receipts may use them.
  */
 #define PETAL_CLIENT_DETACHED 1u

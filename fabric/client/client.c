@@ -19,7 +19,8 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
-#include "fabric/client/private.h"
+#include "fabric/client/held.h"
+#include "fabric/client/remote.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/kernel/descriptor.h"
@@ -29,6 +30,8 @@
 #define EVENTS 8
 /* After so many rounds, a step returns, so that the caller's other work gets its turn. */
 #define ROUNDS 4u
+/* So long a front looks for a ring that nobody calls. */
+#define FOLLOW_NS PETAL_S(60)
 
 enum stage { ENDED, FRESH, STARTED };
 
@@ -57,6 +60,9 @@ struct petal_client {
 	struct epoll_event events[EVENTS];
 
 	struct client_ring ring;
+	struct client_held held; /* empty in a front */
+	struct client_timer resumption;
+	struct petal_client_call look; /* of client_miss_ring() */
 	struct client_kept *kept;
 	int waits;
 	char waits_why[512], why[512];
@@ -338,6 +344,68 @@ struct petal_output client_output(const struct petal_client *client,
 	return output;
 }
 
+/* Leases. */
+
+bool client_holds(const struct petal_client *client)
+{
+	return client->held.count > 0 &&
+	       client->held.until_ns > petal_clock_now_ns();
+}
+
+static void on_resumption(struct petal_client *client,
+			  struct client_timer *timer)
+{
+	(void)timer;
+	client_held_resume(&client->held, client, 0);
+}
+
+void client_resume(struct petal_client *client, uint64_t at_ns)
+{
+	if (client->held.count > 0)
+		client_timer(client, &client->resumption, at_ns);
+}
+
+void client_miss_ring(struct petal_client *client)
+{
+	const struct remote_route *route = client->settings.front;
+
+	if (client_state(&client->look)->stage != ENDED ||
+	    !(route != NULL ? route->is_followed : client_holds(client)))
+		return;
+	client->look = (struct petal_client_call){
+		.size = sizeof(client->look),
+		.verb = PETAL_CLIENT_LOOK,
+		.flags = CLIENT_FOR_HOLDER,
+		.deadline_ns = route != NULL ? petal_clock_now_ns() + FOLLOW_NS
+					     : client->held.until_ns,
+	};
+	petal_client_start(client, &client->look);
+}
+
+static void follow_leases(struct petal_client *client,
+			  const struct petal_client_call *call, int result)
+{
+	uint64_t now_ns;
+
+	if (call->verb == PETAL_CLIENT_TAKE && result > 0) {
+		now_ns = petal_clock_now_ns();
+		for (int i = 0; i < result; i++)
+			client_held_take(&client->held, client, call,
+					 (unsigned)i, now_ns);
+		/* The answer of the former primary has come late. */
+		if (client_receipt_epoch(&call->messages[0]->receipt) <
+		    client->ring.epoch)
+			client_resume(client, 0);
+	} else if (call->verb == PETAL_CLIENT_FORWARD ||
+		   call->verb == PETAL_CLIENT_RELEASE) {
+		client_held_follow(&client->held, client, call, result, 0);
+	} else if (call->verb == PETAL_CLIENT_EXTEND &&
+		   ((call->flags & CLIENT_FOR_HOLDER) == 0 || result < 0)) {
+		client_held_follow(&client->held, client, call, result,
+				   petal_clock_now_ns());
+	}
+}
+
 /* Calls. */
 
 const char *client_words(int err)
@@ -362,17 +430,20 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 		int result, const char *why)
 {
 	struct client_state *state = client_state(call);
+	bool is_own = (call->flags & CLIENT_FOR_HOLDER) != 0;
 
+	if (client->settings.front == NULL)
+		follow_leases(client, call, result);
 	client_list_remove(&state->link);
 	client_timer(client, &state->timer, PETAL_CLOCK_NEVER);
 	client->forwards -= call->verb == PETAL_CLIENT_FORWARD &&
 			    state->stage == STARTED;
-	client->ended += call->verb != CLIENT_OUTCOME;
+	client->ended += call->verb != CLIENT_OUTCOME && !is_own;
 	client->calls--;
 	state->stage = ENDED;
 	call->result = result;
 	call->why = NULL;
-	if (result < 0) {
+	if (result < 0 && !is_own) {
 		client_fail(client, 0, "%s",
 			    why != NULL ? why : client_words(result));
 		call->why = client->why;
@@ -420,7 +491,7 @@ static const char *fault_of(const struct petal_client *client,
 		return "the call's field size is not set";
 	if (call->verb < PETAL_CLIENT_FORWARD || call->verb > CLIENT_OUTCOME)
 		return "the call has an unknown verb";
-	if ((call->flags & ~PETAL_CLIENT_DETACHED) != 0)
+	if ((call->flags & ~(PETAL_CLIENT_DETACHED | CLIENT_FOR_HOLDER)) != 0)
 		return "the call has an unknown flag";
 	if ((unsigned)call->level >= PETAL_LEVEL_COUNT)
 		return "the call has an unknown level";
@@ -588,6 +659,7 @@ static int make(const char *address, const struct petal_client_options *options,
 	client->pid = getpid();
 	client->clock.ready = on_clock;
 	client->clock_ns = PETAL_CLOCK_NEVER;
+	client->resumption.fire = on_resumption;
 	client->settings.front = front;
 	client_list_init(&client->fresh);
 	err = client_settings_read(client, address, options, &client->settings);
@@ -659,6 +731,7 @@ void petal_client_close(struct petal_client *client)
 		close(client->fd);
 	client_settings_free(&client->settings);
 	client_kept_free(client->kept);
+	free(client->held.places);
 	free(client->heap);
 	free(client);
 }

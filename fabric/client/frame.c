@@ -119,6 +119,7 @@ const char *frame_ring_read(const struct frame *frame,
 	}
 	memset(ret_ring, 0, sizeof(*ret_ring));
 	ret_ring->id = ring->id;
+	ret_ring->epoch = ring->epoch;
 	ret_ring->length_max = ring->length_max;
 	ret_ring->queue_count = ring->queue_count;
 	ret_ring->with_ids = ring->with_ids;
@@ -135,7 +136,8 @@ void frame_ring_write(void *to, const struct client_ring *ring,
 	*frame = (struct frame_ring){ .id = ring->id,
 				      .length_max = ring->length_max,
 				      .queue_count = ring->queue_count,
-				      .with_ids = ring->with_ids };
+				      .with_ids = ring->with_ids,
+				      .epoch = ring->epoch };
 	for (unsigned i = 0; i < ring->queue_count; i++) {
 		frame->lease_ns[i] = ring->lease_ns[i];
 		memcpy(frame->names[i], ring->names[i],

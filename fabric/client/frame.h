@@ -92,7 +92,7 @@ struct frame_note {
 
 struct frame_ring {
 	uint64_t id;
-	uint32_t length_max, queue_count, with_ids, reserved;
+	uint32_t length_max, queue_count, with_ids, epoch;
 	uint64_t lease_ns[PETAL_LOG_QUEUES_MAX];
 	char names[PETAL_LOG_QUEUES_MAX][PETAL_QUEUE_NAME_BYTES];
 	/* The front to which this one passes calls; "": none. */

@@ -42,6 +42,14 @@ struct copy {
 
 /* Receipts. */
 
+uint32_t client_receipt_epoch(const struct petal_receipt *opaque)
+{
+	struct receipt receipt;
+
+	memcpy(&receipt, opaque, sizeof(receipt));
+	return receipt.epoch;
+}
+
 static void hash_of(const struct opening *opening,
 		    const struct receipt *receipt,
 		    uint8_t ret_hash[crypto_shorthash_BYTES])
@@ -131,15 +139,22 @@ static int change_one(struct opening *opening,
 		      const struct petal_client_call *call,
 		      const struct petal_receipt *receipt)
 {
+	bool is_for_holder = (call->flags & CLIENT_FOR_HOLDER) != 0;
+	uint32_t epoch = opening->ring.log.geometry.epoch;
 	struct petal_message message;
-	int err = opening_lease(opening, receipt, &message);
+	int err;
 
+	if (is_for_holder && call->verb == PETAL_CLIENT_RELEASE &&
+	    call->lsn != epoch && client_receipt_epoch(receipt) != epoch)
+		return -ESTALE;
+	err = opening_lease(opening, receipt, &message);
 	if (err < 0)
 		return err;
 	if (call->verb == PETAL_CLIENT_RELEASE)
 		return petal_ring_release(&opening->ring, &message,
 					  call->for_ns, call->reason);
-	err = petal_ring_extend(&opening->ring, &message, call->for_ns);
+	if (!is_for_holder)
+		err = petal_ring_extend(&opening->ring, &message, call->for_ns);
 	if (err == 0)
 		client_lease_until(opening->backend.client,
 				   petal_clock_after_ns(petal_clock_now_ns(),

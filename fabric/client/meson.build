@@ -4,6 +4,7 @@ client_sources = files(
   'asks.c',
   'client.c',
   'frame.c',
+  'held.c',
   'leases.c',
   'line.c',
   'link.c',

@@ -343,6 +343,7 @@ static void drop_inner(struct near *near)
 	} else {
 		pause_search(near, now_ns);
 	}
+	client_miss_ring(client);
 	wait_again(near, &calls);
 	for (struct client_list *link = near->waiting.next, *next;
 	     link != &near->waiting; link = next) {
@@ -511,6 +512,7 @@ static int use_front(struct near *near, struct probe *probe)
 		.key_secret = json_string_value(json_object_get(key, "secret")),
 		.lose = on_lose,
 		.context = near,
+		.is_left = probe->answer.fds[0] >= 0,
 	};
 	int *moved_fd = &probe->answer.fds[0];
 	int err = way.address == NULL || way.key_id == NULL ||

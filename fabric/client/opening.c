@@ -396,14 +396,15 @@ static void look_at_node(struct opening *opening)
 	}
 }
 
-/* A stopped petald signals nothing, so a client with calls and a choice of nodes has to look. */
+/* A stopped petald signals nothing, so a busy client with a choice of nodes has to look. */
 static void plan_look(struct opening *opening)
 {
 	struct petal_client *client = opening->backend.client;
 	uint64_t at_ns, alive_ns;
 
-	if (opening->alive.place != 0 || !client_has_calls(client) ||
-	    client_settings(client)->dir_count < 2)
+	if (opening->alive.place != 0 ||
+	    client_settings(client)->dir_count < 2 ||
+	    !(client_has_calls(client) || client_holds(client)))
 		return;
 	at_ns = petal_clock_now_ns() + ALIVE_NS;
 	alive_ns =
@@ -560,6 +561,7 @@ static int describe(struct opening *opening)
 	const struct petal_log *log = &opening->ring.log;
 	struct client_ring ring = {
 		.id = log->geometry.ring,
+		.epoch = log->geometry.epoch,
 		.length_max = petal_ring_length_max(&opening->ring),
 		.queue_count = log->geometry.queue_count,
 	};
@@ -571,6 +573,7 @@ static int describe(struct opening *opening)
 		if (log->geometry.queues[i].known_ids != 0)
 			ring.with_ids |= UINT32_C(1) << i;
 	}
+	client_resume(opening->backend.client, 0);
 	return client_reach(opening->backend.client, &ring);
 }
 

@@ -16,6 +16,7 @@
  *    near.c       the backend for directories: finds the ring, and passes each call to
  *      opening.c    an opening of the ring (with records.c and leases.c), or to
  *      remote.c     a front. This is also the backend for petal://
+ *    held.c       the leases that the client resumes in a new epoch
  *    asks.c       the calls that near.c passes to petald
  *    link.c       requests to petald, without waiting
  *
@@ -136,6 +137,16 @@ client_list_first(const struct client_list *list)
  */
 #define CLIENT_OUTCOME ((enum petal_client_verb)(PETAL_CLIENT_ASK + 1))
 
+/*
+ * A flag of the calls that the library makes for the holder of leases (held.h). Such an extension
+ * only resumes its lease. Such a release skips a lease unless it was taken in the present epoch, or
+ * "lsn" is that epoch. Such a look only makes the client reach its ring.
+ */
+#define CLIENT_FOR_HOLDER 0x80u
+
+/* The epoch in which a lease was taken. */
+uint32_t client_receipt_epoch(const struct petal_receipt *receipt);
+
 struct client_backend;
 
 struct client_operations {
@@ -163,6 +174,7 @@ struct client_backend {
 /* The facts that a backend has learned about the ring. */
 struct client_ring {
 	uint64_t id;
+	uint32_t epoch;
 	uint32_t length_max;
 	uint32_t queue_count;
 	uint64_t lease_ns[PETAL_LOG_QUEUES_MAX];
@@ -198,6 +210,13 @@ const struct client_ring *client_ring(const struct petal_client *client);
 
 /* Notes a ring that the backend has reached. Returns -EIDRM for a new id, except in a front. */
 int client_reach(struct petal_client *client, const struct client_ring *ring);
+
+/* Whether the program may have leases that the client has to resume in the next epoch. */
+bool client_holds(const struct petal_client *client);
+/* Resumes them at @at_ns, in the epoch that the client has reached by then. */
+void client_resume(struct petal_client *client, uint64_t at_ns);
+/* A backend has lost the ring. A client with leases looks for it, also without calls. */
+void client_miss_ring(struct petal_client *client);
 
 /* Sets the result of petal_client_waits(), and its sentence unless @why is NULL. */
 void client_wait_for(struct petal_client *client, int waits, const char *why);
@@ -280,6 +299,7 @@ struct client_way {
 	 */
 	void (*lose)(void *context, int err, const char *why);
 	void *context;
+	bool is_left; /* near.c closes the backend when the ring gets another primary */
 };
 
 /*

@@ -41,6 +41,8 @@
 /* Between two moves, and after a move that has failed. */
 #define MOVE_NS PETAL_S(1)
 #define SHUN_NS PETAL_S(30)
+/* A client resumes its leases at the primary's front, if it gets there in this time. */
+#define RESUME_NS PETAL_S(2)
 #define EXPIRE_AGAIN_NS PETAL_MS(100)
 
 /* The backend's words of a call. */
@@ -96,6 +98,7 @@ struct remote {
 	/* For a backend with a way: */
 	void (*lose)(void *context, int err, const char *why);
 	void *context;
+	bool is_left;
 	int lost;
 	struct client_timer loss;
 };
@@ -270,6 +273,7 @@ static void session_fail(struct session *session, int err)
 		client_timer(client, &remote->loss, 0);
 		return;
 	}
+	client_miss_ring(client);
 	if (session->dial.has_next_address && !session->dial.is_key_refused)
 		return;
 	plan_next_dial(remote);
@@ -298,7 +302,8 @@ static uint64_t ping_due_ns(const struct session *session)
 
 	if (!only_waits)
 		return session->pinged_ns + PING_NS;
-	if (client_list_is_empty(&session->sent[FRAME_WAITS]))
+	if (client_list_is_empty(&session->sent[FRAME_WAITS]) &&
+	    !client_holds(session->remote->backend.client))
 		return PETAL_CLOCK_NEVER;
 	return session->pinged_ns + (session->ping_every_ns > PING_NS
 					     ? session->ping_every_ns
@@ -375,7 +380,7 @@ static void begin_move(struct remote *remote, uint64_t now_ns)
 	    (petal_host_is_loopback(current->primary) &&
 	     !current->dial.is_loopback))
 		return;
-	/* A new primary has ended the leases of the retired session. */
+	/* The leases of the retired session are of an earlier epoch, so they stay (held.h). */
 	session_end(other);
 	if (current->slot_count == 0)
 		remote->hold_ns = now_ns + HOLD_NS;
@@ -396,7 +401,13 @@ static int on_ring(struct session *session, const struct frame *frame)
 	if (session->is_retired)
 		return 0;
 	session->is_reaching = false;
+	/* near.c will leave this front, which would then give back what was resumed here. */
+	if (remote->is_left && primary[0])
+		ring.epoch = client_ring(client) ? client_ring(client)->epoch
+						 : 0;
 	session->has_ring = client_reach(client, &ring) == 0;
+	client_resume(client,
+		      primary[0] ? petal_clock_now_ns() + RESUME_NS : 0);
 	strcpy(session->primary, primary);
 	if (session != remote->current)
 		move(remote);
@@ -724,6 +735,8 @@ static bool send_call(struct session *session, struct petal_client_call *call,
 
 		to = frame_output_write(to, &output);
 	}
+	session->has_delivered |= call->verb == PETAL_CLIENT_EXTEND &&
+				  (call->flags & CLIENT_FOR_HOLDER) != 0;
 	errand->session = session;
 	session->costs[errand->kind] +=
 		frame_cost(errand->kind, errand->length);
@@ -778,7 +791,9 @@ static void send_calls(struct remote *remote, uint64_t now_ns)
 	uint64_t floor = floor_of(remote);
 	struct petal_client_call *call;
 
-	if (!has_calls(session->sent, FRAME_KINDS) && !session->is_reaching)
+	if (!has_calls(session->sent, FRAME_KINDS) && !session->is_reaching &&
+	    (has_calls(remote->waiting, FRAME_KINDS) ||
+	     !client_holds(remote->backend.client)))
 		session->pinged_ns = now_ns;
 	while ((call = next_call(remote)) != NULL &&
 	       send_call(session, call, floor, now_ns))
@@ -959,6 +974,7 @@ int client_remote_open(struct petal_client *client,
 	remote->loss.fire = report_loss;
 	remote->lose = way ? way->lose : NULL;
 	remote->context = way ? way->context : NULL;
+	remote->is_left = way && way->is_left;
 	remote->is_new = true;
 	randombytes_buf(remote->origin, sizeof(remote->origin));
 	client_wait_for(client, -ETIMEDOUT, "no front has answered yet");

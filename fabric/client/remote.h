@@ -11,6 +11,7 @@ struct remote_route {
 	/* The front to which the client's calls go; "": the client has no remote backend. */
 	char primary[PETAL_HOST_ADDRESS_BYTES];
 	const struct petal_log *log; /* of an opening at this node; NULL: none */
+	bool is_followed; /* set by the front: it has connections that may hold leases */
 };
 
 #endif

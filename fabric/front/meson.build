@@ -5,7 +5,6 @@ front_sources = files(
   'loop.c',
   'native.c',
   'native_calls.c',
-  'native_leases.c',
   'native_names.c',
   'released.c',
   'rights.c',

@@ -154,6 +154,7 @@ static void ring_changed(struct front_follower *follower)
 	struct native_caller *caller =
 		FRONT_OF(follower, struct native_caller, follower);
 
+	front_ring_resume(caller->ring, &caller->leases);
 	if (caller->ring_id != 0)
 		tell_ring(caller);
 }

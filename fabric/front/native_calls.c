@@ -14,8 +14,6 @@
 
 /* An answer gets no more messages when the connection has so many unsent bytes. */
 #define BACKLOG_MAX (32u << 20)
-/* The primary may end a lease somewhat late. */
-#define LEASE_SLACK_NS PETAL_S(5)
 #define GIVE_BACK_NS PETAL_S(30)
 #define TELL_NS PETAL_S(1)
 
@@ -94,6 +92,14 @@ void native_tell_state(struct native_caller *caller)
 
 /* Leases. */
 
+static uint32_t epoch_of(const struct native_caller *caller)
+{
+	const struct client_ring *ring =
+		client_ring(front_ring_client(caller->ring));
+
+	return ring ? ring->epoch : 0;
+}
+
 static void given_back(struct petal_client_call *call)
 {
 	struct give_back *back = FRONT_OF(call, struct give_back, call);
@@ -125,6 +131,8 @@ static struct give_back *give_back(struct native_caller *caller,
 		back->call = (struct petal_client_call){
 			.size = sizeof(back->call),
 			.verb = PETAL_CLIENT_RELEASE,
+			.flags = CLIENT_FOR_HOLDER,
+			.lsn = epoch_of(caller),
 			.deadline_ns = now_of(caller) + GIVE_BACK_NS,
 			.done = given_back,
 			.receipts = back->receipts,
@@ -145,7 +153,7 @@ static bool ends_leases(const struct petal_client_call *call)
 
 void native_calls_leave(struct native_caller *caller)
 {
-	struct native_leases *leases = &caller->leases;
+	struct client_held *leases = &caller->leases;
 	struct give_back *back = NULL;
 
 	/* An acknowledgement that is under way keeps its chance. */
@@ -155,56 +163,34 @@ void native_calls_leave(struct native_caller *caller)
 		for (unsigned i = 0; one && ends_leases(&one->call) &&
 				     i < one->call.receipt_count;
 		     i++)
-			native_leases_remove(leases, &one->call.receipts[i]);
+			client_held_remove(leases, &one->call.receipts[i]);
 	}
 	for (uint32_t i = 0; i < leases->room; i++) {
-		if (leases->places[i].until_ns > now_of(caller))
+		if (leases->places[i].until_ns > now_of(caller) &&
+		    leases->places[i].epoch >= epoch_of(caller))
 			back = give_back(caller, back,
 					 &leases->places[i].receipt);
 	}
 	send_back(back);
 	free(leases->places);
-	*leases = (struct native_leases){ 0 };
+	*leases = (struct client_held){ 0 };
 }
 
-static uint64_t lease_end_ns(const struct native_caller *caller,
-			     uint64_t for_ns, uint32_t queue)
-{
-	const struct client_ring *ring =
-		client_ring(front_ring_client(caller->ring));
-
-	if (for_ns == 0 && ring && queue - 1 < PETAL_LOG_QUEUES_MAX)
-		for_ns = ring->lease_ns[queue - 1];
-	return petal_clock_after_ns(now_of(caller) + LEASE_SLACK_NS, for_ns);
-}
-
-/* Notes what a call has done to the leases of its receipts. */
 static void follow_leases(struct native_call *one, int result)
 {
 	const struct petal_client_call *call = &one->call;
 	struct native_caller *caller = one->caller;
-	bool is_done = result >= 0 || (result == -ESTALE &&
-				       call->verb != PETAL_CLIENT_FORWARD);
 	struct give_back *back = NULL;
 
-	for (unsigned i = 0; i < call->receipt_count; i++) {
-		const struct petal_receipt *receipt = &call->receipts[i];
-		struct native_lease *lease;
-
-		if (call->verb == PETAL_CLIENT_EXTEND) {
-			lease = native_leases_find(&caller->leases, receipt);
-			if (lease && is_done)
-				lease->until_ns = lease_end_ns(
-					caller, call->for_ns,
-					petal_receipt_queue(receipt));
-		} else if (is_done) {
-			native_leases_remove(&caller->leases, receipt);
-		} else if (caller->stage == NATIVE_CLOSED &&
-			   result == -ESTALE) {
-			back = give_back(caller, back, receipt);
-		}
+	if (caller->stage != NATIVE_CLOSED) {
+		client_held_follow(&caller->leases,
+				   front_ring_client(caller->ring), call,
+				   result, now_of(caller));
+	} else if (call->verb == PETAL_CLIENT_FORWARD && result == -ESTALE) {
+		for (unsigned i = 0; i < call->receipt_count; i++)
+			back = give_back(caller, back, &call->receipts[i]);
+		send_back(back);
 	}
-	send_back(back);
 }
 
 /* Answers. */
@@ -215,7 +201,6 @@ static unsigned pack(struct native_call *one, unsigned count, size_t *length)
 	const struct petal_client_call *call = &one->call;
 	struct native_caller *caller = one->caller;
 	struct give_back *back = NULL;
-	uint64_t until_ns = lease_end_ns(caller, call->for_ns, call->queue);
 	unsigned packed = 0;
 
 	for (unsigned i = 0; i < count; i++) {
@@ -228,9 +213,9 @@ static unsigned pack(struct native_call *one, unsigned count, size_t *length)
 		}
 		*length += frame_message_length(message);
 		packed++;
-		if (!(call->flags & PETAL_CLIENT_DETACHED))
-			native_leases_add(&caller->leases, &message->receipt,
-					  until_ns, now_of(caller));
+		client_held_take(&caller->leases,
+				 front_ring_client(caller->ring), call, i,
+				 now_of(caller));
 	}
 	send_back(back);
 	return packed;

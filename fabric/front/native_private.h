@@ -5,7 +5,7 @@
 #include "fabric/client/line.h"
 #include "fabric/front/keys.h"
 #include "fabric/front/native.h"
-#include "fabric/front/native_leases.h"
+#include "fabric/client/held.h"
 #include "fabric/front/native_names.h"
 #include "fabric/front/rings.h"
 
@@ -68,7 +68,7 @@ struct native_caller {
 	struct native_call **calls; /* by tag */
 	uint32_t tags, tag_room;
 	uint32_t costs[FRAME_KINDS];
-	struct native_leases leases;
+	struct client_held leases;
 };
 
 void native_drop(struct native *native);

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fabric/client/private.h"
+#include "fabric/client/held.h"
 #include "fabric/client/remote.h"
 #include "fabric/front/front_private.h"
 #include "shm/clock.h"
@@ -28,6 +28,8 @@ struct front_ring {
 	/* The state that the followers know. */
 	struct remote_route told_route;
 	struct client_ring told;
+	struct remote_route epoch_route; /* at the beginning of the epoch */
+	uint32_t kept_epoch; /* the epoch before; UINT32_MAX: it had another primary */
 	LIST_HEAD(, front_follower) followers;
 };
 
@@ -61,12 +63,20 @@ static void ring_step(struct front_task *task)
 	struct front_ring *ring = FRONT_OF(task, struct front_ring, step);
 	const struct client_ring *facts;
 
+	ring->route.is_followed = !LIST_EMPTY(&ring->followers);
 	petal_client_step(ring->client, 0);
 	facts = client_ring(ring->client);
 	if (!facts ||
 	    (memcmp(facts, &ring->told, sizeof(*facts)) == 0 &&
 	     strcmp(ring->route.primary, ring->told_route.primary) == 0))
 		return;
+	if (facts->epoch != ring->told.epoch) {
+		ring->kept_epoch = strcmp(ring->route.primary,
+					  ring->epoch_route.primary) == 0
+					   ? ring->told.epoch
+					   : UINT32_MAX;
+		ring->epoch_route = ring->route;
+	}
 	memcpy(&ring->told, facts, sizeof(*facts));
 	ring->told_route = ring->route;
 	for (struct front_follower *next, *one = LIST_FIRST(&ring->followers);
@@ -166,6 +176,12 @@ bool front_ring_is_cut_off(const struct front_ring *ring)
 void front_ring_follow(struct front_ring *ring, struct front_follower *follower)
 {
 	LIST_INSERT_HEAD(&ring->followers, follower, link);
+}
+
+void front_ring_resume(struct front_ring *ring, struct client_held *held)
+{
+	front_soon(ring->front, &ring->step);
+	client_held_resume(held, ring->client, ring->kept_epoch);
 }
 
 int front_ring_start(struct front_ring *ring, struct petal_client_call *call)

@@ -6,7 +6,9 @@
 
 #include "fabric/front/front.h"
 
-/* A user of a ring that wants to know when its queues or its primary change. */
+struct client_held;
+
+/* A user of a ring that wants to know when its queues, its epoch or its primary change. */
 struct front_follower {
 	/* Must not remove another follower. */
 	void (*changed)(struct front_follower *follower);
@@ -15,6 +17,8 @@ struct front_follower {
 
 void front_ring_follow(struct front_ring *ring,
 		       struct front_follower *follower);
+/* For changed(): resumes the leases of the last epoch, if the ring has kept its primary. */
+void front_ring_resume(struct front_ring *ring, struct client_held *held);
 const char *front_ring_name(const struct front_ring *ring);
 /* The address of the front to which the ring's calls go; "": they stay at this node. */
 const char *front_ring_primary(const struct front_ring *ring);

@@ -115,9 +115,16 @@ static json_int_t front_fact(unsigned node, const char *key)
 static unsigned primary(void)
 {
 	json_t *list = ask(survivor, json_pack("{s:s}", "op", "rings"), 0);
-	json_int_t id = json_integer_value(json_object_get(
-		json_array_get(json_object_get(list, "rings"), 0), "primary"));
+	json_int_t id = 0;
+	json_t *ring;
+	size_t i;
 
+	json_array_foreach (json_object_get(list, "rings"), i, ring) {
+		if (!strcmp(json_string_value(json_object_get(ring, "name")),
+			    "jobs"))
+			id = json_integer_value(
+				json_object_get(ring, "primary"));
+	}
 	json_decref(list);
 	need(id >= 1 && id <= 3);
 	return (unsigned)id - 1;
@@ -151,7 +158,7 @@ static void revoke_key(const char *key)
 	json_decref(list);
 }
 
-static void make_ring(void)
+static void make_ring(const char *name)
 {
 	static const struct petal_node_queue queues[] = {
 		{ "plain", 4096, HOUR_NS, 0, 0 },
@@ -163,7 +170,7 @@ static void make_ring(void)
 	int err;
 
 	need(petal_node_attach(dirs[0], &node) == 0);
-	while ((err = petal_ring_create(&node, "jobs", 4u << 20, queues, 3)) &&
+	while ((err = petal_ring_create(&node, name, 4u << 20, queues, 3)) &&
 	       err != -EEXIST) {
 		need(petal_clock_now_ns() < end_ns);
 		poll(NULL, 0, 20);
@@ -526,6 +533,118 @@ static void leases_end_with_their_connection(struct petal_client *client)
 	}
 }
 
+static struct petal_client *open_near(const char *ring, unsigned first,
+				      unsigned count)
+{
+	const struct petal_client_options options = {
+		.size = sizeof(options),
+		.dirs = (const char *const *)dirs + first,
+		.dir_count = count,
+	};
+
+	need(petal_client_open(ring, &options, late(), &talker) == 0);
+	return talker;
+}
+
+struct holder {
+	struct petal_client *client;
+	struct petal_receipt receipt;
+};
+
+static struct holder hold(struct petal_client *client, const char *text)
+{
+	need(put(client, PLAIN, text) == 0);
+	return (struct holder){ client, take(client, PLAIN, text)->receipt };
+}
+
+/* The holders make no calls, and step only if their descriptors say so. */
+static void step_holders(const struct holder *holders, unsigned count)
+{
+	for (unsigned i = 0; i < count; i++) {
+		struct pollfd any = { .fd = petal_client_fd(holders[i].client),
+				      .events = POLLIN };
+
+		if (poll(&any, 1, 10) == 1)
+			need(petal_client_step(holders[i].client, 0) == 0);
+	}
+}
+
+static void reshape(const char *op, const char *ring, const char *key,
+		    int value, const struct holder *holders, unsigned count)
+{
+	uint64_t end_ns = late();
+
+	for (bool is_done = false; !is_done; step_holders(holders, count)) {
+		json_t *answer = ask(0,
+				     json_pack("{s:s, s:s, s:i}", "op", op,
+					       "name", ring, key, value),
+				     -EAGAIN);
+
+		is_done = json_is_true(json_object_get(answer, "done"));
+		json_decref(answer);
+		need(petal_clock_now_ns() < end_ns);
+	}
+}
+
+/* The witness never steps. So its message comes again when the grace time is over. */
+static void await_witness(const char *ring, const struct holder *holders,
+			  unsigned count)
+{
+	struct petal_client *client = open_near(ring, 0, 3);
+	const struct petal_client_message *message;
+
+	for (uint64_t end_ns = late();
+	     petal_client_take(client, PLAIN, 1, 0, &message) == 0;
+	     step_holders(holders, count))
+		need(petal_clock_now_ns() < end_ns);
+	need(message->length == 7 && !memcmp(message->bytes, "witness", 7));
+	need(petal_client_ack(client, &message->receipt, 1, late()) == 0);
+	is_empty(client, PLAIN);
+	finish(client);
+}
+
+/*
+ * The primary of "jobs" moves twice. So clients change between shared memory and fronts, and close
+ * the connections that gave them their leases. "kept" gets a new epoch at the same primary, and
+ * there the front acts for a client that does not step.
+ */
+static void leases_outlast_their_epochs(void)
+{
+	struct holder holders[5], witnesses[2], sleeper;
+	struct petal_client *client;
+
+	make_ring("kept");
+	sleeper = hold(open_at(address_of(0, "kept"), ALL_ID, NULL), "sleeper");
+	witnesses[0] = hold(open_near("kept", 0, 3), "witness");
+	for (unsigned i = 0; i < 3; i++)
+		holders[i] = hold(open_near("jobs", i, 1), "near");
+	holders[3] = hold(open_near("jobs", 0, 3), "local");
+	holders[4] = hold(open_at(everywhere, ALL_ID, NULL), "remote");
+	witnesses[1] = hold(open_near("jobs", 0, 3), "witness");
+	reshape("ring-resize", "kept", "data_bytes", 2 << 20, holders, 5);
+	for (unsigned i = 0; i < 2; i++)
+		reshape("ring-move", "jobs", "primary",
+			(int)(primary() + 1) % 3 + 1, holders, 5);
+	await_witness("jobs", holders, 5);
+	await_witness("kept", holders, 5);
+	for (unsigned i = 0; i < 4; i++) {
+		talker = holders[i].client;
+		need(petal_client_ack(talker, &holders[i].receipt, 1, late()) ==
+		     0);
+		finish(talker);
+	}
+	need(petal_client_ack(sleeper.client, &sleeper.receipt, 1, late()) ==
+	     0);
+	/* The new primary's front knows whose lease this is. */
+	finish(holders[4].client);
+	client = open_at(everywhere, ALL_ID, NULL);
+	work_off(client, PLAIN, "remote");
+	finish(client);
+	finish(sleeper.client);
+	finish(witnesses[0].client);
+	finish(witnesses[1].client);
+}
+
 static void a_name_is_executed_once(struct petal_client *client)
 {
 	const struct petal_output output = { .queue = PLAIN,
@@ -833,7 +952,7 @@ int main(int argc, char **argv)
 	snprintf(stranger, sizeof(stranger), "%s.other", ca_file);
 	need(write_certificate(stranger) == 0);
 	patient = open_behind_mute_host(&mute_fd);
-	make_ring();
+	make_ring("jobs");
 	set_key("key/all", ALL_ID, "*", "*");
 
 	a_client_moves_to_the_primary();
@@ -849,6 +968,7 @@ int main(int argc, char **argv)
 	is_empty(patient, PLAIN);
 	finish(patient);
 	close(mute_fd);
+	leases_outlast_their_epochs();
 	put_once_in_spite_of(cut_connections, PLAIN);
 	put_once_in_spite_of(kill_servers, KNOWN);
 	a_front_tells_of_its_stopped_node();

@@ -8,7 +8,7 @@
 
 #include "actors/trace.h"
 #include "fabric/front/front_private.h"
-#include "fabric/front/native_leases.h"
+#include "fabric/client/held.h"
 #include "fabric/front/native_names.h"
 #include "shm/clock.h"
 #include "shm/mix.h"
@@ -99,7 +99,7 @@ static struct petal_receipt receipt_of(uint64_t number)
 
 static void leases_are_kept_until_their_end(void **state)
 {
-	struct native_leases leases = { 0 };
+	struct client_held leases = { 0 };
 	struct petal_receipt receipt;
 	bool has[300] = { false };
 
@@ -108,17 +108,21 @@ static void leases_are_kept_until_their_end(void **state)
 		uint64_t n = petal_mix(i) % 300;
 
 		receipt = receipt_of(n);
-		assert_int_equal(native_leases_remove(&leases, &receipt),
-				 has[n]);
+		assert_int_equal(client_held_remove(&leases, &receipt), has[n]);
 		has[n] = !has[n];
 		if (has[n])
-			native_leases_add(&leases, &receipt, 10, 0);
+			client_held_add(
+				&leases,
+				&(struct client_lease){ receipt, 10, 1 }, 0);
 	}
 	for (uint64_t now_ns = 1000; now_ns < 21000; now_ns++) {
 		receipt = receipt_of(now_ns);
-		native_leases_add(&leases, &receipt, now_ns + 5, now_ns);
+		client_held_add(&leases,
+				&(struct client_lease){ receipt, now_ns + 5,
+							1 },
+				now_ns);
 	}
-	assert_non_null(native_leases_find(&leases, &receipt));
+	assert_non_null(client_held_find(&leases, &receipt));
 	assert_true(leases.room <= 32);
 	free(leases.places);
 }

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLIENT_HELD_H
+#define PETAL_FABRIC_CLIENT_HELD_H
+
+#include "fabric/client/private.h"
+
+/**
+ * DOC: held - the leases of a client, or of one connection to a front
+ *
+ * A new epoch keeps a lease only if its holder resumes it soon (fabric/protocol/lasting.h). So a
+ * client resumes its leases in each epoch that it reaches. While the ring keeps its primary, a
+ * front does that for its connections, too, because their programs may be busy.
+ *
+ * When a connection ends, the front gives back its leases of the present epoch. The holder of an
+ * older lease may be on its way to the new primary.
+ *
+ * This is a hash table with linear probing. A lease may end unseen, so the table drops old ones
+ * when it is full. It has no detached leases.
+ */
+
+struct client_lease {
+	struct petal_receipt receipt;
+	uint64_t until_ns; /* 0: the place is empty */
+	uint32_t epoch;    /* in which it was taken or resumed */
+};
+
+/* Zeros are an empty table. free() the places at the end. */
+struct client_held {
+	struct client_lease *places;
+	uint32_t room, count;
+	uint64_t until_ns; /* no lease lasts longer */
+};
+
+/* Without memory, the lease is not noted. */
+void client_held_add(struct client_held *held, const struct client_lease *lease,
+		     uint64_t now_ns);
+/* Returns NULL, or a place that is valid until the next change. */
+struct client_lease *client_held_find(const struct client_held *held,
+				      const struct petal_receipt *receipt);
+/* Returns whether the table had the lease. */
+bool client_held_remove(struct client_held *held,
+			const struct petal_receipt *receipt);
+
+/* Notes the lease of message @i of a take by @client. */
+void client_held_take(struct client_held *held,
+		      const struct petal_client *client,
+		      const struct petal_client_call *call, unsigned i,
+		      uint64_t now_ns);
+/* Notes what another call of @client has done to the leases of its receipts. */
+void client_held_follow(struct client_held *held,
+			const struct petal_client *client,
+			const struct petal_client_call *call, int result,
+			uint64_t now_ns);
+/* Lets @client resume the leases of @epoch and later ones, if it has reached a newer epoch. */
+void client_held_resume(struct client_held *held, struct petal_client *client,
+			uint32_t epoch);
+
+#endif
