@@ -136,6 +136,10 @@ bool front_rights_allow_request(const json_t *rights, const json_t *request)
 		return false;
 	if (strcmp(op, "rings") == 0)
 		return true;
+	if (strcmp(op, "queue-purge") == 0)
+		return front_rights_allow(
+			rights, FRONT_MANAGE, ring,
+			json_string_value(json_object_get(request, "queue")));
 	if (is_among(op, reads))
 		return front_rights_allow_ring(rights, ring);
 	return is_among(op, changes) &&

@@ -52,8 +52,9 @@ bool front_rights_allow_sqs(const json_t *rights, unsigned wanted,
  * front_rights_allow_request() - whether a client may pass a request to petald
  *
  * A request that reads one ring needs any right for that ring. A request that changes one ring
- * needs "manage" for all its queues. The list of rings needs no right, but its answer must pass
- * front_rights_filter(). No key allows other requests, such as those for nodes and keys.
+ * needs "manage" for all its queues, and a purge needs it for its own queue. The list of rings
+ * needs no right, but its answer must pass front_rights_filter(). No key allows other requests,
+ * such as those for nodes and keys.
  */
 bool front_rights_allow_request(const json_t *rights, const json_t *request);
 

@@ -85,6 +85,24 @@ static bool may_ask(const json_t *rights, const char *op, const char *ring)
 	return may;
 }
 
+static void purge__needs_manage_for_its_queue(void **state)
+{
+	json_t *rights =
+		json_pack("{s:[s], s:[s]}", "take", "*", "manage", "jobs/new");
+
+	(void)state;
+	for (unsigned i = 0; i < 3; i++) {
+		json_t *request = json_pack(
+			"{s:s, s:s, s:s*}", "op", "queue-purge", "name", "jobs",
+			"queue", (const char *[]){ "new", "old", NULL }[i]);
+
+		assert_int_equal(front_rights_allow_request(rights, request),
+				 i == 0);
+		json_decref(request);
+	}
+	json_decref(rights);
+}
+
 static void requests__reach_only_the_rings_of_a_key(void **state)
 {
 	static const char *const never[] = { "store-list", "store-swap",
@@ -323,6 +341,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(patterns__cover_their_queues_and_no_others),
 		cmocka_unit_test(patterns__of_other_forms_are_refused),
+		cmocka_unit_test(purge__needs_manage_for_its_queue),
 		cmocka_unit_test(requests__reach_only_the_rings_of_a_key),
 		TEST(pass__must_be_fresh_and_for_this_front),
 		TEST(certificate__is_replaced_only_by_a_sound_one),
