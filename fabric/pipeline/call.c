@@ -116,9 +116,8 @@ int cli_call_find(struct cli_call *call)
 	else if (err == -ETIMEDOUT || err == -ENOENT || err == -EUSERS)
 		fprintf(stderr, "petal %s: gives up: %s\n", call->name, why);
 	else
-		fprintf(stderr,
-			"petal %s: cannot open the pipeline's ring: %s\n",
-			call->name, call->link.why);
+		fprintf(stderr, "petal %s: cannot open the ring '%s': %s\n",
+			call->name, call->plan.ring, call->link.why);
 	return err < 0;
 }
 
