@@ -374,12 +374,19 @@ static void on_answer(struct client_link *link, struct client_answer *answer)
 		opening_enter(&opening->polled, call);
 }
 
-/* Also notices a stopped petald. That is only of use if another node can be asked. */
+static bool is_stopped(const struct opening *opening)
+{
+	uint64_t alive_ns =
+		petal_load(&opening->ring.log.marks->alive_ns, PETAL_RELAXED);
+
+	return alive_ns != 0 && petal_clock_now_ns() > alive_ns;
+}
+
+/* Leaves a stopped petald only if another node can be asked. */
 static void look_at_node(struct opening *opening)
 {
 	struct petal_ring *ring = &opening->ring;
 	const struct petal_log_marks *marks = ring->log.marks;
-	uint64_t alive_ns = petal_load(&marks->alive_ns, PETAL_RELAXED);
 
 	if (petal_ring_is_far(ring)) {
 		if (petal_ring_look(ring) < 0)
@@ -391,7 +398,7 @@ static void look_at_node(struct opening *opening)
 	} else if (petal_load(&marks->state, PETAL_RELAXED) != PETAL_LOG_OPEN) {
 		opening_lose(opening, "the ring's epoch has ended");
 	} else if (client_settings(opening->backend.client)->dir_count > 1 &&
-		   alive_ns != 0 && petal_clock_now_ns() > alive_ns) {
+		   is_stopped(opening)) {
 		opening_lose(opening, "petald does not answer");
 	}
 }
@@ -414,6 +421,22 @@ static void plan_look(struct opening *opening)
 	client_timer(client, &opening->alive, at_ns);
 }
 
+/* A front has its own words for this. */
+static void tell_of_stop(struct opening *opening)
+{
+	struct petal_client *client = opening->backend.client;
+	bool was_stopped = opening->is_stopped;
+
+	if (client_settings(client)->front != NULL ||
+	    petal_ring_is_far(&opening->ring) || opening->is_lost)
+		return;
+	opening->is_stopped = is_stopped(opening);
+	if (opening->is_stopped)
+		client_wait_for(client, -ETIMEDOUT, "petald does not answer");
+	else if (was_stopped && petal_client_waits(client) == -ETIMEDOUT)
+		client_wait_for(client, 0, NULL);
+}
+
 static void opening_flush(struct client_backend *backend)
 {
 	struct opening *opening = opening_of(backend);
@@ -424,6 +447,7 @@ static void opening_flush(struct client_backend *backend)
 	if (opening->is_lost)
 		return;
 	opening_send(opening);
+	tell_of_stop(opening);
 	find_outcomes(opening);
 	if (opening->is_due)
 		poll_calls(opening);
@@ -520,8 +544,10 @@ static void for_each_list(struct opening *opening, struct client_list *calls,
 	visit(calls, &opening->held_puts);
 	visit(calls, &opening->polled);
 	visit(calls, &opening->outcomes);
-	for (unsigned i = 0; i < PETAL_LEVEL_COUNT; i++)
+	for (unsigned i = 0; i < PETAL_LEVEL_COUNT; i++) {
+		visit(calls, &opening->parked[i]);
 		visit(calls, &opening->levels[i]);
+	}
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++)
 		visit(calls, &opening->takes[i]);
 }

@@ -39,6 +39,7 @@ struct opening {
 	void (*lose)(void *context, int err, const char *why);
 	void *context;
 	bool is_lost;
+	bool is_stopped; /* the client has said that petald does not answer */
 
 	struct client_timer poll, alive;
 	uint64_t pause_ns; /* between polls; grows while nothing happens */
@@ -52,6 +53,10 @@ struct opening {
 	uint32_t held_queues; /* a bit for each queue of held_puts */
 	/* Calls that wait for a level, in the order of the log. */
 	struct client_list levels[PETAL_LEVEL_COUNT];
+	/* Earlier calls of a front, which have reached mem2 and have left the window. */
+	struct client_list parked[PETAL_LEVEL_COUNT];
+	/* Since when a level has kept the window full without progress; 0: it has not. */
+	uint64_t stuck_ns[PETAL_LEVEL_COUNT];
 
 	struct client_list takes[PETAL_LOG_QUEUES_MAX];
 	uint32_t wanted; /* a bit for each queue that may have takes */
@@ -66,7 +71,7 @@ struct opening {
 
 /* The words of a call that waits for a level. */
 struct __attribute__((may_alias)) opening_record {
-	/* The sequence is 0 for a record of an earlier opening. */
+	/* The sequence is 0 for a record of an earlier opening, and for a parked call. */
 	struct petal_ring_ticket ticket;
 	uint64_t lsn;   /* of such a record */
 	uint64_t after; /* the opening's last sequence when the wait began */

@@ -16,6 +16,7 @@
 #include "fabric/client/opening.h"
 #include "fabric/ring/private.h"
 #include "fabric/txn.h"
+#include "shm/clock.h"
 #include "shm/error.h"
 
 /* After a failover, the next primary must know the outcome of each record under way. */
@@ -24,6 +25,8 @@
 #define PACK_BYTES (PETAL_LOG_LONG_BYTES / 2)
 #define PACK_SHARE 128u
 #define HELD_TRIES 64u
+/* After so long, a front lets other calls pass those that wait for a high level. */
+#define STUCK_NS PETAL_MS(500)
 
 static_assert(PETAL_CLIENT_RECEIPTS_MAX == PETAL_TXN_ACKS_MAX &&
 		      PETAL_CLIENT_OUTPUTS_MAX == PETAL_TXN_PUTS_MAX,
@@ -106,9 +109,9 @@ void opening_forward(struct opening *opening, struct petal_client_call *call)
 
 /* Levels. */
 
-/* Returns 0 if the call's record has reached its level; 1 if not yet; or the refusal. */
+/* Returns 0 if the call's record has reached @level; 1 if not yet; or the refusal. */
 static int reached(struct opening *opening, struct petal_client_call *call,
-		   uint64_t *ret_lsn)
+		   enum petal_level level, uint64_t *ret_lsn)
 {
 	const struct petal_ring_ticket *ticket = &opening_record(call)->ticket;
 	struct petal_ring *ring = &opening->ring;
@@ -116,15 +119,14 @@ static int reached(struct opening *opening, struct petal_client_call *call,
 	int err;
 
 	if (petal_ring_is_far(ring)) {
-		err = petal_ring_wait(ring, ticket, call->level, 0, ret_lsn);
+		err = petal_ring_wait(ring, ticket, level, 0, ret_lsn);
 		if (err == -ETIMEDOUT || err == -PETAL_EUNKNOWN)
 			return 1;
 		return err < 0 ? err : 0;
 	}
 	/* [MARK] The outcomes before this position can be read. */
-	pos = petal_load(
-		&ring->log.marks->level_pos[ring_awaited(ring, call->level)],
-		PETAL_ACQUIRE(MARK));
+	pos = petal_load(&ring->log.marks->level_pos[ring_awaited(ring, level)],
+			 PETAL_ACQUIRE(MARK));
 	*ret_lsn = opening_record(call)->lsn;
 	err = ticket->sequence == 0
 		      ? 0
@@ -140,10 +142,12 @@ static void collect_level(struct opening *opening, struct client_list *list)
 	while ((call = client_list_first(list)) != NULL) {
 		struct client_state *state = client_state(call);
 		uint64_t lsn = 0;
-		int err = reached(opening, call, &lsn);
+		int err = reached(opening, call, call->level, &lsn);
 
 		if (err == 1)
 			return;
+		if (err == 0)
+			opening->stuck_ns[call->level] = 0;
 		if (err < 0 && opening_record(call)->is_packed) {
 			opening_record(call)->is_alone = true;
 			state->session = 0;
@@ -162,6 +166,8 @@ static void collect_level(struct opening *opening, struct client_list *list)
 void opening_collect(struct opening *opening)
 {
 	for (unsigned i = PETAL_LEVEL_LOCAL; i < PETAL_LEVEL_COUNT; i++) {
+		if (!client_list_is_empty(&opening->parked[i]))
+			collect_level(opening, &opening->parked[i]);
 		if (!client_list_is_empty(&opening->levels[i]))
 			collect_level(opening, &opening->levels[i]);
 	}
@@ -176,6 +182,8 @@ static void ask_for_signal(struct opening *opening)
 		struct petal_client_call *call =
 			client_list_first(&opening->levels[i]);
 
+		opening->wants_poll |=
+			!client_list_is_empty(&opening->parked[i]);
 		if (call == NULL)
 			continue;
 		if (has_asked || petal_ring_is_far(&opening->ring))
@@ -190,16 +198,42 @@ static void ask_for_signal(struct opening *opening)
 
 /* Sending. */
 
+/*
+ * Takes a call of a front out of the window, so that one client's level cannot stop all others.
+ * Price: after a failover, the ring may have forgotten the record, and the call gets -ENODATA.
+ */
+static bool park(struct opening *opening, struct petal_client_call *call)
+{
+	uint64_t *stuck_ns = &opening->stuck_ns[call->level], lsn;
+
+	if (call->level <= PETAL_LEVEL_MEM2 ||
+	    client_settings(opening->backend.client)->front == NULL ||
+	    petal_ring_is_far(&opening->ring))
+		return false;
+	opening->wants_poll = true;
+	if (*stuck_ns == 0)
+		*stuck_ns = petal_clock_now_ns();
+	if (petal_clock_now_ns() < *stuck_ns + STUCK_NS ||
+	    reached(opening, call, PETAL_LEVEL_MEM2, &lsn) != 0)
+		return false;
+	opening_record(call)->ticket.sequence = 0;
+	opening_record(call)->lsn = lsn;
+	opening_enter(&opening->parked[call->level], call);
+	return true;
+}
+
 static bool may_send(struct opening *opening)
 {
 	for (unsigned i = PETAL_LEVEL_LOCAL; i < PETAL_LEVEL_COUNT; i++) {
-		struct petal_client_call *call =
-			client_list_first(&opening->levels[i]);
+		struct petal_client_call *call;
 
-		if (call != NULL &&
-		    opening->ring.sequence - opening_record(call)->after >=
-			    WINDOW)
-			return false;
+		while ((call = client_list_first(&opening->levels[i])) !=
+			       NULL &&
+		       opening->ring.sequence - opening_record(call)->after >=
+			       WINDOW) {
+			if (!park(opening, call))
+				return false;
+		}
 	}
 	return !opening->is_lost;
 }

@@ -682,16 +682,56 @@ static void a_name_is_executed_once(struct petal_client *client)
 	is_empty(client, PLAIN);
 }
 
+/* The front's opening has a window of 120 records, which the first call must not hold up. */
+static void a_level_out_of_reach_delays_nobody(void)
+{
+	const struct petal_output output = { .queue = OTHER, .bytes = "" };
+	struct petal_client_call slow = call_of(PETAL_CLIENT_FORWARD, 0);
+	struct petal_client_call look = call_of(PETAL_CLIENT_LOOK, 0);
+	unsigned node = primary();
+	struct petal_client *patient =
+		open_at(address_of(node, "jobs"), ALL_ID, NULL);
+	struct petal_client *client =
+		open_at(address_of(node, "jobs"), ALL_ID, NULL);
+
+	need(kill(number(pids[(node + 1) % 3]), SIGSTOP) == 0);
+	slow.outputs = &output;
+	slow.output_count = 1;
+	slow.level = PETAL_LEVEL_MEM3;
+	slow.deadline_ns = PETAL_CLOCK_NEVER;
+	slow.result = 1;
+	need(petal_client_start(patient, &slow) == 0);
+	need(petal_client_run(patient, &look) == 0);
+	for (unsigned i = 0; i < 150; i++)
+		need(put(client, PLAIN, "quick") == 0);
+	need(kill(number(pids[(node + 1) % 3]), SIGCONT) == 0);
+	while (slow.result == 1)
+		need(petal_client_step(patient, late()) == 1);
+	/* On a slow machine, the stop may have ended the epoch. */
+	need((slow.result == 0 && slow.lsn != 0) || slow.result == -ENODATA);
+	for (unsigned i = 0; i < 150; i++)
+		work_off(client, PLAIN, "quick");
+	finish(client);
+	finish(patient);
+}
+
+/* Half a greeting and half a call. All scenes until the refusals run beside them. */
+static void begin_slow_requests(struct line slow[2])
+{
+	raw_connect(&slow[0], primary());
+	need(line_greet(&slow[0], 0) == 0);
+	raw_preamble(&slow[0]);
+	need(write(slow[0].fd, "\x40\1\0\0\1\0\0\0half", 12) == 12);
+	raw_open(&slow[1], primary());
+	need(write(slow[1].fd, "\x40\0\0\0\3\0\0\0half", 12) == 12);
+}
+
 static void bad_input_is_refused(struct petal_client *client)
 {
 	struct petal_client_call call = call_of(PETAL_CLIENT_TAKE, OTHER);
 	struct frame_head *head;
 	struct frame_hello *hello, old;
-	struct line line, half;
-
-	/* Half a frame delays nobody. */
-	raw_open(&half, primary());
-	need(write(half.fd, "\x40\0\0\0\3\0\0\0half", 12) == 12);
+	struct line line;
 
 	raw_connect(&line, 0);
 	need(write(line.fd, FRAME_MAGIC "\x63", 4) == 4);
@@ -725,7 +765,6 @@ static void bad_input_is_refused(struct petal_client *client)
 	raw_is_refused(&line, -EBADMSG);
 
 	is_empty(client, PLAIN);
-	line_fini(&half);
 }
 
 /* The front must stop reading, or else its answers to these pings would need 400 MB. */
@@ -889,12 +928,14 @@ static void kill_servers(unsigned turn)
 static void a_front_tells_of_its_stopped_node(void)
 {
 	unsigned node = primary();
+	struct petal_client *near;
 	struct line line;
 
 	for (uint64_t end_ns = late(); (node + 1) % 3 == survivor;
 	     node = primary())
 		need(petal_clock_now_ns() < end_ns);
 	raw_open(&line, node);
+	near = open_near("jobs", node, 1);
 	need(kill(number(pids[survivor]), SIGSTOP) == 0);
 	need(kill(number(pids[(survivor + 1) % 3]), SIGSTOP) == 0);
 	for (uint64_t end_ns = late();; poll(NULL, 0, 100)) {
@@ -909,8 +950,14 @@ static void a_front_tells_of_its_stopped_node(void)
 		if (note->status == -ETIMEDOUT)
 			break;
 	}
+	/* A client without a choice of nodes can only say so. */
+	for (uint64_t end_ns = late(); petal_client_waits(near) != -ETIMEDOUT;
+	     petal_client_step(near, petal_clock_now_ns() + PETAL_MS(20)))
+		need(petal_clock_now_ns() < end_ns);
 	need(kill(number(pids[survivor]), SIGCONT) == 0);
 	need(kill(number(pids[(survivor + 1) % 3]), SIGCONT) == 0);
+	need(put(near, PLAIN, "back") == 0);
+	finish(near);
 	line_fini(&line);
 }
 
@@ -936,6 +983,7 @@ static struct petal_client *open_behind_mute_host(int *ret_fd)
 int main(int argc, char **argv)
 {
 	struct petal_client *client, *patient;
+	struct line slow[2];
 	char stranger[4096];
 	int mute_fd;
 
@@ -961,6 +1009,7 @@ int main(int argc, char **argv)
 	keys_are_checked(client, stranger);
 	leases_end_with_their_connection(client);
 	a_name_is_executed_once(client);
+	begin_slow_requests(slow);
 	bad_input_is_refused(client);
 	a_client_that_does_not_read_is_not_read(client);
 	a_crowd_is_served_in_turn(client);
@@ -969,6 +1018,9 @@ int main(int argc, char **argv)
 	finish(patient);
 	close(mute_fd);
 	leases_outlast_their_epochs();
+	raw_is_refused(&slow[0], -ETIMEDOUT);
+	raw_is_refused(&slow[1], -ETIMEDOUT);
+	a_level_out_of_reach_delays_nobody();
 	put_once_in_spite_of(cut_connections, PLAIN);
 	put_once_in_spite_of(kill_servers, KNOWN);
 	a_front_tells_of_its_stopped_node();
