@@ -1,6 +1,7 @@
 #!/bin/bash
 # Clients of the native protocol at the fronts of three nodes: all verbs, keys, leases, a crowd, bad
-# and slow input, moves, cut connections, a killed front, a killed primary and a stopped one. See native.c.
+# and slow input, moves, cut connections, a killed front, a killed primary and a stopped one.
+# See native.c.
 #
 #   tests/system/native.sh PETAL NATIVE
 
