@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include <jansson.h>
 
@@ -409,6 +410,32 @@ static void print_config(const struct order *order, const json_t *answer,
 		print_node(node);
 }
 
+/* A new authority would be of no use, because the clients do not trust it. */
+static void certify(struct order *order, char lines[CLI_PAIRS_LINES_BYTES])
+{
+	char path[sizeof(order->place.name) + sizeof(CLI_PAIRS_TLS)];
+	size_t at = strlen(lines);
+	bool has_file;
+
+	snprintf(path, sizeof(path), "%s." CLI_PAIRS_TLS, order->place.name);
+	has_file = access(path, F_OK) == 0 ||
+		   (access("ca.key", F_OK) == 0 &&
+		    cli_pairs_certify(order->place.host, path) == 0);
+	snprintf(lines + at, CLI_PAIRS_LINES_BYTES - at,
+		 "%stls_certificate = " CLI_PAIRS_HOST_DIR CLI_PAIRS_TLS "\n",
+		 has_file ? "" : "# ");
+	if (has_file)
+		fprintf(stderr,
+			"petal node: move the certificate %s to the new host, as " CLI_PAIRS_HOST_DIR
+				CLI_PAIRS_TLS "\n",
+			path);
+	else
+		fprintf(stderr,
+			"petal node: this directory has no usable ca.key: for clients with keys, "
+			"make %s by petal certificate, and set tls_certificate\n",
+			path);
+}
+
 static int add(struct order *order)
 {
 	char key_lines[CLI_PAIRS_LINES_BYTES];
@@ -416,6 +443,7 @@ static int add(struct order *order)
 	bool any = order->ports[0] == 0 &&
 		   cli_ports_is_loopback(order->place.host) &&
 		   order->place.host[0] != '[';
+	bool is_here;
 	int err = 0;
 
 	if (any) {
@@ -447,10 +475,11 @@ static int add(struct order *order)
 	answer = ask(order, request);
 	if (answer == NULL)
 		return 1;
-	err = cli_pairs_add(
-		order->dir, number_of(answer), order->place.name,
-		json_is_true(json_object_get(answer, "allow_same_host")),
-		key_lines);
+	is_here = json_is_true(json_object_get(answer, "allow_same_host"));
+	err = cli_pairs_add(order->dir, number_of(answer), order->place.name,
+			    is_here, key_lines);
+	if (err == 0 && !is_here)
+		certify(order, key_lines);
 	if (err == 0)
 		print_config(order, answer, key_lines);
 	json_decref(answer);

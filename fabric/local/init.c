@@ -5,17 +5,13 @@
  */
 #include <arpa/inet.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <getopt.h>
 #include <limits.h>
-#include <signal.h>
-#include <spawn.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "fabric/auth/keyring.h"
@@ -27,14 +23,12 @@
 #include "fabric/local/pairs.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
-#include "fabric/program/program.h"
 #include "fabric/seal.h"
 #include "shm/error.h"
 #include "shm/numa.h"
 
 #define NODES_LEAST 3u
-#define LOCAL_MOST 26u     /* a letter for each */
-#define TLS_FILE "tls.pem" /* on the node's own host; elsewhere NAME.tls.pem */
+#define LOCAL_MOST 26u /* a letter for each */
 #define JOURNAL_DEFAULT "256M"
 
 struct init {
@@ -305,7 +299,7 @@ static void name_file(const struct init *init, unsigned i, char path[PATH_MAX])
 	else if (i < first + 3)
 		snprintf(path, PATH_MAX, "%s/%s", init->dir, shared[i - first]);
 	else
-		snprintf(path, PATH_MAX, "%s/%s." TLS_FILE, init->dir,
+		snprintf(path, PATH_MAX, "%s/%s." CLI_PAIRS_TLS, init->dir,
 			 init->layout.nodes[i - first - 3].name);
 }
 
@@ -341,7 +335,8 @@ static int write_config(const struct init *init, unsigned self,
 		is_here ? "allow_same_host = yes\n"
 			  "# A node that gets no CPU for some seconds "
 			  "keeps its connections.\n" CLI_LAYOUT_PATIENT
-			: "tls_certificate = " CLI_PAIRS_HOST_DIR TLS_FILE "\n",
+			: "tls_certificate = " CLI_PAIRS_HOST_DIR CLI_PAIRS_TLS
+			  "\n",
 		init->journal);
 }
 
@@ -363,31 +358,6 @@ static int write_public_keys(const struct init *init, const char *path)
 	return err;
 }
 
-/* The first call also makes the authority. */
-static int write_certificate(const struct cli_layout_node *node, char *path)
-{
-	char program[PATH_MAX], host[CLI_PORTS_HOST_BYTES], end[] = "--";
-	char *argv[] = { program, end, path, host, NULL };
-	posix_spawn_file_actions_t files;
-	int err, status = 0;
-	pid_t pid;
-
-	snprintf(host, sizeof(host), "%s", node->host + (node->host[0] == '['));
-	host[strcspn(host, "]")] = '\0';
-	if (!cli_program_find("fabric/front", "petal-certificate", program))
-		fprintf(stderr, "petal init: there is no '%s'\n", program);
-	/* A starter that ignores this signal would hide the status. */
-	signal(SIGCHLD, SIG_DFL);
-	posix_spawn_file_actions_init(&files);
-	posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null",
-					 O_WRONLY, 0);
-	err = posix_spawn(&pid, program, &files, NULL, argv, environ);
-	posix_spawn_file_actions_destroy(&files);
-	if (err != 0)
-		return -err;
-	return waitpid(pid, &status, 0) == pid && status == 0 ? 0 : -EIO;
-}
-
 static int write_file(const struct init *init, unsigned i, char *path)
 {
 	unsigned plain = count_plain(init);
@@ -397,8 +367,8 @@ static int write_file(const struct init *init, unsigned i, char *path)
 	if (i >= plain)
 		return i < plain + 2
 			       ? 0
-			       : write_certificate(
-					 &init->layout.nodes[i - plain - 2],
+			       : cli_pairs_certify(
+					 init->layout.nodes[i - plain - 2].host,
 					 path);
 	return init->has_pairs && i + 1 == plain ? write_public_keys(init, path)
 						 : petal_seal_key_create(path);
@@ -469,8 +439,8 @@ static void print_hosts(const struct init *init)
 		printf("1. Copy %s/" CLI_CLUSTER_KEY " to " CLI_HOST_KEY,
 		       init->dir);
 	printf(", over a connection that you trust.\n"
-	       "   Move its %s/NAME." TLS_FILE
-	       " to " CLI_PAIRS_HOST_DIR TLS_FILE ", too.\n"
+	       "   Move its %s/NAME." CLI_PAIRS_TLS
+	       " to " CLI_PAIRS_HOST_DIR CLI_PAIRS_TLS ", too.\n"
 	       "   These keys must belong to the user of petald, with mode 0600.\n"
 	       "2. Copy the configuration to " CLI_HOST_CONFIG ":\n\n",
 	       init->dir);

@@ -2,19 +2,25 @@
 #include "fabric/local/pairs.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <jansson.h>
 #include <libgen.h>
+#include <signal.h>
 #include <sodium.h>
+#include <spawn.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "fabric/auth/keyring.h"
 #include "fabric/local/cluster.h"
+#include "fabric/local/ports.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/patience.h"
+#include "fabric/program/program.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -303,4 +309,28 @@ int cli_pairs_add(const char *dir, uint32_t node, const char *name,
 		"hosts\n",
 		secret, pairs.path);
 	return 0;
+}
+
+int cli_pairs_certify(const char *address, char *path)
+{
+	char program[PATH_MAX], host[CLI_PORTS_HOST_BYTES], end[] = "--";
+	char *argv[] = { program, end, path, host, NULL };
+	posix_spawn_file_actions_t files;
+	int err, status = 0;
+	pid_t pid;
+
+	snprintf(host, sizeof(host), "%s", address + (address[0] == '['));
+	host[strcspn(host, "]")] = '\0';
+	if (!cli_program_find("fabric/front", "petal-certificate", program))
+		fprintf(stderr, "petal: there is no '%s'\n", program);
+	/* A starter that ignores this signal would hide the status. */
+	signal(SIGCHLD, SIG_DFL);
+	posix_spawn_file_actions_init(&files);
+	posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null",
+					 O_WRONLY, 0);
+	err = posix_spawn(&pid, program, &files, NULL, argv, environ);
+	posix_spawn_file_actions_destroy(&files);
+	if (err != 0)
+		return -err;
+	return waitpid(pid, &status, 0) == pid && status == 0 ? 0 : -EIO;
 }

@@ -15,6 +15,8 @@
 #define CLI_PAIRS_PUBLIC "nodes.pub"
 #define CLI_PAIRS_SECRET \
 	"node.key" /* on the node's own host; elsewhere NAME.node.key */
+#define CLI_PAIRS_TLS \
+	"tls.pem" /* on the node's own host; elsewhere NAME.tls.pem */
 #define CLI_PAIRS_HOST_DIR "/etc/petalith/"
 #define CLI_PAIRS_LINES_BYTES 512u
 
@@ -47,5 +49,14 @@ int cli_pairs_look(const char *dir, bool *ret_has_pairs);
  * @node: its number; 0: only @name is known
  */
 int cli_pairs_remove(const char *dir, uint32_t node, const char *name);
+
+/**
+ * cli_pairs_certify() - write a certificate for the host @address, as petal certificate does
+ *
+ * The authority is in the directory of @path, and is made if it is missing.
+ *
+ * Return: 0 or a negative error, unlike the other functions.
+ */
+int cli_pairs_certify(const char *address, char *path);
 
 #endif

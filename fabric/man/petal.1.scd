@@ -915,6 +915,10 @@ again. _ADDRESS_ is an IP address or a host name.
 	key into the directory of the public keys instead. The command adds the public key to the
 	file that *public_keys* names in this host's *petald.conf*(5). Copy that file to all hosts.
 
+	In a cluster of several hosts, the command writes the certificate _NAME.tls.pem_, if the
+	present directory has _ca.key_ and lacks that file. Without a certificate, the key
+	*tls_certificate* is only a comment.
+
 *role* _NAME_ _server_|_client_
 	Change the role of a node (*petald.conf*(5)). A new client loses its vote, and the command
 	moves its copies to servers. At least three servers must remain. A new server asks for a

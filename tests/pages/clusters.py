@@ -71,10 +71,12 @@ def set_up(hosts, page):
 
 def grow(hosts, page):
     a, b, c, d = hosts
-    a.do(page.block("petal node add"))
+    a.do("cp orders/ca.pem orders/ca.key .\n" + page.block("petal node add"))
+    a.do("grep -q ^tls_certificate d.conf")
     each(hosts[:3], "nft delete table inet petalith")
     a.do("ssh 10.0.0.4 mkdir /etc/petalith\n"
          "for host in 2 3 4; do scp /etc/petalith/nodes.pub 10.0.0.$host:/etc/petalith/; done\n"
+         "scp d.tls.pem 10.0.0.4:/etc/petalith/tls.pem\n"
          f"scp d.node.key 10.0.0.4:/etc/petalith/node.key\nscp d.conf 10.0.0.4:{CONF}")
     d.do("systemctl start petald")
     settle(hosts)
