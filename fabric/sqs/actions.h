@@ -29,11 +29,7 @@ void sqs_send_sequence(uint64_t lsn, uint32_t index,
 sqs_step sqs_receive;
 
 /* receipts.c */
-#define SQS_HANDLE_BYTES ((PETAL_RECEIPT_BYTES + 6) / 3 * 4 + 1)
 sqs_step sqs_delete, sqs_delete_batch, sqs_change, sqs_change_batch;
-void sqs_receipts_handle(const struct sqs_queue *queue,
-			 const struct petal_receipt *receipt,
-			 char ret_handle[SQS_HANDLE_BYTES]);
 
 /* look.c */
 sqs_step sqs_get_url, sqs_get_attributes, sqs_list, sqs_list_sources,

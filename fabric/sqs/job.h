@@ -7,6 +7,7 @@
 #include "fabric/front/keys.h"
 #include "fabric/front/seed.h"
 #include "fabric/sqs/answer.h"
+#include "fabric/sqs/handle.h"
 #include "fabric/sqs/queue.h"
 #include "fabric/sqs/signature.h"
 #include "shm/clock.h"
@@ -21,8 +22,6 @@
 #define SQS_HOLD_NS PETAL_MS(15000)
 #define SQS_PAUSE_NS PETAL_MS(50)
 #define SQS_SECONDS(seconds) ((uint64_t)(seconds)*PETAL_MS(1000))
-/* A ring has one queue. */
-#define SQS_QUEUE 1u
 
 /* The state that all jobs share. */
 struct sqs_jobs {

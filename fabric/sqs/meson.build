@@ -3,6 +3,7 @@ sqs_pure_sources = files(
   'answer.c',
   'envelope.c',
   'fault.c',
+  'handle.c',
   'queue.c',
   'request.c',
   'signature.c',

@@ -306,7 +306,7 @@ static void say_message(struct sqs_job *job,
 
 	sqs_answer_item(answer, "Message");
 	sqs_answer_field(answer, "MessageId", envelope->id);
-	sqs_receipts_handle(&job->queue, &message->receipt, text);
+	sqs_handle_write(&job->queue, &message->receipt, text);
 	sqs_answer_field(answer, "ReceiptHandle", text);
 	sqs_md5(envelope->body, envelope->length, text);
 	sqs_answer_field(answer, "MD5OfBody", text);

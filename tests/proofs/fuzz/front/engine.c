@@ -200,8 +200,9 @@ static const struct subject *find(const char *name)
 {
 	static const struct subject planted = { "planted", begin_planted,
 						parse_planted, NULL };
-	const struct subject *all[] = { &subject_frame, &subject_request,
+	const struct subject *all[] = { &subject_frame,    &subject_request,
 					&subject_envelope, &subject_rights,
+					&subject_handle,   &subject_http,
 					&planted };
 
 	for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++) {

@@ -5,6 +5,7 @@
 
 #include "fabric/sqs/answer.h"
 #include "fabric/sqs/envelope.h"
+#include "fabric/sqs/handle.h"
 #include "fabric/sqs/signature.h"
 #include "tests/proofs/fuzz/front/subject.h"
 
@@ -183,6 +184,46 @@ static bool parse_envelope(const uint8_t *bytes, size_t length)
 const struct subject subject_envelope = { "envelope", begin_envelope,
 					  parse_envelope, words };
 
+/* Receipt handles. Each receipt has one handle, which no other queue accepts. */
+
+static const struct sqs_queue own = { .name = "q", .ring = "sqs-q-5f0c1e7a" };
+
+static void begin_handle(void)
+{
+	const struct petal_receipt receipt = { { SQS_QUEUE, 1, 0xfb, 0xff } };
+	char handle[SQS_HANDLE_BYTES];
+
+	sqs_handle_write(&own, &receipt, handle);
+	engine_add(handle, strlen(handle));
+}
+
+static bool parse_handle(const uint8_t *bytes, size_t length)
+{
+	static const struct sqs_queue other = { .name = "q",
+						.ring = "sqs-q-5f0c1e7b" };
+	json_t *entry =
+		json_pack("{s:o}", "ReceiptHandle",
+			  json_stringn_nocheck((const char *)bytes, length));
+	struct sqs_fault fault = { 0 };
+	struct petal_receipt receipt;
+	char again[SQS_HANDLE_BYTES];
+	bool is_valid = sqs_handle_read(&own, entry, &receipt, &fault) ||
+			refuse(&fault);
+
+	if (is_valid) {
+		sqs_handle_write(&own, &receipt, again);
+		CLAIM(length == strlen(again) &&
+		      memcmp(again, bytes, length) == 0);
+		CLAIM(petal_receipt_queue(&receipt) == SQS_QUEUE);
+		CLAIM(!sqs_handle_read(&other, entry, &receipt, &fault));
+	}
+	json_decref(entry);
+	return is_valid;
+}
+
+const struct subject subject_handle = { "handle", begin_handle, parse_handle,
+					words };
+
 /* Requests. An input has the target, lines NAME:VALUE, an empty line, and the body. */
 
 static void begin_request(void)
@@ -266,6 +307,13 @@ static bool check_request(const struct sqs_http *http)
 	return is_valid;
 }
 
+bool subject_check_http(const struct sqs_http *http)
+{
+	bool is_signed = check_signature(http);
+
+	return check_request(http) && is_signed;
+}
+
 /* Each text gets a block of its own, so that the sanitizer sees a step beyond its end. */
 static char *cut(const char **at, const char *end, char stop)
 {
@@ -288,8 +336,7 @@ static bool parse_request(const uint8_t *bytes, size_t length)
 	}
 	http.body = at + (at < end);
 	http.length = (size_t)(end - http.body);
-	is_valid = check_signature(&http);
-	is_valid &= check_request(&http);
+	is_valid = subject_check_http(&http);
 	free((char *)http.target);
 	for (unsigned i = 0; i < http.header_count; i++) {
 		free((char *)http.headers[i].name);

@@ -17,7 +17,11 @@ struct subject {
 };
 
 extern const struct subject subject_frame, subject_request, subject_envelope,
-	subject_rights;
+	subject_rights, subject_handle, subject_http;
+
+/* Parses the signature and the body, for two subjects. Returns whether both are valid. */
+struct sqs_http;
+bool subject_check_http(const struct sqs_http *http);
 
 void engine_add(const void *bytes, size_t length);
 /* Reads all bytes, so that the sanitizer sees a pointer or a length that is wrong. */
