@@ -1220,7 +1220,7 @@ if with_tests and with_fabric
 
   test('sqs-long', find_program('apart'),
     args: [files('system/sqs.sh'), petal,
-      'actions', 'https', 'native', 'interrupted', 'patience'],
+      'actions', 'https', 'native', 'interrupted', 'expiry', 'patience'],
     depends: [petald, libpetalith_client],
     suite: 'long',
     timeout: patience * 300)

@@ -230,6 +230,31 @@ def interrupted():
           lambda: not {"sqs-gone-1", "sqs-abandoned-1"} & set(nodes.rings(1)))
 
 
+def expiry():
+    """The ring of this queue forgets an id after 0.2 s in place of five minutes."""
+    nodes.insist(-errno.EEXIST, op="ring-create", name="sqs-brief-1", data_bytes=1 << 23,
+                 sparse=True, known_ms=200,
+                 queues=[{"name": "messages", "lease_ns": 10**9, "known_ids": 1024}])
+    kept = queue("kept.fifo", FifoQueue="true")
+    nodes.store("sqs/brief.fifo", {
+        "name": "brief.fifo", "ring": "sqs-brief-1", "made": False, "tags": {},
+        "created": int(kept.get("CreatedTimestamp")[0]), "attributes": {"FifoQueue": "true"}})
+    brief = queue("brief.fifo", FifoQueue="true")
+    same(brief.get("PetalRing"), ["sqs-brief-1"])
+
+    def send(s, body, name="same"):
+        s("SendMessage", MessageBody=body, MessageGroupId="g", MessageDeduplicationId=name)
+
+    for s in kept, brief:
+        send(s, "first")
+        s.delete(s.take(1)[0])
+    until("the id is forgotten", lambda: send(brief, "again") or
+          "Messages" in brief("ReceiveMessage"))
+    send(kept, "again")
+    send(kept, "other", "other")
+    same(kept.take(1)[0]["Body"], "other")
+
+
 def patience():
     slow = connect(b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 10\r\n\r\nhalf")
     s = queue("full", PetalMemory="8388608")
