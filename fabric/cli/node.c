@@ -426,8 +426,8 @@ static void certify(struct order *order, char lines[CLI_PAIRS_LINES_BYTES])
 		 has_file ? "" : "# ");
 	if (has_file)
 		fprintf(stderr,
-			"petal node: move the certificate %s to the new host, as " CLI_PAIRS_HOST_DIR
-				CLI_PAIRS_TLS "\n",
+			"petal node: move the certificate %s to the new "
+			"host, as " CLI_PAIRS_HOST_DIR CLI_PAIRS_TLS "\n",
 			path);
 	else
 		fprintf(stderr,

@@ -155,7 +155,8 @@ static void begin_http(void)
 		"GET /?Action=ListQueues" HEAD "\r\n",
 		"POST /" HEAD
 		"X-Amz-Target: AmazonSQS.SendMessage\r\nExpect: 100-continue\r\n"
-		"Transfer-Encoding: chunked\r\n\r\n1\r\n{\r\n12\r\n\"MessageBody\":\"a\"}\r\n0\r\n\r\n",
+		"Transfer-Encoding: chunked\r\n\r\n"
+		"1\r\n{\r\n12\r\n\"MessageBody\":\"a\"}\r\n0\r\n\r\n",
 	};
 
 	for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++)
