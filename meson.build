@@ -204,6 +204,8 @@ if with_arena
   meson.override_dependency('petalith-arena', libpetalith_arena_dep)
 endif
 
+subdir('topology/sim')
+
 if with_fabric
   subdir('fabric')
 endif

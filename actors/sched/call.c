@@ -226,6 +226,15 @@ static bool is_done(struct petal_sched *sched, struct call *call,
 	return is_done;
 }
 
+static void nap(uint64_t deadline_ns)
+{
+	uint64_t until_ns = petal_clock_now_ns() + NAP_NS;
+	struct timespec until = petal_clock_timespec(
+		until_ns < deadline_ns ? until_ns : deadline_ns);
+
+	clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &until, NULL);
+}
+
 static int await_answer(struct petal_sched *sched, struct call *call,
 			struct petal_address hearer, uint64_t deadline_ns)
 {
@@ -235,19 +244,14 @@ static int await_answer(struct petal_sched *sched, struct call *call,
 
 		if (is_done(sched, call, hearer, is_late))
 			return call->outcome;
-		petal_doorbell_wait(
-			&call->bell, seen,
-			deadline_ns == PETAL_CLOCK_NEVER ? 0 : deadline_ns);
+		if (is_simulated(sched))
+			nap(deadline_ns);
+		else
+			petal_doorbell_wait(&call->bell, seen,
+					    deadline_ns == PETAL_CLOCK_NEVER
+						    ? 0
+						    : deadline_ns);
 	}
-}
-
-static void nap(uint64_t deadline_ns)
-{
-	uint64_t until_ns = petal_clock_now_ns() + NAP_NS;
-	struct timespec until = petal_clock_timespec(
-		until_ns < deadline_ns ? until_ns : deadline_ns);
-
-	clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &until, NULL);
 }
 
 int petal_sched_call(struct petal_sched *sched, struct petal_address to,
@@ -260,7 +264,8 @@ int petal_sched_call(struct petal_sched *sched, struct petal_address to,
 	int err = sched_check(type, length);
 	struct thread *t;
 
-	if (err < 0 || sched_thread != NULL || sched->options.threads == 0)
+	if (err < 0 || sched_thread != NULL ||
+	    (sched->options.threads == 0 && !is_simulated(sched)))
 		return err < 0 ? err : -EINVAL;
 	for (;;) {
 		t = enter(sched);

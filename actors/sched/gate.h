@@ -6,6 +6,7 @@
 
 #include "actors/sched/gate_layout.h"
 #include "actors/sched/private.h"
+#include "actors/sched/simulated.h"
 #include "shm/peer.h"
 
 /**
@@ -129,6 +130,9 @@ struct sched_gates {
 	const char *name; /* its last part */
 	ino_t socket;     /* inode of our socket there; 0: none */
 	int listener;
+	uint32_t prepared;                     /* gates */
+	const struct petal_sched_world *world; /* NULL: not simulated */
+	void *context;
 	struct petal_segment bells;
 	struct petal_address porter;
 	struct petal_u32 top;  /* number of the last gate that was ever used */

@@ -18,6 +18,7 @@
 #include <string.h>
 
 #include "actors/sched/private.h"
+#include "actors/sched/simulated.h"
 
 struct sched_name {
 	struct petal_u64 who;    /* the actor; 0: none at the moment */
@@ -320,4 +321,16 @@ struct petal_address petal_sched_who(struct petal_sched *sched,
 {
 	reach(sched, &address);
 	return address;
+}
+
+const char *petal_sched_name_of(struct petal_sched *sched,
+				struct petal_address who)
+{
+	reach(sched, &who);
+	for (uint32_t i = 0; who.word != 0 && i < sched->next_name &&
+			     i < sched->options.names_max;
+	     i++)
+		if (petal_address_equal(who_has(&sched->names[i]), who))
+			return sched->names[i].text;
+	return "";
 }

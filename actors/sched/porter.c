@@ -258,9 +258,26 @@ static int receive_hello(struct gate *gate, struct gate_hello *ret_hello,
 
 /* ---- gates ---- */
 
+/* A simulation has many schedulers, so it touches the memory of a gate only when it needs that. */
+static void prepare_gates(struct sched_gates *gates, uint32_t count)
+{
+	while (gates->prepared < count) {
+		struct gate *gate = &gates->gates[gates->prepared++];
+
+		gate->number = gates->prepared;
+		pthread_mutex_init(&gate->out_lock, NULL);
+		pthread_mutex_init(&gate->in_lock, NULL);
+	}
+}
+
+static uint32_t top_of(const struct sched_gates *gates)
+{
+	return petal_load(&gates->top, PETAL_RELAXED);
+}
+
 static struct gate *gate_named(struct sched_gates *gates, const char *name)
 {
-	for (unsigned i = 0; i < GATES_MAX; i++)
+	for (unsigned i = 0; i < top_of(gates); i++)
 		if (gates->gates[i].state > GATE_CALLED &&
 		    strcmp(gates->gates[i].name, name) == 0)
 			return &gates->gates[i];
@@ -269,7 +286,7 @@ static struct gate *gate_named(struct sched_gates *gates, const char *name)
 
 static struct gate *gate_with(struct sched_gates *gates, int fd)
 {
-	for (unsigned i = 0; i < GATES_MAX; i++) {
+	for (unsigned i = 0; i < top_of(gates); i++) {
 		struct gate *gate = &gates->gates[i];
 
 		if (gate->state != GATE_FREE &&
@@ -284,7 +301,8 @@ static struct gate *free_gate(struct sched_gates *gates)
 	for (uint32_t i = 0; i < GATES_MAX; i++) {
 		if (gates->gates[i].state != GATE_FREE)
 			continue;
-		if (i >= petal_load(&gates->top, PETAL_RELAXED))
+		prepare_gates(gates, i + 1);
+		if (i >= top_of(gates))
 			petal_store(&gates->top, i + 1, PETAL_RELAXED);
 		return &gates->gates[i];
 	}
@@ -304,20 +322,26 @@ static void let_go(struct gate *gate)
 	gate->state = GATE_FREE;
 }
 
-static void close_gate(struct petal_sched *sched, struct gate *gate)
+static void end_gate(struct thread *t, struct gate *gate)
 {
 	bool is_refused = gate->state == GATE_CALLING && is_far(gate->name);
+
+	if (gate->state == GATE_OPEN)
+		sched_gate_end(t, gate);
+	if (gate->state != GATE_CALLED)
+		end_questions(t->sched->gates, gate->name,
+			      is_refused ? gate->reason : -EAGAIN);
+}
+
+static void close_gate(struct petal_sched *sched, struct gate *gate)
+{
 	struct gate_hello hello;
 	int fds[GATE_FDS];
 
 	/* A router's last packet may not have been read yet. */
 	receive_hello(gate, &hello, fds);
 	petal_packet_close(fds, GATE_FDS);
-	if (gate->state == GATE_OPEN)
-		sched_gate_end(sched_thread, gate);
-	if (gate->state != GATE_CALLED)
-		end_questions(sched->gates, gate->name,
-			      is_refused ? gate->reason : -EAGAIN);
+	end_gate(sched_thread, gate);
 	petal_sched_unwatch(sched, gate->socket);
 	petal_sched_unwatch(sched, petal_peer_fd(&gate->peer));
 	let_go(gate);
@@ -385,6 +409,19 @@ static int call(struct petal_sched *sched, const char *process)
 	return err;
 }
 
+static int call_world(struct sched_gates *gates, const char *process)
+{
+	struct gate *gate = free_gate(gates);
+	int err = gate == NULL ? -ENOSPC
+			       : gates->world->call(gates->context, process);
+
+	if (err == 0) {
+		gate->state = GATE_CALLING;
+		gate_name(process, gate->name);
+	}
+	return err;
+}
+
 /* ---- messages to the porter ---- */
 
 static void ask(struct petal_sched *sched, const struct gate *gate,
@@ -437,6 +474,20 @@ static int give_way(struct petal_sched *sched, const struct gate *gate,
 	return 0;
 }
 
+static int begin_gate(struct petal_sched *sched, struct gate *gate,
+		      bool was_called, uint64_t porter)
+{
+	int err = sched_gate_begin(gate, was_called);
+
+	if (err < 0)
+		return err;
+	gate->state = GATE_OPEN;
+	gate->reason = is_far(gate->name) ? -EHOSTUNREACH : -EOWNERDEAD;
+	gate->porter = petal_sched_translate(sched, sched_gate_process(gate),
+					     (struct petal_address){ porter });
+	return 0;
+}
+
 static int meet(struct petal_sched *sched, struct gate *gate,
 		const struct gate_hello *hello, int fds[GATE_FDS])
 {
@@ -460,16 +511,10 @@ static int meet(struct petal_sched *sched, struct gate *gate,
 	if (err == 0 && was_called)
 		err = send_hello(sched, gate, NULL);
 	if (err == 0)
-		err = sched_gate_begin(gate, was_called);
-	if (err < 0)
-		return err;
-	gate->state = GATE_OPEN;
-	gate->reason = is_afar ? -EHOSTUNREACH : -EOWNERDEAD;
-	gate->porter =
-		petal_sched_translate(sched, sched_gate_process(gate),
-				      (struct petal_address){ hello->porter });
-	ask_all(sched, gate);
-	return 0;
+		err = begin_gate(sched, gate, was_called, hello->porter);
+	if (err == 0)
+		ask_all(sched, gate);
+	return err;
 }
 
 /*
@@ -548,11 +593,13 @@ static int seek(struct petal_sched *sched, const char *text)
 	const char *process = process_of(text);
 	char name[PETAL_SCHED_NAME_BYTES];
 	struct gate *gate;
-	int err;
+	int err = 0;
 
 	gate_name(process, name);
 	gate = gate_named(sched->gates, name);
-	err = gate == NULL ? call(sched, process) : 0;
+	if (gate == NULL)
+		err = is_simulated(sched) ? call_world(sched->gates, process)
+					  : call(sched, process);
 	/* The other process may have ended just now. */
 	if (err == -ENOENT || err == -ESRCH || err == -EPIPE ||
 	    err == -ECONNRESET)
@@ -755,30 +802,30 @@ static int open_bells(struct petal_sched *sched)
 		       : petal_segment_open(&options, &sched->gates->bells);
 }
 
+static int make_gates(struct petal_sched *sched, const char *home)
+{
+	sched->gates = calloc(1, sizeof(*sched->gates));
+	if (sched->gates == NULL)
+		return -ENOMEM;
+	sched->gates->listener = -1;
+	pthread_mutex_init(&sched->gates->questions_lock, NULL);
+	return set_home(sched->gates, home);
+}
+
 int sched_open_gates(struct petal_sched *sched)
 {
-	struct sched_gates *gates;
 	int err;
 
 	if (sched->options.home == NULL)
 		return 0;
 	if (sched->options.threads == 0)
 		return -EINVAL;
-	gates = calloc(1, sizeof(*gates));
-	if (gates == NULL)
-		return -ENOMEM;
-	sched->gates = gates;
-	gates->listener = -1;
-	pthread_mutex_init(&gates->questions_lock, NULL);
-	for (uint32_t i = 0; i < GATES_MAX; i++) {
-		gates->gates[i].number = i + 1;
-		pthread_mutex_init(&gates->gates[i].out_lock, NULL);
-		pthread_mutex_init(&gates->gates[i].in_lock, NULL);
-	}
-	err = set_home(gates, sched->options.home);
-	if (err == 0)
-		err = open_bells(sched);
-	return err < 0 ? err : settle_down(gates);
+	err = make_gates(sched, sched->options.home);
+	if (err < 0)
+		return err;
+	prepare_gates(sched->gates, GATES_MAX);
+	err = open_bells(sched);
+	return err < 0 ? err : settle_down(sched->gates);
 }
 
 int sched_spawn_porter(struct petal_sched *sched)
@@ -790,7 +837,8 @@ int sched_spawn_porter(struct petal_sched *sched)
 		.behave = behave,
 		.state = sched,
 		.traps_exits = true, /* so no other process can end it */
-		.first = { READY, sizeof(ready), &ready },
+		.first = { is_simulated(sched) ? 0 : READY, sizeof(ready),
+			   &ready },
 	};
 
 	return sched->gates == NULL
@@ -808,8 +856,8 @@ void sched_close_gates(struct petal_sched *sched)
 	leave_home(gates);
 	if (gates->listener >= 0)
 		close(gates->listener);
-	for (uint32_t i = 0; i < GATES_MAX; i++) {
-		if (gates->gates[i].state != GATE_FREE)
+	for (uint32_t i = 0; i < gates->prepared; i++) {
+		if (gates->gates[i].state != GATE_FREE && !is_simulated(sched))
 			let_go(&gates->gates[i]);
 		pthread_mutex_destroy(&gates->gates[i].out_lock);
 		pthread_mutex_destroy(&gates->gates[i].in_lock);
@@ -817,4 +865,73 @@ void sched_close_gates(struct petal_sched *sched)
 	petal_segment_close(&gates->bells);
 	pthread_mutex_destroy(&gates->questions_lock);
 	free(gates);
+}
+
+/* ---- in a simulation: see simulated.h ---- */
+
+int petal_sched_simulate(struct petal_sched *sched, const char *name,
+			 const struct petal_sched_world *world, void *context,
+			 struct petal_address *ret_porter)
+{
+	int err = make_gates(sched, name);
+
+	if (err < 0)
+		return err;
+	sched->gates->world = world;
+	sched->gates->context = context;
+	err = sched_spawn_porter(sched);
+	*ret_porter = sched->gates->porter;
+	return err;
+}
+
+void sched_stray(const struct petal_sched *sched)
+{
+	if (is_simulated(sched))
+		sched->gates->world->stray(sched->gates->context);
+}
+
+int petal_sched_meet(struct petal_sched *sched, const char *process,
+		     bool was_called, const struct petal_segment *rings,
+		     struct petal_address porter)
+{
+	static struct petal_doorbell unheard; /* nobody arms it */
+	char name[PETAL_SCHED_NAME_BYTES], text[1 + GATE_FAR_BYTES];
+	struct gate *gate;
+	int err;
+
+	gate_name(process, name);
+	gate = gate_named(sched->gates, name);
+	if (gate == NULL)
+		gate = free_gate(sched->gates);
+	if (gate == NULL)
+		return -ENOSPC;
+	strcpy(gate->name, name);
+	gate->socket = -1;
+	gate->rings = *rings;
+	gate->bells.base = &unheard;
+	petal_store(&gate->is_afar, is_far(name), PETAL_RELAXED);
+	err = begin_gate(sched, gate, was_called, porter.word);
+	if (err < 0)
+		return err;
+	petal_pace_limit(&gate->in.pace, 0);
+	/* Only the porter can send its open questions. */
+	snprintf(text, sizeof(text), "@%s", process);
+	petal_sched_send(sched, sched->gates->porter, SEEK, text,
+			 (uint32_t)strlen(text) + 1);
+	return 0;
+}
+
+void petal_sched_part(struct petal_sched *sched, const char *process,
+		      int reason)
+{
+	char name[PETAL_SCHED_NAME_BYTES];
+	struct gate *gate;
+
+	gate_name(process, name);
+	gate = gate_named(sched->gates, name);
+	if (gate == NULL)
+		return;
+	gate->reason = reason;
+	end_gate(&sched->threads[0], gate);
+	gate->state = GATE_FREE;
 }

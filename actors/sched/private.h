@@ -218,6 +218,9 @@ static inline struct cell *own_cell(const struct thread *t)
 	return (void *)(uintptr_t)petal_load(&t->cell, PETAL_RELAXED);
 }
 
+/* porter.c. A behaviour of another scheduler uses this one. */
+__attribute__((cold)) void sched_stray(const struct petal_sched *sched);
+
 /*
  * The thread that makes a call: one of the scheduler's, or "outside" for all
  * threads of the program, one at a time.
@@ -229,6 +232,8 @@ static inline struct thread *enter(struct petal_sched *sched)
 
 	if (t != NULL && t->sched == sched)
 		return t;
+	if (t != NULL)
+		sched_stray(sched);
 	pthread_mutex_lock(&sched->outside_lock);
 	return &sched->outside;
 }
@@ -246,7 +251,15 @@ static inline struct thread *behaving(const struct petal_sched *sched)
 {
 	struct thread *t = sched_thread;
 
+	if (t != NULL && t->sched != sched)
+		sched_stray(sched);
 	return t != NULL && t->sched == sched && own_cell(t) != NULL ? t : NULL;
+}
+
+/* A simulated scheduler reads virtual time from the clock, and its sleeps let that time pass. */
+static inline bool is_simulated(const struct petal_sched *sched)
+{
+	return sched->options.threads == 0 && sched->gates != NULL;
 }
 
 static inline uint64_t now_of(const struct thread *t)

@@ -41,6 +41,7 @@
  */
 #define LOOK_EACH 61u
 #define LATER_NS PETAL_US(10)
+#define RETRY_NS PETAL_MS(1) /* the same in a simulation */
 /*
  * How long actors may wait in a thread's line before other threads take them.
  */
@@ -183,12 +184,24 @@ static void line_up_later(struct thread *t)
 	}
 }
 
+/* The sum over all threads is the number of living actors. */
+static uint64_t living(const struct thread *t)
+{
+	return petal_load(&t->counts.spawned, PETAL_RELAXED) -
+	       petal_load(&t->counts.ended, PETAL_RELAXED);
+}
+
 /*
  * Whether every actor has tried in vain since the last one that did something.
  */
 static bool have_all_tried(const struct thread *t)
 {
-	return t->in_vain > t->sched->options.actors_max;
+	const struct petal_sched *sched = t->sched;
+
+	if (t->in_vain == 0 || !is_simulated(sched))
+		return t->in_vain > sched->options.actors_max;
+	/* Its actors often wait for other processes, so count only the living ones. */
+	return t->in_vain > living(t) + living(&sched->outside);
 }
 
 /*
@@ -543,17 +556,25 @@ uint64_t petal_sched_run(struct petal_sched *sched, uint64_t now_ns)
 {
 	struct thread *t = &sched->threads[0], *before = sched_thread;
 	struct cell *cell;
+	uint64_t due_ns;
 
 	assert(sched->options.threads == 0 && now_ns >= sched->now_ns);
 	sched->now_ns = now_ns;
 	sched_thread = t;
 	t->in_vain = 0;
+	if (is_simulated(sched))
+		look_outside(t);
 	while ((!have_all_tried(t) || is_anybody_in_line(t)) &&
 	       (cell = find(t)) != NULL)
 		t->in_vain = give_turn(t, cell) == TURN_LATER ? t->in_vain + 1
 							      : 0;
 	sched_thread = before;
-	return petal_load(&t->due_ns, PETAL_RELAXED);
+	due_ns = petal_load(&t->due_ns, PETAL_RELAXED);
+	if (!is_simulated(sched))
+		return due_ns;
+	if (t->later != NULL && now_ns + RETRY_NS < due_ns)
+		due_ns = now_ns + RETRY_NS;
+	return sched_gates_until(sched, due_ns);
 }
 
 static bool is_empty(struct petal_runq_common *common)

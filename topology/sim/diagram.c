@@ -1,0 +1,360 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The last marks of a run, as lines for a terminal and as SVG. The picture has a lane for each
+ * process. Its rows show the order of events, so its time axis has no scale.
+ */
+#include "topology/sim/private.h"
+
+#define PRINTED 40u
+#define DRAWN 400u
+#define LEFT 84 /* the column of times */
+#define TOP 112
+#define ROW 22
+#define LETTER 7 /* the width of a character */
+#define LANE_MIN 170
+
+static const char style[] =
+	"<style>text{font:12px sans-serif;fill:#1f2937}"
+	".title{font-size:14px;font-weight:bold}.name{font-weight:bold}"
+	".time{font-size:11px;fill:#6b7280}.note{font-style:italic}"
+	".halo{fill:#fff;stroke:#fff;stroke-width:4;stroke-linejoin:round}"
+	"path{fill:none;stroke-width:1.4}</style>\n";
+
+enum colour { PLAIN, TOUCHED, BAD, PALE, COLOURS };
+
+static const char *const colours[COLOURS] = { "#2563eb", "#b45309", "#dc2626",
+					      "#9ca3af" };
+
+static const struct sim_mark *mark_at(const struct sim_record *record,
+				      uint64_t number)
+{
+	return &record->marks[number % SIM_MARKS];
+}
+
+/* The next arrival of a message behind the mark @after; 0: there is none. */
+static uint64_t arrival_find(const struct sim_record *record, uint64_t send,
+			     uint64_t after)
+{
+	for (uint64_t i = after + 1; i < record->outcome.mark_count; i++) {
+		if (mark_at(record, i)->kind == MARK_ARRIVAL &&
+		    mark_at(record, i)->send == send)
+			return i;
+	}
+	return 0;
+}
+
+static bool has(const struct sim_mark *mark, enum petal_fault_kind kind)
+{
+	return mark->faults >> kind & 1;
+}
+
+/* Such as "COMMIT (delayed, repeated)". */
+static void caption_write(const struct sim_mark *mark, char ret_text[192])
+{
+	static const char *const words[] = { "delayed", "lost", "repeated",
+					     "held back", "damaged" };
+	const char *between = " (";
+	char *to = stpcpy(ret_text, mark->text);
+
+	for (unsigned kind = 0; kind < PETAL_FAULT_CUT; kind++) {
+		if (has(mark, kind)) {
+			to = stpcpy(stpcpy(to, between), words[kind]);
+			between = ", ";
+		}
+	}
+	strcpy(to, mark->faults ? ")" : "");
+}
+
+static double ms_of(uint64_t ns)
+{
+	return (double)ns / 1e6;
+}
+
+void diagram_print(const struct sim_record *record)
+{
+	uint64_t count = record->outcome.mark_count, first = count;
+	char caption[192];
+	int width = 0;
+
+	for (unsigned lines = 0;
+	     first && count - first < SIM_MARKS && lines < PRINTED;) {
+		const struct sim_mark *mark = mark_at(record, --first);
+		size_t length = strlen(record->names[mark->lane]);
+
+		lines += mark->kind != MARK_ARRIVAL;
+		width = (int)length > width ? (int)length : width;
+	}
+	if (first)
+		printf("%13s\n", "...");
+	for (uint64_t i = first; i < count; i++) {
+		const struct sim_mark *mark = mark_at(record, i);
+		uint64_t arrival = mark->kind == MARK_SEND
+					   ? arrival_find(record, i, i)
+					   : 0;
+
+		if (mark->kind == MARK_ARRIVAL)
+			continue;
+		caption_write(mark, caption);
+		printf("%10.3f ms  %-*s ", ms_of(mark->at_ns), width,
+		       record->names[mark->lane]);
+		if (mark->kind == MARK_SEND)
+			printf("%s %-*s", arrival ? "-->" : "--x", width,
+			       record->names[mark->other]);
+		printf(" %s%s", mark->kind == MARK_SEND ? " " : "", caption);
+		if (arrival)
+			printf(", arrives at %.3f",
+			       ms_of(mark_at(record, arrival)->at_ns));
+		else if (mark->kind == MARK_SEND &&
+			 !has(mark, PETAL_FAULT_DROP))
+			printf(", has not arrived");
+		putchar('\n');
+	}
+}
+
+/* ---- SVG ---- */
+
+struct picture {
+	const struct sim_record *record;
+	FILE *file;
+	uint64_t first;
+	uint32_t lanes[2 * DRAWN + 1], lane_count; /* names */
+	int rows[DRAWN];                           /* the y of each mark */
+	int lane_width, width, bottom;
+};
+
+static void text_draw(const struct picture *picture, int x, int y,
+		      const char *class, const char *anchor, const char *colour,
+		      const char *text)
+{
+	FILE *file = picture->file;
+
+	fprintf(file, "<text x=\"%d\" y=\"%d\" class=\"%s\" text-anchor=\"%s\"",
+		x, y, class, anchor);
+	if (colour)
+		fprintf(file, " style=\"fill:%s\"", colour);
+	fputc('>', file);
+	for (; *text; text++) {
+		if (strchr("<>&", *text))
+			fprintf(file, "&#%d;", *text);
+		else
+			fputc(*text, file);
+	}
+	fputs("</text>\n", file);
+}
+
+static void box_draw(const struct picture *picture, int x, int y,
+		     const char *class, const char *fill, const char *colour,
+		     const char *text)
+{
+	int width = (int)strlen(text) * LETTER + 14;
+
+	fprintf(picture->file,
+		"<rect x=\"%d\" y=\"%d\" width=\"%d\" height=\"18\" rx=\"4\" fill=\"%s\"/>\n",
+		x - width / 2, y - 9, width, fill);
+	text_draw(picture, x, y + 4, class, "middle", colour, text);
+}
+
+/* SIM_NOBODY is in the middle of all lanes. */
+static int x_of(const struct picture *picture, uint32_t name)
+{
+	for (uint32_t i = 0; i < picture->lane_count; i++) {
+		if (picture->lanes[i] == name)
+			return LEFT + (int)i * picture->lane_width +
+			       picture->lane_width / 2;
+	}
+	return (LEFT + picture->width) / 2;
+}
+
+/* The lanes have the order of their names in the record. */
+static void lane_add(struct picture *picture, uint32_t name)
+{
+	uint32_t at = 0;
+
+	while (at < picture->lane_count && picture->lanes[at] < name)
+		at++;
+	if (name == SIM_NOBODY ||
+	    (at < picture->lane_count && picture->lanes[at] == name))
+		return;
+	memmove(&picture->lanes[at + 1], &picture->lanes[at],
+		(picture->lane_count++ - at) * sizeof(name));
+	picture->lanes[at] = name;
+}
+
+static void widen(int *width, const char *text, int margin)
+{
+	int needed = (int)strlen(text) * LETTER + margin;
+
+	*width = needed > *width ? needed : *width;
+}
+
+static void lay_out(struct picture *picture)
+{
+	const struct sim_record *record = picture->record;
+	const struct sim_mark *before = NULL;
+	char caption[192];
+	int y = TOP - ROW;
+
+	picture->lane_width = LANE_MIN;
+	for (uint64_t i = picture->first; i < record->outcome.mark_count; i++) {
+		const struct sim_mark *mark = mark_at(record, i);
+
+		lane_add(picture, mark->lane);
+		lane_add(picture, mark->other);
+		caption_write(mark, caption);
+		widen(mark->lane ? &picture->lane_width : &picture->width,
+		      caption, mark->lane ? 20 : LEFT + 20);
+		widen(&picture->lane_width, record->names[mark->lane], 20);
+		widen(&picture->lane_width, record->names[mark->other], 20);
+		picture->rows[i - picture->first] = y +=
+			before && before->kind == MARK_ARRIVAL &&
+					mark->kind == MARK_ARRIVAL &&
+					before->at_ns == mark->at_ns
+				? ROW / 2
+				: ROW;
+		before = mark;
+	}
+	picture->bottom = y + 2 * ROW;
+	if (picture->width <
+	    LEFT + (int)picture->lane_count * picture->lane_width)
+		picture->width =
+			LEFT + (int)picture->lane_count * picture->lane_width;
+	widen(&picture->width, record->outcome.why, 160);
+}
+
+static void arrow_draw(const struct picture *picture, const int from[2], int x,
+		       int y, enum colour colour, bool has_arrived)
+{
+	fprintf(picture->file, "<path d=\"M%d %dL%d %d\" stroke=\"%s\" ",
+		from[0], from[1], x, y, colours[colour]);
+	if (has_arrived)
+		fprintf(picture->file, "marker-end=\"url(#head%d)\"/>\n",
+			colour);
+	else
+		fputs("stroke-dasharray=\"5 3\"/>\n", picture->file);
+	if (colour == BAD)
+		fprintf(picture->file,
+			"<path d=\"M%d %dl10 10m0 -10l-10 10\" stroke=\"%s\" style=\"stroke-width:2.5\"/>\n",
+			x - 5, y - 5, colours[BAD]);
+}
+
+static enum colour colour_of(const struct sim_mark *mark)
+{
+	return has(mark, PETAL_FAULT_DROP) ? BAD
+	       : mark->faults              ? TOUCHED
+					   : PLAIN;
+}
+
+static void message_draw(const struct picture *picture, uint64_t send)
+{
+	const struct sim_mark *mark = mark_at(picture->record, send);
+	const int from[] = { x_of(picture, mark->lane),
+			     picture->rows[send - picture->first] };
+	int x = x_of(picture, mark->other);
+	uint64_t arrival = arrival_find(picture->record, send, send);
+
+	if (!arrival)
+		arrow_draw(picture, from, x + (x > from[0] ? -24 : 24),
+			   from[1] + ROW / 2,
+			   has(mark, PETAL_FAULT_DROP) ? BAD : PALE, false);
+	for (; arrival; arrival = arrival_find(picture->record, send, arrival))
+		arrow_draw(picture, from, x,
+			   picture->rows[arrival - picture->first],
+			   colour_of(mark), true);
+	fprintf(picture->file,
+		"<circle cx=\"%d\" cy=\"%d\" r=\"2.5\" fill=\"%s\"/>\n",
+		from[0], from[1], colours[colour_of(mark)]);
+}
+
+static void words_draw(const struct picture *picture, uint64_t number)
+{
+	const struct sim_mark *mark = mark_at(picture->record, number);
+	int x = x_of(picture, mark->lane),
+	    y = picture->rows[number - picture->first];
+	bool goes_right = x_of(picture, mark->other) > x;
+	char text[192];
+
+	if (number == picture->first ||
+	    mark_at(picture->record, number - 1)->at_ns != mark->at_ns) {
+		snprintf(text, sizeof(text), "%.3f", ms_of(mark->at_ns));
+		text_draw(picture, LEFT - 12, y + 4, "time", "end", NULL, text);
+	}
+	caption_write(mark, text);
+	if (mark->kind == MARK_NOTE)
+		box_draw(picture, x, y, "note", "#fef9c3", NULL, text);
+	if (mark->kind == MARK_ALARM)
+		box_draw(picture, x, y, "name", "#fee2e2", colours[BAD], text);
+	if (mark->kind != MARK_SEND)
+		return;
+	x += goes_right ? 8 : -8;
+	text_draw(picture, x, y - 3, "halo", goes_right ? "start" : "end", NULL,
+		  text);
+	text_draw(picture, x, y - 3, "label", goes_right ? "start" : "end",
+		  mark->faults ? colours[colour_of(mark)] : NULL, text);
+}
+
+static void frame_draw(const struct picture *picture, uint64_t seed)
+{
+	const struct sim_outcome *outcome = &picture->record->outcome;
+	FILE *file = picture->file;
+	char text[PETAL_FAULT_TEXT_BYTES + 32];
+
+	fprintf(file,
+		"<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"%d\" height=\"%d\">\n%s<rect width=\"100%%\" height=\"100%%\" fill=\"#fff\"/>\n",
+		picture->width, picture->bottom + ROW, style);
+	for (int i = 0; i < BAD; i++)
+		fprintf(file,
+			"<marker id=\"head%d\" markerWidth=\"7\" markerHeight=\"6\" refX=\"7\" refY=\"3\" orient=\"auto\"><polygon points=\"0,0 7,3 0,6\" fill=\"%s\"/></marker>\n",
+			i, colours[i]);
+	snprintf(text, sizeof(text), "%s%s",
+		 outcome->why[0] ? "Failed: " : "The run has passed",
+		 outcome->why);
+	text_draw(picture, 16, 26, "title", "start",
+		  outcome->why[0] ? colours[BAD] : NULL, text);
+	snprintf(text, sizeof(text),
+		 picture->first ? "seed %" PRIu64
+				  ", faults: %zu; only the last events"
+				: "seed %" PRIu64 ", faults: %zu",
+		 seed, outcome->fault_count);
+	text_draw(picture, 16, 46, "time", "start", NULL, text);
+	text_draw(picture, LEFT - 12, TOP - 32, "time", "end", NULL, "ms");
+	for (uint32_t i = 0; i < picture->lane_count; i++) {
+		int x = x_of(picture, picture->lanes[i]);
+
+		fprintf(file, "<path d=\"M%d %dV%d\" stroke=\"#d1d5db\"/>\n", x,
+			TOP - 36, picture->bottom);
+		box_draw(picture, x, TOP - 36, "name", "#e5e7eb", NULL,
+			 picture->record->names[picture->lanes[i]]);
+	}
+}
+
+void diagram_write(const struct sim_record *record, uint64_t seed, FILE *file)
+{
+	const struct sim_outcome *outcome = &record->outcome;
+	uint64_t count = outcome->mark_count;
+	struct picture picture = { .record = record,
+				   .file = file,
+				   .first = count > DRAWN ? count - DRAWN : 0,
+				   .width = 320 };
+	char text[32];
+
+	lane_add(&picture, outcome->running);
+	lay_out(&picture);
+	frame_draw(&picture, seed);
+	for (uint64_t i = picture.first; i < count; i++) {
+		if (mark_at(record, i)->kind == MARK_SEND)
+			message_draw(&picture, i);
+	}
+	for (uint64_t i = picture.first; i < count; i++)
+		words_draw(&picture, i);
+	if (outcome->why[0]) {
+		snprintf(text, sizeof(text), "%.3f", ms_of(outcome->now_ns));
+		text_draw(&picture, LEFT - 12, picture.bottom + 4, "time",
+			  "end", NULL, text);
+		fprintf(file, "<path d=\"M%d %dH%d\" stroke=\"%s\"/>\n", LEFT,
+			picture.bottom, picture.width - 16, colours[BAD]);
+		box_draw(&picture, x_of(&picture, outcome->running),
+			 picture.bottom, "name", colours[BAD], "#fff",
+			 "the run fails");
+	}
+	fputs("</svg>\n", file);
+}

@@ -1,0 +1,42 @@
+# The simulator replaces the clock of the C library, so it is a library of its own.
+sim_static = static_library('petalith-sim-core',
+  files(
+    'checks.c',
+    'diagram.c',
+    'fates.c',
+    'file.c',
+    'libc.c',
+    'main.c',
+    'network.c',
+    'record.c',
+    'sim.c',
+  ),
+  include_directories: root_inc,
+  pic: true,
+  build_by_default: false)
+
+libpetalith_sim = shared_library('petalith-sim',
+  link_whole: sim_static,
+  link_with: libpetalith,
+  link_args: '-Wl,--version-script=' + meson.current_source_dir() / 'exports.map',
+  link_depends: 'exports.map',
+  version: soversion,
+  soversion: soversion,
+  install_rpath: lib_rpath,
+  install: true)
+
+sim_dep = declare_dependency(
+  link_with: [libpetalith_sim, libpetalith],
+  include_directories: root_inc)
+
+install_headers('../sim.h', subdir: 'petalith' / 'topology')
+
+pkgconfig.generate(
+  name: 'petalith-sim',
+  filebase: 'petalith-sim',
+  description: 'Actors on simulated hosts, with failures that can be replayed',
+  libraries: libpetalith_sim,
+  requires: libpetalith,
+  subdirs: 'petalith')
+
+meson.override_dependency('petalith-sim', sim_dep)
