@@ -204,6 +204,8 @@ if with_bench
     executable(name, name + '.c', dependencies: bench_dep, kwargs: bench_install)
   endforeach
 
+  executable('simulate', 'simulate.c', dependencies: [sim_dep, bench_dep], kwargs: bench_install)
+
   zmq_dep = dependency('libzmq', required: peers_wanted)
   executable('fanout', 'fanout.c', 'peers/fanout_zmq.c',
     c_args: zmq_dep.found() ? ['-DFANOUT_HAVE_ZMQ'] : [],

@@ -3,6 +3,7 @@ reference_python = find_program('python3', version: '>= 3.9', required: false)
 with_reference = reference_python.found() and not meson.is_subproject()
 
 reference_modules = {'petalith': shm_headers + rings_headers + actors_headers + topology_headers}
+reference_modules += {'petalith-sim': sim_headers}
 if with_arena
   reference_modules += {'petalith-arena': arena_headers}
 endif

@@ -610,6 +610,20 @@ if with_tests
     suite: 'unit',
     timeout: patience * 30)
 
+  test('simulator',
+    executable('simulator_test', 'unit/topology/simulator_test.c',
+      dependencies: [sim_dep, cmocka_dep]),
+    suite: 'unit',
+    timeout: patience * 60)
+  simulated = [
+    executable('example-29-commit', 'examples/29-commit.c', dependencies: sim_dep),
+    executable('sim_bugs', 'system/sim_bugs.c', dependencies: sim_dep),
+  ]
+  test('simulator-system', find_program('system/simulator.sh'),
+    args: [simulated, get_option('b_sanitize') == 'none' ? '1000' : '3'],
+    suite: 'long',
+    timeout: patience * 300)
+
   examples_alone = {}
   foreach example, seconds : examples_core
     program = executable('example-' + example, 'examples' / example + '.c',
@@ -729,11 +743,13 @@ if with_tests
         libpetalith_arena,
         libpetalith_node,
         libpetalith_fabric,
+        libpetalith_sim,
         '--',
         shm_headers,
         rings_headers,
         actors_headers,
         topology_headers,
+        sim_headers,
         arena_headers,
         node_headers,
         client_headers,
@@ -815,7 +831,7 @@ if with_tests
 
   if with_fabric and with_arena and with_bench and microhttpd_dep.found() and sanitize == 'none'
     foreach walk : ['channels', 'clusters', 'embedding', 'hosts', 'others', 'pipelines', 'readme',
-                    'schedulers', 'sources', 'native', 'actors', 'sqs', 'exec']
+                    'schedulers', 'sources', 'native', 'actors', 'sqs', 'exec', 'simulator']
       test('pages-' + walk, find_program('apart'),
         args: [files('pages/run.py'), walk, meson.project_build_root()],
         suite: walk == 'readme' ? 'system' : 'install',

@@ -27,7 +27,8 @@ extern "C" {
  * Time and luck: while a simulation is open, its thread gets virtual time from clock_gettime(2),
  * gettimeofday(2), time(2) and shm/clock.h. The monotonic clock begins at 0. The seed decides
  * rand(3), random(3) and getrandom(2). A boot function or a scenario that sleeps lets virtual time
- * pass, and so do petal_sched_find() and petal_sched_call(). A behaviour takes no time.
+ * pass, and so do petal_sched_find(), petal_sched_call() and petal_sched_wait(). A behaviour takes
+ * no time.
  *
  * Always true: the same seed and the same calls give the same run.
  *
@@ -65,7 +66,7 @@ int petal_sim_main(int argc, char **argv, petal_sim_scenario *scenario);
 /**
  * petal_sim_open() - open a simulation, for a program that does not use petal_sim_main()
  *
- * The call turns transparent huge pages off for the calling process.
+ * The call turns huge pages off for the calling process, and fixes M_MMAP_THRESHOLD of mallopt(3).
  *
  * Return: 0; -ENOMEM; -EBUSY: another simulation is open.
  */
@@ -102,7 +103,7 @@ void petal_sim_options(struct petal_sim *sim,
 int petal_sim_private(struct petal_sim *sim, void *variable, size_t bytes);
 
 /**
- * petal_sim_latency() - let each later message between nodes take @least_ns, and up to @more_ns more
+ * petal_sim_latency() - let later messages between nodes take @least_ns, and up to @more_ns more
  *
  * The default is 1 ms for both, and the limit is an hour. The seed chooses the additional time,
  * which a saved run lists as a delay. Messages between two processes keep their order.
@@ -200,7 +201,7 @@ enum petal_sim_promise {
 	PETAL_SIM_NO_REPEAT = 2,
 	/* The items of each stream first arrive in the order in which they were first sent. */
 	PETAL_SIM_IN_ORDER = 4,
-	/* Each operation on the register takes effect at one moment between its start and its end. */
+	/* Each operation on the register takes effect at one moment between its start and end. */
 	PETAL_SIM_LINEARIZABLE = 8,
 };
 

@@ -601,8 +601,8 @@ static int seek(struct petal_sched *sched, const char *text)
 		err = is_simulated(sched) ? call_world(sched->gates, process)
 					  : call(sched, process);
 	/* The other process may have ended just now. */
-	if (err == -ENOENT || err == -ESRCH || err == -EPIPE ||
-	    err == -ECONNRESET)
+	if (!is_simulated(sched) && (err == -ENOENT || err == -ESRCH ||
+				     err == -EPIPE || err == -ECONNRESET))
 		err = is_far(process) ? -ENOTCONN : -ENOENT;
 	if (err < 0)
 		end_questions(sched->gates, name, err);

@@ -600,10 +600,25 @@ static bool is_quiet(struct petal_sched *sched)
 		       sched->options.threads;
 }
 
+/* The actors of a simulated scheduler run during each sleep. */
+static int await_simulated(struct petal_sched *sched, uint64_t deadline_ns)
+{
+	const struct timespec pause = petal_clock_timespec(NAP_NS);
+
+	do {
+		nanosleep(&pause, NULL);
+		if (next_ns(sched->threads) == PETAL_CLOCK_NEVER)
+			return 0;
+	} while (petal_clock_now_ns() < deadline_ns);
+	return -ETIMEDOUT;
+}
+
 int petal_sched_wait(struct petal_sched *sched, uint64_t deadline_ns)
 {
 	uint32_t seen;
 
+	if (sched_thread == NULL && is_simulated(sched))
+		return await_simulated(sched, deadline_ns);
 	if (sched_thread != NULL || sched->options.threads == 0)
 		return -EINVAL;
 	while (!is_quiet(sched)) {

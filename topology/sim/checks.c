@@ -262,7 +262,7 @@ void petal_sim_end(struct petal_sim *sim, uint64_t number, uint64_t value)
 struct moment {
 	size_t before, next;
 	const struct operation *operation;
-	/* Of a start that has a place: the start that got one before it, and the value then. */
+	/* A start with a place knows the start that got one before it, and the value then. */
 	size_t earlier;
 	uint64_t value;
 };
@@ -402,9 +402,9 @@ static void register_check(struct petal_sim *sim)
 	}
 	blocked = order_seek(moments, &states);
 	if (blocked == NONE)
-		sim_misuse(
-			sim, -ENOMEM,
-			"the register has too many orders to try: expected fewer operations at the same time");
+		sim_misuse(sim, -ENOMEM,
+			   "the register has too many orders to try: "
+			   "expected fewer operations at the same time");
 	else if (blocked)
 		petal_sim_fail(
 			sim,

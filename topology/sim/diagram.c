@@ -98,8 +98,11 @@ void diagram_print(const struct sim_record *record)
 		printf("%10.3f ms  %-*s ", ms_of(mark->at_ns), width,
 		       record->names[mark->lane]);
 		if (mark->kind == MARK_SEND)
-			printf("%s %-*s", arrival ? "-->" : "--x", width,
-			       record->names[mark->other]);
+			printf("%s %-*s",
+			       arrival                       ? "-->"
+			       : has(mark, PETAL_FAULT_DROP) ? "--x"
+							     : "...",
+			       width, record->names[mark->other]);
 		printf(" %s%s", mark->kind == MARK_SEND ? " " : "", caption);
 		if (arrival)
 			printf(", arrives at %.3f",
@@ -119,7 +122,7 @@ struct picture {
 	uint64_t first;
 	uint32_t lanes[2 * DRAWN + 1], lane_count; /* names */
 	int rows[DRAWN];                           /* the y of each mark */
-	int lane_width, width, bottom;
+	int lane_width, margin, right, width, bottom;
 };
 
 static void text_draw(const struct picture *picture, int x, int y,
@@ -146,7 +149,7 @@ static void box_draw(const struct picture *picture, int x, int y,
 		     const char *class, const char *fill, const char *colour,
 		     const char *text)
 {
-	int width = (int)strlen(text) * LETTER + 14;
+	int width = (int)strlen(text) * LETTER + 22;
 
 	fprintf(picture->file,
 		"<rect x=\"%d\" y=\"%d\" width=\"%d\" height=\"18\" rx=\"4\" fill=\"%s\"/>\n",
@@ -159,10 +162,10 @@ static int x_of(const struct picture *picture, uint32_t name)
 {
 	for (uint32_t i = 0; i < picture->lane_count; i++) {
 		if (picture->lanes[i] == name)
-			return LEFT + (int)i * picture->lane_width +
-			       picture->lane_width / 2;
+			return LEFT + picture->margin +
+			       (int)i * picture->lane_width;
 	}
-	return (LEFT + picture->width) / 2;
+	return (LEFT + picture->right) / 2;
 }
 
 /* The lanes have the order of their names in the record. */
@@ -187,12 +190,31 @@ static void widen(int *width, const char *text, int margin)
 	*width = needed > *width ? needed : *width;
 }
 
+/* The messages of a broadcast share a row, and so do a message and its answer. */
+static int row_height(const struct sim_mark *before,
+		      const struct sim_mark *mark)
+{
+	if (before->at_ns != mark->at_ns || before->kind > MARK_ARRIVAL)
+		return ROW;
+	if (mark->kind == MARK_ARRIVAL)
+		return before->kind == MARK_ARRIVAL ? ROW / 2 : ROW;
+	if (mark->kind != MARK_SEND || before->lane != mark->lane)
+		return ROW;
+	if (before->kind == MARK_ARRIVAL)
+		return 0;
+	return before->faults == mark->faults && before->other != mark->other &&
+			       (before->other > mark->lane) ==
+				       (mark->other > mark->lane) &&
+			       strcmp(before->text, mark->text) == 0
+		       ? 0
+		       : ROW;
+}
+
 static void lay_out(struct picture *picture)
 {
 	const struct sim_record *record = picture->record;
-	const struct sim_mark *before = NULL;
 	char caption[192];
-	int y = TOP - ROW;
+	int y = TOP;
 
 	picture->lane_width = LANE_MIN;
 	for (uint64_t i = picture->first; i < record->outcome.mark_count; i++) {
@@ -201,24 +223,26 @@ static void lay_out(struct picture *picture)
 		lane_add(picture, mark->lane);
 		lane_add(picture, mark->other);
 		caption_write(mark, caption);
+		if (mark->kind == MARK_SEND)
+			widen(&picture->margin, caption, 12);
 		widen(mark->lane ? &picture->lane_width : &picture->width,
-		      caption, mark->lane ? 20 : LEFT + 20);
-		widen(&picture->lane_width, record->names[mark->lane], 20);
-		widen(&picture->lane_width, record->names[mark->other], 20);
-		picture->rows[i - picture->first] = y +=
-			before && before->kind == MARK_ARRIVAL &&
-					mark->kind == MARK_ARRIVAL &&
-					before->at_ns == mark->at_ns
-				? ROW / 2
-				: ROW;
-		before = mark;
+		      caption, mark->lane ? 30 : LEFT + 30);
+		widen(&picture->lane_width, record->names[mark->lane], 30);
+		widen(&picture->lane_width, record->names[mark->other], 30);
+		if (i > picture->first)
+			y += row_height(mark_at(record, i - 1), mark);
+		picture->rows[i - picture->first] = y;
 	}
 	picture->bottom = y + 2 * ROW;
-	if (picture->width <
-	    LEFT + (int)picture->lane_count * picture->lane_width)
-		picture->width =
-			LEFT + (int)picture->lane_count * picture->lane_width;
-	widen(&picture->width, record->outcome.why, 160);
+	if (picture->margin < picture->lane_width / 2)
+		picture->margin = picture->lane_width / 2;
+	picture->right = LEFT + 2 * picture->margin +
+			 ((int)picture->lane_count - 1) * picture->lane_width;
+	picture->right = picture->width = picture->width > picture->right
+						  ? picture->width
+						  : picture->right;
+	widen(&picture->width, record->outcome.why,
+	      100 + (int)strlen(record->outcome.why) * 3 / 2);
 }
 
 static void arrow_draw(const struct picture *picture, const int from[2], int x,
@@ -233,7 +257,8 @@ static void arrow_draw(const struct picture *picture, const int from[2], int x,
 		fputs("stroke-dasharray=\"5 3\"/>\n", picture->file);
 	if (colour == BAD)
 		fprintf(picture->file,
-			"<path d=\"M%d %dl10 10m0 -10l-10 10\" stroke=\"%s\" style=\"stroke-width:2.5\"/>\n",
+			"<path d=\"M%d %dl10 10m0 -10l-10 10\" stroke=\"%s\" "
+			"style=\"stroke-width:2.5\"/>\n",
 			x - 5, y - 5, colours[BAD]);
 }
 
@@ -285,10 +310,11 @@ static void words_draw(const struct picture *picture, uint64_t number)
 		box_draw(picture, x, y, "name", "#fee2e2", colours[BAD], text);
 	if (mark->kind != MARK_SEND)
 		return;
-	x += goes_right ? 8 : -8;
-	text_draw(picture, x, y - 3, "halo", goes_right ? "start" : "end", NULL,
+	/* The label stands on the side where its arrow is not. */
+	x += goes_right ? -8 : 8;
+	text_draw(picture, x, y + 4, "halo", goes_right ? "end" : "start", NULL,
 		  text);
-	text_draw(picture, x, y - 3, "label", goes_right ? "start" : "end",
+	text_draw(picture, x, y + 4, "label", goes_right ? "end" : "start",
 		  mark->faults ? colours[colour_of(mark)] : NULL, text);
 }
 
@@ -299,11 +325,14 @@ static void frame_draw(const struct picture *picture, uint64_t seed)
 	char text[PETAL_FAULT_TEXT_BYTES + 32];
 
 	fprintf(file,
-		"<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"%d\" height=\"%d\">\n%s<rect width=\"100%%\" height=\"100%%\" fill=\"#fff\"/>\n",
+		"<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"%d\" "
+		"height=\"%d\">\n%s<rect width=\"100%%\" height=\"100%%\" fill=\"#fff\"/>\n",
 		picture->width, picture->bottom + ROW, style);
 	for (int i = 0; i < BAD; i++)
 		fprintf(file,
-			"<marker id=\"head%d\" markerWidth=\"7\" markerHeight=\"6\" refX=\"7\" refY=\"3\" orient=\"auto\"><polygon points=\"0,0 7,3 0,6\" fill=\"%s\"/></marker>\n",
+			"<marker id=\"head%d\" markerWidth=\"7\" markerHeight=\"6\" "
+			"refX=\"7\" refY=\"3\" orient=\"auto\"><polygon points=\"0,0 7,3 "
+			"0,6\" fill=\"%s\"/></marker>\n",
 			i, colours[i]);
 	snprintf(text, sizeof(text), "%s%s",
 		 outcome->why[0] ? "Failed: " : "The run has passed",
@@ -351,7 +380,7 @@ void diagram_write(const struct sim_record *record, uint64_t seed, FILE *file)
 		text_draw(&picture, LEFT - 12, picture.bottom + 4, "time",
 			  "end", NULL, text);
 		fprintf(file, "<path d=\"M%d %dH%d\" stroke=\"%s\"/>\n", LEFT,
-			picture.bottom, picture.width - 16, colours[BAD]);
+			picture.bottom, picture.right - 8, colours[BAD]);
 		box_draw(&picture, x_of(&picture, outcome->running),
 			 picture.bottom, "name", colours[BAD], "#fff",
 			 "the run fails");

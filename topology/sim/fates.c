@@ -223,7 +223,8 @@ static bool is_known(struct petal_sim *sim, const struct petal_fault *rule,
 	petal_fault_format(rule, text);
 	sim_misuse(
 		sim, -EINVAL,
-		"the rule '%.200s' names '%s': expected a node or a process that exists when the rule begins",
+		"the rule '%.200s' names '%s': "
+		"expected a node or a process that exists when the rule begins",
 		text, pattern);
 	return false;
 }

@@ -99,7 +99,8 @@ static const char *fault_read(struct sim_record *record, const char *line,
 	      rule.least_ns != rule.most_ns || rule.at_ns ||
 	      rule.for_ns != PETAL_CLOCK_NEVER || !is_one_process(rule.from) ||
 	      !is_one_process(rule.to))))
-		return "expected one cut, one crash, or a fault such as 'type 3: drop message 1 from a@n1 to b@n2'";
+		return "expected one cut, one crash, or a fault such as 'type 3: "
+		       "drop message 1 from a@n1 to b@n2'";
 	*fault = (struct sim_fault){
 		.kind = rule.kind,
 		.from = record_name(record, rule.from),

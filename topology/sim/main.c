@@ -280,7 +280,7 @@ static int misuse_say(const struct job *job)
 }
 
 /*
- * Removes ever smaller parts of the plan, as long as the run fails in the same way (Zeller's ddmin).
+ * Removes ever smaller parts of the plan, while the run fails in the same way (Zeller's ddmin).
  * @result: of the plan. Return: false: the effort has reached its limit.
  */
 static bool shrink(struct job *job, uint64_t effort, struct sim_outcome *result)
@@ -378,7 +378,8 @@ static int seeds_try(struct job *job)
 		}
 		if (first.contents != outcome->contents && !has_warned) {
 			sim_say("two runs of the seed %" PRIu64
-				" send different bytes: expected no hidden randomness, pointers or padding in messages",
+				" send different bytes: expected no hidden randomness, "
+				"pointers or padding in messages",
 				job->plan.seed);
 			has_warned = true;
 		}
@@ -431,7 +432,8 @@ static int replay(struct job *job)
 			      &faults->at[i]))
 			continue;
 		fault_write(job->record, &faults->at[i], line);
-		sim_say("the run passes, but '%s' no longer fits the program: it has had no occasion for '%s', so test it by --seeds",
+		sim_say("the run passes, but '%s' no longer fits the program: "
+			"it has had no occasion for '%s', so test it by --seeds",
 			path, line);
 		return draw(job, UNFIT);
 	}
@@ -517,7 +519,7 @@ static int search(struct job *job)
 	}
 	set_add(&sets, &plan.faults);
 	job->runs = 0;
-	/* Smaller sets come first. So a set that fails is minimal unless it contains an earlier one. */
+	/* Smaller sets come first. So a failing set without an earlier one in it is minimal. */
 	for (size_t i = 0; i < sets.count && status == PASSED; i++) {
 		plan.faults = sets.at[i];
 		if (has_subset(&minimal, &plan.faults))
@@ -636,7 +638,8 @@ int petal_sim_main(int argc, char **argv, petal_sim_scenario *scenario)
 	if ((job.seeds || (has_seed && !job.drops)) + !!job.drops +
 		    !!job.replay + !!job.shrink >
 	    1) {
-		sim_say("the options do not go together: expected only one of --seeds, --search, --replay and --shrink");
+		sim_say("the options do not go together: expected only one of --seeds, "
+			"--search, --replay and --shrink");
 		return WRONG;
 	}
 	snprintf(save, sizeof(save), "%.200s.run",

@@ -29,7 +29,8 @@ sim_dep = declare_dependency(
   link_with: [libpetalith_sim, libpetalith],
   include_directories: root_inc)
 
-install_headers('../sim.h', subdir: 'petalith' / 'topology')
+sim_headers = files('../sim.h')
+install_headers(sim_headers, subdir: 'petalith' / 'topology')
 
 pkgconfig.generate(
   name: 'petalith-sim',

@@ -150,7 +150,7 @@ struct sim_way {
 	size_t pick_count;
 };
 
-/* What happens to a letter. It is decided when the letter leaves. */
+/* The faults of a letter. They are decided when the letter leaves. */
 struct sim_fate {
 	struct petal_fault_effect effect;
 	uint64_t due_ns; /* 0: at once */

@@ -3,6 +3,7 @@
  * Simulated processes. A boot function may wait, as the main thread of a real process does. So it
  * runs on a stack of its own, a fiber, and each of its sleeps returns to the simulation.
  */
+#include <malloc.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <ucontext.h>
@@ -347,13 +348,15 @@ int petal_sim_process(struct petal_sim *sim, const char *name,
 	    !petal_far_is_name(node, strlen(node), PETAL_FAR_NODE_MAX))
 		return sim_misuse(
 			sim, -EINVAL,
-			"'%.200s' is no name of a process: expected PROCESS@NODE, of letters, digits, '.', '_' and '-'",
+			"'%.200s' is no name of a process: expected PROCESS@NODE, "
+			"of letters, digits, '.', '_' and '-'",
 			name);
 	id = record_name(sim->record, name);
 	if (id == SIM_NOBODY || !boot || sim_find(sim, name))
 		return sim_misuse(
 			sim, -EINVAL,
-			"cannot add the process %s: expected a new name, a boot function, and fewer than %u names",
+			"cannot add the process %s: expected a new name, a boot function, "
+			"and fewer than %u names",
 			name, SIM_NAMES);
 	process = malloc(sizeof(*process) + sim->variable_bytes);
 	if (!process)
@@ -414,7 +417,8 @@ int petal_sim_run(struct petal_sim *sim, uint64_t for_ns)
 	if (sim->is_running)
 		sim_misuse(
 			sim, -EINVAL,
-			"an actor or a boot function has called petal_sim_run(): expected that call only in the scenario");
+			"an actor or a boot function has called petal_sim_run(): "
+			"expected that call only in the scenario");
 	else
 		run_until(sim,
 			  petal_clock_after_ns(petal_sim_now_ns(sim), for_ns),
@@ -480,8 +484,9 @@ int sim_open(const struct sim_plan *plan, struct sim_record *shared,
 		petal_sim_close(sim);
 		return -ENOMEM;
 	}
-	/* With huge pages, each scheduler would take 4 MiB. */
+	/* A scheduler uses little of its large tables, so they need small and untouched pages. */
 	prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0);
+	mallopt(M_MMAP_THRESHOLD, 256 << 10);
 	srandom((unsigned)petal_sim_random(sim, 0));
 	*ret_sim = sim_current = sim;
 	return 0;
