@@ -615,6 +615,10 @@ if with_tests
       dependencies: [sim_dep, cmocka_dep]),
     suite: 'unit',
     timeout: patience * 60)
+  test('causal',
+    executable('causal_test', 'unit/actors/causal_test.c', dependencies: [sim_dep, cmocka_dep]),
+    suite: 'unit',
+    timeout: patience * 60)
   simulated = [
     executable('example-29-commit', 'examples/29-commit.c', dependencies: sim_dep),
     executable('sim_bugs', 'system/sim_bugs.c', dependencies: sim_dep),
