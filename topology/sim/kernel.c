@@ -19,6 +19,12 @@ struct event {
 	alignas(max_align_t) unsigned char bytes[];
 };
 
+/* A place in the heap. It repeats the time, so that a comparison seldom reads the event. */
+struct place {
+	uint64_t at_ns;
+	struct event *event;
+};
+
 struct petal_link {
 	struct petal_kernel *kernel;
 	struct petal_link *next;
@@ -33,32 +39,33 @@ struct petal_link {
 struct petal_kernel {
 	uint64_t now_ns, random, steps, hash;
 	uint64_t added;
-	struct event **heap;
+	struct place *heap;
 	size_t count; /* in the heap */
 	size_t alive; /* with those that wait; the heap has room for all */
 	size_t room;
 	struct petal_link *links;
 };
 
-static bool is_before(const struct event *a, const struct event *b)
+static bool is_before(struct place a, struct place b)
 {
-	return a->at_ns != b->at_ns ? a->at_ns < b->at_ns
-				    : a->number < b->number;
+	return a.at_ns != b.at_ns ? a.at_ns < b.at_ns
+				  : a.event->number < b.event->number;
 }
 
 static void push(struct petal_kernel *k, struct event *event)
 {
+	const struct place place = { event->at_ns, event };
 	size_t at = k->count++;
 
-	for (; at > 0 && is_before(event, k->heap[(at - 1) / 2]);
+	for (; at > 0 && is_before(place, k->heap[(at - 1) / 2]);
 	     at = (at - 1) / 2)
 		k->heap[at] = k->heap[(at - 1) / 2];
-	k->heap[at] = event;
+	k->heap[at] = place;
 }
 
 static struct event *pop(struct petal_kernel *k)
 {
-	struct event *first = k->heap[0], *last = k->heap[--k->count];
+	struct place first = k->heap[0], last = k->heap[--k->count];
 	size_t at = 0;
 
 	for (size_t child = 1; child < k->count; child = 2 * at + 1) {
@@ -70,7 +77,8 @@ static struct event *pop(struct petal_kernel *k)
 		at = child;
 	}
 	k->heap[at] = last;
-	return first;
+	__builtin_prefetch(k->heap[0].event);
+	return first.event;
 }
 
 static uint64_t later(uint64_t ns, uint64_t by_ns)
@@ -85,8 +93,7 @@ static int add(struct petal_kernel *k, const struct event *head,
 
 	if (k->alive == k->room) {
 		size_t room = 2 * k->room + 64;
-		struct event **heap = (struct event **)reallocarray(
-			(void *)k->heap, room, sizeof(struct event *));
+		struct place *heap = reallocarray(k->heap, room, sizeof(*heap));
 
 		if (heap == NULL)
 			return -ENOMEM;
@@ -128,8 +135,8 @@ void petal_kernel_close(struct petal_kernel *k)
 		free(link);
 	}
 	for (size_t i = 0; i < k->count; i++)
-		free(k->heap[i]);
-	free((void *)k->heap);
+		free(k->heap[i].event);
+	free(k->heap);
 	free(k);
 }
 
@@ -169,7 +176,7 @@ int petal_kernel_after(struct petal_kernel *k, uint64_t delay_ns,
 
 bool petal_kernel_step(struct petal_kernel *k, uint64_t end_ns)
 {
-	while (k->count > 0 && k->heap[0]->at_ns <= end_ns) {
+	while (k->count > 0 && k->heap[0].at_ns <= end_ns) {
 		struct event *event = pop(k);
 		struct petal_link *link = event->link;
 		bool is_cut = link != NULL && link->is_cut;
