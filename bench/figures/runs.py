@@ -33,6 +33,7 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "actors": (60, 3, "actors --quick"),
     "reach": (25, 5, "reach --quick"),
     "gather": (10, 5, "gather --quick"),
+    "simulate": (10, 5, "simulate --quick"),
     "seal": (25, 15, "seal --quick"),
     "polls": (35, 10, "polls --quick --dir /dev/shm"),
     "afar": (30, 10, "afar --quick --dir /dev/shm"),

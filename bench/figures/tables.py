@@ -171,6 +171,14 @@ def requests(sheet: Sheet) -> Lines:
 
 
 @table
+def simulator(sheet: Sheet) -> Lines:
+    yield ["simulated hosts", "million events a second", "memory of a host at its start"]
+    for hosts in (4, 64, 1000):
+        yield [f"{hosts:,}", *(sheet.cell(show, "simulate", case=f"{hosts} hosts")
+                               for show in (MILLIONS, noted(r"takes (\d+ KiB)")))]
+
+
+@table
 def misses(sheet: Sheet) -> Lines:
     def count(key: str) -> Show:
         return lambda row: number(round(row[key], 1))

@@ -36,6 +36,7 @@ static const struct cli_bench_program programs[] = {
 	  false },
 	{ "gather", "one actor that sends questions to 64 others at once",
 	  false },
+	{ "simulate", "events a second in the simulator of actors", false },
 	{ "queue", "time to put, take and acknowledge a message", false },
 	{ "front", "the same from another host, through a front with TLS",
 	  false },

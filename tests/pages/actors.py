@@ -58,3 +58,18 @@ def actors(shell, actors, faults):
     ended(buyer, "No route to host")
     kill(store)
     far.interrupt()
+
+
+def simulator(shell, simulator):
+    page = simulator
+    source = page.block("/* race.c")
+    replay = page.inline("./race --replay")
+    shell.write("race.c", source)
+    shell.do(page.block("cc race.c"), "FAILED: the count is 1, not 2", status=1)
+    shell.do("cat race.run", page.block("petalith run 1", "text"))
+    shell.do(f"cmp race.run.svg {ROOT}/docs/race.svg")
+    shell.do(replay, "as in the file", status=1)
+
+    shell.write("race.c", source.replace("count = *(const int *)mail->bytes", "count++"))
+    shell.do(page.block("cc race.c"), "100 seeds have passed")
+    shell.do(replay, "has passed")

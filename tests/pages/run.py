@@ -34,6 +34,7 @@ WALKS = {
     "sqs": (unchanged.sqs, ["docs/sqs.md"]),
     "hosts": (library.hosts, ["docs/hosts.md"]),
     "actors": (actors.actors, ["docs/actors.md", "docs/faults.md"]),
+    "simulator": (actors.simulator, ["docs/simulator.md"]),
     "embedding": (library.embedding, ["docs/embedding.md", "docs/workers.md"]),
     "native": (bindings.native, ["docs/cpp.md", "docs/rust.md"]),
     "pipelines": (one_host.pipelines, ["docs/pipelines.md"]),

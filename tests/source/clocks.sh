@@ -15,6 +15,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # that talks to people (the command petal, fabric/daemon/say.c) may say what time it is.
 # Certificates begin and end at a time of day, and decide nothing about records.
 # SQS (fabric/sqs/job.c) needs it for signatures, and for the times that its clients read.
+# The simulator (topology/sim/libc.c) makes a virtual one.
 # shellcheck disable=SC2016 # The dollars belong to perl.
 look='
 	undef $/;
@@ -39,7 +40,7 @@ look='
 offences() (
 	cd "$1"
 	find fabric topology actors rings -name '*.[ch]' \
-		! -path fabric/daemon/say.c ! -path fabric/sqs/job.c \
+		! -path fabric/daemon/say.c ! -path fabric/sqs/job.c ! -path topology/sim/libc.c \
 		! -path fabric/front/certificate.c ! -path fabric/doctor/front.c |
 		grep -Ev '^fabric/(cli|demo|local|pipeline|report)/' | sort |
 		xargs -r -d '\n' perl -e "$look"

@@ -68,6 +68,8 @@ def objects(root, build):
         made = build / entry["output"]
         if source.is_relative_to(root) and made.exists():
             found.setdefault(str(source.relative_to(root)), made)
+    # It has the names of libc, but only programs of the simulator link it.
+    found.pop("topology/sim/libc.c", None)
     return [(source, made) for source, made in sorted(found.items())
             if source.split("/")[0] in HOUSES]
 

@@ -14,10 +14,10 @@
 #define LANE_MIN 170
 
 static const char style[] =
-	"<style>text{font:12px sans-serif;fill:#1f2937}"
-	".title{font-size:14px;font-weight:bold}.name{font-weight:bold}"
-	".time{font-size:11px;fill:#6b7280}.note{font-style:italic}"
-	".halo{fill:#fff;stroke:#fff;stroke-width:4;stroke-linejoin:round}"
+	"<style>text{font:12px sans-serif;fill:#1f2937}\n"
+	".title{font-size:14px;font-weight:bold}.name{font-weight:bold}\n"
+	".time{font-size:11px;fill:#6b7280}.note{font-style:italic}\n"
+	".halo{fill:#fff;stroke:#fff;stroke-width:4;stroke-linejoin:round}\n"
 	"path{fill:none;stroke-width:1.4}</style>\n";
 
 enum colour { PLAIN, TOUCHED, BAD, PALE, COLOURS };
@@ -134,7 +134,7 @@ static void text_draw(const struct picture *picture, int x, int y,
 	fprintf(file, "<text x=\"%d\" y=\"%d\" class=\"%s\" text-anchor=\"%s\"",
 		x, y, class, anchor);
 	if (colour)
-		fprintf(file, " style=\"fill:%s\"", colour);
+		fprintf(file, " style=\"fill:%s\"\n", colour);
 	fputc('>', file);
 	for (; *text; text++) {
 		if (strchr("<>&", *text))
@@ -190,14 +190,30 @@ static void widen(int *width, const char *text, int margin)
 	*width = needed > *width ? needed : *width;
 }
 
-/* The messages of a broadcast share a row, and so do a message and its answer. */
-static int row_height(const struct sim_mark *before,
-		      const struct sim_mark *mark)
+static bool is_in_last_row(const struct picture *picture, uint64_t count,
+			   uint32_t lane)
 {
+	for (uint64_t i = count;
+	     i-- && picture->rows[i] == picture->rows[count - 1];) {
+		if (mark_at(picture->record, picture->first + i)->lane == lane)
+			return true;
+	}
+	return false;
+}
+
+/* The messages of a broadcast share a row. So do their arrivals, and the answers. */
+static int row_height(const struct picture *picture, uint64_t number)
+{
+	const struct sim_mark *before = mark_at(picture->record, number - 1);
+	const struct sim_mark *mark = mark_at(picture->record, number);
+
 	if (before->at_ns != mark->at_ns || before->kind > MARK_ARRIVAL)
-		return ROW;
+		return ROW + ROW / 2 * (mark->kind == MARK_ARRIVAL);
 	if (mark->kind == MARK_ARRIVAL)
-		return before->kind == MARK_ARRIVAL ? ROW / 2 : ROW;
+		return is_in_last_row(picture, number - picture->first,
+				      mark->lane)
+			       ? ROW * 2 / 3
+			       : 0;
 	if (mark->kind != MARK_SEND || before->lane != mark->lane)
 		return ROW;
 	if (before->kind == MARK_ARRIVAL)
@@ -230,7 +246,7 @@ static void lay_out(struct picture *picture)
 		widen(&picture->lane_width, record->names[mark->lane], 30);
 		widen(&picture->lane_width, record->names[mark->other], 30);
 		if (i > picture->first)
-			y += row_height(mark_at(record, i - 1), mark);
+			y += row_height(picture, i);
 		picture->rows[i - picture->first] = y;
 	}
 	picture->bottom = y + 2 * ROW;
@@ -304,6 +320,10 @@ static void words_draw(const struct picture *picture, uint64_t number)
 		text_draw(picture, LEFT - 12, y + 4, "time", "end", NULL, text);
 	}
 	caption_write(mark, text);
+	if (mark->lane == SIM_NOBODY)
+		fprintf(picture->file,
+			"<path d=\"M%d %dH%d\" stroke=\"%s\" stroke-dasharray=\"2 4\"/>\n",
+			LEFT, y, picture->right - 8, colours[PALE]);
 	if (mark->kind == MARK_NOTE)
 		box_draw(picture, x, y, "note", "#fef9c3", NULL, text);
 	if (mark->kind == MARK_ALARM)
@@ -331,7 +351,7 @@ static void frame_draw(const struct picture *picture, uint64_t seed)
 	for (int i = 0; i < BAD; i++)
 		fprintf(file,
 			"<marker id=\"head%d\" markerWidth=\"7\" markerHeight=\"6\" "
-			"refX=\"7\" refY=\"3\" orient=\"auto\"><polygon points=\"0,0 7,3 "
+			"refX=\"7\" refY=\"3\" orient=\"auto\">\n<polygon points=\"0,0 7,3 "
 			"0,6\" fill=\"%s\"/></marker>\n",
 			i, colours[i]);
 	snprintf(text, sizeof(text), "%s%s",

@@ -3,9 +3,11 @@
 #include <ctype.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -43,7 +45,7 @@ struct job {
 	bool draws;
 	struct sim_plan plan;
 	uint64_t runs, effort;
-	uint64_t said_ns;
+	uint64_t say_ns; /* the next sign of life */
 };
 
 void sim_say(const char *format, ...)
@@ -128,13 +130,32 @@ static void death_judge(const struct job *job, int status)
 			 WEXITSTATUS(status));
 }
 
+static int child_await(struct job *job, pid_t child)
+{
+	struct pollfd end = { (int)syscall(SYS_pidfd_open, child, 0), POLLIN,
+			      0 };
+	int status = 0;
+
+	do {
+		if (petal_clock_now_ns() < job->say_ns)
+			continue;
+		sim_say("still at work, in the run %" PRIu64, job->runs + 1);
+		job->say_ns = petal_clock_now_ns() + PETAL_S(10);
+	} while (end.fd >= 0 && poll(&end, 1, 500) == 0);
+	if (end.fd >= 0)
+		close(end.fd);
+	while (waitpid(child, &status, 0) < 0 && errno == EINTR)
+		continue;
+	return status;
+}
+
 /* Unless @is_loud, the output of the actors is dropped. */
 static enum sim_verdict run(struct job *job, const struct sim_plan *plan,
 			    bool is_loud)
 {
 	struct sim_outcome *outcome = &job->record->outcome;
-	int status = 0;
 	pid_t child;
+	int status;
 
 	*outcome = (struct sim_outcome){ 0 };
 	fflush(NULL);
@@ -146,17 +167,11 @@ static enum sim_verdict run(struct job *job, const struct sim_plan *plan,
 			 "cannot start a run: %s", strerror(errno));
 		return outcome->verdict = SIM_MISUSED;
 	}
-	while (waitpid(child, &status, 0) < 0 && errno == EINTR)
-		continue;
+	status = child_await(job, child);
 	if (outcome->verdict == SIM_UNFINISHED)
 		death_judge(job, status);
 	job->runs++;
 	job->effort += outcome->mark_count + RUN_MARKS;
-	if (petal_clock_now_ns() - job->said_ns >= PETAL_S(2)) {
-		sim_say("still at work, after %" PRIu64 " run%s", job->runs,
-			plural(job->runs));
-		job->said_ns = petal_clock_now_ns();
-	}
 	return outcome->verdict;
 }
 
@@ -619,7 +634,7 @@ int petal_sim_main(int argc, char **argv, petal_sim_scenario *scenario)
 	struct job job = { .scenario = scenario,
 			   .seed = 1,
 			   .limit_s = 10,
-			   .said_ns = petal_clock_now_ns() };
+			   .say_ns = petal_clock_now_ns() + PETAL_S(2) };
 	char save[NAME_MAX + 1];
 	bool has_seed = false;
 	int status;
