@@ -29,7 +29,6 @@ sim_dep = declare_dependency(
   link_with: [libpetalith_sim, libpetalith],
   include_directories: root_inc)
 
-sim_headers = files('../sim.h')
 install_headers(sim_headers, subdir: 'petalith' / 'topology')
 
 pkgconfig.generate(
