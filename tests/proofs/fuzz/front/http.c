@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Whole connections of HTTP, through libmicrohttpd and fabric/sqs/http.c. An input is all that a
- * client sends, in pieces, before it closes its side. The front must then end the connection, and
- * must have freed each job and each body. This file stands in for the front's loop and the actions.
+ * client sends, in pieces, before it closes its side. The front must then end the connection, at
+ * the latest by its timer, and must have freed each job and each body. This file stands in for the
+ * front's loop and the actions.
  */
 #include "fabric/sqs/http.h"
 
@@ -20,7 +21,7 @@
 	"aws4_request, SignedHeaders=host;x-amz-date;x-amz-target, Signature=" \
 	"0000000000000000000000000000000000000000000000000000000000000000\r\n"
 #define QUERY "POST /0/q" HEAD "Content-Length: 17\r\n\r\nAction=ListQueues"
-#define TURNS_MAX 10000u
+#define PATIENT_TURNS 1000u
 
 static const char *const words[] = {
 	"\r\n",
@@ -50,7 +51,8 @@ static struct front_counts counts;
 static struct sqs_jobs jobs = { .parts = &(const struct front_parts){
 					.counts = &counts } };
 static struct sqs_servers servers = { .jobs = &jobs };
-static struct front_task *work; /* of the only daemon */
+static struct front_task *work;   /* of the only daemon */
+static struct front_timer *limit; /* of the connection; NULL: it is not set */
 static struct sqs_job *waiting;
 static unsigned job_count, valid_count;
 
@@ -70,7 +72,9 @@ void front_unwatch(struct front *front, struct front_watch *watch)
 
 void front_timer(struct front *front, struct front_timer *timer, uint64_t at_ns)
 {
-	(void)front, (void)timer, (void)at_ns;
+	(void)front;
+	if (at_ns > PETAL_S(5))
+		limit = at_ns == PETAL_CLOCK_NEVER ? NULL : timer;
 }
 
 void front_soon(struct front *front, struct front_task *task)
@@ -195,8 +199,14 @@ static bool parse_http(const uint8_t *bytes, size_t length)
 	       (waiting != NULL || job_count > 0 || ++turns < 3))
 		;
 	shutdown(fds[1], SHUT_WR);
-	while (turn(fds[1]))
-		CLAIM(++turns < TURNS_MAX);
+	/* The library misses an end that has come together with the last bytes. */
+	while (turn(fds[1])) {
+		CLAIM(++turns < 2 * PATIENT_TURNS);
+		if (turns == PATIENT_TURNS) {
+			CLAIM(limit != NULL);
+			limit->fire(limit);
+		}
+	}
 	close(fds[1]);
 	CLAIM(job_count == 0 && servers.body_bytes == 0);
 	return valid_count > 0;
