@@ -374,6 +374,8 @@ examples_core = {
   '25-channel': 60,
   '26-channel-publish': 60,
   '27-channel-call': 60,
+  'cyclon': 60,
+  'scamp': 60,
 }
 
 # Their functions have names at run time.
@@ -627,6 +629,12 @@ if with_tests
     args: [simulated, get_option('b_sanitize') == 'none' ? '1000' : '3'],
     suite: 'long',
     timeout: patience * 300)
+
+  test('overlay_figures',
+    executable('overlay_figures_test', 'unit/topology/overlay_figures_test.c', figures_sources,
+      dependencies: [core_static_dep, cmocka_dep, cc.find_library('m')]),
+    suite: 'long',
+    timeout: patience * 120)
 
   examples_alone = {}
   foreach example, seconds : examples_core

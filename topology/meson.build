@@ -5,4 +5,5 @@ sim_headers = files('sim.h')
 
 kernel_sources = files('sim/kernel.c')
 topology_sources += kernel_sources
+topology_headers += files('overlay.h', 'overlay_sim.h')
 subdir('overlay')

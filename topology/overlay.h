@@ -179,6 +179,8 @@ struct petal_overlay_counters {
 	uint64_t refused;
 	/** @kept_bytes: the present memory for broadcasts. */
 	uint64_t kept_bytes;
+	/** @known: the present neighbours and spares; 0 with another kind. */
+	uint64_t known;
 };
 
 /**

@@ -9,7 +9,7 @@ extern "C" {
 #endif
 
 /**
- * DOC: overlay_sim - thousands of overlays in virtual time, to judge a kind or its options
+ * DOC: overlay_sim - thousands of overlays in virtual time
  *
  * The nodes are numbered from 0, and their names are "n0", "n1" and so on. Each direction between
  * two nodes has a fixed delay of 0.5 to 1.5 ms, or 40 ms between sites. A node gets FAILED for a

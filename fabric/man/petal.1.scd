@@ -1464,6 +1464,21 @@ too slow.
 
 *petal sim* runs simulations in virtual time. It needs no node.
 
+*petal sim figures* simulates the overlay of routers: partial views, broadcasts and near neighbours.
+It prints each figure beside the published one and beside its limit. The status is 1 if a figure
+misses its limit. With the defaults, the command takes some minutes.
+
+*--nodes* _N_
+	The size of the network, 500 to 100000. Default: 10000.
+
+*--seeds* _N_
+	The number of runs, each with other random numbers, 1 to 1000. Default: 10.
+
+*--json*
+	Print one JSON object with _nodes_, _seeds_, _events_, _events_per_s_, _memory_bytes_, _ok_
+	and _figures_. Each figure has _case_, _figure_, _paper_, _least_, _mean_, _most_,
+	_limit_least_, _limit_most_, _ok_ and _limit_for_, which is _each_ run or their _mean_.
+
 # DEMO
 
 *petal demo* starts three nodes on this machine, and sends the records of a file through workers,

@@ -124,9 +124,10 @@ def pipelines(shell, pipelines):
         part(shell, pipelines)
 
 
-def others(shell, architecture, front, guarantees, latency, performance, rdma, **_):
+def others(shell, architecture, front, guarantees, latency, overlays, performance, rdma, **_):
     shows(Shell(ROOT).do(architecture.block("grep -r")), architecture, "DOC: place")
     shell.do(guarantees.block("petal demo"))
+    shell.do(overlays.block("petal sim figures"), "All figures are within their limits.")
     shell.do(front.block("petal init") + front.block("petal client add")
              + front.block("petal certificate") + "petal down\nrm -r petalith",
              "export PETAL_URL=", "put orders/new,sqs:mail-*", "is revoked", "new authority")

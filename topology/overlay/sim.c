@@ -138,8 +138,12 @@ static void arrive(void *arg, const void *bytes, size_t length)
 		step(to, &event);
 }
 
-/* A large network waits for memory. So a node's state loads while its message is under way. */
-static void warm_up(const struct node *node)
+/*
+ * A large network waits for memory. So a node's state loads while its message is under way. GCC
+ * removes the call of a function that only prefetches, unless it is inlined.
+ */
+__attribute__((always_inline)) static inline void
+warm_up(const struct node *node)
 {
 	for (size_t at = 0; at < sizeof(struct petal_overlay) + 128; at += 64)
 		__builtin_prefetch(
@@ -321,6 +325,7 @@ petal_overlay_sim_counters(struct petal_overlay_sim *sim)
 		sums->delivered += o->counters.delivered;
 		sums->lost += o->counters.lost;
 		sums->refused += o->counters.refused;
+		sums->known += o->counters.known;
 		sums->kept_bytes += o->counters.kept_bytes;
 	}
 	return sums;

@@ -38,6 +38,7 @@ enum {
 	URGENT = 8,   /* ASK, JOIN: it has hardly any neighbour */
 	NEAR = 16,    /* SWAP, PING, PONG: it looks for a nearer neighbour */
 	PATIENT = 32, /* UNLINK: peers[0] will ask */
+	ECHO = 64, /* PING: it answers a PING, so that both ends measure a new link */
 };
 
 struct spare {
@@ -563,8 +564,9 @@ static void hear_ping(struct views *v, const struct petal_overlay_peer *from,
 		drop(v, link, 0, NULL);
 	} else {
 		say(v, from, OVERLAY_PONG, m->flags & NEAR, m->number, NULL);
-		if (link != NULL && link->trip_ns == 0)
-			say(v, from, OVERLAY_PING, 0, v->o->now_ns, NULL);
+		if (link != NULL && link->trip_ns == 0 &&
+		    (m->flags & ECHO) == 0)
+			say(v, from, OVERLAY_PING, ECHO, v->o->now_ns, NULL);
 	}
 }
 
@@ -789,6 +791,7 @@ static void step(struct petal_overlay *o, void *state, uint64_t now_ns,
 		fill(v);
 	if (now_ns >= v->seek_ns)
 		seek(v);
+	o->counters.known = o->count + v->count;
 	petal_overlay_wake(o, overlay_min(v->cycle_ns,
 					  overlay_min(v->fill_ns, v->seek_ns)));
 }

@@ -312,6 +312,8 @@ static void an_idle_node_sends_little(void **state)
 
 		begin(20, 1, modes[m]);
 		run(100000);
+		assert_int_equal(sums().known,
+				 modes[m] == STAR ? 2 * 19 : 20 * 19);
 		before = sums().upkeep;
 		w.seeks = 0;
 		run(200000);
@@ -371,7 +373,7 @@ static void kept_payloads_have_a_bound(void **state)
 }
 
 static struct petal_overlay *lone;
-static uint64_t lone_actions;
+static uint64_t lone_actions, lone_sequence;
 
 /* Each SEND to a name with an odd first letter fails at once, from within the step. */
 static void lone_act(void *context, const struct petal_overlay_action *action)
@@ -382,6 +384,7 @@ static void lone_act(void *context, const struct petal_overlay_action *action)
 
 	(void)context;
 	lone_actions++;
+	lone_sequence = action->sequence;
 	assert_true(action->type == PETAL_OVERLAY_SEEK ||
 		    overlay_peer_check(action->peer));
 	if (action->type == PETAL_OVERLAY_SEND &&
@@ -453,6 +456,33 @@ static void damaged_messages_are_refused_or_harmless(void **state)
 	petal_overlay_close(lone);
 }
 
+static void a_full_table_of_origins_forgets_the_oldest(void **state)
+{
+	const struct petal_overlay_event own = {
+		.type = PETAL_OVERLAY_BROADCAST
+	};
+	struct overlay_mark mark = { .sequence = 1, .origin = { 0, "n2", "" } };
+	uint8_t bytes[1 + OVERLAY_MARK_BYTES] = { OVERLAY_PAYLOAD };
+	struct petal_overlay_event heard = { .type = PETAL_OVERLAY_HEARD,
+					     .peer = &mark.origin,
+					     .bytes = bytes };
+
+	(void)state;
+	assert_ok(petal_overlay_open(&lone_options, &lone));
+	assert_ok(petal_overlay_step(lone, 0, &own));
+	for (int i = 0; i < 2 * 4100; i++) {
+		mark.origin.incarnation = (uint64_t)i / 2;
+		heard.length =
+			(size_t)(overlay_write_mark(bytes + 1, &mark) - bytes);
+		assert_ok(petal_overlay_step(lone, (uint64_t)i, &heard));
+	}
+	assert_int_equal(petal_overlay_counters(lone)->delivered, 1 + 4100);
+	assert_int_equal(lone->tree.origin_count, 4096);
+	assert_ok(petal_overlay_step(lone, 0, &own));
+	assert_int_equal(lone_sequence, 2);
+	petal_overlay_close(lone);
+}
+
 static void wrong_arguments_are_refused(void **state)
 {
 	struct petal_overlay_options wrong[6];
@@ -498,6 +528,7 @@ int main(void)
 		cmocka_unit_test(streams_of_many_origins_survive_deaths),
 		cmocka_unit_test(kept_payloads_have_a_bound),
 		cmocka_unit_test(damaged_messages_are_refused_or_harmless),
+		cmocka_unit_test(a_full_table_of_origins_forgets_the_oldest),
 		cmocka_unit_test(wrong_arguments_are_refused),
 	};
 	int failures;
