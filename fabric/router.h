@@ -23,7 +23,8 @@ extern "C" {
  *    petal_router_open_channel(router, "quotes@n2", PETAL_CHANNEL_CALL, NULL, &channel);
  *    petal_channel_call(channel, "price?", 6, PETAL_S(1), &answer);
  *
- * A folder of channels has at most one router. docs/hosts.md is the manual.
+ * A folder of channels has at most one router. docs/hosts.md is the manual, and
+ * docs/networks.md says how routers find each other from seeds.
  *
  * Addresses: HOST:PORT is TCP, and so is tcp://HOST:PORT. Another prefix chooses another carrier.
  * HOST is a name, an IPv4 address, or an IPv6 address in brackets. The default port is 7601.
@@ -43,6 +44,8 @@ extern "C" {
 #define PETAL_ROUTER_PORT 7601u
 #define PETAL_ROUTER_KEY_BYTES 32u
 #define PETAL_ROUTER_CONNECTIONS_MAX 64u
+/* The variable of the environment that gives the option @seeds. */
+#define PETAL_ROUTER_SEEDS "PETAL_ROUTER_SEEDS"
 
 /**
  * enum petal_router_flag - bits for the field @flags of struct petal_router_options
@@ -80,6 +83,11 @@ enum petal_router_flag {
  * @homes: the directory of the homes of schedulers (actors/sched.h). Their actors can then find
  *	ACTOR@PROCESS@NODE, and @exports also names processes. Actors wait for a broken link for
  *	@patience_ms, by default 5 s. A thread must call petal_router_step(). NULL: no actors.
+ * @seeds: addresses of routers, through which this one finds all other nodes. Each address of a
+ *	host name counts. NULL: the variable PETAL_ROUTER_SEEDS of the environment, if it is set.
+ * @neighbours: the overlay: "all", "seeds", or a number from "3" to "100". NULL: "all".
+ * @advertise: the address at which others dial this router. NULL: the first one of @listen for
+ *	TCP. If that is 0.0.0.0, the router takes the address of its first connection.
  */
 struct petal_router_options {
 	uint32_t size;
@@ -97,6 +105,9 @@ struct petal_router_options {
 	void (*say)(void *context, const char *sentence);
 	void *context;
 	const char *homes;
+	const char *seeds;
+	const char *neighbours;
+	const char *advertise;
 };
 
 struct petal_router;
@@ -141,8 +152,16 @@ int petal_router_add_peer(struct petal_router *router, const char *node,
 			  const char *address);
 
 /**
+ * petal_router_set_neighbours() - change the option @neighbours, while all channels go on
+ *
+ * Return: 0; -EINVAL: the text is not valid.
+ */
+int petal_router_set_neighbours(struct petal_router *router,
+				const char *neighbours);
+
+/**
  * petal_router_open_channel() - open a channel whose calls do the router's work
- * @name: NAME@NODE, or a name of this host, in any role
+ * @name: NAME@NODE, NAME@*, or a name of this host, in any role
  * @setup: as for petal_channel_open_with(); the folder is always that of the router
  *
  * A message or an answer leaves in the call that sends it, as far as the link has space. A request
@@ -163,7 +182,8 @@ int petal_router_open_channel(struct petal_router *router, const char *name,
  * @timeout_ns: how long to wait at most; 0: do not wait. The call may return earlier.
  *
  * Return: 0; -EINTR: petal_router_interrupt() was called; -EIDRM: somebody has removed the router's
- * files from its folder; or an error of epoll_wait(2).
+ * files from its folder; -PETAL_ETAKEN: an older router of the network has this one's name; or an
+ * error of epoll_wait(2).
  */
 int petal_router_step(struct petal_router *router, uint64_t timeout_ns);
 

@@ -440,6 +440,7 @@ system_tests = {
   'channel_commands': 120,
   'router': 60,
   'rules': 120,
+  'seeds': 120,
   'clerks': 300,
   'clients': 300,
   'compare': 120,
@@ -546,6 +547,7 @@ system_long = [
 proofs = {
   'demo': 900,
   'faults': 300,
+  'gossip': 300,
   'order': 900,
   'router': 120,
   'socket': 600,
@@ -574,7 +576,7 @@ proof_turn = {'mutants': {'priority': 5}, 'kill': alone + {'priority': 2}}
 foreach priority, names : {
   '4': ['crash', 'hostile', 'interleave', 'lease', 'order', 'parsers'],
   '3': ['corrupt', 'disk', 'model', 'replay', 'sim', 'stream'],
-  '1': ['consistency', 'demo', 'faults', 'nodes', 'pipeline', 'socket', 'sqs'],
+  '1': ['consistency', 'demo', 'faults', 'gossip', 'nodes', 'pipeline', 'socket', 'sqs'],
 }
   foreach name : names
     proof_turn += {name: {'priority': priority.to_int()}}
@@ -843,7 +845,8 @@ if with_tests
 
   if with_fabric and with_arena and with_bench and microhttpd_dep.found() and sanitize == 'none'
     foreach walk : ['channels', 'clusters', 'embedding', 'hosts', 'others', 'pipelines', 'readme',
-                    'schedulers', 'sources', 'native', 'actors', 'sqs', 'exec', 'simulator']
+                    'schedulers', 'sources', 'native', 'actors', 'sqs', 'exec', 'simulator',
+                    'networks']
       test('pages-' + walk, find_program('apart'),
         args: [files('pages/run.py'), walk, meson.project_build_root()],
         suite: walk == 'readme' ? 'system' : 'install',
@@ -939,6 +942,11 @@ if with_tests and with_fabric
       craft_args + ['-DSNAPSHOT_THRESHOLD=20', '-DSNAPSHOT_TRAILING=5'],
     'registry_truncate': craft_args,
   }
+  test('network',
+    executable('network_test', 'unit/fabric/network_test.c',
+      dependencies: [router_static_dep, cmocka_dep]),
+    suite: 'unit',
+    timeout: patience * 60)
   test('router',
     executable('router_test', 'unit/fabric/router_test.c',
       dependencies: [router_static_dep, cmocka_dep]),
@@ -1255,7 +1263,8 @@ if with_tests and with_fabric
 
   traffic = [petal_router, executable('router-traffic', 'proofs/router/traffic.c',
     dependencies: libpetalith_dep)]
-  proof_uses = {'faults': slow_disk, 'router': traffic, 'socket': [socket_pair, libpetalith_socket]}
+  proof_uses = {'faults': slow_disk, 'gossip': petal_router,
+    'router': traffic, 'socket': [socket_pair, libpetalith_socket]}
   foreach name, seconds : proofs
     test(name + '-proof', find_program(name in proofs_apart ? 'apart' : 'prove' / name),
       args: [name in proofs_apart ? files('prove' / name) : [], '--quick', '--petal', petal],

@@ -240,6 +240,44 @@ static void print_links(struct cli_metrics *out, const struct family *family,
 	}
 }
 
+static const struct family of_networks[] = {
+	{ "petal_overlay_neighbours", "Neighbours of the router.", NULL,
+	  "neighbours" },
+	{ "petal_overlay_known_routers", "Its neighbours and their spares.",
+	  NULL, "known" },
+	{ "petal_overlay_published_total",
+	  "Messages that this host has published as NAME@*.", NULL,
+	  "published" },
+	{ "petal_overlay_delivered_total",
+	  "Messages that its subscribers of NAME@* have been given.", NULL,
+	  "delivered" },
+	{ "petal_overlay_lost_total",
+	  "Messages that the network has lost for them.", NULL, "lost" },
+};
+
+static void print_networks(struct cli_metrics *out, const struct family *family,
+			   const json_t *routers)
+{
+	const json_t *router;
+	size_t i;
+
+	cli_metrics_head(out, family->name, family->help);
+	json_array_foreach (routers, i, router) {
+		const json_t *network = json_object_get(router, "network");
+		const json_t *value = json_object_get(network, family->key);
+
+		fputs(family->name, out->to);
+		out->has_labels = false;
+		label(out, router, "folder");
+		if (json_is_array(value)) {
+			label(out, network, "overlay");
+			fprintf(out->to, "} %zu\n", json_array_size(value));
+		} else {
+			end(out, network, family->key);
+		}
+	}
+}
+
 void cli_metrics_channels(FILE *to, enum cli_metrics_form form,
 			  const json_t *picture)
 {
@@ -256,4 +294,6 @@ void cli_metrics_channels(FILE *to, enum cli_metrics_form form,
 	print_others(&out, json_object_get(picture, "others"));
 	for (unsigned i = 0; i < COUNT(of_links) && routers != NULL; i++)
 		print_links(&out, &of_links[i], routers);
+	for (unsigned i = 0; i < COUNT(of_networks) && routers != NULL; i++)
+		print_networks(&out, &of_networks[i], routers);
 }

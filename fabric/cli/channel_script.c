@@ -151,6 +151,12 @@ int cli_script_open(struct cli_script *script)
 {
 	int err;
 
+	if (script->peers > 0 && strstr(script->name, "@*") != NULL) {
+		cli_script_say(script,
+			       "--wait cannot count the programs of all "
+			       "nodes: expected the name of one node");
+		return 2;
+	}
 	snprintf(far_sentence, sizeof(far_sentence),
 		 "%s: still waiting: the router of this host has not answered "
 		 "the request to open the channel\n",

@@ -15,6 +15,7 @@
 #include "fabric/program/option.h"
 #include "fabric/program/signals.h"
 #include "fabric/router.h"
+#include "fabric/router/report.h"
 #include "fabric/seal.h"
 #include "fabric/settings.h"
 
@@ -27,10 +28,13 @@ enum setting {
 	FOLDER,
 	HOMES,
 	PROVIDER,
+	NEIGHBOURS,
+	ADVERTISE,
 	CONNECTIONS,
 	PATIENCE, /* texts */
 	LISTEN,
 	PEER,
+	SEED,
 	EXPORT, /* lists */
 	IN_CLEAR,
 	SPIN,
@@ -40,31 +44,39 @@ enum setting {
 };
 
 static const char *const names[SETTINGS] = {
-	"node",        "key",      "folder", "homes",     "provider",
-	"connections", "patience", "listen", "peer",      "export",
-	"in-clear",    "spin",     "faults", "overwrite",
+	"node",       "key",       "folder",      "homes",    "provider",
+	"neighbours", "advertise", "connections", "patience", "listen",
+	"peer",       "seed",      "export",      "in-clear", "spin",
+	"faults",     "overwrite",
 };
 
 struct wishes {
 	char *texts[IN_CLEAR];
 	bool switches[SETTINGS];
+	const char *file;
 };
 
 static struct petal_router *volatile running;
-static volatile sig_atomic_t has_ended;
+static volatile sig_atomic_t has_ended, must_reload;
 
 static void usage(FILE *to)
 {
 	fputs("Usage: petal router [OPTION]...\n"
 	      "       petal router key FILE\n"
+	      "       petal router neighbours all|seeds|N [--folder DIR]\n"
 	      "       petal router status [--folder DIR]... [--all] [--json]\n\n"
 	      "Carries channels between hosts, so that programs can open NAME@NODE. No petald\n"
-	      "is needed. 'key' makes the file that all routers share. 'status' shows links.\n\n"
+	      "is needed. 'key' makes the file that all routers share. 'status' shows links.\n"
+	      "'neighbours' changes that option of a running router.\n\n"
 	      "  --key FILE           the key (required)\n"
 	      "  --node NAME          this router's name (default: the host's name)\n"
 	      "  --listen ADDRESS     let other routers in at HOST:PORT (default port 7601)\n"
 	      "  --export NAME        a channel that they may open; '*' is any letters\n"
-	      "  --peer NODE=ADDRESS  a node that programs of this host may name\n"
+	      "  --seed ADDRESS       a router through which this one finds all nodes (default:\n"
+	      "                       PETAL_ROUTER_SEEDS); each address of a host name counts\n"
+	      "  --neighbours all|seeds|N  the overlay: a mesh (default), a star, or N of each\n"
+	      "  --advertise ADDRESS  where others dial this router, if not as --listen says\n"
+	      "  --peer NODE=ADDRESS  a node with a fixed address, which needs no seed\n"
 	      "  --folder DIR         the channels' folder (default: PETAL_CHANNEL_DIR, or\n"
 	      "                       /dev/shm/petalith.UID)\n"
 	      "  --homes DIR          carry actors, too, for schedulers with a home in DIR;\n"
@@ -77,8 +89,9 @@ static void usage(FILE *to)
 	      "  --faults             allow petal fault to drop messages and kill programs\n"
 	      "  --provider NAME      libfabric's provider for rdma:// addresses\n"
 	      "  --overwrite          a cxl:// device may have other contents\n"
-	      "  --config FILE        read these options from the section [router] of FILE\n\n"
-	      "--listen, --export and --peer may be repeated.\n",
+	      "  --config FILE        read these options from the section [router] of FILE;\n"
+	      "                       SIGHUP reads its key neighbours again\n\n"
+	      "--listen, --export, --seed and --peer may be repeated.\n",
 	      to);
 }
 
@@ -127,8 +140,8 @@ static int file_set(struct petal_settings *settings, const char *section,
 	if (setting == SETTINGS)
 		return petal_settings_unknown(
 			settings, "[router]", name,
-			"node, key, folder, homes, provider, connections, patience, listen, peer, "
-			"export, in-clear, spin, faults, overwrite");
+			"node, key, folder, homes, provider, neighbours, advertise, connections, "
+			"patience, listen, peer, seed, export, in-clear, spin, faults, overwrite");
 	if (setting >= IN_CLEAR)
 		return petal_settings_bool(settings, name, value,
 					   &wishes->switches[setting]);
@@ -142,21 +155,40 @@ static int file_set(struct petal_settings *settings, const char *section,
 	if (setting == PEER && !are_peers(value))
 		return petal_settings_complain(settings, name, value,
 					       "NODE=ADDRESS, without blanks");
+	if (setting == NEIGHBOURS && router_neighbours_parse(value) < 0)
+		return petal_settings_complain(settings, name, value,
+					       ROUTER_NEIGHBOURS_EXPECTED);
 	wish_set(wishes, setting, value);
 	return 1;
+}
+
+static bool file_read(struct wishes *wishes)
+{
+	char error[PETAL_SETTINGS_ERROR_BYTES] = "";
+	/* A strict reader would refuse a second line for a list. */
+	struct petal_settings file = { .path = wishes->file,
+				       .error = error,
+				       .self = wishes,
+				       .set = file_set };
+
+	if (petal_settings_read(&file) >= 0)
+		return true;
+	fprintf(stderr, "petal router: %s\n", error);
+	return false;
+}
+
+static void wishes_free(struct wishes *wishes)
+{
+	for (enum setting i = NODE; i < IN_CLEAR; i++)
+		free(wishes->texts[i]);
 }
 
 /* Options count more than the file. Returns -1 to go on, or the exit code. */
 static int wishes_read(int argc, char **argv, struct wishes *wishes)
 {
 	static struct cli_texts texts[IN_CLEAR];
-	char error[PETAL_SETTINGS_ERROR_BYTES] = "";
-	/* A strict reader would refuse a second line for a list. */
-	struct petal_settings file = { .error = error,
-				       .self = wishes,
-				       .set = file_set };
 	struct cli_option options[SETTINGS + 2] = {
-		[SETTINGS] = { "config", .text = &file.path }
+		[SETTINGS] = { "config", .text = &wishes->file }
 	};
 	bool switches[SETTINGS] = { false };
 	int code;
@@ -173,15 +205,13 @@ static int wishes_read(int argc, char **argv, struct wishes *wishes)
 		return code;
 	if (optind < argc) {
 		fprintf(stderr,
-			"petal router: '%s' is no option: expected key or "
+			"petal router: '%s' is no option: expected key, neighbours or "
 			"status as the first word\n",
 			argv[optind]);
 		return 2;
 	}
-	if (file.path != NULL && petal_settings_read(&file) < 0) {
-		fprintf(stderr, "petal router: %s\n", error);
+	if (wishes->file != NULL && !file_read(wishes))
 		return 2;
-	}
 	for (enum setting i = NODE; i < SETTINGS; i++) {
 		wishes->switches[i] |= switches[i];
 		for (unsigned j = 0; i < IN_CLEAR && j < texts[i].count; j++)
@@ -223,10 +253,38 @@ static void on_end(int number)
 		petal_router_interrupt(running);
 }
 
+static void on_reload(int number)
+{
+	(void)number;
+	must_reload = 1;
+	if (running != NULL)
+		petal_router_interrupt(running);
+}
+
+/* A wrong file changes nothing. */
+static void reload(struct petal_router *router, const char *file)
+{
+	struct wishes wishes = { .file = file };
+
+	must_reload = 0;
+	if (!file_read(&wishes))
+		say(NULL, "the router goes on as before");
+	else if (wishes.texts[NEIGHBOURS] == NULL)
+		say(NULL,
+		    "the file has no key neighbours, and all other keys need a new start");
+	else if (petal_router_set_neighbours(router,
+					     wishes.texts[NEIGHBOURS]) == 0)
+		fprintf(stderr,
+			"petal router: neighbours is now %s; all other keys need a new start\n",
+			wishes.texts[NEIGHBOURS]);
+	wishes_free(&wishes);
+}
+
 /* Each far writer takes a few descriptors. */
-static void process_prepare(void)
+static void process_prepare(bool has_file)
 {
 	const struct sigaction end = { .sa_handler = on_end };
+	const struct sigaction again = { .sa_handler = on_reload };
 	struct rlimit limit;
 
 	if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
@@ -236,17 +294,19 @@ static void process_prepare(void)
 	signal(SIGPIPE, SIG_IGN);
 	sigaction(SIGINT, &end, NULL);
 	sigaction(SIGTERM, &end, NULL);
-	if (!petal_signals_ignored(SIGHUP))
+	if (has_file)
+		sigaction(SIGHUP, &again, NULL);
+	else if (!petal_signals_ignored(SIGHUP))
 		sigaction(SIGHUP, &end, NULL);
 }
 
-static int serve(const struct petal_router_options *options)
+static int serve(const struct petal_router_options *options, const char *file)
 {
 	struct petal_router *router;
 	const char *address;
 	int err;
 
-	process_prepare();
+	process_prepare(file != NULL);
 	err = petal_router_open(options, &router);
 	if (err < 0) {
 		say(NULL, petal_router_explain());
@@ -259,8 +319,11 @@ static int serve(const struct petal_router_options *options)
 	if (options->listen != NULL && options->exports == NULL)
 		say(NULL,
 		    "no channel is exported, so other routers can open none (--export NAME)");
-	while (err == 0 && !has_ended)
+	while ((err == 0 || err == -EINTR) && !has_ended) {
+		if (must_reload)
+			reload(router, file);
 		err = petal_router_step(router, PETAL_CLOCK_NEVER);
+	}
 	if (!has_ended)
 		say(NULL, petal_router_explain());
 	running = NULL;
@@ -286,8 +349,12 @@ static int wishes_serve(const struct wishes *wishes)
 		.folder = wishes->texts[FOLDER],
 		.homes = wishes->texts[HOMES],
 		.provider = wishes->texts[PROVIDER],
+		.seeds = wishes->texts[SEED],
+		.neighbours = wishes->texts[NEIGHBOURS],
+		.advertise = wishes->texts[ADVERTISE],
 		.say = say,
 	};
+	const char *seeds = getenv(PETAL_ROUTER_SEEDS);
 
 	if (!number_read(wishes, CONNECTIONS, PETAL_ROUTER_CONNECTIONS_MAX,
 			 &options.connections) ||
@@ -296,12 +363,13 @@ static int wishes_serve(const struct wishes *wishes)
 		return 2;
 	options.patience_ms *= 1000;
 	if (options.key_file != NULL &&
-	    (options.listen != NULL || options.peers != NULL))
-		return serve(&options);
+	    (options.listen != NULL || options.peers != NULL ||
+	     options.seeds != NULL || (seeds != NULL && seeds[0])))
+		return serve(&options, wishes->file);
 	say(NULL,
 	    options.key_file == NULL
 		    ? "expected --key FILE; petal router key FILE makes one"
-		    : "expected --listen ADDRESS, or --peer NODE=ADDRESS");
+		    : "expected --listen ADDRESS, --seed ADDRESS, or --peer NODE=ADDRESS");
 	return 2;
 }
 
@@ -312,8 +380,7 @@ static int run_router(int argc, char **argv)
 
 	if (code < 0)
 		code = wishes_serve(&wishes);
-	for (enum setting i = NODE; i < IN_CLEAR; i++)
-		free(wishes.texts[i]);
+	wishes_free(&wishes);
 	return code;
 }
 
@@ -344,9 +411,13 @@ int main(int argc, char **argv)
 		say(NULL, "cannot start libsodium");
 		return 1;
 	}
-	if (strcmp(verb, "key") != 0 && strcmp(verb, "status") != 0)
+	if (strcmp(verb, "key") != 0 && strcmp(verb, "status") != 0 &&
+	    strcmp(verb, "neighbours") != 0)
 		return cli_end(run_router(argc, argv));
 	argv[1] = argv[0];
+	if (verb[0] == 'n')
+		return cli_end(
+			cli_router_neighbours(argc - 1, argv + 1, usage));
 	return cli_end(verb[0] == 'k'
 			       ? run_key(argc - 1, argv + 1)
 			       : cli_router_status(argc - 1, argv + 1, usage));

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/cli/router_view.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <getopt.h>
 #include <inttypes.h>
@@ -11,6 +12,7 @@
 
 #include "fabric/cli/channel_view.h"
 #include "fabric/router/report.h"
+#include "rings/channel/far.h"
 #include "shm/clock.h"
 #include "shm/crc32c.h"
 
@@ -20,6 +22,7 @@
 	 ROUTER_REPORT_LINKS_MAX * sizeof(struct router_link_report))
 /* A router writes its report once a second, unless it is suspended, or its program is busy. */
 #define STALE_NS PETAL_S(10)
+#define OBEY_NS PETAL_S(10)
 #define TEXT(field) text_of(field, sizeof(field))
 
 /* ---- the report ---- */
@@ -40,6 +43,13 @@ static json_int_t number_of(uint64_t number)
 	return (json_int_t)(number & INT64_MAX);
 }
 
+static json_t *trip_of(const struct router_link_report *link)
+{
+	return link->round_trip_ns
+		       ? json_integer(number_of(link->round_trip_ns))
+		       : json_null();
+}
+
 static json_t *link_of(const struct router_link_report *link)
 {
 	return json_pack(
@@ -49,10 +59,7 @@ static json_t *link_of(const struct router_link_report *link)
 		TEXT(link->address), "carrier", TEXT(link->carrier), "up",
 		link->is_up, "encrypted", link->is_encrypted, "connections",
 		number_of(link->connections), "channels",
-		number_of(link->channels), "round_trip_ns",
-		link->round_trip_ns
-			? json_integer(number_of(link->round_trip_ns))
-			: json_null(),
+		number_of(link->channels), "round_trip_ns", trip_of(link),
 		"sent_bytes", number_of(link->sent_bytes), "received_bytes",
 		number_of(link->received_bytes), "sent_rate",
 		number_of(link->sent_rate), "received_rate",
@@ -84,6 +91,43 @@ static json_t *rules_of(const struct router_report *report, uint64_t now_ns)
 	return rules;
 }
 
+static json_t *overlay_of(uint32_t neighbours)
+{
+	if (neighbours == PETAL_OVERLAY_ALL)
+		return json_string("all");
+	return neighbours == PETAL_OVERLAY_SEEDS
+		       ? json_string("seeds")
+		       : json_sprintf("%" PRIu32, neighbours);
+}
+
+static json_t *network_of(const struct router_report *report)
+{
+	const struct router_network_report *network = &report->network;
+	json_t *neighbours = json_array();
+
+	for (uint32_t i = report->count; i-- > 0;) {
+		const struct router_link_report *link = &report->links[i];
+
+		if (!link->is_neighbour)
+			continue;
+		json_array_append_new(
+			neighbours,
+			json_pack("{so so so}", "node", TEXT(link->node),
+				  "address", TEXT(link->address),
+				  "round_trip_ns", trip_of(link)));
+	}
+	return json_pack("{sb so so so sI sI sI sI sI so}", "used",
+			 network->is_used != 0, "overlay",
+			 overlay_of(network->overlay), "address",
+			 TEXT(network->address), "neighbours", neighbours,
+			 "known", number_of(network->known), "forwarded",
+			 number_of(network->forwarded), "published",
+			 number_of(network->sent), "delivered",
+			 number_of(network->received), "lost",
+			 number_of(network->lost), "problem",
+			 TEXT(network->problem));
+}
+
 /* The router may be writing the file meanwhile. */
 static bool report_read(int fd, struct router_report *report, size_t size)
 {
@@ -112,16 +156,20 @@ static json_t *router_of(const struct router_report *report, const char *folder)
 	uint64_t now_ns = petal_clock_now_ns();
 	json_t *links = json_array();
 
-	for (uint32_t i = report->count; i-- > 0;)
-		json_array_append_new(links, link_of(&report->links[i]));
-	return json_pack("{so so* sI sI sI so so}", "node", TEXT(report->node),
-			 "folder", json_string(folder), "pid",
-			 number_of(report->pid), "age_ns",
+	for (uint32_t i = report->count; i-- > 0;) {
+		if (!report->links[i].is_neighbour)
+			json_array_append_new(links,
+					      link_of(&report->links[i]));
+	}
+	return json_pack("{so so* sI sI sI so so so}", "node",
+			 TEXT(report->node), "folder", json_string(folder),
+			 "pid", number_of(report->pid), "age_ns",
 			 number_of(now_ns > report->written_ns
 					   ? now_ns - report->written_ns
 					   : 0),
 			 "refusals", number_of(report->refusals), "links",
-			 links, "rules", rules_of(report, now_ns));
+			 links, "rules", rules_of(report, now_ns), "network",
+			 network_of(report));
 }
 
 json_t *cli_router_look(const char *folder)
@@ -205,19 +253,80 @@ void cli_router_rule_line(const json_t *rule,
 		 text(rule, "rule"));
 }
 
+static void neighbours_row(const json_t *neighbours, char *line)
+{
+	int used = snprintf(line, CLI_ROUTER_LINE_BYTES, "  neighbours");
+	const json_t *neighbour;
+	size_t i;
+
+	json_array_foreach (neighbours, i, neighbour) {
+		bool is_full = used > 64;
+
+		used += snprintf(line + used,
+				 CLI_ROUTER_LINE_BYTES - (size_t)used, " %s",
+				 is_full ? "..." : text(neighbour, "node"));
+		if (is_full)
+			return;
+	}
+}
+
+/* Counts @index down, as router_line() does. */
+static int network_line(const json_t *network, unsigned *index, char *line)
+{
+	const json_t *neighbours = json_object_get(network, "neighbours");
+
+	if (!json_is_true(json_object_get(network, "used")))
+		return -1;
+	if ((*index)-- == 0) {
+		snprintf(line, CLI_ROUTER_LINE_BYTES,
+			 "  overlay    %s: linked to %zu of %" PRId64
+			 " known routers; %s%s",
+			 text(network, "overlay"), json_array_size(neighbours),
+			 cli_view_number(network, "known"),
+			 text(network, "address")[0] ? "this one is at "
+						     : "this one only dials",
+			 text(network, "address"));
+		return 0;
+	}
+	if (text(network, "problem")[0] && (*index)-- == 0) {
+		snprintf(line, CLI_ROUTER_LINE_BYTES, "       %s",
+			 text(network, "problem"));
+		return 1;
+	}
+	if (json_array_size(neighbours) && (*index)-- == 0) {
+		neighbours_row(neighbours, line);
+		return 0;
+	}
+	if ((*index)-- != 0)
+		return -1;
+	snprintf(line, CLI_ROUTER_LINE_BYTES,
+		 "  NAME@*     %" PRId64 " published, %" PRId64
+		 " delivered, %" PRId64 " lost",
+		 cli_view_number(network, "published"),
+		 cli_view_number(network, "delivered"),
+		 cli_view_number(network, "lost"));
+	return 0;
+}
+
 /* Counts @index down. Return: as cli_router_line(). */
 static int router_line(const json_t *router, unsigned *index, char *line)
 {
 	const json_t *links = json_object_get(router, "links"), *link;
 	const json_t *rules = json_object_get(router, "rules");
 	bool is_stale = (uint64_t)cli_view_number(router, "age_ns") > STALE_NS;
+	const json_t *network = json_object_get(router, "network");
+	int outcome;
 	size_t i;
 
 	if ((*index)-- == 0) {
 		snprintf(
 			line, CLI_ROUTER_LINE_BYTES, "router %s of %s%s%s",
 			text(router, "node"), text(router, "folder"),
-			json_array_size(links) ? "" : " has no link",
+			json_array_size(links) ||
+					json_array_size(json_object_get(
+						network, "neighbours"))
+				? ""
+				: " has no link",
 			is_stale
 				? " is suspended or busy, so these figures are old"
 				: "");
@@ -229,6 +338,9 @@ static int router_line(const json_t *router, unsigned *index, char *line)
 			return 1;
 		}
 	}
+	outcome = network_line(network, index, line);
+	if (outcome >= 0)
+		return outcome;
 	if (json_array_size(links) && (*index)-- == 0) {
 		snprintf(line, CLI_ROUTER_LINE_BYTES,
 			 "  %-17s %-10s %7s %8s %8s %8s %8s", "link", "carrier",
@@ -310,4 +422,83 @@ int cli_router_status(int argc, char **argv, void (*usage)(FILE *to))
 		putchar('\n');
 	json_decref(all);
 	return code;
+}
+
+/* ---- petal router neighbours ---- */
+
+/* Return: 0; -ENOENT: no router runs; -EAGAIN: it has another overlay. */
+static int overlay_check(const char *folder, int number)
+{
+	json_t *router = cli_router_look(folder);
+	const char *now = text(json_object_get(router, "network"), "overlay");
+	int err = router == NULL                           ? -ENOENT
+		  : router_neighbours_parse(now) == number ? 0
+							   : -EAGAIN;
+
+	json_decref(router);
+	return err;
+}
+
+static int overlay_order(const char *folder, int number)
+{
+	const uint8_t byte = (uint8_t)(ROUTER_DOOR_NEIGHBOURS + number);
+	uint64_t end_ns = petal_clock_now_ns() + OBEY_NS;
+	int err = overlay_check(folder, number), fd;
+	char path[PATH_MAX + sizeof(PETAL_FAR_DOOR) + 1];
+	struct stat status;
+
+	if (err == -ENOENT)
+		return err;
+	snprintf(path, sizeof(path), "%s/" PETAL_FAR_DOOR, folder);
+	/* A pipe that is open for reading, too, raises no SIGPIPE. */
+	fd = open(path,
+		  O_RDWR | O_NONBLOCK | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY);
+	if (fd < 0)
+		return -errno;
+	err = fstat(fd, &status) || !S_ISFIFO(status.st_mode) ? -ENOENT
+	      : write(fd, &byte, 1) < 0                       ? -errno
+							      : err;
+	close(fd);
+	for (int i = 0; err == -EAGAIN && petal_clock_now_ns() < end_ns; i++) {
+		if (i == 200)
+			fputs("petal router: still waiting for the router\n",
+			      stderr);
+		usleep(10000);
+		err = overlay_check(folder, number);
+	}
+	return err;
+}
+
+int cli_router_neighbours(int argc, char **argv, void (*usage)(FILE *to))
+{
+	char fallback[PATH_MAX];
+	const char *folder = fallback;
+	const struct cli_option options[] = { { "folder", .text = &folder },
+					      { 0 } };
+	int code = cli_option_read(argc, argv, options, usage), number;
+
+	if (code >= 0)
+		return code;
+	number = argc - optind == 1 ? router_neighbours_parse(argv[optind])
+				    : -1;
+	if (number < 0) {
+		fputs("petal router: neighbours needs a word: expected " ROUTER_NEIGHBOURS_EXPECTED
+		      "\n",
+		      stderr);
+		return 2;
+	}
+	cli_folders_default(fallback);
+	code = overlay_order(folder, number);
+	if (code == -ENOENT)
+		fprintf(stderr,
+			"petal router: no router runs for the folder '%s'\n",
+			folder);
+	else if (code)
+		fprintf(stderr,
+			"petal router: the router of '%s' has not changed its overlay: %s\n",
+			folder,
+			code == -EAGAIN
+				? "it is suspended or busy, and will do so later"
+				: petal_strerror(code));
+	return code != 0;
 }

@@ -35,4 +35,7 @@ void cli_router_rule_line(const json_t *rule,
 /** cli_router_status() - petal router status; returns the exit code */
 int cli_router_status(int argc, char **argv, void (*usage)(FILE *to));
 
+/** cli_router_neighbours() - petal router neighbours; returns the exit code */
+int cli_router_neighbours(int argc, char **argv, void (*usage)(FILE *to));
+
 #endif

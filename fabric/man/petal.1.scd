@@ -45,6 +45,7 @@ _ADDRESS_]
 
 *petal* *router* [*--config* _FILE_] [_OPTION_]...++
 *petal* *router* *key* _FILE_++
+*petal* *router* *neighbours* *all*|*seeds*|_N_ [*--folder* _DIR_]++
 *petal* *router* *status* [*--folder* _DIR_]... [*--all*] [*--json*]
 
 *petal* *fault* [*add*] _RULE_ [*--folder* _DIR_]... [*--all*] [*--json*]++
@@ -799,14 +800,18 @@ on standard error, and then ends with status 1.
 
 # ROUTER
 
-*petal router* carries channels between hosts, until it gets SIGTERM, SIGINT or SIGHUP. It needs no
+*petal router* carries channels between hosts, until it gets SIGTERM or SIGINT. It needs no
 *petald*. A router that is killed and starts again loses and repeats no message. *petal router key*
 makes the key, of which each host needs a copy. *petal router status* shows the links, and ends with
 the status 1 if no router runs, or if a link has a problem. Its *--folder*, *--all* and *--json* are
 as for *petal channels*. The page docs/hosts.md describes its columns and keys.
 
+*petal router neighbours* changes that option of a running router. SIGHUP makes a router read the
+key *neighbours* of its *--config* again, and ends a router without that option. Publishers and
+subscribers of _NAME_@\* meet across all nodes. The page docs/networks.md has the rules.
+
 *--key* _FILE_
-	The key. It is required, and so is *--listen* or *--peer*.
+	The key. It is required, and so is *--listen*, a seed, or *--peer*.
 
 *--node* _NAME_
 	This router's name, which its peers must use. Default: the host's name, up to its first dot.
@@ -817,8 +822,20 @@ as for *petal channels*. The page docs/hosts.md describes its columns and keys.
 *--export* _NAME_
 	A channel that other routers may open. A star stands for any letters. May be repeated.
 
+*--seed* _ADDRESS_
+	A router through which this one finds all nodes. Each address of a host name is a seed. May
+	be repeated. Default: *PETAL_ROUTER_SEEDS*.
+
+*--neighbours* *all*|*seeds*|_N_
+	The overlay: a full mesh, a star around the seeds, or partial views of 3 to 100 neighbours.
+	Default: *all*.
+
+*--advertise* _ADDRESS_
+	Where other routers dial this one. Default: the first address of *--listen* for TCP. For
+	0.0.0.0, the router takes its own address in its first connection.
+
 *--peer* _NODE_=_ADDRESS_
-	A node that programs of this host may name. May be repeated.
+	A node with a fixed address, which needs no seed. May be repeated.
 
 *--folder* _DIR_
 	The folder of the channels, as for *petal channel*. A folder has at most one router.
@@ -1680,6 +1697,9 @@ A record that has reached a level survives these failures:
 *PETAL_URL*, *PETAL_KEY_ID*, *PETAL_KEY_SECRET*, *PETAL_CA_FILE*
 	Nodes of other hosts, a client key, and the certificates to trust in place of the host's:
 	see *NODES OF A PIPELINE*.
+
+*PETAL_ROUTER_SEEDS*
+	The seeds of a router without *--seed*, with commas between them.
 
 *PETAL_SOCKET_FOLDER*
 	The same as *exec --folder*, as an absolute path of at most 80 bytes. The library reads it.

@@ -23,6 +23,7 @@ struct result {
 	int err;
 	socklen_t socket_bytes;
 	struct sockaddr_storage socket;
+	struct router_addresses all;
 };
 
 static bool host_parse(struct router_place *place)
@@ -86,6 +87,13 @@ int place_parse(const char *text, size_t length, struct router_place *ret_place)
 	return 0;
 }
 
+bool place_has_port(const struct router_place *place)
+{
+	const char *colon = strrchr(place->text, ':');
+
+	return colon && !strchr(colon, ']');
+}
+
 void place_address(const struct petal_router *router,
 		   const struct router_place *place,
 		   struct router_address *ret_address)
@@ -100,8 +108,23 @@ void place_address(const struct petal_router *router,
 	};
 }
 
-int place_resolve(const struct router_place *place, int flags, uint32_t turn,
-		  struct router_address *address)
+static void address_add(struct router_addresses *list,
+			const struct addrinfo *one)
+{
+	char host[64], port[8];
+
+	if (list->count < sizeof(list->texts) / sizeof(list->texts[0]) &&
+	    getnameinfo(one->ai_addr, one->ai_addrlen, host, sizeof(host), port,
+			sizeof(port), NI_NUMERICHOST | NI_NUMERICSERV) == 0)
+		snprintf(list->texts[list->count++], sizeof(list->texts[0]),
+			 one->ai_family == AF_INET6 ? "[%s]:%s" : "%s:%s", host,
+			 port);
+}
+
+/* @list may be NULL. */
+static int resolve(const struct router_place *place, int flags, uint32_t turn,
+		   struct router_address *address,
+		   struct router_addresses *list)
 {
 	const struct addrinfo hints = { .ai_flags = flags | AI_NUMERICSERV,
 					.ai_socktype = SOCK_STREAM };
@@ -113,6 +136,8 @@ int place_resolve(const struct router_place *place, int flags, uint32_t turn,
 		return err;
 	for (one = all->ai_next; one; one = one->ai_next)
 		count++;
+	for (one = all; one && list; one = one->ai_next)
+		address_add(list, one);
 	one = all;
 	for (turn %= count; turn > 0 && one->ai_next; turn--)
 		one = one->ai_next;
@@ -122,14 +147,27 @@ int place_resolve(const struct router_place *place, int flags, uint32_t turn,
 	return 0;
 }
 
+int place_resolve(const struct router_place *place, int flags, uint32_t turn,
+		  struct router_address *address)
+{
+	return resolve(place, flags, turn, address, NULL);
+}
+
+int place_resolve_all(const struct router_place *place, int flags,
+		      struct router_addresses *ret_all)
+{
+	ret_all->count = 0;
+	return resolve(place, flags, 0, &(struct router_address){ 0 }, ret_all);
+}
+
 static void *lookup_run(void *argument)
 {
 	struct question *question = argument;
 	struct router_address address = { 0 };
-	struct result result = { .err = place_resolve(&question->place, 0,
-						      question->turn,
-						      &address) };
+	struct result result = { 0 };
 
+	result.err = resolve(&question->place, 0, question->turn, &address,
+			     &result.all);
 	result.socket = address.socket;
 	result.socket_bytes = address.socket_bytes;
 	send(question->fd, &result, sizeof(result), MSG_NOSIGNAL);
@@ -181,16 +219,32 @@ int lookup_fd(const struct router_lookup *lookup)
 	return lookup->fd;
 }
 
-int lookup_result(struct router_lookup *lookup, struct router_address *address)
+static struct result result_take(const struct router_lookup *lookup)
 {
-	struct result result;
+	struct result result = { 0 };
 	ssize_t length = recv(lookup->fd, &result, sizeof(result), 0);
 
 	if (length != sizeof(result))
-		return length < 0 && errno == EAGAIN ? EAI_INPROGRESS
-						     : EAI_MEMORY;
+		result.err = length < 0 && errno == EAGAIN ? EAI_INPROGRESS
+							   : EAI_MEMORY;
+	return result;
+}
+
+int lookup_result(struct router_lookup *lookup, struct router_address *address)
+{
+	const struct result result = result_take(lookup);
+
 	address->socket = result.socket;
 	address->socket_bytes = result.socket_bytes;
+	return result.err;
+}
+
+int lookup_result_all(struct router_lookup *lookup,
+		      struct router_addresses *ret_all)
+{
+	const struct result result = result_take(lookup);
+
+	*ret_all = result.all;
 	return result.err;
 }
 

@@ -196,11 +196,11 @@ static int call_hear(struct router_gate *gate,
 	strcpy(gate->step.here, packet->hello.name);
 	strcpy(gate->step.there, name.name);
 	strcpy(gate->node, name.node);
-	if (!peer_find(router, gate->node)) {
+	if (!peer_seek(router, gate->node)) {
 		router_say_refusal(
 			router,
 			"the process '%s' looks for the unknown node '%s': "
-			"expected the option --peer %s=ADDRESS",
+			"expected the option --peer %s=ADDRESS, or --seed ADDRESS",
 			gate->step.here, gate->node, gate->node);
 		return -ENXIO;
 	}
@@ -287,7 +287,7 @@ static void link_seek(struct router_gate *gate)
 		petal_gate_ask(&gate->step, link);
 	} else if (link->state != LINK_DOWN) {
 		return;
-	} else if (link->err == -PETAL_EAUTH &&
+	} else if ((link->err == -PETAL_EAUTH || link->err == -ENXIO) &&
 		   gate->step.phase == PHASE_OPENING) {
 		petal_gate_end(&gate->step, link->err);
 	} else if (link->due_ns > router->now_ns + HURRY_NS) {

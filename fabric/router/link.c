@@ -16,6 +16,7 @@
 #define GREETING_NS PETAL_S(10)
 #define GREETING_BYTES 4096u
 #define RECEIVE_BYTES (320u << 10)
+#define GOSSIP_BYTES (32u << 10)
 /* No data is added while so many bytes wait. */
 #define FULL_BYTES (128u << 10)
 /* Only a peer that asks and never reads can make so many bytes wait. */
@@ -52,18 +53,19 @@ static void carrier_fail(struct router_link *link, ssize_t err)
 
 /* ---- sending ---- */
 
-static void out_watch(struct router_link *link)
+/* A router reads all its links, except one whose twin is full. */
+static void events_watch(struct router_link *link)
 {
-	struct epoll_event event = { .events = EPOLLIN |
+	bool is_paused = link->twin && link_is_full(link->twin);
+	struct epoll_event event = { .events = (is_paused ? 0 : EPOLLIN) |
 					       (link->is_stuck ? EPOLLOUT : 0),
 				     .data.ptr = link };
 
-	if (link->stream->carrier->poll ||
-	    link->is_stuck == link->is_watching_out)
+	if (link->stream->carrier->poll || event.events == link->watched)
 		return;
 	epoll_ctl(link->router->epoll_fd, EPOLL_CTL_MOD, link->stream->fd,
 		  &event);
-	link->is_watching_out = link->is_stuck;
+	link->watched = event.events;
 }
 
 /* Return: the bytes that the carrier has taken. */
@@ -109,22 +111,24 @@ void link_flush(struct router_link *link)
 	if (!bytes_used(&link->wire_out))
 		bytes_send(link, &link->out);
 	link->is_urgent = link->is_stuck;
-	out_watch(link);
+	events_watch(link);
+	if (link->twin)
+		events_watch(link->twin);
 }
 
-static size_t waiting_bytes(const struct router_link *link)
+size_t link_waiting_bytes(const struct router_link *link)
 {
 	return bytes_used(&link->out) + bytes_used(&link->wire_out);
 }
 
 bool link_is_full(const struct router_link *link)
 {
-	return waiting_bytes(link) >= FULL_BYTES || link->fault;
+	return link_waiting_bytes(link) >= FULL_BYTES || link->fault;
 }
 
 uint8_t *link_space(struct router_link *link, size_t length)
 {
-	uint8_t *at = waiting_bytes(link) < FLOOD_BYTES
+	uint8_t *at = link_waiting_bytes(link) < FLOOD_BYTES
 			      ? bytes_reserve(&link->out,
 					      PETAL_MIRROR_HEAD_BYTES + length)
 			      : NULL;
@@ -211,7 +215,7 @@ void link_refuse(struct router_link *link, const char *what)
 
 void link_ping(struct router_link *link)
 {
-	if (link->state != LINK_UP || link->ping_ns)
+	if (link->state != LINK_UP || link->ping_ns || link->twin)
 		return;
 	link->ping_ns = petal_clock_now_ns();
 	link_put(link,
@@ -239,16 +243,60 @@ static bool is_in_clear(const struct router_link *link)
 	       !link->stream->carrier->is_encrypted;
 }
 
-static void hello_put(struct router_link *link)
+static void hello_put(struct router_link *link, const char *node)
 {
+	bool is_forwarded = link->peer && link->peer->is_forwarded;
+	char text[2 * ROUTER_NODE_BYTES];
+
+	snprintf(text, sizeof(text), "%s%s%s", node, is_forwarded ? "@" : "",
+		 is_forwarded ? link->peer->node : "");
 	text_put(link,
 		 (struct petal_frame){
 			 .type = PETAL_FRAME_HELLO,
-			 .way = (uint16_t)link->lane,
+			 .way = (uint16_t)(link->lane == ROUTER_LANE_BACK &&
+							   link->twin
+						   ? link->twin->lane
+						   : link->lane),
 			 .number = PETAL_MIRROR_VERSION,
 			 .value = is_in_clear(link) ? HELLO_IN_CLEAR : 0,
+			 .total = link->token,
 		 },
-		 link->router->node);
+		 text);
+}
+
+void link_rise(struct router_link *link, const char *answer)
+{
+	if (answer)
+		hello_put(link, answer);
+	link->state = LINK_UP;
+	if (is_in_clear(link)) {
+		out_seal(link);
+		tls_end(link);
+	}
+	if (link->lane == ROUTER_LANE_OVERLAY) {
+		network_greet(link);
+		return;
+	}
+	link_ping(link);
+	link->router->has_new_link = true;
+	router_chores_at(link->router, 0);
+}
+
+/* Reads NODE, or NODE@WANTED from a caller. Return: whether the names are valid. */
+static bool names_read(struct router_link *link,
+		       const struct petal_frame *frame,
+		       char wanted[ROUTER_TEXT_BYTES])
+{
+	size_t length;
+
+	router_text_copy(wanted, ROUTER_TEXT_BYTES, frame->payload,
+			 frame->length);
+	length = strcspn(wanted, "@");
+	router_text_copy(link->node, sizeof(link->node), wanted, length);
+	memmove(wanted, wanted + length, frame->length - length + 1);
+	return petal_far_is_name(link->node, length, PETAL_FAR_NODE_MAX) &&
+	       (!wanted[0] || (!link->peer && link->router->network &&
+			       frame->way < ROUTER_LANE_OVERLAY));
 }
 
 /* A later version names itself, and speaks the lower one of the two. */
@@ -257,36 +305,32 @@ static void hello_hear(struct router_link *link,
 {
 	const char *const clear =
 		"only one of the two routers has the option in-clear";
+	char wanted[ROUTER_TEXT_BYTES];
 
-	router_text_copy(link->node, sizeof(link->node), frame->payload,
-			 frame->length);
-	if (frame->number == 0 || frame->length > PETAL_FAR_NODE_MAX ||
-	    !petal_far_is_name(link->node, frame->length, PETAL_FAR_NODE_MAX))
+	if (!names_read(link, frame, wanted) || frame->number == 0 ||
+	    (link->token && !link->peer))
 		link_refuse(link, "a damaged greeting");
 	else if (link->router->relay &&
 		 strtoul(link->node, NULL, 10) != link->stream->node)
 		link_refuse(link, "the name of another node");
 	else if (!(frame->value & HELLO_IN_CLEAR) == is_in_clear(link))
 		link_bye(link, -PETAL_EAUTH, clear, clear);
-	else if (link->peer && strcmp(link->node, link->peer->node) != 0)
-		link_fail(link, -PETAL_EAUTH,
+	else if (link->peer && !link->peer->is_passing &&
+		 strcmp(link->node, link->peer->node) != 0)
+		link_fail(link, link->peer->is_sought ? -ENOLINK : -PETAL_EAUTH,
 			  "the router there has the name '%s'", link->node);
 	if (link->router->has_rules)
 		faults_cut(link);
 	if (link->fault)
 		return;
-	if (!link->peer) {
+	if (!link->peer)
 		link->lane = frame->way;
-		hello_put(link);
-	}
-	link->state = LINK_UP;
-	if (is_in_clear(link)) {
-		out_seal(link);
-		tls_end(link);
-	}
-	link_ping(link);
-	link->router->has_new_link = true;
-	router_chores_at(link->router, 0);
+	if (wanted[0])
+		forward_ask(link, wanted + 1);
+	else if (link->lane == ROUTER_LANE_BACK)
+		forward_join(link, frame);
+	else
+		link_rise(link, link->peer ? NULL : link->router->node);
 }
 
 void link_begin(struct router_link *link, struct router_stream *stream)
@@ -296,6 +340,7 @@ void link_begin(struct router_link *link, struct router_stream *stream)
 						(uintptr_t)link);
 
 	link->stream = stream;
+	link->watched = EPOLLIN;
 	link->router->grown += RECEIVE_BYTES;
 	link->state = link->router->relay ? LINK_GREETING : LINK_PROVING;
 	link->heard_ns = link->router->now_ns;
@@ -305,7 +350,7 @@ void link_begin(struct router_link *link, struct router_stream *stream)
 	else if (!link->router->relay)
 		tls_begin(link);
 	else if (link->peer)
-		hello_put(link);
+		hello_put(link, link->router->node);
 	if (!link->fault && link->tls)
 		tls_prove(link);
 	link->is_urgent = true;
@@ -318,7 +363,9 @@ static void frame_hear(struct router_link *link,
 {
 	char text[ROUTER_TEXT_BYTES];
 
-	if (frame->type == PETAL_FRAME_BYE) {
+	if (link->twin) {
+		link_put(link->twin, frame, true);
+	} else if (frame->type == PETAL_FRAME_BYE) {
 		router_text_copy(text, sizeof(text), frame->payload,
 				 frame->length);
 		link_fail(link,
@@ -328,6 +375,8 @@ static void frame_hear(struct router_link *link,
 		   (link->state == LINK_GREETING)) {
 		link_refuse(link,
 			    "a frame that the connection does not expect");
+	} else if (frame->mirror && link->lane == ROUTER_LANE_OVERLAY) {
+		network_hear(link, frame);
 	} else if (frame->mirror == ROUTER_GATE_MIRROR) {
 		gates_hear(link, frame);
 	} else if (frame->mirror) {
@@ -340,7 +389,8 @@ static void frame_hear(struct router_link *link,
 						.number = frame->number },
 			 true);
 	} else if (link->ping_ns && frame->number == link->ping_ns) {
-		link->router->has_new_link |= link->round_trip_ns == 0;
+		link->router->has_new_link |= link->round_trip_ns == 0 &&
+					      link->lane != ROUTER_LANE_OVERLAY;
 		link->round_trip_ns = petal_clock_now_ns() - link->ping_ns;
 		link->ping_ns = 0;
 	}
@@ -370,7 +420,7 @@ static void greeting_go_on(struct router_link *link)
 	if (link->state == LINK_PROVING && tls_prove(link)) {
 		link->state = LINK_GREETING;
 		if (link->peer)
-			hello_put(link);
+			hello_put(link, link->router->node);
 	}
 	for (size_t left = SIZE_MAX; link->state == LINK_GREETING &&
 				     !link->fault &&
@@ -390,7 +440,9 @@ static void greeting_go_on(struct router_link *link)
 void link_receive(struct router_link *link)
 {
 	struct router_bytes *bytes = link->tls ? &link->wire_in : &link->in;
-	size_t most = link->state == LINK_UP ? RECEIVE_BYTES : GREETING_BYTES;
+	size_t most = link->state != LINK_UP              ? GREETING_BYTES
+		      : link->lane == ROUTER_LANE_OVERLAY ? GOSSIP_BYTES
+							  : RECEIVE_BYTES;
 	uint8_t *to = bytes_reserve(bytes, most);
 	ssize_t length =
 		to ? link->stream->carrier->receive(link->stream, to, most)
@@ -417,6 +469,14 @@ void link_receive(struct router_link *link)
 void link_end(struct router_link *link)
 {
 	gates_leave(link);
+	if (link->lane == ROUTER_LANE_OVERLAY)
+		network_leave(link);
+	if (link->twin) {
+		link_fail(link->twin, -ENOLINK, "the node '%s' has left",
+			  link->node);
+		link->twin->twin = NULL;
+		link->twin = NULL;
+	}
 	if (link->lookup) {
 		router_unwatch(link->router, lookup_fd(link->lookup));
 		lookup_free(link->lookup);
@@ -436,7 +496,7 @@ void link_end(struct router_link *link)
 	link->stream = NULL;
 	link->state = LINK_DOWN;
 	link->ready = 0;
-	link->is_stuck = link->is_watching_out = link->is_urgent = false;
+	link->is_stuck = link->is_urgent = false;
 	link->ping_ns = link->round_trip_ns = 0;
 	link->is_reported = false;
 	link->last_id = 0;

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "fabric/router/fault.h"
+#include "fabric/router/report.h"
 
 #define EVENTS 64
 #define PING_NS PETAL_S(5)
@@ -68,6 +69,7 @@ static bool work(struct petal_router *router)
 	bool has_more = mirrors_pump(router);
 
 	has_more |= gates_pump(router);
+	has_more |= topics_pump(router);
 	reap(router);
 	for (struct router_link *link = router->links; link;
 	     link = link->next) {
@@ -87,6 +89,7 @@ static void mirrors_arm(struct petal_router *router, bool is_armed)
 		if (mirror->end && !mirror->fault && mirror->watch)
 			mirror->kind->arm(mirror, is_armed);
 	}
+	topics_arm(router, is_armed);
 }
 
 static unsigned stream_poll(struct petal_router *router,
@@ -136,6 +139,7 @@ static void tick(struct petal_router *router)
 	if (pings)
 		router->ping_ns = router->now_ns + PING_NS;
 	mirrors_tick(router);
+	topics_check(router);
 	for (struct router_link *link = router->links; link;
 	     link = link->next) {
 		link->is_urgent |= bytes_used(&link->out) > 0;
@@ -156,6 +160,7 @@ static void chores(struct petal_router *router)
 		tick(router);
 	router->chores_ns = router->tick_ns;
 	faults_chores(router);
+	network_chores(router);
 	peers_chores(router);
 	reap(router);
 	if (router->has_new_link)
@@ -173,6 +178,19 @@ static void drain(int fd)
 	ssize_t length = read(fd, bytes, sizeof(bytes));
 
 	(void)length;
+}
+
+static void door_read(struct petal_router *router)
+{
+	uint8_t bytes[512];
+	ssize_t length = read(router->door_fd, bytes, sizeof(bytes));
+
+	for (ssize_t i = 0; i < length; i++) {
+		if (bytes[i] & ROUTER_DOOR_NEIGHBOURS)
+			network_choose(router,
+				       bytes[i] - ROUTER_DOOR_NEIGHBOURS);
+	}
+	router->has_knock = true;
 }
 
 /* This function frees nothing, because later events may name it. */
@@ -194,8 +212,7 @@ static void event_note(struct petal_router *router,
 		router->is_interrupted = true;
 		break;
 	case EVENT_DOOR:
-		drain(router->door_fd);
-		router->has_knock = true;
+		door_read(router);
 		break;
 	case EVENT_CALLER:
 		router->has_callers = true;
@@ -314,6 +331,8 @@ int petal_router_step(struct petal_router *router, uint64_t timeout_ns)
 			"somebody has removed the router's files in '%s', "
 			"as systemd does at a logout: start it again",
 			router->folder);
+	if (!err)
+		err = network_refusal(router);
 	if (err || !router->is_interrupted)
 		return err;
 	router->is_interrupted = false;

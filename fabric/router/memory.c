@@ -22,7 +22,7 @@ static size_t bytes_trim(struct router_bytes *bytes, bool may_free)
 static size_t link_bytes(struct router_link *link, bool may_free)
 {
 	return (size_t)link->mirror_count * ROUTER_MIRROR_BYTES +
-	       bytes_trim(&link->in, may_free) +
+	       link->gossip.early.size + bytes_trim(&link->in, may_free) +
 	       bytes_trim(&link->out, may_free) +
 	       bytes_trim(&link->wire_in, may_free) +
 	       bytes_trim(&link->wire_out, may_free);

@@ -282,7 +282,9 @@ static int start(struct petal_router *router,
 		err = faults_open(router);
 	if (!err)
 		err = peers_add(router, options->peers);
-	return err ? err : listeners_add(router, options->listen);
+	if (!err)
+		err = listeners_add(router, options->listen);
+	return err ? err : network_open(router, options);
 }
 
 static struct petal_router *
@@ -388,6 +390,7 @@ void petal_router_close(struct petal_router *router)
 	mirrors_reap(router);
 	gates_close(router);
 	faults_close(router);
+	network_close(router);
 	peers_free(router);
 	tls_fini(router);
 	if (router->status_fd >= 0 && !router->is_removed) {

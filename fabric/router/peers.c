@@ -12,6 +12,8 @@
 #define PAUSE_MAX_NS PETAL_S(2)
 /* Callers that have not proved the key. A further one ends the oldest. */
 #define STRANGERS_MAX 64u
+/* The overlay gets no further link while the router has so many. */
+#define LINKS_MAX 4096u
 
 static struct router_link *link_new(struct petal_router *router)
 {
@@ -54,6 +56,69 @@ struct router_link *peer_lane(struct petal_router *router,
 	return link;
 }
 
+struct router_peer *peer_new(struct petal_router *router, const char *node,
+			     const struct router_place *place)
+{
+	struct router_peer *peer = calloc(1, sizeof(*peer));
+
+	if (!peer || !peer_lane(router, peer, 0)) {
+		free(peer);
+		return NULL;
+	}
+	strcpy(peer->node, node);
+	peer->place = *place;
+	peer->next = router->peers;
+	router->peers = peer;
+	return peer;
+}
+
+void peer_move(struct router_peer *peer, const struct router_place *place)
+{
+	peer->place = *place;
+	for (uint32_t i = 0; i <= PETAL_ROUTER_CONNECTIONS_MAX; i++) {
+		struct router_link *link = peer->lanes[i];
+
+		if (!link)
+			continue;
+		if (link->state != LINK_DOWN)
+			link_fail(link, -ENOLINK, "it has got another address");
+		link->is_unavailable = false;
+		link->due_ns = link->pause_ns = 0;
+		link->err = 0;
+		router_chores_at(link->router, 0);
+	}
+}
+
+void peer_forget(struct router_peer *peer)
+{
+	peer->is_passing = true;
+	for (uint32_t i = 0; i <= PETAL_ROUTER_CONNECTIONS_MAX; i++) {
+		if (peer->lanes[i])
+			link_fail(peer->lanes[i], -ENOLINK,
+				  "nobody needs the link");
+	}
+}
+
+struct router_link *peer_pass(struct petal_router *router, const char *address,
+			      uint32_t lane)
+{
+	struct router_peer *peer = calloc(1, sizeof(*peer));
+	uint32_t count = 0;
+
+	for (const struct router_link *link = router->links; link;
+	     link = link->next)
+		count++;
+	if (!peer || count >= LINKS_MAX ||
+	    place_parse(address, strlen(address), &peer->place) ||
+	    peer->place.carrier != &router_tcp ||
+	    !peer_lane(router, peer, lane)) {
+		free(peer);
+		return NULL;
+	}
+	peer->is_passing = true;
+	return peer->lanes[lane];
+}
+
 static int place_check(const struct petal_router *router,
 		       const struct router_place *place, const char *node)
 {
@@ -73,7 +138,7 @@ static int place_check(const struct petal_router *router,
 int petal_router_add_peer(struct petal_router *router, const char *node,
 			  const char *address)
 {
-	struct router_peer *peer;
+	struct router_peer *peer = peer_find(router, node);
 	struct router_place place;
 	int err;
 
@@ -83,7 +148,7 @@ int petal_router_add_peer(struct petal_router *router, const char *node,
 			"'%.100s' is no name for a node: expected up to 63 "
 			"letters, digits, '.', '_' and '-'",
 			node);
-	if (peer_find(router, node))
+	if (peer && !peer->is_sought)
 		return router_refuse(-EINVAL, "the peer '%s' is named twice",
 				     node);
 	err = place_parse(address, strlen(address), &place);
@@ -91,16 +156,13 @@ int petal_router_add_peer(struct petal_router *router, const char *node,
 		err = place_check(router, &place, node);
 	if (err)
 		return err;
-	peer = calloc(1, sizeof(*peer));
-	if (!peer || !peer_lane(router, peer, 0)) {
-		free(peer);
+	if (peer) {
+		peer->is_sought = peer->is_forwarded = false;
+		peer_move(peer, &place);
+	} else if (!peer_new(router, node, &place)) {
 		return router_refuse(
 			-ENOMEM, "there is no memory for the peer '%s'", node);
 	}
-	strcpy(peer->node, node);
-	peer->place = place;
-	peer->next = router->peers;
-	router->peers = peer;
 	return 0;
 }
 
@@ -215,10 +277,8 @@ int peers_listen(struct petal_router *router, const struct router_place *place)
 	const char *prefix = place->carrier == router_carriers[0]
 				     ? ""
 				     : place->carrier->name;
-	const char *last = place->text + strlen(place->text) - 1;
 	/* The default port, if the address names none. */
-	const char *port =
-		*last == ']' || !strchr(place->text, ':') ? place->port : "";
+	const char *port = place_has_port(place) ? "" : place->port;
 	uint32_t index = router->listener_count;
 	char why[ROUTER_WHY_BYTES] = "";
 	struct router_address address;
@@ -322,11 +382,27 @@ static void caller_say(const struct router_link *link)
 	if (link->state != LINK_UP)
 		router_say_refusal(link->router, "refused the caller %.*s: %s",
 				   length, address, link->text);
-	else if (link->lane == 0 ||
+	else if ((link->lane == 0 && !link->twin) ||
 		 strncmp(link->text, "it has sent", strlen("it has sent")) == 0)
 		router_say(link->router,
 			   "the link from the node '%s' has ended: %s",
 			   link->node, link->text);
+}
+
+/* Frees a link that has left the list, and a passing peer with its last link. */
+static void link_free(struct router_link *link)
+{
+	struct router_peer *peer = link->peer;
+	bool is_last = peer && peer->is_passing;
+
+	link_end(link);
+	if (peer)
+		peer->lanes[link->lane] = NULL;
+	for (uint32_t i = 0; is_last && i <= ROUTER_LANE_BACK; i++)
+		is_last = !peer->lanes[i];
+	if (is_last)
+		free(peer);
+	free(link);
 }
 
 void peers_reap(struct petal_router *router)
@@ -336,7 +412,7 @@ void peers_reap(struct petal_router *router)
 		if (!link->fault || link->mirror_count) {
 			router->has_faults |= link->fault != 0;
 			at = &link->next;
-		} else if (link->peer) {
+		} else if (link->peer && !link->peer->is_passing) {
 			link->dials += link->state != LINK_UP;
 			peer_say(link, link->text);
 			link_end(link);
@@ -347,10 +423,10 @@ void peers_reap(struct petal_router *router)
 			link->due_ns = router->now_ns + link->pause_ns;
 			router_chores_at(router, link->due_ns);
 		} else {
-			caller_say(link);
-			link_end(link);
+			if (!link->peer)
+				caller_say(link);
 			*at = link->next;
-			free(link);
+			link_free(link);
 		}
 	}
 }
@@ -361,8 +437,7 @@ void peers_free(struct petal_router *router)
 		struct router_link *link = router->links;
 
 		router->links = link->next;
-		link_end(link);
-		free(link);
+		link_free(link);
 	}
 	while (router->peers) {
 		struct router_peer *peer = router->peers;

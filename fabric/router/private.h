@@ -13,6 +13,7 @@
 #include "fabric/router/carrier.h"
 #include "rings/channel/far.h"
 #include "topology/mirror.h"
+#include "topology/overlay.h"
 
 /**
  * DOC: router - the private state of a router
@@ -30,6 +31,7 @@
  *    stubs.c      the channels that programs of this host have opened as NAME@NODE
  *    gates.h      actors across hosts: homes.c and letters.c
  *    fault.h      the rules of `petal fault`: fault_rules.c and fault_lines.c
+ *    network.h    routers that find each other from seeds, and the channels NAME@*
  *    status.c     the report for `petal router status`
  *    loop.c       steps, and embedded channels
  *    open.c       options
@@ -43,6 +45,10 @@
 #define ROUTER_LISTENERS 16u
 #define ROUTER_BUCKETS 64u
 #define ROUTER_GATE_MIRROR UINT32_MAX /* in all frames of gates */
+#define ROUTER_GOSSIP_MIRROR 1u       /* in the frames of the overlay's lane */
+/* The lanes behind those of channels: the overlay, and the call back of forward.c. */
+#define ROUTER_LANE_OVERLAY (PETAL_ROUTER_CONNECTIONS_MAX + 1)
+#define ROUTER_LANE_BACK (PETAL_ROUTER_CONNECTIONS_MAX + 2)
 #define ROUTER_TICK_NS PETAL_MS(500)
 /* A longer message moves its mirror to a lane for large messages. */
 #define ROUTER_SMALL_BYTES (64u << 10)
@@ -68,6 +74,23 @@ struct router_place {
 	char port[6];
 };
 
+/* The first addresses of a host, each as HOST:PORT. */
+struct router_addresses {
+	uint32_t count;
+	char texts[16][PETAL_OVERLAY_ADDRESS_BYTES];
+};
+
+/* The state of a link on the overlay's lane. */
+struct router_gossip {
+	struct petal_overlay_peer card; /* of the other router, if it is known */
+	struct router_bytes early;      /* messages that wait for its card */
+	uint64_t used_ns;
+	bool has_told;  /* this router has sent its card */
+	bool is_met;    /* the other router has */
+	bool is_chosen; /* this router sends on this link */
+	bool is_neighbour, is_seed;
+};
+
 enum link_state {
 	LINK_DOWN,
 	LINK_RESOLVING,
@@ -86,10 +109,10 @@ struct router_link {
 	struct router_lookup *lookup;
 	struct router_stream *stream;
 	gnutls_session_t tls; /* NULL: the link is in clear now */
-	unsigned ready; /* ROUTER_READABLE and ROUTER_WRITABLE, from epoll */
-	bool is_stuck;  /* the carrier has refused bytes */
-	bool is_watching_out; /* epoll reports when it takes bytes again */
-	bool is_urgent;       /* the frames in @out must not wait for more */
+	unsigned ready;   /* ROUTER_READABLE and ROUTER_WRITABLE, from epoll */
+	bool is_stuck;    /* the carrier has refused bytes */
+	uint32_t watched; /* the events that epoll reports */
+	bool is_urgent;   /* the frames in @out must not wait for more */
 	bool is_unavailable; /* the carrier has no such lane, or nobody needs it */
 	bool is_reported;    /* petald knows of its fault */
 	struct router_bytes in, out;           /* frames */
@@ -107,6 +130,10 @@ struct router_link {
 	uint64_t heard_ns; /* the last bytes from the peer, or the dial */
 	uint64_t sent, received, sent_before, received_before; /* bytes */
 	size_t memory; /* with that of its mirrors, at the last count */
+	struct router_gossip gossip;
+	struct router_link
+		*twin;  /* gets all frames of this link; see forward.c */
+	uint32_t token; /* of a link that waits for its twin */
 };
 
 struct router_peer {
@@ -114,7 +141,12 @@ struct router_peer {
 	char node[ROUTER_NODE_BYTES];
 	struct router_place place;
 	char said[ROUTER_TEXT_BYTES]; /* the last sentence about it */
-	struct router_link *lanes[1 + PETAL_ROUTER_CONNECTIONS_MAX];
+	struct router_link *lanes[1 + ROUTER_LANE_BACK];
+	bool is_passing; /* it is in no list, and ends with its links */
+	bool is_sought; /* the overlay gives its place, which is empty at first */
+	bool is_forwarded; /* the place is that of its seed */
+	uint64_t sought_ns, needed_ns;
+	uint64_t ask_ns, ask_pause_ns; /* the next question for its place */
 };
 
 /* A kind of mirror. OPEN names it by its place in the table of mirrors.c. */
@@ -229,6 +261,7 @@ struct petal_router {
 	struct router_gates *gates; /* NULL: the router serves no schedulers */
 	struct router_faults *faults; /* NULL: the router allows no rules */
 	bool has_rules; /* or messages that a rule has held back */
+	struct router_network *network; /* NULL in the router of a node */
 	struct router_guest
 		*guests; /* the channels of petal_router_open_channel() */
 
@@ -261,6 +294,8 @@ void router_say_refusal(struct petal_router *router, const char *format, ...)
 	PRINTS(2);
 /* Copies a text of a peer, so that it cannot steer a terminal. */
 void router_text_copy(char *to, size_t size, const void *from, size_t length);
+/* Whether a text is printable, and has no blank. */
+bool router_is_word(const char *text);
 /* The next word of a list with commas or blanks. Return: its length; 0: the list has ended. */
 size_t router_word_next(const char **list, const char **ret_word);
 
@@ -285,6 +320,7 @@ void bytes_free(struct router_bytes *bytes);
 
 int place_parse(const char *text, size_t length,
 		struct router_place *ret_place);
+bool place_has_port(const struct router_place *place);
 /* Fills all of an address but its socket. */
 void place_address(const struct petal_router *router,
 		   const struct router_place *place,
@@ -292,12 +328,16 @@ void place_address(const struct petal_router *router,
 /* Chooses the socket address number @turn. Return: 0, or an error of getaddrinfo(3). */
 int place_resolve(const struct router_place *place, int flags, uint32_t turn,
 		  struct router_address *address);
+int place_resolve_all(const struct router_place *place, int flags,
+		      struct router_addresses *ret_all);
 /* Resolves in a thread. Its end makes lookup_fd() readable. NULL: there are no resources. */
 struct router_lookup *lookup_start(const struct router_place *place,
 				   uint32_t turn);
 int lookup_fd(const struct router_lookup *lookup);
 /* Return: as place_resolve(); EAI_INPROGRESS. */
 int lookup_result(struct router_lookup *lookup, struct router_address *address);
+int lookup_result_all(struct router_lookup *lookup,
+		      struct router_addresses *ret_all);
 void lookup_free(struct router_lookup *lookup);
 
 /* ---- tls.c ---- */
@@ -322,12 +362,15 @@ void link_bye(struct router_link *link, int err, const char *theirs,
 /* Ends a link whose peer has sent @what. */
 void link_refuse(struct router_link *link, const char *what);
 void link_begin(struct router_link *link, struct router_stream *stream);
+/* Ends the greeting. Unless @answer is NULL, the link first sends a HELLO with that name. */
+void link_rise(struct router_link *link, const char *answer);
 void link_receive(struct router_link *link);
 void link_flush(struct router_link *link);
 /* Asks for a sign of life, unless the link is down or such a question is open. */
 void link_ping(struct router_link *link);
 /* For how long the peer has owed an answer, and has sent nothing. */
 uint64_t link_silence_ns(const struct router_link *link);
+size_t link_waiting_bytes(const struct router_link *link);
 /* Whether the link should get no more data now. */
 bool link_is_full(const struct router_link *link);
 /* Appends a frame. Unless @is_urgent, it waits for the next urgent frame, or for the next tick. */
@@ -341,6 +384,16 @@ void link_end(struct router_link *link);
 
 struct router_peer *peer_find(const struct petal_router *router,
 			      const char *node);
+/* Adds a peer, and its lane 0. NULL: there is no memory. */
+struct router_peer *peer_new(struct petal_router *router, const char *node,
+			     const struct router_place *place);
+/* Gives a peer another place, and dials there at once. */
+void peer_move(struct router_peer *peer, const struct router_place *place);
+/* Ends a peer that has left the router's list. */
+void peer_forget(struct router_peer *peer);
+/* Dials whichever router is at an address of TCP, once. NULL: the router cannot. */
+struct router_link *peer_pass(struct petal_router *router, const char *address,
+			      uint32_t lane);
 /* The link of a lane, which is dialled from now on; NULL: there is no memory. */
 struct router_link *peer_lane(struct petal_router *router,
 			      struct router_peer *peer, uint32_t lane);
@@ -425,6 +478,37 @@ void gates_arm(struct petal_router *router);
 bool gates_pump(struct petal_router *router);
 void gates_chores(struct petal_router *router);
 void gates_close(struct petal_router *router);
+
+/* ---- the files of network.h ---- */
+
+struct router_network_report;
+
+int network_open(struct petal_router *router,
+		 const struct petal_router_options *options);
+/* Sets the option "neighbours", if the number is valid. */
+void network_choose(struct petal_router *router, uint32_t neighbours);
+/* Hear that a link of the overlay is up, has brought a frame, or ends. */
+void network_greet(struct router_link *link);
+void network_hear(struct router_link *link, const struct petal_frame *frame);
+void network_leave(struct router_link *link);
+void network_chores(struct petal_router *router);
+/* Return: 0; -PETAL_ETAKEN, with its sentence: another router has this one's name. */
+int network_refusal(const struct petal_router *router);
+void network_report(const struct petal_router *router,
+		    struct router_network_report *report);
+void network_close(struct petal_router *router);
+/* As peer_find(), but a router with an overlay searches. Lane 0 gets -ENXIO if that is in vain. */
+struct router_peer *peer_seek(struct petal_router *router, const char *node);
+/* Hear a HELLO that asks for another node, and one on the lane ROUTER_LANE_BACK. */
+void forward_ask(struct router_link *link, const char *node);
+void forward_join(struct router_link *link, const struct petal_frame *hello);
+void topic_add(struct petal_router *router, const char *file,
+	       const struct petal_far_name *name);
+/* Leaves the stubs that nobody needs. */
+void topics_check(struct petal_router *router);
+void topics_arm(struct petal_router *router, bool is_armed);
+/* Return: whether there is more to do at once. */
+bool topics_pump(struct petal_router *router);
 
 /* ---- status.c ---- */
 

@@ -4,8 +4,11 @@
 
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "topology/faults.h"
+#include "topology/overlay.h"
 
 /**
  * DOC: report - what a router says about its links
@@ -20,14 +23,44 @@
 #define ROUTER_RULES_FILE "+router.faults"
 #define ROUTER_RULES_MAX 16u
 
-/* All connections to a node, or all connections from it. */
+/* A byte in the pipe "+router" with this bit sets the option "neighbours" to its other bits. */
+#define ROUTER_DOOR_NEIGHBOURS 0x80u
+#define ROUTER_NEIGHBOURS_MAX 100u
+#define ROUTER_NEIGHBOURS_EXPECTED "all, seeds, or a number from 3 to 100"
+
+/* Return: the option "neighbours" as topology/overlay.h has it; -1: the text is not valid. */
+static inline int router_neighbours_parse(const char *text)
+{
+	unsigned long number = strtoul(text, NULL, 10);
+
+	if (strcmp(text, "all") == 0)
+		return PETAL_OVERLAY_ALL;
+	if (strcmp(text, "seeds") == 0)
+		return PETAL_OVERLAY_SEEDS;
+	return text[strspn(text, "0123456789")] ||
+			       number < PETAL_OVERLAY_NEIGHBOURS_MIN ||
+			       number > ROUTER_NEIGHBOURS_MAX
+		       ? -1
+		       : (int)number;
+}
+
+struct router_network_report {
+	char address[PETAL_OVERLAY_ADDRESS_BYTES]; /* "": the router cannot be dialled */
+	char problem[320];                         /* why it has no neighbour */
+	uint32_t overlay;                          /* the option "neighbours" */
+	uint32_t known, forwarded;
+	uint32_t is_used; /* it has a seed, a neighbour, or a channel NAME@* */
+	uint64_t sent, received, lost; /* messages of such channels */
+};
+
+/* All connections to a node, all connections from it, or the overlay's link to a neighbour. */
 struct router_link_report {
 	char node[64];
 	char address[128];
 	char carrier[8];
 	char channel[104]; /* the one for which most waits, or "" */
 	char problem[320]; /* why the link is down, or why a channel is refused */
-	uint8_t is_dialled, is_up, is_encrypted, reserved[5];
+	uint8_t is_dialled, is_up, is_encrypted, is_neighbour, reserved[4];
 	uint32_t connections, channels;
 	uint64_t round_trip_ns; /* 0: not measured yet */
 	uint64_t sent_bytes, received_bytes;
@@ -53,6 +86,7 @@ struct router_report {
 	uint64_t refusals;
 	char node[64];
 	uint32_t rule_count, reserved; /* the rules follow the links */
+	struct router_network_report network;
 	struct router_link_report links[];
 };
 

@@ -8,6 +8,7 @@
 
 #include "fabric/router/fault.h"
 #include "fabric/router/gates.h"
+#include "fabric/router/network.h"
 #include "fabric/router/report.h"
 #include "shm/crc32c.h"
 
@@ -21,7 +22,8 @@ static struct router_link_report *row_find(struct router_report *report,
 	struct router_link_report *row = report->links;
 
 	while (row < report->links + report->count &&
-	       (row->is_dialled != is_dialled || strcmp(row->node, node) != 0))
+	       (row->is_dialled != is_dialled || row->is_neighbour ||
+		strcmp(row->node, node) != 0))
 		row++;
 	if (row == report->links + ROUTER_REPORT_LINKS_MAX)
 		return NULL;
@@ -70,6 +72,20 @@ static void link_add(struct router_report *report, struct router_link *link,
 			"it has not answered for %u s: it is cut off, suspended or busy",
 			(unsigned)(link_silence_ns(link) / PETAL_S(1)));
 	row->is_encrypted = row->is_up && link->tls;
+	row->round_trip_ns = link->round_trip_ns;
+}
+
+static void neighbour_add(struct router_report *report,
+			  const struct router_link *link)
+{
+	struct router_link_report *row = &report->links[report->count];
+
+	if (report->count == ROUTER_REPORT_LINKS_MAX)
+		return;
+	report->count++;
+	row->is_neighbour = true;
+	COPY(row->node, link->node);
+	COPY(row->address, link->gossip.card.address);
 	row->round_trip_ns = link->round_trip_ns;
 }
 
@@ -163,9 +179,13 @@ void status_write(struct petal_router *router)
 	report->written_ns = petal_clock_now_ns();
 	report->refusals = router->refusals;
 	COPY(report->node, router->node);
+	network_report(router, &report->network);
 	for (struct router_link *link = router->links; link;
 	     link = link->next) {
-		if (link->peer || link->state == LINK_UP)
+		if (network_is_neighbour(link))
+			neighbour_add(report, link);
+		else if (link->lane < ROUTER_LANE_OVERLAY && !link->twin &&
+			 (link->peer || link->state == LINK_UP))
 			link_add(report, link, since_ns);
 	}
 	for (const struct router_mirror *mirror = router->mirrors; mirror;

@@ -29,6 +29,10 @@ static int stub_add(void *context, const char *file)
 
 	if (!petal_far_name_parse(file, &name))
 		return 0;
+	if (petal_far_is_all(&name)) {
+		topic_add(router, file, &name);
+		return 0;
+	}
 	while (mirror && (!mirror->is_near || strcmp(mirror->file, file) != 0))
 		mirror = mirror->next;
 	mirror = mirror ? NULL : mirror_new(router, name.role);
@@ -59,6 +63,7 @@ static void stubs_check(struct petal_router *router)
 			stub_check(mirror);
 	}
 	mirrors_reap(router);
+	topics_check(router);
 }
 
 /* Tells the programs whether their node answers. stub_attach() reports a link that has failed. */
@@ -121,7 +126,7 @@ static void unknown_report(const struct router_mirror *mirror)
 					 "'%s', ", peer->node);
 	snprintf(text, sizeof(text),
 		 "the router '%s' does not know the node '%s': expected "
-		 "%s%s%sits option --peer %s=ADDRESS",
+		 "%s%s%sits option --peer %s=ADDRESS, or --seed ADDRESS",
 		 mirror->router->node, mirror->name.node, known,
 		 peer ? "..., " : "", used ? "or " : "", mirror->name.node);
 	petal_far_report(mirror->watch, -EHOSTUNREACH, text, true);
@@ -132,6 +137,13 @@ static void link_report(const struct router_mirror *mirror,
 {
 	char text[2 * ROUTER_TEXT_BYTES];
 
+	if (link->err == -ENXIO) {
+		snprintf(text, sizeof(text),
+			 "the router '%s' does not find the node '%s': %s",
+			 mirror->router->node, link->peer->node, link->text);
+		petal_far_report(mirror->watch, -EHOSTUNREACH, text, true);
+		return;
+	}
 	snprintf(text, sizeof(text), "no link to the node '%s' at %.200s: %s",
 		 link->peer->node, link->peer->place.text, link->text);
 	petal_far_report(mirror->watch, link->err, text,
@@ -144,7 +156,7 @@ static void stub_attach(struct router_mirror *mirror)
 	struct router_link *link;
 
 	if (!mirror->peer)
-		mirror->peer = peer_find(router, mirror->name.node);
+		mirror->peer = peer_seek(router, mirror->name.node);
 	if (!mirror->peer) {
 		unknown_report(mirror);
 		return;

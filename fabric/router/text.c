@@ -75,6 +75,13 @@ void router_say_refusal(struct petal_router *router, const char *format, ...)
 	router_say(router, "%s", text);
 }
 
+bool router_is_word(const char *text)
+{
+	while (*text > ' ' && *text <= '~')
+		text++;
+	return !*text;
+}
+
 size_t router_word_next(const char **list, const char **ret_word)
 {
 	size_t length;

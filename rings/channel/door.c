@@ -21,7 +21,7 @@
 #define UNREAD_MAX 50u
 
 int channel_far_file(const char *name, enum petal_channel_role *role,
-		     char ret_file[CHANNEL_FILE_MAX + 1])
+		     uint32_t flags, char ret_file[CHANNEL_FILE_MAX + 1])
 {
 	struct petal_far_name far;
 	uint64_t random;
@@ -31,6 +31,20 @@ int channel_far_file(const char *name, enum petal_channel_role *role,
 			-EINVAL,
 			"'%.200s' is no name for a channel: expected NAME or NAME@NODE, each of "
 			"letters, digits, '.', '_' and '-', with no '.' at the beginning",
+			name);
+	if (petal_far_is_all(&far) && *role != PETAL_CHANNEL_PUBLISH &&
+	    *role != PETAL_CHANNEL_SUBSCRIBE)
+		return channel_refuse(
+			-EINVAL,
+			"only a publisher or a subscriber can open '%s': "
+			"expected the name of one node",
+			name);
+	if (petal_far_is_all(&far) &&
+	    flags & (PETAL_CHANNEL_LOSSLESS | PETAL_CHANNEL_REPLAY))
+		return channel_refuse(
+			-EINVAL,
+			"the channel '%s' is neither lossless, nor can it replay: "
+			"expected the name of one node",
 			name);
 	if (*role == PETAL_CHANNEL_RECEIVE || *role == PETAL_CHANNEL_SERVE)
 		return channel_refuse(
@@ -202,6 +216,12 @@ void channel_far_explain(struct petal_channel *channel, int err)
 			err,
 			"the channel '%s@%s' has no answer from the router of this host",
 			far.name, far.node);
+	else if (petal_far_is_all(&far))
+		channel_refuse(
+			err, "the channel '%s@*' %s", far.name,
+			far.role == PETAL_CHANNEL_PUBLISH
+				? "waits for the neighbours of its router"
+				: "has no message from any node");
 	else if (peers == 0)
 		channel_refuse(err,
 			       "the channel '%s' has no %s on the node '%s'",

@@ -107,6 +107,8 @@ static const char *reason_of(const struct petal_channel *channel, int err)
 		if (channel->old)
 			return "the message is too long: release 0.2.0 has created the "
 			       "channel, and allows a quarter of its size";
+		if (strchr(channel->name, '*'))
+			return "the message is too long: expected at most 64 KiB for all nodes";
 		return channel->device[0]
 			       ? "the message is too long: expected at most the size of an arena"
 			       : "the message is too long: expected at most 1 GiB";

@@ -23,6 +23,8 @@
  *    CALL        NAME@NODE@call.RANDOM             serves            calls
  *    SUBSCRIBE   NAME@NODE@subscribe.RANDOM        publishes         subscribes
  *
+ * The node "*" stands for all nodes. Its stubs have only the near router.
+ *
  * A program writes a byte to the named pipe "+router" of its folder when it has opened or closed a
  * stub. The router reports in the stub's shared words.
  *
@@ -38,7 +40,8 @@
 
 #define PETAL_FAR_DOOR "+router"
 #define PETAL_FAR_NODE_MAX 63u
-#define PETAL_FAR_UNKNOWN UINT64_MAX /* a number of a message */
+#define PETAL_FAR_ALL_BYTES (64u << 10) /* the longest message of NAME@* */
+#define PETAL_FAR_UNKNOWN UINT64_MAX    /* a number of a message */
 
 /* ---- names ---- */
 
@@ -47,6 +50,11 @@ struct petal_far_name {
 	char node[PETAL_FAR_NODE_MAX + 1];
 	enum petal_channel_role role;
 };
+
+static inline bool petal_far_is_all(const struct petal_far_name *name)
+{
+	return name->node[0] == '*';
+}
 
 /* Whether the first @length bytes of a string are a name of at most @most bytes. */
 bool petal_far_is_name(const char *name, size_t length, size_t most);

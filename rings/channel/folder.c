@@ -40,7 +40,8 @@ bool petal_far_name_parse(const char *file, struct petal_far_name *ret_name)
 		return false;
 	node_length = strcspn(node, "@");
 	suffix = node + node_length;
-	if (!petal_far_is_name(node, node_length, PETAL_FAR_NODE_MAX))
+	if (!petal_far_is_name(node, node_length, PETAL_FAR_NODE_MAX) &&
+	    (node_length != 1 || node[0] != '*'))
 		return false;
 	*ret_name = (struct petal_far_name){ .role = PETAL_CHANNEL_SEND };
 	memcpy(ret_name->name, file, length);

@@ -257,7 +257,7 @@ int channel_open(const char *name, enum petal_channel_role role,
 	if (manner->folder)
 		setup.folder = manner->folder;
 	setup.flags &= roles[role].flags | PETAL_CHANNEL_SPIN | FLAGS_MEMORY;
-	err = is_far ? channel_far_file(name, &role, file) : 0;
+	err = is_far ? channel_far_file(name, &role, setup.flags, file) : 0;
 	if (err)
 		return err;
 	for (int tries = 0;; tries++) {

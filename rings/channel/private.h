@@ -916,7 +916,7 @@ void channel_free(struct petal_channel *channel);
 
 /* Gets the file's name for NAME@NODE. It may change the role and the flags. */
 int channel_far_file(const char *name, enum petal_channel_role *role,
-		     char ret_file[CHANNEL_FILE_MAX + 1]);
+		     uint32_t flags, char ret_file[CHANNEL_FILE_MAX + 1]);
 /* Tells the router of the folder to look at its channels. Return: whether there is a router. */
 bool channel_far_knock(const struct petal_channel *channel);
 /* Waits for the router's verdict on a channel that was just opened. */

@@ -181,6 +181,9 @@ static inline int claim(struct petal_channel *channel, uint32_t length,
 	int err;
 
 	channel_claim_drop(channel);
+	if (unlikely(length > PETAL_FAR_ALL_BYTES) && channel->is_far &&
+	    strchr(channel->name, '*'))
+		return -EMSGSIZE;
 	if (channel->ticks && channel_tick(channel))
 		return -EIDRM;
 	err = claim_try(channel, length, loan);

@@ -20,6 +20,7 @@ import actors  # noqa: E402
 import bindings  # noqa: E402
 import clusters  # noqa: E402
 import library  # noqa: E402
+import networks  # noqa: E402
 import one_host  # noqa: E402
 import package  # noqa: E402
 import unchanged  # noqa: E402
@@ -35,6 +36,7 @@ WALKS = {
     "hosts": (library.hosts, ["docs/hosts.md"]),
     "actors": (actors.actors, ["docs/actors.md", "docs/faults.md"]),
     "simulator": (actors.simulator, ["docs/simulator.md"]),
+    "networks": (networks.networks, ["docs/networks.md"]),
     "embedding": (library.embedding, ["docs/embedding.md", "docs/workers.md"]),
     "native": (bindings.native, ["docs/cpp.md", "docs/rust.md"]),
     "pipelines": (one_host.pipelines, ["docs/pipelines.md"]),

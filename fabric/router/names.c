@@ -1,0 +1,236 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Finding a node. A router broadcasts WHO while it needs a node and has no link to it, and that
+ * node answers with HERE. A router that joins broadcasts CLAIM. The older of two holders of a name
+ * answers the younger one with TAKEN. Only TAKEN ends a router, because any other notice may be a
+ * late one of its dead predecessor.
+ */
+#include "fabric/router/network.h"
+
+#include <endian.h>
+#include <stdio.h>
+
+#include "fabric/router/gates.h"
+
+/* Programs hear that a node is unknown after so long. The search goes on. */
+#define SEARCH_NS PETAL_MS(1800)
+#define ASK_MIN_NS PETAL_MS(200)
+#define ASK_MAX_NS PETAL_S(8)
+/* One HERE answers all questions of this time. */
+#define ANSWER_NS PETAL_MS(100)
+/* A working link that no program needs stays for so long. */
+#define UNUSED_NS PETAL_S(60)
+
+struct notice {
+	uint8_t kind;
+	uint8_t is_forwarded; /* the address is that of the node's neighbour */
+	uint8_t reserved[6];
+	uint64_t born_ns; /* of the sender. TAKEN: of the router that must end */
+	char node[ROUTER_NODE_BYTES];
+	char address[PETAL_OVERLAY_ADDRESS_BYTES];
+};
+
+static void tell(struct petal_router *router, enum network_kind kind,
+		 const char *node, uint64_t born_ns)
+{
+	struct notice notice = { .kind = (uint8_t)kind,
+				 .born_ns = htole64(born_ns) };
+
+	strcpy(notice.node, node);
+	strcpy(notice.address, router->network->self.address);
+	for (const struct router_link *link = router->links;
+	     link && !notice.address[0]; link = link->next) {
+		if (network_is_neighbour(link))
+			strcpy(notice.address, link->gossip.card.address);
+		notice.is_forwarded = true;
+	}
+	network_broadcast(router, &notice, sizeof(notice));
+}
+
+/* ---- this router's name ---- */
+
+static void own_hear(struct petal_router *router, const struct notice *notice)
+{
+	struct router_network *network = router->network;
+	uint64_t born_ns = le64toh(notice->born_ns);
+
+	if (notice->kind == NETWORK_WHO) {
+		network->is_asked = true;
+	} else if (notice->kind == NETWORK_TAKEN) {
+		if (born_ns != network->born_ns)
+			return;
+		network->is_refused = true;
+		snprintf(network->seed_problem, sizeof(network->seed_problem),
+			 "an older router has the name '%s' already, %s %s: "
+			 "expected another name by --node",
+			 router->node, notice->is_forwarded ? "behind" : "at",
+			 notice->address);
+	} else if (born_ns > network->born_ns) {
+		router_say_refusal(router,
+				   "refused a second router with the name '%s'",
+				   router->node);
+		tell(router, NETWORK_TAKEN, router->node, born_ns);
+	} else if (born_ns < network->born_ns) {
+		network->must_claim = true;
+	}
+}
+
+/* ---- other nodes ---- */
+
+struct router_peer *peer_seek(struct petal_router *router, const char *node)
+{
+	struct router_peer *peer = peer_find(router, node);
+	const struct router_network *network = router->network;
+
+	if (peer || !network ||
+	    (!network->seed_count && !network_is_joined(router)) ||
+	    !petal_far_is_name(node, strlen(node), PETAL_FAR_NODE_MAX))
+		return peer;
+	peer = peer_new(router, node,
+			&(struct router_place){ .carrier = &router_tcp });
+	if (!peer)
+		return NULL;
+	peer->is_sought = true;
+	peer->sought_ns = peer->needed_ns = router->now_ns;
+	peer->lanes[0]->is_unavailable = true;
+	return peer;
+}
+
+static void here_hear(struct router_peer *peer, const struct notice *notice)
+{
+	struct router_place place;
+
+	if (peer->lanes[0]->state == LINK_UP ||
+	    place_parse(notice->address, strlen(notice->address), &place) ||
+	    place.carrier != &router_tcp)
+		return;
+	if (strcmp(place.text, peer->place.text) != 0 ||
+	    peer->is_forwarded != (notice->is_forwarded != 0)) {
+		peer->is_forwarded = notice->is_forwarded;
+		peer_move(peer, &place);
+	}
+}
+
+void names_hear(struct petal_router *router, const void *bytes, size_t length)
+{
+	struct router_peer *peer;
+	struct notice notice;
+
+	/* A later release may have other broadcasts. */
+	if (length < sizeof(notice))
+		return;
+	memcpy(&notice, bytes, sizeof(notice));
+	notice.node[sizeof(notice.node) - 1] = '\0';
+	notice.address[sizeof(notice.address) - 1] = '\0';
+	if (notice.kind < NETWORK_WHO || notice.kind > NETWORK_TAKEN ||
+	    !router_is_word(notice.address))
+		return;
+	if (strcmp(notice.node, router->node) == 0) {
+		own_hear(router, &notice);
+		router_chores_at(router, 0);
+	}
+	peer = peer_find(router, notice.node);
+	if (!peer || !peer->is_sought)
+		return;
+	if (notice.kind == NETWORK_HERE) {
+		here_hear(peer, &notice);
+	} else if (notice.kind == NETWORK_CLAIM) {
+		peer->ask_ns = peer->ask_pause_ns = 0;
+		router_chores_at(router, 0);
+	}
+}
+
+static bool is_needed(const struct petal_router *router,
+		      const struct router_peer *peer)
+{
+	for (const struct router_mirror *mirror = router->mirrors; mirror;
+	     mirror = mirror->next) {
+		if (mirror->peer == peer)
+			return true;
+	}
+	for (const struct router_gate *gate =
+		     router->gates ? router->gates->first : NULL;
+	     gate; gate = gate->next) {
+		if (gate->step.is_near && strcmp(gate->node, peer->node) == 0)
+			return true;
+	}
+	return false;
+}
+
+static void unknown_note(struct petal_router *router, struct router_peer *peer)
+{
+	struct router_link *link = peer->lanes[0];
+	const char *problem = seeds_problem(router);
+
+	if (network_is_young(router))
+		return;
+	if (router->now_ns < peer->sought_ns + SEARCH_NS) {
+		router_chores_at(router, peer->sought_ns + SEARCH_NS);
+		return;
+	}
+	link->err = -ENXIO;
+	snprintf(link->text, sizeof(link->text), "%s",
+		 problem[0] ? problem
+			    : "no router of the network answers to that name");
+}
+
+static void search(struct petal_router *router, struct router_peer *peer)
+{
+	const struct router_link *link = peer->lanes[0];
+
+	/* The first dial of a new address gets some time. */
+	if (link->state == LINK_UP || (peer->place.text[0] && !link->err &&
+				       link_silence_ns(link) < ASK_MIN_NS)) {
+		peer->ask_ns = peer->ask_pause_ns = 0;
+		return;
+	}
+	if (!peer->place.text[0])
+		unknown_note(router, peer);
+	if (!network_is_joined(router)) {
+		peer->ask_ns = peer->ask_pause_ns = 0;
+		return;
+	}
+	if (router->now_ns >= peer->ask_ns) {
+		peer->ask_pause_ns += peer->ask_pause_ns / 2 + ASK_MIN_NS;
+		if (peer->ask_pause_ns > ASK_MAX_NS)
+			peer->ask_pause_ns = ASK_MAX_NS;
+		peer->ask_ns = router->now_ns + peer->ask_pause_ns;
+		tell(router, NETWORK_WHO, peer->node, 0);
+	}
+	router_chores_at(router, peer->ask_ns);
+}
+
+void names_chores(struct petal_router *router)
+{
+	struct router_network *network = router->network;
+
+	if (network->is_refused && network->overlay)
+		network_stop(router);
+	if (!network_is_joined(router)) {
+		network->must_claim = true;
+	} else if (network->must_claim) {
+		network->must_claim = false;
+		tell(router, NETWORK_CLAIM, router->node, network->born_ns);
+	}
+	if (network->is_asked && router->now_ns >= network->answer_ns) {
+		network->is_asked = false;
+		network->answer_ns = router->now_ns + ANSWER_NS;
+		tell(router, NETWORK_HERE, router->node, network->born_ns);
+	} else if (network->is_asked) {
+		router_chores_at(router, network->answer_ns);
+	}
+	for (struct router_peer **at = &router->peers, *peer;
+	     (peer = *at) != NULL;) {
+		if (peer->is_sought && is_needed(router, peer)) {
+			peer->needed_ns = router->now_ns;
+			search(router, peer);
+		} else if (peer->is_sought &&
+			   (peer->lanes[0]->state != LINK_UP ||
+			    router->now_ns - peer->needed_ns > UNUSED_NS)) {
+			*at = peer->next;
+			peer_forget(peer);
+			continue;
+		}
+		at = &peer->next;
+	}
+}

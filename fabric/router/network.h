@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_ROUTER_NETWORK_H
+#define PETAL_ROUTER_NETWORK_H
+
+#include "fabric/router/private.h"
+
+/**
+ * DOC: network - routers that find each other from seeds
+ *
+ *    network.c   runs topology/overlay.h on links of the lane ROUTER_LANE_OVERLAY
+ *    seeds.c     reaches the seeds
+ *    names.c     finds the address of a node, and refuses a second holder of a name
+ *    forward.c   joins two links, for a router that cannot listen
+ *    topics.c    the channels NAME@*
+ *
+ * The overlay knows a router by a random id, and never by its node's name. So a router that starts
+ * again is a new member, and two holders of one name can tell each other apart.
+ */
+
+#define NETWORK_SEEDS 16u
+
+/* The first byte of a broadcast. */
+enum network_kind {
+	NETWORK_WHO = 1,
+	NETWORK_HERE,
+	NETWORK_CLAIM,
+	NETWORK_TAKEN,
+	NETWORK_MESSAGES,
+};
+
+/* How far an address of this router may reach. */
+enum network_reach {
+	REACH_NONE,
+	REACH_HOST,
+	REACH_NETWORK,
+	REACH_FIXED, /* the options have decided */
+};
+
+struct network_seed {
+	struct router_place place;
+	struct router_lookup *lookup;
+};
+
+struct router_network {
+	struct petal_overlay *overlay; /* NULL: this router's name is taken */
+	struct petal_overlay_peer self;
+	enum network_reach reach;
+	uint32_t listener;   /* the one whose address the router names */
+	uint32_t neighbours; /* the option */
+	bool is_started;
+	uint64_t opened_ns;
+
+	struct network_seed seeds[NETWORK_SEEDS];
+	uint32_t seed_count;
+	bool must_seek;
+	/* The address of a seed that is this router. */
+	char own_seed[ROUTER_ADDRESS_BYTES];
+	/* The last sentence about a seed that has failed. */
+	char seed_problem[ROUTER_TEXT_BYTES];
+	uint64_t seed_said_ns;
+
+	uint64_t born_ns; /* by the wall clock; the older holder keeps a name */
+	uint64_t answer_ns; /* the earliest time for the next HERE */
+	bool is_asked, must_claim, is_refused;
+
+	uint32_t last_token;
+
+	struct topic *topics;
+	struct stream *streams;        /* that this router publishes */
+	uint64_t sent, received, lost; /* messages of topics */
+};
+
+/* ---- network.c ---- */
+
+/* Does nothing in a router whose name is taken. */
+void network_step(struct petal_router *router,
+		  const struct petal_overlay_event *event);
+void network_broadcast(struct petal_router *router, const void *bytes,
+		       size_t length);
+/* Whether a link leads to a neighbour, and carries what this router sends to it. */
+bool network_is_neighbour(const struct router_link *link);
+/* Whether the router has a neighbour. */
+bool network_is_joined(const struct petal_router *router);
+/* Whether the router may still be on its way to its first neighbour. */
+bool network_is_young(const struct petal_router *router);
+/* Leaves the overlay, and ends its links. */
+void network_stop(struct petal_router *router);
+
+/* ---- seeds.c ---- */
+
+int seeds_add(struct router_network *network, const char *list);
+void seeds_chores(struct petal_router *router);
+/* Hear that the link to a seed has brought its card, or has ended without one. */
+void seed_answer(struct router_link *link);
+void seed_fail(struct router_link *link);
+/* Why the router has no neighbour; "": it has one, or may be the first router. */
+const char *seeds_problem(const struct petal_router *router);
+
+/* ---- names.c ---- */
+
+void names_hear(struct petal_router *router, const void *bytes, size_t length);
+void names_chores(struct petal_router *router);
+
+/* ---- forward.c ---- */
+
+/* Calls a neighbour back, which has a caller for this router. */
+void forward_call(struct router_link *link, uint32_t token);
+
+/* ---- topics.c ---- */
+
+void topics_hear(struct petal_router *router, const uint8_t *bytes,
+		 size_t length);
+void topics_chores(struct petal_router *router);
+void topics_close(struct petal_router *router);
+
+#endif

@@ -1,0 +1,375 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The channels NAME@*. The router broadcasts what the publishers of its host have put into their
+ * stub, and publishes what it hears in the stub of each subscriber. The messages that one router
+ * sends under one name are a stream. Their numbers show a subscriber what it has lost.
+ */
+#include "fabric/router/network.h"
+
+#include <endian.h>
+#include <sodium.h>
+#include <stdio.h>
+
+/* In a full list, a further stream replaces the one that has been quiet longest. */
+#define STREAMS_MAX 4096u
+/* A publisher gets a broadcast in each such time, and may save BURST of them. */
+#define PACE_NS PETAL_MS(1)
+#define BURST 8u
+/* A neighbour with a full link holds the publishers up, unless it has been silent for so long. */
+#define PATIENCE_NS PETAL_MS(500)
+
+/* Little-endian. The name follows, and then the messages as in a BATCH. */
+struct head {
+	uint8_t kind;
+	uint8_t name_length;
+	uint8_t reserved[6];
+	uint64_t stream;
+	uint64_t number; /* of the first message, from 0 */
+	uint64_t age_ns; /* of the stream */
+};
+
+struct stream {
+	struct stream *next;
+	uint64_t key;
+	uint64_t number; /* of its next message */
+	uint64_t begun_ns;
+	char name[]; /* only at its origin */
+};
+
+struct topic {
+	struct topic *next;
+	struct petal_channel *watch, *seat;
+	struct stream *streams; /* that a subscriber has heard */
+	uint64_t opened_ns;
+	uint64_t due_ns; /* of a publisher's next broadcast */
+	bool is_broken;
+	struct petal_far_name name;
+	char file[256];
+};
+
+static bool is_publisher(const struct topic *topic)
+{
+	return topic->name.role == PETAL_CHANNEL_PUBLISH;
+}
+
+/* Finds a stream by its key or its name, or adds one without a key. NULL: there is no memory. */
+static struct stream *stream_get(struct stream **list, uint64_t key,
+				 const char *name)
+{
+	struct stream **at = list, *stream;
+	uint32_t count = 0;
+
+	while ((stream = *at) != NULL &&
+	       (key ? stream->key != key : strcmp(stream->name, name) != 0)) {
+		if (++count < STREAMS_MAX) {
+			at = &stream->next;
+			continue;
+		}
+		*at = stream->next;
+		free(stream);
+	}
+	if (stream)
+		*at = stream->next;
+	else if ((stream = calloc(1, sizeof(*stream) + strlen(name) + 1)))
+		strcpy(stream->name, name);
+	else
+		return NULL;
+	stream->next = *list;
+	*list = stream;
+	return stream;
+}
+
+static void streams_free(struct stream *stream)
+{
+	for (struct stream *next; stream; stream = next) {
+		next = stream->next;
+		free(stream);
+	}
+}
+
+/* ---- subscribers ---- */
+
+static void skip(struct router_network *network, struct topic *topic,
+		 uint64_t count)
+{
+	petal_far_expect(topic->seat, petal_far_expected(topic->seat) + count);
+	network->lost += count;
+}
+
+static void subscriber_give(struct petal_router *router, struct topic *topic,
+			    const struct head *head, const uint8_t *at,
+			    const uint8_t *end)
+{
+	struct stream *stream = stream_get(&topic->streams, head->stream, "");
+
+	if (!stream)
+		return;
+	/* A subscriber is owed all of a stream that is younger than itself. */
+	if (!stream->key &&
+	    head->age_ns > petal_clock_now_ns() - topic->opened_ns)
+		stream->number = head->number;
+	stream->key = head->stream;
+	if (head->number < stream->number)
+		return;
+	if (head->number > stream->number)
+		skip(router->network, topic, head->number - stream->number);
+	stream->number = head->number;
+	for (uint32_t length; at < end; at += 4 + length, stream->number++) {
+		length = petal_batch_length(at);
+		if (petal_channel_send(topic->seat, at + 4, length, 0))
+			skip(router->network, topic, 1);
+		else
+			router->network->received++;
+	}
+}
+
+void topics_hear(struct petal_router *router, const uint8_t *bytes,
+		 size_t length)
+{
+	const uint8_t *end = bytes + length, *name, *first, *at;
+	struct head head;
+
+	if (length < sizeof(head))
+		return;
+	memcpy(&head, bytes, sizeof(head));
+	head.stream = le64toh(head.stream);
+	head.number = le64toh(head.number);
+	head.age_ns = le64toh(head.age_ns);
+	if (head.name_length > length - sizeof(head) || head.stream == 0 ||
+	    head.number > PETAL_MIRROR_NUMBER_MAX)
+		return;
+	name = bytes + sizeof(head);
+	at = first = name + head.name_length;
+	while (end - at >= 4 &&
+	       petal_batch_length(at) <= (size_t)(end - at - 4))
+		at += 4 + petal_batch_length(at);
+	for (struct topic *topic = router->network->topics; topic && at == end;
+	     topic = topic->next) {
+		if (!is_publisher(topic) && topic->seat &&
+		    strlen(topic->name.name) == head.name_length &&
+		    memcmp(topic->name.name, name, head.name_length) == 0)
+			subscriber_give(router, topic, &head, first, end);
+	}
+}
+
+/* ---- publishers ---- */
+
+static bool is_crowded(const struct petal_router *router)
+{
+	for (const struct router_link *link = router->links; link;
+	     link = link->next) {
+		if (network_is_neighbour(link) && link_is_full(link) &&
+		    link_silence_ns(link) < PATIENCE_NS)
+			return true;
+	}
+	return false;
+}
+
+/* Return: whether the publishers had a message. */
+static bool publisher_pump(struct petal_router *router, struct topic *topic)
+{
+	struct router_network *network = router->network;
+	struct head head = { .kind = NETWORK_MESSAGES,
+			     .name_length = (uint8_t)strlen(topic->name.name) };
+	struct petal_channel_message message;
+	int err = petal_channel_next(topic->seat, &message, 0);
+	size_t length = sizeof(head) + head.name_length;
+	uint64_t count = 0, now_ns;
+	struct stream *stream;
+	uint8_t *bytes;
+
+	topic->is_broken = err && err != -ETIMEDOUT;
+	if (err)
+		return false;
+	now_ns = petal_clock_now_ns();
+	stream = stream_get(&network->streams, 0, topic->name.name);
+	bytes = malloc(length + 2 * ((size_t)PETAL_FAR_ALL_BYTES + 4));
+	/* A message that cannot leave still takes a number, so the subscribers count it. */
+	while (stream && bytes && message.length <= PETAL_FAR_ALL_BYTES) {
+		petal_batch_set_length(bytes + length, message.length);
+		memcpy(bytes + length + 4, message.bytes, message.length);
+		length += 4 + message.length;
+		count++;
+		if (length >= PETAL_FAR_ALL_BYTES ||
+		    petal_channel_next(topic->seat, &message, 0))
+			break;
+	}
+	petal_channel_release(topic->seat, 0);
+	if (stream && !stream->key) {
+		randombytes_buf(&stream->key, sizeof(stream->key));
+		stream->key |= 1;
+		stream->begun_ns = now_ns;
+	}
+	if (count) {
+		head.stream = htole64(stream->key);
+		head.number = htole64(stream->number);
+		head.age_ns = htole64(now_ns - stream->begun_ns);
+		memcpy(bytes, &head, sizeof(head));
+		memcpy(bytes + sizeof(head), topic->name.name,
+		       head.name_length);
+		network_broadcast(router, bytes, length);
+	}
+	if (stream)
+		stream->number +=
+			count +
+			(!bytes || message.length > PETAL_FAR_ALL_BYTES);
+	network->sent += count;
+	free(bytes);
+	if (topic->due_ns + BURST * PACE_NS < now_ns)
+		topic->due_ns = now_ns - BURST * PACE_NS;
+	topic->due_ns += PACE_NS;
+	return true;
+}
+
+static bool may_publish(struct petal_router *router, const struct topic *topic)
+{
+	if (!is_publisher(topic) || !topic->seat || topic->is_broken)
+		return false;
+	if (topic->due_ns <= petal_clock_now_ns())
+		return !is_crowded(router);
+	router_chores_at(router, topic->due_ns);
+	return false;
+}
+
+bool topics_pump(struct petal_router *router)
+{
+	bool has_more = false;
+
+	for (struct topic *topic = router->network ? router->network->topics
+						   : NULL;
+	     topic; topic = topic->next)
+		has_more |= may_publish(router, topic) &&
+			    publisher_pump(router, topic);
+	return has_more;
+}
+
+void topics_arm(struct petal_router *router, bool is_armed)
+{
+	for (struct topic *topic = router->network ? router->network->topics
+						   : NULL;
+	     topic; topic = topic->next) {
+		if (is_publisher(topic) && topic->seat)
+			petal_far_arm(topic->seat,
+				      is_armed && may_publish(router, topic));
+	}
+}
+
+/* ---- stubs ---- */
+
+static void seat_leave(struct petal_router *router, struct topic *topic)
+{
+	if (topic->seat && is_publisher(topic))
+		router_unwatch(router, petal_channel_fd(topic->seat));
+	petal_channel_abort(topic->seat);
+	topic->seat = NULL;
+	topic->is_broken = false;
+}
+
+static void seat_take(struct petal_router *router, struct topic *topic)
+{
+	const struct petal_channel_setup setup = { .size = sizeof(setup),
+						   .folder = router->folder };
+	int err = petal_far_sit(topic->file,
+				is_publisher(topic) ? PETAL_CHANNEL_RECEIVE
+						    : PETAL_CHANNEL_PUBLISH,
+				&setup, 0, 0, &topic->seat);
+
+	if (!err && is_publisher(topic)) {
+		int fd = petal_channel_fd(topic->seat);
+
+		err = fd < 0 ? fd
+			     : router_watch(router, fd,
+					    EVENT_PIPE | (uint64_t)fd << 3);
+	}
+	if (!err)
+		return;
+	if (err != -EAGAIN)
+		petal_far_report(topic->watch, err,
+				 petal_channel_explain(topic->seat, err), true);
+	seat_leave(router, topic);
+}
+
+static void topic_free(struct petal_router *router, struct topic *topic)
+{
+	seat_leave(router, topic);
+	petal_channel_close(topic->watch);
+	streams_free(topic->streams);
+	free(topic);
+}
+
+void topics_check(struct petal_router *router)
+{
+	if (!router->network)
+		return;
+	for (struct topic **at = &router->network->topics, *topic;
+	     (topic = *at) != NULL;) {
+		if (topic->seat &&
+		    (topic->is_broken || petal_far_tick(topic->seat, 0)))
+			seat_leave(router, topic);
+		if (petal_far_tick(topic->watch, 0) == 0 &&
+		    petal_far_is_wanted(topic->watch)) {
+			at = &topic->next;
+			continue;
+		}
+		*at = topic->next;
+		topic_free(router, topic);
+	}
+}
+
+void topic_add(struct petal_router *router, const char *file,
+	       const struct petal_far_name *name)
+{
+	struct topic *topic = router->network->topics;
+
+	while (topic && strcmp(topic->file, file) != 0)
+		topic = topic->next;
+	if (topic || (name->role != PETAL_CHANNEL_PUBLISH &&
+		      name->role != PETAL_CHANNEL_SUBSCRIBE))
+		return;
+	topic = calloc(1, sizeof(*topic));
+	if (!topic)
+		return;
+	topic->name = *name;
+	topic->opened_ns = petal_clock_now_ns();
+	snprintf(topic->file, sizeof(topic->file), "%s", file);
+	if (petal_far_watch(file,
+			    is_publisher(topic) ? PETAL_CHANNEL_RECEIVE
+						: PETAL_CHANNEL_PUBLISH,
+			    router->folder, &topic->watch)) {
+		free(topic);
+		return;
+	}
+	topic->next = router->network->topics;
+	router->network->topics = topic;
+}
+
+/* A program that starts together with its router waits until that has joined. */
+void topics_chores(struct petal_router *router)
+{
+	for (struct topic *topic = router->network->topics;
+	     topic && !network_is_young(router); topic = topic->next) {
+		if (!topic->seat)
+			seat_take(router, topic);
+		if (!topic->seat)
+			continue;
+		petal_far_report_peers(topic->watch, 1);
+		petal_far_report(topic->watch,
+				 router->network->is_refused ? -PETAL_ETAKEN
+							     : 0,
+				 seeds_problem(router), true);
+	}
+}
+
+void topics_close(struct petal_router *router)
+{
+	struct router_network *network = router->network;
+
+	while (network->topics) {
+		struct topic *topic = network->topics;
+
+		network->topics = topic->next;
+		petal_far_report_peers(topic->watch, 0);
+		topic_free(router, topic);
+	}
+	streams_free(network->streams);
+}

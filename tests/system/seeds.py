@@ -1,0 +1,132 @@
+"""Seeds as a user meets them: a host name, the environment, the file, and the sentences."""
+
+import json
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+
+PETAL = os.path.abspath(sys.argv[1])
+LIMIT_S = 100
+running = {}
+
+
+def run(command):
+    done = subprocess.run([PETAL, *command.split()], capture_output=True, text=True,
+                          timeout=LIMIT_S, check=False, stdin=subprocess.DEVNULL)
+    return done.returncode, done.stdout + done.stderr
+
+
+def petal(command, *words, status=0):
+    code, said = run(command)
+    assert code == status and all(each in said for each in words), f"{command}: {code}: {said}"
+
+
+def until(holds, what):
+    end = time.monotonic() + LIMIT_S
+    while not holds():
+        assert time.monotonic() < end, f"waited in vain for {what}"
+        time.sleep(0.05)
+
+
+def log_has(folder, words):
+    until(lambda: words in pathlib.Path(f"{folder}.log").read_text(encoding="utf-8"), words)
+
+
+def start(folder, options, **environment):
+    with open(f"{folder}.log", "w", encoding="utf-8") as log:
+        running[folder] = subprocess.Popen(
+            [PETAL, "router", "--key", "key", "--node", folder, "--folder", folder, "--export", "*",
+             *options.split()], stderr=log, env={**os.environ, **environment})
+
+
+def network(folder):
+    said = run(f"router status --json --folder {folder}")[1]
+    return json.loads(said)["routers"][0]["network"] if "no router runs" not in said else {}
+
+
+def has_neighbours(folder, *nodes):
+    until(lambda: {each["node"] for each in network(folder).get("neighbours", [])} == set(nodes),
+          f"the neighbours {nodes} of {folder}")
+
+
+def passes(sender, receiver):
+    """A busy machine may answer so late that an open gives up."""
+    def is_sent():
+        code, said = run(f"channel send --folder {sender} orders@{receiver} {sender}")
+        assert code == 0 or "does not find the node" in said, said
+        return code == 0
+
+    until(is_sent, receiver)
+    petal(f"channel receive --folder {receiver} orders --count 1", sender)
+
+
+def wrong_words():
+    for option, words in (("--seed n2=10.0.0.2", "is no seed"), ("--seed a:b", "is no address"),
+                          ("--seed a --neighbours 2", "from 3 to 100"),
+                          ("--seed a --advertise b", "expected it to listen")):
+        petal(f"router --key key --folder unused {option}", words, status=2)
+    petal("router neighbours few", "expected all, seeds", status=2)
+    petal("router neighbours 5 --folder unused", "no router runs", status=1)
+    petal("channel send --folder unused a@* x", "only a publisher or a subscriber", status=2)
+    petal("channel subscribe --folder unused a@* --lossless", "neither lossless", status=2)
+    petal("channel publish --folder unused a@* x --wait 1", "cannot count", status=2)
+
+
+def main():
+    hosts, conf = pathlib.Path("hosts"), pathlib.Path("b.conf")
+    hosts.write_text("127.0.0.1 localhost\n", encoding="utf-8")
+    pathlib.Path("nsswitch.conf").write_text("hosts: files\n", encoding="utf-8")
+    subprocess.run("ip link set lo up && mount --bind hosts /etc/hosts && "
+                   "mount --bind nsswitch.conf /etc/nsswitch.conf", shell=True, check=True)
+    petal("router key key")
+    wrong_words()
+
+    # The name gets its addresses later, and no router has the first of them.
+    conf.write_text("[router]\nseed = seeds.test\nlisten = 127.0.0.3\n", encoding="utf-8")
+    start("b", "--config b.conf", RESOLV_MULTI="on")
+    log_has("b", "no link to the seed seeds.test")
+    until(lambda: "no link" in network("b")["problem"], "the problem")
+    petal("router status --folder b", "no link to the seed", status=1)
+    start("a", "--listen 127.0.0.2")
+    log_has("a", "listening")
+    hosts.write_text("127.0.0.9 seeds.test\n127.0.0.2 seeds.test\n", encoding="utf-8")
+    start("c", "--listen 0.0.0.0:0", PETAL_ROUTER_SEEDS="127.0.0.2")
+    has_neighbours("b", "a", "c")
+    unknown = subprocess.Popen([PETAL, "channel", "send", "--folder", "a", "orders@z", "x"],
+                               stderr=subprocess.PIPE, text=True)
+    passes("b", "c")
+    petal("channels --folder b --metrics", 'overlay="all"} 2\n', "petal_overlay_lost_total{")
+
+    start("twin", "--node c --seed 127.0.0.2")
+    assert running.pop("twin").wait(LIMIT_S) == 1
+    log_has("twin", "an older router has the name 'c' already")
+
+    petal("router neighbours seeds --folder c")
+    conf.write_text("[router]\nneighbours = many\n", encoding="utf-8")
+    running["b"].send_signal(signal.SIGHUP)
+    log_has("b", "b.conf:2")
+    conf.write_text("[router]\nneighbours = seeds\n", encoding="utf-8")
+    running["b"].send_signal(signal.SIGHUP)
+    has_neighbours("b", "a")
+    assert "seeds: linked to 1 of" in run("router status --folder b")[1]
+
+    running["c"].kill()
+    running["c"].wait()
+    start("c", "--listen 127.0.0.4 --seed 127.0.0.2")
+    passes("b", "c")
+    assert "does not find the node 'z'" in unknown.communicate(timeout=LIMIT_S)[1]
+    assert unknown.returncode == 1
+
+
+with tempfile.TemporaryDirectory() as place:
+    os.chdir(place)
+    try:
+        main()
+    finally:
+        for router in running.values():
+            router.kill()
+            router.wait()

@@ -1,0 +1,279 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Embedded routers that find each other from seeds. One thread steps them all. */
+#include "tests/check.h"
+
+#include <poll.h>
+#include <stdio.h>
+
+#include "fabric/router/network.h"
+
+#define ROUTERS 4
+#define LARGE (1u << 20)
+
+struct fixture {
+	char *folder;
+	struct petal_router *routers[ROUTERS];
+	uint32_t count;
+	struct petal_far_host host;
+};
+
+static const uint8_t key[PETAL_ROUTER_KEY_BYTES] = { 1, 2, 3 };
+static uint8_t bytes[LARGE];
+static struct fixture f;
+
+static void step(void)
+{
+	struct pollfd fds[ROUTERS];
+
+	for (uint32_t i = 0; i < f.count; i++)
+		fds[i] = (struct pollfd){ petal_router_fd(f.routers[i]), POLLIN,
+					  0 };
+	for (uint32_t i = 0; i < f.count; i++)
+		assert_ok(petal_router_step(f.routers[i], 0));
+	poll(fds, f.count, 1);
+}
+
+/* A test that hangs here ends by its time limit. */
+#define UNTIL(condition)     \
+	while (!(condition)) \
+	step()
+
+static int host_join(struct petal_far_host *host, struct petal_channel *channel)
+{
+	(void)host;
+	(void)channel;
+	return 0;
+}
+
+static void host_leave(struct petal_far_host *host,
+		       struct petal_channel *channel)
+{
+	host_join(host, channel);
+}
+
+static int host_wait(struct petal_far_host *host, uint64_t timeout_ns)
+{
+	(void)host;
+	(void)timeout_ns;
+	step();
+	return 0;
+}
+
+static void host_push(struct petal_far_host *host, bool is_urgent)
+{
+	(void)host;
+	(void)is_urgent;
+}
+
+static int set_up(void **state)
+{
+	(void)state;
+	f = (struct fixture){ .folder = petal_test_tmpdir(),
+			      .host = { host_join, host_leave, host_wait,
+					host_push, false } };
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	(void)state;
+	while (f.count)
+		petal_router_close(f.routers[--f.count]);
+	petal_test_tmpdir_remove(f.folder);
+	return 0;
+}
+
+static struct petal_router *start(const char *node, const char *listen,
+				  const char *seeds, uint32_t flags)
+{
+	char folder[300];
+	const struct petal_router_options options = { .size = sizeof(options),
+						      .flags = flags,
+						      .node = node,
+						      .listen = listen,
+						      .exports = "*",
+						      .key = key,
+						      .folder = folder,
+						      .seeds = seeds };
+
+	snprintf(folder, sizeof(folder), "%s/%s", f.folder, node);
+	assert_ok(petal_router_open(&options, &f.routers[f.count]));
+	return f.routers[f.count++];
+}
+
+/* The waits of such a channel step all routers. On a busy machine, a search may end too early. */
+static struct petal_channel *open_at(const struct petal_router *router,
+				     const char *name,
+				     enum petal_channel_role role)
+{
+	struct petal_channel *channel = NULL;
+	int err;
+
+	do
+		err = petal_far_open_hosted(name, role, NULL, router->folder,
+					    &f.host, &channel);
+	while (err == -EHOSTUNREACH);
+	assert_ok(err);
+	return channel;
+}
+
+static void put(struct petal_channel *channel, uint32_t number, uint32_t length)
+{
+	memcpy(bytes, &number, sizeof(number));
+	assert_ok(
+		petal_channel_send(channel, bytes, length, PETAL_CLOCK_NEVER));
+}
+
+static uint32_t take(struct petal_channel *channel, uint64_t *lost)
+{
+	struct petal_channel_message message;
+	uint32_t number;
+
+	assert_ok(petal_channel_next(channel, &message, PETAL_CLOCK_NEVER));
+	memcpy(&number, message.bytes, sizeof(number));
+	*lost += message.lost;
+	return number;
+}
+
+static void pass(const struct petal_router *from, const struct petal_router *to)
+{
+	struct petal_channel *receiver =
+		open_at(to, "a", PETAL_CHANNEL_RECEIVE);
+	struct petal_channel *sender;
+	uint64_t lost = 0;
+	char name[80];
+
+	snprintf(name, sizeof(name), "a@%s", to->node);
+	sender = open_at(from, name, PETAL_CHANNEL_SEND);
+	for (uint32_t i = 0; i < 4; i++)
+		put(sender, i, i == 2 ? LARGE : 4);
+	for (uint32_t i = 0; i < 4; i++)
+		assert_int_equal(take(receiver, &lost), i);
+	assert_ok(petal_channel_flush(sender, PETAL_CLOCK_NEVER));
+	petal_channel_close(sender);
+	petal_channel_close(receiver);
+}
+
+static void forward(uint32_t flags)
+{
+	struct petal_router *seed = start("seed", "127.0.0.1:0", "", flags);
+	const char *address = petal_router_address(seed, 0);
+	struct petal_router *x = start("x", NULL, address, flags);
+	struct petal_router *y = start("y", NULL, address, flags);
+
+	pass(x, y);
+	pass(y, x);
+	pass(seed, x);
+	pass(x, seed);
+}
+
+static void forward__routers_that_only_dial_reach_each_other(void **state)
+{
+	(void)state;
+	forward(0);
+}
+
+static void forward__works_in_clear(void **state)
+{
+	(void)state;
+	forward(PETAL_ROUTER_IN_CLEAR);
+}
+
+static void topic__a_subscriber_counts_what_a_split_has_lost(void **state)
+{
+	const uint32_t count = 160; /* more than the overlay keeps */
+	struct petal_router *a = start("a", "127.0.0.1:0", "", 0);
+	struct petal_router *b = start("b", "127.0.0.1:0", "", 0);
+	struct petal_channel *far = open_at(b, "t@*", PETAL_CHANNEL_SUBSCRIBE);
+	struct petal_channel *other =
+		open_at(b, "t2@*", PETAL_CHANNEL_SUBSCRIBE);
+	struct petal_channel *near = open_at(a, "t@*", PETAL_CHANNEL_SUBSCRIBE);
+	struct petal_channel *publisher =
+		open_at(a, "t@*", PETAL_CHANNEL_PUBLISH);
+	struct petal_channel_message message;
+	uint64_t lost = 0, taken = 0;
+	char seeds[100];
+
+	(void)state;
+	assert_int_equal(petal_channel_send(publisher, bytes,
+					    PETAL_FAR_ALL_BYTES + 1, 0),
+			 -EMSGSIZE);
+	for (uint32_t i = 0; i < count; i++) {
+		put(publisher, i, PETAL_FAR_ALL_BYTES);
+		assert_int_equal(take(near, &lost), i);
+	}
+	assert_int_equal(lost, 0);
+	snprintf(seeds, sizeof(seeds), "%s,%s", petal_router_address(a, 0),
+		 petal_router_address(b, 0));
+	start("bridge", "127.0.0.1:0", seeds, 0);
+	UNTIL(network_is_joined(a) && network_is_joined(b));
+	put(publisher, count, 4);
+	while (lost + taken <= count) {
+		uint32_t number = take(far, &lost);
+
+		assert_int_equal(number, lost + taken++);
+	}
+	assert_in_range(b->network->lost, 1, lost);
+	assert_int_equal(petal_channel_next(other, &message, 0), -ETIMEDOUT);
+	petal_channel_close(publisher);
+	petal_channel_close(near);
+	petal_channel_close(other);
+	petal_channel_close(far);
+}
+
+static struct router_link *neighbour_of(const struct petal_router *router)
+{
+	struct router_link *link = router->links;
+
+	while (link && !network_is_neighbour(link))
+		link = link->next;
+	return link;
+}
+
+static void peer__damaged_bytes_harm_nothing(void **state)
+{
+	struct petal_router *a = start("a", "127.0.0.1:0", "", 0);
+	struct petal_router *b =
+		start("b", "127.0.0.1:0", petal_router_address(a, 0), 0);
+	struct petal_channel *subscriber =
+		open_at(a, "t@*", PETAL_CHANNEL_SUBSCRIBE);
+	struct petal_channel *publisher =
+		open_at(b, "t@*", PETAL_CHANNEL_PUBLISH);
+	/* The name "t" has a message of 9 bytes, of which 8 are there. */
+	uint8_t batch[45] = { NETWORK_MESSAGES, 1, [8] = 1, [32] = 't', 9 };
+	uint8_t notice[200];
+	uint64_t lost = 0;
+
+	(void)state;
+	UNTIL(neighbour_of(b));
+	for (size_t length = 0; length <= sizeof(batch); length++)
+		network_broadcast(b, batch, length);
+	memset(notice, 'a', sizeof(notice));
+	for (notice[0] = 0; notice[0] <= NETWORK_MESSAGES + 1; notice[0]++)
+		network_broadcast(b, notice, sizeof(notice));
+	link_put(neighbour_of(b),
+		 &(struct petal_frame){ .type = PETAL_FRAME_PIECE,
+					.mirror = ROUTER_GOSSIP_MIRROR },
+		 true);
+	UNTIL(!neighbour_of(b));
+	UNTIL(neighbour_of(b));
+	put(publisher, 7, 4);
+	assert_int_equal(take(subscriber, &lost), 7);
+	assert_int_equal(lost, 0);
+	petal_channel_close(publisher);
+	petal_channel_close(subscriber);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(forward__routers_that_only_dial_reach_each_other),
+		TEST(forward__works_in_clear),
+		TEST(topic__a_subscriber_counts_what_a_split_has_lost),
+		TEST(peer__damaged_bytes_harm_nothing),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
