@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Ours through a front: a client of fabric/client.h, with TLS. Each message is a put of its own.
- * One take is always under way, and one call acknowledges what it has brought. A message is
- * answered when its put and its acknowledgement have reached mem2.
+ * One take is always under way. Each await() acknowledges the oldest messages by one call, which
+ * leaves together with the new puts. A message is answered when its put and its acknowledgement
+ * have reached mem2.
  *
  * In a crowd, more clients wait for messages of another queue. They are in processes of their own.
  */
@@ -10,6 +11,7 @@
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/epoll.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -30,19 +32,16 @@ struct put {
 	struct petal_output output;
 };
 
-struct ack {
-	struct petal_client_call call;
-	struct petal_receipt receipts[PETAL_CLIENT_RECEIPTS_MAX];
-};
-
 struct user {
 	struct porch porch;
 	struct petal_client *client;
 	struct petal_client_call take;
 	struct put puts[TRIAL_WINDOW_MAX];
-	struct ack acks[TRIAL_WINDOW_MAX];
+	struct petal_client_call ack;
+	/* The receipts of the messages that are not answered yet, oldest first. */
+	struct petal_receipt receipts[TRIAL_WINDOW_MAX];
 	uint8_t *payloads;
-	uint64_t bytes, posted, ack_calls, stored, acked, answered;
+	uint64_t bytes, posted, stored, taken, acked, answered;
 	int err;
 };
 
@@ -91,10 +90,12 @@ static void on_ack(struct petal_client_call *call)
 static void on_take(struct petal_client_call *call)
 {
 	struct user *user = call->context;
-	struct ack *ack = &user->acks[user->ack_calls++ % TRIAL_WINDOW_MAX];
 
 	note(user, call->result);
-	if (call->result <= 0)
+	if (call->result > 0 &&
+	    user->taken + (unsigned)call->result > user->posted)
+		note(user, -EPROTO);
+	if (user->err < 0)
 		return;
 	for (int i = 0; i < call->result; i++) {
 		const void *bytes = call->messages[i]->bytes;
@@ -104,18 +105,9 @@ static void on_take(struct petal_client_call *call)
 				   : petal_payload_check(
 					     bytes, user->bytes,
 					     petal_payload_sequence(bytes)));
-		ack->receipts[i] = call->messages[i]->receipt;
+		user->receipts[user->taken++ - user->answered] =
+			call->messages[i]->receipt;
 	}
-	ack->call = (struct petal_client_call){
-		.size = sizeof(ack->call),
-		.verb = PETAL_CLIENT_FORWARD,
-		.deadline_ns = PETAL_CLOCK_NEVER,
-		.done = on_ack,
-		.context = user,
-		.receipts = ack->receipts,
-		.receipt_count = (uint32_t)call->result,
-	};
-	note(user, petal_client_start(user->client, &ack->call));
 	note(user, petal_client_start(user->client, call));
 }
 
@@ -277,23 +269,40 @@ static int front_post(struct trial_system *system, uint64_t sequence)
 	return petal_client_start(user->client, &put->call);
 }
 
+static void step_until(struct user *user, const uint64_t *count, uint64_t end)
+{
+	while (user->err == 0 && *count < end) {
+		int ended = petal_client_step(user->client, soon());
+
+		note(user, ended == 0 ? -ETIMEDOUT : ended);
+	}
+}
+
 static int front_await(struct trial_system *system, unsigned least)
 {
 	struct user *user = of(system);
-	uint64_t end = user->answered + least, deadline_ns = soon();
+	uint64_t end = user->answered + least;
 
-	/* The new puts leave even if enough messages are answered already. */
-	int ended = petal_client_step(user->client, 0);
-
-	while (ended >= 0 && user->err == 0 &&
-	       (user->stored < end || user->acked < end)) {
-		ended = petal_client_step(user->client, deadline_ns);
-		if (ended == 0)
-			return -ETIMEDOUT;
-	}
-	note(user, ended);
+	step_until(user, &user->taken, end);
+	user->ack = (struct petal_client_call){
+		.size = sizeof(user->ack),
+		.verb = PETAL_CLIENT_FORWARD,
+		.deadline_ns = PETAL_CLOCK_NEVER,
+		.done = on_ack,
+		.context = user,
+		.receipts = user->receipts,
+		.receipt_count = least,
+	};
+	if (user->err == 0)
+		note(user, petal_client_start(user->client, &user->ack));
+	step_until(user, &user->acked, end);
+	step_until(user, &user->stored, end);
+	if (user->err < 0)
+		return user->err;
 	user->answered = end;
-	return user->err < 0 ? user->err : (int)least;
+	memmove(user->receipts, user->receipts + least,
+		(user->taken - end) * sizeof(*user->receipts));
+	return (int)least;
 }
 
 static uint64_t front_cpu_ns(const struct trial_system *system)
