@@ -112,6 +112,7 @@ struct petal_ring {
 	 * above), so petal_ring_take() returns no more messages.
 	 */
 	bool is_over;
+	bool wakes_later; /* the library wakes petald after several records, and not after each */
 	/*
 	 * The level for which the last call waited. If this was a disk level, petald writes the
 	 * next record of this opening to disk at once.

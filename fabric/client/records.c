@@ -402,6 +402,22 @@ static void retry_held(struct opening *opening)
 	opening->held_queues = 0;
 }
 
+/* petald wakes up after the first put, so it replicates the acknowledgements in the same round. */
+static void send_both(struct opening *opening)
+{
+	struct petal_ring *ring = &opening->ring;
+	uint64_t before = ring->sequence, between;
+
+	ring->wakes_later = true;
+	send_list(opening, &opening->acks, PETAL_TXN_ACKS_MAX);
+	ring->wakes_later = false;
+	between = ring->sequence;
+	send_list(opening, &opening->puts, PETAL_TXN_PUTS_MAX);
+	if (between != before && ring->sequence == between &&
+	    !petal_ring_is_far(ring))
+		ring_wake_node(ring);
+}
+
 void opening_send(struct opening *opening)
 {
 	struct petal_client *client = opening->backend.client;
@@ -411,8 +427,7 @@ void opening_send(struct opening *opening)
 		opening->held_queues = 0;
 	if (opening->is_due)
 		retry_held(opening);
-	send_list(opening, &opening->acks, PETAL_TXN_ACKS_MAX);
-	send_list(opening, &opening->puts, PETAL_TXN_PUTS_MAX);
+	send_both(opening);
 	ask_for_signal(opening);
 	is_full = !client_list_is_empty(&opening->held_acks) ||
 		  !client_list_is_empty(&opening->held_puts);

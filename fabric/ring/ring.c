@@ -491,7 +491,8 @@ static int publish(struct petal_ring *ring,
 	ring->sequence++;
 	ret_ticket->sequence = ring->sequence;
 	ret_ticket->end_pos = claim->end;
-	ring_wake_node(ring);
+	if (!ring->wakes_later)
+		ring_wake_node(ring);
 	return 0;
 }
 
