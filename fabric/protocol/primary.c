@@ -421,18 +421,28 @@ static void tell_owners(struct petal_primary *p)
 		if (petal_log_waited(p->log->marks,
 				     petal_load(&line->wait, PETAL_RELAXED)))
 			petal_doorbell_ring(&line->bell, PETAL_DOORBELL_ALL);
-		if (petal_owner_take(line, p->log->marks))
+		if (petal_load(&line->wants, PETAL_RELAXED) == 0 &&
+		    petal_owner_take(line, p->log->marks))
 			p->port.signal(p->port.self, i);
 	}
 }
 
-/* Signals each owner for which a queue has a message. */
+/*
+ * Signals each owner for which a queue has a message. An owner that waits for messages learns of
+ * its level only here, so that one signal tells it of its put and of the new messages.
+ */
 static void tell_takers(struct petal_primary *p, uint64_t now_ns)
 {
 	petal_owner_look();
 	for (uint32_t i = 1; i < p->owners_end; i++) {
-		if (p->owners[i].attached &&
-		    petal_wants_take(p->log, i, now_ns))
+		struct petal_log_owner *line = &p->log->owners[i];
+		bool has_level;
+
+		if (!p->owners[i].attached ||
+		    petal_load(&line->wants, PETAL_RELAXED) == 0)
+			continue;
+		has_level = petal_owner_take(line, p->log->marks);
+		if (petal_wants_take(p->log, i, now_ns) || has_level)
 			p->port.signal(p->port.self, i);
 	}
 }

@@ -276,6 +276,26 @@ static void signal__owner_is_told_when_its_level_is_reached(void **state)
 	assert_int_equal(f->t.signals, 1);
 }
 
+static void signal__taker_is_told_once_of_its_level_and_a_message(void **state)
+{
+	struct duo *f = *state;
+	struct petal_log_owner *line = &f->t.log.owners[1];
+
+	/* The first message is for another queue, so only the level has a signal. */
+	for (unsigned i = 1; i <= 2; i++) {
+		put(f, i == 1 ? WORK + 1 : WORK, "wait for me");
+		petal_store(&line->wants, 1u << (WORK - 1), PETAL_RELAXED);
+		petal_store(&line->signal_level, PETAL_LEVEL_MEM2,
+			    PETAL_RELAXED);
+		petal_store(&line->signal_pos, end_of(f), PETAL_RELAXED);
+		trio_rest(&f->t);
+		assert_int_equal(f->t.signals, i);
+		assert_int_equal(petal_load(&line->signal_pos, PETAL_RELAXED),
+				 0);
+	}
+	assert_int_equal(petal_load(&line->wants, PETAL_RELAXED), 0);
+}
+
 static bool rang(struct petal_log_owner *line, uint32_t *seen)
 {
 	uint32_t before = *seen;
@@ -351,6 +371,7 @@ int main(void)
 		TEST(exclude__counts_no_more_and_another_has_to_cover),
 		TEST(stall__is_told_from_when_a_claim_is_in_the_way),
 		TEST(signal__owner_is_told_when_its_level_is_reached),
+		TEST(signal__taker_is_told_once_of_its_level_and_a_message),
 		TEST(bell__rings_for_the_level_that_its_owner_waits_for),
 		TEST(bell__rings_for_a_refusal_at_once),
 		TEST(bell__rings_when_nothing_will_come),
