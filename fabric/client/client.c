@@ -578,6 +578,15 @@ static void hand_over(struct petal_client *client)
 	}
 }
 
+void client_try(struct petal_client *client)
+{
+	if (client->calls > 1 || client->resumption.place != 0)
+		return;
+	client->is_stepping = true;
+	hand_over(client);
+	client->is_stepping = false;
+}
+
 static void work(struct petal_client *client)
 {
 	bool has_more = true;

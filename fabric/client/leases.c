@@ -297,6 +297,20 @@ static bool serve(struct opening *opening, struct petal_client_call *call)
 	return true;
 }
 
+/* A front serves its takes only after the records of the step, so that petald can begin. */
+void opening_begin_take(struct opening *opening, struct petal_client_call *call)
+{
+	struct client_list *takes = &opening->takes[call->queue - 1];
+
+	if (!opening->is_lost && client_list_is_empty(takes) &&
+	    !petal_ring_is_far(&opening->ring) &&
+	    client_settings(opening->backend.client)->front == NULL &&
+	    serve(opening, call))
+		return;
+	opening->wanted |= UINT32_C(1) << (call->queue - 1);
+	opening_enter(takes, call);
+}
+
 static void serve_all(struct opening *opening)
 {
 	for (uint32_t left = opening->wanted; left != 0; left &= left - 1) {

@@ -488,8 +488,8 @@ static void opening_start(struct client_backend *backend,
 		   !opening_has_queue(opening, call->queue)) {
 		opening_refuse(opening, call, call->queue);
 	} else if (call->verb == PETAL_CLIENT_TAKE) {
-		opening->wanted |= UINT32_C(1) << (call->queue - 1);
-		opening_enter(&opening->takes[call->queue - 1], call);
+		look_at_node(opening);
+		opening_begin_take(opening, call);
 	} else {
 		if (is_watch)
 			begin_watch(opening, call);

@@ -119,6 +119,9 @@ int opening_lease(struct opening *opening, const struct petal_receipt *receipt,
 		  struct petal_message *ret_message);
 /* Serves an extension or a release. Returns false if the call has to be tried again. */
 bool opening_change(struct opening *opening, struct petal_client_call *call);
+/* Serves a take at once, or lets it wait. */
+void opening_begin_take(struct opening *opening,
+			struct petal_client_call *call);
 void opening_take(struct opening *opening);
 
 #endif

@@ -254,6 +254,9 @@ void client_unwatch(struct petal_client *client, struct client_watch *watch);
 /* Whether this process is a child of the client's. close() must then say nothing to any peer. */
 bool client_is_inherited(const struct petal_client *client);
 
+/* Starts the client's only call without a step. A take may end so, without any system call. */
+void client_try(struct petal_client *client);
+
 bool client_has_calls(const struct petal_client *client);
 bool client_is_stepping(const struct petal_client *client);
 

@@ -195,6 +195,8 @@ int petal_client_run(struct petal_client *client,
 	waiter.why[0] = '\0';
 	call->done = on_done;
 	call->context = &waiter;
+	if (call->verb == PETAL_CLIENT_TAKE)
+		client_try(client);
 	if (await_end(call, &waiter) && did_nothing(call)) {
 		call->result = -EINTR;
 		strcpy(waiter.why, "a signal has ended the wait");

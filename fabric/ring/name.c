@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The name of a message: see fabric/protocol/stamps.h. */
 #include <errno.h>
-#include <inttypes.h>
 #include <jansson.h>
-#include <stdio.h>
+#include <string.h>
 
 #include "fabric/protocol/stamps.h"
 #include "fabric/ring/remote.h"
@@ -38,10 +37,21 @@ int petal_ring_stamp(struct petal_ring *ring,
 		       : ask(ring, message->lsn, ret_stamp);
 }
 
+/* Writes the digits before @end, and returns the first. snprintf() costs more than a take. */
+static char *write_number(char *end, uint64_t number)
+{
+	do
+		*--end = (char)('0' + number % 10);
+	while ((number /= 10) != 0);
+	return end;
+}
+
 int petal_ring_message_name(struct petal_ring *ring,
 			    const struct petal_message *message,
 			    char ret_name[PETAL_RING_NAME_BYTES])
 {
+	char text[2 * sizeof("18446744073709551615")],
+		*at = text + sizeof(text);
 	uint64_t stamp;
 	int err;
 
@@ -52,7 +62,9 @@ int petal_ring_message_name(struct petal_ring *ring,
 		return err;
 	if (stamp > PETAL_STAMPS_MOST)
 		return -PETAL_ECORRUPT;
-	snprintf(ret_name, PETAL_RING_NAME_BYTES, "%" PRIu64 ".%" PRIu64,
-		 message->lsn, stamp * PETAL_STAMPS_INDEXES + message->index);
+	*--at = '\0';
+	at = write_number(at, stamp * PETAL_STAMPS_INDEXES + message->index);
+	*--at = '.';
+	strcpy(ret_name, write_number(at, message->lsn));
 	return 0;
 }
