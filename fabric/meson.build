@@ -382,6 +382,7 @@ doctor_sources = files(
   'replica/marks.c',
   'replica/promise.c',
 )
+subdir('predict')
 petal_sources = doctor_sources + figures_sources + files(
   'cli/channel.c',
   'cli/channel_child.c',
@@ -522,6 +523,7 @@ petald = executable('petald',
 
 petal = executable('petal',
   petal_sources,
+  predict_sources,
   c_args: program_args,
   link_depends: petal_certificate, # for petal init
   dependencies: [client_dep, node_dep, cc.find_library('m')],

@@ -224,6 +224,7 @@ unit_fabric = {
     'input': 30,
     'patience': 30,
     'plan': 30,
+    'predict': 60,
     'pulse': 30,
     'stanza': 30,
   },
@@ -315,6 +316,7 @@ unit_sources = {
   'outlet': files('../fabric/program/outlet.c'),
   'patience': files('../fabric/program/patience.c'),
   'plan': files('../fabric/pipeline/plan.c', '../fabric/pipeline/plan_ring.c'),
+  'predict': [predict_sources, files('../fabric/pipeline/plan.c')],
   'pulse': files('../fabric/pipeline/pulse.c'),
   'say': files('../fabric/program/outlet.c', '../fabric/daemon/say.c'),
   'stanza': files('../fabric/demo/stanza.c'),
@@ -332,6 +334,7 @@ unit_link_args = {
   'relay_older': ['-Wl,--wrap=daemon_say'],
   'relay_stream': ['-Wl,--undefined=petal_rdma_carrier'],
   'bench_change': '-lm',
+  'predict': '-lm',
   # The stock lies below the node's table, so its test holds back the library.
   'stock': [
     '-Wl,--wrap=petal_wire_register,--wrap=petal_wire_await_ends',
@@ -549,6 +552,7 @@ proofs = {
   'faults': 300,
   'gossip': 300,
   'order': 900,
+  'predict': 120,
   'router': 120,
   'socket': 600,
   'sqs': 600,
@@ -576,14 +580,14 @@ proof_turn = {'mutants': {'priority': 5}, 'kill': alone + {'priority': 2}}
 foreach priority, names : {
   '4': ['crash', 'hostile', 'interleave', 'lease', 'order', 'parsers'],
   '3': ['corrupt', 'disk', 'model', 'replay', 'sim', 'stream'],
-  '1': ['consistency', 'demo', 'faults', 'gossip', 'nodes', 'pipeline', 'socket', 'sqs'],
+  '1': ['consistency', 'demo', 'faults', 'gossip', 'nodes', 'pipeline', 'predict', 'socket', 'sqs'],
 }
   foreach name : names
     proof_turn += {name: {'priority': priority.to_int()}}
   endforeach
 endforeach
 # These would share the ports of the loopback interface.
-proofs_apart = ['demo', 'faults', 'pipeline', 'socket']
+proofs_apart = ['demo', 'faults', 'pipeline', 'predict', 'socket']
 
 # A subproject's tests are not those of the project that uses it.
 tests = get_option('tests').disable_auto_if(meson.is_subproject())

@@ -1,3 +1,3 @@
-# Turns page.html into strings of C, one a line, for metrics_http.c.
+# Turns a page.html into strings of C, one a line.
 s/[\\"]/\\&/g
 s/.*/"&\\n",/

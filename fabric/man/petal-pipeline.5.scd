@@ -592,6 +592,62 @@ gets no more messages. The new version finishes the messages that are already in
 new version has given up some messages, *petal take --back* _FILE_ _dead_ passes them to the old
 version.
 
+# PREDICTIONS
+
+*petal sim* _FILE_ reads the following keys. All other commands pass over them, and do not check
+their values. For *petal sim*, a worker needs no *command*. The times here may have a decimal point.
+
+## In [queue NAME]
+
+*rate* = _N_[, _N_ at _SECONDS_s]...
+	The messages a second that arrive from outside, with up to 15 changes, such as _100, 400 at
+	20s_. At least one queue needs a rate.
+
+*arrivals* = _random_ | _even_
+	The gaps between these messages. Default: _random_, a Poisson process.
+
+*keys* = _N_
+	Each message of this queue has one of _N_ keys, by chance. Default: no keys.
+
+*bytes* = _N_
+	The length of a message. Default: 64.
+
+## In [worker NAME]
+
+*wait_ms* = _TIME_, *cpu_ms* = _TIME_
+	The time for which a try waits, and the time for which it computes. A worker without shares
+	needs one of them, or both. _TIME_ is fixed (_20_), uniform (_10 to 30_), exponential with a
+	mean (_20 exponential_), or log-normal with a median and a p99 (_20 p99 150_).
+
+*results* = _N_, ...
+	The mean number of results of a message, for each queue of *put*. Default: 1 for each.
+
+*fails* = _N_%
+	The share of the tries that fail. Default: 0%.
+
+*host* = _NAME_
+	The host of all processes of this worker. Default: the first host of the file.
+
+## In [host NAME]
+
+*cpu_count* = _N_
+	The CPUs that the processes of this host share. Default: one for each process.
+
+*delay_ms* = _N_
+	The time of a packet between this host and the primary, one way. Default: 0.
+
+## In [sim]
+
+*seconds* = _N_
+	The length of the run. Default: 60, or longer if few messages arrive or changes come late.
+
+*commit_ms* = _N_
+	The time of an acknowledgement. Default: a measured median for the worker's level.
+
+*faults* = _RULE_; ...
+	Up to 32 rules. Each may end with *at* _TIME_ and *for* _TIME_. The rules are _crash
+	WORKER@\*_, _crash \*@HOST_, _crash primary@\*_, _cut HOST_, and _delay TIME to HOST_.
+
 # TRACES
 
 A trace shows how long each worker needed for a message and its results. *petal put --trace* begins

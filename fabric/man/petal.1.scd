@@ -95,6 +95,7 @@ _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 
 *petal* *graph* [*--svg*] [*--url* _URL_] _FILE_
 
+*petal* *sim* [*--json*] [*--page* _OUT_] [*--seed* _N_] _FILE_++
 *petal* *sim* *figures* [_OPTION_]...
 
 *petal* *demo* [_OPTION_]...
@@ -1480,6 +1481,20 @@ too slow.
 # SIM
 
 *petal sim* runs simulations in virtual time. It needs no node.
+
+*petal sim* _FILE_ predicts the depths of a pipeline's queues, its latencies, its bottleneck and its
+highest rate. _FILE_ needs rates and service times: see *PREDICTIONS* in *petal-pipeline*(5). The
+command prints a table, and writes a page with charts. The status is 1 if more messages arrive on
+average than the pipeline can finish, or if faults leave a backlog. It is 2 if _FILE_ is wrong.
+
+*--json*
+	Print the prediction as one JSON object. Write a page only with *--page*.
+
+*--page* _OUT_
+	Write the page to _OUT_. Default: _FILE.html_.
+
+*--seed* _N_
+	The start of the random numbers. The same file and seed give the same result. Default: 1.
 
 *petal sim figures* simulates the overlay of routers: partial views, broadcasts and near neighbours.
 It prints each figure beside the published one and beside its limit. The status is 1 if a figure

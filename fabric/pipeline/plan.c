@@ -51,7 +51,7 @@ static bool is_made_of(const char *text, const char *more)
 }
 
 /* It becomes a name in a ring, and in a graph. */
-static bool is_name(const char *text)
+bool cli_plan_is_name(const char *text)
 {
 	return is_made_of(text, "-_") && text[0] != '\0' &&
 	       strlen(text) < PETAL_QUEUE_NAME_BYTES;
@@ -74,6 +74,16 @@ static char *next_item(char **list)
 	return item;
 }
 
+static bool is_among(const char *name, const char *names)
+{
+	char list[CLI_PLAN_LIST_BYTES];
+	char *rest = strcpy(list, names), *item;
+
+	while ((item = next_item(&rest)) != NULL && strcmp(item, name) != 0)
+		continue;
+	return item != NULL;
+}
+
 static int read_queues(struct petal_settings *settings, const char *name,
 		       const char *value)
 {
@@ -90,7 +100,7 @@ static int read_queues(struct petal_settings *settings, const char *name,
 		struct petal_pipeline_queue *queue =
 			&pipeline->queues[pipeline->queue_count];
 
-		if (!is_name(item) ||
+		if (!cli_plan_is_name(item) ||
 		    pipeline->queue_count == CLI_PLAN_QUEUES_MAX)
 			return petal_settings_complain(
 				settings, name,
@@ -136,7 +146,7 @@ static int read_pipeline(struct petal_settings *settings, const char *name,
 	if (strcmp(name, "queues") == 0)
 		return read_queues(settings, name, value);
 	if (strcmp(name, "ring") == 0)
-		return is_name(value)
+		return cli_plan_is_name(value)
 			       ? petal_settings_text(settings, name, value,
 						     plan->ring,
 						     sizeof(plan->ring))
@@ -227,11 +237,14 @@ static int read_queue(struct petal_settings *settings, const char *section,
 	if (strcmp(name, "alarm_age_ms") == 0)
 		return read_ms(settings, name, value, 1,
 			       &plan->alarms[number - 1].age_ns);
+	if (is_among(name, CLI_PLAN_QUEUE_SIM_KEYS))
+		return 1;
 	if (strcmp(name, "slots") != 0)
 		return petal_settings_unknown(
 			settings, "a key of [queue]", name,
 			"level, lease_ms, expire_ms, slots, known_ids, follows, "
-			"key, signers, alarm_ready or alarm_age_ms");
+			"key, signers, " CLI_PLAN_QUEUE_SIM_KEYS
+			", alarm_ready or alarm_age_ms");
 	if (petal_settings_number(settings, name, value, 2,
 				  PETAL_QUEUE_SLOTS_MAX, &slots) == 0 ||
 	    (slots & (slots - 1)) != 0)
@@ -367,7 +380,7 @@ static int read_worker(struct petal_settings *settings, const char *section,
 	struct cli_plan *plan = settings->self;
 	const char *who = section + strlen("worker ");
 	struct petal_pipeline_worker *worker =
-		is_name(who) ? worker_of(plan, who) : NULL;
+		cli_plan_is_name(who) ? worker_of(plan, who) : NULL;
 	struct cli_plan_worker *program;
 	uint64_t tries, by, done;
 
@@ -434,20 +447,23 @@ static int read_worker(struct petal_settings *settings, const char *section,
 	if (strcmp(name, "sign") == 0)
 		return petal_settings_text(settings, name, value, program->sign,
 					   PATH_MAX);
+	if (is_among(name, CLI_PLAN_WORKER_SIM_KEYS))
+		return 1;
 	if (strcmp(name, "tries") != 0)
 		return petal_settings_unknown(
 			settings, "a key of [worker]", name,
 			"take, put, command, object, kept, lines, count, tries, "
 			"timeout_ms, retry_ms, silence_ms, done_least, "
-			"delivery, cpus, accepts, by, cycle, sign or spared");
+			"delivery, cpus, accepts, by, cycle, " CLI_PLAN_WORKER_SIM_KEYS
+			", sign or spared");
 	if (petal_settings_number(settings, name, value, 1, 1000, &tries) == 0)
 		return 0;
 	worker->tries = (unsigned)tries;
 	return 1;
 }
 
-static int set(struct petal_settings *settings, const char *section,
-	       const char *name, const char *value)
+static int read_line(struct petal_settings *settings, const char *section,
+		     const char *name, const char *value)
 {
 	if (strcmp(section, "pipeline") == 0)
 		return read_pipeline(settings, name, value);
@@ -455,9 +471,22 @@ static int set(struct petal_settings *settings, const char *section,
 		return read_queue(settings, section, name, value);
 	if (strncmp(section, "worker ", strlen("worker ")) == 0)
 		return read_worker(settings, section, name, value);
+	if (strcmp(section, "sim") == 0 ||
+	    strncmp(section, "host ", strlen("host ")) == 0)
+		return 1;
 	return petal_settings_complain(
 		settings, "a section", section,
-		"[pipeline], [queue NAME] or [worker NAME]");
+		"[pipeline], [queue NAME], [worker NAME], [host NAME] or [sim]");
+}
+
+static int set(struct petal_settings *settings, const char *section,
+	       const char *name, const char *value)
+{
+	const struct cli_plan *plan = settings->self;
+
+	return read_line(settings, section, name, value) &&
+	       (plan->reader == NULL ||
+		plan->reader->set(settings, section, name, value));
 }
 
 /* What the keys mean together. */
@@ -573,6 +602,8 @@ static int resolve_program(const struct cli_plan *plan,
 	bool has_command = program->command[0] != '\0';
 	bool has_object = program->object[0] != '\0';
 
+	/* A sketch has a command that is not written yet. */
+	has_command |= plan->reader != NULL && !has_object && !worker->is_route;
 	if (has_command + has_object + worker->is_route != 1)
 		return snprintf(error, PETAL_SETTINGS_ERROR_BYTES,
 				"%s: [worker %s] needs either 'command' or "
@@ -599,8 +630,9 @@ static int resolve_program(const struct cli_plan *plan,
 				"%s: [worker %s] is kept, and puts into "
 				"several queues, expected one at most",
 				plan->called, worker->name);
-	return has_object ? resolve_object(plan, program, worker->name, error)
-			  : 0;
+	return has_object && plan->reader == NULL
+		       ? resolve_object(plan, program, worker->name, error)
+		       : 0;
 }
 
 /* Returns a positive number, and a sentence, if a list names a queue that the pipeline lacks. */
@@ -936,12 +968,12 @@ int cli_plan_of_url(const char *url, const char *queue,
 	begin(url, ret_plan);
 	ret_error[0] = '\0';
 	if (!copy_url(url, (size_t)(slash - url), ret_plan) ||
-	    !is_name(slash + 1))
+	    !cli_plan_is_name(slash + 1))
 		snprintf(
 			ret_error, PETAL_SETTINGS_ERROR_BYTES,
 			"the address is '%.200s', expected petal://HOST,HOST/RING",
 			url);
-	else if (!is_name(queue))
+	else if (!cli_plan_is_name(queue))
 		snprintf(
 			ret_error, PETAL_SETTINGS_ERROR_BYTES,
 			"queue is '%.200s', expected a name of letters, digits, '-' or '_'",
@@ -959,7 +991,7 @@ int cli_plan_of_url(const char *url, const char *queue,
 }
 
 static int load(const char *path, const char *url, bool strict,
-		struct cli_plan *ret_plan,
+		struct cli_plan_reader *reader, struct cli_plan *ret_plan,
 		char ret_error[PETAL_SETTINGS_ERROR_BYTES])
 {
 	struct petal_settings settings = { .path = path,
@@ -971,6 +1003,7 @@ static int load(const char *path, const char *url, bool strict,
 	int err;
 
 	begin(path, ret_plan);
+	ret_plan->reader = reader;
 	/* What changes while we read is found at the next look. */
 	stat(path, &ret_plan->file);
 	err = petal_settings_read_long(&settings);
@@ -1032,15 +1065,27 @@ int cli_plan_load_at(const char *path, const char *url,
 		     char ret_error[PETAL_SETTINGS_ERROR_BYTES])
 {
 	char error[PETAL_SETTINGS_ERROR_BYTES];
-	int err = load(path, url, true, ret_plan, ret_error);
+	int err = load(path, url, true, NULL, ret_plan, ret_error);
 
 	if (err == -EINVAL)
 		name_invisible(ret_error);
-	if (err != -EINVAL || load(path, url, false, ret_plan, error) < 0 ||
+	if (err != -EINVAL ||
+	    load(path, url, false, NULL, ret_plan, error) < 0 ||
 	    !has_data(ret_plan))
 		return err;
 	petal_settings_keep(ret_error);
 	return 0;
+}
+
+int cli_plan_sketch(const char *path, struct cli_plan_reader *reader,
+		    struct cli_plan *ret_plan,
+		    char ret_error[PETAL_SETTINGS_ERROR_BYTES])
+{
+	int err = load(path, NULL, true, reader, ret_plan, ret_error);
+
+	if (err == -EINVAL)
+		name_invisible(ret_error);
+	return err;
 }
 
 /* Two disks do not promise what three memories do, nor these what the disks do. */

@@ -79,8 +79,19 @@ struct cli_plan_alarm {
 	uint64_t age_ns;
 };
 
+/* The keys that only petal sim reads. Other commands pass over them. */
+#define CLI_PLAN_QUEUE_SIM_KEYS "rate, arrivals, keys, bytes"
+#define CLI_PLAN_WORKER_SIM_KEYS "wait_ms, cpu_ms, results, fails, host"
+
+/* Sees each line that the plan has accepted or passed over. set() is that of settings.h. */
+struct cli_plan_reader {
+	int (*set)(struct petal_settings *settings, const char *section,
+		   const char *name, const char *value);
+};
+
 struct cli_plan {
-	const char *called;  /* the file, as the user did; for what we say */
+	const char *called; /* the file, as the user did; for what we say */
+	struct cli_plan_reader *reader; /* NULL: the workers need programs */
 	char path[PATH_MAX]; /* absolute; its links may lead elsewhere later */
 	struct stat file;    /* as it was when we read it */
 	char ring[32];
@@ -170,6 +181,11 @@ int cli_plan_load_at(const char *path, const char *url,
 		     struct cli_plan *ret_plan,
 		     char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
 
+/** cli_plan_sketch() - cli_plan_load() for a pipeline that need not have programs or nodes yet */
+int cli_plan_sketch(const char *path, struct cli_plan_reader *reader,
+		    struct cli_plan *ret_plan,
+		    char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
+
 /**
  * cli_plan_of_url() - make a plan without a file, for one queue
  * @url: "petal://HOST,.../RING"
@@ -179,6 +195,9 @@ int cli_plan_load_at(const char *path, const char *url,
 int cli_plan_of_url(const char *url, const char *queue,
 		    struct cli_plan *ret_plan,
 		    char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
+
+/** cli_plan_is_name() - whether a text has 1 to 31 letters, digits, '-' and '_' */
+bool cli_plan_is_name(const char *text);
 
 /** cli_plan_processes() - the most processes that its workers have together */
 unsigned cli_plan_processes(const struct cli_plan *plan);

@@ -124,7 +124,13 @@ def pipelines(shell, pipelines):
         part(shell, pipelines)
 
 
-def others(shell, architecture, front, guarantees, latency, overlays, performance, rdma, **_):
+def others(shell, architecture, front, guarantees, latency, overlays, performance, predict, rdma,
+           **_):
+    shell.write("shop.pipeline", predict.block("[worker pay]"))
+    verdict = predict.block("The bottleneck is", "text").splitlines()[-4:]
+    shell.do(predict.block("petal sim shop"), *verdict)
+    shell.do(predict.block("time ("), "real")
+
     shows(Shell(ROOT).do(architecture.block("grep -r")), architecture, "DOC: place")
     shell.do(guarantees.block("petal demo"))
     shell.do(overlays.block("petal sim figures"), "All figures are within their limits.")
