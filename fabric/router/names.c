@@ -20,21 +20,26 @@
 #define ANSWER_NS PETAL_MS(100)
 /* A working link that no program needs stays for so long. */
 #define UNUSED_NS PETAL_S(60)
+#define TIES 4u
 
 struct notice {
 	uint8_t kind;
 	uint8_t is_forwarded; /* the address is that of the node's neighbour */
 	uint8_t reserved[6];
-	uint64_t born_ns; /* of the sender. TAKEN: of the router that must end */
+	uint64_t id, age_ns; /* of the sender */
+	uint64_t rival;      /* TAKEN: the id of the router that must end */
 	char node[ROUTER_NODE_BYTES];
 	char address[PETAL_OVERLAY_ADDRESS_BYTES];
 };
 
 static void tell(struct petal_router *router, enum network_kind kind,
-		 const char *node, uint64_t born_ns)
+		 const char *node, uint64_t rival)
 {
 	struct notice notice = { .kind = (uint8_t)kind,
-				 .born_ns = htole64(born_ns) };
+				 .id = htole64(router->network->id),
+				 .age_ns = htole64(petal_clock_now_ns() -
+						   router->network->born_ns),
+				 .rival = htole64(rival) };
 
 	strcpy(notice.node, node);
 	strcpy(notice.address, router->network->self.address);
@@ -49,28 +54,35 @@ static void tell(struct petal_router *router, enum network_kind kind,
 
 /* ---- this router's name ---- */
 
-static void own_hear(struct petal_router *router, const struct notice *notice)
+/*
+ * A notice understates its sender's age by the time that it was under way. So only the younger
+ * holder ends. If the two have started too close together, the lower id counts as new.
+ */
+static void rival_hear(struct petal_router *router, const struct notice *notice)
 {
 	struct router_network *network = router->network;
-	uint64_t born_ns = le64toh(notice->born_ns);
+	bool is_told = notice->kind == NETWORK_TAKEN &&
+		       le64toh(notice->rival) == network->id;
+	uint64_t id = le64toh(notice->id), now_ns = petal_clock_now_ns();
 
-	if (notice->kind == NETWORK_WHO) {
-		network->is_asked = true;
-	} else if (notice->kind == NETWORK_TAKEN) {
-		if (born_ns != network->born_ns)
+	if (le64toh(notice->age_ns) < now_ns - network->born_ns) {
+		if (notice->kind == NETWORK_TAKEN && !is_told)
 			return;
+		if (is_told && network->id < id && ++network->ties % TIES == 0)
+			network->born_ns = now_ns;
+		router_say_refusal(
+			router,
+			"a second router has the name '%s', and must end",
+			router->node);
+		tell(router, NETWORK_TAKEN, router->node, id);
+	} else if (is_told) {
 		network->is_refused = true;
 		snprintf(network->seed_problem, sizeof(network->seed_problem),
 			 "an older router has the name '%s' already, %s %s: "
 			 "expected another name by --node",
 			 router->node, notice->is_forwarded ? "behind" : "at",
 			 notice->address);
-	} else if (born_ns > network->born_ns) {
-		router_say_refusal(router,
-				   "refused a second router with the name '%s'",
-				   router->node);
-		tell(router, NETWORK_TAKEN, router->node, born_ns);
-	} else if (born_ns < network->born_ns) {
+	} else {
 		network->must_claim = true;
 	}
 }
@@ -126,7 +138,10 @@ void names_hear(struct petal_router *router, const void *bytes, size_t length)
 	    !router_is_word(notice.address))
 		return;
 	if (strcmp(notice.node, router->node) == 0) {
-		own_hear(router, &notice);
+		if (notice.kind == NETWORK_WHO)
+			router->network->is_asked = true;
+		else if (le64toh(notice.id) != router->network->id)
+			rival_hear(router, &notice);
 		router_chores_at(router, 0);
 	}
 	peer = peer_find(router, notice.node);
@@ -210,12 +225,12 @@ void names_chores(struct petal_router *router)
 		network->must_claim = true;
 	} else if (network->must_claim) {
 		network->must_claim = false;
-		tell(router, NETWORK_CLAIM, router->node, network->born_ns);
+		tell(router, NETWORK_CLAIM, router->node, 0);
 	}
 	if (network->is_asked && router->now_ns >= network->answer_ns) {
 		network->is_asked = false;
 		network->answer_ns = router->now_ns + ANSWER_NS;
-		tell(router, NETWORK_HERE, router->node, network->born_ns);
+		tell(router, NETWORK_HERE, router->node, 0);
 	} else if (network->is_asked) {
 		router_chores_at(router, network->answer_ns);
 	}

@@ -10,7 +10,6 @@
 #include <netdb.h>
 #include <sodium.h>
 #include <stdio.h>
-#include <time.h>
 
 #include "fabric/router/report.h"
 
@@ -360,17 +359,14 @@ int network_open(struct petal_router *router,
 		 const struct petal_router_options *options)
 {
 	struct router_network *network = calloc(1, sizeof(*network));
-	struct timespec now;
 	int err;
 
 	if (!network)
 		return router_refuse(-ENOMEM,
 				     "there is no memory for the router");
 	router->network = network;
-	clock_gettime(CLOCK_REALTIME, &now);
-	network->born_ns =
-		PETAL_S((uint64_t)now.tv_sec) + (uint64_t)now.tv_nsec;
-	network->opened_ns = router->now_ns;
+	randombytes_buf(&network->id, sizeof(network->id));
+	network->born_ns = network->opened_ns = router->now_ns;
 	err = seeds_add(network, options->seeds
 					 ? options->seeds
 					 : secure_getenv(PETAL_ROUTER_SEEDS));
@@ -556,8 +552,11 @@ void network_report(const struct petal_router *router,
 	const char *problem = seeds_problem(router);
 
 	report->overlay = network->neighbours;
-	report->known = network->overlay ? petal_overlay_count(network->overlay)
-					 : 0;
+	report->known =
+		network->overlay
+			? (uint32_t)petal_overlay_counters(network->overlay)
+				  ->known
+			: 0;
 	report->sent = network->sent;
 	report->received = network->received;
 	report->lost = network->lost;

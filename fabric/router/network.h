@@ -59,7 +59,8 @@ struct router_network {
 	char seed_problem[ROUTER_TEXT_BYTES];
 	uint64_t seed_said_ns;
 
-	uint64_t born_ns; /* by the wall clock; the older holder keeps a name */
+	uint64_t id, born_ns; /* the older holder keeps a name */
+	uint32_t ties;
 	uint64_t answer_ns; /* the earliest time for the next HERE */
 	bool is_asked, must_claim, is_refused;
 

@@ -13,6 +13,7 @@
 struct fixture {
 	char *folder;
 	struct petal_router *routers[ROUTERS];
+	int errs[ROUTERS];
 	uint32_t count;
 	struct petal_far_host host;
 };
@@ -29,7 +30,7 @@ static void step(void)
 		fds[i] = (struct pollfd){ petal_router_fd(f.routers[i]), POLLIN,
 					  0 };
 	for (uint32_t i = 0; i < f.count; i++)
-		assert_ok(petal_router_step(f.routers[i], 0));
+		f.errs[i] = petal_router_step(f.routers[i], 0);
 	poll(fds, f.count, 1);
 }
 
@@ -96,7 +97,7 @@ static struct petal_router *start(const char *node, const char *listen,
 						      .folder = folder,
 						      .seeds = seeds };
 
-	snprintf(folder, sizeof(folder), "%s/%s", f.folder, node);
+	snprintf(folder, sizeof(folder), "%s/%u", f.folder, f.count);
 	assert_ok(petal_router_open(&options, &f.routers[f.count]));
 	return f.routers[f.count++];
 }
@@ -264,6 +265,37 @@ static void peer__damaged_bytes_harm_nothing(void **state)
 	petal_channel_close(subscriber);
 }
 
+/* Return: which of two routers with one name is refused. */
+static uint32_t rivals(uint64_t lead_ns)
+{
+	struct petal_router *seed = start("seed", "127.0.0.1:0", "", 0);
+	const char *address = petal_router_address(seed, 0);
+	struct petal_router *older = start("x", NULL, address, 0);
+	struct petal_router *younger = start("x", NULL, address, 0);
+	uint32_t loser;
+
+	older->network->born_ns = younger->network->born_ns - lead_ns;
+	UNTIL(f.errs[1] || f.errs[2]);
+	loser = f.errs[1] ? 1 : 2;
+	assert_int_equal(f.errs[loser], -PETAL_ETAKEN);
+	UNTIL(petal_overlay_count(seed->network->overlay) == 1);
+	pass(seed, f.routers[3 - loser]);
+	assert_ok(f.errs[3 - loser]);
+	return loser;
+}
+
+static void name__stays_with_the_older_router(void **state)
+{
+	(void)state;
+	assert_int_equal(rivals(PETAL_S(3600)), 2);
+}
+
+static void name__stays_with_one_of_two_routers_of_one_age(void **state)
+{
+	(void)state;
+	rivals(0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -272,6 +304,8 @@ int main(void)
 		TEST(forward__routers_that_only_dial_reach_each_other),
 		TEST(forward__works_in_clear),
 		TEST(topic__a_subscriber_counts_what_a_split_has_lost),
+		TEST(name__stays_with_the_older_router),
+		TEST(name__stays_with_one_of_two_routers_of_one_age),
 		TEST(peer__damaged_bytes_harm_nothing),
 	};
 
