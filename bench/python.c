@@ -4,7 +4,8 @@
  *
  * The question: how many messages can one Python program put, take and acknowledge, with 64 under
  * way, if two of three servers have each message? python.py is that program, with each system's
- * library. It gets one line for each await(), and all figures include that round trip.
+ * library. It gets one line for each await(), and all figures include that round trip. To keep that
+ * part small, the program does its work 10 times for a line if many messages are under way.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -19,10 +20,13 @@
 #include "bench/peers/redis.h"
 #include "bench/porch.h"
 
+#define TIMES 10u
+
 struct python {
 	struct trial_system system; /* first, so its address leads to the rest */
 	struct petal_talk talk;
 	uint64_t bytes;
+	unsigned times;
 	unsigned posted; /* since the last await() */
 };
 
@@ -144,7 +148,17 @@ static int open_rabbit(struct trial_system *system, struct petal_nest *nest)
 static int begin(struct trial_system *system, const struct trial_leg *leg)
 {
 	python_of(system)->bytes = leg->bytes;
+	python_of(system)->times = leg->window > 1 ? TIMES : 1;
 	return 0;
+}
+
+static void tell(struct trial_system *system, const struct trial_leg *leg,
+		 char *note, size_t size)
+{
+	(void)system;
+	if (leg->window > 1)
+		snprintf(note, size, "; a record is %u messages in a row",
+			 TIMES);
 }
 
 static int post(struct trial_system *system, uint64_t sequence)
@@ -158,8 +172,9 @@ static int await(struct trial_system *system, unsigned least)
 {
 	struct python *python = python_of(system);
 	char *line;
-	int err = petal_talk_print(&python->talk, "%" PRIu64 " %u %u\n",
-				   python->bytes, python->posted, least);
+	int err = petal_talk_print(&python->talk, "%" PRIu64 " %u %u %u\n",
+				   python->bytes, python->posted, least,
+				   python->times);
 
 	python->posted = 0;
 	if (err == 0)
@@ -176,7 +191,7 @@ static void end_script(struct trial_system *system)
 
 #define CALLS                                                      \
 	.levels = 1, .begin = begin, .post = post, .await = await, \
-	.close = end_script
+	.tell = tell, .close = end_script
 
 static struct python pythons[] = {
 	{ .system = { .impl = "petalith",
@@ -216,6 +231,7 @@ int main(int argc, char **argv)
 		TRIAL_TABLES,
 		.levels = { "mem2" },
 		.consumers = 1,
+		.leg_times = 2,
 	};
 
 	return trial_main(&trial, argc, argv);

@@ -4,8 +4,10 @@
     python.py petalith|redis|rabbitmq PORT SERVER
 
 The program accepts one connection at PORT of the loopback, and sends the version of its library.
-Then it obeys lines "BYTES PUTS TAKES": it puts so many messages, takes and acknowledges so many,
-and answers "ok". Each library is used in its fastest way that waits for two copies of a put.
+Then it obeys lines "BYTES PUTS TAKES TIMES": it puts so many messages, and takes and acknowledges
+so many. It repeats that with as many puts as takes, and answers "ok" after TIMES times.
+
+Each library is used in its fastest way that waits for two copies of a put.
 So each one fetches messages ahead, and sends its puts and acknowledgements together.
 """
 
@@ -111,13 +113,18 @@ def main() -> None:
         caller.recv(1)
         return
     caller.sendall(f"+{version}\r\n".encode())
-    put = taken = 0
+    put, under_way = 0, list[bytes]()
     for line in caller.makefile("rb"):
-        length, puts, takes = map(int, line.split())
-        got = once([number.to_bytes(length, "little") for number in range(put, put + puts)], takes)
-        if got != [number.to_bytes(length, "little") for number in range(taken, taken + takes)]:
-            sys.exit("python.py: other messages came back")
-        put, taken = put + puts, taken + takes
+        length, puts, takes, times = map(int, line.split())
+        mask = 256 ** min(length, 4) - 1
+        for count in [puts] + [takes] * (times - 1):
+            items = [(number & mask).to_bytes(length, "little")
+                     for number in range(put, put + count)]
+            under_way += items
+            if once(items, takes) != under_way[:takes]:
+                sys.exit("python.py: other messages came back")
+            put += count
+            del under_way[:takes]
         caller.sendall(b"ok\r\n")
 
 

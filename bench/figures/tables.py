@@ -217,8 +217,8 @@ def fronts(sheet: Sheet) -> Lines:
         return [show, lambda row: f"{side} {bound:g}", verdict]
 
     def rate(run: str, impl: str) -> str:
-        # A record of the bench sqs is a batch of 10 messages.
-        shows = [scaled("msgs_per_s", 0.1), scaled("cpu_ns_per_msg", 1e4)] if run == "sqs" \
+        # A record of the benches python and sqs is 10 messages.
+        shows = [scaled("msgs_per_s", 0.1), scaled("cpu_ns_per_msg", 1e4)] if run != "front" \
             else [RATE, CPU_US]
         return sheet.cell(lambda row: f"{shows[0](row)} a second, {shows[1](row)} us of CPU each",
                           run, impl=impl, case="w64")
