@@ -748,6 +748,7 @@ if with_tests
         libpetalith_fabric,
         libpetalith_router,
         libpetalith_client,
+        libpetalith_sim,
       ],
       suite: 'install',
       timeout: patience * 120)

@@ -374,6 +374,11 @@ static void frame_arrive(void *arg, const void *bytes, size_t length)
 	if (why)
 		petal_sim_fail(way->to->sim, "the router of %s has got %s",
 			       way->to->name, why);
+	/* A delayed letter has an event of its own. */
+	if (gate && frame.type == PETAL_FRAME_BATCH &&
+	    gate->fate_at < gate->fate_end &&
+	    gate->fates[gate->fate_at].due_ns > petal_sim_now_ns(way->to->sim))
+		return;
 	way->to->has_work |= frame.type != PETAL_FRAME_BATCH;
 	sim_serve(way->to);
 }
