@@ -229,8 +229,8 @@ static void peer_say(const struct router_link *link, const char *text)
 		return;
 	snprintf(peer->said, sizeof(peer->said), "%s", text);
 	if (text[0])
-		router_say(link->router, "no link to the node '%s' at %s: %s",
-			   peer->node, peer->place.text, text);
+		router_say(link->router, "no link to the node '%s' %s %s: %s",
+			   peer->node, peer_at(peer), peer->place.text, text);
 }
 
 void peers_chores(struct petal_router *router)
@@ -263,8 +263,9 @@ void peers_chores(struct petal_router *router)
 		peer_say(link, "");
 		if (link->lane == 0)
 			router_say(router,
-				   "linked to the node '%s' at %s, by %s%s",
-				   link->node, link->peer->place.text,
+				   "linked to the node '%s' %s %s, by %s%s",
+				   link->node, peer_at(link->peer),
+				   link->peer->place.text,
 				   link->stream->carrier->name,
 				   link->tls ? " with TLS" : " in clear");
 	}

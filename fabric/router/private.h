@@ -382,6 +382,12 @@ void link_end(struct router_link *link);
 
 /* ---- peers.c ---- */
 
+/* The word before a peer's place in a sentence. */
+static inline const char *peer_at(const struct router_peer *peer)
+{
+	return peer->is_forwarded ? "behind" : "at";
+}
+
 struct router_peer *peer_find(const struct petal_router *router,
 			      const char *node);
 /* Adds a peer, and its lane 0. NULL: there is no memory. */

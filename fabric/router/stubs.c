@@ -144,8 +144,9 @@ static void link_report(const struct router_mirror *mirror,
 		petal_far_report(mirror->watch, -EHOSTUNREACH, text, true);
 		return;
 	}
-	snprintf(text, sizeof(text), "no link to the node '%s' at %.200s: %s",
-		 link->peer->node, link->peer->place.text, link->text);
+	snprintf(text, sizeof(text), "no link to the node '%s' %s %.200s: %s",
+		 link->peer->node, peer_at(link->peer), link->peer->place.text,
+		 link->text);
 	petal_far_report(mirror->watch, link->err, text,
 			 link->err == -PETAL_EAUTH);
 }
