@@ -226,9 +226,12 @@ static void answer_swap(struct replica *d, const struct daemon_swap *swap,
 	size_t prefix = strlen(PETAL_RING_CONFIG_PREFIX);
 	const struct daemon_ring *ring = NULL;
 
-	daemon_send_swapped(d, swap, status,
-			    swap->at_peer == 0 ? daemon_swaps_revision(d)
-					       : swap->revision);
+	if (daemon_send_swapped(d, swap, status,
+				swap->at_peer == 0
+					? daemon_swaps_revision(d)
+					: swap->revision) == -EAGAIN &&
+	    daemon_swaps_end_again(d, swap, status))
+		return;
 	/*
 	 * On a hung disk, the other node's registry never gets the newer value.
 	 * A slot with no newer value may be that of a ring that is just deleted.

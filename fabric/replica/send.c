@@ -286,8 +286,8 @@ int daemon_send_swap(struct replica *d, uint32_t peer,
 				  (uint32_t)sizeof(message) + swap->length);
 }
 
-void daemon_send_swapped(struct replica *d, const struct daemon_swap *swap,
-			 int status, uint64_t revision)
+int daemon_send_swapped(struct replica *d, const struct daemon_swap *swap,
+			int status, uint64_t revision)
 {
 	struct message_swapped message = {
 		.head = head_of(MESSAGE_SWAPPED),
@@ -297,8 +297,8 @@ void daemon_send_swapped(struct replica *d, const struct daemon_swap *swap,
 	};
 
 	message.version = swap->version;
-	/* If it does not get through, the other node asks again. */
-	d->world.wire.send(d->wire, swap->from_peer, &message, sizeof(message));
+	return d->world.wire.send(d->wire, swap->from_peer, &message,
+				  sizeof(message));
 }
 
 static int send_epoch(struct replica *d, uint32_t peer, enum message_type type,

@@ -25,8 +25,8 @@ void daemon_send_tunnel(struct replica *d, uint32_t peer);
 void daemon_send_beat(struct replica *d, uint32_t peer);
 int daemon_send_swap(struct replica *d, uint32_t peer,
 		     const struct daemon_swap *swap);
-void daemon_send_swapped(struct replica *d, const struct daemon_swap *swap,
-			 int status, uint64_t revision);
+int daemon_send_swapped(struct replica *d, const struct daemon_swap *swap,
+			int status, uint64_t revision);
 /* OFFER: a backup offers its memory to its primary. */
 int daemon_send_offer(struct replica *d, const struct daemon_ring *ring);
 int daemon_send_start(struct replica *d, const struct daemon_ring *ring,

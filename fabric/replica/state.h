@@ -561,6 +561,8 @@ struct daemon_swap {
 	unsigned member;
 	uint32_t from_peer;
 	uint64_t from_cookie;
+	bool is_over; /* only its answer has yet to be sent */
+	int status;   /* of that answer */
 };
 
 struct daemon_peer {
@@ -743,6 +745,7 @@ struct replica {
 	uint32_t next_generation;
 	/* Nodes that had not called this one were called, once: see peers.c. */
 	bool introduced;
+	uint64_t busy_end_ns; /* some time after a node has come or gone */
 	/* The log lines about missing nodes were written. */
 	bool said_missing;
 	bool stopping;

@@ -19,6 +19,7 @@
 /* The leader needs places for the swaps of other nodes, and programs need some, too. */
 #define RINGS_SWAPS (DAEMON_SWAPS_MAX / 4)
 #define RETRY_NS PETAL_MS(20)
+#define BUSY_NS PETAL_MS(2)
 #define LOST_NS PETAL_S(2) /* after that, the answer counts as lost */
 #define GIVE_UP_NS PETAL_S(8)
 #define LATE_NS \
@@ -81,6 +82,25 @@ static void finish(struct replica *d, struct daemon_swap *swap, int status)
 
 	swap->used = false;
 	done.done(d, &done, status);
+}
+
+bool daemon_swaps_end_again(struct replica *d, const struct daemon_swap *done,
+			    int status)
+{
+	struct daemon_swap *swap = d->now_ns >= done->give_up_ns
+					   ? NULL
+					   : daemon_swaps_add(d, done->kind,
+							      done->done, "", 0,
+							      "", 0);
+
+	if (swap == NULL)
+		return false;
+	*swap = *done;
+	swap->submitted = false;
+	swap->is_over = true;
+	swap->status = status;
+	swap->retry_ns = d->now_ns + BUSY_NS;
+	return true;
 }
 
 /* Whether the registry has the value of this swap. */
@@ -230,6 +250,10 @@ void daemon_swaps_step(struct replica *d)
 
 		if (!swap->used || d->now_ns < swap->retry_ns)
 			continue;
+		if (swap->is_over) {
+			finish(d, swap, swap->status);
+			continue;
+		}
 		if (d->now_ns < swap->give_up_ns) {
 			if (!swap->applied)
 				submit(d, swap);

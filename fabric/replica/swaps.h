@@ -51,4 +51,11 @@ void daemon_swaps_peer_down(struct replica *d, uint32_t peer);
 /* Whether rings have so many swaps under way that the next ring should wait. */
 bool daemon_swaps_are_busy(const struct replica *d);
 
+/*
+ * Lets a swap end once more, in a moment. Its callback asks for that if the wire has no room for
+ * the answer, because the other node would ask again only after seconds. False: it is too late.
+ */
+bool daemon_swaps_end_again(struct replica *d, const struct daemon_swap *done,
+			    int status);
+
 #endif

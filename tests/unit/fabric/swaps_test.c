@@ -54,6 +54,32 @@ static void forwarded__reaches_a_leader_that_was_added_later(void **state)
 	assert_int_equal(ended_revision, 9);
 }
 
+static void end_again(struct replica *daemon, const struct daemon_swap *swap,
+		      int status)
+{
+	done(daemon, swap, status);
+	daemon_swaps_end_again(daemon, swap, status);
+}
+
+static void answer__waits_for_room_on_the_wire(void **state)
+{
+	uint64_t cookie = submit(DAEMON_SWAP_FORWARDED, 1, 4);
+
+	(void)state;
+	d->swaps[0].done = end_again;
+	daemon_swaps_applied(d, 4, cookie, -ENOSPC, 7, 9);
+	ended = OPEN;
+	lone.sent_to = 0;
+	d->now_ns = daemon_swaps_next_ns(d);
+	daemon_swaps_step(d);
+	assert_int_equal(ended, -ENOSPC);
+	assert_int_equal(ended_revision, 9);
+	assert_int_equal(lone.sent_to, 0);
+	d->now_ns = d->swaps[0].give_up_ns;
+	daemon_swaps_step(d);
+	assert_false(d->swaps[0].used);
+}
+
 static void assert_refused(uint32_t from, uint32_t led_by)
 {
 	submit(DAEMON_SWAP_FORWARDED, from, led_by);
@@ -89,6 +115,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
 			forwarded__reaches_a_leader_that_was_added_later),
+		cmocka_unit_test(answer__waits_for_room_on_the_wire),
 		cmocka_unit_test(forwarded__never_goes_in_a_circle),
 		cmocka_unit_test(probe__ends_with_the_answer_of_the_leader),
 	};
