@@ -89,14 +89,15 @@ static bool suspects_too(const struct petal_failover *f, unsigned i,
 	const struct petal_failover_member *member = &f->members[i];
 
 	return i != f->self && member->suspects == f->suspected &&
-	       now_ns <= member->suspects_ns + PETAL_FAILOVER_FRESH_NS;
+	       now_ns <= member->suspects_ns + petal_failover_fresh_ns(f);
 }
 
 bool petal_failover_may_run(const struct petal_failover *f,
 			    const struct petal_record_cursor *end,
 			    uint64_t now_ns)
 {
-	bool patient = now_ns < f->suspected_ns + PETAL_FAILOVER_PATIENCE_NS;
+	bool patient = now_ns < f->suspected_ns + PETAL_FAILOVER_PATIENCE_NS +
+					f->leeway_ns;
 
 	if (f->suspected == 0)
 		return false;
@@ -133,11 +134,13 @@ bool petal_failover_may_run_cold(const struct petal_failover *f,
 {
 	uint64_t waited_ns = now_ns - f->suspected_ns;
 	bool first = true;
-	unsigned count = 1;
+	unsigned count = 1, up = 1;
 
 	if (f->suspected == 0 || memories > 0)
 		return false;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		up += i != f->self &&
+		      f->members[i].voice >= PETAL_FAILOVER_DISK;
 		if (!suspects_too(f, i, now_ns) ||
 		    f->members[i].voice < PETAL_FAILOVER_DISK)
 			continue;
@@ -145,10 +148,13 @@ bool petal_failover_may_run_cold(const struct petal_failover *f,
 		count++;
 	}
 	if (count < PETAL_FAILOVER_QUORUM ||
-	    (count < PETAL_LOG_MEMBERS && waited_ns < PETAL_FAILOVER_COLD_NS))
+	    (count < PETAL_LOG_MEMBERS &&
+	     waited_ns <
+		     PETAL_FAILOVER_COLD_NS + (up > count ? f->leeway_ns : 0)))
 		return false;
-	return first ||
-	       waited_ns > PETAL_FAILOVER_COLD_NS + PETAL_FAILOVER_PATIENCE_NS;
+	return first || waited_ns > PETAL_FAILOVER_COLD_NS +
+					    PETAL_FAILOVER_PATIENCE_NS +
+					    f->leeway_ns;
 }
 
 bool petal_failover_has_all(const struct petal_record_cursor *end,

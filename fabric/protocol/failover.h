@@ -144,6 +144,8 @@ struct petal_failover {
 	bool outlived; /* our memory was lost, and another member's was not */
 	uint32_t suspected; /* the epoch whose primary we miss; 0: none */
 	uint64_t suspected_ns;
+	/* A member that is up gets so much more time for its turn. The caller sets it. */
+	uint64_t leeway_ns;
 	/* The epoch that is to be promised; 0: none. */
 	uint32_t fencing;
 	unsigned quorum;                 /* how many answers have to count */
@@ -152,6 +154,12 @@ struct petal_failover {
 };
 
 void petal_failover_open(struct petal_failover *failover, unsigned self);
+
+/* How long a suspicion counts. Members with many rings repeat it less often. */
+static inline uint64_t petal_failover_fresh_ns(const struct petal_failover *f)
+{
+	return PETAL_FAILOVER_FRESH_NS + f->leeway_ns / 8;
+}
 
 /**
  * petal_failover_better() - whether a log that ends at @a has more than at @b

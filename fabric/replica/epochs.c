@@ -65,7 +65,8 @@
 #define REOPEN_NS PETAL_S(1) /* the loop never sleeps longer */
 /* A round opens so many logs, and more only if it has time left. */
 #define ROUND_LOGS 8u
-#define ROUND_NS PETAL_MS(5)
+/* The steps of many slots take long, and must not use up that time. */
+#define ROUND_NS(awake) (PETAL_MS(5) + (awake) / 32 * PETAL_US(500))
 #define SPARE_NS PETAL_S(1) /* for others to open their memory */
 
 static enum daemon_role role_of(const struct replica *d,
@@ -111,7 +112,7 @@ static void spare_members(const struct daemon_ring *ring)
 bool daemon_epochs_must_pause(const struct replica *d)
 {
 	return d->opened >= ROUND_LOGS &&
-	       d->world.now_ns(d) >= d->now_ns + ROUND_NS;
+	       d->world.now_ns(d) >= d->now_ns + ROUND_NS(d->awake.count);
 }
 
 static int open_memory(struct daemon_ring *ring, uint64_t start_pos)

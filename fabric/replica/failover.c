@@ -46,6 +46,11 @@
 #define OWN_NS PETAL_S(1)   /* an heir waits so long for its own promise */
 /* The members get so long to recover a ring without its former member. */
 #define FORMER_NS (PETAL_FAILOVER_COLD_NS + PETAL_S(1))
+/*
+ * With many rings, a member needs seconds to propose all those for which it goes first. If the
+ * others did not wait, their swaps would collide, and the fastest node would lead most rings.
+ */
+#define LEEWAY_NS(rings) ((rings) / 32 * PETAL_MS(320))
 #define STARVED_STALLS 10 /* times stall_ns, for a producer without a CPU */
 
 /*
@@ -230,8 +235,8 @@ static void tell_suspicion(struct replica *d, struct daemon_ring *ring,
 		if (i != ring->self && d->peers[node].up)
 			daemon_send_suspect(d, node, ring, counts, &end, lacks);
 	}
-	ring->tell_ns = daemon_send_again_ns(ring, TELL_NS,
-					     PETAL_FAILOVER_FRESH_NS / 2);
+	ring->tell_ns = daemon_send_again_ns(
+		ring, TELL_NS, petal_failover_fresh_ns(&ring->failover) / 2);
 }
 
 /*
@@ -350,6 +355,7 @@ static void step_member(struct replica *d, struct daemon_ring *ring)
 	if (voice < PETAL_FAILOVER_DISK)
 		speaker = NULL;
 	petal_failover_suspect(&ring->failover, ring->config.epoch, d->now_ns);
+	ring->failover.leeway_ns = LEEWAY_NS(d->awake.count);
 	weigh_members(ring);
 	is_late = daemon_voices_is_late(ring) && !ring->accept_loss;
 	tell_suspicion(d, ring, speaker, is_late);

@@ -26,6 +26,8 @@
 #include "shm/clock.h"
 #include "shm/error.h"
 
+#define BUSY_NS PETAL_S(30)  /* see spare_if_busy() */
+#define SPARE_NS PETAL_MS(2) /* for each ring */
 #define INTRODUCE_NS PETAL_S(1)
 #define MISSING_NS PETAL_S(2)
 /* Between log lines about a node that refuses us. */
@@ -373,6 +375,7 @@ static void carry_out(struct replica *d, const struct petal_member_action *a)
 		daemon_awake_all(d);
 		d->peers[a->node].up = true;
 		d->peers[a->node].changed_ns = d->now_ns;
+		d->busy_end_ns = d->now_ns + BUSY_NS;
 		d->peers[a->node].shunned = d->witness.is_outdated;
 		d->peers[a->node].has_marks = false;
 		d->peers[a->node].said_clock = false;
@@ -394,6 +397,7 @@ static void carry_out(struct replica *d, const struct petal_member_action *a)
 		d->peers[a->node].said_up = false;
 		d->peers[a->node].up = false;
 		d->peers[a->node].changed_ns = d->now_ns;
+		d->busy_end_ns = d->now_ns + BUSY_NS;
 		daemon_awake_all(d);
 		daemon_rings_peer_down(d, a->node);
 		daemon_swaps_peer_down(d, a->node);
@@ -405,6 +409,20 @@ static void carry_out(struct replica *d, const struct petal_member_action *a)
 	}
 }
 
+/*
+ * After a node has come or gone, all rings have work at once. With many rings, the rounds of all
+ * loops are long then. Each needless loss of a connection would begin that work again.
+ */
+static void spare_if_busy(struct replica *d, uint32_t node)
+{
+	unsigned rings = d->slots_end < DAEMON_RINGS_MAX ? d->slots_end
+							 : DAEMON_RINGS_MAX;
+
+	if (rings > DAEMON_OLD_RINGS_MAX && d->now_ns < d->busy_end_ns)
+		petal_member_spare(&d->members, node,
+				   d->now_ns + rings * SPARE_NS);
+}
+
 void daemon_peers_event(struct replica *d, enum petal_member_event_type type,
 			uint32_t node, int status)
 {
@@ -414,6 +432,8 @@ void daemon_peers_event(struct replica *d, enum petal_member_event_type type,
 	petal_member_step(&d->members, d->now_ns, &event, &actions);
 	for (uint32_t i = 0; i < actions.count; i++)
 		carry_out(d, &actions.at[i]);
+	if (type == PETAL_MEMBER_CONNECTED || type == PETAL_MEMBER_HEARD)
+		spare_if_busy(d, node);
 }
 
 int daemon_peers_put(struct replica *d, const struct petal_member_node *node)

@@ -176,6 +176,26 @@ static void learner__is_named_if_it_has_the_last_disk(void)
 	assert_whole(sim, RING);
 }
 
+static unsigned silences_after_a_pause(void)
+{
+	sim_suspend(sim, last, true);
+	sim_run(sim, PETAL_S(1));
+	sim_suspend(sim, last, false);
+	return sim_marks(sim, "its heartbeats have stopped");
+}
+
+/* Empty slots stand for the rings. */
+static void many_rings__allow_longer_silence_after_a_change(void)
+{
+	begin_at_rest(3);
+	for (uint32_t node = 1; node <= 3; node++)
+		sim->nodes[node].d->slots_end = 1000;
+	sim_run(sim, PETAL_MS(100));
+	assert_int_equal(silences_after_a_pause(), 0);
+	sim_run(sim, PETAL_S(33));
+	assert_int_equal(silences_after_a_pause(), 2);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -186,6 +206,7 @@ int main(void)
 		SCENE(new_ring__replaces_a_removed_member),
 		SCENE(learner__votes_by_its_disk_after_a_restart),
 		SCENE(learner__is_named_if_it_has_the_last_disk),
+		SCENE(many_rings__allow_longer_silence_after_a_change),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

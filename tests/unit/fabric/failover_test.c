@@ -225,6 +225,31 @@ static void may_run_cold__takes_two_disks_and_time_or_three(void **state)
 	assert_false(petal_failover_may_run_cold(&f, &mine, 2, now_ns));
 }
 
+static void leeway__is_only_for_members_that_are_up(void **state)
+{
+	struct petal_record_cursor end = end_at(1, 3);
+	uint64_t now_ns = PETAL_S(9);
+	struct petal_failover f;
+
+	(void)state;
+	petal_failover_open(&f, 1);
+	petal_failover_suspect(&f, 4, PETAL_S(1));
+	f.leeway_ns = PETAL_S(10);
+	petal_failover_heard(&f, 2, 4, PETAL_FAILOVER_DISK, &end, now_ns);
+	assert_true(petal_failover_may_run_cold(&f, &end, 0, now_ns));
+	/* Member 0 goes first. It is up, and then it misses the primary, too. */
+	petal_failover_weigh(&f, 0, PETAL_FAILOVER_DISK);
+	assert_false(petal_failover_may_run_cold(&f, &end, 0, now_ns));
+	petal_failover_heard(&f, 0, 4, PETAL_FAILOVER_MEMORY, &end, now_ns);
+	assert_false(petal_failover_may_run_cold(&f, &end, 0, now_ns));
+	assert_false(petal_failover_may_run(&f, &end, now_ns));
+	f.leeway_ns = PETAL_S(5);
+	assert_true(petal_failover_may_run_cold(&f, &end, 0, now_ns));
+	assert_true(petal_failover_may_run(&f, &end, now_ns));
+	assert_true(petal_failover_may_run(&f, &end, now_ns + PETAL_MS(500)));
+	assert_false(petal_failover_may_run(&f, &end, now_ns + PETAL_S(1)));
+}
+
 /* The one that is not there may have what no other has. */
 static void may_run_last__one_memory_waits_for_all_others(void **state)
 {
@@ -476,6 +501,7 @@ int main(void)
 		cmocka_unit_test(
 			may_run_cold__takes_two_disks_and_time_or_three),
 		cmocka_unit_test(may_run_cold__the_best_log_goes_first),
+		cmocka_unit_test(leeway__is_only_for_members_that_are_up),
 		cmocka_unit_test(may_run_last__one_memory_waits_for_all_others),
 		cmocka_unit_test(is_late__whose_memory_others_have_outlived),
 		cmocka_unit_test(has_all__log_of_an_epoch_since_all_had_all),
