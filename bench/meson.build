@@ -394,6 +394,8 @@ if with_bench
       dependencies: bench_dep, kwargs: bench_install)
     executable('idle', 'idle.c', 'method/trio.c', bench_succession,
       dependencies: bench_dep, kwargs: bench_install)
+    bench_many = executable('many', 'many.c', 'method/trio.c',
+      dependencies: bench_dep, kwargs: bench_install)
   endif
 
   # A sanitizer has its own malloc(), so the program cannot count allocations then.

@@ -15,7 +15,7 @@ from typing import Any
 Row = dict[str, Any]
 
 # The limit of the whole measurement. A run that does not fit any more is left out.
-TOTAL_S = 1100
+TOTAL_S = 1160
 # A program that has reached its limit gets so long to end its servers.
 GRACE_S = 5
 
@@ -40,6 +40,7 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "distance": (35, 5, "distance --quick --dir /dev/shm"),
     "engines": (25, 10, "engines --quick --case w64 --dir {disk}"),
     "idle": (25, 3, "idle --quick --dir /dev/shm"),
+    "many": (90, 3, "many --dir {disk}"),
     "pullers": (30, 1, "pullers --quick --dir /dev/shm"),
     "entity": (20, 1, "entity --quick --dir /dev/shm"),
     "fanin": (70, 5, "fanin --quick"),

@@ -349,6 +349,20 @@ def idle(sheet: Sheet) -> Lines:
 
 
 @table
+def many(sheet: Sheet) -> Lines:
+    yield ["1,000 queues", "result", "x one queue"]
+    note = noted(r"(.+)")
+    for case, title in (("idle", "idle"), ("open", "idle, and open in a program")):
+        yield [title, *sheet.cells([note, RATIO], "many", case=case, impl="many-queues")]
+    for case, title in (("create", "are created, 32 at a time"),
+                        ("death", "are open again after the death of a node"),
+                        ("return", "have three members again after its start"),
+                        ("restart", "have three members again after a kill of all nodes"),
+                        ("delete", "are deleted, 32 at a time")):
+        yield [title, sheet.cell(note, "many", case=case), ""]
+
+
+@table
 def failover(sheet: Sheet) -> Lines:
     shows = [scaled("p50_ns", 1e6), scaled("max_ns", 1e6), lambda row: str(row["n"])]
     yield ["killed", "level", "median", "longest", "kills"]

@@ -57,6 +57,7 @@ static const struct cli_bench_program programs[] = {
 	{ "failover", "time without service after kill -9 of the primary",
 	  false },
 	{ "idle", "CPU time of a node that has nothing to do", false },
+	{ "many", "1,000 queues, while idle and when nodes fail", false },
 	{ "seal", "what it costs to seal a message, beside bare libsodium",
 	  false },
 	{ "rpc", "a request and its answer, on one host or between two",
