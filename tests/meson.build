@@ -1211,7 +1211,9 @@ if with_tests and with_fabric
       example += liar
     endif
     if name == 'rules'
-      example += examples_alone['15-processes']
+      example += [examples_alone['15-processes'],
+        executable('damaged_group', 'system/damaged_group.c',
+          dependencies: [libpetalith_dep, threads_dep])]
     endif
     if name in ['doctor', 'engine']
       example += deny

@@ -11,20 +11,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/troupe/causal_layout.h"
 #include "shm/crc32c.h"
 
-#define TYPE_MESSAGE (PETAL_CAUSAL_LOST + 1)
 #define TYPE_TIMER (PETAL_CAUSAL_LOST + 2)
 #define HELD_BYTES (4u << 20)
 #define PATIENCE_NS PETAL_S(6)
-
-/* The matrix and the user's bytes follow. */
-struct head {
-	uint32_t crc; /* of the rest of the head, and the matrix */
-	uint32_t type;
-	uint64_t time; /* logical: later than that of each cause */
-	uint32_t members, from, to, reserved;
-};
 
 struct held {
 	struct held *next;
@@ -33,7 +25,7 @@ struct held {
 	bool is_traced;
 	struct petal_trace trace;
 	struct petal_mail mail;
-	alignas(16) struct head head;
+	alignas(16) struct causal_head head;
 	uint64_t matrix[];
 };
 
@@ -51,23 +43,20 @@ struct petal_causal {
 	struct held *present; /* merged, but not done */
 	struct member members[PETAL_CAUSAL_MEMBERS_MAX];
 	/* The next message to send. */
-	struct head head;
-	uint64_t matrix[(PETAL_SCHED_LENGTH_MAX - sizeof(struct head)) / 8];
+	struct causal_head head;
+	uint64_t matrix[(PETAL_SCHED_LENGTH_MAX - sizeof(struct causal_head)) /
+			8];
 };
 
-static_assert(sizeof(struct head) == 32, "layout");
+static_assert(sizeof(struct causal_head) == 32, "layout");
 
 /* ---- matrices ---- */
 
-static uint32_t head_bytes(uint32_t members)
-{
-	return (uint32_t)sizeof(struct head) + 8 * members * (members + 1);
-}
-
-static uint32_t head_crc(const struct head *head)
+static uint32_t head_crc(const struct causal_head *head)
 {
 	return petal_crc32c(0, (const uint8_t *)head + sizeof(head->crc),
-			    head_bytes(head->members) - sizeof(head->crc));
+			    causal_head_bytes(head->members) -
+				    sizeof(head->crc));
 }
 
 static size_t row_at(const struct petal_causal *causal, uint32_t member)
@@ -136,7 +125,7 @@ static void row_merge(struct petal_causal *causal, const struct held *held,
 static int hold(struct petal_causal *causal, const struct petal_mail *mail)
 {
 	const struct petal_trace *trace = petal_sched_cause(causal->sched);
-	const struct head *head = mail->bytes;
+	const struct causal_head *head = mail->bytes;
 	const uint64_t *matrix = (const void *)(head + 1);
 	struct member *sender;
 	struct held **at, *held;
@@ -144,7 +133,7 @@ static int hold(struct petal_causal *causal, const struct petal_mail *mail)
 	/* A damaged matrix would spread through the group. */
 	if (mail->length < sizeof(*head) ||
 	    head->members > PETAL_CAUSAL_MEMBERS_MAX ||
-	    mail->length < head_bytes(head->members) ||
+	    mail->length < causal_head_bytes(head->members) ||
 	    head->crc != head_crc(head))
 		return 0;
 	if (head->members != causal->options.members ||
@@ -170,8 +159,9 @@ static int hold(struct petal_causal *causal, const struct petal_mail *mail)
 		.is_traced = trace != NULL,
 		.mail = { .bytes = (uint8_t *)held +
 				   offsetof(struct held, head) +
-				   head_bytes(head->members),
-			  .length = mail->length - head_bytes(head->members),
+				   causal_head_bytes(head->members),
+			  .length = mail->length -
+				    causal_head_bytes(head->members),
 			  .type = head->type,
 			  .from = mail->from },
 		.head = *head,
@@ -361,12 +351,12 @@ int petal_causal_behave(struct petal_actor *actor, void *state,
 			return PETAL_ACTOR_LATER;
 		}
 	}
-	if (mail->type != TYPE_MESSAGE && mail->type != TYPE_TIMER)
+	if (mail->type != CAUSAL_TYPE && mail->type != TYPE_TIMER)
 		return behave(causal, actor, mail);
 	if (mail->type == TYPE_TIMER)
 		causal->timer_ns = PETAL_CLOCK_NEVER;
 	/* After a crash or PETAL_ACTOR_LATER, @mail comes again, and is then a repetition. */
-	outcome = mail->type == TYPE_MESSAGE ? hold(causal, mail) : 0;
+	outcome = mail->type == CAUSAL_TYPE ? hold(causal, mail) : 0;
 	if (outcome == 0)
 		outcome = deliver(causal, actor);
 	if (outcome < 0)
@@ -418,7 +408,7 @@ int petal_causal_send(struct petal_causal *causal, struct petal_address to,
 		      uint32_t type, const void *bytes, uint32_t length)
 {
 	const struct petal_causal_options *options = &causal->options;
-	uint32_t before = head_bytes(options->members), member = 0;
+	uint32_t before = causal_head_bytes(options->members), member = 0;
 	uint64_t *count;
 	int err;
 
@@ -444,7 +434,7 @@ int petal_causal_send(struct petal_causal *causal, struct petal_address to,
 	if (length)
 		memcpy(causal->matrix + row_at(causal, options->members), bytes,
 		       length);
-	err = petal_sched_send(causal->sched, to, TYPE_MESSAGE, &causal->head,
+	err = petal_sched_send(causal->sched, to, CAUSAL_TYPE, &causal->head,
 			       before + length);
 	*count -= err != 0;
 	return err;

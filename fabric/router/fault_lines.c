@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "actors/troupe/causal_layout.h"
 #include "fabric/router/gates.h"
 
 #define SHELF_BYTES (1u << 20)
@@ -428,7 +429,13 @@ bool faults_letter(struct petal_gate *gate, uint32_t flags,
 		       put(line, &message, false) == 0;
 	if (!line->is_picked && !are_actors_known(line))
 		return false;
-	if (!line->is_picked)
-		pick(line, record + sizeof(head), rest - trace, true, head.to);
+	if (!line->is_picked) {
+		const uint8_t *bytes = record + sizeof(head);
+		uint32_t before =
+			causal_unwrap(&head.type, bytes, rest - trace);
+
+		pick(line, bytes + before, rest - trace - before, true,
+		     head.to);
+	}
 	return offer(line, &message) == 0;
 }

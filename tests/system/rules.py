@@ -11,7 +11,7 @@ import sys
 import tempfile
 import time
 
-PETAL, SHOP = map(os.path.abspath, sys.argv[1:3])
+PETAL, SHOP, GROUP = map(os.path.abspath, sys.argv[1:4])
 LIMIT_S = 100
 running = []
 
@@ -131,6 +131,8 @@ def actors():
     till.wait(LIMIT_S)
     log_has("till", "Owner died")
     assert [rule["hits"] for rule in rules("n2")] == [0, 3]
+    only("n2", "damage")
+    assert start("group", "", GROUP).wait(LIMIT_S) == 0
 
 
 def main():
