@@ -210,10 +210,12 @@ static const char *rule_read(struct reader *reader, struct petal_fault *fault)
 	if (fault->kind == PETAL_FAULT_CUT) {
 		if (!name_take(reader, 1, 1, fault->from))
 			return "the name of a node";
+		if (word_is(reader, fault->from) && !strchr(fault->from, '*'))
+			return "another node";
 		(void)name_take(reader, 1, 1, fault->to);
 	} else if (fault->kind == PETAL_FAULT_CRASH) {
-		if (!name_take(reader, 2, 2, fault->to))
-			return "PROCESS@NODE";
+		if (!name_take(reader, 1, 2, fault->to))
+			return "PROCESS@NODE or NODE";
 	} else {
 		allowed |= 1u << SHARE | 1u << MESSAGE | 1u << FROM | 1u << TO;
 	}

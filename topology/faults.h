@@ -16,7 +16,7 @@
  *    delay TIME [to TIME]      > [N%] [message N] [from NAME] [to NAME] \
  *    reorder [by TIME]        /                                          > [at TIME] [for TIME]
  *    cut NODE [NODE]                                                    /
- *    crash PROCESS@NODE                                                /
+ *    crash [PROCESS@]NODE                                              /
  *
  * A name in a rule matches the last parts of a full name. So "n2", "till@n2" and "stock@*@n2" all
  * match "stock@till@n2". A part that ends with `*` matches each part that begins like it.
@@ -50,7 +50,7 @@ struct petal_fault {
 	uint64_t at_ns;  /* after the start of the run, or of the rule */
 	uint64_t for_ns; /* PETAL_CLOCK_NEVER: the rule names no end */
 	uint64_t salt;
-	/* "": any. CUT: the two nodes. CRASH: @to is the process. */
+	/* "": any. CUT: the two nodes. CRASH: @to is the process or node. */
 	char from[PETAL_FAULT_NAME_BYTES], to[PETAL_FAULT_NAME_BYTES];
 };
 

@@ -116,8 +116,15 @@ static int all_ask(const json_t *routers,
 
 	json_array_foreach (routers, i, each) {
 		struct router_rule_request answer = *request;
-		int err = ask(each, &answer);
+		json_int_t checked =
+			json_integer_value(json_object_get(each, "checked"));
+		int err;
 
+		if (request->verb == ROUTER_RULE_CHECK)
+			answer.id = (uint32_t)checked;
+		err = ask(each, &answer);
+		json_object_set_new(each, "checked",
+				    json_integer(checked + (err == 0)));
 		is_taken |= err == 0;
 		has_failed |= err && err != -ENOENT && err != -ENXIO;
 		if (err)
@@ -137,9 +144,9 @@ static int all_ask(const json_t *routers,
 }
 
 /* Without routers, the call only checks the text. Return: the exit code. */
-static int rules_add(const json_t *routers, const char *text)
+static int rules_send(const json_t *routers, const char *text, uint32_t verb)
 {
-	struct router_rule_request request = { .verb = ROUTER_RULE_ADD };
+	struct router_rule_request request = { .verb = verb };
 	char why[PETAL_FAULT_TEXT_BYTES] =
 		"expected a rule such as 'drop 5% to orders@n2', or list, or clear";
 	struct petal_fault fault;
@@ -247,7 +254,7 @@ int cli_fault(int argc, char **argv)
 		code = 1;
 	}
 	if (code < 0 && request.verb == ROUTER_RULE_ADD &&
-	    rules_add(NULL, text))
+	    rules_send(NULL, text, ROUTER_RULE_CHECK))
 		code = 2;
 	routers = json_array();
 	if (code < 0)
@@ -260,8 +267,11 @@ int cli_fault(int argc, char **argv)
 		code = 1;
 	}
 	if (code < 0) {
+		/* No rule begins unless the routers will take all. */
 		code = request.verb == ROUTER_RULE_ADD
-			       ? rules_add(routers, text)
+			       ? rules_send(routers, text, ROUTER_RULE_CHECK) ||
+					 rules_send(routers, text,
+						    ROUTER_RULE_ADD)
 			       : all_ask(routers, &request);
 		if (code == 0 || is_json)
 			rules_show(routers, is_json);

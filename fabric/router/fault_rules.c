@@ -221,6 +221,11 @@ static int rule_check(const struct petal_router *router,
 		return router_refuse(
 			-EINVAL,
 			"the rule lasts too long: expected its end within 1h");
+	if (fault->kind == PETAL_FAULT_CRASH && !at)
+		return router_refuse(
+			-EINVAL,
+			"only the simulator can crash a host: expected 'crash NAME@%s'",
+			node);
 	if (has_actor(fault->from))
 		return router_refuse(
 			-EINVAL,
@@ -240,8 +245,12 @@ static int rule_check(const struct petal_router *router,
 			     node);
 }
 
-static int rule_add(struct petal_router *router, const char *text, uid_t user)
+static int rule_add(struct petal_router *router,
+		    const struct router_rule_request *request, uid_t user)
 {
+	bool is_check = request->verb == ROUTER_RULE_CHECK;
+	uint32_t promised = is_check ? request->id : 0;
+	const char *text = request->text;
 	char why[PETAL_FAULT_TEXT_BYTES] = "expected a rule";
 	struct petal_fault fault;
 	int err;
@@ -256,8 +265,10 @@ static int rule_add(struct petal_router *router, const char *text, uid_t user)
 	for (uint32_t i = 0; i < ROUTER_RULES_MAX; i++) {
 		struct fault_rule *rule = &router->faults->rules[i];
 
-		if (rule->id)
+		if (rule->id || promised-- > 0)
 			continue;
+		if (is_check)
+			return 0;
 		*rule = (struct fault_rule){
 			.id = ++router->faults->last_id,
 			.fault = fault,
@@ -269,7 +280,7 @@ static int rule_add(struct petal_router *router, const char *text, uid_t user)
 	}
 	return router_refuse(
 		-ENOSPC,
-		"it has %u rules already: end some by petal fault clear",
+		"it takes at most %u rules: give fewer, or end some by petal fault clear",
 		ROUTER_RULES_MAX);
 }
 
@@ -304,8 +315,9 @@ static void request_serve(struct petal_router *router,
 		request->err = router_refuse(
 			-EACCES,
 			"only its own user and root may give it rules");
-	else if (request->verb == ROUTER_RULE_ADD)
-		request->err = rule_add(router, request->text, who.uid);
+	else if (request->verb == ROUTER_RULE_ADD ||
+		 request->verb == ROUTER_RULE_CHECK)
+		request->err = rule_add(router, request, who.uid);
 	else if (request->verb == ROUTER_RULE_CLEAR)
 		request->err = rules_clear(router, request->id);
 	else

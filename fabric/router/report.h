@@ -102,7 +102,12 @@ static inline size_t router_report_bytes(const struct router_report *report)
 	       report->rule_count * sizeof(struct router_rule_report);
 }
 
-enum { ROUTER_RULE_LIST, ROUTER_RULE_ADD, ROUTER_RULE_CLEAR };
+enum {
+	ROUTER_RULE_LIST,
+	ROUTER_RULE_ADD,
+	ROUTER_RULE_CLEAR,
+	ROUTER_RULE_CHECK
+};
 
 /*
  * A datagram of `petal fault` to the socket ROUTER_RULES_FILE. It brings a socket, which proves the
@@ -110,7 +115,7 @@ enum { ROUTER_RULE_LIST, ROUTER_RULE_ADD, ROUTER_RULE_CLEAR };
  */
 struct router_rule_request {
 	uint32_t verb;
-	uint32_t id; /* of the rule to clear; 0: all */
+	uint32_t id; /* CLEAR: the rule, or 0 for all. CHECK: how many rules will come before it */
 	int32_t err;
 	char text[PETAL_FAULT_TEXT_BYTES]; /* the rule; or a sentence for @err */
 };

@@ -66,6 +66,9 @@ def refusals(address):
     petal("fault --folder n2 drop to n1", "not the node 'n1'", status=1)
     petal("fault --folder n2 drop at 1s for 1h", "within 1h", status=1)
     petal("fault --folder n2 drop from a@b@n1", "expected 'from b@n1'", status=1)
+    petal("fault --folder n2 crash n2", "expected 'crash NAME@n2'", status=1)
+    petal("fault --folder n2 'drop; drop to n1'", "not the node 'n1'", status=1)
+    petal(f"fault --folder n2 '{17 * 'drop;'}'", "at most 16 rules", status=1)
     petal("fault --folder n2 clear 7", "no rule 7", status=1)
     assert not rules("n2")
     assert os.stat("n2/+router.faults").st_mode & 0o077 == 0
@@ -151,6 +154,8 @@ def main():
     petal("fault --folder n1 --folder n2 'drop to a@n1 for 10ms; drop to b@n1'")
     log_has("n1", "has ended, and its count of hits is 0: drop to a@n1 for 10ms")
     log_has("n1", r"is added by the user \d+: drop to b@n1 for 1min")
+    petal("fault --folder n1 clear")
+    petal(f"fault --folder n1 '{16 * 'drop;'}'")
 
 
 with tempfile.TemporaryDirectory() as folder:

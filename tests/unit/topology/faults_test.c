@@ -33,6 +33,8 @@ static void format__writes_the_rule_that_was_read(void **state)
 		"cut n1 n2 at 2s for 1s",
 		"cut n1 for 0s",
 		"crash till@n2 at 5s",
+		"crash n2 for 1s",
+		"cut n* n*",
 	};
 	struct petal_fault fault;
 
@@ -81,7 +83,8 @@ static void parse__a_wrong_rule_gets_a_sentence(void **state)
 		{ "delay 2s to 1s", "has '1s': expected a time that" },
 		{ "cut", "the name of a node" },
 		{ "cut n1 5%", "has '5%': expected 'at TIME'" },
-		{ "crash till", "expected PROCESS@NODE" },
+		{ "cut n1 n1", "has 'n1': expected another node" },
+		{ "crash a@b@c", "expected PROCESS@NODE" },
 	};
 	struct petal_fault fault;
 
