@@ -116,6 +116,7 @@ void petal_sim_latency(struct petal_sim *sim, uint64_t least_ns,
  *
  * docs/faults.md describes rules. Their times count from this call. They act on the messages of
  * actors between different nodes. A crashed process boots again after its `for`, or after 100 ms.
+ * "crash n2" crashes all processes of that node, and its router.
  *
  * Return: 0; -ENOMEM; -EINVAL.
  */

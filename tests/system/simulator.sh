@@ -44,6 +44,7 @@ bug() {
 
 ends 1 "$commit" 2 --search 2 --save two.run
 says ': 3 minimal sets fail.'
+says ' 2 --replay two.run'
 has 3 '^Set ' out
 has 1 '^type 6: drop message 1 from boss@n0 to p1@n1  # COMMIT$' two.run
 ends 0 "$commit" 3 --search 1
@@ -61,12 +62,14 @@ ends 1 bug planted --save three.run --diagram
 grep -qE 'shortened from (49|5[0-9])[0-9] faults to 3\.$' out || fail "expected 3 of 500"
 has 3 '^type 1: drop message \(1\|5\|10\)01 from a@n1 to b@n2' three.run
 has 0 $'\033' out
+has 3 'x b@n2  a&b <\(1\|5\|10\)00> (lost)$' out
 python3 - three.run.svg <<'END' || fail "the diagram has not kept its texts"
 import sys
 import xml.etree.ElementTree as tree
 
 texts = [one.text for one in tree.parse(sys.argv[1]).iter()]
-assert "a&b <1000> (lost)" in texts
+assert all(f"a&b <{number}> (lost)" in texts for number in (100, 500, 1000))
+assert texts.count("earlier events are left out") == 3
 assert "Failed: three numbers are missing </text><script>&?[2J?" in texts
 END
 for ((i = 0; i < replays; i++)); do
@@ -78,12 +81,39 @@ sed '/^end/i type 1: repeat message 7 from a@n1 to b@n2' three.run >longer.run
 sed -i '/^end/i type 1: delay 3ms message 8 from a@n1 to b@n2' longer.run
 ends 1 bug planted --replay longer.run
 says 'so the program or the file has changed'
+sed -i -e '1a # ticket 12' -e '/repeat/s/$/ # why?/' longer.run
 ends 1 bug planted --shrink longer.run
-cmp -s three.run longer.run || fail "--shrink has left other faults"
+sed '2a # ticket 12\n# why?' three.run | cmp -s - longer.run || fail "--shrink is wrong"
+
+# Only a regular file is replaced, also behind a link.
+mkfifo fifo
+ln -s nowhere dangling
+for name in fifo dangling; do
+	ends 1 bug planted --shrink three.run --save "$name"
+	says "cannot write '$name': expected a regular file"
+done
+ln -s fifo linked.svg
+ends 2 bug mended --seed 1 --diagram --save linked
+says "cannot write 'linked.svg': expected a regular file"
+cat three.run >fifo &
+ends 1 bug planted --shrink fifo --save piped.run
+cmp -s three.run piped.run || fail "--shrink has not read the FIFO"
+ln -s longer.run "it's a link"
+ends 1 bug planted --shrink three.run --save "it's a link"
+says " --replay 'it'\\''s a link'"
+[[ -p fifo && -L dangling && -L "it's a link" ]] || fail "--save has replaced a special file"
+cmp -s three.run longer.run || fail "--save has not followed the link"
 
 # ---- the file as a test ----
 
 ends 0 bug mended --replay three.run
+has 0 'test by --seeds' out
+ends 0 bug later --replay three.run
+says 'test by --seeds, too'
+ends 0 bug error --seed 1
+says 'with the seed 1, a behaviour of b@n2 has returned an error'
+ends 1 bug noisy --replay three.run
+has 3 '(lost)$' out
 ends 3 bug fewer --replay three.run
 says "no occasion for 'type 1: drop message 501"
 ends 1 bug assert --replay three.run
@@ -94,8 +124,11 @@ says 'by the signal 15'
 ends 1 bug exit --replay three.run
 says 'b@n2 has ended the run with the exit status 0'
 if ((replays > 3)); then
-	ends 1 bug endless --replay three.run --limit 1
-	grep -q 'FAILED: the run has not ended after' out || fail "expected the limit"
+	ends 1 bug endless --seed 1 --limit 1 --save endless.run
+	says ' --replay endless.run --limit 1'
+	has 1 '^# the run has not ended after' endless.run
+	ends 1 bug flood --seed 7 --limit 1
+	says ' --seed 7 --limit 1'
 fi
 
 ends 1 bug outage --save outage.run
@@ -113,6 +146,11 @@ ends 2 bug random
 says 'so the program has hidden randomness'
 ends 0 bug bytes --seeds 1
 says 'send different bytes'
+ends 0 bug typo --seeds 1
+has 2 'has had no effect' out
+says "the rule 'drop to sunk@b@n2' has had no effect"
+ends 0 bug group --seed 1 --diagram --save group
+grep -qF '>a&#38;b &#60;7&#62;' group.svg || fail "a message of a group has lost its label"
 ends 2 bug rule
 says "the rule 'drop half'"
 for options in '--seeds 0' '--seeds -1' --seeds --replay '--seeds 2 --search 1' --fast \

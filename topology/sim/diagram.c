@@ -5,8 +5,14 @@
  */
 #include "topology/sim/private.h"
 
-#define PRINTED 40u
-#define DRAWN 400u
+/* A long run is shown as the surroundings of its first faults and alarms, and its last marks. */
+#define CAUSES 6u /* of each of the two kinds */
+#define BEFORE 4u
+#define AFTER 14u
+#define PRINTED_END 60u
+#define DRAWN_END 200u
+/* Each message adds at most two arrivals, and each part one gap. */
+#define DRAWN (3 * 2 * CAUSES * (BEFORE + AFTER + 2) + DRAWN_END + 1)
 #define LEFT 84 /* the column of times */
 #define TOP 112
 #define ROW 22
@@ -70,23 +76,82 @@ static double ms_of(uint64_t ns)
 	return (double)ns / 1e6;
 }
 
-void diagram_print(const struct sim_record *record)
+/* Sets the places of the chosen marks from @first on to 1. */
+static void excerpt_choose(const struct sim_record *record, uint64_t first,
+			   uint64_t end_marks, uint32_t *places)
 {
-	uint64_t count = record->outcome.mark_count, first = count;
+	uint64_t count = record->outcome.mark_count - first;
+	uint64_t causes[2] = { 0 };
+
+	for (uint64_t i = 0; i < count; i++) {
+		const struct sim_mark *mark = mark_at(record, first + i);
+
+		places[i] |= count - i <= end_marks;
+		if ((!mark->faults && mark->kind != MARK_ALARM) ||
+		    causes[mark->kind == MARK_ALARM]++ >= CAUSES)
+			continue;
+		for (uint64_t j = i > BEFORE ? i - BEFORE : 0;
+		     j <= i + AFTER && j < count; j++)
+			places[j] = 1;
+	}
+}
+
+/* A record with only the marks to show. Each of its messages keeps its arrivals. */
+static struct sim_record *excerpt_make(const struct sim_record *record,
+				       uint64_t end_marks)
+{
+	uint64_t count = record->outcome.mark_count;
+	uint64_t first = count > SIM_MARKS ? count - SIM_MARKS : 0;
+	uint32_t *places = calloc(count - first + 1, sizeof(*places)), used = 0;
+	struct sim_record *excerpt = record_open(false);
+	bool has_gap = first > 0;
+
+	if (!places || !excerpt)
+		sim_give_up();
+	excerpt_choose(record, first, end_marks, places);
+	for (uint64_t i = first; i < count; i++) {
+		struct sim_mark mark = *mark_at(record, i);
+
+		if (mark.kind == MARK_ARRIVAL) {
+			if (mark.send < first || !places[mark.send - first])
+				continue;
+			mark.send = places[mark.send - first] - 1;
+		} else if (!places[i - first]) {
+			has_gap = true;
+			continue;
+		} else if (has_gap) {
+			excerpt->marks[used++] = (struct sim_mark){
+				.kind = MARK_NOTE,
+				.at_ns = mark.at_ns,
+				.text = "earlier events are left out"
+			};
+			has_gap = false;
+		}
+		excerpt->marks[used++] = mark;
+		places[i - first] = used;
+	}
+	free(places);
+	excerpt->outcome = record->outcome;
+	excerpt->outcome.mark_count = used;
+	memcpy(excerpt->names, record->names,
+	       record->name_count * sizeof(record->names[0]));
+	return excerpt;
+}
+
+void diagram_print(const struct sim_record *whole)
+{
+	struct sim_record *record = excerpt_make(whole, PRINTED_END);
+	uint64_t count = record->outcome.mark_count;
 	char caption[192];
 	int width = 0;
 
-	for (unsigned lines = 0;
-	     first && count - first < SIM_MARKS && lines < PRINTED;) {
-		const struct sim_mark *mark = mark_at(record, --first);
-		size_t length = strlen(record->names[mark->lane]);
+	for (uint64_t i = 0; i < count; i++) {
+		int length =
+			(int)strlen(record->names[mark_at(record, i)->lane]);
 
-		lines += mark->kind != MARK_ARRIVAL;
-		width = (int)length > width ? (int)length : width;
+		width = length > width ? length : width;
 	}
-	if (first)
-		printf("%13s\n", "...");
-	for (uint64_t i = first; i < count; i++) {
+	for (uint64_t i = 0; i < count; i++) {
 		const struct sim_mark *mark = mark_at(record, i);
 		uint64_t arrival = mark->kind == MARK_SEND
 					   ? arrival_find(record, i, i)
@@ -112,6 +177,7 @@ void diagram_print(const struct sim_record *record)
 			printf(", has not arrived");
 		putchar('\n');
 	}
+	record_close(record);
 }
 
 /* ---- SVG ---- */
@@ -119,7 +185,6 @@ void diagram_print(const struct sim_record *record)
 struct picture {
 	const struct sim_record *record;
 	FILE *file;
-	uint64_t first;
 	uint32_t lanes[2 * DRAWN + 1], lane_count; /* names */
 	int rows[DRAWN];                           /* the y of each mark */
 	int lane_width, margin, right, width, bottom;
@@ -195,7 +260,7 @@ static bool is_in_last_row(const struct picture *picture, uint64_t count,
 {
 	for (uint64_t i = count;
 	     i-- && picture->rows[i] == picture->rows[count - 1];) {
-		if (mark_at(picture->record, picture->first + i)->lane == lane)
+		if (mark_at(picture->record, i)->lane == lane)
 			return true;
 	}
 	return false;
@@ -210,10 +275,8 @@ static int row_height(const struct picture *picture, uint64_t number)
 	if (before->at_ns != mark->at_ns || before->kind > MARK_ARRIVAL)
 		return ROW + ROW / 2 * (mark->kind == MARK_ARRIVAL);
 	if (mark->kind == MARK_ARRIVAL)
-		return is_in_last_row(picture, number - picture->first,
-				      mark->lane)
-			       ? ROW * 2 / 3
-			       : 0;
+		return is_in_last_row(picture, number, mark->lane) ? ROW * 2 / 3
+								   : 0;
 	if (mark->kind != MARK_SEND || before->lane != mark->lane)
 		return ROW;
 	if (before->kind == MARK_ARRIVAL)
@@ -233,7 +296,7 @@ static void lay_out(struct picture *picture)
 	int y = TOP;
 
 	picture->lane_width = LANE_MIN;
-	for (uint64_t i = picture->first; i < record->outcome.mark_count; i++) {
+	for (uint64_t i = 0; i < record->outcome.mark_count; i++) {
 		const struct sim_mark *mark = mark_at(record, i);
 
 		lane_add(picture, mark->lane);
@@ -245,9 +308,9 @@ static void lay_out(struct picture *picture)
 		      caption, mark->lane ? 30 : LEFT + 30);
 		widen(&picture->lane_width, record->names[mark->lane], 30);
 		widen(&picture->lane_width, record->names[mark->other], 30);
-		if (i > picture->first)
+		if (i > 0)
 			y += row_height(picture, i);
-		picture->rows[i - picture->first] = y;
+		picture->rows[i] = y;
 	}
 	picture->bottom = y + 2 * ROW;
 	if (picture->margin < picture->lane_width / 2)
@@ -288,8 +351,7 @@ static enum colour colour_of(const struct sim_mark *mark)
 static void message_draw(const struct picture *picture, uint64_t send)
 {
 	const struct sim_mark *mark = mark_at(picture->record, send);
-	const int from[] = { x_of(picture, mark->lane),
-			     picture->rows[send - picture->first] };
+	const int from[] = { x_of(picture, mark->lane), picture->rows[send] };
 	int x = x_of(picture, mark->other);
 	uint64_t arrival = arrival_find(picture->record, send, send);
 
@@ -298,8 +360,7 @@ static void message_draw(const struct picture *picture, uint64_t send)
 			   from[1] + ROW / 2,
 			   has(mark, PETAL_FAULT_DROP) ? BAD : PALE, false);
 	for (; arrival; arrival = arrival_find(picture->record, send, arrival))
-		arrow_draw(picture, from, x,
-			   picture->rows[arrival - picture->first],
+		arrow_draw(picture, from, x, picture->rows[arrival],
 			   colour_of(mark), true);
 	fprintf(picture->file,
 		"<circle cx=\"%d\" cy=\"%d\" r=\"2.5\" fill=\"%s\"/>\n",
@@ -309,12 +370,11 @@ static void message_draw(const struct picture *picture, uint64_t send)
 static void words_draw(const struct picture *picture, uint64_t number)
 {
 	const struct sim_mark *mark = mark_at(picture->record, number);
-	int x = x_of(picture, mark->lane),
-	    y = picture->rows[number - picture->first];
+	int x = x_of(picture, mark->lane), y = picture->rows[number];
 	bool goes_right = x_of(picture, mark->other) > x;
 	char text[192];
 
-	if (number == picture->first ||
+	if (number == 0 ||
 	    mark_at(picture->record, number - 1)->at_ns != mark->at_ns) {
 		snprintf(text, sizeof(text), "%.3f", ms_of(mark->at_ns));
 		text_draw(picture, LEFT - 12, y + 4, "time", "end", NULL, text);
@@ -359,11 +419,8 @@ static void frame_draw(const struct picture *picture, uint64_t seed)
 		 outcome->why);
 	text_draw(picture, 16, 26, "title", "start",
 		  outcome->why[0] ? colours[BAD] : NULL, text);
-	snprintf(text, sizeof(text),
-		 picture->first ? "seed %" PRIu64
-				  ", faults: %zu; only the last events"
-				: "seed %" PRIu64 ", faults: %zu",
-		 seed, outcome->fault_count);
+	snprintf(text, sizeof(text), "seed %" PRIu64 ", faults: %zu", seed,
+		 outcome->fault_count);
 	text_draw(picture, 16, 46, "time", "start", NULL, text);
 	text_draw(picture, LEFT - 12, TOP - 32, "time", "end", NULL, "ms");
 	for (uint32_t i = 0; i < picture->lane_count; i++) {
@@ -376,24 +433,24 @@ static void frame_draw(const struct picture *picture, uint64_t seed)
 	}
 }
 
-void diagram_write(const struct sim_record *record, uint64_t seed, FILE *file)
+void diagram_write(const struct sim_record *whole, uint64_t seed, FILE *file)
 {
+	struct sim_record *record = excerpt_make(whole, DRAWN_END);
 	const struct sim_outcome *outcome = &record->outcome;
 	uint64_t count = outcome->mark_count;
 	struct picture picture = { .record = record,
 				   .file = file,
-				   .first = count > DRAWN ? count - DRAWN : 0,
 				   .width = 320 };
 	char text[32];
 
 	lane_add(&picture, outcome->running);
 	lay_out(&picture);
 	frame_draw(&picture, seed);
-	for (uint64_t i = picture.first; i < count; i++) {
+	for (uint64_t i = 0; i < count; i++) {
 		if (mark_at(record, i)->kind == MARK_SEND)
 			message_draw(&picture, i);
 	}
-	for (uint64_t i = picture.first; i < count; i++)
+	for (uint64_t i = 0; i < count; i++)
 		words_draw(&picture, i);
 	if (outcome->why[0]) {
 		snprintf(text, sizeof(text), "%.3f", ms_of(outcome->now_ns));
@@ -406,4 +463,5 @@ void diagram_write(const struct sim_record *record, uint64_t seed, FILE *file)
 			 "the run fails");
 	}
 	fputs("</svg>\n", file);
+	record_close(record);
 }

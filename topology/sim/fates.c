@@ -104,9 +104,10 @@ static void rules_pick(struct sim_way *way, struct petal_address from,
 		if (way->picks[i] != FOR_NONE &&
 		    petal_fault_is_on(rule, petal_sim_now_ns(sim)) &&
 		    is_actor(rule->from, way->from, from) &&
-		    is_actor(rule->to, way->to, to))
-			petal_fault_pick(rule, sim->plan.seed, way->key,
-					 ++way->picks[i], effect);
+		    is_actor(rule->to, way->to, to) &&
+		    petal_fault_pick(rule, sim->plan.seed, way->key,
+				     ++way->picks[i], effect))
+			record_rule(sim, rule, true);
 	}
 }
 
@@ -229,6 +230,36 @@ static bool is_known(struct petal_sim *sim, const struct petal_fault *rule,
 	return false;
 }
 
+static void cut_begin(struct petal_sim *sim, const struct petal_fault *rule)
+{
+	if (rule_add(sim, &sim->cuts, &sim->cut_count, rule))
+		return;
+	cut_say(sim, rule, "is cut");
+	if (rule->for_ns != PETAL_CLOCK_NEVER)
+		sim_after(sim, rule->for_ns, cut_end, sim, rule, sizeof(*rule));
+	network_cut(sim);
+}
+
+/* A host loses its links and its router, too. */
+static void crash(struct petal_sim *sim, const struct petal_fault *rule)
+{
+	struct petal_fault cut = { .kind = PETAL_FAULT_CUT,
+				   .for_ns = rule->for_ns == PETAL_CLOCK_NEVER
+						     ? DOWN_NS
+						     : rule->for_ns };
+	bool is_host = !strchr(rule->to, '@');
+
+	if (is_host) {
+		strcpy(cut.from, rule->to);
+		cut_begin(sim, &cut);
+	}
+	for (struct sim_process *process = sim->first; process;
+	     process = process->next) {
+		if (is_process(rule->to, process))
+			sim_crash(process, cut.for_ns, is_host);
+	}
+}
+
 static void rule_begin(void *arg, const void *bytes, size_t length)
 {
 	const struct petal_fault *rule = bytes;
@@ -248,22 +279,11 @@ static void rule_begin(void *arg, const void *bytes, size_t length)
 		return;
 	record_fault(sim, fault);
 	record_hash(sim, petal_fault_way(rule->from, rule->to));
-	if (rule->kind == PETAL_FAULT_CRASH) {
-		for (struct sim_process *process = sim->first; process;
-		     process = process->next) {
-			if (is_process(rule->to, process))
-				sim_crash(process,
-					  rule->for_ns == PETAL_CLOCK_NEVER
-						  ? DOWN_NS
-						  : rule->for_ns);
-		}
-	} else if (rule_add(sim, &sim->cuts, &sim->cut_count, rule) == 0) {
-		cut_say(sim, rule, "is cut");
-		if (rule->for_ns != PETAL_CLOCK_NEVER)
-			sim_after(sim, rule->for_ns, cut_end, sim, rule,
-				  sizeof(*rule));
-		network_cut(sim);
-	}
+	record_rule(sim, rule, true);
+	if (rule->kind == PETAL_FAULT_CRASH)
+		crash(sim, rule);
+	else
+		cut_begin(sim, rule);
 }
 
 int petal_sim_faults(struct petal_sim *sim, const char *rules)
@@ -275,6 +295,7 @@ int petal_sim_faults(struct petal_sim *sim, const char *rules)
 	while ((err = petal_fault_parse(&rules, &rule, why)) == 0) {
 		uint64_t delay_ns = rule.at_ns;
 
+		record_rule(sim, &rule, false);
 		rule.at_ns += petal_sim_now_ns(sim);
 		if (rule.kind < PETAL_FAULT_CUT &&
 		    rule_add(sim, &sim->rules, &sim->rule_count, &rule))

@@ -11,6 +11,7 @@
  *    end
  */
 #include <ctype.h>
+#include <sys/stat.h>
 
 #include "topology/sim/private.h"
 
@@ -48,8 +49,9 @@ void file_write(const struct sim_record *record, uint64_t seed, FILE *file)
 	char line[SIM_LINE_BYTES];
 
 	fprintf(file,
-		FIRST_LINE "\n# %s\nseed %" PRIu64 "\nhash %016" PRIx64 "\n",
-		outcome->why, seed, petal_mix(outcome->hash));
+		FIRST_LINE "\n# %s\n%sseed %" PRIu64 "\nhash %016" PRIx64 "\n",
+		outcome->why, record->comments ? record->comments : "", seed,
+		petal_mix(outcome->hash));
 	for (size_t i = 0; i < outcome->fault_count; i++) {
 		fault_write(record, &record->faults[i], line);
 		fprintf(file, "%s\n", line);
@@ -117,7 +119,6 @@ enum part { PART_HEAD, PART_SEED, PART_HASH, PART_FAULTS, PART_OVER };
 struct reader {
 	struct sim_record *record;
 	struct sim_plan *plan;
-	uint64_t *hash;
 	enum part part;
 	char why[PETAL_FAULT_TEXT_BYTES];
 };
@@ -138,7 +139,7 @@ static const char *line_read(struct reader *reader, const char *line)
 		rest = number_read(line, "seed ", 10, &reader->plan->seed);
 		return rest && !*rest ? NULL : "expected 'seed NUMBER'";
 	case PART_HASH:
-		rest = number_read(line, "hash ", 16, reader->hash);
+		rest = number_read(line, "hash ", 16, &reader->plan->hash);
 		return rest && !*rest
 			       ? NULL
 			       : "expected 'hash' and 16 hexadecimal digits";
@@ -161,11 +162,9 @@ static const char *line_read(struct reader *reader, const char *line)
 }
 
 bool file_read(struct sim_record *record, const char *path,
-	       struct sim_plan *ret_plan, uint64_t *ret_hash)
+	       struct sim_plan *ret_plan)
 {
-	struct reader reader = { .record = record,
-				 .plan = ret_plan,
-				 .hash = ret_hash };
+	struct reader reader = { .record = record, .plan = ret_plan };
 	FILE *file = fopen(path, "re");
 	const char *why = NULL;
 	char line[2 * SIM_LINE_BYTES];
@@ -195,4 +194,38 @@ bool file_read(struct sim_record *record, const char *path,
 	if (file)
 		fclose(file);
 	return !why && reader.part == PART_OVER;
+}
+
+char *file_comments(const struct sim_record *record, const char *path)
+{
+	struct stat status;
+	/* A FIFO cannot be read twice. */
+	FILE *file = stat(path, &status) == 0 && S_ISREG(status.st_mode)
+			     ? fopen(path, "re")
+			     : NULL;
+	char line[2 * SIM_LINE_BYTES], label[32], *text = NULL;
+	size_t size;
+	FILE *comments = open_memstream(&text, &size);
+
+	while (file && comments && fgets(line, sizeof(line), file)) {
+		char *comment = strchr(line, '#');
+		const char *own = record->outcome.why;
+		uint64_t type;
+
+		if (!comment)
+			continue;
+		comment[strcspn(comment, "\r\n")] = 0;
+		if (number_read(line, "type ", 10, &type)) {
+			record_label(record, (uint32_t)type, label,
+				     sizeof(label));
+			own = label;
+		}
+		if (comment[1] != ' ' || strcmp(comment + 2, own) != 0)
+			fprintf(comments, "%s\n", comment);
+	}
+	if (file)
+		fclose(file);
+	if (!comments || fclose(comments))
+		sim_give_up();
+	return text;
 }

@@ -7,6 +7,7 @@
 #include <signal.h>
 #include <stdarg.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/wait.h>
@@ -20,6 +21,8 @@
 #define SHRINK_MARKS 4000000u
 #define RUN_MARKS 2000u
 #define SLEEP_FACTOR 6u
+#define LIMIT_S 10u
+#define ENDLESS_FAULTS 10000u /* at most, in a saved run that has not ended */
 
 enum { PASSED, FAILED, WRONG, UNFIT };
 
@@ -42,6 +45,7 @@ struct job {
 	struct sim_record *record;
 	uint64_t seed, seeds, drops, limit_s;
 	const char *replay, *shrink, *save;
+	const char *word; /* the program's own last argument */
 	bool draws;
 	struct sim_plan plan;
 	uint64_t runs, effort;
@@ -175,9 +179,9 @@ static enum sim_verdict run(struct job *job, const struct sim_plan *plan,
 	return outcome->verdict;
 }
 
-static _Noreturn void lack(void)
+_Noreturn void sim_give_up(void)
 {
-	sim_say("there is no memory for the list of faults");
+	sim_say("there is no memory for the results of the runs");
 	exit(WRONG);
 }
 
@@ -186,7 +190,7 @@ static struct sim_faults faults_copy(const struct sim_fault *at, size_t count)
 	struct sim_faults copy = { calloc(count + 1, sizeof(*at)), count };
 
 	if (!copy.at)
-		lack();
+		sim_give_up();
 	if (count)
 		memcpy(copy.at, at, count * sizeof(*at));
 	return copy;
@@ -224,31 +228,84 @@ static bool is_repeated(const struct job *job, const struct sim_outcome *first)
 
 /* ---- results ---- */
 
+/* Follows a symbolic link. Return: what is wrong, or NULL. @ret_mode: 0 for a new file. */
+static const char *target_find(const char *path, char ret_path[PATH_MAX + 1],
+			       mode_t *ret_mode)
+{
+	struct stat status;
+
+	*ret_mode = 0;
+	if (lstat(path, &status)) {
+		snprintf(ret_path, PATH_MAX + 1, "%s", path);
+		return errno == ENOENT ? NULL : strerror(errno);
+	}
+	if (!realpath(path, ret_path) || stat(ret_path, &status) ||
+	    !S_ISREG(status.st_mode))
+		return "expected a regular file, or a new name";
+	*ret_mode = status.st_mode;
+	return access(ret_path, W_OK) ? strerror(errno) : NULL;
+}
+
 /* The file appears whole, or stays as it was. */
 static bool save(const struct job *job, const char *suffix,
 		 void (*write)(const struct sim_record *, uint64_t, FILE *))
 {
-	char path[PATH_MAX], draft[PATH_MAX + 16];
-	bool is_saved = false;
+	char name[PATH_MAX + 1], path[PATH_MAX + 1], draft[PATH_MAX + 16];
+	const char *why;
 	FILE *file = NULL;
+	mode_t mode;
 
-	errno = ENAMETOOLONG;
-	if ((size_t)snprintf(path, sizeof(path), "%s%s", job->save, suffix) <
-	    sizeof(path)) {
+	snprintf(name, sizeof(name), "%s%s", job->save, suffix);
+	why = target_find(name, path, &mode);
+	if (!why) {
 		snprintf(draft, sizeof(draft), "%s.%d", path, (int)getpid());
 		file = fopen(draft, "wxe");
+		why = file ? NULL : strerror(errno);
 	}
 	if (file) {
+		bool has_failed = mode && fchmod(fileno(file), mode & 0777);
+
 		write(job->record, job->plan.seed, file);
-		is_saved = !ferror(file);
-		is_saved = fclose(file) == 0 && is_saved &&
-			   rename(draft, path) == 0;
+		has_failed |= ferror(file) != 0;
+		if (fclose(file) || has_failed || rename(draft, path)) {
+			why = strerror(errno);
+			unlink(draft);
+		}
 	}
-	if (!is_saved)
-		sim_say("cannot write '%s': %s", path, strerror(errno));
-	if (file && !is_saved)
-		unlink(draft);
-	return is_saved;
+	if (why)
+		sim_say("cannot write '%s': %s", name, why);
+	return !why;
+}
+
+/* As a shell reads it. */
+static void word_print(const char *word)
+{
+	bool is_plain = word[0] != 0;
+
+	for (const char *at = word; *at; at++)
+		is_plain &= isalnum((unsigned char)*at) ||
+			    strchr("+,-./:@_", *at);
+	fputs(is_plain ? " " : " '", stdout);
+	for (; *word; word++) {
+		if (*word == '\'')
+			fputs("'\\'", stdout);
+		putchar(*word);
+	}
+	fputs(is_plain ? "" : "'", stdout);
+}
+
+static void command_print(const struct job *job, const char *purpose,
+			  const char *option, const char *value)
+{
+	printf("To %s:", purpose);
+	word_print(program_invocation_name);
+	if (strcmp(job->word, program_invocation_name) != 0)
+		word_print(job->word);
+	word_print(option);
+	word_print(value);
+	if (job->limit_s != LIMIT_S)
+		printf(" --limit %" PRIu64, job->limit_s);
+	putchar('\n');
 }
 
 static int draw(const struct job *job, int status)
@@ -280,8 +337,6 @@ static void failure_print(const struct job *job)
 
 	diagram_print(job->record);
 	printf("FAILED: %s\n", outcome->why);
-	if (outcome->verdict == SIM_ENDLESS)
-		return;
 	printf("The run has the seed %" PRIu64 ", and %zu fault%s%s\n",
 	       job->plan.seed, outcome->fault_count,
 	       plural(outcome->fault_count), outcome->fault_count ? ":" : ".");
@@ -321,7 +376,7 @@ static bool shrink(struct job *job, uint64_t effort, struct sim_outcome *result)
 			less.faults.count -= length;
 			memcpy(less.faults.at + at, faults->at + at + length,
 			       (less.faults.count - at) * sizeof(*faults->at));
-			if (run(job, &less, false) == SIM_FAILED &&
+			if (run(job, &less, false) == result->verdict &&
 			    outcome->kind == result->kind &&
 			    outcome->fault_count < faults->count) {
 				*result = *outcome;
@@ -339,33 +394,57 @@ static bool shrink(struct job *job, uint64_t effort, struct sim_outcome *result)
 /* Shortens, shows and saves the last run, which has not passed. */
 static int conclude(struct job *job, uint64_t effort)
 {
-	struct sim_outcome result = job->record->outcome;
+	struct sim_record *record = job->record;
+	struct sim_outcome result = record->outcome;
+	bool is_endless = result.verdict == SIM_ENDLESS, is_short = true;
+	char seed[24];
 	size_t count;
-	bool is_short;
 
 	if (result.verdict == SIM_MISUSED)
 		return misuse_say(job);
-	if (result.verdict == SIM_ENDLESS || result.fault_count > SIM_FAULTS) {
+	if (result.fault_count > (is_endless ? ENDLESS_FAULTS : SIM_FAULTS)) {
 		failure_print(job);
-		printf("The run is too long to be saved.\n");
+		printf("The run has too many faults to be saved.\n");
+		snprintf(seed, sizeof(seed), "%" PRIu64, job->plan.seed);
+		if (!job->drops && !job->shrink)
+			command_print(job, "repeat it", "--seed", seed);
 		return draw(job, FAILED);
 	}
 	plan_take(job);
 	count = job->plan.faults.count;
-	is_short = shrink(job, effort, &result);
-	if (job->plan.faults.count < count)
-		printf("The run has been shortened from %zu fault%s to %zu.\n",
-		       count, plural(count), job->plan.faults.count);
-	run(job, &job->plan, true);
+	if (is_endless && !job->shrink) {
+		/* Each further run would take as long as the limit. */
+		memcpy(record->faults, job->plan.faults.at,
+		       count * sizeof(record->faults[0]));
+		record->outcome.fault_count = count;
+	} else {
+		is_short = shrink(job, effort, &result);
+		if (job->plan.faults.count < count)
+			printf("The run has been shortened from %zu fault%s to %zu.\n",
+			       count, plural(count), job->plan.faults.count);
+		run(job, &job->plan, true);
+	}
 	failure_print(job);
-	if (!is_repeated(job, &result))
+	if (!is_endless && !is_repeated(job, &result))
 		return WRONG;
 	if (save(job, "", file_write))
-		printf("%s: %s %s %s\n",
-		       is_short ? "To repeat it" : "To shorten it further",
-		       program_invocation_name,
-		       is_short ? "--replay" : "--shrink", job->save);
+		command_print(job,
+			      is_short ? "repeat it" : "shorten it further",
+			      is_short ? "--replay" : "--shrink", job->save);
 	return draw(job, FAILED);
+}
+
+/* Return: whether a behaviour of the last run has returned an error. */
+static bool errors_say(const struct job *job)
+{
+	uint32_t name = job->record->outcome.erring;
+
+	if (name)
+		sim_say("with the seed %" PRIu64
+			", a behaviour of %s has returned an error, "
+			"and its message was dropped: --diagram shows when",
+			job->plan.seed, job->record->names[name]);
+	return name != SIM_NOBODY;
 }
 
 /* ---- commands ---- */
@@ -373,7 +452,7 @@ static int conclude(struct job *job, uint64_t effort)
 static int seeds_try(struct job *job)
 {
 	const struct sim_outcome *outcome = &job->record->outcome;
-	bool has_warned = false;
+	bool has_warned = false, has_errors = false;
 
 	for (uint64_t i = 0; i < job->seeds; i++) {
 		struct sim_outcome first;
@@ -402,6 +481,13 @@ static int seeds_try(struct job *job)
 			printf("The seed %" PRIu64 " fails.\n", job->plan.seed);
 			return conclude(job, SHRINK_MARKS);
 		}
+		has_errors = has_errors || errors_say(job);
+	}
+	for (uint32_t i = 0; i < job->record->rule_count; i++) {
+		if (!job->record->rules[i].has_hit)
+			sim_say("the rule '%s' has had no effect in any run: "
+				"check its names and times",
+				job->record->rules[i].text);
 	}
 	printf("%" PRIu64 " seed%s passed.\n", job->seeds,
 	       job->seeds == 1 ? " has" : "s have");
@@ -424,20 +510,28 @@ static int replay(struct job *job)
 	const struct sim_outcome *outcome = &job->record->outcome;
 	const struct sim_faults *faults = &job->plan.faults;
 	char line[SIM_LINE_BYTES];
-	uint64_t hash;
 
-	if (!file_read(job->record, path, &job->plan, &hash))
+	if (!file_read(job->record, path, &job->plan))
 		return WRONG;
 	if (run(job, &job->plan, job->replay != NULL) == SIM_MISUSED)
 		return misuse_say(job);
-	if (outcome->verdict != SIM_PASSED && job->shrink)
-		return conclude(job, UINT64_MAX);
+	if (outcome->verdict != SIM_PASSED && job->shrink) {
+		char *comments = file_comments(job->record, path);
+		int status;
+
+		job->record->comments = comments;
+		status = conclude(job, UINT64_MAX);
+		free(comments);
+		return status;
+	}
 	if (outcome->verdict != SIM_PASSED) {
 		failure_print(job);
 		printf("Its hash is %016" PRIx64 ", %s.\n",
 		       petal_mix(outcome->hash),
-		       petal_mix(outcome->hash) == hash
+		       petal_mix(outcome->hash) == job->plan.hash
 			       ? "as in the file"
+		       : outcome->verdict == SIM_ENDLESS
+			       ? "which depends on the moment of the limit"
 			       : "so the program or the file has changed");
 		return draw(job, FAILED);
 	}
@@ -454,6 +548,10 @@ static int replay(struct job *job)
 	}
 	printf("The run of %s has passed%s.\n", path,
 	       job->shrink ? ", so there is nothing to shorten" : "");
+	errors_say(job);
+	if (job->plan.hash && !outcome->has_met_plan)
+		printf("Its messages or their times differ from those of the saved run. So "
+		       "it may only have missed the bug: test by --seeds, too.\n");
 	return draw(job, PASSED);
 }
 
@@ -468,7 +566,7 @@ static struct sim_faults *set_add(struct sets *sets,
 	struct sim_faults *at = sim_grow(sets->at, sets->count, sizeof(*at));
 
 	if (!at)
-		lack();
+		sim_give_up();
 	sets->at = at;
 	at[sets->count] = faults_copy(set->at, set->count);
 	return &at[sets->count++];
@@ -633,7 +731,8 @@ int petal_sim_main(int argc, char **argv, petal_sim_scenario *scenario)
 {
 	struct job job = { .scenario = scenario,
 			   .seed = 1,
-			   .limit_s = 10,
+			   .limit_s = LIMIT_S,
+			   .word = argc ? argv[0] : program_invocation_name,
 			   .say_ns = petal_clock_now_ns() + PETAL_S(2) };
 	char save[NAME_MAX + 1];
 	bool has_seed = false;
@@ -667,7 +766,7 @@ int petal_sim_main(int argc, char **argv, petal_sim_scenario *scenario)
 		job.seeds = has_seed ? 1 : 100;
 	job.record = record_open(true);
 	if (!job.record)
-		lack();
+		sim_give_up();
 	/* If a parent has ignored this signal, no child would leave its status. */
 	signal(SIGCHLD, SIG_DFL);
 	if (job.drops)

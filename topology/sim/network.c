@@ -10,6 +10,7 @@
 #include <sys/mman.h>
 
 #include "actors/sched/simulated.h"
+#include "actors/troupe/causal_layout.h"
 #include "shm/crc32c.h"
 #include "topology/gate.h"
 #include "topology/sim/private.h"
@@ -68,8 +69,31 @@ static struct sim_gate *gate_find(const struct sim_process *process,
 
 /* ---- letters ---- */
 
-static void send_mark(struct sim_way *way, const struct gate_head *head,
-		      const uint8_t *bytes, uint32_t length,
+/* The user's part of a letter. */
+struct message {
+	uint32_t type, length;
+	const uint8_t *bytes;
+};
+
+static struct message message_of(uint32_t flags, const uint8_t *letter,
+				 uint32_t length)
+{
+	struct message message = { .length = length -
+					     (uint32_t)sizeof(struct gate_head),
+				   .bytes = letter + sizeof(struct gate_head) };
+	uint32_t before;
+
+	memcpy(&message.type, letter + offsetof(struct gate_head, type),
+	       sizeof(message.type));
+	if (flags & PETAL_LETTER_TRACED)
+		message.length -= (uint32_t)sizeof(struct petal_trace);
+	before = causal_unwrap(&message.type, message.bytes, message.length);
+	message.bytes += before;
+	message.length -= before;
+	return message;
+}
+
+static void send_mark(struct sim_way *way, const struct message *message,
 		      struct sim_fate *fate)
 {
 	struct petal_sim *sim = way->from->sim;
@@ -78,7 +102,8 @@ static void send_mark(struct sim_way *way, const struct gate_head *head,
 	struct sim_mark *mark;
 	size_t at;
 
-	record_hash(sim, way->key + ((uint64_t)head->type << 32 | length));
+	record_hash(sim, way->key + ((uint64_t)message->type << 32 |
+				     message->length));
 	fate->is_shown = true;
 	fate->mark = outcome->mark_count;
 	mark = record_mark(sim, MARK_SEND, way->from->id);
@@ -90,26 +115,20 @@ static void send_mark(struct sim_way *way, const struct gate_head *head,
 		       (uint32_t)(effect->damage != 0) << PETAL_FAULT_DAMAGE |
 		       (uint32_t)(effect->delay_ns != 0) << PETAL_FAULT_DELAY |
 		       (uint32_t)(effect->aside_ns != 0) << PETAL_FAULT_REORDER;
-	record_label(sim->record, head->type, mark->text, sizeof(mark->text));
-	if (head->type >= PETAL_RECORD_TYPE_OURS)
+	record_label(sim->record, message->type, mark->text,
+		     sizeof(mark->text));
+	if (message->type >= PETAL_RECORD_TYPE_OURS)
 		return;
 	outcome->contents =
-		petal_mix(outcome->contents + petal_crc32c(0, bytes, length));
+		petal_mix(outcome->contents +
+			  petal_crc32c(0, message->bytes, message->length));
 	at = strlen(mark->text) + 1;
 	if (sim->describe)
-		sim->describe(head->type, bytes, length, mark->text + at,
-			      sizeof(mark->text) - at - 1);
+		sim->describe(message->type, message->bytes, message->length,
+			      mark->text + at, sizeof(mark->text) - at - 1);
 	if (mark->text[at])
 		mark->text[at - 1] = ' ';
 	sim_clean(mark->text);
-}
-
-static uint32_t message_bytes(uint32_t flags, uint32_t length)
-{
-	return length - (uint32_t)sizeof(struct gate_head) -
-	       (flags & PETAL_LETTER_TRACED
-			? (uint32_t)sizeof(struct petal_trace)
-			: 0);
 }
 
 static void letter_see(struct sim_gate *gate,
@@ -117,6 +136,8 @@ static void letter_see(struct sim_gate *gate,
 {
 	const uint64_t own = (UINT64_C(1) << PETAL_ADDRESS_GATE_SHIFT) - 1;
 	const struct gate_head *head = view->bytes;
+	const struct message message =
+		message_of(view->type, view->bytes, view->length);
 	struct petal_sim *sim = gate->way->from->sim;
 	struct sim_gate *other = gate->other;
 	struct sim_fate fate = { 0 }, *fates;
@@ -124,12 +145,11 @@ static void letter_see(struct sim_gate *gate,
 			  head->from != gate->step.porter;
 
 	if (is_message && gate->way->is_far)
-		fate_decide(gate->way, head->type,
+		fate_decide(gate->way, message.type,
 			    (struct petal_address){ head->from },
 			    (struct petal_address){ head->to & own }, &fate);
 	if (is_message || head->type == PETAL_SCHED_STOPPED)
-		send_mark(gate->way, head, (const uint8_t *)(head + 1),
-			  message_bytes(view->type, view->length), &fate);
+		send_mark(gate->way, &message, &fate);
 	if (!other)
 		return;
 	if (fate.effect.delay_ns) {
@@ -207,10 +227,12 @@ static bool letter_deliver(struct petal_gate *step, uint32_t flags,
 	if (fate->due_ns > petal_sim_now_ns(process->sim))
 		return false;
 	if (fate->effect.damage || fate->effect.aside_ns) {
+		const struct message message =
+			message_of(flags, letter, length);
+		uint8_t *bytes = parcel.bytes + (message.bytes - letter);
+
 		letter = memcpy(parcel.bytes, letter, length);
-		petal_fault_damage(&fate->effect,
-				   parcel.bytes + sizeof(struct gate_head),
-				   message_bytes(flags, length));
+		petal_fault_damage(&fate->effect, bytes, message.length);
 	}
 	if (fate->effect.aside_ns) {
 		parcel.head.frame =
@@ -535,11 +557,14 @@ uint64_t network_pump(struct sim_process *process)
 	return due_ns;
 }
 
-void network_lose(struct sim_process *process)
+void network_lose(struct sim_process *process, bool with_router)
 {
 	for (struct sim_gate *gate = process->gates; gate; gate = gate->next) {
 		gate->is_known = false;
-		petal_gate_lose_process(&gate->step);
+		if (with_router)
+			petal_gate_end(&gate->step, -EHOSTUNREACH);
+		else
+			petal_gate_lose_process(&gate->step);
 	}
 }
 

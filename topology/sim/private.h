@@ -36,7 +36,8 @@
 #define SIM_NAMES 16384u
 #define SIM_LABELS 256u
 #define SIM_FAULTS (1u << 20)
-#define SIM_MARKS 1024u
+#define SIM_MARKS (1u << 18)
+#define SIM_RULES_MAX 64u
 #define SIM_NOBODY 0u /* the name "" */
 
 /* A single fault. A message is the @number-th of its type between two processes. */
@@ -78,7 +79,9 @@ struct sim_outcome {
 	uint64_t kind; /* equal for failures that differ only in their numbers and names */
 	uint64_t hash, contents;
 	uint64_t now_ns;
-	uint32_t running;   /* a name */
+	bool has_met_plan; /* the hash has been that of the plan */
+	uint32_t running;  /* a name */
+	uint32_t erring; /* a name; one of its behaviours has returned an error */
 	size_t fault_count; /* may exceed SIM_FAULTS */
 	uint64_t mark_count;
 	char why[PETAL_FAULT_TEXT_BYTES];
@@ -87,8 +90,14 @@ struct sim_outcome {
 /* A child process shares this with its parent, so it is complete after any signal. */
 struct sim_record {
 	struct sim_outcome outcome;
-	/* Names and labels stay for all runs. */
-	uint32_t name_count, label_count;
+	const char *comments; /* of the user, for a saved run; may be NULL */
+	/* Names, labels and rules stay for all runs. */
+	uint32_t name_count, label_count, rule_count;
+	struct sim_rule {
+		uint64_t key;
+		bool has_hit;
+		char text[PETAL_FAULT_TEXT_BYTES];
+	} rules[SIM_RULES_MAX];
 	struct {
 		uint32_t type;
 		char text[32];
@@ -107,6 +116,7 @@ enum sim_mode {
 struct sim_plan {
 	enum sim_mode mode;
 	uint64_t seed;
+	uint64_t hash;            /* of a saved run */
 	struct sim_faults faults; /* sorted by sim_fault_compare() */
 };
 
@@ -201,7 +211,7 @@ struct sim_process *sim_find(const struct petal_sim *sim, const char *name);
 /* Lets a process and its gates do all that they can do now. */
 void sim_serve(struct sim_process *process);
 void sim_serve_after(struct sim_process *process, uint64_t delay_ns);
-void sim_crash(struct sim_process *process, uint64_t for_ns);
+void sim_crash(struct sim_process *process, uint64_t for_ns, bool with_router);
 void sim_sleep(struct petal_sim *sim, uint64_t for_ns);
 
 /* ---- network.c ---- */
@@ -209,7 +219,7 @@ void sim_sleep(struct petal_sim *sim, uint64_t for_ns);
 int network_call(void *process, const char *name);
 /* Return: when the gates of the process need the next call. */
 uint64_t network_pump(struct sim_process *process);
-void network_lose(struct sim_process *process);
+void network_lose(struct sim_process *process, bool with_router);
 /* Breaks and mends links, after a change of the cuts. */
 void network_cut(struct petal_sim *sim);
 void network_free(struct sim_process *process);
@@ -230,6 +240,8 @@ uint32_t record_name(struct sim_record *record, const char *name);
 void record_label(const struct sim_record *record, uint32_t type, char *text,
 		  size_t size);
 void record_fault(struct petal_sim *sim, struct sim_fault fault);
+void record_rule(struct petal_sim *sim, const struct petal_fault *rule,
+		 bool has_hit);
 void record_hash(struct petal_sim *sim, uint64_t word);
 /* Return: a mark for the caller to fill; NULL: this run keeps none. */
 struct sim_mark *record_mark(struct petal_sim *sim, enum sim_mark_kind kind,
@@ -259,7 +271,9 @@ void fault_write(const struct sim_record *record, const struct sim_fault *fault,
 void file_write(const struct sim_record *record, uint64_t seed, FILE *file);
 /* Return: whether the file is sound. If not, a sentence has been printed. */
 bool file_read(struct sim_record *record, const char *path,
-	       struct sim_plan *ret_plan, uint64_t *ret_hash);
+	       struct sim_plan *ret_plan);
+/* The comments that file_write() would not write by itself. The caller frees them. */
+char *file_comments(const struct sim_record *record, const char *path);
 
 /* ---- diagram.c ---- */
 
@@ -269,5 +283,7 @@ void diagram_write(const struct sim_record *record, uint64_t seed, FILE *file);
 /* ---- main.c ---- */
 
 void sim_say(const char *format, ...) PRINTS(1);
+/* Ends the parent process. */
+_Noreturn void sim_give_up(void);
 
 #endif

@@ -127,6 +127,28 @@ void record_fault(struct petal_sim *sim, struct sim_fault fault)
 	outcome->fault_count++;
 }
 
+void record_rule(struct petal_sim *sim, const struct petal_fault *rule,
+		 bool has_hit)
+{
+	struct sim_record *record = sim->record;
+	/* A rule stays the same if its times differ from seed to seed. */
+	uint64_t key = rule->salt + rule->number;
+	uint32_t i = 0;
+
+	if (!sim->is_child)
+		return;
+	while (i < record->rule_count && record->rules[i].key != key)
+		i++;
+	if (i == SIM_RULES_MAX)
+		return;
+	if (i == record->rule_count) {
+		record->rules[i].key = key;
+		petal_fault_format(rule, record->rules[i].text);
+		record->rule_count++;
+	}
+	record->rules[i].has_hit |= has_hit;
+}
+
 void record_hash(struct petal_sim *sim, uint64_t word)
 {
 	struct sim_outcome *outcome = &sim->record->outcome;
@@ -134,6 +156,7 @@ void record_hash(struct petal_sim *sim, uint64_t word)
 	outcome->hash = petal_mix(outcome->hash +
 				  petal_sim_now_ns(sim) * PETAL_MIX_STEP) ^
 			word;
+	outcome->has_met_plan |= petal_mix(outcome->hash) == sim->plan.hash;
 }
 
 uint64_t petal_sim_hash(const struct petal_sim *sim)

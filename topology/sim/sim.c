@@ -146,9 +146,12 @@ static void fiber_main(void)
 	int err = process->boot(process->sched, process->context);
 
 	if (err < 0)
-		petal_sim_fail(process->sim,
-			       "the boot function of %s has failed: %s",
-			       process->name, petal_strerror(err));
+		petal_sim_fail(
+			process->sim, "the boot function of %s has failed: %s",
+			process->name,
+			err == -ENOSPC
+				? "it has reached a limit, such as that of 127 connected processes"
+				: petal_strerror(err));
 	process->fiber->has_returned = true;
 }
 
@@ -266,9 +269,10 @@ static void process_run(struct sim_process *process, uint64_t now_ns)
 	if (!sim->is_child)
 		return;
 	petal_sched_counts(process->sched, &counts);
-	if (counts.dropped != process->dropped)
-		record_alarm(sim, process->id,
-			     "a behaviour has returned an error");
+	if (counts.dropped == process->dropped)
+		return;
+	record_alarm(sim, process->id, "a behaviour has returned an error");
+	sim->record->outcome.erring = process->id;
 	process->dropped = counts.dropped;
 }
 
@@ -315,15 +319,17 @@ void sim_serve(struct sim_process *process)
 	}
 }
 
-void sim_crash(struct sim_process *process, uint64_t for_ns)
+void sim_crash(struct sim_process *process, uint64_t for_ns, bool with_router)
 {
-	if (!process->sched)
-		return;
-	record_alarm(process->sim, process->id, "crashes");
-	process_stop(process);
-	network_lose(process);
-	process->boot_ns =
+	uint64_t boot_ns =
 		petal_clock_after_ns(petal_sim_now_ns(process->sim), for_ns);
+
+	if (process->sched)
+		record_alarm(process->sim, process->id, "crashes");
+	if (process->sched || boot_ns > process->boot_ns)
+		process->boot_ns = boot_ns;
+	process_stop(process);
+	network_lose(process, with_router);
 	sim_serve(process);
 }
 

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "actors/causal.h"
+#include "actors/troupe/causal_layout.h"
 #include "topology/sim.h"
 
 #define MEMBERS 4u
@@ -31,7 +32,7 @@ struct member {
 	struct petal_causal *causal;
 	struct petal_address peers[MEMBERS];
 	uint64_t past[RUMOURS / 64]; /* the rumours that have led to its state */
-	uint64_t heard, lost;
+	uint64_t heard, lost, damaged;
 	bool has_refused;
 };
 
@@ -78,6 +79,7 @@ static int rumour_hear(struct member *self, const struct word *word)
 		return petal_sim_random(sim, 2) ? PETAL_ACTOR_LATER
 						: (run.crashes++, -EIO);
 	self->heard++;
+	self->damaged += number != word->copy;
 	if (number != word->copy)
 		return 0;
 	run.inversions += self->past[number / 64] >> number % 64 & 1;
@@ -300,6 +302,36 @@ static void behave__a_loss_is_reported_and_keeps_the_order(void **state)
 	}
 }
 
+static void damage__hits_only_the_bytes_of_the_user(void **state)
+{
+	uint64_t lost;
+
+	(void)state;
+	chat(1, "damage");
+	assert_int_equal(finish(&lost), RUMOURS);
+	assert_int_equal(lost, 0);
+	for (uint32_t i = 0; i < MEMBERS; i++)
+		assert_int_equal(members[i].damaged, members[i].heard);
+}
+
+static void behave__drops_a_message_with_a_damaged_head(void **state)
+{
+	struct {
+		struct causal_head head;
+		uint64_t matrix[MEMBERS][MEMBERS + 1];
+		struct word word;
+	} message = { .head = { .type = RUMOUR, .members = MEMBERS, .to = 3 },
+		      .matrix[0] = { [0] = 1, [1 + 3] = 1 } };
+	uint64_t lost;
+
+	(void)state;
+	begin(1, "");
+	assert_ok(petal_sched_send(petal_sim_sched(sim, "p@n0"),
+				   members[0].peers[3], CAUSAL_TYPE, &message,
+				   sizeof(message)));
+	assert_int_equal(finish(&lost), 0);
+}
+
 static void behave__waits_only_for_the_patience_or_the_limit(void **state)
 {
 	for (uint32_t is_small = 0; is_small < 2; is_small++) {
@@ -385,6 +417,10 @@ int main(void)
 			end),
 		cmocka_unit_test_teardown(
 			behave__a_loss_is_reported_and_keeps_the_order, end),
+		cmocka_unit_test_teardown(
+			damage__hits_only_the_bytes_of_the_user, end),
+		cmocka_unit_test_teardown(
+			behave__drops_a_message_with_a_damaged_head, end),
 		cmocka_unit_test_teardown(
 			behave__waits_only_for_the_patience_or_the_limit, end),
 		cmocka_unit_test_teardown(

@@ -133,6 +133,12 @@ static int sink_boot(struct petal_sched *own, void *context)
 	return self->source ? source_boot(sched, self->source) : 0;
 }
 
+static int hub_boot(struct petal_sched *own, void *context)
+{
+	(void)own, (void)context;
+	return -ENOSPC;
+}
+
 static void begin(uint64_t seed)
 {
 	petal_sim_close(sim);
@@ -297,6 +303,37 @@ static void crash__is_reported_and_boots_again(void **state)
 	run();
 	assert_int_equal(sink.boots, 2);
 	assert_non_null(petal_sim_sched(sim, "b@n2"));
+}
+
+static void crashed_host__loses_its_router_too(void **state)
+{
+	(void)state;
+	/* The new router does not know the gate, and says so as soon as it has a link. */
+	pair(1, 100, "crash n2 at 50ms for 1s");
+	run();
+	assert_outcome(source.reason, -EHOSTUNREACH);
+	assert_int_equal(source.ended_ns, PETAL_MS(1052));
+	assert_int_equal(sink.boots, 2);
+	pair(1, 100, "crash b@n2 at 40ms for 5ms; crash n2 at 42ms for 1h");
+	assert_ok(petal_sim_run(sim, PETAL_S(60)));
+	assert_null(petal_sim_sched(sim, "b@n2"));
+	pair(1, 100, "crash n2 at 50ms for 1h");
+	run();
+	assert_int_equal(source.ended_ns, PETAL_MS(5050));
+	/* The letters on their way are lost with their router. The new one gets a new gate. */
+	pair(1, 100, "crash n1 at 50ms");
+	run();
+	assert_in_range(sink.got, 97, 99);
+	assert_ok(petal_sim_check(sim, STREAM & ~PETAL_SIM_NO_LOSS));
+}
+
+static void boot__hears_of_the_limit_for_connections(void **state)
+{
+	(void)state;
+	begin(1);
+	assert_ok(petal_sim_process(sim, "hub@n0", hub_boot, NULL));
+	assert_outcome(petal_sim_run(sim, PETAL_S(1)), -ECANCELED);
+	assert_failure("127 connected processes");
 }
 
 /* The source's state is its context, so it continues behind its last item. */
@@ -536,6 +573,8 @@ int main(void)
 		TEST(short_cuts__are_pauses),
 		TEST(long_cut__ends_after_the_patience),
 		TEST(crash__is_reported_and_boots_again),
+		TEST(crashed_host__loses_its_router_too),
+		TEST(boot__hears_of_the_limit_for_connections),
 		TEST(crashed_sender__loses_no_sent_message),
 		TEST(slow_receiver__stops_its_sender),
 		TEST(largest_messages__survive_repetition_and_a_full_ring),
