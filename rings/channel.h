@@ -69,7 +69,8 @@ extern "C" {
  *
  * Other hosts: a sender, publisher, caller or subscriber may open NAME@NODE, which is the channel
  * NAME of the router NODE (fabric/router.h). Its options and its memory concern only this host.
- * While the link is broken, such a publisher waits as a sender does.
+ * While the link is broken, such a publisher waits as a sender does. The publishers and subscribers
+ * of NAME@* meet across all nodes, with messages of at most 64 KiB (docs/networks.md).
  *
  * Concurrency: only one thread at a time may use a struct petal_channel, except for
  * petal_channel_interrupt(). Each thread may open the channel for itself, and takes a seat then.
@@ -286,7 +287,7 @@ struct petal_channel;
  * Return: 0.
  * -ENOTCONN: NAME@NODE: the folder has no router.
  * -ETIMEDOUT: NAME@NODE: the folder's router has done nothing for five seconds.
- * -EHOSTUNREACH: NAME@NODE: the router does not know the node.
+ * -EHOSTUNREACH: NAME@NODE: the router neither knows nor finds the node.
  * -PETAL_EAUTH: NAME@NODE: the routers have different keys, or do not agree on the link.
  * -EACCES: NAME@NODE: the node does not export the name.
  * -EINVAL: the name, the role or an option is not valid.

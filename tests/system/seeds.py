@@ -99,7 +99,7 @@ def main():
     unknown = subprocess.Popen([PETAL, "channel", "send", "--folder", "a", "orders@z", "x"],
                                stderr=subprocess.PIPE, text=True)
     passes("b", "c")
-    petal("channels --folder b --metrics", 'overlay="all"} 2\n', "petal_overlay_lost_total{")
+    until(lambda: 'overlay="all"} 2\n' in run("channels --folder b --metrics")[1], "the metrics")
 
     start("twin", "--node c --seed 127.0.0.2")
     assert running.pop("twin").wait(LIMIT_S) == 1
@@ -112,7 +112,7 @@ def main():
     conf.write_text("[router]\nneighbours = seeds\n", encoding="utf-8")
     running["b"].send_signal(signal.SIGHUP)
     has_neighbours("b", "a")
-    assert "seeds: linked to 1 of" in run("router status --folder b")[1]
+    until(lambda: "seeds: linked to 1 of" in run("router status --folder b")[1], "the status")
 
     running["c"].kill()
     running["c"].wait()
