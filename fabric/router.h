@@ -87,7 +87,8 @@ enum petal_router_flag {
  *	host name counts. NULL: the variable PETAL_ROUTER_SEEDS of the environment, if it is set.
  * @neighbours: the overlay: "all", "seeds", or a number from "3" to "100". NULL: "all".
  * @advertise: the address at which others dial this router. NULL: the first one of @listen for
- *	TCP. If that is 0.0.0.0, the router takes the address of its first connection.
+ *	TCP, but the loopback comes last. If that is 0.0.0.0, the router takes the address of its
+ *	first connection.
  */
 struct petal_router_options {
 	uint32_t size;
@@ -121,6 +122,7 @@ struct petal_router;
  * Return: 0.
  * -EINVAL: an option is not valid.
  * -PETAL_ETAKEN: the folder has a router already.
+ * -EADDRNOTAVAIL: the host of @advertise has no address.
  * Other errors come from the key's file, the folder or a carrier.
  */
 int petal_router_open(const struct petal_router_options *options,

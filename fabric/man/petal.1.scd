@@ -832,8 +832,8 @@ subscribers of _NAME_@\* meet across all nodes. The page docs/networks.md has th
 	Default: *all*.
 
 *--advertise* _ADDRESS_
-	Where other routers dial this one. Default: the first address of *--listen* for TCP. For
-	0.0.0.0, the router takes its own address in its first connection.
+	Where other routers dial this one. Default: the first address of *--listen* for TCP, but the
+	loopback comes last. For 0.0.0.0, the router takes its own address in its first connection.
 
 *--peer* _NODE_=_ADDRESS_
 	A node with a fixed address, which needs no seed. May be repeated.

@@ -236,6 +236,13 @@ void network_stop(struct petal_router *router)
 	}
 }
 
+static void rejoin(struct petal_router *router)
+{
+	network_stop(router);
+	if (overlay_open(router))
+		router_say(router, "there is no memory for the overlay");
+}
+
 static enum network_reach reach_of(const char *host)
 {
 	if (strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0)
@@ -258,7 +265,7 @@ static void address_learn(struct router_link *link)
 	const char *host = name;
 	bool is_six;
 
-	if (network->reach >= REACH_NETWORK ||
+	if (network->reach == REACH_NETWORK || network->reach == REACH_FIXED ||
 	    getsockname(link->stream->fd, (struct sockaddr *)&own, &bytes) ||
 	    getnameinfo((struct sockaddr *)&own, bytes, name, sizeof(name),
 			NULL, 0, NI_NUMERICHOST))
@@ -266,6 +273,17 @@ static void address_learn(struct router_link *link)
 	if (strncmp(host, "::ffff:", 7) == 0)
 		host += 7;
 	is_six = strchr(host, ':') != NULL;
+	if (network->reach == REACH_LOOPBACK && network->seed_count &&
+	    reach_of(host) == REACH_NETWORK) {
+		router_say(
+			link->router,
+			"other hosts cannot dial %s, so they reach this router through its seed: "
+			"expected --listen 0.0.0.0 for direct links",
+			address);
+		network->reach = REACH_FIXED;
+		address[0] = '\0';
+		rejoin(link->router);
+	}
 	if (reach_of(host) <= network->reach ||
 	    (is_six &&
 	     link->router->listeners[network->listener]->address[0] != '['))
@@ -274,9 +292,13 @@ static void address_learn(struct router_link *link)
 	snprintf(port, sizeof(port), "%s", strrchr(address, ':'));
 	snprintf(address, sizeof(network->self.address), "%s%s%s%s",
 		 is_six ? "[" : "", host, is_six ? "]" : "", port);
-	network_stop(link->router);
-	if (overlay_open(link->router))
-		router_say(link->router, "there is no memory for the overlay");
+	rejoin(link->router);
+}
+
+static bool is_loopback(const char *address)
+{
+	return strncmp(address, "127.", 4) == 0 ||
+	       strncmp(address, "[::1]", 5) == 0;
 }
 
 static int address_set(struct petal_router *router, const char *advertise)
@@ -289,7 +311,9 @@ static int address_set(struct petal_router *router, const char *advertise)
 	int err;
 
 	for (uint32_t i = router->listener_count; i-- > 0;) {
-		if (router->listeners[i]->carrier != &router_tcp)
+		if (router->listeners[i]->carrier != &router_tcp ||
+		    (listen && !is_loopback(listen) &&
+		     is_loopback(router->listeners[i]->address)))
 			continue;
 		listen = router->listeners[i]->address;
 		network->listener = i;
@@ -309,6 +333,8 @@ static int address_set(struct petal_router *router, const char *advertise)
 		return err;
 	if (reach_of(place.host) == REACH_NONE)
 		network->reach = REACH_NONE;
+	else if (advertise == listen && is_loopback(listen))
+		network->reach = REACH_LOOPBACK;
 	if (snprintf(address, size, "%s%s", place.text,
 		     place_has_port(&place) ? "" : strrchr(listen, ':')) >=
 		    (int)size ||
@@ -318,7 +344,12 @@ static int address_set(struct petal_router *router, const char *advertise)
 			"cannot advertise '%.100s': expected HOST or HOST:PORT, "
 			"in less than %zu letters",
 			advertise, size);
-	return 0;
+	if (advertise != listen)
+		err = place_resolve(&place, 0, 0,
+				    &(struct router_address){ 0 });
+	return err ? router_refuse(-EADDRNOTAVAIL, "cannot advertise '%s': %s",
+				   advertise, gai_strerror(err))
+		   : 0;
 }
 
 int petal_router_set_neighbours(struct petal_router *router,
@@ -365,6 +396,7 @@ int network_open(struct petal_router *router,
 		return router_refuse(-ENOMEM,
 				     "there is no memory for the router");
 	router->network = network;
+	network->origins_fd = -1;
 	randombytes_buf(&network->id, sizeof(network->id));
 	network->born_ns = network->opened_ns = router->now_ns;
 	err = seeds_add(network, options->seeds

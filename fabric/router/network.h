@@ -33,7 +33,8 @@ enum network_reach {
 	REACH_NONE,
 	REACH_HOST,
 	REACH_NETWORK,
-	REACH_FIXED, /* the options have decided */
+	REACH_LOOPBACK, /* the router listens only there */
+	REACH_FIXED,    /* the options have decided */
 };
 
 struct network_seed {
@@ -67,7 +68,7 @@ struct router_network {
 	uint32_t last_token;
 
 	struct topic *topics;
-	struct stream *streams;        /* that this router publishes */
+	int origins_fd;                /* see topics.c */
 	uint64_t sent, received, lost; /* messages of topics */
 };
 

@@ -180,6 +180,16 @@ static int file_open(const struct petal_router *router, const char *name,
 	return fd;
 }
 
+int router_file_open(const struct petal_router *router, const char *name)
+{
+	struct stat status;
+
+	return fstat(router->status_fd, &status)
+		       ? -errno
+		       : file_open(router, name, S_IFREG,
+				   status.st_mode & 0666);
+}
+
 /* Return: 0; -EAGAIN: the last program or router has just removed the folder or the file. */
 static int folder_try(struct petal_router *router, const char *folder)
 {

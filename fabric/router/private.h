@@ -522,6 +522,8 @@ void status_write(struct petal_router *router);
 
 /* ---- open.c ---- */
 
+/* Opens or creates a file in the folder. Return: its descriptor, or an error. */
+int router_file_open(const struct petal_router *router, const char *name);
 /* Opens the router of a node, which does not listen yet. */
 int router_open_relay(struct router_relay *relay, const char *provider,
 		      struct petal_router **ret_router);

@@ -9,8 +9,14 @@
 #include <endian.h>
 #include <sodium.h>
 #include <stdio.h>
+#include <unistd.h>
 
-/* In a full list, a further stream replaces the one that has been quiet longest. */
+#include "shm/crc32c.h"
+#include "shm/text.h"
+
+#define ORIGINS_FILE "+router.streams"
+#define BATCH_BYTES (2 * PETAL_FAR_ALL_BYTES + 8)
+/* A subscriber, or the file, forgets a stream to make room for a further one. */
 #define STREAMS_MAX 4096u
 /* A publisher gets a broadcast in each such time, and may save BURST of them. */
 #define PACE_NS PETAL_MS(1)
@@ -32,14 +38,20 @@ struct stream {
 	struct stream *next;
 	uint64_t key;
 	uint64_t number; /* of its next message */
-	uint64_t begun_ns;
-	char name[]; /* only at its origin */
+};
+
+/* A stream of this router, and its record in ORIGINS_FILE. That file outlives the router. */
+struct origin {
+	uint64_t key, number, begun_ns;
+	char name[104];
 };
 
 struct topic {
 	struct topic *next;
 	struct petal_channel *watch, *seat;
 	struct stream *streams; /* that a subscriber has heard */
+	struct origin origin;   /* of a publisher, from its first message on */
+	uint32_t slot;
 	uint64_t opened_ns;
 	uint64_t due_ns; /* of a publisher's next broadcast */
 	bool is_broken;
@@ -52,15 +64,13 @@ static bool is_publisher(const struct topic *topic)
 	return topic->name.role == PETAL_CHANNEL_PUBLISH;
 }
 
-/* Finds a stream by its key or its name, or adds one without a key. NULL: there is no memory. */
-static struct stream *stream_get(struct stream **list, uint64_t key,
-				 const char *name)
+/* Finds a stream, or adds one whose key is still 0. NULL: there is no memory. */
+static struct stream *stream_get(struct topic *topic, uint64_t key)
 {
-	struct stream **at = list, *stream;
+	struct stream **at = &topic->streams, *stream;
 	uint32_t count = 0;
 
-	while ((stream = *at) != NULL &&
-	       (key ? stream->key != key : strcmp(stream->name, name) != 0)) {
+	while ((stream = *at) != NULL && stream->key != key) {
 		if (++count < STREAMS_MAX) {
 			at = &stream->next;
 			continue;
@@ -70,12 +80,10 @@ static struct stream *stream_get(struct stream **list, uint64_t key,
 	}
 	if (stream)
 		*at = stream->next;
-	else if ((stream = calloc(1, sizeof(*stream) + strlen(name) + 1)))
-		strcpy(stream->name, name);
-	else
+	else if (!(stream = calloc(1, sizeof(*stream))))
 		return NULL;
-	stream->next = *list;
-	*list = stream;
+	stream->next = topic->streams;
+	topic->streams = stream;
 	return stream;
 }
 
@@ -100,7 +108,7 @@ static void subscriber_give(struct petal_router *router, struct topic *topic,
 			    const struct head *head, const uint8_t *at,
 			    const uint8_t *end)
 {
-	struct stream *stream = stream_get(&topic->streams, head->stream, "");
+	struct stream *stream = stream_get(topic, head->stream);
 
 	if (!stream)
 		return;
@@ -165,65 +173,110 @@ static bool is_crowded(const struct petal_router *router)
 	return false;
 }
 
+/* A file that a reboot has cut back, or a copy on another host, must continue no stream. */
+static uint32_t host_mark(const struct petal_router *router)
+{
+	char boot[64] = "";
+
+	(void)petal_text_read(AT_FDCWD, "/proc/sys/kernel/random/boot_id", boot,
+			      sizeof(boot));
+	return petal_crc32c(petal_crc32c(0, boot, strlen(boot)), router->node,
+			    strlen(router->node));
+}
+
+/* Continues the stream of an earlier stub or router. Without the file, each stub has its own. */
+static void origin_find(struct petal_router *router, struct topic *topic)
+{
+	struct router_network *network = router->network;
+	struct origin *origin = &topic->origin;
+	uint64_t mark = host_mark(router);
+
+	if (network->origins_fd < 0)
+		network->origins_fd = router_file_open(router, ORIGINS_FILE);
+	for (topic->slot = 0;
+	     topic->slot < STREAMS_MAX &&
+	     pread(network->origins_fd, origin, sizeof(*origin),
+		   (off_t)(topic->slot * sizeof(*origin))) == sizeof(*origin);
+	     topic->slot++) {
+		if (strncmp(origin->name, topic->name.name,
+			    sizeof(origin->name)) != 0)
+			continue;
+		if (origin->key >> 32 == mark && origin->key & 1 &&
+		    origin->number < PETAL_MIRROR_NUMBER_MAX / 2)
+			return;
+		break;
+	}
+	*origin = (struct origin){ .begun_ns = petal_clock_now_ns() };
+	strcpy(origin->name, topic->name.name);
+	origin->key = mark << 32 | randombytes_random() | 1;
+	if (topic->slot == STREAMS_MAX)
+		topic->slot = randombytes_uniform(STREAMS_MAX);
+}
+
+/* A message that is too long still takes a number, so the subscribers count it. */
+static void batch_send(struct petal_router *router, struct topic *topic,
+		       struct petal_channel_message *message, uint8_t *bytes)
+{
+	struct origin *origin = &topic->origin;
+	int fd = router->network->origins_fd;
+	const struct head head = {
+		.kind = NETWORK_MESSAGES,
+		.name_length = (uint8_t)strlen(topic->name.name),
+		.stream = htole64(origin->key),
+		.number = htole64(origin->number),
+		.age_ns = htole64(petal_clock_now_ns() - origin->begun_ns),
+	};
+	size_t length = sizeof(head) + head.name_length;
+
+	memcpy(bytes, &head, sizeof(head));
+	memcpy(bytes + sizeof(head), topic->name.name, head.name_length);
+	do {
+		origin->number++;
+		if (message->length > PETAL_FAR_ALL_BYTES)
+			break;
+		petal_batch_set_length(bytes + length, message->length);
+		memcpy(bytes + length + 4, message->bytes, message->length);
+		length += 4 + message->length;
+		router->network->sent++;
+	} while (length < PETAL_FAR_ALL_BYTES &&
+		 petal_channel_next(topic->seat, message, 0) == 0);
+	/* A successor must not use a number again, or the subscribers would drop its message. */
+	if (pwrite(fd, origin, sizeof(*origin),
+		   (off_t)(topic->slot * sizeof(*origin))) < 0)
+		router_say_refusal(router, "cannot write '%s/%s': %s",
+				   router->folder, ORIGINS_FILE,
+				   petal_strerror(fd < 0 ? fd : -errno));
+	petal_channel_release(topic->seat, 0);
+	network_broadcast(router, bytes, length);
+}
+
 /* Return: whether the publishers had a message. */
 static bool publisher_pump(struct petal_router *router, struct topic *topic)
 {
-	struct router_network *network = router->network;
-	struct head head = { .kind = NETWORK_MESSAGES,
-			     .name_length = (uint8_t)strlen(topic->name.name) };
 	struct petal_channel_message message;
 	int err = petal_channel_next(topic->seat, &message, 0);
-	size_t length = sizeof(head) + head.name_length;
-	uint64_t count = 0, now_ns;
-	struct stream *stream;
-	uint8_t *bytes;
+	uint8_t *bytes = err ? NULL : malloc(BATCH_BYTES);
+	uint64_t now_ns;
 
-	topic->is_broken = err && err != -ETIMEDOUT;
-	if (err)
+	topic->is_broken = !bytes && err != -ETIMEDOUT;
+	if (!bytes)
 		return false;
-	now_ns = petal_clock_now_ns();
-	stream = stream_get(&network->streams, 0, topic->name.name);
-	bytes = malloc(length + 2 * ((size_t)PETAL_FAR_ALL_BYTES + 4));
-	/* A message that cannot leave still takes a number, so the subscribers count it. */
-	while (stream && bytes && message.length <= PETAL_FAR_ALL_BYTES) {
-		petal_batch_set_length(bytes + length, message.length);
-		memcpy(bytes + length + 4, message.bytes, message.length);
-		length += 4 + message.length;
-		count++;
-		if (length >= PETAL_FAR_ALL_BYTES ||
-		    petal_channel_next(topic->seat, &message, 0))
-			break;
-	}
-	petal_channel_release(topic->seat, 0);
-	if (stream && !stream->key) {
-		randombytes_buf(&stream->key, sizeof(stream->key));
-		stream->key |= 1;
-		stream->begun_ns = now_ns;
-	}
-	if (count) {
-		head.stream = htole64(stream->key);
-		head.number = htole64(stream->number);
-		head.age_ns = htole64(now_ns - stream->begun_ns);
-		memcpy(bytes, &head, sizeof(head));
-		memcpy(bytes + sizeof(head), topic->name.name,
-		       head.name_length);
-		network_broadcast(router, bytes, length);
-	}
-	if (stream)
-		stream->number +=
-			count +
-			(!bytes || message.length > PETAL_FAR_ALL_BYTES);
-	network->sent += count;
+	if (!topic->origin.key)
+		origin_find(router, topic);
+	batch_send(router, topic, &message, bytes);
 	free(bytes);
+	now_ns = petal_clock_now_ns();
 	if (topic->due_ns + BURST * PACE_NS < now_ns)
 		topic->due_ns = now_ns - BURST * PACE_NS;
 	topic->due_ns += PACE_NS;
 	return true;
 }
 
+/* The messages stay in their stub while the router is cut off from its seeds. */
 static bool may_publish(struct petal_router *router, const struct topic *topic)
 {
-	if (!is_publisher(topic) || !topic->seat || topic->is_broken)
+	if (!is_publisher(topic) || !topic->seat || topic->is_broken ||
+	    seeds_problem(router)[0])
 		return false;
 	if (topic->due_ns <= petal_clock_now_ns())
 		return !is_crowded(router);
@@ -343,20 +396,24 @@ void topic_add(struct petal_router *router, const char *file,
 	router->network->topics = topic;
 }
 
-/* A program that starts together with its router waits until that has joined. */
 void topics_chores(struct petal_router *router)
 {
-	for (struct topic *topic = router->network->topics;
-	     topic && !network_is_young(router); topic = topic->next) {
-		if (!topic->seat)
+	for (struct topic *topic = router->network->topics; topic;
+	     topic = topic->next) {
+		const char *problem = seeds_problem(router);
+
+		/* A subscriber that starts together with its router waits until that has joined. */
+		if (!topic->seat &&
+		    (is_publisher(topic) || !network_is_young(router)))
 			seat_take(router, topic);
 		if (!topic->seat)
 			continue;
 		petal_far_report_peers(topic->watch, 1);
 		petal_far_report(topic->watch,
 				 router->network->is_refused ? -PETAL_ETAKEN
+				 : problem[0]                ? -ENOLINK
 							     : 0,
-				 seeds_problem(router), true);
+				 problem, true);
 	}
 }
 
@@ -371,5 +428,6 @@ void topics_close(struct petal_router *router)
 		petal_far_report_peers(topic->watch, 0);
 		topic_free(router, topic);
 	}
-	streams_free(network->streams);
+	if (network->origins_fd >= 0)
+		close(network->origins_fd);
 }

@@ -222,6 +222,46 @@ static void topic__a_subscriber_counts_what_a_split_has_lost(void **state)
 	petal_channel_close(far);
 }
 
+/* The last router publishes one message, and ends. */
+static void publish_and_end(uint32_t number, struct petal_channel *subscriber,
+			    uint64_t *lost)
+{
+	struct petal_channel *publisher =
+		open_at(f.routers[f.count - 1], "t@*", PETAL_CHANNEL_PUBLISH);
+
+	put(publisher, number, 4);
+	assert_ok(petal_channel_flush(publisher, PETAL_CLOCK_NEVER));
+	if (subscriber)
+		assert_int_equal(take(subscriber, lost), number);
+	petal_channel_close(publisher);
+	petal_router_close(f.routers[--f.count]);
+}
+
+static void topic__a_subscriber_counts_what_ended_with_a_router(void **state)
+{
+	struct petal_router *a = start("a", "127.0.0.1:0", "", 0);
+	const char *seed = petal_router_address(a, 0);
+	struct petal_channel *subscriber =
+		open_at(a, "t@*", PETAL_CHANNEL_SUBSCRIBE);
+	uint64_t lost = 0;
+
+	(void)state;
+	start("b", NULL, seed, 0);
+	publish_and_end(0, subscriber, &lost);
+	start("b", "127.0.0.1:0", "", 0);
+	publish_and_end(1, NULL, NULL);
+	start("b", NULL, seed, 0);
+	publish_and_end(2, subscriber, &lost);
+	assert_int_equal(lost, 1);
+	/* The folder of b holds no numbers for another node. */
+	start("b", "127.0.0.1:0", "", 0);
+	publish_and_end(3, NULL, NULL);
+	start("c", NULL, seed, 0);
+	publish_and_end(4, subscriber, &lost);
+	assert_int_equal(lost, 1);
+	petal_channel_close(subscriber);
+}
+
 static struct router_link *neighbour_of(const struct petal_router *router)
 {
 	struct router_link *link = router->links;
@@ -304,6 +344,7 @@ int main(void)
 		TEST(forward__routers_that_only_dial_reach_each_other),
 		TEST(forward__works_in_clear),
 		TEST(topic__a_subscriber_counts_what_a_split_has_lost),
+		TEST(topic__a_subscriber_counts_what_ended_with_a_router),
 		TEST(name__stays_with_the_older_router),
 		TEST(name__stays_with_one_of_two_routers_of_one_age),
 		TEST(peer__damaged_bytes_harm_nothing),
