@@ -196,6 +196,34 @@ json_t *cli_router_look(const char *folder)
 	return router;
 }
 
+bool cli_router_lacks(const char *command, const struct cli_folders *folders,
+		      bool has_router)
+{
+	char path[PATH_MAX + sizeof(ROUTER_REPORT_FILE) + 1], first[PATH_MAX];
+	bool is_denied = false;
+
+	cli_folders_default(first);
+	if (folders->named.count)
+		snprintf(first, sizeof(first), "%s", folders->named.at[0]);
+	for (unsigned i = 0; i == 0 || i < folders->named.count; i++) {
+		const char *folder = i ? folders->named.at[i] : first;
+
+		snprintf(path, sizeof(path), "%s/" ROUTER_REPORT_FILE, folder);
+		if (faccessat(AT_FDCWD, path, R_OK, AT_EACCESS) == 0 ||
+		    errno != EACCES)
+			continue;
+		fprintf(stderr,
+			"%s: this user may not use the folder '%s': "
+			"expected its owner or its group\n",
+			command, folder);
+		is_denied = true;
+	}
+	if (!is_denied && !has_router)
+		fprintf(stderr, "%s: no router runs for the folder '%s'\n",
+			command, first);
+	return is_denied || !has_router;
+}
+
 /* ---- the table ---- */
 
 static const char *text(const json_t *object, const char *key)
@@ -247,9 +275,10 @@ void cli_router_rule_line(const json_t *rule,
 			       : cli_view_number(rule, "ends_in_ns");
 
 	snprintf(ret_line, CLI_ROUTER_LINE_BYTES,
-		 "  rule %" PRId64 " %s in %.0f s, hits %" PRId64 ": %s",
+		 "  rule %" PRId64 " %s in %.0f %s, hits %" PRId64 ": %s",
 		 cli_view_number(rule, "id"), begins_ns ? "begins" : "ends",
-		 (double)ns / 1e9, cli_view_number(rule, "hits"),
+		 (double)ns / (ns < 1000000000 ? 1e6 : 1e9),
+		 ns < 1000000000 ? "ms" : "s", cli_view_number(rule, "hits"),
 		 text(rule, "rule"));
 }
 
@@ -393,7 +422,7 @@ int cli_router_status(int argc, char **argv, void (*usage)(FILE *to))
 		{ 0 },
 	};
 	int code = cli_option_read(argc, argv, options, usage), outcome;
-	char line[CLI_ROUTER_LINE_BYTES], fallback[PATH_MAX];
+	char line[CLI_ROUTER_LINE_BYTES];
 	json_t *routers, *all;
 
 	if (code >= 0)
@@ -405,12 +434,8 @@ int cli_router_status(int argc, char **argv, void (*usage)(FILE *to))
 	}
 	routers = json_array();
 	cli_folders_visit(&folders, folder_add, routers);
-	code = json_array_size(routers) == 0;
-	cli_folders_default(fallback);
-	if (code)
-		fprintf(stderr,
-			"petal router: no router runs for the folder '%s'\n",
-			folders.named.count ? folders.named.at[0] : fallback);
+	code = cli_router_lacks("petal router", &folders,
+				json_array_size(routers) > 0);
 	for (unsigned i = 0; (outcome = cli_router_line(routers, i, line)) >= 0;
 	     i++) {
 		code |= outcome;
@@ -490,9 +515,11 @@ int cli_router_neighbours(int argc, char **argv, void (*usage)(FILE *to))
 	cli_folders_default(fallback);
 	code = overlay_order(folder, number);
 	if (code == -ENOENT)
-		fprintf(stderr,
-			"petal router: no router runs for the folder '%s'\n",
-			folder);
+		cli_router_lacks(
+			"petal router",
+			&(struct cli_folders){
+				.named = { .at = { folder }, .count = 1 } },
+			false);
 	else if (code)
 		fprintf(stderr,
 			"petal router: the router of '%s' has not changed its overlay: %s\n",

@@ -6,6 +6,8 @@
 
 #include <jansson.h>
 
+#include "fabric/cli/channel_folders.h"
+
 /**
  * DOC: router_view - the links of routers, for tables, JSON and metrics
  *
@@ -17,6 +19,16 @@
 
 /** cli_router_look() - the object of a folder's router; NULL: no router runs there */
 json_t *cli_router_look(const char *folder);
+
+/**
+ * cli_router_lacks() - say that this user may not use a folder, or else that no router runs
+ * @command: begins each sentence
+ * @has_router: whether cli_router_look() has found a router in one of @folders
+ *
+ * Return: whether there was something to say.
+ */
+bool cli_router_lacks(const char *command, const struct cli_folders *folders,
+		      bool has_router);
 
 /**
  * cli_router_line() - a line of the table of some routers

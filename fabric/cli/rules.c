@@ -240,7 +240,7 @@ int cli_fault(int argc, char **argv)
 	};
 	int code = cli_option_read(argc, argv, options, usage);
 	struct router_rule_request request = { 0 };
-	char *text = NULL, fallback[PATH_MAX];
+	char *text = NULL;
 	json_t *routers;
 	FILE *words;
 	size_t size;
@@ -259,13 +259,9 @@ int cli_fault(int argc, char **argv)
 	routers = json_array();
 	if (code < 0)
 		cli_folders_visit(&folders, folder_add, routers);
-	if (code < 0 && json_array_size(routers) == 0) {
-		cli_folders_default(fallback);
-		fprintf(stderr,
-			"petal fault: no router runs for the folder '%s'\n",
-			folders.named.count ? folders.named.at[0] : fallback);
+	if (code < 0 && cli_router_lacks("petal fault", &folders,
+					 json_array_size(routers) > 0))
 		code = 1;
-	}
 	if (code < 0) {
 		/* No rule begins unless the routers will take all. */
 		code = request.verb == ROUTER_RULE_ADD
