@@ -100,7 +100,10 @@ int cli_script_read(struct cli_script *script)
 		return code;
 	cli_script_say(script,
 		       "%" PRIu64 " messages were lost, and %" PRIu64
-		       " have arrived (with --lossless, publishers wait)",
-		       losses.count, script->done);
+		       " have arrived (%s)",
+		       losses.count, script->done,
+		       strstr(script->name, "@*") != NULL
+			       ? "a larger --size helps with bursts"
+			       : "with --lossless, publishers wait");
 	return code == 0 ? 1 : code;
 }

@@ -247,8 +247,7 @@ static void say(void *context, const char *sentence)
 
 static void on_end(int number)
 {
-	(void)number;
-	has_ended = 1;
+	has_ended = number;
 	if (running != NULL)
 		petal_router_interrupt(running);
 }
@@ -326,6 +325,9 @@ static int serve(const struct petal_router_options *options, const char *file)
 	}
 	if (!has_ended)
 		say(NULL, petal_router_explain());
+	if (has_ended == SIGHUP)
+		say(NULL,
+		    "SIGHUP has ended the router, because it has no --config to read again");
 	running = NULL;
 	petal_router_close(router);
 	return !has_ended;
@@ -362,6 +364,11 @@ static int wishes_serve(const struct wishes *wishes)
 			 &options.patience_ms))
 		return 2;
 	options.patience_ms *= 1000;
+	if (options.seeds != NULL &&
+	    !options.seeds[strspn(options.seeds, ", \t")]) {
+		say(NULL, "the seed is empty: expected HOST or HOST:PORT");
+		return 2;
+	}
 	if (options.key_file != NULL &&
 	    (options.listen != NULL || options.peers != NULL ||
 	     options.seeds != NULL || (seeds != NULL && seeds[0])))

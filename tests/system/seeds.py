@@ -43,6 +43,12 @@ def start(folder, options, **environment):
              *options.split()], stderr=log, env={**os.environ, **environment})
 
 
+def channel(name, command):
+    with open(f"{name}.log", "w", encoding="utf-8") as log:
+        running[name] = subprocess.Popen([PETAL, "channel", *command.split()], stdout=log,
+                                         stderr=log)
+
+
 def network(folder):
     said = run(f"router status --json --folder {folder}")[1]
     return json.loads(said)["routers"][0]["network"] if "no router runs" not in said else {}
@@ -67,8 +73,11 @@ def passes(sender, receiver):
 def wrong_words():
     for option, words in (("--seed n2=10.0.0.2", "is no seed"), ("--seed a:b", "is no address"),
                           ("--seed a --neighbours 2", "from 3 to 100"),
-                          ("--seed a --advertise b", "expected it to listen")):
+                          ("--seed a --advertise b", "expected it to listen"),
+                          ("--seed ,", "the seed is empty")):
         petal(f"router --key key --folder unused {option}", words, status=2)
+    petal("router --key key --folder unused --listen 127.0.0.1:0 --advertise nosuch.test",
+          "cannot advertise", status=1)
     petal("router neighbours few", "expected all, seeds", status=2)
     petal("router neighbours 5 --folder unused", "no router runs", status=1)
     petal("channel send --folder unused a@* x", "only a publisher or a subscriber", status=2)
@@ -76,7 +85,19 @@ def wrong_words():
     petal("channel publish --folder unused a@* x --wait 1", "cannot count", status=2)
 
 
+def closed_folder():
+    """The router of a must run."""
+    os.mkdir("closed", 0)
+    for command in ("router status", "router neighbours 5", "fault list",
+                    "router status --folder a", "fault clear --folder a"):
+        # In a further user namespace, this process has no privileges.
+        done = subprocess.run(["unshare", "--user", PETAL, *command.split(), "--folder", "closed"],
+                              capture_output=True, text=True, check=False)
+        assert done.returncode == 1 and "may not use the folder 'closed'" in done.stderr, done
+
+
 def main():
+    signal.signal(signal.SIGHUP, signal.SIG_DFL)
     hosts, conf = pathlib.Path("hosts"), pathlib.Path("b.conf")
     hosts.write_text("127.0.0.1 localhost\n", encoding="utf-8")
     pathlib.Path("nsswitch.conf").write_text("hosts: files\n", encoding="utf-8")
@@ -91,11 +112,18 @@ def main():
     log_has("b", "no link to the seed seeds.test")
     until(lambda: "no link" in network("b")["problem"], "the problem")
     petal("router status --folder b", "no link to the seed", status=1)
+    channel("early", "publish --folder b news@* early")
     start("a", "--listen 127.0.0.2")
     log_has("a", "listening")
+    channel("news", "subscribe --folder a news@*")
+    until(lambda: network("a").get("used"), "the subscriber")
+    closed_folder()
+    log_has("early", "no link to the seed")
     hosts.write_text("127.0.0.9 seeds.test\n127.0.0.2 seeds.test\n", encoding="utf-8")
     start("c", "--listen 0.0.0.0:0", PETAL_ROUTER_SEEDS="127.0.0.2")
     has_neighbours("b", "a", "c")
+    log_has("news", "early")
+    assert running["early"].wait(LIMIT_S) == 0
     unknown = subprocess.Popen([PETAL, "channel", "send", "--folder", "a", "orders@z", "x"],
                                stderr=subprocess.PIPE, text=True)
     passes("b", "c")
@@ -120,6 +148,28 @@ def main():
     passes("b", "c")
     assert "does not find the node 'z'" in unknown.communicate(timeout=LIMIT_S)[1]
     assert unknown.returncode == 1
+
+    # A router without seeds is alone, so its message is lost. Its successor's numbers show that.
+    running["b"].kill()
+    running["b"].wait()
+    start("b", "--listen 127.0.0.3:0")
+    log_has("b", "listening")
+    petal("channel publish --folder b news@* lost")
+    running["b"].send_signal(signal.SIGHUP)
+    assert running["b"].wait(LIMIT_S) == 0
+    log_has("b", "SIGHUP has ended")
+    # The seed seems to be on another host, which could not dial the loopback.
+    subprocess.run("ip addr add 10.0.0.1/32 dev lo", shell=True, check=True)
+    start("d", "--listen 127.0.0.5 --listen 10.0.0.1 --seed 127.0.0.2")
+    start("b", "--listen 127.0.0.3 --seed 10.0.0.1")
+    log_has("b", "other hosts cannot dial 127.0.0.3")
+    until(lambda: {"a", "b"} <= {each["node"] for each in network("d").get("neighbours", [])}, "d")
+    assert network("d")["address"] == "10.0.0.1:7601"
+    petal("channel publish --folder b news@* last")
+    log_has("news", "last")
+    running["news"].terminate()
+    log_has("news", "1 messages were lost, and 2 have arrived (a larger --size")
+    passes("d", "b")
 
 
 with tempfile.TemporaryDirectory() as place:
