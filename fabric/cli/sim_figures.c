@@ -187,6 +187,9 @@ static void conclude(const struct report *r)
 			printf("Missed limits: %u.\n", r->failures);
 		else
 			puts("All figures are within their limits.");
+		if (r->nodes < PAPER_NODES || r->seeds < 10)
+			puts("The limits are made for 10000 nodes and 10 seeds. "
+			     "A smaller run can miss one by chance.");
 		return;
 	}
 	all = json_pack("{s:I, s:I, s:O, s:I, s:I, s:I, s:b}", "nodes",

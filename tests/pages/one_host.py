@@ -133,7 +133,8 @@ def others(shell, architecture, front, guarantees, latency, overlays, performanc
 
     shows(Shell(ROOT).do(architecture.block("grep -r")), architecture, "DOC: place")
     shell.do(guarantees.block("petal demo"))
-    shell.do(overlays.block("petal sim figures"), "All figures are within their limits.")
+    shell.do(overlays.block("petal sim figures"), "All figures are within their limits.",
+             "A smaller run can miss one by chance.")
     shell.do(front.block("petal init") + front.block("petal client add")
              + front.block("petal certificate") + "petal down\nrm -r petalith",
              "export PETAL_URL=", "put orders/new,sqs:mail-*", "is revoked", "new authority")
