@@ -81,6 +81,7 @@ def queues():
     assert [rule["hits"] for rule in rules("n2")] == [1, 1, 1, 1, 0, 0]
     petal("top --channels --folder n2 --once", "hits 1: drop message 1 for 1h", status=None)
     petal("router status --folder n2", "rule 1 ends in ", status=1)
+    assert " in 0 s" not in petal("fault --folder n2 drop to nobody@n2 at 400ms")
     only("n2", "drop message 1")
     pathlib.Path("large").write_bytes(b"x" * 600000)
     pathlib.Path("small").write_bytes(b"f")
