@@ -316,7 +316,7 @@ unit_sources = {
   'outlet': files('../fabric/program/outlet.c'),
   'patience': files('../fabric/program/patience.c'),
   'plan': files('../fabric/pipeline/plan.c', '../fabric/pipeline/plan_ring.c'),
-  'predict': [predict_sources, files('../fabric/pipeline/plan.c')],
+  'predict': [get_variable('predict_sources', []), files('../fabric/pipeline/plan.c')],
   'pulse': files('../fabric/pipeline/pulse.c'),
   'say': files('../fabric/program/outlet.c', '../fabric/daemon/say.c'),
   'stanza': files('../fabric/demo/stanza.c'),
