@@ -226,7 +226,10 @@ static char *read_line(char *start, int start_size, void *stream)
 		snprintf(too_long, sizeof(too_long),
 			 "line %u is longer than %d characters", settings->line,
 			 size - 2);
-		refuse_line(settings, too_long);
+		refuse_line(settings,
+			    strlen(text) + 1 < (size_t)size
+				    ? "the line has a NUL byte, expected text"
+				    : too_long);
 		return NULL;
 	}
 	mark = settings->line == 1 ? petal_text_mark(text, strlen(text)) : 0;

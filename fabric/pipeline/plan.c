@@ -100,8 +100,11 @@ static int read_queues(struct petal_settings *settings, const char *name,
 		struct petal_pipeline_queue *queue =
 			&pipeline->queues[pipeline->queue_count];
 
-		if (!cli_plan_is_name(item) ||
-		    pipeline->queue_count == CLI_PLAN_QUEUES_MAX)
+		if (pipeline->queue_count == CLI_PLAN_QUEUES_MAX)
+			return petal_settings_complain(
+				settings, "the 24th name of queues", item,
+				"1 to 23 names");
+		if (!cli_plan_is_name(item))
 			return petal_settings_complain(
 				settings, name,
 				strlen(value) < SHOWN_BYTES ? value : item,
