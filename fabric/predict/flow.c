@@ -20,6 +20,8 @@
 #define Z99 2.3263478740408408 /* the p99 of the standard normal distribution */
 #define LONGEST_NS 1e18
 #define CHUNK 1024u
+#define OUTSIDE PETAL_LOG_QUEUES_MAX /* as the queue of a job */
+#define JITTER 0.2
 
 /* The medians of docs/performance.md for a put at each level. */
 static const uint64_t commit_ns[PETAL_LEVEL_COUNT] = {
@@ -28,13 +30,14 @@ static const uint64_t commit_ns[PETAL_LEVEL_COUNT] = {
 	[PETAL_LEVEL_DISK2] = 425000, [PETAL_LEVEL_DISK3] = 474000,
 };
 
-/* A job has the same type, and uses only ready_ns and pending. */
+/* A job has the same type, and uses only ready_ns, pending and the two flags. */
 struct message {
 	struct message *next, *job;
 	uint64_t ready_ns, lapse_ns, taken_ns;
 	uint32_t pending; /* messages of a job that have not ended */
 	uint32_t key;     /* 0: none */
 	uint16_t queue, tries;
+	bool has_dead, has_expired;
 };
 
 struct list {
@@ -65,7 +68,7 @@ struct queue {
 struct process {
 	struct crew *crew;
 	uint64_t life; /* events of an earlier life are void */
-	bool is_busy, fails;
+	bool is_busy, fails, is_late;
 	struct message *message; /* in work */
 	struct list batch;
 	unsigned batch_count;
@@ -278,6 +281,8 @@ static void put_one(struct run *run, unsigned at, const struct message *like)
 	struct message *message;
 
 	run->out->queues[at].put++;
+	if (like->queue != OUTSIDE)
+		run->out->results[like->queue][at]++;
 	run->work++;
 	if (queue->taker_count == 0 || (message = make(run, like)) == NULL)
 		return;
@@ -311,13 +316,21 @@ static void put(struct run *run, unsigned at, const struct message *like)
 		put_one(run, (unsigned)__builtin_ctz(bits), like);
 }
 
+static void note_held(struct run *run, const struct message *message)
+{
+	run->out->queues[message->queue].held_ns +=
+		(double)(run->now_ns - message->taken_ns);
+}
+
 static void end(struct run *run, struct message *message)
 {
 	struct queue *queue = &run->queues[message->queue];
 	struct message *job = message->job;
 
 	queue->done++;
+	run->out->causes[message->queue]++;
 	run->out->queues[message->queue].ended++;
+	note_held(run, message);
 	run->used_bytes -= queue->bytes;
 	if (message->key != 0) {
 		struct turn *turn = &queue->turns[message->key];
@@ -330,6 +343,8 @@ static void end(struct run *run, struct message *message)
 	if (--job->pending > 0)
 		return;
 	run->out->ended++;
+	run->out->dead_jobs += job->has_dead;
+	run->out->expired_jobs += job->has_expired && !job->has_dead;
 	move(run, &run->out->jobs, -1);
 	note(&run->out->latencies, run->now_ns - job->ready_ns);
 	drop(run, job);
@@ -340,6 +355,7 @@ static void come_back(struct run *run, void *what)
 	struct message *message = what;
 
 	run->delayed--;
+	note_held(run, message);
 	message->ready_ns = run->now_ns;
 	move(run, &run->out->queues[message->queue].depth, 1);
 	offer(run, message, true);
@@ -352,8 +368,11 @@ static void give_back(struct run *run, struct message *message, uint64_t ns)
 	after(run, ns, come_back, message, NULL);
 }
 
-static void give_up(struct run *run, struct message *message)
+static void give_up(struct run *run, struct crew *crew, struct message *message,
+		    enum cli_flow_cause cause)
 {
+	crew->out->dead[cause]++;
+	message->job->has_dead = true;
 	run->queues[message->queue].leased--;
 	run->out->dead++;
 	end(run, message);
@@ -425,6 +444,7 @@ static void produce(struct run *run)
 			.ready_ns = (uint64_t)fmin(ceil(run->queues[at].due_ns),
 						   LONGEST_NS),
 			.lapse_ns = PETAL_CLOCK_NEVER,
+			.queue = OUTSIDE,
 		};
 
 		if (like.ready_ns > run->now_ns)
@@ -566,14 +586,16 @@ static struct message *take(struct run *run, struct crew *crew)
 
 		queue->ready_count--;
 		move(run, &out->depth, -1);
+		message->taken_ns = run->now_ns;
 		if (run->now_ns < message->lapse_ns) {
 			note(&out->waits, run->now_ns - message->ready_ns);
-			message->taken_ns = run->now_ns;
+			crew->out->takes[message->queue]++;
 			queue->leased++;
 			crew->takes++;
 			return message;
 		}
 		run->out->expired++;
+		message->job->has_expired = true;
 		end(run, message);
 	}
 	return NULL;
@@ -653,7 +675,8 @@ static void worked(struct run *run, void *what)
 	} else if (++message->tries < crew->its->tries) {
 		give_back(run, message, crew->its->retry_ns);
 	} else {
-		give_up(run, message);
+		give_up(run, crew, message,
+			process->is_late ? CLI_FLOW_TIMEOUT : CLI_FLOW_FAILS);
 	}
 	if (process->batch_count > 0 &&
 	    process->batch_count < crew->batch_max &&
@@ -670,7 +693,8 @@ static void await(struct run *run, struct process *process, uint64_t wait_ns)
 {
 	uint64_t end_ns = process->begun_ns + process->crew->its->timeout_ns;
 
-	if (run->now_ns + wait_ns >= end_ns) {
+	process->is_late = run->now_ns + wait_ns >= end_ns;
+	if (process->is_late) {
 		process->fails = true;
 		wait_ns = end_ns > run->now_ns ? end_ns - run->now_ns : 0;
 	}
@@ -710,6 +734,20 @@ static bool begin(struct run *run, struct process *process)
 		before_ns + (uint64_t)draw_ns(run, &crew->model->wait);
 	cpu_ns = fmin(draw_ns(run, &crew->model->cpu),
 		      (double)crew->its->timeout_ns);
+	/*
+	 * With a backlog, processes with fixed times keep their distances, or fall into step. The mean
+	 * rate of shared CPUs depends only on the mean time, so noise removes that accident. The
+	 * timeout moves with the noise.
+	 */
+	if (crew->host->model->cpus > 0 &&
+	    (run->options.kind == CLI_FLOW_SATURATED ||
+	     run->queues[process->message->queue].ready_count > 0)) {
+		int64_t noise_ns =
+			(int64_t)(cpu_ns * JITTER * (2 * chance(run) - 1));
+
+		cpu_ns += (double)noise_ns;
+		process->begun_ns += (uint64_t)noise_ns;
+	}
 	crew->out->cpu_ns += cpu_ns;
 	/* A kept program works beside its worker, so a long message does not hold up the batch. */
 	if (process->batch_count > 0 && crew->is_kept &&
@@ -805,7 +843,7 @@ static void interrupt(struct run *run, struct process *process, unsigned hits)
 		append(&process->batch, process->message);
 	while ((message = shift(&process->batch)) != NULL) {
 		if (crew->is_once)
-			give_up(run, message);
+			give_up(run, crew, message, CLI_FLOW_CRASH);
 		else
 			give_back(run, message, end_ns - run->now_ns);
 	}
@@ -922,6 +960,7 @@ static void close_books(struct run *run, bool forgets)
 		return;
 	run->start_ns = run->now_ns;
 	out->begun = out->ended = out->dead = out->expired = 0;
+	out->dead_jobs = out->expired_jobs = 0;
 	memset(&out->latencies, 0, sizeof(out->latencies));
 }
 

@@ -2,6 +2,8 @@
 #ifndef PETAL_FABRIC_PREDICT_FLOW_H
 #define PETAL_FABRIC_PREDICT_FLOW_H
 
+#include <math.h>
+
 #include "fabric/predict/model.h"
 
 /**
@@ -41,13 +43,22 @@ struct cli_flow_times {
 
 struct cli_flow_queue {
 	uint64_t put, ended;
+	double held_ns; /* for which tries and their pauses have held a key */
 	struct cli_flow_level depth; /* ready, or behind their key */
 	struct cli_flow_times waits; /* of each try */
 	float depths[CLI_FLOW_FRAMES];
 };
 
+enum cli_flow_cause {
+	CLI_FLOW_FAILS,
+	CLI_FLOW_TIMEOUT,
+	CLI_FLOW_CRASH,
+	CLI_FLOW_CAUSES
+};
+
 struct cli_flow_worker {
-	uint64_t done;
+	uint64_t done, takes[PETAL_LOG_QUEUES_MAX];
+	uint64_t dead[CLI_FLOW_CAUSES]; /* messages given up, by the end of the last try */
 	double cpu_ns;
 	struct cli_flow_level busy, count; /* processes */
 	float busies[CLI_FLOW_FRAMES], counts[CLI_FLOW_FRAMES];
@@ -58,9 +69,14 @@ struct cli_flow {
 	uint64_t span_ns; /* the time that the figures cover */
 	uint64_t frame_ns;
 	unsigned frame_count;
-	bool is_cut_short;                /* by the limit of work */
-	uint64_t begun, ended;            /* jobs */
-	uint64_t dead, expired;           /* messages */
+	bool is_cut_short;      /* by the limit of work */
+	uint64_t begun, ended;  /* jobs */
+	uint64_t dead, expired; /* messages */
+	/* Jobs that ended with such a message. Each job counts once. */
+	uint64_t dead_jobs, expired_jobs;
+	/* From the very start: the messages that ended in a queue, and their results in each other. */
+	uint64_t causes[PETAL_LOG_QUEUES_MAX];
+	uint64_t results[PETAL_LOG_QUEUES_MAX][PETAL_LOG_QUEUES_MAX];
 	struct cli_flow_level jobs, full; /* full: 1 while producers wait */
 	struct cli_flow_times latencies;
 	float begins[CLI_FLOW_FRAMES], ends[CLI_FLOW_FRAMES]; /* a second */
@@ -101,6 +117,21 @@ static inline double cli_flow_mean(const struct cli_flow *flow,
 				   const struct cli_flow_level *level)
 {
 	return flow->span_ns == 0 ? 0 : level->area / (double)flow->span_ns;
+}
+
+/** cli_flow_utilisation() - the share of the time for which a worker's processes are busy */
+static inline double cli_flow_utilisation(const struct cli_flow_worker *worker)
+{
+	return fmin(worker->busy.area / fmax(worker->count.area, 1), 1);
+}
+
+/** cli_flow_cpu_utilisation() - the share of the time for which a host's CPUs are busy */
+static inline double cli_flow_cpu_utilisation(const struct cli_model *model,
+					      const struct cli_flow *flow,
+					      unsigned host)
+{
+	return cli_flow_mean(flow, &flow->cpus[host]) /
+	       fmax((double)model->hosts[host].cpus, 1);
 }
 
 /** cli_flow_percentile_ns() - a percentile, to 1 %; @share is 0 to 1; 0 without samples */

@@ -5,14 +5,13 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
-#include "fabric/predict/flow.h"
+#include "fabric/predict/limit.h"
 #include "shm/clock.h"
 
 #define STORY_WORK 5000000u
 #define SATURATED_WORK 1500000u
 #define STEADY_WORK 50000u /* without load; a busy queue settles more slowly */
-#define GROWS 0.9      /* a queue that ends a smaller share of its messages */
-#define SATURATED 0.95 /* utilisation */
+#define LOST_MOST 0.05     /* of the jobs; from here on, a loss is a failure */
 
 /* The loads of the steady runs, as shares of the highest rate. */
 static const double loads[] = { 0.05, 0.2,  0.35, 0.5,  0.6, 0.7,
@@ -22,7 +21,13 @@ struct forecast {
 	const struct cli_model *model;
 	const struct cli_pipeline *pipeline;
 	struct cli_flow flow;
-	double rate, highest; /* jobs a second */
+	struct cli_limit limit;
+	/* The share of the jobs that are given up, and the main reason. */
+	struct {
+		double share;
+		unsigned worker, cause;
+		bool has_others;
+	} dead;
 	json_t *all;
 	char verdict[1024];
 	bool has_failed; /* for lack of memory */
@@ -66,15 +71,29 @@ static double per_second(const struct forecast *f, uint64_t count)
 	return (double)count * 1e9 / fmax((double)f->flow.span_ns, 1);
 }
 
-static double utilisation(const struct cli_flow_worker *worker)
+static double share_of(const struct forecast *f, uint64_t jobs)
 {
-	return fmin(worker->busy.area / fmax(worker->count.area, 1), 1);
+	return (double)jobs / fmax((double)f->flow.ended, 1);
 }
 
-static double cpu_utilisation(const struct forecast *f, unsigned host)
+/* Keeps the figures of the last run, if it has given up a larger share than those before. */
+static void note_dead(struct forecast *f)
 {
-	return cli_flow_mean(&f->flow, &f->flow.cpus[host]) /
-	       fmax((double)f->model->hosts[host].cpus, 1);
+	uint64_t most = 0;
+
+	if (share_of(f, f->flow.dead_jobs) <= f->dead.share)
+		return;
+	f->dead.share = share_of(f, f->flow.dead_jobs);
+	for (unsigned i = 0; i < f->pipeline->worker_count; i++) {
+		for (unsigned j = 0; j < CLI_FLOW_CAUSES; j++) {
+			if (f->flow.workers[i].dead[j] <= most)
+				continue;
+			most = f->flow.workers[i].dead[j];
+			f->dead.worker = i;
+			f->dead.cause = j;
+		}
+	}
+	f->dead.has_others = most < f->flow.dead;
 }
 
 /* null, if there is no sample. */
@@ -126,123 +145,61 @@ static json_t *text_of(const char *text)
 
 /* ---- the highest rate ---- */
 
-/*
- * The share of the jobs that the pipeline could finish for ever. It is below 1 if a queue grows
- * all the time: a slow branch with a small share needs long to hold all jobs of a saturated run.
- */
-static double lasting_share(const struct forecast *f, unsigned *ret_growing)
+static void add_limit(struct forecast *f, uint64_t seed, char *ret_words,
+		      size_t size)
 {
-	double shares[PETAL_LOG_QUEUES_MAX], passes[PETAL_LOG_QUEUES_MAX];
-	unsigned count = f->pipeline->queue_count;
-	double least = 1;
+	const struct cli_limit *limit = &f->limit;
+	const char *kind = "worker", *name, *queue;
 
-	for (unsigned i = 0; i < count; i++) {
-		const struct cli_flow_queue *queue = &f->flow.queues[i];
-
-		passes[i] = queue->depth.now < 8 || queue->ended >= queue->put
-				    ? 1
-				    : (double)queue->ended / (double)queue->put;
-		shares[i] = passes[i];
-	}
-	for (unsigned n = 0; n < count * f->pipeline->worker_count; n++) {
-		unsigned i = n % f->pipeline->worker_count;
-		const struct petal_pipeline_worker *its =
-			&f->pipeline->workers[i];
-
-		for (unsigned j = 0; !f->pipeline->cycles[i] &&
-				     j < its->input_count * its->output_count;
-		     j++) {
-			uint32_t from = its->inputs[j % its->input_count] - 1;
-			uint32_t to = its->outputs[j / its->input_count] - 1;
-
-			shares[to] =
-				fmin(shares[to], shares[from] * passes[to]);
-		}
-	}
-	for (unsigned i = 0; i < count; i++) {
-		if (shares[i] < least && passes[i] < GROWS)
-			*ret_growing = i;
-		least = fmin(least, shares[i]);
-	}
-	return least;
-}
-
-/* In a saturated run, the jobs gather in front of the bottleneck. */
-static unsigned longest_queue(const struct forecast *f)
-{
-	unsigned longest = 0;
-	double most = -1;
-
-	for (unsigned i = 0; i < f->pipeline->queue_count; i++) {
-		const struct cli_flow_queue *queue = &f->flow.queues[i];
-
-		if (queue->depth.area > most) {
-			most = queue->depth.area;
-			longest = i;
-		}
-	}
-	return longest;
-}
-
-static void find_bottleneck(struct forecast *f, char *ret_words, size_t size)
-{
-	const struct cli_flow_worker *workers = f->flow.workers;
-	unsigned queue = longest_queue(f), worker = 0, host;
-	const char *kind = "worker", *name;
-	double most = -1, share = lasting_share(f, &queue);
-
-	for (unsigned i = 0; i < f->pipeline->worker_count; i++) {
-		if (cli_model_takes(f->model, i, queue) &&
-		    utilisation(&workers[i]) > most) {
-			most = utilisation(&workers[i]);
-			worker = i;
-		}
-	}
-	name = f->pipeline->workers[worker].name;
-	host = f->model->workers[worker].host;
-	if (!f->flow.is_cut_short &&
-	    cli_flow_mean(&f->flow, &f->flow.full) > 0) {
+	f->has_failed |= cli_limit_find(f->model, seed, SATURATED_WORK,
+					&f->flow, &f->limit) < 0;
+	name = f->pipeline->workers[limit->worker].name;
+	queue = f->pipeline->queues[limit->queue].name;
+	if (limit->kind == CLI_LIMIT_MEMORY) {
 		kind = "memory";
-		snprintf(ret_words, size,
-			 "the memory, which a growing cycle fills");
-	} else if (workers[worker].cpu_ns > 0 &&
-		   cpu_utilisation(f, host) > SATURATED) {
+		snprintf(ret_words, size, "the memory, which %s",
+			 limit->mean.highest == 0 ? "a growing cycle fills"
+						  : "holds too few messages");
+	} else if (limit->kind == CLI_LIMIT_HOST) {
 		kind = "host";
-		name = f->model->hosts[host].name;
+		name = f->model->hosts[f->model->workers[limit->worker].host]
+			       .name;
 		snprintf(ret_words, size, "the CPU time of host '%s'", name);
-	} else if (most < SATURATED && f->model->queues[queue].keys > 0) {
+	} else if (limit->kind == CLI_LIMIT_KEYS) {
 		kind = "keys";
-		name = f->pipeline->queues[queue].name;
+		name = queue;
 		snprintf(ret_words, size, "the number of keys in queue '%s'",
 			 name);
 	} else {
 		snprintf(ret_words, size, "worker '%s'", name);
 	}
+	add(f, "rate", json_real(limit->mean.rate));
 	add(f, "bottleneck",
 	    json_pack("{s:s, s:s, s:s}", "kind", kind, "name", name, "queue",
-		      f->pipeline->queues[queue].name));
-	/* A run that comes to an end by itself stands still. */
-	f->highest = f->flow.is_cut_short ? per_second(f, f->flow.ended) * share
-					  : 0;
-	add(f, "highest_rate", json_real(f->highest));
+		      queue));
+	add(f, "highest_rate", json_real(limit->mean.highest));
 }
 
 static void add_curve(struct forecast *f, uint64_t seed)
 {
 	json_t *curve = add_list(f, "curve");
+	double rate = f->limit.mean.rate, highest = f->limit.mean.highest;
 
-	for (size_t i = 0;
-	     f->highest > 0 && i < sizeof(loads) / sizeof(loads[0]); i++) {
+	for (size_t i = 0; highest > 0 && i < sizeof(loads) / sizeof(loads[0]);
+	     i++) {
 		run(f,
 		    &(struct cli_flow_options){
 			    .kind = CLI_FLOW_STEADY,
 			    .seed = seed,
-			    .factor = loads[i] * f->highest / f->rate,
+			    .factor = loads[i] * highest / rate,
 			    .work = (uint64_t)(STEADY_WORK / (1 - loads[i])) });
+		/* The story may end before the last try of any message. */
+		if (i == 0)
+			note_dead(f);
 		if (f->flow.ended > 0)
 			append(f, curve,
 			       json_pack("{s:f, s:o}", "rate",
-					 loads[i] * f->highest, "latency_ms",
+					 loads[i] * highest, "latency_ms",
 					 times_of(&f->flow.latencies)));
 	}
 }
@@ -292,7 +249,7 @@ static void add_workers(struct forecast *f)
 			       "rate", per_second(f, worker->done), "count",
 			       cli_flow_mean(&f->flow, &worker->count),
 			       "count_most", worker->count.most, "utilisation",
-			       utilisation(worker), "counts",
+			       cli_flow_utilisation(worker), "counts",
 			       frames_of(f, worker->counts, 1), "busy",
 			       frames_of(f, worker->busies, 1)));
 	}
@@ -309,7 +266,9 @@ static void add_hosts(struct forecast *f)
 			append(f, list,
 			       json_pack("{s:s, s:i, s:f}", "name", host->name,
 					 "cpu_count", (int)host->cpus,
-					 "utilisation", cpu_utilisation(f, i)));
+					 "utilisation",
+					 cli_flow_cpu_utilisation(
+						 f->model, &f->flow, i)));
 	}
 }
 
@@ -355,6 +314,7 @@ static void add_story(struct forecast *f, uint64_t seed)
 						CLI_FLOW_FRAMES);
 		run(f, &options);
 	}
+	note_dead(f);
 	add(f, "seconds", json_real((double)flow->span_ns / 1e9));
 	add(f, "throughput", json_real(per_second(f, flow->ended)));
 	add(f, "latency_ms", times_of(&flow->latencies));
@@ -382,74 +342,92 @@ const char *cli_forecast_number(double number,
 	return ret_text;
 }
 
-/* The largest sum of the rates at any time. */
-static double peak_rate(const struct forecast *f)
+static void say_why_dead(struct forecast *f)
 {
-	double peak = 0;
+	const struct petal_pipeline_worker *its =
+		&f->pipeline->workers[f->dead.worker];
 
-	for (unsigned n = 0; n < f->pipeline->queue_count * CLI_MODEL_STEPS_MAX;
-	     n++) {
-		uint64_t ns = f->model->queues[n / CLI_MODEL_STEPS_MAX]
-				      .steps[n % CLI_MODEL_STEPS_MAX]
-				      .from_ns;
-		double sum = 0;
+	say(f, ", %sbecause worker '%s' ",
+	    f->dead.has_others ? "above all " : "", its->name);
+	if (f->dead.cause == CLI_FLOW_TIMEOUT)
+		say(f, "exceeds %s timeout_ms of %.0f.",
+		    cli_model_has_key(f->model, its->name, "timeout_ms")
+			    ? "its"
+			    : "the default",
+		    (double)its->timeout_ns / 1e6);
+	else if (f->dead.cause == CLI_FLOW_FAILS)
+		say(f, "fails in each try (tries = %u).", its->tries);
+	else
+		say(f, "stops, and tries each message at most once.");
+}
 
-		for (unsigned i = 0;
-		     ns < f->model->for_ns && i < f->pipeline->queue_count;
-		     i++) {
-			const struct cli_model_queue *queue =
-				&f->model->queues[i];
-			unsigned j = 0;
-
-			while (j + 1 < queue->step_count &&
-			       queue->steps[j + 1].from_ns <= ns)
-				j++;
-			sum += queue->steps[j].rate;
-		}
-		peak = fmax(peak, sum);
+/* Each sentence begins with a blank. */
+static void say_losses(struct forecast *f)
+{
+	if (f->dead.share > 0) {
+		say(f, " The pipeline gives up %s %% of the messages",
+		    CLI_FORECAST_NUMBER(100 * f->dead.share));
+		say_why_dead(f);
 	}
-	return peak;
+	if (f->flow.expired_jobs > 0)
+		say(f,
+		    " The pipeline drops %s %% of the messages, because they wait longer than expire_ms.",
+		    CLI_FORECAST_NUMBER(100 *
+					share_of(f, f->flow.expired_jobs)));
 }
 
 static void conclude(struct forecast *f, const char *bottleneck)
 {
+	const struct cli_limit *limit = &f->limit;
 	const struct cli_flow *flow = &f->flow;
+	double lost = fmin(f->dead.share + share_of(f, flow->expired_jobs), 1);
 	double waiting = 0;
-	bool is_hurt, keeps_up;
+	bool is_slow = limit->mean.rate >= limit->mean.highest;
+	bool ends_slow = limit->last.rate > limit->last.highest;
+	bool is_lossy = lost >= LOST_MOST, is_hurt, is_behind;
 
 	for (unsigned i = 0; i < f->pipeline->queue_count; i++)
 		waiting += flow->queues[i].depth.now;
 	is_hurt = f->model->fault_count > 0 &&
 		  waiting > (double)flow->begun / 10;
-	keeps_up = f->rate < f->highest && !is_hurt;
+	is_behind = is_slow || ends_slow || is_hurt;
 
-	say(f, "The pipeline %s: it gets %s a second on average, ",
-	    keeps_up ? "keeps up" : "falls behind",
-	    CLI_FORECAST_NUMBER(f->rate));
-	say(f, "and can finish %s. The bottleneck is %s.",
-	    CLI_FORECAST_NUMBER(f->highest), bottleneck);
-	if (keeps_up && peak_rate(f) > f->highest)
+	if (is_lossy)
+		say_losses(f);
+	say(f, " %s gets ",
+	    is_behind  ? "The pipeline falls behind: it"
+	    : is_lossy ? "It"
+		       : "The pipeline keeps up: it");
+	if (ends_slow && !is_slow)
+		say(f, "%s a second after the last change of a rate",
+		    CLI_FORECAST_NUMBER(limit->last.rate));
+	else
+		say(f, "%s a second on average",
+		    CLI_FORECAST_NUMBER(limit->mean.rate));
+	say(f, ", and can finish %s%s. The bottleneck is %s.",
+	    f->dead.share >= LOST_MOST ? "or give up " : "",
+	    CLI_FORECAST_NUMBER(ends_slow && !is_slow ? limit->last.highest
+						      : limit->mean.highest),
+	    bottleneck);
+	if (!is_lossy)
+		say_losses(f);
+	if (!is_behind && limit->peak.rate > limit->peak.highest)
 		say(f, " A backlog grows during the peak of %s a second.",
-		    CLI_FORECAST_NUMBER(peak_rate(f)));
+		    CLI_FORECAST_NUMBER(limit->peak.rate));
 	if (is_hurt)
 		say(f, " After the faults, %.0f messages still wait.", waiting);
 	if (flow->full.area > 0)
 		say(f, " The memory is full for %s s, and producers wait.",
 		    CLI_FORECAST_NUMBER(flow->full.area / 1e9));
-	if (flow->dead > 0)
-		say(f, " Messages given up: %llu.",
-		    (unsigned long long)flow->dead);
-	if (flow->expired > 0)
-		say(f, " Messages expired: %llu.",
-		    (unsigned long long)flow->expired);
 	if (flow->span_ns < f->model->for_ns)
 		say(f,
 		    " Only the first %s of %s s are simulated, "
 		    "because the rest has too many events.",
 		    CLI_FORECAST_NUMBER((double)flow->span_ns / 1e9),
 		    CLI_FORECAST_NUMBER((double)f->model->for_ns / 1e9));
-	add(f, "keeps_up", json_boolean(keeps_up));
-	add(f, "verdict", json_string(f->verdict));
+	add(f, "keeps_up", json_boolean(!is_behind && !is_lossy));
+	add(f, "lost_share", json_real(lost));
+	add(f, "verdict", json_string(f->verdict + 1));
 }
 
 json_t *cli_forecast(const struct cli_model *model, uint64_t seed)
@@ -462,16 +440,10 @@ json_t *cli_forecast(const struct cli_model *model, uint64_t seed)
 		return NULL;
 	f->model = model;
 	f->pipeline = &model->plan.pipeline;
-	for (unsigned i = 0; i < f->pipeline->queue_count; i++)
-		f->rate += cli_model_rate(model, i);
-	f->all = all = json_pack("{s:o, s:I, s:f}", "file",
+	f->all = all = json_pack("{s:o, s:I}", "file",
 				 text_of(model->plan.called), "seed",
-				 (json_int_t)seed, "rate", f->rate);
-	run(f, &(struct cli_flow_options){ .kind = CLI_FLOW_SATURATED,
-					   .seed = seed,
-					   .factor = 1,
-					   .work = SATURATED_WORK });
-	find_bottleneck(f, bottleneck, sizeof(bottleneck));
+				 (json_int_t)seed);
+	add_limit(f, seed, bottleneck, sizeof(bottleneck));
 	add_curve(f, seed);
 	add_story(f, seed);
 	conclude(f, bottleneck);

@@ -11,7 +11,7 @@
  *
  *    run of flow.h             gives
  *    the story of the file     depths, latencies and utilisation, also over time
- *    a saturated run           the highest rate, and the bottleneck
+ *    those of limit.h          the highest rate, and the bottleneck
  *    steady runs below it      response time against throughput
  *
  * Each run has a limit of work, so the size and the rates of a model do not make it slow.
@@ -27,6 +27,9 @@ json_t *cli_forecast(const struct cli_model *model, uint64_t seed);
  * Return: 0, or -ENOMEM. The caller checks @to for errors.
  */
 int cli_forecast_page(const json_t *forecast, FILE *to);
+
+/** cli_forecast_is_page() - whether a file begins like such a page */
+bool cli_forecast_is_page(FILE *file);
 
 #define CLI_FORECAST_NUMBER_BYTES 32u
 

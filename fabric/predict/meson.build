@@ -1,4 +1,4 @@
-predict_sources = files('flow.c', 'forecast.c', 'model.c', 'page.c') + [
+predict_sources = files('flow.c', 'forecast.c', 'limit.c', 'model.c', 'page.c') + [
   custom_target('predict-page',
     input: ['../cli/page.sed', 'page.html'],
     output: 'page.inc',

@@ -392,6 +392,20 @@ bool cli_model_takes(const struct cli_model *model, unsigned worker,
 	return false;
 }
 
+bool cli_model_has_key(const struct cli_model *model, const char *worker,
+		       const char *key)
+{
+	char section[sizeof(model->lines[0].section)];
+
+	snprintf(section, sizeof(section), "worker %s", worker);
+	for (unsigned i = 0; i < model->line_count; i++) {
+		if (strcmp(model->lines[i].section, section) == 0 &&
+		    strcmp(model->lines[i].key, key) == 0)
+			return true;
+	}
+	return false;
+}
+
 static bool has_taker(const struct cli_model *model, unsigned queue)
 {
 	const struct cli_pipeline *pipeline = &model->plan.pipeline;

@@ -91,6 +91,10 @@ double cli_model_rate(const struct cli_model *model, unsigned queue);
 bool cli_model_takes(const struct cli_model *model, unsigned worker,
 		     unsigned queue);
 
+/** cli_model_has_key() - whether the file gives a key to the worker with this name */
+bool cli_model_has_key(const struct cli_model *model, const char *worker,
+		       const char *key);
+
 /* The ways in which a rule concerns a worker. */
 enum {
 	CLI_MODEL_CRASHES = 1,

@@ -9,6 +9,15 @@ static const char *const lines[] = {
 #include "fabric/predict/page.inc"
 };
 
+bool cli_forecast_is_page(FILE *file)
+{
+	char start[1024];
+
+	start[fread(start, 1, sizeof(start) - 1, file)] = '\0';
+	return strstr(start, "<!DOCTYPE html>\n") == start &&
+	       strstr(start, "\n<title>petal sim</title>\n") != NULL;
+}
+
 int cli_forecast_page(const json_t *forecast, FILE *to)
 {
 	char *data = json_dumps(forecast, CLI_FORECAST_JSON);

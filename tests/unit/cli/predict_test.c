@@ -7,8 +7,9 @@
 
 #include <math.h>
 
-#include "fabric/predict/flow.h"
 #include "fabric/predict/forecast.h"
+#include "fabric/predict/limit.h"
+#include "shm/mix.h"
 
 /* A commit takes no time in these files. */
 #define BEGIN "[pipeline]\nqueues = a, b, c\n[sim]\ncommit_ms = 0\n"
@@ -232,6 +233,176 @@ static void test_bottlenecks(void **state)
 		"memory", "w", 0));
 }
 
+static struct cli_limit limit_of(const char *text, uint64_t work)
+{
+	struct cli_limit limit;
+
+	if (load(text, false) < 0)
+		fail_msg("%s", error);
+	assert_int_equal(cli_limit_find(&model, 1, work, &flow, &limit), 0);
+	return limit;
+}
+
+static unsigned pick(uint64_t *seed, unsigned count)
+{
+	return (unsigned)(petal_mix(++*seed) % count);
+}
+
+/* A chain of workers with similar capacities, in which a backlog moves slowly. */
+static void check_law(uint64_t seed)
+{
+	static const char *const shapes[] = { "", " exponential" };
+	unsigned count = 2 + pick(&seed, 14);
+	double visits[16] = { 1 }, rates[16], least = INFINITY;
+	struct cli_limit limit;
+	size_t length;
+	char *text;
+	FILE *to = open_memstream(&text, &length);
+
+	fputs("[pipeline]\nqueues = q0", to);
+	for (unsigned i = 1; i <= count; i++)
+		fprintf(to, ", q%u", i);
+	fputs("\n[sim]\ncommit_ms = 0\n[queue q0]\nrate = 1\n", to);
+	for (unsigned i = 0; i < count; i++) {
+		unsigned processes = 1 + pick(&seed, 6);
+		double results = 0.8 + pick(&seed, 5) / 10.0;
+		double fails = pick(&seed, 2) / 10.0, ms;
+
+		if (i > 1 && pick(&seed, 4) == 0) {
+			fprintf(to, "[queue q%u]\nfollows = q0\n", i);
+			visits[i] += 1;
+		}
+		rates[i] = 200 + pick(&seed, 100);
+		least = fmin(least, rates[i]);
+		ms = 1000 * processes * (1 - fails) / visits[i] / rates[i];
+		fprintf(to,
+			"[worker w%u]\ntake = q%u\nput = q%u\nresults = %.1f\ncount = %u\n"
+			"fails = %.0f%%\nretry_ms = 1\nwait_ms = %f%s\n",
+			i, i, i + 1, results, processes, 100 * fails, ms,
+			shapes[pick(&seed, 2)]);
+		visits[i + 1] = visits[i] * results;
+	}
+	fclose(to);
+	limit = limit_of(text, UINT64_C(25000) * count);
+	free(text);
+	assert_near(limit.mean.highest, least, 0.05);
+	assert_near(rates[limit.worker], least, 0.05);
+}
+
+static void test_the_highest_rate_obeys_the_law(void **state)
+{
+	(void)state;
+	for (uint64_t seed = 0; seed < 24; seed++)
+		check_law(seed << 32);
+	/* Two workers of one queue, one worker of two queues, and a cycle. */
+	assert_near(
+		limit_of(BEGIN RATE("1")
+				 W("10") "[worker v]\ntake = a\nwait_ms = 40\n",
+			 50000)
+			.mean.highest,
+		125, 0.01);
+	assert_near(
+		limit_of(
+			BEGIN RATE(
+				"1") "[queue b]\nrate = 3\n[worker w]\ntake = a, b\nwait_ms = 10\n",
+			50000)
+			.mean.highest,
+		100, 0.01);
+	assert_near(
+		limit_of(BEGIN RATE("1") W(
+				 "10") "put = a\nresults = 0.5\ncycle = yes\n",
+			 50000)
+			.mean.highest,
+		50, 0.03);
+}
+
+static void test_a_small_memory_limits_the_rate(void **state)
+{
+	struct cli_limit limit =
+		limit_of("[pipeline]\nqueues = a\nmemory = 64K\n" RATE(
+				 "1") "bytes = 4032\n" W("100") "count = 30\n",
+			 50000);
+
+	(void)state;
+	assert_int_equal(limit.kind, CLI_LIMIT_MEMORY);
+	assert_near(limit.mean.highest, 30, 0.02);
+}
+
+#define FAR(cpu)                                                  \
+	BEGIN "[host h]\ncpu_count = 4\ndelay_ms = 5\n" RATE("1") \
+		W("0") "count = 8\ncpu_ms = " cpu "\n"
+#define FOUR "[host h]\ncpu_count = 1\n" W("30") "cpu_ms = 10\ncount = 4\n"
+
+static void test_fixed_times_do_not_stay_in_step(void **state)
+{
+	(void)state;
+	assert_near(limit_of(FAR("25"), 100000).mean.highest,
+		    limit_of(FAR("20 to 30"), 100000).mean.highest, 0.02);
+	/* The model of the machine repairman gives 79.4. Even arrivals never meet at the CPU. */
+	assert_near(limit_of(BEGIN RATE("90") FOUR, 100000).mean.highest, 79.4,
+		    0.02);
+	assert_near(limit_of(BEGIN EVEN("90") FOUR, 100000).mean.highest, 100,
+		    0.01);
+	assert_near(limit_of(BEGIN EVEN("90, 200 at 5s, 90 at 6s") FOUR, 100000)
+			    .mean.highest,
+		    79.4, 0.02);
+}
+
+static void test_a_backlog_does_not_keep_processes_in_step(void **state)
+{
+	const char *text = BEGIN "seconds = 100\n[host h]\ncpu_count = 3\n" RATE(
+		"200")
+		W("13") "cpu_ms = 10\ncount = 4\nput = b\n"
+			"[worker v]\ntake = b\nwait_ms = 6 exponential\ncpu_ms = 3\ncount = 5\n";
+	double highest = limit_of(text, 100000).mean.highest;
+
+	(void)state;
+	play(text);
+	assert_near((double)flow.ended / 100, highest, 0.02);
+}
+
+static void test_the_last_rate_has_its_own_limit(void **state)
+{
+	struct cli_limit limit =
+		limit_of(BEGIN RATE("100") "[queue b]\nrate = 1, 20 at 50s\n" W(
+				 "1") "[worker v]\ntake = b\nwait_ms = 100\n",
+			 50000);
+
+	(void)state;
+	assert_true(limit.mean.rate < limit.mean.highest);
+	assert_near(limit.last.rate, 120, 0.001);
+	assert_near(limit.last.highest, 60, 0.01);
+}
+
+static void test_verdicts_name_the_trouble(void **state)
+{
+	static const char *const cases[][2] = {
+		/* No message has its last try within the run. */
+		{ BEGIN RATE("5") W("10") "fails = 100%\nretry_ms = 60000\n",
+		  "The pipeline gives up 100 % of the messages, because worker 'w' fails" },
+		{ BEGIN RATE("0.001") W("600000"),
+		  "The pipeline gives up 100 % of the messages, because worker 'w' exceeds the default timeout_ms of 10000." },
+		{ BEGIN RATE("9") "expire_ms = 1\n" W("100"),
+		  "The pipeline drops 4" },
+		{ BEGIN RATE("1, 20 at 50s") W("100"),
+		  "The pipeline falls behind: it gets 20 a second after the last change" },
+	};
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		const char *verdict;
+		json_t *all;
+
+		assert_int_equal(load(cases[i][0], false), 0);
+		all = cli_forecast(&model, 1);
+		verdict = json_string_value(json_object_get(all, "verdict"));
+		if (strstr(verdict, cases[i][1]) != verdict)
+			fail_msg("'%s' lacks '%s'", verdict, cases[i][1]);
+		assert_true(json_is_false(json_object_get(all, "keeps_up")));
+		json_decref(all);
+	}
+}
+
 static void test_a_lasting_fault_is_not_well(void **state)
 {
 	json_t *all = check_highest(FAULT("cut h at 1s"), "worker", "w", 250);
@@ -295,6 +466,8 @@ static void test_wrong_files(void **state)
 		{ FAULT("explode"), ":6: the rule 'explode'" },
 		{ FAULT("crash x@*"), ":6: [sim] faults has" },
 		{ FAULT("cut h at 99s"), ":6: [sim] faults has" },
+		{ "[pipeline]\nqueues = a,b,c,d,e,f,g,h,i,j,k,l,m,n,o,p,q,r,s,t,u,v,w,x\n",
+		  ":2: the 24th name of queues is 'x'" },
 		{ "", ":1: [pipeline] lacks" },
 	};
 
@@ -326,6 +499,13 @@ int main(void)
 		cmocka_unit_test(test_the_scaler_follows_the_rate),
 		cmocka_unit_test(test_faults),
 		cmocka_unit_test(test_bottlenecks),
+		cmocka_unit_test(test_the_highest_rate_obeys_the_law),
+		cmocka_unit_test(test_a_small_memory_limits_the_rate),
+		cmocka_unit_test(test_fixed_times_do_not_stay_in_step),
+		cmocka_unit_test(
+			test_a_backlog_does_not_keep_processes_in_step),
+		cmocka_unit_test(test_the_last_rate_has_its_own_limit),
+		cmocka_unit_test(test_verdicts_name_the_trouble),
 		cmocka_unit_test(test_a_lasting_fault_is_not_well),
 		cmocka_unit_test(test_page_keeps_text),
 		cmocka_unit_test(test_wrong_files),
