@@ -470,6 +470,7 @@ system_tests = {
   'oldcopy': 240,
   'keepers': 240,
   'manual': 60,
+  'predict_page': 240,
   'members': 300,
   'replace': 240,
   'reshape': 300,
@@ -541,6 +542,7 @@ system_tests = {
 # These system tests are of the suite long, which plain ./dev test leaves out: see README.md.
 system_long = [
   'native',
+  'predict_page',
   'walls',
   'backlog', 'brim', 'compare', 'degrade', 'engine', 'failover', 'far', 'former', 'full',
   'lostdir', 'mend', 'metrics', 'pairs', 'probe', 'pullers', 'replicate', 'reshape', 'restart',

@@ -22,8 +22,8 @@ static const struct column queue_columns[] = {
 	{ "messages/s", "rate", NULL, 1 },
 	{ "mean depth", "depth", NULL, 1 },
 	{ "most", "depth_most", NULL, 1 },
-	{ "wait ms", "wait_ms", "median", 1 },
-	{ "p99 ms", "wait_ms", "p99", 1 },
+	{ "p50 wait ms", "wait_ms", "median", 1 },
+	{ "p99 wait ms", "wait_ms", "p99", 1 },
 	{ 0 },
 };
 static const struct column worker_columns[] = {
@@ -98,84 +98,110 @@ static void print(const json_t *forecast)
 	putchar('\n');
 }
 
-static int write_page(const json_t *forecast, const char *path)
+/* Only a page of ours or an empty file may be replaced. The user may also name a link or a pipe. */
+static bool is_foreign(const char *path, bool is_named)
 {
-	FILE *page = fopen(path, "we");
-	int err = page == NULL ? -errno : cli_forecast_page(forecast, page);
+	struct stat status;
+	bool is_page;
+	FILE *file;
 
+	if ((is_named ? stat(path, &status) : lstat(path, &status)) < 0)
+		return false;
+	if (!S_ISREG(status.st_mode))
+		return !is_named;
+	if (status.st_size == 0)
+		return false;
+	file = fopen(path, "re");
+	if (file == NULL)
+		return true;
+	is_page = cli_forecast_is_page(file);
+	fclose(file);
+	return !is_page;
+}
+
+static int write_page(const json_t *forecast, const char *path, bool is_named)
+{
+	FILE *page;
+	int err;
+
+	/* The sentence of an error comes after the table. */
+	fflush(stdout);
+	if (is_foreign(path, is_named)) {
+		fprintf(stderr,
+			"petal sim: '%s' exists and is not a page of petal sim, expected another name after --page, or --no-page\n",
+			path);
+		return -EEXIST;
+	}
+	page = fopen(path, "we");
+	err = page == NULL ? -errno : cli_forecast_page(forecast, page);
 	if (page != NULL && (ferror(page) | fclose(page)) != 0)
 		err = -errno;
 	if (err < 0)
-		fprintf(stderr, "petal sim: cannot write the page '%s': %s\n",
+		fprintf(stderr,
+			"petal sim: cannot write the page '%s': %s; use --page OUT or --no-page\n",
 			path, strerror(-err));
 	return err;
 }
 
 static void usage(FILE *to)
 {
-	fputs("Usage: petal sim [--json] [--page OUT] [--seed N] FILE\n"
+	fputs("Usage: petal sim [--json] [--page OUT | --no-page] [--seed N] FILE\n"
 	      "       petal sim figures [OPTION]...\n\n"
 	      "Predicts the depths, the latencies, the bottleneck and the highest rate of the\n"
 	      "pipeline in FILE, and draws them in the page FILE.html. The file needs 'rate' in\n"
 	      "a [queue], and 'wait_ms' or 'cpu_ms' in each [worker]: see petal-pipeline(5).\n"
-	      "The status is 1 if the pipeline falls behind.\n\n"
+	      "The status is 1 if the pipeline falls behind or loses 5 % of its messages,\n"
+	      "and 2 after an error.\n\n"
 	      "  --json       print the prediction as JSON, and write no page by default\n"
 	      "  --page OUT   write the page to OUT\n"
+	      "  --no-page    write no page\n"
 	      "  --seed N     begin the random numbers with N (default: 1)\n\n"
 	      "petal sim figures simulates overlay networks, and has a help text of its own.\n",
 	      to);
 }
 
-static int predict(const char *path, const char *page, uint64_t seed,
-		   bool as_json)
+static int predict(const char *path, const char *page, bool is_named,
+		   uint64_t seed, bool as_json)
 {
 	static struct cli_model model;
 	char error[PETAL_SETTINGS_ERROR_BYTES];
-	struct stat file;
 	json_t *forecast;
-	bool is_well;
+	int code;
 
 	if (cli_model_load(path, &model, error) < 0) {
 		fprintf(stderr, "petal sim: %s\n", error);
-		return 2;
-	}
-	if (page != NULL && stat(page, &file) == 0 &&
-	    file.st_dev == model.plan.file.st_dev &&
-	    file.st_ino == model.plan.file.st_ino) {
-		fputs("petal sim: the page would replace the pipeline's file, "
-		      "expected another name after --page\n",
-		      stderr);
 		return 2;
 	}
 	forecast = cli_forecast(&model, seed);
 	if (forecast == NULL) {
 		fputs("petal sim: the simulation has run out of memory\n",
 		      stderr);
-		return 1;
+		return 2;
 	}
-	is_well = json_is_true(json_object_get(forecast, "keeps_up"));
+	code = !json_is_true(json_object_get(forecast, "keeps_up"));
 	if (as_json) {
 		json_dumpf(forecast, stdout, CLI_FORECAST_JSON);
 		putchar('\n');
 	} else {
 		print(forecast);
 	}
-	if (page != NULL && write_page(forecast, page) < 0)
-		is_well = false;
+	if (page != NULL && write_page(forecast, page, is_named) < 0)
+		code = 2;
 	else if (page != NULL && !as_json)
 		printf("The page is %s.\n", page);
 	json_decref(forecast);
-	return !is_well;
+	return code;
 }
 
 int cli_sim(int argc, char **argv)
 {
 	const char *page = NULL, *seed_text = "1";
 	char beside[PATH_MAX + 8];
-	bool as_json = false;
+	bool as_json = false, no_page = false;
 	const struct cli_option options[] = {
 		{ "json", .flag = &as_json },
 		{ "page", .text = &page },
+		{ "no-page", .flag = &no_page },
 		{ "seed", .text = &seed_text },
 		{ 0 },
 	};
@@ -198,7 +224,13 @@ int cli_sim(int argc, char **argv)
 			seed_text);
 		return 2;
 	}
+	if (no_page && page != NULL) {
+		fputs("petal sim: expected either --page or --no-page\n",
+		      stderr);
+		return 2;
+	}
 	snprintf(beside, sizeof(beside), "%s.html", argv[optind]);
-	return predict(argv[optind], page != NULL || as_json ? page : beside,
-		       seed, as_json);
+	return predict(argv[optind],
+		       page != NULL || as_json || no_page ? page : beside,
+		       page != NULL, seed, as_json);
 }

@@ -95,7 +95,7 @@ _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 
 *petal* *graph* [*--svg*] [*--url* _URL_] _FILE_
 
-*petal* *sim* [*--json*] [*--page* _OUT_] [*--seed* _N_] _FILE_++
+*petal* *sim* [*--json*] [*--page* _OUT_ | *--no-page*] [*--seed* _N_] _FILE_++
 *petal* *sim* *figures* [_OPTION_]...
 
 *petal* *demo* [_OPTION_]...
@@ -1484,14 +1484,20 @@ too slow.
 
 *petal sim* _FILE_ predicts the depths of a pipeline's queues, its latencies, its bottleneck and its
 highest rate. _FILE_ needs rates and service times: see *PREDICTIONS* in *petal-pipeline*(5). The
-command prints a table, and writes a page with charts. The status is 1 if more messages arrive on
-average than the pipeline can finish, or if faults leave a backlog. It is 2 if _FILE_ is wrong.
+command prints a table, and writes a page with charts. The status is 1 if more messages arrive
+than the pipeline can finish, on average or after the last change of a rate. It is also 1 if faults
+leave a backlog, or if 5 % of the messages are given up or expire. It is 2 if _FILE_ is wrong, or if
+the page cannot be written.
 
 *--json*
 	Print the prediction as one JSON object. Write a page only with *--page*.
 
 *--page* _OUT_
-	Write the page to _OUT_. Default: _FILE.html_.
+	Write the page to _OUT_. Default: _FILE.html_. The page replaces only an earlier page or an
+	empty file. A symbolic link is followed only if it is _OUT_.
+
+*--no-page*
+	Write no page.
 
 *--seed* _N_
 	The start of the random numbers. The same file and seed give the same result. Default: 1.
