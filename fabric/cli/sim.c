@@ -128,7 +128,8 @@ static int write_page(const json_t *forecast, const char *path, bool is_named)
 	fflush(stdout);
 	if (is_foreign(path, is_named)) {
 		fprintf(stderr,
-			"petal sim: '%s' exists and is not a page of petal sim, expected another name after --page, or --no-page\n",
+			"petal sim: '%s' exists and is not a page of petal sim, "
+			"expected another name after --page, or --no-page\n",
 			path);
 		return -EEXIST;
 	}

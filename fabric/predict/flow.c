@@ -735,9 +735,9 @@ static bool begin(struct run *run, struct process *process)
 	cpu_ns = fmin(draw_ns(run, &crew->model->cpu),
 		      (double)crew->its->timeout_ns);
 	/*
-	 * With a backlog, processes with fixed times keep their distances, or fall into step. The mean
-	 * rate of shared CPUs depends only on the mean time, so noise removes that accident. The
-	 * timeout moves with the noise.
+	 * With a backlog, processes with fixed times keep their distances, or fall into step. The
+	 * mean rate of shared CPUs depends only on the mean time, so noise removes that accident.
+	 * The timeout moves with the noise.
 	 */
 	if (crew->host->model->cpus > 0 &&
 	    (run->options.kind == CLI_FLOW_SATURATED ||

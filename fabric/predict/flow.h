@@ -74,7 +74,7 @@ struct cli_flow {
 	uint64_t dead, expired; /* messages */
 	/* Jobs that ended with such a message. Each job counts once. */
 	uint64_t dead_jobs, expired_jobs;
-	/* From the very start: the messages that ended in a queue, and their results in each other. */
+	/* From the start: the messages that ended in a queue, and their results in each queue. */
 	uint64_t causes[PETAL_LOG_QUEUES_MAX];
 	uint64_t results[PETAL_LOG_QUEUES_MAX][PETAL_LOG_QUEUES_MAX];
 	struct cli_flow_level jobs, full; /* full: 1 while producers wait */

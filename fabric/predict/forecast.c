@@ -371,7 +371,8 @@ static void say_losses(struct forecast *f)
 	}
 	if (f->flow.expired_jobs > 0)
 		say(f,
-		    " The pipeline drops %s %% of the messages, because they wait longer than expire_ms.",
+		    " The pipeline drops %s %% of the messages, "
+		    "because they wait longer than expire_ms.",
 		    CLI_FORECAST_NUMBER(100 *
 					share_of(f, f->flow.expired_jobs)));
 }

@@ -208,8 +208,8 @@ static double find_bottleneck(const struct cli_model *model,
 
 /*
  * With a backlog, processes get in each other's way at the CPUs. Even arrivals can keep them apart,
- * as long as no message waits. This searches for the highest such rate, as a factor of the known one.
- * That rate does not count if a fault or a higher peak makes a backlog.
+ * as long as no message waits. This searches for the highest such rate, as a factor of the known
+ * one. That rate does not count if a fault or a higher peak makes a backlog.
  */
 static int try_even_arrivals(const struct cli_model *model, uint64_t seed,
 			     struct cli_flow *flow,

@@ -1,6 +1,6 @@
 #!/bin/bash
 # petal sim replaces only its own pages, and an error has another status than a slow pipeline.
-# If there is a browser: the page of a long pipeline shows its bottleneck, and each queue has a colour.
+# In a browser, the page of a long pipeline shows its bottleneck, and no colour twice.
 set -euo pipefail
 
 petal=$(realpath "$1")
@@ -52,7 +52,8 @@ command -v chromium >/dev/null || exit 0
 {
 	printf '[pipeline]\nqueues = %s\n[queue q1]\nrate = 1\n' "$(seq -s, -f 'q%g' 23)"
 	for i in {1..22}; do
-		printf '[worker w%d]\ntake = q%d\nput = q%d\nwait_ms = %d\n' "$i" "$i" $((i + 1)) "$i"
+		printf '[worker w%d]\ntake = q%d\nput = q%d\nwait_ms = %d\n' \
+			"$i" "$i" $((i + 1)) "$i"
 	done
 } >long
 ends 0 "The bottleneck is worker 'w22'" long

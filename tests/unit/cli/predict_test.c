@@ -381,7 +381,8 @@ static void test_verdicts_name_the_trouble(void **state)
 		{ BEGIN RATE("5") W("10") "fails = 100%\nretry_ms = 60000\n",
 		  "The pipeline gives up 100 % of the messages, because worker 'w' fails" },
 		{ BEGIN RATE("0.001") W("600000"),
-		  "The pipeline gives up 100 % of the messages, because worker 'w' exceeds the default timeout_ms of 10000." },
+		  "The pipeline gives up 100 % of the messages, "
+		  "because worker 'w' exceeds the default timeout_ms of 10000." },
 		{ BEGIN RATE("9") "expire_ms = 1\n" W("100"),
 		  "The pipeline drops 4" },
 		{ BEGIN RATE("1, 20 at 50s") W("100"),
