@@ -3,12 +3,14 @@
  * The module petalith._queues, on which petalith.queues stands. A Handle is a struct petal_client,
  * and a Call is a struct petal_client_call with the objects to which it points.
  *
- * Threads: the GIL protects everything, because no step of the client waits. Any thread may step.
- * One waiting thread polls the client's descriptor, and the others sleep on a futex
+ * Threads: each handle has a lock for its client, its lists and its calls under way. A thread that
+ * waits has released the GIL, and steps without it until its call ends. Otherwise pings and TLS
+ * handshakes would queue for the GIL, where each thread wakes every 5 ms, and 1,000 of them take
+ * all CPU time. One waiting thread polls the client's descriptor, and the others sleep on a futex
  * each. So an answer wakes only its own thread and the poller.
  *
- * Invariant: no Python code runs inside the library, where it could let another thread in. So
- * done() drops no reference, and makes no object that the garbage collector tracks.
+ * Invariant: the holder of a lock calls no function of Python. So a thread may keep the GIL while
+ * it waits for a lock.
  */
 #define PY_SSIZE_T_CLEAN
 #include <Python.h>
@@ -16,7 +18,10 @@
 #include <errno.h>
 #include <linux/futex.h>
 #include <poll.h>
+#include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/eventfd.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -26,17 +31,17 @@
 #include "shm/clock.h"
 #include "shm/error.h"
 
-/* A signal that comes just before a sleep does not end it. */
+/* For the main thread: a signal that comes just before a sleep does not end it. */
 #define SLEEP_NS PETAL_MS(500)
 #define GIVE_BACK_NS PETAL_S(10)
 
 #define FUNCTION(function) ((PyCFunction)(void (*)(void))(function))
 
 struct taken {
-	PyObject *data, *name;
+	const char *data, *name; /* behind the last struct taken of the call */
 	struct petal_receipt receipt;
 	uint64_t key;
-	uint32_t redelivered;
+	uint32_t length, redelivered;
 };
 
 struct call {
@@ -45,9 +50,8 @@ struct call {
 	struct call *next,
 		**place; /* in a list of the handle, which holds a reference */
 	PyObject *receipts, *outputs, *request;
-	PyObject *text; /* the answer, or the sentence of a failure */
+	char *text; /* the answer, or the sentence of a failure */
 	struct taken *taken;
-	unsigned taken_count;
 	bool is_done, is_cancelled;
 	struct petal_client_call call;
 };
@@ -61,7 +65,9 @@ struct sleeper {
 
 struct handle {
 	PyObject ob_base;
-	struct petal_client *client; /* NULL: closed */
+	struct petal_client *
+		client; /* NULL: closed. Changes under both the GIL and the lock */
+	pthread_mutex_t lock;
 	pid_t pid;
 	int wake_fd; /* wakes the poller */
 	struct sleeper *poller, *sleepers;
@@ -69,6 +75,38 @@ struct handle {
 };
 
 static PyTypeObject *call_type;
+
+/* Threads without the GIL are its readers. So fork() and exit() find nobody inside the library. */
+static pthread_rwlock_t inside =
+	PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
+
+static void bar_threads(void)
+{
+	pthread_rwlock_wrlock(&inside);
+}
+
+static void admit_threads(void)
+{
+	pthread_rwlock_unlock(&inside);
+}
+
+static void forget_threads(void)
+{
+	static const pthread_rwlock_t unused =
+		PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
+
+	memcpy(&inside, &unused, sizeof(inside));
+}
+
+static void lock(struct handle *handle)
+{
+	pthread_mutex_lock(&handle->lock);
+}
+
+static void unlock(struct handle *handle)
+{
+	pthread_mutex_unlock(&handle->lock);
+}
 
 static void free_object(void *object)
 {
@@ -167,55 +205,59 @@ static void give_back(struct petal_client *client,
 		free(release);
 }
 
-static bool copy_message(const struct petal_client_message *message,
-			 struct taken *ret_taken)
+static const char *name_of(const struct petal_client_message *message)
 {
-	*ret_taken = (struct taken){
-		.data = PyBytes_FromStringAndSize(message->bytes,
-						  message->length),
-		.name = PyUnicode_DecodeFSDefault(
-			message->name == NULL ? "" : message->name),
-		.receipt = message->receipt,
-		.key = message->key,
-		.redelivered = message->redelivered,
-	};
-	return ret_taken->data != NULL && ret_taken->name != NULL;
+	return message->name == NULL ? "" : message->name;
 }
 
 static void copy_messages(struct call *call)
 {
 	struct petal_client_call *c = &call->call;
-	unsigned count = (unsigned)c->result;
-	bool is_good = !call->is_cancelled &&
-		       (call->taken = calloc(count, sizeof(*call->taken))) !=
-			       NULL;
+	size_t count = (size_t)c->result, bytes = count * sizeof(struct taken);
+	char *to;
 
-	for (unsigned i = 0; is_good && i < count; i++)
-		is_good = copy_message(c->messages[i],
-				       &call->taken[call->taken_count++]);
-	if (is_good)
+	for (size_t i = 0; i < count; i++)
+		bytes += c->messages[i]->length +
+			 strlen(name_of(c->messages[i])) + 1;
+	call->taken = call->is_cancelled ? NULL : malloc(bytes);
+	if (call->taken == NULL) {
+		for (size_t i = 0; i < count; i++)
+			give_back(call->handle->client,
+				  &c->messages[i]->receipt);
+		c->result = call->is_cancelled ? 0 : -ENOMEM;
 		return;
-	for (unsigned i = 0; i < count; i++)
-		give_back(call->handle->client, &c->messages[i]->receipt);
-	c->result = call->is_cancelled ? 0 : -ENOMEM;
+	}
+	to = (char *)(call->taken + count);
+	for (size_t i = 0; i < count; i++) {
+		const struct petal_client_message *message = c->messages[i];
+
+		call->taken[i] = (struct taken){
+			.data = to,
+			.name = to + message->length,
+			.receipt = message->receipt,
+			.key = message->key,
+			.length = message->length,
+			.redelivered = message->redelivered,
+		};
+		if (message->length > 0)
+			memcpy(to, message->bytes, message->length);
+		to = stpcpy(to + message->length, name_of(message)) + 1;
+	}
 }
 
 static void done(struct petal_client_call *c)
 {
 	struct call *call = c->context;
 	struct handle *handle = call->handle;
-	PyObject *type, *value, *trace;
 	const char *text;
 
-	PyErr_Fetch(&type, &value, &trace);
 	if (c->verb == PETAL_CLIENT_TAKE && c->result > 0)
 		copy_messages(call);
 	text = c->result >= 0   ? c->answer
 	       : c->why != NULL ? c->why
 				: petal_strerror(c->result);
-	if (text != NULL)
-		call->text = PyBytes_FromString(text);
-	PyErr_Restore(type, value, trace);
+	if (text != NULL && (call->text = strdup(text)) == NULL)
+		c->result = c->result < 0 ? c->result : -ENOMEM;
 	call->is_done = true;
 	unlist(call);
 	enlist(&handle->ended, call);
@@ -225,13 +267,24 @@ static void done(struct petal_client_call *c)
 	}
 }
 
+static struct call *pop_ended(struct handle *handle)
+{
+	struct call *call;
+
+	lock(handle);
+	call = handle->ended;
+	if (call != NULL)
+		unlist(call);
+	unlock(handle);
+	return call;
+}
+
 /* Lets go of the calls that have ended, or moves them into @list. */
 static void sweep(struct handle *handle, PyObject *list)
 {
 	struct call *call;
 
-	while ((call = handle->ended) != NULL) {
-		unlist(call);
+	while ((call = pop_ended(handle)) != NULL) {
 		if (list != NULL && !PyErr_Occurred())
 			PyList_Append(list, (PyObject *)call);
 		Py_DECREF(call);
@@ -240,35 +293,59 @@ static void sweep(struct handle *handle, PyObject *list)
 
 static void step(struct handle *handle, PyObject *list)
 {
+	lock(handle);
 	if (handle->client != NULL)
 		petal_client_step(handle->client, 0);
+	unlock(handle);
 	sweep(handle, list);
 }
 
 /* Call. */
 
-static void sleep_for(struct call *call, uint64_t ns)
+static bool is_done(const struct call *call)
+{
+	bool result;
+
+	lock(call->handle);
+	result = call->is_done;
+	unlock(call->handle);
+	return result;
+}
+
+static void enter(struct handle *handle)
+{
+	pthread_rwlock_rdlock(&inside);
+	lock(handle);
+}
+
+static void leave(struct handle *handle)
+{
+	unlock(handle);
+	pthread_rwlock_unlock(&inside);
+}
+
+/* Leaves the handle meanwhile. Returns false after a signal. */
+static bool sleep_for(struct call *call, uint64_t ns)
 {
 	struct handle *handle = call->handle;
 	struct sleeper self = { handle->sleepers, call, 0 },
 		       **place = &handle->sleepers;
-	const struct timespec time = petal_clock_timespec(ns);
+	const struct timespec time =
+		petal_clock_timespec(Py_MIN(ns, PETAL_S(3600)));
 	struct pollfd fds[] = { { petal_client_fd(handle->client), POLLIN, 0 },
 				{ handle->wake_fd, POLLIN, 0 } };
-	bool polls = handle->poller == NULL;
-	PyThreadState *thread;
+	bool polls = handle->poller == NULL, has_signal;
 	eventfd_t count;
 
 	handle->sleepers = &self;
 	if (polls)
 		handle->poller = &self;
-	thread = PyEval_SaveThread();
-	if (polls)
-		ppoll(fds, 2, &time, NULL);
-	else
-		syscall(SYS_futex, &self.is_woken, FUTEX_WAIT_PRIVATE, 0,
-			&time);
-	PyEval_RestoreThread(thread);
+	leave(handle);
+	has_signal = (polls ? ppoll(fds, 2, &time, NULL)
+			    : syscall(SYS_futex, &self.is_woken,
+				      FUTEX_WAIT_PRIVATE, 0, &time)) < 0 &&
+		     errno == EINTR;
+	enter(handle);
 	while (*place != &self)
 		place = &(*place)->next;
 	*place = self.next;
@@ -276,52 +353,65 @@ static void sleep_for(struct call *call, uint64_t ns)
 		handle->poller = NULL;
 	if (polls && self.is_woken)
 		eventfd_read(handle->wake_fd, &count);
+	return !has_signal;
 }
 
-/* Before a thread stops waiting, it asks another one to poll. */
-static void hand_over(struct handle *handle)
+/* Sleeps and steps without the GIL, until the call's end, a signal or @end_ns. */
+static void serve(struct call *call, uint64_t end_ns)
 {
+	struct handle *handle = call->handle;
+	PyThreadState *thread = PyEval_SaveThread();
+	uint64_t now_ns;
+
+	if (gettid() == handle->pid)
+		end_ns = Py_MIN(end_ns, petal_clock_now_ns() + SLEEP_NS);
+	enter(handle);
+	while (!call->is_done && (now_ns = petal_clock_now_ns()) < end_ns &&
+	       sleep_for(call, end_ns - now_ns) && !call->is_done)
+		petal_client_step(handle->client, 0);
+	/* Another thread has to poll now. */
 	if (handle->poller == NULL && handle->sleepers != NULL)
 		wake(handle, handle->sleepers);
+	leave(handle);
+	PyEval_RestoreThread(thread);
+	sweep(handle, NULL);
 }
 
 static PyObject *call_wait(struct call *call, PyObject *timeout)
 {
 	uint64_t end_ns;
-	int err = 0;
 
 	if (!to_u64(timeout, &end_ns))
 		return NULL;
 	end_ns = deadline_of(end_ns);
-	while (!call->is_done && (err = PyErr_CheckSignals()) == 0) {
-		uint64_t now_ns;
-
+	while (!is_done(call)) {
+		if (PyErr_CheckSignals() < 0)
+			return NULL;
 		step(call->handle, NULL);
-		now_ns = petal_clock_now_ns();
-		if (call->is_done || now_ns >= end_ns)
+		if (is_done(call) || petal_clock_now_ns() >= end_ns)
 			break;
-		sleep_for(call, end_ns - now_ns < SLEEP_NS ? end_ns - now_ns
-							   : SLEEP_NS);
+		serve(call, end_ns);
 	}
-	hand_over(call->handle);
-	return err < 0 ? NULL : PyBool_FromLong(call->is_done);
+	return PyBool_FromLong(is_done(call));
 }
 
 static PyObject *call_done(struct call *call, PyObject *unused)
 {
 	(void)unused;
-	return PyBool_FromLong(call->is_done);
+	return PyBool_FromLong(is_done(call));
 }
 
 static PyObject *list_messages(const struct call *call)
 {
-	PyObject *list = PyList_New(call->call.result);
+	int count = call->call.result;
+	PyObject *list = PyList_New(count);
 
-	for (int i = 0; list != NULL && i < call->call.result; i++) {
+	for (int i = 0; list != NULL && i < count; i++) {
 		const struct taken *taken = &call->taken[i];
 		PyObject *fields = Py_BuildValue(
-			"Oy#OIK", taken->data, &taken->receipt,
-			(Py_ssize_t)sizeof(taken->receipt), taken->name,
+			"y#y#NIK", taken->data, (Py_ssize_t)taken->length,
+			&taken->receipt, (Py_ssize_t)sizeof(taken->receipt),
+			PyUnicode_DecodeFSDefault(taken->name),
 			taken->redelivered, (unsigned long long)taken->key);
 
 		if (fields == NULL || PyList_SetItem(list, i, fields) < 0)
@@ -333,15 +423,15 @@ static PyObject *list_messages(const struct call *call)
 static PyObject *call_result(struct call *call, PyObject *unused)
 {
 	(void)unused;
-	if (!call->is_done)
+	if (!is_done(call))
 		return refuse(-EINPROGRESS, "the call is still under way");
 	if (call->call.result < 0)
-		return refuse(
-			call->call.result,
-			call->text == NULL ? "" : PyBytes_AsString(call->text));
+		return refuse(call->call.result,
+			      call->text == NULL ? "" : call->text);
 	if (call->call.verb == PETAL_CLIENT_TAKE)
 		return list_messages(call);
-	return Py_NewRef(call->text == NULL ? Py_None : call->text);
+	return call->text == NULL ? Py_NewRef(Py_None)
+				  : PyBytes_FromString(call->text);
 }
 
 static PyObject *call_cancel(struct call *call, PyObject *unused)
@@ -349,27 +439,25 @@ static PyObject *call_cancel(struct call *call, PyObject *unused)
 	struct petal_client *client = call->handle->client;
 
 	(void)unused;
+	lock(call->handle);
 	call->is_cancelled = true;
 	if (!call->is_done && client != NULL)
 		petal_client_cancel(client, &call->call);
 	while (call->is_done && call->call.verb == PETAL_CLIENT_TAKE &&
 	       call->call.result > 0)
 		give_back(client, &call->taken[--call->call.result].receipt);
+	unlock(call->handle);
 	Py_RETURN_NONE;
 }
 
 static void call_free(struct call *call)
 {
-	for (unsigned i = 0; i < call->taken_count; i++) {
-		Py_XDECREF(call->taken[i].data);
-		Py_XDECREF(call->taken[i].name);
-	}
+	free(call->text);
 	free(call->taken);
 	free((void *)call->call.outputs);
 	Py_XDECREF(call->receipts);
 	Py_XDECREF(call->outputs);
 	Py_XDECREF(call->request);
-	Py_XDECREF(call->text);
 	Py_XDECREF((PyObject *)call->handle);
 	free_object(call);
 }
@@ -464,6 +552,7 @@ static bool read_call(struct call *call, PyObject *arguments)
 static PyObject *handle_start(struct handle *handle, PyObject *arguments)
 {
 	struct call *call = (struct call *)PyType_GenericAlloc(call_type, 0);
+	char why[512];
 	int err;
 
 	if (call == NULL || !read_call(call, arguments)) {
@@ -471,17 +560,22 @@ static PyObject *handle_start(struct handle *handle, PyObject *arguments)
 		return NULL;
 	}
 	call->handle = (struct handle *)Py_NewRef((PyObject *)handle);
-	err = handle->client == NULL
-		      ? -ECANCELED
-		      : petal_client_start(handle->client, &call->call);
-	if (err < 0) {
+	if (handle->client == NULL) {
 		Py_DECREF(call);
-		return err == -ECANCELED
-			       ? refuse_closed()
-			       : refuse(err, petal_client_why(handle->client));
+		return refuse_closed();
 	}
-	enlist(&handle->under_way, call);
-	return Py_NewRef((PyObject *)call);
+	lock(handle);
+	err = petal_client_start(handle->client, &call->call);
+	if (err < 0)
+		snprintf(why, sizeof(why), "%s",
+			 petal_client_why(handle->client));
+	else
+		enlist(&handle->under_way, call);
+	unlock(handle);
+	if (err >= 0)
+		return Py_NewRef((PyObject *)call);
+	Py_DECREF(call);
+	return refuse(err, why);
 }
 
 static PyObject *handle_step(struct handle *handle, PyObject *unused)
@@ -497,33 +591,43 @@ static PyObject *handle_step(struct handle *handle, PyObject *unused)
 
 static PyObject *handle_unfinished(struct handle *handle, PyObject *unused)
 {
-	struct call *call = handle->under_way;
+	struct call *call;
 
 	(void)unused;
+	lock(handle);
+	call = handle->under_way;
 	while (call != NULL && call->call.verb != PETAL_CLIENT_FORWARD)
 		call = call->next;
+	unlock(handle);
 	return Py_NewRef(call == NULL ? Py_None : (PyObject *)call);
 }
 
 static PyObject *handle_queue(struct handle *handle, PyObject *arguments)
 {
 	const char *name;
+	int number;
 
 	if (!PyArg_ParseTuple(arguments, "s", &name))
 		return NULL;
-	return handle->client == NULL
-		       ? refuse_closed()
-		       : PyLong_FromLong(Py_MAX(
-				 petal_client_queue(handle->client, name), 0));
+	if (handle->client == NULL)
+		return refuse_closed();
+	lock(handle);
+	number = petal_client_queue(handle->client, name);
+	unlock(handle);
+	return PyLong_FromLong(Py_MAX(number, 0));
 }
 
 static PyObject *handle_length_max(struct handle *handle, PyObject *unused)
 {
+	uint32_t length;
+
 	(void)unused;
-	return handle->client == NULL
-		       ? refuse_closed()
-		       : PyLong_FromUnsignedLong(
-				 petal_client_length_max(handle->client));
+	if (handle->client == NULL)
+		return refuse_closed();
+	lock(handle);
+	length = petal_client_length_max(handle->client);
+	unlock(handle);
+	return PyLong_FromUnsignedLong(length);
 }
 
 static PyObject *handle_fileno(struct handle *handle, PyObject *unused)
@@ -547,11 +651,13 @@ static PyObject *handle_close(struct handle *handle, PyObject *unused)
 	struct petal_client *client = handle->client;
 
 	(void)unused;
+	lock(handle);
 	handle->client = NULL;
 	/* A child process does not have the threads of its parent. */
 	if (handle->pid != getpid())
 		handle->poller = handle->sleepers = NULL;
 	petal_client_close(client);
+	unlock(handle);
 	sweep(handle, NULL);
 	Py_RETURN_NONE;
 }
@@ -585,6 +691,7 @@ static PyObject *handle_new(PyTypeObject *type, PyObject *arguments,
 	handle = (struct handle *)PyType_GenericAlloc(type, 0);
 	if (handle == NULL)
 		return NULL;
+	pthread_mutex_init(&handle->lock, NULL);
 	handle->pid = getpid();
 	handle->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	if (handle->wake_fd < 0) {
@@ -593,7 +700,9 @@ static PyObject *handle_new(PyTypeObject *type, PyObject *arguments,
 		return NULL;
 	}
 	thread = PyEval_SaveThread();
+	enter(handle);
 	err = petal_client_open(address, &options, 0, &handle->client);
+	leave(handle);
 	PyEval_RestoreThread(thread);
 	if (err == 0)
 		return (PyObject *)handle;
@@ -679,13 +788,21 @@ static bool add_constants(PyObject *module)
 	return true;
 }
 
+static void watch_process(void)
+{
+	pthread_atfork(bar_threads, admit_threads, forget_threads);
+	atexit(bar_threads);
+}
+
 PyMODINIT_FUNC PyInit__queues(void);
 
 PyMODINIT_FUNC PyInit__queues(void)
 {
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
 	PyObject *module = PyModule_Create(&definition);
 	PyObject *handle_type = PyType_FromSpec(&handle_spec);
 
+	pthread_once(&once, watch_process);
 	call_type = (PyTypeObject *)PyType_FromSpec(&call_spec);
 	if (module == NULL || handle_type == NULL || call_type == NULL ||
 	    !add_constants(module) ||
