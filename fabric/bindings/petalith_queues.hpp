@@ -210,8 +210,15 @@ inline std::string quote(const std::string &text)
 	std::string quoted = "\"";
 
 	for (const char c : text)
-		quoted.append(c == '"' || c == '\\' ? 1 : 0, '\\') += c;
+		quoted.append(c == '"' || c == '\\' ? 1 : 0, '\\') +=
+			static_cast<unsigned char>(c) < ' ' ? '?' : c;
 	return quoted + '"';
+}
+
+/* A node reads no greater number. It refuses this limit with a sentence. */
+inline std::string number(std::uint64_t value)
+{
+	return std::to_string(std::min<std::uint64_t>(value, INT64_MAX));
 }
 
 } // namespace detail
@@ -506,28 +513,24 @@ public:
 						    "'");
 		return { open_, static_cast<std::uint32_t>(number) };
 	}
-	/** Creates the ring, unless it exists. */
+	/**
+	 * Creates the ring, unless it exists. An existing ring must have these queues and this level,
+	 * or the error is EINVAL. It may have further queues, and keeps its other settings.
+	 */
 	void create(const Ring &ring = {}) const
 	{
-		try {
-			ask(creation(ring));
-		} catch (const Error &error) {
-			if (error.code().value() != EEXIST)
-				throw;
-		}
-		/* A node may need a moment to learn of a new ring. */
-		for (unsigned tries = 0;; tries++) {
+		/* If another program was faster, the second request compares its ring. */
+		for (unsigned tries = 0; tries < 2; tries++) {
 			try {
-				look();
-				return;
+				ask(creation(ring));
+				break;
 			} catch (const Error &error) {
-				if (error.code().value() != ENOENT ||
-				    tries == 500)
+				if (error.code().value() != EEXIST)
 					throw;
 			}
-			std::this_thread::sleep_for(
-				std::chrono::milliseconds(20));
+			await_ring();
 		}
+		await_ring();
 	}
 	/** The settings and the counts of the ring and its queues, as JSON. */
 	std::string look() const
@@ -602,6 +605,22 @@ private:
 			messages[i].open_.reset();
 		return pending;
 	}
+	/* A node may need a moment to learn of a new ring. */
+	void await_ring() const
+	{
+		for (unsigned tries = 0;; tries++) {
+			try {
+				look();
+				return;
+			} catch (const Error &error) {
+				if (error.code().value() != ENOENT ||
+				    tries == 500)
+					throw;
+			}
+			std::this_thread::sleep_for(
+				std::chrono::milliseconds(20));
+		}
+	}
 	std::string creation(const Ring &ring) const
 	{
 		const std::string name = petal_client_ring(open_->client);
@@ -614,12 +633,12 @@ private:
 			queues += (queues.empty() ? R"({"name":)"
 						  : R"(,{"name":)") +
 				  detail::quote(queue) + R"(,"lease_ns":)" +
-				  std::to_string(ring.lease.ns()) +
-				  R"(,"known_ids":)" + std::to_string(ids) +
+				  detail::number(ring.lease.ns()) +
+				  R"(,"known_ids":)" + detail::number(ids) +
 				  "}";
-		return R"({"op":"ring-create","name":)" + detail::quote(name) +
-		       R"(,"data_bytes":)" + std::to_string(ring.size) +
-		       R"(,"level":)" +
+		return R"({"op":"ring-create","may_exist":true,"name":)" +
+		       detail::quote(name) + R"(,"data_bytes":)" +
+		       detail::number(ring.size) + R"(,"level":)" +
 		       detail::quote(petal_level_name(ring.level)) +
 		       R"(,"queues":[)" + queues + "]}";
 	}

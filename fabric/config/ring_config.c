@@ -3,10 +3,14 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "actors/seen.h"
+#include "fabric/config/shape.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "topology/member.h"
@@ -44,83 +48,193 @@ static json_int_t lease_of(const json_t *queue)
 		       : (json_int_t)PETAL_MS(ms);
 }
 
-static int parse_queue(const json_t *object, unsigned index,
-		       struct petal_queue_geometry *queue)
+__attribute__((format(printf, 2, 3))) static int
+refuse(char why[PETAL_SHAPE_WHY], const char *format, ...)
 {
-	const char *name = json_string_value(json_object_get(object, "name"));
-	const json_t *given = json_object_get(object, "slots");
-	json_int_t slots = json_integer_value(given);
-	json_int_t lease_ns = lease_of(object);
-	const json_t *ids = json_object_get(object, "known_ids");
-	json_int_t known_ids = json_integer_value(ids);
-	const json_t *other = json_object_get(object, "follows");
-	json_int_t follows = json_integer_value(other);
+	va_list arguments;
 
-	if ((given != NULL && !json_is_integer(given)) ||
-	    (ids != NULL && !json_is_integer(ids)) ||
-	    (other != NULL && !json_is_integer(other)))
-		return -EINVAL;
-	if (slots == 0)
-		slots = SLOTS_DEFAULT;
-	if (petal_ring_config_name_check(name) < 0 || slots < 2 ||
-	    slots > PETAL_QUEUE_SLOTS_MAX || lease_ns < 1 ||
-	    (uint64_t)lease_ns > LEASE_NS_MAX || known_ids < 0 ||
-	    known_ids > PETAL_SEEN_COUNT_MAX || follows < 0 ||
-	    follows > (json_int_t)PETAL_LOG_QUEUES_MAX)
-		return -EINVAL;
-	strcpy(queue->name, name);
-	queue->id = index + 1;
-	queue->slot_count = (uint32_t)slots;
-	queue->lease_ns = (uint64_t)lease_ns;
-	queue->known_ids = (uint32_t)known_ids;
-	queue->follows = (uint32_t)follows;
+	va_start(arguments, format);
+	vsnprintf(why, PETAL_SHAPE_WHY, format, arguments);
+	va_end(arguments);
+	for (; *why != '\0'; why++) {
+		if ((unsigned char)*why < ' ' || *why == 0x7f)
+			*why = '?';
+	}
+	return -EINVAL;
+}
+
+/* Reads a number up to @most; 0 if the key is missing. @whose completes the sentence. */
+static int read_count(const json_t *object, const char *key, const char *whose,
+		      uint64_t most, uint32_t *ret_count, char *why)
+{
+	const json_t *given = json_object_get(object, key);
+	json_int_t count = json_integer_value(given);
+
+	if (given != NULL && !json_is_integer(given))
+		return refuse(
+			why,
+			"%s of %s is no whole number, expected 0 to %" PRIu64,
+			key, whose, most);
+	if ((uint64_t)count > most)
+		return refuse(why, "%s of %s is %lld, expected 0 to %" PRIu64,
+			      key, whose, count, most);
+	*ret_count = (uint32_t)count;
 	return 0;
 }
 
-/*
- * Whether an earlier queue has the same name. Queues are opened by their names,
- * so these must differ.
- */
-static bool is_taken(const struct petal_ring_config *config, unsigned index)
+static bool has_queue(const struct petal_ring_config *config, unsigned count,
+		      const char *name)
 {
-	for (unsigned i = 0; i < index; i++) {
-		if (strcmp(config->queues[i].name,
-			   config->queues[index].name) == 0)
+	for (unsigned i = 0; i < count; i++) {
+		if (strcmp(config->queues[i].name, name) == 0)
 			return true;
 	}
 	return false;
 }
 
-int petal_ring_config_shape(const json_t *object,
-			    struct petal_ring_config *config)
+#define NAME_RULE "expected 1 to 31 ASCII letters, digits, '-' or '_'"
+
+static int check_queue_name(const struct petal_ring_config *config,
+			    unsigned index, const char *name, char *why)
+{
+	if (name == NULL)
+		return refuse(why,
+			      "the name of queue %u is no text, " NAME_RULE,
+			      index + 1);
+	if (strlen(name) >= PETAL_QUEUE_NAME_BYTES)
+		return refuse(why,
+			      "the name of queue %u has %zu bytes, " NAME_RULE,
+			      index + 1, strlen(name));
+	if (petal_ring_config_name_check(name) < 0)
+		return refuse(why, "the name of queue %u is '%s', " NAME_RULE,
+			      index + 1, name);
+	if (has_queue(config, index, name))
+		return refuse(
+			why,
+			"queue %u repeats the name '%s', expected a name of its own",
+			index + 1, name);
+	return 0;
+}
+
+static int parse_queue(const json_t *object, unsigned index,
+		       struct petal_ring_config *config, char *why)
+{
+	struct petal_queue_geometry *queue = &config->queues[index];
+	const char *name = json_string_value(json_object_get(object, "name"));
+	json_int_t lease_ns = lease_of(object);
+	uint64_t ids = config->data_bytes / PETAL_LOG_ID_BYTES;
+	char whose[PETAL_QUEUE_NAME_BYTES + sizeof("queue ''")];
+
+	if (check_queue_name(config, index, name, why) < 0)
+		return -EINVAL;
+	snprintf(whose, sizeof(whose), "queue '%s'", name);
+	if (read_count(object, "slots", whose, PETAL_QUEUE_SLOTS_MAX,
+		       &queue->slot_count, why) < 0 ||
+	    read_count(object, "known_ids", whose,
+		       ids < PETAL_SEEN_COUNT_MAX ? ids : PETAL_SEEN_COUNT_MAX,
+		       &queue->known_ids, why) < 0 ||
+	    read_count(object, "follows", whose, config->queue_count,
+		       &queue->follows, why) < 0)
+		return -EINVAL;
+	if (queue->slot_count == 0)
+		queue->slot_count = SLOTS_DEFAULT;
+	if (queue->slot_count < 2 ||
+	    (queue->slot_count & (queue->slot_count - 1)) != 0)
+		return refuse(
+			why,
+			"slots of %s is %u, expected a power of two from 2 to %u",
+			whose, queue->slot_count, PETAL_QUEUE_SLOTS_MAX);
+	if (lease_ns < 1 || (uint64_t)lease_ns > LEASE_NS_MAX)
+		return refuse(
+			why,
+			"the lease of %s is %lld ns, expected more than 0 and at most 14 days",
+			whose, lease_ns);
+	strcpy(queue->name, name);
+	queue->id = index + 1;
+	queue->lease_ns = (uint64_t)lease_ns;
+	return 0;
+}
+
+#define SIZE_RULE "expected a power of two from 64 KiB to 64 GiB"
+
+int petal_shape_read(const json_t *object, struct petal_ring_config *config,
+		     char why[PETAL_SHAPE_WHY])
 {
 	const json_t *queues = json_object_get(object, "queues");
-	json_int_t bytes =
-		json_integer_value(json_object_get(object, "data_bytes"));
-	const json_t *known = json_object_get(object, "known_ms");
-	json_int_t known_ms = json_integer_value(known);
+	const json_t *size = json_object_get(object, "data_bytes");
+	uint64_t bytes = (uint64_t)json_integer_value(size);
 	struct petal_log_geometry geometry;
 
-	if ((known != NULL && !json_is_integer(known)) || known_ms < 0 ||
-	    (uint64_t)known_ms > KNOWN_MS_MAX)
+	if (!json_is_integer(size))
+		return refuse(why,
+			      "the ring's size is no whole number, " SIZE_RULE);
+	if (bytes < PETAL_LOG_DATA_BYTES_MIN ||
+	    bytes > PETAL_LOG_DATA_BYTES_MAX || (bytes & (bytes - 1)) != 0)
+		return refuse(why, "the ring's size is %lld bytes, " SIZE_RULE,
+			      json_integer_value(size));
+	if (queues != NULL && !json_is_array(queues))
+		return refuse(
+			why,
+			"the ring's queues are no list, expected a list of objects");
+	if (json_array_size(queues) > PETAL_LOG_QUEUES_MAX)
+		return refuse(
+			why,
+			"the ring would have %zu queues, expected at most %u: put the others into another ring",
+			json_array_size(queues), PETAL_LOG_QUEUES_MAX);
+	if (read_count(object, "known_ms", "the ring", KNOWN_MS_MAX,
+		       &config->known_ms, why) < 0)
 		return -EINVAL;
-	config->known_ms = (uint32_t)known_ms;
-	if (bytes <= 0 || (queues != NULL && !json_is_array(queues)) ||
-	    json_array_size(queues) > PETAL_LOG_QUEUES_MAX)
-		return -EINVAL;
-	config->data_bytes = (uint64_t)bytes;
+	config->data_bytes = bytes;
 	config->is_sparse = json_is_true(json_object_get(object, "sparse"));
 	config->queue_count = (unsigned)json_array_size(queues);
 	for (unsigned i = 0; i < config->queue_count; i++) {
-		if (parse_queue(json_array_get(queues, i), i,
-				&config->queues[i]) < 0 ||
-		    is_taken(config, i))
+		if (parse_queue(json_array_get(queues, i), i, config, why) < 0)
 			return -EINVAL;
+	}
+	for (unsigned i = 0; i < config->queue_count; i++) {
+		uint32_t follows = config->queues[i].follows;
+
+		if (follows != 0 && config->queues[follows - 1].follows != 0)
+			return refuse(
+				why,
+				"queue '%s' follows queue '%s', expected a queue that follows none",
+				config->queues[i].name,
+				config->queues[follows - 1].name);
 	}
 	geometry = petal_ring_config_geometry(config);
 	geometry.ring = 1; /* the client does not choose these two */
 	geometry.epoch = 1;
-	return petal_log_geometry_check(&geometry);
+	return petal_log_geometry_check(&geometry) < 0
+		       ? refuse(why, "the ring's values do not fit together")
+		       : 0;
+}
+
+int petal_ring_config_shape(const json_t *object,
+			    struct petal_ring_config *config)
+{
+	char why[PETAL_SHAPE_WHY];
+
+	return petal_shape_read(object, config, why);
+}
+
+int petal_shape_match(const struct petal_ring_config *ring,
+		      const struct petal_ring_config *wanted,
+		      char why[PETAL_SHAPE_WHY])
+{
+	for (unsigned i = 0; i < wanted->queue_count; i++) {
+		if (!has_queue(ring, ring->queue_count, wanted->queues[i].name))
+			return refuse(
+				why,
+				"the ring '%s' exists without the queue '%s', expected a ring with all requested queues",
+				ring->name, wanted->queues[i].name);
+	}
+	if (ring->level.least != wanted->level.least)
+		return refuse(
+			why,
+			"the ring '%s' exists with the level %s, expected %s",
+			ring->name, petal_level_name(ring->level.least),
+			petal_level_name(wanted->level.least));
+	return 0;
 }
 
 static int parse_members(const json_t *object, struct petal_ring_config *config)

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/config/shape.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/opens.h"
@@ -258,21 +259,42 @@ static void create(struct replica *d, struct daemon_client *client,
 	submit(d, client, DAEMON_SWAP_CREATE, config);
 }
 
-static_assert(sizeof(struct petal_ring_config) <= PETAL_REGISTRY_VALUE_MAX,
+/* A request to create a ring. */
+struct wish {
+	struct petal_ring_config config;
+	bool may_exist;
+};
+
+static void grant(struct replica *d, struct daemon_client *client,
+		  struct wish *wish)
+{
+	const struct daemon_ring *ring =
+		daemon_slots_find(d, wish->config.name);
+	char why[PETAL_SHAPE_WHY];
+
+	if (ring == NULL || !wish->may_exist)
+		create(d, client, &wish->config);
+	else if (petal_shape_match(&ring->config, &wish->config, why) < 0)
+		daemon_clients_refuse(d, client, -EINVAL, why);
+	else
+		daemon_clients_agree(d, client);
+}
+
+static_assert(sizeof(struct wish) <= PETAL_REGISTRY_VALUE_MAX,
 	      "a barrier has room for the ring that waits for it");
 
 static void refreshed(struct replica *d, const struct daemon_swap *swap,
 		      int status)
 {
 	struct daemon_client *client = daemon_swaps_client(swap);
-	struct petal_ring_config config;
+	struct wish wish;
 
 	(void)status; /* without an answer, our own registry has to do */
 	if (client == NULL)
 		return;
-	memcpy(&config, swap->value, sizeof(config));
+	memcpy(&wish, swap->value, sizeof(wish));
 	daemon_epochs_reconcile(d);
-	create(d, client, &config);
+	grant(d, client, &wish);
 }
 
 /*
@@ -280,7 +302,7 @@ static void refreshed(struct replica *d, const struct daemon_swap *swap,
  * is as far as the leader's, as in check.c. Returns false if that is not possible.
  */
 static bool refresh(struct replica *d, struct daemon_client *client,
-		    const struct petal_ring_config *config)
+		    const struct wish *wish)
 {
 	struct daemon_swap *swap = NULL;
 
@@ -290,7 +312,7 @@ static bool refresh(struct replica *d, struct daemon_client *client,
 	if (swap == NULL)
 		return false;
 	/* The length of the value is 0, so these bytes are not sent. */
-	memcpy(swap->value, config, sizeof(*config));
+	memcpy(swap->value, wish, sizeof(*wish));
 	swap->give_up_ns = d->now_ns + FRESH_NS;
 	daemon_swaps_await(swap, client);
 	return true;
@@ -349,8 +371,12 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 {
 	const json_t *out = json_object_get(request, "when_out");
 	const json_t *level = json_object_get(request, "level");
-	struct petal_ring_config config = { 0 };
-	int err;
+	struct wish wish = {
+		.may_exist =
+			json_is_true(json_object_get(request, "may_exist")),
+	};
+	struct petal_ring_config *config = &wish.config;
+	char why[PETAL_SHAPE_WHY];
 
 	if (petal_ring_config_name_check(name) < 0) {
 		daemon_clients_refuse(
@@ -359,40 +385,30 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 			"'-' or '_'");
 		return;
 	}
-	strcpy(config.name, name);
-	config.when_out = d->config.when_out;
+	strcpy(config->name, name);
+	config->when_out = d->config.when_out;
 	if (out != NULL && petal_ring_config_out_parse(json_string_value(out),
-						       &config.when_out) < 0) {
+						       &config->when_out) < 0) {
 		daemon_clients_refuse(d, client, -EINVAL,
 				      "expected when_out to be replace, "
 				      "degrade or block");
 		return;
 	}
-	config.level.least = PETAL_LEVEL_MEM2;
+	config->level.least = PETAL_LEVEL_MEM2;
 	if (level != NULL &&
 	    petal_ring_config_level_parse(json_string_value(level),
-					  &config.level.least) < 0) {
+					  &config->level.least) < 0) {
 		daemon_clients_refuse(
 			d, client, -EINVAL,
 			"expected level, the ring's least level, to be mem2, "
 			"mem3, disk2 or disk3");
 		return;
 	}
-	err = petal_ring_config_shape(request, &config);
-	if (err < 0) {
-		daemon_clients_refuse(
-			d, client, -EINVAL,
-			"expected data_bytes to be a power of two from 64K on "
-			"and at most half of the journal, and at most 24 "
-			"queues, each with a name of its own, slots that are "
-			"a power of two, lease_ns of at most 14 days, "
-			"known_ids of at most a 64th of data_bytes, and in "
-			"follows the number of a queue that follows none; "
-			"and known_ms of at most 14 days");
-		return;
-	}
-	if (daemon_slots_find(d, name) == NULL || !refresh(d, client, &config))
-		create(d, client, &config);
+	if (petal_shape_read(request, config, why) < 0)
+		daemon_clients_refuse(d, client, -EINVAL, why);
+	else if (daemon_slots_find(d, name) == NULL ||
+		 !refresh(d, client, &wish))
+		grant(d, client, &wish);
 }
 
 /*

@@ -179,13 +179,22 @@ int petal_node_request(struct petal_node *node, struct json_t *request,
 			      fd_max, ret_answer);
 }
 
+static int refuse_name(struct petal_node *node, const char *whose)
+{
+	snprintf(
+		node->error, sizeof(node->error),
+		"the name of %s is no text, expected 1 to 31 ASCII letters, digits, '-' or '_'",
+		whose);
+	return -EINVAL;
+}
+
 static int request_and_forget(struct petal_node *node, json_t *request)
 {
 	json_t *answer;
 	int err;
 
 	if (request == NULL)
-		return -EINVAL; /* the name is not valid text */
+		return refuse_name(node, "the ring");
 	err = petal_node_request(node, request, NULL, 0, &answer);
 	json_decref(request);
 	if (err == 0)
@@ -276,7 +285,7 @@ int petal_ring_add_queue(struct petal_node *node, const char *name,
 	json_t *object = queue_json(queue);
 
 	if (object == NULL)
-		return -EINVAL;
+		return refuse_name(node, "the queue");
 	return request_and_forget(node, json_pack("{s:s, s:s, s:o}", "op",
 						  "ring-queue", "name", name,
 						  "queue", object));
@@ -297,7 +306,7 @@ int petal_ring_create(struct petal_node *node, const char *name,
 	 */
 	if (err != 0) {
 		json_decref(list);
-		return -EINVAL;
+		return refuse_name(node, "a queue");
 	}
 	return request_and_forget(
 		node, json_pack("{s:s, s:s, s:I, s:o}", "op", "ring-create",

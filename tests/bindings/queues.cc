@@ -4,6 +4,7 @@
 
 #include <cstdio>
 #include <cstdlib>
+#include <cstring>
 
 #include <poll.h>
 
@@ -14,6 +15,7 @@ using namespace std::chrono_literals;
 	check(static_cast<bool>(condition), #condition, __LINE__)
 #define FAILS(code, call) \
 	CHECK(code_of([&] { static_cast<void>(call); }) == (code))
+#define REFUSES(words, call) CHECK(code_of([&] { call; }, words) == EINVAL)
 
 namespace
 {
@@ -32,12 +34,13 @@ void check(bool holds, const char *what, int line)
 	std::_Exit(1);
 }
 
-template <class Call> int code_of(Call call)
+template <class Call> int code_of(Call call, const char *words = "")
 {
 	try {
 		call();
 	} catch (const petalith::Error &error) {
-		CHECK(error.what()[0] != '\0');
+		CHECK(error.what()[0] != '\0' &&
+		      std::strstr(error.what(), words));
 		return error.code().value();
 	}
 	return 0;
@@ -115,6 +118,11 @@ try {
 	FAILS(EINVAL, client.create({ { "a\"b" } }));
 	client.create(ring);
 	client.create(ring);
+	REFUSES("without the queue 'c'", client.create({ { "a", "c" } }));
+	REFUSES("queue 2 is 'ü?', expected", client.create({ { "a", "ü\n" } }));
+	REFUSES("the ring's size is", client.create({ { "a" }, UINT64_MAX }));
+	ring.level = PETAL_LEVEL_DISK2;
+	REFUSES("level mem2, expected disk2", client.create(ring));
 	FAILS(ENOENT, client.queue("none"));
 	// The queue keeps its connection open.
 	const Queue a = Client("cpp", options).queue("a");

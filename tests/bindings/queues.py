@@ -2,10 +2,12 @@
 
 import asyncio
 import concurrent.futures
+import ctypes
 import errno
 import os
 import pickle
 import select
+import shlex
 import signal
 import sys
 import threading
@@ -17,6 +19,16 @@ from petalith.queues import AsyncClient, Client, ClosedError, LeaseError, Output
 ADDRESS = sys.argv.pop(1).format(f"python-{os.getpid()}")
 LIMIT_S = 120  # ends a hang only
 QUEUES = "a", "b"
+WITNESS = """
+import contextlib, signal, sys, time
+from petalith.queues import Client
+signal.alarm(int(sys.argv[2]))
+while True:
+    with contextlib.suppress(FileNotFoundError), Client(sys.argv[1], timeout=None) as client:
+        client.look()
+        break
+    time.sleep(0.02)
+"""
 
 
 def setUpModule():
@@ -90,6 +102,48 @@ class Sync(Case):
             with self.assertRaises(OSError) as caught:
                 put()
             self.assertEqual(caught.exception.errno, errno.EMSGSIZE)
+
+    def test_create_names_each_fault(self):
+        self.client.create("b")
+        for words, queues, options in [
+                ("without the queue 'c'", ["a", "c"], {}),
+                ("level mem2, expected disk2", QUEUES, {"level": "disk2"}),
+                ("30 queues, expected at most 24", [f"q{i}" for i in range(30)], {}),
+                ("queue 2 has 32 bytes, expected 1 to 31", ["a", "n" * 32], {}),
+                ("queue 1 is 'ü', expected .* ASCII", ["ü"], {}),
+                ("queue 1 is no text", [["a", "b"]], {}),
+                ("size is 100000 bytes, expected a power of two", QUEUES, {"size": 100000}),
+                ("size is .* bytes", QUEUES, {"size": 1 << 70}),
+                ("lease of queue 'a' .* 14 days", QUEUES, {"lease": float("inf")})]:
+            with self.assertRaisesRegex(OSError, words) as caught:
+                self.client.create(*queues, **options)
+            self.assertEqual(caught.exception.errno, errno.EINVAL)
+        self.assertRaisesRegex(TypeError, "size is '1M'", self.client.create, size="1M")
+
+    def test_one_of_two_rival_creations_fails(self):
+        def create(queue):
+            with Client(ADDRESS.replace("python-", "rival-"), timeout=LIMIT_S) as client:
+                client.create(queue, size=1 << 16)
+
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            errors = [each.exception() for each in [pool.submit(create, name) for name in QUEUES]]
+        self.assertEqual(errors.count(None), 1, errors)
+        self.assertIn("exists without the queue", str(errors))
+
+    def test_waiting_thread_needs_no_gil(self):
+        """Otherwise 1,000 workers fight for the GIL when they all connect after a failover."""
+        address = ADDRESS.replace("python-", "gil-")
+        witness = shlex.join([sys.executable, "-B", "-c", WITNESS, address, str(LIMIT_S)])
+        system_with_gil = ctypes.PyDLL(None).system
+        client = self.enterContext(Client(address, timeout=LIMIT_S))
+        client.fileno()
+        creator = threading.Thread(target=client.create, kwargs={"size": 1 << 16})
+        # So start() returns only when the thread waits, before a front has answered.
+        self.addCleanup(sys.setswitchinterval, sys.getswitchinterval())
+        sys.setswitchinterval(10 * LIMIT_S)
+        creator.start()
+        self.assertEqual(system_with_gil(os.fsencode(witness)), 0)
+        creator.join()
 
     def test_calls_under_way_in_an_event_loop(self):
         calls = [self.a.start_take(1), *(self.a.start_put([b"%d" % i]) for i in range(3))]
@@ -178,6 +232,8 @@ class Async(Case):
             seen = []
             async with AsyncClient(ADDRESS, timeout=LIMIT_S) as client:
                 await client.create(*QUEUES)
+                with self.assertRaisesRegex(OSError, "without the queue 'c'"):
+                    await client.create("c")
                 a, b = map(client.queue, QUEUES)
                 with self.assertRaises(TimeoutError):
                     await asyncio.wait_for(b.take(), 0.01)

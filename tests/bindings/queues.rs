@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! The durable queues in Rust, at the fronts of queues.sh: ownership, errors and calls under way.
 
-use petalith::queues::{is_stale, Client, Options, Pending, Ring};
+use petalith::queues::{is_stale, Client, Level, Options, Pending, Ring};
 use petalith::NO_WAIT;
 use std::io::{self, ErrorKind};
 use std::thread;
@@ -65,6 +65,17 @@ fn main() -> io::Result<()> {
     );
     client.create(&ring)?;
     client.create(&ring)?;
+    let refuses = |words: &str, change: fn(&mut Ring<'_>)| {
+        let mut other = ring.clone();
+        change(&mut other);
+        let error = client.create(&other).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::InvalidInput);
+        assert!(error.to_string().contains(words), "{error}");
+    };
+    refuses("without the queue 'c'", |r| r.queues = &["a", "c"]);
+    refuses("queue 1 is 'ü\"?', expected", |r| r.queues = &["ü\"\x01"]);
+    refuses("the ring's size is", |r| r.size = u64::MAX);
+    refuses("mem2, expected disk2", |r| r.level = Level::Disk2);
     assert_eq!(
         client.queue("none").unwrap_err().kind(),
         ErrorKind::NotFound

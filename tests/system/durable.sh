@@ -147,7 +147,7 @@ socket_refuses_what_makes_no_sense() {
 	answers 1 '{"op": "ring-create", "name": "a b"}' 'expected a ring'
 	answers 1 '{"op": "ring-create", "name": "a", "data_bytes": 65537}' \
 		'power of two'
-	answers 1 "${make_ring//\"q\"/\"a\/b\"}" 'name of its own'
+	answers 1 "${make_ring//\"q\"/\"a\/b\"}" 'ASCII letters'
 	answers 1 '{"op": "ring-create", "name": "a", "data_bytes": 65536,
 		"queues": [{"name": "q", "lease_ns": 1},
 			   {"name": "q", "lease_ns": 1}]}' 'name of its own'

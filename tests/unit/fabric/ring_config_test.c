@@ -8,6 +8,7 @@
 #include "tests/check.h"
 
 #include "actors/seen.h"
+#include "fabric/config/shape.h"
 #include "fabric/ring_config.h"
 #include "fabric/registry.h"
 #include "fabric/wire.h"
@@ -446,6 +447,52 @@ static void shape__without_queues_is_a_plain_log(void **state)
 	json_decref(object);
 }
 
+static void shape__each_fault_has_its_sentence(void **state)
+{
+	static const struct {
+		const char *part, *other, *words;
+	} rows[] = {
+		{ "65536", "65537", "size is 65537 bytes, expected a power" },
+		{ "65536", "32768", "size is 32768 bytes" },
+		{ "65536", "1e6", "size is no whole number" },
+		{ "\"known_ms\":0", "\"known_ms\":-1",
+		  "known_ms of the ring is -1" },
+		{ "\"b\"", "\"a\"", "queue 2 repeats the name 'a'" },
+		{ "\"b\"", "\"\"", "name of queue 2 is ''" },
+		{ "\"b\"", "\"\\u00fc\\n\"", "name of queue 2 is '\xc3\xbc?'" },
+		{ "\"b\"", "2", "name of queue 2 is no text" },
+		{ "\"slots\":2", "\"slots\":3", "slots of queue 'b' is 3" },
+		{ "\"slots\":2", "\"slots\":\"2\"", "'b' is no whole number" },
+		{ "\"lease_ns\":7", "\"lease_ns\":0",
+		  "lease of queue 'b' is 0" },
+		{ "1024", "1025", "of queue 'b' is 1025, expected 0 to 1024" },
+		{ "\"follows\":1", "\"follows\":3", "is 3, expected 0 to 2" },
+		{ "\"follows\":1", "\"follows\":2", "'b' follows queue 'b'" },
+		{ "", "", NULL },
+	};
+	static const char request[] =
+		"{\"data_bytes\":65536,\"known_ms\":0,\"queues\":["
+		"{\"name\":\"a\",\"lease_ns\":1},{\"name\":\"b\",\"slots\":2,"
+		"\"lease_ns\":7,\"known_ids\":1024,\"follows\":1}]}";
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+		const char *at = strstr(request, rows[i].part);
+		char text[256], why[PETAL_SHAPE_WHY] = "";
+		struct petal_ring_config config = { 0 };
+		json_t *object;
+
+		snprintf(text, sizeof(text), "%.*s%s%s", (int)(at - request),
+			 request, rows[i].other, at + strlen(rows[i].part));
+		object = json_loads(text, 0, NULL);
+		assert_int_equal(petal_shape_read(object, &config, why),
+				 rows[i].words != NULL ? -EINVAL : 0);
+		if (rows[i].words != NULL && strstr(why, rows[i].words) == NULL)
+			fail_msg("row %zu: %s", i, why);
+		json_decref(object);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -459,6 +506,7 @@ int main(void)
 			parse__truncations_and_mutations_are_refused_or_in_range),
 		cmocka_unit_test(name__only_letters_digits_dash_and_underline),
 		cmocka_unit_test(shape__without_queues_is_a_plain_log),
+		cmocka_unit_test(shape__each_fault_has_its_sentence),
 		cmocka_unit_test(json__of_the_largest_ring_fits_into_a_message),
 		cmocka_unit_test(
 			json__hides_a_long_lease_from_earlier_releases),

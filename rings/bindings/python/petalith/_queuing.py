@@ -80,6 +80,11 @@ def to_number(key: Key) -> int:
     return key if isinstance(key, int) else _queues.hash(to_bytes(key))
 
 
+def to_json(number: int) -> int:
+    """A node reads no greater numbers. It refuses these limits with a sentence."""
+    return max(-2**63, min(number, 2**63 - 1))
+
+
 class Output(NamedTuple):
     """A message for forward(). The options are those of put()."""
     queue: str
@@ -235,10 +240,13 @@ class BaseClient:
 
     def _start_create(self, queues: Sequence[str], size: int, lease: float, known_ids: int | None,
                       level: str) -> Call:
+        if not isinstance(size, int):
+            raise TypeError(f"size is {size!r}, expected a whole number of bytes")
         ids = min(size // 64, 16384) if known_ids is None else known_ids
         return self._start_ask({
-            "op": "ring-create", "name": self._ring(), "data_bytes": size, "level": level,
-            "queues": [{"name": name, "lease_ns": ns(lease), "known_ids": ids}
+            "op": "ring-create", "name": self._ring(), "may_exist": True, "level": level,
+            "data_bytes": to_json(size),
+            "queues": [{"name": name, "lease_ns": to_json(ns(lease)), "known_ids": to_json(ids)}
                        for name in queues or [self._ring()]]})
 
 

@@ -44,6 +44,7 @@ __all__ = ["AsyncClient", "AsyncMessage", "AsyncQueue", "BusyError", "Client", "
 
 T = TypeVar("T")
 
+CREATE_TRIES = 2  # if another program was faster, the second request compares its ring
 SPREAD_TRIES = 500  # a node may need a moment to learn of a new ring
 SPREAD_S = 0.02
 
@@ -213,13 +214,23 @@ class Client(BaseClient):
                known_ids: int | None = None, level: str = "mem2") -> None:
         """Create the ring with these queues, or with one of the ring's name, unless it exists.
 
+        An existing ring must have these queues and this level, or an OSError names the difference.
+        It may have further queues, and it keeps its other settings.
+
         size: the ring's memory in bytes, a power of two
         lease: how long a worker may keep a message
         known_ids: how many ids each queue remembers; by default up to 16,384
         level: the least level of the ring
         """
-        with contextlib.suppress(FileExistsError):
-            self._wait([self._start_create(queues, size, lease, known_ids, level)])
+        for _ in range(CREATE_TRIES):
+            try:
+                self._wait([self._start_create(queues, size, lease, known_ids, level)])
+                break
+            except FileExistsError:
+                self._await_ring()
+        self._await_ring()
+
+    def _await_ring(self) -> None:
         for _ in range(SPREAD_TRIES):
             with contextlib.suppress(FileNotFoundError):
                 self.look()
@@ -421,9 +432,16 @@ class AsyncClient(BaseClient):
 
     async def create(self, *queues: str, size: int = 16 << 20, lease: float = 60,
                      known_ids: int | None = None, level: str = "mem2") -> None:
+        for _ in range(CREATE_TRIES):
+            try:
+                await self._wait([self._start_create(queues, size, lease, known_ids, level)])
+                break
+            except FileExistsError:
+                await self._await_ring()
+        await self._await_ring()
+
+    async def _await_ring(self) -> None:
         import asyncio
-        with contextlib.suppress(FileExistsError):
-            await self._wait([self._start_create(queues, size, lease, known_ids, level)])
         for _ in range(SPREAD_TRIES):
             with contextlib.suppress(FileNotFoundError):
                 await self.look()

@@ -120,6 +120,12 @@ impl fmt::Debug for Options {
     }
 }
 
+/// A name as a string of JSON. No valid name has a control character.
+fn quote(name: &str) -> String {
+    let plain = name.replace(char::is_control, "?");
+    format!("\"{}\"", plain.replace('\\', "\\\\").replace('"', "\\\""))
+}
+
 /// The settings of a new ring.
 #[derive(Clone, Debug)]
 pub struct Ring<'a> {
@@ -484,7 +490,8 @@ impl Client {
         }
     }
 
-    /// Creates the ring, unless it exists.
+    /// Creates the ring, unless it exists. An existing ring must have these queues and this level,
+    /// or the error is `InvalidInput`. It may have further queues, and keeps its other settings.
     pub fn create(&self, ring: &Ring<'_>) -> io::Result<()> {
         // SAFETY: the client is open.
         let name = unsafe { text(sys::petal_client_ring(self.raw)) };
@@ -492,30 +499,38 @@ impl Client {
         let ids = ring
             .known_ids
             .unwrap_or_else(|| u64::min(ring.size / 64, 16384));
-        let lease = ns(ring.lease);
-        // For valid names, Rust and JSON quote alike. The node refuses all others.
+        // A node reads no greater numbers. It refuses this limit with a sentence.
+        let [size, lease, ids] = [ring.size, ns(ring.lease), ids].map(|n| n.min(i64::MAX as u64));
         let queues: Vec<_> = (if ring.queues.is_empty() {
             &own
         } else {
             ring.queues
         })
         .iter()
-        .map(|name| format!(r#"{{"name":{name:?},"lease_ns":{lease},"known_ids":{ids}}}"#))
+        .map(|name| quote(name))
+        .map(|name| format!(r#"{{"name":{name},"lease_ns":{lease},"known_ids":{ids}}}"#))
         .collect();
         let request = format!(
-            r#"{{"op":"ring-create","name":{:?},"data_bytes":{},"level":"{}","queues":[{}]}}"#,
-            own[0],
-            ring.size,
+            r#"{{"op":"ring-create","may_exist":true,"name":{},"data_bytes":{size},"level":"{}","queues":[{}]}}"#,
+            quote(own[0]),
             format!("{:?}", ring.level).to_lowercase(),
             queues.join(",")
         );
-        match self.ask(&request) {
-            Err(error) if crate::Error::of(&error).map(|e| e.code()) != Some(sys::EEXIST) => {
-                return Err(error)
+        // If another program was faster, the second request compares its ring.
+        for _ in 0..2 {
+            match self.ask(&request) {
+                Ok(_) => break,
+                Err(error) if crate::Error::of(&error).map(|e| e.code()) != Some(sys::EEXIST) => {
+                    return Err(error)
+                }
+                Err(_) => self.await_ring()?,
             }
-            _ => {}
         }
-        // A node may need a moment to learn of a new ring.
+        self.await_ring()
+    }
+
+    /// A node may need a moment to learn of a new ring.
+    fn await_ring(&self) -> io::Result<()> {
         for _ in 0..500 {
             match self.look() {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {
