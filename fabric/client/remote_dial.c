@@ -117,6 +117,10 @@ static int load_trust(struct dial_book *book)
 	if (!tls)
 		return refuse(book, "TLS needs " TLS_LIBRARY
 				    ", which cannot be loaded");
+	if (!book->trust && !file && !book->is_pass) {
+		book->trust = tls_host_trust();
+		book->shares_trust = book->trust != NULL;
+	}
 	if (book->trust)
 		return 0;
 	if (tls->certificate_allocate_credentials(&book->trust) != 0) {
@@ -168,7 +172,7 @@ int dial_book_init(struct dial_book *book, struct petal_client *client,
 
 void dial_book_fini(struct dial_book *book)
 {
-	if (book->trust)
+	if (book->trust && !book->shares_trust)
 		tls_load()->certificate_free_credentials(book->trust);
 	if (book->secret)
 		sodium_memzero(book->secret, strlen(book->secret));

@@ -23,6 +23,7 @@ struct dial_book {
 	char *secret;
 	bool is_pass; /* the key comes from a petald, so no certificate is checked */
 	gnutls_certificate_credentials_t trust; /* NULL: not needed so far */
+	bool shares_trust; /* it is that of tls_host_trust() */
 };
 
 enum dial_stage {

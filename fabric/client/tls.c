@@ -9,6 +9,7 @@
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 static struct tls table;
 static bool is_loaded;
+static gnutls_certificate_credentials_t host_trust;
 
 static void find(void *library, const char *name, void *ret_function)
 {
@@ -33,4 +34,24 @@ const struct tls *tls_load(void)
 {
 	pthread_once(&once, load);
 	return is_loaded ? &table : NULL;
+}
+
+static void load_host_trust(void)
+{
+	gnutls_certificate_credentials_t trust;
+
+	if (table.certificate_allocate_credentials(&trust) != 0)
+		return;
+	if (table.certificate_set_x509_system_trust(trust) > 0)
+		host_trust = trust;
+	else
+		table.certificate_free_credentials(trust);
+}
+
+gnutls_certificate_credentials_t tls_host_trust(void)
+{
+	static pthread_once_t trust_once = PTHREAD_ONCE_INIT;
+
+	pthread_once(&trust_once, load_host_trust);
+	return host_trust;
 }

@@ -9,6 +9,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <jansson.h>
+#include <malloc.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -511,6 +512,26 @@ static void keys_are_checked(struct petal_client *all, const char *stranger)
 }
 
 /* A lease lasts an hour, so only the end of its connection can return a message. */
+/* The kernel takes 0.0.0.0 for loopback. The client does not, so it checks the certificate. */
+static void clients_share_the_trust_of_their_host(void)
+{
+	struct petal_client *clients[5];
+	char address[64];
+	size_t before = 0;
+
+	snprintf(address, sizeof(address), "petal://0.0.0.0:%s/jobs", ports[0]);
+	for (unsigned i = 0; i < 5; i++) {
+		refused(try_open(address, ALL_ID, SECRET, NULL, late()),
+			-EACCES, "does not trust");
+		clients[i] = talker;
+		if (i == 0)
+			before = mallinfo2().uordblks;
+	}
+	need(mallinfo2().uordblks < before + (1u << 20));
+	for (unsigned i = 0; i < 5; i++)
+		finish(clients[i]);
+}
+
 static void leases_end_with_their_connection(struct petal_client *client)
 {
 	struct petal_client_call call = call_of(PETAL_CLIENT_TAKE, PLAIN);
@@ -1007,6 +1028,7 @@ int main(int argc, char **argv)
 	client = open_at(everywhere, ALL_ID, ca_file);
 	each_verb_works_with_tls(client);
 	keys_are_checked(client, stranger);
+	clients_share_the_trust_of_their_host();
 	leases_end_with_their_connection(client);
 	a_name_is_executed_once(client);
 	begin_slow_requests(slow);
