@@ -514,8 +514,8 @@ public:
 		return { open_, static_cast<std::uint32_t>(number) };
 	}
 	/**
-	 * Creates the ring, unless it exists. An existing ring must have these queues and this level,
-	 * or the error is EINVAL. It may have further queues, and keeps its other settings.
+	 * Creates the ring, unless it exists. An existing ring must have these queues and this
+	 * level, or the error is EINVAL. It may have further queues, and keeps its other settings.
 	 */
 	void create(const Ring &ring = {}) const
 	{

@@ -179,7 +179,7 @@ int petal_shape_read(const json_t *object, struct petal_ring_config *config,
 	if (json_array_size(queues) > PETAL_LOG_QUEUES_MAX)
 		return refuse(
 			why,
-			"the ring would have %zu queues, expected at most %u: put the others into another ring",
+			"the ring would have %zu queues, expected at most %u",
 			json_array_size(queues), PETAL_LOG_QUEUES_MAX);
 	if (read_count(object, "known_ms", "the ring", KNOWN_MS_MAX,
 		       &config->known_ms, why) < 0)
@@ -225,7 +225,8 @@ int petal_shape_match(const struct petal_ring_config *ring,
 		if (!has_queue(ring, ring->queue_count, wanted->queues[i].name))
 			return refuse(
 				why,
-				"the ring '%s' exists without the queue '%s', expected a ring with all requested queues",
+				"the ring '%s' exists without the queue '%s', "
+				"expected a ring with all requested queues",
 				ring->name, wanted->queues[i].name);
 	}
 	if (ring->level.least != wanted->level.least)

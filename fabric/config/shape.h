@@ -4,7 +4,7 @@
 
 #include "fabric/ring_config.h"
 
-/* The sentences with which a node refuses a request to create a ring. ring_config.c has the code. */
+/* The sentences with which a node refuses to create a ring. ring_config.c has the code. */
 
 #define PETAL_SHAPE_WHY 256u
 
