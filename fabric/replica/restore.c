@@ -318,18 +318,6 @@ static void resume(struct replica *d, const struct daemon_restored *r,
 	disk->last = end->lsn != 0 ? *end : find_end(r);
 }
 
-/*
- * Whether this member may speak by its disk. If the registry names the
- * incarnation that this node has kept, it counts the node's memory. The last
- * petald may have acknowledged more from memory than the disk has, so the disk
- * must not speak.
- */
-static bool may_speak(const struct replica *d, const struct daemon_ring *ring)
-{
-	return !d->resumed ||
-	       strcmp(ring->config.incs[ring->self], d->inc) != 0;
-}
-
 bool daemon_restore_lacks(struct replica *d, uint64_t id)
 {
 	const struct daemon_restored *r = speaker_of(d, id);
@@ -349,6 +337,10 @@ uint64_t daemon_restore_bytes(struct replica *d,
 		       : r->data_bytes;
 }
 
+/*
+ * A kept incarnation without a log of the ring speaks by its disk, too. It has acknowledged
+ * nothing from memory, or else the keeper would have that log (keep.c).
+ */
 void daemon_restore_adopt(struct replica *d, struct daemon_ring *ring)
 {
 	struct daemon_restored *r;
@@ -366,7 +358,6 @@ void daemon_restore_adopt(struct replica *d, struct daemon_ring *ring)
 		 * it may speak.
 		 */
 		ring->backup.remembers =
-			may_speak(d, ring) &&
 			daemon_disks_is_new(d, ring->config.id);
 		return;
 	}
@@ -379,7 +370,7 @@ void daemon_restore_adopt(struct replica *d, struct daemon_ring *ring)
 	 * A first run that is not whole may speak, too, because this disk has
 	 * not acknowledged anything yet.
 	 */
-	ring->backup.remembers = good && may_speak(d, ring) &&
+	ring->backup.remembers = good &&
 				 (r->whole || PETAL_RUNS_KEY_RUN(r->key) == 1);
 	if (good)
 		resume(d, r, &ring->backup.cursor, ring->backup.trim_pos);

@@ -862,24 +862,13 @@ static void end_faults(struct history *h)
 	while (!operator_is_free(h) && sim->errand.end_ns != 0);
 }
 
-/*
- * Whether a member is as good as a lost disk. It may have been removed just as the ring was created
- * on it. Or the registry names its kept memory, which has never had the ring: see may_speak() in
- * fabric/replica/restore.c.
- */
-static bool has_mute_member(const struct sim *sim, const struct sim_ring *ring)
+/* A node may be removed just as the ring is created on it. It is then as good as a lost disk. */
+static bool has_removed_member(const struct sim *sim,
+			       const struct sim_ring *ring)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		const struct sim_node *node =
-			&sim->nodes[ring->config.members[i]];
-		const struct daemon_ring *slot = sim_slot(node, ring);
-
-		if (petal_nodes_find(&sim->list, node->id) == NULL)
-			return true;
-		if (slot != NULL && node->d->resumed && ring->lost_disks > 0 &&
-		    strcmp(node->d->inc, ring->config.incs[i]) == 0 &&
-		    slot->role == DAEMON_BACKUP && slot->older == NULL &&
-		    !slot->backup.whole && !slot->backup.remembers)
+		if (petal_nodes_find(&sim->list, ring->config.members[i]) ==
+		    NULL)
 			return true;
 	}
 	return false;
@@ -920,7 +909,7 @@ static void help(struct history *h, const struct sim_ring *ring)
 		  (log->role == DAEMON_PRIMARY && log->primary.halted)))
 		sim_kill(sim, node, SIM_POWER);
 	else if (sim_primary(sim, ring->index) == 0 &&
-		 (ring->lost_disks >= 2 || has_mute_member(sim, ring)))
+		 (ring->lost_disks >= 2 || has_removed_member(sim, ring)))
 		accept_loss(sim, node, ring);
 	else if (sim_primary(sim, ring->index) == 0 && ring->lost_disks > 0 &&
 		 slot != NULL && slot->failover.members[slot->self].mute)
@@ -940,6 +929,19 @@ static void help_others(struct history *h, const struct sim_ring *ring)
 }
 
 /*
+ * petald leaves sparse rings out of its warning, but the manual's four times count them. They
+ * excuse a full journal only beyond the load up to which it can always free space (quota.h).
+ */
+static bool is_small(struct sim_node *node)
+{
+	struct petal_quota_journal journal = daemon_space_load(node->d);
+
+	return daemon_space_is_small(node->d, node->id) ||
+	       (journal.capacity_bytes < 4 * journal.memory_bytes &&
+		journal.load_bytes > journal.capacity_bytes / 8 * 7);
+}
+
+/*
  * A journal below the size that petald asks for may stay full, although it has kept its quota. The
  * operator then raises journal_bytes, and starts petald again. Returns whether there was one.
  */
@@ -951,7 +953,7 @@ static bool grow_journals(struct history *h)
 		struct sim_node *node = &h->sim->nodes[id];
 
 		if (node->d == NULL || !node->d->journal_full ||
-		    !daemon_space_is_small(node->d, id) || !node->kept_quota ||
+		    !is_small(node) || !node->kept_quota ||
 		    node->drive.state != SIM_DISK_WELL)
 			continue;
 		sim_tell(h->sim, "* the small journal of n%u is stuck", id);

@@ -101,6 +101,36 @@ static void one_disk__waits_for_an_operator(void)
 	assert_whole(sim, RING);
 }
 
+/*
+ * A recovery names the memory of node 3, which cannot open the ring. The next petald gets this
+ * memory from the keeper. Only its disk has the last batch by then.
+ */
+static void kept_memory_without_the_ring__speaks_by_its_disk(void)
+{
+	uint32_t epoch;
+
+	sim = sim_open(&(struct sim_options){ .seed = seed, .keeps = true });
+	sim_create(sim, 1, &(struct sim_shape){ 0 });
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	sim_kill(sim, 2, SIM_POWER);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK2);
+	power_off();
+	epoch = config()->epoch;
+	sim_starve(sim, 3, true);
+	start_all_but(0);
+	while (config()->epoch == epoch) {
+		assert_true(sim_now_ns(sim) < SIM_PATIENCE_NS);
+		sim_run(sim, PETAL_US(20));
+	}
+	assert_marked(sim, "n3: ring 'r0' stays closed here");
+	sim_kill(sim, 1, SIM_DISK);
+	sim_start(sim, 1);
+	sim_starve(sim, 3, false);
+	sim_kill(sim, 3, SIM_PROCESS);
+	sim_start(sim, 3);
+	assert_recovered();
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -108,6 +138,7 @@ int main(void)
 		SCENE(power__goes_again_and_again),
 		SCENE(new_disk__has_no_vote_until_it_is_filled),
 		SCENE(one_disk__waits_for_an_operator),
+		SCENE(kept_memory_without_the_ring__speaks_by_its_disk),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
