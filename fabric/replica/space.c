@@ -195,14 +195,15 @@ static uint64_t live_bytes(const struct daemon_ring *ring)
 
 /*
  * Whether the journal keeps the records of this slot. A closed ring may have only a log from before
- * the start, which the journal has never read from memory.
+ * the start, which the journal has never read from memory. A new primary gets the journal only in
+ * its first step.
  */
 static bool is_kept(struct replica *d, const struct daemon_ring *ring)
 {
 	const struct daemon_disk *disk;
 
-	if (!ring->used || ring->journaling || !ring->superseded ||
-	    ring->closing)
+	if (!ring->used || ring->journaling || ring->closing ||
+	    (!ring->superseded && ring->role != DAEMON_PRIMARY))
 		return ring->used && ring->journaling;
 	disk = daemon_space_find(d, ring->config.id);
 	return disk == NULL || disk->reader == NULL || !disk->reader->used ||
@@ -316,6 +317,11 @@ static bool fits_again(const struct daemon_ring *ring,
 	       stats->capacity_bytes - stats->used_bytes;
 }
 
+static bool may_renew(const struct daemon_ring *ring)
+{
+	return ring != NULL && is_stepped(ring) && !ring->damaged;
+}
+
 /*
  * The space that a batch of @ring has to leave for renewals.
  *
@@ -328,16 +334,19 @@ static uint64_t reserve_bytes(struct replica *d, const struct daemon_ring *ring,
 	struct daemon_load load = load_of(d);
 	uint64_t all = stats->capacity_bytes, live = load.live_bytes;
 	uint64_t copied = live, gap = load.live_gap, need;
+	bool is_oldest = ring != NULL &&
+			 ring->config.id ==
+				 PETAL_RUNS_KEY_RING(stats->oldest_ring);
+	/* A closed ring needs its renewal when it opens, so the others keep the room for it. */
+	bool is_useful = may_renew(oldest) ? fits_again(oldest, stats)
+					   : !is_oldest;
 
-	if (ring != NULL &&
-	    ring->config.id == PETAL_RUNS_KEY_RING(stats->oldest_ring))
+	if (is_oldest)
 		copied -= live_bytes(ring) < live ? live_bytes(ring) : live;
 	/* The copies pass the end of the file once, so the largest gap counts. */
 	need = copied + (copied < gap ? copied : gap);
 	if (need <= RESERVE_SHORT(all) ||
-	    (live + need + RESERVE_DONE(all) <= all && oldest != NULL &&
-	     is_stepped(oldest) && !oldest->damaged &&
-	     fits_again(oldest, stats)))
+	    (live + need + RESERVE_DONE(all) <= all && is_useful))
 		return need;
 	return RESERVE_SHORT(all);
 }
@@ -385,6 +394,29 @@ static bool unblocks_takers(const struct daemon_ring *ring,
 	       !fits_again(ring, stats);
 }
 
+/*
+ * Whether the ring has the oldest batch, and its next batch would take the room of a renewal that
+ * frees space. While the batch waits, the renewal begins and writes these records, too.
+ *
+ * @used_bytes: of the journal, with that batch
+ */
+static bool awaits_renewal(struct daemon_ring *ring,
+			   const struct daemon_disk *disk, uint64_t used_bytes,
+			   const struct petal_journal_stats *stats)
+{
+	struct replica *d = ring->daemon;
+	uint64_t all = stats->capacity_bytes;
+
+	/* A backup begins no renewal before its log is whole, which may need this batch. */
+	if (daemon_space_is_waiting(d, disk) &&
+	    d->now_ns - disk->waits_ns >= DAEMON_SPACE_FULL_NS)
+		return false;
+	return ring == oldest_ring(d, stats) && may_renew(ring) &&
+	       fits_again(ring, stats) &&
+	       used_bytes + with_gap(ring, live_bytes(ring)) > all &&
+	       load_of(d).live_bytes + RESERVE_DONE(all) <= stats->used_bytes;
+}
+
 bool daemon_space_leaves_reserve(struct daemon_ring *ring,
 				 const struct daemon_disk *disk,
 				 const struct petal_journal_range *range)
@@ -404,6 +436,8 @@ bool daemon_space_leaves_reserve(struct daemon_ring *ring,
 	    opens_ring(ring, range, &stats) ||
 	    unblocks_takers(ring, range, &stats))
 		return true;
+	if (awaits_renewal(ring, disk, bytes, &stats))
+		return false;
 	reserve = reserve_bytes(ring->daemon, ring, &stats);
 	return reserve == 0 || bytes + reserve <= stats.capacity_bytes;
 }

@@ -20,7 +20,8 @@
  *    less than that                            the same, but a quarter at most
  *
  * The reserve does not include the ring with the oldest batch for batches of that ring. So a single
- * ring can use the whole journal.
+ * ring can use the whole journal. But if such a batch would take the room of a useful renewal, the
+ * renewal comes first. While the ring is closed, the other rings keep this room for it.
  *
  * Only in the first case can the journal always free space. So quotas stop new messages before the
  * second case begins: see fabric/protocol/quota.h.

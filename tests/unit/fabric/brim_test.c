@@ -123,6 +123,83 @@ static void sleeping_ring__gives_up_its_turn(void)
 	assert_true(turns >= 2);
 }
 
+/* Returns the number of messages that ring 0 has got. */
+static unsigned put_up_to(uint64_t end_pos)
+{
+	unsigned count = 0;
+
+	for (; sim->rings[RING].end_pos < end_pos; count += 5)
+		sim_put(sim, RING, 5, PETAL_LEVEL_DISK2);
+	return count;
+}
+
+/* Ring 1 adds finished records to the journals. */
+static void pass_one(void)
+{
+	sim_put(sim, 1, 1, PETAL_LEVEL_DISK2);
+	sim_take(sim, 1);
+}
+
+static void begin_two(unsigned nodes, enum petal_level least)
+{
+	sim = sim_open(&(struct sim_options){
+		.seed = seed, .nodes = nodes, .journal_bytes = 1088 << 10 });
+	sim_create(sim, 1,
+		   &(struct sim_shape){ .least = least,
+					.data_bytes = 512 << 10,
+					.slots = 4,
+					.message_bytes = 2000 });
+	sim_create(sim, 1, &(struct sim_shape){ .message_bytes = 1000 });
+}
+
+/* Ring 0 keeps the oldest batch of node 1, and cannot renew it without its other members. */
+static void closed_ring__keeps_the_room_for_its_renewal(void)
+{
+	uint32_t members[PETAL_LOG_MEMBERS];
+	unsigned count;
+
+	begin_two(5, PETAL_LEVEL_DISK3);
+	count = put_up_to(180 << 10);
+	while (sim->nodes[1].d->counts.renewals == 0)
+		pass_one();
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		members[i] = sim_member(sim, RING, i);
+		sim_kill(sim, members[i], SIM_POWER);
+	}
+	sim_start(sim, 1);
+	assert_whole(sim, 1);
+	while (sim->nodes[1].d->refused_reserve == 0)
+		pass_one();
+	assert_closed(sim, RING);
+	sim_start(sim, members[1]);
+	sim_start(sim, members[2]);
+	assert_int_equal(sim_take(sim, RING), count);
+	assert_whole(sim, 1);
+}
+
+/* Node 3 gets many records at once. Its journal has room for them, or for a renewal. */
+static void long_batch__leaves_the_room_for_its_renewal(void)
+{
+	struct petal_journal_stats stats = { 0 };
+	const struct replica *d;
+
+	begin_two(3, PETAL_LEVEL_DISK2);
+	d = sim->nodes[3].d;
+	put_up_to(4 << 10);
+	while (stats.used_bytes < 500 << 10) {
+		pass_one();
+		d->world.journal.stats(d->journal, &stats);
+	}
+	sim_isolate(sim, 3, true);
+	sim_run(sim, PETAL_S(1));
+	put_up_to(185 << 10);
+	assert_int_equal(d->counts.renewals, 0);
+	sim_isolate(sim, 3, false);
+	assert_whole(sim, RING);
+	sim_run(sim, PETAL_S(2));
+	assert_true(d->counts.renewals > 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -131,6 +208,8 @@ int main(void)
 		SCENE(full_journals__let_rings_open_after_a_failover),
 		SCENE(waiting_messages__keep_no_room_of_another_ring),
 		SCENE(sleeping_ring__gives_up_its_turn),
+		SCENE(closed_ring__keeps_the_room_for_its_renewal),
+		SCENE(long_batch__leaves_the_room_for_its_renewal),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
