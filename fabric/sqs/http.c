@@ -63,7 +63,8 @@ struct link {
 	size_t arrived; /* bytes of the body, also discarded ones */
 	size_t counted; /* its share of servers->body_bytes */
 	struct sqs_job *job;
-	bool has_head, is_discarded, is_suspended, is_gone;
+	LIST_ENTRY(link) poll;
+	bool has_head, is_discarded, is_suspended, is_gone, is_polling;
 };
 
 static struct front *front_of(const struct sqs_server *server)
@@ -137,9 +138,17 @@ static void too_slow(struct front_timer *timer)
 	shutdown(link->fd, SHUT_RDWR);
 }
 
-static void resume(struct link *link)
+static void end_poll(struct link *link)
 {
 	front_unwatch(front_of(link->server), &link->watch);
+	if (link->is_polling)
+		LIST_REMOVE(link, poll);
+	link->is_polling = false;
+}
+
+static void resume(struct link *link)
+{
+	end_poll(link);
 	if (!link->is_suspended)
 		return;
 	link->is_suspended = false;
@@ -156,7 +165,7 @@ static void end_request(struct link *link, bool has_answer)
 {
 	struct sqs_job *job = link->job;
 
-	front_unwatch(front_of(link->server), &link->watch);
+	end_poll(link);
 	link->job = NULL;
 	if (job != NULL) {
 		job->answered = NULL;
@@ -187,9 +196,30 @@ static void waits(struct sqs_job *job)
 {
 	struct link *link = job->link;
 
+	if (!link->is_polling)
+		LIST_INSERT_HEAD(&link->server->servers->polls, link, poll);
+	link->is_polling = true;
 	/* Without the watch, the messages return when the answer fails or their leases end. */
 	(void)front_watch(front_of(link->server), &link->watch, link->fd,
 			  EPOLLRDHUP);
+}
+
+void sqs_servers_revoke(void *servers, const struct front_key *key)
+{
+	struct link *link = LIST_FIRST(&((struct sqs_servers *)servers)->polls);
+
+	for (struct link *next; link != NULL; link = next) {
+		struct sqs_job *job = link->job;
+		sqs_step *gone = job->gone;
+
+		next = LIST_NEXT(link, poll);
+		if (job->key != key)
+			continue;
+		job->gone = NULL;
+		SQS_FAIL(job, DENIED, SQS_REVOKED, key->name);
+		if (gone != NULL)
+			gone(job);
+	}
 }
 
 static enum MHD_Result add_header(void *arg, enum MHD_ValueKind kind,

@@ -11,11 +11,14 @@
 struct sqs_servers {
 	struct sqs_jobs *jobs;
 	LIST_HEAD(, sqs_server) all;
+	LIST_HEAD(, link) polls; /* connections with a long poll */
 	size_t body_bytes; /* of all requests that are arriving or at work */
 };
 
 /* Takes over a connection, from which nobody has read yet. */
 void sqs_servers_adopt(struct sqs_servers *servers, int fd, bool is_tls,
 		       bool is_loopback);
+/* Ends the long polls of a key, as a watcher of front_keys_watch(). */
+void sqs_servers_revoke(void *servers, const struct front_key *key);
 
 #endif

@@ -21,6 +21,7 @@
 /* How long a failover or a full queue holds a request. Clients give up after 30 s or more. */
 #define SQS_HOLD_NS PETAL_MS(15000)
 #define SQS_PAUSE_NS PETAL_MS(50)
+#define SQS_REVOKED "The key %s was revoked."
 #define SQS_SECONDS(seconds) ((uint64_t)(seconds)*PETAL_MS(1000))
 
 /* The state that all jobs share. */

@@ -399,7 +399,10 @@ void sqs_receive(struct sqs_job *job)
 	struct receiving *receiving;
 
 	job->gone = NULL;
-	if (job->answered == NULL ||
+	/* The job may have waited for the store, or for its ring. */
+	if (job->key->is_revoked)
+		SQS_FAIL(job, DENIED, SQS_REVOKED, job->key->name);
+	if (job->answered == NULL || job->is_answered ||
 	    (receiving = sqs_job_work(job, sizeof(*receiving))) == NULL)
 		return;
 	receiving->most = 1;

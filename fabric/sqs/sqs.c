@@ -68,6 +68,10 @@ int sqs_open(struct front *front, const struct front_parts *parts)
 		free(sqs);
 		return err;
 	}
+	/* The store has the address of @sqs now, so a failure does not free it. */
+	err = front_keys_watch(parts->keys, sqs_servers_revoke, &sqs->servers);
+	if (err < 0)
+		return err;
 	front_serve(front, FRONT_HTTP, adopt_http, &sqs->servers);
 	front_serve(front, FRONT_HTTPS, adopt_https, &sqs->servers);
 	sweep_soon(sqs);
