@@ -1265,7 +1265,7 @@ if with_tests and with_fabric
 
   test('sqs-long', find_program('apart'),
     args: [files('system/sqs.sh'), petal,
-      'actions', 'https', 'native', 'interrupted', 'expiry', 'patience'],
+      'actions', 'https', 'native', 'interrupted', 'expiry', 'patience', 'journal'],
     depends: [petald, libpetalith_client],
     suite: 'long',
     timeout: patience * 300)

@@ -449,8 +449,46 @@ static bool is_true(const json_t *object, const char *key)
 	return json_is_true(json_object_get(object, key));
 }
 
-static void print_journal(const json_t *journal)
+/* The ring of this node whose waiting messages take the most space, or NULL. */
+static const json_t *find_fullest(const json_t *answer)
 {
+	const json_t *ring, *fullest = NULL;
+	int64_t most = 0;
+	size_t i;
+
+	json_array_foreach (json_object_get(answer, "rings"), i, ring) {
+		int64_t bytes = number(cli_survey_led(ring), "used_bytes");
+
+		if (bytes > most && strcmp(text(ring, "role"), "none") != 0) {
+			most = bytes;
+			fullest = ring;
+		}
+	}
+	return fullest;
+}
+
+/* The oldest batch keeps the disk levels waiting. New messages wait for the sum of all backlogs. */
+static void print_remedy(const json_t *answer, const json_t *journal)
+{
+	const json_t *fullest = find_fullest(answer);
+
+	if (is_true(journal, "full") && text(journal, "oldest_ring")[0] != '\0')
+		printf("         take the messages of ring '%s', which has the "
+		       "oldest ones, or delete that ring\n",
+		       text(journal, "oldest_ring"));
+	else if (fullest != NULL)
+		printf("         all rings share the journal, and ring '%s' "
+		       "has the largest backlog, %" PRId64 " KiB\n",
+		       text(fullest, "name"),
+		       number(cli_survey_led(fullest), "used_bytes") >> 10);
+	puts("         for more room, raise journal_bytes in petald.conf, and "
+	     "restart the node");
+}
+
+static void print_journal(const json_t *answer)
+{
+	const json_t *journal = json_object_get(answer, "journal");
+
 	printf("journal  %s%s, %" PRId64 " of %" PRId64 " MiB in use, %" PRId64
 	       " batches",
 	       text(journal, "engine"),
@@ -471,11 +509,8 @@ static void print_journal(const json_t *journal)
 	if (is_true(journal, "damaged_kept"))
 		printf("; a DAMAGED journal is kept as journal.damaged");
 	putchar('\n');
-	if ((is_true(journal, "full") || is_true(journal, "refuses")) &&
-	    json_string_length(json_object_get(journal, "oldest_ring")) > 0)
-		printf("         take the messages of ring '%s', which has the "
-		       "oldest ones, or delete that ring\n",
-		       text(journal, "oldest_ring"));
+	if (is_true(journal, "full") || is_true(journal, "refuses"))
+		print_remedy(answer, journal);
 	/* A petald of before says no reason. */
 	if (json_object_get(journal, "engine_reason"))
 		printf("         %s, because %s\n", text(journal, "engine"),
@@ -948,7 +983,7 @@ int cli_status(int argc, char **argv)
 		print_calls(json_object_get(answer, "members"));
 		print_strangers(json_object_get(answer, "wire"));
 		print_releases(json_object_get(answer, "nodes"));
-		print_journal(json_object_get(answer, "journal"));
+		print_journal(answer);
 		print_others(json_object_get(answer, "others"));
 		print_numa(json_object_get(answer, "memory"));
 		if (has_stale_address(answer))

@@ -12,8 +12,10 @@
  */
 #include <errno.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "fabric/client/opening.h"
+#include "fabric/protocol/room.h"
 #include "fabric/ring/private.h"
 #include "fabric/txn.h"
 #include "shm/clock.h"
@@ -418,6 +420,15 @@ static void send_both(struct opening *opening)
 		ring_wake_node(ring);
 }
 
+/* A far ring has no marks here. */
+static const char *why_full(const struct petal_ring *ring)
+{
+	if (petal_ring_is_far(ring) || !petal_room_is_journal_full(&ring->log))
+		return "the ring is full";
+	return "a node's journal is full, which all its rings share: take "
+	       "waiting messages, or raise journal_bytes";
+}
+
 void opening_send(struct opening *opening)
 {
 	struct petal_client *client = opening->backend.client;
@@ -432,7 +443,9 @@ void opening_send(struct opening *opening)
 	is_full = !client_list_is_empty(&opening->held_acks) ||
 		  !client_list_is_empty(&opening->held_puts);
 	opening->wants_poll |= is_full;
-	if (is_full != (petal_client_waits(client) == -EAGAIN))
+	if (is_full != (petal_client_waits(client) == -EAGAIN) ||
+	    (is_full &&
+	     strcmp(petal_client_why(client), why_full(&opening->ring)) != 0))
 		client_wait_for(client, is_full ? -EAGAIN : 0,
-				is_full ? "the ring is full" : NULL);
+				is_full ? why_full(&opening->ring) : NULL);
 }

@@ -100,7 +100,7 @@ bool doctor_service_config(const struct doctor_host *host,
 /** doctor_names_find() - look up the host names in host->config, and fill in host->bad_name */
 void doctor_names_find(struct doctor_host *host);
 
-/** doctor_front_find() - ask petald, and fill in host->front */
+/** doctor_front_find() - ask petald, and fill in host->front and host->is_journal_full */
 void doctor_front_find(struct doctor_host *host);
 
 /** doctor_self() - the configuration's section for this node; never NULL */

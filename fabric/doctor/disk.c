@@ -266,6 +266,19 @@ static void say_no_room(const struct doctor_host *host,
 		    PETAL_QUOTED(host->config.dir));
 }
 
+static void say_full(const struct doctor_host *host,
+		     struct doctor_finding *finding)
+{
+	doctor_say(finding, DOCTOR_FAULT,
+		   "the journal, which all rings of the node share, is full");
+	doctor_effect(finding, "new messages wait");
+	doctor_mend(finding,
+		    "take waiting messages (petal names a ring), or raise "
+		    "journal_bytes in %s and restart petald, on one node after "
+		    "the other",
+		    host->file);
+}
+
 static void look_journal(const struct doctor_host *host,
 			 struct doctor_finding *finding)
 {
@@ -275,7 +288,10 @@ static void look_journal(const struct doctor_host *host,
 	int err = doctor_stat(host, &journal, "%s/journal.0", dir);
 	bool resizes = err == 0 && (uint64_t)journal.st_size != wanted;
 
-	if (err == -ENOENT && host->disk_free < wanted + REGISTRY_BYTES) {
+	if (host->is_journal_full) {
+		say_full(host, finding);
+	} else if (err == -ENOENT &&
+		   host->disk_free < wanted + REGISTRY_BYTES) {
 		say_no_room(host, finding, DOCTOR_FAULT,
 			    wanted + REGISTRY_BYTES);
 		doctor_effect(finding, "petald does not start");

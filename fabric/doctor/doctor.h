@@ -79,6 +79,7 @@ struct doctor_finding {
  * @channel_dir: PETAL_CHANNEL_DIR of this process's environment, or ""
  * @petald: its PID, or DOCTOR_PETALD_*
  * @front: the object "front" of its status, or NULL
+ * @is_journal_full: its status says that the journal takes no new messages
  * @service: the settings of its systemd service, lines KEY=VALUE, or NULL
  * @service_file: the unit's path
  * @interfaces: as getifaddrs() lists them
@@ -107,6 +108,7 @@ struct doctor_host {
 	const char *channel_dir;
 	pid_t petald;
 	struct json_t *front;
+	bool is_journal_full;
 	char *service;
 	char service_file[PATH_MAX];
 	struct ifaddrs *interfaces;

@@ -17,14 +17,18 @@
 void doctor_front_find(struct doctor_host *host)
 {
 	struct petal_node node;
-	json_t *status = NULL;
+	json_t *status = NULL, *journal;
 
-	if (host->petald < 0 || doctor_self(host)->clients[0] == '\0' ||
+	if (host->petald < 0 ||
 	    petal_node_attach_within(host->config.dir, ANSWER_NS, &node) < 0)
 		return;
 	petal_node_status(&node, &status);
 	petal_node_detach(&node);
 	host->front = json_incref(json_object_get(status, "front"));
+	journal = json_object_get(status, "journal");
+	host->is_journal_full =
+		json_is_true(json_object_get(journal, "refuses")) ||
+		json_is_true(json_object_get(journal, "full"));
 	json_decref(status);
 }
 

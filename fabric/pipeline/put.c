@@ -173,6 +173,19 @@ static enum cli_teller_wait wait_of(const struct put *put)
 							  : CLI_TELLER_OTHERS;
 }
 
+/* The teller knows more than the client about a full ring, but nothing about a full journal. */
+static void blame(struct put *put, enum cli_teller_wait wait)
+{
+	const struct petal_client *client = put->call.link.client;
+	const char *why = petal_client_why(client);
+
+	if (wait == CLI_TELLER_ROOM)
+		cli_teller_blame(&put->teller,
+				 strstr(why, "journal") != NULL ? why : "");
+	else if (wait == CLI_TELLER_ANSWER && petal_client_waits(client) < 0)
+		cli_teller_blame(&put->teller, why);
+}
+
 static void give_up(struct put *put, enum cli_teller_wait wait)
 {
 	char cause[CLI_WHY_BYTES];
@@ -217,10 +230,8 @@ static void step(struct put *put, uint64_t deadline_ns, bool has_time)
 	cli_teller_waits(&put->teller, has_time && wait == CLI_TELLER_OTHERS
 					       ? CLI_TELLER_NOTHING
 					       : wait);
-	if (wait == CLI_TELLER_ANSWER && cli_plan_is_remote(&put->call.plan) &&
-	    petal_client_waits(put->call.link.client) < 0)
-		cli_teller_blame(&put->teller,
-				 petal_client_why(put->call.link.client));
+	if (cli_plan_is_remote(&put->call.plan))
+		blame(put, wait);
 	if (put->end_ns == 0 && cli_teller_signal(&put->teller) != 0)
 		put->end_ns = now_ns + GRACE_NS;
 	if (put->end_ns != 0 && now_ns >= put->end_ns)

@@ -181,7 +181,8 @@ static void explain_journal(const json_t *ring, const json_t *status,
 	if (node != 0)
 		snprintf(text, CLI_WHY_BYTES,
 			 "the journal of node %d '%s' is full, and has room "
-			 "again when takers have finished messages",
+			 "again when takers have finished messages, or with a "
+			 "larger journal_bytes",
 			 node, text_of(find_node(status, node), "name"));
 }
 

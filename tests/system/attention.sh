@@ -25,14 +25,14 @@ answers() {
 		registry = {"awaited": [], "joins": 0, "leader": 1, "failed": 0}
 		members = [{"node": 1, "state": "self"}, {"node": 2, "state": "in"},
 		           {"node": 3, "state": "in"}]
-		role, name, served = "primary", "a", True
+		role, name, served, others = "primary", "a", True, []
 		exec(sys.argv[2])
 		ring = {"name": "r", "role": role, "primary": 1, "state": "open",
 		        "served": served, "epoch": 1, "members": members, "queues": []}
 		node = {"node": 1, "name": name, "domain": "x", "address": "y", "up": True}
 		answer = {"ok": True, "node": 1, "name": "a", "nodes": [node], "members": {},
 		          "wire": {}, "registry": registry, "journal": journal,
-		          "complete": True, "rings": [ring]}
+		          "complete": True, "rings": [ring, *(ring | one for one in others)]}
 		if os.path.exists(sys.argv[1]):
 		    os.unlink(sys.argv[1])
 		server = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
@@ -71,6 +71,10 @@ answers 'journal["full"] = True'
 expect 1 1 '5 batches, FULL: levels disk2 and disk3 wait'
 answers 'journal["refuses"] = True'
 expect 1 1 '5 batches, FULL: new messages wait'
+answers 'journal.update(refuses=True, oldest_ring="old")
+others = [{"name": "old", "used_bytes": 64}, {"name": "large", "used_bytes": 4096},
+          {"name": "elsewhere", "role": "none", "primary_says": {"used_bytes": 8192}}]'
+expect 1 1 "ring 'large' has the largest backlog, 4 KiB"
 answers 'journal.update(hung=True, hung_ns=12 * 10 ** 9)'
 expect 1 1 '5 batches, HUNG: no write has ended for 12 s'
 answers 'members[1]["disk"] = "failed"'

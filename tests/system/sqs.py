@@ -9,6 +9,7 @@ import ssl
 import struct
 import subprocess
 import sys
+import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
 import cluster  # noqa: E402
@@ -133,15 +134,24 @@ def rights():
             ("CreateQueue", {"QueueName": "mine-b", "Attributes": {"RedrivePolicy": policy}})]:
         same(w(action, **values), "AccessDenied")
 
-    poller = long_poll(1, s, worker)
+    # The second poll goes through another front, and the last one has another key.
+    until("node 2 knows the key", lambda: "QueueUrls" in at(2, s, worker)("ListQueues"))
+    began = time.monotonic()
+    pollers = [long_poll(node, s, worker) for node in (1, 2)]
+    innocent = long_poll(1, s)
     nodes.must("client", "revoke", "worker")
     until("the key is revoked", lambda: w("ListQueues") == "InvalidClientTokenId")
+    for poller in pollers:
+        try:
+            answer = poller.end()
+        except wire.Refused as refused:
+            same(refused.args[0], "AccessDenied")
+            assert "was revoked" in refused.__notes__[0], refused.__notes__
+        else:
+            # On a very slow host, the poll may end before the revocation.
+            assert answer == {} and time.monotonic() >= began + 20, answer
     s("SendMessage", MessageBody="secret")
-    try:
-        same(poller.end(), "no answer for a revoked key")
-    except wire.Refused as refused:
-        same(refused.args[0], "AccessDenied")
-    same([one["Body"] for one in s.take(1)], ["secret"])
+    same([one["Body"] for one in innocent.end().get("Messages") or s.take(1)], ["secret"])
 
 
 def polls():
@@ -267,6 +277,45 @@ def patience():
         s.delete(s.take(1)[0])
     is_empty(s)
     assert "MessageId" in s("SendMessage", MessageBody="x" * 500000)
+
+
+def journal():
+    """The journals take 40 MiB of backlog, and each of these rings would take 12 MiB."""
+    queues = [queue(f"heap{i}", PetalMemory="33554432") for i in range(5)]
+    [ring] = queues[1].get("PetalRing")
+    try:
+        for s in [queues[0]] + [queues[1]] * 4 + queues * 19:
+            s.client("SendMessage", QueueUrl=s.url, MessageBody="x" * 500000)
+        raise AssertionError("no journal becomes full")
+    except wire.Refused as refused:
+        same(refused.args[0], "RequestThrottled")
+        assert "raise journal_bytes" in refused.__notes__[0], refused.__notes__
+
+    node = until("a node refuses", lambda: next(
+        (n for n in cluster.NODES if nodes.ask(n, op="status")["journal"]["refuses"]), None))
+    until("petal names the ring", lambda: re.search(
+        f"ring '{ring}' has the largest backlog.*\n.*raise journal_bytes",
+        nodes.run(node, "status").stdout))
+    until("petal doctor finds the fault", lambda: re.search(
+        "fault journal: .*raise journal_bytes",
+        subprocess.run([petal, "doctor", "--config", f"{folder}/{node}.conf"], check=False,
+                       capture_output=True, text=True).stdout))
+    with subprocess.Popen([petal, "put", f"petal://127.0.0.1:{nodes.port}/{ring}", "messages"],
+                          env={"PETAL_KEY_ID": key[0], "PETAL_KEY_SECRET": key[1]}, text=True,
+                          stdin=subprocess.PIPE, stderr=subprocess.PIPE) as put:
+        put.stdin.write("x" * 500000 + "\n")
+        put.stdin.close()
+        said = []
+        for line in put.stderr:
+            said.append(line)
+            if "raise journal_bytes" in line:
+                break
+        put.kill()
+    assert "raise journal_bytes" in said[-1], said
+    for s in queues[1:]:
+        s("DeleteQueue")
+    until("the journals have room", lambda: "MessageId" in queues[0]("SendMessage",
+                                                                     MessageBody="x" * 500000))
 
 
 subprocess.run([petal, "certificate", f"{folder}/front.pem", "127.0.0.3"], check=True,

@@ -432,6 +432,11 @@ static void report_front(struct fixture *f, bool is_down, int days,
 		"certificate_names_node", names_node);
 }
 
+static void fill_journal(struct fixture *f)
+{
+	f->host.is_journal_full = true;
+}
+
 static void fail_front(struct fixture *f)
 {
 	report_front(f, true, 100, true);
@@ -755,6 +760,7 @@ static const struct plant plants[] = {
 	  .files = { { "/var/lib/petalith/marks", "damaged" } } },
 	{ "membership", FAULT, "petal node add",
 	  .files = { { "/var/lib/petalith/removed", "" } } },
+	{ "journal", FAULT, "raise journal_bytes", .change = fill_journal },
 	{ "front", FAULT, "log of petald", .change = fail_front },
 	{ "certificate", FAULT, "petal certificate",
 	  .change = expire_certificate },
