@@ -16,6 +16,7 @@
 #include <jansson.h>
 
 #include "fabric/cli/reshape.h"
+#include "fabric/client.h"
 #include "fabric/config.h"
 #include "fabric/config/quote.h"
 #include "fabric/pipeline/plan.h"
@@ -34,10 +35,12 @@
 #define SIZE_MOST (UINT64_C(64) << 30)
 #define QUEUE_SLOTS 4096
 #define QUEUE_LEASE_NS PETAL_S(60)
+#define ASK_NS PETAL_S(20)
 #define COMMANDS "create, resize, move, delete or list"
 
 struct change {
 	const char *dir;
+	const char *url;  /* $PETAL_URL, unless --dir is given; or NULL */
 	const char *name; /* of the ring */
 	uint64_t bytes;
 	uint64_t slots; /* 0: not given */
@@ -48,6 +51,8 @@ struct change {
 	bool has_size;
 	const char *primary, *from, *to; /* nodes; NULL: not given */
 	struct petal_node node;
+	struct petal_client *client; /* in place of @node */
+	char hosts[PATH_MAX];        /* @url without a ring */
 };
 
 static void usage(FILE *to)
@@ -74,7 +79,8 @@ static void usage(FILE *to)
 	      "  --primary NODE  member that becomes the primary\n"
 	      "  --yes           delete the ring even if messages wait in it\n"
 	      "  --dir DIR       directory of the node (default " CLI_DIR_DEFAULT
-	      ")\n",
+	      ");\n"
+	      "                  without it, create asks the nodes in $PETAL_URL, if that is set\n",
 	      to);
 }
 
@@ -163,10 +169,15 @@ static int read_change(int argc, char **argv, const char *letters,
 		if (strchr(letters, all[i].name[0]) != NULL)
 			options[count++] = all[i];
 	}
-	*c = (struct change){ .dir = CLI_DIR_DEFAULT, .bytes = SIZE_DEFAULT };
+	*c = (struct change){ .bytes = SIZE_DEFAULT };
 	code = cli_option_read(argc, argv, options, usage);
 	if (code >= 0)
 		return code;
+	if (c->dir == NULL) {
+		c->dir = CLI_DIR_DEFAULT;
+		c->url = getenv("PETAL_URL");
+		c->url = c->url != NULL && c->url[0] != '\0' ? c->url : NULL;
+	}
 	c->has_size = size != NULL;
 	if ((c->has_size && read_size(c, size) != 0) ||
 	    (slots != NULL && read_slots(c, slots) != 0) ||
@@ -194,16 +205,82 @@ static int read_change(int argc, char **argv, const char *letters,
 	return 2;
 }
 
+static void say_local(const struct change *c)
+{
+	if (c->url != NULL)
+		fprintf(stderr,
+			"petal ring: only create uses PETAL_URL, so this "
+			"command asks the node in '%s'\n",
+			c->dir);
+}
+
 /* Attaches to the node, or says why not. */
 static bool attach(struct change *c)
 {
 	struct cli_patience patience;
 	int err;
 
+	say_local(c);
 	cli_patience_begin(&patience, c->dir);
 	err = cli_ask_attach(c->dir, &c->node);
 	cli_patience_end(&patience);
 	return err == 0;
+}
+
+/* Opens c->client. Return: 0, or the exit code. */
+static int open_fronts(struct change *c)
+{
+	size_t length = strlen(CLI_PLAN_SCHEME);
+	int err;
+
+	if (!cli_plan_is_url(c->url))
+		return complain("PETAL_URL", c->url, "petal://HOST,HOST");
+	length += strcspn(c->url + length, "/");
+	if (length >= sizeof(c->hosts))
+		return complain("PETAL_URL", c->url, "fewer hosts");
+	memcpy(c->hosts, c->url, length);
+	err = petal_client_open(c->hosts, NULL, 0, &c->client);
+	if (err == 0)
+		return 0;
+	fprintf(stderr, "petal ring: %s\n", petal_client_why(c->client));
+	petal_client_close(c->client);
+	return err == -EINVAL ? 2 : 1;
+}
+
+/* As petal_node_request(). */
+static int ask_fronts(struct change *c, const json_t *object,
+		      json_t **ret_answer)
+{
+	char *text = json_dumps(object, JSON_COMPACT);
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_ASK,
+		.deadline_ns = petal_clock_now_ns() + ASK_NS,
+		.request = text,
+	};
+	int err = text == NULL ? -ENOMEM : petal_client_run(c->client, &call);
+
+	*ret_answer = err < 0 ? NULL : json_loads(call.answer, 0, NULL);
+	if (text != NULL && err < 0)
+		snprintf(c->node.error, sizeof(c->node.error), "%s",
+			 petal_client_why(c->client));
+	free(text);
+	return err;
+}
+
+/* As cli_ask_ring(). */
+static json_t *ask_ring(struct change *c)
+{
+	json_t *object, *answer, *ring;
+
+	if (c->client == NULL)
+		return cli_ask_ring(&c->node, c->name);
+	object = json_pack("{s:s, s:s}", "op", "rings", "only", c->name);
+	ask_fronts(c, object, &answer);
+	ring = json_incref(json_array_get(json_object_get(answer, "rings"), 0));
+	json_decref(object);
+	json_decref(answer);
+	return ring;
 }
 
 static int request(struct change *c, json_t *object)
@@ -212,8 +289,10 @@ static int request(struct change *c, json_t *object)
 	json_t *answer = NULL;
 	int err;
 
-	cli_patience_begin(&patience, c->dir);
-	err = petal_node_request(&c->node, object, NULL, 0, &answer);
+	cli_patience_begin(&patience, c->client != NULL ? c->hosts : c->dir);
+	err = c->client != NULL
+		      ? ask_fronts(c, object, &answer)
+		      : petal_node_request(&c->node, object, NULL, 0, &answer);
 	cli_patience_end(&patience);
 	json_decref(object);
 	if (json_object_get(answer, "short_of_memory") != NULL)
@@ -257,6 +336,11 @@ static json_t *queues_json(const struct change *c)
 	return queues;
 }
 
+static bool fits_line(const char *nodes)
+{
+	return strlen("nodes = ") + strlen(nodes) <= PETAL_SETTINGS_LINE_MAX;
+}
+
 /* Whether the key "nodes" of a pipeline file can name this directory. */
 static bool fits_plan(const char *dir)
 {
@@ -265,7 +349,7 @@ static bool fits_plan(const char *dir)
 		    (at[0] == ' ' && (at[1] == ';' || at[1] == '\0')))
 			return false;
 	}
-	return strlen("nodes = ") + strlen(dir) <= PETAL_SETTINGS_LINE_MAX;
+	return fits_line(dir);
 }
 
 /* With all nodes of a cluster on this host, programs go on when one of these nodes has ended. */
@@ -306,7 +390,10 @@ static void print_plan(const struct change *c)
 	putchar('\n');
 	if (strcmp(c->level, "mem2") != 0)
 		printf("level = %s\n", c->level);
-	print_nodes(c);
+	if (c->client == NULL)
+		print_nodes(c);
+	else if (fits_line(c->hosts))
+		printf("nodes = %s\n", c->hosts);
 }
 
 static void warn_of_journal(const struct change *c, const json_t *ring)
@@ -326,7 +413,7 @@ static void warn_of_journal(const struct change *c, const json_t *ring)
 
 static void print_made(struct change *c)
 {
-	json_t *ring = cli_ask_ring(&c->node, c->name), *member;
+	json_t *ring = ask_ring(c), *member;
 	size_t i;
 
 	printf("# ring %s is made, with %" PRIu64 " KiB", c->name,
@@ -346,7 +433,7 @@ static void print_made(struct change *c)
 /* Prints the file of the ring that exists, because the shell may have emptied the first one. */
 static void print_existing(struct change *c)
 {
-	json_t *ring = cli_ask_ring(&c->node, c->name), *queue;
+	json_t *ring = ask_ring(c), *queue;
 	size_t i;
 
 	c->level = cli_ask_text(json_object_get(ring, "level"), "least");
@@ -378,8 +465,9 @@ static int create(int argc, char **argv)
 				"1 to 31 letters, digits, '-' or '_'");
 	if (c.queue_count == 0 && read_queue(&c, c.name) != 0)
 		return 2;
-	if (!attach(&c))
-		return 1;
+	code = c.url != NULL ? open_fronts(&c) : !attach(&c);
+	if (code != 0)
+		return code;
 	err = request(&c, json_pack("{s:s, s:s, s:I, s:s, s:o}", "op",
 				    "ring-create", "name", c.name, "data_bytes",
 				    (json_int_t)c.bytes, "level", c.level,
@@ -388,7 +476,10 @@ static int create(int argc, char **argv)
 		print_made(&c);
 	else if (err == -EEXIST)
 		print_existing(&c);
-	petal_node_detach(&c.node);
+	if (c.client != NULL)
+		petal_client_close(c.client);
+	else
+		petal_node_detach(&c.node);
 	return err < 0 ? 1 : 0;
 }
 
@@ -509,6 +600,7 @@ static int reshape(struct change *c,
 	json_t *ring;
 	int code;
 
+	say_local(c);
 	if (cli_reshape_open(c->dir, &r) < 0)
 		return 1;
 	ring = cli_ask_ring(&r.node, c->name);

@@ -192,6 +192,12 @@ find_missing(const struct cli_pipeline *pipeline, const json_t *ring)
 	return NULL;
 }
 
+static void say_added(const struct run *run, const char *queue)
+{
+	fprintf(stderr, "petal run: adds queue '%s' to ring '%s'\n", queue,
+		run->plan.ring);
+}
+
 /* At the ring's primary. Return: 0 when no queue is missing; 1 when one is on its way. */
 static int add_missing(const struct run *run, struct petal_node *node,
 		       const json_t *ring)
@@ -205,6 +211,8 @@ static int add_missing(const struct run *run, struct petal_node *node,
 		return 0;
 	queue = node_queue(missing);
 	err = petal_ring_add_queue(node, run->plan.ring, &queue);
+	if (err == 0)
+		say_added(run, missing->name);
 	if (err == 0 || err == -EAGAIN || err == -PETAL_ENOTPRIMARY)
 		return 1;
 	return fail("cannot add queue '%s' to ring '%s': %s", missing->name,
@@ -322,6 +330,8 @@ static int add_remote(struct run *run)
 				  queue_json(node_queue(
 					  &plan->pipeline.queues[queue - 1]))));
 	}
+	if (err == 0)
+		say_added(run, plan->pipeline.queues[queue - 1].name);
 	return is_final(err)
 		       ? fail("cannot add queue '%s' to ring '%s': %s",
 			      run->link.missing, plan->ring, run->link.why)

@@ -96,7 +96,16 @@ wait "$run_pid" || fail "petal run ends with $?: $(cat errors)"
 
 sed -i 's/^queues = .*/&, added/' jobs.pipeline
 must run --add-queues --until-done jobs.pipeline
+grep -q "adds queue 'added' to ring 'jobs'" said || fail "no word of the new queue: $(cat said)"
 must put jobs.pipeline added <<<one
+must ring create made --size 1M --queue q >made.pipeline
+grep -qxF "nodes = $PETAL_URL" made.pipeline || fail "wrong nodes: $(cat made.pipeline)"
+must put made.pipeline q <<<one
+refused 1 "ring 'made'" ring create made >again.pipeline
+diff <(tail -n +2 made.pipeline) <(tail -n +2 again.pipeline) || fail 'another file is printed'
+PETAL_KEY_SECRET=wrong refused 1 'its secret is wrong' ring create other
+PETAL_URL=host refused 2 "PETAL_URL is 'host'" ring create other
+PETAL_URL=host must ring create near --size 1M --dir petalith/a >/dev/null
 must down >/dev/null
 nothing_left 'the end'
 echo 'hostless: the commands need no node on their host, and outlive a restart'

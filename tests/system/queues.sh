@@ -74,6 +74,7 @@ called run "$plan" || status=$?
 ((status == 1)) && grep -q "no 'checked': .*--add-queues" "$sandbox/said" ||
 	fail "without the option: status $status, $(cat "$sandbox/said")"
 run --add-queues
+grep -q "adds queue 'checked' to ring" "$sandbox/run" || fail "no word: $(cat "$sandbox/run")"
 has priced 'two by orders'
 called put "$plan" checked <<<three || fail "$(cat "$sandbox/said")"
 has priced 'three by checked'
