@@ -131,6 +131,22 @@ static bool check_name(const char *name)
 	return false;
 }
 
+/* This host does not know where a client has its copy of ca.pem. */
+static void print_hints(const struct cli_grants *grants,
+			const json_t *variables)
+{
+	const json_t *front = json_object_get(grants->status, "front");
+
+	if (strncmp(cli_ask_text(variables, "AWS_ENDPOINT_URL_SQS"),
+		    "https:", strlen("https:")) != 0)
+		return;
+	puts("# Unless the client's host trusts the nodes' authority, set the path of its ca.pem:\n"
+	     "# export PETAL_CA_FILE=PATH AWS_CA_BUNDLE=PATH NODE_EXTRA_CA_CERTS=PATH");
+	if (cli_ask_text(front, "certificate_shared_name")[0] == '\0')
+		puts("# The endpoint of SQS is one node, so its clients stop while that node is down.\n"
+		     "# To avoid that, give all nodes one name: see --shared-name of petal certificate.");
+}
+
 static bool add_key(struct cli_grants *grants, const struct order *order,
 		    json_t *key)
 {
@@ -155,6 +171,7 @@ static bool add_key(struct cli_grants *grants, const struct order *order,
 		printf("# The key '%s'. No command shows its secret again.\n",
 		       order->name);
 		cli_grants_print(variables, stdout);
+		print_hints(grants, variables);
 	}
 	json_decref(variables);
 	return true;

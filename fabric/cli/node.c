@@ -410,6 +410,26 @@ static void print_config(const struct order *order, const json_t *answer,
 		print_node(node);
 }
 
+/* The new certificate gets the shared name of this node's. */
+static bool make_certificate(struct order *order, char *path)
+{
+	json_t *status = NULL;
+	int err = cli_ask_attach(order->dir, &order->node);
+
+	if (err < 0)
+		return false;
+	err = petal_node_status(&order->node, &status);
+	petal_node_detach(&order->node);
+	if (err == 0)
+		err = cli_pairs_certify(
+			order->place.host,
+			cli_ask_text(json_object_get(status, "front"),
+				     "certificate_shared_name"),
+			path);
+	json_decref(status);
+	return err == 0;
+}
+
 /* A new authority would be of no use, because the clients do not trust it. */
 static void certify(struct order *order, char lines[CLI_PAIRS_LINES_BYTES])
 {
@@ -418,9 +438,8 @@ static void certify(struct order *order, char lines[CLI_PAIRS_LINES_BYTES])
 	bool has_file;
 
 	snprintf(path, sizeof(path), "%s." CLI_PAIRS_TLS, order->place.name);
-	has_file = access(path, F_OK) == 0 ||
-		   (access("ca.key", F_OK) == 0 &&
-		    cli_pairs_certify(order->place.host, path) == 0);
+	has_file = access(path, F_OK) == 0 || (access("ca.key", F_OK) == 0 &&
+					       make_certificate(order, path));
 	snprintf(lines + at, CLI_PAIRS_LINES_BYTES - at,
 		 "%stls_certificate = " CLI_PAIRS_HOST_DIR CLI_PAIRS_TLS "\n",
 		 has_file ? "" : "# ");

@@ -235,21 +235,25 @@ json_t *daemon_front_json(const struct daemon *d)
 	const struct daemon_front *f = &d->front;
 	const struct front_counts *c;
 	char refusal[sizeof(c->certificate.refusal)];
+	char name[sizeof(c->certificate.shared_name)];
 	json_t *object;
 
 	if (f->shared == NULL)
 		return json_null();
 	c = &f->shared->front.counts;
 	object = json_pack(
-		"{s:i, s:b, s:s, s:I, s:I, s:I, s:I, s:I, s:b, s:s}", "process",
-		f->front.pid, "down", daemon_child_is_down(&f->front),
-		"last_end", f->why, "starts", (json_int_t)f->front.starts,
-		"stalls", (json_int_t)f->front.stalls, "revision",
-		counted(&c->revision), "certificate_loads",
-		counted(&c->certificate.loads), "certificate_expires_s",
-		counted(&c->certificate.expires_s), "certificate_names_node",
+		"{s:i, s:b, s:s, s:I, s:I, s:I, s:I, s:I, s:b, s:s, s:s}",
+		"process", f->front.pid, "down",
+		daemon_child_is_down(&f->front), "last_end", f->why, "starts",
+		(json_int_t)f->front.starts, "stalls",
+		(json_int_t)f->front.stalls, "revision", counted(&c->revision),
+		"certificate_loads", counted(&c->certificate.loads),
+		"certificate_expires_s", counted(&c->certificate.expires_s),
+		"certificate_names_node",
 		counted(&c->certificate.names_node) != 0, "certificate_refusal",
-		copy_text(refusal, c->certificate.refusal, sizeof(refusal)));
+		copy_text(refusal, c->certificate.refusal, sizeof(refusal)),
+		"certificate_shared_name",
+		copy_text(name, c->certificate.shared_name, sizeof(name)));
 	for (unsigned i = 0; i < FRONT_COUNTS; i++)
 		json_object_set_new(object, keys[i],
 				    json_integer(counted(&c->counts[i])));

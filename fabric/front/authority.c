@@ -27,12 +27,14 @@ enum { CERTIFICATE = 1, KEY = 2 };
 
 static void usage(FILE *to)
 {
-	fputs("Usage: petal certificate [--authority DIR] FILE HOST...\n\n"
+	fputs("Usage: petal certificate [--authority DIR] [--shared-name NAME] FILE HOST...\n\n"
 	      "Writes a new certificate and its key into FILE, for tls_certificate of a node.\n"
 	      "Each HOST is a name or an address by which clients reach that node.\n\n"
-	      "  --authority DIR  the directory with ca.pem and ca.key, which sign the\n"
-	      "                   certificate; they are made if both are missing\n"
-	      "                   (default: the directory of FILE)\n",
+	      "  --authority DIR     the directory with ca.pem and ca.key, which sign the\n"
+	      "                      certificate; they are made if both are missing\n"
+	      "                      (default: the directory of FILE)\n"
+	      "  --shared-name NAME  a host name of all nodes, which petal client add then\n"
+	      "                      prints as the endpoint of SQS\n",
 	      to);
 }
 
@@ -141,6 +143,20 @@ static bool check_host(const char *host)
 	return false;
 }
 
+static bool check_shared(const char *name)
+{
+	struct in6_addr address;
+
+	if (strpbrk(name, "*:") == NULL &&
+	    inet_pton(AF_INET, name, &address) != 1)
+		return check_host(name);
+	fprintf(stderr,
+		COMMAND ": --shared-name is '%s', expected a host name, "
+			"without a port\n",
+		name);
+	return false;
+}
+
 static bool check_file(const char *file)
 {
 	const char *name = basename(file);
@@ -156,9 +172,10 @@ static bool check_file(const char *file)
 static int run(int argc, char **argv)
 {
 	struct front_certificate authority = { 0 }, made = { 0 };
-	const char *dir = NULL, *file, *slash, *const * hosts;
+	const char *dir = NULL, *shared = NULL, *file, *slash, **hosts;
 	const struct cli_option options[] = {
 		{ "authority", .text = &dir },
+		{ "shared-name", .text = &shared },
 		{ 0 },
 	};
 	int length, code = cli_option_read(argc, argv, options, usage);
@@ -171,18 +188,23 @@ static int run(int argc, char **argv)
 		return 2;
 	}
 	file = argv[optind];
-	hosts = (const char *const *)argv + optind + 1;
+	hosts = (const char **)argv + optind + 1;
 	for (unsigned i = 0; hosts[i] != NULL; i++) {
 		if (!check_host(hosts[i]))
 			return 2;
 	}
-	if (!check_file(file))
+	if (!check_file(file) || (shared != NULL && !check_shared(shared)))
 		return 2;
+	/* The name takes the place of FILE, before the other hosts. */
+	if (shared != NULL)
+		*--hosts = shared;
 	slash = dir == NULL ? strrchr(file, '/') : NULL;
 	dir = slash != NULL ? file : dir != NULL ? dir : ".";
 	length = slash != NULL ? (int)(slash - file) : (int)strlen(dir);
 	code = !open_authority(dir, length, &authority) ||
-	       !make(&authority, "petal-front", hosts, &made) ||
+	       !make(&authority,
+		     shared != NULL ? FRONT_CERTIFICATE_SHARED : "petal-front",
+		     hosts, &made) ||
 	       !store(&made, CERTIFICATE | KEY, file);
 	front_certificate_free(&authority);
 	front_certificate_free(&made);

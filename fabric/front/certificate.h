@@ -12,6 +12,8 @@
 
 #define FRONT_CERTIFICATE_WHY 512u
 #define FRONT_CERTIFICATE_DAYS 3650
+/* In a certificate with this common name, the first host is a name of all nodes. */
+#define FRONT_CERTIFICATE_SHARED "petal-fronts"
 
 /* A certificate with its private key. */
 struct front_certificate {

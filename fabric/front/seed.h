@@ -100,7 +100,8 @@ struct front_certificate_counts {
 	struct petal_u64 refusals;  /* files that could not be used */
 	struct petal_u64 expires_s; /* of the one in use, since 1970; 0: none */
 	struct petal_u64 names_node; /* 1: that one names the host of "clients" */
-	char refusal[512]; /* why the present files are not in use, or "" */
+	char refusal[512];     /* why the present files are not in use, or "" */
+	char shared_name[256]; /* see FRONT_CERTIFICATE_SHARED; "": none */
 };
 
 struct front_counts {

@@ -72,6 +72,23 @@ static struct sight look_at(const char *path)
 			       (uint64_t)file.st_ctim.tv_nsec };
 }
 
+static void note_shared_name(gnutls_x509_crt_t crt,
+			     struct front_certificate_counts *counts)
+{
+	char common[sizeof(FRONT_CERTIFICATE_SHARED)];
+	char name[sizeof(counts->shared_name)] = "";
+	size_t common_bytes = sizeof(common), name_bytes = sizeof(name) - 1;
+
+	if (crt == NULL ||
+	    gnutls_x509_crt_get_dn_by_oid(crt, GNUTLS_OID_X520_COMMON_NAME, 0,
+					  0, common, &common_bytes) < 0 ||
+	    strcmp(common, FRONT_CERTIFICATE_SHARED) != 0 ||
+	    gnutls_x509_crt_get_subject_alt_name(crt, 0, name, &name_bytes,
+						 NULL) != GNUTLS_SAN_DNSNAME)
+		name[0] = '\0';
+	memcpy(counts->shared_name, name, sizeof(name));
+}
+
 static void note_certificate(const struct front_trust *trust)
 {
 	gnutls_x509_crt_t first =
@@ -84,6 +101,7 @@ static void note_certificate(const struct front_trust *trust)
 	snprintf(host, sizeof(host), "%.*s",
 		 (int)strcspn(from, from == trust->address ? ":" : "]"), from);
 	counts->refusal[0] = '\0';
+	note_shared_name(first, counts);
 	petal_store(&counts->names_node,
 		    first != NULL &&
 			    gnutls_x509_crt_check_hostname(first, host) != 0,

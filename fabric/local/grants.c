@@ -255,6 +255,7 @@ static void add_addresses(const struct cli_grants *grants, json_t *variables)
 		json_object_get(grants->status, "clients"), "address");
 	bool is_plain = number(front, "certificate_expires_s") == 0 &&
 			strncmp(own, "127.", strlen("127.")) == 0;
+	const char *shared = cli_ask_text(front, "certificate_shared_name");
 	json_t *url = NULL, *longer;
 	size_t i;
 
@@ -274,8 +275,12 @@ static void add_addresses(const struct cli_grants *grants, json_t *variables)
 		return;
 	json_object_set_new(variables, "PETAL_URL", url);
 	json_object_set_new(variables, "AWS_ENDPOINT_URL_SQS",
-			    json_sprintf("%s://%s", is_plain ? "http" : "https",
-					 own));
+			    shared[0] != '\0' && strchr(own, ':') != NULL
+				    ? json_sprintf("https://%s%s", shared,
+						   strrchr(own, ':'))
+				    : json_sprintf("%s://%s",
+						   is_plain ? "http" : "https",
+						   own));
 }
 
 json_t *cli_grants_variables(const struct cli_grants *grants, const json_t *key)

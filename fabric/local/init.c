@@ -38,6 +38,7 @@ struct init {
 	const char *keys;    /* the option; NULL: not given */
 	const char *clients; /* names of the nodes with that role; NULL: none */
 	const char *numa_node; /* NULL: none */
+	const char *shared;    /* a host name of all nodes; NULL: none */
 	bool has_pairs;
 	struct cli_layout layout;
 };
@@ -52,6 +53,9 @@ static void usage(FILE *to)
 	      "                  starts (default 3)\n"
 	      "  --nodes LIST    write configurations for nodes on several hosts, such as\n"
 	      "                  a=10.0.0.1,b=10.0.0.2,c=host3.example.org\n"
+	      "  --shared-name NAME\n"
+	      "                  with --nodes: a host name that you give the addresses of all\n"
+	      "                  nodes, so that clients of SQS go on when a node is down\n"
 	      "  --client-nodes LIST\n"
 	      "                  names of the nodes that get no vote and no copies, such as d,e\n"
 	      "  --numa-node N   NUMA node on which the other nodes keep their rings\n"
@@ -117,6 +121,22 @@ static int check_keys(const char *value)
 		       : complain("--keys", value, "pairs or cluster");
 }
 
+static int check_shared(const struct init *init)
+{
+	char host[CLI_PORTS_HOST_BYTES];
+	struct in_addr address;
+
+	if (init->list == NULL)
+		return complain("--shared-name", init->shared,
+				"--nodes beside it");
+	return cli_ports_host(init->shared, host) == 0 && host[0] != '[' &&
+			       inet_pton(AF_INET, host, &address) != 1
+		       ? 0
+		       : complain("--shared-name", init->shared,
+				  "a host name of at most 57 bytes, without "
+				  "a port");
+}
+
 /* -1 to go on, or the exit code. */
 static int read_options(int argc, char **argv, struct init *init)
 {
@@ -129,6 +149,7 @@ static int read_options(int argc, char **argv, struct init *init)
 		{ "keys", .text = &init->keys },
 		{ "client-nodes", .text = &init->clients },
 		{ "numa-node", .text = &init->numa_node },
+		{ "shared-name", .text = &init->shared },
 		{ 0 },
 	};
 	uint64_t numa_node;
@@ -144,6 +165,7 @@ static int read_options(int argc, char **argv, struct init *init)
 	if ((count != NULL && read_count(init, count) != 0) ||
 	    check_cluster(init->layout.cluster) != 0 ||
 	    check_journal(init->journal) != 0 ||
+	    (init->shared != NULL && check_shared(init) != 0) ||
 	    (init->keys != NULL && check_keys(init->keys) != 0))
 		return 2;
 	if (init->numa_node != NULL &&
@@ -369,6 +391,8 @@ static int write_file(const struct init *init, unsigned i, char *path)
 			       ? 0
 			       : cli_pairs_certify(
 					 init->layout.nodes[i - plain - 2].host,
+					 init->shared != NULL ? init->shared
+							      : "",
 					 path);
 	return init->has_pairs && i + 1 == plain ? write_public_keys(init, path)
 						 : petal_seal_key_create(path);
@@ -453,6 +477,9 @@ static void print_hosts(const struct init *init)
 	printf("Clients on other hosts need a key of petal client add, and a copy of %s/ca.pem.\n"
 	       "Keep %s/ca.key secret: petal certificate needs it for further certificates.\n",
 	       init->dir, init->dir);
+	if (init->shared != NULL)
+		printf("Give the name %s the addresses of all hosts, in your DNS.\n",
+		       init->shared);
 }
 
 int cli_init(int argc, char **argv)

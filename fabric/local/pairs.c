@@ -311,16 +311,20 @@ int cli_pairs_add(const char *dir, uint32_t node, const char *name,
 	return 0;
 }
 
-int cli_pairs_certify(const char *address, char *path)
+int cli_pairs_certify(const char *address, const char *shared, char *path)
 {
 	char program[PATH_MAX], host[CLI_PORTS_HOST_BYTES], end[] = "--";
-	char *argv[] = { program, end, path, host, NULL };
+	char option[512];
+	char *argv[] = { program, option, end, path, host, NULL };
+	bool is_plain = shared[0] == '\0';
 	posix_spawn_file_actions_t files;
 	int err, status = 0;
 	pid_t pid;
 
 	snprintf(host, sizeof(host), "%s", address + (address[0] == '['));
 	host[strcspn(host, "]")] = '\0';
+	snprintf(option, sizeof(option), "--shared-name=%s", shared);
+	argv[is_plain] = program;
 	if (!cli_program_find("fabric/front", "petal-certificate", program))
 		fprintf(stderr, "petal: there is no '%s'\n", program);
 	/* A starter that ignores this signal would hide the status. */
@@ -328,7 +332,8 @@ int cli_pairs_certify(const char *address, char *path)
 	posix_spawn_file_actions_init(&files);
 	posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null",
 					 O_WRONLY, 0);
-	err = posix_spawn(&pid, program, &files, NULL, argv, environ);
+	err = posix_spawn(&pid, program, &files, NULL, argv + is_plain,
+			  environ);
 	posix_spawn_file_actions_destroy(&files);
 	if (err != 0)
 		return -err;

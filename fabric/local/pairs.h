@@ -52,11 +52,12 @@ int cli_pairs_remove(const char *dir, uint32_t node, const char *name);
 
 /**
  * cli_pairs_certify() - write a certificate for the host @address, as petal certificate does
+ * @shared: the option --shared-name, or ""
  *
  * The authority is in the directory of @path, and is made if it is missing.
  *
  * Return: 0 or a negative error, unlike the other functions.
  */
-int cli_pairs_certify(const char *address, char *path);
+int cli_pairs_certify(const char *address, const char *shared, char *path);
 
 #endif

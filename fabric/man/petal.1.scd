@@ -7,7 +7,7 @@ petal - run pipelines of durable queues, look at a Petalith cluster, and use cha
 # SYNOPSIS
 
 *petal* *init* [*-n* _N_ | *--nodes* _NAME_=_ADDRESS_,...] [*--cluster* _NAME_] [*--journal*
-_SIZE_] [*--keys* _KIND_] [_DIR_]
+_SIZE_] [*--keys* _KIND_] [*--shared-name* _NAME_] [_DIR_]
 
 *petal* *up* [_DIR_]++
 *petal* *down* [_DIR_]
@@ -66,7 +66,7 @@ _NAME_++
 *petal* *client* *list* [*--json*] [*--dir* _DIR_]++
 *petal* *client* *revoke* [*--json*] [*--dir* _DIR_] _NAME_
 
-*petal* *certificate* [*--authority* _DIR_] _FILE_ _HOST_...
+*petal* *certificate* [*--authority* _DIR_] [*--shared-name* _NAME_] _FILE_ _HOST_...
 
 *petal* *replace* [*--dir* _DIR_] _OLD_ _NEW_
 
@@ -195,6 +195,9 @@ command writes nothing.
 	its data in _/var/lib/petalith_. Copy the configuration of each host to
 	_/etc/petalith/petald.conf_ on that host. The command prints where you must copy the keys.
 	It also writes a certificate _NAME.tls.pem_ for each host, as *petal certificate* does.
+
+*--shared-name* _NAME_
+	With *--nodes*: a host name of all nodes, for their certificates. See *CERTIFICATE*.
 
 *--keys* _KIND_
 	_pairs_: write a secret key _NAME.node.key_ for each node, and all public keys to
@@ -400,6 +403,9 @@ rings* does.
 another node of the same domain that is the primary of fewer rings. You do not need this command for
 a pipeline, because the first *petal run* creates the ring of the pipeline. If the ring exists, the
 command changes nothing, prints the pipeline file of that ring, and ends with status 1.
+
+If *PETAL_URL* is set and *--dir* is not given, *create* asks the nodes of this variable. That needs
+a client key with the right _manage_ for the ring. The other commands always ask a node of this host.
 
 *--size* _SIZE_
 	The memory for all messages that are not done, on each of three nodes. The size must be a
@@ -1018,6 +1024,11 @@ clients reach the node. The certificate lasts ten years.
 	The directory with _ca.pem_ and _ca.key_, which sign the certificate. The command makes them
 	if both are missing. Clients need a copy of _ca.pem_. Default: the directory of _FILE_.
 
+*--shared-name* _NAME_
+	A host name that has the addresses of all nodes, so that clients of SQS go on when one node
+	is down. At a node with this certificate, *petal client add* prints the name as the endpoint
+	of SQS, and *petal node add* writes it into the new node's certificate.
+
 # REPLACE
 
 *petal replace* _OLD_ _NEW_ moves copies of rings from node _OLD_ to node _NEW_, permanently. _OLD_
@@ -1126,7 +1137,7 @@ These are the names of the checks, and the faults that they find:
 :  The node's directory cannot be used, or lies in memory, in a container's layer or on a network
    file system. The disk is full, or its file system does not keep the journal's space. The
    directory belongs to another node, cluster or list of nodes. Its files are gone, or their heads
-   are damaged.
+   are damaged. The journal of the running node is full.
 |  *front*, *certificate*
 :  The front of the running node does not start. Its certificate cannot be used, is for other hosts,
    or ends within 14 days.
@@ -1259,7 +1270,7 @@ workers first, and then itself.
 	a message.
 
 *--add-queues*
-	If the ring lacks some queues of the file, add them before the workers start.
+	If the ring lacks some queues of the file, add them before the workers start, and name them.
 
 *--spans* _OUT_
 	Append a line to the file _OUT_ each time that a worker has handled a message with a trace:

@@ -448,6 +448,8 @@ front starts again:
 :  the end of the certificate in use, in seconds since 1970; 0: the front has none
 |  _certificate_names_node_
 :  whether this certificate is valid for the host of *clients*
+|  _certificate_shared_name_
+:  the name that *petal certificate --shared-name* has written into this certificate, or ""
 |  _certificate_loads_, _certificate_refusal_
 :  how often a certificate was taken into use; why the present files are not in use, or ""
 |  _native_, _http_, _rings_, _keys_

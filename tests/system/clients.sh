@@ -133,6 +133,22 @@ is_reloaded() {
 until_true "$LIMIT_S" is_reloaded || fail 'SIGHUP loads no certificate'
 refused 'without a port' certificate new.pem host:7301
 
+# A name of all nodes. Another name in a certificate does not count as one.
+must client add one --put a --dir petalith/a
+says '^export AWS_ENDPOINT_URL_SQS=https://127.0.0.1:[0-9]*$'
+says '^# export .*AWS_CA_BUNDLE='
+says '^# .*--shared-name'
+must init --nodes a=127.0.0.1,b=127.0.0.2,c=127.0.0.3 --shared-name sqs.example.org hosts
+mv hosts/a.tls.pem petalith/
+until_true "$LIMIT_S" doctor_says 'the certificate expires in' || fail "$(cat "$sandbox/said")"
+must client add all --put a --dir petalith/a
+says "^export AWS_ENDPOINT_URL_SQS=https://sqs.example.org:${AWS_ENDPOINT_URL_SQS##*:}$"
+refused 'expected --nodes' init --shared-name sqs.example.org other
+for name in 10.0.0.9 sqs.example.org:7301 ''; do
+	refused 'without a port' init --nodes a=a,b=b,c=c --shared-name "$name" other
+	refused 'without a port' certificate --shared-name "$name" new.pem a
+done
+
 must down
 nothing_left 'the end'
 echo 'clients: keys and certificates change while the cluster runs'
