@@ -140,11 +140,11 @@ static void print_hints(const struct cli_grants *grants,
 	if (strncmp(cli_ask_text(variables, "AWS_ENDPOINT_URL_SQS"),
 		    "https:", strlen("https:")) != 0)
 		return;
-	puts("# Unless the client's host trusts the nodes' authority, set the path of its ca.pem:\n"
+	puts("# With the certificates of petal init, give the path of a copy of ca.pem:\n"
 	     "# export PETAL_CA_FILE=PATH AWS_CA_BUNDLE=PATH NODE_EXTRA_CA_CERTS=PATH");
 	if (cli_ask_text(front, "certificate_shared_name")[0] == '\0')
-		puts("# The endpoint of SQS is one node, so its clients stop while that node is down.\n"
-		     "# To avoid that, give all nodes one name: see --shared-name of petal certificate.");
+		puts("# The endpoint of SQS is one node, and fails with that node. To avoid\n"
+		     "# that, give all nodes one name: see --shared-name of petal certificate.");
 }
 
 static bool add_key(struct cli_grants *grants, const struct order *order,

@@ -405,7 +405,7 @@ a pipeline, because the first *petal run* creates the ring of the pipeline. If t
 command changes nothing, prints the pipeline file of that ring, and ends with status 1.
 
 If *PETAL_URL* is set and *--dir* is not given, *create* asks the nodes of this variable. That needs
-a client key with the right _manage_ for the ring. The other commands always ask a node of this host.
+a client key with the right _manage_ for the ring. The other commands ask a node of this host.
 
 *--size* _SIZE_
 	The memory for all messages that are not done, on each of three nodes. The size must be a
