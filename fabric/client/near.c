@@ -442,8 +442,10 @@ static json_t *make_request(const struct near *near)
 
 	if (near->is_crowded)
 		return json_pack("{s:s, s:s}", "op", "front-way", "name", ring);
-	return json_pack("{s:s, s:s, s:b, s:b, s:b}", "op", "ring-open", "name",
-			 ring, "far", 1, "relay", goes_far(near), "patient", 1);
+	return json_pack("{s:s, s:s, s:b, s:b, s:b, s:b}", "op", "ring-open",
+			 "name", ring, "far", 1, "relay", goes_far(near),
+			 "patient", 1, "front",
+			 settings_of(near)->front != NULL);
 }
 
 static void ask_node(struct near *near, unsigned i)

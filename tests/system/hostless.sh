@@ -106,6 +106,8 @@ diff <(tail -n +2 made.pipeline) <(tail -n +2 again.pipeline) || fail 'another f
 PETAL_KEY_SECRET=wrong refused 1 'its secret is wrong' ring create other
 PETAL_URL=host refused 2 "PETAL_URL is 'host'" ring create other
 PETAL_URL=host must ring create near --size 1M --dir petalith/a >/dev/null
+# The front still has the ring open, which keeps nobody from deleting it.
+must ring delete --yes --dir petalith/a made >/dev/null
 must down >/dev/null
 nothing_left 'the end'
 echo 'hostless: the commands need no node on their host, and outlive a restart'
