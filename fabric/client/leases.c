@@ -147,6 +147,10 @@ static int change_one(struct opening *opening,
 	if (is_for_holder && call->verb == PETAL_CLIENT_RELEASE &&
 	    call->lsn != epoch && client_receipt_epoch(receipt) != epoch)
 		return -ESTALE;
+	/* A former primary's front passes a late resumption on, while the holder comes itself. */
+	if (is_for_holder && call->verb == PETAL_CLIENT_EXTEND &&
+	    call->lsn != epoch)
+		return -ESRCH;
 	err = opening_lease(opening, receipt, &message);
 	if (err < 0)
 		return err;

@@ -139,8 +139,9 @@ client_list_first(const struct client_list *list)
 
 /*
  * A flag of the calls that the library makes for the holder of leases (held.h). Such an extension
- * only resumes its lease. Such a release skips a lease unless it was taken in the present epoch, or
- * "lsn" is that epoch. Such a look only makes the client reach its ring.
+ * only resumes its lease in the epoch "lsn", and gives -ESRCH in any other. Such a release skips a
+ * lease unless it was taken in the present epoch, or "lsn" is that epoch. Such a look only makes
+ * the client reach its ring.
  */
 #define CLIENT_FOR_HOLDER 0x80u
 

@@ -624,6 +624,23 @@ static void await_witness(const char *ring, const struct holder *holders,
 	finish(client);
 }
 
+/* It must not tie the lease to a connection that its holder has left. */
+static void resume_too_late(const struct holder *holder)
+{
+	struct petal_client_call call = call_of(PETAL_CLIENT_EXTEND, 0);
+	struct line line;
+
+	call.flags = CLIENT_FOR_HOLDER;
+	call.lsn = client_receipt_epoch(&holder->receipt);
+	call.for_ns = HOUR_NS;
+	call.receipts = &holder->receipt;
+	call.receipt_count = 1;
+	raw_open(&line, 0);
+	raw_start(&line, &call, 0, NULL);
+	need(raw_answer(&line, NULL).result == -ESRCH);
+	line_fini(&line);
+}
+
 /*
  * The primary of "jobs" moves twice. So clients change between shared memory and fronts, and close
  * the connections that gave them their leases. "kept" gets a new epoch at the same primary, and
@@ -648,6 +665,7 @@ static void leases_outlast_their_epochs(void)
 			(int)(primary() + 1) % 3 + 1, holders, 5);
 	await_witness("jobs", holders, 5);
 	await_witness("kept", holders, 5);
+	resume_too_late(&holders[0]);
 	for (unsigned i = 0; i < 4; i++) {
 		talker = holders[i].client;
 		need(petal_client_ack(talker, &holders[i].receipt, 1, late()) ==
