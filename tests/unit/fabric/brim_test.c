@@ -200,6 +200,35 @@ static void long_batch__leaves_the_room_for_its_renewal(void)
 	assert_true(d->counts.renewals > 0);
 }
 
+/*
+ * Node 3 has the smallest journal, and gets each ring as one batch. Then no renewal fits, and only
+ * the acknowledgements of ring 0 can free its oldest batch. Without node 2, they need that journal.
+ */
+static void takers_of_the_oldest_ring__use_the_reserve(void)
+{
+	sim = sim_open(&(struct sim_options){ .seed = seed,
+					      .journal_bytes = 1088 << 10 });
+	for (uint32_t node = 1; node <= 2; node++) {
+		sim->nodes[node].doublings = 2;
+		assert_int_equal(sim_stop(sim, node), 0);
+		sim_start(sim, node);
+	}
+	for (unsigned ring = 0; ring < SIM_RINGS; ring++) {
+		sim_create(sim, 1,
+			   &(struct sim_shape){ .least = PETAL_LEVEL_DISK2,
+						.data_bytes = 512 << 10,
+						.message_bytes = 12000 });
+		sim_isolate(sim, 3, true);
+		sim_run(sim, PETAL_S(1));
+		while (sim->rings[ring].end_pos < 150 << 10)
+			sim_put(sim, ring, 1, PETAL_LEVEL_DISK2);
+		sim_isolate(sim, 3, false);
+		assert_whole(sim, ring);
+	}
+	sim_kill(sim, 2, SIM_POWER);
+	sim_take(sim, RING);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -210,6 +239,7 @@ int main(void)
 		SCENE(sleeping_ring__gives_up_its_turn),
 		SCENE(closed_ring__keeps_the_room_for_its_renewal),
 		SCENE(long_batch__leaves_the_room_for_its_renewal),
+		SCENE(takers_of_the_oldest_ring__use_the_reserve),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
