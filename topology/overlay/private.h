@@ -47,7 +47,7 @@ enum overlay_type {
 enum {
 	OVERLAY_PEER_BYTES = sizeof(struct petal_overlay_peer),
 	OVERLAY_MARK_BYTES = 24 + OVERLAY_PEER_BYTES,
-	/* Offsets in a PAYLOAD. */
+	/* Offsets in a PAYLOAD or a GRAFT. */
 	OVERLAY_PREVIOUS_AT = 9,
 	OVERLAY_AGE_AT = 17,
 };
@@ -55,7 +55,7 @@ enum {
 struct overlay_mark {
 	uint64_t sequence;
 	uint64_t previous; /* the last that the sender delivered before it */
-	uint64_t age_ns;   /* time since the origin's first broadcast */
+	uint64_t age_ns; /* since the origin's first broadcast; GRAFT: of the oldest wanted one */
 	struct petal_overlay_peer origin;
 };
 

@@ -34,6 +34,7 @@ struct overlay_origin {
 	uint64_t graft_ns; /* while there are offers: the end of the wait */
 	uint64_t graft_next; /* next, when that wait began */
 	bool has_news;       /* a delivery is not yet announced */
+	bool is_older; /* than this node, which has yet to learn where to begin */
 	uint32_t offer_count;
 	struct {
 		uint64_t id, sequence;
@@ -71,9 +72,8 @@ static struct overlay_origin *find(struct overlay_tree *t, uint64_t id)
 	return NULL;
 }
 
-/* A node that is younger than the origin's first broadcast begins with @first. */
-static struct overlay_origin *
-meet(struct petal_overlay *o, const struct overlay_mark *mark, uint64_t first)
+static struct overlay_origin *meet(struct petal_overlay *o,
+				   const struct overlay_mark *mark)
 {
 	struct overlay_tree *t = &o->tree;
 	struct overlay_origin *origin = find(t, origin_id(&mark->origin));
@@ -99,11 +99,9 @@ meet(struct petal_overlay *o, const struct overlay_mark *mark, uint64_t first)
 	origin->peer = mark->origin;
 	memset(origin->peer.address, 0, sizeof(origin->peer.address));
 	origin->began_ns = o->now_ns - mark->age_ns;
-	origin->next = mark->age_ns <= o->now_ns &&
-				       origin->began_ns >= t->since_ns
-			       ? 1
-			       : first;
-	origin->last = origin->next - 1;
+	origin->is_older = mark->age_ns > o->now_ns ||
+			   origin->began_ns < t->since_ns;
+	origin->next = 1;
 	origin->older = t->origins;
 	t->origin_count++;
 	return t->origins = origin;
@@ -140,8 +138,15 @@ static void say(struct petal_overlay *o, const struct overlay_link *to,
 		uint64_t sequence)
 {
 	uint8_t bytes[1 + OVERLAY_MARK_BYTES] = { type };
+	const uint8_t *end = write_mark(o, bytes + 1, origin, sequence);
 
-	send_control(o, to, bytes, write_mark(o, bytes + 1, origin, sequence));
+	/* A node is owed only the broadcasts since its start. */
+	if (type == OVERLAY_GRAFT)
+		overlay_write_number(bytes + OVERLAY_AGE_AT,
+				     origin->is_older
+					     ? o->now_ns - o->tree.since_ns
+					     : UINT64_MAX);
+	send_control(o, to, bytes, end);
 }
 
 static void send_kept(struct petal_overlay *o, const struct overlay_link *to,
@@ -239,7 +244,7 @@ int overlay_tree_broadcast(struct petal_overlay *o, const void *bytes,
 			   size_t length)
 {
 	const struct overlay_mark mark = { .origin = o->options.self };
-	struct overlay_origin *origin = meet(o, &mark, 1);
+	struct overlay_origin *origin = meet(o, &mark);
 
 	return origin != NULL
 		       ? take(o, origin, origin->next, NULL, bytes, length)
@@ -301,14 +306,17 @@ static void graft(struct petal_overlay *o, struct overlay_origin *origin)
 }
 
 static void answer_graft(struct petal_overlay *o, struct overlay_origin *origin,
-			 const struct overlay_link *to, uint64_t first)
+			 const struct overlay_link *to,
+			 const struct overlay_mark *mark)
 {
+	uint64_t first = mark->sequence;
 	bool has_sent = false;
 
 	overlay_put(&origin->lazy, to->slot, false);
 	for (struct overlay_kept *kept = o->tree.oldest; kept != NULL;
 	     kept = kept->newer) {
-		if (kept->origin != origin->id || kept->sequence < first)
+		if (kept->origin != origin->id || kept->sequence < first ||
+		    o->now_ns - kept->at_ns > mark->age_ns)
 			continue;
 		/* The previous one 0 says that nothing earlier will come. */
 		send_kept(o, to, origin, kept, has_sent ? kept->previous : 0);
@@ -316,6 +324,15 @@ static void answer_graft(struct petal_overlay *o, struct overlay_origin *origin,
 	}
 	if (!has_sent && origin->last >= first)
 		say(o, to, OVERLAY_GONE, origin, origin->last);
+}
+
+/* The broadcasts below @next will not come. Those before this node's start are no loss. */
+static void skip_to(struct overlay_origin *origin, uint64_t next)
+{
+	if (origin->is_older)
+		origin->last = next - 1;
+	origin->is_older = false;
+	origin->next = next;
 }
 
 static int hear_payload(struct petal_overlay *o, struct overlay_origin *origin,
@@ -340,6 +357,7 @@ static int hear_payload(struct petal_overlay *o, struct overlay_origin *origin,
 	}
 	if (from != NULL && !overlay_has(&origin->pruned, from->slot))
 		origin->parent = from->id;
+	skip_to(origin, mark->sequence);
 	return take(o, origin, mark->sequence, from, r.at,
 		    (size_t)(r.end - r.at));
 }
@@ -353,7 +371,7 @@ static int hear_mark(struct petal_overlay *o, uint8_t type,
 	bool is_news = !is_own &&
 		       (type == OVERLAY_PAYLOAD || type == OVERLAY_HAVE);
 	struct overlay_origin *origin =
-		is_news ? meet(o, mark, mark->sequence + (type == OVERLAY_HAVE))
+		is_news ? meet(o, mark)
 			: find(&o->tree, origin_id(&mark->origin));
 
 	if (origin == NULL)
@@ -367,11 +385,11 @@ static int hear_mark(struct petal_overlay *o, uint8_t type,
 	if (type == OVERLAY_PRUNE)
 		overlay_put(&origin->lazy, from->slot, true);
 	else if (type == OVERLAY_GRAFT)
-		answer_graft(o, origin, from, mark->sequence);
+		answer_graft(o, origin, from, mark);
 	else if (mark->sequence >= origin->next && type == OVERLAY_HAVE)
 		offer(o, origin, from, mark->sequence);
 	else if (mark->sequence >= origin->next)
-		origin->next = mark->sequence + 1;
+		skip_to(origin, mark->sequence + 1);
 	return 0;
 }
 

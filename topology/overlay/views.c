@@ -55,6 +55,8 @@ struct views {
 	uint32_t refusals; /* left in this cycle */
 	uint32_t calm;     /* cycles since the last failure */
 	uint32_t turn, round, seed_count;
+	uint32_t most_seeds; /* that have answered one SEEK */
+	uint32_t misses;     /* SEEKs in a row that fewer have answered */
 	bool is_star;
 	uint64_t period_ns, cycle_ns, fill_ns, seek_ns, seek_wait_ns;
 	struct seed {
@@ -284,13 +286,16 @@ static void seek_within(struct views *v, uint64_t wait_ns)
 /* The waits double up to 2 cycles for a lone node, 8 while a seed is missing, and else 64. */
 static void seek(struct views *v)
 {
-	uint64_t cycles = v->seed_count > 0 ? 64 : 8;
+	uint32_t answers = 0;
+	uint64_t cycles;
 
+	/* Only the count matters, because a seed may return with another name. */
 	for (uint32_t i = 0; i < v->seed_count; i++)
-		if (v->seeds[i].round != v->round)
-			cycles = 8;
-	if (v->o->count == 0)
-		cycles = 2;
+		answers += v->seeds[i].round == v->round;
+	if (answers > v->most_seeds)
+		v->most_seeds = answers;
+	v->misses = answers == 0 || answers < v->most_seeds ? v->misses + 1 : 0;
+	cycles = v->o->count == 0 ? 2 : v->misses > 0 ? 8 : 64;
 	v->round++;
 	v->seek_ns = PETAL_CLOCK_NEVER;
 	v->seek_wait_ns =
@@ -439,7 +444,7 @@ static void meet_seed(struct views *v, const struct petal_overlay_peer *peer)
 		say(v, peer, OVERLAY_JOIN, used_places(v) < 2 ? URGENT : 0, 0,
 		    NULL);
 	else if (!v->is_star && link == NULL &&
-		 v->seek_wait_ns > 8 * v->period_ns)
+		 (v->seek_wait_ns > 8 * v->period_ns || v->misses % 8 == 7))
 		shuffle(v, peer); /* for a split that nobody has noticed */
 }
 

@@ -281,6 +281,33 @@ static void a_split_heals_and_losses_are_counted(void **state)
 	}
 }
 
+/* n1 is younger than the first broadcast of n0, and has had none of them before the cut. */
+static void a_new_node_catches_up_with_an_old_origin(void **state)
+{
+	(void)state;
+	for (size_t m = 0; m < 6; m++) {
+		begin(2, 1, modes[m % 3]);
+		broadcast(0);
+		run(m < 3 ? 40000 : 100);
+		petal_overlay_sim_kill(w.sim, 1);
+		run(100);
+		cut(1);
+		start(1);
+		run(100);
+		broadcast(0);
+		broadcast(0);
+		run(5000);
+		cut(0);
+		run(5000);
+		assert_all_have(0);
+		assert_int_equal(
+			petal_overlay_counters(petal_overlay_sim_node(w.sim, 1))
+				->delivered,
+			2);
+		assert_int_equal(sums().lost, 0);
+	}
+}
+
 static void a_node_that_cannot_listen_keeps_its_seeds(void **state)
 {
 	(void)state;
@@ -399,6 +426,68 @@ static const struct petal_overlay_options lone_options = {
 	.neighbours = 5,
 	.keep_bytes = 4096
 };
+
+static uint64_t lone_ns, lone_seeks, lone_shuffles;
+
+/* @context: the seeds that answer, up to one without a name. */
+static void seeker_act(void *context, const struct petal_overlay_action *action)
+{
+	struct petal_overlay_event answer = { .type = PETAL_OVERLAY_SEED,
+					      .peer = context };
+
+	if (action->type == PETAL_OVERLAY_SEND)
+		lone_shuffles += action->peer->name[0] == 's' &&
+				 *(const uint8_t *)action->bytes ==
+					 OVERLAY_SHUFFLE;
+	if (action->type != PETAL_OVERLAY_SEEK)
+		return;
+	lone_seeks++;
+	for (; answer.peer->name[0] != 0; answer.peer++)
+		assert_ok(petal_overlay_step(lone, lone_ns, &answer));
+}
+
+/* Counts the last 640 of 1,000 seconds. */
+static void seeker_run(void)
+{
+	for (int second = 0; second < 1000; second++) {
+		if (second == 360)
+			lone_seeks = lone_shuffles = 0;
+		lone_ns += PETAL_S(1);
+		assert_ok(petal_overlay_step(
+			lone, lone_ns,
+			&(struct petal_overlay_event){
+				.type = PETAL_OVERLAY_TICK }));
+	}
+}
+
+/* A shuffle with a seed is what ends a split that nobody has noticed. */
+static void seeds_may_change_their_names_or_leave(void **state)
+{
+	struct petal_overlay_peer seeds[3] = { { 1, "s1", "*" },
+					       { 1, "s2", "*" } };
+	struct petal_overlay_options options = lone_options;
+
+	(void)state;
+	options.act = seeker_act;
+	options.context = seeds;
+	assert_ok(petal_overlay_open(&options, &lone));
+	assert_ok(petal_overlay_step(
+		lone, 0,
+		&(struct petal_overlay_event){ .type = PETAL_OVERLAY_START }));
+	assert_true(petal_overlay_link(
+		lone, &(struct petal_overlay_peer){ 1, "n1", "*" }));
+	/* A router has another name after each start. */
+	for (; seeds[1].name[1] < '5'; seeds[1].name[1]++) {
+		seeker_run();
+		assert_in_range(lone_seeks, 9, 21);
+		assert_int_equal(lone_shuffles, 2 * lone_seeks);
+	}
+	seeds[1].name[0] = 0;
+	seeker_run();
+	assert_in_range(lone_seeks, 79, 161);
+	assert_in_range(lone_shuffles, 9, 21);
+	petal_overlay_close(lone);
+}
 
 static void damaged_messages_are_refused_or_harmless(void **state)
 {
@@ -523,10 +612,12 @@ int main(void)
 		cmocka_unit_test(
 			a_network_outlives_its_seed_and_waits_for_a_late_one),
 		cmocka_unit_test(a_split_heals_and_losses_are_counted),
+		cmocka_unit_test(a_new_node_catches_up_with_an_old_origin),
 		cmocka_unit_test(a_node_that_cannot_listen_keeps_its_seeds),
 		cmocka_unit_test(an_idle_node_sends_little),
 		cmocka_unit_test(streams_of_many_origins_survive_deaths),
 		cmocka_unit_test(kept_payloads_have_a_bound),
+		cmocka_unit_test(seeds_may_change_their_names_or_leave),
 		cmocka_unit_test(damaged_messages_are_refused_or_harmless),
 		cmocka_unit_test(a_full_table_of_origins_forgets_the_oldest),
 		cmocka_unit_test(wrong_arguments_are_refused),
