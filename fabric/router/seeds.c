@@ -88,7 +88,9 @@ static void address_seek(struct petal_router *router, const char *address)
 {
 	struct router_link *link = router->links;
 
-	if (strcmp(address, router->network->own_seed) == 0) {
+	/* Any other address of this router may be a load balancer, and lead elsewhere next time. */
+	if (strcmp(address, router->network->own_seed) == 0 &&
+	    strcmp(address, router->network->self.address) == 0) {
 		answer_pass(router, &router->network->self);
 		return;
 	}

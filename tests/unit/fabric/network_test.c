@@ -262,6 +262,19 @@ static void topic__a_subscriber_counts_what_ended_with_a_router(void **state)
 	petal_channel_close(subscriber);
 }
 
+/* A load balancer may lead the first dial of a seed back to the dialler. */
+static void seed__is_dialled_again_after_it_was_this_router(void **state)
+{
+	struct petal_router *a = start("a", "127.0.0.1:0", "", 0);
+	const char *seed = petal_router_address(a, 0);
+	struct petal_router *b = start("b", "127.0.0.1:0", seed, 0);
+
+	(void)state;
+	snprintf(b->network->own_seed, sizeof(b->network->own_seed), "%s",
+		 seed);
+	UNTIL(network_is_joined(b));
+}
+
 static struct router_link *neighbour_of(const struct petal_router *router)
 {
 	struct router_link *link = router->links;
@@ -347,6 +360,7 @@ int main(void)
 		TEST(topic__a_subscriber_counts_what_ended_with_a_router),
 		TEST(name__stays_with_the_older_router),
 		TEST(name__stays_with_one_of_two_routers_of_one_age),
+		TEST(seed__is_dialled_again_after_it_was_this_router),
 		TEST(peer__damaged_bytes_harm_nothing),
 	};
 
