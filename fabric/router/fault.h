@@ -43,6 +43,15 @@ struct router_faults {
 
 struct petal_gate;
 
+/* The length of the actor's part in a name of a rule; 0: the name stands for all actors. */
+static inline size_t actor_length(const char *name)
+{
+	const char *at = strchr(name, '@');
+
+	return at && strchr(at + 1, '@') && name[0] != '*' ? (size_t)(at - name)
+							   : 0;
+}
+
 /* ---- fault_rules.c ---- */
 
 int faults_open(struct petal_router *router);

@@ -206,20 +206,10 @@ void fault_lines_serve(struct petal_router *router, bool is_release,
 
 /* ---- picking ---- */
 
-/* The length of the actor's name in a rule's receiver; 0: the rule is for all actors. */
-static size_t actor_length(const struct petal_fault *fault)
-{
-	const char *at = strchr(fault->to, '@');
-
-	return at && strchr(at + 1, '@') && fault->to[0] != '*'
-		       ? (size_t)(at - fault->to)
-		       : 0;
-}
-
 /* Leaves the actor aside. */
 static bool is_for(const struct fault_line *line, const struct fault_rule *rule)
 {
-	size_t length = line->gate ? actor_length(&rule->fault) : 0;
+	size_t length = line->gate ? actor_length(rule->fault.to) : 0;
 	char to[NAME_BYTES + PETAL_FAULT_NAME_BYTES];
 
 	if (!rule->is_on)
@@ -244,7 +234,7 @@ static void pick(struct fault_line *line, const uint8_t *bytes, uint32_t length,
 			      kind == PETAL_FAULT_REORDER;
 
 		if (!is_for(line, rule) || (copies && !may_copy) ||
-		    (actor_length(&rule->fault) &&
+		    (actor_length(rule->fault.to) &&
 		     line->actors[i].address != to))
 			continue;
 		rule->hits += petal_fault_pick(&rule->fault, faults->seed,
@@ -333,7 +323,7 @@ int faults_send(struct router_mirror *mirror, struct petal_channel *seat,
 /* A letter has only an address, so the router asks the process's porter for that of a name. */
 static void who_ask(struct fault_line *line, const struct fault_rule *rule)
 {
-	size_t length = actor_length(&rule->fault);
+	size_t length = actor_length(rule->fault.to);
 	struct {
 		struct gate_head head;
 		char name[PETAL_FAULT_NAME_BYTES];
@@ -388,7 +378,7 @@ static bool are_actors_known(struct fault_line *line)
 	for (uint32_t i = 0; i < ROUTER_RULES_MAX; i++) {
 		const struct fault_rule *rule = &router->faults->rules[i];
 
-		if (!rule->is_on || !actor_length(&rule->fault) ||
+		if (!rule->is_on || !actor_length(rule->fault.to) ||
 		    (line->actors[i].id == rule->id &&
 		     router->now_ns - line->actors[i].found_ns < FRESH_NS) ||
 		    !is_for(line, rule))

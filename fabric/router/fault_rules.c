@@ -205,12 +205,6 @@ static void rules_serve(struct petal_router *router)
 
 /* ---- requests ---- */
 
-/* Whether a name has three parts, and its first one is not `*`. */
-static bool has_actor(const char *name)
-{
-	return strchr(name, '@') != strrchr(name, '@') && name[0] != '*';
-}
-
 static int rule_check(const struct petal_router *router,
 		      const struct petal_fault *fault)
 {
@@ -226,12 +220,12 @@ static int rule_check(const struct petal_router *router,
 			-EINVAL,
 			"only the simulator can crash a host: expected 'crash NAME@%s'",
 			node);
-	if (has_actor(fault->from))
+	if (actor_length(fault->from))
 		return router_refuse(
 			-EINVAL,
 			"a live router cannot name a sending actor: expected 'from %s'",
 			strchr(fault->from, '@') + 1);
-	if (has_actor(fault->to) && strchr(fault->to, '@')[-1] == '*')
+	if (actor_length(fault->to) && strchr(fault->to, '@')[-1] == '*')
 		return router_refuse(
 			-EINVAL,
 			"a live router cannot search for actors: expected a whole name");
