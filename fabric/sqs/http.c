@@ -42,8 +42,6 @@ struct sqs_server {
 	struct front_watch watch;
 	struct front_task task;
 	struct front_timer timer;
-	/* During MHD_add_connection(). */
-	bool is_loopback;
 };
 
 struct link {
@@ -372,6 +370,8 @@ static enum MHD_Result on_bytes(struct link *link, const char *method,
 
 static enum MHD_Result on_end(struct link *link, const char *method)
 {
+	bool has_certificate = front_trust_has_certificate(
+		link->server->servers->jobs->parts->trust);
 	struct sqs_http http;
 	struct sqs_job *job;
 
@@ -379,12 +379,11 @@ static enum MHD_Result on_end(struct link *link, const char *method)
 	job = begin_job(link, &http);
 	if (job == NULL)
 		return MHD_NO;
-	if (!link->server->is_tls && !link->is_loopback)
+	if (!link->is_loopback && !(link->server->is_tls && has_certificate))
 		SQS_FAIL(job, NO_TLS,
 			 "A client of another host must use https://, and %s.",
-			 front_trust_has_certificate(job->jobs->parts->trust)
-				 ? "this request came by http://"
-				 : FRONT_TRUST_NO_CERTIFICATE);
+			 has_certificate ? "this request came by http://"
+					 : FRONT_TRUST_NO_CERTIFICATE);
 	else if (link->is_discarded && sqs_actions_know_key(job->jobs, &http))
 		SQS_FAIL(job, FULL, "The node has too many long requests now.");
 	else
@@ -461,6 +460,10 @@ static struct link *link_open(struct sqs_server *server,
 	int fd = MHD_get_connection_info(connection,
 					 MHD_CONNECTION_INFO_CONNECTION_FD)
 			 ->connect_fd;
+	const struct sockaddr_in *peer =
+		(const void *)MHD_get_connection_info(
+			connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)
+			->client_addr;
 	struct link *link = calloc(1, sizeof(*link));
 
 	if (link == NULL) {
@@ -470,7 +473,7 @@ static struct link *link_open(struct sqs_server *server,
 	link->server = server;
 	link->connection = connection;
 	link->fd = fd;
-	link->is_loopback = server->is_loopback;
+	link->is_loopback = peer->sin_addr.s_addr != 0;
 	link->timer.fire = too_slow;
 	link->watch.ready = hung_up;
 	if (server->is_tls) {
@@ -565,8 +568,11 @@ static struct sqs_server *server_open(struct sqs_servers *servers, bool is_tls)
 void sqs_servers_adopt(struct sqs_servers *servers, int fd, bool is_tls,
 		       bool is_loopback)
 {
-	/* The library only stores the address. */
-	const struct sockaddr_in nowhere = { .sin_family = AF_INET };
+	/* From its release 1.0 on, the library calls link_open() later, which gets this address. */
+	const struct sockaddr_in peer = {
+		.sin_family = AF_INET,
+		.sin_addr.s_addr = is_loopback ? htonl(INADDR_LOOPBACK) : 0,
+	};
 	struct sqs_server *server;
 
 	LIST_FOREACH(server, &servers->all, entry)
@@ -577,10 +583,9 @@ void sqs_servers_adopt(struct sqs_servers *servers, int fd, bool is_tls,
 		close(fd);
 		return;
 	}
-	server->is_loopback = is_loopback;
 	if (MHD_add_connection(server->daemon, fd,
-			       (const struct sockaddr *)&nowhere,
-			       sizeof(nowhere)) != MHD_YES)
+			       (const struct sockaddr *)&peer,
+			       sizeof(peer)) != MHD_YES)
 		count(server, FRONT_FULL, 1);
 	front_soon(front_of(server), &server->task);
 }
