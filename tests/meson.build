@@ -1265,7 +1265,8 @@ if with_tests and with_fabric
 
   test('sqs-long', find_program('apart'),
     args: [files('system/sqs.sh'), petal,
-      'actions', 'https', 'native', 'interrupted', 'expiry', 'patience', 'journal'],
+      'actions', 'https', 'native', 'interrupted', 'expiry', 'patience', 'journal', 'other_hosts',
+      'outage'],
     depends: [petald, libpetalith_client],
     suite: 'long',
     timeout: patience * 300)

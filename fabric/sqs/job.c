@@ -5,6 +5,7 @@
 #include <sodium.h>
 #include <stdlib.h>
 
+#include "fabric/front/rings.h"
 #include "shm/error.h"
 
 /* A node may learn of a new ring later than the others. */
@@ -226,6 +227,13 @@ static void called(struct petal_client_call *inner)
 	struct front_ring *ring = call->ring;
 	struct sqs_job *job = call->job;
 
+	/* A take ends without an error also if it could not look at its queue. */
+	if (inner->verb == PETAL_CLIENT_TAKE && inner->result == 0 &&
+	    (front_ring_is_cut_off(ring) ||
+	     petal_client_waits(front_ring_client(ring)) == -ETIMEDOUT)) {
+		inner->result = -ETIMEDOUT;
+		inner->why = "its ring has no primary that reaches a majority";
+	}
 	call->ring = NULL;
 	/* The step may free the call, or start it again. */
 	call->done(call);

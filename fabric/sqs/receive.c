@@ -4,6 +4,7 @@
  * three calls: its lease is extended, the other ring accepts its copy, and then it is acknowledged.
  * So a failure between the calls may leave it in both queues, but never in none.
  */
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,10 +12,13 @@
 #include "fabric/sqs/actions.h"
 
 #define MOVE_LEASE_NS (2 * SQS_HOLD_NS)
+/* While the ring is out of reach, each further take waits so long. */
+#define AGAIN_NS PETAL_MS(500)
 #define NUMBER_BYTES 24u
 
 struct receiving {
 	uint32_t most, visibility_s, wait_s;
+	uint64_t until_ns; /* the deadline of a take */
 	bool is_gone;
 	/* The leases of the messages for the client. */
 	unsigned held;
@@ -357,6 +361,12 @@ static void taken(struct sqs_call *call)
 		release_all(job);
 		return;
 	}
+	if (count == -ETIMEDOUT && !sqs_job_is_late(job)) {
+		receiving->until_ns = front_now_ns(job->jobs->front) + AGAIN_NS;
+		job->waits(job);
+		take(job);
+		return;
+	}
 	if (count < 0) {
 		sqs_call_fail(call);
 		return;
@@ -389,7 +399,7 @@ static void take(struct sqs_job *job)
 		.for_ns = receiving->visibility_s > 0
 				  ? SQS_SECONDS(receiving->visibility_s)
 				  : MOVE_LEASE_NS,
-		.deadline_ns = job->began_ns + SQS_SECONDS(receiving->wait_s),
+		.deadline_ns = receiving->until_ns,
 	};
 	sqs_job_call(job, job->queue.ring, &job->call, taken);
 }
@@ -420,10 +430,9 @@ void sqs_receive(struct sqs_job *job)
 		return;
 	}
 	job->gone = gone;
-	if (receiving->wait_s > 0) {
-		job->deadline_ns = job->began_ns + SQS_HOLD_NS +
-				   SQS_SECONDS(receiving->wait_s);
+	receiving->until_ns = job->began_ns + SQS_SECONDS(receiving->wait_s);
+	job->deadline_ns = receiving->until_ns + SQS_HOLD_NS;
+	if (receiving->wait_s > 0)
 		job->waits(job);
-	}
 	take(job);
 }

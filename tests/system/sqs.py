@@ -1,9 +1,12 @@
 """The cases of sqs.sh. Without names, the short ones run. The suite long names the others."""
 
+import contextlib
 import ctypes
 import errno
+import os
 import pathlib
 import re
+import signal
 import socket
 import ssl
 import struct
@@ -263,6 +266,63 @@ def expiry():
     send(kept, "again")
     send(kept, "other", "other")
     same(kept.take(1)[0]["Body"], "other")
+
+
+def other_hosts():
+    """An address of the loopback interface stands for another host."""
+    near, far = "127.0.0.1", "192.0.2.1"
+    if len(socket.if_nameindex()) > 1 or subprocess.run(
+            ["ip", "address", "add", far, "dev", "lo"], check=False).returncode != 0:
+        print("other_hosts is left out: it needs the rights for a network of its own")
+        return
+    trusting = ssl.create_default_context()
+    trusting.check_hostname, trusting.verify_mode = False, ssl.CERT_NONE
+
+    def begin(source, tls=None):
+        one = client(3, tls=tls)
+        one.line.source_address = (source, 0)
+        one.begin("ListQueues", QueueNamePrefix="none")
+        return one
+
+    def end(one):
+        try:
+            return one.end()
+        except wire.Refused as refused:
+            return refused.args[0]
+
+    def tell_front(number):
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(process, number)
+
+    same(end(begin(far, trusting)), {})
+    # The front gets both connections in one round of its loop.
+    process = until("the front runs", lambda: nodes.front(3)["process"])
+    for sources in (far, near), (near, far):
+        tell_front(signal.SIGSTOP)
+        both = {source: begin(source) for source in sources}
+        tell_front(signal.SIGCONT)
+        same([end(both[far]), end(both[near])], ["InvalidSecurity", {}])
+
+    os.rename(f"{folder}/front.pem", f"{folder}/away.pem")
+    process = until("the front runs", lambda: nodes.front(3)["process"])
+    tell_front(signal.SIGKILL)
+    until("a new front runs", lambda: nodes.front(3)["process"] not in (0, process))
+    until("it knows the key", lambda: end(begin(near, trusting)) == {})
+    same(end(begin(far, trusting)), "InvalidSecurity")
+    os.rename(f"{folder}/away.pem", f"{folder}/front.pem")
+    until("it has its certificate", lambda: end(begin(far, trusting)) == {})
+    subprocess.run(["ip", "address", "delete", f"{far}/32", "dev", "lo"], check=True)
+
+
+def outage():
+    """This case leaves only one node."""
+    s = queue("outage")
+    [ring] = s.get("PetalRing")
+    same(s.poll(), [])
+    primary = nodes.rings(1)[ring]["primary"]
+    for node in set(cluster.NODES) - {primary}:
+        nodes.kill(node)
+    until("a receive fails", lambda: at(primary, s)("ReceiveMessage") == "ServiceUnavailable")
 
 
 def patience():
