@@ -264,11 +264,11 @@ const struct client_ring *client_ring(const struct petal_client *client)
 
 int client_reach(struct petal_client *client, const struct client_ring *ring)
 {
-	if (client->ring.id != 0 && client->ring.id != ring->id &&
-	    client->settings.front == NULL)
-		return -EIDRM;
-	client->ring = *ring;
-	return 0;
+	bool is_other = client->ring.id != 0 && client->ring.id != ring->id;
+
+	if (!is_other || client->settings.front != NULL)
+		client->ring = *ring;
+	return is_other ? -EIDRM : 0;
 }
 
 int petal_client_queue(struct petal_client *client, const char *name)

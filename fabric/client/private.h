@@ -209,7 +209,7 @@ client_settings(const struct petal_client *client);
 /* Returns NULL until a backend has reached the ring. */
 const struct client_ring *client_ring(const struct petal_client *client);
 
-/* Notes a ring that the backend has reached. Returns -EIDRM for a new id, except in a front. */
+/* Notes a ring that the backend has reached. Returns -EIDRM for a new id; in a front only once. */
 int client_reach(struct petal_client *client, const struct client_ring *ring);
 
 /* Whether the program may have leases that the client has to resume in the next epoch. */

@@ -128,6 +128,7 @@ static void tell_ring(struct native_caller *caller)
 
 	/* The numbers of its queues have another meaning now. */
 	if (caller->ring_id != 0 && caller->ring_id != ring->id) {
+		native_calls_cancel(caller, false);
 		refuse(caller, NO_COUNT, -EIDRM,
 		       "the ring was deleted, and another ring has its name");
 		return;
@@ -159,12 +160,20 @@ static void ring_changed(struct front_follower *follower)
 		tell_ring(caller);
 }
 
+static int reach(struct native_caller *caller);
+
 static void reached(struct petal_client_call *call)
 {
 	struct native_caller *caller =
 		FRONT_OF(call, struct native_caller, reach);
 
 	caller->is_reaching = false;
+	/* Only the front has known the deleted ring. */
+	if (caller->stage == NATIVE_UP && call->result == -EIDRM &&
+	    caller->ring_id == 0 && reach(caller) == 0) {
+		native_caller_drop(caller);
+		return;
+	}
 	if (caller->stage == NATIVE_UP && call->result < 0) {
 		line_note(&caller->line, FRAME_NO_RING, call->result, 0,
 			  call->why);

@@ -993,6 +993,8 @@ void daemon_epochs_reconcile(struct replica *d)
 		daemon_epochs_drop_older(ring);
 		replica_say(d, DAEMON_INFO, "ring '%s' is deleted",
 			    ring->config.name);
+		/* A new ring of this name may have another primary. */
+		daemon_opens_moved(ring);
 		begin_closing(ring);
 	}
 }

@@ -113,7 +113,7 @@ static json_int_t front_fact(unsigned node, const char *key)
 	return fact;
 }
 
-static unsigned primary(void)
+static unsigned primary_of(const char *name)
 {
 	json_t *list = ask(survivor, json_pack("{s:s}", "op", "rings"), 0);
 	json_int_t id = 0;
@@ -122,13 +122,18 @@ static unsigned primary(void)
 
 	json_array_foreach (json_object_get(list, "rings"), i, ring) {
 		if (!strcmp(json_string_value(json_object_get(ring, "name")),
-			    "jobs"))
+			    name))
 			id = json_integer_value(
 				json_object_get(ring, "primary"));
 	}
 	json_decref(list);
 	need(id >= 1 && id <= 3);
 	return (unsigned)id - 1;
+}
+
+static unsigned primary(void)
+{
+	return primary_of("jobs");
 }
 
 static void set_key(const char *key, const char *id, const char *put,
@@ -1000,6 +1005,69 @@ static void a_front_tells_of_its_stopped_node(void)
 	line_fini(&line);
 }
 
+static void await_ring(const char *name, bool exists)
+{
+	uint64_t end_ns = late();
+
+	for (unsigned node = 0; node < 3; poll(NULL, 0, 10)) {
+		json_t *list = ask(node,
+				   json_pack("{s:s, s:s}", "op", "rings",
+					     "only", name),
+				   0);
+
+		node += (json_array_size(json_object_get(list, "rings")) > 0) ==
+			exists;
+		json_decref(list);
+		need(petal_clock_now_ns() < end_ns);
+	}
+}
+
+static void delete_ring(const char *name)
+{
+	json_decref(ask(0,
+			json_pack("{s:s, s:s, s:b}", "op", "ring-delete",
+				  "name", name, "force", 1),
+			-ENOENT));
+	await_ring(name, false);
+}
+
+/*
+ * The numbers of the queues, and so the rights of a key, have another meaning in the new ring.
+ * Returns whether the new ring has another primary.
+ */
+static bool no_call_reaches_a_new_ring_of_its_name(void)
+{
+	struct petal_client *old[3];
+	unsigned before, after;
+
+	make_ring("again");
+	await_ring("again", true);
+	before = primary_of("again");
+	for (unsigned node = 0; node < 3; node++)
+		old[node] = open_at(address_of(node, "again"), ALL_ID, ca_file);
+	delete_ring("again");
+	/* Now the front has stopped looking for the ring. */
+	need(put(old[0], PLAIN, "old") == -ENOENT);
+	make_ring("again");
+	await_ring("again", true);
+	for (unsigned node = 0; node < 3; node++) {
+		int err = put(old[node], PLAIN, "old");
+
+		need(err == -EIDRM || err == -ENOENT);
+		finish(old[node]);
+	}
+	for (unsigned node = 0; node < 3; node++) {
+		struct petal_client *client =
+			open_at(address_of(node, "again"), ALL_ID, ca_file);
+
+		is_empty(client, PLAIN);
+		finish(client);
+	}
+	after = primary_of("again");
+	delete_ring("again");
+	return after != before;
+}
+
 /* The first host takes connections, and never answers. */
 static struct petal_client *open_behind_mute_host(int *ret_fd)
 {
@@ -1057,6 +1125,9 @@ int main(int argc, char **argv)
 	is_empty(patient, PLAIN);
 	finish(patient);
 	close(mute_fd);
+	for (unsigned i = 0; i < 6 && !no_call_reaches_a_new_ring_of_its_name();
+	     i++)
+		;
 	leases_outlast_their_epochs();
 	raw_is_refused(&slow[0], -ETIMEDOUT);
 	raw_is_refused(&slow[1], -ETIMEDOUT);
