@@ -197,11 +197,6 @@ void front_serve(struct front *front, enum front_speech speech,
 	front->servers[speech].context = context;
 }
 
-const char *front_dir(const struct front *front)
-{
-	return front->dir;
-}
-
 int front_open(const char *dir, struct front_counts *counts,
 	       struct front **ret_front)
 {

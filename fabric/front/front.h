@@ -112,7 +112,6 @@ int front_open(const char *dir, struct front_counts *counts,
 	       struct front **ret_front);
 /* Close the users of the front first. Calls that are under way end with -ECANCELED. */
 void front_close(struct front *front);
-const char *front_dir(const struct front *front);
 /* Names the function for one kind of connection. Other connections are closed. */
 void front_serve(struct front *front, enum front_speech speech,
 		 front_adopt *adopt, void *context);

@@ -368,7 +368,6 @@ static void synced(void *arg, int status)
 			native_caller_drop(caller);
 		}
 	}
-	native_drop(native);
 }
 
 static void begin_sync(struct front_timer *timer)
@@ -379,7 +378,6 @@ static void begin_sync(struct front_timer *timer)
 	native->syncs++;
 	native->synced_ns = front_now_ns(native->front);
 	native->is_syncing = true;
-	native->holds++;
 	err = front_store_sync(native->parts->store, synced, native);
 	if (err < 0)
 		synced(native, err);
@@ -485,7 +483,6 @@ static void adopt(void *context, int fd, bool is_loopback)
 		    front_now_ns(native->front) + GREETING_NS);
 	TAILQ_INSERT_TAIL(&native->open, caller, link);
 	native->open_count++;
-	native->holds++;
 	front_count(native->parts->counts, FRONT_NATIVE_OPEN, 1);
 }
 
@@ -503,8 +500,7 @@ static void revoked(void *arg, const struct front_key *key)
 	}
 }
 
-int native_open(struct front *front, const struct front_parts *parts,
-		struct native **ret_native)
+int native_open(struct front *front, const struct front_parts *parts)
 {
 	struct native *native = calloc(1, sizeof(*native));
 	int err = native ? front_keys_watch(parts->keys, revoked, native)
@@ -517,26 +513,10 @@ int native_open(struct front *front, const struct front_parts *parts,
 	}
 	native->front = front;
 	native->parts = parts;
-	native->holds = 1;
 	native->sync.fire = begin_sync;
 	TAILQ_INIT(&native->open);
 	randombytes_buf(&seed, sizeof(seed));
 	native_names_init(&native->names, seed);
 	front_serve(front, FRONT_NATIVE, adopt, native);
-	*ret_native = native;
 	return 0;
-}
-
-void native_close(struct native *native)
-{
-	if (!native)
-		return;
-	front_serve(native->front, FRONT_NATIVE, NULL, NULL);
-	front_timer(native->front, &native->sync, PETAL_CLOCK_NEVER);
-	for (struct native_caller *next, *caller = TAILQ_FIRST(&native->open);
-	     caller; caller = next) {
-		next = TAILQ_NEXT(caller, link);
-		caller_close(caller);
-	}
-	native_drop(native);
 }

@@ -6,16 +6,8 @@
 
 struct front;
 struct front_parts;
-struct native;
 
 /* Serves FRONT_NATIVE from now on. @parts must stay valid. Returns 0, -ENOMEM or -ENOSPC. */
-int native_open(struct front *front, const struct front_parts *parts,
-		struct native **ret_native);
-
-/*
- * Ends all connections. Call it after the loop has stopped, and before the front, the store and the
- * keys are closed. @native may be NULL.
- */
-void native_close(struct native *native);
+int native_open(struct front *front, const struct front_parts *parts);
 
 #endif

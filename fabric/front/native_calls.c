@@ -37,14 +37,6 @@ struct give_back {
 	struct petal_receipt receipts[PETAL_CLIENT_RECEIPTS_MAX];
 };
 
-void native_drop(struct native *native)
-{
-	if (--native->holds > 0)
-		return;
-	native_names_fini(&native->names);
-	free(native);
-}
-
 void native_caller_drop(struct native_caller *caller)
 {
 	if (--caller->holds > 0)
@@ -52,7 +44,6 @@ void native_caller_drop(struct native_caller *caller)
 	front_timer(caller->native->front, &caller->timer, PETAL_CLOCK_NEVER);
 	if (caller->ring)
 		front_ring_drop(caller->ring);
-	native_drop(caller->native);
 	free(caller->calls);
 	free(caller);
 }

@@ -21,8 +21,6 @@ struct native {
 	const struct front_parts *parts;
 	struct native_callers open;
 	unsigned open_count;
-	/* One for the owner, one for each caller, and one for a sync. */
-	unsigned holds;
 	/* An unknown key may be new, so the front catches up with the registry first. */
 	uint64_t syncs, synced_ns;
 	bool is_syncing;
@@ -71,7 +69,6 @@ struct native_caller {
 	struct client_held leases;
 };
 
-void native_drop(struct native *native);
 void native_caller_drop(struct native_caller *caller);
 void native_tell_state(struct native_caller *caller);
 

@@ -157,11 +157,6 @@ struct petal_client *front_ring_client(const struct front_ring *ring)
 	return ring->client;
 }
 
-const char *front_ring_name(const struct front_ring *ring)
-{
-	return ring->name;
-}
-
 const char *front_ring_primary(const struct front_ring *ring)
 {
 	return ring->route.primary;

@@ -19,7 +19,6 @@ void front_ring_follow(struct front_ring *ring,
 		       struct front_follower *follower);
 /* For changed(): resumes the leases of the last epoch, if the ring has kept its primary. */
 void front_ring_resume(struct front_ring *ring, struct client_held *held);
-const char *front_ring_name(const struct front_ring *ring);
 /* The address of the front to which the ring's calls go; "": they stay at this node. */
 const char *front_ring_primary(const struct front_ring *ring);
 /* Whether this node leads the ring, but its petald is stopped or cut off from the other members. */

@@ -29,7 +29,6 @@ static struct {
 	struct front *front;
 	struct front_parts parts;
 	struct front_released *released;
-	struct native *native;
 	struct front_timer tick;
 	struct front_watch hangups;
 } the;
@@ -100,7 +99,7 @@ static void open_parts(void)
 	need(front_released_open(the.front, seed, &parts->counts->gateway,
 				 &the.released),
 	     "serve programs with tokens");
-	need(native_open(the.front, parts, &the.native), "serve clients");
+	need(native_open(the.front, parts), "serve clients");
 	need(sqs_open(the.front, parts), "serve SQS");
 	need(front_listen(the.front, seed->fds[FRONT_FD_LISTEN]), "listen");
 }
