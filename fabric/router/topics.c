@@ -188,22 +188,24 @@ static uint32_t host_mark(const struct petal_router *router)
 static void origin_find(struct petal_router *router, struct topic *topic)
 {
 	struct router_network *network = router->network;
-	struct origin *origin = &topic->origin;
+	struct origin stored, *origin = &topic->origin;
 	uint64_t mark = host_mark(router);
 
 	if (network->origins_fd < 0)
 		network->origins_fd = router_file_open(router, ORIGINS_FILE);
 	for (topic->slot = 0;
 	     topic->slot < STREAMS_MAX &&
-	     pread(network->origins_fd, origin, sizeof(*origin),
-		   (off_t)(topic->slot * sizeof(*origin))) == sizeof(*origin);
+	     pread(network->origins_fd, &stored, sizeof(stored),
+		   (off_t)(topic->slot * sizeof(stored))) == sizeof(stored);
 	     topic->slot++) {
-		if (strncmp(origin->name, topic->name.name,
-			    sizeof(origin->name)) != 0)
+		if (strncmp(stored.name, topic->name.name,
+			    sizeof(stored.name)) != 0)
 			continue;
-		if (origin->key >> 32 == mark && origin->key & 1 &&
-		    origin->number < PETAL_MIRROR_NUMBER_MAX / 2)
+		if (stored.key >> 32 == mark && stored.key & 1 &&
+		    stored.number < PETAL_MIRROR_NUMBER_MAX / 2) {
+			*origin = stored;
 			return;
+		}
 		break;
 	}
 	*origin = (struct origin){ .begun_ns = petal_clock_now_ns() };
