@@ -47,8 +47,8 @@ extern "C" {
  *
  * Threads: only one thread at a time may use a client.
  *
- * Fork: a child must not use the client of its parent, but should close it. That does not disturb
- * the parent.
+ * Fork: a child should close the client of its parent. That does not disturb the parent. In the
+ * child, each call and each step of that client fails with -EINVAL.
  *
  * Crash: the messages that a program had taken and not acknowledged return to their queues.
  */

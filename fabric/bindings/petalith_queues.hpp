@@ -57,7 +57,8 @@ struct Ring {
 	std::uint64_t size = 16 << 20; /* bytes, a power of two */
 	Timeout lease = std::chrono::minutes(1);
 	std::optional<std::uint64_t> known_ids{}; /* default: up to 16,384 */
-	petal_level level = PETAL_LEVEL_MEM2;
+	/* NONE: mem2 for a new ring, and any level for an existing one. */
+	petal_level level = PETAL_LEVEL_NONE;
 };
 
 /** A message to put, from Queue::output(). struct petal_output describes the options. */
@@ -264,8 +265,12 @@ public:
 			throw Error(EINVAL, "the result was taken already");
 		const auto call = std::move(call_);
 
-		while (call->self)
-			petal_client_step(open_->client, UINT64_MAX);
+		while (call->self) {
+			if (petal_client_step(open_->client, UINT64_MAX) ==
+			    -EINVAL)
+				throw Error(EINVAL,
+					    petal_client_why(open_->client));
+		}
 		if (call->raw.result < 0)
 			throw Error(-call->raw.result, call->text);
 		if constexpr (std::is_same_v<T, std::string>) {
@@ -514,7 +519,7 @@ public:
 		return { open_, static_cast<std::uint32_t>(number) };
 	}
 	/**
-	 * Creates the ring, unless it exists. An existing ring must have these queues and this
+	 * Creates the ring, unless it exists. An existing ring must have these queues and a named
 	 * level, or the error is EINVAL. It may have further queues, and keeps its other settings.
 	 */
 	void create(const Ring &ring = {}) const
@@ -525,6 +530,9 @@ public:
 				ask(creation(ring));
 				break;
 			} catch (const Error &error) {
+				if (ring.level == PETAL_LEVEL_NONE &&
+				    is_only_level(error))
+					break;
 				if (error.code().value() != EEXIST)
 					throw;
 			}
@@ -639,8 +647,20 @@ private:
 		return R"({"op":"ring-create","may_exist":true,"name":)" +
 		       detail::quote(name) + R"(,"data_bytes":)" +
 		       detail::number(ring.size) + R"(,"level":)" +
-		       detail::quote(petal_level_name(ring.level)) +
+		       detail::quote(petal_level_name(
+			       ring.level == PETAL_LEVEL_NONE ? PETAL_LEVEL_MEM2
+							      : ring.level)) +
 		       R"(,"queues":[)" + queues + "]}";
+	}
+	/* Whether the ring has all requested queues, and another level. */
+	bool is_only_level(const Error &error) const
+	{
+		const std::string name = petal_client_ring(open_->client);
+
+		return std::string(error.what())
+			       .find("the ring '" + name +
+				     "' exists with the level ") !=
+		       std::string::npos;
 	}
 
 	std::shared_ptr<detail::Open> open_ = std::make_shared<detail::Open>();

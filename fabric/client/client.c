@@ -10,6 +10,7 @@
  */
 #include <errno.h>
 #include <poll.h>
+#include <pthread.h>
 #include <sodium.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -56,6 +57,7 @@ struct petal_client {
 	uint64_t clock_ns; /* when the timerfd fires */
 
 	pid_t pid;
+	unsigned long forks; /* at the opening */
 	int fd;
 	struct epoll_event events[EVENTS];
 
@@ -67,6 +69,27 @@ struct petal_client {
 	int waits;
 	char waits_why[512], why[512];
 };
+
+/* A fork raises this count in the child. Unlike getpid(), a look at it needs no system call. */
+static unsigned long forks;
+
+static void count_fork(void)
+{
+	forks++;
+}
+
+__attribute__((constructor)) static void watch_forks(void)
+{
+	pthread_atfork(NULL, NULL, count_fork);
+}
+
+/* A child shares the descriptors and the openings of its parent, so it must leave them alone. */
+static int refuse_child(struct petal_client *client)
+{
+	return client_fail(client, -EINVAL,
+			   "the client and its messages belong to the parent "
+			   "process, expected a new client after a fork");
+}
 
 /* Timers. */
 
@@ -525,6 +548,8 @@ int petal_client_start(struct petal_client *client,
 		.stage = FRESH,
 	};
 
+	if (client->forks != forks)
+		return refuse_child(client);
 	if (client->backend == NULL)
 		fault = "the client is closed, or could not be opened";
 	if (fault != NULL)
@@ -552,7 +577,8 @@ void petal_client_cancel(struct petal_client *client,
 {
 	struct client_state *state = client_state(call);
 
-	if (state->stage == ENDED || state->is_cancelled)
+	if (state->stage == ENDED || state->is_cancelled ||
+	    client->forks != forks)
 		return;
 	state->is_cancelled = true;
 	if (state->stage == STARTED)
@@ -626,6 +652,8 @@ int petal_client_step(struct petal_client *client, uint64_t deadline_ns)
 {
 	int err;
 
+	if (client->forks != forks)
+		return refuse_child(client);
 	if (client->backend == NULL || client->is_stepping)
 		return client_fail(
 			client, -EINVAL,
@@ -666,6 +694,7 @@ static int make(const char *address, const struct petal_client_options *options,
 		return -ENOMEM;
 	client->fd = client->clock.fd = -1;
 	client->pid = getpid();
+	client->forks = forks;
 	client->clock.ready = on_clock;
 	client->clock_ns = PETAL_CLOCK_NEVER;
 	client->resumption.fire = on_resumption;

@@ -7,6 +7,8 @@
 #include <cstring>
 
 #include <poll.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 using namespace petalith::queues;
 using namespace std::chrono_literals;
@@ -103,6 +105,24 @@ void many_calls_are_under_way(const Client &client, const Queue &a)
 	a.drain(limit);
 }
 
+void child_leaves_the_messages_of_its_parent(const Client &client,
+					     const Queue &a)
+{
+	int status = -1;
+
+	a.put("job");
+	Message held = next(a);
+	const pid_t child = fork();
+
+	if (child == 0) {
+		REFUSES("parent process", client.look());
+		static_cast<void>(Message(std::move(held)));
+		std::_Exit(0);
+	}
+	CHECK(waitpid(child, &status, 0) == child && status == 0);
+	held.ack();
+}
+
 } // namespace
 
 int main()
@@ -130,6 +150,10 @@ try {
 	FAILS(EMSGSIZE, a.put(std::string(1 << 20, 'x')));
 	unfinished_messages_come_again(a, client.queue("b"));
 	many_calls_are_under_way(client, client.queue("a"));
+	child_leaves_the_messages_of_its_parent(client, client.queue("a"));
+	ring.size = 1 << 16;
+	Client("cpp-disk", options).create(ring);
+	Client("cpp-disk", options).create({ { "a" } });
 	return 0;
 } catch (const std::exception &error) {
 	std::fprintf(stderr, "queues.cc: %s\n", error.what());

@@ -220,6 +220,31 @@ class Sync(Case):
         with pickle.loads(pickle.dumps(self.client)) as copy:
             self.assertEqual([queue["name"] for queue in copy.look()["queues"]], list(QUEUES))
 
+    def test_child_leaves_the_messages_of_its_parent(self):
+        self.a.put(b"job")
+        with self.a.take() as held:
+            for kind in None, SystemExit:
+                if (pid := os.fork()) == 0:
+                    try:
+                        for act in (held.ack, held.release, held.__enter__,
+                                    lambda: held.extend(1), lambda: held.forward("b", b"")):
+                            self.assertRaisesRegex(OSError, "only that process", act)
+                        held.__exit__(kind)
+                        self.client.__exit__(kind)
+                        os._exit(0)
+                    finally:
+                        os._exit(1)
+                self.assertEqual(os.waitpid(pid, 0)[1], 0)
+                held.extend(LIMIT_S)
+
+    def test_create_without_a_level_accepts_any(self):
+        name = ADDRESS.replace("python-", "level-")
+        with Client(name, timeout=LIMIT_S) as client:
+            client.create("a", size=1 << 16, level="disk2")
+            client.create("a")
+            self.assertRaisesRegex(OSError, "expected mem2", client.create, "a", level="mem2")
+            self.assertRaisesRegex(OSError, "without the queue 'b'", client.create, "b")
+
 
 class Async(Case):
     def test_tasks_share_a_client(self):

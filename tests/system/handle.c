@@ -326,10 +326,14 @@ static void check_wakes(void)
 	petal_client_step(taker, 0);
 	child = fork();
 	if (child == 0) {
+		petal_client_cancel(taker, &errands[0].call);
+		IS(petal_client_step(taker, 0), -EINVAL);
+		IS(put(taker, PLAIN, 2), -EINVAL);
 		petal_client_close(taker);
 		_exit(0);
 	}
 	IS(waitpid(child, &status, 0), child);
+	IS(status, 0);
 	IS(put(client, PLAIN, 1), 0);
 	IS(finish(taker, 0, true), 1);
 	petal_client_cancel(taker, &errands[1].call);

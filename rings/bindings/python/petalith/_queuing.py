@@ -98,18 +98,38 @@ class Output(NamedTuple):
 C = TypeVar("C", bound="BaseClient")
 
 
+class Process:
+    """os.getpid() without a system call."""
+    pid = os.getpid()
+
+
+def check_taker(pid: int) -> None:
+    if pid != Process.pid:
+        raise OSError(errno.EINVAL, f"the message belongs to process {pid}, which has taken it: "
+                                    "only that process may finish, extend or release it")
+
+
 class BaseMessage(Generic[C]):
-    __slots__ = ("_client", "_receipt", "_is_open", "data", "name", "redelivered", "key")
+    __slots__ = ("_client", "_receipt", "_pid", "_is_open", "data", "name", "redelivered", "key")
 
     def __init__(self, client: C, data: bytes, receipt: bytes, name: str, redelivered: int,
                  key: int) -> None:
         self._client = client
         self._receipt = receipt
+        self._pid = Process.pid
         self._is_open = True
         self.data = data
         self.name = name
         self.redelivered = redelivered
         self.key = key
+
+    def _own_receipt(self) -> bytes:
+        check_taker(self._pid)
+        return self._receipt
+
+    def _ends_with_block(self) -> bool:
+        """A forked child also leaves the blocks of its parent."""
+        return self._is_open and self._pid == Process.pid
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name}, {len(self.data)} bytes>"
@@ -119,6 +139,7 @@ clients: weakref.WeakSet[BaseClient] = weakref.WeakSet()
 
 
 def after_fork() -> None:
+    Process.pid = os.getpid()
     for client in clients:
         client._forget()
 
@@ -218,7 +239,7 @@ class BaseClient:
                       seconds: float = 0) -> list[Call]:
         for_ns, most, receipts = ns(seconds), _queues.RECEIPTS_MAX, []
         for message in messages:
-            receipts.append(message._receipt)
+            receipts.append(message._own_receipt())
             if verb != _queues.EXTEND:
                 message._is_open = False
         return [self._start(verb, receipts=b"".join(receipts[at:at + most]), for_ns=for_ns)
@@ -227,7 +248,7 @@ class BaseClient:
     def _start_forward(self, messages: Sequence[BaseMessage[Any]],
                        outputs: Sequence[Output]) -> Call:
         return self._start(
-            _queues.FORWARD, receipts=b"".join([message._receipt for message in messages]),
+            _queues.FORWARD, receipts=b"".join([each._own_receipt() for each in messages]),
             outputs=tuple([(self._find(each.queue, True), to_bytes(each.data), ns(each.delay),
                             ns(each.expires), to_number(each.key), to_number(each.id))
                            for each in outputs]))
@@ -238,14 +259,18 @@ class BaseClient:
     def _ring(self) -> str:
         return self._open().ring()
 
+    def _is_only_level(self, error: OSError) -> bool:
+        """Whether the ring has all requested queues, and another level."""
+        return f"the ring '{self._ring()}' exists with the level " in str(error)
+
     def _start_create(self, queues: Sequence[str], size: int, lease: float, known_ids: int | None,
-                      level: str) -> Call:
+                      level: str | None) -> Call:
         if not isinstance(size, int):
             raise TypeError(f"size is {size!r}, expected a whole number of bytes")
         ids = min(size // 64, 16384) if known_ids is None else known_ids
         return self._start_ask({
-            "op": "ring-create", "name": self._ring(), "may_exist": True, "level": level,
-            "data_bytes": to_json(size),
+            "op": "ring-create", "name": self._ring(), "may_exist": True,
+            "level": "mem2" if level is None else level, "data_bytes": to_json(size),
             "queues": [{"name": name, "lease_ns": to_json(ns(lease)), "known_ids": to_json(ids)}
                        for name in queues or [self._ring()]]})
 

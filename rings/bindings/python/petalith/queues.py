@@ -8,8 +8,9 @@
         with message:               # acknowledges it; an exception gives it back
             print(message.data)
 
-Threads may share a Client. After a fork, the child connects for itself. A wait releases the GIL,
-and Ctrl-C ends it. A failover is only a pause. AsyncClient has the same calls for asyncio.
+Threads may share a Client. After a fork, the child connects for itself, and the parent keeps its
+messages. A wait releases the GIL, and Ctrl-C ends it. A failover is only a pause. AsyncClient has
+the same calls for asyncio.
 
 Times are in seconds. A failure is an OSError:
 
@@ -32,7 +33,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from ._core import ClosedError
 from ._queuing import (FOREVER, RETRY_S, BaseClient, BaseMessage, BusyError, Data, Key, LeaseError,
-                       Output, ns, result_of)
+                       Output, Process, check_taker, ns, result_of)
 from ._queues import DRAIN, EXTEND, FORWARD, LOOK, RELEASE, Call
 
 # The import of asyncio takes longer than that of this whole package.
@@ -118,12 +119,15 @@ class Message(BaseMessage["Client"]):
         self._client.forward([self], [Output(queue, data, **options)])
 
     def __enter__(self) -> Message:
+        check_taker(self._pid)
         return self
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        if self._is_open and not kind:
+        if not self._ends_with_block():
+            return
+        if not kind:
             self.ack()
-        elif self._is_open:
+        else:
             # The program's own exception matters more, and must not wait for a lost cluster.
             with contextlib.suppress(OSError, ClosedError):
                 self._client._start_leases(RELEASE, [self], RETRY_S)[0].wait(ns(RETRY_S))
@@ -167,7 +171,13 @@ class Queue:
         """Begin take_many(), and do not wait."""
         client = self.client
         call = client._start_take(client._number(self.name), most, timeout, lease)
-        return Pending(client, [call], lambda taken: [Message(client, *fields) for fields in taken])
+        pid = Process.pid
+
+        def convert(taken: list[Any]) -> list[Message]:
+            check_taker(pid)
+            return [Message(client, *fields) for fields in taken]
+
+        return Pending(client, [call], convert)
 
     def take_many(self, most: int, timeout: float | None = None, *,
                   lease: float = 0) -> list[Message]:
@@ -211,16 +221,16 @@ class Client(BaseClient):
         return Queue(self, name or self._ring())
 
     def create(self, *queues: str, size: int = 16 << 20, lease: float = 60,
-               known_ids: int | None = None, level: str = "mem2") -> None:
+               known_ids: int | None = None, level: str | None = None) -> None:
         """Create the ring with these queues, or with one of the ring's name, unless it exists.
 
-        An existing ring must have these queues and this level, or an OSError names the difference.
-        It may have further queues, and it keeps its other settings.
+        An existing ring must have these queues and a named level, or an OSError names the
+        difference. It may have further queues, and it keeps its other settings.
 
         size: the ring's memory in bytes, a power of two
         lease: how long a worker may keep a message
         known_ids: how many ids each queue remembers; by default up to 16,384
-        level: the least level of the ring
+        level: the least level of the ring; by default mem2 for a new ring, and any for another
         """
         for _ in range(CREATE_TRIES):
             try:
@@ -228,6 +238,10 @@ class Client(BaseClient):
                 break
             except FileExistsError:
                 self._await_ring()
+            except OSError as error:
+                if level is not None or not self._is_only_level(error):
+                    raise
+                break
         self._await_ring()
 
     def _await_ring(self) -> None:
@@ -313,12 +327,15 @@ class AsyncMessage(BaseMessage["AsyncClient"]):
         await self._client.forward([self], [Output(queue, data, **options)])
 
     async def __aenter__(self) -> AsyncMessage:
+        check_taker(self._pid)
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        if self._is_open and not kind:
+        if not self._ends_with_block():
+            return
+        if not kind:
             await self.ack()
-        elif self._is_open:
+        else:
             with contextlib.suppress(OSError, ClosedError):
                 self._client._start_leases(RELEASE, [self], RETRY_S)
                 self._client._step()
@@ -431,13 +448,17 @@ class AsyncClient(BaseClient):
         return AsyncQueue(self, name or self._ring())
 
     async def create(self, *queues: str, size: int = 16 << 20, lease: float = 60,
-                     known_ids: int | None = None, level: str = "mem2") -> None:
+                     known_ids: int | None = None, level: str | None = None) -> None:
         for _ in range(CREATE_TRIES):
             try:
                 await self._wait([self._start_create(queues, size, lease, known_ids, level)])
                 break
             except FileExistsError:
                 await self._await_ring()
+            except OSError as error:
+                if level is not None or not self._is_only_level(error):
+                    raise
+                break
         await self._await_ring()
 
     async def _await_ring(self) -> None:

@@ -137,7 +137,7 @@ pub struct Ring<'a> {
     pub lease: Duration,
     /// How many ids each queue remembers. Default: up to 16,384.
     pub known_ids: Option<u64>,
-    /// Its least level. Default: `Mem2`.
+    /// Its least level. Default: `Mem2`, which also accepts an existing ring of a higher level.
     pub level: Level,
 }
 
@@ -373,7 +373,12 @@ impl<T> Pending<'_, T> {
                 return outcome.map(|outcome| (self.convert)(self.client, outcome));
             }
             // SAFETY: the client is open, and only this thread has it.
-            unsafe { sys::petal_client_step(self.client.raw, u64::MAX) };
+            unsafe {
+                if sys::petal_client_step(self.client.raw, u64::MAX) == -crate::sys::EINVAL {
+                    let why = text(sys::petal_client_why(self.client.raw));
+                    return Err(error(crate::sys::EINVAL, why));
+                }
+            }
         }
     }
 }
@@ -492,6 +497,7 @@ impl Client {
 
     /// Creates the ring, unless it exists. An existing ring must have these queues and this level,
     /// or the error is `InvalidInput`. It may have further queues, and keeps its other settings.
+    /// The default level matches any ring.
     pub fn create(&self, ring: &Ring<'_>) -> io::Result<()> {
         // SAFETY: the client is open.
         let name = unsafe { text(sys::petal_client_ring(self.raw)) };
@@ -516,10 +522,14 @@ impl Client {
             format!("{:?}", ring.level).to_lowercase(),
             queues.join(",")
         );
+        // A node compares the level last.
+        let only_level = format!("the ring '{name}' exists with the level ");
+        let has_default_level = matches!(ring.level, Level::Mem2);
         // If another program was faster, the second request compares its ring.
         for _ in 0..2 {
             match self.ask(&request) {
                 Ok(_) => break,
+                Err(error) if has_default_level && error.to_string().contains(&only_level) => break,
                 Err(error) if crate::Error::of(&error).map(|e| e.code()) != Some(sys::EEXIST) => {
                     return Err(error)
                 }
