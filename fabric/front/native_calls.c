@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/config/shape.h"
 #include "fabric/front/native_private.h"
 #include "shm/clock.h"
 
@@ -24,6 +25,8 @@ struct native_call {
 	struct front_ring *ring;  /* its own reference for an ask */
 	struct native_name *name; /* of a running forward, and of its twins */
 	struct native_call *twin; /* the next one */
+	const char *wish; /* the caller's request, if petald gets @look instead */
+	char *look;
 	uint32_t tag, cost;
 	enum frame_kind kind;
 	bool is_answered;
@@ -261,6 +264,7 @@ static void finish(struct native_call *one, int result, const char *text)
 	answer(one, result, text);
 	if (one->ring != caller->ring)
 		front_ring_drop(one->ring);
+	free(one->look);
 	free(one);
 	native_caller_drop(caller);
 }
@@ -284,6 +288,85 @@ static void finish_name(struct native_call *one, int result, const char *why)
 		native_names_forget(&one->caller->native->names, name);
 }
 
+static const char *text_of(const json_t *object, const char *key)
+{
+	const char *text = json_string_value(json_object_get(object, key));
+
+	return text ? text : "";
+}
+
+static int refuse_request(const struct front_key *key, const json_t *request,
+			  char why[FRAME_NOTE_MAX])
+{
+	json_t *all = json_pack("{s:[s]}", "manage", "*");
+	json_t *taker = json_pack("{s:[s]}", "take", "*");
+	const char *queue = text_of(request, "queue");
+	bool is_purge = strcmp(text_of(request, "op"), "queue-purge") == 0;
+
+	if (!front_rights_allow_request(all, request))
+		snprintf(
+			why, FRAME_NOTE_MAX,
+			"the key '%s' lacks the right for this request, and no key can have it",
+			key->name);
+	else
+		snprintf(why, FRAME_NOTE_MAX,
+			 "the key '%s' lacks the right '%s' for %.31s/%.31s",
+			 key->name,
+			 front_rights_allow_request(taker, request) ? "take"
+								    : "manage",
+			 text_of(request, "name"), is_purge ? queue : "*");
+	json_decref(all);
+	json_decref(taker);
+	return -EACCES;
+}
+
+/* Judges a request to create @ring, an entry of the list of rings, as petald would. */
+static int compare_ring(const json_t *ring, const json_t *wish,
+			char why[PETAL_SHAPE_WHY])
+{
+	struct petal_ring_config has = { 0 },
+				 wanted = { .level.least = PETAL_LEVEL_MEM2 };
+	const json_t *queues = json_object_get(ring, "queues");
+
+	if (petal_shape_read(wish, &wanted, why) < 0)
+		return -EINVAL;
+	if (json_object_get(wish, "level") &&
+	    petal_ring_config_level_parse(text_of(wish, "level"),
+					  &wanted.level.least) < 0) {
+		snprintf(why, PETAL_SHAPE_WHY,
+			 "expected the level mem2, mem3, disk2 or disk3");
+		return -EINVAL;
+	}
+	snprintf(has.name, sizeof(has.name), "%s", text_of(ring, "name"));
+	petal_ring_config_level_parse(text_of(json_object_get(ring, "level"),
+					      "least"),
+				      &has.level.least);
+	for (unsigned i = 0;
+	     i < json_array_size(queues) && i < PETAL_LOG_QUEUES_MAX; i++)
+		snprintf(has.queues[has.queue_count++].name,
+			 sizeof(has.queues[0].name), "%s",
+			 text_of(json_array_get(queues, i), "name"));
+	return petal_shape_match(&has, &wanted, why);
+}
+
+static void finish_wish(struct native_call *one, const json_t *rings)
+{
+	json_t *wish = json_loads(one->wish, 0, NULL);
+	char why[FRAME_NOTE_MAX];
+	int err;
+
+	static_assert(FRAME_NOTE_MAX >= PETAL_SHAPE_WHY,
+		      "room for the sentence");
+	err = json_array_size(rings) == 1
+		      ? compare_ring(json_array_get(rings, 0), wish, why)
+		      : refuse_request(one->caller->key, wish, why);
+	if (err == -EACCES)
+		front_count(one->caller->native->parts->counts, FRONT_DENIED,
+			    1);
+	json_decref(wish);
+	finish(one, err, err < 0 ? why : "{\"ok\":true}");
+}
+
 static void finish_ask(struct native_call *one)
 {
 	const struct front_key *key = one->caller->key;
@@ -292,6 +375,11 @@ static void finish_ask(struct native_call *one)
 
 	if (json)
 		front_rights_filter(key->rights, json);
+	if (json && one->wish) {
+		finish_wish(one, json_object_get(json, "rings"));
+		json_decref(json);
+		return;
+	}
 	text = json ? json_dumps(json, JSON_COMPACT) : NULL;
 	finish(one, text ? one->call.result : -ENOMEM, text);
 	free(text);
@@ -346,27 +434,44 @@ static int check_queue(const struct native_caller *caller, unsigned right,
 	return -EACCES;
 }
 
-static int check_request(const struct native_caller *caller,
-			 const char *request, char why[FRAME_NOTE_MAX])
+/* Any right allows "create unless it exists" for an existing ring. The front only reads it then. */
+static bool look_instead(struct native_call *one, const json_t *request)
 {
-	json_t *json = json_loads(request, JSON_REJECT_DUPLICATES, NULL);
+	const char *ring = text_of(request, "name");
+
+	if (strcmp(text_of(request, "op"), "ring-create") != 0 ||
+	    !json_is_true(json_object_get(request, "may_exist")) ||
+	    petal_ring_config_name_check(ring) < 0 ||
+	    !front_rights_allow_ring(one->caller->key->rights, ring))
+		return false;
+	one->wish = one->call.request;
+	if (asprintf(&one->look, "{\"op\":\"rings\",\"only\":\"%s\"}", ring) <
+	    0)
+		one->look = NULL;
+	one->call.request = one->look;
+	return one->look != NULL;
+}
+
+static int check_request(struct native_call *one, char why[FRAME_NOTE_MAX])
+{
+	const struct front_key *key = one->caller->key;
+	json_t *json =
+		json_loads(one->call.request, JSON_REJECT_DUPLICATES, NULL);
 	int err = json_is_object(json) ? 0 : -EINVAL;
 
-	if (err == 0 && !front_rights_allow_request(caller->key->rights, json))
-		err = -EACCES;
-	json_decref(json);
-	if (err == -EINVAL)
+	if (err < 0)
 		snprintf(why, FRAME_NOTE_MAX, "the request is no JSON object");
-	else
-		snprintf(why, FRAME_NOTE_MAX,
-			 "the key '%s' lacks the right for this request",
-			 caller->key->name);
+	else if (!front_rights_allow_request(key->rights, json) &&
+		 !look_instead(one, json))
+		err = refuse_request(key, json, why);
+	json_decref(json);
 	return err;
 }
 
-static int check(const struct native_caller *caller,
-		 const struct petal_client_call *call, char why[FRAME_NOTE_MAX])
+static int check(struct native_call *one, char why[FRAME_NOTE_MAX])
 {
+	const struct native_caller *caller = one->caller;
+	const struct petal_client_call *call = &one->call;
 	int err = 0;
 
 	if (caller->key->is_pass)
@@ -377,7 +482,7 @@ static int check(const struct native_caller *caller,
 		return -EACCES;
 	}
 	if (call->verb == PETAL_CLIENT_ASK)
-		return check_request(caller, call->request, why);
+		return check_request(one, why);
 	if (call->verb == PETAL_CLIENT_TAKE)
 		return check_queue(caller, FRONT_TAKE, call->queue, why);
 	if (call->verb == PETAL_CLIENT_AWAIT ||
@@ -426,7 +531,7 @@ static void execute(struct native_call *one)
 	int err;
 
 	why[0] = '\0';
-	err = check(one->caller, call, why);
+	err = check(one, why);
 	if (err == -EACCES)
 		front_count(native->parts->counts, FRONT_DENIED, 1);
 	if (err == 0 && call->verb == PETAL_CLIENT_ASK &&

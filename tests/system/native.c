@@ -447,7 +447,22 @@ static void each_verb_works_with_tls(struct petal_client *client)
 	need(petal_client_run(client, &call) == 0 &&
 	     strstr(call.answer, "jobs"));
 	call.request = "{\"op\": \"ring-delete\", \"name\": \"jobs\"}";
-	refused(petal_client_run(client, &call), -EACCES, "lacks the right");
+	refused(petal_client_run(client, &call), -EACCES,
+		"lacks the right 'manage' for jobs/*");
+	call.request =
+		"{\"op\": \"ring-create\", \"name\": \"jobs\", \"may_exist\": true, "
+		"\"data_bytes\": 65536}";
+	need(petal_client_run(client, &call) == 0);
+	call.request =
+		"{\"op\": \"ring-create\", \"name\": \"jobs\", \"may_exist\": true, "
+		"\"data_bytes\": 65536, \"queues\": [{\"name\": \"z\", \"lease_ns\": 1000000000}]}";
+	refused(petal_client_run(client, &call), -EINVAL,
+		"without the queue 'z'");
+	call.request =
+		"{\"op\": \"ring-create\", \"name\": \"unmade\", \"may_exist\": true, "
+		"\"data_bytes\": 65536}";
+	refused(petal_client_run(client, &call), -EACCES,
+		"'manage' for unmade/*");
 
 	output.length = petal_client_length_max(client);
 	output.trace = NULL;
