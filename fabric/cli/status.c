@@ -481,8 +481,13 @@ static void print_remedy(const json_t *answer, const json_t *journal)
 		       "has the largest backlog, %" PRId64 " KiB\n",
 		       text(fullest, "name"),
 		       number(cli_survey_led(fullest), "used_bytes") >> 10);
-	puts("         for more room, raise journal_bytes in petald.conf, and "
-	     "restart the node");
+	if (number(journal, "disk_lacks_bytes") > 0)
+		printf("         the journal cannot grow to journal_bytes: free %" PRId64
+		       " MiB more on its disk, and restart the node\n",
+		       ((number(journal, "disk_lacks_bytes") - 1) >> 20) + 1);
+	else
+		puts("         for more room, raise journal_bytes in petald.conf, and "
+		     "restart the node");
 }
 
 static void print_journal(const json_t *answer)

@@ -271,6 +271,7 @@ int daemon_journal_open(struct daemon *d, const uint8_t cluster[16])
 	struct petal_journal_damage damage;
 	int err;
 
+	d->journal_wanted_bytes = options.bytes;
 	memcpy(options.cluster, cluster, sizeof(options.cluster));
 	say_long_start(d);
 	err = open_file(d, &options);

@@ -157,6 +157,8 @@ struct daemon {
 	bool locks_memory; /* see petal_wire_locks() */
 	/* Why the journal has this engine. */
 	char journal_why[PETAL_JOURNAL_WHY_BYTES];
+	/* journal_bytes as configured. node.config has the size that the file got. */
+	uint64_t journal_wanted_bytes;
 	int epoll_fd;
 	int signal_fd;
 	int listen_fd;

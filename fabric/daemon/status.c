@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "fabric/config/votes.h"
@@ -510,6 +511,19 @@ static bool keeps_damaged(const struct daemon *d)
 	return access(path, F_OK) == 0;
 }
 
+/* The disk space that is missing for a journal of a raised journal_bytes. */
+static uint64_t disk_lacks(const struct daemon *d)
+{
+	uint64_t wanted = d->journal_wanted_bytes, free_bytes;
+	struct statvfs disk;
+
+	if (wanted <= d->node.config.journal_bytes ||
+	    statvfs(d->node.config.dir, &disk) < 0)
+		return 0;
+	free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
+	return free_bytes < wanted ? wanted - free_bytes : 0;
+}
+
 static json_t *journal_json(const struct daemon *d)
 {
 	struct petal_journal_stats stats;
@@ -521,7 +535,7 @@ static json_t *journal_json(const struct daemon *d)
 				       : 0;
 	return json_pack(
 		"{s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-		"s:b, s:b, s:b, s:b, s:b, s:I, s:b, s:s, s:s}",
+		"s:b, s:b, s:b, s:b, s:b, s:I, s:b, s:s, s:s, s:I}",
 		"engine", stats.engine, "direct", stats.direct, "memory_only",
 		stats.memory_only, "refused_full", (json_int_t)refused,
 		"capacity_bytes", (json_int_t)stats.capacity_bytes,
@@ -534,7 +548,8 @@ static json_t *journal_json(const struct daemon *d)
 		"full", d->node.journal_full, "frozen", stats.frozen, "hung",
 		d->node.hang.is_hung, "hung_ns", (json_int_t)hung_ns,
 		"damaged_kept", keeps_damaged(d), "engine_reason",
-		d->journal_why, "oldest_ring", daemon_space_oldest(&d->node));
+		d->journal_why, "oldest_ring", daemon_space_oldest(&d->node),
+		"disk_lacks_bytes", (json_int_t)disk_lacks(d));
 }
 
 static json_t *wire_json(const struct daemon *d)

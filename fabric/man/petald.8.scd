@@ -411,6 +411,8 @@ _journal_:
 :  true if the journal has had no room for some seconds, so that no record reaches disk2 or disk3
 |  _refuses_
 :  true if the journal is so full that new messages wait, while takers go on
+|  _disk_lacks_bytes_
+:  since 0.3.0: the free disk space that is missing for a raised *journal_bytes*; 0 if none
 |  _oldest_ring_
 :  the ring that has the oldest batch, and so keeps the space of all later ones; "" if none
 |  _frozen_

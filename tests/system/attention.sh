@@ -75,6 +75,8 @@ answers 'journal.update(refuses=True, oldest_ring="old")
 others = [{"name": "old", "used_bytes": 64}, {"name": "large", "used_bytes": 4096},
           {"name": "elsewhere", "role": "none", "primary_says": {"used_bytes": 8192}}]'
 expect 1 1 "ring 'large' has the largest backlog, 4 KiB"
+answers 'journal.update(refuses=True, disk_lacks_bytes=5 << 20)'
+expect 1 1 'free 5 MiB more on its disk'
 answers 'journal.update(hung=True, hung_ns=12 * 10 ** 9)'
 expect 1 1 '5 batches, HUNG: no write has ended for 12 s'
 answers 'members[1]["disk"] = "failed"'

@@ -561,6 +561,12 @@ static void lack_room_to_grow(struct fixture *f)
 	f->host.disk_free = 60 << 20;
 }
 
+static void lack_room_when_full(struct fixture *f)
+{
+	lack_room_to_grow(f);
+	fill_journal(f);
+}
+
 static void have_journal_of_node_2(struct fixture *f)
 {
 	put_file(f, "/var/lib/petalith/registry/asking", "");
@@ -761,6 +767,7 @@ static const struct plant plants[] = {
 	{ "membership", FAULT, "petal node add",
 	  .files = { { "/var/lib/petalith/removed", "" } } },
 	{ "journal", FAULT, "raise journal_bytes", .change = fill_journal },
+	{ "journal", FAULT, "free space", .change = lack_room_when_full },
 	{ "front", FAULT, "log of petald", .change = fail_front },
 	{ "certificate", FAULT, "petal certificate",
 	  .change = expire_certificate },
