@@ -48,7 +48,7 @@ struct change {
 	const char *queues[PETAL_LOG_QUEUES_MAX];
 	unsigned queue_count;
 	bool yes;
-	bool has_size;
+	bool has_size, has_level, has_queues;
 	const char *primary, *from, *to; /* nodes; NULL: not given */
 	struct petal_node node;
 	struct petal_client *client; /* in place of @node */
@@ -153,7 +153,7 @@ static int read_level(struct change *c, const char *value)
 static int read_change(int argc, char **argv, const char *letters,
 		       struct change *c)
 {
-	const char *size = NULL, *slots = NULL, *level = "mem2";
+	const char *size = NULL, *slots = NULL, *level = NULL;
 	struct cli_texts queues = { 0 };
 	const struct cli_option all[] = {
 		{ "size", .text = &size },   { "queue", .texts = &queues },
@@ -179,9 +179,11 @@ static int read_change(int argc, char **argv, const char *letters,
 		c->url = c->url != NULL && c->url[0] != '\0' ? c->url : NULL;
 	}
 	c->has_size = size != NULL;
+	c->has_level = level != NULL;
+	c->has_queues = queues.count > 0;
 	if ((c->has_size && read_size(c, size) != 0) ||
 	    (slots != NULL && read_slots(c, slots) != 0) ||
-	    read_level(c, level) != 0)
+	    read_level(c, c->has_level ? level : "mem2") != 0)
 		return 2;
 	for (unsigned i = 0; i < queues.count; i++) {
 		if (read_queue(c, queues.at[i]) != 0)
@@ -430,12 +432,42 @@ static void print_made(struct change *c)
 	print_plan(c);
 }
 
+static bool has_queue(const json_t *ring, const char *name)
+{
+	const json_t *queue;
+	size_t i;
+
+	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
+		if (strcmp(cli_ask_text(queue, "name"), name) == 0)
+			return true;
+	}
+	return false;
+}
+
+static void say_differences(const struct change *c, const json_t *ring)
+{
+	const char *level =
+		cli_ask_text(json_object_get(ring, "level"), "least");
+
+	for (unsigned i = 0; c->has_queues && i < c->queue_count; i++) {
+		if (!has_queue(ring, c->queues[i]))
+			fprintf(stderr, "petal: ring '%s' has no queue '%s'\n",
+				c->name, c->queues[i]);
+	}
+	if (c->has_level && strcmp(level, c->level) != 0)
+		fprintf(stderr,
+			"petal: ring '%s' has the level %s, and not %s\n",
+			c->name, level, c->level);
+}
+
 /* Prints the file of the ring that exists, because the shell may have emptied the first one. */
 static void print_existing(struct change *c)
 {
 	json_t *ring = ask_ring(c), *queue;
 	size_t i;
 
+	if (ring != NULL)
+		say_differences(c, ring);
 	c->level = cli_ask_text(json_object_get(ring, "level"), "least");
 	c->queue_count = 0;
 	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
@@ -714,12 +746,27 @@ static int move(int argc, char **argv)
 
 /* Which command. */
 
+static int list(int argc, char **argv)
+{
+	struct change c = { .dir = CLI_DIR_DEFAULT,
+			    .url = getenv("PETAL_URL") };
+	bool has_dir = false;
+	int code;
+
+	for (int i = 1; i < argc; i++)
+		has_dir |= strncmp(argv[i], "--d", 3) == 0;
+	code = cli_rings(argc, argv);
+	if (code == 1 && !has_dir && c.url != NULL && c.url[0] != '\0')
+		say_local(&c);
+	return code;
+}
+
 int cli_ring(int argc, char **argv)
 {
 	static char command[] = "petal ring";
 	static const struct cli_verb verbs[] = {
-		{ "create", create }, { "resize", resize },  { "move", move },
-		{ "delete", delete }, { "list", cli_rings }, { NULL, NULL },
+		{ "create", create }, { "resize", resize }, { "move", move },
+		{ "delete", delete }, { "list", list },     { NULL, NULL },
 	};
 	static const struct cli_verbs ring = {
 		.command = command,

@@ -143,6 +143,18 @@ static int all_ask(const json_t *routers,
 	return has_failed;
 }
 
+/* In a rule, NAME@* means NAME at any node. A channel of that spelling is another thing. */
+static void warn_of_broadcast(const char *name)
+{
+	const char *at = strchr(name, '@');
+
+	if (at != NULL && name[0] != '*' && strcmp(at, "@*") == 0)
+		fprintf(stderr,
+			"petal fault: warning: the rule acts on '%.*s' at each node, but not "
+			"on the broadcasts of a channel '%s': only cut acts on those\n",
+			(int)(at - name), name, name);
+}
+
 /* Without routers, the call only checks the text. Return: the exit code. */
 static int rules_send(const json_t *routers, const char *text, uint32_t verb)
 {
@@ -154,6 +166,10 @@ static int rules_send(const json_t *routers, const char *text, uint32_t verb)
 
 	while (outcome == 0) {
 		petal_fault_format(&fault, request.text);
+		if (routers == NULL && fault.kind < PETAL_FAULT_CUT) {
+			warn_of_broadcast(fault.from);
+			warn_of_broadcast(fault.to);
+		}
 		if (routers != NULL && all_ask(routers, &request))
 			return 1;
 		outcome = petal_fault_parse(&text, &fault, why);

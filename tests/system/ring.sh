@@ -67,6 +67,8 @@ grep -q ' at mem3$' "$sandbox/errors" || complain "a weaker level: $(cat "$sandb
 until_true "$LIMIT_S" ring 3 list || complain "the list ends with 1: $(cat "$sandbox/said")"
 grep -q '^ring pairs: ' "$sandbox/said" || complain 'it is not listed'
 refused 1 "a ring of this name exists already" create pairs --size 1M
+refused 1 "has no queue 'z'" create pairs --queue z
+refused 1 "and not disk3" create pairs --level disk3
 refused 1 "there is no ring 'pears'; did you mean 'pairs'?" delete pears --yes
 ring 1 delete pairs --yes || complain "not deleted: $(cat "$sandbox/said")"
 

@@ -62,6 +62,7 @@ def refusals(address):
     petal("fault --folder n3 drop", "--faults", "faults = yes", status=1)
     router.kill()
     petal("fault --folder none drop", "no router runs", status=1)
+    petal("fault --folder none drop to news@*", "only cut acts", status=1)
     petal("fault --folder n2 'drop; drop 5'", "the rule 'drop 5' has '5'", status=2)
     petal("fault --folder n2 drop to n1", "not the node 'n1'", status=1)
     petal("fault --folder n2 drop at 1s for 1h", "within 1h", status=1)

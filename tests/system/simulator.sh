@@ -153,6 +153,9 @@ ends 0 bug group --seed 1 --diagram --save group
 grep -qF '>a&#38;b &#60;7&#62;' group.svg || fail "a message of a group has lost its label"
 ends 2 bug rule
 says "the rule 'drop half'"
+tr '\n' '\r' <three.run >returns.run
+ends 2 bug mended --replay returns.run
+says 'a carriage return alone'
 for options in '--seeds 0' '--seeds -1' --seeds --replay '--seeds 2 --search 1' --fast \
 	'--replay no'; do
 	# shellcheck disable=SC2086 # words

@@ -174,12 +174,17 @@ bool file_read(struct sim_record *record, const char *path,
 	while (file && !why && fgets(line, sizeof(line), file)) {
 		bool is_whole = strchr(line, '\n') || feof(file);
 		size_t length = strcspn(line, "#");
+		bool has_returns = number == 0 &&
+				   line[strcspn(line, "\r\n")] == '\r' &&
+				   !strstr(line, "\r\n");
 
 		number++;
 		while (length && isspace((unsigned char)line[length - 1]))
 			length--;
 		line[length] = 0;
-		if (!is_whole)
+		if (has_returns)
+			why = "the lines end with a carriage return alone, expected LF or CRLF";
+		else if (!is_whole)
 			why = "expected a shorter line of text";
 		else if (length)
 			why = line_read(&reader, line);
