@@ -7,6 +7,7 @@
 #include "fabric/replica/awake.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/space.h"
 #include "shm/clock.h"
 
 /*
@@ -35,6 +36,8 @@ static void measure(struct replica *d)
 						 h->journal_wait_ns);
 		h->journal_wait_ns = 0;
 	}
+	if (h->batch_bytes > daemon_space_batch_bytes(d))
+		h->batch_bytes = daemon_space_batch_bytes(d);
 	h->promise_wait_ns = promise_waits && h->promise_waits
 				     ? h->promise_wait_ns + gap_ns
 				     : 0;

@@ -30,6 +30,8 @@
 #define RESERVE_SHORT(capacity) ((capacity) / 4)
 /* While batches wait, a renewal is worth its cost if so much is finished. */
 #define RESERVE_DONE(capacity) ((capacity) / 8)
+/* The longest batch, unless its first record is longer. */
+#define BATCH_BYTES(capacity) ((capacity) / 16)
 /* A waiting batch is tried again sooner, because the loop sleeps 1 s at most. */
 #define RETRY_NS PETAL_S(2)
 /*
@@ -53,25 +55,46 @@ struct daemon_disk *daemon_space_find(struct replica *d, uint64_t id)
 	return NULL;
 }
 
+uint64_t daemon_space_batch_bytes(const struct replica *d)
+{
+	struct petal_journal_stats stats;
+
+	d->world.journal.stats(d->journal, &stats);
+	return BATCH_BYTES(stats.capacity_bytes);
+}
+
 /*
  * The space that a copy of so many bytes may leave unused, because one of its
  * batches does not fit at the end of the file. A batch has at least one whole
  * record, which may be long.
  */
-static uint64_t gap_bytes(uint64_t data_bytes, uint64_t bytes)
+static uint64_t gap_of(uint64_t data_bytes, uint64_t bytes,
+		       uint64_t batch_bytes)
 {
 	uint64_t gap = data_bytes / 4 + PETAL_RECORD_ALIGN;
 
 	if (gap > PETAL_LOG_RECORD_BYTES_MAX)
 		gap = PETAL_LOG_RECORD_BYTES_MAX;
-	if (gap < PETAL_LOG_BATCH_BYTES)
-		gap = PETAL_LOG_BATCH_BYTES;
+	if (gap < batch_bytes)
+		gap = batch_bytes;
 	return bytes < gap ? bytes : gap;
 }
 
+/* The quota and the reserve count on the longest batches, which gives a small journal a margin. */
+static uint64_t gap_bytes(uint64_t data_bytes, uint64_t bytes)
+{
+	return gap_of(data_bytes, bytes, PETAL_LOG_BATCH_BYTES);
+}
+
+/* The space that a copy needs now. Shorter batches leave a smaller gap, but have more headers. */
 static uint64_t with_gap(const struct daemon_ring *ring, uint64_t bytes)
 {
-	return bytes + gap_bytes(ring->config.data_bytes, bytes);
+	uint64_t batch_bytes = daemon_space_batch_bytes(ring->daemon);
+	uint64_t most = gap_bytes(ring->config.data_bytes, bytes);
+	uint64_t gap = gap_of(ring->config.data_bytes, bytes, batch_bytes) +
+		       bytes / batch_bytes * RENEW_BATCH_BYTES;
+
+	return bytes + (gap < most ? gap : most);
 }
 
 /* The space that a renewal still needs in the journal. */

@@ -24,13 +24,20 @@
  * renewal comes first. While the ring is closed, the other rings keep this room for it.
  *
  * Only in the first case can the journal always free space. So quotas stop new messages before the
- * second case begins: see fabric/protocol/quota.h.
+ * second case begins: see fabric/protocol/quota.h. Records that a node gets after an absence, and
+ * the results of takers, may still overload a small journal. It recovers if the oldest ring's
+ * unfinished records and one more batch fit into its free space, or if takers finish them.
  */
 
 #define DAEMON_SPACE_FULL_NS PETAL_S(1) /* a ring waits so long for room */
 
 /* Finds the entry of a ring. NULL: the ring has none. */
 struct daemon_disk *daemon_space_find(struct replica *d, uint64_t id);
+/*
+ * The limit for the batches of all rings. The journal refuses a batch of a quarter of its size,
+ * and a long batch leaves a long gap at the end of the file.
+ */
+uint64_t daemon_space_batch_bytes(const struct replica *d);
 /*
  * Whether this batch leaves enough room for the renewal of another ring, which
  * has to end before any space is freed. If not, the batch is tried again when

@@ -3,6 +3,7 @@
  * Small journals. Waiting messages fill them, and give the room back when they are taken or their
  * ring is deleted. A few waiting messages do not keep the room that another ring has used since.
  */
+#include "fabric/replica/space.h"
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"
 
@@ -177,34 +178,8 @@ static void closed_ring__keeps_the_room_for_its_renewal(void)
 	assert_whole(sim, 1);
 }
 
-/* Node 3 gets many records at once. Its journal has room for them, or for a renewal. */
-static void long_batch__leaves_the_room_for_its_renewal(void)
-{
-	struct petal_journal_stats stats = { 0 };
-	const struct replica *d;
-
-	begin_two(3, PETAL_LEVEL_DISK2);
-	d = sim->nodes[3].d;
-	put_up_to(4 << 10);
-	while (stats.used_bytes < 500 << 10) {
-		pass_one();
-		d->world.journal.stats(d->journal, &stats);
-	}
-	sim_isolate(sim, 3, true);
-	sim_run(sim, PETAL_S(1));
-	put_up_to(185 << 10);
-	assert_int_equal(d->counts.renewals, 0);
-	sim_isolate(sim, 3, false);
-	assert_whole(sim, RING);
-	sim_run(sim, PETAL_S(2));
-	assert_true(d->counts.renewals > 0);
-}
-
-/*
- * Node 3 has the smallest journal, and gets each ring as one batch. Then no renewal fits, and only
- * the acknowledgements of ring 0 can free its oldest batch. Without node 2, they need that journal.
- */
-static void takers_of_the_oldest_ring__use_the_reserve(void)
+/* Node 3 has the smallest journal. */
+static void begin_unequal(void)
 {
 	sim = sim_open(&(struct sim_options){ .seed = seed,
 					      .journal_bytes = 1088 << 10 });
@@ -213,20 +188,110 @@ static void takers_of_the_oldest_ring__use_the_reserve(void)
 		assert_int_equal(sim_stop(sim, node), 0);
 		sim_start(sim, node);
 	}
-	for (unsigned ring = 0; ring < SIM_RINGS; ring++) {
-		sim_create(sim, 1,
-			   &(struct sim_shape){ .least = PETAL_LEVEL_DISK2,
-						.data_bytes = 512 << 10,
-						.message_bytes = 12000 });
-		sim_isolate(sim, 3, true);
-		sim_run(sim, PETAL_S(1));
-		while (sim->rings[ring].end_pos < 150 << 10)
-			sim_put(sim, ring, 1, PETAL_LEVEL_DISK2);
-		sim_isolate(sim, 3, false);
-		assert_whole(sim, ring);
-	}
+}
+
+/* Creates a ring, and fills it while node 3 is away, so that its quota does not count. */
+static void overload(uint64_t bytes, uint32_t message_bytes)
+{
+	unsigned ring = sim_create(
+		sim, 1,
+		&(struct sim_shape){ .least = PETAL_LEVEL_DISK2,
+				     .data_bytes = 512 << 10,
+				     .message_bytes = message_bytes });
+
+	sim_isolate(sim, 3, true);
+	sim_run(sim, PETAL_S(1));
+	while (sim->rings[ring].end_pos < bytes)
+		sim_put(sim, ring, 1, PETAL_LEVEL_DISK2);
+	sim_isolate(sim, 3, false);
+	assert_whole(sim, ring);
+}
+
+/*
+ * No renewal fits on node 3, and only the acknowledgements of ring 0 can free its oldest batch.
+ * Without node 2, they need that journal.
+ */
+static void takers_of_the_oldest_ring__use_the_reserve(void)
+{
+	begin_unequal();
+	for (unsigned ring = 0; ring < SIM_RINGS; ring++)
+		overload(150 << 10, 12000);
 	sim_kill(sim, 2, SIM_POWER);
 	sim_take(sim, RING);
+}
+
+/* Node 3 gets many records at once. Its journal has room for them, or for a renewal. */
+static void long_batch__leaves_the_room_for_its_renewal(void)
+{
+	const struct replica *d;
+
+	begin_unequal();
+	d = sim->nodes[3].d;
+	overload(130 << 10, 4000);
+	for (unsigned ring = 1; ring < SIM_RINGS; ring++)
+		overload(ring == 3 ? 185 << 10 : 150 << 10, 4000);
+	sim_run(sim, PETAL_S(1));
+	assert_ok(sim_order(sim, 2, "{'op':'ring-delete','name':'r3'}"));
+	sim_run(sim, PETAL_S(1));
+	sim_isolate(sim, 3, true);
+	sim_run(sim, PETAL_S(1));
+	while (sim->rings[RING].end_pos < 180 << 10)
+		sim_put(sim, RING, 1, PETAL_LEVEL_DISK2);
+	assert_int_equal(d->counts.renewals, 0);
+	sim_isolate(sim, 3, false);
+	assert_whole(sim, RING);
+	sim_run(sim, PETAL_S(2));
+	assert_true(d->counts.renewals > 0);
+}
+
+/* After an overload, node 3 has room for a copy of ring 0 and a gap, but not for two copies. */
+static void renewal__needs_no_room_for_a_second_copy(void)
+{
+	struct petal_journal_stats stats;
+	const struct replica *d;
+
+	begin_unequal();
+	d = sim->nodes[3].d;
+	overload(185 << 10, 4000);
+	for (unsigned ring = 1; ring < SIM_RINGS; ring++) {
+		sim_run(sim, PETAL_S(1));
+		d->world.journal.stats(d->journal, &stats);
+		overload((stats.capacity_bytes - stats.used_bytes -
+			  (395 << 10)) /
+				 (SIM_RINGS - ring),
+			 4000);
+	}
+	sim_run(sim, PETAL_S(1));
+	d->world.journal.stats(d->journal, &stats);
+	assert_in_range(stats.capacity_bytes - stats.used_bytes, 355 << 10,
+			390 << 10);
+	assert_int_equal(d->counts.renewals, 0);
+	for (unsigned ring = 1; ring < SIM_RINGS; ring++)
+		assert_ok(sim_order(sim, 2, "{'op':'ring-delete','name':'r%u'}",
+				    ring));
+	sim_run(sim, PETAL_S(3));
+	d->world.journal.stats(d->journal, &stats);
+	assert_true(stats.used_bytes < stats.capacity_bytes / 2);
+}
+
+/* The disk of node 3 pauses, and then lacks more than the journal takes in one batch. */
+static void long_backlog__does_not_fail_the_disk(void)
+{
+	struct petal_journal_stats stats;
+	struct replica *d;
+
+	begin_two(3, PETAL_LEVEL_MEM2);
+	d = sim->nodes[3].d;
+	sim_disk(sim, 3, SIM_DISK_HUNG);
+	put_up_to(170 << 10);
+	sim_take(sim, RING);
+	d->world.journal.stats(d->journal, &stats);
+	assert_true(sim->rings[RING].end_pos > stats.range_bytes_max);
+	assert_false(d->hang.is_hung);
+	sim_disk(sim, 3, SIM_DISK_WELL);
+	sim_put(sim, RING, 1, PETAL_LEVEL_DISK3);
+	/* After a failure, the log would begin again. */
+	assert_int_equal(daemon_space_find(d, config()->id)->runs.run, 1);
 }
 
 int main(void)
@@ -240,6 +305,8 @@ int main(void)
 		SCENE(closed_ring__keeps_the_room_for_its_renewal),
 		SCENE(long_batch__leaves_the_room_for_its_renewal),
 		SCENE(takers_of_the_oldest_ring__use_the_reserve),
+		SCENE(renewal__needs_no_room_for_a_second_copy),
+		SCENE(long_backlog__does_not_fail_the_disk),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
