@@ -109,10 +109,12 @@ struct petal_carry {
 	uint64_t trim_ns;
 	/* Messages that takers had given back at the last look. */
 	uint64_t released;
+	uint64_t tried_ns; /* since when takers are at work, if is_tried */
 	/* In a jam, all messages before it are carried at any cost. */
 	uint64_t jam_pos;
 	uint64_t wanted_ns; /* when a producer last found no memory */
 	bool is_busy;       /* the last look has found work */
+	bool is_tried;      /* takers were at work after trim_ns */
 	bool is_wanted;     /* that was a moment ago */
 	/*
 	 * Bytes that the messages of each part would need in their new place.

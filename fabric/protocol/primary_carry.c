@@ -526,6 +526,7 @@ static uint64_t end_of_jam(struct petal_primary *p, uint64_t now_ns)
 		carry->trim_pos = p->trim_pos;
 		carry->trim_ns = now_ns;
 		carry->released = count_released(p);
+		carry->is_tried = false;
 	}
 	/* The fast takers may have ended, so the speeds are measured again. */
 	if (now_ns >= carry->trim_ns + JAM_NS) {
@@ -538,8 +539,14 @@ static uint64_t end_of_jam(struct petal_primary *p, uint64_t now_ns)
 		return 0;
 	if (p->trim_pos < carry->jam_pos)
 		return carry->jam_pos;
-	if (now_ns < carry->trim_ns + JAM_NS ||
-	    primary_held_pos(p) > p->trim_pos || !is_anybody_at_work(p))
+	if (!is_anybody_at_work(p))
+		return 0;
+	/* Takers that have just begun get their time, however long the ring has been full. */
+	if (!carry->is_tried)
+		carry->tried_ns = now_ns;
+	carry->is_tried = true;
+	if (now_ns < carry->tried_ns + JAM_NS ||
+	    primary_held_pos(p) > p->trim_pos)
 		return 0;
 	carry->jam_pos = p->accepted.pos;
 	return carry->jam_pos;

@@ -961,6 +961,8 @@ static void jam__is_seen_by_what_takers_give_back(void **state)
 	for (unsigned i = 0; i < 30; i++) {
 		struct petal_queue_lease lease;
 
+		/* The ring has been full for long, but its taker has just begun. */
+		assert_true(i > 5 || carried(f, LATER) == 0);
 		message = take(&f->worker, WORK, "m");
 		lease.ordinal = message.ordinal;
 		lease.word = message.lease;
