@@ -460,6 +460,18 @@ static void tell_sleepers(struct replica *d)
 	}
 }
 
+/* Whether a full journal may hold the takers back: their results, or their way to the disks. */
+static bool waits_for_journal(const struct petal_primary *p)
+{
+	bool lags = p->disk_pos < p->accepted.pos;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+		lags |= p->members[i].attached &&
+			p->members[i].disk_pos < p->accepted.pos;
+	return p->quota.stage == PETAL_QUOTA_OVERFULL ||
+	       (p->quota.stage == PETAL_QUOTA_FULL && lags);
+}
+
 /*
  * Only results of takers fill more than half of a ring (fabric/protocol/room.h). Long ones may
  * leave no room for the result of the oldest message, and then only a larger ring helps. A full
@@ -470,8 +482,8 @@ static void say_jam(const struct replica *d, struct daemon_ring *ring)
 	const struct petal_primary *p = &ring->primary;
 
 	if (p->accepted.pos - p->trim_pos <= ring->config.data_bytes / 2 ||
-	    p->quota.stage >= PETAL_QUOTA_FULL ||
-	    p->trim_pos != ring->jam_pos || ring->jam_ns == 0) {
+	    waits_for_journal(p) || p->trim_pos != ring->jam_pos ||
+	    ring->jam_ns == 0) {
 		ring->jam_pos = p->trim_pos;
 		ring->jam_ns = d->now_ns;
 		ring->said_jam = false;

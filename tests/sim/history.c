@@ -993,12 +993,22 @@ static bool grow_ring(struct sim *sim, const struct sim_ring *ring)
 		       ring->index, 2 * ring->config.data_bytes) == 0;
 }
 
+/* Another jammed ring may keep the journals full for the producers of this one. */
+static bool grow_rings(struct sim *sim)
+{
+	bool any = false;
+
+	for (unsigned i = 0; i < sim->ring_count; i++)
+		any |= sim->rings[i].exists && grow_ring(sim, &sim->rings[i]);
+	return any;
+}
+
 static void drain(struct history *h, struct sim_ring *ring)
 {
 	if (!ring->exists)
 		return;
 	while (!sim_programs_drain(ring) &&
-	       (grow_journals(h) || grow_ring(h->sim, ring)))
+	       (grow_journals(h) || grow_rings(h->sim)))
 		continue;
 	sim_take(h->sim, ring->index);
 }
