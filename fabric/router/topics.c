@@ -219,7 +219,7 @@ static void origin_find(struct petal_router *router, struct topic *topic)
 static void batch_send(struct petal_router *router, struct topic *topic,
 		       struct petal_channel_message *message, uint8_t *bytes)
 {
-	struct origin *origin = &topic->origin;
+	struct origin stored, *origin = &topic->origin;
 	int fd = router->network->origins_fd;
 	const struct head head = {
 		.kind = NETWORK_MESSAGES,
@@ -243,8 +243,9 @@ static void batch_send(struct petal_router *router, struct topic *topic,
 	} while (length < PETAL_FAR_ALL_BYTES &&
 		 petal_channel_next(topic->seat, message, 0) == 0);
 	/* A successor must not use a number again, or the subscribers would drop its message. */
-	if (pwrite(fd, origin, sizeof(*origin),
-		   (off_t)(topic->slot * sizeof(*origin))) < 0)
+	stored = *origin;
+	if (pwrite(fd, &stored, sizeof(stored),
+		   (off_t)(topic->slot * sizeof(stored))) < 0)
 		router_say_refusal(router, "cannot write '%s/%s': %s",
 				   router->folder, ORIGINS_FILE,
 				   petal_strerror(fd < 0 ? fd : -errno));
