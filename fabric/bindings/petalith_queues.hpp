@@ -530,9 +530,6 @@ public:
 				ask(creation(ring));
 				break;
 			} catch (const Error &error) {
-				if (ring.level == PETAL_LEVEL_NONE &&
-				    is_only_level(error))
-					break;
 				if (error.code().value() != EEXIST)
 					throw;
 			}
@@ -634,8 +631,11 @@ private:
 		const std::string name = petal_client_ring(open_->client);
 		const std::uint64_t ids = ring.known_ids.value_or(
 			std::min<std::uint64_t>(ring.size / 64, 16384));
-		std::string queues;
+		std::string queues, level;
 
+		if (ring.level != PETAL_LEVEL_NONE)
+			level = R"(,"level":)" +
+				detail::quote(petal_level_name(ring.level));
 		for (const std::string &queue :
 		     ring.queues.empty() ? std::vector{ name } : ring.queues)
 			queues += (queues.empty() ? R"({"name":)"
@@ -646,21 +646,8 @@ private:
 				  "}";
 		return R"({"op":"ring-create","may_exist":true,"name":)" +
 		       detail::quote(name) + R"(,"data_bytes":)" +
-		       detail::number(ring.size) + R"(,"level":)" +
-		       detail::quote(petal_level_name(
-			       ring.level == PETAL_LEVEL_NONE ? PETAL_LEVEL_MEM2
-							      : ring.level)) +
+		       detail::number(ring.size) + level +
 		       R"(,"queues":[)" + queues + "]}";
-	}
-	/* Whether the ring has all requested queues, and another level. */
-	bool is_only_level(const Error &error) const
-	{
-		const std::string name = petal_client_ring(open_->client);
-
-		return std::string(error.what())
-			       .find("the ring '" + name +
-				     "' exists with the level ") !=
-		       std::string::npos;
 	}
 
 	std::shared_ptr<detail::Open> open_ = std::make_shared<detail::Open>();

@@ -229,7 +229,8 @@ int petal_shape_match(const struct petal_ring_config *ring,
 				"expected a ring with all requested queues",
 				ring->name, wanted->queues[i].name);
 	}
-	if (ring->level.least != wanted->level.least)
+	if (wanted->level.least != PETAL_LEVEL_NONE &&
+	    ring->level.least != wanted->level.least)
 		return refuse(
 			why,
 			"the ring '%s' exists with the level %s, expected %s",

@@ -13,8 +13,8 @@ int petal_shape_read(const json_t *object, struct petal_ring_config *config,
 		     char why[PETAL_SHAPE_WHY]);
 
 /*
- * Returns 0 if @ring has the least level and all queues of @wanted; or -EINVAL, and sets @why. The
- * level is compared last, and create() of the bindings knows the words of that sentence.
+ * Returns 0 if @ring has the least level and all queues of @wanted; or -EINVAL, and sets @why. A
+ * wanted level of PETAL_LEVEL_NONE matches each ring.
  */
 int petal_shape_match(const struct petal_ring_config *ring,
 		      const struct petal_ring_config *wanted,

@@ -325,7 +325,7 @@ static int compare_ring(const json_t *ring, const json_t *wish,
 			char why[PETAL_SHAPE_WHY])
 {
 	struct petal_ring_config has = { 0 },
-				 wanted = { .level.least = PETAL_LEVEL_MEM2 };
+				 wanted = { .level.least = PETAL_LEVEL_NONE };
 	const json_t *queues = json_object_get(ring, "queues");
 
 	if (petal_shape_read(wish, &wanted, why) < 0)

@@ -755,8 +755,8 @@ Only a backup adds _backup_ to a ring:
 	the node with the fewest primaries.
 
 	_may_exist_: optional, since 0.3.0. If true, an existing ring of this name is no error if it
-	has all these queues and this least level. Otherwise the error is EINVAL, and the message
-	names the difference.
+	has all these queues, and the least level if the request names one. Otherwise the error is
+	EINVAL, and the message names the difference.
 
 	_data_bytes_: the size of the ring's memory: a power of two, at least 65536, and less than
 	half of *journal_bytes* at this node and at each node that keeps the ring.

@@ -272,12 +272,15 @@ static void grant(struct replica *d, struct daemon_client *client,
 		daemon_slots_find(d, wish->config.name);
 	char why[PETAL_SHAPE_WHY];
 
-	if (ring == NULL || !wish->may_exist)
+	if (ring == NULL || !wish->may_exist) {
+		if (wish->config.level.least == PETAL_LEVEL_NONE)
+			wish->config.level.least = PETAL_LEVEL_MEM2;
 		create(d, client, &wish->config);
-	else if (petal_shape_match(&ring->config, &wish->config, why) < 0)
+	} else if (petal_shape_match(&ring->config, &wish->config, why) < 0) {
 		daemon_clients_refuse(d, client, -EINVAL, why);
-	else
+	} else {
 		daemon_clients_agree(d, client);
+	}
 }
 
 static_assert(sizeof(struct wish) <= PETAL_REGISTRY_VALUE_MAX,
@@ -394,7 +397,7 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 				      "degrade or block");
 		return;
 	}
-	config->level.least = PETAL_LEVEL_MEM2;
+	config->level.least = PETAL_LEVEL_NONE;
 	if (level != NULL &&
 	    petal_ring_config_level_parse(json_string_value(level),
 					  &config->level.least) < 0) {

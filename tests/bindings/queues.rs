@@ -75,9 +75,9 @@ fn main() -> io::Result<()> {
     refuses("without the queue 'c'", |r| r.queues = &["a", "c"]);
     refuses("queue 1 is 'ü\"?', expected", |r| r.queues = &["ü\"\x01"]);
     refuses("the ring's size is", |r| r.size = u64::MAX);
-    refuses("mem2, expected disk2", |r| r.level = Level::Disk2);
+    refuses("mem2, expected disk2", |r| r.level = Some(Level::Disk2));
     let on_disk = Client::open_with("rust-disk", Options::new().timeout(LIMIT))?;
-    for level in [Level::Disk2, Ring::default().level] {
+    for level in [Some(Level::Disk2), Ring::default().level] {
         on_disk.create(&Ring {
             level,
             size: 1 << 16,

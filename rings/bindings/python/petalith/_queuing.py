@@ -259,10 +259,6 @@ class BaseClient:
     def _ring(self) -> str:
         return self._open().ring()
 
-    def _is_only_level(self, error: OSError) -> bool:
-        """Whether the ring has all requested queues, and another level."""
-        return f"the ring '{self._ring()}' exists with the level " in str(error)
-
     def _start_create(self, queues: Sequence[str], size: int, lease: float, known_ids: int | None,
                       level: str | None) -> Call:
         if not isinstance(size, int):
@@ -270,7 +266,7 @@ class BaseClient:
         ids = min(size // 64, 16384) if known_ids is None else known_ids
         return self._start_ask({
             "op": "ring-create", "name": self._ring(), "may_exist": True,
-            "level": "mem2" if level is None else level, "data_bytes": to_json(size),
+            **({} if level is None else {"level": level}), "data_bytes": to_json(size),
             "queues": [{"name": name, "lease_ns": to_json(ns(lease)), "known_ids": to_json(ids)}
                        for name in queues or [self._ring()]]})
 

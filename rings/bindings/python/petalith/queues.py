@@ -238,10 +238,6 @@ class Client(BaseClient):
                 break
             except FileExistsError:
                 self._await_ring()
-            except OSError as error:
-                if level is not None or not self._is_only_level(error):
-                    raise
-                break
         self._await_ring()
 
     def _await_ring(self) -> None:
@@ -455,10 +451,6 @@ class AsyncClient(BaseClient):
                 break
             except FileExistsError:
                 await self._await_ring()
-            except OSError as error:
-                if level is not None or not self._is_only_level(error):
-                    raise
-                break
         await self._await_ring()
 
     async def _await_ring(self) -> None:

@@ -137,8 +137,8 @@ pub struct Ring<'a> {
     pub lease: Duration,
     /// How many ids each queue remembers. Default: up to 16,384.
     pub known_ids: Option<u64>,
-    /// Its least level. Default: `Mem2`, which also accepts an existing ring of a higher level.
-    pub level: Level,
+    /// Its least level. Default: `Mem2` for a new ring, and any level for an existing one.
+    pub level: Option<Level>,
 }
 
 impl Default for Ring<'_> {
@@ -148,7 +148,7 @@ impl Default for Ring<'_> {
             size: 16 << 20,
             lease: Duration::from_secs(60),
             known_ids: None,
-            level: Level::Mem2,
+            level: None,
         }
     }
 }
@@ -495,9 +495,9 @@ impl Client {
         }
     }
 
-    /// Creates the ring, unless it exists. An existing ring must have these queues and this level,
-    /// or the error is `InvalidInput`. It may have further queues, and keeps its other settings.
-    /// The default level matches any ring.
+    /// Creates the ring, unless it exists. An existing ring must have these queues and a named
+    /// level, or the error is `InvalidInput`. It may have further queues, and keeps its other
+    /// settings.
     pub fn create(&self, ring: &Ring<'_>) -> io::Result<()> {
         // SAFETY: the client is open.
         let name = unsafe { text(sys::petal_client_ring(self.raw)) };
@@ -516,20 +516,18 @@ impl Client {
         .map(|name| quote(name))
         .map(|name| format!(r#"{{"name":{name},"lease_ns":{lease},"known_ids":{ids}}}"#))
         .collect();
+        let level = ring.level.map_or(String::new(), |level| {
+            format!(r#""level":"{level:?}","#).to_lowercase()
+        });
         let request = format!(
-            r#"{{"op":"ring-create","may_exist":true,"name":{},"data_bytes":{size},"level":"{}","queues":[{}]}}"#,
+            r#"{{"op":"ring-create","may_exist":true,"name":{},"data_bytes":{size},{level}"queues":[{}]}}"#,
             quote(own[0]),
-            format!("{:?}", ring.level).to_lowercase(),
             queues.join(",")
         );
-        // A node compares the level last.
-        let only_level = format!("the ring '{name}' exists with the level ");
-        let has_default_level = matches!(ring.level, Level::Mem2);
         // If another program was faster, the second request compares its ring.
         for _ in 0..2 {
             match self.ask(&request) {
                 Ok(_) => break,
-                Err(error) if has_default_level && error.to_string().contains(&only_level) => break,
                 Err(error) if crate::Error::of(&error).map(|e| e.code()) != Some(sys::EEXIST) => {
                     return Err(error)
                 }
