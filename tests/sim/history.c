@@ -3,6 +3,7 @@
 
 #include "tests/sim/private.h"
 
+#include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
 
 #define NODES_MAX 5u /* at a time */
@@ -1003,6 +1004,22 @@ static bool grow_rings(struct sim *sim)
 	return any;
 }
 
+/* A node goes on with a deletion for some seconds after the operator has given up waiting. */
+static void take_unless_deleted(struct sim *sim, const struct sim_ring *ring)
+{
+	char request[64];
+
+	if (ring->exists) {
+		sim_take(sim, ring->index);
+		return;
+	}
+	snprintf(request, sizeof(request), "'ring-delete','name':'r%u'",
+		 ring->index);
+	SIM_EXPECT(sim, sim_marks(sim, request) > 0,
+		   "r%u is deleted, and nobody has asked for that",
+		   ring->index);
+}
+
 static void drain(struct history *h, struct sim_ring *ring)
 {
 	if (!ring->exists)
@@ -1010,7 +1027,7 @@ static void drain(struct history *h, struct sim_ring *ring)
 	while (!sim_programs_drain(ring) &&
 	       (grow_journals(h) || grow_rings(h->sim)))
 		continue;
-	sim_take(h->sim, ring->index);
+	take_unless_deleted(h->sim, ring);
 }
 
 static void settle(struct history *h, const struct sim_ring *ring)
@@ -1087,6 +1104,18 @@ static void cut_off_leader(struct history *h, const struct sim_ring *ring)
 		sim_cut(sim, ring->config.primary, sim->leader, true);
 }
 
+static bool is_gone(const struct sim *sim, unsigned ring)
+{
+	for (unsigned i = 0; i < sim->list.count; i++) {
+		struct replica *d = sim->nodes[sim->list.at[i].member.node].d;
+
+		if (d != NULL &&
+		    daemon_slots_by_id(d, sim->rings[ring].config.id) != NULL)
+			return false;
+	}
+	return true;
+}
+
 /* One fault that lasts stops neither mem2 nor disk2, whatever the operator tries meanwhile. */
 static void outlast(struct history *h, struct sim_ring *ring)
 {
@@ -1121,8 +1150,10 @@ static void outlast(struct history *h, struct sim_ring *ring)
 	/* The operator can resize a ring only when the fault is over. */
 	if (sim_programs_drain(ring) ||
 	    !(grow_journals(h) || is_jammed(sim, ring)))
-		sim_take(sim, ring->index);
+		take_unless_deleted(sim, ring);
 	end_faults(h);
+	SIM_EXPECT(sim, ring->exists || sim_await(sim, is_gone, ring->index),
+		   "r%u is deleted, and a node keeps it", ring->index);
 }
 
 static void settle_all(struct history *h)
