@@ -5,9 +5,11 @@
  */
 #include "tests/sim/private.h"
 
+#include "fabric/replica/slots.h"
 #include "tests/unit/fabric/scene.h"
 
 #define RESIZE "{'op':'ring-resize','name':'r0','data_bytes':262144}"
+#define DELETE "{'op':'ring-delete','name':'r0'}"
 #define HAND_OVER "{'op':'ring-move','name':'r0','primary':%u}"
 
 static void assert_goes_on(void)
@@ -72,6 +74,55 @@ static void heir__is_cut_off_from_the_leader(void)
 	sim_isolate(sim, other, true);
 	sim_cut(sim, first, other, false);
 	assert_goes_on();
+}
+
+static const struct daemon_ring *slot_at(const struct sim *self, uint32_t node)
+{
+	return daemon_slots_by_id(self->nodes[node].d,
+				  self->rings[RING].config.id);
+}
+
+static bool is_gone_at(const struct sim *self, unsigned node)
+{
+	return slot_at(self, node) == NULL;
+}
+
+/* Deletes the ring at @node while the primary's disk hangs. Returns the answer. */
+static int delete_unheard(uint32_t node)
+{
+	int err;
+
+	sim_disk(sim, first, SIM_DISK_HUNG);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK2);
+	sim_run(sim, PETAL_S(4));
+	err = sim_ask(sim, node, DELETE);
+	sim_run(sim, LONG_NS);
+	assert_null(config());
+	assert_false(is_gone_at(sim, first));
+	return err;
+}
+
+static void assert_gone_with_a_disk(void)
+{
+	sim_disk(sim, first, SIM_DISK_WELL);
+	assert_true(sim_await(sim, is_gone_at, first));
+}
+
+/* The node that deletes the ring tells the primary, whose registry stands still. */
+static void primary__stops_for_a_deletion_that_it_does_not_hear(void)
+{
+	begin_at_rest(3);
+	assert_ok(delete_unheard(other));
+	assert_true(slot_at(sim, first)->primary.deposed);
+	assert_gone_with_a_disk();
+}
+
+/* This primary still has the ring, so it must not answer that the ring is deleted. */
+static void primary__confirms_no_deletion_that_it_does_not_hear(void)
+{
+	begin_at_rest(3);
+	assert_outcome(delete_unheard(first), -PETAL_EUNKNOWN);
+	assert_gone_with_a_disk();
 }
 
 static bool exists(const struct sim *self, unsigned ring)
@@ -202,6 +253,8 @@ int main(void)
 		SCENE(primary__loses_its_disk_as_it_hands_over),
 		SCENE(primary__loses_its_disk_as_it_resizes),
 		SCENE(heir__is_cut_off_from_the_leader),
+		SCENE(primary__stops_for_a_deletion_that_it_does_not_hear),
+		SCENE(primary__confirms_no_deletion_that_it_does_not_hear),
 		SCENE(new_ring__loses_its_primary_at_once),
 		SCENE(new_ring__replaces_a_removed_member),
 		SCENE(learner__votes_by_its_disk_after_a_restart),
