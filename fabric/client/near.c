@@ -4,7 +4,7 @@
  * to the first of these that it can get:
  *
  *    1. an opening in the memory of this host
- *    2. the front of the ring's primary
+ *    2. the front of the ring's primary, through the relays if both nodes have one
  *    3. a far ring, if that node has no front
  *
  * When this inner backend is lost, its calls come back, and the search begins again. The client
@@ -439,13 +439,14 @@ static bool goes_far(const struct near *near)
 static json_t *make_request(const struct near *near)
 {
 	const char *ring = settings_of(near)->ring;
+	bool is_front = settings_of(near)->front != NULL;
 
 	if (near->is_crowded)
 		return json_pack("{s:s, s:s}", "op", "front-way", "name", ring);
 	return json_pack("{s:s, s:s, s:b, s:b, s:b, s:b}", "op", "ring-open",
-			 "name", ring, "far", 1, "relay", goes_far(near),
-			 "patient", 1, "front",
-			 settings_of(near)->front != NULL);
+			 "name", ring, "far", 1, "relay",
+			 !is_front || goes_far(near), "patient", 1, "front",
+			 is_front);
 }
 
 static void ask_node(struct near *near, unsigned i)
@@ -512,6 +513,7 @@ static int use_front(struct near *near, struct probe *probe)
 			json_string_value(json_object_get(answer, "address")),
 		.key_id = json_string_value(json_object_get(key, "id")),
 		.key_secret = json_string_value(json_object_get(key, "secret")),
+		.relay_fd = probe->answer.fds[1],
 		.lose = on_lose,
 		.context = near,
 		.is_left = probe->answer.fds[0] >= 0,
@@ -530,6 +532,7 @@ static int use_front(struct near *near, struct probe *probe)
 		return err;
 	}
 	near->is_remote = true;
+	probe->answer.fds[1] = -1;
 	if (*moved_fd >= 0 &&
 	    client_watch(client, &near->moved, *moved_fd, EPOLLIN) == 0)
 		*moved_fd = -1;

@@ -296,6 +296,8 @@ int client_near_open(struct petal_client *client,
 struct client_way {
 	const char *address;             /* numeric HOST:PORT */
 	const char *key_id, *key_secret; /* from petald */
+	/* A socket of this node's relay, to use instead of TCP; or -1. A new backend owns it. */
+	int relay_fd;
 	/*
 	 * The backend calls this once, when its connection has failed or ended. It does not
 	 * connect again, and keeps its calls until close(). -EPROTONOSUPPORT: there is no front, or

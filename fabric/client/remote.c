@@ -638,11 +638,7 @@ static void session_tick(struct petal_client *client,
 	session->timer_ns = 0;
 	if (err == 0 && session->silent_ns != 0 &&
 	    now_ns >= session->silent_ns + patience_ns(session))
-		err = dial_fail(
-			&session->dial, -ETIMEDOUT,
-			session->dial.stage == DIAL_NAME
-				? "has no address: the resolver does not answer"
-				: "does not answer");
+		err = dial_time_out(&session->dial);
 	if (err < 0) {
 		session_fail(session, err);
 	} else if (session->silent_ns == 0 && now_ns >= ping_due_ns(session)) {

@@ -148,7 +148,9 @@ int dial_book_init(struct dial_book *book, struct petal_client *client,
 	const char *secret = way ? way->key_secret : settings->key_secret;
 	int err;
 
-	*book = (struct dial_book){ .client = client, .is_pass = way != NULL };
+	*book = (struct dial_book){ .client = client,
+				    .relay_fd = -1,
+				    .is_pass = way != NULL };
 	err = read_hosts(book, way ? way->address : settings->hosts);
 	if (err < 0)
 		return err;
@@ -167,6 +169,8 @@ int dial_book_init(struct dial_book *book, struct petal_client *client,
 	book->secret = strdup(secret);
 	if (!book->secret)
 		return -ENOMEM;
+	if (way)
+		book->relay_fd = way->relay_fd;
 	return !way && settings->ca_file ? load_trust(book) : 0;
 }
 
@@ -176,6 +180,8 @@ void dial_book_fini(struct dial_book *book)
 		tls_load()->certificate_free_credentials(book->trust);
 	if (book->secret)
 		sodium_memzero(book->secret, strlen(book->secret));
+	if (book->relay_fd >= 0)
+		close(book->relay_fd);
 	free(book->secret);
 	free(book->hosts);
 }
@@ -208,6 +214,17 @@ int dial_lose(struct dial *dial, int err)
 	/* A firewall's -EACCES is no refusal by the front. */
 	return dial_fail(dial, -ENOLINK, "cannot be reached: %s",
 			 petal_strerror(err));
+}
+
+int dial_time_out(struct dial *dial)
+{
+	const char *what = "does not answer";
+
+	if (dial->stage == DIAL_NAME)
+		what = "has no address: the resolver does not answer";
+	else if (dial->stage == DIAL_RELAY)
+		what = "cannot be reached by the relay: the log of this host's petald says why";
+	return dial_fail(dial, -ETIMEDOUT, "%s", what);
 }
 
 int dial_bye(struct dial *dial, const struct frame *frame)
@@ -327,6 +344,15 @@ static int begin_connect(struct dial *dial, const union address *to)
 	return watch(dial, EPOLLOUT);
 }
 
+static int begin_relay(struct dial *dial)
+{
+	dial->line.fd = dial->book->relay_fd;
+	dial->book->relay_fd = -1;
+	dial->stage = DIAL_RELAY;
+	dial->is_loopback = false;
+	return watch(dial, EPOLLIN);
+}
+
 int dial_begin(struct dial *dial, struct dial_host *host)
 {
 	struct found found = find(host, AI_NUMERICHOST);
@@ -335,6 +361,8 @@ int dial_begin(struct dial *dial, struct dial_host *host)
 	dial->line = (struct line){ .fd = -1 };
 	dial->is_key_refused = dial->has_next_address = false;
 	host->tries++;
+	if (dial->book->relay_fd >= 0)
+		return begin_relay(dial);
 	return found.code == 0 ? begin_connect(dial, &found.address)
 			       : begin_lookup(dial);
 }
@@ -379,6 +407,23 @@ static int step_connect(struct dial *dial)
 	}
 	dial->stage = DIAL_PREAMBLE;
 	line_greet(&dial->line, wants_tls ? FRAME_TLS : 0);
+	return dial_write(dial);
+}
+
+/* The relay sends one byte when it has reached the other relay (fabric/router/relay.h). */
+static int step_relay(struct dial *dial)
+{
+	char byte;
+	ssize_t got = recv(dial->line.fd, &byte, sizeof(byte), MSG_DONTWAIT);
+
+	if (got < 0 && (errno == EAGAIN || errno == EINTR))
+		return 0;
+	if (got <= 0)
+		return dial_fail(dial, -ENOLINK,
+				 "cannot be reached: this host's relay has "
+				 "ended, or has no room for a connection");
+	dial->stage = DIAL_PREAMBLE;
+	line_greet(&dial->line, FRAME_TLS);
 	return dial_write(dial);
 }
 
@@ -546,6 +591,8 @@ int dial_step(struct dial *dial)
 		return step_name(dial);
 	case DIAL_CONNECT:
 		return step_connect(dial);
+	case DIAL_RELAY:
+		return step_relay(dial);
 	case DIAL_PREAMBLE:
 		return step_preamble(dial);
 	case DIAL_TLS:

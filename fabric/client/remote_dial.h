@@ -21,6 +21,7 @@ struct dial_book {
 	unsigned host_count;
 	struct frame_hello hello;
 	char *secret;
+	int relay_fd; /* of the way, until a dial takes it; -1: dials use TCP */
 	bool is_pass; /* the key comes from a petald, so no certificate is checked */
 	gnutls_certificate_credentials_t trust; /* NULL: not needed so far */
 	bool shares_trust; /* it is that of tls_host_trust() */
@@ -30,6 +31,7 @@ enum dial_stage {
 	DIAL_NONE,
 	DIAL_NAME,
 	DIAL_CONNECT,
+	DIAL_RELAY, /* instead of these two */
 	DIAL_PREAMBLE,
 	DIAL_TLS,
 	DIAL_PROOF,
@@ -73,6 +75,8 @@ int dial_write(struct dial *dial);
 __attribute__((format(printf, 3, 4))) int dial_fail(struct dial *dial, int err,
 						    const char *format, ...);
 int dial_lose(struct dial *dial, int err);
+/* Says what has not answered, and returns -ETIMEDOUT. */
+int dial_time_out(struct dial *dial);
 /* Returns the error of a frame BYE. */
 int dial_bye(struct dial *dial, const struct frame *frame);
 

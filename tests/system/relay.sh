@@ -136,6 +136,37 @@ comes_back 3 'a suspended relay'
 
 run 2 "$distant" fill held || complain 'a full ring'
 
+# pipe NODE COMMAND ARGUMENT...: becomes that command of petal, for a pipeline with three workers.
+pipe() {
+	cat >"$sandbox/$2.pipeline" <<-END
+		[pipeline]
+		queues = q
+		ring = piped
+		memory = 1M
+		nodes = $sandbox/$1
+
+		[worker idle]
+		take = q
+		command = cat
+		count = 3
+	END
+	within "$1" "$petal" "$2" "$sandbox/$2.pipeline" "${@:3}" >>"$sandbox/errors.$2" 2>&1
+}
+
+# Each worker of petal run has a connection through the relays, also after the death of a relay.
+(pipe 1 run --until-done) || complain 'no pipeline is made'
+ring=piped
+await_lead 1
+(pipe 2 run) &
+runner=$!
+for node in 2 1 ''; do
+	echo work | (pipe 2 put q --until 'done') || complain 'the workers do not finish a message'
+	must_say 2 '^relay  *0 in, [3-9] out'
+	[[ -z $node ]] || kill -KILL "$(relay_of "$node")"
+done
+kill -TERM "$runner"
+wait "$runner" || complain 'petal run does not end well'
+
 # A program of 0.1.0 does not ask for the relay, and gets none. A relay spares nobody the token.
 (within 2 timeout "$LIMIT_S" "$python" -S - "$sandbox/2/petald.sock") <<'END' ||
 import json
