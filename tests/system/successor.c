@@ -27,14 +27,19 @@
 
 static struct petal_succession succession;
 
-static void say_primary(const struct petal_succession *s)
+static void say_primary(struct petal_succession *s)
 {
+	uint32_t primary;
+
+	pthread_mutex_lock(&s->lock);
+	primary = s->node;
+	pthread_mutex_unlock(&s->lock);
 	for (unsigned i = 0; i < s->dir_count; i++) {
 		struct petal_node node;
 
 		if (petal_node_attach(s->dirs[i], &node) < 0)
 			continue;
-		if (node.id == s->node)
+		if (node.id == primary)
 			printf("primary %s\n", s->dirs[i]);
 		petal_node_detach(&node);
 	}
@@ -65,7 +70,7 @@ static int complain(const struct petal_succession *s, int err)
 	return 1;
 }
 
-static int run(const struct petal_succession *s, int err)
+static int run(struct petal_succession *s, int err)
 {
 	char nothing[64];
 
