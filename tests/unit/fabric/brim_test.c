@@ -178,6 +178,58 @@ static void closed_ring__keeps_the_room_for_its_renewal(void)
 	assert_whole(sim, 1);
 }
 
+static void move_primary(uint32_t node)
+{
+	assert_ok(sim_order(
+		sim, 1, "{'op':'ring-move','name':'r0','primary':%u}", node));
+	assert_whole(sim, RING);
+}
+
+/* The node's registry begins with a snapshot of this revision. The dice choose at each start. */
+static void start_at(uint32_t node, uint64_t revision)
+{
+	sim->nodes[node].drive.directory.revision = revision;
+	for (sim_start(sim, node); sim->nodes[node].view.revision != revision;
+	     sim_start(sim, node))
+		sim_kill(sim, node, SIM_POWER);
+}
+
+/*
+ * Node 1 first opens a past epoch of ring 0, which gets no log. The journal has more than four
+ * times the memory of both rings, so the waiting messages must not stop ring 1.
+ */
+static void past_epoch__hides_no_log_of_a_closed_ring(void)
+{
+	uint32_t members[PETAL_LOG_MEMBERS];
+	uint64_t revision;
+	unsigned count;
+
+	sim = sim_open(&(struct sim_options){ .seed = seed, .nodes = 5 });
+	sim_create(sim, 1,
+		   &(struct sim_shape){ .data_bytes = 128 << 10,
+					.message_bytes = 2000 });
+	sim_create(sim, 1, &(struct sim_shape){ .message_bytes = 1000 });
+	move_primary(sim_member(sim, RING, 1));
+	revision = sim->entries.count;
+	move_primary(1);
+	count = put_up_to(40 << 10);
+	sim_put(sim, RING, 1, PETAL_LEVEL_DISK3);
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+		members[i] = sim_member(sim, RING, i);
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+		sim_kill(sim, members[i], SIM_POWER);
+	start_at(1, revision);
+	assert_whole(sim, 1);
+	while (sim->nodes[1].d->refused_reserve == 0)
+		pass_one();
+	assert_closed(sim, RING);
+	sim_start(sim, members[1]);
+	sim_start(sim, members[2]);
+	assert_open(sim, RING);
+	sim_put(sim, 1, BATCH, PETAL_LEVEL_DISK3);
+	assert_int_equal(sim_take(sim, RING), count + 1);
+}
+
 /* Node 3 has the smallest journal. */
 static void begin_unequal(void)
 {
@@ -303,6 +355,7 @@ int main(void)
 		SCENE(waiting_messages__keep_no_room_of_another_ring),
 		SCENE(sleeping_ring__gives_up_its_turn),
 		SCENE(closed_ring__keeps_the_room_for_its_renewal),
+		SCENE(past_epoch__hides_no_log_of_a_closed_ring),
 		SCENE(long_batch__leaves_the_room_for_its_renewal),
 		SCENE(takers_of_the_oldest_ring__use_the_reserve),
 		SCENE(renewal__needs_no_room_for_a_second_copy),
