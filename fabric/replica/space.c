@@ -217,6 +217,17 @@ static uint64_t live_bytes(const struct daemon_ring *ring)
 }
 
 /*
+ * Whether the journal reads a log from this slot. A start may open a past epoch, whose slot gets no
+ * log. That slot stays attached to the journal until the ring opens.
+ */
+static bool is_read(const struct daemon_ring *ring)
+{
+	return ring->used && ring->journaling &&
+	       !(ring->closing && ring->role == DAEMON_BACKUP &&
+		 ring->backup.cursor.lsn == 0);
+}
+
+/*
  * Whether the journal keeps the records of this slot. A closed ring may have only a log from before
  * the start, which the journal has never read from memory. A new primary gets the journal only in
  * its first step.
@@ -227,10 +238,9 @@ static bool is_kept(struct replica *d, const struct daemon_ring *ring)
 
 	if (!ring->used || ring->journaling || ring->closing ||
 	    (!ring->superseded && ring->role != DAEMON_PRIMARY))
-		return ring->used && ring->journaling;
+		return is_read(ring);
 	disk = daemon_space_find(d, ring->config.id);
-	return disk == NULL || disk->reader == NULL || !disk->reader->used ||
-	       !disk->reader->journaling ||
+	return disk == NULL || disk->reader == NULL || !is_read(disk->reader) ||
 	       disk->reader->config.id != ring->config.id;
 }
 
