@@ -42,9 +42,13 @@ ALWAYS int client(struct channel_leg *leg, step *ask, step *hear)
 		if (err != 0)
 			return err < 0 ? err : -EBADMSG;
 		now = petal_ticks();
-		if (last >= start)
+		if (last >= start) {
+			/* A slow trip of the warm-up must not use up the time for samples. */
+			if (leg->samples->count == 0)
+				start = last;
 			petal_histogram_record(leg->samples,
 					       now - last - pause);
+		}
 		if (sequence == FIRST_TRIPS)
 			start = now + length / 8;
 		last = now;

@@ -527,10 +527,12 @@ static int measure_time(const char *question, unsigned kills, int (*work)(void))
 	row.cpu_ns_per_msg = (double)used_ns / many.count;
 	after = silences();
 	snprintf(note, sizeof(note),
-		 "%.1f s, and %.1f s of CPU; %" PRIu64
-		 " missed heartbeats; a node leads at most %u queues",
+		 "%.1f s, and %.1f s of CPU; %" PRIu64 " missed heartbeats",
 		 (double)row.p50_ns / 1e9, (double)used_ns / 1e9,
-		 after > before ? after - before : 0, many.most_led);
+		 after > before ? after - before : 0);
+	if (many.most_led > 0)
+		snprintf(note + strlen(note), sizeof(note) - strlen(note),
+			 "; a node leads at most %u queues", many.most_led);
 	return petal_row_print(sink, &row);
 }
 

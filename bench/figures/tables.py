@@ -213,7 +213,7 @@ def fronts(sheet: Sheet) -> Lines:
             if not found:
                 return ""
             is_met = float(found[0]) >= bound if side == "at least" else float(found[0]) <= bound
-            return "met" if is_met else "missed"
+            return "holds" if is_met else "missed"
         return [show, lambda row: f"{side} {bound:g}", verdict]
 
     def rate(run: str, impl: str) -> str:
