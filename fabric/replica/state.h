@@ -55,9 +55,9 @@
  *
  *    promise.c    epochs that this node has promised not to go below
  *    had.c        how far the memory of each ring had come before the last end
- *    hang.c       treats a disk without progress as failed, until it is back
  *    rests.c      where the logs ended of which the journal has no batch any more
  *    space.c      shares the journal's space among the rings
+ *    hang.c       treats a disk without progress as failed, until it is back
  *    quota.c      tells primaries how much new work the journal takes
  *    disks.c      the log of each ring in the journal
  *    restore.c    logs that the journal held at the start
