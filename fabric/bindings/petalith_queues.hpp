@@ -646,8 +646,8 @@ private:
 				  "}";
 		return R"({"op":"ring-create","may_exist":true,"name":)" +
 		       detail::quote(name) + R"(,"data_bytes":)" +
-		       detail::number(ring.size) + level +
-		       R"(,"queues":[)" + queues + "]}";
+		       detail::number(ring.size) + level + R"(,"queues":[)" +
+		       queues + "]}";
 	}
 
 	std::shared_ptr<detail::Open> open_ = std::make_shared<detail::Open>();
