@@ -14,13 +14,14 @@ import judge  # noqa: E402
 import plant  # noqa: E402
 
 MESSAGES = 6
+RINGS = ["ring", "counter", "pipe"]
 META = {"profile": "users", "survives": "disk2", "takers": "disk2", "trouble": [], "drained_s": 1,
-        "names": ["ring", "counter", "pipe"]}
+        "names": RINGS}
 
 
-def write_run(place, order):
+def write_run(place: pathlib.Path, order: list[int]) -> None:
     """One producer, whose messages all have different keys. Each take has a file of its own."""
-    views = [{"name": name, "epoch": 1, "primary": 1, "state": "open"} for name in META["names"]]
+    views = [{"name": name, "epoch": 1, "primary": 1, "state": "open"} for name in RINGS]
     (place / "meta.json").write_text(json.dumps({**META, "rings": {"1": views, "2": views}}))
     for ring, queues in (("ring", ("direct", "copy")), ("pipe", ("done",)), ("counter", ())):
         for file, lsn in enumerate(order):
@@ -36,7 +37,7 @@ def write_run(place, order):
             (place / f"{ring}.{file}.notes").write_text("\n".join(lines) + "\n")
 
 
-def main():
+def main() -> None:
     lsns = list(range(1, MESSAGES + 1))
     for first in range(MESSAGES):
         order = lsns[first:] + lsns[:first]
