@@ -591,6 +591,15 @@ endforeach
 # These would share the ports of the loopback interface.
 proofs_apart = ['demo', 'faults', 'pipeline', 'predict', 'socket']
 
+scenes = []
+sim_sources = []
+sim_link_args = []
+sim_dependencies = []
+lists = ['once', 'front', 'simclient', 'disks', 'complete', 'channel', 'router', 'types']
+foreach list : lists
+  subdir('lists' / list)
+endforeach
+
 # A subproject's tests are not those of the project that uses it.
 tests = get_option('tests').disable_auto_if(meson.is_subproject())
 cmocka_dep = dependency('cmocka', required: tests)
@@ -894,16 +903,16 @@ if with_tests and with_fabric
     link_whole: static_library('sim',
       'sim/check.c', 'sim/disk.c', 'sim/history.c', 'sim/ledger.c', 'sim/memory.c',
       'sim/node.c', 'sim/operator.c', 'sim/programs.c', 'sim/registry.c', 'sim/segment.c',
-      'sim/sim.c', 'sim/wire.c', kernel_sources,
-      dependencies: [fabric_static_dep, cmocka_dep]),
-    link_args: [
+      'sim/sim.c', 'sim/wire.c', kernel_sources, sim_sources,
+      dependencies: [sim_dependencies, fabric_static_dep, cmocka_dep]),
+    link_args: sim_link_args + [
       '-Wl,--wrap=clock_gettime,--wrap=petal_segment_open',
       '-Wl,--wrap=petal_segment_attach_first,--wrap=petal_segment_close',
       '-Wl,--wrap=petal_ring_config_parse',
     ],
-    dependencies: [replica_dep, fabric_static_dep, cmocka_dep])
+    dependencies: [sim_dependencies, replica_dep, fabric_static_dep, cmocka_dep])
   # Scenes: unit/fabric/NAME_test.c.
-  foreach unit : [
+  foreach unit : scenes + [
     'brim',
     'damage',
     'deaf',
@@ -1303,5 +1312,11 @@ if with_tests and with_fabric
       suite: 'prove',
       kwargs: proof_turn.get(name, alone),
       timeout: patience * 300)
+  endforeach
+endif
+
+if with_tests and with_fabric
+  foreach list : lists
+    subdir('lists' / list / 'late')
   endforeach
 endif

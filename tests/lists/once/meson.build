@@ -1,0 +1,1 @@
+# Additions to the tables of tests/meson.build.
