@@ -1,0 +1,555 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The types in a channel's file. An area holds a length of 32 bits and a description (type.h), and
+ * never changes. A program that knows more fills a new area, and swaps it into the word "types".
+ * So nobody waits, and a program that dies halfway only wastes a page.
+ *
+ * Which versions of a struct are in use is a fact about living programs, so locks record it. A
+ * program with n fields has a read lock on byte n of a range for writers, or of one for readers.
+ * It sets its lock before it tests the other range, so one of two conflicting programs finds out.
+ */
+#include "rings/channel/type.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "rings/channel/private.h"
+
+enum part { MESSAGES, ANSWERS, PARTS };
+
+#define LOCKS_START 0x10000u
+#define LOCKS_RANGE 0x4000u
+#define NUMBERS_BYTES 6u
+#define STORE_TRIES 64
+
+static_assert(PETAL_CHANNEL_SCHEMA_MAX <= LOCKS_RANGE, "a lock for each field");
+
+struct description {
+	struct petal_channel_type *types[PARTS]; /* NULL: none */
+	uint32_t fields[PARTS];
+};
+
+/* A private copy of an area. Earlier ones stay, because the program may still point into them. */
+struct channel_types {
+	struct channel_types *earlier;
+	uint64_t offset;
+	struct description description;
+};
+
+/* ---- descriptions ---- */
+
+static void description_fini(struct description *description)
+{
+	for (enum part part = 0; part < PARTS; part++)
+		petal_channel_type_free(description->types[part]);
+}
+
+static uint8_t *number_put(uint8_t *at, uint32_t number)
+{
+	at[0] = (uint8_t)number;
+	at[1] = (uint8_t)(number >> 8);
+	return at + 2;
+}
+
+static uint32_t number_get(const uint8_t *at)
+{
+	return at[0] | (uint32_t)at[1] << 8;
+}
+
+static const struct petal_channel_type *
+type_or_blank(const struct description *description, enum part part)
+{
+	static const struct petal_channel_type blank = { .name = "",
+							 .encoding = "",
+							 .schema = "" };
+
+	return description->types[part] ? description->types[part] : &blank;
+}
+
+static uint32_t description_bytes(const struct description *description)
+{
+	size_t bytes = 0;
+
+	for (enum part part = 0; part < PARTS; part++) {
+		const struct petal_channel_type *type =
+			type_or_blank(description, part);
+
+		bytes += NUMBERS_BYTES + strlen(type->name) + 1 +
+			 strlen(type->encoding) + 1 + type->schema_bytes;
+	}
+	return (uint32_t)bytes;
+}
+
+static void description_encode(const struct description *description,
+			       uint8_t *at)
+{
+	for (enum part part = 0; part < PARTS; part++) {
+		const struct petal_channel_type *type =
+			type_or_blank(description, part);
+
+		at = number_put(at, type->schema_bytes);
+		at = number_put(at, type->alignment);
+		at = number_put(at, description->fields[part]);
+		at = mempcpy(at, type->name, strlen(type->name) + 1);
+		at = mempcpy(at, type->encoding, strlen(type->encoding) + 1);
+		at = mempcpy(at, type->schema, type->schema_bytes);
+	}
+}
+
+static const char *string_get(const uint8_t **at, const uint8_t *end)
+{
+	const uint8_t *start = *at,
+		      *zero = memchr(start, 0, (size_t)(end - start));
+
+	*at = zero ? zero + 1 : end;
+	return zero ? (const char *)start : NULL;
+}
+
+/* Fills an empty description, which the caller must finish even after an error. */
+static int description_decode(struct description *description,
+			      const uint8_t *at, uint32_t length)
+{
+	const uint8_t *end = at + length;
+
+	for (enum part part = 0; part < PARTS; part++) {
+		struct petal_channel_type type = { .size = sizeof(type) };
+		struct channel_type_reason reason;
+		int err = 0;
+
+		if ((size_t)(end - at) < NUMBERS_BYTES)
+			return -EBADMSG;
+		type.schema_bytes = number_get(at);
+		type.alignment = number_get(at + 2);
+		description->fields[part] = number_get(at + 4);
+		at += NUMBERS_BYTES;
+		type.name = string_get(&at, end);
+		type.encoding = string_get(&at, end);
+		type.schema = at;
+		if (!type.encoding || type.schema_bytes > (size_t)(end - at))
+			return -EBADMSG;
+		at += type.schema_bytes;
+		if (type.encoding[0])
+			err = channel_type_copy(&type, &reason,
+						&description->types[part]);
+		if (err)
+			return err == -EINVAL ? -EBADMSG : err;
+		if (description->fields[part] >
+		    type_or_blank(description, part)->field_count)
+			return -EBADMSG;
+	}
+	return 0;
+}
+
+/* As description_decode(), from the options of an open. */
+static int description_declare(struct description *description,
+			       const char *name,
+			       const struct petal_channel_setup *setup)
+{
+	for (enum part part = 0; part < PARTS; part++) {
+		const struct petal_channel_type *given =
+			part == ANSWERS ? setup->answer_type : setup->type;
+		struct channel_type_reason reason;
+		int err = given ? channel_type_copy(given, &reason,
+						    &description->types[part])
+				: 0;
+
+		if (err)
+			return channel_refuse(
+				err,
+				"cannot use the %stype for the channel '%s': %s",
+				part == ANSWERS ? "answer " : "", name,
+				err == -EINVAL ? reason.text
+					       : petal_strerror(err));
+		description->fields[part] =
+			type_or_blank(description, part)->field_count;
+	}
+	return 0;
+}
+
+/* ---- the stored description ---- */
+
+/* As description_decode(), from an area. */
+static int description_fetch(struct description *description,
+			     struct petal_channel *channel, uint64_t offset)
+{
+	uint32_t length = 0;
+	int err = channel_area_fetch(channel, offset, &length, sizeof(length));
+	uint8_t *bytes;
+
+	if (err || !length || length > PETAL_FAR_TYPE_BYTES)
+		return err ? err : -PETAL_ECORRUPT;
+	bytes = malloc(length);
+	if (!bytes)
+		return -ENOMEM;
+	err = channel_area_fetch(channel, offset + sizeof(length), bytes,
+				 length);
+	if (!err)
+		err = description_decode(description, bytes, length);
+	free(bytes);
+	return err == -EBADMSG ? -PETAL_ECORRUPT : err;
+}
+
+uint64_t petal_far_type_version(const struct petal_channel *channel)
+{
+	return petal_load(&channel_shared(channel)->types, PETAL_ACQUIRE(AREA));
+}
+
+static const struct channel_types *known(const struct petal_channel *channel)
+{
+	static const struct channel_types none;
+
+	return channel->types ? channel->types : &none;
+}
+
+static int refresh(struct petal_channel *channel)
+{
+	uint64_t offset = petal_far_type_version(channel);
+	struct channel_types *types;
+	int err;
+
+	if (likely(offset == known(channel)->offset))
+		return 0;
+	types = calloc(1, sizeof(*types));
+	if (!types)
+		return -ENOMEM;
+	err = description_fetch(&types->description, channel, offset);
+	if (err) {
+		description_fini(&types->description);
+		free(types);
+		return err;
+	}
+	types->offset = offset;
+	types->earlier = channel->types;
+	channel->types = types;
+	return 0;
+}
+
+/* Return: 0; -EAGAIN: another program has stored its types first; or another error. */
+static int replace(struct petal_channel *channel,
+		   const struct description *description)
+{
+	uint32_t length = description_bytes(description);
+	uint64_t before = known(channel)->offset;
+	struct channel_view view;
+	int err = channel_area_reserve(channel, sizeof(length) + length, &view);
+
+	if (!err)
+		err = channel_view_allocate(channel, &view, 0, view.bytes);
+	if (err)
+		return err;
+	description_encode(description,
+			   mempcpy(view.base, &length, sizeof(length)));
+	if (petal_cas(&channel_shared(channel)->types, &before, view.offset,
+		      PETAL_RELEASE(AREA)))
+		return 0;
+	channel_view_trim(channel, &view, 0);
+	return -EAGAIN;
+}
+
+void channel_type_free(struct petal_channel *channel)
+{
+	while (channel->types) {
+		struct channel_types *types = channel->types;
+
+		channel->types = types->earlier;
+		description_fini(&types->description);
+		free(types);
+	}
+}
+
+/* ---- the versions in use ---- */
+
+static bool writes(const struct petal_channel *channel, enum part part)
+{
+	return (channel->side == CHANNEL_WRITERS) == (part == MESSAGES);
+}
+
+static uint32_t range_start(enum part part, bool of_writers)
+{
+	return LOCKS_START + (2 * (uint32_t)part + of_writers) * LOCKS_RANGE;
+}
+
+static int own_fields_set(const struct petal_channel *channel, enum part part,
+			  uint32_t fields)
+{
+	uint32_t start = range_start(part, writes(channel, part));
+	struct flock below = { .l_type = F_UNLCK,
+			       .l_start = start,
+			       .l_len = fields };
+	struct flock above = { .l_type = F_UNLCK,
+			       .l_start = start + fields + 1,
+			       .l_len = LOCKS_RANGE - fields - 1 };
+	int err = fields ? channel_lock(channel, start + fields, F_RDLCK) : 0;
+
+	if (!err && ((fields && fcntl(channel->lock_fd, F_OFD_SETLK, &below)) ||
+		     fcntl(channel->lock_fd, F_OFD_SETLK, &above)))
+		err = -errno;
+	return err;
+}
+
+/* The most fields that the other side reads, or the fewest that it writes; 0: it has no type. */
+static uint32_t peer_fields(const struct petal_channel *channel, enum part part)
+{
+	bool of_writers = !writes(channel, part);
+	off_t start = range_start(part, of_writers), found = start;
+
+	for (off_t from = start + 1, to = start + LOCKS_RANGE; from < to;) {
+		struct flock lock = { .l_type = F_WRLCK,
+				      .l_start = from,
+				      .l_len = to - from };
+
+		if (fcntl(channel->lock_fd, F_OFD_GETLK, &lock) ||
+		    lock.l_type == F_UNLCK)
+			break;
+		found = lock.l_start > from ? lock.l_start : from;
+		if (of_writers)
+			to = found;
+		else
+			from = found + 1;
+	}
+	return (uint32_t)(found - start);
+}
+
+/* @type: the longest version that is known */
+static int fields_check(const struct petal_channel *channel, enum part part,
+			const struct petal_channel_type *type, uint32_t own)
+{
+	uint32_t peers = own ? peer_fields(channel, part) : 0;
+	bool is_writer = writes(channel, part);
+	uint32_t written = is_writer ? own : peers,
+		 needed = is_writer ? peers : own;
+
+	/* A reader whose longer type is not stored yet will check again, and find this writer. */
+	if (!peers || written >= needed || written >= type->field_count)
+		return 0;
+	return channel_refuse(
+		-EPROTOTYPE,
+		"a reader of the channel '%.*s' needs the field '%s' of '%s', which a writer lacks: "
+		"expected that writers get new fields first",
+		(int)strcspn(channel->name, "@"), channel->name,
+		type->fields[written].name, type->name);
+}
+
+/* ---- joining ---- */
+
+/* Compares one part, and puts the type that the channel should remember into @merged. */
+static int part_merge(struct petal_channel *channel, enum part part,
+		      const struct description *own, struct description *merged)
+{
+	struct petal_channel_type *stored = merged->types[part],
+				  *type = own->types[part];
+	struct channel_type_reason reason;
+
+	if (!type || (part == ANSWERS && channel->kind != CHANNEL_REQUESTS))
+		return 0;
+	if (stored && !channel_type_matches(stored, type, &reason))
+		return channel_refuse(
+			-EPROTOTYPE,
+			"the channel '%.*s' has the %stype '%s': %s",
+			(int)strcspn(channel->name, "@"), channel->name,
+			part == ANSWERS ? "answer " : "", stored->name,
+			reason.text);
+	if (!stored || channel_type_extends(stored, type))
+		merged->types[part] = type;
+	return fields_check(channel, part, merged->types[part],
+			    own->fields[part]);
+}
+
+/* After a store, the loop runs once more, to see the locks of programs that have come meanwhile. */
+static int join(struct petal_channel *channel, const struct description *own,
+		bool stores)
+{
+	for (int tries = 0; tries < STORE_TRIES; tries++) {
+		int err = 0;
+		struct description merged;
+
+		for (enum part part = 0; part < PARTS && !err; part++)
+			err = own_fields_set(channel, part, own->fields[part]);
+		if (!err)
+			err = refresh(channel);
+		merged = known(channel)->description;
+		for (enum part part = 0; part < PARTS && !err; part++)
+			err = part_merge(channel, part, own, &merged);
+		if (err || !stores ||
+		    memcmp(merged.types, known(channel)->description.types,
+			   sizeof(merged.types)) == 0)
+			return err;
+		err = replace(channel, &merged);
+		if (err && err != -EAGAIN)
+			return err;
+	}
+	return -EAGAIN;
+}
+
+static int setup_join(struct petal_channel *channel,
+		      const struct petal_channel_setup *setup, bool stores)
+{
+	struct description own = { 0 };
+	int err;
+
+	if (!setup->type && !setup->answer_type)
+		return 0;
+	err = description_declare(&own, channel->name, setup);
+	if (!err)
+		err = join(channel, &own, stores);
+	description_fini(&own);
+	return err;
+}
+
+int channel_type_validate(const char *name,
+			  const struct petal_channel_setup *setup,
+			  uint32_t *ret_alignment)
+{
+	struct description own = { 0 };
+	int err = description_declare(&own, name, setup);
+	uint32_t messages = type_or_blank(&own, MESSAGES)->alignment;
+	uint32_t answers = type_or_blank(&own, ANSWERS)->alignment;
+
+	description_fini(&own);
+	if (!err)
+		*ret_alignment = messages > answers ? messages : answers;
+	return err;
+}
+
+int channel_type_check(struct petal_channel *channel,
+		       const struct petal_channel_setup *setup)
+{
+	return setup_join(channel, setup, false);
+}
+
+int channel_type_store(struct petal_channel *channel,
+		       const struct petal_channel_setup *setup)
+{
+	return setup_join(channel, setup, true);
+}
+
+/* ---- programs that declare nothing ---- */
+
+int petal_channel_get_type(struct petal_channel *channel, bool of_answers,
+			   const struct petal_channel_type **ret_type)
+{
+	bool has_file = channel->mode != CHANNEL_OLD &&
+			channel->mode != CHANNEL_GONE;
+	int err = has_file ? refresh(channel) : 0;
+
+	if (err || !known(channel)->description.types[of_answers])
+		return err ? err : -ENODATA;
+	*ret_type = known(channel)->description.types[of_answers];
+	return 0;
+}
+
+static int description_look(struct description *description,
+			    struct petal_channel *looker, const char *name,
+			    const char *folder)
+{
+	int fd = channel_folder_open(looker, folder, name, false), err;
+	uint64_t offset = 0;
+
+	if (fd < 0)
+		return fd;
+	err = channel_file_open(looker, fd, name, O_RDONLY);
+	close(fd);
+	if (!err)
+		err = channel_load(looker);
+	if (err)
+		return err == CHANNEL_IS_OLD ? 0 : err;
+	looker->table = calloc(1, channel_table_bytes(looker));
+	if (!looker->table)
+		return -ENOMEM;
+	err = channel_file_fetch(looker, 0, looker->table,
+				 sizeof(struct channel_shared));
+	if (!err)
+		offset = petal_far_type_version(looker);
+	if (offset)
+		err = channel_memory_join(looker,
+					  &(struct petal_channel_setup){ 0 });
+	return err || !offset ? err
+			      : description_fetch(description, looker, offset);
+}
+
+int petal_channel_look_type(const char *name, const char *folder,
+			    bool of_answers,
+			    struct petal_channel_type **ret_type)
+{
+	struct description description = { 0 };
+	struct petal_channel *looker;
+	int err;
+
+	channel_refuse(0, "%s", "");
+	err = channel_name_check(name);
+	if (err)
+		return err;
+	looker = channel_new(CHANNEL_LOOKER);
+	if (!looker)
+		return -ENOMEM;
+	err = description_look(&description, looker, name, folder);
+	if (!err && description.types[of_answers]) {
+		*ret_type = description.types[of_answers];
+		description.types[of_answers] = NULL;
+	} else if (!err) {
+		err = channel_refuse(-ENODATA, "the channel '%s' has no %stype",
+				     name, of_answers ? "answer " : "");
+	} else if (!channel_refusal(err)) {
+		channel_refuse(err, "cannot look at the channel '%s': %s", name,
+			       channel_error_text(err));
+	}
+	description_fini(&description);
+	free(looker->table);
+	channel_free(looker);
+	return err;
+}
+
+/* ---- routers ---- */
+
+int petal_far_type_export(struct petal_channel *channel, void **ret_bytes,
+			  uint32_t *ret_length)
+{
+	int err = refresh(channel);
+	struct description description = known(channel)->description;
+	uint32_t length = channel->types ? description_bytes(&description) : 0;
+	void *bytes = NULL;
+
+	if (err)
+		return err;
+	for (enum part part = 0; part < PARTS; part++) {
+		uint32_t most = type_or_blank(&description, part)->field_count;
+		uint32_t fields = most ? peer_fields(channel, part) : 0;
+
+		description.fields[part] = fields < most ? fields : most;
+	}
+	if (length) {
+		bytes = malloc(length);
+		if (!bytes)
+			return -ENOMEM;
+		description_encode(&description, bytes);
+	}
+	*ret_bytes = bytes;
+	*ret_length = length;
+	return 0;
+}
+
+int petal_far_type_import(struct petal_channel *channel, const void *bytes,
+			  uint32_t length)
+{
+	struct description far = { 0 };
+	uint64_t version = petal_far_type_version(channel);
+	int err = length ? description_decode(&far, bytes, length) : 0;
+
+	if (!err && (length || version))
+		err = join(channel, &far, true);
+	description_fini(&far);
+	/* Refused programs must not shut others out. */
+	for (enum part part = 0; part < PARTS && err; part++)
+		own_fields_set(channel, part, 0);
+	if (!err && petal_far_type_version(channel) != version)
+		channel_announce(channel);
+	return err;
+}
+
+const char *petal_far_type_refusal(void)
+{
+	const char *sentence = channel_refusal(-EPROTOTYPE);
+
+	return sentence ? sentence : "the channel has another type";
+}

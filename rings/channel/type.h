@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_RINGS_CHANNEL_TYPE_PRIVATE_H
+#define PETAL_RINGS_CHANNEL_TYPE_PRIVATE_H
+
+#include "rings/channel_type.h"
+
+/**
+ * DOC: type - how a channel stores its types, and how routers carry them
+ *
+ * A description has the same bytes in a channel's file and between routers. It consists of two
+ * parts, for messages and for answers. Numbers are little-endian.
+ *
+ *    | schema bytes, 16 | alignment, 16 | fields, 16 | name, 0 | encoding, 0 | schema |
+ *
+ * An empty encoding means no type. Between routers, "fields" is the least number of fields that the
+ * sender's programs write, or the greatest that they read; 0: no such program has a type. Bytes
+ * behind the second part are ignored.
+ */
+
+#define PETAL_FAR_TYPE_BYTES (33u << 10)
+
+/* ---- type_schema.c ---- */
+
+/* Why a type is invalid, or how two types differ. */
+struct channel_type_reason {
+	char text[320];
+};
+
+/*
+ * Checks and copies a type. The copy of a struct has fields without padding, and a canonical
+ * schema. Return: 0; -EINVAL, with a reason; or -ENOMEM.
+ */
+int channel_type_copy(const struct petal_channel_type *given,
+		      struct channel_type_reason *reason,
+		      struct petal_channel_type **ret_type);
+/* Whether two copies agree, apart from appended fields. */
+bool channel_type_matches(const struct petal_channel_type *stored,
+			  const struct petal_channel_type *own,
+			  struct channel_type_reason *reason);
+/* Whether a matching type says more than the stored one. */
+bool channel_type_extends(const struct petal_channel_type *stored,
+			  const struct petal_channel_type *own);
+
+/* ---- type.c ---- */
+
+/* Checks the options. @ret_alignment: what the types need; 0: nothing. */
+int channel_type_validate(const char *name,
+			  const struct petal_channel_setup *setup,
+			  uint32_t *ret_alignment);
+/* Compares the types before the program takes a seat, so that no peer sees a refused program. */
+int channel_type_check(struct petal_channel *channel,
+		       const struct petal_channel_setup *setup);
+/* Compares again and stores them, so that a program without a seat leaves no type behind. */
+int channel_type_store(struct petal_channel *channel,
+		       const struct petal_channel_setup *setup);
+void channel_type_free(struct petal_channel *channel);
+
+/* A number that changes with the stored types; 0: there are none. */
+uint64_t petal_far_type_version(const struct petal_channel *channel);
+/* Describes the types, and the programs on the other side. The caller frees the bytes. */
+int petal_far_type_export(struct petal_channel *channel, void **ret_bytes,
+			  uint32_t *ret_length);
+/*
+ * Makes this router stand for the programs of a description, instead of those of an earlier one.
+ * Return: 0; -EPROTOTYPE; -EBADMSG: the bytes are no description; or another error.
+ */
+int petal_far_type_import(struct petal_channel *channel, const void *bytes,
+			  uint32_t length);
+/* The sentence about this thread's last -EPROTOTYPE. */
+const char *petal_far_type_refusal(void);
+
+#endif
