@@ -142,6 +142,10 @@ enum petal_client_verb {
 	 * refusal is a negative result. -PETAL_EUNKNOWN: the node ended before its answer.
 	 */
 	PETAL_CLIENT_ASK,
+	/* As petal_client_own(), with "queue" and "for_ns". "lsn" gets the term. Since 0.4.0. */
+	PETAL_CLIENT_OWN = PETAL_CLIENT_ASK + 2,
+	/* As petal_client_disown(), with "queue". Since 0.4.0. */
+	PETAL_CLIENT_DISOWN,
 };
 
 /*
