@@ -325,8 +325,8 @@ static int fields_check(const struct petal_channel *channel, enum part part,
 		return 0;
 	return channel_refuse(
 		-EPROTOTYPE,
-		"a reader of the channel '%.*s' needs the field '%s' of '%s', which a writer lacks: "
-		"expected that writers get new fields first",
+		"a reader of the channel '%.*s' needs the field '%s' of '%s', which a writer "
+		"lacks: expected that writers get new fields first",
 		(int)strcspn(channel->name, "@"), channel->name,
 		type->fields[written].name, type->name);
 }

@@ -106,7 +106,8 @@ static bool struct_print(FILE *out, const struct petal_channel_type *type,
 		    (uint64_t)field->offset + field->bytes > type->bytes)
 			return fail(
 				reason,
-				"the field '%s' is out of place: expected each field once, in the order of the struct",
+				"the field '%s' is out of place: expected each "
+"field once, in the order of the struct",
 				field->name);
 		fputs(i ? "," : "", out);
 		if (field->offset > end)
@@ -247,7 +248,8 @@ static bool scalar_parse(struct parser *parser,
 	    !strchr(field->item_bytes > 1 ? "<>" : "<>|", code[0]))
 		return fail(
 			parser->reason,
-			"the field '%s' is '%s': expected an integer, a float of 4 or 8 bytes, a bool or bytes",
+			"the field '%s' is '%s': expected an integer, "
+"a float of 4 or 8 bytes, a bool or bytes",
 			field->name, code);
 	if (field->kind == 'V')
 		field->kind = 'u';
