@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/uio.h>
 
 /* Most callers need PETAL_S() and petal_strerror(), which these two headers define. */
 #include "shm/clock.h"
@@ -54,7 +55,8 @@ extern "C" {
  *
  * Memory: the open allocates the ring, so a small message never fails for lack of memory. An arena
  * grows when a message needs it. Its writer's later calls give back memory that was unused for ten
- * seconds.
+ * seconds. PETAL_CHANNEL_FIXED allocates everything at the open instead. A subscriber maps the
+ * payloads read-only.
  *
  * Folder: a channel is the file FOLDER/NAME. The named pipes NAME+r0, NAME+w0 and so on wake
  * programs that sleep in epoll. The default folder is the value of the environment variable
@@ -75,7 +77,9 @@ extern "C" {
  * Concurrency: only one thread at a time may use a struct petal_channel, except for
  * petal_channel_interrupt(). Each thread may open the channel for itself, and takes a seat then.
  *
- * Ordering: the messages of one writer are taken in the order in which they were sent.
+ * Ordering: the messages of one writer are taken in the order in which they were sent. The messages
+ * of a sender or publisher also follow all messages that were sent before its open. So a restarted
+ * writer never overtakes its own earlier messages.
  *
  * Crash: each program holds a lock on one byte of the file, which the kernel frees when the program
  * ends or calls execve(2). That proves its death to all others, also to those in other containers.
@@ -131,6 +135,9 @@ extern "C" {
 #define PETAL_CHANNEL_REQUESTS_MAX 256u
 /* Messages that one receiver or subscriber may keep. */
 #define PETAL_CHANNEL_KEPT_MAX 256u
+/* The maxima of the options @history and @alignment. */
+#define PETAL_CHANNEL_HISTORY_MAX 512u
+#define PETAL_CHANNEL_ALIGNMENT_MAX 4096u
 
 /** enum petal_channel_role - whether a program sends or receives, and the kind of channel */
 enum petal_channel_role {
@@ -148,7 +155,7 @@ enum petal_channel_role {
  *	thread uses a whole CPU. While more than a thousand small messages a second flow, the
  *	program makes no system call, unless it wakes a sleeping program, or belongs to a pool.
  * @PETAL_CHANNEL_REPLAY: SUBSCRIBE: begin with the oldest message that the channel still contains.
- *	A publisher reuses a buffer as soon as its present subscribers have finished it.
+ *	A publisher retains about one ring of messages, and at least its last one, of any size.
  * @PETAL_CHANNEL_SHARED: RECEIVE, SERVE: join a pool, of which one program gets each message.
  *	PUBLISH: allow other publishers. The programs on the other side need no flag.
  * @PETAL_CHANNEL_LOSSLESS: SUBSCRIBE: all publishers wait for this subscriber. PUBLISH: this
@@ -158,6 +165,12 @@ enum petal_channel_role {
  *	huge pages, which need Linux 6.1.
  * @PETAL_CHANNEL_SLOW_TIER: the messages lie on the nearest NUMA node without CPUs, such as CXL
  *	memory
+ * @PETAL_CHANNEL_FIXED: the open allocates this program's ring and arena, which then neither grow
+ *	nor shrink, whatever other programs ask for. The arena has @arena_bytes, or by default four
+ *	times the ring's size, and a longer message gets -EMSGSIZE. A reader maps the whole arena of
+ *	such a writer as soon as it sees the writer. Since 0.4.0.
+ * @PETAL_CHANNEL_NEWEST: SUBSCRIBE: skip to each publisher's newest message. The field @lost counts
+ *	the skipped ones. This flag excludes PETAL_CHANNEL_LOSSLESS. Since 0.4.0.
  *
  * A flag has no effect on the roles that its description does not name.
  */
@@ -168,6 +181,8 @@ enum petal_channel_flag {
 	PETAL_CHANNEL_LOSSLESS = 1 << 3,
 	PETAL_CHANNEL_HUGE_PAGES = 1 << 4,
 	PETAL_CHANNEL_SLOW_TIER = 1 << 5,
+	PETAL_CHANNEL_FIXED = 1 << 6,
+	PETAL_CHANNEL_NEWEST = 1 << 7,
 };
 
 /**
@@ -182,22 +197,33 @@ struct petal_channel_options {
 	bool replay;
 };
 
+struct petal_channel_type;
+
 /**
  * struct petal_channel_setup - options of petal_channel_open_with(); zero means the default
  * @size: sizeof(struct petal_channel_setup)
  * @flags: enum petal_channel_flag
  * @bytes: size of the ring of each sender or publisher, rounded up to a power of two, from 4 KiB to
  *	PETAL_CHANNEL_BYTES_MAX. The largest wish of any program counts: a smaller ring grows when
- *	it is full. 0: PETAL_CHANNEL_BYTES for a new channel. A caller or a server gets half of
+ *	it is full. Without any wish: PETAL_CHANNEL_BYTES. A caller or a server gets half of
  *	@bytes as the first memory of its arena.
  * @arena_bytes: space for the unread buffers of each writer; two always fit. The largest
- *	wish counts. 0: PETAL_CHANNEL_ARENA_BYTES for a new channel. On a device, this is
+ *	wish counts. Without any wish: PETAL_CHANNEL_ARENA_BYTES. On a device, this is
  *	the whole size of an arena, and cannot grow.
  * @folder: the channel's folder. The call creates the last part of the path if it is missing. That
  *	folder is private, unless its parent has the set-group-ID bit and is writable for its group.
  * @device: a DAX device for the messages, such as "/dev/dax0.0". The channel takes the whole
  *	device, and overwrites its contents.
  * @nodes: the NUMA nodes for the messages: bit n stands for node n
+ * @history: PUBLISH: retain at least the last @history messages, of any size, as far as there is
+ *	memory. SUBSCRIBE: begin with the last @history messages that each publisher has retained.
+ *	At most PETAL_CHANNEL_HISTORY_MAX. Since 0.4.0.
+ * @alignment: of each payload that this program claims or receives: a power of two up to
+ *	PETAL_CHANNEL_ALIGNMENT_MAX; the least is 16. A reader gets a copy of a message that its
+ *	writer has not aligned. Since 0.4.0.
+ * @type: the type of the messages or requests (rings/channel_type.h); NULL: not checked. Since
+ *	0.4.0.
+ * @answer_type: CALL, SERVE: the type of the answers; NULL: not checked. Since 0.4.0.
  *
  * The program that creates a channel chooses its memory: huge pages, nodes or a device. A later
  * program without a wish gets the same memory. If it has another wish, its open fails.
@@ -210,6 +236,10 @@ struct petal_channel_setup {
 	const char *folder;
 	const char *device;
 	uint64_t nodes;
+	uint32_t history;
+	uint32_t alignment;
+	const struct petal_channel_type *type;
+	const struct petal_channel_type *answer_type;
 };
 
 /** enum petal_channel_pages - the kind of memory in which messages lie */
@@ -297,6 +327,7 @@ struct petal_channel;
  * -EUSERS: all seats for this role are taken.
  * -PETAL_EKIND: the channel exists, but was created for other roles; or the name belongs to another
  * file.
+ * -EPROTOTYPE: the channel has another type.
  * -PETAL_ECONFLICT: the channel exists, but has other memory than @setup asks for.
  * -EACCES: this user may not use the folder or the file, or everybody may write to them.
  * -ENOSPC: the folder's file system or the device has not enough free space.
@@ -339,6 +370,20 @@ int petal_channel_open(const char *name, enum petal_channel_role role,
  */
 int petal_channel_send(struct petal_channel *channel, const void *bytes,
 		       uint32_t length, uint64_t timeout_ns);
+
+/**
+ * petal_channel_send_batch() - SEND, PUBLISH: send several messages, with one wake-up
+ * @messages: the payloads, which the call copies; each is a message of its own
+ * @timeout_ns: how long to wait for space for the first message; 0: do not wait
+ *
+ * Since 0.4.0.
+ *
+ * Return: the number of messages sent, which is below @count if the next one did not fit or has
+ * failed. If the first one fails, its error, as for petal_channel_send().
+ */
+int petal_channel_send_batch(struct petal_channel *channel,
+			     const struct iovec *messages, uint32_t count,
+			     uint64_t timeout_ns);
 
 /**
  * petal_channel_claim() - get space in the channel, to write a message, request or answer there
@@ -403,6 +448,25 @@ int petal_channel_flush(struct petal_channel *channel, uint64_t timeout_ns);
 int petal_channel_next(struct petal_channel *channel,
 		       struct petal_channel_message *ret_message,
 		       uint64_t timeout_ns);
+
+/**
+ * petal_channel_next_batch() - as petal_channel_next(), and take the messages behind the first one
+ * @ret_messages: space for @count messages
+ * @count: at least 1
+ * @timeout_ns: how long to wait for the first message; 0: do not wait
+ *
+ * A batch has consecutive small messages of one writer, so a short batch does not mean that the
+ * channel is empty. Servers, callers and the receivers of a pool get one message at a time.
+ *
+ * The whole batch stays valid until the program finishes or keeps its last message. If a receiver
+ * dies, the whole batch comes again, with @again set, unless the next receiver is of release 0.3.0.
+ * Since 0.4.0.
+ *
+ * Return: the number of messages, at least 1; or an error of petal_channel_next().
+ */
+int petal_channel_next_batch(struct petal_channel *channel,
+			     struct petal_channel_message *ret_messages,
+			     uint32_t count, uint64_t timeout_ns);
 
 /**
  * petal_channel_keep() - keep the last message valid until petal_channel_release()
@@ -535,6 +599,124 @@ void petal_channel_interrupt(struct petal_channel *channel);
  */
 int petal_channel_peers(struct petal_channel *channel, uint32_t count,
 			uint64_t timeout_ns);
+
+/** enum petal_channel_change - what a program on the other side has done */
+enum petal_channel_change {
+	PETAL_CHANNEL_JOINED = 1,
+	PETAL_CHANNEL_LEFT, /* it has closed the channel, or has died */
+};
+
+/**
+ * struct petal_channel_event - a program on the other side has come or gone
+ * @size: sizeof(struct petal_channel_event), which the caller sets
+ * @change: enum petal_channel_change
+ * @peer: the program's seat, from 1, as in its messages; 0 for NAME@NODE
+ * @peers: the number of programs on the other side after this event
+ * @pid: the program's PID in its own namespace; 0 for NAME@NODE
+ * @program: the program's name; "" for NAME@NODE
+ */
+struct petal_channel_event {
+	uint32_t size;
+	uint32_t change;
+	uint32_t peer;
+	uint32_t peers;
+	uint32_t pid;
+	char program[32];
+};
+
+/**
+ * petal_channel_next_event() - wait until a program on the other side comes or goes
+ * @event: a struct whose field @size is set
+ * @timeout_ns: how long to wait; 0: do not wait
+ *
+ * The first calls report the programs that are there already. An open or a close shows at once, and
+ * a death within a second. A writer that has left may still have unread messages. If several
+ * programs come and go in one seat between two calls, only the last one is reported. Since 0.4.0.
+ *
+ * Return: 0, -ETIMEDOUT, -EINTR, -EIDRM or -ENOMEM; -EINVAL: @size is too small.
+ */
+int petal_channel_next_event(struct petal_channel *channel,
+			     struct petal_channel_event *event,
+			     uint64_t timeout_ns);
+
+/**
+ * enum petal_channel_interest - what a wait set watches in a channel
+ * @PETAL_CHANNEL_READABLE: petal_channel_next() may have a result, or an error such as -EIDRM
+ * @PETAL_CHANNEL_WRITABLE: SEND, PUBLISH: the last send or claim found the channel full, and should
+ *	be repeated now. The set reports this once for each such call.
+ * @PETAL_CHANNEL_EVENTS: petal_channel_next_event() has a result
+ */
+enum petal_channel_interest {
+	PETAL_CHANNEL_READABLE = 1 << 0,
+	PETAL_CHANNEL_WRITABLE = 1 << 1,
+	PETAL_CHANNEL_EVENTS = 1 << 2,
+};
+
+struct petal_channel_set;
+
+/**
+ * petal_channel_set_open() - create a wait set, with which one thread waits for many channels
+ * @flags: 0, or PETAL_CHANNEL_SPIN
+ * @ret_set: the set, which the caller must close by petal_channel_set_close()
+ *
+ * Only one thread at a time may use a set and its channels. Since 0.4.0.
+ *
+ * Return: 0; -EINVAL: another flag is set; or an error of the kernel.
+ */
+int petal_channel_set_open(uint32_t flags, struct petal_channel_set **ret_set);
+
+/**
+ * petal_channel_set_add() - add a channel to a wait set, until it is removed or closed
+ * @interests: bits of enum petal_channel_interest
+ * @context: the value by which petal_channel_set_wait() names this channel
+ *
+ * Since 0.4.0.
+ *
+ * Return: 0.
+ * -EEXIST: the channel is in a set already.
+ * -EINVAL: @interests is 0, or does not suit the channel's role.
+ * -EXDEV: a set has either the channels of one embedded router, or channels without one.
+ * Other errors are those of petal_channel_fd().
+ */
+int petal_channel_set_add(struct petal_channel_set *set,
+			  struct petal_channel *channel, uint32_t interests,
+			  void *context);
+
+/**
+ * petal_channel_set_remove() - take a channel out of a wait set
+ *
+ * Since 0.4.0.
+ *
+ * Return: 0; -ENOENT: the channel is not in this set.
+ */
+int petal_channel_set_remove(struct petal_channel_set *set,
+			     struct petal_channel *channel);
+
+/**
+ * petal_channel_set_wait() - wait until a channel of the set is ready
+ * @timeout_ns: how long to wait; 0: do not wait
+ * @ret_context: the context of that channel
+ *
+ * The program then makes its call with a timeout of 0, which may still find nothing. It need not
+ * drain the channel: ready channels are reported in turn, for as long as they are ready. The wait
+ * finishes no message. Since 0.4.0.
+ *
+ * Return: the bits of enum petal_channel_interest that are ready, above 0.
+ * -ETIMEDOUT: no channel is ready.
+ * -EINTR: petal_channel_interrupt() was called for one of the channels.
+ * -ENOENT: the set is empty.
+ * -EPERM: the set belongs to the parent of this process.
+ */
+int petal_channel_set_wait(struct petal_channel_set *set, uint64_t timeout_ns,
+			   void **ret_context);
+
+/**
+ * petal_channel_set_close() - free a wait set, and leave its channels open
+ * @set: the set; NULL: the call does nothing
+ *
+ * Since 0.4.0.
+ */
+void petal_channel_set_close(struct petal_channel_set *set);
 
 /**
  * petal_channel_get_memory() - tell which memory the channel has

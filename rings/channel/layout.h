@@ -130,11 +130,16 @@ struct channel_shared {
 
 	struct petal_u32 changes; /* rises when a seat has changed */
 	uint8_t reserved1[4];
-	struct petal_u64 bytes; /* the largest wishes */
+	struct petal_u64 bytes; /* the largest wishes; 0: none */
 	struct petal_u64 arena_bytes;
 	struct petal_u64 areas_end;
 	struct petal_u64 sittings; /* programs that have ever joined */
-	uint8_t reserved2[88];
+	struct petal_u64 types;    /* offset of the area of type.c; 0: none */
+	/* Until this time, routers leave the file, so that a local program can replace it. */
+	struct petal_u64 yield_ns;
+	struct petal_u32 is_provisional; /* only routers have opened the file */
+	struct petal_u32 alignment;      /* the largest that was requested */
+	uint8_t reserved2[64];
 
 	struct channel_set made[2]; /* seats that have memory */
 	struct channel_set
@@ -144,7 +149,13 @@ struct channel_shared {
 	uint8_t reserved3[96];
 
 	struct channel_bell news; /* for all readers */
-	uint8_t reserved4[80];
+	uint8_t reserved4[16];
+
+	/* The writers that readers poll: see active.c. */
+	struct channel_set active;
+	struct petal_u32 activity; /* rises when a writer has set its bit */
+	struct petal_u32 parkings; /* rises before a reader clears bits */
+	uint8_t reserved7[24];
 
 	struct petal_u64 patrol_ns; /* when a program last looked for dead ones */
 
@@ -157,7 +168,8 @@ struct channel_shared {
 	uint8_t reserved5[40];
 
 	struct petal_u64 buckets[CHANNEL_BUCKETS]; /* times in the channel */
-	uint8_t reserved6[128];
+	struct petal_u32 patrol_next; /* the seat at which the patrol continues */
+	uint8_t reserved6[124];
 };
 
 /* Each block of 128 bytes has other writers, or changes at another rate. */
@@ -188,7 +200,14 @@ struct channel_seat {
 		full_ns; /* since when the writer finds the channel full */
 	struct petal_u64
 		full_pos; /* how far the readers had come at its last try */
-	uint8_t reserved1[64];
+	/* A later writer's messages follow the records before this position: see order.c. */
+	struct petal_u64 prior;
+	/* Release 0.3.0 ignores the next words, so they count only if this one equals "sitting". */
+	struct petal_u64 described;
+	struct petal_u64 wish_bytes;  /* the option @bytes */
+	struct petal_u64 fixed_bytes; /* of an arena that never changes, or 0 */
+	struct petal_u32 history;     /* the option */
+	uint8_t reserved1[28];
 
 	/*
 	 * A sender's seat: the receivers have come as far as "taken", and a receiver without a pool
@@ -244,6 +263,7 @@ struct channel_table {
 #define CHANNEL_RECORD UINT64_C(1)
 #define CHANNEL_PADDING UINT64_C(2)
 #define CHANNEL_BUFFER UINT64_C(4) /* the payload is a struct channel_ref */
+#define CHANNEL_FIRST UINT64_C(8)  /* follows the older records of all rings */
 
 struct channel_record {
 	struct petal_u64 stamp;

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "rings/channel/old/calls.h"
+#include "rings/channel/type.h"
 #include "shm/segment.h"
 
 /* A folder with at most so many files is swept at each creation. */
@@ -33,6 +34,7 @@ void channel_free(struct petal_channel *channel)
 	channel_file_close(channel);
 	channel_memory_close(channel);
 	channel_reader_free(channel);
+	channel_type_free(channel);
 	channel_ways_free(channel);
 	free(channel->arena);
 	free(channel->caller);

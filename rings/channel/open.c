@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "rings/channel/old/calls.h"
+#include "rings/channel/type.h"
 
 #define FLAGS_MEMORY (PETAL_CHANNEL_HUGE_PAGES | PETAL_CHANNEL_SLOW_TIER)
 #define FLAGS_ALL                                                           \
@@ -51,7 +52,8 @@ static int setup_copy(const char *name, const struct petal_channel_setup *given,
 	*ret_setup = (struct petal_channel_setup){ 0 };
 	if (!given)
 		return 0;
-	if (given->size < sizeof(*given))
+	if (given->size < offsetof(struct petal_channel_setup, history) ||
+	    given->size % sizeof(void *))
 		return channel_refuse(
 			-EINVAL,
 			"the options of the channel '%s' have the size %" PRIu32
@@ -65,7 +67,8 @@ static int setup_copy(const char *name, const struct petal_channel_setup *given,
 				"Petalith does not know",
 				name);
 	}
-	*ret_setup = *given;
+	memcpy(ret_setup, given,
+	       given->size < sizeof(*given) ? given->size : sizeof(*given));
 	if (ret_setup->device && !ret_setup->device[0])
 		ret_setup->device = NULL;
 	return 0;
@@ -74,7 +77,26 @@ static int setup_copy(const char *name, const struct petal_channel_setup *given,
 static int setup_check(const char *name, struct petal_channel_setup *setup)
 {
 	uint64_t bytes = 4096;
+	uint32_t alignment = 0;
+	int err = channel_type_validate(name, setup, &alignment);
 
+	if (err)
+		return err;
+	if (setup->alignment > PETAL_CHANNEL_ALIGNMENT_MAX ||
+	    setup->alignment & (setup->alignment - 1))
+		return channel_refuse(
+			-EINVAL,
+			"the channel '%s' cannot have the alignment %" PRIu32
+			": expected a power of two up to %u",
+			name, setup->alignment, PETAL_CHANNEL_ALIGNMENT_MAX);
+	if (setup->alignment < alignment)
+		setup->alignment = alignment;
+	if (setup->history > PETAL_CHANNEL_HISTORY_MAX)
+		return channel_refuse(
+			-EINVAL,
+			"the channel '%s' cannot have a history of %" PRIu32
+			" messages: expected at most %u",
+			name, setup->history, PETAL_CHANNEL_HISTORY_MAX);
 	if (setup->flags & ~(uint32_t)FLAGS_ALL)
 		return channel_refuse(
 			-EINVAL,
@@ -142,7 +164,8 @@ static int old_join(struct petal_channel *channel,
 	if (channel->rights.is_private &&
 	    !(channel->flags &
 	      (PETAL_CHANNEL_SHARED | PETAL_CHANNEL_LOSSLESS | FLAGS_MEMORY)) &&
-	    !setup->nodes && !setup->device)
+	    !setup->nodes && !setup->device && !setup->type &&
+	    !setup->answer_type && !setup->history && setup->alignment <= 16)
 		err = old_channel_open(channel->name, channel->role, &options,
 				       &channel->is_interrupted, &channel->old);
 	if (err == -PETAL_EVERSION)
@@ -175,7 +198,11 @@ static int join(struct petal_channel *channel, const char *name,
 	/* A wish that this program cannot meet itself must not make the opens of others fail. */
 	bytes = channel_wish_bytes(channel);
 	channel->wish_bytes = setup->bytes > bytes ? setup->bytes : bytes;
-	err = is_seatless ? 0 : channel_seat_take(channel);
+	err = channel_type_check(channel, setup);
+	if (!err && !is_seatless)
+		err = channel_seat_take(channel);
+	if (!err)
+		err = channel_type_store(channel, setup);
 	if (err)
 		return err;
 	wish_raise(&channel_shared(channel)->bytes, setup->bytes);

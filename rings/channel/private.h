@@ -183,6 +183,7 @@ struct petal_channel {
 	struct channel_arena *arena;
 	struct channel_caller *caller;
 	struct channel_keeps *keeps;
+	struct channel_types *types;
 	struct old_channel *old;
 	struct channel_way *ways[2][CHANNEL_SEATS];
 
