@@ -29,6 +29,7 @@
 
 #define BACKEND_TIMERS 32u
 #define EVENTS 8
+#define POLL_NS PETAL_MS(1)
 /* After so many rounds, a step returns, so that the caller's other work gets its turn. */
 #define ROUNDS 4u
 /* So long a front looks for a ring that nobody calls. */
@@ -60,6 +61,7 @@ struct petal_client {
 	unsigned long forks; /* at the opening */
 	int fd;
 	struct epoll_event events[EVENTS];
+	uint64_t polled_ns;
 
 	struct client_ring ring;
 	struct client_held held; /* empty in a front */
@@ -226,6 +228,7 @@ static void serve_descriptors(struct petal_client *client)
 {
 	int count = epoll_wait(client->fd, client->events, EVENTS, 0);
 
+	client->polled_ns = petal_clock_now_ns();
 	for (int i = 0; i < count; i++) {
 		struct client_watch *watch = client->events[i].data.ptr;
 
@@ -482,7 +485,9 @@ void client_give_up(struct petal_client *client, struct petal_client_call *call)
 				  ? client->waits_why
 				  : "no answer came before the deadline";
 
-	if (call->verb == PETAL_CLIENT_TAKE || call->verb == PETAL_CLIENT_AWAIT)
+	/* Only a backend that has looked at the queue may call it empty. */
+	if ((call->verb == PETAL_CLIENT_TAKE && state->is_cancelled) ||
+	    call->verb == PETAL_CLIENT_AWAIT)
 		client_end(client, call, 0, NULL);
 	else if (call->verb == PETAL_CLIENT_FORWARD && !state->is_doubtful &&
 		 state->session == 0)
@@ -613,12 +618,13 @@ void client_try(struct petal_client *client)
 	client->is_stepping = false;
 }
 
-static void work(struct petal_client *client)
+static void work(struct petal_client *client, bool polls)
 {
 	bool has_more = true;
 
 	client->is_stepping = true;
-	serve_descriptors(client);
+	if (polls)
+		serve_descriptors(client);
 	for (unsigned round = 0; has_more && round < ROUNDS; round++) {
 		hand_over(client);
 		client->backend->operations->flush(client->backend);
@@ -630,6 +636,23 @@ static void work(struct petal_client *client)
 		set_clock(client, 0);
 	else if (client->heap_count > 0)
 		set_clock(client, client->heap[1].at_ns);
+}
+
+void client_push(struct petal_client *client)
+{
+	client->ended = 0;
+	work(client, false);
+}
+
+/* A step that sends new calls and then sleeps can skip its first poll, if the last was just now. */
+static bool polls_first(const struct petal_client *client, uint64_t deadline_ns)
+{
+	uint64_t now_ns;
+
+	if (deadline_ns == 0 || client_list_is_empty(&client->fresh))
+		return true;
+	now_ns = petal_clock_now_ns();
+	return now_ns >= deadline_ns || now_ns - client->polled_ns > POLL_NS;
 }
 
 /* Unlike epoll_wait(), ppoll() goes on after SIGSTOP and SIGCONT. */
@@ -650,6 +673,7 @@ static int sleep_until(const struct petal_client *client, uint64_t deadline_ns)
 
 int petal_client_step(struct petal_client *client, uint64_t deadline_ns)
 {
+	bool polls = polls_first(client, deadline_ns);
 	int err;
 
 	if (client->forks != forks)
@@ -660,7 +684,8 @@ int petal_client_step(struct petal_client *client, uint64_t deadline_ns)
 			"the client is not open, or is inside of done()");
 	client->ended = 0;
 	do {
-		work(client);
+		work(client, polls);
+		polls = true;
 		if (client->ended > 0)
 			return (int)client->ended;
 		err = sleep_until(client, deadline_ns);

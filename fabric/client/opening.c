@@ -17,6 +17,8 @@
 #define PAUSE_MIN_NS PETAL_US(100)
 #define PAUSE_MAX_NS PETAL_MS(8)
 #define ALIVE_NS PETAL_MS(250)
+#define CUT_OFF \
+	"the ring's primary is stopped, or cut off from the other members"
 
 static_assert(sizeof(struct petal_ring_watch) <=
 		      sizeof(((struct client_state *)NULL)->words),
@@ -53,6 +55,13 @@ void opening_lose(struct opening *opening, const char *why)
 		return;
 	opening->is_lost = true;
 	opening->lose(opening->context, -PETAL_EUNKNOWN, why);
+}
+
+/* Whether another node may be the primary by now, so that this memory says nothing certain. */
+static bool is_cut_off(const struct opening *opening)
+{
+	return !petal_ring_is_far(&opening->ring) &&
+	       !petal_log_hands_out(&opening->ring.log, petal_clock_now_ns());
 }
 
 /* Questions to petald. */
@@ -164,7 +173,7 @@ static bool note_fate(struct opening *opening, struct petal_client_call *call,
 {
 	bool is_drain = call->verb == PETAL_CLIENT_DRAIN;
 
-	if (fate == -PETAL_EUNKNOWN)
+	if (fate == -PETAL_EUNKNOWN || is_cut_off(opening))
 		return false;
 	call->result = fate;
 	if (fate >= 0 && fate < (int)(is_drain ? PETAL_FATE_DONE : call->until))
@@ -300,7 +309,7 @@ static bool look_at_counts(struct opening *opening,
 	json_t *queues, *answer;
 	char *text;
 
-	if (petal_ring_depths(ring, &depths, counts) < 0)
+	if (petal_ring_depths(ring, &depths, counts) < 0 || is_cut_off(opening))
 		return false;
 	queues = json_array();
 	for (unsigned i = 0; i < geometry->queue_count; i++)
@@ -430,9 +439,11 @@ static void tell_of_stop(struct opening *opening)
 	if (client_settings(client)->front != NULL ||
 	    petal_ring_is_far(&opening->ring) || opening->is_lost)
 		return;
-	opening->is_stopped = is_stopped(opening);
+	opening->is_stopped = is_stopped(opening) || is_cut_off(opening);
 	if (opening->is_stopped)
-		client_wait_for(client, -ETIMEDOUT, "petald does not answer");
+		client_wait_for(client, -ETIMEDOUT,
+				is_stopped(opening) ? "petald does not answer"
+						    : CUT_OFF);
 	else if (was_stopped && petal_client_waits(client) == -ETIMEDOUT)
 		client_wait_for(client, 0, NULL);
 }
@@ -498,6 +509,16 @@ static void opening_start(struct client_backend *backend,
 	}
 }
 
+/* Whether a take that has found no message may call its queue empty. */
+static bool hands_out(const struct opening *opening)
+{
+	const struct petal_ring *ring = &opening->ring;
+
+	return !opening->is_lost && !is_cut_off(opening) &&
+	       (petal_ring_is_far(ring) ||
+		petal_load(&ring->log.marks->is_paused, PETAL_RELAXED) == 0);
+}
+
 static void opening_expire(struct client_backend *backend,
 			   struct petal_client_call *call)
 {
@@ -507,6 +528,8 @@ static void opening_expire(struct client_backend *backend,
 		opening->asker = NULL;
 	if (call->verb == PETAL_CLIENT_AWAIT)
 		client_end(backend->client, call, call->result, NULL);
+	else if (call->verb == PETAL_CLIENT_TAKE && hands_out(opening))
+		client_end(backend->client, call, 0, NULL);
 	else
 		client_give_up(backend->client, call);
 }

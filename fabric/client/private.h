@@ -183,6 +183,9 @@ struct client_ring {
 	char names[PETAL_LOG_QUEUES_MAX][PETAL_QUEUE_NAME_BYTES];
 };
 
+/* A bit of with_ids: the ring's primary executes each named forward once. */
+#define CLIENT_RING_LEDGER (UINT32_C(1) << 31)
+
 /* The address and the options, with the environment applied. Texts may be NULL. */
 struct client_settings {
 	char ring[32]; /* "": none */
@@ -257,6 +260,9 @@ bool client_is_inherited(const struct petal_client *client);
 
 /* Starts the client's only call without a step. A take may end so, without any system call. */
 void client_try(struct petal_client *client);
+
+/* A step that only sends what was begun, without polling the descriptors. */
+void client_push(struct petal_client *client);
 
 bool client_has_calls(const struct petal_client *client);
 bool client_is_stepping(const struct petal_client *client);
