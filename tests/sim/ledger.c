@@ -51,7 +51,8 @@ static struct sim_deed accept_deed(const struct sim_ring *ring,
 {
 	struct sim_deed *deed;
 
-	if (record->session == 0 ||
+	/* Real clients have a checker of their own. */
+	if (record->session == 0 || ring->sim->options.service != NULL ||
 	    record->record.type == PETAL_RECORD_TYPE_PADDING)
 		return (struct sim_deed){ 0 };
 	deed = find_deed(ring, record->session, record->sequence);

@@ -2,10 +2,16 @@
 /* Starts, steps and ends nodes, as fabric/replica/replica.h asks of their owner. */
 #include "tests/sim/private.h"
 
-#define DAY_NS PETAL_S(1800000000)
 #define GIVE_UP_NS PETAL_S(10) /* petald waits so long for its disk at a stop */
 #define NO_DESCRIPTOR \
 	INT32_MAX /* bells and signals: programs wake the node directly */
+
+#define SERVICE(node, function, ...)                                           \
+	do {                                                                   \
+		if ((node)->sim->options.service != NULL)                      \
+			(node)->sim->options.service->function(node,           \
+							       ##__VA_ARGS__); \
+	} while (0)
 
 /* The programs of the host. */
 
@@ -106,7 +112,7 @@ static uint64_t world_now_ns(const struct replica *d)
 
 static uint64_t world_day_ns(const struct replica *d)
 {
-	return sim_now_ns(sim_node_of(d)->sim) + DAY_NS;
+	return sim_now_ns(sim_node_of(d)->sim) + SIM_DAY_NS;
 }
 
 static void world_random(struct replica *d, void *bytes, size_t length)
@@ -156,6 +162,7 @@ static void crash(struct sim_node *node, bool has_power)
 {
 	struct replica *d = node->d;
 
+	SERVICE(node, end);
 	note_kept(node);
 	if (has_power && node->view.last_word != NULL)
 		node->view.last_word(node->view.last_arg);
@@ -214,6 +221,7 @@ static void end_in_order(struct sim_node *node)
 	if (node->status == 0)
 		sim_check_stop(node);
 	replica_close(d);
+	SERVICE(node, end);
 	release(node, true);
 	sim_tell(node->sim, "n%u ends with status %d", node->id, node->status);
 }
@@ -228,6 +236,7 @@ static uint64_t step_stop(struct sim_node *node)
 	if (node->stage == SIM_DRAINS) {
 		node->stage = SIM_FLUSHES;
 		node->stop_ns = sim_now_ns(node->sim);
+		SERVICE(node, close);
 		for (unsigned i = 0; i < d->clients_end; i++) {
 			if (d->clients[i].used)
 				replica_bury(d, &d->clients[i]);
@@ -284,12 +293,15 @@ static uint64_t read_clock(struct sim_node *node)
 static uint64_t step(struct sim_node *node)
 {
 	struct replica *d = node->d;
+	bool has_news = sim_registry_has_events(node);
 
 	d->now_ns = read_clock(node);
 	d->wire_ready = true;
 	d->journal_ready |= node->drive.ended_count > 0;
-	if (node->stage <= SIM_DRAINS && sim_registry_has_events(node))
+	if (node->stage <= SIM_DRAINS && has_news)
 		replica_poll_registry(d);
+	if (node->stage <= SIM_DRAINS)
+		SERVICE(node, step, has_news);
 	if (node->stage == SIM_RUNS && d->stopping)
 		node->stage = SIM_DRAINS;
 	if (node->stage != SIM_RUNS)
@@ -426,7 +438,7 @@ static struct sim_process *clear_process(uint32_t id)
 
 void sim_start(struct sim *sim, uint32_t id)
 {
-	const struct replica_world world = {
+	struct replica_world world = {
 		.wire = sim_wire,
 		.registry = sim_registry,
 		.journal = sim_journal,
@@ -462,6 +474,7 @@ void sim_start(struct sim *sim, uint32_t id)
 	node->stage = SIM_RUNS;
 	node->due_ns = PETAL_CLOCK_NEVER;
 	configure(node, &d->config);
+	SERVICE(node, prepare, &world);
 	assert_ok(replica_init(d, &world));
 	sim_keeper_open(node);
 	sim_disk_open(node);
@@ -478,6 +491,7 @@ void sim_start(struct sim *sim, uint32_t id)
 	} else {
 		d->wire = (struct petal_wire *)node;
 		replica_connect(d, 0, 1);
+		SERVICE(node, open);
 		replica_begin(d);
 	}
 	sim_node_wake(node);

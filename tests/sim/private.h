@@ -6,6 +6,7 @@
 
 #include <inttypes.h>
 
+#include "fabric/daemon/state.h"
 #include "fabric/registry/nodes.h"
 #include "fabric/replica/replica.h"
 #include "fabric/ring.h"
@@ -28,8 +29,10 @@
  *    history.c    random faults and operations, from a seed
  */
 
-#define SIM_KEYS \
-	(SIM_RINGS + 1) /* of the registry: the rings, and the list of nodes */
+/* The registry has the rings, the list of nodes, and the values of the fronts. */
+#define SIM_VALUES 8u
+#define SIM_KEYS (SIM_RINGS + 1 + SIM_VALUES)
+#define SIM_DAY_NS PETAL_S(1800000000) /* the time of day at the start */
 #define SIM_QUEUES 3u
 #define SIM_PROGRAMS 6u /* of a ring */
 #define SIM_WINDOW 16u  /* messages of a producer without an answer */
@@ -178,8 +181,24 @@ struct sim_keeper {
 enum sim_stage { SIM_DOWN, SIM_RUNS, SIM_DRAINS, SIM_FLUSHES, SIM_ENDS };
 
 struct sim_process {
-	struct replica replica;
+	union {
+		struct replica replica;
+		struct daemon daemon; /* only with a struct sim_service */
+	};
 	struct sim_node *node;
+};
+
+/* The parts of petald that serve real clients, in place of programs.c. */
+struct sim_service {
+	/* Comes before replica_init(), and may change the world and the configuration. */
+	void (*prepare)(struct sim_node *node, struct replica_world *world);
+	void (*open)(struct sim_node *node);
+	/* Comes before each replica_step(). @has_news: the registry had events. */
+	void (*step)(struct sim_node *node, bool has_news);
+	/* An orderly stop has drained the rings. */
+	void (*close)(struct sim_node *node);
+	/* The process ends. After a crash, its logs are still there. */
+	void (*end)(struct sim_node *node);
 };
 
 struct sim_node {
@@ -353,6 +372,7 @@ struct sim {
 	/* The registry. */
 	SIM_LIST(struct sim_entry) entries;
 	uint64_t versions[SIM_KEYS];
+	char value_keys[SIM_VALUES][PETAL_REGISTRY_KEY_MAX + 1];
 	struct petal_nodes list;
 	uint32_t leader;
 	uint64_t elect_ns; /* 0: no election is due */

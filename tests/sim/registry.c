@@ -8,11 +8,13 @@
  */
 #include "tests/sim/private.h"
 
+#include "fabric/front/store.h"
 #include "fabric/replica/former.h"
 
 #define TICK_NS PETAL_MS(75)
 #define ELECTION_NS PETAL_MS(300)
 #define NODES_KEY SIM_RINGS
+#define VALUE_KEY (NODES_KEY + 1) /* the first one */
 #define OTHER_KEY SIM_KEYS
 
 struct swap {
@@ -27,12 +29,27 @@ static struct sim_node *node_of(struct petal_registry *registry)
 	return (struct sim_node *)registry;
 }
 
+static unsigned value_key_of(const char *key)
+{
+	for (unsigned i = 0; i < SIM_VALUES; i++) {
+		char *known = sim_current->value_keys[i];
+
+		if (known[0] == '\0')
+			strcpy(known, key);
+		if (strcmp(known, key) == 0)
+			return VALUE_KEY + i;
+	}
+	sim_fail(sim_current, "the registry has no room for '%s'", key);
+}
+
 static unsigned key_of(const char *key)
 {
 	static const char ring[] = PETAL_RING_CONFIG_PREFIX "r";
 
 	if (strncmp(key, ring, strlen(ring)) == 0)
 		return (unsigned)(key[strlen(ring)] - '0');
+	if (strncmp(key, FRONT_STORE_PREFIX, strlen(FRONT_STORE_PREFIX)) == 0)
+		return value_key_of(key);
 	return strcmp(key, PETAL_NODES_KEY) == 0 ? NODES_KEY : OTHER_KEY;
 }
 
@@ -229,7 +246,7 @@ static int apply(struct sim *sim, const struct swap *swap,
 					    &sim->list));
 		sim_tell(sim, "registry: the list has %u nodes",
 			 sim->list.count);
-	} else {
+	} else if (swap->key < SIM_RINGS) {
 		note_ring(sim, swap);
 	}
 	for (uint32_t id = 1; id <= SIM_NODES; id++) {
@@ -353,6 +370,14 @@ static int registry_each(struct petal_registry *self, const char *prefix,
 		char key[] = PETAL_RING_CONFIG_PREFIX "r0";
 
 		key[strlen(key) - 1] = (char)('0' + i);
+		if (entry != NULL && strncmp(key, prefix, strlen(prefix)) == 0)
+			outcome = visit(arg, key, entry->value, entry->length,
+					node_of(self)->view.versions[i]);
+	}
+	for (unsigned i = VALUE_KEY; outcome == 0 && i < SIM_KEYS; i++) {
+		const struct sim_entry *entry = find(node_of(self), i);
+		const char *key = sim_current->value_keys[i - VALUE_KEY];
+
 		if (entry != NULL && strncmp(key, prefix, strlen(prefix)) == 0)
 			outcome = visit(arg, key, entry->value, entry->length,
 					node_of(self)->view.versions[i]);

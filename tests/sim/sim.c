@@ -22,8 +22,9 @@ int __wrap_clock_gettime(clockid_t clock, struct timespec *ret_time)
 
 	if (sim == NULL)
 		return __real_clock_gettime(clock, ret_time);
-	*ret_time =
-		petal_clock_timespec(sim_now_ns(sim) + sim->local->clock_ns);
+	*ret_time = petal_clock_timespec(
+		sim_now_ns(sim) +
+		(clock == CLOCK_REALTIME ? SIM_DAY_NS : sim->local->clock_ns));
 	return 0;
 }
 /* NOLINTEND(*-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */

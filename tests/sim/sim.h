@@ -49,6 +49,7 @@ struct sim_options {
 	uint64_t heartbeat_ns;  /* 20 ms, of which 5 may be missing */
 	uint64_t member_out_ns; /* 30 s */
 	uint64_t journal_bytes; /* 1 MiB */
+	const struct sim_service *service; /* none */
 };
 
 /* A ring has the queue "work". Its takers put a result into the queue "done". */
