@@ -54,6 +54,8 @@ extern "C" {
  */
 
 struct petal_client;
+struct petal_secret; /* fabric/secret.h */
+struct petal_secret_seen;
 
 struct petal_client_options {
 	size_t size; /* sizeof(struct petal_client_options) */
@@ -109,6 +111,8 @@ struct petal_client_message {
 	const struct petal_trace *trace; /* NULL: none */
 	struct petal_ends ends;          /* how the earlier leases ended */
 	struct petal_receipt receipt;
+	/* The verified signer (petal_client_seal()); NULL: none. Since 0.4.0. */
+	const char *originator;
 };
 
 enum petal_client_verb {
@@ -240,7 +244,7 @@ uint32_t petal_client_length_max(const struct petal_client *client);
  * outputs of one client in the order of their calls. Only in a full ring, a call with receipts may
  * overtake others.
  *
- * Return: 0, and done() will be called; or -EINVAL or -ENOMEM, and it will not.
+ * Return: 0, and done() will be called; or -EINVAL, -EMSGSIZE or -ENOMEM, and it will not.
  */
 int petal_client_start(struct petal_client *client,
 		       struct petal_client_call *call);
@@ -333,6 +337,112 @@ int petal_client_release(struct petal_client *client,
  */
 int petal_client_run(struct petal_client *client,
 		     struct petal_client_call *call);
+
+/* The defaults of every way to create a ring. */
+#define PETAL_SPEC_DATA_BYTES (UINT64_C(16) << 20)
+#define PETAL_SPEC_SLOTS 4096u
+#define PETAL_SPEC_LEASE_NS UINT64_C(60000000000)
+#define PETAL_SPEC_IDS_BY_SIZE (UINT64_C(1) << 63)
+
+/** petal_spec_known_ids() - how many ids a queue remembers by default, in a ring of this size */
+static inline uint32_t petal_spec_known_ids(uint64_t data_bytes)
+{
+	return data_bytes >= 1u << 20 ? 16384 : (data_bytes / 64) & 16383;
+}
+
+/* The last queue of a new ring, for dead letters (actors/deadletter.h). */
+#define PETAL_SPEC_DEAD "dead"
+#define PETAL_SPEC_DEAD_SLOTS 16384u
+#define PETAL_SPEC_DEAD_LEASE_NS (PETAL_SPEC_LEASE_NS + 1)
+
+#define PETAL_SPEC_EXCLUSIVE 1u /* an existing ring gives -EEXIST */
+#define PETAL_SPEC_NO_DEAD 2u   /* the ring gets only the named queues */
+
+/* The settings of a new ring. Initialize them with PETAL_SPEC_DEFAULTS. Since 0.4.0. */
+struct petal_spec {
+	size_t size;         /* sizeof(struct petal_spec) */
+	uint64_t data_bytes; /* the ring's memory, a power of two */
+	uint64_t slots;      /* the most leases of a queue, a power of two */
+	uint64_t lease_ns;
+	uint64_t known_ids; /* ids that a queue remembers, for deduplication */
+	/*
+	 * The names of the queues; none: one with the ring's name. A queue may have settings of its
+	 * own: "audit:follows=jobs:slots=64:lease_ms=500:known_ids=0".
+	 */
+	const char *const *queues;
+	uint32_t queue_count;
+	/* The ring's least level. 0: mem2 for a new ring, and any level for an existing one. */
+	enum petal_level level;
+	uint32_t flags;
+};
+
+#define PETAL_SPEC_DEFAULTS                                                  \
+	{                                                                    \
+		sizeof(struct petal_spec), PETAL_SPEC_DATA_BYTES,            \
+			PETAL_SPEC_SLOTS, PETAL_SPEC_LEASE_NS,               \
+			PETAL_SPEC_IDS_BY_SIZE, NULL, 0, PETAL_LEVEL_NONE, 0 \
+	}
+
+/**
+ * petal_client_create() - create the client's ring unless it exists, and wait until it is usable
+ * @spec: NULL: the defaults
+ *
+ * Open the client with the deadline 0, because its ring may not exist yet. An existing ring must
+ * have the named queues and level, and keeps its other settings. Since 0.4.0.
+ *
+ * Return: 0; -EINVAL for a wrong setting, or if the existing ring differs; or another error of
+ * ring-create in petald(8).
+ */
+int petal_client_create(struct petal_client *client,
+			const struct petal_spec *spec, uint64_t deadline_ns);
+
+/**
+ * petal_spec_request() - make the request with which PETAL_CLIENT_ASK creates a ring
+ * @ret_text: the request; a sentence after -EINVAL; NULL after -ENOMEM. The caller frees it
+ *
+ * This is for event loops, which must not wait in petal_client_create(). Since 0.4.0.
+ *
+ * Return: 0, -EINVAL or -ENOMEM.
+ */
+int petal_spec_request(const struct petal_spec *spec, const char *ring,
+		       char **ret_text);
+
+/* The files of a sealed queue. `petal key` makes them, and fabric/secret.h describes them. */
+struct petal_client_keys {
+	size_t size; /* sizeof(struct petal_client_keys) */
+	const char *key_file;
+	const char *sign_file; /* signs each output; NULL: no signature */
+	/* Only messages that one of these has signed are accepted; NULL: no check. */
+	const char *signers_file;
+};
+
+/**
+ * petal_client_seal() - encrypt the messages of a queue end to end
+ *
+ * All later calls, also those of petal_client_port, seal their outputs for this queue and unseal
+ * the messages that they take from it. The message inside a dead letter from this queue is sealed,
+ * too. Sealing adds 48 bytes to a message, or 144 with a signature. Since 0.4.0.
+ *
+ * A take never returns a message that is forged, damaged, replayed or in plaintext. Such a message
+ * goes to the queue "dead", or after five tries if only its key or signer is unknown. If the client
+ * cannot put it there, it stays in its queue. A take that got nothing else fails with -EBADMSG.
+ *
+ * Return: as petal_client_secret().
+ */
+int petal_client_seal(struct petal_client *client, uint32_t queue,
+		      const struct petal_client_keys *keys);
+
+/**
+ * petal_client_secret() - petal_secret_load() for a program that seals its messages by itself
+ *
+ * Since 0.4.0.
+ *
+ * Return: 0; an error of petal_secret_load(); or -EAGAIN until a PETAL_CLIENT_LOOK has shown the
+ * queue. petal_client_open() with a deadline makes such a call.
+ */
+int petal_client_secret(struct petal_client *client, uint32_t queue,
+			const char *key_file, struct petal_secret_seen *seen,
+			struct petal_secret **ret_secret);
 
 /*
  * For workers (actors/worker.h). The argument self of each function is a struct petal_client. A

@@ -161,6 +161,19 @@ int petal_secret_load(const char *path, const struct petal_ring *ring,
 		      struct petal_secret **ret_secret);
 
 /**
+ * petal_secret_load_named() - petal_secret_load() without an open ring
+ * @queue: the name of the queue, or of the one that it follows
+ * @followed: the number of the queue that it follows; 0: none
+ *
+ * petal_client_seal() and petal_client_secret() of fabric/client.h find these by themselves. Since
+ * 0.4.0.
+ */
+int petal_secret_load_named(const char *path, const char *ring,
+			    const char *queue, uint32_t followed,
+			    struct petal_secret_seen *seen,
+			    struct petal_secret **ret_secret);
+
+/**
  * petal_secret_seal() - encrypt a message
  * @ret_sealed: private memory for @length + PETAL_SECRET_BYTES bytes, which must not overlap @bytes
  *

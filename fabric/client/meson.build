@@ -3,6 +3,7 @@ client_sources = files(
   'address.c',
   'asks.c',
   'client.c',
+  'create.c',
   'frame.c',
   'held.c',
   'leases.c',
@@ -13,6 +14,7 @@ client_sources = files(
   'records.c',
   'remote.c',
   'remote_dial.c',
+  'sealing.c',
   'tls.c',
   'wait.c',
 )

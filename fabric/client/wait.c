@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "actors/trace.h"
-#include "fabric/client/private.h"
-#include "fabric/ring.h"
+#include "fabric/client/rewrite.h"
+#include "fabric/secret.h"
 #include "shm/clock.h"
 
 /* A signal must not make the outcome of each put unknown, so a put gets this time to end. */
@@ -20,10 +20,12 @@ struct copy {
 	struct petal_client_message message;
 	struct petal_trace trace;
 	char name[PETAL_RING_NAME_BYTES];
+	char originator[PETAL_SECRET_NAME_BYTES];
 	alignas(16) uint8_t bytes[];
 };
 
 struct client_kept {
+	struct client_features features;
 	char *answer;
 	struct client_list taken; /* the copies of the last take */
 	const struct petal_client_message *messages[PETAL_CLIENT_TAKE_MAX];
@@ -61,6 +63,7 @@ void client_kept_free(struct client_kept *kept)
 		return;
 	free_copies(&kept->taken);
 	free_copies(&kept->held);
+	client_sealing_free(kept->features.sealing);
 	free(kept->answer);
 	free(kept);
 }
@@ -74,6 +77,23 @@ static struct client_kept *kept_of(struct petal_client *client)
 		client_list_init(&(*kept)->held);
 	}
 	return *kept;
+}
+
+struct client_features *client_features(struct petal_client *client)
+{
+	struct client_kept *kept = kept_of(client);
+
+	return kept == NULL ? NULL : &kept->features;
+}
+
+int client_features_start(struct petal_client *client,
+			  struct petal_client_call *call)
+{
+	const struct client_kept *kept = *client_kept(client);
+
+	if (kept == NULL || kept->features.sealing == NULL)
+		return 0;
+	return client_sealing_start(client, kept->features.sealing, call);
 }
 
 /* Returns the number of copies. The other messages come again when their leases end. */
@@ -93,6 +113,10 @@ static int keep_messages(struct client_kept *kept,
 			memcpy(copy->bytes, message->bytes, message->length);
 		copy->message.name = strncat(copy->name, message->name,
 					     sizeof(copy->name) - 1);
+		if (message->originator != NULL)
+			copy->message.originator =
+				strncat(copy->originator, message->originator,
+					sizeof(copy->originator) - 1);
 		if (message->trace != NULL) {
 			copy->trace = *message->trace;
 			copy->message.trace = &copy->trace;
@@ -135,7 +159,7 @@ static bool did_nothing(const struct petal_client_call *call)
 	case PETAL_CLIENT_FORWARD:
 		return call->result == -EAGAIN;
 	case PETAL_CLIENT_TAKE:
-		return call->result == 0;
+		return call->result == 0 || call->result == -ETIMEDOUT;
 	case PETAL_CLIENT_AWAIT:
 		return call->result >= 0 && call->result < (int)call->until;
 	case PETAL_CLIENT_DRAIN:
@@ -185,9 +209,6 @@ int petal_client_run(struct petal_client *client,
 	if (kept_of(client) == NULL)
 		return client_fail(client, -ENOMEM,
 				   "there is no memory for a call");
-	err = petal_client_start(client, call);
-	if (err < 0)
-		return call->result = err;
 	waiter.client = client;
 	waiter.done = call->done;
 	waiter.context = call->context;
@@ -195,6 +216,12 @@ int petal_client_run(struct petal_client *client,
 	waiter.why[0] = '\0';
 	call->done = on_done;
 	call->context = &waiter;
+	err = petal_client_start(client, call);
+	if (err < 0) {
+		call->done = waiter.done;
+		call->context = waiter.context;
+		return call->result = err;
+	}
 	if (call->verb == PETAL_CLIENT_TAKE)
 		client_try(client);
 	if (await_end(call, &waiter) && did_nothing(call)) {
@@ -372,8 +399,12 @@ static int port_take(void *self, uint32_t queue, uint64_t deadline_ns,
 	int count = petal_client_take(self, queue, 1, deadline_ns, &message);
 	struct client_kept *kept = *client_kept(self);
 
-	if (count <= 0)
-		return count == 0 || count == -EINTR ? 1 : count;
+	/* A worker goes on waiting while the ring is away, and after a refused message. */
+	if (count == 0 || count == -EINTR || count == -ETIMEDOUT ||
+	    count == -EBADMSG)
+		return 1;
+	if (count < 0)
+		return count;
 	client_list_move(&kept->held, kept->taken.next);
 	if (++kept->held_count > PORT_MESSAGES_MAX)
 		let_go(self, copy_of(kept->held.next));

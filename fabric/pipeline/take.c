@@ -404,11 +404,15 @@ static int take_some(struct cli_call *call, uint64_t deadline_ns)
 	uint64_t most = call->back            ? 1
 			: call->count < BATCH ? call->count
 					      : BATCH;
+	uint64_t begun_ns = petal_clock_now_ns();
 	int count = petal_client_take(call->link.client, call->queue,
 				      (unsigned)most, deadline_ns, taken);
 	uint64_t taken_ns = petal_clock_now_ns(), epoch = call->link.look.epoch;
 	int err;
 
+	/* The ring cannot say whether the queue is empty, so wait until it can. */
+	if (count == -ETIMEDOUT)
+		count = look(call, begun_ns);
 	if (count <= 0)
 		return count == 0 || count == -EINTR ? 1 : count;
 	err = handle(call, taken, (unsigned)count);

@@ -196,28 +196,16 @@ static void look_at_file(struct petal_secret *secret)
 	secret->look_ns = petal_clock_now_ns() + LOOK_NS;
 }
 
-/* The messages of a queue are also in those that follow it. */
-static int name_queue(struct petal_secret *secret,
-		      const struct petal_ring *ring, uint32_t queue)
+static void name_queue(struct petal_secret *secret, const char *ring,
+		       const char *queue)
 {
-	const struct petal_log_geometry *geometry = &ring->log.geometry;
 	uint8_t hash[crypto_generichash_BYTES];
-	uint32_t root;
 
-	if (queue == 0 || queue > geometry->queue_count ||
-	    geometry->queue_count > PETAL_LOG_QUEUES_MAX)
-		return -EINVAL;
-	root = geometry->queues[queue - 1].follows;
-	if (root == 0 || root > geometry->queue_count)
-		root = queue;
-	secret->followed = root == queue ? 0 : root;
 	snprintf(secret->purpose, sizeof(secret->purpose),
-		 "message %.31s/%.31s", ring->name,
-		 geometry->queues[root - 1].name);
+		 "message %.31s/%.31s", ring, queue);
 	crypto_generichash(hash, sizeof(hash), (const uint8_t *)secret->purpose,
 			   strlen(secret->purpose), NULL, 0);
 	memcpy(secret->head.queue, hash, NAME_BYTES);
-	return 0;
 }
 
 static void begin_session(struct petal_secret *secret)
@@ -227,9 +215,10 @@ static void begin_session(struct petal_secret *secret)
 	randombytes_buf(secret->head.session, sizeof(secret->head.session));
 }
 
-int petal_secret_load(const char *path, const struct petal_ring *ring,
-		      uint32_t queue, struct petal_secret_seen *seen,
-		      struct petal_secret **ret_secret)
+int petal_secret_load_named(const char *path, const char *ring,
+			    const char *queue, uint32_t followed,
+			    struct petal_secret_seen *seen,
+			    struct petal_secret **ret_secret)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 	struct petal_secret *secret;
@@ -245,9 +234,9 @@ int petal_secret_load(const char *path, const struct petal_ring *ring,
 		return -ENOMEM;
 	strcpy(secret->path, path);
 	secret->seen = seen;
-	err = name_queue(secret, ring, queue);
-	if (err == 0)
-		err = read_keys(secret);
+	secret->followed = followed;
+	name_queue(secret, ring, queue);
+	err = read_keys(secret);
 	if (err < 0) {
 		petal_secret_free(secret);
 		return err;
@@ -255,6 +244,27 @@ int petal_secret_load(const char *path, const struct petal_ring *ring,
 	begin_session(secret);
 	*ret_secret = secret;
 	return 0;
+}
+
+/* The messages of a queue are also in those that follow it. */
+int petal_secret_load(const char *path, const struct petal_ring *ring,
+		      uint32_t queue, struct petal_secret_seen *seen,
+		      struct petal_secret **ret_secret)
+{
+	const struct petal_log_geometry *geometry = &ring->log.geometry;
+	uint32_t root;
+
+	*ret_secret = NULL;
+	if (queue == 0 || queue > geometry->queue_count ||
+	    geometry->queue_count > PETAL_LOG_QUEUES_MAX)
+		return -EINVAL;
+	root = geometry->queues[queue - 1].follows;
+	if (root == 0 || root > geometry->queue_count)
+		root = queue;
+	return petal_secret_load_named(path, ring->name,
+				       geometry->queues[root - 1].name,
+				       root == queue ? 0 : root, seen,
+				       ret_secret);
 }
 
 void petal_secret_free(struct petal_secret *secret)

@@ -82,6 +82,7 @@ interface! {
         trace: *const petal_trace,
         ends: petal_ends,
         receipt: petal_receipt,
+        originator: *const c_char,
     }
     struct petal_client_call {
         size: usize,

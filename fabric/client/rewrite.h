@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLIENT_REWRITE_H
+#define PETAL_FABRIC_CLIENT_REWRITE_H
+
+#include "fabric/client/private.h"
+
+/**
+ * DOC: rewrite - the features that a client adds to a call above its backends
+ *
+ *    sealing.c      encrypts the outputs of a forward, and decrypts the messages of a take
+ *    ownership.c    acquires, renews and gives up the ownership of queues
+ *
+ * A feature rewrites a call when it starts, and puts its own done() in front of the caller's. That
+ * function restores the call. Backends, fronts and retries see only the rewritten call.
+ */
+
+struct client_sealing;
+struct client_ownership;
+
+struct client_features {
+	struct client_sealing *sealing;     /* NULL: no queue is sealed */
+	struct client_ownership *ownership; /* NULL: no queue was owned */
+	uint32_t known_queues;              /* valid entries of @follows */
+	uint8_t follows[PETAL_LOG_QUEUES_MAX];
+};
+
+/* The caller's part of a rewritten call. It is the first field of a feature's own struct. */
+struct client_wrap {
+	struct petal_client *client;
+	void (*done)(struct petal_client_call *call);
+	void *context;
+};
+
+static inline void client_wrap(struct client_wrap *wrap,
+			       struct petal_client *client,
+			       struct petal_client_call *call,
+			       void (*done)(struct petal_client_call *call))
+{
+	*wrap = (struct client_wrap){ client, call->done, call->context };
+	call->done = done;
+	call->context = wrap;
+}
+
+/* Calls the caller's done(), which may free the call. */
+static inline void client_unwrap(const struct client_wrap *wrap,
+				 struct petal_client_call *call)
+{
+	call->done = wrap->done;
+	call->context = wrap->context;
+	if (call->done != NULL)
+		call->done(call);
+}
+
+/* wait.c */
+
+/* Returns NULL without memory. */
+struct client_features *client_features(struct petal_client *client);
+/* Rewrites a call that has passed all checks. Returns 0, or an error after client_fail(). */
+int client_features_start(struct petal_client *client,
+			  struct petal_client_call *call);
+
+/* sealing.c */
+
+/* Learns from the answer to a look which queues follow others. */
+void client_note_look(struct petal_client *client, const char *answer);
+int client_sealing_start(struct petal_client *client,
+			 struct client_sealing *sealing,
+			 struct petal_client_call *call);
+void client_sealing_free(struct client_sealing *sealing);
+
+#endif
