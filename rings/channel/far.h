@@ -75,6 +75,9 @@ struct petal_far_host {
 	/* The program has changed a channel. @is_urgent: it may have sent something. */
 	void (*push)(struct petal_far_host *host, bool is_urgent);
 	bool is_polled; /* the program sleeps on the router's descriptor */
+	bool has_rung; /* a channel has written to a named pipe, which the router may watch */
+	struct petal_channel *
+		waiter; /* that calls wait() next, and looks afterwards; or NULL */
 };
 
 int petal_far_open_hosted(const char *name, enum petal_channel_role role,

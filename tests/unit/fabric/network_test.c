@@ -70,8 +70,10 @@ static int set_up(void **state)
 {
 	(void)state;
 	f = (struct fixture){ .folder = petal_test_tmpdir(),
-			      .host = { host_join, host_leave, host_wait,
-					host_push, false } };
+			      .host = { .join = host_join,
+					.leave = host_leave,
+					.wait = host_wait,
+					.push = host_push } };
 	return 0;
 }
 
