@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The parts of petald and its front that the simulation leaves out: reports, key files, users, the
+ * relay, SQS, and the protocol of fabric/ring.h.
+ */
+#include "tests/sim/clients/os.h"
+
+#include "fabric/daemon/access.h"
+#include "fabric/daemon/journal.h"
+#include "fabric/daemon/keys.h"
+#include "fabric/daemon/load.h"
+#include "fabric/daemon/status.h"
+#include "fabric/daemon/tunnel.h"
+#include "fabric/front/released.h"
+#include "fabric/program/below.h"
+#include "fabric/program/program.h"
+#include "fabric/sqs/sqs.h"
+
+#pragma GCC diagnostic ignored "-Wunused-parameter"
+/* NOLINTBEGIN(misc-unused-parameters,readability-non-const-parameter) */
+
+#define NEVER sim_fail(sim_current, "%s() is not simulated", __func__)
+
+/* clang-format off */
+json_t *daemon_load_json(const struct daemon *d) { NEVER; }
+json_t *daemon_status_json(struct daemon *d, const json_t *request, uint64_t asked_ns) { NEVER; }
+json_t *daemon_status_node(const struct daemon *d) { NEVER; }
+json_t *daemon_status_ring(struct daemon *d, struct daemon_ring *ring,
+			   unsigned first_queue) { NEVER; }
+json_t *daemon_status_times(const struct daemon *d, const struct daemon_ring *ring) { NEVER; }
+void daemon_status_add_rings(struct daemon *d, const json_t *request, uint64_t asked_ns,
+			     json_t *answer) { NEVER; }
+void daemon_keys_tell(struct daemon *d, struct daemon_client *client) { NEVER; }
+void daemon_keys_revoke(struct daemon *d, struct daemon_client *client,
+			const json_t *request) { NEVER; }
+bool daemon_journal_is_held(const struct daemon *d) { NEVER; }
+OS_WRAP(int, petal_relay_run, const struct petal_relay_options *options, int calls_fd,
+	int front_fd, struct petal_relay_counts *counts) { NEVER; }
+
+int daemon_access_open(const struct daemon *d, const char *path) { return 0; }
+bool daemon_access_may(const struct daemon *d, int fd, char *ret_why, size_t room) { return true; }
+int daemon_tunnel_way(struct daemon *d, uint32_t node, json_t *way, int *ret_fd, char *message,
+		      size_t room) { return 0; }
+bool cli_program_find(const char *folder, const char *name, char path[PATH_MAX]) { return true; }
+void petal_below_settle(int parent, const int *kept, unsigned count) {}
+int sqs_open(struct front *front, const struct front_parts *parts) { return 0; }
+OS_WRAP(int, front_released_open, struct front *front, const struct front_seed *seed,
+	struct front_gateway_counts *counts, struct front_released **ret_released) { return 0; }
+OS_WRAP(void, front_released_follow, struct front_released *released) {}
+/* clang-format on */
+
+OS_WRAP(int, petal_keyring_load, struct petal_keyring *keyring,
+	const struct petal_keyring_files *files, uint32_t self, const char *dir,
+	char *ret_error)
+{
+	static const uint8_t key[PETAL_SEAL_KEY_BYTES] = { 1 };
+
+	petal_keyring_init(keyring, self, key);
+	return 0;
+}
+/* NOLINTEND(misc-unused-parameters,readability-non-const-parameter) */

@@ -1,0 +1,493 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * One history has three parts:
+ *
+ *    1. Random faults overlap, while a pipeline runs.
+ *    2. The faults end, and the pipeline has to drain without an operator.
+ *    3. Single faults hit the healthy cluster and last, to test the promises that name a time.
+ */
+#include "tests/sim/clients/private.h"
+
+#define FAILOVER_NS PETAL_S(1)
+#define DEAD_HOST_NS PETAL_S(15)
+/* petald replaces a suspended front after six seconds. */
+#define DETOUR_NS PETAL_S(8)
+/* Longer than the longest job and the leases of a dead host together. */
+#define STALL_NS PETAL_S(40)
+#define TRIALS 3u
+
+/* Lets time pass until a condition holds, and says whether it does. */
+#define AWAIT(condition, for_ns)                               \
+	__extension__({                                        \
+		uint64_t await_ns = os_now_ns() + (for_ns);    \
+		while (!(condition) && os_now_ns() < await_ns) \
+			sim_run(sim_current, PETAL_MS(5));     \
+		(condition);                                   \
+	})
+
+/* The places in programs[]. A probe of each form of address passes the messages of STOCK around. */
+enum {
+	PRODUCER,
+	WORKER = PRODUCER + 2,
+	CONSUMER = WORKER + 3,
+	INSPECTOR,
+	PROBE = INSPECTOR + 2,
+	FEEDER = PROBE + ADDRESSES,
+	HOLDER,
+	RIVAL,
+};
+
+static const char *const names[PROGRAMS] = {
+	"producer1",  "producer2",  "worker1",    "worker2",
+	"worker3",    "consumer",   "inspector1", "inspector2",
+	"list-probe", "name-probe", "host-probe", "directory-probe",
+	"feeder",     "holder",     "rival",
+};
+
+static struct access_key keys[1 + TRIALS];
+static unsigned key_count;
+static SIM_LIST(
+	unsigned) deck; /* indexes of faults, each as often as its weight */
+static unsigned faults_on;
+
+static uint32_t any_node(void)
+{
+	return 1 + (uint32_t)os_dice(sim_current->options.nodes);
+}
+
+/* Return: the key's version in the registry. */
+static uint64_t add_key(void)
+{
+	struct access_key *key = &keys[key_count++];
+	struct sim *sim = sim_current;
+
+	snprintf(key->id, sizeof(key->id), "KEY%017u", key_count);
+	snprintf(key->secret, sizeof(key->secret), "%040u", key_count);
+	assert_ok(sim_order(
+		sim, any_node(),
+		"{'op':'store-swap','key':'key/%s','version':0,'value':"
+		"{'id':'%s','secret':'%s','put':['*'],'take':['*']}}",
+		key->id, key->id, key->secret));
+	for (unsigned i = 0; i < SIM_VALUES; i++) {
+		if (strstr(sim->value_keys[i], key->id) != NULL)
+			return sim->versions[SIM_RINGS + 1 + i];
+	}
+	sim_fail(sim, "the registry lacks a new key");
+}
+
+/* The supervisor will start the program. */
+static struct program *cast(unsigned place, void (*work)(struct program *),
+			    enum queue queue)
+{
+	static const unsigned timeouts_ms[] = { 300, 2000, 10000, 60000 };
+	struct program *p = &programs[place];
+
+	assert_false(program_runs(p));
+	*p = (struct program){ .name = names[place],
+			       .work = work,
+			       .queue = queue,
+			       .access = &keys[0],
+			       .lease_ns = HOUR_NS };
+	p->address = os_dice(ADDRESSES);
+	p->node = any_node();
+	p->timeout_ns = PETAL_MS(DRAW(timeouts_ms));
+	return p;
+}
+
+static void dismiss(struct program *p)
+{
+	p->is_ending = true;
+	if (p->process != NULL)
+		os_kill(p->process);
+}
+
+static void feed(enum queue queue, unsigned count)
+{
+	struct program *p = cast(FEEDER, program_produce, queue);
+
+	p->wanted = count;
+	p->timeout_ns = STALL_NS;
+	program_start(p);
+}
+
+/* The beginning. */
+
+static void create_rings(void)
+{
+	struct sim_shape shape = { 0 };
+	uint32_t node = any_node();
+
+	shape.least = os_dice(3) == 0 ? PETAL_LEVEL_DISK2 : PETAL_LEVEL_MEM2;
+	shape.data_bytes = PETAL_LOG_DATA_BYTES_MIN << os_dice(3);
+	shape.slots = os_dice(4) == 0 ? 8 : 64;
+	shape.has_ids = os_dice(4) == 0;
+	shape.is_sparse = os_dice(4) == 0;
+	sim_create(sim_current, node, &shape);
+	sim_create(sim_current, node,
+		   &(struct sim_shape){ .least = shape.least,
+					.data_bytes =
+						2 * PETAL_LOG_DATA_BYTES_MIN });
+}
+
+static void cast_pipeline(void)
+{
+	static const unsigned growths[] = { 0, 10, 100, 1000, 1000 };
+	static const unsigned leases_s[] = { 2, 20, 3600, 3600 };
+	static const unsigned pauses_ms[] = { 1, 30, 200 };
+	unsigned growth = DRAW(growths);
+	struct program *p;
+
+	for (unsigned i = PRODUCER; i < WORKER; i++) {
+		p = cast(i, program_produce, JOBS);
+		p->wanted = UINT_MAX;
+		p->pause_ns = PETAL_MS(200) << os_dice(3);
+		p->is_careless = os_dice(2) == 0;
+	}
+	for (unsigned i = WORKER; i <= CONSUMER; i++) {
+		p = cast(i, program_consume, i == CONSUMER ? RESULTS : JOBS);
+		p->growth = growth;
+		p->lease_ns = PETAL_S(DRAW(leases_s));
+		p->pause_ns = PETAL_MS(DRAW(pauses_ms));
+		p->is_careless = os_dice(2) == 0;
+	}
+	for (unsigned i = INSPECTOR; i < PROBE; i++) {
+		p = cast(i, program_inspect, JOBS);
+		p->pause_ns = PETAL_S(1);
+		p->timeout_ns = PETAL_MS(100);
+	}
+}
+
+static void begin(uint64_t seed)
+{
+	uint64_t bits = petal_test_random(&(uint64_t){ seed });
+
+	sim_open(&(struct sim_options){ .seed = seed,
+					.nodes = bits % 4 == 0 ? 4 : 3,
+					.keeps = bits >> 8 & 1,
+					.heartbeat_ns = PETAL_MS(100),
+					.journal_bytes = 4u << 20,
+					.service = &petald_service });
+	os_latency_ns = PETAL_US(200) << 2 * os_dice(3);
+	create_rings();
+	add_key();
+	faults_supervise();
+	feed(STOCK, TOKENS);
+	SIM_EXPECT(sim_current,
+		   AWAIT(!program_runs(&programs[FEEDER]), PETAL_S(5)),
+		   "a healthy cluster takes no messages: %s",
+		   petal_client_why(programs[FEEDER].client));
+	cast_pipeline();
+	for (unsigned i = 0; i < ADDRESSES; i++) {
+		struct program *p = cast(PROBE + i, program_consume, STOCK);
+
+		p->address = i;
+		p->pause_ns = PETAL_S(1);
+		p->lease_ns = PETAL_MS(1200);
+	}
+	sim_run(sim_current, PETAL_MS(200));
+}
+
+/* Random faults. */
+
+static void end_fault(void *arg, const void *bytes, size_t length)
+{
+	(void)length;
+	faults_on--;
+	fault_set(arg, (unsigned)sim_word(bytes), false);
+}
+
+static void begin_fault(void)
+{
+	static const unsigned most_ms[] = { 50, 500, 500, 2000, 5000, 14000 };
+	const struct fault *fault = &faults[deck.at[os_dice(deck.count)]];
+	unsigned target = sim_member(sim_current, 0, 0);
+
+	if (fault->kind == FAULT_PROGRAM)
+		target = (unsigned)os_dice(INSPECTOR);
+	else if (os_dice(4) == 0)
+		target = any_node();
+	faults_on++;
+	fault_set(fault, target, true);
+	sim_after(sim_current, os_dice(PETAL_MS(DRAW(most_ms))), end_fault,
+		  (void *)fault, target);
+}
+
+/* Returns in the instant in which a program gets a message, before the ring can do anything else. */
+static bool await_delivery(const struct program *p, uint64_t for_ns)
+{
+	uint64_t end_ns = os_now_ns() + for_ns;
+	unsigned before;
+
+	do
+		before = p->held_count;
+	while (petal_kernel_step(sim_current->kernel, end_ns) &&
+	       p->held_count <= before);
+	return p->held_count > before;
+}
+
+static void play_faults(unsigned steps)
+{
+	uint64_t gap_ns = PETAL_MS(500) << os_dice(3);
+
+	while (deck.count < 16) {
+		for (unsigned i = 0; faults[i].name != NULL; i++) {
+			for (unsigned n = os_dice(2) ? faults[i].weight : 0;
+			     n > 0; n--)
+				*SIM_PUSH(deck) = i;
+		}
+	}
+	while (sim_current->steps < steps) {
+		sim_run(sim_current, os_dice(gap_ns));
+		if (os_dice(2) == 0 &&
+		    await_delivery(&programs[WORKER], gap_ns))
+			sim_run(sim_current,
+				os_dice(2) * os_dice(8 * os_latency_ns));
+		begin_fault();
+	}
+	for (unsigned i = PRODUCER; i < INSPECTOR; i++) {
+		programs[i].wanted = 0;
+		programs[i].pause_ns = programs[i].compute_ns = 0;
+	}
+	assert_true(AWAIT(faults_on == 0, STALL_NS));
+	sim_tell(sim_current, "* the faults are over");
+}
+
+/* The drain. */
+
+static bool has_stalled(uint64_t since_ns)
+{
+	const struct item *item;
+
+	if (os_now_ns() < since_ns + STALL_NS ||
+	    os_now_ns() < judge_progress_ns() + STALL_NS)
+		return false;
+	item = judge_waiting(judge_waiting(RESULTS) ? RESULTS : JOBS);
+	return !judge(false, "stall", "the pipeline stands still at message %u",
+		      item == NULL ? 0 : item->number);
+}
+
+static bool drain(void)
+{
+	uint64_t since_ns = os_now_ns();
+
+	while (!AWAIT(!program_runs(&programs[PRODUCER]) &&
+			      !program_runs(&programs[PRODUCER + 1]),
+		      PETAL_S(1))) {
+		if (has_stalled(since_ns))
+			return false;
+	}
+	/* A put with an unknown outcome may still arrive. */
+	do {
+		for (enum queue queue = JOBS; queue <= RESULTS; queue++) {
+			uint64_t asked_ns = os_now_ns();
+
+			while (!AWAIT(judge_drained_ns(queue) > asked_ns,
+				      PETAL_S(1))) {
+				if (has_stalled(since_ns))
+					return false;
+			}
+		}
+	} while ((judge_waiting(JOBS) || judge_waiting(RESULTS)) &&
+		 !has_stalled(since_ns));
+	judge_end();
+	return true;
+}
+
+/* Single faults. */
+
+static bool await_health(void)
+{
+	uint64_t since_ns;
+
+	assert_whole(sim_current, 0);
+	assert_whole(sim_current, 1);
+	sim_run(sim_current, PETAL_S(1));
+	since_ns = os_now_ns();
+	for (struct program *p = &programs[PROBE]; p < &programs[FEEDER]; p++) {
+		bool is_served = AWAIT(p->served_ns > since_ns, STALL_NS);
+
+		if (!judge(is_served, "stall",
+			   "%s does not reach a healthy cluster: %s", p->name,
+			   petal_client_why(p->client)))
+			return false;
+	}
+	return true;
+}
+
+/* No probe waits for longer than @most_ns from now on, unless its own node is at fault. */
+static void watch_probes(const struct fault *fault, uint32_t node,
+			 uint64_t most_ns)
+{
+	uint64_t end_ns = os_now_ns() + most_ns + PETAL_S(2);
+
+	for (sim_run(sim_current, most_ns); os_now_ns() < end_ns;
+	     sim_run(sim_current, PETAL_MS(5))) {
+		for (unsigned i = PROBE; i < FEEDER; i++) {
+			const struct program *p = &programs[i];
+
+			if (program_host(p)->id != node && p->waits_ns != 0)
+				judge(os_now_ns() < p->waits_ns + most_ns,
+				      fault->kind == FAULT_FRONT ? "detour"
+								 : "progress",
+				      "%s waits too long after '%s' at n%u: %s",
+				      p->name, fault->name, node,
+				      petal_client_why(p->client));
+		}
+	}
+}
+
+/* A worker for TASKS, which does not depend on @node. */
+static struct program *hire(unsigned place, uint32_t node)
+{
+	struct program *p = cast(place, program_consume, TASKS);
+
+	if (p->node == node && p->address >= BY_HOST)
+		p->node = 1 + node % sim_current->options.nodes;
+	p->timeout_ns = STALL_NS;
+	return p;
+}
+
+static bool finish_tasks(void)
+{
+	bool is_done = AWAIT(!program_runs(&programs[FEEDER]) &&
+				     judge_waiting(TASKS) == NULL,
+			     STALL_NS);
+
+	dismiss(&programs[HOLDER]);
+	dismiss(&programs[RIVAL]);
+	return judge(is_done, "stall", "a task is never done");
+}
+
+static const struct fault *draw_fault(unsigned last_kind)
+{
+	unsigned count = 0;
+
+	while (faults[count].kind <= last_kind)
+		count++;
+	return &faults[os_dice(count)];
+}
+
+static void await_failover(uint32_t node)
+{
+	SIM_EXPECT(sim_current,
+		   AWAIT(sim_primary(sim_current, 1) != 0 &&
+				 sim_primary(sim_current, 1) != node,
+			 STALL_NS),
+		   "r1 gets no new primary");
+}
+
+/* The primary fails. Clients follow, and a worker that computes meanwhile keeps its key. */
+static bool try_failover(void)
+{
+	const struct fault *fault = draw_fault(FAULT_FRONT);
+	uint32_t node = sim_primary(sim_current, 1);
+	struct program *holder = hire(HOLDER, node);
+
+	holder->compute_ns = PETAL_S(os_dice(2) == 0 ? 3 : 20);
+	feed(TASKS, 2);
+	if (!judge(await_delivery(holder, DEAD_HOST_NS), "stall",
+		   "a task is not handed out"))
+		return false;
+	hire(RIVAL, node);
+	sim_run(sim_current, os_dice(2) * os_dice(PETAL_S(3)));
+	fault_set(fault, node, true);
+	if (fault->kind == FAULT_FAILOVER) {
+		await_failover(node);
+		met->timed_failovers++;
+	}
+	watch_probes(fault, node,
+		     fault->kind == FAULT_FAILOVER ? FAILOVER_NS : DETOUR_NS);
+	met->lasting_leases += holder->held_count > 0;
+	AWAIT(holder->held_count == 0, PETAL_S(20));
+	fault_set(fault, node, false);
+	return finish_tasks();
+}
+
+/* A worker's host loses power, while the worker has a message or waits for one. */
+static bool try_dead_host(void)
+{
+	struct program *holder = hire(HOLDER, 0);
+	bool is_waiting = os_dice(2) == 0;
+	uint32_t node = sim_primary(sim_current, 1);
+	const struct fault *move = faults;
+
+	holder->address = os_dice(BY_DIRECTORY);
+	holder->compute_ns = HOUR_NS;
+	if (!is_waiting)
+		feed(TASKS, 1);
+	sim_run(sim_current, PETAL_MS(500) + os_dice(PETAL_S(3)));
+	/* The lease may be one of an earlier epoch. */
+	if (os_dice(3) == 0) {
+		while (strcmp(move->name, "planned move") != 0)
+			move++;
+		fault_set(move, node, true);
+		await_failover(node);
+		sim_run(sim_current, os_dice(PETAL_S(3)));
+	}
+	sim_tell(sim_current, "* the host of the holder loses its power");
+	os_power_off(program_host(holder));
+	dismiss(holder);
+	met->dead_hosts++;
+	if (is_waiting) {
+		sim_run(sim_current, os_dice(PETAL_S(8)));
+		feed(TASKS, 1);
+	}
+	return judge(await_delivery(hire(RIVAL, 0), DEAD_HOST_NS), "dead host",
+		     "the lease of a dead host does not return") &&
+	       finish_tasks();
+}
+
+/* A key is revoked, and one node does not hear of it. judge_call() has the rule. */
+static bool try_revocation(void)
+{
+	struct sim *sim = sim_current;
+	uint64_t version = add_key();
+	struct access_key *key = &keys[key_count - 1];
+	uint32_t leader = sim->leader, node;
+
+	do
+		node = any_node();
+	while (node == leader);
+	for (unsigned i = HOLDER; i <= RIVAL; i++) {
+		struct program *p = cast(i, program_consume, STOCK);
+
+		p->address = BY_HOST;
+		p->node = node;
+		p->access = key;
+		p->pause_ns = p->lease_ns = p->timeout_ns = PETAL_S(1);
+	}
+	judge(AWAIT(programs[HOLDER].served_ns != 0, DETOUR_NS), "stall",
+	      "a new key does not work");
+	sim_cut(sim, node, leader, true);
+	key->revoked_ns = os_now_ns();
+	assert_ok(sim_order(
+		sim, leader,
+		"{'op':'store-swap','key':'key/%s','version':%" PRIu64 "}",
+		key->id, version));
+	met->revoked_keys++;
+	/* One client keeps its connection, and the other one starts again and again. */
+	for (unsigned i = 0; i < 7; i++) {
+		sim_run(sim, PETAL_S(2));
+		os_kill(programs[RIVAL].process);
+	}
+	sim_cut(sim, node, leader, false);
+	return finish_tasks();
+}
+
+void clients_history_run(uint64_t seed, unsigned steps)
+{
+	static bool (*const trials[])(void) = { try_failover,  try_failover,
+						try_failover,  try_failover,
+						try_dead_host, try_revocation };
+
+	begin(seed);
+	play_faults(steps);
+	drain();
+	for (unsigned i = PRODUCER; i < PROBE; i++)
+		dismiss(&programs[i]);
+	for (unsigned i = 0; i < TRIALS && await_health() && DRAW(trials)();
+	     i++)
+		continue;
+	met->steps += sim_current->steps;
+	met->hash ^= petal_kernel_hash(sim_current->kernel);
+}

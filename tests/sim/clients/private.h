@@ -1,0 +1,172 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_TESTS_SIM_CLIENTS_PRIVATE_H
+#define PETAL_TESTS_SIM_CLIENTS_PRIVATE_H
+
+#include "tests/sim/clients/os.h"
+
+#include "fabric/client.h"
+
+/* README.md explains the parts. */
+
+#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+#define DRAW(array) ((array)[os_dice(COUNT(array))])
+
+#define PROGRAMS 16u
+#define HELD_MAX 4u
+#define KEYS 4u /* of messages; 0 is none */
+#define TOKENS 32u
+#define BODY_BYTES_MIN 8u
+#define BODY_BYTES_MAX 15000u
+#define HOUR_NS PETAL_S(3600)
+
+/* The first two queues are in ring 0, and the others in ring 1. */
+enum queue { JOBS, RESULTS, STOCK, TASKS, QUEUES };
+
+/* Each must occur in a proof, or the proof was blind for it. */
+/* clang-format off */
+#define SITUATIONS(X) \
+	X(client_messages) X(unknown_outcomes) X(full_rings) X(stale_leases) X(redeliveries) \
+	X(counts) X(drains) X(dead_fronts) X(lost_answers) X(timed_failovers) X(lasting_leases) \
+	X(dead_hosts) X(revoked_keys)
+/* clang-format on */
+
+struct counts {
+	uint64_t steps, hash;
+#define FIELD(name) uint64_t name;
+	SITUATIONS(FIELD)
+#undef FIELD
+};
+
+/* A message that a program has tried to put. Times are 0 until their event. */
+struct item {
+	uint32_t number, length;
+	enum queue queue;
+	uint64_t key;
+	int producer;        /* a pid */
+	struct item *source; /* the message that the same call acknowledges */
+	struct item *result; /* the one that is known to exist */
+	bool has_results;    /* its acknowledgements put one */
+	int refusal;         /* the definite error of its put */
+	uint64_t place;      /* lsn and index */
+	uint64_t put_ns;     /* since when it is known to exist */
+	uint64_t taken_ns;   /* of the last delivery */
+	uint64_t done_ns;    /* since when it is known to be acknowledged */
+	unsigned acks; /* that have begun, and have not failed definitely */
+	bool is_put, is_acked; /* a program was told so */
+};
+
+struct lease {
+	struct item *item;
+	struct petal_receipt receipt;
+	uint64_t until_ns;   /* the earliest time at which it may expire */
+	uint64_t cut_off_ns; /* of its program, before the take */
+	bool is_ending;      /* its program may have ended it */
+};
+
+struct access_key {
+	char id[32], secret[64];
+	uint64_t revoked_ns;
+};
+
+struct program {
+	/* The history sets these fields. */
+	const char *name;
+	void (*work)(struct program *p);
+	enum queue queue;
+	enum { BY_LIST, BY_NAME, BY_HOST, BY_DIRECTORY, ADDRESSES } address;
+	uint32_t node; /* the first or only one of its address */
+	const struct access_key *access;
+	uint64_t pause_ns;   /* the longest one between two calls */
+	uint64_t timeout_ns; /* of a call */
+	uint64_t lease_ns;
+	uint64_t compute_ns; /* it works so long on its next message */
+	unsigned wanted;     /* messages that it has yet to put */
+	unsigned burst;      /* so many of them go without a pause */
+	unsigned growth; /* results have up to so many times the length of a job */
+	bool is_careless; /* it also cancels, extends and releases */
+	bool is_ending;
+
+	struct os_process *process;
+	struct petal_client *client;
+	struct lease held[HELD_MAX];
+	unsigned held_count;
+	uint64_t cut_off_ns; /* for how long faults have silenced it, in all */
+	uint64_t waits_ns; /* since when its calls have no success; 0: the last one had */
+	uint64_t served_ns; /* the beginning of its last successful call */
+};
+
+extern struct program programs[PROGRAMS];
+extern struct counts *met;
+
+/* petald.c */
+extern const struct sim_service petald_service;
+/* NULL: the node has no front at this moment. */
+struct os_process *petald_front(uint32_t node);
+
+/* programs.c */
+struct os_host *program_host(const struct program *p);
+void program_start(struct program *p);
+void program_produce(struct program *p);
+void program_consume(struct program *p);
+void program_inspect(struct program *p);
+
+static inline bool program_runs(const struct program *p)
+{
+	return p->process != NULL && !p->process->is_dead;
+}
+
+/* judge.c. @begun_ns is the time when a call began. */
+/* Reports the first breach of each rule. The history goes on, and fails at its end. */
+__attribute__((format(printf, 3, 4))) bool judge(bool holds, const char *rule,
+						 const char *format, ...);
+bool judge_has_failed(void);
+struct item *judge_item(const struct program *p, enum queue queue, uint64_t key,
+			uint32_t length);
+void judge_body(const struct item *item, uint8_t *ret_bytes);
+/* The rules for each call. */
+void judge_call(const struct program *p, const struct petal_client_call *call,
+		uint64_t begun_ns);
+/* Whether a forward with this result has done nothing. */
+bool judge_is_refusal(int result);
+void judge_put(struct item *item, const struct petal_client_call *call,
+	       unsigned output);
+void judge_ack(struct item *item, int result);
+/* Sets the item of @lease. */
+void judge_delivery(const struct program *p, struct lease *lease,
+		    const struct petal_client_message *message,
+		    uint64_t begun_ns);
+void judge_stale(const struct program *p, const struct lease *lease);
+void judge_count(enum queue queue, const json_t *counts, uint64_t begun_ns);
+void judge_drained(enum queue queue, uint64_t begun_ns);
+/* The first message that is known to exist, and is not known to be done; or NULL. */
+const struct item *judge_waiting(enum queue queue);
+/* The last time when a message of ring 0 was done. */
+uint64_t judge_progress_ns(void);
+uint64_t judge_drained_ns(enum queue queue);
+/* All queues but STOCK have been drained. */
+void judge_end(void);
+
+/* faults.c */
+struct fault {
+	const char *name;
+	/* Begins or ends the fault. @target is a node, or the index of a program. */
+	void (*set)(unsigned target, bool is_on);
+	enum {
+		FAULT_FAILOVER, /* the node's rings get another primary */
+		FAULT_FRONT,    /* the node's clients need another way */
+		FAULT_LINK,
+		FAULT_PROGRAM,
+	} kind;
+	unsigned weight;
+};
+
+/* The last entry has no name. */
+extern const struct fault faults[];
+void fault_set(const struct fault *fault, unsigned target, bool is_on);
+/* Starts the nodes and programs that are down, from now on. */
+void faults_supervise(void);
+
+/* history.c */
+void clients_history_run(uint64_t seed, unsigned steps);
+
+#endif

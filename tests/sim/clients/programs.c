@@ -1,0 +1,375 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The users of fabric/client.h. Each is a process, and shows all its answers to the judge. */
+#include "tests/sim/clients/private.h"
+
+#define WINDOW 48u /* puts of a producer in flight */
+#define BATCH 3u   /* messages of a put */
+
+/* Calls fill the story only if somebody reads it. */
+#define TRACE(p, format, ...)                                           \
+	do {                                                            \
+		if (sim_current->tells_at_once)                         \
+			sim_tell(sim_current, "%s: " format, (p)->name, \
+				 __VA_ARGS__);                          \
+	} while (0)
+
+struct put {
+	struct petal_client_call call; /* first */
+	uint64_t begun_ns;             /* 0: the struct is free */
+	struct item *items[BATCH];
+	struct petal_output outputs[BATCH];
+};
+
+struct program programs[PROGRAMS];
+
+static uint32_t number_of(enum queue queue)
+{
+	return 1 + queue % 2;
+}
+
+static bool slips(const struct program *p, unsigned once_in)
+{
+	return p->is_careless && os_dice(once_in) == 0;
+}
+
+static void rest(const struct program *p)
+{
+	os_sleep(os_dice(p->pause_ns + 1));
+}
+
+static struct petal_client_call call_of(struct program *p,
+					enum petal_client_verb verb)
+{
+	return (struct petal_client_call){
+		.size = sizeof(struct petal_client_call),
+		.verb = verb,
+		.deadline_ns = petal_clock_now_ns() + p->timeout_ns,
+		.context = p,
+	};
+}
+
+static void note_end(struct program *p, const struct petal_client_call *call,
+		     uint64_t begun_ns)
+{
+	if (call->result < 0)
+		TRACE(p, "verb %d ends with %d: %s", call->verb, call->result,
+		      petal_client_why(p->client));
+	judge_call(p, call, begun_ns);
+	if (call->result == -ESTALE ||
+	    call->result >= (call->verb == PETAL_CLIENT_TAKE)) {
+		p->waits_ns = 0;
+		p->served_ns = begun_ns;
+	}
+}
+
+static int run(struct program *p, struct petal_client_call *call)
+{
+	uint64_t begun_ns = os_now_ns();
+
+	if (p->waits_ns == 0)
+		p->waits_ns = begun_ns;
+	call->result = petal_client_run(p->client, call);
+	note_end(p, call, begun_ns);
+	return call->result;
+}
+
+/* free() the bytes. */
+static struct petal_output output_of(const struct item *item)
+{
+	uint8_t *bytes = os_zeros(item->length);
+
+	judge_body(item, bytes);
+	return (struct petal_output){ .queue = number_of(item->queue),
+				      .length = item->length,
+				      .bytes = bytes,
+				      .key = item->key };
+}
+
+/* Producers. */
+
+static void on_put(struct petal_client_call *call)
+{
+	struct put *put = (struct put *)call;
+	struct program *p = call->context;
+
+	note_end(p, call, put->begun_ns);
+	for (unsigned i = 0; i < call->output_count; i++) {
+		TRACE(p, "has put message %u: %d, lsn %" PRIu64,
+		      put->items[i]->number, call->result, call->lsn);
+		judge_put(put->items[i], call, i);
+		free((void *)put->outputs[i].bytes);
+	}
+	put->begun_ns = 0;
+}
+
+static void begin_put(struct program *p, struct put *put)
+{
+	unsigned count = p->wanted >= BATCH && slips(p, 4) ? BATCH : 1;
+
+	for (unsigned i = 0; i < count; i++) {
+		put->items[i] = judge_item(
+			p, p->queue,
+			p->queue == JOBS ? os_dice(KEYS) : p->queue == TASKS,
+			BODY_BYTES_MIN +
+				(uint32_t)os_dice(slips(p, 8) ? 2000 : 8));
+		put->outputs[i] = output_of(put->items[i]);
+		TRACE(p, "puts message %u, key %" PRIu64, put->items[i]->number,
+		      put->items[i]->key);
+	}
+	put->begun_ns = os_now_ns();
+	put->call = call_of(p, PETAL_CLIENT_FORWARD);
+	put->call.outputs = put->outputs;
+	put->call.output_count = count;
+	put->call.level = slips(p, 8) ? PETAL_LEVEL_DISK2 : PETAL_LEVEL_NONE;
+	put->call.done = on_put;
+	assert_ok(petal_client_start(p->client, &put->call));
+	p->wanted -= count;
+	p->burst -= p->burst > 0;
+}
+
+void program_produce(struct program *p)
+{
+	struct put puts[WINDOW] = { 0 };
+	uint64_t next_ns = 0;
+
+	for (;;) {
+		struct put *unused = NULL, *used = NULL;
+
+		for (unsigned i = 0; i < WINDOW; i++)
+			*(puts[i].begun_ns == 0 ? &unused : &used) = &puts[i];
+		if (used == NULL && p->wanted == 0)
+			break;
+		if (used != NULL && slips(p, 64))
+			petal_client_cancel(p->client, &used->call);
+		if (unused == NULL || p->wanted == 0) {
+			petal_client_step(p->client, PETAL_CLOCK_NEVER);
+		} else if (p->burst == 0 && petal_clock_now_ns() < next_ns) {
+			petal_client_step(p->client, next_ns);
+		} else {
+			begin_put(p, unused);
+			next_ns =
+				petal_clock_now_ns() + os_dice(p->pause_ns + 1);
+		}
+	}
+	p->is_ending = true;
+}
+
+/* Consumers. */
+
+static void take(struct program *p)
+{
+	struct petal_client_call call = call_of(p, PETAL_CLIENT_TAKE);
+	uint64_t begun_ns = os_now_ns(), cut_off_ns = p->cut_off_ns;
+
+	call.queue = number_of(p->queue);
+	call.most = slips(p, 4) ? HELD_MAX : 1;
+	call.for_ns = p->lease_ns;
+	run(p, &call);
+	for (int i = 0; i < call.result; i++) {
+		struct lease lease = { .receipt = call.messages[i]->receipt,
+				       .until_ns = begun_ns + p->lease_ns,
+				       .cut_off_ns = cut_off_ns };
+
+		judge_delivery(p, &lease, call.messages[i], begun_ns);
+		TRACE(p, "gets message %u, key %" PRIu64 ", lsn %" PRIu64,
+		      lease.item->number, lease.item->key,
+		      call.messages[i]->lsn);
+		p->held[p->held_count++] = lease;
+	}
+}
+
+/* Runs a call for the oldest lease. */
+static int run_for_lease(struct program *p, struct petal_client_call *call)
+{
+	struct lease *lease = &p->held[0], before = *lease;
+
+	call->receipts = &lease->receipt;
+	call->receipt_count = 1;
+	lease->is_ending |= call->verb != PETAL_CLIENT_EXTEND;
+	TRACE(p, "begins verb %d for message %u", call->verb,
+	      lease->item->number);
+	/* A release has no name, so its repetition may find the lease gone. */
+	if (run(p, call) == -ESTALE && call->verb != PETAL_CLIENT_RELEASE)
+		judge_stale(p, &before);
+	if (call->result == -EAGAIN)
+		lease->is_ending = before.is_ending;
+	TRACE(p, "ends verb %d for message %u: %d", call->verb,
+	      lease->item->number, call->result);
+	return call->result;
+}
+
+static struct item *result_of(struct program *p, struct item *job)
+{
+	uint64_t length = job->length * (1 + os_dice(p->growth + 1));
+	struct item *result;
+
+	if (length > BODY_BYTES_MAX)
+		length = BODY_BYTES_MAX;
+	if (length > petal_client_length_max(p->client))
+		length = petal_client_length_max(p->client);
+	result = judge_item(p, job->queue == JOBS ? RESULTS : STOCK, job->key,
+			    (uint32_t)length);
+	result->source = job;
+	TRACE(p, "makes message %u of message %u", result->number, job->number);
+	return result;
+}
+
+static int forward(struct program *p)
+{
+	struct petal_client_call call = call_of(p, PETAL_CLIENT_FORWARD);
+	struct item *item = p->held[0].item;
+	struct item *result = item->has_results ? result_of(p, item) : NULL;
+	struct petal_output output = { 0 };
+
+	if (result != NULL) {
+		output = output_of(result);
+		call.outputs = &output;
+		call.output_count = 1;
+	}
+	item->acks++;
+	judge_ack(item, run_for_lease(p, &call));
+	if (result != NULL)
+		judge_put(result, &call, 0);
+	free((void *)output.bytes);
+	return call.result;
+}
+
+static int release(struct program *p)
+{
+	struct petal_client_call call = call_of(p, PETAL_CLIENT_RELEASE);
+
+	return run_for_lease(p, &call);
+}
+
+static void extend(struct program *p)
+{
+	struct petal_client_call call = call_of(p, PETAL_CLIENT_EXTEND);
+	uint64_t begun_ns = os_now_ns();
+
+	call.for_ns = 2 * p->lease_ns;
+	if (run_for_lease(p, &call) == 0)
+		p->held[0].until_ns = begun_ns + call.for_ns;
+}
+
+/* Works on the oldest message without a call, and tries until its lease is over. */
+static void finish(struct program *p)
+{
+	int (*end)(struct program *) = slips(p, 16) ? release : forward;
+	uint64_t compute_ns = p->compute_ns;
+	int err;
+
+	if (slips(p, 8))
+		extend(p);
+	p->compute_ns = 0;
+	os_sleep(compute_ns);
+	rest(p);
+	while ((err = end(p)) != 0 && err != -ESTALE && err != -EACCES)
+		os_sleep(PETAL_MS(10));
+	memmove(p->held, p->held + 1, --p->held_count * sizeof(p->held[0]));
+}
+
+void program_consume(struct program *p)
+{
+	while (!p->is_ending) {
+		take(p);
+		if (p->held_count == 0)
+			os_sleep(PETAL_MS(p->access->revoked_ns ? 500 : 10));
+		while (p->held_count > 0)
+			finish(p);
+	}
+}
+
+/* Inspectors. */
+
+static void look(struct program *p)
+{
+	struct petal_client_call call = call_of(p, PETAL_CLIENT_LOOK);
+	uint64_t begun_ns = os_now_ns();
+	json_t *answer;
+
+	if (run(p, &call) < 0)
+		return;
+	TRACE(p, "counts %.900s", call.answer);
+	answer = json_loads(call.answer, 0, NULL);
+	for (unsigned i = 0; i < 2; i++)
+		judge_count(p->queue + i,
+			    json_array_get(json_object_get(answer, "queues"),
+					   i),
+			    begun_ns);
+	json_decref(answer);
+}
+
+static void drain(struct program *p, enum queue queue)
+{
+	struct petal_client_call call = call_of(p, PETAL_CLIENT_DRAIN);
+	uint64_t begun_ns = os_now_ns();
+
+	call.queue = number_of(queue);
+	if (run(p, &call) == 0)
+		judge_drained(queue, begun_ns);
+}
+
+void program_inspect(struct program *p)
+{
+	for (unsigned turn = 0; !p->is_ending; turn++) {
+		look(p);
+		drain(p, p->queue + turn % 2);
+		rest(p);
+	}
+}
+
+/* The process. */
+
+static void write_address(const struct program *p, char *text, size_t room)
+{
+	unsigned ring = p->queue / 2, nodes = sim_current->options.nodes;
+
+	if (p->address == BY_DIRECTORY)
+		snprintf(text, room, "r%u@n%u", ring, p->node);
+	else if (p->address == BY_NAME)
+		snprintf(text, room, "petal://" OS_NAME "/r%u", ring);
+	else if (p->address == BY_HOST)
+		snprintf(text, room, "petal://10.0.0.%u/r%u", p->node, ring);
+	else
+		snprintf(text, room,
+			 "petal://10.0.0.%u,10.0.0.%u,10.0.0.%u/r%u", p->node,
+			 1 + p->node % nodes, 1 + (p->node + 1) % nodes, ring);
+}
+
+static void *run_program(void *arg)
+{
+	struct program *p = arg;
+	const struct petal_client_options options = {
+		.size = sizeof(options),
+		.key_id = p->access->id,
+		.key_secret = p->access->secret,
+	};
+	char address[128];
+
+	write_address(p, address, sizeof(address));
+	sim_tell(sim_current,
+		 "%s starts on host %u: %s, timeout %.1f s, lease %.1f s",
+		 p->name, program_host(p)->id, address,
+		 (double)p->timeout_ns / 1e9, (double)p->lease_ns / 1e9);
+	assert_ok(petal_client_open(address, &options, 0, &p->client));
+	p->work(p);
+	petal_client_close(p->client);
+	os_kill(p->process);
+	return NULL;
+}
+
+struct os_host *program_host(const struct program *p)
+{
+	static_assert(SIM_NODES + PROGRAMS < OS_HOSTS, "a host for each");
+	return os_host(p->address == BY_DIRECTORY
+			       ? p->node
+			       : SIM_NODES + 1 + (unsigned)(p - programs));
+}
+
+void program_start(struct program *p)
+{
+	p->process = os_process(program_host(p));
+	p->held_count = 0;
+	p->waits_ns = p->served_ns = 0;
+	os_thread(p->process, run_program, p);
+}

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Histories with real clients and fronts, one after the other.
+ *
+ *    prove-sim-clients clients SEED SEEDS STEPS
+ *
+ * The arguments and the output are those of ../prove.c. This kind has a program of its own, because
+ * it replaces system calls.
+ */
+#include "tests/sim/clients/private.h"
+
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+struct counts *met;
+
+static bool play(uint64_t seed, unsigned steps)
+{
+	pid_t pid = fork();
+	int status;
+
+	if (pid == 0) {
+		clients_history_run(seed, steps);
+		_exit(judge_has_failed());
+	}
+	if (pid < 0 || waitpid(pid, &status, 0) < 0) {
+		perror("prove-sim-clients: cannot run a history");
+		return false;
+	}
+	if (WIFSIGNALED(status))
+		fprintf(stderr, "seed %" PRIu64 ": signal %d\n", seed,
+			WTERMSIG(status));
+	return status == 0;
+}
+
+int main(int argc, char **argv)
+{
+	uint64_t seed, end;
+
+	if (argc != 5 || strcmp(argv[1], "clients") != 0) {
+		fputs("Usage: prove-sim-clients clients SEED SEEDS STEPS\n",
+		      stderr);
+		return 2;
+	}
+	met = mmap(NULL, sizeof(*met), PROT_READ | PROT_WRITE,
+		   MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	if (met == MAP_FAILED)
+		abort();
+	/* Outside of a test, cmocka explains a failed assertion only with this. */
+	setenv("CMOCKA_TEST_ABORT", "1", 1);
+	setvbuf(stdout, NULL, _IONBF, 0);
+	seed = strtoull(argv[2], NULL, 10);
+	for (end = seed + strtoull(argv[3], NULL, 10); seed < end; seed++) {
+		if (!play(seed, (unsigned)strtoul(argv[4], NULL, 10)))
+			return 1;
+	}
+	printf("{\"failed\": 0, \"tried\": %" PRIu64 ", \"hash\": \"%016" PRIx64
+	       "\"",
+	       met->steps, met->hash);
+#define PRINT(name) printf(", \"" #name "\": %" PRIu64, met->name);
+	SITUATIONS(PRINT)
+	puts("}");
+	return 0;
+}
