@@ -165,6 +165,10 @@ struct petal_log_marks {
 
 	/* For each level: all records before this position have reached the level. */
 	alignas(64) struct petal_u64 level_pos[PETAL_LEVEL_COUNT];
+	/* The size of the backlog, and how far it is counted: see fabric/protocol/room.h. */
+	struct petal_u64 backlog;
+	/* Up to this fill, in bytes, compaction would free little; 0: petald is before 0.4.0. */
+	struct petal_u64 compact_bytes;
 
 	/* Programs sleep on this doorbell while they wait for room, or until messages are done. */
 	alignas(64) struct petal_doorbell bell;
@@ -239,6 +243,15 @@ struct petal_log_marks {
 	 * (fabric/protocol/quota.h); 0: no limit.
 	 */
 	struct petal_u64 window_pos;
+
+	/* One bit for each queue that has a backlog, or is followed by a queue that has one. */
+	alignas(64) struct petal_u32 with_backlog;
+	/* Not 0: the ring's reserve is for compaction, and not for the oldest message. */
+	struct petal_u32 keeps_reserve;
+	/* Not 0: a consumer has found no memory for its record. */
+	struct petal_u32 lacks_memory;
+	/* For each queue: a bit for each queue whose backlog holds up its consumers' results. */
+	struct petal_u32 waits_for[PETAL_LOG_QUEUES_MAX];
 };
 
 /*
@@ -323,7 +336,7 @@ struct petal_log_noted {
 
 static_assert(2 * PETAL_LOG_OWNERS <= PETAL_SESSIONS_MAX,
 	      "a place for each who has the ring open, and had it before");
-static_assert(sizeof(struct petal_log_marks) == 704, "layout");
+static_assert(sizeof(struct petal_log_marks) == 832, "layout");
 static_assert(sizeof(struct petal_log_ack) == 64, "layout");
 static_assert(sizeof(struct petal_log_orders) == 64, "layout");
 static_assert(sizeof(struct petal_log_owner) == 128 + 8 * PETAL_LOG_WINDOW,

@@ -107,6 +107,7 @@ fabric_sources = journal_sources + journal_engines + files(
   'protocol/primary.c',
   'protocol/primary_aside.c',
   'protocol/primary_carry.c',
+  'protocol/primary_compact.c',
   'protocol/primary_dispatch.c',
   'protocol/primary_holds.c',
   'protocol/primary_ids.c',

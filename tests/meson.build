@@ -913,6 +913,7 @@ if with_tests and with_fabric
     dependencies: [sim_dependencies, replica_dep, fabric_static_dep, cmocka_dep])
   # Scenes: unit/fabric/NAME_test.c.
   foreach unit : scenes + [
+    'backpressure',
     'brim',
     'damage',
     'deaf',

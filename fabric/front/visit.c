@@ -157,6 +157,7 @@ static uint64_t unasked_bytes(const struct visit *v)
 
 	if (petal_room_is_closed(log, UINT32_MAX) ||
 	    petal_room_is_journal_full(log) ||
+	    petal_room_backlog(log) > whole / 16 * 5 ||
 	    petal_mpsc_used(&log->ring) > whole / 16 * 5)
 		return 0;
 	return (window < whole / 128 ? window : whole / 128) / v->ring.owner;

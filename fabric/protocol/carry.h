@@ -51,6 +51,9 @@
  * writes as much as is needed to free their finished messages. It stops when
  * the log has only copies.
  *
+ * Compaction: when consumers are about to run out of room, the primary carries the oldest messages
+ * whatever that costs, until the ring is compact (fabric/protocol/room.h, primary_compact.c).
+ *
  * Slow messages may be so long that half is never freed. So while producers
  * wait, the primary carries the oldest messages for a small gain, too, if takers
  * have had them for a while, or if they wait for a time or for their key.
@@ -87,7 +90,18 @@
  */
 #define PETAL_PRIMARY_PARTS 256u
 
+struct petal_compaction {
+	uint64_t end_pos; /* all messages before it are being carried; 0: none */
+	uint64_t packed_pos; /* the log's end after the last pass that nothing disturbed */
+	uint64_t asked_ns; /* until this time, a consumer counts as waiting for memory */
+	uint64_t moved_ns; /* when the pass last made progress, or had to wait for a member */
+	/* The last record of a program, and since when consumers have been stuck behind it. */
+	uint64_t work_pos, stuck_ns;
+	bool is_jammed; /* only a larger ring helps */
+};
+
 struct petal_carry {
+	struct petal_compaction compaction;
 	/*
 	 * The end of the last carrying TXN; the next one waits until that is
 	 * visible.

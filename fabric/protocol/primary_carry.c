@@ -46,7 +46,7 @@ static bool is_overfull(const struct petal_primary *p)
 static bool is_short(const struct petal_primary *p)
 {
 	/* A long message finds no room long before a short one. */
-	return p->carry.is_wanted ||
+	return p->carry.is_wanted || p->carry.compaction.end_pos != 0 ||
 	       (is_crowded(p) && p->trim_pos < p->accepted.pos) ||
 	       petal_carry_is_short(p->log->geometry.data_bytes,
 				    p->accepted.pos - p->trim_pos);
@@ -79,7 +79,9 @@ static uint64_t gain_of(const struct petal_primary *p, uint64_t freed,
 {
 	uint64_t least = petal_room_own_bytes(&p->log->geometry);
 
-	if (is_full(p))
+	/* Beside a larger backlog, no gain would let a queue use its own part. */
+	if (is_full(p) &&
+	    petal_room_backlog(p->log) <= p->log->geometry.data_bytes / 64 * 25)
 		return cost > 0 && freed >= cost + least ? freed - cost : 0;
 	return is_overfull(p) ? petal_carry_small_gain(freed, cost)
 			      : petal_carry_gain(freed, cost);
@@ -361,23 +363,24 @@ static bool lets_oldest_go(const struct petal_primary *p,
 }
 
 /*
- * Returns how full the ring may be for this batch. The taker of the oldest
- * message has to find room for a long record. So carrying stops at seven
- * sixteenths. If only this batch can free the ring, it may use everything
- * except the room for one such record. A batch that only acknowledges expired
- * messages is short, and may use that room, too: results may have filled a part
- * of it.
+ * Returns how full the ring may be for this batch. If the oldest record needs it, it may use the
+ * reserve. Copies outside a compaction leave room for one long result, and all copies leave room
+ * for the first records of later epochs.
  */
 static uint64_t share_of(const struct petal_primary *p,
-			 const struct primary_batch *batch)
+			 const struct primary_batch *batch, uint32_t length)
 {
 	uint64_t whole = p->log->geometry.data_bytes;
 
-	if (!lets_oldest_go(p, batch))
-		return whole / 16 * 7;
-	return batch->copy_count == 0
-		       ? whole
-		       : whole - petal_record_extent(p->log->ring.length_max);
+	if (batch->copy_count == 0)
+		return lets_oldest_go(p, batch)
+			       ? whole
+			       : petal_room_fill(p->log, length);
+	if (p->carry.compaction.end_pos != 0)
+		return whole - PETAL_LOG_RESERVE_BYTES;
+	return lets_oldest_go(p, batch)
+		       ? whole - petal_record_extent(p->log->ring.length_max)
+		       : whole / 16 * 7;
 }
 
 int primary_put_batch(struct petal_primary *p,
@@ -395,7 +398,8 @@ int primary_put_batch(struct petal_primary *p,
 	length += PETAL_RECORD_ENVELOPE_BYTES + memo_bytes;
 	if (err == 0)
 		err = petal_mpsc_claim_within(&p->log->ring, length,
-					      share_of(p, batch), &claim);
+					      share_of(p, batch, length),
+					      &claim);
 	if (err != 0)
 		return err;
 	record = (void *)claim.record;
@@ -513,7 +517,7 @@ static bool is_anybody_at_work(const struct petal_primary *p)
 }
 
 /*
- * Acknowledgements may find no room while nobody has the oldest message. Then
+ * A library before 0.4.0 may find no room while nobody has the oldest message. Then
  * messages are carried without a gain, until a taker has the oldest one,
  * because that taker may use all of the room. The jam ends at the latest when
  * each message was carried once.
@@ -539,7 +543,10 @@ static uint64_t end_of_jam(struct petal_primary *p, uint64_t now_ns)
 		return 0;
 	if (p->trim_pos < carry->jam_pos)
 		return carry->jam_pos;
-	if (!is_anybody_at_work(p))
+	/* A worker that only waits for its consumer gains nothing by a second pass. */
+	if (!is_anybody_at_work(p) ||
+	    (carry->jam_pos != 0 && carry->jam_pos >= p->memos.work_pos &&
+	     p->turn.lsn == 0))
 		return 0;
 	/* Takers that have just begun get their time, however long the ring has been full. */
 	if (!carry->is_tried)
@@ -636,6 +643,8 @@ static bool is_for_aside(const struct petal_primary *p, unsigned i)
 		used /= 4;
 	if ((p->late >> i & 1) == 0)
 		return false;
+	if (p->carry.compaction.end_pos != 0)
+		return primary_given_pos(p, i) <= primary_held_pos(p);
 	/*
 	 * All of its messages are aside. The queue stays late until it has
 	 * passed the records of other queues.
@@ -695,25 +704,52 @@ static void rest(struct petal_carry *carry, uint64_t accepted_pos,
 	carry->look_ns = now_ns + carry->rest_ns;
 }
 
-int primary_carry(struct petal_primary *p, uint64_t now_ns)
+/* Carries the oldest messages. Returns 1 after progress, 0, or -PETAL_ECORRUPT. */
+static int compact(struct petal_primary *p, uint64_t now_ns)
+{
+	struct petal_compaction *c = &p->carry.compaction;
+	uint64_t given_pos = primary_all_given_pos(p);
+	int moved = put_late_aside(p, now_ns);
+
+	if (moved == 0 && primary_held_pos(p) <= p->trim_pos)
+		moved = carry_some(
+			p, given_pos < c->end_pos ? given_pos : c->end_pos,
+			true, now_ns);
+	if (moved > 0)
+		c->moved_ns = now_ns;
+	return moved;
+}
+
+/* Carries messages if that frees enough. Returns the same as compact(). */
+static int carry_for_gain(struct petal_primary *p, uint64_t now_ns)
 {
 	int moved;
 
-	note_wanted(p, now_ns);
-	p->carry.is_busy &= is_short(p);
-	if (now_ns < primary_carry_ns(p) ||
-	    p->dispatched_pos < p->carry.end_pos)
-		return 0;
-	p->carry.is_busy = true;
 	/* A journal cannot wait for messages that will soon be done. */
 	if (carry_some(p, end_of_way(p), is_crowded(p), now_ns))
 		return 1;
 	moved = put_late_aside(p, now_ns);
 	if (moved != 0)
 		return moved;
-	if (carry_some(p, end_of_jam(p, now_ns), true, now_ns) ||
-	    carry_some(p, end_of_slow(p, now_ns), true, now_ns))
-		return 1;
+	return carry_some(p, end_of_jam(p, now_ns), true, now_ns) ||
+	       carry_some(p, end_of_slow(p, now_ns), true, now_ns);
+}
+
+int primary_carry(struct petal_primary *p, uint64_t now_ns)
+{
+	int moved;
+
+	note_wanted(p, now_ns);
+	primary_plan_compaction(p, now_ns);
+	p->carry.is_busy &= is_short(p);
+	if (now_ns < primary_carry_ns(p) ||
+	    p->dispatched_pos < p->carry.end_pos)
+		return 0;
+	p->carry.is_busy = true;
+	moved = p->carry.compaction.end_pos != 0 ? compact(p, now_ns)
+						 : carry_for_gain(p, now_ns);
+	if (moved != 0)
+		return moved;
 	p->carry.is_busy = false;
 	rest(&p->carry, p->accepted.pos, now_ns);
 	return 0;

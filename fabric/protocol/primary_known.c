@@ -82,6 +82,8 @@ static bool is_due(const struct petal_primary *p)
 {
 	uint64_t span = p->accepted.pos - p->trim_pos, bytes = id_bytes(p);
 
+	if (p->trim_pos < p->carry.compaction.end_pos)
+		return true;
 	if (p->turn.lsn == 0 && !p->lapse.had_no_room &&
 	    p->trim_pos >= p->carry.work_pos)
 		return false;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/room.h"
 #include "shm/clock.h"
 #include "shm/mix.h"
 
@@ -296,11 +297,7 @@ static void begin_record(const struct petal_primary *p, struct petal_memo *memo)
 	};
 }
 
-/*
- * Publishes a memo, and begins the next one. Returns false if there is no room.
- * Memos may use half of the part "passed" (fabric/protocol/room.h), so that
- * takers have the other half for their acknowledgements.
- */
+/* Publishes a memo, and begins the next one. Returns false if there is no room. */
 static bool publish(struct petal_primary *p, struct petal_memo *memo)
 {
 	uint32_t length =
@@ -309,7 +306,7 @@ static bool publish(struct petal_primary *p, struct petal_memo *memo)
 	struct petal_mpsc_claim claim;
 
 	if (petal_mpsc_claim_within(&p->log->ring, length,
-				    p->log->geometry.data_bytes / 128 * 51,
+				    petal_room_fill(p->log, length),
 				    &claim) != 0)
 		return false;
 	record = (void *)claim.record;

@@ -359,6 +359,9 @@ static inline uint64_t primary_part_of(const struct petal_primary *p,
 /* Returns the bytes that a message needs when it is put again. */
 uint32_t primary_cost(const struct petal_queue_item *item);
 
+/* Begins and ends a compaction, and tells consumers how much room they have (primary_compact.c). */
+void primary_plan_compaction(struct petal_primary *p, uint64_t now_ns);
+
 /*
  * Each queue has two lists of holds: for messages with a slot, and for messages
  * aside.

@@ -143,7 +143,8 @@ static uint32_t with_leaders(const struct petal_primary *p, uint32_t queues)
 }
 
 /* Tells which queues are closed, by a full journal or by their old messages. */
-static bool tell_closed(struct petal_primary *p, uint32_t stale)
+static bool tell_closed(struct petal_primary *p, uint32_t stale,
+			uint32_t without_growth)
 {
 	struct petal_log_marks *marks = p->log->marks;
 	bool is_overfull = p->quota.stage == PETAL_QUOTA_OVERFULL;
@@ -158,7 +159,7 @@ static bool tell_closed(struct petal_primary *p, uint32_t stale)
 		       p->quota.stage >= PETAL_QUOTA_FULL);
 	is_new |= tell(&marks->is_compacting, is_overfull && p->carry.is_busy);
 	is_new |= tell(&marks->without_growth,
-		       is_overfull ? with_leaders(p, over) : 0);
+		       is_overfull ? with_leaders(p, over) : without_growth);
 	return is_new;
 }
 
@@ -168,7 +169,8 @@ bool primary_tell_room(struct petal_primary *p)
 	uint64_t own_bytes = petal_room_own_bytes(geometry), stale_bytes = 0;
 	uint64_t stale_max = geometry->data_bytes / 32 * 5;
 	uint32_t all = (uint32_t)((UINT64_C(1) << geometry->queue_count) - 1);
-	uint32_t not_little = 0, stale = 0;
+	uint64_t backlog = primary_waiting_bytes(p);
+	uint32_t not_little = 0, stale = 0, with_backlog;
 	bool is_new;
 
 	find_stale(p);
@@ -184,7 +186,13 @@ bool primary_tell_room(struct petal_primary *p)
 	if (stale_bytes <= stale_max ||
 	    stale_bytes - taken_bytes(p, stale) <= stale_max)
 		stale = 0;
-	is_new = tell_closed(p, stale);
+	with_backlog = with_leaders(p, not_little);
+	is_new = tell_closed(p, stale,
+			     backlog > geometry->data_bytes / 2 ? with_backlog
+								: 0);
+	is_new |= tell(&p->log->marks->with_backlog, with_backlog);
+	is_new |= backlog < petal_room_backlog(p->log);
+	petal_room_tell_backlog(p->log, p->dispatched_pos, backlog);
 	/* While the common part has room, nobody needs this mark. */
 	if (p->accepted.pos - p->head.pos + own_bytes <=
 	    geometry->data_bytes / 8 * 3)

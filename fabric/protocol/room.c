@@ -59,41 +59,203 @@ uint64_t petal_room_share(const struct petal_log *log, uint32_t owner,
 	return share;
 }
 
-/*
- * A gateway does not tell the lengths of the inputs, so they come from the
- * slots. Results for the queue of an input always pass, because that queue
- * could never become shorter without them.
- */
-static bool takes_results(const struct petal_log *log,
-			  const struct petal_message *inputs,
-			  unsigned input_count, uint32_t queues,
-			  uint64_t put_bytes)
+/* A gateway does not tell the lengths of the inputs, so they come from the slots. */
+static uint64_t input_bytes(const struct petal_log *log,
+			    const struct petal_room_need *need)
 {
-	uint64_t done_bytes = 0;
+	uint64_t bytes = 0;
 
-	if (petal_load(&log->marks->is_compacting, PETAL_RELAXED) != 0)
-		return false;
-	queues &= petal_load(&log->marks->without_growth, PETAL_RELAXED);
-	for (unsigned i = 0; i < input_count && queues != 0; i++) {
+	for (unsigned i = 0; i < need->input_count; i++) {
 		struct petal_queue_found found = { 0 };
 
-		petal_queue_look(&log->queues[inputs[i].queue - 1],
-				 inputs[i].ordinal, &found);
-		done_bytes += petal_room_put_bytes(found.item.length);
-		queues &= ~(UINT32_C(1) << (inputs[i].queue - 1));
+		petal_queue_look(&log->queues[need->inputs[i].queue - 1],
+				 need->inputs[i].ordinal, &found);
+		bytes += petal_room_put_bytes(found.item.length);
 	}
-	return queues == 0 || put_bytes <= done_bytes;
+	return bytes;
+}
+
+static uint32_t input_queues(const struct petal_room_need *need)
+{
+	uint32_t queues = 0;
+
+	for (unsigned i = 0; i < need->input_count; i++)
+		queues |= UINT32_C(1) << (need->inputs[i].queue - 1);
+	return queues;
+}
+
+/*
+ * Results for the queue of an input always pass, because that queue could never become shorter
+ * without them. While no journal is full, without_growth is only for libraries before 0.4.0.
+ */
+static bool takes_results(const struct petal_log *log,
+			  const struct petal_room_need *need)
+{
+	if (petal_load(&log->marks->is_compacting, PETAL_RELAXED) != 0)
+		return false;
+	return !petal_room_is_journal_full(log) ||
+	       (petal_load(&log->marks->without_growth, PETAL_RELAXED) &
+		need->queues & ~input_queues(need)) == 0 ||
+	       need->put_bytes <= input_bytes(log, need);
 }
 
 bool petal_room_journals_take(const struct petal_log *log,
-			      const struct petal_message *inputs,
-			      unsigned input_count, uint32_t queues,
-			      uint64_t put_bytes)
+			      const struct petal_room_need *need)
 {
-	if (input_count > 0)
-		return queues == 0 || takes_results(log, inputs, input_count,
-						    queues, put_bytes);
+	if (need->input_count > 0)
+		return need->queues == 0 || takes_results(log, need);
 	return petal_room_window(log) > 0;
+}
+
+/* The size and the position share one word, in units of PETAL_RECORD_ALIGN, so that they match. */
+void petal_room_tell_backlog(struct petal_log *log, uint64_t pos,
+			     uint64_t bytes)
+{
+	uint64_t units = bytes / PETAL_RECORD_ALIGN;
+	uint64_t word = (units < UINT32_MAX ? units : UINT32_MAX) << 32 |
+			(uint32_t)(pos / PETAL_RECORD_ALIGN);
+
+	if (petal_load(&log->marks->backlog, PETAL_RELAXED) != word)
+		petal_store(&log->marks->backlog, word, PETAL_RELAXED);
+}
+
+static uint64_t counted_bytes(uint64_t word)
+{
+	return (word >> 32) * PETAL_RECORD_ALIGN;
+}
+
+uint64_t petal_room_backlog(const struct petal_log *log)
+{
+	return counted_bytes(petal_load(&log->marks->backlog, PETAL_RELAXED));
+}
+
+/* Returns the bytes of the records in flight, which the primary has yet to count. */
+static uint64_t uncounted_bytes(const struct petal_log *log, uint64_t word)
+{
+	int32_t units =
+		(int32_t)(petal_mpsc_tail(&log->ring) / PETAL_RECORD_ALIGN -
+			  word);
+
+	return units < 0 ? 0 : (uint64_t)units * PETAL_RECORD_ALIGN;
+}
+
+/* Returns at least what the record's messages add to the backlog. */
+static uint64_t added_bytes(const struct petal_log *log,
+			    const struct petal_room_need *need)
+{
+	unsigned groups = 1;
+
+	for (unsigned i = 0; i < log->geometry.queue_count; i++) {
+		uint32_t follows = log->geometry.queues[i].follows;
+
+		groups += follows != 0 &&
+			  (need->queues >> (follows - 1) & 1) != 0;
+	}
+	return need->put_bytes * groups;
+}
+
+/*
+ * Notes that consumers of the queues @from wait for the queues @to, and returns whether that closes
+ * a cycle. A cycle lets one record pass and erases all notes, so a dead worker's note counts once.
+ * Waiting workers write theirs again with each try.
+ */
+static bool closes_cycle(struct petal_log *log, uint32_t from, uint32_t to)
+{
+	struct petal_u32 *waits_for = log->marks->waits_for;
+	unsigned count = log->geometry.queue_count;
+	uint32_t reached = to, before = 0;
+
+	while (reached != before) {
+		before = reached;
+		for (unsigned i = 0; i < count; i++) {
+			if ((before >> i & 1) != 0)
+				reached |= petal_load(&waits_for[i],
+						      PETAL_RELAXED);
+		}
+	}
+	for (unsigned i = 0; i < count; i++) {
+		uint32_t noted = petal_load(&waits_for[i], PETAL_RELAXED);
+
+		if ((reached & from) != 0)
+			petal_store(&waits_for[i], 0, PETAL_RELAXED);
+		else if ((from >> i & 1) != 0)
+			petal_store(&waits_for[i], noted | to, PETAL_RELAXED);
+	}
+	return (reached & from) != 0;
+}
+
+/* Returns the fill that the backlog allows for a record: all, none, or room for this one alone. */
+static uint64_t backlog_limit(struct petal_log *log,
+			      const struct petal_room_need *need)
+{
+	uint64_t whole = log->geometry.data_bytes;
+	uint64_t most = need->input_count == 0 ? whole / 8 * 3 : whole / 2;
+	uint64_t extent =
+		petal_record_extent(need->length + PETAL_RECORD_ENVELOPE_BYTES);
+	uint64_t word = petal_load(&log->marks->backlog, PETAL_RELAXED);
+	uint64_t used = petal_mpsc_used(&log->ring);
+	uint64_t uncounted = uncounted_bytes(log, word);
+	uint64_t added = added_bytes(log, need), own_bytes;
+	uint32_t from, full;
+
+	/* Records in flight count as if they were like this one. */
+	if (word == 0 ||
+	    counted_bytes(word) + (uncounted / extent + 1) * added <= most ||
+	    added <= input_bytes(log, need))
+		return whole;
+	from = input_queues(need);
+	full = petal_load(&log->marks->with_backlog, PETAL_RELAXED) &
+	       need->queues & ~from;
+	own_bytes = petal_room_own_bytes(&log->geometry);
+	if (uncounted > own_bytes ||
+	    (full != 0 && !closes_cycle(log, from, full)))
+		return 0;
+	return used + own_bytes - uncounted + extent;
+}
+
+/* Trimmed records do not count, because their memory comes free without further records. */
+uint64_t petal_room_fill(const struct petal_log *log, uint32_t length)
+{
+	uint64_t whole = log->geometry.data_bytes;
+	uint64_t most = whole - PETAL_LOG_RESERVE_BYTES;
+	uint64_t trim_pos = petal_load(&log->marks->trim_pos, PETAL_RELAXED);
+	uint64_t head = petal_load(&log->ring.shared->head, PETAL_RELAXED);
+	uint64_t fill = petal_load(&log->marks->compact_bytes, PETAL_RELAXED) +
+			petal_record_extent(length);
+
+	if (fill < whole / 32 * 15)
+		fill = whole / 32 * 15;
+	if (trim_pos > head)
+		fill += trim_pos - head;
+	return fill < most ? fill : most;
+}
+
+static uint64_t consumer_limit(const struct petal_log *log, uint32_t owner,
+			       const struct petal_room_need *need)
+{
+	uint64_t fill = 0, share = 0;
+
+	/* An older primary does not compact a ring for its consumers. */
+	if (petal_load(&log->marks->compact_bytes, PETAL_RELAXED) != 0)
+		fill = petal_room_fill(
+			log, need->length + PETAL_RECORD_ENVELOPE_BYTES);
+	if (need->queues == 0)
+		fill += log->geometry.data_bytes / 64;
+	if (petal_load(&log->marks->keeps_reserve, PETAL_RELAXED) == 0)
+		share = petal_room_share(log, owner, need->inputs,
+					 need->input_count);
+	return share > fill ? share : fill;
+}
+
+uint64_t petal_room_limit(struct petal_log *log, uint32_t owner,
+			  const struct petal_room_need *need)
+{
+	uint64_t fill = need->input_count == 0
+				? log->geometry.data_bytes / 8 * 3
+				: consumer_limit(log, owner, need);
+	uint64_t backlog = need->queues == 0 ? fill : backlog_limit(log, need);
+
+	return backlog < fill ? backlog : fill;
 }
 
 #define QUEUE_SHIFT 56

@@ -9,16 +9,30 @@
 #include "fabric/log.h"
 
 /**
- * DOC: room - how full a ring may be for new work
+ * DOC: room - backpressure: how full a ring may be for each kind of record
  *
- * All queues of a ring share its memory. A queue without takers could fill the
- * part for new work, and would stop all other queues. So each queue has a small
- * part of its own:
+ * Always true: the primary has room to copy the ring's backlog, and so to free all finished records
+ * (fabric/protocol/carry.h). That is why a consumer can always acknowledge. Two measures are
+ * limited. The fill is the memory in use. The backlog is the memory that copies of all unfinished
+ * messages would take: their length plus 64 bytes, once for each consumer group.
  *
- *    0                 24/64        25/64     26/64     28/64     32/64             64/64
- *    | new work        | of queues  | passed, | carried | promised | taker of the    |
- *    |                 | with little|         |         |          | oldest message  |
+ *    record                              fill      backlog
+ *    new messages                        24/64     24/64
+ *    results larger than their inputs    30/64     32/64
+ *    other results, and memos            30/64     any
+ *    acknowledgements alone              31/64     any
+ *    the primary's copies                all       any
  *
+ * A consumer's record may exceed its fill while the ring is compact, which means that compaction
+ * would free at most 1/16 of the ring. Otherwise it waits for that compaction.
+ *
+ * The limit of the backlog never stops a record whose queues have no backlog. So each stage of a
+ * pipeline goes on when the next stage has caught up. Nor does it stop workers that wait for each
+ * other in a cycle. These exceptions can use up the reserve, with messages above 1/8 of the ring or
+ * a cycle that keeps growing. The primary then doubles the ring (fabric/replica/reshape.c).
+ *
+ * All queues of a ring share its memory. A queue without consumers could fill the part for new
+ * messages, and would stop all other queues. So each queue has a small part of its own.
  * Some queues may use the memory up to 25/64, because they have little: less
  * than their own part of the ring. The same must be true for each queue that
  * gets the results of their messages, and for each that follows them. Besides,
@@ -33,15 +47,12 @@
  * the whole common part. Messages that takers have do not count for this limit,
  * because one slow message must not close its queue.
  *
- * These limits never stop what takers put, because the same takers may be
- * needed for another queue.
+ * Those two rules never stop results, because their worker may be needed for another queue.
  *
- * Takers also wait for room, and keep their messages meanwhile. After a
- * failover, a queue may hand out its messages in another order than that of the
- * log. Then the oldest message in the ring may be one that nobody has, and
- * nobody can take it, because all takers wait. So a taker that finds no room
- * asks the primary. The primary gives the waiting takers turns, and the limit
- * depends on the message:
+ * Some messages cannot be copied (carry.h). If one of them is the oldest, only its consumer can
+ * free the ring, and the primary opens the reserve for it. Nobody may have that message, because
+ * all consumers wait with others. So a consumer that finds no room asks for a turn. Libraries and
+ * nodes before 0.4.0 know only this rule:
  *
  *    a record that acknowledges                              may end at
  *    the oldest message in the ring                          64/64
@@ -87,8 +98,38 @@ petal_room_own_bytes(const struct petal_log_geometry *geometry)
  */
 uint64_t petal_room_end(const struct petal_log *log, uint32_t queues);
 
+/* A record that needs room. */
+struct petal_room_need {
+	uint32_t length; /* bytes, without the envelope */
+	uint32_t queues; /* a bit for each queue that gets a message */
+	uint64_t put_bytes; /* the sum of petal_room_put_bytes() for these messages */
+	const struct petal_message *inputs; /* their leases were checked */
+	unsigned input_count;
+};
+
 /**
- * petal_room_share() - how full the ring may be for a taker's record
+ * petal_room_limit() - the fill at which a program's record has to end
+ *
+ * Return: bytes; 0: the record has to wait until consumers have reduced the backlog.
+ */
+uint64_t petal_room_limit(struct petal_log *log, uint32_t owner,
+			  const struct petal_room_need *need);
+
+/**
+ * petal_room_fill() - the fill at which a result or a memo has to end, in bytes
+ * @length: of the record, with its envelope
+ */
+uint64_t petal_room_fill(const struct petal_log *log, uint32_t length);
+
+/** petal_room_tell_backlog() - publish the backlog of the records before @pos */
+void petal_room_tell_backlog(struct petal_log *log, uint64_t pos,
+			     uint64_t bytes);
+
+/** petal_room_backlog() - the backlog that the primary has counted, in bytes */
+uint64_t petal_room_backlog(const struct petal_log *log);
+
+/**
+ * petal_room_share() - how full the ring may be for a taker's record while the reserve is open
  * @owner: the taker's number
  * @inputs: the messages that the record acknowledges
  *
@@ -138,14 +179,9 @@ static inline bool petal_room_is_journal_full(const struct petal_log *log)
 
 /**
  * petal_room_journals_take() - whether a record keeps the quotas of fabric/protocol/quota.h
- * @inputs: the messages that it acknowledges; their leases were checked
- * @queues: a bit for each queue that gets a message of the record
- * @put_bytes: the sum of petal_room_put_bytes() for these messages
  */
 bool petal_room_journals_take(const struct petal_log *log,
-			      const struct petal_message *inputs,
-			      unsigned input_count, uint32_t queues,
-			      uint64_t put_bytes);
+			      const struct petal_room_need *need);
 
 /**
  * petal_room_wants_turn() - whether a long new message has to wait for its ring's turn

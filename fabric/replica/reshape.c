@@ -393,6 +393,16 @@ static int read_shape(const json_t *request, struct petal_ring_config *config,
 	return err < 0 ? err : check_size(config, ret_why);
 }
 
+static int check_second_copy(struct daemon_ring *ring, char *ret_why)
+{
+	if (daemon_space_has_room(ring))
+		return 0;
+	return refuse(ret_why, -EAGAIN,
+		      "the journal of node '%s' has no room for a second "
+		      "copy of the waiting messages",
+		      name_of(ring->daemon, ring->config.primary));
+}
+
 int daemon_reshape_size(struct daemon_ring *ring, const json_t *request,
 			char ret_why[DAEMON_RESHAPE_WHY_BYTES])
 {
@@ -416,18 +426,69 @@ int daemon_reshape_size(struct daemon_ring *ring, const json_t *request,
 		return err;
 	if (data_bytes < ring->config.data_bytes)
 		err = prepare_shrink(ring, data_bytes, ret_why);
-	if (err == 0 && data_bytes != ring->config.data_bytes &&
-	    !daemon_space_has_room(ring))
-		err = refuse(
-			ret_why, -EAGAIN,
-			"the journal of node '%s' has no room for a second "
-			"copy of the waiting messages",
-			name_of(ring->daemon, ring->config.primary));
+	if (err == 0 && data_bytes != ring->config.data_bytes)
+		err = check_second_copy(ring, ret_why);
 	if (err == 0)
 		err = propose_size(ring, &config, ret_why);
 	if (err < 0)
 		daemon_intake_open(ring);
 	return err;
+}
+
+/*
+ * A jammed ring serves nobody, so it grows with two members, too, and up to two thirds of a
+ * journal. A member that is away learns the size as one does that fails during a resize.
+ */
+static int check_growth(struct daemon_ring *ring, uint64_t data_bytes,
+			char *ret_why)
+{
+	int err = check_memory(ring, data_bytes, ret_why);
+	unsigned missing = 0;
+
+	for (unsigned i = 0; err == 0 && i < PETAL_LOG_MEMBERS; i++) {
+		uint32_t node = ring->config.members[i];
+
+		err = check_copy(ring, i, ret_why);
+		if (err < 0 && err != -EAGAIN && missing++ == 0)
+			err = 0;
+		else if (err == 0)
+			err = check_release(ring->daemon, node, ret_why);
+		if (err == 0 && check_journal(ring->daemon, node,
+					      data_bytes / 4 * 3, ret_why) < 0)
+			err = check_journal(ring->daemon, node, data_bytes,
+					    ret_why);
+	}
+	if (err == 0)
+		err = check_registry(ring, ret_why);
+	return err < 0 ? err : check_second_copy(ring, ret_why);
+}
+
+/* Doubles a ring in which compaction cannot make room for the consumers (protocol/room.h). */
+static void grow(struct replica *d, struct daemon_ring *ring)
+{
+	struct petal_ring_config config = ring->config;
+	char why[DAEMON_RESHAPE_WHY_BYTES];
+
+	if (check_open(ring, why) < 0)
+		return;
+	ring->grow_ns = d->now_ns + REST_NS;
+	config.data_bytes *= 2;
+	if (check_size(&config, why) == 0 &&
+	    check_growth(ring, config.data_bytes, why) == 0 &&
+	    propose_size(ring, &config, why) > 0) {
+		replica_say(
+			d, DAEMON_WARNING,
+			"ring '%s' has no room for its consumers, so petald "
+			"doubles its size",
+			config.name);
+	} else if (!ring->said_jam) {
+		ring->said_jam = true;
+		replica_say(
+			d, DAEMON_WARNING,
+			"ring '%s' has no room for its consumers, and cannot "
+			"grow: %s",
+			config.name, why);
+	}
 }
 
 /* Primary. */
@@ -671,6 +732,8 @@ static void step(struct replica *d, struct daemon_ring *ring)
 	struct daemon_reshape *reshape = &ring->reshape;
 	struct petal_primary *primary = &ring->primary;
 
+	if (primary->carry.compaction.is_jammed && d->now_ns >= ring->grow_ns)
+		grow(d, ring);
 	if (primary->shrink.bytes != 0 &&
 	    d->now_ns >= reshape->asked_ns + ASKED_NS)
 		petal_shrink_end(primary);

@@ -25,7 +25,6 @@
 
 #define OFFER_NS PETAL_MS(200)
 #define AGE_NS PETAL_MS(100)
-#define JAM_NS PETAL_S(10)
 
 #define SILENCE_LEAST_NS PETAL_S(2) /* the loop may sleep for 1 s */
 
@@ -460,45 +459,6 @@ static void tell_sleepers(struct replica *d)
 	}
 }
 
-/* Whether a full journal may hold the takers back: their results, or their way to the disks. */
-static bool waits_for_journal(const struct petal_primary *p)
-{
-	bool lags = p->disk_pos < p->accepted.pos;
-
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-		lags |= p->members[i].attached &&
-			p->members[i].disk_pos < p->accepted.pos;
-	return p->quota.stage == PETAL_QUOTA_OVERFULL ||
-	       (p->quota.stage == PETAL_QUOTA_FULL && lags);
-}
-
-/*
- * Only results of takers fill more than half of a ring (fabric/protocol/room.h). Long ones may
- * leave no room for the result of the oldest message, and then only a larger ring helps. A full
- * journal has a log line of its own.
- */
-static void say_jam(const struct replica *d, struct daemon_ring *ring)
-{
-	const struct petal_primary *p = &ring->primary;
-
-	if (p->accepted.pos - p->trim_pos <= ring->config.data_bytes / 2 ||
-	    waits_for_journal(p) || p->trim_pos != ring->jam_pos ||
-	    ring->jam_ns == 0) {
-		ring->jam_pos = p->trim_pos;
-		ring->jam_ns = d->now_ns;
-		ring->said_jam = false;
-	}
-	if (ring->said_jam || d->now_ns < ring->jam_ns + JAM_NS)
-		return;
-	ring->said_jam = true;
-	replica_say(d, DAEMON_WARNING,
-		    "ring '%s' is full of results, and has freed nothing for "
-		    "%" PRIu64
-		    " s: if its takers run, they lack room, so double "
-		    "its size with petal ring resize",
-		    ring->config.name, JAM_NS / PETAL_S(1));
-}
-
 /* A backup that this primary has given up must notice that: see is_forgotten(). */
 static void wake_forgotten(struct daemon_ring *ring)
 {
@@ -536,7 +496,6 @@ static int step_primary(struct replica *d, struct daemon_ring *ring)
 			ring, "while a waiting message was moved to the end "
 			      "of the ring");
 	look_at_ages(ring);
-	say_jam(d, ring);
 	tell_trim(ring);
 	daemon_keep_tell(ring);
 	return more > 0;

@@ -361,8 +361,7 @@ struct daemon_ring {
 	struct petal_record_cursor sealed;
 	struct petal_age ages[PETAL_LOG_QUEUES_MAX];
 	uint64_t ages_ns; /* the next look at them */
-	/* Since jam_ns, the ring is more than half full, and begins at jam_pos. */
-	uint64_t jam_pos, jam_ns;
+	uint64_t grow_ns; /* the next try to double a jammed ring */
 	bool said_jam;
 	/*
 	 * An eventfd for processes of this host that use the ring at a primary

@@ -381,23 +381,6 @@ static uint64_t accepted_sequence(const struct petal_ring *ring)
 }
 
 /*
- * Returns how full the ring may be for a record. A gateway has reserved room
- * for its promised records: see fabric/front/visit.c.
- */
-static uint64_t share_of(const struct petal_ring *ring,
-			 const struct petal_message *inputs,
-			 unsigned input_count)
-{
-	uint64_t whole = ring->log.geometry.data_bytes;
-
-	if (ring->promised)
-		return whole;
-	return input_count == 0 ? whole / 8 * 3
-				: petal_room_share(&ring->log, ring->owner,
-						   inputs, input_count);
-}
-
-/*
  * Uses the queue's own part of a full ring, if it has little there: see
  * fabric/protocol/room.h. A longer record must not try this, because the claim
  * may write padding before it finds no room.
@@ -416,21 +399,26 @@ static int claim_own(struct petal_ring *ring, uint32_t length, uint32_t queues,
 						    end_pos, claim);
 }
 
-/* A record that needs room. */
-struct need {
-	uint32_t length;
-	uint32_t queues;    /* a bit for each queue that gets a message */
-	uint64_t put_bytes; /* see petal_room_journals_take() */
-	const struct petal_message *inputs;
-	unsigned input_count;
-};
+/* Asks the primary to compact the ring, or for a turn: see fabric/protocol/room.h. */
+static void ask_for_room(struct petal_ring *ring,
+			 const struct petal_room_need *need)
+{
+	struct petal_log_marks *marks = ring->log.marks;
 
-static int claim_for(struct petal_ring *ring, const struct need *need,
+	petal_store(&marks->lacks_memory, 1, PETAL_RELAXED);
+	if (petal_load(&marks->keeps_reserve, PETAL_RELAXED) == 0)
+		petal_room_ask(&ring->log, ring->owner, &need->inputs[0]);
+	ring_wake_node(ring);
+}
+
+static int claim_for(struct petal_ring *ring,
+		     const struct petal_room_need *need,
 		     struct petal_mpsc_claim *claim)
 {
 	uint32_t with_new_work = need->input_count == 0 ? need->queues : 0;
 	uint32_t length = need->length + PETAL_RECORD_ENVELOPE_BYTES;
 	int err = ring_check_leases(ring, need->inputs, need->input_count);
+	uint64_t limit;
 
 	if (err == 0)
 		err = state_of(ring);
@@ -449,18 +437,21 @@ static int claim_for(struct petal_ring *ring, const struct need *need,
 	}
 	if (!ring->promised &&
 	    (petal_room_is_closed(&ring->log, with_new_work) ||
-	     !petal_room_journals_take(&ring->log, need->inputs,
-				       need->input_count, need->queues,
-				       need->put_bytes)))
+	     !petal_room_journals_take(&ring->log, need)))
 		return -EAGAIN;
-	err = petal_mpsc_claim_within(
-		&ring->log.ring, length,
-		share_of(ring, need->inputs, need->input_count), claim);
+	/* A gateway has reserved room for its promised records: see fabric/front/visit.c. */
+	limit = ring->promised
+			? ring->log.geometry.data_bytes
+			: petal_room_limit(&ring->log, ring->owner, need);
+	err = petal_mpsc_claim_within(&ring->log.ring, length, limit, claim);
+	if (err == -EAGAIN && limit != 0 && need->input_count > 0)
+		ask_for_room(ring, need);
 	if (err != -EAGAIN || with_new_work == 0)
 		return err;
 	if (petal_room_want(&ring->log))
 		ring_wake_node(ring);
-	return claim_own(ring, length, with_new_work, claim);
+	return limit == 0 ? -EAGAIN
+			  : claim_own(ring, length, with_new_work, claim);
 }
 
 static uint8_t *payload_of(const struct petal_mpsc_claim *claim)
@@ -712,34 +703,20 @@ int petal_producer_outcome(struct petal_ring *ring, uint64_t session,
 					      deadline_ns, ret_lsn);
 }
 
-/*
- * Asks for a turn. The primary lets one of the waiting takers go on: see
- * fabric/protocol/room.h.
- */
-static void ask_for_room(struct petal_ring *ring, const struct need *need)
-{
-	if (need->input_count == 0)
-		return;
-	petal_room_ask(&ring->log, ring->owner, &need->inputs[0]);
-	ring_wake_node(ring);
-}
-
 /* Claims room, and waits for it if there is none. */
-static int claim_until(struct petal_ring *ring, const struct need *need,
-		       uint64_t deadline_ns, struct petal_mpsc_claim *room)
+static int claim_until(struct petal_ring *ring,
+		       const struct petal_room_need *need, uint64_t deadline_ns,
+		       struct petal_mpsc_claim *room)
 {
 	struct petal_doorbell *bell = &ring->log.marks->bell;
 	uint32_t seen;
 	int err = claim_for(ring, need, room);
 
-	if (err == -EAGAIN && deadline_ns == 0)
-		ask_for_room(ring, need);
 	while (err == -EAGAIN && deadline_ns != 0) {
 		seen = petal_doorbell_arm(bell);
 		err = claim_for(ring, need, room);
 		if (err != -EAGAIN)
 			break;
-		ask_for_room(ring, need);
 		err = ring_sleep(ring, bell, seen, deadline_ns);
 		err = err == 0 ? -EAGAIN : err;
 	}
@@ -765,7 +742,7 @@ int petal_ring_claim(struct petal_ring *ring, uint32_t queue, uint32_t length,
 		err = petal_far_claim(ring, length, deadline_ns,
 				      &claim.payload);
 	} else {
-		const struct need need = {
+		const struct petal_room_need need = {
 			.length = length,
 			.queues = bit_of(queue),
 			.put_bytes = petal_room_put_bytes(length),
@@ -841,7 +818,8 @@ int petal_ring_pass(struct petal_ring *ring, const struct petal_message *inputs,
 		    unsigned output_count, uint64_t deadline_ns,
 		    struct petal_ring_ticket *ret_ticket)
 {
-	struct need need = { .inputs = inputs, .input_count = input_count };
+	struct petal_room_need need = { .inputs = inputs,
+					.input_count = input_count };
 	struct petal_mpsc_claim room;
 	int err;
 

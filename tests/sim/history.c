@@ -35,7 +35,7 @@ const struct history_mark history_marks[] = {
 
 	{ "rewritten_journals", "petald rewrites it" },
 	{ "stuck_journals", "is stuck" },
-	{ "jammed_rings", "is jammed" },
+	{ "grown_rings", "doubles its size" },
 	{ "stalls", "began to write and did not finish" },
 	{ "halts", "is halted: its memory is damaged" },
 
@@ -415,8 +415,12 @@ static struct sim_shape draw_shape(struct history *h)
 		PETAL_LEVEL_MEM3, PETAL_LEVEL_DISK3,
 	};
 	static const uint32_t lengths[] = { 64, 1500, 1500, 9000 };
+	static const uint32_t percents[] = { 0, 0, 100, 1, 300, 3000, 100000 };
 	struct sim_shape shape = { 0 };
 
+	shape.result_percent = percents[dice(h, COUNT(percents))];
+	shape.consumer_ns = dice(h, 3) == 0 ? PETAL_MS(5) << dice(h, 3) : 0;
+	shape.stuck_ns = dice(h, 4) == 0 ? PETAL_S(1) << dice(h, 4) : 0;
 	shape.least = leasts[dice(h, COUNT(leasts))];
 	shape.when_out = (enum petal_ring_config_out)(dice(h, 4) % 3);
 	shape.data_bytes = PETAL_LOG_DATA_BYTES_MIN << dice(h, 4) % 3;
@@ -965,45 +969,6 @@ static bool grow_journals(struct history *h)
 	return any;
 }
 
-/* Long results, or those of a followed queue, may fill a ring to its end. The primary says so. */
-static bool is_jammed(const struct sim *sim, const struct sim_ring *ring)
-{
-	const struct daemon_ring *slot =
-		sim_slot(&sim->nodes[sim_primary(sim, ring->index)], ring);
-	uint64_t bytes = ring->config.data_bytes;
-	uint64_t longest = ring->shape.message_bytes;
-
-	/* A worker's record has up to two results. */
-	return slot != NULL && slot->said_jam &&
-	       (longest > bytes / 16 || ring->shape.is_followed) &&
-	       slot->primary.accepted.pos - slot->primary.trim_pos +
-			       2 * longest >
-		       bytes - PETAL_JOURNAL_BLOCK_BYTES;
-}
-
-/* The operator doubles the size of a jammed ring. Returns whether it was jammed. */
-static bool grow_ring(struct sim *sim, const struct sim_ring *ring)
-{
-	if (!is_jammed(sim, ring))
-		return false;
-	sim_tell(sim, "* r%u is jammed", ring->index);
-	return sim_order(
-		       sim, ring->config.primary,
-		       "{'op':'ring-resize','name':'r%u','data_bytes':%" PRIu64
-		       "}",
-		       ring->index, 2 * ring->config.data_bytes) == 0;
-}
-
-/* Another jammed ring may keep the journals full for the producers of this one. */
-static bool grow_rings(struct sim *sim)
-{
-	bool any = false;
-
-	for (unsigned i = 0; i < sim->ring_count; i++)
-		any |= sim->rings[i].exists && grow_ring(sim, &sim->rings[i]);
-	return any;
-}
-
 /* A node goes on with a deletion for some seconds after the operator has given up waiting. */
 static void take_unless_deleted(struct sim *sim, const struct sim_ring *ring)
 {
@@ -1024,8 +989,7 @@ static void drain(struct history *h, struct sim_ring *ring)
 {
 	if (!ring->exists)
 		return;
-	while (!sim_programs_drain(ring) &&
-	       (grow_journals(h) || grow_rings(h->sim)))
+	while (!sim_programs_drain(ring) && grow_journals(h))
 		continue;
 	take_unless_deleted(h->sim, ring);
 }
@@ -1147,9 +1111,7 @@ static void outlast(struct history *h, struct sim_ring *ring)
 	sim_run(sim, dice(h, PETAL_MS(200)));
 	sim_offer(sim, ring->index, 60,
 		  dice(h, 2) == 0 ? PETAL_LEVEL_MEM2 : PETAL_LEVEL_DISK2);
-	/* The operator can resize a ring only when the fault is over. */
-	if (sim_programs_drain(ring) ||
-	    !(grow_journals(h) || is_jammed(sim, ring)))
+	if (sim_programs_drain(ring) || !grow_journals(h))
 		take_unless_deleted(sim, ring);
 	end_faults(h);
 	SIM_EXPECT(sim, ring->exists || sim_await(sim, is_gone, ring->index),

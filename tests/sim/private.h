@@ -306,6 +306,7 @@ struct sim_program {
 	struct petal_ring_claim claim;
 	uint32_t claimed; /* the message in that claim */
 	/* A taker. */
+	uint64_t busy_ns; /* a slow consumer finishes no message before this time */
 	struct petal_message held[SIM_HELD];
 	uint32_t numbers[SIM_HELD];
 	unsigned held_count;

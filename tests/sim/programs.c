@@ -15,17 +15,26 @@
 
 #define PRODUCERS 2u
 #define BODY_BYTES_MAX 16384u
+#define RESULT_BYTES_MAX \
+	15500u /* nearly the longest record of the smallest ring */
 #define IDLE_NS PETAL_MS(100)
 
 /* Messages. The number of a message decides all about it. */
 
 static uint32_t write_body(const struct sim_ring *ring, uint32_t number,
-			   uint8_t *bytes)
+			   uint32_t queue, uint8_t *bytes)
 {
 	uint64_t dice = petal_mix(number);
 	uint32_t most = ring->shape.message_bytes;
 	uint32_t length = 8 + (uint32_t)(dice % (dice >> 60 ? most / 4 : most));
 
+	if (queue == SIM_DONE && ring->shape.result_percent != 0) {
+		uint64_t scaled =
+			8 + (uint64_t)length * ring->shape.result_percent / 100;
+
+		length = scaled < RESULT_BYTES_MAX ? (uint32_t)scaled
+						   : RESULT_BYTES_MAX;
+	}
 	memset(bytes, (int)(number * 7), length);
 	memcpy(bytes + 4, &number, sizeof(number));
 	return length;
@@ -62,7 +71,7 @@ static struct petal_output output_of(const struct sim_ring *ring,
 {
 	return (struct petal_output){
 		.queue = queue,
-		.length = write_body(ring, number, bytes),
+		.length = write_body(ring, number, queue, bytes),
 		.bytes = bytes,
 		.after_ns = sim_message_delay_ns(ring, number, queue),
 		.expires_ns = sim_message_expires(ring, number, queue)
@@ -110,6 +119,7 @@ static void leave(struct sim_program *p)
 		replica_bury(p->node->d, client_of(p));
 		sim_node_wake(p->node);
 	}
+	ring_copies_close(&p->handle);
 	petal_log_close(&p->handle.log);
 	p->node = NULL;
 	p->held_count = 0;
@@ -150,6 +160,9 @@ static void find(struct sim_program *p)
 	assert_ok(petal_log_attach(slot->log.segment.fd, handle->owner,
 				   &handle->log));
 	handle->shown = handle->log.segment;
+	/* The programs of other rings read in place, as if they had no memory for copies. */
+	if (ring->shape.result_percent != 0)
+		ring_copies_open(handle);
 	p->opening = ring->openings.count;
 	SIM_PUSH(ring->openings)->session = handle->session;
 }
@@ -247,7 +260,7 @@ static int put_whole(struct sim_program *p, uint32_t number,
 static int put_slowly(struct sim_program *p, struct sim_put *put)
 {
 	uint8_t bytes[BODY_BYTES_MAX];
-	uint32_t length = write_body(p->ring, put->number, bytes);
+	uint32_t length = write_body(p->ring, put->number, SIM_WORK, bytes);
 	int err;
 
 	if (!p->handle.claimed) {
@@ -320,6 +333,8 @@ static bool produce(struct sim_program *p)
 	unsigned left = 0, burst = 1 + (unsigned)sim_dice(ring->sim, 4);
 	bool works = false, is_sure = true;
 
+	if (slips(p, 16))
+		burst = SIM_WINDOW;
 	if (ring->shape.has_ids &&
 	    (p->handle.sequence == 0 || sim_dice(ring->sim, 8) == 0))
 		repeat(p);
@@ -371,7 +386,8 @@ static uint32_t read_body(struct sim_program *p, const struct petal_message *m)
 		memcpy(&number, (const uint8_t *)m->bytes + 4, sizeof(number));
 	SIM_EXPECT(ring->sim,
 		   number > 0 && number < ring->messages.count &&
-			   write_body(ring, number, bytes) == m->length &&
+			   write_body(ring, number, p->queue, bytes) ==
+				   m->length &&
 			   memcmp(bytes + 1, (const uint8_t *)m->bytes + 1,
 				  m->length - 1) == 0 &&
 			   (bytes[0] == *(const uint8_t *)m->bytes ||
@@ -436,6 +452,10 @@ static bool finish(struct sim_program *p)
 		outputs[i] =
 			output_of(p->ring, p->numbers[i], SIM_DONE, bytes[i]);
 	}
+	if (count == 2 && p->queue == SIM_WORK &&
+	    outputs[0].length + outputs[1].length >
+		    petal_ring_length_max(&p->handle))
+		deed.numbers[--count] = 0;
 	err = petal_ring_pass(&p->handle, p->held, count, outputs,
 			      p->queue == SIM_WORK ? count : 0, 0, &ticket);
 	if (err == 0)
@@ -451,8 +471,19 @@ static bool finish(struct sim_program *p)
 	return err == 0;
 }
 
+/* A message that its consumer cannot handle yet blocks the later messages of its key. */
+static bool is_stuck(const struct sim_program *p)
+{
+	const struct sim_ring *ring = p->ring;
+
+	return p->queue == SIM_DONE && p->numbers[0] % 96 == 9 &&
+	       sim_now_ns(ring->sim) < ring->messages.at[p->numbers[0]].put_ns +
+					       ring->shape.stuck_ns;
+}
+
 static bool consume(struct sim_program *p)
 {
+	uint64_t now_ns = sim_now_ns(p->ring->sim);
 	bool works = false;
 
 	while (p->held_count < SIM_HELD &&
@@ -474,8 +505,18 @@ static bool consume(struct sim_program *p)
 		drop_held(p, 1);
 		return true;
 	}
-	while (p->held_count > 0 && finish(p))
+	while (p->held_count > 0 && now_ns >= p->busy_ns) {
+		if (is_stuck(p)) {
+			petal_ring_release(&p->handle, p->held, SIM_LEASE_NS,
+					   0);
+			drop_held(p, 1);
+		} else if (!finish(p)) {
+			break;
+		}
 		works = true;
+		if (p->queue == SIM_DONE)
+			p->busy_ns = now_ns + p->ring->shape.consumer_ns;
+	}
 	return works;
 }
 

@@ -59,7 +59,11 @@ struct sim_shape {
 	uint64_t data_bytes;    /* 64 KiB */
 	uint32_t slots;         /* 64 */
 	uint32_t message_bytes; /* the longest message; 64 */
-	bool is_followed;       /* the queue "copy" follows "work" */
+	/* A result's length, in percent of its input's; 100. It keeps the 8 bytes of its number. */
+	uint32_t result_percent;
+	uint64_t consumer_ns; /* the time that the consumer of "done" needs for a message */
+	uint64_t stuck_ns; /* that consumer gives some messages back for this long */
+	bool is_followed; /* the queue "copy" follows "work" */
 	/* Some messages have a delay of up to this time. Others expire, or have keys or traces. */
 	uint64_t delay_ns;
 	bool has_ids; /* producers put messages twice, with an id */

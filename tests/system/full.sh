@@ -131,7 +131,10 @@ begin_put "$plan" left
 seq -f %01000g 200 >&5 &
 said 'petal put: waits: the ring is full'
 status=0
-called take --back "$plan" dead || status=$?
+# Consumers have more room than producers, and each round of the letters uses some of it.
+for ((round = 0; round < 20 && status == 0; round++)); do
+	called take --back "$plan" dead || status=$?
+done
 ((status == 1)) && tail -n 1 "$sandbox/said" |
 	grep -q '^petal take: the ring is full, and nobody acknowledges' ||
 	fail "take ends with $status: $(tail -n 3 "$sandbox/said")"

@@ -861,6 +861,8 @@ static void full_table__what_expires_leaves_in_a_full_ring(void **state)
 			    0);
 		trio_rest(&f->t);
 	}
+	/* The primary carries nothing from now on. */
+	f->t.primary.carry.look_ns = PETAL_CLOCK_NEVER;
 	while (end_of(f) - p->head.pos < DUO_DATA_BYTES / 2) {
 		assert_true(trio_put(&f->source, 0, bytes, sizeof(bytes)) > 0);
 		trio_rest(&f->t);

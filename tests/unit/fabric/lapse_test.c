@@ -289,6 +289,8 @@ static void lapse_behind(struct duo *f, uint64_t used_bytes)
 	put_for(f, OTHER, "oldest", 0, EXPIRES_NS);
 	for (unsigned i = 0; i < 2 * PETAL_TXN_ACKS_MAX; i++)
 		put_for(f, WORK, "", 0, EXPIRES_NS);
+	/* The primary carries nothing from now on. */
+	f->t.primary.carry.look_ns = PETAL_CLOCK_NEVER;
 	while (end_of(f) - f->t.primary.head.pos < used_bytes) {
 		assert_true(trio_put(&f->source, 0, bytes, sizeof(bytes)) > 0);
 		trio_rest(&f->t);

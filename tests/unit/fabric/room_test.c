@@ -200,6 +200,108 @@ static void waiting_messages__are_not_written_for_ever(void **state)
 	}
 }
 
+/* Makes @count results of @length bytes from @input, or new messages if it is NULL. */
+static int pass_soon(struct duo *f, struct petal_ring *ring,
+		     const struct petal_message *input, uint32_t queue,
+		     unsigned count, uint32_t length)
+{
+	static const uint8_t bytes[8192];
+	struct petal_output outputs[64];
+	struct petal_ring_ticket ticket;
+	int err = -EAGAIN;
+
+	for (unsigned i = 0; i < count; i++)
+		outputs[i] = (struct petal_output){ .queue = queue,
+						    .length = length,
+						    .bytes = bytes };
+	for (unsigned i = 0; err == -EAGAIN && i < 50; i++) {
+		err = petal_ring_pass(ring, input, input != NULL, outputs,
+				      count, 0, &ticket);
+		f->t.now_ns += PETAL_MS(1);
+		trio_rest(&f->t);
+	}
+	f->source.sequence = ring->sequence;
+	return err;
+}
+
+/* Takes a message as a program does, which does not go on reading it in place. */
+static struct petal_message take_copy(struct duo *f, uint32_t queue)
+{
+	struct petal_message message;
+
+	/* petal_ring_pass() checks a lease by the real clock. */
+	if (f->t.now_ns < petal_clock_now_ns())
+		f->t.now_ns = petal_clock_now_ns() + PETAL_S(3600);
+	assert_ok(trio_take(&f->source, queue, &message));
+	assert_true(petal_queue_leave(
+		&f->source.log.queues[queue - 1],
+		&(struct petal_queue_lease){ message.ordinal, message.lease }));
+	return message;
+}
+
+/* Each acknowledgement takes eight times the room that its message frees. */
+static void packed_short_messages__can_all_be_acknowledged(void **state)
+{
+	struct duo *f = *state;
+	struct petal_ring ring = ring_of(f);
+	unsigned count = 0;
+
+	while (pass_soon(f, &ring, NULL, WORK, 64, 8) == 0)
+		count += 64;
+	assert_true(count > 1000);
+	for (; count > 0; count--) {
+		struct petal_message message = take_copy(f, WORK);
+
+		assert_ok(pass_soon(f, &ring, &message, 0, 0, 0));
+	}
+}
+
+/* Returns the input whose result for IDLE has to wait. */
+static struct petal_message
+fill_with_results(struct duo *f, struct petal_ring *ring, unsigned inputs)
+{
+	struct petal_message input;
+
+	assert_ok(pass_soon(f, ring, NULL, WORK, inputs, 8));
+	do
+		input = take_copy(f, WORK);
+	while (pass_soon(f, ring, &input, IDLE, 1, 4000) == 0);
+	assert_in_range(petal_room_backlog(&ring->log), DATA_BYTES / 2 - 4100,
+			DATA_BYTES / 2);
+	return input;
+}
+
+static void large_result__passes_if_its_queue_has_no_backlog(void **state)
+{
+	struct duo *f = *state;
+	struct petal_ring ring = ring_of(f);
+	struct petal_message input = fill_with_results(f, &ring, 33);
+
+	/* Now that the first stage is done, WORK serves as the third. */
+	assert_ok(pass_soon(f, &ring, &input, 0, 0, 0));
+	petal_store(&ring.log.marks->waits_for[WORK - 1], 0, PETAL_RELAXED);
+	input = take_copy(f, IDLE);
+	assert_ok(pass_soon(f, &ring, &input, WORK, 1, 8000));
+	input = take_copy(f, IDLE);
+	assert_int_equal(pass_soon(f, &ring, &input, WORK, 1, 8000), -EAGAIN);
+	assert_ok(pass_soon(f, &ring, &input, WORK, 1, 4000));
+}
+
+static void workers_in_a_cycle__do_not_wait_for_each_other(void **state)
+{
+	struct duo *f = *state;
+	struct petal_ring ring = ring_of(f);
+	struct petal_message first, second;
+
+	fill_with_results(f, &ring, 64);
+	second = take_copy(f, IDLE);
+	assert_ok(pass_soon(f, &ring, &second, WORK, 1, 8000));
+	second = take_copy(f, IDLE);
+	assert_int_equal(pass_soon(f, &ring, &second, WORK, 1, 8000), -EAGAIN);
+	first = take_copy(f, WORK);
+	assert_ok(pass_soon(f, &ring, &first, IDLE, 1, 4000));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -210,6 +312,15 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			long_message__without_room_takes_none, setup_room,
 			teardown),
+		cmocka_unit_test_setup_teardown(
+			packed_short_messages__can_all_be_acknowledged,
+			setup_room, teardown),
+		cmocka_unit_test_setup_teardown(
+			large_result__passes_if_its_queue_has_no_backlog,
+			setup_room, teardown),
+		cmocka_unit_test_setup_teardown(
+			workers_in_a_cycle__do_not_wait_for_each_other,
+			setup_room, teardown),
 		cmocka_unit_test(waiting_messages__are_not_written_for_ever),
 	};
 

@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Decides when the primary compacts its ring for the consumers (fabric/protocol/room.h).
+ * primary_carry.c writes the copies. A pass usually ends as soon as enough is free. Otherwise:
+ *
+ *    each message was copied once    the ring is compact, whatever else it has to keep
+ *    the oldest one cannot be copied the reserve opens for that message's consumer
+ *    consumers still find no room    the ring is jammed, and the node doubles its size
+ */
+#include "fabric/protocol/primary_private.h"
+
+#include <limits.h>
+
+#include "fabric/protocol/room.h"
+#include "shm/clock.h"
+
+/* Waiting consumers ask again well within this time. */
+#define ASKED_NS PETAL_MS(500)
+/* Longer than any pause between two looks for messages to carry. */
+#define BLOCKED_NS PETAL_MS(200)
+#define JAMMED_NS PETAL_S(1)
+
+static uint64_t fill_of(const struct petal_primary *p)
+{
+	return p->accepted.pos - p->trim_pos;
+}
+
+static uint64_t compact_bytes(const struct petal_primary *p)
+{
+	uint64_t packed_pos = p->carry.compaction.packed_pos;
+	uint64_t bytes = petal_room_backlog(p->log);
+
+	if (packed_pos > p->trim_pos + bytes)
+		bytes = packed_pos - p->trim_pos;
+	return bytes + p->log->geometry.data_bytes / 16;
+}
+
+/* A pass begins a little before the consumers' limit. A long record has to ask for one. */
+static bool is_due(const struct petal_primary *p, uint64_t now_ns)
+{
+	uint64_t whole = p->log->geometry.data_bytes;
+
+	return fill_of(p) + whole / 64 > compact_bytes(p) &&
+	       (fill_of(p) > whole / 64 * 29 ||
+		now_ns < p->carry.compaction.asked_ns);
+}
+
+/* Whether memory may come free as soon as the members and their disks have caught up. */
+static bool waits_for_members(const struct petal_primary *p)
+{
+	return primary_carry_is_under_way(p) ||
+	       p->dispatched_pos < petal_mpsc_tail(&p->log->ring) ||
+	       p->trim_pos - p->head.pos >= p->log->geometry.data_bytes / 64;
+}
+
+static void plan_pass(struct petal_primary *p, uint64_t now_ns)
+{
+	struct petal_compaction *c = &p->carry.compaction;
+
+	if (!is_due(p, now_ns)) {
+		c->end_pos = 0;
+	} else if (c->end_pos == 0) {
+		c->end_pos = p->accepted.pos;
+		c->moved_ns = now_ns;
+	} else if (p->memos.work_pos > c->end_pos) {
+		c->end_pos = p->accepted.pos;
+	} else if (!primary_carry_is_under_way(p) &&
+		   primary_held_pos(p) >= c->end_pos &&
+		   primary_all_given_pos(p) >= c->end_pos) {
+		c->packed_pos = p->accepted.pos;
+		c->end_pos = 0;
+	}
+	if (c->end_pos != 0 &&
+	    (primary_carry_is_under_way(p) ||
+	     (now_ns < c->moved_ns + BLOCKED_NS && waits_for_members(p))))
+		c->moved_ns = now_ns;
+}
+
+/* A ring that an earlier release has filled to its end is jammed even if nobody asks. */
+static void note_jam(struct petal_primary *p, uint64_t now_ns)
+{
+	struct petal_compaction *c = &p->carry.compaction;
+	uint64_t whole = p->log->geometry.data_bytes;
+	bool lacks = fill_of(p) >
+		     (now_ns < c->asked_ns ? whole / 2 : whole / 8 * 7);
+
+	if (!lacks || c->stuck_ns == 0 || c->work_pos != p->memos.work_pos ||
+	    c->moved_ns > c->stuck_ns)
+		c->stuck_ns = now_ns;
+	c->work_pos = p->memos.work_pos;
+	c->is_jammed = now_ns >= c->stuck_ns + JAMMED_NS &&
+		       !waits_for_members(p);
+}
+
+void primary_plan_compaction(struct petal_primary *p, uint64_t now_ns)
+{
+	struct petal_compaction *c = &p->carry.compaction;
+	struct petal_log_marks *marks = p->log->marks;
+	uint64_t packed_pos = c->packed_pos;
+	bool keeps;
+
+	/* A consumer that has asked may have found room since. */
+	if (c->work_pos != p->memos.work_pos)
+		c->asked_ns = 0;
+	if (petal_load(&marks->lacks_memory, PETAL_RELAXED) != 0) {
+		petal_store(&marks->lacks_memory, 0, PETAL_RELAXED);
+		c->asked_ns = now_ns + ASKED_NS;
+	}
+	plan_pass(p, now_ns);
+	note_jam(p, now_ns);
+	keeps = c->end_pos == 0 || now_ns < c->moved_ns + BLOCKED_NS;
+	if (petal_load(&marks->keeps_reserve, PETAL_RELAXED) != keeps)
+		petal_store(&marks->keeps_reserve, keeps, PETAL_RELAXED);
+	if (petal_load(&marks->compact_bytes, PETAL_RELAXED) !=
+	    compact_bytes(p))
+		petal_store(&marks->compact_bytes, compact_bytes(p),
+			    PETAL_RELAXED);
+	if (c->packed_pos != packed_pos)
+		petal_doorbell_ring(&marks->bell, INT_MAX);
+}

@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Scenes of fabric/protocol/room.h: workers whose results are larger than their inputs wait for
+ * their consumers, and the ring drains without an operator.
+ */
+#include "tests/sim/private.h"
+
+#define KIB(count) (UINT64_C(count) << 10)
+
+/* Fills the ring with inputs before any worker starts. Returns its size after it has drained. */
+static uint64_t drain(const struct sim_shape *shape, unsigned count)
+{
+	struct sim *sim =
+		sim_open(&(struct sim_options){ .journal_bytes = KIB(8192) });
+	unsigned ring = sim_create(sim, 1, shape);
+	uint64_t data_bytes;
+
+	sim_offer(sim, ring, count, PETAL_LEVEL_MEM2);
+	sim_run(sim, PETAL_S(2));
+	assert_int_equal(sim_take(sim, ring), count);
+	data_bytes = sim_config(sim, ring)->data_bytes;
+	sim_close(sim);
+	return data_bytes;
+}
+
+static const struct sim_shape large_results = {
+	.data_bytes = KIB(256),
+	.result_percent = 20000,
+	.consumer_ns = PETAL_MS(20),
+};
+
+static void large_results__wait_for_a_slow_consumer(void **state)
+{
+	(void)state;
+	assert_int_equal(drain(&large_results, 1000), KIB(256));
+}
+
+static void large_results__pass_a_consumer_group_and_a_stuck_key(void **state)
+{
+	struct sim_shape shape = large_results;
+
+	(void)state;
+	shape.is_followed = true;
+	shape.delay_ns = PETAL_S(2);
+	shape.stuck_ns = PETAL_S(10);
+	assert_int_equal(drain(&shape, 600), KIB(256));
+}
+
+static void large_results__pass_inputs_that_have_no_slot(void **state)
+{
+	struct sim_shape shape = large_results;
+
+	(void)state;
+	shape.slots = 4;
+	assert_int_equal(drain(&shape, 1000), KIB(256));
+}
+
+static void longest_results__drain(void **state)
+{
+	const struct sim_shape shape = { .result_percent = 100000,
+					 .consumer_ns = PETAL_MS(20) };
+
+	(void)state;
+	assert_in_range(drain(&shape, 300), KIB(64), KIB(128));
+}
+
+/* As before 0.4.0, the workers may use all of the ring. One member stays away afterwards. */
+static void jammed_ring__grows_by_itself(void **state)
+{
+	struct sim *sim =
+		sim_open(&(struct sim_options){ .journal_bytes = KIB(8192) });
+	unsigned index = sim_create(sim, 1, &large_results);
+	struct sim_ring *ring = &sim->rings[index];
+	const struct daemon_ring *slot = sim_slot(&sim->nodes[1], ring);
+
+	(void)state;
+	sim_put(sim, index, 500, PETAL_LEVEL_MEM2);
+	ring->takes = true;
+	sim_programs_wake(ring);
+	while (slot->primary.accepted.pos - slot->primary.trim_pos <
+	       KIB(252) - 128) {
+		assert_true(sim_now_ns(sim) < SIM_PATIENCE_NS);
+		for (unsigned i = 0; i < SIM_PROGRAMS; i++)
+			ring->programs[i].handle.promised = true;
+		sim_run(sim, PETAL_MS(1));
+	}
+	sim_kill(sim, 1, SIM_POWER);
+	assert_int_equal(sim_take(sim, index), 500);
+	assert_marked(sim, "doubles its size");
+	assert_int_equal(sim_config(sim, index)->data_bytes, KIB(512));
+	sim_start(sim, 1);
+	assert_whole(sim, index);
+	sim_close(sim);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(large_results__wait_for_a_slow_consumer),
+		cmocka_unit_test(
+			large_results__pass_a_consumer_group_and_a_stuck_key),
+		cmocka_unit_test(large_results__pass_inputs_that_have_no_slot),
+		cmocka_unit_test(longest_results__drain),
+		cmocka_unit_test(jammed_ring__grows_by_itself),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
