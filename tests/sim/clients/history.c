@@ -212,7 +212,7 @@ static void begin_fault(void)
 		  (void *)fault, target);
 }
 
-/* Returns in the instant in which a program gets a message, before the ring can do anything else. */
+/* Returns in the instant in which a program gets a message. */
 static bool await_delivery(const struct program *p, uint64_t for_ns)
 {
 	uint64_t end_ns = os_now_ns() + for_ns;

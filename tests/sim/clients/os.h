@@ -54,7 +54,7 @@ struct os_process {
 	bool is_dead, is_stopped;
 	struct os_file *files[OS_FDS];
 	SIM_LIST(struct os_thread *) threads;
-	/* Optional. One is called before a thread runs, the other when a file of the host changes. */
+	/* Optional. Called before a thread runs, and when a file of the host changes. */
 	void (*enter)(struct os_process *process);
 	void (*notice)(struct os_process *process);
 	void *context;
