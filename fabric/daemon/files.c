@@ -85,12 +85,16 @@ int daemon_files_remove(struct replica *node, const char *name)
 	return unlink(path_of(node, name, path)) < 0 ? -errno : sync_dir(node);
 }
 
-/* After a kill this runs in another process, on a small stack. So the path is not there. */
+/*
+ * After a kill this runs in another process, on a small stack. So the path is not there. That
+ * process creates no file, because an operator may already be removing the directory.
+ */
 void daemon_files_jot(struct replica *node, const char *name, const void *bytes,
 		      size_t length, bool is_durable)
 {
+	int create = is_durable || length == 0 ? O_CREAT : 0;
 	int fd = open(path_of(node, name, daemon_of(node)->files.jot_path),
-		      O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+		      O_WRONLY | create | O_TRUNC | O_CLOEXEC, 0600);
 
 	if (fd < 0)
 		return;

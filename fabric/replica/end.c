@@ -7,7 +7,7 @@
  *              (stop.h), and then writes the file.
  *    SIGKILL   Another process still has petald's memory, and writes the file
  *              (fabric/registry/linger.c).
- *    start     The next petald reads the file, and removes it.
+ *    start     The next petald reads the file, and replaces it by an empty one.
  *
  * If the memory is lost, the next petald has only the logs on its disk. The
  * file says how many records these logs lack. After SIGTERM, they normally lack
@@ -249,8 +249,6 @@ void daemon_end_read(struct replica *d)
 
 	d->has_read_note = true;
 	d->had_count = 0;
-	if (length == -ENOENT)
-		return;
 	if (length > 0)
 		object = json_loadb(d->note.bytes, (size_t)length,
 				    JSON_REJECT_DUPLICATES, NULL);
@@ -260,8 +258,9 @@ void daemon_end_read(struct replica *d)
 	 * The note is wrong as soon as this petald acknowledges a record. So it
 	 * is used only if it is removed for good.
 	 */
-	if (d->world.files.remove(d, ENDED_FILE) < 0)
+	if (length != -ENOENT && d->world.files.remove(d, ENDED_FILE) < 0)
 		d->had_count = 0;
+	d->world.files.jot(d, ENDED_FILE, "", 0, false);
 }
 
 uint64_t daemon_end_lacks(const struct replica *d,

@@ -154,7 +154,8 @@ struct replica_files {
 	int (*remove)(struct replica *d, const char *name);
 	/*
 	 * Overwrites a file, so a crash may leave a part of it. registry.last_word
-	 * leads here after a kill, so the entry may take no lock.
+	 * leads here after a kill, so the entry may take no lock. Only an empty or a durable
+	 * write has to create the file.
 	 */
 	void (*jot)(struct replica *d, const char *name, const void *bytes,
 		    size_t length, bool is_durable);

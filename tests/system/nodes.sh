@@ -113,6 +113,8 @@ killed() {
 	kill -KILL "${pids[@]}" 2>/dev/null || :
 	for node in "$@"; do
 		wait "${pid_of[$node]}" 2>/dev/null || :
+		# petal-memory holds this lock until it has written the file "ended".
+		[[ ! -d $sandbox/$node/registry ]] || flock "$sandbox/$node/registry" true
 	done
 }
 
