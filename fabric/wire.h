@@ -320,6 +320,24 @@ int petal_wire_fd(struct petal_wire *wire);
  */
 int petal_wire_arm(struct petal_wire *wire);
 
+/**
+ * petal_wire_join() - let the caller's epoll set watch the wire's descriptors directly
+ * @tag: each event has the data.u64 (descriptor << 8 | @tag)
+ *
+ * Use this instead of petal_wire_fd(), before the first connection. It saves up to two system calls
+ * for each write. Pass each such event to petal_wire_ready(), and sleep no longer than
+ * petal_wire_sleep_ns() allows. Since 0.4.0.
+ *
+ * Return: 0, or an error of epoll_ctl(2).
+ */
+int petal_wire_join(struct petal_wire *wire, int epoll_fd, uint8_t tag);
+
+/** petal_wire_ready() - tell the next petal_wire_poll() that a descriptor is readable */
+void petal_wire_ready(struct petal_wire *wire, int fd);
+
+/** petal_wire_sleep_ns() - the time until the next petal_wire_arm() is due; UINT64_MAX: no limit */
+uint64_t petal_wire_sleep_ns(const struct petal_wire *wire, uint64_t now_ns);
+
 /** enum petal_wire_event_type - the types of events */
 enum petal_wire_event_type {
 	/** @PETAL_WIRE_UP: the peer is connected and authenticated. */

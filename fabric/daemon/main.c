@@ -93,6 +93,7 @@ static void on_ready(struct daemon *d, uint64_t tagged)
 
 	switch ((enum daemon_tag)(tagged & 0xff)) {
 	case DAEMON_TAG_WIRE:
+		petal_wire_ready(d->node.wire, (int)index);
 		d->node.wire_ready = true;
 		break;
 	case DAEMON_TAG_JOURNAL:
@@ -200,6 +201,14 @@ static int look_out(struct daemon *d)
 	return count != 0 ? count : wait_ready(d, 0);
 }
 
+static uint64_t sleep_ns(struct daemon *d)
+{
+	uint64_t wire_ns = petal_wire_sleep_ns(d->node.wire, d->node.now_ns);
+	uint64_t node_ns = replica_sleep_ns(&d->node);
+
+	return wire_ns < node_ns ? wire_ns : node_ns;
+}
+
 /* A sleep comes only after a step for which all was armed that wakes the loop. */
 static int await(struct daemon *d)
 {
@@ -207,9 +216,8 @@ static int await(struct daemon *d)
 
 	follow(d);
 	d->node.looks = petal_poll_is_on(&d->poll);
-	return looked || d->node.looks
-		       ? look_out(d)
-		       : wait_ready(d, replica_sleep_ns(&d->node));
+	return looked || d->node.looks ? look_out(d)
+				       : wait_ready(d, sleep_ns(d));
 }
 
 static int loop(struct daemon *d)

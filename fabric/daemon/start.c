@@ -276,7 +276,7 @@ static void raise_files(struct daemon *d)
 static void watch_all(struct daemon *d)
 {
 	daemon_watch(d, d->signal_fd, DAEMON_TAG_SIGNAL, 0);
-	daemon_watch(d, petal_wire_fd(d->node.wire), DAEMON_TAG_WIRE, 0);
+	petal_wire_join(d->node.wire, d->epoll_fd, DAEMON_TAG_WIRE);
 	daemon_watch(d, petal_journal_fd(d->node.journal), DAEMON_TAG_JOURNAL,
 		     0);
 	daemon_watch(d, petal_registry_fd(d->node.registry),

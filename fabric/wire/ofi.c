@@ -186,13 +186,62 @@ static int ofi_choose(const char *provider, const struct sockaddr *address,
 	return err == -FI_ENODATA ? ofi_why(provider, address) : err;
 }
 
+static int join_fd(int epoll_fd, uint8_t tag, int fd)
+{
+	struct epoll_event event = { .events = EPOLLIN,
+				     .data.u64 = (uint64_t)fd << 8 | tag };
+
+	return epoll_ctl(epoll_fd, EPOLL_CTL_ADD, fd, &event) == 0 ? 0 : -errno;
+}
+
 int wire_watch(struct petal_wire *wire, int fd, struct wire_link *link)
 {
 	struct epoll_event event = { .events = EPOLLIN, .data.ptr = link };
 
 	if (epoll_ctl(wire->epoll_fd, EPOLL_CTL_ADD, fd, &event) != 0)
 		return -errno;
-	return 0;
+	return wire->joined_fd < 0
+		       ? 0
+		       : join_fd(wire->joined_fd, wire->joined_tag, fd);
+}
+
+/* A provider without connections changes its descriptors often, so they stay in the wire's set. */
+int petal_wire_join(struct petal_wire *wire, int epoll_fd, uint8_t tag)
+{
+	const int fds[] = { wire->timer_fd, wire->knock_fd, wire->eq_fd };
+	int err = 0;
+
+	if (wire->door != NULL || wire->link_count > 0)
+		return join_fd(epoll_fd, tag, wire->epoll_fd);
+	wire->joined_fd = epoll_fd;
+	wire->joined_tag = tag;
+	for (size_t i = 0; err == 0 && i < sizeof(fds) / sizeof(fds[0]); i++)
+		err = join_fd(epoll_fd, tag, fds[i]);
+	return err;
+}
+
+void petal_wire_ready(struct petal_wire *wire, int fd)
+{
+	if (wire->joined_fd < 0)
+		return;
+	wire->eq_ready &= wire->is_told;
+	wire->is_told = true;
+	for (unsigned i = 0; i < wire->link_count; i++) {
+		struct wire_link *link = wire->links[i];
+
+		if (link != NULL && link->cq != NULL && link->cq_fd == fd) {
+			link->ready = true;
+			return;
+		}
+	}
+	wire->eq_ready = true;
+}
+
+uint64_t petal_wire_sleep_ns(const struct petal_wire *wire, uint64_t now_ns)
+{
+	if (wire->lazy_ns == 0)
+		return UINT64_MAX;
+	return wire->lazy_ns > now_ns ? wire->lazy_ns - now_ns : 0;
 }
 
 int wire_thread_start(pthread_t *thread, void *(*run)(void *), void *arg)
@@ -379,6 +428,7 @@ int petal_wire_open(const struct petal_wire_options *options,
 	pthread_mutex_init(&wire->lock, NULL);
 	pthread_cond_init(&wire->ended, NULL);
 	wire->epoll_fd = -1;
+	wire->joined_fd = -1;
 	wire->timer_fd = -1;
 	wire->knock_fd = -1;
 	wire->gate.list_fd = -1;
@@ -646,6 +696,17 @@ static void wire_look(struct petal_wire *wire)
 	}
 }
 
+static void wire_end_lazy(struct petal_wire *wire, uint64_t now_ns)
+{
+	if (petal_wire_sleep_ns(wire, now_ns) > 0)
+		return;
+	wire->lazy_ns = 0;
+	for (unsigned i = 0; i < wire->link_count; i++) {
+		if (wire->links[i] != NULL && wire->links[i]->is_lazy)
+			wire->links[i]->armed = false;
+	}
+}
+
 int petal_wire_poll(struct petal_wire *wire, struct petal_wire_event *events,
 		    unsigned max)
 {
@@ -655,8 +716,11 @@ int petal_wire_poll(struct petal_wire *wire, struct petal_wire_event *events,
 	wire_links_reap(wire, false);
 	for (unsigned i = 0; i < wire->link_count; i++)
 		wire_link_take_back(wire->links[i]);
-	wire_look(wire);
+	if (!wire->is_told)
+		wire_look(wire);
+	wire->is_told = false;
 	now_ns = petal_clock_now_ns();
+	wire_end_lazy(wire, now_ns);
 	if (wire->eq_ready || wire->eq_hot ||
 	    now_ns >= wire_cm_deadline_ns(wire))
 		wire_cm_step(wire, now_ns);
@@ -695,6 +759,8 @@ int petal_wire_arm(struct petal_wire *wire)
 		return 1;
 	}
 	wire_timer(wire);
+	if (wire->lazy_ns != 0)
+		wire_end_lazy(wire, petal_clock_now_ns());
 	for (unsigned i = 0; i < wire->link_count; i++) {
 		int err = wire->links[i] == NULL
 				  ? 0

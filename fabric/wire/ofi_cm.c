@@ -132,6 +132,9 @@ static void link_close(struct wire_link *link)
 	link->ep = NULL;
 	if (link->cq != NULL) {
 		epoll_ctl(wire->epoll_fd, EPOLL_CTL_DEL, link->cq_fd, NULL);
+		if (wire->joined_fd >= 0)
+			epoll_ctl(wire->joined_fd, EPOLL_CTL_DEL, link->cq_fd,
+				  NULL);
 		fi_close(&link->cq->fid);
 	}
 	link->cq = NULL;
@@ -148,7 +151,6 @@ static int link_open_queue(struct wire_link *link)
 		.format = FI_CQ_FORMAT_DATA,
 		.wait_obj = FI_WAIT_FD,
 	};
-	struct epoll_event event = { .events = EPOLLIN, .data.ptr = link };
 	int err = fi_cq_open(wire->domain, &attr, &link->cq, link);
 
 	if (err != 0)
@@ -156,9 +158,7 @@ static int link_open_queue(struct wire_link *link)
 	err = fi_control(&link->cq->fid, FI_GETWAIT, &link->cq_fd);
 	if (err != 0)
 		return err;
-	if (epoll_ctl(wire->epoll_fd, EPOLL_CTL_ADD, link->cq_fd, &event) != 0)
-		return -errno;
-	return 0;
+	return wire_watch(wire, link->cq_fd, link);
 }
 
 static int link_open_buffers(struct wire_link *link)

@@ -31,6 +31,11 @@
 #include <errno.h>
 #include <string.h>
 
+#include "shm/clock.h"
+
+#define SHORT_BYTES 4096u
+#define LAZY_NS PETAL_MS(1)
+
 static_assert(PETAL_WIRE_WRITES_MAX <= 64 && PETAL_WIRE_SENDS_MAX <= 64 &&
 		      WIRE_RECEIVES <= 64,
 	      "one word has a bit for each operation");
@@ -217,7 +222,6 @@ static ssize_t write_post(struct wire_link *link, struct wire_op *op,
 	};
 
 	from->is_read = true;
-	link->armed = false;
 	return fi_writemsg(link->ep, &message, flags);
 }
 
@@ -245,6 +249,7 @@ int petal_wire_write(struct petal_wire *wire, uint32_t peer,
 	if (idle == 0)
 		return wire_link_refuse(link, &wire->counters.busy_writes);
 	op = &link->writes[__builtin_ctzll(idle)];
+	link->armed = false;
 	err = write_post(link, op, from, local, length, to, offset,
 			 FI_DELIVERY_COMPLETE | FI_COMPLETION |
 				 (notify ? FI_REMOTE_CQ_DATA : 0),
@@ -262,11 +267,33 @@ int petal_wire_write(struct petal_wire *wire, uint32_t peer,
 }
 
 /*
+ * tcp sends a short write inside its call unless the socket is full, so the fi_trywait() after it
+ * nearly always finds nothing to do. While such writes follow each other closely, the link counts
+ * as armed for up to LAZY_NS. Arriving bytes still wake the caller.
+ */
+static void link_post_short(struct wire_link *link)
+{
+	struct petal_wire *wire = link->wire;
+	uint64_t now_ns = petal_clock_now_ns();
+
+	link->armed &= now_ns < link->posted_ns + LAZY_NS;
+	link->posted_ns = now_ns;
+	link->is_lazy = link->armed;
+	if (link->is_lazy && wire->lazy_ns == 0)
+		wire->lazy_ns = now_ns + LAZY_NS;
+}
+
+/*
  * Handles the result of an operation without a completion. Only the provider
  * can have no room for it.
  */
-static int link_posted(struct wire_link *link, ssize_t err)
+static int link_posted(struct wire_link *link, uint64_t length, ssize_t err)
 {
+	if (err == 0 && length <= SHORT_BYTES && link->wire->wakes &&
+	    link->wire->joined_fd >= 0)
+		link_post_short(link);
+	else
+		link->armed = false;
 	if (err == -FI_EAGAIN)
 		link->wire->counters.busy_writes++;
 	else if (err != 0)
@@ -289,9 +316,10 @@ int petal_wire_push(struct petal_wire *wire, uint32_t peer,
 		return -ENOTCONN;
 	if (link->rdm != NULL)
 		return wire_rdm_push(link, from, local, length, to, offset);
-	return link_posted(
-		link, write_post(link, NULL, from, local, length, to, offset,
-				 wire->wakes ? 0 : FI_REMOTE_CQ_DATA, 0));
+	return link_posted(link, length,
+			   write_post(link, NULL, from, local, length, to,
+				      offset,
+				      wire->wakes ? 0 : FI_REMOTE_CQ_DATA, 0));
 }
 
 int petal_wire_put(struct petal_wire *wire, uint32_t peer, const void *bytes,
@@ -308,14 +336,13 @@ int petal_wire_put(struct petal_wire *wire, uint32_t peer, const void *bytes,
 		return -ENOTCONN;
 	if (link->rdm != NULL)
 		return wire_rdm_put(link, bytes, length, to, offset);
-	link->armed = false;
 	if (wire->wakes)
 		err = fi_inject_write(link->ep, bytes, length, 0,
 				      to->base + offset, to->key);
 	else
 		err = fi_inject_writedata(link->ep, bytes, length, 0, 0,
 					  to->base + offset, to->key);
-	return link_posted(link, err);
+	return link_posted(link, length, err);
 }
 
 /*
@@ -555,6 +582,7 @@ int wire_link_arm(struct wire_link *link)
 	fid = &link->cq->fid;
 	err = fi_trywait(link->wire->fabric, &fid, 1);
 	link->armed = err == 0;
+	link->is_lazy = false;
 	return err;
 }
 
