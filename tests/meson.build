@@ -1105,6 +1105,7 @@ if with_tests and with_fabric
 endif
 
 if with_tests and with_fabric
+  subdir('sim/clients')
   prove_sim = executable('prove-sim', 'sim/prove.c', 'sim/voters.c',
     'sim/world.c',
     link_with: trio,
