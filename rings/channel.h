@@ -631,7 +631,9 @@ struct petal_channel_event {
  *
  * The first calls report the programs that are there already. An open or a close shows at once, and
  * a death within a second. A writer that has left may still have unread messages. If several
- * programs come and go in one seat between two calls, only the last one is reported. Since 0.4.0.
+ * programs come and go in one seat between two calls, only the last one is reported.
+ * The descriptor of petal_channel_fd() also reports opens and closes: make this call after each
+ * petal_channel_next() that has timed out. Since 0.4.0.
  *
  * Return: 0, -ETIMEDOUT, -EINTR, -EIDRM or -ENOMEM; -EINVAL: @size is too small.
  */

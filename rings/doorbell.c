@@ -124,7 +124,7 @@ static bool arm(struct petal_doorbell *doorbell)
 	return !(was & ARMED);
 }
 
-uint32_t petal_doorbell_arm(struct petal_doorbell *doorbell)
+static uint32_t sequence_load(struct petal_doorbell *doorbell)
 {
 	/*
 	 * [SEEN] Acquire: the caller tests its condition after this load. So it
@@ -141,7 +141,23 @@ uint32_t petal_doorbell_arm(struct petal_doorbell *doorbell)
 		/* [SEEN] Acquire: as above. */
 		seen = petal_load(&doorbell->sequence, PETAL_ACQUIRE(SEEN));
 	}
+	return seen;
+}
+
+uint32_t petal_doorbell_arm(struct petal_doorbell *doorbell)
+{
+	uint32_t seen = sequence_load(doorbell);
+
 	return arm(doorbell) ? seen | NAP : seen;
+}
+
+uint32_t petal_doorbell_arm_timed(struct petal_doorbell *doorbell)
+{
+	uint32_t seen = sequence_load(doorbell);
+
+	if (!(announce(doorbell) & ARMED))
+		dwell();
+	return seen;
 }
 
 int petal_doorbell_arm_fd(struct petal_doorbell *doorbell)

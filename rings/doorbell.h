@@ -109,6 +109,17 @@ static_assert(__builtin_offsetof(struct petal_doorbell, armed) == 4, "layout");
 uint32_t petal_doorbell_arm(struct petal_doorbell *doorbell);
 
 /**
+ * petal_doorbell_arm_timed() - as petal_doorbell_arm(), but never interrupt other CPUs
+ *
+ * The call omits petal_barrier_heavy(), so a ringer may miss the arm. The caller must give each
+ * sleep a deadline, and should test its condition again PETAL_DOORBELL_NAP_NS after the first arm
+ * that has returned this number. Since 0.4.0.
+ *
+ * Return: a number for petal_doorbell_wait().
+ */
+uint32_t petal_doorbell_arm_timed(struct petal_doorbell *doorbell);
+
+/**
  * petal_doorbell_arm_fd() - as petal_doorbell_arm(), for a waiter that sleeps in epoll_wait(2)
  *
  * Return: the longest timeout that the caller may pass to epoll_wait(2), in milliseconds; -1: no

@@ -29,6 +29,7 @@ struct channel_arena {
 	uint32_t count;
 	uint32_t claims; /* since the last look at all buffers */
 	uint32_t unread;
+	uint32_t retained;
 	uint64_t unread_bytes;
 	uint64_t floor;   /* this much memory always stays */
 	uint64_t peak;    /* end of the highest buffer since the last trim */
@@ -51,6 +52,7 @@ enum use {
 	FINISHED,
 	IN_WORK, /* a reader has taken the message */
 	UNREAD,
+	RETAINED, /* for late subscribers */
 };
 
 static enum use request_use(const struct channel_way *way, uint64_t ticket)
@@ -85,11 +87,38 @@ static bool answer_is_wanted(struct petal_channel *channel, uint64_t token)
 		       CHANNEL_UNWANTED;
 }
 
+/*
+ * A publisher retains its history. Without that option it retains what its ring would hold of such
+ * messages, which is at most four, and always the last one.
+ */
+static enum use record_use(const struct petal_channel *channel,
+			   const struct buffer *buffer, uint64_t gate)
+{
+	const struct channel_record *record = channel_record_at(
+		channel->own,
+		buffer->token - channel_extent(sizeof(struct channel_ref)));
+	uint32_t age;
+
+	if (channel->kind != CHANNEL_BROADCAST ||
+	    buffer->token <= channel->head)
+		return buffer->token > gate ? UNREAD : FINISHED;
+	age = (uint32_t)channel->count -
+	      petal_load(&record->number, PETAL_RELAXED);
+	if (age <= channel->history)
+		return RETAINED;
+	if (buffer->token > gate)
+		return UNREAD;
+	return age == 1 || (age <= 4 &&
+			    age * buffer->bytes <= channel->own->area.bytes)
+		       ? RETAINED
+		       : FINISHED;
+}
+
 static enum use use_of(struct petal_channel *channel,
 		       const struct buffer *buffer, uint64_t gate)
 {
 	if (channel->mode == CHANNEL_WRITER)
-		return buffer->token > gate ? UNREAD : FINISHED;
+		return record_use(channel, buffer, gate);
 	if (channel->mode == CHANNEL_CALLER)
 		return request_use(channel->own, buffer->token);
 	return answer_is_wanted(channel, buffer->token) ? IN_WORK : FINISHED;
@@ -111,6 +140,7 @@ static void collect(struct petal_channel *channel)
 		gate = channel_gate(channel, channel->index, channel->head,
 				    channel->own->pos, true, NULL);
 	arena->unread = 0;
+	arena->retained = 0;
 	arena->unread_bytes = 0;
 	for (uint32_t i = 0; i < arena->count; i++) {
 		struct buffer *buffer = &arena->buffers[i];
@@ -118,6 +148,7 @@ static void collect(struct petal_channel *channel)
 		enum use use = buffer->token ? use_of(channel, buffer, gate)
 					     : FINISHED;
 
+		arena->retained += use == RETAINED;
 		if (use == UNREAD) {
 			arena->unread++;
 			arena->unread_bytes += buffer->bytes;
@@ -158,8 +189,10 @@ static bool evict(struct petal_channel *channel)
 	    oldest->token > channel_gate(channel, channel->index, channel->head,
 					 channel->own->pos, false, NULL))
 		return false;
+	if (oldest->token > channel_gate(channel, channel->index, channel->head,
+					 channel->own->pos, true, NULL))
+		channel_count(&channel->seat->lost, 1);
 	token_clear(channel, oldest);
-	channel_count(&channel->seat->lost, 1);
 	collect(channel);
 	return true;
 }
@@ -167,10 +200,10 @@ static bool evict(struct petal_channel *channel)
 /* ---- claims ---- */
 
 /* Finds the lowest gap. Return: the index that the buffer gets. */
-static uint32_t gap_find(const struct channel_arena *arena,
+static uint32_t gap_find(const struct channel_arena *arena, uint32_t mask,
 			 struct buffer *buffer)
 {
-	uint64_t align = buffer->bytes >= LARGE_BYTES ? 4096 : 64;
+	uint64_t align = buffer->bytes >= LARGE_BYTES ? 4096 : (mask | 63) + 1;
 	uint32_t i = 0;
 
 	buffer->offset = CHANNEL_ENTRIES_BYTES;
@@ -190,7 +223,7 @@ static int grow(struct petal_channel *channel, uint64_t end)
 	/* Without more memory, a writer waits for its own buffers, if it may wait at all. */
 	bool waits = channel->kind == CHANNEL_BROADCAST &&
 				     !(channel->flags & PETAL_CHANNEL_LOSSLESS)
-			     ? arena->unread
+			     ? arena->unread + arena->retained
 			     : arena->count;
 
 	end = channel_round_up(end, LARGE_BYTES);
@@ -211,14 +244,17 @@ static int place(struct petal_channel *channel, struct buffer *buffer,
 	uint64_t end;
 
 	if (arena->count == CHANNEL_ENTRIES ||
-	    (arena->unread >= 2 && arena->unread_bytes + buffer->bytes >
-					   channel_wish_arena_bytes(channel)))
+	    (!channel->fixed_bytes && arena->unread >= 2 &&
+	     arena->unread_bytes + buffer->bytes >
+		     channel_wish_arena_bytes(channel)))
 		return -EAGAIN;
-	index = gap_find(arena, buffer);
+	index = gap_find(arena, channel->claim_mask, buffer);
 	end = buffer->offset + buffer->bytes;
 	if (end > view->ready) {
-		int err = may_grow && end <= view->bytes ? grow(channel, end)
-							 : -EAGAIN;
+		int err = may_grow && !channel->fixed_bytes &&
+					  end <= view->bytes
+				  ? grow(channel, end)
+				  : -EAGAIN;
 
 		if (err)
 			return err;
@@ -240,6 +276,7 @@ int channel_arena_claim(struct petal_channel *channel, uint32_t length)
 	int err;
 
 	if (length > PETAL_CHANNEL_LENGTH_MAX ||
+	    (channel->fixed_bytes && buffer.bytes > channel->fixed_bytes) ||
 	    buffer.bytes > channel_arena_span(channel) - CHANNEL_ENTRIES_BYTES)
 		return -EMSGSIZE;
 	err = channel->arena ? 0 : channel_arena_open(channel, 0);
@@ -331,8 +368,13 @@ void channel_arena_trim(struct petal_channel *channel, bool now)
 	uint64_t end;
 
 	arena->refusal = 0;
-	if (!now && channel->patrol_ns < arena->trim_ns)
+	if (!now &&
+	    (channel->fixed_bytes || channel->patrol_ns < arena->trim_ns))
 		return;
+	if (channel->fixed_bytes) {
+		petal_store(&channel->seat->fixed_bytes, 0, PETAL_RELAXED);
+		arena->floor = CHANNEL_ENTRIES_BYTES;
+	}
 	collect(channel);
 	end = now ? used_end(arena) : arena->peak;
 	end = channel_round_up(end > arena->floor ? end : arena->floor,
@@ -359,6 +401,7 @@ static int arena_make(struct petal_channel *channel)
 		return err;
 	memset(view.base, 0, CHANNEL_ENTRIES_BYTES);
 	channel->own->arena = view;
+	channel->own->entries = (void *)view.base;
 	petal_store(&channel->seat->arena, view.offset, PETAL_RELEASE(AREA));
 	return 0;
 }
@@ -419,6 +462,8 @@ int channel_arena_open(struct petal_channel *channel, uint64_t bytes)
 	arena = calloc(1, sizeof(*arena));
 	if (!arena)
 		return -ENOMEM;
+	if (channel->fixed_bytes)
+		bytes = channel->fixed_bytes;
 	arena->floor = CHANNEL_ENTRIES_BYTES + bytes < view->bytes
 			       ? CHANNEL_ENTRIES_BYTES + bytes
 			       : view->bytes;
@@ -431,6 +476,8 @@ int channel_arena_open(struct petal_channel *channel, uint64_t bytes)
 		return err;
 	}
 	channel->arena = arena;
+	petal_store(&channel->seat->fixed_bytes, channel->fixed_bytes,
+		    PETAL_RELAXED);
 	arena->peak = used_end(arena);
 	return 0;
 }

@@ -4,9 +4,13 @@
  * other, but each of them can open a named pipe beside the channel's file. A named pipe stays with
  * its seat, so a writer can keep it open.
  *
- * A sleep on a futex follows rings/doorbell.h. A sleep in epoll cannot begin with a nap, and would
- * cost a membarrier(2) each time. So the sleeper pays once, to set is_polled. From then on, the
- * ringers execute a fence.
+ * A ringer executes no fence, so it may miss a sleeper that arms while the message is still in the
+ * ringer's store buffer. A sleeper on a futex therefore looks again after a microsecond, after a
+ * nap, and at each patrol. It sends no membarrier(2), which would interrupt unrelated programs.
+ *
+ * A sleep in epoll cannot begin with a nap. So the sleeper pays once, to set is_polled. From then
+ * on, the ringers execute a fence. That one barrier does not reach programs that spin, so the
+ * sleeper also waits for their store buffers, and repeats its call once a second in any case.
  */
 #include "rings/channel/private.h"
 
@@ -20,6 +24,8 @@
 #include "shm/kernel/descriptor.h"
 
 #define BEHIND_REQUESTS 4u
+/* Several microseconds, in which a store becomes visible without a fence. */
+#define SETTLE_TICKS 16384u
 
 /* The name of a channel contains neither "+" nor "~". */
 static void fifo_path(const struct petal_channel *channel,
@@ -144,8 +150,8 @@ static bool is_urgent(const struct petal_channel *channel)
 {
 	if (channel->mode != CHANNEL_SERVER)
 		return channel->mode == CHANNEL_WRITER;
-	for (uint32_t i = 0; i < channel->busy_count; i++) {
-		const struct channel_way *way = channel->busy[i];
+	for (uint32_t i = 0; i < channel->polled_count; i++) {
+		const struct channel_way *way = channel->polled[i];
 		uint64_t ticket = way->pos + BEHIND_REQUESTS - 1;
 
 		if (petal_load(&channel_slot(way, ticket)->ticket,
@@ -191,6 +197,7 @@ int channel_fd_open(struct petal_channel *channel)
 	if (fd < 0)
 		return fd;
 	petal_store(&channel->fd, (uint32_t)fd, PETAL_RELAXED);
+	channel->calm_ns = 0;
 	/* Messages may have come before. */
 	fifo_write(fd);
 	return fd;
@@ -220,6 +227,9 @@ void channel_fd_want(struct petal_channel *channel)
 
 		petal_store(&bell->is_polled, told, PETAL_SEQ_CST(POLL));
 		petal_barrier_heavy();
+		for (uint64_t begin = petal_waiter_ticks();
+		     petal_waiter_ticks() - begin < SETTLE_TICKS;)
+			petal_waiter_pause();
 		petal_cas(&bell->is_polled, &told, 2, PETAL_SEQ_CST(POLL));
 	}
 	petal_fence(PETAL_SEQ_CST(POLL));
@@ -227,6 +237,9 @@ void channel_fd_want(struct petal_channel *channel)
 
 void channel_fd_arm(struct petal_channel *channel)
 {
+	/* A wait set would miss the bytes that this call reads. */
+	if (channel->member.wake)
+		channel->member.wake(channel);
 	fd_drain(channel);
 	channel_fd_want(channel);
 }

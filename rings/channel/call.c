@@ -115,7 +115,8 @@ static inline int claim_try(struct petal_channel *channel, uint32_t length,
 
 	if (unlikely(!slot_is_free(channel, own->pos)) && !slots_skip(channel))
 		return -EAGAIN;
-	if (unlikely(loan || length > sizeof(channel_slot(own, 0)->request)))
+	if (unlikely(loan || channel->claim_mask ||
+		     length > sizeof(channel_slot(own, 0)->request)))
 		return channel_arena_claim(channel, length);
 	channel->claim.bytes = channel_slot(own, own->pos)->request;
 	channel->claim.length = length;
@@ -225,7 +226,7 @@ static inline uint64_t publish(struct petal_channel *channel, uint32_t length,
 	petal_store(&slot->stamp, stamp, PETAL_RELAXED);
 	petal_store(&slot->length, length, PETAL_RELAXED);
 	petal_store(&slot->ticket, ticket, PETAL_RELEASE(FILL));
-	channel_ring(channel, &channel_shared(channel)->news);
+	channel_notify(channel);
 	channel->claim.bytes = NULL;
 	caller->slots[ticket % CHANNEL_SLOTS].ticket = ticket;
 	caller->slots[ticket % CHANNEL_SLOTS].state = SLOT_OPEN;
@@ -234,6 +235,7 @@ static inline uint64_t publish(struct petal_channel *channel, uint32_t length,
 	channel_count(&channel->seat->bytes, length);
 	/* The next claim reads the word "done" there. */
 	__builtin_prefetch(channel_slot(channel->own, ticket + 1));
+	channel_chores(channel);
 	return ticket;
 }
 
@@ -357,6 +359,9 @@ int channel_caller_ask(struct petal_channel *channel, const void *bytes,
 	caller->open[caller->open_count++] = ticket % CHANNEL_SLOTS;
 	if (deadline_ns < caller->soonest_ns)
 		caller->soonest_ns = deadline_ns;
+	/* A wait set must learn of the timeout. */
+	if (channel->member.wake)
+		channel->member.wake(channel);
 	*ret_id = id_of(ticket);
 	return 0;
 }
@@ -410,6 +415,20 @@ static int look(struct petal_channel *channel,
 	give_up(channel, ticket);
 	*ret_answer = (struct petal_channel_message){ .id = id_of(ticket) };
 	return -ETIME;
+}
+
+bool channel_caller_is_ready(struct petal_channel *channel)
+{
+	struct channel_caller *caller = channel->caller;
+
+	return answered_find(channel) < caller->open_count ||
+	       expired_find(caller) < caller->open_count;
+}
+
+uint64_t channel_caller_soonest_ns(const struct petal_channel *channel)
+{
+	return channel->caller->open_count ? channel->caller->soonest_ns
+					   : PETAL_CLOCK_NEVER;
 }
 
 int channel_caller_next(struct petal_channel *channel,

@@ -30,14 +30,26 @@ int petal_channel_send(struct petal_channel *channel, const void *bytes,
 	return refusal(channel);
 }
 
+int petal_channel_send_batch(struct petal_channel *channel,
+			     const struct iovec *messages, uint32_t count,
+			     uint64_t timeout_ns)
+{
+	if (channel->mode != CHANNEL_WRITER)
+		return refusal(channel);
+	return channel_writer_send_batch(channel, messages,
+					 count < INT32_MAX ? count : INT32_MAX,
+					 timeout_ns);
+}
+
 static inline int claim(struct petal_channel *channel, uint32_t length,
 			uint64_t timeout_ns, bool loan, void **ret_bytes)
 {
 	int err;
 
 	if (channel->mode == CHANNEL_WRITER)
-		err = channel_writer_claim(channel, length, timeout_ns, loan);
-	else if (channel->mode == CHANNEL_CALLER)
+		return channel_writer_claim(channel, length, timeout_ns, loan,
+					    ret_bytes);
+	if (channel->mode == CHANNEL_CALLER)
 		err = channel_caller_claim(channel, length, timeout_ns, loan);
 	else if (channel->mode == CHANNEL_SERVER)
 		err = channel_server_claim(channel, length, loan);
@@ -73,7 +85,7 @@ void petal_channel_publish(struct petal_channel *channel)
 		old_channel_publish(channel->old);
 }
 
-int petal_channel_next(struct petal_channel *channel,
+static inline int next(struct petal_channel *channel,
 		       struct petal_channel_message *ret_message,
 		       uint64_t timeout_ns)
 {
@@ -86,6 +98,65 @@ int petal_channel_next(struct petal_channel *channel,
 	if (channel->mode == CHANNEL_OLD)
 		return old_channel_next(channel->old, ret_message, timeout_ns);
 	return refusal(channel);
+}
+
+/* If there is no memory for an aligned copy, the next call delivers the message. */
+static __attribute__((noinline)) int
+next_aligned(struct petal_channel *channel,
+	     struct petal_channel_message *ret_message, uint64_t timeout_ns)
+{
+	int err = 0;
+
+	if (channel->undelivered.bytes && channel->hand.way &&
+	    channel->hand.bytes == channel->undelivered.bytes &&
+	    channel->mode != CHANNEL_GONE)
+		*ret_message = channel->undelivered;
+	else
+		err = next(channel, ret_message, timeout_ns);
+	channel->undelivered.bytes = NULL;
+	if (err)
+		return err;
+	err = channel_align(channel, ret_message);
+	if (err)
+		channel->undelivered = *ret_message;
+	return err;
+}
+
+int petal_channel_next(struct petal_channel *channel,
+		       struct petal_channel_message *ret_message,
+		       uint64_t timeout_ns)
+{
+	return unlikely(channel->read_mask)
+		       ? next_aligned(channel, ret_message, timeout_ns)
+		       : next(channel, ret_message, timeout_ns);
+}
+
+int petal_channel_next_batch(struct petal_channel *channel,
+			     struct petal_channel_message *ret_messages,
+			     uint32_t count, uint64_t timeout_ns)
+{
+	int err = count ? petal_channel_next(channel, ret_messages, timeout_ns)
+			: -EINVAL;
+
+	if (err)
+		return err;
+	/* The batch of a dead receiver comes singly, so that one bad message stops no others. */
+	if (!reads_records(channel) || ret_messages->again)
+		return 1;
+	return 1 + (int)channel_reader_more(
+			   channel, ret_messages + 1,
+			   (count < INT32_MAX ? count : INT32_MAX) - 1);
+}
+
+int petal_channel_next_event(struct petal_channel *channel,
+			     struct petal_channel_event *event,
+			     uint64_t timeout_ns)
+{
+	if (channel->mode == CHANNEL_OLD || channel->mode == CHANNEL_GONE)
+		return refusal(channel);
+	return event->size < sizeof(*event)
+		       ? -EINVAL
+		       : channel_event_next(channel, event, timeout_ns);
 }
 
 int petal_channel_keep(struct petal_channel *channel,
@@ -145,9 +216,14 @@ int petal_channel_call(struct petal_channel *channel, const void *bytes,
 		       uint32_t length, uint64_t timeout_ns,
 		       struct petal_channel_message *ret_answer)
 {
-	if (likely(channel->mode == CHANNEL_CALLER))
-		return channel_caller_call(channel, bytes, length, timeout_ns,
-					   ret_answer);
+	if (likely(channel->mode == CHANNEL_CALLER)) {
+		int err = channel_caller_call(channel, bytes, length,
+					      timeout_ns, ret_answer);
+
+		return unlikely(channel->read_mask) && !err
+			       ? channel_align(channel, ret_answer)
+			       : err;
+	}
 	if (channel->mode == CHANNEL_OLD)
 		return old_channel_call(channel->old, bytes, length, timeout_ns,
 					ret_answer);
@@ -256,8 +332,11 @@ void channel_memory_describe(const struct petal_channel *channel,
 		.pages = channel->pages,
 		.page_bytes = channel->page_bytes,
 		.nodes = channel->nodes,
-		.bytes = channel_wish_bytes(channel),
-		.arena_bytes = channel_wish_arena_bytes(channel),
+		.bytes = channel->fixed_bytes ? channel->wish_bytes
+					      : channel_wish_bytes(channel),
+		.arena_bytes = channel->fixed_bytes
+				       ? channel->fixed_bytes
+				       : channel_wish_arena_bytes(channel),
 		.path = channel->path,
 		.device = channel->device,
 	};

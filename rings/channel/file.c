@@ -212,9 +212,23 @@ bool channel_is_locked(const struct petal_channel *channel, uint32_t byte)
 	       lock.l_type != F_UNLCK;
 }
 
+bool channel_must_yield(const struct petal_channel *channel)
+{
+	uint64_t until_ns =
+		channel->is_routed && channel->table
+			? petal_load(&channel_shared(channel)->yield_ns,
+				     PETAL_RELAXED)
+			: 0;
+
+	return until_ns &&
+	       until_ns - (petal_clock_now_ns() - channel_clock_offset_ns()) <=
+		       CHANNEL_YIELD_NS;
+}
+
 bool channel_file_is_removed(const struct petal_channel *channel)
 {
 	struct stat status;
 
-	return fstat(channel->lock_fd, &status) == 0 && status.st_nlink == 0;
+	return channel_must_yield(channel) ||
+	       (fstat(channel->lock_fd, &status) == 0 && status.st_nlink == 0);
 }

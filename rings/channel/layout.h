@@ -67,6 +67,10 @@
  *    [TAKE]    a member of a pool takes a message by a compare-and-swap -> the next one sees the
  *    hand
  *              of the first one
+ *    [ACTIVE]  a writer sets its bit "active", and then raises "activity" -> a reader loads that
+ *              word: it sees the bit, or the count of the reader that has cleared it again
+ *    [WAKE]    a writer loads a bell and its bit "active" after its message, without a fence. So a
+ *              reader that has just changed one of them looks again later: see bell.c and active.c
  *    [POLL]    a program sets its bit in a bell, and looks once more <-> another one stores a
  *    message,
  *              and then loads the bits: the message is found, or the named pipe gets a byte
@@ -138,7 +142,7 @@ struct channel_shared {
 	/* Until this time, routers leave the file, so that a local program can replace it. */
 	struct petal_u64 yield_ns;
 	struct petal_u32 is_provisional; /* only routers have opened the file */
-	struct petal_u32 alignment;      /* the largest that was requested */
+	struct petal_u32 alignment;      /* the largest option, less 1; 0: 16 */
 	uint8_t reserved2[64];
 
 	struct channel_set made[2]; /* seats that have memory */
@@ -260,6 +264,7 @@ struct channel_table {
 /* A stamp: | time in ns, 52 bits | weight, 8 bits | flags, 4 bits |. Weight 0: a coarse time. */
 #define CHANNEL_STAMP_TIME 12
 #define CHANNEL_STAMP_WEIGHT(stamp) ((uint32_t)((stamp) >> 4 & 255))
+#define CHANNEL_FLAGS UINT64_C(15)
 #define CHANNEL_RECORD UINT64_C(1)
 #define CHANNEL_PADDING UINT64_C(2)
 #define CHANNEL_BUFFER UINT64_C(4) /* the payload is a struct channel_ref */

@@ -38,6 +38,8 @@ void channel_free(struct petal_channel *channel)
 	channel_ways_free(channel);
 	free(channel->arena);
 	free(channel->caller);
+	free(channel->events);
+	free(channel->bounce);
 	free(channel->path);
 	free(channel);
 }
@@ -123,12 +125,14 @@ static bool has_kept_seat(const struct petal_channel *channel)
 }
 
 /* Removes the files if the channel has no member and no unread message. Return: whether it did. */
-static bool retire(struct petal_channel *channel, int folder, const char *name)
+static bool retire(struct petal_channel *channel, int folder, const char *name,
+		   bool ignores_routers)
 {
 	struct stat ours, there;
 
-	if (channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK) ||
-	    has_unread(channel) || has_kept_seat(channel))
+	if (channel_must_yield(channel) ||
+	    channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK) ||
+	    has_unread(channel) || (!ignores_routers && has_kept_seat(channel)))
 		return false;
 	if (fstat(channel->lock_fd, &ours) ||
 	    fstatat(folder, name, &there, AT_SYMLINK_NOFOLLOW) ||
@@ -143,9 +147,19 @@ void channel_exit(struct petal_channel *channel)
 	/* If two programs leave together, the one that unlocks later gets the write lock. */
 	if (channel->table && channel->lock_fd &&
 	    channel_lock(channel, CHANNEL_LOCK_MEMBER, F_UNLCK) == 0)
-		retire(channel, AT_FDCWD, channel->path);
+		retire(channel, AT_FDCWD, channel->path, false);
 	channel_file_close(channel);
 	channel_folder_tidy(channel);
+}
+
+/* A local program decides kind and memory. So it replaces a file that only routers have opened. */
+static void routers_evict(struct petal_channel *channel, int folder)
+{
+	petal_store(&channel_shared(channel)->yield_ns,
+		    petal_clock_now_ns() - channel_clock_offset_ns() +
+			    CHANNEL_YIELD_NS,
+		    PETAL_RELAXED);
+	retire(channel, folder, channel->name, true);
 }
 
 static int join(struct petal_channel *channel, int folder,
@@ -161,18 +175,31 @@ static int join(struct petal_channel *channel, int folder,
 	 * A new file replaces one that nobody needs, because its kind or its memory may be
 	 * another.
 	 */
-	if (retire(channel, folder, channel->name))
+	if (retire(channel, folder, channel->name, false))
 		return -EAGAIN;
 	err = channel_lock(channel, CHANNEL_LOCK_MEMBER, F_RDLCK);
 	if (err || channel_file_is_removed(channel))
 		return err ? err : -EAGAIN;
 	if (channel->kind != kind)
-		return channel_refuse(
+		err = channel_refuse(
 			-PETAL_EKIND,
 			"the channel '%s' is %s: expected one that is %s",
 			channel->name, kind_names[channel->kind],
 			kind_names[kind]);
-	return channel_memory_join(channel, setup);
+	else
+		err = channel_memory_join(channel, setup);
+	if (channel->is_routed ||
+	    !petal_load(&channel_shared(channel)->is_provisional,
+			PETAL_RELAXED))
+		return err;
+	if (!err)
+		petal_store(&channel_shared(channel)->is_provisional, 0,
+			    PETAL_RELAXED);
+	if ((err != -PETAL_EKIND && err != -PETAL_ECONFLICT) ||
+	    has_unread(channel))
+		return err;
+	routers_evict(channel, folder);
+	return -EAGAIN;
 }
 
 /* ---- files that killed programs have left ---- */
@@ -211,7 +238,7 @@ static void sweep_one(const struct petal_channel *channel, int folder,
 		else if (err == CHANNEL_IS_OLD && channel->rights.is_private)
 			old_channel_sweep(name);
 		else if (!err && channel_table_map(other) == 0)
-			retire(other, folder, name);
+			retire(other, folder, name, false);
 	}
 	channel_free(other);
 }
@@ -295,12 +322,13 @@ static int format(struct petal_channel *channel,
 	petal_store(&shared->nodes, channel->nodes, PETAL_RELAXED);
 	petal_store(&shared->pages, (uint32_t)channel->pages, PETAL_RELAXED);
 	memcpy(shared->device, channel->device, sizeof(shared->device));
-	petal_store(&shared->bytes,
-		    setup->bytes ? setup->bytes : PETAL_CHANNEL_BYTES,
-		    PETAL_RELAXED);
+	petal_store(&shared->is_provisional, channel->is_routed, PETAL_RELAXED);
+	/* A default is no wish, except for the arenas of a device, whose size never changes. */
+	petal_store(&shared->bytes, setup->bytes, PETAL_RELAXED);
 	petal_store(&shared->arena_bytes,
-		    setup->arena_bytes ? setup->arena_bytes
-				       : PETAL_CHANNEL_ARENA_BYTES,
+		    setup->arena_bytes || !setup->device
+			    ? setup->arena_bytes
+			    : PETAL_CHANNEL_ARENA_BYTES,
 		    PETAL_RELAXED);
 	petal_store(&shared->areas_end,
 		    channel_round_up(channel->pages ==

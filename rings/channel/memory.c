@@ -123,6 +123,9 @@ static int view_map(struct petal_channel *channel, struct channel_view *view,
 			  unit, &view->base);
 	else
 		err = file_map(channel, view->offset, bytes, unit, &view->base);
+	if (!err && view->is_read_only &&
+	    mprotect(view->base, bytes, PROT_READ))
+		err = -errno;
 	if (!err)
 		view->mapped = bytes;
 	return err;

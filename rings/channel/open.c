@@ -10,9 +10,10 @@
 #include "rings/channel/type.h"
 
 #define FLAGS_MEMORY (PETAL_CHANNEL_HUGE_PAGES | PETAL_CHANNEL_SLOW_TIER)
-#define FLAGS_ALL                                                           \
-	(PETAL_CHANNEL_SPIN | PETAL_CHANNEL_REPLAY | PETAL_CHANNEL_SHARED | \
-	 PETAL_CHANNEL_LOSSLESS | FLAGS_MEMORY)
+#define FLAGS_ALL                                                              \
+	(PETAL_CHANNEL_SPIN | PETAL_CHANNEL_REPLAY | PETAL_CHANNEL_SHARED |    \
+	 PETAL_CHANNEL_LOSSLESS | PETAL_CHANNEL_FIXED | PETAL_CHANNEL_NEWEST | \
+	 FLAGS_MEMORY)
 
 #define PATIENCE_NS PETAL_S(10)
 /* Two programs that create one channel together both want its device, for a moment. */
@@ -32,6 +33,7 @@ static const struct {
 	[PETAL_CHANNEL_SUBSCRIBE] = { CHANNEL_BROADCAST, CHANNEL_READERS,
 				      CHANNEL_SUBSCRIBER,
 				      PETAL_CHANNEL_REPLAY |
+					      PETAL_CHANNEL_NEWEST |
 					      PETAL_CHANNEL_LOSSLESS },
 	[PETAL_CHANNEL_PUBLISH] = { CHANNEL_BROADCAST, CHANNEL_WRITERS,
 				    CHANNEL_WRITER,
@@ -141,6 +143,32 @@ static void wish_raise(struct petal_u64 *wish, uint64_t bytes)
 		continue;
 }
 
+/* Combines this program's options with those of the channel's earlier programs. */
+static void sizes_choose(struct petal_channel *channel,
+			 const struct petal_channel_setup *setup)
+{
+	const struct channel_shared *shared = channel_shared(channel);
+	uint32_t mask = petal_load(&shared->alignment, PETAL_RELAXED);
+	bool is_fixed = channel->flags & PETAL_CHANNEL_FIXED;
+	uint64_t bytes = channel_wish_bytes(channel);
+
+	if (setup->bytes && (setup->bytes > bytes || is_fixed ||
+			     !petal_load(&shared->bytes, PETAL_RELAXED)))
+		bytes = setup->bytes;
+	channel->wish_bytes = bytes;
+	channel->own_bytes = setup->bytes;
+	if (is_fixed)
+		channel->fixed_bytes = channel_round_up(
+			setup->arena_bytes ? setup->arena_bytes : 4 * bytes,
+			4096);
+	channel->history = setup->history;
+	channel->read_mask = setup->alignment > 16 ? setup->alignment - 1 : 0;
+	channel->claim_mask = channel->read_mask;
+	if (mask > 16 && mask < PETAL_CHANNEL_ALIGNMENT_MAX &&
+	    !(mask & (mask + 1)))
+		channel->claim_mask |= mask;
+}
+
 /* ---- opening ---- */
 
 static int old_join(struct petal_channel *channel,
@@ -163,7 +191,7 @@ static int old_join(struct petal_channel *channel,
 			channel->path);
 	if (channel->rights.is_private &&
 	    !(channel->flags &
-	      (PETAL_CHANNEL_SHARED | PETAL_CHANNEL_LOSSLESS | FLAGS_MEMORY)) &&
+	      ~(uint32_t)(PETAL_CHANNEL_SPIN | PETAL_CHANNEL_REPLAY)) &&
 	    !setup->nodes && !setup->device && !setup->type &&
 	    !setup->answer_type && !setup->history && setup->alignment <= 16)
 		err = old_channel_open(channel->name, channel->role, &options,
@@ -187,7 +215,6 @@ static int join(struct petal_channel *channel, const char *name,
 {
 	int folder = channel_folder_open(channel, setup->folder, name, true),
 	    err;
-	uint64_t bytes;
 
 	if (folder < 0)
 		return folder;
@@ -196,8 +223,7 @@ static int join(struct petal_channel *channel, const char *name,
 	if (err)
 		return err == CHANNEL_IS_OLD ? old_join(channel, setup) : err;
 	/* A wish that this program cannot meet itself must not make the opens of others fail. */
-	bytes = channel_wish_bytes(channel);
-	channel->wish_bytes = setup->bytes > bytes ? setup->bytes : bytes;
+	sizes_choose(channel, setup);
 	err = channel_type_check(channel, setup);
 	if (!err && !is_seatless)
 		err = channel_seat_take(channel);
@@ -207,6 +233,8 @@ static int join(struct petal_channel *channel, const char *name,
 		return err;
 	wish_raise(&channel_shared(channel)->bytes, setup->bytes);
 	wish_raise(&channel_shared(channel)->arena_bytes, setup->arena_bytes);
+	petal_or(&channel_shared(channel)->alignment, channel->read_mask,
+		 PETAL_RELAXED);
 	if (!is_seatless)
 		channel_announce(channel);
 	if (!channel_fd_is_spare(channel->map_fd)) {
@@ -283,7 +311,17 @@ int channel_open(const char *name, enum petal_channel_role role,
 		return err;
 	if (manner->folder)
 		setup.folder = manner->folder;
-	setup.flags &= roles[role].flags | PETAL_CHANNEL_SPIN | FLAGS_MEMORY;
+	setup.flags &= roles[role].flags | PETAL_CHANNEL_SPIN |
+		       PETAL_CHANNEL_FIXED | FLAGS_MEMORY;
+	if (setup.flags & PETAL_CHANNEL_NEWEST &&
+	    setup.flags & PETAL_CHANNEL_LOSSLESS)
+		return channel_refuse(
+			-EINVAL,
+			"a subscriber of the channel '%s' cannot both skip and get all messages: "
+			"expected either \"newest\" or \"lossless\"",
+			name);
+	if (roles[role].kind != CHANNEL_BROADCAST)
+		setup.history = 0;
 	err = is_far ? channel_far_file(name, &role, setup.flags, file) : 0;
 	if (err)
 		return err;
@@ -339,6 +377,8 @@ int petal_channel_open(const char *name, enum petal_channel_role role,
 
 void petal_channel_leave(struct petal_channel *channel, bool finish)
 {
+	if (channel && channel->member.set)
+		petal_channel_set_remove(channel->member.set, channel);
 	if (!channel || channel->mode == CHANNEL_GONE)
 		return;
 	if (channel->host)

@@ -112,6 +112,8 @@ static int take_try(struct petal_channel *channel, struct channel_way *way,
 	if (!err)
 		err = channel_record_read(way, CHANNEL_TAKEN_POS(taken),
 					  &found);
+	if (!err && channel_is_held(channel, way, found.stamp))
+		err = -EAGAIN;
 	if (!err)
 		err = copy_make(channel, way, taken, &found, &buffer);
 	if (err)
@@ -137,7 +139,7 @@ static int take_try(struct petal_channel *channel, struct channel_way *way,
 	petal_store(hand, CHANNEL_HAND(found.end, way->index, CHANNEL_HAND_HAS),
 		    PETAL_RELEASE(TAKE));
 	channel_ring(channel, &way->seat->bell);
-	again = petal_load(&way->seat->hand, PETAL_RELAXED) == found.end;
+	again = petal_load(&way->seat->hand, PETAL_RELAXED) >= found.end;
 	channel_hand_take(channel, way, &found, buffer.entry, again,
 			  ret_message);
 	channel->hand.seat = channel->index;

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/types.h>
 
@@ -26,6 +27,8 @@
  *    bell.c      waking other programs
  *    way.c       the areas of a seat, as this program has mapped them
  *    arena.c     buffers for large messages
+ *    order.c     the order between the messages of different writers
+ *    active.c    the writers that a reader polls
  *    repair.c    seats of dead programs
  *    wait.c      waiting, and the samples of time
  *    write.c     senders and publishers
@@ -33,9 +36,12 @@
  *    read.c      receivers and subscribers
  *    call.c      callers
  *    serve.c     servers
+ *    align.c     copies of payloads that their writers have not aligned
  *    seat.c      taking and leaving a seat
  *    life.c      creating, finding and removing the file
  *    door.c      names with a node, and what their programs hear from the router
+ *    events.c    programs that come and go
+ *    set.c       wait sets
  *    open.c      opening and closing
  *    calls.c     the public calls for messages, by role
  *    look.c      snapshots
@@ -50,6 +56,8 @@
 #define CHANNEL_NONE UINT32_MAX
 /* How often a program looks for dead programs, and whether its file is removed. */
 #define CHANNEL_PATROL_NS PETAL_MS(500)
+/* How long routers stay away from a file after a local program has asked for that. */
+#define CHANNEL_YIELD_NS PETAL_S(1)
 
 enum channel_mode {
 	CHANNEL_WRITER, /* a sender or a publisher */
@@ -70,6 +78,29 @@ struct channel_view {
 	uint64_t bytes;  /* of the whole area */
 	uint64_t mapped;
 	uint64_t ready; /* the bytes before this one are checked */
+	bool is_read_only;
+};
+
+/* How a reader treats a writer: see active.c. */
+enum channel_polling {
+	CHANNEL_UNLISTED,
+	CHANNEL_PARKED,
+	CHANNEL_PARKING, /* its bit is clear, and it is polled for one more round */
+	CHANNEL_QUIET, /* it has had no message in this round */
+	CHANNEL_ACTIVE,
+};
+
+struct channel_aligned {
+	void *bytes;
+	uint64_t capacity;
+};
+
+/* A channel's place in a wait set. */
+struct channel_member {
+	struct petal_channel_set *set;               /* NULL: none */
+	void (*wake)(struct petal_channel *channel); /* NULL: the set polls it */
+	void *context;
+	uint32_t interests;
 };
 
 /* A seat with its areas, as this program uses it. */
@@ -92,6 +123,11 @@ struct channel_way {
 	/* A server's unfinished requests, by slot: ticket << 1 | whether it is answered. */
 	uint64_t *held;
 	struct channel_view arena;
+	struct channel_entry *entries; /* of the arena, always writable */
+	enum channel_polling polling;
+	bool can_park;    /* its writer sets a bit in "active" */
+	uint32_t blocker; /* the seat that has last held this way back */
+	struct channel_aligned *aligned; /* CHANNEL_SLOTS copies, or NULL */
 };
 
 /* The message that the program has got last. */
@@ -116,11 +152,14 @@ struct channel_wait {
 	uint64_t deadline_ns; /* 0: the clock was not read yet */
 	uint64_t wake_ns;     /* no sleep lasts longer; 0: no limit */
 	uint64_t until_ns;    /* end of one sleep */
+	uint64_t nap_ns;      /* end of the first sleep after an arm; 0: none */
 	uint32_t looks;
 	uint32_t seen;
 	bool is_armed;
 	bool has_slept;
-	bool is_over; /* the last look is under way */
+	bool has_patrolled;
+	bool leaves_fd; /* the descriptor's bytes are for another call */
+	bool is_over;   /* the last look is under way */
 };
 
 /* The rights of new files. */
@@ -141,6 +180,11 @@ struct petal_channel {
 	bool ticks;     /* a claim reads the coarse clock */
 	bool was_rung;  /* channel_fd_arm() has read a byte */
 	bool is_routed; /* a router has opened the channel: see channel_wait() */
+	bool is_due;    /* a part of the patrol should follow this message */
+	bool is_held;   /* a look has left a record behind older ones */
+	/* The low bits that are zero in a received and in a claimed address; 0: the usual four. */
+	uint32_t read_mask;
+	uint32_t claim_mask;
 	struct petal_u32 is_interrupted;
 	struct petal_far_host *host; /* an embedded router, or NULL */
 	struct channel_table *table;
@@ -161,6 +205,15 @@ struct petal_channel {
 	uint64_t slowest_pos; /* all subscribers have come so far */
 	uint32_t slowest;
 	uint64_t refused_bytes; /* a size to which the ring could not grow */
+	uint32_t wish_changes; /* the word "changes" when no subscriber wanted more */
+	uint32_t small_bytes; /* the largest extent of a message in the ring */
+	uint32_t quick_bytes; /* the largest extent for the short path */
+	uint32_t history;
+	bool is_first; /* the next record gets CHANNEL_FIRST */
+	bool wants_space; /* a claim has timed out: the next two fields describe it */
+	bool wanted_loan;
+	uint32_t wanted_length;
+	void *bounce; /* an aligned claim for the record at the start of the ring */
 
 	/* Times; those in shared memory are less by clock_offset_ns. */
 	uint64_t clock_offset_ns;
@@ -168,13 +221,29 @@ struct petal_channel {
 	uint64_t sample_ns;
 	uint32_t stride; /* from one sample to the next */
 	uint32_t countdown;
+	uint32_t weight; /* of the next sample */
+	uint32_t samples;
 	uint64_t patrol_ns; /* the next patrol */
 	uint64_t patrol_count;
+	uint64_t patrol_round; /* the shared patrol_ns when this round began */
+	uint32_t patrol_left; /* at most so many seats; 0: no round is in progress */
+	uint32_t patrols;
+	uint64_t calm_ns; /* until then, an empty look without a timeout has no chores */
 
 	/* A reader: the writers that may have messages. */
 	uint32_t changes_seen;
 	uint32_t busy_count;
-	uint32_t turn;
+	uint32_t activity_seen;
+	uint32_t parkings_seen;
+	uint32_t misses; /* empty visits in this round */
+	uint32_t polled_count;
+	uint32_t turn; /* in "polled" */
+	uint64_t unpark_ns; /* when a reader that never waits polls all writers again */
+	uint64_t servers_seen; /* a digest of the servers at the last survey */
+	struct channel_way *last; /* of the last message */
+	struct channel_way
+		*lone; /* the only polled way, if the short path may read it */
+	struct channel_way *polled[CHANNEL_SEATS];
 	struct channel_way *busy[CHANNEL_SEATS];
 	void *copy; /* of a subscriber's last record */
 	uint32_t copy_bytes;
@@ -184,6 +253,10 @@ struct petal_channel {
 	struct channel_caller *caller;
 	struct channel_keeps *keeps;
 	struct channel_types *types;
+	struct channel_events *events;
+	struct channel_member member;
+	/* A message that is taken, but whose aligned copy has failed; "bytes" NULL: none. */
+	struct petal_channel_message undelivered;
 	struct old_channel *old;
 	struct channel_way *ways[2][CHANNEL_SEATS];
 
@@ -191,10 +264,12 @@ struct petal_channel {
 	enum channel_side side;
 	uint32_t index; /* of the seat, or CHANNEL_NONE */
 	uint32_t flags;
-	bool is_far;         /* a program has opened a name with a node */
-	bool is_resumed;     /* a router has found its kept seat */
-	uint64_t key;        /* of the seat that a router wants; 0: any seat */
-	uint64_t wish_bytes; /* the option that counts for the open */
+	bool is_far;          /* a program has opened a name with a node */
+	bool is_resumed;      /* a router has found its kept seat */
+	uint64_t key;         /* of the seat that a router wants; 0: any seat */
+	uint64_t wish_bytes;  /* the option that counts for the open */
+	uint64_t own_bytes;   /* this program's option @bytes */
+	uint64_t fixed_bytes; /* the size of a fixed arena, or 0 */
 	enum petal_channel_pages pages;
 	uint64_t page_bytes;
 	uint64_t nodes;
@@ -300,9 +375,24 @@ channel_other_side(const struct petal_channel *channel)
 						: CHANNEL_WRITERS;
 }
 
+/* Whether the seat's owner has stored the words behind "described". */
+static inline bool channel_seat_is_described(const struct channel_seat *seat)
+{
+	return petal_load(&seat->described, PETAL_RELAXED) ==
+	       petal_load(&seat->sitting, PETAL_RELAXED);
+}
+
 static inline uint64_t channel_round_up(uint64_t bytes, uint64_t unit)
 {
 	return (bytes + unit - 1) & ~(unit - 1);
+}
+
+/* Private memory for a payload, for free(). @mask: as the field read_mask. */
+static inline void *channel_payload_new(uint32_t mask, uint64_t bytes)
+{
+	uint64_t alignment = (mask | 15) + 1;
+
+	return aligned_alloc(alignment, channel_round_up(bytes + 1, alignment));
 }
 
 /* Adds to a counter that only this program writes. */
@@ -412,7 +502,7 @@ static inline struct petal_u64 *channel_take(const struct channel_way *way,
 static inline struct channel_entry *channel_entry(const struct channel_way *way,
 						  uint32_t entry)
 {
-	return (struct channel_entry *)(void *)way->arena.base + entry;
+	return way->entries + entry;
 }
 
 /* The time of the kernel's last tick, which is several times faster to read than the exact time. */
@@ -497,6 +587,8 @@ int channel_lock(const struct petal_channel *channel, uint32_t byte,
 		 short type);
 /* Whether another struct petal_channel has a lock on this byte. */
 bool channel_is_locked(const struct petal_channel *channel, uint32_t byte);
+/* Whether this is a router that must leave the file to a local program. */
+bool channel_must_yield(const struct petal_channel *channel);
 bool channel_file_is_removed(const struct petal_channel *channel);
 
 /* ---- memory.c ---- */
@@ -544,7 +636,9 @@ void channel_wake(struct petal_channel *channel, struct channel_bell *bell,
 static inline void channel_ring(struct petal_channel *channel,
 				struct channel_bell *bell)
 {
-	if (unlikely(petal_doorbell_is_armed(&bell->doorbell) ||
+	/* [WAKE] No fence: a sleeper that this load misses looks again after its nap. */
+	petal_compiler_fence(PETAL_SEQ_CST(WAKE));
+	if (unlikely(petal_load(&bell->doorbell.armed, PETAL_RELAXED) & 1 ||
 		     petal_load(&bell->is_polled, PETAL_RELAXED) ||
 		     channel->host))
 		channel_wake(channel, bell, false);
@@ -589,6 +683,9 @@ uint64_t channel_arena_span(const struct petal_channel *channel);
 /* Maps the entries of the seat's arena. Return: as channel_way_map(). */
 int channel_way_map_arena(struct petal_channel *channel,
 			  struct channel_way *way);
+/* Maps all of a fixed arena in advance. After a failure, each message maps its own part. */
+void channel_way_map_fixed(struct petal_channel *channel,
+			   struct channel_way *way);
 
 /* A checked copy of a struct channel_ref. */
 struct channel_buffer {
@@ -659,6 +756,95 @@ static inline void channel_copy_racy(void *to, const void *from,
 	memcpy(to, from, length);
 }
 
+/* ---- order.c ---- */
+
+/* Orders this writer's next message behind all that the channel has now. */
+void channel_writer_follow(struct petal_channel *channel);
+/* Whether another way has a record that must precede this one, which has CHANNEL_FIRST. */
+bool channel_way_before(struct petal_channel *channel, struct channel_way *way,
+			uint64_t stamp);
+
+static inline bool channel_is_held(struct petal_channel *channel,
+				   struct channel_way *way, uint64_t stamp)
+{
+	return unlikely(stamp & CHANNEL_FIRST) &&
+	       channel_way_before(channel, way, stamp);
+}
+
+/* ---- active.c ---- */
+
+/* Empty visits in a round. That is several for each polled way. */
+#define CHANNEL_ROUND (4 * CHANNEL_SEATS)
+
+/*
+ * Lists the writers that may have messages. @visit prepares a way. It returns 1 if the way may have
+ * messages although its writer has left, otherwise 0 or an error.
+ */
+int channel_survey(struct petal_channel *channel,
+		   int (*visit)(struct petal_channel *, struct channel_way *));
+void channel_unpark_all(struct petal_channel *channel);
+void channel_unpark_active(struct petal_channel *channel);
+void channel_park(struct petal_channel *channel);
+
+static inline bool channel_has_changes(const struct petal_channel *channel)
+{
+	return petal_load(&channel_shared(channel)->changes, PETAL_RELAXED) !=
+	       channel->changes_seen;
+}
+
+static inline bool channel_has_activity(const struct petal_channel *channel)
+{
+	return petal_load(&channel_shared(channel)->activity, PETAL_RELAXED) !=
+	       channel->activity_seen;
+}
+
+/* Visits the polled ways in turn, until @take returns something else than -EAGAIN. */
+static inline __attribute__((always_inline)) int
+channel_poll(struct petal_channel *channel,
+	     int (*take)(struct petal_channel *, struct channel_way *,
+			 struct petal_channel_message *),
+	     struct petal_channel_message *ret_message)
+{
+	if (unlikely(channel->misses >= CHANNEL_ROUND))
+		channel_park(channel);
+	if (unlikely(channel_has_activity(channel)))
+		channel_unpark_active(channel);
+	for (uint32_t i = 0; i < channel->polled_count; i++) {
+		uint32_t turn = channel->turn;
+		struct channel_way *way = channel->polled[turn];
+		int err;
+
+		channel->turn = turn + 1 == channel->polled_count ? 0
+								  : turn + 1;
+		err = take(channel, way, ret_message);
+		if (err != -EAGAIN) {
+			way->polling = CHANNEL_ACTIVE;
+			channel->last = way;
+			/* A visit that takes nothing leaves the way its turn. */
+			if (!ret_message)
+				channel->turn = turn;
+			return err;
+		}
+		channel->misses++;
+	}
+	return -EAGAIN;
+}
+
+/* Tells the readers that this writer has published something. */
+static inline void channel_notify(struct petal_channel *channel)
+{
+	struct channel_shared *shared = channel_shared(channel);
+	struct petal_u64 *word = &shared->active.words[channel->index / 64];
+	uint64_t bit = UINT64_C(1) << channel->index % 64;
+
+	petal_compiler_fence(PETAL_SEQ_CST(WAKE));
+	if (unlikely(!(petal_load(word, PETAL_RELAXED) & bit))) {
+		petal_or(word, bit, PETAL_RELAXED);
+		petal_add(&shared->activity, 1, PETAL_RELEASE(ACTIVE));
+	}
+	channel_ring(channel, &shared->news);
+}
+
 /* ---- repair.c ---- */
 
 /* The word "hand" of a pool's member: | end of the record / 16 | sender's seat, 8 bits | state | */
@@ -680,6 +866,16 @@ void channel_repair_dead(struct petal_channel *channel);
 bool channel_slot_cancel(struct channel_way *way, uint64_t ticket);
 /* Does the work that is due every CHANNEL_PATROL_NS. */
 void channel_patrol(struct petal_channel *channel, uint64_t now_ns);
+/* Begins that work, or continues it with one seat, so that the caller can look in between. */
+void channel_patrol_step(struct petal_channel *channel, uint64_t now_ns);
+void channel_patrol_part(struct petal_channel *channel);
+
+/* Does a bounded part of the patrol if channel_tick() has found it due. */
+static inline void channel_chores(struct petal_channel *channel)
+{
+	if (unlikely(channel->is_due))
+		channel_patrol_part(channel);
+}
 
 /* ---- wait.c ---- */
 
@@ -699,6 +895,7 @@ static inline void channel_wait_end(struct petal_channel *channel,
 	      !(channel->flags & PETAL_CHANNEL_SHARED))))
 		petal_doorbell_disarm(&channel->bell->doorbell);
 	wait->is_armed = false;
+	wait->nap_ns = 0;
 	if (unlikely(wait->has_slept || channel->sleeps))
 		channel_budget_adapt(channel, wait);
 	petal_waiter_rest(&channel->waiter);
@@ -710,8 +907,19 @@ static inline bool channel_is_interrupted(struct petal_channel *channel)
 	       petal_swap(&channel->is_interrupted, 0, PETAL_SEQ_CST(POLL));
 }
 
-/* Reads the coarse clock before a writer claims. Return: 0 or -EIDRM. */
-int channel_tick(struct petal_channel *channel);
+void channel_tick_note(struct petal_channel *channel, uint64_t now_ns);
+
+/* Reads the coarse clock before a writer claims. */
+static inline void channel_tick(struct petal_channel *channel)
+{
+	uint64_t now_ns = channel_coarse_ns();
+
+	if (now_ns - channel->clock_offset_ns != channel->coarse_ns)
+		channel_tick_note(channel, now_ns);
+}
+
+/* The members of a busy pool never wait, and must still find a dead one. */
+void channel_pool_tick(struct petal_channel *channel);
 uint64_t channel_sample(struct petal_channel *channel);
 
 /* The stamp of the next message, without its flags. */
@@ -786,39 +994,21 @@ static inline void channel_not_full(struct petal_channel *channel)
 	channel->is_full = false;
 }
 
-static inline bool channel_has_changes(const struct petal_channel *channel)
-{
-	return petal_load(&channel_shared(channel)->changes, PETAL_RELAXED) !=
-	       channel->changes_seen;
-}
-
-/*
- * Lists the writers that may have messages. @visit prepares a way. It returns 1 if the way may have
- * messages although its writer has left, otherwise 0 or an error.
- */
-int channel_survey(struct petal_channel *channel,
-		   int (*visit)(struct petal_channel *, struct channel_way *));
-
-/* The way whose turn it is. */
-static inline struct channel_way *channel_turn(struct petal_channel *channel)
-{
-	struct channel_way *way = channel->busy[channel->turn];
-
-	if (++channel->turn == channel->busy_count)
-		channel->turn = 0;
-	return way;
-}
-
 /* ---- write.c ---- */
 
 int channel_writer_open(struct petal_channel *channel);
 /* Leaves numbers out, so that subscribers count them as lost. */
 void channel_writer_skip(struct petal_channel *channel, uint64_t count);
 int channel_writer_claim(struct petal_channel *channel, uint32_t length,
-			 uint64_t timeout_ns, bool loan);
+			 uint64_t timeout_ns, bool loan, void **ret_bytes);
 void channel_writer_publish(struct petal_channel *channel, uint32_t length);
 int channel_writer_send(struct petal_channel *channel, const void *bytes,
 			uint32_t length, uint64_t timeout_ns);
+int channel_writer_send_batch(struct petal_channel *channel,
+			      const struct iovec *messages, uint32_t count,
+			      uint64_t timeout_ns);
+/* Whether the claim that has timed out should be repeated. Only one call says so. */
+bool channel_writer_is_ready(struct petal_channel *channel);
 
 /* ---- pool.c ---- */
 
@@ -846,6 +1036,12 @@ int channel_reader_pin(struct petal_channel *channel, struct channel_way *way,
 int channel_reader_next(struct petal_channel *channel,
 			struct petal_channel_message *ret_message,
 			uint64_t timeout_ns);
+/* Takes up to @count more messages behind the last one. Return: their number. */
+uint32_t channel_reader_more(struct petal_channel *channel,
+			     struct petal_channel_message *ret_messages,
+			     uint32_t count);
+/* Whether a look may have a result. The call takes and finishes nothing. */
+bool channel_reader_is_ready(struct petal_channel *channel);
 int channel_reader_keep(struct petal_channel *channel,
 			struct petal_channel_message *message);
 int channel_reader_release(struct petal_channel *channel, uint32_t id);
@@ -869,6 +1065,10 @@ int channel_caller_next(struct petal_channel *channel,
 			struct petal_channel_message *ret_answer,
 			uint64_t timeout_ns);
 
+/* As channel_reader_is_ready(). */
+bool channel_caller_is_ready(struct petal_channel *channel);
+/* No open request ends before this time. */
+uint64_t channel_caller_soonest_ns(const struct petal_channel *channel);
 int channel_caller_release(struct petal_channel *channel, uint32_t id);
 int channel_caller_cancel(struct petal_channel *channel, uint32_t id);
 
@@ -884,9 +1084,17 @@ int channel_server_claim(struct petal_channel *channel, uint32_t length,
 int channel_server_answer(struct petal_channel *channel, uint32_t id,
 			  const void *bytes, uint32_t length);
 
+/* As channel_reader_is_ready(). */
+bool channel_server_is_ready(struct petal_channel *channel);
 int channel_server_release(struct petal_channel *channel, uint32_t id);
 /* Finishes all requests. */
 void channel_server_finish(struct petal_channel *channel);
+
+/* ---- align.c ---- */
+
+/* Replaces the payload of the last message by a copy, unless it is aligned. */
+int channel_align(struct petal_channel *channel,
+		  struct petal_channel_message *message);
 
 /* ---- seat.c ---- */
 
@@ -924,6 +1132,14 @@ bool channel_far_knock(const struct petal_channel *channel);
 int channel_far_greet(struct petal_channel *channel);
 /* Notes the sentence about a wait that was in vain. */
 void channel_far_explain(struct petal_channel *channel, int err);
+
+/* ---- events.c ---- */
+
+/* Return: 0: there is an event; -EAGAIN: there is none; or -ENOMEM. */
+int channel_event_find(struct petal_channel *channel);
+int channel_event_next(struct petal_channel *channel,
+		       struct petal_channel_event *ret_event,
+		       uint64_t timeout_ns);
 
 /* ---- open.c ---- */
 

@@ -11,6 +11,8 @@
 
 /* After so many records that were gone, a subscriber looks at the clock. */
 #define LAPS 2048u
+/* The same for looks that have found only records behind older ones. */
+#define HELD_TRIES 16u
 /* The open prepares a copy of at most this size. A longer message enlarges it. */
 #define COPY_BYTES_MAX (UINT64_C(1) << 20)
 
@@ -25,6 +27,15 @@ struct channel_keeps {
 	uint32_t last_id;
 	struct channel_keep keeps[PETAL_CHANNEL_KEPT_MAX];
 };
+
+/* Whether a way certainly has no record at a position. */
+static inline bool is_empty(const struct channel_way *way, uint64_t pos)
+{
+	return !petal_load(&channel_record_at(way, pos)->stamp,
+			   PETAL_ACQUIRE(FILL)) &&
+	       !channel_way_has_moved(way) &&
+	       petal_load(&way->seat->head, PETAL_RELAXED) <= pos;
+}
 
 /* ---- finishing ---- */
 
@@ -72,6 +83,20 @@ void channel_reader_finish(struct petal_channel *channel)
 
 /* ---- a receiver without a pool ---- */
 
+/* A dead receiver may have begun a whole batch, which ends at "hand". */
+static inline __attribute__((always_inline)) void
+record_give(struct petal_channel *channel, struct channel_way *way,
+	    const struct channel_found *found, uint32_t entry,
+	    struct petal_channel_message *ret_message)
+{
+	bool again = petal_load(&way->seat->hand, PETAL_RELAXED) >= found->end;
+
+	if (likely(!again))
+		petal_store(&way->seat->hand, found->end, PETAL_RELAXED);
+	way->pos = found->end;
+	channel_hand_take(channel, way, found, entry, again, ret_message);
+}
+
 static inline int receive(struct petal_channel *channel,
 			  struct channel_way *way,
 			  struct petal_channel_message *ret_message)
@@ -79,23 +104,19 @@ static inline int receive(struct petal_channel *channel,
 	struct channel_buffer buffer;
 	struct channel_found found;
 	int err = channel_record_read(way, way->pos, &found);
-	bool again;
 
 	if (unlikely(err == -EAGAIN && channel_way_has_moved(way))) {
 		err = channel_way_map(channel, way);
 		if (!err)
 			err = channel_record_read(way, way->pos, &found);
 	}
+	if (!err && channel_is_held(channel, way, found.stamp))
+		return -EAGAIN;
 	if (!err)
 		err = channel_found_payload(channel, way, &found, &buffer);
-	if (err)
-		return err;
-	again = petal_load(&way->seat->hand, PETAL_RELAXED) == found.end;
-	petal_store(&way->seat->hand, found.end, PETAL_RELAXED);
-	way->pos = found.end;
-	channel_hand_take(channel, way, &found, buffer.entry, again,
-			  ret_message);
-	return 0;
+	if (!err)
+		record_give(channel, way, &found, buffer.entry, ret_message);
+	return err;
 }
 
 static int queue_visit(struct petal_channel *channel, struct channel_way *way)
@@ -124,9 +145,10 @@ static int copy_fit(struct petal_channel *channel, uint32_t length)
 
 	if (likely(length <= channel->copy_bytes))
 		return 0;
-	copy = realloc(channel->copy, length);
+	copy = channel_payload_new(channel->read_mask, length);
 	if (!copy)
 		return -ENOMEM;
+	free(channel->copy);
 	channel->copy = copy;
 	channel->copy_bytes = length;
 	return 0;
@@ -201,6 +223,32 @@ static inline void losses_count(struct petal_channel *channel,
 	way->is_lapped = false;
 }
 
+/* Skips all but the last @count records of a publisher. */
+static void skip_to_last(struct petal_channel *channel, struct channel_way *way,
+			 uint32_t count)
+{
+	uint64_t tail = channel_tail_pos(
+		petal_load(&way->seat->tail, PETAL_ACQUIRE(FILL)));
+	uint32_t first =
+		(uint32_t)petal_load(&way->seat->count, PETAL_RELAXED) - count;
+
+	if (channel_way_map(channel, way))
+		return;
+	for (uint64_t left = way->area.bytes / sizeof(struct channel_record);
+	     left && way->pos < tail; left--) {
+		struct channel_found found;
+		int err = channel_record_read(way, way->pos, &found);
+
+		if (is_lapped(way))
+			continue;
+		if (err || found.end >= tail ||
+		    (int32_t)(found.number - first) >= 0)
+			break;
+		way->is_lapped |= (found.stamp & CHANNEL_FIRST) != 0;
+		way->pos = found.end;
+	}
+}
+
 /* Return: as a look; -EBUSY: the record was gone, so try the next one. */
 static inline int hear_try(struct petal_channel *channel,
 			   struct channel_way *way,
@@ -225,6 +273,11 @@ static inline int hear_try(struct petal_channel *channel,
 	}
 	if (copies && is_lapped(way))
 		return -EBUSY;
+	/* The first record of this publisher may be among the missed ones. */
+	if (!err &&
+	    channel_is_held(channel, way,
+			    found.stamp | (way->is_lapped ? CHANNEL_FIRST : 0)))
+		return -EAGAIN;
 	if (!err && unlikely(found.stamp & CHANNEL_BUFFER))
 		err = pin(channel, way, &found, &buffer);
 	if (err && err != -EBUSY)
@@ -243,6 +296,9 @@ static inline int hear_try(struct petal_channel *channel,
 static inline int hear(struct petal_channel *channel, struct channel_way *way,
 		       struct petal_channel_message *ret_message)
 {
+	if (unlikely(channel->flags & PETAL_CHANNEL_NEWEST) &&
+	    !is_empty(way, way->pos))
+		skip_to_last(channel, way, 1);
 	for (uint32_t laps = 0; laps < LAPS; laps++) {
 		int err = hear_try(channel, way, ret_message);
 
@@ -280,12 +336,16 @@ static void way_start(struct petal_channel *channel, struct channel_way *way,
 	tail = is_older ? tail_load(way) : 0;
 	way->safe_pos = channel->flags & PETAL_CHANNEL_LOSSLESS ? tail
 								: UINT64_MAX;
-	way->is_counting = !is_older ||
-			   !(channel->flags & PETAL_CHANNEL_REPLAY);
+	way->is_counting =
+		!is_older ||
+		!(channel->flags & PETAL_CHANNEL_REPLAY || channel->history);
 	way->pos = way->is_counting
 			   ? tail
 			   : channel_tail_pos(petal_load(&way->seat->head,
 							 PETAL_ACQUIRE(LAP)));
+	way->is_lapped = !way->is_counting;
+	if (is_older && channel->history)
+		skip_to_last(channel, way, channel->history);
 	way->is_started = true;
 	cursor_store(channel, way);
 }
@@ -366,43 +426,84 @@ int channel_reader_open(struct petal_channel *channel)
 	return err;
 }
 
+static inline int take(struct petal_channel *channel, struct channel_way *way,
+		       struct petal_channel_message *ret_message)
+{
+	if (channel->mode == CHANNEL_RECEIVER)
+		return receive(channel, way, ret_message);
+	return channel->mode == CHANNEL_SUBSCRIBER
+		       ? hear(channel, way, ret_message)
+		       : channel_pool_take(channel, way, ret_message);
+}
+
 /* Return: 0; -EAGAIN: there is no message; or another error. */
 static inline int look(struct petal_channel *channel,
 		       struct petal_channel_message *ret_message)
 {
-	int err = unlikely(channel_has_changes(channel)) ? survey(channel) : 0;
+	for (uint32_t tries = 0;; tries++) {
+		int err = unlikely(channel_has_changes(channel))
+				  ? survey(channel)
+				  : 0;
 
-	if (unlikely(err))
-		return err;
-	err = unlikely(channel->has_orphans)
-		      ? channel_pool_adopt(channel, ret_message)
-		      : -EAGAIN;
-	for (uint32_t i = 0; i < channel->busy_count && err == -EAGAIN; i++) {
-		struct channel_way *way = channel_turn(channel);
-
-		if (channel->mode == CHANNEL_RECEIVER)
-			err = receive(channel, way, ret_message);
-		else if (channel->mode == CHANNEL_SUBSCRIBER)
-			err = hear(channel, way, ret_message);
-		else
-			err = channel_pool_take(channel, way, ret_message);
+		if (unlikely(err))
+			return err;
+		err = unlikely(channel->has_orphans)
+			      ? channel_pool_adopt(channel, ret_message)
+			      : -EAGAIN;
+		channel->is_held = false;
+		if (err == -EAGAIN)
+			err = channel_poll(channel, take, ret_message);
+		/* The older record may be gone by now, or belong to a parked writer. */
+		if (likely(err != -EAGAIN || !channel->is_held) ||
+		    tries == HELD_TRIES)
+			return err;
+		channel_unpark_all(channel);
 	}
-	return err;
 }
 
-int channel_reader_next(struct petal_channel *channel,
-			struct petal_channel_message *ret_message,
-			uint64_t timeout_ns)
+/* Whether the only polled way has all that a look could find. */
+static inline bool is_lone(const struct petal_channel *channel)
+{
+	return channel->lone && !channel->has_orphans &&
+	       !channel_has_changes(channel) &&
+	       !channel_has_activity(channel) &&
+	       !petal_load(&channel->is_interrupted, PETAL_RELAXED);
+}
+
+/* A receiver's short path, for a small message without flags. Return: whether it has taken one. */
+static inline __attribute__((always_inline)) bool
+receive_plain(struct petal_channel *channel, struct channel_way *way,
+	      struct petal_channel_message *ret_message)
+{
+	uint64_t pos = way->pos;
+	const struct channel_record *record = channel_record_at(way, pos);
+	struct channel_found found = {
+		.stamp = petal_load(&record->stamp, PETAL_ACQUIRE(FILL)),
+		.payload = record + 1,
+	};
+
+	if ((found.stamp & CHANNEL_FLAGS) != CHANNEL_RECORD)
+		return false;
+	found.length = petal_load(&record->length, PETAL_RELAXED);
+	if (unlikely(channel_extent(found.length) > channel_to_end(way, pos)))
+		return false;
+	found.end = pos + channel_extent(found.length);
+	way->polling = CHANNEL_ACTIVE;
+	record_give(channel, way, &found, CHANNEL_NONE, ret_message);
+	return true;
+}
+
+static __attribute__((noinline)) int
+next_wait(struct petal_channel *channel,
+	  struct petal_channel_message *ret_message, uint64_t timeout_ns)
 {
 	struct channel_wait wait = { .timeout_ns = timeout_ns };
 	int err;
 
-	finish(channel, true);
 	if (channel_is_interrupted(channel))
 		return -EINTR;
-	/* The members of a busy pool never wait, and must still find a dead one. */
 	if (channel->mode == CHANNEL_POOLED)
-		channel_tick(channel);
+		channel_pool_tick(channel);
 	while ((err = look(channel, ret_message)) == -EAGAIN) {
 		err = channel_wait(channel, &wait);
 		if (err)
@@ -410,6 +511,167 @@ int channel_reader_next(struct petal_channel *channel,
 	}
 	channel_wait_end(channel, &wait);
 	return err;
+}
+
+static __attribute__((noinline)) int
+next(struct petal_channel *channel, struct petal_channel_message *ret_message,
+     uint64_t timeout_ns)
+{
+	finish(channel, true);
+	if (channel->mode == CHANNEL_RECEIVER && is_lone(channel) &&
+	    receive_plain(channel, channel->lone, ret_message))
+		return 0;
+	return next_wait(channel, ret_message, timeout_ns);
+}
+
+int channel_reader_next(struct petal_channel *channel,
+			struct petal_channel_message *ret_message,
+			uint64_t timeout_ns)
+{
+	if (!timeout_ns && !channel->hand.way && is_lone(channel) &&
+	    is_empty(channel->lone, channel->lone->pos) &&
+	    channel_coarse_ns() < channel->calm_ns)
+		return -ETIMEDOUT;
+	return next(channel, ret_message, timeout_ns);
+}
+
+/* ---- batches ---- */
+
+/* Lists the plain records behind a way's position. Return: their number. */
+static inline uint32_t records_list(struct petal_channel *channel,
+				    struct channel_way *way,
+				    struct petal_channel_message *messages,
+				    uint32_t count)
+{
+	const struct channel_way ring = { .area = way->area };
+	bool is_numbered = channel->mode == CHANNEL_SUBSCRIBER;
+	uint32_t mask = channel->read_mask, peer = way->peer, i;
+	uint64_t pos = way->pos;
+	struct channel_found found;
+
+	for (i = 0; i < count && channel_record_read(&ring, pos, &found) == 0;
+	     i++) {
+		if (unlikely((found.stamp & CHANNEL_FLAGS) != CHANNEL_RECORD ||
+			     (uintptr_t)found.payload & mask ||
+			     (is_numbered &&
+			      found.number != (uint32_t)way->number + i)))
+			break;
+		if (unlikely(CHANNEL_STAMP_WEIGHT(found.stamp)))
+			channel_sample_add(channel, found.stamp);
+		messages[i] =
+			(struct petal_channel_message){ .bytes = found.payload,
+							.length = found.length,
+							.peer = peer };
+		pos = found.end;
+	}
+	way->pos = pos;
+	return i;
+}
+
+/* The same for a subscriber that may be lapped, which copies them behind the first message. */
+static uint32_t records_copy(struct petal_channel *channel,
+			     struct channel_way *way,
+			     struct petal_channel_message *messages,
+			     uint32_t count)
+{
+	uint64_t used = channel->hand.length;
+	struct channel_found found;
+	uint32_t i;
+
+	for (i = 0;
+	     i < count && channel_record_read(way, way->pos, &found) == 0;
+	     i++) {
+		uint8_t *copy;
+
+		used = channel_round_up(used, (channel->read_mask | 15) + 1);
+		if ((found.stamp & CHANNEL_FLAGS) != CHANNEL_RECORD ||
+		    found.number != (uint32_t)way->number + i ||
+		    used + found.length > channel->copy_bytes)
+			break;
+		copy = (uint8_t *)channel->copy + used;
+		channel_copy_racy(copy, found.payload, found.length);
+		if (is_lapped(way))
+			break;
+		if (unlikely(CHANNEL_STAMP_WEIGHT(found.stamp)))
+			channel_sample_add(channel, found.stamp);
+		messages[i] = (struct petal_channel_message){
+			.bytes = copy, .length = found.length, .peer = way->peer
+		};
+		used += found.length;
+		way->pos = found.end;
+	}
+	cursor_store(channel, way);
+	return i;
+}
+
+uint32_t channel_reader_more(struct petal_channel *channel,
+			     struct petal_channel_message *ret_messages,
+			     uint32_t count)
+{
+	struct channel_hand *hand = &channel->hand;
+	struct channel_way *way = hand->way;
+
+	if (hand->seat != CHANNEL_NONE || hand->entry != CHANNEL_NONE ||
+	    channel->flags & PETAL_CHANNEL_NEWEST)
+		return 0;
+	count = hand->bytes == channel->copy
+			? records_copy(channel, way, ret_messages, count)
+			: records_list(channel, way, ret_messages, count);
+	if (!count)
+		return 0;
+	if (channel->mode == CHANNEL_RECEIVER)
+		petal_store(&way->seat->hand, way->pos, PETAL_RELAXED);
+	way->number += count;
+	hand->end = way->pos;
+	hand->bytes = ret_messages[count - 1].bytes;
+	hand->length = ret_messages[count - 1].length;
+	channel->count += count;
+	petal_store(&channel->seat->count, channel->count, PETAL_RELAXED);
+	return count;
+}
+
+/* ---- readiness ---- */
+
+static int peek(struct petal_channel *channel, struct channel_way *way,
+		struct petal_channel_message *unused)
+{
+	uint64_t taken;
+
+	(void)unused;
+	if (channel->mode != CHANNEL_POOLED)
+		return is_empty(way, way->pos) ? -EAGAIN : 0;
+	taken = petal_load(&way->seat->taken, PETAL_ACQUIRE(TAKE));
+	return is_empty(way, CHANNEL_TAKEN_POS(taken)) &&
+			       petal_load(&way->seat->taken, PETAL_RELAXED) ==
+				       taken
+		       ? -EAGAIN
+		       : 0;
+}
+
+static bool may_have_orphans(const struct petal_channel *channel)
+{
+	const struct channel_shared *shared = channel_shared(channel);
+
+	channel_set_for_each (i, &shared->made[CHANNEL_READERS]) {
+		if (petal_load(&channel_seat(channel, CHANNEL_READERS, i)->hand,
+			       PETAL_RELAXED) &&
+		    (i == channel->index ||
+		     !channel_set_has(&shared->present[CHANNEL_READERS], i)))
+			return true;
+	}
+	return false;
+}
+
+bool channel_reader_is_ready(struct petal_channel *channel)
+{
+	if (unlikely(channel_has_changes(channel)) && survey(channel)) {
+		/* The next look meets the error again, and returns it. */
+		channel->changes_seen--;
+		return true;
+	}
+	if (unlikely(channel->has_orphans))
+		channel->has_orphans = may_have_orphans(channel);
+	return channel->has_orphans || channel_poll(channel, peek, NULL) == 0;
 }
 
 /* ---- kept messages ---- */
@@ -443,8 +705,9 @@ int channel_reader_keep(struct petal_channel *channel,
 	keep = keep_find_unused(channel->keeps);
 	if (!keep)
 		return -ENOBUFS;
-	if (hand->entry == CHANNEL_NONE) {
-		copy = malloc(hand->length + 1);
+	if (hand->entry == CHANNEL_NONE ||
+	    (uintptr_t)hand->bytes & channel->read_mask) {
+		copy = channel_payload_new(channel->read_mask, hand->length);
 		if (!copy)
 			return -ENOMEM;
 		message->bytes = memcpy(copy, hand->bytes, hand->length);
@@ -453,11 +716,12 @@ int channel_reader_keep(struct petal_channel *channel,
 				channel->index);
 	}
 	*keep = (struct channel_keep){ .id = channel->keeps->last_id,
-				       .entry = hand->entry,
+				       .entry = copy ? CHANNEL_NONE
+						     : hand->entry,
 				       .way = hand->way,
 				       .copy = copy };
 	message->id = keep->id;
-	finish(channel, false);
+	finish(channel, copy != NULL);
 	return 0;
 }
 

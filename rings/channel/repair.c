@@ -12,6 +12,8 @@
 
 /* A program that spins, and has had so many messages since its last patrol, leaves one out. */
 #define BUSY_MESSAGES 500u
+/* The steps of a patrol that may follow one message. */
+#define PART_STEPS 5u
 
 bool channel_slot_cancel(struct channel_way *way, uint64_t ticket)
 {
@@ -165,23 +167,32 @@ int channel_repair(struct petal_channel *channel, enum channel_side side,
 	return 0;
 }
 
+/* Return: whether the seat's owner was dead, and the seat is free now. */
+static bool seat_repair(struct petal_channel *channel, enum channel_side side,
+			uint32_t index)
+{
+	bool has_repaired;
+
+	/* This program would get its own locks. */
+	if ((side == channel->side && index == channel->index) ||
+	    (side == CHANNEL_READERS && index == channel->adopted) ||
+	    channel_lock(channel, CHANNEL_LOCK_SEAT(side, index), F_WRLCK))
+		return false;
+	has_repaired =
+		channel_set_has(&channel_shared(channel)->present[side],
+				index) &&
+		!channel_seat_is_kept(channel_seat(channel, side, index)) &&
+		channel_repair(channel, side, index) == 0;
+	channel_lock(channel, CHANNEL_LOCK_SEAT(side, index), F_UNLCK);
+	return has_repaired;
+}
+
 static bool side_repair(struct petal_channel *channel, enum channel_side side)
 {
-	struct channel_set *present = &channel_shared(channel)->present[side];
 	bool has_repaired = false;
 
-	channel_set_for_each (i, present) {
-		/* This program would get its own locks. */
-		if ((side == channel->side && i == channel->index) ||
-		    (side == CHANNEL_READERS && i == channel->adopted) ||
-		    channel_lock(channel, CHANNEL_LOCK_SEAT(side, i), F_WRLCK))
-			continue;
-		if (channel_set_has(present, i) &&
-		    !channel_seat_is_kept(channel_seat(channel, side, i)) &&
-		    channel_repair(channel, side, i) == 0)
-			has_repaired = true;
-		channel_lock(channel, CHANNEL_LOCK_SEAT(side, i), F_UNLCK);
-	}
+	channel_set_for_each (i, &channel_shared(channel)->present[side])
+		has_repaired |= seat_repair(channel, side, i);
 	return has_repaired;
 }
 
@@ -195,41 +206,110 @@ void channel_repair_dead(struct petal_channel *channel)
 		channel_announce(channel);
 }
 
-/* One program of the channel looks for the dead, and the others leave it to that one. */
-static bool is_our_turn(struct petal_channel *channel, uint64_t now_ns)
+/* The next seat of a round: the readers come first, and then the callers from CHANNEL_SEATS on. */
+static uint32_t round_next(const struct petal_channel *channel)
 {
-	struct petal_u64 *last = &channel_shared(channel)->patrol_ns;
-	uint64_t last_ns = petal_load(last, PETAL_RELAXED);
+	const struct channel_shared *shared = channel_shared(channel);
+	uint32_t next = petal_load(&shared->patrol_next, PETAL_RELAXED);
 
-	now_ns -= channel->clock_offset_ns;
-	/* One program may have read the coarse clock, and another one the exact clock. */
-	return now_ns + PETAL_MS(50) - last_ns >= CHANNEL_PATROL_NS &&
-	       petal_cas(last, &last_ns, now_ns, PETAL_RELAXED);
+	if (next < CHANNEL_SEATS)
+		next = channel_set_next(&shared->present[CHANNEL_READERS],
+					next);
+	if (next < CHANNEL_SEATS)
+		return next;
+	if (channel->kind != CHANNEL_REQUESTS)
+		return 2 * CHANNEL_SEATS;
+	return CHANNEL_SEATS +
+	       channel_set_next(&shared->present[CHANNEL_WRITERS],
+				next - CHANNEL_SEATS);
 }
 
-void channel_patrol(struct petal_channel *channel, uint64_t now_ns)
+/* All programs share one round over the seats, so one that waits finishes what a busy one began. */
+static void round_step(struct petal_channel *channel)
+{
+	struct channel_shared *shared = channel_shared(channel);
+	uint32_t next = round_next(channel);
+
+	channel->patrol_left--;
+	if (petal_load(&shared->patrol_ns, PETAL_RELAXED) !=
+	    channel->patrol_round) {
+		channel->patrol_left = 0;
+	} else if (next == 2 * CHANNEL_SEATS) {
+		petal_store(&shared->patrol_next, 0, PETAL_RELAXED);
+		petal_store(&shared->patrol_ns,
+			    channel->patrol_ns - CHANNEL_PATROL_NS -
+				    channel->clock_offset_ns,
+			    PETAL_RELAXED);
+		channel->patrol_left = 0;
+	} else {
+		petal_store(&shared->patrol_next, next + 1, PETAL_RELAXED);
+		if (seat_repair(channel,
+				next < CHANNEL_SEATS ? CHANNEL_READERS
+						     : CHANNEL_WRITERS,
+				next % CHANNEL_SEATS))
+			channel_announce(channel);
+	}
+}
+
+static void patrol_begin(struct petal_channel *channel, uint64_t now_ns)
 {
 	bool is_pool = channel->side == CHANNEL_READERS &&
 		       channel->flags & PETAL_CHANNEL_SHARED;
 	bool is_busy = channel->count - channel->patrol_count >= BUSY_MESSAGES;
 	bool has_buffers = channel_arena_is_used(channel);
-	int saved = errno;
 
 	channel->patrol_ns = now_ns + CHANNEL_PATROL_NS;
 	channel->patrol_count = channel->count;
+	channel->patrols++;
+	channel->calm_ns = 0;
+	channel->patrol_left = 0;
 	if (channel->spin && is_busy && !is_pool && !has_buffers &&
 	    !channel_set_is_empty(
 		    &channel_shared(channel)
 			     ->present[channel_other_side(channel)]))
 		return;
 	channel->is_removed = channel_file_is_removed(channel);
-	if (is_our_turn(channel, now_ns))
-		channel_repair_dead(channel);
+	channel->patrol_round =
+		petal_load(&channel_shared(channel)->patrol_ns, PETAL_RELAXED);
+	/* One program may have read the coarse clock, and another one the exact clock. */
+	if (now_ns - channel->clock_offset_ns + PETAL_MS(50) -
+		    channel->patrol_round >=
+	    CHANNEL_PATROL_NS)
+		channel->patrol_left = 2 * CHANNEL_SEATS + 1;
+	channel->unpark_ns = channel->patrol_ns + CHANNEL_PATROL_NS;
 	if (channel->arena)
 		channel_arena_trim(channel, false);
 	/* A program may have died between a change and its announcement. */
 	channel->changes_seen =
 		petal_load(&channel_shared(channel)->changes, PETAL_RELAXED) -
 		1;
+}
+
+void channel_patrol_step(struct petal_channel *channel, uint64_t now_ns)
+{
+	int saved = errno;
+
+	if (channel->patrol_left && now_ns < channel->patrol_ns)
+		round_step(channel);
+	else
+		patrol_begin(channel, now_ns);
 	errno = saved;
+}
+
+void channel_patrol_part(struct petal_channel *channel)
+{
+	uint64_t now_ns = channel_coarse_ns();
+
+	for (uint32_t i = 0; i < PART_STEPS && (channel->patrol_left ||
+						now_ns >= channel->patrol_ns);
+	     i++)
+		channel_patrol_step(channel, now_ns);
+	channel->is_due = false;
+}
+
+void channel_patrol(struct petal_channel *channel, uint64_t now_ns)
+{
+	do
+		channel_patrol_step(channel, now_ns);
+	while (channel->patrol_left);
 }

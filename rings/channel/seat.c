@@ -197,6 +197,7 @@ static void owner_describe(struct petal_channel *channel)
 {
 	struct channel_seat *seat = channel->seat;
 	char host[256] = "";
+	uint64_t sitting;
 
 	gethostname(host, sizeof(host) - 1);
 	snprintf(seat->program, sizeof(seat->program), "%.31s",
@@ -213,11 +214,14 @@ static void owner_describe(struct petal_channel *channel)
 		    PETAL_RELAXED);
 	petal_store(&seat->full_ns, 0, PETAL_RELAXED);
 	petal_store(&seat->flags, channel->flags, PETAL_RELAXED);
-	petal_store(&seat->sitting,
-		    petal_add(&channel_shared(channel)->sittings, 1,
-			      PETAL_RELAXED) +
-			    1,
-		    PETAL_RELAXED);
+	petal_store(&seat->wish_bytes, channel->own_bytes, PETAL_RELAXED);
+	petal_store(&seat->fixed_bytes, 0, PETAL_RELAXED);
+	petal_store(&seat->history, channel->history, PETAL_RELAXED);
+	sitting = petal_add(&channel_shared(channel)->sittings, 1,
+			    PETAL_RELAXED) +
+		  1;
+	petal_store(&seat->described, sitting, PETAL_RELAXED);
+	petal_store(&seat->sitting, sitting, PETAL_RELAXED);
 }
 
 static int role_open(struct petal_channel *channel)
@@ -266,15 +270,16 @@ int channel_seat_take(struct petal_channel *channel)
 
 	if (err)
 		return err;
-	/* If the kernel is too old for this, each ring of a doorbell costs a fence. */
-	petal_barrier_enroll();
+	/* The barriers of unrelated programs would interrupt one that spins: see bell.c. */
+	if (!channel->spin)
+		petal_barrier_enroll();
 	/* A thread that is pinned to one CPU spins, too, because its peer may have another one. */
 	petal_waiter_init(&channel->waiter,
 			  sysconf(_SC_NPROCESSORS_ONLN) > 1 ? 1 : 2,
 			  PETAL_WAITER_BUDGET_NS);
 	channel->budget_ticks = channel->waiter.budget_ticks;
 	channel->clock_offset_ns = channel_clock_offset_ns();
-	channel->stride = channel->countdown = 1;
+	channel->stride = channel->countdown = channel->weight = 1;
 	channel->ticks = true;
 	err = channel->key ? kept_lock(channel, &index) : -ENOENT;
 	if (err == -ENOENT) {
@@ -313,7 +318,8 @@ void channel_seat_leave(struct petal_channel *channel, bool finishes)
 		return;
 	if (finishes && channel->mode == CHANNEL_SERVER)
 		channel_server_finish(channel);
-	else if (finishes && channel->side == CHANNEL_READERS)
+	else if (finishes && channel->side == CHANNEL_READERS &&
+		 !channel->undelivered.bytes)
 		channel_reader_finish(channel);
 	channel_claim_drop(channel);
 	channel_repair(channel, channel->side, channel->index);

@@ -75,9 +75,14 @@ static int buffer_claim(struct petal_channel *channel, uint32_t length)
 {
 	int err;
 
-	/* A dead caller may have answers in the arena. */
 	channel_tick(channel);
 	err = channel_arena_claim(channel, length);
+	/* A dead caller may have answers in the arena. */
+	if (err && channel->is_due) {
+		channel_patrol(channel, channel_coarse_ns());
+		channel->is_due = false;
+		err = channel_arena_claim(channel, length);
+	}
 	return err == -EAGAIN ? -ENOBUFS : err;
 }
 
@@ -87,7 +92,7 @@ int channel_server_claim(struct petal_channel *channel, uint32_t length,
 	const struct channel_hand *hand = &channel->hand;
 
 	channel_claim_drop(channel);
-	if (loan || !hand->way ||
+	if (loan || channel->claim_mask || !hand->way ||
 	    hand->way->held[hand->end % CHANNEL_SLOTS] & IS_ANSWERED ||
 	    length > sizeof(channel_slot(hand->way, 0)->answer))
 		return buffer_claim(channel, length);
@@ -113,7 +118,7 @@ int channel_server_answer(struct petal_channel *channel, uint32_t id,
 		int err;
 
 		channel_claim_drop(channel);
-		err = length > sizeof(slot->answer)
+		err = channel->claim_mask || length > sizeof(slot->answer)
 			      ? buffer_claim(channel, length)
 			      : 0;
 		if (err)
@@ -130,6 +135,7 @@ int channel_server_answer(struct petal_channel *channel, uint32_t id,
 	}
 	channel->claim.bytes = NULL;
 	answer_show(channel, way, ticket, length, kind);
+	channel_chores(channel);
 	return 0;
 }
 
@@ -296,24 +302,74 @@ static int visit(struct petal_channel *channel, struct channel_way *way)
 		way->held = calloc(CHANNEL_SLOTS, sizeof(*way->held));
 		way->pos = CHANNEL_SLOTS;
 		way->peer = way->index + 1;
+		way->has_orphans = true;
 	}
-	way->has_orphans = true;
+	way->has_orphans |= channel->has_orphans;
 	return way->held ? 0 : -ENOMEM;
+}
+
+/* The search for orphans reads each slot of each caller, so only a change of servers starts it. */
+static int survey(struct petal_channel *channel)
+{
+	const struct channel_shared *shared = channel_shared(channel);
+	uint32_t changes = petal_load(&shared->changes, PETAL_SEQ_CST(SEATED));
+	uint64_t servers = 0;
+	int err;
+
+	/* This sum changes when a server comes, and when its seat is repaired. */
+	channel_set_for_each (i, &shared->made[CHANNEL_READERS]) {
+		if (!channel_set_has(&shared->present[CHANNEL_READERS], i))
+			servers += UINT64_C(1) << 48;
+		servers += petal_load(
+			&channel_seat(channel, CHANNEL_READERS, i)->sitting,
+			PETAL_RELAXED);
+	}
+	channel->has_orphans = servers != channel->servers_seen;
+	err = channel_survey(channel, visit);
+	if (!err)
+		channel->servers_seen = servers;
+	channel->changes_seen = changes;
+	return err;
 }
 
 static inline int look(struct petal_channel *channel,
 		       struct petal_channel_message *ret_request)
 {
-	int err = unlikely(channel_has_changes(channel))
-			  ? channel_survey(channel, visit)
-			  : 0;
+	int err = unlikely(channel_has_changes(channel)) ? survey(channel) : 0;
 
-	if (unlikely(err))
-		return err;
-	err = -EAGAIN;
-	for (uint32_t i = 0; i < channel->busy_count && err == -EAGAIN; i++)
-		err = request_take(channel, channel_turn(channel), ret_request);
-	return err;
+	return unlikely(err) ? err
+			     : channel_poll(channel, request_take, ret_request);
+}
+
+static int peek(struct petal_channel *channel, struct channel_way *way,
+		struct petal_channel_message *unused)
+{
+	const struct channel_slot *slot = channel_slot(way, way->pos);
+
+	(void)channel;
+	(void)unused;
+	for (uint32_t i = 0; way->has_orphans && i < CHANNEL_SLOTS; i++) {
+		if (CHANNEL_TAKEN_BY(
+			    petal_load(channel_take(way, i), PETAL_RELAXED)) ==
+		    CHANNEL_BY_NOBODY)
+			return 0;
+	}
+	way->has_orphans = false;
+	return petal_load(&slot->ticket, PETAL_RELAXED) >= way->pos ||
+			       petal_load(&slot->skipped, PETAL_RELAXED) >=
+				       way->pos
+		       ? 0
+		       : -EAGAIN;
+}
+
+bool channel_server_is_ready(struct petal_channel *channel)
+{
+	if (channel_has_changes(channel) && survey(channel)) {
+		/* The next look meets the error again, and returns it. */
+		channel->changes_seen--;
+		return true;
+	}
+	return channel_poll(channel, peek, NULL) == 0;
 }
 
 int channel_server_next(struct petal_channel *channel,
@@ -326,9 +382,8 @@ int channel_server_next(struct petal_channel *channel,
 	finish(channel);
 	if (channel_is_interrupted(channel))
 		return -EINTR;
-	/* The members of a busy pool never wait, and must still find a dead one. */
 	if (channel->flags & PETAL_CHANNEL_SHARED)
-		channel_tick(channel);
+		channel_pool_tick(channel);
 	while ((err = look(channel, ret_request)) == -EAGAIN) {
 		err = channel_wait(channel, &wait);
 		if (err)
@@ -342,5 +397,5 @@ int channel_server_open(struct petal_channel *channel)
 {
 	int err = channel_arena_open(channel, channel->wish_bytes / 2);
 
-	return err ? err : channel_survey(channel, visit);
+	return err ? err : survey(channel);
 }

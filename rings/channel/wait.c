@@ -15,6 +15,11 @@
 #define SAMPLE_NS PETAL_MS(1)
 /* Strides are odd, so that they do not follow a pattern of powers of two. */
 #define STRIDE_MAX 255u
+/* A sample delays its message by two clock readings. So a writer that spins takes fewer. */
+#define SPIN_STRIDE_MIN 127u
+#define SPIN_FIRST_SAMPLES 4u
+
+#define OVERDUE_NS PETAL_MS(50)
 
 /* ---- waiting ---- */
 
@@ -37,22 +42,37 @@ static int wait_sleep(struct petal_channel *channel, struct channel_wait *wait)
 static int wait_finish(struct petal_channel *channel, struct channel_wait *wait)
 {
 	wait->is_over = true;
-	if (!petal_load(&channel->fd, PETAL_RELAXED))
+	if (!petal_load(&channel->fd, PETAL_RELAXED) || wait->leaves_fd)
 		return 0;
 	channel_fd_arm(channel);
 	/* That call may have read the byte of an interrupt. */
 	return channel_is_interrupted(channel) ? -EINTR : 0;
 }
 
+/* Does a step of the patrol if one is due. Return: whether it did, so the caller must look again. */
+static bool patrols(struct petal_channel *channel, struct channel_wait *wait,
+		    uint64_t now_ns)
+{
+	/* A wait whose time is over begins no second patrol. */
+	if (now_ns < channel->patrol_ns
+		    ? !channel->patrol_left
+		    : wait->has_patrolled && now_ns >= wait->deadline_ns)
+		return false;
+	wait->has_patrolled = true;
+	channel_patrol_step(channel, now_ns);
+	return true;
+}
+
 static int wait_not(struct petal_channel *channel, struct channel_wait *wait)
 {
 	uint64_t now_ns = channel_coarse_ns();
 
-	if (now_ns >= channel->patrol_ns)
-		channel_patrol(channel, now_ns);
-	else if (!petal_load(&channel->fd, PETAL_RELAXED) &&
-		 !channel->is_removed)
+	if (patrols(channel, wait, now_ns))
+		return 0;
+	if (!petal_load(&channel->fd, PETAL_RELAXED) && !channel->is_removed) {
+		channel->calm_ns = channel->patrol_ns;
 		return -ETIMEDOUT;
+	}
 	return wait_finish(channel, wait);
 }
 
@@ -79,8 +99,8 @@ static int wait_hosted(struct petal_channel *channel, struct channel_wait *wait)
 	if (wait->deadline_ns == 0)
 		wait->deadline_ns =
 			petal_clock_after_ns(now_ns, wait->timeout_ns);
-	if (now_ns >= channel->patrol_ns)
-		channel_patrol(channel, now_ns);
+	if (patrols(channel, wait, now_ns))
+		return 0;
 	wait->is_over = now_ns >= wait->deadline_ns || channel->is_removed;
 	if (wait->is_over || channel->spin) {
 		int err = channel->host->wait(channel->host, 0);
@@ -97,6 +117,20 @@ static int wait_hosted(struct petal_channel *channel, struct channel_wait *wait)
 	return 0;
 }
 
+/* [WAKE] A ringer may miss a new arm, so the first sleep after it is a nap. */
+static void wait_arm(struct petal_channel *channel, struct channel_wait *wait,
+		     uint64_t now_ns)
+{
+	uint32_t seen = petal_doorbell_arm_timed(&channel->bell->doorbell);
+
+	if (!wait->nap_ns || seen != wait->seen)
+		wait->nap_ns = now_ns + PETAL_DOORBELL_NAP_NS;
+	if (now_ns < wait->nap_ns)
+		wait->until_ns = sooner(wait->until_ns, wait->nap_ns);
+	wait->seen = seen;
+	wait->is_armed = true;
+}
+
 int channel_wait(struct petal_channel *channel, struct channel_wait *wait)
 {
 	uint64_t now_ns;
@@ -109,13 +143,17 @@ int channel_wait(struct petal_channel *channel, struct channel_wait *wait)
 	if (wait->is_over)
 		return channel->is_removed ? -EIDRM : -ETIMEDOUT;
 	/* A reader of several writers has other lines to look at meanwhile. */
-	if ((channel->spin || wait->timeout_ns) && channel->busy_count <= 1 &&
+	if ((wait->timeout_ns ||
+	     (channel->spin && channel->count - channel->pace.counted > 1)) &&
+	    channel->polled_count <= 1 &&
 	    petal_pace_missed(&channel->pace, channel->count) &&
 	    wait->timeout_ns)
 		return 0;
-	if (wait->timeout_ns == 0)
+	if (wait->timeout_ns == 0) {
+		channel->pace.counted = channel->count;
 		return wait_not(channel, wait);
-	if (channel->spin ? ++wait->looks % LOOKS != 0
+	}
+	if (channel->spin ? ++wait->looks % LOOKS != 0 && !channel->patrol_left
 			  : petal_waiter_look(&channel->waiter))
 		return 0;
 	if (channel_is_interrupted(channel))
@@ -124,8 +162,8 @@ int channel_wait(struct petal_channel *channel, struct channel_wait *wait)
 	if (wait->deadline_ns == 0)
 		wait->deadline_ns =
 			petal_clock_after_ns(now_ns, wait->timeout_ns);
-	if (now_ns >= channel->patrol_ns)
-		channel_patrol(channel, now_ns);
+	if (patrols(channel, wait, now_ns))
+		return 0;
 	if (now_ns >= wait->deadline_ns || channel->is_removed)
 		return wait_finish(channel, wait);
 	if (channel->spin)
@@ -133,8 +171,7 @@ int channel_wait(struct petal_channel *channel, struct channel_wait *wait)
 	wait->until_ns = sooner(wait->deadline_ns, channel->patrol_ns);
 	if (wait->wake_ns)
 		wait->until_ns = sooner(wait->until_ns, wait->wake_ns);
-	wait->seen = petal_doorbell_arm(&channel->bell->doorbell);
-	wait->is_armed = true;
+	wait_arm(channel, wait, now_ns);
 	return 0;
 }
 
@@ -173,77 +210,62 @@ void channel_full(struct petal_channel *channel, uint64_t pos)
 	channel->is_full = true;
 }
 
-/* ---- the writers of a reader ---- */
-
-int channel_survey(struct petal_channel *channel,
-		   int (*visit)(struct petal_channel *, struct channel_way *))
-{
-	struct channel_shared *shared = channel_shared(channel);
-	uint32_t changes = petal_load(&shared->changes, PETAL_SEQ_CST(SEATED));
-	uint32_t first =
-		channel->busy_count ? channel->busy[channel->turn]->index : 0;
-	int refusal = 0;
-
-	channel->busy_count = 0;
-	channel->turn = 0;
-	channel_set_for_each (i, &shared->made[CHANNEL_WRITERS]) {
-		/* [SEATED] If the writer has left, all its messages are visible after this load. */
-		bool is_present =
-			channel_set_has(&shared->present[CHANNEL_WRITERS], i);
-		struct channel_way *way =
-			channel_way(channel, CHANNEL_WRITERS, i);
-		int outcome = way ? visit(channel, way) : -ENOMEM;
-
-		if (outcome < 0 && outcome != -EAGAIN)
-			refusal = outcome;
-		if (outcome < 0 || (!is_present && !outcome))
-			continue;
-		channel->turn += i < first;
-		channel->busy[channel->busy_count++] = way;
-	}
-	if (channel->turn == channel->busy_count)
-		channel->turn = 0;
-	/* After an error, the other writers are served until the next patrol tries again. */
-	channel->changes_seen = changes;
-	return refusal;
-}
-
 /* ---- samples of the time in the channel ---- */
 
-int channel_tick(struct petal_channel *channel)
+void channel_tick_note(struct petal_channel *channel, uint64_t now_ns)
 {
-	uint64_t now_ns = channel_coarse_ns(),
-		 shared_ns = now_ns - channel->clock_offset_ns;
+	uint64_t shared_ns = now_ns - channel->clock_offset_ns;
 
 	/* The first message after a pause is a sample. */
-	if (unlikely(channel->coarse_ns &&
-		     shared_ns - channel->coarse_ns > 20 * SAMPLE_NS))
-		channel->stride = channel->countdown = 1;
+	if (!channel->spin && channel->coarse_ns &&
+	    shared_ns - channel->coarse_ns > 20 * SAMPLE_NS)
+		channel->stride = channel->countdown = channel->weight = 1;
 	channel->coarse_ns = shared_ns;
-	if (unlikely(now_ns >= channel->patrol_ns))
-		channel_patrol(channel, now_ns);
-	return channel->is_removed ? -EIDRM : 0;
+	channel->is_due = now_ns >= channel->patrol_ns || channel->patrol_left;
+	/* After a long pause, the message must not vanish in a file that was removed meanwhile. */
+	if (unlikely(now_ns >= channel->patrol_ns + CHANNEL_PATROL_NS))
+		channel->is_removed = channel_file_is_removed(channel);
+}
+
+void channel_pool_tick(struct petal_channel *channel)
+{
+	uint64_t now_ns = channel_coarse_ns();
+
+	/* A member that waits now and then has done the work before it is so late. */
+	if (now_ns >= channel->patrol_ns + OVERDUE_NS ||
+	    (channel->patrol_left &&
+	     now_ns + CHANNEL_PATROL_NS >= channel->patrol_ns + OVERDUE_NS))
+		channel->is_due = true;
+	channel_chores(channel);
 }
 
 uint64_t channel_sample(struct petal_channel *channel)
 {
 	uint64_t now_ns = petal_clock_now_ns(),
 		 since_ns = now_ns - channel->sample_ns;
-	uint64_t weight = channel->stride;
+	uint64_t flags = (uint64_t)channel->weight << 4 |
+			 (channel->is_first ? CHANNEL_FIRST : 0);
+	bool is_slow = since_ns > channel->weight * SAMPLE_NS / 2;
 
+	channel->is_first = false;
 	if (since_ns < SAMPLE_NS / 2 && channel->stride < STRIDE_MAX)
 		channel->stride = 2 * channel->stride + 1;
 	else if (since_ns > 2 * SAMPLE_NS && channel->stride > 1)
 		channel->stride /= 2;
-	channel->countdown = channel->stride;
+	channel->weight = channel->stride;
+	if (channel->samples < SPIN_FIRST_SAMPLES)
+		channel->samples++;
+	else if (channel->spin && channel->weight < SPIN_STRIDE_MIN)
+		channel->weight = SPIN_STRIDE_MIN;
+	channel->countdown = channel->weight;
 	channel->sample_ns = now_ns;
 	/* A fast writer that spins reads no clock between its samples, unless its patrol is due. */
-	channel->ticks = !channel->spin || channel->stride == 1 ||
+	channel->ticks = !channel->spin || is_slow || channel->patrol_left ||
 			 now_ns >= channel->patrol_ns || channel->is_removed;
 	if (!channel->ticks)
 		channel->coarse_ns = 0;
 	return (now_ns - channel->clock_offset_ns) << CHANNEL_STAMP_TIME |
-	       weight << 4;
+	       flags;
 }
 
 static uint32_t bucket_of(uint64_t ns)
@@ -266,9 +288,13 @@ uint64_t channel_bucket_ns(uint32_t bucket)
 
 void channel_sample_add(struct petal_channel *channel, uint64_t stamp)
 {
-	uint64_t ns = channel_age_ns(stamp, petal_clock_now_ns() -
-						    channel->clock_offset_ns);
+	uint64_t now_ns = petal_clock_now_ns();
+	uint64_t ns = channel_age_ns(stamp, now_ns - channel->clock_offset_ns);
 
+	if (unlikely(now_ns >= channel->unpark_ns)) {
+		channel->unpark_ns = now_ns + CHANNEL_PATROL_NS;
+		channel_unpark_all(channel);
+	}
 	petal_add(&channel_shared(channel)->buckets[bucket_of(ns)],
 		  CHANNEL_STAMP_WEIGHT(stamp), PETAL_RELAXED);
 }

@@ -34,8 +34,12 @@ void channel_ways_free(struct petal_channel *channel)
 	for (uint32_t i = 0; i < 2 * CHANNEL_SEATS; i++) {
 		struct channel_way *way = channel->ways[i % 2][i / 2];
 
-		if (way)
-			free(way->held);
+		if (!way)
+			continue;
+		for (uint32_t j = 0; way->aligned && j < CHANNEL_SLOTS; j++)
+			free(way->aligned[j].bytes);
+		free(way->aligned);
+		free(way->held);
 		free(way);
 	}
 }
@@ -54,6 +58,7 @@ int channel_way_map(struct petal_channel *channel, struct channel_way *way)
 	struct channel_view view = {
 		.offset = word & ~AREA_SHIFT,
 		.bytes = area_bytes(channel, word),
+		.is_read_only = channel->mode == CHANNEL_SUBSCRIBER,
 	};
 	int err;
 
@@ -126,7 +131,7 @@ int channel_way_map_arena(struct petal_channel *channel,
 	struct channel_view view;
 	int err;
 
-	if (likely(way->arena.base))
+	if (likely(way->entries))
 		return 0;
 	view = (struct channel_view){
 		.offset = petal_load(&way->seat->arena, PETAL_ACQUIRE(AREA)),
@@ -135,9 +140,28 @@ int channel_way_map_arena(struct petal_channel *channel,
 	if (view.offset == 0)
 		return -EAGAIN;
 	err = channel_view_reach(channel, &view, 0, CHANNEL_ENTRIES_BYTES);
-	if (!err)
-		way->arena = view;
-	return err;
+	if (err)
+		return err;
+	way->entries = (void *)view.base;
+	way->arena = view;
+	/* A subscriber writes its pins through the first mapping, and reads through a second one. */
+	if (channel->mode == CHANNEL_SUBSCRIBER)
+		way->arena = (struct channel_view){ .offset = view.offset,
+						    .bytes = view.bytes,
+						    .is_read_only = true };
+	return 0;
+}
+
+void channel_way_map_fixed(struct petal_channel *channel,
+			   struct channel_way *way)
+{
+	uint64_t bytes = petal_load(&way->seat->fixed_bytes, PETAL_RELAXED);
+
+	if (bytes && bytes <= PETAL_CHANNEL_ARENA_BYTES_MAX &&
+	    channel_seat_is_described(way->seat) &&
+	    channel_way_map_arena(channel, way) == 0)
+		channel_view_reach(channel, &way->arena, 0,
+				   CHANNEL_ENTRIES_BYTES + bytes);
 }
 
 void channel_ref_load(const void *ref, struct channel_buffer *ret_buffer)
@@ -158,7 +182,8 @@ int channel_way_buffer(struct petal_channel *channel, struct channel_way *way,
 
 	if (err)
 		return err == -EAGAIN ? -PETAL_ECORRUPT : err;
-	if (buffer->offset % 64 || buffer->offset > way->arena.bytes ||
+	if (buffer->offset % 64 || buffer->offset < CHANNEL_ENTRIES_BYTES ||
+	    buffer->offset > way->arena.bytes ||
 	    buffer->length > PETAL_CHANNEL_LENGTH_MAX)
 		return -PETAL_ECORRUPT;
 	err = channel_view_reach(channel, &way->arena, buffer->offset,

@@ -11,8 +11,31 @@
 #define HEAD_STEP UINT64_C(4096)
 /* Senders that follow each other in a seat may leave so many rings of unread messages. */
 #define INHERITED_MAX 64u
+/* A longer message with an alignment lies in a buffer. */
+#define BOUNCE_BYTES 65536u
+/* Besides its history, a ring holds a claim and padding, and gives up whole records. */
+#define HISTORY_SPARE 4u
 
 /* ---- space ---- */
+
+/* Decides which messages lie in the ring. A whole history of them must fit. */
+static void limits_set(struct petal_channel *channel)
+{
+	uint64_t ring = channel->own->area.bytes, bytes = ring / 4;
+
+	if (channel->history)
+		bytes = (ring - ring / 8) / (channel->history + HISTORY_SPARE);
+	if (channel->claim_mask && bytes > BOUNCE_BYTES)
+		bytes = BOUNCE_BYTES;
+	channel->small_bytes = bytes > channel->claim_mask
+				       ? (uint32_t)bytes - channel->claim_mask
+				       : 0;
+	channel->quick_bytes =
+		channel->claim_mask ? 0
+				    : (uint32_t)(bytes < PETAL_FAR_ALL_BYTES
+							 ? bytes
+							 : PETAL_FAR_ALL_BYTES);
+}
 
 static int ring_grow(struct petal_channel *channel, uint64_t bytes)
 {
@@ -30,6 +53,7 @@ static int ring_grow(struct petal_channel *channel, uint64_t bytes)
 		       channel_record_at(own, pos), step);
 	}
 	channel_area_show(own, &view);
+	limits_set(channel);
 	return 0;
 }
 
@@ -95,11 +119,42 @@ static bool fits(const struct petal_channel *channel, uint64_t end)
 	       channel->own->area.bytes;
 }
 
+/* The size that the ring should have. The wish of a subscriber ends when it leaves. */
+static uint64_t ring_wish(struct petal_channel *channel)
+{
+	const struct channel_shared *shared = channel_shared(channel);
+	uint64_t largest = channel_wish_bytes(channel),
+		 wish = channel->own->area.bytes;
+	uint32_t changes = petal_load(&shared->changes, PETAL_RELAXED);
+
+	if (likely(largest <= wish) || channel->fixed_bytes ||
+	    changes == channel->wish_changes)
+		return wish;
+	if (channel->kind == CHANNEL_QUEUE)
+		return largest;
+	channel->wish_changes = changes;
+	for (enum channel_side side = CHANNEL_WRITERS; side <= CHANNEL_READERS;
+	     side++) {
+		channel_set_for_each (i, &shared->present[side]) {
+			const struct channel_seat *seat =
+				channel_seat(channel, side, i);
+			uint64_t bytes = channel_seat_is_described(seat)
+						 ? petal_load(&seat->wish_bytes,
+							      PETAL_RELAXED)
+						 : largest;
+
+			while (wish < bytes && wish < largest)
+				wish *= 2;
+		}
+	}
+	return wish;
+}
+
 /* Return: whether there is more space now. */
 static bool space_find(struct petal_channel *channel, uint64_t end)
 {
 	const struct channel_way *own = channel->own;
-	uint64_t wish = channel_wish_bytes(channel);
+	uint64_t wish = ring_wish(channel);
 	uint64_t wanted = end + sizeof(struct channel_record) - own->area.bytes;
 
 	if (unlikely(wish > own->area.bytes &&
@@ -122,15 +177,16 @@ static bool space_find(struct petal_channel *channel, uint64_t end)
 }
 
 /* Return: the payload of the next record; NULL: the ring is full. */
-static inline void *record_claim(struct petal_channel *channel, uint32_t length)
+static inline void *record_claim(struct petal_channel *channel, uint32_t length,
+				 uint32_t mask)
 {
 	const struct channel_way *own = channel->own;
 	uint64_t extent = channel_extent(length), padding;
 
 	do {
-		padding = channel_to_end(own, own->pos);
-		if (likely(extent <= padding))
-			padding = 0;
+		padding = -(own->pos + sizeof(struct channel_record)) & mask;
+		if (unlikely(padding + extent > channel_to_end(own, own->pos)))
+			padding = channel_to_end(own, own->pos);
 		if (likely(fits(channel, own->pos + padding + extent))) {
 			channel->claim.padding = (uint32_t)padding;
 			return channel_record_at(own, own->pos + padding) + 1;
@@ -142,15 +198,18 @@ static inline void *record_claim(struct petal_channel *channel, uint32_t length)
 static inline int claim_try(struct petal_channel *channel, uint32_t length,
 			    bool loan)
 {
-	if (unlikely(loan ||
-		     channel_extent(length) > channel->own->area.bytes / 4)) {
+	if (unlikely(loan || channel_extent(length) > channel->small_bytes)) {
 		if (length > PETAL_CHANNEL_LENGTH_MAX)
 			return -EMSGSIZE;
-		return record_claim(channel, sizeof(struct channel_ref))
+		return record_claim(channel, sizeof(struct channel_ref), 0)
 			       ? channel_arena_claim(channel, length)
 			       : -EAGAIN;
 	}
-	channel->claim.bytes = record_claim(channel, length);
+	channel->claim.bytes =
+		record_claim(channel, length, channel->claim_mask);
+	/* Readers skip only one padding record, so none can follow that at the end of the ring. */
+	if (unlikely((uintptr_t)channel->claim.bytes & channel->claim_mask))
+		channel->claim.bytes = channel->bounce;
 	channel->claim.length = length;
 	return channel->claim.bytes ? 0 : -EAGAIN;
 }
@@ -172,32 +231,86 @@ static __attribute__((noinline)) int claim_wait(struct petal_channel *channel,
 			err = claim_try(channel, length, loan);
 	} while (err == -EAGAIN);
 	channel_wait_end(channel, &wait);
+	channel->wants_space = err == -ETIMEDOUT;
+	channel->wanted_length = length;
+	channel->wanted_loan = loan;
 	return err;
 }
 
-static inline int claim(struct petal_channel *channel, uint32_t length,
-			uint64_t timeout_ns, bool loan)
+static bool is_too_long(const struct petal_channel *channel, uint32_t length)
+{
+	return length > PETAL_FAR_ALL_BYTES && channel->is_far &&
+	       strchr(channel->name, '*');
+}
+
+static __attribute__((noinline)) int claim_any(struct petal_channel *channel,
+					       uint32_t length,
+					       uint64_t timeout_ns, bool loan)
 {
 	int err;
 
 	channel_claim_drop(channel);
-	if (unlikely(length > PETAL_FAR_ALL_BYTES) && channel->is_far &&
-	    strchr(channel->name, '*'))
+	if (is_too_long(channel, length))
 		return -EMSGSIZE;
-	if (channel->ticks && channel_tick(channel))
+	if (channel->is_removed)
 		return -EIDRM;
 	err = claim_try(channel, length, loan);
 	if (unlikely(err == -EAGAIN))
 		err = claim_wait(channel, length, timeout_ns, loan);
 	if (likely(!err))
 		channel_not_full(channel);
+	else
+		channel_chores(channel);
 	return err;
 }
 
-int channel_writer_claim(struct petal_channel *channel, uint32_t length,
-			 uint64_t timeout_ns, bool loan)
+/* Whether a record needs neither a buffer, nor padding, nor a look at the readers. */
+static inline bool is_quick(const struct petal_channel *channel,
+			    uint64_t extent)
 {
-	return claim(channel, length, timeout_ns, loan);
+	const struct channel_way *own = channel->own;
+
+	return extent <= channel->quick_bytes &&
+	       extent <= channel_to_end(own, own->pos) &&
+	       fits(channel, own->pos + extent) && !channel->is_full &&
+	       !channel->is_removed;
+}
+
+static inline __attribute__((always_inline)) int
+claim(struct petal_channel *channel, uint32_t length, uint64_t timeout_ns,
+      bool loan)
+{
+	if (channel->ticks)
+		channel_tick(channel);
+	if (unlikely(loan || !is_quick(channel, channel_extent(length))))
+		return claim_any(channel, length, timeout_ns, loan);
+	channel->claim = (struct channel_claim){
+		.bytes = channel_record_at(channel->own, channel->own->pos) + 1,
+		.length = length,
+		.entry = CHANNEL_NONE,
+	};
+	return 0;
+}
+
+int channel_writer_claim(struct petal_channel *channel, uint32_t length,
+			 uint64_t timeout_ns, bool loan, void **ret_bytes)
+{
+	int err = claim(channel, length, timeout_ns, loan);
+
+	if (likely(!err))
+		*ret_bytes = channel->claim.bytes;
+	return err;
+}
+
+bool channel_writer_is_ready(struct petal_channel *channel)
+{
+	if (!channel->wants_space || !channel->is_full)
+		return false;
+	channel->wants_space = !channel->is_removed &&
+			       claim_try(channel, channel->wanted_length,
+					 channel->wanted_loan) == -EAGAIN;
+	channel_claim_drop(channel);
+	return !channel->wants_space;
 }
 
 /* ---- publishing ---- */
@@ -216,7 +329,9 @@ void channel_writer_skip(struct petal_channel *channel, uint64_t count)
 	tail_store(channel);
 }
 
-static inline void publish(struct petal_channel *channel, uint32_t length)
+/* Makes the claim a record, but wakes nobody. */
+static inline __attribute__((always_inline)) void
+append(struct petal_channel *channel, uint32_t length)
 {
 	struct channel_way *own = channel->own;
 	uint32_t padding = channel->claim.padding, stored = length;
@@ -230,6 +345,8 @@ static inline void publish(struct petal_channel *channel, uint32_t length)
 		end = own->pos + padding + channel_extent(stored);
 		stamp |= CHANNEL_BUFFER;
 		channel_arena_send(channel, length, end, record + 1);
+	} else if (unlikely(channel->claim.bytes != record + 1)) {
+		channel_copy(record + 1, channel->claim.bytes, length);
 	}
 	petal_store(&channel_record_at(own, end)->stamp, 0, PETAL_RELAXED);
 	petal_store(&record->length, stored, PETAL_RELAXED);
@@ -247,7 +364,14 @@ static inline void publish(struct petal_channel *channel, uint32_t length)
 	channel->claim.bytes = NULL;
 	channel_count(&channel->seat->bytes, length);
 	tail_store(channel);
-	channel_ring(channel, &channel_shared(channel)->news);
+}
+
+static inline __attribute__((always_inline)) void
+publish(struct petal_channel *channel, uint32_t length)
+{
+	append(channel, length);
+	channel_notify(channel);
+	channel_chores(channel);
 }
 
 void channel_writer_publish(struct petal_channel *channel, uint32_t length)
@@ -267,6 +391,100 @@ int channel_writer_send(struct petal_channel *channel, const void *bytes,
 	}
 	publish(channel, length);
 	return 0;
+}
+
+/* ---- batches ---- */
+
+/* A call of memmove() takes longer than the copy of a short message. */
+static inline void copy_short(uint8_t *to, const uint8_t *from, size_t length)
+{
+	if (length < 32 || length > 256) {
+		channel_copy(to, from, (uint32_t)length);
+		return;
+	}
+	for (size_t at = 0; at < length - 32; at += 32)
+		memcpy(to + at, from + at, 32);
+	memcpy(to + length - 32, from + length - 32, 32);
+}
+
+/* Appends messages while they are plain, with the state in registers. Return: their number. */
+static uint32_t append_run(struct petal_channel *channel,
+			   const struct iovec *messages, uint32_t count)
+{
+	struct channel_way *own = channel->own;
+	struct channel_seat *seat = channel->seat;
+	struct channel_record *record = channel_record_at(own, own->pos);
+	uint64_t stamp = channel->coarse_ns << CHANNEL_STAMP_TIME |
+			 CHANNEL_RECORD;
+	uint64_t pos = own->pos, number = channel->count, bytes = 0;
+	uint64_t quick_bytes = channel->quick_bytes & ~UINT64_C(15);
+	uint64_t limit = channel->head + own->area.bytes;
+	uint32_t i;
+
+	if (limit > pos + channel_to_end(own, pos))
+		limit = pos + channel_to_end(own, pos);
+	if (count >= channel->countdown)
+		count = channel->countdown - 1;
+	for (i = 0; i < count; i++) {
+		size_t length = messages[i].iov_len;
+		uint64_t extent = channel_extent((uint32_t)length);
+		struct channel_record *next;
+
+		if (unlikely(length > quick_bytes || extent > quick_bytes ||
+			     pos + extent >= limit))
+			break;
+		next = record + extent / sizeof(*record);
+		copy_short((uint8_t *)(record + 1), messages[i].iov_base,
+			   length);
+		petal_store(&next->stamp, 0, PETAL_RELAXED);
+		petal_store(&record->length, (uint32_t)length, PETAL_RELAXED);
+		petal_store(&record->number, (uint32_t)number, PETAL_RELAXED);
+		petal_store(&record->stamp, stamp, PETAL_RELEASE(FILL));
+		record = next;
+		pos += extent;
+		bytes += length;
+		/* The seat's next owner looks for only one record behind the tail. */
+		petal_store(&seat->count, ++number, PETAL_RELAXED);
+		petal_store(&seat->tail, pos | number % 16,
+			    PETAL_RELEASE(FILL));
+	}
+	own->pos = pos;
+	channel->count = number;
+	channel->countdown -= i;
+	channel_count(&seat->bytes, bytes);
+	return i;
+}
+
+int channel_writer_send_batch(struct petal_channel *channel,
+			      const struct iovec *messages, uint32_t count,
+			      uint64_t timeout_ns)
+{
+	uint32_t sent = 0;
+	int err = 0;
+
+	while (sent < count) {
+		size_t given = messages[sent].iov_len;
+		uint32_t length = given > UINT32_MAX ? UINT32_MAX
+						     : (uint32_t)given;
+
+		if (!sent)
+			err = claim(channel, length, timeout_ns, false);
+		else
+			err = is_too_long(channel, length)
+				      ? -EMSGSIZE
+				      : claim_try(channel, length, false);
+		if (err)
+			break;
+		channel_copy(channel->claim.bytes, messages[sent++].iov_base,
+			     length);
+		append(channel, length);
+		sent += append_run(channel, messages + sent, count - sent);
+	}
+	if (!sent)
+		return err;
+	channel_notify(channel);
+	channel_chores(channel);
+	return (int)sent;
 }
 
 /* ---- taking over a seat ---- */
@@ -302,13 +520,17 @@ static int end_find(struct petal_channel *channel)
 		       : 0;
 }
 
-int channel_writer_open(struct petal_channel *channel)
+static int ring_open(struct petal_channel *channel)
 {
 	struct channel_way *own = channel->own;
 	uint64_t wish = channel->wish_bytes;
 	int err = channel_way_map(channel, own);
 	uint64_t bytes = own->area.bytes;
 
+	/* Each message of the history needs at least the record of a buffer. */
+	while (wish < 2 * channel_extent(sizeof(struct channel_ref)) *
+			      (channel->history + HISTORY_SPARE))
+		wish *= 2;
 	if (err == -EAGAIN)
 		return ring_grow(channel, wish);
 	if (!err)
@@ -324,8 +546,27 @@ int channel_writer_open(struct petal_channel *channel)
 		 bytes < INHERITED_MAX * wish &&
 		 bytes < PETAL_CHANNEL_BYTES_MAX)
 		ring_grow(channel, 2 * bytes);
-	/* The arena may have a buffer whose record was never published. */
-	if (!err && petal_load(&channel->seat->arena, PETAL_RELAXED))
-		err = channel_arena_open(channel, 0);
 	return err;
+}
+
+int channel_writer_open(struct petal_channel *channel)
+{
+	int err = ring_open(channel);
+
+	if (err)
+		return err;
+	limits_set(channel);
+	channel_writer_follow(channel);
+	if (channel->claim_mask) {
+		channel->bounce =
+			channel_payload_new(channel->claim_mask, BOUNCE_BYTES);
+		if (!channel->bounce)
+			return -ENOMEM;
+		memset(channel->bounce, 0, BOUNCE_BYTES);
+	}
+	/* The arena may have a buffer whose record was never published. */
+	return channel->fixed_bytes ||
+			       petal_load(&channel->seat->arena, PETAL_RELAXED)
+		       ? channel_arena_open(channel, 0)
+		       : 0;
 }
