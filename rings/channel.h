@@ -317,7 +317,7 @@ struct petal_channel;
  * Return: 0.
  * -ENOTCONN: NAME@NODE: the folder has no router.
  * -ETIMEDOUT: NAME@NODE: the folder's router has done nothing for five seconds.
- * -EHOSTUNREACH: NAME@NODE: the router neither knows nor finds the node.
+ * -EHOSTUNREACH: NAME@NODE: the router has neither this peer nor a network.
  * -PETAL_EAUTH: NAME@NODE: the routers have different keys, or do not agree on the link.
  * -EACCES: NAME@NODE: the node does not export the name.
  * -EINVAL: the name, the role or an option is not valid.

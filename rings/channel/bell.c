@@ -111,6 +111,8 @@ static bool fifo_ring(struct petal_channel *channel, enum channel_side side,
 	char path[PATH_MAX];
 	int fd;
 
+	if (channel->host)
+		channel->host->has_rung = true;
 	if (side != channel->side && channel->fifos[index]) {
 		fifo_write(channel->fifos[index]);
 		return true;

@@ -273,8 +273,7 @@ static uint32_t peers_count(const struct petal_channel *channel)
 {
 	if (!channel->is_far)
 		return channel_peers_count(channel);
-	return petal_load(&channel_shared(channel)->far_peers, PETAL_RELAXED) %
-	       (CHANNEL_SEATS + 1);
+	return channel_far_peers(channel);
 }
 
 int petal_channel_flush(struct petal_channel *channel, uint64_t timeout_ns)
@@ -301,7 +300,7 @@ int petal_channel_peers(struct petal_channel *channel, uint32_t count,
 			uint64_t timeout_ns)
 {
 	struct channel_wait wait = { .timeout_ns = timeout_ns };
-	uint32_t changes, found;
+	uint32_t changes, found, patrols = channel->patrols;
 	int err = 0;
 
 	if (channel->mode == CHANNEL_OLD || channel->mode == CHANNEL_GONE)
@@ -313,9 +312,10 @@ int petal_channel_peers(struct petal_channel *channel, uint32_t count,
 		uint32_t now = petal_load(&channel_shared(channel)->changes,
 					  PETAL_SEQ_CST(SEATED));
 
-		if (now != changes)
+		if (now != changes || patrols != channel->patrols)
 			found = peers_count(channel);
 		changes = now;
+		patrols = channel->patrols;
 	}
 	channel_wait_end(channel, &wait);
 	/* This wait may have used up the wake-up for a message. */

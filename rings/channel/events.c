@@ -5,6 +5,11 @@
  */
 #include "rings/channel/private.h"
 
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <unistd.h>
+
 struct known_peer {
 	uint64_t sitting;
 	uint32_t pid;
@@ -105,11 +110,27 @@ static void seats_compare(struct petal_channel *channel)
 	}
 }
 
+uint32_t channel_far_peers(const struct petal_channel *channel)
+{
+	char path[PATH_MAX];
+	int fd;
+
+	snprintf(path, sizeof(path), "%.*s" PETAL_FAR_DOOR,
+		 (int)(channel->name - channel->path), channel->path);
+	/* This open fails if the pipe has no reader. */
+	fd = open(path,
+		  O_WRONLY | O_NONBLOCK | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY);
+	if (fd >= 0)
+		close(fd);
+	else if (errno == ENXIO || errno == ENOENT)
+		return 0;
+	return petal_load(&channel_shared(channel)->far_peers, PETAL_RELAXED) %
+	       (CHANNEL_SEATS + 1);
+}
+
 static void far_compare(struct petal_channel *channel)
 {
-	uint32_t peers =
-		petal_load(&channel_shared(channel)->far_peers, PETAL_RELAXED) %
-		(CHANNEL_SEATS + 1);
+	uint32_t peers = channel_far_peers(channel);
 
 	if (peers != channel->events->peers)
 		event_make(channel->events, peers > channel->events->peers);

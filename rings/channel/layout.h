@@ -169,7 +169,11 @@ struct channel_shared {
 	struct petal_u32 far_errno;    /* 0: the far channel is open */
 	struct petal_u32 far_peers;
 	char far_text[CHANNEL_TEXT_BYTES];
-	uint8_t reserved5[40];
+	struct petal_u64
+		born_ns; /* of any channel; 0: release 0.3.0 has created it */
+	struct petal_u64
+		retained_ns; /* until when a stub stays without programs */
+	uint8_t reserved5[24];
 
 	struct petal_u64 buckets[CHANNEL_BUCKETS]; /* times in the channel */
 	struct petal_u32 patrol_next; /* the seat at which the patrol continues */

@@ -112,7 +112,9 @@ static bool has_unread(const struct petal_channel *channel)
 static bool has_kept_seat(const struct petal_channel *channel)
 {
 	if (strchr(channel->name, '@'))
-		return false;
+		return petal_load(&channel_shared(channel)->retained_ns,
+				  PETAL_RELAXED) >
+		       petal_clock_now_ns() - channel_clock_offset_ns();
 	for (enum channel_side side = CHANNEL_WRITERS; side <= CHANNEL_READERS;
 	     side++) {
 		channel_set_for_each (i, &channel_shared(channel)->made[side]) {
@@ -152,14 +154,41 @@ void channel_exit(struct petal_channel *channel)
 	channel_folder_tidy(channel);
 }
 
-/* A local program decides kind and memory. So it replaces a file that only routers have opened. */
-static void routers_evict(struct petal_channel *channel, int folder)
+/* A program of release 0.3.0 does not clear is_provisional, but its seat has no key. */
+static bool has_old_program(const struct petal_channel *channel,
+			    enum channel_side side)
 {
-	petal_store(&channel_shared(channel)->yield_ns,
-		    petal_clock_now_ns() - channel_clock_offset_ns() +
-			    CHANNEL_YIELD_NS,
-		    PETAL_RELAXED);
-	retire(channel, folder, channel->name, true);
+	channel_set_for_each (i, &channel_shared(channel)->present[side]) {
+		const struct channel_seat *seat =
+			channel_seat(channel, side, i);
+
+		if (!channel_seat_is_described(seat) &&
+		    !petal_load(&seat->key, PETAL_RELAXED))
+			return true;
+	}
+	return false;
+}
+
+bool channel_routers_evict(struct petal_channel *channel, uint32_t *subscribers)
+{
+	struct channel_shared *shared = channel_shared(channel);
+	uint64_t now_ns = petal_clock_now_ns() - channel_clock_offset_ns();
+	uint32_t count = 0;
+
+	if (channel->is_routed ||
+	    !petal_load(&shared->is_provisional, PETAL_RELAXED) ||
+	    has_unread(channel) || has_old_program(channel, CHANNEL_WRITERS) ||
+	    has_old_program(channel, CHANNEL_READERS))
+		return false;
+	channel_set_for_each (i, &shared->present[CHANNEL_READERS])
+		count += channel->kind == CHANNEL_BROADCAST;
+	if (count > *subscribers)
+		*subscribers = count;
+	if (petal_swap(&shared->yield_ns, now_ns + CHANNEL_YIELD_NS,
+		       PETAL_RELAXED) < now_ns)
+		channel_announce(channel);
+	retire(channel, AT_FDCWD, channel->path, true);
+	return true;
 }
 
 static int join(struct petal_channel *channel, int folder,
@@ -181,25 +210,12 @@ static int join(struct petal_channel *channel, int folder,
 	if (err || channel_file_is_removed(channel))
 		return err ? err : -EAGAIN;
 	if (channel->kind != kind)
-		err = channel_refuse(
+		return channel_refuse(
 			-PETAL_EKIND,
 			"the channel '%s' is %s: expected one that is %s",
 			channel->name, kind_names[channel->kind],
 			kind_names[kind]);
-	else
-		err = channel_memory_join(channel, setup);
-	if (channel->is_routed ||
-	    !petal_load(&channel_shared(channel)->is_provisional,
-			PETAL_RELAXED))
-		return err;
-	if (!err)
-		petal_store(&channel_shared(channel)->is_provisional, 0,
-			    PETAL_RELAXED);
-	if ((err != -PETAL_EKIND && err != -PETAL_ECONFLICT) ||
-	    has_unread(channel))
-		return err;
-	routers_evict(channel, folder);
-	return -EAGAIN;
+	return channel_memory_join(channel, setup);
 }
 
 /* ---- files that killed programs have left ---- */
@@ -322,6 +338,9 @@ static int format(struct petal_channel *channel,
 	petal_store(&shared->nodes, channel->nodes, PETAL_RELAXED);
 	petal_store(&shared->pages, (uint32_t)channel->pages, PETAL_RELAXED);
 	memcpy(shared->device, channel->device, sizeof(shared->device));
+	petal_store(&shared->born_ns,
+		    petal_clock_now_ns() - channel_clock_offset_ns(),
+		    PETAL_RELAXED);
 	petal_store(&shared->is_provisional, channel->is_routed, PETAL_RELAXED);
 	/* A default is no wish, except for the arenas of a device, whose size never changes. */
 	petal_store(&shared->bytes, setup->bytes, PETAL_RELAXED);

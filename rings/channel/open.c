@@ -235,6 +235,9 @@ static int join(struct petal_channel *channel, const char *name,
 	wish_raise(&channel_shared(channel)->arena_bytes, setup->arena_bytes);
 	petal_or(&channel_shared(channel)->alignment, channel->read_mask,
 		 PETAL_RELAXED);
+	if (!channel->is_routed)
+		petal_store(&channel_shared(channel)->is_provisional, 0,
+			    PETAL_RELAXED);
 	if (!is_seatless)
 		channel_announce(channel);
 	if (!channel_fd_is_spare(channel->map_fd)) {
@@ -246,7 +249,7 @@ static int join(struct petal_channel *channel, const char *name,
 
 static int open_try(const char *name, enum petal_channel_role role,
 		    const struct petal_channel_setup *setup,
-		    const struct channel_manner *manner,
+		    const struct channel_manner *manner, uint32_t *evicted,
 		    struct petal_channel **ret_channel)
 {
 	uint32_t flags = setup->flags;
@@ -267,11 +270,23 @@ static int open_try(const char *name, enum petal_channel_role role,
 	channel->key = manner->key;
 	channel->host = manner->host;
 	err = join(channel, name, setup, manner->is_seatless);
+	if ((err == -PETAL_EKIND || err == -PETAL_ECONFLICT ||
+	     err == -EPROTOTYPE) &&
+	    channel->table && !channel->seat &&
+	    channel_routers_evict(channel, evicted))
+		err = -EAGAIN;
+	/* An embedded router can leave the file only in this thread. */
+	if (err == -EAGAIN && channel->host)
+		channel->host->wait(channel->host, 0);
 	if (!err && channel->host)
 		err = channel->host->join(channel->host, channel);
 	if (!err && channel->is_far)
 		err = channel_far_greet(channel);
 	if (!err) {
+		/* The subscribers of the replaced file were open, and should miss nothing. */
+		if (*evicted && role == PETAL_CHANNEL_PUBLISH)
+			petal_channel_peers(channel, *evicted,
+					    CHANNEL_YIELD_NS);
 		*ret_channel = channel;
 		return 0;
 	}
@@ -297,6 +312,7 @@ int channel_open(const char *name, enum petal_channel_role role,
 	bool is_far = name && strchr(name, '@') && !manner->is_routed;
 	int err = is_far ? 0 : channel_name_check(name);
 	char file[CHANNEL_FILE_MAX + 1];
+	uint32_t evicted = 0;
 
 	if (!err && (unsigned)role > PETAL_CHANNEL_SERVE)
 		err = channel_refuse(
@@ -322,7 +338,14 @@ int channel_open(const char *name, enum petal_channel_role role,
 			name);
 	if (roles[role].kind != CHANNEL_BROADCAST)
 		setup.history = 0;
-	err = is_far ? channel_far_file(name, &role, setup.flags, file) : 0;
+	err = is_far ? channel_far_file(
+			       name, &role,
+			       setup.flags | (role == PETAL_CHANNEL_SUBSCRIBE &&
+							      setup.history
+						      ? PETAL_CHANNEL_REPLAY
+						      : 0),
+			       file)
+		     : 0;
 	if (err)
 		return err;
 	for (int tries = 0;; tries++) {
@@ -330,7 +353,7 @@ int channel_open(const char *name, enum petal_channel_role role,
 
 		channel_refuse(0, "%s", "");
 		err = open_try(is_far ? file : name, role, &setup, manner,
-			       ret_channel);
+			       &evicted, ret_channel);
 		/* A router must not sleep, so it tries again later. */
 		if (manner->is_routed && (tries > 1 || err != -EAGAIN))
 			return err;

@@ -1029,6 +1029,9 @@ void channel_pool_finish(struct petal_channel *channel, bool unpins);
 int channel_reader_open(struct petal_channel *channel);
 /* Goes on with the oldest record if the publisher has given up the next one. */
 bool channel_reader_is_lapped(struct channel_way *way);
+/* Skips all but the last @count records of a publisher. */
+void channel_reader_skip(struct petal_channel *channel, struct channel_way *way,
+			 uint32_t count);
 /* Return: 0; -EBUSY: the publisher has given up the buffer; or another error. */
 int channel_reader_pin(struct petal_channel *channel, struct channel_way *way,
 		       struct channel_found *found,
@@ -1116,6 +1119,12 @@ int channel_enter(struct petal_channel *channel, int folder,
 		  enum channel_kind kind,
 		  const struct petal_channel_setup *setup);
 
+/*
+ * A local program decides kind, memory and type, so it replaces a file that only routers have
+ * opened. Raises @subscribers to the number of theirs. Return: whether the open should try again.
+ */
+bool channel_routers_evict(struct petal_channel *channel,
+			   uint32_t *subscribers);
 /* Gives up the locks, and removes the files if this program was the last one. */
 void channel_exit(struct petal_channel *channel);
 /* Unmaps and closes everything, and frees the struct. */
@@ -1135,6 +1144,8 @@ void channel_far_explain(struct petal_channel *channel, int err);
 
 /* ---- events.c ---- */
 
+/* The programs on the other side of the far channel; 0 while the folder has no router. */
+uint32_t channel_far_peers(const struct petal_channel *channel);
 /* Return: 0: there is an event; -EAGAIN: there is none; or -ENOMEM. */
 int channel_event_find(struct petal_channel *channel);
 int channel_event_next(struct petal_channel *channel,

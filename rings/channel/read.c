@@ -223,8 +223,7 @@ static inline void losses_count(struct petal_channel *channel,
 	way->is_lapped = false;
 }
 
-/* Skips all but the last @count records of a publisher. */
-static void skip_to_last(struct petal_channel *channel, struct channel_way *way,
+void channel_reader_skip(struct petal_channel *channel, struct channel_way *way,
 			 uint32_t count)
 {
 	uint64_t tail = channel_tail_pos(
@@ -298,7 +297,7 @@ static inline int hear(struct petal_channel *channel, struct channel_way *way,
 {
 	if (unlikely(channel->flags & PETAL_CHANNEL_NEWEST) &&
 	    !is_empty(way, way->pos))
-		skip_to_last(channel, way, 1);
+		channel_reader_skip(channel, way, 1);
 	for (uint32_t laps = 0; laps < LAPS; laps++) {
 		int err = hear_try(channel, way, ret_message);
 
@@ -345,7 +344,7 @@ static void way_start(struct petal_channel *channel, struct channel_way *way,
 							 PETAL_ACQUIRE(LAP)));
 	way->is_lapped = !way->is_counting;
 	if (is_older && channel->history)
-		skip_to_last(channel, way, channel->history);
+		channel_reader_skip(channel, way, channel->history);
 	way->is_started = true;
 	cursor_store(channel, way);
 }

@@ -92,6 +92,7 @@ static int wait_hosted(struct petal_channel *channel, struct channel_wait *wait)
 		return -EINTR;
 	if (wait->is_armed) {
 		wait->is_armed = false;
+		channel->host->waiter = channel;
 		return channel->host->wait(
 			channel->host,
 			wait->until_ns > now_ns ? wait->until_ns - now_ns : 0);

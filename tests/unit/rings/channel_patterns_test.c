@@ -590,10 +590,10 @@ static void open__the_largest_wish_counts_in_each_order(void **state)
 		}
 		late = with(kind ? PETAL_CHANNEL_SUBSCRIBE : PETAL_CHANNEL_SEND,
 			    SETUP(.bytes = 3 * MIB));
-		petal_channel_close(late);
 		assert_ok(petal_channel_get_memory(writer, &memory));
 		assert_int_equal(memory.bytes, 4 * MIB);
 		end = 10000 + fill(writer, 10000);
+		petal_channel_close(late);
 		assert_in_range(end - 9000, 4 * MIB / 32 - 10, 4 * MIB / 32);
 		for (uint64_t i = 9000; i < end; i++)
 			assert_int_equal(number_of(next_of(reader)), i);
