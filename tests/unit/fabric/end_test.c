@@ -475,6 +475,22 @@ static void lost__primary_counts_its_log_for_the_journal(void **state)
 	assert_int_equal(daemon_space_load(f->d).ring_count, 1);
 }
 
+static void
+kill__adds_no_file_to_a_directory_that_is_being_removed(void **state)
+{
+	struct fixture *f = *state;
+	char note[256];
+
+	daemon_end_killed(f->d);
+	assert_true(f->d->world.files.read(f->d, "ended", note, sizeof(note)) >
+		    0);
+	assert_ok(f->d->world.files.remove(f->d, "ended"));
+	daemon_end_killed(f->d);
+	assert_int_equal(f->d->world.files.read(f->d, "ended", note,
+						sizeof(note)),
+			 -ENOENT);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -501,6 +517,7 @@ int main(void)
 		TEST(backup__that_has_dropped_a_whole_log_does_not_know),
 		TEST(backup__is_told_that_nothing_is_lost),
 		TEST(backup__that_was_not_told_does_not_know),
+		TEST(kill__adds_no_file_to_a_directory_that_is_being_removed),
 		TEST(offered__backup_is_told_of_the_epoch_before_it_starts),
 	};
 
