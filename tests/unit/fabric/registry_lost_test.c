@@ -229,9 +229,11 @@ static void two_lost_logs__wait_for_a_slow_third_one(void **state)
 	unsigned leader = leader_await(c, 0);
 	uint64_t version = cas_surely(c, "before", "1");
 
+	/* Another voter may have led when the key was written. */
+	assert_key(c, leader, "before", version, "1");
 	restart_with_one_log(c, leader);
-	while (awaited(c, (leader + 1) % VOTERS) != 1)
-		;
+	for (unsigned i = 1; i < VOTERS; i++)
+		assert_awaited(c, (leader + i) % VOTERS, 1);
 	kill(c->pid[leader], SIGSTOP);
 	for (unsigned i = 0; i < VOTERS; i++)
 		if (i != leader)
