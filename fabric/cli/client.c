@@ -229,7 +229,9 @@ static void print_key(const json_t *key, int width)
 				    json_string_value(pattern));
 		}
 	}
-	putchar('\n');
+	puts(json_is_true(json_object_get(key, "plaintext"))
+		     ? "  (stored in plaintext)"
+		     : "");
 }
 
 static int list(int argc, char **argv)

@@ -181,7 +181,9 @@ static void judge_ring(struct verdict *v, const json_t *ring)
 		    "'petal recover%s %s' says why",
 		    name, cli_ask_text(v->answer, "dir_option"), name);
 	else if (is_false(led, "hands_out"))
-		say(v, CLI_FAULTS_STOP,
+		say(v,
+		    CLI_FAULTS_STOP |
+			    (is_text(ring, "role", "primary") ? OWN : 0),
 		    "ring %s hands out no messages, because no other member "
 		    "answers its primary",
 		    name);
@@ -311,6 +313,44 @@ static void judge_programs(struct verdict *v, const json_t *node)
 		    name);
 }
 
+static void judge_front(struct verdict *v, const json_t *node)
+{
+	const json_t *front = json_object_get(node, "front"), *blocked;
+	size_t i;
+
+	if (is_true(front, "keys_stale"))
+		say(v, CLI_FAULTS_CROWD | OWN,
+		    "node %s refuses client keys, because no majority of the "
+		    "registry's voters confirms them",
+		    cli_ask_text(node, "name"));
+	json_array_foreach (json_object_get(front, "unreachable"), i, blocked) {
+		const json_t *line =
+			find_node(json_object_get(v->answer, "nodes"),
+				  json_integer_value(blocked));
+
+		say(v, CLI_FAULTS_CROWD,
+		    "clients cannot reach node %s as a primary: node %s gets no connection to %s",
+		    cli_ask_text(line, "name"), cli_ask_text(node, "name"),
+		    cli_ask_text(line, "clients"));
+	}
+}
+
+static void judge_majority(struct verdict *v)
+{
+	unsigned voters = 0, up = 0;
+	const json_t *node;
+	size_t i;
+
+	json_array_foreach (json_object_get(v->answer, "nodes"), i, node) {
+		voters += is_true(node, "votes");
+		up += is_true(node, "votes") && is_true(node, "up");
+	}
+	if (voters > 0 && 2 * up <= voters)
+		say(v, OWN,
+		    "node %s reaches only %u of the %u voters, expected a majority",
+		    cli_ask_text(v->answer, "name"), up, voters);
+}
+
 static void judge_node(struct verdict *v, const json_t *node)
 {
 	if (json_object_get(node, "unknown") != NULL &&
@@ -321,6 +361,7 @@ static void judge_node(struct verdict *v, const json_t *node)
 	judge_journal(v, node);
 	judge_registry(v, node);
 	judge_programs(v, node);
+	judge_front(v, node);
 }
 
 json_t *cli_faults(const json_t *answer, unsigned kinds)
@@ -341,6 +382,7 @@ json_t *cli_faults(const json_t *answer, unsigned kinds)
 	json_array_foreach (json_object_get(answer, "rings"), i, object)
 		judge_ring(&v, object);
 	judge_node(&v, answer);
+	judge_majority(&v);
 	v.kinds &= ~OWN;
 	json_array_foreach (json_object_get(answer, "others"), i, object)
 		judge_node(&v, object);

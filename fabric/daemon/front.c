@@ -15,6 +15,7 @@
 
 #include "fabric/config/host.h"
 #include "fabric/daemon/journal.h"
+#include "fabric/daemon/reach.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/watch.h"
 #include "fabric/program/below.h"
@@ -123,6 +124,7 @@ static void say_certificate(struct daemon *d)
 
 void daemon_front_step(struct daemon *d)
 {
+	daemon_reach_step(d);
 	if (d->front.shared == NULL)
 		return;
 	step_child(d, &d->front.front, FRONT, d->node.now_ns);
@@ -257,6 +259,14 @@ json_t *daemon_front_json(const struct daemon *d)
 	for (unsigned i = 0; i < FRONT_COUNTS; i++)
 		json_object_set_new(object, keys[i],
 				    json_integer(counted(&c->counts[i])));
+	json_object_set_new(object, "unreachable", daemon_reach_json(d));
+	json_object_set_new(
+		object, "keys_stale",
+		json_boolean(
+			d->node.checked &&
+			d->node.now_ns >=
+				petal_load(&f->shared->front.view.keys_until_ns,
+					   PETAL_RELAXED)));
 	return object;
 }
 
@@ -401,6 +411,7 @@ void daemon_front_close(struct daemon *d)
 {
 	struct daemon_front *f = &d->front;
 
+	daemon_reach_close(d);
 	if (f->shared == NULL)
 		return;
 	daemon_child_end(&f->front);

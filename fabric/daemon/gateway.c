@@ -25,6 +25,7 @@
 
 #include "fabric/config/names.h"
 #include "fabric/daemon/front.h"
+#include "fabric/daemon/store.h"
 #include "fabric/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -143,5 +144,6 @@ int daemon_gateway_follow(struct daemon_ring *ring)
 
 void daemon_gateway_close(struct daemon *d)
 {
+	daemon_store_close(d);
 	sodium_memzero(&d->tokens, sizeof(d->tokens));
 }

@@ -12,9 +12,11 @@
 #include "fabric/daemon/gateway.h"
 #include "fabric/daemon/keys.h"
 #include "fabric/daemon/load.h"
+#include "fabric/daemon/reach.h"
 #include "fabric/daemon/status.h"
 #include "fabric/daemon/store.h"
 #include "fabric/daemon/tunnel.h"
+#include "fabric/daemon/view.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/slots.h"
 #include "shm/error.h"
@@ -37,8 +39,10 @@ static uint64_t asked_ns_of(const struct daemon_client *client,
 
 /* Answers with the way to the front of the ring's primary, if @far. */
 static void open_elsewhere(struct daemon *d, struct daemon_client *client,
-			   struct daemon_ring *ring, bool far, bool by_relay)
+			   struct daemon_ring *ring, bool far,
+			   const json_t *request)
 {
+	bool by_relay = json_is_true(json_object_get(request, "relay"));
 	int err, fds[2] = { -1, -1 };
 	json_t *way = NULL;
 	char message[256];
@@ -58,6 +62,8 @@ static void open_elsewhere(struct daemon *d, struct daemon_client *client,
 		daemon_clients_refuse(&d->node, client, err, message);
 		return;
 	}
+	if (fds[1] < 0 && json_is_true(json_object_get(request, "unreached")))
+		daemon_reach_complain(d, ring, text_of(way, "address"));
 	daemon_clients_answer(&d->node, client, way, fds,
 			      (fds[0] >= 0) + (fds[1] >= 0));
 	if (fds[1] >= 0)
@@ -71,7 +77,7 @@ static void on_front_way(struct daemon *d, struct daemon_client *client,
 		daemon_clients_refuse(&d->node, client, -ENOENT,
 				      "there is no such ring");
 	else
-		open_elsewhere(d, client, ring, true, false);
+		open_elsewhere(d, client, ring, true, NULL);
 }
 
 /* A thread of the front has lost its client (fabric/front/visit.c). */
@@ -133,7 +139,7 @@ bool daemon_serve(struct replica *node, struct daemon_client *client,
 	else if (strcmp(op, "ring-open") == 0 && name != NULL)
 		open_elsewhere(d, client, daemon_slots_find(node, name),
 			       json_is_true(json_object_get(request, "far")),
-			       json_is_true(json_object_get(request, "relay")));
+			       request);
 	else if (strcmp(op, "front-way") == 0 && name != NULL)
 		on_front_way(d, client, daemon_slots_find(node, name));
 	else if (strcmp(op, "ring-bury") == 0)
@@ -153,6 +159,12 @@ json_t *daemon_serve_report(struct replica *node, const json_t *request)
 		json_integer_value(json_object_get(request, "first"));
 	struct daemon *d = daemon_of(node);
 
+	if (strcmp(text_of(request, "op"), "answer") == 0) {
+		daemon_view_hear(d, request);
+		return NULL;
+	}
+	if (json_is_true(json_object_get(request, "client_keys")))
+		return daemon_view_report(d);
 	if (strcmp(text_of(request, "op"), "load") == 0)
 		return daemon_load_json(d);
 	if (strcmp(text_of(request, "op"), "status-of") == 0)

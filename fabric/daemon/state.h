@@ -46,7 +46,10 @@
  *    stopwatch.c       ends a stop that a hung disk holds up
  *
  *    child.c           keeps a program running
+ *    reach.c           moves rings away from a primary that clients cannot reach
  *    front.c           starts the front and the relay, which serve other hosts
+ *    view.c            tells the front of other fronts, and whether its client keys are current
+ *    vault.c           encrypts the secrets of clients in the registry
  *    store.c           the front's keys of the registry
  *    gateway.c         the way to primaries on other hosts
  *    tunnel.c          the way to these primaries over the provider of the cluster
@@ -114,6 +117,7 @@ struct daemon_front {
 	uint64_t quiet_ns; /* no line about another failed start before */
 	uint64_t told_revision; /* of the registry, at the last signal to the front */
 	unsigned swaps;         /* of store.c that are under way */
+	json_t *postponed; /* requests of store.c that wait for a vault, by the swap's cookie */
 };
 
 /* The key files, and what keys.c has last seen in them. */
@@ -171,6 +175,10 @@ struct daemon {
 	struct petal_segment trail; /* of the journal; the keeper has it */
 	uint64_t trail_id; /* its id at the keeper; 0: it is not there */
 	struct daemon_front front;
+	/* Each is NULL until its file needs it. */
+	struct daemon_reach *reach;
+	struct daemon_sync *sync;
+	struct daemon_vaults *vaults;
 	struct daemon_tokens tokens;
 	struct daemon_keys keys;
 	struct daemon_tunnel tunnel;

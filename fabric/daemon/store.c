@@ -6,11 +6,15 @@
 #include "fabric/daemon/store.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
 
 #include "fabric/daemon/front.h"
+#include "fabric/daemon/vault.h"
+#include "fabric/daemon/view.h"
 #include "fabric/front/store.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/swaps.h"
@@ -27,6 +31,7 @@ static_assert(PREFIX_BYTES + FRONT_STORE_KEY_MAX == PETAL_REGISTRY_KEY_MAX &&
 	      "the limits of the store are those of the registry");
 
 struct page {
+	struct daemon *d;
 	const char *after;
 	uint64_t since;
 	bool has_all_keys, has_secrets, is_full;
@@ -63,8 +68,11 @@ static int add_entry(void *arg, const char *whole_key, const void *bytes,
 		}
 		page->bytes += length;
 	}
-	if (!page->has_secrets)
-		json_object_del(value, "secret");
+	if (page->has_secrets)
+		daemon_vault_unseal(page->d, value);
+	else if (json_object_del(value, "secret") == 0)
+		json_object_set_new(value, "plaintext", json_true());
+	json_object_del(value, "sealed");
 	json_array_append_new(page->entries,
 			      json_pack("{s:s, s:I, s:o*}", "key", key,
 					"version", (json_int_t)version, "value",
@@ -97,6 +105,7 @@ static void on_list(struct daemon *d, struct daemon_client *client,
 		    const json_t *request)
 {
 	struct page page = {
+		.d = d,
 		.after = text_of(request, "after"),
 		.since = (uint64_t)json_integer_value(
 			json_object_get(request, "since")),
@@ -120,6 +129,8 @@ static void on_list(struct daemon *d, struct daemon_client *client,
 			"because no majority of its voters answers");
 		return;
 	}
+	if (page.has_secrets && daemon_vault_version(d) >= page.since)
+		page.since = 0;
 	page.entries = json_array();
 	petal_registry_each(d->node.registry, prefix, add_entry, &page);
 	answer = json_pack("{s:b, s:I, s:b, s:o}", "ok", 1, "revision",
@@ -154,6 +165,9 @@ static void decided(struct replica *node, const struct daemon_swap *swap,
 		return;
 	answer = json_pack("{s:b, s:I}", "ok", status == 0, "revision",
 			   (json_int_t)swap->revision + 1);
+	if (memmem(swap->value, swap->length,
+		   "\"secret\":", strlen("\"secret\":")) != NULL)
+		json_object_set_new(answer, "plaintext", json_true());
 	if (status < 0) {
 		json_object_set_new(answer, "error", json_integer(status));
 		json_object_set_new(answer, "message",
@@ -180,8 +194,8 @@ static void submit(struct daemon *d, struct daemon_client *client,
 	daemon_swaps_await(swap, client);
 }
 
-static void on_swap(struct daemon *d, struct daemon_client *client,
-		    const json_t *request)
+static void swap_value(struct daemon *d, struct daemon_client *client,
+		       const json_t *request)
 {
 	const json_t *value = json_object_get(request, "value");
 	json_int_t version =
@@ -207,6 +221,66 @@ static void on_swap(struct daemon *d, struct daemon_client *client,
 		       text, length);
 }
 
+static void on_swap(struct daemon *d, struct daemon_client *client,
+		    const json_t *request);
+
+static void vault_made(struct replica *node, const struct daemon_swap *swap,
+		       int status)
+{
+	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon *d = daemon_of(node);
+	char cookie[24];
+
+	snprintf(cookie, sizeof(cookie), "%" PRIu64, swap->cookie);
+	d->front.swaps--;
+	if (client != NULL && (status == 0 || status == -PETAL_ECONFLICT))
+		on_swap(d, client, json_object_get(d->front.postponed, cookie));
+	else if (client != NULL)
+		daemon_clients_refuse(node, client, status,
+				      refusal_words(status));
+	json_object_del(d->front.postponed, cookie);
+}
+
+static bool await_vault(struct daemon *d, struct daemon_client *client,
+			json_t *request)
+{
+	struct daemon_swap *swap = d->front.swaps < SWAPS_MAX
+					   ? daemon_vault_create(d, vault_made)
+					   : NULL;
+	char cookie[24];
+
+	if (swap == NULL)
+		return false;
+	if (d->front.postponed == NULL)
+		d->front.postponed = json_object();
+	snprintf(cookie, sizeof(cookie), "%" PRIu64, swap->cookie);
+	json_object_set(d->front.postponed, cookie, request);
+	d->front.swaps++;
+	daemon_swaps_await(swap, client);
+	return true;
+}
+
+static void on_swap(struct daemon *d, struct daemon_client *client,
+		    const json_t *request)
+{
+	json_t *copy = json_deep_copy(request);
+	int err = daemon_vault_seal(d, json_object_get(copy, "value"));
+
+	if (err == 0)
+		swap_value(d, client, copy);
+	else if (err == -EINVAL)
+		daemon_clients_refuse(&d->node, client, err,
+				      "expected a secret of 40 characters");
+	else if (err < 0)
+		daemon_clients_refuse(
+			&d->node, client, -EAGAIN,
+			"this node cannot encrypt secrets until another node has its public key");
+	else if (!await_vault(d, client, copy))
+		daemon_clients_refuse(&d->node, client, -EAGAIN,
+				      "too many changes are under way");
+	json_decref(copy);
+}
+
 bool daemon_store_serve(struct daemon *d, struct daemon_client *client,
 			const char *op, const json_t *request)
 {
@@ -227,6 +301,8 @@ void daemon_store_step(struct daemon *d, bool has_news)
 	struct daemon_front *f = &d->front;
 	uint64_t revision;
 
+	daemon_view_step(d);
+	daemon_vault_step(d);
 	if (f->shared == NULL || !d->node.checked ||
 	    (!has_news && f->told_revision != 0))
 		return;
@@ -234,4 +310,13 @@ void daemon_store_step(struct daemon *d, bool has_news)
 	if (revision != f->told_revision)
 		eventfd_write(f->front.fds[FRONT_FD_CHANGED], 1);
 	f->told_revision = revision;
+}
+
+void daemon_store_close(struct daemon *d)
+{
+	daemon_vault_close(d);
+	json_decref(d->front.postponed);
+	free(d->sync);
+	d->front.postponed = NULL;
+	d->sync = NULL;
 }

@@ -10,5 +10,6 @@ bool daemon_store_serve(struct daemon *d, struct daemon_client *client,
 
 /* Tells the front of changes. @has_news: the registry has had events. */
 void daemon_store_step(struct daemon *d, bool has_news);
+void daemon_store_close(struct daemon *d);
 
 #endif

@@ -19,7 +19,7 @@
 #define FRONT_PROGRAM "petal-front"
 
 /* The files of a newer release may have replaced the program while petald runs. */
-#define FRONT_SEED_VERSION "petal-front 1"
+#define FRONT_SEED_VERSION "petal-front 2"
 
 /* The purposes of the tokens of released.h, and of the passes of keys.h, for the keyring. */
 #define FRONT_TOKEN_PURPOSE "clients"
@@ -54,7 +54,8 @@ struct front_seed {
 	X(NATIVE_OPEN, "native", "Connections of the native protocol") \
 	X(HTTP_OPEN, "http", "Connections of HTTP") \
 	X(RINGS_OPEN, "rings", "Rings that the front has open") \
-	X(KEYS, "keys", "Keys of clients that the front knows")
+	X(KEYS, "keys", "Keys of clients that the front knows") \
+	X(BUFFERED, "buffered_bytes", "Memory for the requests and answers of clients")
 #define FRONT_COUNTERS(X) \
 	X(ACCEPTED, "accepted", "Connections that were accepted") \
 	X(NATIVE_CALLS, "native_calls", "Calls of the native protocol") \
@@ -66,6 +67,7 @@ struct front_seed {
 	X(SLOW, "slow", "Connections that were closed because they were too slow") \
 	X(TLS_FAILURES, "tls_failures", "Handshakes of TLS that failed") \
 	X(PLAIN, "plain", "Callers of other hosts that were refused for lack of TLS") \
+	X(EVICTED, "evicted", "Connections that were closed to keep the memory budget") \
 	X(FULL, "full", "Callers that were refused for lack of descriptors or memory")
 /* clang-format on */
 
@@ -113,9 +115,17 @@ struct front_counts {
 	char failure[256]; /* why the last front has ended by itself, or "" */
 };
 
+/* The cluster as petald sees it (fabric/daemon/view.h). The text may change at any time. */
+struct front_view {
+	/* Monotonic time from which the front's client keys may include a revoked one. */
+	struct petal_u64 keys_until_ns;
+	char fronts[512]; /* "HOST:PORT,..." of this and other nodes */
+};
+
 struct front_shared {
 	struct front_seed seed;
 	struct front_counts counts;
+	struct front_view view;
 };
 
 /* Only the thread of the loop may call this. @by is negative for a gauge that falls. */

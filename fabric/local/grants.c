@@ -158,10 +158,12 @@ static bool has_followed(struct cli_grants *grants, const json_t *node,
 	return follows;
 }
 
-static void await_fronts(struct cli_grants *grants, json_int_t revision)
+/* Returns whether all have confirmed the change. */
+static bool await_fronts(struct cli_grants *grants, json_int_t revision)
 {
 	const struct timespec pause = petal_clock_timespec(LOOK_NS);
 	uint64_t begin_ns = petal_clock_now_ns(), say_ns = SILENCE_NS;
+	bool is_confirmed = true;
 	const json_t *node;
 	size_t i;
 
@@ -181,17 +183,21 @@ static void await_fronts(struct cli_grants *grants, json_int_t revision)
 			}
 			nanosleep(&pause, NULL);
 		}
+		hopes |= cli_ask_text(node, "clients")[0] == '\0';
+		is_confirmed &= hopes;
 		if (!hopes)
 			fprintf(stderr,
 				"%s: node '%s' has not confirmed the change, and gets "
 				"it when it reaches the other nodes again\n",
 				grants->command, cli_ask_text(node, "name"));
 	}
+	return is_confirmed;
 }
 
 static bool swap(struct cli_grants *grants, const char *name,
 		 json_int_t version, json_t *value)
 {
+	bool is_confirmed;
 	json_t *answer;
 	int err = ask(grants,
 		      json_pack("{s:s, s:s+, s:I, s:O*}", "op", "store-swap",
@@ -203,15 +209,26 @@ static bool swap(struct cli_grants *grants, const char *name,
 		snprintf(
 			grants->node.error, sizeof(grants->node.error), "%s",
 			err == -EMSGSIZE
-				? "its patterns have more than about 3,900 bytes"
+				? "its patterns have more than about 3,800 bytes"
 				: "it was changed meanwhile: see petal client list");
 	if (err < 0)
 		return fail(grants,
 			    value != NULL ? "add the key" : "revoke the key",
 			    err);
-	await_fronts(grants, number(answer, "revision"));
+	if (json_is_true(json_object_get(answer, "plaintext")))
+		fprintf(stderr,
+			"%s: the registry keeps this secret in plaintext "
+			"until all nodes run 0.4.0 or later\n",
+			grants->command);
+	is_confirmed = await_fronts(grants, number(answer, "revision"));
 	json_decref(answer);
-	return true;
+	if (value == NULL && !is_confirmed)
+		fprintf(stderr,
+			"%s: the key '%s' is revoked, but not confirmed everywhere: "
+			"a node of 0.4.0 or later refuses it within 10 s, "
+			"and an older node may still accept it\n",
+			grants->command, name);
+	return value != NULL || is_confirmed;
 }
 
 static void fill(char *text, size_t from, size_t length, const char *chars)

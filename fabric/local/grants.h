@@ -37,7 +37,7 @@ json_t *cli_grants_find(const struct cli_grants *grants, const char *name);
  * @key: has the rights, and gets "id", "secret" and "created"
  *
  * This call and the next return when the fronts know the change. They name each node that has not
- * confirmed it.
+ * confirmed it. A revocation then counts as failed, although the registry has it.
  */
 bool cli_grants_add(struct cli_grants *grants, const char *name, json_t *key);
 bool cli_grants_revoke(struct cli_grants *grants, const json_t *key);

@@ -196,6 +196,18 @@ static void end_wait(struct daemon_client *client)
 static void answered(struct replica *d, uint32_t peer, uint64_t cookie,
 		     json_t *answer)
 {
+	if (cookie & DAEMON_PROXY_OWN) {
+		json_t *news =
+			json_pack("{s:s, s:i, s:I, s:O}", "op", "answer",
+				  "node", (int)peer, "cookie",
+				  (json_int_t)(cookie & ~DAEMON_PROXY_OWN),
+				  "answer", answer);
+
+		if (news != NULL)
+			json_decref(d->world.programs.report(d, news));
+		json_decref(news);
+		return;
+	}
 	for (unsigned i = 0; i < d->clients_end; i++) {
 		struct daemon_client *client = &d->clients[i];
 

@@ -14,6 +14,12 @@
  * answer comes, the process gets -EAGAIN. All of these requests may be repeated.
  */
 
+/*
+ * In the cookie of a request of the node itself. The world's report() gets the answer as
+ * {"op": "answer", "node", "cookie", "answer"}, without this bit.
+ */
+#define DAEMON_PROXY_OWN (UINT64_C(1) << 63)
+
 /* Whether this file serves the operation @op. */
 bool daemon_proxy_serves(const char *op);
 
