@@ -15,7 +15,7 @@
  *      <----------------------------------------  preamble
  *      <============== TLS 1.3, or nothing on loopback ==============>
  *      HELLO: ring, key's id, proof; REACH ---->
- *      <----------------------------------------  WELCOME: proof; or BYE
+ *      <----------------------------------------  WELCOME: proof, and FRONTS; or BYE
  *      <----------------------------------------  RING, and again after each change
  *      CALL, CALL, CANCEL, PING, ... ---------->
  *      <----------------------------------------  ANSWER for each CALL, in any order; STATE
@@ -46,6 +46,8 @@
 /* Flags of a preamble. The front repeats FRAME_TLS if it agrees, and sets it if it insists. */
 #define FRAME_TLS 1u
 #define FRAME_CERTIFIED 2u /* the front has the operator's certificate */
+/* From 0.4.0 on: this end knows FRONTS, and a take may end with -ETIMEDOUT. */
+#define FRAME_SCOUTS 4u
 
 /* The same in all versions, so that each side can say that the versions differ. */
 struct frame_preamble {
@@ -71,6 +73,7 @@ enum frame_type {
 	FRAME_ANSWER,  /* frame_answer, a text, messages */
 	/* frame_note: petal_client_waits(). "value": ms between pings of a client that waits. */
 	FRAME_STATE,
+	FRAME_FRONTS, /* frame_note: "HOST:PORT,..." of other fronts; only with FRAME_SCOUTS */
 };
 
 struct frame_head {

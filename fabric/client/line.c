@@ -14,6 +14,9 @@
 #define SEAL_BYTES 262144u
 #define RECORD_BYTES 16384u
 #define EXPORTER "EXPORTER-petalith-front"
+#ifndef TCP_RTO_MAX_MS
+#define TCP_RTO_MAX_MS 44 /* Linux 6.15 */
+#endif
 
 static int fail(struct line *line, int err)
 {
@@ -96,9 +99,11 @@ int line_greet(struct line *line, uint32_t flags)
 	static const int options[][3] = {
 		{ IPPROTO_TCP, TCP_NODELAY, 1 },
 		{ SOL_SOCKET, SO_KEEPALIVE, 1 },
-		{ IPPROTO_TCP, TCP_KEEPIDLE, 30 },
-		{ IPPROTO_TCP, TCP_KEEPINTVL, 5 },
-		{ IPPROTO_TCP, TCP_KEEPCNT, 3 },
+		{ IPPROTO_TCP, TCP_KEEPIDLE, LINE_DEAD_S / 2 },
+		{ IPPROTO_TCP, TCP_KEEPINTVL, 1 },
+		{ IPPROTO_TCP, TCP_KEEPCNT, LINE_DEAD_S / 2 },
+		/* Keeps the probes of a closed receive window frequent. */
+		{ IPPROTO_TCP, TCP_RTO_MAX_MS, 3000 },
 	};
 
 	for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++)
@@ -110,6 +115,16 @@ int line_greet(struct line *line, uint32_t flags)
 	randombytes_buf(line->mine.nonce, sizeof(line->mine.nonce));
 	append(line, &line->wire, &line->mine, sizeof(line->mine));
 	return line_write(line) < 0 ? line->err : 0;
+}
+
+bool line_is_dead(const struct line *line)
+{
+	struct tcp_info info = { 0 };
+	socklen_t size = sizeof(info);
+
+	return getsockopt(line->fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 &&
+	       info.tcpi_last_ack_recv >= LINE_DEAD_S * 1000 &&
+	       (info.tcpi_retransmits > 1 || info.tcpi_probes > 1);
 }
 
 /* Returns the number of bytes, which may be 0, or an error. */

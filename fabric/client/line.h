@@ -40,6 +40,13 @@ void line_fini(struct line *line);
 
 /* Sends this end's preamble, and lets the kernel notice a peer that has vanished. */
 int line_greet(struct line *line, uint32_t flags);
+/*
+ * Whether the peer's kernel has acknowledged nothing for LINE_DEAD_S, although it was asked to.
+ * Keepalive ends an idle connection by then, but not one with unacknowledged data. TCP_USER_TIMEOUT
+ * would, but it also ends the connection of a live program that is too busy to read.
+ */
+#define LINE_DEAD_S 10
+bool line_is_dead(const struct line *line);
 /* Reads the other end's preamble. Return: 0; 1: it is not complete; -EPIPE; or another error. */
 int line_read_preamble(struct line *line);
 /* Begins TLS. line_read() goes on with its handshake. */

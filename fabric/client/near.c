@@ -22,6 +22,7 @@
 
 #include "fabric/client/asks.h"
 #include "fabric/client/opening.h"
+#include "fabric/client/remote.h"
 #include "fabric/ring/attach.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -29,7 +30,7 @@
 /* The pause between two rounds of questions is a part of the time that the search has taken. */
 #define PAUSE_SHARE 8u
 #define PAUSE_MIN_NS PETAL_MS(2)
-#define PAUSE_MAX_NS PETAL_MS(500)
+#define PAUSE_MAX_NS PETAL_MS(250)
 /* So long a node may not know a ring that was just created. */
 #define NEW_NS PETAL_MS(250)
 /* So long a restarted petald before 0.3.0 may not know a ring that exists. */
@@ -37,7 +38,11 @@
 /* So long a call waits beyond its deadline for the first answers of a search. */
 #define FIRST_NS PETAL_S(1)
 /* So long the forwards at a front may take to end, after the ring has got another primary. */
-#define LEAVE_NS PETAL_S(1)
+#define LEAVE_NS PETAL_MS(300)
+/* How often a client with several nodes checks that its primary is not cut off. */
+#define SURVEY_NS PETAL_MS(250)
+/* So long a search leaves out a node that has missed a new epoch. */
+#define SHUN_NS PETAL_S(2)
 /* A program leaves the later openings of a ring to the front. */
 #define OWNERS_MAX 90
 
@@ -49,7 +54,8 @@ struct probe {
 	struct near *near;
 	struct client_answer answer; /* valid if has_answer */
 	bool has_answer;
-	bool is_late; /* the node has not answered in an earlier round */
+	bool is_late;        /* the node has not answered in an earlier round */
+	uint64_t shunned_ns; /* until when */
 };
 
 struct doubt {
@@ -64,10 +70,12 @@ struct near {
 	struct client_backend *inner; /* NULL: none */
 	struct client_backend *asks;  /* NULL: not needed yet */
 	bool is_remote, is_lost, is_leaving;
-	bool lacks_front; /* the primary's node has none */
-	bool is_crowded;  /* the ring has no opening for this client */
-	unsigned dir;     /* that of the last inner backend */
+	bool lacks_front;  /* the primary's node has none */
+	bool is_unreached; /* the last connection to a front has failed */
+	bool is_crowded;   /* the ring has no opening for this client */
+	unsigned dir;      /* that of the last inner backend */
 	struct client_watch moved;
+	struct client_timer survey;
 
 	struct client_list waiting; /* in the order of the calls */
 	struct client_list doubted;
@@ -168,7 +176,7 @@ static void end_waiting(struct near *near, int err, const char *why)
 
 	client_wait_for(near->backend.client, 0, why);
 	while ((call = client_list_first(&near->waiting)) != NULL)
-		client_end(near->backend.client, call, err, why);
+		client_remote_refuse(near->backend.client, call, err, why);
 }
 
 /* Doubts. */
@@ -280,6 +288,7 @@ static void on_lose(void *context, int err, const char *why)
 	struct near *near = context;
 
 	near->is_lost = true;
+	near->is_unreached = err == -ENOLINK || err == -ETIMEDOUT;
 	/* A client that a front refuses may still get one of the last openings. */
 	near->lacks_front = err == -EPROTONOSUPPORT ||
 			    (err == -EACCES && near->is_crowded);
@@ -329,6 +338,7 @@ static void drop_inner(struct near *near)
 	client_list_init(&calls);
 	near->inner->operations->close(near->inner, &calls);
 	unwatch_moved(near);
+	near->is_unreached &= near->is_lost;
 	if (!near->is_lost)
 		client_wait_for(client, -ETIMEDOUT,
 				"the ring has got another primary");
@@ -443,13 +453,14 @@ static json_t *make_request(const struct near *near)
 
 	if (near->is_crowded)
 		return json_pack("{s:s, s:s}", "op", "front-way", "name", ring);
-	return json_pack("{s:s, s:s, s:b, s:b, s:b, s:b}", "op", "ring-open",
-			 "name", ring, "far", 1, "relay",
+	return json_pack("{s:s, s:s, s:b, s:b, s:b, s:b, s:b}", "op",
+			 "ring-open", "name", ring, "far", 1, "relay",
 			 !is_front || goes_far(near), "patient", 1, "front",
-			 is_front);
+			 is_front, "unreached", near->is_unreached);
 }
 
-static void ask_node(struct near *near, unsigned i)
+/* Releases @request. */
+static void ask_node(struct near *near, unsigned i, json_t *request)
 {
 	struct probe *probe = &near->probes[i];
 	int err;
@@ -458,7 +469,9 @@ static void ask_node(struct near *near, unsigned i)
 	err = client_link_open(near->backend.client, &probe->link,
 			       settings_of(near)->dirs[i]);
 	if (err == 0)
-		err = client_link_ask(&probe->link, make_request(near));
+		err = client_link_ask(&probe->link, request);
+	else
+		json_decref(request);
 	if (err == 0)
 		return;
 	probe->answer = (struct client_answer){ err, NULL, { -1, -1, -1 } };
@@ -474,10 +487,11 @@ static void begin_round(struct near *near)
 	for (unsigned i = 0; i < near->probe_count; i++) {
 		struct probe *probe = &near->probes[i];
 
-		if (!probe->has_answer && client_link_is_open(&probe->link))
+		if (now_ns < probe->shunned_ns ||
+		    (!probe->has_answer && client_link_is_open(&probe->link)))
 			probe->is_late = true;
 		else if (!probe->has_answer || probe->answer.err < 0)
-			ask_node(near, i);
+			ask_node(near, i, make_request(near));
 	}
 	near->is_asking = true;
 	near->is_new = near->is_due = false;
@@ -675,6 +689,62 @@ static void search(struct near *near)
 		judge_round(near);
 }
 
+/* A node that is cut off never hears of the next primary, so the client asks its other nodes. */
+
+static bool is_cut_off(const struct near *near)
+{
+	const struct opening *opening;
+
+	if (near->is_remote)
+		return petal_client_waits(near->backend.client) == -ETIMEDOUT;
+	opening = CLIENT_OF(near->inner, struct opening, backend);
+	return !petal_log_hands_out(&opening->ring.log, petal_clock_now_ns());
+}
+
+static void on_survey(struct petal_client *client, struct client_timer *timer)
+{
+	struct near *near = CLIENT_OF(timer, struct near, survey);
+
+	if (near->inner == NULL || client_ring(client) == NULL ||
+	    !is_cut_off(near))
+		return;
+	for (unsigned i = 0; i < near->probe_count; i++) {
+		if (i != near->dir &&
+		    !client_link_is_open(&near->probes[i].link))
+			ask_node(near, i,
+				 json_pack("{s:s, s:s}", "op", "rings", "only",
+					   settings_of(near)->ring));
+	}
+}
+
+static void judge_survey(struct near *near)
+{
+	struct petal_client *client = near->backend.client;
+
+	for (unsigned i = 0; i < near->probe_count; i++) {
+		struct probe *probe = &near->probes[i];
+		const json_t *ring;
+
+		if (!probe->has_answer)
+			continue;
+		ring = json_array_get(
+			json_object_get(probe->answer.object, "rings"), 0);
+		if (!near->is_lost &&
+		    json_integer_value(json_object_get(ring, "epoch")) >
+			    client_ring(client)->epoch) {
+			near->probes[near->dir].shunned_ns =
+				petal_clock_now_ns() + SHUN_NS;
+			on_lose(near, -PETAL_ENOTPRIMARY,
+				"the ring has got another primary");
+		}
+		clear_probe(probe);
+	}
+	if (near->survey.place == 0 &&
+	    (client_has_calls(client) || client_holds(client)))
+		client_timer(client, &near->survey,
+			     petal_clock_now_ns() + SURVEY_NS);
+}
+
 /* The backend. */
 
 static void near_flush(struct client_backend *backend)
@@ -690,11 +760,15 @@ static void near_flush(struct client_backend *backend)
 			return;
 		pass_waiting(near);
 		near->inner->operations->flush(near->inner);
-		if (near->is_lost || (near->is_leaving && has_left(near)))
+		if (near->probe_count > 1)
+			judge_survey(near);
+		if (near->is_lost || (near->is_leaving && has_left(near))) {
+			end_round(near);
 			drop_inner(near);
-		else if (near->undecided > 0 || near->is_leaving ||
-			 client_list_is_empty(&near->waiting))
+		} else if (near->undecided > 0 || near->is_leaving ||
+			   client_list_is_empty(&near->waiting)) {
 			return;
+		}
 	}
 }
 
@@ -776,6 +850,7 @@ static void near_close(struct client_backend *backend,
 		near->asks->operations->close(near->asks, calls);
 	unwatch_moved(near);
 	end_round(near);
+	client_timer(backend->client, &near->survey, PETAL_CLOCK_NEVER);
 	free(near);
 }
 
@@ -804,6 +879,7 @@ int client_near_open(struct petal_client *client,
 	near->backend = (struct client_backend){ &operations, client };
 	near->moved.ready = on_moved;
 	near->timer.fire = on_timer;
+	near->survey.fire = on_survey;
 	near->is_new = settings->ring[0] != '\0';
 	near->probe_count = settings->dir_count;
 	client_list_init(&near->waiting);

@@ -4,6 +4,7 @@
  *
  *    waiting calls --> the current session --> a front
  *                      the other session: on its way to the primary's front; or retired
+ *                      scouts: at further fronts, while the current one makes no progress
  *
  * A session is one connection with its calls under way. When it fails, its calls wait again, and go
  * to the next host. A forward keeps its name (frame.h), so the primary's front executes it once.
@@ -13,6 +14,11 @@
  *
  * A call that was sent ends only by its answer or with its session. So no message arrives for a
  * take that has ended. Pings find a front that hangs.
+ *
+ * A short timeout cannot tell a dead front from a busy one, and leaving a busy one ends leases. So
+ * a client that sees no progress stays, and asks the cluster: its scouts connect to other fronts,
+ * and carry no calls. A scout replaces the current session when it has reached a newer epoch of the
+ * ring, or has reached the ring while the current front cannot.
  */
 #include "fabric/client/remote.h"
 
@@ -27,12 +33,26 @@
 #include "shm/clock.h"
 #include "shm/error.h"
 
-#define PING_NS PETAL_S(1)
+#define PING_NS PETAL_MS(400)
+#define PING_NS_URGENT \
+	PETAL_S(1) /* the longest pause, unless the client only waits */
 #define PING_NS_MAX PETAL_S(60)
 /* For a ping, and for each step of a new connection. It doubles with the first failed rounds. */
 #define PATIENCE_NS PETAL_S(3)
-/* A client leaves a front that has not reached the ring for so long. */
-#define STUCK_NS PETAL_S(4)
+/* For TCP to the primary's front. near.c then asks petald to look into it. */
+#define CONNECT_NS PETAL_MS(1500)
+/* So long a take waits beyond its deadline for a new connection. */
+#define EARLY_NS PETAL_S(1)
+#define SCOUTS 3u
+/* Scouts begin after so long without progress, one in each STAGGER_NS, and stay for SCOUT_NS. */
+#define STALL_NS PETAL_MS(200)
+#define STAGGER_NS PETAL_MS(100)
+#define SCOUT_NS PETAL_S(2)
+/* The current front gets so long to learn what a scout's front knows. */
+#define GRACE_NS PETAL_MS(100)
+/* After a front has run out of memory, the window for outputs is small for a while. */
+#define SMALL_WINDOW 65536u
+#define SMALL_WINDOW_NS PETAL_S(60)
 /* After a round in which each host has failed. */
 #define REST_NS PETAL_MS(10)
 #define REST_NS_MAX PETAL_MS(500)
@@ -73,11 +93,16 @@ struct session {
 	struct slot *slots; /* by tag */
 	uint32_t slot_count, slot_room, first_free;
 	bool has_ring, is_reaching, has_delivered, is_retired, is_full;
+	bool is_scout;
 	uint64_t timer_ns;  /* 0: the timer is not set */
 	uint64_t heard;     /* line.received at the last sign of life */
 	uint64_t silent_ns; /* since when an answer is due; 0: none is */
 	uint64_t pinged_ns, ping_every_ns;
 	uint64_t stuck_ns; /* since when the front lacks the ring; 0: it has it */
+	uint64_t state_ns; /* of the last STATE */
+	uint64_t answer_ns; /* of the last answer, or since when a prompt one is due */
+	uint64_t ring_ns; /* since when the front has this epoch; 0: it has sent no RING */
+	struct client_ring ring;
 	char primary[PETAL_HOST_ADDRESS_BYTES]; /* as the front has told it */
 };
 
@@ -85,7 +110,12 @@ struct remote {
 	struct client_backend backend;
 	struct dial_book book;
 	struct client_list waiting[FRAME_KINDS]; /* by their serials */
-	struct session sessions[2], *current, *other;
+	struct session sessions[2 + SCOUTS], *current, *other;
+	struct client_timer scouting, retirement; /* only cause a flush */
+	unsigned scout_turn, scout_failures;
+	uint64_t scout_ns; /* no new scout before this time */
+	uint64_t stalled_ns; /* when the client last saw no progress; 0: it has no scouts */
+	uint64_t small_window_ns; /* until when SMALL_WINDOW applies */
 	struct client_timer wake; /* only causes a flush */
 	uint64_t origin[2];
 	unsigned next_host;
@@ -93,8 +123,8 @@ struct remote {
 	uint64_t dial_ns;            /* no new connection before this time */
 	uint64_t hold_ns;            /* no call is sent before this time */
 	uint64_t move_ns;            /* no move before this time */
-	uint64_t begun_ns;           /* when the current session began */
-	bool is_new;                 /* no connection was tried yet */
+	uint64_t begun_ns; /* when the client began to look for a front */
+	bool is_new;       /* no connection was tried yet */
 	/* For a backend with a way: */
 	void (*lose)(void *context, int err, const char *why);
 	void *context;
@@ -150,6 +180,25 @@ static void let_wait(struct remote *remote, struct petal_client_call *call)
 	insert(&remote->waiting[errand->kind], call);
 }
 
+void client_remote_refuse(struct petal_client *client,
+			  struct petal_client_call *call, int err,
+			  const char *why)
+{
+	char text[FRAME_NOTE_MAX];
+
+	/* No effect outlasts its ring. */
+	if (client_state(call)->is_doubtful && err != -ENOENT &&
+	    err != -EIDRM) {
+		snprintf(
+			text, sizeof(text),
+			"an earlier try of the call may have taken effect; now %.400s",
+			why ? why : client_words(err));
+		err = -ETIMEDOUT;
+		why = text;
+	}
+	client_end(client, call, err, why);
+}
+
 /* Ends the waiting calls. With @keeps_asks, those that need no ring go on. */
 static void end_waiting(struct remote *remote, bool keeps_asks, int err,
 			const char *why)
@@ -163,8 +212,8 @@ static void end_waiting(struct remote *remote, bool keeps_asks, int err,
 
 			next = link->next;
 			if (!keeps_asks || call->verb != PETAL_CLIENT_ASK)
-				client_end(remote->backend.client, call, err,
-					   why);
+				client_remote_refuse(remote->backend.client,
+						     call, err, why);
 		}
 	}
 }
@@ -253,9 +302,13 @@ static void session_fail(struct session *session, int err)
 {
 	struct remote *remote = session->remote;
 	struct petal_client *client = remote->backend.client;
-	bool was_retired = session->is_retired;
+	bool was_retired = session->is_retired, was_scout = session->is_scout;
 
 	session_end(session);
+	if (was_scout) {
+		remote->scout_failures++;
+		return;
+	}
 	remote->hold_ns = 0;
 	if (session != remote->current) {
 		if (!was_retired)
@@ -290,24 +343,33 @@ static uint64_t patience_ns(const struct session *session)
 	const struct remote *remote = session->remote;
 	unsigned rounds = remote->failures / remote->book.host_count;
 
+	if (remote->lose && session->dial.stage == DIAL_CONNECT)
+		return CONNECT_NS;
 	return PATIENCE_NS << (is_up(session) ? 0 : rounds < 2 ? rounds : 2);
 }
 
-/* A front with many clients lets those that only wait for messages ping less often. */
+/* Whether a healthy front would answer at once. */
+static bool expects_answer(const struct session *session)
+{
+	return session->is_reaching || has_calls(session->sent, FRAME_WAITS) ||
+	       !client_list_is_empty(&session->sent[FRAME_ASKS]);
+}
+
+/* A front with many clients lets them ping less often. */
 static uint64_t ping_due_ns(const struct session *session)
 {
-	bool only_waits = !session->is_reaching &&
-			  !has_calls(session->sent, FRAME_WAITS) &&
-			  client_list_is_empty(&session->sent[FRAME_ASKS]);
+	uint64_t every_ns = session->ping_every_ns > PING_NS
+				    ? session->ping_every_ns
+				    : PING_NS;
 
-	if (!only_waits)
-		return session->pinged_ns + PING_NS;
+	if (expects_answer(session))
+		return session->pinged_ns +
+		       (every_ns < PING_NS_URGENT ? every_ns : PING_NS_URGENT);
 	if (client_list_is_empty(&session->sent[FRAME_WAITS]) &&
-	    !client_holds(session->remote->backend.client))
+	    (session->is_scout ||
+	     !client_holds(session->remote->backend.client)))
 		return PETAL_CLOCK_NEVER;
-	return session->pinged_ns + (session->ping_every_ns > PING_NS
-					     ? session->ping_every_ns
-					     : PING_NS);
+	return session->pinged_ns + every_ns;
 }
 
 /* The timer only moves to earlier times, because the next flush sets it again. */
@@ -359,6 +421,7 @@ static void move(struct remote *remote)
 		return;
 	}
 	old->is_retired = true;
+	old->answer_ns = petal_clock_now_ns();
 	for (struct client_list *link = waits->next; link != waits;
 	     link = link->next)
 		recall(client_call_of(link));
@@ -387,20 +450,21 @@ static void begin_move(struct remote *remote, uint64_t now_ns)
 	session_begin(other, &host);
 }
 
-/* Frames from the front. Each function returns 0, or an error after dial_fail(). */
-
-static int on_ring(struct session *session, const struct frame *frame)
+/* Makes the ring of a session that of the client. */
+static void enter_ring(struct session *session)
 {
 	struct remote *remote = session->remote;
 	struct petal_client *client = remote->backend.client;
-	struct client_ring ring;
-	const char *primary = frame_ring_read(frame, &ring);
+	struct client_ring ring = session->ring;
+	const char *primary = session->primary;
 
-	if (!primary || ring.id == 0)
-		return dial_lose(&session->dial, -EBADMSG);
-	if (session->is_retired)
-		return 0;
-	session->is_reaching = false;
+	/* A move to the former primary, or its failure, must not delay the next one. */
+	if (session == remote->current && client_ring(client) &&
+	    ring.epoch > client_ring(client)->epoch) {
+		remote->move_ns = remote->hold_ns = 0;
+		if (!remote->other->is_retired)
+			session_end(remote->other);
+	}
 	/* near.c will leave this front, which would then give back what was resumed here. */
 	if (remote->is_left && primary[0])
 		ring.epoch = client_ring(client) ? client_ring(client)->epoch
@@ -408,7 +472,6 @@ static int on_ring(struct session *session, const struct frame *frame)
 	session->has_ring = client_reach(client, &ring) == 0;
 	client_resume(client,
 		      primary[0] ? petal_clock_now_ns() + RESUME_NS : 0);
-	strcpy(session->primary, primary);
 	if (session != remote->current)
 		move(remote);
 	client_wait_for(client, 0, NULL);
@@ -419,15 +482,243 @@ static int on_ring(struct session *session, const struct frame *frame)
 			remote, true, -EIDRM,
 			"the ring was deleted, and another ring has its name");
 	remote->failures = remote->refusals = 0;
+}
+
+/* Scouts. */
+
+/* When the current session counts as stalled, unless its front says something before. */
+static uint64_t stall_ns(const struct remote *remote)
+{
+	const struct session *session = remote->current;
+	uint64_t since_ns = session->silent_ns;
+
+	if (!has_calls(remote->waiting, FRAME_KINDS) &&
+	    !has_calls(session->sent, FRAME_KINDS) &&
+	    !client_holds(remote->backend.client))
+		return PETAL_CLOCK_NEVER;
+	/* A client that may ping only rarely keeps a scout, whose front announces each epoch. */
+	if (session->stuck_ns != 0 || session->ping_every_ns > PING_NS ||
+	    (remote->failures > 0 && remote->book.front_count > 0))
+		return 0;
+	if (is_up(session) && expects_answer(session) && !session->is_full &&
+	    (since_ns == 0 || session->answer_ns < since_ns))
+		since_ns = session->answer_ns;
+	return since_ns == 0 ? PETAL_CLOCK_NEVER : since_ns + STALL_NS;
+}
+
+/* A request to petald cannot be repeated, so a front that answers may finish it. */
+static bool may_leave(const struct session *session)
+{
+	const struct client_list *asks = &session->sent[FRAME_ASKS];
+
+	for (struct client_list *link = asks->next; link != asks;
+	     link = link->next) {
+		if (client_call_of(link)->verb == PETAL_CLIENT_ASK)
+			return session->silent_ns != 0 &&
+			       petal_clock_now_ns() >
+				       session->silent_ns + STALL_NS;
+	}
+	return true;
+}
+
+static bool is_better(const struct session *scout, uint64_t now_ns)
+{
+	const struct session *current = scout->remote->current;
+	const struct client_ring *known =
+		client_ring(scout->remote->backend.client);
+
+	if (!scout->remote->book.hello.ring[0])
+		return is_up(scout) && !is_up(current);
+	if (scout->ring_ns == 0 ||
+	    (known && scout->ring.epoch < known->epoch) || !may_leave(current))
+		return false;
+	if (current->ring_ns == 0)
+		return true;
+	if (scout->ring.epoch > current->ring.epoch)
+		return now_ns >= scout->ring_ns + GRACE_NS;
+	return current->stuck_ns != 0 && current->stuck_ns < scout->ring_ns &&
+	       current->state_ns >= scout->ring_ns + GRACE_NS;
+}
+
+/* Whether a scout's news are too old to say that its front reaches the ring. */
+static bool is_outdated(const struct session *scout, uint64_t now_ns)
+{
+	const struct session *current = scout->remote->current;
+	const struct client_ring *known =
+		client_ring(scout->remote->backend.client);
+
+	return scout->ring_ns != 0 && now_ns > scout->ring_ns + PING_NS &&
+	       ((known && scout->ring.epoch < known->epoch) ||
+		(scout->ring_ns <= current->stuck_ns &&
+		 scout->ring.epoch <= current->ring.epoch));
+}
+
+static void promote(struct session *scout)
+{
+	struct remote *remote = scout->remote;
+
+	dial_time_out(&remote->current->dial);
+	session_end(remote->current);
+	if (!remote->other->is_retired ||
+	    has_calls(remote->other->sent, FRAME_KINDS))
+		session_end(remote->other);
+	scout->is_scout = false;
+	remote->current = scout;
+	remote->failures = remote->refusals = 0;
+	remote->hold_ns = 0;
+	client_wait_for(remote->backend.client, 0, NULL);
+	if (scout->ring_ns != 0)
+		enter_ring(scout);
+}
+
+static unsigned sessions_at(const struct remote *remote,
+			    const struct dial_host *host)
+{
+	unsigned count = 0;
+
+	for (unsigned i = 0; i < 2 + SCOUTS; i++) {
+		const struct session *session = &remote->sessions[i];
+
+		count += session->dial.stage != DIAL_NONE &&
+			 !session->is_retired &&
+			 session->dial.host.port == host->port &&
+			 strcmp(session->dial.host.name, host->name) == 0;
+	}
+	return count;
+}
+
+/*
+ * Alternates between the cluster's fronts and the hosts of the client's address, which may be the
+ * only ones within its reach. A single host may lead to several fronts, by DNS or a load balancer.
+ */
+static struct dial_host *choose_host(struct remote *remote)
+{
+	const struct dial_book *book = &remote->book;
+
+	for (unsigned i = 0; i < 2 * (book->front_count + book->host_count);
+	     i++) {
+		unsigned turn = remote->scout_turn++;
+		bool is_listed = turn % 2 == 0 && book->front_count > 0;
+		struct dial_host *host =
+			is_listed ? &book->fronts[turn / 2 % book->front_count]
+				  : &book->hosts[turn / 2 % book->host_count];
+		bool is_shared =
+			!is_listed && book->host_count == 1 &&
+			(!dial_host_is_numeric(host) || is_up(remote->current));
+
+		if (sessions_at(remote, host) <= is_shared)
+			return host;
+	}
+	return NULL;
+}
+
+static void begin_scout(struct session *scout, uint64_t now_ns)
+{
+	struct remote *remote = scout->remote;
+	struct dial_host *host = choose_host(remote);
+
+	remote->scout_ns =
+		now_ns +
+		(remote->scout_failures < 2 * SCOUTS ? STAGGER_NS : STALL_NS);
+	if (!host)
+		return;
+	scout->is_scout = true;
+	session_begin(scout, host);
+}
+
+/* Whether a scout will hear of the next epoch, even if the primary's host is dead. */
+static bool is_posted(const struct session *scout)
+{
+	return scout->ring_ns != 0 && scout->primary[0];
+}
+
+/* Begins, promotes and ends scouts. Returns when to look again. */
+static uint64_t tend_scouts(struct remote *remote, uint64_t now_ns)
+{
+	uint64_t next_ns = stall_ns(remote), grace_ns = PETAL_CLOCK_NEVER;
+	bool is_stalled = next_ns <= now_ns, needs_scout = is_stalled;
+	struct session *unused = NULL;
+
+	if (is_stalled)
+		remote->stalled_ns = now_ns;
+	if (remote->stalled_ns == 0)
+		return next_ns;
+	if (now_ns >= remote->stalled_ns + SCOUT_NS)
+		remote->stalled_ns = remote->scout_failures = 0;
+	for (unsigned i = 0; i < 2 + SCOUTS; i++) {
+		struct session *one = &remote->sessions[i];
+
+		if (one == remote->current || one == remote->other)
+			continue;
+		if (one->is_scout && is_better(one, now_ns)) {
+			promote(one);
+			return now_ns;
+		}
+		if (one->is_scout &&
+		    (remote->stalled_ns == 0 || is_outdated(one, now_ns)))
+			session_end(one);
+		if (!one->is_scout)
+			unused = one;
+		if (one->ring.epoch > remote->current->ring.epoch)
+			grace_ns = now_ns + GRACE_NS;
+		needs_scout &= !is_posted(one);
+	}
+	if (needs_scout && unused && now_ns >= remote->scout_ns)
+		begin_scout(unused, now_ns);
+	if (is_stalled)
+		next_ns = needs_scout && unused ? remote->scout_ns
+						: PETAL_CLOCK_NEVER;
+	else if (remote->stalled_ns != 0 && next_ns == PETAL_CLOCK_NEVER)
+		next_ns = remote->stalled_ns + SCOUT_NS;
+	return grace_ns < next_ns ? grace_ns : next_ns;
+}
+
+/* Frames from the front. Each function returns 0, or an error after dial_fail(). */
+
+static int on_ring(struct session *session, const struct frame *frame,
+		   uint64_t now_ns)
+{
+	struct client_ring ring;
+	const char *primary = frame_ring_read(frame, &ring);
+
+	if (!primary || ring.id == 0)
+		return dial_lose(&session->dial, -EBADMSG);
+	if (session->is_retired)
+		return 0;
+	if (session->ring_ns == 0 || ring.epoch != session->ring.epoch) {
+		session->ring_ns = now_ns;
+		session->stuck_ns = 0;
+	}
+	session->is_reaching = false;
+	session->ring = ring;
+	strcpy(session->primary, primary);
+	if (!session->is_scout)
+		enter_ring(session);
 	return 0;
 }
 
-/* The front cannot serve the ring, so another one may be better. */
-static bool may_leave(const struct session *session)
+static int on_fronts(struct session *session, const struct frame *frame)
 {
-	return session != session->remote->current ||
-	       (session->remote->book.host_count > 1 &&
-		client_list_is_empty(&session->sent[FRAME_ASKS]));
+	const char *list = NULL;
+
+	if (!frame_note_read(frame, &list))
+		return dial_lose(&session->dial, -EBADMSG);
+	dial_learn(&session->dial, list);
+	return 0;
+}
+
+static int on_bye(struct session *session, const struct frame *frame,
+		  uint64_t now_ns)
+{
+	const char *text = NULL;
+	const struct frame_note *note = frame_note_read(frame, &text);
+
+	if (note && note->status == -ENOMEM) {
+		session->remote->small_window_ns = now_ns + SMALL_WINDOW_NS;
+		session->remote->dial_ns = session->remote->scout_ns =
+			now_ns + REST_NS_MAX;
+	}
+	return dial_bye(&session->dial, frame);
 }
 
 static int on_no_ring(struct session *session, const struct frame *frame)
@@ -439,8 +730,7 @@ static int on_no_ring(struct session *session, const struct frame *frame)
 	if (!note || note->status == 0)
 		return dial_lose(&session->dial, -EBADMSG);
 	session->is_reaching = false;
-	if (session != remote->current ||
-	    (note->status == -ETIMEDOUT && may_leave(session)))
+	if (session != remote->current)
 		return dial_fail(&session->dial, -ETIMEDOUT, "says: %s", text);
 	remote->failures = remote->refusals = 0;
 	if (note->status == -ETIMEDOUT)
@@ -466,8 +756,7 @@ static int on_state(struct session *session, const struct frame *frame,
 		session->stuck_ns = 0;
 	else if (session->stuck_ns == 0)
 		session->stuck_ns = now_ns;
-	else if (now_ns > session->stuck_ns + STUCK_NS && may_leave(session))
-		return dial_fail(&session->dial, -ETIMEDOUT, "says: %s", text);
+	session->state_ns = now_ns;
 	if (session == session->remote->current)
 		client_wait_for(session->remote->backend.client, note->status,
 				note->status != 0 ? text : NULL);
@@ -478,7 +767,7 @@ static int on_state(struct session *session, const struct frame *frame,
 static bool is_unfinished(const struct petal_client_call *call, int result)
 {
 	if (call->verb == PETAL_CLIENT_TAKE)
-		return result == 0;
+		return result == 0 || result == -ETIMEDOUT;
 	if (call->verb == PETAL_CLIENT_AWAIT)
 		return result >= 0 && (uint32_t)result < call->until;
 	return result == -ETIMEDOUT;
@@ -521,6 +810,12 @@ static bool fits(const struct petal_client_call *call,
 	       (text || frame_kind(call) != FRAME_ASKS);
 }
 
+/* Whether a refusal of a repeated forward leaves open what its first try has done. */
+static bool is_inconclusive(int result)
+{
+	return result == -EAGAIN || result == -ENOMEM || result == -EPERM;
+}
+
 static int on_answer(struct session *session, const struct frame *frame,
 		     uint64_t now_ns)
 {
@@ -539,8 +834,20 @@ static int on_answer(struct session *session, const struct frame *frame,
 	if (!call || !fits(call, answer, text))
 		return dial_lose(&session->dial, -EBADMSG);
 	free_slot(session, errand_of(call));
+	session->answer_ns = now_ns;
 	if (must_repeat(remote, call, answer->result, now_ns)) {
 		let_wait(remote, call);
+		return 0;
+	}
+	if (errand_of(call)->is_repeated && is_inconclusive(answer->result)) {
+		client_remote_refuse(client, call, answer->result, text);
+		return 0;
+	}
+	/* A front of 0.3.0 also calls a queue empty that it cannot see. */
+	if (call->verb == PETAL_CLIENT_TAKE && answer->result == 0 &&
+	    session->stuck_ns != 0 &&
+	    !(session->dial.line.theirs.flags & FRAME_SCOUTS)) {
+		client_give_up(client, call);
 		return 0;
 	}
 	for (unsigned i = 0; i < answer->message_count; i++)
@@ -572,13 +879,15 @@ static int on_frame(struct session *session, const struct frame *frame,
 	case FRAME_ANSWER:
 		return on_answer(session, frame, now_ns);
 	case FRAME_RING:
-		return on_ring(session, frame);
+		return on_ring(session, frame, now_ns);
+	case FRAME_FRONTS:
+		return on_fronts(session, frame);
 	case FRAME_NO_RING:
 		return on_no_ring(session, frame);
 	case FRAME_STATE:
 		return on_state(session, frame, now_ns);
 	case FRAME_BYE:
-		return dial_bye(&session->dial, frame);
+		return on_bye(session, frame, now_ns);
 	default:
 		return dial_lose(&session->dial, -EBADMSG);
 	}
@@ -599,8 +908,8 @@ static int receive(struct session *session)
 	if (!is_up(session))
 		return err;
 	if (stage != DIAL_UP)
-		session->pinged_ns = now_ns;
-	if (stage != DIAL_UP && !session->is_reaching) {
+		session->pinged_ns = session->answer_ns = now_ns;
+	if (stage != DIAL_UP && !session->is_reaching && !session->is_scout) {
 		session->remote->failures = session->remote->refusals = 0;
 		client_wait_for(session->remote->backend.client, 0, NULL);
 	}
@@ -754,6 +1063,13 @@ static bool would_overtake(const struct remote *remote,
 	       has_calls(remote->other->sent, FRAME_ACKS);
 }
 
+static uint32_t window_of(const struct remote *remote, enum frame_kind kind)
+{
+	return kind < FRAME_ACKS && remote->small_window_ns != 0
+		       ? SMALL_WINDOW
+		       : frame_window(kind);
+}
+
 static struct petal_client_call *next_call(const struct remote *remote)
 {
 	const struct session *session = remote->current;
@@ -773,7 +1089,7 @@ static struct petal_client_call *next_call(const struct remote *remote)
 				       ? NULL
 				       : client_call_of(link);
 		}
-		if (call && session->costs[kind] < frame_window(kind) &&
+		if (call && session->costs[kind] < window_of(remote, kind) &&
 		    (kind >= FRAME_ACKS || !would_overtake(remote, call)) &&
 		    (!next || serial_of(call) < serial_of(next)))
 			next = call;
@@ -791,6 +1107,10 @@ static void send_calls(struct remote *remote, uint64_t now_ns)
 	    (has_calls(remote->waiting, FRAME_KINDS) ||
 	     !client_holds(remote->backend.client)))
 		session->pinged_ns = now_ns;
+	if (!expects_answer(session))
+		session->answer_ns = now_ns;
+	if (now_ns >= remote->small_window_ns)
+		remote->small_window_ns = 0;
 	while ((call = next_call(remote)) != NULL &&
 	       send_call(session, call, floor, now_ns))
 		;
@@ -800,6 +1120,28 @@ static void send_calls(struct remote *remote, uint64_t now_ns)
 		line_frame(&session->dial.line, FRAME_REACH, 0);
 		session->is_reaching = true;
 	}
+}
+
+/*
+ * A retired front may answer pings, and yet fail to pass its calls on. They then go to the current
+ * one. Returns when to look again.
+ */
+static uint64_t tend_retired(struct remote *remote, uint64_t now_ns)
+{
+	struct session *old = remote->other;
+	bool has_leases = old->has_delivered &&
+			  client_holds(remote->backend.client);
+	uint64_t end_ns =
+		old->answer_ns + (has_leases ? PATIENCE_NS : STALL_NS);
+
+	if (!old->is_retired || !has_calls(old->sent, FRAME_KINDS) ||
+	    old->is_full || !may_leave(old))
+		return PETAL_CLOCK_NEVER;
+	if (now_ns < end_ns)
+		return end_ns;
+	dial_time_out(&old->dial);
+	session_end(old);
+	return PETAL_CLOCK_NEVER;
 }
 
 static void session_flush(struct session *session)
@@ -831,7 +1173,8 @@ static void begin_dial(struct remote *remote, uint64_t now_ns)
 		return;
 	if (now_ns >= remote->dial_ns) {
 		remote->is_new = false;
-		remote->begun_ns = now_ns;
+		if (remote->failures <= 1)
+			remote->begun_ns = now_ns;
 		session_begin(remote->current,
 			      &remote->book.hosts[remote->next_host]);
 	}
@@ -847,6 +1190,8 @@ static void remote_flush(struct client_backend *backend)
 	struct remote *remote = CLIENT_OF(backend, struct remote, backend);
 	uint64_t now_ns = petal_clock_now_ns();
 
+	client_timer(backend->client, &remote->retirement,
+		     tend_retired(remote, now_ns));
 	if (remote->current->dial.stage == DIAL_NONE)
 		begin_dial(remote, now_ns);
 	if (is_up(remote->current)) {
@@ -857,8 +1202,11 @@ static void remote_flush(struct client_backend *backend)
 			client_timer(backend->client, &remote->wake,
 				     remote->hold_ns);
 	}
-	session_flush(&remote->sessions[0]);
-	session_flush(&remote->sessions[1]);
+	if (!remote->lose)
+		client_timer(backend->client, &remote->scouting,
+			     tend_scouts(remote, now_ns));
+	for (unsigned i = 0; i < 2 + SCOUTS; i++)
+		session_flush(&remote->sessions[i]);
 }
 
 static void remote_start(struct client_backend *backend,
@@ -892,8 +1240,9 @@ static void remote_expire(struct client_backend *backend,
 	uint64_t now_ns = petal_clock_now_ns();
 	/* A take looks at its queue once, so it waits a moment for a connection. */
 	bool is_early = call->verb == PETAL_CLIENT_TAKE && !is_cancelled &&
-			remote->failures == 0 && remote->lost == 0 &&
-			now_ns < remote->begun_ns + PING_NS;
+			remote->failures < remote->book.host_count &&
+			remote->lost == 0 &&
+			now_ns < remote->begun_ns + EARLY_NS;
 
 	if (!errand_of(call)->session && !is_early) {
 		client_give_up(backend->client, call);
@@ -915,13 +1264,15 @@ static void remote_close(struct client_backend *backend,
 {
 	struct remote *remote = CLIENT_OF(backend, struct remote, backend);
 
-	for (unsigned i = 0; i < 2; i++) {
+	for (unsigned i = 0; i < 2 + SCOUTS; i++) {
 		hand_back(remote->sessions[i].sent, calls);
 		session_end(&remote->sessions[i]);
 	}
 	hand_back(remote->waiting, calls);
 	set_route(remote, NULL);
 	client_timer(backend->client, &remote->wake, PETAL_CLOCK_NEVER);
+	client_timer(backend->client, &remote->scouting, PETAL_CLOCK_NEVER);
+	client_timer(backend->client, &remote->retirement, PETAL_CLOCK_NEVER);
 	client_timer(backend->client, &remote->loss, PETAL_CLOCK_NEVER);
 	dial_book_fini(&remote->book);
 	free(remote);
@@ -955,7 +1306,7 @@ int client_remote_open(struct petal_client *client,
 	remote->backend = (struct client_backend){ &operations, client };
 	for (unsigned kind = 0; kind < FRAME_KINDS; kind++)
 		client_list_init(&remote->waiting[kind]);
-	for (unsigned i = 0; i < 2; i++) {
+	for (unsigned i = 0; i < 2 + SCOUTS; i++) {
 		struct session *session = &remote->sessions[i];
 
 		session->remote = remote;
@@ -972,6 +1323,7 @@ int client_remote_open(struct petal_client *client,
 	remote->context = way ? way->context : NULL;
 	remote->is_left = way && way->is_left;
 	remote->is_new = true;
+	remote->scout_turn = 2 * randombytes_uniform(1024);
 	randombytes_buf(remote->origin, sizeof(remote->origin));
 	client_wait_for(client, -ETIMEDOUT, "no front has answered yet");
 	client_timer(client, &remote->wake, 0);

@@ -4,6 +4,8 @@
 
 #include "fabric/config/host.h"
 
+struct petal_client;
+struct petal_client_call;
 struct petal_log;
 
 /* A front passes this struct to client_open_shared(). The backends keep it up to date. */
@@ -13,5 +15,13 @@ struct remote_route {
 	const struct petal_log *log; /* of an opening at this node; NULL: none */
 	bool is_followed; /* set by the front: it has connections that may hold leases */
 };
+
+/*
+ * Ends a call with an error that says nothing about its earlier tries. If a front may have executed
+ * one of these, the result is -ETIMEDOUT: the outcome is unknown.
+ */
+void client_remote_refuse(struct petal_client *client,
+			  struct petal_client_call *call, int err,
+			  const char *why);
 
 #endif

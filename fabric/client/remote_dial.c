@@ -85,12 +85,19 @@ refuse(const struct dial_book *book, const char *format, ...)
 	return -EINVAL;
 }
 
-static int read_hosts(struct dial_book *book, const char *list)
+static unsigned count_hosts(const char *list)
 {
 	unsigned count = 1;
 
 	for (const char *at = list; *at; at++)
 		count += *at == ',';
+	return count;
+}
+
+static int read_hosts(struct dial_book *book, const char *list)
+{
+	unsigned count = count_hosts(list);
+
 	book->hosts = calloc(count, sizeof(*book->hosts));
 	if (!book->hosts)
 		return -ENOMEM;
@@ -184,6 +191,43 @@ void dial_book_fini(struct dial_book *book)
 		close(book->relay_fd);
 	free(book->secret);
 	free(book->hosts);
+	free(book->fronts);
+}
+
+bool dial_host_is_numeric(const struct dial_host *host)
+{
+	struct in_addr numbers;
+
+	return strchr(host->name, ':') ||
+	       inet_pton(AF_INET, host->name, &numbers) == 1;
+}
+
+static bool names_loopback(const struct dial_host *host)
+{
+	return strncmp(host->name, "127.", strlen("127.")) == 0 ||
+	       strcmp(host->name, "::1") == 0 ||
+	       strcmp(host->name, "localhost") == 0;
+}
+
+void dial_learn(const struct dial *dial, const char *list)
+{
+	struct dial_host *fronts = calloc(count_hosts(list), sizeof(*fronts));
+	struct dial_book *book = dial->book;
+
+	if (!fronts)
+		return;
+	free(book->fronts);
+	book->fronts = fronts;
+	book->front_count = 0;
+	while (*list) {
+		struct dial_host *host = &fronts[book->front_count];
+		size_t length = strcspn(list, ",");
+
+		book->front_count +=
+			dial_host_read(list, length, host) &&
+			(dial->is_loopback || !names_loopback(host));
+		list += length + (list[length] == ',');
+	}
 }
 
 int dial_fail(struct dial *dial, int err, const char *format, ...)
@@ -406,7 +450,7 @@ static int step_connect(struct dial *dial)
 		return err == 0 ? 0 : dial_lose(dial, -err);
 	}
 	dial->stage = DIAL_PREAMBLE;
-	line_greet(&dial->line, wants_tls ? FRAME_TLS : 0);
+	line_greet(&dial->line, FRAME_SCOUTS | (wants_tls ? FRAME_TLS : 0));
 	return dial_write(dial);
 }
 
@@ -423,7 +467,7 @@ static int step_relay(struct dial *dial)
 				 "cannot be reached: this host's relay has "
 				 "ended, or has no room for a connection");
 	dial->stage = DIAL_PREAMBLE;
-	line_greet(&dial->line, FRAME_TLS);
+	line_greet(&dial->line, FRAME_SCOUTS | FRAME_TLS);
 	return dial_write(dial);
 }
 
@@ -449,7 +493,6 @@ static int begin_tls(struct dial *dial)
 	const char *name = dial->host.name;
 	const struct tls *tls = tls_load();
 	gnutls_session_t session;
-	struct in_addr numbers;
 	int code;
 
 	if (!tls)
@@ -470,7 +513,7 @@ static int begin_tls(struct dial *dial)
 				 "needs TLS 1.3, which this host refuses: %s",
 				 tls->strerror(code));
 	}
-	if (!strchr(name, ':') && inet_pton(AF_INET, name, &numbers) != 1)
+	if (!dial_host_is_numeric(&dial->host))
 		tls->server_name_set(session, GNUTLS_NAME_DNS, name,
 				     strlen(name));
 	line_secure(&dial->line, tls, session);

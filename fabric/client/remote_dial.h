@@ -19,6 +19,8 @@ struct dial_book {
 	struct petal_client *client;
 	struct dial_host *hosts;
 	unsigned host_count;
+	struct dial_host *fronts; /* of the cluster, as a front has listed them */
+	unsigned front_count;
 	struct frame_hello hello;
 	char *secret;
 	int relay_fd; /* of the way, until a dial takes it; -1: dials use TCP */
@@ -59,6 +61,10 @@ bool dial_host_read(const char *text, size_t length,
 int dial_book_init(struct dial_book *book, struct petal_client *client,
 		   const struct client_way *way);
 void dial_book_fini(struct dial_book *book);
+/* Replaces the book's fronts by those of @list that this host can use. */
+void dial_learn(const struct dial *dial, const char *list);
+/* Whether two dials of @host lead to the same address. */
+bool dial_host_is_numeric(const struct dial_host *host);
 
 /*
  * dial_step() goes on when the watch is ready. After an error, "why" has a sentence, and the owner

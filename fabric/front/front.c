@@ -14,6 +14,8 @@
 
 /* One more stranger closes the oldest one. */
 #define STRANGERS_MAX 4096u
+/* The budget does not count the fixed memory of a connection. */
+#define CONNECTIONS_MAX 65536u
 #define ACCEPTS_A_ROUND 32u
 #define DOOR_REST_NS PETAL_MS(50)
 #define FIRST_BYTES 4
@@ -101,6 +103,16 @@ static void stranger_late(struct front_timer *timer)
 	stranger_ready(&stranger->watch, EPOLLHUP);
 }
 
+static bool is_crowded(const struct front *front)
+{
+	const struct petal_u64 *counts = front->counts->counts;
+
+	return petal_load(&counts[FRONT_NATIVE_OPEN], PETAL_RELAXED) +
+		       petal_load(&counts[FRONT_HTTP_OPEN], PETAL_RELAXED) +
+		       front->stranger_count >=
+	       CONNECTIONS_MAX;
+}
+
 void front_admit(struct front *front, int fd, bool is_loopback)
 {
 	struct front_stranger *stranger = calloc(1, sizeof(*stranger));
@@ -111,8 +123,9 @@ void front_admit(struct front *front, int fd, bool is_loopback)
 	fcntl(fd, F_SETFL, O_NONBLOCK);
 	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
 	/* The bytes stay in the socket, so only new ones may wake the loop. */
-	if (!stranger || front_watch(front, &stranger->watch, fd,
-				     EPOLLIN | EPOLLRDHUP | EPOLLET) < 0) {
+	if (!stranger || is_crowded(front) ||
+	    front_watch(front, &stranger->watch, fd,
+			EPOLLIN | EPOLLRDHUP | EPOLLET) < 0) {
 		front_count(front->counts, FRONT_FULL, 1);
 		free(stranger);
 		close(fd);

@@ -5,7 +5,7 @@
 #include <sys/epoll.h>
 #include <sys/queue.h>
 
-#include "fabric/front/front.h"
+#include "fabric/front/budget.h"
 #include "fabric/front/seed.h"
 
 #define FRONT_EVENTS 256
@@ -22,6 +22,7 @@ struct front {
 	struct front_task tasks;    /* head of a circular list */
 
 	LIST_HEAD(, front_ring) rings[FRONT_RING_CHAINS];
+	struct front_budget budget;
 
 	char *dir;
 	struct front_counts *counts;

@@ -102,9 +102,11 @@ static void add_client(struct front_keys *keys, const char *name,
 		return;
 	known->key.holds = 1;
 	snprintf(known->key.name, sizeof(known->key.name), "%s", name);
+	known->key.is_locked = json_is_true(json_object_get(value, "locked"));
 	if (copy_field(value, "id", known->key.id, FRONT_KEY_ID_CHARS) &&
-	    copy_field(value, "secret", known->key.secret,
-		       FRONT_KEY_SECRET_CHARS))
+	    (known->key.is_locked ||
+	     copy_field(value, "secret", known->key.secret,
+			FRONT_KEY_SECRET_CHARS)))
 		found = tsearch(known, &keys->by_id, compare_ids);
 	if (found == NULL || *found != known) {
 		front_key_drop(&known->key);
@@ -130,6 +132,9 @@ static void on_change(void *arg, const char *key, const json_t *value,
 		if (strcmp(known->key.name, name) == 0)
 			break;
 	}
+	/* The encryption of an older key gives it a new version. */
+	if (known != NULL && json_equal(known->key.rights, value))
+		return;
 	if (known != NULL)
 		revoke_key(keys, known);
 	if (value != NULL)

@@ -16,6 +16,7 @@
  *
  * The id and the secret have the form of Amazon's keys. rights.h explains the three lists. A key
  * never changes, and a revocation deletes it.
+ * In the registry, the secret is encrypted: see fabric/daemon/vault.h.
  *
  * Other fronts, and programs beside a petald, have a pass instead: the object "front" in their
  * petald's answer to ring-open. Its id is '@' and a token in hexadecimal digits, which one front
@@ -35,18 +36,35 @@ struct front_parts {
 	struct front_store *store;
 	struct front_keys *keys;
 	struct front_trust *trust;
+	const struct front_view
+		*view; /* NULL: no other fronts, and keys are never stale */
 };
+
+#define FRONT_KEYS_STALE \
+	"this node cannot confirm client keys, because it does not reach the registry"
+
+/* Whether a client key may have been revoked without this node's knowledge. */
+static inline bool front_keys_are_stale(const struct front_parts *parts,
+					uint64_t now_ns)
+{
+	return parts->view &&
+	       now_ns >= petal_load(&parts->view->keys_until_ns, PETAL_RELAXED);
+}
 
 /* The struct of a revoked key stays valid while it is held, and has no rights. */
 struct front_key {
 	char name[FRONT_KEY_NAME_MAX + 1];
 	char id[FRONT_KEY_ID_CHARS + 1];
 	char secret[FRONT_KEY_SECRET_CHARS + 1];
-	bool is_pass; /* needs no certificate, and may make any request */
+	bool is_pass;   /* needs no certificate, and may make any request */
+	bool is_locked; /* petald cannot decrypt the secret yet */
 	bool is_revoked;
 	unsigned holds;
 	json_t *rights; /* for the functions of rights.h; NULL after the revocation */
 };
+
+#define FRONT_KEY_LOCKED \
+	"this node cannot decrypt the client key until another node has its public key"
 
 /* Return: 0, -ENOMEM, or an error of petal_keyring_load(). Close the keys after the store. */
 int front_keys_open(const struct front_seed *seed, struct front_counts *counts,

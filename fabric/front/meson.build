@@ -1,4 +1,5 @@
 front_sources = files(
+  'budget.c',
   'certificate.c',
   'front.c',
   'keys.c',

@@ -23,6 +23,7 @@
 #define REACH_NS PETAL_S(2)
 /* Strangers must not make the registry write all the time. */
 #define SYNC_REST_NS PETAL_MS(200)
+#define PATROL_NS PETAL_S(1)
 #define NO_COUNT FRONT_COUNTS
 #define NO_REGISTRY \
 	"this node does not know the client key, and cannot reach the registry"
@@ -48,6 +49,7 @@ static void caller_close(struct native_caller *caller)
 	front_count(native->parts->counts, FRONT_NATIVE_OPEN, -1);
 	native_calls_cancel(caller, true);
 	native_calls_leave(caller);
+	native_calls_drop_twins(caller);
 	front_timer(native->front, &caller->timer,
 		    front_now_ns(native->front) + LINGER_NS);
 	native_caller_drop(caller);
@@ -64,6 +66,26 @@ static void refuse(struct native_caller *caller, enum front_count count,
 		line_write(&caller->line);
 	}
 	caller_close(caller);
+}
+
+static void evict(struct front_account *account)
+{
+	struct native_caller *caller =
+		FRONT_OF(account, struct native_caller, account);
+
+	caller->holds++;
+	if (caller->stage != NATIVE_CLOSED)
+		refuse(caller, NO_COUNT, -ENOMEM,
+		       "its memory for clients is used up, and this connection had the most");
+	native_calls_cancel(caller, false);
+	native_caller_drop(caller);
+}
+
+/* The client repeats its calls at another front. */
+static void refuse_unconfirmed(struct native_caller *caller)
+{
+	native_calls_cancel(caller, false);
+	refuse(caller, NO_COUNT, -EAGAIN, FRONT_KEYS_STALE);
 }
 
 static void refuse_frame(struct native_caller *caller, int err)
@@ -110,6 +132,7 @@ static void flush(struct front_task *task)
 		caller_close(caller);
 		return;
 	}
+	native_charge(caller);
 	if (caller->is_throttled == was_throttled)
 		return;
 	pace(caller, false);
@@ -207,6 +230,19 @@ static int reach(struct native_caller *caller)
 
 /* The greeting. */
 
+static void tell_fronts(struct native_caller *caller)
+{
+	const struct front_view *view = caller->native->parts->view;
+	char list[sizeof(view->fronts)];
+
+	if (!view || caller->key->is_pass ||
+	    !(caller->line.theirs.flags & FRAME_SCOUTS))
+		return;
+	memcpy(list, view->fronts, sizeof(list));
+	list[sizeof(list) - 1] = '\0';
+	line_note(&caller->line, FRAME_FRONTS, 0, 0, list);
+}
+
 static void welcome(struct native_caller *caller, struct front_key *key)
 {
 	struct native *native = caller->native;
@@ -215,6 +251,14 @@ static void welcome(struct native_caller *caller, struct front_key *key)
 	char why[FRAME_NOTE_MAX];
 	int err;
 
+	if (key && !key->is_pass &&
+	    (key->is_locked ||
+	     front_keys_are_stale(native->parts,
+				  front_now_ns(native->front)))) {
+		refuse(caller, NO_COUNT, -EAGAIN,
+		       key->is_locked ? FRONT_KEY_LOCKED : FRONT_KEYS_STALE);
+		return;
+	}
 	line_prove(&caller->line, true, false, hello, key ? key->secret : "",
 		   proof);
 	if (!key || sodium_memcmp(proof, hello->proof, sizeof(proof)) != 0) {
@@ -251,6 +295,7 @@ static void welcome(struct native_caller *caller, struct front_key *key)
 	to = line_frame(&caller->line, FRAME_WELCOME, sizeof(proof));
 	if (to)
 		line_prove(&caller->line, true, true, hello, key->secret, to);
+	tell_fronts(caller);
 }
 
 static struct front_key *key_of(const struct native_caller *caller)
@@ -296,7 +341,10 @@ static int on_frame(struct native_caller *caller, const struct frame *frame)
 		return on_hello(caller, frame);
 	switch (frame->type) {
 	case FRAME_CALL:
-		return native_call_begin(caller, frame);
+		if (!native_is_unconfirmed(caller))
+			return native_call_begin(caller, frame);
+		refuse_unconfirmed(caller);
+		return 0;
 	case FRAME_CANCEL:
 		note = frame_note_read(frame, &text);
 		if (note)
@@ -389,7 +437,7 @@ static void read_preamble(struct native_caller *caller)
 	struct line *line = &caller->line;
 	int result = line_read_preamble(line);
 	bool has_tls = (line->theirs.flags & FRAME_TLS) || !caller->is_loopback;
-	uint32_t flags = has_tls ? FRAME_TLS : 0;
+	uint32_t flags = FRAME_SCOUTS | (has_tls ? FRAME_TLS : 0);
 	const struct tls *tls = has_tls ? tls_load() : NULL;
 	gnutls_session_t session;
 
@@ -459,6 +507,26 @@ static void caller_late(struct front_timer *timer)
 		       "the client has sent a frame too slowly");
 }
 
+/* A worker may compute for hours without a call, so only its kernel is expected to answer. */
+static void patrol(struct front_timer *timer)
+{
+	struct native *native = FRONT_OF(timer, struct native, patrol);
+	uint64_t now_ns = front_now_ns(native->front);
+
+	for (struct native_caller *next, *caller = TAILQ_FIRST(&native->open);
+	     caller; caller = next) {
+		next = TAILQ_NEXT(caller, link);
+		if (caller->call_bytes > 0 && native_is_unconfirmed(caller))
+			refuse_unconfirmed(caller);
+		else if (caller->leases.count > 0 &&
+			 now_ns >= caller->read_ns + PETAL_S(LINE_DEAD_S) &&
+			 line_is_dead(&caller->line))
+			caller_close(caller);
+	}
+	if (native->open_count > 0)
+		front_timer(native->front, timer, now_ns + PATROL_NS);
+}
+
 static void adopt(void *context, int fd, bool is_loopback)
 {
 	struct native *native = context;
@@ -478,11 +546,14 @@ static void adopt(void *context, int fd, bool is_loopback)
 	caller->watch.ready = caller_ready;
 	caller->flush.run = flush;
 	caller->timer.fire = caller_late;
+	caller->account.evict = evict;
 	caller->follower.changed = ring_changed;
 	front_timer(native->front, &caller->timer,
 		    front_now_ns(native->front) + GREETING_NS);
 	TAILQ_INSERT_TAIL(&native->open, caller, link);
-	native->open_count++;
+	if (native->open_count++ == 0)
+		front_timer(native->front, &native->patrol,
+			    front_now_ns(native->front) + PATROL_NS);
 	front_count(native->parts->counts, FRONT_NATIVE_OPEN, 1);
 }
 
@@ -514,6 +585,7 @@ int native_open(struct front *front, const struct front_parts *parts)
 	native->front = front;
 	native->parts = parts;
 	native->sync.fire = begin_sync;
+	native->patrol.fire = patrol;
 	TAILQ_INIT(&native->open);
 	randombytes_buf(&seed, sizeof(seed));
 	native_names_init(&native->names, seed);

@@ -16,7 +16,7 @@
 /* An answer gets no more messages when the connection has so many unsent bytes. */
 #define BACKLOG_MAX (32u << 20)
 #define GIVE_BACK_NS PETAL_S(30)
-#define TELL_NS PETAL_S(1)
+#define TELL_NS PETAL_MS(400)
 
 /* The outputs and a copy of the frame follow. */
 struct native_call {
@@ -27,7 +27,7 @@ struct native_call {
 	struct native_call *twin; /* the next one */
 	const char *wish; /* the caller's request, if petald gets @look instead */
 	char *look;
-	uint32_t tag, cost;
+	uint32_t tag, cost, bytes;
 	enum frame_kind kind;
 	bool is_answered;
 	struct petal_output outputs[];
@@ -40,10 +40,32 @@ struct give_back {
 	struct petal_receipt receipts[PETAL_CLIENT_RECEIPTS_MAX];
 };
 
+void native_charge(struct native_caller *caller)
+{
+	const struct line *line = &caller->line;
+
+	caller->account.has_leases = caller->leases.count > 0;
+	front_charge(caller->native->front, &caller->account,
+		     caller->call_bytes + line->in.room + line->out.room +
+			     line->wire.room +
+			     caller->tag_room * sizeof(struct native_call *) +
+			     caller->leases.room * sizeof(struct client_lease));
+}
+
+bool native_is_unconfirmed(const struct native_caller *caller)
+{
+	return caller->key && !caller->key->is_pass &&
+	       front_keys_are_stale(caller->native->parts,
+				    front_now_ns(caller->native->front));
+}
+
 void native_caller_drop(struct native_caller *caller)
 {
-	if (--caller->holds > 0)
+	if (--caller->holds > 0) {
+		native_charge(caller);
 		return;
+	}
+	front_charge(caller->native->front, &caller->account, 0);
 	front_timer(caller->native->front, &caller->timer, PETAL_CLOCK_NEVER);
 	if (caller->ring)
 		front_ring_drop(caller->ring);
@@ -70,7 +92,7 @@ static int waits_of(const struct native_caller *caller)
 	return waits;
 }
 
-/* All clients that wait send at most 250 pings a second together. */
+/* All clients that wait send at most 1,000 pings a second together; older ones 250. */
 void native_tell_state(struct native_caller *caller)
 {
 	int waits = waits_of(caller);
@@ -79,7 +101,9 @@ void native_tell_state(struct native_caller *caller)
 	if (front_ring_is_cut_off(caller->ring))
 		why = "the ring's primary is stopped, or cut off from the other members";
 	line_note(&caller->line, FRAME_STATE, waits,
-		  4 * caller->native->open_count, waits ? why : "");
+		  (caller->line.theirs.flags & FRAME_SCOUTS ? 1 : 4) *
+			  caller->native->open_count,
+		  waits ? why : "");
 	caller->told_ns = now_of(caller);
 	caller->told_waits = waits;
 }
@@ -201,7 +225,10 @@ static unsigned pack(struct native_call *one, unsigned count, size_t *length)
 		const struct petal_client_message *message = call->messages[i];
 
 		if (caller->stage == NATIVE_CLOSED ||
-		    line_backlog(&caller->line) + *length > BACKLOG_MAX) {
+		    line_backlog(&caller->line) + *length > BACKLOG_MAX ||
+		    native_is_unconfirmed(caller) ||
+		    (packed > 0 && front_charged(caller->native->front) >
+					   FRONT_BUDGET_BYTES)) {
 			back = give_back(caller, back, &message->receipt);
 			continue;
 		}
@@ -230,6 +257,10 @@ static void answer(struct native_call *one, int result, const char *text)
 		count = pack(one, (unsigned)result, &length);
 		result = (int)count;
 	}
+	/* Programs of 0.3.0 expect no error from a take during a failover. STATE tells them. */
+	if (one->call.verb == PETAL_CLIENT_TAKE && result == -ETIMEDOUT &&
+	    !(caller->line.theirs.flags & FRAME_SCOUTS))
+		result = 0;
 	one->is_answered = true;
 	caller->calls[one->tag] = NULL;
 	caller->costs[one->kind] -= one->cost;
@@ -238,8 +269,9 @@ static void answer(struct native_call *one, int result, const char *text)
 	front_soon(caller->native->front, &caller->flush);
 	/* A client whose calls are short never pings. */
 	waits = waits_of(caller);
-	if ((waits != 0 || caller->told_waits != 0) &&
-	    now_of(caller) >= caller->told_ns + TELL_NS)
+	if ((waits == -ETIMEDOUT) != (caller->told_waits == -ETIMEDOUT) ||
+	    ((waits != 0 || caller->told_waits != 0) &&
+	     now_of(caller) >= caller->told_ns + TELL_NS))
 		native_tell_state(caller);
 	head = line_frame(&caller->line, FRAME_ANSWER, length);
 	if (!head)
@@ -264,6 +296,7 @@ static void finish(struct native_call *one, int result, const char *text)
 	answer(one, result, text);
 	if (one->ring != caller->ring)
 		front_ring_drop(one->ring);
+	caller->call_bytes -= one->bytes;
 	free(one->look);
 	free(one);
 	native_caller_drop(caller);
@@ -571,9 +604,9 @@ static int claim_tag(struct native_caller *caller, uint32_t tag)
 int native_call_begin(struct native_caller *caller, const struct frame *frame)
 {
 	unsigned outputs = frame_call_outputs(frame);
-	struct native_call *one =
-		malloc(sizeof(*one) + outputs * sizeof(one->outputs[0]) +
-		       frame->length);
+	size_t bytes = sizeof(struct native_call) +
+		       outputs * sizeof(struct petal_output) + frame->length;
+	struct native_call *one = malloc(bytes);
 	struct frame copy = *frame;
 	const struct frame_call *head;
 	int err = -EBADMSG;
@@ -598,6 +631,10 @@ int native_call_begin(struct native_caller *caller, const struct frame *frame)
 		return err;
 	}
 	one->tag = head->tag;
+	one->bytes = (uint32_t)bytes;
+	caller->call_bytes += bytes;
+	if (one->call.most > 1 && front_is_tight(caller->native->front))
+		one->call.most = 1;
 	one->cost = frame_cost(one->kind, frame->length);
 	one->call.deadline_ns =
 		petal_clock_after_ns(caller->read_ns, head->wait_ns);
@@ -619,6 +656,33 @@ static bool is_shared(const struct native_call *one)
 			return true;
 	}
 	return false;
+}
+
+/* A twin has a copy of its frame, which must not outlast its connection. */
+static void drop_twin(struct native_call *one)
+{
+	struct native_call *before = one->name->running;
+
+	while (before->twin != one)
+		before = before->twin;
+	before->twin = one->twin;
+	finish(one, -ETIMEDOUT,
+	       "the call is still under way on another connection");
+}
+
+void native_calls_drop_twins(struct native_caller *caller)
+{
+	for (uint32_t tag = 0; tag < caller->tags; tag++) {
+		struct native_call *one = caller->calls[tag], *first;
+
+		if (!one || !one->name || one->name->running == one)
+			continue;
+		first = one->name->running;
+		/* No other timer is left to end the first call. */
+		if (first->is_answered && !is_shared(one))
+			front_ring_cancel(first->ring, &first->call);
+		drop_twin(one);
+	}
 }
 
 void native_call_cancel(struct native_caller *caller, uint32_t tag)

@@ -3,6 +3,7 @@
 #define PETAL_FABRIC_FRONT_NATIVE_PRIVATE_H
 
 #include "fabric/client/line.h"
+#include "fabric/front/budget.h"
 #include "fabric/front/keys.h"
 #include "fabric/front/native.h"
 #include "fabric/client/held.h"
@@ -25,6 +26,7 @@ struct native {
 	uint64_t syncs, synced_ns;
 	bool is_syncing;
 	struct front_timer sync;
+	struct front_timer patrol; /* set while connections are open */
 	struct native_names names;
 };
 
@@ -66,10 +68,16 @@ struct native_caller {
 	struct native_call **calls; /* by tag */
 	uint32_t tags, tag_room;
 	uint32_t costs[FRAME_KINDS];
+	size_t call_bytes; /* memory of the calls, also of answered ones */
+	struct front_account account;
 	struct client_held leases;
 };
 
 void native_caller_drop(struct native_caller *caller);
+/* Brings the connection's account up to date. */
+void native_charge(struct native_caller *caller);
+/* Whether the connection's key may have been revoked. */
+bool native_is_unconfirmed(const struct native_caller *caller);
 void native_tell_state(struct native_caller *caller);
 
 /* Return: 0; -EBADMSG; -ENOBUFS if the call is beyond its window; or -ENOMEM. */
@@ -77,6 +85,8 @@ int native_call_begin(struct native_caller *caller, const struct frame *frame);
 void native_call_cancel(struct native_caller *caller, uint32_t tag);
 /* Cancels all calls, or only those that wait for messages. */
 void native_calls_cancel(struct native_caller *caller, bool only_waits);
+/* Frees the calls of an ended connection that only wait for the result of another call. */
+void native_calls_drop_twins(struct native_caller *caller);
 /* Gives back the leases of a connection that has ended. */
 void native_calls_leave(struct native_caller *caller);
 

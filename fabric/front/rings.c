@@ -22,6 +22,7 @@ struct front_ring {
 	uint64_t dropped_ns; /* when the last reference ended */
 	LIST_ENTRY(front_ring) link;
 	struct front_watch watch;
+	bool is_readable; /* the client's descriptor, in this round */
 	struct front_task step;
 	struct front_timer idle;
 	struct remote_route route; /* the client writes it */
@@ -64,7 +65,11 @@ static void ring_step(struct front_task *task)
 	const struct client_ring *facts;
 
 	ring->route.is_followed = !LIST_EMPTY(&ring->followers);
-	petal_client_step(ring->client, 0);
+	if (ring->is_readable)
+		petal_client_step(ring->client, 0);
+	else
+		client_push(ring->client);
+	ring->is_readable = false;
 	facts = client_ring(ring->client);
 	if (!facts ||
 	    (memcmp(facts, &ring->told, sizeof(*facts)) == 0 &&
@@ -91,6 +96,7 @@ static void ring_ready(struct front_watch *watch, uint32_t events)
 	struct front_ring *ring = FRONT_OF(watch, struct front_ring, watch);
 
 	(void)events;
+	ring->is_readable = true;
 	front_soon(ring->front, &ring->step);
 }
 

@@ -59,6 +59,14 @@ bool sqs_actions_know_key(struct sqs_jobs *jobs, const struct sqs_http *http)
 	       find_key(jobs, &signature) != NULL;
 }
 
+static bool check_age(struct sqs_job *job)
+{
+	return !front_keys_are_stale(job->jobs->parts,
+				     front_now_ns(job->jobs->front)) ||
+	       SQS_FAULT(&job->fault, UNAVAILABLE,
+			 "Try another node: " FRONT_KEYS_STALE ".");
+}
+
 static bool admit(struct sqs_job *job, const struct sqs_http *http)
 {
 	struct sqs_signature signature;
@@ -69,11 +77,16 @@ static bool admit(struct sqs_job *job, const struct sqs_http *http)
 	if (front_store_revision(job->jobs->parts->store) == 0)
 		return SQS_FAULT(&job->fault, UNAVAILABLE,
 				 "This node has not read the keys yet.");
+	if (!check_age(job))
+		return false;
 	key = find_key(job->jobs, &signature);
 	if (key == NULL)
 		return SQS_FAULT(&job->fault, UNKNOWN_KEY,
 				 "The cluster has no key with the id '%.40s'.",
 				 signature.key_id);
+	if (key->is_locked)
+		return SQS_FAULT(&job->fault, UNAVAILABLE,
+				 "Try another node: " FRONT_KEY_LOCKED ".");
 	if (!sqs_signature_check(&signature, http, key->secret,
 				 sqs_day_ms() / 1000, &job->fault))
 		return false;
@@ -84,6 +97,10 @@ static bool admit(struct sqs_job *job, const struct sqs_http *http)
 
 bool sqs_actions_allow(struct sqs_job *job, unsigned rights, const char *name)
 {
+	if (!check_age(job)) {
+		sqs_job_fail(job);
+		return false;
+	}
 	if (front_rights_allow_sqs(job->key->rights, rights, name))
 		return true;
 	SQS_FAIL(job, DENIED, "The key %s needs %s%s for sqs:%s.",

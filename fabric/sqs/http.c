@@ -19,6 +19,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
+#include "fabric/front/budget.h"
 #include "fabric/front/trust.h"
 #include "fabric/sqs/actions.h"
 
@@ -27,7 +28,11 @@
 /* Each byte of a message may take three in either encoding. */
 #define BODY_BYTES (4u << 20)
 #define STRANGER_BYTES (64u << 10) /* of a body, without a known key */
-#define ALL_BODIES_BYTES (256u << 20)
+/* Above this use of the budget, a long request gets an error that SDKs retry. */
+#define ADMIT_BYTES (FRONT_BUDGET_BYTES / 8 * 7)
+#define SHORT_BYTES \
+	4096u            /* of a body that is served whatever the budget says */
+#define VALUE_BYTES 256u /* an estimate of jansson's memory for a value */
 #define IDLE_NS SQS_SECONDS(120)
 /* A request or an answer gets this long, and one more second for each BYTES_A_SECOND. */
 #define SLOW_NS SQS_SECONDS(10)
@@ -52,14 +57,14 @@ struct link {
 	gnutls_session_t session;
 	struct front_proof *proof;
 	struct front_timer timer;
-	struct front_watch watch; /* for the end of the client */
+	struct front_watch watch;     /* for the end of the client */
+	struct front_account account; /* for the body and the answer */
 
 	/* The present request. */
 	char *target;
 	uint64_t began_ns;
 	struct sqs_text body;
 	size_t arrived; /* bytes of the body, also discarded ones */
-	size_t counted; /* its share of servers->body_bytes */
 	struct sqs_job *job;
 	LIST_ENTRY(link) poll;
 	bool has_head, is_discarded, is_suspended, is_gone, is_polling;
@@ -136,6 +141,30 @@ static void too_slow(struct front_timer *timer)
 	shutdown(link->fd, SHUT_RDWR);
 }
 
+static void charge(struct link *link)
+{
+	front_charge(front_of(link->server), &link->account,
+		     link->body.length +
+			     (link->job ? link->job->answer.text.length : 0));
+}
+
+static void evict(struct front_account *account)
+{
+	struct link *link = FRONT_OF(account, struct link, account);
+
+	shutdown(link->fd, SHUT_RDWR);
+	front_soon(front_of(link->server), &link->server->task);
+}
+
+/* A job cannot be stopped, but ends within its time limit. */
+static void evict_job(struct front_account *account)
+{
+	struct sqs_job *job = FRONT_OF(account, struct sqs_job, account);
+
+	if (job->answered != NULL)
+		evict(&((struct link *)job->link)->account);
+}
+
 static void end_poll(struct link *link)
 {
 	front_unwatch(front_of(link->server), &link->watch);
@@ -156,6 +185,7 @@ static void resume(struct link *link)
 
 static void answered(struct sqs_job *job)
 {
+	charge(job->link);
 	resume(job->link);
 }
 
@@ -171,12 +201,12 @@ static void end_request(struct link *link, bool has_answer)
 			job->gone(job);
 		sqs_job_drop(job);
 	}
-	link->server->servers->body_bytes -= link->counted;
 	free(link->body.bytes);
 	free(link->target);
 	link->body = (struct sqs_text){ 0 };
 	link->target = NULL;
-	link->arrived = link->counted = 0;
+	link->arrived = 0;
+	charge(link);
 	link->has_head = link->is_discarded = false;
 }
 
@@ -309,6 +339,7 @@ static struct sqs_job *begin_job(struct link *link, const struct sqs_http *http)
 	job->link = link;
 	job->answered = answered;
 	job->waits = waits;
+	job->account.evict = evict_job;
 	job->host = sqs_is_word(host, 270, "-_.:[]") ? host : "localhost";
 	job->is_tls = link->server->is_tls;
 	job->answer.is_json = sqs_http_header(http, "X-Amz-Target") != NULL;
@@ -352,7 +383,8 @@ static enum MHD_Result on_bytes(struct link *link, const char *method,
 	}
 	if (link->arrived > STRANGER_BYTES) {
 		allow(link, link->began_ns, link->arrived);
-		link->is_discarded |= servers->body_bytes > ALL_BODIES_BYTES;
+		link->is_discarded |= front_charged(front_of(link->server)) >
+				      ADMIT_BYTES;
 	}
 	if (before <= STRANGER_BYTES && link->arrived > STRANGER_BYTES) {
 		describe(link, method, &http);
@@ -363,9 +395,20 @@ static enum MHD_Result on_bytes(struct link *link, const char *method,
 		return MHD_YES;
 	sqs_text_add(&link->body, bytes, length);
 	link->is_discarded = link->body.has_failed;
-	link->counted += length;
-	servers->body_bytes += length;
+	charge(link);
 	return MHD_YES;
+}
+
+static size_t json_bytes(json_t *value)
+{
+	size_t bytes = VALUE_BYTES + json_string_length(value);
+
+	for (size_t i = 0; i < json_array_size(value); i++)
+		bytes += json_bytes(json_array_get(value, i));
+	for (void *at = json_object_iter(value); at != NULL;
+	     at = json_object_iter_next(value, at))
+		bytes += json_bytes(json_object_iter_value(at));
+	return bytes;
 }
 
 static enum MHD_Result on_end(struct link *link, const char *method)
@@ -386,10 +429,17 @@ static enum MHD_Result on_end(struct link *link, const char *method)
 					 : FRONT_TRUST_NO_CERTIFICATE);
 	else if (link->is_discarded && sqs_actions_know_key(job->jobs, &http))
 		SQS_FAIL(job, FULL, "The node has too many long requests now.");
+	else if (link->arrived > SHORT_BYTES &&
+		 front_charged(job->jobs->front) > FRONT_BUDGET_BYTES)
+		SQS_FAIL(job, FULL, "The node has too many long requests now.");
 	else
 		sqs_actions_run(job, &http);
+	if (job->request != NULL)
+		front_charge(job->jobs->front, &job->account,
+			     json_bytes(job->request) + link->body.length);
 	free(link->body.bytes);
 	link->body = (struct sqs_text){ 0 };
+	charge(link);
 	if (job->is_answered)
 		return respond(link);
 	front_timer(front_of(link->server), &link->timer, PETAL_CLOCK_NEVER);
@@ -476,6 +526,7 @@ static struct link *link_open(struct sqs_server *server,
 	link->is_loopback = peer->sin_addr.s_addr != 0;
 	link->timer.fire = too_slow;
 	link->watch.ready = hung_up;
+	link->account.evict = evict;
 	if (server->is_tls) {
 		link->session =
 			MHD_get_connection_info(

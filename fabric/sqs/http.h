@@ -12,7 +12,6 @@ struct sqs_servers {
 	struct sqs_jobs *jobs;
 	LIST_HEAD(, sqs_server) all;
 	LIST_HEAD(, link) polls; /* connections with a long poll */
-	size_t body_bytes; /* of all requests that are arriving or at work */
 };
 
 /* Takes over a connection, from which nobody has read yet. */

@@ -56,6 +56,7 @@ void sqs_job_drop(struct sqs_job *job)
 {
 	if (--job->holds > 0)
 		return;
+	front_charge(job->jobs->front, &job->account, 0);
 	front_key_drop(job->key);
 	json_decref(job->request);
 	json_decref(job->reply);

@@ -3,7 +3,7 @@
 #define PETAL_FABRIC_SQS_JOB_H
 
 #include "fabric/client.h"
-#include "fabric/front/front.h"
+#include "fabric/front/budget.h"
 #include "fabric/front/keys.h"
 #include "fabric/front/seed.h"
 #include "fabric/sqs/answer.h"
@@ -53,6 +53,8 @@ struct sqs_job {
 	sqs_step *waits;    /* called before a long poll */
 	const char *host;   /* valid while @answered is set */
 	bool is_tls;
+	struct front_account
+		account; /* for the request, and the messages made of it */
 
 	struct front_key *key;
 	char region[SQS_REGION_BYTES];

@@ -395,7 +395,7 @@ static void take(struct sqs_job *job)
 		.verb = PETAL_CLIENT_TAKE,
 		.flags = PETAL_CLIENT_DETACHED,
 		.queue = SQS_QUEUE,
-		.most = receiving->most,
+		.most = front_is_tight(job->jobs->front) ? 1 : receiving->most,
 		.for_ns = receiving->visibility_s > 0
 				  ? SQS_SECONDS(receiving->visibility_s)
 				  : MOVE_LEASE_NS,

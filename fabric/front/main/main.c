@@ -120,6 +120,7 @@ int main(int argc, char **argv)
 	the.seed = shared->seed;
 	the.parts.seed = &the.seed;
 	the.parts.counts = &shared->counts;
+	the.parts.view = &shared->view;
 	petal_below_settle(the.seed.parent, the.seed.fds, FRONT_FDS);
 	signal(SIGPIPE, SIG_IGN);
 	raise_files();

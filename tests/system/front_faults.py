@@ -1,0 +1,362 @@
+#!/usr/bin/env python3
+"""Clients and fronts on three hosts with TLS, while links fail and memory runs out.
+
+    tests/system/front_faults.py PETAL CASE...
+
+The hosts are network namespaces. Nodes 1 to 3 are at 10.98.0.1 to 10.98.0.3, host 4 has only a
+worker, and this script is host 100. The pauses are printed, and not judged.
+"""
+
+import concurrent.futures
+import json
+import os
+import pathlib
+import re
+import shutil
+import socket
+import ssl
+import subprocess
+import sys
+import tempfile
+import time
+
+from petals import NODES, until
+
+PETAL = pathlib.Path(sys.argv[1]).resolve()
+TESTS = pathlib.Path(__file__).resolve().parent.parent
+MODULES = str(PETAL.parent.parent / "rings/bindings/python")
+sys.path += [MODULES, str(TESTS / "proofs/sqs")]
+
+import wire  # noqa: E402
+from petalith.queues import Client  # noqa: E402
+
+ME, WORKER = 100, 4
+LIMIT_S = 60  # ends a hang only
+running = {}
+pool = concurrent.futures.ThreadPoolExecutor(16)
+
+
+def on(host):
+    return [] if host == ME else ["nsenter", f"--net=/run/netns/h{host}"]
+
+
+def shell(text, host=ME):
+    subprocess.run([*on(host), "sh", "-ec", text], check=True, stdout=subprocess.DEVNULL)
+
+
+def petal(node, *words):
+    return subprocess.run([*on(node), PETAL, *words, "--dir", f"d{node}"], text=True,
+                          capture_output=True)
+
+
+def status(node):
+    with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as line:
+        line.connect(f"d{node}/petald.sock")
+        line.send(b'{"op": "status"}')
+        return json.loads(line.recv(1 << 20))
+
+
+def start(node):
+    with open(f"{node}.log", "a") as log:
+        running[node] = subprocess.Popen([*on(node), f"{PETAL}d", "--config", f"{node}.conf"],
+                                         stdout=log, stderr=log)
+
+
+def drop(host, match):
+    shell(f"nft add rule ip faults in '{match}' drop", host)
+
+
+def cut(host, peers):
+    for peer in peers:
+        drop(host, f"ip saddr 10.98.0.{peer}")
+        drop(peer, f"ip saddr 10.98.0.{host}")
+
+
+def heal():
+    for host in (*NODES, WORKER, ME):
+        shell("nft flush chain ip faults in", host)
+    until(lambda: time.sleep(0.3) or all(petal(n, "status").returncode == 0 for n in NODES),
+          "the cluster is not well", LIMIT_S)
+
+
+def add_key(name):
+    key = json.loads(petal(1, "client", "add", name, "--all", "*", "--json").stdout)
+    return key["id"], key["secret"]
+
+
+def make_cluster():
+    pathlib.Path("hosts").write_text("".join(f"10.98.0.{n} queues.test\n" for n in NODES))
+    shell("""mount -t tmpfs none /run; mount -t tmpfs none /dev/shm; mount --bind hosts /etc/hosts
+          ip link set lo up; ip link add net address 02:00:00:00:00:64 type bridge forward_delay 0
+          ip address add 10.98.0.100/24 dev net; ip link set net up""")
+    subprocess.run([PETAL, "init", "--journal", "64M", "--shared-name", "queues.test", "--nodes",
+                    "a=10.98.0.1,b=10.98.0.2,c=10.98.0.3", "c"], check=True, capture_output=True)
+    for n in (*NODES, WORKER):
+        shell(f"""ip netns add h{n}; ip link add v{n} type veth peer name eth0 netns h{n}
+              ip link set v{n} master net up""")
+        shell(f"ip address add 10.98.0.{n}/24 dev eth0; ip link set lo up; ip link set eth0 up", n)
+    for n in (*NODES, WORKER, ME):
+        shell("nft 'table ip faults { chain in { type filter hook input priority 0; }; }'", n)
+    for n, name in zip(NODES, "abc"):
+        keys = {"dir": f"d{n}", "node_key": f"c/{name}.node.key", "public_keys": "c/nodes.pub",
+                "tls_certificate": f"c/{name}.tls.pem"}
+        keys = {key: os.path.abspath(path) for key, path in keys.items()}
+        keys.update(heartbeat_ms=100, suspect_beats=20, allow_same_host="yes")
+        text = re.sub(rf"(?m)^({'|'.join(keys)}) *=.*\n", "", open(f"c/{name}.conf").read())
+        lines = "".join(f"{key} = {value}\n" for key, value in keys.items())
+        pathlib.Path(f"{n}.conf").write_text(text.replace("\n[petal]\n", "\n[petal]\n" + lines))
+        start(n)
+    heal()
+    os.environ["PETAL_KEY_ID"], os.environ["PETAL_KEY_SECRET"] = add_key("all")
+    os.environ.update(PETAL_CA_FILE="c/ca.pem", PYTHONPATH=MODULES)
+
+
+def url(ring, nodes=NODES):
+    return f"petal://{','.join(f'10.98.0.{n}' for n in nodes)}/{ring}"
+
+
+def sqs(node, key=None):
+    key = key or (os.environ["PETAL_KEY_ID"], os.environ["PETAL_KEY_SECRET"])
+    return wire.Client(f"10.98.0.{node}", 7301, key, ssl.create_default_context(cafile="c/ca.pem"))
+
+
+def outcome(call, *words, **more):
+    try:
+        return call(*words, **more)
+    except (OSError, wire.Refused) as error:
+        return error
+
+
+def primary(ring, nodes=NODES):
+    return until(lambda: [n for n in nodes for one in status(n)["rings"]
+                          if (one["name"], one.get("hands_out"), one["state"]) ==
+                          (ring, True, "open")], f"{ring} has no primary", LIMIT_S)[0]
+
+
+def make_ring(ring, *queues, size=1 << 20, nodes=NODES):
+    """Returns its primary, and the other nodes."""
+    with Client(url(ring, nodes)) as client:
+        client.create("q", *queues, size=size, lease=3600)
+    heal()
+    first = primary(ring)
+    return first, [n for n in NODES if n != first]
+
+
+def follow(ring, fault):
+    first, others = make_ring(ring, "idle")
+    addresses = {"one name": f"petal://queues.test/{ring}", "the primary": url(ring, [first]),
+                 "a backup": url(ring, others[:1]), "a list": url(ring),
+                 "a directory": f"{ring}@d{others[0]}", "directories": f"{ring}@d1,d2,d3"}
+    queues = {form: Client(at, timeout=LIMIT_S).queue("q") for form, at in addresses.items()}
+    idle = Client(url(ring, [first])).queue("idle")
+    for queue in queues.values():
+        queue.put("before")
+    assert idle.take(0) is None
+    ends = {"a consumer": pool.submit(lambda: idle.take(LIMIT_S).data and time.monotonic())}
+    fault(first, others)
+    for form, queue in queues.items():
+        ends[form] = pool.submit(lambda q: q.put(bytes(4000)) or time.monotonic(), queue)
+    heir = primary(ring, others)
+    begun = time.monotonic()
+    with Client(f"{ring}@d{heir}") as client:
+        client.queue("idle").put("wake up")
+        print(f"{ring}: ms after the new primary:",
+              {form: round((end.result() - begun) * 1000) for form, end in ends.items()})
+        assert client.look()["queues"][0]["ready"] == 2 * len(queues)
+    for queue in (idle, *queues.values()):
+        queue.client.close()
+
+
+def partition():
+    follow("partition", cut)
+
+
+def silent_host():
+    follow("silent", lambda first, others: cut(first, [*others, ME]))
+
+
+def large_packets():
+    follow("large", lambda first, others: [
+        drop(n, f"ip saddr 10.98.0.{first} ip length > 1000") for n in others])
+
+
+def blocked_port():
+    first, others = make_ring("blocked")
+    drop(first, "tcp dport 7301")
+    begun = time.monotonic()
+    with Client(url("blocked"), timeout=LIMIT_S) as client:
+        client.queue("q").put("around the block")
+    print(f"blocked: a put took {time.monotonic() - begun:.1f} s")
+    assert primary("blocked") in others
+    for node in NODES:
+        said = petal(node, "status")
+        assert said.returncode == 1, said
+        assert f"clients cannot reach node {'abc'[first - 1]}" in said.stdout + said.stderr, said
+
+
+def unknown():
+    """A node without its majority gives no count, no "empty" and no "ready"."""
+    address = sqs(1)("CreateQueue", QueueName="unknown")["QueueUrl"]
+    ring = sqs(1)("GetQueueAttributes", QueueUrl=address,
+                  AttributeNames=["PetalRing"])["Attributes"]["PetalRing"]
+    heal()
+    first = primary(ring)
+    others = [n for n in NODES if n != first]
+    with Client(url(ring, [first]), timeout=2) as client:
+        queue = client.queue(client.look()["queues"][0]["name"])
+        cut(first, others)
+        cut(ME, others)
+        primary(ring, others)
+        asked = [pool.submit(outcome, sqs(first), action, QueueUrl=address, AttributeNames=["All"])
+                 for action in ("GetQueueAttributes", "ReceiveMessage")]
+        for got in (outcome(queue.take, 0), outcome(queue.take, 1), outcome(client.look)):
+            assert isinstance(got, OSError), got
+    assert petal(first, "ready").returncode == petal(first, "status").returncode == 1
+    assert [str(one.result()) for one in asked] == ["ServiceUnavailable"] * 2
+
+
+def revoked_key():
+    key, leader = add_key("web"), status(1)["registry"]["leader"]
+    behind, third = [n for n in NODES if n != leader]
+    make_ring("revoked", nodes=[third])
+    cut(ME, [leader, third])
+    queue = Client(url("revoked", [behind]), key_id=key[0], key_secret=key[1], timeout=9).queue("q")
+    queue.put("before")
+    cut(behind, [leader])
+    until(lambda: petal(third, "client", "list").returncode == 0, "no registry")
+    said = petal(third, "client", "revoke", "web")
+    # An election may have chosen the third node, which reaches both others.
+    assert said.returncode == ("has not confirmed" in said.stderr), said
+    assert isinstance(outcome(sqs(behind, key), "ListQueues"), wire.Refused)
+    assert isinstance(outcome(queue.take, 1), OSError)
+    assert petal(behind, "ready").returncode or not said.returncode
+
+
+def dead_host():
+    """One worker holds a message, and one gets it after its death. A third one only computes."""
+    make_ring("leases")
+    client, busy = Client(url("leases")), Client(url("leases"))
+    queue = client.queue("q")
+    queue.put_many(["busy", "held"])
+    kept = busy.queue("q").take(LIMIT_S)
+    worker = subprocess.Popen([*on(WORKER), sys.executable, "-uBc", f"""if True:
+        from petalith.queues import Client
+        first, second = (Client("{url("leases")}").queue("q") for _ in range(2))
+        held = first.take()
+        print(second.take(0))
+        second.take()"""], stdout=subprocess.PIPE)
+    assert worker.stdout.readline() == b"None\n"
+    cut(WORKER, NODES)
+    worker.kill()
+    begun = time.monotonic()
+    queue.put("in flight")
+    back = [queue.take(LIMIT_S) for _ in range(2)]
+    print(f"leases: back after {time.monotonic() - begun:.1f} s")
+    assert {bytes(one.data) for one in back} == {b"held", b"in flight"}
+    assert queue.take(2) is None
+    kept.ack()
+
+
+def resident_mib(node):
+    text = pathlib.Path(f"/proc/{status(node)['front']['process']}/status").read_text()
+    return int(text.split("RssAnon:")[1].split()[0]) >> 10
+
+
+def unread_answers():
+    address = sqs(1)("CreateQueue", QueueName="large")["QueueUrl"]
+    for _ in range(5):
+        sqs(1)("SendMessage", QueueUrl=address, MessageBody="x" * (1 << 20))
+    # Otherwise the kernel would take the answers.
+    shell("echo 4096 16384 65536 >/proc/sys/net/ipv4/tcp_wmem", 1)
+    readers, evicted = [], status(1)["front"]["evicted"]
+    while status(1)["front"]["evicted"] < evicted + 20:
+        readers.append(sqs(1))
+        readers[-1].begin("ReceiveMessage", QueueUrl=address, MaxNumberOfMessages=10,
+                          VisibilityTimeout=0, WaitTimeSeconds=5)
+        readers[-1].line.sock.recv(1)
+        assert resident_mib(1) < 330 and len(readers) < 900
+    print(f"unread: {resident_mib(1)} MiB for {len(readers)} answers")
+    assert sqs(1)("ReceiveMessage", QueueUrl=address, WaitTimeSeconds=20)["Messages"]
+    for reader in readers:
+        reader.line.close()
+    until(lambda: status(1)["front"]["buffered_bytes"] < 1 << 20, "the budget leaks")
+
+
+def stuck_puts():
+    """Producers at a full ring want more than the budget. Each message still arrives once."""
+    first, _ = make_ring("stuck", size=16 << 20)
+    evicted, peak, got = status(first)["front"]["evicted"], 0, []
+    clients = [Client(url("stuck", [first]), timeout=4 * LIMIT_S) for _ in range(100)]
+    puts = [client.queue("q").start_put([bytes([n, i]) * 450_000])
+            for n, client in enumerate(clients) for i in range(4)]
+
+    def step():
+        nonlocal peak
+        for client in clients:
+            client.step()
+        peak = max(peak, resident_mib(first))
+
+    until(lambda: step() or status(first)["front"]["evicted"] > evicted, "nobody is evicted")
+    with Client(url("stuck")) as consumer:
+        while len(got) < len(puts):
+            step()
+            batch = consumer.queue("q").take_many(8, 0.05)
+            got += [tuple(message.data[:2]) for message in batch]
+            consumer.ack(batch)
+            for put in puts:
+                assert not put.done() or put.result() is None
+    for client in clients:
+        client.close()
+    print(f"stuck: at most {peak} MiB")
+    assert sorted(got, key=lambda one: one[0]) == [(n, i) for n in range(100) for i in range(4)]
+    assert peak < 360
+    until(lambda: status(first)["front"]["buffered_bytes"] < 1 << 20, "the budget leaks")
+
+
+def secrets():
+    """No directory has a secret, and a node with a new key pair learns the older ones."""
+    keys = [add_key("before")]
+    assert petal(1, "key", "--revoke", "c").returncode == 0
+    running[3].terminate()
+    running[3].wait()
+    keys.append(add_key("meanwhile"))
+    os.remove("c/c.node.key")
+    line = subprocess.check_output([PETAL, "key", "--node", "3.conf"], stderr=subprocess.DEVNULL)
+    roster = pathlib.Path("c/nodes.pub")
+    roster.write_bytes(line + roster.read_bytes())
+    start(3)
+    heal()
+    for key in keys:
+        for node in NODES:
+            until(lambda: outcome(sqs(node, key), "ListQueues", QueueNamePrefix="none") == {},
+                  f"node {node} refuses a key", LIMIT_S)
+        for text, found in zip(key, (0, 1)):
+            assert subprocess.call(["grep", "-rqF", "-D", "skip", text, "d1", "d2", "d3"]) == found
+    assert not list(pathlib.Path().glob("d?/vault-*"))
+
+
+def main():
+    if os.getpid() != 1:
+        os.environ["PATH"] += ":/usr/sbin:/sbin"
+        inside = ["unshare", "-mnpf" + "r" * (os.getuid() != 0), "--mount-proc", "--kill-child"]
+        probe = "nft add table ip t && ip link add net type bridge && ip link add type veth"
+        if not shutil.which("unshare") or subprocess.run([*inside, "sh", "-c", probe],
+                                                         capture_output=True).returncode:
+            print("front_faults: needs network namespaces, bridges and nft")
+            return 77
+        with tempfile.TemporaryDirectory() as place:
+            code = subprocess.call([*inside, sys.executable, "-uB", os.path.abspath(__file__),
+                                    PETAL, *sys.argv[2:]], cwd=place)
+            if code:
+                subprocess.call("tail -n 12 ?.log", shell=True, cwd=place)
+            return code
+    # The end of this process ends all others, and must not wait for threads.
+    sys.excepthook = lambda *error: (sys.__excepthook__(*error), os._exit(1))
+    make_cluster()
+    for case in sys.argv[2:]:
+        globals()[case]()
+        heal()
+    os._exit(0)
+
+
+sys.exit(main())
