@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The parts of petald and its front that the simulation leaves out: reports, key files, users, the
- * relay, SQS, and the protocol of fabric/ring.h.
+ * vault, the relay, SQS, and the protocol of fabric/ring.h.
  */
 #include "tests/sim/clients/os.h"
 
@@ -11,6 +11,7 @@
 #include "fabric/daemon/load.h"
 #include "fabric/daemon/status.h"
 #include "fabric/daemon/tunnel.h"
+#include "fabric/daemon/vault.h"
 #include "fabric/front/released.h"
 #include "fabric/program/below.h"
 #include "fabric/program/program.h"
@@ -33,10 +34,17 @@ void daemon_status_add_rings(struct daemon *d, const json_t *request, uint64_t a
 void daemon_keys_tell(struct daemon *d, struct daemon_client *client) { NEVER; }
 void daemon_keys_revoke(struct daemon *d, struct daemon_client *client,
 			const json_t *request) { NEVER; }
+struct daemon_swap *daemon_vault_create(struct daemon *d,
+	void (*done)(struct replica *, const struct daemon_swap *, int)) { NEVER; }
 bool daemon_journal_is_held(const struct daemon *d) { NEVER; }
 OS_WRAP(int, petal_relay_run, const struct petal_relay_options *options, int calls_fd,
 	int front_fd, struct petal_relay_counts *counts) { NEVER; }
 
+int daemon_vault_seal(struct daemon *d, json_t *key) { return 0; }
+void daemon_vault_unseal(struct daemon *d, json_t *key) {}
+uint64_t daemon_vault_version(struct daemon *d) { return 0; }
+void daemon_vault_step(struct daemon *d) {}
+void daemon_vault_close(struct daemon *d) {}
 int daemon_access_open(const struct daemon *d, const char *path) { return 0; }
 bool daemon_access_may(const struct daemon *d, int fd, char *ret_why, size_t room) { return true; }
 int daemon_tunnel_way(struct daemon *d, uint32_t node, json_t *way, int *ret_fd, char *message,

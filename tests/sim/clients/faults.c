@@ -130,6 +130,11 @@ static void suspend_front(unsigned node, bool is_on)
 
 static void block_port(unsigned node, bool is_on)
 {
+	os_hosts[node].is_firewalled = is_on;
+}
+
+static void cut_clients(unsigned node, bool is_on)
+{
 	for (unsigned id = SIM_NODES + 1; id < OS_HOSTS; id++)
 		os_hosts[id].drops[node] += is_on ? 1 : -1;
 }
@@ -212,6 +217,7 @@ const struct fault faults[] = {
 	{ "planned move", move_ring, FAULT_FAILOVER, 4 },
 	{ "SIGKILL for the front", kill_front, FAULT_FRONT, 4 },
 	{ "SIGSTOP for the front", suspend_front, FAULT_FRONT, 2 },
+	{ "cut from the clients", cut_clients, FAULT_FRONT, 2 },
 	{ "blocked port", block_port, FAULT_FRONT, 2 },
 	{ "cut from the next node", cut_link, FAULT_LINK, 2 },
 	{ "resize", resize_ring, FAULT_LINK, 1 },
@@ -245,7 +251,8 @@ static bool is_cut_off(const struct program *p)
 	uint32_t primary = sim_member(sim, p->queue / 2, 0);
 
 	if (p->process->is_stopped || host->is_unplugged ||
-	    host->drops[primary] > 0 || os_hosts[primary].drops[host->id] > 0)
+	    os_hosts[primary].is_firewalled || host->drops[primary] > 0 ||
+	    os_hosts[primary].drops[host->id] > 0)
 		return true;
 	return p->address == BY_DIRECTORY &&
 	       (!sim_node_serves(host->node) ||

@@ -42,6 +42,7 @@ struct os_host {
 	struct sim_node *node; /* for its clock */
 	bool is_off;
 	bool is_unplugged;       /* no packet comes or goes */
+	bool is_firewalled;      /* no packet of another host reaches OS_PORT */
 	uint8_t drops[OS_HOSTS]; /* faults that drop the packets to each host */
 	struct os_file *tcp_listener, *unix_listener;
 	struct os_process *petald;

@@ -124,6 +124,7 @@ static void prepare(struct sim_node *node, struct replica_world *world)
 	}
 	world->programs.answer = answer;
 	world->programs.serve = daemon_serve;
+	world->programs.report = daemon_serve_report;
 	world->programs.open_signal = open_signal;
 	world->programs.signal = raise_signal;
 	world->programs.close = close_fd;

@@ -54,6 +54,7 @@ struct socket {
 	uint64_t transmission; /* the number of the event that counts */
 	uint64_t unacked_ns; /* since when a segment is in flight; 0: none is */
 	uint64_t rto_ns, heard_ns;
+	uint8_t retransmits; /* of data, or probes of a closed window */
 	bool keeps_alive;
 	uint64_t idle_ns, interval_ns, probes_max, probes, user_timeout_ns;
 };
@@ -162,6 +163,14 @@ static bool passes(const struct os_host *from, const struct os_host *to)
 		  petal_link_is_cut(sim_current->links[from->id][to->id])));
 }
 
+/* Whether the packets of a socket reach the other host. Only callers have a process. */
+static bool arrives(const struct socket *s)
+{
+	return passes(s->file.host, s->to) &&
+	       !(s->file.process != NULL && s->file.host != s->to &&
+		 s->to->is_firewalled);
+}
+
 static void hear(struct socket *s)
 {
 	s->heard_ns = os_now_ns();
@@ -172,9 +181,9 @@ static void hear(struct socket *s)
 static bool exchange(struct socket *s, size_t length)
 {
 	struct socket *peer = s->peer;
-	bool returns = passes(s->to, s->file.host);
+	bool returns = arrives(peer);
 
-	if (!passes(s->file.host, s->to))
+	if (!arrives(s))
 		return false;
 	if (peer->state == BROKEN || (length > 0 && peer->file.users == 0)) {
 		break_off(peer, 0);
@@ -190,8 +199,10 @@ static bool exchange(struct socket *s, size_t length)
 	hear(peer);
 	if (length > 0 || peer->has_end)
 		os_file_changed(&peer->file);
-	if (returns)
+	if (returns) {
 		hear(s);
+		s->retransmits = 0;
+	}
 	return returns;
 }
 
@@ -220,7 +231,7 @@ static void keep_alive(void *arg, const void *bytes, size_t length)
 
 static bool shake_hands(struct socket *s)
 {
-	if (!passes(s->file.host, s->to) || !passes(s->to, s->file.host))
+	if (!arrives(s) || !passes(s->to, s->file.host))
 		return false;
 	if (s->to->tcp_listener == NULL) {
 		break_off(s, ECONNREFUSED);
@@ -265,6 +276,7 @@ static void transmit(void *arg, const void *bytes, size_t length)
 	(void)length;
 	if (s->state == BROKEN || s->transmission != sim_word(bytes))
 		return;
+	s->retransmits += s->rto_ns > RTO_NS && s->state == CONNECTED;
 	if (os_now_ns() >= end_ns) {
 		break_off(s, ETIMEDOUT);
 	} else if (s->state == CONNECTING ? shake_hands(s) : send_segment(s)) {
@@ -303,7 +315,7 @@ static void close_tcp(struct socket *s)
 	if (s->out.length > 0)
 		send_segment(s);
 	break_off(s, 0);
-	if (passes(s->file.host, s->to))
+	if (arrives(s))
 		break_off(s->peer, ECONNRESET);
 }
 
@@ -526,12 +538,23 @@ static int take_error(struct socket *s, int otherwise)
 	return error != 0 ? error : otherwise;
 }
 
-OS_WRAP(int, getsockopt, int fd, int level, int name, int *ret_value,
+OS_WRAP(int, getsockopt, int fd, int level, int name, void *ret_value,
 	socklen_t *length)
 {
+	struct socket *s = own(fd);
+
+	if (level == IPPROTO_TCP && name == TCP_INFO) {
+		*(struct tcp_info *)ret_value = (struct tcp_info){
+			.tcpi_retransmits = s->retransmits,
+			.tcpi_probes = (uint8_t)s->probes,
+			.tcpi_last_ack_recv =
+				(os_now_ns() - s->heard_ns) / PETAL_MS(1),
+		};
+		return 0;
+	}
 	assert_true(level == SOL_SOCKET && name == SO_ERROR);
-	*ret_value = take_error(own(fd), 0);
-	*length = sizeof(*ret_value);
+	*(int *)ret_value = take_error(s, 0);
+	*length = sizeof(int);
 	return 0;
 }
 
@@ -572,7 +595,7 @@ OS_WRAP(ssize_t, recv, int fd, void *bytes, size_t size, int flags)
 	memcpy(bytes, s->in.at, size);
 	if ((flags & MSG_PEEK) != 0)
 		return (ssize_t)size;
-	if (s->in.length == BUFFER_BYTES && passes(s->file.host, s->to))
+	if (s->in.length == BUFFER_BYTES && arrives(s))
 		transmit_soon(s->peer);
 	consume(&s->in, size);
 	return (ssize_t)size;
