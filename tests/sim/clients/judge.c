@@ -313,10 +313,10 @@ void judge_drained(enum queue queue, uint64_t begun_ns)
 	{
 		if (item->queue != queue || !is_before(item->put_ns, begun_ns))
 			continue;
-		if (judge(item->acks > 0, "drained",
-			  "queue %d is called drained, and nobody has acknowledged message %u",
-			  queue, item->number))
-			note_done(item);
+		judge(item->acks > 0, "drained",
+		      "queue %d is called drained, and nobody has acknowledged message %u",
+		      queue, item->number);
+		note_done(item);
 	}
 }
 
