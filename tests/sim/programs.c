@@ -671,6 +671,22 @@ bool sim_programs_drain(struct sim_ring *ring)
 	return sim_await(ring->sim, is_empty, ring->index);
 }
 
+/* Compaction makes room for short messages, unless their consumers read them in place. */
+static void check_size(struct sim *sim, const struct sim_ring *ring)
+{
+	uint64_t percent = ring->shape.result_percent;
+	uint64_t longest = ring->shape.message_bytes *
+			   (percent < 100 ? 100 : percent) / 100;
+	char line[64];
+
+	snprintf(line, sizeof(line), "'r%u' has no room for its consumers",
+		 ring->index);
+	SIM_EXPECT(sim,
+		   percent == 0 || longest > PETAL_LOG_DATA_BYTES_MIN / 12 ||
+			   sim_marks(sim, line) == 0,
+		   "short messages have jammed r%u", ring->index);
+}
+
 unsigned sim_take(struct sim *sim, unsigned index)
 {
 	struct sim_ring *ring = &sim->rings[index];
@@ -678,6 +694,7 @@ unsigned sim_take(struct sim *sim, unsigned index)
 	SIM_EXPECT(sim, sim_programs_drain(ring),
 		   "ring r%u does not drain: %u messages have no answer", index,
 		   sim_unanswered(sim, index));
+	check_size(sim, ring);
 	ring->takes = false;
 	sim_programs_close(ring);
 	return sim_ledger_audit(ring);
