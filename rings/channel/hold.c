@@ -1,0 +1,272 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A message on hold lies in the hand of a spare seat, exactly as a dead member of a pool leaves it
+ * (pool.c). Only the seat's lock keeps receivers from adopting it. That lock belongs to a second
+ * descriptor, so that it also excludes this program's own receiver. The lock orders all accesses.
+ */
+#include "rings/channel_hold.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "rings/channel/private.h"
+
+#define FIRST_SEAT (CHANNEL_SEATS - PETAL_CHANNEL_HOLDS_MAX)
+
+struct hold {
+	bool is_locked; /* a seat stays locked for the next hold */
+	struct channel_view area;
+	struct channel_way *way; /* of the message's sender; NULL: unused */
+	uint32_t entry;
+};
+
+struct petal_channel_holds {
+	struct petal_channel *locks;
+	struct hold holds[PETAL_CHANNEL_HOLDS_MAX];
+};
+
+void petal_channel_holds_free(struct petal_channel_holds *holds)
+{
+	if (holds && holds->locks) {
+		holds->locks->path = NULL;
+		channel_free(holds->locks);
+	}
+	free(holds);
+}
+
+static int holds_make(const struct petal_channel *channel,
+		      struct petal_channel_holds **ret_holds)
+{
+	struct petal_channel_holds *holds = calloc(1, sizeof(*holds));
+	int err = -ENOMEM;
+
+	if (holds)
+		holds->locks = channel_new(CHANNEL_POOLED);
+	if (holds && holds->locks) {
+		holds->locks->path = channel->path;
+		err = channel_file_open(holds->locks, AT_FDCWD, channel->path,
+					O_RDWR);
+	}
+	if (channel_file_is_removed(channel))
+		err = -EIDRM;
+	if (err)
+		petal_channel_holds_free(holds);
+	else
+		*ret_holds = holds;
+	return err;
+}
+
+static int seat_lock(struct petal_channel_holds *holds, uint32_t number,
+		     short type)
+{
+	int err = channel_lock(
+		holds->locks,
+		CHANNEL_LOCK_SEAT(CHANNEL_READERS, FIRST_SEAT + number), type);
+
+	holds->holds[number].is_locked = !err && type == F_WRLCK;
+	return err;
+}
+
+/* Return: 0; -EAGAIN: the seat is in use; or another error. */
+static int seat_claim(struct petal_channel *channel,
+		      struct petal_channel_holds *holds, uint32_t number)
+{
+	struct channel_shared *shared = channel_shared(channel);
+	uint32_t index = FIRST_SEAT + number;
+	struct channel_seat *seat =
+		channel_seat(channel, CHANNEL_READERS, index);
+	int err;
+
+	if (holds->holds[number].is_locked)
+		return holds->holds[number].way ? -EAGAIN : 0;
+	err = seat_lock(holds, number, F_WRLCK);
+	if (!err)
+		err = channel_table_allocate(channel, seat, sizeof(*seat));
+	if (!err &&
+	    (channel_set_has(&shared->present[CHANNEL_READERS], index) ||
+	     petal_load(&seat->hand, PETAL_RELAXED)))
+		err = -EAGAIN;
+	if (err)
+		seat_lock(holds, number, F_UNLCK);
+	else
+		channel_set_add(&shared->made[CHANNEL_READERS], index);
+	return err;
+}
+
+/* Maps the seat's area for writing, or gives the seat a larger one. */
+static int area_fit(struct petal_channel *channel, struct hold *hold,
+		    uint32_t index, uint64_t extent)
+{
+	struct channel_way *way = channel_way(channel, CHANNEL_READERS, index);
+	int err = way ? channel_way_map(channel, way) : -ENOMEM;
+	struct channel_view view;
+	uint64_t bytes = 4096;
+
+	if (err && err != -EAGAIN)
+		return err;
+	if (extent > way->area.bytes) {
+		while (bytes < extent)
+			bytes *= 2;
+		err = channel_area_make(channel, bytes, &view);
+		if (!err)
+			channel_area_show(way, &view);
+	} else if (hold->area.offset != way->area.offset) {
+		view = (struct channel_view){ .offset = way->area.offset,
+					      .bytes = way->area.bytes };
+		err = channel_view_allocate(channel, &view, 0, view.bytes);
+	} else {
+		return 0;
+	}
+	if (!err)
+		hold->area = view;
+	return err;
+}
+
+/* While a pin and the hand disagree, the seat counts as present, so a death leads to its repair. */
+static void hand_store(struct petal_channel *channel, const struct hold *hold,
+		       uint32_t index, uint64_t word)
+{
+	struct channel_set *present =
+		&channel_shared(channel)->present[CHANNEL_READERS];
+	struct channel_seat *seat =
+		channel_seat(channel, CHANNEL_READERS, index);
+	struct channel_set *pins =
+		hold->entry == CHANNEL_NONE
+			? NULL
+			: &channel_entry(hold->way, hold->entry)->pins;
+
+	petal_store(&seat->hand_entry, hold->entry, PETAL_RELAXED);
+	channel_set_add(present, index);
+	if (pins && word)
+		channel_set_add(pins, index);
+	petal_store(&seat->hand, word, PETAL_RELAXED);
+	if (pins && !word)
+		channel_set_drop(pins, index);
+	channel_set_drop(present, index);
+}
+
+static int hold_fill(struct petal_channel *channel, struct hold *hold,
+		     uint32_t index)
+{
+	const struct channel_hand *hand = &channel->hand;
+	bool in_buffer = hand->entry != CHANNEL_NONE;
+	uint32_t length = in_buffer ? sizeof(struct channel_ref) : hand->length;
+	int err = area_fit(channel, hold, index, channel_extent(length));
+	struct channel_record *record = (void *)hold->area.base;
+
+	if (err)
+		return err;
+	if (in_buffer) {
+		struct channel_ref *ref = (void *)(record + 1);
+
+		petal_store(&ref->offset,
+			    (uint64_t)((const uint8_t *)hand->bytes -
+				       hand->way->arena.base),
+			    PETAL_RELAXED);
+		petal_store(&ref->length, hand->length, PETAL_RELAXED);
+		petal_store(&ref->entry, hand->entry, PETAL_RELAXED);
+	} else {
+		channel_copy(record + 1, hand->bytes, length);
+	}
+	petal_store(&record->length, length, PETAL_RELAXED);
+	petal_store(&record->stamp,
+		    CHANNEL_RECORD | (in_buffer ? CHANNEL_BUFFER : 0),
+		    PETAL_RELAXED);
+	hold->way = hand->way;
+	hold->entry = hand->entry;
+	hand_store(channel, hold, index,
+		   CHANNEL_HAND(hand->end, hand->way->index, CHANNEL_HAND_HAS));
+	return 0;
+}
+
+static bool is_receiver(const struct petal_channel *channel)
+{
+	return channel->mode == CHANNEL_RECEIVER ||
+	       channel->mode == CHANNEL_POOLED;
+}
+
+int petal_channel_hold(struct petal_channel *channel,
+		       struct petal_channel_holds **holds)
+{
+	int err;
+
+	if (!is_receiver(channel) || !channel->hand.way)
+		return channel->mode == CHANNEL_OLD ? -PETAL_EVERSION : -EINVAL;
+	err = *holds ? 0 : holds_make(channel, holds);
+	if (err)
+		return err;
+	for (uint32_t i = 0; i < PETAL_CHANNEL_HOLDS_MAX; i++) {
+		err = seat_claim(channel, *holds, i);
+		if (!err)
+			err = hold_fill(channel, &(*holds)->holds[i],
+					FIRST_SEAT + i);
+		if (err != -EAGAIN)
+			return err ? err : (int)i;
+	}
+	return -EUSERS;
+}
+
+int petal_channel_unhold(struct petal_channel *channel,
+			 struct petal_channel_holds *holds, uint32_t number,
+			 bool finish)
+{
+	struct hold *hold;
+
+	if (!is_receiver(channel) || !holds ||
+	    number >= PETAL_CHANNEL_HOLDS_MAX || !holds->holds[number].way)
+		return -EINVAL;
+	hold = &holds->holds[number];
+	if (finish) {
+		hand_store(channel, hold, FIRST_SEAT + number, 0);
+		channel_ring(channel, &hold->way->seat->bell);
+	} else {
+		seat_lock(holds, number, F_UNLCK);
+		channel_announce(channel);
+		channel_fd_poke(channel);
+	}
+	hold->way = NULL;
+	return 0;
+}
+
+/* ---- kept messages behind the close ---- */
+
+/* No buffer shares a plain page with the entries, in which the leave gives the buffers back. */
+static int buffer_copy(const struct petal_channel_message *message)
+{
+	uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE);
+	uintptr_t before = (uintptr_t)message->bytes % page;
+	void *start = (uint8_t *)message->bytes - before;
+	size_t bytes = channel_round_up(before + message->length, page);
+	void *copy = mmap(NULL, bytes, PROT_READ | PROT_WRITE,
+			  MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+
+	if (copy == MAP_FAILED)
+		return -ENOMEM;
+	channel_copy_racy(copy, start, (uint32_t)bytes);
+	if (mremap(copy, bytes, bytes, MREMAP_MAYMOVE | MREMAP_FIXED, start) !=
+	    MAP_FAILED)
+		return 0;
+	munmap(copy, bytes);
+	return -ENOMEM;
+}
+
+int petal_channel_detach(struct petal_channel *channel, bool finish,
+			 const struct petal_channel_message *kept,
+			 uint32_t count)
+{
+	int err = is_receiver(channel) || channel->mode == CHANNEL_SUBSCRIBER
+			  ? 0
+			  : -EINVAL;
+
+	for (uint32_t i = 0; i < count && !err; i++) {
+		if (kept[i].in_buffer && kept[i].length)
+			err = channel->pages >= PETAL_CHANNEL_PAGES_RESERVED
+				      ? -EOPNOTSUPP
+				      : buffer_copy(&kept[i]);
+	}
+	if (!err)
+		petal_channel_leave(channel, finish);
+	return err;
+}
