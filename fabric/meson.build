@@ -390,6 +390,7 @@ subdir('predict')
 petal_sources = doctor_sources + figures_sources + files(
   'cli/channel.c',
   'cli/channel_child.c',
+  'cli/channel_fields.c',
   'cli/channel_folders.c',
   'cli/channel_metrics.c',
   'cli/channel_output.c',

@@ -25,11 +25,14 @@ static void usage(FILE *to)
 	      "  subscribe  print these messages, or run PROGRAM for each\n"
 	      "  call       send requests, and print their answers\n"
 	      "  serve      answer each request with the output of PROGRAM\n"
+	      "  type       print the fields of a typed channel. --answer: of its answers.\n"
+	      "             --schema: write the stored schema instead\n"
 	      "  remove     remove a channel that no program has open, with its messages\n\n"
 	      "A message is an argument, or else a line of standard input. PROGRAM gets a\n"
 	      "message on its standard input. No petald is needed. For send, publish, call\n"
 	      "and subscribe, NAME@NODE is a channel of another host: see petal router.\n"
-	      "Publishers and subscribers of 'NAME@*' meet across all hosts.\n\n"
+	      "Publishers and subscribers of 'NAME@*' meet across all hosts.\n"
+	      "The structs of a typed channel are printed as JSON, except with --whole.\n\n"
 	      "  --whole            all input is one message, and no newline is added or removed.\n"
 	      "                     Without PROGRAM and --count, a reader takes one message\n"
 	      "  --file FILE        send this file as one message; may be repeated\n"
@@ -39,11 +42,16 @@ static void usage(FILE *to)
 	      "  --shared           receive, serve: join a pool. publish: allow other publishers\n"
 	      "  --lossless         publish, subscribe: publishers wait for slow subscribers\n"
 	      "  --replay           subscribe: begin with the oldest message in the channel\n"
+	      "  --history N        publish: retain the last N messages. subscribe: begin there\n"
+	      "  --newest           subscribe: skip to each publisher's newest message\n"
+	      "  --events           receive, subscribe, serve: say when a writer comes or goes\n"
 	      "  --spin             wait in a loop, which uses a whole CPU\n"
 	      "  --folder DIR       the channel's folder (default: PETAL_CHANNEL_DIR, or\n"
 	      "                     /dev/shm/petalith.UID)\n"
 	      "  --size SIZE        size of each writer's ring (default 256K)\n"
 	      "  --arena SIZE       space for each writer's long messages (default 64M)\n"
+	      "  --fixed            allocate ring and arena at the start, and never resize them\n"
+	      "  --align BYTES      alignment of each payload (default 16)\n"
 	      "  --huge-pages       the messages lie in huge pages\n"
 	      "  --nodes N,...      the messages lie on these NUMA nodes\n"
 	      "  --slow-tier        the messages lie on a NUMA node without CPUs, such as CXL\n"
@@ -61,13 +69,16 @@ static const struct {
 	{ "shared", PETAL_CHANNEL_SHARED,
 	  ROLE(RECEIVE) | ROLE(SERVE) | ROLE(PUBLISH) },
 	{ "lossless", PETAL_CHANNEL_LOSSLESS, ROLE(PUBLISH) | ROLE(SUBSCRIBE) },
+	{ "newest", PETAL_CHANNEL_NEWEST, ROLE(SUBSCRIBE) },
+	{ "fixed", PETAL_CHANNEL_FIXED, ~0u },
 	{ "huge-pages", PETAL_CHANNEL_HUGE_PAGES, ~0u },
 	{ "slow-tier", PETAL_CHANNEL_SLOW_TIER, ~0u },
 };
 
 /* The options that are checked after all were read. */
 struct wishes {
-	const char *count, *timeout, *wait, *size, *arena, *nodes;
+	const char *count, *timeout, *wait, *size, *arena, *nodes, *history,
+		*align;
 	bool flags[COUNT(flags)];
 };
 
@@ -132,7 +143,7 @@ static bool read_number(const char *text, uint64_t most, uint64_t *ret_number)
 static bool read_wishes(struct cli_script *script, const struct wishes *wishes)
 {
 	struct petal_channel_setup *setup = &script->setup;
-	uint64_t peers = 0;
+	uint64_t peers = 0, history = 0, align = 0;
 
 	for (unsigned i = 0; i < COUNT(flags); i++) {
 		if (wishes->flags[i] && !(flags[i].roles >> script->role & 1)) {
@@ -151,6 +162,15 @@ static bool read_wishes(struct cli_script *script, const struct wishes *wishes)
 		return refuse(script, "wait", wishes->wait,
 			      "a number of programs from 1 to 256");
 	script->peers = (uint32_t)peers;
+	if (!read_number(wishes->history, PETAL_CHANNEL_HISTORY_MAX, &history))
+		return refuse(script, "history", wishes->history,
+			      "a number of messages from 1 to 512");
+	if (!read_size(wishes->align, PETAL_CHANNEL_ALIGNMENT_MAX, &align) ||
+	    align & (align - 1))
+		return refuse(script, "align", wishes->align,
+			      "a power of two up to 4096");
+	setup->history = (uint32_t)history;
+	setup->alignment = (uint32_t)align;
 	if (!read_size(wishes->size, PETAL_CHANNEL_BYTES_MAX, &setup->bytes))
 		return refuse(script, "size", wishes->size,
 			      "a size such as 256K, up to 1G");
@@ -176,6 +196,11 @@ static bool read_words(struct cli_script *script, char **words)
 			"to standard output";
 	else if (script->files.count > 0 && words[1] != NULL)
 		wrong = "expected --file or messages as arguments, not both";
+	else if (script->tells_events && is_writer(script))
+		wrong = "--events is for receive, subscribe and serve";
+	else if (script->setup.history > 0 &&
+		 !(1u << script->role & (ROLE(PUBLISH) | ROLE(SUBSCRIBE))))
+		wrong = "--history is for publish and subscribe";
 	else if (script->role == PETAL_CHANNEL_SERVE && words[1] == NULL)
 		wrong = "expected a program behind the name, such as: -- tr a-z A-Z";
 	if (wrong != NULL) {
@@ -196,6 +221,9 @@ static int read_options(int argc, char **argv, struct cli_script *script)
 	struct cli_option options[CLI_OPTIONS_MAX + 1] = {
 		[COUNT(flags)] = { "whole", .flag = &script->is_whole },
 		{ "file", .texts = &script->files },
+		{ "events", .flag = &script->tells_events },
+		{ "history", .text = &wishes.history },
+		{ "align", .text = &wishes.align },
 		{ "count", .text = &wishes.count },
 		{ "timeout", .text = &wishes.timeout },
 		{ "wait", .text = &wishes.wait },
@@ -364,19 +392,47 @@ static int run_remove(int argc, char **argv)
 	return code;
 }
 
+static int run_type(int argc, char **argv)
+{
+	struct cli_script script =
+		make_script("petal channel type", PETAL_CHANNEL_RECEIVE);
+	bool of_answers = false, as_schema = false;
+	const struct cli_option options[] = {
+		{ "folder", .text = &script.setup.folder },
+		{ "answer", .flag = &of_answers },
+		{ "schema", .flag = &as_schema },
+		{ 0 },
+	};
+	int code = cli_option_read(argc, argv, options, usage);
+
+	if (code >= 0)
+		return code;
+	if (argc - optind != 1) {
+		cli_script_say(&script, "expected the NAME of one channel");
+		return 2;
+	}
+	script.name = argv[optind];
+	return cli_script_type(&script, of_answers, as_schema);
+}
+
 int cli_channel(int argc, char **argv)
 {
 	static char command[] = "petal channel";
 	static const struct cli_verb all[] = {
-		{ "send", run_send },       { "receive", run_receive },
-		{ "publish", run_publish }, { "subscribe", run_subscribe },
-		{ "call", run_call },       { "serve", run_serve },
-		{ "remove", run_remove },   { 0 },
+		{ "send", run_send },
+		{ "receive", run_receive },
+		{ "publish", run_publish },
+		{ "subscribe", run_subscribe },
+		{ "call", run_call },
+		{ "serve", run_serve },
+		{ "type", run_type },
+		{ "remove", run_remove },
+		{ 0 },
 	};
 	static const struct cli_verbs verbs = {
 		.command = command,
 		.expected =
-			"send, receive, publish, subscribe, call, serve or remove",
+			"send, receive, publish, subscribe, call, serve, type or remove",
 		.hint = "petal channels lists the channels",
 		.usage = usage,
 		.verbs = all,

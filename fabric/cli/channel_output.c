@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/uio.h>
@@ -82,8 +83,8 @@ static int await_reader(struct cli_script *script, bool has_one_page)
 	return 0;
 }
 
-int cli_script_print(struct cli_script *script,
-		     const struct petal_channel_message *message)
+static int bytes_print(struct cli_script *script,
+		       const struct petal_channel_message *message)
 {
 	bool is_receiver = script->role == PETAL_CHANNEL_RECEIVE;
 	int page_bytes = getpagesize(), bytes = 0, err;
@@ -105,4 +106,22 @@ int cli_script_print(struct cli_script *script,
 		       strerrordesc_np(-err),
 		       is_receiver ? "; the message stays in the channel" : "");
 	return 1;
+}
+
+int cli_script_print(struct cli_script *script,
+		     const struct petal_channel_message *message)
+{
+	char *json = NULL;
+	int code, err = script->is_whole
+				? -ENODATA
+				: cli_script_fields(script, message, &json);
+
+	if (err)
+		return err == -ENODATA ? bytes_print(script, message)
+				       : cli_script_fail(script, err);
+	code = bytes_print(script, &(struct petal_channel_message){
+					   .bytes = json,
+					   .length = (uint32_t)strlen(json) });
+	free(json);
+	return code;
 }

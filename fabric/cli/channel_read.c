@@ -22,6 +22,8 @@ static void note(struct cli_script *script,
 			       "message %" PRIu64 " comes again, because "
 			       "another program did not finish it",
 			       script->done + 1);
+	if (script->setup.flags & PETAL_CHANNEL_NEWEST)
+		return;
 	losses->count += message->lost;
 	/* A line for each gap would make this subscriber slower still. */
 	if (message->lost == 0 ||

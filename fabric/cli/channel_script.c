@@ -120,6 +120,48 @@ int cli_script_wait(struct cli_script *script,
 	return attempt(script, self, timeout_ns);
 }
 
+/* Returns -ETIMEDOUT when all events are told. */
+static int events_tell(struct cli_script *script)
+{
+	struct petal_channel_event event = { .size = sizeof(event) };
+	int err;
+
+	while ((err = petal_channel_next_event(script->channel, &event, 0)) ==
+	       0) {
+		char peer[64] = "a program of another host";
+
+		if (event.pid != 0)
+			snprintf(peer, sizeof(peer), "%s (PID %u)",
+				 event.program, event.pid);
+		cli_script_say(script, "%s has %s; peers: %u", peer,
+			       event.change == PETAL_CHANNEL_JOINED ? "joined"
+								    : "left",
+			       event.peers);
+	}
+	return err;
+}
+
+static int try_next_with_events(struct cli_script *script, void *message,
+				uint64_t timeout_ns)
+{
+	uint64_t end_ns =
+		petal_clock_after_ns(petal_clock_now_ns(), timeout_ns);
+	void *context;
+	int err;
+
+	do {
+		uint64_t now_ns = petal_clock_now_ns();
+
+		err = events_tell(script);
+		if (err != -EINTR)
+			err = petal_channel_next(script->channel, message, 0);
+		if (err == -ETIMEDOUT && now_ns < end_ns)
+			err = petal_channel_set_wait(script->set,
+						     end_ns - now_ns, &context);
+	} while (err > 0);
+	return err;
+}
+
 static int try_next(struct cli_script *script, void *message,
 		    uint64_t timeout_ns)
 {
@@ -129,7 +171,9 @@ static int try_next(struct cli_script *script, void *message,
 int cli_script_next(struct cli_script *script,
 		    struct petal_channel_message *ret_message)
 {
-	return cli_script_wait(script, try_next, ret_message);
+	return cli_script_wait(script,
+			       script->set ? try_next_with_events : try_next,
+			       ret_message);
 }
 
 int cli_script_fail(struct cli_script *script, int err)
@@ -177,7 +221,14 @@ int cli_script_open(struct cli_script *script)
 		return err == -EINVAL || err == -ENAMETOOLONG ? 2 : 1;
 	}
 	interrupted = script->channel;
-	if (script->peers > 0)
+	if (script->tells_events)
+		err = petal_channel_set_open(
+			script->setup.flags & PETAL_CHANNEL_SPIN, &script->set);
+	if (script->set != NULL)
+		err = petal_channel_set_add(
+			script->set, script->channel,
+			PETAL_CHANNEL_READABLE | PETAL_CHANNEL_EVENTS, NULL);
+	if (err == 0 && script->peers > 0)
 		err = cli_script_wait(script, try_peers, NULL);
 	return err < 0 ? cli_script_fail(script, err) : 0;
 }
@@ -185,6 +236,8 @@ int cli_script_open(struct cli_script *script)
 void cli_script_close(struct cli_script *script, bool is_finished)
 {
 	interrupted = NULL;
+	petal_channel_set_close(script->set);
+	script->set = NULL;
 	if (is_finished)
 		petal_channel_close(script->channel);
 	else

@@ -18,6 +18,7 @@
  *    channel_write.c    send, publish, call
  *    channel_read.c     receive, subscribe, serve
  *    channel_output.c   a message goes to standard output
+ *    channel_fields.c   the fields of a typed message, and the type itself
  *    channel_child.c    a message goes to a command
  *
  * SIGINT, SIGTERM and SIGHUP end each wait with -EINTR. A timer interrupts blocking system calls
@@ -35,6 +36,8 @@ struct cli_script {
 	uint64_t timeout_ns; /* of each wait */
 	uint32_t peers;      /* programs on the other side to wait for */
 	bool is_whole;       /* messages are no lines */
+	bool tells_events;
+	struct petal_channel_set *set; /* only with @tells_events */
 	struct cli_texts files;
 	char **words; /* behind the name: messages or a command; NULL ends them */
 	struct petal_channel *channel;
@@ -91,6 +94,19 @@ int cli_script_read(struct cli_script *script);
  */
 int cli_script_print(struct cli_script *script,
 		     const struct petal_channel_message *message);
+
+/**
+ * cli_script_fields() - format a message of a channel whose type is a struct
+ * @ret_json: one line, which the caller frees
+ *
+ * Return: 0; -ENODATA: the message is no struct; or another error of the channel.
+ */
+int cli_script_fields(struct cli_script *script,
+		      const struct petal_channel_message *message,
+		      char **ret_json);
+
+/** cli_script_type() - print the type of a channel that is not open; returns the exit code */
+int cli_script_type(struct cli_script *script, bool of_answers, bool as_schema);
 
 /**
  * cli_script_output() - write a message to a descriptor, with a newline unless @script->is_whole

@@ -745,13 +745,16 @@ another host: see *ROUTER*. *send* and *publish* then wait until that host has t
 :  Each message goes to all programs that subscribe at that moment.
 |  *call*, *serve*
 :  Each request goes to one server. *call* prints its answer, and then sends the next request.
+|  *type*
+:  Print a channel's fields; with *--answer*, of its answers. *--schema* writes its schema.
 |  *remove*
 :  Drop the unread messages of a channel that no program has open, which removes the channel.
 
 A writer sends each _MESSAGE_. Without one, it sends each line of standard input, without the line
 feed and otherwise unchanged. A reader prints each message with a line feed. With a _PROGRAM_, the
 reader starts that program for each message instead, with the message on standard input. For
-*serve*, the program's output is the answer, without its last line feed.
+*serve*, the program's output is the answer, without its last line feed. The structs of a typed
+channel are printed as one JSON object each, except with *--whole* or a _PROGRAM_.
 
 *receive* finishes a message only after it has written the message out, or after _PROGRAM_ has ended
 with status 0. Otherwise the command fails, and the next receiver gets the message again. A message
@@ -790,6 +793,21 @@ on standard error, and then ends with status 1.
 
 *--replay*
 	*subscribe*: begin with the oldest message that the channel still has.
+
+*--history* _N_
+	*publish*: retain the last _N_ messages. *subscribe*: begin with the last _N_.
+
+*--newest*
+	*subscribe*: skip to each publisher's newest message. Skipped messages are no error.
+
+*--events*
+	*receive*, *subscribe*, *serve*: report on standard error when a writer comes or goes.
+
+*--fixed*
+	Allocate the ring and the arena at the start, and never resize them.
+
+*--align* _BYTES_
+	The alignment of each payload, a power of two up to 4096. Default: 16.
 
 *--spin*
 	Wait in a loop, which uses a whole CPU.

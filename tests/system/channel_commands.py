@@ -84,6 +84,25 @@ class Host:
 
 
 @case
+def history_newest_and_events(host):
+    watcher = host.start("channel", "subscribe", "b", "--events", "--lossless")
+    publisher = host.start("channel", "publish", "b", "--history", 3, "--fixed", "--align", 64,
+                           "--wait", 1, stdin=PIPE)
+    publisher.stdin.write(b"a\nb\nc\n")
+    publisher.stdin.flush()
+    assert watcher.stdout.read(6) == b"a\nb\nc\n"
+    assert host.run("channel", "subscribe", "b", "--history", 2, "--count", 2) == b"b\nc\n"
+    assert host.run("channel", "subscribe", "b", "--replay", "--newest", "--count", 1) == b"c\n"
+    host.run("channel", "type", "b", status=1)
+    assert "has no type" in host.said
+    publisher.kill()
+    for words in (b"has joined; peers: 1", b"has left; peers: 0"):
+        assert any(b"(PID %d) %s" % (publisher.pid, words) in line for line in watcher.stderr)
+    for option in ("--events", "--history=1", "--align=48", "--newest"):
+        host.run("channel", "send", "q", option, status=2)
+
+
+@case
 def lines_and_files_arrive_unchanged(host):
     lines = b"one\n\n\xef\xbb\xbfwith\0zero\r\n" + b"x" * 300000 + b"\n"
     host.run("channel", "send", "q", feed=lines + b"last")
