@@ -1,8 +1,8 @@
 # The tests of the Python package. They import it from the build folder.
-foreach name : ['roles', 'stubs', 'tasks', 'together', 'views']
+foreach name : ['failures', 'records', 'roles', 'stubs', 'tasks', 'together', 'views']
   test('python-' + name, python,
     args: ['-B', '-X', 'dev', files(name + '.py')],
-    env: {'PYTHONPATH': python_path},
+    env: {'PYTHONPATH': python_path, 'PETAL': with_fabric ? petal.full_path() : ''},
     depends: python_module,
     suite: name == 'stubs' ? 'install' : 'system',
     timeout: patience * 120)

@@ -4,6 +4,7 @@
 
 PyObject *core_closed_error;
 PyTypeObject *handle_type, *ticket_type, *view_type;
+static PyTypeObject *set_type;
 static PyObject *no_answer_error;
 
 PyObject *core_error(struct petal_channel *channel, int err)
@@ -106,6 +107,12 @@ static bool add_constants(PyObject *module)
 		{ "LOSSLESS", PETAL_CHANNEL_LOSSLESS },
 		{ "HUGE_PAGES", PETAL_CHANNEL_HUGE_PAGES },
 		{ "SLOW_TIER", PETAL_CHANNEL_SLOW_TIER },
+		{ "FIXED", PETAL_CHANNEL_FIXED },
+		{ "NEWEST", PETAL_CHANNEL_NEWEST },
+		{ "READABLE", PETAL_CHANNEL_READABLE },
+		{ "WRITABLE", PETAL_CHANNEL_WRITABLE },
+		{ "EVENTS", PETAL_CHANNEL_EVENTS },
+		{ "BATCH", CORE_BATCH },
 		{ "ECORRUPT", PETAL_ECORRUPT },
 		{ "EVERSION", PETAL_EVERSION },
 		{ "ECONFLICT", PETAL_ECONFLICT },
@@ -134,6 +141,7 @@ PyMODINIT_FUNC PyInit__core(void)
 	    add_type(module, &handle_spec, &handle_type) &&
 	    add_type(module, &ticket_spec, &ticket_type) &&
 	    add_type(module, &view_spec, &view_type) &&
+	    add_type(module, &set_spec, &set_type) &&
 	    add_error(module, "petalith.ClosedError",
 		      "The program has closed the channel.", PyExc_ValueError,
 		      &core_closed_error) &&

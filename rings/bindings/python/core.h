@@ -10,6 +10,8 @@
 #include <string.h>
 
 #include "rings/channel.h"
+#include "rings/channel_hold.h"
+#include "rings/channel_type.h"
 
 /**
  * DOC: core - the module petalith._core, on which the package's classes stand
@@ -38,6 +40,9 @@
 #define CORE_COPY_BYTES 4096u
 /* A copy of more bytes releases the GIL. */
 #define CORE_LONG_BYTES (UINT32_C(1) << 18)
+
+/* The most messages of one batch. */
+#define CORE_BATCH 64u
 
 #define CORE_FUNCTION(function) ((PyCFunction)(void (*)(void))(function))
 
@@ -81,7 +86,12 @@ struct job {
  * @loan: the ticket of the library's one claim
  * @late_ids: messages to release as soon as the handle is not busy
  * @boxes: CALL: a dict from the number of each open request to the list that gets its result
- * @id: @again: @peer: as in the last message
+ * @holds: RECEIVE: the unconfirmed messages of other tasks, or NULL
+ * @types: of messages and of answers: the last result of petal_channel_get_type(), and its tuple
+ * @declared: the tuples of the types that this program has declared, or None
+ * @message: the last message
+ * @batch: messages that the library has returned, but the program has not got yet
+ * @undelivered: their number, which is 0 between calls unless a MemoryError has occurred
  * @lost: all messages that this subscriber has missed
  */
 struct handle {
@@ -107,10 +117,16 @@ struct handle {
 	uint32_t *late_ids;
 	size_t late_count;
 	PyObject *boxes;
+	struct petal_channel_holds *holds;
+	struct {
+		const struct petal_channel_type *raw;
+		PyObject *tuple;
+	} types[2];
+	PyObject *declared[2];
 
-	uint32_t id;
-	bool again;
-	uint32_t peer;
+	struct petal_channel_message message;
+	struct petal_channel_message batch[CORE_BATCH];
+	uint32_t undelivered;
 	uint64_t lost;
 };
 
@@ -163,6 +179,7 @@ int handle_check(const struct handle *handle);
 int handle_enter(struct handle *handle);
 PyThreadState *handle_suspend(struct handle *handle, const struct job *job);
 void handle_resume(struct handle *handle, PyThreadState *thread);
+void handle_end_busy(struct handle *handle);
 void handle_notify(struct handle *handle);
 /* Reads seconds, None for no limit, or Ellipsis for a try. */
 int job_set_timeout(struct job *job, PyObject *seconds);
@@ -181,6 +198,12 @@ PyObject *handle_loan(struct handle *handle, PyObject *const *args,
 PyObject *handle_receive(struct handle *handle, PyObject *timeout);
 PyObject *handle_take(struct handle *handle, PyObject *timeout);
 PyObject *handle_confirm(struct handle *handle, PyObject *unused);
+PyObject *handle_send_many(struct handle *handle, PyObject *args);
+PyObject *handle_receive_many(struct handle *handle, PyObject *const *args,
+			      Py_ssize_t count);
+PyObject *handle_event(struct handle *handle, PyObject *timeout);
+PyObject *handle_hold(struct handle *handle, PyObject *unused);
+PyObject *handle_unhold(struct handle *handle, PyObject *args);
 PyObject *handle_ask(struct handle *handle, PyObject *const *args,
 		     Py_ssize_t count);
 PyObject *handle_collect(struct handle *handle, PyObject *const *args,
@@ -201,6 +224,9 @@ struct ticket *ticket_new(struct handle *handle,
 int ticket_check(const struct ticket *ticket);
 /* Gives the bytes back if the ticket is spent and has no view. */
 void ticket_settle(struct ticket *ticket);
+
+/* set.c */
+extern PyType_Spec set_spec;
 
 /* pages.c */
 extern uint64_t core_forks;

@@ -91,6 +91,11 @@ PyThreadState *handle_suspend(struct handle *handle, const struct job *job)
 void handle_resume(struct handle *handle, PyThreadState *thread)
 {
 	PyEval_RestoreThread(thread);
+	handle_end_busy(handle);
+}
+
+void handle_end_busy(struct handle *handle)
+{
 	handle->is_busy = false;
 	while (handle->late_count)
 		petal_channel_release(handle->channel,
@@ -226,11 +231,29 @@ static uint64_t page_bytes_of(const struct petal_channel *channel)
 	return (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
+/* Reads None, or the tuple of a type, which must outlive @type. */
+static bool type_read(PyObject *tuple, struct petal_channel_type *type,
+		      const struct petal_channel_type **ret_type)
+{
+	Py_ssize_t length;
+
+	if (tuple == Py_None)
+		return true;
+	*type = (struct petal_channel_type){ .size = sizeof(*type) };
+	if (!PyArg_ParseTuple(tuple, "ssy#I", &type->name, &type->encoding,
+			      &type->schema, &length, &type->alignment))
+		return false;
+	type->schema_bytes = length < INT32_MAX ? (uint32_t)length : INT32_MAX;
+	*ret_type = type;
+	return true;
+}
+
 static PyObject *handle_new(PyTypeObject *type, PyObject *args,
 			    PyObject *keywords)
 {
 	struct petal_channel_setup setup = { .size = sizeof(setup) };
-	PyObject *folder = NULL, *device = NULL;
+	PyObject *folder = NULL, *device = NULL, *declared[2];
+	struct petal_channel_type types[2];
 	struct petal_channel *channel = NULL;
 	struct handle *handle;
 	PyThreadState *thread;
@@ -238,11 +261,19 @@ static PyObject *handle_new(PyTypeObject *type, PyObject *args,
 	int role, err;
 
 	(void)keywords;
-	if (!PyArg_ParseTuple(args, "siIO&O&O&O&O&", &name, &role, &setup.flags,
-			      core_to_u64, &setup.bytes, core_to_u64,
-			      &setup.arena_bytes, core_to_path, &folder,
-			      core_to_path, &device, core_to_u64, &setup.nodes))
+	if (!PyArg_ParseTuple(args, "siIO&O&O&O&O&OOii", &name, &role,
+			      &setup.flags, core_to_u64, &setup.bytes,
+			      core_to_u64, &setup.arena_bytes, core_to_path,
+			      &folder, core_to_path, &device, core_to_u64,
+			      &setup.nodes, &declared[0], &declared[1],
+			      &setup.history, &setup.alignment))
 		return NULL;
+	if (!type_read(declared[0], &types[0], &setup.type) ||
+	    !type_read(declared[1], &types[1], &setup.answer_type)) {
+		Py_XDECREF(folder);
+		Py_XDECREF(device);
+		return NULL;
+	}
 	setup.folder = folder ? PyBytes_AsString(folder) : NULL;
 	setup.device = device ? PyBytes_AsString(device) : NULL;
 	thread = PyEval_SaveThread();
@@ -262,6 +293,8 @@ static PyObject *handle_new(PyTypeObject *type, PyObject *args,
 	handle->role = role;
 	handle->page_bytes = page_bytes_of(channel);
 	handle->forks = core_forks;
+	handle->declared[0] = Py_NewRef(declared[0]);
+	handle->declared[1] = Py_NewRef(declared[1]);
 	handle->boxes = PyDict_New();
 	if (!handle->boxes)
 		Py_CLEAR(handle);
@@ -302,9 +335,11 @@ static void shut(struct handle *handle, bool finish)
 		return;
 	handle->is_closed = true;
 	handle->must_abort =
-		is_own && !finish &&
+		is_own && (!finish || handle->undelivered) &&
 		(handle->is_unfinished ||
 		 (handle->role == PETAL_CHANNEL_SERVE && handle->tickets));
+	petal_channel_holds_free(handle->holds);
+	handle->holds = NULL;
 	if (is_own && handle->viewed)
 		leave(handle);
 	handle_settle(handle);
@@ -339,6 +374,10 @@ static void handle_dealloc(struct handle *handle)
 	if (is_open && handle->must_abort)
 		warn_unconfirmed();
 	Py_XDECREF(handle->boxes);
+	for (int i = 0; i < 2; i++) {
+		Py_XDECREF(handle->types[i].tuple);
+		Py_XDECREF(handle->declared[i]);
+	}
 	free(handle->late_ids);
 	core_free(handle);
 }
@@ -360,7 +399,44 @@ static PyObject *handle_check_method(struct handle *handle, PyObject *unused)
 	return handle_check(handle) ? NULL : Py_NewRef(Py_None);
 }
 
+/* The tuple of the declared type, or else that of the channel's type, or None. */
+static PyObject *handle_get_type(struct handle *handle, PyObject *of_answers)
+{
+	const struct petal_channel_type *raw;
+	bool part = of_answers == Py_True;
+	int err;
+
+	if (handle->declared[part] != Py_None)
+		return Py_NewRef(handle->declared[part]);
+	if (handle_enter(handle))
+		return NULL;
+	err = petal_channel_get_type(handle->channel, part, &raw);
+	if (err)
+		return err == -ENODATA ? Py_NewRef(Py_None)
+				       : core_raise(handle->channel, err);
+	if (raw != handle->types[part].raw) {
+		PyObject *tuple = Py_BuildValue("ssy#I", raw->name,
+						raw->encoding, raw->schema,
+						(Py_ssize_t)raw->schema_bytes,
+						raw->alignment);
+
+		if (!tuple)
+			return NULL;
+		Py_XDECREF(handle->types[part].tuple);
+		handle->types[part].tuple = tuple;
+		handle->types[part].raw = raw;
+	}
+	return Py_NewRef(handle->types[part].tuple);
+}
+
 static PyMethodDef methods[] = {
+	{ "type", CORE_FUNCTION(handle_get_type), METH_O, NULL },
+	{ "send_many", CORE_FUNCTION(handle_send_many), METH_VARARGS, NULL },
+	{ "receive_many", CORE_FUNCTION(handle_receive_many), METH_FASTCALL,
+	  NULL },
+	{ "event", CORE_FUNCTION(handle_event), METH_O, NULL },
+	{ "hold", CORE_FUNCTION(handle_hold), METH_NOARGS, NULL },
+	{ "unhold", CORE_FUNCTION(handle_unhold), METH_VARARGS, NULL },
 	{ "check", CORE_FUNCTION(handle_check_method), METH_NOARGS, NULL },
 	{ "send", CORE_FUNCTION(handle_send), METH_FASTCALL, NULL },
 	{ "loan", CORE_FUNCTION(handle_loan), METH_FASTCALL, NULL },
@@ -383,8 +459,10 @@ static PyMethodDef methods[] = {
 static PyMemberDef members[] = {
 	{ "closed", T_BOOL, offsetof(struct handle, is_closed), READONLY,
 	  NULL },
-	{ "again", T_BOOL, offsetof(struct handle, again), READONLY, NULL },
-	{ "peer", T_UINT, offsetof(struct handle, peer), READONLY, NULL },
+	{ "again", T_BOOL, offsetof(struct handle, message.again), READONLY,
+	  NULL },
+	{ "peer", T_UINT, offsetof(struct handle, message.peer), READONLY,
+	  NULL },
 	{ "lost", T_ULONGLONG, offsetof(struct handle, lost), READONLY, NULL },
 	{ 0 },
 };

@@ -174,6 +174,54 @@ PyObject *handle_send(struct handle *handle, PyObject *const *args,
 	Py_RETURN_NONE;
 }
 
+struct outputs {
+	struct job job;
+	struct iovec messages[CORE_BATCH];
+	uint32_t count;
+	size_t bytes;
+};
+
+static int send_many_step(struct handle *handle, struct job *job,
+			  uint64_t wait_ns)
+{
+	struct outputs *outputs = (struct outputs *)job;
+	int err = check_no_loan(handle);
+
+	if (err)
+		return err;
+	return CALL(handle, job, wait_ns || outputs->bytes > CORE_LONG_BYTES,
+		    petal_channel_send_batch(handle->channel, outputs->messages,
+					     outputs->count, wait_ns));
+}
+
+/* Return: how many of the first items of a tuple were sent. */
+PyObject *handle_send_many(struct handle *handle, PyObject *args)
+{
+	struct outputs outputs = { .job.step = send_many_step };
+	Py_buffer buffers[CORE_BATCH];
+	PyObject *items, *timeout;
+	int sent;
+
+	if (!PyArg_ParseTuple(args, "O!O", &PyTuple_Type, &items, &timeout) ||
+	    job_set_timeout(&outputs.job, timeout))
+		return NULL;
+	for (Py_ssize_t i = 0;
+	     i < PyTuple_Size(items) && outputs.count < CORE_BATCH; i++) {
+		if (PyObject_GetBuffer(PyTuple_GetItem(items, i), &buffers[i],
+				       PyBUF_SIMPLE))
+			break;
+		outputs.messages[outputs.count++] =
+			(struct iovec){ buffers[i].buf,
+					(size_t)buffers[i].len };
+		outputs.bytes += (size_t)buffers[i].len;
+	}
+	sent = PyErr_Occurred() ? CORE_RAISED
+				: handle_run(handle, &outputs.job);
+	while (outputs.count)
+		PyBuffer_Release(&buffers[--outputs.count]);
+	return sent < 0 ? NULL : PyLong_FromLong(sent);
+}
+
 static int reply_step(struct handle *handle, struct job *job, uint64_t wait_ns)
 {
 	struct output *output = (struct output *)job;
@@ -315,6 +363,31 @@ PyObject *handle_peers(struct handle *handle, PyObject *const *args,
 	return run_with_number(handle, &input, args, count);
 }
 
+static int event_step(struct handle *handle, struct job *job, uint64_t wait_ns)
+{
+	struct petal_channel_event event = { .size = sizeof(event) };
+	int err = CALL(handle, job, wait_ns,
+		       petal_channel_next_event(handle->channel, &event,
+						wait_ns));
+
+	if (err)
+		return err;
+	return input_end(
+		(struct input *)job,
+		Py_BuildValue("NIIIN",
+			      PyBool_FromLong(event.change ==
+					      PETAL_CHANNEL_JOINED),
+			      event.peer, event.peers, event.pid,
+			      PyUnicode_DecodeFSDefault(event.program)));
+}
+
+PyObject *handle_event(struct handle *handle, PyObject *timeout)
+{
+	struct input input = { .job.step = event_step };
+
+	return input_run(handle, &input, timeout);
+}
+
 static int flush_step(struct handle *handle, struct job *job, uint64_t wait_ns)
 {
 	int err = CALL(handle, job, wait_ns,
@@ -378,33 +451,100 @@ static PyObject *copy_of(struct handle *handle, const struct job *job,
 	return bytes;
 }
 
-static int receive_step(struct handle *handle, struct job *job,
-			uint64_t wait_ns)
+/* Takes up to @most messages, unless a MemoryError has left some undelivered. */
+static int batch_fill(struct handle *handle, struct job *job, uint32_t most,
+		      uint64_t wait_ns)
+{
+	int count = handle->undelivered ? 0 : keep_last(handle);
+
+	if (count || handle->undelivered)
+		return count;
+	count = CALL(handle, job, wait_ns,
+		     most > 1 ? petal_channel_next_batch(handle->channel,
+							 handle->batch, most,
+							 wait_ns)
+			      : petal_channel_next(handle->channel,
+						   handle->batch, wait_ns));
+	handle->is_unfinished = count >= 0 &&
+				handle->role != PETAL_CHANNEL_SUBSCRIBE;
+	if (count < 0)
+		return count;
+	handle->undelivered = count ? (uint32_t)count : 1;
+	return 0;
+}
+
+/* Notes that the program has got the first @count messages of the batch. */
+static void batch_deliver(struct handle *handle, uint32_t count)
+{
+	handle->message = handle->batch[count - 1];
+	for (uint32_t i = 0; i < count; i++) {
+		handle->lost += handle->batch[i].lost;
+		handle->message.again |= handle->batch[i].again;
+	}
+	handle->undelivered -= count;
+	memmove(handle->batch, handle->batch + count,
+		handle->undelivered * sizeof(*handle->batch));
+	/* The publisher may use the buffer again while this program works on its copy. */
+	if (!handle->is_unfinished && !handle->last &&
+	    handle->message.in_buffer)
+		petal_channel_release(handle->channel, handle->message.id);
+}
+
+static int receive_many_step(struct handle *handle, struct job *job,
+			     uint64_t wait_ns)
 {
 	struct input *input = (struct input *)job;
-	struct petal_channel_message message;
-	int err = keep_last(handle);
+	uint32_t count = input->number < CORE_BATCH ? input->number
+						    : CORE_BATCH;
+	int err = count ? batch_fill(handle, job, count, wait_ns)
+			: core_refuse(PyExc_ValueError,
+				      "most is 0, expected at least 1");
 
 	if (err)
 		return err;
-	err = CALL(handle, job, wait_ns,
-		   petal_channel_next(handle->channel, &message, wait_ns));
-	handle->is_unfinished = !err && handle->role != PETAL_CHANNEL_SUBSCRIBE;
+	if (count > handle->undelivered)
+		count = handle->undelivered;
+	for (uint32_t i = 0; i < count; i++) {
+		PyObject *bytes = copy_of(handle, job, &handle->batch[i]);
+
+		err = !bytes || PyList_Append(input->object, bytes);
+		Py_XDECREF(bytes);
+		if (err)
+			return CORE_RAISED;
+	}
+	batch_deliver(handle, count);
+	return 0;
+}
+
+PyObject *handle_receive_many(struct handle *handle, PyObject *const *args,
+			      Py_ssize_t count)
+{
+	struct input input = { .job.step = receive_many_step,
+			       .object = PyList_New(0) };
+
+	if (input.object && !run_with_number(handle, &input, args, count))
+		Py_CLEAR(input.object);
+	return input.object;
+}
+
+static int receive_step(struct handle *handle, struct job *job,
+			uint64_t wait_ns)
+{
+	const struct petal_channel_message *message = handle->batch;
+	struct input *input = (struct input *)job;
+	int err = batch_fill(handle, job, 1, wait_ns);
+
 	if (err)
 		return err;
-	handle->id = message.id;
-	handle->again = message.again;
-	handle->peer = message.peer;
-	handle->lost += message.lost;
 	if (handle->role == PETAL_CHANNEL_SERVE ||
-	    (!input->wants_bytes && core_is_in_place(&message))) {
-		handle->last = ticket_new(handle, &message);
-		return input_end(input, handle->last);
+	    (!input->wants_bytes && core_is_in_place(message))) {
+		handle->last = ticket_new(handle, message);
+		err = input_end(input, handle->last);
+	} else {
+		err = input_end(input, copy_of(handle, job, message));
 	}
-	err = input_end(input, copy_of(handle, job, &message));
-	/* The publisher may use the buffer again while this program works on its copy. */
-	if (!handle->is_unfinished && message.in_buffer)
-		petal_channel_release(handle->channel, message.id);
+	if (!err)
+		batch_deliver(handle, 1);
 	return err;
 }
 
@@ -427,15 +567,56 @@ PyObject *handle_confirm(struct handle *handle, PyObject *unused)
 	int err = handle_enter(handle);
 
 	(void)unused;
+	if (!err && handle->undelivered)
+		Py_RETURN_NONE;
 	if (!err && handle->is_unfinished)
 		err = handle->last ? keep_last(handle)
 				   : petal_channel_release(handle->channel,
-							   handle->id);
+							   handle->message.id);
 	if (err)
 		return err == CORE_RAISED ? NULL
 					  : core_raise(handle->channel, err);
 	handle->is_unfinished = false;
 	Py_RETURN_NONE;
+}
+
+/* Return: the number of the hold; None: no message needs one. */
+PyObject *handle_hold(struct handle *handle, PyObject *unused)
+{
+	PyObject *confirmed;
+	int number;
+
+	if (handle_enter(handle))
+		return NULL;
+	if (!handle->is_unfinished || handle->undelivered)
+		Py_RETURN_NONE;
+	number = petal_channel_hold(handle->channel, &handle->holds);
+	/* A channel of release 0.2.0, or one whose file is gone, cannot deliver a message again. */
+	if (number == -PETAL_EVERSION || number == -EIDRM)
+		Py_RETURN_NONE;
+	if (number < 0)
+		return core_raise(handle->channel, number);
+	confirmed = handle_confirm(handle, unused);
+	if (!confirmed) {
+		petal_channel_unhold(handle->channel, handle->holds, number,
+				     true);
+		return NULL;
+	}
+	Py_DECREF(confirmed);
+	return PyLong_FromLong(number);
+}
+
+PyObject *handle_unhold(struct handle *handle, PyObject *args)
+{
+	unsigned number;
+	int finish, err;
+
+	if (!PyArg_ParseTuple(args, "Ip", &number, &finish) ||
+	    handle_enter(handle))
+		return NULL;
+	err = petal_channel_unhold(handle->channel, handle->holds, number,
+				   finish);
+	return err ? core_raise(handle->channel, err) : Py_NewRef(Py_None);
 }
 
 /* The result of a request: bytes, a ticket or an exception. */
@@ -451,7 +632,11 @@ static PyObject *result_of(struct handle *handle, int err,
 		return (PyObject *)ticket_new(handle, answer);
 	result = PyBytes_FromStringAndSize(answer->bytes, answer->length);
 	petal_channel_release(handle->channel, answer->id);
-	return result;
+	if (result)
+		return result;
+	/* The request must end, and it may be that of another thread. */
+	PyErr_Clear();
+	return core_error(handle->channel, -ENOMEM);
 }
 
 /* Removes a request's box from the dict, and returns it. NULL: there is none, or an exception. */

@@ -22,16 +22,21 @@ A timeout is in seconds; None means no limit. A failure of a channel is an OSErr
 TimeoutError. Its errno is a number of the module errno, or one of this package's constants.
 """
 
+from . import _interpreter
 from ._arrays import pack, unpack
-from ._channel import Channel, Loan, Request
+from ._channel import Channel, Event, Loan, Request
 from ._core import (ECONFLICT, ECORRUPT, EHUGEPAGES, EKIND, ETAKEN, EVERSION, VERSION, ClosedError,
                     NoAnswerError)
 from ._look import Memory, Peer, Snapshot, channels, look
 from ._roles import Caller, Pending, Publisher, Receiver, Sender, Server, Subscriber
+from ._types import Type
+from ._wait_set import Ready, WaitSet
 
+del _interpreter
 __version__ = VERSION
 __all__ = [
     "Caller", "Channel", "ClosedError", "ECONFLICT", "ECORRUPT", "EHUGEPAGES", "EKIND", "ETAKEN",
-    "EVERSION", "Loan", "Memory", "NoAnswerError", "Peer", "Pending", "Publisher", "Receiver",
-    "Request", "Sender", "Server", "Snapshot", "Subscriber", "channels", "look", "pack", "unpack",
+    "EVERSION", "Event", "Loan", "Memory", "NoAnswerError", "Peer", "Pending", "Publisher", "Ready",
+    "Receiver", "Request", "Sender", "Server", "Snapshot", "Subscriber", "Type", "WaitSet",
+    "channels", "look", "pack", "unpack",
 ]

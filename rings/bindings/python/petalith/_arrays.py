@@ -7,6 +7,7 @@ Other languages have libraries for this format. Only the functions here import n
 from __future__ import annotations
 
 import functools
+import inspect
 import io
 import math
 import operator
@@ -63,6 +64,9 @@ def _write_header(shape: tuple[int, ...], dtype: Any) -> Layout:
 @functools.lru_cache(maxsize=256)
 def _read_header(header: bytes) -> Layout:
     read = _npy().read_array_header_1_0
+    # Since 1.23.5, numpy by default reads shorter headers than it writes.
+    if "max_header_size" in inspect.signature(read).parameters:
+        read = functools.partial(read, max_header_size=len(header))
     try:
         shape, is_fortran, dtype = read(io.BytesIO(header[len(MAGIC):]))
     except Exception as error:

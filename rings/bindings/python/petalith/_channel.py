@@ -8,9 +8,9 @@ import os
 import threading
 import weakref
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, Union
+from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, TypeVar, Union
 
-from . import _arrays, _core
+from . import _arrays, _core, _types
 from ._look import FLAGS, Memory, Snapshot, memory_from, snapshot_from
 
 if TYPE_CHECKING:
@@ -26,6 +26,20 @@ AnyChannel = TypeVar("AnyChannel", bound="Channel")
 SHORT_ARRAY_BYTES = 1 << 15
 
 _channels: weakref.WeakSet[Channel] = weakref.WeakSet()
+
+
+class Event(NamedTuple):
+    """A program on the other side has joined, or else has closed the channel or died.
+
+    peer, pid, program: its seat, PID and name; 0 or empty for a program of another host
+    peers: the number of programs on the other side after this event
+    """
+
+    joined: bool
+    peer: int
+    peers: int
+    pid: int
+    program: str
 
 
 class _Unopened:
@@ -77,7 +91,10 @@ class Channel:
                  shared: bool = False, lossless: bool = False, replay: bool = False,
                  spin: bool = False, ring_bytes: int = 0, arena_bytes: int = 0,
                  huge_pages: bool = False, nodes: Iterable[int] = (), slow_tier: bool = False,
-                 device: str | os.PathLike[str] | None = None) -> None:
+                 device: str | os.PathLike[str] | None = None, fixed: bool = False,
+                 newest: bool = False, history: int = 0, alignment: int = 0,
+                 message_type: _types.Type | DTypeLike = None,
+                 answer_type: _types.Type | DTypeLike = None) -> None:
         """Open the channel, and create it if it does not exist.
 
         name: 1 to 100 letters, digits, '.', '_' and '-'
@@ -90,9 +107,16 @@ class Channel:
         arena_bytes: space for the unread large messages of each writer; 0: 64 MiB, or two messages
         huge_pages, nodes, slow_tier, device: the messages lie in huge pages, on these NUMA nodes,
             on the nearest node without CPUs, or on this DAX device
+        fixed: allocate the ring and the arena at the open, and never resize them
+        newest: this subscriber skips to each publisher's newest message
+        history: a publisher retains its last N messages, and a subscriber begins with the last N
+        alignment: of payloads that are written or read in place, in bytes
+        message_type, answer_type: a Type, or a numpy dtype with fields. The open fails if the
+            channel has another type. Without them, records have the type that others declare.
         """
         wishes = {"spin": spin, "replay": replay, "shared": shared, "lossless": lossless,
-                  "huge_pages": huge_pages, "slow_tier": slow_tier}
+                  "huge_pages": huge_pages, "slow_tier": slow_tier, "fixed": fixed,
+                  "newest": newest}
         numbers = set(nodes)
         if not all(0 <= node < 64 for node in numbers):
             raise ValueError(f"the nodes are {sorted(numbers)}, expected numbers from 0 to 63")
@@ -100,8 +124,12 @@ class Channel:
             raise ValueError(f"a size is {min(ring_bytes, arena_bytes)}, expected bytes from 0")
         self._setup = (name, self._role, sum(FLAGS[each] for each in wishes if wishes[each]),
                        ring_bytes, arena_bytes, folder and os.path.abspath(folder), device,
-                       sum(1 << node for node in numbers))
-        self._begin(_core.Handle(*self._setup))
+                       sum(1 << node for node in numbers), _types.declared(message_type),
+                       _types.declared(answer_type), history, alignment)
+        self._begin(self._open())
+
+    def _open(self) -> Any:
+        return _core.Handle(*self._setup)
 
     def _begin(self, handle: Any) -> None:
         self._handle = handle
@@ -169,6 +197,24 @@ class Channel:
     def memory(self) -> Memory:
         """The memory that the channel has got."""
         return memory_from(self._handle.memory())
+
+    @property
+    def message_type(self) -> _types.Type | None:
+        """The type of the messages or requests that this program or another one has declared."""
+        raw = self._handle.type(False)
+        return _types.Type(*raw) if raw else None
+
+    @property
+    def answer_type(self) -> _types.Type | None:
+        """As message_type, for the answers of a server."""
+        raw = self._handle.type(True)
+        return _types.Type(*raw) if raw else None
+
+    def _record(self, taken: Any) -> Any:
+        return _types.record_over(buffer_of(taken), self._handle.type(self._role == _core.CALL))
+
+    def _record_bytes(self, values: Any) -> bytes:
+        return _types.record_bytes(values, self._handle.type(False))
 
     def look(self) -> Snapshot:
         """Take a snapshot of the channel's counters and programs."""
@@ -293,10 +339,10 @@ class Request:
     """A caller's request. The server may hold many, and answer them in any order, by any thread.
 
     If the server dies or calls abort() first, another server gets the request. If the server lets
-    go of the object without an answer, the caller gets NoAnswerError.
+    go of the object without an answer, as `continue` does, the caller gets NoAnswerError.
     """
 
-    __slots__ = ("_ticket", "_data")
+    __slots__ = ("_ticket", "_data", "__weakref__")
 
     def __init__(self, ticket: _core.Ticket) -> None:
         self._ticket = ticket
@@ -328,6 +374,15 @@ class Request:
     def peer(self) -> int:
         """The caller's seat, from 1."""
         return self._ticket.peer
+
+    @property
+    def record(self) -> Any:
+        """The request as a read-only numpy record of the channel's type."""
+        return _types.record_over(self._ticket.buffer(), self._ticket.handle.type(False))
+
+    def reply_record(self, values: Any) -> None:
+        """Answer with a struct of the channel's answer type, from a dict, a tuple or a record."""
+        self.reply(_types.record_bytes(values, self._ticket.handle.type(True)))
 
     def reply(self, data: Data) -> None:
         """Answer the request. The call does not wait for the caller."""

@@ -12,7 +12,8 @@ from . import _core
 ROLES = {_core.SEND: "send", _core.RECEIVE: "receive", _core.SUBSCRIBE: "subscribe",
          _core.PUBLISH: "publish", _core.CALL: "call", _core.SERVE: "serve"}
 FLAGS = {"spin": _core.SPIN, "replay": _core.REPLAY, "shared": _core.SHARED,
-         "lossless": _core.LOSSLESS, "huge_pages": _core.HUGE_PAGES, "slow_tier": _core.SLOW_TIER}
+         "lossless": _core.LOSSLESS, "huge_pages": _core.HUGE_PAGES, "slow_tier": _core.SLOW_TIER,
+         "fixed": _core.FIXED, "newest": _core.NEWEST}
 PAGES = ("plain", "transparent", "reserved", "device")
 
 

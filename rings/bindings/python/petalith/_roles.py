@@ -5,12 +5,14 @@ from __future__ import annotations
 
 import errno
 import time
+import weakref
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from . import _arrays, _core
-from ._channel import (SHORT_ARRAY_BYTES, Channel, Data, Loan, Reading, Receiving, Request,
+from ._channel import (SHORT_ARRAY_BYTES, Channel, Data, Event, Loan, Reading, Receiving, Request,
                        Subscribing, buffer_of, bytes_of, checked, lend)
+from ._skipped import drop_skipped
 
 if TYPE_CHECKING:
     from numpy.typing import ArrayLike, DTypeLike, NDArray
@@ -27,6 +29,10 @@ def _until_closed(receive: Callable[[float | None], T], timeout: float | None) -
 
 
 class _Blocking(Channel):
+    def next_event(self, timeout: float | None = None) -> Event:
+        """Wait until a peer comes or goes. The first events name the peers that are there."""
+        return Event(*self._handle.event(timeout))
+
     def wait_for_peers(self, count: int = 1, timeout: float | None = None) -> int:
         """Wait until `count` programs are on the other side, and return their number."""
         return self._await_peers(count, timeout)
@@ -53,6 +59,24 @@ class _Writer(_Lender):
         """For NAME@NODE: wait until the channel on that host has all messages."""
         self._handle.flush(timeout)
 
+    def send_many(self, items: Iterable[Data], timeout: float | None = None) -> int:
+        """Send bytes-like objects in batches, each as a message, and return how many were sent.
+
+        That is all of them, unless the channel stays full for `timeout` after some were sent.
+        """
+        messages, sent = tuple(items), 0
+        try:
+            while batch := messages[sent:sent + _core.BATCH]:
+                sent += self._handle.send_many(batch, timeout)
+        except TimeoutError:
+            if not sent:
+                raise
+        return sent
+
+    def send_record(self, values: Any, timeout: float | None = None) -> None:
+        """Send a struct of the channel's type, from a dict, a tuple or a record."""
+        self.send(self._record_bytes(values), timeout)
+
     def send_array(self, array: ArrayLike, timeout: float | None = None) -> None:
         """Send a copy of an array, with its shape and dtype."""
         whole = _arrays.as_array(array)
@@ -68,6 +92,10 @@ class _Reader(_Blocking, Reading):
         """Wait for the next message, and return a copy of it."""
         return self._handle.receive(timeout)
 
+    def receive_many(self, most: int = _core.BATCH, timeout: float | None = None) -> list[bytes]:
+        """As receive(), for up to 64 messages of one writer, which are confirmed as one."""
+        return self._handle.receive_many(most, timeout)
+
     def receive_view(self, timeout: float | None = None) -> memoryview:
         """Wait for the next message, and return a read-only view of it.
 
@@ -80,9 +108,17 @@ class _Reader(_Blocking, Reading):
         """As receive_view(), for a message of send_array() or loan_array()."""
         return _arrays.unpack(buffer_of(self._handle.take(timeout)))
 
+    def receive_record(self, timeout: float | None = None) -> Any:
+        """As receive_view(), but return a numpy record with the fields of the channel's type."""
+        return self._record(self._handle.take(timeout))
+
     def __iter__(self) -> Iterator[bytes]:
         """Repeat receive() until the program closes the channel."""
         return _until_closed(self.receive, None)
+
+    def records(self, timeout: float | None = None) -> Iterator[Any]:
+        """Repeat receive_record() until the program closes the channel."""
+        return _until_closed(self.receive_record, timeout)
 
     def views(self, timeout: float | None = None) -> Iterator[memoryview]:
         """Repeat receive_view() until the program closes the channel."""
@@ -173,6 +209,10 @@ class Caller(_Lender):
         answer = self._handle.call(data, timeout)
         return answer if type(answer) is bytes else bytes_of(checked(answer))
 
+    def call_record(self, values: Any, timeout: float | None = None) -> Any:
+        """As call(), with the channel's structs: see send_record() and receive_record()."""
+        return self._record(checked(self._handle.call(self._record_bytes(values), timeout)))
+
     def ask(self, data: Data, timeout: float | None = None) -> Pending:
         """Send a request, and return before its answer. The timeout lasts until the answer."""
         box: list[Any] = []
@@ -196,15 +236,25 @@ class Server(_Blocking):
     """Gets the requests of all callers. With shared=True, one server of a pool gets each."""
 
     _role = _core.SERVE
+    _last: weakref.ref[Request] | None = None
+
+    def _next(self, timeout: float | None) -> Request:
+        request = Request(self._handle.take(timeout))
+        self._last = weakref.ref(request)
+        return request
 
     def receive(self, timeout: float | None = None) -> Request:
         """Wait for the next request."""
-        return Request(self._handle.take(timeout))
+        # After a timeout, the program would still have its variable.
+        if timeout is None:
+            drop_skipped(self._last)
+        return self._next(timeout)
 
     def __iter__(self) -> Iterator[Request]:
         """Repeat receive() until the program closes the channel."""
         try:
             while True:
-                yield Request(self._handle.take(None))
+                yield self._next(None)
+                drop_skipped(self._last)
         except _core.ClosedError:
             return

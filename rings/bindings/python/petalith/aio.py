@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The six roles for asyncio. Each method that may wait is a coroutine, and needs no thread.
+"""The six roles for asyncio. Each method that may wait returns a coroutine.
 
     async with petalith.aio.Receiver("orders") as orders:
         async for order in orders:
@@ -8,18 +8,26 @@
 A cancelled receive has taken no message, a cancelled send has sent none, and a cancelled call gives
 its request up. The tasks of one event loop may share an object. A task should not await anything
 while it has a loan, because the other tasks would get BufferError for their messages.
+
+Inside an event loop, a thread opens NAME@NODE. `async with`, or else the first call, awaits that
+open and raises its error. Nothing else needs a thread.
 """
 
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
+import errno
 import math
-from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Iterable
+import threading
+import weakref
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from . import _arrays, _core
-from ._channel import (SHORT_ARRAY_BYTES, Channel, Data, Loan, Reading, Receiving, Request,
+from ._channel import (SHORT_ARRAY_BYTES, Channel, Data, Event, Loan, Reading, Receiving, Request,
                        Subscribing, buffer_of, bytes_of, checked, lend)
+from ._skipped import drop_skipped
 
 if TYPE_CHECKING:
     from numpy.typing import ArrayLike, DTypeLike, NDArray
@@ -60,7 +68,55 @@ async def _until_closed(receive: Callable[[float | None], Awaitable[_T]],
         return
 
 
+def _current_task() -> asyncio.Task[Any] | None:
+    try:
+        return asyncio.current_task()
+    except RuntimeError:
+        return None
+
+
+def _has_failed(task: asyncio.Task[Any] | None) -> bool:
+    # Task.exception() would suppress asyncio's report of an exception that nobody retrieves.
+    return bool(task and (task.cancelled() or getattr(task, "_exception", None) is not None))
+
+
+class _Opening:
+    """Stands in for a handle while a thread waits for the router of another host."""
+
+    def __init__(self, open_handle: Callable[[], _core.Handle]) -> None:
+        self.closed = False
+        self.future: concurrent.futures.Future[_core.Handle] = concurrent.futures.Future()
+        self.future.set_running_or_notify_cancel()
+        threading.Thread(target=self._run, args=(open_handle,), daemon=True).start()
+
+    def _run(self, open_handle: Callable[[], _core.Handle]) -> None:
+        try:
+            self.future.set_result(open_handle())
+        except Exception as error:
+            self.future.set_exception(error)
+
+    def close(self, finish: bool) -> None:
+        def close_handle(future: concurrent.futures.Future[_core.Handle]) -> None:
+            if not future.exception():
+                future.result().close(finish)
+        self.closed = True
+        self.future.add_done_callback(close_handle)
+
+    def __getattr__(self, name: str) -> Any:
+        if self.closed:
+            raise _core.ClosedError("the channel is closed")
+        return getattr(self.future.result(), name)
+
+
 class _Async(Channel):
+    def _open(self) -> Any:
+        return _Opening(super()._open) if "@" in self.name and _current_task() else super()._open()
+
+    async def _opened(self) -> None:
+        opening: Any = self._handle
+        if isinstance(opening, _Opening) and not opening.closed:
+            self._handle = await asyncio.wrap_future(opening.future)
+
     def _begin(self, handle: Any) -> None:
         super()._begin(handle)
         self._calls = 0
@@ -72,6 +128,7 @@ class _Async(Channel):
         self._first: asyncio.Future[None] | None = None
 
     async def __aenter__(self: _AnyAsync) -> _AnyAsync:
+        await self._opened()
         return self.__enter__()
 
     async def __aexit__(self, kind: type[BaseException] | None, *rest: object) -> None:
@@ -105,9 +162,10 @@ class _Async(Channel):
 
     async def _retry(self, attempt: Callable[[Any], _T], timeout: float | None) -> _T:
         """Only the task itself makes attempts, so no cancellation can follow a successful one."""
-        end = _end_of(timeout)
         if self._fd < 0:
+            await self._opened()
             self._fd = self.fileno()
+        end = _end_of(timeout)
         self._calls += 1
         if not self._calls % _BURST:
             await asyncio.sleep(0)
@@ -144,8 +202,20 @@ class _Async(Channel):
         # If this attempt fails, its TimeoutError says who holds the channel up.
         return attempt(0)
 
+    async def next_event(self, timeout: float | None = None) -> Event:
+        """Wait until a peer comes or goes. The first events name the peers that are there."""
+        await self._opened()
+        end = _end_of(timeout)
+        while left := _left_until(end):
+            try:
+                return Event(*self._handle.event(...))
+            except BlockingIOError:
+                await asyncio.sleep(min(left, _PEERS_S))
+        return Event(*self._handle.event(0))
+
     async def wait_for_peers(self, count: int = 1, timeout: float | None = None) -> int:
         """Wait until `count` programs are on the other side, and return their number."""
+        await self._opened()
         end = _end_of(timeout)
         while self.peers < count and (left := _left_until(end)):
             await asyncio.sleep(min(left, _PEERS_S))
@@ -204,7 +274,26 @@ class _Writer(_Lender):
 
     async def flush(self, timeout: float | None = None) -> None:
         """For NAME@NODE: wait until the channel on that host has all messages."""
-        await self._retry(self._handle.flush, timeout)
+        await self._retry(lambda wait: self._handle.flush(wait), timeout)
+
+    async def send_many(self, items: Iterable[Data], timeout: float | None = None) -> int:
+        """Send bytes-like objects in batches, each as a message, and return how many were sent.
+
+        That is all of them, unless the channel stays full for `timeout` after some were sent.
+        """
+        messages, sent = tuple(items), 0
+        try:
+            while batch := messages[sent:sent + _core.BATCH]:
+                sent += await self._retry(lambda wait: self._handle.send_many(batch, wait), timeout)
+        except TimeoutError:
+            if not sent:
+                raise
+        return sent
+
+    async def send_record(self, values: Any, timeout: float | None = None) -> None:
+        """Send a struct of the channel's type, from a dict, a tuple or a record."""
+        await self._opened()
+        await self.send(self._record_bytes(values), timeout)
 
     async def send_array(self, array: ArrayLike, timeout: float | None = None) -> None:
         """Send a copy of an array, with its shape and dtype."""
@@ -217,21 +306,36 @@ class _Writer(_Lender):
 
 
 class _Reader(_Async, Reading):
-    async def receive(self, timeout: float | None = None) -> bytes:
+    def _receive(self, method: str, convert: Callable[[Any], _T],
+                 timeout: float | None) -> Coroutine[Any, Any, _T]:
+        async def receive() -> _T:
+            return convert(await self._retry(lambda wait: getattr(self._handle, method)(wait),
+                                             timeout))
+        return receive()
+
+    def receive(self, timeout: float | None = None) -> Coroutine[Any, Any, bytes]:
         """Wait for the next message, and return a copy of it."""
-        return await self._retry(self._handle.receive, timeout)
+        return self._receive("receive", bytes, timeout)
 
-    async def receive_view(self, timeout: float | None = None) -> memoryview:
+    def receive_view(self, timeout: float | None = None) -> Coroutine[Any, Any, memoryview]:
         """Wait for the next message, and return a read-only view, without a copy of a large one."""
-        return memoryview(buffer_of(await self._retry(self._handle.take, timeout)))
+        return self._receive("take", lambda taken: memoryview(buffer_of(taken)), timeout)
 
-    async def receive_array(self, timeout: float | None = None) -> NDArray[Any]:
+    def receive_array(self, timeout: float | None = None) -> Coroutine[Any, Any, NDArray[Any]]:
         """As receive_view(), for a message of send_array() or loan_array()."""
-        return _arrays.unpack(buffer_of(await self._retry(self._handle.take, timeout)))
+        return self._receive("take", lambda taken: _arrays.unpack(buffer_of(taken)), timeout)
+
+    def receive_record(self, timeout: float | None = None) -> Coroutine[Any, Any, Any]:
+        """As receive_view(), but return a numpy record with the fields of the channel's type."""
+        return self._receive("take", self._record, timeout)
 
     def __aiter__(self) -> AsyncIterator[bytes]:
         """Repeat receive() until the program closes the channel."""
         return _until_closed(self.receive, None)
+
+    def records(self, timeout: float | None = None) -> AsyncIterator[Any]:
+        """Repeat receive_record() until the program closes the channel."""
+        return _until_closed(self.receive_record, timeout)
 
     def views(self, timeout: float | None = None) -> AsyncIterator[memoryview]:
         """Repeat receive_view() until the program closes the channel."""
@@ -249,7 +353,83 @@ class Sender(_Writer):
 
 
 class Receiver(_Reader, Receiving):
-    """petalith.Receiver for asyncio."""
+    """petalith.Receiver for asyncio. Tasks that share it behave like the members of a pool.
+
+    A task confirms its own message: by its next receive, by confirm(), or by ending normally. If
+    it fails or is cancelled first, the message is delivered again. While 129 tasks work on
+    messages, further ones wait.
+    """
+
+    def _begin(self, handle: Any) -> None:
+        super()._begin(handle)
+        self._worker: asyncio.Task[Any] | None = None  # the task that has the last message
+        self._holds: dict[asyncio.Task[Any], int] = {}
+        self._vacancy = asyncio.Event()
+
+    def _settle(self, task: asyncio.Task[Any] | None) -> None:
+        """Ends the hold of a task that has finished its message, or has failed."""
+        if task and task in self._holds:
+            task.remove_done_callback(self._settle)
+            self._handle.unhold(self._holds.pop(task), not _has_failed(task))
+            self._vacancy.set()
+
+    def _switch_to(self, task: asyncio.Task[Any] | None) -> None:
+        self._settle(task)
+        other = self._worker
+        if other and other is not task and (not other.done() or _has_failed(other)):
+            number = self._handle.hold()
+            if number is not None:
+                self._holds[other] = number
+                if other.done():
+                    self._settle(other)
+                else:
+                    other.add_done_callback(self._settle)
+        self._worker = None
+
+    def _confirm_for(self, task: asyncio.Task[Any] | None) -> None:
+        self._settle(task)
+        if not task or not self._worker or self._worker is task or (
+                self._worker.done() and not _has_failed(self._worker)):
+            self._handle.confirm()
+            self._worker = None
+
+    def _receive(self, method: str, convert: Callable[[Any], _T],
+                 timeout: float | None) -> Coroutine[Any, Any, _T]:
+        # The message belongs to the task that calls, even if wait_for() runs this in another one.
+        task = _current_task()
+
+        def attempt(wait: Any) -> Any:
+            self._switch_to(task)
+            taken = getattr(self._handle, method)(wait)
+            self._worker = task
+            return taken
+
+        async def receive() -> _T:
+            end = _end_of(timeout)
+            self._confirm_for(task)
+            while True:
+                try:
+                    return convert(await self._retry(attempt, timeout and _left_until(end)))
+                except OSError as error:
+                    if error.errno != errno.EUSERS or not self._holds:
+                        raise
+                self._vacancy.clear()
+                async with asyncio.timeout_at(None if timeout is None else end):
+                    await self._vacancy.wait()
+        return receive()
+
+    def confirm(self) -> None:
+        """Confirm this task's message now."""
+        self._confirm_for(_current_task())
+
+    def _close(self, finish: bool) -> None:
+        for task in list(self._holds):
+            if finish or task.done():
+                self._settle(task)
+        self._holds.clear()
+        self._vacancy.set()
+        worker, self._worker = self._worker, None
+        super()._close(finish and not _has_failed(worker))
 
 
 class Publisher(_Writer):
@@ -260,6 +440,11 @@ class Publisher(_Writer):
 
 class Subscriber(_Reader, Subscribing):
     """petalith.Subscriber for asyncio."""
+
+    async def receive_many(self, most: int = _core.BATCH,
+                           timeout: float | None = None) -> list[bytes]:
+        """As receive(), for up to 64 waiting messages of one publisher."""
+        return await self._retry(lambda wait: self._handle.receive_many(most, wait), timeout)
 
 
 class _Box(list[Any]):
@@ -293,9 +478,10 @@ class Caller(_Lender):
                 _wake(future)
 
     async def _call(self, data: Data, timeout: float | None) -> Any:
-        end, box = _end_of(timeout), _Box()
         if self._fd < 0:
+            await self._opened()
             self._fd = self.fileno()
+        end, box = _end_of(timeout), _Box()
         number = await self._send(
             lambda wait: self._handle.ask(data, box, wait, _left_until(end)), data, timeout)
         try:
@@ -316,6 +502,11 @@ class Caller(_Lender):
         """Send a request, and return its answer. NoAnswerError: the server has dropped it."""
         return bytes_of(await self._call(data, timeout))
 
+    async def call_record(self, values: Any, timeout: float | None = None) -> Any:
+        """As call(), with the channel's structs: see send_record() and receive_record()."""
+        await self._opened()
+        return self._record(await self._call(self._record_bytes(values), timeout))
+
     async def call_view(self, data: Data, timeout: float | None = None) -> memoryview:
         """As call(), but return a read-only view, without a copy of a large answer."""
         return memoryview(buffer_of(await self._call(data, timeout)))
@@ -325,11 +516,19 @@ class Server(_Async):
     """petalith.Server for asyncio. Request.reply() does not wait, so it is no coroutine."""
 
     _role = _core.SERVE
+    _last: weakref.ref[Request] | None = None
 
     async def receive(self, timeout: float | None = None) -> Request:
         """Wait for the next request."""
-        return Request(await self._retry(self._handle.take, timeout))
+        request = Request(await self._retry(lambda wait: self._handle.take(wait), timeout))
+        self._last = weakref.ref(request)
+        return request
 
-    def __aiter__(self) -> AsyncIterator[Request]:
+    async def __aiter__(self) -> AsyncIterator[Request]:
         """Repeat receive() until the program closes the channel."""
-        return _until_closed(self.receive, None)
+        try:
+            while True:
+                yield await self.receive()
+                drop_skipped(self._last)
+        except _core.ClosedError:
+            return

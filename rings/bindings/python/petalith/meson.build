@@ -3,10 +3,14 @@ python_sources = [
   '_arrays.py',
   '_channel.py',
   '_core.pyi',
+  '_interpreter.py',
   '_look.py',
   '_queues.pyi',
   '_queuing.py',
   '_roles.py',
+  '_skipped.py',
+  '_types.py',
+  '_wait_set.py',
   'aio.py',
   'py.typed',
   'queues.py',
@@ -31,13 +35,16 @@ python_core = not is_wheel ? core_static : static_library('petalith-rings',
   include_directories: root_inc,
   pic: true)
 
+# A free-threaded Python has no limited API.
+python_is_free = '@0@'.format(python.get_variable('Py_GIL_DISABLED', 0)) == '1'
+
 # python.extension_module() knows the limited API only since meson 1.3.
 python_extension = {
   'name_prefix': '',
-  'name_suffix': 'abi3.so',
+  'name_suffix': python_is_free ? python.get_variable('EXT_SUFFIX').substring(1) : 'abi3.so',
   'c_args': [
     '-isystem' + python_include,
-    '-DPy_LIMITED_API=0x030b0000',
+    python_is_free ? [] : '-DPy_LIMITED_API=0x030b0000',
     '-DCORE_VERSION="@0@"'.format(meson.project_version()),
     # The slots of a type are functions as `void *`.
     '-Wno-pedantic',
@@ -51,7 +58,8 @@ python_extension = {
 }
 
 python_module = shared_module('_core',
-  files('../core.c', '../handle.c', '../look.c', '../pages.c', '../ticket.c', '../transfer.c'),
+  files('../core.c', '../handle.c', '../look.c', '../pages.c', '../set.c', '../ticket.c',
+    '../transfer.c'),
   link_with: python_core,
   link_args: ['-Wl,--exclude-libs,ALL'],
   dependencies: dependency('threads'),

@@ -1,0 +1,151 @@
+"""Typed messages, batches, history, events and wait sets."""
+
+import asyncio
+import errno
+import faulthandler
+import json
+import os
+import resource
+import subprocess
+import unittest
+
+from common import LARGE, LIMIT_S, Case, die, fork, large, numpy, waiting
+from tasks import run
+
+import petalith
+from petalith import Caller, Publisher, Receiver, Sender, Server, Subscriber, Type, WaitSet, aio
+
+QUOTE = [("symbol", "S5"), ("price", "f8")]
+
+
+class Records(Case):
+    def test_a_reader_declares_nothing_and_follows_versions(self):
+        receiver, untyped = self.open(Receiver, Sender)
+        self.assertIsNone(receiver.message_type)
+        self.assertRaisesRegex(ValueError, "no type", untyped.send_record, {})
+        old = self.open(Sender, message_type=QUOTE)
+        untyped.send_record({"price": 1.5})
+        self.assertEqual(receiver.receive_record(0).item(), (b"", 1.5))
+        new = self.open(Sender, message_type=QUOTE + [("best", [("size", "u2")], 2)])
+        new.send_record((b"ACME", 2.5, [(1,), (2,)]))
+        self.assertEqual(receiver.receive_record(0).best["size"].tolist(), [1, 2])
+        old.send_record((b"OLD", 3.5))
+        self.assertEqual(next(receiver.records(0)).dtype.names, ("symbol", "price"))
+        untyped.send(b"x")
+        self.assertRaisesRegex(ValueError, "has 1 bytes", receiver.receive_record, 0)
+
+    def test_another_type_fails_at_the_open(self):
+        self.open(Sender, message_type=QUOTE)
+        for other, words in (([("symbol", "S5"), ("price", "i8")], "'price' is float64 at byte 8"),
+                             (Type("Quote", "flatbuffer"), "encoding")):
+            with self.assertRaisesRegex(OSError, words) as caught:
+                Receiver("test", message_type=other)
+            self.assertEqual(caught.exception.errno, errno.EPROTOTYPE)
+
+    def test_a_large_record_is_read_in_place(self):
+        subscriber = self.open(Subscriber)
+        self.open(Publisher, message_type=[("pixels", "u1", LARGE)]).send_record({"pixels": 7})
+        pixels = subscriber.receive_record(0).pixels
+        self.assertEqual((pixels[-1], pixels.flags.writeable), (7, False))
+        with open("/proc/self/maps", encoding="utf-8") as maps:
+            spans = [line.split()[0].split("-") for line in maps if self.folder in line]
+        self.assertTrue(any(int(a, 16) <= pixels.ctypes.data < int(b, 16) for a, b in spans))
+
+    @unittest.skipUnless(os.environ.get("PETAL"), "this build has no petal")
+    def test_petal_channel_prints_each_kind_of_field(self):
+        fields = [("text", "S4"), ("flag", "?"), ("big", ">i2"), ("most", "u8"),
+                  ("points", [("x", "f4")], 2)]
+        sender = self.open(Sender, message_type=fields)
+        sender.send_record((b'"\n\\z', True, -2, 2**64 - 1, [(0.1,), (numpy.inf,)]))
+        sender.send(b"old\0")
+        lines = subprocess.check_output([os.environ["PETAL"], "channel", "receive", "test",
+                                         "--count=2"]).splitlines()
+        self.assertEqual(list(map(json.loads, lines)), [
+            {"text": '"\n\\z', "flag": True, "big": -2, "most": 2**64 - 1,
+             "points": [{"x": 0.1}, {"x": "inf"}]}, {"text": "old"}])
+
+    def test_requests_and_answers(self):
+        server = self.open(Server, message_type=QUOTE, answer_type=[("total", "f8")])
+        answer = waiting(self.open(Caller).call_record, {"price": 2}, LIMIT_S)
+        request = server.receive(LIMIT_S)
+        request.reply_record([3 * request.record.price])
+        self.assertEqual(answer.result(LIMIT_S).total, 6)
+
+
+class Streams(Case):
+    def test_a_subscriber_cannot_change_a_frame_for_others(self):
+        publisher, subscriber = self.open(Publisher, Subscriber)
+        publisher.send_array(large(1))
+
+        def scribble():
+            faulthandler.disable()
+            resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+            other = Subscriber("test", history=1)
+            frame = other.receive_array(0)
+            try:
+                numpy.add.at(frame, [0], 1)
+            except ValueError:  # a later numpy checks by itself
+                die()
+
+        self.assertLess(fork(scribble)(), 0)
+        self.assertEqual(subscriber.receive_array(0)[0], 1)
+
+    def test_a_batch_comes_again_as_a_whole(self):
+        sender, items = self.open(Sender), [b"%d" % number for number in range(100)]
+        self.assertEqual(sender.send_many(items), 100)
+        with self.assertRaises(KeyError), Receiver("test") as receiver:
+            self.assertEqual(receiver.receive_many(10), items[:10])
+            raise KeyError
+        receiver = self.open(Receiver)
+        found = receiver.receive_many(1000, 0)
+        self.assertTrue(receiver.again)
+        while len(found) < 100:
+            found += receiver.receive_many(timeout=0)
+        self.assertEqual(found, items)
+        self.assertRaises(TypeError, sender.send_many, [b"", "text"])
+        self.assertLess(sender.send_many([bytes(1000)] * 1000, 0), 1000)
+        self.assertRaises(TimeoutError, sender.send_many, [bytes(1000)], 0)
+
+    def test_options(self):
+        publisher = self.open(Publisher, history=3, fixed=True, alignment=4096)
+        newest = self.open(Subscriber, newest=True)
+        publisher.send_many([b"a", b"b", b"c"])
+        self.assertEqual((newest.receive(0), newest.lost), (b"c", 2))
+        self.assertEqual(self.open(Subscriber, history=2).receive(0), b"b")
+        self.assertRaises(OSError, publisher.loan, 16 * LARGE)
+        self.assertEqual(numpy.frombuffer(publisher.loan(8).view).ctypes.data % 4096, 0)
+        self.assertRaises(OSError, Subscriber, "test", history=-1)
+
+    def test_a_wait_set_reports_messages_and_events(self):
+        with Receiver("idle") as idle, Receiver("test") as receiver:
+            channels = WaitSet([idle])
+            channels.add(receiver, events=True)
+            self.assertRaises(TimeoutError, channels.wait, 0.01)
+            sender = Sender("test")
+            self.assertTrue(channels.wait(LIMIT_S).has_event)
+            self.assertEqual(receiver.next_event(0)[:4], (True, 1, 1, os.getpid()))
+            ready = waiting(channels.wait, LIMIT_S)
+            self.assertEqual(idle.peers, 0)
+            sender.send(b"x")
+            self.assertEqual(ready.result(LIMIT_S).channel.receive(0), b"x")
+            sender.abort()
+            self.assertFalse(receiver.next_event(LIMIT_S).joined)
+            channels.remove(receiver)
+            ready = waiting(channels.wait)
+        self.assertRaises(petalith.ClosedError, ready.result, LIMIT_S)
+
+    @run
+    async def test_asyncio(self):
+        publisher = self.open(aio.Publisher, message_type=QUOTE)
+        event = asyncio.create_task(publisher.next_event())
+        await asyncio.sleep(0)
+        subscriber = self.open(aio.Subscriber, lossless=True)
+        self.assertTrue((await event).joined)
+        await publisher.send_record({"price": 4})
+        self.assertEqual((await subscriber.receive_record()).price, 4)
+        await publisher.send_many([b"a", b"b"])
+        self.assertEqual(await subscriber.receive_many(), [b"a", b"b"])
+
+
+if __name__ == "__main__":
+    unittest.main()
