@@ -38,4 +38,5 @@ rust_sources = files(
   'rust/src/snapshot.rs',
   'rust/src/sys.rs',
   'rust/src/sys/client.rs',
+  'rust/src/wait_set.rs',
 )

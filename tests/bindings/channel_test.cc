@@ -201,11 +201,11 @@ void kept_messages_outlive_their_channel()
 		kept.push_back(std::move(message));
 	}
 	subscriber.close();
+	CHECK(publisher.peers() == 0);
+	for (int i = 0; i < 100; i++)
+		publisher.send(std::string(i < 90 ? 9000 : large, 'y'));
 	CHECK(kept.at(0).text() == "small");
 	CHECK(kept.at(1).text() == std::string(large, 'x'));
-	CHECK(publisher.peers() == 1);
-	kept.clear();
-	CHECK(publisher.peers() == 0);
 }
 
 // Whether the next receiver gets the message that @work has taken.
@@ -340,6 +340,95 @@ void the_descriptor_reports_a_message()
 	CHECK(poll(&watch, 1, 0) == 1 && receiver.next(no_wait));
 }
 
+struct Level {
+	float price;
+	enum class Side : std::int8_t { buy, sell } side;
+};
+PETALITH_TYPE(Level, price, side);
+
+struct alignas(64) Book {
+	float price;
+	std::int8_t side;
+	std::array<Level, 2> levels;
+	char symbol[4];
+};
+PETALITH_TYPE(Book, price, side, levels, symbol);
+
+struct Cents {
+	std::int32_t price;
+};
+PETALITH_TYPE(Cents, price);
+
+void a_channel_checks_its_type()
+{
+	Subscriber old("typed", typed<Level>()), young("typed", typed<Book>());
+
+	FAILS(EPROTOTYPE, Publisher("typed", typed<Cents>()));
+	FAILS(EPROTOTYPE, Publisher("typed", typed<Level>()));
+	Publisher publisher("typed", typed<Book>());
+	for (int i = 0; i < 8; i++) {
+		auto claim = publisher.claim(sizeof(Book));
+
+		claim.emplace<Book>().price = 1.5f;
+		publisher.send(claim);
+		CHECK(old.next().as<Level>().price == 1.5f);
+		CHECK(young.next().as<Book>().price == 1.5f);
+	}
+	publisher.send("x");
+	FAILS(EBADMSG, old.next().as<Level>());
+}
+
+void batches_keep_their_order()
+{
+	std::vector<Tick> ticks(200);
+	std::uint64_t number = 0;
+	Sender sender("batch");
+
+	for (auto &tick : ticks)
+		tick.number = number++;
+	CHECK(sender.send_batch(ticks) == 200);
+	code_of([] {
+		Receiver receiver("batch");
+		auto batch = receiver.next_batch(10);
+
+		CHECK(batch.size() == 10);
+		crash();
+	});
+	Receiver receiver("batch");
+	number = 0;
+	while (auto batch = receiver.next_batch(32, no_wait)) {
+		for (auto &message : batch) {
+			CHECK(message.again() == (number < 10));
+			CHECK(message.as<Tick>().number == number++);
+		}
+	}
+	CHECK(number == 200);
+}
+
+void a_wait_set_reports_events_and_messages()
+{
+	Options fixed, newest, late;
+
+	fixed.fixed = newest.newest = true;
+	late.history = 2;
+	Subscriber idle("idle"), subscriber("set", newest);
+	WaitSet set;
+
+	set.add(idle, 1);
+	set.add(subscriber, 2, WaitSet::readable | WaitSet::events);
+	CHECK(!set.wait(1ms));
+	Publisher publisher("set", fixed);
+	CHECK(set.wait()->interests & WaitSet::events);
+	CHECK(subscriber.next_event(no_wait).value().joined);
+	publisher.send_batch(std::array{ "a", "b", "c" });
+	CHECK(set.wait()->key == 2 && subscriber.next().text() == "c");
+	CHECK(Subscriber("set", late).next().text() == "b");
+	FAILS(EMSGSIZE, publisher.loan(16 * large));
+	set.remove(idle);
+	subscriber.close();
+	FAILS(ENOENT, set.wait());
+}
+
 } // namespace
 
 int main()
@@ -357,6 +446,9 @@ try {
 	requests_are_answered_in_any_order();
 	an_interrupter_ends_waits();
 	the_descriptor_reports_a_message();
+	a_channel_checks_its_type();
+	batches_keep_their_order();
+	a_wait_set_reports_events_and_messages();
 	CHECK(rmdir(folder) == 0);
 } catch (const std::exception &error) {
 	std::fprintf(stderr, "unexpected: %s\n", error.what());

@@ -1,8 +1,10 @@
-"""The walk through docs/cpp.md and docs/rust.md."""
+"""The walk through docs/cpp.md and docs/rust.md, and that through docs/types.md."""
 
 import contextlib
 import os
+import pathlib
 import re
+import shutil
 import subprocess
 
 from page import ROOT
@@ -60,3 +62,25 @@ def native(shell, cpp, rust):
     with cluster(shell) as exports:
         shell.do(exports + cpp.block("c++ -std=c++17 shop.cc"), "one\ntwo\n")
         shell.do(f"{exports}cd reader; cargo run", "one\ntwo\n")
+
+
+def typed(shell, types):
+    source = types.block("/* quotes.c */")
+    shell.write("quotes.c", source)
+    commands = types.block("cc quotes.c")
+    shell.do(commands, types.block("OFFSET", "text"))
+    shell.write("quotes.c", source.replace(types.inline("double"), types.inline("int64_t")))
+    shell.do(commands.splitlines()[0] + "\n! ./quotes", types.block("its field", "text").strip())
+
+    modules = list(pathlib.Path(os.environ["TMPDIR"]).glob("root/**/petalith/_core*.so"))
+    if modules and subprocess.run(["/usr/bin/python3", "-c", "import numpy"]).returncode == 0:
+        shell.write("read.py", types.block("receive_record"))
+        shell.do(f"PYTHONPATH={modules[0].parents[1]} /usr/bin/python3 read.py", "ACME 100.25\n")
+    else:
+        types.leave("there is no Python module, or no numpy", "receive_record")
+        shell.do("petal channel remove quotes")
+    if not shutil.which("flatc") or not shutil.which("c++"):
+        types.leave("there is no flatc", "// orders.cc", "flatc --cpp")
+        return
+    shell.write("orders.cc", types.block("// orders.cc"))
+    shell.do(types.block("flatc --cpp"), "tea\nmilk\n")

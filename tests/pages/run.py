@@ -39,6 +39,7 @@ WALKS = {
     "networks": (networks.networks, ["docs/networks.md"]),
     "embedding": (library.embedding, ["docs/embedding.md", "docs/workers.md"]),
     "native": (bindings.native, ["docs/cpp.md", "docs/rust.md"]),
+    "types": (bindings.typed, ["docs/types.md"]),
     "pipelines": (one_host.pipelines, ["docs/pipelines.md"]),
     "clusters": (clusters.clusters, ["docs/clusters.md", "docs/install.md", "docs/operations.md",
                                      "docs/formats.md"]),

@@ -33,6 +33,7 @@
  */
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <cerrno>
 #include <chrono>
@@ -54,7 +55,28 @@
 #include <sched.h>
 
 #include "rings/channel.h"
+#include "rings/channel_hold.h"
 #include "rings/channel_look.h"
+#include "rings/channel_type.h"
+
+/**
+ * Lists up to 64 fields of a struct for petalith::typed(), in the namespace of the struct. A field
+ * is a number, an enum, a struct with a PETALITH_TYPE() of its own, or an array of these.
+ */
+#define PETALITH_TYPE(T, ...)                                              \
+	[[maybe_unused]] inline const petal_channel_type *petalith_type(   \
+		const T *)                                                 \
+	{                                                                  \
+		static const petal_channel_field fields[] = { PETAL_EACH_( \
+			PETALITH_FIELD_, T, __VA_ARGS__) };                \
+		static const petal_channel_type type =                     \
+			::petalith::detail::describe<T>(#T, fields);       \
+		return &type;                                              \
+	}                                                                  \
+	static_assert(std::is_trivially_copyable_v<T>,                     \
+		      "expected a plain struct")
+#define PETALITH_FIELD_(T, x) \
+	::petalith::detail::field<decltype(T::x)>(#x, offsetof(T, x)),
 
 namespace petalith
 {
@@ -139,6 +161,51 @@ struct Options {
 	bool lossless = false;
 	bool huge_pages = false;
 	bool slow_tier = false;
+	bool fixed = false;
+	bool newest = false;
+	std::uint32_t history = 0;
+	std::uint32_t alignment = 0;
+	std::optional<petal_channel_type> type{};
+	std::optional<petal_channel_type> answer_type{};
+};
+
+/** The type of a struct that has a PETALITH_TYPE(). */
+template <class T> const petal_channel_type &type_of()
+{
+	return *petalith_type(static_cast<const T *>(nullptr));
+}
+
+/** Adds the types of messages and of answers to options: Publisher("quotes", typed<Quote>()). */
+template <class T, class Reply = void> Options typed(Options options = {})
+{
+	options.type = type_of<T>();
+	if constexpr (!std::is_void_v<Reply>)
+		options.answer_type = type_of<Reply>();
+	return options;
+}
+
+/** A type of another encoding, such as "flatbuffer". The arguments must last until the open. */
+inline petal_channel_type encoded(const char *name, const char *encoding,
+				  std::string_view schema = {}) noexcept
+{
+	petal_channel_type type{};
+
+	type.size = sizeof(type);
+	type.name = name;
+	type.encoding = encoding;
+	type.schema = schema.data();
+	type.schema_bytes = static_cast<std::uint32_t>(
+		std::min<std::size_t>(schema.size(), UINT32_MAX));
+	return type;
+}
+
+/** A program on the other side has come or gone. See struct petal_channel_event. */
+struct Event {
+	bool joined;
+	std::uint32_t peer;
+	std::uint32_t peers;
+	std::uint32_t pid;
+	std::string program;
 };
 
 class Claim;
@@ -193,10 +260,86 @@ template <class T> void check_type(std::size_t size)
 					     std::to_string(sizeof(T)));
 }
 
+template <class T, class = void> inline constexpr bool is_described = false;
+template <class T>
+inline constexpr bool is_described<
+	T, std::void_t<decltype(petalith_type(std::declval<const T *>()))>> =
+	true;
+
+/* A message may be longer than a described struct, because its writer may have more fields. */
+template <class T> void check_view(const void *bytes, std::size_t size)
+{
+	static_assert(is_plain<T>, "expected a trivially copyable type");
+	check_type<char[sizeof(T)]>(is_described<T> ? std::min(size, sizeof(T))
+						    : size);
+	if (alignof(T) > 16 &&
+	    reinterpret_cast<std::uintptr_t>(bytes) % alignof(T))
+		throw Error(
+			EBADMSG,
+			"the message is not aligned: expected a type or an alignment");
+}
+
+/* The number or struct of which a field consists. */
+template <class T, bool = std::is_enum_v<T>> struct Element {
+	using type = T;
+};
+template <class T> struct Element<T, true> : std::underlying_type<T> {
+};
+template <class T, std::size_t N> struct Element<T[N], false> : Element<T> {
+};
+template <class T, std::size_t N>
+struct Element<std::array<T, N>, false> : Element<T> {
+};
+
+template <class T>
+petal_channel_field field(const char *name, std::size_t offset)
+{
+	using E = typename Element<std::remove_cv_t<T>>::type;
+	static_assert(
+		std::is_arithmetic_v<E> || is_described<E>,
+		"expected a number, an enum or a struct with PETALITH_TYPE()");
+	petal_channel_field made{};
+
+	made.size = sizeof(made);
+	made.kind = is_described<E>               ? 'T'
+		    : std::is_same_v<E, char>     ? 'S'
+		    : std::is_same_v<E, bool>     ? 'b'
+		    : std::is_floating_point_v<E> ? 'f'
+		    : std::is_signed_v<E>         ? 'i'
+						  : 'u';
+	made.name = name;
+	made.offset = length(offset);
+	made.bytes = sizeof(T);
+	made.item_bytes = sizeof(E);
+	if constexpr (is_described<E>)
+		made.type = &type_of<E>();
+	return made;
+}
+
+template <class T, std::size_t N>
+petal_channel_type describe(const char *name,
+			    const petal_channel_field (&fields)[N])
+{
+	petal_channel_type type = encoded(name, "struct");
+
+	type.alignment = alignof(T);
+	type.bytes = sizeof(T);
+	type.fields = fields;
+	type.field_count = N;
+	return type;
+}
+
 /* The close waits for the interrupts that have already read the pointer. */
 struct Gate {
 	std::atomic<petal_channel *> channel{ nullptr };
 	std::atomic<unsigned> users{ 0 };
+
+	void close() noexcept
+	{
+		channel = nullptr;
+		while (users != 0)
+			sched_yield();
+	}
 };
 
 /* An open channel. Its handle and its kept messages own it together. */
@@ -210,12 +353,17 @@ struct Open : std::enable_shared_from_this<Open> {
 		false; /* a message was abandoned since the last next() */
 	bool aborts = false;
 	std::vector<std::uint32_t> abandoned; /* kept requests */
+	bool detaches = false; /* the role is RECEIVE or SUBSCRIBE */
+	std::vector<petal_channel_message> kept; /* of such a role */
+	std::vector<petal_channel_message> batch;
+	std::weak_ptr<petal_channel_set> set;
 	std::shared_ptr<Gate> gate = std::make_shared<Gate>();
 
 	Open() = default;
 	Open(const Open &) = delete;
 	Open &operator=(const Open &) = delete;
 	inline ~Open();
+	inline void detach() noexcept;
 	inline void end_last() noexcept;
 	inline void end_claim() noexcept;
 	inline void end_claim_after(const void *bytes, int err) noexcept;
@@ -343,7 +491,7 @@ public:
 	{
 		void *space = data();
 
-		detail::check_type<T>(size_);
+		detail::check_view<T>(space, size_);
 		return *new (space) T{ std::forward<Arguments>(arguments)... };
 	}
 
@@ -401,12 +549,15 @@ public:
 	{
 		return { reinterpret_cast<const char *>(data()), size() };
 	}
-	/** The bytes as a T, without a copy. Throws EBADMSG unless their size is sizeof(T). */
+	/**
+	 * The bytes as a T, without a copy. Throws EBADMSG unless their size is sizeof(T), or at
+	 * least that for a struct with a PETALITH_TYPE().
+	 */
 	template <class T> const T &as() const
 	{
 		const void *bytes = data();
 
-		detail::check_type<T>(size());
+		detail::check_view<T>(bytes, size());
 		return *static_cast<const T *>(bytes);
 	}
 	std::uint32_t peer() const noexcept
@@ -423,7 +574,7 @@ public:
 	}
 
 	/**
-	 * Keeps the message valid beyond the next one. The channel stays open as long as it does.
+	 * Keeps the message valid beyond the next one. It also outlives the close of its channel.
 	 * data() may change. A receiver confirms the message by this call.
 	 */
 	void keep()
@@ -431,8 +582,12 @@ public:
 		check();
 		if (owner_)
 			return;
+		open_->kept.reserve(open_->detaches ? PETAL_CHANNEL_KEPT_MAX
+						    : 0);
 		if (int err = petal_channel_keep(open_->channel, &raw_))
 			detail::fail(open_->channel, err);
+		if (open_->detaches)
+			open_->kept.push_back(raw_);
 		owner_ = open_->shared_from_this();
 		open_->last = nullptr;
 	}
@@ -468,6 +623,16 @@ protected:
 	{
 		if (open_ && !owner_)
 			open_->last = nullptr;
+		if (owner_) {
+			auto &kept = owner_->kept;
+			auto is_this = [this](auto &each) {
+				return each.id == raw_.id;
+			};
+
+			kept.erase(std::remove_if(kept.begin(), kept.end(),
+						  is_this),
+				   kept.end());
+		}
 		open_ = nullptr;
 		owner_.reset();
 	}
@@ -507,6 +672,91 @@ private:
 
 	std::shared_ptr<detail::Open> owner_; /* set while the message is kept */
 	int exceptions_ = 0;
+};
+
+/** Consecutive messages of one writer. They live and end together, as one Message does. */
+class Batch : private Message
+{
+public:
+	/** One message, with the calls of a Message. It is valid as long as its batch. */
+	class Item
+	{
+	public:
+		const std::byte *data() const noexcept
+		{
+			return static_cast<const std::byte *>(raw_->bytes);
+		}
+		std::size_t size() const noexcept
+		{
+			return raw_->length;
+		}
+		std::string_view text() const noexcept
+		{
+			return { static_cast<const char *>(raw_->bytes),
+				 size() };
+		}
+		template <class T> const T &as() const
+		{
+			detail::check_view<T>(raw_->bytes, size());
+			return *static_cast<const T *>(raw_->bytes);
+		}
+		bool again() const noexcept
+		{
+			return raw_->again;
+		}
+		std::uint64_t lost() const noexcept
+		{
+			return raw_->lost;
+		}
+
+		/* An item is its own iterator. */
+		const Item &operator*() const noexcept
+		{
+			return *this;
+		}
+		void operator++() noexcept
+		{
+			++raw_;
+		}
+		bool operator!=(Item other) const noexcept
+		{
+			return raw_ != other.raw_;
+		}
+
+	private:
+		friend class Batch;
+		const petal_channel_message *raw_ = nullptr;
+	};
+
+	using Message::abandon;
+	using Message::finish;
+	using Message::peer;
+	using Message::operator bool;
+
+	/** The number of messages; 0 after a timeout, and when the batch is finished. */
+	std::size_t size() const noexcept
+	{
+		return open_ ? count_ : 0;
+	}
+	Item operator[](std::size_t index) const noexcept
+	{
+		Item item;
+
+		item.raw_ = open_ ? open_->batch.data() + index : nullptr;
+		return item;
+	}
+	Item begin() const noexcept
+	{
+		return (*this)[0];
+	}
+	Item end() const noexcept
+	{
+		return (*this)[size()];
+	}
+
+private:
+	template <class M> friend class detail::Reader;
+	std::size_t count_ = 0;
 };
 
 /** A message for a server. If it is finished without a reply, the caller gets ENODATA. */
@@ -644,9 +894,14 @@ inline std::vector<std::string> list(const std::string &folder = {})
 class Channel
 {
 public:
-	/** Closes the channel now, or as soon as its last kept message is finished. */
+	/**
+	 * Closes the channel. Kept messages become private copies. But a kept request or answer, or
+	 * a buffer on a hugetlbfs or a device, delays the close until it is finished.
+	 */
 	void close() noexcept
 	{
+		if (open_.use_count() > 1)
+			open_->detach();
 		open_.reset();
 	}
 	/** Closes the channel as if the program had died: unfinished messages come again. */
@@ -686,6 +941,18 @@ public:
 	{
 		return open().in_time(petal_channel_peers(open().channel, count,
 							  timeout.ns()));
+	}
+	/** Waits until a peer comes or goes. The first events name the peers that are there. */
+	std::optional<Event> next_event(Timeout timeout = forever)
+	{
+		petal_channel_event raw{};
+
+		raw.size = sizeof(raw);
+		if (!open().in_time(petal_channel_next_event(
+			    open().channel, &raw, timeout.ns())))
+			return std::nullopt;
+		return Event{ raw.change == PETAL_CHANNEL_JOINED, raw.peer,
+			      raw.peers, raw.pid, raw.program };
 	}
 	/** The memory that the channel has got. Its texts are valid until the close. */
 	struct petal_channel_memory memory() const
@@ -729,7 +996,14 @@ protected:
 			flag(options.shared, PETAL_CHANNEL_SHARED) |
 			flag(options.lossless, PETAL_CHANNEL_LOSSLESS) |
 			flag(options.huge_pages, PETAL_CHANNEL_HUGE_PAGES) |
-			flag(options.slow_tier, PETAL_CHANNEL_SLOW_TIER);
+			flag(options.slow_tier, PETAL_CHANNEL_SLOW_TIER) |
+			flag(options.fixed, PETAL_CHANNEL_FIXED) |
+			flag(options.newest, PETAL_CHANNEL_NEWEST);
+		setup.history = options.history;
+		setup.alignment = options.alignment;
+		setup.type = options.type ? &*options.type : nullptr;
+		setup.answer_type = options.answer_type ? &*options.answer_type
+							: nullptr;
 		setup.bytes = options.bytes;
 		setup.arena_bytes = options.arena_bytes;
 		setup.folder = detail::c_path(options.folder);
@@ -740,13 +1014,25 @@ protected:
 						      &open_->channel))
 			detail::fail(nullptr, err);
 		open_->gate->channel = open_->channel;
+		open_->detaches = role == PETAL_CHANNEL_RECEIVE ||
+				  role == PETAL_CHANNEL_SUBSCRIBE;
 		open_->serves = role == PETAL_CHANNEL_SERVE;
 		open_->confirms = open_->serves ||
 				  role == PETAL_CHANNEL_RECEIVE;
 	}
 	Channel(Channel &&) noexcept = default;
-	Channel &operator=(Channel &&) noexcept = default;
-	~Channel() = default;
+	Channel &operator=(Channel &&other) noexcept
+	{
+		if (this != &other) {
+			close();
+			open_ = std::move(other.open_);
+		}
+		return *this;
+	}
+	~Channel()
+	{
+		close();
+	}
 
 	detail::Open &open() const
 	{
@@ -775,7 +1061,80 @@ protected:
 	}
 
 private:
+	friend class WaitSet;
 	std::shared_ptr<detail::Open> open_;
+};
+
+/** Lets one thread wait for many channels. See petal_channel_set_wait(). */
+class WaitSet
+{
+public:
+	static constexpr unsigned readable = PETAL_CHANNEL_READABLE;
+	static constexpr unsigned writable = PETAL_CHANNEL_WRITABLE;
+	static constexpr unsigned events = PETAL_CHANNEL_EVENTS;
+
+	struct Ready {
+		std::size_t key;
+		unsigned interests;
+	};
+
+	explicit WaitSet(bool spin = false)
+	{
+		petal_channel_set *raw = nullptr;
+
+		check(petal_channel_set_open(spin ? PETAL_CHANNEL_SPIN : 0,
+					     &raw));
+		set_.reset(raw, petal_channel_set_close);
+	}
+	WaitSet(WaitSet &&) noexcept = default;
+	WaitSet &operator=(WaitSet &&) noexcept = default;
+
+	/** Watches a channel until it is removed or closed. The channel may be moved meanwhile. */
+	void add(Channel &channel, std::size_t key,
+		 unsigned interests = readable)
+	{
+		detail::Open &open = channel.open();
+
+		open.in_time(
+			petal_channel_set_add(get(), open.channel, interests,
+					      reinterpret_cast<void *>(key)));
+		open.set = set_;
+	}
+	void remove(Channel &channel)
+	{
+		check(petal_channel_set_remove(get(), channel.open().channel));
+	}
+	/** The next ready channel, whose call with no_wait may still find nothing. */
+	[[nodiscard]] std::optional<Ready> wait(Timeout timeout = forever)
+	{
+		void *key = nullptr;
+		int ready = petal_channel_set_wait(get(), timeout.ns(), &key);
+
+		if (ready == -ETIMEDOUT)
+			return std::nullopt;
+		check(ready);
+		return Ready{ reinterpret_cast<std::size_t>(key),
+			      static_cast<unsigned>(ready) };
+	}
+
+private:
+	static void check(int err)
+	{
+		if (err == -ENOENT)
+			throw Error(
+				ENOENT,
+				"the wait set is empty, or lacks this channel");
+		if (err < 0)
+			throw Error(-err, std::string("wait set: ") +
+						  petal_strerror(err));
+	}
+	petal_channel_set *get() const
+	{
+		check(set_ ? 0 : -EBADF);
+		return set_.get();
+	}
+
+	std::shared_ptr<petal_channel_set> set_;
 };
 
 namespace detail
@@ -786,13 +1145,25 @@ Open::~Open()
 	if (last)
 		last->destroy();
 	end_claim();
-	gate->channel = nullptr;
-	while (gate->users != 0)
-		sched_yield();
+	gate->close();
 	if (aborts || unconfirmed)
 		petal_channel_abort(channel);
 	else
 		petal_channel_close(channel);
+}
+
+/* The handle is gone, and only kept messages own the channel. After an error, the seat stays. */
+void Open::detach() noexcept
+{
+	if (auto watcher = set.lock())
+		petal_channel_set_remove(watcher.get(), channel);
+	if (!detaches)
+		return;
+	if (last)
+		last->destroy();
+	gate->close();
+	petal_channel_detach(channel, !aborts && !unconfirmed, kept.data(),
+			     length(kept.size()));
 }
 
 void Open::end_last() noexcept
@@ -845,6 +1216,44 @@ public:
 	void send(Bytes bytes)
 	{
 		static_cast<void>(send(bytes, forever));
+	}
+	/**
+	 * Sends each element of a container as a message, with few wake-ups. Returns their number,
+	 * which is too low only if the channel has stayed full for @timeout.
+	 */
+	template <class Container>
+	std::size_t send_batch(const Container &messages,
+			       Timeout timeout = forever)
+	{
+		static_assert(std::is_lvalue_reference_v<decltype(*std::begin(
+				      messages))>,
+			      "expected a container that stores its elements");
+		Open &own = open();
+		std::size_t sent = 0;
+
+		own.end_claim();
+		for (auto first = std::begin(messages);
+		     first != std::end(messages);) {
+			iovec parts[64];
+			std::uint32_t count = 0;
+
+			for (auto at = first; at != std::end(messages) &&
+					      count < std::size(parts);
+			     ++at) {
+				const Bytes bytes(*at);
+
+				parts[count++] = { const_cast<std::byte *>(
+							   bytes.data()),
+						   bytes.size() };
+			}
+			int more = petal_channel_send_batch(
+				own.channel, parts, count, timeout.ns());
+			if (!own.in_time(more))
+				break;
+			std::advance(first, more);
+			sent += static_cast<std::size_t>(more);
+		}
+		return sent;
 	}
 	/** NAME@NODE: waits until that host has all messages. Returns false after the timeout. */
 	bool flush(Timeout timeout = forever)
@@ -929,6 +1338,29 @@ public:
 
 		open().in_time(fetch(message, forever));
 		return message;
+	}
+	/** Waits for a message, and takes up to @most that one writer has sent in a row. */
+	[[nodiscard]] Batch next_batch(std::size_t most,
+				       Timeout timeout = forever)
+	{
+		static_assert(std::is_same_v<M, Message>,
+			      "expected a Receiver or a Subscriber");
+		Open &own = open();
+		Batch batch;
+
+		own.go_on();
+		own.batch.resize(most);
+		int count =
+			petal_channel_next_batch(own.channel, own.batch.data(),
+						 length(most), timeout.ns());
+		if (own.in_time(count)) {
+			Message &last = batch;
+
+			batch.count_ = static_cast<std::size_t>(count);
+			last.raw_ = own.batch[batch.count_ - 1];
+			last.begin(own);
+		}
+		return batch;
 	}
 	/** The messages until none has come for @timeout. With no_wait: those that are there. */
 	Range messages(Timeout timeout) &noexcept

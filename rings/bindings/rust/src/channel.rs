@@ -5,8 +5,8 @@
 //! the library. Other threads only interrupt, or leave the numbers of their kept messages in a
 //! list. The last owner of [`Open`] closes the handle.
 
-use crate::error::explain;
-use crate::message::Raw;
+use crate::error::{explain, text};
+use crate::message::{BatchItem, Raw};
 use crate::{sys, Options};
 use std::io::{self, ErrorKind};
 use std::os::raw::c_int;
@@ -24,6 +24,31 @@ struct Gate {
     users: AtomicUsize,
     /// Tells the user's interrupts from those of dropped messages.
     is_asked: AtomicBool,
+}
+
+impl Gate {
+    fn close(&self) {
+        self.raw.store(ptr::null_mut(), SeqCst);
+        while self.users.load(SeqCst) != 0 {
+            thread::yield_now();
+        }
+    }
+}
+
+/// A program on the other side has come or gone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Event {
+    /// False: the program has closed the channel, or has died.
+    pub joined: bool,
+    /// Its seat, as in its messages; 0 on another host.
+    pub peer: u32,
+    /// The number of programs on the other side after this event.
+    pub peers: usize,
+    /// Its PID; 0 on another host.
+    pub pid: u32,
+    /// Its name; empty on another host.
+    pub program: String,
 }
 
 /// Ends a wait from another thread or from a signal handler. It may outlive its channel.
@@ -51,6 +76,8 @@ impl Interrupter {
 struct Dropped {
     finished: Vec<u32>,
     abandoned: Vec<u32>,
+    /// All kept messages of a receiver or subscriber that lie in shared memory, dropped or not.
+    buffers: Vec<Raw>,
 }
 
 #[derive(Debug)]
@@ -85,9 +112,8 @@ impl Open {
         }
         // wait() stores `waits` and then loads `has_dropped`, so one side sees the other.
         self.has_dropped.store(true, SeqCst);
-        drop(dropped);
         if is_finished && self.waits.load(SeqCst) {
-            // SAFETY: `self` keeps the channel open.
+            // SAFETY: `self` keeps the channel open, and the lock delays a detach.
             unsafe { sys::petal_channel_interrupt(self.raw) };
         }
     }
@@ -102,6 +128,7 @@ impl Open {
         }
         for id in dropped.finished.drain(..) {
             sys::petal_channel_release(self.raw, id);
+            dropped.buffers.retain(|kept| kept.0.id != id);
         }
         let has_more = !dropped.abandoned.is_empty();
         self.has_dropped.store(has_more, SeqCst);
@@ -110,10 +137,7 @@ impl Open {
 
 impl Drop for Open {
     fn drop(&mut self) {
-        self.gate.raw.store(ptr::null_mut(), SeqCst);
-        while self.gate.users.load(SeqCst) != 0 {
-            thread::yield_now();
-        }
+        self.gate.close();
         // SAFETY: this is the last owner, and no interrupt is under way.
         unsafe {
             if !*self.aborts.get_mut() {
@@ -136,6 +160,8 @@ pub struct Channel {
     pub confirms: bool,
     /// The last message needs a confirmation, and has not got it.
     pub is_unconfirmed: bool,
+    /// The messages of the last batch.
+    pub batch: Vec<BatchItem>,
 }
 
 // SAFETY: the handle belongs to no thread.
@@ -170,6 +196,7 @@ impl Channel {
             }),
             confirms: role == sys::PETAL_CHANNEL_RECEIVE || role == sys::PETAL_CHANNEL_SERVE,
             is_unconfirmed: false,
+            batch: Vec::new(),
         })
     }
 
@@ -220,11 +247,70 @@ impl Channel {
                 self.open.waits.store(false, SeqCst);
                 left = timeout.saturating_sub(begin.elapsed());
             }
-            if result != -sys::EINTR || self.open.gate.is_asked.swap(false, SeqCst) || !self.keeps()
-            {
+            if result != -sys::EINTR || self.take_interrupt() || !self.keeps() {
                 return result;
             }
         }
+    }
+
+    /// Whether the user has asked for an interrupt since the last call of this function.
+    pub fn take_interrupt(&self) -> bool {
+        self.open.gate.is_asked.swap(false, SeqCst)
+    }
+
+    /// Begins or ends the wait of a set, as wait() does. Returns whether messages are kept.
+    pub fn watch_kept(&mut self, waits: bool) -> bool {
+        let has_kept = self.keeps() && Arc::strong_count(&self.open) > 1;
+        fence(Acquire);
+        if self.open.waits.load(SeqCst) != (waits && has_kept) {
+            self.open.waits.store(waits && has_kept, SeqCst);
+        }
+        self.tidy(false);
+        has_kept
+    }
+
+    pub fn role(&self) -> u32 {
+        self.open.role
+    }
+
+    /// Whether the channel can give up its seat while messages are kept.
+    fn detaches(&self) -> bool {
+        matches!(
+            self.role(),
+            sys::PETAL_CHANNEL_RECEIVE | sys::PETAL_CHANNEL_SUBSCRIBE
+        )
+    }
+
+    pub fn note_kept(&mut self, message: Raw) {
+        if message.0.in_buffer && self.detaches() {
+            self.open.dropped().buffers.push(message);
+        }
+    }
+
+    pub fn next_event(&mut self, timeout: Duration) -> io::Result<Event> {
+        let raw = self.raw;
+        // SAFETY: the struct has only numbers, and the library ends the name with a zero byte.
+        unsafe {
+            let mut event: sys::petal_channel_event = std::mem::zeroed();
+            event.size = length(std::mem::size_of_val(&event));
+            let result = self.wait(timeout, |ns| {
+                sys::petal_channel_next_event(raw, &mut event, ns)
+            });
+            self.check(result, timeout).map(|_| Event {
+                joined: event.change == sys::PETAL_CHANNEL_JOINED,
+                peer: event.peer,
+                peers: event.peers as usize,
+                pid: event.pid,
+                program: text(event.program.as_ptr()),
+            })
+        }
+    }
+
+    pub fn send_batch(&mut self, messages: &[io::IoSlice], timeout: Duration) -> io::Result<usize> {
+        let (start, count) = (messages.as_ptr().cast(), length(messages.len()));
+        // SAFETY: an IoSlice has the layout of an iovec.
+        let result = unsafe { sys::petal_channel_send_batch(self.raw, start, count, ns(timeout)) };
+        self.check(result, timeout).map(|sent| sent as usize)
     }
 
     /// Whether dropped messages may have caused an interrupt.
@@ -250,6 +336,13 @@ impl Drop for Channel {
         self.tidy(false);
         if self.is_unconfirmed {
             self.open.aborts.store(true, SeqCst);
+        }
+        if self.detaches() && Arc::strong_count(&self.open) > 1 {
+            self.open.gate.close();
+            let kept = &self.open.dropped().buffers;
+            let (start, count) = (kept.as_ptr().cast(), length(kept.len()));
+            // SAFETY: the bytes keep their addresses and values. After an error, the seat stays.
+            unsafe { sys::petal_channel_detach(self.raw, !self.is_unconfirmed, start, count) };
         }
     }
 }

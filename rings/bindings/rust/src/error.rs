@@ -43,7 +43,7 @@ pub(crate) fn error(code: c_int, sentence: String) -> io::Error {
     let kind = match code {
         sys::ENODATA => ErrorKind::UnexpectedEof,
         sys::ETIME => ErrorKind::TimedOut,
-        sys::EBADMSG | sys::PETAL_ECORRUPT => ErrorKind::InvalidData,
+        sys::EBADMSG | sys::EPROTOTYPE | sys::PETAL_ECORRUPT => ErrorKind::InvalidData,
         sys::PETAL_ETAKEN => ErrorKind::AddrInUse,
         _ if code > sys::PETAL_ECORRUPT => ErrorKind::Other,
         _ => io::Error::from_raw_os_error(code).kind(),

@@ -35,6 +35,7 @@
 //! | `TimedOut` | The time is over. The sentence names the program that holds things up. |
 //! | `Interrupted` | An [`Interrupter`] has ended the wait. |
 //! | `AddrInUse` | The channel has its receiver, publisher or server already. |
+//! | `InvalidData` | The channel has another [`Type`], or a message does not fit its struct. |
 //! | `UnexpectedEof` | The server has finished the request without an answer. |
 //!
 //! # A message cannot outlive its memory
@@ -125,14 +126,18 @@ pub mod queues;
 mod roles;
 mod snapshot;
 mod sys;
+mod wait_set;
 
-pub use channel::Interrupter;
+pub use channel::{Event, Interrupter};
 pub use error::Error;
-pub use message::{Answer, Claim, Kept, Message, Request};
-pub use options::Options;
+pub use message::{Answer, Batch, BatchItem, Claim, Kept, Message, Request};
+pub use options::{Options, Type};
+#[doc(hidden)]
+pub use plain::describe_field;
 pub use plain::{bytes_of, view, view_mut, view_slice, view_slice_mut, Plain};
 pub use roles::{Caller, Publisher, Receiver, Sender, Server, Subscriber};
 pub use snapshot::{list, Memory, Pages, Peer, Role, Snapshot, State};
+pub use wait_set::{Endpoint, Interest, Member, WaitSet};
 
 use std::time::Duration;
 

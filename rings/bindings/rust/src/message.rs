@@ -12,6 +12,7 @@ use std::{fmt, io, ptr, slice, thread};
 
 /// The library's description of a message.
 #[derive(Clone, Copy)]
+#[repr(transparent)]
 pub struct Raw(pub sys::petal_channel_message);
 
 // SAFETY: any thread may read the bytes, as long as the owner of this struct keeps them valid.
@@ -49,6 +50,12 @@ impl fmt::Debug for Raw {
 macro_rules! readable {
     ($message:ty) => {
         impl $message {
+            /// The start of the message as a `T`, in place. A newer writer may have more fields.
+            #[inline]
+            pub fn view<T: crate::Plain>(&self) -> io::Result<&T> {
+                crate::view(&self[..self.len().min(std::mem::size_of::<T>())])
+            }
+
             /// The seat of the sender, of the caller, or of a shared publisher, from 1; else 0.
             #[inline]
             pub fn peer(&self) -> u32 {
@@ -117,6 +124,7 @@ impl<'a> Message<'a> {
         let result = unsafe { sys::petal_channel_keep(this.channel.raw, &mut this.raw.0) };
         this.channel.check(result, FOREVER)?;
         this.channel.is_unconfirmed = false;
+        this.channel.note_kept(this.raw);
         Ok(Kept {
             open: Some(Arc::clone(&this.channel.open)),
             raw: this.raw,
@@ -137,6 +145,58 @@ impl Drop for Message<'_> {
             unsafe { sys::petal_channel_release(self.channel.raw, self.raw.0.id) };
             self.channel.is_unconfirmed = false;
         }
+    }
+}
+
+/// One message of a [`Batch`], which is read in place as a `[u8]`.
+#[derive(Debug)]
+#[repr(transparent)]
+pub struct BatchItem {
+    raw: Raw,
+}
+
+readable!(BatchItem);
+
+/// Consecutive messages of one writer, as a slice. Dropping it confirms all of them.
+#[derive(Debug)]
+pub struct Batch<'a>(Message<'a>);
+
+impl<'a> Batch<'a> {
+    const MAX: usize = 4096;
+
+    #[inline]
+    pub(crate) fn next(
+        channel: &'a mut Channel,
+        most: usize,
+        timeout: Duration,
+    ) -> io::Result<Self> {
+        let most = most.clamp(1, Self::MAX);
+        channel.batch.clear();
+        channel.batch.reserve(most);
+        let (raw, items) = (channel.raw, channel.batch.as_mut_ptr().cast());
+        // SAFETY: no message is borrowed. The library fills as many items as it returns.
+        let result = channel.wait(timeout, |ns| unsafe {
+            sys::petal_channel_next_batch(raw, items, length(most), ns)
+        });
+        channel.is_unconfirmed = result > 0 && channel.confirms;
+        let count = channel.check(result, timeout)? as usize;
+        unsafe { channel.batch.set_len(count) };
+        let raw = channel.batch[count - 1].raw;
+        Ok(Self(Message { channel, raw }))
+    }
+
+    /// Lets the messages go without a confirmation, as a [panic](crate#panics) does.
+    pub fn abandon(self) {
+        self.0.abandon();
+    }
+}
+
+impl Deref for Batch<'_> {
+    type Target = [BatchItem];
+
+    #[inline]
+    fn deref(&self) -> &[BatchItem] {
+        &self.0.channel.batch
     }
 }
 
@@ -205,7 +265,10 @@ impl<'a> Answer<'a> {
     }
 }
 
-/// A message that stays valid until it is dropped, on any thread. It keeps its channel open.
+/// A message that stays valid until it is dropped, on any thread.
+///
+/// A receiver or subscriber that is dropped first gives up its seat, and the message becomes a
+/// private copy. A request, an answer, or a buffer on a hugetlbfs or a device keeps the seat.
 ///
 /// A reader that waits in `recv` gives the memory back at once. Otherwise its next call does.
 #[derive(Debug)]

@@ -1,11 +1,65 @@
 // SPDX-License-Identifier: Apache-2.0
 use crate::error::{c_text, explain};
-use crate::sys;
+use crate::{channel::length, describe_field, sys, Plain};
 use std::ffi::CString;
 use std::os::raw::c_char;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::{io, mem, ptr};
+
+/// The type of a channel's messages. An open fails by `InvalidData` if the channel has another.
+#[derive(Clone, Debug)]
+pub struct Type {
+    name: String,
+    encoding: String,
+    schema: Vec<u8>,
+    alignment: usize,
+}
+
+impl Type {
+    /// A struct of [`plain!`](crate::plain!). Any other `T` counts as the one field `value`.
+    pub fn of<T: Plain>() -> Self {
+        let schema = match T::layout() {
+            (fields, 1) if fields.starts_with('[') => fields,
+            _ => format!("[{}]", describe_field::<T>("value")),
+        };
+        let name = std::any::type_name::<T>().rsplit("::").next();
+        Self {
+            alignment: mem::align_of::<T>(),
+            ..Self::encoded(name.unwrap_or_default(), "struct", schema.as_bytes())
+        }
+    }
+
+    /// A type of another encoding, such as `flatbuffer`. The schema is stored, but not compared.
+    pub fn encoded(name: &str, encoding: &str, schema: &[u8]) -> Self {
+        Self {
+            name: name.into(),
+            encoding: encoding.into(),
+            schema: schema.into(),
+            alignment: 0,
+        }
+    }
+
+    /// The struct for C, which points into `self` and into the two strings.
+    fn to_c(&self) -> io::Result<(sys::petal_channel_type, [CString; 2])> {
+        let texts = [
+            c_text(self.name.as_bytes())?,
+            c_text(self.encoding.as_bytes())?,
+        ];
+        let raw = sys::petal_channel_type {
+            size: mem::size_of::<sys::petal_channel_type>() as u32,
+            alignment: length(self.alignment),
+            name: texts[0].as_ptr(),
+            encoding: texts[1].as_ptr(),
+            schema: self.schema.as_ptr().cast(),
+            schema_bytes: length(self.schema.len()),
+            bytes: 0,
+            fields: ptr::null(),
+            field_count: 0,
+        };
+        Ok((raw, texts))
+    }
+}
 
 /// The options of `open_with`, such as `Options::new().shared(true)`.
 ///
@@ -18,6 +72,10 @@ pub struct Options {
     nodes: u64,
     folder: Option<PathBuf>,
     device: Option<PathBuf>,
+    history: u32,
+    alignment: u32,
+    message_type: Option<Type>,
+    answer_type: Option<Type>,
 }
 
 macro_rules! flags {
@@ -49,6 +107,39 @@ impl Options {
         huge_pages = PETAL_CHANNEL_HUGE_PAGES;
         /// The messages lie on the nearest NUMA node without CPUs, such as CXL memory.
         slow_tier = PETAL_CHANNEL_SLOW_TIER;
+        /// The open allocates the ring and the arena, which then neither grow nor shrink.
+        fixed = PETAL_CHANNEL_FIXED;
+        /// A subscriber skips to each publisher's newest message.
+        newest = PETAL_CHANNEL_NEWEST;
+    }
+
+    /// A publisher retains its last `count` messages, and a subscriber begins with that many.
+    pub fn history(&mut self, count: usize) -> &mut Self {
+        self.history = length(count);
+        self
+    }
+
+    /// The alignment of each payload: a power of two up to 4096. A type sets its own.
+    pub fn alignment(&mut self, bytes: usize) -> &mut Self {
+        self.alignment = length(bytes);
+        self
+    }
+
+    /// Short for `message_type(Type::of::<T>())`.
+    pub fn typed<T: Plain>(&mut self) -> &mut Self {
+        self.message_type(Type::of::<T>())
+    }
+
+    /// The type of the messages or requests.
+    pub fn message_type(&mut self, kind: Type) -> &mut Self {
+        self.message_type = Some(kind);
+        self
+    }
+
+    /// The type of a server's answers.
+    pub fn answer_type(&mut self, kind: Type) -> &mut Self {
+        self.answer_type = Some(kind);
+        self
     }
 
     /// The size of each writer's ring, which holds the small messages. The default is 256 KiB.
@@ -85,6 +176,8 @@ impl Options {
         let name = c_text(name.as_bytes())?;
         let folder = CPath::new(self.folder.as_deref())?;
         let device = CPath::new(self.device.as_deref())?;
+        let messages = self.message_type.as_ref().map(Type::to_c).transpose()?;
+        let answers = self.answer_type.as_ref().map(Type::to_c).transpose()?;
         let setup = sys::petal_channel_setup {
             size: mem::size_of::<sys::petal_channel_setup>() as u32,
             flags: self.flags,
@@ -93,6 +186,10 @@ impl Options {
             folder: folder.as_ptr(),
             device: device.as_ptr(),
             nodes: self.nodes,
+            history: self.history,
+            alignment: self.alignment,
+            r#type: messages.as_ref().map_or(ptr::null(), |kind| &kind.0),
+            answer_type: answers.as_ref().map_or(ptr::null(), |kind| &kind.0),
         };
         let mut raw = ptr::null_mut();
         // SAFETY: the strings outlive the call.

@@ -9,19 +9,50 @@ use std::{io, slice};
 ///
 /// # Safety
 /// The type has no padding, no pointers and no cells, and each bit pattern is a valid value.
-pub unsafe trait Plain: Copy + 'static {}
+pub unsafe trait Plain: Copy + 'static {
+    /// numpy's description of one element, and the number of elements.
+    #[doc(hidden)]
+    fn layout() -> (String, usize) {
+        ("'|u1'".into(), size_of::<Self>())
+    }
+}
+
+/// One entry of numpy's `dtype.descr`.
+pub fn describe_field<T: Plain>(name: &str) -> String {
+    let (element, count) = T::layout();
+    if size_of::<T>() == 0 {
+        return String::new();
+    }
+    format!(
+        "('{}',{element},({count},)),",
+        name.trim_start_matches("r#")
+    )
+}
 
 macro_rules! numbers {
-    ($($number:ty)*) => { $(unsafe impl Plain for $number {})* };
+    ($($number:ty)*) => {$(
+        unsafe impl Plain for $number {
+            fn layout() -> (String, usize) {
+                let order = if cfg!(target_endian = "big") { '>' } else { '<' };
+                (format!("'{order}{}{}'", &stringify!($number)[..1], size_of::<Self>()), 1)
+            }
+        }
+    )*};
 }
 numbers!(u8 u16 u32 u64 u128 i8 i16 i32 i64 i128 f32 f64);
 
 // SAFETY: an array has no gaps between its elements.
-unsafe impl<T: Plain, const N: usize> Plain for [T; N] {}
+unsafe impl<T: Plain, const N: usize> Plain for [T; N] {
+    fn layout() -> (String, usize) {
+        let (element, count) = T::layout();
+        (element, count * N)
+    }
+}
 
 /// Defines a struct with the layout of C that is `Copy` and [`Plain`].
 ///
-/// All fields must be [`Plain`], and padding must be written as a field.
+/// All fields must be [`Plain`], and padding must be written as a field. In a channel's
+/// [`Type`](crate::Type), a field whose name begins with `_` matches the padding of C.
 ///
 /// ```compile_fail,E0080
 /// petalith::plain! { struct Gap { side: u8, price: f64 } }
@@ -51,7 +82,13 @@ macro_rules! plain {
             ::core::assert!(size::<$name>() == 0 $(+ size::<$kind>())*, "the struct has padding");
         };
         // SAFETY: all fields are Plain, and fill the struct.
-        unsafe impl $crate::Plain for $name {}
+        unsafe impl $crate::Plain for $name {
+            fn layout() -> (::std::string::String, usize) {
+                let fields: &[::std::string::String] =
+                    &[$($crate::describe_field::<$kind>(::core::stringify!($field))),*];
+                (::std::format!("[{}]", fields.concat()), 1)
+            }
+        }
     };
 }
 
@@ -64,6 +101,13 @@ pub fn bytes_of<T: Plain>(value: &T) -> &[u8] {
 #[cold]
 fn misfit<T>(bytes: &[u8], how_many: &str) -> io::Error {
     let (name, size, align) = (type_name::<T>(), size_of::<T>(), align_of::<T>());
+    if bytes.as_ptr() as usize & (align - 1) != 0 && align > 16 {
+        let advice = "open the channel with Options::typed or Options::alignment";
+        return error(
+            sys::EBADMSG,
+            format!("{name} must be aligned to {align} bytes: {advice}"),
+        );
+    }
     let sentence = format!(
         "the message has {} bytes, expected {how_many} {name} of {size} bytes, aligned to {align}",
         bytes.len()
@@ -83,7 +127,7 @@ fn count<T>(bytes: &[u8], only_one: bool) -> io::Result<usize> {
 
 /// The bytes of a message as one `T`, without a copy. Another size is `InvalidData`.
 ///
-/// Messages are aligned to 16 bytes.
+/// Messages are aligned to 16 bytes, or as the [type](crate::Options::typed) of the channel needs.
 #[inline]
 pub fn view<T: Plain>(bytes: &[u8]) -> io::Result<&T> {
     // SAFETY: size and alignment are checked, and any bytes are a valid T.

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 use crate::channel::{length, Channel};
 use crate::message::Payload;
-use crate::{sys, FOREVER};
+use crate::wait_set::Sealed;
+use crate::{sys, Batch, Endpoint, Event, Member, FOREVER};
 use crate::{Answer, Claim, Interrupter, Kept, Memory, Message, Options, Request, Snapshot};
 use std::io;
 use std::os::unix::io::{AsFd, AsRawFd, BorrowedFd, RawFd};
@@ -75,6 +76,18 @@ macro_rules! role {
             }
         }
 
+        impl Endpoint for $name {
+            const ROLE: u32 = sys::$role;
+
+            fn into_channel(self) -> Sealed {
+                Sealed(self.0)
+            }
+
+            fn from_channel(channel: Sealed) -> Self {
+                Self(channel.0)
+            }
+        }
+
         impl AsFd for $name {
             fn as_fd(&self) -> BorrowedFd<'_> {
                 self.fd().expect("the channel has no descriptor")
@@ -114,15 +127,30 @@ role! {
     Server = PETAL_CHANNEL_SERVE
 }
 
+/// Gives the methods to each role, and to its [`Member`] of a wait set. `Own` names the role.
 macro_rules! methods {
-    ($($name:ident),+ => $methods:tt) => { $(impl $name $methods)+ };
+    ($($name:ident),+ => $methods:tt) => {$(
+        #[allow(dead_code, clippy::needless_borrow)]
+        const _: () = {
+            type Own = $name;
+            impl $name $methods
+            impl Member<'_, $name> $methods
+        };
+    )+};
 }
+
+methods!(Sender, Receiver, Publisher, Subscriber, Caller, Server => {
+    /// Waits until a peer comes or goes. The first events name the peers that are there.
+    pub fn next_event(&mut self, timeout: Duration) -> io::Result<Event> {
+        self.0.next_event(timeout)
+    }
+});
 
 // A server's petal_channel_claim() helps only its last request, which borrows the server.
 methods!(Sender, Publisher, Caller => {
     /// Gets space for a message of at most `length` bytes. Waits while the channel is full.
     #[inline]
-    pub fn claim(&mut self, length: usize, timeout: Duration) -> io::Result<Claim<'_, Self>> {
+    pub fn claim(&mut self, length: usize, timeout: Duration) -> io::Result<Claim<'_, Own>> {
         Claim::new(&mut self.0, sys::petal_channel_claim, length, timeout)
     }
 });
@@ -130,7 +158,7 @@ methods!(Sender, Publisher, Caller => {
 methods!(Sender, Publisher, Caller, Server => {
     /// Gets space in a buffer, which no reader copies, even if the message is small.
     #[inline]
-    pub fn loan(&mut self, length: usize, timeout: Duration) -> io::Result<Claim<'_, Self>> {
+    pub fn loan(&mut self, length: usize, timeout: Duration) -> io::Result<Claim<'_, Own>> {
         Claim::new(&mut self.0, sys::petal_channel_loan, length, timeout)
     }
 });
@@ -140,6 +168,12 @@ methods!(Sender, Publisher => {
     #[inline]
     pub fn send(&mut self, bytes: &[u8], timeout: Duration) -> io::Result<()> {
         Payload::of(bytes).send(&mut self.0, timeout)
+    }
+
+    /// Sends each slice as a message, with one wake-up. Returns how many of them have fitted.
+    #[inline]
+    pub fn send_batch(&mut self, messages: &[io::IoSlice], timeout: Duration) -> io::Result<usize> {
+        self.0.send_batch(messages, timeout)
     }
 
     /// For `NAME@NODE`: waits until the channel on that host has all messages.
@@ -157,9 +191,15 @@ methods!(Receiver, Subscriber => {
     pub fn recv(&mut self, timeout: Duration) -> io::Result<Message<'_>> {
         Message::next(&mut self.0, timeout)
     }
+
+    /// Waits for a message, and takes up to `most` that one writer has sent in a row.
+    #[inline]
+    pub fn recv_batch(&mut self, most: usize, timeout: Duration) -> io::Result<Batch<'_>> {
+        Batch::next(&mut self.0, most, timeout)
+    }
 });
 
-impl Caller {
+methods!(Caller => {
     /// Sends a request, and waits for its answer.
     #[inline]
     pub fn call(&mut self, bytes: &[u8], timeout: Duration) -> io::Result<Message<'_>> {
@@ -187,9 +227,9 @@ impl Caller {
         let result = unsafe { sys::petal_channel_cancel(self.0.raw, id) };
         self.0.check(result, FOREVER).map(drop)
     }
-}
+});
 
-impl Server {
+methods!(Server => {
     /// Waits for the next request.
     #[inline]
     pub fn recv(&mut self, timeout: Duration) -> io::Result<Request<'_>> {
@@ -200,4 +240,4 @@ impl Server {
     pub fn reply(&mut self, request: &mut Kept, bytes: &[u8]) -> io::Result<()> {
         Payload::of(bytes).reply(&mut self.0, request)
     }
-}
+});

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-//! The C interface: rings/channel.h and rings/channel_look.h. A test compares it with the headers.
+//! The C interface: rings/channel.h and its companions. A test compares it with the headers.
 
 #![allow(non_camel_case_types)]
 
-use std::os::raw::{c_char, c_int, c_void};
+use std::os::raw::{c_char, c_int, c_ulong, c_void};
 
 macro_rules! interface {
     (
@@ -31,7 +31,7 @@ macro_rules! interface {
                 let start = std::ptr::addr_of!(one) as usize;
                 facts.push(format!("sizeof({name}) == {}", std::mem::size_of::<$record>()));
                 $(
-                    let field = stringify!($field);
+                    let field = stringify!($field).trim_start_matches("r#");
                     let offset = std::ptr::addr_of!(one.$field) as usize - start;
                     facts.push(format!("offsetof({name}, {field}) == {offset}"));
                     facts.push(same_type(&format!("(({name} *)0)->{field}"), &<$holds>::in_c()));
@@ -54,17 +54,23 @@ pub mod client;
 pub struct petal_channel([u8; 0]);
 #[repr(C)]
 pub struct petal_channel_snapshot([u8; 0]);
+#[repr(C)]
+pub struct petal_channel_set([u8; 0]);
+#[repr(C)]
+pub struct petal_channel_field([u8; 0]);
 
 pub type Handle = *mut petal_channel;
 pub type Found = unsafe extern "C" fn(*mut c_void, *const c_char) -> c_int;
 pub type TakeSpace = unsafe extern "C" fn(Handle, u32, u64, *mut *mut c_void) -> c_int;
 
 interface! {
+    const ENOENT: c_int = 2;
     const EINTR: c_int = 4;
     const EINVAL: c_int = 22;
     const ENODATA: c_int = 61;
     const ETIME: c_int = 62;
     const EBADMSG: c_int = 74;
+    const EPROTOTYPE: c_int = 91;
     const ETIMEDOUT: c_int = 110;
     const PETAL_ECORRUPT: c_int = 5000;
     const PETAL_ETAKEN: c_int = 5013;
@@ -81,6 +87,12 @@ interface! {
     const PETAL_CHANNEL_LOSSLESS: u32 = 8;
     const PETAL_CHANNEL_HUGE_PAGES: u32 = 16;
     const PETAL_CHANNEL_SLOW_TIER: u32 = 32;
+    const PETAL_CHANNEL_FIXED: u32 = 64;
+    const PETAL_CHANNEL_NEWEST: u32 = 128;
+    const PETAL_CHANNEL_READABLE: u32 = 1;
+    const PETAL_CHANNEL_WRITABLE: u32 = 2;
+    const PETAL_CHANNEL_EVENTS: u32 = 4;
+    const PETAL_CHANNEL_JOINED: u32 = 1;
     const PETAL_CHANNEL_PAGES_PLAIN: u32 = 0;
     const PETAL_CHANNEL_PAGES_TRANSPARENT: u32 = 1;
     const PETAL_CHANNEL_PAGES_RESERVED: u32 = 2;
@@ -94,6 +106,33 @@ interface! {
         folder: *const c_char,
         device: *const c_char,
         nodes: u64,
+        history: u32,
+        alignment: u32,
+        r#type: *const petal_channel_type,
+        answer_type: *const petal_channel_type,
+    }
+    struct petal_channel_type {
+        size: u32,
+        alignment: u32,
+        name: *const c_char,
+        encoding: *const c_char,
+        schema: *const c_void,
+        schema_bytes: u32,
+        bytes: u32,
+        fields: *const petal_channel_field,
+        field_count: u32,
+    }
+    struct petal_channel_event {
+        size: u32,
+        change: u32,
+        peer: u32,
+        peers: u32,
+        pid: u32,
+        program: [c_char; 32],
+    }
+    struct iovec {
+        iov_base: *mut c_void,
+        iov_len: c_ulong,
     }
     struct petal_channel_memory {
         size: u32,
@@ -163,6 +202,21 @@ interface! {
     fn petal_channel_claim(channel: Handle, length: u32, ns: u64, bytes: *mut *mut c_void) -> c_int;
     fn petal_channel_loan(channel: Handle, length: u32, ns: u64, bytes: *mut *mut c_void) -> c_int;
     fn petal_channel_next(channel: Handle, message: *mut petal_channel_message, ns: u64) -> c_int;
+    fn petal_channel_send_batch(channel: Handle, all: *const iovec, count: u32, ns: u64) -> c_int;
+    fn petal_channel_next_batch(
+        channel: Handle, messages: *mut petal_channel_message, count: u32, ns: u64
+    ) -> c_int;
+    fn petal_channel_next_event(channel: Handle, event: *mut petal_channel_event, ns: u64) -> c_int;
+    fn petal_channel_detach(
+        channel: Handle, finish: bool, kept: *const petal_channel_message, count: u32
+    ) -> c_int;
+    fn petal_channel_set_open(flags: u32, set: *mut *mut petal_channel_set) -> c_int;
+    fn petal_channel_set_add(
+        set: *mut petal_channel_set, channel: Handle, interests: u32, key: *mut c_void
+    ) -> c_int;
+    fn petal_channel_set_remove(set: *mut petal_channel_set, channel: Handle) -> c_int;
+    fn petal_channel_set_wait(set: *mut petal_channel_set, ns: u64, key: *mut *mut c_void) -> c_int;
+    fn petal_channel_set_close(set: *mut petal_channel_set) -> ();
     fn petal_channel_keep(channel: Handle, message: *mut petal_channel_message) -> c_int;
     fn petal_channel_release(channel: Handle, id: u32) -> c_int;
     fn petal_channel_answer(channel: Handle, bytes: *const c_void, length: u32) -> c_int;
@@ -229,6 +283,8 @@ mod check {
         c_int = "int",
         u32 = "uint32_t",
         u64 = "uint64_t",
+        petal_channel_set = "struct petal_channel_set",
+        petal_channel_field = "struct petal_channel_field",
         f64 = "double",
         [c_char; 32] = "char[32]",
         Found = "int (*)(void *, const char *)",
@@ -253,8 +309,11 @@ mod check {
     }
 
     /// Returns the compiler's complaints.
-    pub fn doubts(header: &str, facts: &[String]) -> Option<String> {
-        let mut source = format!("#include <errno.h>\n#include <stddef.h>\n#include <{header}>\n");
+    pub fn doubts(headers: &str, facts: &[String]) -> Option<String> {
+        let mut source = String::from("#include <errno.h>\n#include <stddef.h>\n");
+        for header in headers.split(' ') {
+            source.extend(["#include <", header, ">\n"]);
+        }
         for fact in facts {
             source.extend(["_Static_assert(", fact, ", \"", fact, "\");\n"]);
         }
@@ -273,7 +332,7 @@ mod check {
 
     #[test]
     fn constants_structs_and_functions_are_those_of_the_headers() {
-        let header = "rings/channel_look.h";
+        let header = "rings/channel_hold.h rings/channel_look.h rings/channel_type.h";
         assert!(doubts(header, &[same_type("petal_channel_fd", "int(int)")]).is_some());
         if let Some(complaints) = doubts(header, &facts()) {
             panic!("{complaints}");

@@ -138,7 +138,8 @@ fn options_reach_the_library() -> io::Result<()> {
 
 #[test]
 fn kept_messages_outlive_their_channel() -> io::Result<()> {
-    let (_folder, options) = Folder::new("kept");
+    let (_folder, mut options) = Folder::new("kept");
+    options.lossless(true);
     let mut subscriber = Subscriber::open_with("a", &options)?;
     let mut publisher = Publisher::open_with("a", &options)?;
     // More than a reader may keep at once, so each drop must release.
@@ -151,7 +152,11 @@ fn kept_messages_outlive_their_channel() -> io::Result<()> {
     let small = subscriber.recv(NO_WAIT)?.keep()?;
     let large = subscriber.recv(NO_WAIT)?.keep()?;
     drop(subscriber);
-    assert_eq!(publisher.peers()?, 1);
+    assert_eq!(publisher.peers()?, 0);
+    for _ in 0..100 {
+        publisher.send(&[8; 10_000], NO_WAIT)?;
+    }
+    publisher.send(&vec![8; LARGE], NO_WAIT)?;
     let reader = thread::spawn(move || *small == *b"small" && *large == *vec![7; LARGE]);
     assert!(reader.join().unwrap());
     assert_eq!(publisher.peers()?, 0);
@@ -297,4 +302,98 @@ fn the_descriptor_reports_a_message() -> io::Result<()> {
     sender.send(b"wake", FOREVER)?;
     assert_eq!(unsafe { poll(&mut watch, 1, 0) }, 1);
     receiver.recv(NO_WAIT).map(drop)
+}
+
+#[test]
+fn a_channel_checks_its_type() -> io::Result<()> {
+    plain! { struct Cents { number: u64, price: i64 } }
+    plain! { struct Longer { number: u64, price: f64, r#type: u8, _gap: [u8; 7], at: [Tick; 2] } }
+
+    let (_folder, mut options) = Folder::new("typed");
+    let mut subscriber = Subscriber::open_with("a", options.typed::<Tick>())?;
+    let error = Publisher::open_with("a", options.typed::<Cents>()).unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::InvalidData);
+    assert!(error.to_string().contains("'price' is float64"), "{error}");
+    options.message_type(Type::encoded("Tick", "flatbuffer", b""));
+    assert!(Publisher::open_with("a", &options).is_err());
+
+    let mut publisher = Publisher::open_with("a", options.typed::<Longer>())?;
+    let mut claim = publisher.claim(std::mem::size_of::<Longer>(), NO_WAIT)?;
+    view_mut::<Longer>(&mut claim)?.price = 2.5;
+    claim.send()?;
+    publisher.send(b"short", NO_WAIT)?;
+    assert_eq!(subscriber.recv(NO_WAIT)?.view::<Tick>()?.price, 2.5);
+    assert!(subscriber.recv(NO_WAIT)?.view::<Tick>().is_err());
+    Ok(())
+}
+
+#[test]
+fn payloads_have_the_alignment_of_their_type() -> io::Result<()> {
+    plain! { #[repr(align(64))] struct Line { words: [u64; 8] } }
+
+    let (_folder, mut options) = Folder::new("aligned");
+    options.typed::<Line>();
+    let mut subscriber = Subscriber::open_with("a", &options)?;
+    let mut publisher = Publisher::open_with("a", &options)?;
+    for number in 0..1000 {
+        let mut claim = publisher.claim(64, NO_WAIT)?;
+        view_mut::<Line>(&mut claim)?.words = [number; 8];
+        claim.send()?;
+        let message = subscriber.recv(NO_WAIT)?;
+        assert_eq!(view::<Line>(&message)?.words[7], number);
+        assert_eq!(message.keep()?.view::<Line>()?.words[7], number);
+    }
+    Ok(())
+}
+
+#[test]
+fn batches_history_and_the_newest_message() -> io::Result<()> {
+    let (_folder, options) = Folder::new("batches");
+    let mut publisher = Publisher::open_with("a", options.clone().history(3).fixed(true))?;
+    let mut newest = Subscriber::open_with("a", options.clone().newest(true))?;
+    let mut all = Subscriber::open_with("a", options.clone().lossless(true))?;
+    let messages = [b"a", b"b", b"c"].map(|text| io::IoSlice::new(text));
+    assert_eq!(publisher.send_batch(&messages, NO_WAIT)?, 3);
+    let batch = all.recv_batch(8, NO_WAIT)?;
+    assert_eq!(batch.iter().map(|m| m[0]).collect::<Vec<_>>(), b"abc");
+    assert_eq!(*newest.recv(NO_WAIT)?, *b"c");
+    let mut late = Subscriber::open_with("a", options.clone().history(2))?;
+    assert_eq!(*late.recv(NO_WAIT)?, *b"b");
+    assert!(publisher.loan(16 * LARGE, NO_WAIT).is_err());
+    Ok(())
+}
+
+#[test]
+fn a_wait_set_reports_events_and_hears_of_dropped_requests() -> io::Result<()> {
+    let (_folder, options) = Folder::new("set");
+    let server = Server::open_with("a", &options)?;
+    let stop = server.interrupter();
+    let mut set = WaitSet::new()?;
+    let requests = set.add(server, Interest::READABLE)?;
+    let feed = set.add(Publisher::open_with("b", &options)?, Interest::EVENTS)?;
+    let _subscriber = Subscriber::open_with("b", &options)?;
+    while set.wait(FOREVER)? != (feed, Interest::EVENTS) {}
+    assert!(set.get::<Sender>(feed).is_none());
+    let event = set.remove::<Publisher>(feed).unwrap().next_event(NO_WAIT)?;
+    assert_eq!((event.joined, event.pid), (true, process::id()));
+
+    let (hand, take) = std::sync::mpsc::channel();
+    let thread = thread::spawn(move || -> io::Result<()> {
+        loop {
+            assert_eq!(set.wait(FOREVER)?.0, requests);
+            match set.get::<Server>(requests).unwrap().recv(NO_WAIT) {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                request => hand.send(request?.keep()?).unwrap(),
+            }
+        }
+    });
+    let mut caller = Caller::open_with("a", &options)?;
+    for _ in 0..50 {
+        caller.ask(b"dropped", FOREVER, FOREVER)?;
+        drop(take.recv().unwrap());
+        assert!(caller.recv(FOREVER)?.message.is_err());
+    }
+    stop.interrupt();
+    assert_eq!(kind(thread.join().unwrap()), Some(ErrorKind::Interrupted));
+    Ok(())
 }
