@@ -39,8 +39,8 @@
 #define FIRST_NS PETAL_S(1)
 /* So long the forwards at a front may take to end, after the ring has got another primary. */
 #define LEAVE_NS PETAL_MS(300)
-/* How often a client with several nodes checks that its primary is not cut off. */
-#define SURVEY_NS PETAL_MS(250)
+/* How often a busy client checks that its primary is not cut off. */
+#define SURVEY_NS PETAL_MS(200)
 /* So long a search leaves out a node that has missed a new epoch. */
 #define SHUN_NS PETAL_S(2)
 /* A program leaves the later openings of a ring to the front. */
@@ -70,10 +70,11 @@ struct near {
 	struct client_backend *inner; /* NULL: none */
 	struct client_backend *asks;  /* NULL: not needed yet */
 	bool is_remote, is_lost, is_leaving;
-	bool lacks_front;  /* the primary's node has none */
-	bool is_unreached; /* the last connection to a front has failed */
-	bool is_crowded;   /* the ring has no opening for this client */
-	unsigned dir;      /* that of the last inner backend */
+	bool lacks_front;   /* the primary's node has none */
+	bool is_unreached;  /* the last connection to a front has failed */
+	bool is_crowded;    /* the ring has no opening for this client */
+	unsigned dir;       /* that of the last inner backend */
+	json_int_t primary; /* the node of a remote inner backend */
 	struct client_watch moved;
 	struct client_timer survey;
 
@@ -546,6 +547,7 @@ static int use_front(struct near *near, struct probe *probe)
 		return err;
 	}
 	near->is_remote = true;
+	near->primary = json_integer_value(json_object_get(answer, "node"));
 	probe->answer.fds[1] = -1;
 	if (*moved_fd >= 0 &&
 	    client_watch(client, &near->moved, *moved_fd, EPOLLIN) == 0)
@@ -689,14 +691,17 @@ static void search(struct near *near)
 		judge_round(near);
 }
 
-/* A node that is cut off never hears of the next primary, so the client asks its other nodes. */
+/*
+ * A node that is cut off never hears of the next primary, and one that has restarted no longer
+ * signals "moved". So a client without progress asks all its nodes for the ring's primary.
+ */
 
 static bool is_cut_off(const struct near *near)
 {
 	const struct opening *opening;
 
 	if (near->is_remote)
-		return petal_client_waits(near->backend.client) == -ETIMEDOUT;
+		return client_remote_is_stalled(near->inner);
 	opening = CLIENT_OF(near->inner, struct opening, backend);
 	return !petal_log_hands_out(&opening->ring.log, petal_clock_now_ns());
 }
@@ -709,11 +714,11 @@ static void on_survey(struct petal_client *client, struct client_timer *timer)
 	    !is_cut_off(near))
 		return;
 	for (unsigned i = 0; i < near->probe_count; i++) {
-		if (i != near->dir &&
+		if ((i != near->dir || near->is_remote) &&
 		    !client_link_is_open(&near->probes[i].link))
 			ask_node(near, i,
-				 json_pack("{s:s, s:s}", "op", "rings", "only",
-					   settings_of(near)->ring));
+				 json_pack("{s:s, s:s}", "op", "ring-primary",
+					   "name", settings_of(near)->ring));
 	}
 }
 
@@ -727,13 +732,16 @@ static void judge_survey(struct near *near)
 
 		if (!probe->has_answer)
 			continue;
-		ring = json_array_get(
-			json_object_get(probe->answer.object, "rings"), 0);
-		if (!near->is_lost &&
+		ring = probe->answer.object;
+		if (!near->is_lost && !near->is_leaving &&
+		    !(near->is_remote &&
+		      json_integer_value(json_object_get(ring, "primary")) ==
+			      near->primary) &&
 		    json_integer_value(json_object_get(ring, "epoch")) >
 			    client_ring(client)->epoch) {
-			near->probes[near->dir].shunned_ns =
-				petal_clock_now_ns() + SHUN_NS;
+			if (i != near->dir)
+				near->probes[near->dir].shunned_ns =
+					petal_clock_now_ns() + SHUN_NS;
 			on_lose(near, -PETAL_ENOTPRIMARY,
 				"the ring has got another primary");
 		}
@@ -760,7 +768,8 @@ static void near_flush(struct client_backend *backend)
 			return;
 		pass_waiting(near);
 		near->inner->operations->flush(near->inner);
-		if (near->probe_count > 1)
+		if (near->probe_count > 1 ||
+		    (near->is_remote && settings_of(near)->front == NULL))
 			judge_survey(near);
 		if (near->is_lost || (near->is_leaving && has_left(near))) {
 			end_round(near);

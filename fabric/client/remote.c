@@ -497,13 +497,20 @@ static uint64_t stall_ns(const struct remote *remote)
 	    !client_holds(remote->backend.client))
 		return PETAL_CLOCK_NEVER;
 	/* A client that may ping only rarely keeps a scout, whose front announces each epoch. */
-	if (session->stuck_ns != 0 || session->ping_every_ns > PING_NS ||
+	if (session->stuck_ns != 0 ||
+	    (session->ping_every_ns > PING_NS && !remote->lose) ||
 	    (remote->failures > 0 && remote->book.front_count > 0))
 		return 0;
 	if (is_up(session) && expects_answer(session) && !session->is_full &&
 	    (since_ns == 0 || session->answer_ns < since_ns))
 		since_ns = session->answer_ns;
 	return since_ns == 0 ? PETAL_CLOCK_NEVER : since_ns + STALL_NS;
+}
+
+bool client_remote_is_stalled(struct client_backend *backend)
+{
+	return stall_ns(CLIENT_OF(backend, struct remote, backend)) <=
+	       petal_clock_now_ns();
 }
 
 /* A request to petald cannot be repeated, so a front that answers may finish it. */

@@ -4,6 +4,7 @@
 
 #include "fabric/config/host.h"
 
+struct client_backend;
 struct petal_client;
 struct petal_client_call;
 struct petal_log;
@@ -23,5 +24,8 @@ struct remote_route {
 void client_remote_refuse(struct petal_client *client,
 			  struct petal_client_call *call, int err,
 			  const char *why);
+
+/* Whether the calls of a backend of client_remote_open() make no progress. */
+bool client_remote_is_stalled(struct client_backend *backend);
 
 #endif

@@ -80,6 +80,21 @@ static void on_front_way(struct daemon *d, struct daemon_client *client,
 		open_elsewhere(d, client, ring, true, NULL);
 }
 
+static void on_primary(struct daemon *d, struct daemon_client *client,
+		       const struct daemon_ring *ring)
+{
+	if (ring == NULL)
+		daemon_clients_refuse(&d->node, client, -ENOENT,
+				      "there is no such ring");
+	else
+		daemon_clients_answer(
+			&d->node, client,
+			json_pack("{s:b, s:i, s:I}", "ok", 1, "primary",
+				  (int)ring->config.primary, "epoch",
+				  (json_int_t)ring->config.epoch),
+			NULL, 0);
+}
+
 /* A thread of the front has lost its client (fabric/front/visit.c). */
 static void on_bury(struct daemon *d, struct daemon_client *client)
 {
@@ -142,6 +157,8 @@ bool daemon_serve(struct replica *node, struct daemon_client *client,
 			       request);
 	else if (strcmp(op, "front-way") == 0 && name != NULL)
 		on_front_way(d, client, daemon_slots_find(node, name));
+	else if (strcmp(op, "ring-primary") == 0 && name != NULL)
+		on_primary(d, client, daemon_slots_find(node, name));
 	else if (strcmp(op, "ring-bury") == 0)
 		on_bury(d, client);
 	else if (strcmp(op, "keys") == 0)
