@@ -47,27 +47,17 @@ def machine(sheet: Sheet) -> Lines:
 
 @table
 def headline(sheet: Sheet) -> Lines:
-    def line(title: str, show: Show, unit: str, run: str, ours: str, peers: dict[str, str],
-             **keys: object) -> list[str]:
-        figure = sheet.cell(lambda row: show(row) + unit, run, impl=ours, **keys)
-        return [title, figure, ", ".join(f"{name} {sheet.cell(show, run, impl=impl, **keys)}"
-                                         for name, impl in peers.items())]
-
-    sockets = {"iceoryx": "iceoryx", "TCP": "tcp", "gRPC": "grpc-tcp"}
-    yield ["", "Petalith", "others"]
-    yield line("64 B through a channel and back, with the default options", US, " us", "channel",
-               "call-default", {}, case="trip")
-    yield line("the same from Python to Python", US, " us", "channel", "petalith",
-               {"`multiprocessing.Pipe`": "pipe", "pyzmq": "pyzmq"}, case="python")
-    yield line("8 B through rings and back, both processes spin", US, " us", "rtt", "petal-spsc",
-               sockets, wait="spin", bytes=8)
-    yield line("the same, both processes sleep while they wait", US, " us", "rtt", "petal-spsc",
-               sockets, wait="sleep", bytes=8)
-    yield line("64 B from one producer to one consumer", MILLIONS, " million/s", "stream",
-               "petal-spsc", {"DPDK `rte_ring`": "rte_ring zc"}, window=1)
-    yield line("256 B through a queue on two of three disks, 64 at a time", RATE, "/s", "queue",
-               "petal-ring", {"Redis streams": "redis-stream-aof", "RabbitMQ": "rabbitmq"},
-               case="w64", level="disk")
+    """Each row has the recommended interface beside the best measured peer, with a range."""
+    yield ["work", "Petalith", "best peer", "Petalith / peer"]
+    for language, run, ours, name, peer, rate in (
+        ("C", "front", "petal-front", "NATS JetStream", "nats-r3", RATE),
+        ("Python", "python", "petalith", "Redis streams", "redis-stream",
+         scaled("msgs_per_s", 0.1)),
+    ):
+        against = noted(rf"against {peer}: rate x ([\d.]+ \(.*?\))")
+        figure, ratio = sheet.cells([rate, against], run, impl=ours, case="w64")
+        yield [f"replicated queue over TCP from {language}, 256 B, 64 in flight: messages/s",
+               figure, f"{name} {sheet.cell(rate, run, impl=peer, case='w64')}", ratio]
 
 
 @table
@@ -89,6 +79,7 @@ def rtt(sheet: Sheet) -> Lines:
 def stream(sheet: Sheet) -> Lines:
     yield ["ring", "messages at once", "millions a second", "time, x memcpy"]
     for title, impl, windows in (("Petalith `spsc`", "petal-spsc", (1, 32)),
+                                 ("Petalith `spsc`, indexed", "petal-index", (1, 32)),
                                  ("DPDK `rte_ring`, zero copy", "rte_ring zc", (1, 32)),
                                  ("Concurrency Kit `ck_ring`", "ck_ring", (1,))):
         for window in windows:

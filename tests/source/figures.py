@@ -56,9 +56,14 @@ def main(work):
         json.dumps({"machine": MACHINE}) + "\n" +
         row("petal-spsc", note="ratio 1.25 to 2.00 in 10 rounds") +
         row("iceoryx", n=0, note="not run: iceoryx is not installed") + '{"half a li')
+    (work / "fabric/front").write_text(
+        json.dumps({"machine": MACHINE}) + "\n" +
+        row("petal-front", case="w64", cpu_ns_per_msg=9,
+            note="against nats-r3: rate x 3.1 (2.9 to 5.7)"))
 
     readme, page = measure(work)
-    assert "| 1.23 us | iceoryx not run," in readme and "Abacus on 2001-02-03" in readme, readme
+    assert "| 7,000,000 | NATS JetStream not run | 3.1 (2.9 to 5.7) |" in readme, readme
+    assert "Abacus on 2001-02-03" in readme, readme
     for text in ("| Petalith `spsc` | 1.23 | 56.8 | 1.50 (1.25 to 2.00) |",
                  "- `iceoryx`: not run: iceoryx is not installed.",
                  "| Petalith `spsc` | 1 | failed | failed |",
