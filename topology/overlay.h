@@ -27,7 +27,8 @@ extern "C" {
  *
  * The caller owns the connections. It dials when a SEND needs a connection. It keeps and watches
  * the connection with a neighbour from UP to DOWN, and may close any other that is idle. Messages
- * to one peer must arrive in their order. If one may be lost, the caller must report FAILED.
+ * to one peer must arrive in their order. If one may be lost, the caller must report FAILED,
+ * or SKIPPED if it has dropped only broadcasts.
  *
  * Always true: for each name, UP and DOWN alternate, and UP comes first. A node delivers the
  * broadcasts of one origin in their order, at most once, and counts those that it skips.
@@ -98,6 +99,8 @@ enum petal_overlay_event_type {
 	PETAL_OVERLAY_NEIGHBOURS,
 	/** The option @cycle_ns is now @number. UINT64_MAX stops the periodic work. */
 	PETAL_OVERLAY_CYCLE,
+	/** The caller has dropped SENDs with a @sequence for the slow @peer, and can send again. */
+	PETAL_OVERLAY_SKIPPED,
 };
 
 /** struct petal_overlay_event - one event */
@@ -244,8 +247,8 @@ petal_overlay_options(const struct petal_overlay *overlay);
 /**
  * struct petal_overlay_kind - a way to choose neighbours
  *
- * The step gets every event except BROADCAST and the messages of the tree. It answers by the five
- * functions below, which only a kind may call. After FAILED, the peer is no longer a neighbour.
+ * The step gets every event except BROADCAST, SKIPPED and the messages of the tree. It answers by
+ * the five functions below, which only a kind may call. After FAILED, the peer is no neighbour.
  */
 struct petal_overlay_kind {
 	/** @size: sizeof(struct petal_overlay_kind). */

@@ -147,6 +147,9 @@ static int run(struct petal_overlay *o, const struct petal_overlay_event *event)
 	case PETAL_OVERLAY_CYCLE:
 		o->options.cycle_ns = event->number;
 		break;
+	case PETAL_OVERLAY_SKIPPED:
+		overlay_tree_skipped(o, event->peer);
+		return 0;
 	default:
 		break;
 	}
@@ -165,6 +168,7 @@ static int check(const struct petal_overlay_event *event)
 	case PETAL_OVERLAY_SEED:
 	case PETAL_OVERLAY_HEARD:
 	case PETAL_OVERLAY_FAILED:
+	case PETAL_OVERLAY_SKIPPED:
 		return overlay_peer_check(event->peer) ? 0 : -EINVAL;
 	case PETAL_OVERLAY_BROADCAST:
 		return event->length <= PETAL_OVERLAY_PAYLOAD_MAX ? 0

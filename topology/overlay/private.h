@@ -139,6 +139,8 @@ int overlay_tree_broadcast(struct petal_overlay *o, const void *bytes,
 int overlay_tree_hear(struct petal_overlay *o,
 		      const struct petal_overlay_event *event);
 void overlay_tree_link(struct petal_overlay *o, struct overlay_link *link);
+void overlay_tree_skipped(struct petal_overlay *o,
+			  const struct petal_overlay_peer *peer);
 void overlay_tree_tick(struct petal_overlay *o);
 void overlay_tree_fini(struct petal_overlay *o);
 

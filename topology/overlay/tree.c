@@ -19,6 +19,8 @@
 
 #define ANNOUNCE_NS PETAL_MS(20)
 #define GRAFT_NS PETAL_MS(100)
+/* A parent that delivers, but stays so far behind another neighbour, is replaced. */
+#define LAG_NS PETAL_MS(400)
 #define KEEP_NS PETAL_S(30)
 
 enum { ORIGINS_MAX = 4096, OFFERS_MAX = 8 };
@@ -33,7 +35,9 @@ struct overlay_origin {
 	uint64_t parent;   /* id of the neighbour that sends its payloads */
 	uint64_t graft_ns; /* while there are offers: the end of the wait */
 	uint64_t graft_next; /* next, when that wait began */
-	bool has_news;       /* a delivery is not yet announced */
+	uint64_t offered,
+		offered_ns; /* a sequence that a neighbour has, and since when */
+	bool has_news;      /* a delivery is not yet announced */
 	bool is_older; /* than this node, which has yet to learn where to begin */
 	uint32_t offer_count;
 	struct {
@@ -269,6 +273,10 @@ static void offer(struct petal_overlay *o, struct overlay_origin *origin,
 		wait_for(o, origin,
 			 overlay_find(o, origin->parent) != NULL ? GRAFT_NS
 								 : 0);
+	if (origin->offered < origin->next) {
+		origin->offered = sequence;
+		origin->offered_ns = o->now_ns;
+	}
 	while (i < origin->offer_count && i < OFFERS_MAX - 1 &&
 	       origin->offers[i].id != from->id)
 		i++;
@@ -281,6 +289,8 @@ static void offer(struct petal_overlay *o, struct overlay_origin *origin,
 static void graft(struct petal_overlay *o, struct overlay_origin *origin)
 {
 	bool is_stuck = origin->next == origin->graft_next;
+	bool is_late = origin->next <= origin->offered &&
+		       o->now_ns - origin->offered_ns > LAG_NS;
 	uint64_t wait_ns = GRAFT_NS;
 	uint32_t count = 0;
 
@@ -290,11 +300,12 @@ static void graft(struct petal_overlay *o, struct overlay_origin *origin)
 
 		if (link == NULL || origin->offers[i].sequence < origin->next)
 			continue;
-		if (!is_stuck) {
+		if (!is_stuck && !(is_late && link->id != origin->parent)) {
 			origin->offers[count++] = origin->offers[i];
 			continue;
 		}
-		is_stuck = false;
+		is_stuck = is_late = false;
+		origin->offered = 0;
 		origin->parent = link->id;
 		overlay_put(&origin->pruned, link->slot, false);
 		say(o, link, OVERLAY_GRAFT, origin, origin->next);
@@ -436,6 +447,21 @@ void overlay_tree_link(struct petal_overlay *o, struct overlay_link *link)
 		link->is_new = true;
 		announce_soon(o);
 	}
+}
+
+/* Later payloads would be useless behind the gap. The peer hears what it lacks, and grafts. */
+void overlay_tree_skipped(struct petal_overlay *o,
+			  const struct petal_overlay_peer *peer)
+{
+	struct overlay_link *link = overlay_find(o, overlay_id(peer));
+
+	if (link == NULL)
+		return;
+	for (struct overlay_origin *origin = o->tree.origins; origin != NULL;
+	     origin = origin->older)
+		overlay_put(&origin->lazy, link->slot, true);
+	link->is_new = true;
+	announce_soon(o);
 }
 
 /* A new neighbour learns of all recent broadcasts, which it may have missed during a cut. */

@@ -603,6 +603,70 @@ static void wrong_arguments_are_refused(void **state)
 	petal_overlay_close(lone);
 }
 
+static void link_each_seed(struct petal_overlay *o, void *state,
+			   uint64_t now_ns,
+			   const struct petal_overlay_event *event)
+{
+	(void)state;
+	(void)now_ns;
+	if (event->type == PETAL_OVERLAY_SEED)
+		petal_overlay_link(o, event->peer);
+}
+
+static void note_graft(void *context, const struct petal_overlay_action *action)
+{
+	if (action->type == PETAL_OVERLAY_SEND &&
+	    *(const uint8_t *)action->bytes == OVERLAY_GRAFT)
+		*(char *)context = action->peer->name[0];
+}
+
+/* One neighbour passes on a broadcast each 10 ms, while the other announces two. */
+static void a_parent_that_falls_behind_is_replaced(void **state)
+{
+	static const struct petal_overlay_kind kind = {
+		.size = sizeof(kind), .step = link_each_seed
+	};
+	static const struct petal_overlay_peer peers[] = { { .name = "slow" },
+							   { .name = "fast" } };
+	char grafted = 0;
+	const struct petal_overlay_options options = { .size = sizeof(options),
+						       .self.name = "self",
+						       .act = note_graft,
+						       .context = &grafted,
+						       .kind = &kind };
+	struct petal_overlay_event event = { .type = PETAL_OVERLAY_START };
+	struct petal_overlay *o;
+
+	(void)state;
+	assert_ok(petal_overlay_open(&options, &o));
+	assert_ok(petal_overlay_step(o, 0, &event));
+	event.type = PETAL_OVERLAY_SEED;
+	for (event.peer = peers; event.peer < peers + 2; event.peer++)
+		assert_ok(petal_overlay_step(o, 0, &event));
+	for (uint64_t i = 2; i < 400 && !grafted; i++) {
+		const struct overlay_mark mark = { .sequence = i % 2 ? i
+								     : i / 2,
+						   .origin = peers[1] };
+		uint8_t bytes[1 + OVERLAY_MARK_BYTES] = {
+			i % 2 ? OVERLAY_HAVE : OVERLAY_PAYLOAD
+		};
+
+		event = (struct petal_overlay_event){
+			.type = PETAL_OVERLAY_HEARD,
+			.peer = &peers[i % 2],
+			.bytes = bytes,
+			.length =
+				(size_t)(overlay_write_mark(bytes + 1, &mark) -
+					 bytes)
+		};
+		assert_ok(petal_overlay_step(o, PETAL_MS(5 * i), &event));
+		event.type = PETAL_OVERLAY_TICK;
+		assert_ok(petal_overlay_step(o, PETAL_MS(5 * i), &event));
+	}
+	assert_int_equal(grafted, 'f');
+	petal_overlay_close(o);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -620,6 +684,7 @@ int main(void)
 		cmocka_unit_test(seeds_may_change_their_names_or_leave),
 		cmocka_unit_test(damaged_messages_are_refused_or_harmless),
 		cmocka_unit_test(a_full_table_of_origins_forgets_the_oldest),
+		cmocka_unit_test(a_parent_that_falls_behind_is_replaced),
 		cmocka_unit_test(wrong_arguments_are_refused),
 	};
 	int failures;
