@@ -38,7 +38,7 @@ extern "C" {
  * Crash: a router keeps no message, and its progress lies in the channels. So its successor
  * continues without a loss or a repetition.
  *
- * All of this is new in 0.3.0. Link with `pkg-config --libs petalith-router`.
+ * Routers are new in 0.3.0. Link with `pkg-config --libs petalith-router`.
  */
 
 #define PETAL_ROUTER_PORT 7601u
@@ -54,12 +54,16 @@ extern "C" {
  * @PETAL_ROUTER_SPIN: petal_router_step() waits in a loop, and never sleeps
  * @PETAL_ROUTER_OVERWRITE: a carrier may overwrite shared memory that has other contents
  * @PETAL_ROUTER_FAULTS: the router's user and root may give it rules by `petal fault`
+ * @PETAL_ROUTER_BATCH: messages of embedded channels that follow each other within 50 us share a
+ *	system call. The first one leaves at once, and the last ones at the program's next wait,
+ *	petal_channel_flush() or petal_router_step(). New in 0.4.0.
  */
 enum petal_router_flag {
 	PETAL_ROUTER_IN_CLEAR = 1 << 0,
 	PETAL_ROUTER_SPIN = 1 << 1,
 	PETAL_ROUTER_OVERWRITE = 1 << 2,
 	PETAL_ROUTER_FAULTS = 1 << 3,
+	PETAL_ROUTER_BATCH = 1 << 4,
 };
 
 /**
@@ -71,7 +75,8 @@ enum petal_router_flag {
  *	means any free port. NULL: this router only dials.
  * @peers: the nodes that programs may name, such as "n2=10.0.0.2, n3=db.example:7700"
  * @exports: the channels that other routers may open, such as "orders, prices.*". NULL: none.
- * @key_file: the key that all routers share, as `petal router key` makes it
+ * @key_file: the key that all routers share, as `petal router key` makes it. With several keys, one
+ *	on each line, the router dials with the first and accepts all.
  * @key: PETAL_ROUTER_KEY_BYTES bytes instead of @key_file
  * @folder: the folder of the channels, as in struct petal_channel_setup
  * @provider: libfabric's provider, for the carrier RDMA
@@ -88,7 +93,7 @@ enum petal_router_flag {
  * @neighbours: the overlay: "all", "seeds", or a number from "3" to "100". NULL: "all".
  * @advertise: the address at which others dial this router. NULL: the first one of @listen for
  *	TCP, but the loopback comes last. If that is 0.0.0.0, the router takes the address of its
- *	first connection.
+ *	first connection, and another one when the host loses that address.
  */
 struct petal_router_options {
 	uint32_t size;
@@ -160,6 +165,26 @@ int petal_router_add_peer(struct petal_router *router, const char *node,
  */
 int petal_router_set_neighbours(struct petal_router *router,
 				const char *neighbours);
+
+/**
+ * petal_router_set_exports() - change the option @exports of a running router
+ *
+ * Other hosts lose the channels and processes that are no longer exported. Their messages wait,
+ * and arrive if the channel is exported again. New in 0.4.0.
+ *
+ * Return: 0; -EINVAL: the list is not valid; -ENOMEM. An error changes nothing.
+ */
+int petal_router_set_exports(struct petal_router *router, const char *exports);
+
+/**
+ * petal_router_set_keys() - read the keys of a running router from a file
+ * @key_file: as in struct petal_router_options
+ *
+ * Connections whose key is no longer in the file end, and are dialled again. New in 0.4.0.
+ *
+ * Return: 0, or an error from the file, after which the router keeps its keys.
+ */
+int petal_router_set_keys(struct petal_router *router, const char *key_file);
 
 /**
  * petal_router_open_channel() - open a channel whose calls do the router's work

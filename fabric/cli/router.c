@@ -56,6 +56,7 @@ struct wishes {
 	const char *file;
 };
 
+static struct cli_texts arguments[IN_CLEAR];
 static struct petal_router *volatile running;
 static volatile sig_atomic_t has_ended, must_reload;
 
@@ -90,8 +91,9 @@ static void usage(FILE *to)
 	      "  --provider NAME      libfabric's provider for rdma:// addresses\n"
 	      "  --overwrite          a cxl:// device may have other contents\n"
 	      "  --config FILE        read these options from the section [router] of FILE;\n"
-	      "                       SIGHUP reads its key neighbours again\n\n"
-	      "--listen, --export, --seed and --peer may be repeated.\n",
+	      "                       SIGHUP reloads export, neighbours and the key file\n\n"
+	      "--listen, --export, --seed and --peer may be repeated. SIGUSR1 reloads as SIGHUP\n"
+	      "does, also without --config.\n",
 	      to);
 }
 
@@ -183,10 +185,18 @@ static void wishes_free(struct wishes *wishes)
 		free(wishes->texts[i]);
 }
 
-/* Options count more than the file. Returns -1 to go on, or the exit code. */
+/* Options count more than the file. */
+static void arguments_apply(struct wishes *wishes)
+{
+	for (enum setting i = NODE; i < IN_CLEAR; i++) {
+		for (unsigned j = 0; j < arguments[i].count; j++)
+			wish_set(wishes, i, arguments[i].at[j]);
+	}
+}
+
+/* Returns -1 to go on, or the exit code. */
 static int wishes_read(int argc, char **argv, struct wishes *wishes)
 {
-	static struct cli_texts texts[IN_CLEAR];
 	struct cli_option options[SETTINGS + 2] = {
 		[SETTINGS] = { "config", .text = &wishes->file }
 	};
@@ -197,7 +207,7 @@ static int wishes_read(int argc, char **argv, struct wishes *wishes)
 		options[i] =
 			i < IN_CLEAR
 				? (struct cli_option){ names[i],
-						       .texts = &texts[i] }
+						       .texts = &arguments[i] }
 				: (struct cli_option){ names[i],
 						       .flag = &switches[i] };
 	code = cli_option_read(argc, argv, options, usage);
@@ -212,11 +222,9 @@ static int wishes_read(int argc, char **argv, struct wishes *wishes)
 	}
 	if (wishes->file != NULL && !file_read(wishes))
 		return 2;
-	for (enum setting i = NODE; i < SETTINGS; i++) {
+	for (enum setting i = NODE; i < SETTINGS; i++)
 		wishes->switches[i] |= switches[i];
-		for (unsigned j = 0; i < IN_CLEAR && j < texts[i].count; j++)
-			wish_set(wishes, i, texts[i].at[j]);
-	}
+	arguments_apply(wishes);
 	return -1;
 }
 
@@ -260,22 +268,34 @@ static void on_reload(int number)
 		petal_router_interrupt(running);
 }
 
+static void reload_say(const char *what, int err)
+{
+	if (err < 0)
+		fprintf(stderr, "petal router: the %s stay as they were: %s\n",
+			what, petal_router_explain());
+	else
+		fprintf(stderr, "petal router: reloaded the %s\n", what);
+}
+
 /* A wrong file changes nothing. */
 static void reload(struct petal_router *router, const char *file)
 {
 	struct wishes wishes = { .file = file };
 
 	must_reload = 0;
-	if (!file_read(&wishes))
+	if (file != NULL && !file_read(&wishes)) {
 		say(NULL, "the router goes on as before");
-	else if (wishes.texts[NEIGHBOURS] == NULL)
-		say(NULL,
-		    "the file has no key neighbours, and all other keys need a new start");
-	else if (petal_router_set_neighbours(router,
-					     wishes.texts[NEIGHBOURS]) == 0)
-		fprintf(stderr,
-			"petal router: neighbours is now %s; all other keys need a new start\n",
+		wishes_free(&wishes);
+		return;
+	}
+	if (wishes.texts[NEIGHBOURS] != NULL &&
+	    petal_router_set_neighbours(router, wishes.texts[NEIGHBOURS]) == 0)
+		fprintf(stderr, "petal router: neighbours is now %s\n",
 			wishes.texts[NEIGHBOURS]);
+	arguments_apply(&wishes);
+	reload_say("exports",
+		   petal_router_set_exports(router, wishes.texts[EXPORT]));
+	reload_say("keys", petal_router_set_keys(router, wishes.texts[KEY]));
 	wishes_free(&wishes);
 }
 
@@ -293,6 +313,7 @@ static void process_prepare(bool has_file)
 	signal(SIGPIPE, SIG_IGN);
 	sigaction(SIGINT, &end, NULL);
 	sigaction(SIGTERM, &end, NULL);
+	sigaction(SIGUSR1, &again, NULL);
 	if (has_file)
 		sigaction(SIGHUP, &again, NULL);
 	else if (!petal_signals_ignored(SIGHUP))

@@ -96,6 +96,8 @@ struct router_carrier {
 	 */
 	unsigned (*poll)(struct router_stream *stream, unsigned wanted,
 			 bool will_sleep);
+	/* Optional. Whether the other host is gone, although the stream has not failed yet. */
+	bool (*is_dead)(struct router_stream *stream);
 	/*
 	 * Frees a stream or a listener. Bytes that send() has taken should still arrive. The
 	 * streams of a listener are closed before it. @reason: 0, or the stream's error.

@@ -369,6 +369,17 @@ bool gates_pump(struct petal_router *router)
 	return has_more;
 }
 
+void gates_revoke(struct petal_router *router)
+{
+	for (struct router_gate *gate = router->gates ? router->gates->first
+						      : NULL;
+	     gate; gate = gate->next) {
+		if (!gate->step.is_near && gate->step.phase != PHASE_OVER &&
+		    !router_is_exported(router, gate->step.here))
+			petal_gate_end(&gate->step, -EACCES);
+	}
+}
+
 void gates_arm(struct petal_router *router)
 {
 	int nap_ms;
@@ -422,8 +433,7 @@ static int descriptors_open(struct petal_router *router,
 		return gates->epoll_fd < 0 ? gates->epoll_fd : gates->wake_fd;
 	err = router_watch(router, gates->epoll_fd, EVENT_LOOKUP);
 	if (!err)
-		err = router_watch(router, gates->wake_fd,
-				   EVENT_PIPE | (uint64_t)gates->wake_fd << 3);
+		err = task_watch(router, NULL, gates->wake_fd);
 	return err ? err : petal_segment_open(&bells, &gates->bells);
 }
 

@@ -468,6 +468,9 @@ void link_receive(struct router_link *link)
 
 void link_end(struct router_link *link)
 {
+	if (link->router->hot == link)
+		link->router->hot = NULL;
+	link->key_name[0] = '\0';
 	gates_leave(link);
 	if (link->lane == ROUTER_LANE_OVERLAY)
 		network_leave(link);

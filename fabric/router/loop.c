@@ -19,6 +19,12 @@
 #define PING_NS PETAL_S(5)
 /* An embedded router whose program never waits looks at its connections so often. */
 #define LOOK_NS PETAL_MS(1)
+/* A spinning router reads its busiest link directly, and asks epoll only so often. */
+#define SPINS 16u
+#define SPIN_NS PETAL_US(50)
+/* PETAL_ROUTER_BATCH: sends that follow each other so closely leave together. */
+#define BATCH_NS PETAL_US(50)
+#define BATCH_SENDS 512u
 
 int router_watch(struct petal_router *router, int fd, uint64_t event)
 {
@@ -64,12 +70,11 @@ static void reap(struct petal_router *router)
 }
 
 /* Return: whether there is more to do at once. */
-static bool work(struct petal_router *router)
+static bool work(struct petal_router *router, bool will_sleep)
 {
-	bool has_more = mirrors_pump(router);
+	bool has_more = tasks_run(router, will_sleep);
 
 	has_more |= gates_pump(router);
-	has_more |= topics_pump(router);
 	reap(router);
 	for (struct router_link *link = router->links; link;
 	     link = link->next) {
@@ -78,18 +83,10 @@ static bool work(struct petal_router *router)
 		if (link->is_urgent)
 			link_flush(link);
 		has_more |= was_full && !link_is_full(link);
+		if (link->gossip.is_lagging && !link_waiting_bytes(link))
+			network_drained(link);
 	}
 	return has_more || router->has_faults;
-}
-
-static void mirrors_arm(struct petal_router *router, bool is_armed)
-{
-	for (struct router_mirror *mirror = router->mirrors; mirror;
-	     mirror = mirror->next) {
-		if (mirror->end && !mirror->fault && mirror->watch)
-			mirror->kind->arm(mirror, is_armed);
-	}
-	topics_arm(router, is_armed);
 }
 
 static unsigned stream_poll(struct petal_router *router,
@@ -138,11 +135,14 @@ static void tick(struct petal_router *router)
 	router->tick_ns = router->now_ns + ROUTER_TICK_NS;
 	if (pings)
 		router->ping_ns = router->now_ns + PING_NS;
-	mirrors_tick(router);
-	topics_check(router);
 	for (struct router_link *link = router->links; link;
 	     link = link->next) {
 		link->is_urgent |= bytes_used(&link->out) > 0;
+		if (link->state == LINK_UP && link->stream->carrier->is_dead &&
+		    router->now_ns - link->heard_ns > PING_NS &&
+		    link->stream->carrier->is_dead(link->stream))
+			link_fail(link, -ENOLINK, "%s",
+				  strerrordesc_np(ETIMEDOUT));
 		if (!pings || link->state != LINK_UP || link->lane > 0 ||
 		    link->ping_ns)
 			continue;
@@ -152,6 +152,17 @@ static void tick(struct petal_router *router)
 	reap(router);
 	if (router->now_ns - router->status_ns >= 2 * ROUTER_TICK_NS)
 		status_write(router);
+}
+
+/* Each mirror and each topic gets its turn once in a tick. */
+static void patrol(struct petal_router *router)
+{
+	uint32_t mirrors = mirrors_patrol(router),
+		 topics = topics_patrol(router);
+	uint32_t rounds =
+		1 + (mirrors > topics ? mirrors : topics) / ROUTER_PATROL;
+
+	router->patrol_ns = router->now_ns + ROUTER_TICK_NS / rounds;
 }
 
 static void chores(struct petal_router *router)
@@ -180,17 +191,31 @@ static void drain(int fd)
 	(void)length;
 }
 
+/* A knock is the name of a stub and a zero. Programs of 0.3.0 write only the zero. */
 static void door_read(struct petal_router *router)
 {
-	uint8_t bytes[512];
+	uint8_t bytes[4096];
 	ssize_t length = read(router->door_fd, bytes, sizeof(bytes));
 
+	/* The pipe may have been too full for a knock. */
+	router->must_scan |= length == sizeof(bytes);
 	for (ssize_t i = 0; i < length; i++) {
-		if (bytes[i] & ROUTER_DOOR_NEIGHBOURS)
+		if (bytes[i] & ROUTER_DOOR_NEIGHBOURS) {
 			network_choose(router,
 				       bytes[i] - ROUTER_DOOR_NEIGHBOURS);
+			continue;
+		}
+		router->knock[router->knock_length] = (char)bytes[i];
+		if (bytes[i]) {
+			router->knock_length += router->knock_length + 1 <
+						sizeof(router->knock);
+			continue;
+		}
+		router->must_scan |= router->knock_length == 0;
+		if (!router->must_scan)
+			stub_knock(router, router->knock);
+		router->knock_length = 0;
 	}
-	router->has_knock = true;
 }
 
 /* This function frees nothing, because later events may name it. */
@@ -202,6 +227,9 @@ static void event_note(struct petal_router *router,
 	switch (event->data.u64 & 7) {
 	case EVENT_PIPE:
 		drain((int)(event->data.u64 >> 3));
+		if (router->pipe_tasks[event->data.u64 >> 3])
+			task_wake(router,
+				  router->pipe_tasks[event->data.u64 >> 3]);
 		break;
 	case EVENT_TIMER:
 		drain(router->timer_fd);
@@ -212,7 +240,7 @@ static void event_note(struct petal_router *router,
 		router->is_interrupted = true;
 		break;
 	case EVENT_DOOR:
-		door_read(router);
+		router->has_knock = true;
 		break;
 	case EVENT_CALLER:
 		router->has_callers = true;
@@ -255,62 +283,89 @@ static void events_serve(struct petal_router *router)
 			link_flush(link);
 		}
 	}
+	if (router->now_ns >= router->patrol_ns)
+		patrol(router);
 	do
 		reap(router);
 	while (memory_limit(router));
 	if (router->has_knock)
+		door_read(router);
+	if (router->must_scan)
 		stubs_scan(router);
-	router->has_knock = false;
+	router->has_knock = router->must_scan = false;
 	if (router->relay)
 		relay_serve(router);
 	if (router->now_ns >= router->chores_ns)
 		chores(router);
 	wake_at(router, router->chores_ns);
+	wake_at(router, router->patrol_ns);
 }
 
 /* Return: whether the router may sleep. */
 static bool sleep_prepare(struct petal_router *router)
 {
-	mirrors_arm(router, true);
 	gates_arm(router);
-	return !work(router) && !carriers_poll(router, true);
+	return !work(router, true) && !carriers_poll(router, true);
 }
 
-/* @is_waiting: the program waits for a channel, and looks at it after this step. */
+/* Saves the epoll_wait() before a message. Return: false: the router needs a whole step. */
+static bool spin(struct petal_router *router)
+{
+	struct router_link *link = router->hot;
+	uint64_t received;
+
+	if (!(router->flags & PETAL_ROUTER_SPIN) || router->host.is_polled ||
+	    router->host.has_rung || !link || link->fault ||
+	    link->stream->carrier->poll || ++router->spins % SPINS == 0)
+		return false;
+	router->now_ns = petal_clock_now_ns();
+	if (router->now_ns - router->epoll_ns > SPIN_NS)
+		return false;
+	received = link->received;
+	link_receive(link);
+	if (link->received != received)
+		work(router, false);
+	return true;
+}
+
+/* @waiter: the channel at which the program looks after this step, or NULL */
 static int step(struct petal_router *router, uint64_t timeout_ns,
-		bool is_waiting)
+		struct petal_channel *waiter)
 {
 	struct epoll_event events[EVENTS];
 	int count;
 
-	if (timeout_ns == 0)
-		work(router);
-	else if (!sleep_prepare(router))
+	if (timeout_ns == 0) {
+		work(router, false);
+		if (spin(router))
+			return 0;
+	} else if (!sleep_prepare(router)) {
 		timeout_ns = 0;
-	/*
-	 * The timer ends each sleep, at the latest after a tick. A timeout of epoll_wait() would
-	 * count whole milliseconds, and would start a timer of the kernel for each message.
-	 */
-	else if (timeout_ns <= ROUTER_TICK_NS)
+	} else if (timeout_ns <= ROUTER_TICK_NS) {
+		/*
+		 * The timer ends each sleep, at the latest after a tick. A timeout of epoll_wait()
+		 * would count whole milliseconds, and would start a kernel timer for each message.
+		 */
 		wake_at(router, petal_clock_now_ns() + timeout_ns);
+	}
 	count = epoll_wait(router->epoll_fd, events, EVENTS,
 			   timeout_ns ? -1 : 0);
 	if (count < 0 && errno != EINTR)
 		return router_refuse(-errno, "the router cannot wait: %s",
 				     petal_strerror(-errno));
-	router->now_ns = petal_clock_now_ns();
-	if (router->guests && !router->host.is_polled) {
-		mirrors_arm(router, false);
-		for (const struct router_guest *guest = router->guests;
-		     guest && is_waiting; guest = guest->next)
-			petal_far_arm(guest->channel, false);
-	}
+	router->now_ns = router->epoll_ns = petal_clock_now_ns();
+	router->host.has_rung = count == EVENTS;
 	for (int i = 0; i < count; i++)
 		event_note(router, &events[i]);
+	if (router->guests && !router->host.is_polled) {
+		tasks_disarm(router);
+		if (waiter)
+			petal_far_arm(waiter, false);
+	}
 	carriers_poll(router, false);
 	events_serve(router);
 	if (!router->host.is_polled)
-		work(router);
+		work(router, false);
 	else if (!sleep_prepare(router))
 		wake_at(router, 0);
 	return 0;
@@ -323,7 +378,7 @@ int petal_router_step(struct petal_router *router, uint64_t timeout_ns)
 		     router->flags & PETAL_ROUTER_SPIN || router->is_interrupted
 			     ? 0
 			     : timeout_ns,
-		     false);
+		     NULL);
 
 	if (!err && router->is_removed)
 		return router_refuse(
@@ -362,14 +417,22 @@ static struct petal_router *router_of(struct petal_far_host *host)
 	return (void *)host;
 }
 
+/* Sends what the program has written. A parked mirror shows that only by its pipe. */
+static void host_send(struct petal_router *router)
+{
+	for (uint32_t i = 0;
+	     router->host.has_rung && i <= router->mirror_count / EVENTS; i++)
+		step(router, 0, NULL);
+	while (work(router, false))
+		continue;
+}
+
 static int host_join(struct petal_far_host *host, struct petal_channel *channel)
 {
 	struct petal_router *router = router_of(host);
 	struct router_guest *guest = malloc(sizeof(*guest));
-	int fd = guest ? petal_channel_fd(channel) : -ENOMEM;
-	int err = fd < 0 ? fd
-			 : router_watch(router, fd,
-					EVENT_PIPE | (uint64_t)fd << 3);
+	int err = guest ? task_watch(router, NULL, petal_channel_fd(channel))
+			: -ENOMEM;
 
 	if (err) {
 		free(guest);
@@ -391,7 +454,7 @@ static void host_leave(struct petal_far_host *host,
 	if (!guest)
 		return;
 	/* The channel's last requests or answers may not have left yet. */
-	work(router_of(host));
+	host_send(router_of(host));
 	router_unwatch(router_of(host), petal_channel_fd(channel));
 	*at = guest->next;
 	free(guest);
@@ -400,21 +463,36 @@ static void host_leave(struct petal_far_host *host,
 static int host_wait(struct petal_far_host *host, uint64_t timeout_ns)
 {
 	struct petal_router *router = router_of(host);
+	struct petal_channel *waiter = host->waiter;
 
+	host->waiter = NULL;
+	/* The first message after a wait leaves at once. */
+	router->push_ns = 0;
 	return step(router, router->flags & PETAL_ROUTER_SPIN ? 0 : timeout_ns,
-		    true);
+		    waiter);
 }
 
 static void host_push(struct petal_far_host *host, bool is_urgent)
 {
 	struct petal_router *router = router_of(host);
+	uint64_t now_ns = petal_clock_now_ns();
 
-	if (petal_clock_now_ns() - router->now_ns > LOOK_NS)
-		step(router, 0, false);
-	while (is_urgent && work(router))
-		continue;
+	if (is_urgent && now_ns - router->push_ns < BATCH_NS &&
+	    ++router->deferred < BATCH_SENDS) {
+		if (host->is_polled)
+			wake_at(router, 0);
+		return;
+	}
+	if (now_ns - router->now_ns > LOOK_NS)
+		step(router, 0, NULL);
+	if (!is_urgent)
+		return;
+	host_send(router);
+	router->deferred = 0;
+	if (router->flags & PETAL_ROUTER_BATCH)
+		router->push_ns = petal_clock_now_ns();
 	/* A carrier may need a wake-up for what was just sent. */
-	if (is_urgent && host->is_polled && carriers_poll(router, true))
+	if (host->is_polled && carriers_poll(router, true))
 		wake_at(router, 0);
 }
 

@@ -32,6 +32,9 @@ static uint16_t kind_number(const struct router_kind *kind)
 	return i;
 }
 
+static enum task_state mirror_run(struct router_task *task);
+static void mirror_arm(struct router_task *task, bool is_armed);
+
 struct router_mirror *mirror_new_of(struct petal_router *router,
 				    const struct router_kind *kind)
 {
@@ -41,6 +44,9 @@ struct router_mirror *mirror_new_of(struct petal_router *router,
 		return NULL;
 	mirror->router = router;
 	mirror->kind = kind;
+	mirror->task.run = mirror_run;
+	mirror->task.arm = mirror_arm;
+	router->mirror_count++;
 	/* No other mirror continues a stream. */
 	mirror->is_over = kind == &router_socket_stream;
 	mirror->next = router->mirrors;
@@ -90,23 +96,33 @@ static uint64_t keep_ns(const struct router_mirror *mirror)
 							: ROUTER_KEEP_NS;
 }
 
-struct petal_channel *mirror_channel_open(struct router_mirror *mirror,
-					  enum petal_channel_role role,
-					  uint32_t flags, uint64_t key)
+struct petal_channel *
+mirror_channel_open(struct router_mirror *mirror, enum petal_channel_role role,
+		    const struct petal_channel_setup *options, uint64_t key)
 {
-	const struct petal_channel_setup setup = {
-		.size = sizeof(setup),
-		.flags = flags,
-		.folder = mirror->router->folder
-	};
+	struct petal_channel_setup setup = { 0 };
 	struct petal_channel *channel = NULL;
-	int err = petal_far_sit(mirror->file, role, &setup, key,
-				keep_ns(mirror), &channel);
-	int fd = err ? err : petal_channel_fd(channel);
+	int err;
 
-	err = fd < 0 ? fd
-		     : router_watch(mirror->router, fd,
-				    EVENT_PIPE | (uint64_t)fd << 3);
+	if (options)
+		setup = *options;
+	setup.size = sizeof(setup);
+	setup.folder = mirror->router->folder;
+	err = petal_far_sit_since(mirror->file, role, &setup, key,
+				  keep_ns(mirror), mirror->options.age_ns,
+				  &channel);
+	/* This host may have less memory than the publisher's. */
+	if (setup.bytes && (err == -ENOSPC || err == -ENOMEM)) {
+		setup.bytes = 0;
+		err = petal_far_sit(mirror->file, role, &setup, key,
+				    keep_ns(mirror), &channel);
+	}
+	/* The types were compared in the watched file, which may have been replaced. */
+	if (!err && petal_far_id(channel) != petal_far_id(mirror->watch))
+		err = -EIDRM;
+	if (!err)
+		err = task_watch(mirror->router, &mirror->task,
+				 petal_channel_fd(channel));
 	if (!err)
 		return channel;
 	mirror_fail_by(mirror, channel, err);
@@ -200,6 +216,8 @@ void mirror_send_piece(struct router_mirror *mirror, struct petal_frame *frame,
 {
 	uint32_t left = frame->total - frame->offset;
 
+	if (terms_are_stale(mirror))
+		terms_send(mirror, false);
 	frame->type = PETAL_FRAME_PIECE;
 	frame->payload = (const uint8_t *)message + frame->offset;
 	frame->length = left < PETAL_MIRROR_PAYLOAD_MAX
@@ -242,8 +260,11 @@ void mirror_attach(struct router_mirror *mirror, struct router_link *link)
 					     ? petal_far_flags(mirror->watch)
 					     : 0,
 			    .total = mirror->is_bulk,
+			    .offset = mirror->watch != NULL,
 		    },
 		    mirror->name.name);
+	if (mirror->watch)
+		terms_send(mirror, true);
 }
 
 bool router_is_exported(const struct petal_router *router, const char *name)
@@ -266,7 +287,6 @@ static uint32_t peers_count(struct router_mirror *mirror)
 
 	if (!mirror->watch)
 		return 0;
-	mirror->changes = petal_far_changes(mirror->watch);
 	count = petal_channel_peers(mirror->watch, 0, 0);
 	return count < 0 ? 0 : (uint32_t)count;
 }
@@ -289,13 +309,69 @@ static void predecessor_end(const struct router_mirror *mirror)
 
 static void far_watch(struct router_mirror *mirror)
 {
-	int err = petal_far_watch(mirror->file, mirror->kind->far_role,
-				  mirror->router->folder, &mirror->watch);
+	struct petal_channel_setup setup = {
+		.size = sizeof(setup),
+		.flags = mirror->options.memory_flags,
+		.nodes = mirror->options.nodes,
+		.folder = mirror->router->folder
+	};
+	enum petal_channel_role role = mirror->kind->far_role;
+	int err = petal_far_watch(mirror->file, role, &setup, &mirror->watch);
 
-	if (err)
+	/* The far program's choice of memory counts only where this host can follow it. */
+	if (err && (setup.flags || setup.nodes)) {
+		setup.flags = 0;
+		setup.nodes = 0;
+		err = petal_far_watch(mirror->file, role, &setup,
+				      &mirror->watch);
+	}
+	if (err) {
 		mirror_fail_by(mirror, NULL, err);
-	else
-		predecessor_end(mirror);
+		return;
+	}
+	predecessor_end(mirror);
+	terms_apply(mirror);
+}
+
+static void far_accept(struct router_mirror *mirror)
+{
+	if (!mirror->router->relay)
+		far_watch(mirror);
+	if (!mirror->fault)
+		mirror->kind->open(mirror);
+	if (mirror->fault)
+		return;
+	mirror->peers = peers_count(mirror);
+	control_put(mirror,
+		    (struct petal_frame){ .type = PETAL_FRAME_ACCEPT,
+					  .number = mirror->peers,
+					  .offset = mirror->watch != NULL },
+		    "");
+	if (mirror->watch)
+		terms_send(mirror, true);
+}
+
+static void export_refuse(struct router_mirror *mirror)
+{
+	mirror_fail(mirror, -EACCES,
+		    "the node '%s' does not export '%s': expected the "
+		    "option --export %s for its router",
+		    mirror->router->node, mirror->file, mirror->file);
+}
+
+void mirrors_revoke(struct petal_router *router)
+{
+	for (struct router_mirror *mirror = router->mirrors; mirror;
+	     mirror = mirror->next) {
+		if (mirror->is_near || router_is_exported(router, mirror->file))
+			continue;
+		export_refuse(mirror);
+		/* A subscriber that is shut out must not block the publishers. */
+		if (mirror->kind == &router_broadcast && mirror->end) {
+			mirror->kind->close(mirror, true);
+			mirror->end = NULL;
+		}
+	}
 }
 
 static void far_open(struct router_mirror *mirror,
@@ -315,10 +391,7 @@ static void far_open(struct router_mirror *mirror,
 			"the router '%s' does not carry this kind of channel",
 			router->node);
 	else if (!router->relay && !router_is_exported(router, mirror->file))
-		mirror_fail(mirror, -EACCES,
-			    "the node '%s' does not export '%s': expected the "
-			    "option --export %s for its router",
-			    router->node, mirror->file, mirror->file);
+		export_refuse(mirror);
 	else if (mirror->link->mirror_count > MIRRORS_MAX)
 		mirror_fail(mirror, -EUSERS,
 			    "the link has %u open channels already",
@@ -326,20 +399,11 @@ static void far_open(struct router_mirror *mirror,
 	if (mirror->fault)
 		return;
 	mirror->key = frame->number;
-	mirror->flags = (uint32_t)frame->value &
-			(PETAL_CHANNEL_REPLAY | PETAL_CHANNEL_LOSSLESS);
+	mirror->flags = (uint32_t)frame->value & PETAL_FAR_SUBSCRIBER_FLAGS;
 	mirror->is_bulk = frame->total != 0;
-	if (!router->relay)
-		far_watch(mirror);
-	if (mirror->fault)
-		return;
-	mirror->kind->open(mirror);
-	mirror->peers = peers_count(mirror);
-	if (!mirror->fault)
-		control_put(mirror,
-			    (struct petal_frame){ .type = PETAL_FRAME_ACCEPT,
-						  .number = mirror->peers },
-			    "");
+	/* The field "offset" says that terms follow. */
+	if (!frame->offset)
+		far_accept(mirror);
 }
 
 static void open_hear(struct router_link *link, const struct petal_frame *frame)
@@ -364,18 +428,43 @@ static void open_hear(struct router_link *link, const struct petal_frame *frame)
 	memcpy(mirror->file, name, frame->length);
 	link_enter(mirror, link, frame->mirror);
 	petal_mirror_hear(&mirror->step, frame, &why);
+	task_wake(link->router, &mirror->task);
 	far_open(mirror, frame);
+}
+
+static void near_open(struct router_mirror *mirror)
+{
+	if (mirror->watch)
+		terms_apply(mirror);
+	if (!mirror->fault)
+		mirror->kind->open(mirror);
+	if (mirror->fault || !mirror->watch)
+		return;
+	mirror->text[0] = '\0';
+	stub_check(mirror);
+	petal_far_report_peers(mirror->watch, mirror->peers);
+	petal_far_report(mirror->watch, 0, "", true);
 }
 
 static void accept_hear(struct router_mirror *mirror,
 			const struct petal_frame *frame)
 {
-	mirror->kind->open(mirror);
-	if (mirror->fault || !mirror->watch)
+	mirror->peers = (uint32_t)frame->number;
+	if (!frame->offset)
+		near_open(mirror);
+}
+
+static void terms_take(struct router_mirror *mirror,
+		       const struct petal_frame *frame)
+{
+	if (mirror->router->relay || !terms_hear(mirror, frame))
 		return;
-	mirror->text[0] = '\0';
-	petal_far_report_peers(mirror->watch, (uint32_t)frame->number);
-	petal_far_report(mirror->watch, 0, "", true);
+	if (mirror->end)
+		terms_apply(mirror);
+	else if (mirror->is_near)
+		near_open(mirror);
+	else
+		far_accept(mirror);
 }
 
 static void close_hear(struct router_mirror *mirror,
@@ -409,6 +498,7 @@ static bool take(struct router_mirror *mirror, const struct petal_frame *frame)
 static void data_hear(struct router_mirror *mirror,
 		      const struct petal_frame *frame)
 {
+	mirror->router->hot = mirror->link;
 	if (!bytes_used(&mirror->held) && take(mirror, frame))
 		return;
 	if (!bytes_append(&mirror->held, frame, sizeof(*frame)) ||
@@ -432,14 +522,20 @@ void mirrors_hear(struct router_link *link, const struct petal_frame *frame)
 	/* The peer has sent this frame before it heard of the mirror's end. */
 	if (!mirror || mirror->fault)
 		return;
+	task_wake(link->router, &mirror->task);
 	if (petal_mirror_hear(&mirror->step, frame, &why))
 		link_refuse(link, why);
-	else if (frame->type >= PETAL_FRAME_WAY)
-		data_hear(mirror, frame);
 	else if (frame->type == PETAL_FRAME_ACCEPT)
 		accept_hear(mirror, frame);
 	else if (frame->type == PETAL_FRAME_CLOSE)
 		close_hear(mirror, frame);
+	else if (frame->type == PETAL_FRAME_NOTE &&
+		 frame->way == ROUTER_NOTE_TERMS)
+		terms_take(mirror, frame);
+	else if (!mirror->end)
+		link_refuse(link, "a frame before the options of its channel");
+	else if (frame->type >= PETAL_FRAME_WAY)
+		data_hear(mirror, frame);
 	else if (!mirror->watch)
 		return;
 	else if (frame->type == PETAL_FRAME_MOVE)
@@ -486,54 +582,74 @@ static bool is_working(const struct router_mirror *mirror)
 	return mirror->end && !mirror->fault && !mirror->link->fault;
 }
 
-bool mirrors_pump(struct petal_router *router)
+/* Tells the other router of the programs that have come or gone. */
+static void changes_tell(struct router_mirror *mirror)
 {
-	struct router_mirror *first = router->mirrors, *last = NULL;
-	bool has_more = false, is_crowded = false;
-
-	for (struct router_mirror *mirror = first; mirror;
-	     last = mirror, mirror = mirror->next) {
-		struct petal_frame credit;
-
-		if (!is_working(mirror))
-			continue;
-		has_more |= held_offer(mirror);
-		if (!mirror->is_near && mirror->watch &&
-		    mirror->changes != petal_far_changes(mirror->watch))
-			peers_tell(mirror);
-		if (petal_mirror_credit(&mirror->step, &credit))
-			link_put(mirror->link, &credit, true);
-		if (is_working(mirror))
-			has_more |= mirror->kind->pump(mirror);
-		is_crowded |= link_is_full(mirror->link);
-	}
-	/* The mirrors of a full link take turns at being first. */
-	if (is_crowded && last != first) {
-		router->mirrors = first->next;
-		first->next = NULL;
-		last->next = first;
-	}
-	return has_more;
+	mirror->changes = petal_far_changes(mirror->watch);
+	terms_send(mirror, false);
+	if (mirror->is_near)
+		return;
+	mirror_channel_tick(mirror, mirror->watch);
+	peers_tell(mirror);
 }
 
-void mirrors_tick(struct petal_router *router)
+static enum task_state mirror_run(struct router_task *task)
 {
-	for (struct router_mirror *mirror = router->mirrors; mirror;
-	     mirror = mirror->next) {
-		if (!bytes_used(&mirror->held))
-			bytes_free(&mirror->held);
-		if (router->relay)
-			continue;
-		if (mirror->is_near)
-			stub_check(mirror);
-		if (!is_working(mirror))
-			continue;
-		mirror->kind->tick(mirror);
-		if (!mirror->is_near) {
-			mirror_channel_tick(mirror, mirror->watch);
-			peers_tell(mirror);
-		}
+	struct router_mirror *mirror = (struct router_mirror *)task;
+	uint64_t sent = mirror->step.sent;
+	struct petal_frame credit;
+	bool has_more;
+
+	if (!is_working(mirror))
+		return TASK_IDLE;
+	has_more = held_offer(mirror);
+	if (mirror->watch &&
+	    mirror->changes != petal_far_changes(mirror->watch))
+		changes_tell(mirror);
+	if (petal_mirror_credit(&mirror->step, &credit))
+		link_put(mirror->link, &credit, true);
+	if (is_working(mirror))
+		has_more |= mirror->kind->pump(mirror);
+	if (has_more)
+		return TASK_BUSY;
+	if (link_is_full(mirror->link) || bytes_used(&mirror->held))
+		return TASK_BLOCKED;
+	return sent == mirror->step.sent ? TASK_IDLE : TASK_DONE;
+}
+
+static void mirror_arm(struct router_task *task, bool is_armed)
+{
+	struct router_mirror *mirror = (struct router_mirror *)task;
+
+	if (mirror->end && !mirror->fault && mirror->watch)
+		mirror->kind->arm(mirror, is_armed);
+}
+
+static void mirror_tick(struct router_mirror *mirror)
+{
+	if (!bytes_used(&mirror->held))
+		bytes_free(&mirror->held);
+	if (!mirror->watch)
+		return;
+	if (mirror->is_near)
+		stub_check(mirror);
+	if (!is_working(mirror))
+		return;
+	mirror->kind->tick(mirror);
+	changes_tell(mirror);
+	/* A writer may have died between its message and the wake-up. */
+	task_poll(mirror->router, &mirror->task);
+}
+
+uint32_t mirrors_patrol(struct petal_router *router)
+{
+	if (!router->patrol)
+		router->patrol = router->mirrors;
+	for (uint32_t i = 0; i < ROUTER_PATROL && router->patrol; i++) {
+		mirror_tick(router->patrol);
+		router->patrol = router->patrol->next;
 	}
+	return router->mirror_count;
 }
 
 /* ---- closing ---- */
@@ -560,6 +676,8 @@ static void detach(struct router_mirror *mirror)
 	*at = mirror->next_in_bucket;
 	link->mirror_count--;
 	bytes_free(&mirror->held);
+	terms_free(&mirror->terms);
+	task_remove(mirror->router, &mirror->task);
 	mirror->copy_bytes = 0;
 	mirror->link = NULL;
 	mirror->end = NULL;
@@ -612,6 +730,10 @@ void mirrors_reap(struct petal_router *router)
 			continue;
 		}
 		*at = mirror->next;
+		router->mirror_count--;
+		if (router->patrol == mirror)
+			router->patrol = mirror->next;
+		task_remove(router, &mirror->task);
 		petal_channel_close(mirror->watch);
 		relay_socket_close(mirror);
 		free(mirror);

@@ -21,6 +21,8 @@
 /* A working link that no program needs stays for so long. */
 #define UNUSED_NS PETAL_S(60)
 #define TIES 4u
+/* A node that owes an answer for so long may have another address. */
+#define SILENCE_NS PETAL_S(1)
 
 struct notice {
 	uint8_t kind;
@@ -108,11 +110,16 @@ struct router_peer *peer_seek(struct petal_router *router, const char *node)
 	return peer;
 }
 
+static bool is_answering(const struct router_link *link)
+{
+	return link->state == LINK_UP && link_silence_ns(link) < SILENCE_NS;
+}
+
 static void here_hear(struct router_peer *peer, const struct notice *notice)
 {
 	struct router_place place;
 
-	if (peer->lanes[0]->state == LINK_UP ||
+	if (is_answering(peer->lanes[0]) ||
 	    place_parse(notice->address, strlen(notice->address), &place) ||
 	    place.carrier != &router_tcp)
 		return;
@@ -150,6 +157,7 @@ void names_hear(struct petal_router *router, const void *bytes, size_t length)
 	if (notice.kind == NETWORK_HERE) {
 		here_hear(peer, &notice);
 	} else if (notice.kind == NETWORK_CLAIM) {
+		link_ping(peer->lanes[0]);
 		peer->ask_ns = peer->ask_pause_ns = 0;
 		router_chores_at(router, 0);
 	}
@@ -194,8 +202,8 @@ static void search(struct petal_router *router, struct router_peer *peer)
 	const struct router_link *link = peer->lanes[0];
 
 	/* The first dial of a new address gets some time. */
-	if (link->state == LINK_UP || (peer->place.text[0] && !link->err &&
-				       link_silence_ns(link) < ASK_MIN_NS)) {
+	if (is_answering(link) || (peer->place.text[0] && !link->err &&
+				   link_silence_ns(link) < ASK_MIN_NS)) {
 		peer->ask_ns = peer->ask_pause_ns = 0;
 		return;
 	}

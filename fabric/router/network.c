@@ -10,6 +10,7 @@
 #include <netdb.h>
 #include <sodium.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "fabric/router/report.h"
 
@@ -19,6 +20,9 @@
 #define SILENCE_NS PETAL_S(4)
 #define YOUTH_NS PETAL_S(3)
 #define CYCLE_NS PETAL_S(1)
+/* A peer that lags further gets no broadcasts, and later asks for those that are still kept. */
+#define LAGGING_BYTES (4u << 20)
+#define ACKNOWLEDGE_BYTES 8192u
 /* A peer that lags further is given up. */
 #define WAITING_BYTES (16u << 20)
 
@@ -167,7 +171,10 @@ static void act(void *context, const struct petal_overlay_action *action)
 		break;
 	case PETAL_OVERLAY_SEND:
 		link = link_choose(router, action->peer);
-		if (link)
+		if (link && action->sequence)
+			link->gossip.is_lagging |= link_waiting_bytes(link) >
+						   LAGGING_BYTES;
+		if (link && !(action->sequence && link->gossip.is_lagging))
 			link_send(link, bytes, (uint32_t)action->length);
 		break;
 	case PETAL_OVERLAY_UP:
@@ -182,11 +189,20 @@ static void act(void *context, const struct petal_overlay_action *action)
 			link->gossip.is_neighbour = false;
 		break;
 	case PETAL_OVERLAY_DELIVER:
-		if (action->length && bytes[0] == NETWORK_MESSAGES)
+		if (action->length &&
+		    (bytes[0] == NETWORK_MESSAGES || bytes[0] == NETWORK_TYPE))
 			topics_hear(router, bytes, action->length);
 		else
 			names_hear(router, bytes, action->length);
 	}
+}
+
+void network_drained(struct router_link *link)
+{
+	link->gossip.is_lagging = false;
+	network_step(link->router, &(struct petal_overlay_event){
+					   .type = PETAL_OVERLAY_SKIPPED,
+					   .peer = &link->gossip.card });
 }
 
 /* ---- starting and stopping ---- */
@@ -289,10 +305,72 @@ static void address_learn(struct router_link *link)
 	     link->router->listeners[network->listener]->address[0] != '['))
 		return;
 	network->reach = reach_of(host);
+	if (own.ss_family == AF_INET6)
+		((struct sockaddr_in6 *)&own)->sin6_port = 0;
+	else
+		((struct sockaddr_in *)&own)->sin_port = 0;
+	network->learned = own;
+	network->learned_bytes = bytes;
 	snprintf(port, sizeof(port), "%s", strrchr(address, ':'));
 	snprintf(address, sizeof(network->self.address), "%s%s%s%s",
 		 is_six ? "[" : "", host, is_six ? "]" : "", port);
 	rejoin(link->router);
+}
+
+void network_redial(const struct router_link *link)
+{
+	struct router_link *again =
+		network_is_neighbour(link)
+			? peer_pass(link->router, link->gossip.card.address,
+				    ROUTER_LANE_OVERLAY)
+			: NULL;
+
+	if (again)
+		again->gossip.is_seed = true;
+}
+
+/* Whether the host has lost an address. A UDP socket at the same port disturbs nobody. */
+static bool is_lost(const struct sockaddr_storage *address, socklen_t bytes)
+{
+	int fd = socket(address->ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	bool is_gone;
+
+	if (fd < 0)
+		return false;
+	is_gone = bind(fd, (const struct sockaddr *)address, bytes) &&
+		  errno == EADDRNOTAVAIL;
+	close(fd);
+	return is_gone;
+}
+
+/* The next connection shows the new address. Those from the old one would only time out. */
+static void address_check(struct petal_router *router)
+{
+	struct router_network *network = router->network;
+
+	if (!network->learned_bytes || router->now_ns < network->check_ns)
+		return;
+	network->check_ns = router->now_ns + CYCLE_NS;
+	if (!is_lost(&network->learned, network->learned_bytes))
+		return;
+	router_say(router, "this host no longer has the address of %s",
+		   network->self.address);
+	network->learned_bytes = 0;
+	network->reach = REACH_NONE;
+	network->own_seed[0] = '\0';
+	for (struct router_link *link = router->links; link;
+	     link = link->next) {
+		struct sockaddr_storage own = { 0 };
+		socklen_t bytes = sizeof(own);
+
+		network_redial(link);
+		if (link->stream && link->stream->carrier == &router_tcp &&
+		    getsockname(link->stream->fd, (struct sockaddr *)&own,
+				&bytes) == 0 &&
+		    is_lost(&own, bytes))
+			link_fail(link, -ENOLINK,
+				  "this host has another address now");
+	}
 }
 
 static bool is_loopback(const char *address)
@@ -533,6 +611,18 @@ static void link_chores(struct router_link *link)
 {
 	const struct petal_router *router = link->router;
 
+	/* On a slow link, the peer's PING waits behind its broadcasts. */
+	if (link->state == LINK_UP &&
+	    router->now_ns - link->gossip.alive_ns > QUIET_NS) {
+		if (link->received - link->gossip.acknowledged >
+		    ACKNOWLEDGE_BYTES)
+			link_put(link,
+				 &(struct petal_frame){
+					 .type = PETAL_FRAME_PONG },
+				 true);
+		link->gossip.acknowledged = link->received;
+		link->gossip.alive_ns = router->now_ns;
+	}
 	if (link_silence_ns(link) > SILENCE_NS)
 		link_fail(link, -ENOLINK, "it does not answer");
 	else if (link->state == LINK_UP &&
@@ -564,6 +654,7 @@ void network_chores(struct petal_router *router)
 		if (is_overlay(link) && !link->fault)
 			link_chores(link);
 	}
+	address_check(router);
 	seeds_chores(router);
 	names_chores(router);
 	topics_chores(router);

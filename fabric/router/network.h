@@ -18,6 +18,7 @@
  */
 
 #define NETWORK_SEEDS 16u
+#define NETWORK_BUCKETS 256u
 
 /* The first byte of a broadcast. */
 enum network_kind {
@@ -26,6 +27,7 @@ enum network_kind {
 	NETWORK_CLAIM,
 	NETWORK_TAKEN,
 	NETWORK_MESSAGES,
+	NETWORK_TYPE,
 };
 
 /* How far an address of this router may reach. */
@@ -46,6 +48,10 @@ struct router_network {
 	struct petal_overlay *overlay; /* NULL: this router's name is taken */
 	struct petal_overlay_peer self;
 	enum network_reach reach;
+	struct sockaddr_storage
+		learned; /* the address from a connection, with the port 0 */
+	socklen_t learned_bytes; /* 0: there is none */
+	uint64_t check_ns;   /* the next look whether the host still has it */
 	uint32_t listener;   /* the one whose address the router names */
 	uint32_t neighbours; /* the option */
 	bool is_started;
@@ -68,6 +74,10 @@ struct router_network {
 	uint32_t last_token;
 
 	struct topic *topics;
+	struct topic *patrol; /* the next one to get its tick */
+	uint32_t topic_count;
+	struct topic *subscribers[NETWORK_BUCKETS]; /* by their names */
+	uint8_t *batch;                /* space for one broadcast */
 	int origins_fd;                /* see topics.c */
 	uint64_t sent, received, lost; /* messages of topics */
 };

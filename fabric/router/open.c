@@ -20,7 +20,7 @@
 
 #define FLAGS_ALL                                                             \
 	(PETAL_ROUTER_IN_CLEAR | PETAL_ROUTER_SPIN | PETAL_ROUTER_OVERWRITE | \
-	 PETAL_ROUTER_FAULTS)
+	 PETAL_ROUTER_FAULTS | PETAL_ROUTER_BATCH)
 #define FILE_FLAGS (O_RDWR | O_NONBLOCK | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY)
 #define CONNECTIONS 4u
 #define PATIENCE_MS 60000u
@@ -94,22 +94,85 @@ static int exports_check(const char *list)
 	return 0;
 }
 
-static int key_load(struct petal_router *router,
-		    const struct petal_router_options *options)
+int petal_router_set_exports(struct petal_router *router, const char *exports)
 {
+	int err = exports_check(exports);
+	char *copy = err ? NULL : strdup(exports ? exports : "");
+
+	if (!copy)
+		return err ? err
+			   : router_refuse(
+				     -ENOMEM,
+				     "there is no memory for the exports");
+	free(router->exports);
+	router->exports = copy;
+	mirrors_revoke(router);
+	gates_revoke(router);
+	router_chores_at(router, 0);
+	return 0;
+}
+
+/* Takes @key, or else the keys of @file. An error changes nothing. */
+static int keys_load(struct petal_router *router, const uint8_t *key,
+		     const char *file)
+{
+	struct petal_seal_keys keys = { .count = 1 };
 	int err = sodium_init() < 0 ? -EOPNOTSUPP : 0;
 
-	if (!err && options->key)
-		memcpy(router->key, options->key, sizeof(router->key));
+	if (!err && key)
+		memcpy(keys.keys[0], key, PETAL_ROUTER_KEY_BYTES);
 	else if (!err)
-		err = petal_seal_key_follow(options->key_file, router->key);
+		err = petal_seal_keys_load(file, &keys);
 	if (err)
 		return router_refuse(err, "cannot use the key '%.250s': %s",
-				     options->key ? "" : options->key_file,
+				     key ? "" : file,
 				     petal_keyring_strerror(err));
-	petal_seal_key_derive(router->key, "router", router->key);
-	petal_seal_key_derive(router->key, "carrier", router->carrier_key);
-	return tls_init(router);
+	sodium_memzero(router->keys, sizeof(router->keys));
+	router->key_count = keys.count;
+	for (uint32_t i = 0; i < keys.count; i++) {
+		struct router_key *to = &router->keys[i];
+
+		petal_seal_key_derive(keys.keys[i], "router", to->bytes);
+		petal_seal_key_derive(to->bytes, "name", keys.keys[i]);
+		sodium_bin2hex(to->name, sizeof(to->name), keys.keys[i],
+			       sizeof(to->name) / 2);
+	}
+	sodium_memzero(&keys, sizeof(keys));
+	petal_seal_key_derive(router->keys[0].bytes, "carrier",
+			      router->carrier_key);
+	return 0;
+}
+
+static bool is_revoked(const struct router_link *link)
+{
+	for (uint32_t i = 0; i < link->router->key_count; i++) {
+		if (strcmp(link->router->keys[i].name, link->key_name) == 0)
+			return false;
+	}
+	return link->key_name[0] != '\0';
+}
+
+int petal_router_set_keys(struct petal_router *router, const char *key_file)
+{
+	char first[ROUTER_KEY_NAME_BYTES];
+	int err;
+
+	strcpy(first, router->keys[0].name);
+	err = key_file ? keys_load(router, NULL, key_file)
+		       : router_refuse(-EINVAL, "the router needs a key file");
+	if (err)
+		return err;
+	for (struct router_link *link = router->links; link;
+	     link = link->next) {
+		if (!is_revoked(link))
+			continue;
+		network_redial(link);
+		link_fail(link, -ENOLINK, "its key was removed");
+	}
+	if (strcmp(first, router->keys[0].name) != 0)
+		peers_rekey(router);
+	router_chores_at(router, 0);
+	return 0;
 }
 
 static int peers_add(struct petal_router *router, const char *list)
@@ -281,7 +344,9 @@ static int start(struct petal_router *router,
 	if (!err)
 		err = exports_check(router->exports);
 	if (!err)
-		err = key_load(router, options);
+		err = keys_load(router, options->key, options->key_file);
+	if (!err)
+		err = tls_init(router);
 	if (!err)
 		err = folder_take(router, options->folder);
 	if (!err)
@@ -323,6 +388,7 @@ router_new(const struct petal_router_options *options)
 		.now_ns = petal_clock_now_ns(),
 		.timer_ns = PETAL_CLOCK_NEVER,
 	};
+	TAILQ_INIT(&router->ready);
 	router_host_init(router);
 	return router;
 }
@@ -339,7 +405,7 @@ int petal_router_open(const struct petal_router_options *options,
 	if (!router)
 		return router_refuse(-ENOMEM,
 				     "there is no memory for the router");
-	router->has_knock = true;
+	router->must_scan = true;
 	err = start(router, options);
 	if (err) {
 		petal_router_close(router);
@@ -391,8 +457,10 @@ void petal_router_close(struct petal_router *router)
 	}
 	for (struct router_mirror *mirror = router->mirrors; mirror;
 	     mirror = mirror->next) {
-		if (mirror->is_near && mirror->watch)
+		if (mirror->is_near && mirror->watch) {
 			stub_check(mirror);
+			petal_far_report_peers(mirror->watch, 0);
+		}
 		mirror->is_leaving = true;
 		mirror_fail(mirror, -EAGAIN, "the router '%s' has ended",
 			    router->node);
@@ -414,6 +482,7 @@ void petal_router_close(struct petal_router *router)
 	fd_close(router->timer_fd);
 	fd_close(router->epoll_fd);
 	free(router->exports);
+	free(router->pipe_tasks);
 	free(router->provider);
 	free(router->folder);
 	sodium_memzero(router, sizeof(*router));

@@ -8,6 +8,8 @@
 #include <netdb.h>
 #include <stdio.h>
 
+#include "fabric/router/rdma.h"
+
 #define PAUSE_MIN_NS PETAL_MS(20)
 #define PAUSE_MAX_NS PETAL_S(2)
 /* Callers that have not proved the key. A further one ends the oldest. */
@@ -233,14 +235,45 @@ static void peer_say(const struct router_link *link, const char *text)
 			   peer->node, peer_at(peer), peer->place.text, text);
 }
 
+/* Opens a listener that peers_rekey() has closed. After a failure, the next tick tries again. */
+static void listener_reopen(struct petal_router *router, uint32_t index)
+{
+	const char *text = router->addresses[index];
+	char why[ROUTER_WHY_BYTES] = "";
+	struct router_address address;
+	struct router_stream *listener;
+	struct router_place place;
+	int err = place_parse(text, strlen(text), &place);
+
+	if (!err) {
+		place_address(router, &place, &address);
+		err = place_resolve(&place, AI_NUMERICHOST, 0, &address)
+			      ? -EADDRNOTAVAIL
+			      : place.carrier->listen(&address, &listener, why);
+	}
+	if (err) {
+		router_say_refusal(router, "cannot listen at '%s': %s", text,
+				   why[0] ? why : petal_strerror(err));
+		return;
+	}
+	router->listeners[index] = listener;
+	router_watch(router, listener->fd, EVENT_CALLER);
+}
+
 void peers_chores(struct petal_router *router)
 {
-	if (router->listen_ns && router->now_ns >= router->listen_ns) {
-		for (uint32_t i = 0; i < router->listener_count; i++)
+	bool is_rested = router->listen_ns &&
+			 router->now_ns >= router->listen_ns;
+
+	for (uint32_t i = 0; i < router->listener_count; i++) {
+		if (!router->listeners[i])
+			listener_reopen(router, i);
+		else if (is_rested)
 			router_watch(router, router->listeners[i]->fd,
 				     EVENT_CALLER);
-		router->listen_ns = 0;
 	}
+	if (is_rested)
+		router->listen_ns = 0;
 	for (struct router_link *link = router->links; link;
 	     link = link->next) {
 		bool is_due = router->now_ns >= link->due_ns;
@@ -317,6 +350,30 @@ int peers_listen(struct petal_router *router, const struct router_place *place)
 		   : 0;
 }
 
+static bool has_carrier_key(const struct router_stream *stream)
+{
+	return stream && strcmp(stream->carrier->name, ROUTER_RDMA_NAME) == 0;
+}
+
+void peers_rekey(struct petal_router *router)
+{
+	for (struct router_link *link = router->links; link;
+	     link = link->next) {
+		if (has_carrier_key(link->stream))
+			link_fail(link, -ENOLINK,
+				  "this router has another key now");
+	}
+	mirrors_reap(router);
+	peers_reap(router);
+	for (uint32_t i = 0; i < router->listener_count; i++) {
+		if (!has_carrier_key(router->listeners[i]))
+			continue;
+		router_unwatch(router, router->listeners[i]->fd);
+		router->listeners[i]->carrier->close(router->listeners[i], 0);
+		router->listeners[i] = NULL;
+	}
+}
+
 const char *petal_router_address(const struct petal_router *router,
 				 uint32_t index)
 {
@@ -344,8 +401,10 @@ static void listeners_rest(struct petal_router *router, int err)
 {
 	router_say_refusal(router, "cannot accept a connection: %s",
 			   petal_strerror(err));
-	for (uint32_t i = 0; i < router->listener_count; i++)
-		router_unwatch(router, router->listeners[i]->fd);
+	for (uint32_t i = 0; i < router->listener_count; i++) {
+		if (router->listeners[i])
+			router_unwatch(router, router->listeners[i]->fd);
+	}
 	router->listen_ns = router->now_ns + ROUTER_TICK_NS / 2;
 }
 
@@ -353,7 +412,9 @@ void peers_accept(struct petal_router *router)
 {
 	for (uint32_t i = 0; i < router->listener_count; i++) {
 		struct router_stream *listener = router->listeners[i], *stream;
-		int err = listener->carrier->accept(listener, &stream);
+		int err = listener
+				  ? listener->carrier->accept(listener, &stream)
+				  : -EAGAIN;
 		struct router_link *link = err ? NULL : link_new(router);
 
 		if (router->relay)
@@ -447,7 +508,9 @@ void peers_free(struct petal_router *router)
 		free(peer);
 	}
 	for (uint32_t i = 0; i < router->listener_count; i++) {
-		router->listeners[i]->carrier->close(router->listeners[i], 0);
+		if (router->listeners[i])
+			router->listeners[i]->carrier->close(
+				router->listeners[i], 0);
 		free(router->addresses[i]);
 	}
 }

@@ -8,9 +8,11 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/queue.h>
 
 #include "fabric/router.h"
 #include "fabric/router/carrier.h"
+#include "fabric/seal.h"
 #include "rings/channel/far.h"
 #include "topology/mirror.h"
 #include "topology/overlay.h"
@@ -23,6 +25,8 @@
  *    tls.c        the proof of the key, and encryption
  *    link.c       one connection: its greeting, and its frames
  *    peers.c      dialling, listening, and the end of connections
+ *    tasks.c      the ready list, which keeps idle channels out of a step
+ *    terms.c      the type and the options of a mirror
  *    mirrors.c    opening and closing mirrors, credit and back-pressure
  *    memory.c     the limit for the memory that other routers occupy
  *    records.c    the kind of mirror for queues and broadcasts
@@ -49,6 +53,11 @@
 /* The lanes behind those of channels: the overlay, and the call back of forward.c. */
 #define ROUTER_LANE_OVERLAY (PETAL_ROUTER_CONNECTIONS_MAX + 1)
 #define ROUTER_LANE_BACK (PETAL_ROUTER_CONNECTIONS_MAX + 2)
+#define ROUTER_NOTE_TERMS 256u    /* the field "way" of a NOTE of terms.c */
+#define ROUTER_NOTE_PRESENCE 257u /* and of records.c */
+#define ROUTER_PATROL \
+	16u /* mirrors, and topics, that get their ticks together */
+#define ROUTER_KEY_NAME_BYTES 17u
 #define ROUTER_TICK_NS PETAL_MS(500)
 /* A longer message moves its mirror to a lane for large messages. */
 #define ROUTER_SMALL_BYTES (64u << 10)
@@ -64,6 +73,34 @@
 struct router_bytes {
 	uint8_t *at;
 	size_t begin, end, size;
+};
+
+enum task_state {
+	TASK_IDLE,
+	TASK_DONE, /* it has just sent all that it had */
+	TASK_BUSY, /* it has more to do at once */
+	TASK_BLOCKED, /* it waits for something that does not wake it, such as a full link */
+};
+
+/* The first field of a mirror or a topic. */
+struct router_task {
+	TAILQ_ENTRY(router_task) entry;
+	enum task_state (*run)(struct router_task *task);
+	void (*arm)(struct router_task *task, bool is_armed);
+	uint64_t used_ns;
+	bool is_ready;
+};
+
+struct router_terms {
+	struct router_bytes heard;
+	void *sent; /* the last description of the types */
+	uint32_t sent_length;
+	uint64_t version; /* of that description */
+};
+
+struct router_key {
+	uint8_t bytes[PETAL_ROUTER_KEY_BYTES];
+	char name[ROUTER_KEY_NAME_BYTES]; /* a public fingerprint */
 };
 
 /* An address as a user has written it. */
@@ -89,6 +126,9 @@ struct router_gossip {
 	bool is_met;    /* the other router has */
 	bool is_chosen; /* this router sends on this link */
 	bool is_neighbour, is_seed;
+	bool is_lagging; /* it gets no broadcasts until its link has drained */
+	uint64_t alive_ns,
+		acknowledged; /* the last unasked sign of life; the bytes received by then */
 };
 
 enum link_state {
@@ -109,6 +149,7 @@ struct router_link {
 	struct router_lookup *lookup;
 	struct router_stream *stream;
 	gnutls_session_t tls; /* NULL: the link is in clear now */
+	char key_name[ROUTER_KEY_NAME_BYTES]; /* of the key that it has proved */
 	unsigned ready;   /* ROUTER_READABLE and ROUTER_WRITABLE, from epoll */
 	bool is_stuck;    /* the carrier has refused bytes */
 	uint32_t watched; /* the events that epoll reports */
@@ -184,6 +225,7 @@ struct router_socket {
 
 /* A near mirror lives as long as its stub. A far mirror ends with its link. */
 struct router_mirror {
+	struct router_task task;
 	struct router_mirror *next, *next_in_bucket;
 	struct petal_router *router;
 	const struct router_kind *kind;
@@ -197,7 +239,9 @@ struct router_mirror {
 	bool is_over;   /* its program has ended, so no seat is kept */
 	bool is_leaving; /* the router ends */
 	uint32_t lane;
-	uint32_t flags;              /* of a far subscriber */
+	uint32_t flags;                   /* of a far subscriber */
+	struct petal_far_options options; /* of a far program */
+	struct router_terms terms;
 	uint64_t key;                /* the id of the stub */
 	struct petal_channel *watch; /* NULL in a node's router */
 	struct fault_line *line;     /* NULL: no rule has seen its messages */
@@ -237,8 +281,10 @@ struct petal_router {
 	char *exports, *provider, *folder;
 	void (*say)(void *context, const char *sentence);
 	void *context;
-	uint8_t key[PETAL_ROUTER_KEY_BYTES],
-		carrier_key[PETAL_ROUTER_KEY_BYTES];
+	struct router_key
+		keys[PETAL_SEAL_KEYS_MAX]; /* it dials with the first one */
+	uint32_t key_count;
+	uint8_t carrier_key[PETAL_ROUTER_KEY_BYTES];
 	gnutls_psk_client_credentials_t client;
 	gnutls_psk_server_credentials_t server;
 	gnutls_priority_t priority;
@@ -246,10 +292,26 @@ struct petal_router {
 	int epoll_fd, timer_fd, wake_fd, door_fd, status_fd, folder_fd;
 	bool is_removed; /* programs cannot find the router's files any more */
 	bool has_new_link; /* the status does not show it yet */
+	bool must_scan;    /* for stubs whose names it has not heard */
 	bool is_interrupted, has_knock, has_faults, has_callers, is_restless;
 	uint64_t now_ns; /* when the router has last looked at its descriptors */
 	uint64_t timer_ns; /* when timer_fd fires */
 	uint64_t tick_ns, chores_ns, ping_ns, status_ns, listen_ns;
+	uint64_t epoll_ns; /* the last epoll_wait() */
+	uint64_t push_ns;  /* the end of the last send of an embedded channel */
+	uint32_t deferred; /* sends since then */
+	uint32_t spins;
+	struct router_link *hot; /* the link of the last message, or NULL */
+	char knock[256]; /* the part of a stub's name that has come so far */
+	uint32_t knock_length;
+
+	TAILQ_HEAD(, router_task) ready;
+	uint32_t ready_count;
+	struct router_task **pipe_tasks; /* by the descriptor of a watched pipe */
+	size_t pipe_count;
+	struct router_mirror *patrol; /* the next mirror to get its tick */
+	uint64_t patrol_ns;
+	uint32_t mirror_count;
 
 	struct router_stream *listeners[ROUTER_LISTENERS];
 	char *addresses[ROUTER_LISTENERS];
@@ -405,11 +467,36 @@ struct router_link *peer_lane(struct petal_router *router,
 			      struct router_peer *peer, uint32_t lane);
 int peers_listen(struct petal_router *router, const struct router_place *place);
 void peers_accept(struct petal_router *router);
+/* Ends the links and listeners whose carrier has a copy of the first key. Chores reopen them. */
+void peers_rekey(struct petal_router *router);
 /* Dials, and ends connections that have not greeted in time. */
 void peers_chores(struct petal_router *router);
 /* Frees the links that have a fault. */
 void peers_reap(struct petal_router *router);
 void peers_free(struct petal_router *router);
+
+/* ---- tasks.c ---- */
+
+/* Makes a task ready: for one run, or for a while. */
+void task_poll(struct petal_router *router, struct router_task *task);
+void task_wake(struct petal_router *router, struct router_task *task);
+void task_remove(struct petal_router *router, struct router_task *task);
+/* Lets a pipe wake the router and @task, which may be NULL. A negative @fd is returned. */
+int task_watch(struct petal_router *router, struct router_task *task, int fd);
+void tasks_disarm(struct petal_router *router);
+/* Return: whether there is more to do at once. */
+bool tasks_run(struct petal_router *router, bool will_sleep);
+
+/* ---- terms.c ---- */
+
+/* Unless @is_first, it sends only terms that have changed. */
+void terms_send(struct router_mirror *mirror, bool is_first);
+/* Whether the channel's type has changed since the last terms_send(). */
+bool terms_are_stale(const struct router_mirror *mirror);
+/* Return: whether the terms are complete, and wait for terms_apply(). */
+bool terms_hear(struct router_mirror *mirror, const struct petal_frame *frame);
+void terms_apply(struct router_mirror *mirror);
+void terms_free(struct router_terms *terms);
 
 /* ---- mirrors.c ---- */
 
@@ -426,9 +513,9 @@ void mirror_fail(struct router_mirror *mirror, int err, const char *format, ...)
 void mirror_fail_by(struct router_mirror *mirror, struct petal_channel *channel,
 		    int err);
 /* Opens the mirror's file in a role, and watches its descriptor. NULL: there is a fault. */
-struct petal_channel *mirror_channel_open(struct router_mirror *mirror,
-					  enum petal_channel_role role,
-					  uint32_t flags, uint64_t key);
+struct petal_channel *
+mirror_channel_open(struct router_mirror *mirror, enum petal_channel_role role,
+		    const struct petal_channel_setup *options, uint64_t key);
 void mirror_channel_tick(struct router_mirror *mirror,
 			 struct petal_channel *channel);
 void mirror_channel_close(struct router_mirror *mirror,
@@ -443,9 +530,10 @@ void mirror_send_piece(struct router_mirror *mirror, struct petal_frame *frame,
 void mirror_attach(struct router_mirror *mirror, struct router_link *link);
 bool router_is_exported(const struct petal_router *router, const char *name);
 void mirrors_hear(struct router_link *link, const struct petal_frame *frame);
-/* Return: whether there is more to do at once. */
-bool mirrors_pump(struct petal_router *router);
-void mirrors_tick(struct petal_router *router);
+/* Gives a few mirrors their tick, so that no message waits for all. Return: their total. */
+uint32_t mirrors_patrol(struct petal_router *router);
+/* Ends the far mirrors whose channels are no longer exported. */
+void mirrors_revoke(struct petal_router *router);
 /* Detaches or frees the mirrors that have a fault, or whose link has one. */
 void mirrors_reap(struct petal_router *router);
 
@@ -467,6 +555,8 @@ void relay_socket_close(struct router_mirror *mirror);
 
 /* Finds new stubs, and answers the programs that have opened one. */
 void stubs_scan(struct petal_router *router);
+/* The same for one stub, which a program has opened or closed. */
+void stub_knock(struct petal_router *router, const char *file);
 /* Ends the mirror of a stub that nobody needs. */
 void stub_check(struct router_mirror *mirror);
 /* Attaches the mirrors whose links are up, and tells programs of silent nodes. */
@@ -483,6 +573,8 @@ void gates_arm(struct petal_router *router);
 /* Return: whether there is more to do at once. */
 bool gates_pump(struct petal_router *router);
 void gates_chores(struct petal_router *router);
+/* Ends the gates to processes that are no longer exported. */
+void gates_revoke(struct petal_router *router);
 void gates_close(struct petal_router *router);
 
 /* ---- the files of network.h ---- */
@@ -510,11 +602,14 @@ void forward_ask(struct router_link *link, const char *node);
 void forward_join(struct router_link *link, const struct petal_frame *hello);
 void topic_add(struct petal_router *router, const char *file,
 	       const struct petal_far_name *name);
-/* Leaves the stubs that nobody needs. */
-void topics_check(struct petal_router *router);
-void topics_arm(struct petal_router *router, bool is_armed);
-/* Return: whether there is more to do at once. */
-bool topics_pump(struct petal_router *router);
+/* As mirrors_patrol(). */
+uint32_t topics_patrol(struct petal_router *router);
+/* Leaves the stub @file, or with NULL each stub, if nobody needs it. */
+void topics_check(struct petal_router *router, const char *file);
+/* If a link that is about to end leads to a neighbour, dials that router as a seed. */
+void network_redial(const struct router_link *link);
+/* Hears that a link with the mark is_lagging has sent all its frames. */
+void network_drained(struct router_link *link);
 
 /* ---- status.c ---- */
 

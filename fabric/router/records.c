@@ -11,6 +11,11 @@
 #define WAYS PETAL_CHANNEL_PEERS_MAX
 /* Without this limit, a subscriber that may lose messages would get very old ones. */
 #define LOSSY_WINDOW (512u << 10)
+/* A link delivers in bursts. A lossy subscriber gets so long for one, before it is overrun. */
+#define BURST_NS PETAL_MS(50)
+/* A subscriber's ring is as large as its publisher's, up to this size. */
+#define RING_BYTES_MAX (64u << 20)
+#define ARENA_SHIFT 12 /* WAY gives the arena's size in these units */
 
 struct source {
 	struct petal_channel *channel;
@@ -18,7 +23,9 @@ struct source {
 	uint32_t count, turn;
 	uint8_t ways[WAYS];
 	bool is_told[WAYS];
+	bool is_absent[WAYS]; /* as the sink has heard */
 	bool has_news; /* there may be ways that the sink does not know */
+	bool is_held;  /* a way has waited for another one in this round */
 	/* The large message that is under way. */
 	bool has_large;
 	struct petal_far_record large;
@@ -28,10 +35,12 @@ struct source {
 
 struct sink {
 	struct petal_channel *seats[WAYS];
+	bool is_absent[WAYS]; /* the far writer has left */
 	uint32_t count;
 	uint8_t ways[WAYS];
 	struct petal_channel *full; /* the seat that had no space */
-	uint32_t done, done_bytes;  /* of the batch for which it had no space */
+	uint64_t overrun_ns; /* from when a slow subscriber loses messages; 0: it keeps up */
+	uint32_t done, done_bytes; /* of the batch for which it had no space */
 	uint8_t *claim; /* of the message whose pieces arrive; NULL: it is a repetition */
 };
 
@@ -42,14 +51,40 @@ static bool is_source(const struct router_mirror *mirror)
 
 /* ---- the source ---- */
 
+/* The sink keeps the seat of a writer that has left, but its readers must see it go. */
+static void presence_tell(struct router_mirror *mirror, struct source *source,
+			  uint32_t way)
+{
+	bool is_absent = !petal_far_way_is_present(source->channel, way);
+
+	if (is_absent != source->is_absent[way])
+		link_put(mirror->link,
+			 &(struct petal_frame){ .type = PETAL_FRAME_NOTE,
+						.mirror = mirror->step.id,
+						.way = ROUTER_NOTE_PRESENCE,
+						.number = way,
+						.value = !is_absent },
+			 true);
+	source->is_absent[way] = is_absent;
+}
+
 static void ways_tell(struct router_mirror *mirror, struct source *source)
 {
+	struct petal_channel_memory memory = { .size = sizeof(memory) };
+
+	petal_channel_get_memory(source->channel, &memory);
 	for (uint32_t way = petal_far_way_next(source->channel, 0); way < WAYS;
 	     way = petal_far_way_next(source->channel, way + 1)) {
-		struct petal_frame frame = { .type = PETAL_FRAME_WAY,
-					     .way = (uint16_t)way };
+		struct petal_frame frame = {
+			.type = PETAL_FRAME_WAY,
+			.way = (uint16_t)way,
+			.total = (uint32_t)memory.bytes,
+			.offset = (uint32_t)(memory.arena_bytes >> ARENA_SHIFT)
+		};
 		int err;
 
+		if (mirror->is_near)
+			presence_tell(mirror, source, way);
 		if (source->is_told[way])
 			continue;
 		if (!mirror_may_send(mirror))
@@ -128,6 +163,12 @@ static bool way_send(struct router_mirror *mirror, struct source *source,
 	int err;
 
 	while ((err = petal_far_peek(source->channel, way, &record)) == 0) {
+		/* A writer stores its type before its first message. */
+		if (terms_are_stale(mirror)) {
+			if (to)
+				break;
+			terms_send(mirror, false);
+		}
 		if (to && (record.number != frame.number + frame.total ||
 			   record.flags != frame.value ||
 			   (uint64_t)frame.length + record.length >
@@ -157,7 +198,8 @@ static bool way_send(struct router_mirror *mirror, struct source *source,
 		mirror_send(mirror, &frame);
 		petal_mirror_mark(&mirror->step, way, end);
 	}
-	if (err && err != -EAGAIN)
+	source->is_held |= err == -EBUSY;
+	if (err && err != -EAGAIN && err != -EBUSY)
 		mirror_fail_by(mirror, source->channel, err);
 	return err == 0;
 }
@@ -176,8 +218,10 @@ static bool source_may_send(const struct router_mirror *mirror)
 static bool source_pump(struct router_mirror *mirror, struct source *source)
 {
 	uint32_t changes = petal_far_changes(source->channel);
+	uint64_t sent = mirror->step.sent;
 	bool has_more = false;
 
+	source->is_held = false;
 	source->has_news |= changes != source->changes;
 	source->changes = changes;
 	if (source->has_news && !source->has_large)
@@ -190,7 +234,8 @@ static bool source_pump(struct router_mirror *mirror, struct source *source)
 			way_send(mirror, source, source->ways[source->turn]);
 	}
 	if (!source->has_large || !mirror_may_send(mirror))
-		return has_more;
+		return has_more ||
+		       (source->is_held && sent != mirror->step.sent);
 	large_send(mirror, source);
 	return true;
 }
@@ -200,8 +245,7 @@ static bool source_pump(struct router_mirror *mirror, struct source *source)
 static void way_take(struct router_mirror *mirror, struct sink *sink,
 		     const struct petal_frame *frame)
 {
-	uint32_t flags = PETAL_CHANNEL_SHARED |
-			 (mirror->is_near ? PETAL_CHANNEL_LOSSLESS : 0);
+	struct petal_channel_setup setup = { .flags = PETAL_CHANNEL_SHARED };
 	struct petal_channel *seat;
 
 	if (sink->seats[frame->way] || frame->value == 0 ||
@@ -210,13 +254,19 @@ static void way_take(struct router_mirror *mirror, struct sink *sink,
 		link_refuse(mirror->link, "a damaged announcement of a writer");
 		return;
 	}
+	if (mirror->is_near) {
+		setup.bytes = frame->total < RING_BYTES_MAX ? frame->total
+							    : RING_BYTES_MAX;
+		setup.arena_bytes = (uint64_t)frame->offset << ARENA_SHIFT;
+	}
 	seat = mirror_channel_open(mirror,
 				   mirror->is_near ? mirror->kind->near_role
 						   : mirror->kind->far_role,
-				   flags, frame->value);
+				   &setup, frame->value);
 	if (!seat)
 		return;
 	sink->seats[frame->way] = seat;
+	petal_far_set_present(seat, !sink->is_absent[frame->way]);
 	sink->ways[sink->count++] = (uint8_t)frame->way;
 	if (petal_far_expected(seat) == PETAL_FAR_UNKNOWN &&
 	    frame->number != PETAL_MIRROR_UNKNOWN)
@@ -237,11 +287,30 @@ static bool is_new(struct petal_channel *seat, uint64_t number)
 static bool sink_fail(struct router_mirror *mirror, struct sink *sink,
 		      struct petal_channel *seat, int err)
 {
-	if (err == -ETIMEDOUT)
-		sink->full = seat;
-	else
+	uint64_t now_ns = mirror->router->now_ns;
+
+	if (err != -ETIMEDOUT) {
 		mirror_fail_by(mirror, seat, err);
+		return false;
+	}
+	sink->full = seat;
+	if (mirror->is_near && !sink->overrun_ns)
+		sink->overrun_ns = now_ns + BURST_NS;
+	if (sink->overrun_ns > now_ns)
+		router_chores_at(mirror->router, sink->overrun_ns);
 	return false;
+}
+
+/* Whether the router waits for a subscriber, although its publisher would not. */
+static bool is_patient(const struct router_mirror *mirror, struct sink *sink)
+{
+	if (!mirror->is_near ||
+	    petal_far_flags(mirror->watch) & PETAL_CHANNEL_NEWEST ||
+	    (sink->overrun_ns && sink->overrun_ns <= mirror->router->now_ns))
+		return false;
+	if (!bytes_used(&mirror->held))
+		sink->overrun_ns = 0;
+	return true;
 }
 
 static bool batch_take(struct router_mirror *mirror, struct sink *sink,
@@ -293,6 +362,9 @@ static bool piece_take(struct router_mirror *mirror, struct sink *sink,
 
 static void records_open(struct router_mirror *mirror)
 {
+	const struct petal_channel_setup setup = {
+		.flags = mirror->flags, .history = mirror->options.history
+	};
 	struct source *source;
 
 	mirror->end = calloc(1, is_source(mirror) ? sizeof(struct source)
@@ -305,10 +377,10 @@ static void records_open(struct router_mirror *mirror)
 	source->has_news = true;
 	source->channel =
 		mirror->is_near
-			? mirror_channel_open(mirror, PETAL_CHANNEL_RECEIVE, 0,
-					      0)
+			? mirror_channel_open(mirror, PETAL_CHANNEL_RECEIVE,
+					      NULL, 0)
 			: mirror_channel_open(mirror, PETAL_CHANNEL_SUBSCRIBE,
-					      mirror->flags, mirror->key);
+					      &setup, mirror->key);
 }
 
 static bool records_pump(struct router_mirror *mirror)
@@ -332,7 +404,11 @@ static bool records_take(struct router_mirror *mirror,
 		way_take(mirror, sink, frame);
 		return true;
 	}
-	petal_far_imitate(sink->seats[frame->way], (uint32_t)frame->value);
+	petal_far_imitate(sink->seats[frame->way],
+			  (uint32_t)frame->value |
+				  (is_patient(mirror, sink)
+					   ? PETAL_CHANNEL_LOSSLESS
+					   : 0));
 	return frame->type == PETAL_FRAME_BATCH
 		       ? batch_take(mirror, sink, frame)
 		       : piece_take(mirror, sink, frame);
@@ -344,7 +420,16 @@ static void records_note(struct router_mirror *mirror,
 	const struct source *source = mirror->end;
 	struct petal_mirror_mark mark;
 
-	(void)frame;
+	if (frame->type == PETAL_FRAME_NOTE &&
+	    frame->way == ROUTER_NOTE_PRESENCE && !is_source(mirror) &&
+	    frame->number < WAYS) {
+		struct sink *sink = mirror->end;
+
+		sink->is_absent[frame->number] = !frame->value;
+		if (sink->seats[frame->number])
+			petal_far_set_present(sink->seats[frame->number],
+					      frame->value);
+	}
 	/* Only a source has marks. */
 	while (petal_mirror_confirmed(&mirror->step, &mark))
 		petal_far_confirm(source->channel, mark.way, mark.end);
@@ -362,7 +447,7 @@ static void records_arm(struct router_mirror *mirror, bool is_armed)
 
 static void records_tick(struct router_mirror *mirror)
 {
-	const struct sink *sink = mirror->end;
+	struct sink *sink = mirror->end;
 
 	if (is_source(mirror)) {
 		mirror_channel_tick(mirror,
@@ -370,6 +455,8 @@ static void records_tick(struct router_mirror *mirror)
 		((struct source *)mirror->end)->has_news = true;
 		return;
 	}
+	if (!bytes_used(&mirror->held))
+		sink->overrun_ns = 0;
 	for (uint32_t i = 0; i < sink->count; i++)
 		mirror_channel_tick(mirror, sink->seats[sink->ways[i]]);
 }

@@ -101,6 +101,7 @@ void relay_note(struct petal_router *router, struct router_mirror *mirror,
 		router->relay->has_call = true;
 		return;
 	}
+	task_wake(router, &mirror->task);
 	mirror->socket.has_hung_up |= (events & (EPOLLRDHUP | EPOLLHUP)) != 0;
 	mirror->socket.is_readable |= (events & ~(uint32_t)EPOLLOUT) != 0;
 	mirror->socket.is_full &= !(events & (EPOLLOUT | EPOLLHUP));

@@ -347,8 +347,9 @@ static void requests_open(struct router_mirror *mirror)
 	}
 	requests->channel =
 		mirror->is_near
-			? mirror_channel_open(mirror, PETAL_CHANNEL_SERVE, 0, 0)
-			: mirror_channel_open(mirror, PETAL_CHANNEL_CALL, 0,
+			? mirror_channel_open(mirror, PETAL_CHANNEL_SERVE, NULL,
+					      0)
+			: mirror_channel_open(mirror, PETAL_CHANNEL_CALL, NULL,
 					      mirror->key);
 	/* An answer may come right behind ACCEPT. */
 	if (requests->channel && mirror->is_near)

@@ -3,6 +3,7 @@
 #include "fabric/router/private.h"
 
 #include <stdio.h>
+#include <unistd.h>
 
 #include "rings/channel_look.h"
 
@@ -11,19 +12,41 @@
 /* Programs hear of a node that has owed an answer for so long. Its link stays. */
 #define SILENCE_NS PETAL_MS(500)
 
+/*
+ * The other host keeps a subscriber's seat, for which its publishers may wait. So the stub outlives
+ * its program and its router until a CLOSE can say that the subscriber has ended.
+ */
 void stub_check(struct router_mirror *mirror)
 {
-	if (petal_far_tick(mirror->watch, 0) == 0 &&
-	    petal_far_is_wanted(mirror->watch))
+	bool is_there = petal_far_tick(mirror->watch, 0) == 0;
+	bool is_wanted = is_there && petal_far_is_wanted(mirror->watch);
+
+	if (mirror->kind == &router_broadcast && mirror->end &&
+	    !mirror->link->fault && !mirror->is_told)
+		petal_far_retain(mirror->watch,
+				 is_wanted ? mirror->router->patience_ns : 0);
+	if (is_wanted || (is_there && petal_far_is_retained(mirror->watch)))
 		return;
 	mirror->is_over = true;
 	mirror_fail(mirror, -ESHUTDOWN, "its programs have ended");
 }
 
+static struct router_mirror *stub_find(const struct petal_router *router,
+				       const char *file)
+{
+	struct router_mirror *mirror = router->mirrors;
+
+	while (mirror && (!mirror->is_near || strcmp(mirror->file, file) != 0))
+		mirror = mirror->next;
+	return mirror;
+}
+
 static int stub_add(void *context, const char *file)
 {
 	struct petal_router *router = context;
-	struct router_mirror *mirror = router->mirrors;
+	const struct petal_channel_setup setup = { .size = sizeof(setup),
+						   .folder = router->folder };
+	struct router_mirror *mirror;
 	struct petal_far_name name;
 	int err;
 
@@ -33,18 +56,17 @@ static int stub_add(void *context, const char *file)
 		topic_add(router, file, &name);
 		return 0;
 	}
-	while (mirror && (!mirror->is_near || strcmp(mirror->file, file) != 0))
-		mirror = mirror->next;
-	mirror = mirror ? NULL : mirror_new(router, name.role);
+	mirror = stub_find(router, file) ? NULL : mirror_new(router, name.role);
 	if (!mirror)
 		return 0;
 	mirror->is_near = true;
 	mirror->name = name;
 	snprintf(mirror->file, sizeof(mirror->file), "%s", file);
-	err = petal_far_watch(file, mirror->kind->near_role, router->folder,
+	err = petal_far_watch(file, mirror->kind->near_role, &setup,
 			      &mirror->watch);
 	if (!err) {
 		mirror->key = petal_far_id(mirror->watch) | 1;
+		petal_far_report_peers(mirror->watch, 0);
 		return 0;
 	}
 	if (err != -EAGAIN)
@@ -55,15 +77,18 @@ static int stub_add(void *context, const char *file)
 	return 0;
 }
 
-static void stubs_check(struct petal_router *router)
+/* Checks the stub @file, or with NULL each stub. */
+static void stubs_check(struct petal_router *router, const char *file)
 {
 	for (struct router_mirror *mirror = router->mirrors; mirror;
 	     mirror = mirror->next) {
-		if (mirror->is_near && mirror->watch)
+		if (mirror->is_near && mirror->watch &&
+		    (!file || strcmp(mirror->file, file) == 0))
 			stub_check(mirror);
 	}
-	mirrors_reap(router);
-	topics_check(router);
+	if (router->has_faults)
+		mirrors_reap(router);
+	topics_check(router, file);
 }
 
 /* Tells the programs whether their node answers. stub_attach() reports a link that has failed. */
@@ -89,28 +114,47 @@ static void silence_report(const struct router_mirror *mirror, bool is_verdict)
 							 silence_ns);
 }
 
+static void stub_answer(struct router_mirror *mirror)
+{
+	uint64_t soon_ns = mirror->router->now_ns + HURRY_NS;
+	struct router_link *link =
+		mirror->peer ? mirror->peer->lanes[mirror->lane] : NULL;
+
+	if (mirror->end)
+		silence_report(mirror, true);
+	if (link)
+		link_ping(mirror->peer->lanes[0]);
+	mirror->due_ns = 0;
+	if (link && link->state == LINK_DOWN && link->due_ns > soon_ns)
+		link->due_ns = soon_ns;
+}
+
 void stubs_scan(struct petal_router *router)
 {
 	/* A new stub may have the name of one that was removed. */
-	stubs_check(router);
+	stubs_check(router, NULL);
 	petal_channel_list(router->folder, stub_add, router);
-	stubs_check(router);
+	stubs_check(router, NULL);
 	for (struct router_mirror *mirror = router->mirrors; mirror;
 	     mirror = mirror->next) {
-		struct router_link *link =
-			mirror->peer ? mirror->peer->lanes[mirror->lane] : NULL;
-
-		if (!mirror->is_near)
-			continue;
-		if (mirror->end)
-			silence_report(mirror, true);
-		if (link)
-			link_ping(mirror->peer->lanes[0]);
-		mirror->due_ns = 0;
-		if (link && link->state == LINK_DOWN &&
-		    link->due_ns > router->now_ns + HURRY_NS)
-			link->due_ns = router->now_ns + HURRY_NS;
+		if (mirror->is_near)
+			stub_answer(mirror);
 	}
+	router_chores_at(router, 0);
+}
+
+void stub_knock(struct petal_router *router, const char *file)
+{
+	struct router_mirror *mirror;
+
+	stubs_check(router, file);
+	if (!strchr(file, '/') &&
+	    faccessat(router->folder_fd, file, F_OK, 0) == 0)
+		stub_add(router, file);
+	stubs_check(router, file);
+	mirror = stub_find(router, file);
+	if (mirror)
+		stub_answer(mirror);
 	router_chores_at(router, 0);
 }
 
@@ -141,7 +185,8 @@ static void link_report(const struct router_mirror *mirror,
 		snprintf(text, sizeof(text),
 			 "the router '%s' does not find the node '%s': %s",
 			 mirror->router->node, link->peer->node, link->text);
-		petal_far_report(mirror->watch, -EHOSTUNREACH, text, true);
+		/* The node may start later, so the open succeeds. */
+		petal_far_report(mirror->watch, -ENOLINK, text, true);
 		return;
 	}
 	snprintf(text, sizeof(text), "no link to the node '%s' %s %.200s: %s",

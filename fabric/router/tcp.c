@@ -138,6 +138,19 @@ static ssize_t tcp_receive(struct router_stream *stream, void *bytes,
 	return got < 0 ? -errno : got;
 }
 
+/* The kernel's timeout begins anew with the first send after the host's death. */
+static bool tcp_is_dead(struct router_stream *stream)
+{
+	struct tcp_info info;
+	socklen_t bytes = sizeof(info);
+
+	return getsockopt(stream->fd, IPPROTO_TCP, TCP_INFO, &info, &bytes) ==
+		       0 &&
+	       (info.tcpi_retransmits || info.tcpi_probes) &&
+	       info.tcpi_last_ack_recv >= SILENCE_MS &&
+	       info.tcpi_last_data_recv >= SILENCE_MS;
+}
+
 static void tcp_close(struct router_stream *stream, int reason)
 {
 	(void)reason;
@@ -154,5 +167,6 @@ const struct router_carrier router_tcp = {
 	.accept = tcp_accept,
 	.send = tcp_send,
 	.receive = tcp_receive,
+	.is_dead = tcp_is_dead,
 	.close = tcp_close,
 };

@@ -11,10 +11,32 @@
 	"+AES-128-GCM:+CHACHA20-POLY1305:-GROUP-ALL:+GROUP-X25519"
 #define RECORD_BYTES 16384u
 
+/*
+ * A dialler names its key as the server name, because routers of 0.3.0 refuse any other identity.
+ * Without a known name the first key counts, so that a wrong key always gets the same alert.
+ */
+static const struct router_key *key_choose(const struct router_link *link)
+{
+	const struct petal_router *router = link->router;
+	char name[ROUTER_KEY_NAME_BYTES];
+	size_t length = sizeof(name);
+	unsigned type;
+
+	if (link->peer ||
+	    gnutls_server_name_get(link->tls, name, &length, &type, 0))
+		return router->keys;
+	for (uint32_t i = 0; i < router->key_count; i++) {
+		if (strcmp(router->keys[i].name, name) == 0)
+			return &router->keys[i];
+	}
+	return router->keys;
+}
+
 static int key_give(gnutls_session_t session, const char *identity,
 		    gnutls_datum_t *ret_key)
 {
-	const struct router_link *link = gnutls_transport_get_ptr(session);
+	struct router_link *link = gnutls_transport_get_ptr(session);
+	const struct router_key *key = key_choose(link);
 
 	if (strcmp(identity, IDENTITY) != 0)
 		return -1;
@@ -22,25 +44,36 @@ static int key_give(gnutls_session_t session, const char *identity,
 	if (!ret_key->data)
 		return -1;
 	ret_key->size = PETAL_ROUTER_KEY_BYTES;
-	memcpy(ret_key->data, link->router->key, ret_key->size);
+	memcpy(ret_key->data, key->bytes, ret_key->size);
+	strcpy(link->key_name, key->name);
+	return 0;
+}
+
+static int key_offer(gnutls_session_t session, char **ret_identity,
+		     gnutls_datum_t *ret_key)
+{
+	char *identity = gnutls_strdup(IDENTITY);
+
+	if (!identity || key_give(session, IDENTITY, ret_key)) {
+		gnutls_free(identity);
+		return -1;
+	}
+	*ret_identity = identity;
 	return 0;
 }
 
 int tls_init(struct petal_router *router)
 {
-	const gnutls_datum_t key = { router->key, sizeof(router->key) };
 	int err = gnutls_priority_init(&router->priority, PRIORITY, NULL);
 
 	if (!err)
 		err = gnutls_psk_allocate_client_credentials(&router->client);
 	if (!err)
-		err = gnutls_psk_set_client_credentials(
-			router->client, IDENTITY, &key, GNUTLS_PSK_KEY_RAW);
-	if (!err)
 		err = gnutls_psk_allocate_server_credentials(&router->server);
 	if (err)
 		return router_refuse(-EOPNOTSUPP, "cannot use TLS 1.3: %s",
 				     gnutls_strerror(err));
+	gnutls_psk_set_client_credentials_function(router->client, key_offer);
 	gnutls_psk_set_server_credentials_function(router->server, key_give);
 	return 0;
 }
@@ -105,6 +138,10 @@ void tls_begin(struct router_link *link)
 					     link->peer
 						     ? (void *)router->client
 						     : (void *)router->server);
+	if (!err && link->peer)
+		err = gnutls_server_name_set(link->tls, GNUTLS_NAME_DNS,
+					     router->keys[0].name,
+					     ROUTER_KEY_NAME_BYTES - 1);
 	if (err) {
 		link_fail(link, -ENOLINK, "TLS cannot start: %s",
 			  gnutls_strerror(err));

@@ -2,7 +2,8 @@
 /*
  * The channels NAME@*. The router broadcasts what the publishers of its host have put into their
  * stub, and publishes what it hears in the stub of each subscriber. The messages that one router
- * sends under one name are a stream. Their numbers show a subscriber what it has lost.
+ * sends under one name are a stream. Their numbers show a subscriber what it has lost. Its
+ * positions lie in its stub, and so outlive the router.
  */
 #include "fabric/router/network.h"
 
@@ -11,33 +12,30 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "rings/channel/type.h"
 #include "shm/crc32c.h"
 #include "shm/text.h"
 
 #define ORIGINS_FILE "+router.streams"
 #define BATCH_BYTES (2 * PETAL_FAR_ALL_BYTES + 8)
-/* A subscriber, or the file, forgets a stream to make room for a further one. */
+/* The file forgets a stream to make room for a further one. */
 #define STREAMS_MAX 4096u
-/* A publisher gets a broadcast in each such time, and may save BURST of them. */
-#define PACE_NS PETAL_MS(1)
-#define BURST 8u
-/* A neighbour with a full link holds the publishers up, unless it has been silent for so long. */
+/* A neighbour that has been silent for so long does not set the publishers' pace. */
 #define PATIENCE_NS PETAL_MS(500)
+/* A type precedes each batch. A larger one than this is repeated only after that time. */
+#define SMALL_TYPE_BYTES 1024u
+#define TYPE_NS PETAL_MS(100)
+#define TYPES 8u
 
-/* Little-endian. The name follows, and then the messages as in a BATCH. */
+/* Little-endian. The name follows, and then the messages as in a BATCH, or a type. */
 struct head {
 	uint8_t kind;
 	uint8_t name_length;
-	uint8_t reserved[6];
+	uint8_t reserved[2];
+	uint32_t type; /* a hash of its description; 0: none */
 	uint64_t stream;
 	uint64_t number; /* of the first message, from 0 */
 	uint64_t age_ns; /* of the stream */
-};
-
-struct stream {
-	struct stream *next;
-	uint64_t key;
-	uint64_t number; /* of its next message */
 };
 
 /* A stream of this router, and its record in ORIGINS_FILE. That file outlives the router. */
@@ -47,13 +45,19 @@ struct origin {
 };
 
 struct topic {
-	struct topic *next;
+	struct router_task task;
+	struct petal_router *router;
+	struct topic *next, *next_in_bucket;
 	struct petal_channel *watch, *seat;
-	struct stream *streams; /* that a subscriber has heard */
-	struct origin origin;   /* of a publisher, from its first message on */
+	struct origin origin; /* of a publisher, from its first message on */
 	uint32_t slot;
-	uint64_t opened_ns;
-	uint64_t due_ns; /* of a publisher's next broadcast */
+	/* A publisher's type. */
+	void *type;
+	uint32_t type_length, type_hash, changes;
+	uint64_t type_ns; /* its next repetition */
+	/* The hashes of the types that a subscriber has accepted, and its last refusal. */
+	uint32_t types[TYPES], type_count;
+	char refusal[ROUTER_TEXT_BYTES];
 	bool is_broken;
 	struct petal_far_name name;
 	char file[256];
@@ -64,35 +68,17 @@ static bool is_publisher(const struct topic *topic)
 	return topic->name.role == PETAL_CHANNEL_PUBLISH;
 }
 
-/* Finds a stream, or adds one whose key is still 0. NULL: there is no memory. */
-static struct stream *stream_get(struct topic *topic, uint64_t key)
+static struct topic **bucket_of(struct router_network *network,
+				const void *name, size_t length)
 {
-	struct stream **at = &topic->streams, *stream;
-	uint32_t count = 0;
-
-	while ((stream = *at) != NULL && stream->key != key) {
-		if (++count < STREAMS_MAX) {
-			at = &stream->next;
-			continue;
-		}
-		*at = stream->next;
-		free(stream);
-	}
-	if (stream)
-		*at = stream->next;
-	else if (!(stream = calloc(1, sizeof(*stream))))
-		return NULL;
-	stream->next = topic->streams;
-	topic->streams = stream;
-	return stream;
+	return &network->subscribers[petal_crc32c(0, name, length) %
+				     NETWORK_BUCKETS];
 }
 
-static void streams_free(struct stream *stream)
+static bool has_name(const struct topic *topic, const void *name, size_t length)
 {
-	for (struct stream *next; stream; stream = next) {
-		next = stream->next;
-		free(stream);
-	}
+	return strlen(topic->name.name) == length &&
+	       memcmp(topic->name.name, name, length) == 0;
 }
 
 /* ---- subscribers ---- */
@@ -104,31 +90,59 @@ static void skip(struct router_network *network, struct topic *topic,
 	network->lost += count;
 }
 
+static bool is_accepted(const struct topic *topic, uint32_t hash)
+{
+	for (uint32_t i = 0; i < TYPES && hash; i++) {
+		if (topic->types[i] == hash)
+			return true;
+	}
+	return hash == 0;
+}
+
+static void type_hear(struct topic *topic, uint32_t hash, const uint8_t *at,
+		      const uint8_t *end)
+{
+	int err;
+
+	if (is_accepted(topic, hash))
+		return;
+	err = petal_far_type_import(topic->watch, at, (uint32_t)(end - at));
+	if (!err) {
+		topic->types[topic->type_count++ % TYPES] = hash;
+		return;
+	}
+	snprintf(topic->refusal, sizeof(topic->refusal), "%s",
+		 err == -EPROTOTYPE ? petal_far_type_refusal()
+				    : petal_strerror(err));
+	router_say_refusal(topic->router, "dropped messages of '%s@*': %s",
+			   topic->name.name, topic->refusal);
+}
+
 static void subscriber_give(struct petal_router *router, struct topic *topic,
 			    const struct head *head, const uint8_t *at,
 			    const uint8_t *end)
 {
-	struct stream *stream = stream_get(topic, head->stream);
-
-	if (!stream)
-		return;
+	bool has_type = is_accepted(topic, head->type);
 	/* A subscriber is owed all of a stream that is younger than itself. */
-	if (!stream->key &&
-	    head->age_ns > petal_clock_now_ns() - topic->opened_ns)
-		stream->number = head->number;
-	stream->key = head->stream;
-	if (head->number < stream->number)
-		return;
-	if (head->number > stream->number)
-		skip(router->network, topic, head->number - stream->number);
-	stream->number = head->number;
-	for (uint32_t length; at < end; at += 4 + length, stream->number++) {
+	uint64_t next = petal_far_stream_begin(
+		topic->seat, head->stream,
+		head->age_ns > petal_far_age_ns(topic->watch) ? head->number
+							      : 0);
+
+	if (has_type)
+		topic->refusal[0] = '\0';
+	if (head->number > next)
+		skip(router->network, topic, head->number - next);
+	for (uint32_t length; at < end && head->number >= next;
+	     at += 4 + length) {
 		length = petal_batch_length(at);
-		if (petal_channel_send(topic->seat, at + 4, length, 0))
+		if (!has_type ||
+		    petal_channel_send(topic->seat, at + 4, length, 0))
 			skip(router->network, topic, 1);
 		else
 			router->network->received++;
 	}
+	petal_far_stream_end(topic->seat);
 }
 
 void topics_hear(struct petal_router *router, const uint8_t *bytes,
@@ -151,26 +165,38 @@ void topics_hear(struct petal_router *router, const uint8_t *bytes,
 	while (end - at >= 4 &&
 	       petal_batch_length(at) <= (size_t)(end - at - 4))
 		at += 4 + petal_batch_length(at);
-	for (struct topic *topic = router->network->topics; topic && at == end;
-	     topic = topic->next) {
-		if (!is_publisher(topic) && topic->seat &&
-		    strlen(topic->name.name) == head.name_length &&
-		    memcmp(topic->name.name, name, head.name_length) == 0)
+	for (struct topic *topic =
+		     *bucket_of(router->network, name, head.name_length);
+	     topic; topic = topic->next_in_bucket) {
+		if (!topic->seat || !has_name(topic, name, head.name_length))
+			continue;
+		if (head.kind == NETWORK_TYPE)
+			type_hear(topic, head.type, first, end);
+		else if (at == end)
 			subscriber_give(router, topic, &head, first, end);
 	}
 }
 
 /* ---- publishers ---- */
 
-static bool is_crowded(const struct petal_router *router)
+/* The fastest neighbour sets the pace. A publisher waits only if that delays nobody else. */
+static bool is_crowded(struct petal_router *router, const char *name)
 {
+	bool is_full = false;
+
 	for (const struct router_link *link = router->links; link;
 	     link = link->next) {
-		if (network_is_neighbour(link) && link_is_full(link) &&
-		    link_silence_ns(link) < PATIENCE_NS)
-			return true;
+		if (!network_is_neighbour(link))
+			continue;
+		if (!link_is_full(link))
+			return false;
+		is_full |= link_silence_ns(link) < PATIENCE_NS;
 	}
-	return false;
+	for (const struct topic *topic =
+		     *bucket_of(router->network, name, strlen(name));
+	     topic && is_full; topic = topic->next_in_bucket)
+		is_full = !has_name(topic, name, strlen(name));
+	return is_full;
 }
 
 /* A file that a reboot has cut back, or a copy on another host, must continue no stream. */
@@ -215,6 +241,39 @@ static void origin_find(struct petal_router *router, struct topic *topic)
 		topic->slot = randombytes_uniform(STREAMS_MAX);
 }
 
+/* Broadcasts the type of a batch that is complete, and enters its hash in the batch's head. */
+static void type_send(struct petal_router *router, struct topic *topic,
+		      uint8_t *batch)
+{
+	size_t before = sizeof(struct head) + strlen(topic->name.name);
+	uint32_t changes = petal_far_changes(topic->watch);
+	uint8_t *bytes = batch + BATCH_BYTES;
+	void *old = topic->type;
+
+	if (changes != topic->changes &&
+	    petal_far_type_export(topic->watch, &topic->type,
+				  &topic->type_length) == 0) {
+		free(old);
+		topic->changes = changes;
+		topic->type_ns = 0;
+		if (topic->type)
+			topic->type_hash = petal_crc32c(0, topic->type,
+							topic->type_length) |
+					   1;
+	}
+	if (!topic->type)
+		return;
+	memcpy(batch + offsetof(struct head, type), &topic->type_hash,
+	       sizeof(topic->type_hash));
+	if (topic->type_length > SMALL_TYPE_BYTES &&
+	    router->now_ns < topic->type_ns)
+		return;
+	topic->type_ns = router->now_ns + TYPE_NS;
+	memcpy(mempcpy(bytes, batch, before), topic->type, topic->type_length);
+	bytes[0] = NETWORK_TYPE;
+	network_broadcast(router, bytes, before + topic->type_length);
+}
+
 /* A message that is too long still takes a number, so the subscribers count it. */
 static void batch_send(struct petal_router *router, struct topic *topic,
 		       struct petal_channel_message *message, uint8_t *bytes)
@@ -250,64 +309,46 @@ static void batch_send(struct petal_router *router, struct topic *topic,
 				   router->folder, ORIGINS_FILE,
 				   petal_strerror(fd < 0 ? fd : -errno));
 	petal_channel_release(topic->seat, 0);
+	type_send(router, topic, bytes);
 	network_broadcast(router, bytes, length);
 }
 
-/* Return: whether the publishers had a message. */
-static bool publisher_pump(struct petal_router *router, struct topic *topic)
-{
-	struct petal_channel_message message;
-	int err = petal_channel_next(topic->seat, &message, 0);
-	uint8_t *bytes = err ? NULL : malloc(BATCH_BYTES);
-	uint64_t now_ns;
-
-	topic->is_broken = !bytes && err != -ETIMEDOUT;
-	if (!bytes)
-		return false;
-	if (!topic->origin.key)
-		origin_find(router, topic);
-	batch_send(router, topic, &message, bytes);
-	free(bytes);
-	now_ns = petal_clock_now_ns();
-	if (topic->due_ns + BURST * PACE_NS < now_ns)
-		topic->due_ns = now_ns - BURST * PACE_NS;
-	topic->due_ns += PACE_NS;
-	return true;
-}
-
 /* The messages stay in their stub while the router is cut off from its seeds. */
-static bool may_publish(struct petal_router *router, const struct topic *topic)
+static bool may_publish(const struct topic *topic)
 {
-	if (!is_publisher(topic) || !topic->seat || topic->is_broken ||
-	    seeds_problem(router)[0])
-		return false;
-	if (topic->due_ns <= petal_clock_now_ns())
-		return !is_crowded(router);
-	router_chores_at(router, topic->due_ns);
-	return false;
+	return !seeds_problem(topic->router)[0] &&
+	       !is_crowded(topic->router, topic->name.name);
 }
 
-bool topics_pump(struct petal_router *router)
+static enum task_state publisher_run(struct router_task *task)
 {
-	bool has_more = false;
+	struct topic *topic = (struct topic *)task;
+	struct router_network *network = topic->router->network;
+	struct petal_channel_message message;
+	int err;
 
-	for (struct topic *topic = router->network ? router->network->topics
-						   : NULL;
-	     topic; topic = topic->next)
-		has_more |= may_publish(router, topic) &&
-			    publisher_pump(router, topic);
-	return has_more;
+	if (topic->is_broken)
+		return TASK_IDLE;
+	/* The second half is for the type. */
+	if (!network->batch)
+		network->batch = malloc((size_t)2 * BATCH_BYTES);
+	if (!network->batch || !may_publish(topic))
+		return TASK_BLOCKED;
+	err = petal_channel_next(topic->seat, &message, 0);
+	topic->is_broken = err && err != -ETIMEDOUT;
+	if (err)
+		return TASK_IDLE;
+	if (!topic->origin.key)
+		origin_find(topic->router, topic);
+	batch_send(topic->router, topic, &message, network->batch);
+	return TASK_BUSY;
 }
 
-void topics_arm(struct petal_router *router, bool is_armed)
+static void publisher_arm(struct router_task *task, bool is_armed)
 {
-	for (struct topic *topic = router->network ? router->network->topics
-						   : NULL;
-	     topic; topic = topic->next) {
-		if (is_publisher(topic) && topic->seat)
-			petal_far_arm(topic->seat,
-				      is_armed && may_publish(router, topic));
-	}
+	struct topic *topic = (struct topic *)task;
+
+	petal_far_arm(topic->seat, is_armed && may_publish(topic));
 }
 
 /* ---- stubs ---- */
@@ -316,6 +357,7 @@ static void seat_leave(struct petal_router *router, struct topic *topic)
 {
 	if (topic->seat && is_publisher(topic))
 		router_unwatch(router, petal_channel_fd(topic->seat));
+	task_remove(router, &topic->task);
 	petal_channel_abort(topic->seat);
 	topic->seat = NULL;
 	topic->is_broken = false;
@@ -330,13 +372,11 @@ static void seat_take(struct petal_router *router, struct topic *topic)
 						    : PETAL_CHANNEL_PUBLISH,
 				&setup, 0, 0, &topic->seat);
 
-	if (!err && is_publisher(topic)) {
-		int fd = petal_channel_fd(topic->seat);
-
-		err = fd < 0 ? fd
-			     : router_watch(router, fd,
-					    EVENT_PIPE | (uint64_t)fd << 3);
-	}
+	if (!err)
+		err = is_publisher(topic)
+			      ? task_watch(router, &topic->task,
+					   petal_channel_fd(topic->seat))
+			      : petal_far_streams_open(topic->seat);
 	if (!err)
 		return;
 	if (err != -EAGAIN)
@@ -347,34 +387,70 @@ static void seat_take(struct petal_router *router, struct topic *topic)
 
 static void topic_free(struct petal_router *router, struct topic *topic)
 {
+	struct topic **at = bucket_of(router->network, topic->name.name,
+				      strlen(topic->name.name));
+
+	while (*at && *at != topic)
+		at = &(*at)->next_in_bucket;
+	if (*at)
+		*at = topic->next_in_bucket;
+	for (at = &router->network->topics; *at != topic; at = &(*at)->next)
+		continue;
+	*at = topic->next;
+	if (router->network->patrol == topic)
+		router->network->patrol = topic->next;
+	router->network->topic_count--;
 	seat_leave(router, topic);
 	petal_channel_close(topic->watch);
-	streams_free(topic->streams);
+	free(topic->type);
 	free(topic);
 }
 
-void topics_check(struct petal_router *router)
+static void topic_check(struct petal_router *router, struct topic *topic)
 {
-	if (!router->network)
-		return;
-	for (struct topic **at = &router->network->topics, *topic;
-	     (topic = *at) != NULL;) {
-		if (topic->seat &&
-		    (topic->is_broken || petal_far_tick(topic->seat, 0)))
-			seat_leave(router, topic);
-		if (petal_far_tick(topic->watch, 0) == 0 &&
-		    petal_far_is_wanted(topic->watch)) {
-			at = &topic->next;
-			continue;
-		}
-		*at = topic->next;
+	if (topic->seat && (topic->is_broken || petal_far_tick(topic->seat, 0)))
+		seat_leave(router, topic);
+	if (topic->seat && is_publisher(topic))
+		task_poll(router, &topic->task);
+	if (petal_far_tick(topic->watch, 0) ||
+	    !petal_far_is_wanted(topic->watch))
 		topic_free(router, topic);
+}
+
+void topics_check(struct petal_router *router, const char *file)
+{
+	for (struct topic *topic = router->network->topics, *next; topic;
+	     topic = next) {
+		next = topic->next;
+		if (!file || strcmp(topic->file, file) == 0)
+			topic_check(router, topic);
 	}
+}
+
+uint32_t topics_patrol(struct petal_router *router)
+{
+	struct router_network *network = router->network;
+
+	if (!network)
+		return 0;
+	if (!network->patrol)
+		network->patrol = network->topics;
+	for (uint32_t i = 0; i < ROUTER_PATROL && network->patrol; i++) {
+		struct topic *topic = network->patrol;
+
+		network->patrol = topic->next;
+		topic_check(router, topic);
+	}
+	return network->topic_count;
 }
 
 void topic_add(struct petal_router *router, const char *file,
 	       const struct petal_far_name *name)
 {
+	const struct petal_channel_setup setup = { .size = sizeof(setup),
+						   .folder = router->folder };
+	struct topic **bucket =
+		bucket_of(router->network, name->name, strlen(name->name));
 	struct topic *topic = router->network->topics;
 
 	while (topic && strcmp(topic->file, file) != 0)
@@ -386,17 +462,24 @@ void topic_add(struct petal_router *router, const char *file,
 	if (!topic)
 		return;
 	topic->name = *name;
-	topic->opened_ns = petal_clock_now_ns();
+	topic->router = router;
+	topic->task.run = publisher_run;
+	topic->task.arm = publisher_arm;
 	snprintf(topic->file, sizeof(topic->file), "%s", file);
 	if (petal_far_watch(file,
 			    is_publisher(topic) ? PETAL_CHANNEL_RECEIVE
 						: PETAL_CHANNEL_PUBLISH,
-			    router->folder, &topic->watch)) {
+			    &setup, &topic->watch)) {
 		free(topic);
 		return;
 	}
 	topic->next = router->network->topics;
 	router->network->topics = topic;
+	router->network->topic_count++;
+	if (is_publisher(topic))
+		return;
+	topic->next_in_bucket = *bucket;
+	*bucket = topic;
 }
 
 void topics_chores(struct petal_router *router)
@@ -415,8 +498,9 @@ void topics_chores(struct petal_router *router)
 		petal_far_report(topic->watch,
 				 router->network->is_refused ? -PETAL_ETAKEN
 				 : problem[0]                ? -ENOLINK
+				 : topic->refusal[0]         ? -EPROTOTYPE
 							     : 0,
-				 problem, true);
+				 problem[0] ? problem : topic->refusal, true);
 	}
 }
 
@@ -424,13 +508,13 @@ void topics_close(struct petal_router *router)
 {
 	struct router_network *network = router->network;
 
-	while (network->topics) {
-		struct topic *topic = network->topics;
-
-		network->topics = topic->next;
+	for (struct topic *topic = network->topics, *next; topic;
+	     topic = next) {
+		next = topic->next;
 		petal_far_report_peers(topic->watch, 0);
 		topic_free(router, topic);
 	}
+	free(network->batch);
 	if (network->origins_fd >= 0)
 		close(network->origins_fd);
 }

@@ -94,7 +94,8 @@ static bool knock(const struct petal_channel *channel, int *ret_unread)
 		return false;
 	is_there = fstat(fd, &status) == 0 && S_ISFIFO(status.st_mode) &&
 		   ioctl(fd, FIONREAD, ret_unread) == 0 &&
-		   (write(fd, "", 1) == 1 || errno == EAGAIN);
+		   (write(fd, channel->name, strlen(channel->name) + 1) > 0 ||
+		    errno == EAGAIN);
 	close(fd);
 	return is_there;
 }

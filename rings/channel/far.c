@@ -7,6 +7,8 @@
 
 /* The word "origin" of a writer that has had no far number yet. */
 #define NO_ORIGIN (UINT64_C(1) << 63)
+/* No open of NAME@NODE gives up waiting for its node sooner. */
+#define VERDICT_NS PETAL_MS(400)
 
 /* ---- opening ---- */
 
@@ -44,20 +46,26 @@ void petal_far_unhost(struct petal_channel *channel)
 }
 
 int petal_far_watch(const char *name, enum petal_channel_role role,
-		    const char *folder, struct petal_channel **ret_channel)
+		    const struct petal_channel_setup *setup,
+		    struct petal_channel **ret_channel)
 {
-	const struct petal_channel_setup setup = { .size = sizeof(setup),
-						   .folder = folder };
 	const struct channel_manner manner = { .is_routed = true,
 					       .is_seatless = true };
+	int err = channel_open(name, role, setup, &manner, ret_channel);
 
-	return channel_open(name, role, &setup, &manner, ret_channel);
+	if (!err)
+		(*ret_channel)->clock_offset_ns = channel_clock_offset_ns();
+	return err;
+}
+
+static uint64_t shared_now_ns(const struct petal_channel *channel)
+{
+	return petal_clock_now_ns() - channel->clock_offset_ns;
 }
 
 static void keep(struct petal_channel *channel, uint64_t keep_ns)
 {
-	petal_store(&channel->seat->kept_ns,
-		    petal_clock_now_ns() - channel->clock_offset_ns + keep_ns,
+	petal_store(&channel->seat->kept_ns, shared_now_ns(channel) + keep_ns,
 		    PETAL_RELAXED);
 }
 
@@ -84,9 +92,76 @@ static void seat_begin(struct petal_channel *channel)
 	}
 }
 
-int petal_far_sit(const char *name, enum petal_channel_role role,
-		  const struct petal_channel_setup *setup, uint64_t key,
-		  uint64_t keep_ns, struct petal_channel **ret_channel)
+/* Moves a cursor back to the first record that is younger than @age_ns, if the ring has one. */
+static void way_seek(struct petal_channel *channel, struct channel_way *way,
+		     uint64_t age_ns)
+{
+	uint64_t start = way->pos, now_ns = shared_now_ns(channel);
+	struct channel_found found;
+
+	if (channel_way_map(channel, way))
+		return;
+	way->pos = 0;
+	for (uint64_t i = 0; way->pos < start && i < way->area.bytes;
+	     i += sizeof(struct channel_record)) {
+		int err = channel_record_read(way, way->pos, &found);
+
+		if (channel_reader_is_lapped(way))
+			continue;
+		if (err)
+			return;
+		if (found.stamp >> CHANNEL_STAMP_TIME &&
+		    channel_age_ns(found.stamp, now_ns) < age_ns) {
+			petal_store(&way->cursor->first,
+				    channel_number_near(
+					    petal_load(&way->seat->count,
+						       PETAL_RELAXED),
+					    found.number),
+				    PETAL_RELAXED);
+			petal_store(&way->cursor->pos, way->pos, PETAL_RELAXED);
+			return;
+		}
+		way->pos = found.end;
+	}
+}
+
+/* A cursor behind the ring's head is harmless: a router checks each record after its copy. */
+static void ways_rewind(struct petal_channel *channel, uint64_t age_ns)
+{
+	uint64_t now_ns = shared_now_ns(channel);
+	uint64_t born_ns =
+		petal_load(&channel_shared(channel)->born_ns, PETAL_RELAXED);
+
+	for (uint32_t i = 0; i < CHANNEL_SEATS; i++) {
+		struct channel_way *way = channel->ways[CHANNEL_WRITERS][i];
+		uint64_t first;
+
+		if (!way || !way->is_started)
+			continue;
+		/* Only an open that has returned without its verdict can have missed messages. */
+		if (age_ns > VERDICT_NS)
+			way_seek(channel, way, age_ns);
+		if (born_ns && now_ns - born_ns < age_ns)
+			first = 0;
+		else if (way->is_counting &&
+			 now_ns - petal_load(&way->seat->joined_ns,
+					     PETAL_RELAXED) <
+				 age_ns)
+			first = petal_load(&way->seat->count_before,
+					   PETAL_RELAXED);
+		else
+			continue;
+		if (first >= petal_load(&way->cursor->first, PETAL_RELAXED))
+			continue;
+		petal_store(&way->cursor->first, first, PETAL_RELAXED);
+		petal_store(&way->cursor->pos, 0, PETAL_RELAXED);
+	}
+}
+
+int petal_far_sit_since(const char *name, enum petal_channel_role role,
+			const struct petal_channel_setup *setup, uint64_t key,
+			uint64_t keep_ns, uint64_t age_ns,
+			struct petal_channel **ret_channel)
 {
 	const struct channel_manner manner = { .is_routed = true, .key = key };
 	struct petal_channel *channel;
@@ -97,6 +172,8 @@ int petal_far_sit(const char *name, enum petal_channel_role role,
 	if (key) {
 		if (!channel->is_resumed)
 			seat_begin(channel);
+		if (!channel->is_resumed && channel->mode == CHANNEL_SUBSCRIBER)
+			ways_rewind(channel, age_ns);
 		keep(channel, keep_ns);
 		petal_store(&channel->seat->key, key, PETAL_RELEASE(SEATED));
 	}
@@ -106,6 +183,8 @@ int petal_far_sit(const char *name, enum petal_channel_role role,
 
 int petal_far_tick(struct petal_channel *channel, uint64_t keep_ns)
 {
+	if (channel_must_yield(channel))
+		return -EIDRM;
 	if (!channel->seat)
 		return channel_file_is_removed(channel) ? -EIDRM : 0;
 	if (channel->key)
@@ -134,6 +213,47 @@ uint32_t petal_far_changes(const struct petal_channel *channel)
 }
 
 /* ---- a stub ---- */
+
+uint64_t petal_far_age_ns(const struct petal_channel *stub)
+{
+	uint64_t joined_ns =
+		petal_load(&channel_seat(stub, CHANNEL_READERS, 0)->joined_ns,
+			   PETAL_RELAXED);
+	uint64_t now_ns = shared_now_ns(stub);
+
+	return joined_ns && joined_ns < now_ns ? now_ns - joined_ns : 0;
+}
+
+void petal_far_get_options(const struct petal_channel *stub,
+			   struct petal_far_options *ret_options)
+{
+	*ret_options = (struct petal_far_options){ 0 };
+	if (stub->kind == CHANNEL_BROADCAST) {
+		ret_options->age_ns = petal_far_age_ns(stub);
+		ret_options->history = petal_load(
+			&channel_seat(stub, CHANNEL_READERS, 0)->history,
+			PETAL_RELAXED);
+	}
+	/* Unlike other channels, a queue with messages cannot be replaced for its receiver. */
+	if (stub->kind != CHANNEL_QUEUE ||
+	    stub->pages == PETAL_CHANNEL_PAGES_DEVICE)
+		return;
+	ret_options->nodes = stub->nodes;
+	if (stub->pages != PETAL_CHANNEL_PAGES_PLAIN)
+		ret_options->memory_flags = PETAL_CHANNEL_HUGE_PAGES;
+}
+
+void petal_far_retain(struct petal_channel *stub, uint64_t keep_ns)
+{
+	petal_store(&channel_shared(stub)->retained_ns,
+		    keep_ns ? shared_now_ns(stub) + keep_ns : 0, PETAL_RELAXED);
+}
+
+bool petal_far_is_retained(const struct petal_channel *stub)
+{
+	return petal_load(&channel_shared(stub)->retained_ns, PETAL_RELAXED) >
+	       shared_now_ns(stub);
+}
 
 bool petal_far_is_wanted(struct petal_channel *stub)
 {
@@ -236,6 +356,12 @@ uint32_t petal_far_way_next(const struct petal_channel *channel, uint32_t way)
 				way);
 }
 
+bool petal_far_way_is_present(const struct petal_channel *channel, uint32_t way)
+{
+	return channel_is_locked(channel,
+				 CHANNEL_LOCK_SEAT(CHANNEL_WRITERS, way));
+}
+
 int petal_far_way_start(struct petal_channel *channel, uint32_t index,
 			uint64_t *ret_first)
 {
@@ -300,6 +426,7 @@ int petal_far_peek(struct petal_channel *channel, uint32_t index,
 			  ? channel_way_map(channel, way)
 			  : 0;
 	struct channel_found found;
+	bool is_first;
 
 	if (unlikely(err))
 		return err;
@@ -311,6 +438,8 @@ int petal_far_peek(struct petal_channel *channel, uint32_t index,
 	} else {
 		/* The router may have left the last record for later, and it may be gone now. */
 		unpin(channel, way);
+		if (unlikely(channel->flags & PETAL_CHANNEL_NEWEST))
+			channel_reader_skip(channel, way, 1);
 		err = -EBUSY;
 		for (uint32_t i = 0; i < 2 * CHANNEL_ENTRIES && err == -EBUSY;
 		     i++)
@@ -318,6 +447,10 @@ int petal_far_peek(struct petal_channel *channel, uint32_t index,
 	}
 	if (err)
 		return err == -EBUSY ? -EAGAIN : err;
+	/* The record with the flag may have been overwritten. */
+	is_first = found.stamp & CHANNEL_FIRST || way->is_lapped;
+	if (unlikely(is_first) && channel_way_before(channel, way, found.stamp))
+		return -EBUSY;
 	/* The writer changes its count all the time, so only a surprise loads that word. */
 	if (unlikely(!way->is_counting || way->is_lapped ||
 		     found.number != (uint32_t)way->number))
@@ -325,11 +458,11 @@ int petal_far_peek(struct petal_channel *channel, uint32_t index,
 							     PETAL_RELAXED),
 						  found.number);
 	way->is_counting = true;
-	way->is_lapped = false;
 	*ret_record = (struct petal_far_record){
 		.bytes = found.payload,
 		.length = found.length,
-		.flags = petal_load(&way->seat->flags, PETAL_RELAXED),
+		.flags = petal_load(&way->seat->flags, PETAL_RELAXED) |
+			 (is_first ? PETAL_FAR_FIRST : 0),
 		.number = way->number,
 		.end = found.end,
 		.is_stable = channel->kind == CHANNEL_QUEUE ||
@@ -347,6 +480,7 @@ bool petal_far_advance(struct petal_channel *channel, uint32_t index,
 		return false;
 	unpin(channel, way);
 	way->pos = record->end;
+	way->is_lapped = false;
 	way->number = record->number + 1;
 	channel->count++;
 	return true;
@@ -392,12 +526,32 @@ void petal_far_renumber(struct petal_channel *channel, uint64_t number)
 		    PETAL_RELEASE(FILL));
 }
 
+void petal_far_set_present(struct petal_channel *channel, bool is_present)
+{
+	struct channel_seat *seat = channel->seat;
+
+	if (petal_load(&seat->is_ready, PETAL_RELAXED) == is_present)
+		return;
+	/* Readers tell the owners of a seat apart by this number. */
+	if (is_present) {
+		uint64_t sitting = petal_add(&channel_shared(channel)->sittings,
+					     1, PETAL_RELAXED) +
+				   1;
+
+		petal_store(&seat->described, sitting, PETAL_RELAXED);
+		petal_store(&seat->sitting, sitting, PETAL_RELAXED);
+	}
+	petal_store(&seat->is_ready, is_present, PETAL_RELEASE(SEATED));
+	channel_announce(channel);
+}
+
 void petal_far_imitate(struct petal_channel *channel, uint32_t flags)
 {
-	/* A stub's subscriber loses its messages on the other host, where the publisher is. */
-	uint32_t mask = strchr(channel->name, '@') ? PETAL_CHANNEL_SHARED
-						   : PETAL_CHANNEL_LOSSLESS;
+	uint32_t mask = PETAL_CHANNEL_LOSSLESS |
+			(strchr(channel->name, '@') ? PETAL_CHANNEL_SHARED : 0);
 
+	if (flags & PETAL_FAR_FIRST)
+		channel_writer_follow(channel);
 	flags = (channel->flags & ~mask) | (flags & mask);
 	if (channel->kind != CHANNEL_BROADCAST || flags == channel->flags)
 		return;
@@ -405,6 +559,76 @@ void petal_far_imitate(struct petal_channel *channel, uint32_t flags)
 	channel->gate = channel->head;
 	petal_store(&channel->seat->flags, flags, PETAL_RELAXED);
 	channel_announce(channel);
+}
+
+/* ---- the publisher in a stub of NAME@* ---- */
+
+/* A subscriber forgets a stream to make room for a further one. */
+#define STREAMS_MAX 4095u
+#define STREAMS_ROWS 4u
+
+/* Such a stub has one publisher, so this table takes the cursors of the last seats. */
+struct streams {
+	struct petal_u64 count;
+	/* 1 + the index of the stream whose number is petal_far_expected(); 0: none. */
+	struct petal_u64 current;
+	struct {
+		struct petal_u64 key, number;
+	} at[STREAMS_MAX];
+};
+
+static_assert(sizeof(struct streams) == sizeof(struct channel_cursor) *
+						CHANNEL_SEATS * STREAMS_ROWS,
+	      "layout");
+
+static struct streams *streams_of(const struct petal_channel *channel)
+{
+	return (void *)channel->table->cursors[CHANNEL_SEATS - STREAMS_ROWS];
+}
+
+int petal_far_streams_open(struct petal_channel *channel)
+{
+	int err = channel_table_allocate(channel, streams_of(channel),
+					 sizeof(struct streams));
+
+	/* The last router may have died within a batch. */
+	if (!err)
+		petal_far_stream_end(channel);
+	return err;
+}
+
+uint64_t petal_far_stream_begin(struct petal_channel *channel, uint64_t key,
+				uint64_t first)
+{
+	struct streams *streams = streams_of(channel);
+	uint64_t count = petal_load(&streams->count, PETAL_RELAXED), i = 0;
+	uint64_t used = count < STREAMS_MAX ? count : STREAMS_MAX;
+
+	while (i < used &&
+	       petal_load(&streams->at[i].key, PETAL_RELAXED) != key)
+		i++;
+	if (i == used) {
+		i = count % STREAMS_MAX;
+		petal_store(&streams->at[i].key, 0, PETAL_RELAXED);
+		petal_store(&streams->at[i].number, first, PETAL_RELEASE(FILL));
+		petal_store(&streams->at[i].key, key, PETAL_RELEASE(FILL));
+		petal_store(&streams->count, count + 1, PETAL_RELEASE(FILL));
+	}
+	petal_far_renumber(channel,
+			   petal_load(&streams->at[i].number, PETAL_RELAXED));
+	petal_store(&streams->current, i + 1, PETAL_RELEASE(FILL));
+	return petal_far_expected(channel);
+}
+
+void petal_far_stream_end(struct petal_channel *channel)
+{
+	struct streams *streams = streams_of(channel);
+	uint64_t i = petal_load(&streams->current, PETAL_RELAXED) - 1;
+
+	if (i < STREAMS_MAX)
+		petal_store(&streams->at[i].number, petal_far_expected(channel),
+			    PETAL_RELAXED);
+	petal_store(&streams->current, 0, PETAL_RELEASE(FILL));
 }
 
 /* ---- requests ---- */

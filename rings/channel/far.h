@@ -25,8 +25,8 @@
  *
  * The node "*" stands for all nodes. Its stubs have only the near router.
  *
- * A program writes a byte to the named pipe "+router" of its folder when it has opened or closed a
- * stub. The router reports in the stub's shared words.
+ * A program writes its stub's name to the named pipe "+router" of its folder after the open and the
+ * close. The router reports in the stub's shared words.
  *
  * A router may keep a seat under a key. When the router dies or abandons the seat, nobody repairs
  * or takes it for a while, and the channel's file stays. The next open with that key continues:
@@ -42,6 +42,10 @@
 #define PETAL_FAR_NODE_MAX 63u
 #define PETAL_FAR_ALL_BYTES (64u << 10) /* the longest message of NAME@* */
 #define PETAL_FAR_UNKNOWN UINT64_MAX    /* a number of a message */
+#define PETAL_FAR_FIRST \
+	(1u << 31) /* a record follows the older ones of all writers */
+#define PETAL_FAR_SUBSCRIBER_FLAGS \
+	(PETAL_CHANNEL_REPLAY | PETAL_CHANNEL_LOSSLESS | PETAL_CHANNEL_NEWEST)
 
 /* ---- names ---- */
 
@@ -90,11 +94,26 @@ void petal_far_unhost(struct petal_channel *channel);
 
 /* Opens a channel without a seat. petal_channel_peers() counts the other side of @role. */
 int petal_far_watch(const char *name, enum petal_channel_role role,
-		    const char *folder, struct petal_channel **ret_channel);
-/* Opens a channel, in the seat that is kept under @key. With the key 0, no seat is kept. */
-int petal_far_sit(const char *name, enum petal_channel_role role,
-		  const struct petal_channel_setup *setup, uint64_t key,
-		  uint64_t keep_ns, struct petal_channel **ret_channel);
+		    const struct petal_channel_setup *setup,
+		    struct petal_channel **ret_channel);
+/*
+ * Opens a channel, in the seat that is kept under @key. With the key 0, no seat is kept. A new seat
+ * of a subscriber begins as if it had been taken @age_ns ago.
+ */
+int petal_far_sit_since(const char *name, enum petal_channel_role role,
+			const struct petal_channel_setup *setup, uint64_t key,
+			uint64_t keep_ns, uint64_t age_ns,
+			struct petal_channel **ret_channel);
+
+static inline int petal_far_sit(const char *name, enum petal_channel_role role,
+				const struct petal_channel_setup *setup,
+				uint64_t key, uint64_t keep_ns,
+				struct petal_channel **ret_channel)
+{
+	return petal_far_sit_since(name, role, setup, key, keep_ns, 0,
+				   ret_channel);
+}
+
 /* Closes a channel, and leaves its seat kept. petal_channel_close() frees the seat. */
 void petal_far_abandon(struct petal_channel *channel);
 /* Patrols, and keeps the seat for another @keep_ns. Return: 0 or -EIDRM. */
@@ -107,6 +126,21 @@ uint32_t petal_far_changes(const struct petal_channel *channel);
 
 /* ---- a stub ---- */
 
+/* What the other host needs to open the channel as the stub's programs have. */
+struct petal_far_options {
+	uint64_t age_ns; /* of a subscription */
+	uint32_t history;
+	uint32_t memory_flags;
+	uint64_t nodes;
+};
+
+void petal_far_get_options(const struct petal_channel *stub,
+			   struct petal_far_options *ret_options);
+/* The time since the stub's subscriber has opened it. */
+uint64_t petal_far_age_ns(const struct petal_channel *stub);
+/* Keeps the stub's file for so long from now, even without a program or a router. */
+void petal_far_retain(struct petal_channel *stub, uint64_t keep_ns);
+bool petal_far_is_retained(const struct petal_channel *stub);
 /* Whether a program has the stub open, or has left messages in it. */
 bool petal_far_is_wanted(struct petal_channel *stub);
 /* The flags of the stub's subscriber. */
@@ -123,7 +157,7 @@ void petal_far_report_peers(struct petal_channel *stub, uint32_t peers);
 struct petal_far_record {
 	const void *bytes;
 	uint32_t length;
-	uint32_t flags; /* of its writer */
+	uint32_t flags; /* of its writer, and PETAL_FAR_FIRST */
 	uint64_t number;
 	uint64_t end;
 	bool is_stable; /* false: only petal_far_advance() says whether a copy is whole */
@@ -131,10 +165,12 @@ struct petal_far_record {
 
 /* The first writer from @way on; PETAL_CHANNEL_PEERS_MAX: there is none. */
 uint32_t petal_far_way_next(const struct petal_channel *channel, uint32_t way);
+bool petal_far_way_is_present(const struct petal_channel *channel,
+			      uint32_t way);
 /* Goes to a writer's oldest unconfirmed record. @ret_first: the number at which the seat began. */
 int petal_far_way_start(struct petal_channel *channel, uint32_t way,
 			uint64_t *ret_first);
-/* Return: 0; -EAGAIN: the writer has no more records; or another error. */
+/* Return: 0; -EAGAIN: the writer has no more records; -EBUSY: another writer is first; an error. */
 int petal_far_peek(struct petal_channel *channel, uint32_t way,
 		   struct petal_far_record *ret_record);
 /* Goes on behind a record. Return: false: the publisher has overwritten it meanwhile. */
@@ -152,8 +188,22 @@ uint64_t petal_far_expected(const struct petal_channel *channel);
 void petal_far_expect(struct petal_channel *channel, uint64_t number);
 /* The same, but no subscriber counts a loss, and @number may be lower than before. */
 void petal_far_renumber(struct petal_channel *channel, uint64_t number);
-/* Takes over what the flags of the far writer mean for the subscribers. */
+/* Says whether the readers count this seat as a peer. */
+void petal_far_set_present(struct petal_channel *channel, bool is_present);
+/* Takes over what the flags of the next far record mean for the readers. */
 void petal_far_imitate(struct petal_channel *channel, uint32_t flags);
+
+/* ---- the publisher in a stub of NAME@* ---- */
+
+/* Prepares the stub's table of positions, which outlives its routers. Return: 0 or an error. */
+int petal_far_streams_open(struct petal_channel *channel);
+/*
+ * Until petal_far_stream_end(), each sent or skipped message advances the stream @key. Return: the
+ * number of its next message, which for a new stream is @first.
+ */
+uint64_t petal_far_stream_begin(struct petal_channel *channel, uint64_t key,
+				uint64_t first);
+void petal_far_stream_end(struct petal_channel *channel);
 
 /* ---- the server of a stub ---- */
 

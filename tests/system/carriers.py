@@ -6,6 +6,7 @@ import contextlib
 import json
 import os
 import pathlib
+import signal
 import socket
 import subprocess
 import sys
@@ -77,6 +78,17 @@ def survive(base, a, b):
     assert (base / "lines").read_bytes() == sent
 
 
+def change_key(base, a, b):
+    (base / "key").unlink()
+    subprocess.run([PETAL, "router", "key", base / "key"], check=True)
+    for host in (a, b):
+        host.router.send_signal(signal.SIGUSR1)
+    # The restarted router has never had the old key.
+    a.restart()
+    until(lambda: a.run("channel", "send", "lines@b", "again").returncode == 0)
+    assert b.run("channel", "receive", "lines", "--count", 1).stdout == b"again\n"
+
+
 def carry(base, carrier, of_b, to_b):
     a = Host(base, "a", "--peer", f"b={to_b}")
     b = Host(base, "b", "--listen", of_b, "--export", "lines,large")
@@ -85,6 +97,7 @@ def carry(base, carrier, of_b, to_b):
         a.restart()
         until(a.links)  # A sender waits only for a second until its router runs.
         survive(base, a, b)
+        change_key(base, a, b)
         large = os.urandom(5 << 20)
         (base / "large").write_bytes(large)
         sender = a.start("channel", "send", "large@b", "--file", base / "large")

@@ -60,13 +60,7 @@ def has_neighbours(folder, *nodes):
 
 
 def passes(sender, receiver):
-    """A busy machine may answer so late that an open gives up."""
-    def is_sent():
-        code, said = run(f"channel send --folder {sender} orders@{receiver} {sender}")
-        assert code == 0 or "does not find the node" in said, said
-        return code == 0
-
-    until(is_sent, receiver)
+    petal(f"channel send --folder {sender} orders@{receiver} {sender}")
     petal(f"channel receive --folder {receiver} orders --count 1", sender)
 
 
@@ -94,6 +88,18 @@ def closed_folder():
         done = subprocess.run(["unshare", "--user", PETAL, *command.split(), "--folder", "closed"],
                               capture_output=True, text=True, check=False)
         assert done.returncode == 1 and "may not use the folder 'closed'" in done.stderr, done
+
+
+def new_address():
+    """A seed loses its address, and its neighbour knows no other."""
+    subprocess.run("ip addr add 10.0.1.1/32 dev lo", shell=True, check=True)
+    start("e", "--listen 0.0.0.0:7701")
+    start("f", "--listen 10.0.0.1:7702 --seed 10.0.1.1:7701")
+    has_neighbours("e", "f")
+    passes("f", "e")
+    subprocess.run("ip addr del 10.0.1.1/32 dev lo", shell=True, check=True)
+    until(lambda: network("e")["address"] == "10.0.0.1:7701", "the new address")
+    passes("f", "e")
 
 
 def main():
@@ -124,8 +130,8 @@ def main():
     has_neighbours("b", "a", "c")
     log_has("news", "early")
     assert running["early"].wait(LIMIT_S) == 0
-    unknown = subprocess.Popen([PETAL, "channel", "send", "--folder", "a", "orders@z", "x"],
-                               stderr=subprocess.PIPE, text=True)
+    unknown = subprocess.Popen([PETAL, "channel", "send", "--folder", "a", "orders@z", "x",
+                                "--timeout", "1"], stderr=subprocess.PIPE, text=True)
     passes("b", "c")
     until(lambda: 'overlay="all"} 2\n' in run("channels --folder b --metrics")[1], "the metrics")
 
@@ -170,6 +176,7 @@ def main():
     running["news"].terminate()
     log_has("news", "1 messages were lost, and 2 have arrived (a larger --size")
     passes("d", "b")
+    new_address()
 
 
 with tempfile.TemporaryDirectory() as place:

@@ -104,7 +104,7 @@ static struct petal_router *start(const char *node, const char *listen,
 	return f.routers[f.count++];
 }
 
-/* The waits of such a channel step all routers. On a busy machine, a search may end too early. */
+/* The waits of such a channel step all routers. A seed without neighbours knows no node. */
 static struct petal_channel *open_at(const struct petal_router *router,
 				     const char *name,
 				     enum petal_channel_role role)
@@ -222,6 +222,59 @@ static void topic__a_subscriber_counts_what_a_split_has_lost(void **state)
 	petal_channel_close(near);
 	petal_channel_close(other);
 	petal_channel_close(far);
+}
+
+/* Makes the links to a node look slow, but alive. Return: whether one of them lags. */
+static bool links_refresh(const struct petal_router *router, const char *node)
+{
+	bool is_lagging = false;
+
+	for (struct router_link *link = router->links; link;
+	     link = link->next) {
+		if (strcmp(link->node, node) != 0)
+			continue;
+		link->heard_ns = router->now_ns;
+		is_lagging |= link->gossip.is_lagging;
+	}
+	return is_lagging;
+}
+
+static void topic__a_slow_node_delays_nobody_and_counts_its_losses(void **state)
+{
+	struct petal_router *a = start("a", "127.0.0.1:0", "", 0);
+	struct petal_router *b =
+		start("b", NULL, petal_router_address(a, 0), 0);
+	struct petal_router *c =
+		start("c", NULL, petal_router_address(a, 0), 0);
+	struct petal_channel *fast = open_at(b, "t@*", PETAL_CHANNEL_SUBSCRIBE);
+	struct petal_channel *slow = open_at(c, "t@*", PETAL_CHANNEL_SUBSCRIBE);
+	struct petal_channel *publisher =
+		open_at(a, "t@*", PETAL_CHANNEL_PUBLISH);
+	struct petal_channel_message message;
+	uint64_t lost = 0, taken = 0;
+	uint32_t count = 0;
+
+	(void)state;
+	UNTIL(petal_overlay_count(a->network->overlay) == 2);
+	f.count--;
+	/* The node c misses more than the overlay keeps. */
+	for (uint32_t missed = 0; missed < 160;
+	     missed += links_refresh(a, "c")) {
+		put(publisher, count++, PETAL_FAR_ALL_BYTES);
+		while (petal_channel_next(fast, &message, 0) != 0)
+			links_refresh(a, "c");
+		assert_int_equal(message.lost, 0);
+	}
+	f.count++;
+	while (lost + taken < count) {
+		uint32_t number = take(slow, &lost);
+
+		assert_int_equal(number, lost + taken++);
+	}
+	assert_in_range(c->network->lost, 1, lost);
+	petal_channel_close(publisher);
+	petal_channel_close(slow);
+	petal_channel_close(fast);
 }
 
 /* The last router publishes one message, and ends. */
@@ -360,6 +413,7 @@ int main(void)
 		TEST(forward__works_in_clear),
 		TEST(topic__a_subscriber_counts_what_a_split_has_lost),
 		TEST(topic__a_subscriber_counts_what_ended_with_a_router),
+		TEST(topic__a_slow_node_delays_nobody_and_counts_its_losses),
 		TEST(name__stays_with_the_older_router),
 		TEST(name__stays_with_one_of_two_routers_of_one_age),
 		TEST(seed__is_dialled_again_after_it_was_this_router),

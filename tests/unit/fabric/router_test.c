@@ -80,6 +80,11 @@ static int in_clear(void **state)
 	return set_up(state, PETAL_ROUTER_IN_CLEAR);
 }
 
+static int batching(void **state)
+{
+	return set_up(state, PETAL_ROUTER_BATCH | PETAL_ROUTER_SPIN);
+}
+
 static int tear_down(void **state)
 {
 	struct fixture *f = *state;
@@ -254,6 +259,57 @@ static void answer__of_an_embedded_server_leaves_without_a_wait(void **state)
 	petal_channel_close(server);
 }
 
+static void send__wakes_only_its_own_parked_mirror(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_channel *senders[20];
+	char name[32];
+
+	for (int i = 0; i < 20; i++) {
+		snprintf(name, sizeof(name), "idle%d@far", i);
+		senders[i] = near_open(f, name, PETAL_CHANNEL_SEND, 0);
+	}
+	for (int i = 0; i < 20; i++) {
+		struct router_mirror *mirror = f->near->mirrors;
+		uint64_t sent;
+
+		while (mirror->key != (petal_far_id(senders[i]) | 1))
+			mirror = mirror->next;
+		UNTIL(f, mirror->end && mirror->step.sent &&
+				 f->near->ready_count <= 4);
+		sent = mirror->step.sent;
+		assert_ok(petal_channel_send(senders[i], "x", 1, 0));
+		assert_true(mirror->step.sent > sent);
+	}
+	for (int i = 0; i < 20; i++)
+		petal_channel_close(senders[i]);
+}
+
+static void batch__sends_the_first_at_once_and_the_rest_together(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_channel *receiver =
+		far_open(f, "a", PETAL_CHANNEL_RECEIVE, 0);
+	struct petal_channel *sender =
+		near_open(f, "a@far", PETAL_CHANNEL_SEND, 0);
+	struct petal_channel_message message;
+
+	assert_int_equal(petal_channel_peers(sender, 1, WAIT_NS), 1);
+	assert_ok(petal_channel_send(sender, "", 0, 0));
+	assert_ok(petal_channel_next(receiver, &message, WAIT_NS));
+	for (int i = 0; i < 1000; i++)
+		assert_ok(petal_channel_send(sender, &i, sizeof(i), 0));
+	assert_ok(petal_channel_flush(sender, WAIT_NS));
+	assert_in_range(f->near->mirrors->step.sent, 8000,
+			1000 * PETAL_MIRROR_HEAD_BYTES);
+	for (int i = 0; i < 1000; i++) {
+		assert_ok(petal_channel_next(receiver, &message, 0));
+		assert_int_equal(*(const int *)message.bytes, i);
+	}
+	petal_channel_close(sender);
+	petal_channel_close(receiver);
+}
+
 static void subscribe__replays_by_the_routers_descriptor(void **state)
 {
 	struct fixture *f = *state;
@@ -319,6 +375,11 @@ static void link__a_wrong_frame_gets_a_sentence_and_loses_nothing(void **state)
 		    .offset = 5,
 		    .length = 4 },
 		  "does not follow" },
+		{ { .type = PETAL_FRAME_NOTE,
+		    .way = ROUTER_NOTE_TERMS,
+		    .total = 64,
+		    .length = 65 },
+		  "damaged options" },
 		{ { .type = PETAL_FRAME_WAY }, "damaged announcement" },
 		{ { .type = PETAL_FRAME_OPEN, .number = 1, .length = 4 },
 		  "damaged request to open" },
@@ -603,6 +664,12 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			memory__past_the_limit_ends_only_the_largest_link,
 			in_clear, tear_down),
+		cmocka_unit_test_setup_teardown(
+			send__wakes_only_its_own_parked_mirror, in_clear,
+			tear_down),
+		cmocka_unit_test_setup_teardown(
+			batch__sends_the_first_at_once_and_the_rest_together,
+			batching, tear_down),
 		BOTH(send__a_full_channel_stops_its_sender_and_no_other_channel),
 		BOTH(send__channels_with_large_messages_get_connections_of_their_own),
 		BOTH(link__a_wrong_frame_gets_a_sentence_and_loses_nothing),

@@ -1,0 +1,17 @@
+#!/bin/bash
+# A router of release 3 works beside today's, on either host, and serves today's programs.
+# router-3.tar.xz has the unchanged sources of its petal-router.
+#
+#   tests/compat/routers.sh CHANNEL_BEHAVIOUR PETAL-ROUTER
+
+set -euo pipefail
+
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+old=$(mktemp -d "${TMPDIR:-/tmp}/petal-router-3.XXXXXX")
+trap 'rm -rf "$old"' EXIT
+tar -C "$old" -xJf "$here/router-3.tar.xz"
+mapfile -t sources < <(find "$old" -name '*.c')
+read -ra compiler <<<"${CC:-cc}"
+"${compiler[@]}" -std=gnu17 -w -D_GNU_SOURCE -D_FILE_OFFSET_BITS=64 -I"$old" -pthread \
+	-o "$old/petal-router" "${sources[@]}" -lgnutls -lsodium -linih -ljansson -lm -ldl
+"${1:?the test program}" "$(realpath "${2:?the program petal-router}")" "$old/petal-router"

@@ -1,0 +1,789 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * One suite of behaviour for a local channel, through two routers, and through restarts of the
+ * routers and of the writer's host. A host is a folder, and a reboot gives it an empty one.
+ *
+ *   channel_behaviour PETAL-ROUTER [ROUTER-OF-0.3.0]
+ *
+ * With the second argument, each host in turn runs that router. PETAL_TEST_ONLY selects tests.
+ */
+#include "tests/check.h"
+
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "rings/channel/private.h"
+#include "rings/channel_type.h"
+
+#define WAIT_NS PETAL_S(30)
+#define LARGE 200000u
+#define SETUP(...) ((struct petal_channel_setup){ __VA_ARGS__ })
+#define PLAIN SETUP(0)
+#define LOSSLESS SETUP(.flags = PETAL_CHANNEL_LOSSLESS)
+#define UNTIL(condition)                                                     \
+	for (uint64_t end_ns = petal_clock_now_ns() + WAIT_NS; !(condition); \
+	     usleep(2000))                                                   \
+	assert_false(petal_clock_has_come(end_ns))
+
+enum setting { LOCAL, ROUTED, RESTARTS, REBOOTS };
+
+struct host {
+	const char *node, *program;
+	char folder[32];
+	unsigned port, boots, logged;
+	pid_t router;
+};
+
+static enum setting setting;
+static struct host writers = { .node = "w" }, readers = { .node = "r" };
+static struct petal_channel *channels[16];
+static unsigned channel_total, disturbances;
+static bool has_peers;
+static char *folder;
+
+/* ---- hosts ---- */
+
+static FILE *file_open(const struct host *host, const char *suffix,
+		       const char *mode)
+{
+	char path[32];
+	FILE *file;
+
+	snprintf(path, sizeof(path), "%s.%s", host->node, suffix);
+	file = fopen(path, mode);
+	assert_non_null(file);
+	return file;
+}
+
+/* Whether the router has said @words since the last match. */
+static bool has_said(struct host *host, const char *words)
+{
+	FILE *log = file_open(host, "log", "a+e");
+	bool is_found = false;
+	char line[1024];
+
+	fseek(log, host->logged, SEEK_SET);
+	while (!is_found && fgets(line, sizeof(line), log))
+		is_found = strstr(line, words) != NULL;
+	if (is_found)
+		host->logged = (unsigned)ftell(log);
+	fclose(log);
+	return is_found;
+}
+
+/* @keys: a digit for each key */
+static void configure(const struct host *host, const char *keys,
+		      const char *exports)
+{
+	const struct host *other = host == &writers ? &readers : &writers;
+	FILE *file = file_open(host, "key", "we");
+
+	for (; *keys; keys++)
+		fprintf(file, "%064d\n", *keys);
+	fclose(file);
+	file = file_open(host, "conf", "we");
+	fprintf(file, "[router]\nkey = %s.key\nexport = %s\npatience = 3600\n",
+		host->node, exports);
+	fprintf(file, "listen = 127.0.0.1:%u\n", host->port);
+	if (host == &readers)
+		fprintf(file, "seed = 127.0.0.1:%u\n", other->port);
+	if (has_peers)
+		fprintf(file, "peer = %s=127.0.0.1:%u\n", other->node,
+			other->port);
+	fclose(file);
+}
+
+static void start(struct host *host)
+{
+	char config[32];
+
+	if (setting == LOCAL || host->router)
+		return;
+	configure(host, "1", "*");
+	snprintf(config, sizeof(config), "%s.conf", host->node);
+	host->router = fork();
+	assert_true(host->router >= 0);
+	if (host->router == 0) {
+		prctl(PR_SET_PDEATHSIG, SIGKILL);
+		dup2(fileno(file_open(host, "log", "ae")), STDERR_FILENO);
+		execl(host->program, host->program, "--config", config,
+		      "--node", host->node, "--folder", host->folder, NULL);
+		_exit(127);
+	}
+	UNTIL(has_said(host, "listening at"));
+}
+
+static void stop(struct host *host)
+{
+	pid_t router = host->router;
+	int status;
+
+	host->router = 0;
+	if (router <= 0)
+		return;
+	kill(router, SIGKILL);
+	assert_int_equal(waitpid(router, &status, 0), router);
+	assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL);
+}
+
+static void reload(struct host *host, const char *keys, const char *exports)
+{
+	configure(host, keys, exports);
+	assert_ok(kill(host->router, host == &writers ? SIGHUP : SIGUSR1));
+	UNTIL(has_said(host, "reloaded the keys"));
+}
+
+static void boot(struct host *host)
+{
+	snprintf(host->folder, sizeof(host->folder), "%s%u",
+		 setting == LOCAL ? "" : host->node, host->boots++);
+}
+
+/* Kills and restarts one router after the other, if the setting says so. */
+static void disturb(void)
+{
+	struct host *host = disturbances++ % 2 ? &readers : &writers;
+
+	if (setting < RESTARTS)
+		return;
+	stop(host);
+	start(host);
+}
+
+/* Ends a writer, together with as much of its host as the setting says. */
+static void crash(struct petal_channel *writer)
+{
+	if (setting >= RESTARTS)
+		stop(&writers);
+	petal_channel_leave(writer, false);
+	if (setting == REBOOTS)
+		boot(&writers);
+}
+
+/* The socket stays bound, so that no other program gets the port while its router is down. */
+static unsigned port_reserve(void)
+{
+	struct sockaddr_in address = {
+		.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)
+	};
+	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), one = 1;
+	socklen_t bytes = sizeof(address);
+
+	assert_ok(bind(fd, (struct sockaddr *)&address, bytes));
+	assert_ok(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one)));
+	assert_ok(getsockname(fd, (struct sockaddr *)&address, &bytes));
+	return ntohs(address.sin_port);
+}
+
+static int set_up(void **state)
+{
+	(void)state;
+	folder = petal_test_tmpdir();
+	assert_ok(chdir(folder));
+	writers.boots = readers.boots = writers.logged = readers.logged =
+		disturbances = 0;
+	has_peers = true;
+	boot(&writers);
+	boot(&readers);
+	start(&writers);
+	start(&readers);
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	(void)state;
+	while (channel_total)
+		petal_channel_close(channels[--channel_total]);
+	stop(&writers);
+	stop(&readers);
+	assert_ok(chdir("/"));
+	petal_test_tmpdir_remove(folder);
+	return 0;
+}
+
+/* ---- programs ---- */
+
+static int open_try(const struct host *host, const char *name,
+		    enum petal_channel_role role,
+		    struct petal_channel_setup setup)
+{
+	int err;
+
+	setup.size = sizeof(setup);
+	setup.folder = host->folder;
+	err = petal_channel_open_with(name, role, &setup,
+				      &channels[channel_total]);
+	channel_total += err == 0;
+	return err;
+}
+
+static struct petal_channel *open_at(const struct host *host, const char *name,
+				     enum petal_channel_role role,
+				     struct petal_channel_setup setup)
+{
+	int err = open_try(host, name, role, setup);
+
+	if (err)
+		fail_msg("%s", petal_channel_explain(NULL, err));
+	return channels[channel_total - 1];
+}
+
+static const struct host *host_of(enum petal_channel_role role)
+{
+	return role == PETAL_CHANNEL_SEND || role == PETAL_CHANNEL_PUBLISH ||
+			       role == PETAL_CHANNEL_CALL
+		       ? &writers
+		       : &readers;
+}
+
+static const char *name_of(enum petal_channel_role role)
+{
+	if (setting == LOCAL)
+		return "c";
+	if (role == PETAL_CHANNEL_SEND || role == PETAL_CHANNEL_CALL)
+		return "c@r";
+	return role == PETAL_CHANNEL_SUBSCRIBE ? "c@w" : "c";
+}
+
+static struct petal_channel *open_as(enum petal_channel_role role,
+				     struct petal_channel_setup setup)
+{
+	return open_at(host_of(role), name_of(role), role, setup);
+}
+
+static void put(struct petal_channel *writer, uint32_t from, uint32_t to,
+		uint32_t length)
+{
+	static uint32_t words[LARGE / 4];
+
+	for (uint32_t i = from; i < to; i++) {
+		words[0] = words[length / 4 - 1] = i;
+		assert_ok(petal_channel_send(writer, words, length, WAIT_NS));
+	}
+}
+
+/* Checks that a reader gets or counts each of these messages, in order. Return: the lost ones. */
+static uint64_t take(struct petal_channel *reader, uint32_t from, uint32_t to)
+{
+	struct petal_channel_message message;
+	uint64_t lost = 0;
+
+	for (uint64_t i = from; i < to; i++) {
+		assert_ok(petal_channel_next(reader, &message, WAIT_NS));
+		i += message.lost;
+		lost += message.lost;
+		assert_int_equal(((const uint32_t *)message.bytes)[0], i);
+		assert_int_equal(((const uint32_t *)message
+					  .bytes)[message.length / 4 - 1],
+				 i);
+	}
+	return lost;
+}
+
+/* The messages of the first publisher that have reached a subscriber's host, or are lost. */
+static uint64_t arrived(const struct petal_channel *subscriber)
+{
+	return petal_load(&channel_seat(subscriber, CHANNEL_WRITERS, 0)->count,
+			  PETAL_RELAXED);
+}
+
+/* A verdict that comes after the open shows in the explanation of a timeout. */
+static void assert_refused(enum petal_channel_role role,
+			   struct petal_channel_setup setup, const char *words)
+{
+	uint64_t begun_ns = petal_clock_now_ns();
+	int err = open_try(host_of(role), name_of(role), role, setup);
+
+	if (err) {
+		assert_outcome(err, -EPROTOTYPE);
+		assert_non_null(
+			strstr(petal_channel_explain(NULL, err), words));
+		return;
+	}
+	assert_true(petal_clock_has_come(begun_ns + PETAL_MS(400)));
+	UNTIL(strstr(petal_channel_explain(channels[channel_total - 1],
+					   -ETIMEDOUT),
+		     words));
+	petal_channel_close(channels[--channel_total]);
+}
+
+/* ---- each setting ---- */
+
+static void queue__delivers_once_and_in_order_to_a_late_receiver(void **state)
+{
+	struct petal_channel *sender = open_as(PETAL_CHANNEL_SEND, PLAIN);
+
+	(void)state;
+	for (uint32_t i = 0; i < 3000; i += 1000) {
+		put(sender, i, i + 999, 16);
+		put(sender, i + 999, i + 1000, LARGE);
+		disturb();
+	}
+	assert_int_equal(take(open_as(PETAL_CHANNEL_RECEIVE, PLAIN), 0, 3000),
+			 0);
+	assert_ok(petal_channel_flush(sender, WAIT_NS));
+}
+
+static void call__is_answered_once_by_a_late_server(void **state)
+{
+	struct petal_channel *caller = open_as(PETAL_CHANNEL_CALL, PLAIN),
+			     *server = NULL;
+	uint32_t id;
+
+	(void)state;
+	for (uint32_t i = 0; i < 3; i++) {
+		assert_ok(petal_channel_ask(caller, &i, sizeof(i), 0, WAIT_NS,
+					    &id));
+		if (!server)
+			server = open_as(PETAL_CHANNEL_SERVE, PLAIN);
+		take(server, i, i + 1);
+		disturb();
+		assert_ok(petal_channel_answer(server, &i, sizeof(i)));
+		take(caller, i, i + 1);
+	}
+}
+
+static void lossless__an_early_subscriber_gets_all(void **state)
+{
+	struct petal_channel *subscriber =
+		open_as(PETAL_CHANNEL_SUBSCRIBE, LOSSLESS);
+	struct petal_channel *publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN);
+
+	(void)state;
+	assert_int_equal(petal_channel_peers(publisher, 1, WAIT_NS), 1);
+	for (uint32_t i = 0; i < 600; i += 200) {
+		put(publisher, i, i + 200, 1000);
+		disturb();
+		assert_int_equal(take(subscriber, i, i + 200), 0);
+	}
+}
+
+static void lossless__a_publisher_waits_for_any_subscriber(void **state)
+{
+	struct petal_channel *publisher =
+		open_as(PETAL_CHANNEL_PUBLISH, LOSSLESS);
+	struct petal_channel *subscriber =
+		open_as(PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	uint32_t words[250] = { 0 };
+
+	(void)state;
+	assert_int_equal(petal_channel_peers(publisher, 1, WAIT_NS), 1);
+	while (petal_channel_send(publisher, words, sizeof(words),
+				  PETAL_MS(100)) == 0) {
+		words[249] = ++words[0];
+		assert_true(words[0] < 1000);
+	}
+	disturb();
+	assert_int_equal(take(subscriber, 0, words[0]), 0);
+}
+
+static void lossless__a_closed_subscriber_blocks_nobody(void **state)
+{
+	struct petal_channel *publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN);
+
+	(void)state;
+	for (int i = 0; i < 2; i++) {
+		struct petal_channel *subscriber =
+			open_as(PETAL_CHANNEL_SUBSCRIBE, LOSSLESS);
+		struct host *host = i ? &writers : &readers;
+
+		assert_int_equal(petal_channel_peers(subscriber, 1, WAIT_NS),
+				 1);
+		if (setting >= RESTARTS) {
+			stop(host);
+			UNTIL(petal_channel_peers(subscriber, 0, 0) == 0);
+		}
+		petal_channel_leave(subscriber, true);
+		start(host);
+		put(publisher, 0, 1000, 1000);
+	}
+}
+
+static void order__a_restarted_sender_does_not_overtake_itself(void **state)
+{
+	struct petal_channel *receiver = open_as(PETAL_CHANNEL_RECEIVE, PLAIN);
+	struct petal_channel *sender = open_as(PETAL_CHANNEL_SEND, PLAIN);
+	struct petal_channel *guest = open_as(PETAL_CHANNEL_SEND, PLAIN);
+
+	(void)state;
+	/* The successor gets the guest's seat, which the other host knows already. */
+	put(guest, 0, 1, 4);
+	take(receiver, 0, 1);
+	petal_channel_leave(guest, true);
+	if (setting == RESTARTS)
+		stop(&readers);
+	put(sender, 1, 200, 1000);
+	if (setting == REBOOTS)
+		assert_ok(petal_channel_flush(sender, WAIT_NS));
+	crash(sender);
+	start(&writers);
+	sender = open_as(PETAL_CHANNEL_SEND, PLAIN);
+	put(sender, 200, 203, 4);
+	start(&readers);
+	assert_ok(petal_channel_flush(sender, WAIT_NS));
+	take(receiver, 1, 203);
+}
+
+static void subscriber__gets_or_counts_all_of_a_restarted_feed(void **state)
+{
+	struct petal_channel *publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN);
+	struct petal_channel *subscriber =
+		open_as(PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+
+	(void)state;
+	put(publisher, 0, 1, 4);
+	take(subscriber, 0, 1);
+	/* The feed starts before its router. Its second run overwrites its ring. */
+	for (uint32_t from = 1, count = 100; count <= 1000;
+	     from += count, count *= 10) {
+		crash(publisher);
+		publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN);
+		put(publisher, from, from + count, 1000);
+		start(&writers);
+		assert_in_range(take(subscriber, from, from + count), 0,
+				count - 100);
+	}
+}
+
+static void subscriber__that_is_slow_loses_the_oldest(void **state)
+{
+	struct petal_channel *publisher =
+		open_as(PETAL_CHANNEL_PUBLISH, SETUP(.bytes = 16384));
+	struct petal_channel *subscriber =
+		open_as(PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+
+	(void)state;
+	for (uint32_t i = 0; i < 100; i += 10) {
+		put(publisher, i, i + 10, 1000);
+		if (i % 50 == 0)
+			disturb();
+		UNTIL(arrived(subscriber) == i + 10);
+	}
+	assert_in_range(take(subscriber, 0, 100), 84, 90);
+}
+
+static void subscriber__of_the_newest_skips_and_counts_the_rest(void **state)
+{
+	struct petal_channel *publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN);
+	struct petal_channel *subscriber = open_as(
+		PETAL_CHANNEL_SUBSCRIBE, SETUP(.flags = PETAL_CHANNEL_NEWEST));
+
+	(void)state;
+	for (uint32_t i = 0; i < 20; i += 10) {
+		put(publisher, i, i + 10, i ? LARGE : 4);
+		disturb();
+		UNTIL(arrived(subscriber) == i + 10);
+		assert_int_equal(take(subscriber, i, i + 10), 9);
+	}
+}
+
+static void subscriber__that_is_late_gets_the_last_few_of_any_size(void **state)
+{
+	struct petal_channel *publisher =
+		open_as(PETAL_CHANNEL_PUBLISH, SETUP(.history = 5));
+	struct petal_channel *subscriber;
+
+	(void)state;
+	put(publisher, 0, 10, LARGE);
+	subscriber = open_as(PETAL_CHANNEL_SUBSCRIBE, SETUP(.history = 3));
+	assert_int_equal(petal_channel_peers(subscriber, 1, WAIT_NS), 1);
+	disturb();
+	put(publisher, 10, 11, 4);
+	assert_int_equal(take(subscriber, 7, 11), 0);
+}
+
+static void event_await(struct petal_channel *channel,
+			enum petal_channel_change change, uint32_t peers)
+{
+	struct petal_channel_event event = { .size = sizeof(event) };
+
+	assert_ok(petal_channel_next_event(channel, &event, WAIT_NS));
+	assert_int_equal(event.change, change);
+	assert_int_equal(event.peers, peers);
+}
+
+static void events__show_peers_that_come_and_go(void **state)
+{
+	struct petal_channel *subscriber =
+		open_as(PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	struct petal_channel *publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN);
+
+	(void)state;
+	event_await(subscriber, PETAL_CHANNEL_JOINED, 1);
+	crash(publisher);
+	event_await(subscriber, PETAL_CHANNEL_LEFT, 0);
+	publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN);
+	start(&writers);
+	event_await(subscriber, PETAL_CHANNEL_JOINED, 1);
+	event_await(publisher, PETAL_CHANNEL_JOINED, 1);
+	petal_channel_leave(subscriber, true);
+	event_await(publisher, PETAL_CHANNEL_LEFT, 0);
+}
+
+static void events__show_each_sender_to_its_receiver(void **state)
+{
+	struct petal_channel *receiver = open_as(PETAL_CHANNEL_RECEIVE, PLAIN);
+	struct petal_channel *first = open_as(PETAL_CHANNEL_SEND, PLAIN);
+
+	(void)state;
+	event_await(receiver, PETAL_CHANNEL_JOINED, 1);
+	open_as(PETAL_CHANNEL_SEND, PLAIN);
+	event_await(receiver, PETAL_CHANNEL_JOINED, 2);
+	petal_channel_leave(first, true);
+	event_await(receiver, PETAL_CHANNEL_LEFT, 1);
+	open_as(PETAL_CHANNEL_SEND, PLAIN);
+	event_await(receiver, PETAL_CHANNEL_JOINED, 2);
+}
+
+struct quote {
+	uint32_t number, price;
+};
+
+struct longer {
+	uint32_t number, price, volume;
+};
+
+struct changed {
+	uint32_t number;
+	float price;
+};
+
+PETAL_CHANNEL_TYPE(quote_type, struct quote, number, price);
+PETAL_CHANNEL_TYPE(longer_type, struct longer, number, price, volume);
+PETAL_CHANNEL_TYPE(changed_type, struct changed, number, price);
+
+static void assert_fields(struct petal_channel *reader, uint32_t count)
+{
+	const struct petal_channel_type *type = NULL;
+
+	assert_ok(petal_channel_get_type(reader, false, &type));
+	assert_int_equal(type->field_count, count);
+}
+
+static void
+type__refuses_a_changed_field_and_allows_an_appended_one(void **state)
+{
+	struct petal_channel *untyped = open_as(PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	struct petal_channel *publisher =
+		open_as(PETAL_CHANNEL_PUBLISH, SETUP(.type = &quote_type));
+	struct petal_channel *typed =
+		open_as(PETAL_CHANNEL_SUBSCRIBE, SETUP(.type = &quote_type));
+
+	(void)state;
+	assert_refused(PETAL_CHANNEL_SUBSCRIBE, SETUP(.type = &changed_type),
+		       "price");
+	assert_refused(PETAL_CHANNEL_SUBSCRIBE, SETUP(.type = &longer_type),
+		       "volume");
+	crash(publisher);
+	put(open_as(PETAL_CHANNEL_PUBLISH, SETUP(.type = &longer_type)), 0, 1,
+	    12);
+	start(&writers);
+	take(typed, 0, 1);
+	take(untyped, 0, 1);
+	assert_fields(untyped, 3);
+}
+
+static void type__of_a_queue_holds_for_the_later_program(void **state)
+{
+	struct petal_channel *sender =
+		open_as(PETAL_CHANNEL_SEND, SETUP(.type = &quote_type));
+
+	(void)state;
+	put(sender, 0, 1, 8);
+	assert_ok(petal_channel_flush(sender, WAIT_NS));
+	disturb();
+	assert_refused(PETAL_CHANNEL_RECEIVE, SETUP(.type = &changed_type),
+		       "price");
+	assert_fields(open_as(PETAL_CHANNEL_RECEIVE, PLAIN), 2);
+}
+
+/* ---- only between hosts ---- */
+
+static void owner__decides_the_kind_of_its_channel(void **state)
+{
+	(void)state;
+	open_at(&readers, "c@w", PETAL_CHANNEL_CALL, PLAIN);
+	open_at(&readers, "d@w", PETAL_CHANNEL_SEND, PLAIN);
+	open_at(&readers, "e@w", PETAL_CHANNEL_SUBSCRIBE,
+		SETUP(.type = &changed_type));
+	open_at(&writers, "c", PETAL_CHANNEL_PUBLISH, PLAIN);
+	open_at(&writers, "d", PETAL_CHANNEL_PUBLISH, PLAIN);
+	open_at(&writers, "e", PETAL_CHANNEL_PUBLISH,
+		SETUP(.type = &quote_type));
+}
+
+static void open__waits_for_a_node_that_starts_later(void **state)
+{
+	struct petal_channel *publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN),
+			     *subscriber;
+
+	(void)state;
+	stop(&writers);
+	stop(&readers);
+	has_peers = false;
+	start(&readers);
+	put(publisher, 0, 5, 4);
+	subscriber = open_as(PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	put(publisher, 5, 10, 4);
+	start(&writers);
+	assert_int_equal(take(subscriber, 5, 10), 0);
+}
+
+static void all__reaches_the_other_host_with_a_type(void **state)
+{
+	struct petal_channel *subscriber = open_at(&readers, "c@*",
+						   PETAL_CHANNEL_SUBSCRIBE,
+						   SETUP(.type = &quote_type));
+
+	(void)state;
+	put(open_at(&writers, "c@*", PETAL_CHANNEL_PUBLISH,
+		    SETUP(.type = &longer_type)),
+	    0, 100, 12);
+	assert_int_equal(take(subscriber, 0, 100), 0);
+}
+
+static void all__counts_messages_of_another_type_as_lost(void **state)
+{
+	struct petal_channel *subscriber = open_at(&readers, "c@*",
+						   PETAL_CHANNEL_SUBSCRIBE,
+						   SETUP(.type = &quote_type));
+
+	(void)state;
+	put(open_at(&writers, "c@*", PETAL_CHANNEL_PUBLISH,
+		    SETUP(.type = &changed_type)),
+	    0, 1, 8);
+	UNTIL(strstr(petal_channel_explain(subscriber, -ETIMEDOUT), "price"));
+	UNTIL(arrived(subscriber) == 1);
+	put(open_at(&readers, "c@*", PETAL_CHANNEL_PUBLISH,
+		    SETUP(.type = &quote_type)),
+	    1, 2, 8);
+	assert_int_equal(take(subscriber, 0, 2), 1);
+}
+
+static void all__counts_what_passes_while_its_router_is_down(void **state)
+{
+	struct petal_channel *publisher =
+		open_at(&writers, "c@*", PETAL_CHANNEL_PUBLISH, PLAIN);
+	struct petal_channel *subscriber =
+		open_at(&readers, "c@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+
+	(void)state;
+	put(publisher, 0, 10, 4);
+	take(subscriber, 0, 10);
+	stop(&readers);
+	put(publisher, 10, 20, 4);
+	assert_ok(petal_channel_flush(publisher, WAIT_NS));
+	start(&readers);
+	open_at(&readers, "d@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	put(publisher, 20, 30, 4);
+	take(subscriber, 10, 30);
+}
+
+static void reload__a_change_of_key_loses_nothing(void **state)
+{
+	static const char *const keys[] = { "12", "21", "2" };
+	struct petal_channel *subscriber =
+		open_at(&readers, "c@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	struct petal_channel *publisher =
+		open_at(&writers, "c@*", PETAL_CHANNEL_PUBLISH, PLAIN);
+	struct petal_channel *receiver = open_as(PETAL_CHANNEL_RECEIVE, PLAIN);
+	struct petal_channel *sender = open_as(PETAL_CHANNEL_SEND, PLAIN);
+
+	(void)state;
+	for (uint32_t i = 0; i < 6; i++) {
+		reload(i % 2 ? &readers : &writers, keys[i / 2], "*");
+		put(publisher, i, i + 1, 4);
+		/* A large message needs a new connection, while the first keys differ. */
+		put(sender, i, i + 1, i == 2 ? LARGE : 4);
+		assert_int_equal(take(subscriber, i, i + 1), 0);
+		take(receiver, i, i + 1);
+	}
+	reload(&readers, "3", "*");
+	UNTIL(strstr(petal_channel_explain(sender, -ETIMEDOUT), "another key"));
+}
+
+static void reload__withdraws_and_restores_an_export(void **state)
+{
+	struct petal_channel *receiver = open_as(PETAL_CHANNEL_RECEIVE, PLAIN);
+	struct petal_channel *sender = open_as(PETAL_CHANNEL_SEND, PLAIN);
+
+	(void)state;
+	reload(&readers, "1", "d");
+	put(sender, 0, 1, 4);
+	UNTIL(strstr(petal_channel_explain(sender, -ETIMEDOUT),
+		     "does not export"));
+	assert_outcome(petal_channel_flush(sender, 0), -ETIMEDOUT);
+	reload(&readers, "1", "c");
+	take(receiver, 0, 1);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(int argc, char **argv)
+{
+	static const char *const names[] = { "local", "routers", "restarts",
+					     "reboots" };
+	const struct CMUnitTest basic[] = {
+		TEST(queue__delivers_once_and_in_order_to_a_late_receiver),
+		TEST(call__is_answered_once_by_a_late_server),
+		TEST(lossless__an_early_subscriber_gets_all),
+		TEST(lossless__a_publisher_waits_for_any_subscriber),
+	}, further[] = {
+		TEST(lossless__a_closed_subscriber_blocks_nobody),
+		TEST(order__a_restarted_sender_does_not_overtake_itself),
+		TEST(subscriber__gets_or_counts_all_of_a_restarted_feed),
+		TEST(subscriber__that_is_slow_loses_the_oldest),
+		TEST(subscriber__of_the_newest_skips_and_counts_the_rest),
+		TEST(subscriber__that_is_late_gets_the_last_few_of_any_size),
+		TEST(events__show_peers_that_come_and_go),
+		TEST(events__show_each_sender_to_its_receiver),
+		TEST(type__refuses_a_changed_field_and_allows_an_appended_one),
+		TEST(type__of_a_queue_holds_for_the_later_program),
+	}, gossip[] = {
+		TEST(all__reaches_the_other_host_with_a_type),
+	}, hosts[] = {
+		TEST(all__counts_messages_of_another_type_as_lost),
+		TEST(all__counts_what_passes_while_its_router_is_down),
+		TEST(reload__a_change_of_key_loses_nothing),
+		TEST(reload__withdraws_and_restores_an_export),
+		TEST(owner__decides_the_kind_of_its_channel),
+		TEST(open__waits_for_a_node_that_starts_later),
+	};
+	int failed = 0;
+
+	if (argc < 2 || argv[1][0] != '/') {
+		fputs("channel_behaviour: expected the absolute path of petal-router\n",
+		      stderr);
+		return 2;
+	}
+	umask(077);
+	cmocka_set_test_filter(getenv("PETAL_TEST_ONLY"));
+	writers.port = port_reserve();
+	readers.port = port_reserve();
+	setting = RESTARTS;
+	for (int i = 0; i < 2 && argc > 2; i++) {
+		writers.program = argv[1 + i];
+		readers.program = argv[2 - i];
+		failed += cmocka_run_group_tests(basic, NULL, NULL);
+		failed += cmocka_run_group_tests(gossip, NULL, NULL);
+	}
+	if (argc > 2)
+		return failed != 0;
+	writers.program = readers.program = argv[1];
+	for (setting = LOCAL; setting <= REBOOTS; setting++) {
+		print_message("setting: %s\n", names[setting]);
+		failed += cmocka_run_group_tests(basic, NULL, NULL);
+		failed += cmocka_run_group_tests(further, NULL, NULL);
+	}
+	setting = ROUTED;
+	failed += cmocka_run_group_tests(gossip, NULL, NULL);
+	failed += cmocka_run_group_tests(hosts, NULL, NULL);
+	return failed != 0;
+}
