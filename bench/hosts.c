@@ -32,7 +32,7 @@
 #define NEAR "10.77.0.1"
 #define FAR "10.77.0.2"
 
-enum question { TRIP, STREAM, DELAYED, BESIDE, IDLE, QUESTIONS };
+enum question { TRIP, SPIN, STREAM, BATCH, DELAYED, BESIDE, IDLE, QUESTIONS };
 
 static const struct {
 	const char *name;
@@ -54,6 +54,21 @@ static const struct {
 		     5,
 		     { &rpc_tcp, &rpc_router, &rpc_tls, &rpc_router_tls,
 		       &rpc_erlang } },
+	[SPIN] = { "spin",
+		   { .bytes = 64,
+		     .answer_bytes = 64,
+		     .pairs = 1,
+		     .spin = true,
+		     .for_ns = PETAL_MS(200) },
+		   5,
+		   { &rpc_tcp, &rpc_embedded, &rpc_embedded_crowd } },
+	[BATCH] = { "batch",
+		    { .bytes = 64,
+		      .pairs = 1,
+		      .spin = true,
+		      .for_ns = PETAL_MS(200) },
+		    5,
+		    { &rpc_tcp, &rpc_embedded, &rpc_embedded_batch } },
 	[DELAYED] = { "20ms",
 		      { .bytes = LARGE,
 			.answer_bytes = 8,
@@ -79,9 +94,20 @@ static const struct {
 };
 
 static const struct rpc_way *const all_ways[] = {
-	&rpc_tcp,    &rpc_tls,        &rpc_embedded, &rpc_embedded_tls,
-	&rpc_router, &rpc_router_tls, &rpc_idle,     &rpc_grpc,
-	&rpc_erlang, &rpc_zmq,        &rpc_nats,     NULL,
+	&rpc_tcp,
+	&rpc_tls,
+	&rpc_embedded,
+	&rpc_embedded_tls,
+	&rpc_router,
+	&rpc_router_tls,
+	&rpc_idle,
+	&rpc_grpc,
+	&rpc_erlang,
+	&rpc_zmq,
+	&rpc_nats,
+	&rpc_embedded_batch,
+	&rpc_embedded_crowd,
+	NULL,
 };
 
 /* With TIME, ours may take at most so many times as long. With SPEED, it must be so much faster. */
@@ -100,6 +126,8 @@ static const struct target {
 	{ TRIP, TIME, &rpc_router_tls, &rpc_tls, 2.5 },
 	{ TRIP, SPEED, &rpc_router, &rpc_zmq, 1 },
 	{ TRIP, SPEED, &rpc_router, &rpc_nats, 1 },
+	{ SPIN, TIME, &rpc_embedded, &rpc_tcp, 1.15 },
+	{ SPIN, TIME, &rpc_embedded_crowd, &rpc_embedded, 1.1 },
 	{ STREAM, SPEED, &rpc_router_tls, &rpc_erlang, 15 },
 	{ DELAYED, SPEED, &rpc_router, &rpc_tcp, 0.7 },
 	{ DELAYED, SPEED, &rpc_router, &rpc_erlang, 5 },
@@ -395,7 +423,8 @@ int main(int argc, char **argv)
 		is_known |= is_asked(&options, question);
 	if (!is_known) {
 		fprintf(stderr,
-			"hosts: --case is '%s', expected trip, stream, 20ms, beside or idle\n",
+			"hosts: --case is '%s', expected trip, spin, stream, batch, 20ms, "
+			"beside or idle\n",
 			options.question);
 		return 2;
 	}

@@ -135,8 +135,10 @@ int rpc_channel_await(struct rpc_end *end, uint64_t deadline_ns,
 	struct petal_channel_message answer;
 	int err;
 
-	if (end->leg->answer_bytes == 0)
-		return 1;
+	if (end->leg->answer_bytes == 0) {
+		err = petal_channel_flush(port->channel, RPC_PATIENCE_NS);
+		return err < 0 ? explain(port, err) : 1;
+	}
 	if (deadline_ns != PETAL_CLOCK_NEVER) {
 		uint64_t now_ns = petal_clock_now_ns();
 

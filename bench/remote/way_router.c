@@ -8,6 +8,7 @@
 #include <sched.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "bench/method/payload.h"
@@ -15,8 +16,11 @@
 #include "fabric/router.h"
 
 #define IDLE_PEERS 50u
+#define IDLE_CHANNELS 1000u
+#define FILES_EACH 10u /* descriptors for one of them */
 
 enum { CLEAR = 0, TLS = 1, RDMA = 2, CXL = 3, CARRIER = 3, EMBEDDED = 4 };
+enum { BATCH = 8, CROWD = 16 };
 
 static struct petal_router *embedded;
 
@@ -36,11 +40,12 @@ static int router_open(struct rpc_end *end, const char *node,
 	const struct petal_router_options options = {
 		.size = sizeof(options),
 		.flags = (carrier == CLEAR ? PETAL_ROUTER_IN_CLEAR : 0) |
+			 (leg->way->variant & BATCH ? PETAL_ROUTER_BATCH : 0) |
 			 (leg->spin ? PETAL_ROUTER_SPIN : 0),
 		.node = node,
 		.listen = is_server ? address : NULL,
 		.peers = is_server ? NULL : peers,
-		.exports = is_server ? "bench, bulk" : NULL,
+		.exports = is_server ? "bench, bulk, idle*" : NULL,
 		.key = leg->key,
 		.folder = folder,
 		.provider = carrier == RDMA ? leg->provider : NULL,
@@ -75,12 +80,26 @@ static void leave_cpu(pid_t unbound, int cpu)
 		sched_setaffinity(0, sizeof(others), &others);
 }
 
+static bool has_files(rlim_t count)
+{
+	struct rlimit limit;
+
+	if (getrlimit(RLIMIT_NOFILE, &limit) < 0 || limit.rlim_max < count)
+		return false;
+	limit.rlim_cur = limit.rlim_max;
+	return setrlimit(RLIMIT_NOFILE, &limit) == 0;
+}
+
 static int router_start(struct rpc_end *end, const char *node)
 {
 	pid_t unbound = getppid(), pid;
 	struct petal_router *router;
 	int ends[2], err;
 
+	if (end->leg->way->variant & CROWD &&
+	    !has_files((rlim_t)IDLE_CHANNELS * FILES_EACH))
+		return rpc_fail(end, RPC_LACKS, "needs %u open files",
+				IDLE_CHANNELS * FILES_EACH);
 	if (end->leg->way->variant & EMBEDDED)
 		return router_open(end, node, end->folder, &embedded);
 	pid = pipe(ends) < 0 ? -1 : fork();
@@ -127,7 +146,19 @@ static int router_serve(struct rpc_end *end)
 
 static int router_begin(struct rpc_end *end)
 {
-	return router_start(end, "near");
+	unsigned count = end->leg->way->variant & CROWD ? IDLE_CHANNELS : 0;
+	int err = router_start(end, "near");
+
+	for (unsigned i = 0; i < count && err == 0; i++) {
+		struct petal_channel *idle;
+		char name[32];
+
+		snprintf(name, sizeof(name), "idle%u@far", i);
+		err = open_channel(name, PETAL_CHANNEL_SUBSCRIBE, NULL, &idle);
+		if (err < 0)
+			rpc_fail(end, err, "%s", petal_router_explain());
+	}
+	return err;
 }
 
 static int router_connect(struct rpc_end *end)
@@ -148,6 +179,11 @@ static int router_connect(struct rpc_end *end)
 
 const struct rpc_way rpc_embedded =
 	WAY("petal-embedded", EMBEDDED | CLEAR, INSIDE "TCP in clear");
+const struct rpc_way rpc_embedded_batch =
+	WAY("petal-batch", EMBEDDED | BATCH, INSIDE "with PETAL_ROUTER_BATCH");
+const struct rpc_way rpc_embedded_crowd =
+	WAY("petal-1000-idle", EMBEDDED | CROWD,
+	    INSIDE "beside 1,000 idle subscriptions");
 const struct rpc_way rpc_embedded_tls =
 	WAY("petal-embedded-tls", EMBEDDED | TLS, INSIDE "TLS");
 const struct rpc_way rpc_embedded_rdma =
