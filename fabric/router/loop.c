@@ -20,8 +20,10 @@
 /* An embedded router whose program never waits looks at its connections so often. */
 #define LOOK_NS PETAL_MS(1)
 /* A spinning router reads its busiest link directly, and asks epoll only so often. */
-#define SPINS 16u
+#define SPINS 8u
 #define SPIN_NS PETAL_US(50)
+/* A waiting program has nothing to send, so its router reads several times in a row. */
+#define SPIN_READS 4u
 /* PETAL_ROUTER_BATCH: sends that follow each other so closely leave together. */
 #define BATCH_NS PETAL_US(50)
 #define BATCH_SENDS 512u
@@ -322,8 +324,11 @@ static bool spin(struct petal_router *router)
 	if (router->now_ns - router->epoll_ns > SPIN_NS)
 		return false;
 	received = link->received;
-	link_receive(link);
-	if (link->received != received)
+	for (uint32_t left = router->guests ? SPIN_READS : 1;
+	     left && link->received == received && !link->fault; left--)
+		link_receive(link);
+	/* The program gets its message first, unless the other router waits for something. */
+	if (link->is_urgent || link->fault)
 		work(router, false);
 	return true;
 }
@@ -475,22 +480,28 @@ static int host_wait(struct petal_far_host *host, uint64_t timeout_ns)
 static void host_push(struct petal_far_host *host, bool is_urgent)
 {
 	struct petal_router *router = router_of(host);
-	uint64_t now_ns = petal_clock_now_ns();
+	uint64_t now_ns;
 
-	if (is_urgent && now_ns - router->push_ns < BATCH_NS &&
+	if (is_urgent && router->push_ns &&
+	    petal_clock_now_ns() - router->push_ns < BATCH_NS &&
 	    ++router->deferred < BATCH_SENDS) {
 		if (host->is_polled)
 			wake_at(router, 0);
 		return;
 	}
-	if (now_ns - router->now_ns > LOOK_NS)
+	/* The message leaves before the router reads a clock, or does any chore. */
+	if (is_urgent)
+		host_send(router);
+	now_ns = petal_clock_now_ns();
+	if (now_ns - router->now_ns > LOOK_NS) {
 		step(router, 0, NULL);
+		host_send(router);
+	}
 	if (!is_urgent)
 		return;
-	host_send(router);
 	router->deferred = 0;
 	if (router->flags & PETAL_ROUTER_BATCH)
-		router->push_ns = petal_clock_now_ns();
+		router->push_ns = now_ns;
 	/* A carrier may need a wake-up for what was just sent. */
 	if (host->is_polled && carriers_poll(router, true))
 		wake_at(router, 0);

@@ -37,6 +37,7 @@ router_static = static_library('petalith-router-core',
   router_sources,
   include_directories: root_inc,
   dependencies: router_deps,
+  c_args: '-fno-semantic-interposition',
   pic: true,
   build_by_default: false)
 

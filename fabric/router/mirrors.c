@@ -492,6 +492,7 @@ static bool take(struct router_mirror *mirror, const struct petal_frame *frame)
 	if (!is_taken || mirror->fault || mirror->link->fault)
 		return false;
 	petal_mirror_take(&mirror->step, frame);
+	mirror->link->is_urgent |= mirror->step.is_owed;
 	return true;
 }
 

@@ -5,9 +5,8 @@
  */
 #include "fabric/router/private.h"
 
-/* A wake-up costs two system calls, so recently used tasks stay ready, and always a few. */
-#define LINGER_NS PETAL_MS(2)
-#define READY_MIN 4u
+/* A wake-up costs two system calls. So the ready tasks stay for a while, and share this time. */
+#define LINGER_NS PETAL_MS(50)
 
 void task_poll(struct petal_router *router, struct router_task *task)
 {
@@ -61,11 +60,12 @@ void tasks_disarm(struct petal_router *router)
 bool tasks_run(struct petal_router *router, bool will_sleep)
 {
 	struct router_task *task = TAILQ_FIRST(&router->ready), *next;
+	uint64_t linger_ns = LINGER_NS / (router->ready_count + 1);
 	bool has_more = false, is_blocked = false;
 
 	for (; task; task = next) {
-		bool may_park = router->ready_count > READY_MIN &&
-				router->now_ns - task->used_ns > LINGER_NS;
+		bool may_park = router->ready_count > 1 &&
+				router->now_ns - task->used_ns > linger_ns;
 		enum task_state state;
 
 		/* The run is the last look, after which a new message writes to the pipe. */

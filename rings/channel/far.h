@@ -126,7 +126,7 @@ uint32_t petal_far_changes(const struct petal_channel *channel);
 
 /* ---- a stub ---- */
 
-/* What the other host needs to open the channel as the stub's programs have. */
+/* The options with which the other host opens the channel for the stub's programs. */
 struct petal_far_options {
 	uint64_t age_ns; /* of a subscription */
 	uint32_t history;

@@ -276,7 +276,7 @@ static void send__wakes_only_its_own_parked_mirror(void **state)
 		while (mirror->key != (petal_far_id(senders[i]) | 1))
 			mirror = mirror->next;
 		UNTIL(f, mirror->end && mirror->step.sent &&
-				 f->near->ready_count <= 4);
+				 f->near->ready_count == 1);
 		sent = mirror->step.sent;
 		assert_ok(petal_channel_send(senders[i], "x", 1, 0));
 		assert_true(mirror->step.sent > sent);
