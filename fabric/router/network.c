@@ -189,8 +189,8 @@ static void act(void *context, const struct petal_overlay_action *action)
 			link->gossip.is_neighbour = false;
 		break;
 	case PETAL_OVERLAY_DELIVER:
-		if (action->length &&
-		    (bytes[0] == NETWORK_MESSAGES || bytes[0] == NETWORK_TYPE))
+		if (action->length && bytes[0] >= NETWORK_MESSAGES &&
+		    bytes[0] <= NETWORK_SUBSCRIBED)
 			topics_hear(router, bytes, action->length);
 		else
 			names_hear(router, bytes, action->length);

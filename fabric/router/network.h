@@ -28,6 +28,7 @@ enum network_kind {
 	NETWORK_TAKEN,
 	NETWORK_MESSAGES,
 	NETWORK_TYPE,
+	NETWORK_SUBSCRIBED,
 };
 
 /* How far an address of this router may reach. */

@@ -58,6 +58,7 @@ struct topic {
 	/* The hashes of the types that a subscriber has accepted, and its last refusal. */
 	uint32_t types[TYPES], type_count;
 	char refusal[ROUTER_TEXT_BYTES];
+	bool is_asked; /* a new subscriber does not know the publisher's position */
 	bool is_broken;
 	struct petal_far_name name;
 	char file[256];
@@ -129,7 +130,7 @@ static void subscriber_give(struct petal_router *router, struct topic *topic,
 		head->age_ns > petal_far_age_ns(topic->watch) ? head->number
 							      : 0);
 
-	if (has_type)
+	if (has_type && at < end)
 		topic->refusal[0] = '\0';
 	if (head->number > next)
 		skip(router->network, topic, head->number - next);
@@ -143,6 +144,21 @@ static void subscriber_give(struct petal_router *router, struct topic *topic,
 			router->network->received++;
 	}
 	petal_far_stream_end(topic->seat);
+}
+
+/* A subscriber must know where a quiet stream stands, to count what it misses of it later. */
+static void positions_ask(struct petal_router *router, const char *name)
+{
+	struct {
+		struct head head;
+		char name[PETAL_CHANNEL_NAME_MAX + 1];
+	} ask = { .head = { .kind = NETWORK_SUBSCRIBED,
+			    .name_length = (uint8_t)strlen(name),
+			    .stream = htole64(1) } };
+
+	strcpy(ask.name, name);
+	network_broadcast(router, &ask,
+			  sizeof(ask.head) + ask.head.name_length);
 }
 
 void topics_hear(struct petal_router *router, const uint8_t *bytes,
@@ -161,6 +177,14 @@ void topics_hear(struct petal_router *router, const uint8_t *bytes,
 	    head.number > PETAL_MIRROR_NUMBER_MAX)
 		return;
 	name = bytes + sizeof(head);
+	if (head.kind == NETWORK_SUBSCRIBED) {
+		for (struct topic *topic = router->network->topics; topic;
+		     topic = topic->next)
+			topic->is_asked |=
+				topic->origin.key &&
+				has_name(topic, name, head.name_length);
+		return;
+	}
 	at = first = name + head.name_length;
 	while (end - at >= 4 &&
 	       petal_batch_length(at) <= (size_t)(end - at - 4))
@@ -274,12 +298,10 @@ static void type_send(struct petal_router *router, struct topic *topic,
 	network_broadcast(router, bytes, before + topic->type_length);
 }
 
-/* A message that is too long still takes a number, so the subscribers count it. */
-static void batch_send(struct petal_router *router, struct topic *topic,
-		       struct petal_channel_message *message, uint8_t *bytes)
+/* Writes an empty batch. Return: its length. */
+static size_t batch_begin(struct topic *topic, uint8_t *bytes)
 {
-	struct origin stored, *origin = &topic->origin;
-	int fd = router->network->origins_fd;
+	const struct origin *origin = &topic->origin;
 	const struct head head = {
 		.kind = NETWORK_MESSAGES,
 		.name_length = (uint8_t)strlen(topic->name.name),
@@ -287,10 +309,21 @@ static void batch_send(struct petal_router *router, struct topic *topic,
 		.number = htole64(origin->number),
 		.age_ns = htole64(petal_clock_now_ns() - origin->begun_ns),
 	};
-	size_t length = sizeof(head) + head.name_length;
 
 	memcpy(bytes, &head, sizeof(head));
 	memcpy(bytes + sizeof(head), topic->name.name, head.name_length);
+	topic->is_asked = false;
+	return sizeof(head) + head.name_length;
+}
+
+/* A message that is too long still takes a number, so the subscribers count it. */
+static void batch_send(struct petal_router *router, struct topic *topic,
+		       struct petal_channel_message *message, uint8_t *bytes)
+{
+	struct origin stored, *origin = &topic->origin;
+	int fd = router->network->origins_fd;
+	size_t length = batch_begin(topic, bytes);
+
 	do {
 		origin->number++;
 		if (message->length > PETAL_FAR_ALL_BYTES)
@@ -377,6 +410,8 @@ static void seat_take(struct petal_router *router, struct topic *topic)
 			      ? task_watch(router, &topic->task,
 					   petal_channel_fd(topic->seat))
 			      : petal_far_streams_open(topic->seat);
+	if (!err && !is_publisher(topic))
+		positions_ask(router, topic->name.name);
 	if (!err)
 		return;
 	if (err != -EAGAIN)
@@ -408,6 +443,10 @@ static void topic_free(struct petal_router *router, struct topic *topic)
 
 static void topic_check(struct petal_router *router, struct topic *topic)
 {
+	uint8_t *batch = router->network->batch;
+
+	if (topic->is_asked)
+		network_broadcast(router, batch, batch_begin(topic, batch));
 	if (topic->seat && (topic->is_broken || petal_far_tick(topic->seat, 0)))
 		seat_leave(router, topic);
 	if (topic->seat && is_publisher(topic))

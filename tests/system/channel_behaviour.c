@@ -669,6 +669,7 @@ static void all__counts_messages_of_another_type_as_lost(void **state)
 
 static void all__counts_what_passes_while_its_router_is_down(void **state)
 {
+	struct petal_channel *late;
 	struct petal_channel *publisher =
 		open_at(&writers, "c@*", PETAL_CHANNEL_PUBLISH, PLAIN);
 	struct petal_channel *subscriber =
@@ -677,6 +678,10 @@ static void all__counts_what_passes_while_its_router_is_down(void **state)
 	(void)state;
 	put(publisher, 0, 10, 4);
 	take(subscriber, 0, 10);
+	/* This one has had no message yet, and its router learns the position. */
+	late = open_at(&readers, "c@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	UNTIL(petal_load(&channel_seat(late, CHANNEL_WRITERS, 0)->origin,
+			 PETAL_RELAXED) == 10);
 	stop(&readers);
 	put(publisher, 10, 20, 4);
 	assert_ok(petal_channel_flush(publisher, WAIT_NS));
@@ -684,6 +689,7 @@ static void all__counts_what_passes_while_its_router_is_down(void **state)
 	open_at(&readers, "d@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
 	put(publisher, 20, 30, 4);
 	take(subscriber, 10, 30);
+	take(late, 10, 30);
 }
 
 static void reload__a_change_of_key_loses_nothing(void **state)
