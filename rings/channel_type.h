@@ -208,10 +208,8 @@ void petal_channel_type_free(struct petal_channel_type *type);
 #define PETAL_SCALAR_(T, x) { PETAL_PLACE_(T, x), \
 	.kind = (char)(PETAL_CODE_(T, x) >> 8), .item_bytes = PETAL_CODE_(T, x) & 255 }
 
-/* NOLINTBEGIN(bugprone-macro-parentheses): the arguments are types. */
 #define PETAL_CASE_(E, kind) E *: (kind) << 8 | sizeof(E), E (*)[]: (kind) << 8 | sizeof(E)
 #define PETAL_SIGNS_(E) PETAL_CASE_(signed E, 'i'), PETAL_CASE_(unsigned E, 'u')
-/* NOLINTEND(bugprone-macro-parentheses) */
 #define PETAL_CODE_(T, x) _Generic((__typeof__(((T *)0)->x) *)0, \
 	PETAL_CASE_(char, 'S'), PETAL_CASE_(_Bool, 'b'), PETAL_CASE_(float, 'f'), \
 	PETAL_CASE_(double, 'f'), PETAL_SIGNS_(char), PETAL_SIGNS_(short), PETAL_SIGNS_(int), \

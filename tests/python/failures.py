@@ -94,6 +94,7 @@ class SharedReceiver(Case):
         self.assertEqual(rest(), [])
 
 
+@unittest.skipIf("t" in sys.abiflags, "its allocator reserves addresses in advance")
 class Memory(Case):
     def starve(self, writer, reader):
         """The reader can map the next message, but has no memory for its copy."""
