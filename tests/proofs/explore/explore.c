@@ -28,6 +28,8 @@
  * were right to have no choice, so none is missed.
  */
 
+#define BLOCK_BYTES 4096u
+
 const struct explore_model *model;
 struct thread threads[CLOCKS];
 struct thread *self; /* NULL: accesses are plain */
@@ -193,6 +195,15 @@ static bool is_hopeless(const struct thread *thread)
 	return (thread->location->writers & alive) == 0;
 }
 
+/* In 256ths. In a large model, a thread must often run a whole call while the others wait. */
+static unsigned switch_chance(void)
+{
+	if (!model->is_large)
+		return 128;
+	return depth == 0 || self->state != ABOUT ? 256
+						  : 128u >> run_of_model % 5;
+}
+
 static struct thread *choose_about(void)
 {
 	struct thread *found[CLOCKS];
@@ -210,7 +221,7 @@ static struct thread *choose_about(void)
 			found[count++] = &threads[i];
 	if (count == 0)
 		return NULL;
-	chosen = choose(count, 128);
+	chosen = choose(count, switch_chance());
 	if (!is_random)
 		for (unsigned i = 0; i < chosen; i++)
 			put_to_sleep(found[i]);
@@ -468,6 +479,12 @@ static bool has_bypass(void)
 	for (size_t i = 0; i < model->shared_bytes; i++) {
 		unsigned index = location_of_word[i / 4];
 
+		if (i % BLOCK_BYTES == 0 &&
+		    i + BLOCK_BYTES <= model->shared_bytes &&
+		    memcmp(shared + i, shared_copy + i, BLOCK_BYTES) == 0) {
+			i += BLOCK_BYTES - 1;
+			continue;
+		}
 		if (shared[i] != shared_copy[i] &&
 		    !(index && locations[index - 1].plain))
 			return true;

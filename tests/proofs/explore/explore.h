@@ -64,12 +64,20 @@ struct explore_model {
 	bool c20;
 	/* Words outside of the block are the process's own, and plain. */
 	bool has_private_words;
+	/*
+	 * The threads run whole library calls. A word then gets a history only when a run changes
+	 * it, random runs also let a thread go on for long, and the model gets fewer runs.
+	 */
+	bool is_large;
 	/* Plants a bug, or tells of an outcome that is allowed. */
 	bool must_fail;
 };
 
 /** explore_self() - index of the running thread */
 unsigned explore_self(void);
+
+/** explore_is_running() - false during the setup */
+bool explore_is_running(void);
 
 /** explore_read() - a plain load of eight bytes */
 uint64_t explore_read(const void *word);
@@ -163,6 +171,8 @@ struct explore_excuse {
 };
 
 extern const char explore_kind[];
+/* If defined: only edges in this folder are weakened, because other kinds have the rest. */
+extern const char *const explore_scope __attribute__((weak));
 extern const struct explore_model *const explore_models[]; /* to NULL */
 extern const struct explore_excuse explore_excuses[];      /* to .file NULL */
 

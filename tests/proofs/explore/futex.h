@@ -4,10 +4,12 @@
 
 #include <errno.h>
 #include <linux/futex.h>
+#include <linux/membarrier.h>
 #include <stdarg.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/syscall.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "tests/proofs/explore/explore.h"
@@ -28,6 +30,8 @@ struct futex_state {
 	bool refuses; /* membarrier is not allowed here */
 	bool queued[EXPLORE_THREADS_MAX];
 	bool naps[EXPLORE_THREADS_MAX];
+	/* Instead of @naps: whether a sleep with this end is a nap, and is over now. */
+	bool (*is_nap)(const struct timespec *until);
 };
 
 static struct futex_state *futex_state(void);
@@ -91,12 +95,18 @@ long syscall(long number, ...)
 	uint32_t value;
 	int operation;
 
-	if (number == SYS_membarrier)
-		return barrier();
 	va_start(arguments, number);
+	if (number == SYS_membarrier) {
+		operation = va_arg(arguments, int);
+		va_end(arguments);
+		return operation == MEMBARRIER_CMD_QUERY ? 0 : barrier();
+	}
 	word = va_arg(arguments, struct petal_u32 *);
 	operation = va_arg(arguments, int);
 	value = va_arg(arguments, uint32_t);
+	if (operation != FUTEX_WAKE && futex_state()->is_nap)
+		futex_state()->naps[explore_self()] = futex_state()->is_nap(
+			va_arg(arguments, const struct timespec *));
 	va_end(arguments);
 	return operation == FUTEX_WAKE ? futex_wake(value)
 				       : futex_wait(word, value);

@@ -55,6 +55,11 @@ unsigned explore_self(void)
 	return explore_index();
 }
 
+bool explore_is_running(void)
+{
+	return self != NULL;
+}
+
 /* What it does from here on is not part of what it has released. */
 static void tick(void)
 {
@@ -155,6 +160,14 @@ static bool is_private(const void *word)
 	       (model->has_private_words && offset >= model->shared_bytes);
 }
 
+/* The first change of such a word starts the search anew: see remember_writer(). */
+static bool is_constant(const void *word)
+{
+	return model->is_large &&
+	       !location_of_word[((uintptr_t)word - (uintptr_t)model->shared) /
+				 4];
+}
+
 static struct location *locate(const void *word, unsigned bytes, bool plain)
 {
 	uint8_t *address = (uint8_t *)(uintptr_t)word;
@@ -198,6 +211,16 @@ static void learn(const struct location *location, const struct store *store,
 		view_join(&self->pending, store->view, 0);
 }
 
+/* A library call loads a word several times, so some words stay stale for a whole random run. */
+static bool is_lagging(const struct location *location)
+{
+	uint64_t hash = (run_of_model * 8191 + offset_of(location)) *
+			UINT64_C(0x9e3779b97f4a7c15);
+
+	hash = (hash ^ hash >> 32) * UINT64_C(0x9e3779b97f4a7c15);
+	return model->is_large && is_random && hash >> 62 < run_of_model % 4;
+}
+
 /* Which store is taken. The newest is the first choice. */
 static unsigned take(struct location *location)
 {
@@ -215,6 +238,8 @@ static unsigned take(struct location *location)
 	}
 	if (count == 0)
 		explore_fail("nothing to load", EXPLORE_HERE);
+	if (is_lagging(location))
+		return found[count - 1 - choose(count, 32)];
 	return found[choose(count, 96)];
 }
 
@@ -291,7 +316,7 @@ uint64_t explore_load(const void *word, unsigned bytes, unsigned order,
 	struct location *location;
 	struct store *store;
 
-	if (is_private(word))
+	if (is_private(word) || is_constant(word))
 		return memory_load(word, bytes);
 	step();
 	location = locate(word, bytes, false);
@@ -340,6 +365,8 @@ void explore_store(void *word, unsigned bytes, uint64_t value, unsigned order,
 		memory_store(word, bytes, value);
 		return;
 	}
+	if (is_constant(word) && memory_load(word, bytes) == value)
+		return;
 	if (bytes == 8 && is_wide_of_narrow(word)) {
 		explore_store(word, 4, (uint32_t)value, order, where);
 		explore_store((uint32_t *)word + 1, 4, value >> 32, order,
@@ -385,7 +412,7 @@ bool explore_cas(void *word, unsigned bytes, void *expected, uint64_t value,
 	unsigned taken;
 	uint64_t found;
 
-	if (!self) {
+	if (is_private(word)) {
 		found = memory_load(word, bytes);
 		if (found == wanted)
 			memory_store(word, bytes, value);
@@ -438,7 +465,7 @@ static uint64_t modify(void *word, unsigned bytes, enum arithmetic kind,
 	unsigned taken;
 	uint64_t found;
 
-	if (!self) {
+	if (is_private(word)) {
 		found = memory_load(word, bytes);
 		memory_store(word, bytes, compute(kind, found, value));
 		return found;

@@ -71,3 +71,29 @@ foreach kind, sources : explored
     include_directories: root_inc,
     override_options: explore_options)
 endforeach
+
+# The channel runs on the kernel of channel_kernel.c.
+explored_channel = files('../../../rings/doorbell.c', '../../../shm/barrier.c',
+  '../../../shm/clock.c', '../../../shm/error.c')
+foreach name : ['active', 'align', 'arena', 'bell', 'call', 'calls', 'door', 'events', 'far',
+  'open', 'order', 'pool', 'read', 'refuse', 'repair', 'seat', 'serve', 'type', 'type_schema',
+  'wait', 'way', 'write']
+  explored_channel += files('../../../rings/channel' / name + '.c')
+endforeach
+# The explored sources call these functions only on paths that no model takes.
+unreached = []
+foreach name : ['channel_file_close', 'channel_file_enlist', 'channel_file_fetch',
+  'channel_file_open', 'channel_load', 'channel_memory_join', 'channel_rename',
+  'channel_rights_give', 'channel_routers_evict', 'channel_table_bytes', 'old_channel_answer',
+  'old_channel_call', 'old_channel_claim', 'old_channel_fd', 'old_channel_leave',
+  'old_channel_next', 'old_channel_open', 'old_channel_publish', 'old_channel_release',
+  'old_channel_send', 'old_channel_sweep', 'petal_channel_set_remove', 'petal_waiter_doze']
+  unreached += '-Wl,--defsym=@0@=kernel_unreached'.format(name)
+endforeach
+explorers += executable('explore-channel', 'channel.c', 'channel_kernel.c', explored_channel,
+  c_args: [explore_args, '-include', 'tests/proofs/explore/channel_kernel.h',
+    '-Wno-unused-parameter'],
+  link_args: unreached,
+  link_with: explore,
+  include_directories: root_inc,
+  override_options: explore_options)

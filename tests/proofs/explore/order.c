@@ -15,6 +15,9 @@
 
 #define MODELS_MAX 64u
 #define EXCUSED_LESS 20u
+/* No search of a large model comes to its end, and each of its runs takes longer. */
+#define LARGE_SEARCHED_LESS 200u
+#define LARGE_RANDOM_LESS 4u
 
 struct tally {
 	uint64_t runs;
@@ -68,7 +71,13 @@ static void run(const struct explore_model *model,
 		const struct explore_budget *budget,
 		struct explore_result *ret_result)
 {
-	explore_run(model, budget, ret_result);
+	struct explore_budget own = *budget;
+
+	if (model->is_large) {
+		own.searched /= LARGE_SEARCHED_LESS;
+		own.random /= LARGE_RANDOM_LESS;
+	}
+	explore_run(model, &own, ret_result);
 	tally.runs += ret_result->runs;
 	tally.blocked += ret_result->blocked;
 }
@@ -189,11 +198,17 @@ static void run_weakened(unsigned index, unsigned order)
 			"notices it\n",
 			explore_kind, edge->name, edge->file, order_name(order),
 			noticed->name);
+	/* An access that need not be seq_cst may still have to acquire or release. */
+	if (&explore_scope && !noticed && order == EXPLORE_ACQ_REL)
+		run_weakened(index, EXPLORE_RELAXED);
 }
 
 static void weaken_all(void)
 {
 	for (unsigned i = 0; i < explore_edge_count; i++) {
+		if (&explore_scope &&
+		    !strstr(explore_edges[i].file, explore_scope))
+			continue;
 		switch (explore_edges[i].kind) {
 		case EXPLORE_ACQ_REL:
 			run_weakened(i, EXPLORE_ACQUIRE);
