@@ -40,6 +40,23 @@
 			.count = (number)                               \
 	}
 #define PYTHON(way) channel_program, .program = "channel.py", .argument = (way)
+#define BARE(...)                                                \
+	{                                                        \
+		"bare-ring", "inlined", BOTH(channel_load_bare), \
+			.flags = SPIN, __VA_ARGS__               \
+	}
+#define QUEUE(name, remark, ...)                                    \
+	{                                                           \
+		name, remark, BOTH(channel_load_petal), __VA_ARGS__ \
+	}
+#define AERON(...)                                                             \
+	{                                                                      \
+		"aeron", "its driver runs in the sender",                      \
+			BOTH(channel_load_aeron), .flags = SPIN,               \
+						  .is_peer = true, __VA_ARGS__ \
+	}
+#define PACED(ns) .shape = CHANNEL_PACED, .think_ns = (ns)
+#define HUNDRED PACED(PETAL_US(50)), .lanes = 100
 
 struct channel_case {
 	const char *name;
@@ -82,6 +99,40 @@ static struct channel_case cases[] = {
 		  .role = PETAL_CHANNEL_PUBLISH, .flags = SPIN | PETAL_CHANNEL_LOSSLESS },
 		{ "lossless-3", "", BOTH(channel_stream), .readers = 3,
 		  .role = PETAL_CHANNEL_PUBLISH, .flags = PETAL_CHANNEL_LOSSLESS },
+	} },
+	{ "senders", .ways = {
+		BARE(),
+		QUEUE("alone", "", .flags = SPIN),
+		QUEUE("idle-199", "beside 199 idle senders", .flags = SPIN, .idle = 199),
+		QUEUE("default", "default options", .flags = 0),
+		AERON(),
+	} },
+	{ "batch", .ways = {
+		BARE(.is_batch = true),
+		QUEUE("batch-32", "copied in, read in place", .flags = SPIN, .is_batch = true),
+		{ "rte_ring", "bursts of 32, copied in and out", BOTH(channel_load_rte),
+		  .flags = SPIN, .is_peer = true, .is_batch = true },
+	} },
+	{ "echo", .ways = {
+		BARE(.shape = CHANNEL_TRIP),
+		QUEUE("queue", "one each way", .flags = SPIN, .shape = CHANNEL_TRIP),
+		AERON(.shape = CHANNEL_TRIP),
+	} },
+	{ "paced", .ways = {
+		BARE(PACED(PETAL_MS(1))),
+		QUEUE("queue", "one way, 1,000 a second", .flags = SPIN, PACED(PETAL_MS(1))),
+		AERON(PACED(PETAL_MS(1))),
+	} },
+	{ "silence", .is_slow = true, .ways = {
+		BARE(PACED(PETAL_MS(100))),
+		QUEUE("queue", "one way, after 100 ms", .flags = SPIN, PACED(PETAL_MS(100))),
+		AERON(PACED(PETAL_MS(100))),
+	} },
+	{ "hundred", .ways = {
+		BARE(HUNDRED),
+		QUEUE("wait-set", "one thread, 100 channels", .flags = SPIN, HUNDRED, .has_set = true),
+		QUEUE("in-turn", "the same without a set", .flags = SPIN, HUNDRED),
+		AERON(HUNDRED),
 	} },
 	{ "large", .is_slow = true, .ways = {
 		LARGE("call-64", CHANNEL_SMALL),

@@ -33,6 +33,13 @@ struct channel_leg;
 /* The work of a party. Return: 0, CHANNEL_NOT_RUN, or a failure. */
 typedef int channel_party(struct channel_leg *leg);
 
+/* The work of channel_load.h. */
+enum channel_shape {
+	CHANNEL_STREAM, /* one way, as fast as possible */
+	CHANNEL_TRIP,   /* a message and its echo */
+	CHANNEL_PACED,  /* one way, with a pause before each message */
+};
+
 /* One way to do the work of a case, which is one row. */
 struct channel_way {
 	const char *impl;
@@ -48,6 +55,11 @@ struct channel_way {
 	const char
 		*program; /* the file that does the work, beside this program */
 	const char *argument;
+	enum channel_shape shape;
+	uint32_t idle;  /* further senders of the channel, which send nothing */
+	uint32_t lanes; /* channels that one thread reads; 0: one */
+	bool is_batch;
+	bool has_set; /* the reader uses a wait set */
 	bool is_peer;
 	bool is_traced; /* the system calls of the parties are counted */
 };
@@ -84,6 +96,7 @@ struct channel_seat {
 /* The memory that the parties of a leg share. */
 struct channel_court {
 	struct petal_u32 arrivals;
+	struct petal_u32 steps[2]; /* of each party of channel_load.h */
 	struct channel_seat seats[CHANNEL_PARTIES_MAX];
 	struct channel_score score;
 	/* For the floors: the bytes to party 0, and those to party 1. */
@@ -162,6 +175,10 @@ channel_party channel_trip_pipe, channel_trip_claim, channel_trip_copy,
 
 /* channel_stream.c */
 channel_party channel_stream_pipe, channel_stream;
+
+/* The transports of channel_load.h. */
+channel_party channel_load_petal, channel_load_bare, channel_load_aeron,
+	channel_load_rte;
 
 /* channel_count.c */
 channel_party channel_count;

@@ -36,7 +36,7 @@ bench_programs = [
 
 # Those that measure beside the rings of Concurrency Kit and DPDK.
 bench_ck_sources = files('peers/fanin_ck.c', 'peers/stream_ck.c')
-bench_rte_sources = files('peers/fanin_rte.c', 'peers/stream_rte.c')
+bench_rte_sources = files('peers/channel_rte.c', 'peers/fanin_rte.c', 'peers/stream_rte.c')
 
 # What others would cost on the same machine. `petal demo` runs these for its
 # price list, so they are installed where it looks for them.
@@ -398,18 +398,30 @@ if with_bench
       dependencies: bench_dep, kwargs: bench_install)
   endif
 
+  # Debian has no Aeron, so even -Dpeers=enabled does not require it.
+  aeron_deps = [
+    cc.find_library('aeron_driver', has_headers: ['aeron/aeronc.h', 'aeronmd/aeronmd.h'],
+      required: false),
+    cc.find_library('aeron', required: false),
+  ]
+  with_aeron = aeron_deps[0].found() and not peers.disabled()
+
   # A sanitizer has its own malloc(), so the program cannot count allocations then.
   bench_channel = executable('channel',
     'channel.c',
     'channel_count.c',
     'channel_leg.c',
+    'channel_load_bare.c',
+    'channel_load_petal.c',
     'channel_open.c',
     'channel_program.c',
     'channel_stream.c',
     'channel_trip.c',
+    'peers/channel_aeron.c',
     get_option('b_sanitize') == 'none' and cc.has_function('__libc_malloc')
       ? 'method/allocations.c' : 'method/allocations_absent.c',
-    dependencies: bench_dep, kwargs: bench_install)
+    c_args: '-DPETAL_WITH_AERON=' + (with_aeron ? '1' : '0'),
+    dependencies: [bench_rings_dep, with_aeron ? aeron_deps : []], kwargs: bench_install)
   import('fs').copyfile('channel.py', install: true, install_dir: bench_install['install_dir'])
 
   executable('load', 'load.c', 'duplex_spsc.c', dependencies: bench_dep, kwargs: bench_install)
