@@ -149,7 +149,8 @@ static int load_pace(struct load *load)
 			if (due - now > calm && due - now < gap - calm)
 				lanes_idle();
 		}
-		err = lanes_send(load, lane, now);
+		err = lanes_send(load, i < load->lanes ? (uint32_t)i : lane,
+				 now);
 	}
 	return err;
 }

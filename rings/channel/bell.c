@@ -24,8 +24,6 @@
 #include "shm/kernel/descriptor.h"
 
 #define BEHIND_REQUESTS 4u
-/* Several microseconds, in which a store becomes visible without a fence. */
-#define SETTLE_TICKS 16384u
 
 /* The name of a channel contains neither "+" nor "~". */
 static void fifo_path(const struct petal_channel *channel,
@@ -168,6 +166,8 @@ void channel_wake(struct petal_channel *channel, struct channel_bell *bell,
 {
 	bool one = !all && petal_load(&bell->is_pool, PETAL_RELAXED);
 
+	/* A reader has fallen asleep, so a fast writer has paused. */
+	channel->ticks = true;
 	petal_doorbell_ring(&bell->doorbell, one ? 1 : PETAL_DOORBELL_ALL);
 	if (all || petal_load(&bell->is_polled, PETAL_RELAXED))
 		pollers_wake(channel, bell);
@@ -229,9 +229,7 @@ void channel_fd_want(struct petal_channel *channel)
 
 		petal_store(&bell->is_polled, told, PETAL_SEQ_CST(POLL));
 		petal_barrier_heavy();
-		for (uint64_t begin = petal_waiter_ticks();
-		     petal_waiter_ticks() - begin < SETTLE_TICKS;)
-			petal_waiter_pause();
+		channel_pause(CHANNEL_PAUSE_TICKS);
 		petal_cas(&bell->is_polled, &told, 2, PETAL_SEQ_CST(POLL));
 	}
 	petal_fence(PETAL_SEQ_CST(POLL));

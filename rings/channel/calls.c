@@ -19,8 +19,9 @@ static bool reads_records(const struct petal_channel *channel)
 	       channel->mode == CHANNEL_SUBSCRIBER;
 }
 
-int petal_channel_send(struct petal_channel *channel, const void *bytes,
-		       uint32_t length, uint64_t timeout_ns)
+CHANNEL_HOT int petal_channel_send(struct petal_channel *channel,
+				   const void *bytes, uint32_t length,
+				   uint64_t timeout_ns)
 {
 	if (likely(channel->mode == CHANNEL_WRITER))
 		return channel_writer_send(channel, bytes, length, timeout_ns);
@@ -63,8 +64,9 @@ static inline int claim(struct petal_channel *channel, uint32_t length,
 	return err;
 }
 
-int petal_channel_claim(struct petal_channel *channel, uint32_t length,
-			uint64_t timeout_ns, void **ret_bytes)
+CHANNEL_HOT int petal_channel_claim(struct petal_channel *channel,
+				    uint32_t length, uint64_t timeout_ns,
+				    void **ret_bytes)
 {
 	return claim(channel, length, timeout_ns, false, ret_bytes);
 }
@@ -77,7 +79,7 @@ int petal_channel_loan(struct petal_channel *channel, uint32_t length,
 		       : claim(channel, length, timeout_ns, true, ret_bytes);
 }
 
-void petal_channel_publish(struct petal_channel *channel)
+CHANNEL_HOT void petal_channel_publish(struct petal_channel *channel)
 {
 	if (likely(channel->mode == CHANNEL_WRITER && channel->claim.bytes))
 		channel_writer_publish(channel, channel->claim.length);
@@ -122,9 +124,9 @@ next_aligned(struct petal_channel *channel,
 	return err;
 }
 
-int petal_channel_next(struct petal_channel *channel,
-		       struct petal_channel_message *ret_message,
-		       uint64_t timeout_ns)
+CHANNEL_HOT int petal_channel_next(struct petal_channel *channel,
+				   struct petal_channel_message *ret_message,
+				   uint64_t timeout_ns)
 {
 	return unlikely(channel->read_mask)
 		       ? next_aligned(channel, ret_message, timeout_ns)

@@ -52,6 +52,8 @@
 
 #define likely(condition) __builtin_expect(!!(condition), 1)
 #define unlikely(condition) __builtin_expect(!!(condition), 0)
+/* The linker puts these functions together, so that a rare message touches few pages of code. */
+#define CHANNEL_HOT __attribute__((hot))
 
 #define CHANNEL_NONE UINT32_MAX
 /* How often a program looks for dead programs, and whether its file is removed. */
@@ -185,6 +187,8 @@ struct petal_channel {
 	/* The low bits that are zero in a received and in a claimed address; 0: the usual four. */
 	uint32_t read_mask;
 	uint32_t claim_mask;
+	uint32_t index; /* of the seat, or CHANNEL_NONE */
+	uint32_t flags;
 	struct petal_u32 is_interrupted;
 	struct petal_far_host *host; /* an embedded router, or NULL */
 	struct channel_table *table;
@@ -208,6 +212,9 @@ struct petal_channel {
 	uint32_t wish_changes; /* the word "changes" when no subscriber wanted more */
 	uint32_t small_bytes; /* the largest extent of a message in the ring */
 	uint32_t quick_bytes; /* the largest extent for the short path */
+	struct channel_record
+		*quick;      /* the next record, if quick_left is not 0 */
+	uint64_t quick_left; /* bytes that the short path may fill */
 	uint32_t history;
 	bool is_first; /* the next record gets CHANNEL_FIRST */
 	bool wants_space; /* a claim has timed out: the next two fields describe it */
@@ -221,8 +228,7 @@ struct petal_channel {
 	uint64_t sample_ns;
 	uint32_t stride; /* from one sample to the next */
 	uint32_t countdown;
-	uint32_t weight; /* of the next sample */
-	uint32_t samples;
+	uint32_t weight;    /* of the next sample */
 	uint64_t patrol_ns; /* the next patrol */
 	uint64_t patrol_count;
 	uint64_t patrol_round; /* the shared patrol_ns when this round began */
@@ -243,9 +249,7 @@ struct petal_channel {
 	struct channel_way *last; /* of the last message */
 	struct channel_way
 		*lone; /* the only polled way, if the short path may read it */
-	struct channel_way *polled[CHANNEL_SEATS];
-	struct channel_way *busy[CHANNEL_SEATS];
-	void *copy; /* of a subscriber's last record */
+	void *copy;    /* of a subscriber's last record */
 	uint32_t copy_bytes;
 	uint32_t adopted; /* seat of a dead receiver whose lock we have, or CHANNEL_NONE */
 
@@ -258,12 +262,12 @@ struct petal_channel {
 	/* A message that is taken, but whose aligned copy has failed; "bytes" NULL: none. */
 	struct petal_channel_message undelivered;
 	struct old_channel *old;
+	struct channel_way *polled[CHANNEL_SEATS];
+	struct channel_way *busy[CHANNEL_SEATS];
 	struct channel_way *ways[2][CHANNEL_SEATS];
 
 	enum petal_channel_role role;
 	enum channel_side side;
-	uint32_t index; /* of the seat, or CHANNEL_NONE */
-	uint32_t flags;
 	bool is_far;          /* a program has opened a name with a node */
 	bool is_resumed;      /* a router has found its kept seat */
 	uint64_t key;         /* of the seat that a router wants; 0: any seat */
@@ -514,6 +518,24 @@ static inline uint64_t channel_coarse_ns(void)
 	return PETAL_S(tick.tv_sec) + (uint64_t)tick.tv_nsec;
 }
 
+/* A few microseconds. */
+#define CHANNEL_PAUSE_TICKS 16384u
+
+/* A pause in which the other side cannot go around this ring. */
+static inline uint64_t channel_pause_max(const struct channel_way *way)
+{
+	return way->area.bytes / 16 < CHANNEL_PAUSE_TICKS ? way->area.bytes / 16
+							  : CHANNEL_PAUSE_TICKS;
+}
+
+static inline void channel_pause(uint64_t ticks)
+{
+	uint64_t begin = petal_waiter_ticks();
+
+	while (petal_waiter_ticks() - begin < ticks)
+		petal_waiter_pause();
+}
+
 /* The time from a stamp until the shared time @now_ns; 0 if the stamp is later. */
 static inline uint64_t channel_age_ns(uint64_t stamp, uint64_t now_ns)
 {
@@ -632,15 +654,19 @@ void channel_memory_close(struct petal_channel *channel);
 void channel_wake(struct petal_channel *channel, struct channel_bell *bell,
 		  bool all);
 
+static inline bool channel_bell_is_wanted(const struct channel_bell *bell)
+{
+	/* [WAKE] No fence: a sleeper that this load misses looks again after its nap. */
+	petal_compiler_fence(PETAL_SEQ_CST(WAKE));
+	return (petal_load(&bell->doorbell.armed, PETAL_RELAXED) & 1) |
+	       petal_load(&bell->is_polled, PETAL_RELAXED);
+}
+
 /* Wakes the programs that wait for a message, for an answer or for space. */
 static inline void channel_ring(struct petal_channel *channel,
 				struct channel_bell *bell)
 {
-	/* [WAKE] No fence: a sleeper that this load misses looks again after its nap. */
-	petal_compiler_fence(PETAL_SEQ_CST(WAKE));
-	if (unlikely(petal_load(&bell->doorbell.armed, PETAL_RELAXED) & 1 ||
-		     petal_load(&bell->is_polled, PETAL_RELAXED) ||
-		     channel->host))
+	if (unlikely(channel_bell_is_wanted(bell) || channel->host))
 		channel_wake(channel, bell, false);
 }
 
@@ -760,6 +786,9 @@ static inline void channel_copy_racy(void *to, const void *from,
 
 /* Orders this writer's next message behind all that the channel has now. */
 void channel_writer_follow(struct petal_channel *channel);
+/* A stamp for the order of a record: that of its writer's open, if the seat still has it. */
+uint64_t channel_order_stamp(const struct channel_way *way,
+			     const struct channel_found *found);
 /* Whether another way has a record that must precede this one, which has CHANNEL_FIRST. */
 bool channel_way_before(struct petal_channel *channel, struct channel_way *way,
 			uint64_t stamp);
@@ -864,6 +893,8 @@ int channel_repair(struct petal_channel *channel, enum channel_side side,
 void channel_repair_dead(struct petal_channel *channel);
 /* Gives up the request in a caller's slot. Return: whether no server had taken it. */
 bool channel_slot_cancel(struct channel_way *way, uint64_t ticket);
+/* Sets is_removed. */
+void channel_removal_check(struct petal_channel *channel);
 /* Does the work that is due every CHANNEL_PATROL_NS. */
 void channel_patrol(struct petal_channel *channel, uint64_t now_ns);
 /* Begins that work, or continues it with one seat, so that the caller can look in between. */
@@ -918,6 +949,8 @@ static inline void channel_tick(struct petal_channel *channel)
 		channel_tick_note(channel, now_ns);
 }
 
+/* Finds out whether a fast writer has slowed down. */
+void channel_tick_fast(struct petal_channel *channel);
 /* The members of a busy pool never wait, and must still find a dead one. */
 void channel_pool_tick(struct petal_channel *channel);
 uint64_t channel_sample(struct petal_channel *channel);

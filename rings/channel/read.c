@@ -13,6 +13,7 @@
 #define LAPS 2048u
 /* The same for looks that have found only records behind older ones. */
 #define HELD_TRIES 16u
+#define WATCH_LOOKS 64
 /* The open prepares a copy of at most this size. A longer message enlarges it. */
 #define COPY_BYTES_MAX (UINT64_C(1) << 20)
 
@@ -273,9 +274,11 @@ static inline int hear_try(struct petal_channel *channel,
 	if (copies && is_lapped(way))
 		return -EBUSY;
 	/* The first record of this publisher may be among the missed ones. */
-	if (!err &&
-	    channel_is_held(channel, way,
-			    found.stamp | (way->is_lapped ? CHANNEL_FIRST : 0)))
+	if (!err && channel_is_held(channel, way,
+				    unlikely(way->is_lapped)
+					    ? channel_order_stamp(way, &found) |
+						      CHANNEL_FIRST
+					    : found.stamp))
 		return -EAGAIN;
 	if (!err && unlikely(found.stamp & CHANNEL_BUFFER))
 		err = pin(channel, way, &found, &buffer);
@@ -476,62 +479,114 @@ receive_plain(struct petal_channel *channel, struct channel_way *way,
 {
 	uint64_t pos = way->pos;
 	const struct channel_record *record = channel_record_at(way, pos);
-	struct channel_found found = {
-		.stamp = petal_load(&record->stamp, PETAL_ACQUIRE(FILL)),
-		.payload = record + 1,
-	};
+	uint64_t stamp = petal_load(&record->stamp, PETAL_ACQUIRE(FILL));
+	struct channel_found found = { .payload = record + 1 };
 
-	if ((found.stamp & CHANNEL_FLAGS) != CHANNEL_RECORD)
+	if (stamp % (1u << CHANNEL_STAMP_TIME) != CHANNEL_RECORD)
 		return false;
 	found.length = petal_load(&record->length, PETAL_RELAXED);
-	if (unlikely(channel_extent(found.length) > channel_to_end(way, pos)))
-		return false;
 	found.end = pos + channel_extent(found.length);
-	way->polling = CHANNEL_ACTIVE;
-	record_give(channel, way, &found, CHANNEL_NONE, ret_message);
+	if (unlikely(found.end - pos > channel_to_end(way, pos) ||
+		     petal_load(&way->seat->hand, PETAL_RELAXED) >= found.end))
+		return false;
+	petal_store(&way->seat->hand, found.end, PETAL_RELAXED);
+	way->pos = found.end;
+	channel_hand_take(channel, way, &found, CHANNEL_NONE, false,
+			  ret_message);
 	return true;
 }
 
-static __attribute__((noinline)) int
+/* Watches the only polled way for a moment, in a loop that ends sooner than a whole look. */
+static inline void lone_watch(struct petal_channel *channel)
+{
+	const struct channel_record *record =
+		channel_record_at(channel->lone, channel->lone->pos);
+
+	for (int i = 0;
+	     i < WATCH_LOOKS && !petal_load(&record->stamp, PETAL_RELAXED) &&
+	     !channel_has_activity(channel);
+	     i++)
+		petal_waiter_pause();
+	__builtin_prefetch(record + 4);
+}
+
+static __attribute__((noinline, hot)) int
 next_wait(struct petal_channel *channel,
 	  struct petal_channel_message *ret_message, uint64_t timeout_ns)
 {
 	struct channel_wait wait = { .timeout_ns = timeout_ns };
-	int err;
+	int err = 0;
 
+	finish(channel, true);
 	if (channel_is_interrupted(channel))
 		return -EINTR;
 	if (channel->mode == CHANNEL_POOLED)
 		channel_pool_tick(channel);
-	while ((err = look(channel, ret_message)) == -EAGAIN) {
-		err = channel_wait(channel, &wait);
-		if (err)
+	while (!err) {
+		if (channel->spin && timeout_ns &&
+		    channel->count - channel->pace.counted <= 1 &&
+		    is_lone(channel)) {
+			lone_watch(channel);
+			/* These looks count towards the next reading of the clock. */
+			wait.looks |= WATCH_LOOKS / 2 - 1;
+			if (channel->mode == CHANNEL_RECEIVER &&
+			    receive_plain(channel, channel->lone,
+					  ret_message)) {
+				channel->pace.counted = channel->count - 1;
+				return 0;
+			}
+		}
+		err = look(channel, ret_message);
+		if (err != -EAGAIN)
 			break;
+		err = channel_wait(channel, &wait);
 	}
 	channel_wait_end(channel, &wait);
 	return err;
 }
 
-static __attribute__((noinline)) int
-next(struct petal_channel *channel, struct petal_channel_message *ret_message,
-     uint64_t timeout_ns)
+static __attribute__((noinline, hot)) int
+next_none(struct petal_channel *channel,
+	  struct petal_channel_message *ret_message)
 {
-	finish(channel, true);
-	if (channel->mode == CHANNEL_RECEIVER && is_lone(channel) &&
-	    receive_plain(channel, channel->lone, ret_message))
-		return 0;
-	return next_wait(channel, ret_message, timeout_ns);
+	return channel_coarse_ns() < channel->calm_ns
+		       ? -ETIMEDOUT
+		       : next_wait(channel, ret_message, 0);
 }
 
-int channel_reader_next(struct petal_channel *channel,
-			struct petal_channel_message *ret_message,
-			uint64_t timeout_ns)
+static __attribute__((noinline, hot)) int
+next_plain(struct petal_channel *channel,
+	   struct petal_channel_message *ret_message, uint64_t timeout_ns)
 {
-	if (!timeout_ns && !channel->hand.way && is_lone(channel) &&
-	    is_empty(channel->lone, channel->lone->pos) &&
-	    channel_coarse_ns() < channel->calm_ns)
-		return -ETIMEDOUT;
-	return next(channel, ret_message, timeout_ns);
+	struct channel_way *way = channel->lone;
+
+	if (channel->hand.way) {
+		if (unlikely(channel->hand.way != way ||
+			     channel->hand.seat != CHANNEL_NONE))
+			return next_wait(channel, ret_message, timeout_ns);
+		petal_store(&way->seat->taken, CHANNEL_TAKEN(way->pos, 0),
+			    PETAL_RELEASE(DRAIN));
+		/* The long path finishes the message once more, and wakes the sender. */
+		if (unlikely(channel_bell_is_wanted(&way->seat->bell)))
+			return next_wait(channel, ret_message, timeout_ns);
+	}
+	return receive_plain(channel, way, ret_message)
+		       ? 0
+		       : next_wait(channel, ret_message, timeout_ns);
+}
+
+CHANNEL_HOT int channel_reader_next(struct petal_channel *channel,
+				    struct petal_channel_message *ret_message,
+				    uint64_t timeout_ns)
+{
+	if (!is_lone(channel))
+		return next_wait(channel, ret_message, timeout_ns);
+	if (!timeout_ns && !channel->hand.way &&
+	    is_empty(channel->lone, channel->lone->pos))
+		return next_none(channel, ret_message);
+	return channel->mode == CHANNEL_RECEIVER
+		       ? next_plain(channel, ret_message, timeout_ns)
+		       : next_wait(channel, ret_message, timeout_ns);
 }
 
 /* ---- batches ---- */

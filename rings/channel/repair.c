@@ -251,6 +251,13 @@ static void round_step(struct petal_channel *channel)
 	}
 }
 
+void channel_removal_check(struct petal_channel *channel)
+{
+	channel->is_removed = channel_file_is_removed(channel);
+	if (channel->is_removed)
+		channel->quick_left = 0;
+}
+
 static void patrol_begin(struct petal_channel *channel, uint64_t now_ns)
 {
 	bool is_pool = channel->side == CHANNEL_READERS &&
@@ -268,7 +275,7 @@ static void patrol_begin(struct petal_channel *channel, uint64_t now_ns)
 		    &channel_shared(channel)
 			     ->present[channel_other_side(channel)]))
 		return;
-	channel->is_removed = channel_file_is_removed(channel);
+	channel_removal_check(channel);
 	channel->patrol_round =
 		petal_load(&channel_shared(channel)->patrol_ns, PETAL_RELAXED);
 	/* One program may have read the coarse clock, and another one the exact clock. */

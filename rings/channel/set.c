@@ -186,6 +186,15 @@ static bool is_readable(struct petal_channel *channel)
 		       : channel_reader_is_ready(channel);
 }
 
+static const struct petal_u64 *next_stamp(const struct petal_channel *channel)
+{
+	const struct channel_way *way = channel->lone;
+
+	return way && channel->busy_count == 1
+		       ? &channel_record_at(way, way->pos)->stamp
+		       : &always;
+}
+
 /* Return: as petal_channel_set_wait(); 0: the channel is not ready. */
 static int examine(struct watch *watch, void **ret_context)
 {
@@ -193,6 +202,15 @@ static int examine(struct watch *watch, void **ret_context)
 	uint32_t interests = channel->member.interests;
 	int ready = 0;
 
+	/* A stamp that has appeared where the channel still stands is a message. */
+	if (interests == PETAL_CHANNEL_READABLE &&
+	    watch->word == next_stamp(channel) && watch->word != &always &&
+	    petal_load(watch->word, PETAL_RELAXED)) {
+		__builtin_prefetch(watch->word + 8);
+		watch->word = &always;
+		*ret_context = channel->member.context;
+		return PETAL_CHANNEL_READABLE;
+	}
 	watch->word = &always;
 	if (channel_is_interrupted(channel))
 		return -EINTR;
@@ -206,10 +224,8 @@ static int examine(struct watch *watch, void **ret_context)
 		ready |= PETAL_CHANNEL_EVENTS;
 	if (ready)
 		*ret_context = channel->member.context;
-	else if (channel->lone && channel->busy_count == 1)
-		watch->word =
-			&channel_record_at(channel->lone, channel->lone->pos)
-				 ->stamp;
+	else
+		watch->word = next_stamp(channel);
 	return ready;
 }
 

@@ -8,6 +8,10 @@
 /* Looks between two readings of the clock, if the program never sleeps. */
 #define LOOKS 256u
 
+/* So many messages without a miss are a stream. Each lengthens the pause by STREAM_TICKS. */
+#define STREAM_MESSAGES 16u
+#define STREAM_TICKS 128u
+
 #define HALVINGS_MAX 5u
 #define LONG_SPIN_EACH 16u
 
@@ -17,8 +21,9 @@
 #define STRIDE_MAX 255u
 /* A sample delays its message by two clock readings. So a writer that spins takes fewer. */
 #define SPIN_STRIDE_MIN 127u
-#define SPIN_FIRST_SAMPLES 4u
 
+/* A writer that does not spin counts as fast if its messages are so close. */
+#define DENSE_NS UINT64_C(200)
 #define OVERDUE_NS PETAL_MS(50)
 
 /* ---- waiting ---- */
@@ -132,6 +137,22 @@ static void wait_arm(struct petal_channel *channel, struct channel_wait *wait,
 	wait->is_armed = true;
 }
 
+/*
+ * A reader that has caught up with a dense stream would take away the cache lines that its writer
+ * has just asked for. So it falls behind again. Return: whether it has paused.
+ */
+static bool stream_pause(struct petal_channel *channel)
+{
+	uint64_t found = channel->count - channel->pace.counted;
+
+	if (found < STREAM_MESSAGES)
+		return false;
+	channel->pace.counted = channel->count;
+	channel_pause(
+		sooner(found * STREAM_TICKS, channel_pause_max(channel->lone)));
+	return true;
+}
+
 int channel_wait(struct petal_channel *channel, struct channel_wait *wait)
 {
 	uint64_t now_ns;
@@ -143,6 +164,8 @@ int channel_wait(struct petal_channel *channel, struct channel_wait *wait)
 		return wait_sleep(channel, wait);
 	if (wait->is_over)
 		return channel->is_removed ? -EIDRM : -ETIMEDOUT;
+	if (channel->lone && wait->timeout_ns && stream_pause(channel))
+		return 0;
 	/* A reader of several writers has other lines to look at meanwhile. */
 	if ((wait->timeout_ns ||
 	     (channel->spin && channel->count - channel->pace.counted > 1)) &&
@@ -213,7 +236,8 @@ void channel_full(struct petal_channel *channel, uint64_t pos)
 
 /* ---- samples of the time in the channel ---- */
 
-void channel_tick_note(struct petal_channel *channel, uint64_t now_ns)
+CHANNEL_HOT void channel_tick_note(struct petal_channel *channel,
+				   uint64_t now_ns)
 {
 	uint64_t shared_ns = now_ns - channel->clock_offset_ns;
 
@@ -225,7 +249,18 @@ void channel_tick_note(struct petal_channel *channel, uint64_t now_ns)
 	channel->is_due = now_ns >= channel->patrol_ns || channel->patrol_left;
 	/* After a long pause, the message must not vanish in a file that was removed meanwhile. */
 	if (unlikely(now_ns >= channel->patrol_ns + CHANNEL_PATROL_NS))
-		channel->is_removed = channel_file_is_removed(channel);
+		channel_removal_check(channel);
+}
+
+void channel_tick_fast(struct petal_channel *channel)
+{
+	uint64_t now_ns = channel_coarse_ns();
+
+	if (now_ns < channel->sample_ns + 20 * SAMPLE_NS)
+		return;
+	channel->ticks = true;
+	channel->coarse_ns = channel->sample_ns - channel->clock_offset_ns;
+	channel_tick_note(channel, now_ns);
 }
 
 void channel_pool_tick(struct petal_channel *channel)
@@ -246,7 +281,9 @@ uint64_t channel_sample(struct petal_channel *channel)
 		 since_ns = now_ns - channel->sample_ns;
 	uint64_t flags = (uint64_t)channel->weight << 4 |
 			 (channel->is_first ? CHANNEL_FIRST : 0);
-	bool is_slow = since_ns > channel->weight * SAMPLE_NS / 2;
+	bool is_slow =
+		since_ns >
+		channel->weight * (channel->spin ? SAMPLE_NS / 2 : DENSE_NS);
 
 	channel->is_first = false;
 	if (since_ns < SAMPLE_NS / 2 && channel->stride < STRIDE_MAX)
@@ -254,14 +291,12 @@ uint64_t channel_sample(struct petal_channel *channel)
 	else if (since_ns > 2 * SAMPLE_NS && channel->stride > 1)
 		channel->stride /= 2;
 	channel->weight = channel->stride;
-	if (channel->samples < SPIN_FIRST_SAMPLES)
-		channel->samples++;
-	else if (channel->spin && channel->weight < SPIN_STRIDE_MIN)
+	if (channel->spin && channel->weight < SPIN_STRIDE_MIN)
 		channel->weight = SPIN_STRIDE_MIN;
 	channel->countdown = channel->weight;
 	channel->sample_ns = now_ns;
-	/* A fast writer that spins reads no clock between its samples, unless its patrol is due. */
-	channel->ticks = !channel->spin || is_slow || channel->patrol_left ||
+	/* A fast writer seldom reads the clock between its samples, unless its patrol is due. */
+	channel->ticks = is_slow || channel->patrol_left ||
 			 now_ns >= channel->patrol_ns || channel->is_removed;
 	if (!channel->ticks)
 		channel->coarse_ns = 0;

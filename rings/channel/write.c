@@ -15,6 +15,21 @@
 #define BOUNCE_BYTES 65536u
 /* Besides its history, a ring holds a claim and padding, and gives up whole records. */
 #define HISTORY_SPARE 4u
+/* A fast writer reads the clock for one of so many messages. */
+#define TICK_EACH 16u
+
+/* A writer asks for the cache lines so far ahead, which readers had one lap ago. */
+#define AHEAD_BYTES 2048u
+
+/* GCC would turn __builtin_prefetch() into a prefetch for reading. */
+static inline void line_own(const void *address)
+{
+#if defined(__x86_64__)
+	__asm__ volatile("prefetchw (%0)" : : "r"(address));
+#else
+	__builtin_prefetch(address, 1);
+#endif
+}
 
 /* ---- space ---- */
 
@@ -198,6 +213,7 @@ static inline void *record_claim(struct petal_channel *channel, uint32_t length,
 static inline int claim_try(struct petal_channel *channel, uint32_t length,
 			    bool loan)
 {
+	channel->quick_left = 0;
 	if (unlikely(loan || channel_extent(length) > channel->small_bytes)) {
 		if (length > PETAL_CHANNEL_LENGTH_MAX)
 			return -EMSGSIZE;
@@ -237,6 +253,23 @@ static __attribute__((noinline)) int claim_wait(struct petal_channel *channel,
 	return err;
 }
 
+/*
+ * A writer that follows its reader closely around a full ring takes the reader's cache lines away.
+ * So it pauses for a few microseconds, which delays no message: the reader has a ring of them.
+ */
+static void headroom_await(struct petal_channel *channel)
+{
+	const struct channel_way *own = channel->own;
+	uint64_t wanted = own->pos - own->area.bytes + own->area.bytes / 8;
+
+	if (channel->kind != CHANNEL_QUEUE || channel->host ||
+	    own->pos < own->area.bytes ||
+	    channel_gate(channel, channel->index, channel->head, own->pos,
+			 false, NULL) >= wanted)
+		return;
+	channel_pause(channel_pause_max(own));
+}
+
 static bool is_too_long(const struct petal_channel *channel, uint32_t length)
 {
 	return length > PETAL_FAR_ALL_BYTES && channel->is_far &&
@@ -250,10 +283,14 @@ static __attribute__((noinline)) int claim_any(struct petal_channel *channel,
 	int err;
 
 	channel_claim_drop(channel);
+	channel->quick_left = 0;
 	if (is_too_long(channel, length))
 		return -EMSGSIZE;
 	if (channel->is_removed)
 		return -EIDRM;
+	if (timeout_ns &&
+	    !fits(channel, channel->own->pos + channel_extent(length)))
+		headroom_await(channel);
 	err = claim_try(channel, length, loan);
 	if (unlikely(err == -EAGAIN))
 		err = claim_wait(channel, length, timeout_ns, loan);
@@ -266,40 +303,52 @@ static __attribute__((noinline)) int claim_any(struct petal_channel *channel,
 
 /* Whether a record needs neither a buffer, nor padding, nor a look at the readers. */
 static inline bool is_quick(const struct petal_channel *channel,
-			    uint64_t extent)
+			    uint32_t length)
 {
-	const struct channel_way *own = channel->own;
+	uint64_t extent = channel_extent(length);
 
-	return extent <= channel->quick_bytes &&
-	       extent <= channel_to_end(own, own->pos) &&
-	       fits(channel, own->pos + extent) && !channel->is_full &&
-	       !channel->is_removed;
+	return extent <= channel->quick_bytes && extent < channel->quick_left;
 }
 
-static inline __attribute__((always_inline)) int
-claim(struct petal_channel *channel, uint32_t length, uint64_t timeout_ns,
-      bool loan)
+static inline void *claim_quick(struct petal_channel *channel, uint32_t length)
 {
+	void *bytes = channel->quick + 1;
+
+	channel->claim.bytes = bytes;
+	channel->claim.length = length;
+	return bytes;
+}
+
+static __attribute__((noinline, hot)) int claim(struct petal_channel *channel,
+						uint32_t length,
+						uint64_t timeout_ns, bool loan,
+						void **ret_bytes)
+{
+	int err;
+
 	if (channel->ticks)
 		channel_tick(channel);
-	if (unlikely(loan || !is_quick(channel, channel_extent(length))))
-		return claim_any(channel, length, timeout_ns, loan);
-	channel->claim = (struct channel_claim){
-		.bytes = channel_record_at(channel->own, channel->own->pos) + 1,
-		.length = length,
-		.entry = CHANNEL_NONE,
-	};
-	return 0;
-}
-
-int channel_writer_claim(struct petal_channel *channel, uint32_t length,
-			 uint64_t timeout_ns, bool loan, void **ret_bytes)
-{
-	int err = claim(channel, length, timeout_ns, loan);
-
-	if (likely(!err))
+	else if (channel->countdown % TICK_EACH == 0)
+		channel_tick_fast(channel);
+	if (likely(!loan && is_quick(channel, length))) {
+		*ret_bytes = claim_quick(channel, length);
+		return 0;
+	}
+	err = claim_any(channel, length, timeout_ns, loan);
+	if (!err)
 		*ret_bytes = channel->claim.bytes;
 	return err;
+}
+
+CHANNEL_HOT int channel_writer_claim(struct petal_channel *channel,
+				     uint32_t length, uint64_t timeout_ns,
+				     bool loan, void **ret_bytes)
+{
+	if (loan || channel->ticks || channel->countdown % TICK_EACH == 0 ||
+	    !is_quick(channel, length))
+		return claim(channel, length, timeout_ns, loan, ret_bytes);
+	*ret_bytes = claim_quick(channel, length);
+	return 0;
 }
 
 bool channel_writer_is_ready(struct petal_channel *channel)
@@ -315,12 +364,16 @@ bool channel_writer_is_ready(struct petal_channel *channel)
 
 /* ---- publishing ---- */
 
+static inline void tail_show(struct channel_seat *seat, uint64_t pos,
+			     uint64_t count)
+{
+	petal_store(&seat->count, count, PETAL_RELAXED);
+	petal_store(&seat->tail, pos | count % 16, PETAL_RELEASE(FILL));
+}
+
 static void tail_store(struct petal_channel *channel)
 {
-	petal_store(&channel->seat->count, channel->count, PETAL_RELAXED);
-	petal_store(&channel->seat->tail,
-		    channel->own->pos | channel->count % 16,
-		    PETAL_RELEASE(FILL));
+	tail_show(channel->seat, channel->own->pos, channel->count);
 }
 
 void channel_writer_skip(struct petal_channel *channel, uint64_t count)
@@ -330,8 +383,7 @@ void channel_writer_skip(struct petal_channel *channel, uint64_t count)
 }
 
 /* Makes the claim a record, but wakes nobody. */
-static inline __attribute__((always_inline)) void
-append(struct petal_channel *channel, uint32_t length)
+static void append(struct petal_channel *channel, uint32_t length)
 {
 	struct channel_way *own = channel->own;
 	uint32_t padding = channel->claim.padding, stored = length;
@@ -366,30 +418,83 @@ append(struct petal_channel *channel, uint32_t length)
 	tail_store(channel);
 }
 
-static inline __attribute__((always_inline)) void
-publish(struct petal_channel *channel, uint32_t length)
+/* Opens the short path, up to the end of the ring or of the space that is known to be free. */
+static void quick_open(struct petal_channel *channel)
+{
+	const struct channel_way *own = channel->own;
+	uint64_t left = channel->head + own->area.bytes - own->pos;
+
+	if (left > channel_to_end(own, own->pos))
+		left = channel_to_end(own, own->pos);
+	channel->claim.padding = 0;
+	channel->quick = channel_record_at(own, own->pos);
+	channel->quick_left = channel->is_removed ? 0 : left;
+}
+
+static __attribute__((noinline)) void publish_any(struct petal_channel *channel,
+						  uint32_t length)
 {
 	append(channel, length);
+	quick_open(channel);
 	channel_notify(channel);
 	channel_chores(channel);
 }
 
-void channel_writer_publish(struct petal_channel *channel, uint32_t length)
+/* Publishes a plain record, which has @left bytes of the short path before it. */
+static inline void record_show(struct channel_record *record, uint32_t length,
+			       uint64_t number, uint64_t stamp, uint64_t left)
 {
-	publish(channel, length);
+	petal_store(&record[channel_extent(length) / sizeof(*record)].stamp, 0,
+		    PETAL_RELAXED);
+	petal_store(&record->length, length, PETAL_RELAXED);
+	petal_store(&record->number, (uint32_t)number, PETAL_RELAXED);
+	petal_store(&record->stamp, stamp, PETAL_RELEASE(FILL));
+	if (left > AHEAD_BYTES + 128u) {
+		line_own((uint8_t *)record + AHEAD_BYTES);
+		line_own((uint8_t *)record + AHEAD_BYTES + 64);
+	}
 }
 
-int channel_writer_send(struct petal_channel *channel, const void *bytes,
-			uint32_t length, uint64_t timeout_ns)
+CHANNEL_HOT void channel_writer_publish(struct petal_channel *channel,
+					uint32_t length)
+{
+	struct channel_record *record = channel->quick;
+	struct channel_seat *seat = channel->seat;
+	struct channel_way *own = channel->own;
+	uint64_t extent = channel_extent(length), end = own->pos + extent;
+	uint64_t left = channel->quick_left, count = channel->count + 1;
+
+	if (unlikely(!left || channel->countdown == 1 || channel->is_due)) {
+		publish_any(channel, length);
+		return;
+	}
+	record_show(record, length, count - 1,
+		    channel->coarse_ns << CHANNEL_STAMP_TIME | CHANNEL_RECORD,
+		    left);
+	channel->countdown--;
+	channel->quick = record + extent / sizeof(*record);
+	channel->quick_left = left - extent;
+	channel->count = count;
+	channel->claim.bytes = NULL;
+	own->pos = end;
+	channel_count(&seat->bytes, length);
+	tail_show(seat, end, count);
+	channel_notify(channel);
+}
+
+CHANNEL_HOT int channel_writer_send(struct petal_channel *channel,
+				    const void *bytes, uint32_t length,
+				    uint64_t timeout_ns)
 {
 	if (!channel_is_claimed(channel, bytes, length)) {
-		int err = claim(channel, length, timeout_ns, false);
+		void *space = NULL;
+		int err = claim(channel, length, timeout_ns, false, &space);
 
 		if (err)
 			return err;
-		channel_copy(channel->claim.bytes, bytes, length);
+		channel_copy(space, bytes, length);
 	}
-	publish(channel, length);
+	channel_writer_publish(channel, length);
 	return 0;
 }
 
@@ -411,44 +516,35 @@ static inline void copy_short(uint8_t *to, const uint8_t *from, size_t length)
 static uint32_t append_run(struct petal_channel *channel,
 			   const struct iovec *messages, uint32_t count)
 {
-	struct channel_way *own = channel->own;
 	struct channel_seat *seat = channel->seat;
-	struct channel_record *record = channel_record_at(own, own->pos);
+	struct channel_record *record = channel->quick;
 	uint64_t stamp = channel->coarse_ns << CHANNEL_STAMP_TIME |
 			 CHANNEL_RECORD;
-	uint64_t pos = own->pos, number = channel->count, bytes = 0;
-	uint64_t quick_bytes = channel->quick_bytes & ~UINT64_C(15);
-	uint64_t limit = channel->head + own->area.bytes;
+	uint64_t pos = channel->own->pos, number = channel->count, bytes = 0;
+	uint64_t most = channel->quick_bytes, left = channel->quick_left;
 	uint32_t i;
 
-	if (limit > pos + channel_to_end(own, pos))
-		limit = pos + channel_to_end(own, pos);
 	if (count >= channel->countdown)
 		count = channel->countdown - 1;
 	for (i = 0; i < count; i++) {
 		size_t length = messages[i].iov_len;
 		uint64_t extent = channel_extent((uint32_t)length);
-		struct channel_record *next;
 
-		if (unlikely(length > quick_bytes || extent > quick_bytes ||
-			     pos + extent >= limit))
+		if (unlikely(length > most || extent > most || extent >= left))
 			break;
-		next = record + extent / sizeof(*record);
 		copy_short((uint8_t *)(record + 1), messages[i].iov_base,
 			   length);
-		petal_store(&next->stamp, 0, PETAL_RELAXED);
-		petal_store(&record->length, (uint32_t)length, PETAL_RELAXED);
-		petal_store(&record->number, (uint32_t)number, PETAL_RELAXED);
-		petal_store(&record->stamp, stamp, PETAL_RELEASE(FILL));
-		record = next;
+		record_show(record, (uint32_t)length, number, stamp, left);
+		record += extent / sizeof(*record);
 		pos += extent;
+		left -= extent;
 		bytes += length;
 		/* The seat's next owner looks for only one record behind the tail. */
-		petal_store(&seat->count, ++number, PETAL_RELAXED);
-		petal_store(&seat->tail, pos | number % 16,
-			    PETAL_RELEASE(FILL));
+		tail_show(seat, pos, ++number);
 	}
-	own->pos = pos;
+	channel->own->pos = pos;
+	channel->quick = record;
+	channel->quick_left = left;
 	channel->count = number;
 	channel->countdown -= i;
 	channel_count(&seat->bytes, bytes);
@@ -462,13 +558,17 @@ int channel_writer_send_batch(struct petal_channel *channel,
 	uint32_t sent = 0;
 	int err = 0;
 
-	while (sent < count) {
+	channel_claim_drop(channel);
+	channel->ticks = true;
+	channel_tick(channel);
+	while ((sent += append_run(channel, messages + sent, count - sent)) <
+	       count) {
 		size_t given = messages[sent].iov_len;
 		uint32_t length = given > UINT32_MAX ? UINT32_MAX
 						     : (uint32_t)given;
 
 		if (!sent)
-			err = claim(channel, length, timeout_ns, false);
+			err = claim_any(channel, length, timeout_ns, false);
 		else
 			err = is_too_long(channel, length)
 				      ? -EMSGSIZE
@@ -478,7 +578,7 @@ int channel_writer_send_batch(struct petal_channel *channel,
 		channel_copy(channel->claim.bytes, messages[sent++].iov_base,
 			     length);
 		append(channel, length);
-		sent += append_run(channel, messages + sent, count - sent);
+		quick_open(channel);
 	}
 	if (!sent)
 		return err;

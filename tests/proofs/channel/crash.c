@@ -42,6 +42,8 @@
  *    F      send until the channel is full        z     cancel a request
  *    e C    send a hasty request; call and wait   t T   let two seconds pass, or twelve
  *    N S    wait for a message, or for space      E     wait for a message by the descriptor
+ *    b B    send a batch; take batches from now   p w   poll until writers are parked; use a set
+ *    H      open as a writer with an alignment and a history
  *
  * The victim is party 0, in a process of its own. Brackets limit its moments.
  */
@@ -69,6 +71,12 @@ static const struct scene scenes[] = {
 	{ "sleeper", QUEUE, "1W", "R[N]x", "1s" },
 	{ "poller", QUEUE, "", "Rd[E]x", "1Ws" },
 	{ "blocked", QUEUE, "1R", "WF[S]x", "1nnnnnn" },
+	{ "batch-sender", QUEUE, "1RB", "Wsss[bb]x", NULL },
+	{ "batch-receiver", QUEUE, "1Wbbb", "RBw[nnknx", NULL },
+	{ "restart", QUEUE, "1R 2Wsss 3Wsx 2!", "Ws]x", NULL },
+	{ "parked", QUEUE, "1R 2W 3Ws", "Ws1nn3s1p0[ss]x", NULL },
+	{ "parker", QUEUE, "1Ws 2Ws 3Ws", "Rnnn[p]x", NULL },
+	{ "parked-sleeper", QUEUE, "1Ws 2Ws 3Ws", "Rp[N]x", "1s" },
 
 	{ "sender", POOL, "1Rd 2R", "Wslx", NULL },
 	{ "receiver", POOL, "1Wslsl 2Rn", "Rdnnknrnx", NULL },
@@ -77,6 +85,7 @@ static const struct scene scenes[] = {
 	{ "adopter", POOL, "1Wls 2Rn 3Rn 4R 2! 3!", "R[nnn]x", NULL },
 	{ "finder", POOL, "1Wls 2Rn 3R", "R[tnnx", NULL },
 	{ "grown", POOL, "1Wmmm 2Gx 1mmmm 3R", "R[nnnnnnx", NULL },
+	{ "restart", POOL, "1Wsl 2Wsx 1! 3Ws 4R", "R[nnnn]x", NULL },
 	{ "sleeper", POOL, "1W 2R", "R[N]x", "1s" },
 
 	{ "creator", LOSSY, "", "Wslx", NULL },
@@ -85,6 +94,8 @@ static const struct scene scenes[] = {
 	{ "growth", LOSSY, "1R 2Wmmmx", "G[mmmmx", NULL },
 	{ "subscriber", LOSSY, "1W 2R", "Rd1slsl0nnknknrx", NULL },
 	{ "overtaken", LOSSY, "1W", "R1mmmmmhhh0[nnnnx", NULL },
+	{ "history", LOSSY, "1RB", "Hsbllmlx", NULL },
+	{ "batch-subscriber", LOSSY, "1W", "RB1bb0[nn]x", NULL },
 	{ "sleeper", LOSSY, "1W", "R[N]x", "1s" },
 
 	{ "publisher", LOSSLESS, "1Rd 2R", "WslFx", NULL },
@@ -161,6 +172,13 @@ static void wait_by_descriptor(struct party *party)
 	machine->long_sleeps += !party_is_woken(party, 0);
 }
 
+/* A reader parks its quiet writers after some thousand looks. */
+static void poll_long(struct party *party)
+{
+	for (unsigned i = 0; i < 2000; i++)
+		party_next(party, 0);
+}
+
 static void act_as_writer(struct party *party, char letter)
 {
 	static const struct {
@@ -195,12 +213,21 @@ static void act_as_writer(struct party *party, char letter)
 static void act(struct party *party, char letter)
 {
 	memset(visits, 0, sizeof(visits));
-	if (strchr("WRG", letter))
+	party->has_options |= letter == 'H';
+	if (strchr("WRGH", letter))
 		party_open(party, PARTY_RING_BYTES << (letter == 'G'));
 	else if (!party->channel)
 		return; /* Another program has opened or closed it during a pause. */
 	else if (letter == 'x')
 		party_close(party);
+	else if (letter == 'b')
+		party_send_batch(party, PARTY_SMALL, 0);
+	else if (letter == 'B')
+		party->takes_batches = true;
+	else if (letter == 'w')
+		party_use_set(party);
+	else if (letter == 'p')
+		poll_long(party);
 	else if (letter == 'd')
 		party_watch(party);
 	else if (letter == 'n' || letter == 'N')

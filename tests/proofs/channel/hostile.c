@@ -327,6 +327,13 @@ static int write_one(struct user *user, enum petal_channel_role role,
 		return roll(2) ? petal_channel_answer(channel, bytes, length)
 			       : petal_channel_reply(channel, user->id, bytes,
 						     length);
+	if (role != PETAL_CHANNEL_CALL && roll(4) == 0) {
+		const struct iovec batch[] = { { scratch, length },
+					       { scratch, 48 },
+					       { scratch, any_length() } };
+
+		return petal_channel_send_batch(channel, batch, 3, timeout_ns);
+	}
 	if (role != PETAL_CHANNEL_CALL)
 		return petal_channel_send(channel, bytes, length, timeout_ns);
 	if (roll(8))
@@ -341,12 +348,16 @@ static int write_one(struct user *user, enum petal_channel_role role,
 
 static int read_one(struct user *user, uint64_t timeout_ns)
 {
-	int err = petal_channel_next(user->channel, &user->message, timeout_ns);
+	struct petal_channel_message batch[PARTY_BATCH];
+	int count = petal_channel_next_batch(user->channel, batch,
+					     1 + roll(PARTY_BATCH), timeout_ns);
 
-	if (err)
-		return err;
+	if (count < 0)
+		return count;
 	idle_calls = 0;
-	touch(user->message.bytes, user->message.length);
+	for (int i = 0; i < count; i++)
+		touch(batch[i].bytes, batch[i].length);
+	user->message = batch[count - 1];
 	if (roll(4) || petal_channel_keep(user->channel, &user->message))
 		return 0;
 	touch(user->message.bytes, user->message.length);
@@ -354,12 +365,30 @@ static int read_one(struct user *user, uint64_t timeout_ns)
 	return 0;
 }
 
+static int set_try(struct petal_channel *channel)
+{
+	struct petal_channel_set *set;
+	void *ready;
+	int result =
+		petal_channel_set_open(roll(2) ? PETAL_CHANNEL_SPIN : 0, &set);
+
+	EXPECT(result == 0, "a wait set: %s", petal_strerror(result));
+	if (petal_channel_set_add(set, channel, PETAL_CHANNEL_READABLE, NULL))
+		petal_channel_set_add(
+			set, channel,
+			PETAL_CHANNEL_WRITABLE | PETAL_CHANNEL_EVENTS, NULL);
+	result = petal_channel_set_wait(set, 0, &ready);
+	petal_channel_set_close(set);
+	return result;
+}
+
 static int act_rarely(struct user *user, uint64_t timeout_ns)
 {
 	struct petal_channel_memory memory = { .size = sizeof(memory) };
+	struct petal_channel_event event = { .size = sizeof(event) };
 	struct petal_channel *channel = user->channel;
 
-	switch (roll(8)) {
+	switch (roll(10)) {
 	case 0:
 		return look(roll(2) ? channel : NULL);
 	case 1:
@@ -374,6 +403,10 @@ static int act_rarely(struct user *user, uint64_t timeout_ns)
 		user->channel = NULL;
 		(roll(2) ? petal_channel_close : petal_channel_abort)(channel);
 		return 0;
+	case 6:
+		return set_try(channel);
+	case 7:
+		return petal_channel_next_event(channel, &event, timeout_ns);
 	default:
 		return petal_channel_release(channel, user->id);
 	}
@@ -401,6 +434,10 @@ static void act(const struct pattern *pattern, unsigned index)
 	peer.accesses = 0;
 	if (!user->channel) {
 		timeout_ns = OPEN_NS;
+		setup.flags |= (roll(6) ? 0 : PETAL_CHANNEL_FIXED) |
+			       (roll(6) ? 0 : PETAL_CHANNEL_NEWEST);
+		setup.history = roll(4) ? 0 : roll(8);
+		setup.alignment = roll(12) ? 0 : 32u << roll(8);
 		err = petal_channel_open_with(PARTY_CHANNEL, role, &setup,
 					      &user->channel);
 	} else if (roll(6) == 0 && peer.fd >= 0) {

@@ -108,6 +108,8 @@ static void write_one(struct party *party)
 	enum party_way way = roll(2) ? PARTY_COPY : roll(PARTY_CALL + 1);
 	bool is_sent = party_send(party, any_length(), way, WAIT_NS);
 
+	if (!is_caller && roll(4) == 0)
+		party_send_batch(party, any_length(), WAIT_NS);
 	if (is_caller && roll(32) == 0)
 		party_cancel(party);
 	if (is_caller && (!is_sent || roll(8) == 0))
@@ -128,6 +130,8 @@ static _Noreturn void worker_run(void)
 		pass(WAIT_NS);
 	if (roll(3) == 0)
 		party_watch(party);
+	else if (!party->is_writer && roll(3) == 0)
+		party_use_set(party);
 	while (crew->phase < end) {
 		if (party->is_writer && book_mark() < BOOK_NOTES_MAX / 2)
 			write_one(party);
@@ -156,6 +160,8 @@ static void worker_start(struct worker *worker, bool is_writer)
 
 	*worker = (struct worker){ .party = party_new(is_writer) };
 	EXPECT(worker->party, "too many parties");
+	worker->party->takes_batches = roll(2);
+	worker->party->has_options = roll(24) == 0;
 	pid = machine_fork();
 	if (pid == 0) {
 		self = worker;

@@ -96,7 +96,8 @@ static uint32_t payload_check(const struct party *party,
 	uint32_t note = (uint32_t)first;
 
 	EXPECT(first >> 32 == message->length && note &&
-		       note < book->note_count && (uintptr_t)words % 16 == 0,
+		       note < book->note_count &&
+		       (uintptr_t)words % (party->has_options ? 64 : 16) == 0,
 	       "%s, a payload of %u bytes begins with %#" PRIx64, when,
 	       message->length, first);
 	for (uint32_t i = 1; i < message->length / 8; i++)
@@ -215,6 +216,10 @@ int party_open(struct party *party, uint64_t ring_bytes)
 	};
 	int err;
 
+	if (party->has_options) {
+		setup.alignment = 64;
+		setup.history = party->is_writer ? 3 : 0;
+	}
 	for (uint32_t i = 0; i < book->party_count; i++)
 		party->before[i] = book->parties[i].sent;
 	err = petal_channel_open_with(PARTY_CHANNEL, party->role, &setup,
@@ -264,7 +269,7 @@ static bool is_unfinished(const struct party *party,
 }
 
 /* Runs before a call that finishes a message without an answer. */
-static void finish_begin(struct party *party, struct party_held *held)
+static void held_begin(struct party *party, struct party_held *held)
 {
 	held_check(party, held);
 	if (!is_unfinished(party, held))
@@ -273,8 +278,25 @@ static void finish_begin(struct party *party, struct party_held *held)
 	hand_set(party, held, FINISHING);
 }
 
+static void finish_begin(struct party *party, struct party_held *held)
+{
+	for (unsigned i = 0; held == &party->last && i < PARTY_BATCH - 1; i++)
+		held_begin(party, &party->earlier[i]);
+	held_begin(party, held);
+}
+
+static void earlier_end(struct party *party)
+{
+	for (unsigned i = 0; i < PARTY_BATCH - 1; i++) {
+		hand_set(party, &party->earlier[i], FINISHED);
+		party->earlier[i].note = 0;
+	}
+}
+
 static void finish_end(struct party *party, struct party_held *held)
 {
+	if (held == &party->last)
+		earlier_end(party);
 	hand_set(party, held, FINISHED);
 	*held = (struct party_held){ 0 };
 }
@@ -340,6 +362,14 @@ static void take(struct party *party,
 	if (!message->again) {
 		EXPECT(note->number > party->seen[note->writer],
 		       "message %u comes twice, or after a later one", index);
+		for (uint32_t i = 0; i < book->party_count &&
+				     party->role != PETAL_CHANNEL_SERVE;
+		     i++)
+			EXPECT(!party->seen[i] ||
+				       book->parties[i].before[note->writer] <
+					       note->number,
+			       "a writer that opened after message %u has overtaken it",
+			       index);
 		party->seen[note->writer] = note->number;
 	}
 	party->taken++;
@@ -381,13 +411,38 @@ static uint32_t request_end(struct party *party, uint32_t id)
 	machine_fail("a result has the id %u of no open request", id);
 }
 
+void party_use_set(struct party *party)
+{
+	int err = petal_channel_set_open(PETAL_CHANNEL_SPIN, &party->set);
+
+	if (!err)
+		err = petal_channel_set_add(party->set, party->channel,
+					    PETAL_CHANNEL_READABLE, party);
+	EXPECT_OK(party, err, "a wait set");
+}
+
 bool party_next(struct party *party, uint64_t timeout_ns)
 {
-	struct petal_channel_message message = { 0 };
-	int err;
+	struct petal_channel_message messages[PARTY_BATCH] = { 0 };
+	int err, count = 1;
+	void *ready;
 
+	/* A message of which the set says nothing stays unread, and the book finds that. */
+	if (party->set && !party->last.note && !party->fd &&
+	    petal_channel_set_wait(party->set, 0, &ready) == -ETIMEDOUT) {
+		nanosleep(&(struct timespec){ .tv_nsec = timeout_ns ? 1000000
+								    : 0 },
+			  NULL);
+		return false;
+	}
 	finish_begin(party, &party->last);
-	err = petal_channel_next(party->channel, &message, timeout_ns);
+	if (party->takes_batches) {
+		count = petal_channel_next_batch(party->channel, messages,
+						 PARTY_BATCH, timeout_ns);
+		err = count < 0 ? count : 0;
+	} else {
+		err = petal_channel_next(party->channel, messages, timeout_ns);
+	}
 	finish_end(party, &party->last);
 	party->is_drained = err == -ETIMEDOUT && timeout_ns == 0;
 	if (err == -ETIMEDOUT)
@@ -395,10 +450,13 @@ bool party_next(struct party *party, uint64_t timeout_ns)
 	if (err != -ENODATA && err != -ETIME)
 		EXPECT_OK(party, err, "next");
 	if (party->is_writer)
-		result_take(party, request_end(party, message.id), err,
-			    &message);
-	else
-		take(party, &message);
+		result_take(party, request_end(party, messages->id), err,
+			    messages);
+	for (int i = 0; i < count && !party->is_writer; i++) {
+		if (i > 0)
+			party->earlier[i - 1] = party->last;
+		take(party, &messages[i]);
+	}
 	return true;
 }
 
@@ -497,6 +555,37 @@ bool party_send(struct party *party, uint32_t length, enum party_way way,
 	return true;
 }
 
+void party_send_batch(struct party *party, uint32_t length, uint64_t timeout_ns)
+{
+	static uint64_t bytes[PARTY_BATCH][PARTY_HUGE / 8];
+	uint32_t first = atomic_fetch_add(&book->note_count, PARTY_BATCH);
+	struct iovec messages[PARTY_BATCH];
+	int sent;
+
+	EXPECT(first + PARTY_BATCH <= BOOK_NOTES_MAX, "the book is full");
+	for (uint32_t i = 0; i < PARTY_BATCH; i++) {
+		struct note *note = &book->notes[first + i];
+
+		note->writer = index_of(party);
+		note->length = length;
+		note->number = party->sent + 1 + i;
+		messages[i] = (struct iovec){
+			payload_fill(bytes[i], first + i, length, false), length
+		};
+	}
+	party->offered = party->sent + PARTY_BATCH;
+	sent = petal_channel_send_batch(party->channel, messages, PARTY_BATCH,
+					timeout_ns);
+	if (sent == -ETIMEDOUT)
+		sent = 0;
+	EXPECT_OK(party, sent < 0 ? sent : 0, "send_batch");
+	for (uint32_t i = 0; i < PARTY_BATCH; i++)
+		book->notes[first + i].sending = i < (uint32_t)sent ? SENT
+								    : REFUSED;
+	party->sent += (uint32_t)sent;
+	party->offered = party->sent;
+}
+
 void party_cancel(struct party *party)
 {
 	uint32_t id;
@@ -555,6 +644,7 @@ void party_keep(struct party *party)
 		finish_begin(party, last);
 	err = petal_channel_keep(party->channel, &last->message);
 	EXPECT_OK(party, err, "keep");
+	earlier_end(party);
 	if (confirms)
 		hand_set(party, last, FINISHED);
 	party->kept[party->kept_count++] = *last;
@@ -610,6 +700,8 @@ void party_close(struct party *party)
 		book->notes[party->requests[--party->request_count].note]
 			.is_given_up = true;
 	petal_channel_close(party->channel);
+	petal_channel_set_close(party->set);
+	party->set = NULL;
 	party->channel = NULL;
 	finish_end(party, &party->last);
 	while (party->kept_count)
@@ -619,5 +711,6 @@ void party_close(struct party *party)
 void party_doom(struct party *party)
 {
 	party->is_dead = true;
-	book->dead_readers += !party->is_writer;
+	if (!party->is_writer)
+		book->dead_readers += party->takes_batches ? PARTY_BATCH : 1;
 }

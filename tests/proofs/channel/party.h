@@ -22,6 +22,7 @@
 #define PARTY_CHANNEL "proof"
 #define PARTIES_MAX 128u
 #define PARTY_KEPT_MAX 8u
+#define PARTY_BATCH 3u
 #define PARTY_REQUESTS_MAX 64u
 #define BOOK_NOTES_MAX (1u << 20)
 
@@ -82,6 +83,10 @@ struct party {
 	_Atomic uint32_t sent, offered;
 	struct party_held last, kept[PARTY_KEPT_MAX];
 	unsigned kept_count;
+	struct party_held earlier[PARTY_BATCH - 1]; /* in the batch of @last */
+	_Atomic bool takes_batches;
+	struct petal_channel_set *set; /* in which the party waits, or NULL */
+	bool has_options; /* it opens with an alignment and a history */
 	struct {
 		uint32_t id, note;
 	} requests[PARTY_REQUESTS_MAX];
@@ -127,6 +132,13 @@ bool party_is_woken(struct party *party, int timeout_ms);
 /** party_send() - send a message or a request. Return: false if there was no space in time. */
 bool party_send(struct party *party, uint32_t length, enum party_way way,
 		uint64_t timeout_ns);
+
+/** party_send_batch() - SEND, PUBLISH: send as many of PARTY_BATCH messages as fit */
+void party_send_batch(struct party *party, uint32_t length,
+		      uint64_t timeout_ns);
+
+/** party_use_set() - let each later party_next() ask a wait set first */
+void party_use_set(struct party *party);
 
 /** party_next() - take a message, a request or a result. Return: false if none came in time. */
 bool party_next(struct party *party, uint64_t timeout_ns);

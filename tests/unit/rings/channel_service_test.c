@@ -1,0 +1,515 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Covers what rings/channel.h has since 0.4.0: the order of restarts, parked writers, batches,
+ * fixed memory, history, alignment, events and wait sets.
+ */
+#include "tests/unit/rings/channel_steps.h"
+
+#include <sys/syscall.h>
+
+#include "rings/channel/far.h"
+
+#define CLOSE(one, other) close_all((struct petal_channel *[]){ one, other }, 2)
+
+static void close_all(struct petal_channel **channels, int count)
+{
+	for (int i = 0; i < count; i++)
+		petal_channel_close(channels[i]);
+}
+
+static struct petal_channel_message assert_next(struct petal_channel *channel,
+						uint64_t number)
+{
+	struct petal_channel_message message = next_of(channel);
+
+	assert_int_equal(number_of(message), number);
+	return message;
+}
+
+/* A reader parks its quiet writers after some thousand looks. */
+static void poll_long(struct petal_channel *channel)
+{
+	for (int i = 0; i < 4000; i++)
+		assert_empty(channel);
+}
+
+static void assert_event(struct petal_channel *channel, uint32_t change,
+			 uint32_t peers, pid_t pid)
+{
+	struct petal_channel_event event = { .size = sizeof(event) };
+
+	assert_ok(petal_channel_next_event(channel, &event, PATIENCE));
+	assert_int_equal(event.change, change);
+	assert_int_equal(event.peers, peers);
+	assert_int_equal(event.pid, pid);
+}
+
+static void assert_ready(struct petal_channel_set *set,
+			 struct petal_channel *channel, int interests)
+{
+	void *ready;
+
+	assert_int_equal(petal_channel_set_wait(set, PATIENCE, &ready),
+			 interests);
+	assert_ptr_equal(ready, channel);
+}
+
+static void assert_quiet(struct petal_channel_set *set)
+{
+	void *ready;
+
+	assert_outcome(petal_channel_set_wait(set, PETAL_MS(5), &ready),
+		       -ETIMEDOUT);
+}
+
+/* The receiver is usually asleep by the time of the message. */
+static void send_late(uint64_t number)
+{
+	struct petal_channel *sender = as(PETAL_CHANNEL_SEND, 0);
+
+	usleep(20000);
+	number_send(sender, number);
+	pause();
+}
+
+static void route(uint64_t unused)
+{
+	struct petal_channel *watch;
+
+	(void)unused;
+	assert_ok(petal_far_watch("t", PETAL_CHANNEL_SUBSCRIBE, NULL, &watch));
+	while (petal_far_tick(watch, 0) == 0)
+		usleep(1000);
+	petal_channel_close(watch);
+}
+
+static void send__a_restarted_writer_stays_behind_its_messages(void **state)
+{
+	(void)state;
+	for (int kind = 0; kind < 3; kind++) {
+		enum petal_channel_role role = kind == 2 ? PETAL_CHANNEL_PUBLISH
+							 : PETAL_CHANNEL_SEND;
+		struct petal_channel *reader =
+			as(kind == 2 ? PETAL_CHANNEL_SUBSCRIBE
+				     : PETAL_CHANNEL_RECEIVE,
+			   kind ? PETAL_CHANNEL_SHARED : 0);
+		struct petal_channel *guests[3];
+
+		/* A guest takes the seat of each ended writer. */
+		for (uint64_t life = 0; life < 3; life++) {
+			struct petal_channel *writer =
+				as(role, PETAL_CHANNEL_SHARED);
+
+			for (uint64_t i = 0; i < 300; i++)
+				number_send(writer, 300 * life + i);
+			petal_channel_abort(writer);
+			guests[life] = as(role, PETAL_CHANNEL_SHARED);
+		}
+		for (uint64_t i = 0; i < 900; i++)
+			assert_next(reader, i);
+		close_all(guests, 3);
+		petal_channel_close(reader);
+	}
+}
+
+static void next__finds_a_writer_that_any_reader_has_parked(void **state)
+{
+	struct petal_channel *fast = as(PETAL_CHANNEL_SUBSCRIBE, 0),
+			     *slow = as(PETAL_CHANNEL_SUBSCRIBE, 0),
+			     *writers[70];
+
+	(void)state;
+	for (int i = 0; i < 70; i++)
+		writers[i] = as(PETAL_CHANNEL_PUBLISH, PETAL_CHANNEL_SHARED);
+	for (uint64_t i = 0; i < 70; i++) {
+		poll_long(slow);
+		number_send(writers[i], i);
+		assert_next(fast, i);
+		number_send(writers[69], i);
+		assert_next(fast, i);
+		poll_long(fast);
+		assert_next(slow, i);
+		assert_next(slow, i);
+	}
+	close_all(writers, 70);
+	CLOSE(fast, slow);
+}
+
+static void batch__keeps_order_and_bytes_at_each_length(void **state)
+{
+	static uint8_t bytes[3000];
+	struct petal_channel_message got[8];
+	struct iovec batch[8];
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(bytes); i++)
+		bytes[i] = (uint8_t)(i * 7);
+	for (int kind = 0; kind < 3; kind++) {
+		struct petal_channel *writer = with(
+			kind ? PETAL_CHANNEL_PUBLISH : PETAL_CHANNEL_SEND,
+			SETUP(.bytes = 4096, .flags = PETAL_CHANNEL_LOSSLESS));
+		struct petal_channel *reader = as(
+			kind ? PETAL_CHANNEL_SUBSCRIBE : PETAL_CHANNEL_RECEIVE,
+			kind == 2 ? PETAL_CHANNEL_LOSSLESS : 0);
+		size_t length = 0;
+
+		while (length < 1100) {
+			int left;
+
+			for (size_t i = 0; i < 8; i++)
+				batch[i] = (struct iovec){ bytes + length + i,
+							   length + i };
+			left = petal_channel_send_batch(writer, batch, 8, 0);
+			assert_in_range(left, length ? 1 : 8, 8);
+			while (left) {
+				int count = petal_channel_next_batch(reader,
+								     got, 8, 0);
+
+				assert_in_range(count, length ? 1 : 8, left);
+				for (int i = 0; i < count;
+				     i++, left--, length++) {
+					assert_int_equal(got[i].length +
+								 got[i].lost,
+							 length);
+					assert_memory_equal(got[i].bytes,
+							    bytes + length,
+							    length);
+				}
+			}
+			assert_empty(reader);
+		}
+		batch[1].iov_len = SIZE_MAX;
+		assert_int_equal(petal_channel_send_batch(writer, batch, 2, 0),
+				 1);
+		assert_outcome(petal_channel_send_batch(writer, batch + 1, 1,
+							0),
+			       -EMSGSIZE);
+		assert_outcome(petal_channel_next_batch(reader, got, 0, 0),
+			       -EINVAL);
+		next_of(reader);
+		CLOSE(writer, reader);
+	}
+}
+
+static void batch__comes_again_after_a_death(void **state)
+{
+	struct petal_channel *sender = as(PETAL_CHANNEL_SEND, 0),
+			     *receiver = as(PETAL_CHANNEL_RECEIVE, 0);
+	struct petal_channel_message got[3];
+
+	(void)state;
+	for (uint64_t i = 0; i < 4; i++)
+		number_send(sender, i);
+	assert_int_equal(petal_channel_next_batch(receiver, got, 3, 0), 3);
+	petal_channel_abort(receiver);
+	receiver = as(PETAL_CHANNEL_RECEIVE, 0);
+	for (uint64_t i = 0; i < 4; i++)
+		assert_int_equal(assert_next(receiver, i).again, i < 3);
+	CLOSE(sender, receiver);
+}
+
+static void fixed__no_other_program_changes_the_memory(void **state)
+{
+	struct petal_channel *feed =
+		with(PETAL_CHANNEL_PUBLISH, SETUP(.flags = PETAL_CHANNEL_FIXED,
+						  .arena_bytes = 2 * MIB));
+	struct petal_channel *visitor =
+		with(PETAL_CHANNEL_SUBSCRIBE,
+		     SETUP(.bytes = 16 * MIB, .arena_bytes = 64 * MIB));
+	uint64_t used = state_now().used_bytes;
+
+	(void)state;
+	for (uint64_t i = 0; i < 20000; i++)
+		number_send(feed, i);
+	for (uint64_t i = 0; i < 10; i++)
+		assert_ok(loan_send(feed, i % 2 ? MIB : 2 * MIB, i));
+	assert_outcome(loan_send(feed, 2 * MIB + 1, 0), -EMSGSIZE);
+	assert_int_equal(state_now().used_bytes, used);
+	CLOSE(feed, visitor);
+}
+
+static void publish__grows_no_ring_for_a_subscriber_that_has_left(void **state)
+{
+	struct petal_channel *feed = as(PETAL_CHANNEL_PUBLISH, 0);
+
+	(void)state;
+	petal_channel_close(
+		with(PETAL_CHANNEL_SUBSCRIBE, SETUP(.bytes = 16 * MIB)));
+	for (uint64_t i = 0; i < 20000; i++)
+		number_send(feed, i);
+	assert_true(state_now().used_bytes < MIB);
+	petal_channel_close(feed);
+}
+
+static void open__a_default_is_no_wish(void **state)
+{
+	struct petal_channel *viewer = as(PETAL_CHANNEL_SUBSCRIBE, 0);
+	struct petal_channel *camera =
+		with(PETAL_CHANNEL_PUBLISH,
+		     SETUP(.bytes = 4096, .arena_bytes = 2 * MIB));
+
+	(void)state;
+	for (uint64_t i = 0; i < 10; i++)
+		assert_ok(loan_send(camera, MIB, i));
+	assert_int_equal(assert_next(viewer, 8).lost, 8);
+	CLOSE(viewer, camera);
+}
+
+static void history__has_the_last_messages_at_any_size(void **state)
+{
+	static const uint32_t lengths[] = { 8, 2000, 60000, 70000, MIB };
+	static uint64_t words[MIB / 8];
+
+	(void)state;
+	for (unsigned n = 0; n < 10; n++) {
+		uint32_t length = lengths[n / 2], history = n % 2 ? 20 : 0;
+		struct petal_channel *feed =
+			with(PETAL_CHANNEL_PUBLISH,
+			     SETUP(.history = history, .arena_bytes = MIB));
+		struct petal_channel *newest = as(PETAL_CHANNEL_SUBSCRIBE,
+						  PETAL_CHANNEL_NEWEST),
+				     *late;
+
+		for (uint64_t i = 0; i < 200; i++) {
+			words[0] = words[length / 8 - 1] = i;
+			assert_ok(petal_channel_send(feed, words, length, 0));
+		}
+		assert_int_equal(assert_next(newest, 199).lost, 199);
+		assert_empty(newest);
+		petal_channel_close(feed);
+		late = with(PETAL_CHANNEL_SUBSCRIBE,
+			    SETUP(.history = history ? history : 1));
+		for (uint64_t i = history ? 200 - history : 199; i < 200; i++)
+			assert_int_equal(assert_next(late, i).lost, 0);
+		assert_empty(late);
+		CLOSE(newest, late);
+	}
+}
+
+static void alignment__holds_whether_or_not_the_writer_knows_it(void **state)
+{
+	static const enum petal_channel_role roles[][2] = {
+		{ PETAL_CHANNEL_SEND, PETAL_CHANNEL_RECEIVE },
+		{ PETAL_CHANNEL_PUBLISH, PETAL_CHANNEL_SUBSCRIBE },
+		{ PETAL_CHANNEL_CALL, PETAL_CHANNEL_SERVE }
+	};
+
+	(void)state;
+	for (unsigned n = 0; n < 12; n++) {
+		uint32_t alignment = n & 1 ? 64 : 4096,
+			 own = n & 2 ? alignment : 16, id;
+		struct petal_channel *writer =
+			with(roles[n / 4][0],
+			     SETUP(.alignment = own, .bytes = 32768));
+		struct petal_channel *reader =
+			with(roles[n / 4][1], SETUP(.alignment = alignment));
+
+		for (uint64_t i = 0; i < 1200; i++) {
+			uint32_t length = 8 + 8 * (uint32_t)i;
+			struct petal_channel_message message;
+			void *bytes;
+
+			assert_ok(
+				petal_channel_claim(writer, length, 0, &bytes));
+			assert_int_equal((uintptr_t)bytes % own, 0);
+			((uint64_t *)bytes)[0] = ((uint64_t *)bytes)[i] = i;
+			assert_ok(n < 8 ? petal_channel_send(writer, bytes,
+							     length, 0)
+					: petal_channel_ask(writer, bytes,
+							    length, 0, PATIENCE,
+							    &id));
+			message = next_of(reader);
+			if (i % 2)
+				assert_ok(petal_channel_keep(reader, &message));
+			assert_int_equal((uintptr_t)message.bytes % alignment,
+					 0);
+			assert_int_equal(number_of(message), i);
+			assert_ok(n < 8 ? petal_channel_release(reader,
+								message.id)
+					: petal_channel_reply(reader,
+							      message.id, &i,
+							      sizeof(i)));
+			if (n >= 8)
+				assert_int_equal(
+					(uintptr_t)assert_next(writer, i).bytes %
+						own,
+					0);
+		}
+		CLOSE(writer, reader);
+	}
+}
+
+static void subscribe__cannot_write_to_a_payload(void **state)
+{
+	struct petal_channel *feed = as(PETAL_CHANNEL_PUBLISH, 0),
+			     *reader = as(PETAL_CHANNEL_SUBSCRIBE,
+					  PETAL_CHANNEL_LOSSLESS);
+	int zero = open("/dev/zero", O_RDONLY | O_CLOEXEC);
+
+	(void)state;
+	number_send(feed, 1);
+	assert_ok(loan_send(feed, MIB, 2));
+	for (int i = 0; i < 2; i++) {
+		assert_int_equal(
+			syscall(SYS_read, zero, next_of(reader).bytes, 8), -1);
+		assert_int_equal(errno, EFAULT);
+	}
+	close(zero);
+	CLOSE(feed, reader);
+}
+
+static void event__reports_opens_closes_and_deaths(void **state)
+{
+	struct petal_channel *sender = as(PETAL_CHANNEL_SEND, 0),
+			     *receiver = as(PETAL_CHANNEL_RECEIVE, 0);
+	struct petal_channel_event event = { .size = sizeof(event) };
+	pid_t child;
+
+	(void)state;
+	assert_event(receiver, PETAL_CHANNEL_JOINED, 1, getpid());
+	assert_event(sender, PETAL_CHANNEL_JOINED, 1, getpid());
+	petal_channel_close(as(PETAL_CHANNEL_SEND, 0));
+	assert_event(receiver, PETAL_CHANNEL_JOINED, 2, getpid());
+	assert_event(receiver, PETAL_CHANNEL_LEFT, 1, getpid());
+	child = start(send_late, 5);
+	assert_event(receiver, PETAL_CHANNEL_JOINED, 2, child);
+	assert_int_equal(number_next(receiver), 5);
+	kill_one(child);
+	assert_event(receiver, PETAL_CHANNEL_LEFT, 1, child);
+	assert_outcome(petal_channel_next_event(receiver, &event, 0),
+		       -ETIMEDOUT);
+	CLOSE(sender, receiver);
+}
+
+static void set__reports_messages_space_and_events_in_turn(void **state)
+{
+	(void)state;
+	for (uint32_t flags = 0; flags <= PETAL_CHANNEL_SPIN; flags++) {
+		struct petal_channel *one = as(PETAL_CHANNEL_RECEIVE, 0),
+				     *other = channel_of("u",
+							 PETAL_CHANNEL_RECEIVE),
+				     *sender = channel_of("u",
+							  PETAL_CHANNEL_SEND);
+		struct petal_channel_set *set;
+		void *first, *second;
+		pid_t child;
+
+		assert_ok(petal_channel_set_open(flags, &set));
+		assert_outcome(petal_channel_set_wait(set, 0, &first), -ENOENT);
+		assert_ok(petal_channel_set_add(set, one,
+						PETAL_CHANNEL_READABLE, one));
+		assert_ok(petal_channel_set_add(set, other,
+						PETAL_CHANNEL_READABLE, other));
+		assert_outcome(petal_channel_set_add(
+				       set, one, PETAL_CHANNEL_READABLE, one),
+			       -EEXIST);
+		assert_outcome(petal_channel_set_add(set, sender,
+						     PETAL_CHANNEL_READABLE,
+						     sender),
+			       -EINVAL);
+		child = start(send_late, 5);
+		assert_ready(set, one, PETAL_CHANNEL_READABLE);
+		kill_one(child);
+		fill(sender, 0);
+		for (int i = 0; i < 100; i++) {
+			assert_true(petal_channel_set_wait(set, 0, &first) > 0);
+			assert_true(petal_channel_set_wait(set, 0, &second) >
+				    0);
+		}
+		assert_ptr_not_equal(first, second);
+		assert_next(one, 5);
+		assert_ok(petal_channel_set_remove(set, other));
+		assert_ok(petal_channel_set_add(
+			set, sender,
+			PETAL_CHANNEL_WRITABLE | PETAL_CHANNEL_EVENTS, sender));
+		assert_event(sender, PETAL_CHANNEL_JOINED, 1, getpid());
+		assert_quiet(set);
+		while (petal_channel_next(other,
+					  &(struct petal_channel_message){ 0 },
+					  0) == 0)
+			continue;
+		assert_int_equal(petal_channel_set_wait(set, 0, &first),
+				 PETAL_CHANNEL_WRITABLE);
+		assert_quiet(set);
+		petal_channel_interrupt(one);
+		assert_outcome(petal_channel_set_wait(set, 0, &first), -EINTR);
+		CLOSE(one, other);
+		assert_ready(set, sender, PETAL_CHANNEL_EVENTS);
+		petal_channel_set_close(set);
+		petal_channel_close(sender);
+	}
+}
+
+static void set__reports_requests_answers_and_timeouts(void **state)
+{
+	struct petal_channel *server = as(PETAL_CHANNEL_SERVE, 0),
+			     *caller = as(PETAL_CHANNEL_CALL, 0);
+	struct petal_channel_set *set;
+	uint32_t id;
+
+	(void)state;
+	assert_ok(petal_channel_set_open(0, &set));
+	assert_ok(petal_channel_set_add(set, server, PETAL_CHANNEL_READABLE,
+					server));
+	assert_ok(petal_channel_set_add(set, caller, PETAL_CHANNEL_READABLE,
+					caller));
+	assert_quiet(set);
+	assert_ok(petal_channel_ask(caller, "", 0, 0, PATIENCE, &id));
+	assert_ready(set, server, PETAL_CHANNEL_READABLE);
+	assert_ok(petal_channel_reply(server, next_of(server).id, "", 0));
+	assert_ready(set, caller, PETAL_CHANNEL_READABLE);
+	assert_int_equal(next_of(caller).id, id);
+	petal_channel_close(server);
+	assert_quiet(set);
+	assert_ok(petal_channel_ask(caller, "", 0, 0, PETAL_MS(5), &id));
+	assert_ready(set, caller, PETAL_CHANNEL_READABLE);
+	assert_outcome(petal_channel_next(
+			       caller, &(struct petal_channel_message){ 0 }, 0),
+		       -ETIME);
+	petal_channel_close(caller);
+	petal_channel_set_close(set);
+}
+
+static void open__replaces_a_file_that_only_a_router_has_opened(void **state)
+{
+	struct petal_channel *receiver;
+	pid_t child = start(route, 0);
+	struct petal_channel_snapshot *snapshot;
+
+	(void)state;
+	while (petal_channel_look("t", NULL, &snapshot))
+		usleep(1000);
+	petal_channel_snapshot_free(snapshot);
+	receiver = as(PETAL_CHANNEL_RECEIVE, 0);
+	reap(child);
+	petal_channel_close(receiver);
+}
+
+#define TEST(name) cmocka_unit_test_teardown(name, nothing_is_left)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(send__a_restarted_writer_stays_behind_its_messages),
+		TEST(next__finds_a_writer_that_any_reader_has_parked),
+		TEST(batch__keeps_order_and_bytes_at_each_length),
+		TEST(batch__comes_again_after_a_death),
+		TEST(fixed__no_other_program_changes_the_memory),
+		TEST(publish__grows_no_ring_for_a_subscriber_that_has_left),
+		TEST(open__a_default_is_no_wish),
+		TEST(history__has_the_last_messages_at_any_size),
+		TEST(alignment__holds_whether_or_not_the_writer_knows_it),
+		TEST(subscribe__cannot_write_to_a_payload),
+		TEST(event__reports_opens_closes_and_deaths),
+		TEST(set__reports_messages_space_and_events_in_turn),
+		TEST(set__reports_requests_answers_and_timeouts),
+		TEST(open__replaces_a_file_that_only_a_router_has_opened),
+	};
+
+	if (!shm_is_ours()) {
+		printf("skipped: the kernel gives this test no /dev/shm of its own\n");
+		return 77;
+	}
+	return cmocka_run_group_tests_name("channel_service", tests, NULL,
+					   NULL);
+}
