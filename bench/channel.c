@@ -130,7 +130,7 @@ static struct channel_case cases[] = {
 	} },
 	{ "hundred", .ways = {
 		BARE(HUNDRED),
-		QUEUE("wait-set", "one thread, 100 channels", .flags = SPIN, HUNDRED, .has_set = true),
+		QUEUE("wait-set", "100 channels", .flags = SPIN, HUNDRED, .has_set = true),
 		QUEUE("in-turn", "the same without a set", .flags = SPIN, HUNDRED),
 		AERON(HUNDRED),
 	} },
@@ -146,6 +146,12 @@ static struct channel_case cases[] = {
 		  .flags = SPIN | PETAL_CHANNEL_LOSSLESS, .is_traced = true },
 		{ "call", "", BOTH(channel_count), .role = PETAL_CHANNEL_CALL,
 		  .flags = SPIN, .is_traced = true },
+	} },
+	{ "bystanders", .is_alone = true, .ways = {
+		{ "callers-200", "", channel_bystander_calls, .flags = SPIN, .is_traced = true },
+		{ "no-channel", "", BOTH(channel_bystander_interrupts), .flags = SPIN },
+		{ "open-channel", "", BOTH(channel_bystander_interrupts),
+		  .flags = SPIN, .count = 1 },
 	} },
 	{ "open", .is_slow = true, .ways = {
 		OPENS(250), OPENS(500), OPENS(1000), OPENS(2000),

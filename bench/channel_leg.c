@@ -249,7 +249,7 @@ static int parties_settle(const struct channel_leg *leg)
 	if (readers > 0 &&
 	    taken != sent * (way->role == PETAL_CHANNEL_PUBLISH ? readers : 1))
 		return -ENOMSG;
-	return way->is_traced ? channel_count_score(court) : 0;
+	return way->first == channel_count ? channel_count_score(court) : 0;
 }
 
 int channel_leg_run(struct channel_leg *leg, struct channel_score *ret_score)

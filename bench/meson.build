@@ -409,6 +409,7 @@ if with_bench
   # A sanitizer has its own malloc(), so the program cannot count allocations then.
   bench_channel = executable('channel',
     'channel.c',
+    'channel_bystanders.c',
     'channel_count.c',
     'channel_leg.c',
     'channel_load_bare.c',

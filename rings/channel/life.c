@@ -341,7 +341,10 @@ static int format(struct petal_channel *channel,
 	petal_store(&shared->born_ns,
 		    petal_clock_now_ns() - channel_clock_offset_ns(),
 		    PETAL_RELAXED);
-	petal_store(&shared->is_provisional, channel->is_routed, PETAL_RELAXED);
+	/* A router may store its type before the creator does. */
+	petal_store(&shared->is_provisional,
+		    channel->is_routed || setup->type || setup->answer_type,
+		    PETAL_RELAXED);
 	/* A default is no wish, except for the arenas of a device, whose size never changes. */
 	petal_store(&shared->bytes, setup->bytes, PETAL_RELAXED);
 	petal_store(&shared->arena_bytes,

@@ -272,8 +272,7 @@ static int open_try(const char *name, enum petal_channel_role role,
 	err = join(channel, name, setup, manner->is_seatless);
 	if ((err == -PETAL_EKIND || err == -PETAL_ECONFLICT ||
 	     err == -EPROTOTYPE) &&
-	    channel->table && !channel->seat &&
-	    channel_routers_evict(channel, evicted))
+	    channel->table && channel_routers_evict(channel, evicted))
 		err = -EAGAIN;
 	/* An embedded router can leave the file only in this thread. */
 	if (err == -EAGAIN && channel->host)

@@ -7,6 +7,9 @@
  * has the flag CHANNEL_FIRST and the exact time. A reader leaves such a record alone while the next
  * record of another ring lies before its "prior", and is older. No stamp is later than its send, so
  * all earlier messages are older. The oldest record is never held back, so there is no cycle.
+ *
+ * A subscriber may miss the first record, and then treats the next one that it gets like that. So
+ * no stamp is earlier than the first one of its writer.
  */
 #include "rings/channel/private.h"
 
@@ -57,21 +60,6 @@ static uint64_t age_of(uint64_t stamp, uint64_t later_ns)
 		       : UINT64_MAX;
 }
 
-uint64_t channel_order_stamp(const struct channel_way *way,
-			     const struct channel_found *found)
-{
-	uint64_t joined_ns =
-		petal_load(&way->seat->joined_ns, PETAL_ACQUIRE(SEATED));
-	uint32_t first =
-		(uint32_t)petal_load(&way->seat->count_before, PETAL_RELAXED);
-
-	/* The record with that very number may be the last one of a dead predecessor. */
-	if (found->stamp & CHANNEL_FIRST ||
-	    (int32_t)(found->number - first) <= 0)
-		return found->stamp;
-	return joined_ns << CHANNEL_STAMP_TIME;
-}
-
 static bool precedes(struct petal_channel *channel, uint32_t index,
 		     uint64_t stamp)
 {
@@ -91,8 +79,7 @@ static bool precedes(struct petal_channel *channel, uint32_t index,
 	if (err)
 		return false;
 	later_ns = channel_coarse_ns() - channel->clock_offset_ns + PETAL_S(60);
-	return age_of(channel_order_stamp(way, &found), later_ns) >
-	       age_of(stamp, later_ns);
+	return age_of(found.stamp, later_ns) > age_of(stamp, later_ns);
 }
 
 bool channel_way_before(struct petal_channel *channel, struct channel_way *way,

@@ -225,6 +225,7 @@ struct petal_channel {
 	/* Times; those in shared memory are less by clock_offset_ns. */
 	uint64_t clock_offset_ns;
 	uint64_t coarse_ns; /* shared time of the present message; 0: not known */
+	uint64_t stamp;     /* of a message that is no sample, without flags */
 	uint64_t sample_ns;
 	uint32_t stride; /* from one sample to the next */
 	uint32_t countdown;
@@ -786,9 +787,6 @@ static inline void channel_copy_racy(void *to, const void *from,
 
 /* Orders this writer's next message behind all that the channel has now. */
 void channel_writer_follow(struct petal_channel *channel);
-/* A stamp for the order of a record: that of its writer's open, if the seat still has it. */
-uint64_t channel_order_stamp(const struct channel_way *way,
-			     const struct channel_found *found);
 /* Whether another way has a record that must precede this one, which has CHANNEL_FIRST. */
 bool channel_way_before(struct petal_channel *channel, struct channel_way *way,
 			uint64_t stamp);
@@ -949,6 +947,8 @@ static inline void channel_tick(struct petal_channel *channel)
 		channel_tick_note(channel, now_ns);
 }
 
+/* A fast writer reads the clock for one of so many messages. */
+#define CHANNEL_TICK_EACH 16u
 /* Finds out whether a fast writer has slowed down. */
 void channel_tick_fast(struct petal_channel *channel);
 /* The members of a busy pool never wait, and must still find a dead one. */
@@ -958,9 +958,8 @@ uint64_t channel_sample(struct petal_channel *channel);
 /* The stamp of the next message, without its flags. */
 static inline uint64_t channel_stamp(struct petal_channel *channel)
 {
-	return likely(--channel->countdown)
-		       ? channel->coarse_ns << CHANNEL_STAMP_TIME
-		       : channel_sample(channel);
+	return likely(--channel->countdown) ? channel->stamp
+					    : channel_sample(channel);
 }
 
 /* The longest time that counts in a bucket. */

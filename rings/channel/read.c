@@ -274,11 +274,9 @@ static inline int hear_try(struct petal_channel *channel,
 	if (copies && is_lapped(way))
 		return -EBUSY;
 	/* The first record of this publisher may be among the missed ones. */
-	if (!err && channel_is_held(channel, way,
-				    unlikely(way->is_lapped)
-					    ? channel_order_stamp(way, &found) |
-						      CHANNEL_FIRST
-					    : found.stamp))
+	if (!err &&
+	    channel_is_held(channel, way,
+			    found.stamp | (way->is_lapped ? CHANNEL_FIRST : 0)))
 		return -EAGAIN;
 	if (!err && unlikely(found.stamp & CHANNEL_BUFFER))
 		err = pin(channel, way, &found, &buffer);

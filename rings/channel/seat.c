@@ -209,7 +209,7 @@ static void owner_describe(struct petal_channel *channel)
 	petal_store(&seat->count_before, channel->count, PETAL_RELAXED);
 	petal_store(&seat->joined_ns,
 		    petal_clock_now_ns() - channel->clock_offset_ns,
-		    PETAL_RELEASE(SEATED));
+		    PETAL_RELAXED);
 	petal_store(&seat->lost_before, petal_load(&seat->lost, PETAL_RELAXED),
 		    PETAL_RELAXED);
 	petal_store(&seat->full_ns, 0, PETAL_RELAXED);

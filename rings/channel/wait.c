@@ -54,7 +54,7 @@ static int wait_finish(struct petal_channel *channel, struct channel_wait *wait)
 	return channel_is_interrupted(channel) ? -EINTR : 0;
 }
 
-/* Does a step of the patrol if one is due. Return: whether it did, so the caller must look again. */
+/* Does a step of the patrol if one is due. Return: whether it did, so the caller looks again. */
 static bool patrols(struct petal_channel *channel, struct channel_wait *wait,
 		    uint64_t now_ns)
 {
@@ -236,6 +236,17 @@ void channel_full(struct petal_channel *channel, uint64_t pos)
 
 /* ---- samples of the time in the channel ---- */
 
+/* The coarse clock lags, but no stamp may precede the last sample: see order.c. */
+static inline void stamp_set(struct petal_channel *channel)
+{
+	uint64_t ns = channel->sample_ns - channel->clock_offset_ns;
+
+	if (channel->coarse_ns > ns)
+		ns = channel->coarse_ns;
+	channel->stamp = (ns << CHANNEL_STAMP_TIME & ~CHANNEL_STAMP_STALE) |
+			 (channel->coarse_ns ? 0 : CHANNEL_STAMP_STALE);
+}
+
 CHANNEL_HOT void channel_tick_note(struct petal_channel *channel,
 				   uint64_t now_ns)
 {
@@ -246,6 +257,7 @@ CHANNEL_HOT void channel_tick_note(struct petal_channel *channel,
 	    shared_ns - channel->coarse_ns > 20 * SAMPLE_NS)
 		channel->stride = channel->countdown = channel->weight = 1;
 	channel->coarse_ns = shared_ns;
+	stamp_set(channel);
 	channel->is_due = now_ns >= channel->patrol_ns || channel->patrol_left;
 	/* After a long pause, the message must not vanish in a file that was removed meanwhile. */
 	if (unlikely(now_ns >= channel->patrol_ns + CHANNEL_PATROL_NS))
@@ -300,6 +312,7 @@ uint64_t channel_sample(struct petal_channel *channel)
 			 now_ns >= channel->patrol_ns || channel->is_removed;
 	if (!channel->ticks)
 		channel->coarse_ns = 0;
+	stamp_set(channel);
 	return (now_ns - channel->clock_offset_ns) << CHANNEL_STAMP_TIME |
 	       flags;
 }

@@ -144,7 +144,7 @@ int channel_way_map_arena(struct petal_channel *channel,
 		return err;
 	way->entries = (void *)view.base;
 	way->arena = view;
-	/* A subscriber writes its pins through the first mapping, and reads through a second one. */
+	/* A subscriber writes its pins through the first mapping, and reads through another. */
 	if (channel->mode == CHANNEL_SUBSCRIBER)
 		way->arena = (struct channel_view){ .offset = view.offset,
 						    .bytes = view.bytes,

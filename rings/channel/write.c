@@ -15,8 +15,6 @@
 #define BOUNCE_BYTES 65536u
 /* Besides its history, a ring holds a claim and padding, and gives up whole records. */
 #define HISTORY_SPARE 4u
-/* A fast writer reads the clock for one of so many messages. */
-#define TICK_EACH 16u
 
 /* A writer asks for the cache lines so far ahead, which readers had one lap ago. */
 #define AHEAD_BYTES 2048u
@@ -328,7 +326,7 @@ static __attribute__((noinline, hot)) int claim(struct petal_channel *channel,
 
 	if (channel->ticks)
 		channel_tick(channel);
-	else if (channel->countdown % TICK_EACH == 0)
+	else if (channel->countdown % CHANNEL_TICK_EACH == 0)
 		channel_tick_fast(channel);
 	if (likely(!loan && is_quick(channel, length))) {
 		*ret_bytes = claim_quick(channel, length);
@@ -344,7 +342,8 @@ CHANNEL_HOT int channel_writer_claim(struct petal_channel *channel,
 				     uint32_t length, uint64_t timeout_ns,
 				     bool loan, void **ret_bytes)
 {
-	if (loan || channel->ticks || channel->countdown % TICK_EACH == 0 ||
+	if (loan || channel->ticks ||
+	    channel->countdown % CHANNEL_TICK_EACH == 0 ||
 	    !is_quick(channel, length))
 		return claim(channel, length, timeout_ns, loan, ret_bytes);
 	*ret_bytes = claim_quick(channel, length);
@@ -468,8 +467,7 @@ CHANNEL_HOT void channel_writer_publish(struct petal_channel *channel,
 		publish_any(channel, length);
 		return;
 	}
-	record_show(record, length, count - 1,
-		    channel->coarse_ns << CHANNEL_STAMP_TIME | CHANNEL_RECORD,
+	record_show(record, length, count - 1, channel->stamp | CHANNEL_RECORD,
 		    left);
 	channel->countdown--;
 	channel->quick = record + extent / sizeof(*record);
@@ -518,8 +516,7 @@ static uint32_t append_run(struct petal_channel *channel,
 {
 	struct channel_seat *seat = channel->seat;
 	struct channel_record *record = channel->quick;
-	uint64_t stamp = channel->coarse_ns << CHANNEL_STAMP_TIME |
-			 CHANNEL_RECORD;
+	uint64_t stamp = channel->stamp | CHANNEL_RECORD;
 	uint64_t pos = channel->own->pos, number = channel->count, bytes = 0;
 	uint64_t most = channel->quick_bytes, left = channel->quick_left;
 	uint32_t i;

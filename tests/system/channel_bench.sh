@@ -21,6 +21,13 @@ rows() {
 rows 6 --case trip
 rows 4 --only epoll
 rows 7 --case stream
+rows 5 --case senders
+rows 3 --case batch
+rows 3 --case echo
+rows 4 --case hundred
+rows 1 --only callers-200
+grep -qE 'at most 0 system calls .* and [0-8] in the ask|not run: ' "$sandbox/rows" ||
+	fail "a call pays for idle callers: $(cat "$sandbox/rows")"
 rows 2 --only call-256k
 rows 3 --case language
 rows 1 --case count --only queue
