@@ -32,7 +32,7 @@ static void usage(FILE *to)
 	      "message on its standard input. No petald is needed. For send, publish, call\n"
 	      "and subscribe, NAME@NODE is a channel of another host: see petal router.\n"
 	      "Publishers and subscribers of 'NAME@*' meet across all hosts.\n"
-	      "The structs of a typed channel are printed as JSON, except with --whole.\n\n"
+	      "The structs of a typed channel are JSON objects, except with --whole.\n\n"
 	      "  --whole            all input is one message, and no newline is added or removed.\n"
 	      "                     Without PROGRAM and --count, a reader takes one message\n"
 	      "  --file FILE        send this file as one message; may be repeated\n"

@@ -4,6 +4,8 @@
 
 #include <errno.h>
 #include <float.h>
+#include <inttypes.h>
+#include <jansson.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,11 +15,17 @@
 
 __extension__ typedef unsigned __int128 wide;
 
+static bool is_little_endian(const struct petal_channel_field *field)
+{
+	return (__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__) != field->is_swapped;
+}
+
+/* ---- from a struct to JSON ---- */
+
 static wide bits_load(const struct petal_channel_field *field,
 		      const uint8_t *at)
 {
-	bool is_little = (__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__) !=
-			 field->is_swapped;
+	bool is_little = is_little_endian(field);
 	uint32_t last = field->item_bytes - 1;
 	wide bits = field->kind == 'i' && at[is_little ? last : 0] & 0x80
 			    ? ~(wide)0
@@ -63,9 +71,17 @@ static void float_print(FILE *out, uint64_t bits, bool is_single)
 	fprintf(out, isfinite(value) ? "%s" : "\"%s\"", text);
 }
 
-/* Each byte outside of printable ASCII is escaped, so no message can steer a terminal. */
+/* The output is ASCII, so no message can steer a terminal. Invalid UTF-8 counts as Latin-1. */
 static void text_print(FILE *out, const uint8_t *at, uint32_t bytes)
 {
+	json_t *text = json_stringn((const char *)at,
+				    strnlen((const char *)at, bytes));
+
+	if (text) {
+		json_dumpf(text, out, JSON_ENCODE_ANY | JSON_ENSURE_ASCII);
+		json_decref(text);
+		return;
+	}
 	fputc('"', out);
 	for (uint32_t i = 0; i < bytes && at[i]; i++) {
 		int byte = at[i];
@@ -150,6 +166,137 @@ int cli_script_fields(struct cli_script *script,
 	*ret_json = json;
 	return 0;
 }
+
+/* ---- from JSON to a struct ---- */
+
+/* A string stands for a number that JSON or its parser cannot express. */
+static bool integer_read(const struct petal_channel_field *field,
+			 const json_t *value, wide *ret_bits)
+{
+	const char *text = json_string_value(value);
+	uint32_t bits = 8 * field->item_bytes - (field->kind == 'i');
+	bool is_negative = json_integer_value(value) < 0;
+	char *end = NULL;
+
+	errno = 0;
+	*ret_bits = text ? strtoull(text, &end, 10)
+			 : (wide)json_integer_value(value);
+	if (text ? errno || *end || *text < '0' || *text > '9'
+		 : !json_is_integer(value))
+		return false;
+	if (is_negative)
+		return field->kind == 'i' && !(~*ret_bits >> bits);
+	return bits == 128 || !(*ret_bits >> bits);
+}
+
+static bool float_read(const struct petal_channel_field *field,
+		       const json_t *value, wide *ret_bits)
+{
+	const char *text = json_string_value(value);
+	char *end = NULL;
+	double number = text ? strtod(text, &end) : json_number_value(value);
+	uint32_t narrow;
+	uint64_t broad;
+
+	memcpy(&narrow, &(float){ (float)number }, sizeof(narrow));
+	memcpy(&broad, &number, sizeof(broad));
+	*ret_bits = field->item_bytes == sizeof(float) ? narrow : broad;
+	return text ? *text && !*end : json_is_number(value);
+}
+
+/* These functions return the name of the first field that is unknown or does not fit, or NULL. */
+static const char *struct_fill(const struct petal_channel_type *type,
+			       json_t *object, uint8_t *at);
+
+static const char *item_fill(const struct petal_channel_field *field,
+			     json_t *value, uint8_t *at)
+{
+	wide bits = json_is_true(value);
+
+	if (field->kind == 'T')
+		return json_is_object(value)
+			       ? struct_fill(field->type, value, at)
+			       : field->name;
+	if (!(field->kind == 'b'   ? json_is_boolean(value)
+	      : field->kind == 'f' ? float_read(field, value, &bits)
+				   : integer_read(field, value, &bits)))
+		return field->name;
+	for (uint32_t i = 0; i < field->item_bytes; i++, bits >>= 8)
+		at[is_little_endian(field) ? i : field->item_bytes - 1 - i] =
+			(uint8_t)bits;
+	return NULL;
+}
+
+static const char *field_fill(const struct petal_channel_field *field,
+			      json_t *value, uint8_t *at)
+{
+	uint32_t count = field->bytes / field->item_bytes;
+	const char *wrong = NULL;
+
+	if (field->kind == 'S') {
+		if (!json_is_string(value) || json_string_length(value) > count)
+			return field->name;
+		memcpy(at, json_string_value(value), json_string_length(value));
+		return NULL;
+	}
+	if (count == 1)
+		return item_fill(field, value, at);
+	if (!json_is_array(value) || json_array_size(value) > count)
+		return field->name;
+	for (size_t i = 0; i < json_array_size(value) && !wrong; i++)
+		wrong = item_fill(field, json_array_get(value, i),
+				  at + i * field->item_bytes);
+	return wrong;
+}
+
+static const char *struct_fill(const struct petal_channel_type *type,
+			       json_t *object, uint8_t *at)
+{
+	for (void *pair = json_object_iter(object); pair;
+	     pair = json_object_iter_next(object, pair)) {
+		const char *name = json_object_iter_key(pair), *wrong = name;
+
+		for (uint32_t i = 0; i < type->field_count; i++) {
+			const struct petal_channel_field *field =
+				&type->fields[i];
+
+			if (strcmp(field->name, name) == 0)
+				wrong = field_fill(field,
+						   json_object_iter_value(pair),
+						   at + field->offset);
+		}
+		if (wrong)
+			return wrong;
+	}
+	return NULL;
+}
+
+int cli_script_struct(struct cli_script *script,
+		      const struct petal_channel_type *type, const char *text,
+		      size_t length, void *bytes)
+{
+	json_error_t error;
+	json_t *object =
+		json_loadb(text, length, JSON_REJECT_DUPLICATES, &error);
+	const char *wrong = object ? "it is an array" : error.text;
+
+	if (!json_is_object(object))
+		cli_script_say(script,
+			       "message %" PRIu64
+			       " is no JSON object (%s), expected "
+			       "the fields of '%s', or --whole for raw bytes",
+			       script->done + 1, wrong, type->name);
+	else if ((wrong = struct_fill(type, object, bytes)) != NULL)
+		cli_script_say(
+			script,
+			"in message %" PRIu64 ", the field '%s' is unknown or "
+			"does not fit; petal channel type lists the fields",
+			script->done + 1, wrong);
+	json_decref(object);
+	return wrong != NULL;
+}
+
+/* ---- the type ---- */
 
 static void table_print(const struct petal_channel_type *type, uint32_t offset,
 			int indent)

@@ -105,6 +105,14 @@ int cli_script_fields(struct cli_script *script,
 		      const struct petal_channel_message *message,
 		      char **ret_json);
 
+/**
+ * cli_script_struct() - fill a struct from a JSON object; returns the exit code
+ * @bytes: zeroed space for the struct
+ */
+int cli_script_struct(struct cli_script *script,
+		      const struct petal_channel_type *type, const char *text,
+		      size_t length, void *bytes);
+
 /** cli_script_type() - print the type of a channel that is not open; returns the exit code */
 int cli_script_type(struct cli_script *script, bool of_answers, bool as_schema);
 

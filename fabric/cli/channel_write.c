@@ -5,11 +5,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "fabric/config/quote.h"
+#include "rings/channel_type.h"
 
 /* Files in /proc and /sys have a wrong size, which is never above this. */
 #define DIRECT_BYTES (1 << 16)
@@ -72,7 +74,7 @@ static int say_too_long(struct cli_script *script)
 	return 1;
 }
 
-static int put(struct cli_script *script, const void *at, size_t length)
+static int put_bytes(struct cli_script *script, const void *at, size_t length)
 {
 	struct bytes bytes = { .at = at, .length = (uint32_t)length };
 	int err, code;
@@ -86,6 +88,27 @@ static int put(struct cli_script *script, const void *at, size_t length)
 		code = err < 0 ? cli_script_fail(script, err) : 0;
 	}
 	script->done += code == 0;
+	return code;
+}
+
+static int put(struct cli_script *script, const void *at, size_t length)
+{
+	const struct petal_channel_type *type;
+	int code, err = script->is_whole
+				? -ENODATA
+				: petal_channel_get_type(script->channel, false,
+							 &type);
+	void *bytes;
+
+	if (err == -ENODATA || (err == 0 && type->fields == NULL))
+		return put_bytes(script, at, length);
+	bytes = err == 0 ? calloc(1, type->bytes) : NULL;
+	if (bytes == NULL)
+		return cli_script_fail(script, err < 0 ? err : -ENOMEM);
+	code = cli_script_struct(script, type, at, length, bytes);
+	if (code == 0)
+		code = put_bytes(script, bytes, type->bytes);
+	free(bytes);
 	return code;
 }
 

@@ -70,7 +70,8 @@ def typed(shell, types):
     commands = types.block("cc quotes.c")
     shell.do(commands, types.block("OFFSET", "text"))
     shell.write("quotes.c", source.replace(types.inline("double"), types.inline("int64_t")))
-    shell.do(commands.splitlines()[0] + "\n! ./quotes", types.block("its field", "text").strip())
+    shell.do(commands.splitlines()[0] + "\n! ./quotes",
+             " ".join(types.block("its field", "text").split()))
 
     modules = list(pathlib.Path(os.environ["TMPDIR"]).glob("root/**/petalith/_core*.so"))
     if modules and subprocess.run(["/usr/bin/python3", "-c", "import numpy"]).returncode == 0:

@@ -52,7 +52,7 @@ class Records(Case):
         self.assertTrue(any(int(a, 16) <= pixels.ctypes.data < int(b, 16) for a, b in spans))
 
     @unittest.skipUnless(os.environ.get("PETAL"), "this build has no petal")
-    def test_petal_channel_prints_each_kind_of_field(self):
+    def test_petal_channel_prints_and_reads_each_kind_of_field(self):
         fields = [("text", "S4"), ("flag", "?"), ("big", ">i2"), ("most", "u8"),
                   ("points", [("x", "f4")], 2)]
         sender = self.open(Sender, message_type=fields)
@@ -63,6 +63,18 @@ class Records(Case):
         self.assertEqual(list(map(json.loads, lines)), [
             {"text": '"\n\\z', "flag": True, "big": -2, "most": 2**64 - 1,
              "points": [{"x": 0.1}, {"x": "inf"}]}, {"text": "old"}])
+
+        receiver, send = self.open(Receiver), [os.environ["PETAL"], "channel", "send", "test"]
+        subprocess.run([*send, json.dumps({**json.loads(lines[0]), "most": str(2**64 - 1)})],
+                       check=True)
+        sender.send_record(json.loads(lines[0]) | {"points": [(0.1,), (numpy.inf,)]})
+        self.assertEqual(receiver.receive(0), receiver.receive(0))
+        for wrong in ("text", "[]", '{"big": 32768}', '{"big": -32769}', '{"most": -1}',
+                      '{"flag": 1}', '{"text": "12345"}', '{"points": [{"y": 1}]}',
+                      '{"points": [{}, {}, {}]}'):
+            done = subprocess.run([*send, wrong], capture_output=True, text=True)
+            self.assertEqual((done.returncode, done.stderr.count("message 1")), (1, 1), wrong)
+        self.assertRaises(TimeoutError, receiver.receive, 0)
 
     def test_requests_and_answers(self):
         server = self.open(Server, message_type=QUOTE, answer_type=[("total", "f8")])

@@ -17,9 +17,10 @@ BLOCK = re.compile(r"^```(c|cpp|c\+\+)\n(.*?)^```$", re.M | re.S)
 
 
 def programs(page: str, text: str) -> list[tuple[str, str, str]]:
-    """(place, language, source) of the blocks that have a main()."""
+    """(place, language, source) of the blocks that have a main(), and need no generated header."""
     return [(f"{page}:{text[:block.start()].count(chr(10)) + 2}", block[1], block[2])
-            for block in BLOCK.finditer(text) if re.search(r"\bmain\(", block[2])]
+            for block in BLOCK.finditer(text)
+            if re.search(r"\bmain\(", block[2]) and "_generated.h" not in block[2]]
 
 
 def fault(root: pathlib.Path, libraries: list[str], language: str, source: str) -> str:

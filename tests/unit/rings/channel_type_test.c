@@ -28,8 +28,6 @@ struct book {
 PETAL_CHANNEL_TYPE(book_type, struct book, symbol, is_open, side,
 		   (bids, level_type), times, _spare);
 
-static char folder[] = "/dev/shm/petal-type.XXXXXX";
-
 static int open_as(const char *name, enum petal_channel_role role,
 		   const char *schema, struct petal_channel **ret_channel)
 {
@@ -222,8 +220,8 @@ static void import__stands_for_far_programs_and_checks_each_byte(void **state)
 
 	(void)state;
 	assert_ok(open_as("b", PETAL_CHANNEL_PUBLISH, V1, &feed));
-	assert_ok(petal_far_watch("b", PETAL_CHANNEL_SUBSCRIBE, folder, &far));
-	assert_ok(petal_far_watch("a", PETAL_CHANNEL_PUBLISH, folder, &near));
+	assert_ok(petal_far_watch("b", PETAL_CHANNEL_SUBSCRIBE, NULL, &far));
+	assert_ok(petal_far_watch("a", PETAL_CHANNEL_PUBLISH, NULL, &near));
 	assert_ok(petal_far_type_export(far, &bytes, &length));
 	assert_ok(petal_far_type_import(near, bytes, length));
 	assert_refused(PETAL_CHANNEL_SUBSCRIBE, V2, -EPROTOTYPE, "'size'");
@@ -260,6 +258,7 @@ int main(void)
 		cmocka_unit_test(
 			import__stands_for_far_programs_and_checks_each_byte),
 	};
+	char folder[] = "/dev/shm/petal-type.XXXXXX";
 
 	if (!mkdtemp(folder) || setenv("PETAL_CHANNEL_DIR", folder, 1))
 		return 1;
