@@ -19,6 +19,7 @@
 
 #define NETWORK_SEEDS 16u
 #define NETWORK_BUCKETS 256u
+#define NETWORK_STARTS 1021u
 
 /* The first byte of a broadcast. */
 enum network_kind {
@@ -77,6 +78,10 @@ struct router_network {
 	struct topic *topics;
 	struct topic *patrol; /* the next one to get its tick */
 	uint32_t topic_count;
+	/* A cache of the times at which streams have begun, at the latest. */
+	struct network_start {
+		uint64_t stream, ns;
+	} starts[NETWORK_STARTS];
 	struct topic *subscribers[NETWORK_BUCKETS]; /* by their names */
 	uint8_t *batch;                /* space for one broadcast */
 	int origins_fd;                /* see topics.c */

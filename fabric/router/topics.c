@@ -119,15 +119,33 @@ static void type_hear(struct topic *topic, uint32_t hash, const uint8_t *at,
 			   topic->name.name, topic->refusal);
 }
 
+/*
+ * A batch understates its stream's age by its time in flight, so the fastest batch counts. Else a
+ * subscriber could count messages as lost that its router had heard before the open.
+ */
+static uint64_t stream_age_ns(struct router_network *network,
+			      const struct head *head)
+{
+	struct network_start *start =
+		&network->starts[head->stream % NETWORK_STARTS];
+	uint64_t now_ns = petal_clock_now_ns();
+
+	if (start->stream != head->stream || now_ns - start->ns < head->age_ns)
+		*start = (struct network_start){ head->stream,
+						 now_ns - head->age_ns };
+	return now_ns - start->ns;
+}
+
 static void subscriber_give(struct petal_router *router, struct topic *topic,
 			    const struct head *head, const uint8_t *at,
 			    const uint8_t *end)
 {
 	bool has_type = is_accepted(topic, head->type);
+	uint64_t age_ns = petal_far_age_ns(topic->watch);
 	/* A subscriber is owed all of a stream that is younger than itself. */
 	uint64_t next = petal_far_stream_begin(
 		topic->seat, head->stream,
-		head->age_ns > petal_far_age_ns(topic->watch) ? head->number
+		stream_age_ns(router->network, head) > age_ns ? head->number
 							      : 0);
 
 	if (has_type && at < end)
@@ -185,6 +203,7 @@ void topics_hear(struct petal_router *router, const uint8_t *bytes,
 				has_name(topic, name, head.name_length);
 		return;
 	}
+	stream_age_ns(router->network, &head);
 	at = first = name + head.name_length;
 	while (end - at >= 4 &&
 	       petal_batch_length(at) <= (size_t)(end - at - 4))

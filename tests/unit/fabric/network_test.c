@@ -277,6 +277,25 @@ static void topic__a_slow_node_delays_nobody_and_counts_its_losses(void **state)
 	petal_channel_close(fast);
 }
 
+static void
+topic__a_delayed_batch_shows_no_loss_from_before_the_open(void **state)
+{
+	struct petal_router *a = start("a", "127.0.0.1:0", "", 0);
+	/* One message of the stream 1, whose age stays 0. */
+	uint8_t batch[41] = { NETWORK_MESSAGES, 1, [8] = 1, [32] = 't', 4 };
+	struct petal_channel *subscriber;
+	uint64_t lost = 0;
+
+	(void)state;
+	topics_hear(a, batch, sizeof(batch));
+	subscriber = open_at(a, "t@*", PETAL_CHANNEL_SUBSCRIBE);
+	batch[16] = batch[37] = 1;
+	topics_hear(a, batch, sizeof(batch));
+	assert_int_equal(take(subscriber, &lost), 1);
+	assert_int_equal(lost, 0);
+	petal_channel_close(subscriber);
+}
+
 /* The last router publishes one message, and ends. */
 static void publish_and_end(uint32_t number, struct petal_channel *subscriber,
 			    uint64_t *lost)
@@ -414,6 +433,7 @@ int main(void)
 		TEST(topic__a_subscriber_counts_what_a_split_has_lost),
 		TEST(topic__a_subscriber_counts_what_ended_with_a_router),
 		TEST(topic__a_slow_node_delays_nobody_and_counts_its_losses),
+		TEST(topic__a_delayed_batch_shows_no_loss_from_before_the_open),
 		TEST(name__stays_with_the_older_router),
 		TEST(name__stays_with_one_of_two_routers_of_one_age),
 		TEST(seed__is_dialled_again_after_it_was_this_router),
