@@ -155,6 +155,17 @@ static bool is_answered(const struct petal_channel *channel, uint32_t asked)
 			 asked) >= 0;
 }
 
+/* Ends early if the link comes up, because the subscriber then has its seat on the other host. */
+static void unlinked_wait(struct petal_channel *channel)
+{
+	struct channel_wait wait = { .timeout_ns = PETAL_FAR_UNLINKED_NS };
+
+	while (reported_err(channel) == -ENOLINK &&
+	       channel_wait(channel, &wait) == 0)
+		continue;
+	channel_wait_end(channel, &wait);
+}
+
 int channel_far_greet(struct petal_channel *channel)
 {
 	uint32_t asked = petal_add(&channel_shared(channel)->far_asked, 1,
@@ -187,6 +198,10 @@ int channel_far_greet(struct petal_channel *channel)
 		if (channel->is_removed)
 			return -EAGAIN;
 	}
+	if (channel->mode == CHANNEL_SUBSCRIBER &&
+	    !strchr(channel->name, '*') &&
+	    !petal_clock_has_come(begun_ns + PETAL_FAR_UNLINKED_NS))
+		unlinked_wait(channel);
 	err = reported_err(channel);
 	/* A link may break right after a good verdict. */
 	return err && err != -ENOLINK ? refuse_reported(channel, err) : 0;

@@ -7,8 +7,6 @@
 
 /* The word "origin" of a writer that has had no far number yet. */
 #define NO_ORIGIN (UINT64_C(1) << 63)
-/* No open of NAME@NODE gives up waiting for its node sooner. */
-#define VERDICT_NS PETAL_MS(400)
 
 /* ---- opening ---- */
 
@@ -92,11 +90,16 @@ static void seat_begin(struct petal_channel *channel)
 	}
 }
 
-/* Moves a cursor back to the first record that is younger than @age_ns, if the ring has one. */
+/*
+ * Moves a cursor back to the first record that may be younger than @age_ns. A fast writer reads the
+ * clock only for every few records, so the last ones with a stale time may follow a long pause.
+ */
 static void way_seek(struct petal_channel *channel, struct channel_way *way,
 		     uint64_t age_ns)
 {
 	uint64_t start = way->pos, now_ns = shared_now_ns(channel);
+	uint64_t positions[CHANNEL_TICK_EACH], count = 0, first;
+	uint32_t numbers[CHANNEL_TICK_EACH];
 	struct channel_found found;
 
 	if (channel_way_map(channel, way))
@@ -105,24 +108,32 @@ static void way_seek(struct petal_channel *channel, struct channel_way *way,
 	for (uint64_t i = 0; way->pos < start && i < way->area.bytes;
 	     i += sizeof(struct channel_record)) {
 		int err = channel_record_read(way, way->pos, &found);
+		bool has_time;
 
 		if (channel_reader_is_lapped(way))
 			continue;
 		if (err)
-			return;
-		if (found.stamp >> CHANNEL_STAMP_TIME &&
-		    channel_age_ns(found.stamp, now_ns) < age_ns) {
-			petal_store(&way->cursor->first,
-				    channel_number_near(
-					    petal_load(&way->seat->count,
-						       PETAL_RELAXED),
-					    found.number),
-				    PETAL_RELAXED);
-			petal_store(&way->cursor->pos, way->pos, PETAL_RELAXED);
-			return;
-		}
+			break;
+		positions[count % CHANNEL_TICK_EACH] = way->pos;
+		numbers[count++ % CHANNEL_TICK_EACH] = found.number;
+		has_time = found.stamp >> CHANNEL_STAMP_TIME != 0;
+		if (has_time && channel_age_ns(found.stamp, now_ns) < age_ns)
+			break;
+		if (has_time && (!channel_seat_is_described(way->seat) ||
+				 CHANNEL_STAMP_WEIGHT(found.stamp) ||
+				 !(found.stamp & CHANNEL_STAMP_STALE)))
+			count = 0;
 		way->pos = found.end;
 	}
+	if (count == 0)
+		return;
+	first = count < CHANNEL_TICK_EACH ? 0 : count % CHANNEL_TICK_EACH;
+	petal_store(&way->cursor->first,
+		    channel_number_near(petal_load(&way->seat->count,
+						   PETAL_RELAXED),
+					numbers[first]),
+		    PETAL_RELAXED);
+	petal_store(&way->cursor->pos, positions[first], PETAL_RELAXED);
 }
 
 /* A cursor behind the ring's head is harmless: a router checks each record after its copy. */
@@ -139,7 +150,7 @@ static void ways_rewind(struct petal_channel *channel, uint64_t age_ns)
 		if (!way || !way->is_started)
 			continue;
 		/* Only an open that has returned without its verdict can have missed messages. */
-		if (age_ns > VERDICT_NS)
+		if (age_ns >= PETAL_FAR_UNLINKED_NS)
 			way_seek(channel, way, age_ns);
 		if (born_ns && now_ns - born_ns < age_ns)
 			first = 0;

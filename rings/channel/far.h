@@ -46,6 +46,11 @@
 	(1u << 31) /* a record follows the older ones of all writers */
 #define PETAL_FAR_SUBSCRIBER_FLAGS \
 	(PETAL_CHANNEL_REPLAY | PETAL_CHANNEL_LOSSLESS | PETAL_CHANNEL_NEWEST)
+/*
+ * The least time that a subscriber's open takes without a link. The far router finds its start by
+ * the time at which the open began, so this is the margin for coarse stamps and the link's delay.
+ */
+#define PETAL_FAR_UNLINKED_NS PETAL_MS(400)
 
 /* ---- names ---- */
 
