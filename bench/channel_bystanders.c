@@ -104,6 +104,9 @@ int channel_bystander_interrupts(struct channel_leg *leg)
 	else if (leg->way->count)
 		err = channel_leg_open(leg, "fast", PETAL_CHANNEL_RECEIVE,
 				       &leg->in);
+	if (!err && leg->party)
+		err = petal_channel_open("slow", PETAL_CHANNEL_SEND, NULL,
+					 &leg->out);
 	if (err)
 		return err;
 	channel_leg_meet(leg);
@@ -113,8 +116,9 @@ int channel_bystander_interrupts(struct channel_leg *leg)
 			leg, "/proc/interrupts does not count function calls");
 	for (uint64_t end_ns = petal_clock_now_ns() + PETAL_S(1);
 	     petal_clock_now_ns() < end_ns;) {
-		if (leg->party)
-			petal_channel_next(leg->in, &message, PETAL_MS(6));
+		if (leg->party &&
+		    petal_channel_next(leg->in, &message, PETAL_MS(6)))
+			petal_channel_send(leg->out, "", 0, 0);
 	}
 	if (leg->party)
 		return 0;

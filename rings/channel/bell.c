@@ -199,7 +199,7 @@ int channel_fd_open(struct petal_channel *channel)
 	if (fd < 0)
 		return fd;
 	petal_store(&channel->fd, (uint32_t)fd, PETAL_RELAXED);
-	channel->calm_ns = 0;
+	channel->calm_ns = channel->free_looks = 0;
 	/* Messages may have come before. */
 	fifo_write(fd);
 	return fd;

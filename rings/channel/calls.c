@@ -128,6 +128,9 @@ CHANNEL_HOT int petal_channel_next(struct petal_channel *channel,
 				   struct petal_channel_message *ret_message,
 				   uint64_t timeout_ns)
 {
+	if (likely(channel->lone))
+		return channel_reader_next_lone(channel, ret_message,
+						timeout_ns);
 	return unlikely(channel->read_mask)
 		       ? next_aligned(channel, ret_message, timeout_ns)
 		       : next(channel, ret_message, timeout_ns);

@@ -40,6 +40,7 @@ static void fork_child(void)
 			close(channel->lock_fd);
 		channel->lock_fd = 0;
 		channel->mode = CHANNEL_GONE;
+		channel->lone = NULL;
 	}
 	pthread_mutex_unlock(&list_lock);
 }

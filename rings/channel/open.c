@@ -414,6 +414,7 @@ void petal_channel_leave(struct petal_channel *channel, bool finish)
 	if (channel->is_far && channel->path)
 		channel_far_knock(channel);
 	channel->mode = CHANNEL_GONE;
+	channel->lone = NULL;
 }
 
 void petal_far_abandon(struct petal_channel *channel)

@@ -235,6 +235,9 @@ struct petal_channel {
 	uint64_t patrol_round; /* the shared patrol_ns when this round began */
 	uint32_t patrol_left; /* at most so many seats; 0: no round is in progress */
 	uint32_t patrols;
+	uint32_t free_looks; /* empty ones that need not read the clock */
+	uint32_t tick_looks; /* those that have read the time looked_ns */
+	uint64_t looked_ns;
 	uint64_t calm_ns; /* until then, an empty look without a timeout has no chores */
 
 	/* A reader: the writers that may have messages. */
@@ -1071,6 +1074,10 @@ int channel_reader_pin(struct petal_channel *channel, struct channel_way *way,
 int channel_reader_next(struct petal_channel *channel,
 			struct petal_channel_message *ret_message,
 			uint64_t timeout_ns);
+/* The same, for a reader whose field "lone" is set. */
+int channel_reader_next_lone(struct petal_channel *channel,
+			     struct petal_channel_message *ret_message,
+			     uint64_t timeout_ns);
 /* Takes up to @count more messages behind the last one. Return: their number. */
 uint32_t channel_reader_more(struct petal_channel *channel,
 			     struct petal_channel_message *ret_messages,

@@ -14,6 +14,9 @@
 /* The same for looks that have found only records behind older ones. */
 #define HELD_TRIES 16u
 #define WATCH_LOOKS 64
+/* A reader with so many empty looks in one tick of the clock omits it from the next FREE_LOOKS. */
+#define BUSY_LOOKS 16u
+#define FREE_LOOKS 7u
 /* The open prepares a copy of at most this size. A longer message enlarges it. */
 #define COPY_BYTES_MAX (UINT64_C(1) << 20)
 
@@ -464,8 +467,7 @@ static inline int look(struct petal_channel *channel,
 /* Whether the only polled way has all that a look could find. */
 static inline bool is_lone(const struct petal_channel *channel)
 {
-	return channel->lone && !channel->has_orphans &&
-	       !channel_has_changes(channel) &&
+	return !channel->has_orphans && !channel_has_changes(channel) &&
 	       !channel_has_activity(channel) &&
 	       !petal_load(&channel->is_interrupted, PETAL_RELAXED);
 }
@@ -508,9 +510,9 @@ static inline void lone_watch(struct petal_channel *channel)
 	__builtin_prefetch(record + 4);
 }
 
-static __attribute__((noinline, hot)) int
-next_wait(struct petal_channel *channel,
-	  struct petal_channel_message *ret_message, uint64_t timeout_ns)
+CHANNEL_HOT int channel_reader_next(struct petal_channel *channel,
+				    struct petal_channel_message *ret_message,
+				    uint64_t timeout_ns)
 {
 	struct channel_wait wait = { .timeout_ns = timeout_ns };
 	int err = 0;
@@ -523,7 +525,7 @@ next_wait(struct petal_channel *channel,
 	while (!err) {
 		if (channel->spin && timeout_ns &&
 		    channel->count - channel->pace.counted <= 1 &&
-		    is_lone(channel)) {
+		    channel->lone && is_lone(channel)) {
 			lone_watch(channel);
 			/* These looks count towards the next reading of the clock. */
 			wait.looks |= WATCH_LOOKS / 2 - 1;
@@ -547,9 +549,16 @@ static __attribute__((noinline, hot)) int
 next_none(struct petal_channel *channel,
 	  struct petal_channel_message *ret_message)
 {
-	return channel_coarse_ns() < channel->calm_ns
-		       ? -ETIMEDOUT
-		       : next_wait(channel, ret_message, 0);
+	uint64_t now_ns = channel_coarse_ns();
+
+	if (now_ns >= channel->calm_ns)
+		return channel_reader_next(channel, ret_message, 0);
+	channel->tick_looks =
+		now_ns == channel->looked_ns ? channel->tick_looks + 1 : 0;
+	channel->looked_ns = now_ns;
+	if (channel->spin && channel->tick_looks >= BUSY_LOOKS)
+		channel->free_looks = FREE_LOOKS;
+	return -ETIMEDOUT;
 }
 
 static __attribute__((noinline, hot)) int
@@ -561,30 +570,37 @@ next_plain(struct petal_channel *channel,
 	if (channel->hand.way) {
 		if (unlikely(channel->hand.way != way ||
 			     channel->hand.seat != CHANNEL_NONE))
-			return next_wait(channel, ret_message, timeout_ns);
+			return channel_reader_next(channel, ret_message,
+						   timeout_ns);
 		petal_store(&way->seat->taken, CHANNEL_TAKEN(way->pos, 0),
 			    PETAL_RELEASE(DRAIN));
 		/* The long path finishes the message once more, and wakes the sender. */
 		if (unlikely(channel_bell_is_wanted(&way->seat->bell)))
-			return next_wait(channel, ret_message, timeout_ns);
+			return channel_reader_next(channel, ret_message,
+						   timeout_ns);
 	}
 	return receive_plain(channel, way, ret_message)
 		       ? 0
-		       : next_wait(channel, ret_message, timeout_ns);
+		       : channel_reader_next(channel, ret_message, timeout_ns);
 }
 
-CHANNEL_HOT int channel_reader_next(struct petal_channel *channel,
-				    struct petal_channel_message *ret_message,
-				    uint64_t timeout_ns)
+CHANNEL_HOT int
+channel_reader_next_lone(struct petal_channel *channel,
+			 struct petal_channel_message *ret_message,
+			 uint64_t timeout_ns)
 {
 	if (!is_lone(channel))
-		return next_wait(channel, ret_message, timeout_ns);
+		return channel_reader_next(channel, ret_message, timeout_ns);
 	if (!timeout_ns && !channel->hand.way &&
-	    is_empty(channel->lone, channel->lone->pos))
-		return next_none(channel, ret_message);
+	    is_empty(channel->lone, channel->lone->pos)) {
+		if (!channel->free_looks)
+			return next_none(channel, ret_message);
+		channel->free_looks--;
+		return -ETIMEDOUT;
+	}
 	return channel->mode == CHANNEL_RECEIVER
 		       ? next_plain(channel, ret_message, timeout_ns)
-		       : next_wait(channel, ret_message, timeout_ns);
+		       : channel_reader_next(channel, ret_message, timeout_ns);
 }
 
 /* ---- batches ---- */

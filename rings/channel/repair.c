@@ -268,7 +268,7 @@ static void patrol_begin(struct petal_channel *channel, uint64_t now_ns)
 	channel->patrol_ns = now_ns + CHANNEL_PATROL_NS;
 	channel->patrol_count = channel->count;
 	channel->patrols++;
-	channel->calm_ns = 0;
+	channel->calm_ns = channel->free_looks = 0;
 	channel->patrol_left = 0;
 	if (channel->spin && is_busy && !is_pool && !has_buffers &&
 	    !channel_set_is_empty(
