@@ -4,7 +4,7 @@
 #
 #   tests/compat/compat.sh BUILD RELEASE [RECORD]
 #
-# RELEASE is 1 or 2. With RECORD, a new file, today's names, headers and examples
+# RELEASE is 1, 2 or 3. With RECORD, a new file, today's names, headers and examples
 # are stored there instead of being compared.
 
 set -euo pipefail
@@ -165,6 +165,8 @@ compile() {
 	local source=$release/examples/$name.c
 	local -a flags=()
 	! grep -q '"fabric/' "$source" || package=petalith-node
+	! grep -q '"fabric/client.h"' "$source" || package=petalith-client
+	! grep -q '"topology/sim.h"' "$source" || package=petalith-sim
 	! grep -q '"shm/arena.h"' "$source" || package=petalith-arena
 	[[ $way == rebuilt ]] || flags=(-I "$release/include")
 	# shellcheck disable=SC2046 # words
@@ -210,9 +212,10 @@ run_beside_nodes() {
 		14-errands) arguments+=(50) ;;
 		22-places) arguments+=(worker+clerk) ;;
 		24-keepers) continue ;; # It needs three hosts.
+		28-queue) arguments=("jobs@$sandbox/1" jobs one two) ;;
 		esac
 		# The others need seconds each, and ask the nodes for the same.
-		[[ $1 == kept || $name == 03-durable ]] || continue
+		[[ $1 == kept || $name == 03-durable || $name == 28-queue ]] || continue
 		run_example "$1" "$name" "${arguments[@]}"
 	done
 }
@@ -286,7 +289,7 @@ fi
 if ((number == 1)); then
 	"$here/stored.sh" "$petal" && "$here/copied.sh" "$petal" &&
 		"$here/upgraded.sh" "$petal"
-else
+elif ((number == 2)); then
 	"$here/stored-2.sh" "$petal"
 fi &
 stored_pid=$!
@@ -303,6 +306,7 @@ start_pipeline
 end_pipeline
 check_names "$release/names"
 prove_that_it_can_fail
+(inside "$petal" ring create jobs --size 64K --dir "$sandbox/1") >/dev/null
 run_beside_nodes kept
 run_beside_nodes rebuilt
 wait "$kept_pid"

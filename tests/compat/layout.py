@@ -17,6 +17,8 @@ from pathlib import Path
 PRIVATE = re.compile(r'petal_(log_(ack|line|marks|noted|orders|owner)|sessions?)\b')
 # Room for later, and enumerators that count the others, may change.
 SPARE = re.compile(r'\.(reserved|unused)|_(COUNT|MAX|KINDS|TYPES)$')
+# These begin with their size, which tells the library what a program knows. So they may grow.
+SIZE = '.size'
 
 ENTRY = re.compile(r'\s*<(\d+)><([0-9a-f]+)>: Abbrev Number: \d+ \(DW_TAG_(\w+)\)')
 ATTRIBUTE = re.compile(r'\s*<[0-9a-f]+>\s+DW_AT_(\w+)\s*:\s*(.*)')
@@ -110,7 +112,7 @@ def main() -> int:
     for name, place in before.items():
         if name not in now:
             wrong.append(f'{name} is gone')
-        elif now[name] != place:
+        elif now[name] != place and not (before.get(name + SIZE) == 0 and now[name] > place):
             wrong.append(f'{name} was {place}, and is {now[name]}')
     print(*(wrong or [f'{len(before)} sizes, places and values']), sep='\n')
     return 1 if wrong else 0

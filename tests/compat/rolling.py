@@ -1,0 +1,209 @@
+#!/usr/bin/env python3
+"""Upgrades a cluster of release 3 node by node, while old and new clients use it.
+
+    tests/apart tests/compat/rolling.py PETAL [OLD_PETAL]
+
+Without OLD_PETAL, the release is built from the repository's history.
+
+Producers, workers and consumers of both releases reach the ring through fronts and through
+directories. After each node's upgrade, the primary moves to every node and is then killed. Each
+producer must make progress after each event, and each line must arrive as exactly one message.
+"""
+
+import os
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(ROOT / "tests/system"))
+from petals import NODES, READY_S, Failed, Petals, until  # noqa: E402
+
+RELEASE = "b481eaf4"
+BACKLOG = 200  # lines of a producer that are in flight at most
+# Release 3 needs ids for puts through a front, but not for clients with directories.
+PLAN = """[pipeline]
+ring = jobs
+nodes = {}
+memory = 2M
+queues = front, dirs, backup, out
+[queue front]
+known_ids = 16384
+[queue dirs]
+known_ids = 0
+[queue backup]
+known_ids = 0
+[worker copy]
+take = front, dirs, backup
+put = out
+kept = yes
+command = cat
+"""
+
+
+def build_release(place):
+    source = subprocess.run(f"git archive {RELEASE}", shell=True, cwd=ROOT, capture_output=True,
+                            check=False)
+    if source.returncode:
+        print(f"rolling: this copy of the repository lacks commit {RELEASE}")
+        sys.exit(77)
+    place.mkdir()
+    subprocess.run(["tar", "-x"], input=source.stdout, cwd=place, check=True)
+    for command in ("meson setup build --buildtype=plain -Dtests=disabled -Dbench=disabled",
+                    "ninja -C build fabric/petal fabric/petald fabric/front/petal-front"):
+        ran = subprocess.run(command.split(), cwd=place, capture_output=True, text=True,
+                             check=False)
+        if ran.returncode:
+            sys.exit(f"rolling: {command}: {ran.stdout[-2000:]}")
+    return place / "build/fabric/petal"
+
+
+class Load:
+    def __init__(self):
+        self.children, self.producers, self.threads = [], [], []
+        self.sent = {}  # by producer: its number of lines
+        self.names = {}  # by producer and line: the names of the messages that had it
+        self.ends = threading.Event()
+
+    def start(self, title, *command, **pipes):
+        with open(f"{title}.log", "ab") as log:
+            self.children.append(subprocess.Popen(command, stderr=log, text=True, **pipes))
+        return self.children[-1]
+
+    def in_thread(self, work):
+        self.threads.append(threading.Thread(target=work, daemon=True))
+        self.threads[-1].start()
+
+    def produce(self, title, petal, way):
+        def feed():
+            while not self.ends.wait(0.01):
+                if self.sent[title] - len(self.names[title]) < BACKLOG:
+                    print(title, self.sent[title], file=child.stdin, flush=True)
+                    self.sent[title] += 1
+            child.stdin.close()
+
+        self.sent[title], self.names[title] = 0, {}
+        child = self.start(f"put-{title}", petal, "put", "--patience=forever", f"{way}.pipeline",
+                           way, stdin=subprocess.PIPE)
+        self.producers.append(child)
+        self.in_thread(feed)
+
+    def consume(self, title, petal, way):
+        def read():
+            for line in child.stdout:
+                name, producer, number = line.split()
+                self.names[producer].setdefault(int(number), set()).add(name)
+
+        self.start(f"run-{title}", petal, "run", f"{way}.pipeline", stdout=subprocess.DEVNULL)
+        child = self.start(f"take-{title}", petal, "take", "--follow", "--names",
+                           "--patience=forever", f"{way}.pipeline", "out", stdout=subprocess.PIPE)
+        self.in_thread(read)
+
+    def await_progress(self, event):
+        def has_come(title, number):
+            for child in self.children:
+                if child.poll() is not None:
+                    raise Failed(f"after {event}, {child.args} ends with {child.returncode}")
+            return max(list(self.names[title]), default=-1) >= number
+
+        for title, number in list(self.sent.items()):
+            until(lambda: has_come(title, number), f"after {event}, {title} stands still")
+
+    def finish(self):
+        self.ends.set()
+        for child in self.producers:
+            if child.wait(READY_S):
+                raise Failed(f"{child.args} ends with {child.returncode}")
+        for title, count in self.sent.items():
+            until(lambda: len(self.names[title]) == count, f"lines of {title} are lost")
+
+    def stop(self):
+        self.ends.set()
+        for child in self.children:
+            child.terminate()
+        for child in self.children:
+            child.wait()
+        for thread in self.threads:
+            thread.join()
+
+
+def ask(petal, *arguments):
+    def succeeds():
+        ran = subprocess.run([petal, *arguments], capture_output=True, text=True, check=False)
+        Path("command.log").write_text(ran.stderr)
+        return ran.returncode == 0 and ran
+
+    return until(succeeds, f"petal {' '.join(arguments)} fails").stdout
+
+
+def upgrade(petals, load, old, new):
+    def settle(event):
+        load.await_progress(event)
+        return petals.await_whole(["jobs"])["jobs"]
+
+    def restart(node, number):
+        petals.send(number, node)
+        petals.running[node].wait(READY_S)
+        petals.petald = (new if node <= upgraded else old).with_name("petald")
+        petals.start(node)
+
+    petals.start(*NODES)
+    key = ask(old, "client", "add", "app", "--all", "jobs", "--dir", "1")
+    os.environ.update(re.findall(r"(PETAL_KEY_\w+)='?([^'\n]*)", key))
+    ways = {"front": "petal://" + ",".join(petals.switch.places(node)[2] for node in NODES),
+            "dirs": ", ".join(petals.dirs()), "backup": petals.dirs()[1]}
+    for way, nodes in ways.items():
+        Path(f"{way}.pipeline").write_text(PLAN.format(nodes))
+    for release, petal in ("old", old), ("new", new):
+        for way in "front", "dirs":
+            load.consume(f"{release}-{way}", petal, way)
+        petals.await_whole(["jobs"])
+        for way in ways:
+            load.produce(f"{release}-{way}", petal, way)
+    settle("the start")
+    for upgraded in NODES:
+        restart(upgraded, signal.SIGTERM)
+        primary = settle(f"the upgrade of node {upgraded}")
+        # The first primary that is killed is an old node, and the others are new.
+        for node in NODES if upgraded == 1 else reversed(NODES):
+            if node != primary:
+                ask(new, "ring", "move", "jobs", "--primary", str(node), "--dir", str(primary))
+                primary = settle(f"a move to node {node}, with {upgraded} new nodes")
+        restart(primary, signal.SIGKILL)
+        settle(f"the death of node {primary}, with {upgraded} new nodes")
+    load.finish()
+    if dead := ask(new, "take", "dirs.pipeline", "dead"):
+        raise Failed(f"there are dead letters: {dead[:200]}")
+    load.stop()
+    if twice := [(title, number) for title, lines in load.names.items()
+                 for number, names in lines.items() if len(names) > 1]:
+        raise Failed(f"{len(twice)} lines arrive twice: {twice[:5]}")
+    if any(ends := petals.end()):
+        raise Failed(f"the nodes end with {ends}")
+
+
+def main():
+    new, *given = (Path(each).resolve() for each in sys.argv[1:])
+    os.environ.pop("PETAL_URL", None)
+    with tempfile.TemporaryDirectory(prefix="petal-rolling.") as folder:
+        os.chdir(place := Path(folder))
+        old = given[0] if given else build_release(place / "release")
+        petals, load = Petals(old.with_name("petald"), place, beats=100), Load()
+        petals.petal = new
+        try:
+            upgrade(petals, load, old, new)
+        except Failed as failure:
+            petals.last_words(print)
+            sys.exit(f"rolling: {failure}")
+        finally:
+            load.stop()
+            petals.destroy()
+    print(f"rolling: {sum(load.sent.values())} lines of {len(load.sent)} producers, once each")
+
+
+main()
