@@ -390,9 +390,11 @@ ends with status 0 if all of this is true, and otherwise prints the reasons:
 - *petald* answers, has read the list of rings, and has its vote in the registry.
 - The node has all records of its rings, in memory and on disk. If a ring has no primary, the
   node's memory must still count for this ring.
+- The node reaches a majority of the voters, which confirms its client keys. It is no primary
+  that is cut off from its ring's other members.
 - The node's disk works, and its address is the one in the cluster's list of nodes.
 
-Faults of other nodes do not count. Neither does a full ring or journal, because all members may
+Other nodes' faults do not count. Neither does a full ring or journal, because all members may
 have it at the same time. So *petal ready* does not say that another node may be stopped; *petal
 rings* does.
 
@@ -1006,7 +1008,8 @@ again. _ADDRESS_ is an IP address or a host name.
 
 A client of SQS or of _petal://_ needs a key. The registry has all keys, so they hold at all nodes.
 *add* and *revoke* return when all fronts know the change, and name each node that has not confirmed
-it. The secrets lie in clear in each node's directory, and cross the network between the nodes.
+it. *revoke* then ends with status 1, and such a node refuses the key within 10 s. Secrets are
+encrypted in the registry and between the nodes, once all nodes run 0.4.0.
 
 *add* _NAME_
 	Make a key, and print its variables as commands of a shell. No command shows the secret
