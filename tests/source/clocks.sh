@@ -2,8 +2,8 @@
 # The time of day decides nothing about records and epochs (I17). Outside of
 # shm/clock.c it is read only as an argument of petal_seal_clock_*(), for the tokens
 # of connections; of petal_memo_day_*(), for the time that a ring was down; and of
-# petal_trace_*() and petal_span_*(), which people read. First the check is shown to
-# fail on a tree that breaks each rule.
+# petal_trace_*(), petal_span_*() and petal_deadletter_*(), which people read. First the
+# check is shown to fail on a tree that breaks each rule.
 #
 #   tests/source/clocks.sh [ROOT]
 
@@ -24,7 +24,7 @@ look='
 		my $text = <$in>;
 		$text =~ s{/\*.*?\*/|//[^\n]*}{}gs;
 		$text =~ s{"(?:[^"\\]|\\.)*"}{""}g;
-		$text =~ s{petal_(?:seal_clock|memo_day|trace|span)_\w+\([^;]*;}{}g;
+		$text =~ s{petal_(?:seal_clock|memo_day|trace|span|deadletter)_\w+\([^;]*;}{}g;
 		# The table of a node only passes the time on, so its users are looked at.
 		$text =~ s{uint64_t day_ns\([^\}]*\}}{} if $file eq "fabric/daemon/world.c";
 		while ($text =~ /\b(petal_clock_realtime_ns|world\.day_ns|CLOCK_REALTIME\w*
