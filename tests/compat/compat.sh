@@ -198,7 +198,10 @@ run_alone() {
 	local name
 	for name in $(examples -L); do
 		compile "$1" "$name"
-		run_example "$1" "$name"
+		case $name in
+		29-commit) run_example "$1" "$name" 3 --search 1 ;;
+		*) run_example "$1" "$name" ;;
+		esac
 	done
 }
 
