@@ -35,8 +35,9 @@ static struct front_account *choose_victim(const struct front_budget *budget)
 
 static bool should_trim(const struct front_budget *budget)
 {
-	return budget->peak_bytes > TRIM_BYTES &&
-	       budget->bytes < TRIM_BYTES / 16;
+	return budget->freed_bytes > TRIM_BYTES / 8 ||
+	       (budget->peak_bytes > TRIM_BYTES &&
+		budget->bytes < TRIM_BYTES / 16);
 }
 
 /* The tasks of the victims get a turn to free their memory before any further eviction. */
@@ -58,7 +59,8 @@ static void enforce(struct front_task *task)
 		}
 	}
 	if (should_trim(budget)) {
-		budget->peak_bytes = 0;
+		budget->peak_bytes = budget->bytes;
+		budget->freed_bytes = 0;
 #ifdef __GLIBC__
 		malloc_trim(0);
 #endif
@@ -82,6 +84,8 @@ void front_charge(struct front *front, struct front_account *account,
 			budget->evicted_bytes - account->bytes + bytes;
 	front_count(front->counts, FRONT_BUFFERED,
 		    (int64_t)bytes - (int64_t)account->bytes);
+	if (account->is_evicted && bytes < account->bytes)
+		budget->freed_bytes += account->bytes - bytes;
 	account->bytes = bytes;
 	if (budget->bytes > budget->peak_bytes)
 		budget->peak_bytes = budget->bytes;

@@ -31,7 +31,8 @@ struct front_account {
 struct front_budget {
 	LIST_HEAD(, front_account) accounts; /* the newest first */
 	size_t bytes, evicted_bytes;
-	size_t peak_bytes; /* since memory was last returned to the kernel */
+	size_t peak_bytes;  /* since memory was last returned to the kernel */
+	size_t freed_bytes; /* by evicted accounts, since then */
 	struct front_task enforce;
 };
 

@@ -145,7 +145,7 @@ static void charge(struct link *link)
 {
 	front_charge(front_of(link->server), &link->account,
 		     link->body.length +
-			     (link->job ? link->job->answer.text.length : 0));
+			     (link->job ? link->job->answer.text.room : 0));
 }
 
 static void evict(struct front_account *account)
