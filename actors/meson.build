@@ -10,6 +10,7 @@ actors_sources = files(
   'queue/route.c',
   'queue/scaler.c',
   'queue/seen.c',
+  'queue/tenancy.c',
   'queue/trace.c',
   'sched/actor.c',
   'sched/blocked.c',

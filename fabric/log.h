@@ -252,6 +252,14 @@ struct petal_log_marks {
 	struct petal_u32 lacks_memory;
 	/* For each queue: a bit for each queue whose backlog holds up its consumers' results. */
 	struct petal_u32 waits_for[PETAL_LOG_QUEUES_MAX];
+
+	/* Not 0: the primary replicates sequence numbers, leases on request, and ownership. */
+	alignas(64) struct petal_u32 has_dedup;
+	/* Receipts from this epoch on use the secret (fabric/protocol/memo.h); 0: none does. */
+	struct petal_u32 secret_epoch;
+	struct petal_u64 secret[2];
+	/* Not 0: the primary knows of no node before 0.4.0. */
+	struct petal_u32 all_have_dedup;
 };
 
 /*
@@ -336,7 +344,7 @@ struct petal_log_noted {
 
 static_assert(2 * PETAL_LOG_OWNERS <= PETAL_SESSIONS_MAX,
 	      "a place for each who has the ring open, and had it before");
-static_assert(sizeof(struct petal_log_marks) == 832, "layout");
+static_assert(sizeof(struct petal_log_marks) == 896, "layout");
 static_assert(sizeof(struct petal_log_ack) == 64, "layout");
 static_assert(sizeof(struct petal_log_orders) == 64, "layout");
 static_assert(sizeof(struct petal_log_owner) == 128 + 8 * PETAL_LOG_WINDOW,

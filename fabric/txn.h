@@ -44,7 +44,8 @@ extern "C" {
  *
  * put: the fields terms (a delay and a key), id, expires and trace are optional. The highest bits
  * of the field queue say which of these fields the put has (PETAL_TXN_BITS). PETAL_TXN_DROPPED
- * marks a message that the primary has dropped, because the queue remembered its id.
+ * marks a message that the primary has dropped, because the queue remembered its id, or because
+ * its producer has repeated a call.
  */
 
 #define PETAL_TXN_ACKS_MAX 64u
@@ -195,7 +196,7 @@ void petal_txn_output(const void *payload, const struct petal_txn *txn,
 /**
  * petal_txn_drop() - mark a put as dropped, so that no taker gets the message
  * @payload: the payload of @txn
- * @i: the index of a put that has an id and is not marked yet
+ * @i: the index of a put that is not marked yet
  * @crc: the payload's checksum before the call
  *
  * If other bytes of the payload were damaged before this call, a later check still finds the

@@ -48,6 +48,46 @@ bool petal_queue_want_look(struct petal_queue *queue)
 			 PETAL_RELEASE(DUE));
 }
 
+bool petal_queue_orphan(struct petal_queue *queue,
+			const struct petal_queue_lease *lease)
+{
+	uint64_t word = lease->word;
+	const struct petal_queue_lease absent = {
+		lease->ordinal,
+		word | word_of(PETAL_QUEUE_FREE, PETAL_QUEUE_ABSENT, 0),
+	};
+
+	if (state_of(word) != PETAL_QUEUE_LEASED || !is_lasting(queue, word) ||
+	    is_detached(queue, word) ||
+	    petal_queue_key(queue, lease->ordinal) == 0 ||
+	    !petal_cas(&slot_at(queue, lease->ordinal)->word, &word,
+		       absent.word, PETAL_RELAXED))
+		return false;
+	petal_queue_leave(queue, &absent);
+	/* [DUE] Release: the keeper then finds the slot. */
+	petal_store(&queue->shared->orphaned, 1, PETAL_RELEASE(DUE));
+	return true;
+}
+
+bool petal_queue_has_orphans(struct petal_queue *queue)
+{
+	return petal_load(&queue->shared->orphaned, PETAL_RELAXED) != 0 &&
+	       petal_swap(&queue->shared->orphaned, 0, PETAL_ACQUIRE(DUE)) != 0;
+}
+
+int petal_queue_absence(struct petal_queue *queue, uint64_t ordinal,
+			struct petal_queue_lease *ret_lease)
+{
+	struct petal_queue_slot *slot = slot_at(queue, ordinal);
+	uint64_t word = petal_load(&slot->word, PETAL_RELAXED);
+
+	if (state_of(word) != PETAL_QUEUE_LEASED || !is_absent(queue, word) ||
+	    is_detached(queue, word))
+		return -ENOENT;
+	*ret_lease = (struct petal_queue_lease){ ordinal, word };
+	return petal_cas(&slot->settled_pos, &word, 0, PETAL_RELAXED);
+}
+
 /* Returns how the name of a slot's message compares with that of @message. */
 static int compare(const struct petal_queue_slot *slot,
 		   const struct petal_message *message)

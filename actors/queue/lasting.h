@@ -61,6 +61,27 @@ int petal_queue_resume(struct petal_queue *queue, uint32_t taker,
 		       uint64_t now_ns, struct petal_message *message);
 
 /**
+ * petal_queue_orphan() - make the taker of a keyed message ABSENT, because its front is gone
+ *
+ * Return: false if the lease has ended, does not last, is detached, or has no key.
+ */
+bool petal_queue_orphan(struct petal_queue *queue,
+			const struct petal_queue_lease *lease);
+
+/** petal_queue_has_orphans() - for the keeper: whether that has happened since the last call */
+bool petal_queue_has_orphans(struct petal_queue *queue);
+
+/**
+ * petal_queue_absence() - for the keeper: find a lease that waits for its ABSENT taker
+ *
+ * The holder of such a lease shows that it lives by petal_queue_leave().
+ *
+ * Return: 1 if it has done so since the last call; 0 if not; -ENOENT: the slot has no such lease.
+ */
+int petal_queue_absence(struct petal_queue *queue, uint64_t ordinal,
+			struct petal_queue_lease *ret_lease);
+
+/**
  * petal_queue_want_look() - let petal_queue_due_ns() show the keeper that leases have changed
  *
  * Return: whether the caller has to wake the keeper.

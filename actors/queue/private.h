@@ -8,6 +8,7 @@
 
 #include "actors/queue.h"
 #include "actors/queue/lasting.h"
+#include "actors/queue/tenancy.h"
 #include "shm/atomic.h"
 
 /**
@@ -18,6 +19,7 @@
  *    marks.c   what only few messages have: an expiry, or leases that ended badly
  *    room.c    messages that wait make room for others
  *    lasting.c leases that go on in the next table
+ *    tenancy.c ownership with a deadline
  */
 
 #define NOBODY 0u /* owner of messages that are delayed or BEHIND */
@@ -118,6 +120,9 @@ struct petal_queue_shared {
 	struct petal_u64 lapsed;
 	struct petal_u32 marked;  /* 1: a message with a mark was put */
 	struct petal_u32 lasting; /* 1: owners have the parts of lasting.h */
+	struct petal_u64 tenant, term_ns, tenancy_ns; /* see tenancy.h */
+	struct petal_u32 tied;     /* the taker with which the tenancy ends */
+	struct petal_u32 orphaned; /* 1: petal_queue_orphan() was called */
 
 	/*
 	 * Written by the keeper so often that it has a cache line which takers

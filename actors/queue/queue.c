@@ -268,8 +268,10 @@ int petal_queue_take(struct petal_queue *queue, uint32_t owner, uint64_t now_ns,
 	uint64_t hint, at, low, end, word = 0;
 	struct petal_queue_slot *slot;
 
-	if (clerk != 0 && clerk != taker_of(queue, owner))
+	if (clerk != 0 && clerk != (owner & PETAL_QUEUE_TENANT) &&
+	    clerk != taker_of(queue, owner))
 		return -EPERM;
+	owner &= ~PETAL_QUEUE_TENANT;
 	hint = petal_load(&shared->hint, PETAL_ACQUIRE(HINT));
 	/* [OFFER] Acquire: all slots before end are filled. */
 	end = petal_load(&shared->end, PETAL_ACQUIRE(OFFER));

@@ -20,8 +20,10 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
-#include "fabric/client/held.h"
+#include "fabric/client/heartbeat.h"
+#include "fabric/client/names.h"
 #include "fabric/client/remote.h"
+#include "fabric/client/rewrite.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/kernel/descriptor.h"
@@ -64,12 +66,15 @@ struct petal_client {
 	uint64_t polled_ns;
 
 	struct client_ring ring;
-	struct client_held held; /* empty in a front */
+	struct client_held held;            /* empty in a front */
+	struct client_heartbeat *heartbeat; /* NULL: no message had a key yet */
+	uint32_t owned; /* bit n: the client has acquired queue n + 1 */
 	struct client_timer resumption;
 	struct petal_client_call look; /* of client_miss_ring() */
 	struct client_kept *kept;
 	int waits;
 	char waits_why[512], why[512];
+	struct client_names names;
 };
 
 /* A fork raises this count in the child. Unlike getpid(), a look at it needs no system call. */
@@ -356,13 +361,18 @@ struct client_kept **client_kept(struct petal_client *client)
 	return &client->kept;
 }
 
+struct client_names *client_names(struct petal_client *client)
+{
+	return &client->names;
+}
+
 struct petal_output client_output(const struct petal_client *client,
 				  struct petal_client_call *call, unsigned i)
 {
 	const struct client_state *state = client_state(call);
 	struct petal_output output = call->outputs[i];
 
-	if (state->is_doubtful && output.id == 0 &&
+	if (state->needs_ids && output.id == 0 &&
 	    output.queue - 1 < PETAL_LOG_QUEUES_MAX &&
 	    (client->ring.with_ids >> (output.queue - 1) & 1) != 0)
 		output.id = petal_mix(client->seed + i +
@@ -395,6 +405,7 @@ void client_miss_ring(struct petal_client *client)
 {
 	const struct remote_route *route = client->settings.front;
 
+	client_held_miss(&client->held);
 	if (client_state(&client->look)->stage != ENDED ||
 	    !(route != NULL ? route->is_followed : client_holds(client)))
 		return;
@@ -432,6 +443,50 @@ static void follow_leases(struct petal_client *client,
 	}
 }
 
+static uint32_t bit_of(uint32_t queue)
+{
+	return queue - 1 < PETAL_LOG_QUEUES_MAX ? UINT32_C(1) << (queue - 1)
+						: 0;
+}
+
+/* Lets a take speak for the tenant: see CLIENT_OWN. */
+static void begin_as_holder(struct petal_client *client,
+			    struct petal_client_call *call)
+{
+	for (unsigned i = 0;
+	     call->verb == PETAL_CLIENT_RELEASE && i < call->receipt_count;
+	     i++) {
+		if (client_receipt_is_of_queue(&call->receipts[i]))
+			client->owned &= ~bit_of(
+				petal_receipt_queue(&call->receipts[i]));
+	}
+	if (call->verb != PETAL_CLIENT_TAKE)
+		return;
+	if ((client->owned & bit_of(call->queue)) != 0)
+		call->flags |= CLIENT_AS_OWNER;
+	if ((call->flags & (CLIENT_OWN | CLIENT_AS_OWNER)) != 0)
+		call->lsn = client->settings.origin[0] | 1;
+}
+
+static void end_as_holder(struct petal_client *client,
+			  struct petal_client_call *call, int result)
+{
+	client_heartbeat_lock(client->heartbeat);
+	follow_leases(client, call, result);
+	client_heartbeat_unlock(client->heartbeat);
+	if (call->verb != PETAL_CLIENT_TAKE)
+		return;
+	if (result > 0 && (call->flags & CLIENT_OWN) != 0)
+		client->owned |= bit_of(call->queue);
+	for (int i = 0;
+	     i < result && call->flags == 0 && client->heartbeat == NULL; i++) {
+		if (call->messages[i]->key != 0)
+			client->heartbeat = client_heartbeat_open(
+				&client->settings, &client->held);
+	}
+	call->flags &= ~CLIENT_AS_OWNER;
+}
+
 /* Calls. */
 
 const char *client_words(int err)
@@ -458,8 +513,12 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 	struct client_state *state = client_state(call);
 	bool is_own = (call->flags & CLIENT_FOR_HOLDER) != 0;
 
+	if (call->verb == PETAL_CLIENT_LOOK && result >= 0)
+		client_note_look(client, call->answer);
 	if (client->settings.front == NULL)
-		follow_leases(client, call, result);
+		end_as_holder(client, call, result);
+	if (call->verb == PETAL_CLIENT_FORWARD)
+		client_name_end(client, call);
 	client_list_remove(&state->link);
 	client_timer(client, &state->timer, PETAL_CLOCK_NEVER);
 	client->forwards -= call->verb == PETAL_CLIENT_FORWARD &&
@@ -517,9 +576,11 @@ static const char *fault_of(const struct petal_client *client,
 {
 	if (call->size < sizeof(*call))
 		return "the call's field size is not set";
-	if (call->verb < PETAL_CLIENT_FORWARD || call->verb > CLIENT_OUTCOME)
+	if (call->verb < PETAL_CLIENT_FORWARD ||
+	    call->verb > PETAL_CLIENT_DISOWN)
 		return "the call has an unknown verb";
-	if ((call->flags & ~(PETAL_CLIENT_DETACHED | CLIENT_FOR_HOLDER)) != 0)
+	if ((call->flags & ~(PETAL_CLIENT_DETACHED | CLIENT_FOR_HOLDER |
+			     CLIENT_OWN | CLIENT_AS_OWNER)) != 0)
 		return "the call has an unknown flag";
 	if ((unsigned)call->level >= PETAL_LEVEL_COUNT)
 		return "the call has an unknown level";
@@ -549,9 +610,9 @@ int petal_client_start(struct petal_client *client,
 	const char *fault = fault_of(client, call);
 	struct client_state fresh = {
 		.timer.fire = on_deadline,
-		.serial = client->serial + 1,
 		.stage = FRESH,
 	};
+	int err;
 
 	if (client->forks != forks)
 		return refuse_child(client);
@@ -562,16 +623,23 @@ int petal_client_start(struct petal_client *client,
 	if (reserve_timer(client) < 0)
 		return client_fail(client, -ENOMEM,
 				   "there is no memory for a call");
+	err = client_features_start(client, call);
+	if (err < 0)
+		return err;
 	if (client->settings.front != NULL)
 		memcpy(fresh.name, state->name, sizeof(fresh.name));
 	*state = fresh;
+	if (call->verb == PETAL_CLIENT_FORWARD)
+		client_name_begin(call);
+	else if (client->settings.front == NULL)
+		begin_as_holder(client, call);
 	if (call->level == PETAL_LEVEL_NONE)
 		call->level = client->settings.level;
 	if (call->most > PETAL_CLIENT_TAKE_MAX)
 		call->most = PETAL_CLIENT_TAKE_MAX;
 	call->messages = NULL;
 	call->answer = NULL;
-	client->serial++;
+	state->serial = ++client->serial;
 	client->calls++;
 	client_list_move(&client->fresh, &state->link);
 	return 0;
@@ -781,6 +849,8 @@ void petal_client_close(struct petal_client *client)
 
 	if (client == NULL)
 		return;
+	client_heartbeat_close(client->heartbeat, client_is_inherited(client));
+	client->heartbeat = NULL;
 	backend = client->backend;
 	client->backend = NULL;
 	client->is_stepping = true;

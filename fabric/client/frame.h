@@ -115,7 +115,7 @@ struct frame_call {
 };
 
 /*
- * The name of a forward, which is the same on each connection and through each front. A front
+ * The name of a forward, which is the same on each connection and through each front. A ring
  * executes a name once, and gives its result to all that ask. A name below the client's floor gets
  * -EALREADY. An origin of zeros stands for no name.
  */

@@ -120,6 +120,7 @@ void client_held_take(struct client_held *held,
 	if (for_ns == 0 && ring && call->queue - 1 < PETAL_LOG_QUEUES_MAX)
 		for_ns = ring->lease_ns[call->queue - 1];
 	lease.until_ns = end_ns(for_ns, now_ns);
+	lease.keyed_ns = call->messages[i]->key != 0 ? now_ns : 0;
 	lease.epoch = client_receipt_epoch(&lease.receipt);
 	client_held_add(held, &lease, now_ns);
 }
@@ -136,8 +137,10 @@ void client_held_follow(struct client_held *held,
 	     (call->verb == PETAL_CLIENT_FORWARD && call->receipt_count > 1)))
 		return;
 	for (unsigned i = 0; i < call->receipt_count; i++) {
-		struct client_lease lease = { call->receipts[i],
-					      end_ns(call->for_ns, now_ns), 0 };
+		struct client_lease lease = {
+			.receipt = call->receipts[i],
+			.until_ns = end_ns(call->for_ns, now_ns),
+		};
 		const struct client_lease *known;
 
 		if (!is_extension || (result < 0 && call->receipt_count == 1)) {
@@ -145,6 +148,7 @@ void client_held_follow(struct client_held *held,
 			continue;
 		}
 		known = client_held_find(held, &lease.receipt);
+		lease.keyed_ns = known ? known->keyed_ns : 0;
 		if ((call->flags & CLIENT_FOR_HOLDER) != 0 && result == 0 &&
 		    client_ring(client))
 			lease.epoch = client_ring(client)->epoch;
@@ -154,6 +158,12 @@ void client_held_follow(struct client_held *held,
 			continue;
 		client_held_add(held, &lease, now_ns);
 	}
+}
+
+void client_held_miss(struct client_held *held)
+{
+	for (uint32_t i = 0; i < held->room; i++)
+		held->places[i].epoch = 0;
 }
 
 struct resumption {

@@ -21,6 +21,7 @@
 struct client_lease {
 	struct petal_receipt receipt;
 	uint64_t until_ns; /* 0: the place is empty */
+	uint64_t keyed_ns; /* when it was taken, if its message has a key; or 0 */
 	uint32_t epoch;    /* in which it was taken or resumed */
 };
 
@@ -54,5 +55,7 @@ void client_held_follow(struct client_held *held,
 /* Lets @client resume the leases of @epoch and later ones, if it has reached a newer epoch. */
 void client_held_resume(struct client_held *held, struct petal_client *client,
 			uint32_t epoch);
+/* Lets that call resume all leases, because another front may serve the same epoch. */
+void client_held_miss(struct client_held *held);
 
 #endif

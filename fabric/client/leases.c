@@ -1,14 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Takes, extends and releases. A receipt has all that names its lease, so the backend keeps no
- * table. The receipt ends with a keyed hash. Its key has the message's stamp
- * (fabric/protocol/stamps.h), which is random, and which each later primary knows, too.
+ * table. A MAC with the ring's secret (fabric/protocol/memo.h) keeps clients from making up
+ * receipts. The hash at the end ties a receipt to its ring and its message's stamp
+ * (fabric/protocol/stamps.h). Nodes of 0.3.0 check only the hash, and ignore the MAC.
+ *
+ * A take or an extension with keyed messages ends when its note is visible
+ * (fabric/protocol/lasting.h).
  */
 #include <errno.h>
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/queue/tenancy.h"
 #include "actors/trace.h"
 #include "fabric/client/opening.h"
 #include "fabric/protocol/lasting.h"
@@ -20,6 +25,10 @@
 
 /* A take ends early when it has so many bytes. */
 #define TAKE_BYTES (4u << 20)
+/* The flags of a take that its receipts keep. The other bits belong to the MAC. */
+#define KEPT_FLAGS (PETAL_CLIENT_DETACHED | CLIENT_OWN)
+/* A lease has the number of its epoch modulo this. */
+#define EPOCHS ((PETAL_QUEUE_HOLDER >> PETAL_QUEUE_EPOCH_SHIFT) + 1)
 
 struct receipt {
 	uint8_t queue;
@@ -27,7 +36,7 @@ struct receipt {
 	uint16_t index;
 	uint32_t epoch;
 	uint64_t lsn, ordinal, lease;
-	uint32_t length, redelivered;
+	uint32_t mac, redelivered;
 	uint8_t hash[crypto_shorthash_BYTES];
 };
 
@@ -40,14 +49,80 @@ struct copy {
 	alignas(16) uint8_t bytes[];
 };
 
+struct opening_taken {
+	unsigned count;
+	struct copy *copies[];
+};
+
 /* Receipts. */
 
-uint32_t client_receipt_epoch(const struct petal_receipt *opaque)
+static struct receipt fields_of(const struct petal_receipt *opaque)
 {
 	struct receipt receipt;
 
 	memcpy(&receipt, opaque, sizeof(receipt));
-	return receipt.epoch;
+	return receipt;
+}
+
+uint32_t client_receipt_epoch(const struct petal_receipt *receipt)
+{
+	return fields_of(receipt).epoch;
+}
+
+uint64_t client_receipt_ordinal(const struct petal_receipt *receipt)
+{
+	return fields_of(receipt).ordinal;
+}
+
+bool client_receipt_is_of_queue(const struct petal_receipt *receipt)
+{
+	return (fields_of(receipt).flags & CLIENT_OWN) != 0;
+}
+
+/* Returns the first epoch whose receipts have a MAC that this opening can check; 0: none. */
+static uint32_t secret_epoch(const struct opening *opening)
+{
+	return opening->has_dedup
+		       ? petal_load(&opening->ring.log.marks->secret_epoch,
+				    PETAL_RELAXED)
+		       : 0;
+}
+
+static struct receipt with_mac(const struct opening *opening,
+			       struct receipt receipt)
+{
+	const struct petal_u64 *secret = opening->ring.log.marks->secret;
+	const uint64_t key[2] = { petal_load(&secret[0], PETAL_RELAXED),
+				  petal_load(&secret[1], PETAL_RELAXED) };
+	uint64_t mac;
+
+	receipt.flags &= KEPT_FLAGS;
+	receipt.mac = 0;
+	crypto_shorthash((uint8_t *)&mac, (const uint8_t *)&receipt,
+			 offsetof(struct receipt, hash), (const uint8_t *)key);
+	receipt.mac = (uint32_t)mac;
+	receipt.flags |= (uint8_t)(mac >> 32 & ~KEPT_FLAGS);
+	return receipt;
+}
+
+/* A receipt from before the secret can only name a lease of its own epoch. */
+static bool is_authentic(const struct opening *opening,
+			 const struct receipt *receipt)
+{
+	const struct petal_queue_lease lease = { .word = receipt->lease };
+	struct receipt right;
+
+	if (secret_epoch(opening) == 0)
+		return true;
+	if (receipt->epoch < secret_epoch(opening))
+		return opening->ring.log.geometry.epoch - receipt->epoch <
+			       EPOCHS &&
+		       petal_queue_lease_owner(&lease) >>
+				       PETAL_QUEUE_EPOCH_SHIFT ==
+			       receipt->epoch % EPOCHS;
+	right = with_mac(opening, *receipt);
+	return ((right.mac ^ receipt->mac) |
+		(uint32_t)(right.flags ^ receipt->flags)) == 0;
 }
 
 static void hash_of(const struct opening *opening,
@@ -75,35 +150,31 @@ static void write_receipt(const struct opening *opening,
 {
 	struct receipt receipt = {
 		.queue = (uint8_t)message->queue,
-		.flags = (uint8_t)flags,
+		.flags = (uint8_t)(flags & KEPT_FLAGS),
 		.index = (uint16_t)message->index,
 		.epoch = opening->ring.log.geometry.epoch,
 		.lsn = message->lsn,
 		.ordinal = message->ordinal,
 		.lease = message->lease,
-		.length = message->length,
 		.redelivered = message->redelivered,
 	};
 
+	if (secret_epoch(opening) != 0)
+		receipt = with_mac(opening, receipt);
 	hash_of(opening, &receipt, receipt.hash);
 	memcpy(ret_receipt, &receipt, sizeof(receipt));
 }
 
-int opening_lease(struct opening *opening, const struct petal_receipt *opaque,
-		  struct petal_message *ret_message)
+/* Returns false if no opening of this ring has made the receipt for a message. */
+static bool read_receipt(const struct opening *opening,
+			 const struct petal_receipt *opaque,
+			 struct petal_message *ret_message)
 {
-	struct petal_log *log = &opening->ring.log;
+	const struct receipt receipt = fields_of(opaque);
 	uint8_t hash[crypto_shorthash_BYTES];
-	struct petal_queue_found found;
-	struct receipt receipt;
 
-	memcpy(&receipt, opaque, sizeof(receipt));
 	hash_of(opening, &receipt, hash);
-	if (sodium_memcmp(hash, receipt.hash, sizeof(hash)) != 0 ||
-	    !opening_has_queue(opening, receipt.queue))
-		return -ESTALE;
 	*ret_message = (struct petal_message){
-		.length = receipt.length,
 		.queue = receipt.queue,
 		.lsn = receipt.lsn,
 		.index = receipt.index,
@@ -111,16 +182,243 @@ int opening_lease(struct opening *opening, const struct petal_receipt *opaque,
 		.ordinal = receipt.ordinal,
 		.lease = receipt.lease,
 	};
+	return memcmp(hash, receipt.hash, sizeof(hash)) == 0 &&
+	       is_authentic(opening, &receipt) &&
+	       opening_has_queue(opening, receipt.queue) &&
+	       (receipt.flags & CLIENT_OWN) == 0;
+}
+
+int opening_lease(struct opening *opening, const struct petal_receipt *opaque,
+		  struct petal_message *ret_message)
+{
+	const struct receipt receipt = fields_of(opaque);
+	struct petal_log *log = &opening->ring.log;
+	struct petal_queue_found found;
+
+	if (!read_receipt(opening, opaque, ret_message))
+		return -ESTALE;
 	if (petal_ring_is_far(&opening->ring))
 		return 0;
-	if (receipt.epoch != log->geometry.epoch ||
-	    (receipt.flags & PETAL_CLIENT_DETACHED) != 0)
-		return petal_lasting_resume(log, opening->ring.owner,
-					    petal_clock_now_ns(), ret_message);
-	if (petal_queue_look(&log->queues[receipt.queue - 1], receipt.ordinal,
-			     &found) != -ENOENT)
+	if (receipt.epoch == log->geometry.epoch &&
+	    (receipt.flags & PETAL_CLIENT_DETACHED) == 0) {
+		if (petal_queue_look(&log->queues[receipt.queue - 1],
+				     receipt.ordinal, &found) == -ENOENT)
+			return 0;
 		ret_message->pos = found.item.pos;
-	return 0;
+		/* Only the lease of a keyed message outlives its front. */
+		if (found.lease.word == receipt.lease || found.key == 0 ||
+		    found.item.lsn != receipt.lsn)
+			return 0;
+	}
+	return petal_lasting_resume(log, opening->ring.owner,
+				    petal_clock_now_ns(), ret_message);
+}
+
+/* Notes. */
+
+static bool needs_note(struct opening *opening,
+		       const struct petal_receipt *receipt,
+		       struct petal_message *ret_message)
+{
+	struct petal_queue_found found;
+
+	return opening_lease(opening, receipt, ret_message) == 0 &&
+	       petal_queue_look(
+		       &opening->ring.log.queues[ret_message->queue - 1],
+		       ret_message->ordinal, &found) != -ENOENT &&
+	       found.key != 0 && found.lease.word == ret_message->lease &&
+	       found.due_ns > petal_clock_now_ns() &&
+	       (petal_queue_lease_owner(&found.lease) & PETAL_QUEUE_LASTING) !=
+		       0;
+}
+
+/* Publishes the notes of a take or an extension. Returns as opening_change(). */
+static bool note_leases(struct opening *opening, struct petal_client_call *call)
+{
+	struct opening_record *record = opening_record(call);
+	const struct opening_taken *taken = record->taken;
+	unsigned all = taken != NULL ? taken->count : call->receipt_count;
+	struct petal_message messages[PETAL_MEMO_ENTRIES_MAX];
+
+	while (record->noted < all) {
+		unsigned at = record->noted, count = 0;
+
+		for (; at < all && count < PETAL_MEMO_ENTRIES_MAX; at++)
+			count += needs_note(
+				opening,
+				taken != NULL
+					? &taken->copies[at]->message.receipt
+					: &call->receipts[at],
+				&messages[count]);
+		/* Without its majority, the ring cannot tell which leases there are. */
+		if (!petal_log_hands_out(&opening->ring.log,
+					 petal_clock_now_ns()) ||
+		    (count > 0 &&
+		     petal_ring_note(&opening->ring, messages, count,
+				     &record->ticket.end_pos) != 0))
+			return false;
+		record->noted = (uint16_t)at;
+	}
+	record->after = opening->ring.sequence;
+	if (record->ticket.end_pos == 0)
+		opening_deliver(opening, call);
+	else
+		opening_enter(&opening->levels[PETAL_LEVEL_MEM2], call);
+	return true;
+}
+
+/* Ends a call with its result, and frees the copies. */
+static void end_with(struct opening *opening, struct petal_client_call *call,
+		     struct copy *const *copies, unsigned count)
+{
+	const struct petal_client_message *messages[PETAL_CLIENT_TAKE_MAX];
+
+	for (unsigned i = 0; i < count; i++)
+		messages[i] = &copies[i]->message;
+	call->messages = count > 0 ? messages : NULL;
+	opening_end(opening, call, call->result, NULL);
+	while (count > 0)
+		free(copies[--count]);
+}
+
+void opening_deliver(struct opening *opening, struct petal_client_call *call)
+{
+	struct opening_taken *taken = opening_record(call)->taken;
+
+	if (taken == NULL)
+		opening_end(opening, call, call->result, NULL);
+	else
+		end_with(opening, call, taken->copies, taken->count);
+	free(taken);
+}
+
+static void give_back(struct opening *opening, struct copy *const *copies,
+		      unsigned count)
+{
+	bool is_ours = !client_is_inherited(opening->backend.client);
+	struct petal_message message;
+
+	for (unsigned i = 0; i < count; i++) {
+		if (is_ours &&
+		    read_receipt(opening, &copies[i]->message.receipt,
+				 &message))
+			petal_ring_release(&opening->ring, &message, 0, 0);
+		free(copies[i]);
+	}
+}
+
+void opening_untake(struct opening *opening, struct petal_client_call *call)
+{
+	struct opening_record *record = opening_record(call);
+
+	if (call->verb != PETAL_CLIENT_TAKE || record->taken == NULL)
+		return;
+	give_back(opening, record->taken->copies, record->taken->count);
+	free(record->taken);
+	record->taken = NULL;
+}
+
+/* Ownership. Its receipt needs no MAC, because only the owner knows the tenant. */
+
+static void tie(struct opening *opening, struct petal_queue *queue)
+{
+	petal_queue_tie(queue,
+			client_settings(opening->backend.client)->front == NULL
+				? opening->ring.owner
+				: 0);
+}
+
+static bool own(struct opening *opening, struct petal_client_call *call)
+{
+	struct petal_ring *ring = &opening->ring;
+	struct petal_queue *queue = &ring->log.queues[call->queue - 1];
+	const struct petal_queue_tenancy wanted = {
+		call->lsn, call->for_ns != 0 ? call->for_ns : queue->lease_ns
+	};
+	const struct petal_message whole = { .queue = call->queue,
+					     .lease = call->lsn };
+	struct petal_client_message message = {
+		.size = sizeof(message),
+		.bytes = "",
+		.queue = call->queue,
+		.name = "",
+	};
+	const struct petal_client_message *list = &message;
+	uint64_t now_ns = petal_clock_now_ns();
+
+	if (!opening->has_dedup || wanted.tenant == 0) {
+		opening_end(
+			opening, call, -EOPNOTSUPP,
+			"ownership needs release 0.4.0 on the client and on the ring's primary");
+		return true;
+	}
+	call->result =
+		petal_log_hands_out(&ring->log, now_ns)
+			? petal_queue_apply(queue, ring->owner, wanted, now_ns)
+			: -EAGAIN;
+	if (call->result == 1)
+		ring_wake_node(ring);
+	if (call->result != 0)
+		return false;
+	tie(opening, queue);
+	write_receipt(opening, &whole, CLIENT_OWN, &message.receipt);
+	call->messages = &list;
+	opening_end(opening, call, 1, NULL);
+	return true;
+}
+
+bool opening_retake(struct opening *opening, struct petal_client_call *call)
+{
+	return (call->flags & CLIENT_OWN) != 0 ? own(opening, call)
+					       : note_leases(opening, call);
+}
+
+static bool is_for_absent(const struct petal_client_call *call)
+{
+	return (call->flags & CLIENT_FOR_HOLDER) != 0 &&
+	       call->reason == CLIENT_HOLDER_ABSENT;
+}
+
+static int change_tenancy(struct opening *opening,
+			  const struct petal_client_call *call,
+			  struct receipt receipt)
+{
+	uint64_t now_ns = petal_clock_now_ns();
+	struct petal_queue *queue;
+	int err = 0;
+
+	if (!opening->has_dedup || !opening_has_queue(opening, receipt.queue))
+		return -ESTALE;
+	if (!petal_log_hands_out(&opening->ring.log, now_ns))
+		return -EAGAIN;
+	queue = &opening->ring.log.queues[receipt.queue - 1];
+	if (!petal_queue_is_tenant(queue, receipt.lease, now_ns))
+		return -ESTALE;
+	tie(opening, queue);
+	if (call->verb == PETAL_CLIENT_RELEASE && !is_for_absent(call))
+		err = petal_queue_renew(queue, receipt.lease, now_ns, 0);
+	else if ((call->flags & CLIENT_FOR_HOLDER) == 0)
+		err = petal_queue_renew(queue, receipt.lease, now_ns,
+					call->for_ns);
+	ring_wake_node(&opening->ring);
+	return err;
+}
+
+/* Whether a take would go against a tenancy, or speaks for one that is over. */
+static bool is_fenced(const struct opening *opening,
+		      const struct petal_client_call *call)
+{
+	const struct petal_queue *queue =
+		&opening->ring.log.queues[call->queue - 1];
+	uint64_t now_ns;
+
+	if (!opening->has_dedup)
+		return (call->flags & CLIENT_AS_OWNER) != 0;
+	if ((call->flags & CLIENT_AS_OWNER) == 0)
+		return petal_queue_applicant(queue).tenant != 0;
+	now_ns = petal_clock_now_ns();
+	return !petal_queue_is_tenant(queue, call->lsn, now_ns) &&
+	       petal_log_hands_out(&opening->ring.log, now_ns);
 }
 
 /* Extending and releasing. */
@@ -133,6 +431,22 @@ static void note_change(struct opening *opening, uint32_t queue)
 	if (!petal_ring_is_far(ring) &&
 	    petal_lasting_changed(&ring->log, queue))
 		ring_wake_node(ring);
+}
+
+/* A heartbeat never succeeds, so that no front counts the lease as that of its connection. */
+static int vouch(struct opening *opening, const struct petal_receipt *receipt)
+{
+	struct petal_log *log = &opening->ring.log;
+	uint64_t now_ns = petal_clock_now_ns();
+	struct petal_message message;
+
+	if (!opening->has_dedup)
+		return -ESRCH;
+	if (!petal_log_hands_out(log, now_ns))
+		return -EAGAIN;
+	if (read_receipt(opening, receipt, &message))
+		petal_lasting_vouch(log, now_ns, &message);
+	return -ESRCH;
 }
 
 static int change_one(struct opening *opening,
@@ -150,10 +464,17 @@ static int change_one(struct opening *opening,
 	/* A former primary's front passes a late resumption on, while the holder comes itself. */
 	if (is_for_holder && call->verb == PETAL_CLIENT_EXTEND &&
 	    call->lsn != epoch)
-		return -ESRCH;
+		return call->lsn == 0 ? vouch(opening, receipt) : -ESRCH;
+	if (client_receipt_is_of_queue(receipt))
+		return change_tenancy(opening, call, fields_of(receipt));
 	err = opening_lease(opening, receipt, &message);
 	if (err < 0)
 		return err;
+	if (is_for_absent(call) && opening->has_dedup &&
+	    petal_queue_orphan(&opening->ring.log.queues[message.queue - 1],
+			       &(struct petal_queue_lease){ message.ordinal,
+							    message.lease }))
+		return 0;
 	if (call->verb == PETAL_CLIENT_RELEASE)
 		return petal_ring_release(&opening->ring, &message,
 					  call->for_ns, call->reason);
@@ -169,7 +490,7 @@ static int change_one(struct opening *opening,
 bool opening_change(struct opening *opening, struct petal_client_call *call)
 {
 	/* A call that is tried again goes on where it has stopped. */
-	uint64_t *next = &client_state(call)->words[0];
+	uint32_t *next = &opening_record(call)->next;
 
 	if (*next == 0)
 		call->result = 0;
@@ -184,6 +505,9 @@ bool opening_change(struct opening *opening, struct petal_client_call *call)
 			note_change(opening, petal_receipt_queue(
 						     &call->receipts[*next]));
 	}
+	if (opening->has_dedup && call->verb == PETAL_CLIENT_EXTEND &&
+	    (call->flags & CLIENT_FOR_HOLDER) == 0)
+		return note_leases(opening, call);
 	opening_end(opening, call, call->result, NULL);
 	return true;
 }
@@ -200,6 +524,12 @@ static int lease(struct opening *opening, const struct petal_client_call *call,
 	/* The log would get no word of this lease before the epoch ends. */
 	if (petal_load(&ring->log.marks->is_paused, PETAL_RELAXED) != 0)
 		return -PETAL_EUNKNOWN;
+	if (is_fenced(opening, call))
+		return -EPERM;
+	if ((call->flags & CLIENT_AS_OWNER) != 0)
+		return petal_ring_lease(ring, call->queue,
+					ring->owner | PETAL_QUEUE_TENANT,
+					ret_message);
 	return petal_ring_lease(
 		ring, call->queue,
 		petal_lasting_holder(&ring->log, call->queue, ring->owner,
@@ -242,7 +572,11 @@ static int fill(struct opening *opening, const struct petal_client_call *call,
 	err = petal_ring_message_name(ring, message, copy->name);
 	if (err == 0 && call->for_ns != 0)
 		err = petal_ring_extend(ring, message, call->for_ns);
-	return err;
+	/* This process may have been suspended since its first check. */
+	return err == 0 && (call->flags & CLIENT_AS_OWNER) != 0 &&
+			       is_fenced(opening, call)
+		       ? -EPERM
+		       : err;
 }
 
 /* Returns as petal_ring_take(). */
@@ -271,19 +605,38 @@ static int take_one(struct opening *opening,
 	return err;
 }
 
-/* Returns whether the call has ended. */
+/* Keeps the messages of a take until their leases are replicated. */
+static void hold_back(struct opening *opening, struct petal_client_call *call,
+		      struct copy *const *copies, unsigned count)
+{
+	struct opening_taken *taken =
+		malloc(sizeof(*taken) + count * sizeof(struct copy *));
+
+	if (taken == NULL) {
+		give_back(opening, copies, count);
+		opening_end(opening, call, -ENOMEM, NULL);
+		return;
+	}
+	taken->count = count;
+	memcpy(taken->copies, copies, count * sizeof(struct copy *));
+	opening_record(call)->taken = taken;
+	if (!note_leases(opening, call))
+		opening_enter(&opening->polled, call);
+}
+
+/* Returns false if the call has to wait for a message. */
 static bool serve(struct opening *opening, struct petal_client_call *call)
 {
-	const struct petal_client_message *messages[PETAL_CLIENT_TAKE_MAX];
 	struct copy *copies[PETAL_CLIENT_TAKE_MAX];
 	uint64_t bytes = 0, for_ns = call->for_ns;
+	bool has_key = false;
 	unsigned count = 0;
 	int err = 0;
 
 	while (count < call->most && bytes < TAKE_BYTES &&
 	       (err = take_one(opening, call, &copies[count])) == 0) {
-		messages[count] = &copies[count]->message;
-		bytes += messages[count++]->length;
+		has_key |= copies[count]->message.key != 0;
+		bytes += copies[count++]->message.length;
 	}
 	if (err == -PETAL_EUNKNOWN)
 		opening->wants_poll = true;
@@ -294,10 +647,11 @@ static bool serve(struct opening *opening, struct petal_client_call *call)
 	client_lease_until(opening->backend.client,
 			   petal_clock_after_ns(petal_clock_now_ns(), for_ns));
 	note_change(opening, call->queue);
-	call->messages = messages;
-	opening_end(opening, call, count > 0 ? (int)count : err, NULL);
-	while (count > 0)
-		free(copies[--count]);
+	call->result = count > 0 ? (int)count : err;
+	if (has_key && opening->has_dedup)
+		hold_back(opening, call, copies, count);
+	else
+		end_with(opening, call, copies, count);
 	return true;
 }
 
@@ -306,6 +660,10 @@ void opening_begin_take(struct opening *opening, struct petal_client_call *call)
 {
 	struct client_list *takes = &opening->takes[call->queue - 1];
 
+	if (!opening->is_lost && is_fenced(opening, call)) {
+		opening_end(opening, call, -EPERM, NULL);
+		return;
+	}
 	if (!opening->is_lost && client_list_is_empty(takes) &&
 	    !petal_ring_is_far(&opening->ring) &&
 	    client_settings(opening->backend.client)->front == NULL &&

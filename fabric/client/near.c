@@ -233,6 +233,14 @@ static void on_outcome(struct petal_client_call *question)
 	}
 	if (call != NULL)
 		forget_doubt(doubt);
+	/* The dedup table remembers a named call for longer than its session. */
+	if (call != NULL && result == -ENODATA &&
+	    frame_is_named(frame_name_of(call)) &&
+	    (client_ring(near->backend.client)->with_ids &
+	     CLIENT_RING_ALL_DEDUP) != 0) {
+		client_state(call)->is_doubtful = true;
+		result = 0;
+	}
 	if (call != NULL && result == 0) {
 		client_state(call)->session = 0;
 		client_list_init(&again);

@@ -17,6 +17,8 @@
 #define PAUSE_MIN_NS PETAL_US(100)
 #define PAUSE_MAX_NS PETAL_MS(8)
 #define ALIVE_NS PETAL_MS(250)
+/* So long a call may outlast its deadline, to wait for petald or for a note. */
+#define LATE_NS PETAL_S(2)
 #define CUT_OFF \
 	"the ring's primary is stopped, or cut off from the other members"
 
@@ -79,6 +81,7 @@ static void ask(struct opening *opening, struct petal_client_call *call,
 	if (client_link_ask(&opening->link, request) < 0)
 		return;
 	opening->asker = call;
+	opening->is_inquiring = call == NULL;
 	opening->asked_id = opening->link.node.request_id;
 }
 
@@ -155,6 +158,15 @@ static void find_outcomes(struct opening *opening)
 			      opening->ring.name, "session",
 			      (json_int_t)call->lsn, "sequence",
 			      (json_int_t)call->for_ns));
+}
+
+static void inquire(struct opening *opening)
+{
+	if (client_list_is_empty(&opening->inquiries))
+		return;
+	opening->wants_poll = true;
+	if (opening->is_due && may_ask(opening) && !is_cut_off(opening))
+		ask(opening, NULL, opening_inquiry(opening));
 }
 
 /* Fates. */
@@ -325,7 +337,8 @@ static bool look_at_counts(struct opening *opening,
 			   (json_int_t)petal_ring_length_max(ring),
 			   "record_max",
 			   (json_int_t)(ring->log.ring.length_max -
-					PETAL_RECORD_ENVELOPE_BYTES),
+					PETAL_RECORD_ENVELOPE_BYTES -
+					PETAL_DEDUP_TRAILER_BYTES(1)),
 			   "queues", queues);
 	call->answer = text = json_dumps(answer, JSON_COMPACT);
 	json_decref(answer);
@@ -347,6 +360,8 @@ static void try_call(struct opening *opening, struct petal_client_call *call)
 	else if (call->verb == PETAL_CLIENT_AWAIT ||
 		 call->verb == PETAL_CLIENT_DRAIN)
 		has_ended = look_at_fate(opening, call);
+	else if (call->verb == PETAL_CLIENT_TAKE)
+		has_ended = opening_retake(opening, call);
 	else
 		has_ended = opening_change(opening, call);
 	if (!has_ended)
@@ -373,6 +388,8 @@ static void on_answer(struct client_link *link, struct client_answer *answer)
 	opening->asked_id = 0;
 	if (answer->err == -EPIPE || answer->err == -PETAL_ENOTPRIMARY)
 		opening_lose(opening, link->node.error);
+	else if (opening->is_inquiring && !is_cut_off(opening))
+		opening_inquired(opening, answer->object);
 	else if (call == NULL)
 		return;
 	else if (call->verb == CLIENT_OUTCOME)
@@ -448,6 +465,27 @@ static void tell_of_stop(struct opening *opening)
 		client_wait_for(client, 0, NULL);
 }
 
+static bool all_have_dedup(const struct opening *opening)
+{
+	return opening->has_dedup &&
+	       petal_load(&opening->ring.log.marks->all_have_dedup,
+			  PETAL_RELAXED) != 0;
+}
+
+/* An older node may come or go within an epoch. */
+static void follow_releases(struct opening *opening)
+{
+	const struct client_ring *known = client_ring(opening->backend.client);
+	struct client_ring ring;
+
+	if (((known->with_ids & CLIENT_RING_ALL_DEDUP) != 0) ==
+	    all_have_dedup(opening))
+		return;
+	ring = *known;
+	ring.with_ids ^= CLIENT_RING_ALL_DEDUP;
+	client_reach(opening->backend.client, &ring);
+}
+
 static void opening_flush(struct client_backend *backend)
 {
 	struct opening *opening = opening_of(backend);
@@ -459,10 +497,13 @@ static void opening_flush(struct client_backend *backend)
 		return;
 	opening_send(opening);
 	tell_of_stop(opening);
+	follow_releases(opening);
+	inquire(opening);
 	find_outcomes(opening);
 	if (opening->is_due)
 		poll_calls(opening);
 	opening_take(opening);
+	opening_await(opening);
 	opening->is_due = false;
 	if (opening->wants_poll || !client_list_is_empty(&opening->polled)) {
 		if (opening->poll.place == 0)
@@ -498,7 +539,8 @@ static void opening_start(struct client_backend *backend,
 	} else if ((is_watch || call->verb == PETAL_CLIENT_TAKE) &&
 		   !opening_has_queue(opening, call->queue)) {
 		opening_refuse(opening, call, call->queue);
-	} else if (call->verb == PETAL_CLIENT_TAKE) {
+	} else if (call->verb == PETAL_CLIENT_TAKE &&
+		   (call->flags & CLIENT_OWN) == 0) {
 		look_at_node(opening);
 		opening_begin_take(opening, call);
 	} else {
@@ -519,6 +561,49 @@ static bool hands_out(const struct opening *opening)
 		petal_load(&ring->log.marks->is_paused, PETAL_RELAXED) == 0);
 }
 
+/* Returns whether a call goes on after its deadline, because its true result is near. */
+static bool postpone(struct opening *opening, struct petal_client_call *call)
+{
+	struct opening_record *record = opening_record(call);
+	const struct client_state *state = client_state(call);
+	bool is_unsent = opening_is_named(opening, call) &&
+			 state->session == 0 && record->lsn == 0;
+	bool is_noting = call->verb == PETAL_CLIENT_TAKE
+				 ? record->taken != NULL ||
+					   ((call->flags & CLIENT_OWN) != 0 &&
+					    call->result == 1)
+				 : call->verb == PETAL_CLIENT_EXTEND &&
+					   record->noted > 0;
+
+	if (!(is_unsent || is_noting) || record->is_late || opening->is_lost ||
+	    is_cut_off(opening))
+		return false;
+	record->is_late = true;
+	/* A client of 0.3.0 does not say that it repeats a call. */
+	if (is_unsent && (!record->needs_inquiry || record->otherwise == 0))
+		opening_inquire(opening, call, -EAGAIN);
+	client_postpone(opening->backend.client, call,
+			petal_clock_now_ns() + LATE_NS);
+	return true;
+}
+
+static void expire_take(struct opening *opening, struct petal_client_call *call)
+{
+	struct petal_client *client = opening->backend.client;
+	bool is_known = hands_out(opening) &&
+			opening_record(call)->taken == NULL;
+
+	opening_untake(opening, call);
+	if (is_known && (call->flags & CLIENT_OWN) == 0)
+		client_end(client, call, 0, NULL);
+	else if (is_known && call->result == -EBUSY &&
+		 !client_state(call)->is_cancelled)
+		client_end(client, call, -EBUSY,
+			   "another program owns this queue");
+	else
+		client_give_up(client, call);
+}
+
 static void opening_expire(struct client_backend *backend,
 			   struct petal_client_call *call)
 {
@@ -526,10 +611,12 @@ static void opening_expire(struct client_backend *backend,
 
 	if (opening->asker == call)
 		opening->asker = NULL;
+	if (postpone(opening, call))
+		return;
 	if (call->verb == PETAL_CLIENT_AWAIT)
 		client_end(backend->client, call, call->result, NULL);
-	else if (call->verb == PETAL_CLIENT_TAKE && hands_out(opening))
-		client_end(backend->client, call, 0, NULL);
+	else if (call->verb == PETAL_CLIENT_TAKE)
+		expire_take(opening, call);
 	else
 		client_give_up(backend->client, call);
 }
@@ -567,6 +654,7 @@ static void for_each_list(struct opening *opening, struct client_list *calls,
 	visit(calls, &opening->held_puts);
 	visit(calls, &opening->polled);
 	visit(calls, &opening->outcomes);
+	visit(calls, &opening->inquiries);
 	for (unsigned i = 0; i < PETAL_LEVEL_COUNT; i++) {
 		visit(calls, &opening->parked[i]);
 		visit(calls, &opening->levels[i]);
@@ -583,12 +671,21 @@ static void show_log(struct petal_client *client, const struct petal_log *log)
 		route->log = log;
 }
 
+static void untake_all(struct opening *opening, struct client_list *list)
+{
+	for (struct client_list *link = list->next; link != list;
+	     link = link->next)
+		opening_untake(opening, client_call_of(link));
+}
+
 static void opening_close(struct client_backend *backend,
 			  struct client_list *calls)
 {
 	struct opening *opening = opening_of(backend);
 	struct petal_client *client = backend->client;
 
+	untake_all(opening, &opening->polled);
+	untake_all(opening, &opening->levels[PETAL_LEVEL_MEM2]);
 	for_each_list(opening, calls, client_list_splice);
 	client_timer(client, &opening->poll, PETAL_CLOCK_NEVER);
 	client_timer(client, &opening->alive, PETAL_CLOCK_NEVER);
@@ -622,6 +719,13 @@ static int describe(struct opening *opening)
 		if (log->geometry.queues[i].known_ids != 0)
 			ring.with_ids |= UINT32_C(1) << i;
 	}
+	opening->has_dedup =
+		!petal_ring_is_far(&opening->ring) &&
+		petal_load(&log->marks->has_dedup, PETAL_RELAXED) != 0;
+	if (opening->has_dedup)
+		ring.with_ids |= CLIENT_RING_DEDUP;
+	if (all_have_dedup(opening))
+		ring.with_ids |= CLIENT_RING_ALL_DEDUP;
 	client_resume(opening->backend.client, 0);
 	return client_reach(opening->backend.client, &ring);
 }

@@ -3,6 +3,7 @@
 #define PETAL_FABRIC_CLIENT_OPENING_H
 
 #include "fabric/client/link.h"
+#include "fabric/client/names.h"
 #include "fabric/ring.h"
 
 /**
@@ -10,6 +11,7 @@
  *
  *    opening.c    open, lose and close; outcomes, fates and counts
  *    records.c    forwards: pack them into records, and wait for their levels
+ *    inquiry.c    the outcomes of forwards that may have run before
  *    leases.c     take, extend and release; receipts
  *
  * petald signals one eventfd when a record has reached its level, or when a queue has a message
@@ -29,7 +31,7 @@ int client_opening_open(struct petal_client *client, struct client_link *link,
 			void (*lose)(void *context, int err, const char *why),
 			void *context, struct client_backend **ret_backend);
 
-/* The rest is for the three files. */
+/* The rest is for these files. */
 
 struct opening {
 	struct client_backend backend;
@@ -38,6 +40,7 @@ struct opening {
 	struct client_watch signal;
 	void (*lose)(void *context, int err, const char *why);
 	void *context;
+	bool has_dedup; /* as in struct petal_log_marks */
 	bool is_lost;
 	bool is_stopped; /* the client has said that petald does not answer */
 
@@ -67,6 +70,8 @@ struct opening {
 	/* The call for which petald was asked, or NULL; and the id of that request, or 0. */
 	struct petal_client_call *asker;
 	uint64_t asked_id;
+	struct client_list inquiries; /* named forwards, in their order */
+	bool is_inquiring;            /* the last request was for these */
 };
 
 /* The words of a call that waits for a level. */
@@ -77,7 +82,27 @@ struct __attribute__((may_alias)) opening_record {
 	uint64_t after; /* the opening's last sequence when the wait began */
 	bool is_packed; /* the record has other calls, too */
 	bool is_alone; /* the ring has refused a record with this call and others */
+	bool is_late; /* its deadline was postponed */
+	/* For inquiry.c: */
+	bool was_repeated; /* before it came to this opening */
+	bool needs_inquiry, is_asked;
+	int otherwise; /* the result if the dedup table lacks the call; 0: it is sent */
+	uint32_t next; /* its place in the request; or the next receipt to serve */
+	/* For leases.c: */
+	uint16_t noted;              /* receipts */
+	struct opening_taken *taken; /* messages that wait for their note */
 };
+
+static_assert(sizeof(struct opening_record) <=
+		      sizeof(((struct client_state *)NULL)->words),
+	      "layout");
+
+static inline bool opening_is_named(const struct opening *opening,
+				    struct petal_client_call *call)
+{
+	return opening->has_dedup && call->verb == PETAL_CLIENT_FORWARD &&
+	       frame_is_named(frame_name_of(call));
+}
 
 static inline struct opening_record *
 opening_record(struct petal_client_call *call)
@@ -111,6 +136,18 @@ void opening_forward(struct opening *opening, struct petal_client_call *call);
 /* Ends the calls whose records have reached their levels, also in a lost ring. */
 void opening_collect(struct opening *opening);
 void opening_send(struct opening *opening);
+/* Asks petald for a signal when the next call can end. */
+void opening_await(struct opening *opening);
+
+/* inquiry.c */
+
+void opening_inquire(struct opening *opening, struct petal_client_call *call,
+		     int otherwise);
+/* Makes the request for the first calls, and serves its answer. */
+json_t *opening_inquiry(struct opening *opening);
+void opening_inquired(struct opening *opening, const json_t *answer);
+/* Lets the calls go on that wait for no answer any more. */
+void opening_pass_inquired(struct opening *opening);
 
 /* leases.c */
 
@@ -123,5 +160,11 @@ bool opening_change(struct opening *opening, struct petal_client_call *call);
 void opening_begin_take(struct opening *opening,
 			struct petal_client_call *call);
 void opening_take(struct opening *opening);
+/* Serves a take with CLIENT_OWN, or one whose note had no room. Returns as opening_change(). */
+bool opening_retake(struct opening *opening, struct petal_client_call *call);
+/* Ends a take or an extension whose notes are visible. */
+void opening_deliver(struct opening *opening, struct petal_client_call *call);
+/* Gives back the messages of a take that will not be delivered, if there are any. */
+void opening_untake(struct opening *opening, struct petal_client_call *call);
 
 #endif

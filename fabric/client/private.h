@@ -17,6 +17,8 @@
  *      opening.c    an opening of the ring (with records.c and leases.c), or to
  *      remote.c     a front. This is also the backend for petal://
  *    held.c       the leases that the client resumes in a new epoch
+ *    heartbeat.c  heartbeats for these leases
+ *    names.c      the sequence numbers of forwards
  *    asks.c       the calls that near.c passes to petald
  *    link.c       requests to petald, without waiting
  *
@@ -98,13 +100,14 @@ struct __attribute__((may_alias)) client_state {
 	uint64_t serial; /* rises with each call of the client */
 	/* Not 0: the ring may have this forward as this record (fabric/sessions.h). */
 	uint64_t session, sequence;
-	uint32_t first; /* index of the call's first output in that record */
+	uint16_t first; /* index of the call's first output in that record */
 	uint8_t stage;  /* for client.c */
 	bool is_cancelled;
-	/* A front may have got this forward. So its outputs keep the ids of client_output(). */
+	bool has_own_name, needs_ids; /* for names.c */
+	/* A front may have got this forward. */
 	bool is_doubtful;
 	uint8_t place; /* for near.c */
-	/* For remote.c, through all backends. Zero at first, unless a front has set it. */
+	/* For names.c, through all backends. Zero at first, unless a front has set it. */
 	uint64_t name[4];
 	uint64_t words[8]; /* for the backend; zero at its start() */
 };
@@ -141,9 +144,23 @@ client_list_first(const struct client_list *list)
  * A flag of the calls that the library makes for the holder of leases (held.h). Such an extension
  * only resumes its lease in the epoch "lsn", and gives -ESRCH in any other. Such a release skips a
  * lease unless it was taken in the present epoch, or "lsn" is that epoch. Such a look only makes
- * the client reach its ring.
+ * the client reach its ring. An extension with "lsn" 0 is a heartbeat (heartbeat.h).
  */
 #define CLIENT_FOR_HOLDER 0x80u
+/* The "reason" of such a release if the holder may live. Keyed messages then wait for it. */
+#define CLIENT_HOLDER_ABSENT (-ENOLINK)
+
+/*
+ * A flag of a take: lease the queue itself for the term "for_ns" (actors/queue/tenancy.h). The
+ * result is an empty message, whose receipt can be extended and released; or, finally, -EBUSY.
+ * Until that release, client.c sets CLIENT_AS_OWNER in the client's takes from this queue, so that
+ * they give -EPERM once the ownership is lost. With both flags, it sets "lsn" to the tenant.
+ */
+#define CLIENT_OWN 0x40u
+#define CLIENT_AS_OWNER 0x20u
+
+bool client_receipt_is_of_queue(const struct petal_receipt *receipt);
+uint64_t client_receipt_ordinal(const struct petal_receipt *receipt);
 
 /* The epoch in which a lease was taken. */
 uint32_t client_receipt_epoch(const struct petal_receipt *receipt);
@@ -184,7 +201,9 @@ struct client_ring {
 };
 
 /* A bit of with_ids: the ring's primary executes each named forward once. */
-#define CLIENT_RING_LEDGER (UINT32_C(1) << 31)
+#define CLIENT_RING_DEDUP (UINT32_C(1) << 31)
+/* So does each node that may become the primary. */
+#define CLIENT_RING_ALL_DEDUP (UINT32_C(1) << 30)
 
 /* The address and the options, with the environment applied. Texts may be NULL. */
 struct client_settings {
@@ -238,8 +257,8 @@ void client_postpone(struct petal_client *client,
 		     struct petal_client_call *call, uint64_t at_ns);
 
 /*
- * Gets output @i of a forward. If the call is_doubtful and the queue has known_ids, an output
- * without an id gets one, which is the same each time. So set is_doubtful before the first send.
+ * Gets output @i of a forward. A primary before 0.4.0 ignores names. So if a call was named while
+ * the cluster had such a node, its outputs get ids in queues with known_ids, the same each time.
  */
 struct petal_output client_output(const struct petal_client *client,
 				  struct petal_client_call *call, unsigned i);

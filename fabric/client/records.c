@@ -4,7 +4,7 @@
  *
  * The ring accepts or refuses a record as a whole. So a record has only puts, or only
  * acknowledgements, or one call with both. If a record of several calls is refused, each of them is
- * sent again alone.
+ * sent again alone. The calls of a record either all have names, or none has.
  *
  * A full ring may have room only for the acknowledgement of one message (fabric/protocol/room.h).
  * So each poll tries the held acknowledgements one by one. A held put holds all later puts for its
@@ -40,6 +40,10 @@ struct pack {
 	unsigned input_count, output_count, call_count;
 	uint64_t bytes;
 	enum petal_level level;
+	struct {
+		struct petal_dedup_trailer head;
+		struct petal_dedup_calls at[PETAL_DEDUP_CALLS_MAX];
+	} trailer;
 };
 
 static uint32_t queues_of(const struct petal_client_call *call)
@@ -101,12 +105,30 @@ void opening_forward(struct opening *opening, struct petal_client_call *call)
 		if (!check_output(opening, call, &call->outputs[i]))
 			return;
 	}
-	if (call->output_count > 0)
-		opening_enter(&opening->puts, call);
-	else if (call->receipt_count > 0)
-		opening_enter(&opening->acks, call);
-	else
+	opening_record(call)->was_repeated = call->for_ns != 0;
+	if (call->output_count == 0 && call->receipt_count == 0)
 		opening_end(opening, call, 0, NULL);
+	else if (opening_is_named(opening, call) && call->for_ns != 0)
+		opening_inquire(opening, call, 0);
+	else if (opening_is_named(opening, call) &&
+		 !client_list_is_empty(&opening->inquiries))
+		opening_enter(&opening->inquiries, call);
+	else
+		opening_enter(call->output_count > 0 ? &opening->puts
+						     : &opening->acks,
+			      call);
+}
+
+/* Ends a forward that this opening cannot execute, unless another copy of it has run. */
+static void fail(struct opening *opening, struct petal_client_call *call,
+		 int err)
+{
+	client_state(call)->is_doubtful |= err == -EALREADY;
+	if (opening_is_named(opening, call))
+		opening_inquire(opening, call,
+				err == -EALREADY ? -ENODATA : err);
+	else
+		opening_end(opening, call, err, NULL);
 }
 
 /* Levels. */
@@ -136,7 +158,8 @@ static int reached(struct opening *opening, struct petal_client_call *call,
 	return err != 0 ? err : pos < ticket->end_pos;
 }
 
-static void collect_level(struct opening *opening, struct client_list *list)
+static void collect_level(struct opening *opening, struct client_list *list,
+			  enum petal_level level)
 {
 	struct client_list *first_put = opening->puts.next;
 	struct petal_client_call *call;
@@ -144,13 +167,20 @@ static void collect_level(struct opening *opening, struct client_list *list)
 	while ((call = client_list_first(list)) != NULL) {
 		struct client_state *state = client_state(call);
 		uint64_t lsn = 0;
-		int err = reached(opening, call, call->level, &lsn);
+		int err = reached(opening, call, level, &lsn);
 
 		if (err == 1)
 			return;
 		if (err == 0)
-			opening->stuck_ns[call->level] = 0;
-		if (err < 0 && opening_record(call)->is_packed) {
+			opening->stuck_ns[level] = 0;
+		if (call->verb == PETAL_CLIENT_TAKE ||
+		    call->verb == PETAL_CLIENT_EXTEND) {
+			opening_deliver(opening, call);
+			continue;
+		}
+		/* With -EALREADY, the ring has accepted the other puts of the record. */
+		if (err < 0 && opening_record(call)->is_packed &&
+		    (err != -EALREADY || call->output_count == 0)) {
 			opening_record(call)->is_alone = true;
 			state->session = 0;
 			opening_enter(call->output_count > 0 ? first_put
@@ -160,8 +190,11 @@ static void collect_level(struct opening *opening, struct client_list *list)
 		}
 		call->lsn = lsn;
 		call->index = state->first;
-		opening_end(opening, call,
-			    call->verb == CLIENT_OUTCOME ? 1 : err, NULL);
+		if (err < 0)
+			fail(opening, call, err);
+		else
+			opening_end(opening, call, call->verb == CLIENT_OUTCOME,
+				    NULL);
 	}
 }
 
@@ -169,14 +202,14 @@ void opening_collect(struct opening *opening)
 {
 	for (unsigned i = PETAL_LEVEL_LOCAL; i < PETAL_LEVEL_COUNT; i++) {
 		if (!client_list_is_empty(&opening->parked[i]))
-			collect_level(opening, &opening->parked[i]);
+			collect_level(opening, &opening->parked[i], i);
 		if (!client_list_is_empty(&opening->levels[i]))
-			collect_level(opening, &opening->levels[i]);
+			collect_level(opening, &opening->levels[i], i);
 	}
 }
 
 /* The eventfd serves one level. It gets the lowest, and the others are polled. */
-static void ask_for_signal(struct opening *opening)
+void opening_await(struct opening *opening)
 {
 	bool has_asked = false;
 
@@ -192,8 +225,7 @@ static void ask_for_signal(struct opening *opening)
 			opening->wants_poll = true;
 		if (!has_asked)
 			petal_ring_signal(&opening->ring,
-					  &opening_record(call)->ticket,
-					  call->level);
+					  &opening_record(call)->ticket, i);
 		has_asked = true;
 	}
 }
@@ -202,14 +234,14 @@ static void ask_for_signal(struct opening *opening)
 
 /*
  * Takes a call of a front out of the window, so that one client's level cannot stop all others.
- * Price: after a failover, the ring may have forgotten the record, and the call gets -ENODATA.
+ * Price: after a failover, the ring may have forgotten the record, and an unnamed call gets
+ * -ENODATA.
  */
 static bool park(struct opening *opening, struct petal_client_call *call)
 {
 	uint64_t *stuck_ns = &opening->stuck_ns[call->level], lsn;
 
-	if (call->level <= PETAL_LEVEL_MEM2 ||
-	    client_settings(opening->backend.client)->front == NULL ||
+	if (client_settings(opening->backend.client)->front == NULL ||
 	    petal_ring_is_far(&opening->ring))
 		return false;
 	opening->wants_poll = true;
@@ -233,7 +265,7 @@ static bool may_send(struct opening *opening)
 			       NULL &&
 		       opening->ring.sequence - opening_record(call)->after >=
 			       WINDOW) {
-			if (!park(opening, call))
+			if (i <= PETAL_LEVEL_MEM2 || !park(opening, call))
 				return false;
 		}
 	}
@@ -267,11 +299,30 @@ static bool fits(const struct opening *opening, const struct pack *pack,
 {
 	uint64_t bytes = pack->bytes + bytes_of(call);
 
-	return !goes_alone(call) && !is_behind(opening, call) &&
+	return opening_is_named(opening, call) ==
+		       (pack->trailer.head.count > 0) &&
+	       !goes_alone(call) && !is_behind(opening, call) &&
 	       pack->input_count + call->receipt_count <= PETAL_TXN_ACKS_MAX &&
 	       pack->output_count + call->output_count <= PETAL_TXN_PUTS_MAX &&
 	       bytes <= PACK_BYTES &&
 	       bytes <= opening->ring.log.geometry.data_bytes / PACK_SHARE;
+}
+
+static void add_name(struct pack *pack, struct petal_client_call *call)
+{
+	const struct petal_dedup_calls one = client_name_entry(call);
+	struct petal_dedup_calls *end =
+		&pack->trailer.at[pack->trailer.head.count];
+
+	if (end > pack->trailer.at && end[-1].producer == one.producer &&
+	    end[-1].puts == one.puts &&
+	    end[-1].number + end[-1].more + 1 == one.number) {
+		end[-1].more++;
+		return;
+	}
+	*end = one;
+	pack->trailer.head.count++;
+	pack->bytes += sizeof(one);
 }
 
 /* Returns 0, or an error of opening_lease(). */
@@ -286,12 +337,14 @@ static int add(struct opening *opening, struct pack *pack,
 			return err;
 	}
 	pack->input_count += call->receipt_count;
-	client_state(call)->first = pack->output_count;
+	client_state(call)->first = (uint16_t)pack->output_count;
 	for (unsigned i = 0; i < call->output_count; i++)
 		pack->outputs[pack->output_count++] =
 			client_output(opening->backend.client, call, i);
 	pack->bytes += bytes_of(call);
 	pack->call_count++;
+	if (opening_is_named(opening, call))
+		add_name(pack, call);
 	if (call->level > pack->level)
 		pack->level = call->level;
 	return 0;
@@ -305,6 +358,9 @@ static void gather(struct opening *opening, struct client_list *list,
 
 	pack->input_count = pack->output_count = pack->call_count = 0;
 	pack->bytes = 0;
+	pack->trailer.head = (struct petal_dedup_trailer){
+		.magic = PETAL_DEDUP_TRAILER_MAGIC
+	};
 	pack->level = PETAL_LEVEL_LOCAL;
 	while (link != list && pack->call_count < most) {
 		struct petal_client_call *call = client_call_of(link);
@@ -318,7 +374,7 @@ static void gather(struct opening *opening, struct client_list *list,
 		if (err == -EAGAIN)
 			hold(opening, call);
 		else if (err < 0)
-			opening_end(opening, call, err, NULL);
+			fail(opening, call, err);
 		else if (goes_alone(call))
 			return;
 	}
@@ -328,6 +384,12 @@ static int publish(struct petal_ring *ring, const struct pack *pack,
 		   struct petal_ring_ticket *ret_ticket)
 {
 	ring->waits_for = pack->level;
+	if (pack->trailer.head.count > 0)
+		return petal_ring_pass_with(
+			ring, pack->inputs, pack->input_count, pack->outputs,
+			pack->output_count, &pack->trailer,
+			PETAL_DEDUP_TRAILER_BYTES(pack->trailer.head.count), 0,
+			ret_ticket);
 	if (pack->input_count == 0 && pack->output_count == 1)
 		return petal_ring_put(ring, pack->outputs, 0, ret_ticket);
 	return petal_ring_pass(ring, pack->inputs, pack->input_count,
@@ -338,9 +400,15 @@ static int publish(struct petal_ring *ring, const struct pack *pack,
 static void note_sent(struct opening *opening, struct client_list *list,
 		      unsigned count, const struct petal_ring_ticket *ticket)
 {
+	uint64_t now_ns = opening_is_named(opening, client_call_of(list->next))
+				  ? petal_clock_now_ns()
+				  : 0;
+
 	for (unsigned i = 0; i < count; i++) {
 		struct petal_client_call *call = client_call_of(list->next);
 
+		if (call->for_ns == 0)
+			call->for_ns = now_ns;
 		client_state(call)->session = opening->ring.session;
 		client_state(call)->sequence = ticket->sequence;
 		opening_record(call)->ticket = *ticket;
@@ -361,7 +429,7 @@ static void note_failure(struct opening *opening,
 		 (err == -ESTALE && call->receipt_count == 0))
 		opening_lose(opening, "the ring's epoch has ended");
 	else
-		opening_end(opening, call, err, NULL);
+		fail(opening, call, err);
 }
 
 /* Sends records of up to @most calls each, until @list is empty or the window is full. */
@@ -438,8 +506,8 @@ void opening_send(struct opening *opening)
 		opening->held_queues = 0;
 	if (opening->is_due)
 		retry_held(opening);
+	opening_pass_inquired(opening);
 	send_both(opening);
-	ask_for_signal(opening);
 	is_full = !client_list_is_empty(&opening->held_acks) ||
 		  !client_list_is_empty(&opening->held_puts);
 	opening->wants_poll |= is_full;

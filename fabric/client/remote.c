@@ -7,7 +7,7 @@
  *                      scouts: at further fronts, while the current one makes no progress
  *
  * A session is one connection with its calls under way. When it fails, its calls wait again, and go
- * to the next host. A forward keeps its name (frame.h), so the primary's front executes it once.
+ * to the next host. A forward keeps its name (names.h), so the ring's primary executes it once.
  *
  * The client moves to the primary's front without a pause. The retired session finishes its calls.
  * It stays open if it has delivered messages, because its end would end their leases.
@@ -29,6 +29,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 
+#include "fabric/client/names.h"
 #include "fabric/client/remote_dial.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -117,7 +118,6 @@ struct remote {
 	uint64_t stalled_ns; /* when the client last saw no progress; 0: it has no scouts */
 	uint64_t small_window_ns; /* until when SMALL_WINDOW applies */
 	struct client_timer wake; /* only causes a flush */
-	uint64_t origin[2];
 	unsigned next_host;
 	unsigned failures, refusals; /* of connections in a row */
 	uint64_t dial_ns;            /* no new connection before this time */
@@ -780,17 +780,9 @@ static bool is_unfinished(const struct petal_client_call *call, int result)
 	return result == -ETIMEDOUT;
 }
 
-static bool must_repeat(struct remote *remote, struct petal_client_call *call,
-			int result, uint64_t now_ns)
+static bool must_repeat(struct petal_client_call *call, int result,
+			uint64_t now_ns)
 {
-	struct frame_name *name = frame_name_of(call);
-
-	/* near.c has held this call back, while later ones had passed. */
-	if (result == -EALREADY && call->verb == PETAL_CLIENT_FORWARD &&
-	    memcmp(name->origin, remote->origin, sizeof(name->origin)) == 0) {
-		randombytes_buf(name->origin, sizeof(name->origin));
-		return true;
-	}
 	return errand_of(call)->kind == FRAME_WAITS &&
 	       is_unfinished(call, result) && now_ns < call->deadline_ns &&
 	       !client_state(call)->is_cancelled;
@@ -842,7 +834,7 @@ static int on_answer(struct session *session, const struct frame *frame,
 		return dial_lose(&session->dial, -EBADMSG);
 	free_slot(session, errand_of(call));
 	session->answer_ns = now_ns;
-	if (must_repeat(remote, call, answer->result, now_ns)) {
+	if (must_repeat(call, answer->result, now_ns)) {
 		let_wait(remote, call);
 		return 0;
 	}
@@ -871,7 +863,7 @@ static int on_answer(struct session *session, const struct frame *frame,
 		client_wait_for(client, 0, NULL);
 	}
 	if (answer->result == -ESTALE && errand_of(call)->is_repeated &&
-	    call->verb == PETAL_CLIENT_FORWARD)
+	    client_state(call)->needs_ids)
 		text = "a lease has ended with a front, which may have executed this call before";
 	call->messages = answer->message_count > 0 ? list : NULL;
 	call->answer = answer->result >= 0 ? text : NULL;
@@ -988,25 +980,6 @@ static bool take_slot(struct session *session, struct petal_client_call *call)
 	return true;
 }
 
-static uint64_t floor_of(const struct remote *remote)
-{
-	const struct client_list *lists[] = { remote->waiting,
-					      remote->current->sent,
-					      remote->other->sent };
-	uint64_t floor = UINT64_MAX;
-
-	for (unsigned i = 0; i < 3; i++) {
-		for (unsigned kind = 0; kind <= FRAME_ACKS; kind++) {
-			struct petal_client_call *call =
-				client_list_first(&lists[i][kind]);
-
-			if (call && serial_of(call) < floor)
-				floor = serial_of(call);
-		}
-	}
-	return floor;
-}
-
 static uint64_t wait_ns_of(struct petal_client_call *call, uint64_t now_ns)
 {
 	if (client_state(call)->is_cancelled || call->deadline_ns <= now_ns)
@@ -1017,7 +990,7 @@ static uint64_t wait_ns_of(struct petal_client_call *call, uint64_t now_ns)
 }
 
 static bool send_call(struct session *session, struct petal_client_call *call,
-		      uint64_t floor, uint64_t now_ns)
+		      uint64_t now_ns)
 {
 	struct remote *remote = session->remote;
 	struct frame_name *name = frame_name_of(call);
@@ -1027,20 +1000,19 @@ static bool send_call(struct session *session, struct petal_client_call *call,
 			   ? line_frame(&session->dial.line, FRAME_CALL,
 					errand->length)
 			   : NULL;
+	struct frame_call *head = to;
+	uint64_t for_ns = call->for_ns;
 
 	if (!to) {
 		session->dial.line.err = -ENOMEM;
 		return false;
 	}
-	if (is_forward && !frame_is_named(name))
-		*name = (struct frame_name){
-			{ remote->origin[0], remote->origin[1] },
-			serial_of(call),
-			floor,
-		};
+	if (is_forward)
+		for_ns = client_name_send(remote->backend.client, call, now_ns);
 	client_state(call)->is_doubtful |= is_forward;
 	to = frame_call_write(to, call, errand->tag, wait_ns_of(call, now_ns),
 			      name);
+	head->for_ns = for_ns;
 	for (unsigned i = 0; is_forward && i < call->output_count; i++) {
 		struct petal_output output =
 			client_output(remote->backend.client, call, i);
@@ -1107,7 +1079,6 @@ static struct petal_client_call *next_call(const struct remote *remote)
 static void send_calls(struct remote *remote, uint64_t now_ns)
 {
 	struct session *session = remote->current;
-	uint64_t floor = floor_of(remote);
 	struct petal_client_call *call;
 
 	if (!has_calls(session->sent, FRAME_KINDS) && !session->is_reaching &&
@@ -1119,7 +1090,7 @@ static void send_calls(struct remote *remote, uint64_t now_ns)
 	if (now_ns >= remote->small_window_ns)
 		remote->small_window_ns = 0;
 	while ((call = next_call(remote)) != NULL &&
-	       send_call(session, call, floor, now_ns))
+	       send_call(session, call, now_ns))
 		;
 	if (!session->has_ring && !session->is_reaching &&
 	    remote->book.hello.ring[0] &&
@@ -1331,7 +1302,6 @@ int client_remote_open(struct petal_client *client,
 	remote->is_left = way && way->is_left;
 	remote->is_new = true;
 	remote->scout_turn = 2 * randombytes_uniform(1024);
-	randombytes_buf(remote->origin, sizeof(remote->origin));
 	client_wait_for(client, -ETIMEDOUT, "no front has answered yet");
 	client_timer(client, &remote->wake, 0);
 	*ret_backend = &remote->backend;

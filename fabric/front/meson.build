@@ -6,7 +6,6 @@ front_sources = files(
   'loop.c',
   'native.c',
   'native_calls.c',
-  'native_names.c',
   'released.c',
   'rights.c',
   'rings.c',

@@ -49,7 +49,6 @@ static void caller_close(struct native_caller *caller)
 	front_count(native->parts->counts, FRONT_NATIVE_OPEN, -1);
 	native_calls_cancel(caller, true);
 	native_calls_leave(caller);
-	native_calls_drop_twins(caller);
 	front_timer(native->front, &caller->timer,
 		    front_now_ns(native->front) + LINGER_NS);
 	native_caller_drop(caller);
@@ -65,6 +64,7 @@ static void refuse(struct native_caller *caller, enum front_count count,
 		line_note(&caller->line, FRAME_BYE, status, 0, why);
 		line_write(&caller->line);
 	}
+	caller->may_return = status == -ENOMEM || status == -EAGAIN;
 	caller_close(caller);
 }
 
@@ -576,7 +576,6 @@ int native_open(struct front *front, const struct front_parts *parts)
 	struct native *native = calloc(1, sizeof(*native));
 	int err = native ? front_keys_watch(parts->keys, revoked, native)
 			 : -ENOMEM;
-	uint64_t seed;
 
 	if (err < 0) {
 		free(native);
@@ -587,8 +586,6 @@ int native_open(struct front *front, const struct front_parts *parts)
 	native->sync.fire = begin_sync;
 	native->patrol.fire = patrol;
 	TAILQ_INIT(&native->open);
-	randombytes_buf(&seed, sizeof(seed));
-	native_names_init(&native->names, seed);
 	front_serve(front, FRONT_NATIVE, adopt, native);
 	return 0;
 }

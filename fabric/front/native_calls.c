@@ -1,9 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The calls of native connections: rights, execution and answers.
- *
- * A forward whose name is running already becomes a twin of that call, and gets its result.
- */
+/* The calls of native connections: rights, execution and answers. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,14 +18,11 @@
 struct native_call {
 	struct petal_client_call call;
 	struct native_caller *caller;
-	struct front_ring *ring;  /* its own reference for an ask */
-	struct native_name *name; /* of a running forward, and of its twins */
-	struct native_call *twin; /* the next one */
+	struct front_ring *ring; /* its own reference for an ask */
 	const char *wish; /* the caller's request, if petald gets @look instead */
 	char *look;
 	uint32_t tag, cost, bytes;
 	enum frame_kind kind;
-	bool is_answered;
 	struct petal_output outputs[];
 };
 
@@ -151,6 +144,7 @@ static struct give_back *give_back(struct native_caller *caller,
 			.verb = PETAL_CLIENT_RELEASE,
 			.flags = CLIENT_FOR_HOLDER,
 			.lsn = epoch_of(caller),
+			.reason = caller->may_return ? CLIENT_HOLDER_ABSENT : 0,
 			.deadline_ns = now_of(caller) + GIVE_BACK_NS,
 			.done = given_back,
 			.receipts = back->receipts,
@@ -190,6 +184,7 @@ void native_calls_leave(struct native_caller *caller)
 					 &leases->places[i].receipt);
 	}
 	send_back(back);
+	caller->may_return = false;
 	free(leases->places);
 	*leases = (struct client_held){ 0 };
 }
@@ -251,8 +246,6 @@ static void answer(struct native_call *one, int result, const char *text)
 	int waits;
 	void *to;
 
-	if (one->is_answered)
-		return;
 	if (one->call.verb == PETAL_CLIENT_TAKE && result > 0) {
 		count = pack(one, (unsigned)result, &length);
 		result = (int)count;
@@ -261,7 +254,6 @@ static void answer(struct native_call *one, int result, const char *text)
 	if (one->call.verb == PETAL_CLIENT_TAKE && result == -ETIMEDOUT &&
 	    !(caller->line.theirs.flags & FRAME_SCOUTS))
 		result = 0;
-	one->is_answered = true;
 	caller->calls[one->tag] = NULL;
 	caller->costs[one->kind] -= one->cost;
 	if (caller->stage == NATIVE_CLOSED)
@@ -300,25 +292,6 @@ static void finish(struct native_call *one, int result, const char *text)
 	free(one->look);
 	free(one);
 	native_caller_drop(caller);
-}
-
-static void finish_name(struct native_call *one, int result, const char *why)
-{
-	struct native_name *name = one->name;
-
-	name->running = NULL;
-	name->result = result;
-	name->lsn = one->call.lsn;
-	name->index = one->call.index;
-	for (struct native_call *next, *twin = one->twin; twin; twin = next) {
-		next = twin->twin;
-		twin->call.lsn = name->lsn;
-		twin->call.index = name->index;
-		finish(twin, result, why);
-	}
-	/* The front has cancelled the call, and its client may come back. */
-	if (result == -EAGAIN && one->caller->stage == NATIVE_CLOSED)
-		native_names_forget(&one->caller->native->names, name);
 }
 
 static const char *text_of(const json_t *object, const char *key)
@@ -431,8 +404,6 @@ static void done(struct petal_client_call *call)
 		snprintf(why, sizeof(why), "%s", call->why ? call->why : "");
 		text = why;
 	}
-	if (one->name)
-		finish_name(one, call->result, text);
 	if (call->verb == PETAL_CLIENT_ASK && call->result >= 0 &&
 	    !(key && key->is_pass))
 		finish_ask(one);
@@ -532,30 +503,6 @@ static int check(struct native_call *one, char why[FRAME_NOTE_MAX])
 
 /* Beginning and cancelling. */
 
-/* Returns whether the call is new, and must be executed. */
-static bool claim_name(struct native_call *one)
-{
-	struct native_name *name = NULL;
-	int known = native_names_claim(&one->caller->native->names,
-				       frame_name_of(&one->call), one,
-				       now_of(one->caller), &name);
-
-	one->name = name;
-	if (known < 0) {
-		finish(one, known, NULL);
-	} else if (known && name->running) {
-		struct native_call *first = name->running;
-
-		one->twin = first->twin;
-		first->twin = one;
-	} else if (known) {
-		one->call.lsn = name->lsn;
-		one->call.index = name->index;
-		finish(one, name->result, NULL);
-	}
-	return known == 0;
-}
-
 static void execute(struct native_call *one)
 {
 	struct native *native = one->caller->native;
@@ -574,8 +521,6 @@ static void execute(struct native_call *one)
 		finish(one, err, why[0] ? why : NULL);
 		return;
 	}
-	if (frame_is_named(frame_name_of(call)) && !claim_name(one))
-		return;
 	call->result = front_ring_start(one->ring, call);
 	if (call->result < 0) {
 		call->why = petal_client_why(front_ring_client(one->ring));
@@ -646,60 +591,13 @@ int native_call_begin(struct native_caller *caller, const struct frame *frame)
 	return 0;
 }
 
-/* Whether another connection still waits for the result of this forward. */
-static bool is_shared(const struct native_call *one)
-{
-	for (const struct native_call *twin = one->name->running; twin;
-	     twin = twin->twin) {
-		if (twin != one && !twin->is_answered &&
-		    twin->caller->stage != NATIVE_CLOSED)
-			return true;
-	}
-	return false;
-}
-
-/* A twin has a copy of its frame, which must not outlast its connection. */
-static void drop_twin(struct native_call *one)
-{
-	struct native_call *before = one->name->running;
-
-	while (before->twin != one)
-		before = before->twin;
-	before->twin = one->twin;
-	finish(one, -ETIMEDOUT,
-	       "the call is still under way on another connection");
-}
-
-void native_calls_drop_twins(struct native_caller *caller)
-{
-	for (uint32_t tag = 0; tag < caller->tags; tag++) {
-		struct native_call *one = caller->calls[tag], *first;
-
-		if (!one || !one->name || one->name->running == one)
-			continue;
-		first = one->name->running;
-		/* No other timer is left to end the first call. */
-		if (first->is_answered && !is_shared(one))
-			front_ring_cancel(first->ring, &first->call);
-		drop_twin(one);
-	}
-}
-
 void native_call_cancel(struct native_caller *caller, uint32_t tag)
 {
 	struct native_call *one = tag < caller->tags ? caller->calls[tag]
 						     : NULL;
 
-	if (!one)
-		return;
-	if (one->name && is_shared(one)) {
-		answer(one, -ETIMEDOUT,
-		       "the call is still under way on another connection");
-		return;
-	}
-	if (one->name)
-		one = one->name->running;
-	front_ring_cancel(one->ring, &one->call);
+	if (one)
+		front_ring_cancel(one->ring, &one->call);
 }
 
 void native_calls_cancel(struct native_caller *caller, bool only_waits)

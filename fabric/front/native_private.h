@@ -7,7 +7,6 @@
 #include "fabric/front/keys.h"
 #include "fabric/front/native.h"
 #include "fabric/client/held.h"
-#include "fabric/front/native_names.h"
 #include "fabric/front/rings.h"
 
 /* native.c has the connections, and native_calls.c has their calls. */
@@ -27,7 +26,6 @@ struct native {
 	bool is_syncing;
 	struct front_timer sync;
 	struct front_timer patrol; /* set while connections are open */
-	struct native_names names;
 };
 
 enum native_stage {
@@ -71,6 +69,7 @@ struct native_caller {
 	size_t call_bytes; /* memory of the calls, also of answered ones */
 	struct front_account account;
 	struct client_held leases;
+	bool may_return; /* the connection ends, but its program may still work */
 };
 
 void native_caller_drop(struct native_caller *caller);
@@ -85,8 +84,6 @@ int native_call_begin(struct native_caller *caller, const struct frame *frame);
 void native_call_cancel(struct native_caller *caller, uint32_t tag);
 /* Cancels all calls, or only those that wait for messages. */
 void native_calls_cancel(struct native_caller *caller, bool only_waits);
-/* Frees the calls of an ended connection that only wait for the result of another call. */
-void native_calls_drop_twins(struct native_caller *caller);
 /* Gives back the leases of a connection that has ended. */
 void native_calls_leave(struct native_caller *caller);
 

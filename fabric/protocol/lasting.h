@@ -3,9 +3,11 @@
 #define PETAL_FABRIC_PROTOCOL_LASTING_H
 
 #include <errno.h>
+#include <string.h>
 
 #include "actors/queue/lasting.h"
 #include "fabric/log.h"
+#include "fabric/protocol/memo.h"
 #include "shm/clock.h"
 
 /**
@@ -17,19 +19,25 @@
  *
  *    epoch 1   take ... [MEMO: holder, deadline]
  *    epoch 2   the holder is ABSENT --- resume ---> extend, release or acknowledge
- *                                   `-- no resume in PETAL_LASTING_GRACE_NS --> ready
+ *                                   `-- no heartbeat in PETAL_LASTING_GRACE_NS --> ready
  *
  * The holder may have died with the old primary's host. Without the grace time, its message would
  * then wait for a deadline that may be days away. A detached lease has no holder that could die, so
  * it ends only at its deadline.
  *
+ * A key must never have two workers, so the lease of a keyed message gets more care:
+ * - Before it is delivered or extended, its opening publishes a note, and waits until that is
+ *   visible. A note is a record MEMO that names slots. The primary fills in their tries.
+ * - A holder that is too busy to resume it sends heartbeats (fabric/client/heartbeat.h).
+ * - When its front dies, the holder becomes ABSENT as in a new epoch.
+ *
  * Always true: a message has at most one lease in a table, and the ring accepts at most one
- * acknowledgement for it. A missing memo can only let a lease end early or late.
+ * acknowledgement for it. A missing memo can only let a lease end late, or early if it has no key.
  *
  * Nodes before 0.3.0 allow no lasting leases, and skip the memos.
  *
  * Price: 48 bytes in the log for each lasting lease that has changed, every 100 ms. A resume
- * searches the queue's slots. Rejected: a record before each delivery, which costs a round trip.
+ * searches the queue's slots. A keyed take costs a round trip to a backup.
  */
 
 #define PETAL_LASTING_GRACE_NS PETAL_S(10)
@@ -80,6 +88,57 @@ static inline int petal_lasting_resume(struct petal_log *log, uint32_t owner,
 	err = petal_queue_resume(&log->queues[message->queue - 1], owner,
 				 now_ns, message);
 	return err == -EAGAIN && is_given ? -ESTALE : err;
+}
+
+/** petal_lasting_vouch() - begin a new grace time, if the holder is ABSENT; as for a resume */
+static inline int petal_lasting_vouch(struct petal_log *log, uint64_t now_ns,
+				      struct petal_message *message)
+{
+	int err =
+		petal_lasting_resume(log, PETAL_QUEUE_ABSENT, now_ns, message);
+	const struct petal_queue_lease lease = { message->ordinal,
+						 message->lease };
+
+	if (err == 0)
+		petal_queue_leave(&log->queues[message->queue - 1], &lease);
+	return err;
+}
+
+/** petal_lasting_note_bytes() - the payload of a note for 1 to PETAL_MEMO_ENTRIES_MAX leases */
+static inline uint32_t petal_lasting_note_bytes(unsigned count)
+{
+	return (uint32_t)(sizeof(struct petal_memo_head) +
+			  count * sizeof(struct petal_memo_tries) +
+			  sizeof(struct petal_memo_secret));
+}
+
+/**
+ * petal_lasting_note() - write and publish a note
+ *
+ * A note has no sequence, because nobody asks for its outcome. Its due_ns are ordinals.
+ *
+ * Return: as petal_mpsc_publish().
+ */
+static inline int petal_lasting_note(struct petal_log *log,
+				     const struct petal_mpsc_claim *claim,
+				     const struct petal_message *messages,
+				     unsigned count)
+{
+	struct petal_record_durable *record = (void *)claim->record;
+	struct petal_memo_head *head = (void *)(record + 1);
+	struct petal_memo_tries *tries = (void *)(head + 1);
+
+	memset(head, 0, petal_lasting_note_bytes(count));
+	head->magic = PETAL_MEMO_MAGIC;
+	head->tries_count = (uint16_t)count;
+	for (unsigned n = 0; n < count; n++) {
+		tries[n].queue = messages[n].queue;
+		tries[n].due_ns = messages[n].ordinal;
+	}
+	record->record.type = PETAL_RECORD_TYPE_MEMO;
+	record->session = record->sequence = 0;
+	record->queue = record->flags = 0;
+	return petal_mpsc_publish(&log->ring, claim);
 }
 
 #endif

@@ -15,6 +15,9 @@ void petal_memo_write(void *to, const struct petal_memo *memo)
 	memcpy(dates, memo->dates, date_bytes);
 	memcpy(dates + date_bytes, memo->tries,
 	       memo->head.tries_count * sizeof(memo->tries[0]));
+	if (memo->secret.magic == PETAL_MEMO_SECRET_MAGIC)
+		memcpy((uint8_t *)to + petal_memo_bytes(&memo->head),
+		       &memo->secret, sizeof(memo->secret));
 }
 
 static bool read_head(const void *bytes, uint64_t length,
@@ -43,6 +46,11 @@ bool petal_memo_read(const void *bytes, uint64_t length,
 	memcpy(ret_memo->dates, dates, date_bytes);
 	memcpy(ret_memo->tries, dates + date_bytes,
 	       head->tries_count * sizeof(ret_memo->tries[0]));
+	ret_memo->secret.magic = 0;
+	if (length - petal_memo_bytes(head) >= sizeof(ret_memo->secret))
+		memcpy(&ret_memo->secret,
+		       (const uint8_t *)bytes + petal_memo_bytes(head),
+		       sizeof(ret_memo->secret));
 	for (unsigned n = 0; n < head->date_count; n++) {
 		if (ret_memo->dates[n].accepted_ns > head->clock_ns)
 			return false;

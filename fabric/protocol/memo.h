@@ -12,7 +12,7 @@
 /**
  * DOC: memo - the times and tries of waiting messages, written into the log
  *
- *    | head 24 | dates, 16 each | tries, 48 each |
+ *    | head 24 | dates, 16 each | tries, 48 each | secret 24, if a lease lasts |
  *
  * A record has only the durations of its delay and expiry, and leases are only
  * in the primary's memory. So the primary writes memos for the next epoch. A
@@ -99,10 +99,25 @@ static_assert(sizeof(struct petal_memo_head) == 24, "layout");
 static_assert(sizeof(struct petal_memo_date) == 16, "layout");
 static_assert(sizeof(struct petal_memo_tries) == 48, "layout");
 
+#define PETAL_MEMO_SECRET_MAGIC UINT32_C(0x31636573) /* "sec1" */
+
+/*
+ * The key that authenticates receipts (fabric/client/leases.c). It comes with each lasting lease,
+ * so the next primary has it whenever it has such a lease. Otherwise that primary draws a new one.
+ */
+struct petal_memo_secret {
+	uint32_t magic; /* 0: there is none */
+	uint32_t epoch; /* in which it was drawn */
+	uint64_t key[2];
+};
+
+static_assert(sizeof(struct petal_memo_secret) == 24, "layout");
+
 struct petal_memo {
 	struct petal_memo_head head;
 	struct petal_memo_date dates[PETAL_MEMO_ENTRIES_MAX];
 	struct petal_memo_tries tries[PETAL_MEMO_ENTRIES_MAX];
+	struct petal_memo_secret secret;
 };
 
 /* The ring's clock, as a member knows it. */
@@ -130,7 +145,16 @@ static inline uint32_t petal_memo_bytes(const struct petal_memo_head *head)
 			  head->tries_count * sizeof(struct petal_memo_tries));
 }
 
-/** petal_memo_write() - write petal_memo_bytes() */
+/** petal_memo_length() - the bytes of a memo, with its secret */
+static inline uint32_t petal_memo_length(const struct petal_memo *memo)
+{
+	return petal_memo_bytes(&memo->head) +
+	       (memo->secret.magic == PETAL_MEMO_SECRET_MAGIC
+			? (uint32_t)sizeof(memo->secret)
+			: 0);
+}
+
+/** petal_memo_write() - write petal_memo_length() */
 void petal_memo_write(void *to, const struct petal_memo *memo);
 
 /**

@@ -65,10 +65,13 @@ int primary_read_txn(const struct petal_primary *p,
 		       : -PETAL_ECORRUPT;
 }
 
+/* Returns 0; 1 if the puts of a repeated call were dropped; or the reason for a refusal. */
 static int judge_txn(struct petal_primary *p,
 		     const struct petal_mpsc_view *view)
 {
+	struct primary_calls calls;
 	struct petal_txn txn;
+	bool has_repeats;
 	int err = petal_txn_check(primary_payload((void *)view->record),
 				  view->length - PETAL_RECORD_ENVELOPE_BYTES,
 				  p->log->geometry.queue_count, &txn);
@@ -79,15 +82,21 @@ static int judge_txn(struct petal_primary *p,
 	    txn.put_count > 0)
 		return primary_check_carried(p, &txn);
 	if (err == 0)
+		err = primary_read_calls(view, &txn, &calls);
+	if (err == 0)
+		err = primary_check_calls(p, &txn, &calls);
+	if (err == 0)
 		err = primary_settle(p, &txn, view->owner, view->end);
 	if (err != 0)
 		return err;
+	has_repeats =
+		primary_enter_calls(p, view, p->accepted.lsn + 1, &calls, &txn);
 	primary_drop_known(p, &txn, view);
 	for (unsigned n = 0; n < txn.put_count; n++)
 		p->memos.has_timed |= txn.puts[n].expires_ns != 0 ||
 				      (txn.puts[n].has_terms &&
 				       txn.puts[n].terms.after_ns != 0);
-	return 0;
+	return has_repeats;
 }
 
 static int judge_content(struct petal_primary *p,
@@ -127,8 +136,8 @@ static void tell(struct petal_primary *p, uint32_t owner, uint64_t sequence,
 }
 
 /*
- * Decides whether a published record may enter the log. Returns 0, or the
- * reason why not. A record with a wrong sequence has no place for an outcome,
+ * Decides whether a published record may enter the log. Returns as
+ * judge_txn(). A record with a wrong sequence has no place for an outcome,
  * so @ret_known stays false.
  */
 static int judge(struct petal_primary *p, const struct petal_mpsc_view *view,
@@ -140,6 +149,9 @@ static int judge(struct petal_primary *p, const struct petal_mpsc_view *view,
 	*ret_known = false;
 	if (view->length < PETAL_RECORD_ENVELOPE_BYTES)
 		return -PETAL_ECORRUPT;
+	if (view->owner != 0 && view->type == PETAL_RECORD_TYPE_MEMO &&
+	    record->session == 0)
+		return primary_accept_note(p, view);
 	if (view->owner != 0) {
 		if (!owner->attached || record->session != owner->session)
 			return -PETAL_EFENCED;
@@ -211,6 +223,9 @@ static void accept_one(struct petal_primary *p,
 				    record->sequence, p->accepted.lsn);
 	primary_note_lsn(p, place, record->sequence, p->accepted.lsn);
 	p->counts.accepted++;
+	/* The calls of this record have different outcomes, so the producer has to ask for each. */
+	if (err > 0)
+		err = -EALREADY;
 	if (known)
 		tell(p, view->owner, p->owners[view->owner].sequence,
 		     err < 0 ? err : (int64_t)p->accepted.lsn);
@@ -586,13 +601,16 @@ static void blame(struct petal_primary *p, uint32_t owner)
  */
 static void free_owner(struct petal_primary *p, uint32_t i)
 {
-	bool quits = p->owners[i].quits ||
-		     petal_load(&p->log->owners[i].is_shared, PETAL_RELAXED) !=
-			     0;
+	bool is_front =
+		petal_load(&p->log->owners[i].is_shared, PETAL_RELAXED) != 0;
+	bool quits = p->owners[i].quits || is_front;
 
 	if (!quits)
 		blame(p, i);
 	for (unsigned q = 0; q < p->log->geometry.queue_count; q++) {
+		primary_untie_tenant(p, q, i);
+		if (is_front)
+			primary_orphan(p, q, i);
 		if (quits)
 			petal_queue_quit(&p->log->queues[q], i);
 		petal_queue_reclaim(&p->log->queues[q], i);
@@ -662,6 +680,9 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
 			 now_ns);
 	if (now_ns > p->memos.now_ns)
 		p->memos.now_ns = now_ns;
+	if (p->dedup.begun_ns == 0)
+		p->dedup.begun_ns = now_ns;
+	p->dedup.table.now_ns = (int64_t)(p->memos.now_ns - p->dedup.begun_ns);
 	if (now_ns >= p->stamps.ask_ns) {
 		primary_memo_begin(p);
 		primary_choose_tag(p, now_ns);
@@ -694,6 +715,8 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
 	primary_order(p, now_ns);
 	more = primary_lapse(p, now_ns);
 	more |= primary_carry_ids(p, now_ns);
+	more |= primary_carry_dedup(p);
+	more |= primary_tenants(p, now_ns);
 	carried = primary_carry(p, now_ns);
 	if (carried < 0) {
 		halt(p);
@@ -721,6 +744,8 @@ uint64_t petal_primary_next_ns(const struct petal_primary *p)
 		next_ns = primary_lapse_ns(p);
 	if (primary_memo_ns(p) < next_ns)
 		next_ns = primary_memo_ns(p);
+	if (primary_tenants_ns(p) < next_ns)
+		next_ns = primary_tenants_ns(p);
 	if (dead_owners(p, dead) && p->bury_ns < next_ns)
 		next_ns = p->bury_ns;
 	return next_ns;
@@ -835,6 +860,7 @@ int petal_primary_open(struct petal_primary *p, struct petal_log *log,
 	p->stalled_ns = PETAL_CLOCK_NEVER;
 	p->lapse.look_ns = PETAL_CLOCK_NEVER;
 	primary_open_audiences(p);
+	primary_open_dedup(p);
 	p->times = petal_times_open();
 	p->last = calloc(PETAL_SESSIONS_MAX, sizeof(*p->last));
 	err = p->last == NULL ? -ENOMEM : primary_open_ids(p);
@@ -853,6 +879,8 @@ int petal_primary_open(struct petal_primary *p, struct petal_log *log,
 		return err;
 	}
 	primary_open_stamps(p);
+	primary_open_secret(p);
+	primary_open_tenants(p);
 	primary_note_sessions(p);
 	note_last(p);
 	petal_store(&log->marks->trim_pos, p->trim_pos, PETAL_RELAXED);

@@ -5,11 +5,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "actors/queue/tenancy.h"
 #include "fabric/log.h"
 #include "fabric/protocol/aside.h"
 #include "fabric/protocol/carry.h"
 #include "fabric/protocol/holds.h"
 #include "fabric/protocol/known.h"
+#include "fabric/protocol/dedup.h"
 #include "fabric/protocol/past.h"
 #include "fabric/protocol/quota.h"
 #include "fabric/protocol/recovery.h"
@@ -119,6 +121,8 @@ struct petal_primary_port {
 	 * fabric/protocol/stamps.h. NULL: always 0.
 	 */
 	uint32_t (*tag)(void *self);
+	/* Whether no node is known to lack fabric/protocol/dedup.h. NULL: one may. */
+	bool (*all_have_dedup)(void *self);
 	/* The age at which the queues forget an id; 0: none. */
 	uint64_t known_ns;
 };
@@ -223,11 +227,13 @@ struct petal_primary_slot {
 	uint64_t noted; /* a hash of the tries that a memo has */
 	/* When a message of an older epoch became ready; may be before 0. */
 	int64_t ready_ns;
+	uint64_t heard_ns; /* of an absent holder; 0: it was not absent */
 };
 
 /* The state of fabric/protocol/memo.h. Times are monotonic. */
 struct petal_primary_memos {
 	struct petal_memo_clock clock;
+	struct petal_memo_secret secret;
 	int64_t day_ns;       /* the time of day minus the monotonic clock */
 	uint64_t now_ns;      /* of this step, or later */
 	uint64_t work_pos;    /* end of the last record of a producer */
@@ -258,6 +264,24 @@ struct petal_primary_ids {
 	uint64_t pos;       /* the log is kept for ids from here on */
 	uint64_t clear_pos; /* the ids before it are copied at any cost */
 	bool has_copies;    /* the log of the older epochs has some */
+};
+
+/* The state of fabric/protocol/dedup.h. */
+struct petal_primary_dedup {
+	struct petal_dedup table;
+	uint64_t begun_ns;     /* of the first step */
+	uint64_t snapshot_pos; /* the last snapshot is not before it */
+	uint64_t clear_pos;    /* a journal needs the room before it */
+	/* The log is kept from pos on, and from next_pos on when next_at_pos is visible. */
+	uint64_t pos, next_pos, next_at_pos;
+};
+
+/* The state of actors/queue/tenancy.h. The masks have a bit for each queue. */
+struct petal_primary_tenants {
+	struct petal_queue_tenancy at[PETAL_LOG_QUEUES_MAX];
+	uint32_t granted, changing, inherited;
+	uint64_t pos; /* the last record with the tenants is not before it */
+	uint64_t end_pos; /* of that record; UINT64_MAX: a new one is due */
 };
 
 struct petal_primary {
@@ -313,7 +337,7 @@ struct petal_primary {
 	uint64_t expire_ns;     /* of the next look at the leases */
 	uint64_t expired_ns;    /* of the last look */
 	uint64_t expire_gap_ns; /* between two looks */
-	bool has_absent;        /* see primary_grace_ns() */
+	uint64_t absent_ns; /* the first end of a grace time; 0: no holder is absent */
 	uint64_t order_ns;
 	uint64_t bury_ns;     /* of the next look at dead owners; 0: at once */
 	uint64_t stalled_pos; /* of a claim that is not published */
@@ -337,6 +361,8 @@ struct petal_primary {
 	struct petal_primary_memos memos;
 	struct petal_primary_stamps stamps;
 	struct petal_primary_ids ids;
+	struct petal_primary_dedup dedup;
+	struct petal_primary_tenants tenants;
 	struct petal_past past;
 	bool halted;
 	bool deposed;

@@ -42,6 +42,12 @@ bool primary_needs_no_slot(const struct petal_primary *p, unsigned i,
 	       (terms->due_ns > now_ns || is_behind(p, i, terms, &ordinal));
 }
 
+/* Returns when the leases of older epochs end whose takers cannot resume them. */
+static uint64_t grace_ns(const struct petal_primary *p)
+{
+	return p->since.start_ns + PETAL_LASTING_GRACE_NS;
+}
+
 int primary_put_aside(struct petal_primary *p, unsigned i,
 		      const struct petal_queue_item *item,
 		      const struct petal_queue_terms *terms,
@@ -62,8 +68,8 @@ int primary_put_aside(struct petal_primary *p, unsigned i,
 	if (tried.holder != 0) {
 		delayed = *terms;
 		if ((tried.holder & PETAL_QUEUE_DETACHED) == 0 &&
-		    delayed.due_ns > primary_grace_ns(p))
-			delayed.due_ns = primary_grace_ns(p);
+		    delayed.due_ns > grace_ns(p))
+			delayed.due_ns = grace_ns(p);
 		terms = &delayed;
 		tried.holder = 0;
 	}

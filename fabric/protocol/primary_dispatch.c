@@ -237,7 +237,6 @@ static void resume(struct petal_primary *p, unsigned i, uint64_t now_ns,
 		terms->due_ns = 0;
 	if (e->terms != NULL || e->history != NULL)
 		e->terms = terms;
-	p->has_absent |= is_kept(e);
 }
 
 /* Lets a message expire at once, and drops its lease. */

@@ -63,7 +63,7 @@ void primary_drop_known(struct petal_primary *p, const struct petal_txn *txn,
 	if (p->port.known_ns != 0)
 		age(p);
 	for (unsigned i = 0; i < txn->put_count; i++) {
-		if (txn->puts[i].id == 0 ||
+		if (txn->puts[i].id == 0 || txn->puts[i].is_dropped ||
 		    petal_known_add(p->known[txn->puts[i].queue - 1],
 				    txn->puts[i].id, view->pos))
 			continue;
@@ -144,6 +144,8 @@ void petal_primary_forget(struct petal_primary *p, uint64_t trim_pos)
 {
 	uint64_t end_pos = p->accepted.pos, half_pos;
 
+	if (trim_pos < p->carry.work_pos && trim_pos >= p->dedup.clear_pos)
+		p->dedup.clear_pos = trim_pos + 1;
 	/* From there on, waiting messages keep the log anyway. */
 	if (end_pos > primary_all_given_pos(p))
 		end_pos = primary_all_given_pos(p);

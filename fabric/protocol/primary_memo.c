@@ -112,6 +112,37 @@ primary_recall_tries(const struct petal_primary *p, unsigned i,
 	return &tries->history;
 }
 
+/* The secret. A lease without one is of an older node, which gives out receipts without it. */
+
+void primary_recall_secret(struct petal_primary *p,
+			   const struct petal_memo *memo)
+{
+	for (unsigned n = 0; n < memo->head.tries_count; n++) {
+		if (memo->tries[n].history.holder != 0)
+			p->memos.secret = memo->secret;
+	}
+}
+
+void primary_open_secret(struct petal_primary *p)
+{
+	struct petal_memo_secret *secret = &p->memos.secret;
+	struct petal_log_marks *marks = p->log->marks;
+
+	if (secret->magic != PETAL_MEMO_SECRET_MAGIC) {
+		*secret = (struct petal_memo_secret){ 0 };
+		for (unsigned n = 0; n < 4 && p->port.tag != NULL; n++)
+			secret->key[n / 2] = secret->key[n / 2] << 32 |
+					     p->port.tag(p->port.self);
+		if (secret->key[0] == 0)
+			return;
+		secret->magic = PETAL_MEMO_SECRET_MAGIC;
+		secret->epoch = p->log->geometry.epoch;
+	}
+	petal_store(&marks->secret[0], secret->key[0], PETAL_RELAXED);
+	petal_store(&marks->secret[1], secret->key[1], PETAL_RELAXED);
+	petal_store(&marks->secret_epoch, secret->epoch, PETAL_RELAXED);
+}
+
 /* Slots. */
 
 int primary_open_memos(struct petal_primary *p)
@@ -165,6 +196,11 @@ void primary_memo_slot(struct petal_primary *p, unsigned i, uint64_t ordinal,
 	slot->ready_ns = due_ns == 0 || due_ns > INT64_MAX
 				 ? primary_accepted_ns(p, item->lsn)
 				 : (int64_t)due_ns;
+	if (noted == NULL || noted->holder == 0)
+		return;
+	slot->heard_ns = p->memos.now_ns;
+	if (p->absent_ns == 0)
+		p->absent_ns = slot->heard_ns + PETAL_LASTING_GRACE_NS;
 }
 
 void primary_memo_lifted(struct petal_primary *p, unsigned i, uint64_t ordinal,
@@ -221,6 +257,8 @@ static void add_tries(const struct petal_primary *p, struct petal_memo *memo,
 	memo->tries[memo->head.tries_count++] = (struct petal_memo_tries){
 		item->lsn, item->index, i + 1, due_ns, *history,
 	};
+	if (history->holder != 0)
+		memo->secret = p->memos.secret;
 }
 
 static void add_copy(const struct petal_primary *p, struct petal_memo *memo,
@@ -279,11 +317,12 @@ uint32_t primary_memo_copies(const struct petal_primary *p,
 	if (!is_on(p) || batch->copy_count == 0)
 		return 0;
 	ret_memo->head = primary_memo_head(p);
+	ret_memo->secret.magic = 0;
 	for (unsigned n = 0; n < batch->copy_count; n++) {
 		date_copy(p, ret_memo, batch->old[n].lsn, &first_ns);
 		add_copy(p, ret_memo, &batch->old[n]);
 	}
-	return petal_memo_bytes(&ret_memo->head);
+	return petal_memo_length(ret_memo);
 }
 
 /* Records MEMO. */
@@ -291,6 +330,7 @@ uint32_t primary_memo_copies(const struct petal_primary *p,
 static void begin_record(const struct petal_primary *p, struct petal_memo *memo)
 {
 	memo->head = primary_memo_head(p);
+	memo->secret.magic = 0;
 	memo->dates[memo->head.date_count++] = (struct petal_memo_date){
 		p->accepted.lsn,
 		ring_ns(p, (int64_t)p->memos.accepted_ns),
@@ -300,8 +340,7 @@ static void begin_record(const struct petal_primary *p, struct petal_memo *memo)
 /* Publishes a memo, and begins the next one. Returns false if there is no room. */
 static bool publish(struct petal_primary *p, struct petal_memo *memo)
 {
-	uint32_t length =
-		PETAL_RECORD_ENVELOPE_BYTES + petal_memo_bytes(&memo->head);
+	uint32_t length = PETAL_RECORD_ENVELOPE_BYTES + petal_memo_length(memo);
 	struct petal_record_durable *record;
 	struct petal_mpsc_claim claim;
 
@@ -317,6 +356,44 @@ static bool publish(struct petal_primary *p, struct petal_memo *memo)
 	p->memos.count++;
 	memo->head.tries_count = 0;
 	return true;
+}
+
+int primary_accept_note(struct petal_primary *p,
+			const struct petal_mpsc_view *view)
+{
+	struct petal_record_durable *record = (void *)view->record;
+	uint32_t length = view->length - PETAL_RECORD_ENVELOPE_BYTES;
+	struct petal_queue_history history;
+	struct petal_queue_found found;
+	struct petal_memo memo;
+	unsigned count;
+	uint64_t due_ns;
+
+	if (!petal_memo_read(record + 1, length, &memo) ||
+	    length != petal_lasting_note_bytes(memo.head.tries_count))
+		return -EINVAL;
+	count = memo.head.tries_count;
+	memo.head = primary_memo_head(p);
+	memo.secret.magic = 0;
+	for (unsigned n = 0; n < count; n++) {
+		uint64_t at = memo.tries[n].due_ns;
+		unsigned i = memo.tries[n].queue - 1;
+
+		if (i >= p->log->geometry.queue_count ||
+		    !petal_queue_tries(&p->log->queues[i], at, &history,
+				       &due_ns) ||
+		    history.holder == 0 ||
+		    petal_queue_look(&p->log->queues[i], at, &found) == -ENOENT)
+			continue;
+		add_tries(p, &memo, i, &found.item, due_ns, &history);
+		slot_of(p, i, at)->noted =
+			hash_of(&found.item, &history) + petal_mix(due_ns);
+	}
+	memset(record + 1, 0, length);
+	petal_memo_write(record + 1, &memo);
+	record->payload_crc = petal_record_payload_crc(record, view->length);
+	p->memos.count++;
+	return 0;
 }
 
 /* Tries that are gathered, and the marks to set when they are in the log. */

@@ -13,6 +13,8 @@
  *    primary.c          accept, journal, levels, owners, and the step
  *    primary_ids.c      drop messages whose id is known
  *    primary_known.c    copy ids to the end of the log
+ *    primary_dedup.c    execute each numbered call once
+ *    primary_tenants.c  the owners of queues
  *    primary_members.c  the two backups
  *    primary_dispatch.c put messages into the lease tables of their queues
  *    primary_queues.c   leases, and the room that messages take
@@ -176,11 +178,8 @@ static inline uint64_t primary_all_given_pos(const struct petal_primary *p)
  */
 bool primary_oldest_lacks_slot(const struct petal_primary *p, unsigned i);
 
-/* Returns when the leases of older epochs end whose takers are still absent. */
-static inline uint64_t primary_grace_ns(const struct petal_primary *p)
-{
-	return p->since.start_ns + PETAL_LASTING_GRACE_NS;
-}
+/* Keeps the leases of keyed messages for the clients of a front that has ended. */
+void primary_orphan(struct petal_primary *p, unsigned i, uint32_t owner);
 
 uint64_t primary_expire_ns(const struct petal_primary *p);
 void primary_expire(struct petal_primary *p, uint64_t now_ns);
@@ -299,6 +298,14 @@ static inline bool primary_memo_rests(struct petal_primary *p)
 	return true;
 }
 
+/* Turns an opening's note into a memo (fabric/protocol/lasting.h). Returns 0, or -EINVAL. */
+int primary_accept_note(struct petal_primary *p,
+			const struct petal_mpsc_view *view);
+/* Reads the secret of an older epoch's memo. */
+void primary_recall_secret(struct petal_primary *p,
+			   const struct petal_memo *memo);
+/* Tells the openings that secret, or a new one. */
+void primary_open_secret(struct petal_primary *p);
 /* Publishes the memos that are due. Returns whether there are any. */
 bool primary_memo(struct petal_primary *p);
 uint64_t primary_memo_ns(const struct petal_primary *p);
@@ -561,5 +568,59 @@ bool primary_has_ids(const struct petal_primary *p,
 /* Reads the ids again, with their copies and times. Returns 0, or an error. */
 int primary_recall_known(struct petal_primary *p, uint64_t from_pos,
 			 uint64_t to_pos);
+
+/* The dedup table: fabric/protocol/dedup.h. */
+
+/* The trailer of a TXN. */
+struct primary_calls {
+	uint32_t count; /* 0: there is none */
+	bool is_single; /* it has one call */
+	struct petal_dedup_calls at[PETAL_DEDUP_CALLS_MAX];
+};
+
+void primary_open_dedup(struct petal_primary *p);
+/* Returns 0, or -EINVAL. */
+int primary_read_calls(const struct petal_mpsc_view *view,
+		       const struct petal_txn *txn,
+		       struct primary_calls *ret_calls);
+/* Returns 0, or -EALREADY if the TXN must be refused for a repeated call. */
+int primary_check_calls(const struct petal_primary *p,
+			const struct petal_txn *txn,
+			const struct primary_calls *calls);
+/* Enters the new calls. With @txn, drops the puts of the others, and returns whether it did. */
+bool primary_enter_calls(struct petal_primary *p,
+			 const struct petal_mpsc_view *view, uint64_t lsn,
+			 const struct primary_calls *calls,
+			 struct petal_txn *txn);
+void primary_recall_calls(struct petal_primary *p,
+			  const struct petal_mpsc_view *view,
+			  const struct petal_txn *txn);
+/* Reads a snapshot, if a record MEMO has one behind the first @offset bytes of its payload. */
+void primary_recall_dedup(struct petal_primary *p,
+			  const struct petal_mpsc_view *view, uint32_t offset);
+/* Returns from where on the log is kept for the dedup table, or UINT64_MAX. */
+uint64_t primary_trim_dedup(struct petal_primary *p);
+/* Writes a snapshot if one is due. Returns whether there is more to do at once. */
+bool primary_carry_dedup(struct petal_primary *p);
+
+/* Tenants: primary_tenants.c. */
+
+/* As primary_recall_dedup(). */
+void primary_recall_tenants(struct petal_primary *p,
+			    const struct petal_mpsc_view *view,
+			    uint32_t offset);
+void primary_open_tenants(struct petal_primary *p);
+/* Call this before an opening that has ended loses queue @i (from 0 on). */
+void primary_untie_tenant(struct petal_primary *p, unsigned i, uint32_t owner);
+/* Grants and ends tenancies. Returns whether there is more to do at once. */
+bool primary_tenants(struct petal_primary *p, uint64_t now_ns);
+uint64_t primary_tenants_ns(const struct petal_primary *p);
+
+/* Returns from where on the log is kept for tenants, or UINT64_MAX. */
+static inline uint64_t primary_tenants_pos(const struct petal_primary *p)
+{
+	return (p->tenants.granted | p->tenants.changing) == 0 ? UINT64_MAX
+							       : p->tenants.pos;
+}
 
 #endif

@@ -88,8 +88,8 @@ uint64_t primary_expire_ns(const struct petal_primary *p)
 {
 	uint64_t next_ns = p->expire_ns;
 
-	if (p->has_absent && primary_grace_ns(p) < next_ns)
-		next_ns = primary_grace_ns(p);
+	if (p->absent_ns != 0 && p->absent_ns < next_ns)
+		next_ns = p->absent_ns;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		uint64_t due_ns = petal_queue_due_ns(&p->log->queues[i]);
 
@@ -101,21 +101,61 @@ uint64_t primary_expire_ns(const struct petal_primary *p)
 	return next_ns;
 }
 
+void primary_orphan(struct petal_primary *p, unsigned i, uint32_t owner)
+{
+	struct petal_queue *queue = &p->log->queues[i];
+	uint64_t end = petal_queue_end(queue);
+	struct petal_queue_found found;
+
+	for (uint64_t at = end - petal_queue_used(queue); at < end; at++) {
+		if (petal_queue_look(queue, at, &found) == 0 &&
+		    petal_queue_taker(queue, &found.lease) == owner)
+			petal_queue_orphan(queue, &found.lease);
+	}
+}
+
+/* Ends the leases of queue @i whose absent holders were silent for the grace time. */
+static void expire_absent(struct petal_primary *p, unsigned i, uint64_t now_ns)
+{
+	struct petal_queue *queue = &p->log->queues[i];
+	uint64_t end = petal_queue_end(queue), end_ns;
+	struct petal_queue_lease lease;
+
+	for (uint64_t at = end - petal_queue_used(queue); at < end; at++) {
+		uint64_t *heard_ns =
+			&p->memos.slots[i][at & (queue->slot_count - 1)]
+				 .heard_ns;
+		int lives = petal_queue_absence(queue, at, &lease);
+
+		if (lives < 0) {
+			*heard_ns = 0;
+			continue;
+		}
+		if (lives || *heard_ns == 0)
+			*heard_ns = now_ns;
+		end_ns = *heard_ns + PETAL_LASTING_GRACE_NS;
+		if (now_ns >= end_ns)
+			petal_queue_release(queue, &lease);
+		else if (p->absent_ns == 0 || end_ns < p->absent_ns)
+			p->absent_ns = end_ns;
+	}
+}
+
 void primary_expire(struct petal_primary *p, uint64_t now_ns)
 {
 	uint64_t next_ns = now_ns + EXPIRE_IDLE_NS;
 	uint64_t least_ns = EXPIRE_LEAST_NS;
-	bool ends_grace = p->has_absent && now_ns >= primary_grace_ns(p);
+	bool had_absent = p->absent_ns != 0;
 
 	if (now_ns < primary_expire_ns(p))
 		return;
-	p->has_absent &= !ends_grace;
+	p->absent_ns = 0;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		struct petal_queue *queue = &p->log->queues[i];
 		uint64_t queue_next_ns;
 
-		if (ends_grace)
-			petal_queue_quit(queue, PETAL_QUEUE_ABSENT);
+		if (petal_queue_has_orphans(queue) || had_absent)
+			expire_absent(p, i, now_ns);
 		petal_queue_expire(queue, now_ns, &queue_next_ns);
 		if (least_ns < queue->slot_count * EXPIRE_SLOT_NS)
 			least_ns = queue->slot_count * EXPIRE_SLOT_NS;
@@ -291,6 +331,8 @@ int primary_trim(struct petal_primary *p)
 		lower(primary_trim_ids(p),
 		      lower(primary_all_given_pos(p), primary_held_pos(p)));
 
+	trim_pos = lower(trim_pos,
+			 lower(primary_trim_dedup(p), primary_tenants_pos(p)));
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
 		petal_queue_collect(&p->log->queues[i], primary_visible_pos(p));
 	if (trim_pos <= p->trim_pos || primary_carry_is_under_way(p))

@@ -99,6 +99,7 @@ static void recall_origins(struct petal_primary *p,
 		return;
 	}
 	petal_past_memo(&p->past, memo, record->epoch);
+	primary_recall_secret(p, memo);
 	for (unsigned at = 0; at < memo->head.date_count; at++) {
 		const struct petal_memo_date *date = &memo->dates[at];
 		uint64_t end = n + (date->which >> PETAL_MEMO_COPIES_SHIFT);
@@ -129,6 +130,9 @@ static void recall_past(struct petal_primary *p,
 				   view->length - PETAL_RECORD_ENVELOPE_BYTES,
 				   &memo)) {
 		petal_past_memo(&p->past, &memo, record->epoch);
+		primary_recall_secret(p, &memo);
+		primary_recall_dedup(p, view, petal_memo_bytes(&memo.head));
+		primary_recall_tenants(p, view, petal_memo_bytes(&memo.head));
 		for (unsigned n = 0; n < memo.head.date_count; n++)
 			petal_past_date(&p->past, memo.dates[n].which,
 					memo.dates[n].accepted_ns);
@@ -231,6 +235,8 @@ static int read_log(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos,
 			continue;
 		if (primary_read_txn(p, &view, &txn) < 0)
 			return -PETAL_ECORRUPT;
+		if (is_first && record->session != 0)
+			primary_recall_calls(p, &view, &txn);
 		/* A member that was away may lack these copies: see carry.h. */
 		if (record->session == 0)
 			p->carry.end_pos = view.end;
@@ -347,6 +353,7 @@ void petal_primary_close(struct petal_primary *p)
 {
 	primary_forget_done(p);
 	primary_close_ids(p);
+	petal_dedup_fini(&p->dedup.table);
 	primary_close_memos(p);
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
 		petal_holds_close(&p->holds[i]);

@@ -39,6 +39,10 @@ void primary_choose_tag(struct petal_primary *p, uint64_t now_ns)
 	uint32_t tag;
 
 	stamps->ask_ns = now_ns + ASK_NS;
+	if (p->port.all_have_dedup != NULL)
+		petal_store(&p->log->marks->all_have_dedup,
+			    p->port.all_have_dedup(p->port.self),
+			    PETAL_RELAXED);
 	if (p->port.tag == NULL)
 		return;
 	tag = p->port.tag(p->port.self) & PETAL_STAMPS_TAG;

@@ -234,7 +234,8 @@ uint32_t petal_txn_drop(void *payload, uint32_t length,
 			const struct petal_txn *txn, unsigned i, uint32_t crc)
 {
 	const uint32_t change = PETAL_TXN_DROPPED;
-	uint32_t bits = PETAL_TXN_ID | PETAL_TXN_DROPPED |
+	uint32_t bits = PETAL_TXN_DROPPED |
+			(txn->puts[i].id != 0 ? PETAL_TXN_ID : 0) |
 			(txn->puts[i].has_terms ? PETAL_TXN_TERMS : 0) |
 			(txn->puts[i].expires_ns != 0 ? PETAL_TXN_EXPIRES : 0) |
 			(txn->puts[i].is_traced ? PETAL_TXN_TRACED : 0);

@@ -259,6 +259,60 @@ static void on_outcome(struct replica *d, struct daemon_client *client,
 		NULL, 0);
 }
 
+/* Answers [producer, number, age] with [result, lsn, index]: see petal_dedup_find(). */
+static json_t *find_call(const struct petal_dedup *dedup, const json_t *call)
+{
+	struct petal_dedup_place place = { 0 };
+	json_int_t producer, number, age_ns;
+	int err = -EINVAL;
+
+	if (json_array_size(call) == 3) {
+		producer = json_integer_value(json_array_get(call, 0));
+		number = json_integer_value(json_array_get(call, 1));
+		age_ns = json_integer_value(json_array_get(call, 2));
+		err = petal_dedup_find(dedup, (uint64_t)producer,
+				       (uint32_t)number, (uint64_t)age_ns,
+				       &place);
+	}
+	return json_pack("[i, I, I]", err, (json_int_t)place.lsn,
+			 (json_int_t)place.index);
+}
+
+/* The answer has no calls while a record before "pos" has yet to be accepted. */
+static void on_calls(struct replica *d, struct daemon_client *client,
+		     const char *name, const json_t *request)
+{
+	struct daemon_ring *ring = daemon_slots_find(d, name);
+	const json_t *calls = json_object_get(request, "calls");
+	uint64_t pos =
+		(uint64_t)json_integer_value(json_object_get(request, "pos"));
+	json_t *found = NULL;
+
+	if (!json_is_array(calls) ||
+	    json_array_size(calls) > PETAL_DEDUP_CALLS_MAX) {
+		daemon_clients_refuse(d, client, -EINVAL,
+				      "expected a list of at most 256 calls");
+		return;
+	}
+	if (ring == NULL || ring->role != DAEMON_PRIMARY ||
+	    ring->config.recovering || ring->primary.deposed) {
+		daemon_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
+				      outcome_words(-PETAL_ENOTPRIMARY));
+		return;
+	}
+	if (ring->primary.accepted.pos >= pos)
+		found = json_array();
+	for (size_t i = 0; found != NULL && i < json_array_size(calls); i++)
+		json_array_append_new(found,
+				      find_call(&ring->primary.dedup.table,
+						json_array_get(calls, i)));
+	daemon_clients_answer(d, client,
+			      json_pack("{s:b, s:I, s:o*}", "ok", 1, "pos",
+					(json_int_t)ring->primary.accepted.pos,
+					"calls", found),
+			      NULL, 0);
+}
+
 /*
  * Whether a message is put aside, and so has no slot. Programs cannot see that
  * in the memory that they share.
@@ -427,6 +481,8 @@ static void serve(struct replica *d, struct daemon_client *client,
 		daemon_enrol_remove(d, client, request);
 	else if (strcmp(op, "outcome") == 0 && name != NULL)
 		on_outcome(d, client, name, request);
+	else if (strcmp(op, "calls") == 0 && name != NULL)
+		on_calls(d, client, name, request);
 	else if (strcmp(op, "aside") == 0 && name != NULL)
 		on_aside(d, client, name, request);
 	else if (strcmp(op, "stamp") == 0 && name != NULL)

@@ -65,7 +65,7 @@ ring_operations(const struct petal_ring *ring)
 				 : &ring_far_operations;
 }
 
-/* The next three functions are for fabric/client/, which must not wait for petald. */
+/* The next functions are for fabric/client/, which must not wait for petald. */
 
 /* Makes an opening from petald's answer to "ring-open". Always takes the descriptors. */
 int petal_ring_enter(struct petal_node *node, const char *name,
@@ -81,6 +81,20 @@ struct json_t *petal_ring_unmap(struct petal_ring *ring);
  */
 int petal_ring_lease(struct petal_ring *ring, uint32_t queue, uint32_t holder,
 		     struct petal_message *ret_message);
+
+/* As petal_ring_pass() for a ring of this host, with @trailer_bytes behind the last put. */
+int petal_ring_pass_with(struct petal_ring *ring,
+			 const struct petal_message *inputs,
+			 unsigned input_count,
+			 const struct petal_output *outputs,
+			 unsigned output_count, const void *trailer,
+			 uint32_t trailer_bytes, uint64_t deadline_ns,
+			 struct petal_ring_ticket *ret_ticket);
+
+/* Publishes a note of leases (fabric/protocol/lasting.h), with the room of an acknowledgement. */
+int petal_ring_note(struct petal_ring *ring,
+		    const struct petal_message *messages, unsigned count,
+		    uint64_t *ret_end_pos);
 
 /* The entries of ring_local_operations that are not in ring.c. */
 int ring_local_await(struct petal_ring *ring, uint32_t queue, uint64_t lsn,

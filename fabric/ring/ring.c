@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "actors/batch.h"
+#include "fabric/protocol/lasting.h"
 #include "fabric/protocol/owner.h"
 #include "fabric/protocol/room.h"
 #include "fabric/ring/attach.h"
@@ -818,14 +819,48 @@ int petal_ring_pass(struct petal_ring *ring, const struct petal_message *inputs,
 		    unsigned output_count, uint64_t deadline_ns,
 		    struct petal_ring_ticket *ret_ticket)
 {
+	if (ring->far != NULL)
+		return petal_far_pass(ring, inputs, input_count, outputs,
+				      output_count, deadline_ns, ret_ticket);
+	return petal_ring_pass_with(ring, inputs, input_count, outputs,
+				    output_count, NULL, 0, deadline_ns,
+				    ret_ticket);
+}
+
+int petal_ring_note(struct petal_ring *ring,
+		    const struct petal_message *messages, unsigned count,
+		    uint64_t *ret_end_pos)
+{
+	const struct petal_room_need need = {
+		.length = petal_lasting_note_bytes(count),
+		.inputs = messages,
+		.input_count = count,
+	};
+	struct petal_mpsc_claim room;
+	int err = claim_for(ring, &need, &room);
+
+	if (err == 0)
+		err = petal_lasting_note(&ring->log, &room, messages, count);
+	if (err != 0)
+		return err;
+	*ret_end_pos = room.end;
+	ring_wake_node(ring);
+	return 0;
+}
+
+int petal_ring_pass_with(struct petal_ring *ring,
+			 const struct petal_message *inputs,
+			 unsigned input_count,
+			 const struct petal_output *outputs,
+			 unsigned output_count, const void *trailer,
+			 uint32_t trailer_bytes, uint64_t deadline_ns,
+			 struct petal_ring_ticket *ret_ticket)
+{
 	struct petal_room_need need = { .inputs = inputs,
 					.input_count = input_count };
 	struct petal_mpsc_claim room;
 	int err;
 
-	if (ring->far != NULL)
-		return petal_far_pass(ring, inputs, input_count, outputs,
-				      output_count, deadline_ns, ret_ticket);
 	err = petal_txn_bytes(input_count, outputs, output_count, &need.length);
 	if (err < 0)
 		return err;
@@ -833,12 +868,16 @@ int petal_ring_pass(struct petal_ring *ring, const struct petal_message *inputs,
 		need.queues |= bit_of(outputs[i].queue);
 		need.put_bytes += petal_room_put_bytes(outputs[i].length);
 	}
+	need.length += trailer_bytes;
 	err = claim_until(ring, &need, deadline_ns, &room);
 	if (err < 0)
 		return err;
 	petal_txn_write(payload_of(&room), inputs, input_count, outputs,
 			output_count,
 			petal_txn_number(ring->span_seed, ring->sequence + 1));
+	if (trailer_bytes > 0)
+		memcpy(payload_of(&room) + need.length - trailer_bytes, trailer,
+		       trailer_bytes);
 	return publish(ring, &room, PETAL_RECORD_TYPE_TXN, 0, need.length,
 		       ret_ticket);
 }

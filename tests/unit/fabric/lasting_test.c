@@ -299,6 +299,138 @@ static void purge__ends_messages_in_each_state(void **state)
 	assert_int_equal(counts_of(f).enqueued, 1);
 }
 
+/* Takes a keyed message between two looks of the primary, as an opening does. */
+static struct petal_message take_noted(struct fixture *f, uint64_t key)
+{
+	struct petal_message message;
+	struct petal_mpsc_claim claim;
+
+	put(f, (struct petal_output){ .key = key });
+	message = take_lasting(f, false);
+	assert_ok(
+		trio_claim(&f->d.worker, petal_lasting_note_bytes(1), &claim));
+	assert_ok(petal_lasting_note(&f->d.worker.log, &claim, &message, 1));
+	rest(f);
+	return message;
+}
+
+static void
+noted_lease__survives_a_failover_at_once_with_its_secret(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_message message = take_noted(f, 1);
+	const struct petal_memo_secret secret = f->p->memos.secret;
+
+	fail_over(f, PETAL_S(1));
+	assert_none(f);
+	carry_all(f);
+	plan(f);
+	assert_int_equal(secret.magic, PETAL_MEMO_SECRET_MAGIC);
+	assert_memory_equal(&secret, &f->p->memos.secret, sizeof(secret));
+	assert_ok(ack(f, &f->d.worker, message));
+}
+
+static void heartbeats__keep_only_their_own_lease(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_message busy = take_noted(f, 1), dead = take_noted(f, 2);
+
+	fail_over(f, PETAL_S(1));
+	for (unsigned n = 0; n < 20; n++) {
+		run(f, PETAL_S(3));
+		assert_ok(petal_lasting_vouch(&f->d.worker.log, f->d.t.now_ns,
+					      &busy));
+	}
+	assert_int_equal(take(f).lsn, dead.lsn);
+	run(f, PETAL_LASTING_GRACE_NS - 1);
+	assert_none(f);
+	run(f, PETAL_S(2));
+	assert_int_equal(take(f).lsn, busy.lsn);
+}
+
+static void dead_front__leaves_keyed_leases_for_the_grace_time(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_message busy = take_noted(f, 1), dead = take_noted(f, 2);
+	struct petal_message plain = take_noted(f, 0);
+
+	petal_store(&f->p->log->owners[f->d.worker.owner].is_shared, 1,
+		    PETAL_RELAXED);
+	petal_primary_bury(f->p, f->d.worker.owner);
+	rest(f);
+	reopen(f, &f->d.worker);
+	assert_int_equal(take(f).lsn, plain.lsn);
+	run(f, PETAL_LASTING_GRACE_NS - 1);
+	assert_none(f);
+	assert_ok(ack(f, &f->d.source, busy));
+	run(f, PETAL_S(2));
+	assert_int_equal(take(f).lsn, dead.lsn);
+}
+
+#define TERM_NS PETAL_S(2)
+
+static int apply(struct fixture *f, uint64_t tenant)
+{
+	return petal_queue_apply(
+		queue_of(f), f->d.worker.owner,
+		(struct petal_queue_tenancy){ tenant, TERM_NS }, f->d.t.now_ns);
+}
+
+static void acquire(struct fixture *f, uint64_t tenant)
+{
+	assert_int_equal(apply(f, tenant), 1);
+	rest(f);
+	assert_int_equal(apply(f, tenant), 0);
+}
+
+static int renew(struct fixture *f, uint64_t tenant)
+{
+	return petal_queue_renew(queue_of(f), tenant, f->d.t.now_ns, DAY_NS);
+}
+
+static void hung_tenant__is_fenced_after_one_term(void **state)
+{
+	struct fixture *f = *state;
+	struct trio_actor tenant = f->d.worker;
+	struct petal_message message;
+
+	put_plain(f);
+	acquire(f, 7);
+	assert_int_equal(trio_take(&tenant, DUO_WORK, &message), -EPERM);
+	tenant.owner |= PETAL_QUEUE_TENANT;
+	assert_ok(trio_take(&tenant, DUO_WORK, &message));
+	run(f, TERM_NS - 1);
+	assert_ok(renew(f, 7));
+	run(f, TERM_NS - 1);
+	assert_int_equal(apply(f, 8), -EBUSY);
+	run(f, 1);
+	acquire(f, 8);
+	assert_int_equal(renew(f, 7), -ESTALE);
+	trio_forward(&f->d.worker, &message, 1, NULL, 0);
+	rest(f);
+	assert_int_equal(f->p->counts.stale, 1);
+	assert_int_equal(counts_of(f).ready, 1);
+}
+
+static void tenancy__and_its_end_survive_epochs(void **state)
+{
+	struct fixture *f = *state;
+
+	acquire(f, 7);
+	fail_over(f, PETAL_S(5));
+	assert_int_equal(apply(f, 8), -EBUSY);
+	carry_all(f);
+	put_plain(f);
+	reboot(f, DAY_NS);
+	assert_ok(renew(f, 7));
+	petal_queue_tie(queue_of(f), f->d.source.owner);
+	petal_primary_bury(f->p, f->d.source.owner);
+	rest(f);
+	plan(f);
+	assert_int_equal(renew(f, 7), -ESTALE);
+	acquire(f, 8);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -314,6 +446,11 @@ int main(void)
 		TEST(more_slots__allow_more_leases_and_keep_the_others),
 		TEST(ready_message__passes_270000_delayed_ones),
 		TEST(purge__ends_messages_in_each_state),
+		TEST(noted_lease__survives_a_failover_at_once_with_its_secret),
+		TEST(heartbeats__keep_only_their_own_lease),
+		TEST(dead_front__leaves_keyed_leases_for_the_grace_time),
+		TEST(hung_tenant__is_fenced_after_one_term),
+		TEST(tenancy__and_its_end_survive_epochs),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

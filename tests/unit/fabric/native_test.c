@@ -9,7 +9,6 @@
 #include "actors/trace.h"
 #include "fabric/front/front_private.h"
 #include "fabric/client/held.h"
-#include "fabric/front/native_names.h"
 #include "shm/clock.h"
 #include "shm/mix.h"
 
@@ -84,7 +83,7 @@ static void a_head_is_judged_before_its_body(void **state)
 	assert_int_equal(frame_next(&head, 8, 72, &frame), 1);
 	head.length = 9;
 	assert_int_equal(frame_next(&head, 8, 72, &frame), -EBADMSG);
-	head = (struct frame_head){ 0, FRAME_STATE + 1 };
+	head = (struct frame_head){ 0, FRAME_FRONTS + 1 };
 	assert_int_equal(frame_next(&head, 8, 72, &frame), -EBADMSG);
 }
 
@@ -125,39 +124,6 @@ static void leases_are_kept_until_their_end(void **state)
 	assert_non_null(client_held_find(&leases, &receipt));
 	assert_true(leases.room <= 32);
 	free(leases.places);
-}
-
-static int claim(struct native_names *names, uint64_t origin, uint64_t number,
-		 uint64_t floor, uint64_t now_ns)
-{
-	const struct frame_name name = { { origin, 0 }, number, floor };
-	struct native_name *found;
-
-	return native_names_claim(names, &name, NULL, now_ns, &found);
-}
-
-static void names_are_known_and_bounded(void **state)
-{
-	struct native_names *names = calloc(1, sizeof(*names));
-
-	(void)state;
-	native_names_init(names, 1);
-	assert_int_equal(claim(names, 1, 5, 3, 0), 0);
-	assert_int_equal(claim(names, 1, 3, 3, 0), 0);
-	assert_int_equal(claim(names, 2, 5, 5, 0), 0);
-	assert_int_equal(claim(names, 1, 5, 3, 0), 1);
-	assert_int_equal(claim(names, 1, 6, 5, 0), 0);
-	assert_int_equal(claim(names, 1, 3, 3, 0), -EALREADY);
-	assert_int_equal(claim(names, 2, 5, 5, NATIVE_NAMES_NS), 1);
-	assert_int_equal(claim(names, 1, 5, 5, NATIVE_NAMES_NS + 1), 0);
-	for (uint64_t i = 1; i < 2 * NATIVE_NAMES_A_CLIENT; i++)
-		assert_int_equal(claim(names, 3, i, 1, NATIVE_NAMES_NS + 1), 0);
-	assert_true(names->count < NATIVE_NAMES_A_CLIENT + 10);
-	for (uint64_t i = 0; i < NATIVE_NAMES_MAX; i++)
-		claim(names, 4 + i, 1, 1, NATIVE_NAMES_NS + 1);
-	assert_true(names->count < NATIVE_NAMES_MAX + 10);
-	native_names_fini(names);
-	free(names);
 }
 
 #define TIMERS 500u
@@ -213,7 +179,6 @@ int main(void)
 		cmocka_unit_test(a_call_is_read_whole_or_not_at_all),
 		cmocka_unit_test(a_head_is_judged_before_its_body),
 		cmocka_unit_test(leases_are_kept_until_their_end),
-		cmocka_unit_test(names_are_known_and_bounded),
 		cmocka_unit_test(timers_fire_once_and_in_order),
 	};
 

@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "actors/queue/tenancy.h"
+
+#include <errno.h>
+
+#include "actors/queue/private.h"
+#include "shm/clock.h"
+
+/* Deadlines that have always passed. */
+#define NOT_GRANTED 0u
+#define OVER 1u
+
+/* Returns the deadline of @tenant, or OVER if the queue has another one. */
+static uint64_t deadline_of(const struct petal_queue *queue, uint64_t tenant)
+{
+	/* [TENANT] Acquire: the tenant is at least as new as this deadline. */
+	uint64_t until_ns =
+		petal_load(&queue->shared->tenancy_ns, PETAL_ACQUIRE(TENANT));
+
+	return tenant != 0 && petal_load(&queue->shared->tenant,
+					 PETAL_RELAXED) == tenant
+		       ? until_ns
+		       : OVER;
+}
+
+bool petal_queue_is_tenant(const struct petal_queue *queue, uint64_t tenant,
+			   uint64_t now_ns)
+{
+	return deadline_of(queue, tenant) > now_ns;
+}
+
+int petal_queue_apply(struct petal_queue *queue, uint32_t taker,
+		      struct petal_queue_tenancy wanted, uint64_t now_ns)
+{
+	struct petal_queue_shared *shared = queue->shared;
+	uint32_t nobody = 0;
+
+	if (deadline_of(queue, wanted.tenant) == NOT_GRANTED)
+		return 1;
+	if (petal_queue_renew(queue, wanted.tenant, now_ns, wanted.term_ns) ==
+	    0)
+		return 0;
+	/* [HEIR] Acquire: as in petal_queue_own(). The death of the taker undoes this swap. */
+	if (!petal_cas(&shared->owner, &nobody, taker, PETAL_ACQUIRE(HEIR)))
+		return -EBUSY;
+	petal_store(&shared->term_ns, wanted.term_ns, PETAL_RELAXED);
+	/* [TENANT] Release: the keeper finds the term. */
+	petal_store(&shared->tenant, wanted.tenant, PETAL_RELEASE(TENANT));
+	return 1;
+}
+
+int petal_queue_renew(struct petal_queue *queue, uint64_t tenant,
+		      uint64_t now_ns, uint64_t for_ns)
+{
+	uint64_t seen, until_ns;
+
+	do {
+		uint64_t term_ns;
+
+		seen = deadline_of(queue, tenant);
+		if (seen <= now_ns)
+			return -ESTALE;
+		term_ns = petal_load(&queue->shared->term_ns, PETAL_RELAXED);
+		until_ns = for_ns == 0
+				   ? OVER
+				   : petal_clock_after_ns(now_ns,
+							  for_ns < term_ns
+								  ? for_ns
+								  : term_ns);
+	} while (!petal_cas(&queue->shared->tenancy_ns, &seen, until_ns,
+			    PETAL_RELAXED));
+	return 0;
+}
+
+void petal_queue_tie(struct petal_queue *queue, uint32_t taker)
+{
+	petal_store(&queue->shared->tied, taker, PETAL_RELAXED);
+}
+
+struct petal_queue_tenancy
+petal_queue_applicant(const struct petal_queue *queue)
+{
+	/* [TENANT] Acquire: the term belongs to this tenant. */
+	uint64_t tenant =
+		petal_load(&queue->shared->tenant, PETAL_ACQUIRE(TENANT));
+
+	return (struct petal_queue_tenancy){
+		tenant, petal_load(&queue->shared->term_ns, PETAL_RELAXED)
+	};
+}
+
+void petal_queue_adopt(struct petal_queue *queue,
+		       struct petal_queue_tenancy tenancy)
+{
+	petal_store(&queue->shared->owner, PETAL_QUEUE_TENANT, PETAL_RELAXED);
+	petal_store(&queue->shared->term_ns, tenancy.term_ns, PETAL_RELAXED);
+	petal_store(&queue->shared->tenant, tenancy.tenant, PETAL_RELAXED);
+}
+
+void petal_queue_grant(struct petal_queue *queue, uint64_t until_ns)
+{
+	/* [TENANT] Release: see deadline_of(). */
+	petal_store(&queue->shared->tenancy_ns, until_ns,
+		    PETAL_RELEASE(TENANT));
+}
+
+uint64_t petal_queue_tenancy_ns(const struct petal_queue *queue)
+{
+	return petal_load(&queue->shared->tenancy_ns, PETAL_RELAXED);
+}
+
+void petal_queue_untie(struct petal_queue *queue, uint32_t taker)
+{
+	if (petal_load(&queue->shared->tied, PETAL_RELAXED) == taker)
+		petal_store(&queue->shared->tenancy_ns, OVER, PETAL_RELAXED);
+}
+
+/* A tenant's leases do not last, so lasting ones are of other takers, from before its time. */
+bool petal_queue_fence(struct petal_queue *queue, uint64_t now_ns)
+{
+	uint64_t seen = petal_queue_tenancy_ns(queue);
+	uint64_t low = petal_load(&queue->shared->low, PETAL_RELAXED);
+
+	if (seen > now_ns ||
+	    !petal_cas(&queue->shared->tenancy_ns, &seen, OVER, PETAL_RELAXED))
+		return false;
+	for (uint64_t end = end_of(queue, low); low < end; low++) {
+		const struct petal_queue_lease lease = {
+			low,
+			petal_load(&slot_at(queue, low)->word, PETAL_RELAXED),
+		};
+
+		if (owner_of(lease.word) != NOBODY &&
+		    !is_lasting(queue, lease.word))
+			petal_queue_release(queue, &lease);
+	}
+	return true;
+}
+
+void petal_queue_vacate(struct petal_queue *queue)
+{
+	petal_queue_tie(queue, 0);
+	petal_store(&queue->shared->tenant, 0, PETAL_RELAXED);
+	petal_store(&queue->shared->tenancy_ns, NOT_GRANTED, PETAL_RELAXED);
+	/* [HEIR] Release: the next owner finds the messages of this one. */
+	petal_store(&queue->shared->owner, 0, PETAL_RELEASE(HEIR));
+}

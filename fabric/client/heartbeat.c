@@ -1,0 +1,202 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/client/heartbeat.h"
+
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "shm/clock.h"
+#include "shm/kernel/descriptor.h"
+
+#define BEAT_NS PETAL_S(1)
+#define YOUNG_NS PETAL_S(2)
+#define PATIENCE_NS PETAL_S(3)
+/* The connection stays for so long after the last heartbeat. */
+#define LINGER_NS PETAL_S(5)
+
+struct client_heartbeat {
+	const struct client_settings *settings;
+	const struct client_held *held;
+	pthread_t thread;
+	pthread_mutex_t lock;
+	int stop_fd;
+	struct petal_client *client; /* NULL: not needed */
+	uint64_t needed_ns;
+};
+
+struct beat {
+	struct petal_client_call call;
+	struct beat *next;
+	struct petal_receipt receipts[PETAL_CLIENT_RECEIPTS_MAX];
+};
+
+void client_heartbeat_lock(struct client_heartbeat *heartbeat)
+{
+	if (heartbeat != NULL)
+		pthread_mutex_lock(&heartbeat->lock);
+}
+
+void client_heartbeat_unlock(struct client_heartbeat *heartbeat)
+{
+	if (heartbeat != NULL)
+		pthread_mutex_unlock(&heartbeat->lock);
+}
+
+static void on_done(struct petal_client_call *call)
+{
+	free(CLIENT_OF(call, struct beat, call));
+}
+
+/* Returns a list of calls for the leases that need a heartbeat. */
+static struct beat *gather(const struct client_held *held, uint64_t now_ns)
+{
+	struct beat *first = NULL, *added;
+
+	for (uint32_t i = 0; i < held->room; i++) {
+		const struct client_lease *lease = &held->places[i];
+
+		if (lease->until_ns <= now_ns || lease->keyed_ns == 0 ||
+		    lease->keyed_ns + YOUNG_NS > now_ns)
+			continue;
+		if (first == NULL ||
+		    first->call.receipt_count == PETAL_CLIENT_RECEIPTS_MAX) {
+			added = malloc(sizeof(*added));
+			if (added == NULL)
+				break;
+			added->next = first;
+			added->call = (struct petal_client_call){
+				.size = sizeof(added->call),
+				.verb = PETAL_CLIENT_EXTEND,
+				.flags = CLIENT_FOR_HOLDER,
+				.deadline_ns = now_ns + PATIENCE_NS,
+				.done = on_done,
+				.receipts = added->receipts,
+			};
+			first = added;
+		}
+		first->receipts[first->call.receipt_count++] = lease->receipt;
+	}
+	return first;
+}
+
+static struct petal_client *open_like(const struct client_settings *settings)
+{
+	const struct petal_client_options options = {
+		.size = sizeof(options),
+		.key_id = settings->key_id,
+		.key_secret = settings->key_secret,
+		.ca_file = settings->ca_file,
+		.dirs = (const char *const *)settings->dirs,
+		.dir_count = settings->dir_count,
+	};
+	struct petal_client *client = NULL;
+	char *url = NULL;
+
+	if (settings->hosts != NULL &&
+	    asprintf(&url, "petal://%s/%s", settings->hosts, settings->ring) <
+		    0)
+		return NULL;
+	if (petal_client_open(url != NULL ? url : settings->ring, &options, 0,
+			      &client) < 0) {
+		petal_client_close(client);
+		client = NULL;
+	}
+	free(url);
+	return client;
+}
+
+static void beat(struct client_heartbeat *heartbeat, uint64_t now_ns)
+{
+	struct beat *one, *next;
+
+	client_heartbeat_lock(heartbeat);
+	one = gather(heartbeat->held, now_ns);
+	client_heartbeat_unlock(heartbeat);
+	if (one != NULL)
+		heartbeat->needed_ns = now_ns;
+	if (one != NULL && heartbeat->client == NULL)
+		heartbeat->client = open_like(heartbeat->settings);
+	for (; one != NULL; one = next) {
+		next = one->next;
+		if (heartbeat->client == NULL ||
+		    petal_client_start(heartbeat->client, &one->call) < 0)
+			free(one);
+	}
+	if (now_ns > heartbeat->needed_ns + LINGER_NS) {
+		petal_client_close(heartbeat->client);
+		heartbeat->client = NULL;
+	}
+}
+
+static void *run(void *context)
+{
+	struct client_heartbeat *heartbeat = context;
+	struct pollfd fds[2] = { { .fd = heartbeat->stop_fd, .events = POLLIN },
+				 { .events = POLLIN } };
+	uint64_t next_ns = 0;
+
+	while (fds[0].revents == 0) {
+		uint64_t now_ns = petal_clock_now_ns();
+		struct timespec left;
+
+		if (now_ns >= next_ns) {
+			beat(heartbeat, now_ns);
+			next_ns = now_ns + BEAT_NS;
+		}
+		if (heartbeat->client != NULL) {
+			petal_client_step(heartbeat->client, 0);
+			fds[1].fd = petal_client_fd(heartbeat->client);
+		}
+		left = petal_clock_timespec(next_ns - now_ns);
+		ppoll(fds, heartbeat->client == NULL ? 1 : 2, &left, NULL);
+	}
+	petal_client_close(heartbeat->client);
+	return NULL;
+}
+
+struct client_heartbeat *
+client_heartbeat_open(const struct client_settings *settings,
+		      const struct client_held *held)
+{
+	struct client_heartbeat *heartbeat = malloc(sizeof(*heartbeat));
+	sigset_t all, before;
+	int err;
+
+	if (heartbeat == NULL)
+		return NULL;
+	*heartbeat = (struct client_heartbeat){
+		.settings = settings,
+		.held = held,
+		.lock = PTHREAD_MUTEX_INITIALIZER,
+		.stop_fd = petal_descriptor_raise(
+			eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
+	};
+	if (heartbeat->stop_fd >= 0) {
+		sigfillset(&all);
+		pthread_sigmask(SIG_SETMASK, &all, &before);
+		err = pthread_create(&heartbeat->thread, NULL, run, heartbeat);
+		pthread_sigmask(SIG_SETMASK, &before, NULL);
+		if (err == 0)
+			return heartbeat;
+		close(heartbeat->stop_fd);
+	}
+	free(heartbeat);
+	return NULL;
+}
+
+void client_heartbeat_close(struct client_heartbeat *heartbeat,
+			    bool is_inherited)
+{
+	const uint64_t one = 1;
+
+	if (heartbeat == NULL)
+		return;
+	if (!is_inherited && write(heartbeat->stop_fd, &one, sizeof(one)) > 0)
+		pthread_join(heartbeat->thread, NULL);
+	close(heartbeat->stop_fd);
+	free(heartbeat);
+}

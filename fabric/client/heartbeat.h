@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLIENT_HEARTBEAT_H
+#define PETAL_FABRIC_CLIENT_HEARTBEAT_H
+
+#include "fabric/client/held.h"
+
+/**
+ * DOC: heartbeat - signs of life for the leases of keyed messages, while their worker computes
+ *
+ * After a failover, only a sign of life tells a busy worker from one that has died with the old
+ * primary's host (fabric/protocol/lasting.h). So a client that gets a message with a key starts a
+ * thread, which vouches for each such lease once a second, from its third second on. The thread has
+ * a client of its own, and only while there are such leases. It extends no lease, runs no callback
+ * of the program, and blocks all signals.
+ */
+
+struct client_heartbeat;
+
+/* Returns NULL if no thread can be started. From then on, changes of @held need the lock. */
+struct client_heartbeat *
+client_heartbeat_open(const struct client_settings *settings,
+		      const struct client_held *held);
+
+/* These three accept NULL. A child of a fork has no thread to wait for. */
+void client_heartbeat_lock(struct client_heartbeat *heartbeat);
+void client_heartbeat_unlock(struct client_heartbeat *heartbeat);
+void client_heartbeat_close(struct client_heartbeat *heartbeat,
+			    bool is_inherited);
+
+#endif

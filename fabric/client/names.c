@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/client/names.h"
+
+#include "shm/clock.h"
+#include "shm/mix.h"
+
+#define AGE_MAX_NS (UINT64_C(1) << 62)
+
+static struct client_sequence *sequence_of(struct petal_client *client,
+					   const struct petal_client_call *call)
+{
+	return &client_names(client)->sequences[call->receipt_count > 0];
+}
+
+/* Returns the second word of the origin that the call's sequence has now. */
+static uint64_t origin_of(struct petal_client *client,
+			  const struct petal_client_call *call)
+{
+	return client_settings(client)->origin[1] +
+	       2 * sequence_of(client, call)->generation +
+	       (call->receipt_count > 0);
+}
+
+static uint64_t *word_of(struct client_sequence *sequence, uint64_t number)
+{
+	return &sequence->in_flight[number % CLIENT_NAMES_WINDOW / 64];
+}
+
+static uint64_t bit_of(uint64_t number)
+{
+	return UINT64_C(1) << number % 64;
+}
+
+/* The time may lie before this host's boot, so it wraps around. */
+void client_name_begin(struct petal_client_call *call)
+{
+	uint64_t age_ns = call->for_ns < AGE_MAX_NS ? call->for_ns : AGE_MAX_NS;
+
+	call->for_ns = 0;
+	if (age_ns == 0 || !frame_is_named(frame_name_of(call)))
+		return;
+	call->for_ns = (petal_clock_now_ns() - age_ns) | 1;
+	client_state(call)->is_doubtful = true;
+}
+
+uint64_t client_name_age_ns(const struct petal_client_call *call,
+			    uint64_t now_ns)
+{
+	if (call->for_ns == 0)
+		return 0;
+	return (int64_t)(now_ns - call->for_ns) > 0 ? now_ns - call->for_ns : 1;
+}
+
+uint64_t client_name_send(struct petal_client *client,
+			  struct petal_client_call *call, uint64_t now_ns)
+{
+	struct client_sequence *sequence = sequence_of(client, call);
+	uint64_t age_ns = client_name_age_ns(call, now_ns);
+
+	if (age_ns == 0)
+		call->for_ns = now_ns;
+	if (frame_is_named(frame_name_of(call)))
+		return age_ns;
+	if (sequence->next - sequence->floor == CLIENT_NAMES_WINDOW ||
+	    sequence->next == UINT32_MAX) {
+		sequence->generation++;
+		sequence->floor = sequence->next = 0;
+	}
+	*word_of(sequence, sequence->next) |= bit_of(sequence->next);
+	*frame_name_of(call) = (struct frame_name){
+		.origin = { client_settings(client)->origin[0],
+			    origin_of(client, call) },
+		.number = sequence->next++,
+		.floor = sequence->floor,
+	};
+	client_state(call)->has_own_name = true;
+	client_state(call)->needs_ids =
+		(client_ring(client)->with_ids & CLIENT_RING_ALL_DEDUP) == 0;
+	return 0;
+}
+
+void client_name_end(struct petal_client *client,
+		     struct petal_client_call *call)
+{
+	struct client_sequence *sequence = sequence_of(client, call);
+	struct frame_name *name = frame_name_of(call);
+
+	call->for_ns = 0;
+	if (!client_state(call)->has_own_name)
+		return;
+	if (name->origin[1] == origin_of(client, call))
+		*word_of(sequence, name->number) &= ~bit_of(name->number);
+	while (sequence->floor < sequence->next &&
+	       (*word_of(sequence, sequence->floor) &
+		bit_of(sequence->floor)) == 0)
+		sequence->floor++;
+	*name = (struct frame_name){ 0 };
+}
+
+/* The numbers of a client of 0.3.0 may exceed 32 bits. It then counts as another producer. */
+struct petal_dedup_calls client_name_entry(struct petal_client_call *call)
+{
+	const struct frame_name *name = frame_name_of(call);
+	uint64_t behind = name->number - name->floor;
+
+	return (struct petal_dedup_calls){
+		.producer = petal_mix(petal_mix(name->origin[0]) +
+				      name->origin[1]) +
+			    (name->number >> 32),
+		.number = (uint32_t)name->number,
+		.behind = behind < UINT16_MAX ? (uint16_t)behind : UINT16_MAX,
+		.puts = (uint8_t)call->output_count,
+	};
+}

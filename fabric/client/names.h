@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLIENT_NAMES_H
+#define PETAL_FABRIC_CLIENT_NAMES_H
+
+#include "fabric/client/frame.h"
+#include "fabric/protocol/dedup.h"
+
+/**
+ * DOC: names - the sequence numbers of a client's forwards (fabric/protocol/dedup.h)
+ *
+ * A forward gets its name when it first goes to a front, and keeps it through all backends. Puts
+ * and calls with receipts have a sequence each, because a put that waits for room holds the floor
+ * while acknowledgements go on. If a call falls a whole window behind, a new sequence begins.
+ *
+ * While a named forward is in flight, its field for_ns is the time when it was first sent or
+ * published; 0: never. In a frame, that field is the call's age instead.
+ */
+
+#define CLIENT_NAMES_WINDOW 16384u
+
+/* Zeros are the initial state. */
+struct client_names {
+	struct client_sequence {
+		uint64_t generation;
+		uint32_t floor, next;
+		uint64_t in_flight[CLIENT_NAMES_WINDOW /
+				   64]; /* a bit for each number */
+	} sequences[2];
+};
+
+struct client_names *client_names(struct petal_client *client);
+
+/* Prepares a forward that is being started. In a front, it may have a name and an age. */
+void client_name_begin(struct petal_client_call *call);
+/* Names a forward that goes to a front, unless it has a name. Returns its age; 0: a first try. */
+uint64_t client_name_send(struct petal_client *client,
+			  struct petal_client_call *call, uint64_t now_ns);
+void client_name_end(struct petal_client *client,
+		     struct petal_client_call *call);
+
+uint64_t client_name_age_ns(const struct petal_client_call *call,
+			    uint64_t now_ns);
+/* Returns a named forward as the dedup table knows it. */
+struct petal_dedup_calls client_name_entry(struct petal_client_call *call);
+
+#endif

@@ -1,0 +1,270 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Executes each numbered call once, and keeps the table in the log: fabric/protocol/dedup.h. */
+#include <errno.h>
+#include <string.h>
+
+#include "fabric/protocol/primary_private.h"
+
+/* A snapshot takes at most this part of the ring, and so do the finished records behind it. */
+#define RING_PART 32u
+#define ENTRIES_MAX 32768u
+#define SLACK_BYTES (32u << 10)
+/* Most older entries are of clients that have ended, so they get only a part of a snapshot. */
+#define OLD_NS PETAL_S(900)
+#define OLD_PART 16u
+
+/* Trailers. */
+
+int primary_read_calls(const struct petal_mpsc_view *view,
+		       const struct petal_txn *txn,
+		       struct primary_calls *ret_calls)
+{
+	const uint8_t *payload = primary_payload((void *)view->record);
+	uint64_t offset = sizeof(struct petal_txn_head) +
+			  txn->ack_count * sizeof(struct petal_txn_ack);
+	uint64_t length = view->length - PETAL_RECORD_ENVELOPE_BYTES;
+	struct petal_dedup_trailer head;
+	uint32_t puts = 0;
+
+	ret_calls->count = 0;
+	if (txn->put_count > 0)
+		offset = ((uint64_t)txn->puts[txn->put_count - 1].offset +
+			  txn->puts[txn->put_count - 1].length + 7) &
+			 ~UINT64_C(7);
+	if (offset + sizeof(head) > length)
+		return 0;
+	memcpy(&head, payload + offset, sizeof(head));
+	if (head.magic != PETAL_DEDUP_TRAILER_MAGIC)
+		return 0;
+	if (head.count > PETAL_DEDUP_CALLS_MAX ||
+	    offset + PETAL_DEDUP_TRAILER_BYTES(head.count) > length)
+		return -EINVAL;
+	memcpy(ret_calls->at, payload + offset + sizeof(head),
+	       head.count * sizeof(ret_calls->at[0]));
+	for (uint32_t n = 0; n < head.count; n++)
+		puts += (ret_calls->at[n].more + 1u) * ret_calls->at[n].puts;
+	ret_calls->is_single = head.count == 1 && ret_calls->at[0].more == 0;
+	if (!ret_calls->is_single && puts != txn->put_count)
+		return -EINVAL;
+	ret_calls->count = head.count;
+	return 0;
+}
+
+static bool is_new(const struct petal_primary *p,
+		   const struct petal_dedup_calls *calls, uint32_t n)
+{
+	struct petal_dedup_place place;
+
+	return petal_dedup_find(&p->dedup.table, calls->producer,
+				calls->number + n, 0, &place) == -ENOENT;
+}
+
+int primary_check_calls(const struct petal_primary *p,
+			const struct petal_txn *txn,
+			const struct primary_calls *calls)
+{
+	/* Packed puts are dropped one by one, because a refusal would reorder the others. */
+	if (calls->count == 0 || (txn->ack_count == 0 && !calls->is_single))
+		return 0;
+	for (uint32_t i = 0; i < calls->count; i++) {
+		if (petal_dedup_is_next(&p->dedup.table, &calls->at[i]))
+			continue;
+		for (uint32_t n = 0; n <= calls->at[i].more; n++) {
+			if (!is_new(p, &calls->at[i], n))
+				return -EALREADY;
+		}
+	}
+	return 0;
+}
+
+static void drop_puts(const struct petal_mpsc_view *view, struct petal_txn *txn,
+		      uint32_t from, uint32_t count)
+{
+	struct petal_record_durable *record = (void *)view->record;
+
+	for (uint32_t i = from; i < from + count; i++) {
+		record->payload_crc = petal_txn_drop(
+			record + 1, view->length - PETAL_RECORD_ENVELOPE_BYTES,
+			txn, i, record->payload_crc);
+		txn->puts[i].is_dropped = true;
+	}
+}
+
+bool primary_enter_calls(struct petal_primary *p,
+			 const struct petal_mpsc_view *view, uint64_t lsn,
+			 const struct primary_calls *calls,
+			 struct petal_txn *txn)
+{
+	struct petal_dedup *table = &p->dedup.table;
+	struct petal_dedup_place place = { .lsn = lsn };
+	bool has_repeats = false;
+
+	for (uint32_t i = 0; i < calls->count; i++) {
+		struct petal_dedup_calls one = calls->at[i];
+
+		if (petal_dedup_is_next(table, &one)) {
+			petal_dedup_add(table, &one, place, view->pos);
+			place.index += (one.more + 1u) * one.puts;
+			continue;
+		}
+		one.more = 0;
+		for (uint32_t n = 0; n <= calls->at[i].more; n++) {
+			if (is_new(p, &one, 0)) {
+				petal_dedup_add(table, &one, place, view->pos);
+			} else if (txn != NULL) {
+				drop_puts(view, txn, place.index, one.puts);
+				has_repeats = true;
+			}
+			place.index += one.puts;
+			one.number++;
+			one.behind += one.behind < UINT16_MAX;
+		}
+	}
+	return has_repeats;
+}
+
+/* The next epoch. */
+
+void primary_open_dedup(struct petal_primary *p)
+{
+	petal_dedup_init(&p->dedup.table);
+	p->dedup.pos = p->dedup.snapshot_pos = UINT64_MAX;
+	petal_store(&p->log->marks->has_dedup, 1, PETAL_RELAXED);
+}
+
+void primary_recall_calls(struct petal_primary *p,
+			  const struct petal_mpsc_view *view,
+			  const struct petal_txn *txn)
+{
+	const struct petal_record_durable *record = (void *)view->record;
+	struct primary_calls calls;
+
+	if (primary_read_calls(view, txn, &calls) == 0)
+		primary_enter_calls(p, view, record->lsn, &calls, NULL);
+}
+
+void primary_recall_dedup(struct petal_primary *p,
+			  const struct petal_mpsc_view *view, uint32_t offset)
+{
+	if (!petal_dedup_read(&p->dedup.table,
+			      primary_payload((void *)view->record) + offset,
+			      view->length - PETAL_RECORD_ENVELOPE_BYTES -
+				      offset,
+			      view->pos))
+		return;
+	p->dedup.snapshot_pos = view->pos;
+	/* A member that was away may lack this snapshot: see carry.h. */
+	p->carry.end_pos = view->end;
+}
+
+/* Snapshots. */
+
+static uint64_t needed_pos(const struct petal_primary_dedup *dedup)
+{
+	uint64_t pos = petal_dedup_pos(&dedup->table);
+
+	return dedup->table.horizon_ns != INT64_MIN && dedup->snapshot_pos < pos
+		       ? dedup->snapshot_pos
+		       : pos;
+}
+
+/* An entry keeps its record until a failover cannot lose the record that has replaced it. */
+uint64_t primary_trim_dedup(struct petal_primary *p)
+{
+	struct petal_primary_dedup *dedup = &p->dedup;
+	uint64_t pos = needed_pos(dedup), visible_pos = primary_visible_pos(p);
+
+	if (visible_pos >= p->accepted.pos) {
+		dedup->pos = pos;
+		dedup->next_pos = pos < visible_pos ? pos : visible_pos;
+	} else if (visible_pos >= dedup->next_at_pos) {
+		dedup->pos = dedup->next_pos;
+		dedup->next_pos = pos < p->accepted.pos ? pos : p->accepted.pos;
+		dedup->next_at_pos = p->accepted.pos;
+	}
+	return pos == UINT64_MAX ? pos : dedup->pos;
+}
+
+static uint64_t share_bytes(const struct petal_primary *p)
+{
+	return (p->shrink.bytes != 0 ? p->shrink.bytes
+				     : p->log->geometry.data_bytes) /
+	       RING_PART;
+}
+
+static uint64_t entries_max(const struct petal_primary *p)
+{
+	uint64_t most = share_bytes(p) / sizeof(struct petal_dedup_copy);
+
+	return most < ENTRIES_MAX ? most : ENTRIES_MAX;
+}
+
+static uint32_t snapshot_length(const struct petal_primary *p)
+{
+	uint64_t count = p->dedup.table.count;
+
+	return (uint32_t)(PETAL_RECORD_ENVELOPE_BYTES +
+			  sizeof(struct petal_memo_head) +
+			  petal_dedup_snapshot_bytes(count < entries_max(p)
+							     ? count
+							     : entries_max(p)));
+}
+
+/* Whether only the dedup table keeps the oldest record, and a snapshot is worth its bytes. */
+static bool is_due(const struct petal_primary *p)
+{
+	uint64_t bytes, slack;
+
+	if (needed_pos(&p->dedup) > p->trim_pos || p->is_paused ||
+	    primary_held_pos(p) <= p->trim_pos ||
+	    primary_all_given_pos(p) <= p->trim_pos ||
+	    primary_carry_is_under_way(p))
+		return false;
+	bytes = petal_record_extent(snapshot_length(p));
+	slack = p->trim_pos < p->dedup.clear_pos ? 0 : SLACK_BYTES + 8 * bytes;
+	return p->trim_pos < petal_shrink_clear_pos(p) ||
+	       (p->ids.pos > p->trim_pos &&
+		p->accepted.pos - p->trim_pos >
+			bytes + (slack < share_bytes(p) ? slack
+							: share_bytes(p)));
+}
+
+static int write_snapshot(struct petal_primary *p)
+{
+	const struct petal_memo_head head = primary_memo_head(p);
+	uint32_t length = snapshot_length(p);
+	struct petal_mpsc_claim claim;
+	uint8_t *to;
+	int err = petal_mpsc_claim(&p->log->ring, length, &claim);
+
+	if (err != 0)
+		return err;
+	to = mempcpy((uint8_t *)claim.record + PETAL_RECORD_DURABLE_BYTES,
+		     &head, sizeof(head));
+	petal_dedup_write(&p->dedup.table, p->accepted.lsn, p->accepted.pos,
+			  to);
+	p->dedup.snapshot_pos = p->accepted.pos;
+	/* Nothing is trimmed until the members have this record: see carry.h. */
+	p->carry.end_pos = claim.end;
+	return primary_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length);
+}
+
+bool primary_carry_dedup(struct petal_primary *p)
+{
+	struct petal_dedup *table = &p->dedup.table;
+
+	if (!is_due(p))
+		return false;
+	/* The forgotten entries keep their records until a snapshot has the new horizon. */
+	p->dedup.snapshot_pos = p->trim_pos;
+	petal_dedup_forget(table, entries_max(p), 0);
+	petal_dedup_forget(table, entries_max(p) / OLD_PART, OLD_NS);
+	if (write_snapshot(p) == 0)
+		return true;
+	if (table->count == 0 ||
+	    p->trim_pos - p->head.pos >= p->log->geometry.data_bytes / 64)
+		return false;
+	/* No release will make room, so only a shorter snapshot can free the ring. */
+	petal_dedup_forget(table, table->count / 2, 0);
+	return true;
+}

@@ -1,0 +1,175 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Replicates the ownership of queues (actors/queue/tenancy.h). Each change is a record MEMO with
+ * the tenancies of all queues, which older nodes skip:
+ *
+ *    | memo's head 24 | magic 4 | count 4 | tenant 8, term 8: for each queue |
+ *
+ * While a queue has a tenant, the log is kept from the last such record on. The primary writes the
+ * record again when it holds up others.
+ */
+#include <string.h>
+
+#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/room.h"
+
+#define MAGIC UINT32_C(0x316e776f) /* "own1" */
+#define SLACK_BYTES (32u << 10)
+/* A new epoch adds this to a term, because the tenant has to find the ring first. */
+#define FIND_NS PETAL_S(1)
+
+struct about {
+	uint32_t magic, count;
+};
+
+static_assert(sizeof(struct petal_queue_tenancy) == 16, "layout");
+
+void primary_recall_tenants(struct petal_primary *p,
+			    const struct petal_mpsc_view *view, uint32_t offset)
+{
+	const uint8_t *at = primary_payload((void *)view->record) + offset;
+	uint32_t length = view->length - PETAL_RECORD_ENVELOPE_BYTES - offset;
+	struct petal_primary_tenants *t = &p->tenants;
+	struct about about;
+
+	if (length < sizeof(about))
+		return;
+	memcpy(&about, at, sizeof(about));
+	if (about.magic != MAGIC ||
+	    about.count > p->log->geometry.queue_count ||
+	    about.count * sizeof(t->at[0]) > length - sizeof(about))
+		return;
+	memcpy(t->at, at + sizeof(about), about.count * sizeof(t->at[0]));
+	t->pos = view->pos;
+	p->carry.end_pos = view->end;
+}
+
+void primary_open_tenants(struct petal_primary *p)
+{
+	struct petal_primary_tenants *t = &p->tenants;
+
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		if (t->at[i].tenant == 0)
+			continue;
+		petal_queue_adopt(&p->log->queues[i], t->at[i]);
+		petal_queue_grant(&p->log->queues[i], PETAL_CLOCK_NEVER);
+		t->changing |= UINT32_C(1) << i;
+	}
+	t->inherited = t->changing;
+	t->end_pos = p->start_pos;
+}
+
+static void change(struct petal_primary *p, unsigned i,
+		   struct petal_queue_tenancy tenancy)
+{
+	struct petal_primary_tenants *t = &p->tenants;
+
+	if ((t->granted | t->changing) == 0)
+		t->pos = p->accepted.pos;
+	t->at[i] = tenancy;
+	t->granted &= ~(UINT32_C(1) << i);
+	t->changing |= UINT32_C(1) << i;
+	t->end_pos = UINT64_MAX;
+}
+
+static void adopt(struct petal_primary *p, unsigned i)
+{
+	const struct petal_queue_tenancy tenancy =
+		petal_queue_applicant(&p->log->queues[i]);
+
+	if (tenancy.tenant == 0 ||
+	    ((p->tenants.granted | p->tenants.changing) >> i & 1) != 0)
+		return;
+	petal_queue_adopt(&p->log->queues[i], tenancy);
+	change(p, i, tenancy);
+}
+
+void primary_untie_tenant(struct petal_primary *p, unsigned i, uint32_t owner)
+{
+	adopt(p, i);
+	petal_queue_untie(&p->log->queues[i], owner);
+}
+
+/* The change of queue @i cannot be lost any more. */
+static void complete(struct petal_primary *p, unsigned i, uint64_t now_ns)
+{
+	struct petal_primary_tenants *t = &p->tenants;
+	uint32_t bit = UINT32_C(1) << i;
+
+	if (t->at[i].tenant == 0) {
+		petal_queue_vacate(&p->log->queues[i]);
+	} else {
+		now_ns += (t->inherited & bit) != 0 ? FIND_NS : 0;
+		petal_queue_grant(&p->log->queues[i],
+				  petal_clock_after_ns(now_ns,
+						       t->at[i].term_ns));
+		t->granted |= bit;
+	}
+	t->changing &= ~bit;
+	t->inherited &= ~bit;
+}
+
+static bool holds_up(const struct petal_primary *p)
+{
+	uint64_t span = p->accepted.pos - p->trim_pos;
+
+	return primary_tenants_pos(p) <= p->trim_pos &&
+	       (span > SLACK_BYTES || span > p->log->geometry.data_bytes / 32 ||
+		p->trim_pos < petal_shrink_clear_pos(p));
+}
+
+static bool write_tenants(struct petal_primary *p)
+{
+	const struct about about = { MAGIC, p->log->geometry.queue_count };
+	const struct petal_memo_head head = primary_memo_head(p);
+	struct petal_primary_tenants *t = &p->tenants;
+	uint32_t length =
+		(uint32_t)(PETAL_RECORD_ENVELOPE_BYTES + sizeof(head) +
+			   sizeof(about) + about.count * sizeof(t->at[0]));
+	uint64_t fill = holds_up(p) ? p->log->geometry.data_bytes
+				    : petal_room_fill(p->log, length);
+	struct petal_mpsc_claim claim;
+	uint8_t *to;
+
+	if (petal_mpsc_claim_within(&p->log->ring, length, fill, &claim) != 0)
+		return false;
+	to = mempcpy((uint8_t *)claim.record + PETAL_RECORD_DURABLE_BYTES,
+		     &head, sizeof(head));
+	memcpy(mempcpy(to, &about, sizeof(about)), t->at,
+	       about.count * sizeof(t->at[0]));
+	t->pos = p->accepted.pos;
+	/* Nothing is trimmed until the members have this record: see carry.h. */
+	t->end_pos = p->carry.end_pos = claim.end;
+	return primary_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length) == 0;
+}
+
+bool primary_tenants(struct petal_primary *p, uint64_t now_ns)
+{
+	struct petal_primary_tenants *t = &p->tenants;
+
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		if ((t->changing >> i & 1) != 0 &&
+		    primary_visible_pos(p) >= t->end_pos)
+			complete(p, i, now_ns);
+		else if ((t->granted >> i & 1) == 0)
+			adopt(p, i);
+		else if (petal_queue_fence(&p->log->queues[i], now_ns))
+			change(p, i, (struct petal_queue_tenancy){ 0 });
+	}
+	return (t->end_pos == UINT64_MAX || holds_up(p)) && !p->is_paused &&
+	       write_tenants(p);
+}
+
+uint64_t primary_tenants_ns(const struct petal_primary *p)
+{
+	uint64_t next_ns = PETAL_CLOCK_NEVER;
+
+	for (uint32_t left = p->tenants.granted; left != 0; left &= left - 1) {
+		uint64_t ns = petal_queue_tenancy_ns(
+			&p->log->queues[__builtin_ctz(left)]);
+
+		if (ns < next_ns)
+			next_ns = ns;
+	}
+	return next_ns;
+}
