@@ -712,15 +712,16 @@ void client_push(struct petal_client *client)
 	work(client, false);
 }
 
-/* A step that sends new calls and then sleeps can skip its first poll, if the last was just now. */
+/* Just after a poll, new calls go out without another, unless an answer could be left unread. */
 static bool polls_first(const struct petal_client *client, uint64_t deadline_ns)
 {
 	uint64_t now_ns;
 
-	if (deadline_ns == 0 || client_list_is_empty(&client->fresh))
+	if (client_list_is_empty(&client->fresh))
 		return true;
 	now_ns = petal_clock_now_ns();
-	return now_ns >= deadline_ns || now_ns - client->polled_ns > POLL_NS;
+	return (now_ns >= deadline_ns && client->calls > 1) ||
+	       now_ns - client->polled_ns > POLL_NS;
 }
 
 /* Unlike epoll_wait(), ppoll() goes on after SIGSTOP and SIGCONT. */

@@ -636,6 +636,10 @@ static void close_ring(struct opening *opening)
 		   client_settings(client)->front == NULL) {
 		petal_ring_close(ring);
 	} else {
+		/* The program lives, so its keyed leases wait for it like those of a front. */
+		if (is_ours)
+			petal_store(&ring->log.owners[ring->owner].is_shared, 1,
+				    PETAL_RELAXED);
 		request = petal_ring_unmap(ring);
 		if (is_ours && client_link_is_open(&opening->link))
 			client_link_ask(&opening->link, request);
