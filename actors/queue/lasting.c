@@ -49,7 +49,7 @@ bool petal_queue_want_look(struct petal_queue *queue)
 }
 
 bool petal_queue_orphan(struct petal_queue *queue,
-			const struct petal_queue_lease *lease)
+			const struct petal_queue_lease *lease, bool is_silent)
 {
 	uint64_t word = lease->word;
 	const struct petal_queue_lease absent = {
@@ -63,7 +63,8 @@ bool petal_queue_orphan(struct petal_queue *queue,
 	    !petal_cas(&slot_at(queue, lease->ordinal)->word, &word,
 		       absent.word, PETAL_RELAXED))
 		return false;
-	petal_queue_leave(queue, &absent);
+	if (!is_silent)
+		petal_queue_leave(queue, &absent);
 	/* [DUE] Release: the keeper then finds the slot. */
 	petal_store(&queue->shared->orphaned, 1, PETAL_RELEASE(DUE));
 	return true;

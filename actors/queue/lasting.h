@@ -62,11 +62,12 @@ int petal_queue_resume(struct petal_queue *queue, uint32_t taker,
 
 /**
  * petal_queue_orphan() - make the taker of a keyed message ABSENT, because its front is gone
+ * @is_silent: the call does not count as a sign of life for petal_queue_absence()
  *
  * Return: false if the lease has ended, does not last, is detached, or has no key.
  */
 bool petal_queue_orphan(struct petal_queue *queue,
-			const struct petal_queue_lease *lease);
+			const struct petal_queue_lease *lease, bool is_silent);
 
 /** petal_queue_has_orphans() - for the keeper: whether that has happened since the last call */
 bool petal_queue_has_orphans(struct petal_queue *queue);

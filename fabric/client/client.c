@@ -335,6 +335,19 @@ bool client_is_stepping(const struct petal_client *client)
 	return client->is_stepping;
 }
 
+bool client_is_closing(const struct petal_client *client)
+{
+	return client->backend == NULL;
+}
+
+void client_learn_fronts(struct petal_client *client, char *fronts)
+{
+	client_heartbeat_lock(client->heartbeat);
+	free(client->settings.fronts);
+	client->settings.fronts = fronts;
+	client_heartbeat_unlock(client->heartbeat);
+}
+
 size_t client_forwards(const struct petal_client *client)
 {
 	return client->forwards;
@@ -863,6 +876,7 @@ void petal_client_close(struct petal_client *client)
 		close(client->clock.fd);
 	if (client->fd >= 0)
 		close(client->fd);
+	free(client->settings.fronts);
 	client_settings_free(&client->settings);
 	client_kept_free(client->kept);
 	free(client->held.places);

@@ -83,8 +83,10 @@ static struct beat *gather(const struct client_held *held, uint64_t now_ns)
 	return first;
 }
 
-static struct petal_client *open_like(const struct client_settings *settings)
+/* The only host of the address may be the one that has died. */
+static struct petal_client *open_like(struct client_heartbeat *heartbeat)
 {
+	const struct client_settings *settings = heartbeat->settings;
 	const struct petal_client_options options = {
 		.size = sizeof(options),
 		.key_id = settings->key_id,
@@ -95,10 +97,16 @@ static struct petal_client *open_like(const struct client_settings *settings)
 	};
 	struct petal_client *client = NULL;
 	char *url = NULL;
+	int length = 0;
 
-	if (settings->hosts != NULL &&
-	    asprintf(&url, "petal://%s/%s", settings->hosts, settings->ring) <
-		    0)
+	client_heartbeat_lock(heartbeat);
+	if (settings->hosts != NULL)
+		length = asprintf(&url, "petal://%s%s/%s", settings->hosts,
+				  settings->fronts != NULL ? settings->fronts
+							   : "",
+				  settings->ring);
+	client_heartbeat_unlock(heartbeat);
+	if (length < 0)
 		return NULL;
 	if (petal_client_open(url != NULL ? url : settings->ring, &options, 0,
 			      &client) < 0) {
@@ -119,7 +127,7 @@ static void beat(struct client_heartbeat *heartbeat, uint64_t now_ns)
 	if (one != NULL)
 		heartbeat->needed_ns = now_ns;
 	if (one != NULL && heartbeat->client == NULL)
-		heartbeat->client = open_like(heartbeat->settings);
+		heartbeat->client = open_like(heartbeat);
 	for (; one != NULL; one = next) {
 		next = one->next;
 		if (heartbeat->client == NULL ||

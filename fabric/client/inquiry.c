@@ -4,7 +4,7 @@
  * before it publishes a repeated call, and before it lets any named call fail, because another copy
  * of the call may have succeeded. The question needs no room in the ring.
  *
- * Other named forwards wait behind these calls, so that each client's outputs stay in order.
+ * Other forwards wait behind these calls, so that each client's outputs stay in order.
  */
 #include <errno.h>
 

@@ -376,7 +376,8 @@ bool opening_retake(struct opening *opening, struct petal_client_call *call)
 static bool is_for_absent(const struct petal_client_call *call)
 {
 	return (call->flags & CLIENT_FOR_HOLDER) != 0 &&
-	       call->reason == CLIENT_HOLDER_ABSENT;
+	       (call->reason == CLIENT_HOLDER_ABSENT ||
+		call->reason == CLIENT_HOLDER_SILENT);
 }
 
 static int change_tenancy(struct opening *opening,
@@ -395,7 +396,8 @@ static int change_tenancy(struct opening *opening,
 	if (!petal_queue_is_tenant(queue, receipt.lease, now_ns))
 		return -ESTALE;
 	tie(opening, queue);
-	if (call->verb == PETAL_CLIENT_RELEASE && !is_for_absent(call))
+	if (call->verb == PETAL_CLIENT_RELEASE &&
+	    (!is_for_absent(call) || call->reason == CLIENT_HOLDER_SILENT))
 		err = petal_queue_renew(queue, receipt.lease, now_ns, 0);
 	else if ((call->flags & CLIENT_FOR_HOLDER) == 0)
 		err = petal_queue_renew(queue, receipt.lease, now_ns,
@@ -473,11 +475,13 @@ static int change_one(struct opening *opening,
 	if (is_for_absent(call) && opening->has_dedup &&
 	    petal_queue_orphan(&opening->ring.log.queues[message.queue - 1],
 			       &(struct petal_queue_lease){ message.ordinal,
-							    message.lease }))
+							    message.lease },
+			       call->reason == CLIENT_HOLDER_SILENT))
 		return 0;
 	if (call->verb == PETAL_CLIENT_RELEASE)
-		return petal_ring_release(&opening->ring, &message,
-					  call->for_ns, call->reason);
+		return petal_ring_release(
+			&opening->ring, &message, call->for_ns,
+			is_for_absent(call) ? 0 : call->reason);
 	if (!is_for_holder)
 		err = petal_ring_extend(&opening->ring, &message, call->for_ns);
 	if (err == 0)

@@ -117,6 +117,13 @@ int line_greet(struct line *line, uint32_t flags)
 	return line_write(line) < 0 ? line->err : 0;
 }
 
+void line_end_by_reset(const struct line *line)
+{
+	const struct linger none = { .l_onoff = 1 };
+
+	setsockopt(line->fd, SOL_SOCKET, SO_LINGER, &none, sizeof(none));
+}
+
 bool line_is_dead(const struct line *line)
 {
 	struct tcp_info info = { 0 };

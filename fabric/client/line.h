@@ -47,6 +47,11 @@ int line_greet(struct line *line, uint32_t flags);
  */
 #define LINE_DEAD_S 10
 bool line_is_dead(const struct line *line);
+/*
+ * Lets the connection end with a reset, also if this process is killed. A front takes an orderly
+ * end for the end of the worker. After a reset, the leases of keyed messages wait for their holder.
+ */
+void line_end_by_reset(const struct line *line);
 /* Reads the other end's preamble. Return: 0; 1: it is not complete; -EPIPE; or another error. */
 int line_read_preamble(struct line *line);
 /* Begins TLS. line_read() goes on with its handshake. */

@@ -149,6 +149,8 @@ client_list_first(const struct client_list *list)
 #define CLIENT_FOR_HOLDER 0x80u
 /* The "reason" of such a release if the holder may live. Keyed messages then wait for it. */
 #define CLIENT_HOLDER_ABSENT (-ENOLINK)
+/* The same, if its connection has been silent for the grace time already. */
+#define CLIENT_HOLDER_SILENT (-EHOSTDOWN)
 
 /*
  * A flag of a take: lease the queue itself for the term "for_ns" (actors/queue/tenancy.h). The
@@ -207,6 +209,7 @@ struct client_ring {
 
 /* The address and the options, with the environment applied. Texts may be NULL. */
 struct client_settings {
+	char *fronts; /* ",HOST:PORT" for each learned one; under the heartbeat's lock */
 	char ring[32]; /* "": none */
 	char *hosts; /* "HOST[:PORT],..." of petal://; NULL: there are directories */
 	char **dirs;
@@ -285,6 +288,9 @@ void client_push(struct petal_client *client);
 
 bool client_has_calls(const struct petal_client *client);
 bool client_is_stepping(const struct petal_client *client);
+bool client_is_closing(const struct petal_client *client);
+/* Takes over a new text for settings.fronts. */
+void client_learn_fronts(struct petal_client *client, char *fronts);
 
 /* The number of forwards that a backend has got, and that have not ended. */
 size_t client_forwards(const struct petal_client *client);

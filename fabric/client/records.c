@@ -110,8 +110,7 @@ void opening_forward(struct opening *opening, struct petal_client_call *call)
 		opening_end(opening, call, 0, NULL);
 	else if (opening_is_named(opening, call) && call->for_ns != 0)
 		opening_inquire(opening, call, 0);
-	else if (opening_is_named(opening, call) &&
-		 !client_list_is_empty(&opening->inquiries))
+	else if (!client_list_is_empty(&opening->inquiries))
 		opening_enter(&opening->inquiries, call);
 	else
 		opening_enter(call->output_count > 0 ? &opening->puts

@@ -247,6 +247,9 @@ static void session_end(struct session *session)
 	struct remote *remote = session->remote;
 	struct petal_client *client = remote->backend.client;
 
+	if (is_up(session) && client_holds(client) &&
+	    !client_is_closing(client))
+		line_end_by_reset(&session->dial.line);
 	dial_end(&session->dial);
 	client_timer(client, &session->timer, PETAL_CLOCK_NEVER);
 	for (unsigned kind = 0; kind < FRAME_KINDS; kind++) {

@@ -213,9 +213,13 @@ void dial_learn(const struct dial *dial, const char *list)
 {
 	struct dial_host *fronts = calloc(count_hosts(list), sizeof(*fronts));
 	struct dial_book *book = dial->book;
+	char *text = calloc(1, strlen(list) + 2), *end = text;
 
-	if (!fronts)
+	if (!fronts || !text) {
+		free(fronts);
+		free(text);
 		return;
+	}
 	free(book->fronts);
 	book->fronts = fronts;
 	book->front_count = 0;
@@ -223,11 +227,15 @@ void dial_learn(const struct dial *dial, const char *list)
 		struct dial_host *host = &fronts[book->front_count];
 		size_t length = strcspn(list, ",");
 
-		book->front_count +=
-			dial_host_read(list, length, host) &&
-			(dial->is_loopback || !names_loopback(host));
+		if (dial_host_read(list, length, host) &&
+		    (dial->is_loopback || !names_loopback(host))) {
+			book->front_count++;
+			*end++ = ',';
+			end = mempcpy(end, list, length);
+		}
 		list += length + (list[length] == ',');
 	}
+	client_learn_fronts(book->client, text);
 }
 
 int dial_fail(struct dial *dial, int err, const char *format, ...)
@@ -622,6 +630,9 @@ static int step_proof(struct dial *dial)
 	if (sodium_memcmp(proof, frame.body, sizeof(proof)) != 0)
 		return dial_fail(dial, -EACCES,
 				 "has not proved that it knows the client key");
+	/* The workers behind a front outlive it. */
+	if (client_settings(dial->book->client)->front != NULL)
+		line_end_by_reset(&dial->line);
 	dial->stage = DIAL_UP;
 	dial->has_next_address = false;
 	return 0;

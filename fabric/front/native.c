@@ -54,6 +54,16 @@ static void caller_close(struct native_caller *caller)
 	native_caller_drop(caller);
 }
 
+/* Only an orderly end proves that the program is gone: see line_end_by_reset(). */
+static void caller_lose(struct native_caller *caller, int err)
+{
+	if (err == -ETIMEDOUT || err == -EHOSTUNREACH || err == -ENETUNREACH)
+		caller->absence = CLIENT_HOLDER_SILENT;
+	else if (err != -EPIPE && (caller->line.theirs.flags & FRAME_SCOUTS))
+		caller->absence = CLIENT_HOLDER_ABSENT;
+	caller_close(caller);
+}
+
 /* Ends the connection with a sentence, if the socket takes that at once. */
 static void refuse(struct native_caller *caller, enum front_count count,
 		   int status, const char *why)
@@ -64,7 +74,8 @@ static void refuse(struct native_caller *caller, enum front_count count,
 		line_note(&caller->line, FRAME_BYE, status, 0, why);
 		line_write(&caller->line);
 	}
-	caller->may_return = status == -ENOMEM || status == -EAGAIN;
+	if (status == -ENOMEM || status == -EAGAIN || status == -ETIMEDOUT)
+		caller->absence = CLIENT_HOLDER_ABSENT;
 	caller_close(caller);
 }
 
@@ -129,7 +140,7 @@ static void flush(struct front_task *task)
 		events |= EPOLLIN;
 	if (left < 0 || front_watch(caller->native->front, &caller->watch,
 				    caller->line.fd, events) < 0) {
-		caller_close(caller);
+		caller_lose(caller, left);
 		return;
 	}
 	native_charge(caller);
@@ -470,7 +481,7 @@ static void receive(struct native_caller *caller)
 	/* The last frames may have come together with the end. */
 	read_frames(caller);
 	if (err < 0)
-		caller_close(caller);
+		caller_lose(caller, err);
 	else if (caller->stage < NATIVE_UP &&
 		 caller->line.received > GREETING_BYTES)
 		refuse_frame(caller, -EMSGSIZE);
@@ -489,7 +500,7 @@ static void caller_ready(struct front_watch *watch, uint32_t events)
 	else if (events & EPOLLIN)
 		receive(caller);
 	else if (events & (EPOLLERR | EPOLLHUP))
-		caller_close(caller);
+		caller_lose(caller, -ECONNRESET);
 	native_caller_drop(caller);
 }
 
@@ -521,7 +532,7 @@ static void patrol(struct front_timer *timer)
 		else if (caller->leases.count > 0 &&
 			 now_ns >= caller->read_ns + PETAL_S(LINE_DEAD_S) &&
 			 line_is_dead(&caller->line))
-			caller_close(caller);
+			caller_lose(caller, -ETIMEDOUT);
 	}
 	if (native->open_count > 0)
 		front_timer(native->front, timer, now_ns + PATROL_NS);

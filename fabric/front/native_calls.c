@@ -132,7 +132,8 @@ static void send_back(struct give_back *back)
 /* Adds a receipt to @back, which is NULL at first. Without memory, the lease runs out. */
 static struct give_back *give_back(struct native_caller *caller,
 				   struct give_back *back,
-				   const struct petal_receipt *receipt)
+				   const struct petal_receipt *receipt,
+				   int reason)
 {
 	if (!back) {
 		back = malloc(sizeof(*back));
@@ -144,7 +145,7 @@ static struct give_back *give_back(struct native_caller *caller,
 			.verb = PETAL_CLIENT_RELEASE,
 			.flags = CLIENT_FOR_HOLDER,
 			.lsn = epoch_of(caller),
-			.reason = caller->may_return ? CLIENT_HOLDER_ABSENT : 0,
+			.reason = reason,
 			.deadline_ns = now_of(caller) + GIVE_BACK_NS,
 			.done = given_back,
 			.receipts = back->receipts,
@@ -181,10 +182,10 @@ void native_calls_leave(struct native_caller *caller)
 		if (leases->places[i].until_ns > now_of(caller) &&
 		    leases->places[i].epoch >= epoch_of(caller))
 			back = give_back(caller, back,
-					 &leases->places[i].receipt);
+					 &leases->places[i].receipt,
+					 caller->absence);
 	}
 	send_back(back);
-	caller->may_return = false;
 	free(leases->places);
 	*leases = (struct client_held){ 0 };
 }
@@ -199,9 +200,10 @@ static void follow_leases(struct native_call *one, int result)
 		client_held_follow(&caller->leases,
 				   front_ring_client(caller->ring), call,
 				   result, now_of(caller));
-	} else if (call->verb == PETAL_CLIENT_FORWARD && result == -ESTALE) {
+	} else if (ends_leases(call) && result < 0) {
 		for (unsigned i = 0; i < call->receipt_count; i++)
-			back = give_back(caller, back, &call->receipts[i]);
+			back = give_back(caller, back, &call->receipts[i],
+					 caller->absence);
 		send_back(back);
 	}
 }
@@ -224,7 +226,7 @@ static unsigned pack(struct native_call *one, unsigned count, size_t *length)
 		    native_is_unconfirmed(caller) ||
 		    (packed > 0 && front_charged(caller->native->front) >
 					   FRONT_BUDGET_BYTES)) {
-			back = give_back(caller, back, &message->receipt);
+			back = give_back(caller, back, &message->receipt, 0);
 			continue;
 		}
 		*length += frame_message_length(message);

@@ -69,7 +69,7 @@ struct native_caller {
 	size_t call_bytes; /* memory of the calls, also of answered ones */
 	struct front_account account;
 	struct client_held leases;
-	bool may_return; /* the connection ends, but its program may still work */
+	int absence; /* after the end: 0, or a CLIENT_HOLDER_* if the program may still work */
 };
 
 void native_caller_drop(struct native_caller *caller);

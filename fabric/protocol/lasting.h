@@ -29,7 +29,7 @@
  * - Before it is delivered or extended, its opening publishes a note, and waits until that is
  *   visible. A note is a record MEMO that names slots. The primary fills in their tries.
  * - A holder that is too busy to resume it sends heartbeats (fabric/client/heartbeat.h).
- * - When its front dies, the holder becomes ABSENT as in a new epoch.
+ * - When its front dies or its connection breaks, the holder becomes ABSENT as in a new epoch.
  *
  * Always true: a message has at most one lease in a table, and the ring accepts at most one
  * acknowledgement for it. A missing memo can only let a lease end late, or early if it has no key.
@@ -41,6 +41,8 @@
  */
 
 #define PETAL_LASTING_GRACE_NS PETAL_S(10)
+/* The grace time after a silent connection. The holder may still reach another front. */
+#define PETAL_LASTING_SILENT_NS PETAL_MS(2500)
 
 static_assert(PETAL_LOG_OWNERS <= PETAL_QUEUE_ABSENT,
 	      "a number for each taker");

@@ -110,7 +110,7 @@ void primary_orphan(struct petal_primary *p, unsigned i, uint32_t owner)
 	for (uint64_t at = end - petal_queue_used(queue); at < end; at++) {
 		if (petal_queue_look(queue, at, &found) == 0 &&
 		    petal_queue_taker(queue, &found.lease) == owner)
-			petal_queue_orphan(queue, &found.lease);
+			petal_queue_orphan(queue, &found.lease, false);
 	}
 }
 
@@ -131,8 +131,11 @@ static void expire_absent(struct petal_primary *p, unsigned i, uint64_t now_ns)
 			*heard_ns = 0;
 			continue;
 		}
-		if (lives || *heard_ns == 0)
+		if (lives)
 			*heard_ns = now_ns;
+		else if (*heard_ns == 0)
+			*heard_ns = now_ns + PETAL_LASTING_SILENT_NS -
+				    PETAL_LASTING_GRACE_NS;
 		end_ns = *heard_ns + PETAL_LASTING_GRACE_NS;
 		if (now_ns >= end_ns)
 			petal_queue_release(queue, &lease);

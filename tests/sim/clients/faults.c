@@ -243,20 +243,32 @@ void fault_set(const struct fault *fault, unsigned target, bool is_on)
 	fault->set(target, is_on);
 }
 
-/* Whether a fault keeps the ring's primary from hearing the program. */
+static bool reaches(unsigned from, unsigned to)
+{
+	return from == to || (os_passes(os_host(from), os_host(to)) &&
+			      os_passes(os_host(to), os_host(from)) &&
+			      !os_hosts[to].is_firewalled);
+}
+
+static bool is_front_stopped(unsigned node)
+{
+	return petald_front(node) != NULL && petald_front(node)->is_stopped;
+}
+
+/* Whether a fault keeps the ring's primary from hearing the program, also through other fronts. */
 static bool is_cut_off(const struct program *p)
 {
 	const struct sim *sim = sim_current;
 	const struct os_host *host = program_host(p);
 	uint32_t primary = sim_member(sim, p->queue / 2, 0);
+	bool has_way = false;
 
-	if (p->process->is_stopped || host->is_unplugged ||
-	    os_hosts[primary].is_firewalled || host->drops[primary] > 0 ||
-	    os_hosts[primary].drops[host->id] > 0)
-		return true;
-	return p->address == BY_DIRECTORY &&
-	       (!sim_node_serves(host->node) ||
-		petal_link_is_cut(sim->links[host->id][primary]));
+	for (unsigned id = 1; id <= node_count(); id++)
+		has_way |= (p->address != BY_DIRECTORY || id == host->id) &&
+			   sim_node_serves(&sim->nodes[id]) &&
+			   (id == primary || !is_front_stopped(id)) &&
+			   reaches(host->id, id) && reaches(id, primary);
+	return p->process->is_stopped || !has_way;
 }
 
 static void tick(void *arg, const void *bytes, size_t length)

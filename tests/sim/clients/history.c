@@ -336,12 +336,13 @@ static void watch_probes(const struct fault *fault, uint32_t node,
 	}
 }
 
-/* A worker for TASKS, which does not depend on @node. */
+/* A worker for TASKS, which does not depend on @node. The holder learns of other fronts in time. */
 static struct program *hire(unsigned place, uint32_t node)
 {
 	struct program *p = cast(place, program_consume, TASKS);
 
-	if (p->node == node && p->address >= BY_HOST)
+	if (p->node == node &&
+	    p->address >= (place == HOLDER ? BY_DIRECTORY : BY_HOST))
 		p->node = 1 + node % sim_current->options.nodes;
 	p->timeout_ns = STALL_NS;
 	return p;

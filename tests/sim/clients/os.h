@@ -137,6 +137,7 @@ int os_pidfd(struct os_process *process);
 
 /* socket.c */
 extern uint64_t os_latency_ns; /* the longest trip of a packet */
+bool os_passes(const struct os_host *from, const struct os_host *to);
 /* Resets both ends of all TCP connections of a host, as a firewall does. */
 void os_reset(struct os_host *host);
 

@@ -50,7 +50,7 @@ struct socket {
 	/* TCP. */
 	struct os_host *to;
 	struct buffer in, out;
-	bool is_closing;
+	bool is_closing, ends_by_reset;
 	uint64_t transmission; /* the number of the event that counts */
 	uint64_t unacked_ns; /* since when a segment is in flight; 0: none is */
 	uint64_t rto_ns, heard_ns;
@@ -152,7 +152,7 @@ static void join_backlog(struct socket *s, struct os_file *listener)
 
 /* TCP. */
 
-static bool passes(const struct os_host *from, const struct os_host *to)
+bool os_passes(const struct os_host *from, const struct os_host *to)
 {
 	if (from->is_off || to->is_off)
 		return false;
@@ -166,7 +166,7 @@ static bool passes(const struct os_host *from, const struct os_host *to)
 /* Whether the packets of a socket reach the other host. Only callers have a process. */
 static bool arrives(const struct socket *s)
 {
-	return passes(s->file.host, s->to) &&
+	return os_passes(s->file.host, s->to) &&
 	       !(s->file.process != NULL && s->file.host != s->to &&
 		 s->to->is_firewalled);
 }
@@ -188,7 +188,7 @@ static bool exchange(struct socket *s, size_t length)
 	if (peer->state == BROKEN || (length > 0 && peer->file.users == 0)) {
 		break_off(peer, 0);
 		if (returns)
-			break_off(s, ECONNRESET);
+			break_off(s, s->has_end ? EPIPE : ECONNRESET);
 		return returns;
 	}
 	if (length > 0) {
@@ -231,7 +231,7 @@ static void keep_alive(void *arg, const void *bytes, size_t length)
 
 static bool shake_hands(struct socket *s)
 {
-	if (!arrives(s) || !passes(s->to, s->file.host))
+	if (!arrives(s) || !os_passes(s->to, s->file.host))
 		return false;
 	if (s->to->tcp_listener == NULL) {
 		break_off(s, ECONNREFUSED);
@@ -306,7 +306,7 @@ void os_reset(struct os_host *host)
 /* A socket with unread bytes ends by a reset, which is sent only once. */
 static void close_tcp(struct socket *s)
 {
-	if (s->in.length == 0 && !s->file.host->is_off) {
+	if (s->in.length == 0 && !s->ends_by_reset && !s->file.host->is_off) {
 		s->is_closing = true;
 		if (s->unacked_ns == 0)
 			transmit_soon(s);
@@ -519,6 +519,8 @@ OS_WRAP(int, setsockopt, int fd, int level, int name, const int *value,
 	(void)length;
 	if (level == SOL_SOCKET && name == SO_KEEPALIVE)
 		s->keeps_alive = *value != 0;
+	else if (level == SOL_SOCKET && name == SO_LINGER)
+		s->ends_by_reset = value[0] != 0 && value[1] == 0;
 	else if (level == IPPROTO_TCP && name == TCP_KEEPIDLE)
 		s->idle_ns = PETAL_S(*value);
 	else if (level == IPPROTO_TCP && name == TCP_KEEPINTVL)
