@@ -241,6 +241,16 @@ static void session_clear(struct session *session)
 		client_list_init(&session->sent[kind]);
 }
 
+/* Whether a hung front has used up the time by which a call may be late. */
+static bool is_overdue(const struct session *session,
+		       const struct petal_client_call *call)
+{
+	uint64_t now_ns = petal_clock_now_ns();
+
+	return call->deadline_ns <= now_ns && session->silent_ns != 0 &&
+	       now_ns >= session->silent_ns + STALL_NS;
+}
+
 /* Its calls wait again. A request to petald may have taken effect, so it is not repeated. */
 static void session_end(struct session *session)
 {
@@ -263,6 +273,8 @@ static void session_end(struct session *session)
 			if (call->verb == PETAL_CLIENT_ASK)
 				client_end(client, call, -PETAL_EUNKNOWN,
 					   session->dial.why);
+			else if (is_overdue(session, call))
+				client_give_up(client, call);
 			else
 				let_wait(remote, call);
 		}
@@ -307,6 +319,8 @@ static void session_fail(struct session *session, int err)
 	struct petal_client *client = remote->backend.client;
 	bool was_retired = session->is_retired, was_scout = session->is_scout;
 
+	if (session == remote->current && !remote->other->is_retired)
+		client_wait_for(client, -ETIMEDOUT, session->dial.why);
 	session_end(session);
 	if (was_scout) {
 		remote->scout_failures++;
@@ -322,7 +336,6 @@ static void session_fail(struct session *session, int err)
 		swap_sessions(remote);
 		return;
 	}
-	client_wait_for(client, -ETIMEDOUT, session->dial.why);
 	if (remote->lose) {
 		set_route(remote, NULL);
 		remote->lost = err;

@@ -10,7 +10,7 @@
 /* A client that was silent for so long may be taken for dead. */
 #define SILENCE_NS PETAL_S(3)
 /* fabric/client.h: a call may end so late. */
-#define LATE_NS PETAL_MS(4500)
+#define LATE_NS PETAL_S(4)
 /* docs/front.md: a revoked key stops working within this time. */
 #define REVOCATION_NS PETAL_S(10)
 
