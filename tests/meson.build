@@ -1112,7 +1112,7 @@ if with_tests and with_fabric
     dependencies: sim_dep)
   test('sim-proof', find_program('prove/sim'),
     args: ['--quick', '--build', meson.project_build_root()],
-    depends: prove_sim,
+    depends: [prove_sim, prove_sim_clients],
     suite: 'prove',
     kwargs: proof_turn['sim'],
     timeout: patience * 600)

@@ -101,12 +101,15 @@ static void dismiss(struct program *p)
 		os_kill(p->process);
 }
 
-static void feed(enum queue queue, unsigned count)
+/* @shunned: a node that the feeder does not depend on, or 0 */
+static void feed(enum queue queue, unsigned count, uint32_t shunned)
 {
 	struct program *p = cast(FEEDER, program_produce, queue);
 
 	p->wanted = count;
 	p->timeout_ns = STALL_NS;
+	if (p->node == shunned)
+		p->node = 1 + p->node % sim_current->options.nodes;
 	program_start(p);
 }
 
@@ -171,7 +174,7 @@ static void begin(uint64_t seed)
 	create_rings();
 	add_key();
 	faults_supervise();
-	feed(STOCK, TOKENS);
+	feed(STOCK, TOKENS, 0);
 	SIM_EXPECT(sim_current,
 		   AWAIT(!program_runs(&programs[FEEDER]), PETAL_S(5)),
 		   "a healthy cluster takes no messages: %s",
@@ -348,10 +351,10 @@ static struct program *hire(unsigned place, uint32_t node)
 	return p;
 }
 
-static bool finish_tasks(void)
+static bool finish_trial(enum queue queue)
 {
 	bool is_done = AWAIT(!program_runs(&programs[FEEDER]) &&
-				     judge_waiting(TASKS) == NULL,
+				     judge_waiting(queue) == NULL,
 			     STALL_NS);
 
 	dismiss(&programs[HOLDER]);
@@ -366,6 +369,15 @@ static const struct fault *draw_fault(unsigned last_kind)
 	while (faults[count].kind <= last_kind)
 		count++;
 	return &faults[os_dice(count)];
+}
+
+static const struct fault *find_fault(const char *name)
+{
+	const struct fault *fault = faults;
+
+	while (strcmp(fault->name, name) != 0)
+		fault++;
+	return fault;
 }
 
 static void await_failover(uint32_t node)
@@ -385,7 +397,7 @@ static bool try_failover(void)
 	struct program *holder = hire(HOLDER, node);
 
 	holder->compute_ns = PETAL_S(os_dice(2) == 0 ? 3 : 20);
-	feed(TASKS, 2);
+	feed(TASKS, 2, 0);
 	if (!judge(await_delivery(holder, DEAD_HOST_NS), "stall",
 		   "a task is not handed out"))
 		return false;
@@ -401,7 +413,65 @@ static bool try_failover(void)
 	met->lasting_leases += holder->held_count > 0;
 	AWAIT(holder->held_count == 0, PETAL_S(20));
 	fault_set(fault, node, false);
-	return finish_tasks();
+	return finish_trial(TASKS);
+}
+
+/* Lets a program reach no other node than its first one. */
+static void confine(const struct program *p, bool is_on)
+{
+	for (uint32_t id = 1; id <= SIM_NODES; id++)
+		program_host(p)->drops[id] = is_on && id != p->node;
+}
+
+/*
+ * A message is put at the new primary. A consumer that has only waited gets it at once. Another
+ * one is left with the old primary, which must not call its queue empty.
+ */
+static bool try_deposed(void)
+{
+	const struct fault *fault =
+		os_dice(2) == 0 ? draw_fault(FAULT_FAILOVER)
+				: find_fault("cut from the other nodes");
+	uint32_t node = sim_primary(sim_current, 1);
+	struct program *waiter = hire(HOLDER, node);
+	struct program *taker = cast(RIVAL, program_sample, STOCK);
+
+	waiter->compute_ns = PETAL_S(2);
+	taker->address = BY_HOST;
+	taker->node = node;
+	taker->timeout_ns = PETAL_MS(100);
+	taker->pause_ns = PETAL_MS(300);
+	taker->lease_ns = PETAL_MS(500);
+	confine(taker, true);
+	sim_run(sim_current, PETAL_MS(500) + os_dice(PETAL_S(1)));
+	fault_set(fault, node, true);
+	await_failover(node);
+	feed(TASKS, 1, node);
+	judge(await_delivery(waiter, FAILOVER_NS), "progress",
+	      "holder waits too long for a message after '%s' at n%u",
+	      fault->name, node);
+	met->timed_failovers++;
+	sim_run(sim_current, PETAL_S(2));
+	fault_set(fault, node, false);
+	confine(taker, false);
+	return finish_trial(TASKS);
+}
+
+/* An idle primary is cut off, and knows nothing of the messages that its successor gets. */
+static bool try_idle_primary(void)
+{
+	uint32_t node = sim_primary(sim_current, 0);
+	struct program *inspector = cast(RIVAL, program_inspect, JOBS);
+
+	inspector->node = node;
+	inspector->timeout_ns = inspector->pause_ns = PETAL_MS(100);
+	sim_run(sim_current, PETAL_MS(500));
+	sim_isolate(sim_current, node, true);
+	feed(RESULTS, 3, node);
+	sim_run(sim_current, PETAL_S(3));
+	sim_isolate(sim_current, node, false);
+	cast(HOLDER, program_consume, RESULTS);
+	return finish_trial(RESULTS);
 }
 
 /* A worker's host loses power, while the worker has a message or waits for one. */
@@ -410,18 +480,15 @@ static bool try_dead_host(void)
 	struct program *holder = hire(HOLDER, 0);
 	bool is_waiting = os_dice(2) == 0;
 	uint32_t node = sim_primary(sim_current, 1);
-	const struct fault *move = faults;
 
 	holder->address = os_dice(BY_DIRECTORY);
 	holder->compute_ns = HOUR_NS;
 	if (!is_waiting)
-		feed(TASKS, 1);
+		feed(TASKS, 1, 0);
 	sim_run(sim_current, PETAL_MS(500) + os_dice(PETAL_S(3)));
 	/* The lease may be one of an earlier epoch. */
 	if (os_dice(3) == 0) {
-		while (strcmp(move->name, "planned move") != 0)
-			move++;
-		fault_set(move, node, true);
+		fault_set(find_fault("planned move"), node, true);
 		await_failover(node);
 		sim_run(sim_current, os_dice(PETAL_S(3)));
 	}
@@ -431,11 +498,11 @@ static bool try_dead_host(void)
 	met->dead_hosts++;
 	if (is_waiting) {
 		sim_run(sim_current, os_dice(PETAL_S(8)));
-		feed(TASKS, 1);
+		feed(TASKS, 1, 0);
 	}
 	return judge(await_delivery(hire(RIVAL, 0), DEAD_HOST_NS), "dead host",
 		     "the lease of a dead host does not return") &&
-	       finish_tasks();
+	       finish_trial(TASKS);
 }
 
 /* A key is revoked, and one node does not hear of it. judge_call() has the rule. */
@@ -472,14 +539,15 @@ static bool try_revocation(void)
 		os_kill(programs[RIVAL].process);
 	}
 	sim_cut(sim, node, leader, false);
-	return finish_tasks();
+	return finish_trial(TASKS);
 }
 
 void clients_history_run(uint64_t seed, unsigned steps)
 {
-	static bool (*const trials[])(void) = { try_failover,  try_failover,
-						try_failover,  try_failover,
-						try_dead_host, try_revocation };
+	static bool (*const trials[])(void) = {
+		try_idle_primary, try_deposed,  try_deposed,   try_failover,
+		try_failover,     try_failover, try_dead_host, try_revocation
+	};
 
 	begin(seed);
 	play_faults(steps);

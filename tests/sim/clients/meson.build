@@ -27,6 +27,5 @@ endforeach
 
 prove_sim_clients = executable('prove-sim-clients', sim_clients_sources,
   link_with: client_static,
-  build_by_default: false,
   link_args: sim_clients_wraps,
   dependencies: [sim_dep, client_deps, gnutls_dep])

@@ -108,6 +108,8 @@ struct os_host *program_host(const struct program *p);
 void program_start(struct program *p);
 void program_produce(struct program *p);
 void program_consume(struct program *p);
+/* Takes messages, and lets their leases expire. */
+void program_sample(struct program *p);
 void program_inspect(struct program *p);
 
 static inline bool program_runs(const struct program *p)

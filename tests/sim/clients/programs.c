@@ -279,6 +279,15 @@ void program_consume(struct program *p)
 	}
 }
 
+void program_sample(struct program *p)
+{
+	while (!p->is_ending) {
+		take(p);
+		p->held_count = 0;
+		rest(p);
+	}
+}
+
 /* Inspectors. */
 
 static void look(struct program *p)
