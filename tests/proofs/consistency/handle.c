@@ -68,10 +68,9 @@ static void on_pushed(struct petal_client_call *call)
 
 	push->is_under_way = false;
 	under_way--;
-	/* A repeated put has the lsn of a record that the queue has dropped. */
 	if (call->result == 0)
-		client_note("A %" PRIu64 " %" PRIu64 " 0 0 handle",
-			    client_wall_ns(), uid);
+		client_note("A %" PRIu64 " %" PRIu64 " %" PRIu64 " 0 handle",
+			    client_wall_ns(), uid, call->lsn);
 	else if (call->result == -EAGAIN)
 		client_note("R %" PRIu64 " %" PRIu64 " %d handle",
 			    client_wall_ns(), uid, call->result);
@@ -199,10 +198,9 @@ static void finish(const struct petal_client_message **messages, int count)
 	err = petal_client_forward(handle, receipts, count, outputs,
 				   client.next_name != NULL ? count : 0,
 				   client_after_ms(10000));
-	/* Through a front, -ESTALE may be the answer to a second try. */
-	if (err == -ESTALE || err == -ETIMEDOUT || err == -ENODATA)
+	if (err == -ETIMEDOUT || err == -ENODATA)
 		err = CLIENT_UNKNOWN;
-	else if (err < 0 && err != -EAGAIN && err != -EINTR)
+	else if (err < 0 && err != -ESTALE && err != -EAGAIN && err != -EINTR)
 		note_fault("forward", err);
 	snprintf(end, sizeof(end), "%d handle", err);
 	note_all('k', messages, count, end);

@@ -105,6 +105,7 @@ class Verdict:
         for (queue, uid), takes in self.takes.items():
             self.judge_takes(queue, uid, takes)
         done = self.judge_acks()
+        self.judge_refused_acks()
         self.judge_order()
         self.judge_keys(done)
         self.judge_epochs()
@@ -168,6 +169,18 @@ class Verdict:
             if self.binds:
                 self.judge_again(ack)
         return done
+
+    def judge_refused_acks(self) -> None:
+        """A message stays in its queue if all its acknowledgements were refused."""
+        if "drained_s" not in self.meta:
+            return
+        may_be_done = {(ack.queue, ack.uid) for ack in self.notes.acks
+                       if ack.error in (None, 0, UNKNOWN)}
+        for ack in self.notes.acks:
+            put = self.notes.puts.get(ack.uid)
+            if (ack.queue, ack.uid) not in may_be_done and put and put.survives(self.survives):
+                self.say("refused ack", f"{ack.queue}: {ack.uid:#x} is gone, though its "
+                         f"acknowledgement ({ack.how}) ended with {ack.error}")
 
     def judge_again(self, ack: Ack) -> None:
         takes = self.takes[ack.queue, ack.uid]

@@ -1,6 +1,7 @@
 """Faults to plant into the notes of a run. The judge has to see each of them."""
 
 import dataclasses
+import errno
 from collections.abc import Callable
 
 from notes import Notes, Put, Take
@@ -64,6 +65,15 @@ def lost(notes: Notes) -> None:
 @fault()
 def refused(notes: Notes) -> None:
     usual(notes)[0].end = "R"
+
+
+@fault()
+def refused_ack(notes: Notes) -> None:
+    put = usual(notes)[0]
+    put.level = "disk3"
+    for ack in notes.acks:
+        if ack.uid == put.uid:
+            ack.error = -errno.ESTALE
 
 
 @fault()

@@ -97,10 +97,9 @@ def pipe(profile: Profile) -> Ring:
 
 
 def front(profile: Profile) -> Ring:
-    """Handles, by directories and by the addresses of the fronts. Ids keep their puts single."""
+    """Handles, by directories and by the addresses of the fronts."""
     level, takers = profile.survives, profile.takers
-    queues = (*({"name": name, "known_ids": 4096} for name in ("direct", "in", "out")),
-              {"name": "copy", "follows": 1})
+    queues = ({"name": "direct"}, {"name": "in"}, {"name": "out"}, {"name": "copy", "follows": 1})
     return Ring("front", queues, [
         Client(1, "push", "direct", level), Client(2, "push", "direct", "disk2", by_url=True),
         Client(2, "push", "in", level), Client(3, "push", "in", level, by_url=True),
