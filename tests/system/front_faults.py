@@ -8,10 +8,12 @@ worker, and this script is host 100. The pauses are printed, and not judged.
 """
 
 import concurrent.futures
+import errno
 import json
 import os
 import pathlib
 import re
+import resource
 import shutil
 import socket
 import ssl
@@ -213,6 +215,42 @@ def unknown():
             assert isinstance(got, OSError), got
     assert petal(first, "ready").returncode == petal(first, "status").returncode == 1
     assert [str(one.result()) for one in asked] == ["ServiceUnavailable"] * 2
+
+
+def lost_answer():
+    """A put takes effect, its answer is lost, and the next primary finds the ring full."""
+    first, others = make_ring("lost")
+    client = Client(url("lost"), timeout=12)
+    queue = client.queue("q")
+    queue.put("before")
+    drop(ME, "tcp sport 7301")
+    put = queue.start_put([bytes(20_000)])
+    with Client(f"lost@d{first}", timeout=2) as near:
+        until(lambda: client.step() or near.look()["queues"][0]["ready"] == 2, "no put arrives")
+        while outcome(near.queue("q").put, bytes(20_000)) is None:
+            pass
+    cut(first, others)
+    primary("lost", others)
+    drop(first, "tcp dport 7301")
+    shell("nft flush chain ip faults in")
+    got = outcome(put.result)
+    assert got is None or got.errno == errno.ETIMEDOUT, got
+
+
+def crowd():
+    """So many consumers wait that they rarely ping. They still hear of the next primary."""
+    first, others = make_ring("crowd")
+    resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
+    idle = [Client(url("crowd", [first])) for _ in range(500)]
+    for client in idle:
+        client.look()
+    queue = idle[0].queue("q")
+    got = pool.submit(queue.take, LIMIT_S)
+    until(lambda: any(status(n)["front"]["native"] for n in others), "no second connection")
+    cut(first, [*others, ME])
+    with Client(url("crowd", [primary("crowd", others)])) as client:
+        client.queue("q").put("wake up")
+    got.result().ack()
 
 
 def revoked_key():

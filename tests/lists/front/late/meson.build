@@ -9,8 +9,8 @@ endif
 
 if with_tests and with_fabric and with_python and sanitize == 'none'
   foreach name, cases : {
-    'progress': ['partition', 'silent_host', 'large_packets', 'blocked_port', 'dead_host'],
-    'keys': ['secrets', 'revoked_key', 'unknown'],
+    'progress': ['partition', 'silent_host', 'large_packets', 'blocked_port', 'dead_host', 'crowd'],
+    'answers': ['secrets', 'revoked_key', 'unknown', 'lost_answer'],
     'memory': ['unread_answers'],
   }
     test('front-' + name, python,
