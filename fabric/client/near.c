@@ -5,7 +5,7 @@
  *
  *    1. an opening in the memory of this host
  *    2. the front of the ring's primary, through the relays if both nodes have one
- *    3. a far ring, if that node has no front
+ *    3. a far ring, if that node has no front; for PETAL_CLIENT_ONCE also beside older nodes
  *
  * When this inner backend is lost, its calls come back, and the search begins again. The client
  * searches only while it has calls, and for any length of time.
@@ -70,7 +70,8 @@ struct near {
 	struct client_backend *inner; /* NULL: none */
 	struct client_backend *asks;  /* NULL: not needed yet */
 	bool is_remote, is_lost, is_leaving;
-	bool lacks_front;   /* the primary's node has none */
+	bool lacks_front; /* the primary's node has none */
+	bool lacks_dedup; /* a front cannot keep the promise of PETAL_CLIENT_ONCE */
 	bool is_unreached;  /* the last connection to a front has failed */
 	bool is_crowded;    /* the ring has no opening for this client */
 	unsigned dir;       /* that of the last inner backend */
@@ -297,6 +298,7 @@ static void on_lose(void *context, int err, const char *why)
 	struct near *near = context;
 
 	near->is_lost = true;
+	near->lacks_dedup = err == -EOPNOTSUPP;
 	near->is_unreached = err == -ENOLINK || err == -ETIMEDOUT;
 	/* A client that a front refuses may still get one of the last openings. */
 	near->lacks_front = err == -EPROTONOSUPPORT ||
@@ -451,8 +453,7 @@ static void on_answer(struct client_link *link, struct client_answer *answer)
 
 static bool goes_far(const struct near *near)
 {
-	return near->lacks_front ||
-	       (settings_of(near)->flags & PETAL_CLIENT_ONCE) != 0;
+	return near->lacks_front || near->lacks_dedup;
 }
 
 static json_t *make_request(const struct near *near)
@@ -555,6 +556,9 @@ static int use_front(struct near *near, struct probe *probe)
 		return err;
 	}
 	near->is_remote = true;
+	if ((settings_of(near)->flags & PETAL_CLIENT_ONCE) != 0 &&
+	    !near->is_crowded)
+		client_remote_need_dedup(near->inner);
 	near->primary = json_integer_value(json_object_get(answer, "node"));
 	probe->answer.fds[1] = -1;
 	if (*moved_fd >= 0 &&
@@ -838,7 +842,7 @@ static void near_expire(struct client_backend *backend,
 	} else if (near->inner == NULL && near->since_ns != 0 &&
 		   (near->rounds == 0 ||
 		    (near->rounds == 1 &&
-		     (near->is_crowded || near->lacks_front))) &&
+		     (near->is_crowded || goes_far(near)))) &&
 		   !state->is_cancelled) {
 		now_ns = petal_clock_now_ns();
 		if (now_ns - near->since_ns < FIRST_NS) {

@@ -128,7 +128,7 @@ struct remote {
 	/* For a backend with a way: */
 	void (*lose)(void *context, int err, const char *why);
 	void *context;
-	bool is_left;
+	bool is_left, needs_dedup;
 	int lost;
 	struct client_timer loss;
 };
@@ -251,6 +251,11 @@ static bool is_overdue(const struct session *session,
 	       now_ns >= session->silent_ns + STALL_NS;
 }
 
+void client_remote_need_dedup(struct client_backend *backend)
+{
+	CLIENT_OF(backend, struct remote, backend)->needs_dedup = true;
+}
+
 /* Its calls wait again. A request to petald may have taken effect, so it is not repeated. */
 static void session_end(struct session *session)
 {
@@ -332,6 +337,8 @@ static void session_fail(struct session *session, int err)
 			remote->move_ns = petal_clock_now_ns() + SHUN_NS;
 		return;
 	}
+	if (remote->scout_ns > petal_clock_now_ns() + REST_NS_MAX)
+		remote->scout_ns = 0;
 	if (remote->other->is_retired) {
 		swap_sessions(remote);
 		return;
@@ -610,6 +617,16 @@ static unsigned sessions_at(const struct remote *remote,
 	return count;
 }
 
+static bool is_front(const struct dial_book *book, const struct dial_host *host)
+{
+	for (unsigned i = 0; i < book->front_count; i++) {
+		if (book->fronts[i].port == host->port &&
+		    strcmp(book->fronts[i].name, host->name) == 0)
+			return true;
+	}
+	return false;
+}
+
 /*
  * Alternates between the cluster's fronts and the hosts of the client's address, which may be the
  * only ones within its reach. A single host may lead to several fronts, by DNS or a load balancer.
@@ -627,7 +644,8 @@ static struct dial_host *choose_host(struct remote *remote)
 				  : &book->hosts[turn / 2 % book->host_count];
 		bool is_shared =
 			!is_listed && book->host_count == 1 &&
-			(!dial_host_is_numeric(host) || is_up(remote->current));
+			(!dial_host_is_numeric(host) ||
+			 (is_up(remote->current) && !is_front(book, host)));
 
 		if (sessions_at(remote, host) <= is_shared)
 			return host;
@@ -638,11 +656,15 @@ static struct dial_host *choose_host(struct remote *remote)
 static void begin_scout(struct session *scout, uint64_t now_ns)
 {
 	struct remote *remote = scout->remote;
+	const struct session *current = remote->current;
 	struct dial_host *host = choose_host(remote);
+	uint64_t pause_ns = remote->scout_failures < 2 * SCOUTS ? STAGGER_NS
+								: STALL_NS;
 
-	remote->scout_ns =
-		now_ns +
-		(remote->scout_failures < 2 * SCOUTS ? STAGGER_NS : STALL_NS);
+	/* The clients of a crowded front must not add a storm of handshakes to its load. */
+	if (current->ping_every_ns > PING_NS && current->stuck_ns == 0)
+		pause_ns = current->ping_every_ns;
+	remote->scout_ns = now_ns + pause_ns;
 	if (!host)
 		return;
 	scout->is_scout = true;
@@ -708,6 +730,10 @@ static int on_ring(struct session *session, const struct frame *frame,
 		return dial_lose(&session->dial, -EBADMSG);
 	if (session->is_retired)
 		return 0;
+	if (session->remote->needs_dedup && session->ring_ns == 0 &&
+	    !(ring.with_ids & CLIENT_RING_ALL_DEDUP))
+		return dial_fail(&session->dial, -EOPNOTSUPP,
+				 "is in a cluster with nodes before 0.4.0");
 	if (session->ring_ns == 0 || ring.epoch != session->ring.epoch) {
 		session->ring_ns = now_ns;
 		session->stuck_ns = 0;
@@ -826,8 +852,10 @@ static bool fits(const struct petal_client_call *call,
 }
 
 /* Whether a refusal of a repeated forward leaves open what its first try has done. */
-static bool is_inconclusive(int result)
+static bool is_inconclusive(struct petal_client_call *call, int result)
 {
+	if (result == -ESTALE)
+		return client_state(call)->needs_ids;
 	return result == -EAGAIN || result == -ENOMEM || result == -EPERM;
 }
 
@@ -854,7 +882,8 @@ static int on_answer(struct session *session, const struct frame *frame,
 		let_wait(remote, call);
 		return 0;
 	}
-	if (errand_of(call)->is_repeated && is_inconclusive(answer->result)) {
+	if (errand_of(call)->is_repeated &&
+	    is_inconclusive(call, answer->result)) {
 		client_remote_refuse(client, call, answer->result, text);
 		return 0;
 	}
@@ -878,9 +907,6 @@ static int on_answer(struct session *session, const struct frame *frame,
 		session->stuck_ns = 0;
 		client_wait_for(client, 0, NULL);
 	}
-	if (answer->result == -ESTALE && errand_of(call)->is_repeated &&
-	    client_state(call)->needs_ids)
-		text = "a lease has ended with a front, which may have executed this call before";
 	call->messages = answer->message_count > 0 ? list : NULL;
 	call->answer = answer->result >= 0 ? text : NULL;
 	client_end(client, call, answer->result, text);

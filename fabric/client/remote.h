@@ -28,4 +28,7 @@ void client_remote_refuse(struct petal_client *client,
 /* Whether the calls of a backend of client_remote_open() make no progress. */
 bool client_remote_is_stalled(struct client_backend *backend);
 
+/* Lets a new backend with a way fail with -EOPNOTSUPP unless all nodes deduplicate calls. */
+void client_remote_need_dedup(struct client_backend *backend);
+
 #endif

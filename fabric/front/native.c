@@ -23,6 +23,8 @@
 #define REACH_NS PETAL_S(2)
 /* Strangers must not make the registry write all the time. */
 #define SYNC_REST_NS PETAL_MS(200)
+/* A front with stale keys refuses a client only after this time, which slows its retries. */
+#define STALE_NS PETAL_MS(400)
 #define PATROL_NS PETAL_S(1)
 #define NO_COUNT FRONT_COUNTS
 #define NO_REGISTRY \
@@ -333,6 +335,13 @@ static int on_hello(struct native_caller *caller, const struct frame *frame)
 		return -EBADMSG;
 	caller->hello = *hello;
 	key = key_of(caller);
+	if (key && !key->is_pass &&
+	    front_keys_are_stale(caller->native->parts, caller->read_ns)) {
+		caller->stage = NATIVE_KEY;
+		front_timer(caller->native->front, &caller->timer,
+			    caller->read_ns + STALE_NS);
+		return 0;
+	}
 	if (key || strlen(hello->key_id) != FRONT_KEY_ID_CHARS) {
 		welcome(caller, key);
 		return 0;
@@ -406,6 +415,14 @@ static void read_frames(struct native_caller *caller)
 		front_soon(caller->native->front, &caller->flush);
 }
 
+static void welcome_late(struct native_caller *caller)
+{
+	caller->holds++;
+	welcome(caller, key_of(caller));
+	read_frames(caller);
+	native_caller_drop(caller);
+}
+
 static void synced(void *arg, int status)
 {
 	struct native *native = arg;
@@ -421,10 +438,7 @@ static void synced(void *arg, int status)
 		} else if (status < 0 && !key_of(caller)) {
 			refuse(caller, NO_COUNT, -EAGAIN, NO_REGISTRY);
 		} else {
-			caller->holds++;
-			welcome(caller, key_of(caller));
-			read_frames(caller);
-			native_caller_drop(caller);
+			welcome_late(caller);
 		}
 	}
 }
@@ -511,6 +525,8 @@ static void caller_late(struct front_timer *timer)
 
 	if (caller->stage == NATIVE_CLOSED)
 		native_calls_cancel(caller, false);
+	else if (caller->stage == NATIVE_KEY && key_of(caller))
+		welcome_late(caller);
 	else if (caller->stage == NATIVE_KEY)
 		refuse(caller, NO_COUNT, -EAGAIN, NO_REGISTRY);
 	else

@@ -8,7 +8,6 @@ worker, and this script is host 100. The pauses are printed, and not judged.
 """
 
 import concurrent.futures
-import errno
 import json
 import os
 import pathlib
@@ -220,7 +219,7 @@ def unknown():
 def lost_answer():
     """A put takes effect, its answer is lost, and the next primary finds the ring full."""
     first, others = make_ring("lost")
-    client = Client(url("lost"), timeout=12)
+    client = Client(url("lost"), timeout=LIMIT_S)
     queue = client.queue("q")
     queue.put("before")
     drop(ME, "tcp sport 7301")
@@ -229,12 +228,13 @@ def lost_answer():
         until(lambda: client.step() or near.look()["queues"][0]["ready"] == 2, "no put arrives")
         while outcome(near.queue("q").put, bytes(20_000)) is None:
             pass
+        ready = near.look()["queues"][0]["ready"]
     cut(first, others)
     primary("lost", others)
     drop(first, "tcp dport 7301")
     shell("nft flush chain ip faults in")
-    got = outcome(put.result)
-    assert got is None or got.errno == errno.ETIMEDOUT, got
+    put.result()
+    assert client.look()["queues"][0]["ready"] == ready
 
 
 def crowd():

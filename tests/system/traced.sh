@@ -192,7 +192,7 @@ all_steps 1
 all_steps 3
 { (inside "$petal" status --json --dir "$sandbox/1") || :; } | python3 -c '
 import json, sys
-sys.exit(json.load(sys.stdin)["clients"]["admitted"] == 0)' ||
+sys.exit(json.load(sys.stdin)["front"]["accepted"] == 0)' ||
 	complain "node 3 has not been far from its ring"
 
 # Nowhere, and where there is no room.

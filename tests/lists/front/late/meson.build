@@ -11,7 +11,7 @@ if with_tests and with_fabric and with_python and sanitize == 'none'
   foreach name, cases : {
     'progress': ['partition', 'silent_host', 'large_packets', 'blocked_port', 'dead_host', 'crowd'],
     'answers': ['secrets', 'revoked_key', 'unknown', 'lost_answer'],
-    'memory': ['unread_answers'],
+    'memory': ['unread_answers', 'stuck_puts'],
   }
     test('front-' + name, python,
       args: ['-B', files('../../../system/front_faults.py'), petal, cases],
