@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Covers the frames of the native protocol, and the front's tables of leases, names and timers. */
+/* Covers the frames of the native protocol, and the front's tables of leases and timers. */
 #include "tests/check.h"
 
 #include <errno.h>
@@ -8,6 +8,7 @@
 
 #include "actors/trace.h"
 #include "fabric/front/front_private.h"
+#include "fabric/client/frame.h"
 #include "fabric/client/held.h"
 #include "shm/clock.h"
 #include "shm/mix.h"
@@ -110,15 +111,19 @@ static void leases_are_kept_until_their_end(void **state)
 		assert_int_equal(client_held_remove(&leases, &receipt), has[n]);
 		has[n] = !has[n];
 		if (has[n])
-			client_held_add(
-				&leases,
-				&(struct client_lease){ receipt, 10, 1 }, 0);
+			client_held_add(&leases,
+					&(struct client_lease){ .receipt =
+									receipt,
+								.until_ns = 10,
+								.epoch = 1 },
+					0);
 	}
 	for (uint64_t now_ns = 1000; now_ns < 21000; now_ns++) {
 		receipt = receipt_of(now_ns);
 		client_held_add(&leases,
-				&(struct client_lease){ receipt, now_ns + 5,
-							1 },
+				&(struct client_lease){ .receipt = receipt,
+							.until_ns = now_ns + 5,
+							.epoch = 1 },
 				now_ns);
 	}
 	assert_non_null(client_held_find(&leases, &receipt));
