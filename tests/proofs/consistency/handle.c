@@ -219,7 +219,7 @@ void client_pull(void)
 					  lrand48() % 3 == 0 ? CLIENT_BATCH : 1,
 					  client_after_ms(500), messages);
 
-		if (count < 0 && count != -EINTR)
+		if (count < 0 && count != -EINTR && count != -ETIMEDOUT)
 			note_fault("take", count);
 		for (int i = 0; i < count; i++)
 			note_take(messages[i], begin);
