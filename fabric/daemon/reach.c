@@ -66,6 +66,15 @@ static void begin_probe(struct probe *probe, uint64_t now_ns)
 		      sizeof(probe->address));
 }
 
+/* A port works again, so not all of them are blocked. */
+static void end_hold_offs(struct daemon_reach *reach, uint32_t node)
+{
+	for (unsigned i = 0; i < MOVES_MAX; i++) {
+		if (reach->moves[i].from == node)
+			reach->moves[i].hold_off_ns = 0;
+	}
+}
+
 static void step_probe(struct daemon *d, uint32_t node)
 {
 	struct probe *probe = &d->reach->probes[node];
@@ -74,6 +83,8 @@ static void step_probe(struct daemon *d, uint32_t node)
 
 	if (!d->node.peers[node].up ||
 	    getpeername(probe->fd, (struct sockaddr *)&peer, &length) == 0) {
+		if (d->node.peers[node].up)
+			end_hold_offs(d->reach, node);
 		end_probe(probe);
 	} else if (d->node.now_ns >= probe->begun_ns + PROBE_NS) {
 		if (++probe->failures == FAILURES)
