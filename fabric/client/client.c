@@ -401,6 +401,12 @@ bool client_holds(const struct petal_client *client)
 	       client->held.until_ns > petal_clock_now_ns();
 }
 
+bool client_has_lease(const struct petal_client *client,
+		      const struct petal_receipt *receipt)
+{
+	return client_held_find(&client->held, receipt) != NULL;
+}
+
 static void on_resumption(struct petal_client *client,
 			  struct client_timer *timer)
 {

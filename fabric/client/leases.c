@@ -205,6 +205,12 @@ int opening_lease(struct opening *opening, const struct petal_receipt *opaque,
 				     receipt.ordinal, &found) == -ENOENT)
 			return 0;
 		ret_message->pos = found.item.pos;
+		/* The client has taken it through a front, which has yet to give it up. */
+		if (found.lease.word == receipt.lease &&
+		    !petal_queue_is_for(&log->queues[receipt.queue - 1],
+					&found.lease, opening->ring.owner) &&
+		    client_has_lease(opening->backend.client, opaque))
+			return -EAGAIN;
 		/* Only the lease of a keyed message outlives its front. */
 		if (found.lease.word == receipt.lease || found.key == 0 ||
 		    found.item.lsn != receipt.lsn)

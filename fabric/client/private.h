@@ -288,6 +288,9 @@ void client_push(struct petal_client *client);
 
 bool client_has_calls(const struct petal_client *client);
 bool client_is_stepping(const struct petal_client *client);
+/* Whether this client has taken the lease, and has not seen its end. */
+bool client_has_lease(const struct petal_client *client,
+		      const struct petal_receipt *receipt);
 bool client_is_closing(const struct petal_client *client);
 /* Takes over a new text for settings.fronts. */
 void client_learn_fronts(struct petal_client *client, char *fronts);

@@ -474,6 +474,34 @@ static bool try_idle_primary(void)
 	return finish_trial(RESULTS);
 }
 
+/* A worker's own node restarts, becomes the primary, and loses its front during a job. */
+static bool try_own_node(void)
+{
+	const struct fault *fault = find_fault("SIGSTOP for the front");
+	uint32_t old = sim_primary(sim_current, 1);
+	uint32_t node = sim_member(sim_current, 1, 1);
+	struct program *holder = hire(HOLDER, 0);
+
+	holder->address = BY_DIRECTORY;
+	holder->node = node;
+	holder->compute_ns = PETAL_S(1);
+	sim_run(sim_current, PETAL_MS(500));
+	sim_kill(sim_current, node, SIM_PROCESS);
+	if (!await_health())
+		return false;
+	assert_ok(sim_order(sim_current, old,
+			    "{'op':'ring-move','name':'r1','primary':%u}",
+			    node));
+	feed(TASKS, 2, 0);
+	judge(await_delivery(holder, FAILOVER_NS), "progress",
+	      "holder waits too long for a message after a move to its node");
+	hire(RIVAL, node);
+	fault_set(fault, node, true);
+	sim_run(sim_current, PETAL_S(3));
+	fault_set(fault, node, false);
+	return finish_trial(TASKS);
+}
+
 /* A worker's host loses power, while the worker has a message or waits for one. */
 static bool try_dead_host(void)
 {
@@ -544,10 +572,10 @@ static bool try_revocation(void)
 
 void clients_history_run(uint64_t seed, unsigned steps)
 {
-	static bool (*const trials[])(void) = {
-		try_idle_primary, try_deposed,  try_deposed,   try_failover,
-		try_failover,     try_failover, try_dead_host, try_revocation
-	};
+	static bool (*const trials[])(
+		void) = { try_idle_primary, try_deposed,   try_deposed,
+			  try_failover,     try_failover,  try_failover,
+			  try_own_node,     try_dead_host, try_revocation };
 
 	begin(seed);
 	play_faults(steps);
