@@ -99,6 +99,13 @@ static bool check_output(struct opening *opening,
 	return false;
 }
 
+/* Another copy of such a call may have been given up, and later calls may have passed it then. */
+static bool is_late(struct petal_client_call *call)
+{
+	return client_state(call)->is_cancelled ||
+	       call->deadline_ns <= petal_clock_now_ns();
+}
+
 void opening_forward(struct opening *opening, struct petal_client_call *call)
 {
 	for (unsigned i = 0; i < call->output_count; i++) {
@@ -109,7 +116,7 @@ void opening_forward(struct opening *opening, struct petal_client_call *call)
 	if (call->output_count == 0 && call->receipt_count == 0)
 		opening_end(opening, call, 0, NULL);
 	else if (opening_is_named(opening, call) && call->for_ns != 0)
-		opening_inquire(opening, call, 0);
+		opening_inquire(opening, call, is_late(call) ? -EAGAIN : 0);
 	else if (!client_list_is_empty(&opening->inquiries))
 		opening_enter(&opening->inquiries, call);
 	else
