@@ -18,7 +18,6 @@
 #include "fabric/sqs/sqs.h"
 
 #pragma GCC diagnostic ignored "-Wunused-parameter"
-/* NOLINTBEGIN(misc-unused-parameters,readability-non-const-parameter) */
 
 #define NEVER sim_fail(sim_current, "%s() is not simulated", __func__)
 
@@ -66,4 +65,3 @@ OS_WRAP(int, petal_keyring_load, struct petal_keyring *keyring,
 	petal_keyring_init(keyring, self, key);
 	return 0;
 }
-/* NOLINTEND(misc-unused-parameters,readability-non-const-parameter) */

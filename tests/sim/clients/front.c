@@ -10,7 +10,7 @@
 #define the (*current_front)
 #define main front_main
 int front_main(int argc, char **argv);
-#include "fabric/front/main/main.c" /* NOLINT(bugprone-suspicious-include) */
+#include "fabric/front/main/main.c"
 
 static SIM_LIST(int) inherited;
 

@@ -14,7 +14,7 @@
 #define DETOUR_NS PETAL_S(8)
 /* Longer than the longest job and the leases of a dead host together. */
 #define STALL_NS PETAL_S(40)
-#define TRIALS 3u
+#define TRIALS 4u
 
 /* Lets time pass until a condition holds, and says whether it does. */
 #define AWAIT(condition, for_ns)                               \
@@ -244,7 +244,8 @@ static void play_faults(unsigned steps)
 		if (os_dice(2) == 0 &&
 		    await_delivery(&programs[WORKER], gap_ns))
 			sim_run(sim_current,
-				os_dice(2) * os_dice(8 * os_latency_ns));
+				os_dice(2) == 0 ? 0
+						: os_dice(8 * os_latency_ns));
 		begin_fault();
 	}
 	for (unsigned i = PRODUCER; i < INSPECTOR; i++) {
@@ -402,7 +403,10 @@ static bool try_failover(void)
 		   "a task is not handed out"))
 		return false;
 	hire(RIVAL, node);
-	sim_run(sim_current, os_dice(2) * os_dice(PETAL_S(3)));
+	if (os_dice(4) == 0)
+		fault_set(find_fault("reset connections"), HOLDER, true);
+	if (os_dice(2) == 0)
+		sim_run(sim_current, os_dice(PETAL_S(3)));
 	fault_set(fault, node, true);
 	if (fault->kind == FAULT_FAILOVER) {
 		await_failover(node);
@@ -463,6 +467,8 @@ static bool try_idle_primary(void)
 	uint32_t node = sim_primary(sim_current, 0);
 	struct program *inspector = cast(RIVAL, program_inspect, JOBS);
 
+	if (os_dice(2) == 0)
+		inspector->address = BY_DIRECTORY;
 	inspector->node = node;
 	inspector->timeout_ns = inspector->pause_ns = PETAL_MS(100);
 	sim_run(sim_current, PETAL_MS(500));
@@ -572,10 +578,11 @@ static bool try_revocation(void)
 
 void clients_history_run(uint64_t seed, unsigned steps)
 {
-	static bool (*const trials[])(
-		void) = { try_idle_primary, try_deposed,   try_deposed,
-			  try_failover,     try_failover,  try_failover,
-			  try_own_node,     try_dead_host, try_revocation };
+	static bool (*const trials[])(void) = {
+		try_idle_primary, try_deposed,   try_deposed,  try_failover,
+		try_failover,     try_failover,  try_own_node, try_dead_host,
+		try_dead_host,    try_revocation
+	};
 
 	begin(seed);
 	play_faults(steps);

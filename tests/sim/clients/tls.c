@@ -9,7 +9,6 @@
 #include "fabric/front/trust.h"
 
 #pragma GCC diagnostic ignored "-Wunused-parameter"
-/* NOLINTBEGIN(misc-unused-parameters) */
 
 #define FLIGHTS 3u
 #define RECORD_BYTES 16384u
@@ -174,4 +173,3 @@ OS_WRAP(void, front_trust_end, gnutls_session_t session)
 {
 	deinit(session);
 }
-/* NOLINTEND(misc-unused-parameters) */
