@@ -61,7 +61,7 @@ extern "C" {
  * cannot be read, the replay finds out the reason from the headers of later batches:
  *
  * - No later header says that the batch was durable: a crash has probably interrupted the write.
- *   The replay drops this batch and all later batches.
+ *   The replay drops this batch and all later batches, and petal_journal_dropped() names them.
  * - A later header or the last close says that the batch was durable: the disk has damaged the
  *   batch. In this case, the replay fails, and reports the place of the batch.
  * - A later header says that no ring needed the batch any more: the replay ignores the batch.
@@ -294,6 +294,11 @@ struct petal_journal_stats {
 	 *	that it could not read.
 	 */
 	bool may_lack;
+	/**
+	 * @drop_id: with @may_lack, a number that changes whenever a replay drops batches. Since
+	 *	0.4.0, in former padding.
+	 */
+	uint32_t drop_id;
 	/** @unreadable_blocks: blocks for which the disk has returned an error. */
 	uint64_t unreadable_blocks;
 	/**
@@ -437,6 +442,18 @@ int petal_journal_replay(struct petal_journal *journal,
  */
 int petal_journal_damage(const struct petal_journal *journal,
 			 struct petal_journal_damage *ret_damage);
+
+/**
+ * petal_journal_dropped() - find out which records the replay has dropped
+ * @ret_ranges: the ranges of the dropped batches; valid until the journal is closed
+ *
+ * Damage in the newest batches looks like an interrupted write, so these records may have been
+ * durable. Since 0.4.0.
+ *
+ * Return: the number of ranges, or -ENODATA when a dropped batch has no readable header.
+ */
+int petal_journal_dropped(const struct petal_journal *journal,
+			  const struct petal_journal_range **ret_ranges);
 
 /**
  * petal_journal_fd() - get a descriptor, to wait for finished batches by poll or epoll

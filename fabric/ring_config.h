@@ -53,6 +53,9 @@ extern "C" {
  * loss      epoch: the last epoch that began after a possible loss of acknowledged records; 0:
  *           never. Records of earlier epochs may be missing if their lsn is "lsn" or higher.
  *           "most" is the greatest possible number of missing records, if this number is known.
+ *           The warning covers all losses that no operator has confirmed. "confirmed": an operator
+ *           has done so. While that epoch is recovering, the warning is provisional. With "back",
+ *           the other keys then still describe the loss from so many epochs before.
  *
  * when_out  what the ring does when a member stays away: enum petal_ring_config_out.
  *
@@ -148,10 +151,11 @@ struct petal_ring_config {
 	uint64_t id;
 	/* Version of the value in the registry, for compare-and-swap. */
 	uint64_t version;
-	uint32_t epoch;   /* number of the present epoch, from 1 on */
-	uint32_t primary; /* id of the primary */
-	bool recovering;  /* the state is not "open" */
-	bool is_sparse;   /* since 0.3.0 */
+	uint32_t epoch;         /* number of the present epoch, from 1 on */
+	uint32_t primary;       /* id of the primary */
+	bool recovering;        /* the state is not "open" */
+	bool is_sparse;         /* since 0.3.0 */
+	bool is_loss_confirmed; /* since 0.4.0, in former padding */
 	enum petal_ring_config_source source; /* valid if recovering */
 	struct petal_record_cursor sealed;    /* see rings/record.h */
 	struct petal_ring_config_loss loss;
@@ -161,6 +165,7 @@ struct petal_ring_config {
 	uint32_t members[PETAL_LOG_MEMBERS]; /* node ids, all different */
 	char incs[PETAL_LOG_MEMBERS][PETAL_RING_CONFIG_INC_BYTES];
 	char disks[PETAL_LOG_MEMBERS][PETAL_RING_CONFIG_INC_BYTES];
+	uint16_t loss_back;   /* since 0.4.0, in former padding */
 	uint64_t data_bytes;  /* size of the ring's data area */
 	unsigned queue_count; /* number of used entries in queues */
 	uint32_t known_ms; /* since 0.3.0; earlier releases have padding here */

@@ -201,6 +201,11 @@ static void judge_ring(struct verdict *v, const json_t *ring)
 		    "ring %s refuses further programs, because %lld have it "
 		    "open",
 		    name, number(programs, "open"));
+	if (is_true(ring, "loss_unconfirmed"))
+		say(v, CLI_FAULTS_OTHER,
+		    "ring %s may have lost records: confirm that with "
+		    "'petal recover%s --confirm-loss %s'",
+		    name, cli_ask_text(v->answer, "dir_option"), name);
 	judge_copies(v, ring);
 }
 
@@ -277,6 +282,24 @@ static void judge_registry(struct verdict *v, const json_t *node)
 		say(v, CLI_FAULTS_OTHER | OWN,
 		    "node %s has a wrong address: %s", name,
 		    cli_ask_text(node, "stale_address"));
+}
+
+static void judge_lineage(struct verdict *v, const json_t *node)
+{
+	const json_t *lineage = json_object_get(node, "lineage"), *other;
+	const char *name = cli_ask_text(node, "name");
+	size_t i;
+
+	if (is_true(lineage, "restored"))
+		say(v, CLI_FAULTS_COPIES | OWN,
+		    "node %s runs with a restored directory, and has no vote "
+		    "yet: 'petal recover --registry' on its host says why",
+		    name);
+	json_array_foreach (json_object_get(lineage, "refuses"), i, other)
+		say(v, CLI_FAULTS_COPIES,
+		    "the histories of nodes %s and %s have diverged after a "
+		    "restore, so each may have messages that the other lacks",
+		    name, name_of(v, json_integer_value(other)));
 }
 
 static void judge_programs(struct verdict *v, const json_t *node)
@@ -360,6 +383,7 @@ static void judge_node(struct verdict *v, const json_t *node)
 		    cli_ask_text(node, "name"), cli_ask_text(node, "unknown"));
 	judge_journal(v, node);
 	judge_registry(v, node);
+	judge_lineage(v, node);
 	judge_programs(v, node);
 	judge_front(v, node);
 }

@@ -21,27 +21,32 @@
 #include "shm/error.h"
 
 #define FORMER_NS \
-	PETAL_S(10) /* how long a replaced member may take to come back */
+	PETAL_S(10)      /* how long a replaced member may take to come back */
+#define CONFIRM_TRIES 25 /* while members join the ring */
 #define AGAIN_NS PETAL_MS(200)
 #define OPEN_NS PETAL_S(30) /* how long to wait until it is */
 
 struct recover {
 	const char *dir;
-	const char *ring; /* NULL: the registry */
+	const char *ring; /* NULL: the registry, or all rings */
 	bool registry;
 	bool accept_loss;
+	bool confirm_loss;
 	bool json;
 };
 
 static void usage(FILE *to)
 {
 	fputs("Usage: petal recover [--dir DIR] [--json] [--accept-loss] RING\n"
+	      "       petal recover [--dir DIR] --confirm-loss [RING]\n"
 	      "       petal recover [--dir DIR] [--accept-loss] --registry\n\n"
 	      "Says for which members a ring without a primary waits. With --registry, the\n"
 	      "command says for which nodes this node waits before it votes in the registry.\n\n"
 	      "  --accept-loss  let the ring continue with the best log of the running members:\n"
 	      "                 records that only other members have are lost. With --registry,\n"
 	      "                 let this node vote without the nodes for which it waits\n"
+	      "  --confirm-loss take note of the loss that RING reports, or that any ring does,\n"
+	      "                 so that it is no longer a fault\n"
 	      "  --registry     ask about the vote of this node instead of a ring\n"
 	      "  --json         print one JSON object\n"
 	      "  --dir DIR      directory of the node (default " CLI_DIR_DEFAULT
@@ -54,6 +59,7 @@ static int read_call(int argc, char **argv, struct recover *call)
 {
 	const struct cli_option options[] = {
 		{ "accept-loss", .flag = &call->accept_loss },
+		{ "confirm-loss", .flag = &call->confirm_loss },
 		{ "dir", .text = &call->dir },
 		{ "json", .flag = &call->json },
 		{ "registry", .flag = &call->registry },
@@ -65,7 +71,15 @@ static int read_call(int argc, char **argv, struct recover *call)
 	code = cli_option_read(argc, argv, options, usage);
 	if (code >= 0)
 		return code;
-	if (optind + !call->registry == argc) {
+	if (call->confirm_loss &&
+	    (call->accept_loss || call->registry || call->json)) {
+		fprintf(stderr,
+			"petal recover: expected --confirm-loss without "
+			"--accept-loss, --registry and --json\n");
+		return 2;
+	}
+	if (optind + !call->registry == argc ||
+	    (call->confirm_loss && optind == argc)) {
 		call->ring = argv[optind];
 		return -1;
 	}
@@ -183,6 +197,68 @@ static int ask_of_registry(const struct recover *call, struct petal_node *node)
 	return 0;
 }
 
+/* The request names the loss that is printed, so it cannot confirm a later one. */
+static int confirm_ring(struct petal_node *node, const json_t *ring)
+{
+	const struct timespec pause = petal_clock_timespec(AGAIN_NS);
+	const char *name = cli_ask_text(ring, "name");
+	json_t *object = json_pack(
+		"{s:s, s:s, s:O?}", "op", "ring-confirm-loss", "name", name,
+		"epoch",
+		json_object_get(json_object_get(ring, "loss"), "epoch"));
+	char words[CLI_ASK_LOSS_BYTES];
+	json_t *answer = NULL;
+	int err = object == NULL ? -ENOMEM : -EAGAIN;
+
+	for (unsigned n = 0; err == -EAGAIN && n < CONFIRM_TRIES; n++) {
+		if (n > 0)
+			nanosleep(&pause, NULL);
+		err = petal_node_request(node, object, NULL, 0, &answer);
+	}
+	json_decref(object);
+	if (err < 0) {
+		fprintf(stderr, "petal recover: ring '%s': %s\n", name,
+			node->error[0] != '\0' ? node->error
+					       : petal_strerror(err));
+		return 1;
+	}
+	json_decref(answer);
+	cli_ask_loss(ring, words);
+	printf("ring %s: confirmed that %s\n", name, words);
+	return 0;
+}
+
+static int confirm(const struct recover *call, struct petal_node *node)
+{
+	bool is_found = call->ring == NULL, has_loss = false;
+	json_t *answer, *ring;
+	int code = 0, err = petal_ring_list(node, &answer);
+	size_t i;
+
+	if (err < 0) {
+		cli_ask_say(call->dir, err, node->error);
+		return 1;
+	}
+	json_array_foreach (json_object_get(answer, "rings"), i, ring) {
+		if (call->ring != NULL &&
+		    strcmp(cli_ask_text(ring, "name"), call->ring) != 0)
+			continue;
+		is_found = true;
+		if (!json_is_true(json_object_get(ring, "loss_unconfirmed")))
+			continue;
+		has_loss = true;
+		code |= confirm_ring(node, ring);
+	}
+	json_decref(answer);
+	if (!is_found)
+		fprintf(stderr,
+			"petal recover: ring '%s': there is no such ring\n",
+			call->ring);
+	else if (!has_loss)
+		puts("this node knows of no loss to confirm");
+	return code | !is_found;
+}
+
 int cli_recover(int argc, char **argv)
 {
 	struct cli_patience patience;
@@ -199,8 +275,10 @@ int cli_recover(int argc, char **argv)
 	}
 	if (call.registry)
 		code = ask_of_registry(&call, &node);
+	else if (call.confirm_loss)
+		code = confirm(&call, &node);
 	cli_patience_end(&patience);
-	if (!call.registry)
+	if (!call.registry && !call.confirm_loss)
 		code = ask(&call, &node);
 	petal_node_detach(&node);
 	return code;

@@ -785,7 +785,10 @@ static void print_ids(const json_t *ring)
 	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
 		const json_t *ids = json_object_get(queue, "ids");
 
-		if (ids == NULL)
+		if (ids == NULL || number(ids, "known") +
+						   number(ids, "dropped") +
+						   number(ids, "early") ==
+					   0)
 			continue;
 		printf("  %s remembers %" PRId64 " ids, and has dropped "
 		       "%" PRId64 " duplicate messages\n",
@@ -819,8 +822,11 @@ static void print_loss(const json_t *ring)
 	if (json_object_get(ring, "loss") == NULL)
 		return;
 	cli_ask_loss(ring, words);
-	printf("  when epoch %" PRId64 " began, %s\n",
-	       number(json_object_get(ring, "loss"), "epoch"), words);
+	printf("  when epoch %" PRId64 " began, %s%s\n",
+	       number(json_object_get(ring, "loss"), "epoch"), words,
+	       json_is_false(json_object_get(ring, "loss_unconfirmed"))
+		       ? " (confirmed)"
+		       : "");
 }
 
 static void print_closed(const json_t *ring, const char *dir_option)

@@ -409,7 +409,7 @@ static int parse_degraded(const json_t *object,
 static int parse_loss(const json_t *object, struct petal_ring_config *config)
 {
 	const json_t *loss = json_object_get(object, "loss");
-	uint64_t epoch, most = 0;
+	uint64_t epoch, most = 0, back = 0;
 
 	/* Old values in the registry have no "most". */
 	if (parse_number(loss, "epoch", config->epoch, &epoch) < 0 ||
@@ -417,6 +417,13 @@ static int parse_loss(const json_t *object, struct petal_ring_config *config)
 	    (json_object_get(loss, "most") != NULL &&
 	     parse_number(loss, "most", UINT32_MAX, &most) < 0))
 		return -EINVAL;
+	if (json_object_get(loss, "back") != NULL &&
+	    (parse_number(loss, "back", UINT16_MAX, &back) < 0 ||
+	     back >= epoch))
+		return -EINVAL;
+	config->loss_back = (uint16_t)back;
+	config->is_loss_confirmed =
+		json_is_true(json_object_get(loss, "confirmed"));
 	config->loss.epoch = (uint32_t)epoch;
 	config->loss.most = (uint32_t)most;
 	return 0;
@@ -497,6 +504,18 @@ json_t *petal_ring_config_loss_json(const struct petal_ring_config_loss *loss)
 	return object;
 }
 
+static json_t *stored_loss_json(const struct petal_ring_config *config)
+{
+	json_t *object = petal_ring_config_loss_json(&config->loss);
+
+	if (config->loss_back != 0)
+		json_object_set_new(object, "back",
+				    json_integer(config->loss_back));
+	if (config->is_loss_confirmed)
+		json_object_set_new(object, "confirmed", json_true());
+	return object;
+}
+
 static json_t *degraded_json(const struct petal_ring_config_degraded *degraded)
 {
 	return json_pack("{s:I, s:I}", "epoch", (json_int_t)degraded->epoch,
@@ -550,10 +569,9 @@ json_t *petal_ring_config_json(const struct petal_ring_config *config)
 		"id", (json_int_t)config->id, "epoch",
 		(json_int_t)config->epoch, "primary", (int)config->primary,
 		"state", petal_ring_config_state(config), "sealed",
-		sealed_json(&config->sealed), "loss",
-		petal_ring_config_loss_json(&config->loss), "when_out",
-		petal_ring_config_out_name(config->when_out), "degraded",
-		degraded_json(&config->degraded), "level",
+		sealed_json(&config->sealed), "loss", stored_loss_json(config),
+		"when_out", petal_ring_config_out_name(config->when_out),
+		"degraded", degraded_json(&config->degraded), "level",
 		level_json(&config->level), "data_bytes",
 		(json_int_t)config->data_bytes, "members", members, "queues",
 		queues, "known_ms",

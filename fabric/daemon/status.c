@@ -9,6 +9,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "fabric/replica/loss.h"
+#include "fabric/replica/rejoin.h"
 #include "fabric/config/votes.h"
 #include "fabric/daemon/front.h"
 #include "fabric/daemon/numa.h"
@@ -310,6 +312,9 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 		json_object_set_new(
 			object, "awaits",
 			json_integer((json_int_t)daemon_recover_awaited(ring)));
+	json_object_set_new(
+		object, "loss_unconfirmed",
+		json_boolean(daemon_loss_is_unconfirmed(&ring->config)));
 	if (ring->config.loss.epoch > 0)
 		json_object_set_new(
 			object, "loss",
@@ -668,7 +673,7 @@ json_t *daemon_status_node(const struct daemon *d)
 {
 	return json_pack(
 		"{s:b, s:i, s:s, s:I, s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:o, "
-		"s:o, s:o, s:o, s:s, s:b}",
+		"s:o, s:o, s:o, s:o, s:s, s:b}",
 		"ok", 1, "node", (int)d->node.config.self, "name",
 		petal_member_find(&d->node.members, d->node.config.self)->name,
 		"pid", (json_int_t)getpid(), "incarnation", d->node.inc,
@@ -677,8 +682,9 @@ json_t *daemon_status_node(const struct daemon *d)
 		"wire", wire_json(d), "registry", registry_json(d), "journal",
 		journal_json(d), "memory", memory_json(d), "counts",
 		counts_json(d), "clients", clients_json(d), "front",
-		daemon_front_json(d), "stale_address", d->node.stale_address,
-		"complete", d->node.checked && !d->node.is_sweep_due);
+		daemon_front_json(d), "lineage", daemon_rejoin_json(&d->node),
+		"stale_address", d->node.stale_address, "complete",
+		d->node.checked && !d->node.is_sweep_due);
 }
 
 json_t *daemon_status_json(struct daemon *d, const json_t *request,

@@ -7,6 +7,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "fabric/registry/bar.h"
 #include "fabric/config/names.h"
 #include "fabric/daemon/death.h"
 #include "fabric/daemon/files.h"
@@ -170,6 +171,8 @@ const struct replica_world daemon_world = {
 		.meet = petal_registry_meet,
 		.miss = petal_registry_miss,
 		.admit = petal_registry_admit,
+		.bar = petal_registry_bar,
+		.doubt = petal_registry_doubt,
 		.joins = petal_registry_joins,
 		.awaited = petal_registry_awaited,
 		.began = petal_registry_began,
@@ -179,6 +182,7 @@ const struct replica_world daemon_world = {
 	},
 	.journal = {
 		.replay = petal_journal_replay,
+		.dropped = petal_journal_dropped,
 		.attach = petal_journal_attach,
 		.attach_sparse = petal_journal_attach_sparse,
 		.detach = petal_journal_detach,

@@ -212,6 +212,8 @@ bool petal_journal_note_submit(struct petal_journal *journal, bool keep_note)
 	memset(header, 0, BLOCK);
 	header_fill(journal, header, write.offset);
 	header->flags = HEADER_NOTE | journal->note_flags;
+	if (header->flags & HEADER_DROPPED)
+		header->drop_id = journal->stats.drop_id;
 	header->block_count = 1;
 	header->bounce_blocks = 1;
 	piece_add(&write, header, BLOCK, BOUNCE_BUFFER);

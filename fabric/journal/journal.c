@@ -155,6 +155,7 @@ static int journal_open(const struct petal_journal_options *options,
 		 * tells that to the next replay.
 		 */
 		journal->note_flags = old->stats.may_lack ? HEADER_DROPPED : 0;
+		journal->stats.drop_id = old->stats.drop_id;
 	}
 	/* Find an engine before the file is made, because that takes long. */
 	err = petal_journal_engine_open(journal, engine, ret_why);

@@ -80,7 +80,8 @@ struct journal_header {
 	uint32_t head_bytes;
 	uint32_t tail_bytes;
 	uint32_t bounce_blocks;
-	uint8_t reserved[80];
+	uint32_t drop_id; /* with HEADER_DROPPED; 0 before release 0.4.0 */
+	uint8_t reserved[76];
 	uint32_t crc;
 };
 
@@ -200,6 +201,8 @@ struct petal_journal {
 	/* Where a ring was found last, by a hash of its id. */
 	uint16_t hints[1 << HINT_BITS];
 	struct petal_journal_damage damage;
+	struct petal_journal_range dropped[SLOTS];
+	int dropped_count; /* or -ENODATA */
 	struct petal_journal_stats stats;
 };
 

@@ -363,8 +363,10 @@ static int chain_add(struct petal_journal *journal,
 	if (journal->end - journal->first == journal->entries_max)
 		return damage_found(journal, header->sequence,
 				    header->file_offset, header);
-	if (header->flags & HEADER_DROPPED)
+	if ((header->flags & HEADER_DROPPED) && !journal->stats.may_lack) {
 		journal->stats.may_lack = true;
+		journal->stats.drop_id = header->drop_id;
+	}
 	if (!(header->flags & HEADER_NOTE)) {
 		ring = petal_journal_ring_add(journal, header->ring);
 		if (!ring)
@@ -672,6 +674,61 @@ static int chain_visit(struct replay *replay, petal_journal_visit visit,
 }
 
 /*
+ * Whether a block was the header that follows the chain, and is damaged. No later header tells of
+ * that batch. A header lies within one sector, so a crash leaves all of it or nothing.
+ */
+static bool is_damaged_successor(struct replay *replay, uint64_t offset)
+{
+	const struct petal_journal *journal = replay->journal;
+	struct journal_header *header = (void *)replay->bounce;
+
+	if (!block_offset_valid(journal, offset))
+		return false;
+	if (petal_journal_file_read(journal->fd, header, BLOCK, offset))
+		return offset == journal->head;
+	return !header_valid(journal, header, offset) &&
+	       (header->magic == HEADER_MAGIC ||
+		!memcmp(header->uuid, journal->uuid, sizeof(header->uuid))) &&
+	       (header->prev_sequence == journal->last_sequence ||
+		header->prev_crc == journal->last_crc);
+}
+
+/* Notes the ranges of the headers above the chain. Returns their number, or -ENODATA. */
+static int drop_list(struct replay *replay)
+{
+	struct petal_journal *journal = replay->journal;
+	struct journal_header header;
+	int count = 0;
+
+	if (!journal->stats.dropped_batches &&
+	    (is_damaged_successor(replay, journal->head) ||
+	     is_damaged_successor(replay, AREA_OFFSET))) {
+		journal->stats.dropped_batches = 1;
+		return -ENODATA;
+	}
+	for (unsigned int i = 0; i < replay->newest_count; i++) {
+		if (replay->newest[i].sequence <= journal->last_sequence)
+			continue;
+		if (count == SLOTS ||
+		    header_read(replay, replay->newest[i].offset, &header) ||
+		    (header.prev_sequence > journal->last_sequence &&
+		     !newest_has(replay, header.prev_sequence)))
+			return -ENODATA;
+		if (!(header.flags & HEADER_NOTE))
+			range_from_header(&header, &journal->dropped[count++]);
+	}
+	return count;
+}
+
+int petal_journal_dropped(const struct petal_journal *journal,
+			  const struct petal_journal_range **ret_ranges)
+{
+	if (journal->dropped_count >= 0)
+		*ret_ranges = journal->dropped;
+	return journal->dropped_count;
+}
+
+/*
  * Writes the note, so that dropped batches never come back. If that fails, the
  * journal is frozen, so nothing else is written either.
  */
@@ -680,6 +737,8 @@ static void drop_seal(struct petal_journal *journal)
 	if (!journal->stats.dropped_batches)
 		return;
 	journal->stats.may_lack = true;
+	journal->stats.drop_id =
+		journal->last_crc + (uint32_t)journal->next_sequence;
 	journal->note_flags = HEADER_DROPPED;
 	/*
 	 * The dropped batches leave room for the note, unless only a single
@@ -759,6 +818,8 @@ static int replay_run(struct replay *replay, petal_journal_visit visit,
 		err = mark_check(replay->journal);
 	if (!err)
 		err = chain_visit(replay, visit, arg);
+	if (!err)
+		replay->journal->dropped_count = drop_list(replay);
 	if (!err)
 		drop_seal(replay->journal);
 	return err;

@@ -71,6 +71,7 @@ _NAME_++
 *petal* *replace* [*--dir* _DIR_] _OLD_ _NEW_
 
 *petal* *recover* [*--dir* _DIR_] [*--json*] [*--accept-loss*] _RING_++
+*petal* *recover* [*--dir* _DIR_] *--confirm-loss* [_RING_]++
 *petal* *recover* [*--dir* _DIR_] [*--accept-loss*] *--registry*
 
 *petal* *doctor* [*--config* _FILE_] [*--verbose* | *--json*]
@@ -340,6 +341,7 @@ _FILE_
 	- used_bytes (memory that unfinished messages keep in use)
 	- room_bytes (used_bytes from which on producers wait)
 	- full (1 if the ring is FULL)
+	- loss_unconfirmed (1 if records may be lost, until an operator confirms that)
 	- programs (that have the ring open)
 	- programs_limit
 	- accepted_records_total
@@ -622,6 +624,8 @@ following metrics of the node. The full name of each metric has petal_node\_ bef
 - remote_programs_limit
 - failovers_total (epochs that this node has begun as the primary of a ring)
 - no_spare_total (how often a ring needed a new member, but no node could become this member)
+- restored (1 while the node waits for others after a restore of its directory)
+- diverged (1 if the node refuses another one with a different history)
 - given_up_total (records of this node that were discarded, because their ring had continued without
   them while this node was away)
 - silences_total (connections that this node ended, because the other node sent no heartbeats)
@@ -1092,8 +1096,12 @@ node.
 	disk. The registry needs more than half of its voting nodes. So in a cluster of three nodes,
 	a single node cannot recover a ring.
 
+*--confirm-loss*
+	Take note of the loss that _RING_ reports, or of the losses of all rings. Until then, a loss
+	is a fault, and the metric _petal_ring_loss_unconfirmed_ is 1.
+
 *--registry*
-	Show why this node has no vote in the registry. A new node, or a node that has lost its
+	Show why this node has no vote in the registry. A new node, or one with a lost or restored
 	directory, has no vote until enough other nodes have answered. The command names the nodes
 	for which this node waits.
 

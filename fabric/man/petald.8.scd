@@ -287,6 +287,9 @@ The node answers with these keys:
 :  process id of *petald*, and the time since its start
 |  _incarnation_
 :  name of the node's memory
+|  _lineage_
+:  _restored_: whether the directory is a copy that has not caught up with the registry yet;
+   _refuses_: the nodes with a different history; _diverged_: whether there is such a node
 |  _stale_address_
 :  a sentence if _petald.conf_ gives this node another address than the cluster's list of nodes;
    otherwise empty
@@ -456,6 +459,12 @@ front starts again:
 :  how often a certificate was taken into use; why the present files are not in use, or ""
 |  _native_, _http_, _rings_, _keys_
 :  open connections of both kinds, open rings, and known client keys
+|  _buffered_bytes_, _evicted_
+:  memory for requests and answers; connections that were closed to keep it within 256 MiB
+|  _keys_stale_
+:  the front refuses client keys, because no majority of the voters has confirmed them for 8 s
+|  _unreachable_
+:  numbers of the nodes that are up, but to whose port *clients* this node gets no connection
 |  _accepted_, _native_calls_, _sqs_requests_, _sqs_errors_
 :  connections, calls and requests so far, and requests of SQS that got an error
 |  _bad_keys_, _denied_
@@ -600,6 +609,8 @@ Each ring has:
 :  only after a possible loss of records. _epoch_: the epoch that began with the loss; _lsn_:
    records of earlier epochs may be missing from this number on; _most_: the greatest possible
    number of missing records, if that is known
+|  _loss_unconfirmed_
+:  whether an operator has yet to confirm _loss_. Until then, further losses widen its range
 |  _awaits_
 :  only if the ring has no primary: the node that must come back first, because it may have records
    that no other node has
@@ -652,7 +663,7 @@ The _role_ of this node in a ring is one of these:
 :  the node is not a member of the ring
 
 If a ring has _loss_, only records that were acknowledged below disk2 can be missing. After a
-recovery from one disk, records that were acknowledged at disk2 can be missing, too.
+recovery from one disk, or from damaged or restored ones, records at disk2 can be missing, too.
 
 Only the primary adds these keys to a ring:
 
@@ -947,6 +958,9 @@ Only a backup adds _backup_ to a ring:
 	means that the key must not exist. *store-sync* only waits until this node has all earlier
 	changes. Answer: _revision_. EAGAIN: repeat the request. *petal client* sends these three.
 
+*{"op": "ring-primary", "name": S}*
+	Get the _primary_ and the _epoch_ of a ring, as far as this node knows them.
+
 *{"op": "front-way", "name": S}*
 	Get the _address_ of the front of the ring's primary, and in _front_ the _id_ and the
 	_secret_ of a pass, which this front accepts for 30 seconds. A primary before 0.3.0 gets no
@@ -978,6 +992,15 @@ Only a backup adds _backup_ to a ring:
 	  may have records that no other member has.
 	- -5006: the registry has no leader.
 
+*{"op": "ring-confirm-loss", "name": S, "epoch": N}*
+	*petal recover --confirm-loss* sends this request, with the _epoch_ of the ring's _loss_.
+
+	Errors:
+
+	- ENOENT: there is no such ring.
+	- ESTALE: the ring has no loss, or one of another epoch.
+	- EAGAIN: the ring is being recovered or changed.
+
 *{"op": "registry-recover", "accept_loss": B}*
 	*petal recover --registry* sends this request. Answer: _message_.
 
@@ -993,7 +1016,8 @@ Only a backup adds _backup_ to a ring:
 	primary is another node. _relay_ says whether the process can use a relay for such a ring.
 	With _patient_: true, an unknown ring gets EAGAIN until the registry's leader has confirmed
 	that it does not exist, and then ENOENT with _sure_: true. An opening with _front_: true
-	keeps nobody from deleting the ring.
+	keeps nobody from deleting the ring. _unreached_: true says that the last connection to
+	the primary's front has failed, so that the node probes it.
 	If this node is the primary, the answer has:
 
 	- _owner_: the place of this opening in the ring's memory, from 1 to 95.
@@ -1057,6 +1081,13 @@ Only a backup adds _backup_ to a ring:
 	- ENOENT: the record is not in the ring, and never will be.
 	- ENODATA: the ring no longer remembers whether it had the record.
 	- -5009: another node is the primary.
+
+*{"op": "calls", "name": S, "pos": N, "calls": [[N, N, N], ...]}*
+	Ask whether the ring has executed up to 256 numbered calls of clients. Each has a producer,
+	a number, and the nanoseconds since it was first sent. The answer has _pos_, the end of the
+	log. Once that has reached the _pos_ of the request, it also has _calls_, with a result, an
+	lsn and an index for each. The result is 0, or the negative of ENOENT (not executed),
+	EALREADY (its client has the answer) or ENODATA (forgotten).
 
 *{"op": "aside", "name": S, "queue": N, "lsn": N, "index": N}*
 	Ask whether a message still waits for one of the _slots_ of its queue. No taker can get a

@@ -352,8 +352,14 @@ _DIR/ended_
 _DIR/promise_
 	For each ring, the latest epoch in which this node has promised to take part.
 
+_DIR/doubts_
+	The rings of which this disk may lack acknowledged records.
+
+_DIR/lineage_
+	When each node has taken part in the cluster. It reveals restores and diverged histories.
+
 _DIR/marks_
-	Random marks, by which the nodes recognize an older copy of a directory.
+	Random marks, by which nodes of release 0.3.0 recognize an older copy of a directory.
 
 _DIR/marks.outdated_
 	Another node has found that _DIR_ is an older copy. The node does not start with this file.

@@ -199,6 +199,7 @@ void petal_failover_fenced(struct petal_failover *f, unsigned member,
 	f->members[member].answered = true;
 	f->members[member].speaks = voice;
 	f->members[member].end = *end;
+	f->members[member].doubt = 0;
 	/*
 	 * The member has dropped its log, so it has no record that counts and
 	 * that the others lack.
@@ -216,6 +217,33 @@ void petal_failover_lacks(struct petal_failover *f, unsigned member,
 	if (f->fencing == epoch && f->members[member].answered &&
 	    f->members[member].speaks >= PETAL_FAILOVER_DISK)
 		f->members[member].lacks = records;
+}
+
+void petal_failover_doubt(struct petal_failover *f, unsigned member,
+			  uint32_t epoch, uint32_t doubt)
+{
+	if (f->fencing == epoch)
+		f->members[member].doubt = doubt;
+}
+
+bool petal_failover_is_doubted(const struct petal_failover *f, unsigned member)
+{
+	const struct petal_failover_member *m = &f->members[member];
+	struct petal_record_cursor had = m->end;
+
+	if (!m->answered || m->speaks < PETAL_FAILOVER_DISK)
+		return false;
+	if (m->doubt >= PETAL_FAILOVER_DOUBT_ANY)
+		return true;
+	had.lsn += m->doubt;
+	for (unsigned i = 0; m->doubt != 0 && i < PETAL_LOG_MEMBERS; i++) {
+		const struct petal_failover_member *other = &f->members[i];
+
+		if (other->answered && other->speaks >= f->least &&
+		    !petal_failover_better(&had, &other->end))
+			return false;
+	}
+	return m->doubt != 0;
 }
 
 /* Counts the members that have answered with at least this voice. */

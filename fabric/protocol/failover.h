@@ -73,6 +73,11 @@
  * are there, and none of them has its memory. If one were missing, a member
  * that cannot see the surviving memory might go on with this disk.
  *
+ * A disk is in doubt if it may lack records that it has acknowledged
+ * (fabric/replica/doubts.h). Its log may be the best one, but does not prove that
+ * no better one exists. So the candidate waits for the third member, unless
+ * another log has all records that are in doubt.
+ *
  * The size of a loss has a limit. Each record that counts was in two memories.
  * So it is not beyond the end of the second longest log that the three members
  * ever had. A member knows how much its last process had in memory, unless its
@@ -111,6 +116,10 @@
 
 #define PETAL_FAILOVER_UNKNOWN UINT64_MAX
 
+/* A doubt is a number of records behind the end of a log, or one of these. */
+#define PETAL_FAILOVER_DOUBT_ANY 0x3ffffffeu  /* their number is unknown */
+#define PETAL_FAILOVER_DOUBT_COPY 0x3fffffffu /* the disk was restored */
+
 /*
  * The reasons for which a member has a voice, from the weakest to the
  * strongest.
@@ -137,6 +146,7 @@ struct petal_failover_member {
 	enum petal_failover_voice speaks; /* NONE: it has no log that counts */
 	struct petal_record_cursor end;
 	uint64_t lacks; /* records that its memory had beyond end; or UNKNOWN */
+	uint32_t doubt; /* records beyond end that its disk may have had */
 };
 
 struct petal_failover {
@@ -305,6 +315,20 @@ void petal_failover_fenced(struct petal_failover *failover, unsigned member,
  */
 void petal_failover_lacks(struct petal_failover *failover, unsigned member,
 			  uint32_t epoch, uint64_t records);
+
+/**
+ * petal_failover_doubt() - note that a member's log comes from a disk in doubt
+ *
+ * Call it after petal_failover_fenced().
+ */
+void petal_failover_doubt(struct petal_failover *failover, unsigned member,
+			  uint32_t epoch, uint32_t doubt);
+
+/**
+ * petal_failover_is_doubted() - whether a member may have had more than all logs that have answered
+ */
+bool petal_failover_is_doubted(const struct petal_failover *failover,
+			       unsigned member);
 
 /**
  * petal_failover_best() - find the member with the best log

@@ -53,6 +53,7 @@
 #include <raft.h>
 #include <uv.h>
 
+#include "shm/atomic.h"
 #include "fabric/registry.h"
 #include "fabric/registry/fsm.h"
 #include "fabric/registry/match.h"
@@ -209,6 +210,10 @@ struct petal_registry {
 	/* Lock: see petal_registry_admit(). */
 	bool admits_all;
 	bool admitted[PETAL_MEMBER_NODE_MAX + 1];
+	/* Any thread: see bar.h. */
+	struct petal_u32 barred[PETAL_MEMBER_NODE_MAX + 1];
+	struct petal_u32 is_doubted;
+	uint64_t doubted_term; /* loop: of the leader that has to step down; 0: none */
 
 	/* Lock: the member whose connection has ended; 0: none. */
 	uint32_t gone;

@@ -349,6 +349,47 @@ static raft_term leader_term(const struct raft_message *message)
 		       : 0;
 }
 
+static bool is_barred(struct petal_registry *registry,
+		      const struct raft_message *message)
+{
+	return message->server_id <= PETAL_MEMBER_NODE_MAX &&
+	       petal_load(&registry->barred[message->server_id], PETAL_RELAXED);
+}
+
+/* Frees a received message that C-Raft does not get. */
+static void discard(struct raft_message *message)
+{
+	if (message->type == RAFT_APPEND_ENTRIES &&
+	    message->append_entries.n_entries > 0) {
+		raft_free(message->append_entries.entries[0].batch);
+		raft_free(message->append_entries.entries);
+	} else if (message->type == RAFT_INSTALL_SNAPSHOT) {
+		raft_configuration_close(&message->install_snapshot.conf);
+		raft_free(message->install_snapshot.data.base);
+	}
+}
+
+/* Whether the sender is the leader of petal_registry_doubt(), which is shown a later term. */
+static bool deposes(struct petal_registry *registry,
+		    const struct raft_message *message)
+{
+	const struct petal_registry_transport *t = &registry->transport;
+	raft_term term = leader_term(message);
+
+	if (term == 0 || term < registry->raft.current_term)
+		return false;
+	if (petal_swap(&registry->is_doubted, false, PETAL_RELAXED))
+		registry->doubted_term = term;
+	if (term != registry->doubted_term)
+		registry->doubted_term = 0;
+	for (unsigned i = 0; registry->doubted_term != 0 && i < t->member_count;
+	     i++)
+		if (t->members[i].node == message->server_id)
+			registry_raft_show_term(registry, &t->members[i],
+						term + 1);
+	return registry->doubted_term != 0;
+}
+
 /*
  * Notes what a leader sends, because that limits our answers: see
  * fabric/registry/match.h.
@@ -359,6 +400,10 @@ static void recv_watched(struct raft_io *io, struct raft_message *message)
 	struct registry_match *match = &registry->match;
 	raft_term term = leader_term(message);
 
+	if (is_barred(registry, message) || deposes(registry, message)) {
+		discard(message);
+		return;
+	}
 	if (needs_a_vote(registry, message) ||
 	    !registry_truncate_admits(registry, message))
 		return;
@@ -415,7 +460,7 @@ static int send_watched(struct raft_io *io, struct raft_io_send *req,
 		checked.server_address = address;
 	if (is_for_nobody(&registry->raft, message) ||
 	    needs_a_vote(registry, message) ||
-	    should_abstain(registry, message) ||
+	    should_abstain(registry, message) || is_barred(registry, message) ||
 	    leads_without_disk(registry, message))
 		return RAFT_NOCONNECTION;
 	craft_message_plain(&checked);

@@ -34,6 +34,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fabric/registry/bar.h"
 #include "fabric/config/host.h"
 
 /* Opening and closing. */
@@ -255,6 +256,17 @@ void petal_registry_admit(struct petal_registry *registry, uint32_t node)
 	registry_lock(registry);
 	registry->admitted[node] = true;
 	registry_unlock(registry);
+}
+
+void petal_registry_bar(struct petal_registry *registry, uint32_t node,
+			bool is_barred)
+{
+	petal_store(&registry->barred[node], is_barred, PETAL_RELAXED);
+}
+
+void petal_registry_doubt(struct petal_registry *registry)
+{
+	petal_store(&registry->is_doubted, true, PETAL_RELAXED);
 }
 
 int petal_registry_cas(struct petal_registry *registry, const char *key,

@@ -303,6 +303,26 @@ static uint64_t done_with(const struct daemon_ring *ring,
 			       to_pos);
 }
 
+/*
+ * Whether a batch has a damaged record. Records are checked when they arrive, and usually go to the
+ * disk at once. Those of a new run, of an earlier epoch or after a hang may have been in memory for
+ * long, and must neither replace nor spoil a good run.
+ */
+static bool is_damaged(const struct daemon_ring *ring,
+		       const struct petal_runs *runs,
+		       const struct petal_record_cursor *from,
+		       const struct petal_record_cursor *to)
+{
+	const struct petal_recovery batch = { .log = &ring->log,
+					      .base = *from,
+					      .end = *to };
+	bool is_fresh = runs->whole &&
+			petal_runs_next(runs, from) == runs->run &&
+			!ring->superseded && ring->daemon->hang.since_ns == 0;
+
+	return !is_fresh && petal_recovery_check(&batch, NULL) < 0;
+}
+
 int daemon_disks_journal(struct daemon_ring *ring,
 			 const struct petal_record_cursor *from,
 			 const struct petal_record_cursor *to,
@@ -329,6 +349,10 @@ int daemon_disks_journal(struct daemon_ring *ring,
 	 */
 	if (disk->data_bytes != ring->config.data_bytes)
 		disk->runs.end.lsn = UINT64_MAX;
+	if (is_damaged(ring, &disk->runs, from, to)) {
+		daemon_space_note_damage(ring, "before it was written to disk");
+		return -EAGAIN;
+	}
 	before = disk->runs.run;
 	run = petal_runs_next(&disk->runs, from);
 	range.ring = PETAL_RUNS_KEY(ring->config.id, run);

@@ -845,6 +845,8 @@ static void update_ring(struct replica *d, struct daemon_ring *ring,
 	ring->config.source = config->source;
 	ring->config.sealed = config->sealed;
 	ring->config.loss = config->loss;
+	ring->config.loss_back = config->loss_back;
+	ring->config.is_loss_confirmed = config->is_loss_confirmed;
 	ring->config.degraded = config->degraded;
 	ring->config.level = config->level;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {

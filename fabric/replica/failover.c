@@ -20,6 +20,9 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "fabric/replica/message.h"
+#include "fabric/replica/loss.h"
+#include "fabric/replica/doubts.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/end.h"
 #include "fabric/replica/epochs.h"
@@ -148,10 +151,7 @@ static void propose_from(struct daemon_ring *ring, uint32_t primary,
 		take_heir(ring, &config);
 	/* The heir puts this right if it knows more. */
 	if (config.loss.epoch != config.epoch && hides_loss(ring, &config))
-		config.loss = (struct petal_ring_config_loss){
-			.epoch = config.epoch,
-			.lsn = config.sealed.lsn + 1,
-		};
+		daemon_loss_suspect(&config, config.sealed.lsn + 1);
 	if (petal_ring_config_is_alone(&config))
 		daemon_out_leave(ring->daemon, &config);
 	daemon_propose(ring, &config);
@@ -489,6 +489,9 @@ static void give_answer(struct replica *d, const struct daemon_answer *answer)
 		end = daemon_epochs_end(speaker);
 		lacks = daemon_end_lacks(d, speaker, &end);
 	}
+	/* The last petald may have noted that it had no more than this log. */
+	if (lacks != 0 && daemon_doubts_of(speaker) != 0)
+		lacks = MESSAGE_DOUBT + daemon_doubts_of(speaker);
 	if (answer->peer == d->config.self)
 		daemon_failover_fenced(d, answer->peer, answer->ring,
 				       answer->epoch, counts, &end, lacks);
@@ -537,7 +540,10 @@ void daemon_failover_fenced(struct replica *d, uint32_t peer, uint64_t id,
 		return;
 	petal_failover_fenced(&ring->failover, (unsigned)i, epoch,
 			      daemon_voices_of(ring, (unsigned)i), end);
-	if (daemon_voices_knows_place(ring, (unsigned)i, end))
+	if (lacks != PETAL_FAILOVER_UNKNOWN && lacks > MESSAGE_DOUBT)
+		petal_failover_doubt(&ring->failover, (unsigned)i, epoch,
+				     (uint32_t)(lacks - MESSAGE_DOUBT));
+	else if (daemon_voices_knows_place(ring, (unsigned)i, end))
 		petal_failover_lacks(&ring->failover, (unsigned)i, epoch,
 				     lacks);
 }
@@ -828,7 +834,7 @@ static void step_heir(struct replica *d, struct daemon_ring *ring)
 	if (ring->failover.fencing == 0)
 		begin_fencing(d, ring);
 	best = petal_failover_best(&ring->failover);
-	if (best < 0) {
+	if (best < 0 || daemon_voices_third(ring) >= 0) {
 		wait_as_heir(d, ring);
 		return;
 	}
@@ -850,10 +856,8 @@ static void step_heir(struct replica *d, struct daemon_ring *ring)
 	 * goes on.
 	 */
 	if (petal_failover_may_lack(&ring->failover) && ring->lost != 0)
-		ring->config.loss = (struct petal_ring_config_loss){
-			.epoch = ring->config.epoch,
-			.lsn = ring->failover.members[best].end.lsn + 1,
-		};
+		daemon_loss_suspect(&ring->config,
+				    ring->failover.members[best].end.lsn + 1);
 	if (best == (int)ring->self) {
 		if (ring->mend.active)
 			mend(d, ring);

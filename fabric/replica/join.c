@@ -10,6 +10,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "fabric/replica/rejoin.h"
 #include "fabric/replica/say.h"
 #include "shm/error.h"
 
@@ -36,6 +37,9 @@ unsigned daemon_join_awaited(struct replica *d, char text[DAEMON_JOIN_TEXT])
 	unsigned count = d->world.registry.awaited(d->registry, nodes);
 	size_t at = 0;
 
+	if (count == 0)
+		count = daemon_rejoin_awaited(d, nodes,
+					      PETAL_REGISTRY_VOTERS_MAX);
 	text[0] = '\0';
 	for (unsigned i = 0; i < count && at < DAEMON_JOIN_TEXT; i++)
 		at += (size_t)snprintf(text + at, DAEMON_JOIN_TEXT - at,
@@ -45,6 +49,12 @@ unsigned daemon_join_awaited(struct replica *d, char text[DAEMON_JOIN_TEXT])
 							: ", ",
 				       nodes[i], name_of(d, nodes[i]));
 	return count;
+}
+
+const char *daemon_join_cause(const struct replica *d)
+{
+	return d->rejoin.known.is_restored ? "runs with a restored directory"
+					   : "is new, or lost its directory";
 }
 
 void daemon_join_step(struct replica *d)
@@ -57,18 +67,19 @@ void daemon_join_step(struct replica *d)
 	if (daemon_join_awaited(d, awaited) == 0)
 		return;
 	replica_say(d, DAEMON_WARNING,
-		    "this node is new, or lost its directory: it has no vote "
+		    "this node %s: it has no vote "
 		    "until it has heard from %s what the registry contains (if "
 		    "they are gone for good: petal recover --registry)",
-		    awaited);
+		    daemon_join_cause(d), awaited);
 }
 
 int daemon_join_recover(struct replica *d, bool accept_loss, char *message,
 			size_t room)
 {
+	bool joins = d->world.registry.joins(d->registry);
 	char awaited[DAEMON_JOIN_TEXT];
 
-	if (!d->world.registry.joins(d->registry)) {
+	if (!joins && !d->rejoin.known.is_restored) {
 		snprintf(message, room,
 			 "this node has its vote in the registry, and waits "
 			 "for no other node");
@@ -78,13 +89,15 @@ int daemon_join_recover(struct replica *d, bool accept_loss, char *message,
 		snprintf(awaited, sizeof(awaited), "the next leader");
 	if (!accept_loss) {
 		snprintf(message, room,
-			 "this node is new, or lost its directory, and waits "
+			 "this node %s, and waits "
 			 "for %s: start them; with --accept-loss it votes "
 			 "without them, and rings and messages that only they "
 			 "know are lost",
-			 awaited);
+			 daemon_join_cause(d), awaited);
 		return -EAGAIN;
 	}
 	snprintf(message, room, "this node votes without %s", awaited);
-	return d->world.registry.begin(d->registry);
+	if (d->rejoin.known.is_restored)
+		daemon_rejoin_decide(d);
+	return joins ? d->world.registry.begin(d->registry) : 0;
 }

@@ -13,6 +13,8 @@
 unsigned daemon_join_awaited(struct replica *d, char text[DAEMON_JOIN_TEXT]);
 /* Logs once for which nodes it waits, if that takes long. */
 void daemon_join_step(struct replica *d);
+/* Why this node waits, as words that follow "this node". */
+const char *daemon_join_cause(const struct replica *d);
 /*
  * petal recover --registry. With @accept_loss this node votes without the
  * others. Return: 0, or a failure; @message explains both.

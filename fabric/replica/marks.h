@@ -11,6 +11,8 @@
 /**
  * DOC: marks - how nodes recognize an older copy of a directory
  *
+ * Marks decide only for nodes and directories of release 0.3.0. Later ones have lineage.h.
+ *
  * An older copy has forgotten votes, promises and records, and cannot know that by itself. So a
  * node writes a mark, a random number, into its directory at each start and then once a minute.
  * It shows its last marks to the other nodes, which note the newest one:

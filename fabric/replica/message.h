@@ -85,7 +85,12 @@ struct message_about {
 	/* From 0.3.0 on, which repeats ABOUT after each new mark. */
 	struct daemon_marks_own own;
 	struct daemon_marks_seen seen; /* of the receiver */
+	/* From 0.4.0 on, struct daemon_lineages follows. */
 };
+
+static_assert(sizeof(struct message_about) + sizeof(struct daemon_lineages) <=
+		      PETAL_WIRE_MESSAGE_MAX,
+	      "the lineages of all nodes go with one ABOUT");
 
 /*
  * The receiver is not the node that it claims to be: that node is at this
@@ -193,6 +198,12 @@ struct message_closed {
 	/* It answers a CLOSED for a ring that the sender does not have. */
 	uint32_t is_answer;
 };
+
+/*
+ * In FENCED, a number of lacking records above this one is a doubt (doubts.h). Releases before
+ * 0.4.0 read it as a very large loss.
+ */
+#define MESSAGE_DOUBT (UINT64_C(1) << 31)
 
 /*
  * SUSPECT: the sender misses the primary of this epoch. FENCE: promise this

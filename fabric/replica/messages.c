@@ -8,6 +8,7 @@
 
 #include <string.h>
 
+#include "fabric/replica/rejoin.h"
 #include "fabric/config/host.h"
 #include "fabric/replica/doze.h"
 #include "fabric/replica/epochs.h"
@@ -156,6 +157,8 @@ static bool on_about(struct replica *d, uint32_t peer, const uint8_t *bytes,
 		     uint32_t length)
 {
 	uint32_t at = offsetof(struct message_about, about);
+	const struct daemon_lineages *theirs = NULL;
+	struct daemon_lineages lineages;
 	struct message_about message;
 
 	if (daemon_about_read(bytes + at, length - at, &message.about) < 0)
@@ -163,8 +166,18 @@ static bool on_about(struct replica *d, uint32_t peer, const uint8_t *bytes,
 	d->peers[peer].has_marks = length >= sizeof(message);
 	if (d->peers[peer].has_marks)
 		memcpy(&message, bytes, sizeof(message));
-	if (d->peers[peer].has_marks &&
-	    !daemon_witness_compare(d, peer, &message.own, &message.seen))
+	if (length > sizeof(message)) {
+		size_t rest = length - sizeof(message);
+
+		memcpy(&lineages, bytes + sizeof(message),
+		       rest < sizeof(lineages) ? rest : sizeof(lineages));
+		if (daemon_lineages_check(&lineages, rest) == 0)
+			theirs = &lineages;
+	}
+	if ((d->peers[peer].has_marks &&
+	     !daemon_witness_compare(d, peer, &message.own, &message.seen,
+				     theirs)) ||
+	    !daemon_rejoin_compare(d, peer, theirs))
 		d->peers[peer].shunned = true;
 	else
 		daemon_peers_told(d, peer, &message.about);
@@ -390,6 +403,18 @@ static bool on_members(struct replica *d, uint32_t peer, const uint8_t *bytes,
 	return true;
 }
 
+/*
+ * Whether a message would change a ring before its sender's ABOUT has shown that both nodes have
+ * one history. The sender repeats such a message.
+ */
+static bool is_early(const struct daemon_peer *peer, uint16_t type)
+{
+	return peer->version == 0 &&
+	       (type == MESSAGE_CALL || type == MESSAGE_FENCE ||
+		type == MESSAGE_SUSPECT ||
+		(type == MESSAGE_SWAP && peer->lineage.has_diverged));
+}
+
 static bool take(struct replica *d, const struct petal_wire_event *event)
 {
 	struct message_head head;
@@ -399,6 +424,8 @@ static bool take(struct replica *d, const struct petal_wire_event *event)
 	memcpy(&head, event->bytes, sizeof(head));
 	if (head.magic != MESSAGE_MAGIC || head.version != MESSAGE_VERSION)
 		return false;
+	if (is_early(&d->peers[event->peer], head.type))
+		return true;
 	switch (head.type) {
 	case MESSAGE_HELLO:
 		return on_hello(d, event->peer, event->bytes, event->length);

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "fabric/replica/voices.h"
 #include "fabric/replica/say.h"
 
 #define LOST_BYTES 160u
@@ -56,6 +57,11 @@ static void say_lost(const struct daemon_ring *ring, char text[LOST_BYTES])
 			 "up to %" PRIu64 " acknowledged records after that "
 			 "are lost",
 			 ring->lost);
+	else if (daemon_voices_are_doubted(ring))
+		snprintf(
+			text, LOST_BYTES,
+			"records after that may be lost at any level, because a "
+			"disk was restored, or has dropped batches");
 	else
 		snprintf(text, LOST_BYTES,
 			 "records after that are lost if they were "

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/replica/rejoin.h"
 #include "fabric/config/notes.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/message.h"
@@ -177,7 +178,7 @@ static void exchange_about(struct replica *d, uint32_t peer, bool tells_about)
 
 	if (tells_about)
 		daemon_send_about(d, peer);
-	else
+	else if (daemon_rejoin_compare(d, peer, NULL))
 		daemon_peers_told(d, peer, &first);
 }
 
@@ -207,7 +208,7 @@ bool daemon_peers_greeted(struct replica *d, uint32_t peer,
 	strcpy(one->inc, hello->inc);
 	strcpy(one->disk, hello->disk);
 	exchange_about(d, peer, hello->tells_about);
-	if (one->refuses)
+	if (one->refuses || one->lineage.has_diverged || one->lineage.is_ahead)
 		return true;
 	if (!one->said_up)
 		replica_say(d, DAEMON_INFO, "node %u '%s' is up, at %s", peer,

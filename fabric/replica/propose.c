@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/replica/loss.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/former.h"
@@ -74,10 +75,15 @@ void daemon_propose(struct daemon_ring *ring,
 
 void daemon_propose_next(struct petal_ring_config *config)
 {
-	/* This epoch was never opened, so the next one has the same loss. */
-	if (config->recovering && config->loss.epoch == config->epoch)
-		config->loss.epoch++;
+	/* This epoch was never opened, so the next one has the same risk. */
+	bool is_marked = config->recovering &&
+			 config->loss.epoch == config->epoch;
+	uint64_t lsn = config->loss.lsn;
+
+	daemon_loss_withdraw(config);
 	config->epoch++;
+	if (is_marked)
+		daemon_loss_suspect(config, lsn);
 }
 
 static void former_swapped(struct replica *d, const struct daemon_swap *swap,
@@ -115,18 +121,11 @@ void daemon_propose_former(struct daemon_ring *ring, unsigned i)
 void daemon_propose_settle(const struct daemon_ring *ring,
 			   struct petal_ring_config *config)
 {
-	if (config->recovering && daemon_voices_may_lose(config) &&
-	    ring->lost != 0)
-		config->loss = (struct petal_ring_config_loss){
-			.epoch = config->epoch,
-			.lsn = ring->sealed.lsn + 1,
-			.most = ring->lost > UINT32_MAX ? 0 : ring->lost,
-		};
-	else if (config->recovering && config->loss.epoch == config->epoch)
-		/*
-		 * An earlier heir knew less, and noted a loss for an epoch that
-		 * never opened. Nothing is lost after all.
-		 */
-		config->loss = (struct petal_ring_config_loss){ 0 };
+	bool has_lost = config->recovering && daemon_voices_may_lose(config) &&
+			ring->lost != 0;
+
+	daemon_loss_withdraw(config);
+	if (has_lost)
+		daemon_loss_add(config, ring->sealed.lsn + 1, ring->lost);
 	config->source = PETAL_RING_CONFIG_MEMORY;
 }

@@ -331,6 +331,7 @@ static int refuse_recovery(const struct replica *d,
 	 * but no log yet.
 	 */
 	if (ring->config.source != PETAL_RING_CONFIG_ONE_DISK &&
+	    (ring->role != DAEMON_HEIR || daemon_voices_third(ring) < 0) &&
 	    daemon_recover_awaited(ring) == 0 &&
 	    daemon_voices_count(ring, PETAL_FAILOVER_DISK) >=
 		    PETAL_FAILOVER_QUORUM) {
@@ -385,7 +386,9 @@ static void describe_need(const struct daemon_ring *ring, int chosen,
 			 has_memory ? "members" : "disks",
 			 has_memory ? "" : "that of ",
 			 ring->config.members[chosen],
-			 is_ours && !has_memory && ring->daemon->disk_may_lack
+			 is_ours && !has_memory &&
+					 (daemon_doubts_of(ring) != 0 ||
+					  daemon_doubts_of(ring->older) != 0)
 				 ? " (its newest batches could not be read)"
 				 : "",
 			 has_memory ? "" : ", with its own disk");

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/replica/rejoin.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/check.h"
 #include "fabric/replica/end.h"
@@ -88,8 +89,7 @@ int replica_restore(struct replica *d)
 	name(d->disk, uuid);
 	d->world.journal.stats(d->journal, &stats);
 	d->disk_in_memory = stats.memory_only;
-	d->disk_may_lack = stats.may_lack;
-	return err;
+	return err < 0 ? err : daemon_doubts_open(d);
 }
 
 void replica_unrestore(struct replica *d)
@@ -116,6 +116,8 @@ int replica_join(struct replica *d)
 	d->world.registry.last_word(d->registry, daemon_end_killed, d);
 	/* An earlier petald may have written marks while this one waited for the journal. */
 	err = daemon_witness_open(d);
+	if (err == 0)
+		err = daemon_rejoin_open(d);
 	if (err < 0)
 		return err;
 	daemon_witness_begin(d);
@@ -246,6 +248,8 @@ bool replica_step(struct replica *d)
 	/* The registry's wait for a vote can end without a change of a key. */
 	daemon_check_resume(d);
 	daemon_check_step(d);
+	daemon_doubts_step(d);
+	daemon_rejoin_step(d);
 	daemon_join_step(d);
 	daemon_nodes_step(d);
 	daemon_proxy_step(d);

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fabric/replica/loss.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/changes.h"
 #include "fabric/replica/clients.h"
@@ -156,10 +157,10 @@ static void refuse_leaderless(struct replica *d, struct daemon_client *client)
 	if (daemon_join_awaited(d, awaited) > 0)
 		snprintf(message, sizeof(message),
 			 "the registry has no leader, so no ring can be "
-			 "recovered: this node is new, or lost its directory, "
+			 "recovered: this node %s, "
 			 "and has no vote until it has heard from %s: see "
 			 "petal recover --registry",
-			 awaited);
+			 daemon_join_cause(d), awaited);
 	else if (there >= needed)
 		snprintf(message, sizeof(message),
 			 "the registry has no leader, so no ring can be "
@@ -469,6 +470,8 @@ static void serve(struct replica *d, struct daemon_client *client,
 		daemon_proxy_request(d, client, request);
 	else if (strcmp(op, "ring-recover") == 0 && name != NULL)
 		on_ring_recover(d, client, name, request);
+	else if (strcmp(op, "ring-confirm-loss") == 0 && name != NULL)
+		daemon_loss_confirm(d, client, name, request);
 	else if (strcmp(op, "registry-recover") == 0)
 		on_registry_recover(d, client, request);
 	else if (strcmp(op, "node-add") == 0)

@@ -182,8 +182,15 @@ void daemon_send_about(struct replica *d, uint32_t peer)
 		.own = d->witness.shown,
 		.seen = d->witness.marks.seen[peer],
 	};
+	struct {
+		struct message_about about;
+		struct daemon_lineages lineages;
+	} whole = { message, d->rejoin.known };
+	size_t length;
 
-	d->world.wire.send(d->wire, peer, &message, sizeof(message));
+	whole.lineages.at[0] = d->rejoin.shown;
+	length = sizeof(message) + daemon_lineages_seal(&whole.lineages);
+	d->world.wire.send(d->wire, peer, &whole, (uint32_t)length);
 }
 
 void daemon_send_beat(struct replica *d, uint32_t peer)

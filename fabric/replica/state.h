@@ -7,6 +7,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "fabric/replica/doubts.h"
+#include "fabric/replica/lineage.h"
 #include "actors/age.h"
 #include "fabric/config.h"
 #include "fabric/journal.h"
@@ -40,6 +42,7 @@
  *
  *    say.c        log lines, and their limit for refusals
  *    about.c      the releases and versions that nodes tell each other
+ *    lineage.c    when each directory has taken part in the cluster
  *    clients.c    answers to programs of this host
  *    roles.c      which nodes are clients, and which releases can follow the list of nodes
  *    slots.c      the table of rings
@@ -60,6 +63,7 @@
  *    hang.c       treats a disk without progress as failed, until it is back
  *    quota.c      tells primaries how much new work the journal takes
  *    disks.c      the log of each ring in the journal
+ *    doubts.c     rings of which this disk may lack acknowledged records
  *    restore.c    logs that the journal held at the start
  *    tidy.c       writes the journal into a new file, if it is full or gets another size
  *    keep.c       memory that outlives the node's process; kept.h has its types
@@ -70,6 +74,7 @@
  *    ports.c      the I/O for which the protocol's primary and backup ask
  *    intake.c     accepts all held records before a planned end of an epoch
  *    epochs.c     opens a ring in its role, and again when its epoch changes
+ *    loss.c       a ring's warning of lost records, and its confirmation
  *    propose.c    proposes a ring's next epoch or state to the registry
  *    check.c      drops the logs of deleted rings
  *    retain.c     keeps the log of a ring in which this node was replaced
@@ -86,6 +91,7 @@
  *    recover.c    petal recover: why a ring waits, and how an operator lets it go on
  *    failover.c   detects that a primary is lost, and elects the next one
  *
+ *    rejoin.c     lets a restored node join again, and refuses diverged ones
  *    join.c       a voter of the registry that has lost its log
  *    marks.c      how nodes recognize an older copy of a directory
  *    witness.c    exchanges these marks with the other nodes
@@ -564,8 +570,19 @@ struct daemon_swap {
 	int status;   /* of that answer */
 };
 
+/* The result of comparing lineages with a peer: see rejoin.h. */
+struct daemon_kin {
+	uint64_t revision; /* of its registry; UINT64_MAX: its release does not say */
+	bool is_restored;
+	bool has_diverged;
+	bool is_ahead; /* it has no vote, and a later registry than all voters */
+	bool is_stale;  /* a node has started since it was last connected */
+	bool is_barred; /* as our registry was told */
+};
+
 struct daemon_peer {
 	bool up;
+	struct daemon_kin lineage;
 	uint64_t changed_ns; /* when "up" has changed; 0: never */
 	/* Its identity was checked at least once since petald started. */
 	bool known;
@@ -665,6 +682,23 @@ struct daemon_witness {
 	uint64_t close_ns; /* the end waits for a write until then; 0: no end yet */
 };
 
+/* See rejoin.h. */
+struct daemon_rejoin {
+	struct daemon_lineages known;
+	struct daemon_lineages image; /* the writer's, while it runs */
+	struct daemon_lineage shown;  /* our own, as the disk has it */
+	bool is_writing;
+	bool is_dirty;
+	bool is_living;           /* this process has begun a life */
+	bool has_target;          /* a restored node has heard enough others */
+	bool is_covered;          /* most voters were not restored */
+	uint64_t target;          /* the latest revision that they had */
+	uint64_t journaled_bytes; /* at the last stamp */
+	uint64_t stamp_ns;        /* time of that stamp */
+	uint64_t write_ns;        /* the next write does not begin before */
+	uint64_t look_ns;
+};
+
 /* The kinds of refusals. At most one log line a minute is written for each. */
 enum daemon_refusal {
 	DAEMON_REFUSAL_TOKEN,
@@ -720,11 +754,11 @@ struct replica {
 	char inc[33];
 	char disk[33]; /* uuid of the journal */
 	bool disk_in_memory;
-	/*
-	 * The journal may lack records that it once acknowledged: see may_lack
-	 * in fabric/journal.h.
-	 */
-	bool disk_may_lack;
+	struct daemon_doubts doubts;
+	bool are_doubts_dirty; /* the file lacks a change of them */
+	uint64_t doubts_ns;    /* the next look at them */
+	/* A number of the directory that a copy of its files does not keep; 0: unknown. */
+	uint64_t birth;
 	uint64_t host; /* a hash of our boot; 0: unknown */
 	uint64_t now_ns;
 	int64_t day_offset_ns; /* time of day minus now_ns, at the start */
@@ -826,6 +860,7 @@ struct replica {
 	struct daemon_client clients[DAEMON_CLIENTS_MAX];
 	unsigned clients_end; /* no client from here on was ever used */
 	struct daemon_witness witness;
+	struct daemon_rejoin rejoin;
 	struct daemon_swap swaps[DAEMON_SWAPS_MAX];
 	unsigned swaps_end; /* no swap from here on is used */
 	struct daemon_counts counts;

@@ -27,7 +27,8 @@ enum petal_failover_voice daemon_voices_of(const struct daemon_ring *ring,
 	 */
 	if (strcmp(config->incs[member], DAEMON_NO_INCARNATION) == 0)
 		return PETAL_FAILOVER_EMPTY;
-	if (!is_self && (!peer->up || inc[0] == '\0'))
+	if (!is_self &&
+	    (!peer->up || peer->lineage.has_diverged || inc[0] == '\0'))
 		return PETAL_FAILOVER_NONE;
 	if (strcmp(inc, config->incs[member]) == 0)
 		return is_mute ? PETAL_FAILOVER_EMPTY : PETAL_FAILOVER_MEMORY;
@@ -60,28 +61,71 @@ unsigned daemon_voices_memories(const struct daemon_ring *ring)
 		       : daemon_voices_count(ring, PETAL_FAILOVER_MEMORY);
 }
 
-/* Whether as many logs have answered the heir as its source needs. */
-static bool has_quorum(const struct petal_failover *f)
-{
-	unsigned count = 0;
+/* The logs that have answered the heir. */
+struct tally {
+	unsigned logs;
+	unsigned doubted; /* of these */
+	unsigned copies;  /* of these: from restored directories */
+	bool has_all;     /* a log without doubt has all records at disk3 */
+};
 
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-		count += f->members[i].answered &&
-			 f->members[i].speaks >= PETAL_FAILOVER_DISK;
-	return count >= f->quorum;
+static struct tally count_logs(const struct daemon_ring *ring)
+{
+	const struct petal_ring_config_level *level = &ring->config.level;
+	struct tally tally = { 0 };
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct petal_failover_member *m =
+			&ring->failover.members[i];
+
+		if (!m->answered || m->speaks < PETAL_FAILOVER_DISK)
+			continue;
+		tally.logs++;
+		tally.doubted += petal_failover_is_doubted(&ring->failover, i);
+		tally.copies += m->doubt == PETAL_FAILOVER_DOUBT_COPY;
+		tally.has_all |= m->doubt == 0 &&
+				 level->least == PETAL_LEVEL_DISK3 &&
+				 petal_failover_has_all(&m->end, level->epoch);
+	}
+	return tally;
 }
 
 /*
- * If the ring acknowledges nothing before two disks have it, any two disks have
- * every acknowledged record, and nothing is lost. This is not certain if our
- * disk has dropped batches as torn.
+ * Two disks had each record at disk2, and the level survives the damage of one. So three logs leave
+ * no doubt, even if a power cut has torn a write on each disk. Two restores are two faults.
+ */
+bool daemon_voices_are_doubted(const struct daemon_ring *ring)
+{
+	struct tally tally = count_logs(ring);
+
+	return tally.doubted > 0 && !tally.has_all &&
+	       (tally.logs < PETAL_LOG_MEMBERS || tally.copies > 1);
+}
+
+int daemon_voices_third(const struct daemon_ring *ring)
+{
+	const struct petal_failover *f = &ring->failover;
+
+	if (f->quorum < PETAL_FAILOVER_QUORUM ||
+	    !daemon_voices_are_doubted(ring))
+		return -ENOENT;
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (!f->members[i].answered)
+			return (int)i;
+	}
+	return -ENOENT;
+}
+
+/*
+ * If the ring acknowledges nothing before two disks have it, any two disks
+ * without doubt have every acknowledged record, and nothing is lost.
  */
 uint64_t daemon_voices_lost(const struct daemon_ring *ring, unsigned best)
 {
 	return ring->config.source == PETAL_RING_CONFIG_DISKS &&
 			       ring->config.level.least >= PETAL_LEVEL_DISK2 &&
-			       !ring->daemon->disk_may_lack &&
-			       has_quorum(&ring->failover)
+			       !daemon_voices_are_doubted(ring) &&
+			       count_logs(ring).logs >= ring->failover.quorum
 		       ? 0
 		       : petal_failover_lost(&ring->failover, best);
 }
@@ -128,7 +172,8 @@ bool daemon_voices_has_all(const struct daemon_ring *ring,
 	return (voice == PETAL_FAILOVER_MEMORY ||
 		(voice == PETAL_FAILOVER_DISK &&
 		 level->least == PETAL_LEVEL_DISK3 &&
-		 !ring->daemon->disk_may_lack)) &&
+		 daemon_doubts_of(ring) == 0 &&
+		 daemon_doubts_of(ring->older) == 0)) &&
 	       petal_failover_has_all(end, level->epoch);
 }
 
@@ -186,11 +231,22 @@ static bool any_knows(const struct daemon_ring *ring)
 	return false;
 }
 
+/* A backup does not see the answers. But its heir would go on at once with two good disks. */
+static bool waits_in_doubt(const struct daemon_ring *ring)
+{
+	if (ring->role == DAEMON_HEIR)
+		return daemon_voices_third(ring) >= 0;
+	return ring->role == DAEMON_BACKUP && ring->config.recovering &&
+	       ring->config.source == PETAL_RING_CONFIG_DISKS &&
+	       ring->start_ns == 0 &&
+	       !daemon_voices_misses_primary(ring->daemon, ring);
+}
+
 int daemon_voices_awaited(const struct daemon_ring *ring)
 {
 	const struct replica *d = ring->daemon;
 	bool is_enough =
-		!daemon_voices_is_late(ring) &&
+		!waits_in_doubt(ring) && !daemon_voices_is_late(ring) &&
 		(daemon_voices_memories(ring) != 1 || any_has_all(ring)) &&
 		daemon_voices_count(ring, PETAL_FAILOVER_DISK) >=
 			PETAL_FAILOVER_QUORUM;
@@ -247,7 +303,8 @@ bool daemon_voices_misses_primary(const struct replica *d,
 	uint32_t node = ring->config.primary;
 	int i = petal_ring_config_member(&ring->config, node);
 
-	if (!d->peers[node].up || ring->lost_epoch == ring->config.epoch)
+	if (!d->peers[node].up || d->peers[node].lineage.has_diverged ||
+	    ring->lost_epoch == ring->config.epoch)
 		return true;
 	return d->peers[node].inc[0] != '\0' &&
 	       strcmp(d->peers[node].inc, ring->config.incs[i]) != 0;

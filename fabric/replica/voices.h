@@ -25,6 +25,10 @@ unsigned daemon_voices_count(const struct daemon_ring *ring,
  * PETAL_FAILOVER_UNKNOWN.
  */
 uint64_t daemon_voices_lost(const struct daemon_ring *ring, unsigned best);
+/* Whether disks in doubt leave open that the heir's answers have all records at disk2. */
+bool daemon_voices_are_doubted(const struct daemon_ring *ring);
+/* The member for whose answer the heir waits because of that; or -ENOENT. */
+int daemon_voices_third(const struct daemon_ring *ring);
 /* Whether a member whose log ends at @end can tell how far the memory of its place has come. */
 bool daemon_voices_knows_place(const struct daemon_ring *ring, unsigned member,
 			       const struct petal_record_cursor *end);

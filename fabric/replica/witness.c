@@ -16,6 +16,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "fabric/replica/rejoin.h"
 #include "fabric/config/notes.h"
 #include "fabric/config/quote.h"
 #include "fabric/replica/say.h"
@@ -90,7 +91,7 @@ static void begin_write(struct replica *d)
 {
 	struct daemon_witness *w = &d->witness;
 
-	if (w->is_writing || !w->is_dirty)
+	if (w->is_writing || d->rejoin.is_writing || !w->is_dirty)
 		return;
 	w->image = w->marks;
 	daemon_marks_seal(&w->image);
@@ -171,18 +172,21 @@ static void end_outdated(struct replica *d, uint32_t peer)
 
 bool daemon_witness_compare(struct replica *d, uint32_t peer,
 			    const struct daemon_marks_own *own,
-			    const struct daemon_marks_seen *seen)
+			    const struct daemon_marks_seen *seen,
+			    const struct daemon_lineages *lineages)
 {
 	struct daemon_witness *w = &d->witness;
 	struct daemon_peer *one = &d->peers[peer];
 
 	if (w->is_outdated)
 		return false;
-	if (daemon_marks_is_older(&w->shown, seen)) {
+	if ((lineages == NULL || !d->rejoin.known.has_lived) &&
+	    daemon_marks_is_older(&w->shown, seen)) {
 		end_outdated(d, peer);
 		return false;
 	}
-	if (!daemon_marks_is_older(own, &w->marks.seen[peer])) {
+	if ((lineages != NULL && lineages->has_lived) ||
+	    !daemon_marks_is_older(own, &w->marks.seen[peer])) {
 		w->is_dirty |= daemon_marks_see(&w->marks.seen[peer], own);
 		one->said_older = false;
 		return true;
@@ -204,6 +208,7 @@ bool daemon_witness_close(struct replica *d)
 	if (w->close_ns == 0)
 		w->close_ns = now_ns + PETAL_S(CLOSE_S);
 	end_write(d);
+	daemon_rejoin_close(d);
 	begin_write(d);
-	return w->is_writing && now_ns < w->close_ns;
+	return (w->is_writing || d->rejoin.is_writing) && now_ns < w->close_ns;
 }

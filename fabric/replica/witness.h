@@ -15,10 +15,12 @@ void daemon_witness_step(struct replica *d);
  * is an older copy, and the log says so.
  *
  * @own, @seen: the peer's marks, and the newest mark that it has seen of this node
+ * @lineages: the peer's, or NULL. A directory with a lineage is judged by that instead (rejoin.h).
  */
 bool daemon_witness_compare(struct replica *d, uint32_t peer,
 			    const struct daemon_marks_own *own,
-			    const struct daemon_marks_seen *seen);
+			    const struct daemon_marks_seen *seen,
+			    const struct daemon_lineages *lineages);
 /* Writes the marks that were seen last. Return: whether to call it again. */
 bool daemon_witness_close(struct replica *d);
 

@@ -94,6 +94,9 @@ struct replica_registry {
 	void (*meet)(struct petal_registry *registry, uint32_t node);
 	void (*miss)(struct petal_registry *registry, uint32_t node);
 	void (*admit)(struct petal_registry *registry, uint32_t node);
+	void (*bar)(struct petal_registry *registry, uint32_t node,
+		    bool is_barred);
+	void (*doubt)(struct petal_registry *registry);
 	bool (*joins)(struct petal_registry *registry);
 	unsigned (*awaited)(struct petal_registry *registry,
 			    uint32_t ret_nodes[PETAL_REGISTRY_VOTERS_MAX]);
@@ -107,6 +110,8 @@ struct replica_registry {
 struct replica_journal {
 	int (*replay)(struct petal_journal *journal, petal_journal_visit visit,
 		      void *arg);
+	int (*dropped)(const struct petal_journal *journal,
+		       const struct petal_journal_range **ret_ranges);
 	int (*attach)(struct petal_journal *journal, uint64_t ring,
 		      const void *data, uint64_t data_bytes);
 	int (*attach_sparse)(struct petal_journal *journal, uint64_t ring,

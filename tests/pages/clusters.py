@@ -179,6 +179,8 @@ def back_up(hosts, page):
     b.do("petal take orders.pipeline orders", "saved\n")
     each(hosts, "systemctl stop petald")
     each(hosts, page.block("tar -C /var/lib -xzf") + "systemctl start petald")
+    a.until("petal recover --confirm-loss && petal")
+    a.do(page.block("petal recover --confirm-loss orders"))
     settle(hosts)
     d.do("petal take orders.pipeline orders", "saved\n")
 

@@ -113,6 +113,11 @@ static struct sim_copy memory_of(struct sim_ring *ring, unsigned i)
 	return copy;
 }
 
+static bool is_better(struct sim_spot a, struct sim_spot b)
+{
+	return a.epoch != b.epoch ? a.epoch > b.epoch : a.lsn > b.lsn;
+}
+
 static struct sim_copy disk_of(struct sim_ring *ring, unsigned i)
 {
 	const struct petal_ring_config *c = &ring->config;
@@ -122,12 +127,17 @@ static struct sim_copy disk_of(struct sim_ring *ring, unsigned i)
 	struct sim_drive *drive = &node->drive;
 	struct sim_copy copy;
 
-	if (drive->directory.is_old ||
+	if (drive->directory.is_old || drive->flip != SIM_FLIP_NONE ||
 	    !is_named(drive->directory.name,
 		      is_former ? strchr(c->disks[i], '/') + 1 : c->disks[i]))
 		return (struct sim_copy){ .state = SIM_LOST };
 	sim_disk_read(node);
 	copy = drive->copies[ring->index];
+	if (drive->owed[ring->index].lsn != 0 &&
+	    (copy.state != SIM_SPEAKS ||
+	     is_better(drive->owed[ring->index], copy.end)))
+		return (struct sim_copy){ .state = SIM_LOST };
+	drive->owed[ring->index].lsn = 0;
 	SIM_EXPECT(
 		ring->sim,
 		copy.state != SIM_SPEAKS ||
@@ -141,11 +151,6 @@ static struct sim_copy disk_of(struct sim_ring *ring, unsigned i)
 	if (copy.state == SIM_MUTE && node->was_full)
 		copy.state = SIM_LOST;
 	return copy;
-}
-
-static bool is_better(struct sim_spot a, struct sim_spot b)
-{
-	return a.epoch != b.epoch ? a.epoch > b.epoch : a.lsn > b.lsn;
 }
 
 static bool holds(const struct sim_ring *ring, const struct sim_copy *copy,
@@ -581,6 +586,8 @@ void sim_check_node(struct sim_node *node)
 {
 	unsigned overshoots = 0;
 
+	if (node->d != NULL && node->d->rejoin.has_target)
+		node->drive.directory.is_old = false;
 	if (node->d != NULL && node->stage == SIM_RUNS)
 		watch_quota(node);
 	for (unsigned i = 0; node->d != NULL && i < node->sim->ring_count;
@@ -591,6 +598,7 @@ void sim_check_node(struct sim_node *node)
 	SIM_EXPECT(
 		node->sim,
 		node->d == NULL || !node->drive.directory.is_old ||
+			node->d->rejoin.known.is_restored ||
 			node->d->stopping || !is_accepted(node),
 		"n%u runs with an older copy of its directory, and others accept it",
 		node->id);

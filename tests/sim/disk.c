@@ -396,6 +396,7 @@ static void journal_wait(struct petal_journal *anew)
 
 const struct replica_journal sim_journal = {
 	.replay = journal_replay,
+	.dropped = petal_journal_dropped,
 	.attach = petal_journal_attach,
 	.attach_sparse = petal_journal_attach_sparse,
 	.detach = petal_journal_detach,
@@ -521,6 +522,66 @@ static struct petal_journal_options options_of(const struct sim_node *node)
 	};
 }
 
+/* The checker reads the headers, too. So a flip takes effect when the node reads its disk. */
+static void flip_bit(struct sim_node *node, enum sim_flip where)
+{
+	struct sim_directory *directory = &node->drive.directory;
+	struct journal_header h = header_at(directory, directory->newest);
+	uint64_t back = where == SIM_FLIP_EARLIER ? sim_dice(node->sim, 4) : 0;
+	uint64_t oldest = h.oldest_needed, from = 0, bytes = sizeof(h), at;
+
+	while (h.prev_sequence >= oldest && h.prev_offset != 0 &&
+	       (where == SIM_FLIP_RECORDS ? h.flags & HEADER_NOTE : back-- > 0))
+		h = header_at(directory, h.prev_offset);
+	if (where != SIM_FLIP_HEADER && !(h.flags & HEADER_NOTE)) {
+		from = where == SIM_FLIP_RECORDS ? sizeof(h) : 0;
+		bytes += h.to_pos - h.from_pos;
+	}
+	at = from + sim_dice(node->sim, bytes - from);
+	/* Whole pages follow the zeros of the bounce blocks. */
+	if (at >= sizeof(h) + h.head_bytes + h.tail_bytes)
+		at += (uint64_t)h.block_count * BLOCK - bytes;
+	directory->journal[h.file_offset + at] ^=
+		(uint8_t)(1u << sim_dice(node->sim, 8));
+}
+
+static void forget_journal(struct sim_drive *drive)
+{
+	struct sim_directory *directory = &drive->directory;
+
+	free(directory->journal);
+	free(directory->epochs);
+	directory->journal = NULL;
+	directory->epochs = NULL;
+	directory->name[0] = '\0';
+	directory->newest = directory->mark = 0;
+	drive->is_read = false;
+}
+
+int sim_disk_restore(struct sim_node *node)
+{
+	enum sim_flip flip = node->drive.flip;
+	struct petal_journal_options options;
+	struct petal_journal_damage damage;
+	struct replica *d = node->d;
+	int err;
+
+	node->drive.flip = SIM_FLIP_NONE;
+	if (flip != SIM_FLIP_NONE && node->drive.directory.newest != 0)
+		flip_bit(node, flip);
+	err = replica_restore(d);
+	if (flip == SIM_FLIP_NONE || err != -PETAL_ECORRUPT ||
+	    petal_journal_damage(d->journal, &damage) < 0)
+		return err;
+	sim_tell(node->sim, "n%u sets its damaged journal aside", node->id);
+	replica_unrestore(d);
+	petal_journal_close(d->journal);
+	forget_journal(&node->drive);
+	options = options_of(node);
+	assert_ok(petal_journal_open(&options, &d->journal));
+	return replica_restore(d);
+}
+
 void sim_disk_open(struct sim_node *node)
 {
 	const struct petal_journal_options options = options_of(node);
@@ -537,6 +598,7 @@ void sim_disk_open(struct sim_node *node)
 					       sizeof(directory->promise))
 			  : petal_promise_begin(&d->promise));
 	directory->has_promise = true;
+	d->birth = 1 + directory->birth;
 }
 
 void sim_disk_tidy(struct sim_node *node)
@@ -595,18 +657,30 @@ void sim_disk_wipe(struct sim_directory *directory)
 
 void sim_lose_journal(struct sim *sim, uint32_t id)
 {
-	struct sim_drive *drive = &sim->nodes[id].drive;
-	struct sim_directory *directory = &drive->directory;
-
 	assert_false(sim_is_up(sim, id));
 	sim_tell(sim, "* the journal of n%u is deleted", id);
-	free(directory->journal);
-	free(directory->epochs);
-	directory->journal = NULL;
-	directory->epochs = NULL;
-	directory->name[0] = '\0';
-	directory->newest = directory->mark = 0;
-	drive->is_read = false;
+	forget_journal(&sim->nodes[id].drive);
+	sim_check(sim, NULL);
+}
+
+static void note_owed(struct sim_node *node)
+{
+	sim_disk_read(node);
+	for (unsigned i = 0; i < node->sim->ring_count; i++) {
+		/* A disk without a vote may get an earlier one back. */
+		node->drive.owed[i] =
+			node->drive.copies[i].state == SIM_SPEAKS
+				? node->drive.copies[i].end
+				: node->sim->rings[i].acked[PETAL_LEVEL_DISK2];
+	}
+}
+
+void sim_flip(struct sim *sim, uint32_t id, enum sim_flip where)
+{
+	assert_false(sim_is_up(sim, id));
+	sim_tell(sim, "* a bit flips in the journal of n%u", id);
+	note_owed(&sim->nodes[id]);
+	sim->nodes[id].drive.flip = where;
 	sim_check(sim, NULL);
 }
 
@@ -630,10 +704,9 @@ void sim_backup(struct sim *sim, uint32_t id)
 {
 	struct sim_drive *drive = &sim->nodes[id].drive;
 
-	assert_false(sim_is_up(sim, id));
 	sim_tell(sim, "* the directory of n%u is copied", id);
 	copy_directory(sim, &drive->backup, &drive->directory);
-	drive->backup.life = sim->nodes[id].life;
+	drive->backup.life = sim_is_up(sim, id) ? 0 : sim->nodes[id].life;
 }
 
 void sim_restore(struct sim *sim, uint32_t id)
@@ -643,21 +716,29 @@ void sim_restore(struct sim *sim, uint32_t id)
 	assert_false(sim_is_up(sim, id));
 	sim_tell(sim, "* the directory of n%u is restored", id);
 	sim_keeper_end(node);
+	note_owed(node);
 	copy_directory(sim, &node->drive.directory, &node->drive.backup);
 	node->drive.directory.is_old |= node->drive.backup.life != node->life;
 	node->drive.is_read = node->drive.is_promise_read = false;
 	sim_check(sim, NULL);
 }
 
+void sim_restore_files(struct sim *sim, uint32_t id)
+{
+	sim_restore(sim, id);
+	sim->nodes[id].drive.directory.birth = ++sim->next_number;
+}
+
 /* The logs that a start would find. */
 
-const struct daemon_marks *sim_disk_marks(const struct sim_directory *directory)
+const struct daemon_lineages *
+sim_disk_lineages(const struct sim_directory *directory)
 {
 	for (unsigned i = 0; i < SIM_FILES; i++) {
 		const struct sim_file *file = &directory->files[i];
 
 		if (file->name != NULL &&
-		    strcmp(file->name, DAEMON_MARKS_FILE) == 0)
+		    strcmp(file->name, DAEMON_LINEAGE_FILE) == 0)
 			return (const void *)file->bytes;
 	}
 	return NULL;

@@ -26,7 +26,10 @@ const struct history_mark history_marks[] = {
 	{ "added_nodes", "belongs to the cluster now" },
 	{ "moved_nodes", "has moved to" },
 	{ "removed_nodes", "does not belong to the cluster any more" },
-	{ "old_copies", "is an older copy" },
+	{ "old_copies", "was restored (" },
+	{ "flipped_bits", "a bit flips" },
+	{ "doubted_disks", "has dropped its newest batches" },
+	{ "confirmed_losses", "has confirmed the loss" },
 	{ "stops", "ends with status 0" },
 	{ "hung_disks", "hangs: no write has ended" },
 	{ "failed_disks", "the journal failed" },
@@ -173,8 +176,6 @@ static void supervise(void *arg, const void *bytes, size_t length)
 			sim_node_term(node);
 		if (node->d != NULL || sim_now_ns(sim) < h->held_ns[node->id])
 			continue;
-		if (node->drive.directory.is_old && node->status != 0)
-			sim_kill(sim, node->id, SIM_DISK);
 		node->status = 0;
 		sim_start(sim, node->id);
 		hold(h, node->id, PETAL_MS(500));
@@ -290,7 +291,9 @@ static bool may_lose_directory(const struct history *h)
 			&sim->nodes[sim->list.at[i].member.node].drive.directory;
 
 		if (directory->joins || directory->is_old ||
-		    !directory->has_registry)
+		    !directory->has_registry ||
+		    sim->nodes[sim->list.at[i].member.node].drive.flip !=
+			    SIM_FLIP_NONE)
 			return false;
 	}
 	for (unsigned i = 0; i < sim->ring_count; i++) {
@@ -541,6 +544,37 @@ static void add_queue(struct history *h, uint32_t node)
 				 ring->index, ring->config.queue_count);
 }
 
+/*
+ * Epochs pass a backup with damaged memory by, so that its stop writes the older log again. This
+ * needs a whole ring with waiting messages, which is rare once other faults have begun.
+ */
+static void damage_first(struct history *h)
+{
+	struct sim *sim = h->sim;
+	struct sim_ring *ring = any_ring(h);
+	uint32_t primary = ring->config.primary,
+		 node = sim_member(sim, ring->index, 1);
+
+	ring->takes = false;
+	mend_after(h, PETAL_S(1), TAKERS, ring->index, 0);
+	sim_run(sim, PETAL_MS(300));
+	if (!sim_is_whole(sim, ring->index) ||
+	    !sim_damage(sim, ring->index, node))
+		return;
+	sim_cut(sim, node, primary, true);
+	for (unsigned i = 0; i < 2; i++) {
+		sim_starve(sim, node, i == 1);
+		sim_errand_begin(sim, primary, PETAL_S(1),
+				 "{'op':'ring-queue','name':'r%u','queue':"
+				 "{'name':'q%u','slots':4,'lease_ns':1000000}}",
+				 ring->index, ring->config.queue_count);
+		sim_run(sim, PETAL_MS(1500));
+	}
+	sim_stop(sim, node);
+	sim_starve(sim, node, false);
+	sim_cut(sim, node, primary, false);
+}
+
 static bool has_old_directory(const struct sim *sim)
 {
 	for (uint32_t id = 1; id <= SIM_NODES; id++) {
@@ -587,39 +621,40 @@ static void recover(struct history *h, uint32_t node)
 			ring, h->is_reckless ? "true" : "false");
 }
 
-/* A node that has yet to see the present directory may forget the copy's when it does. */
-static bool tells(const struct daemon_marks *marks,
-		  const struct daemon_marks *copy, const struct sim_node *node)
+static void confirm_loss(struct history *h, uint32_t node)
 {
-	return marks != NULL &&
-	       (memcmp(marks->seen[node->id].disk, node->drive.directory.uuid,
-		       DAEMON_MARKS_DISK_BYTES) == 0 ||
-		memcmp(marks->seen[node->id].disk, copy->own.disk,
-		       DAEMON_MARKS_DISK_BYTES) == 0) &&
-	       daemon_marks_is_older(&copy->own, &marks->seen[node->id]);
+	struct sim_ring *ring = any_ring(h);
+
+	if (!operator_is_free(h) || ring->warning.epoch == 0)
+		return;
+	ring->confirmed_epoch = ring->warning.epoch;
+	sim_errand_begin(h->sim, node, PETAL_S(2),
+			 "{'op':'ring-confirm-loss','name':'r%u','epoch':%u}",
+			 ring->index, ring->confirmed_epoch);
 }
 
-/*
- * Only a node that has seen a later mark can tell an older copy, so all others must have. A node
- * remembers two directories of a peer, so its memory may know less than its hung disk.
- */
-static bool is_known_as_old(struct sim *sim, const struct sim_node *node)
+static bool tells(const struct daemon_lineages *known,
+		  const struct daemon_lineage *copy)
 {
-	const struct daemon_marks *copy = sim_disk_marks(&node->drive.backup);
+	for (uint32_t i = 0; known != NULL && i < known->count; i++) {
+		if (known->at[i].node == copy->node)
+			return daemon_lineage_is_later(&known->at[i], copy);
+	}
+	return false;
+}
 
-	for (unsigned i = 0; copy != NULL && i < sim->list.count; i++) {
+/* The simulated registry cannot fork, so each other node must be able to tell a snapshot. */
+static bool is_known_as_old(struct sim *sim, const struct daemon_lineage *copy)
+{
+	for (unsigned i = 0; i < sim->list.count; i++) {
 		const struct sim_node *other =
 			&sim->nodes[sim->list.at[i].member.node];
-		const struct daemon_marks *marks =
-			sim_disk_marks(&other->drive.directory);
 
-		if (other != node &&
-		    (!tells(marks, copy, node) ||
-		     (other->d != NULL &&
-		      !tells(&other->d->witness.marks, copy, node))))
+		if (other->id != copy->node &&
+		    !tells(sim_disk_lineages(&other->drive.directory), copy))
 			return false;
 	}
-	return copy != NULL;
+	return true;
 }
 
 static bool adds_node(const struct sim *sim)
@@ -630,25 +665,91 @@ static bool adds_node(const struct sim *sim)
 	return op != NULL && strcmp(op, "node-add") == 0;
 }
 
-static void back_up_or_restore(struct history *h, uint32_t id)
+/* The levels survive one disk that lies. */
+static bool may_falsify_disk(const struct history *h)
+{
+	return !h->is_reckless && may_lose_directory(h) && !adds_node(h->sim);
+}
+
+static bool has_backup(const struct sim_node *node)
+{
+	const struct daemon_lineages *copy =
+		sim_disk_lineages(&node->drive.backup);
+
+	return copy != NULL && copy->has_lived;
+}
+
+static void restore(struct history *h, uint32_t id)
 {
 	struct sim *sim = h->sim;
-	bool restores = false;
 
-	if (!may_lose_directory(h) || adds_node(sim))
-		return;
-	for (unsigned i = 0; i < sim->list.count && !restores; i++) {
-		uint32_t other = sim->list.at[i].member.node;
-
-		restores = is_known_as_old(sim, &sim->nodes[other]);
-		id = restores ? other : id;
-	}
-	sim_kill(sim, id, SIM_PROCESS);
-	sim->nodes[id].status = 0;
-	if (restores)
-		sim_restore(h->sim, id);
+	if (is_known_as_old(
+		    sim, sim_disk_lineages(&sim->nodes[id].drive.backup)->at) &&
+	    dice(h, 4) != 0)
+		sim_restore(sim, id);
 	else
+		sim_restore_files(sim, id);
+}
+
+static void back_up_or_restore(struct history *h, uint32_t id)
+{
+	if (!may_falsify_disk(h))
+		return;
+	if (!has_backup(&h->sim->nodes[id]) || dice(h, 4) == 0) {
 		sim_backup(h->sim, id);
+		return;
+	}
+	cut_power(h, id);
+	restore(h, id);
+}
+
+static void flip_bit(struct history *h, uint32_t id)
+{
+	if (!may_falsify_disk(h))
+		return;
+	sim_kill(h->sim, id, dice(h, 4) == 0 ? SIM_PROCESS : SIM_POWER);
+	sim_flip(h->sim, id, (enum sim_flip)(1 + dice(h, SIM_FLIP_EARLIER)));
+}
+
+static void end_outvote(void *arg, const void *bytes, size_t length)
+{
+	struct history *h = arg;
+	uint32_t bad = sim_word(bytes) & 0xff,
+		 good = sim_word(bytes) >> 8 & 0xff;
+
+	if (h->is_over || !may_falsify_disk(h))
+		return;
+	cut_all_power(h, bytes, length);
+	memset(h->held_ns, 0, sizeof(h->held_ns));
+	hold(h, good, PETAL_S(3) + a_while_ns(h));
+	if (has_backup(&h->sim->nodes[bad]) && dice(h, 2) == 0)
+		restore(h, bad);
+	else
+		flip_bit(h, bad);
+	if (dice(h, 3) != 0)
+		return;
+	sim_start(h->sim, bad);
+	sim_kill(h->sim, bad, SIM_POWER);
+}
+
+/* Two disks have the latest records. One of them loses these, and the other one starts last. */
+static void outvote(struct history *h, uint32_t node)
+{
+	const struct sim_ring *ring = any_ring(h);
+	unsigned away = 1 + (unsigned)dice(h, 2), side = (unsigned)dice(h, 2);
+	uint32_t pair[2];
+
+	if (!ring->exists || !may_falsify_disk(h))
+		return;
+	pair[0] = ring->config.primary;
+	pair[1] = sim_member(h->sim, ring->index, 3 - away);
+	if (dice(h, 2) == 0 && sim_is_up(h->sim, pair[side]))
+		sim_backup(h->sim, pair[side]);
+	node = sim_member(h->sim, ring->index, away);
+	sim_kill(h->sim, node, SIM_POWER);
+	hold(h, node, PETAL_S(1));
+	sim_after(h->sim, dice(h, PETAL_S(1)), end_outvote, h,
+		  pair[side] | pair[1 - side] << 8);
 }
 
 static const struct trouble troubles[] = {
@@ -678,6 +779,9 @@ static const struct trouble troubles[] = {
 	{ change_nodes, 3 },
 	{ back_up_or_restore, 3 },
 	{ recover, 3 },
+	{ flip_bit, 2 },
+	{ outvote, 4 },
+	{ confirm_loss, 2 },
 };
 
 static void go_wrong(void *arg, const void *bytes, size_t length)
@@ -837,6 +941,8 @@ static void begin(struct history *h, uint64_t seed)
 			h->total_weight += more;
 		}
 	}
+	if (seed % 8 == 0 && !h->is_reckless)
+		damage_first(h);
 	sim_after(sim, dice(h, h->gap_ns), go_wrong, h, 1);
 	sim_after(sim, 0, supervise, h, 0);
 	sim_after(sim, 0, attend, h, 0);
@@ -1080,6 +1186,24 @@ static bool is_gone(const struct sim *sim, unsigned ring)
 	return true;
 }
 
+/* Whether a journal is full behind a ring that cannot trim, because its primary is out of reach. */
+static bool has_pinned_journal(const struct sim *sim)
+{
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		for (unsigned i = 0; i < sim->ring_count; i++) {
+			const struct daemon_ring *slot =
+				sim_slot(&sim->nodes[id], &sim->rings[i]);
+
+			if (slot != NULL && slot->daemon->journal_full &&
+			    slot->role == DAEMON_BACKUP &&
+			    petal_link_is_cut(
+				    sim->links[id][slot->config.primary]))
+				return true;
+		}
+	}
+	return false;
+}
+
 /* One fault that lasts stops neither mem2 nor disk2, whatever the operator tries meanwhile. */
 static void outlast(struct history *h, struct sim_ring *ring)
 {
@@ -1111,7 +1235,8 @@ static void outlast(struct history *h, struct sim_ring *ring)
 	sim_run(sim, dice(h, PETAL_MS(200)));
 	sim_offer(sim, ring->index, 60,
 		  dice(h, 2) == 0 ? PETAL_LEVEL_MEM2 : PETAL_LEVEL_DISK2);
-	if (sim_programs_drain(ring) || !grow_journals(h))
+	if (sim_programs_drain(ring) ||
+	    !(grow_journals(h) || has_pinned_journal(sim)))
 		take_unless_deleted(sim, ring);
 	end_faults(h);
 	SIM_EXPECT(sim, ring->exists || sim_await(sim, is_gone, ring->index),

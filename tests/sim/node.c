@@ -478,7 +478,7 @@ void sim_start(struct sim *sim, uint32_t id)
 	assert_ok(replica_init(d, &world));
 	sim_keeper_open(node);
 	sim_disk_open(node);
-	err = replica_restore(d);
+	err = sim_disk_restore(node);
 	SIM_EXPECT(sim, err == 0, "n%u cannot read its journal: %s", id,
 		   petal_strerror(err));
 	sim_disk_tidy(node);

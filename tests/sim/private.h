@@ -37,7 +37,7 @@
 #define SIM_PROGRAMS 6u /* of a ring */
 #define SIM_WINDOW 16u  /* messages of a producer without an answer */
 #define SIM_HELD 4u     /* messages that a taker has at a time */
-#define SIM_FILES 4u
+#define SIM_FILES 6u
 #define SIM_WRITES 40u /* of a journal, in flight */
 #define SIM_LEASE_NS PETAL_MS(200)
 
@@ -106,6 +106,7 @@ struct sim_view {
 	uint64_t versions[SIM_KEYS];
 	uint32_t leader;
 	bool is_open, began, has_changed;
+	bool barred[SIM_NODES + 1];
 	SIM_LIST(struct petal_registry_event) events;
 	void (*last_word)(void *arg);
 	void *last_arg;
@@ -132,8 +133,9 @@ struct sim_directory {
 	struct sim_file files[SIM_FILES];
 	uint64_t revision; /* of the registry */
 	uint64_t life;     /* of the node, when a backup was made */
+	uint64_t birth;    /* changes when the files are copied */
 	bool has_registry, joins;
-	bool is_old; /* it was restored, and lacks what the node has promised since */
+	bool is_old; /* it was restored, and the node has not heard enough others yet */
 };
 
 struct sim_write {
@@ -166,7 +168,10 @@ struct sim_drive {
 	struct sim_copy copies[SIM_RINGS];
 	uint64_t first_pos[SIM_RINGS];
 	uint32_t runs[SIM_RINGS]; /* the numbers of these logs; 0: there is none */
-	bool has_part;            /* a later run is not complete */
+	enum sim_flip flip;       /* the next start finds it */
+	/* The logs went so far before a flip or a restore, and are lost until they do again. */
+	struct sim_spot owed[SIM_RINGS];
+	bool has_part; /* a later run is not complete */
 };
 
 struct sim_keeper {
@@ -337,6 +342,8 @@ struct sim_ring {
 	bool accepts_loss; /* an operator has said so since then */
 	bool lacks_third; /* since then, disks have gone on while a member was out of reach */
 	uint32_t lost_epoch; /* the latest one of which acknowledged records are lost */
+	uint32_t confirmed_epoch; /* of the last loss that an operator has confirmed */
+	struct petal_ring_config_loss warning; /* when the ring was last open */
 	uint32_t loss_epoch; /* the latest one that began with a permitted loss */
 	uint32_t cold_epoch; /* the latest one that may have begun with a log from a disk */
 	uint32_t last_put; /* the message that a primary has accepted last */
@@ -435,6 +442,8 @@ bool sim_registry_has_events(const struct sim_node *node);
 extern const struct replica_journal sim_journal;
 extern const struct replica_files sim_files;
 void sim_disk_open(struct sim_node *node);
+/* replica_restore(), with a new journal in place of a damaged one, as in petald. */
+int sim_disk_restore(struct sim_node *node);
 /* Lets a node that has read its journal rewrite it, as petald does. */
 void sim_disk_tidy(struct sim_node *node);
 /* Closes the journal. Without @is_orderly, it writes nothing more. */
@@ -442,9 +451,9 @@ void sim_disk_close(struct sim_node *node, bool is_orderly, bool has_power);
 void sim_disk_wipe(struct sim_directory *directory);
 /* Updates promised, copies and first_pos of the node's drive. */
 void sim_disk_read(struct sim_node *node);
-/* NULL: the directory has no marks. */
-const struct daemon_marks *
-sim_disk_marks(const struct sim_directory *directory);
+/* NULL: the directory has no such file. */
+const struct daemon_lineages *
+sim_disk_lineages(const struct sim_directory *directory);
 
 /* segment.c */
 void sim_segment_hold(int fd);

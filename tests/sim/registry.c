@@ -66,7 +66,8 @@ static bool takes_part(const struct sim_node *node)
 static bool reaches(const struct sim *sim, uint32_t a, uint32_t b)
 {
 	return a != 0 && takes_part(&sim->nodes[a]) &&
-	       takes_part(&sim->nodes[b]) &&
+	       takes_part(&sim->nodes[b]) && !sim->nodes[a].view.barred[b] &&
+	       !sim->nodes[b].view.barred[a] &&
 	       !petal_link_is_cut(sim->links[a][b]) &&
 	       !petal_link_is_cut(sim->links[b][a]);
 }
@@ -172,6 +173,28 @@ static void tick(void *arg, const void *bytes, size_t length)
 	sim_after(sim, TICK_NS, tick, sim, 0);
 }
 
+/* A warning only grows, until an operator confirms it. */
+static void check_warning(struct sim_ring *ring)
+{
+	const struct petal_ring_config *c = &ring->config;
+	const struct petal_ring_config_loss *before = &ring->warning;
+
+	if (c->recovering)
+		return;
+	SIM_EXPECT(ring->sim,
+		   c->loss.epoch >= before->epoch &&
+			   (before->epoch <= ring->confirmed_epoch ||
+			    c->loss.lsn <= before->lsn),
+		   "r%u erases its warning of epoch %u", ring->index,
+		   before->epoch);
+	SIM_EXPECT(ring->sim,
+		   !c->is_loss_confirmed ||
+			   c->loss.epoch <= ring->confirmed_epoch,
+		   "r%u has a confirmed loss that no operator has seen",
+		   ring->index);
+	ring->warning = c->loss;
+}
+
 static void note_ring(struct sim *sim, const struct swap *swap)
 {
 	struct sim_ring *ring = &sim->rings[swap->key];
@@ -225,6 +248,7 @@ static void note_ring(struct sim *sim, const struct swap *swap)
 			   c->loss.epoch > ring->lost_epoch,
 		   "%s opens without records of epoch %u, and does not say so",
 		   name, ring->lost_epoch);
+	check_warning(ring);
 	sim_programs_wake(ring);
 }
 
@@ -406,6 +430,18 @@ static void registry_hint(struct petal_registry *self, uint32_t node)
 	(void)node;
 }
 
+static void registry_bar(struct petal_registry *self, uint32_t node,
+			 bool is_barred)
+{
+	node_of(self)->view.barred[node] = is_barred;
+}
+
+/* Each follower gets all that it lacks here. */
+static void registry_doubt(struct petal_registry *self)
+{
+	(void)self;
+}
+
 static bool registry_joins(struct petal_registry *self)
 {
 	return node_of(self)->drive.directory.joins;
@@ -466,6 +502,8 @@ const struct replica_registry sim_registry = {
 	.meet = registry_hint,
 	.miss = registry_hint,
 	.admit = registry_hint,
+	.bar = registry_bar,
+	.doubt = registry_doubt,
 	.joins = registry_joins,
 	.awaited = registry_awaited,
 	.began = registry_began,
@@ -495,7 +533,10 @@ void sim_registry_open(struct sim_node *node)
 		directory->joins = sim_now_ns(sim) > 0 && listed != NULL &&
 				   listed->votes;
 	directory->has_registry = true;
-	for (uint64_t i = 0; i < directory->revision; i++) {
+	/* A member that waits for the others still fetches their list: see generation.h. */
+	for (uint64_t i = 0;
+	     i < (directory->is_old ? sim->entries.count : directory->revision);
+	     i++) {
 		if (sim->entries.at[i].key == NODES_KEY)
 			node->view.versions[NODES_KEY] = i + 1;
 	}

@@ -84,6 +84,13 @@ enum sim_disk {
 	SIM_DISK_FAILS, /* each write returns an error */
 };
 
+enum sim_flip {
+	SIM_FLIP_NONE,
+	SIM_FLIP_RECORDS, /* of the newest batch that has any */
+	SIM_FLIP_HEADER,  /* of the newest batch */
+	SIM_FLIP_EARLIER, /* any bit of one of the last batches */
+};
+
 /* Starts the nodes, and waits until they have met. */
 struct sim *sim_open(const struct sim_options *options);
 void sim_close(struct sim *sim);
@@ -103,6 +110,8 @@ void sim_disconnect(struct sim *sim, uint32_t a, uint32_t b);
 void sim_disk(struct sim *sim, uint32_t node, enum sim_disk state);
 /* Deletes the journal of a node that is down. The other files of its directory stay. */
 void sim_lose_journal(struct sim *sim, uint32_t node);
+/* Flips a bit in the journal of a node that is down. */
+void sim_flip(struct sim *sim, uint32_t node, enum sim_flip where);
 /* The node gets no memory for another log. */
 void sim_starve(struct sim *sim, uint32_t node, bool is_starved);
 /* Changes a byte of the last record in a node's memory. False: it has no such record. */
@@ -114,9 +123,11 @@ bool sim_scribble(struct sim *sim, unsigned ring);
 
 /* SIGTERM. Waits for the end, and returns the exit status. */
 int sim_stop(struct sim *sim, uint32_t node);
-/* Copies the directory of a node that is down, or puts that copy back. */
+/* Takes a snapshot of a directory, or puts it back while the node is down. */
 void sim_backup(struct sim *sim, uint32_t node);
 void sim_restore(struct sim *sim, uint32_t node);
+/* The same from a backup of the files, which the node can tell from the originals. */
+void sim_restore_files(struct sim *sim, uint32_t node);
 /* Creates the next ring, whose primary is @node. Waits until it is whole. */
 unsigned sim_create(struct sim *sim, uint32_t node,
 		    const struct sim_shape *shape);

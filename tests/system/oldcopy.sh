@@ -1,6 +1,6 @@
 #!/bin/bash
-# A node with an older copy of its directory ends, and does not vote. Copies of all directories
-# start, and so does a directory in whose place an empty one has waited without a vote.
+# Directories come back from backups and snapshots, and start in any order. Older copies never
+# outvote a newer one. If a snapshot has voted unnoticed, both histories stay intact.
 #
 #   tests/system/oldcopy.sh PETAL
 
@@ -15,13 +15,21 @@ source "$here/nodes.sh"
 asks() { (inside timeout "$LOOK_S" "$petal" "${@:2}" --dir "$sandbox/$1") >/dev/null 2>&1; }
 are_well() { asks 1 status && asks 2 status && asks 3 status; }
 await_well() { until_true "$READY_S" are_well || complain "not well $1"; }
-has_leader() {
-	{ (inside timeout "$LOOK_S" "$petal" status --json --dir "$sandbox/1") || :; } |
-		grep -Eq '"leader": *[12]'
-}
+shows() { grep -q "$2" <<<"$( (inside timeout "$LOOK_S" "$petal" --dir "$sandbox/$1") 2>&1)"; }
+await_shown() { until_true "$READY_S" shows "$@" || complain "node $1 does not show '$2'"; }
+is_confirmed() { asks 1 recover --confirm-loss && are_well; }
+await_confirmed() { until_true "$READY_S" is_confirmed || complain "not well $1"; }
 says() { until_true "$READY_S" grep -q "$2" "$sandbox/$1.log" || complain "node $1 lacks '$2'"; }
 save() { cp -a "$sandbox/$1" "$sandbox/$1.$2"; }
 restore() { rm -r "${sandbox:?}/$1" && cp -a "$sandbox/$1.$2" "$sandbox/$1"; }
+
+# A snapshot of a disk keeps the identity of the file by which petald tells a copy.
+roll_back() {
+	mv "$sandbox/$1/promise" "$sandbox/promise"
+	restore "$@"
+	cat "$sandbox/$1/promise" >"$sandbox/promise"
+	mv "$sandbox/promise" "$sandbox/$1"
+}
 
 start_each() {
 	for node in 1 2 3; do
@@ -36,36 +44,47 @@ await_well 'at first'
 end 1 2 3
 for node in 1 2 3; do save "$node" early; done
 start_each 'after a restart'
+asks 1 ring create first --size 64K || complain 'cannot create a ring'
+end 1 2 3
+save 1 middle
+start_each 'with a ring'
 asks 1 ring create later --size 64K || complain 'cannot create a ring'
 end 1 2 3
 for node in 1 2 3; do save "$node" late; done
 
 # Nodes 1 and 3 would be a majority.
-restore 3 early
+roll_back 3 early
 start 1
 start 3
-says 3 'is an older copy, because node 1 has seen a later state'
-! wait "${pid_of[3]}" || complain 'node 3 ended with 0'
-says 1 'node 3 is refused, because it runs with an older copy'
-end 1
-! launch 3 || complain 'node 3 starts while no other node can tell'
-! wait "${pid_of[3]}" || complain 'node 3 ended with 0'
-{ (inside "$petal" doctor --config "$sandbox/3.conf") || :; } | grep -q '^fault.*older copy' ||
-	complain 'petal doctor does not find the older copy'
+says 3 'was restored (another node has seen a later state'
+says 3 'no vote until it has heard from node 2'
+await_shown 1 'NO LEADER'
+start 2
+await_confirmed 'after a snapshot'
+
+# The leader of the registry goes on, and believes that the node has all entries.
+for node in 3 2; do
+	stops "$node"
+	restore "$node" early
+	start "$node"
+	await_well 'after a restore in a running cluster'
+done
+end 1 2 3
 
 # The disk of node 3 is not mounted at one boot, and node 2 is away.
-rm -r "${sandbox:?}/3"
+mv "$sandbox/3" "$sandbox/3.unmounted"
 start 1
 start 3
 says 3 "node 1 'n1' is up"
 end 1 3
-restore 3 late
+rm -r "${sandbox:?}/3"
+mv "$sandbox/3.unmounted" "$sandbox/3"
 start_each 'with the latest directory'
 
-# Node 3 waits for its journal, while an earlier petald still writes marks.
+# Node 3 waits for its journal, while an earlier petald still writes its lineage.
 end 1 2 3
-mv "$sandbox/3/marks" "$sandbox/marks"
-cp "$sandbox/3.early/marks" "$sandbox/3"
+mv "$sandbox/3/lineage" "$sandbox/lineage"
+cp "$sandbox/3.early/lineage" "$sandbox/3"
 exec 9<"$sandbox/3/journal.0"
 flock 9
 (inside "$petald" --config "$sandbox/3.conf" --allow-same-host) 9<&- 2>>"$sandbox/3.log" &
@@ -75,26 +94,53 @@ latest_us=$((${EPOCHREALTIME//[.,]/} + 1000000))
 until grep -q nanosleep "/proc/${pid_of[3]}/wchan" || ((${EPOCHREALTIME//[.,]/} > latest_us)); do
 	:
 done
-mv "$sandbox/marks" "$sandbox/3"
+mv "$sandbox/lineage" "$sandbox/3"
 exec 9<&-
 start 1
 start 2
 await_well 'after a wait for the journal'
+! grep 'was restored' "$sandbox/3.log" || complain 'node 3 takes itself for a copy'
 
 end 1 2 3
 for node in 1 2 3; do restore "$node" early; done
 start_each 'after a restore of all directories'
 end 1 2 3
 
-# The copies are from different times, and the operator accepts that.
-restore 1 late
+# The copies are from three different times, and the newest one starts last.
+restore 1 middle
 restore 2 late
 restore 3 early
-rm "$sandbox"/[123]/marks*
-# As docs/operations.md says, the oldest copy starts after the election.
 start 1
-start 2
-until_true "$READY_S" has_leader || complain 'nodes 1 and 2 elect nobody'
 start 3
-await_well 'without marks'
+says 1 'no vote until it has heard from node 2'
+start 2
+await_shown 3 'FAULT.*ring later may have lost records'
+await_confirmed 'after a restore from different times'
+await_shown 3 'may have been lost.*(confirmed)'
+
+# Each side deletes a ring. Node 1 cannot know that node 3 has run since its snapshot.
+end 1 2 3
+save 3 common
+start 2
+start 3
+await_made asks 2 ring delete later --yes
+end 2 3
+save 3 forked
+roll_back 3 common
+start 1
+start 3
+await_made asks 1 ring delete first --yes
+start 2
+await_shown 1 'histories of nodes n1 and n2 have diverged'
+await_shown 2 'histories of nodes n2 and n3 have diverged'
+await_shown 1 'ring later: member n2'
+
+# The operator chooses the history of node 2.
+end 1 2 3
+roll_back 3 forked
+mv "$sandbox/1" "$sandbox/1.given-up"
+for node in 1 2 3; do start "$node"; done
+await_confirmed 'with one history'
+await_shown 1 '^ring  *first'
+! shows 1 '^ring  *later' || complain 'the histories are mixed'
 end 1 2 3

@@ -1,1 +1,2 @@
 # Additions to the tables of tests/meson.build.
+scenes += ['doubts']

@@ -25,7 +25,7 @@
  * earlier must be kept for longer.
  *
  * Chosen by -D, see README.md: the level, MEM2, MEM3 or DISK2; NODES; EPOCHS,
- * APPENDS, LOSSES (memory lost) and RESTARTS (memory kept) at most; RECYCLE;
+ * APPENDS, LOSSES (memory lost) and RESTARTS (memory kept) at most; RECYCLE; FLIP;
  * and one rule that is left out, WITHOUT_name, or one goal, GOAL_name.
  */
 
@@ -101,6 +101,16 @@ byte reused[NODES];                    /* by the segment of this epoch */
 #define TRIMMED trimmed
 #else
 #define TRIMMED 0
+#endif
+
+#ifdef FLIP
+byte flips;
+byte doubted;                          /* a set of petals */
+#endif
+#if defined(FLIP) && !defined(WITHOUT_DOUBT)
+#define SURE(x) (1 - IN(doubted, x))
+#else
+#define SURE(x) 1
 #endif
 
 /* Scratch, 0 between two steps. */
@@ -317,7 +327,7 @@ inline reply(x, e)
 	:: IN(ELECTORATE(s), x) &&
 #endif
 	   replies[e] < REPLIES ->
-		replies[e]++;
+		replies[e] = replies[e] + SURE(x);
 		if
 		:: best[e] == NOBODY -> best[e] = x
 		:: else ->
@@ -540,6 +550,32 @@ inline lose(x)
 #endif
 }
 
+#ifdef FLIP
+/* A start drops the last record of a disk, which may have acknowledged it. */
+inline flip(x)
+{
+	flips++;
+	doubted = BIT(x);
+	l = LSNS - 1;
+	do
+	:: l > 0 && disk[x].at[l] == 0 -> l--
+	:: else -> break
+	od;
+	disk[x].at[l] = 0;
+	lose(x)
+}
+
+/* The doubt ends when the disk has the log of an open epoch. */
+inline trust(x, e)
+{
+	is_done = true;
+	for (l : 0 .. LSNS - 1) {
+		is_done = is_done && disk[x].at[l] == memory[primary[e]].at[l]
+	};
+	doubted = (is_done -> 0 : doubted)
+}
+#endif
+
 /* petald alone is gone; the segments are there when it is back. */
 inline restart(x)
 {
@@ -638,7 +674,7 @@ inline check()
 		:: told.at[l] == s && l >= TRIMMED ->
 			count = 0;
 			for (n : 0 .. NODES - 1) {
-				count = count + (IN(ELECTORATE(s), n) &&
+				count = count + (IN(ELECTORATE(s), n) && SURE(n) &&
 						 KEPT[n].at[l] != s)
 			};
 			assert(count < REPLIES)
@@ -751,6 +787,11 @@ proctype petal(byte me)
 	:: d_step { MINE > 0 -> persist(ME); check() }
 #endif
 	:: d_step { losses < LOSSES -> lose(ME); check() }
+#ifdef FLIP
+	:: d_step { losses < LOSSES && flips == 0 -> flip(ME); check() }
+	:: d_step { IN(doubted, ME) && OPEN(MINE) && SERVES(THEIRS, MINE) ->
+		trust(ME, MINE); check() }
+#endif
 	:: d_step { restarts < RESTARTS -> restart(ME); check() }
 	:: d_step { LEARNS && joined[ME] == 0 -> join(ME, epoch); check() }
 	:: d_step { LEARNS && joined[ME] != 0 -> admit(ME, epoch); check() }

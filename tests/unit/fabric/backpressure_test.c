@@ -77,12 +77,18 @@ static void jammed_ring__grows_by_itself(void **state)
 	sim_put(sim, index, 500, PETAL_LEVEL_MEM2);
 	ring->takes = true;
 	sim_programs_wake(ring);
-	while (slot->primary.accepted.pos - slot->primary.trim_pos <
-	       KIB(252) - 128) {
+	for (unsigned still_ms = 0; still_ms < 100;) {
+		uint64_t pos = slot->primary.accepted.pos;
+
 		assert_true(sim_now_ns(sim) < SIM_PATIENCE_NS);
 		for (unsigned i = 0; i < SIM_PROGRAMS; i++)
 			ring->programs[i].handle.promised = true;
 		sim_run(sim, PETAL_MS(1));
+		still_ms = pos == slot->primary.accepted.pos &&
+					   pos - slot->primary.trim_pos >=
+						   KIB(252) - 128
+				   ? still_ms + 1
+				   : 0;
 	}
 	sim_kill(sim, 1, SIM_POWER);
 	assert_int_equal(sim_take(sim, index), 500);

@@ -183,6 +183,11 @@ static void last_memory_is_out_of_reach__disks_go_on_and_report_a_loss(void)
 	sim_disk(sim, last, SIM_DISK_HUNG);
 	sim_put(sim, RING, BATCH, PETAL_LEVEL_MEM3);
 	sim_isolate(sim, first, true);
+	/* The writes in flight end, because a torn one would make the disks wait. */
+	sim_disk(sim, other, SIM_DISK_WELL);
+	sim_disk(sim, last, SIM_DISK_WELL);
+	sim_kill(sim, other, SIM_PROCESS);
+	sim_kill(sim, last, SIM_PROCESS);
 	sim_kill(sim, other, SIM_POWER);
 	sim_kill(sim, last, SIM_POWER);
 	sim_start(sim, other);

@@ -32,7 +32,7 @@ static void assert_recovered(void)
 	assert_true(config()->loss.epoch > 1);
 }
 
-static void two_disks__are_enough(void)
+static void two_intact_disks__are_enough(void)
 {
 	for (uint32_t late = 1; late <= 3; late++) {
 		if (late > 1)
@@ -40,6 +40,9 @@ static void two_disks__are_enough(void)
 		begin_loaded();
 		power_off();
 		start_all_but(late);
+		/* A torn batch may have been acknowledged: see doubts_test.c. */
+		if (sim_marks(sim, "has dropped its newest batches") > 0)
+			sim_start(sim, late);
 		assert_recovered();
 		sim_start(sim, late);
 		assert_whole(sim, RING);
@@ -134,7 +137,7 @@ static void kept_memory_without_the_ring__speaks_by_its_disk(void)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		SCENE(two_disks__are_enough),
+		SCENE(two_intact_disks__are_enough),
 		SCENE(power__goes_again_and_again),
 		SCENE(new_disk__has_no_vote_until_it_is_filled),
 		SCENE(one_disk__waits_for_an_operator),

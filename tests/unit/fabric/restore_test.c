@@ -199,6 +199,22 @@ static void checked__what_cannot_be_read_may_be_ours(void **state)
 #define BATCH (24 * EXTENT)
 #define TO (3 * BATCH)
 
+static void make_batch(uint8_t *data, struct petal_record_cursor *at)
+{
+	uint64_t to_pos = at->pos + BATCH;
+
+	while (at->pos < to_pos) {
+		struct petal_record_durable *record =
+			(void *)(data + at->pos % PETAL_LOG_DATA_BYTES_MIN);
+
+		memset((void *)record, 0, EXTENT);
+		record->record.length = EXTENT - PETAL_RECORD_HEADER_BYTES;
+		record->payload_crc =
+			petal_record_payload_crc(record, record->record.length);
+		petal_record_stamp(record, at);
+	}
+}
+
 static void journal_batch(struct fixture *f, struct petal_record_cursor *at)
 {
 	struct petal_journal_range range = {
@@ -210,16 +226,7 @@ static void journal_batch(struct fixture *f, struct petal_record_cursor *at)
 	};
 	struct petal_journal_done done;
 
-	while (at->pos < range.to_pos) {
-		struct petal_record_durable *record =
-			(void *)(f->data + at->pos % PETAL_LOG_DATA_BYTES_MIN);
-
-		memset((void *)record, 0, EXTENT);
-		record->record.length = EXTENT - PETAL_RECORD_HEADER_BYTES;
-		record->payload_crc =
-			petal_record_payload_crc(record, record->record.length);
-		petal_record_stamp(record, at);
-	}
+	make_batch(f->data, at);
 	range.to_lsn = at->lsn;
 	assert_ok(petal_journal_append(f->d->journal, &range));
 	while (petal_journal_poll(f->d->journal, &done, 1) == 0)
@@ -377,8 +384,7 @@ static void journal__a_log_that_was_given_up_is_silent(void **state)
 	from.lsn += TO / EXTENT;
 	petal_backup_start(&ring.backup, &from, from.pos, NULL);
 	to = from;
-	to.pos += BATCH;
-	to.lsn += BATCH / EXTENT;
+	make_batch(ring.log.data, &to);
 	ring.journaling = true;
 	for (unsigned i = 0; i < 2; i++) {
 		f->d->now_ns += PETAL_S(2);
@@ -410,8 +416,7 @@ static void journal__keeps_room_for_a_resized_ring(void **state)
 	assert_true(daemon_space_leaves_room(&other, &range));
 	disk->data_bytes *= 2;
 	to = from;
-	to.pos += BATCH;
-	to.lsn += BATCH / EXTENT;
+	make_batch(ring->log.data, &to);
 	assert_ok(daemon_disks_journal(ring, &from, &to,
 				       to.pos + PETAL_JOURNAL_BYTES_MIN / 2));
 	assert_false(daemon_space_leaves_room(&other, &range));
@@ -616,7 +621,9 @@ static void end__file_that_makes_no_sense_says_nothing(void **state)
 		/* The last one does make sense. */
 		assert_int_equal(lacks(f, LAST_EPOCH, LAST_LSN),
 				 i + 1 == count ? 0 : PETAL_FAILOVER_UNKNOWN);
-		assert_int_equal(access(path, F_OK), -1);
+		assert_int_equal(f->d->world.files.read(f->d, "ended",
+							&(char){ 0 }, 1),
+				 0);
 	}
 }
 

@@ -110,7 +110,7 @@ static void hung_disk__holds_back_only_disk3(void **state)
 	sim_close(sim);
 }
 
-static void older_copy__is_refused(void **state)
+static void older_copy__catches_up(void **state)
 {
 	struct sim *sim = sim_open(&(struct sim_options){ 0 });
 
@@ -123,8 +123,8 @@ static void older_copy__is_refused(void **state)
 	sim_restore(sim, 2);
 	sim_start(sim, 2);
 	sim_run(sim, PETAL_S(1));
-	assert_false(sim_is_up(sim, 2));
-	assert_marked(sim, "is an older copy");
+	assert_marked(sim, "another node has seen a later state of it");
+	assert_marked(sim, "n2: this node has caught up");
 	sim_close(sim);
 }
 
@@ -227,7 +227,7 @@ int main(void)
 		cmocka_unit_test(
 			member__is_not_removed_at_a_node_without_the_ring),
 		cmocka_unit_test(hung_disk__holds_back_only_disk3),
-		cmocka_unit_test(older_copy__is_refused),
+		cmocka_unit_test(older_copy__catches_up),
 		cmocka_unit_test(new_member__keeps_its_log_over_restarts),
 		cmocka_unit_test(log_from_a_disk__does_not_go_on_alone),
 		cmocka_unit_test(

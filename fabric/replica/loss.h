@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_LOSS_H
+#define PETAL_FABRIC_REPLICA_LOSS_H
+
+#include "fabric/replica/state.h"
+
+/**
+ * DOC: loss - a ring's warning that acknowledged records may be missing
+ *
+ * A recovery that may lose records first marks its epoch provisionally, so that the next candidate
+ * knows of the risk. When the epoch has its log, the mark is withdrawn, and a real loss is added.
+ *
+ * Always true: the warning covers every loss that no operator has confirmed. A confirmed warning
+ * stays for programs, which may have slept through the loss, but is no longer a fault.
+ */
+
+/* Marks the configuration's epoch provisionally: records from @lsn on may be missing. */
+void daemon_loss_suspect(struct petal_ring_config *config, uint64_t lsn);
+/* Takes that mark back, and leaves the warning as it was before. */
+void daemon_loss_withdraw(struct petal_ring_config *config);
+/* Adds a loss of at most @most records from @lsn on. @most may be PETAL_FAILOVER_UNKNOWN. */
+void daemon_loss_add(struct petal_ring_config *config, uint64_t lsn,
+		     uint64_t most);
+/* Whether the ring has a warning that an operator has yet to confirm. */
+bool daemon_loss_is_unconfirmed(const struct petal_ring_config *config);
+/* Serves the request "ring-confirm-loss". */
+void daemon_loss_confirm(struct replica *d, struct daemon_client *client,
+			 const char *name, const json_t *request);
+
+#endif

@@ -1,0 +1,464 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/replica/rejoin.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+#include "fabric/config/quote.h"
+#include "fabric/replica/roles.h"
+#include "fabric/replica/say.h"
+#include "fabric/replica/send.h"
+#include "fabric/replica/swaps.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define LOOK_NS PETAL_MS(5)
+#define WRITE_NS PETAL_MS(200) /* between two writes of the file */
+#define STAMP_NS PETAL_S(60)
+/* While a node is away, this disk may be one of only two with the latest records. */
+#define STAMP_SOON_NS PETAL_S(1)
+#define NO_REVISION UINT64_MAX
+
+static uint32_t node_at(const struct replica *d, unsigned i)
+{
+	return d->config.nodes[i].member.node;
+}
+
+static bool is_met(const struct replica *d, uint32_t node)
+{
+	const struct daemon_peer *peer = &d->peers[node];
+
+	return node == d->config.self ||
+	       (peer->up && peer->version != 0 && !peer->shunned);
+}
+
+static bool is_voter(const struct replica *d, uint32_t node)
+{
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		if (node_at(d, i) == node)
+			return d->config.nodes[i].votes;
+	}
+	return false;
+}
+
+static bool is_waiting(const struct replica *d)
+{
+	return d->rejoin.known.is_restored && !d->rejoin.has_target;
+}
+
+static void show(struct replica *d)
+{
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		uint32_t node = node_at(d, i);
+
+		if (d->peers[node].up && d->peers[node].has_marks)
+			daemon_send_about(d, node);
+	}
+}
+
+/* The registry's peers. */
+
+static bool must_bar(const struct replica *d, const struct daemon_kin *kin)
+{
+	const struct daemon_rejoin *r = &d->rejoin;
+
+	return kin->has_diverged || kin->is_stale || is_waiting(d) ||
+	       (r->known.is_restored && r->known.revision < r->target &&
+		kin->revision < r->target);
+}
+
+static void tell_registry(struct replica *d)
+{
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		uint32_t node = node_at(d, i);
+		struct daemon_kin *kin = &d->peers[node].lineage;
+
+		if (node == d->config.self ||
+		    kin->is_barred == must_bar(d, kin))
+			continue;
+		kin->is_barred = !kin->is_barred;
+		d->world.registry.bar(d->registry, node, kin->is_barred);
+	}
+}
+
+static void note_start(struct replica *d)
+{
+	for (unsigned i = 0; i < d->config.node_count; i++)
+		d->peers[node_at(d, i)].lineage.is_stale =
+			!is_met(d, node_at(d, i));
+}
+
+/* A restored directory. */
+
+static void begin_restore(struct replica *d, const char *why)
+{
+	struct daemon_rejoin *r = &d->rejoin;
+
+	r->known.is_restored = r->is_dirty = true;
+	tell_registry(d);
+	d->world.registry.doubt(d->registry);
+	petal_promise_doubt(&d->promise);
+	daemon_doubts_restored(d);
+	replica_say(
+		d, DAEMON_WARNING,
+		"the directory %s was restored (%s): this node votes when it "
+		"has compared its state with the other nodes",
+		PETAL_QUOTED(d->config.dir), why);
+}
+
+static uint64_t latest_revision(const struct replica *d)
+{
+	uint64_t latest = 0;
+
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		uint32_t node = node_at(d, i);
+		uint64_t revision = node == d->config.self
+					    ? d->rejoin.known.revision
+					    : d->peers[node].lineage.revision;
+
+		if (d->config.nodes[i].votes && is_met(d, node) &&
+		    revision != NO_REVISION && revision > latest)
+			latest = revision;
+	}
+	return latest;
+}
+
+/* Whether every majority that this node has belonged to has a member here that remembers it. */
+static bool is_covered(const struct replica *d)
+{
+	unsigned voters = 0, intact = 0;
+
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		uint32_t node = node_at(d, i);
+
+		voters += d->config.nodes[i].votes;
+		intact += d->config.nodes[i].votes && node != d->config.self &&
+			  is_met(d, node) &&
+			  !d->peers[node].lineage.is_restored;
+	}
+	return 2 * intact > voters;
+}
+
+unsigned daemon_rejoin_awaited(const struct replica *d, uint32_t *ret_nodes,
+			       unsigned room)
+{
+	unsigned count = 0;
+
+	for (unsigned i = 0;
+	     is_waiting(d) && i < d->config.node_count && count < room; i++) {
+		uint32_t node = node_at(d, i);
+		const struct daemon_kin *kin = &d->peers[node].lineage;
+
+		if (!is_met(d, node) && !daemon_nodes_is_client(d, node) &&
+		    !kin->has_diverged &&
+		    !(kin->is_ahead && kin->revision > latest_revision(d)))
+			ret_nodes[count++] = node;
+	}
+	return count;
+}
+
+void daemon_rejoin_decide(struct replica *d)
+{
+	d->rejoin.target = latest_revision(d);
+	d->rejoin.is_covered = is_covered(d);
+	d->rejoin.has_target = true;
+	note_start(d);
+}
+
+static void step_restore(struct replica *d)
+{
+	struct daemon_rejoin *r = &d->rejoin;
+	uint32_t node;
+
+	if (is_waiting(d) &&
+	    (is_covered(d) || daemon_rejoin_awaited(d, &node, 1) == 0))
+		daemon_rejoin_decide(d);
+	if (!r->has_target || !r->is_living || !d->checked ||
+	    d->are_doubts_dirty)
+		return;
+	r->known.is_restored = r->has_target = false;
+	r->is_dirty = true;
+	replica_say(
+		d, DAEMON_NOTICE,
+		"this node has caught up with the registry after its restore");
+	show(d);
+}
+
+int daemon_rejoin_open(struct replica *d)
+{
+	struct daemon_lineages *known = &d->rejoin.known;
+	int length = d->world.files.read(d, DAEMON_LINEAGE_FILE, known,
+					 sizeof(*known));
+	int err = length < 0 ? length
+			     : daemon_lineages_check(known, (size_t)length);
+
+	if (err == -PETAL_EVERSION) {
+		replica_say(d, DAEMON_ERROR,
+			    "'%s/" DAEMON_LINEAGE_FILE
+			    "' has version %u, expected 1",
+			    d->config.dir, known->version);
+		return err;
+	}
+	if (err < 0)
+		*known = (struct daemon_lineages){ .count = 1 };
+	known->at[0].node = d->config.self;
+	d->rejoin.shown = known->at[0];
+	if (err < 0 && err != -ENOENT)
+		begin_restore(d, "or its file '" DAEMON_LINEAGE_FILE
+				 "' is damaged");
+	else if (known->is_restored)
+		begin_restore(d, "as an earlier start has found");
+	else if (known->birth != 0 && d->birth != 0 && known->birth != d->birth)
+		begin_restore(d, "its files are copies");
+	known->birth = d->birth;
+	return 0;
+}
+
+/* Stamps. */
+
+static void stamp(struct replica *d)
+{
+	struct daemon_rejoin *r = &d->rejoin;
+
+	daemon_lineage_stamp(&r->known.at[0], d->world.day_ns(d),
+			     !r->is_living);
+	r->stamp_ns = d->now_ns;
+	r->journaled_bytes = d->journaled_bytes;
+	r->is_dirty = true;
+}
+
+static void begin_life(struct replica *d)
+{
+	struct daemon_rejoin *r = &d->rejoin;
+
+	if (r->is_living || is_waiting(d) ||
+	    d->world.registry.leader(d->registry) == 0)
+		return;
+	/* This directory has replaced the earlier one safely, whatever absent nodes know. */
+	if (!r->known.has_lived || r->is_covered)
+		r->known.at[0].count = 0;
+	stamp(d);
+	r->known.has_lived = r->is_living = true;
+	r->write_ns = 0;
+	note_start(d);
+}
+
+static bool is_any_away(const struct replica *d)
+{
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		if (!is_met(d, node_at(d, i)) &&
+		    !daemon_nodes_is_client(d, node_at(d, i)))
+			return true;
+	}
+	return false;
+}
+
+static void step_life(struct replica *d)
+{
+	struct daemon_rejoin *r = &d->rejoin;
+	uint64_t revision = daemon_swaps_revision(d);
+
+	/* A registry that starts goes through its earlier revisions again. */
+	if (revision > r->known.revision ||
+	    (d->checked && revision != r->known.revision)) {
+		r->known.revision = revision;
+		stamp(d);
+	} else if (r->journaled_bytes != d->journaled_bytes &&
+		   d->now_ns >= r->stamp_ns + (is_any_away(d) ? STAMP_SOON_NS
+							      : STAMP_NS)) {
+		stamp(d);
+	}
+}
+
+/* The file. It shares its writer with the marks. */
+
+static void begin_write(struct replica *d)
+{
+	struct daemon_rejoin *r = &d->rejoin;
+
+	if (!r->is_dirty || r->is_writing || d->witness.is_writing)
+		return;
+	r->image = r->known;
+	r->write_ns = d->now_ns + WRITE_NS;
+	r->is_writing = d->world.files.begin_replace(
+				d, DAEMON_LINEAGE_FILE, &r->image,
+				daemon_lineages_seal(&r->image)) == 0;
+	r->is_dirty = !r->is_writing;
+}
+
+/* Return: 1 if the disk has got a new stamp of this node; 0; or the error of the write. */
+static int end_write(struct replica *d)
+{
+	struct daemon_rejoin *r = &d->rejoin;
+	int err = r->is_writing ? d->world.files.end_replace(d) : -EINPROGRESS;
+
+	if (err == -EINPROGRESS)
+		return 0;
+	r->is_writing = false;
+	if (err < 0 || !daemon_lineage_is_later(&r->image.at[0], &r->shown))
+		return err;
+	r->shown = r->image.at[0];
+	return 1;
+}
+
+void daemon_rejoin_step(struct replica *d)
+{
+	struct daemon_rejoin *r = &d->rejoin;
+	int outcome;
+
+	if (d->now_ns < r->look_ns && r->is_living)
+		return;
+	r->look_ns = d->now_ns + LOOK_NS;
+	outcome = end_write(d);
+	r->is_dirty |= outcome < 0;
+	if (outcome > 0)
+		show(d);
+	begin_life(d);
+	if (r->is_living)
+		step_life(d);
+	step_restore(d);
+	tell_registry(d);
+	if (d->now_ns >= r->write_ns)
+		begin_write(d);
+}
+
+void daemon_rejoin_close(struct replica *d)
+{
+	end_write(d);
+	begin_write(d);
+}
+
+/* The lineages of a peer. */
+
+static struct daemon_lineage *find(struct daemon_lineages *known, uint32_t node)
+{
+	for (uint32_t i = 0; i < known->count; i++) {
+		if (known->at[i].node == node)
+			return &known->at[i];
+	}
+	return NULL;
+}
+
+/* If the table is full, a node that has left the cluster gives up its entry. */
+static struct daemon_lineage *add(struct replica *d, uint32_t node)
+{
+	struct daemon_lineages *known = &d->rejoin.known;
+	uint32_t i = known->count < PETAL_MEMBER_MAX ? known->count : 1;
+
+	while (i < known->count &&
+	       petal_member_find(&d->members, known->at[i].node) != NULL)
+		i++;
+	if (i == PETAL_MEMBER_MAX ||
+	    petal_member_find(&d->members, node) == NULL)
+		return NULL;
+	known->count += i == known->count;
+	known->at[i] = (struct daemon_lineage){ .node = node };
+	return &known->at[i];
+}
+
+/* The node of which the two sides know different pasts; 0: none. */
+static uint32_t find_fork(struct replica *d,
+			  const struct daemon_lineages *theirs)
+{
+	for (uint32_t i = 0; i < theirs->count; i++) {
+		const struct daemon_lineage *ours =
+			find(&d->rejoin.known, theirs->at[i].node);
+
+		if (ours != NULL &&
+		    daemon_lineage_diverges(ours, &theirs->at[i]))
+			return ours->node;
+	}
+	return 0;
+}
+
+static bool is_behind(const struct daemon_lineages *node,
+		      const struct daemon_lineages *witness)
+{
+	for (uint32_t i = 0; node->has_lived && i < witness->count; i++) {
+		if (witness->at[i].node == node->at[0].node)
+			return daemon_lineage_is_later(&witness->at[i],
+						       &node->at[0]);
+	}
+	return false;
+}
+
+static void merge(struct replica *d, const struct daemon_lineages *theirs)
+{
+	for (uint32_t i = 0; i < theirs->count; i++) {
+		const struct daemon_lineage *one = &theirs->at[i];
+		struct daemon_lineage *ours = find(&d->rejoin.known, one->node);
+
+		if (ours == NULL)
+			ours = add(d, one->node);
+		if (ours == NULL || !daemon_lineage_is_later(one, ours))
+			continue;
+		if (one->lives[0].begin_ns != ours->lives[0].begin_ns)
+			note_start(d);
+		*ours = *one;
+		d->rejoin.is_dirty = true;
+	}
+}
+
+static void compare(struct replica *d, uint32_t peer,
+		    const struct daemon_lineages *theirs)
+{
+	struct daemon_kin *kin = &d->peers[peer].lineage;
+	struct daemon_lineages *known = &d->rejoin.known;
+	uint32_t fork = find_fork(d, theirs);
+
+	if (fork != 0 && !kin->has_diverged)
+		replica_say(
+			d, DAEMON_ERROR,
+			"node %" PRIu32
+			" is refused, because its history has diverged from "
+			"this node's: node %" PRIu32
+			" has voted with an older copy of its "
+			"directory. Both sides keep their data. To give one side up, "
+			"rename the directories of its nodes, and start them again",
+			peer, fork);
+	kin->has_diverged = fork != 0;
+	if (kin->has_diverged)
+		return;
+	kin->revision = theirs->revision;
+	kin->is_restored = theirs->is_restored || is_behind(theirs, known);
+	if (!known->is_restored && is_behind(known, theirs)) {
+		begin_restore(d, "another node has seen a later state of it");
+		show(d);
+	}
+	/* The voters may go on from before its state. Its later stamps will then show the fork. */
+	kin->is_ahead = known->is_restored && !d->rejoin.is_living &&
+			!is_voter(d, peer) &&
+			kin->revision > latest_revision(d);
+	if (!kin->is_ahead)
+		merge(d, theirs);
+}
+
+bool daemon_rejoin_compare(struct replica *d, uint32_t peer,
+			   const struct daemon_lineages *theirs)
+{
+	struct daemon_kin *kin = &d->peers[peer].lineage;
+
+	begin_life(d);
+	if (theirs != NULL)
+		compare(d, peer, theirs);
+	else
+		*kin = (struct daemon_kin){ .revision = NO_REVISION,
+					    .is_barred = kin->is_barred };
+	kin->is_stale = kin->has_diverged || kin->is_ahead;
+	tell_registry(d);
+	return !kin->is_stale;
+}
+
+json_t *daemon_rejoin_json(const struct replica *d)
+{
+	json_t *refused = json_array();
+
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		if (d->peers[node_at(d, i)].lineage.has_diverged)
+			json_array_append_new(refused,
+					      json_integer(node_at(d, i)));
+	}
+	return json_pack("{s:b, s:b, s:o}", "restored",
+			 d->rejoin.known.is_restored, "diverged",
+			 json_array_size(refused) > 0, "refuses", refused);
+}

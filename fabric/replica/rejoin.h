@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_REJOIN_H
+#define PETAL_FABRIC_REPLICA_REJOIN_H
+
+#include "fabric/replica/state.h"
+
+/**
+ * DOC: rejoin - a restored node joins again, and diverged nodes refuse each other
+ *
+ * A node knows that its directory is restored if the files are copies, or if a peer knows a later
+ * stamp of it (lineage.h). It has forgotten votes, promises and records. So:
+ *
+ * 1. Its registry talks to nobody until the node has met a majority of voters that are not
+ *    restored, or else all nodes that store rings. The order of starts does not matter.
+ * 2. It then talks only to nodes with the latest revision that these voters had, or to all if it
+ *    has that revision itself. So older copies cannot elect each other.
+ * 3. It opens no ring before its registry has caught up, and its disk is in doubt (doubts.h).
+ *
+ * A snapshot of a whole disk looks like a power cut. If it finds a majority without any node that
+ * knows better, the history forks. The two sides then refuse each other, on the wire and in the
+ * registry, and each keeps its data. A fork needs a start, so after any node's start, the registry
+ * talks to an absent peer only when their lineages have been compared again.
+ *
+ * Rejected: waiting for all nodes at each start, because two of three nodes could not start then.
+ */
+
+/* Reads the lineages, when the registry is open. Return: 0, or -PETAL_EVERSION, which is logged. */
+int daemon_rejoin_open(struct replica *d);
+/*
+ * Compares the lineages of a peer with ours, and learns from them. @theirs is NULL for a release
+ * before 0.4.0. False: the peer is refused.
+ */
+bool daemon_rejoin_compare(struct replica *d, uint32_t peer,
+			   const struct daemon_lineages *theirs);
+void daemon_rejoin_step(struct replica *d);
+/* Lists up to @room nodes for which this restored node waits, and returns their number. */
+unsigned daemon_rejoin_awaited(const struct replica *d, uint32_t *ret_nodes,
+			       unsigned room);
+/* Ends that wait, and goes on with the nodes that are there. */
+void daemon_rejoin_decide(struct replica *d);
+/* The object "lineage" of the status. */
+json_t *daemon_rejoin_json(const struct replica *d);
+/* Writes the last changes before the end. Call it again while it is writing. */
+void daemon_rejoin_close(struct replica *d);
+
+#endif
