@@ -469,7 +469,7 @@ static bool all_have_dedup(const struct opening *opening)
 {
 	return opening->has_dedup &&
 	       petal_load(&opening->ring.log.marks->all_have_dedup,
-			  PETAL_RELAXED) != 7;
+			  PETAL_RELAXED) != 0;
 }
 
 /* An older node may come or go within an epoch. */

@@ -516,6 +516,9 @@ void opening_send(struct opening *opening)
 	send_both(opening);
 	is_full = !client_list_is_empty(&opening->held_acks) ||
 		  !client_list_is_empty(&opening->held_puts);
+	/* A held call that has expired ends after its inquiry, and still needs the reason. */
+	is_full |= petal_client_waits(client) == -EAGAIN &&
+		   !client_list_is_empty(&opening->inquiries);
 	opening->wants_poll |= is_full;
 	if (is_full != (petal_client_waits(client) == -EAGAIN) ||
 	    (is_full &&

@@ -46,3 +46,17 @@ uint32_t daemon_memos_tag(void *self)
 	ring->daemon->world.random(ring->daemon, &random, sizeof(random));
 	return (uint32_t)(1 + random % INT32_MAX) << 1;
 }
+
+/* The same nodes count. Deduplication came with the release that tells its lineage. */
+bool daemon_memos_all_have_dedup(void *self)
+{
+	const struct daemon_ring *ring = self;
+
+	for (unsigned i = 0; i < PETAL_WIRE_PEER_MAX; i++) {
+		const struct daemon_peer *peer = &ring->daemon->peers[i];
+
+		if (peer->lacks_stamps || peer->lineage.revision == UINT64_MAX)
+			return false;
+	}
+	return true;
+}

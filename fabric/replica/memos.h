@@ -17,5 +17,6 @@ void daemon_memos_open(struct replica *d);
 struct petal_memo_day daemon_memos_day(void *self);
 uint64_t daemon_memos_now_ns(void *self);
 uint32_t daemon_memos_tag(void *self);
+bool daemon_memos_all_have_dedup(void *self);
 
 #endif
