@@ -99,13 +99,6 @@ static bool check_output(struct opening *opening,
 	return false;
 }
 
-/* Another copy of such a call may have been given up, and later calls may have passed it then. */
-static bool is_late(struct petal_client_call *call)
-{
-	return client_state(call)->is_cancelled ||
-	       call->deadline_ns <= petal_clock_now_ns();
-}
-
 void opening_forward(struct opening *opening, struct petal_client_call *call)
 {
 	for (unsigned i = 0; i < call->output_count; i++) {
@@ -116,7 +109,7 @@ void opening_forward(struct opening *opening, struct petal_client_call *call)
 	if (call->output_count == 0 && call->receipt_count == 0)
 		opening_end(opening, call, 0, NULL);
 	else if (opening_is_named(opening, call) && call->for_ns != 0)
-		opening_inquire(opening, call, is_late(call) ? -EAGAIN : 0);
+		opening_inquire(opening, call, 0);
 	else if (!client_list_is_empty(&opening->inquiries))
 		opening_enter(&opening->inquiries, call);
 	else
@@ -132,7 +125,7 @@ static void fail(struct opening *opening, struct petal_client_call *call,
 	client_state(call)->is_doubtful |= err == -EALREADY;
 	if (opening_is_named(opening, call))
 		opening_inquire(opening, call,
-				err == -EALREADY ? -ENODATA : err);
+				err == -EALREADY ? -ETIMEDOUT : err);
 	else
 		opening_end(opening, call, err, NULL);
 }

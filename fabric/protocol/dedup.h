@@ -23,6 +23,9 @@
  *
  *    | memo's head 24 | petal_dedup_snapshot 24 | petal_dedup_copy, 32 each |
  *
+ * One front may give a put up at its deadline and go on with the next, while another copy of it is
+ * still in flight. So the primary also drops a put that a later one of its producer has passed.
+ *
  * A snapshot has a limited size, so the table may have to forget its oldest entries. The horizon
  * is the time of the newest forgotten one. A repeated call says how long ago it was first sent.
  * Ages do not grow between a snapshot and the next epoch, so no clock can move the horizon back.

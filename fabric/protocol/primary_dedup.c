@@ -46,17 +46,23 @@ int primary_read_calls(const struct petal_mpsc_view *view,
 	ret_calls->is_single = head.count == 1 && ret_calls->at[0].more == 0;
 	if (!ret_calls->is_single && puts != txn->put_count)
 		return -EINVAL;
+	ret_calls->is_ordered = txn->ack_count == 0;
 	ret_calls->count = head.count;
 	return 0;
 }
 
 static bool is_new(const struct petal_primary *p,
-		   const struct petal_dedup_calls *calls, uint32_t n)
+		   const struct petal_dedup_calls *calls, uint32_t n,
+		   bool is_ordered)
 {
+	struct petal_dedup_calls one = *calls;
 	struct petal_dedup_place place;
 
-	return petal_dedup_find(&p->dedup.table, calls->producer,
-				calls->number + n, 0, &place) == -ENOENT;
+	one.number += n;
+	if (is_ordered)
+		return petal_dedup_is_next(&p->dedup.table, &one);
+	return petal_dedup_find(&p->dedup.table, calls->producer, one.number, 0,
+				&place) == -ENOENT;
 }
 
 int primary_check_calls(const struct petal_primary *p,
@@ -70,7 +76,7 @@ int primary_check_calls(const struct petal_primary *p,
 		if (petal_dedup_is_next(&p->dedup.table, &calls->at[i]))
 			continue;
 		for (uint32_t n = 0; n <= calls->at[i].more; n++) {
-			if (!is_new(p, &calls->at[i], n))
+			if (!is_new(p, &calls->at[i], n, calls->is_ordered))
 				return -EALREADY;
 		}
 	}
@@ -109,7 +115,7 @@ bool primary_enter_calls(struct petal_primary *p,
 		}
 		one.more = 0;
 		for (uint32_t n = 0; n <= calls->at[i].more; n++) {
-			if (is_new(p, &one, 0)) {
+			if (is_new(p, &one, 0, calls->is_ordered)) {
 				petal_dedup_add(table, &one, place, view->pos);
 			} else if (txn != NULL) {
 				drop_puts(view, txn, place.index, one.puts);

@@ -573,8 +573,9 @@ int primary_recall_known(struct petal_primary *p, uint64_t from_pos,
 
 /* The trailer of a TXN. */
 struct primary_calls {
-	uint32_t count; /* 0: there is none */
-	bool is_single; /* it has one call */
+	uint32_t count;  /* 0: there is none */
+	bool is_single;  /* it has one call */
+	bool is_ordered; /* they only put, so none may follow a later one */
 	struct petal_dedup_calls at[PETAL_DEDUP_CALLS_MAX];
 };
 

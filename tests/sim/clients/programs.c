@@ -16,6 +16,7 @@
 struct put {
 	struct petal_client_call call; /* first */
 	uint64_t begun_ns;             /* 0: the struct is free */
+	bool is_cancelled;
 	struct item *items[BATCH];
 	struct petal_output outputs[BATCH];
 };
@@ -93,13 +94,18 @@ static void on_put(struct petal_client_call *call)
 	struct program *p = call->context;
 
 	note_end(p, call, put->begun_ns);
+	judge((call->result != -ETIMEDOUT && call->result != -EAGAIN) ||
+		      put->is_cancelled ||
+		      petal_clock_now_ns() >= call->deadline_ns,
+	      "deadline", "%s gives message %u up before its deadline", p->name,
+	      put->items[0]->number);
 	for (unsigned i = 0; i < call->output_count; i++) {
 		TRACE(p, "has put message %u: %d, lsn %" PRIu64,
 		      put->items[i]->number, call->result, call->lsn);
 		judge_put(put->items[i], call, i);
 		free((void *)put->outputs[i].bytes);
 	}
-	put->begun_ns = 0;
+	*put = (struct put){ 0 };
 }
 
 static void begin_put(struct program *p, struct put *put)
@@ -139,8 +145,10 @@ void program_produce(struct program *p)
 			*(puts[i].begun_ns == 0 ? &unused : &used) = &puts[i];
 		if (used == NULL && p->wanted == 0)
 			break;
-		if (used != NULL && slips(p, 64))
+		if (used != NULL && slips(p, 64)) {
+			used->is_cancelled = true;
 			petal_client_cancel(p->client, &used->call);
+		}
 		if (unused == NULL || p->wanted == 0) {
 			petal_client_step(p->client, PETAL_CLOCK_NEVER);
 		} else if (p->burst == 0 && petal_clock_now_ns() < next_ns) {

@@ -120,6 +120,18 @@ static void late_copy__is_refused_below_the_floor(void **state)
 	assert_none(f);
 }
 
+static void late_copy__never_follows_a_later_put(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_true(put_calls(f, 1, 0, 2, 1) > 0);
+	assert_int_equal(put_calls(f, 1, 0, 1, 1), -EALREADY);
+	assert_int_equal(put_calls(f, 1, 0, 0, 4), -EALREADY);
+	fail_over(f, PETAL_S(1));
+	assert_int_equal(find(f, 1, 1, 1), -ENOENT);
+	work_off(f, 2, 4);
+}
+
 static void forward__is_entered_only_if_it_is_accepted(void **state)
 {
 	struct fixture *f = *state;
@@ -187,6 +199,7 @@ int main(void)
 		TEST(finished_put__is_known_in_each_kind_of_epoch),
 		TEST(packed_record__loses_only_its_repeated_puts),
 		TEST(late_copy__is_refused_below_the_floor),
+		TEST(late_copy__never_follows_a_later_put),
 		TEST(forward__is_entered_only_if_it_is_accepted),
 		TEST(default_ring__knows_ten_thousand_producers),
 		TEST(small_ring__never_takes_a_forgotten_call_for_new),
