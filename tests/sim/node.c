@@ -6,11 +6,10 @@
 #define NO_DESCRIPTOR \
 	INT32_MAX /* bells and signals: programs wake the node directly */
 
-#define SERVICE(node, function, ...)                                           \
-	do {                                                                   \
-		if ((node)->sim->options.service != NULL)                      \
-			(node)->sim->options.service->function(node,           \
-							       ##__VA_ARGS__); \
+#define SERVICE(node, call)                                 \
+	do {                                                \
+		if ((node)->sim->options.service != NULL)   \
+			(node)->sim->options.service->call; \
 	} while (0)
 
 /* The programs of the host. */
@@ -162,7 +161,7 @@ static void crash(struct sim_node *node, bool has_power)
 {
 	struct replica *d = node->d;
 
-	SERVICE(node, end);
+	SERVICE(node, end(node));
 	note_kept(node);
 	if (has_power && node->view.last_word != NULL)
 		node->view.last_word(node->view.last_arg);
@@ -221,7 +220,7 @@ static void end_in_order(struct sim_node *node)
 	if (node->status == 0)
 		sim_check_stop(node);
 	replica_close(d);
-	SERVICE(node, end);
+	SERVICE(node, end(node));
 	release(node, true);
 	sim_tell(node->sim, "n%u ends with status %d", node->id, node->status);
 }
@@ -236,7 +235,7 @@ static uint64_t step_stop(struct sim_node *node)
 	if (node->stage == SIM_DRAINS) {
 		node->stage = SIM_FLUSHES;
 		node->stop_ns = sim_now_ns(node->sim);
-		SERVICE(node, close);
+		SERVICE(node, close(node));
 		for (unsigned i = 0; i < d->clients_end; i++) {
 			if (d->clients[i].used)
 				replica_bury(d, &d->clients[i]);
@@ -301,7 +300,7 @@ static uint64_t step(struct sim_node *node)
 	if (node->stage <= SIM_DRAINS && has_news)
 		replica_poll_registry(d);
 	if (node->stage <= SIM_DRAINS)
-		SERVICE(node, step, has_news);
+		SERVICE(node, step(node, has_news));
 	if (node->stage == SIM_RUNS && d->stopping)
 		node->stage = SIM_DRAINS;
 	if (node->stage != SIM_RUNS)
@@ -474,7 +473,7 @@ void sim_start(struct sim *sim, uint32_t id)
 	node->stage = SIM_RUNS;
 	node->due_ns = PETAL_CLOCK_NEVER;
 	configure(node, &d->config);
-	SERVICE(node, prepare, &world);
+	SERVICE(node, prepare(node, &world));
 	assert_ok(replica_init(d, &world));
 	sim_keeper_open(node);
 	sim_disk_open(node);
@@ -491,7 +490,7 @@ void sim_start(struct sim *sim, uint32_t id)
 	} else {
 		d->wire = (struct petal_wire *)node;
 		replica_connect(d, 0, 1);
-		SERVICE(node, open);
+		SERVICE(node, open(node));
 		replica_begin(d);
 	}
 	sim_node_wake(node);
