@@ -111,7 +111,9 @@ static uint64_t resumed(const struct petal_queue *queue, uint64_t word,
 {
 	uint32_t mark = owner_of(lease) & ~PETAL_QUEUE_TAKER;
 	uint32_t present = taker_of(queue, owner_of(word));
+	bool takes_over = (taker & PETAL_QUEUE_TAKES_OVER) != 0;
 
+	taker &= ~PETAL_QUEUE_TAKES_OVER;
 	if (state_of(word) == PETAL_QUEUE_READY && missed <= 1 &&
 	    is_detached(queue, lease))
 		return word_of(PETAL_QUEUE_LEASED, mark | PETAL_QUEUE_ABSENT,
@@ -121,7 +123,7 @@ static uint64_t resumed(const struct petal_queue *queue, uint64_t word,
 		return 0;
 	if (is_detached(queue, word) || present == taker)
 		return word;
-	return present != PETAL_QUEUE_ABSENT
+	return present != PETAL_QUEUE_ABSENT && !takes_over
 		       ? 0
 		       : word_of(PETAL_QUEUE_LEASED, mark | taker,
 				 generation_of(word));

@@ -48,6 +48,9 @@ uint32_t petal_queue_taker(const struct petal_queue *queue,
 bool petal_queue_is_for(const struct petal_queue *queue,
 			const struct petal_queue_lease *lease, uint32_t taker);
 
+/* A flag in the taker of a resume: the holder itself asks, so another taker has to yield. */
+#define PETAL_QUEUE_TAKES_OVER (UINT32_C(1) << 31)
+
 /**
  * petal_queue_resume() - find a lasting lease by its message's name
  * @message: as a taker has got it, from any table. The call sets ordinal, lease and pos

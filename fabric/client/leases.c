@@ -193,6 +193,7 @@ int opening_lease(struct opening *opening, const struct petal_receipt *opaque,
 {
 	const struct receipt receipt = fields_of(opaque);
 	struct petal_log *log = &opening->ring.log;
+	uint32_t taker = opening->ring.owner;
 	struct petal_queue_found found;
 
 	if (!read_receipt(opening, opaque, ret_message))
@@ -216,8 +217,11 @@ int opening_lease(struct opening *opening, const struct petal_receipt *opaque,
 		    found.item.lsn != receipt.lsn)
 			return 0;
 	}
-	return petal_lasting_resume(log, opening->ring.owner,
-				    petal_clock_now_ns(), ret_message);
+	/* A front may have resumed the lease, for a call that the client had sent there. */
+	if (client_has_lease(opening->backend.client, opaque))
+		taker |= PETAL_QUEUE_TAKES_OVER;
+	return petal_lasting_resume(log, taker, petal_clock_now_ns(),
+				    ret_message);
 }
 
 /* Notes. */
