@@ -194,6 +194,8 @@ class Run:
                 self.meta["last"] = f"petal status at {host}"
                 self.failures.note("not well", status=status.stdout,
                                    said=status.stderr)
+                # A loss is a fault until it is confirmed. The judge decides whether it was allowed.
+                self.lab.petal(host, "recover", "--confirm-loss")
                 return False
         return True
 
