@@ -940,6 +940,8 @@ static int receive(struct session *session)
 	enum dial_stage stage = dial->stage;
 	int err = is_up(session) ? line_read(&dial->line) : dial_step(dial);
 	uint64_t now_ns = petal_clock_now_ns();
+	uint64_t silent_ns = session->silent_ns;
+	bool is_only_news = stage == DIAL_UP && !session->is_reaching;
 	struct frame frame;
 	int result;
 
@@ -956,9 +958,12 @@ static int receive(struct session *session)
 	}
 	while ((result = line_next(&dial->line, FRAME_ANSWER_MAX, &frame)) ==
 	       0) {
+		is_only_news &= frame.type == FRAME_RING;
 		result = on_frame(session, &frame, now_ns);
 		if (result < 0)
 			return result;
+		/* A front also announces epochs if nothing gets through to it. */
+		session->silent_ns = is_only_news ? silent_ns : 0;
 	}
 	return result < 0 || err < 0
 		       ? dial_lose(dial, result < 0 ? result : err)
