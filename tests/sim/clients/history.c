@@ -417,6 +417,8 @@ static bool try_failover(void)
 	met->lasting_leases += holder->held_count > 0;
 	AWAIT(holder->held_count == 0, PETAL_S(20));
 	fault_set(fault, node, false);
+	/* The take of a half-closed connection would get the task of the next trial. */
+	os_reset(os_host(node));
 	return finish_trial(TASKS);
 }
 
