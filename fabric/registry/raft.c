@@ -352,7 +352,11 @@ static raft_term leader_term(const struct raft_message *message)
 static bool is_barred(struct petal_registry *registry,
 		      const struct raft_message *message)
 {
-	return message->server_id <= PETAL_MEMBER_NODE_MAX &&
+	/* registry_raft_try() only makes a connection, whose greeting names the generation. */
+	bool is_probe = message->type == RAFT_APPEND_ENTRIES_RESULT &&
+			message->append_entries_result.term == 0;
+
+	return !is_probe && message->server_id <= PETAL_MEMBER_NODE_MAX &&
 	       petal_load(&registry->barred[message->server_id], PETAL_RELAXED);
 }
 

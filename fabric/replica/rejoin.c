@@ -14,6 +14,7 @@
 
 #define LOOK_NS PETAL_MS(5)
 #define WRITE_NS PETAL_MS(200) /* between two writes of the file */
+#define CALL_NS PETAL_S(1)
 #define STAMP_NS PETAL_S(60)
 /* While a node is away, this disk may be one of only two with the latest records. */
 #define STAMP_SOON_NS PETAL_S(1)
@@ -301,6 +302,18 @@ static int end_write(struct replica *d)
 	return 1;
 }
 
+/* A restored peer may wait for nodes that have moved or left. Our registry has the later list. */
+static void call_restored(struct replica *d)
+{
+	d->rejoin.call_ns = d->now_ns + CALL_NS;
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		uint32_t node = node_at(d, i);
+
+		if (d->peers[node].up && d->peers[node].lineage.is_restored)
+			d->world.registry.meet(d->registry, node);
+	}
+}
+
 void daemon_rejoin_step(struct replica *d)
 {
 	struct daemon_rejoin *r = &d->rejoin;
@@ -317,6 +330,8 @@ void daemon_rejoin_step(struct replica *d)
 	if (r->is_living)
 		step_life(d);
 	step_restore(d);
+	if (d->now_ns >= r->call_ns)
+		call_restored(d);
 	tell_registry(d);
 	if (d->now_ns >= r->write_ns)
 		begin_write(d);

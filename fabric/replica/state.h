@@ -696,6 +696,7 @@ struct daemon_rejoin {
 	uint64_t journaled_bytes; /* at the last stamp */
 	uint64_t stamp_ns;        /* time of that stamp */
 	uint64_t write_ns;        /* the next write does not begin before */
+	uint64_t call_ns;         /* the next call of restored peers */
 	uint64_t look_ns;
 };
 

@@ -430,6 +430,24 @@ static void registry_hint(struct petal_registry *self, uint32_t node)
 	(void)node;
 }
 
+/* A member fetches a caller's later list, even if one bars the other: see generation.h. */
+static void registry_meet(struct petal_registry *self, uint32_t id)
+{
+	struct sim *sim = node_of(self)->sim;
+	struct sim_node *node = &sim->nodes[id];
+	uint64_t version = node_of(self)->view.versions[NODES_KEY];
+
+	if (!node->view.is_open ||
+	    !(node->view.barred[node_of(self)->id] ||
+	      node_of(self)->view.barred[id]) ||
+	    petal_link_is_cut(sim->links[node_of(self)->id][id]) ||
+	    node->view.versions[NODES_KEY] >= version)
+		return;
+	node->view.versions[NODES_KEY] = version;
+	node->view.has_changed = true;
+	sim_node_wake(node);
+}
+
 static void registry_bar(struct petal_registry *self, uint32_t node,
 			 bool is_barred)
 {
@@ -499,7 +517,7 @@ const struct replica_registry sim_registry = {
 	.each = registry_each,
 	.leader = registry_leader,
 	.status = registry_status,
-	.meet = registry_hint,
+	.meet = registry_meet,
 	.miss = registry_hint,
 	.admit = registry_hint,
 	.bar = registry_bar,

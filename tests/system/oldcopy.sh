@@ -143,4 +143,15 @@ for node in 1 2 3; do start "$node"; done
 await_confirmed 'with one history'
 await_shown 1 '^ring  *first'
 ! shows 1 '^ring  *later' || complain 'the histories are mixed'
+
+# A restored node learns a later list of nodes while it waits.
+asks 1 node add n4=127.0.0.4 || complain 'cannot add a node'
+has_next_log() { compgen -G "$sandbox/1/registry/log.*/metadata*" >/dev/null; }
+until_true "$READY_S" has_next_log || complain 'the registry begins no generation'
 end 1 2 3
+restore 3 forked
+: >"$sandbox/3.log"
+start 1
+start 3
+says 3 "'n4'.* belongs to the cluster now"
+end 1 3
