@@ -799,7 +799,11 @@ static unsigned add_rests(struct sim_drive *drive, struct run runs[RUNS_MAX],
 	if (memcmp(rests->disk, drive->directory.uuid, sizeof(rests->disk)) !=
 	    0)
 		return count;
-	for (unsigned i = 0; i < DAEMON_RESTS_MAX && count < RUNS_MAX; i++) {
+	for (unsigned i = 0;
+	     offsetof(struct daemon_rests, at) + i * sizeof(rests->at[0]) <
+		     file->length &&
+	     count < RUNS_MAX;
+	     i++) {
 		const struct daemon_rest *rest = &rests->at[i];
 		bool is_known = rest->key == 0;
 
