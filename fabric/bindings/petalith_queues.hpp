@@ -51,14 +51,22 @@ struct Options {
 	Timeout timeout = std::chrono::minutes(1);
 };
 
-/** The settings of a new ring. Without queues, it gets one that has the name of the ring. */
+/** The settings of a new ring. struct petal_spec describes them. */
 struct Ring {
 	std::vector<std::string> queues{};
-	std::uint64_t size = 16 << 20; /* bytes, a power of two */
+	std::uint64_t size = PETAL_SPEC_DATA_BYTES; /* bytes, a power of two */
 	Timeout lease = std::chrono::minutes(1);
 	std::optional<std::uint64_t> known_ids{}; /* default: up to 16,384 */
 	/* NONE: mem2 for a new ring, and any level for an existing one. */
 	petal_level level = PETAL_LEVEL_NONE;
+	std::uint64_t slots = PETAL_SPEC_SLOTS; /* since 0.4.0 */
+};
+
+/** The files of a sealed queue: see petal_client_seal(). Empty: none. Since 0.4.0. */
+struct Keys {
+	std::string key_file{};
+	std::string sign_file{};
+	std::string signers_file{};
 };
 
 /** A message to put, from Queue::output(). struct petal_output describes the options. */
@@ -79,6 +87,7 @@ struct Taken {
 	std::uint32_t redelivered;
 	std::uint64_t key;
 	petal_receipt receipt;
+	std::string originator;
 };
 
 inline std::uint64_t deadline(Timeout timeout) noexcept
@@ -139,7 +148,10 @@ struct Call {
 					  m.name == nullptr ? "" : m.name,
 					  m.redelivered,
 					  m.key,
-					  m.receipt });
+					  m.receipt,
+					  m.originator == nullptr
+						  ? ""
+						  : m.originator });
 			}
 		} catch (const std::bad_alloc &) {
 			call->result = -ENOMEM;
@@ -206,20 +218,10 @@ struct Open {
 	}
 };
 
-inline std::string quote(const std::string &text)
-{
-	std::string quoted = "\"";
-
-	for (const char c : text)
-		quoted.append(c == '"' || c == '\\' ? 1 : 0, '\\') +=
-			static_cast<unsigned char>(c) < ' ' ? '?' : c;
-	return quoted + '"';
-}
-
 /* A node reads no greater number. It refuses this limit with a sentence. */
-inline std::string number(std::uint64_t value)
+inline std::uint64_t number(std::uint64_t value)
 {
-	return std::to_string(std::min<std::uint64_t>(value, INT64_MAX));
+	return std::min<std::uint64_t>(value, INT64_MAX);
 }
 
 } // namespace detail
@@ -350,6 +352,11 @@ public:
 	{
 		return taken_.key;
 	}
+	/** The verified signer, if the queue has a file of signers; otherwise empty. */
+	const std::string &originator() const noexcept
+	{
+		return taken_.originator;
+	}
 
 	/** Finishes the message. */
 	void ack()
@@ -411,6 +418,23 @@ public:
 	{
 	}
 
+	/** From now on, the client encrypts and decrypts all messages of this queue. */
+	void seal(const Keys &keys) const
+	{
+		using petalith::detail::c_path;
+		const petal_client_keys raw{ sizeof(raw), c_path(keys.key_file),
+					     c_path(keys.sign_file),
+					     c_path(keys.signers_file) };
+		int err = petal_client_seal(open_->client, number_, &raw);
+
+		if (err == -EAGAIN) {
+			Pending<void>(open_, open_->call(PETAL_CLIENT_LOOK))
+				.get();
+			err = petal_client_seal(open_->client, number_, &raw);
+		}
+		if (err < 0)
+			throw Error(-err, petal_client_why(open_->client));
+	}
 	/** Makes a message for this queue, whose options can be set before it is put. */
 	Output output(Bytes bytes) const
 	{
@@ -430,7 +454,7 @@ public:
 		call->outputs.push_back(output(bytes));
 		return { open_, std::move(call) };
 	}
-	/** Waits for a message. The result is empty after the timeout. */
+	/** Waits for a message. Empty after the timeout; ETIMEDOUT if the ring cannot say. */
 	std::optional<Message> take(Timeout timeout = forever,
 				    Timeout lease = no_wait) const
 	{
@@ -524,18 +548,29 @@ public:
 	 */
 	void create(const Ring &ring = {}) const
 	{
-		/* If another program was faster, the second request compares its ring. */
-		for (unsigned tries = 0; tries < 2; tries++) {
-			try {
-				ask(creation(ring));
-				break;
-			} catch (const Error &error) {
-				if (error.code().value() != EEXIST)
-					throw;
-			}
-			await_ring();
-		}
-		await_ring();
+		const std::uint64_t deadline = detail::deadline(open_->timeout);
+		std::vector<const char *> queues;
+		petal_spec spec{};
+		int err;
+
+		for (const std::string &name : ring.queues)
+			queues.push_back(petalith::detail::c_text(name));
+		spec.size = sizeof(spec);
+		spec.data_bytes = detail::number(ring.size);
+		spec.slots = detail::number(ring.slots);
+		spec.lease_ns = detail::number(ring.lease.ns());
+		spec.known_ids = ring.known_ids
+					 ? detail::number(*ring.known_ids)
+					 : PETAL_SPEC_IDS_BY_SIZE;
+		spec.queues = queues.data();
+		spec.queue_count = petalith::detail::length(queues.size());
+		spec.level = ring.level;
+		do
+			err = petal_client_create(open_->client, &spec,
+						  deadline);
+		while (err == -EINTR);
+		if (err < 0)
+			throw Error(-err, petal_client_why(open_->client));
 	}
 	/** The settings and the counts of the ring and its queues, as JSON. */
 	std::string look() const
@@ -609,45 +644,6 @@ private:
 		for (std::size_t i = 0; i < count; i++)
 			messages[i].open_.reset();
 		return pending;
-	}
-	/* A node may need a moment to learn of a new ring. */
-	void await_ring() const
-	{
-		for (unsigned tries = 0;; tries++) {
-			try {
-				look();
-				return;
-			} catch (const Error &error) {
-				if (error.code().value() != ENOENT ||
-				    tries == 500)
-					throw;
-			}
-			std::this_thread::sleep_for(
-				std::chrono::milliseconds(20));
-		}
-	}
-	std::string creation(const Ring &ring) const
-	{
-		const std::string name = petal_client_ring(open_->client);
-		const std::uint64_t ids = ring.known_ids.value_or(
-			std::min<std::uint64_t>(ring.size / 64, 16384));
-		std::string queues, level;
-
-		if (ring.level != PETAL_LEVEL_NONE)
-			level = R"(,"level":)" +
-				detail::quote(petal_level_name(ring.level));
-		for (const std::string &queue :
-		     ring.queues.empty() ? std::vector{ name } : ring.queues)
-			queues += (queues.empty() ? R"({"name":)"
-						  : R"(,{"name":)") +
-				  detail::quote(queue) + R"(,"lease_ns":)" +
-				  detail::number(ring.lease.ns()) +
-				  R"(,"known_ids":)" + detail::number(ids) +
-				  "}";
-		return R"({"op":"ring-create","may_exist":true,"name":)" +
-		       detail::quote(name) + R"(,"data_bytes":)" +
-		       detail::number(ring.size) + level + R"(,"queues":[)" +
-		       queues + "]}";
 	}
 
 	std::shared_ptr<detail::Open> open_ = std::make_shared<detail::Open>();

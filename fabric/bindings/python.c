@@ -39,6 +39,7 @@
 
 struct taken {
 	const char *data, *name; /* behind the last struct taken of the call */
+	const char *originator;
 	struct petal_receipt receipt;
 	uint64_t key;
 	uint32_t length, redelivered;
@@ -210,6 +211,11 @@ static const char *name_of(const struct petal_client_message *message)
 	return message->name == NULL ? "" : message->name;
 }
 
+static const char *originator_of(const struct petal_client_message *message)
+{
+	return message->originator == NULL ? "" : message->originator;
+}
+
 static void copy_messages(struct call *call)
 {
 	struct petal_client_call *c = &call->call;
@@ -218,7 +224,8 @@ static void copy_messages(struct call *call)
 
 	for (size_t i = 0; i < count; i++)
 		bytes += c->messages[i]->length +
-			 strlen(name_of(c->messages[i])) + 1;
+			 strlen(name_of(c->messages[i])) +
+			 strlen(originator_of(c->messages[i])) + 2;
 	call->taken = call->is_cancelled ? NULL : malloc(bytes);
 	if (call->taken == NULL) {
 		for (size_t i = 0; i < count; i++)
@@ -242,6 +249,8 @@ static void copy_messages(struct call *call)
 		if (message->length > 0)
 			memcpy(to, message->bytes, message->length);
 		to = stpcpy(to + message->length, name_of(message)) + 1;
+		call->taken[i].originator = to;
+		to = stpcpy(to, originator_of(message)) + 1;
 	}
 }
 
@@ -409,10 +418,11 @@ static PyObject *list_messages(const struct call *call)
 	for (int i = 0; list != NULL && i < count; i++) {
 		const struct taken *taken = &call->taken[i];
 		PyObject *fields = Py_BuildValue(
-			"y#y#NIK", taken->data, (Py_ssize_t)taken->length,
+			"y#y#NIKs", taken->data, (Py_ssize_t)taken->length,
 			&taken->receipt, (Py_ssize_t)sizeof(taken->receipt),
 			PyUnicode_DecodeFSDefault(taken->name),
-			taken->redelivered, (unsigned long long)taken->key);
+			taken->redelivered, (unsigned long long)taken->key,
+			taken->originator);
 
 		if (fields == NULL || PyList_SetItem(list, i, fields) < 0)
 			Py_CLEAR(list);
@@ -617,6 +627,29 @@ static PyObject *handle_queue(struct handle *handle, PyObject *arguments)
 	return PyLong_FromLong(Py_MAX(number, 0));
 }
 
+static PyObject *handle_seal(struct handle *handle, PyObject *arguments)
+{
+	struct petal_client_keys keys = { .size = sizeof(keys) };
+	const char *sign, *signers;
+	unsigned queue;
+	char why[512];
+	int err;
+
+	if (!PyArg_ParseTuple(arguments, "Iyyy", &queue, &keys.key_file, &sign,
+			      &signers))
+		return NULL;
+	if (handle->client == NULL)
+		return refuse_closed();
+	keys.sign_file = sign[0] == '\0' ? NULL : sign;
+	keys.signers_file = signers[0] == '\0' ? NULL : signers;
+	lock(handle);
+	err = petal_client_seal(handle->client, queue, &keys);
+	snprintf(why, sizeof(why), "%s", petal_client_why(handle->client));
+	unlock(handle);
+	return err < 0 && err != -EAGAIN ? refuse(err, why)
+					 : PyBool_FromLong(err == 0);
+}
+
 static PyObject *handle_length_max(struct handle *handle, PyObject *unused)
 {
 	uint32_t length;
@@ -717,6 +750,7 @@ static PyMethodDef handle_methods[] = {
 	{ "step", FUNCTION(handle_step), METH_NOARGS, NULL },
 	{ "unfinished", FUNCTION(handle_unfinished), METH_NOARGS, NULL },
 	{ "queue", FUNCTION(handle_queue), METH_VARARGS, NULL },
+	{ "seal", FUNCTION(handle_seal), METH_VARARGS, NULL },
 	{ "length_max", FUNCTION(handle_length_max), METH_NOARGS, NULL },
 	{ "ring", FUNCTION(handle_ring), METH_NOARGS, NULL },
 	{ "fileno", FUNCTION(handle_fileno), METH_NOARGS, NULL },
@@ -752,7 +786,61 @@ static PyObject *hash(PyObject *module, PyObject *data)
 		petal_keys_hash(bytes, (size_t)length));
 }
 
-static PyMethodDef functions[] = { { "hash", hash, METH_O, NULL }, { 0 } };
+static PyObject *request_of(struct petal_spec *spec, const char *ring,
+			    PyObject *queues)
+{
+	Py_ssize_t count = PyTuple_Size(queues);
+	const char **names = calloc((size_t)count + 1, sizeof(*names));
+	PyObject *request;
+	char *text;
+	int err;
+
+	if (names == NULL)
+		return PyErr_NoMemory();
+	for (Py_ssize_t i = 0; i < count; i++) {
+		if (!PyArg_Parse(PyTuple_GetItem(queues, i), "s", &names[i])) {
+			free(names);
+			return NULL;
+		}
+	}
+	spec->queues = names;
+	spec->queue_count = (uint32_t)count;
+	err = petal_spec_request(spec, ring, &text);
+	request = text == NULL ? PyErr_NoMemory()
+		  : err < 0    ? refuse(err, text)
+			       : PyBytes_FromString(text);
+	free(text);
+	free(names);
+	return request;
+}
+
+static PyObject *creation(PyObject *module, PyObject *arguments)
+{
+	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
+	const char *ring, *level;
+	PyObject *queues, *ids;
+	int with_dead;
+
+	(void)module;
+	if (!PyArg_ParseTuple(arguments, "sO!O&O&O&Ozp", &ring, &PyTuple_Type,
+			      &queues, to_u64, &spec.data_bytes, to_u64,
+			      &spec.slots, to_u64, &spec.lease_ns, &ids, &level,
+			      &with_dead) ||
+	    (ids != Py_None && !to_u64(ids, &spec.known_ids)))
+		return NULL;
+	if (level != NULL && (petal_level_parse(level, &spec.level) < 0 ||
+			      spec.level < PETAL_LEVEL_MEM2))
+		return refuse(-EINVAL,
+			      "expected the level mem2, mem3, disk2 or disk3");
+	spec.flags = with_dead ? 0 : PETAL_SPEC_NO_DEAD;
+	return request_of(&spec, ring, queues);
+}
+
+static PyMethodDef functions[] = {
+	{ "hash", hash, METH_O, NULL },
+	{ "creation", creation, METH_VARARGS, NULL },
+	{ 0 },
+};
 
 static struct PyModuleDef definition = {
 	PyModuleDef_HEAD_INIT,

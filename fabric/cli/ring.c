@@ -30,11 +30,9 @@
 #include "shm/clock.h"
 #include "shm/error.h"
 
-#define SIZE_DEFAULT (UINT64_C(16) << 20)
 #define SIZE_LEAST (UINT64_C(64) << 10)
 #define SIZE_MOST (UINT64_C(64) << 30)
-#define QUEUE_SLOTS 4096
-#define QUEUE_LEASE_NS PETAL_S(60)
+#define LEASE_MS_MOST (UINT64_C(14) * 24 * 3600 * 1000)
 #define ASK_NS PETAL_S(20)
 #define COMMANDS "create, resize, move, delete or list"
 
@@ -44,8 +42,13 @@ struct change {
 	const char *name; /* of the ring */
 	uint64_t bytes;
 	uint64_t slots; /* 0: not given */
+	uint64_t lease_ms, known_ids;
 	const char *level;
 	const char *queues[PETAL_LOG_QUEUES_MAX];
+	/* The values of --queue, which may have settings behind the names. */
+	const char *specs[PETAL_LOG_QUEUES_MAX];
+	char names[PETAL_LOG_QUEUES_MAX][PETAL_QUEUE_NAME_BYTES + 1];
+	uint64_t follows[PETAL_LOG_QUEUES_MAX]; /* numbers in @queues; 0: none */
 	unsigned queue_count;
 	bool yes;
 	bool has_size, has_level, has_queues;
@@ -58,7 +61,7 @@ struct change {
 static void usage(FILE *to)
 {
 	fputs("Usage: petal ring create NAME [--size SIZE] [--queue QUEUE]... [--level LEVEL]\n"
-	      "                              [--slots N]\n"
+	      "                              [--slots N] [--lease-ms MS] [--known-ids N]\n"
 	      "       petal ring resize NAME [--size SIZE] [--slots N [--queue QUEUE]...]\n"
 	      "       petal ring move NAME [--from NODE --to NODE] [--primary NODE]\n"
 	      "       petal ring delete NAME [--yes]\n"
@@ -72,6 +75,9 @@ static void usage(FILE *to)
 	      "  --slots N       most messages of a queue that are leased at once (default 4096)\n"
 	      "  --queue QUEUE   name of a queue; give this option once for each queue\n"
 	      "                  (default: one queue with the name of the ring)\n"
+	      "                  with settings of its own: audit:follows=jobs:lease_ms=500\n"
+	      "  --lease-ms MS   how long a worker may keep a message (default 60000)\n"
+	      "  --known-ids N   ids that each queue remembers (default up to 16384)\n"
 	      "  --level LEVEL   level that each message must reach before a worker gets it:\n"
 	      "                  mem2 (default), mem3, disk2 or disk3\n"
 	      "  --from NODE     member that gives up its copy, by name or number\n"
@@ -113,24 +119,45 @@ static int read_slots(struct change *c, const char *value)
 			"a power of two from 2 to 1048576, such as 65536");
 }
 
-static int read_queue(struct change *c, const char *value)
+static int read_number(const char *option, const char *value, uint64_t least,
+		       uint64_t most, uint64_t *ret_number)
 {
-	if (petal_ring_config_name_check(value) < 0)
+	char expected[64], *end;
+
+	if (value == NULL)
+		return 0;
+	*ret_number = strtoull(value, &end, 10);
+	if (value[0] >= '0' && value[0] <= '9' && *end == '\0' &&
+	    *ret_number >= least && *ret_number <= most)
+		return 0;
+	snprintf(expected, sizeof(expected),
+		 "a number from %" PRIu64 " to %" PRIu64, least, most);
+	return complain(option, value, expected);
+}
+
+static int read_queue(struct change *c, const char *value, bool has_settings)
+{
+	char *name = c->names[c->queue_count];
+
+	snprintf(name, sizeof(c->names[0]), "%.*s",
+		 (int)strcspn(value, has_settings ? ":" : ""), value);
+	if (petal_ring_config_name_check(name) < 0)
 		return complain("--queue", value,
 				"1 to 31 letters, digits, '-' or '_', and "
 				"--queue again for each further queue");
-	if (strcmp(value, PETAL_PIPELINE_DEAD) == 0)
+	if (strcmp(name, PETAL_PIPELINE_DEAD) == 0)
 		return complain("--queue", value,
 				"another name, because each ring has a queue "
 				"of this name for messages that were given up");
 	for (unsigned i = 0; i < c->queue_count; i++) {
-		if (strcmp(c->queues[i], value) == 0)
+		if (strcmp(c->queues[i], name) == 0)
 			return complain("--queue", value, "it only once");
 	}
 	/* One place is for the dead. */
 	if (c->queue_count == PETAL_LOG_QUEUES_MAX - 1)
 		return complain("--queue", value, "at most 23 queues");
-	c->queues[c->queue_count++] = value;
+	c->specs[c->queue_count] = value;
+	c->queues[c->queue_count++] = name;
 	return 0;
 }
 
@@ -154,12 +181,20 @@ static int read_change(int argc, char **argv, const char *letters,
 		       struct change *c)
 {
 	const char *size = NULL, *slots = NULL, *level = NULL;
+	const char *lease = NULL, *ids = NULL;
+	bool creates = strchr(letters, 'k') != NULL;
 	struct cli_texts queues = { 0 };
 	const struct cli_option all[] = {
-		{ "size", .text = &size },   { "queue", .texts = &queues },
-		{ "level", .text = &level }, { "from", .text = &c->from },
-		{ "to", .text = &c->to },    { "primary", .text = &c->primary },
-		{ "yes", .flag = &c->yes },  { "slots", .text = &slots },
+		{ "size", .text = &size },
+		{ "queue", .texts = &queues },
+		{ "level", .text = &level },
+		{ "from", .text = &c->from },
+		{ "to", .text = &c->to },
+		{ "primary", .text = &c->primary },
+		{ "yes", .flag = &c->yes },
+		{ "slots", .text = &slots },
+		{ "lease-ms", .text = &lease },
+		{ "known-ids", .text = &ids },
 	};
 	struct cli_option options[CLI_OPTIONS_MAX] = { { "dir",
 							 .text = &c->dir } };
@@ -169,7 +204,9 @@ static int read_change(int argc, char **argv, const char *letters,
 		if (strchr(letters, all[i].name[0]) != NULL)
 			options[count++] = all[i];
 	}
-	*c = (struct change){ .bytes = SIZE_DEFAULT };
+	*c = (struct change){ .bytes = PETAL_SPEC_DATA_BYTES,
+			      .lease_ms = PETAL_SPEC_LEASE_NS / PETAL_MS(1),
+			      .known_ids = PETAL_SPEC_IDS_BY_SIZE };
 	code = cli_option_read(argc, argv, options, usage);
 	if (code >= 0)
 		return code;
@@ -183,10 +220,14 @@ static int read_change(int argc, char **argv, const char *letters,
 	c->has_queues = queues.count > 0;
 	if ((c->has_size && read_size(c, size) != 0) ||
 	    (slots != NULL && read_slots(c, slots) != 0) ||
+	    read_number("--lease-ms", lease, 1, LEASE_MS_MOST, &c->lease_ms) !=
+		    0 ||
+	    read_number("--known-ids", ids, 0, c->bytes / PETAL_LOG_ID_BYTES,
+			&c->known_ids) != 0 ||
 	    read_level(c, c->has_level ? level : "mem2") != 0)
 		return 2;
 	for (unsigned i = 0; i < queues.count; i++) {
-		if (read_queue(c, queues.at[i]) != 0)
+		if (read_queue(c, queues.at[i], creates) != 0)
 			return 2;
 	}
 	if (optind == argc) {
@@ -316,26 +357,36 @@ static int request(struct change *c, json_t *object)
 
 /* Create. */
 
-static json_t *queue_json(const char *name, unsigned slots, uint64_t lease_ns)
+/* Returns NULL after a sentence. */
+static json_t *make_request(struct change *c)
 {
-	return json_pack("{s:s, s:i, s:I}", "name", name, "slots", (int)slots,
-			 "lease_ns", (json_int_t)lease_ns);
-}
+	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
+	json_t *object = NULL;
+	char *text;
 
-static json_t *queues_json(const struct change *c)
-{
-	json_t *queues = json_array();
+	spec.flags = PETAL_SPEC_EXCLUSIVE;
+	spec.data_bytes = c->bytes;
+	spec.lease_ns = PETAL_MS(c->lease_ms);
+	spec.known_ids = c->known_ids;
+	spec.queues = c->specs;
+	spec.queue_count = c->queue_count;
+	if (c->slots != 0)
+		spec.slots = c->slots;
+	petal_level_parse(c->level, &spec.level);
+	if (petal_spec_request(&spec, c->name, &text) == 0)
+		object = json_loads(text, 0, NULL);
+	else
+		fprintf(stderr, "petal ring: %s\n",
+			text != NULL ? text : petal_strerror(-ENOMEM));
+	free(text);
+	for (unsigned i = 0; i < c->queue_count; i++) {
+		const json_t *queue =
+			json_array_get(json_object_get(object, "queues"), i);
 
-	for (unsigned i = 0; i < c->queue_count; i++)
-		json_array_append_new(
-			queues, queue_json(c->queues[i],
-					   c->slots != 0 ? (unsigned)c->slots
-							 : QUEUE_SLOTS,
-					   QUEUE_LEASE_NS));
-	json_array_append_new(queues, queue_json(PETAL_PIPELINE_DEAD,
-						 CLI_PLAN_DEAD_SLOTS,
-						 CLI_PLAN_DEAD_LEASE_NS));
-	return queues;
+		c->follows[i] = (uint64_t)json_integer_value(
+			json_object_get(queue, "follows"));
+	}
+	return object;
 }
 
 static bool fits_line(const char *nodes)
@@ -396,6 +447,11 @@ static void print_plan(const struct change *c)
 		print_nodes(c);
 	else if (fits_line(c->hosts))
 		printf("nodes = %s\n", c->hosts);
+	for (unsigned k = 0; k < c->queue_count; k++) {
+		if (c->follows[k] - 1 < c->queue_count)
+			printf("\n[queue %s]\nfollows = %s\n", c->queues[k],
+			       c->queues[c->follows[k] - 1]);
+	}
 }
 
 static void warn_of_journal(const struct change *c, const json_t *ring)
@@ -470,6 +526,7 @@ static void print_existing(struct change *c)
 		say_differences(c, ring);
 	c->level = cli_ask_text(json_object_get(ring, "level"), "least");
 	c->queue_count = 0;
+	memset(c->follows, 0, sizeof(c->follows));
 	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
 		const char *name = cli_ask_text(queue, "name");
 
@@ -488,22 +545,25 @@ static void print_existing(struct change *c)
 static int create(int argc, char **argv)
 {
 	struct change c;
-	int err, code = read_change(argc, argv, "sql", &c);
+	json_t *object;
+	int err, code = read_change(argc, argv, "sqlk", &c);
 
 	if (code >= 0)
 		return code;
 	if (petal_ring_config_name_check(c.name) < 0)
 		return complain("the ring's name", c.name,
 				"1 to 31 letters, digits, '-' or '_'");
-	if (c.queue_count == 0 && read_queue(&c, c.name) != 0)
+	if (c.queue_count == 0 && read_queue(&c, c.name, false) != 0)
+		return 2;
+	object = make_request(&c);
+	if (object == NULL)
 		return 2;
 	code = c.url != NULL ? open_fronts(&c) : !attach(&c);
-	if (code != 0)
+	if (code != 0) {
+		json_decref(object);
 		return code;
-	err = request(&c, json_pack("{s:s, s:s, s:I, s:s, s:o}", "op",
-				    "ring-create", "name", c.name, "data_bytes",
-				    (json_int_t)c.bytes, "level", c.level,
-				    "queues", queues_json(&c)));
+	}
+	err = request(&c, object);
 	if (err == 0)
 		print_made(&c);
 	else if (err == -EEXIST)

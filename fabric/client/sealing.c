@@ -3,8 +3,8 @@
  * End-to-end encryption for a client, in the format of fabric/secret.h.
  *
  * A forward is sealed once, when it starts, so every retry sends the same bytes. A take hands out
- * only messages that passed all checks. Rejected: delivering the others with an error field, because
- * a program that overlooks the field would process forged data.
+ * only messages that passed all checks. Rejected: delivering the others with an error field,
+ * because a program that overlooks the field would process forged data.
  */
 #include <errno.h>
 #include <jansson.h>

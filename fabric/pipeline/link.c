@@ -212,6 +212,16 @@ static const char *adopt(struct cli_plan *plan, const struct cli_look *look)
 	return plan->queues;
 }
 
+/* cli_plan_arrange() also names "dead" if the ring has it, but its queues follow other ones. */
+static bool is_absent(const struct cli_link *link)
+{
+	for (unsigned i = 0; i < link->look.queue_count; i++) {
+		if (strcmp(link->look.queues[i].name, link->missing) == 0)
+			return false;
+	}
+	return true;
+}
+
 static int try_find(struct cli_link *link, uint64_t deadline_ns)
 {
 	struct cli_plan *plan = link->plan;
@@ -224,8 +234,7 @@ static int try_find(struct cli_link *link, uint64_t deadline_ns)
 							link->look.queue_count);
 	if (link->missing == NULL)
 		return 0;
-	return !plan->adopts && plan->new_ring[0] == '\0' &&
-			       strcmp(link->missing, PETAL_PIPELINE_DEAD) != 0
+	return !plan->adopts && plan->new_ring[0] == '\0' && is_absent(link)
 		       ? -ENODATA
 		       : -ENOTUNIQ;
 }
@@ -262,7 +271,7 @@ void cli_link_say_other(const struct cli_link *link)
 			"pipeline: write 'ring = %s' into [pipeline] to use "
 			"it all the same, or 'ring = %s' for a new ring\n",
 			plan->ring, plan->called, plan->ring, plan->new_ring);
-	else if (strcmp(missing, PETAL_PIPELINE_DEAD) == 0)
+	else if (!is_absent(link))
 		fprintf(stderr,
 			"petal: ring '%s' has other queues than '%s': "
 			"expected the queues with which the ring was created, "

@@ -21,15 +21,13 @@
 #include "fabric/local/petals.h"
 #include "shm/clock.h"
 
-#define SLOTS 4096u
-#define LEASE_MS 60000u
+#define IDS_BY_SIZE UINT32_MAX /* until the ring's size is known */
 #define TIMEOUT_MS 10000u
 #define RETRY_MS 1000u
 #define TRIES 5u
 #define SILENCE_MS 8000u       /* a busy machine starts some late */
 #define SILENCE_LEAST_MS 2000u /* we look at workers ten times a second */
 #define DONE_MOST 1000000u
-#define MEMORY_BYTES (UINT64_C(16) << 20)
 #define MOST_MS (14u * 24 * 3600 * 1000) /* as for the leases of a ring */
 #define SHOWN_BYTES 200u                 /* of a wrong value in a sentence */
 #define WORDS_MOST 64u
@@ -111,8 +109,9 @@ static int read_queues(struct petal_settings *settings, const char *name,
 				"1 to 23 names of letters, digits, '-' or '_', "
 				"and commas between them");
 		*queue = (struct petal_pipeline_queue){
-			.slots = SLOTS,
-			.lease_ns = PETAL_MS(LEASE_MS),
+			.slots = PETAL_SPEC_SLOTS,
+			.lease_ns = PETAL_SPEC_LEASE_NS,
+			.known_ids = IDS_BY_SIZE,
 		};
 		strcpy(queue->name, item);
 		pipeline->queue_count++;
@@ -161,6 +160,11 @@ static int read_pipeline(struct petal_settings *settings, const char *name,
 					   sizeof(plan->nodes));
 	if (strcmp(name, "level") == 0)
 		return read_level(settings, value, &plan->level);
+	if (strcmp(name, "least_level") == 0)
+		return (petal_level_parse(value, &plan->least_level) == 0 &&
+			plan->least_level >= PETAL_LEVEL_MEM2) ||
+		       petal_settings_complain(settings, name, value,
+					       "mem2, mem3, disk2 or disk3");
 	if (strcmp(name, "within_ms") == 0)
 		return read_ms(settings, name, value, 1,
 			       &plan->pipeline.within_ns);
@@ -172,9 +176,10 @@ static int read_pipeline(struct petal_settings *settings, const char *name,
 		       petal_settings_complain(settings, name, value,
 					       "a power of two such as 16M, "
 					       "up to 64G");
-	return petal_settings_unknown(settings, "a key of [pipeline]", name,
-				      "queues, ring, nodes, level, within_ms "
-				      "or memory");
+	return petal_settings_unknown(
+		settings, "a key of [pipeline]", name,
+		"queues, ring, nodes, level, least_level, "
+		"within_ms or memory");
 }
 
 static int read_known_ids(struct petal_settings *settings, const char *name,
@@ -411,6 +416,9 @@ static int read_worker(struct petal_settings *settings, const char *section,
 	if (strcmp(name, "lines") == 0)
 		return petal_settings_bool(settings, name, value,
 					   &program->lines);
+	if (strcmp(name, "keep_key") == 0)
+		return petal_settings_bool(settings, name, value,
+					   &program->keeps_key);
 	if (strcmp(name, "cycle") == 0)
 		return petal_settings_bool(
 			settings, name, value,
@@ -457,7 +465,7 @@ static int read_worker(struct petal_settings *settings, const char *section,
 			settings, "a key of [worker]", name,
 			"take, put, command, object, kept, lines, count, tries, "
 			"timeout_ms, retry_ms, silence_ms, done_least, "
-			"delivery, cpus, accepts, by, cycle, " CLI_PLAN_WORKER_SIM_KEYS
+			"delivery, cpus, accepts, by, keep_key, cycle, " CLI_PLAN_WORKER_SIM_KEYS
 			", sign or spared");
 	if (petal_settings_number(settings, name, value, 1, 1000, &tries) == 0)
 		return 0;
@@ -957,7 +965,8 @@ static void begin(const char *called, struct cli_plan *ret_plan)
 	memset(ret_plan, 0, offsetof(struct cli_plan, workers));
 	ret_plan->called = called;
 	ret_plan->level = PETAL_LEVEL_COUNT;
-	ret_plan->memory_bytes = MEMORY_BYTES;
+	ret_plan->memory_bytes = PETAL_SPEC_DATA_BYTES;
+	ret_plan->least_level = PETAL_LEVEL_MEM2;
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++)
 		ret_plan->levels[i] = PETAL_LEVEL_COUNT;
 }
@@ -1022,6 +1031,12 @@ static int load(const char *path, const char *url, bool strict,
 		snprintf(ret_error, PETAL_SETTINGS_ERROR_BYTES,
 			 "%s: [pipeline] lacks 'queues'", path);
 		return -EINVAL;
+	}
+	for (unsigned i = 0; i < ret_plan->pipeline.queue_count; i++) {
+		uint32_t *ids = &ret_plan->pipeline.queues[i].known_ids;
+
+		if (*ids == IDS_BY_SIZE)
+			*ids = petal_spec_known_ids(ret_plan->memory_bytes);
 	}
 	for (unsigned i = 0; i < ret_plan->pipeline.worker_count; i++) {
 		if (resolve_worker(ret_plan, i, ret_error) != 0)

@@ -12,6 +12,7 @@
 #include "actors/pipeline.h"
 #include "actors/port.h"
 #include "actors/worker/graph.h"
+#include "fabric/client.h"
 #include "fabric/pipeline/filter.h"
 #include "fabric/ring.h"
 #include "fabric/settings.h"
@@ -68,6 +69,7 @@ struct cli_plan_worker {
 	char sign[PATH_MAX]; /* its key file as an originator, absolute; or "" */
 	enum cli_filter_kept kept;
 	bool lines;     /* each line that it writes is a message */
+	bool keeps_key; /* results get the key of their message */
 	bool spared;    /* by petal run --chaos */
 	bool once;      /* acknowledged before it is worked on */
 	cpu_set_t cpus; /* where it may run; none: anywhere */
@@ -106,6 +108,7 @@ struct cli_plan {
 	enum petal_level level;
 	/* The level of each queue; PETAL_LEVEL_COUNT: it has none of its own. */
 	enum petal_level levels[PETAL_LOG_QUEUES_MAX];
+	enum petal_level least_level; /* of a new ring */
 	uint64_t memory_bytes;
 	struct cli_pipeline pipeline;
 	struct cli_plan_alarm alarms[PETAL_LOG_QUEUES_MAX];
@@ -287,7 +290,6 @@ void cli_plan_try_old(struct cli_plan *plan);
  * one nanosecond less. So a ring says whether several files may have meant it, and the mark
  * stays whichever release changes the ring.
  */
-#define CLI_PLAN_DEAD_LEASE_NS (PETAL_S(60) + 1)
-#define CLI_PLAN_DEAD_SLOTS 16384u
+#define CLI_PLAN_DEAD_LEASE_NS PETAL_SPEC_DEAD_LEASE_NS
 
 #endif

@@ -22,10 +22,10 @@
 #include "fabric/pipeline/window.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
-#include "fabric/ring.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
+#define ASK_NS PETAL_S(2)
 #define SLICE_NS \
 	PETAL_MS(200)         /* of a wait; then the command looks at signals */
 #define LOOK_NS PETAL_MS(500) /* between two looks at a full ring */
@@ -417,25 +417,42 @@ static void count_dead(struct put *put, struct drops *drops)
 	drops->dead_epoch = link->look.epoch;
 }
 
-/* Only the primary counts duplicates, so it must be on this host. Returns the ring, or NULL. */
-static json_t *ask_primary(const struct cli_plan *plan)
+/* Returns the ring as the client's node describes it, or NULL. */
+static json_t *ask_ring(const struct cli_link *link)
 {
-	const char *dirs[CLI_PLAN_NODES_MAX];
-	struct petal_node node;
-	struct petal_ring ring;
-	json_t *answer;
+	char request[80];
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_ASK,
+		.deadline_ns = petal_clock_now_ns() + ASK_NS,
+		.request = request,
+	};
+	json_t *answer, *ring;
 
-	cli_plan_dirs(plan, dirs);
-	if (cli_plan_is_remote(plan) ||
-	    petal_ring_find(dirs, plan->dir_count, plan->ring, 0, &node,
-			    &ring) < 0)
+	snprintf(request, sizeof(request), "{\"op\":\"rings\",\"only\":\"%s\"}",
+		 link->plan->ring);
+	if (link->client == NULL || petal_client_run(link->client, &call) < 0)
 		return NULL;
-	petal_ring_close(&ring);
-	answer = cli_ask_ring(&node, plan->ring);
-	petal_node_detach(&node);
-	return answer;
+	answer = json_loads(call.answer, 0, NULL);
+	ring = json_incref(json_array_get(json_object_get(answer, "rings"), 0));
+	json_decref(answer);
+	return ring;
 }
 
+/* The level that a put reaches. From mem2 on, it also waits for the ring's least level. */
+static enum petal_level level_reached(const struct cli_call *call)
+{
+	enum petal_level least = PETAL_LEVEL_NONE;
+	json_t *ring = call->level < PETAL_LEVEL_MEM2 ? NULL
+						      : ask_ring(&call->link);
+
+	petal_level_parse(cli_ask_text(json_object_get(ring, "level"), "least"),
+			  &least);
+	json_decref(ring);
+	return least > call->level ? least : call->level;
+}
+
+/* Only the primary counts duplicates, so it must be on this host. */
 static struct drops read_drops(struct put *put)
 {
 	struct drops drops = { .epoch = 0 };
@@ -447,7 +464,8 @@ static struct drops read_drops(struct put *put)
 		count_dead(put, &drops);
 	if (put->call.id == 0)
 		return drops;
-	ring = ask_primary(&put->call.plan);
+	ring = cli_plan_is_remote(&put->call.plan) ? NULL
+						   : ask_ring(&put->call.link);
 	if (strcmp(cli_ask_text(ring, "role"), "primary") == 0)
 		drops.epoch =
 			json_integer_value(json_object_get(ring, "epoch"));
@@ -554,12 +572,6 @@ static int run(struct put *put)
 	struct cli_window *window = &put->window;
 	int code, err;
 
-	if (call->until != NULL)
-		snprintf(what, sizeof(what), "%s", call->until);
-
-	else
-		snprintf(what, sizeof(what), "at %s",
-			 petal_level_name(call->level));
 	call->link.flags = PETAL_CLIENT_ONCE;
 	window->link = &call->link;
 	window->until = until_of(call);
@@ -570,6 +582,11 @@ static int run(struct put *put)
 	put->line = 1;
 	code = open_queue(put);
 	if (code == 0) {
+		if (call->until != NULL)
+			snprintf(what, sizeof(what), "%s", call->until);
+		else
+			snprintf(what, sizeof(what), "at %s",
+				 petal_level_name(level_reached(call)));
 		err = cli_teller_open(&put->teller, what, &call->plan,
 				      window->level);
 		code = err < 0 ? cli_call_complain(call, "cannot start", err)

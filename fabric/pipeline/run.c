@@ -169,27 +169,51 @@ node_queue(const struct petal_pipeline_queue *queue)
 					  queue->follows };
 }
 
-/* The first queue of the file that the ring has not, or NULL. */
+/* Queue number @queue of the file, or the queue of dead letters. */
+static const struct petal_pipeline_queue *
+queue_at(const struct cli_pipeline *pipeline, uint32_t queue)
+{
+	static const struct petal_pipeline_queue dead = {
+		.name = PETAL_SPEC_DEAD,
+		.slots = PETAL_SPEC_DEAD_SLOTS,
+		.lease_ns = PETAL_SPEC_DEAD_LEASE_NS,
+	};
+
+	return queue > pipeline->queue_count ||
+			       queue == petal_graph_dead(CLI_GRAPH(pipeline))
+		       ? &dead
+		       : &pipeline->queues[queue - 1];
+}
+
+/* The first queue of the pipeline that the ring has not, or NULL. */
 static const struct petal_pipeline_queue *
 find_missing(const struct cli_pipeline *pipeline, const json_t *ring)
 {
 	const json_t *queue;
 	size_t j;
 
-	for (unsigned i = 0; i < pipeline->queue_count; i++) {
+	for (uint32_t i = 1; i <= pipeline->queue_count + 1; i++) {
 		bool is_there = false;
 
-		json_array_foreach (json_object_get(ring, "queues"), j, queue) {
-			const char *name = json_string_value(
-				json_object_get(queue, "name"));
-
-			is_there |= name != NULL &&
-				    strcmp(name, pipeline->queues[i].name) == 0;
-		}
+		json_array_foreach (json_object_get(ring, "queues"), j, queue)
+			is_there |= strcmp(cli_ask_text(queue, "name"),
+					   queue_at(pipeline, i)->name) == 0;
 		if (!is_there)
-			return &pipeline->queues[i];
+			return queue_at(pipeline, i);
 	}
 	return NULL;
+}
+
+/* The ring may be smaller than the file says, and the default number of ids has to fit into it. */
+static struct petal_node_queue
+added_queue(const struct cli_plan *plan,
+	    const struct petal_pipeline_queue *queue, uint64_t data_bytes)
+{
+	struct petal_node_queue added = node_queue(queue);
+
+	if (added.known_ids == petal_spec_known_ids(plan->memory_bytes))
+		added.known_ids = petal_spec_known_ids(data_bytes);
+	return added;
 }
 
 static void say_added(const struct run *run, const char *queue)
@@ -209,7 +233,9 @@ static int add_missing(const struct run *run, struct petal_node *node,
 
 	if (missing == NULL)
 		return 0;
-	queue = node_queue(missing);
+	queue = added_queue(&run->plan, missing,
+			    (uint64_t)json_integer_value(
+				    json_object_get(ring, "data_bytes")));
 	err = petal_ring_add_queue(node, run->plan.ring, &queue);
 	if (err == 0)
 		say_added(run, missing->name);
@@ -252,22 +278,6 @@ static int add_queues(const struct run *run)
 		"cannot add queues to ring '%s' here, because its primary is on "
 		"another host: expected petal run --add-queues there",
 		run->plan.ring);
-}
-
-/* The queues of a new ring. Returns their number. */
-static unsigned
-list_queues(const struct cli_pipeline *pipeline,
-	    struct petal_node_queue ret_queues[PETAL_LOG_QUEUES_MAX])
-{
-	uint32_t dead = petal_graph_dead(CLI_GRAPH(pipeline)) - 1;
-
-	for (unsigned i = 0; i < pipeline->queue_count; i++)
-		ret_queues[i] = node_queue(&pipeline->queues[i]);
-	ret_queues[dead] = (struct petal_node_queue){ PETAL_PIPELINE_DEAD,
-						      CLI_PLAN_DEAD_SLOTS,
-						      CLI_PLAN_DEAD_LEASE_NS, 0,
-						      0 };
-	return pipeline->queue_count + (dead == pipeline->queue_count);
 }
 
 static json_t *queue_json(struct petal_node_queue queue)
@@ -316,6 +326,9 @@ static int add_remote(struct run *run)
 	const struct cli_plan *plan = &run->plan;
 	uint32_t queue = petal_graph_queue(CLI_GRAPH(&plan->pipeline),
 					   run->link.missing);
+	const struct petal_node_queue added =
+		added_queue(plan, queue_at(&plan->pipeline, queue),
+			    run->link.look.data_bytes);
 	char hosts[sizeof(plan->url)], url[sizeof(plan->url)];
 	char *rest = strcpy(hosts, plan->url + strlen(CLI_PLAN_SCHEME)), *host;
 	int err = -EAGAIN;
@@ -323,40 +336,44 @@ static int add_remote(struct run *run)
 	while (err < 0 && !is_final(err) &&
 	       (host = strsep(&rest, ",")) != NULL) {
 		snprintf(url, sizeof(url), CLI_PLAN_SCHEME "%s", host);
-		err = ask_remote(
-			run, url,
-			json_pack("{s:s, s:s, s:o}", "op", "ring-queue", "name",
-				  plan->ring, "queue",
-				  queue_json(node_queue(
-					  &plan->pipeline.queues[queue - 1]))));
+		err = ask_remote(run, url,
+				 json_pack("{s:s, s:s, s:o}", "op",
+					   "ring-queue", "name", plan->ring,
+					   "queue", queue_json(added)));
 	}
 	if (err == 0)
-		say_added(run, plan->pipeline.queues[queue - 1].name);
+		say_added(run, added.name);
 	return is_final(err)
 		       ? fail("cannot add queue '%s' to ring '%s': %s",
 			      run->link.missing, plan->ring, run->link.why)
 		       : 0;
 }
 
-static int make_remote(struct run *run)
+/* Returns NULL without memory. */
+static json_t *make_request(const struct cli_plan *plan)
 {
-	struct petal_node_queue queues[PETAL_LOG_QUEUES_MAX];
-	unsigned count = list_queues(&run->plan.pipeline, queues);
+	const struct cli_pipeline *pipeline = &plan->pipeline;
+	uint32_t dead = petal_graph_dead(CLI_GRAPH(pipeline));
 	json_t *list = json_array();
 	int err = 0;
 
-	for (unsigned i = 0; i < count; i++)
-		err |= json_array_append_new(list, queue_json(queues[i]));
+	for (uint32_t i = 1; i <= pipeline->queue_count || i == dead; i++)
+		err |= json_array_append_new(
+			list, queue_json(node_queue(queue_at(pipeline, i))));
 	if (err != 0) {
 		json_decref(list);
-		return fail("cannot make ring '%s': %s", run->plan.ring,
-			    petal_strerror(-ENOMEM));
+		return NULL;
 	}
-	err = ask_remote(run, run->plan.url,
-			 json_pack("{s:s, s:s, s:I, s:o}", "op", "ring-create",
-				   "name", run->plan.ring, "data_bytes",
-				   (json_int_t)run->plan.memory_bytes, "queues",
-				   list));
+	return json_pack("{s:s, s:s, s:I, s:s, s:o}", "op", "ring-create",
+			 "name", plan->ring, "data_bytes",
+			 (json_int_t)plan->memory_bytes, "level",
+			 petal_level_name(plan->least_level), "queues", list);
+}
+
+static int make_remote(struct run *run)
+{
+	int err = ask_remote(run, run->plan.url, make_request(&run->plan));
+
 	run->is_made = err == 0 || err == -EEXIST;
 	return is_final(err) ? fail("cannot make ring '%s': %s", run->plan.ring,
 				    run->link.why)
@@ -366,7 +383,7 @@ static int make_remote(struct run *run)
 /* It may be too early, or somebody else's turn: then a later look finds it. */
 static int make_ring(struct run *run)
 {
-	struct petal_node_queue queues[PETAL_LOG_QUEUES_MAX];
+	json_t *request, *answer = NULL;
 	struct petal_node node;
 	int err = attach_any(run, &node);
 
@@ -382,9 +399,12 @@ static int make_ring(struct run *run)
 		petal_node_detach(&node);
 		return 0;
 	}
-	err = petal_ring_create(&node, run->plan.ring, run->plan.memory_bytes,
-				queues,
-				list_queues(&run->plan.pipeline, queues));
+	request = make_request(&run->plan);
+	err = request == NULL
+		      ? -ENOMEM
+		      : petal_node_request(&node, request, NULL, 0, &answer);
+	json_decref(request);
+	json_decref(answer);
 	petal_node_detach(&node);
 	run->is_made = err == 0 || err == -EEXIST;
 	if (err == -EINVAL || err == -EUSERS || err == -ENOMEM)

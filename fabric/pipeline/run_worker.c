@@ -474,6 +474,18 @@ static bool fits_record(const struct hand *hand,
 	       bytes <= hand->link.look.record_max;
 }
 
+/* A dead letter has the key in its head, and must not wait behind other letters. */
+static void keep_key(const struct hand *hand, struct petal_outputs *outputs,
+		     unsigned first)
+{
+	uint32_t dead = petal_graph_dead(CLI_GRAPH(&hand->plan.pipeline));
+
+	for (unsigned i = first; i < outputs->count; i++) {
+		if (outputs->list[i].key == 0 && outputs->list[i].queue != dead)
+			outputs->list[i].key = hand->taken->key;
+	}
+}
+
 /* Results that can never be put would come again for ever, and hold up their queue. */
 static int finish(struct hand *hand, struct petal_outputs *outputs,
 		  struct petal_outputs_mark mark)
@@ -482,6 +494,8 @@ static int finish(struct hand *hand, struct petal_outputs *outputs,
 	int err;
 
 	let_expire(hand, outputs, mark.count);
+	if (hand->program->keeps_key)
+		keep_key(hand, outputs, mark.count);
 	err = cli_secrets_seal_all(&hand->secrets, outputs, mark.count);
 	if (err == -ENOKEY)
 		reason =

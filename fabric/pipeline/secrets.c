@@ -118,15 +118,14 @@ int cli_secrets_check_all(const struct cli_plan *plan,
 }
 
 /* A queue whose signers are unknown gets no key either, so that no signature goes unchecked. */
-static int open_queue(const struct cli_plan *plan,
-		      const struct petal_ring *ring, uint32_t queue,
-		      struct petal_secret_seen *seen,
+static int open_queue(const struct cli_plan *plan, struct petal_client *client,
+		      uint32_t queue, struct petal_secret_seen *seen,
 		      struct cli_secrets *secrets)
 {
 	const char *signers = cli_plan_signers(plan, queue);
-	struct petal_secret *secret;
-	int err = petal_secret_load(cli_plan_key(plan, queue), ring, queue,
-				    seen, &secret);
+	struct petal_secret *secret = NULL;
+	int err = petal_client_secret(client, queue, cli_plan_key(plan, queue),
+				      seen, &secret);
 
 	if (err == 0 && signers != NULL)
 		err = petal_secret_trust(secret, signers);
@@ -144,14 +143,8 @@ int cli_secrets_open(const struct cli_link *link, uint32_t queue,
 		     struct cli_secrets *ret_secrets)
 {
 	const struct cli_plan *plan = link->plan;
-	/* petal_secret_load() reads only the names. */
-	struct petal_ring ring = { .log.geometry.queue_count =
-					   link->look.queue_count };
 	int first = 0;
 
-	strcpy(ring.name, plan->ring);
-	memcpy(ring.log.geometry.queues, link->look.queues,
-	       sizeof(link->look.queues));
 	*ret_secrets = (struct cli_secrets){
 		.room_bytes = petal_client_length_max(link->client),
 	};
@@ -165,7 +158,7 @@ int cli_secrets_open(const struct cli_link *link, uint32_t queue,
 			ret_secrets->room = malloc(ret_secrets->room_bytes);
 		if (ret_secrets->room == NULL)
 			return -ENOMEM;
-		err = open_queue(plan, &ring, i, seen, ret_secrets);
+		err = open_queue(plan, link->client, i, seen, ret_secrets);
 		first = first == 0 ? err : first;
 	}
 	return first;

@@ -31,6 +31,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fabric/client.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/intake.h"
@@ -381,6 +382,20 @@ static int read_slots(const json_t *request, struct petal_ring_config *config,
 	return 0;
 }
 
+/* The default number of ids must not keep a ring from shrinking, so it follows the size. */
+static void set_size(struct petal_ring_config *config, uint64_t data_bytes)
+{
+	uint32_t usual = petal_spec_known_ids(config->data_bytes);
+
+	for (unsigned i = 0; i < config->queue_count; i++) {
+		uint32_t *ids = &config->queues[i].known_ids;
+
+		if (*ids == usual)
+			*ids = petal_spec_known_ids(data_bytes);
+	}
+	config->data_bytes = data_bytes;
+}
+
 static int read_shape(const json_t *request, struct petal_ring_config *config,
 		      char *ret_why)
 {
@@ -389,7 +404,7 @@ static int read_shape(const json_t *request, struct petal_ring_config *config,
 	int err = has_slots ? read_slots(request, config, ret_why) : 0;
 
 	if (bytes != NULL || !has_slots)
-		config->data_bytes = (uint64_t)json_integer_value(bytes);
+		set_size(config, (uint64_t)json_integer_value(bytes));
 	return err < 0 ? err : check_size(config, ret_why);
 }
 

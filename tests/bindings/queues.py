@@ -218,7 +218,7 @@ class Sync(Case):
         waiter.join()
         held.ack()
         with pickle.loads(pickle.dumps(self.client)) as copy:
-            self.assertEqual([queue["name"] for queue in copy.look()["queues"]], list(QUEUES))
+            self.assertEqual([queue["name"] for queue in copy.look()["queues"]], [*QUEUES, "dead"])
 
     def test_child_leaves_the_messages_of_its_parent(self):
         self.a.put(b"job")

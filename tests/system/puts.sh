@@ -30,6 +30,9 @@ queues = in, out, first, second, left
 [queue in]
 known_ids = 1000
 
+[queue out]
+known_ids = 0
+
 [queue first]
 level = mem2
 

@@ -35,11 +35,14 @@ from ._queues import Call, Handle  # noqa: E402
 
 Data = bytes | bytearray | memoryview | str
 Key = int | bytes | str
+Path = str | os.PathLike[str]
+Keys = tuple[bytes, bytes, bytes]
 Fields = tuple[int, bytes, int, int, int, int]
 
 FOREVER = 2**64 - 1
 RETRY_S = 1.0  # the delay of a message whose block has raised an exception
 OUTPUT_BYTES = 128  # at least what a record needs for an output, beside the data
+SEAL_BYTES = 144  # the most that sealing adds to a message
 
 
 class LeaseError(OSError):
@@ -50,10 +53,15 @@ class BusyError(TimeoutError):
     """The ring was full or closed until the timeout. Nothing was done, so a retry is safe."""
 
 
+class SealError(OSError):
+    """A take got only messages that are forged, damaged, or sealed by an unknown key."""
+
+
 def translate(error: OSError) -> Exception:
     if error.errno == errno.ECANCELED:
         return ClosedError("the client is closed")
-    kind = {errno.ESTALE: LeaseError, errno.EAGAIN: BusyError}.get(error.errno)
+    kind = {errno.ESTALE: LeaseError, errno.EAGAIN: BusyError,
+            errno.EBADMSG: SealError}.get(error.errno)
     return kind(*error.args) if kind else error
 
 
@@ -82,7 +90,7 @@ def to_number(key: Key) -> int:
 
 def to_json(number: int) -> int:
     """A node reads no greater numbers. It refuses these limits with a sentence."""
-    return max(-2**63, min(number, 2**63 - 1))
+    return max(1 - 2**63, min(number, 2**63 - 1)) % 2**64
 
 
 class Output(NamedTuple):
@@ -110,10 +118,11 @@ def check_taker(pid: int) -> None:
 
 
 class BaseMessage(Generic[C]):
-    __slots__ = ("_client", "_receipt", "_pid", "_is_open", "data", "name", "redelivered", "key")
+    __slots__ = ("_client", "_receipt", "_pid", "_is_open", "data", "name", "redelivered", "key",
+                 "originator")
 
     def __init__(self, client: C, data: bytes, receipt: bytes, name: str, redelivered: int,
-                 key: int) -> None:
+                 key: int, originator: str = "") -> None:
         self._client = client
         self._receipt = receipt
         self._pid = Process.pid
@@ -122,6 +131,7 @@ class BaseMessage(Generic[C]):
         self.name = name
         self.redelivered = redelivered
         self.key = key
+        self.originator = originator or None
 
     def _own_receipt(self) -> bytes:
         check_taker(self._pid)
@@ -165,17 +175,20 @@ class BaseClient:
         self._is_closed = False
         self._handle: Handle | None = None
         self._lock = threading.RLock()
+        self._keys: dict[str, Keys] = {}
+        self._loaded: dict[str, Keys] = {}  # those that the handle has
         clients.add(self)
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.address}>"
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return restore, (type(self), self.address, self._options, self._timeout_ns)
+        return restore, (type(self), self.address, self._options, self._timeout_ns, self._keys)
 
     def _forget(self) -> None:
         """A child process connects for itself."""
         handle, self._handle, self._lock = self._handle, None, threading.RLock()
+        self._loaded = {}
         if handle:
             handle.close()
 
@@ -203,10 +216,27 @@ class BaseClient:
         except OSError as error:
             raise translate(error) from None
 
+    def _name(self, queue: str | None, key_file: Path | None, sign_file: Path | None,
+              signers_file: Path | None) -> str:
+        """Notes the keys of a queue. _find() loads them, also after a fork."""
+        queue = queue or self._ring()
+        key, sign, signers = (b"" if path is None else os.fsencode(os.path.abspath(path))
+                              for path in (key_file, sign_file, signers_file))
+        if key:
+            self._keys[queue] = key, sign, signers
+        elif sign or signers:
+            raise ValueError("sign_file and signers_file need a key_file")
+        return queue
+
     def _find(self, queue: str, is_final: bool = False) -> int:
         """The number of a queue; 0: look at the ring, and ask again."""
         try:
             number = (self._handle or self._open()).queue(queue)
+            if number and (keys := self._keys.get(queue)) and keys != self._loaded.get(queue):
+                if self._open().seal(number, *keys):
+                    self._loaded[queue] = keys
+                else:
+                    number = 0
         except OSError as error:
             raise translate(error) from None
         if is_final and not number:
@@ -224,6 +254,7 @@ class BaseClient:
             if longest > length_max:
                 raise OSError(errno.EMSGSIZE,
                               f"a message has {longest} bytes, expected at most {length_max}")
+            longest += SEAL_BYTES if self._keys else 0
             most = min(max(length_max // (longest + OUTPUT_BYTES), 1), _queues.OUTPUTS_MAX)
         outputs: tuple[Any, ...] = tuple([(queue, data) + options for data in datas])
         return [self._start(_queues.FORWARD, outputs=outputs[at:at + most])
@@ -259,19 +290,23 @@ class BaseClient:
     def _ring(self) -> str:
         return self._open().ring()
 
-    def _start_create(self, queues: Sequence[str], size: int, lease: float, known_ids: int | None,
-                      level: str | None) -> Call:
+    def _creations(self, queues: tuple[str, ...], size: int, slots: int, lease: float,
+                   known_ids: int | None, level: str | None) -> list[bytes]:
+        """The request for a new ring, and one that an existing ring without "dead" matches."""
         if not isinstance(size, int):
             raise TypeError(f"size is {size!r}, expected a whole number of bytes")
-        ids = min(size // 64, 16384) if known_ids is None else known_ids
-        return self._start_ask({
-            "op": "ring-create", "name": self._ring(), "may_exist": True,
-            **({} if level is None else {"level": level}), "data_bytes": to_json(size),
-            "queues": [{"name": name, "lease_ns": to_json(ns(lease)), "known_ids": to_json(ids)}
-                       for name in queues or [self._ring()]]})
+        for number, name in enumerate(queues, 1):
+            if not isinstance(name, str):
+                raise OSError(errno.EINVAL, f"the name of queue {number} is no text")
+        ids = None if known_ids is None else to_json(known_ids)
+        return [_queues.creation(self._ring(), queues, to_json(size), to_json(slots),
+                                 to_json(ns(lease)), ids, level, with_dead)
+                for with_dead in (True, False)]
 
 
-def restore(kind: type[C], address: str, options: Any, timeout_ns: int) -> C:
+def restore(kind: type[C], address: str, options: Any, timeout_ns: int,
+            keys: dict[str, Keys] | None = None) -> C:
     client = kind(address)
     client._options, client._timeout_ns = options, timeout_ns
+    client._keys = dict(keys or {})
     return client

@@ -16,7 +16,9 @@ Times are in seconds. A failure is an OSError:
 
     LeaseError          the lease has ended, so the message goes to another worker
     BusyError           the ring was full or closed until the timeout, and nothing was done
-    TimeoutError        otherwise: the outcome was not known in time
+    TimeoutError        otherwise: the outcome was not known in time, or a take could not find
+                        out whether its queue is empty
+    SealError           a take got only messages that the queue's key does not open
     PermissionError     the key is wrong, or lacks the right
     FileNotFoundError   there is no such ring or queue
 
@@ -26,6 +28,7 @@ After close(), each call raises ClosedError, and each `for` loop ends.
 from __future__ import annotations
 
 import contextlib
+import errno
 import json
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
@@ -33,15 +36,15 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from ._core import ClosedError
 from ._queuing import (FOREVER, RETRY_S, BaseClient, BaseMessage, BusyError, Data, Key, LeaseError,
-                       Output, Process, check_taker, ns, result_of)
-from ._queues import DRAIN, EXTEND, FORWARD, LOOK, RELEASE, Call
+                       Output, Path, Process, SealError, check_taker, ns, result_of)
+from ._queues import ASK, DRAIN, EXTEND, FORWARD, LOOK, RELEASE, Call
 
 # The import of asyncio takes longer than that of this whole package.
 if TYPE_CHECKING:
     import asyncio
 
 __all__ = ["AsyncClient", "AsyncMessage", "AsyncQueue", "BusyError", "Client", "ClosedError",
-           "LeaseError", "Message", "Output", "Pending", "Queue"]
+           "LeaseError", "Message", "Output", "Pending", "Queue", "SealError"]
 
 T = TypeVar("T")
 
@@ -98,6 +101,7 @@ class Message(BaseMessage["Client"]):
     name: a text that is the same in each delivery, to recognize work that was done already
     redelivered: how often it was handed out before
     key: the number of its key; 0: none
+    originator: its verified signer, if the queue has a signers_file
     """
 
     __slots__ = ()
@@ -216,29 +220,50 @@ class Client(BaseClient):
         self.look()
         return self._find(queue, True)
 
-    def queue(self, name: str | None = None) -> Queue:
-        """The queue of this name; by default, the queue that has the name of the ring."""
-        return Queue(self, name or self._ring())
+    def queue(self, name: str | None = None, *, key_file: Path | None = None,
+              sign_file: Path | None = None, signers_file: Path | None = None) -> Queue:
+        """The queue of this name; by default, the queue that has the name of the ring.
+
+        key_file: from now on, the client encrypts and decrypts all messages of this queue
+        sign_file: it also signs the messages that it puts
+        signers_file: it accepts only messages that one of these originators has signed
+        """
+        return Queue(self, self._name(name, key_file, sign_file, signers_file))
 
     def create(self, *queues: str, size: int = 16 << 20, lease: float = 60,
-               known_ids: int | None = None, level: str | None = None) -> None:
+               known_ids: int | None = None, level: str | None = None, slots: int = 4096) -> None:
         """Create the ring with these queues, or with one of the ring's name, unless it exists.
 
         An existing ring must have these queues and a named level, or an OSError names the
         difference. It may have further queues, and it keeps its other settings.
 
+        A new ring also gets the queue "dead". A queue may have settings of its own, as in
+        "audit:follows=jobs:slots=64:lease_ms=500:known_ids=0".
+
         size: the ring's memory in bytes, a power of two
         lease: how long a worker may keep a message
         known_ids: how many ids each queue remembers; by default up to 16,384
         level: the least level of the ring; by default mem2 for a new ring, and any for another
+        slots: how many messages of a queue can be leased at a time, a power of two
         """
+        requests = self._creations(queues, size, slots, lease, known_ids, level)
         for _ in range(CREATE_TRIES):
             try:
-                self._wait([self._start_create(queues, size, lease, known_ids, level)])
+                self._create_or_compare(*requests)
                 break
             except FileExistsError:
                 self._await_ring()
         self._await_ring()
+
+    def _create_or_compare(self, new: bytes, existing: bytes) -> None:
+        try:
+            self._wait([self._start(ASK, request=new)])
+        except OSError as error:
+            if error.errno != errno.EINVAL:
+                raise
+        else:
+            return
+        self._wait([self._start(ASK, request=existing)])
 
     def _await_ring(self) -> None:
         for _ in range(SPREAD_TRIES):
@@ -440,18 +465,31 @@ class AsyncClient(BaseClient):
         await self.look()
         return self._find(queue, True)
 
-    def queue(self, name: str | None = None) -> AsyncQueue:
-        return AsyncQueue(self, name or self._ring())
+    def queue(self, name: str | None = None, *, key_file: Path | None = None,
+              sign_file: Path | None = None, signers_file: Path | None = None) -> AsyncQueue:
+        return AsyncQueue(self, self._name(name, key_file, sign_file, signers_file))
 
     async def create(self, *queues: str, size: int = 16 << 20, lease: float = 60,
-                     known_ids: int | None = None, level: str | None = None) -> None:
+                     known_ids: int | None = None, level: str | None = None,
+                     slots: int = 4096) -> None:
+        requests = self._creations(queues, size, slots, lease, known_ids, level)
         for _ in range(CREATE_TRIES):
             try:
-                await self._wait([self._start_create(queues, size, lease, known_ids, level)])
+                await self._create_or_compare(*requests)
                 break
             except FileExistsError:
                 await self._await_ring()
         await self._await_ring()
+
+    async def _create_or_compare(self, new: bytes, existing: bytes) -> None:
+        try:
+            await self._wait([self._start(ASK, request=new)])
+        except OSError as error:
+            if error.errno != errno.EINVAL:
+                raise
+        else:
+            return
+        await self._wait([self._start(ASK, request=existing)])
 
     async def _await_ring(self) -> None:
         import asyncio

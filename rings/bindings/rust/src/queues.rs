@@ -21,7 +21,8 @@
 //! |---|---|
 //! | [`is_stale`] | The lease has ended, so the message goes to another worker. |
 //! | `WouldBlock` | The ring was full or closed until the timeout, and nothing was done. |
-//! | `TimedOut` | The outcome was not known in time. |
+//! | `TimedOut` | The outcome was not known in time, or whether the queue is empty. |
+//! | [`is_refused`] | A take got only messages that the queue's key does not open. |
 //! | `PermissionDenied` | The key is wrong, or lacks the right. |
 //! | `NotFound` | There is no such ring or queue. |
 //!
@@ -45,7 +46,7 @@ use std::os::unix::io::{AsFd, BorrowedFd};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
-use std::{fmt, io, mem, ops, ptr, slice, thread};
+use std::{fmt, io, mem, ops, ptr, slice};
 
 /// The delay of a message that was dropped unfinished.
 const RETRY: Duration = Duration::from_secs(1);
@@ -53,6 +54,11 @@ const RETRY: Duration = Duration::from_secs(1);
 /// Whether an error says that a lease has ended.
 pub fn is_stale(error: &io::Error) -> bool {
     crate::Error::of(error).map_or(false, |error| error.code() == sys::ESTALE)
+}
+
+/// Whether a take got only messages that are forged, damaged, or sealed by an unknown key.
+pub fn is_refused(error: &io::Error) -> bool {
+    crate::Error::of(error).map_or(false, |error| error.code() == sys::EBADMSG)
 }
 
 /// The failures that a put or an acknowledgement must be able to survive.
@@ -120,16 +126,48 @@ impl fmt::Debug for Options {
     }
 }
 
-/// A name as a string of JSON. No valid name has a control character.
-fn quote(name: &str) -> String {
-    let plain = name.replace(char::is_control, "?");
-    format!("\"{}\"", plain.replace('\\', "\\\\").replace('"', "\\\""))
+/// The files of a sealed queue, for [`Queue::seal`]. `petal key` makes them.
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct Keys {
+    key: PathBuf,
+    sign: Option<PathBuf>,
+    signers: Option<PathBuf>,
+}
+
+impl Keys {
+    /// The queue's key file, which producers and consumers share.
+    pub fn new(key_file: impl Into<PathBuf>) -> Self {
+        Self {
+            key: key_file.into(),
+            sign: None,
+            signers: None,
+        }
+    }
+
+    /// Signs each message that the client puts with this key.
+    pub fn sign(self, file: impl Into<PathBuf>) -> Self {
+        Self {
+            sign: Some(file.into()),
+            ..self
+        }
+    }
+
+    /// Accepts only messages that one of the originators in this file has signed.
+    pub fn signers(self, file: impl Into<PathBuf>) -> Self {
+        Self {
+            signers: Some(file.into()),
+            ..self
+        }
+    }
 }
 
 /// The settings of a new ring.
 #[derive(Clone, Debug)]
 pub struct Ring<'a> {
-    /// The names of its queues. Default: one queue with the name of the ring.
+    /// The names of its queues. Default: one queue with the name of the ring. A queue may
+    /// have settings of its own: `"audit:follows=jobs:slots=64:lease_ms=500:known_ids=0"`. A new
+    /// ring also gets the queue `dead`.
     pub queues: &'a [&'a str],
     /// Its memory in bytes, a power of two. Default: 16 MiB.
     pub size: u64,
@@ -145,8 +183,8 @@ impl Default for Ring<'_> {
     fn default() -> Self {
         Ring {
             queues: &[],
-            size: 16 << 20,
-            lease: Duration::from_secs(60),
+            size: sys::PETAL_SPEC_DATA_BYTES,
+            lease: Duration::from_nanos(sys::PETAL_SPEC_LEASE_NS),
             known_ids: None,
             level: None,
         }
@@ -214,6 +252,7 @@ struct Arguments {
 struct Taken {
     data: Vec<u8>,
     name: String,
+    originator: String,
     redelivered: u32,
     key: u64,
     receipt: petal_receipt,
@@ -272,6 +311,7 @@ unsafe extern "C" fn done(raw: *mut petal_client_call) {
                     length => slice::from_raw_parts(message.bytes.cast(), length as usize).into(),
                 },
                 name: optional(message.name),
+                originator: optional(message.originator),
                 redelivered: message.redelivered,
                 key: message.key,
                 receipt: message.receipt,
@@ -499,55 +539,40 @@ impl Client {
     /// level, or the error is `InvalidInput`. It may have further queues, and keeps its other
     /// settings.
     pub fn create(&self, ring: &Ring<'_>) -> io::Result<()> {
-        // SAFETY: the client is open.
-        let name = unsafe { text(sys::petal_client_ring(self.raw)) };
-        let own = [name.as_str()];
-        let ids = ring
-            .known_ids
-            .unwrap_or_else(|| u64::min(ring.size / 64, 16384));
+        let names = ring.queues.iter().map(|name| c_text(name.as_bytes()));
+        let names = names.collect::<io::Result<Vec<_>>>()?;
+        let queues: Vec<_> = names.iter().map(|name| name.as_ptr()).collect();
         // A node reads no greater numbers. It refuses this limit with a sentence.
-        let [size, lease, ids] = [ring.size, ns(ring.lease), ids].map(|n| n.min(i64::MAX as u64));
-        let queues: Vec<_> = (if ring.queues.is_empty() {
-            &own
-        } else {
-            ring.queues
-        })
-        .iter()
-        .map(|name| quote(name))
-        .map(|name| format!(r#"{{"name":{name},"lease_ns":{lease},"known_ids":{ids}}}"#))
-        .collect();
-        let level = ring.level.map_or(String::new(), |level| {
-            format!(r#""level":"{level:?}","#).to_lowercase()
-        });
-        let request = format!(
-            r#"{{"op":"ring-create","may_exist":true,"name":{},"data_bytes":{size},{level}"queues":[{}]}}"#,
-            quote(own[0]),
-            queues.join(",")
-        );
-        // If another program was faster, the second request compares its ring.
-        for _ in 0..2 {
-            match self.ask(&request) {
-                Ok(_) => break,
-                Err(error) if crate::Error::of(&error).map(|e| e.code()) != Some(sys::EEXIST) => {
-                    return Err(error)
-                }
-                Err(_) => self.await_ring()?,
+        let limit = |number: u64| number.min(i64::MAX as u64);
+        let spec = sys::petal_spec {
+            size: mem::size_of::<sys::petal_spec>(),
+            data_bytes: limit(ring.size),
+            slots: sys::PETAL_SPEC_SLOTS,
+            lease_ns: limit(ns(ring.lease)),
+            known_ids: ring.known_ids.map_or(sys::PETAL_SPEC_IDS_BY_SIZE, limit),
+            queues: queues.as_ptr(),
+            queue_count: queues.len().try_into().unwrap_or(u32::MAX),
+            level: ring.level.map_or(0, |level| level as u32),
+            flags: 0,
+        };
+        let deadline = sys::now_ns().saturating_add(ns(self.timeout));
+        loop {
+            // SAFETY: the client is open, and all pointers are valid during the call.
+            let err = unsafe { sys::petal_client_create(self.raw, &spec, deadline) };
+            if err != -sys::EINTR {
+                return self.check(err);
             }
         }
-        self.await_ring()
     }
 
-    /// A node may need a moment to learn of a new ring.
-    fn await_ring(&self) -> io::Result<()> {
-        for _ in 0..500 {
-            match self.look() {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                    thread::sleep(Duration::from_millis(20))
-                }
-                other => return other.map(drop),
-            }
+    fn check(&self, err: i32) -> io::Result<()> {
+        if err >= 0 {
+            return Ok(());
         }
-        self.look().map(drop)
+        // SAFETY: the client is open.
+        Err(error(-err, unsafe {
+            text(sys::petal_client_why(self.raw))
+        }))
     }
 
     /// The settings and the counts of the ring and its queues, as JSON.
@@ -655,6 +680,28 @@ impl<'c> Queue<'c> {
     #[must_use]
     pub fn with_lease(self, lease: Duration) -> Self {
         Self { lease, ..self }
+    }
+
+    /// From now on, the client encrypts and decrypts all messages of this queue.
+    pub fn seal(&self, keys: &Keys) -> io::Result<()> {
+        let c_path = |path: &PathBuf| c_text(path.as_os_str().as_bytes());
+        let key = c_path(&keys.key)?;
+        let sign = keys.sign.as_ref().map(c_path).transpose()?;
+        let signers = keys.signers.as_ref().map(c_path).transpose()?;
+        let raw = sys::petal_client_keys {
+            size: mem::size_of::<sys::petal_client_keys>(),
+            key_file: key.as_ptr(),
+            sign_file: sign.as_ref().map_or(ptr::null(), |path| path.as_ptr()),
+            signers_file: signers.as_ref().map_or(ptr::null(), |path| path.as_ptr()),
+        };
+        // SAFETY: the client is open, and all pointers are valid during the call.
+        let seal = || unsafe { sys::petal_client_seal(self.client.raw, self.number, &raw) };
+        let mut err = seal();
+        if err == -sys::EAGAIN {
+            self.client.look()?;
+            err = seal();
+        }
+        self.client.check(err)
     }
 
     /// Makes a message for this queue, which can get options before it is put.
@@ -768,6 +815,11 @@ impl Message<'_> {
     /// The key with which the message was put; 0: none.
     pub fn key(&self) -> u64 {
         self.taken.key
+    }
+
+    /// The verified signer, if the queue's [`Keys`] name signers.
+    pub fn originator(&self) -> Option<&str> {
+        Some(self.taken.originator.as_str()).filter(|name| !name.is_empty())
     }
 
     /// Finishes the message.

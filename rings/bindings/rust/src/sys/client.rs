@@ -15,7 +15,8 @@ pub type Done = Option<unsafe extern "C" fn(*mut petal_client_call)>;
 interface! {
     const ENOENT: c_int = 2;
     const EAGAIN: c_int = 11;
-    const EEXIST: c_int = 17;
+    const EINTR: c_int = 4;
+    const EBADMSG: c_int = 74;
     const ESTALE: c_int = 116;
     const PETAL_CLIENT_FORWARD: u32 = 1;
     const PETAL_CLIENT_TAKE: u32 = 2;
@@ -26,6 +27,10 @@ interface! {
     const PETAL_CLIENT_ASK: u32 = 8;
     const PETAL_CLIENT_TAKE_MAX: u32 = 256;
     const PETAL_CLIENT_RECEIPTS_MAX: usize = 64;
+    const PETAL_SPEC_DATA_BYTES: u64 = 16777216;
+    const PETAL_SPEC_SLOTS: u64 = 4096;
+    const PETAL_SPEC_LEASE_NS: u64 = 60000000000;
+    const PETAL_SPEC_IDS_BY_SIZE: u64 = 9223372036854775808;
     const PETAL_LEVEL_LOCAL: u32 = 1;
     const PETAL_LEVEL_MEM2: u32 = 2;
     const PETAL_LEVEL_MEM3: u32 = 3;
@@ -41,6 +46,23 @@ interface! {
         flags: u32,
         dirs: *const *const c_char,
         dir_count: u32,
+    }
+    struct petal_spec {
+        size: usize,
+        data_bytes: u64,
+        slots: u64,
+        lease_ns: u64,
+        known_ids: u64,
+        queues: *const *const c_char,
+        queue_count: u32,
+        level: u32,
+        flags: u32,
+    }
+    struct petal_client_keys {
+        size: usize,
+        key_file: *const c_char,
+        sign_file: *const c_char,
+        signers_file: *const c_char,
     }
     struct petal_receipt {
         opaque: [u8; 48],
@@ -117,7 +139,12 @@ interface! {
     ) -> c_int;
     fn petal_client_close(client: *mut petal_client) -> ();
     fn petal_client_why(client: *const petal_client) -> *const c_char;
-    fn petal_client_ring(client: *const petal_client) -> *const c_char;
+    fn petal_client_create(
+        client: *mut petal_client, spec: *const petal_spec, deadline_ns: u64
+    ) -> c_int;
+    fn petal_client_seal(
+        client: *mut petal_client, queue: u32, keys: *const petal_client_keys
+    ) -> c_int;
     fn petal_client_queue(client: *mut petal_client, name: *const c_char) -> c_int;
     fn petal_client_start(client: *mut petal_client, call: *mut petal_client_call) -> c_int;
     fn petal_client_cancel(client: *mut petal_client, call: *mut petal_client_call) -> ();
