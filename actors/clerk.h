@@ -47,6 +47,9 @@ extern "C" {
  *
  * Crash: the next clerk of the queue gets all messages that were not acknowledged.
  *
+ * Failover: on petal_client_port (fabric/client.h), the clerk goes on by itself. If it hangs, a
+ * standby can take over after one lease, and the old clerk then gets -EPERM.
+ *
  * Failure: if apply() returns an error, the clerk acknowledges the earlier messages, and gives the
  * failed message back to the queue. petal_clerk_run() then returns the error.
  *

@@ -75,8 +75,9 @@ extern "C" {
  *
  * Crash: to continue, another process can make an entity with the same two queues.
  *
- * Failover: if the node that serves the ring fails, the port (actors/port.h) returns
- * -PETAL_EUNKNOWN. The caller must find the ring again, and make a new entity with a new port.
+ * Failover: on petal_client_port (fabric/client.h), the entity goes on by itself. If it hangs, a
+ * standby can take over after one lease, and the old entity then gets -EPERM. petal_ring_port
+ * returns -PETAL_EUNKNOWN instead: the caller must find the ring again, and make a new entity.
  */
 
 #define PETAL_ENTITY_LOG_MAX 1024u

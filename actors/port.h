@@ -18,8 +18,8 @@ extern "C" {
  * deadline. When the work is finished, the worker acknowledges the message. If the lease ends
  * before that, the queue hands out the message again. For these steps, workers (actors/worker.h),
  * clerks (actors/clerk.h) and entities (actors/entity.h) use only a port, which is a table of
- * functions (struct petal_port). fabric/ring.h has the port for a ring, which is a replicated log
- * of records. A test can use a port that keeps the messages in an array.
+ * functions (struct petal_port). fabric/client.h has the port for a ring, which is a replicated
+ * log of records. A test can use a port that keeps the messages in an array.
  *
  * Threads: only one thread at a time may use a port.
  */
@@ -180,7 +180,9 @@ struct petal_output {
 struct petal_port {
 	/*
 	 * Take a message under a lease. Return 0 with a message, or 1 when no message came before
-	 * the deadline.
+	 * the deadline. The owner of a queue gets -EPERM when it has lost the queue. It gets
+	 * -ERESTART, once, when a port has followed a failover: all its messages of the queue are
+	 * invalid, and come again with other ordinals.
 	 */
 	int (*take)(void *self, uint32_t queue, uint64_t deadline_ns,
 		    struct petal_message *ret_message);

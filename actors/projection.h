@@ -27,8 +27,7 @@ extern "C" {
  * again while the entity handles commands.
  *
  * Each projection needs a queue of its own, which also gets all events of the entity. To create
- * this queue, set "follows" in struct petal_node_queue (fabric/node.h) to the entity's queue of
- * events.
+ * this queue, name it "sales:follows=events" in struct petal_spec (fabric/client.h).
  *
  * Memory: the events that the projection has read stay in the ring, the log that stores the queues.
  * When these events take more than keep_bytes, the projection acknowledges the oldest of them, up
@@ -47,7 +46,7 @@ extern "C" {
  * projection's queue only when the projection runs, because otherwise the events fill the ring.
  *
  * Slots and leases: the projection's queue should have log_max slots (actors/queue.h), and leases
- * of an hour. If the node that serves the ring is on another host, a process can keep at most 4096
+ * of an hour. On petal_ring_port with a primary on another host, a process can keep at most 4096
  * messages of all queues together.
  *
  * Always true: the state is the result of applying all events up to "version" to the snapshot that
@@ -55,8 +54,8 @@ extern "C" {
  *
  * Threads: only one thread may use a projection and its port (actors/port.h).
  *
- * Crash: the next projection of the queue reads the kept events again. If the port has lost the
- * connection to the ring, the caller must make a new port and a new projection.
+ * Crash: the next projection of the queue reads the kept events again. On petal_client_port, a
+ * projection goes on through a failover. On petal_ring_port, the caller must make a new one.
  */
 
 #define PETAL_PROJECTION_LOG_MIN PETAL_ENTITY_LOG_MAX

@@ -146,7 +146,7 @@ enum petal_client_verb {
 	 * refusal is a negative result. -PETAL_EUNKNOWN: the node ended before its answer.
 	 */
 	PETAL_CLIENT_ASK,
-	/* As petal_client_own(), with "queue" and "for_ns". "lsn" gets the term. Since 0.4.0. */
+	/* As petal_client_own(), with "queue" and "for_ns". Since 0.4.0. */
 	PETAL_CLIENT_OWN = PETAL_CLIENT_ASK + 2,
 	/* As petal_client_disown(), with "queue". Since 0.4.0. */
 	PETAL_CLIENT_DISOWN,
@@ -329,6 +329,36 @@ int petal_client_release(struct petal_client *client,
 			 uint64_t after_ns, uint64_t deadline_ns);
 
 /**
+ * petal_client_own() - become the only consumer of a queue
+ * @for_ns: the term; 0: the queue's lease, but at least a second
+ * @deadline_ns: until when to wait while another program owns the queue
+ *
+ * The takes of all other programs then fail with -EPERM. The client renews its ownership four
+ * times in each term, but only while it steps or waits in a call. So a program that hangs loses the
+ * queue after one term at most, and a pause of up to half a term is safe. An owner that exits or
+ * loses its connection frees the queue at once.
+ *
+ * The end of the ownership fences the owner: its leases end, so that its acknowledgements and
+ * forwards fail with -ESTALE. Its takes fail with -EPERM until it owns or disowns the queue.
+ *
+ * Ownership survives a failover. The owner's leases do not: its messages come again, in order.
+ * Since 0.4.0.
+ *
+ * Return: 0, also for the present owner; -EBUSY at the deadline; -ETIMEDOUT if the ring did not
+ * answer; or -EOPNOTSUPP or -EINVAL from nodes before 0.4.0.
+ */
+int petal_client_own(struct petal_client *client, uint32_t queue,
+		     uint64_t for_ns, uint64_t deadline_ns);
+
+/**
+ * petal_client_disown() - give up the ownership of a queue, and its leases. Since 0.4.0
+ *
+ * Return: 0, also if the client was not the owner; or a negative error.
+ */
+int petal_client_disown(struct petal_client *client, uint32_t queue,
+			uint64_t deadline_ns);
+
+/**
  * petal_client_run() - begin any call, and wait for its end
  *
  * The call's done() may be NULL. Its answer and its messages stay valid until the next call.
@@ -397,6 +427,16 @@ int petal_client_create(struct petal_client *client,
 			const struct petal_spec *spec, uint64_t deadline_ns);
 
 /**
+ * petal_client_delete() - delete a ring with all its messages. Since 0.4.0
+ * @client: should have an address without a ring, so that it does not keep the ring open
+ *
+ * Return: 0; -ENOENT; -EBUSY while a program of the node has the ring open; or another error of
+ * ring-delete in petald(8).
+ */
+int petal_client_delete(struct petal_client *client, const char *ring,
+			uint64_t deadline_ns);
+
+/**
  * petal_spec_request() - make the request with which PETAL_CLIENT_ASK creates a ring
  * @ret_text: the request; a sentence after -EINVAL; NULL after -ENOMEM. The caller frees it
  *
@@ -445,8 +485,13 @@ int petal_client_secret(struct petal_client *client, uint32_t queue,
 			struct petal_secret **ret_secret);
 
 /*
- * For workers (actors/worker.h). The argument self of each function is a struct petal_client. A
- * message is valid until the first take after its forward or release. own() returns -EOPNOTSUPP.
+ * For workers, clerks, entities and projections (actors/port.h), which then follow failovers by
+ * themselves. The argument self of each function is a struct petal_client. A message is valid until
+ * the first take after its forward or release. While the ring is away, take() finds no message.
+ *
+ * own() is petal_client_own(), which a program may call first to choose the term. It waits a
+ * quarter of a second for a busy queue. If the port loses one queue, it gives up all that it owns,
+ * and take() returns -EPERM for each of them until the next own().
  */
 extern const struct petal_port petal_client_port;
 

@@ -16,6 +16,9 @@ extern "C" {
 /**
  * DOC: ring - durable work queues in a replicated log: publish, take, acknowledge
  *
+ * This interface and its network protocol keep working, but get no new features. New programs
+ * should use fabric/client.h, which follows failovers by itself and works from any host.
+ *
  * A node is a running petald, Petalith's daemon. A durable ring is a log of records on three nodes,
  * the members of the ring. One member, the primary, accepts new records and hands out their
  * messages from queues. A record either contains one message, or acknowledges some messages and

@@ -36,6 +36,14 @@ int petal_clerk_init(struct petal_clerk *clerk,
 	return 0;
 }
 
+/* The new queue numbers its messages anew. */
+static void renumber(struct petal_clerk *clerk)
+{
+	for (unsigned i = 0; i < clerk->seen_count; i++)
+		clerk->seen[i].moves++;
+	petal_batch_clear(&clerk->batch);
+}
+
 int petal_clerk_move(struct petal_clerk *clerk, void *port_self)
 {
 	int err = clerk->options.port->own(port_self, clerk->options.queue);
@@ -43,10 +51,7 @@ int petal_clerk_move(struct petal_clerk *clerk, void *port_self)
 	if (err < 0)
 		return err;
 	clerk->options.port_self = port_self;
-	/* The new queue numbers its messages anew. */
-	for (unsigned i = 0; i < clerk->seen_count; i++)
-		clerk->seen[i].moves++;
-	petal_batch_clear(&clerk->batch);
+	renumber(clerk);
 	return 0;
 }
 
@@ -162,8 +167,9 @@ static int work(struct petal_clerk *clerk, uint64_t deadline_ns)
 	struct petal_message message;
 	int err;
 
-	err = options->port->take(options->port_self, options->queue,
-				  deadline_ns, &message);
+	while ((err = options->port->take(options->port_self, options->queue,
+					  deadline_ns, &message)) == -ERESTART)
+		renumber(clerk);
 	if (err != 0)
 		return err;
 	clerk->counts.taken++;

@@ -199,6 +199,9 @@ static int read_one(struct petal_entity *entity, uint64_t deadline_ns)
 	int err = options->port->take(options->port_self, options->events,
 				      deadline_ns, &message);
 
+	/* The messages of the log are no longer readable. */
+	if (err == -ERESTART)
+		petal_entity_close(entity);
 	if (err == 0)
 		err = petal_event_check(&message);
 	if (err != 0)
@@ -739,8 +742,10 @@ static int turn(struct petal_entity *entity, uint64_t deadline_ns)
 
 int petal_entity_turn(struct petal_entity *entity, uint64_t deadline_ns)
 {
-	int err = turn(entity, deadline_ns);
+	int err;
 
+	while ((err = turn(entity, deadline_ns)) == -ERESTART)
+		petal_entity_close(entity);
 	/*
 	 * Give everything back. If the caller ends now, and another entity
 	 * starts in this process, that one needs the whole log.
@@ -786,5 +791,7 @@ int petal_entity_at(struct petal_entity *entity, uint64_t version,
 	if (entity->unsure || version > entity->settled_version)
 		return -ENODATA;
 	err = catch_up_whole(entity, ret_state);
+	if (err == -ERESTART)
+		return -ENODATA;
 	return err ? err : fold(entity, version, ret_state, &reached);
 }

@@ -133,9 +133,11 @@ static int take(struct petal_projection *projection, uint64_t deadline_ns)
 {
 	const struct petal_projection_options *options = &projection->options;
 	struct petal_message message;
-	int err = options->port->take(options->port_self, options->queue,
-				      deadline_ns, &message);
+	int err;
 
+	while ((err = options->port->take(options->port_self, options->queue,
+					  deadline_ns, &message)) == -ERESTART)
+		petal_projection_close(projection);
 	if (err != 0)
 		return err;
 	err = keep(projection, &message);

@@ -481,6 +481,20 @@ public:
 		call->raw.for_ns = lease.ns();
 		return { open_, std::move(call) };
 	}
+	/** Waits until this client is the only consumer, or EBUSY: see petal_client_own(). */
+	void own(Timeout timeout = forever, Timeout lease = no_wait) const
+	{
+		auto call = waiting(PETAL_CLIENT_OWN, timeout);
+
+		call->raw.for_ns = lease.ns();
+		Pending<void>(open_, std::move(call)).get();
+	}
+	void disown() const
+	{
+		Pending<void>(open_,
+			      waiting(PETAL_CLIENT_DISOWN, open_->timeout))
+			.get();
+	}
 	/** Waits until workers have finished all messages that the queue has now; or ETIMEDOUT. */
 	void drain(Timeout timeout = forever) const
 	{

@@ -206,6 +206,30 @@ static void give_back(struct petal_client *client,
 		free(release);
 }
 
+/* The program has stopped waiting for the queue, so nobody would know that the client owns it. */
+static void disown_if_cancelled(struct call *call)
+{
+	struct petal_client *client = call->handle->client;
+	struct petal_client_call *disown;
+
+	if (!call->is_cancelled || !call->is_done || client == NULL ||
+	    call->call.verb != PETAL_CLIENT_OWN || call->call.result < 0)
+		return;
+	call->call.result = -EINTR;
+	disown = malloc(sizeof(*disown));
+	if (disown == NULL)
+		return;
+	*disown = (struct petal_client_call){
+		.size = sizeof(*disown),
+		.verb = PETAL_CLIENT_DISOWN,
+		.deadline_ns = deadline_of(GIVE_BACK_NS),
+		.done = free_release,
+		.queue = call->call.queue,
+	};
+	if (petal_client_start(client, disown) < 0)
+		free(disown);
+}
+
 static const char *name_of(const struct petal_client_message *message)
 {
 	return message->name == NULL ? "" : message->name;
@@ -268,6 +292,7 @@ static void done(struct petal_client_call *c)
 	if (text != NULL && (call->text = strdup(text)) == NULL)
 		c->result = c->result < 0 ? c->result : -ENOMEM;
 	call->is_done = true;
+	disown_if_cancelled(call);
 	unlist(call);
 	enlist(&handle->ended, call);
 	for (struct sleeper *s = handle->sleepers; s != NULL; s = s->next) {
@@ -451,6 +476,7 @@ static PyObject *call_cancel(struct call *call, PyObject *unused)
 	(void)unused;
 	lock(call->handle);
 	call->is_cancelled = true;
+	disown_if_cancelled(call);
 	if (!call->is_done && client != NULL)
 		petal_client_cancel(client, &call->call);
 	while (call->is_done && call->call.verb == PETAL_CLIENT_TAKE &&
@@ -864,6 +890,8 @@ static bool add_constants(PyObject *module)
 		{ "DRAIN", PETAL_CLIENT_DRAIN },
 		{ "LOOK", PETAL_CLIENT_LOOK },
 		{ "ASK", PETAL_CLIENT_ASK },
+		{ "OWN", PETAL_CLIENT_OWN },
+		{ "DISOWN", PETAL_CLIENT_DISOWN },
 		{ "RECEIPTS_MAX", PETAL_CLIENT_RECEIPTS_MAX },
 		{ "OUTPUTS_MAX", PETAL_CLIENT_OUTPUTS_MAX },
 		{ "TAKE_MAX", PETAL_CLIENT_TAKE_MAX },

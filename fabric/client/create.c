@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Creates rings. The command line and all bindings make their requests here. */
+/* Creates and deletes rings. The command line and all bindings make their requests here. */
 #include <errno.h>
 #include <jansson.h>
 #include <stdarg.h>
@@ -233,4 +233,23 @@ int petal_client_create(struct petal_client *client,
 		err = create_or_compare(client, spec, deadline_ns);
 	/* Nodes of 0.2.0 compare nothing. */
 	return err == -EEXIST ? 0 : err;
+}
+
+int petal_client_delete(struct petal_client *client, const char *ring,
+			uint64_t deadline_ns)
+{
+	json_t *request =
+		json_pack("{s:s, s:s}", "op", "ring-delete", "name", ring);
+	char *text = json_dumps(request, JSON_COMPACT);
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_ASK,
+		.deadline_ns = deadline_ns,
+		.request = text,
+	};
+	int err = petal_client_run(client, &call);
+
+	json_decref(request);
+	free(text);
+	return err;
 }

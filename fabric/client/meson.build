@@ -14,6 +14,8 @@ client_sources = files(
   'names.c',
   'near.c',
   'opening.c',
+  'ownership.c',
+  'port.c',
   'records.c',
   'remote.c',
   'remote_dial.c',

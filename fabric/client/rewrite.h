@@ -68,4 +68,14 @@ int client_sealing_start(struct petal_client *client,
 			 struct petal_client_call *call);
 void client_sealing_free(struct client_sealing *sealing);
 
+/* ownership.c. A struct client_ownership may be NULL, and needs only free(). */
+
+int client_ownership_start(struct petal_client *client,
+			   struct petal_client_call *call);
+/* Whether a renewal waits for the next step. */
+bool client_ownership_is_due(const struct client_ownership *ownership);
+/* The "for_ns" with which the program has last owned a queue. */
+uint64_t client_ownership_term(const struct client_ownership *ownership,
+			       uint32_t queue);
+
 #endif

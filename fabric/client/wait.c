@@ -1,38 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The functions of a client that wait for their result, and the port. */
+/* The functions of a client that wait for their result. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/trace.h"
-#include "fabric/client/rewrite.h"
-#include "fabric/secret.h"
+#include "fabric/client/kept.h"
 #include "shm/clock.h"
 
 /* A signal must not make the outcome of each put unknown, so a put gets this time to end. */
 #define SIGNAL_NS PETAL_MS(500)
-/* The port forgets the oldest of more messages: their taker has dropped them. */
-#define PORT_MESSAGES_MAX 4096u
-
-/* A message with its own memory. */
-struct copy {
-	struct client_list link;
-	struct petal_client_message message;
-	struct petal_trace trace;
-	char name[PETAL_RING_NAME_BYTES];
-	char originator[PETAL_SECRET_NAME_BYTES];
-	alignas(16) uint8_t bytes[];
-};
-
-struct client_kept {
-	struct client_features features;
-	char *answer;
-	struct client_list taken; /* the copies of the last take */
-	const struct petal_client_message *messages[PETAL_CLIENT_TAKE_MAX];
-	struct client_list
-		held; /* the copies of the port that may have a lease */
-	unsigned held_count;
-};
 
 struct waiter {
 	struct petal_client *client;
@@ -42,17 +18,12 @@ struct waiter {
 	char why[512];
 };
 
-static struct copy *copy_of(struct client_list *link)
-{
-	return CLIENT_OF(link, struct copy, link);
-}
-
-static void free_copies(struct client_list *list)
+void client_copies_free(struct client_list *list)
 {
 	for (struct client_list *link = list->next, *next; link != list;
 	     link = next) {
 		next = link->next;
-		free(copy_of(link));
+		free(client_copy_of(link));
 	}
 	client_list_init(list);
 }
@@ -61,27 +32,26 @@ void client_kept_free(struct client_kept *kept)
 {
 	if (kept == NULL)
 		return;
-	free_copies(&kept->taken);
-	free_copies(&kept->held);
+	client_copies_free(&kept->taken);
+	client_port_free(kept->port);
+	free(kept->features.ownership);
 	client_sealing_free(kept->features.sealing);
 	free(kept->answer);
 	free(kept);
 }
 
-static struct client_kept *kept_of(struct petal_client *client)
+struct client_kept *client_kept_open(struct petal_client *client)
 {
 	struct client_kept **kept = client_kept(client);
 
-	if (*kept == NULL && (*kept = calloc(1, sizeof(**kept))) != NULL) {
+	if (*kept == NULL && (*kept = calloc(1, sizeof(**kept))) != NULL)
 		client_list_init(&(*kept)->taken);
-		client_list_init(&(*kept)->held);
-	}
 	return *kept;
 }
 
 struct client_features *client_features(struct petal_client *client)
 {
-	struct client_kept *kept = kept_of(client);
+	struct client_kept *kept = client_kept_open(client);
 
 	return kept == NULL ? NULL : &kept->features;
 }
@@ -91,6 +61,8 @@ int client_features_start(struct petal_client *client,
 {
 	const struct client_kept *kept = *client_kept(client);
 
+	if (call->verb == PETAL_CLIENT_OWN || call->verb == PETAL_CLIENT_DISOWN)
+		return client_ownership_start(client, call);
 	if (kept == NULL || kept->features.sealing == NULL)
 		return 0;
 	return client_sealing_start(client, kept->features.sealing, call);
@@ -100,10 +72,11 @@ int client_features_start(struct petal_client *client,
 static int keep_messages(struct client_kept *kept,
 			 const struct petal_client_call *call)
 {
-	free_copies(&kept->taken);
+	client_copies_free(&kept->taken);
 	for (int i = 0; i < call->result; i++) {
 		const struct petal_client_message *message = call->messages[i];
-		struct copy *copy = calloc(1, sizeof(*copy) + message->length);
+		struct client_copy *copy =
+			calloc(1, sizeof(*copy) + message->length);
 
 		if (copy == NULL)
 			return i > 0 ? i : -ENOMEM;
@@ -165,6 +138,8 @@ static bool did_nothing(const struct petal_client_call *call)
 	case PETAL_CLIENT_DRAIN:
 	case PETAL_CLIENT_LOOK:
 		return call->result == -ETIMEDOUT;
+	case PETAL_CLIENT_OWN:
+		return call->result == -EBUSY || call->result == -ETIMEDOUT;
 	default:
 		return false;
 	}
@@ -206,7 +181,7 @@ int petal_client_run(struct petal_client *client,
 		return client_fail(client, -EINVAL,
 				   "the call's field size is not set, or "
 				   "done() must not wait");
-	if (kept_of(client) == NULL)
+	if (client_kept_open(client) == NULL)
 		return client_fail(client, -ENOMEM,
 				   "there is no memory for a call");
 	waiter.client = client;
@@ -222,7 +197,8 @@ int petal_client_run(struct petal_client *client,
 		call->context = waiter.context;
 		return call->result = err;
 	}
-	if (call->verb == PETAL_CLIENT_TAKE)
+	if (call->verb == PETAL_CLIENT_TAKE &&
+	    !client_ownership_is_due(client_features(client)->ownership))
 		client_try(client);
 	if (await_end(call, &waiter) && did_nothing(call)) {
 		call->result = -EINTR;
@@ -238,10 +214,11 @@ int petal_client_run(struct petal_client *client,
 	return err;
 }
 
-static int forward(struct petal_client *client,
-		   const struct petal_receipt *receipts, unsigned receipt_count,
-		   const struct petal_output *outputs, unsigned output_count,
-		   enum petal_level level, uint64_t deadline_ns)
+int petal_client_forward(struct petal_client *client,
+			 const struct petal_receipt *receipts,
+			 unsigned receipt_count,
+			 const struct petal_output *outputs,
+			 unsigned output_count, uint64_t deadline_ns)
 {
 	struct petal_client_call call = {
 		.size = sizeof(call),
@@ -251,20 +228,9 @@ static int forward(struct petal_client *client,
 		.receipt_count = receipt_count,
 		.outputs = outputs,
 		.output_count = output_count,
-		.level = level,
 	};
 
 	return petal_client_run(client, &call);
-}
-
-int petal_client_forward(struct petal_client *client,
-			 const struct petal_receipt *receipts,
-			 unsigned receipt_count,
-			 const struct petal_output *outputs,
-			 unsigned output_count, uint64_t deadline_ns)
-{
-	return forward(client, receipts, receipt_count, outputs, output_count,
-		       PETAL_LEVEL_NONE, deadline_ns);
 }
 
 int petal_client_put(struct petal_client *client,
@@ -304,7 +270,7 @@ int petal_client_take(struct petal_client *client, uint32_t queue,
 static int change_leases(struct petal_client *client,
 			 enum petal_client_verb verb,
 			 const struct petal_receipt *receipts, unsigned count,
-			 uint64_t for_ns, int reason, uint64_t deadline_ns)
+			 uint64_t for_ns, uint64_t deadline_ns)
 {
 	struct petal_client_call call = {
 		.size = sizeof(call),
@@ -313,7 +279,6 @@ static int change_leases(struct petal_client *client,
 		.receipts = receipts,
 		.receipt_count = count,
 		.for_ns = for_ns,
-		.reason = reason,
 	};
 
 	return petal_client_run(client, &call);
@@ -324,7 +289,7 @@ int petal_client_extend(struct petal_client *client,
 			uint64_t for_ns, uint64_t deadline_ns)
 {
 	return change_leases(client, PETAL_CLIENT_EXTEND, receipts, count,
-			     for_ns, 0, deadline_ns);
+			     for_ns, deadline_ns);
 }
 
 int petal_client_release(struct petal_client *client,
@@ -332,154 +297,5 @@ int petal_client_release(struct petal_client *client,
 			 uint64_t after_ns, uint64_t deadline_ns)
 {
 	return change_leases(client, PETAL_CLIENT_RELEASE, receipts, count,
-			     after_ns, 0, deadline_ns);
+			     after_ns, deadline_ns);
 }
-
-/* The port. The field "lease" of its messages has the end of their receipts, which is a hash. */
-
-static uint64_t lease_of(const struct petal_client_message *message)
-{
-	uint64_t lease;
-
-	memcpy(&lease,
-	       message->receipt.opaque + PETAL_RECEIPT_BYTES - sizeof(lease),
-	       sizeof(lease));
-	return lease;
-}
-
-static struct copy *find_in(struct client_list *list,
-			    const struct petal_message *message)
-{
-	for (struct client_list *link = list->previous; link != list;
-	     link = link->previous) {
-		struct copy *copy = copy_of(link);
-
-		if (copy->message.lsn == message->lsn &&
-		    lease_of(&copy->message) == message->lease)
-			return copy;
-	}
-	return NULL;
-}
-
-static struct copy *find_held(struct petal_client *client,
-			      const struct petal_message *message)
-{
-	struct client_kept *kept = *client_kept(client);
-
-	return kept == NULL ? NULL : find_in(&kept->held, message);
-}
-
-const struct petal_client_message *
-petal_client_port_message(const struct petal_client *client,
-			  const struct petal_message *message)
-{
-	struct client_kept *kept = *client_kept((struct petal_client *)client);
-	struct copy *copy = kept == NULL ? NULL : find_in(&kept->held, message);
-
-	if (kept != NULL && copy == NULL)
-		copy = find_in(&kept->taken, message);
-	return copy == NULL ? NULL : &copy->message;
-}
-
-/* The next take that gets a message frees the copy. */
-static void let_go(struct petal_client *client, struct copy *copy)
-{
-	struct client_kept *kept = *client_kept(client);
-
-	if (copy == NULL)
-		return;
-	client_list_move(&kept->taken, &copy->link);
-	kept->held_count--;
-}
-
-static int port_take(void *self, uint32_t queue, uint64_t deadline_ns,
-		     struct petal_message *ret_message)
-{
-	const struct petal_client_message *message;
-	int count = petal_client_take(self, queue, 1, deadline_ns, &message);
-	struct client_kept *kept = *client_kept(self);
-
-	/* A worker goes on waiting while the ring is away, and after a refused message. */
-	if (count == 0 || count == -EINTR || count == -ETIMEDOUT ||
-	    count == -EBADMSG)
-		return 1;
-	if (count < 0)
-		return count;
-	client_list_move(&kept->held, kept->taken.next);
-	if (++kept->held_count > PORT_MESSAGES_MAX)
-		let_go(self, copy_of(kept->held.next));
-	*ret_message = (struct petal_message){
-		.bytes = message->bytes,
-		.length = message->length,
-		.queue = message->queue,
-		.lsn = message->lsn,
-		.index = message->index,
-		.redelivered = message->redelivered,
-		.lease = lease_of(message),
-		.trace = message->trace,
-		.key = message->key,
-		.lapse_ns = message->lapse_ns,
-		.ends = message->ends,
-	};
-	return 0;
-}
-
-static int port_forward(void *self, const struct petal_message *inputs,
-			unsigned input_count,
-			const struct petal_output *outputs,
-			unsigned output_count, enum petal_level level,
-			uint64_t deadline_ns)
-{
-	struct petal_receipt receipts[PETAL_CLIENT_RECEIPTS_MAX];
-	int err;
-
-	if (input_count > PETAL_CLIENT_RECEIPTS_MAX)
-		return -EMSGSIZE;
-	for (unsigned i = 0; i < input_count; i++) {
-		const struct copy *copy = find_held(self, &inputs[i]);
-
-		if (copy == NULL)
-			return -ESTALE;
-		receipts[i] = copy->message.receipt;
-	}
-	if (level == PETAL_LEVEL_NONE || level == PETAL_LEVEL_HELD)
-		level = PETAL_LEVEL_LOCAL;
-	err = forward(self, receipts, input_count, outputs, output_count, level,
-		      deadline_ns);
-	/* If one of several leases has ended, the others may be in force. */
-	if (err == 0 || (err == -ESTALE && input_count == 1)) {
-		for (unsigned i = 0; i < input_count; i++)
-			let_go(self, find_held(self, &inputs[i]));
-	}
-	return err == -EINTR ? -EAGAIN : err;
-}
-
-static int port_release(void *self, const struct petal_message *message,
-			uint64_t after_ns, int reason)
-{
-	struct copy *copy = find_held(self, message);
-	int err;
-
-	if (copy == NULL)
-		return -ESTALE;
-	err = change_leases(self, PETAL_CLIENT_RELEASE, &copy->message.receipt,
-			    1, after_ns, reason,
-			    petal_clock_now_ns() + PETAL_NODE_REQUEST_NS);
-	let_go(self, copy);
-	/* A ring that cannot be reached ends the lease by itself. */
-	return err == -ETIMEDOUT ? -ESTALE : err;
-}
-
-static int port_own(void *self, uint32_t queue)
-{
-	(void)queue;
-	return client_fail(self, -EOPNOTSUPP,
-			   "a client cannot be the only taker of a queue");
-}
-
-const struct petal_port petal_client_port = {
-	.take = port_take,
-	.forward = port_forward,
-	.release = port_release,
-	.own = port_own,
-};

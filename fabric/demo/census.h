@@ -19,7 +19,7 @@
  */
 
 #define CENSUS_SECTIONS_MAX 4096u
-#define CENSUS_LSN_MAX (UINT64_C(1) << 32)
+#define CENSUS_LSN_MAX (UINT64_C(1) << 36)
 
 struct census_section {
 	char name[STANZA_NAME_MAX + 1];

@@ -98,7 +98,7 @@ struct demo {
 	char self[PATH_MAX]; /* this program */
 	struct cli_petals petals;
 	struct petal_node node; /* of the primary, whichever that is */
-	struct petal_ring ring;
+	struct petal_ring ring; /* to watch the job, and for the prices */
 	bool attached;
 	bool opened;
 	/* The job. */
@@ -106,8 +106,9 @@ struct demo {
 	uint32_t source, clerk, keeper;
 	int credit_fd; /* how many records the source may still send */
 	int keeper_fd; /* what the supervisor process says of its workers */
-	pid_t workers[PETAL_LOG_OWNERS]; /* by owner number */
-	uint32_t victim; /* the owner number that was asked to stop */
+	pid_t workers[2 * DEMO_WORKERS_MAX];
+	unsigned worker_count;
+	pid_t victim; /* the worker that was asked to stop; 0: none */
 	unsigned worker_restarts;
 	bool source_done;
 	bool source_failed;

@@ -8,8 +8,7 @@
  *
  * The demo kills:
  * - A worker that has a lease. The demo sends SIGUSR1, and the worker stops itself in the middle of
- *   its next message. When the worker is stopped, and the queue's table shows its lease, the demo
- *   sends SIGKILL.
+ *   its next message. When the worker is stopped, the demo sends SIGKILL.
  * - A petald that is not the primary.
  * - The primary petald, together with all workers. The source and the clerk continue with the next
  *   primary, because they remember what they have sent and counted. This kill waits until the other
@@ -127,18 +126,15 @@ static int grant(struct demo *demo, uint64_t total)
 	return 0;
 }
 
-/* "worker PID OWNER": one is there; owners are given out again. */
-static void note_worker(struct demo *demo, pid_t pid, unsigned owner)
+static void note_worker(struct demo *demo, pid_t pid)
 {
-	if (owner >= PETAL_LOG_OWNERS || pid <= 0)
-		return;
-	demo->workers[owner] = pid;
+	if (pid > 0 && demo->worker_count < 2 * DEMO_WORKERS_MAX)
+		demo->workers[demo->worker_count++] = pid;
 }
 
 static void read_keeper(struct demo *demo)
 {
 	char bytes[1024], *line, *rest = bytes;
-	unsigned owner;
 	ssize_t n;
 	int pid;
 
@@ -147,8 +143,8 @@ static void read_keeper(struct demo *demo)
 		return;
 	bytes[n] = '\0';
 	while ((line = strsep(&rest, "\n")) != NULL) {
-		if (sscanf(line, "worker %d %u", &pid, &owner) == 2)
-			note_worker(demo, pid, owner);
+		if (sscanf(line, "worker %d", &pid) == 1)
+			note_worker(demo, pid);
 		else if (strcmp(line, "restarted") == 0)
 			demo->worker_restarts++;
 	}
@@ -212,32 +208,23 @@ static bool is_stopped(pid_t pid)
 	return state != NULL && strncmp(state, ") T", 3) == 0;
 }
 
-static void choose_victim(struct demo *demo)
-{
-	for (uint32_t owner = 1; owner < PETAL_LOG_OWNERS; owner++) {
-		if (demo->workers[owner] != 0 &&
-		    kill(demo->workers[owner], SIGUSR1) == 0) {
-			demo->victim = owner;
-			return;
-		}
-	}
-}
-
 static void kill_worker(struct demo *demo, uint64_t results)
 {
 	pid_t pid;
 
-	if (demo->victim == 0)
-		choose_victim(demo);
-	pid = demo->workers[demo->victim];
-	if (pid == 0 || !is_stopped(pid) ||
-	    petal_queue_held(&demo->ring.log.queues[0], demo->victim) == 0)
+	while (demo->victim == 0 && demo->worker_count > 0) {
+		pid = demo->workers[0];
+		demo->workers[0] = demo->workers[--demo->worker_count];
+		if (kill(pid, SIGUSR1) == 0)
+			demo->victim = pid;
+	}
+	pid = demo->victim;
+	if (pid == 0 || !is_stopped(pid))
 		return;
 	if (kill(pid, SIGKILL) < 0)
 		return;
 	note_kill(demo, "worker", "", pid, results);
 	demo->worker_killed = true;
-	demo->workers[demo->victim] = 0;
 }
 
 static int kill_petal(struct demo *demo, uint64_t results)
@@ -278,11 +265,8 @@ static int kill_primary(struct demo *demo, uint64_t results)
 	if (petal_supervisor_signal(demo->petals.supervisor, petal->child,
 				    SIGKILL) < 0)
 		return demo_fail(demo, "cannot kill node '%s'", petal->name);
-	for (uint32_t owner = 1; owner < PETAL_LOG_OWNERS; owner++) {
-		if (demo->workers[owner] != 0)
-			kill(demo->workers[owner], SIGKILL);
-		demo->workers[owner] = 0;
-	}
+	while (demo->worker_count > 0)
+		kill(demo->workers[--demo->worker_count], SIGKILL);
 	keep_counts(demo);
 	if (demo_petals_follow(demo) < 0)
 		return -1;

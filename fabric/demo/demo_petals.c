@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fabric/client.h"
 #include "fabric/demo/demo.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -9,7 +10,7 @@
 #define START_NS PETAL_S(300) /* only ends a hang */
 #define LOOK_NS PETAL_MS(20)
 #define DATA_BYTES (UINT64_C(16) << 20)
-#define SLOTS 4096u
+#define SLOTS PETAL_SPEC_SLOTS
 #define LEASE_NS PETAL_S(5)
 
 int demo_petals_poll(struct demo *demo)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What the processes of the demo do. Each gets the directory of the demo, and
- * finds the petal that is the ring's primary, at the start and whenever that was
- * lost. What it cannot do it says in one sentence, and exits 1.
+ * opens a client, which follows failovers by itself. After a failure it prints
+ * one sentence, and exits with 1.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -21,14 +21,16 @@
 #include "actors/clerk.h"
 #include "actors/supervisor.h"
 #include "actors/worker.h"
+#include "fabric/client.h"
 #include "fabric/demo/demo.h"
 #include "fabric/program/cli.h"
-#include "fabric/sender.h"
 #include "shm/atomic.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
 #define BATCH 8u
+#define PUT_MAX 64u /* records in one put */
+#define PUT_BYTES (64u << 10)
 #define WAIT_NS PETAL_S(60)
 #define GRACE_NS PETAL_S(5)
 #define KEEPER_FD 3
@@ -67,70 +69,58 @@ static int complain(const char *role, const char *what, int err)
 }
 
 struct place {
-	char paths[DEMO_PETALS][PATH_MAX];
-	const char *dirs[DEMO_PETALS];
-	struct petal_node node;
-	struct petal_ring ring;
+	struct petal_client *client;
 	enum petal_level level;
 	uint32_t in, out;
 };
 
-static int find_ring(const char *role, struct place *place)
+static uint64_t soon(void)
 {
-	int err = petal_ring_find(place->dirs, DEMO_PETALS, DEMO_RING,
-				  petal_clock_now_ns() + WAIT_NS, &place->node,
-				  &place->ring);
-
-	if (err < 0)
-		return complain(role, "cannot find the ring's primary", err);
-	place->in = (uint32_t)petal_ring_queue(&place->ring, DEMO_QUEUE_IN);
-	place->out = (uint32_t)petal_ring_queue(&place->ring, DEMO_QUEUE_OUT);
-	return 0;
+	return petal_clock_now_ns() + WAIT_NS;
 }
 
-/* Where the petals are, below the demo's directory. */
-static int look_around(const char *role, const char *dir, const char *level,
-		       struct place *place)
+/* The nodes' directories are below that of the demo. */
+static int attach(const char *role, const char *dir, const char *level,
+		  struct place *place)
 {
+	char paths[DEMO_PETALS][PATH_MAX];
+	const char *dirs[DEMO_PETALS];
+	struct petal_client_options options = {
+		.size = sizeof(options),
+		.dirs = dirs,
+		.dir_count = DEMO_PETALS,
+	};
 	int err = petal_level_parse(level, &place->level);
 
 	if (err < 0)
 		return complain(role, level, err);
 	for (unsigned i = 0; i < DEMO_PETALS; i++) {
-		snprintf(place->paths[i], sizeof(place->paths[i]), "%.*s/%c",
-			 PATH_MAX - 16, dir, (char)('a' + i));
-		place->dirs[i] = place->paths[i];
+		snprintf(paths[i], sizeof(paths[i]), "%.*s/%c", PATH_MAX - 16,
+			 dir, (char)('a' + i));
+		dirs[i] = paths[i];
 	}
+	options.level = place->level == PETAL_LEVEL_NONE ? PETAL_LEVEL_LOCAL
+							 : place->level;
+	err = petal_client_open(DEMO_RING, &options, soon(), &place->client);
+	/* The job may be over before a restarted worker has reached the ring. */
+	if (err == -EINTR)
+		exit(0);
+	if (err < 0)
+		return complain(role, "cannot reach the ring", err);
+	place->in = (uint32_t)petal_client_queue(place->client, DEMO_QUEUE_IN);
+	place->out =
+		(uint32_t)petal_client_queue(place->client, DEMO_QUEUE_OUT);
 	return 0;
-}
-
-static int attach(const char *role, const char *dir, const char *level,
-		  struct place *place)
-{
-	int err = look_around(role, dir, level, place);
-
-	return err == 0 ? find_ring(role, place) : err;
-}
-
-static void detach(struct place *place)
-{
-	petal_ring_close(&place->ring);
-	petal_node_detach(&place->node);
-}
-
-/* The primary was lost: the ring goes on at another petal. */
-static int follow(const char *role, struct place *place)
-{
-	detach(place);
-	return find_ring(role, place) == 0 ? 0 : -ETIMEDOUT;
 }
 
 /* The source. */
 
 struct source {
-	struct petal_sender sender;
-	uint32_t queue;
-	uint64_t credit;
+	struct place place;
+	struct petal_output outputs[PUT_MAX];
+	unsigned count;
+	size_t bytes;
+	uint64_t credit; /* records that it may still send */
 };
 
 /* Wait until the demo lets us send. 1 when it closed the pipe. */
@@ -139,68 +129,71 @@ static int wait_credit(struct source *s)
 	uint64_t more;
 	ssize_t n;
 
-	while (s->sender.sent == s->credit) {
+	while (s->credit == 0) {
 		n = read(STDIN_FILENO, &more, sizeof(more));
 		if (n == 0)
 			return 1;
 		if (n == sizeof(more))
-			s->credit += more;
+			s->credit = more;
 		else if (errno != EINTR)
 			return -EIO;
 	}
 	return 0;
 }
 
+static int flush(struct source *s)
+{
+	int err =
+		petal_client_put(s->place.client, s->outputs, s->count, soon());
+
+	s->count = 0;
+	s->bytes = 0;
+	return err;
+}
+
 static int send_all(struct source *s, const char *bytes, size_t size)
 {
 	const char *at = bytes, *end = bytes + size, *stanza;
-	struct petal_output output = { .queue = s->queue };
 	size_t length;
 	int err = 0;
 
-	while (err == 0 && (stanza = stanza_next(&at, end, &length)) != NULL) {
-		/* What was sent is acknowledged before we sit and wait. */
-		if (s->sender.sent == s->credit)
-			err = petal_sender_flush(&s->sender);
+	while ((stanza = stanza_next(&at, end, &length)) != NULL) {
+		if (s->credit == 0 || s->count == PUT_MAX ||
+		    s->bytes + length > PUT_BYTES)
+			err = flush(s);
 		if (err == 0)
 			err = wait_credit(s);
-		output.bytes = stanza;
-		output.length = (uint32_t)length;
-		if (err == 0)
-			err = petal_sender_put(&s->sender, &output);
+		if (err != 0)
+			return err;
+		s->outputs[s->count++] = (struct petal_output){
+			.queue = s->place.in,
+			.bytes = stanza,
+			.length = (uint32_t)length,
+		};
+		s->bytes += length;
+		s->credit--;
 	}
-	return err == 0 ? petal_sender_flush(&s->sender) : err;
+	return flush(s);
 }
 
 int cli_demo_source(int argc, char **argv)
 {
 	static struct source source;
-	struct petal_sender_options options = { .ring = DEMO_RING,
-						.dir_count = DEMO_PETALS,
-						.patience_ns = WAIT_NS };
-	struct place place;
 	struct stat stat;
 	void *bytes;
 	int fd, err;
 
 	arrange_signals();
-	if (argc != 4 || look_around(argv[0], argv[1], argv[3], &place) != 0)
+	if (argc != 4 || attach(argv[0], argv[1], argv[3], &source.place) != 0)
 		return 1;
-	options.dirs = place.dirs;
-	options.level = place.level;
 	fd = open(argv[2], O_RDONLY | O_CLOEXEC);
 	if (fd < 0 || fstat(fd, &stat) < 0)
 		return complain(argv[0], argv[2], -errno);
 	bytes = mmap(NULL, (size_t)stat.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
 	if (bytes == MAP_FAILED)
 		return complain(argv[0], argv[2], -errno);
-	err = petal_sender_open(&source.sender, &options);
-	if (err == 0)
-		source.queue = (uint32_t)petal_ring_queue(&source.sender.ring,
-							  DEMO_QUEUE_IN);
-	if (err == 0)
-		err = send_all(&source, bytes, (size_t)stat.st_size);
-	petal_sender_close(&source.sender);
+	err = send_all(&source, bytes, (size_t)stat.st_size);
+	petal_client_close(source.place.client);
 	return err < 0 ? complain(argv[0], "cannot send", err)
 		       : err; /* 1: the demo went away */
 }
@@ -219,21 +212,9 @@ static int behave(void *state, const struct petal_message *message,
 	/* Somebody wants to kill a worker that is in the middle of this. */
 	if (petal_swap(&freeze, 0, PETAL_RELAXED))
 		raise(SIGSTOP);
-	result.input_lsn = message->lsn;
+	result.input_lsn = message->lsn * PUT_MAX + message->index;
 	length = stanza_result_write(&result, bytes);
 	return petal_outputs_put(outputs, place->out, bytes, (uint32_t)length);
-}
-
-/* Tell the demo who we are, by the supervisor's pipe. */
-static void introduce(const struct place *place)
-{
-	char line[64];
-	int length;
-
-	length = snprintf(line, sizeof(line), "worker %d %" PRIu32 "\n",
-			  (int)getpid(), place->ring.owner);
-	if (write(KEEPER_FD, line, (size_t)length) < 0)
-		return; /* nobody listens any more */
 }
 
 int cli_demo_worker(int argc, char **argv)
@@ -242,8 +223,7 @@ int cli_demo_worker(int argc, char **argv)
 	static struct petal_worker worker;
 	static struct place place;
 	struct petal_worker_options options = {
-		.port = &petal_ring_port,
-		.port_self = &place.ring,
+		.port = &petal_client_port,
 		.behave = behave,
 		.state = &place,
 		.batch = BATCH,
@@ -262,20 +242,15 @@ int cli_demo_worker(int argc, char **argv)
 		return 1;
 	options.queue = place.in;
 	options.level = place.level;
-	introduce(&place);
-	do {
-		err = petal_worker_init(&worker, &options);
-		if (err == 0)
-			err = petal_worker_run(&worker, &stop,
-					       PETAL_CLOCK_NEVER);
-		if (err == -PETAL_EUNKNOWN && follow(argv[0], &place) == 0) {
-			introduce(&place);
-			err = 1;
-		}
-	} while (err == 1);
+	options.port_self = place.client;
+	/* Tell the demo who we are, by the supervisor's pipe. */
+	dprintf(KEEPER_FD, "worker %d\n", (int)getpid());
+	err = petal_worker_init(&worker, &options);
+	if (err == 0)
+		err = petal_worker_run(&worker, &stop, PETAL_CLOCK_NEVER);
 	if (err < 0)
 		return complain(argv[0], "cannot go on", err);
-	detach(&place);
+	petal_client_close(place.client);
 	return 0;
 }
 
@@ -392,8 +367,7 @@ int cli_demo_clerk(int argc, char **argv)
 	static struct census census;
 	static struct place place;
 	struct petal_clerk_options options = {
-		.port = &petal_ring_port,
-		.port_self = &place.ring,
+		.port = &petal_client_port,
 		.apply = apply,
 		.state = &census,
 		.batch = PETAL_BATCH_MAX,
@@ -406,23 +380,20 @@ int cli_demo_clerk(int argc, char **argv)
 	if (argc != 4 || attach(argv[0], argv[1], argv[3], &place) != 0)
 		return 1;
 	options.queue = place.out;
-	options.queue_slots =
-		place.ring.log.geometry.queues[place.out - 1].slot_count;
+	options.queue_slots = PETAL_SPEC_SLOTS;
 	options.level = place.level;
+	options.port_self = place.client;
 	err = census_open(&census);
+	/* The census is only in this process, so no standby could take over after a pause. */
+	if (err == 0)
+		err = petal_client_own(place.client, place.out, PETAL_S(3600),
+				       soon());
 	if (err == 0)
 		err = petal_clerk_init(&clerk, &options);
-	while (err == 0) {
+	if (err == 0)
 		err = petal_clerk_run(&clerk, &stop, PETAL_CLOCK_NEVER);
-		if (err != -PETAL_EUNKNOWN)
-			break;
-		/* It knows what it has applied, so nothing counts twice. */
-		err = follow(argv[0], &place);
-		if (err == 0)
-			err = petal_clerk_move(&clerk, &place.ring);
-	}
 	if (err < 0)
 		return complain(argv[0], "cannot go on", err);
-	detach(&place);
+	petal_client_close(place.client);
 	return leave_census(argv[0], &census, argv[2]);
 }

@@ -64,6 +64,11 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 	level. A queue may have its own level. Default with *nodes*: _mem2_. Default without
 	*nodes*: _disk2_, because all three nodes run on one host, and may be killed together.
 
+*least_level* = _LEVEL_
+	The level that each message must reach before a worker gets it, whichever program puts it:
+	_mem2_, _mem3_, _disk2_ or _disk3_. This is *--level* of *petal ring create*, and has no
+	effect on an existing ring. Default: _mem2_.
+
 *nodes* = petal://_HOST_[:_PORT_], ...
 	The *clients* addresses of some nodes, for a host without a *petald*: see *NODES OF A
 	PIPELINE* in *petal*(1). The option *--url* replaces both forms of this key.
@@ -142,8 +147,8 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 *known_ids* = _N_
 	How many message ids the queue remembers. The queue drops a new message whose id it
 	remembers. *petal put --id* gives an id to each message, and an *object* can give ids to its
-	results. A later change of the value has no effect on an existing ring. Default: 0, the
-	queue refuses messages with an id.
+	results. A later change of the value has no effect on an existing ring. With 0, the queue
+	refuses messages with an id. Default: one for each 64 bytes of *memory*, but at most 16384.
 
 	The length of the messages does not matter. All queues together remember one id for each 64
 	bytes of *memory* at most. Beyond that, a queue forgets its oldest ids early, and *petal
@@ -236,6 +241,10 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 *lines* = _yes_ | _no_
 	Put each line that the command writes as a separate message, except empty lines. A command
 	may write at most 256 lines for one message. Default: _no_.
+
+*keep_key* = _yes_ | _no_
+	Give each result the key of its message, so that the results of one key also stay in order
+	in the next queue. Default: _no_.
 
 *kept* = _named_ | _yes_ | _no_
 	Start the command only once, and not for each message. The command reads each message as one

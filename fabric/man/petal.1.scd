@@ -420,8 +420,17 @@ a client key with the right _manage_ for the ring. The other commands ask a node
 	The name of a queue. Give the option once for each queue, up to 23 times. Default: one queue
 	with the name of the ring.
 
-	Each ring also gets the queue _dead_, for messages that workers have given up. All queues
-	have the default settings of *petal-pipeline*(5).
+	Each ring also gets the queue _dead_, for messages that workers have given up.
+
+	A queue may have settings of its own behind its name, which *petal-pipeline*(5) describes:
+	*audit:follows=jobs:slots=64:lease_ms=500:known_ids=0*.
+
+*--lease-ms* _MS_
+	How long a worker may keep a message, up to 14 days. Default: 60000.
+
+*--known-ids* _N_
+	How many message ids each queue remembers, at most one for each 64 bytes of the ring.
+	Default: that limit, but at most 16384.
 
 *--level* _LEVEL_
 	The level that each message must reach before a worker gets it: _mem2_, _mem3_, _disk2_ or
@@ -445,7 +454,7 @@ The command refuses the change, and says why, unless all of this is true:
 - For a smaller size, the waiting messages fill at most a quarter of that size, and each message
   fits into the smaller ring.
 - The new size is at least 64 bytes times the largest *known_ids* of the ring's queues (see
-  *petal-pipeline*(5)).
+  *petal-pipeline*(5)). A queue with the default number gets the default of the new size.
 
 A program that puts a message which is too long for the smaller ring gets an error.
 
@@ -1386,8 +1395,8 @@ Two options are for the key pairs of nodes (see *node_key* in *petald.conf*(5)):
 *petal put* _FILE_ _QUEUE_ puts each line of standard input that is not empty into a queue, as one
 message. The command returns when all messages have reached the level of the queue (see *LEVELS*),
 and prints the number of messages. The queue gets each message once, even if the ring loses its
-primary while the command runs. With a _URL_, or if 90 programs use the ring already, this needs a
-queue with *known_ids*: otherwise a failover may repeat up to 64 messages.
+primary while the command runs. With a _URL_ and nodes before 0.4.0, this needs a queue with
+*known_ids*.
 
 - A line may end with LF or CRLF, and the last line needs no end. The command removes these bytes,
   and a byte-order mark before a line. The command refuses an input in UTF-16.

@@ -123,6 +123,32 @@ void child_leaves_the_messages_of_its_parent(const Client &client,
 	held.ack();
 }
 
+void sealed_and_owned(const Options &options)
+{
+	Client client("cpp-sealed", options);
+
+	client.create({ { "a", "raw:follows=a" }, 1 << 16, 10 * limit });
+	const Queue a = client.queue("a"),
+		    other = Client("cpp-sealed", options).queue("a");
+
+	FAILS(ENOENT, a.seal({ "none.key" }));
+	a.seal({ "queue.key", "alice.key", "signers" });
+	a.own(limit);
+	FAILS(EBUSY, other.own(500ms));
+	a.put("confidential");
+	FAILS(EPERM, other.take(limit));
+	Message message = next(a);
+
+	CHECK(message.text() == "confidential" &&
+	      message.originator() == "alice");
+	message.ack();
+	CHECK(next(client.queue("raw")).text().substr(0, 4) == "PTS2");
+	other.put("plain");
+	FAILS(EBADMSG, a.take(limit));
+	a.disown();
+	other.own(limit);
+}
+
 } // namespace
 
 int main()
@@ -151,6 +177,7 @@ try {
 	unfinished_messages_come_again(a, client.queue("b"));
 	many_calls_are_under_way(client, client.queue("a"));
 	child_leaves_the_messages_of_its_parent(client, client.queue("a"));
+	sealed_and_owned(options);
 	ring.size = 1 << 16;
 	Client("cpp-disk", options).create(ring);
 	Client("cpp-disk", options).create({ { "a" } });

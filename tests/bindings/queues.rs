@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! The durable queues in Rust, at the fronts of queues.sh: ownership, errors and calls under way.
 
-use petalith::queues::{is_stale, Client, Level, Options, Pending, Ring};
+use petalith::queues::{is_refused, is_stale, Client, Keys, Level, Options, Pending, Ring};
 use petalith::NO_WAIT;
 use std::io::{self, ErrorKind};
 use std::thread;
@@ -51,6 +51,45 @@ fn many_calls_are_under_way(client: &Client) -> io::Result<()> {
     a.drain(LIMIT)
 }
 
+fn sealed_and_owned() -> io::Result<()> {
+    let open = || Client::open_with("rust-sealed", Options::new().timeout(LIMIT));
+    let (client, second) = (open()?, open()?);
+    client.create(&Ring {
+        queues: &["a", "raw:follows=a"],
+        size: 1 << 16,
+        lease: 10 * LIMIT,
+        ..Ring::default()
+    })?;
+    let (a, other) = (client.queue("a")?, second.queue("a")?);
+    assert_eq!(
+        a.seal(&Keys::new("none.key")).unwrap_err().kind(),
+        ErrorKind::NotFound
+    );
+    a.seal(&Keys::new("queue.key").sign("alice.key").signers("signers"))?;
+    assert!(a.own(LIMIT)? && !other.own(Duration::from_millis(500))?);
+    a.put("confidential")?;
+    assert_eq!(
+        other.recv(LIMIT).unwrap_err().kind(),
+        ErrorKind::PermissionDenied
+    );
+    let message = a.recv(LIMIT)?.unwrap();
+    assert_eq!(
+        (&*message, message.originator()),
+        (&b"confidential"[..], Some("alice"))
+    );
+    message.ack()?;
+    assert!(client
+        .queue("raw")?
+        .recv(LIMIT)?
+        .unwrap()
+        .starts_with(b"PTS2"));
+    other.put("plain")?;
+    assert!(is_refused(&a.recv(LIMIT).unwrap_err()));
+    a.disown()?;
+    assert!(other.own(LIMIT)?);
+    Ok(())
+}
+
 fn main() -> io::Result<()> {
     let client = Client::open_with("rust", Options::new().timeout(LIMIT))?;
     let ring = Ring {
@@ -89,6 +128,7 @@ fn main() -> io::Result<()> {
         ErrorKind::NotFound
     );
     assert!(!format!("{:?}", Options::new().key("id", "hidden")).contains("hidden"));
+    sealed_and_owned()?;
     unfinished_messages_come_again(&client)?;
     thread::spawn(move || many_calls_are_under_way(&client))
         .join()

@@ -19,6 +19,10 @@ cd "$sandbox"
 (inside "$petal" up) >said 2>&1 || fail "petal up: $(cat said)"
 eval "$(grep -E '^ *export ' said)"
 
+(inside "$petal" key queue.key) >said 2>&1
+(inside "$petal" key --signer alice alice.key) >signers 2>said
+chmod 600 signers
+
 jobs=()
 for program in "${programs[@]}"; do
 	if [[ ${program##*/} == python* ]]; then

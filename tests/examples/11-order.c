@@ -3,7 +3,7 @@
  * Orders in several steps: reserve stock, charge a card, and ship, or undo all of it. The example
  * uses entities, a saga and errands on one durable ring, and kills their processes meanwhile.
  *
- *    cc 11-order.c $(pkg-config --cflags --libs petalith-node) -o 11-order
+ *    cc 11-order.c $(pkg-config --cflags --libs petalith-client) -o 11-order
  *    11-order DIR        DIR is [petal] dir of a node that runs
  *
  *             reserve         charge, then paid         ship
@@ -34,8 +34,7 @@
 #include "actors/errands.h"
 #include "actors/saga.h"
 #include "actors/seen.h"
-#include "fabric/node.h"
-#include "fabric/ring.h"
+#include "fabric/client.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -56,14 +55,13 @@ enum {
 };
 
 struct shop {
-	struct petal_node node;
-	struct petal_ring ring;
+	struct petal_client *client;
 };
 
 static int fail(const struct shop *shop, const char *what, int err)
 {
 	fprintf(stderr, "11-order: %s: %s %s\n", what, petal_strerror(err),
-		shop->node.error);
+		petal_client_why(shop->client));
 	return err;
 }
 
@@ -274,16 +272,20 @@ static int decide_till(void *self, const void *state,
 
 /* Opening: the ring, and then an entity on it. */
 
-static int open_ring(struct shop *shop, const char *dir)
+/* With @ring "", the client only makes requests. The first call connects. */
+static int open_client(const char *dir, const char *ring,
+		       struct petal_client **ret_client)
 {
-	int err = petal_node_attach(dir, &shop->node);
+	const struct petal_client_options options = {
+		.size = sizeof(options),
+		.dirs = &dir,
+		.dir_count = 1,
+	};
 
-	if (err == 0)
-		err = petal_ring_open(&shop->node, RING, &shop->ring);
-	return err < 0 ? fail(shop, "cannot open the ring", err) : 0;
+	return petal_client_open(ring, &options, 0, ret_client);
 }
 
-/* The queues are free only when the last owner is proved dead, so this may have to wait. */
+/* The queues are free when the last owner has died or hangs, so this may have to wait. */
 static int open_entity(struct shop *shop, struct petal_entity *entity,
 		       struct petal_entity_options options)
 {
@@ -291,8 +293,8 @@ static int open_entity(struct shop *shop, struct petal_entity *entity,
 	uint64_t end_ns = soon();
 	int err;
 
-	options.port = &petal_ring_port;
-	options.port_self = &shop->ring;
+	options.port = &petal_client_port;
+	options.port_self = shop->client;
 	options.level = PETAL_LEVEL_MEM2;
 	options.batch = 16;
 	options.snapshot_events = 50;
@@ -340,7 +342,7 @@ static int run_stock(const char *dir, int bank_fd)
 {
 	static struct petal_entity entity;
 	static struct shop shop;
-	int err = open_ring(&shop, dir);
+	int err = open_client(dir, RING, &shop.client);
 
 	(void)bank_fd;
 	if (err == 0)
@@ -384,14 +386,14 @@ static int take_answers(struct shop *shop, struct petal_errands *errands,
 
 	while (err == 0 && recv(bank_fd, &letter, sizeof(letter),
 				MSG_DONTWAIT) == sizeof(letter)) {
-		bool expected =
-			petal_errands_answer(errands, letter.id, &errand) ==
-			PETAL_ERRANDS_EXPECTED;
+		const struct petal_output answer = {
+			.queue = TILL_Q,
+			.bytes = &letter,
+			.length = sizeof(letter),
+		};
 
-		err = petal_ring_send(
-			&shop->ring, TILL_Q, &letter, sizeof(letter),
-			expected ? PETAL_LEVEL_MEM2 : PETAL_LEVEL_NONE, soon(),
-			NULL);
+		petal_errands_answer(errands, letter.id, &errand);
+		err = petal_client_put(shop->client, &answer, 1, soon());
 	}
 	return err;
 }
@@ -407,7 +409,8 @@ static int run_till(const char *dir, int bank_fd)
 	struct petal_errands *errands = malloc(petal_errands_bytes(&options));
 	static struct petal_entity entity;
 	static struct shop shop;
-	int err = errands == NULL ? -ENOMEM : open_ring(&shop, dir);
+	int err = errands == NULL ? -ENOMEM
+				  : open_client(dir, RING, &shop.client);
 
 	if (err == 0)
 		err = open_entity(&shop, &entity, till_options);
@@ -497,31 +500,49 @@ static void serve(struct bank *bank)
 
 /* The customers. */
 
+/* Tries again while a process that is ending still has the ring open. */
+static int delete_ring(const char *dir)
+{
+	struct petal_client *admin;
+	uint64_t end_ns = soon();
+	int err = open_client(dir, "", &admin);
+
+	if (err == 0) {
+		while ((err = petal_client_delete(admin, RING, end_ns)) ==
+			       -EBUSY &&
+		       petal_clock_now_ns() < end_ns)
+			poll(NULL, 0, 10);
+	}
+	petal_client_close(admin);
+	return err;
+}
+
+/* Nodes that have just started need a moment to find each other. */
 static int create(struct shop *shop)
 {
 	/* The queues of commands have so many slots that the ring is full before they are. */
-	static const struct petal_node_queue queues[] = {
-		{ "stock", 32768, PETAL_S(5), 0, 0 },
-		{ "stock-log", PETAL_ENTITY_LOG_MAX, PETAL_S(5), 0, 0 },
-		{ "till", 32768, PETAL_S(5), 0, 0 },
-		{ "till-log", PETAL_ENTITY_LOG_MAX, PETAL_S(5), 0, 0 },
-		{ "done", 256, PETAL_S(5), 0, 0 },
-		{ "undone", 256, PETAL_S(5), 0, 0 },
-		{ "parked", 256, PETAL_S(5), 0, 0 },
-		{ "alarms", 1024, PETAL_S(5), 0, 0 },
+	static const char *const queues[] = {
+		"stock:slots=32768",
+		"stock-log",
+		"till:slots=32768",
+		"till-log",
+		"done",
+		"undone",
+		"parked",
+		"alarms",
 	};
+	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
 	uint64_t end_ns = soon();
 	int err;
 
-	petal_ring_delete(&shop->node, RING); /* left by an earlier run */
-	do {
-		err = petal_ring_create(&shop->node, RING, RING_BYTES, queues,
-					ALARMS_Q);
-		if (err == 0 || err == -EEXIST)
-			return 0;
+	spec.queues = queues;
+	spec.queue_count = sizeof(queues) / sizeof(queues[0]);
+	spec.data_bytes = RING_BYTES;
+	spec.slots = PETAL_ENTITY_LOG_MAX;
+	while ((err = petal_client_create(shop->client, &spec, end_ns)) < 0 &&
+	       petal_clock_now_ns() < end_ns)
 		poll(NULL, 0, 100);
-	} while (petal_clock_now_ns() < end_ns);
-	return fail(shop, "cannot make the ring", err);
+	return err;
 }
 
 static int order_all(struct shop *shop)
@@ -535,9 +556,8 @@ static int order_all(struct shop *shop)
 	for (uint64_t id = 1; err == 0 && id <= ORDERS; id++)
 		err = petal_saga_begin(&plan, id, "a lamp", 7, &outputs);
 	if (err == 0)
-		err = petal_ring_forward(&shop->ring, NULL, 0, outputs.list,
-					 outputs.count, PETAL_LEVEL_MEM2,
-					 soon());
+		err = petal_client_put(shop->client, outputs.list,
+				       outputs.count, soon());
 	return err < 0 ? fail(shop, "cannot order", err) : 0;
 }
 
@@ -546,8 +566,9 @@ static int take_end(struct shop *shop, uint32_t queue)
 {
 	struct petal_message message;
 	struct petal_saga saga;
-	int err = petal_ring_take(&shop->ring, queue,
-				  petal_clock_now_ns() + PETAL_MS(1), &message);
+	int err = petal_client_port.take(shop->client, queue,
+					 petal_clock_now_ns() + PETAL_MS(1),
+					 &message);
 
 	if (err != 0)
 		return err == 1 ? 0 : err;
@@ -556,8 +577,8 @@ static int take_end(struct shop *shop, uint32_t queue)
 		return err;
 	printf("order    %2" PRIu64 " %s %s\n", saga.id,
 	       queue == DONE_Q ? "is shipped" : "is undone:", saga.reason);
-	err = petal_ring_forward(&shop->ring, &message, 1, NULL, 0,
-				 PETAL_LEVEL_MEM2, soon());
+	err = petal_client_port.forward(shop->client, &message, 1, NULL, 0,
+					PETAL_LEVEL_MEM2, soon());
 	return err < 0 ? err : 1;
 }
 
@@ -567,7 +588,7 @@ static int take_alarm(struct shop *shop)
 	struct petal_deadletter head;
 	struct petal_message message;
 	struct petal_output answer;
-	int err = petal_ring_take(&shop->ring, ALARMS_Q, 0, &message);
+	int err = petal_client_port.take(shop->client, ALARMS_Q, 0, &message);
 
 	if (err != 0)
 		return err == 1 ? 0 : err;
@@ -578,8 +599,8 @@ static int take_alarm(struct shop *shop)
 		printf("alarm    strange: %" PRIu32 " bytes to queue %" PRIu32
 		       "\n",
 		       answer.length, answer.queue);
-	err = petal_ring_forward(&shop->ring, &message, 1, NULL, 0,
-				 PETAL_LEVEL_MEM2, soon());
+	err = petal_client_port.forward(shop->client, &message, 1, NULL, 0,
+					PETAL_LEVEL_MEM2, soon());
 	return err < 0 ? err : 1;
 }
 
@@ -662,21 +683,18 @@ int main(int argc, char **argv)
 		return 2;
 	}
 	setvbuf(stdout, NULL, _IOLBF, 0);
-	err = petal_node_attach(argv[1], &shop.node);
+	delete_ring(argv[1]); /* left by an earlier run */
+	err = open_client(argv[1], RING, &shop.client);
+	if (err == 0)
+		err = create(&shop);
 	if (err < 0)
-		return fail(&shop, argv[1], err) != 0;
-	err = create(&shop);
-	if (err == 0)
-		err = petal_ring_open(&shop.node, RING, &shop.ring);
-	if (err == 0)
-		err = order_all(&shop);
+		return fail(&shop, "cannot make the ring", err) != 0;
+	err = order_all(&shop);
 	if (err == 0)
 		err = sell(&shop, argv[1]);
 	/* When the process ends, all that is still open is given back. */
 	if (err != 0)
 		return 1;
-	petal_ring_close(&shop.ring);
-	err = petal_ring_delete(&shop.node, RING);
-	petal_node_detach(&shop.node);
-	return err != 0;
+	petal_client_close(shop.client);
+	return delete_ring(argv[1]) != 0;
 }

@@ -4,7 +4,7 @@
  * request is a message in a durable ring until it is answered or given up, even if the clerk that
  * sends it is killed.
  *
- *    cc 14-errands.c $(pkg-config --cflags --libs petalith-node) -o 14-errands
+ *    cc 14-errands.c $(pkg-config --cflags --libs petalith-client) -o 14-errands
  *    14-errands DIR [COUNT]        DIR is [petal] dir of a node that runs
  *
  *    "requests" --> clerk --> office, the external system: main plays it
@@ -33,8 +33,7 @@
 
 #include "actors/deadletter.h"
 #include "actors/errands.h"
-#include "fabric/node.h"
-#include "fabric/ring.h"
+#include "fabric/client.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -55,14 +54,13 @@ struct matched {
 };
 
 struct place {
-	struct petal_node node;
-	struct petal_ring ring;
+	struct petal_client *client;
 };
 
 static int fail(const struct place *place, const char *what, int err)
 {
 	fprintf(stderr, "14-errands: %s: %s %s\n", what, petal_strerror(err),
-		place->node.error);
+		petal_client_why(place->client));
 	return err;
 }
 
@@ -71,13 +69,17 @@ static uint64_t soon(void)
 	return petal_clock_now_ns() + WAIT_NS;
 }
 
-static int open_ring(struct place *place, const char *dir)
+/* With @ring "", the client only makes requests. The first call connects. */
+static int open_client(const char *dir, const char *ring,
+		       struct petal_client **ret_client)
 {
-	int err = petal_node_attach(dir, &place->node);
+	const struct petal_client_options options = {
+		.size = sizeof(options),
+		.dirs = &dir,
+		.dir_count = 1,
+	};
 
-	if (err == 0)
-		err = petal_ring_open(&place->node, RING, &place->ring);
-	return err < 0 ? fail(place, "cannot open the ring", err) : 0;
+	return petal_client_open(ring, &options, 0, ret_client);
 }
 
 static struct letter letter_of(const struct petal_message *message)
@@ -122,7 +124,8 @@ static int begin_anew(struct clerk *clerk)
 			err = petal_errands_add(clerk->errands, id_of(message),
 						message, petal_clock_now_ns());
 		else
-			petal_ring_release(&clerk->place.ring, message, 0, 0);
+			petal_client_port.release(clerk->place.client, message,
+						  0, 0);
 	}
 	return err;
 }
@@ -132,11 +135,10 @@ static int settle(struct clerk *clerk)
 	int err = 0;
 
 	if (clerk->ended_count > 0)
-		err = petal_ring_forward(&clerk->place.ring, clerk->ended,
-					 clerk->ended_count,
-					 clerk->outputs.list,
-					 clerk->outputs.count, PETAL_LEVEL_MEM2,
-					 soon());
+		err = petal_client_port.forward(
+			clerk->place.client, clerk->ended, clerk->ended_count,
+			clerk->outputs.list, clerk->outputs.count,
+			PETAL_LEVEL_MEM2, soon());
 	if (err == -ESTALE)
 		err = begin_anew(clerk);
 	clerk->ended_count = 0;
@@ -165,8 +167,8 @@ static int take_requests(struct clerk *clerk)
 	struct petal_message request;
 	int err;
 
-	while ((err = petal_ring_take(&clerk->place.ring, REQUESTS_Q, 0,
-				      &request)) == 0) {
+	while ((err = petal_client_port.take(clerk->place.client, REQUESTS_Q, 0,
+					     &request)) == 0) {
 		if (id_of(&request) == 0)
 			err = refuse(clerk, &request);
 		else
@@ -216,9 +218,9 @@ static int take_answers(struct clerk *clerk, uint64_t deadline_ns)
 	int err = 0;
 
 	while (count < BATCH / 2 &&
-	       (err = petal_ring_take(&clerk->place.ring, ANSWERS_Q,
-				      count == 0 ? deadline_ns : 0,
-				      &answers[count])) == 0)
+	       (err = petal_client_port.take(clerk->place.client, ANSWERS_Q,
+					     count == 0 ? deadline_ns : 0,
+					     &answers[count])) == 0)
 		count++;
 	/* The requests were in the ring before their answers. So after this, the clerk has both. */
 	if (err >= 0)
@@ -262,13 +264,13 @@ static int turn(struct clerk *clerk)
 	return err < 0 ? err : settle(clerk);
 }
 
-/* The queue is free only when the last owner is proved dead, so this may have to wait. */
+/* The queue is free when the last owner has died or hangs, so this may have to wait. */
 static int own_requests(struct clerk *clerk)
 {
 	uint64_t end_ns = soon();
 	int err;
 
-	while ((err = petal_ring_own(&clerk->place.ring, REQUESTS_Q)) ==
+	while ((err = petal_client_port.own(clerk->place.client, REQUESTS_Q)) ==
 		       -EBUSY &&
 	       petal_clock_now_ns() < end_ns)
 		poll(NULL, 0, 10);
@@ -285,7 +287,7 @@ static int run_clerk(const char *dir, uint32_t count, int office_fd)
 		.tries = 8,
 	};
 	static struct clerk clerk;
-	int err = open_ring(&clerk.place, dir);
+	int err = open_client(dir, RING, &clerk.place.client);
 
 	clerk.office_fd = office_fd;
 	petal_outputs_init(&clerk.outputs, clerk.memory, sizeof(clerk.memory));
@@ -351,8 +353,8 @@ static int answer(struct place *place, struct office *office)
 			.bytes = &answers[i],
 		};
 	return count == 0 ? 0
-			  : petal_ring_forward(&place->ring, NULL, 0, outputs,
-					       count, PETAL_LEVEL_MEM2, soon());
+			  : petal_client_put(place->client, outputs, count,
+					     soon());
 }
 
 /* The results of the requests. */
@@ -422,7 +424,8 @@ static int take_ends(struct place *place, struct books *books, uint32_t queue)
 	int err = 0;
 
 	while (err == 0 && count < BATCH &&
-	       petal_ring_take(&place->ring, queue, 0, &messages[count]) == 0) {
+	       petal_client_port.take(place->client, queue, 0,
+				      &messages[count]) == 0) {
 		const struct petal_message *message = &messages[count++];
 
 		err = queue == ALARMS_Q ? note_alarm(books, message)
@@ -430,8 +433,8 @@ static int take_ends(struct place *place, struct books *books, uint32_t queue)
 	}
 	if (err < 0 || count == 0)
 		return err;
-	return petal_ring_forward(&place->ring, messages, count, NULL, 0,
-				  PETAL_LEVEL_MEM2, soon());
+	return petal_client_port.forward(place->client, messages, count, NULL,
+					 0, PETAL_LEVEL_MEM2, soon());
 }
 
 static int work(struct place *place, const char *dir, struct books *books)
@@ -472,41 +475,48 @@ static int work(struct place *place, const char *dir, struct books *books)
 
 /* The ring, with all requests in it. */
 
+/* Tries again while a process that is ending still has the ring open. */
+static int delete_ring(const char *dir)
+{
+	struct petal_client *admin;
+	uint64_t end_ns = soon();
+	int err = open_client(dir, "", &admin);
+
+	if (err == 0) {
+		while ((err = petal_client_delete(admin, RING, end_ns)) ==
+			       -EBUSY &&
+		       petal_clock_now_ns() < end_ns)
+			poll(NULL, 0, 10);
+	}
+	petal_client_close(admin);
+	return err;
+}
+
+/* Nodes that have just started need a moment to find each other. */
 static int create(struct place *place, uint32_t count)
 {
-	uint32_t slots = 1024;
-	uint64_t bytes = UINT64_C(1) << 22;
+	/* A request's lease is longer than all its tries take. */
+	static const char *const queues[] = {
+		"requests:lease_ms=3600000",
+		"answers",
+		"done",
+		"alarms",
+	};
+	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
 	uint64_t end_ns = soon();
 	int err;
 
-	while (slots < count)
-		slots *= 2;
-	while (bytes < count * UINT64_C(1024))
-		bytes *= 2;
-	petal_ring_delete(&place->node, RING); /* left by an earlier run */
-	do {
-		const struct petal_node_queue queues[] = {
-			/* longer than all tries take */
-			{ .name = "requests",
-			  .slots = slots,
-			  .lease_ns = PETAL_S(3600) },
-			{ .name = "answers",
-			  .slots = slots,
-			  .lease_ns = PETAL_S(5) },
-			{ .name = "done",
-			  .slots = slots,
-			  .lease_ns = PETAL_S(5) },
-			{ .name = "alarms",
-			  .slots = slots,
-			  .lease_ns = PETAL_S(5) },
-		};
-
-		err = petal_ring_create(&place->node, RING, bytes, queues,
-					ALARMS_Q);
-		if (err == 0 || err == -EEXIST)
-			return 0;
+	spec.queues = queues;
+	spec.queue_count = sizeof(queues) / sizeof(queues[0]);
+	spec.lease_ns = PETAL_S(5);
+	spec.data_bytes = UINT64_C(1) << 22;
+	while (spec.slots < count)
+		spec.slots *= 2;
+	while (spec.data_bytes < count * UINT64_C(1024))
+		spec.data_bytes *= 2;
+	while ((err = petal_client_create(place->client, &spec, end_ns)) < 0 &&
+	       petal_clock_now_ns() < end_ns)
 		poll(NULL, 0, 100);
-	} while (petal_clock_now_ns() < end_ns);
 	return err;
 }
 
@@ -529,8 +539,7 @@ static int ask_all(struct place *place, uint32_t count)
 				.bytes = &letters[n],
 			};
 		}
-		err = petal_ring_forward(&place->ring, NULL, 0, outputs, n,
-					 PETAL_LEVEL_MEM2, soon());
+		err = petal_client_put(place->client, outputs, n, soon());
 	}
 	return err;
 }
@@ -548,12 +557,11 @@ int main(int argc, char **argv)
 	}
 	setvbuf(stdout, NULL, _IOLBF, 0);
 	books.ended = calloc(books.count + 1, sizeof(bool));
+	delete_ring(argv[1]); /* left by an earlier run */
 	err = books.ended == NULL ? -ENOMEM
-				  : petal_node_attach(argv[1], &place.node);
+				  : open_client(argv[1], RING, &place.client);
 	if (err == 0)
 		err = create(&place, books.count);
-	if (err == 0)
-		err = petal_ring_open(&place.node, RING, &place.ring);
 	if (err == 0)
 		err = ask_all(&place, books.count);
 	if (err >= 0)
@@ -563,9 +571,8 @@ int main(int argc, char **argv)
 	printf("requests %" PRIu32 ": %" PRIu32 " done, %" PRIu32
 	       " given up; and %" PRIu32 " answers too many\n",
 	       books.count, books.done, books.given_up, books.alarms);
-	petal_ring_close(&place.ring);
-	err = petal_ring_delete(&place.node, RING);
-	petal_node_detach(&place.node);
+	petal_client_close(place.client);
+	err = delete_ring(argv[1]);
 	free(books.ended);
 	return err != 0;
 }

@@ -3,7 +3,7 @@
  * A shop whose clerk keeps the stock, and whose books are built from the same events. The books are
  * deleted and built again while orders come in.
  *
- *    cc 18-projection.c $(pkg-config --cflags --libs petalith-node) -o 18-projection
+ *    cc 18-projection.c $(pkg-config --cflags --libs petalith-client) -o 18-projection
  *    18-projection DIR        DIR is [petal] dir of a node that runs
  *
  *    customers --> "orders" --> clerk, an entity --> "events"
@@ -27,8 +27,7 @@
 
 #include "actors/entity.h"
 #include "actors/projection.h"
-#include "fabric/node.h"
-#include "fabric/ring.h"
+#include "fabric/client.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -42,14 +41,13 @@ enum { SOLD = GOODS * STOCK }; /* the other orders are refused */
 enum { ORDERS_Q = 1, EVENTS_Q, SALES_Q, AUDIT_Q };
 
 struct shop {
-	struct petal_node node;
-	struct petal_ring ring;
+	struct petal_client *client;
 };
 
 static int fail(const struct shop *shop, const char *what, int err)
 {
 	fprintf(stderr, "18-projection: %s: %s %s\n", what, petal_strerror(err),
-		shop->node.error);
+		petal_client_why(shop->client));
 	return err;
 }
 
@@ -108,13 +106,13 @@ static void apply_to_stock(void *state, const void *event, uint32_t length)
 
 static struct stock stock, stock_settled;
 
-/* The queues are free only when the last owner is proved dead, so this may have to wait. */
+/* The queues are free when the last owner has died or hangs, so this may have to wait. */
 static int open_clerk(struct shop *shop, struct petal_entity *clerk)
 {
 	static uint64_t memory[2048];
 	const struct petal_entity_options options = {
-		.port = &petal_ring_port,
-		.port_self = &shop->ring,
+		.port = &petal_client_port,
+		.port_self = shop->client,
 		.decide = decide,
 		.apply = apply_to_stock,
 		.state = &stock,
@@ -188,8 +186,8 @@ struct books {
 static int open_sales(struct shop *shop, struct books *books)
 {
 	const struct petal_projection_options options = {
-		.port = &petal_ring_port,
-		.port_self = &shop->ring,
+		.port = &petal_client_port,
+		.port_self = shop->client,
 		.queue = SALES_Q,
 		.load = load_sales,
 		.apply = apply_to_sales,
@@ -207,8 +205,8 @@ static int open_sales(struct shop *shop, struct books *books)
 static int open_audit(struct shop *shop, struct books *books)
 {
 	const struct petal_projection_options options = {
-		.port = &petal_ring_port,
-		.port_self = &shop->ring,
+		.port = &petal_client_port,
+		.port_self = shop->client,
 		.queue = AUDIT_Q,
 		.apply = apply_to_stock,
 		.state = &books->stock,
@@ -224,18 +222,24 @@ static int open_audit(struct shop *shop, struct books *books)
 
 /* The processes. */
 
-static int open_ring(struct shop *shop, const char *dir)
+/* With @ring "", the client only makes requests. The first call connects. */
+static int open_client(const char *dir, const char *ring,
+		       struct petal_client **ret_client)
 {
-	int err = petal_node_attach(dir, &shop->node);
+	const struct petal_client_options options = {
+		.size = sizeof(options),
+		.dirs = &dir,
+		.dir_count = 1,
+	};
 
-	return err < 0 ? err : petal_ring_open(&shop->node, RING, &shop->ring);
+	return petal_client_open(ring, &options, 0, ret_client);
 }
 
 static int run_clerk(const char *dir)
 {
 	static struct petal_entity clerk;
 	static struct shop shop;
-	int err = open_ring(&shop, dir);
+	int err = open_client(dir, RING, &shop.client);
 
 	if (err == 0)
 		err = open_clerk(&shop, &clerk);
@@ -247,14 +251,17 @@ static int run_clerk(const char *dir)
 static int run_customers(const char *dir)
 {
 	static struct shop shop;
-	int err = open_ring(&shop, dir);
+	int err = open_client(dir, RING, &shop.client);
 
 	for (uint32_t i = 0; err == 0 && i < ORDERS; i++) {
 		const struct order order = { i % GOODS, i % CUSTOMERS };
+		const struct petal_output output = {
+			.queue = ORDERS_Q,
+			.bytes = &order,
+			.length = sizeof(order),
+		};
 
-		err = petal_ring_send(&shop.ring, ORDERS_Q, &order,
-				      sizeof(order), PETAL_LEVEL_MEM2, soon(),
-				      NULL);
+		err = petal_client_put(shop.client, &output, 1, soon());
 	}
 	return err < 0 ? fail(&shop, "the customers", err) : 0;
 }
@@ -269,15 +276,16 @@ static pid_t start(int (*run)(const char *), const char *dir)
 	_exit(run(dir) != 0);
 }
 
-/* The number of messages that the reader of a queue has not taken yet. */
-static uint64_t lag(struct shop *shop, uint32_t queue)
+static int drain(struct petal_client *client, uint32_t queue)
 {
-	static struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX];
-	struct petal_ring_depths depths;
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_DRAIN,
+		.deadline_ns = soon(),
+		.queue = queue,
+	};
 
-	if (petal_ring_depths(&shop->ring, &depths, counts) < 0)
-		return UINT64_MAX;
-	return counts[queue - 1].ready;
+	return petal_client_run(client, &call);
 }
 
 static int read_until(struct petal_projection *projection, uint64_t version)
@@ -293,21 +301,21 @@ static int read_until(struct petal_projection *projection, uint64_t version)
 /* Deletes the books, and builds them again from the events, while new ones arrive. */
 static int throw_away(struct shop *shop, struct books *books)
 {
-	uint64_t had = books->sales.version, behind;
+	uint64_t had = books->sales.version;
 	int err;
 
 	petal_projection_close(&books->sales);
-	behind = lag(shop, SALES_Q);
 	memset(&books->paid, 0xee, sizeof(books->paid));
 	err = open_sales(shop, books);
 	if (err == 0)
 		err = read_until(&books->sales, had + SOLD / 8);
 	if (err < 0)
 		return fail(shop, "cannot make the books anew", err);
-	printf("anew     %" PRIu64 " sales, %" PRIu64
-	       " of them newer; the lag was %" PRIu64 " messages\n",
-	       books->sales.version, books->sales.version - had, behind);
-	return behind >= had ? 0 : fail(shop, "events are missing", -EPROTO);
+	printf("anew     %" PRIu64 " sales, %" PRIu64 " of them newer\n",
+	       books->sales.version, books->sales.version - had);
+	return books->paid.count == books->sales.version
+		       ? 0
+		       : fail(shop, "events are missing", -EPROTO);
 }
 
 static int keep_books(struct shop *shop, struct books *books)
@@ -391,7 +399,7 @@ static int sell(struct shop *shop, const char *dir)
 	if (err == 0 && status != 0)
 		err = -EPROTO;
 	if (err == 0)
-		err = petal_ring_drain(&shop->ring, ORDERS_Q, soon());
+		err = drain(shop->client, ORDERS_Q);
 	kill(clerk, SIGKILL);
 	waitpid(clerk, NULL, 0);
 	if (err == 0)
@@ -399,27 +407,45 @@ static int sell(struct shop *shop, const char *dir)
 	return err == 0 ? look_at_stock(shop, &books) : err;
 }
 
+/* Tries again while a process that is ending still has the ring open. */
+static int delete_ring(const char *dir)
+{
+	struct petal_client *admin;
+	uint64_t end_ns = soon();
+	int err = open_client(dir, "", &admin);
+
+	if (err == 0) {
+		while ((err = petal_client_delete(admin, RING, end_ns)) ==
+			       -EBUSY &&
+		       petal_clock_now_ns() < end_ns)
+			poll(NULL, 0, 10);
+	}
+	petal_client_close(admin);
+	return err;
+}
+
+/* Nodes that have just started need a moment to find each other. */
 static int create(struct shop *shop)
 {
 	/* A projection keeps its messages, so its queue has long leases. */
-	static const struct petal_node_queue queues[] = {
-		{ "orders", 32768, PETAL_S(5), 0, 0 },
-		{ "events", PETAL_ENTITY_LOG_MAX, PETAL_S(5), 0, 0 },
-		{ "sales", KEPT, PETAL_S(3600), 0, EVENTS_Q },
-		{ "audit", KEPT, PETAL_S(3600), 0, EVENTS_Q },
+	static const char *const queues[] = {
+		"orders:slots=32768",
+		"events",
+		"sales:follows=events:lease_ms=3600000",
+		"audit:follows=events:lease_ms=3600000",
 	};
+	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
 	uint64_t end_ns = soon();
 	int err;
 
-	petal_ring_delete(&shop->node, RING); /* left by an earlier run */
-	do {
-		err = petal_ring_create(&shop->node, RING, RING_BYTES, queues,
-					AUDIT_Q);
-		if (err == 0 || err == -EEXIST)
-			return 0;
+	spec.queues = queues;
+	spec.queue_count = sizeof(queues) / sizeof(queues[0]);
+	spec.data_bytes = RING_BYTES;
+	spec.slots = KEPT;
+	while ((err = petal_client_create(shop->client, &spec, end_ns)) < 0 &&
+	       petal_clock_now_ns() < end_ns)
 		poll(NULL, 0, 100);
-	} while (petal_clock_now_ns() < end_ns);
-	return fail(shop, "cannot make the ring", err);
+	return err;
 }
 
 int main(int argc, char **argv)
@@ -432,19 +458,16 @@ int main(int argc, char **argv)
 		return 2;
 	}
 	setvbuf(stdout, NULL, _IOLBF, 0);
-	err = petal_node_attach(argv[1], &shop.node);
+	delete_ring(argv[1]); /* left by an earlier run */
+	err = open_client(argv[1], RING, &shop.client);
+	if (err == 0)
+		err = create(&shop);
 	if (err < 0)
-		return fail(&shop, argv[1], err) != 0;
-	err = create(&shop);
-	if (err == 0)
-		err = petal_ring_open(&shop.node, RING, &shop.ring);
-	if (err == 0)
-		err = sell(&shop, argv[1]);
+		return fail(&shop, "cannot make the ring", err) != 0;
+	err = sell(&shop, argv[1]);
 	/* When the process ends, all that is still open is given back. */
 	if (err != 0)
 		return 1;
-	petal_ring_close(&shop.ring);
-	err = petal_ring_delete(&shop.node, RING);
-	petal_node_detach(&shop.node);
-	return err != 0;
+	petal_client_close(shop.client);
+	return delete_ring(argv[1]) != 0;
 }

@@ -5,7 +5,7 @@
  * Neither knows where the other one runs: the command line decides that. DIR is [petal] dir of a
  * node that runs. Each argument after it is a thread, and names its actors.
  *
- *    cc 22-places.c $(pkg-config --cflags --libs petalith-node) -o 22-places
+ *    cc 22-places.c $(pkg-config --cflags --libs petalith-client) -o 22-places
  *    22-places DIR worker+clerk                           one thread
  *    22-places DIR worker clerk                           two threads
  *    22-places DIR worker  &  22-places DIR clerk         two processes
@@ -14,8 +14,8 @@
  *    clerk --> queue "questions" --> worker --> queue "answers" --> clerk
  *
  * The sum is the same each time, and messages survive the same failures. Only the time differs. So
- * each thread prints whether its ring is far or near, and the clerk prints how long an answer
- * takes. The worker makes the ring "example-22", and deletes it at the end.
+ * the clerk prints how long an answer takes. The worker makes the ring "example-22", and deletes it
+ * at the end.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -28,8 +28,7 @@
 
 #include "actors/clerk.h"
 #include "actors/worker.h"
-#include "fabric/node.h"
-#include "fabric/ring.h"
+#include "fabric/client.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -157,8 +156,7 @@ struct place {
 	bool has_worker, has_clerk;
 	pthread_t thread;
 	int err;
-	struct petal_node node;
-	struct petal_ring ring;
+	struct petal_client *client;
 	struct petal_worker worker;
 	struct sum sum;
 };
@@ -173,61 +171,94 @@ static bool furnish(struct place *place, const char *dir, const char *name)
 	return place->has_worker || place->has_clerk;
 }
 
-/* Nodes that have just started need a moment to find each other. */
-static int make_ring(struct petal_node *node)
+/* With @ring "", the client only makes requests. The first call connects. */
+static int open_client(const char *dir, const char *ring,
+		       struct petal_client **ret_client)
 {
-	static const struct petal_node_queue queues[] = {
-		{ .name = "questions", .slots = SLOTS, .lease_ns = WAIT_NS },
-		{ .name = "answers", .slots = SLOTS, .lease_ns = WAIT_NS },
+	const struct petal_client_options options = {
+		.size = sizeof(options),
+		.dirs = &dir,
+		.dir_count = 1,
 	};
-	uint64_t end_ns = soon();
-	int err = petal_ring_delete(node, RING); /* left by an earlier run */
 
-	if (err < 0 && err != -ENOENT)
-		return err;
-	do {
-		err = petal_ring_create(node, RING, RING_BYTES, queues, 2);
-		if (err != -PETAL_ENOQUORUM && err != -PETAL_EUNKNOWN)
-			break;
-		poll(NULL, 0, 100);
-	} while (petal_clock_now_ns() < end_ns);
-	/* -EEXIST: an earlier try with an unknown outcome has made the ring. */
-	return err == -EEXIST ? 0 : err;
+	return petal_client_open(ring, &options, 0, ret_client);
 }
 
-/* Tries again, because the clerk may still have the ring open. */
-static int delete_ring(struct petal_node *node)
+/* Tries again while a process that is ending still has the ring open. */
+static int delete_ring(const char *dir)
+{
+	struct petal_client *admin;
+	uint64_t end_ns = soon();
+	int err = open_client(dir, "", &admin);
+
+	if (err == 0) {
+		while ((err = petal_client_delete(admin, RING, end_ns)) ==
+			       -EBUSY &&
+		       petal_clock_now_ns() < end_ns)
+			poll(NULL, 0, 10);
+	}
+	petal_client_close(admin);
+	return err;
+}
+
+/* Nodes that have just started need a moment to find each other. */
+static int make_ring(struct petal_client *client)
+{
+	static const char *const queues[] = { "questions", "answers" };
+	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
+	uint64_t end_ns = soon();
+	int err;
+
+	spec.queues = queues;
+	spec.queue_count = sizeof(queues) / sizeof(queues[0]);
+	spec.data_bytes = RING_BYTES;
+	spec.slots = SLOTS;
+	while ((err = petal_client_create(client, &spec, end_ns)) < 0 &&
+	       petal_clock_now_ns() < end_ns)
+		poll(NULL, 0, 100);
+	return err;
+}
+
+static int drain(struct petal_client *client, uint32_t queue)
+{
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_DRAIN,
+		.deadline_ns = soon(),
+		.queue = queue,
+	};
+
+	return petal_client_run(client, &call);
+}
+
+/* The worker may not have made the ring yet. */
+static int await_ring(struct petal_client *client)
 {
 	uint64_t end_ns = soon();
 	int err;
 
-	for (;;) {
-		err = petal_ring_delete(node, RING);
-		if (err != -EBUSY || petal_clock_now_ns() >= end_ns)
-			return err;
+	while ((err = drain(client, ANSWERS)) == -ENOENT &&
+	       petal_clock_now_ns() < end_ns)
 		poll(NULL, 0, 10);
-	}
+	return err;
 }
 
 static int enter(struct place *place)
 {
-	int err = 0;
+	int err;
 
-	if (place->has_worker) {
-		err = petal_node_attach(place->dir, &place->node);
-		if (err < 0)
-			return err;
-		err = make_ring(&place->node);
-		petal_node_detach(&place->node);
-	}
+	if (place->has_worker)
+		delete_ring(place->dir); /* left by an earlier run */
+	err = open_client(place->dir, RING, &place->client);
 	if (err == 0)
-		err = petal_ring_find(&place->dir, 1, RING, soon(),
-				      &place->node, &place->ring);
+		err = place->has_worker ? make_ring(place->client)
+					: await_ring(place->client);
 	if (err == 0 && place->has_worker)
-		err = begin_worker(&place->worker, &petal_ring_port,
-				   &place->ring);
+		err = begin_worker(&place->worker, &petal_client_port,
+				   place->client);
 	if (err == 0 && place->has_clerk)
-		err = begin_clerk(&place->sum, &petal_ring_port, &place->ring);
+		err = begin_clerk(&place->sum, &petal_client_port,
+				  place->client);
 	return err;
 }
 
@@ -257,12 +288,10 @@ static int leave(struct place *place)
 
 	/* When the queue is empty, the clerk has acknowledged the last answer. */
 	if (place->has_worker)
-		err = petal_ring_drain(&place->ring, ANSWERS, soon());
-	petal_ring_close(&place->ring);
-	if (err == 0 && place->has_worker)
-		err = delete_ring(&place->node);
-	petal_node_detach(&place->node);
-	return err;
+		err = drain(place->client, ANSWERS);
+	petal_client_close(place->client);
+	place->client = NULL;
+	return err == 0 && place->has_worker ? delete_ring(place->dir) : err;
 }
 
 static int by_size(const void *a, const void *b)
@@ -275,15 +304,11 @@ static int by_size(const void *a, const void *b)
 static void report(struct place *place)
 {
 	struct sum *sum = &place->sum;
-	const char *far = petal_ring_is_far(&place->ring) ? "far" : "near";
 
-	if (!place->has_clerk) {
-		printf("%s: %s, %s\n", place->name, far,
-		       petal_level_name(LEVEL));
+	if (!place->has_clerk)
 		return;
-	}
 	qsort(sum->took_ns, NUMBERS, sizeof(sum->took_ns[0]), by_size);
-	printf("%s: %s, %s, an answer after %" PRIu64 " us\n", place->name, far,
+	printf("%s: %s, an answer after %" PRIu64 " us\n", place->name,
 	       petal_level_name(LEVEL), sum->took_ns[NUMBERS / 2] / 1000);
 	printf("the sum of %d squares is %" PRIu64 "\n", NUMBERS, sum->total);
 }
@@ -301,7 +326,10 @@ static void *live(void *self)
 	}
 	if (err < 0)
 		fprintf(stderr, "22-places: %s: %s %s\n", place->name,
-			petal_strerror(err), place->node.error);
+			petal_strerror(err),
+			place->client == NULL
+				? ""
+				: petal_client_why(place->client));
 	place->err = err;
 	return NULL;
 }

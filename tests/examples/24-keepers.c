@@ -4,7 +4,7 @@
  * a time. If a keeper is killed, another one takes over its leaves at once, and the rest of the
  * tree is not affected.
  *
- *    cc 24-keepers.c $(pkg-config --cflags --libs petalith-node) -o 24-keepers
+ *    cc 24-keepers.c $(pkg-config --cflags --libs petalith-client) -o 24-keepers
  *    24-keepers DIR plant          once: makes the ring and its messages
  *    24-keepers DIR host COUNT     on each host: starts and restarts COUNT keepers
  *    24-keepers DIR                one keeper
@@ -25,18 +25,15 @@
  *    a keeper is killed            The next keeper gets the charge at once.
  *    it is stopped or cut off,     The next keeper gets the charge when the lease is over. The
  *    or its host is lost           old leaves have stopped before, by their own clock.
- *    the ring's node is lost       Another node leads the ring. All keepers begin again, one
- *                                  lease later.
+ *    the ring's node is lost       Another node leads the ring. The keepers of the other
+ *                                  hosts keep their charges.
  *
  * In `petal rings`, a charge without a keeper is ready, and all others are leased.
  *
- * Two gaps remain:
+ * Two gaps remain, in which only the receiver of the work can refuse it:
  * - A leaf may be stopped just after it has looked at the clock. When it goes on, it still does
- *   that one piece of work, however late. Only the receiver of the work can refuse it.
- * - The node that leads the ring may be stopped, or cut off from all others, while another node
- *   already leads the ring. The old node does not know that, so leases go on there, and so do the
- *   keepers on its side. If that matters, count the work of a leaf only when it is in a ring, at
- *   mem2. The old node cannot reach that level.
+ *   that one piece of work, however late.
+ * - A connection that is reset ends the lease, and the keeper notices only at its next extension.
  *
  * The work of a leaf is to print a line: its number, its keeper's pid, how often it has worked, and
  * the time.
@@ -51,8 +48,7 @@
 
 #include "actors/supervisor.h"
 #include "actors/troupe.h"
-#include "fabric/node.h"
-#include "fabric/ring.h"
+#include "fabric/client.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -75,8 +71,7 @@ static const struct petal_restart_options often = {
 	.backoff_max_ns = PETAL_S(1),
 };
 
-static struct petal_node node;
-static struct petal_ring ring;
+static struct petal_client *client;
 
 static uint64_t soon(void)
 {
@@ -85,28 +80,34 @@ static uint64_t soon(void)
 
 /* ---- the root ---- */
 
-/* Nodes that have just started need a moment to find each other. */
-static int make_ring(const char *dir)
+/* The first call connects. */
+static int open_client(const char *dir)
 {
-	static const struct petal_node_queue queue = {
-		.name = "charges",
-		.slots = 64,
-		.lease_ns = PETAL_MS(LEASE_MS),
-		.known_ids = CHARGES,
+	const struct petal_client_options options = {
+		.size = sizeof(options),
+		.dirs = &dir,
+		.dir_count = 1,
 	};
-	uint64_t end_ns = soon();
-	int err = petal_node_attach(dir, &node);
 
-	if (err < 0)
-		return err;
-	do {
-		err = petal_ring_create(&node, RING, RING_BYTES, &queue, 1);
-		if (err != -PETAL_ENOQUORUM && err != -PETAL_EUNKNOWN)
-			break;
+	return petal_client_open(RING, &options, 0, &client);
+}
+
+/* Nodes that have just started need a moment to find each other. */
+static int make_ring(void)
+{
+	static const char *const queues[] = { "charges" };
+	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
+	uint64_t end_ns = soon();
+	int err;
+
+	spec.queues = queues;
+	spec.queue_count = sizeof(queues) / sizeof(queues[0]);
+	spec.data_bytes = RING_BYTES;
+	spec.lease_ns = PETAL_MS(LEASE_MS);
+	while ((err = petal_client_create(client, &spec, end_ns)) < 0 &&
+	       petal_clock_now_ns() < end_ns)
 		poll(NULL, 0, 100);
-	} while (petal_clock_now_ns() < end_ns);
-	petal_node_detach(&node);
-	return err == -EEXIST ? 0 : err;
+	return err;
 }
 
 /* Puts the charges. Another call changes nothing, because the queue knows their ids. */
@@ -114,10 +115,10 @@ static int plant(const char *dir)
 {
 	struct petal_output outputs[CHARGES] = { 0 };
 	uint32_t charges[CHARGES];
-	int err = make_ring(dir);
+	int err = open_client(dir);
 
 	if (err == 0)
-		err = petal_ring_find(&dir, 1, RING, soon(), &node, &ring);
+		err = make_ring();
 	if (err < 0)
 		return err;
 	for (uint32_t i = 0; i < CHARGES; i++) {
@@ -126,12 +127,10 @@ static int plant(const char *dir)
 		outputs[i].bytes = &charges[i];
 		outputs[i].length = sizeof(charges[i]);
 		outputs[i].id = i + 1;
+		/* The lease of a message with a key lasts through each failover. */
+		outputs[i].key = i + 1;
 	}
-	err = petal_ring_forward(&ring, NULL, 0, outputs, CHARGES,
-				 PETAL_LEVEL_MEM2, soon());
-	petal_ring_close(&ring);
-	petal_node_detach(&node);
-	return err;
+	return petal_client_put(client, outputs, CHARGES, soon());
 }
 
 /* ---- the leaves of one charge ---- */
@@ -208,15 +207,13 @@ static int begin(uint32_t charge)
  * Extends the lease. The keeper counts on a thousandth less, because the other host's clock may be
  * faster.
  */
-static int extend(const struct petal_message *charge)
+static int extend(const struct petal_client_message *charge)
 {
 	uint64_t lease_ns = PETAL_MS(LEASE_MS);
 	uint64_t until_ns = petal_clock_now_ns() + lease_ns - lease_ns / 1000;
-	/* If the ring goes on elsewhere, its old memory would still accept this. */
-	int err = petal_ring_look(&ring);
+	int err = petal_client_extend(client, &charge->receipt, 1, lease_ns,
+				      until_ns);
 
-	if (err == 0)
-		err = petal_ring_extend(&ring, charge, lease_ns);
 	if (err == 0)
 		ours_until_ns = until_ns;
 	return err;
@@ -225,29 +222,24 @@ static int extend(const struct petal_message *charge)
 /* Returns when the charge is lost. Then the process ends, with all its leaves. */
 static int keep(const char *dir)
 {
-	struct petal_message charge;
+	const struct petal_client_message *charge;
 	uint32_t number;
-	int err = petal_ring_find(&dir, 1, RING, soon(), &node, &ring);
+	int err = open_client(dir);
 
+	while (err == 0)
+		err = petal_client_take(client, CHARGES_Q, 1, PETAL_CLOCK_NEVER,
+					&charge);
 	if (err < 0)
 		return err;
-	/*
-	 * If another node has led the ring until now, a keeper may still count on a lease from that
-	 * node. So wait until that lease is over.
-	 */
-	poll(NULL, 0, LEASE_MS);
-	err = petal_ring_take(&ring, CHARGES_Q, PETAL_CLOCK_NEVER, &charge);
-	if (err != 0)
-		return err;
-	if (charge.length != sizeof(number))
+	if (charge->length != sizeof(number))
 		return -EPROTO;
-	memcpy(&number, charge.bytes, sizeof(number));
-	err = extend(&charge);
+	memcpy(&number, charge->bytes, sizeof(number));
+	err = extend(charge);
 	if (err == 0)
 		err = begin(number);
 	while (err == 0) {
 		poll(NULL, 0, BEAT_MS);
-		err = extend(&charge);
+		err = extend(charge);
 	}
 	/* Close this first, because a line that is written during exit(3) may be printed twice. */
 	if (sched != NULL)
@@ -320,6 +312,7 @@ int main(int argc, char **argv)
 	}
 	if (err < 0)
 		fprintf(stderr, "24-keepers: %s %s\n", petal_strerror(err),
-			node.error);
+			client == NULL ? "" : petal_client_why(client));
+	petal_client_close(client);
 	return err < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
 }

@@ -113,7 +113,10 @@ else
 fi
 await 1 whole
 # Its keepers live on, with a memory that nobody leads any more.
-lose "the ring's node is killed" "$kept" killed 1
+# The others keep their charges, unless the failover takes longer than a lease.
+mapfile -t orphans < <(kept_at 1 | cut -d' ' -f2)
+killed 1
+look "$(stat -c %s "$log")" "${orphans[@]}"
 end_keepers 1
 end_keepers 2
 end_keepers 3

@@ -1,6 +1,6 @@
 #!/bin/bash
 # A worker and a clerk in one thread, in two, in two processes and on two hosts, by what they
-# are started with: the same answer each time, and only the last place says that it is far.
+# are started with: the same answer each time.
 #
 #   tests/system/places.sh PETAL EXAMPLE
 
@@ -33,20 +33,18 @@ apart() {
 	wait "$worker" && ((status == 0))
 }
 
-# expect WHAT FAR COMMAND...: the sum, and how many say that they are far.
+# expect WHAT COMMAND...: the sum.
 expect() {
-	"${@:3}" >"$sandbox/said" || complain "$1: $(cat "$sandbox/said")"
+	"${@:2}" >"$sandbox/said" || complain "$1: $(cat "$sandbox/said")"
 	sed "s/^/$1: /" "$sandbox/said"
 	grep -qx "$SUM" "$sandbox/said" || complain "$1: another sum"
-	[[ $(grep -c ': far, ' "$sandbox/said") == "$2" ]] ||
-		complain "$1: not as far as it should be"
 }
 
 start_all
-expect 'one thread' 0 place 1 worker+clerk
-expect 'two threads' 0 place 1 worker clerk
-expect 'two processes' 0 apart 1
-[[ -n $no_networks ]] || expect 'two hosts' 1 apart 2
+expect 'one thread' place 1 worker+clerk
+expect 'two threads' place 1 worker clerk
+expect 'two processes' apart 1
+[[ -n $no_networks ]] || expect 'two hosts' apart 2
 end 1 2 3
 if [[ -n $no_networks ]]; then
 	echo "places: not on two hosts: $no_networks"

@@ -10,6 +10,8 @@ RELEASE: int
 DRAIN: int
 LOOK: int
 ASK: int
+OWN: int
+DISOWN: int
 RECEIPTS_MAX: int
 OUTPUTS_MAX: int
 TAKE_MAX: int

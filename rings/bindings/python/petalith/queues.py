@@ -19,7 +19,7 @@ Times are in seconds. A failure is an OSError:
     TimeoutError        otherwise: the outcome was not known in time, or a take could not find
                         out whether its queue is empty
     SealError           a take got only messages that the queue's key does not open
-    PermissionError     the key is wrong, or lacks the right
+    PermissionError     the key is wrong, or lacks the right; or another program owns the queue
     FileNotFoundError   there is no such ring or queue
 
 After close(), each call raises ClosedError, and each `for` loop ends.
@@ -37,7 +37,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from ._core import ClosedError
 from ._queuing import (FOREVER, RETRY_S, BaseClient, BaseMessage, BusyError, Data, Key, LeaseError,
                        Output, Path, Process, SealError, check_taker, ns, result_of)
-from ._queues import ASK, DRAIN, EXTEND, FORWARD, LOOK, RELEASE, Call
+from ._queues import ASK, DISOWN, DRAIN, EXTEND, FORWARD, LOOK, OWN, RELEASE, Call
 
 # The import of asyncio takes longer than that of this whole package.
 if TYPE_CHECKING:
@@ -201,6 +201,20 @@ class Queue:
 
     def __iter__(self) -> Iterator[Message]:
         return (batch[0] for batch in self.batches(1))
+
+    def own(self, timeout: float | None = None, *, lease: float = 0) -> None:
+        """Wait until this client is the only consumer; an OSError with EBUSY after the timeout.
+
+        The client renews its ownership while it waits or steps. A program that hangs for `lease`
+        loses the queue and its messages, and its takes then raise PermissionError. With lease=0,
+        the queue's own time counts.
+        """
+        client, number = self.client, self.client._number(self.name)
+        client._wait([client._start(OWN, timeout_ns=ns(timeout), queue=number, for_ns=ns(lease))])
+
+    def disown(self) -> None:
+        """Give up the ownership, and give unfinished messages back."""
+        self.client._wait([self.client._start(DISOWN, queue=self.client._number(self.name))])
 
     def drain(self, timeout: float | None = None) -> None:
         """Wait until workers have finished all messages that the queue has now."""
@@ -398,6 +412,16 @@ class AsyncQueue:
 
     def __aiter__(self) -> AsyncIterator[AsyncMessage]:
         return (batch[0] async for batch in self.batches(1))
+
+    async def own(self, timeout: float | None = None, *, lease: float = 0) -> None:
+        """As Queue.own(). The client renews its ownership while the event loop runs."""
+        client, number = self.client, await self.client._number(self.name)
+        await client._wait([client._start(OWN, timeout_ns=ns(timeout), queue=number,
+                                          for_ns=ns(lease))])
+
+    async def disown(self) -> None:
+        client, number = self.client, await self.client._number(self.name)
+        await client._wait([client._start(DISOWN, queue=number)])
 
     async def drain(self, timeout: float | None = None) -> None:
         client, number = self.client, await self.client._number(self.name)

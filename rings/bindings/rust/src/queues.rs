@@ -23,7 +23,7 @@
 //! | `WouldBlock` | The ring was full or closed until the timeout, and nothing was done. |
 //! | `TimedOut` | The outcome was not known in time, or whether the queue is empty. |
 //! | [`is_refused`] | A take got only messages that the queue's key does not open. |
-//! | `PermissionDenied` | The key is wrong, or lacks the right. |
+//! | `PermissionDenied` | The key is wrong, or lacks the right; or the queue has another owner. |
 //! | `NotFound` | There is no such ring or queue. |
 //!
 //! A message can be finished only once:
@@ -768,9 +768,36 @@ impl<'c> Queue<'c> {
 
     /// Waits until workers have finished all messages that the queue has now.
     pub fn drain(&self, timeout: Duration) -> io::Result<()> {
+        self.run(sys::PETAL_CLIENT_DRAIN, timeout, Duration::ZERO)
+    }
+
+    /// Waits until this client is the only consumer. `false`: another program still owns the queue.
+    ///
+    /// The client renews its ownership while it waits or steps. A program that hangs for the
+    /// queue's lease loses the queue and its messages, and then gets `PermissionDenied`.
+    pub fn own(&self, timeout: Duration) -> io::Result<bool> {
+        match self.run(sys::PETAL_CLIENT_OWN, timeout, self.lease) {
+            Err(error) if crate::Error::of(&error).map(|e| e.code()) == Some(sys::EBUSY) => {
+                Ok(false)
+            }
+            other => other.map(|()| true),
+        }
+    }
+
+    /// Gives up the ownership, and gives unfinished messages back.
+    pub fn disown(&self) -> io::Result<()> {
+        self.run(
+            sys::PETAL_CLIENT_DISOWN,
+            self.client.timeout,
+            Duration::ZERO,
+        )
+    }
+
+    fn run(&self, verb: u32, timeout: Duration, time: Duration) -> io::Result<()> {
         let raw = petal_client_call {
             queue: self.number,
-            ..raw_call(sys::PETAL_CLIENT_DRAIN, timeout)
+            for_ns: ns(time),
+            ..raw_call(verb, timeout)
         };
         self.client
             .start(raw, Arguments::default(), |_, _| ())?

@@ -15,6 +15,7 @@ pub type Done = Option<unsafe extern "C" fn(*mut petal_client_call)>;
 interface! {
     const ENOENT: c_int = 2;
     const EAGAIN: c_int = 11;
+    const EBUSY: c_int = 16;
     const EINTR: c_int = 4;
     const EBADMSG: c_int = 74;
     const ESTALE: c_int = 116;
@@ -25,6 +26,8 @@ interface! {
     const PETAL_CLIENT_DRAIN: u32 = 6;
     const PETAL_CLIENT_LOOK: u32 = 7;
     const PETAL_CLIENT_ASK: u32 = 8;
+    const PETAL_CLIENT_OWN: u32 = 10;
+    const PETAL_CLIENT_DISOWN: u32 = 11;
     const PETAL_CLIENT_TAKE_MAX: u32 = 256;
     const PETAL_CLIENT_RECEIPTS_MAX: usize = 64;
     const PETAL_SPEC_DATA_BYTES: u64 = 16777216;

@@ -1,0 +1,296 @@
+"""Ring creation, sealed messages and ownership, by the command and the Python client together.
+
+client_features.sh starts the cluster. Arguments: PETAL STANDBY [TEST...]
+"""
+
+import asyncio
+import errno
+import itertools
+import json
+import os
+import pickle
+import signal
+import subprocess
+import sys
+import unittest
+from pathlib import Path
+
+from petalith.queues import AsyncClient, Client, LeaseError, SealError
+from petals import until
+
+PETAL, STANDBY = sys.argv.pop(1), sys.argv.pop(1)
+LIMIT_S = 120  # ends a hang only
+URL = os.environ["PETAL_URL"]
+DIRS = [os.path.abspath(f"petalith/{node}") for node in "abc"]
+SIZE = 1 << 19
+NUMBERS = itertools.count()
+
+
+def petal(*arguments, lines="", status=0):
+    ran = subprocess.run([PETAL, *arguments], input=lines, text=True, capture_output=True,
+                         timeout=LIMIT_S, check=False)
+    assert status in (None, ran.returncode), ran
+    return ran
+
+
+class Case(unittest.TestCase):
+    def setUp(self):
+        self.ring = f"ring{next(NUMBERS)}"
+
+    def client(self, address=None):
+        return self.enterContext(Client(address or self.ring, timeout=LIMIT_S))
+
+    def plan(self, text, nodes=URL):
+        Path(f"{self.ring}.pipeline").write_text(
+            f"[pipeline]\nring = {self.ring}\nnodes = {nodes}\n{text}\n")
+        return f"{self.ring}.pipeline"
+
+    def start(self, *command):
+        child = self.enterContext(subprocess.Popen(command, stdout=subprocess.PIPE, text=True))
+        self.addCleanup(child.send_signal, signal.SIGCONT)
+        self.addCleanup(child.terminate)
+        return child
+
+    def take(self, queue):
+        with queue.take(LIMIT_S) as message:
+            return message
+
+
+class Creation(Case):
+    WORKER = "[worker copy]\ntake = a\nput = b\ncommand = cat\n"
+
+    def shape(self, ring):
+        client = self.client(ring)
+        look = client.look()
+        listed, = client.ask({"op": "rings", "only": ring})["rings"]
+        return look["data_bytes"], listed["level"]["least"], [
+            [queue[key] for key in ("name", "slots", "lease_ns", "known_ids", "follows")]
+            for queue in look["queues"]]
+
+    def expect_same(self, text):
+        plan = self.plan(text + self.WORKER)
+        self.start(PETAL, "run", plan)
+        petal("put", "--patience", "forever", plan, "a", lines="x\n")
+        shape = self.shape(self.ring)
+        self.assertEqual(self.shape(f"{self.ring}-command"), shape)
+        self.assertEqual(self.shape(f"{self.ring}-python"), shape)
+        return shape
+
+    def test_all_ways_have_the_same_defaults(self):
+        petal("ring", "create", f"{self.ring}-command", "--queue=a", "--queue=b")
+        self.client(f"{self.ring}-python").create("a", "b")
+        self.assertEqual(self.expect_same("queues = a, b\n")[2][0],
+                         ["a", 4096, 60 * 10**9, 16384, 0])
+
+    def test_all_ways_have_the_same_options(self):
+        own = "c:follows=b:slots=8:lease_ms=500:known_ids=0"
+        made = petal("ring", "create", f"{self.ring}-command", "--queue=a", "--queue=b",
+                     f"--queue={own}", "--size=512K", "--level=disk3", "--slots=64",
+                     "--lease-ms=90000", "--known-ids=7")
+        self.client(f"{self.ring}-python").create("a", "b", own, size=SIZE, level="disk3",
+                                                  slots=64, lease=90, known_ids=7)
+        usual = "slots = 64\nlease_ms = 90000\nknown_ids = 7\n"
+        shape = self.expect_same(
+            f"queues = a, b, c\nmemory = 512K\nleast_level = disk3\n[queue a]\n{usual}"
+            f"[queue b]\n{usual}[queue c]\nfollows = b\nslots = 8\nlease_ms = 500\nknown_ids = 0\n")
+        self.assertEqual(shape[2][2], ["c", 8, 5 * 10**8, 0, 2])
+        Path("made.pipeline").write_text(made.stdout)
+        for target in "made.pipeline", f"{URL}/{self.ring}":
+            self.assertIn("1 message at disk3", petal("put", target, "b", lines="x\n").stderr)
+
+    def test_wrong_settings_get_a_sentence(self):
+        for wrong in ("--queue=a:slots=", "--queue=a:follows=z", "--queue=a:size=1", "--queue=a:",
+                      "--lease-ms=0", "--known-ids=-1", "--known-ids=999999"):
+            self.assertIn("expected", petal("ring", "create", self.ring, wrong, status=2).stderr)
+
+    def test_default_ids_shrink_with_their_ring(self):
+        self.client().create(size=SIZE)
+        petal("ring", "resize", self.ring, "--size=64K", "--dir", DIRS[0])
+        self.assertEqual(self.shape(self.ring)[2][0][3], 1024)
+
+    def test_older_ring_without_dead_letters(self):
+        for nodes in URL, ", ".join(DIRS):
+            self.setUp()
+            client = self.client()
+            client.ask({"op": "ring-create", "name": self.ring, "data_bytes": SIZE,
+                        "queues": [{"name": "a", "lease_ns": 60 * 10**9}]})
+            client.create("a")
+            self.assertIn("no 'dead'", petal("run", self.plan("queues = a\n" + self.WORKER.replace(
+                "put = b\n", ""), nodes), status=1).stderr)
+            self.start(PETAL, "run", "--add-queues",
+                       self.plan("queues = a, b\n" + self.WORKER, nodes))
+            until(lambda: len(client.look()["queues"]) == 3, "the queues are not added")
+
+    def test_results_keep_their_key_on_request(self):
+        client = self.client()
+        client.create("a", "b", "c", "d", size=SIZE)
+        self.start(PETAL, "run", self.plan(
+            f"queues = a, b, c, d\n{self.WORKER}keep_key = yes\n"
+            "[worker plain]\ntake = c\nput = d\ncommand = cat"))
+        for name in "ac":
+            client.queue(name).put("x", key=7)
+        self.assertEqual([self.take(client.queue(name)).key for name in "bd"], [7, 0])
+
+
+class Sealing(Case):
+    def setUp(self):
+        super().setUp()
+        self.key = f"{self.ring}.key"
+        petal("key", self.key)
+        self.raw = self.client()
+        self.raw.create("a", "b:follows=a", size=SIZE)
+
+    def sealed_plan(self, more=""):
+        return self.plan(
+            f"queues = a, b\n[queue a]\nkey = {self.key}\n{more}[queue b]\nfollows = a")
+
+    def test_command_and_client_read_each_other(self):
+        plan, client = self.sealed_plan(), self.client()
+        a, b = (client.queue(name, key_file=self.key) for name in "ab")
+        petal("put", plan, "a", lines="one\n")
+        self.assertEqual([self.take(a).data, self.take(b).data], [b"one"] * 2)
+        with pickle.loads(pickle.dumps(client)) as copy:
+            copy.queue("a").put_many(["confidential", ""])
+        self.assertNotIn(b"confidential", self.take(self.raw.queue("b")).data)
+        self.assertEqual(petal("take", "--follow", "--count=2", plan, "a").stdout,
+                         "confidential\n\n")
+
+    def test_signatures_in_asyncio(self):
+        Path("signers").write_text(petal("key", "--signer", "alice", "alice.key").stdout)
+        os.chmod("signers", 0o600)
+        plan = self.sealed_plan("signers = signers\n")
+
+        async def main():
+            async with AsyncClient(self.ring, timeout=LIMIT_S) as client:
+                a = client.queue("a", key_file=self.key, sign_file="alice.key",
+                                 signers_file="signers")
+                petal("put", "--sign=alice.key", plan, "a", lines="one\n")
+                async with await a.take(LIMIT_S) as message:
+                    self.assertEqual((message.data, message.originator), (b"one", "alice"))
+                self.client().queue("a", key_file=self.key).put("unsigned")
+                with self.assertRaisesRegex(SealError, "not signed"):
+                    await a.take(LIMIT_S)
+                await a.put("two")
+
+        asyncio.run(main())
+        self.assertIn("by alice\ttwo",
+                      petal("take", "--names", "--follow", "--count=1", plan, "a").stdout)
+
+    def test_bad_messages_become_dead_letters(self):
+        a = self.client().queue("a", key_file=self.key)
+        a.put("good")
+        self.take(a)
+        sealed = self.take(self.raw.queue("b")).data
+        for data, words in [(b"plain", "not sealed"), (sealed, "a copy"),
+                            (sealed[:-1] + bytes([sealed[-1] ^ 1]), "was changed")]:
+            self.raw.queue("a").put(data)
+            self.assertRaisesRegex(SealError, words, a.take, LIMIT_S)
+            a.drain(LIMIT_S)
+            self.assertEqual(self.take(self.raw.queue("dead")).data[128:], data)
+
+    def test_dead_letter_of_a_worker_is_sealed(self):
+        a = self.client().queue("a", key_file=self.key)
+        self.raw.queue("a").put("confidential")
+        self.assertRaises(SealError, a.take, LIMIT_S)
+        a.drain(LIMIT_S)
+        a.client.queue("dead").put(self.take(self.raw.queue("dead")).data)
+        petal("take", "--back", "--follow", "--count=1", self.sealed_plan(), "dead")
+        self.assertEqual(self.take(a).data, b"confidential")
+
+    def test_unknown_key_leaves_the_message_to_others(self):
+        petal("key", "other.key")
+        a = self.client().queue("a", key_file=self.key)
+        a.put("good")
+        wrong = self.client().queue("a", key_file="other.key")
+        self.assertRaisesRegex(SealError, "key file lacks", wrong.take, LIMIT_S)
+        self.assertEqual(self.take(a).data, b"good")
+
+    def test_missing_key_never_puts_plaintext(self):
+        a = self.client().queue("a", key_file="none.key")
+        for _ in range(2):
+            self.assertRaisesRegex(FileNotFoundError, "none.key", a.put, "x")
+
+
+class Ownership(Case):
+    def addresses(self):
+        """A new ring for each way to reach it: through a front, and in shared memory."""
+        for form in "{}", "{}@" + ",".join(DIRS):
+            self.setUp()
+            self.client().create("commands", "events", "answers", "view:follows=events",
+                                 "notes", size=SIZE, lease=5)
+            yield form.format(self.ring)
+
+    def fails(self, code, call, *arguments, **options):
+        with self.assertRaises(OSError) as caught:
+            call(*arguments, **options)
+        self.assertEqual(caught.exception.errno, code, caught.exception)
+
+    def test_owner_excludes_others_until_it_ends(self):
+        for address in self.addresses():
+            first, second = (self.client(address).queue("notes") for _ in range(2))
+            first.own(LIMIT_S, lease=10 * LIMIT_S)
+            second.put("x")
+            self.fails(errno.EBUSY, second.own, 0.5)
+            self.fails(errno.EPERM, second.take, LIMIT_S)
+            self.take(first)
+            first.disown()
+            second.own(LIMIT_S, lease=10 * LIMIT_S)
+            second.client.close()
+            first.own(LIMIT_S)
+
+    def test_hung_owner_is_replaced_and_fenced(self):
+        for address in self.addresses():
+            hung, standby = (self.client(address).queue("notes") for _ in range(2))
+            hung.put("x")
+            hung.own(LIMIT_S, lease=3)
+            message = hung.take(LIMIT_S, lease=10 * LIMIT_S)
+            standby.own(LIMIT_S)
+            self.assertRaises(LeaseError, message.ack)
+            self.assertEqual(self.take(standby).name, message.name)
+            standby.disown()
+            self.fails(errno.EPERM, hung.take, LIMIT_S)
+            hung.own(LIMIT_S)
+
+    def test_event_loop_renews(self):
+        async def main(address):
+            async with AsyncClient(address) as one, AsyncClient(address) as other:
+                await one.queue("notes").own(LIMIT_S, lease=4)
+                with self.assertRaises(OSError) as caught:
+                    await other.queue("notes").own(6)
+                self.assertEqual(caught.exception.errno, errno.EBUSY)
+                await one.queue("notes").disown()
+
+        asyncio.run(main(next(self.addresses())))
+
+    def move_primary(self):
+        def moved():
+            listed = json.loads(petal("rings", "--json", "--dir", DIRS[0], status=None).stdout)
+            now, = (ring["primary"] for ring in listed["rings"] if ring["name"] == self.ring)
+            return petal("ring", "move", self.ring, "--primary", str(now % 3 + 1), "--dir",
+                         DIRS[0], status=None).returncode == 0
+
+        until(moved, "the primary does not move")
+
+    def test_clerk_entity_and_projection_count_exactly(self):
+        """Each role of standby.c counts, through a new primary and a hung and a killed entity."""
+        for address in self.addresses():
+            client = self.client()
+            entities = [self.start(STANDBY, address, "entity") for _ in range(3)]
+            readers = [self.start(STANDBY, address, role) for role in ("clerk", "projection")]
+            for turn, fault in enumerate([None, signal.SIGSTOP, signal.SIGKILL, None, 0]):
+                for name in "commands", "notes":
+                    client.queue(name).put_many(["+"] * 30)
+                counts = range(30 * turn + 1, 30 * turn + 31)
+                answers = [self.take(client.queue("answers")).data.split() for _ in counts]
+                self.assertEqual([int(answer[0]) for answer in answers], list(counts))
+                for reader in readers:
+                    self.assertEqual([int(reader.stdout.readline()) for _ in counts], list(counts))
+                owner, = (each for each in entities if each.pid == int(answers[-1][1]))
+                if fault is None:
+                    self.move_primary()
+                else:
+                    owner.send_signal(fault)
+            self.doCleanups()
+
+
+unittest.main()
