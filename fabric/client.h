@@ -25,15 +25,16 @@ extern "C" {
  * A front is the process of a node that serves programs of other hosts. A client with directories
  * also uses it if the ring's primary is on another host, or if the ring has no free opening.
  *
- * A client follows failovers and restarts by itself, and its calls wait meanwhile. It puts each
- * message once. The exception is a put through a front, if the primary or its front fails before
- * the answer. Such a message may arrive twice, unless its queue has known_ids (fabric/node.h). In
- * the same case, -ESTALE may mean that the first try of an acknowledgement has succeeded.
+ * A client follows failovers and restarts by itself, and its calls wait meanwhile. Each put,
+ * acknowledgement and forward takes effect once, through any failover, reconnection or death of a
+ * front, because the ring replicates the client's sequence numbers. A definite error, such as
+ * -EAGAIN or -ESTALE, means that nothing happened. A ring without its majority reports neither
+ * counts nor an empty queue. docs/queues.md has the weaker rules of nodes before 0.4.0.
  *
  * A message comes with a lease, which is the right to work on the message until a deadline. A
  * receipt names the lease. When the lease ends without an acknowledgement, the queue hands out the
- * message again. A client keeps its leases through a failover if it steps within 10 s. A program
- * that works longer without a call should step meanwhile, or use PETAL_CLIENT_DETACHED.
+ * message again. The lease of a message with a key lasts through failovers, also while the program
+ * computes without a call. Other leases last if the client steps within 10 s, or are detached.
  * docs/queues.md lists the failures that end a lease.
  *
  * Each operation has two forms. A function such as petal_client_put() waits for the result.
@@ -45,7 +46,8 @@ extern "C" {
  *
  * A signal handler ends a function that waits. The result is then -EINTR if nothing was done.
  *
- * Threads: only one thread at a time may use a client.
+ * Threads: only one thread at a time may use a client. With its first keyed message, a client
+ * starts one background thread, which blocks all signals and keeps such leases alive.
  *
  * Fork: a child should close the client of its parent. That does not disturb the parent. In the
  * child, each call and each step of that client fails with -EINVAL.
@@ -72,9 +74,9 @@ struct petal_client_options {
 };
 
 /*
- * For a client with directories: put each message once, also without known_ids. If the primary is
- * on another host, the client uses a far ring (fabric/ring.h) while that has a free opening. Its
- * steps then wait for the network, and it polls for messages. Each call has a record of its own.
+ * For a client with directories, while nodes before 0.4.0 keep the ring: put each message once,
+ * also without known_ids. The client then reaches a primary on another host by a far ring
+ * (fabric/ring.h), without TLS. Each call has a record of its own.
  */
 #define PETAL_CLIENT_ONCE 1u
 
@@ -282,7 +284,7 @@ int petal_client_fd(const struct petal_client *client);
  *    -EACCES       the client's key lacks the right, or was revoked
  *    -ENOENT       the ring does not exist
  *    -EIDRM        the ring was deleted, and another ring has its name: open a new client
- *    -ENODATA      the ring was recovered from disks, and has forgotten the outcome
+ *    -ENODATA      the ring has forgotten the outcome: see docs/queues.md
  */
 int petal_client_forward(struct petal_client *client,
 			 const struct petal_receipt *receipts,
@@ -304,7 +306,8 @@ int petal_client_ack(struct petal_client *client,
  * petal_client_take() - lease 1 to @most messages
  * @ret_messages: room for @most pointers. The messages are valid until the next take
  *
- * Return: the number of messages; 0 if none came before the deadline; or a negative error.
+ * Return: the number of messages; 0 if none came before the deadline; -ETIMEDOUT if the client
+ * could not find out whether the queue is empty; -EPERM if it has another owner; or another error.
  */
 int petal_client_take(struct petal_client *client, uint32_t queue,
 		      unsigned most, uint64_t deadline_ns,

@@ -846,8 +846,10 @@ makes the key, of which each host needs a copy. *petal router status* shows the 
 the status 1 if no router runs, or if a link has a problem. Its *--folder*, *--all* and *--json* are
 as for *petal channels*. The page docs/hosts.md describes its columns and keys.
 
-*petal router neighbours* changes that option of a running router. SIGHUP makes a router read the
-key *neighbours* of its *--config* again, and ends a router without that option. Publishers and
+*petal router neighbours* changes that option of a running router.
+SIGUSR1 makes a router reload its key file, and *export* and *neighbours* from its *--config*.
+SIGHUP does the same, but ends a router without *--config*. A key file may have up to eight keys,
+one on each line: the router dials with the first and accepts all. Publishers and
 subscribers of _NAME_@\* meet across all nodes. The page docs/networks.md has the rules.
 
 *--key* _FILE_

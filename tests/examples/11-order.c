@@ -391,9 +391,14 @@ static int take_answers(struct shop *shop, struct petal_errands *errands,
 			.bytes = &letter,
 			.length = sizeof(letter),
 		};
+		bool expected =
+			petal_errands_answer(errands, letter.id, &errand) ==
+			PETAL_ERRANDS_EXPECTED;
 
-		petal_errands_answer(errands, letter.id, &errand);
-		err = petal_client_put(shop->client, &answer, 1, soon());
+		err = petal_client_port.forward(
+			shop->client, NULL, 0, &answer, 1,
+			expected ? PETAL_LEVEL_MEM2 : PETAL_LEVEL_LOCAL,
+			soon());
 	}
 	return err;
 }
