@@ -48,7 +48,7 @@ struct change {
 	/* The values of --queue, which may have settings behind the names. */
 	const char *specs[PETAL_LOG_QUEUES_MAX];
 	char names[PETAL_LOG_QUEUES_MAX][PETAL_QUEUE_NAME_BYTES + 1];
-	uint64_t follows[PETAL_LOG_QUEUES_MAX]; /* numbers in @queues; 0: none */
+	const char *follows[PETAL_LOG_QUEUES_MAX]; /* NULL: none */
 	unsigned queue_count;
 	bool yes;
 	bool has_size, has_level, has_queues;
@@ -382,9 +382,10 @@ static json_t *make_request(struct change *c)
 	for (unsigned i = 0; i < c->queue_count; i++) {
 		const json_t *queue =
 			json_array_get(json_object_get(object, "queues"), i);
+		json_int_t number =
+			json_integer_value(json_object_get(queue, "follows"));
 
-		c->follows[i] = (uint64_t)json_integer_value(
-			json_object_get(queue, "follows"));
+		c->follows[i] = number == 0 ? NULL : c->queues[number - 1];
 	}
 	return object;
 }
@@ -448,9 +449,9 @@ static void print_plan(const struct change *c)
 	else if (fits_line(c->hosts))
 		printf("nodes = %s\n", c->hosts);
 	for (unsigned k = 0; k < c->queue_count; k++) {
-		if (c->follows[k] - 1 < c->queue_count)
+		if (c->follows[k] != NULL)
 			printf("\n[queue %s]\nfollows = %s\n", c->queues[k],
-			       c->queues[c->follows[k] - 1]);
+			       c->follows[k]);
 	}
 }
 
@@ -526,13 +527,15 @@ static void print_existing(struct change *c)
 		say_differences(c, ring);
 	c->level = cli_ask_text(json_object_get(ring, "level"), "least");
 	c->queue_count = 0;
-	memset(c->follows, 0, sizeof(c->follows));
 	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
 		const char *name = cli_ask_text(queue, "name");
 
-		if (strcmp(name, PETAL_PIPELINE_DEAD) != 0 &&
-		    i < PETAL_LOG_QUEUES_MAX)
-			c->queues[c->queue_count++] = name;
+		if (strcmp(name, PETAL_PIPELINE_DEAD) == 0 ||
+		    i >= PETAL_LOG_QUEUES_MAX)
+			continue;
+		c->follows[c->queue_count] =
+			json_string_value(json_object_get(queue, "follows"));
+		c->queues[c->queue_count++] = name;
 	}
 	if (c->queue_count > 0) {
 		printf("# ring %s existed before, and is not changed\n",
