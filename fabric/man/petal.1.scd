@@ -1476,7 +1476,7 @@ command waits until workers have finished older messages. If workers finish no o
 seconds, the command ends with status 1, and the last printed messages stay in the queue. With
 *--follow*, the command continues to wait.
 
-A primary that is cut off from the other members hands out no messages. If messages are ready, the
+A primary that is cut off from the other members hands out no messages, and gives no count. The
 command then waits for 20 seconds, and ends with status 1.
 
 *--count* _N_

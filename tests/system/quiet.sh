@@ -142,7 +142,7 @@ kill -STOP "${pid_of[2]}"
 await 1 'r.get("hands_out") is False'
 (inside timeout "$LIMIT_S" "$petal" take 1.pipeline orders) >got 2>errors.take &
 taker=$!
-until_true "$LIMIT_S" grep -q 'waits: messages are ready' errors.take ||
+until_true "$LIMIT_S" grep -q 'waits: .* cut off from the other members' errors.take ||
 	complain 'petal take does not wait'
 kill -CONT "${pid_of[2]}"
 start 3
