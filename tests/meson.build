@@ -31,6 +31,8 @@ unit_core = {
     'bcast_spill': 120,
     'channel': 120,
     'channel_patterns': 120,
+    'channel_service': 120,
+    'channel_type': 30,
     'doorbell': 60,
     'hot_path': 60,
     'mpmc': 120,
@@ -130,6 +132,7 @@ unit_fabric = {
     'config': 30,
     'control': 60,
     'cxl': 60,
+    'dedup': 60,
     'doctor': 60,
     'end': 60,
     'epochs': 60,
@@ -234,6 +237,7 @@ unit_fabric = {
 unit_trio = [
   'carried',
   'carry',
+  'dedup',
   'groups',
   'hang',
   'known_copy',
@@ -542,6 +546,7 @@ system_tests = {
 # These system tests are of the suite long, which plain ./dev test leaves out: see README.md.
 system_long = [
   'native',
+  'oldcopy',
   'predict_page',
   'walls',
   'backlog', 'brim', 'compare', 'degrade', 'engine', 'failover', 'far', 'former', 'full',
@@ -590,15 +595,6 @@ foreach priority, names : {
 endforeach
 # These would share the ports of the loopback interface.
 proofs_apart = ['demo', 'faults', 'pipeline', 'predict', 'socket']
-
-scenes = []
-sim_sources = []
-sim_link_args = []
-sim_dependencies = []
-lists = ['once', 'front', 'simclient', 'disks', 'complete', 'channel', 'router', 'types']
-foreach list : lists
-  subdir('lists' / list)
-endforeach
 
 # A subproject's tests are not those of the project that uses it.
 tests = get_option('tests').disable_auto_if(meson.is_subproject())
@@ -804,6 +800,7 @@ if with_tests
   foreach name, script : {
     'channel-matrix': 'system/channel_matrix.py',
     'compat-2-channels': 'compat/channels.py',
+    'compat-3-channels': 'compat/channels-3.py',
   }
     test(name, find_program('apart'),
       args: [files(script), party],
@@ -850,7 +847,7 @@ if with_tests
 
   # It links programs as their users do, who have no sanitizer.
   if with_fabric and with_arena and with_bench and sanitize == 'none'
-    foreach name, release : {'compat': '1', 'compat-2': '2'}
+    foreach name, release : {'compat': '1', 'compat-2': '2', 'compat-3': '3'}
       test(name, find_program('apart'),
         args: [files('compat/compat.sh'), meson.project_build_root(), release],
         suite: 'install',
@@ -862,7 +859,7 @@ if with_tests
   if with_fabric and with_arena and with_bench and microhttpd_dep.found() and sanitize == 'none'
     foreach walk : ['channels', 'clusters', 'embedding', 'hosts', 'others', 'pipelines', 'readme',
                     'schedulers', 'sources', 'native', 'actors', 'sqs', 'exec', 'simulator',
-                    'networks']
+                    'networks', 'types']
       test('pages-' + walk, find_program('apart'),
         args: [files('pages/run.py'), walk, meson.project_build_root()],
         suite: walk == 'readme' ? 'system' : 'install',
@@ -903,20 +900,21 @@ if with_tests and with_fabric
     link_whole: static_library('sim',
       'sim/check.c', 'sim/disk.c', 'sim/history.c', 'sim/ledger.c', 'sim/memory.c',
       'sim/node.c', 'sim/operator.c', 'sim/programs.c', 'sim/registry.c', 'sim/segment.c',
-      'sim/sim.c', 'sim/wire.c', kernel_sources, sim_sources,
-      dependencies: [sim_dependencies, fabric_static_dep, cmocka_dep]),
-    link_args: sim_link_args + [
+      'sim/sim.c', 'sim/wire.c', kernel_sources,
+      dependencies: [fabric_static_dep, cmocka_dep]),
+    link_args: [
       '-Wl,--wrap=clock_gettime,--wrap=petal_segment_open',
       '-Wl,--wrap=petal_segment_attach_first,--wrap=petal_segment_close',
       '-Wl,--wrap=petal_ring_config_parse',
     ],
-    dependencies: [sim_dependencies, replica_dep, fabric_static_dep, cmocka_dep])
+    dependencies: [replica_dep, fabric_static_dep, cmocka_dep])
   # Scenes: unit/fabric/NAME_test.c.
-  foreach unit : scenes + [
+  foreach unit : [
     'backpressure',
     'brim',
     'damage',
     'deaf',
+    'doubts',
     'losses',
     'lostdir',
     'out',
@@ -1317,8 +1315,65 @@ if with_tests and with_fabric
   endforeach
 endif
 
+# Channels through routers, and queue clients through failures and upgrades.
 if with_tests and with_fabric
-  foreach list : lists
-    subdir('lists' / list / 'late')
+  channel_behaviour = executable('channel_behaviour', 'system/channel_behaviour.c',
+    dependencies: [libpetalith_dep, cmocka_dep])
+  busy_workers = executable('busy_workers', 'system/busy_workers.c',
+    dependencies: [client_dep, sodium_dep])
+  foreach name, arguments : {
+    'busy_workers-system': [files('system/handle.sh'), petal, examples['28-queue'], busy_workers],
+    'channel_behaviour-system':
+      [files('system/channel_behaviour.sh'), channel_behaviour, petal_router],
+    'routers-compat': [files('compat/routers.sh'), channel_behaviour, petal_router],
+    'secrets-compat': [files('compat/secrets.sh'), petal],
+  }
+    test(name, find_program('apart'),
+      args: arguments,
+      depends: [petald, petal_front],
+      suite: 'long',
+      priority: 300,
+      timeout: patience * 300)
   endforeach
+
+  if sanitize == 'none'
+    test('compat-3-rolling', find_program('apart'),
+      args: [files('compat/rolling.py'), petal],
+      suite: 'install',
+      priority: 600,
+      timeout: patience * 900)
+  endif
+endif
+
+if with_tests and with_fabric and with_python and sanitize == 'none'
+  standby = executable('standby', 'system/standby.c', dependencies: client_dep)
+  foreach subject : ['Creation', 'Sealing', 'Ownership']
+    test('client-' + subject.to_lower(), find_program('apart'),
+      args: [files('system/client_features.sh'), petal, standby, python.full_path(), subject],
+      env: {'PYTHONPATH': python_path},
+      suite: subject == 'Ownership' ? 'long' : 'system',
+      priority: 300,
+      timeout: patience * 300)
+  endforeach
+
+  foreach name, cases : {
+    'progress': ['partition', 'silent_host', 'large_packets', 'blocked_port', 'dead_host', 'crowd'],
+    'answers': ['secrets', 'revoked_key', 'unknown', 'lost_answer'],
+    'memory': ['unread_answers', 'stuck_puts'],
+  }
+    test('front-' + name, python,
+      args: ['-B', files('system/front_faults.py'), petal, cases],
+      depends: [petald, petal_front, petal_certificate, python_module, python_queues],
+      suite: 'long',
+      priority: 300,
+      timeout: patience * 300)
+  endforeach
+
+  if microhttpd_dep.found()
+    test('compat-3-stored', find_program('apart'),
+      args: [files('compat/stored-3.sh'), petal, python.full_path()],
+      env: {'PYTHONPATH': python_path},
+      suite: 'install',
+      timeout: patience * 300)
+  endif
 endif

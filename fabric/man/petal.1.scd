@@ -769,7 +769,7 @@ A writer sends each _MESSAGE_. Without one, it sends each line of standard input
 feed and otherwise unchanged. A reader prints each message with a line feed. With a _PROGRAM_, the
 reader starts that program for each message instead, with the message on standard input. For
 *serve*, the program's output is the answer, without its last line feed. The structs of a typed
-channel are printed as one JSON object each, except with *--whole* or a _PROGRAM_.
+channel are read and printed as one JSON object each, except with *--whole* or a _PROGRAM_.
 
 *receive* finishes a message only after it has written the message out, or after _PROGRAM_ has ended
 with status 0. Otherwise the command fails, and the next receiver gets the message again. A message

@@ -107,7 +107,7 @@ static bool struct_print(FILE *out, const struct petal_channel_type *type,
 			return fail(
 				reason,
 				"the field '%s' is out of place: expected each "
-"field once, in the order of the struct",
+				"field once, in the order of the struct",
 				field->name);
 		fputs(i ? "," : "", out);
 		if (field->offset > end)
@@ -246,11 +246,10 @@ static bool scalar_parse(struct parser *parser,
 	field->is_swapped = field->item_bytes > 1 && code[0] == SWAPPED;
 	if (*at || !has_valid_size(field) ||
 	    !strchr(field->item_bytes > 1 ? "<>" : "<>|", code[0]))
-		return fail(
-			parser->reason,
-			"the field '%s' is '%s': expected an integer, "
-"a float of 4 or 8 bytes, a bool or bytes",
-			field->name, code);
+		return fail(parser->reason,
+			    "the field '%s' is '%s': expected an integer, "
+			    "a float of 4 or 8 bytes, a bool or bytes",
+			    field->name, code);
 	if (field->kind == 'V')
 		field->kind = 'u';
 	return true;

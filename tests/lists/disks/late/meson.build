@@ -1,1 +1,0 @@
-# Tests with rules of their own.

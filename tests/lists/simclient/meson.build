@@ -1,1 +1,0 @@
-# Additions to the tables of tests/meson.build.
