@@ -190,6 +190,8 @@ def upgrade(petals, load, old, new):
 def main():
     new, *given = (Path(each).resolve() for each in sys.argv[1:])
     os.environ.pop("PETAL_URL", None)
+    # Meson points it at today's libraries, but each petald needs those of its own release.
+    os.environ.pop("LD_LIBRARY_PATH", None)
     with tempfile.TemporaryDirectory(prefix="petal-rolling.") as folder:
         os.chdir(place := Path(folder))
         old = given[0] if given else build_release(place / "release")

@@ -9,9 +9,10 @@ from shell import Skipped, expect
 
 NEEDS = "import mesonpy, numpy, pip, venv"
 REQUEST = 'import web; web.application({"QUERY_STRING": "order=1"}, print)'
+OWNER = "from petalith.queues import Client\nbook = print\n"
 
 
-def python(shell, python):
+def python(shell, python, queues):
     page = python
     if not os.path.exists("/usr/bin/python3") or subprocess.run(
             ["/usr/bin/python3", "-c", NEEDS], stderr=subprocess.DEVNULL, check=False).returncode:
@@ -41,6 +42,7 @@ def python(shell, python):
 
     if not has_client():
         page.leave("this build has no fabric", "# web.py", "# worker.py")
+        queues.leave("this build has no fabric", "orders.own(")
         return
     for file in ("web.py", "worker.py"):
         shell.write(file, page.block(f"# {file}"))
@@ -49,3 +51,6 @@ def python(shell, python):
         worker = shell.start(exports + inside + "python worker.py")
         shell.until(exports + inside + "python request.py", "202 Accepted")
         worker.says("order=1\n").interrupt()
+        shell.write("owner.py", OWNER + queues.block("orders.own(").replace("orders", "jobs"))
+        shell.do(exports + inside + "python request.py", "202 Accepted")
+        shell.start(exports + inside + "python -u owner.py").says("b'order=1'\n").interrupt()

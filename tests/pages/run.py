@@ -44,7 +44,7 @@ WALKS = {
     "clusters": (clusters.clusters, ["docs/clusters.md", "docs/install.md", "docs/operations.md",
                                      "docs/formats.md"]),
     "schedulers": (clusters.schedulers, ["docs/schedulers.md"]),
-    "python": (package.python, ["docs/python.md"]),
+    "python": (package.python, ["docs/python.md", "docs/queues.md"]),
     "others": (one_host.others, []),
     "sources": (library.sources, []),
     "library": (library.programs, []),

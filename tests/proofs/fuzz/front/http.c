@@ -55,6 +55,7 @@ static struct front_task *work;   /* of the only daemon */
 static struct front_timer *limit; /* of the connection; NULL: it is not set */
 static struct sqs_job *waiting;
 static unsigned job_count, valid_count;
+static size_t charged_bytes;
 
 /* The loop, in which time stands still. */
 
@@ -87,6 +88,20 @@ uint64_t front_now_ns(const struct front *front)
 {
 	(void)front;
 	return 1;
+}
+
+void front_charge(struct front *front, struct front_account *account,
+		  size_t bytes)
+{
+	(void)front;
+	charged_bytes += bytes - account->bytes;
+	account->bytes = bytes;
+}
+
+size_t front_charged(const struct front *front)
+{
+	(void)front;
+	return charged_bytes;
 }
 
 bool front_trust_has_certificate(const struct front_trust *trust)
@@ -123,6 +138,7 @@ void sqs_job_drop(struct sqs_job *job)
 	if (job == waiting)
 		waiting = NULL;
 	job_count--;
+	front_charge(NULL, &job->account, 0);
 	free(job->answer.text.bytes);
 	free(job);
 }
@@ -208,7 +224,7 @@ static bool parse_http(const uint8_t *bytes, size_t length)
 		}
 	}
 	close(fds[1]);
-	CLAIM(job_count == 0 && servers.body_bytes == 0);
+	CLAIM(job_count == 0 && charged_bytes == 0);
 	return valid_count > 0;
 }
 
