@@ -407,6 +407,10 @@ int petal_channel_claim(struct petal_channel *channel, uint32_t length,
  *
  * No reader copies such a message. A writer has at most 1024 buffers. If subscribers keep all of
  * them, even a publisher waits. Since 0.3.0.
+ *
+ * For builders that write backwards, as FlatBuffers does, the message may also begin inside the
+ * loan. It is zero-copy if its offset is a multiple of 64 and of the channel's alignment, and is
+ * moved otherwise. The bytes before it count towards @arena_bytes. Since 0.4.0.
  */
 int petal_channel_loan(struct petal_channel *channel, uint32_t length,
 		       uint64_t timeout_ns, void **ret_bytes);

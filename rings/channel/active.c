@@ -100,11 +100,10 @@ void channel_park(struct petal_channel *channel)
 	lone_choose(channel);
 }
 
-int channel_survey(struct petal_channel *channel,
+int channel_survey(struct petal_channel *channel, uint32_t changes,
 		   int (*visit)(struct petal_channel *, struct channel_way *))
 {
 	struct channel_shared *shared = channel_shared(channel);
-	uint32_t changes = petal_load(&shared->changes, PETAL_SEQ_CST(SEATED));
 	uint32_t first = channel->polled_count
 				 ? channel->polled[channel->turn]->index
 				 : 0;

@@ -301,6 +301,21 @@ int channel_arena_claim(struct petal_channel *channel, uint32_t length)
 	return 0;
 }
 
+bool channel_arena_narrow(struct petal_channel *channel, const void *bytes,
+			  uint32_t length)
+{
+	uintptr_t skipped = (uintptr_t)bytes - (uintptr_t)channel->claim.bytes;
+
+	if (channel->claim.entry == CHANNEL_NONE ||
+	    skipped >= channel->claim.length ||
+	    length > channel->claim.length - skipped ||
+	    skipped & (channel->claim_mask | 63))
+		return false;
+	channel->claim.bytes = (void *)bytes;
+	channel->claim.length = length;
+	return true;
+}
+
 static int by_offset(const void *one, const void *other)
 {
 	uint64_t first = ((const struct buffer *)one)->offset;
@@ -318,9 +333,12 @@ void channel_arena_send(struct petal_channel *channel, uint32_t length,
 					by_offset);
 	struct channel_entry *entry = entry_of(channel, buffer);
 	struct channel_ref *shared = ref;
+	uint64_t start = (uint64_t)((uint8_t *)channel->claim.bytes -
+				    channel->own->arena.base);
 
-	/* The message may be shorter than its claim. */
-	buffer->bytes = channel_round_up(length ? length : 1, 64);
+	/* The message may end before its claim does. The space before its start stays in use. */
+	buffer->bytes = start - buffer->offset +
+			channel_round_up(length ? length : 1, 64);
 	buffer->token = token;
 	/* A server never waits, so the option does not limit its answers. */
 	if (channel->mode != CHANNEL_SERVER) {
@@ -330,7 +348,7 @@ void channel_arena_send(struct petal_channel *channel, uint32_t length,
 	petal_store(&entry->offset, buffer->offset, PETAL_RELAXED);
 	petal_store(&entry->bytes, buffer->bytes, PETAL_RELAXED);
 	petal_store(&entry->token, token, PETAL_RELEASE(PIN));
-	petal_store(&shared->offset, buffer->offset, PETAL_RELAXED);
+	petal_store(&shared->offset, start, PETAL_RELAXED);
 	petal_store(&shared->length, length, PETAL_RELAXED);
 	petal_store(&shared->entry, buffer->entry, PETAL_RELAXED);
 	channel->claim.entry = CHANNEL_NONE;
@@ -417,7 +435,7 @@ static int buffers_load(struct petal_channel *channel,
 	for (uint32_t i = CHANNEL_ENTRIES; i-- > 0;) {
 		struct channel_entry *entry = channel_entry(channel->own, i);
 		struct buffer buffer = {
-			.token = petal_load(&entry->token, PETAL_ACQUIRE(PIN)),
+			.token = petal_load(&entry->token, PETAL_RELAXED),
 			.offset = petal_load(&entry->offset, PETAL_RELAXED),
 			.bytes = petal_load(&entry->bytes, PETAL_RELAXED),
 			.entry = i,

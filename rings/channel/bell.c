@@ -179,7 +179,7 @@ void channel_announce(struct petal_channel *channel)
 {
 	struct channel_shared *shared = channel_shared(channel);
 
-	petal_add(&shared->changes, 1, PETAL_SEQ_CST(SEATED));
+	petal_add(&shared->changes, 1, PETAL_RELEASE(SEATED));
 	channel_wake(channel, &shared->news, true);
 	channel_set_for_each (i, &shared->present[CHANNEL_WRITERS])
 		channel_wake(channel,

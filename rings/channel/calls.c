@@ -311,11 +311,11 @@ int petal_channel_peers(struct petal_channel *channel, uint32_t count,
 	if (channel->mode == CHANNEL_OLD || channel->mode == CHANNEL_GONE)
 		return refusal(channel);
 	changes = petal_load(&channel_shared(channel)->changes,
-			     PETAL_SEQ_CST(SEATED));
+			     PETAL_ACQUIRE(SEATED));
 	found = peers_count(channel);
 	while (found < count && (err = channel_wait(channel, &wait)) == 0) {
 		uint32_t now = petal_load(&channel_shared(channel)->changes,
-					  PETAL_SEQ_CST(SEATED));
+					  PETAL_ACQUIRE(SEATED));
 
 		if (now != changes || patrols != channel->patrols)
 			found = peers_count(channel);

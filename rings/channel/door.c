@@ -169,7 +169,7 @@ static void unlinked_wait(struct petal_channel *channel)
 int channel_far_greet(struct petal_channel *channel)
 {
 	uint32_t asked = petal_add(&channel_shared(channel)->far_asked, 1,
-				   PETAL_SEQ_CST(SEATED)) +
+				   PETAL_RELEASE(SEATED)) +
 			 1;
 	uint64_t begun_ns = petal_clock_now_ns();
 	uint32_t unheard = 0;

@@ -220,7 +220,7 @@ uint64_t petal_far_id(const struct petal_channel *channel)
 uint32_t petal_far_changes(const struct petal_channel *channel)
 {
 	return petal_load(&channel_shared(channel)->changes,
-			  PETAL_SEQ_CST(SEATED));
+			  PETAL_ACQUIRE(SEATED));
 }
 
 /* ---- a stub ---- */
@@ -335,7 +335,7 @@ void petal_far_report(struct petal_channel *stub, int err, const char *text,
 		      bool is_verdict)
 {
 	struct channel_shared *shared = channel_shared(stub);
-	uint32_t asked = petal_load(&shared->far_asked, PETAL_SEQ_CST(SEATED));
+	uint32_t asked = petal_load(&shared->far_asked, PETAL_ACQUIRE(SEATED));
 	bool is_new = petal_load(&shared->far_errno, PETAL_RELAXED) !=
 		      (uint32_t)-err;
 

@@ -47,6 +47,9 @@
  *    the
  *             last owner is gone, and may repair the seat. Each repair can be repeated.
  *
+ * A seat's lock orders its holder behind the last owner, whose stores it may load relaxed.
+ * A release also keeps the compiler from delaying earlier stores, which a kill would then lose.
+ *
  * Ordering (shm/atomic.h explains the notation):
  *    [SEATED]  a program changes a seat, and then a bit of it or the word "changes" -> the others
  *              load these words: they see the seat

@@ -37,16 +37,18 @@ void channel_writer_follow(struct petal_channel *channel)
 	}
 }
 
-/* The position of the next record that this reader would get from a way. */
+/*
+ * The position of the next record that this reader would get from a way. The [FILL] of the held
+ * record has made all earlier records visible.
+ */
 static uint64_t next_pos(const struct petal_channel *channel,
 			 const struct channel_way *way)
 {
-	uint64_t pos =
-		channel->kind == CHANNEL_QUEUE
-			? CHANNEL_TAKEN_POS(petal_load(&way->seat->taken,
-						       PETAL_ACQUIRE(TAKE)))
-			: channel_tail_pos(petal_load(&way->seat->head,
-						      PETAL_ACQUIRE(LAP)));
+	uint64_t pos = channel->kind == CHANNEL_QUEUE
+			       ? CHANNEL_TAKEN_POS(petal_load(&way->seat->taken,
+							      PETAL_RELAXED))
+			       : channel_tail_pos(petal_load(&way->seat->head,
+							     PETAL_RELAXED));
 
 	return pos > way->pos ? pos : way->pos;
 }

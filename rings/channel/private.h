@@ -750,6 +750,9 @@ int channel_arena_claim(struct petal_channel *channel, uint32_t length);
 /* Writes the ref of the claimed buffer, which now belongs to the message @token. */
 void channel_arena_send(struct petal_channel *channel, uint32_t length,
 			uint64_t token, void *ref);
+/* Reduces the claim to @bytes if they are an aligned part of its buffer. Return: whether it did. */
+bool channel_arena_narrow(struct petal_channel *channel, const void *bytes,
+			  uint32_t length);
 /* Whether the arena has grown beyond its first memory. */
 bool channel_arena_is_used(const struct petal_channel *channel);
 /* Why the arena cannot grow; 0: it can. */
@@ -764,12 +767,15 @@ static inline void channel_claim_drop(struct petal_channel *channel)
 	channel->claim.bytes = NULL;
 }
 
-/* Whether the program passes the space of its claim. */
-static inline bool channel_is_claimed(const struct petal_channel *channel,
+/* Whether the program passes the space of its claim, or a part that then becomes the claim. */
+static inline bool channel_is_claimed(struct petal_channel *channel,
 				      const void *bytes, uint32_t length)
 {
-	return bytes == channel->claim.bytes && bytes &&
-	       length <= channel->claim.length;
+	if (!channel->claim.bytes)
+		return false;
+	return likely(bytes == channel->claim.bytes)
+		       ? length <= channel->claim.length
+		       : channel_arena_narrow(channel, bytes, length);
 }
 
 /* An empty message may have any address. A message may lie in a claim that was dropped. */
@@ -808,9 +814,9 @@ static inline bool channel_is_held(struct petal_channel *channel,
 
 /*
  * Lists the writers that may have messages. @visit prepares a way. It returns 1 if the way may have
- * messages although its writer has left, otherwise 0 or an error.
+ * messages although its writer has left, otherwise 0 or an error. The caller has acquired @changes.
  */
-int channel_survey(struct petal_channel *channel,
+int channel_survey(struct petal_channel *channel, uint32_t changes,
 		   int (*visit)(struct petal_channel *, struct channel_way *));
 void channel_unpark_all(struct petal_channel *channel);
 void channel_unpark_active(struct petal_channel *channel);
@@ -936,7 +942,7 @@ static inline void channel_wait_end(struct petal_channel *channel,
 static inline bool channel_is_interrupted(struct petal_channel *channel)
 {
 	return unlikely(petal_load(&channel->is_interrupted, PETAL_RELAXED)) &&
-	       petal_swap(&channel->is_interrupted, 0, PETAL_SEQ_CST(POLL));
+	       petal_swap(&channel->is_interrupted, 0, PETAL_ACQUIRE(POLL));
 }
 
 void channel_tick_note(struct petal_channel *channel, uint64_t now_ns);

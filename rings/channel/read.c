@@ -125,7 +125,7 @@ static inline int receive(struct petal_channel *channel,
 
 static int queue_visit(struct petal_channel *channel, struct channel_way *way)
 {
-	uint64_t taken = petal_load(&way->seat->taken, PETAL_ACQUIRE(TAKE));
+	uint64_t taken = petal_load(&way->seat->taken, PETAL_RELAXED);
 	int err = channel_way_map(channel, way);
 
 	if (err)
@@ -398,10 +398,13 @@ static int subscriber_open(struct petal_channel *channel)
 
 static int survey(struct petal_channel *channel)
 {
+	uint32_t changes = petal_load(&channel_shared(channel)->changes,
+				      PETAL_ACQUIRE(SEATED));
+
 	channel->has_orphans = channel->kind == CHANNEL_QUEUE;
-	return channel_survey(channel, channel->kind == CHANNEL_QUEUE
-					       ? queue_visit
-					       : broadcast_visit);
+	return channel_survey(channel, changes,
+			      channel->kind == CHANNEL_QUEUE ? queue_visit
+							     : broadcast_visit);
 }
 
 int channel_reader_open(struct petal_channel *channel)
@@ -708,7 +711,7 @@ static int peek(struct petal_channel *channel, struct channel_way *way,
 	(void)unused;
 	if (channel->mode != CHANNEL_POOLED)
 		return is_empty(way, way->pos) ? -EAGAIN : 0;
-	taken = petal_load(&way->seat->taken, PETAL_ACQUIRE(TAKE));
+	taken = petal_load(&way->seat->taken, PETAL_RELAXED);
 	return is_empty(way, CHANNEL_TAKEN_POS(taken)) &&
 			       petal_load(&way->seat->taken, PETAL_RELAXED) ==
 				       taken

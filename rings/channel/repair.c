@@ -19,7 +19,7 @@ bool channel_slot_cancel(struct channel_way *way, uint64_t ticket)
 {
 	struct channel_slot *slot = channel_slot(way, ticket);
 	struct petal_u64 *take = channel_take(way, ticket);
-	uint64_t word = petal_load(take, PETAL_ACQUIRE(TAKE));
+	uint64_t word = petal_load(take, PETAL_RELAXED);
 	uint64_t ours = CHANNEL_TAKE(ticket, CHANNEL_BY_CALLER);
 
 	petal_store(&slot->deadline_ns, CHANNEL_UNWANTED, PETAL_RELEASE(DRAIN));
@@ -28,7 +28,7 @@ bool channel_slot_cancel(struct channel_way *way, uint64_t ticket)
 	if (word != ours &&
 	    ((CHANNEL_TAKE_TICKET(word) == ticket &&
 	      CHANNEL_TAKEN_BY(word) != CHANNEL_BY_NOBODY) ||
-	     !petal_cas(take, &word, ours, PETAL_ACQ_REL(TAKE))))
+	     !petal_cas(take, &word, ours, PETAL_ACQUIRE(TAKE))))
 		return false;
 	petal_store(&slot->done, ticket, PETAL_RELEASE(DRAIN));
 	return true;
@@ -41,7 +41,7 @@ static int caller_repair(struct petal_channel *channel, uint32_t index)
 
 	for (uint32_t i = 0; i < CHANNEL_SLOTS && !err; i++) {
 		uint64_t ticket = petal_load(&channel_slot(way, i)->ticket,
-					     PETAL_ACQUIRE(FILL));
+					     PETAL_RELAXED);
 
 		if (ticket && channel_slot_cancel(way, ticket))
 			channel_count(&way->seat->expired, 1);
@@ -54,12 +54,11 @@ static void takes_return(struct channel_way *way, uint32_t server)
 {
 	for (uint32_t i = 0; i < CHANNEL_SLOTS; i++) {
 		struct channel_slot *slot = channel_slot(way, i);
-		uint64_t word =
-			petal_load(channel_take(way, i), PETAL_ACQUIRE(TAKE));
+		uint64_t word = petal_load(channel_take(way, i), PETAL_RELAXED);
 		uint64_t ticket = CHANNEL_TAKE_TICKET(word);
 
 		if (CHANNEL_TAKEN_BY(word) != server + 1 ||
-		    petal_load(&slot->done, PETAL_ACQUIRE(DRAIN)) >= ticket)
+		    petal_load(&slot->done, PETAL_RELAXED) >= ticket)
 			continue;
 		if (petal_load(&slot->answered, PETAL_RELAXED) == ticket)
 			petal_store(&slot->done, ticket, PETAL_RELEASE(DRAIN));
@@ -75,8 +74,7 @@ static uint64_t hand_settle(struct petal_channel *channel, uint32_t index)
 {
 	struct petal_u64 *hand =
 		&channel_seat(channel, CHANNEL_READERS, index)->hand;
-	uint64_t word = petal_load(hand, PETAL_ACQUIRE(TAKE)),
-		 end = word >> 10 << 4;
+	uint64_t word = petal_load(hand, PETAL_RELAXED), end = word >> 10 << 4;
 	uint32_t writer = CHANNEL_HAND_WRITER(word);
 	uint64_t taken;
 
@@ -90,8 +88,8 @@ static uint64_t hand_settle(struct petal_channel *channel, uint32_t index)
 		  taken == CHANNEL_TAKEN(end, index + 1)
 			  ? CHANNEL_HAND(end, writer, CHANNEL_HAND_HAS)
 			  : 0,
-		  PETAL_ACQ_REL(TAKE));
-	return petal_load(hand, PETAL_ACQUIRE(TAKE));
+		  PETAL_RELAXED);
+	return petal_load(hand, PETAL_RELAXED);
 }
 
 /* The buffer in a pool member's hand stays pinned, for the receiver that gets the message next. */
@@ -141,7 +139,7 @@ int channel_reader_repair(struct petal_channel *channel, uint32_t index)
 
 bool channel_seat_is_kept(const struct channel_seat *seat)
 {
-	return petal_load(&seat->key, PETAL_ACQUIRE(SEATED)) &&
+	return petal_load(&seat->key, PETAL_RELAXED) &&
 	       petal_load(&seat->kept_ns, PETAL_RELAXED) >
 		       petal_clock_now_ns() - channel_clock_offset_ns();
 }
@@ -152,8 +150,7 @@ int channel_repair(struct petal_channel *channel, enum channel_side side,
 	struct channel_shared *shared = channel_shared(channel);
 	int err = 0;
 
-	petal_store(&channel_seat(channel, side, index)->key, 0,
-		    PETAL_RELEASE(SEATED));
+	petal_store(&channel_seat(channel, side, index)->key, 0, PETAL_RELAXED);
 	if (side == CHANNEL_READERS)
 		err = channel_reader_repair(channel, index);
 	else if (channel->kind == CHANNEL_REQUESTS)

@@ -88,14 +88,14 @@ static int kept_lock(struct petal_channel *channel, uint32_t *ret_index)
 			&channel_seat(channel, channel->side, i)->key;
 		int err;
 
-		if (petal_load(key, PETAL_ACQUIRE(SEATED)) != channel->key)
+		if (petal_load(key, PETAL_RELAXED) != channel->key)
 			continue;
 		err = channel_lock(channel, CHANNEL_LOCK_SEAT(channel->side, i),
 				   F_WRLCK);
 		if (err)
 			return err;
 		*ret_index = i;
-		channel->is_resumed = petal_load(key, PETAL_ACQUIRE(SEATED)) ==
+		channel->is_resumed = petal_load(key, PETAL_RELAXED) ==
 				      channel->key;
 		return channel->is_resumed ? 0 : -EAGAIN;
 	}
@@ -133,7 +133,7 @@ static int forsaken_lock(struct petal_channel *channel, uint32_t *ret_index)
 			channel_seat(channel, channel->side, i);
 		uint64_t kept_ns = petal_load(&seat->kept_ns, PETAL_RELAXED);
 
-		if (petal_load(&seat->key, PETAL_ACQUIRE(SEATED)) &&
+		if (petal_load(&seat->key, PETAL_RELAXED) &&
 		    kept_ns < oldest_ns &&
 		    !channel_is_locked(channel,
 				       CHANNEL_LOCK_SEAT(channel->side, i))) {

@@ -232,14 +232,14 @@ static int orphan_take(struct petal_channel *channel, struct channel_way *way,
 
 	for (uint32_t i = 0; i < CHANNEL_SLOTS && err == -EAGAIN; i++) {
 		struct petal_u64 *take = channel_take(way, way->pos + i);
-		uint64_t word = petal_load(take, PETAL_ACQUIRE(TAKE)),
+		uint64_t word = petal_load(take, PETAL_RELAXED),
 			 ticket = CHANNEL_TAKE_TICKET(word);
 
 		if (CHANNEL_TAKEN_BY(word) == CHANNEL_BY_NOBODY &&
 		    ticket >= CHANNEL_SLOTS &&
 		    petal_cas(take, &word,
 			      CHANNEL_TAKE(ticket, channel->index + 1),
-			      PETAL_ACQ_REL(TAKE)))
+			      PETAL_ACQUIRE(TAKE)))
 			err = request_give(channel, way, ticket, true,
 					   ret_request);
 	}
@@ -282,7 +282,7 @@ static inline int request_take(struct petal_channel *channel,
 		if (last > ticket || CHANNEL_TAKE_TICKET(word) >= ticket ||
 		    !petal_cas(channel_take(way, ticket), &word,
 			       CHANNEL_TAKE(ticket, channel->index + 1),
-			       PETAL_ACQ_REL(TAKE))) {
+			       PETAL_ACQUIRE(TAKE))) {
 			ticket_pass(way, last);
 			continue;
 		}
@@ -312,7 +312,7 @@ static int visit(struct petal_channel *channel, struct channel_way *way)
 static int survey(struct petal_channel *channel)
 {
 	const struct channel_shared *shared = channel_shared(channel);
-	uint32_t changes = petal_load(&shared->changes, PETAL_SEQ_CST(SEATED));
+	uint32_t changes = petal_load(&shared->changes, PETAL_ACQUIRE(SEATED));
 	uint64_t servers = 0;
 	int err;
 
@@ -325,10 +325,9 @@ static int survey(struct petal_channel *channel)
 			PETAL_RELAXED);
 	}
 	channel->has_orphans = servers != channel->servers_seen;
-	err = channel_survey(channel, visit);
+	err = channel_survey(channel, changes, visit);
 	if (!err)
 		channel->servers_seen = servers;
-	channel->changes_seen = changes;
 	return err;
 }
 

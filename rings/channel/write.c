@@ -594,8 +594,7 @@ static int end_find(struct petal_channel *channel)
 	struct channel_found found;
 	uint64_t oldest;
 
-	own->pos =
-		channel_tail_pos(petal_load(&seat->tail, PETAL_ACQUIRE(FILL)));
+	own->pos = channel_tail_pos(petal_load(&seat->tail, PETAL_RELAXED));
 	if (channel_record_read(own, own->pos, &found) == 0) {
 		own->pos = found.end;
 		channel->count =
