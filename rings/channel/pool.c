@@ -65,7 +65,7 @@ void channel_pool_confirm(struct petal_channel *channel,
 	if (petal_load(hand, PETAL_ACQUIRE(TAKE)) == wants)
 		petal_cas(hand, &wants,
 			  CHANNEL_HAND(pos, way->index, CHANNEL_HAND_HAS),
-			  PETAL_ACQ_REL(TAKE));
+			  PETAL_RELAXED);
 }
 
 /* If another member has won meanwhile, the sender may have overwritten the record. */
@@ -124,11 +124,11 @@ static int take_try(struct petal_channel *channel, struct channel_way *way,
 	petal_store(&channel->seat->hand_entry, buffer.entry, PETAL_RELAXED);
 	petal_store(hand,
 		    CHANNEL_HAND(found.end, way->index, CHANNEL_HAND_WANTS),
-		    PETAL_RELEASE(TAKE));
+		    PETAL_RELAXED);
 	channel_pool_confirm(channel, way, taken);
 	if (!petal_cas(&way->seat->taken, &taken,
 		       CHANNEL_TAKEN(found.end, channel->index + 1),
-		       PETAL_ACQ_REL(TAKE))) {
+		       PETAL_RELEASE(TAKE))) {
 		petal_store(hand, 0, PETAL_RELAXED);
 		if (pins)
 			channel_set_drop(
@@ -137,7 +137,7 @@ static int take_try(struct petal_channel *channel, struct channel_way *way,
 		return -EBUSY;
 	}
 	petal_store(hand, CHANNEL_HAND(found.end, way->index, CHANNEL_HAND_HAS),
-		    PETAL_RELEASE(TAKE));
+		    PETAL_RELAXED);
 	channel_ring(channel, &way->seat->bell);
 	again = petal_load(&way->seat->hand, PETAL_RELAXED) >= found.end;
 	channel_hand_take(channel, way, &found, buffer.entry, again,

@@ -15,18 +15,17 @@ const char *const explore_scope = "rings/channel/";
 #define RECORD 1008u
 #define REQUEST 128u
 #define PLAIN_WORD 14
-#define NUMBERS 16u
 #define KEY 5u
 
 static struct {
-	struct petal_channel *channels[EXPLORE_THREADS_MAX];
+	struct petal_channel *channels[EXPLORE_THREADS_MAX + 1];
 	uint32_t count;
 	bool loans;    /* messages lie in buffers */
 	bool may_lose; /* but each loss is counted */
 	bool is_pool;
 	bool joins_late; /* the first number is not known */
 	uint64_t sent, last;
-	uint32_t deliveries[NUMBERS], id;
+	uint32_t deliveries[KERNEL_RESULTS], id;
 	struct petal_channel_message kept;
 } * state;
 
@@ -288,6 +287,31 @@ static void all_arrive_after_a_patrol(void)
 	all_arrive();
 }
 
+static void work(struct petal_channel *channel, unsigned tries)
+{
+	struct petal_channel_message message;
+
+	while (tries-- && petal_channel_next(channel, &message, 0) == 0) {
+		petal_store(kernel_result(number_in(message.bytes)), 1,
+			    PETAL_RELAXED);
+		petal_channel_release(channel, 0);
+		/* A place to die right behind the release. */
+		petal_store(kernel_result(0), 1, PETAL_RELAXED);
+	}
+}
+
+static void work_1(void)
+{
+	work(own(), 1);
+}
+
+static void all_have_results(void)
+{
+	work(state->channels[0], KERNEL_RESULTS);
+	for (uint64_t i = 1; i <= state->sent; i++)
+		explore_check(petal_load(kernel_result(i), PETAL_RELAXED));
+}
+
 /* ---- broadcasts ---- */
 
 static void broadcast_with(uint32_t flags, bool loans)
@@ -442,6 +466,13 @@ static void find_type(void)
 static void sleep_for_a_message(void)
 {
 	explore_check(get(own(), PETAL_CHANNEL_FOREVER));
+}
+
+/* An interrupt executes a fence, so it ends even the first sleep at once. */
+static void queue_without_naps(void)
+{
+	queue_empty();
+	kernel_forbid_naps();
 }
 
 static void sleep_for_an_interrupt(void)
@@ -600,10 +631,40 @@ static void open_and_ask(void)
 	ask(join(PETAL_CHANNEL_CALL, 0));
 }
 
+static void ask_1(void)
+{
+	ask(own());
+}
+
+/* The successor continues with the buffers that the entries describe. */
+static void caller_restarts(void)
+{
+	channel_exit(state->channels[1]);
+	join(PETAL_CHANNEL_CALL, 0);
+}
+
 static void receive_and_leave(void)
 {
 	receive_1();
 	leave_now();
+}
+
+/* A new server searches for orphans at its first look, before it has loaded any ticket. */
+static void servers_new(void)
+{
+	begin();
+	state->is_pool = true;
+	state->count = 2;
+	join(PETAL_CHANNEL_CALL, 0);
+	state->count = 0;
+	join(PETAL_CHANNEL_SERVE, PETAL_CHANNEL_SHARED);
+	join(PETAL_CHANNEL_SERVE, PETAL_CHANNEL_SHARED);
+}
+
+static void leave_an_orphan(void)
+{
+	ask(state->channels[2]);
+	receive_and_leave();
 }
 
 static void answer_and_leave(void)
@@ -704,6 +765,30 @@ static void router_restarts(void)
 		      101);
 }
 
+static void router_seated(void)
+{
+	receiver_alone();
+	router_sit(PETAL_CHANNEL_SEND, KEY);
+}
+
+static void deliver_a_stream(void)
+{
+	petal_far_stream_begin(own(), KEY, 100);
+	send_1();
+	petal_far_stream_end(own());
+	petal_far_stream_begin(own(), KEY + 1, 200);
+}
+
+static void stream_continues(void)
+{
+	channel_exit(state->channels[1]);
+	explore_check(petal_far_streams_open(
+			      router_sit(PETAL_CHANNEL_SEND, KEY)) == 0);
+	get(state->channels[0], 0);
+	explore_check(petal_far_stream_begin(own(), KEY, 100) ==
+		      100 + state->last);
+}
+
 static void visit_seats(void)
 {
 	petal_channel_close(join(PETAL_CHANNEL_SEND, 0));
@@ -719,6 +804,7 @@ static void visit_seats(void)
 					.state = &kernel_state,              \
 					.state_bytes = KERNEL_STATE_BYTES,   \
 					.mortal = (victims),                 \
+					.delays_stores = true,               \
 					.has_private_words = true,           \
 					.is_large = true })
 #define MODEL(...) MODEL_WITH(0, __VA_ARGS__)
@@ -741,6 +827,8 @@ const struct explore_model *const explore_models[] = {
 	      send_3),
 	MODEL_WITH(1u << 1, "pool-death", pool, all_arrive_after_a_patrol,
 		   receive_1, receive_1, repair_thread_1),
+	MODEL_WITH(1u << 1, "pool-results", pool, all_have_results,
+		   repair_thread_1, work_1),
 	MODEL("lossy", lossy, all_arrive, receive_4, send_3),
 	MODEL("lossy-batch", lossy, all_arrive, receive_batch, send_3),
 	MODEL("lossy-buffers", lossy_buffers, all_arrive, receive_4, send_3),
@@ -758,7 +846,7 @@ const struct explore_model *const explore_models[] = {
 	      watch_events),
 	MODEL("type", receiver_alone, all_arrive, find_type, declare_type),
 	MODEL("sleep", queue_empty, NULL, sleep_for_a_message, send_1),
-	MODEL("interrupt", queue_empty, NULL, sleep_for_an_interrupt,
+	MODEL("interrupt", queue_without_naps, NULL, sleep_for_an_interrupt,
 	      interrupt),
 	MODEL("first-poll", descriptor_new, descriptor_is_readable, receive_1,
 	      send_1),
@@ -769,11 +857,14 @@ const struct explore_model *const explore_models[] = {
 	      collect_and_ask),
 	MODEL("slot-reuse", slots_used_up, NULL, answer_kept, collect_and_ask),
 	MODEL("new-caller", server_alone, all_arrive, serve_2, open_and_ask),
+	MODEL_WITH(1u << 1, "caller-death", requests_in_buffers,
+		   caller_restarts, receive_1, ask_1),
 	MODEL("caller-leaves", requests_in_buffers, NULL, serve_2, leave_now),
 	MODEL("server-leaves", two_servers, all_arrive, serve_2,
 	      receive_and_leave, collect_and_ask),
 	MODEL("server-answers-and-leaves", requests_in_buffers, NULL,
 	      answer_and_leave, collect_and_ask),
+	MODEL("orphan", servers_new, all_arrive, serve_2, leave_an_orphan),
 	MODEL("cancel", two_servers, NULL, serve_2, receive_and_leave,
 	      cancel_and_ask),
 	MODEL("forward", stub_full, NULL, forward, send_3),
@@ -784,60 +875,9 @@ const struct explore_model *const explore_models[] = {
 	      declare_type),
 	MODEL("kept-seat", receiver_alone, all_arrive, receive_1,
 	      router_restarts, visit_seats),
+	MODEL_WITH(1u << 1, "router-death", router_seated, stream_continues,
+		   receive_1, deliver_a_stream),
 	NULL,
 };
 
-#define ONE_WAY \
-	"the word only passes data one way, for which acquire and release suffice"
-#define LOCKED \
-	"the seat's lock has already ordered this program behind the last owner"
-#define KILLED                                                                          \
-	"it stops the compiler from swapping two stores between which the program may " \
-	"be killed, and the explorer always runs stores in program order"
-#define TWICE "another access of the same word acquires before any data is used"
-#define RELEASED_LATER \
-	"the taker publishes nothing until its [DRAIN], or until it unlocks"
-#define FIRST \
-	"the [FILL] of the held record has made all earlier records visible"
-#define NAP \
-	"without this fence an interrupt is late by one nap, and the models have no time"
-#define EXCUSE(file, edge, kind, left, why)                                   \
-	{                                                                     \
-		"rings/channel/" file, #edge, EXPLORE_##kind, EXPLORE_##left, \
-			why                                                   \
-	}
-
-const struct explore_excuse explore_excuses[] = {
-	EXCUSE("active.c", SEATED, SEQ_CST, ACQ_REL, ONE_WAY),
-	EXCUSE("bell.c", SEATED, SEQ_CST, ACQ_REL, ONE_WAY),
-	EXCUSE("calls.c", SEATED, SEQ_CST, ACQ_REL, ONE_WAY),
-	EXCUSE("door.c", SEATED, SEQ_CST, ACQ_REL, ONE_WAY),
-	EXCUSE("far.c", SEATED, SEQ_CST, ACQ_REL, ONE_WAY),
-	EXCUSE("serve.c", SEATED, SEQ_CST, ACQ_REL, ONE_WAY),
-	EXCUSE("private.h", POLL, SEQ_CST, ACQ_REL, ONE_WAY),
-	EXCUSE("arena.c", PIN, ACQUIRE, RELAXED, LOCKED),
-	EXCUSE("repair.c", SEATED, ACQUIRE, RELAXED, LOCKED),
-	EXCUSE("repair.c", FILL, ACQUIRE, RELAXED, LOCKED),
-	EXCUSE("repair.c", DRAIN, ACQUIRE, RELAXED, LOCKED),
-	EXCUSE("seat.c", SEATED, ACQUIRE, RELAXED, LOCKED),
-	EXCUSE("write.c", FILL, ACQUIRE, RELAXED, LOCKED),
-	EXCUSE("arena.c", PIN, RELEASE, RELAXED, KILLED),
-	EXCUSE("far.c", FILL, RELEASE, RELAXED, KILLED),
-	EXCUSE("pool.c", TAKE, RELEASE, RELAXED, KILLED),
-	EXCUSE("pool.c", DRAIN, RELEASE, RELAXED, KILLED),
-	EXCUSE("repair.c", SEATED, RELEASE, RELAXED, KILLED),
-	EXCUSE("pool.c", TAKE, ACQ_REL, RELEASE, TWICE),
-	EXCUSE("repair.c", TAKE, ACQ_REL, RELEASE, TWICE),
-	EXCUSE("serve.c", TAKE, ACQ_REL, RELEASE, TWICE),
-	EXCUSE("read.c", TAKE, ACQUIRE, RELAXED, TWICE),
-	EXCUSE("repair.c", TAKE, ACQUIRE, RELAXED, TWICE),
-	EXCUSE("serve.c", TAKE, ACQUIRE, RELAXED, TWICE),
-	EXCUSE("serve.c", SEATED, SEQ_CST, RELAXED, TWICE),
-	EXCUSE("repair.c", TAKE, ACQ_REL, ACQUIRE, RELEASED_LATER),
-	EXCUSE("serve.c", TAKE, ACQ_REL, ACQUIRE, RELEASED_LATER),
-	EXCUSE("order.c", TAKE, ACQUIRE, RELAXED, FIRST),
-	EXCUSE("order.c", LAP, ACQUIRE, RELAXED, FIRST),
-	EXCUSE("wait.c", POLL, SEQ_CST, ACQ_REL, NAP),
-	EXCUSE("wait.c", POLL, SEQ_CST, RELAXED, NAP),
-	{ .file = NULL },
-};
+const struct explore_excuse explore_excuses[] = { { .file = NULL } };

@@ -18,6 +18,9 @@ struct kernel_shared {
 	struct petal_u64 futex, locks[LOCKS], pipes[2 * SEATS + 1];
 	struct petal_u32 interrupt;
 	uint64_t allocations[AREAS], scratch;
+	struct petal_u64 results[KERNEL_RESULTS], streams[8];
+	/* Only addresses: the rest of the table, at whose end a router keeps its streams. */
+	_Alignas(PAGE) uint8_t beyond[sizeof(struct channel_table)];
 } kernel_shared;
 
 struct kernel_state {
@@ -30,7 +33,8 @@ struct kernel_state {
 	_Alignas(64) uint8_t heap[1 << 20];
 } kernel_state;
 
-static_assert(sizeof(kernel_shared) == KERNEL_SHARED_BYTES, "one block");
+static_assert(offsetof(struct kernel_shared, beyond) == KERNEL_SHARED_BYTES,
+	      "one block");
 
 static bool nap(const struct timespec *until)
 {
@@ -44,7 +48,7 @@ static bool nap(const struct timespec *until)
 
 void kernel_reset(void)
 {
-	memset(&kernel_shared, 0, sizeof(kernel_shared));
+	memset(&kernel_shared, 0, KERNEL_SHARED_BYTES);
 	memset(&kernel_state, 0, KERNEL_STATE_BYTES);
 	kernel_state.file_bytes =
 		offsetof(struct channel_table, cursors[SEATS]);
@@ -52,6 +56,11 @@ void kernel_reset(void)
 	kernel_state.now_ns = PETAL_S(1);
 	kernel_state.futex.is_nap = nap;
 	petal_store(&petal_barrier_enrolled, 1, PETAL_RELAXED);
+}
+
+void kernel_forbid_naps(void)
+{
+	kernel_state.futex.is_nap = NULL;
 }
 
 void kernel_unreached(void)
@@ -76,8 +85,19 @@ uint64_t *kernel_scratch(void)
 	return &kernel_shared.scratch;
 }
 
+struct petal_u64 *kernel_result(uint64_t number)
+{
+	return &kernel_shared.results[number];
+}
+
 void *kernel_word(const void *word)
 {
+	uintptr_t at =
+		(uintptr_t)word - (uintptr_t)&kernel_shared -
+		offsetof(struct channel_table, cursors[CHANNEL_SEATS - 4]);
+
+	if (at < sizeof(kernel_shared.streams))
+		return (uint8_t *)kernel_shared.streams + at;
 	return kernel_state.first && word == &kernel_state.first->is_interrupted
 		       ? &kernel_shared.interrupt
 		       : (void *)word;

@@ -26,6 +26,7 @@
  */
 
 #define KERNEL_PID 7
+#define KERNEL_RESULTS 16u
 #define KERNEL_SHARED_BYTES (1280u << 10)
 #define KERNEL_STATE_BYTES (176u << 10)
 
@@ -33,9 +34,13 @@ extern struct kernel_shared kernel_shared;
 extern struct kernel_state kernel_state;
 
 void kernel_reset(void);
+/* Until the next reset, a nap never ends by itself either. */
+void kernel_forbid_naps(void);
 bool kernel_is_shared(uintptr_t address);
 /* A plain word of shared memory that stands for any other data of a program. */
 uint64_t *kernel_scratch(void);
+/* A word that outlives its program, for the result of the work on a message. */
+struct petal_u64 *kernel_result(uint64_t number);
 /* The address at which the explorer sees a word. Threads share "is_interrupted", too. */
 void *kernel_word(const void *word);
 

@@ -274,6 +274,8 @@ void maybe_die(void)
 		return;
 	kills_left--;
 	say("dies");
+	if (model->delays_stores)
+		lose_delayed_store();
 	self->state = DEAD;
 	yield_turn();
 }
@@ -378,6 +380,7 @@ static void thread_begin(struct thread *thread, void (*entry)(void))
 	thread->state = FRESH;
 	thread->sleeps = false;
 	thread->steps = 0;
+	thread->delayed_count = 0;
 	thread->has_released = false;
 	thread->unfenced = false;
 	memset(thread->known.at, 0, width * sizeof(thread->known.at[0]));

@@ -35,6 +35,7 @@
  *      there before it. Threads that have been passed over sleep until there
  *      is a store that they could not have taken before.
  *    - whether the victim dies here, before it stores
+ *    - with @delays_stores: which of its stores a dying victim has not made yet
  *
  * Plain accesses (explore_read, explore_write) that are not ordered by
  * happens-before are a race, and a race is a failure.
@@ -60,6 +61,11 @@ struct explore_model {
 	size_t state_bytes;
 	/* Bit map of threads, one of which may die in a run. */
 	unsigned mortal;
+	/*
+	 * A compiler may delay a relaxed store until the thread's next release or fence. So a
+	 * victim may die without one such store, although it has made later ones.
+	 */
+	bool delays_stores;
 	/* Release sequences by the rule of C++20. */
 	bool c20;
 	/* Words outside of the block are the process's own, and plain. */

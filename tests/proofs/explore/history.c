@@ -196,11 +196,12 @@ static uint64_t offset_of(const struct location *location)
 
 /* --- accesses ------------------------------------------------------------- */
 
-static void learn(const struct location *location, const struct store *store,
+static void learn(const struct location *location, struct store *store,
 		  unsigned order)
 {
 	struct view *known = &self->known;
 
+	store->is_seen |= store->thread != explore_index();
 	if (store->stamp > known->at[location->index])
 		known->at[location->index] = store->stamp;
 	if (!store->view)
@@ -295,6 +296,7 @@ static void release(struct location *location, struct store *store,
 	}
 	if (order & EXPLORE_RELEASE) {
 		*headed = store->view;
+		self->delayed_count = 0;
 	} else if (*headed && !is_c20) {
 		store->view = view_of(store->view ? store->view : *headed);
 		view_join(store->view, *headed, 0);
@@ -365,8 +367,11 @@ void explore_store(void *word, unsigned bytes, uint64_t value, unsigned order,
 		memory_store(word, bytes, value);
 		return;
 	}
-	if (is_constant(word) && memory_load(word, bytes) == value)
+	if (is_constant(word) && memory_load(word, bytes) == value) {
+		if (order & EXPLORE_RELEASE)
+			self->delayed_count = 0;
 		return;
+	}
 	if (bytes == 8 && is_wide_of_narrow(word)) {
 		explore_store(word, 4, (uint32_t)value, order, where);
 		explore_store((uint32_t *)word + 1, 4, value >> 32, order,
@@ -384,9 +389,32 @@ void explore_store(void *word, unsigned bytes, uint64_t value, unsigned order,
 		value = (uint32_t)value;
 	release(location, insert(location, choose_place(location), value), NULL,
 		order);
+	if (order == EXPLORE_RELAXED)
+		self->delayed[self->delayed_count++ % DELAYED_MAX] =
+			(struct delayed){ location, location->count - 1u };
 	after_sc(location, WRITE, order);
 	say("store     +%-5" PRIu64 " %#18" PRIx64 ", order %u, %s",
 	    offset_of(location), value, order, where);
+}
+
+/* A store that nobody has seen or overwritten is undone by giving it the value before it. */
+void lose_delayed_store(void)
+{
+	unsigned count = self->delayed_count < DELAYED_MAX ? self->delayed_count
+							   : DELAYED_MAX;
+	unsigned chosen = choose(count + 1, 256), place;
+	struct location *location;
+	struct store *store;
+
+	if (chosen-- == 0)
+		return;
+	location = self->delayed[chosen].location;
+	store = &location->stores[self->delayed[chosen].index];
+	place = place_of(location, self->delayed[chosen].index);
+	if (store->is_seen || place + 1 != location->count)
+		return;
+	store->value = location->stores[location->order[place - 1]].value;
+	say("loses     +%-5" PRIu64, offset_of(location));
 }
 
 /* Put what comes at once after the store that was taken. */
@@ -541,6 +569,7 @@ void explore_fence(unsigned order, const char *where)
 	if (order == EXPLORE_SEQ_CST)
 		about_to(FENCE, NULL, 0, EXPLORE_SEQ_CST);
 	fence_in(self, order);
+	self->delayed_count = 0;
 	say("fence     order %u, %s", order, where);
 }
 
@@ -553,6 +582,7 @@ void explore_light_fence(unsigned order, const char *where)
 {
 	if (!self)
 		return;
+	self->delayed_count = 0;
 	self->unfenced = order != EXPLORE_SEQ_CST;
 	say("light     order %u, %s", order, where);
 }

@@ -198,9 +198,6 @@ static void run_weakened(unsigned index, unsigned order)
 			"notices it\n",
 			explore_kind, edge->name, edge->file, order_name(order),
 			noticed->name);
-	/* An access that need not be seq_cst may still have to acquire or release. */
-	if (&explore_scope && !noticed && order == EXPLORE_ACQ_REL)
-		run_weakened(index, EXPLORE_RELAXED);
 }
 
 static void weaken_all(void)

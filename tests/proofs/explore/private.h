@@ -18,6 +18,7 @@
 #define VIEWS_MAX 4096u
 #define CHOICES_MAX 8192u
 #define STEPS_MAX 4000u
+#define DELAYED_MAX 16u
 #define STAMP_GAP 256u
 #define FINISH EXPLORE_THREADS_MAX
 
@@ -34,7 +35,8 @@ struct store {
 	struct view *view; /* what an acquirer learns; NULL: nothing */
 	uint16_t stamp;    /* place in modification order */
 	uint8_t thread;
-	bool taken; /* a read-modify-write comes at once after it */
+	bool taken;   /* a read-modify-write comes at once after it */
+	bool is_seen; /* by another thread */
 };
 
 struct location {
@@ -71,6 +73,12 @@ struct thread {
 	uint32_t steps;
 	bool has_released; /* by a fence: released is of interest */
 	bool unfenced;     /* a light fence of it was weakened */
+	/* Its last relaxed stores since a release or a fence, as a ring. */
+	struct delayed {
+		struct location *location;
+		unsigned index;
+	} delayed[DELAYED_MAX];
+	unsigned delayed_count;
 	struct view known;
 	struct view pending;  /* from relaxed loads, for an acquire fence */
 	struct view released; /* by the last release fence */
@@ -120,6 +128,7 @@ bool may_take(const struct thread *thread, const struct location *location,
 void yield_turn(void);
 void step(void);
 void maybe_die(void);
+void lose_delayed_store(void);
 void remember_writer(struct location *location);
 void about_to(enum access access, struct location *location, uint64_t expected,
 	      unsigned order);

@@ -246,11 +246,40 @@ static void import__stands_for_far_programs_and_checks_each_byte(void **state)
 	petal_channel_close(reader);
 }
 
+/* A later write to the loan shows whether the reader has got the same memory. */
+static void loan__sends_its_tail_in_place_if_that_is_aligned(void **state)
+{
+	struct petal_channel *sender = opened(PETAL_CHANNEL_SEND, NULL),
+			     *receiver = opened(PETAL_CHANNEL_RECEIVE, NULL);
+
+	(void)state;
+	for (uint32_t offset = 32; offset < 4096; offset += 32) {
+		struct petal_channel_message message;
+		uint8_t *tail;
+		void *loan;
+
+		assert_ok(petal_channel_loan(sender, 4096, 0, &loan));
+		tail = memset((uint8_t *)memset(loan, 0, 4096) + offset, 1,
+			      4096 - offset);
+		assert_ok(petal_channel_send(sender, tail, 4096 - offset, 0));
+		assert_ok(petal_channel_next(receiver, &message, 0));
+		assert_int_equal(message.length, 4096 - offset);
+		assert_memory_equal(message.bytes, tail, message.length);
+		*tail = 2;
+		assert_int_equal(*(const volatile uint8_t *)message.bytes,
+				 offset % 64 ? 1 : 2);
+	}
+	petal_channel_close(sender);
+	petal_channel_close(receiver);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(macro__describes_arrays_nesting_and_padding),
 		cmocka_unit_test(open__names_the_first_different_field),
+		cmocka_unit_test(
+			loan__sends_its_tail_in_place_if_that_is_aligned),
 		cmocka_unit_test(open__refuses_bad_schemas),
 		cmocka_unit_test(open__that_fails_leaves_no_type),
 		cmocka_unit_test(versions__writers_get_new_fields_first),
