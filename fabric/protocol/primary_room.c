@@ -193,9 +193,8 @@ bool primary_tell_room(struct petal_primary *p)
 	is_new |= tell(&p->log->marks->with_backlog, with_backlog);
 	is_new |= backlog < petal_room_backlog(p->log);
 	petal_room_tell_backlog(p->log, p->dispatched_pos, backlog);
-	/* While the common part has room, nobody needs this mark. */
-	if (p->accepted.pos - p->head.pos + own_bytes <=
-	    geometry->data_bytes / 8 * 3)
+	/* While the common part has room for the longest record, nobody needs this mark. */
+	if (p->accepted.pos - p->head.pos < geometry->data_bytes / 8)
 		not_little = all;
 	return tell(&p->log->marks->with_little,
 		    all & ~upstream(p, not_little)) |

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/protocol/room.h"
 
-uint64_t petal_room_end(const struct petal_log *log, uint32_t queues)
+#include <sys/param.h>
+
+uint64_t petal_room_own_limit(const struct petal_log *log, uint32_t queues,
+			      uint32_t length)
 {
 	const struct petal_log_geometry *geometry = &log->geometry;
 	/* [DRAIN] The same as in petal_mpsc_claim_within(). */
-	uint64_t end_pos =
-		petal_load(&log->ring.shared->head, PETAL_ACQUIRE(DRAIN)) +
-		geometry->data_bytes / 64 * 25;
+	uint64_t head =
+		petal_load(&log->ring.shared->head, PETAL_ACQUIRE(DRAIN));
+	uint64_t fill = geometry->data_bytes / 64 * 25, start_max = UINT64_MAX;
 
 	for (unsigned i = 0; i < geometry->queue_count; i++) {
 		uint64_t own_pos;
@@ -20,13 +23,17 @@ uint64_t petal_room_end(const struct petal_log *log, uint32_t queues)
 		own_pos = petal_load(&log->marks->given_pos[i],
 				     PETAL_ACQUIRE(GIVEN)) +
 			  petal_room_own_bytes(geometry);
-		if (own_pos < end_pos)
-			end_pos = own_pos;
+		start_max = MIN(start_max, own_pos);
 	}
-	return (queues &
-		~petal_load(&log->marks->with_little, PETAL_RELAXED)) == 0
-		       ? end_pos
-		       : 0;
+	if ((queues & ~petal_load(&log->marks->with_little, PETAL_RELAXED)) !=
+		    0 ||
+	    petal_mpsc_tail(&log->ring) > start_max)
+		return 0;
+	/* An older primary does not compact a ring for its consumers. */
+	if (petal_load(&log->marks->compact_bytes, PETAL_RELAXED) != 0)
+		fill = petal_room_fill(log, length);
+	fill = MIN(fill, geometry->data_bytes / 8 * 7);
+	return MIN(fill, start_max - head + petal_record_extent(length));
 }
 
 /*

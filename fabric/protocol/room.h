@@ -28,16 +28,17 @@
  *
  * The limit of the backlog never stops a record whose queues have no backlog. So each stage of a
  * pipeline goes on when the next stage has caught up. Nor does it stop workers that wait for each
- * other in a cycle. These exceptions can use up the reserve, with messages above 1/8 of the ring or
- * a cycle that keeps growing. The primary then doubles the ring (fabric/replica/reshape.c).
+ * other in a cycle. These exceptions can use up the reserve, if one message for each queue adds up
+ * to more than 1/8 of the ring, or if a cycle keeps growing. The primary then doubles the ring
+ * (fabric/replica/reshape.c).
  *
  * All queues of a ring share its memory. A queue without consumers could fill the part for new
  * messages, and would stop all other queues. So each queue has a small part of its own.
- * Some queues may use the memory up to 25/64, because they have little: less
- * than their own part of the ring. The same must be true for each queue that
- * gets the results of their messages, and for each that follows them. Besides,
- * such a queue can have one more part that petald has yet to accept. The two
- * parts of all queues together are 1/64 of the ring.
+ * A queue has little while it has less than that part, and so does each queue that follows it or
+ * gets the results of its messages. Then a new message of any length has the fill of a result. It
+ * may well be one, of a worker that puts first and acknowledges afterwards. Besides, such a queue
+ * can have one more part that petald has yet to accept. The two parts of all queues together are
+ * 1/64 of the ring.
  *
  * If many messages wait, the primary has to write them again and again
  * (fabric/protocol/carry.h). So queues with old messages, from before the last
@@ -90,13 +91,14 @@ petal_room_own_bytes(const struct petal_log_geometry *geometry)
 }
 
 /**
- * petal_room_end() - the limit for a record outside the common part
+ * petal_room_own_limit() - the fill at which new messages outside the common part have to end
  * @queues: a bit for each queue that gets a message of the record
+ * @length: of the record, with its envelope
  *
- * Return: the position where the record has to end; 0: one of the queues has
- * used up its own part.
+ * Return: bytes; 0: one of the queues has used up its own part.
  */
-uint64_t petal_room_end(const struct petal_log *log, uint32_t queues);
+uint64_t petal_room_own_limit(const struct petal_log *log, uint32_t queues,
+			      uint32_t length);
 
 /* A record that needs room. */
 struct petal_room_need {

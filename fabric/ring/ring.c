@@ -381,35 +381,24 @@ static uint64_t accepted_sequence(const struct petal_ring *ring)
 			  PETAL_ACQUIRE(OUTCOME));
 }
 
-/*
- * Uses the queue's own part of a full ring, if it has little there: see
- * fabric/protocol/room.h. A longer record must not try this, because the claim
- * may write padding before it finds no room.
- */
-static int claim_own(struct petal_ring *ring, uint32_t length, uint32_t queues,
-		     struct petal_mpsc_claim *claim)
-{
-	uint64_t end_pos;
-
-	if (petal_record_extent(length) >
-	    petal_room_own_bytes(&ring->log.geometry))
-		return -EAGAIN;
-	end_pos = petal_room_end(&ring->log, queues);
-	return end_pos == 0 ? -EAGAIN
-			    : petal_mpsc_claim_upto(&ring->log.ring, length,
-						    end_pos, claim);
-}
-
-/* Asks the primary to compact the ring, or for a turn: see fabric/protocol/room.h. */
-static void ask_for_room(struct petal_ring *ring,
-			 const struct petal_room_need *need)
+/* Without room, asks the primary for a compaction or a turn: see fabric/protocol/room.h. */
+static int claim_or_ask(struct petal_ring *ring,
+			const struct petal_room_need *need, uint64_t limit,
+			struct petal_mpsc_claim *claim)
 {
 	struct petal_log_marks *marks = ring->log.marks;
+	int err = petal_mpsc_claim_within(
+		&ring->log.ring, need->length + PETAL_RECORD_ENVELOPE_BYTES,
+		limit, claim);
 
+	if (err != -EAGAIN || limit == 0)
+		return err;
 	petal_store(&marks->lacks_memory, 1, PETAL_RELAXED);
-	if (petal_load(&marks->keeps_reserve, PETAL_RELAXED) == 0)
+	if (need->input_count > 0 &&
+	    petal_load(&marks->keeps_reserve, PETAL_RELAXED) == 0)
 		petal_room_ask(&ring->log, ring->owner, &need->inputs[0]);
 	ring_wake_node(ring);
+	return err;
 }
 
 static int claim_for(struct petal_ring *ring,
@@ -444,15 +433,16 @@ static int claim_for(struct petal_ring *ring,
 	limit = ring->promised
 			? ring->log.geometry.data_bytes
 			: petal_room_limit(&ring->log, ring->owner, need);
+	if (need->input_count > 0)
+		return claim_or_ask(ring, need, limit, claim);
 	err = petal_mpsc_claim_within(&ring->log.ring, length, limit, claim);
-	if (err == -EAGAIN && limit != 0 && need->input_count > 0)
-		ask_for_room(ring, need);
 	if (err != -EAGAIN || with_new_work == 0)
 		return err;
 	if (petal_room_want(&ring->log))
 		ring_wake_node(ring);
-	return limit == 0 ? -EAGAIN
-			  : claim_own(ring, length, with_new_work, claim);
+	if (limit != 0)
+		limit = petal_room_own_limit(&ring->log, with_new_work, length);
+	return claim_or_ask(ring, need, limit, claim);
 }
 
 static uint8_t *payload_of(const struct petal_mpsc_claim *claim)

@@ -144,9 +144,8 @@ static void long_message__without_room_takes_none(void **state)
 		uint64_t tail = petal_mpsc_tail(&ring.log.ring);
 
 		assert_true(n < 1000);
-		near_end += DATA_BYTES - tail % DATA_BYTES < sizeof(bytes) &&
-			    petal_room_end(&ring.log, 1u << (WORK - 1)) != 0;
-		assert_int_equal(petal_ring_publish(&ring, WORK, bytes,
+		near_end += DATA_BYTES - tail % DATA_BYTES < sizeof(bytes);
+		assert_int_equal(petal_ring_publish(&ring, IDLE, bytes,
 						    sizeof(bytes), &ticket),
 				 -EAGAIN);
 		assert_int_equal(petal_mpsc_tail(&ring.log.ring), tail);
@@ -287,6 +286,50 @@ static void large_result__passes_if_its_queue_has_no_backlog(void **state)
 	assert_ok(pass_soon(f, &ring, &input, WORK, 1, 4000));
 }
 
+/* The worker puts its result in a call of its own, and only then acknowledges its input. */
+static void put_before_ack__passes_if_its_queue_has_no_backlog(void **state)
+{
+	for (unsigned i = 0; i < 4; i++) {
+		uint32_t length = i % 2 == 0 ? 8000 : 100;
+		struct petal_message input, result;
+		struct petal_ring ring;
+		unsigned count = 0;
+		struct duo *f;
+
+		setup_room(state);
+		f = *state;
+		ring = ring_of(f);
+		if (i < 2) {
+			fill(f, &ring, 0, 700);
+		} else {
+			input = fill_with_results(f, &ring, 33);
+			assert_ok(pass_soon(f, &ring, &input, 0, 0, 0));
+			/* WORK feeds a full queue, until it serves as the third stage. */
+			assert_int_equal(pass_soon(f, &ring, NULL, WORK, 1,
+						   length),
+					 -EAGAIN);
+			f->t.primary.feeds[WORK - 1] = 0;
+		}
+		for (unsigned n = 0; n < 100; n++) {
+			input = take_copy(f, IDLE);
+			assert_ok(pass_soon(f, &ring, NULL, WORK, 1, length));
+			/* The input returns, so that the ring stays full. */
+			assert_ok(pass_soon(f, &ring, &input, IDLE, 1,
+					    input.length));
+			result = take_copy(f, WORK);
+			assert_ok(pass_soon(f, &ring, &result, 0, 0, 0));
+		}
+		/* Without a consumer, the queue gets its own part and one more message. */
+		while (pass_soon(f, &ring, NULL, WORK, 1, length) == 0)
+			count++;
+		assert_in_range(count * length, length,
+				length + DATA_BYTES / 64);
+		input = take_copy(f, IDLE);
+		assert_ok(pass_soon(f, &ring, &input, 0, 0, 0));
+		teardown(state);
+	}
+}
+
 static void workers_in_a_cycle__do_not_wait_for_each_other(void **state)
 {
 	struct duo *f = *state;
@@ -321,6 +364,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			workers_in_a_cycle__do_not_wait_for_each_other,
 			setup_room, teardown),
+		cmocka_unit_test(
+			put_before_ack__passes_if_its_queue_has_no_backlog),
 		cmocka_unit_test(waiting_messages__are_not_written_for_ever),
 	};
 
