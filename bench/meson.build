@@ -399,10 +399,20 @@ if with_bench
   endif
 
   # Debian has no Aeron, so even -Dpeers=enabled does not require it.
+  aeron_prefix = get_option('aeron')
+  aeron_dirs = []
+  aeron_args = []
+  aeron_install = bench_install
+  if aeron_prefix != ''
+    aeron_dirs = [aeron_prefix / 'lib', aeron_prefix / 'lib64']
+    aeron_args = ['-isystem' + aeron_prefix / 'include']
+    aeron_install += {'install_rpath': ':'.join([libexec_rpath] + aeron_dirs).strip(':')}
+  endif
   aeron_deps = [
     cc.find_library('aeron_driver', has_headers: ['aeron/aeronc.h', 'aeronmd/aeronmd.h'],
-      required: false),
-    cc.find_library('aeron', required: false),
+      dirs: aeron_dirs, header_args: aeron_args, required: aeron_prefix != ''),
+    cc.find_library('aeron', dirs: aeron_dirs, required: false),
+    declare_dependency(compile_args: aeron_args),
   ]
   with_aeron = aeron_deps[0].found() and not peers.disabled()
 
@@ -422,7 +432,7 @@ if with_bench
     get_option('b_sanitize') == 'none' and cc.has_function('__libc_malloc')
       ? 'method/allocations.c' : 'method/allocations_absent.c',
     c_args: '-DPETAL_WITH_AERON=' + (with_aeron ? '1' : '0'),
-    dependencies: [bench_rings_dep, with_aeron ? aeron_deps : []], kwargs: bench_install)
+    dependencies: [bench_rings_dep, with_aeron ? aeron_deps : []], kwargs: aeron_install)
   import('fs').copyfile('channel.py', install: true, install_dir: bench_install['install_dir'])
 
   executable('load', 'load.c', 'duplex_spsc.c', dependencies: bench_dep, kwargs: bench_install)
