@@ -1054,6 +1054,9 @@ bool channel_writer_is_ready(struct petal_channel *channel);
 /* ---- pool.c ---- */
 
 int channel_pool_open(struct petal_channel *channel);
+/* Gives an unfinished message to a spare seat that has its copy. @end: of a record in a ring. */
+void channel_pool_hand_over(struct petal_channel *channel, uint32_t index,
+			    uint64_t end);
 /* Tells the member that has last taken from this way that it has the message. */
 void channel_pool_confirm(struct petal_channel *channel,
 			  const struct channel_way *way, uint64_t taken);

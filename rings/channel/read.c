@@ -218,7 +218,7 @@ static inline void losses_count(struct petal_channel *channel,
 		     low != (uint32_t)near))
 		near = petal_load(&way->seat->count, PETAL_RELAXED);
 	number = channel_number_near(near, low);
-	if (unlikely(number > way->number && way->is_counting)) {
+	if (unlikely(number > way->number)) {
 		ret_message->lost = number - way->number;
 		channel_count(&channel->seat->lost, ret_message->lost);
 	}
