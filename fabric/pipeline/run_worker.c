@@ -708,7 +708,7 @@ static int work(struct hand *hand, struct petal_worker_options *options)
 
 	if (err == 0)
 		err = take_messages(hand, &worker);
-	if (err == -EACCES)
+	if (err == -EACCES || err == -EPERM)
 		return refuse_ring(hand, petal_client_why(hand->link.client),
 				   err);
 	/* The next process waits for the ring, and has buffers that fit its new size. */

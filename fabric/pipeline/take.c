@@ -555,7 +555,7 @@ static int take(struct cli_call *call)
 			break;
 		err = take_all(call);
 	} while ((cli_link_is_gone(err) || err == -EUSERS) && !ferror(stdout));
-	if (err == -EACCES && !ferror(stdout)) {
+	if ((err == -EACCES || err == -EPERM) && !ferror(stdout)) {
 		fprintf(stderr, "petal take: cannot take: %s\n",
 			petal_client_why(call->link.client));
 		err = -ECONNABORTED;

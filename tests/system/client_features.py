@@ -238,6 +238,13 @@ class Ownership(Case):
             second.client.close()
             first.own(LIMIT_S)
 
+    def test_commands_say_that_a_queue_has_an_owner(self):
+        self.client().create("jobs", size=SIZE)
+        owner = self.client().queue("jobs")
+        owner.own(LIMIT_S, lease=10 * LIMIT_S)
+        ran = petal("take", f"{URL}/{self.ring}", "jobs", status=1)
+        self.assertIn("the only taker of this queue", ran.stderr)
+
     def test_hung_owner_is_replaced_and_fenced(self):
         for address in self.addresses():
             hung, standby = (self.client(address).queue("notes") for _ in range(2))
