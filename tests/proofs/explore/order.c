@@ -200,11 +200,16 @@ static void run_weakened(unsigned index, unsigned order)
 			noticed->name);
 }
 
+static bool is_in_scope(unsigned edge)
+{
+	return !&explore_scope ||
+	       strstr(explore_edges[edge].file, explore_scope);
+}
+
 static void weaken_all(void)
 {
 	for (unsigned i = 0; i < explore_edge_count; i++) {
-		if (&explore_scope &&
-		    !strstr(explore_edges[i].file, explore_scope))
+		if (!is_in_scope(i))
 			continue;
 		switch (explore_edges[i].kind) {
 		case EXPLORE_ACQ_REL:
@@ -250,10 +255,11 @@ static void stroll(double until)
 static void print_passed(void)
 {
 	printf("\"passed\": [");
-	for (unsigned i = 0; i < explore_edge_count; i++)
-		printf("%s\"%s %s %s\"", i ? ", " : "", explore_edges[i].file,
-		       explore_edges[i].name,
-		       order_name(explore_edges[i].kind));
+	for (unsigned i = 0, count = 0; i < explore_edge_count; i++)
+		if (is_in_scope(i))
+			printf("%s\"%s %s %s\"", count++ ? ", " : "",
+			       explore_edges[i].file, explore_edges[i].name,
+			       order_name(explore_edges[i].kind));
 	printf("], ");
 }
 
