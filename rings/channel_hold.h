@@ -13,8 +13,8 @@ extern "C" {
  *
  * A receiver has one unconfirmed message at a time. If concurrent tasks share the receiver, it puts
  * the message of one task on hold before it receives for another. A message on hold stays in the
- * channel, and is delivered again with @again set if the program dies. Each hold takes one of the
- * upper 128 seats for readers.
+ * channel, and is delivered again with @again set if the program dies. Each such message takes one
+ * of the upper 128 seats for readers.
  *
  * Concurrency: these calls count as calls of their channel. All of this is new in 0.4.0.
  */
@@ -24,15 +24,15 @@ extern "C" {
 struct petal_channel_holds;
 
 /**
- * petal_channel_hold() - RECEIVE: leave the last message unconfirmed even when it is finished
+ * petal_channel_hold() - RECEIVE: leave the last message or batch unconfirmed when it is finished
  * @holds: the holds of this channel; NULL before the first call
  *
- * The program then keeps or releases the message as usual. If it dies between the two calls, the
- * message is delivered twice more.
+ * The program's next call must release the message, whose bytes are no longer valid. A message with
+ * @in_buffer stays valid, and may be kept instead.
  *
  * Return: the number of the hold, from 0.
  * -EINVAL: there is no unfinished message, or the role is not RECEIVE.
- * -EUSERS: no seat is free.
+ * -EUSERS: too few seats are free.
  * -PETAL_EVERSION: release 0.2.0 has created the channel.
  * Other errors are those of petal_channel_open_with().
  */

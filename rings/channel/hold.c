@@ -3,6 +3,10 @@
  * A message on hold lies in the hand of a spare seat, exactly as a dead member of a pool leaves it
  * (pool.c). Only the seat's lock keeps receivers from adopting it. That lock belongs to a second
  * descriptor, so that it also excludes this program's own receiver. The lock orders all accesses.
+ *
+ * A death must leave the message in one place. The spare seat therefore takes a record from a ring
+ * by the steps of a pool's member. The copy of another seat's hand gets the same word, by which
+ * pool.c finds and drops the duplicate.
  */
 #include "rings/channel_hold.h"
 
@@ -20,6 +24,8 @@ struct hold {
 	struct channel_view area;
 	struct channel_way *way; /* of the message's sender; NULL: unused */
 	uint32_t entry;
+	uint32_t number; /* the first hold of its batch */
+	uint64_t end;    /* of the record in the sender's ring */
 };
 
 struct petal_channel_holds {
@@ -124,61 +130,99 @@ static int area_fit(struct petal_channel *channel, struct hold *hold,
 	return err;
 }
 
+static struct channel_set *pins_of(const struct hold *hold)
+{
+	return hold->entry == CHANNEL_NONE
+		       ? NULL
+		       : &channel_entry(hold->way, hold->entry)->pins;
+}
+
 /* While a pin and the hand disagree, the seat counts as present, so a death leads to its repair. */
-static void hand_store(struct petal_channel *channel, const struct hold *hold,
-		       uint32_t index, uint64_t word)
+static void hold_begin(struct petal_channel *channel, const struct hold *hold,
+		       uint32_t index)
 {
 	struct channel_set *present =
 		&channel_shared(channel)->present[CHANNEL_READERS];
 	struct channel_seat *seat =
 		channel_seat(channel, CHANNEL_READERS, index);
-	struct channel_set *pins =
-		hold->entry == CHANNEL_NONE
-			? NULL
-			: &channel_entry(hold->way, hold->entry)->pins;
 
 	petal_store(&seat->hand_entry, hold->entry, PETAL_RELAXED);
 	channel_set_add(present, index);
-	if (pins && word)
-		channel_set_add(pins, index);
-	petal_store(&seat->hand, word, PETAL_RELAXED);
-	if (pins && !word)
-		channel_set_drop(pins, index);
+	if (pins_of(hold))
+		channel_set_add(pins_of(hold), index);
+	channel_pool_hand_over(channel, index, hold->end);
 	channel_set_drop(present, index);
 }
 
-static int hold_fill(struct petal_channel *channel, struct hold *hold,
-		     uint32_t index)
+static void hold_finish(struct petal_channel *channel, const struct hold *hold,
+			uint32_t index)
 {
-	const struct channel_hand *hand = &channel->hand;
-	bool in_buffer = hand->entry != CHANNEL_NONE;
-	uint32_t length = in_buffer ? sizeof(struct channel_ref) : hand->length;
-	int err = area_fit(channel, hold, index, channel_extent(length));
-	struct channel_record *record = (void *)hold->area.base;
+	struct channel_set *present =
+		&channel_shared(channel)->present[CHANNEL_READERS];
 
+	channel_set_add(present, index);
+	petal_store(&channel_seat(channel, CHANNEL_READERS, index)->hand, 0,
+		    PETAL_RELAXED);
+	if (pins_of(hold))
+		channel_set_drop(pins_of(hold), index);
+	channel_set_drop(present, index);
+	channel_ring(channel, &hold->way->seat->bell);
+}
+
+/* Copies the record at @pos of @from into the area of a claimed seat. */
+static int hold_fill(struct petal_channel *channel, struct hold *hold,
+		     uint32_t index, const struct channel_way *from,
+		     uint64_t pos)
+{
+	struct channel_record *record;
+	struct channel_found found;
+	int err;
+
+	if (channel_record_read(from, pos, &found))
+		return -PETAL_ECORRUPT;
+	err = area_fit(channel, hold, index, channel_extent(found.length));
 	if (err)
 		return err;
-	if (in_buffer) {
-		struct channel_ref *ref = (void *)(record + 1);
-
-		petal_store(&ref->offset,
-			    (uint64_t)((const uint8_t *)hand->bytes -
-				       hand->way->arena.base),
-			    PETAL_RELAXED);
-		petal_store(&ref->length, hand->length, PETAL_RELAXED);
-		petal_store(&ref->entry, hand->entry, PETAL_RELAXED);
-	} else {
-		channel_copy(record + 1, hand->bytes, length);
-	}
-	petal_store(&record->length, length, PETAL_RELAXED);
-	petal_store(&record->stamp,
-		    CHANNEL_RECORD | (in_buffer ? CHANNEL_BUFFER : 0),
-		    PETAL_RELAXED);
-	hold->way = hand->way;
-	hold->entry = hand->entry;
-	hand_store(channel, hold, index,
-		   CHANNEL_HAND(hand->end, hand->way->index, CHANNEL_HAND_HAS));
+	record = (void *)hold->area.base;
+	channel_copy(record + 1, found.payload, found.length);
+	petal_store(&record->length, found.length, PETAL_RELAXED);
+	petal_store(&record->stamp, found.stamp, PETAL_RELAXED);
+	hold->end = found.end;
 	return 0;
+}
+
+/* Fills a seat for each unfinished message, unseen by others. Return: their number, or an error. */
+static int holds_fill(struct petal_channel *channel,
+		      struct petal_channel_holds *holds, uint8_t *ret_numbers)
+{
+	const struct channel_hand *hand = &channel->hand;
+	bool in_ring = hand->seat == CHANNEL_NONE;
+	const struct channel_way *from =
+		in_ring ? hand->way
+			: channel->ways[CHANNEL_READERS][hand->seat];
+	uint64_t pos = in_ring ? CHANNEL_TAKEN_POS(petal_load(
+					 &from->seat->taken, PETAL_RELAXED))
+			       : 0;
+	int count = 0;
+
+	if (in_ring && pos >= hand->end)
+		return -EINVAL;
+	for (uint32_t i = 0; i < PETAL_CHANNEL_HOLDS_MAX; i++) {
+		int err = seat_claim(channel, holds, i);
+
+		if (err == -EAGAIN)
+			continue;
+		if (!err)
+			err = hold_fill(channel, &holds->holds[i],
+					FIRST_SEAT + i, from, pos);
+		if (err)
+			return err;
+		ret_numbers[count++] = (uint8_t)i;
+		pos = holds->holds[i].end;
+		if (!in_ring || pos >= hand->end)
+			return count;
+	}
+	return -EUSERS;
 }
 
 static bool is_receiver(const struct petal_channel *channel)
@@ -190,43 +234,49 @@ static bool is_receiver(const struct petal_channel *channel)
 int petal_channel_hold(struct petal_channel *channel,
 		       struct petal_channel_holds **holds)
 {
-	int err;
+	uint8_t numbers[PETAL_CHANNEL_HOLDS_MAX] = { 0 };
+	int err, count;
 
 	if (!is_receiver(channel) || !channel->hand.way)
 		return channel->mode == CHANNEL_OLD ? -PETAL_EVERSION : -EINVAL;
 	err = *holds ? 0 : holds_make(channel, holds);
 	if (err)
 		return err;
-	for (uint32_t i = 0; i < PETAL_CHANNEL_HOLDS_MAX; i++) {
-		err = seat_claim(channel, *holds, i);
-		if (!err)
-			err = hold_fill(channel, &(*holds)->holds[i],
-					FIRST_SEAT + i);
-		if (err != -EAGAIN)
-			return err ? err : (int)i;
+	count = holds_fill(channel, *holds, numbers);
+	for (int i = 0; i < count; i++) {
+		struct hold *hold = &(*holds)->holds[numbers[i]];
+
+		hold->way = channel->hand.way;
+		hold->entry = channel->hand.entry;
+		hold->number = numbers[0];
+		hold_begin(channel, hold, FIRST_SEAT + numbers[i]);
 	}
-	return -EUSERS;
+	return count < 0 ? count : numbers[0];
 }
 
 int petal_channel_unhold(struct petal_channel *channel,
 			 struct petal_channel_holds *holds, uint32_t number,
 			 bool finish)
 {
-	struct hold *hold;
-
 	if (!is_receiver(channel) || !holds ||
-	    number >= PETAL_CHANNEL_HOLDS_MAX || !holds->holds[number].way)
+	    number >= PETAL_CHANNEL_HOLDS_MAX || !holds->holds[number].way ||
+	    holds->holds[number].number != number)
 		return -EINVAL;
-	hold = &holds->holds[number];
-	if (finish) {
-		hand_store(channel, hold, FIRST_SEAT + number, 0);
-		channel_ring(channel, &hold->way->seat->bell);
-	} else {
-		seat_lock(holds, number, F_UNLCK);
+	for (uint32_t i = number; i < PETAL_CHANNEL_HOLDS_MAX; i++) {
+		struct hold *hold = &holds->holds[i];
+
+		if (!hold->way || hold->number != number)
+			continue;
+		if (finish)
+			hold_finish(channel, hold, FIRST_SEAT + i);
+		else
+			seat_lock(holds, i, F_UNLCK);
+		hold->way = NULL;
+	}
+	if (!finish) {
 		channel_announce(channel);
 		channel_fd_poke(channel);
 	}
-	hold->way = NULL;
 	return 0;
 }
 

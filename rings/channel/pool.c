@@ -158,7 +158,65 @@ int channel_pool_take(struct petal_channel *channel, struct channel_way *way,
 	return -EAGAIN;
 }
 
+void channel_pool_hand_over(struct petal_channel *channel, uint32_t index,
+			    uint64_t end)
+{
+	struct petal_u64 *to =
+		&channel_seat(channel, CHANNEL_READERS, index)->hand;
+	const struct channel_way *way = channel->hand.way;
+
+	if (channel->hand.seat == CHANNEL_NONE) {
+		petal_store(to,
+			    CHANNEL_HAND(end, way->index, CHANNEL_HAND_WANTS),
+			    PETAL_RELAXED);
+		petal_store(&way->seat->taken, CHANNEL_TAKEN(end, index + 1),
+			    PETAL_RELEASE(TAKE));
+	} else {
+		end = channel->hand.end;
+	}
+	petal_store(to, CHANNEL_HAND(end, way->index, CHANNEL_HAND_HAS),
+		    PETAL_RELEASE(TAKE));
+}
+
 /* ---- the hands of dead members ---- */
+
+/*
+ * A death during a hand-over leaves one word in two seats. The adopter of either one empties the
+ * higher seat, before anybody gets the message.
+ */
+static int duplicate_drop(struct petal_channel *channel, uint32_t index)
+{
+	const struct channel_seat *seat =
+		channel_seat(channel, CHANNEL_READERS, index);
+	uint64_t word = petal_load(&seat->hand, PETAL_RELAXED);
+	uint32_t entry = petal_load(&seat->hand_entry, PETAL_RELAXED);
+
+	channel_set_for_each (i,
+			      &channel_shared(channel)->made[CHANNEL_READERS]) {
+		uint32_t higher = i > index ? i : index;
+
+		if (i == index || !(word & CHANNEL_HAND_HAS) ||
+		    petal_load(&channel_seat(channel, CHANNEL_READERS, i)->hand,
+			       PETAL_ACQUIRE(TAKE)) != word)
+			continue;
+		if (entry < CHANNEL_ENTRIES) {
+			struct channel_way *way =
+				channel_way(channel, CHANNEL_WRITERS,
+					    CHANNEL_HAND_WRITER(word));
+			int err = way ? channel_way_map_arena(channel, way)
+				      : -ENOMEM;
+
+			if (err)
+				return err;
+			channel_set_drop(&channel_entry(way, entry)->pins,
+					 higher);
+		}
+		petal_cas(&channel_seat(channel, CHANNEL_READERS, higher)->hand,
+			  &word, 0, PETAL_RELAXED);
+		break;
+	}
+	return 0;
+}
 
 static int hand_read(struct petal_channel *channel, uint32_t index,
 		     uint64_t hand, struct petal_channel_message *ret_message)
@@ -177,6 +235,7 @@ static int hand_read(struct petal_channel *channel, uint32_t index,
 	if (err)
 		return err == -EAGAIN ? -PETAL_ECORRUPT : err;
 	way->peer = way->index + 1;
+	found.end = hand >> 10 << 4;
 	channel_hand_take(channel, way, &found, buffer.entry, true,
 			  ret_message);
 	channel->hand.seat = index;
@@ -202,7 +261,7 @@ static int seat_adopt(struct petal_channel *channel, uint32_t index,
 		&channel_seat(channel, CHANNEL_READERS, index)->hand;
 	bool is_own = index == channel->index;
 	uint64_t word;
-	int err = -EAGAIN;
+	int err;
 
 	/* A seat that is still present needs its repair first. */
 	if ((!is_own && channel_set_has(present, index)) ||
@@ -215,8 +274,13 @@ static int seat_adopt(struct petal_channel *channel, uint32_t index,
 			return -EAGAIN;
 		channel->adopted = index;
 	}
-	word = petal_load(hand, PETAL_ACQUIRE(TAKE));
-	if (word && (is_own || !channel_set_has(present, index)))
+	err = is_own || !channel_set_has(present, index)
+		      ? duplicate_drop(channel, index)
+		      : -EAGAIN;
+	word = petal_load(hand, PETAL_RELAXED);
+	if (!err && !word)
+		err = -EAGAIN;
+	if (!err)
 		err = hand_read(channel, index, word, ret_message);
 	if (err == -PETAL_ECORRUPT)
 		petal_store(hand, 0, PETAL_RELAXED);

@@ -7,7 +7,9 @@ import itertools
 import resource
 import subprocess
 import sys
+import threading
 import unittest
+from unittest import mock
 
 from common import LIMIT_S, Case, die, fork, large, numpy, waiting
 from tasks import run
@@ -41,6 +43,23 @@ async def share(count, work, **options):
                              return_exceptions=True)
 
 
+def share_by_threads(count, work, **options):
+    """The same with threads, of which at most 100 wait for each other."""
+    def thread():
+        message = bytes(view := receiver.receive_view(LIMIT_S))
+        barrier.wait(LIMIT_S)
+        assert view == message
+        work(message)
+
+    with Receiver("test", **options) as receiver, mock.patch("threading.excepthook", id):
+        barrier = threading.Barrier(min(count, 100))
+        threads = [threading.Thread(target=thread) for _ in range(count)]
+        for each in threads:
+            each.start()
+        for each in threads:
+            each.join()
+
+
 class SharedReceiver(Case):
     def send(self, jobs):
         with Sender("test") as sender:
@@ -58,6 +77,47 @@ class SharedReceiver(Case):
         self.send(JOBS)
         fork(lambda: asyncio.run(share(4, lambda _: die())))()
         self.assertTrue(rest() == sorted(JOBS))
+
+    def test_only_the_messages_of_failed_threads_come_again(self):
+        for shared, failing in itertools.product((False, True), (JOBS, JOBS[:2], JOBS[3:], [])):
+            self.send(JOBS)
+            share_by_threads(4, lambda message: 1 / (message not in failing), shared=shared)
+            self.assertTrue(rest() == sorted(failing))
+
+    def test_the_messages_of_killed_threads_come_again(self):
+        self.send(JOBS)
+        fork(lambda: share_by_threads(4, lambda _: die()))()
+        self.assertTrue(rest() == sorted(JOBS))
+
+    def test_more_threads_than_holds(self):
+        jobs, done = [b"%03d" % number for number in range(300)], []
+        self.send(jobs)
+        share_by_threads(300, lambda message: done.append(threading.Event().wait(0.1) or message))
+        self.assertEqual((sorted(done), rest()), (jobs, []))
+
+    def test_a_thread_that_never_receives_confirms_the_last_message(self):
+        self.send(JOBS[:1])
+        receiver = self.open(Receiver)
+        receiver.receive()
+        waiting(receiver.confirm).result()
+        receiver.abort()
+        self.assertEqual(rest(), [])
+
+    @run
+    async def test_a_task_confirms_no_batch_of_another_one(self):
+        async def other():
+            await receiver.receive_many()
+            receiver.confirm()
+            receiver.confirm()
+            return receiver.peer
+
+        first, second, receiver = self.open(Sender, Sender, aio.Receiver)
+        first.send_many([b"1", b"2", b"3"])
+        self.assertEqual(await receiver.receive_many(), [b"1", b"2", b"3"])
+        second.send(b"4")
+        self.assertEqual((await asyncio.create_task(other()), receiver.peer), (2, 1))
+        receiver.abort()
+        self.assertEqual(rest(), [b"1", b"2", b"3"])
 
     @run
     async def test_a_waiting_task_gets_the_message_of_a_cancelled_one(self):

@@ -33,7 +33,7 @@
 
 /* A Python exception is set. */
 #define CORE_RAISED (-9000)
-/* The loan of another thread is in the way. */
+/* The loan of another thread is in the way, or other threads have all holds. */
 #define CORE_LOANED (-9001)
 
 /* A copy of so many bytes is cheaper than a view. */
@@ -51,6 +51,11 @@ static inline bool core_is_in_place(const struct petal_channel_message *message)
 {
 	return message->in_buffer && message->length > CORE_COPY_BYTES;
 }
+
+/* A worker is a thread or an asyncio task, named by its address, or one of these. */
+#define WORKER_NONE 0u
+#define WORKER_ENDED 1u  /* any other worker confirms its message */
+#define WORKER_FAILED 2u /* its message must be delivered again */
 
 struct handle;
 
@@ -86,7 +91,10 @@ struct job {
  * @loan: the ticket of the library's one claim
  * @late_ids: messages to release as soon as the handle is not busy
  * @boxes: CALL: a dict from the number of each open request to the list that gets its result
- * @holds: RECEIVE: the unconfirmed messages of other tasks, or NULL
+ * @holds: RECEIVE: the unconfirmed messages of other workers, or NULL
+ * @holders: for each hold, its worker and the facts about its message
+ * @task: the asyncio task for which the next call runs; WORKER_NONE: the calling thread
+ * @worker: the worker that has got the last message
  * @types: of messages and of answers: the last result of petal_channel_get_type(), and its tuple
  * @declared: the tuples of the types that this program has declared, or None
  * @message: the last message
@@ -118,6 +126,14 @@ struct handle {
 	size_t late_count;
 	PyObject *boxes;
 	struct petal_channel_holds *holds;
+	struct holder {
+		unsigned long worker;
+		uint32_t peer;
+		bool again;
+	} holders[PETAL_CHANNEL_HOLDS_MAX];
+	uint32_t holder_count;
+	unsigned long task;
+	unsigned long worker;
 	struct {
 		const struct petal_channel_type *raw;
 		PyObject *tuple;
@@ -197,13 +213,10 @@ PyObject *handle_loan(struct handle *handle, PyObject *const *args,
 		      Py_ssize_t count);
 PyObject *handle_receive(struct handle *handle, PyObject *timeout);
 PyObject *handle_take(struct handle *handle, PyObject *timeout);
-PyObject *handle_confirm(struct handle *handle, PyObject *unused);
 PyObject *handle_send_many(struct handle *handle, PyObject *args);
 PyObject *handle_receive_many(struct handle *handle, PyObject *const *args,
 			      Py_ssize_t count);
 PyObject *handle_event(struct handle *handle, PyObject *timeout);
-PyObject *handle_hold(struct handle *handle, PyObject *unused);
-PyObject *handle_unhold(struct handle *handle, PyObject *args);
 PyObject *handle_ask(struct handle *handle, PyObject *const *args,
 		     Py_ssize_t count);
 PyObject *handle_collect(struct handle *handle, PyObject *const *args,
@@ -215,6 +228,17 @@ PyObject *handle_flush(struct handle *handle, PyObject *timeout);
 PyObject *handle_peers(struct handle *handle, PyObject *const *args,
 		       Py_ssize_t count);
 PyObject *ticket_reply(struct ticket *ticket, PyObject *data);
+int handle_keep_last(struct handle *handle);
+
+/* worker.c */
+/* Before a receive: confirms the caller's hold, and puts another worker's message on hold. */
+int worker_switch(struct handle *handle);
+/* Before the close. With @finish, it confirms the holds of all workers that have not failed. */
+void workers_close(struct handle *handle, bool finish);
+PyObject *handle_confirm(struct handle *handle, PyObject *for_any);
+PyObject *handle_retire(struct handle *handle, PyObject *has_failed);
+PyObject *handle_again(struct handle *handle, void *unused);
+PyObject *handle_peer(struct handle *handle, void *unused);
 
 /* ticket.c */
 extern PyType_Spec ticket_spec, view_spec;

@@ -213,7 +213,9 @@ int handle_run(struct handle *handle, struct job *job)
 	else if (err == CORE_LOANED)
 		PyErr_SetString(
 			PyExc_TimeoutError,
-			"another thread has an open loan of this channel");
+			handle->role == PETAL_CHANNEL_RECEIVE
+				? "too many other threads have unconfirmed messages"
+				: "another thread has an open loan of this channel");
 	else if (!handle_enter(handle))
 		core_raise(handle->channel, err);
 	return CORE_RAISED;
@@ -335,11 +337,12 @@ static void shut(struct handle *handle, bool finish)
 		return;
 	handle->is_closed = true;
 	handle->must_abort =
-		is_own && (!finish || handle->undelivered) &&
+		is_own &&
+		(!finish || handle->undelivered ||
+		 handle->worker == WORKER_FAILED) &&
 		(handle->is_unfinished ||
 		 (handle->role == PETAL_CHANNEL_SERVE && handle->tickets));
-	petal_channel_holds_free(handle->holds);
-	handle->holds = NULL;
+	workers_close(handle, is_own && finish);
 	if (is_own && handle->viewed)
 		leave(handle);
 	handle_settle(handle);
@@ -435,14 +438,13 @@ static PyMethodDef methods[] = {
 	{ "receive_many", CORE_FUNCTION(handle_receive_many), METH_FASTCALL,
 	  NULL },
 	{ "event", CORE_FUNCTION(handle_event), METH_O, NULL },
-	{ "hold", CORE_FUNCTION(handle_hold), METH_NOARGS, NULL },
-	{ "unhold", CORE_FUNCTION(handle_unhold), METH_VARARGS, NULL },
+	{ "retire", CORE_FUNCTION(handle_retire), METH_O, NULL },
 	{ "check", CORE_FUNCTION(handle_check_method), METH_NOARGS, NULL },
 	{ "send", CORE_FUNCTION(handle_send), METH_FASTCALL, NULL },
 	{ "loan", CORE_FUNCTION(handle_loan), METH_FASTCALL, NULL },
 	{ "receive", CORE_FUNCTION(handle_receive), METH_O, NULL },
 	{ "take", CORE_FUNCTION(handle_take), METH_O, NULL },
-	{ "confirm", CORE_FUNCTION(handle_confirm), METH_NOARGS, NULL },
+	{ "confirm", CORE_FUNCTION(handle_confirm), METH_O, NULL },
 	{ "ask", CORE_FUNCTION(handle_ask), METH_FASTCALL, NULL },
 	{ "collect", CORE_FUNCTION(handle_collect), METH_FASTCALL, NULL },
 	{ "cancel", CORE_FUNCTION(handle_cancel), METH_O, NULL },
@@ -459,20 +461,21 @@ static PyMethodDef methods[] = {
 static PyMemberDef members[] = {
 	{ "closed", T_BOOL, offsetof(struct handle, is_closed), READONLY,
 	  NULL },
-	{ "again", T_BOOL, offsetof(struct handle, message.again), READONLY,
-	  NULL },
-	{ "peer", T_UINT, offsetof(struct handle, message.peer), READONLY,
-	  NULL },
+	{ "task", T_ULONG, offsetof(struct handle, task), 0, NULL },
 	{ "lost", T_ULONGLONG, offsetof(struct handle, lost), READONLY, NULL },
 	{ 0 },
 };
 
-static PyType_Slot slots[] = {
-	{ Py_tp_new, handle_new },
-	{ Py_tp_dealloc, handle_dealloc },
-	{ Py_tp_methods, methods },
-	{ Py_tp_members, members },
+static PyGetSetDef getters[] = {
+	{ "again", (getter)handle_again, NULL, NULL, NULL },
+	{ "peer", (getter)handle_peer, NULL, NULL, NULL },
 	{ 0 },
+};
+
+static PyType_Slot slots[] = {
+	{ Py_tp_new, handle_new },  { Py_tp_dealloc, handle_dealloc },
+	{ Py_tp_methods, methods }, { Py_tp_members, members },
+	{ Py_tp_getset, getters },  { 0 },
 };
 
 PyType_Spec handle_spec = {

@@ -407,7 +407,7 @@ PyObject *handle_flush(struct handle *handle, PyObject *timeout)
  * Keeps the last message if its ticket is still alive. That happens as late as possible, because it
  * confirms a receiver's message.
  */
-static int keep_last(struct handle *handle)
+int handle_keep_last(struct handle *handle)
 {
 	struct petal_channel_message message;
 	int err;
@@ -455,10 +455,17 @@ static PyObject *copy_of(struct handle *handle, const struct job *job,
 static int batch_fill(struct handle *handle, struct job *job, uint32_t most,
 		      uint64_t wait_ns)
 {
-	int count = handle->undelivered ? 0 : keep_last(handle);
+	int count = handle->role == PETAL_CHANNEL_RECEIVE
+			    ? worker_switch(handle)
+			    : 0;
 
+	if (!count && !handle->undelivered)
+		count = handle_keep_last(handle);
 	if (count || handle->undelivered)
 		return count;
+	/* The batches of a few workers would take all holds. */
+	if (handle->holder_count)
+		most = 1;
 	count = CALL(handle, job, wait_ns,
 		     most > 1 ? petal_channel_next_batch(handle->channel,
 							 handle->batch, most,
@@ -560,63 +567,6 @@ PyObject *handle_take(struct handle *handle, PyObject *timeout)
 	struct input input = { .job.step = receive_step };
 
 	return input_run(handle, &input, timeout);
-}
-
-PyObject *handle_confirm(struct handle *handle, PyObject *unused)
-{
-	int err = handle_enter(handle);
-
-	(void)unused;
-	if (!err && handle->undelivered)
-		Py_RETURN_NONE;
-	if (!err && handle->is_unfinished)
-		err = handle->last ? keep_last(handle)
-				   : petal_channel_release(handle->channel,
-							   handle->message.id);
-	if (err)
-		return err == CORE_RAISED ? NULL
-					  : core_raise(handle->channel, err);
-	handle->is_unfinished = false;
-	Py_RETURN_NONE;
-}
-
-/* Return: the number of the hold; None: no message needs one. */
-PyObject *handle_hold(struct handle *handle, PyObject *unused)
-{
-	PyObject *confirmed;
-	int number;
-
-	if (handle_enter(handle))
-		return NULL;
-	if (!handle->is_unfinished || handle->undelivered)
-		Py_RETURN_NONE;
-	number = petal_channel_hold(handle->channel, &handle->holds);
-	/* A channel of release 0.2.0, or one whose file is gone, cannot deliver a message again. */
-	if (number == -PETAL_EVERSION || number == -EIDRM)
-		Py_RETURN_NONE;
-	if (number < 0)
-		return core_raise(handle->channel, number);
-	confirmed = handle_confirm(handle, unused);
-	if (!confirmed) {
-		petal_channel_unhold(handle->channel, handle->holds, number,
-				     true);
-		return NULL;
-	}
-	Py_DECREF(confirmed);
-	return PyLong_FromLong(number);
-}
-
-PyObject *handle_unhold(struct handle *handle, PyObject *args)
-{
-	unsigned number;
-	int finish, err;
-
-	if (!PyArg_ParseTuple(args, "Ip", &number, &finish) ||
-	    handle_enter(handle))
-		return NULL;
-	err = petal_channel_unhold(handle->channel, handle->holds, number,
-				   finish);
-	return err ? core_raise(handle->channel, err) : Py_NewRef(Py_None);
 }
 
 /* The result of a request: bytes, a ticket or an exception. */

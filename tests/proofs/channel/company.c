@@ -32,6 +32,8 @@ void company_add(struct party *party)
 int company_join(bool is_writer)
 {
 	company_add(party_new(is_writer));
+	company[company_count - 1]->options = book_options() &
+					      (PARTY_TYPED | PARTY_EVENTS);
 	return party_open(company[company_count - 1], PARTY_RING_BYTES);
 }
 
@@ -59,7 +61,7 @@ static bool step(struct party *party, bool is_woken)
 	    (party->is_writer && party->role != PETAL_CHANNEL_CALL))
 		return false;
 	party_answer(party, length);
-	if (party_release(party, length))
+	if (party_release(party, length) || party_unhold(party, true))
 		return true;
 	is_silent = is_woken && party->is_drained && !party_is_woken(party, 0);
 	if (!party_next(party, 0))
@@ -139,9 +141,18 @@ void company_leave(void)
 static void all_check(void)
 {
 	book_check(0);
-	for (unsigned i = 0; i < company_count; i++)
-		if (company[i]->channel)
-			party_check(company[i]);
+	for (unsigned i = 0; i < company_count; i++) {
+		struct party *party = company[i];
+
+		if (!party->channel)
+			continue;
+		party_check(party);
+		party_read_events(party);
+		EXPECT(!(party->options & PARTY_EVENTS) ||
+			       party->peers == count_of(!party->is_writer),
+		       "the events leave %u peers, expected %u", party->peers,
+		       count_of(!party->is_writer));
+	}
 }
 
 static void fetch(int fd, void *to, size_t bytes, uint64_t offset)

@@ -25,6 +25,8 @@
 #include "tests/proofs/channel/machine.h"
 
 #define REPEATS 4u
+/* In the order of enum party_option. */
+#define SIGNS "=<:#>?"
 #define PLACES 4096u
 /* Shorter than the second after which a program looks again without a wake-up. */
 #define WAIT_NS PETAL_MS(500)
@@ -43,7 +45,12 @@
  *    e C    send a hasty request; call and wait   t T   let two seconds pass, or twelve
  *    N S    wait for a message, or for space      E     wait for a message by the descriptor
  *    b B    send a batch; take batches from now   p w   poll until writers are parked; use a set
- *    H      open as a writer with an alignment and a history
+ *    O      send the tail of a loan               H     put the last message or batch on hold
+ *    f g    finish a hold; give it back
+ *
+ * Signs before an open are its options:
+ *
+ *    = aligned    < history    : typed    # FIXED    > NEWEST    ? reads peer events
  *
  * The victim is party 0, in a process of its own. Brackets limit its moments.
  */
@@ -77,7 +84,14 @@ static const struct scene scenes[] = {
 	{ "parked", QUEUE, "1R 2W 3Ws", "Ws1nn3s1p0[ss]x", NULL },
 	{ "parker", QUEUE, "1Ws 2Ws 3Ws", "Rnnn[p]x", NULL },
 	{ "parked-sleeper", QUEUE, "1Ws 2Ws 3Ws", "Rp[N]x", "1s" },
+	{ "first-type", QUEUE, "1Ws", ":R]x", NULL },
+	{ "longer-type", QUEUE, "1:?Rn", ":Ws1nn0]x", NULL },
+	{ "watcher", QUEUE, "1W 2W", "?R[n2!0tn]x", NULL },
+	{ "fixed", QUEUE, "1R", "#WOx", NULL },
+	{ "holder", QUEUE, "1Wlb", "RBn[HnHgnHff]x", NULL },
+	{ "heir-of-holds", QUEUE, "1Wls 2RnHnH!", "R[nHnf]x", NULL },
 
+	{ "holder", POOL, "1Wls 2R", "Rn[HnHgnHff]x", NULL },
 	{ "sender", POOL, "1Rd 2R", "Wslx", NULL },
 	{ "receiver", POOL, "1Wslsl 2Rn", "Rdnnknrnx", NULL },
 	{ "taker", POOL, "1Wsls 2R", "R[nn]x", NULL },
@@ -94,7 +108,14 @@ static const struct scene scenes[] = {
 	{ "growth", LOSSY, "1R 2Wmmmx", "G[mmmmx", NULL },
 	{ "subscriber", LOSSY, "1W 2R", "Rd1slsl0nnknknrx", NULL },
 	{ "overtaken", LOSSY, "1W", "R1mmmmmhhh0[nnnnx", NULL },
-	{ "history", LOSSY, "1RB", "Hsbllmlx", NULL },
+	{ "history", LOSSY, "1RB", "=<Wsbllmlx", NULL },
+	{ "late-subscriber", LOSSY, "1<Wshls", "<Rnn]x", NULL },
+	{ "late-and-lapped", LOSSY, "1Wsss 2<R 1mmmmmmmm", "<R1mmmmmm0[n]x",
+	  NULL },
+	{ "newest", LOSSY, "1W", ">R1slm0[n1sl0n]x", NULL },
+	{ "feed-of-newest", LOSSY, "1>Rw", "W[slm]x", NULL },
+	{ "fixed", LOSSY, "1#R", "#W[hO]x", NULL },
+	{ "watched", LOSSY, "1?Ws", "R1s0x", NULL },
 	{ "batch-subscriber", LOSSY, "1W", "RB1bb0[nn]x", NULL },
 	{ "sleeper", LOSSY, "1W", "R[N]x", "1s" },
 
@@ -193,6 +214,7 @@ static void act_as_writer(struct party *party, char letter)
 		{ 'h', PARTY_HUGE, PARTY_COPY, 0 },
 		{ 'c', PARTY_MEDIUM, PARTY_CLAIM, 0 },
 		{ 'o', PARTY_SMALL, PARTY_LOAN, 0 },
+		{ 'O', PARTY_SMALL, PARTY_TAIL, 0 },
 		{ 'e', PARTY_SMALL, PARTY_HASTY, 0 },
 		{ 'C', PARTY_LARGE, PARTY_CALL, WAIT_NS },
 		{ 'S', PARTY_MEDIUM, PARTY_COPY, WAIT_NS },
@@ -213,8 +235,9 @@ static void act_as_writer(struct party *party, char letter)
 static void act(struct party *party, char letter)
 {
 	memset(visits, 0, sizeof(visits));
-	party->has_options |= letter == 'H';
-	if (strchr("WRGH", letter))
+	if (strchr(SIGNS, letter))
+		party->options |= 1u << strcspn(SIGNS, (char[]){ letter, 0 });
+	else if (strchr("WRG", letter))
 		party_open(party, PARTY_RING_BYTES << (letter == 'G'));
 	else if (!party->channel)
 		return; /* Another program has opened or closed it during a pause. */
@@ -240,12 +263,21 @@ static void act(struct party *party, char letter)
 		party_answer(party, letter == 'A' ? PARTY_LARGE : PARTY_SMALL);
 	else if (letter == 'r' || letter == 'u')
 		party_release(party, letter == 'r' ? PARTY_LARGE : 0);
+	else if (letter == 'H')
+		party_hold(party);
+	else if (letter == 'f' || letter == 'g')
+		party_unhold(party, letter == 'f');
 	else if (letter == 'z')
 		party_cancel(party);
 	else if (letter == 't' || letter == 'T')
 		pass(PETAL_S(letter == 'T' ? 12 : 2));
 	else
 		act_as_writer(party, letter);
+}
+
+static struct party *party_of(const char *script)
+{
+	return party_new(script[strspn(script, SIGNS)] != 'R');
 }
 
 /* Runs a script of the other parties, until its end or until the victim's turn. */
@@ -258,11 +290,12 @@ static void play(const char *script)
 			who = (unsigned)(*script - '0');
 		} else if (*script == '!' && cast[who]->channel) {
 			party_doom(cast[who]);
+			petal_channel_holds_free(cast[who]->holds);
 			petal_channel_abort(cast[who]->channel);
 			cast[who]->channel = NULL;
 		} else if (*script != ' ') {
 			if (!cast[who]) {
-				cast[who] = party_new(*script != 'R');
+				cast[who] = party_of(script);
 				company_add(cast[who]);
 			}
 			act(cast[who], *script);
@@ -430,7 +463,7 @@ static bool try_moment(const char *name, const struct scene *scene,
 	*stage = (struct stage){ .moments_left = moment,
 				 .counts_loads = sequel >= PAUSE };
 	play(scene->before);
-	cast[0] = party_new(scene->victim[0] != 'R');
+	cast[0] = party_of(scene->victim);
 	victim = machine_fork();
 	if (victim == 0)
 		victim_run(scene->victim, is_traced);

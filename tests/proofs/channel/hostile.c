@@ -25,6 +25,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "rings/channel/layout.h"
 #include "rings/channel_look.h"
 #include "tests/proofs/channel/machine.h"
 #include "tests/proofs/channel/party.h"
@@ -35,6 +36,7 @@
 /* After so many calls without a message, the channel is destroyed, and the round ends. */
 #define IDLE_CALLS 40u
 #define MAPPINGS 256u
+#define TYPE_BYTES 80u
 #define TARGETS 4096u
 /* No honest call needs a tenth of these accesses. */
 #define ACCESSES_MAX 2000000u
@@ -55,6 +57,7 @@ struct user {
 	struct petal_channel *channel;
 	struct petal_channel_message message; /* the last one; bytes NULL: none */
 	uint32_t id; /* of a kept message, or of a request */
+	struct petal_channel_holds *holds;
 };
 
 struct mapping {
@@ -297,6 +300,56 @@ static int look(struct petal_channel *channel)
 	return 0;
 }
 
+static void type_touch(const struct petal_channel_type *type)
+{
+	touch(type->name, (uint32_t)strlen(type->name));
+	touch(type->schema, type->schema_bytes);
+	for (uint32_t i = 0; i < type->field_count; i++) {
+		const struct petal_channel_field *field = &type->fields[i];
+
+		touch(field->name, (uint32_t)strlen(field->name));
+		EXPECT((uint64_t)field->offset + field->bytes <= type->bytes,
+		       "a field lies outside of its struct");
+	}
+}
+
+/* A type is read without atomic accesses, so the peer changes one of its bytes beforehand. */
+static void lie_about_type(void)
+{
+	uint64_t offset = 0;
+
+	if (pread(peer.fd, &offset, sizeof(offset),
+		  offsetof(struct channel_shared, types)) > 0 &&
+	    offset)
+		lie_at(offset + roll(TYPE_BYTES), 1);
+}
+
+static int type_try(struct petal_channel *channel)
+{
+	const struct petal_channel_type *own;
+	struct petal_channel_type *type;
+	int err;
+
+	if (roll(2))
+		lie_about_type();
+	if (petal_channel_get_type(channel, roll(2), &own) == 0)
+		type_touch(own);
+	err = petal_channel_look_type(PARTY_CHANNEL, machine_options.folder,
+				      roll(2), &type);
+	if (err)
+		return err;
+	type_touch(type);
+	petal_channel_type_free(type);
+	return 0;
+}
+
+static void user_close(struct user *user, bool finish)
+{
+	petal_channel_holds_free(user->holds);
+	(finish ? petal_channel_close : petal_channel_abort)(user->channel);
+	*user = (struct user){ 0 };
+}
+
 static uint32_t any_length(void)
 {
 	static const uint32_t lengths[] = { 0,
@@ -323,6 +376,10 @@ static int write_one(struct user *user, enum petal_channel_role role,
 	if (err)
 		return err;
 	memset(bytes, 0, length);
+	if (length > 64 && roll(4) == 0) {
+		bytes = (uint8_t *)bytes + 64;
+		length -= 64;
+	}
 	if (role == PETAL_CHANNEL_SERVE)
 		return roll(2) ? petal_channel_answer(channel, bytes, length)
 			       : petal_channel_reply(channel, user->id, bytes,
@@ -358,10 +415,22 @@ static int read_one(struct user *user, uint64_t timeout_ns)
 	for (int i = 0; i < count; i++)
 		touch(batch[i].bytes, batch[i].length);
 	user->message = batch[count - 1];
+	if (roll(4) == 0 &&
+	    petal_channel_hold(user->channel, &user->holds) >= 0) {
+		petal_channel_release(user->channel, 0);
+		return petal_channel_unhold(user->channel, user->holds, roll(3),
+					    roll(2));
+	}
 	if (roll(4) || petal_channel_keep(user->channel, &user->message))
 		return 0;
 	touch(user->message.bytes, user->message.length);
 	user->id = user->message.id;
+	if (peer.fd >= 0 && roll(16) == 0 &&
+	    user->message.length <= PARTY_HUGE) {
+		petal_channel_detach(user->channel, roll(2), &user->message, 1);
+		touch(user->message.bytes, user->message.length);
+		user_close(user, true);
+	}
 	return 0;
 }
 
@@ -388,7 +457,7 @@ static int act_rarely(struct user *user, uint64_t timeout_ns)
 	struct petal_channel_event event = { .size = sizeof(event) };
 	struct petal_channel *channel = user->channel;
 
-	switch (roll(10)) {
+	switch (roll(11)) {
 	case 0:
 		return look(roll(2) ? channel : NULL);
 	case 1:
@@ -400,13 +469,14 @@ static int act_rarely(struct user *user, uint64_t timeout_ns)
 	case 4:
 		return petal_channel_cancel(channel, user->id);
 	case 5:
-		user->channel = NULL;
-		(roll(2) ? petal_channel_close : petal_channel_abort)(channel);
+		user_close(user, roll(2));
 		return 0;
 	case 6:
 		return set_try(channel);
 	case 7:
 		return petal_channel_next_event(channel, &event, timeout_ns);
+	case 8:
+		return type_try(channel);
 	default:
 		return petal_channel_release(channel, user->id);
 	}
@@ -436,6 +506,9 @@ static void act(const struct pattern *pattern, unsigned index)
 		timeout_ns = OPEN_NS;
 		setup.flags |= (roll(6) ? 0 : PETAL_CHANNEL_FIXED) |
 			       (roll(6) ? 0 : PETAL_CHANNEL_NEWEST);
+		setup.type = roll(3) ? NULL : &party_types[is_writer];
+		setup.answer_type =
+			!does_both || roll(3) ? NULL : &party_types[!is_writer];
 		setup.history = roll(4) ? 0 : roll(8);
 		setup.alignment = roll(12) ? 0 : 32u << roll(8);
 		err = petal_channel_open_with(PARTY_CHANNEL, role, &setup,
@@ -446,7 +519,8 @@ static void act(const struct pattern *pattern, unsigned index)
 		err = write_one(user, role, timeout_ns);
 	} else {
 		err = read_one(user, timeout_ns);
-		if (!err && role == PETAL_CHANNEL_SERVE && roll(2))
+		if (!err && user->channel && role == PETAL_CHANNEL_SERVE &&
+		    roll(2))
 			err = write_one(user, role, 0);
 	}
 	EXPECT(machine->now_ns - begin_ns < timeout_ns + LATE_NS,
@@ -490,8 +564,7 @@ static void round_play(const struct pattern *pattern)
 	}
 	for (unsigned i = 0; i < USERS; i++) {
 		peer.accesses = 0;
-		petal_channel_close(users[i].channel);
-		users[i] = (struct user){ 0 };
+		user_close(&users[i], true);
 	}
 	lie_take_back();
 	close(peer.fd);

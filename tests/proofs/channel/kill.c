@@ -92,6 +92,10 @@ static bool read_one(struct party *party)
 	if (has_one && roll(16) == 0)
 		pass(PETAL_MS(5));
 	if (has_one && roll(8) == 0)
+		party_hold(party);
+	if (!has_one || roll(8) == 0)
+		party_unhold(party, roll(4));
+	if (has_one && roll(8) == 0)
 		party_keep(party);
 	if (roll(16))
 		party_answer(party, any_length());
@@ -161,7 +165,9 @@ static void worker_start(struct worker *worker, bool is_writer)
 	*worker = (struct worker){ .party = party_new(is_writer) };
 	EXPECT(worker->party, "too many parties");
 	worker->party->takes_batches = roll(2);
-	worker->party->has_options = roll(24) == 0;
+	for (uint32_t option = 1; option < PARTY_OPTIONS_END; option *= 2)
+		if (roll(option & (PARTY_ALIGNED | PARTY_FIXED) ? 24 : 4) == 0)
+			worker->party->options |= option;
 	pid = machine_fork();
 	if (pid == 0) {
 		self = worker;

@@ -12,11 +12,26 @@
 /* Longer than any run, also in fast time. */
 #define REQUEST_NS PETAL_S(1000000)
 #define HASTY_NS PETAL_MS(1)
+#define HISTORY 3u
+#define TAIL_OFFSET 128u
+/* More than three subscribers can keep, so that no publisher has to wait. */
+#define FIXED_BYTES (4u << 20)
+
+#define TYPE(text)                                                            \
+	{                                                                     \
+		.size = sizeof(struct petal_channel_type), .name = "payload", \
+		.schema = (text), .schema_bytes = sizeof(text) - 1            \
+	}
+
+const struct petal_channel_type party_types[2] = {
+	TYPE("[('note','<u4')]"),
+	TYPE("[('note','<u4'),('length','<u4')]"),
+};
 
 enum sending { OFFERED, SENT, REFUSED };
 
 /* The low byte of a note's hand. The index of the reader is above it. */
-enum hand { FREE, HELD, FINISHING, FINISHED };
+enum hand { FREE, HELD, FINISHING, FINISHED, RETURNED };
 
 struct note {
 	uint32_t writer;
@@ -97,7 +112,10 @@ static uint32_t payload_check(const struct party *party,
 
 	EXPECT(first >> 32 == message->length && note &&
 		       note < book->note_count &&
-		       (uintptr_t)words % (party->has_options ? 64 : 16) == 0,
+		       (uintptr_t)words % (party->options & PARTY_ALIGNED
+						   ? 64
+						   : 16) ==
+			       0,
 	       "%s, a payload of %u bytes begins with %#" PRIx64, when,
 	       message->length, first);
 	for (uint32_t i = 1; i < message->length / 8; i++)
@@ -174,6 +192,15 @@ void book_end(struct book_totals *totals)
 	totals->again += book->again;
 }
 
+uint32_t book_options(void)
+{
+	uint32_t options = 0;
+
+	for (uint32_t i = 0; i < book->party_count; i++)
+		options |= book->parties[i].options;
+	return options;
+}
+
 /* ---- opening ---- */
 
 static uint32_t index_of(const struct party *party)
@@ -205,6 +232,78 @@ bool party_is_alone(bool is_writer)
 	       !(flags_of(is_writer) & PETAL_CHANNEL_SHARED);
 }
 
+static void options_apply(struct party *party,
+			  struct petal_channel_setup *setup)
+{
+	if (party->role != PETAL_CHANNEL_SUBSCRIBE || is_lossless())
+		party->options &= ~PARTY_NEWEST;
+	if (party->options & PARTY_NEWEST)
+		setup->flags |= PETAL_CHANNEL_NEWEST;
+	if (party->options & PARTY_ALIGNED)
+		setup->alignment = 64;
+	if (party->options & PARTY_HISTORY)
+		setup->history = HISTORY;
+	if (party->options & PARTY_TYPED) {
+		setup->type = &party_types[party->is_writer];
+		if (book->pattern->writer == PETAL_CHANNEL_CALL)
+			setup->answer_type = &party_types[!party->is_writer];
+	}
+	if (party->options & PARTY_FIXED) {
+		setup->flags |= PETAL_CHANNEL_FIXED;
+		setup->arena_bytes = FIXED_BYTES;
+	}
+}
+
+static void type_check(struct party *party, uint32_t fields)
+{
+	const struct petal_channel_type *type = NULL;
+	int err = petal_channel_get_type(party->channel, false, &type);
+
+	EXPECT_OK(party, err, "get_type");
+	EXPECT(type->field_count >= fields &&
+		       strcmp(type->fields[0].name, "note") == 0,
+	       "the channel has forgotten a field of its type");
+}
+
+static void other_type_check(void)
+{
+	static const struct petal_channel_type other = TYPE("[('note','<f4')]");
+	bool is_writer = party_is_alone(false);
+	struct petal_channel_setup setup = { .size = sizeof(setup),
+					     .flags = flags_of(is_writer),
+					     .folder = machine_options.folder,
+					     .type = &other };
+	struct petal_channel *channel;
+	int err = petal_channel_open_with(PARTY_CHANNEL,
+					  is_writer ? book->pattern->writer
+						    : book->pattern->reader,
+					  &setup, &channel);
+
+	EXPECT(err == -EPROTOTYPE, "an open with another type returns %d", err);
+}
+
+void party_read_events(struct party *party)
+{
+	struct petal_channel_event event = { .size = sizeof(event) };
+	int err;
+
+	if (!(party->options & PARTY_EVENTS))
+		return;
+	while ((err = petal_channel_next_event(party->channel, &event, 0)) !=
+	       -ETIMEDOUT) {
+		bool joins = event.change == PETAL_CHANNEL_JOINED;
+
+		EXPECT_OK(party, err, "next_event");
+		party->peers = joins ? party->peers + 1 : party->peers - 1;
+		EXPECT(event.peer <= PETAL_CHANNEL_PEERS_MAX &&
+			       party->is_joined[event.peer] != joins &&
+			       event.peers == party->peers,
+		       "an event of seat %u contradicts the earlier ones",
+		       event.peer);
+		party->is_joined[event.peer] = joins;
+	}
+}
+
 int party_open(struct party *party, uint64_t ring_bytes)
 {
 	struct petal_channel_setup setup = {
@@ -216,10 +315,7 @@ int party_open(struct party *party, uint64_t ring_bytes)
 	};
 	int err;
 
-	if (party->has_options) {
-		setup.alignment = 64;
-		setup.history = party->is_writer ? 3 : 0;
-	}
+	options_apply(party, &setup);
 	for (uint32_t i = 0; i < book->party_count; i++)
 		party->before[i] = book->parties[i].sent;
 	err = petal_channel_open_with(PARTY_CHANNEL, party->role, &setup,
@@ -230,6 +326,8 @@ int party_open(struct party *party, uint64_t ring_bytes)
 	    (err == -PETAL_ETAKEN && party_is_alone(party->is_writer)))
 		return err;
 	EXPECT_OK(party, err, "open");
+	if (party->options & PARTY_TYPED)
+		type_check(party, 1 + party->is_writer);
 	return 0;
 }
 
@@ -318,9 +416,18 @@ static void take_alone(struct party *party, uint32_t index, bool again)
 		       index);
 		return;
 	}
-	EXPECT(book->parties[hand >> 8].is_dead,
+	EXPECT(hand == RETURNED || book->parties[hand >> 8].is_dead,
 	       "message %u comes twice, although its reader lives", index);
 	EXPECT(again, "message %u comes twice without `again`", index);
+}
+
+/* How many messages from before its open a subscriber asks for. */
+static uint32_t history_of(const struct party *party, uint32_t writer)
+{
+	if (!(party->options & PARTY_HISTORY))
+		return 0;
+	return party->before[writer] < HISTORY ? party->before[writer]
+					       : HISTORY;
 }
 
 static void take_broadcast(struct party *party, uint32_t index,
@@ -329,9 +436,19 @@ static void take_broadcast(struct party *party, uint32_t index,
 	const struct note *note = &book->notes[index];
 	uint32_t writer = note->writer, seen = party->seen[writer];
 	uint32_t previous = party->previous[message->peer];
+	const struct party *sender = &book->parties[writer];
 
-	EXPECT(note->number > party->before[writer],
+	EXPECT(note->number >= party->newest[writer],
+	       "message %u is not the newest one", index);
+	EXPECT(note->number + history_of(party, writer) > party->before[writer],
 	       "message %u was published before its subscriber's open", index);
+	if (!seen && party->options & sender->options & PARTY_HISTORY &&
+	    !(party->options & PARTY_NEWEST))
+		EXPECT(note->number == 1 ||
+			       note->number + HISTORY - 1 <= sender->offered ||
+			       sender->is_dead || !sender->channel,
+		       "a late subscriber lacks the history before message %u",
+		       index);
 	if (is_lossless())
 		EXPECT(!message->lost &&
 			       note->number <=
@@ -355,6 +472,8 @@ static void take(struct party *party,
 	EXPECT(note->sending != REFUSED && note->length == message->length &&
 		       message->peer <= PETAL_CHANNEL_PEERS_MAX,
 	       "message %u was not sent like this", index);
+	if (book->parties[note->writer].options & PARTY_TYPED)
+		type_check(party, 2);
 	if (party->role == PETAL_CHANNEL_SUBSCRIBE)
 		take_broadcast(party, index, message);
 	else
@@ -427,6 +546,10 @@ bool party_next(struct party *party, uint64_t timeout_ns)
 	int err, count = 1;
 	void *ready;
 
+	party_read_events(party);
+	for (uint32_t i = 0;
+	     party->options & PARTY_NEWEST && i < book->party_count; i++)
+		party->newest[i] = book->parties[i].sent;
 	/* A message of which the set says nothing stays unread, and the book finds that. */
 	if (party->set && !party->last.note && !party->fd &&
 	    petal_channel_set_wait(party->set, 0, &ready) == -ETIMEDOUT) {
@@ -502,18 +625,19 @@ static int offer(struct party *party, uint32_t index, enum party_way way,
 		 uint64_t timeout_ns)
 {
 	uint32_t length = book->notes[index].length;
+	uint32_t offset = way == PARTY_TAIL ? TAIL_OFFSET : 0;
 	void *bytes = scratch;
 	int err = 0;
 
 	if (way == PARTY_CLAIM)
 		err = petal_channel_claim(party->channel, length, timeout_ns,
 					  &bytes);
-	else if (way == PARTY_LOAN)
-		err = petal_channel_loan(party->channel, length, timeout_ns,
-					 &bytes);
+	else if (way == PARTY_LOAN || way == PARTY_TAIL)
+		err = petal_channel_loan(party->channel, offset + length,
+					 timeout_ns, &bytes);
 	if (err)
 		return err;
-	payload_fill(bytes, index, length, false);
+	bytes = payload_fill((uint8_t *)bytes + offset, index, length, false);
 	if (party->role != PETAL_CHANNEL_CALL)
 		return petal_channel_send(party->channel, bytes, length,
 					  timeout_ns);
@@ -532,6 +656,7 @@ bool party_send(struct party *party, uint32_t length, enum party_way way,
 
 	if (party->request_count == PARTY_REQUESTS_MAX)
 		return false;
+	party_read_events(party);
 	index = book->note_count++;
 	EXPECT(index < BOOK_NOTES_MAX, "the book is full");
 	note = &book->notes[index];
@@ -670,12 +795,61 @@ bool party_release(struct party *party, uint32_t answer_length)
 	return true;
 }
 
+void party_hold(struct party *party)
+{
+	struct party_hold *hold = &party->on_hold[party->hold_count];
+	int number, err;
+
+	if (party->role != PETAL_CHANNEL_RECEIVE || !party->last.note ||
+	    party->hold_count == PARTY_HOLDS_MAX)
+		return;
+	held_check(party, &party->last);
+	number = petal_channel_hold(party->channel, &party->holds);
+	err = number < 0 ? number : petal_channel_release(party->channel, 0);
+	EXPECT_OK(party, err, "hold");
+	hold->number = (uint32_t)number;
+	for (unsigned i = 0; i < PARTY_BATCH; i++) {
+		struct party_held *held = i ? &party->earlier[i - 1]
+					    : &party->last;
+
+		hold->notes[i] = held->note;
+		held->note = 0;
+	}
+	party->hold_count++;
+}
+
+static void hold_set(const struct party_hold *hold, uint32_t hand)
+{
+	for (unsigned i = 0; i < PARTY_BATCH; i++)
+		if (hold->notes[i])
+			book->notes[hold->notes[i]].hand = hand;
+}
+
+bool party_unhold(struct party *party, bool finish)
+{
+	const struct party_hold *hold;
+	int err;
+
+	if (!party->hold_count)
+		return false;
+	hold = &party->on_hold[--party->hold_count];
+	hold_set(hold, finish ? index_of(party) << 8 | FINISHING : RETURNED);
+	err = petal_channel_unhold(party->channel, party->holds, hold->number,
+				   finish);
+	EXPECT_OK(party, err, "unhold");
+	if (finish)
+		hold_set(hold, index_of(party) << 8 | FINISHED);
+	return true;
+}
+
 void party_check(struct party *party)
 {
 	uint64_t least = 0, most = 0, known = party->taken + party->lost;
 
 	EXPECT(party->request_count == 0, "request %u gets no result",
 	       party->requests[0].note);
+	if (party->options & PARTY_TYPED)
+		other_type_check();
 	if (party->role != PETAL_CHANNEL_SUBSCRIBE)
 		return;
 	for (uint32_t i = 0; i < book->party_count; i++) {
@@ -683,7 +857,8 @@ void party_check(struct party *party)
 
 		if (writer->sent > party->after[i])
 			least += writer->sent - party->after[i];
-		most += writer->offered - party->before[i];
+		most += writer->offered - party->before[i] +
+			history_of(party, i);
 	}
 	EXPECT(least <= known && known <= most,
 	       "a subscriber got %" PRIu64 " and lost %" PRIu64 " of %" PRIu64
@@ -693,6 +868,9 @@ void party_check(struct party *party)
 
 void party_close(struct party *party)
 {
+	while (party_unhold(party, true))
+		continue;
+	petal_channel_holds_free(party->holds);
 	finish_begin(party, &party->last);
 	for (unsigned i = 0; i < party->kept_count; i++)
 		finish_begin(party, &party->kept[i]);

@@ -6,6 +6,8 @@
 #include <stdint.h>
 
 #include "rings/channel.h"
+#include "rings/channel_hold.h"
+#include "rings/channel_type.h"
 
 /**
  * DOC: party - a program of a channel, whose calls are checked against rings/channel.h
@@ -23,6 +25,7 @@
 #define PARTIES_MAX 128u
 #define PARTY_KEPT_MAX 8u
 #define PARTY_BATCH 3u
+#define PARTY_HOLDS_MAX 4u
 #define PARTY_REQUESTS_MAX 64u
 #define BOOK_NOTES_MAX (1u << 20)
 
@@ -61,9 +64,25 @@ enum party_way {
 	PARTY_COPY,
 	PARTY_CLAIM,
 	PARTY_LOAN,
+	PARTY_TAIL,  /* the end of a longer loan */
 	PARTY_HASTY, /* a request whose timeout is a millisecond */
 	PARTY_CALL,  /* a request by petal_channel_call() */
 };
+
+/** enum party_option - how a party opens the channel; a role ignores those that it lacks */
+enum party_option {
+	PARTY_ALIGNED = 1 << 0,
+	PARTY_HISTORY = 1 << 1,
+	PARTY_TYPED = 1 << 2,
+	PARTY_FIXED = 1 << 3,
+	PARTY_NEWEST = 1 << 4,
+	PARTY_EVENTS =
+		1 << 5, /* it reads peer events before each send and take */
+	PARTY_OPTIONS_END = 1 << 6,
+};
+
+/* The type that programs read, and the longer version that they write. */
+extern const struct petal_channel_type party_types[2];
 
 struct party_held {
 	uint32_t note; /* 0: none */
@@ -86,7 +105,16 @@ struct party {
 	struct party_held earlier[PARTY_BATCH - 1]; /* in the batch of @last */
 	_Atomic bool takes_batches;
 	struct petal_channel_set *set; /* in which the party waits, or NULL */
-	bool has_options; /* it opens with an alignment and a history */
+	uint32_t options;
+	struct petal_channel_holds *holds;
+	struct party_hold {
+		uint32_t number, notes[PARTY_BATCH];
+	} on_hold[PARTY_HOLDS_MAX];
+	unsigned hold_count;
+	/* According to its events. */
+	bool is_joined[PETAL_CHANNEL_PEERS_MAX + 1];
+	uint32_t peers;
+	uint32_t newest[PARTIES_MAX]; /* @sent of each writer before the last take */
 	struct {
 		uint32_t id, note;
 	} requests[PARTY_REQUESTS_MAX];
@@ -113,6 +141,9 @@ void book_check(uint32_t first);
 
 /** book_end() - add the book to @totals */
 void book_end(struct book_totals *totals);
+
+/** book_options() - the options that any party has had */
+uint32_t book_options(void);
 
 /** party_new() - a party that has not opened the channel yet; NULL: the book is full */
 struct party *party_new(bool is_writer);
@@ -151,6 +182,15 @@ void party_keep(struct party *party);
 
 /** party_release() - finish the newest kept message. Return: false if there is none. */
 bool party_release(struct party *party, uint32_t answer_length);
+
+/** party_hold() - RECEIVE: put the last message or batch on hold, if there is one */
+void party_hold(struct party *party);
+
+/** party_unhold() - finish or return the newest hold. Return: false if there is none. */
+bool party_unhold(struct party *party, bool finish);
+
+/** party_read_events() - with PARTY_EVENTS: read and check all peer events */
+void party_read_events(struct party *party);
 
 /** party_cancel() - cancel the newest open request, if there is one */
 void party_cancel(struct party *party);

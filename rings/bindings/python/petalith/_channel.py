@@ -232,10 +232,14 @@ class Channel:
 class Reading(Channel):
     """The facts that a receiver or a subscriber knows about its messages."""
 
+    def _own(self) -> _core.Handle:
+        """The handle, for a call about the caller's own message."""
+        return self._handle
+
     @property
     def peer(self) -> int:
         """The seat of the last message's writer, from 1; 0 for a channel's only publisher."""
-        return self._handle.peer
+        return self._own().peer
 
 
 class Receiving(Reading):
@@ -244,11 +248,7 @@ class Receiving(Reading):
     @property
     def again(self) -> bool:
         """Whether another receiver died or failed while it was working on the last message."""
-        return self._handle.again
-
-    def confirm(self) -> None:
-        """Confirm the last message now, and not only by the next receive() or by close()."""
-        self._handle.confirm()
+        return self._own().again
 
 
 class Subscribing(Reading):

@@ -5,11 +5,12 @@ from __future__ import annotations
 
 import errno
 import time
+import types
 import weakref
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from . import _arrays, _core
+from . import _arrays, _core, _threads
 from ._channel import (SHORT_ARRAY_BYTES, Channel, Data, Event, Loan, Reading, Receiving, Request,
                        Subscribing, buffer_of, bytes_of, checked, lend)
 from ._skipped import drop_skipped
@@ -88,12 +89,16 @@ class _Writer(_Lender):
 
 
 class _Reader(_Blocking, Reading):
+    _thread: Any = types.SimpleNamespace()  # only a Receiver tells its threads apart
+
     def receive(self, timeout: float | None = None) -> bytes:
         """Wait for the next message, and return a copy of it."""
+        self._thread.receives = True
         return self._handle.receive(timeout)
 
     def receive_many(self, most: int = _core.BATCH, timeout: float | None = None) -> list[bytes]:
         """As receive(), for up to 64 messages of one writer, which are confirmed as one."""
+        self._thread.receives = True
         return self._handle.receive_many(most, timeout)
 
     def receive_view(self, timeout: float | None = None) -> memoryview:
@@ -102,14 +107,17 @@ class _Reader(_Blocking, Reading):
         A large message is not copied. It stays in the channel's memory while the view exists, or
         anything that refers to the view. A reader may hold 256 such messages.
         """
+        self._thread.receives = True
         return memoryview(buffer_of(self._handle.take(timeout)))
 
     def receive_array(self, timeout: float | None = None) -> NDArray[Any]:
         """As receive_view(), for a message of send_array() or loan_array()."""
+        self._thread.receives = True
         return _arrays.unpack(buffer_of(self._handle.take(timeout)))
 
     def receive_record(self, timeout: float | None = None) -> Any:
         """As receive_view(), but return a numpy record with the fields of the channel's type."""
+        self._thread.receives = True
         return self._record(self._handle.take(timeout))
 
     def __iter__(self) -> Iterator[bytes]:
@@ -138,9 +146,21 @@ class Sender(_Writer):
 class Receiver(_Reader, Receiving):
     """Gets the messages of all senders. With shared=True, one receiver of a pool gets each.
 
-    The next receive, confirm() or close() confirms a message, even if another thread calls it. If
-    the program dies or calls abort() before that, the next receiver gets the message again.
+    The next receive, confirm() or close() confirms a message. If the program dies or calls abort()
+    before that, the next receiver gets the message again.
+
+    Threads that share the object behave like the members of a pool. Each confirms its own message,
+    also by ending normally. If an exception ends a thread, its message is delivered again. While
+    129 threads work on messages, further ones wait.
     """
+
+    def _begin(self, handle: Any) -> None:
+        super()._begin(handle)
+        self._thread = _threads.Thread(weakref.ref(self))
+
+    def confirm(self) -> None:
+        """Confirm this thread's message now. A thread that never receives confirms the last one."""
+        self._handle.confirm(not self._thread.receives)
 
 
 class Publisher(_Writer):

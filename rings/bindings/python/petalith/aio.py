@@ -306,16 +306,21 @@ class _Writer(_Lender):
 
 
 class _Reader(_Async, Reading):
-    def _receive(self, method: str, convert: Callable[[Any], _T],
-                 timeout: float | None) -> Coroutine[Any, Any, _T]:
+    def _receive(self, method: str, convert: Callable[[Any], _T], timeout: float | None,
+                 *arguments: int) -> Coroutine[Any, Any, _T]:
         async def receive() -> _T:
-            return convert(await self._retry(lambda wait: getattr(self._handle, method)(wait),
-                                             timeout))
+            return convert(await self._retry(
+                lambda wait: getattr(self._handle, method)(*arguments, wait), timeout))
         return receive()
 
     def receive(self, timeout: float | None = None) -> Coroutine[Any, Any, bytes]:
         """Wait for the next message, and return a copy of it."""
         return self._receive("receive", bytes, timeout)
+
+    def receive_many(self, most: int = _core.BATCH,
+                     timeout: float | None = None) -> Coroutine[Any, Any, list[bytes]]:
+        """As receive(), for up to 64 messages of one writer, which are confirmed as one."""
+        return self._receive("receive_many", list, timeout, most)
 
     def receive_view(self, timeout: float | None = None) -> Coroutine[Any, Any, memoryview]:
         """Wait for the next message, and return a read-only view, without a copy of a large one."""
@@ -362,46 +367,41 @@ class Receiver(_Reader, Receiving):
 
     def _begin(self, handle: Any) -> None:
         super()._begin(handle)
-        self._worker: asyncio.Task[Any] | None = None  # the task that has the last message
-        self._holds: dict[asyncio.Task[Any], int] = {}
+        self._workers: set[asyncio.Task[Any]] = set()
         self._vacancy = asyncio.Event()
+        # A task must not keep a forgotten receiver open.
+        retire = weakref.WeakMethod(self._retire)
+        self._on_done = lambda task: (method := retire()) and method(task)
 
-    def _settle(self, task: asyncio.Task[Any] | None) -> None:
-        """Ends the hold of a task that has finished its message, or has failed."""
-        if task and task in self._holds:
-            task.remove_done_callback(self._settle)
-            self._handle.unhold(self._holds.pop(task), not _has_failed(task))
+    def _for(self, task: asyncio.Task[Any] | None) -> _core.Handle:
+        if type(self._handle) is not _core.Handle:
+            self._handle.check()  # which opens the channel in a child
+        self._handle.task = id(task) if task else _core.NO_TASK
+        return self._handle
+
+    def _own(self) -> _core.Handle:
+        return self._for(_current_task())
+
+    def _retire(self, task: asyncio.Task[Any]) -> None:
+        if task in self._workers:
+            self._workers.remove(task)
             self._vacancy.set()
-
-    def _switch_to(self, task: asyncio.Task[Any] | None) -> None:
-        self._settle(task)
-        other = self._worker
-        if other and other is not task and (not other.done() or _has_failed(other)):
-            number = self._handle.hold()
-            if number is not None:
-                self._holds[other] = number
-                if other.done():
-                    self._settle(other)
-                else:
-                    other.add_done_callback(self._settle)
-        self._worker = None
+            self._for(task).retire(_has_failed(task))
 
     def _confirm_for(self, task: asyncio.Task[Any] | None) -> None:
-        self._settle(task)
-        if not task or not self._worker or self._worker is task or (
-                self._worker.done() and not _has_failed(self._worker)):
-            self._handle.confirm()
-            self._worker = None
+        self._for(task).confirm(not task)
+        self._vacancy.set()
 
-    def _receive(self, method: str, convert: Callable[[Any], _T],
-                 timeout: float | None) -> Coroutine[Any, Any, _T]:
+    def _receive(self, method: str, convert: Callable[[Any], _T], timeout: float | None,
+                 *arguments: int) -> Coroutine[Any, Any, _T]:
         # The message belongs to the task that calls, even if wait_for() runs this in another one.
         task = _current_task()
 
         def attempt(wait: Any) -> Any:
-            self._switch_to(task)
-            taken = getattr(self._handle, method)(wait)
-            self._worker = task
+            taken = getattr(self._for(task), method)(*arguments, wait)
+            if task and task not in self._workers:
+                self._workers.add(task)
+                task.add_done_callback(self._on_done)
             return taken
 
         async def receive() -> _T:
@@ -411,7 +411,7 @@ class Receiver(_Reader, Receiving):
                 try:
                     return convert(await self._retry(attempt, timeout and _left_until(end)))
                 except OSError as error:
-                    if error.errno != errno.EUSERS or not self._holds:
+                    if error.errno != errno.EUSERS or not self._workers - {task}:
                         raise
                 self._vacancy.clear()
                 async with asyncio.timeout_at(None if timeout is None else end):
@@ -423,13 +423,15 @@ class Receiver(_Reader, Receiving):
         self._confirm_for(_current_task())
 
     def _close(self, finish: bool) -> None:
-        for task in list(self._holds):
-            if finish or task.done():
-                self._settle(task)
-        self._holds.clear()
-        self._vacancy.set()
-        worker, self._worker = self._worker, None
-        super()._close(finish and not _has_failed(worker))
+        try:
+            for task in list(self._workers):
+                task.remove_done_callback(self._on_done)
+                if task.done():
+                    self._retire(task)
+        finally:
+            self._workers.clear()
+            self._vacancy.set()
+            super()._close(finish)
 
 
 class Publisher(_Writer):
@@ -440,11 +442,6 @@ class Publisher(_Writer):
 
 class Subscriber(_Reader, Subscribing):
     """petalith.Subscriber for asyncio."""
-
-    async def receive_many(self, most: int = _core.BATCH,
-                           timeout: float | None = None) -> list[bytes]:
-        """As receive(), for up to 64 waiting messages of one publisher."""
-        return await self._retry(lambda wait: self._handle.receive_many(most, wait), timeout)
 
 
 class _Box(list[Any]):

@@ -9,6 +9,7 @@ python_sources = [
   '_queuing.py',
   '_roles.py',
   '_skipped.py',
+  '_threads.py',
   '_types.py',
   '_wait_set.py',
   'aio.py',
@@ -59,7 +60,7 @@ python_extension = {
 
 python_module = shared_module('_core',
   files('../core.c', '../handle.c', '../look.c', '../pages.c', '../set.c', '../ticket.c',
-    '../transfer.c'),
+    '../transfer.c', '../worker.c'),
   link_with: python_core,
   link_args: ['-Wl,--exclude-libs,ALL'],
   dependencies: dependency('threads'),
