@@ -11,6 +11,7 @@
 static struct trial_system *const systems[] = {
 	&queue_ring_local,
 	&queue_front,
+	&queue_front_keyed,
 	&queue_nats_three,
 };
 

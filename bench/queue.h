@@ -32,6 +32,7 @@ extern struct trial_system queue_rabbit;
 /* These have three copies, and their level is PETAL_LEVEL_MEM2. */
 extern struct trial_system queue_ring_local;
 extern struct trial_system queue_front;
+extern struct trial_system queue_front_keyed;
 extern struct trial_system queue_front_crowded;
 extern struct trial_system queue_nats_three;
 

@@ -46,6 +46,7 @@ struct user {
 };
 
 static struct user alone = { .porch.trio.name = "front-" };
+static struct user keyed = { .porch.trio.name = "keyed-" };
 static struct user crowded = { .porch.trio.name = "crowd-" };
 
 static struct {
@@ -57,6 +58,8 @@ static struct {
 
 static struct user *of(const struct trial_system *system)
 {
+	if (system == &queue_front_keyed)
+		return &keyed;
 	return system == &queue_front ? &alone : &crowded;
 }
 
@@ -257,6 +260,8 @@ static int front_post(struct trial_system *system, uint64_t sequence)
 	put->output = (struct petal_output){ .queue = PORCH_WORK,
 					     .length = (uint32_t)user->bytes,
 					     .bytes = payload };
+	if (user == &keyed)
+		put->output.key = place + 1;
 	put->call = (struct petal_client_call){
 		.size = sizeof(put->call),
 		.verb = PETAL_CLIENT_FORWARD,
@@ -335,6 +340,16 @@ struct trial_system queue_front = {
 	.levels = 1u << PETAL_LEVEL_MEM2,
 	.ours = true,
 	.remark = "a client with TLS at the primary's front, three petald",
+	.more_cpu_ns = front_cpu_ns,
+	TRIAL_CALLS(front),
+};
+
+struct trial_system queue_front_keyed = {
+	.impl = "petal-keyed",
+	.levels = 1u << PETAL_LEVEL_MEM2,
+	.ours = true,
+	.remark =
+		"the same with a key for each message, so that leases are replicated",
 	.more_cpu_ns = front_cpu_ns,
 	TRIAL_CALLS(front),
 };

@@ -218,6 +218,9 @@ def fronts(sheet: Sheet) -> Lines:
     yield ["C", rate("front", "petal-front"), "a program on the primary's host",
            rate("front", "petal-local"),
            *sheet.cells(judged(SHARE, "at least", 0.5), "front", impl="petal-front", case="w64")]
+    yield ["C, each message with a key", rate("front", "petal-keyed"), "that program, without keys",
+           rate("front", "petal-local"),
+           sheet.cell(SHARE, "front", impl="petal-keyed", case="w64"), "", ""]
     for client, run, ours, title, other, bound in (
         ("C", "front", "petal-front", "NATS JetStream", "nats-r3", 3),
         ("Python", "python", "petalith", "Redis streams", "redis-stream", 3),

@@ -19,6 +19,8 @@ measure() {
 }
 
 measure front w64 petal-front
+grep -q '"impl":"petal-keyed".*"n":[1-9]' "$sandbox/rows" ||
+	fail "expected figures with keys: $(cat "$sandbox/rows")"
 measure sqs w64:mem2 petal-sqs
 measure crowd w1 petal-crowded
 grep -q '; 20 clients wait, with [0-9.]* KiB each' "$sandbox/rows" ||
