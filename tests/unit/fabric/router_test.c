@@ -136,6 +136,85 @@ static void assert_text(const struct petal_channel_message *message,
 	assert_memory_equal(message->bytes, text, message->length);
 }
 
+static void *echo_run(void *server)
+{
+	struct petal_channel_message request;
+
+	while (petal_channel_next(server, &request, WAIT_NS) == 0) {
+		/* The set is usually asleep by the time of the answer. */
+		usleep(2000);
+		petal_channel_answer(server, request.bytes, request.length);
+	}
+	return NULL;
+}
+
+static void assert_ready(struct petal_channel_set *set,
+			 struct petal_channel *channel, const char *text)
+{
+	struct petal_channel_message message;
+	void *ready;
+	int err;
+
+	do {
+		assert_int_equal(petal_channel_set_wait(set, WAIT_NS, &ready),
+				 PETAL_CHANNEL_READABLE);
+		err = petal_channel_next(ready, &message, 0);
+	} while (err == -ETIMEDOUT);
+	assert_ok(err);
+	assert_ptr_equal(ready, channel);
+	assert_text(&message, text);
+}
+
+static void set__runs_the_embedded_router_while_it_waits(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_channel *server =
+		far_open(f, "echo", PETAL_CHANNEL_SERVE, 0);
+	struct petal_channel *feed =
+		far_open(f, "feed", PETAL_CHANNEL_PUBLISH, 0);
+	struct petal_channel *caller =
+		near_open(f, "echo@far", PETAL_CHANNEL_CALL, 0);
+	struct petal_channel *viewer =
+		near_open(f, "feed@far", PETAL_CHANNEL_SUBSCRIBE, 0);
+	pthread_t thread;
+
+	UNTIL(f, petal_channel_peers(feed, 1, 0) == 1);
+	assert_ok(pthread_create(&thread, NULL, echo_run, server));
+	for (uint32_t flags = 0; flags <= PETAL_CHANNEL_SPIN; flags++) {
+		struct petal_channel_set *set;
+		void *ready;
+		uint32_t id;
+
+		assert_ok(petal_channel_set_open(flags, &set));
+		assert_ok(petal_channel_set_add(
+			set, caller, PETAL_CHANNEL_READABLE, caller));
+		assert_ok(petal_channel_set_add(
+			set, viewer, PETAL_CHANNEL_READABLE, viewer));
+		assert_outcome(petal_channel_set_add(
+				       set, feed, PETAL_CHANNEL_WRITABLE, feed),
+			       -EXDEV);
+		for (int i = 0; i < 20; i++) {
+			assert_ok(petal_channel_ask(caller, "ping", 4, 0,
+						    WAIT_NS, &id));
+			assert_ready(set, caller, "ping");
+			assert_ok(petal_channel_send(feed, "news", 4, 0));
+			assert_ready(set, viewer, "news");
+		}
+		assert_outcome(petal_channel_set_wait(set, PETAL_MS(5), &ready),
+			       -ETIMEDOUT);
+		petal_channel_interrupt(viewer);
+		assert_outcome(petal_channel_set_wait(set, WAIT_NS, &ready),
+			       -EINTR);
+		petal_channel_set_close(set);
+	}
+	petal_channel_interrupt(server);
+	pthread_join(thread, NULL);
+	petal_channel_close(viewer);
+	petal_channel_close(caller);
+	petal_channel_close(feed);
+	petal_channel_close(server);
+}
+
 static void
 send__a_full_channel_stops_its_sender_and_no_other_channel(void **state)
 {
@@ -670,6 +749,12 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			batch__sends_the_first_at_once_and_the_rest_together,
 			batching, tear_down),
+		cmocka_unit_test_setup_teardown(
+			set__runs_the_embedded_router_while_it_waits, with_tls,
+			tear_down),
+		cmocka_unit_test_setup_teardown(
+			set__runs_the_embedded_router_while_it_waits, batching,
+			tear_down),
 		BOTH(send__a_full_channel_stops_its_sender_and_no_other_channel),
 		BOTH(send__channels_with_large_messages_get_connections_of_their_own),
 		BOTH(link__a_wrong_frame_gets_a_sentence_and_loses_nothing),
