@@ -67,8 +67,7 @@ extern "C" {
  * The last program that closes a channel removes the files, unless there are unread messages for a
  * receiver. A program that creates a channel also removes such files that killed programs have
  * left. If somebody removes the file of an open channel, new programs cannot reach its programs any
- * more. These get -EIDRM after about a second, and should open the channel again. A writer that
- * pauses after a dense stream may send up to 15 more messages first.
+ * more. These get -EIDRM after about a second, and should open the channel again.
  *
  * Other hosts: a sender, publisher, caller or subscriber may open NAME@NODE, which is the channel
  * NAME of the router NODE (fabric/router.h). Its options and its memory concern only this host.

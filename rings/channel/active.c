@@ -85,6 +85,13 @@ void channel_park(struct petal_channel *channel)
 	channel->misses = 0;
 	if (channel->busy_count <= FEW_WRITERS)
 		return;
+	/* A round outlasts the writers' store buffers, and polls each way after that. */
+	if (channel->round_ticks) {
+		if (petal_waiter_ticks() - channel->round_ticks >=
+		    CHANNEL_SETTLE_TICKS)
+			channel->round_ticks = 0;
+		return;
+	}
 	for (uint32_t i = 0; i < channel->polled_count; i++) {
 		struct channel_way *way = channel->polled[i];
 
@@ -93,6 +100,8 @@ void channel_park(struct petal_channel *channel)
 		if (way->polling == CHANNEL_PARKED)
 			continue;
 		turn += i < channel->turn;
+		if (way->polling == CHANNEL_PARKING)
+			channel->round_ticks = petal_waiter_ticks();
 		channel->polled[count++] = way;
 	}
 	channel->polled_count = count;

@@ -480,8 +480,10 @@ int channel_arena_open(struct petal_channel *channel, uint64_t bytes)
 	arena = calloc(1, sizeof(*arena));
 	if (!arena)
 		return -ENOMEM;
-	if (channel->fixed_bytes)
+	if (channel->fixed_bytes) {
 		bytes = channel->fixed_bytes;
+		channel_prefault(arena, sizeof(*arena));
+	}
 	arena->floor = CHANNEL_ENTRIES_BYTES + bytes < view->bytes
 			       ? CHANNEL_ENTRIES_BYTES + bytes
 			       : view->bytes;

@@ -4,13 +4,17 @@
  * other, but each of them can open a named pipe beside the channel's file. A named pipe stays with
  * its seat, so a writer can keep it open.
  *
- * A ringer executes no fence, so it may miss a sleeper that arms while the message is still in the
- * ringer's store buffer. A sleeper on a futex therefore looks again after a microsecond, after a
- * nap, and at each patrol. It sends no membarrier(2), which would interrupt unrelated programs.
+ * A ringer without a fence may miss a sleeper that arms while the message is still in the ringer's
+ * store buffer. So a sleeper sets is_polled, and from then on the ringers execute a fence. In a
+ * dense stream nobody sleeps on the futex, and a ringer clears the word again.
  *
- * A sleep in epoll cannot begin with a nap. So the sleeper pays once, to set is_polled. From then
- * on, the ringers execute a fence. That one barrier does not reach programs that spin, so the
- * sleeper also waits for their store buffers, and repeats its call once a second in any case.
+ * A sleeper on a futex sends no membarrier(2) when it sets the word, because that would interrupt
+ * unrelated programs. It waits for the store buffers instead, and looks once more. No CPU promises
+ * a time for them, so the first sleep is only a nap, which also covers ringers of release 0.3.0.
+ *
+ * A sleep in epoll cannot begin with a nap, so that sleeper sends one barrier, and the word stays.
+ * The barrier does not reach programs that spin, so the sleeper also waits for their store buffers,
+ * and repeats its call once a second in any case.
  */
 #include "rings/channel/private.h"
 
@@ -24,6 +28,11 @@
 #include "shm/kernel/descriptor.h"
 
 #define BEHIND_REQUESTS 4u
+/* After so many rings in a row without a sleeper, a ringer gives up the fence. */
+#define IDLE_RINGS 256u
+
+/* The word is_polled. Once it is settled, all stores of ringers without a fence are visible. */
+enum { UNFENCED, EPOLL_ASKED, EPOLL_SETTLED, FUTEX_ASKED, FUTEX_SETTLED };
 
 /* The name of a channel contains neither "+" nor "~". */
 static void fifo_path(const struct petal_channel *channel,
@@ -135,7 +144,6 @@ static void pollers_wake(struct petal_channel *channel,
 					 : CHANNEL_WRITERS;
 	int saved = errno;
 
-	petal_fence(PETAL_SEQ_CST(POLL));
 	channel_set_for_each (i, &bell->armed) {
 		/* If this program cannot open the named pipe, another one may. */
 		if (channel_set_drop(&bell->armed, i) &&
@@ -161,15 +169,47 @@ static bool is_urgent(const struct petal_channel *channel)
 	return true;
 }
 
+bool channel_bell_settle(struct channel_bell *bell, uint32_t seen)
+{
+	uint32_t state = petal_load(&bell->is_polled, PETAL_RELAXED);
+	uint64_t begin;
+
+	if (state != UNFENCED && state != FUTEX_ASKED)
+		return false;
+	petal_cas(&bell->is_polled, &state, FUTEX_ASKED, PETAL_RELAXED);
+	begin = petal_waiter_ticks();
+	while (petal_waiter_ticks() - begin < CHANNEL_SETTLE_TICKS) {
+		if (petal_load(&bell->doorbell.sequence, PETAL_RELAXED) != seen)
+			return true;
+		petal_waiter_pause();
+	}
+	state = FUTEX_ASKED;
+	petal_cas(&bell->is_polled, &state, FUTEX_SETTLED, PETAL_RELAXED);
+	return true;
+}
+
+/* Return: whether the ringers have given up the fence, so that all sleepers must ask again. */
+static bool unfence(struct petal_channel *channel, struct channel_bell *bell,
+		    uint32_t state)
+{
+	if (petal_load(&bell->doorbell.armed, PETAL_RELAXED) & 1)
+		channel->idle_rings = 0;
+	return ++channel->idle_rings % IDLE_RINGS == 0 &&
+	       petal_cas(&bell->is_polled, &state, UNFENCED, PETAL_RELAXED);
+}
+
 void channel_wake(struct petal_channel *channel, struct channel_bell *bell,
 		  bool all)
 {
 	bool one = !all && petal_load(&bell->is_pool, PETAL_RELAXED);
+	uint32_t state = petal_load(&bell->is_polled, PETAL_RELAXED);
 
-	/* A reader has fallen asleep, so a fast writer has paused. */
-	channel->ticks = true;
+	if (state >= FUTEX_ASKED && unfence(channel, bell, state))
+		one = false;
+	if (all || state)
+		petal_fence(PETAL_SEQ_CST(POLL));
 	petal_doorbell_ring(&bell->doorbell, one ? 1 : PETAL_DOORBELL_ALL);
-	if (all || petal_load(&bell->is_polled, PETAL_RELAXED))
+	if (all || state)
 		pollers_wake(channel, bell);
 	if (channel->host && !all)
 		channel->host->push(channel->host, is_urgent(channel));
@@ -223,14 +263,15 @@ void channel_fd_want(struct petal_channel *channel)
 	struct channel_bell *bell = channel->bell;
 
 	channel_set_add(&bell->armed, channel->index);
-	/* 1 says that the ringers have been told, and 2 that nobody needs to tell them again. */
-	if (petal_load(&bell->is_polled, PETAL_SEQ_CST(POLL)) != 2) {
-		uint32_t told = 1;
+	if (petal_load(&bell->is_polled, PETAL_SEQ_CST(POLL)) !=
+	    EPOLL_SETTLED) {
+		uint32_t told = EPOLL_ASKED;
 
 		petal_store(&bell->is_polled, told, PETAL_SEQ_CST(POLL));
 		petal_barrier_heavy();
-		channel_pause(CHANNEL_PAUSE_TICKS);
-		petal_cas(&bell->is_polled, &told, 2, PETAL_SEQ_CST(POLL));
+		channel_pause(CHANNEL_SETTLE_TICKS);
+		petal_cas(&bell->is_polled, &told, EPOLL_SETTLED,
+			  PETAL_SEQ_CST(POLL));
 	}
 	petal_fence(PETAL_SEQ_CST(POLL));
 }
@@ -254,7 +295,7 @@ void channel_fd_forget(struct petal_channel *channel, enum channel_side side,
 			: &channel_seat(channel, side, index)->bell;
 
 	channel_set_drop(&bell->armed, index);
-	petal_store(&bell->is_polled, 0, PETAL_SEQ_CST(POLL));
+	petal_store(&bell->is_polled, UNFENCED, PETAL_SEQ_CST(POLL));
 }
 
 void channel_fd_prepare(struct petal_channel *channel)

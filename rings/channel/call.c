@@ -235,7 +235,9 @@ static inline uint64_t publish(struct petal_channel *channel, uint32_t length,
 	channel_count(&channel->seat->bytes, length);
 	/* The next claim reads the word "done" there. */
 	__builtin_prefetch(channel_slot(channel->own, ticket + 1));
-	channel_chores(channel);
+	/* A dead server or a removed file makes a caller wait, and the wait finds them. */
+	if (unlikely(channel->is_due) && channel_arena_is_used(channel))
+		channel_chores(channel);
 	return ticket;
 }
 
@@ -248,6 +250,8 @@ static int buffer_find(struct petal_channel *channel,
 	struct channel_way *way = channel_way(channel, CHANNEL_READERS, server);
 	struct channel_buffer buffer;
 
+	if (way && !way->entries && channel->fixed_bytes)
+		channel_way_map_fixed(channel, way);
 	channel_ref_load(slot->answer, &buffer);
 	answer->length = buffer.length;
 	return way ? channel_way_buffer(channel, way, &buffer, &answer->bytes)
@@ -514,6 +518,19 @@ static void requests_resume(struct petal_channel *channel)
 	}
 }
 
+/* A later server is mapped at its first answer in a buffer. */
+static void servers_map(struct petal_channel *channel)
+{
+	channel_set_for_each (
+		i, &channel_shared(channel)->present[CHANNEL_READERS]) {
+		struct channel_way *way =
+			channel_way(channel, CHANNEL_READERS, i);
+
+		if (way)
+			channel_way_map_fixed(channel, way);
+	}
+}
+
 /* Unless a router resumes, the seat is repaired, and its last owner's requests are cancelled. */
 int channel_caller_open(struct petal_channel *channel)
 {
@@ -549,5 +566,7 @@ int channel_caller_open(struct petal_channel *channel)
 	}
 	if (channel->is_resumed)
 		requests_resume(channel);
+	if (channel->fixed_bytes)
+		servers_map(channel);
 	return channel_arena_open(channel, channel->wish_bytes / 2);
 }

@@ -42,14 +42,13 @@ int petal_channel_send_batch(struct petal_channel *channel,
 					 timeout_ns);
 }
 
-static inline int claim(struct petal_channel *channel, uint32_t length,
-			uint64_t timeout_ns, bool loan, void **ret_bytes)
+/* A claim or a loan of any role but a writer of records. */
+static __attribute__((noinline)) int claim(struct petal_channel *channel,
+					   uint32_t length, uint64_t timeout_ns,
+					   bool loan, void **ret_bytes)
 {
 	int err;
 
-	if (channel->mode == CHANNEL_WRITER)
-		return channel_writer_claim(channel, length, timeout_ns, loan,
-					    ret_bytes);
 	if (channel->mode == CHANNEL_CALLER)
 		err = channel_caller_claim(channel, length, timeout_ns, loan);
 	else if (channel->mode == CHANNEL_SERVER)
@@ -68,12 +67,18 @@ CHANNEL_HOT int petal_channel_claim(struct petal_channel *channel,
 				    uint32_t length, uint64_t timeout_ns,
 				    void **ret_bytes)
 {
+	if (likely(channel->mode == CHANNEL_WRITER))
+		return channel_writer_claim(channel, length, timeout_ns,
+					    ret_bytes);
 	return claim(channel, length, timeout_ns, false, ret_bytes);
 }
 
 int petal_channel_loan(struct petal_channel *channel, uint32_t length,
 		       uint64_t timeout_ns, void **ret_bytes)
 {
+	if (channel->mode == CHANNEL_WRITER)
+		return channel_writer_loan(channel, length, timeout_ns,
+					   ret_bytes);
 	return channel->mode == CHANNEL_OLD
 		       ? -PETAL_EVERSION
 		       : claim(channel, length, timeout_ns, true, ret_bytes);

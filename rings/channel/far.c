@@ -90,16 +90,16 @@ static void seat_begin(struct petal_channel *channel)
 	}
 }
 
-/*
- * Moves a cursor back to the first record that may be younger than @age_ns. A fast writer reads the
- * clock only for every few records, so the last ones with a stale time may follow a long pause.
- */
+/* A fast writer of release 0.3.0 notes no time. So many of its records may follow a long pause. */
+#define UNTIMED_MAX 16u
+
+/* Moves a cursor back to the first record that may be younger than @age_ns. */
 static void way_seek(struct petal_channel *channel, struct channel_way *way,
 		     uint64_t age_ns)
 {
 	uint64_t start = way->pos, now_ns = shared_now_ns(channel);
-	uint64_t positions[CHANNEL_TICK_EACH], count = 0, first;
-	uint32_t numbers[CHANNEL_TICK_EACH];
+	uint64_t positions[UNTIMED_MAX], count = 0, first;
+	uint32_t numbers[UNTIMED_MAX];
 	struct channel_found found;
 
 	if (channel_way_map(channel, way))
@@ -114,20 +114,18 @@ static void way_seek(struct petal_channel *channel, struct channel_way *way,
 			continue;
 		if (err)
 			break;
-		positions[count % CHANNEL_TICK_EACH] = way->pos;
-		numbers[count++ % CHANNEL_TICK_EACH] = found.number;
+		positions[count % UNTIMED_MAX] = way->pos;
+		numbers[count++ % UNTIMED_MAX] = found.number;
 		has_time = found.stamp >> CHANNEL_STAMP_TIME != 0;
 		if (has_time && channel_age_ns(found.stamp, now_ns) < age_ns)
 			break;
-		if (has_time && (!channel_seat_is_described(way->seat) ||
-				 CHANNEL_STAMP_WEIGHT(found.stamp) ||
-				 !(found.stamp & CHANNEL_STAMP_STALE)))
+		if (has_time)
 			count = 0;
 		way->pos = found.end;
 	}
 	if (count == 0)
 		return;
-	first = count < CHANNEL_TICK_EACH ? 0 : count % CHANNEL_TICK_EACH;
+	first = count < UNTIMED_MAX ? 0 : count % UNTIMED_MAX;
 	petal_store(&way->cursor->first,
 		    channel_number_near(petal_load(&way->seat->count,
 						   PETAL_RELAXED),

@@ -271,8 +271,6 @@ struct channel_table {
 /* A stamp: | time in ns, 52 bits | weight, 8 bits | flags, 4 bits |. Weight 0: a coarse time. */
 #define CHANNEL_STAMP_TIME 12
 #define CHANNEL_STAMP_WEIGHT(stamp) ((uint32_t)((stamp) >> 4 & 255))
-/* With weight 0, in a described seat: the message may be much younger than its time. */
-#define CHANNEL_STAMP_STALE (UINT64_C(1) << CHANNEL_STAMP_TIME)
 #define CHANNEL_FLAGS UINT64_C(15)
 #define CHANNEL_RECORD UINT64_C(1)
 #define CHANNEL_PADDING UINT64_C(2)

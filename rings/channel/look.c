@@ -210,13 +210,6 @@ static uint64_t full_ns(const struct look *look,
 
 /* ---- rings ---- */
 
-static bool has_time(const struct channel_seat *writer, uint64_t stamp)
-{
-	return stamp >> CHANNEL_STAMP_TIME &&
-	       (CHANNEL_STAMP_WEIGHT(stamp) || !(stamp & CHANNEL_STAMP_STALE) ||
-		!channel_seat_is_described(writer));
-}
-
 /* Return: the number of a writer's messages from a position on. */
 static uint64_t records_count(struct look *look,
 			      const struct channel_seat *seat, uint64_t pos,
@@ -225,10 +218,9 @@ static uint64_t records_count(struct look *look,
 	uint64_t area = word(&seat->area), bytes = UINT64_C(1) << (area & 63),
 		 count = 0;
 	uint64_t tail = channel_tail_pos(word(&seat->tail));
-	uint64_t stale = 0, stales = 0;
 	struct channel_record record;
 
-	/* A fast writer notes the time only in its samples. */
+	/* A fast writer of release 0.3.0 may note the time only in its samples. */
 	for (int i = 0;
 	     i < 258 && pos < tail && !(count && (!ret_age_ns || *ret_age_ns));
 	     i++) {
@@ -247,17 +239,11 @@ static uint64_t records_count(struct look *look,
 		if (!stamp ||
 		    count > (tail - pos) / sizeof(record) + (uint64_t)i + 1)
 			return 0;
-		if (ret_age_ns && has_time(seat, stamp))
+		if (ret_age_ns && stamp >> CHANNEL_STAMP_TIME)
 			*ret_age_ns = channel_age_ns(stamp, look->now_ns) + 1;
-		else if (stamp >> CHANNEL_STAMP_TIME &&
-			 ++stales > CHANNEL_TICK_EACH)
-			stale = stamp;
 		pos += channel_extent(
 			petal_load(&record.length, PETAL_RELAXED));
 	}
-	/* A writer that had paused would have noticed that within so many messages. */
-	if (ret_age_ns && !*ret_age_ns && stale)
-		*ret_age_ns = channel_age_ns(stale, look->now_ns) + 1;
 	return count;
 }
 
@@ -273,10 +259,7 @@ static void hands_add(struct look *look)
 		    channel_area_fetch(look->channel,
 				       word(&seat->area) & ~UINT64_C(63),
 				       &stamp, sizeof(stamp)) == 0 &&
-		    has_time(channel_seat(
-				     look->channel, CHANNEL_WRITERS,
-				     CHANNEL_HAND_WRITER(word(&seat->hand))),
-			     word(&stamp)))
+		    word(&stamp) >> CHANNEL_STAMP_TIME)
 			raise_to(&look->snapshot->state.unfinished_ns,
 				 channel_age_ns(word(&stamp), look->now_ns) +
 					 1);

@@ -55,6 +55,9 @@
 /* The linker puts these functions together, so that a rare message touches few pages of code. */
 #define CHANNEL_HOT __attribute__((hot))
 
+/* A longer message with an alignment lies in a buffer. */
+#define CHANNEL_BOUNCE_BYTES 65536u
+
 #define CHANNEL_NONE UINT32_MAX
 /* How often a program looks for dead programs, and whether its file is removed. */
 #define CHANNEL_PATROL_NS PETAL_MS(500)
@@ -179,10 +182,9 @@ struct petal_channel {
 	bool is_full;    /* the seat says that this writer waits */
 	bool is_removed; /* the file has no name any more */
 	bool has_orphans;
-	bool ticks;     /* a claim reads the coarse clock */
 	bool was_rung;  /* channel_fd_arm() has read a byte */
 	bool is_routed; /* a router has opened the channel: see channel_wait() */
-	bool is_due;    /* a part of the patrol should follow this message */
+	bool is_due;    /* chores should follow this message */
 	bool is_held;   /* a look has left a record behind older ones */
 	/* The low bits that are zero in a received and in a claimed address; 0: the usual four. */
 	uint32_t read_mask;
@@ -195,26 +197,33 @@ struct petal_channel {
 	struct channel_seat *seat;
 	struct channel_bell *bell; /* on which this program sleeps */
 	struct channel_way *own;
-	struct channel_hand hand;
 	struct channel_claim claim;
+
+	/* The rest of what a writer's short path needs, in the same cache lines. */
+	struct channel_record *quick; /* the next record */
+	uintptr_t quick_end;  /* of the addresses that it may fill; 0: none */
+	uint32_t quick_bytes; /* the largest extent */
+	uint32_t countdown;   /* messages until the next sample */
+	uint64_t stamp;      /* of a message that is no sample, without flags */
+	uint64_t read_ticks; /* when the writer last read the coarse clock */
+	uint64_t count;      /* as in the seat */
+
+	struct channel_hand hand;
 	struct petal_waiter waiter;
 	uint64_t budget_ticks; /* the longest spin of the waiter */
 	uint32_t sleeps;       /* waits in a row that have ended in a sleep */
+	uint32_t idle_rings; /* in a row, with a fence but without a sleeper */
 	struct petal_pace pace;
-	uint64_t count; /* as in the seat */
 
 	/* A writer of records. */
 	uint64_t head; /* the oldest record that is left, or not finished */
 	uint64_t gate; /* no reader needs the records before this position */
 	uint64_t slowest_pos; /* all subscribers have come so far */
 	uint32_t slowest;
+	uint64_t owned_pos; /* the end of the short path when it was last opened */
 	uint64_t refused_bytes; /* a size to which the ring could not grow */
 	uint32_t wish_changes; /* the word "changes" when no subscriber wanted more */
 	uint32_t small_bytes; /* the largest extent of a message in the ring */
-	uint32_t quick_bytes; /* the largest extent for the short path */
-	struct channel_record
-		*quick;      /* the next record, if quick_left is not 0 */
-	uint64_t quick_left; /* bytes that the short path may fill */
 	uint32_t history;
 	bool is_first; /* the next record gets CHANNEL_FIRST */
 	bool wants_space; /* a claim has timed out: the next two fields describe it */
@@ -225,10 +234,8 @@ struct petal_channel {
 	/* Times; those in shared memory are less by clock_offset_ns. */
 	uint64_t clock_offset_ns;
 	uint64_t coarse_ns; /* shared time of the present message; 0: not known */
-	uint64_t stamp;     /* of a message that is no sample, without flags */
 	uint64_t sample_ns;
-	uint32_t stride; /* from one sample to the next */
-	uint32_t countdown;
+	uint32_t stride;    /* from one sample to the next */
 	uint32_t weight;    /* of the next sample */
 	uint64_t patrol_ns; /* the next patrol */
 	uint64_t patrol_count;
@@ -247,7 +254,8 @@ struct petal_channel {
 	uint32_t parkings_seen;
 	uint32_t misses; /* empty visits in this round */
 	uint32_t polled_count;
-	uint32_t turn; /* in "polled" */
+	uint32_t turn;        /* in "polled" */
+	uint64_t round_ticks; /* when a way began to park; 0: long ago */
 	uint64_t unpark_ns; /* when a reader that never waits polls all writers again */
 	uint64_t servers_seen; /* a digest of the servers at the last survey */
 	struct channel_way *last; /* of the last message */
@@ -403,6 +411,12 @@ static inline void *channel_payload_new(uint32_t mask, uint64_t bytes)
 	return aligned_alloc(alignment, channel_round_up(bytes + 1, alignment));
 }
 
+/* Takes the page faults of new private memory now. The compiler would drop a memset(). */
+static inline void channel_prefault(void *start, size_t bytes)
+{
+	explicit_bzero(start, bytes);
+}
+
 /* Adds to a counter that only this program writes. */
 static inline void channel_count(struct petal_u64 *counter, uint64_t more)
 {
@@ -524,6 +538,8 @@ static inline uint64_t channel_coarse_ns(void)
 
 /* A few microseconds. */
 #define CHANNEL_PAUSE_TICKS 16384u
+/* About 25 us. A store may stay in the store buffer of another CPU for more than 1 us. */
+#define CHANNEL_SETTLE_TICKS 65536u
 
 /* A pause in which the other side cannot go around this ring. */
 static inline uint64_t channel_pause_max(const struct channel_way *way)
@@ -657,10 +673,12 @@ void channel_memory_close(struct petal_channel *channel);
 
 void channel_wake(struct petal_channel *channel, struct channel_bell *bell,
 		  bool all);
+/* Makes the ringers execute a fence. Return: whether that was news, so the caller looks again. */
+bool channel_bell_settle(struct channel_bell *bell, uint32_t seen);
 
 static inline bool channel_bell_is_wanted(const struct channel_bell *bell)
 {
-	/* [WAKE] No fence: a sleeper that this load misses looks again after its nap. */
+	/* [WAKE] No fence, unless a sleeper has asked for one by is_polled. */
 	petal_compiler_fence(PETAL_SEQ_CST(WAKE));
 	return (petal_load(&bell->doorbell.armed, PETAL_RELAXED) & 1) |
 	       petal_load(&bell->is_polled, PETAL_RELAXED);
@@ -871,11 +889,12 @@ static inline void channel_notify(struct petal_channel *channel)
 {
 	struct channel_shared *shared = channel_shared(channel);
 	struct petal_u64 *word = &shared->active.words[channel->index / 64];
-	uint64_t bit = UINT64_C(1) << channel->index % 64;
 
 	petal_compiler_fence(PETAL_SEQ_CST(WAKE));
-	if (unlikely(!(petal_load(word, PETAL_RELAXED) & bit))) {
-		petal_or(word, bit, PETAL_RELAXED);
+	if (unlikely(!(petal_load(word, PETAL_RELAXED) >> channel->index % 64 &
+		       1))) {
+		petal_or(word, UINT64_C(1) << channel->index % 64,
+			 PETAL_RELAXED);
 		petal_add(&shared->activity, 1, PETAL_RELEASE(ACTIVE));
 	}
 	channel_ring(channel, &shared->news);
@@ -956,10 +975,6 @@ static inline void channel_tick(struct petal_channel *channel)
 		channel_tick_note(channel, now_ns);
 }
 
-/* A fast writer reads the clock for one of so many messages. */
-#define CHANNEL_TICK_EACH 16u
-/* Finds out whether a fast writer has slowed down. */
-void channel_tick_fast(struct petal_channel *channel);
 /* The members of a busy pool never wait, and must still find a dead one. */
 void channel_pool_tick(struct petal_channel *channel);
 uint64_t channel_sample(struct petal_channel *channel);
@@ -1041,7 +1056,9 @@ int channel_writer_open(struct petal_channel *channel);
 /* Leaves numbers out, so that subscribers count them as lost. */
 void channel_writer_skip(struct petal_channel *channel, uint64_t count);
 int channel_writer_claim(struct petal_channel *channel, uint32_t length,
-			 uint64_t timeout_ns, bool loan, void **ret_bytes);
+			 uint64_t timeout_ns, void **ret_bytes);
+int channel_writer_loan(struct petal_channel *channel, uint32_t length,
+			uint64_t timeout_ns, void **ret_bytes);
 void channel_writer_publish(struct petal_channel *channel, uint32_t length);
 int channel_writer_send(struct petal_channel *channel, const void *bytes,
 			uint32_t length, uint64_t timeout_ns);
@@ -1143,6 +1160,8 @@ void channel_server_finish(struct petal_channel *channel);
 
 /* ---- align.c ---- */
 
+/* Allocates the copy for the record at the start of a ring in advance. */
+int channel_align_prepare(struct petal_channel *channel);
 /* Replaces the payload of the last message by a copy, unless it is aligned. */
 int channel_align(struct petal_channel *channel,
 		  struct petal_channel_message *message);

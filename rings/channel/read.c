@@ -17,7 +17,7 @@
 /* A reader with so many empty looks in one tick of the clock omits it from the next FREE_LOOKS. */
 #define BUSY_LOOKS 16u
 #define FREE_LOOKS 7u
-/* The open prepares a copy of at most this size. A longer message enlarges it. */
+/* Without fixed memory, the open prepares a copy of at most this size, which may grow. */
 #define COPY_BYTES_MAX (UINT64_C(1) << 20)
 
 struct channel_keep {
@@ -374,9 +374,12 @@ static int broadcast_visit(struct petal_channel *channel,
 static int subscriber_open(struct petal_channel *channel)
 {
 	uint64_t bytes = channel->wish_bytes / 4;
-	int err = copy_fit(channel,
-			   (uint32_t)(bytes < COPY_BYTES_MAX ? bytes
-							     : COPY_BYTES_MAX));
+	int err = copy_fit(
+		channel,
+		(uint32_t)(bytes < COPY_BYTES_MAX ||
+					   channel->flags & PETAL_CHANNEL_FIXED
+				   ? bytes
+				   : COPY_BYTES_MAX));
 
 	if (err)
 		return err;
@@ -485,7 +488,7 @@ receive_plain(struct petal_channel *channel, struct channel_way *way,
 	uint64_t stamp = petal_load(&record->stamp, PETAL_ACQUIRE(FILL));
 	struct channel_found found = { .payload = record + 1 };
 
-	if (stamp % (1u << CHANNEL_STAMP_TIME) != CHANNEL_RECORD)
+	if (unlikely(stamp % (1u << CHANNEL_STAMP_TIME) != CHANNEL_RECORD))
 		return false;
 	found.length = petal_load(&record->length, PETAL_RELAXED);
 	found.end = pos + channel_extent(found.length);
@@ -505,11 +508,18 @@ static inline void lone_watch(struct petal_channel *channel)
 	const struct channel_record *record =
 		channel_record_at(channel->lone, channel->lone->pos);
 
-	for (int i = 0;
-	     i < WATCH_LOOKS && !petal_load(&record->stamp, PETAL_RELAXED) &&
-	     !channel_has_activity(channel);
-	     i++)
+	/* A rare message should find in the cache all that its delivery touches. */
+	__builtin_prefetch(&channel->lone->seat->hand);
+	__builtin_prefetch(&channel->seat->count);
+	__builtin_prefetch(&channel->hand);
+	for (int i = 0; i < WATCH_LOOKS; i++) {
+		/* The payload's second line then travels together with the first. */
+		__builtin_prefetch(record + 4);
+		if (petal_load(&record->stamp, PETAL_RELAXED) ||
+		    channel_has_activity(channel))
+			break;
 		petal_waiter_pause();
+	}
 	__builtin_prefetch(record + 4);
 }
 
@@ -532,9 +542,9 @@ CHANNEL_HOT int channel_reader_next(struct petal_channel *channel,
 			lone_watch(channel);
 			/* These looks count towards the next reading of the clock. */
 			wait.looks |= WATCH_LOOKS / 2 - 1;
-			if (channel->mode == CHANNEL_RECEIVER &&
-			    receive_plain(channel, channel->lone,
-					  ret_message)) {
+			if (likely(channel->mode == CHANNEL_RECEIVER &&
+				   receive_plain(channel, channel->lone,
+						 ret_message))) {
 				channel->pace.counted = channel->count - 1;
 				return 0;
 			}
@@ -564,27 +574,28 @@ next_none(struct petal_channel *channel,
 	return -ETIMEDOUT;
 }
 
-static __attribute__((noinline, hot)) int
+/* A receiver waits for a message, or has one to finish. */
+static inline __attribute__((always_inline)) int
 next_plain(struct petal_channel *channel,
 	   struct petal_channel_message *ret_message, uint64_t timeout_ns)
 {
 	struct channel_way *way = channel->lone;
+	struct channel_seat *seat = way->seat;
 
-	if (channel->hand.way) {
-		if (unlikely(channel->hand.way != way ||
-			     channel->hand.seat != CHANNEL_NONE))
-			return channel_reader_next(channel, ret_message,
-						   timeout_ns);
-		petal_store(&way->seat->taken, CHANNEL_TAKEN(way->pos, 0),
+	if (likely(channel->hand.way == way &&
+		   channel->hand.seat == CHANNEL_NONE)) {
+		petal_store(&seat->taken, CHANNEL_TAKEN(way->pos, 0),
 			    PETAL_RELEASE(DRAIN));
 		/* The long path finishes the message once more, and wakes the sender. */
-		if (unlikely(channel_bell_is_wanted(&way->seat->bell)))
+		if (unlikely(channel_bell_is_wanted(&seat->bell)))
 			return channel_reader_next(channel, ret_message,
 						   timeout_ns);
+	} else if (channel->hand.way) {
+		return channel_reader_next(channel, ret_message, timeout_ns);
 	}
-	return receive_plain(channel, way, ret_message)
-		       ? 0
-		       : channel_reader_next(channel, ret_message, timeout_ns);
+	if (unlikely(!receive_plain(channel, way, ret_message)))
+		return channel_reader_next(channel, ret_message, timeout_ns);
+	return 0;
 }
 
 CHANNEL_HOT int
@@ -592,16 +603,16 @@ channel_reader_next_lone(struct petal_channel *channel,
 			 struct petal_channel_message *ret_message,
 			 uint64_t timeout_ns)
 {
-	if (!is_lone(channel))
+	if (unlikely(!is_lone(channel)))
 		return channel_reader_next(channel, ret_message, timeout_ns);
-	if (!timeout_ns && !channel->hand.way &&
+	if (unlikely(!channel->hand.way) && !timeout_ns &&
 	    is_empty(channel->lone, channel->lone->pos)) {
 		if (!channel->free_looks)
 			return next_none(channel, ret_message);
 		channel->free_looks--;
 		return -ETIMEDOUT;
 	}
-	return channel->mode == CHANNEL_RECEIVER
+	return likely(channel->mode == CHANNEL_RECEIVER)
 		       ? next_plain(channel, ret_message, timeout_ns)
 		       : channel_reader_next(channel, ret_message, timeout_ns);
 }

@@ -252,7 +252,7 @@ void channel_removal_check(struct petal_channel *channel)
 {
 	channel->is_removed = channel_file_is_removed(channel);
 	if (channel->is_removed)
-		channel->quick_left = 0;
+		channel->quick_end = 0;
 }
 
 static void patrol_begin(struct petal_channel *channel, uint64_t now_ns)

@@ -230,8 +230,12 @@ static int role_open(struct petal_channel *channel)
 		return channel_writer_open(channel);
 	if (channel->mode == CHANNEL_CALLER)
 		return channel_caller_open(channel);
-	return channel->mode == CHANNEL_SERVER ? channel_server_open(channel)
-					       : channel_reader_open(channel);
+	if (channel->mode == CHANNEL_SERVER)
+		return channel_server_open(channel);
+	if (channel->flags & PETAL_CHANNEL_FIXED && channel->read_mask &&
+	    channel_align_prepare(channel))
+		return -ENOMEM;
+	return channel_reader_open(channel);
 }
 
 static int sit(struct petal_channel *channel, uint32_t index)
@@ -280,7 +284,6 @@ int channel_seat_take(struct petal_channel *channel)
 	channel->budget_ticks = channel->waiter.budget_ticks;
 	channel->clock_offset_ns = channel_clock_offset_ns();
 	channel->stride = channel->countdown = channel->weight = 1;
-	channel->ticks = true;
 	err = channel->key ? kept_lock(channel, &index) : -ENOENT;
 	if (err == -ENOENT) {
 		channel_repair_dead(channel);

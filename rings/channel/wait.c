@@ -22,8 +22,6 @@
 /* A sample delays its message by two clock readings. So a writer that spins takes fewer. */
 #define SPIN_STRIDE_MIN 127u
 
-/* A writer that does not spin counts as fast if its messages are so close. */
-#define DENSE_NS UINT64_C(200)
 #define OVERDUE_NS PETAL_MS(50)
 
 /* ---- waiting ---- */
@@ -36,9 +34,11 @@ static int wait_sleep(struct petal_channel *channel, struct channel_wait *wait)
 	petal_fence(PETAL_SEQ_CST(POLL));
 	if (channel_is_interrupted(channel))
 		return -EINTR;
+	wait->is_armed = false;
+	if (channel_bell_settle(channel->bell, wait->seen))
+		return 0;
 	outcome = petal_doorbell_wait(&channel->bell->doorbell, wait->seen,
 				      wait->until_ns);
-	wait->is_armed = false;
 	wait->has_slept = true;
 	return outcome < 0 ? outcome : 0;
 }
@@ -243,8 +243,7 @@ static inline void stamp_set(struct petal_channel *channel)
 
 	if (channel->coarse_ns > ns)
 		ns = channel->coarse_ns;
-	channel->stamp = (ns << CHANNEL_STAMP_TIME & ~CHANNEL_STAMP_STALE) |
-			 (channel->coarse_ns ? 0 : CHANNEL_STAMP_STALE);
+	channel->stamp = ns << CHANNEL_STAMP_TIME;
 }
 
 CHANNEL_HOT void channel_tick_note(struct petal_channel *channel,
@@ -260,19 +259,9 @@ CHANNEL_HOT void channel_tick_note(struct petal_channel *channel,
 	stamp_set(channel);
 	channel->is_due = now_ns >= channel->patrol_ns || channel->patrol_left;
 	/* After a long pause, the message must not vanish in a file that was removed meanwhile. */
-	if (unlikely(now_ns >= channel->patrol_ns + CHANNEL_PATROL_NS))
+	if (unlikely(now_ns >= channel->patrol_ns + CHANNEL_PATROL_NS) &&
+	    channel->mode == CHANNEL_WRITER)
 		channel_removal_check(channel);
-}
-
-void channel_tick_fast(struct petal_channel *channel)
-{
-	uint64_t now_ns = channel_coarse_ns();
-
-	if (now_ns < channel->sample_ns + 20 * SAMPLE_NS)
-		return;
-	channel->ticks = true;
-	channel->coarse_ns = channel->sample_ns - channel->clock_offset_ns;
-	channel_tick_note(channel, now_ns);
 }
 
 void channel_pool_tick(struct petal_channel *channel)
@@ -293,9 +282,6 @@ uint64_t channel_sample(struct petal_channel *channel)
 		 since_ns = now_ns - channel->sample_ns;
 	uint64_t flags = (uint64_t)channel->weight << 4 |
 			 (channel->is_first ? CHANNEL_FIRST : 0);
-	bool is_slow =
-		since_ns >
-		channel->weight * (channel->spin ? SAMPLE_NS / 2 : DENSE_NS);
 
 	channel->is_first = false;
 	if (since_ns < SAMPLE_NS / 2 && channel->stride < STRIDE_MAX)
@@ -307,11 +293,6 @@ uint64_t channel_sample(struct petal_channel *channel)
 		channel->weight = SPIN_STRIDE_MIN;
 	channel->countdown = channel->weight;
 	channel->sample_ns = now_ns;
-	/* A fast writer seldom reads the clock between its samples, unless its patrol is due. */
-	channel->ticks = is_slow || channel->patrol_left ||
-			 now_ns >= channel->patrol_ns || channel->is_removed;
-	if (!channel->ticks)
-		channel->coarse_ns = 0;
 	stamp_set(channel);
 	return (now_ns - channel->clock_offset_ns) << CHANNEL_STAMP_TIME |
 	       flags;

@@ -11,13 +11,19 @@
 #define HEAD_STEP UINT64_C(4096)
 /* Senders that follow each other in a seat may leave so many rings of unread messages. */
 #define INHERITED_MAX 64u
-/* A longer message with an alignment lies in a buffer. */
-#define BOUNCE_BYTES 65536u
 /* Besides its history, a ring holds a claim and padding, and gives up whole records. */
 #define HISTORY_SPARE 4u
 
 /* A writer asks for the cache lines so far ahead, which readers had one lap ago. */
 #define AHEAD_BYTES 2048u
+
+/*
+ * Each claim must notice a pause, after which the file may be gone. The CPU's counter shows one
+ * without a cache miss. A message uses a reading of the clock that is up to a few milliseconds old,
+ * and renews a reading above a few hundred microseconds after it has left.
+ */
+#define FRESH_TICKS (UINT64_C(1) << 23)
+#define RENEW_TICKS (UINT64_C(1) << 20)
 
 /* GCC would turn __builtin_prefetch() into a prefetch for reading. */
 static inline void line_own(const void *address)
@@ -38,8 +44,8 @@ static void limits_set(struct petal_channel *channel)
 
 	if (channel->history)
 		bytes = (ring - ring / 8) / (channel->history + HISTORY_SPARE);
-	if (channel->claim_mask && bytes > BOUNCE_BYTES)
-		bytes = BOUNCE_BYTES;
+	if (channel->claim_mask && bytes > CHANNEL_BOUNCE_BYTES)
+		bytes = CHANNEL_BOUNCE_BYTES;
 	channel->small_bytes = bytes > channel->claim_mask
 				       ? (uint32_t)bytes - channel->claim_mask
 				       : 0;
@@ -211,7 +217,7 @@ static inline void *record_claim(struct petal_channel *channel, uint32_t length,
 static inline int claim_try(struct petal_channel *channel, uint32_t length,
 			    bool loan)
 {
-	channel->quick_left = 0;
+	channel->quick_end = 0;
 	if (unlikely(loan || channel_extent(length) > channel->small_bytes)) {
 		if (length > PETAL_CHANNEL_LENGTH_MAX)
 			return -EMSGSIZE;
@@ -281,7 +287,7 @@ static __attribute__((noinline)) int claim_any(struct petal_channel *channel,
 	int err;
 
 	channel_claim_drop(channel);
-	channel->quick_left = 0;
+	channel->quick_end = 0;
 	if (is_too_long(channel, length))
 		return -EMSGSIZE;
 	if (channel->is_removed)
@@ -299,39 +305,53 @@ static __attribute__((noinline)) int claim_any(struct petal_channel *channel,
 	return err;
 }
 
-/* Whether a record needs neither a buffer, nor padding, nor a look at the readers. */
-static inline bool is_quick(const struct petal_channel *channel,
-			    uint32_t length)
+static inline void clock_read(struct petal_channel *channel)
+{
+#if defined(__x86_64__)
+	channel->read_ticks = petal_waiter_ticks();
+#endif
+	channel_tick(channel);
+}
+
+static inline bool is_fresh(struct petal_channel *channel)
+{
+#if defined(__x86_64__)
+	uint64_t age = petal_waiter_ticks() - channel->read_ticks;
+
+	if (likely(age < RENEW_TICKS))
+		return true;
+	channel->is_due = true;
+	return age < FRESH_TICKS;
+#else
+	channel_tick(channel);
+	return true;
+#endif
+}
+
+/* Claims a record if it needs neither a buffer, nor padding, nor a look at the readers. */
+static inline bool claim_quick(struct petal_channel *channel, uint32_t length,
+			       void **ret_bytes)
 {
 	uint64_t extent = channel_extent(length);
 
-	return extent <= channel->quick_bytes && extent < channel->quick_left;
-}
-
-static inline void *claim_quick(struct petal_channel *channel, uint32_t length)
-{
-	void *bytes = channel->quick + 1;
-
-	channel->claim.bytes = bytes;
+	if (unlikely(extent > channel->quick_bytes ||
+		     (uintptr_t)channel->quick + extent >= channel->quick_end))
+		return false;
 	channel->claim.length = length;
-	return bytes;
+	*ret_bytes = channel->claim.bytes = channel->quick + 1;
+	return true;
 }
 
 static __attribute__((noinline, hot)) int claim(struct petal_channel *channel,
 						uint32_t length,
-						uint64_t timeout_ns, bool loan,
-						void **ret_bytes)
+						uint64_t timeout_ns,
+						void **ret_bytes, bool loan)
 {
 	int err;
 
-	if (channel->ticks)
-		channel_tick(channel);
-	else if (channel->countdown % CHANNEL_TICK_EACH == 0)
-		channel_tick_fast(channel);
-	if (likely(!loan && is_quick(channel, length))) {
-		*ret_bytes = claim_quick(channel, length);
+	clock_read(channel);
+	if (likely(!loan && claim_quick(channel, length, ret_bytes)))
 		return 0;
-	}
 	err = claim_any(channel, length, timeout_ns, loan);
 	if (!err)
 		*ret_bytes = channel->claim.bytes;
@@ -340,14 +360,18 @@ static __attribute__((noinline, hot)) int claim(struct petal_channel *channel,
 
 CHANNEL_HOT int channel_writer_claim(struct petal_channel *channel,
 				     uint32_t length, uint64_t timeout_ns,
-				     bool loan, void **ret_bytes)
+				     void **ret_bytes)
 {
-	if (loan || channel->ticks ||
-	    channel->countdown % CHANNEL_TICK_EACH == 0 ||
-	    !is_quick(channel, length))
-		return claim(channel, length, timeout_ns, loan, ret_bytes);
-	*ret_bytes = claim_quick(channel, length);
-	return 0;
+	if (likely(is_fresh(channel) &&
+		   claim_quick(channel, length, ret_bytes)))
+		return 0;
+	return claim(channel, length, timeout_ns, ret_bytes, false);
+}
+
+int channel_writer_loan(struct petal_channel *channel, uint32_t length,
+			uint64_t timeout_ns, void **ret_bytes)
+{
+	return claim(channel, length, timeout_ns, ret_bytes, true);
 }
 
 bool channel_writer_is_ready(struct petal_channel *channel)
@@ -427,7 +451,25 @@ static void quick_open(struct petal_channel *channel)
 		left = channel_to_end(own, own->pos);
 	channel->claim.padding = 0;
 	channel->quick = channel_record_at(own, own->pos);
-	channel->quick_left = channel->is_removed ? 0 : left;
+	channel->quick_end =
+		channel->is_removed ? 0 : (uintptr_t)channel->quick + left;
+	if (channel->owned_pos == own->pos + left)
+		return;
+	/* No earlier record has asked for the first lines of new space. */
+	channel->owned_pos = own->pos + left;
+	for (uint64_t at = 128; at < left && at < AHEAD_BYTES; at += 64)
+		line_own((uint8_t *)channel->quick + at);
+}
+
+/* Does everything that can wait until the message has left. */
+static __attribute__((noinline, hot)) void
+publish_end(struct petal_channel *channel)
+{
+	channel_notify(channel);
+	if (!channel->is_due)
+		return;
+	clock_read(channel);
+	channel_chores(channel);
 }
 
 static __attribute__((noinline)) void publish_any(struct petal_channel *channel,
@@ -435,8 +477,7 @@ static __attribute__((noinline)) void publish_any(struct petal_channel *channel,
 {
 	append(channel, length);
 	quick_open(channel);
-	channel_notify(channel);
-	channel_chores(channel);
+	publish_end(channel);
 }
 
 /* Publishes a plain record, which has @left bytes of the short path before it. */
@@ -448,7 +489,7 @@ static inline void record_show(struct channel_record *record, uint32_t length,
 	petal_store(&record->length, length, PETAL_RELAXED);
 	petal_store(&record->number, (uint32_t)number, PETAL_RELAXED);
 	petal_store(&record->stamp, stamp, PETAL_RELEASE(FILL));
-	if (left > AHEAD_BYTES + 128u) {
+	if (likely(left > AHEAD_BYTES + 128u)) {
 		line_own((uint8_t *)record + AHEAD_BYTES);
 		line_own((uint8_t *)record + AHEAD_BYTES + 64);
 	}
@@ -458,26 +499,25 @@ CHANNEL_HOT void channel_writer_publish(struct petal_channel *channel,
 					uint32_t length)
 {
 	struct channel_record *record = channel->quick;
-	struct channel_seat *seat = channel->seat;
-	struct channel_way *own = channel->own;
-	uint64_t extent = channel_extent(length), end = own->pos + extent;
-	uint64_t left = channel->quick_left, count = channel->count + 1;
+	uint64_t extent = channel_extent(length);
 
-	if (unlikely(!left || channel->countdown == 1 || channel->is_due)) {
+	if (unlikely(!channel->quick_end || channel->countdown == 1)) {
 		publish_any(channel, length);
 		return;
 	}
-	record_show(record, length, count - 1, channel->stamp | CHANNEL_RECORD,
-		    left);
 	channel->countdown--;
+	record_show(record, length, channel->count,
+		    channel->stamp | CHANNEL_RECORD,
+		    channel->quick_end - (uintptr_t)record);
 	channel->quick = record + extent / sizeof(*record);
-	channel->quick_left = left - extent;
-	channel->count = count;
 	channel->claim.bytes = NULL;
-	own->pos = end;
-	channel_count(&seat->bytes, length);
-	tail_show(seat, end, count);
-	channel_notify(channel);
+	channel_count(&channel->seat->bytes, length);
+	channel->own->pos += extent;
+	tail_show(channel->seat, channel->own->pos, ++channel->count);
+	if (unlikely(channel->is_due))
+		publish_end(channel);
+	else
+		channel_notify(channel);
 }
 
 CHANNEL_HOT int channel_writer_send(struct petal_channel *channel,
@@ -486,7 +526,8 @@ CHANNEL_HOT int channel_writer_send(struct petal_channel *channel,
 {
 	if (!channel_is_claimed(channel, bytes, length)) {
 		void *space = NULL;
-		int err = claim(channel, length, timeout_ns, false, &space);
+		int err = channel_writer_claim(channel, length, timeout_ns,
+					       &space);
 
 		if (err)
 			return err;
@@ -518,7 +559,10 @@ static uint32_t append_run(struct petal_channel *channel,
 	struct channel_record *record = channel->quick;
 	uint64_t stamp = channel->stamp | CHANNEL_RECORD;
 	uint64_t pos = channel->own->pos, number = channel->count, bytes = 0;
-	uint64_t most = channel->quick_bytes, left = channel->quick_left;
+	uint64_t most = channel->quick_bytes,
+		 left = channel->quick_end
+				? channel->quick_end - (uintptr_t)record
+				: 0;
 	uint32_t i;
 
 	if (count >= channel->countdown)
@@ -541,7 +585,6 @@ static uint32_t append_run(struct petal_channel *channel,
 	}
 	channel->own->pos = pos;
 	channel->quick = record;
-	channel->quick_left = left;
 	channel->count = number;
 	channel->countdown -= i;
 	channel_count(&seat->bytes, bytes);
@@ -556,7 +599,6 @@ int channel_writer_send_batch(struct petal_channel *channel,
 	int err = 0;
 
 	channel_claim_drop(channel);
-	channel->ticks = true;
 	channel_tick(channel);
 	while ((sent += append_run(channel, messages + sent, count - sent)) <
 	       count) {
@@ -654,11 +696,11 @@ int channel_writer_open(struct petal_channel *channel)
 	limits_set(channel);
 	channel_writer_follow(channel);
 	if (channel->claim_mask) {
-		channel->bounce =
-			channel_payload_new(channel->claim_mask, BOUNCE_BYTES);
+		channel->bounce = channel_payload_new(channel->claim_mask,
+						      CHANNEL_BOUNCE_BYTES);
 		if (!channel->bounce)
 			return -ENOMEM;
-		memset(channel->bounce, 0, BOUNCE_BYTES);
+		memset(channel->bounce, 0, CHANNEL_BOUNCE_BYTES);
 	}
 	/* The arena may have a buffer whose record was never published. */
 	return channel->fixed_bytes ||

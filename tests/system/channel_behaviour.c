@@ -625,8 +625,6 @@ static void open__waits_for_a_node_that_starts_later(void **state)
 	struct petal_channel *fast =
 		open_at(&writers, "d", PETAL_CHANNEL_PUBLISH, PLAIN);
 	struct petal_channel *of_slow, *of_fast;
-	struct petal_channel_message message;
-	uint32_t first;
 
 	(void)state;
 	stop(&writers);
@@ -642,11 +640,7 @@ static void open__waits_for_a_node_that_starts_later(void **state)
 	put(fast, 100, 105, 4);
 	start(&writers);
 	assert_int_equal(take(of_slow, 5, 10), 0);
-	/* The end of a burst has no exact times, so this one may begin early, but never late. */
-	assert_ok(petal_channel_next(of_fast, &message, WAIT_NS));
-	first = *(const uint32_t *)message.bytes;
-	assert_in_range(first, 100 - CHANNEL_TICK_EACH, 100);
-	assert_int_equal(take(of_fast, first + 1, 105), 0);
+	assert_int_equal(take(of_fast, 100, 105), 0);
 }
 
 static void all__reaches_the_other_host_with_a_type(void **state)

@@ -26,7 +26,7 @@ rows 3 --case batch
 rows 3 --case echo
 rows 4 --case hundred
 rows 1 --only callers-200
-grep -qE 'at most 0 system calls .* and [0-8] in the ask|not run: ' "$sandbox/rows" ||
+grep -qE 'at most 0 system calls .* and 0 in the ask|not run: ' "$sandbox/rows" ||
 	fail "a call pays for idle callers: $(cat "$sandbox/rows")"
 rows 2 --only call-256k
 rows 3 --case language

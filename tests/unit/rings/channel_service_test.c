@@ -5,9 +5,10 @@
  */
 #include "tests/unit/rings/channel_steps.h"
 
+#include <malloc.h>
 #include <sys/syscall.h>
 
-#include "rings/channel/far.h"
+#include "rings/channel/private.h"
 
 #define CLOSE(one, other) close_all((struct petal_channel *[]){ one, other }, 2)
 
@@ -226,6 +227,102 @@ static void fixed__no_other_program_changes_the_memory(void **state)
 	assert_outcome(loan_send(feed, 2 * MIB + 1, 0), -EMSGSIZE);
 	assert_int_equal(state_now().used_bytes, used);
 	CLOSE(feed, visitor);
+}
+
+static void fixed__no_message_allocates_or_maps(void **state)
+{
+	static const enum petal_channel_role roles[][2] = {
+		{ PETAL_CHANNEL_SEND, PETAL_CHANNEL_RECEIVE },
+		{ PETAL_CHANNEL_PUBLISH, PETAL_CHANNEL_SUBSCRIBE },
+		{ PETAL_CHANNEL_CALL, PETAL_CHANNEL_SERVE }
+	};
+	static uint8_t bytes[3 * MIB];
+
+	(void)state;
+	for (unsigned n = 0; n < 12; n++) {
+		const struct petal_channel_setup setup = {
+			.size = sizeof(setup),
+			.flags = PETAL_CHANNEL_FIXED |
+				 (n & 1 ? PETAL_CHANNEL_SHARED : 0),
+			.alignment = n & 2 ? 64 : 0,
+			.bytes = n & 1 ? 8 * MIB : 0,
+			.arena_bytes = 10 * MIB,
+		};
+		struct petal_channel *reader, *writer;
+		struct channel_mapping *read, *written;
+		struct mallinfo2 before;
+		uint32_t id;
+
+		assert_ok(petal_channel_open_with("t", roles[n / 4][1], &setup,
+						  &reader));
+		assert_ok(petal_channel_open_with("t", roles[n / 4][0], &setup,
+						  &writer));
+		assert_empty(reader);
+		before = mallinfo2();
+		read = reader->mappings;
+		written = writer->mappings;
+		for (uint32_t length = 8; length < sizeof(bytes);
+		     length += length / 8) {
+			assert_ok(n < 8 ? petal_channel_send(writer, bytes,
+							     length, 0)
+					: petal_channel_ask(writer, bytes,
+							    length, 0, PATIENCE,
+							    &id));
+			memcpy(bytes, next_of(reader).bytes, length);
+			if (n < 8)
+				continue;
+			assert_ok(petal_channel_answer(reader, bytes, length));
+			memcpy(bytes, next_of(writer).bytes, length);
+		}
+		assert_int_equal(mallinfo2().uordblks, before.uordblks);
+		assert_int_equal(mallinfo2().hblkhd, before.hblkhd);
+		assert_ptr_equal(reader->mappings, read);
+		assert_ptr_equal(writer->mappings, written);
+		CLOSE(writer, reader);
+	}
+}
+
+static void send__finds_a_removal_in_the_pause_after_a_burst(void **state)
+{
+	struct petal_channel *writers[4];
+	char path[128];
+
+	(void)state;
+	for (int i = 0; i < 4; i++) {
+		writers[i] = as(PETAL_CHANNEL_PUBLISH,
+				PETAL_CHANNEL_SHARED |
+					(i % 2 ? PETAL_CHANNEL_SPIN : 0));
+		for (int j = 0; j < 5000 + i; j++)
+			number_send(writers[i], 0);
+	}
+	snprintf(path, sizeof(path), "%s/t", user_folder);
+	assert_int_equal(unlink(path), 0);
+	unlink(strcat(path, "+r0"));
+	usleep(1100000);
+	for (int i = 0; i < 4; i++)
+		assert_outcome(petal_channel_send(writers[i], "", 0, 0),
+			       -EIDRM);
+	close_all(writers, 4);
+}
+
+static void next__a_sleep_makes_writers_fence_until_a_stream(void **state)
+{
+	struct petal_channel *sender = as(PETAL_CHANNEL_SEND, 0),
+			     *receiver = as(PETAL_CHANNEL_RECEIVE, 0);
+	struct petal_channel_message message;
+
+	(void)state;
+	while (!receiver->sleeps)
+		assert_outcome(petal_channel_next(receiver, &message,
+						  PETAL_MS(5)),
+			       -ETIMEDOUT);
+	for (uint64_t i = 0; i < 1000; i++) {
+		assert_true(i > 10 || channel_bell_is_wanted(receiver->bell));
+		number_send(sender, i);
+		assert_next(receiver, i);
+	}
+	assert_false(channel_bell_is_wanted(receiver->bell));
+	CLOSE(sender, receiver);
 }
 
 static void publish__grows_no_ring_for_a_subscriber_that_has_left(void **state)
@@ -495,6 +592,9 @@ int main(void)
 		TEST(batch__keeps_order_and_bytes_at_each_length),
 		TEST(batch__comes_again_after_a_death),
 		TEST(fixed__no_other_program_changes_the_memory),
+		TEST(fixed__no_message_allocates_or_maps),
+		TEST(send__finds_a_removal_in_the_pause_after_a_burst),
+		TEST(next__a_sleep_makes_writers_fence_until_a_stream),
 		TEST(publish__grows_no_ring_for_a_subscriber_that_has_left),
 		TEST(open__a_default_is_no_wish),
 		TEST(history__has_the_last_messages_at_any_size),
