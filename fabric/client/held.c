@@ -160,6 +160,21 @@ void client_held_follow(struct client_held *held,
 	}
 }
 
+void client_held_adopt(struct client_held *held,
+		       const struct petal_receipt *receipt, uint32_t epoch,
+		       uint64_t now_ns)
+{
+	struct client_lease *known = client_held_find(held, receipt);
+	const struct client_lease lease = { .receipt = *receipt,
+					    .until_ns = PETAL_CLOCK_NEVER,
+					    .epoch = epoch };
+
+	if (known)
+		known->epoch = epoch;
+	else if (!client_receipt_is_of_queue(receipt))
+		client_held_add(held, &lease, now_ns);
+}
+
 void client_held_miss(struct client_held *held)
 {
 	for (uint32_t i = 0; i < held->room; i++)

@@ -52,6 +52,10 @@ void client_held_follow(struct client_held *held,
 			const struct petal_client *client,
 			const struct petal_client_call *call, int result,
 			uint64_t now_ns);
+/* Notes a lease as one of @epoch. A new one gets the longest time, because its end is unknown. */
+void client_held_adopt(struct client_held *held,
+		       const struct petal_receipt *receipt, uint32_t epoch,
+		       uint64_t now_ns);
 /* Lets @client resume the leases of @epoch and later ones, if it has reached a newer epoch. */
 void client_held_resume(struct client_held *held, struct petal_client *client,
 			uint32_t epoch);

@@ -74,6 +74,11 @@ uint64_t client_receipt_ordinal(const struct petal_receipt *receipt)
 	return fields_of(receipt).ordinal;
 }
 
+bool client_receipt_is_detached(const struct petal_receipt *receipt)
+{
+	return (fields_of(receipt).flags & PETAL_CLIENT_DETACHED) != 0;
+}
+
 bool client_receipt_is_of_queue(const struct petal_receipt *receipt)
 {
 	return (fields_of(receipt).flags & CLIENT_OWN) != 0;

@@ -161,6 +161,13 @@ client_list_first(const struct client_list *list)
 #define CLIENT_OWN 0x40u
 #define CLIENT_AS_OWNER 0x20u
 
+static inline bool client_is_heartbeat(const struct petal_client_call *call)
+{
+	return call->verb == PETAL_CLIENT_EXTEND &&
+	       (call->flags & CLIENT_FOR_HOLDER) != 0 && call->lsn == 0;
+}
+
+bool client_receipt_is_detached(const struct petal_receipt *receipt);
 bool client_receipt_is_of_queue(const struct petal_receipt *receipt);
 uint64_t client_receipt_ordinal(const struct petal_receipt *receipt);
 

@@ -1066,8 +1066,7 @@ static bool send_call(struct session *session, struct petal_client_call *call,
 
 		to = frame_output_write(to, &output);
 	}
-	session->has_delivered |= call->verb == PETAL_CLIENT_EXTEND &&
-				  (call->flags & CLIENT_FOR_HOLDER) != 0;
+	session->has_delivered |= call->verb == PETAL_CLIENT_EXTEND;
 	errand->session = session;
 	session->costs[errand->kind] +=
 		frame_cost(errand->kind, errand->length);

@@ -11,7 +11,6 @@
 
 /* An answer gets no more messages when the connection has so many unsent bytes. */
 #define BACKLOG_MAX (32u << 20)
-#define GIVE_BACK_NS PETAL_S(30)
 #define TELL_NS PETAL_MS(400)
 
 /* The outputs and a copy of the frame follow. */
@@ -146,7 +145,7 @@ static struct give_back *give_back(struct native_caller *caller,
 			.flags = CLIENT_FOR_HOLDER,
 			.lsn = epoch_of(caller),
 			.reason = reason,
-			.deadline_ns = now_of(caller) + GIVE_BACK_NS,
+			.deadline_ns = PETAL_CLOCK_NEVER,
 			.done = given_back,
 			.receipts = back->receipts,
 		};
@@ -190,22 +189,42 @@ void native_calls_leave(struct native_caller *caller)
 	*leases = (struct client_held){ 0 };
 }
 
+/* Whether a call may have made this front the taker of leases that go on. */
+static bool may_have_resumed(const struct petal_client_call *call, int result)
+{
+	if (result == -ESRCH || result == -EACCES ||
+	    (result == -ESTALE && call->receipt_count == 1))
+		return false;
+	return call->verb == PETAL_CLIENT_EXTEND ||
+	       (ends_leases(call) && result < 0);
+}
+
+/* Each lease of this front needs a connection, or it would outlast its worker. */
 static void follow_leases(struct native_call *one, int result)
 {
 	const struct petal_client_call *call = &one->call;
 	struct native_caller *caller = one->caller;
 	struct give_back *back = NULL;
 
-	if (caller->stage != NATIVE_CLOSED) {
+	if (caller->stage != NATIVE_CLOSED)
 		client_held_follow(&caller->leases,
 				   front_ring_client(caller->ring), call,
 				   result, now_of(caller));
-	} else if (ends_leases(call) && result < 0) {
-		for (unsigned i = 0; i < call->receipt_count; i++)
-			back = give_back(caller, back, &call->receipts[i],
+	if (client_is_heartbeat(call) || !may_have_resumed(call, result))
+		return;
+	for (unsigned i = 0; i < call->receipt_count; i++) {
+		const struct petal_receipt *receipt = &call->receipts[i];
+
+		if (client_receipt_is_detached(receipt))
+			continue;
+		if (caller->stage == NATIVE_CLOSED)
+			back = give_back(caller, back, receipt,
 					 caller->absence);
-		send_back(back);
+		else
+			client_held_adopt(&caller->leases, receipt,
+					  epoch_of(caller), now_of(caller));
 	}
+	send_back(back);
 }
 
 /* Answers. */
