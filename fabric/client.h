@@ -46,8 +46,9 @@ extern "C" {
  *
  * A signal handler ends a function that waits. The result is then -EINTR if nothing was done.
  *
- * Threads: only one thread at a time may use a client. With its first keyed message, a client
- * starts one background thread, which blocks all signals and keeps such leases alive.
+ * Threads: only one thread at a time may use a client. With its first keyed message, or ownership
+ * with a term above 10 s, a client starts one background thread. That thread blocks all signals,
+ * and tells the ring that the program lives.
  *
  * Fork: a child should close the client of its parent. That does not disturb the parent. In the
  * child, each call and each step of that client fails with -EINVAL.
@@ -334,12 +335,12 @@ int petal_client_release(struct petal_client *client,
 /**
  * petal_client_own() - become the only consumer of a queue
  * @for_ns: the term; 0: the queue's lease, but at least a second
- * @deadline_ns: until when to wait while another program owns the queue
+ * @deadline_ns: until when to wait while another program owns the queue, or a message is leased
  *
  * The takes of all other programs then fail with -EPERM. The client renews its ownership four
  * times in each term, but only while it steps or waits in a call. So a program that hangs loses the
- * queue after one term at most, and a pause of up to half a term is safe. An owner that exits or
- * loses its connection frees the queue at once.
+ * queue after one term at most, and a pause of up to half a term is safe. An owner that exits frees
+ * the queue at once, or within about 10 s if the ring cannot tell that from a broken connection.
  *
  * The end of the ownership fences the owner: its leases end, so that its acknowledgements and
  * forwards fail with -ESTALE. Its takes fail with -EPERM until it owns or disowns the queue.

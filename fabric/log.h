@@ -260,6 +260,11 @@ struct petal_log_marks {
 	struct petal_u64 secret[2];
 	/* Not 0: the primary knows of no node before 0.4.0. */
 	struct petal_u32 all_have_dedup;
+	/* No later message had a lease when the secret was drawn. */
+	struct petal_u64 secret_lsn;
+
+	/* Each message before this position has a slot, or cannot get one; 0: not known yet. */
+	alignas(64) struct petal_u64 offered_pos;
 };
 
 /*
@@ -344,7 +349,7 @@ struct petal_log_noted {
 
 static_assert(2 * PETAL_LOG_OWNERS <= PETAL_SESSIONS_MAX,
 	      "a place for each who has the ring open, and had it before");
-static_assert(sizeof(struct petal_log_marks) == 896, "layout");
+static_assert(sizeof(struct petal_log_marks) == 960, "layout");
 static_assert(sizeof(struct petal_log_ack) == 64, "layout");
 static_assert(sizeof(struct petal_log_orders) == 64, "layout");
 static_assert(sizeof(struct petal_log_owner) == 128 + 8 * PETAL_LOG_WINDOW,

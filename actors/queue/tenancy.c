@@ -29,6 +29,21 @@ bool petal_queue_is_tenant(const struct petal_queue *queue, uint64_t tenant,
 	return deadline_of(queue, tenant) > now_ns;
 }
 
+static bool has_leases(const struct petal_queue *queue)
+{
+	uint64_t low = petal_load(&queue->shared->low, PETAL_RELAXED);
+
+	for (uint64_t end = end_of(queue, low); low < end; low++) {
+		uint64_t word =
+			petal_load(&slot_at(queue, low)->word, PETAL_RELAXED);
+
+		if (state_of(word) == PETAL_QUEUE_LEASED &&
+		    owner_of(word) != NOBODY)
+			return true;
+	}
+	return false;
+}
+
 int petal_queue_apply(struct petal_queue *queue, uint32_t taker,
 		      struct petal_queue_tenancy wanted, uint64_t now_ns)
 {
@@ -40,6 +55,8 @@ int petal_queue_apply(struct petal_queue *queue, uint32_t taker,
 	if (petal_queue_renew(queue, wanted.tenant, now_ns, wanted.term_ns) ==
 	    0)
 		return 0;
+	if (petal_load(&shared->owner, PETAL_RELAXED) != 0 || has_leases(queue))
+		return -EBUSY;
 	/* [HEIR] Acquire: as in petal_queue_own(). The death of the taker undoes this swap. */
 	if (!petal_cas(&shared->owner, &nobody, taker, PETAL_ACQUIRE(HEIR)))
 		return -EBUSY;
@@ -49,27 +66,46 @@ int petal_queue_apply(struct petal_queue *queue, uint32_t taker,
 	return 1;
 }
 
-int petal_queue_renew(struct petal_queue *queue, uint64_t tenant,
-		      uint64_t now_ns, uint64_t for_ns)
+/* Moves the deadline into a range of durations from now. */
+static int confine(struct petal_queue *queue, uint64_t tenant, uint64_t now_ns,
+		   uint64_t least_ns, uint64_t most_ns)
 {
-	uint64_t seen, until_ns;
+	uint64_t seen, for_ns;
 
 	do {
-		uint64_t term_ns;
-
 		seen = deadline_of(queue, tenant);
 		if (seen <= now_ns)
 			return -ESTALE;
-		term_ns = petal_load(&queue->shared->term_ns, PETAL_RELAXED);
-		until_ns = for_ns == 0
-				   ? OVER
-				   : petal_clock_after_ns(now_ns,
-							  for_ns < term_ns
-								  ? for_ns
-								  : term_ns);
-	} while (!petal_cas(&queue->shared->tenancy_ns, &seen, until_ns,
+		for_ns = seen - now_ns < least_ns ? least_ns : seen - now_ns;
+		if (for_ns > most_ns)
+			for_ns = most_ns;
+	} while (!petal_cas(&queue->shared->tenancy_ns, &seen,
+			    for_ns == 0 ? OVER
+					: petal_clock_after_ns(now_ns, for_ns),
 			    PETAL_RELAXED));
 	return 0;
+}
+
+int petal_queue_renew(struct petal_queue *queue, uint64_t tenant,
+		      uint64_t now_ns, uint64_t term_ns)
+{
+	int err = confine(queue, tenant, now_ns, term_ns, term_ns);
+
+	if (err == 0)
+		petal_store(&queue->shared->term_ns, term_ns, PETAL_RELAXED);
+	return err;
+}
+
+int petal_queue_prolong(struct petal_queue *queue, uint64_t tenant,
+			uint64_t now_ns, uint64_t for_ns)
+{
+	return confine(queue, tenant, now_ns, for_ns, UINT64_MAX);
+}
+
+int petal_queue_shorten(struct petal_queue *queue, uint64_t tenant,
+			uint64_t now_ns, uint64_t for_ns)
+{
+	return confine(queue, tenant, now_ns, 0, for_ns);
 }
 
 void petal_queue_tie(struct petal_queue *queue, uint32_t taker)
@@ -109,10 +145,9 @@ uint64_t petal_queue_tenancy_ns(const struct petal_queue *queue)
 	return petal_load(&queue->shared->tenancy_ns, PETAL_RELAXED);
 }
 
-void petal_queue_untie(struct petal_queue *queue, uint32_t taker)
+bool petal_queue_untie(struct petal_queue *queue, uint32_t taker)
 {
-	if (petal_load(&queue->shared->tied, PETAL_RELAXED) == taker)
-		petal_store(&queue->shared->tenancy_ns, OVER, PETAL_RELAXED);
+	return petal_cas(&queue->shared->tied, &taker, 0, PETAL_RELAXED);
 }
 
 /* A tenant's leases do not last, so lasting ones are of other takers, from before its time. */

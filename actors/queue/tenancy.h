@@ -14,7 +14,7 @@
  *    free --------> APPLIED --------------> HELD --------------------> OVER ---------------> free
  *
  * The keeper replicates a tenancy before it grants it, and its end before it vacates the queue. The
- * next keeper grants a whole new term, so a renewal needs no record.
+ * next keeper grants it anew, so only a renewal that changes the term needs a record.
  *
  * Always true: from apply to vacate, the queue has an owner in the sense of petal_queue_own(). So
  * other takers get -EPERM, also those of earlier releases.
@@ -38,7 +38,8 @@ struct petal_queue_tenancy {
 /**
  * petal_queue_apply() - ask for a tenancy, or look whether it was granted
  *
- * Return: 0: the tenant has it; 1: the keeper has yet to grant it; or -EBUSY.
+ * Return: 0: the tenant has it; 1: the keeper has yet to grant it; or -EBUSY while the queue has
+ * another owner, or a leased message.
  */
 int petal_queue_apply(struct petal_queue *queue, uint32_t taker,
 		      struct petal_queue_tenancy wanted, uint64_t now_ns);
@@ -47,12 +48,20 @@ bool petal_queue_is_tenant(const struct petal_queue *queue, uint64_t tenant,
 			   uint64_t now_ns);
 
 /**
- * petal_queue_renew() - let a tenancy last @for_ns from now on, but at most one term; 0: end it
+ * petal_queue_renew() - begin a new term, which may have another length
  *
- * Return: 0, or -ESTALE if it is over.
+ * Return: 0, or -ESTALE if the tenancy is over. So do the next two functions.
  */
 int petal_queue_renew(struct petal_queue *queue, uint64_t tenant,
-		      uint64_t now_ns, uint64_t for_ns);
+		      uint64_t now_ns, uint64_t term_ns);
+
+/** petal_queue_prolong() - let a tenancy last at least @for_ns from now on */
+int petal_queue_prolong(struct petal_queue *queue, uint64_t tenant,
+			uint64_t now_ns, uint64_t for_ns);
+
+/** petal_queue_shorten() - let a tenancy last at most @for_ns from now on; 0: end it */
+int petal_queue_shorten(struct petal_queue *queue, uint64_t tenant,
+			uint64_t now_ns, uint64_t for_ns);
 
 /** petal_queue_tie() - let the tenancy end with a taker; 0: with none */
 void petal_queue_tie(struct petal_queue *queue, uint32_t taker);
@@ -72,8 +81,8 @@ void petal_queue_grant(struct petal_queue *queue, uint64_t until_ns);
 /** petal_queue_tenancy_ns() - get the deadline of a granted tenancy */
 uint64_t petal_queue_tenancy_ns(const struct petal_queue *queue);
 
-/** petal_queue_untie() - let a granted tenancy be over if it ends with this taker */
-void petal_queue_untie(struct petal_queue *queue, uint32_t taker);
+/** petal_queue_untie() - undo petal_queue_tie() for a taker; returns whether it was tied */
+bool petal_queue_untie(struct petal_queue *queue, uint32_t taker);
 
 /**
  * petal_queue_fence() - end a granted tenancy and its leases, if its deadline has passed

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads the address and the options of a client. */
 #include <errno.h>
+#include <limits.h>
 #include <sodium.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "fabric/client/private.h"
 
@@ -83,6 +86,8 @@ static int add_dir(struct petal_client *client, const char *dir, size_t length,
 	if (dirs[settings->dir_count] == NULL)
 		return -ENOMEM;
 	settings->dir_count++;
+	if (dir[0] != '/' && settings->cwd == NULL)
+		settings->cwd = getcwd(NULL, 0);
 	return 0;
 }
 
@@ -150,6 +155,18 @@ int client_settings_read(struct petal_client *client, const char *address,
 	return err;
 }
 
+/* A process may lack the right to search the parents of its working directory. */
+const char *client_settings_path(const struct client_settings *settings,
+				 const char *dir, char *room)
+{
+	if (dir[0] == '/' || settings->cwd == NULL ||
+	    (getcwd(room, PATH_MAX) != NULL &&
+	     strcmp(room, settings->cwd) == 0) ||
+	    snprintf(room, PATH_MAX, "%s/%s", settings->cwd, dir) >= PATH_MAX)
+		return dir;
+	return room;
+}
+
 void client_settings_free(struct client_settings *settings)
 {
 	for (unsigned i = 0; i < settings->dir_count; i++)
@@ -157,6 +174,7 @@ void client_settings_free(struct client_settings *settings)
 	if (settings->key_secret != NULL)
 		sodium_memzero(settings->key_secret,
 			       strlen(settings->key_secret));
+	free(settings->cwd);
 	free(settings->dirs);
 	free(settings->hosts);
 	free(settings->key_id);

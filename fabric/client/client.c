@@ -20,6 +20,7 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
+#include "fabric/client/confirm.h"
 #include "fabric/client/heartbeat.h"
 #include "fabric/client/names.h"
 #include "fabric/client/remote.h"
@@ -37,7 +38,7 @@
 /* So long a front looks for a ring that nobody calls. */
 #define FOLLOW_NS PETAL_S(60)
 
-enum stage { ENDED, FRESH, STARTED };
+enum stage { ENDED, FRESH, STARTED, CONFIRMING };
 
 struct due {
 	uint64_t at_ns;
@@ -348,6 +349,11 @@ void client_learn_fronts(struct petal_client *client, char *fronts)
 	client_heartbeat_unlock(client->heartbeat);
 }
 
+void client_share_trust(struct petal_client *client, void *trust)
+{
+	client->settings.trust = trust;
+}
+
 size_t client_forwards(const struct petal_client *client)
 {
 	return client->forwards;
@@ -487,6 +493,15 @@ static void begin_as_holder(struct petal_client *client,
 		call->lsn = client->settings.origin[0] | 1;
 }
 
+static bool has_keys(const struct petal_client_call *call, int result)
+{
+	for (int i = 0; i < result && call->flags == 0; i++) {
+		if (call->messages[i]->key != 0)
+			return true;
+	}
+	return false;
+}
+
 static void end_as_holder(struct petal_client *client,
 			  struct petal_client_call *call, int result)
 {
@@ -497,12 +512,9 @@ static void end_as_holder(struct petal_client *client,
 		return;
 	if (result > 0 && (call->flags & CLIENT_OWN) != 0)
 		client->owned |= bit_of(call->queue);
-	for (int i = 0;
-	     i < result && call->flags == 0 && client->heartbeat == NULL; i++) {
-		if (call->messages[i]->key != 0)
-			client->heartbeat = client_heartbeat_open(
-				&client->settings, &client->held);
-	}
+	if (client->heartbeat == NULL && client->held.needs_heartbeats)
+		client->heartbeat =
+			client_heartbeat_open(&client->settings, &client->held);
 	call->flags &= ~CLIENT_AS_OWNER;
 }
 
@@ -526,20 +538,50 @@ const char *client_words(int err)
 	}
 }
 
+/* A take that has lost all its messages begins again. */
+static void on_confirmed(struct petal_client *client,
+			 struct petal_client_call *take, int count)
+{
+	struct client_state *state = client_state(take);
+
+	if (count > 0 && !client_is_closing(client)) {
+		client_end(client, take, count, NULL);
+		return;
+	}
+	take->messages = NULL;
+	memset(state->words, 0, sizeof(state->words));
+	state->place = 0;
+	state->stage = FRESH;
+	state->serial = ++client->serial;
+	client_list_move(&client->fresh, &state->link);
+}
+
 void client_end(struct petal_client *client, struct petal_client_call *call,
 		int result, const char *why)
 {
 	struct client_state *state = client_state(call);
 	bool is_own = (call->flags & CLIENT_FOR_HOLDER) != 0;
+	bool needs_confirmation = state->is_unread &&
+				  client->settings.front == NULL &&
+				  has_keys(call, result);
 
 	if (call->verb == PETAL_CLIENT_LOOK && result >= 0)
 		client_note_look(client, call->answer);
-	if (client->settings.front == NULL)
+	if (client->settings.front == NULL && state->stage != CONFIRMING)
 		end_as_holder(client, call, result);
 	if (call->verb == PETAL_CLIENT_FORWARD)
 		client_name_end(client, call);
 	client_list_remove(&state->link);
 	client_timer(client, &state->timer, PETAL_CLOCK_NEVER);
+	if (needs_confirmation) {
+		state->is_unread = false;
+		state->stage = CONFIRMING;
+		if (client_confirm(client, call, (unsigned)result,
+				   on_confirmed))
+			return;
+		result = -ENOMEM;
+		call->messages = NULL;
+	}
 	client->forwards -= call->verb == PETAL_CLIENT_FORWARD &&
 			    state->stage == STARTED;
 	client->ended += call->verb != CLIENT_OUTCOME && !is_own;
@@ -599,7 +641,8 @@ static const char *fault_of(const struct petal_client *client,
 	    call->verb > PETAL_CLIENT_DISOWN)
 		return "the call has an unknown verb";
 	if ((call->flags & ~(PETAL_CLIENT_DETACHED | CLIENT_FOR_HOLDER |
-			     CLIENT_OWN | CLIENT_AS_OWNER)) != 0)
+			     CLIENT_OWN | CLIENT_AS_OWNER | CLIENT_UNSIGNED)) !=
+	    0)
 		return "the call has an unknown flag";
 	if ((unsigned)call->level >= PETAL_LEVEL_COUNT)
 		return "the call has an unknown level";
@@ -796,8 +839,10 @@ static int open_descriptors(struct petal_client *client)
 			    EPOLLIN | EPOLLET);
 }
 
+/* Uses the fields front, trust and cwd of @given. */
 static int make(const char *address, const struct petal_client_options *options,
-		void *front, struct petal_client **ret_client)
+		const struct client_settings *given,
+		struct petal_client **ret_client)
 {
 	struct petal_client *client = calloc(1, sizeof(*client));
 	int err;
@@ -811,7 +856,9 @@ static int make(const char *address, const struct petal_client_options *options,
 	client->clock.ready = on_clock;
 	client->clock_ns = PETAL_CLOCK_NEVER;
 	client->resumption.fire = on_resumption;
-	client->settings.front = front;
+	client->settings.front = given->front;
+	client->settings.trust = given->trust;
+	client->settings.cwd = given->cwd != NULL ? strdup(given->cwd) : NULL;
 	client_list_init(&client->fresh);
 	err = client_settings_read(client, address, options, &client->settings);
 	if (err == 0)
@@ -842,7 +889,23 @@ int client_open_shared(const char *dir, const char *ring, void *front,
 		.dir_count = 1,
 	};
 
-	return make(ring, &options, front, ret_client);
+	return make(ring, &options, &(struct client_settings){ .front = front },
+		    ret_client);
+}
+
+int client_open_second(const char *address, const struct client_settings *first,
+		       struct petal_client **ret_client)
+{
+	const struct petal_client_options options = {
+		.size = sizeof(options),
+		.key_id = first->key_id,
+		.key_secret = first->key_secret,
+		.ca_file = first->ca_file,
+		.dirs = (const char *const *)first->dirs,
+		.dir_count = first->dir_count,
+	};
+
+	return make(address, &options, first, ret_client);
 }
 
 int petal_client_open(const char *address,
@@ -854,7 +917,8 @@ int petal_client_open(const char *address,
 		.verb = PETAL_CLIENT_LOOK,
 		.deadline_ns = deadline_ns,
 	};
-	int err = make(address, options, NULL, ret_client);
+	int err = make(address, options, &(struct client_settings){ 0 },
+		       ret_client);
 
 	if (err < 0 || deadline_ns == 0 ||
 	    (*ret_client)->settings.ring[0] == '\0')

@@ -46,7 +46,7 @@
 /* Flags of a preamble. The front repeats FRAME_TLS if it agrees, and sets it if it insists. */
 #define FRAME_TLS 1u
 #define FRAME_CERTIFIED 2u /* the front has the operator's certificate */
-/* From 0.4.0 on: this end knows FRONTS, and a take may end with -ETIMEDOUT. */
+/* From 0.4.0 on: this end knows FRONTS, ENDS and LEAVE, and a take may end with -ETIMEDOUT. */
 #define FRAME_SCOUTS 4u
 
 /* The same in all versions, so that each side can say that the versions differ. */
@@ -74,6 +74,9 @@ enum frame_type {
 	/* frame_note: petal_client_waits(). "value": ms between pings of a client that waits. */
 	FRAME_STATE,
 	FRAME_FRONTS, /* frame_note: "HOST:PORT,..." of other fronts; only with FRAME_SCOUTS */
+	/* Sent by the client, only with FRAME_SCOUTS: */
+	FRAME_ENDS, /* frame_note: "value" is line_ends() */
+	FRAME_LEAVE, /* nothing; the program works on no message of this connection any more */
 };
 
 struct frame_head {

@@ -9,6 +9,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "fabric/protocol/lasting.h"
 #include "shm/clock.h"
 #include "shm/kernel/descriptor.h"
 
@@ -51,6 +52,19 @@ static void on_done(struct petal_client_call *call)
 	free(CLIENT_OF(call, struct beat, call));
 }
 
+/* A heartbeat keeps an ownership for the grace time, but never beyond the end of its term. */
+static uint64_t prolongation_ns(const struct client_lease *lease,
+				uint64_t now_ns)
+{
+	uint64_t end_ns = lease->until_ns - CLIENT_HELD_SLACK_NS;
+
+	if (!client_receipt_is_of_queue(&lease->receipt) || end_ns <= now_ns)
+		return 0;
+	return end_ns - now_ns < PETAL_LASTING_GRACE_NS
+		       ? end_ns - now_ns
+		       : PETAL_LASTING_GRACE_NS;
+}
+
 /* Returns a list of calls for the leases that need a heartbeat. */
 static struct beat *gather(const struct client_held *held, uint64_t now_ns)
 {
@@ -58,11 +72,12 @@ static struct beat *gather(const struct client_held *held, uint64_t now_ns)
 
 	for (uint32_t i = 0; i < held->room; i++) {
 		const struct client_lease *lease = &held->places[i];
+		uint64_t for_ns = prolongation_ns(lease, now_ns);
 
-		if (lease->until_ns <= now_ns || lease->keyed_ns == 0 ||
-		    lease->keyed_ns + YOUNG_NS > now_ns)
+		if (lease->until_ns <= now_ns || lease->vouched_ns == 0 ||
+		    lease->vouched_ns + YOUNG_NS > now_ns)
 			continue;
-		if (first == NULL ||
+		if (first == NULL || first->call.for_ns != for_ns ||
 		    first->call.receipt_count == PETAL_CLIENT_RECEIPTS_MAX) {
 			added = malloc(sizeof(*added));
 			if (added == NULL)
@@ -75,6 +90,7 @@ static struct beat *gather(const struct client_held *held, uint64_t now_ns)
 				.deadline_ns = now_ns + PATIENCE_NS,
 				.done = on_done,
 				.receipts = added->receipts,
+				.for_ns = for_ns,
 			};
 			first = added;
 		}
@@ -87,14 +103,6 @@ static struct beat *gather(const struct client_held *held, uint64_t now_ns)
 static struct petal_client *open_like(struct client_heartbeat *heartbeat)
 {
 	const struct client_settings *settings = heartbeat->settings;
-	const struct petal_client_options options = {
-		.size = sizeof(options),
-		.key_id = settings->key_id,
-		.key_secret = settings->key_secret,
-		.ca_file = settings->ca_file,
-		.dirs = (const char *const *)settings->dirs,
-		.dir_count = settings->dir_count,
-	};
 	struct petal_client *client = NULL;
 	char *url = NULL;
 	int length = 0;
@@ -108,8 +116,8 @@ static struct petal_client *open_like(struct client_heartbeat *heartbeat)
 	client_heartbeat_unlock(heartbeat);
 	if (length < 0)
 		return NULL;
-	if (petal_client_open(url != NULL ? url : settings->ring, &options, 0,
-			      &client) < 0) {
+	if (client_open_second(url != NULL ? url : settings->ring, settings,
+			       &client) < 0) {
 		petal_client_close(client);
 		client = NULL;
 	}

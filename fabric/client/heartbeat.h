@@ -12,6 +12,8 @@
  * thread, which vouches for each such lease once a second, from its third second on. The thread has
  * a client of its own, and only while there are such leases. It extends no lease, runs no callback
  * of the program, and blocks all signals.
+ *
+ * The same holds for the ownership of a queue, if its term is longer than the grace time.
  */
 
 struct client_heartbeat;

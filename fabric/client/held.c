@@ -5,11 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "shm/clock.h"
+#include "fabric/protocol/lasting.h"
 #include "shm/crc32c.h"
-
-/* The primary may end a lease somewhat late. */
-#define SLACK_NS PETAL_S(5)
 
 static uint32_t home_of(const struct client_held *held,
 			const struct petal_receipt *receipt)
@@ -32,7 +29,10 @@ static struct client_lease *place_of(const struct client_held *held,
 
 static bool rebuild(struct client_held *held, uint64_t now_ns)
 {
-	struct client_held next = { .room = 8, .until_ns = held->until_ns };
+	struct client_held next = { .room = 8,
+				    .until_ns = held->until_ns,
+				    .needs_heartbeats =
+					    held->needs_heartbeats };
 
 	for (uint32_t i = 0; i < held->room; i++)
 		next.count += held->places[i].until_ns > now_ns;
@@ -103,7 +103,22 @@ bool client_held_remove(struct client_held *held,
 
 static uint64_t end_ns(uint64_t for_ns, uint64_t now_ns)
 {
-	return petal_clock_after_ns(now_ns + SLACK_NS, for_ns);
+	return petal_clock_after_ns(now_ns + CLIENT_HELD_SLACK_NS, for_ns);
+}
+
+/* Each epoch gives another receipt for the same ownership. */
+static void forget_ownership(struct client_held *held, uint32_t queue)
+{
+	for (uint32_t i = 0; i < held->room; i++) {
+		const struct petal_receipt *receipt = &held->places[i].receipt;
+
+		if (held->places[i].until_ns != 0 &&
+		    client_receipt_is_of_queue(receipt) &&
+		    petal_receipt_queue(receipt) == queue) {
+			client_held_remove(held, receipt);
+			return;
+		}
+	}
 }
 
 void client_held_take(struct client_held *held,
@@ -117,10 +132,17 @@ void client_held_take(struct client_held *held,
 
 	if ((call->flags & PETAL_CLIENT_DETACHED) != 0)
 		return;
+	if ((call->flags & CLIENT_OWN) != 0)
+		forget_ownership(held, call->queue);
 	if (for_ns == 0 && ring && call->queue - 1 < PETAL_LOG_QUEUES_MAX)
 		for_ns = ring->lease_ns[call->queue - 1];
 	lease.until_ns = end_ns(for_ns, now_ns);
-	lease.keyed_ns = call->messages[i]->key != 0 ? now_ns : 0;
+	if ((call->flags & CLIENT_OWN) != 0
+		    ? for_ns > PETAL_LASTING_GRACE_NS
+		    : call->flags == 0 && call->messages[i]->key != 0) {
+		lease.vouched_ns = now_ns;
+		held->needs_heartbeats = true;
+	}
 	lease.epoch = client_receipt_epoch(&lease.receipt);
 	client_held_add(held, &lease, now_ns);
 }
@@ -148,7 +170,7 @@ void client_held_follow(struct client_held *held,
 			continue;
 		}
 		known = client_held_find(held, &lease.receipt);
-		lease.keyed_ns = known ? known->keyed_ns : 0;
+		lease.vouched_ns = known ? known->vouched_ns : 0;
 		if ((call->flags & CLIENT_FOR_HOLDER) != 0 && result == 0 &&
 		    client_ring(client))
 			lease.epoch = client_ring(client)->epoch;
@@ -202,7 +224,7 @@ void client_held_resume(struct client_held *held, struct petal_client *client,
 		struct client_lease *lease = &held->places[i];
 		struct resumption *one;
 
-		if (lease->until_ns <= now_ns + SLACK_NS ||
+		if (lease->until_ns <= now_ns + CLIENT_HELD_SLACK_NS ||
 		    lease->epoch < epoch || lease->epoch >= present ||
 		    (one = malloc(sizeof(*one))) == NULL)
 			continue;
@@ -216,7 +238,8 @@ void client_held_resume(struct client_held *held, struct petal_client *client,
 			.done = on_resumed,
 			.receipts = &one->receipt,
 			.receipt_count = 1,
-			.for_ns = lease->until_ns - SLACK_NS - now_ns,
+			.for_ns =
+				lease->until_ns - CLIENT_HELD_SLACK_NS - now_ns,
 		};
 		if (petal_client_start(client, &one->call) == 0)
 			lease->epoch = present;

@@ -3,6 +3,7 @@
 #define PETAL_FABRIC_CLIENT_HELD_H
 
 #include "fabric/client/private.h"
+#include "shm/clock.h"
 
 /**
  * DOC: held - the leases of a client, or of one connection to a front
@@ -18,18 +19,22 @@
  * when it is full. It has no detached leases.
  */
 
+/* The primary may end a lease somewhat late, so until_ns includes this. */
+#define CLIENT_HELD_SLACK_NS PETAL_S(5)
+
 struct client_lease {
 	struct petal_receipt receipt;
-	uint64_t until_ns; /* 0: the place is empty */
-	uint64_t keyed_ns; /* when it was taken, if its message has a key; or 0 */
-	uint32_t epoch;    /* in which it was taken or resumed */
+	uint64_t until_ns;   /* 0: the place is empty */
+	uint64_t vouched_ns; /* when it was taken, if it needs heartbeats; or 0 */
+	uint32_t epoch;      /* in which it was taken or resumed */
 };
 
 /* Zeros are an empty table. free() the places at the end. */
 struct client_held {
 	struct client_lease *places;
 	uint32_t room, count;
-	uint64_t until_ns; /* no lease lasts longer */
+	uint64_t until_ns;     /* no lease lasts longer */
+	bool needs_heartbeats; /* a lease has needed them */
 };
 
 /* Without memory, the lease is not noted. */

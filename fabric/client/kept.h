@@ -37,8 +37,10 @@ static inline struct client_copy *client_copy_of(struct client_list *link)
 	return CLIENT_OF(link, struct client_copy, link);
 }
 
-/* Returns NULL without memory. */
+/* These two return NULL without memory. */
 struct client_kept *client_kept_open(struct petal_client *client);
+struct client_copy *
+client_copy_make(const struct petal_client_message *message);
 void client_copies_free(struct client_list *list);
 void client_port_free(struct client_port *port);
 

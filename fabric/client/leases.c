@@ -15,6 +15,7 @@
 
 #include "actors/queue/tenancy.h"
 #include "actors/trace.h"
+#include "fabric/client/confirm.h"
 #include "fabric/client/opening.h"
 #include "fabric/protocol/lasting.h"
 #include "fabric/protocol/stamps.h"
@@ -50,6 +51,7 @@ struct copy {
 };
 
 struct opening_taken {
+	uint64_t leased_ns;
 	unsigned count;
 	struct copy *copies[];
 };
@@ -110,18 +112,26 @@ static struct receipt with_mac(const struct opening *opening,
 	return receipt;
 }
 
-/* A receipt from before the secret can only name a lease of its own epoch. */
+/*
+ * A receipt from before the secret can only name a lease of its own epoch, or a message that is as
+ * old as the leases of that time. A program in the ring's memory could read the secret anyway.
+ */
 static bool is_authentic(const struct opening *opening,
+			 const struct petal_client_call *call,
 			 const struct receipt *receipt)
 {
 	const struct petal_queue_lease lease = { .word = receipt->lease };
+	const struct petal_log *log = &opening->ring.log;
 	struct receipt right;
 
-	if (secret_epoch(opening) == 0)
+	if (secret_epoch(opening) == 0 ||
+	    (call->flags & CLIENT_UNSIGNED) != 0 ||
+	    client_settings(opening->backend.client)->front == NULL)
 		return true;
 	if (receipt->epoch < secret_epoch(opening))
-		return opening->ring.log.geometry.epoch - receipt->epoch <
-			       EPOCHS &&
+		return (log->geometry.epoch - receipt->epoch < EPOCHS ||
+			receipt->lsn <= petal_load(&log->marks->secret_lsn,
+						   PETAL_RELAXED)) &&
 		       petal_queue_lease_owner(&lease) >>
 				       PETAL_QUEUE_EPOCH_SHIFT ==
 			       receipt->epoch % EPOCHS;
@@ -188,12 +198,12 @@ static bool read_receipt(const struct opening *opening,
 		.lease = receipt.lease,
 	};
 	return memcmp(hash, receipt.hash, sizeof(hash)) == 0 &&
-	       is_authentic(opening, &receipt) &&
 	       opening_has_queue(opening, receipt.queue) &&
 	       (receipt.flags & CLIENT_OWN) == 0;
 }
 
-int opening_lease(struct opening *opening, const struct petal_receipt *opaque,
+int opening_lease(struct opening *opening, const struct petal_client_call *call,
+		  const struct petal_receipt *opaque,
 		  struct petal_message *ret_message)
 {
 	const struct receipt receipt = fields_of(opaque);
@@ -201,7 +211,8 @@ int opening_lease(struct opening *opening, const struct petal_receipt *opaque,
 	uint32_t taker = opening->ring.owner;
 	struct petal_queue_found found;
 
-	if (!read_receipt(opening, opaque, ret_message))
+	if (!read_receipt(opening, opaque, ret_message) ||
+	    !is_authentic(opening, call, &receipt))
 		return -ESTALE;
 	if (petal_ring_is_far(&opening->ring))
 		return 0;
@@ -232,12 +243,13 @@ int opening_lease(struct opening *opening, const struct petal_receipt *opaque,
 /* Notes. */
 
 static bool needs_note(struct opening *opening,
+		       const struct petal_client_call *call,
 		       const struct petal_receipt *receipt,
 		       struct petal_message *ret_message)
 {
 	struct petal_queue_found found;
 
-	return opening_lease(opening, receipt, ret_message) == 0 &&
+	return opening_lease(opening, call, receipt, ret_message) == 0 &&
 	       petal_queue_look(
 		       &opening->ring.log.queues[ret_message->queue - 1],
 		       ret_message->ordinal, &found) != -ENOENT &&
@@ -260,7 +272,7 @@ static bool note_leases(struct opening *opening, struct petal_client_call *call)
 
 		for (; at < all && count < PETAL_MEMO_ENTRIES_MAX; at++)
 			count += needs_note(
-				opening,
+				opening, call,
 				taken != NULL
 					? &taken->copies[at]->message.receipt
 					: &call->receipts[at],
@@ -300,6 +312,9 @@ void opening_deliver(struct opening *opening, struct petal_client_call *call)
 {
 	struct opening_taken *taken = opening_record(call)->taken;
 
+	client_state(call)->is_unread =
+		taken != NULL &&
+		petal_clock_now_ns() > taken->leased_ns + CLIENT_UNREAD_NS;
 	if (taken == NULL)
 		opening_end(opening, call, call->result, NULL);
 	else
@@ -371,7 +386,7 @@ static bool own(struct opening *opening, struct petal_client_call *call)
 		petal_log_hands_out(&ring->log, now_ns)
 			? petal_queue_apply(queue, ring->owner, wanted, now_ns)
 			: -EAGAIN;
-	if (call->result == 1)
+	if (call->result >= 0)
 		ring_wake_node(ring);
 	if (call->result != 0)
 		return false;
@@ -410,11 +425,20 @@ static int change_tenancy(struct opening *opening,
 	queue = &opening->ring.log.queues[receipt.queue - 1];
 	if (!petal_queue_is_tenant(queue, receipt.lease, now_ns))
 		return -ESTALE;
-	tie(opening, queue);
-	if (call->verb == PETAL_CLIENT_RELEASE &&
-	    (!is_for_absent(call) || call->reason == CLIENT_HOLDER_SILENT))
-		err = petal_queue_renew(queue, receipt.lease, now_ns, 0);
-	else if ((call->flags & CLIENT_FOR_HOLDER) == 0)
+	if (!client_is_heartbeat(call) && call->verb == PETAL_CLIENT_EXTEND)
+		tie(opening, queue);
+	if (is_for_absent(call))
+		err = petal_queue_shorten(
+			queue, receipt.lease, now_ns,
+			call->reason == CLIENT_HOLDER_SILENT
+				? PETAL_LASTING_SILENT_OWNER_NS
+				: PETAL_LASTING_GRACE_NS);
+	else if (call->verb == PETAL_CLIENT_RELEASE)
+		err = petal_queue_shorten(queue, receipt.lease, now_ns, 0);
+	else if ((call->flags & CLIENT_FOR_HOLDER) != 0)
+		err = petal_queue_prolong(queue, receipt.lease, now_ns,
+					  call->for_ns);
+	else
 		err = petal_queue_renew(queue, receipt.lease, now_ns,
 					call->for_ns);
 	ring_wake_node(&opening->ring);
@@ -451,8 +475,10 @@ static void note_change(struct opening *opening, uint32_t queue)
 }
 
 /* A heartbeat never succeeds, so that no front counts the lease as that of its connection. */
-static int vouch(struct opening *opening, const struct petal_receipt *receipt)
+static int vouch(struct opening *opening, const struct petal_client_call *call,
+		 const struct petal_receipt *receipt)
 {
+	const struct receipt fields = fields_of(receipt);
 	struct petal_log *log = &opening->ring.log;
 	uint64_t now_ns = petal_clock_now_ns();
 	struct petal_message message;
@@ -461,7 +487,10 @@ static int vouch(struct opening *opening, const struct petal_receipt *receipt)
 		return -ESRCH;
 	if (!petal_log_hands_out(log, now_ns))
 		return -EAGAIN;
-	if (read_receipt(opening, receipt, &message))
+	if (client_receipt_is_of_queue(receipt))
+		change_tenancy(opening, call, fields);
+	else if (read_receipt(opening, receipt, &message) &&
+		 is_authentic(opening, call, &fields))
 		petal_lasting_vouch(log, now_ns, &message);
 	return -ESRCH;
 }
@@ -481,10 +510,10 @@ static int change_one(struct opening *opening,
 	/* A former primary's front passes a late resumption on, while the holder comes itself. */
 	if (is_for_holder && call->verb == PETAL_CLIENT_EXTEND &&
 	    call->lsn != epoch)
-		return call->lsn == 0 ? vouch(opening, receipt) : -ESRCH;
+		return call->lsn == 0 ? vouch(opening, call, receipt) : -ESRCH;
 	if (client_receipt_is_of_queue(receipt))
 		return change_tenancy(opening, call, fields_of(receipt));
-	err = opening_lease(opening, receipt, &message);
+	err = opening_lease(opening, call, receipt, &message);
 	if (err < 0)
 		return err;
 	if (is_for_absent(call) && opening->has_dedup &&
@@ -636,6 +665,7 @@ static void hold_back(struct opening *opening, struct petal_client_call *call,
 		opening_end(opening, call, -ENOMEM, NULL);
 		return;
 	}
+	taken->leased_ns = petal_clock_now_ns();
 	taken->count = count;
 	memcpy(taken->copies, copies, count * sizeof(struct copy *));
 	opening_record(call)->taken = taken;
@@ -688,6 +718,7 @@ void opening_begin_take(struct opening *opening, struct petal_client_call *call)
 	    client_settings(opening->backend.client)->front == NULL &&
 	    serve(opening, call))
 		return;
+	opening_note_visible(opening, call);
 	opening->wanted |= UINT32_C(1) << (call->queue - 1);
 	opening_enter(takes, call);
 }

@@ -2,17 +2,23 @@
 #include "fabric/client/line.h"
 
 #include <errno.h>
-#include <netinet/tcp.h>
+#include <linux/tcp.h>
+#include <netinet/in.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "shm/clock.h"
+#include "shm/crc32c.h"
+
 /* The most that one call reads, so that one connection cannot delay the others. */
 #define READ_BYTES 65536u
 #define SEAL_BYTES 262144u
 #define RECORD_BYTES 16384u
+#define JIFFIES_NS \
+	PETAL_MS(50) /* more than the error of the times in tcp_info */
 #define EXPORTER "EXPORTER-petalith-front"
 #ifndef TCP_RTO_MAX_MS
 #define TCP_RTO_MAX_MS 44 /* Linux 6.15 */
@@ -124,14 +130,67 @@ void line_end_by_reset(const struct line *line)
 	setsockopt(line->fd, SOL_SOCKET, SO_LINGER, &none, sizeof(none));
 }
 
-bool line_is_dead(const struct line *line)
+static uint32_t hash_of(const struct sockaddr_storage *address)
+{
+	const struct sockaddr_in6 *six = (const void *)address;
+	const struct sockaddr_in *four = (const void *)address;
+	size_t skipped;
+
+	if (address->ss_family == AF_INET)
+		return petal_crc32c(four->sin_port, &four->sin_addr,
+				    sizeof(four->sin_addr));
+	if (address->ss_family != AF_INET6)
+		return 0;
+	skipped = IN6_IS_ADDR_V4MAPPED(&six->sin6_addr) ? 12 : 0;
+	return petal_crc32c(six->sin6_port, six->sin6_addr.s6_addr + skipped,
+			    sizeof(six->sin6_addr) - skipped);
+}
+
+uint32_t line_ends(const struct line *line)
+{
+	struct sockaddr_storage own = { 0 }, peer = { 0 };
+	socklen_t own_size = sizeof(own), peer_size = sizeof(peer);
+
+	if (getsockname(line->fd, (struct sockaddr *)&own, &own_size) < 0 ||
+	    getpeername(line->fd, (struct sockaddr *)&peer, &peer_size) < 0)
+		return 0;
+	return hash_of(&own) + hash_of(&peer);
+}
+
+/* A peer sends no keepalive probes while our own window is closed. */
+static bool has_input(const struct line *line)
+{
+	char bytes[1024];
+
+	return recv(line->fd, bytes, sizeof(bytes), MSG_PEEK | MSG_DONTWAIT) ==
+	       (ssize_t)sizeof(bytes);
+}
+
+bool line_is_dead(struct line *line, uint64_t now_ns)
 {
 	struct tcp_info info = { 0 };
 	socklen_t size = sizeof(info);
 
-	return getsockopt(line->fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 &&
-	       info.tcpi_last_ack_recv >= LINE_DEAD_S * 1000 &&
-	       (info.tcpi_retransmits > 1 || info.tcpi_probes > 1);
+	if (getsockopt(line->fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0)
+		return false;
+	if (info.tcpi_segs_in != line->segments) {
+		/* A probe is a segment that does not count as an acknowledgement. */
+		line->has_probes |=
+			PETAL_MS(info.tcpi_last_ack_recv) >
+				now_ns - line->checked_ns + JIFFIES_NS &&
+			info.tcpi_last_data_sent / 1000 - LINE_DEAD_S / 2 < 2;
+		line->segments = info.tcpi_segs_in;
+		line->segment_ns = now_ns;
+	}
+	line->checked_ns = now_ns;
+	if (info.tcpi_last_ack_recv < LINE_DEAD_S * 1000)
+		return false;
+	if (info.tcpi_retransmits > 1 || info.tcpi_probes > 1)
+		return true;
+	return info.tcpi_notsent_bytes > 0 &&
+	       (line->is_direct || line->has_probes) &&
+	       now_ns >= line->segment_ns + PETAL_S(LINE_DEAD_S - 1) &&
+	       !has_input(line);
 }
 
 /* Returns the number of bytes, which may be 0, or an error. */

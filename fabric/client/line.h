@@ -33,6 +33,12 @@ struct line {
 	size_t raw_length;
 	uint64_t received; /* bytes from the socket */
 	struct frame_preamble mine, theirs;
+	/* Only at a front: */
+	bool is_direct;    /* both ends have the same line_ends() */
+	bool has_probes;   /* a keepalive probe of the peer has come in time */
+	uint32_t segments; /* received by the kernel */
+	uint64_t segment_ns,
+		checked_ns; /* when that count had risen, and was last read */
 };
 
 /* Closes the socket, and frees the buffers. The caller ends the session. */
@@ -44,12 +50,18 @@ int line_greet(struct line *line, uint32_t flags);
  * Whether the peer's kernel has acknowledged nothing for LINE_DEAD_S, although it was asked to.
  * Keepalive ends an idle connection by then, but not one with unacknowledged data. TCP_USER_TIMEOUT
  * would, but it also ends the connection of a live program that is too busy to read.
+ *
+ * Before Linux 6.15, the probes of a closed window become too rare for this. The peer's own
+ * keepalive probes then show that it lives, if they are known to arrive. Call this once a second.
  */
 #define LINE_DEAD_S 10
-bool line_is_dead(const struct line *line);
+bool line_is_dead(struct line *line, uint64_t now_ns);
+/* A hash of the two addresses, which differs between the ends behind a proxy or NAT; 0: no TCP. */
+uint32_t line_ends(const struct line *line);
 /*
- * Lets the connection end with a reset, also if this process is killed. A front takes an orderly
- * end for the end of the worker. After a reset, the leases of keyed messages wait for their holder.
+ * Lets the connection end with a reset, also if this process is killed. A front takes the orderly
+ * end of a direct connection for the end of the worker. After any other end without a frame LEAVE,
+ * the leases of keyed messages wait for their holder.
  */
 void line_end_by_reset(const struct line *line);
 /* Reads the other end's preamble. Return: 0; 1: it is not complete; -EPIPE; or another error. */

@@ -2,9 +2,9 @@
 #include "fabric/client/link.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <sys/epoll.h>
-#include <sys/socket.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -99,7 +99,9 @@ static int connect_to(const char *dir)
 int client_link_open(struct petal_client *client, struct client_link *link,
 		     const char *dir)
 {
-	int err = connect_to(dir);
+	char path[PATH_MAX];
+	int err = connect_to(
+		client_settings_path(client_settings(client), dir, path));
 
 	if (err >= 0) {
 		link->node.fd = err;

@@ -3,6 +3,7 @@ client_sources = files(
   'address.c',
   'asks.c',
   'client.c',
+  'confirm.c',
   'create.c',
   'frame.c',
   'heartbeat.c',

@@ -51,16 +51,13 @@ uint64_t client_name_age_ns(const struct petal_client_call *call,
 	return (int64_t)(now_ns - call->for_ns) > 0 ? now_ns - call->for_ns : 1;
 }
 
-uint64_t client_name_send(struct petal_client *client,
-			  struct petal_client_call *call, uint64_t now_ns)
+void client_name_give(struct petal_client *client,
+		      struct petal_client_call *call)
 {
 	struct client_sequence *sequence = sequence_of(client, call);
-	uint64_t age_ns = client_name_age_ns(call, now_ns);
 
-	if (age_ns == 0)
-		call->for_ns = now_ns;
 	if (frame_is_named(frame_name_of(call)))
-		return age_ns;
+		return;
 	if (sequence->next - sequence->floor == CLIENT_NAMES_WINDOW ||
 	    sequence->next == UINT32_MAX) {
 		sequence->generation++;
@@ -76,7 +73,17 @@ uint64_t client_name_send(struct petal_client *client,
 	client_state(call)->has_own_name = true;
 	client_state(call)->needs_ids =
 		(client_ring(client)->with_ids & CLIENT_RING_ALL_DEDUP) == 0;
-	return 0;
+}
+
+uint64_t client_name_send(struct petal_client *client,
+			  struct petal_client_call *call, uint64_t now_ns)
+{
+	uint64_t age_ns = client_name_age_ns(call, now_ns);
+
+	if (age_ns == 0)
+		call->for_ns = now_ns;
+	client_name_give(client, call);
+	return age_ns;
 }
 
 void client_name_end(struct petal_client *client,

@@ -8,9 +8,9 @@
 /**
  * DOC: names - the sequence numbers of a client's forwards (fabric/protocol/dedup.h)
  *
- * A forward gets its name when it first goes to a front, and keeps it through all backends. Puts
- * and calls with receipts have a sequence each, because a put that waits for room holds the floor
- * while acknowledgements go on. If a call falls a whole window behind, a new sequence begins.
+ * A forward gets its name when it is first sent or published, and keeps it through all backends.
+ * Puts and calls with receipts have a sequence each, because a put that waits for room holds the
+ * floor while acknowledgements go on. If a call falls a whole window behind, a new sequence begins.
  *
  * While a named forward is in flight, its field for_ns is the time when it was first sent or
  * published; 0: never. In a frame, that field is the call's age instead.
@@ -32,6 +32,9 @@ struct client_names *client_names(struct petal_client *client);
 
 /* Prepares a forward that is being started. In a front, it may have a name and an age. */
 void client_name_begin(struct petal_client_call *call);
+/* Names a forward, unless it has a name. */
+void client_name_give(struct petal_client *client,
+		      struct petal_client_call *call);
 /* Names a forward that goes to a front, unless it has a name. Returns its age; 0: a first try. */
 uint64_t client_name_send(struct petal_client *client,
 			  struct petal_client_call *call, uint64_t now_ns);

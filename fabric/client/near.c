@@ -244,6 +244,10 @@ static void on_outcome(struct petal_client_call *question)
 	}
 	if (call != NULL && result == 0) {
 		client_state(call)->session = 0;
+		/* The ring will never have the only copy, so the next try is a first one. */
+		if (client_state(call)->has_own_name &&
+		    !client_state(call)->is_doubtful)
+			call->for_ns = 0;
 		client_list_init(&again);
 		client_list_move(&again, &client_state(call)->link);
 		wait_again(near, &again);

@@ -19,6 +19,9 @@
 #define ALIVE_NS PETAL_MS(250)
 /* So long a call may outlast its deadline, to wait for petald or for a note. */
 #define LATE_NS PETAL_S(2)
+/* The pauses of a take that waits for petald's offer double, and add up to 1.6 s. */
+#define OFFER_NS PETAL_US(25)
+#define OFFER_TRIES 16u
 #define CUT_OFF \
 	"the ring's primary is stopped, or cut off from the other members"
 
@@ -566,7 +569,7 @@ static bool postpone(struct opening *opening, struct petal_client_call *call)
 {
 	struct opening_record *record = opening_record(call);
 	const struct client_state *state = client_state(call);
-	bool is_unsent = opening_is_named(opening, call) &&
+	bool is_unsent = opening_may_have_copy(opening, call) &&
 			 state->session == 0 && record->lsn == 0;
 	bool is_noting = call->verb == PETAL_CLIENT_TAKE
 				 ? record->taken != NULL ||
@@ -587,12 +590,54 @@ static bool postpone(struct opening *opening, struct petal_client_call *call)
 	return true;
 }
 
+static bool is_offered(const struct opening *opening, uint64_t pos)
+{
+	/* [GIVEN] The next look at a queue finds these messages. */
+	return petal_load(&opening->ring.log.marks->offered_pos,
+			  PETAL_ACQUIRE(GIVEN)) >= pos;
+}
+
+void opening_note_visible(const struct opening *opening,
+			  struct petal_client_call *call)
+{
+	uint64_t pos;
+
+	if (!opening->has_dedup)
+		return;
+	pos = petal_load(&opening->ring.log.marks->level_pos[PETAL_LEVEL_MEM2],
+			 PETAL_RELAXED);
+	pos += pos == 0;
+	opening_record(call)->unseen_pos = is_offered(opening, pos) ? 0 : pos;
+}
+
+/* petald confirms a put before it offers the message. Returns whether the take looks again. */
+static bool await_offer(struct opening *opening, struct petal_client_call *call)
+{
+	struct opening_record *record = opening_record(call);
+	uint64_t pause_ns = OFFER_NS << record->next;
+
+	if (record->unseen_pos == 0 || client_state(call)->is_cancelled)
+		return false;
+	if (is_offered(opening, record->unseen_pos)) {
+		record->unseen_pos = 0;
+		pause_ns = 1;
+	} else if (++record->next > OFFER_TRIES) {
+		return false;
+	}
+	client_postpone(opening->backend.client, call,
+			petal_clock_now_ns() + pause_ns);
+	return true;
+}
+
 static void expire_take(struct opening *opening, struct petal_client_call *call)
 {
 	struct petal_client *client = opening->backend.client;
 	bool is_known = hands_out(opening) &&
 			opening_record(call)->taken == NULL;
 
+	if (is_known && await_offer(opening, call))
+		return;
+	is_known &= opening_record(call)->unseen_pos == 0;
 	opening_untake(opening, call);
 	if (is_known && (call->flags & CLIENT_OWN) == 0)
 		client_end(client, call, 0, NULL);
@@ -632,12 +677,13 @@ static void close_ring(struct opening *opening)
 	if (petal_ring_is_far(ring)) {
 		if (is_ours)
 			petal_ring_close(ring);
-	} else if (is_ours && !opening->is_lost &&
+	} else if (is_ours && !opening->is_lost && client_is_closing(client) &&
+		   !is_cut_off(opening) &&
 		   client_settings(client)->front == NULL) {
 		petal_ring_close(ring);
 	} else {
 		/* The program lives, so its keyed leases wait for it like those of a front. */
-		if (is_ours)
+		if (is_ours && !client_is_closing(client))
 			petal_store(&ring->log.owners[ring->owner].is_shared, 1,
 				    PETAL_RELAXED);
 		request = petal_ring_unmap(ring);

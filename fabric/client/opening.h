@@ -78,7 +78,10 @@ struct opening {
 struct __attribute__((may_alias)) opening_record {
 	/* The sequence is 0 for a record of an earlier opening, and for a parked call. */
 	struct petal_ring_ticket ticket;
-	uint64_t lsn;   /* of such a record */
+	union {
+		uint64_t lsn; /* of such a record */
+		uint64_t unseen_pos; /* of a take: petald has yet to offer these messages */
+	};
 	uint64_t after; /* the opening's last sequence when the wait began */
 	bool is_packed; /* the record has other calls, too */
 	bool is_alone; /* the ring has refused a record with this call and others */
@@ -109,6 +112,19 @@ opening_record(struct petal_client_call *call)
 {
 	return (struct opening_record *)(void *)client_state(call)->words;
 }
+
+/* Whether the ring may have got a forward by another way, too. */
+static inline bool opening_may_have_copy(const struct opening *opening,
+					 struct petal_client_call *call)
+{
+	return opening_is_named(opening, call) &&
+	       (!client_state(call)->has_own_name ||
+		client_state(call)->is_doubtful);
+}
+
+/* A take that begins to wait must not call its queue empty before it has seen all earlier puts. */
+void opening_note_visible(const struct opening *opening,
+			  struct petal_client_call *call);
 
 static inline void opening_enter(struct client_list *list,
 				 struct petal_client_call *call)
@@ -152,7 +168,8 @@ void opening_pass_inquired(struct opening *opening);
 /* leases.c */
 
 /* Returns 0, -ESTALE, or -EAGAIN if a new primary cannot say yet. */
-int opening_lease(struct opening *opening, const struct petal_receipt *receipt,
+int opening_lease(struct opening *opening, const struct petal_client_call *call,
+		  const struct petal_receipt *receipt,
 		  struct petal_message *ret_message);
 /* Serves an extension or a release. Returns false if the call has to be tried again. */
 bool opening_change(struct opening *opening, struct petal_client_call *call);

@@ -4,7 +4,7 @@
  * file takes, extends and releases.
  *
  * Only a step of the client renews it. Rejected: a thread that renews, because it would keep the
- * queue for a program that is deadlocked or loops for ever.
+ * queue for a program that is deadlocked or loops for ever. Heartbeats stay within the term.
  */
 #include <errno.h>
 #include <stdlib.h>

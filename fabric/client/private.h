@@ -18,6 +18,7 @@
  *      remote.c     a front. This is also the backend for petal://
  *    held.c       the leases that the client resumes in a new epoch
  *    heartbeat.c  heartbeats for these leases
+ *    confirm.c    checks the leases of an answer that was left unread
  *    names.c      the sequence numbers of forwards
  *    asks.c       the calls that near.c passes to petald
  *    link.c       requests to petald, without waiting
@@ -103,7 +104,8 @@ struct __attribute__((may_alias)) client_state {
 	uint16_t first; /* index of the call's first output in that record */
 	uint8_t stage;  /* for client.c */
 	bool is_cancelled;
-	bool has_own_name, needs_ids; /* for names.c */
+	bool has_own_name : 1, needs_ids : 1; /* for names.c */
+	bool is_unread;                       /* see confirm.h */
 	/* A front may have got this forward. */
 	bool is_doubtful;
 	uint8_t place; /* for near.c */
@@ -160,6 +162,8 @@ client_list_first(const struct client_list *list)
  */
 #define CLIENT_OWN 0x40u
 #define CLIENT_AS_OWNER 0x20u
+/* A front's flag for a node's program of 0.3.0, whose library makes receipts without a MAC. */
+#define CLIENT_UNSIGNED 0x10u
 
 static inline bool client_is_heartbeat(const struct petal_client_call *call)
 {
@@ -222,6 +226,8 @@ struct client_settings {
 	char **dirs;
 	unsigned dir_count;
 	char *key_id, *key_secret, *ca_file;
+	char *cwd; /* at the opening, if a directory is relative */
+	void *trust; /* the certificates of ca_file; the first client that loads them owns them */
 	enum petal_level level;
 	uint32_t flags;
 	uint64_t origin[2]; /* random: tells this client from all others */
@@ -234,6 +240,11 @@ struct client_settings {
 /* Makes the client of a front. Its death is no fault of its messages. @ring may be "". */
 int client_open_shared(const char *dir, const char *ring, void *front,
 		       struct petal_client **ret_client);
+
+/* Makes a second client with the files that @first has found. It must be closed before that one. */
+int client_open_second(const char *address, const struct client_settings *first,
+		       struct petal_client **ret_client);
+void client_share_trust(struct petal_client *client, void *trust);
 
 const struct client_settings *
 client_settings(const struct petal_client *client);
@@ -325,6 +336,9 @@ void client_kept_free(struct client_kept *kept);
 int client_settings_read(struct petal_client *client, const char *address,
 			 const struct petal_client_options *options,
 			 struct client_settings *settings);
+/* Returns a path for @dir that is right after chdir(), too. @room has PATH_MAX bytes. */
+const char *client_settings_path(const struct client_settings *settings,
+				 const char *dir, char *room);
 void client_settings_free(struct client_settings *settings);
 
 /* near.c. Returns 0 or -ENOMEM. */

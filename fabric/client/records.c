@@ -101,11 +101,17 @@ static bool check_output(struct opening *opening,
 
 void opening_forward(struct opening *opening, struct petal_client_call *call)
 {
+	struct petal_client *client = opening->backend.client;
+
 	for (unsigned i = 0; i < call->output_count; i++) {
 		if (!check_output(opening, call, &call->outputs[i]))
 			return;
 	}
 	opening_record(call)->was_repeated = call->for_ns != 0;
+	/* The table of sessions is not on disk, so only a name outlasts a restart of all nodes. */
+	if (client_settings(client)->front == NULL &&
+	    (client_ring(client)->with_ids & CLIENT_RING_ALL_DEDUP) != 0)
+		client_name_give(client, call);
 	if (call->output_count == 0 && call->receipt_count == 0)
 		opening_end(opening, call, 0, NULL);
 	else if (opening_is_named(opening, call) && call->for_ns != 0)
@@ -123,7 +129,7 @@ static void fail(struct opening *opening, struct petal_client_call *call,
 		 int err)
 {
 	client_state(call)->is_doubtful |= err == -EALREADY;
-	if (opening_is_named(opening, call))
+	if (opening_may_have_copy(opening, call))
 		opening_inquire(opening, call,
 				err == -EALREADY ? -ETIMEDOUT : err);
 	else
@@ -329,7 +335,7 @@ static int add(struct opening *opening, struct pack *pack,
 	       struct petal_client_call *call)
 {
 	for (unsigned i = 0; i < call->receipt_count; i++) {
-		int err = opening_lease(opening, &call->receipts[i],
+		int err = opening_lease(opening, call, &call->receipts[i],
 					&pack->inputs[pack->input_count + i]);
 
 		if (err < 0)

@@ -29,6 +29,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 
+#include "fabric/client/confirm.h"
 #include "fabric/client/names.h"
 #include "fabric/client/remote_dial.h"
 #include "shm/clock.h"
@@ -69,6 +70,7 @@
 /* The backend's words of a call. */
 struct __attribute__((may_alias)) errand {
 	struct session *session; /* NULL: the call waits */
+	uint64_t sent_ns;
 	uint32_t tag, length;
 	enum frame_kind kind;
 	bool is_recalled; /* the front has got a CANCEL */
@@ -95,8 +97,10 @@ struct session {
 	uint32_t slot_count, slot_room, first_free;
 	bool has_ring, is_reaching, has_delivered, is_retired, is_full;
 	bool is_scout;
-	uint64_t timer_ns;  /* 0: the timer is not set */
-	uint64_t heard;     /* line.received at the last sign of life */
+	uint64_t timer_ns; /* 0: the timer is not set */
+	uint64_t heard;    /* line.received at the last sign of life */
+	uint64_t heard_ns; /* of that */
+	uint64_t gap_ns; /* the end of the last pause of CLIENT_UNREAD_NS between two */
 	uint64_t silent_ns; /* since when an answer is due; 0: none is */
 	uint64_t pinged_ns, ping_every_ns;
 	uint64_t stuck_ns; /* since when the front lacks the ring; 0: it has it */
@@ -256,15 +260,27 @@ void client_remote_need_dedup(struct client_backend *backend)
 	CLIENT_OF(backend, struct remote, backend)->needs_dedup = true;
 }
 
+/* Tells the front whether to keep the leases of keyed messages. A front's workers outlive it. */
+static void announce_end(const struct petal_client *client, struct line *line)
+{
+	if (client_holds(client) && !client_is_closing(client)) {
+		line_end_by_reset(line);
+	} else if ((line->theirs.flags & FRAME_SCOUTS) &&
+		   line_backlog(line) == 0 && !client_settings(client)->front &&
+		   !client_is_inherited(client)) {
+		line_frame(line, FRAME_LEAVE, 0);
+		line_write(line);
+	}
+}
+
 /* Its calls wait again. A request to petald may have taken effect, so it is not repeated. */
 static void session_end(struct session *session)
 {
 	struct remote *remote = session->remote;
 	struct petal_client *client = remote->backend.client;
 
-	if (is_up(session) && client_holds(client) &&
-	    !client_is_closing(client))
-		line_end_by_reset(&session->dial.line);
+	if (is_up(session))
+		announce_end(client, &session->dial.line);
 	dial_end(&session->dial);
 	client_timer(client, &session->timer, PETAL_CLOCK_NEVER);
 	for (unsigned kind = 0; kind < FRAME_KINDS; kind++) {
@@ -907,6 +923,9 @@ static int on_answer(struct session *session, const struct frame *frame,
 		session->stuck_ns = 0;
 		client_wait_for(client, 0, NULL);
 	}
+	client_state(call)->is_unread =
+		answer->message_count > 0 &&
+		session->gap_ns > errand_of(call)->sent_ns + CLIENT_UNREAD_NS;
 	call->messages = answer->message_count > 0 ? list : NULL;
 	call->answer = answer->result >= 0 ? text : NULL;
 	client_end(client, call, answer->result, text);
@@ -947,6 +966,11 @@ static int receive(struct session *session)
 
 	if (dial->line.received != session->heard || dial->stage != stage)
 		session->silent_ns = is_up(session) ? 0 : now_ns;
+	if (dial->line.received != session->heard) {
+		if (now_ns > session->heard_ns + CLIENT_UNREAD_NS)
+			session->gap_ns = now_ns;
+		session->heard_ns = now_ns;
+	}
 	session->heard = dial->line.received;
 	if (!is_up(session))
 		return err;
@@ -1060,6 +1084,8 @@ static bool send_call(struct session *session, struct petal_client_call *call,
 	to = frame_call_write(to, call, errand->tag, wait_ns_of(call, now_ns),
 			      name);
 	head->for_ns = for_ns;
+	if (!(session->dial.line.theirs.flags & FRAME_SCOUTS))
+		head->flags &= (uint8_t)~CLIENT_UNSIGNED;
 	for (unsigned i = 0; is_forward && i < call->output_count; i++) {
 		struct petal_output output =
 			client_output(remote->backend.client, call, i);
@@ -1068,6 +1094,7 @@ static bool send_call(struct session *session, struct petal_client_call *call,
 	}
 	session->has_delivered |= call->verb == PETAL_CLIENT_EXTEND;
 	errand->session = session;
+	errand->sent_ns = now_ns;
 	session->costs[errand->kind] +=
 		frame_cost(errand->kind, errand->length);
 	insert(&session->sent[errand->kind], call);

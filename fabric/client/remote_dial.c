@@ -178,7 +178,13 @@ int dial_book_init(struct dial_book *book, struct petal_client *client,
 		return -ENOMEM;
 	if (way)
 		book->relay_fd = way->relay_fd;
-	return !way && settings->ca_file ? load_trust(book) : 0;
+	if (way || !settings->ca_file)
+		return 0;
+	book->trust = settings->trust;
+	book->shares_trust = book->trust != NULL;
+	err = load_trust(book);
+	client_share_trust(client, book->trust);
+	return err;
 }
 
 void dial_book_fini(struct dial_book *book)
@@ -490,6 +496,9 @@ static int say_hello(struct dial *dial)
 		line_prove(&dial->line, false, false, hello, book->secret,
 			   hello->proof);
 	}
+	if (dial->line.theirs.flags & FRAME_SCOUTS)
+		line_note(&dial->line, FRAME_ENDS, 0, line_ends(&dial->line),
+			  "");
 	if (book->hello.ring[0])
 		line_frame(&dial->line, FRAME_REACH, 0);
 	dial->stage = DIAL_PROOF;

@@ -26,7 +26,7 @@ struct dial_book {
 	int relay_fd; /* of the way, until a dial takes it; -1: dials use TCP */
 	bool is_pass; /* the key comes from a petald, so no certificate is checked */
 	gnutls_certificate_credentials_t trust; /* NULL: not needed so far */
-	bool shares_trust; /* it is that of tls_host_trust() */
+	bool shares_trust; /* that of tls_host_trust(), or of another client */
 };
 
 enum dial_stage {

@@ -68,32 +68,39 @@ int client_features_start(struct petal_client *client,
 	return client_sealing_start(client, kept->features.sealing, call);
 }
 
+struct client_copy *client_copy_make(const struct petal_client_message *message)
+{
+	struct client_copy *copy = calloc(1, sizeof(*copy) + message->length);
+
+	if (copy == NULL)
+		return NULL;
+	copy->message = *message;
+	copy->message.bytes = copy->bytes;
+	if (message->length > 0)
+		memcpy(copy->bytes, message->bytes, message->length);
+	copy->message.name =
+		strncat(copy->name, message->name, sizeof(copy->name) - 1);
+	if (message->originator != NULL)
+		copy->message.originator =
+			strncat(copy->originator, message->originator,
+				sizeof(copy->originator) - 1);
+	if (message->trace != NULL) {
+		copy->trace = *message->trace;
+		copy->message.trace = &copy->trace;
+	}
+	return copy;
+}
+
 /* Returns the number of copies. The other messages come again when their leases end. */
 static int keep_messages(struct client_kept *kept,
 			 const struct petal_client_call *call)
 {
 	client_copies_free(&kept->taken);
 	for (int i = 0; i < call->result; i++) {
-		const struct petal_client_message *message = call->messages[i];
-		struct client_copy *copy =
-			calloc(1, sizeof(*copy) + message->length);
+		struct client_copy *copy = client_copy_make(call->messages[i]);
 
 		if (copy == NULL)
 			return i > 0 ? i : -ENOMEM;
-		copy->message = *message;
-		copy->message.bytes = copy->bytes;
-		if (message->length > 0)
-			memcpy(copy->bytes, message->bytes, message->length);
-		copy->message.name = strncat(copy->name, message->name,
-					     sizeof(copy->name) - 1);
-		if (message->originator != NULL)
-			copy->message.originator =
-				strncat(copy->originator, message->originator,
-					sizeof(copy->originator) - 1);
-		if (message->trace != NULL) {
-			copy->trace = *message->trace;
-			copy->message.trace = &copy->trace;
-		}
 		client_list_move(&kept->taken, &copy->link);
 		kept->messages[i] = &copy->message;
 	}

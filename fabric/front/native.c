@@ -56,12 +56,16 @@ static void caller_close(struct native_caller *caller)
 	native_caller_drop(caller);
 }
 
-/* Only an orderly end proves that the program is gone: see line_end_by_reset(). */
+/* A proxy may turn any end into an orderly one: see line_end_by_reset(). */
 static void caller_lose(struct native_caller *caller, int err)
 {
+	bool is_gone = err == -EPIPE && caller->line.is_direct;
+
+	if (caller->stage == NATIVE_CLOSED)
+		return;
 	if (err == -ETIMEDOUT || err == -EHOSTUNREACH || err == -ENETUNREACH)
 		caller->absence = CLIENT_HOLDER_SILENT;
-	else if (err != -EPIPE && (caller->line.theirs.flags & FRAME_SCOUTS))
+	else if (!is_gone && (caller->line.theirs.flags & FRAME_SCOUTS))
 		caller->absence = CLIENT_HOLDER_ABSENT;
 	caller_close(caller);
 }
@@ -76,7 +80,7 @@ static void refuse(struct native_caller *caller, enum front_count count,
 		line_note(&caller->line, FRAME_BYE, status, 0, why);
 		line_write(&caller->line);
 	}
-	if (status == -ENOMEM || status == -EAGAIN || status == -ETIMEDOUT)
+	if (status != -EACCES)
 		caller->absence = CLIENT_HOLDER_ABSENT;
 	caller_close(caller);
 }
@@ -302,6 +306,7 @@ static void welcome(struct native_caller *caller, struct front_key *key)
 		return;
 	}
 	caller->key = front_key_hold(key);
+	caller->has_pass = key->is_pass;
 	caller->stage = NATIVE_UP;
 	front_ring_follow(caller->ring, &caller->follower);
 	front_timer(native->front, &caller->timer, PETAL_CLOCK_NEVER);
@@ -370,6 +375,15 @@ static int on_frame(struct native_caller *caller, const struct frame *frame)
 		if (note)
 			native_call_cancel(caller, note->value);
 		return note ? 0 : -EBADMSG;
+	case FRAME_ENDS:
+		note = frame_note_read(frame, &text);
+		caller->line.is_direct = note && note->value != 0 &&
+					 note->value ==
+						 line_ends(&caller->line);
+		return note ? 0 : -EBADMSG;
+	case FRAME_LEAVE:
+		caller_close(caller);
+		return 0;
 	case FRAME_REACH:
 		return reach(caller);
 	case FRAME_PING:
@@ -546,8 +560,8 @@ static void patrol(struct front_timer *timer)
 		if (caller->call_bytes > 0 && native_is_unconfirmed(caller))
 			refuse_unconfirmed(caller);
 		else if (caller->leases.count > 0 &&
-			 now_ns >= caller->read_ns + PETAL_S(LINE_DEAD_S) &&
-			 line_is_dead(&caller->line))
+			 now_ns >= caller->read_ns + PATROL_NS &&
+			 line_is_dead(&caller->line, petal_clock_now_ns()))
 			caller_lose(caller, -ETIMEDOUT);
 	}
 	if (native->open_count > 0)

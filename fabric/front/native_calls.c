@@ -110,6 +110,12 @@ static uint32_t epoch_of(const struct native_caller *caller)
 	return ring ? ring->epoch : 0;
 }
 
+/* Only a node's own programs and fronts have a pass. */
+static bool may_lack_macs(const struct native_caller *caller)
+{
+	return caller->has_pass && !(caller->line.theirs.flags & FRAME_SCOUTS);
+}
+
 static void given_back(struct petal_client_call *call)
 {
 	struct give_back *back = FRONT_OF(call, struct give_back, call);
@@ -142,7 +148,8 @@ static struct give_back *give_back(struct native_caller *caller,
 		back->call = (struct petal_client_call){
 			.size = sizeof(back->call),
 			.verb = PETAL_CLIENT_RELEASE,
-			.flags = CLIENT_FOR_HOLDER,
+			.flags = CLIENT_FOR_HOLDER |
+				 (may_lack_macs(caller) ? CLIENT_UNSIGNED : 0),
 			.lsn = epoch_of(caller),
 			.reason = reason,
 			.deadline_ns = PETAL_CLOCK_NEVER,
@@ -596,6 +603,10 @@ int native_call_begin(struct native_caller *caller, const struct frame *frame)
 		free(one);
 		return err;
 	}
+	if (!caller->has_pass)
+		one->call.flags &= ~CLIENT_UNSIGNED;
+	else if (may_lack_macs(caller) && one->call.receipt_count > 0)
+		one->call.flags |= CLIENT_UNSIGNED;
 	one->tag = head->tag;
 	one->bytes = (uint32_t)bytes;
 	caller->call_bytes += bytes;

@@ -42,7 +42,7 @@ struct native_caller {
 	TAILQ_ENTRY(native_caller) link;
 	enum native_stage stage;
 	unsigned holds;
-	bool is_loopback, is_throttled, is_reaching;
+	bool is_loopback, is_throttled, is_reaching, has_pass;
 	struct line line;
 	struct front_watch watch;
 	struct front_task flush;

@@ -175,9 +175,12 @@ int petal_aside_put(struct petal_aside *aside,
 
 void petal_aside_let(struct petal_aside *aside, uint32_t place)
 {
+	const struct petal_aside_message *message = &aside->messages[place];
+
 	heap_put(aside,
-		 aside->messages[place].terms.due_ns == 0 ? &aside->ready
-							  : &aside->later,
+		 message->terms.due_ns == 0 || message->history.holder != 0
+			 ? &aside->ready
+			 : &aside->later,
 		 place);
 }
 

@@ -31,6 +31,8 @@
  * - A holder that is too busy to resume it sends heartbeats (fabric/client/heartbeat.h).
  * - When its front dies or its connection breaks, the holder becomes ABSENT as in a new epoch.
  *
+ * A new primary reserves a slot for each such lease, and puts older messages aside if it has to.
+ *
  * Always true: a message has at most one lease in a table, and the ring accepts at most one
  * acknowledgement for it. A missing memo can only let a lease end late, or early if it has no key.
  *
@@ -43,6 +45,8 @@
 #define PETAL_LASTING_GRACE_NS PETAL_S(10)
 /* The grace time after a silent connection. The holder may still reach another front. */
 #define PETAL_LASTING_SILENT_NS PETAL_MS(2500)
+/* The same for an owner. Without heartbeats, it renews within a quarter of the grace time. */
+#define PETAL_LASTING_SILENT_OWNER_NS PETAL_MS(3500)
 
 static_assert(PETAL_LOG_OWNERS <= PETAL_QUEUE_ABSENT,
 	      "a number for each taker");

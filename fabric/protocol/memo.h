@@ -12,7 +12,7 @@
 /**
  * DOC: memo - the times and tries of waiting messages, written into the log
  *
- *    | head 24 | dates, 16 each | tries, 48 each | secret 24, if a lease lasts |
+ *    | head 24 | dates, 16 each | tries, 48 each | secret 32, if a lease lasts |
  *
  * A record has only the durations of its delay and expiry, and leases are only
  * in the primary's memory. So the primary writes memos for the next epoch. A
@@ -109,9 +109,10 @@ struct petal_memo_secret {
 	uint32_t magic; /* 0: there is none */
 	uint32_t epoch; /* in which it was drawn */
 	uint64_t key[2];
+	uint64_t lsn; /* no later message had a lease then */
 };
 
-static_assert(sizeof(struct petal_memo_secret) == 24, "layout");
+static_assert(sizeof(struct petal_memo_secret) == 32, "layout");
 
 struct petal_memo {
 	struct petal_memo_head head;

@@ -186,9 +186,16 @@ static void end_tries(struct petal_past_list *list)
 
 int petal_past_end(struct petal_past *past)
 {
+	const struct entry *at = past->tries.at;
+
 	end_dates(&past->dates);
 	end_stamps(&past->stamps);
 	end_tries(&past->tries);
+	for (uint32_t n = 0; n < past->tries.count; n++) {
+		if (at[n].tries.history.holder != 0 &&
+		    at[n].tries.queue - 1 < PETAL_LOG_QUEUES_MAX)
+			past->leases[at[n].tries.queue - 1].count++;
+	}
 	return past->is_short ? -ENOMEM : 0;
 }
 
@@ -226,8 +233,22 @@ const struct petal_memo_tries *petal_past_tries(const struct petal_past *past,
 				 sizeof(struct entry), compare_names);
 }
 
+void petal_past_pass(struct petal_past *past, uint32_t queue, uint64_t lsn,
+		     uint32_t index)
+{
+	const struct petal_memo_tries name = { .lsn = lsn, .index = index };
+	const struct entry *at = past->tries.at;
+	uint32_t *count = &past->leases[queue - 1].count;
+	uint32_t *next = &past->leases[queue - 1].next;
+
+	for (; *count > 0 && compare_names(&at[*next], &name) < 0; ++*next)
+		*count -= at[*next].tries.queue == queue &&
+			  at[*next].tries.history.holder != 0;
+}
+
 void petal_past_forget_tries(struct petal_past *past)
 {
+	memset(past->leases, 0, sizeof(past->leases));
 	free(past->tries.at);
 	past->tries = (struct petal_past_list){ 0 };
 }

@@ -2,6 +2,7 @@
 #ifndef PETAL_FABRIC_PROTOCOL_PAST_H
 #define PETAL_FABRIC_PROTOCOL_PAST_H
 
+#include "fabric/log.h"
 #include "fabric/protocol/memo.h"
 #include "fabric/protocol/stamps.h"
 
@@ -27,6 +28,10 @@ struct petal_past {
 	struct petal_past_list dates;  /* by when records were accepted */
 	struct petal_past_list stamps; /* struct petal_stamps_range */
 	struct petal_past_list tries;
+	/* For each queue: its lasting leases among the tries, from the entry "next" on. */
+	struct {
+		uint32_t count, next;
+	} leases[PETAL_LOG_QUEUES_MAX];
 	struct petal_memo_head last; /* of the last memo */
 	uint32_t last_epoch;         /* its epoch; 0: there is no memo */
 	uint64_t stamp;              /* of the last record that was entered */
@@ -72,6 +77,10 @@ bool petal_past_accepted(const struct petal_past *past, uint64_t lsn,
 const struct petal_memo_tries *petal_past_tries(const struct petal_past *past,
 						uint32_t queue, uint64_t lsn,
 						uint32_t index);
+
+/** petal_past_pass() - stop counting the leases of a queue's messages before this one */
+void petal_past_pass(struct petal_past *past, uint32_t queue, uint64_t lsn,
+		     uint32_t index);
 
 /** petal_past_forget_tries() - free the tries, when the queues have them all */
 void petal_past_forget_tries(struct petal_past *past);

@@ -608,7 +608,7 @@ static void free_owner(struct petal_primary *p, uint32_t i)
 	if (!quits)
 		blame(p, i);
 	for (unsigned q = 0; q < p->log->geometry.queue_count; q++) {
-		primary_untie_tenant(p, q, i);
+		primary_untie_tenant(p, q, i, is_front);
 		if (is_front)
 			primary_orphan(p, q, i);
 		if (quits)

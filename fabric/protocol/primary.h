@@ -234,10 +234,11 @@ struct petal_primary_slot {
 struct petal_primary_memos {
 	struct petal_memo_clock clock;
 	struct petal_memo_secret secret;
-	int64_t day_ns;       /* the time of day minus the monotonic clock */
-	uint64_t now_ns;      /* of this step, or later */
-	uint64_t work_pos;    /* end of the last record of a producer */
-	uint64_t seen_pos;    /* work_pos after the last step */
+	uint64_t leased_lsn; /* the last message with a lease of an older epoch */
+	int64_t day_ns;      /* the time of day minus the monotonic clock */
+	uint64_t now_ns;     /* of this step, or later */
+	uint64_t work_pos;   /* end of the last record of a producer */
+	uint64_t seen_pos;   /* work_pos after the last step */
 	uint64_t accepted_ns; /* of that record */
 	uint64_t due_ns;      /* of the next memo; PETAL_CLOCK_NEVER: none */
 	uint64_t timed_ns;    /* the next memo for a delay is not earlier */

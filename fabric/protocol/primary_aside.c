@@ -42,12 +42,6 @@ bool primary_needs_no_slot(const struct petal_primary *p, unsigned i,
 	       (terms->due_ns > now_ns || is_behind(p, i, terms, &ordinal));
 }
 
-/* Returns when the leases of older epochs end whose takers cannot resume them. */
-static uint64_t grace_ns(const struct petal_primary *p)
-{
-	return p->since.start_ns + PETAL_LASTING_GRACE_NS;
-}
-
 int primary_put_aside(struct petal_primary *p, unsigned i,
 		      const struct petal_queue_item *item,
 		      const struct petal_queue_terms *terms,
@@ -56,7 +50,7 @@ int primary_put_aside(struct petal_primary *p, unsigned i,
 	uint64_t ordinal;
 	bool behind = is_behind(p, i, terms, &ordinal);
 	struct petal_queue_history tried = { 0 };
-	struct petal_queue_terms delayed;
+	struct petal_queue_terms at_once;
 	uint32_t place;
 	int err = make_place(&p->aside[i]);
 
@@ -64,18 +58,18 @@ int primary_put_aside(struct petal_primary *p, unsigned i,
 		return err;
 	if (history != NULL)
 		tried = *history;
-	/* A lease needs a slot. So it becomes a delay, which ends when the lease would. */
+	/* The table has fewer slots than leases. A lease waits for one like a ready message. */
 	if (tried.holder != 0) {
-		delayed = *terms;
-		if ((tried.holder & PETAL_QUEUE_DETACHED) == 0 &&
-		    delayed.due_ns > grace_ns(p))
-			delayed.due_ns = grace_ns(p);
-		terms = &delayed;
-		tried.holder = 0;
+		at_once = *terms;
+		at_once.due_ns = 0;
 	}
-	err = petal_aside_put(&p->aside[i], item, terms, behind, &place);
+	err = petal_aside_put(&p->aside[i], item,
+			      tried.holder != 0 ? &at_once : terms, behind,
+			      &place);
 	if (err != 0)
 		return err;
+	if (tried.holder != 0)
+		p->aside[i].messages[place].terms = *terms;
 	p->aside[i].messages[place].history = tried;
 	primary_hold(p, &p->aside[i].holds, place, item->pos,
 		     primary_cost(item));

@@ -120,6 +120,15 @@ static bool is_kept(const struct entry *e)
 	       e->terms->due_ns != 0;
 }
 
+/*
+ * Returns how many slots are reserved for such leases of later messages. Without a slot, a holder
+ * could neither acknowledge its message nor show that it lives.
+ */
+static uint32_t reserved_slots(const struct petal_primary *p, unsigned i)
+{
+	return p->past.leases[i].count;
+}
+
 static int put_into(struct petal_queue *table, const struct entry *e)
 {
 	if (e->aside != NULL && e->aside->had_slot)
@@ -140,9 +149,13 @@ static int find_slot(struct petal_primary *p, unsigned i, struct turn *turn,
 		     const struct entry *e)
 {
 	struct petal_queue *table = &p->log->queues[i];
-	int err = put_into(table, e);
 	uint32_t turns = 0;
+	int err;
 
+	if (reserved_slots(p, i) > 0 && !is_kept(e) &&
+	    petal_queue_used(table) + reserved_slots(p, i) >= table->slot_count)
+		return -EAGAIN;
+	err = put_into(table, e);
 	while (err == -EAGAIN && !turn->is_corrupt) {
 		petal_queue_collect(table, primary_visible_pos(p));
 		err = put_into(table, e);
@@ -231,6 +244,7 @@ static void resume(struct petal_primary *p, unsigned i, uint64_t now_ns,
 		   struct entry *e, struct petal_queue_terms *terms)
 {
 	*terms = e->terms == NULL ? (struct petal_queue_terms){ 0 } : *e->terms;
+	petal_past_pass(&p->past, i + 1, e->item->lsn, e->item->index);
 	e->history = primary_recall_tries(p, i, e->item, &terms->due_ns);
 	e->due_ns = terms->due_ns;
 	if (terms->due_ns <= now_ns)
@@ -256,20 +270,26 @@ static bool put(struct petal_primary *p, unsigned i, struct turn *turn,
 {
 	struct entry e = { .item = item, .terms = terms };
 	struct petal_queue_terms resumed;
-	bool has_to =
-		turn->to_aside ||
-		(terms != NULL && petal_aside_has(&p->aside[i], terms->key));
+	bool is_behind = terms != NULL &&
+			 petal_aside_has(&p->aside[i], terms->key);
+	bool has_to = turn->to_aside || is_behind;
 
 	if (item->lsn < p->first_lsn)
 		resume(p, i, turn->clock_ns, &e, &resumed);
 	if (item->lsn <= p->lapse.purged_lsn[i])
 		purge(&e, &resumed);
+	if (is_kept(&e) && !is_behind && put_slot(p, i, turn, &e))
+		return true;
 	if ((has_to ||
 	     (!is_kept(&e) &&
 	      primary_needs_no_slot(p, i, e.terms, turn->clock_ns))) &&
 	    primary_put_aside(p, i, item, e.terms, e.history) == 0)
 		return true;
-	return !has_to && put_ready(p, i, turn) && put_slot(p, i, turn, &e);
+	if (has_to || is_kept(&e))
+		return false;
+	return (put_ready(p, i, turn) && put_slot(p, i, turn, &e)) ||
+	       (reserved_slots(p, i) > 0 &&
+		primary_put_aside(p, i, item, e.terms, e.history) == 0);
 }
 
 /* Whether message a was put before message b, by their names. */
@@ -353,8 +373,10 @@ static void end_copies(struct petal_primary *p, uint64_t pos, struct turn *turn)
 
 		if (i >= p->log->geometry.queue_count)
 			return;
-		if (put_copies(p, i, turn, NULL))
+		if (put_copies(p, i, turn, NULL)) {
+			p->past.leases[i].count = 0;
 			continue;
+		}
 		be_late(p, i, pos, 0, turn->now_ns);
 		turn->queues &= ~(UINT32_C(1) << i);
 	}
@@ -622,7 +644,8 @@ int primary_dispatch(struct petal_primary *p, uint64_t now_ns)
 	if (p->dispatched_pos < p->start_pos)
 		p->since.start_ns = now_ns;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		if (!put_ready(p, i, &turn) || (p->late >> i & 1) == 0)
+		if ((!put_ready(p, i, &turn) && reserved_slots(p, i) == 0) ||
+		    (p->late >> i & 1) == 0)
 			continue;
 		err = catch_up(p, i, &turn);
 		if (err < 0)
@@ -640,6 +663,12 @@ int primary_dispatch(struct petal_primary *p, uint64_t now_ns)
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
 		put_ready(p, i, &turn);
 	tell_takers(p, &turn);
+	/* [GIVEN] The visible part of the log may end inside a record. */
+	if (more == 0 && !turn.is_short && p->dispatched_pos >= p->start_pos)
+		petal_store(&p->log->marks->offered_pos,
+			    err == 0 ? primary_visible_pos(p)
+				     : p->dispatched_pos,
+			    PETAL_RELEASE(GIVEN));
 	if (primary_all_given_pos(p) >= p->start_pos)
 		primary_forget_done(p);
 	if (turn.is_corrupt)

@@ -118,8 +118,11 @@ void primary_recall_secret(struct petal_primary *p,
 			   const struct petal_memo *memo)
 {
 	for (unsigned n = 0; n < memo->head.tries_count; n++) {
-		if (memo->tries[n].history.holder != 0)
-			p->memos.secret = memo->secret;
+		if (memo->tries[n].history.holder == 0)
+			continue;
+		p->memos.secret = memo->secret;
+		if (memo->tries[n].lsn > p->memos.leased_lsn)
+			p->memos.leased_lsn = memo->tries[n].lsn;
 	}
 }
 
@@ -137,7 +140,9 @@ void primary_open_secret(struct petal_primary *p)
 			return;
 		secret->magic = PETAL_MEMO_SECRET_MAGIC;
 		secret->epoch = p->log->geometry.epoch;
+		secret->lsn = p->memos.leased_lsn;
 	}
+	petal_store(&marks->secret_lsn, secret->lsn, PETAL_RELAXED);
 	petal_store(&marks->secret[0], secret->key[0], PETAL_RELAXED);
 	petal_store(&marks->secret[1], secret->key[1], PETAL_RELAXED);
 	petal_store(&marks->secret_epoch, secret->epoch, PETAL_RELAXED);

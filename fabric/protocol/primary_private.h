@@ -612,7 +612,9 @@ void primary_recall_tenants(struct petal_primary *p,
 			    uint32_t offset);
 void primary_open_tenants(struct petal_primary *p);
 /* Call this before an opening that has ended loses queue @i (from 0 on). */
-void primary_untie_tenant(struct petal_primary *p, unsigned i, uint32_t owner);
+/* An opening has ended. @may_live: its program, or the clients of a front, may come back. */
+void primary_untie_tenant(struct petal_primary *p, unsigned i, uint32_t owner,
+			  bool may_live);
 /* Grants and ends tenancies. Returns whether there is more to do at once. */
 bool primary_tenants(struct petal_primary *p, uint64_t now_ns);
 uint64_t primary_tenants_ns(const struct petal_primary *p);

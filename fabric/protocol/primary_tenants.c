@@ -15,7 +15,7 @@
 
 #define MAGIC UINT32_C(0x316e776f) /* "own1" */
 #define SLACK_BYTES (32u << 10)
-/* A new epoch adds this to a term, because the tenant has to find the ring first. */
+/* A client finds the ring of a new epoch within this time. */
 #define FIND_NS PETAL_S(1)
 
 struct about {
@@ -84,10 +84,35 @@ static void adopt(struct petal_primary *p, unsigned i)
 	change(p, i, tenancy);
 }
 
-void primary_untie_tenant(struct petal_primary *p, unsigned i, uint32_t owner)
+void primary_untie_tenant(struct petal_primary *p, unsigned i, uint32_t owner,
+			  bool may_live)
 {
+	struct petal_queue *queue = &p->log->queues[i];
+
 	adopt(p, i);
-	petal_queue_untie(&p->log->queues[i], owner);
+	if (petal_queue_untie(queue, owner) || may_live)
+		petal_queue_shorten(queue, p->tenants.at[i].tenant,
+				    p->memos.now_ns,
+				    may_live ? PETAL_LASTING_GRACE_NS : 0);
+}
+
+/* Returns the time in which the tenant has to show that it lives. It may pause for half a term. */
+static uint64_t first_ns(uint64_t term_ns, bool is_inherited)
+{
+	if (term_ns > PETAL_LASTING_GRACE_NS)
+		return PETAL_LASTING_GRACE_NS;
+	return is_inherited && term_ns < 2 * FIND_NS ? term_ns / 2 + FIND_NS
+						     : term_ns;
+}
+
+static void follow_term(struct petal_primary *p, unsigned i)
+{
+	uint64_t term_ns = petal_queue_applicant(&p->log->queues[i]).term_ns;
+
+	if (term_ns == p->tenants.at[i].term_ns)
+		return;
+	p->tenants.at[i].term_ns = term_ns;
+	p->tenants.end_pos = UINT64_MAX;
 }
 
 /* The change of queue @i cannot be lost any more. */
@@ -99,10 +124,9 @@ static void complete(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	if (t->at[i].tenant == 0) {
 		petal_queue_vacate(&p->log->queues[i]);
 	} else {
-		now_ns += (t->inherited & bit) != 0 ? FIND_NS : 0;
 		petal_queue_grant(&p->log->queues[i],
-				  petal_clock_after_ns(now_ns,
-						       t->at[i].term_ns));
+				  now_ns + first_ns(t->at[i].term_ns,
+						    (t->inherited & bit) != 0));
 		t->granted |= bit;
 	}
 	t->changing &= ~bit;
@@ -155,6 +179,8 @@ bool primary_tenants(struct petal_primary *p, uint64_t now_ns)
 			adopt(p, i);
 		else if (petal_queue_fence(&p->log->queues[i], now_ns))
 			change(p, i, (struct petal_queue_tenancy){ 0 });
+		else
+			follow_term(p, i);
 	}
 	return (t->end_pos == UINT64_MAX || holds_up(p)) && !p->is_paused &&
 	       write_tenants(p);

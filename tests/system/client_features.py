@@ -132,6 +132,29 @@ class Creation(Case):
         self.assertEqual([self.take(client.queue(name)).key for name in "bd"], [7, 0])
 
 
+class Taking(Case):
+    def test_take_finds_a_confirmed_put(self):
+        self.client().create("a", size=SIZE)
+        for address in self.ring, f"{self.ring}@{','.join(DIRS)}":
+            queue = self.client(address).queue("a")
+            for number in range(200):
+                queue.put("x", key=number % 2)
+                try:
+                    message = queue.take(0)
+                except TimeoutError:  # unknown, which a loaded machine may cause
+                    message = queue.take(LIMIT_S)
+                self.assertIsNotNone(message)
+                message.ack()
+
+    def test_relative_directory_outlasts_chdir(self):
+        client = self.client(f"{self.ring}@petalith/a")
+        client.create("a", size=SIZE)
+        self.addCleanup(os.chdir, os.getcwd())
+        os.chdir("/")
+        petal("ring", "resize", self.ring, "--size=1M", "--dir", DIRS[0])
+        client.queue("a").put("in the next epoch")
+
+
 class Sealing(Case):
     def setUp(self):
         super().setUp()
@@ -257,6 +280,13 @@ class Ownership(Case):
             standby.disown()
             self.fails(errno.EPERM, hung.take, LIMIT_S)
             hung.own(LIMIT_S)
+
+    def test_longer_term_replaces_the_first(self):
+        for address in self.addresses():
+            owner, standby = (self.client(address).queue("notes") for _ in range(2))
+            owner.own(LIMIT_S, lease=1)
+            owner.own(LIMIT_S, lease=10 * LIMIT_S)
+            self.fails(errno.EBUSY, standby.own, 1.5)
 
     def test_event_loop_renews(self):
         async def main(address):

@@ -14,6 +14,7 @@ import pathlib
 import re
 import resource
 import shutil
+import signal
 import socket
 import ssl
 import subprocess
@@ -174,6 +175,21 @@ def partition():
 
 def silent_host():
     follow("silent", lambda first, others: cut(first, [*others, ME]))
+
+
+def hung_primary():
+    """A client in the memory of a suspended petald leaves without a word from it."""
+    first, others = make_ring("hung")
+    with Client("hung@d1,d2,d3", timeout=LIMIT_S) as client:
+        queue = client.queue("q")
+        queue.put("job", key=1)
+        job = queue.take(LIMIT_S)
+        time.sleep(3)  # the heartbeats begin
+        running[first].send_signal(signal.SIGSTOP)
+        with Client(url("hung", [primary("hung", others)])) as rival:
+            assert rival.queue("q").take(12) is None
+        job.ack()
+    running[first].send_signal(signal.SIGCONT)
 
 
 def large_packets():

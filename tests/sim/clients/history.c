@@ -15,6 +15,7 @@
 /* Longer than the longest job and the leases of a dead host together. */
 #define STALL_NS PETAL_S(40)
 #define TRIALS 4u
+#define SLOTS 64u /* of STOCK and TASKS */
 
 /* Lets time pass until a condition holds, and says whether it does. */
 #define AWAIT(condition, for_ns)                               \
@@ -91,6 +92,8 @@ static struct program *cast(unsigned place, void (*work)(struct program *),
 	p->address = os_dice(ADDRESSES);
 	p->node = any_node();
 	p->timeout_ns = PETAL_MS(DRAW(timeouts_ms));
+	os_host(SIM_NODES + 1 + place)->is_proxied = os_dice(3) == 0;
+	os_host(SIM_NODES + 1 + place)->window_bytes = 0;
 	return p;
 }
 
@@ -128,6 +131,7 @@ static void create_rings(void)
 	sim_create(sim_current, node, &shape);
 	sim_create(sim_current, node,
 		   &(struct sim_shape){ .least = shape.least,
+					.slots = SLOTS,
 					.data_bytes =
 						2 * PETAL_LOG_DATA_BYTES_MIN });
 }
@@ -541,6 +545,125 @@ static bool try_dead_host(void)
 	       finish_trial(TASKS);
 }
 
+/* The same, after an unread answer has closed the worker's TCP window. */
+static bool try_closed_window(void)
+{
+	struct program *holder = hire(HOLDER, 0), *rival;
+
+	holder->address = os_dice(BY_DIRECTORY);
+	holder->unread_ns = HOUR_NS;
+	sim_run(sim_current, PETAL_S(1));
+	program_host(holder)->window_bytes = 100;
+	feed(TASKS, 1, 0);
+	sim_run(sim_current, PETAL_S(1));
+	rival = hire(RIVAL, 0);
+	judge(!await_delivery(rival, os_dice(PETAL_S(30))), "lease",
+	      "a worker that does not read loses its lease");
+	sim_tell(sim_current, "* the host of the holder loses its power");
+	os_power_off(program_host(holder));
+	dismiss(holder);
+	met->dead_hosts++;
+	return judge(await_delivery(rival, DEAD_HOST_NS), "dead host",
+		     "the lease of a dead host with a closed window does not return") &&
+	       finish_trial(TASKS);
+}
+
+static void fail_over(uint32_t node)
+{
+	const struct fault *fault = draw_fault(FAULT_FAILOVER);
+
+	fault_set(fault, node, true);
+	await_failover(node);
+	fault_set(fault, node, false);
+}
+
+/* The answer to a take lies unread during a failover, perhaps until a rival has the key. */
+static bool try_prefetch(void)
+{
+	uint32_t node = sim_primary(sim_current, 1);
+	struct program *holder;
+
+	feed(TASKS, 2, 0);
+	sim_run(sim_current, PETAL_MS(500));
+	holder = hire(HOLDER, node);
+	holder->unread_ns = PETAL_S(os_dice(3) == 0 ? 4 : 14);
+	sim_run(sim_current, PETAL_S(1));
+	fail_over(node);
+	hire(RIVAL, 0)->compute_ns = PETAL_S(4);
+	return finish_trial(TASKS);
+}
+
+/* The next primary finds more ready messages before a leased one than it has slots. */
+static bool try_full_table(void)
+{
+	uint32_t node = sim_primary(sim_current, 1);
+	struct program *holder = hire(HOLDER, node);
+
+	holder->compute_ns = PETAL_S(5);
+	feed(TASKS, SLOTS + 1, 0);
+	programs[FEEDER].delay_ns = PETAL_S(2);
+	assert_true(AWAIT(!program_runs(&programs[FEEDER]), STALL_NS));
+	feed(TASKS, 2, 0);
+	sim_run(sim_current, PETAL_S(3));
+	fail_over(node);
+	return finish_trial(TASKS);
+}
+
+/* An owner keeps its queue through a failover, and a standby gets it soon after its death. */
+static bool try_owner(void)
+{
+	uint32_t node = sim_primary(sim_current, 1);
+	struct program *owner = hire(HOLDER, node), *standby;
+	uint64_t most_ns = DEAD_HOST_NS;
+
+	owner->work = program_own;
+	if (os_dice(2) == 0) {
+		owner->lease_ns = PETAL_S(2);
+		most_ns = owner->lease_ns + FAILOVER_NS;
+	} else {
+		owner->compute_ns = os_dice(PETAL_S(30));
+	}
+	if (!judge(AWAIT(owner->is_owner, DETOUR_NS), "stall",
+		   "a free queue gets no owner"))
+		return false;
+	standby = hire(RIVAL, node);
+	standby->work = program_own;
+	sim_run(sim_current, PETAL_MS(500));
+	fail_over(node);
+	sim_run(sim_current, os_dice(most_ns));
+	if (owner->address != BY_DIRECTORY && os_dice(2) == 0)
+		os_power_off(program_host(owner));
+	sim_tell(sim_current, "* the owner dies");
+	dismiss(owner);
+	if (!judge(AWAIT(standby->is_owner, most_ns), "owner",
+		   "the standby does not get the queue of a dead owner"))
+		return false;
+	/* The message ends the standby's take, and the standby then closes its client. */
+	standby->is_ending = true;
+	feed(TASKS, 1, 0);
+	AWAIT(!program_runs(standby), STALL_NS);
+	return finish_trial(TASKS);
+}
+
+/* All nodes restart from their disks, while a put lies in the primary's memory. */
+static bool try_restart(void)
+{
+	struct sim *sim = sim_current;
+	struct program *feeder = cast(FEEDER, program_produce_later, TASKS);
+
+	feeder->address = BY_DIRECTORY;
+	feeder->node = sim_primary(sim, 1);
+	feeder->wanted = 1;
+	feeder->compute_ns = PETAL_MS(100);
+	feeder->timeout_ns = STALL_NS;
+	program_start(feeder);
+	sim_run(sim, feeder->compute_ns + os_dice(PETAL_US(500)));
+	for (uint32_t id = 1; id <= sim->options.nodes; id++)
+		sim_kill(sim, id, SIM_PROCESS);
+	hire(HOLDER, 0);
+	return finish_trial(TASKS);
+}
+
 /* A key is revoked, and one node does not hear of it. judge_call() has the rule. */
 static bool try_revocation(void)
 {
@@ -580,11 +703,12 @@ static bool try_revocation(void)
 
 void clients_history_run(uint64_t seed, unsigned steps)
 {
-	static bool (*const trials[])(void) = {
-		try_idle_primary, try_deposed,   try_deposed,  try_failover,
-		try_failover,     try_failover,  try_own_node, try_dead_host,
-		try_dead_host,    try_revocation
-	};
+	static bool (*const trials[])(
+		void) = { try_idle_primary, try_deposed,       try_deposed,
+			  try_failover,     try_failover,      try_failover,
+			  try_own_node,     try_dead_host,     try_dead_host,
+			  try_revocation,   try_closed_window, try_prefetch,
+			  try_full_table,   try_owner };
 
 	begin(seed);
 	play_faults(steps);
@@ -594,6 +718,10 @@ void clients_history_run(uint64_t seed, unsigned steps)
 	for (unsigned i = 0; i < TRIALS && await_health() && DRAW(trials)();
 	     i++)
 		continue;
+	if (!judge_has_failed() &&
+	    sim_current->rings[1].shape.least == PETAL_LEVEL_DISK2 &&
+	    await_health())
+		try_restart();
 	met->steps += sim_current->steps;
 	met->hash ^= petal_kernel_hash(sim_current->kernel);
 }

@@ -83,11 +83,6 @@ static bool is_before(uint64_t event_ns, uint64_t begun_ns)
 
 /* Calls. */
 
-static bool may_be_forgotten(const struct program *p)
-{
-	return sim_current->rings[p->queue / 2].cold_epoch != 0;
-}
-
 void judge_call(const struct program *p, const struct petal_client_call *call,
 		uint64_t begun_ns)
 {
@@ -96,7 +91,6 @@ void judge_call(const struct program *p, const struct petal_client_call *call,
 
 	judge(result >= 0 || result == -ETIMEDOUT || result == -EAGAIN ||
 		      (result == -ESTALE && call->receipt_count > 0) ||
-		      (result == -ENODATA && may_be_forgotten(p)) ||
 		      (result == -EACCES && revoked_ns != 0),
 	      "error", "a call of %s with verb %d ends with %d: %s", p->name,
 	      call->verb, result, petal_client_why(p->client));

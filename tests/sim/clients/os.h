@@ -41,8 +41,10 @@ struct os_host {
 	unsigned id;
 	struct sim_node *node; /* for its clock */
 	bool is_off;
-	bool is_unplugged;       /* no packet comes or goes */
-	bool is_firewalled;      /* no packet of another host reaches OS_PORT */
+	bool is_unplugged;  /* no packet comes or goes */
+	bool is_firewalled; /* no packet of another host reaches OS_PORT */
+	bool is_proxied; /* its peers see another port, and an orderly end for each reset */
+	size_t window_bytes;     /* of its TCP sockets; 0: the usual size */
 	uint8_t drops[OS_HOSTS]; /* faults that drop the packets to each host */
 	struct os_file *tcp_listener, *unix_listener;
 	struct os_process *petald;

@@ -80,8 +80,10 @@ struct program {
 	uint64_t timeout_ns; /* of a call */
 	uint64_t lease_ns;
 	uint64_t compute_ns; /* it works so long on its next message */
-	unsigned wanted;     /* messages that it has yet to put */
-	unsigned burst;      /* so many of them go without a pause */
+	uint64_t unread_ns; /* it works so long between the start of its next take and a step */
+	uint64_t delay_ns; /* of the messages that it puts, which then have no key */
+	unsigned wanted; /* messages that it has yet to put */
+	unsigned burst;  /* so many of them go without a pause */
 	unsigned growth; /* results have up to so many times the length of a job */
 	bool is_careless; /* it also cancels, extends and releases */
 	bool is_ending;
@@ -90,6 +92,7 @@ struct program {
 	struct petal_client *client;
 	struct lease held[HELD_MAX];
 	unsigned held_count;
+	bool is_owner;
 	uint64_t cut_off_ns; /* for how long faults have silenced it, in all */
 	uint64_t waits_ns; /* since when its calls have no success; 0: the last one had */
 	uint64_t served_ns; /* the beginning of its last successful call */
@@ -110,6 +113,10 @@ void program_produce(struct program *p);
 void program_consume(struct program *p);
 /* Takes messages, and lets their leases expire. */
 void program_sample(struct program *p);
+/* Owns an empty queue, with lease_ns as the term. */
+void program_own(struct program *p);
+/* Reaches the ring, works for compute_ns, and then produces. */
+void program_produce_later(struct program *p);
 void program_inspect(struct program *p);
 
 static inline bool program_runs(const struct program *p)

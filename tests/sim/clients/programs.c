@@ -115,10 +115,13 @@ static void begin_put(struct program *p, struct put *put)
 	for (unsigned i = 0; i < count; i++) {
 		put->items[i] = judge_item(
 			p, p->queue,
-			p->queue == JOBS ? os_dice(KEYS) : p->queue == TASKS,
+			p->queue == JOBS
+				? os_dice(KEYS)
+				: p->queue == TASKS && p->delay_ns == 0,
 			BODY_BYTES_MIN +
 				(uint32_t)os_dice(slips(p, 8) ? 2000 : 8));
 		put->outputs[i] = output_of(put->items[i]);
+		put->outputs[i].after_ns = p->delay_ns;
 		TRACE(p, "puts message %u, key %" PRIu64, put->items[i]->number,
 		      put->items[i]->key);
 	}
@@ -164,26 +167,59 @@ void program_produce(struct program *p)
 
 /* Consumers. */
 
-static void take(struct program *p)
+struct take {
+	struct petal_client_call call; /* first */
+	uint64_t begun_ns, cut_off_ns;
+	bool has_ended;
+};
+
+static void on_take(struct petal_client_call *call)
 {
-	struct petal_client_call call = call_of(p, PETAL_CLIENT_TAKE);
-	uint64_t begun_ns = os_now_ns(), cut_off_ns = p->cut_off_ns;
+	struct take *take = (struct take *)call;
+	struct program *p = call->context;
 
-	call.queue = number_of(p->queue);
-	call.most = slips(p, 4) ? HELD_MAX : 1;
-	call.for_ns = p->lease_ns;
-	run(p, &call);
-	for (int i = 0; i < call.result; i++) {
-		struct lease lease = { .receipt = call.messages[i]->receipt,
-				       .until_ns = begun_ns + p->lease_ns,
-				       .cut_off_ns = cut_off_ns };
+	take->has_ended = true;
+	for (int i = 0; i < call->result; i++) {
+		struct lease lease = { .receipt = call->messages[i]->receipt,
+				       .until_ns = take->begun_ns + p->lease_ns,
+				       .cut_off_ns = take->cut_off_ns };
 
-		judge_delivery(p, &lease, call.messages[i], begun_ns);
+		judge_delivery(p, &lease, call->messages[i], take->begun_ns);
 		TRACE(p, "gets message %u, key %" PRIu64 ", lsn %" PRIu64,
 		      lease.item->number, lease.item->key,
-		      call.messages[i]->lsn);
+		      call->messages[i]->lsn);
 		p->held[p->held_count++] = lease;
 	}
+}
+
+static void prefetch(struct program *p, struct take *take)
+{
+	struct petal_client_call look = call_of(p, PETAL_CLIENT_LOOK);
+
+	run(p, &look);
+	assert_ok(petal_client_start(p->client, &take->call));
+	petal_client_step(p->client, 0);
+	os_sleep(p->unread_ns);
+	p->unread_ns = 0;
+	while (!take->has_ended)
+		petal_client_step(p->client, PETAL_CLOCK_NEVER);
+	note_end(p, &take->call, take->begun_ns);
+}
+
+static void take(struct program *p)
+{
+	struct take take = { .call = call_of(p, PETAL_CLIENT_TAKE),
+			     .begun_ns = os_now_ns(),
+			     .cut_off_ns = p->cut_off_ns };
+
+	take.call.queue = number_of(p->queue);
+	take.call.most = slips(p, 4) ? HELD_MAX : 1;
+	take.call.for_ns = p->lease_ns;
+	take.call.done = on_take;
+	if (p->unread_ns != 0)
+		prefetch(p, &take);
+	else
+		run(p, &take.call);
 }
 
 /* Runs a call for the oldest lease. */
@@ -296,6 +332,19 @@ void program_sample(struct program *p)
 	}
 }
 
+/* judge_call() reports the take of an owner that was fenced. */
+void program_own(struct program *p)
+{
+	assert_ok(petal_client_own(p->client, number_of(p->queue), p->lease_ns,
+				   PETAL_CLOCK_NEVER));
+	for (const struct program *q = programs; q < programs + PROGRAMS; q++)
+		judge(!q->is_owner || !program_runs(q), "owner",
+		      "%s gets the queue of %s", p->name, q->name);
+	p->is_owner = true;
+	os_sleep(p->compute_ns);
+	program_consume(p);
+}
+
 /* Inspectors. */
 
 static void look(struct program *p)
@@ -333,6 +382,15 @@ void program_inspect(struct program *p)
 		drain(p, p->queue + turn % 2);
 		rest(p);
 	}
+}
+
+void program_produce_later(struct program *p)
+{
+	struct petal_client_call call = call_of(p, PETAL_CLIENT_LOOK);
+
+	run(p, &call);
+	os_sleep(p->compute_ns);
+	program_produce(p);
 }
 
 /* The process. */

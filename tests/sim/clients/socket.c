@@ -2,15 +2,15 @@
 /*
  * Sockets. A Unix socket delivers packets and descriptors at once.
  *
- * TCP delivers bytes late, in pieces, and within a window. It has the timers of Linux that decide
- * when a program learns of a dead peer: retransmission with backoff, keepalive, and
+ * TCP delivers bytes late, in pieces, and within a window. It has the timers of Linux 6.1 that
+ * decide when a program learns of a dead peer: retransmission with backoff, keepalive, and
  * TCP_USER_TIMEOUT. One event stands for a segment and its acknowledgement.
  */
 #include "tests/sim/clients/os.h"
 
 #include <arpa/inet.h>
+#include <linux/tcp.h>
 #include <netdb.h>
-#include <netinet/tcp.h>
 #include <sys/queue.h>
 #include <sys/un.h>
 
@@ -53,7 +53,8 @@ struct socket {
 	bool is_closing, ends_by_reset;
 	uint64_t transmission; /* the number of the event that counts */
 	uint64_t unacked_ns; /* since when a segment is in flight; 0: none is */
-	uint64_t rto_ns, heard_ns;
+	uint64_t rto_ns, heard_ns, sent_ns;
+	uint32_t segments;   /* received */
 	uint8_t retransmits; /* of data, or probes of a closed window */
 	bool keeps_alive;
 	uint64_t idle_ns, interval_ns, probes_max, probes, user_timeout_ns;
@@ -114,7 +115,7 @@ static void break_off(struct socket *s, int error)
 		return;
 	s->state = BROKEN;
 	s->has_end = true;
-	s->error = error;
+	s->error = error == ECONNRESET && s->to->is_proxied ? 0 : error;
 	os_file_changed(&s->file);
 }
 
@@ -175,6 +176,7 @@ static void hear(struct socket *s)
 {
 	s->heard_ns = os_now_ns();
 	s->probes = 0;
+	s->segments++;
 }
 
 /* Sends a segment with @length bytes, and returns whether an answer comes. */
@@ -194,11 +196,15 @@ static bool exchange(struct socket *s, size_t length)
 	if (length > 0) {
 		append(&peer->in, s->out.at, length);
 		consume(&s->out, length);
+		s->sent_ns = os_now_ns();
 	}
 	peer->has_end = s->is_closing && s->out.length == 0;
-	hear(peer);
-	if (length > 0 || peer->has_end)
+	/* A probe lies outside the window, so it does not count as an acknowledgement. */
+	peer->segments++;
+	if (length > 0 || peer->has_end) {
+		hear(peer);
 		os_file_changed(&peer->file);
+	}
 	if (returns) {
 		hear(s);
 		s->retransmits = 0;
@@ -246,10 +252,19 @@ static bool shake_hands(struct socket *s)
 	return true;
 }
 
+static size_t window_of(const struct socket *s)
+{
+	size_t bytes = s->file.host->window_bytes != 0
+			       ? s->file.host->window_bytes
+			       : BUFFER_BYTES;
+
+	return bytes - least(bytes, s->in.length);
+}
+
 /* A closed window is no progress, also for TCP_USER_TIMEOUT. */
 static bool send_segment(struct socket *s)
 {
-	size_t length = least(s->out.length, BUFFER_BYTES - s->peer->in.length);
+	size_t length = least(s->out.length, window_of(s->peer));
 
 	if (length > 1 && os_dice(16) == 0)
 		length = 1 + os_dice(length);
@@ -488,6 +503,16 @@ OS_WRAP(int, getpeername, int fd, struct sockaddr_in *ret_address,
 	return 0;
 }
 
+OS_WRAP(int, getsockname, int fd, struct sockaddr_in *ret_address,
+	socklen_t *length)
+{
+	const struct os_host *host = own(fd)->file.host;
+
+	*ret_address = address_of(host->id, OS_PORT + host->is_proxied);
+	*length = sizeof(*ret_address);
+	return 0;
+}
+
 OS_WRAP(int, accept4, int fd, struct sockaddr_in *ret_address,
 	socklen_t *length, int flags)
 {
@@ -548,6 +573,12 @@ OS_WRAP(int, getsockopt, int fd, int level, int name, void *ret_value,
 	if (level == IPPROTO_TCP && name == TCP_INFO) {
 		*(struct tcp_info *)ret_value = (struct tcp_info){
 			.tcpi_retransmits = s->retransmits,
+			.tcpi_segs_in = s->segments,
+			.tcpi_notsent_bytes = window_of(s->peer) == 0
+						      ? (uint32_t)s->out.length
+						      : 0,
+			.tcpi_last_data_sent =
+				(os_now_ns() - s->sent_ns) / PETAL_MS(1),
 			.tcpi_probes = (uint8_t)s->probes,
 			.tcpi_last_ack_recv =
 				(os_now_ns() - s->heard_ns) / PETAL_MS(1),
@@ -597,7 +628,7 @@ OS_WRAP(ssize_t, recv, int fd, void *bytes, size_t size, int flags)
 	memcpy(bytes, s->in.at, size);
 	if ((flags & MSG_PEEK) != 0)
 		return (ssize_t)size;
-	if (s->in.length == BUFFER_BYTES && arrives(s))
+	if (window_of(s) == 0 && arrives(s))
 		transmit_soon(s->peer);
 	consume(&s->in, size);
 	return (ssize_t)size;

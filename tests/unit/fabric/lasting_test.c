@@ -385,7 +385,7 @@ static void acquire(struct fixture *f, uint64_t tenant)
 
 static int renew(struct fixture *f, uint64_t tenant)
 {
-	return petal_queue_renew(queue_of(f), tenant, f->d.t.now_ns, DAY_NS);
+	return petal_queue_renew(queue_of(f), tenant, f->d.t.now_ns, TERM_NS);
 }
 
 static void hung_tenant__is_fenced_after_one_term(void **state)
@@ -431,6 +431,54 @@ static void tenancy__and_its_end_survive_epochs(void **state)
 	acquire(f, 8);
 }
 
+static void dead_tenant__is_replaced_one_term_after_a_failover(void **state)
+{
+	struct fixture *f = *state;
+
+	acquire(f, 7);
+	assert_ok(
+		petal_queue_renew(queue_of(f), 7, f->d.t.now_ns, 2 * TERM_NS));
+	rest(f);
+	fail_over(f, PETAL_S(1));
+	run(f, 2 * TERM_NS - NEAR_NS);
+	assert_int_equal(apply(f, 8), -EBUSY);
+	run(f, 2 * NEAR_NS);
+	acquire(f, 8);
+}
+
+static void tenant__waits_for_the_leases_of_others(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_message message = take_noted(f, 0);
+
+	assert_int_equal(apply(f, 7), -EBUSY);
+	assert_ok(ack(f, &f->d.worker, message));
+	acquire(f, 7);
+}
+
+static void lease__gets_a_slot_before_older_ready_messages(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_message busy;
+
+	put_many(f, 300, (struct petal_output){ .after_ns = PETAL_S(1) });
+	busy = take_noted(f, 1);
+	fail_over(f, PETAL_S(2));
+	carry_all(f);
+	for (unsigned n = 0; n < 10; n++) {
+		run(f, PETAL_S(3));
+		assert_ok(petal_lasting_vouch(&f->d.worker.log, f->d.t.now_ns,
+					      &busy));
+	}
+	assert_ok(ack(f, &f->d.worker, busy));
+	for (unsigned n = 0; n < 300; n++) {
+		struct petal_message message = take_lasting(f, false);
+
+		assert_int_equal(message.index, n % 100);
+		assert_ok(ack(f, &f->d.worker, message));
+	}
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -451,6 +499,9 @@ int main(void)
 		TEST(dead_front__leaves_keyed_leases_for_the_grace_time),
 		TEST(hung_tenant__is_fenced_after_one_term),
 		TEST(tenancy__and_its_end_survive_epochs),
+		TEST(dead_tenant__is_replaced_one_term_after_a_failover),
+		TEST(tenant__waits_for_the_leases_of_others),
+		TEST(lease__gets_a_slot_before_older_ready_messages),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLIENT_CONFIRM_H
+#define PETAL_FABRIC_CLIENT_CONFIRM_H
+
+#include "fabric/client/private.h"
+#include "shm/clock.h"
+
+/**
+ * DOC: confirm - checks the leases of a take whose answer may be old
+ *
+ * A program may start a take and then compute. The answer lies unread meanwhile, so its leases get
+ * no heartbeats, and another worker may have their keys by now. The client therefore extends each
+ * lease before it delivers such an answer, and drops the messages whose leases have ended.
+ */
+
+/* A backend sets is_unread for a take whose answer may have waited for so long. */
+#define CLIENT_UNREAD_NS PETAL_S(2)
+
+/*
+ * Copies @count messages of @take, and later calls @done with those that are still leased; their
+ * count may be 0. Returns false without memory.
+ */
+bool client_confirm(struct petal_client *client, struct petal_client_call *take,
+		    unsigned count,
+		    void (*done)(struct petal_client *client,
+				 struct petal_client_call *take, int count));
+
+#endif
