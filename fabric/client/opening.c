@@ -643,8 +643,9 @@ static void expire_take(struct opening *opening, struct petal_client_call *call)
 		client_end(client, call, 0, NULL);
 	else if (is_known && call->result == -EBUSY &&
 		 !client_state(call)->is_cancelled)
-		client_end(client, call, -EBUSY,
-			   "another program owns this queue");
+		client_end(
+			client, call, -EBUSY,
+			"another program owns this queue, or has leased one of its messages");
 	else
 		client_give_up(client, call);
 }
