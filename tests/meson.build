@@ -1347,7 +1347,7 @@ endif
 
 if with_tests and with_fabric and with_python and sanitize == 'none'
   standby = executable('standby', 'system/standby.c', dependencies: client_dep)
-  foreach subject : ['Creation', 'Sealing', 'Ownership']
+  foreach subject : ['Creation', 'Sealing', 'Taking', 'Ownership']
     test('client-' + subject.to_lower(), find_program('apart'),
       args: [files('system/client_features.sh'), petal, standby, python.full_path(), subject],
       env: {'PYTHONPATH': python_path},
@@ -1358,7 +1358,7 @@ if with_tests and with_fabric and with_python and sanitize == 'none'
 
   foreach name, cases : {
     'progress': ['partition', 'silent_host', 'large_packets', 'blocked_port', 'dead_host', 'crowd'],
-    'answers': ['secrets', 'revoked_key', 'unknown', 'lost_answer'],
+    'answers': ['secrets', 'revoked_key', 'unknown', 'lost_answer', 'hung_primary'],
     'memory': ['unread_answers', 'stuck_puts'],
   }
     test('front-' + name, python,
