@@ -204,9 +204,12 @@ struct petal_channel {
 	uintptr_t quick_end;  /* of the addresses that it may fill; 0: none */
 	uint32_t quick_bytes; /* the largest extent */
 	uint32_t countdown;   /* messages until the next sample */
-	uint64_t stamp;      /* of a message that is no sample, without flags */
-	uint64_t read_ticks; /* when the writer last read the coarse clock */
-	uint64_t count;      /* as in the seat */
+	uint64_t stamp; /* of a message that is no sample, without flags */
+	uint32_t fresh_ticks; /* for so long, a claim need not read the clock */
+	uint32_t tick_stamp;  /* a stamp rises by at least so much in a tick */
+	uint64_t read_stamp;  /* at read_ticks */
+	uint64_t read_ticks;  /* when the writer last read the coarse clock */
+	uint64_t count;       /* as in the seat */
 
 	struct channel_hand hand;
 	struct petal_waiter waiter;

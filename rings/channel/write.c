@@ -18,11 +18,13 @@
 #define AHEAD_BYTES 2048u
 
 /*
- * Each claim must notice a pause, after which the file may be gone. The CPU's counter shows one
- * without a cache miss. A message uses a reading of the clock that is up to a few milliseconds old,
- * and renews a reading above a few hundred microseconds after it has left.
+ * Each claim must notice a pause, after which the file may be gone. A clock that has left the cache
+ * takes microseconds, so a claim reads the CPU's counter, and the clock follows the message. That
+ * works for pauses of a few milliseconds. A writer that spins also learns the counter's rate, and
+ * estimates its stamps for pauses up to ESTIMATE_NS.
  */
-#define FRESH_TICKS (UINT64_C(1) << 23)
+#define ESTIMATE_NS PETAL_MS(400)
+#define FRESH_TICKS (UINT32_C(1) << 23)
 #define RENEW_TICKS (UINT64_C(1) << 20)
 
 /* GCC would turn __builtin_prefetch() into a prefetch for reading. */
@@ -34,6 +36,77 @@ static inline void line_own(const void *address)
 	__builtin_prefetch(address, 1);
 #endif
 }
+
+/* ---- time ---- */
+
+#if defined(__x86_64__)
+
+/* An interruption only lowers the measured rate. */
+static void clock_open(struct petal_channel *channel)
+{
+	channel->fresh_ticks = FRESH_TICKS;
+	for (int i = 0; i < 3 && channel->spin; i++) {
+		uint64_t begin = petal_waiter_ticks(),
+			 ns = petal_clock_now_ns(), rate;
+
+		channel_pause(CHANNEL_PAUSE_TICKS);
+		ns = petal_clock_now_ns() - ns;
+		rate = (ns << CHANNEL_STAMP_TIME) /
+		       (petal_waiter_ticks() - begin);
+		rate -= rate / 64;
+		/* A counter has between 1 and 8 GHz. */
+		if (rate <= channel->tick_stamp || rate < 512 || rate > 4096)
+			continue;
+		channel->tick_stamp = (uint32_t)rate;
+		channel->fresh_ticks =
+			(uint32_t)((ESTIMATE_NS << CHANNEL_STAMP_TIME) / rate);
+	}
+}
+
+static inline void clock_read(struct petal_channel *channel)
+{
+	channel_tick(channel);
+	channel->read_stamp = channel->stamp;
+	channel->read_ticks = petal_waiter_ticks();
+}
+
+/* Return: whether the channel's stamp is good for a message now. */
+static inline bool stamp_refresh(struct petal_channel *channel)
+{
+	uint64_t age = petal_waiter_ticks() - channel->read_ticks, stamp;
+
+	if (likely(age < RENEW_TICKS))
+		return true;
+	if (unlikely(age >= channel->fresh_ticks))
+		return false;
+	stamp = channel->read_stamp +
+		(age * channel->tick_stamp >> CHANNEL_STAMP_TIME
+						      << CHANNEL_STAMP_TIME);
+	if ((int64_t)(stamp - channel->stamp) > 0)
+		channel->stamp = stamp;
+	channel->is_due = true;
+	return true;
+}
+
+#else
+
+static void clock_open(struct petal_channel *channel)
+{
+	(void)channel;
+}
+
+static inline void clock_read(struct petal_channel *channel)
+{
+	channel_tick(channel);
+}
+
+static inline bool stamp_refresh(struct petal_channel *channel)
+{
+	channel_tick(channel);
+	return true;
+}
+
+#endif
 
 /* ---- space ---- */
 
@@ -305,29 +378,6 @@ static __attribute__((noinline)) int claim_any(struct petal_channel *channel,
 	return err;
 }
 
-static inline void clock_read(struct petal_channel *channel)
-{
-#if defined(__x86_64__)
-	channel->read_ticks = petal_waiter_ticks();
-#endif
-	channel_tick(channel);
-}
-
-static inline bool is_fresh(struct petal_channel *channel)
-{
-#if defined(__x86_64__)
-	uint64_t age = petal_waiter_ticks() - channel->read_ticks;
-
-	if (likely(age < RENEW_TICKS))
-		return true;
-	channel->is_due = true;
-	return age < FRESH_TICKS;
-#else
-	channel_tick(channel);
-	return true;
-#endif
-}
-
 /* Claims a record if it needs neither a buffer, nor padding, nor a look at the readers. */
 static inline bool claim_quick(struct petal_channel *channel, uint32_t length,
 			       void **ret_bytes)
@@ -362,7 +412,7 @@ CHANNEL_HOT int channel_writer_claim(struct petal_channel *channel,
 				     uint32_t length, uint64_t timeout_ns,
 				     void **ret_bytes)
 {
-	if (likely(is_fresh(channel) &&
+	if (likely(stamp_refresh(channel) &&
 		   claim_quick(channel, length, ret_bytes)))
 		return 0;
 	return claim(channel, length, timeout_ns, ret_bytes, false);
@@ -461,6 +511,15 @@ static void quick_open(struct petal_channel *channel)
 		line_own((uint8_t *)channel->quick + at);
 }
 
+/* Whether the stamp lies in the future, because the counter has jumped. */
+static bool stamp_is_ahead(const struct petal_channel *channel)
+{
+	uint64_t now_ns = petal_clock_now_ns() - channel->clock_offset_ns;
+
+	return channel->stamp - (now_ns << CHANNEL_STAMP_TIME) - 1 <
+	       ESTIMATE_NS << CHANNEL_STAMP_TIME;
+}
+
 /* Does everything that can wait until the message has left. */
 static __attribute__((noinline, hot)) void
 publish_end(struct petal_channel *channel)
@@ -468,6 +527,13 @@ publish_end(struct petal_channel *channel)
 	channel_notify(channel);
 	if (!channel->is_due)
 		return;
+	/* The order of writers needs stamps that precede the end of their send. */
+	if (channel->tick_stamp && stamp_is_ahead(channel)) {
+		channel->tick_stamp = 0;
+		channel->fresh_ticks = FRESH_TICKS;
+		while (stamp_is_ahead(channel))
+			petal_waiter_pause();
+	}
 	clock_read(channel);
 	channel_chores(channel);
 }
@@ -694,6 +760,7 @@ int channel_writer_open(struct petal_channel *channel)
 	if (err)
 		return err;
 	limits_set(channel);
+	clock_open(channel);
 	channel_writer_follow(channel);
 	if (channel->claim_mask) {
 		channel->bounce = channel_payload_new(channel->claim_mask,

@@ -305,6 +305,38 @@ static void send__finds_a_removal_in_the_pause_after_a_burst(void **state)
 	close_all(writers, 4);
 }
 
+static void send__stamps_a_message_after_a_pause_with_its_time(void **state)
+{
+	struct petal_channel *sender =
+				     as(PETAL_CHANNEL_SEND, PETAL_CHANNEL_SPIN),
+			     *receiver = as(PETAL_CHANNEL_RECEIVE, 0);
+
+	(void)state;
+	number_send(sender, 0);
+	next_of(receiver);
+	for (int i = 0; i < 3; i++) {
+		uint64_t before_ns = sender->coarse_ns;
+		const struct channel_record *record;
+
+		usleep(100000);
+		/* The CPU's counter jumps ahead. */
+		if (i == 1)
+			sender->read_ticks -= sender->fresh_ticks / 4;
+		number_send(sender, 0);
+		record =
+			(const struct channel_record *)next_of(receiver).bytes -
+			1;
+		assert_in_range(channel_age_ns(before_ns << CHANNEL_STAMP_TIME,
+					       petal_load(&record->stamp,
+							  PETAL_RELAXED) >>
+						       CHANNEL_STAMP_TIME),
+				PETAL_MS(50),
+				petal_clock_now_ns() - sender->clock_offset_ns -
+					before_ns);
+	}
+	CLOSE(sender, receiver);
+}
+
 static void next__a_sleep_makes_writers_fence_until_a_stream(void **state)
 {
 	struct petal_channel *sender = as(PETAL_CHANNEL_SEND, 0),
@@ -594,6 +626,7 @@ int main(void)
 		TEST(fixed__no_other_program_changes_the_memory),
 		TEST(fixed__no_message_allocates_or_maps),
 		TEST(send__finds_a_removal_in_the_pause_after_a_burst),
+		TEST(send__stamps_a_message_after_a_pause_with_its_time),
 		TEST(next__a_sleep_makes_writers_fence_until_a_stream),
 		TEST(publish__grows_no_ring_for_a_subscriber_that_has_left),
 		TEST(open__a_default_is_no_wish),
