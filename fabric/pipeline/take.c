@@ -275,6 +275,10 @@ static int settle(struct cli_call *call, const struct petal_receipt *receipts,
 			petal_client_cancel(client, &settling.call);
 		next_ns = petal_clock_now_ns() + ROOM_NS;
 	}
+	/* Beside older nodes, the outcome may be unknown. The messages are done, or come again. */
+	if (err == 0 && (settling.call.result == -ETIMEDOUT ||
+			 settling.call.result == -ENODATA))
+		return -ESTALE;
 	if (settling.call.result < 0)
 		return err < 0 ? err : settling.call.result;
 	if (back > 0 && call->back_lsn == 0)
