@@ -15,6 +15,8 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # that talks to people (the command petal, fabric/daemon/say.c) may say what time it is.
 # Certificates begin and end at a time of day, and decide nothing about records.
 # SQS (fabric/sqs/job.c) needs it for signatures, and for the times that its clients read.
+# The stamps of a data directory only have to differ between two starts from one copy. They rise
+# whatever the clock does (daemon_lineage_stamp()).
 # The simulator (topology/sim/libc.c) makes a virtual one.
 # shellcheck disable=SC2016 # The dollars belong to perl.
 look='
@@ -25,6 +27,7 @@ look='
 		$text =~ s{/\*.*?\*/|//[^\n]*}{}gs;
 		$text =~ s{"(?:[^"\\]|\\.)*"}{""}g;
 		$text =~ s{petal_(?:seal_clock|memo_day|trace|span|deadletter)_\w+\([^;]*;}{}g;
+		$text =~ s{daemon_lineage_stamp\([^;\{]*;}{}g;
 		# The table of a node only passes the time on, so its users are looked at.
 		$text =~ s{uint64_t day_ns\([^\}]*\}}{} if $file eq "fabric/daemon/world.c";
 		while ($text =~ /\b(petal_clock_realtime_ns|world\.day_ns|CLOCK_REALTIME\w*
