@@ -93,6 +93,8 @@ static void waiting_messages__keep_no_room_of_another_ring(void)
 	sim_start(sim, 2);
 	sim_start(sim, 3);
 	assert_int_equal(sim_take(sim, RING), BATCH);
+	/* The power cut may have torn a batch of the busy ring, which then needs the third disk. */
+	sim_start(sim, 1);
 	sim_take(sim, 1);
 }
 
