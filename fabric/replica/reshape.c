@@ -473,8 +473,7 @@ static int check_growth(struct daemon_ring *ring, uint64_t data_bytes,
 			err = check_journal(ring->daemon, node, data_bytes,
 					    ret_why);
 	}
-	if (err == 0)
-		err = check_registry(ring, ret_why);
+	/* This node need not know the registry's leader, because swaps.c asks the others. */
 	return err < 0 ? err : check_second_copy(ring, ret_why);
 }
 

@@ -64,16 +64,13 @@ static void longest_results__drain(void **state)
 	assert_in_range(drain(&shape, 300), KIB(64), KIB(128));
 }
 
-/* As before 0.4.0, the workers may use all of the ring. One member stays away afterwards. */
-static void jammed_ring__grows_by_itself(void **state)
+/* As before 0.4.0, the workers may use all of the ring. */
+static void jam(struct sim *sim, unsigned index)
 {
-	struct sim *sim =
-		sim_open(&(struct sim_options){ .journal_bytes = KIB(8192) });
-	unsigned index = sim_create(sim, 1, &large_results);
 	struct sim_ring *ring = &sim->rings[index];
-	const struct daemon_ring *slot = sim_slot(&sim->nodes[1], ring);
+	const struct daemon_ring *slot =
+		sim_slot(&sim->nodes[sim_primary(sim, index)], ring);
 
-	(void)state;
 	sim_put(sim, index, 500, PETAL_LEVEL_MEM2);
 	ring->takes = true;
 	sim_programs_wake(ring);
@@ -90,12 +87,44 @@ static void jammed_ring__grows_by_itself(void **state)
 				   ? still_ms + 1
 				   : 0;
 	}
+}
+
+/* One member stays away. */
+static void jammed_ring__grows_by_itself(void **state)
+{
+	struct sim *sim =
+		sim_open(&(struct sim_options){ .journal_bytes = KIB(8192) });
+	unsigned index = sim_create(sim, 1, &large_results);
+
+	(void)state;
+	jam(sim, index);
 	sim_kill(sim, 1, SIM_POWER);
 	assert_int_equal(sim_take(sim, index), 500);
 	assert_marked(sim, "doubles its size");
 	assert_int_equal(sim_config(sim, index)->data_bytes, KIB(512));
 	sim_start(sim, 1);
 	assert_whole(sim, index);
+	sim_close(sim);
+}
+
+static void jammed_ring__grows_without_a_link_to_the_leader(void **state)
+{
+	struct sim *sim =
+		sim_open(&(struct sim_options){ .journal_bytes = KIB(8192) });
+	unsigned index = sim_create(sim, 1, &large_results);
+	uint32_t primary = sim->leader % 3 + 1;
+
+	(void)state;
+	assert_ok(sim_order(sim, 1,
+			    "{'op':'ring-move','name':'r0','primary':%u}",
+			    primary));
+	sim_cut(sim, primary, sim->leader, true);
+	sim_run(sim, PETAL_S(5));
+	jam(sim, index);
+	for (unsigned i = 0; i < SIM_PROGRAMS; i++)
+		sim->rings[index].programs[i].handle.promised = false;
+	assert_int_equal(sim_take(sim, index), 500);
+	assert_int_equal(sim_config(sim, index)->data_bytes, KIB(512));
 	sim_close(sim);
 }
 
@@ -108,6 +137,8 @@ int main(void)
 		cmocka_unit_test(large_results__pass_inputs_that_have_no_slot),
 		cmocka_unit_test(longest_results__drain),
 		cmocka_unit_test(jammed_ring__grows_by_itself),
+		cmocka_unit_test(
+			jammed_ring__grows_without_a_link_to_the_leader),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
