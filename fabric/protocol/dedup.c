@@ -170,6 +170,9 @@ int petal_dedup_find(const struct petal_dedup *dedup, uint64_t id,
 	}
 	if (producer != NULL && number < producer->floor)
 		return -EALREADY;
+	/* A producer's highest entry is the last one to be forgotten. */
+	if (entry != NULL && TAILQ_NEXT(entry, by_number) == NULL)
+		return -ENOENT;
 	return may_have_forgotten(dedup, age_ns) ? -ENODATA : -ENOENT;
 }
 
@@ -212,6 +215,7 @@ static void insert(struct petal_dedup *dedup,
 
 	if (producer == NULL) {
 		free(entry);
+		petal_dedup_forget(dedup, 0, 0);
 		dedup->horizon_ns = dedup->now_ns;
 		return;
 	}
@@ -251,16 +255,32 @@ uint64_t petal_dedup_pos(const struct petal_dedup *dedup)
 				 : TAILQ_FIRST(&dedup->entries)->pos;
 }
 
+/* The bursts of a few producers must not push the others out of the table. */
+static bool is_spared(const struct petal_dedup *dedup,
+		      const struct petal_dedup_entry *entry, uint64_t keep)
+{
+	return TAILQ_NEXT(entry, by_number) == NULL &&
+	       (entry != TAILQ_FIRST(&entry->producer->entries) ||
+		dedup->producer_count <= keep / 2);
+}
+
 void petal_dedup_forget(struct petal_dedup *dedup, uint64_t keep,
 			uint64_t age_ns)
 {
-	struct petal_dedup_entry *entry = TAILQ_FIRST(&dedup->entries);
+	/* The first pass may spare an entry only for the sake of lower ones. */
+	for (unsigned pass = 0; pass < 2; pass++) {
+		struct petal_dedup_entry *entry = TAILQ_FIRST(&dedup->entries);
 
-	while (dedup->count > keep &&
-	       (uint64_t)(dedup->now_ns - entry->ns) >= age_ns) {
-		if (entry->ns > dedup->horizon_ns)
-			dedup->horizon_ns = entry->ns;
-		entry = drop(dedup, entry);
+		while (entry != NULL && dedup->count > keep &&
+		       (uint64_t)(dedup->now_ns - entry->ns) >= age_ns) {
+			if (is_spared(dedup, entry, keep)) {
+				entry = TAILQ_NEXT(entry, by_age);
+				continue;
+			}
+			if (entry->ns > dedup->horizon_ns)
+				dedup->horizon_ns = entry->ns;
+			entry = drop(dedup, entry);
+		}
 	}
 }
 

@@ -29,6 +29,7 @@
  * A snapshot has a limited size, so the table may have to forget its oldest entries. The horizon
  * is the time of the newest forgotten one. A repeated call says how long ago it was first sent.
  * Ages do not grow between a snapshot and the next epoch, so no clock can move the horizon back.
+ * A producer's highest entry goes last, so a call above it is new at any age.
  *
  * Always true: a call that the log has is below its producer's floor, or has an entry, or was first
  * sent before the horizon. So a repeated call is new, known or unknown, and only a new one runs.
@@ -126,7 +127,7 @@ void petal_dedup_add(struct petal_dedup *dedup,
 /** petal_dedup_pos() - the position from which the entries need the log; UINT64_MAX: none does */
 uint64_t petal_dedup_pos(const struct petal_dedup *dedup);
 
-/** petal_dedup_forget() - forget the entries that have @age_ns, except for the newest @keep */
+/** petal_dedup_forget() - forget entries that have @age_ns, until only @keep are left */
 void petal_dedup_forget(struct petal_dedup *dedup, uint64_t keep,
 			uint64_t age_ns);
 

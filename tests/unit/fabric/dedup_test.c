@@ -191,6 +191,22 @@ static void small_ring__never_takes_a_forgotten_call_for_new(void **state)
 	assert_in_range(count_known(*state), 256, 512);
 }
 
+static void burst__does_not_push_an_idle_producer_out(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_true(put_calls(f, 1, 0, 0, 1) > 0);
+	work_off(f, 0, 1);
+	for (uint32_t n = 0; n < 1000; n++) {
+		assert_true(put_calls(f, 2, 0, n, 1) > 0);
+		work_off(f, n, n + 1);
+	}
+	fail_over(f, PETAL_S(1));
+	assert_true(find(f, 1, 0, DAY_NS) > 0);
+	assert_int_equal(find(f, 1, 1, DAY_NS), -ENOENT);
+	assert_int_equal(find(f, 2, 0, DAY_NS), -ENODATA);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -203,6 +219,7 @@ int main(void)
 		TEST(forward__is_entered_only_if_it_is_accepted),
 		TEST(default_ring__knows_ten_thousand_producers),
 		TEST(small_ring__never_takes_a_forgotten_call_for_new),
+		TEST(burst__does_not_push_an_idle_producer_out),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
