@@ -2,6 +2,7 @@
 #include "fabric/daemon/vault.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,6 +18,7 @@
 
 #define PREFIX "vault/"
 #define FILE_PREFIX "vault-"
+#define SPILL_PREFIX "sealed/"
 #define SCRUB_KEY "vault-scrub"
 #define CLIENT_KEYS FRONT_STORE_PREFIX FRONT_KEY_PREFIX
 #define MAGIC "PVL1"
@@ -410,8 +412,15 @@ static bool decrypt(struct daemon *d, const json_t *key,
 	const struct opener *opener;
 	struct sealed sealed;
 	struct vault vault;
+	char spilled[256] = "";
+	uint64_t version;
+	uint32_t size;
 	size_t length;
 
+	if (strncmp(text, SPILL_PREFIX, strlen(SPILL_PREFIX)) == 0 &&
+	    petal_registry_get(d->node.registry, text, spilled,
+			       sizeof(spilled) - 1, &size, &version) == 0)
+		text = spilled;
 	snprintf(vault.name, sizeof(vault.name), PREFIX "%.16s", text);
 	return prepare(d) && load(d, &vault) == 0 &&
 	       (opener = open_vault(d, &vault)) != NULL &&
@@ -489,6 +498,20 @@ static int visit_vault(void *arg, const char *name, const void *value,
 	return 1;
 }
 
+/* Moves the encrypted secret of a full key into a value of its own. Returns false until then. */
+static bool spill(struct daemon *d, json_t *key, uint64_t version)
+{
+	const char *sealed = text_of(key, "sealed");
+	char name[sizeof(SPILL_PREFIX) + 16];
+
+	snprintf(name, sizeof(name), SPILL_PREFIX "%016" PRIx64, version);
+	if (newest_version(d, name) != 0)
+		return json_object_set_new(key, "sealed", json_string(name)) ==
+		       0;
+	submit(d, DAEMON_SWAP_VALUE, name, 0, sealed, strlen(sealed));
+	return false;
+}
+
 static int visit_key(void *arg, const char *name, const void *value,
 		     uint32_t length, uint64_t version)
 {
@@ -504,8 +527,12 @@ static int visit_key(void *arg, const char *name, const void *value,
 	key = json_loadb(value, length, 0, NULL);
 	err = seal(d, key);
 	size = err == 0 ? json_dumpb(key, text, sizeof(text), JSON_COMPACT) : 0;
+	if (size > sizeof(text))
+		size = spill(d, key, version)
+			       ? json_dumpb(key, text, sizeof(text),
+					    JSON_COMPACT)
+			       : 0;
 	json_decref(key);
-	/* petal client list names a key that has no room for its encrypted secret. */
 	if (err == -EINVAL || size > sizeof(text))
 		return 0;
 	if (err == DAEMON_VAULT_NEEDED)

@@ -11,6 +11,7 @@
  * encrypts a secret before it enters the registry, and decrypts it only for its own front.
  *
  *    front/key/NAME    {"id": ..., "sealed": ID and base64(nonce, XChaCha20-Poly1305(secret)), ...}
+ *    sealed/VERSION    that text, for a key of 0.3.0 without room for it; "sealed" has this name
  *    vault/ID          "PVL1", a public key, and a slot for each node's key:
  *                      8 bytes of that key, and crypto_box(seed)
  *
