@@ -842,7 +842,7 @@ static int open_descriptors(struct petal_client *client)
 /* Uses the fields front, trust and cwd of @given. */
 static int make(const char *address, const struct petal_client_options *options,
 		const struct client_settings *given,
-		struct petal_client **ret_client)
+		const struct client_way *way, struct petal_client **ret_client)
 {
 	struct petal_client *client = calloc(1, sizeof(*client));
 	int err;
@@ -869,8 +869,8 @@ static int make(const char *address, const struct petal_client_options *options,
 		randombytes_buf(&client->seed, sizeof(client->seed));
 		randombytes_buf(client->settings.origin,
 				sizeof(client->settings.origin));
-		err = client->settings.hosts != NULL
-			      ? client_remote_open(client, NULL,
+		err = client->settings.hosts != NULL || way != NULL
+			      ? client_remote_open(client, way,
 						   &client->backend)
 			      : client_near_open(client, &client->backend);
 	}
@@ -890,11 +890,12 @@ int client_open_shared(const char *dir, const char *ring, void *front,
 	};
 
 	return make(ring, &options, &(struct client_settings){ .front = front },
-		    ret_client);
+		    NULL, ret_client);
 }
 
-int client_open_second(const char *address, const struct client_settings *first,
-		       struct petal_client **ret_client)
+struct petal_client *client_open_second(const char *address,
+					const struct client_settings *first,
+					const struct client_way *way)
 {
 	const struct petal_client_options options = {
 		.size = sizeof(options),
@@ -904,8 +905,12 @@ int client_open_second(const char *address, const struct client_settings *first,
 		.dirs = (const char *const *)first->dirs,
 		.dir_count = first->dir_count,
 	};
+	struct petal_client *client;
 
-	return make(address, &options, first, ret_client);
+	if (make(address, &options, first, way, &client) == 0)
+		return client;
+	petal_client_close(client);
+	return NULL;
 }
 
 int petal_client_open(const char *address,
@@ -917,7 +922,7 @@ int petal_client_open(const char *address,
 		.verb = PETAL_CLIENT_LOOK,
 		.deadline_ns = deadline_ns,
 	};
-	int err = make(address, options, &(struct client_settings){ 0 },
+	int err = make(address, options, &(struct client_settings){ 0 }, NULL,
 		       ret_client);
 
 	if (err < 0 || deadline_ns == 0 ||

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/client/heartbeat.h"
 
+#include <errno.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -9,6 +10,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "fabric/client/spares.h"
 #include "fabric/protocol/lasting.h"
 #include "shm/clock.h"
 #include "shm/kernel/descriptor.h"
@@ -27,6 +29,8 @@ struct client_heartbeat {
 	int stop_fd;
 	struct petal_client *client; /* NULL: not needed */
 	uint64_t needed_ns;
+	bool is_unanswered; /* no heartbeat of that client has arrived since the last round */
+	struct client_spares spares;
 };
 
 struct beat {
@@ -49,6 +53,10 @@ void client_heartbeat_unlock(struct client_heartbeat *heartbeat)
 
 static void on_done(struct petal_client_call *call)
 {
+	bool *is_unanswered = call->context;
+
+	if (is_unanswered != NULL && call->result == -ESRCH)
+		*is_unanswered = false;
 	free(CLIENT_OF(call, struct beat, call));
 }
 
@@ -65,6 +73,12 @@ static uint64_t prolongation_ns(const struct client_lease *lease,
 		       : PETAL_LASTING_GRACE_NS;
 }
 
+static bool needs_beat(const struct client_lease *lease, uint64_t now_ns)
+{
+	return lease->until_ns > now_ns && lease->vouched_ns != 0 &&
+	       lease->vouched_ns + YOUNG_NS <= now_ns;
+}
+
 /* Returns a list of calls for the leases that need a heartbeat. */
 static struct beat *gather(const struct client_held *held, uint64_t now_ns)
 {
@@ -74,8 +88,7 @@ static struct beat *gather(const struct client_held *held, uint64_t now_ns)
 		const struct client_lease *lease = &held->places[i];
 		uint64_t for_ns = prolongation_ns(lease, now_ns);
 
-		if (lease->until_ns <= now_ns || lease->vouched_ns == 0 ||
-		    lease->vouched_ns + YOUNG_NS > now_ns)
+		if (!needs_beat(lease, now_ns))
 			continue;
 		if (first == NULL || first->call.for_ns != for_ns ||
 		    first->call.receipt_count == PETAL_CLIENT_RECEIPTS_MAX) {
@@ -103,7 +116,7 @@ static struct beat *gather(const struct client_held *held, uint64_t now_ns)
 static struct petal_client *open_like(struct client_heartbeat *heartbeat)
 {
 	const struct client_settings *settings = heartbeat->settings;
-	struct petal_client *client = NULL;
+	struct petal_client *client;
 	char *url = NULL;
 	int length = 0;
 
@@ -116,13 +129,26 @@ static struct petal_client *open_like(struct client_heartbeat *heartbeat)
 	client_heartbeat_unlock(heartbeat);
 	if (length < 0)
 		return NULL;
-	if (client_open_second(url != NULL ? url : settings->ring, settings,
-			       &client) < 0) {
-		petal_client_close(client);
-		client = NULL;
-	}
+	client = client_open_second(url != NULL ? url : settings->ring,
+				    settings, NULL);
 	free(url);
 	return client;
+}
+
+static void send_all(struct petal_client *client, const struct beat *one,
+		     bool *is_unanswered)
+{
+	for (; one != NULL && client != NULL; one = one->next) {
+		struct beat *copy = malloc(sizeof(*copy));
+
+		if (copy == NULL)
+			return;
+		*copy = *one;
+		copy->call.receipts = copy->receipts;
+		copy->call.context = is_unanswered;
+		if (petal_client_start(client, &copy->call) < 0)
+			free(copy);
+	}
 }
 
 static void beat(struct client_heartbeat *heartbeat, uint64_t now_ns)
@@ -136,11 +162,15 @@ static void beat(struct client_heartbeat *heartbeat, uint64_t now_ns)
 		heartbeat->needed_ns = now_ns;
 	if (one != NULL && heartbeat->client == NULL)
 		heartbeat->client = open_like(heartbeat);
+	client_spares_tend(&heartbeat->spares, heartbeat->settings,
+			   heartbeat->is_unanswered, now_ns);
+	heartbeat->is_unanswered = one != NULL;
+	send_all(heartbeat->client, one, &heartbeat->is_unanswered);
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+		send_all(heartbeat->spares.at[i].client, one, NULL);
 	for (; one != NULL; one = next) {
 		next = one->next;
-		if (heartbeat->client == NULL ||
-		    petal_client_start(heartbeat->client, &one->call) < 0)
-			free(one);
+		free(one);
 	}
 	if (now_ns > heartbeat->needed_ns + LINGER_NS) {
 		petal_client_close(heartbeat->client);
@@ -148,29 +178,43 @@ static void beat(struct client_heartbeat *heartbeat, uint64_t now_ns)
 	}
 }
 
+/* Returns the number of descriptors that it has set: 0 or 1. */
+static unsigned step(struct petal_client *client, struct pollfd *ret_fd)
+{
+	if (client == NULL)
+		return 0;
+	petal_client_step(client, 0);
+	*ret_fd = (struct pollfd){ .fd = petal_client_fd(client),
+				   .events = POLLIN };
+	return 1;
+}
+
 static void *run(void *context)
 {
 	struct client_heartbeat *heartbeat = context;
-	struct pollfd fds[2] = { { .fd = heartbeat->stop_fd, .events = POLLIN },
-				 { .events = POLLIN } };
+	struct pollfd fds[3 + PETAL_LOG_MEMBERS] = { { .fd = heartbeat->stop_fd,
+						       .events = POLLIN } };
 	uint64_t next_ns = 0;
 
 	while (fds[0].revents == 0) {
 		uint64_t now_ns = petal_clock_now_ns();
 		struct timespec left;
+		unsigned count = 1;
 
 		if (now_ns >= next_ns) {
 			beat(heartbeat, now_ns);
 			next_ns = now_ns + BEAT_NS;
 		}
-		if (heartbeat->client != NULL) {
-			petal_client_step(heartbeat->client, 0);
-			fds[1].fd = petal_client_fd(heartbeat->client);
-		}
+		count += step(heartbeat->client, &fds[count]);
+		count += step(heartbeat->spares.asker, &fds[count]);
+		for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+			count += step(heartbeat->spares.at[i].client,
+				      &fds[count]);
 		left = petal_clock_timespec(next_ns - now_ns);
-		ppoll(fds, heartbeat->client == NULL ? 1 : 2, &left, NULL);
+		ppoll(fds, count, &left, NULL);
 	}
 	petal_client_close(heartbeat->client);
+	client_spares_close(&heartbeat->spares);
 	return NULL;
 }
 

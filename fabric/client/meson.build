@@ -21,6 +21,7 @@ client_sources = files(
   'remote.c',
   'remote_dial.c',
   'sealing.c',
+  'spares.c',
   'tls.c',
   'wait.c',
 )

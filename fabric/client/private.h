@@ -17,7 +17,7 @@
  *      opening.c    an opening of the ring (with records.c and leases.c), or to
  *      remote.c     a front. This is also the backend for petal://
  *    held.c       the leases that the client resumes in a new epoch
- *    heartbeat.c  heartbeats for these leases
+ *    heartbeat.c  heartbeats for these leases, with spares.c
  *    confirm.c    checks the leases of an answer that was left unread
  *    names.c      the sequence numbers of forwards
  *    asks.c       the calls that near.c passes to petald
@@ -241,9 +241,14 @@ struct client_settings {
 int client_open_shared(const char *dir, const char *ring, void *front,
 		       struct petal_client **ret_client);
 
-/* Makes a second client with the files that @first has found. It must be closed before that one. */
-int client_open_second(const char *address, const struct client_settings *first,
-		       struct petal_client **ret_client);
+/*
+ * Makes a second client with the files that @first has found, or returns NULL. It must be closed
+ * before the first one. With a @way, it uses only that.
+ */
+struct client_way;
+struct petal_client *client_open_second(const char *address,
+					const struct client_settings *first,
+					const struct client_way *way);
 void client_share_trust(struct petal_client *client, void *trust);
 
 const struct client_settings *

@@ -80,6 +80,31 @@ static void on_front_way(struct daemon *d, struct daemon_client *client,
 		open_elsewhere(d, client, ring, true, NULL);
 }
 
+static void on_front_ways(struct daemon *d, struct daemon_client *client,
+			  const struct daemon_ring *ring)
+{
+	json_t *ways, *way;
+	char message[256];
+
+	if (ring == NULL) {
+		daemon_clients_refuse(&d->node, client, -ENOENT,
+				      "there is no such ring");
+		return;
+	}
+	ways = json_array();
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		uint32_t node = ring->config.members[i];
+
+		if (node != 0 && node != d->node.config.self &&
+		    daemon_gateway_way(d, node, &way, message,
+				       sizeof(message)) == 0)
+			json_array_append_new(ways, way);
+	}
+	daemon_clients_answer(&d->node, client,
+			      json_pack("{s:b, s:o}", "ok", 1, "ways", ways),
+			      NULL, 0);
+}
+
 static void on_primary(struct daemon *d, struct daemon_client *client,
 		       const struct daemon_ring *ring)
 {
@@ -157,6 +182,8 @@ bool daemon_serve(struct replica *node, struct daemon_client *client,
 			       request);
 	else if (strcmp(op, "front-way") == 0 && name != NULL)
 		on_front_way(d, client, daemon_slots_find(node, name));
+	else if (strcmp(op, "front-ways") == 0 && name != NULL)
+		on_front_ways(d, client, daemon_slots_find(node, name));
 	else if (strcmp(op, "ring-primary") == 0 && name != NULL)
 		on_primary(d, client, daemon_slots_find(node, name));
 	else if (strcmp(op, "ring-bury") == 0)

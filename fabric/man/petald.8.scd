@@ -966,6 +966,10 @@ Only a backup adds _backup_ to a ring:
 	_secret_ of a pass, which this front accepts for 30 seconds. A primary before 0.3.0 gets no
 	_front_. The answer of *ring-open* for a ring on another host has the same keys.
 
+*{"op": "front-ways", "name": S}*
+	Get in _ways_ such an answer for each other member of the ring that is up. A client sends
+	its heartbeats there while this node is down.
+
 *{"op": "ring-bury"}*
 	End all openings of this connection, as if its process had died.
 

@@ -178,18 +178,20 @@ def silent_host():
 
 
 def hung_primary():
-    """A client in the memory of a suspended petald leaves without a word from it."""
+    """Workers in the memory of a suspended petald keep their keys, with one directory or all."""
     first, others = make_ring("hung")
-    with Client("hung@d1,d2,d3", timeout=LIMIT_S) as client:
-        queue = client.queue("q")
-        queue.put("job", key=1)
-        job = queue.take(LIMIT_S)
-        time.sleep(3)  # the heartbeats begin
-        running[first].send_signal(signal.SIGSTOP)
-        with Client(url("hung", [primary("hung", others)])) as rival:
-            assert rival.queue("q").take(12) is None
-        job.ack()
+    clients = [Client(f"hung@{dirs}", timeout=LIMIT_S) for dirs in ("d1,d2,d3", f"d{first}")]
+    jobs = [client.queue("q").put("job", key=key) or client.queue("q").take(LIMIT_S)
+            for key, client in enumerate(clients, 1)]
+    time.sleep(3)  # the heartbeats begin
+    running[first].send_signal(signal.SIGSTOP)
+    with Client(url("hung", [primary("hung", others)])) as rival:
+        assert rival.queue("q").take(12) is None
+    jobs[0].ack()
     running[first].send_signal(signal.SIGCONT)
+    jobs[1].ack()
+    for client in clients:
+        client.close()
 
 
 def large_packets():

@@ -473,7 +473,7 @@ static bool try_idle_primary(void)
 	uint32_t node = sim_primary(sim_current, 0);
 	struct program *inspector = cast(RIVAL, program_inspect, JOBS);
 
-	if (os_dice(2) == 0)
+	if (os_dice(4) != 0)
 		inspector->address = BY_DIRECTORY;
 	inspector->node = node;
 	inspector->timeout_ns = inspector->pause_ns = PETAL_MS(100);
@@ -510,6 +510,32 @@ static bool try_own_node(void)
 	hire(RIVAL, node);
 	fault_set(fault, node, true);
 	sim_run(sim_current, PETAL_S(3));
+	fault_set(fault, node, false);
+	return finish_trial(TASKS);
+}
+
+/* The only node of a worker's address stays away during a long job. */
+static bool try_lost_node(void)
+{
+	static const char *const ends[] = { "SIGKILL for petald",
+					    "SIGTERM for petald",
+					    "SIGSTOP for petald" };
+	const struct fault *fault = find_fault(DRAW(ends));
+	uint32_t node = sim_primary(sim_current, 1);
+	struct program *holder = hire(HOLDER, 0);
+
+	holder->address = BY_DIRECTORY;
+	holder->node = node;
+	holder->compute_ns = PETAL_S(5);
+	feed(TASKS, 2, 0);
+	if (!judge(await_delivery(holder, DEAD_HOST_NS), "stall",
+		   "a task is not handed out"))
+		return false;
+	sim_run(sim_current, PETAL_MS(20) + os_dice(PETAL_S(4)));
+	fault_set(fault, node, true);
+	judge(!await_delivery(hire(RIVAL, node), DEAD_HOST_NS), "key",
+	      "rival gets the key of holder after '%s' at n%u", fault->name,
+	      node);
 	fault_set(fault, node, false);
 	return finish_trial(TASKS);
 }
@@ -650,6 +676,7 @@ static bool try_restart(void)
 {
 	struct sim *sim = sim_current;
 	struct program *feeder = cast(FEEDER, program_produce_later, TASKS);
+	uint64_t end_ns = os_now_ns() + STALL_NS;
 
 	feeder->address = BY_DIRECTORY;
 	feeder->node = sim_primary(sim, 1);
@@ -657,9 +684,14 @@ static bool try_restart(void)
 	feeder->compute_ns = PETAL_MS(100);
 	feeder->timeout_ns = STALL_NS;
 	program_start(feeder);
-	sim_run(sim, feeder->compute_ns + os_dice(PETAL_US(500)));
-	for (uint32_t id = 1; id <= sim->options.nodes; id++)
+	while (feeder->wanted > 0 && petal_kernel_step(sim->kernel, end_ns))
+		continue;
+	if (os_dice(2) == 0)
+		sim_run(sim, os_dice(PETAL_US(500)));
+	for (uint32_t id = 1; id <= sim->options.nodes; id++) {
 		sim_kill(sim, id, SIM_PROCESS);
+		sim_keeper_end(&sim->nodes[id]);
+	}
 	hire(HOLDER, 0);
 	return finish_trial(TASKS);
 }
@@ -704,11 +736,12 @@ static bool try_revocation(void)
 void clients_history_run(uint64_t seed, unsigned steps)
 {
 	static bool (*const trials[])(
-		void) = { try_idle_primary, try_deposed,       try_deposed,
-			  try_failover,     try_failover,      try_failover,
-			  try_own_node,     try_dead_host,     try_dead_host,
-			  try_revocation,   try_closed_window, try_prefetch,
-			  try_full_table,   try_owner };
+		void) = { try_idle_primary, try_idle_primary, try_deposed,
+			  try_deposed,      try_failover,     try_failover,
+			  try_failover,     try_own_node,     try_dead_host,
+			  try_dead_host,    try_revocation,   try_closed_window,
+			  try_prefetch,     try_full_table,   try_owner,
+			  try_lost_node };
 
 	begin(seed);
 	play_faults(steps);
