@@ -19,7 +19,7 @@
  *
  * Lifetime: queues, messages and pending calls keep their connection open. A Message owns its
  * bytes. If it is destroyed unfinished, as by an exception, the queue hands it out again a second
- * later.
+ * later. Only messages with its key wait for it, even if the client owns the queue.
  *
  * Threads: only one thread at a time may use a client and the objects that came from it.
  *
@@ -109,6 +109,7 @@ struct Call {
 	std::string request,
 		text; /* text: the answer, or the sentence of a failure */
 	std::vector<Taken> taken;
+	bool owns_messages = false; /* a failure gives them back */
 
 	Call(petal_client *its_client, petal_client_verb verb, Timeout timeout)
 	    : client(its_client)
@@ -134,6 +135,11 @@ struct Call {
 			std::move(static_cast<Call *>(call->context)->self);
 		const char *text = call->result < 0 ? call->why : call->answer;
 
+		if (call->result < 0 && self->owns_messages) {
+			for (const petal_receipt &each : self->receipts)
+				give_back(self->client, each,
+					  std::chrono::seconds(1));
+		}
 		try {
 			self->text = text == nullptr ? "" : text;
 			for (int i = 0; call->verb == PETAL_CLIENT_TAKE &&
@@ -250,9 +256,12 @@ public:
 	}
 	~Pending()
 	{
-		if (call_ && call_->self &&
-		    call_->raw.verb == PETAL_CLIENT_TAKE)
+		if (!call_ || call_->raw.verb != PETAL_CLIENT_TAKE)
+			return;
+		if (call_->self)
 			petal_client_cancel(open_->client, &call_->raw);
+		call_.reset();
+		petal_client_step(open_->client, 0);
 	}
 
 	/** Whether an earlier wait or step has brought the result. */
@@ -653,6 +662,7 @@ private:
 		for (std::size_t i = 0; i < count; i++)
 			call->receipts.push_back(messages[i].receipt());
 		call->outputs = std::move(outputs);
+		call->owns_messages = true;
 		Pending<void> pending(open_, std::move(call));
 
 		for (std::size_t i = 0; i < count; i++)

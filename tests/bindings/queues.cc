@@ -105,6 +105,25 @@ void many_calls_are_under_way(const Client &client, const Queue &a)
 	a.drain(limit);
 }
 
+// The first client makes no further call, and its leases outlast the test.
+void abandoned_messages_reach_another_client(const Client &client,
+					     const Queue &other)
+{
+	const Queue a = client.queue("a");
+	std::vector<Message> both;
+
+	a.put("stale");
+	both.push_back(std::move(a.take_many(1, limit, 100ms).at(0)));
+	next(other).ack();
+	a.put("valid");
+	both.push_back(std::move(a.take_many(1, limit, 10 * limit).at(0)));
+	FAILS(ESTALE, client.ack(std::move(both)));
+	next(other).release();
+	for (auto unread = a.start_take(1, limit, 10 * limit); !unread.ready();)
+		client.look();
+	next(other).ack();
+}
+
 void child_leaves_the_messages_of_its_parent(const Client &client,
 					     const Queue &a)
 {
@@ -177,6 +196,7 @@ try {
 	unfinished_messages_come_again(a, client.queue("b"));
 	many_calls_are_under_way(client, client.queue("a"));
 	child_leaves_the_messages_of_its_parent(client, client.queue("a"));
+	abandoned_messages_reach_another_client(client, a);
 	sealed_and_owned(options);
 	ring.size = 1 << 16;
 	Client("cpp-disk", options).create(ring);

@@ -51,6 +51,30 @@ fn many_calls_are_under_way(client: &Client) -> io::Result<()> {
     a.drain(LIMIT)
 }
 
+/// The first client makes no further call, and its leases outlast the test.
+fn abandoned_messages_reach_another_client(client: &Client) -> io::Result<()> {
+    let second = Client::open_with("rust", Options::new().timeout(LIMIT))?;
+    let (a, other) = (
+        client.queue("a")?.with_lease(10 * LIMIT),
+        second.queue("a")?,
+    );
+    a.put("stale")?;
+    let brief = a.clone().with_lease(Duration::from_millis(100));
+    let stale = brief.recv(LIMIT)?.unwrap();
+    other.recv(LIMIT)?.unwrap().ack()?;
+    a.put("valid")?;
+    let valid = a.recv(LIMIT)?.unwrap();
+    assert!(is_stale(&client.ack([stale, valid]).unwrap_err()));
+    other.recv(LIMIT)?.unwrap().release(NO_WAIT)?;
+    let unread = a.start_recv(1, LIMIT)?;
+    while !unread.is_done() {
+        client.look()?;
+    }
+    drop(unread);
+    other.recv(LIMIT)?.unwrap().ack()?;
+    Ok(())
+}
+
 fn sealed_and_owned() -> io::Result<()> {
     let open = || Client::open_with("rust-sealed", Options::new().timeout(LIMIT));
     let (client, second) = (open()?, open()?);
@@ -129,6 +153,7 @@ fn main() -> io::Result<()> {
     );
     assert!(!format!("{:?}", Options::new().key("id", "hidden")).contains("hidden"));
     sealed_and_owned()?;
+    abandoned_messages_reach_another_client(&client)?;
     unfinished_messages_come_again(&client)?;
     thread::spawn(move || many_calls_are_under_way(&client))
         .join()

@@ -275,8 +275,14 @@ struct Call {
 }
 
 impl Drop for Call {
-    /// Gives back the messages that the program has never seen.
     fn drop(&mut self) {
+        self.give_back_unseen();
+    }
+}
+
+impl Call {
+    /// Gives back the messages that the program has never seen.
+    fn give_back_unseen(&self) {
         if let Some(Ok(outcome)) = self.outcome.take() {
             for taken in outcome.taken {
                 give_back(self.client, taken.receipt, Duration::ZERO);
@@ -300,6 +306,12 @@ unsafe extern "C" fn done(raw: *mut petal_client_call) {
     } else {
         0
     };
+    // A forward has consumed its messages, so the program cannot give them back.
+    if raw.result < 0 && raw.verb == sys::PETAL_CLIENT_FORWARD {
+        for receipt in &call.arguments.receipts {
+            give_back(call.client, *receipt, RETRY);
+        }
+    }
     let outcome = if raw.result < 0 {
         Err(error(-raw.result, optional(raw.why)))
     } else {
@@ -425,10 +437,15 @@ impl<T> Pending<'_, T> {
 
 impl<T> Drop for Pending<'_, T> {
     fn drop(&mut self) {
-        if self.is_take && !self.is_done() {
-            // SAFETY: the call is under way at this client.
-            unsafe { sys::petal_client_cancel(self.client.raw, self.call.raw.get()) };
+        if !self.is_take || (self.is_done() && self.call.outcome.borrow().is_none()) {
+            return;
         }
+        // SAFETY: the client is open, and ignores a call that has ended.
+        unsafe { sys::petal_client_cancel(self.client.raw, self.call.raw.get()) };
+        // The first step ends the take, and the second one sends what it has brought back.
+        self.client.step();
+        self.call.give_back_unseen();
+        self.client.step();
     }
 }
 
