@@ -41,6 +41,49 @@ struct lookup {
 	int fd; /* takes a struct found */
 };
 
+/*
+ * The child of a fork closes all connections. Otherwise a front would not see the death of the
+ * parent, and would keep its leases.
+ */
+static struct client_list connections = { &connections, &connections };
+static pthread_mutex_t connections_lock = PTHREAD_MUTEX_INITIALIZER;
+
+static void lock_connections(void)
+{
+	pthread_mutex_lock(&connections_lock);
+}
+
+static void unlock_connections(void)
+{
+	pthread_mutex_unlock(&connections_lock);
+}
+
+static void close_inherited(void)
+{
+	while (!client_list_is_empty(&connections)) {
+		struct dial *dial =
+			CLIENT_OF(connections.next, struct dial, link);
+
+		client_list_remove(&dial->link);
+		close(dial->line.fd);
+		dial->line.fd = -1;
+	}
+	unlock_connections();
+}
+
+__attribute__((constructor)) static void watch_forks(void)
+{
+	pthread_atfork(lock_connections, unlock_connections, close_inherited);
+}
+
+static void set_socket(struct dial *dial, int fd)
+{
+	dial->line.fd = fd;
+	lock_connections();
+	client_list_move(&connections, &dial->link);
+	unlock_connections();
+}
+
 bool dial_host_read(const char *text, size_t length, struct dial_host *ret_host)
 {
 	const char *end = text + length, *name = text, *name_end, *rest;
@@ -390,7 +433,7 @@ static int begin_connect(struct dial *dial, const union address *to)
 
 	if (fd < 0)
 		return dial_lose(dial, fd);
-	dial->line.fd = fd;
+	set_socket(dial, fd);
 	dial->stage = DIAL_CONNECT;
 	dial->is_loopback = is_four ? ntohl(to->four.sin_addr.s_addr) >> 24 ==
 					      127
@@ -404,7 +447,7 @@ static int begin_connect(struct dial *dial, const union address *to)
 
 static int begin_relay(struct dial *dial)
 {
-	dial->line.fd = dial->book->relay_fd;
+	set_socket(dial, dial->book->relay_fd);
 	dial->book->relay_fd = -1;
 	dial->stage = DIAL_RELAY;
 	dial->is_loopback = false;
@@ -432,6 +475,9 @@ void dial_end(struct dial *dial)
 	client_unwatch(dial->book->client, &dial->watch);
 	if (dial->line.session)
 		dial->line.tls->deinit(dial->line.session);
+	lock_connections();
+	client_list_remove(&dial->link);
+	unlock_connections();
 	line_fini(&dial->line);
 	dial->stage = DIAL_NONE;
 }

@@ -44,6 +44,7 @@ struct dial {
 	struct dial_book *book;
 	struct client_watch watch; /* the owner sets its function */
 	struct line line;
+	struct client_list link; /* among the connections of this process */
 	enum dial_stage stage;
 	struct dial_host host;
 	bool is_loopback;

@@ -146,6 +146,20 @@ class Taking(Case):
                 self.assertIsNotNone(message)
                 message.ack()
 
+    def test_forked_child_does_not_keep_the_leases_of_its_dead_parent(self):
+        queue = self.client().queue("a")
+        queue.client.create("a", size=SIZE, lease=10 * LIMIT_S)
+        queue.put("x")
+        with subprocess.Popen([sys.executable, "-Bc", f"""if True:
+                import os
+                from petalith.queues import Client
+                message = Client("{self.ring}").queue("a").take()
+                if os.fork() == 0:
+                    os.read(0, 1)
+                os._exit(0)"""], stdin=subprocess.PIPE) as parent:
+            self.assertEqual(parent.wait(), 0)
+            self.assertEqual(self.take(queue).data, b"x")
+
     def test_relative_directory_outlasts_chdir(self):
         client = self.client(f"{self.ring}@petalith/a")
         client.create("a", size=SIZE)
