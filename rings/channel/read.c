@@ -346,7 +346,8 @@ static void way_start(struct petal_channel *channel, struct channel_way *way,
 			   ? tail
 			   : channel_tail_pos(petal_load(&way->seat->head,
 							 PETAL_ACQUIRE(LAP)));
-	way->is_lapped = !way->is_counting;
+	/* Another ring may have got an older record since its start was chosen. */
+	way->is_lapped = is_older;
 	if (is_older && channel->history)
 		channel_reader_skip(channel, way, channel->history);
 	way->is_started = true;
