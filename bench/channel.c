@@ -189,6 +189,7 @@ struct entry {
 	unsigned legs;
 	double figures[FIGURES][LEGS_MAX];
 	struct petal_ratios ratios;
+	char against[128]; /* a part of the note */
 };
 
 struct bench {
@@ -279,6 +280,41 @@ static void note_difference(const struct petal_ratios *ratios, char *note,
 		       median_ns, more_ns[0], more_ns[ratios->count - 1]);
 }
 
+/* Compares two ways round by round. A median sorts their figures, so this comes first. */
+static void note_against(struct entry *ours, const struct entry *other)
+{
+	const bool is_rate = ours->way->shape == CHANNEL_STREAM;
+	double ratios[PETAL_OPTIONS_ROUNDS_MAX] = { 0 }, median;
+
+	if (ours->legs == 0 || ours->legs != other->legs)
+		return;
+	for (unsigned i = 0; i < ours->legs; i++) {
+		double ratio = ours->figures[COMPARED][i] /
+			       other->figures[COMPARED][i];
+
+		ratios[i] = is_rate ? 1 / ratio : ratio;
+	}
+	median = petal_median(ratios, ours->legs);
+	petal_note_add(ours->against, sizeof(ours->against),
+		       "; against %s: %s x %.2f (%.2f to %.2f)",
+		       other->way->impl, is_rate ? "rate" : "p50", median,
+		       ratios[0], ratios[ours->legs - 1]);
+}
+
+/* A queue is compared with its peer; beside idle senders, with the same queue without them. */
+static void entries_compare(struct entry *entries, unsigned count)
+{
+	for (unsigned i = 1; i < count; i++) {
+		const struct channel_way *way = entries[i].way;
+
+		for (unsigned j = 1;
+		     j < count && way->first == channel_load_petal; j++)
+			if (way->idle ? entries[j].way == way - 1
+				      : entries[j].way->is_peer)
+				note_against(&entries[i], &entries[j]);
+	}
+}
+
 /* Each part of the note begins with "; ". */
 static void entry_note(const struct entry *entry,
 		       const struct channel_case *one, char *note, size_t size)
@@ -296,6 +332,7 @@ static void entry_note(const struct entry *entry,
 				  size);
 	if (entry->ratios.count > 0 && one->has_difference)
 		note_difference(&entry->ratios, note, size);
+	petal_note_add(note, size, "%s", entry->against);
 	if (*entry->way->remark)
 		petal_note_add(note, size, "; %s", entry->way->remark);
 	if (*words)
@@ -346,11 +383,23 @@ static int entry_print(struct bench *bench, const struct channel_case *one,
 	return petal_row_print(bench->sink, &row);
 }
 
+/* @list: names with commas between them. */
+static bool is_listed(const char *list, const char *name)
+{
+	for (size_t length;; list += length + 1) {
+		length = strcspn(list, ",");
+		if (length == strlen(name) && memcmp(list, name, length) == 0)
+			return true;
+		if (!list[length])
+			return false;
+	}
+}
+
 static bool is_wanted(const struct petal_options *options,
 		      const struct channel_case *one,
 		      const struct channel_way *way)
 {
-	if (options->question && strcmp(options->question, one->name) != 0)
+	if (options->question && !is_listed(options->question, one->name))
 		return false;
 	return (spins(way) ? options->spin : options->sleep) &&
 	       (petal_options_want(options->only, one->name) ||
@@ -378,6 +427,7 @@ static int case_run(struct bench *bench, const struct channel_case *one)
 	}
 	if (err == 0 && wanted > 0)
 		rounds_run(bench, one, entries, count, rounds);
+	entries_compare(entries, count);
 	for (unsigned i = 0; i < count; i++) {
 		if (err == 0 && wanted > 0 && !petal_nest_stopped())
 			err = entry_print(bench, one, &entries[i], rounds);

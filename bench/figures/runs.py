@@ -23,7 +23,9 @@ GRACE_S = 5
 # The headline figures come first.
 RUNS: dict[str, tuple[int, int, str]] = {
     "rtt": (80, 10, "rtt --quick --bytes 8"),
-    "channel": (100, 10, "channel --quick"),
+    "peers": (100, 20, "channel --quick --case senders,batch,echo,paced,silence,hundred"),
+    "channel": (100, 10, "channel --quick --case "
+                         "trip,epoll,epoll-busy,stream,large,count,open,language,python,numpy"),
     "stream": (45, 10, "stream --quick --bytes 64"),
     "queue": (120, 10, "queue --quick --case w1:memory,w64:disk --dir {disk}"),
     "ladder": (30, 10, "ladder --quick --case w1 --dir {disk}"),
@@ -46,6 +48,8 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "fanin": (70, 5, "fanin --quick"),
     "large-ring": (60, 5, "failover --quick --bytes 536870912 --only primary --dir {disk}"),
     "hosts": (240, 15, "hosts"),
+    "embedded-call": (40, 5, "hosts --case spin"),
+    "embedded-stream": (30, 5, "hosts --case batch"),
     "exec": (240, 3, "exec"),
     "front": (90, 10, "front --case w64 --dir /dev/shm"),
     "python": (120, 10, "python --case w64 --dir /dev/shm"),

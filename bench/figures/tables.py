@@ -60,6 +60,43 @@ def headline(sheet: Sheet) -> Lines:
                figure, f"{name} {sheet.cell(rate, run, impl=peer, case='w64')}", ratio]
 
 
+def beside(sheet: Sheet, case: str, ours: str, other: str) -> list[str]:
+    """Returns the figures of a channel and of another way, their ratio, and the floor's figure."""
+    show = scaled("msgs_per_s", 1e6, " million/s") if case in ("senders", "batch") \
+        else scaled("p50_ns", 1e3, " us")
+    against = noted(rf"against {other}: \w+ x ([\d.]+ \(.*?\))")
+    return [sheet.cell(how, "peers", case=case, impl=impl)
+            for how, impl in ((show, ours), (show, other), (against, ours), (show, "bare-ring"))]
+
+
+@table
+def headline_channels(sheet: Sheet) -> Lines:
+    yield ["channel between two processes, 64 B", "Petalith", "Aeron", "Petalith / Aeron"]
+    for title, case, impl in (("round trip, spinning", "echo", "queue"),
+                              ("one way at 1,000 a second, spinning", "paced", "queue"),
+                              ("stream, default options", "senders", "default")):
+        yield [title, *beside(sheet, case, impl, "aeron")[:3]]
+
+
+@table
+def peers(sheet: Sheet) -> Lines:
+    names = {"aeron": "Aeron", "rte_ring": "DPDK's ring", "alone": "without them"}
+    yield ["work", "Petalith", "compared with", "its figure", "Petalith / other", "bare ring"]
+    for title, case, impl, other in (
+        ("round trip", "echo", "queue", "aeron"),
+        ("one way, 1,000 a second", "paced", "queue", "aeron"),
+        ("one way, after 100 ms of silence", "silence", "queue", "aeron"),
+        ("one way, 100 channels in a wait set", "hundred", "wait-set", "aeron"),
+        ("the same, polled in turn", "hundred", "in-turn", "aeron"),
+        ("stream", "senders", "alone", "aeron"),
+        ("stream, default options", "senders", "default", "aeron"),
+        ("stream beside 199 idle senders", "senders", "idle-199", "alone"),
+        ("stream in batches of 32", "batch", "batch-32", "rte_ring"),
+    ):
+        ours, *rest = beside(sheet, case, impl, other)
+        yield [title, ours, names[other], *rest]
+
+
 @table
 def rtt(sheet: Sheet) -> Lines:
     shows = [US, P99_US, RATIO]
@@ -403,6 +440,31 @@ def hosts(sheet: Sheet) -> Lines:
 
 
 @table
+def embedded(sheet: Sheet) -> Lines:
+    def ratio(impl: str) -> str:
+        for line in sheet.lines("embedded-call"):
+            target = line.get("target")
+            if target and target["impl"] == impl and target["rounds"]:
+                median, low, high = (number(target[key]) for key in ("figure", "low", "high"))
+                return f"{median} ({low} to {high})"
+        return ""
+
+    time, rate = scaled("p50_ns", 1e3, " us"), scaled("msgs_per_s", 1e6, " million/s")
+    yield ["work", "Petalith", "compared with", "its figure", "ratio of the times"]
+    for title, impl, name, other in (
+        ("call", "petal-embedded", "bare TCP", "tcp"),
+        ("call beside 1,000 idle channels", "petal-1000-idle", "without them", "petal-embedded"),
+    ):
+        yield [title, sheet.cell(time, "embedded-call", impl=impl), name,
+               sheet.cell(time, "embedded-call", impl=other), ratio(impl)]
+    for title, impl in (("stream with `PETAL_ROUTER_BATCH`", "petal-batch"),
+                        ("stream without it", "petal-embedded")):
+        yield [title, sheet.cell(rate, "embedded-stream", impl=impl), "bare TCP, in large writes",
+               sheet.cell(rate, "embedded-stream", impl="tcp"),
+               sheet.cell(RATIO, "embedded-stream", impl=impl)]
+
+
+@table
 def trips(sheet: Sheet) -> Lines:
     yield ["contender", "p50", "p99", "CPU time of both hosts"]
     for impl in ("tcp", "tls", "petal-embedded", "petal-embedded-tls", "petal-router",
@@ -462,7 +524,7 @@ def write(name: str, results: dict[str, Run], disk: str, is_alone: bool) -> str:
     rows = ["".join(f"| {cell} " if cell else "| " for cell in line) + "|"
             for line in (heading, *lines)]
     rows.insert(1, "|---" * len(heading) + "|")
-    if name == "headline":
+    if name.startswith("headline"):
         host = all_of(sheet, "{cpus} CPUs of {cpu} on {date:.10}")
         below = [paragraph(f"These figures are from one run on {host}.")]
     else:
