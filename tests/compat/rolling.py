@@ -8,8 +8,11 @@ Without OLD_PETAL, the release is built from the repository's history.
 Producers, workers and consumers of both releases reach the ring through fronts and through
 directories. After each node's upgrade, the primary moves to every node and is then killed. Each
 producer must make progress after each event, and each line must arrive as exactly one message.
+
+A receipt of the old release must stay valid, and no secret of a client may stay in plaintext.
 """
 
+import json
 import os
 import re
 import signal
@@ -21,7 +24,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.dont_write_bytecode = True
-sys.path.insert(0, str(ROOT / "tests/system"))
+sys.path[:0] = [str(ROOT / "tests/system"), str(ROOT / "tests/proofs/sqs")]
+import wire  # noqa: E402
 from petals import NODES, READY_S, Failed, Petals, until  # noqa: E402
 
 RELEASE = "b481eaf4"
@@ -141,6 +145,60 @@ def ask(petal, *arguments):
     return until(succeeds, f"petal {' '.join(arguments)} fails").stdout
 
 
+def add_key(petal, name, node):
+    return json.loads(ask(petal, "client", "add", name, "--all", "*", "--json", "--dir", str(node)))
+
+
+def add_largest_key(old):
+    """Its value in the registry has no room for an encrypted secret."""
+    for count in range(100, 0, -1):
+        patterns = [f"--put=sqs:{number:036}" for number in range(count)]
+        ran = subprocess.run([old, "client", "add", "large", *patterns, "--json", "--dir", "1"],
+                             capture_output=True, check=False)
+        if ran.returncode == 0:
+            return json.loads(ran.stdout)
+    raise Failed(f"no large key is added: {ran.stderr}")
+
+
+def sqs(petals, key, action, **request):
+    def answer():
+        address = petals.switch.places(1)[2].split(":")
+        try:
+            return [wire.Client(*address, (key["id"], key["secret"]))(action, **request)]
+        except wire.Refused as refusal:
+            if str(refusal) != "ServiceUnavailable":
+                raise Failed(f"{action} ends with {refusal}") from None
+            return None
+
+    return until(answer, f"{action} is not served")[0]
+
+
+def receive_one(petals, key):
+    url = sqs(petals, key, "CreateQueue", QueueName="slow")["QueueUrl"]
+    sqs(petals, key, "SendMessage", QueueUrl=url, MessageBody="a long job")
+    got = sqs(petals, key, "ReceiveMessage", QueueUrl=url, WaitTimeSeconds=20,
+              VisibilityTimeout=3600)
+    return {"QueueUrl": url, "ReceiptHandle": got["Messages"][0]["ReceiptHandle"]}
+
+
+def check_receipt(petals, new, key, receipt):
+    """A lease has its epoch only modulo 8."""
+    ring = sqs(petals, key, "GetQueueAttributes", QueueUrl=receipt["QueueUrl"],
+               AttributeNames=["PetalRing"])["Attributes"]["PetalRing"]
+    for _ in range(8):
+        primary = petals.await_whole([ring])[ring]
+        ask(new, "ring", "move", ring, "--primary", str(primary % 3 + 1), "--dir", str(primary))
+    sqs(petals, key, "ChangeMessageVisibility", VisibilityTimeout=60, **receipt)
+
+
+def check_secrets(petals, keys):
+    grep = ["grep", "-rqsF", *(f"-e{key['secret']}" for key in keys),
+            *(f"{node}/registry" for node in NODES)]
+    until(lambda: subprocess.call(grep) == 1, "a secret stays in plaintext", 120)
+    for key in keys:
+        sqs(petals, key, "ListQueues")
+
+
 def upgrade(petals, load, old, new):
     def settle(event):
         load.await_progress(event)
@@ -165,10 +223,13 @@ def upgrade(petals, load, old, new):
         petals.await_whole(["jobs"])
         for way in ways:
             load.produce(f"{release}-{way}", petal, way)
+    keys = [add_key(old, "sqs", 1), add_largest_key(old)]
+    receipt = receive_one(petals, keys[0])
     settle("the start")
     for upgraded in NODES:
         restart(upgraded, signal.SIGTERM)
         primary = settle(f"the upgrade of node {upgraded}")
+        keys += [add_key(new, f"key-{upgraded}-{node}", node) for node in (1, 3)]
         # The first primary that is killed is an old node, and the others are new.
         for node in NODES if upgraded == 1 else reversed(NODES):
             if node != primary:
@@ -183,6 +244,8 @@ def upgrade(petals, load, old, new):
     if twice := [(title, number) for title, lines in load.names.items()
                  for number, names in lines.items() if len(names) > 1]:
         raise Failed(f"{len(twice)} lines arrive twice: {twice[:5]}")
+    check_receipt(petals, new, keys[0], receipt)
+    check_secrets(petals, keys)
     if any(ends := petals.end()):
         raise Failed(f"the nodes end with {ends}")
 
@@ -197,6 +260,8 @@ def main():
         old = given[0] if given else build_release(place / "release")
         petals, load = Petals(old.with_name("petald"), place, beats=100), Load()
         petals.petal = new
+        for conf in place.glob("*.conf"):  # room for the ring of an SQS queue
+            conf.write_text(conf.read_text().replace("journal_bytes = 16M", "journal_bytes = 64M"))
         try:
             upgrade(petals, load, old, new)
         except Failed as failure:
