@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 #include <sys/types.h>
 
 /**
@@ -37,6 +38,16 @@ int petal_file_replace(const char *path, const void *bytes, size_t length);
 int petal_file_replace_at(int dir_fd, const char *path,
 			  const struct petal_file_rights *rights,
 			  const void *bytes, size_t length);
+
+/** petal_file_birth() - a number of a file that neither cp nor tar can set; 0: unknown */
+uint64_t petal_file_birth(int fd);
+
+/** petal_file_replace_original() - as petal_file_replace(), and appends the new file's birth */
+int petal_file_replace_original(const char *path, const void *bytes,
+				size_t length);
+
+/** petal_file_is_copy() - whether such a file exists, and ends with the birth of another one */
+bool petal_file_is_copy(const char *path);
 
 /** petal_file_fill() - write all bytes to a new file, and flush it; returns 0 or -errno */
 int petal_file_fill(int fd, const void *bytes, size_t length);

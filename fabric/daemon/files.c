@@ -47,7 +47,17 @@ int daemon_files_replace(struct replica *node, const char *name,
 {
 	char path[PATH_BYTES];
 
-	return petal_file_replace(path_of(node, name, path), bytes, length);
+	path_of(node, name, path);
+	return strcmp(name, DAEMON_LINEAGE_FILE) == 0
+		       ? petal_file_replace_original(path, bytes, length)
+		       : petal_file_replace(path, bytes, length);
+}
+
+bool daemon_files_are_overwritten(const struct replica *node)
+{
+	char path[PATH_BYTES];
+
+	return petal_file_is_copy(path_of(node, DAEMON_LINEAGE_FILE, path));
 }
 
 static void *replace(void *node)

@@ -16,4 +16,7 @@ int daemon_files_remove(struct replica *node, const char *name);
 void daemon_files_jot(struct replica *node, const char *name, const void *bytes,
 		      size_t length, bool is_durable);
 
+/* A restore may write over the existing files. Each lineage is a new file, so that shows, too. */
+bool daemon_files_are_overwritten(const struct replica *node);
+
 #endif

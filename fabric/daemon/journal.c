@@ -20,6 +20,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fabric/daemon/files.h"
+#include "fabric/config/replace.h"
 #include "fabric/daemon/promise_file.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/scribe.h"
@@ -217,19 +219,6 @@ bool daemon_journal_is_held(const struct daemon *d)
 	return true;
 }
 
-/* The file of promises is never replaced, and neither cp nor tar can set these attributes. */
-static uint64_t birth_of(int fd)
-{
-	struct statx file;
-
-	if (statx(fd, "", AT_EMPTY_PATH, STATX_BTIME | STATX_INO, &file) < 0)
-		return 0;
-	if (!(file.stx_mask & STATX_BTIME) || file.stx_btime.tv_sec == 0)
-		return file.stx_ino;
-	return PETAL_S((uint64_t)file.stx_btime.tv_sec) +
-	       file.stx_btime.tv_nsec;
-}
-
 static int open_promise(struct daemon *d)
 {
 	int err = petal_promise_open(d->node.config.dir, &d->node.promise);
@@ -299,7 +288,8 @@ int daemon_journal_open(struct daemon *d, const uint8_t cluster[16])
 	err = open_promise(d);
 	if (err < 0)
 		return err;
-	d->node.birth = birth_of(d->node.promise.fd);
+	d->node.birth = petal_file_birth(d->node.promise.fd);
+	d->node.is_overwritten = daemon_files_are_overwritten(&d->node);
 	err = replica_restore(&d->node);
 	if (err == -PETAL_ECORRUPT &&
 	    petal_journal_damage(d->node.journal, &damage) == 0) {

@@ -34,7 +34,7 @@ static uint32_t crc_of(const struct daemon_doubts *doubts)
 {
 	size_t at = offsetof(struct daemon_doubts, drop);
 
-	return petal_crc32c(0, (const uint8_t *)doubts + at,
+	return petal_crc32c(VERSION, (const uint8_t *)doubts + at,
 			    length_of(doubts) - at);
 }
 
@@ -91,6 +91,10 @@ static int load(struct replica *d)
 	bool has_head = length >= (int)offsetof(struct daemon_doubts, at) &&
 			doubts->magic == MAGIC;
 
+	/* Later versions have another checksum, so a flipped bit in the version does no harm. */
+	if (has_head && (size_t)length == length_of(doubts) &&
+	    doubts->crc == crc_of(doubts))
+		return 0;
 	if (has_head && doubts->version > VERSION) {
 		replica_say(d, DAEMON_ERROR,
 			    "'%s/" DAEMON_DOUBTS_FILE
@@ -98,9 +102,6 @@ static int load(struct replica *d)
 			    d->config.dir, doubts->version, VERSION);
 		return -PETAL_EVERSION;
 	}
-	if (has_head && (size_t)length == length_of(doubts) &&
-	    doubts->crc == crc_of(doubts))
-		return 0;
 	memset(doubts, 0, offsetof(struct daemon_doubts, at));
 	if (length != -ENOENT)
 		add_all(doubts);

@@ -67,7 +67,7 @@ static uint32_t crc_of(const struct daemon_lineages *lineages)
 {
 	size_t at = offsetof(struct daemon_lineages, birth);
 
-	return petal_crc32c(0, (const uint8_t *)lineages + at,
+	return petal_crc32c(VERSION, (const uint8_t *)lineages + at,
 			    length_of(lineages) - at);
 }
 
@@ -84,10 +84,12 @@ int daemon_lineages_check(const struct daemon_lineages *lineages, size_t length)
 	if (length < offsetof(struct daemon_lineages, at) ||
 	    lineages->magic != MAGIC)
 		return -PETAL_ECORRUPT;
-	if (lineages->version > VERSION)
-		return -PETAL_EVERSION;
 	if (lineages->count < 1 || lineages->count > PETAL_MEMBER_MAX ||
 	    length < length_of(lineages) || lineages->crc != crc_of(lineages))
+		return lineages->version > VERSION ? -PETAL_EVERSION
+						   : -PETAL_ECORRUPT;
+	/* Later versions have another checksum, so this is a flipped bit. */
+	if (lineages->version != VERSION)
 		return -PETAL_ECORRUPT;
 	for (uint32_t i = 0; i < lineages->count; i++) {
 		if (lineages->at[i].count > DAEMON_LINEAGE_LIVES)

@@ -209,6 +209,8 @@ int daemon_rejoin_open(struct replica *d)
 				 "' is damaged");
 	else if (known->is_restored)
 		begin_restore(d, "as an earlier start has found");
+	else if (d->is_overwritten)
+		begin_restore(d, "its files are copies");
 	else if (known->birth != 0 && d->birth != 0 && known->birth != d->birth)
 		begin_restore(d, "its files are copies");
 	known->birth = d->birth;

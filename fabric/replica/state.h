@@ -760,7 +760,8 @@ struct replica {
 	uint64_t doubts_ns;    /* the next look at them */
 	/* A number of the directory that a copy of its files does not keep; 0: unknown. */
 	uint64_t birth;
-	uint64_t host; /* a hash of our boot; 0: unknown */
+	bool is_overwritten; /* the file of lineages has the bytes of another one */
+	uint64_t host;       /* a hash of our boot; 0: unknown */
 	uint64_t now_ns;
 	int64_t day_offset_ns; /* time of day minus now_ns, at the start */
 	bool looks; /* nobody needs to wake the loop, because it looks */

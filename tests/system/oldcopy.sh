@@ -20,15 +20,19 @@ await_shown() { until_true "$READY_S" shows "$@" || complain "node $1 does not s
 is_confirmed() { asks 1 recover --confirm-loss && are_well; }
 await_confirmed() { until_true "$READY_S" is_confirmed || complain "not well $1"; }
 says() { until_true "$READY_S" grep -q "$2" "$sandbox/$1.log" || complain "node $1 lacks '$2'"; }
-save() { cp -a "$sandbox/$1" "$sandbox/$1.$2"; }
+save() {
+	cp -a "$sandbox/$1" "$sandbox/$1.$2"
+	ln "$sandbox/$1/lineage" "$sandbox/$1.$2.lineage"
+}
 restore() { rm -r "${sandbox:?}/$1" && cp -a "$sandbox/$1.$2" "$sandbox/$1"; }
 
-# A snapshot of a disk keeps the identity of the file by which petald tells a copy.
+# A snapshot of a disk keeps the identity of the files by which petald tells a copy.
 roll_back() {
 	mv "$sandbox/$1/promise" "$sandbox/promise"
 	restore "$@"
 	cat "$sandbox/$1/promise" >"$sandbox/promise"
 	mv "$sandbox/promise" "$sandbox/$1"
+	ln -f "$sandbox/$1.$2.lineage" "$sandbox/$1/lineage"
 }
 
 start_each() {
@@ -100,6 +104,24 @@ start 1
 start 2
 await_well 'after a wait for the journal'
 ! grep 'was restored' "$sandbox/3.log" || complain 'node 3 takes itself for a copy'
+
+# Two copies are written over the existing files, and would be a majority.
+end 1 2 3
+for node in 1 3; do
+	rm -r "${sandbox:?}/$node/registry"
+	cp -a "$sandbox/$node.late/." "$sandbox/$node"
+	start "$node"
+done
+says 1 'no vote until it has heard from node 2'
+start 2
+await_confirmed 'after a restore over the files'
+
+# One bit flips in the version of the file.
+stops 3
+printf '\5' | dd of="$sandbox/3/lineage" bs=1 seek=8 conv=notrunc status=none
+start 3
+says 3 "'lineage' is damaged"
+await_well 'after a flipped bit'
 
 end 1 2 3
 for node in 1 2 3; do restore "$node" early; done
