@@ -283,6 +283,8 @@ struct petal_channel_memory {
  *	same number.
  * @again: RECEIVE, SERVE: whether another program was killed while it was working on this message
  * @in_buffer: whether petal_channel_keep() would leave the payload at its address. Since 0.3.0.
+ * @after_gap: SUBSCRIBE, from another host: messages that @lost cannot count may be missing before
+ *	this one, for example because their host has rebooted. Since 0.4.0.
  * @id: CALL: the number that petal_channel_ask() has returned. Otherwise a number for
  *	petal_channel_release() and petal_channel_reply(). Since 0.3.0.
  * @lost: SUBSCRIBE: number of messages that this subscriber has missed between the previous message
@@ -294,6 +296,7 @@ struct petal_channel_message {
 	uint32_t peer;
 	bool again;
 	bool in_buffer;
+	bool after_gap;
 	uint32_t id;
 	uint64_t lost;
 };
@@ -445,6 +448,8 @@ int petal_channel_flush(struct petal_channel *channel, uint64_t timeout_ns);
  * -ENODATA: CALL: the server has finished a request without an answer.
  * -ETIME: CALL: the timeout of a request has passed.
  * -EIDRM: somebody has removed the channel's file, and no message is left.
+ * -EPROTOTYPE: NAME@NODE: the channel on that node has turned out to have another type. Any call
+ *	that would wait returns this, until the types match again. Since 0.4.0.
  * -EINVAL: a program with this role cannot receive.
  * -ENOMEM: this process has no memory to map or copy the message.
  * -PETAL_ECORRUPT: a faulty program has overwritten the channel's memory.

@@ -11,6 +11,7 @@
 struct losses {
 	uint64_t count;
 	uint64_t said_ns;
+	bool has_gap;
 };
 
 static void note(struct cli_script *script,
@@ -24,6 +25,13 @@ static void note(struct cli_script *script,
 			       script->done + 1);
 	if (script->setup.flags & PETAL_CHANNEL_NEWEST)
 		return;
+	if (message->after_gap)
+		cli_script_say(
+			script,
+			"an unknown number of messages may be lost before message %" PRIu64
+			", because their host has restarted or was cut off",
+			script->done + 1);
+	losses->has_gap |= message->after_gap;
 	losses->count += message->lost;
 	/* A line for each gap would make this subscriber slower still. */
 	if (message->lost == 0 ||
@@ -99,7 +107,7 @@ int cli_script_read(struct cli_script *script)
 			(err != -EINTR && err != -ETIMEDOUT)))
 		code = cli_script_fail(script, err);
 	if (losses.count == 0)
-		return code;
+		return code == 0 ? losses.has_gap : code;
 	cli_script_say(script,
 		       "%" PRIu64 " messages were lost, and %" PRIu64
 		       " have arrived (%s)",

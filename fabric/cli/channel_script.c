@@ -14,6 +14,7 @@
 
 #include "fabric/program/signals.h"
 #include "fabric/settings.h"
+#include "rings/channel/far.h"
 
 #define SIGNALLED 128 /* plus the signal's number: a shell's exit status */
 #define REPEAT_NS PETAL_S(60)
@@ -219,6 +220,17 @@ int cli_script_open(struct cli_script *script)
 	if (err < 0) {
 		cli_script_fail(script, err);
 		return err == -EINVAL || err == -ENAMETOOLONG ? 2 : 1;
+	}
+	/* A mistyped node must neither hang a script, nor leave messages behind. */
+	if (petal_far_is_sought(script->channel)) {
+		cli_script_say(script,
+			       script->peers > 0 ? "still waiting: %s"
+						 : "%s (--wait 1 waits for it)",
+			       petal_channel_explain(script->channel,
+						     -ETIMEDOUT));
+		if (script->peers == 0)
+			return 1;
+		script->said_ns = petal_clock_now_ns();
 	}
 	interrupted = script->channel;
 	if (script->tells_events)

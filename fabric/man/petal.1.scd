@@ -797,7 +797,8 @@ on standard error, and then ends with status 1.
 	are allowed. *receive --timeout 0* takes the messages that wait now. Default: no limit.
 
 *--wait* _N_
-	First wait until _N_ programs are on the other side.
+	First wait until _N_ programs are on the other side. Without this option, a node that the
+	router does not find is an error.
 
 *--shared*
 	*receive*, *serve*: join a pool, of which one program gets each message. *publish*: allow

@@ -85,6 +85,7 @@ struct router_network {
 	struct topic *subscribers[NETWORK_BUCKETS]; /* by their names */
 	uint8_t *batch;                /* space for one broadcast */
 	int origins_fd;                /* see topics.c */
+	struct origin *origins;        /* that file, mapped; NULL: not yet */
 	uint64_t sent, received, lost; /* messages of topics */
 };
 

@@ -36,6 +36,8 @@ struct source {
 struct sink {
 	struct petal_channel *seats[WAYS];
 	bool is_absent[WAYS]; /* the far writer has left */
+	bool has_gap[WAYS];   /* before the number in its WAY */
+	uint64_t source;      /* the key of way 0, which names the far file */
 	uint32_t count;
 	uint8_t ways[WAYS];
 	struct petal_channel *full; /* the seat that had no space */
@@ -94,6 +96,14 @@ static void ways_tell(struct router_mirror *mirror, struct source *source)
 			mirror_fail_by(mirror, source->channel, err);
 			return;
 		}
+		if (petal_far_way_has_gap(source->channel, way))
+			link_put(mirror->link,
+				 &(struct petal_frame){
+					 .type = PETAL_FRAME_NOTE,
+					 .mirror = mirror->step.id,
+					 .way = ROUTER_NOTE_GAP,
+					 .number = way },
+				 true);
 		frame.value = petal_mix(petal_far_id(source->channel) + way) |
 			      1;
 		mirror_send(mirror, &frame);
@@ -268,6 +278,13 @@ static void way_take(struct router_mirror *mirror, struct sink *sink,
 	sink->seats[frame->way] = seat;
 	petal_far_set_present(seat, !sink->is_absent[frame->way]);
 	sink->ways[sink->count++] = (uint8_t)frame->way;
+	if (mirror->is_near && frame->way == 0) {
+		sink->source = frame->value;
+		petal_far_set_source(seat, sink->source, false);
+	}
+	if (petal_far_expected(seat) == PETAL_FAR_UNKNOWN &&
+	    sink->has_gap[frame->way])
+		petal_far_gap(seat);
 	if (petal_far_expected(seat) == PETAL_FAR_UNKNOWN &&
 	    frame->number != PETAL_MIRROR_UNKNOWN)
 		petal_far_expect(seat, frame->number);
@@ -404,6 +421,9 @@ static bool records_take(struct router_mirror *mirror,
 		way_take(mirror, sink, frame);
 		return true;
 	}
+	if (sink->source)
+		petal_far_set_source(sink->seats[frame->way], sink->source,
+				     true);
 	petal_far_imitate(sink->seats[frame->way],
 			  (uint32_t)frame->value |
 				  (is_patient(mirror, sink)
@@ -430,6 +450,9 @@ static void records_note(struct router_mirror *mirror,
 			petal_far_set_present(sink->seats[frame->number],
 					      frame->value);
 	}
+	if (frame->type == PETAL_FRAME_NOTE && frame->way == ROUTER_NOTE_GAP &&
+	    !is_source(mirror) && frame->number < WAYS)
+		((struct sink *)mirror->end)->has_gap[frame->number] = true;
 	/* Only a source has marks. */
 	while (petal_mirror_confirmed(&mirror->step, &mark))
 		petal_far_confirm(source->channel, mark.way, mark.end);

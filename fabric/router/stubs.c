@@ -186,7 +186,7 @@ static void link_report(const struct router_mirror *mirror,
 			 "the router '%s' does not find the node '%s': %s",
 			 mirror->router->node, link->peer->node, link->text);
 		/* The node may start later, so the open succeeds. */
-		petal_far_report(mirror->watch, -ENOLINK, text, true);
+		petal_far_report(mirror->watch, -PETAL_FAR_ESOUGHT, text, true);
 		return;
 	}
 	snprintf(text, sizeof(text), "no link to the node '%s' %s %.200s: %s",

@@ -7,9 +7,11 @@
  */
 #include "fabric/router/network.h"
 
+#include <assert.h>
 #include <endian.h>
 #include <sodium.h>
 #include <stdio.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "rings/channel/type.h"
@@ -20,18 +22,23 @@
 #define BATCH_BYTES (2 * PETAL_FAR_ALL_BYTES + 8)
 /* The file forgets a stream to make room for a further one. */
 #define STREAMS_MAX 4096u
+#define ORIGINS_BYTES (STREAMS_MAX * sizeof(struct origin))
 /* A neighbour that has been silent for so long does not set the publishers' pace. */
 #define PATIENCE_NS PETAL_MS(500)
 /* A type precedes each batch. A larger one than this is repeated only after that time. */
 #define SMALL_TYPE_BYTES 1024u
 #define TYPE_NS PETAL_MS(100)
 #define TYPES 8u
+/* These bits of a stream's key are a hash of its node, so that a subscriber notices a reboot. */
+#define NODE_BITS UINT64_C(0xfffffffe)
+#define QUIET_BITS 10
+#define SENT_BITS 18
 
 /* Little-endian. The name follows, and then the messages as in a BATCH, or a type. */
 struct head {
 	uint8_t kind;
 	uint8_t name_length;
-	uint8_t reserved[2];
+	uint16_t quiet; /* the packed time since the previous message; 0: not known */
 	uint32_t type; /* a hash of its description; 0: none */
 	uint64_t stream;
 	uint64_t number; /* of the first message, from 0 */
@@ -41,8 +48,11 @@ struct head {
 /* A stream of this router, and its record in ORIGINS_FILE. That file outlives the router. */
 struct origin {
 	uint64_t key, number, begun_ns;
-	char name[104];
+	char name[PETAL_CHANNEL_NAME_MAX + 1];
+	uint32_t sent : 24; /* the packed age at the last message */
 };
+
+static_assert(sizeof(struct origin) == 128, "layout");
 
 struct topic {
 	struct router_task task;
@@ -50,6 +60,7 @@ struct topic {
 	struct topic *next, *next_in_bucket;
 	struct petal_channel *watch, *seat;
 	struct origin origin; /* of a publisher, from its first message on */
+	uint64_t sent_ns;     /* its last message */
 	uint32_t slot;
 	/* A publisher's type. */
 	void *type;
@@ -80,6 +91,22 @@ static bool has_name(const struct topic *topic, const void *name, size_t length)
 {
 	return strlen(topic->name.name) == length &&
 	       memcmp(topic->name.name, name, length) == 0;
+}
+
+/* A time as a shift above a mantissa of so many @bits, rounded down. */
+static uint32_t time_pack(uint64_t ns, uint32_t bits)
+{
+	uint32_t shift = 0;
+
+	while (ns >> shift >> bits)
+		shift++;
+	return shift << bits | (uint32_t)(ns >> shift);
+}
+
+static uint64_t time_unpack(uint32_t packed, uint32_t bits, bool rounds_up)
+{
+	return ((uint64_t)packed % (1u << bits) + rounds_up)
+	       << (packed >> bits);
 }
 
 /* ---- subscribers ---- */
@@ -127,7 +154,8 @@ static uint64_t stream_age_ns(struct router_network *network,
 			      const struct head *head)
 {
 	struct network_start *start =
-		&network->starts[head->stream % NETWORK_STARTS];
+		&network->starts[(head->stream ^ head->stream >> 32) %
+				 NETWORK_STARTS];
 	uint64_t now_ns = petal_clock_now_ns();
 
 	if (start->stream != head->stream || now_ns - start->ns < head->age_ns)
@@ -136,18 +164,33 @@ static uint64_t stream_age_ns(struct router_network *network,
 	return now_ns - start->ns;
 }
 
+/* Whether a subscriber that first hears of a stream has missed messages that it cannot count. */
+static bool has_gap(const struct topic *topic, const struct head *head,
+		    uint64_t first, uint64_t age_ns)
+{
+	uint64_t quiet_ns = time_unpack(le16toh(head->quiet), QUIET_BITS, true);
+
+	if (petal_far_has_stream(topic->seat, head->stream, UINT64_MAX))
+		return false;
+	return petal_far_has_stream(topic->seat, head->stream, NODE_BITS) ||
+	       (first && head->quiet &&
+		age_ns - head->age_ns + quiet_ns <
+			petal_far_streams_age_ns(topic->seat));
+}
+
 static void subscriber_give(struct petal_router *router, struct topic *topic,
 			    const struct head *head, const uint8_t *at,
 			    const uint8_t *end)
 {
 	bool has_type = is_accepted(topic, head->type);
-	uint64_t age_ns = petal_far_age_ns(topic->watch);
+	uint64_t open_ns = petal_far_age_ns(topic->watch);
+	uint64_t age_ns = stream_age_ns(router->network, head);
 	/* A subscriber is owed all of a stream that is younger than itself. */
-	uint64_t next = petal_far_stream_begin(
-		topic->seat, head->stream,
-		stream_age_ns(router->network, head) > age_ns ? head->number
-							      : 0);
+	uint64_t next = age_ns > open_ns ? head->number : 0;
 
+	if (has_gap(topic, head, next, age_ns))
+		petal_far_gap(topic->seat);
+	next = petal_far_stream_begin(topic->seat, head->stream, next);
 	if (has_type && at < end)
 		topic->refusal[0] = '\0';
 	if (head->number > next)
@@ -253,12 +296,19 @@ static uint32_t host_mark(const struct petal_router *router)
 			    strlen(router->node));
 }
 
+static uint64_t key_of(const struct petal_router *router, uint32_t mark,
+		       uint64_t begun_ns)
+{
+	return (uint64_t)petal_crc32c(mark, &begun_ns, sizeof(begun_ns)) << 32 |
+	       petal_crc32c(0, router->node, strlen(router->node)) | 1;
+}
+
 /* Continues the stream of an earlier stub or router. Without the file, each stub has its own. */
 static void origin_find(struct petal_router *router, struct topic *topic)
 {
 	struct router_network *network = router->network;
 	struct origin stored, *origin = &topic->origin;
-	uint64_t mark = host_mark(router);
+	uint32_t mark = host_mark(router);
 
 	if (network->origins_fd < 0)
 		network->origins_fd = router_file_open(router, ORIGINS_FILE);
@@ -270,16 +320,22 @@ static void origin_find(struct petal_router *router, struct topic *topic)
 		if (strncmp(stored.name, topic->name.name,
 			    sizeof(stored.name)) != 0)
 			continue;
-		if (stored.key >> 32 == mark && stored.key & 1 &&
+		/* A key of release 0.3.0 begins with the mark. */
+		if ((stored.key == key_of(router, mark, stored.begun_ns) ||
+		     stored.key >> 32 == mark) &&
+		    stored.key & 1 &&
 		    stored.number < PETAL_MIRROR_NUMBER_MAX / 2) {
 			*origin = stored;
+			topic->sent_ns =
+				stored.begun_ns +
+				time_unpack(stored.sent, SENT_BITS, false);
 			return;
 		}
 		break;
 	}
 	*origin = (struct origin){ .begun_ns = petal_clock_now_ns() };
 	strcpy(origin->name, topic->name.name);
-	origin->key = mark << 32 | randombytes_random() | 1;
+	origin->key = key_of(router, mark, origin->begun_ns);
 	if (topic->slot == STREAMS_MAX)
 		topic->slot = randombytes_uniform(STREAMS_MAX);
 }
@@ -321,12 +377,15 @@ static void type_send(struct petal_router *router, struct topic *topic,
 static size_t batch_begin(struct topic *topic, uint8_t *bytes)
 {
 	const struct origin *origin = &topic->origin;
+	uint64_t now_ns = petal_clock_now_ns();
 	const struct head head = {
 		.kind = NETWORK_MESSAGES,
+		.quiet = htole16((uint16_t)time_pack(
+			(now_ns - topic->sent_ns) | 1, QUIET_BITS)),
 		.name_length = (uint8_t)strlen(topic->name.name),
 		.stream = htole64(origin->key),
 		.number = htole64(origin->number),
-		.age_ns = htole64(petal_clock_now_ns() - origin->begun_ns),
+		.age_ns = htole64(now_ns - origin->begun_ns),
 	};
 
 	memcpy(bytes, &head, sizeof(head));
@@ -335,16 +394,44 @@ static size_t batch_begin(struct topic *topic, uint8_t *bytes)
 	return sizeof(head) + head.name_length;
 }
 
+/* Writes a stream's record. Return: its number in the mapped file, or after an error in memory. */
+static volatile uint64_t *origin_store(struct petal_router *router,
+				       struct topic *topic)
+{
+	struct router_network *network = router->network;
+	int fd = network->origins_fd;
+	void *file = network->origins;
+
+	if (!file)
+		file = mmap(NULL, ORIGINS_BYTES, PROT_WRITE, MAP_SHARED, fd, 0);
+	if (file != MAP_FAILED)
+		network->origins = file;
+	if (file != MAP_FAILED &&
+	    pwrite(fd, &topic->origin, sizeof(struct origin),
+		   (off_t)(topic->slot * sizeof(struct origin))) ==
+		    sizeof(struct origin))
+		return &network->origins[topic->slot].number;
+	router_say_refusal(router, "cannot write '%s/%s': %s", router->folder,
+			   ORIGINS_FILE, petal_strerror(fd < 0 ? fd : -errno));
+	return &topic->origin.number;
+}
+
 /* A message that is too long still takes a number, so the subscribers count it. */
 static void batch_send(struct petal_router *router, struct topic *topic,
 		       struct petal_channel_message *message, uint8_t *bytes)
 {
-	struct origin stored, *origin = &topic->origin;
-	int fd = router->network->origins_fd;
+	struct origin *origin = &topic->origin;
+	volatile uint64_t *stored;
+	uint64_t now_ns = petal_clock_now_ns();
 	size_t length = batch_begin(topic, bytes);
 
+	topic->sent_ns = now_ns;
+	origin->sent = time_pack(now_ns - origin->begun_ns, SENT_BITS);
+	stored = origin_store(router, topic);
 	do {
+		/* The next take finishes this message, so a successor must know of it by then. */
 		origin->number++;
+		*stored = origin->number;
 		if (message->length > PETAL_FAR_ALL_BYTES)
 			break;
 		petal_batch_set_length(bytes + length, message->length);
@@ -353,13 +440,6 @@ static void batch_send(struct petal_router *router, struct topic *topic,
 		router->network->sent++;
 	} while (length < PETAL_FAR_ALL_BYTES &&
 		 petal_channel_next(topic->seat, message, 0) == 0);
-	/* A successor must not use a number again, or the subscribers would drop its message. */
-	stored = *origin;
-	if (pwrite(fd, &stored, sizeof(stored),
-		   (off_t)(topic->slot * sizeof(stored))) < 0)
-		router_say_refusal(router, "cannot write '%s/%s': %s",
-				   router->folder, ORIGINS_FILE,
-				   petal_strerror(fd < 0 ? fd : -errno));
 	petal_channel_release(topic->seat, 0);
 	type_send(router, topic, bytes);
 	network_broadcast(router, bytes, length);
@@ -573,6 +653,8 @@ void topics_close(struct petal_router *router)
 		topic_free(router, topic);
 	}
 	free(network->batch);
+	if (network->origins)
+		munmap(network->origins, ORIGINS_BYTES);
 	if (network->origins_fd >= 0)
 		close(network->origins_fd);
 }

@@ -143,9 +143,17 @@ static int refuse_reported(const struct petal_channel *channel, int err)
 
 static int reported_err(const struct petal_channel *channel)
 {
-	return -(int)(petal_load(&channel_shared(channel)->far_errno,
-				 PETAL_ACQUIRE(SEATED)) &
-		      0xffff);
+	uint32_t number = petal_load(&channel_shared(channel)->far_errno,
+				     PETAL_ACQUIRE(SEATED));
+
+	return number == PETAL_FAR_ESOUGHT ? -ENOLINK : -(int)(number & 0xffff);
+}
+
+bool petal_far_is_sought(const struct petal_channel *channel)
+{
+	return channel->is_far &&
+	       petal_load(&channel_shared(channel)->far_errno, PETAL_RELAXED) ==
+		       PETAL_FAR_ESOUGHT;
 }
 
 static bool is_answered(const struct petal_channel *channel, uint32_t asked)

@@ -135,8 +135,8 @@ const char *petal_channel_explain(struct petal_channel *channel, int err)
 		return err < 0 && channel_refusal(err)
 			       ? channel_refusal(err)
 			       : petal_strerror(err < 0 ? err : 0);
-	if ((err == -ETIMEDOUT || err == -ETIME) && channel->is_far &&
-	    channel->mode != CHANNEL_GONE) {
+	if ((err == -ETIMEDOUT || err == -ETIME || err == -EPROTOTYPE) &&
+	    channel->is_far && channel->mode != CHANNEL_GONE) {
 		channel_far_explain(channel, err);
 	} else if ((err == -ETIMEDOUT || err == -ETIME) &&
 		   petal_channel_look_own(channel, &snapshot) == 0) {

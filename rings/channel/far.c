@@ -67,6 +67,10 @@ static void keep(struct petal_channel *channel, uint64_t keep_ns)
 		    PETAL_RELAXED);
 }
 
+/* The number of the first message for a subscriber that begins in the past. */
+static uint64_t oldest_number(struct petal_channel *channel,
+			      struct channel_way *way);
+
 /* Erases what an earlier router has noted in the seat. */
 static void seat_begin(struct petal_channel *channel)
 {
@@ -79,31 +83,36 @@ static void seat_begin(struct petal_channel *channel)
 			    PETAL_RELAXED);
 	for (uint32_t i = 0;
 	     i < CHANNEL_SEATS && channel->mode == CHANNEL_SUBSCRIBER; i++) {
-		const struct channel_way *way =
-			channel->ways[CHANNEL_WRITERS][i];
+		struct channel_way *way = channel->ways[CHANNEL_WRITERS][i];
 
-		if (way && way->is_started)
-			petal_store(&way->cursor->first,
-				    way->is_counting ? way->number
-						     : PETAL_FAR_UNKNOWN,
-				    PETAL_RELAXED);
+		if (!way || !way->is_started)
+			continue;
+		petal_store(&way->cursor->first,
+			    way->is_counting ? way->number
+					     : oldest_number(channel, way),
+			    PETAL_RELAXED);
+		petal_store(&way->cursor->has_gap, 0, PETAL_RELAXED);
 	}
 }
 
 /* A fast writer of release 0.3.0 notes no time. So many of its records may follow a long pause. */
 #define UNTIMED_MAX 16u
 
-/* Moves a cursor back to the first record that may be younger than @age_ns. */
-static void way_seek(struct petal_channel *channel, struct channel_way *way,
+/*
+ * Moves a cursor back to the first record that may be younger than @age_ns. Return: whether
+ * older records show that it misses no such message.
+ */
+static bool way_seek(struct petal_channel *channel, struct channel_way *way,
 		     uint64_t age_ns)
 {
 	uint64_t start = way->pos, now_ns = shared_now_ns(channel);
 	uint64_t positions[UNTIMED_MAX], count = 0, first;
 	uint32_t numbers[UNTIMED_MAX];
+	bool has_older = false;
 	struct channel_found found;
 
 	if (channel_way_map(channel, way))
-		return;
+		return start == 0;
 	way->pos = 0;
 	for (uint64_t i = 0; way->pos < start && i < way->area.bytes;
 	     i += sizeof(struct channel_record)) {
@@ -119,12 +128,13 @@ static void way_seek(struct petal_channel *channel, struct channel_way *way,
 		has_time = found.stamp >> CHANNEL_STAMP_TIME != 0;
 		if (has_time && channel_age_ns(found.stamp, now_ns) < age_ns)
 			break;
+		has_older |= has_time;
 		if (has_time)
 			count = 0;
 		way->pos = found.end;
 	}
 	if (count == 0)
-		return;
+		return true;
 	first = count < UNTIMED_MAX ? 0 : count % UNTIMED_MAX;
 	petal_store(&way->cursor->first,
 		    channel_number_near(petal_load(&way->seat->count,
@@ -132,6 +142,7 @@ static void way_seek(struct petal_channel *channel, struct channel_way *way,
 					numbers[first]),
 		    PETAL_RELAXED);
 	petal_store(&way->cursor->pos, positions[first], PETAL_RELAXED);
+	return has_older || positions[first] == 0;
 }
 
 /* A cursor behind the ring's head is harmless: a router checks each record after its copy. */
@@ -148,8 +159,9 @@ static void ways_rewind(struct petal_channel *channel, uint64_t age_ns)
 		if (!way || !way->is_started)
 			continue;
 		/* Only an open that has returned without its verdict can have missed messages. */
-		if (age_ns >= PETAL_FAR_UNLINKED_NS)
-			way_seek(channel, way, age_ns);
+		if (age_ns >= PETAL_FAR_UNLINKED_NS &&
+		    !way_seek(channel, way, age_ns))
+			petal_store(&way->cursor->has_gap, 1, PETAL_RELAXED);
 		if (born_ns && now_ns - born_ns < age_ns)
 			first = 0;
 		else if (way->is_counting &&
@@ -392,6 +404,15 @@ int petal_far_way_start(struct petal_channel *channel, uint32_t index,
 	return 0;
 }
 
+bool petal_far_way_has_gap(const struct petal_channel *channel, uint32_t way)
+{
+	const struct channel_cursor *cursor =
+		channel->ways[CHANNEL_WRITERS][way]->cursor;
+
+	return cursor && petal_load(&cursor->has_gap, PETAL_RELAXED) &&
+	       petal_load(&cursor->first, PETAL_RELAXED);
+}
+
 static void unpin(struct petal_channel *channel, struct channel_way *way)
 {
 	if (way->pinned)
@@ -424,6 +445,23 @@ static int broadcast_peek(struct petal_channel *channel,
 	if (err == -EBUSY)
 		way->pos = found->end;
 	return err;
+}
+
+static uint64_t oldest_number(struct petal_channel *channel,
+			      struct channel_way *way)
+{
+	int err = channel_way_map(channel, way) ? -EAGAIN : -EBUSY;
+	struct channel_buffer buffer;
+	struct channel_found found;
+	uint64_t number;
+
+	for (uint32_t i = 0; i < 2 * CHANNEL_ENTRIES && err == -EBUSY; i++)
+		err = broadcast_peek(channel, way, &found, &buffer);
+	unpin(channel, way);
+	if (err)
+		return err == -EAGAIN ? way->number : PETAL_FAR_UNKNOWN;
+	number = channel_number_near(way->number, found.number);
+	return number < way->number ? number : way->number;
 }
 
 int petal_far_peek(struct petal_channel *channel, uint32_t index,
@@ -535,6 +573,27 @@ void petal_far_renumber(struct petal_channel *channel, uint64_t number)
 		    PETAL_RELEASE(FILL));
 }
 
+void petal_far_gap(struct petal_channel *channel)
+{
+	petal_store(&channel->seat->gap, channel->count + 1, PETAL_RELAXED);
+	/* A first record never lies inside a batch, where nobody would compare its number. */
+	channel->is_first = true;
+	channel->countdown = channel->weight = 1;
+}
+
+void petal_far_set_source(struct petal_channel *channel, uint64_t source,
+			  bool follows)
+{
+	struct petal_u64 *word = &channel_shared(channel)->far_source;
+	uint64_t before = petal_load(word, PETAL_RELAXED);
+
+	if (before == source || (before && !follows))
+		return;
+	if (before)
+		petal_far_gap(channel);
+	petal_store(word, source, PETAL_RELEASE(FILL));
+}
+
 void petal_far_set_present(struct petal_channel *channel, bool is_present)
 {
 	struct channel_seat *seat = channel->seat;
@@ -573,7 +632,7 @@ void petal_far_imitate(struct petal_channel *channel, uint32_t flags)
 /* ---- the publisher in a stub of NAME@* ---- */
 
 /* A subscriber forgets a stream to make room for a further one. */
-#define STREAMS_MAX 4095u
+#define STREAMS_MAX 4094u
 #define STREAMS_ROWS 4u
 
 /* Such a stub has one publisher, so this table takes the cursors of the last seats. */
@@ -581,6 +640,8 @@ struct streams {
 	struct petal_u64 count;
 	/* 1 + the index of the stream whose number is petal_far_expected(); 0: none. */
 	struct petal_u64 current;
+	struct petal_u64 opened_ns;
+	uint8_t reserved[8];
 	struct {
 		struct petal_u64 key, number;
 	} at[STREAMS_MAX];
@@ -600,10 +661,33 @@ int petal_far_streams_open(struct petal_channel *channel)
 	int err = channel_table_allocate(channel, streams_of(channel),
 					 sizeof(struct streams));
 
+	if (err)
+		return err;
+	if (!petal_load(&streams_of(channel)->opened_ns, PETAL_RELAXED))
+		petal_store(&streams_of(channel)->opened_ns,
+			    shared_now_ns(channel), PETAL_RELAXED);
 	/* The last router may have died within a batch. */
-	if (!err)
-		petal_far_stream_end(channel);
-	return err;
+	petal_far_stream_end(channel);
+	return 0;
+}
+
+uint64_t petal_far_streams_age_ns(const struct petal_channel *channel)
+{
+	return shared_now_ns(channel) -
+	       petal_load(&streams_of(channel)->opened_ns, PETAL_RELAXED);
+}
+
+bool petal_far_has_stream(const struct petal_channel *channel, uint64_t key,
+			  uint64_t mask)
+{
+	const struct streams *streams = streams_of(channel);
+	uint64_t count = petal_load(&streams->count, PETAL_RELAXED);
+
+	for (uint64_t i = 0; i < count && i < STREAMS_MAX; i++)
+		if (!((petal_load(&streams->at[i].key, PETAL_RELAXED) ^ key) &
+		      mask))
+			return true;
+	return false;
 }
 
 uint64_t petal_far_stream_begin(struct petal_channel *channel, uint64_t key,

@@ -2,6 +2,7 @@
 #ifndef PETAL_RINGS_CHANNEL_FAR_H
 #define PETAL_RINGS_CHANNEL_FAR_H
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -51,6 +52,8 @@
  * the time at which the open began, so this is the margin for coarse stamps and the link's delay.
  */
 #define PETAL_FAR_UNLINKED_NS PETAL_MS(400)
+/* The report of a node that may still join. Only the library of 0.3.0 fails an open for it. */
+#define PETAL_FAR_ESOUGHT (1 << 16 | EHOSTUNREACH)
 
 /* ---- names ---- */
 
@@ -156,6 +159,8 @@ uint64_t petal_far_backlog(struct petal_channel *stub);
 void petal_far_report(struct petal_channel *stub, int err, const char *text,
 		      bool is_verdict);
 void petal_far_report_peers(struct petal_channel *stub, uint32_t peers);
+/* Whether the last report to a program's channel was -PETAL_FAR_ESOUGHT. */
+bool petal_far_is_sought(const struct petal_channel *channel);
 
 /* ---- a receiver or a subscriber, which finishes its messages later ---- */
 
@@ -175,6 +180,8 @@ bool petal_far_way_is_present(const struct petal_channel *channel,
 /* Goes to a writer's oldest unconfirmed record. @ret_first: the number at which the seat began. */
 int petal_far_way_start(struct petal_channel *channel, uint32_t way,
 			uint64_t *ret_first);
+/* After that call: whether the seat may have missed messages before its first number. */
+bool petal_far_way_has_gap(const struct petal_channel *channel, uint32_t way);
 /* Return: 0; -EAGAIN: the writer has no more records; -EBUSY: another writer is first; an error. */
 int petal_far_peek(struct petal_channel *channel, uint32_t way,
 		   struct petal_far_record *ret_record);
@@ -193,6 +200,11 @@ uint64_t petal_far_expected(const struct petal_channel *channel);
 void petal_far_expect(struct petal_channel *channel, uint64_t number);
 /* The same, but no subscriber counts a loss, and @number may be lower than before. */
 void petal_far_renumber(struct petal_channel *channel, uint64_t number);
+/* Gives the next message in a stub the field @after_gap. */
+void petal_far_gap(struct petal_channel *channel);
+/* Notes which far file feeds a stub. If a message of another file @follows, that is a gap. */
+void petal_far_set_source(struct petal_channel *channel, uint64_t source,
+			  bool follows);
 /* Says whether the readers count this seat as a peer. */
 void petal_far_set_present(struct petal_channel *channel, bool is_present);
 /* Takes over what the flags of the next far record mean for the readers. */
@@ -209,6 +221,11 @@ int petal_far_streams_open(struct petal_channel *channel);
 uint64_t petal_far_stream_begin(struct petal_channel *channel, uint64_t key,
 				uint64_t first);
 void petal_far_stream_end(struct petal_channel *channel);
+/* Whether the table has a stream whose key equals @key in the bits of @mask. */
+bool petal_far_has_stream(const struct petal_channel *channel, uint64_t key,
+			  uint64_t mask);
+/* The time since a router has first prepared the table, which ends the subscriber's open. */
+uint64_t petal_far_streams_age_ns(const struct petal_channel *channel);
 
 /* ---- the server of a stub ---- */
 

@@ -176,7 +176,9 @@ struct channel_shared {
 		born_ns; /* of any channel; 0: release 0.3.0 has created it */
 	struct petal_u64
 		retained_ns; /* until when a stub stays without programs */
-	uint8_t reserved5[24];
+	struct petal_u64
+		far_source; /* names the far file of a subscriber; 0: none yet */
+	uint8_t reserved5[16];
 
 	struct petal_u64 buckets[CHANNEL_BUCKETS]; /* times in the channel */
 	struct petal_u32 patrol_next; /* the seat at which the patrol continues */
@@ -197,7 +199,9 @@ struct channel_seat {
 	struct petal_u64 kept_ns; /* until when it is kept without an owner */
 	struct petal_u64
 		origin; /* a writer: its far number less "count". A caller: next far ticket */
-	uint8_t reserved0[24];
+	struct petal_u64
+		gap; /* 1 + "count" at the last loss of unknown size; 0: none */
+	uint8_t reserved0[16];
 
 	/* The counters go on when the seat gets a new owner. */
 	struct petal_u64
@@ -250,7 +254,9 @@ struct channel_cursor {
 	struct petal_u64 pos;
 	struct petal_u64
 		first; /* a router: the number of the message at which it has begun */
-	uint8_t reserved[48];
+	struct petal_u32
+		has_gap; /* a router: it may have missed messages before that one */
+	uint8_t reserved[44];
 };
 
 struct channel_table {

@@ -2,12 +2,16 @@
 /*
  * Creating, finding and removing the file of a channel. A new file has a name that ends in "~"
  * until it is complete. No lock concerns more than one channel.
+ *
+ * If only routers have filled a queue, and a local program needs its name for another kind, the
+ * file is parked under another name. It returns when somebody next opens the free name as a queue.
  */
 #include "rings/channel/private.h"
 
 #include <dirent.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,6 +25,7 @@
 
 /* A folder with at most so many files is swept at each creation. */
 #define FEW_FILES 16u
+#define PARKED_SUFFIX "~parked"
 #define HALF_SUFFIX "~new~"
 
 static const char *const kind_names[] = {
@@ -126,19 +131,25 @@ static bool has_kept_seat(const struct petal_channel *channel)
 	return false;
 }
 
+static bool has_name(const struct petal_channel *channel, int folder,
+		     const char *name)
+{
+	struct stat ours, there;
+
+	return fstat(channel->lock_fd, &ours) == 0 &&
+	       fstatat(folder, name, &there, AT_SYMLINK_NOFOLLOW) == 0 &&
+	       ours.st_ino == there.st_ino && ours.st_dev == there.st_dev;
+}
+
 /* Removes the files if the channel has no member and no unread message. Return: whether it did. */
 static bool retire(struct petal_channel *channel, int folder, const char *name,
 		   bool ignores_routers)
 {
-	struct stat ours, there;
-
 	if (channel_must_yield(channel) ||
 	    channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK) ||
 	    has_unread(channel) || (!ignores_routers && has_kept_seat(channel)))
 		return false;
-	if (fstat(channel->lock_fd, &ours) ||
-	    fstatat(folder, name, &there, AT_SYMLINK_NOFOLLOW) ||
-	    ours.st_ino != there.st_ino || ours.st_dev != there.st_dev)
+	if (!has_name(channel, folder, name))
 		return false;
 	channel_fifos_remove(channel);
 	return unlinkat(folder, name, 0) == 0;
@@ -169,15 +180,39 @@ static bool has_old_program(const struct petal_channel *channel,
 	return false;
 }
 
+/* Return: false: the file cannot be parked, even when the routers have left it. */
+static bool park(struct petal_channel *channel)
+{
+	char parked[PATH_MAX + sizeof(PARKED_SUFFIX)];
+
+	if (channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK) ||
+	    !has_name(channel, AT_FDCWD, channel->path))
+		return true;
+	snprintf(parked, sizeof(parked), "%s" PARKED_SUFFIX, channel->path);
+	channel_fifos_remove(channel);
+	return channel_rename(AT_FDCWD, channel->path, parked) == 0;
+}
+
+static bool unpark(const struct petal_channel *channel, int folder)
+{
+	char parked[CHANNEL_FILE_MAX + sizeof(PARKED_SUFFIX)];
+
+	snprintf(parked, sizeof(parked), "%s" PARKED_SUFFIX, channel->name);
+	return channel_rename(folder, parked, channel->name) == 0;
+}
+
 bool channel_routers_evict(struct petal_channel *channel, uint32_t *subscribers)
 {
 	struct channel_shared *shared = channel_shared(channel);
 	uint64_t now_ns = petal_clock_now_ns() - channel_clock_offset_ns();
+	bool wants_queue = channel->role == PETAL_CHANNEL_SEND ||
+			   channel->role == PETAL_CHANNEL_RECEIVE;
 	uint32_t count = 0;
 
 	if (channel->is_routed ||
 	    !petal_load(&shared->is_provisional, PETAL_RELAXED) ||
-	    has_unread(channel) || has_old_program(channel, CHANNEL_WRITERS) ||
+	    (wants_queue && has_unread(channel)) ||
+	    has_old_program(channel, CHANNEL_WRITERS) ||
 	    has_old_program(channel, CHANNEL_READERS))
 		return false;
 	channel_set_for_each (i, &shared->present[CHANNEL_READERS])
@@ -187,6 +222,8 @@ bool channel_routers_evict(struct petal_channel *channel, uint32_t *subscribers)
 	if (petal_swap(&shared->yield_ns, now_ns + CHANNEL_YIELD_NS,
 		       PETAL_RELAXED) < now_ns)
 		channel_announce(channel);
+	if (!wants_queue && has_unread(channel))
+		return park(channel);
 	retire(channel, AT_FDCWD, channel->path, true);
 	return true;
 }
@@ -209,6 +246,10 @@ static int join(struct petal_channel *channel, int folder,
 	err = channel_lock(channel, CHANNEL_LOCK_MEMBER, F_RDLCK);
 	if (err || channel_file_is_removed(channel))
 		return err ? err : -EAGAIN;
+	/* The file may have been parked since its open. */
+	if (petal_load(&channel_shared(channel)->yield_ns, PETAL_RELAXED) &&
+	    !has_name(channel, folder, channel->name))
+		return -EAGAIN;
 	if (channel->kind != kind)
 		return channel_refuse(
 			-PETAL_EKIND,
@@ -406,6 +447,8 @@ int channel_enter(struct petal_channel *channel, int folder,
 	int err = channel_file_open(channel, folder, channel->name, O_RDWR);
 
 	channel->kind = kind;
+	if (err == -ENOENT && kind == CHANNEL_QUEUE && unpark(channel, folder))
+		return -EAGAIN;
 	if (err == -ENOENT)
 		return create(channel, folder, setup);
 	return err ? err : join(channel, folder, kind, setup);

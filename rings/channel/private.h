@@ -1212,6 +1212,18 @@ int channel_far_greet(struct petal_channel *channel);
 /* Notes the sentence about a wait that was in vain. */
 void channel_far_explain(struct petal_channel *channel, int err);
 
+/* Whether the routers have refused the type. While an open is pending, its verdict decides anew. */
+static inline bool channel_far_is_refused(const struct petal_channel *channel)
+{
+	const struct channel_shared *shared = channel_shared(channel);
+
+	return channel->is_far &&
+	       petal_load(&shared->far_errno, PETAL_RELAXED) == EPROTOTYPE &&
+	       petal_load(&shared->far_answered, PETAL_RELAXED) ==
+		       petal_load(&shared->far_asked, PETAL_RELAXED) &&
+	       !strchr(channel->name, '*');
+}
+
 /* ---- events.c ---- */
 
 /* The programs on the other side of the far channel; 0 while the folder has no router. */

@@ -175,7 +175,7 @@ void petal_channel_set_close(struct petal_channel_set *set)
 
 static bool is_readable(struct petal_channel *channel)
 {
-	if (channel->is_removed)
+	if (channel->is_removed || channel_far_is_refused(channel))
 		return true;
 	if (channel->read_mask && channel->undelivered.bytes)
 		return true;

@@ -157,6 +157,10 @@ int channel_wait(struct petal_channel *channel, struct channel_wait *wait)
 {
 	uint64_t now_ns;
 
+	if (unlikely(channel_far_is_refused(channel))) {
+		channel->calm_ns = channel->free_looks = 0;
+		return -EPROTOTYPE;
+	}
 	/* A router arms and patrols its channels by itself. */
 	if (unlikely(channel->is_routed || channel->host))
 		return channel->host ? wait_hosted(channel, wait) : -ETIMEDOUT;

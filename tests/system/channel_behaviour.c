@@ -44,6 +44,7 @@ static enum setting setting;
 static struct host writers = { .node = "w" }, readers = { .node = "r" };
 static struct petal_channel *channels[16];
 static unsigned channel_total, disturbances;
+static unsigned gaps; /* that take() has seen, and the test has not claimed */
 static bool has_peers;
 static char *folder;
 
@@ -188,6 +189,7 @@ static int set_up(void **state)
 	assert_ok(chdir(folder));
 	writers.boots = readers.boots = writers.logged = readers.logged =
 		disturbances = 0;
+	gaps = 0;
 	has_peers = true;
 	boot(&writers);
 	boot(&readers);
@@ -205,6 +207,7 @@ static int tear_down(void **state)
 	stop(&readers);
 	assert_ok(chdir("/"));
 	petal_test_tmpdir_remove(folder);
+	assert_true(gaps == 0 || setting == REBOOTS);
 	return 0;
 }
 
@@ -279,6 +282,7 @@ static uint64_t take(struct petal_channel *reader, uint32_t from, uint32_t to)
 		assert_ok(petal_channel_next(reader, &message, WAIT_NS));
 		i += message.lost;
 		lost += message.lost;
+		gaps += message.after_gap;
 		assert_int_equal(((const uint32_t *)message.bytes)[0], i);
 		assert_int_equal(((const uint32_t *)message
 					  .bytes)[message.length / 4 - 1],
@@ -450,6 +454,7 @@ static void subscriber__gets_or_counts_all_of_a_restarted_feed(void **state)
 		assert_in_range(take(subscriber, from, from + count), 0,
 				count - 100);
 	}
+	assert_int_equal(gaps, setting == REBOOTS ? 2 : 0);
 }
 
 static void subscriber__that_is_slow_loses_the_oldest(void **state)
@@ -619,6 +624,116 @@ static void owner__decides_the_kind_of_its_channel(void **state)
 		SETUP(.type = &quote_type));
 }
 
+static void
+owner__parks_the_messages_of_a_sender_with_a_wrong_role(void **state)
+{
+	struct petal_channel *sender = open_as(PETAL_CHANNEL_SEND, PLAIN),
+			     *owner;
+
+	(void)state;
+	put(sender, 0, 3, 4);
+	assert_ok(petal_channel_flush(sender, WAIT_NS));
+	owner = open_at(&readers, "c", PETAL_CHANNEL_PUBLISH, PLAIN);
+	put(sender, 3, 6, 4);
+	UNTIL(strstr(petal_channel_explain(sender, -ETIMEDOUT), "a broadcast"));
+	petal_channel_leave(owner, true);
+	take(open_as(PETAL_CHANNEL_RECEIVE, PLAIN), 0, 6);
+}
+
+static void type__that_differs_after_the_open_ends_each_wait(void **state)
+{
+	struct petal_channel *subscriber =
+		open_as(PETAL_CHANNEL_SUBSCRIBE, SETUP(.type = &changed_type));
+	struct petal_channel *sender = open_at(&readers, "d@w",
+					       PETAL_CHANNEL_SEND,
+					       SETUP(.type = &changed_type));
+	struct petal_channel *receiver = open_at(&writers, "d",
+						 PETAL_CHANNEL_RECEIVE,
+						 SETUP(.type = &quote_type));
+	struct petal_channel_message message;
+
+	(void)state;
+	open_as(PETAL_CHANNEL_PUBLISH, SETUP(.type = &quote_type));
+	assert_outcome(petal_channel_next(subscriber, &message, WAIT_NS),
+		       -EPROTOTYPE);
+	assert_outcome(petal_channel_next(subscriber, &message, 0),
+		       -EPROTOTYPE);
+	assert_non_null(strstr(petal_channel_explain(subscriber, -EPROTOTYPE),
+			       "price"));
+	put(sender, 0, 1, 8);
+	assert_outcome(petal_channel_flush(sender, WAIT_NS), -EPROTOTYPE);
+	petal_channel_leave(receiver, true);
+	UNTIL(petal_channel_flush(sender, 0) == 0);
+	take(open_at(&writers, "d", PETAL_CHANNEL_RECEIVE, PLAIN), 0, 1);
+}
+
+/* Checks that a subscriber gets the messages up to @to, and learns that earlier ones are gone. */
+static void take_after_gap(struct petal_channel *subscriber, uint32_t to)
+{
+	struct petal_channel_message message;
+
+	assert_ok(petal_channel_next(subscriber, &message, WAIT_NS));
+	assert_true(message.after_gap);
+	take(subscriber, *(const uint32_t *)message.bytes + 1, to);
+}
+
+static void subscriber__learns_of_a_gap_before_its_first_link(void **state)
+{
+	struct petal_channel *publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN),
+			     *subscriber;
+
+	(void)state;
+	stop(&writers);
+	put(publisher, 0, 1, 4);
+	usleep(100000);
+	subscriber = open_as(PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	put(publisher, 1, 1000, 1000);
+	start(&writers);
+	take_after_gap(subscriber, 1000);
+}
+
+static void all__learns_of_a_gap_before_the_first_contact(void **state)
+{
+	struct petal_channel *publisher = open_at(&writers, "c@*",
+						  PETAL_CHANNEL_PUBLISH, PLAIN),
+			     *subscriber;
+
+	(void)state;
+	stop(&readers);
+	put(publisher, 0, 1, 4);
+	assert_ok(petal_channel_flush(publisher, WAIT_NS));
+	stop(&writers);
+	start(&readers);
+	/* This open waits seconds for the seed, so the next one is clearly after the message. */
+	open_at(&readers, "e@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	subscriber = open_at(&readers, "c@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	stop(&readers);
+	start(&writers);
+	put(publisher, 1, 2, 4);
+	assert_ok(petal_channel_flush(publisher, WAIT_NS));
+	stop(&writers);
+	start(&writers);
+	start(&readers);
+	open_at(&readers, "d@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	put(publisher, 2, 4, 4);
+	take_after_gap(subscriber, 4);
+}
+
+static void all__learns_of_a_gap_when_a_publishing_host_reboots(void **state)
+{
+	struct petal_channel *subscriber =
+		open_at(&writers, "c@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+
+	(void)state;
+	put(open_at(&readers, "c@*", PETAL_CHANNEL_PUBLISH, PLAIN), 0, 1, 4);
+	take(subscriber, 0, 1);
+	stop(&readers);
+	boot(&readers);
+	start(&readers);
+	put(open_at(&readers, "c@*", PETAL_CHANNEL_PUBLISH, PLAIN), 1, 3, 4);
+	take_after_gap(subscriber, 3);
+}
+
 static void open__waits_for_a_node_that_starts_later(void **state)
 {
 	struct petal_channel *slow = open_as(PETAL_CHANNEL_PUBLISH, PLAIN);
@@ -767,6 +882,11 @@ int main(int argc, char **argv)
 		TEST(reload__a_change_of_key_loses_nothing),
 		TEST(reload__withdraws_and_restores_an_export),
 		TEST(owner__decides_the_kind_of_its_channel),
+		TEST(owner__parks_the_messages_of_a_sender_with_a_wrong_role),
+		TEST(type__that_differs_after_the_open_ends_each_wait),
+		TEST(subscriber__learns_of_a_gap_before_its_first_link),
+		TEST(all__learns_of_a_gap_before_the_first_contact),
+		TEST(all__learns_of_a_gap_when_a_publishing_host_reboots),
 		TEST(open__waits_for_a_node_that_starts_later),
 	};
 	int failed = 0;

@@ -130,8 +130,8 @@ def main():
     has_neighbours("b", "a", "c")
     log_has("news", "early")
     assert running["early"].wait(LIMIT_S) == 0
-    unknown = subprocess.Popen([PETAL, "channel", "send", "--folder", "a", "orders@z", "x",
-                                "--timeout", "1"], stderr=subprocess.PIPE, text=True)
+    unknown = subprocess.Popen([PETAL, "channel", "send", "--folder", "a", "orders@z", "x"],
+                               stderr=subprocess.PIPE, text=True)
     passes("b", "c")
     until(lambda: 'overlay="all"} 2\n' in run("channels --folder b --metrics")[1], "the metrics")
 

@@ -572,6 +572,10 @@ public:
 	{
 		return raw_.lost;
 	}
+	bool after_gap() const noexcept
+	{
+		return raw_.after_gap;
+	}
 
 	/**
 	 * Keeps the message valid beyond the next one. It also outlives the close of its channel.
@@ -707,6 +711,10 @@ public:
 		std::uint64_t lost() const noexcept
 		{
 			return raw_->lost;
+		}
+		bool after_gap() const noexcept
+		{
+			return raw_->after_gap;
 		}
 
 		/* An item is its own iterator. */

@@ -101,6 +101,7 @@ struct job {
  * @batch: messages that the library has returned, but the program has not got yet
  * @undelivered: their number, which is 0 between calls unless a MemoryError has occurred
  * @lost: all messages that this subscriber has missed
+ * @gaps: its messages with the field @after_gap
  */
 struct handle {
 	PyObject ob_base;
@@ -144,6 +145,7 @@ struct handle {
 	struct petal_channel_message batch[CORE_BATCH];
 	uint32_t undelivered;
 	uint64_t lost;
+	uint64_t gaps;
 };
 
 /**

@@ -462,6 +462,7 @@ static PyMemberDef members[] = {
 	{ "closed", T_BOOL, offsetof(struct handle, is_closed), READONLY,
 	  NULL },
 	{ "task", T_ULONG, offsetof(struct handle, task), 0, NULL },
+	{ "gaps", T_ULONGLONG, offsetof(struct handle, gaps), READONLY, NULL },
 	{ "lost", T_ULONGLONG, offsetof(struct handle, lost), READONLY, NULL },
 	{ 0 },
 };

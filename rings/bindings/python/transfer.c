@@ -486,6 +486,7 @@ static void batch_deliver(struct handle *handle, uint32_t count)
 	handle->message = handle->batch[count - 1];
 	for (uint32_t i = 0; i < count; i++) {
 		handle->lost += handle->batch[i].lost;
+		handle->gaps += handle->batch[i].after_gap;
 		handle->message.again |= handle->batch[i].again;
 	}
 	handle->undelivered -= count;

@@ -128,6 +128,7 @@ static const struct scene scenes[] = {
 	{ "publisher", PUBLISHERS, "1Rd 2Wsl", "Wslmmmmx", NULL },
 	{ "subscriber", PUBLISHERS, "1W 2W", "R1sl2ls0nnknnx", NULL },
 	{ "poller", PUBLISHERS, "1W", "Rd[E]x", "2Ws" },
+	{ "joiner", PUBLISHERS, "1W 2Wx", "R]3s0nnnx", "1ss 3Ws" },
 	{ "publisher", LOSSLESS_PUBLISHERS, "1Rd 2Wsl", "WslFx", NULL },
 	{ "subscriber", LOSSLESS_PUBLISHERS, "1W 2W", "R1sl2ls0nnknnx", NULL },
 

@@ -259,6 +259,11 @@ class Subscribing(Reading):
         """The number of messages that this subscriber has missed since its open."""
         return self._handle.lost
 
+    @property
+    def gaps(self) -> int:
+        """How often messages may have gone missing that `lost` cannot count, as in a far reboot."""
+        return self._handle.gaps
+
 
 def bytes_of(taken: bytes | _core.Ticket) -> bytes:
     return taken if isinstance(taken, bytes) else taken.read()

@@ -26,6 +26,7 @@ impl Raw {
         peer: 0,
         again: false,
         in_buffer: false,
+        after_gap: false,
         id: 0,
         lost: 0,
     });
@@ -72,6 +73,12 @@ macro_rules! readable {
             #[inline]
             pub fn lost(&self) -> u64 {
                 self.raw.0.lost
+            }
+
+            /// Whether messages of another host that `lost` cannot count may be missing, too.
+            #[inline]
+            pub fn after_gap(&self) -> bool {
+                self.raw.0.after_gap
             }
         }
 

@@ -150,6 +150,7 @@ interface! {
         peer: u32,
         again: bool,
         in_buffer: bool,
+        after_gap: bool,
         id: u32,
         lost: u64,
     }
