@@ -512,7 +512,8 @@ static void end_as_holder(struct petal_client *client,
 		return;
 	if (result > 0 && (call->flags & CLIENT_OWN) != 0)
 		client->owned |= bit_of(call->queue);
-	if (client->heartbeat == NULL && client->held.needs_heartbeats)
+	if (client->heartbeat == NULL && client->held.needs_heartbeats &&
+	    !client_is_closing(client))
 		client->heartbeat =
 			client_heartbeat_open(&client->settings, &client->held);
 	call->flags &= ~CLIENT_AS_OWNER;

@@ -160,6 +160,17 @@ class Taking(Case):
             self.assertEqual(parent.wait(), 0)
             self.assertEqual(self.take(queue).data, b"x")
 
+    def test_close_with_a_take_in_flight_leaves_no_thread(self):
+        threads = set(os.listdir("/proc/self/task"))
+        queue = self.client().queue("a")
+        queue.client.create("a", size=SIZE)
+        queue.put("x", key=1)
+        self.take(queue)
+        waiting = queue.start_take(1)
+        queue.client.close()
+        self.assertTrue(waiting.done())
+        until(lambda: set(os.listdir("/proc/self/task")) <= threads, "a thread is left")
+
     def test_relative_directory_outlasts_chdir(self):
         client = self.client(f"{self.ring}@petalith/a")
         client.create("a", size=SIZE)
