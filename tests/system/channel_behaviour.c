@@ -339,17 +339,24 @@ static void call__is_answered_once_by_a_late_server(void **state)
 {
 	struct petal_channel *caller = open_as(PETAL_CHANNEL_CALL, PLAIN),
 			     *server = NULL;
+	struct petal_channel_message requests[3];
 	uint32_t id;
 
 	(void)state;
+	/* The requests stay open, so a repeated one would arrive before the next. */
 	for (uint32_t i = 0; i < 3; i++) {
 		assert_ok(petal_channel_ask(caller, &i, sizeof(i), 0, WAIT_NS,
 					    &id));
 		if (!server)
 			server = open_as(PETAL_CHANNEL_SERVE, PLAIN);
-		take(server, i, i + 1);
+		assert_ok(petal_channel_next(server, &requests[i], WAIT_NS));
+		assert_memory_equal(requests[i].bytes, &i, sizeof(i));
+		assert_ok(petal_channel_keep(server, &requests[i]));
 		disturb();
-		assert_ok(petal_channel_answer(server, &i, sizeof(i)));
+	}
+	for (uint32_t i = 0; i < 3; i++) {
+		assert_ok(petal_channel_reply(server, requests[i].id, &i,
+					      sizeof(i)));
 		take(caller, i, i + 1);
 	}
 }
