@@ -264,24 +264,35 @@ static bool is_spared(const struct petal_dedup *dedup,
 		dedup->producer_count <= keep / 2);
 }
 
+/* Returns the first entry that it has spared, or NULL. */
+static struct petal_dedup_entry *forget_from(struct petal_dedup *dedup,
+					     struct petal_dedup_entry *entry,
+					     uint64_t keep, uint64_t age_ns)
+{
+	struct petal_dedup_entry *spared = NULL;
+
+	while (entry != NULL && dedup->count > keep &&
+	       (uint64_t)(dedup->now_ns - entry->ns) >= age_ns) {
+		if (is_spared(dedup, entry, keep)) {
+			spared = spared != NULL ? spared : entry;
+			entry = TAILQ_NEXT(entry, by_age);
+			continue;
+		}
+		if (entry->ns > dedup->horizon_ns)
+			dedup->horizon_ns = entry->ns;
+		entry = drop(dedup, entry);
+	}
+	return spared;
+}
+
+/* The first pass may spare an entry only for the sake of lower ones, which it then forgets. */
 void petal_dedup_forget(struct petal_dedup *dedup, uint64_t keep,
 			uint64_t age_ns)
 {
-	/* The first pass may spare an entry only for the sake of lower ones. */
-	for (unsigned pass = 0; pass < 2; pass++) {
-		struct petal_dedup_entry *entry = TAILQ_FIRST(&dedup->entries);
+	struct petal_dedup_entry *spared =
+		forget_from(dedup, TAILQ_FIRST(&dedup->entries), keep, age_ns);
 
-		while (entry != NULL && dedup->count > keep &&
-		       (uint64_t)(dedup->now_ns - entry->ns) >= age_ns) {
-			if (is_spared(dedup, entry, keep)) {
-				entry = TAILQ_NEXT(entry, by_age);
-				continue;
-			}
-			if (entry->ns > dedup->horizon_ns)
-				dedup->horizon_ns = entry->ns;
-			entry = drop(dedup, entry);
-		}
-	}
+	forget_from(dedup, spared, keep, age_ns);
 }
 
 /* Snapshots. */
