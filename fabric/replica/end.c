@@ -50,6 +50,7 @@
 #include "fabric/replica/disks.h"
 #include "fabric/replica/had.h"
 #include "fabric/replica/slots.h"
+#include "shm/crc32c.h"
 
 #define ENDED_FILE "ended"
 #define ENDED_VERSION 2u
@@ -187,7 +188,10 @@ static void describe(const struct replica *d, struct daemon_note *text)
 			add_ring(text, &had);
 	}
 	add_unopened(d, text);
-	add(text, "]}");
+	add(text, "]");
+	add_number(text, ",\"crc\":",
+		   petal_crc32c_portable(0, text->bytes, text->length));
+	add(text, "}");
 }
 
 static void leave(struct replica *d, bool is_durable)
@@ -241,6 +245,19 @@ static void read_all(struct replica *d, const json_t *object)
 	}
 }
 
+/* The last key has the checksum of the text before it. Releases before 0.4.0 write three keys. */
+static bool is_intact(const json_t *object, const char *text, size_t length)
+{
+	const json_t *crc = json_object_get(object, "crc");
+	const char *end = memrchr(text, ',', length);
+
+	if (crc == NULL)
+		return json_object_size(object) == 3;
+	return end != NULL &&
+	       json_integer_value(crc) ==
+		       petal_crc32c(0, text, (size_t)(end - text));
+}
+
 void daemon_end_read(struct replica *d)
 {
 	int length = d->world.files.read(d, ENDED_FILE, d->note.bytes,
@@ -252,7 +269,8 @@ void daemon_end_read(struct replica *d)
 	if (length > 0)
 		object = json_loadb(d->note.bytes, (size_t)length,
 				    JSON_REJECT_DUPLICATES, NULL);
-	read_all(d, object);
+	if (object != NULL && is_intact(object, d->note.bytes, (size_t)length))
+		read_all(d, object);
 	json_decref(object);
 	/*
 	 * The note is wrong as soon as this petald acknowledges a record. So it

@@ -491,6 +491,38 @@ kill__adds_no_file_to_a_directory_that_is_being_removed(void **state)
 			 -ENOENT);
 }
 
+static void read_note(struct replica *d, const char *note, size_t length)
+{
+	d->world.files.jot(d, "ended", note, length, false);
+	daemon_end_read(d);
+}
+
+/* A lower lsn would hide a loss. */
+static void note__with_a_flipped_bit_is_ignored(void **state)
+{
+	struct fixture *f = *state;
+	char note[256] = "", *crc;
+	int length;
+
+	restart_with_log(f);
+	daemon_end_killed(f->d);
+	length = f->d->world.files.read(f->d, "ended", note, sizeof(note) - 1);
+	for (int i = 0; i < length; i++) {
+		note[i] ^= 1;
+		read_note(f->d, note, (size_t)length);
+		assert_int_equal(f->d->had_count, 0);
+		note[i] ^= 1;
+	}
+	read_note(f->d, note, (size_t)length);
+	assert_int_equal(f->d->had_count, 1);
+	/* Release 0.3.0 writes no checksum. */
+	crc = strstr(note, ",\"crc\"");
+	assert_non_null(crc);
+	strcpy(crc, "}");
+	read_note(f->d, note, strlen(note));
+	assert_int_equal(lacks(f, 1, 2), 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -517,6 +549,7 @@ int main(void)
 		TEST(backup__that_has_dropped_a_whole_log_does_not_know),
 		TEST(backup__is_told_that_nothing_is_lost),
 		TEST(backup__that_was_not_told_does_not_know),
+		TEST(note__with_a_flipped_bit_is_ignored),
 		TEST(kill__adds_no_file_to_a_directory_that_is_being_removed),
 		TEST(offered__backup_is_told_of_the_epoch_before_it_starts),
 	};
