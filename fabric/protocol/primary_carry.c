@@ -397,9 +397,8 @@ int primary_put_batch(struct petal_primary *p,
 			      &length);
 	length += PETAL_RECORD_ENVELOPE_BYTES + memo_bytes;
 	if (err == 0)
-		err = petal_mpsc_claim_within(&p->log->ring, length,
-					      share_of(p, batch, length),
-					      &claim);
+		err = primary_claim(p, length, share_of(p, batch, length),
+				    &claim);
 	if (err != 0)
 		return err;
 	record = (void *)claim.record;

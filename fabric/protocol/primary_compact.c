@@ -106,6 +106,9 @@ void primary_plan_compaction(struct petal_primary *p, uint64_t now_ns)
 		petal_store(&marks->lacks_memory, 0, PETAL_RELAXED);
 		c->asked_ns = now_ns + ASKED_NS;
 	}
+	/* The primary is the consumer of expired messages. */
+	if (p->lapse.had_no_room)
+		c->asked_ns = now_ns + ASKED_NS;
 	plan_pass(p, now_ns);
 	note_jam(p, now_ns);
 	keeps = c->end_pos == 0 || now_ns < c->moved_ns + BLOCKED_NS;

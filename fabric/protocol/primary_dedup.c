@@ -241,7 +241,7 @@ static int write_snapshot(struct petal_primary *p)
 	uint32_t length = snapshot_length(p);
 	struct petal_mpsc_claim claim;
 	uint8_t *to;
-	int err = petal_mpsc_claim(&p->log->ring, length, &claim);
+	int err = primary_claim(p, length, p->log->geometry.data_bytes, &claim);
 
 	if (err != 0)
 		return err;

@@ -112,7 +112,7 @@ static int copy(struct petal_primary *p, unsigned i)
 			  sizeof(about) + about.words * 8;
 	struct petal_mpsc_claim claim;
 	uint8_t *to;
-	int err = petal_mpsc_claim(&p->log->ring, length, &claim);
+	int err = primary_claim(p, length, p->log->geometry.data_bytes, &claim);
 
 	if (err != 0)
 		return err;

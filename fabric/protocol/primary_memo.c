@@ -349,9 +349,8 @@ static bool publish(struct petal_primary *p, struct petal_memo *memo)
 	struct petal_record_durable *record;
 	struct petal_mpsc_claim claim;
 
-	if (petal_mpsc_claim_within(&p->log->ring, length,
-				    petal_room_fill(p->log, length),
-				    &claim) != 0)
+	if (primary_claim(p, length, petal_room_fill(p->log, length), &claim) !=
+	    0)
 		return false;
 	record = (void *)claim.record;
 	petal_memo_write(record + 1, memo);

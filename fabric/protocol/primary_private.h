@@ -69,6 +69,12 @@ int primary_publish(struct petal_primary *p,
 
 /* Publishes a record without a payload. The next step accepts it. */
 int primary_put(struct petal_primary *p, uint32_t type);
+/*
+ * Claims room for a record of the primary up to @fill bytes. Even with its padding, it leaves half
+ * of the reserve, because a ring without room for the first record of an epoch stays closed.
+ */
+int primary_claim(struct petal_primary *p, uint32_t length, uint64_t fill,
+		  struct petal_mpsc_claim *ret_claim);
 
 /*
  * Sends each connected member the records that it lacks, as far as its memory

@@ -6,6 +6,7 @@
 #include "fabric/protocol/primary_private.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 #include "fabric/protocol/room.h"
 
@@ -199,4 +200,20 @@ bool primary_tell_room(struct petal_primary *p)
 	return tell(&p->log->marks->with_little,
 		    all & ~upstream(p, not_little)) |
 	       is_new;
+}
+
+int primary_claim(struct petal_primary *p, uint32_t length, uint64_t fill,
+		  struct petal_mpsc_claim *ret_claim)
+{
+	struct petal_mpsc *ring = &p->log->ring;
+	uint64_t most = ring->data_bytes - PETAL_LOG_RESERVE_BYTES / 2;
+	uint64_t tail = petal_mpsc_tail(ring);
+	uint64_t to_end = petal_mpsc_to_end(ring, tail);
+	uint64_t extent = petal_record_extent(length);
+	uint64_t padding = extent > to_end ? to_end : 0;
+	uint64_t end_max = p->head.pos + MIN(fill + padding, most);
+
+	if (tail + padding + extent > end_max)
+		return -EAGAIN;
+	return petal_mpsc_claim_upto(ring, length, end_max, ret_claim);
 }

@@ -155,7 +155,7 @@ static bool write_tenants(struct petal_primary *p)
 	struct petal_mpsc_claim claim;
 	uint8_t *to;
 
-	if (petal_mpsc_claim_within(&p->log->ring, length, fill, &claim) != 0)
+	if (primary_claim(p, length, fill, &claim) != 0)
 		return false;
 	to = mempcpy((uint8_t *)claim.record + PETAL_RECORD_DURABLE_BYTES,
 		     &head, sizeof(head));

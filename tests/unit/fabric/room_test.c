@@ -5,6 +5,7 @@
  */
 #include "fabric/protocol/room.h"
 
+#include "fabric/protocol/primary_private.h"
 #include "fabric/ring/private.h"
 #include "tests/unit/fabric/primary.h"
 
@@ -345,6 +346,28 @@ static void workers_in_a_cycle__do_not_wait_for_each_other(void **state)
 	assert_ok(pass_soon(f, &ring, &first, IDLE, 1, 4000));
 }
 
+/* The padding before a long record counts, too. */
+static void records_of_the_primary__leave_room_for_an_epoch(void **state)
+{
+	struct duo *f = *state;
+	struct petal_primary *p = &f->t.primary;
+	struct petal_ring ring = ring_of(f);
+	struct petal_mpsc_claim claim;
+
+	for (uint32_t n = 0; p->head.pos < DATA_BYTES / 8; n++) {
+		assert_ok(put_soon(f, &ring, WORK, n, 4000));
+		take_next(f, WORK, n);
+	}
+	for (uint32_t length = DATA_BYTES / 5; length >= 64; length -= 64) {
+		while (primary_claim(p, length, DATA_BYTES, &claim) == 0)
+			assert_ok(primary_publish(
+				p, &claim, PETAL_RECORD_TYPE_PADDING, length));
+	}
+	assert_in_range(DATA_BYTES - petal_mpsc_used(&p->log->ring),
+			PETAL_LOG_RESERVE_BYTES / 2,
+			2 * PETAL_LOG_RESERVE_BYTES);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -366,6 +389,9 @@ int main(void)
 			setup_room, teardown),
 		cmocka_unit_test(
 			put_before_ack__passes_if_its_queue_has_no_backlog),
+		cmocka_unit_test_setup_teardown(
+			records_of_the_primary__leave_room_for_an_epoch,
+			setup_room, teardown),
 		cmocka_unit_test(waiting_messages__are_not_written_for_ever),
 	};
 
