@@ -455,8 +455,47 @@ static void refuse_closed(struct replica *d, struct daemon_client *client,
 	daemon_clients_refuse(d, client, -EAGAIN, why);
 }
 
-void daemon_enrol_remove(struct replica *d, struct daemon_client *client,
-			 const json_t *request)
+static void try_removal(struct replica *d, struct daemon_client *client,
+			const json_t *request, bool is_current);
+
+static void caught_up(struct replica *d, const struct daemon_swap *swap,
+		      int status)
+{
+	struct daemon_client *client = daemon_swaps_client(swap);
+	json_t *request;
+
+	if (client == NULL)
+		return;
+	if (status < 0) {
+		daemon_clients_refuse(
+			d, client, -EAGAIN,
+			"this node cannot catch up with the registry: "
+			"if that lasts, run this at another node");
+		return;
+	}
+	request = json_pack("{s:i}", "node", (int)swap->member);
+	try_removal(d, client, request, true);
+	json_decref(request);
+}
+
+/* Our registry may be behind, and lack a ring that has the node as a member. */
+static void catch_up(struct replica *d, struct daemon_client *client,
+		     uint32_t node)
+{
+	struct daemon_swap *swap = daemon_swaps_add(d, DAEMON_SWAP_BARRIER,
+						    caught_up, "barrier",
+						    UINT64_MAX, "", 0);
+
+	if (swap == NULL) {
+		daemon_clients_refuse(d, client, -EAGAIN, say_failure(-EAGAIN));
+		return;
+	}
+	swap->member = node;
+	daemon_swaps_await(swap, client);
+}
+
+static void try_removal(struct replica *d, struct daemon_client *client,
+			const json_t *request, bool is_current)
 {
 	const struct daemon_ring *ring;
 	struct petal_ring_config config;
@@ -491,8 +530,16 @@ void daemon_enrol_remove(struct replica *d, struct daemon_client *client,
 		leave_rings(d, client, ring, number);
 	else if (ring == NULL && daemon_tie_find(d, number, &config))
 		refuse_closed(d, client, config.name, number);
+	else if (!is_current)
+		catch_up(d, client, number);
 	else
 		propose(d, client, &list, version, number);
+}
+
+void daemon_enrol_remove(struct replica *d, struct daemon_client *client,
+			 const json_t *request)
+{
+	try_removal(d, client, request, false);
 }
 
 /*

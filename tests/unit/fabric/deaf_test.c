@@ -3,6 +3,7 @@
  * One fault that lasts must not stop a ring, also if it strikes in the middle of a change. In most
  * scenes, a primary still sends heartbeats, but does not hear the registry any more.
  */
+#include "fabric/replica/nodes.h"
 #include "tests/sim/private.h"
 
 #include "fabric/replica/slots.h"
@@ -153,7 +154,28 @@ static void new_ring__loses_its_primary_at_once(void)
 	assert_all_there(1);
 }
 
-/* The node that removes a member has not heard of the new ring yet. */
+static void removed(struct replica *d, const struct daemon_swap *swap,
+		    int status)
+{
+	(void)d, (void)swap;
+	assert_ok(status);
+}
+
+/* As a node of 0.3.0 does if it has not heard of the ring yet. */
+static void remove_unchecked(uint32_t asked, uint32_t node)
+{
+	struct replica *d = sim->nodes[asked].d;
+	char why[PETAL_NODES_WHY_BYTES];
+	struct daemon_swap *swap;
+	struct petal_nodes list;
+	uint64_t version;
+
+	assert_ok(daemon_nodes_read(d, &list, &version));
+	assert_ok(petal_nodes_remove(&list, node, why));
+	assert_ok(daemon_nodes_propose(d, &list, version, removed, &swap));
+}
+
+/* A node that has not heard of the new ring yet removes none of its members. */
 static void new_ring__replaces_a_removed_member(void)
 {
 	uint32_t spare = 2;
@@ -168,7 +190,9 @@ static void new_ring__replaces_a_removed_member(void)
 	sim_errand_begin(sim, spare, PETAL_S(2),
 			 "{'op':'node-remove','name':'n%u'}", last);
 	sim_run(sim, PETAL_S(3));
+	assert_non_null(petal_nodes_find(&sim->list, last));
 	sim_disk(sim, spare, SIM_DISK_WELL);
+	remove_unchecked(1, last);
 	assert_whole(sim, RING);
 	assert_false(is_member(last));
 }
