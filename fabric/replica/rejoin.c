@@ -214,6 +214,9 @@ int daemon_rejoin_open(struct replica *d)
 	else if (known->birth != 0 && d->birth != 0 && known->birth != d->birth)
 		begin_restore(d, "its files are copies");
 	known->birth = d->birth;
+	/* The registry may connect before the wire does, and this directory may be a snapshot. */
+	note_start(d);
+	tell_registry(d);
 	return 0;
 }
 

@@ -222,6 +222,18 @@ static void warning__covers_all_losses_until_it_is_confirmed(void)
 	assert_true(lose().lsn > one.lsn);
 }
 
+/* The registry may connect before the wire does. */
+static void started_node__votes_only_after_a_comparison(void)
+{
+	leave_two_copies(3);
+	sim_start(sim, other);
+	sim_run(sim, PETAL_S(1));
+	assert_true(sim->nodes[other].view.barred[first]);
+	sim_start(sim, first);
+	sim_run(sim, PETAL_S(5));
+	assert_false(sim->nodes[other].view.barred[first]);
+}
+
 /* Release 0.3.0 has written only marks. */
 static void copy_without_a_lineage__is_refused(void)
 {
@@ -283,6 +295,7 @@ int main(void)
 		SCENE(damaged_memory__does_not_replace_a_good_run),
 		SCENE(recovery_without_a_loss__keeps_the_earlier_warning),
 		SCENE(warning__covers_all_losses_until_it_is_confirmed),
+		SCENE(started_node__votes_only_after_a_comparison),
 		SCENE(copy_without_a_lineage__is_refused),
 		SCENE(snapshot_has_voted__both_sides_refuse_each_other),
 	};
