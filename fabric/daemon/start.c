@@ -56,6 +56,9 @@
 #define FILES_MAX 65536
 #define PROGRAMS_LEAST 192u
 #define DIR_BYTES_MAX 900
+#define RENEW                                                               \
+	"if the other nodes run, rename the directory above it, and start " \
+	"petald again; they send this node everything"
 
 /*
  * A hash of the host's boot and the cluster. A container has the boot of its
@@ -170,16 +173,18 @@ static int say_registry(const struct daemon *d, const char *dir, int err)
 		why = "another petald holds it";
 	else if (err == -EINVAL)
 		why = "the cluster was first started with another list of "
-		      "nodes, or an address is not valid";
+		      "nodes, or an address is not valid. If petald.conf has "
+		      "not changed, the file 'identity' is damaged: " RENEW;
+	else if (err == -PETAL_EVERSION)
+		why = "a later release has written its files. If none has run "
+		      "here, they are damaged: " RENEW;
 	else if (err == -ENOENT)
 		why = "this node has run before, and the registry's files are "
 		      "gone";
 	else if (err == -PETAL_EDATALOSS)
-		why = "this node has voted before, and its log is gone";
+		why = "this node has voted before, and its log is gone: " RENEW;
 	else if (err == -PETAL_ECORRUPT)
-		why = "its log is damaged: if the other nodes run, rename the "
-		      "directory above it, and start petald again; they send "
-		      "this node everything";
+		why = "its log is damaged: " RENEW;
 	daemon_say(DAEMON_ERROR, "cannot join the registry from '%s': %s", dir,
 		   why);
 	return err;

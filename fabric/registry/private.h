@@ -147,6 +147,9 @@ struct petal_registry {
 	unsigned appends;     /* writes in flight */
 	uint64_t appended_ms; /* the last progress of these, by uv_now() */
 	struct registry_append *failed_appends; /* the newest one comes first */
+	/* C-Raft's functions that store its term and its vote. */
+	int (*set_term)(struct raft_io *io, raft_term term);
+	int (*set_vote)(struct raft_io *io, raft_id node);
 	/* See truncate.c: C-Raft's functions, and what is in progress. */
 	int (*truncate)(struct raft_io *io, raft_index index);
 	int (*snapshot_put)(struct raft_io *io, unsigned trailing,

@@ -29,6 +29,7 @@
 #include "fabric/registry/craft.h"
 #include "fabric/registry/generation.h"
 #include "fabric/registry/nodes.h"
+#include "fabric/registry/segment.h"
 #include "shm/error.h"
 
 /*
@@ -257,6 +258,42 @@ static int append_watched(struct raft_io *io, struct raft_io_append *req,
 	if (err != RAFT_NOMEM)
 		note_disk(registry, err);
 	return err;
+}
+
+/* After a failure the copy is only behind: see segment.h. */
+static void copy_vote(const struct petal_registry *registry)
+{
+	char name[REGISTRY_LOG_BYTES];
+
+	registry_store_name_log(registry, name);
+	(void)registry_segments_copy_vote(registry->dir_fd, name);
+}
+
+static int set_term_watched(struct raft_io *io, raft_term term)
+{
+	int err = registry_of(io)->set_term(io, term);
+
+	if (err == 0)
+		copy_vote(registry_of(io));
+	return err;
+}
+
+static int set_vote_watched(struct raft_io *io, raft_id node)
+{
+	int err = registry_of(io)->set_vote(io, node);
+
+	if (err == 0)
+		copy_vote(registry_of(io));
+	return err;
+}
+
+static void watch_vote(struct petal_registry *registry)
+{
+	registry->set_term = registry->io.set_term;
+	registry->io.set_term = set_term_watched;
+	registry->set_vote = registry->io.set_vote;
+	registry->io.set_vote = set_vote_watched;
+	copy_vote(registry);
 }
 
 static void close_once(struct raft_io *io)
@@ -738,6 +775,7 @@ int registry_raft_run(struct petal_registry *registry,
 	int err;
 
 	raft_tune(registry, options);
+	watch_vote(registry);
 	err = raft_start(&registry->raft);
 	if (err != 0)
 		return raft_err_translate(registry, err);

@@ -9,6 +9,7 @@
  */
 #include "fabric/registry/segment.h"
 
+#include <assert.h>
 #include <dirent.h>
 #include <endian.h>
 #include <errno.h>
@@ -16,6 +17,7 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -32,6 +34,8 @@
 #define SECTOR_BYTES 512u
 #define CRC_POLYNOMIAL 0x04c11db7u
 #define FILE_BYTES_MAX (64 << 20)
+#define COPY_MAGIC UINT64_C(0x7365746f76746570) /* "petvotes" */
+#define COPY_VERSION 1u
 
 /* A file in memory, and the place of its next entry. */
 struct reader {
@@ -241,13 +245,118 @@ static int check_open(int log_fd)
 	return err;
 }
 
-/* C-Raft writes its term and its vote to these files in turns. */
+/* The term and the vote. */
+
+/* C-Raft writes this to the files metadata1 and metadata2 in turns. */
+struct vote {
+	uint64_t format;
+	uint64_t serial;
+	uint64_t term;
+	uint64_t node; /* 0: no vote in this term */
+};
+
+struct vote_copy {
+	uint64_t magic;
+	uint32_t version;
+	uint32_t crc;
+	struct vote vote;
+};
+
+static_assert(offsetof(struct vote_copy, version) == 8 &&
+		      offsetof(struct vote_copy, vote) == 16 &&
+		      sizeof(struct vote_copy) == 48,
+	      "layout");
+
+/* Bytes that the file lacks stay as they are. */
+static int read_small(int log_fd, const char *name, void *bytes, size_t length)
+{
+	int fd = openat(log_fd, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+	int err;
+
+	if (fd < 0)
+		return errno == ENOENT ? 0 : -errno;
+	err = read(fd, bytes, length) < 0 ? -PETAL_EDISK : 0;
+	close(fd);
+	return err;
+}
+
+/* Reads the one of the two files that C-Raft would use. */
+static int read_vote(int log_fd, struct vote *ret_vote)
+{
+	struct vote a = { 0 }, b = { 0 };
+	int err = read_small(log_fd, "metadata1", &a, sizeof(a));
+
+	if (err == 0)
+		err = read_small(log_fd, "metadata2", &b, sizeof(b));
+	if (err < 0)
+		return err;
+	if (a.serial == 0 && b.serial == 0)
+		return -PETAL_EDATALOSS;
+	*ret_vote = le64toh(a.serial) > le64toh(b.serial) ? a : b;
+	return 0;
+}
+
+static struct vote_copy copy_of(const struct vote *vote)
+{
+	return (struct vote_copy){
+		.magic = htole64(COPY_MAGIC),
+		.version = htole32(COPY_VERSION),
+		.crc = htole32(crc_of((const uint8_t *)vote, sizeof(*vote))),
+		.vote = *vote,
+	};
+}
+
+/* Whether Raft can get from @before to @now. */
+static bool follows(const struct vote *now, const struct vote *before)
+{
+	if (le64toh(now->serial) <= le64toh(before->serial))
+		return memcmp(now, before, sizeof(*now)) == 0;
+	if (now->term != before->term)
+		return le64toh(now->term) > le64toh(before->term);
+	return before->node == 0 || now->node == before->node;
+}
+
 static int check_vote(int log_fd)
 {
-	return faccessat(log_fd, "metadata1", F_OK, 0) == 0 ||
-			       faccessat(log_fd, "metadata2", F_OK, 0) == 0
-		       ? 0
-		       : -PETAL_EDATALOSS;
+	struct vote_copy copy = { 0 }, intact;
+	struct vote vote = { 0 };
+	int err;
+
+	(void)read_small(log_fd, REGISTRY_VOTE_FILE, &copy, sizeof(copy));
+	intact = copy_of(&copy.vote);
+	err = read_vote(log_fd, &vote);
+	if (err < 0 || memcmp(&copy, &intact, sizeof(copy)) != 0)
+		return err;
+	return follows(&vote, &copy.vote) ? 0 : -PETAL_ECORRUPT;
+}
+
+static int write_copy(int log_fd, const struct vote *vote)
+{
+	struct vote_copy copy = copy_of(vote);
+	int fd = openat(log_fd, REGISTRY_VOTE_FILE,
+			O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+	int err;
+
+	if (fd < 0)
+		return -errno;
+	err = write(fd, &copy, sizeof(copy)) == sizeof(copy) ? 0 : -PETAL_EDISK;
+	close(fd);
+	return err;
+}
+
+int registry_segments_copy_vote(int dir_fd, const char *name)
+{
+	int log_fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	struct vote vote = { 0 };
+	int err;
+
+	if (log_fd < 0)
+		return -errno;
+	err = read_vote(log_fd, &vote);
+	if (err == 0)
+		err = write_copy(log_fd, &vote);
+	close(log_fd);
+	return err;
 }
 
 int registry_segments_check(int dir_fd, const char *name)

@@ -31,13 +31,25 @@
  * write of that batch was not finished. An open file is made of zeros, and a disk writes whole
  * sectors. So an unfinished batch has a sector of zeros, and no whole batch follows it. Any other
  * wrong batch may have been confirmed, and the log is refused.
+ *
+ * C-Raft stores its term and its vote without a checksum, so a flipped bit could let a member vote
+ * twice. The file "vote" has a copy with a checksum, and C-Raft's state must equal or follow it.
+ * A copy that is missing or damaged is written again.
+ *
+ * Limit: the copy is not flushed, because that would double the flushes of an election. So after a
+ * power cut it may be behind, and then gives only a lower bound.
  */
+
+#define REGISTRY_VOTE_FILE "vote"
+
+/** registry_segments_copy_vote() - copy what C-Raft has flushed; returns 0 or an error */
+int registry_segments_copy_vote(int dir_fd, const char *name);
 
 /**
  * registry_segments_check() - find damage over which C-Raft would pass; writes nothing
  *
- * Return: 0; -PETAL_ECORRUPT: an open file is damaged; -PETAL_EDATALOSS: the files with the term
- * and the vote are missing; -errno.
+ * Return: 0; -PETAL_ECORRUPT: an open file, the term or the vote is damaged; -PETAL_EDATALOSS: the
+ * files with the term and the vote are missing; -errno.
  */
 int registry_segments_check(int dir_fd, const char *name);
 

@@ -704,6 +704,54 @@ static void open__drops_an_unfinished_write(void **state)
 		       -ENOENT);
 }
 
+/* Runs an election with a second voter, and stops both. */
+static void elect(struct alone *a)
+{
+	struct petal_registry_options options;
+	struct petal_registry *other;
+	char dir[256];
+
+	options_fill(a->cluster, 1, dir, sizeof(dir), &options);
+	assert_ok(petal_registry_open(&options, &other));
+	alone_start(a);
+	petal_registry_close(a->registry);
+	a->registry = NULL;
+	petal_registry_close(other);
+}
+
+static void assert_flip_refused(struct alone *a, const char *name, long at)
+{
+	assert_true(log_damage(a, name, at) > 0);
+	assert_outcome(petal_registry_open(&a->options, &a->registry),
+		       -PETAL_ECORRUPT);
+	log_damage(a, name, at);
+}
+
+static void open__refuses_a_damaged_term_or_vote(void **state)
+{
+	struct alone *a = *state;
+	char copy[300], aside[300];
+
+	petal_test_tmpdir_remove(a->cluster->dir);
+	free(a->cluster);
+	a->cluster = cluster_new(2);
+	options_fill(a->cluster, 0, a->dir, sizeof(a->dir), &a->options);
+	elect(a);
+	for (long at = 16; at < 32; at++)
+		assert_flip_refused(a, "metadata", at);
+
+	/* The copy is missing after an upgrade, and behind after a power cut or a downgrade. */
+	snprintf(copy, sizeof(copy), "%s/log/vote", a->dir);
+	snprintf(aside, sizeof(aside), "%s/aside", a->dir);
+	assert_ok(rename(copy, aside));
+	elect(a);
+	assert_ok(rename(aside, copy));
+	elect(a);
+	assert_int_equal(log_damage(a, "vote", 33), 1);
+	elect(a);
+	assert_flip_refused(a, "metadata", 24);
+}
+
 static void open__refuses_a_log_without_its_vote(void **state)
 {
 	struct alone *a = *state;
@@ -951,6 +999,7 @@ int main(void)
 		ALONE(open__refuses_a_damaged_log_instead_of_forgetting),
 		ALONE(open__refuses_a_damaged_open_file),
 		ALONE(open__drops_an_unfinished_write),
+		ALONE(open__refuses_a_damaged_term_or_vote),
 		ALONE(open__refuses_a_log_without_its_vote),
 		ALONE(open__refuses_two_files_for_the_same_entries),
 		ALONE(open__takes_back_a_truncation_that_was_killed),
