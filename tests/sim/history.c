@@ -40,6 +40,7 @@ const struct history_mark history_marks[] = {
 	{ "stuck_journals", "is stuck" },
 	{ "grown_rings", "doubles its size" },
 	{ "stalls", "began to write and did not finish" },
+	{ "operator_restarts", "the operator restarts" },
 	{ "halts", "is halted: its memory is damaged" },
 
 	{ NULL, NULL },
@@ -985,6 +986,16 @@ static bool has_removed_member(const struct sim *sim,
 	return false;
 }
 
+/* Only a start reads the journal, which a ring needs when two of its three copies are unusable. */
+static void restart(struct sim *sim, uint32_t node, bool drops_memory)
+{
+	sim_tell(sim, "* the operator restarts n%u", node);
+	if (drops_memory)
+		sim_kill(sim, node, SIM_POWER);
+	else
+		sim_node_term(&sim->nodes[node]);
+}
+
 /* The refusal may name a node that has to start again first. */
 static void accept_loss(struct sim *sim, uint32_t node,
 			const struct sim_ring *ring)
@@ -998,7 +1009,7 @@ static void accept_loss(struct sim *sim, uint32_t node,
 		"{'op':'ring-recover','name':'r%u','accept_loss':true}",
 		ring->index);
 	if (sim_marks(sim, advice) > before)
-		sim_node_term(&sim->nodes[node]);
+		restart(sim, node, false);
 }
 
 /* The operator follows the manual if a ring stays closed. */
@@ -1018,13 +1029,13 @@ static void help(struct history *h, const struct sim_ring *ring)
 	else if (log != NULL &&
 		 (slot->mend.active ||
 		  (log->role == DAEMON_PRIMARY && log->primary.halted)))
-		sim_kill(sim, node, SIM_POWER);
+		restart(sim, node, true);
 	else if (sim_primary(sim, ring->index) == 0 &&
 		 (ring->lost_disks >= 2 || has_removed_member(sim, ring)))
 		accept_loss(sim, node, ring);
 	else if (sim_primary(sim, ring->index) == 0 && ring->lost_disks > 0 &&
 		 slot != NULL && slot->failover.members[slot->self].mute)
-		sim_node_term(&sim->nodes[node]); /* as petal recover advises */
+		restart(sim, node, false); /* as petal recover advises */
 }
 
 /* Another ring that stays closed may keep the oldest space of the journals. */
