@@ -68,6 +68,9 @@ END2
 		complain "nothing to damage at node $1"
 }
 
+# A backup that renews its journal finds damage, and a living primary would repair it at once.
+signal_backups() { kill "-$1" "${pid_of[2]}" "${pid_of[3]}"; }
+
 # judge NODE...: what is there beside what was told.
 judge() {
 	local node dirs=()
@@ -83,9 +86,11 @@ judge() {
 
 different_places_are_no_loss() {
 	load apart
+	signal_backups STOP
 	damage 2 $((last - 3)) $((last - 11)) $((last - 12)) "$last"
 	damage 3 $((last - 4)) $((last - 7)) $((last - 8)) $((last - 9))
 	killed 1
+	signal_backups CONT
 	judge 2 3
 	# One of the two has followed, and had four of the other. Another ring may have had
 	# records of these numbers, too.
@@ -100,9 +105,11 @@ same_place_is_named_and_waits() {
 	local heir bad
 	load same
 	bad=$((last - 5))
+	signal_backups STOP
 	damage 2 "$bad"
 	damage 3 "$bad"
 	killed 1
+	signal_backups CONT
 	mv "$sandbox/1/journal.0" "$sandbox/kept"
 	until_true "$READY_S" grep -q "'same' is halted: record lsn $bad is" \
 		"$sandbox/2.log" "$sandbox/3.log" || complain 'it is not named'
