@@ -709,8 +709,10 @@ int petal_channel_set_remove(struct petal_channel_set *set,
  * @ret_context: the context of that channel
  *
  * The program then makes its call with a timeout of 0, which may still find nothing. It need not
- * drain the channel: ready channels are reported in turn, for as long as they are ready. The wait
- * finishes no message. Since 0.4.0.
+ * drain the channel: ready channels are reported in turn, for as long as they are ready.
+ *
+ * The wait finishes no message. So it reports a reader once more after its last message: the call
+ * that then finds nothing finishes the message, and frees its space. Since 0.4.0.
  *
  * Return: the bits of enum petal_channel_interest that are ready, above 0.
  * -ETIMEDOUT: no channel is ready.

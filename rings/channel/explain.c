@@ -109,6 +109,10 @@ static const char *reason_of(const struct petal_channel *channel, int err)
 			       "channel, and allows a quarter of its size";
 		if (strchr(channel->name, '*'))
 			return "the message is too long: expected at most 64 KiB for all nodes";
+		if (channel->fixed_bytes &&
+		    channel->fixed_bytes < PETAL_CHANNEL_LENGTH_MAX)
+			return "the message is too long: expected at most the size of the "
+			       "fixed arena, which the option arena_bytes sets";
 		return channel->device[0]
 			       ? "the message is too long: expected at most the size of an arena"
 			       : "the message is too long: expected at most 1 GiB";

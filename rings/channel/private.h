@@ -106,6 +106,7 @@ struct channel_member {
 	void (*wake)(struct petal_channel *channel); /* NULL: the set polls it */
 	void *context;
 	uint32_t interests;
+	uint64_t reminded; /* the count at which the set last reported an unfinished message */
 };
 
 /* A seat with its areas, as this program uses it. */

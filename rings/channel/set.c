@@ -14,7 +14,7 @@
 
 #include "shm/kernel/descriptor.h"
 
-/* A set that always has a ready member attends to the others after so many waits. */
+/* A set that is never idle attends to its other members after so many waits, or a tick. */
 #define WAITS_MAX 32u
 #define EVENTS_MAX 64
 
@@ -35,6 +35,7 @@ struct petal_channel_set {
 	uint32_t capacity;
 	uint32_t unpatrolled; /* the first members, whose patrol is due */
 	uint64_t patrol_ns;
+	uint64_t attended_ns; /* when all members last had their chance */
 	struct petal_waiter waiter;
 	int epoll; /* 0: the set spins */
 };
@@ -173,6 +174,17 @@ void petal_channel_set_close(struct petal_channel_set *set)
 
 /* ---- polling ---- */
 
+/* A writer may wait for the space of the last message, which only the program's next call frees. */
+static bool reminds(struct petal_channel *channel)
+{
+	if (!channel->hand.way || channel->side != CHANNEL_READERS ||
+	    channel->hand.bytes == channel->copy ||
+	    channel->member.reminded == channel->count)
+		return false;
+	channel->member.reminded = channel->count;
+	return true;
+}
+
 static bool is_readable(struct petal_channel *channel)
 {
 	if (channel->is_removed || channel_far_is_refused(channel))
@@ -214,7 +226,8 @@ static int examine(struct watch *watch, void **ret_context)
 	watch->word = &always;
 	if (channel_is_interrupted(channel))
 		return -EINTR;
-	if (interests & PETAL_CHANNEL_READABLE && is_readable(channel))
+	if (interests & PETAL_CHANNEL_READABLE &&
+	    (is_readable(channel) || reminds(channel)))
 		ready |= PETAL_CHANNEL_READABLE;
 	if (interests & PETAL_CHANNEL_WRITABLE &&
 	    channel_writer_is_ready(channel))
@@ -347,6 +360,7 @@ static int idle(struct petal_channel_set *set, struct channel_wait *wait,
 	int ready;
 
 	set->waits = 0;
+	set->attended_ns = now_ns;
 	if (!wait->deadline_ns)
 		wait->deadline_ns =
 			petal_clock_after_ns(now_ns, wait->timeout_ns);
@@ -370,20 +384,38 @@ static int idle(struct petal_channel_set *set, struct channel_wait *wait,
 			   ret_context);
 }
 
+/* Does the work of idle() for a set that always has a ready member. */
+static int attend(struct petal_channel_set *set)
+{
+	uint64_t now_ns = channel_coarse_ns();
+	bool is_late = now_ns > set->attended_ns;
+
+	if (likely(++set->waits % WAITS_MAX && !is_late))
+		return 0;
+	/* However seldom the program waits, a patrol is spread over at most half of its interval. */
+	while (patrol_step(set, now_ns) && set->unpatrolled &&
+	       now_ns + CHANNEL_PATROL_NS / 2 +
+			       CHANNEL_PATROL_NS / 2 * set->unpatrolled /
+				       set->count >
+		       set->patrol_ns)
+		continue;
+	for (uint32_t i = 0; is_late && i < set->awake_count; i++)
+		set->awake[i].word = &always;
+	set->attended_ns = now_ns;
+	return collect(set, 0);
+}
+
 int petal_channel_set_wait(struct petal_channel_set *set, uint64_t timeout_ns,
 			   void **ret_context)
 {
 	struct channel_wait wait = { .timeout_ns = timeout_ns };
-	int ready = 0;
+	int ready;
 
 	if (!set->count)
 		return -ENOENT;
 	if (set->members[0]->mode == CHANNEL_GONE)
 		return -EPERM;
-	if (unlikely(++set->waits % WAITS_MAX == 0)) {
-		patrol_step(set, channel_coarse_ns());
-		ready = collect(set, 0);
-	}
+	ready = attend(set);
 	while (!ready) {
 		ready = pass(set, false, ret_context);
 		if (!ready)

@@ -547,6 +547,7 @@ static void set__reports_messages_space_and_events_in_turn(void **state)
 		}
 		assert_ptr_not_equal(first, second);
 		assert_next(one, 5);
+		assert_empty(one);
 		assert_ok(petal_channel_set_remove(set, other));
 		assert_ok(petal_channel_set_add(
 			set, sender,
@@ -566,6 +567,68 @@ static void set__reports_messages_space_and_events_in_turn(void **state)
 		assert_ready(set, sender, PETAL_CHANNEL_EVENTS);
 		petal_channel_set_close(set);
 		petal_channel_close(sender);
+	}
+}
+
+static void set__reports_an_unfinished_message_once(void **state)
+{
+	(void)state;
+	for (uint32_t flags = 0; flags <= PETAL_CHANNEL_SPIN; flags++) {
+		struct petal_channel *receiver = as(PETAL_CHANNEL_RECEIVE, 0),
+				     *sender = as(PETAL_CHANNEL_SEND,
+						  PETAL_CHANNEL_FIXED);
+		struct petal_channel_set *set;
+
+		assert_ok(petal_channel_set_open(flags, &set));
+		assert_ok(petal_channel_set_add(
+			set, receiver, PETAL_CHANNEL_READABLE, receiver));
+		for (uint64_t i = 0; i < 3; i++) {
+			assert_ok(loan_send(sender, MIB, i));
+			assert_ready(set, receiver, PETAL_CHANNEL_READABLE);
+			assert_next(receiver, i);
+			assert_ready(set, receiver, PETAL_CHANNEL_READABLE);
+			assert_quiet(set);
+			assert_empty(receiver);
+		}
+		petal_channel_set_close(set);
+		CLOSE(sender, receiver);
+	}
+}
+
+static void set__finds_a_death_beside_a_slow_backlog(void **state)
+{
+	(void)state;
+	for (uint32_t flags = 0; flags <= PETAL_CHANNEL_SPIN; flags++) {
+		struct petal_channel *watched = as(PETAL_CHANNEL_RECEIVE, 0),
+				     *feed = channel_of("u",
+							PETAL_CHANNEL_PUBLISH),
+				     *readers[50];
+		pid_t child = start(send_late, 5);
+		struct petal_channel_set *set;
+		void *ready = NULL;
+
+		assert_int_equal(number_next(watched), 5);
+		assert_event(watched, PETAL_CHANNEL_JOINED, 1, child);
+		assert_ok(petal_channel_set_open(flags, &set));
+		assert_ok(petal_channel_set_add(set, watched,
+						PETAL_CHANNEL_EVENTS, watched));
+		for (int i = 0; i < 50; i++) {
+			readers[i] = channel_of(i ? "v" : "u",
+						PETAL_CHANNEL_SUBSCRIBE);
+			assert_ok(petal_channel_set_add(set, readers[i],
+							PETAL_CHANNEL_READABLE,
+							readers[i]));
+		}
+		assert_quiet(set);
+		number_send(feed, 0);
+		kill_one(child);
+		for (int turns = 0; ready != watched; turns++, usleep(50000)) {
+			assert_true(turns < 30);
+			assert_true(petal_channel_set_wait(set, 0, &ready) > 0);
+		}
+		petal_channel_set_close(set);
+		close_all(readers, 50);
+		CLOSE(feed, watched);
 	}
 }
 
@@ -635,6 +698,8 @@ int main(void)
 		TEST(subscribe__cannot_write_to_a_payload),
 		TEST(event__reports_opens_closes_and_deaths),
 		TEST(set__reports_messages_space_and_events_in_turn),
+		TEST(set__reports_an_unfinished_message_once),
+		TEST(set__finds_a_death_beside_a_slow_backlog),
 		TEST(set__reports_requests_answers_and_timeouts),
 		TEST(open__replaces_a_file_that_only_a_router_has_opened),
 	};
