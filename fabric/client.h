@@ -494,8 +494,9 @@ int petal_client_secret(struct petal_client *client, uint32_t queue,
  * the first take after its forward or release. While the ring is away, take() finds no message.
  *
  * own() is petal_client_own(), which a program may call first to choose the term. It waits a
- * quarter of a second for a busy queue. If the port loses one queue, it gives up all that it owns,
- * and take() returns -EPERM for each of them until the next own().
+ * quarter of a second for a busy queue, and also returns -EBUSY while the ring is away. If the port
+ * loses one queue, it gives up all that it owns, and take() returns -EPERM for each of them until
+ * the next own().
  */
 extern const struct petal_port petal_client_port;
 

@@ -145,6 +145,15 @@ uint64_t petal_queue_tenancy_ns(const struct petal_queue *queue)
 	return petal_load(&queue->shared->tenancy_ns, PETAL_RELAXED);
 }
 
+void petal_queue_spare(struct petal_queue *queue, uint64_t until_ns)
+{
+	uint64_t seen = petal_queue_tenancy_ns(queue);
+
+	if (seen > OVER && seen < until_ns)
+		petal_cas(&queue->shared->tenancy_ns, &seen, until_ns,
+			  PETAL_RELAXED);
+}
+
 bool petal_queue_untie(struct petal_queue *queue, uint32_t taker)
 {
 	return petal_cas(&queue->shared->tied, &taker, 0, PETAL_RELAXED);

@@ -78,6 +78,9 @@ void petal_queue_adopt(struct petal_queue *queue,
 
 void petal_queue_grant(struct petal_queue *queue, uint64_t until_ns);
 
+/** petal_queue_spare() - raise the deadline, even a past one, unless the tenancy was ended */
+void petal_queue_spare(struct petal_queue *queue, uint64_t until_ns);
+
 /** petal_queue_tenancy_ns() - get the deadline of a granted tenancy */
 uint64_t petal_queue_tenancy_ns(const struct petal_queue *queue);
 

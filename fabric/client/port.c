@@ -288,7 +288,8 @@ static int port_own(void *self, uint32_t queue)
 		port->queues[queue - 1].is_owned = true;
 		port->queues[queue - 1].is_lost = false;
 	}
-	return err == -EINTR ? -EBUSY : err;
+	/* A standby goes on waiting while the ring is away. */
+	return err == -EINTR || err == -ETIMEDOUT ? -EBUSY : err;
 }
 
 /* Messages. */

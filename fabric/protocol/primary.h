@@ -339,6 +339,8 @@ struct petal_primary {
 	uint64_t expired_ns;    /* of the last look */
 	uint64_t expire_gap_ns; /* between two looks */
 	uint64_t absent_ns; /* the first end of a grace time; 0: no holder is absent */
+	uint64_t outage_ns; /* since when it may hand out nothing; 0: it may */
+	uint64_t respite_ns; /* no absent holder loses a lease before this time */
 	uint64_t order_ns;
 	uint64_t bury_ns;     /* of the next look at dead owners; 0: at once */
 	uint64_t stalled_pos; /* of a claim that is not published */

@@ -618,6 +618,8 @@ void primary_recall_tenants(struct petal_primary *p,
 			    uint32_t offset);
 void primary_open_tenants(struct petal_primary *p);
 /* Call this before an opening that has ended loses queue @i (from 0 on). */
+/* Lets each tenancy last until respite_ns at least, unless its tenant has ended it. */
+void primary_spare_tenants(struct petal_primary *p);
 /* An opening has ended. @may_live: its program, or the clients of a front, may come back. */
 void primary_untie_tenant(struct petal_primary *p, unsigned i, uint32_t owner,
 			  bool may_live);

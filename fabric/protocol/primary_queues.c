@@ -16,6 +16,8 @@
 #include "shm/error.h"
 
 #define ORDER_NS PETAL_MS(50)
+#define RESPITE_LEAST_NS PETAL_MS(100)
+#define RESPITE_MOST_NS PETAL_S(5)
 #define TURN_NS PETAL_MS(10)
 #define EXPIRE_IDLE_NS PETAL_MS(1000)
 /* So that the shortest lease does not keep the loop busy. */
@@ -137,11 +139,39 @@ static void expire_absent(struct petal_primary *p, unsigned i, uint64_t now_ns)
 			*heard_ns = now_ns + PETAL_LASTING_SILENT_NS -
 				    PETAL_LASTING_GRACE_NS;
 		end_ns = *heard_ns + PETAL_LASTING_GRACE_NS;
+		if (end_ns < p->respite_ns)
+			end_ns = p->respite_ns;
 		if (now_ns >= end_ns)
 			petal_queue_release(queue, &lease);
 		else if (p->absent_ns == 0 || end_ns < p->absent_ns)
 			p->absent_ns = end_ns;
 	}
+}
+
+/*
+ * Without its majority, the ring refuses heartbeats and renewals, and fronts close connections. So
+ * holders and tenants get a respite afterwards, which grows with the outage.
+ */
+static void follow_outage(struct petal_primary *p, uint64_t now_ns)
+{
+	bool is_over = petal_log_hands_out(p->log, now_ns);
+	uint64_t for_ns;
+
+	if (is_over && p->outage_ns == 0)
+		return;
+	/* The last look may be long ago, if petald was suspended. */
+	if (p->outage_ns == 0)
+		p->outage_ns = p->expired_ns != 0 && p->expire_ns < now_ns
+				       ? p->expire_ns
+				       : now_ns;
+	for_ns = now_ns + RESPITE_LEAST_NS - p->outage_ns;
+	if (for_ns > RESPITE_MOST_NS)
+		for_ns = RESPITE_MOST_NS;
+	if (p->respite_ns < now_ns + for_ns)
+		p->respite_ns = now_ns + for_ns;
+	primary_spare_tenants(p);
+	if (is_over)
+		p->outage_ns = 0;
 }
 
 void primary_expire(struct petal_primary *p, uint64_t now_ns)
@@ -150,6 +180,7 @@ void primary_expire(struct petal_primary *p, uint64_t now_ns)
 	uint64_t least_ns = EXPIRE_LEAST_NS;
 	bool had_absent = p->absent_ns != 0;
 
+	follow_outage(p, now_ns);
 	if (now_ns < primary_expire_ns(p))
 		return;
 	p->absent_ns = 0;

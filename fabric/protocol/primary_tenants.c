@@ -96,6 +96,13 @@ void primary_untie_tenant(struct petal_primary *p, unsigned i, uint32_t owner,
 				    may_live ? PETAL_LASTING_GRACE_NS : 0);
 }
 
+void primary_spare_tenants(struct petal_primary *p)
+{
+	for (uint32_t left = p->tenants.granted; left != 0; left &= left - 1)
+		petal_queue_spare(&p->log->queues[__builtin_ctz(left)],
+				  p->respite_ns);
+}
+
 /* Returns the time in which the tenant has to show that it lives. It may pause for half a term. */
 static uint64_t first_ns(uint64_t term_ns, bool is_inherited)
 {

@@ -479,6 +479,41 @@ static void lease__gets_a_slot_before_older_ready_messages(void **state)
 	}
 }
 
+/* Without its majority, a primary refuses heartbeats and renewals. */
+static void lose_majority(struct fixture *f, uint64_t for_ns)
+{
+	petal_store(&f->p->log->marks->tenure_ns, 1, PETAL_RELAXED);
+	run(f, for_ns);
+	petal_store(&f->p->log->marks->tenure_ns, UINT64_MAX, PETAL_RELAXED);
+	rest(f);
+}
+
+static void outage__does_not_count_against_a_worker(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_message busy = take_noted(f, 1), dead = take_noted(f, 2);
+
+	fail_over(f, PETAL_S(1));
+	lose_majority(f, PETAL_S(30));
+	run(f, PETAL_S(3));
+	assert_ok(petal_lasting_vouch(&f->d.worker.log, f->d.t.now_ns, &busy));
+	run(f, PETAL_S(3));
+	assert_int_equal(take(f).lsn, dead.lsn);
+	assert_none(f);
+}
+
+static void outage__does_not_count_against_a_tenant(void **state)
+{
+	struct fixture *f = *state;
+
+	acquire(f, 7);
+	lose_majority(f, PETAL_S(30));
+	run(f, PETAL_S(3));
+	assert_ok(renew(f, 7));
+	run(f, TERM_NS);
+	acquire(f, 8);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -502,6 +537,8 @@ int main(void)
 		TEST(dead_tenant__is_replaced_one_term_after_a_failover),
 		TEST(tenant__waits_for_the_leases_of_others),
 		TEST(lease__gets_a_slot_before_older_ready_messages),
+		TEST(outage__does_not_count_against_a_worker),
+		TEST(outage__does_not_count_against_a_tenant),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
