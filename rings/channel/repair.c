@@ -14,6 +14,9 @@
 #define BUSY_MESSAGES 500u
 /* The steps of a patrol that may follow one message. */
 #define PART_STEPS 5u
+#define ROUND_STEPS (2 * CHANNEL_SEATS + 1)
+/* A round that nobody else finishes gets a step in this time, however rare the messages are. */
+#define STEP_NS (CHANNEL_PATROL_NS / 2 / ROUND_STEPS)
 
 bool channel_slot_cancel(struct channel_way *way, uint64_t ticket)
 {
@@ -279,7 +282,7 @@ static void patrol_begin(struct petal_channel *channel, uint64_t now_ns)
 	if (now_ns - channel->clock_offset_ns + PETAL_MS(50) -
 		    channel->patrol_round >=
 	    CHANNEL_PATROL_NS)
-		channel->patrol_left = 2 * CHANNEL_SEATS + 1;
+		channel->patrol_left = ROUND_STEPS;
 	channel->unpark_ns = channel->patrol_ns + CHANNEL_PATROL_NS;
 	if (channel->arena)
 		channel_arena_trim(channel, false);
@@ -302,10 +305,14 @@ void channel_patrol_step(struct petal_channel *channel, uint64_t now_ns)
 
 void channel_patrol_part(struct petal_channel *channel)
 {
-	uint64_t now_ns = channel_coarse_ns();
+	uint64_t now_ns = channel_coarse_ns(), steps = PART_STEPS;
+	uint64_t due_ns = channel->patrol_ns - CHANNEL_PATROL_NS +
+			  (ROUND_STEPS - channel->patrol_left) * STEP_NS;
 
-	for (uint32_t i = 0; i < PART_STEPS && (channel->patrol_left ||
-						now_ns >= channel->patrol_ns);
+	if (channel->patrol_left && now_ns > due_ns)
+		steps += (now_ns - due_ns) / STEP_NS;
+	for (uint64_t i = 0; i < steps && (channel->patrol_left ||
+					   now_ns >= channel->patrol_ns);
 	     i++)
 		channel_patrol_step(channel, now_ns);
 	channel->is_due = false;

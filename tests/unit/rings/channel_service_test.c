@@ -510,6 +510,40 @@ static void event__reports_opens_closes_and_deaths(void **state)
 	CLOSE(sender, receiver);
 }
 
+static void serve_and_die(uint64_t unused)
+{
+	(void)unused;
+	next_of(as(PETAL_CHANNEL_SERVE, PETAL_CHANNEL_SHARED));
+}
+
+static void pool__a_slow_server_finds_a_death_among_many_callers(void **state)
+{
+	struct petal_channel *server = as(PETAL_CHANNEL_SERVE,
+					  PETAL_CHANNEL_SHARED),
+			     *callers[200];
+	uint32_t id;
+
+	(void)state;
+	for (int i = 0; i < 200; i++) {
+		callers[i] = with(PETAL_CHANNEL_CALL, SETUP(.bytes = 4096));
+		assert_ok(
+			petal_channel_ask(callers[i], "", 0, 0, PATIENCE, &id));
+	}
+	/* The patrol has passed the servers by the time of the death. */
+	usleep(600000);
+	next_of(server);
+	reap(start(serve_and_die, 0));
+	for (int turns = 0; channel_set_has(
+		     &channel_shared(server)->present[CHANNEL_READERS], 1);
+	     turns++) {
+		assert_true(turns < 15);
+		usleep(100000);
+		next_of(server);
+	}
+	close_all(callers, 200);
+	petal_channel_close(server);
+}
+
 static void set__reports_messages_space_and_events_in_turn(void **state)
 {
 	(void)state;
@@ -697,6 +731,7 @@ int main(void)
 		TEST(alignment__holds_whether_or_not_the_writer_knows_it),
 		TEST(subscribe__cannot_write_to_a_payload),
 		TEST(event__reports_opens_closes_and_deaths),
+		TEST(pool__a_slow_server_finds_a_death_among_many_callers),
 		TEST(set__reports_messages_space_and_events_in_turn),
 		TEST(set__reports_an_unfinished_message_once),
 		TEST(set__finds_a_death_beside_a_slow_backlog),
