@@ -392,7 +392,7 @@ static int attend(struct petal_channel_set *set)
 
 	if (likely(++set->waits % WAITS_MAX && !is_late))
 		return 0;
-	/* However seldom the program waits, a patrol is spread over at most half of its interval. */
+	/* However seldom the program waits, a patrol takes at most half of its interval. */
 	while (patrol_step(set, now_ns) && set->unpatrolled &&
 	       now_ns + CHANNEL_PATROL_NS / 2 +
 			       CHANNEL_PATROL_NS / 2 * set->unpatrolled /
