@@ -116,6 +116,7 @@ struct petal_queue_shared {
 	alignas(64) struct petal_doorbell bell;
 
 	alignas(64) struct petal_u32 owner; /* 0: any process may take */
+	struct petal_u32 round;             /* see petal_queue_join_round() */
 	struct petal_u64 due_ns; /* of messages delayed since the last expire */
 	struct petal_u64 lapsed;
 	struct petal_u32 marked;  /* 1: a message with a mark was put */

@@ -160,14 +160,10 @@ bool petal_queue_untie(struct petal_queue *queue, uint32_t taker)
 }
 
 /* A tenant's leases do not last, so lasting ones are of other takers, from before its time. */
-bool petal_queue_fence(struct petal_queue *queue, uint64_t now_ns)
+static void end_leases(struct petal_queue *queue)
 {
-	uint64_t seen = petal_queue_tenancy_ns(queue);
 	uint64_t low = petal_load(&queue->shared->low, PETAL_RELAXED);
 
-	if (seen > now_ns ||
-	    !petal_cas(&queue->shared->tenancy_ns, &seen, OVER, PETAL_RELAXED))
-		return false;
 	for (uint64_t end = end_of(queue, low); low < end; low++) {
 		const struct petal_queue_lease lease = {
 			low,
@@ -178,12 +174,34 @@ bool petal_queue_fence(struct petal_queue *queue, uint64_t now_ns)
 		    !is_lasting(queue, lease.word))
 			petal_queue_release(queue, &lease);
 	}
+}
+
+bool petal_queue_join_round(struct petal_queue *queue, uint32_t round)
+{
+	uint32_t present = petal_load(&queue->shared->round, PETAL_RELAXED);
+
+	if (round > present) {
+		petal_store(&queue->shared->round, round, PETAL_RELAXED);
+		end_leases(queue);
+	}
+	return round >= present;
+}
+
+bool petal_queue_fence(struct petal_queue *queue, uint64_t now_ns)
+{
+	uint64_t seen = petal_queue_tenancy_ns(queue);
+
+	if (seen > now_ns ||
+	    !petal_cas(&queue->shared->tenancy_ns, &seen, OVER, PETAL_RELAXED))
+		return false;
+	end_leases(queue);
 	return true;
 }
 
 void petal_queue_vacate(struct petal_queue *queue)
 {
 	petal_queue_tie(queue, 0);
+	petal_store(&queue->shared->round, 0, PETAL_RELAXED);
 	petal_store(&queue->shared->tenant, 0, PETAL_RELAXED);
 	petal_store(&queue->shared->tenancy_ns, NOT_GRANTED, PETAL_RELAXED);
 	/* [HEIR] Release: the next owner finds the messages of this one. */

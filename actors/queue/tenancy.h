@@ -63,6 +63,16 @@ int petal_queue_prolong(struct petal_queue *queue, uint64_t tenant,
 int petal_queue_shorten(struct petal_queue *queue, uint64_t tenant,
 			uint64_t now_ns, uint64_t for_ns);
 
+/**
+ * petal_queue_join_round() - admit a take of the tenant
+ *
+ * A tenant begins a new round when it has lost a take with its connection. Its leases then end, so
+ * that it gets the messages again in order.
+ *
+ * Return: false if the take is of an earlier round, and must get nothing.
+ */
+bool petal_queue_join_round(struct petal_queue *queue, uint32_t round);
+
 /** petal_queue_tie() - let the tenancy end with a taker; 0: with none */
 void petal_queue_tie(struct petal_queue *queue, uint32_t taker);
 

@@ -70,6 +70,7 @@ struct petal_client {
 	struct client_held held;            /* empty in a front */
 	struct client_heartbeat *heartbeat; /* NULL: no message had a key yet */
 	uint32_t owned; /* bit n: the client has acquired queue n + 1 */
+	uint32_t rounds[PETAL_LOG_QUEUES_MAX];
 	struct client_timer resumption;
 	struct petal_client_call look; /* of client_miss_ring() */
 	struct client_kept *kept;
@@ -472,6 +473,15 @@ static uint32_t bit_of(uint32_t queue)
 {
 	return queue - 1 < PETAL_LOG_QUEUES_MAX ? UINT32_C(1) << (queue - 1)
 						: 0;
+}
+
+uint32_t *client_round(struct petal_client *client,
+		       const struct petal_client_call *call)
+{
+	return client_is_owners_take(call) && client->settings.front == NULL &&
+			       bit_of(call->queue) != 0
+		       ? &client->rounds[call->queue - 1]
+		       : NULL;
 }
 
 /* Lets a take speak for the tenant: see CLIENT_OWN. */

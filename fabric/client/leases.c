@@ -462,6 +462,21 @@ static bool is_fenced(const struct opening *opening,
 	       petal_log_hands_out(&opening->ring.log, now_ns);
 }
 
+/* Returns false for a take that its owner has given up with an earlier connection. */
+static bool join_round(struct opening *opening,
+		       const struct petal_client_call *call)
+{
+	struct petal_queue *queue = &opening->ring.log.queues[call->queue - 1];
+	const uint32_t *round;
+
+	if (!client_is_owners_take(call) ||
+	    !petal_queue_is_tenant(queue, call->lsn, petal_clock_now_ns()))
+		return true;
+	round = client_round(opening->backend.client, call);
+	return petal_queue_join_round(queue,
+				      round != NULL ? *round : call->index);
+}
+
 /* Extending and releasing. */
 
 /* Lets the primary write the leases into the log, for the next epoch. */
@@ -574,6 +589,8 @@ static int lease(struct opening *opening, const struct petal_client_call *call,
 		return -PETAL_EUNKNOWN;
 	if (is_fenced(opening, call))
 		return -EPERM;
+	if (!join_round(opening, call))
+		return -ETIMEDOUT;
 	if ((call->flags & CLIENT_AS_OWNER) != 0)
 		return petal_ring_lease(ring, call->queue,
 					ring->owner | PETAL_QUEUE_TENANT,
@@ -718,6 +735,9 @@ void opening_begin_take(struct opening *opening, struct petal_client_call *call)
 	    client_settings(opening->backend.client)->front == NULL &&
 	    serve(opening, call))
 		return;
+	/* A take of the earlier round may wait in front of this one. */
+	if (!opening->is_lost)
+		join_round(opening, call);
 	opening_note_visible(opening, call);
 	opening->wanted |= UINT32_C(1) << (call->queue - 1);
 	opening_enter(takes, call);

@@ -165,6 +165,23 @@ client_list_first(const struct client_list *list)
 /* A front's flag for a node's program of 0.3.0, whose library makes receipts without a MAC. */
 #define CLIENT_UNSIGNED 0x10u
 
+/*
+ * An owner's take has its round in "index" (actors/queue/tenancy.h). A front that has lost such a
+ * take on its way to the primary answers CLIENT_TAKE_LOST, and the client repeats it.
+ */
+#define CLIENT_TAKE_LOST (-ECONNRESET)
+
+static inline bool client_is_owners_take(const struct petal_client_call *call)
+{
+	return call->verb == PETAL_CLIENT_TAKE &&
+	       (call->flags & (CLIENT_OWN | CLIENT_AS_OWNER)) ==
+		       CLIENT_AS_OWNER;
+}
+
+/* Returns the client's round for an owner's take; NULL for other calls, and in a front. */
+uint32_t *client_round(struct petal_client *client,
+		       const struct petal_client_call *call);
+
 static inline bool client_is_heartbeat(const struct petal_client_call *call)
 {
 	return call->verb == PETAL_CLIENT_EXTEND &&

@@ -273,6 +273,17 @@ static void announce_end(const struct petal_client *client, struct line *line)
 	}
 }
 
+/* The ring may have served an owner's take, or may still do so. Returns false in a front. */
+static bool begin_round(struct petal_client *client,
+			const struct petal_client_call *call)
+{
+	uint32_t *round = client_round(client, call);
+
+	if (round)
+		++*round;
+	return round != NULL;
+}
+
 /* Its calls wait again. A request to petald may have taken effect, so it is not repeated. */
 static void session_end(struct session *session)
 {
@@ -294,6 +305,10 @@ static void session_end(struct session *session)
 			if (call->verb == PETAL_CLIENT_ASK)
 				client_end(client, call, -PETAL_EUNKNOWN,
 					   session->dial.why);
+			else if (client_is_owners_take(call) &&
+				 !begin_round(client, call))
+				client_end(client, call, CLIENT_TAKE_LOST,
+					   NULL);
 			else if (is_overdue(session, call))
 				client_give_up(client, call);
 			else
@@ -838,9 +853,13 @@ static bool is_unfinished(const struct petal_client_call *call, int result)
 	return result == -ETIMEDOUT;
 }
 
-static bool must_repeat(struct petal_client_call *call, int result,
+static bool must_repeat(const struct petal_client *client,
+			struct petal_client_call *call, int result,
 			uint64_t now_ns)
 {
+	/* A front cannot give a take a newer round. */
+	if (client_is_owners_take(call) && client_settings(client)->front)
+		return false;
 	return errand_of(call)->kind == FRAME_WAITS &&
 	       is_unfinished(call, result) && now_ns < call->deadline_ns &&
 	       !client_state(call)->is_cancelled;
@@ -894,7 +913,8 @@ static int on_answer(struct session *session, const struct frame *frame,
 		return dial_lose(&session->dial, -EBADMSG);
 	free_slot(session, errand_of(call));
 	session->answer_ns = now_ns;
-	if (must_repeat(call, answer->result, now_ns)) {
+	if ((answer->result == CLIENT_TAKE_LOST && begin_round(client, call)) ||
+	    must_repeat(client, call, answer->result, now_ns)) {
 		let_wait(remote, call);
 		return 0;
 	}
@@ -1071,6 +1091,7 @@ static bool send_call(struct session *session, struct petal_client_call *call,
 			   ? line_frame(&session->dial.line, FRAME_CALL,
 					errand->length)
 			   : NULL;
+	const uint32_t *round = client_round(remote->backend.client, call);
 	struct frame_call *head = to;
 	uint64_t for_ns = call->for_ns;
 
@@ -1084,6 +1105,8 @@ static bool send_call(struct session *session, struct petal_client_call *call,
 	to = frame_call_write(to, call, errand->tag, wait_ns_of(call, now_ns),
 			      name);
 	head->for_ns = for_ns;
+	if (round)
+		head->index = *round;
 	if (!(session->dial.line.theirs.flags & FRAME_SCOUTS))
 		head->flags &= (uint8_t)~CLIENT_UNSIGNED;
 	for (unsigned i = 0; is_forward && i < call->output_count; i++) {

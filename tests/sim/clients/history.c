@@ -671,6 +671,29 @@ static bool try_owner(void)
 	return finish_trial(TASKS);
 }
 
+/* An owner's take is lost with its connection, and the next one must not pass it. */
+static bool try_lost_take(void)
+{
+	uint32_t node = sim_primary(sim_current, 1);
+	struct program *owner = hire(HOLDER, 0);
+	struct os_host *host;
+	bool is_done;
+
+	owner->address = BY_LIST;
+	owner->work = program_own;
+	host = program_host(owner);
+	sim_run(sim_current, PETAL_S(2));
+	host->drops[node]++;
+	os_host(node)->drops[host->id]++;
+	sim_run(sim_current, os_dice(PETAL_S(6)));
+	feed(TASKS, 3, 0);
+	programs[FEEDER].delay_ns = 1;
+	is_done = finish_trial(TASKS);
+	host->drops[node]--;
+	os_host(node)->drops[host->id]--;
+	return is_done;
+}
+
 /* All nodes restart from their disks, while a put lies in the primary's memory. */
 static bool try_restart(void)
 {
@@ -755,6 +778,8 @@ void clients_history_run(uint64_t seed, unsigned steps)
 	    sim_current->rings[1].shape.least == PETAL_LEVEL_DISK2 &&
 	    await_health())
 		try_restart();
+	if (!judge_has_failed() && os_dice(4) == 0 && await_health())
+		try_lost_take();
 	met->steps += sim_current->steps;
 	met->hash ^= petal_kernel_hash(sim_current->kernel);
 }

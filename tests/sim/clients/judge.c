@@ -248,6 +248,9 @@ void judge_delivery(const struct program *p, struct lease *lease,
 	note_place(item, message->lsn, message->index);
 	judge(!is_before(item->done_ns, begun_ns), "once",
 	      "%s gets message %u, which is done", p->name, item->number);
+	judge(!p->is_owner || judge_waiting(p->queue) == item, "order",
+	      "%s owns its queue, and gets message %u too early", p->name,
+	      item->number);
 	met->redeliveries += item->taken_ns != 0;
 	item->taken_ns = os_now_ns();
 	if (!is_exclusive(p, lease))
