@@ -195,6 +195,16 @@ struct petal_overlay_counters {
 int petal_overlay_open(const struct petal_overlay_options *options,
 		       struct petal_overlay **ret_overlay);
 
+/**
+ * petal_overlay_inherit() - continue the broadcasts of an earlier overlay of this node
+ * @overlay: an overlay that has had no event yet, for example with the node's new address
+ * @earlier: an overlay that has started, which the call closes
+ *
+ * The node and its new neighbours catch up as after a cut. Since 0.4.0.
+ */
+void petal_overlay_inherit(struct petal_overlay *overlay,
+			   struct petal_overlay *earlier);
+
 /** petal_overlay_close() - free an overlay, without any action; @overlay may be NULL */
 void petal_overlay_close(struct petal_overlay *overlay);
 

@@ -36,18 +36,19 @@ static wide bits_load(const struct petal_channel_field *field,
 	return bits;
 }
 
+/* Many parsers of JSON, also ours, end at the range of int64_t. A number beyond it gets quotes. */
 static void integer_print(FILE *out, wide bits, bool is_signed)
 {
 	char digits[48] = "", *at = digits + sizeof(digits) - 1;
+	bool is_negative = is_signed && bits >> 127;
+	const char *quote = (is_negative ? ~bits : bits) >> 63 ? "\"" : "";
 
-	if (is_signed && bits >> 127) {
-		fputc('-', out);
+	if (is_negative)
 		bits = -bits;
-	}
 	do
 		*--at = (char)('0' + bits % 10);
 	while (bits /= 10);
-	fputs(at, out);
+	fprintf(out, "%s%s%s%s", quote, is_negative ? "-" : "", at, quote);
 }
 
 /* Prints the fewest digits that read back as the same number. JSON has no NaN or infinity. */
@@ -68,32 +69,23 @@ static void float_print(FILE *out, uint64_t bits, bool is_single)
 			      : strtod(text, NULL) == value)
 			break;
 	}
-	fprintf(out, isfinite(value) ? "%s" : "\"%s\"", text);
+	fprintf(out, isfinite(value) ? "%s" : "\"%s\"",
+		strcmp(text, "-0") ? text : "-0.0");
 }
 
-/* The output is ASCII, so no message can steer a terminal. Invalid UTF-8 counts as Latin-1. */
-static void text_print(FILE *out, const uint8_t *at, uint32_t bytes)
+/* The output is ASCII, so no message can steer a terminal. Return: false: it is not UTF-8. */
+static bool text_print(FILE *out, const uint8_t *at, uint32_t bytes)
 {
-	json_t *text = json_stringn((const char *)at,
-				    strnlen((const char *)at, bytes));
+	json_t *text;
 
-	if (text) {
-		json_dumpf(text, out, JSON_ENCODE_ANY | JSON_ENSURE_ASCII);
-		json_decref(text);
-		return;
-	}
-	fputc('"', out);
-	for (uint32_t i = 0; i < bytes && at[i]; i++) {
-		int byte = at[i];
-
-		if (byte < ' ' || byte > '~')
-			fprintf(out, "\\u%04x", byte);
-		else
-			fprintf(out,
-				byte == '"' || byte == '\\' ? "\\%c" : "%c",
-				byte);
-	}
-	fputc('"', out);
+	while (bytes && !at[bytes - 1])
+		bytes--;
+	text = json_stringn((const char *)at, bytes);
+	if (!text)
+		return false;
+	json_dumpf(text, out, JSON_ENCODE_ANY | JSON_ENSURE_ASCII);
+	json_decref(text);
+	return true;
 }
 
 static void struct_print(FILE *out, const struct petal_channel_type *type,
@@ -132,9 +124,8 @@ static void struct_print(FILE *out, const struct petal_channel_type *type,
 		if (field->offset + field->bytes > length)
 			break;
 		fprintf(out, "%s\"%s\": ", i ? ", " : "", field->name);
-		if (field->kind == 'S')
-			text_print(out, at + field->offset, field->bytes);
-		else
+		if (field->kind != 'S' ||
+		    !text_print(out, at + field->offset, field->bytes))
 			items_print(out, field, at + field->offset);
 	}
 	fputc('}', out);
@@ -169,21 +160,35 @@ int cli_script_fields(struct cli_script *script,
 
 /* ---- from JSON to a struct ---- */
 
+static bool digits_read(const char *text, wide *ret_number)
+{
+	wide number = 0;
+
+	do {
+		wide digit = (wide)(*text - '0');
+
+		if (digit > 9 || number > (~(wide)0 - digit) / 10)
+			return false;
+		number = number * 10 + digit;
+	} while (*++text);
+	*ret_number = number;
+	return true;
+}
+
 /* A string stands for a number that JSON or its parser cannot express. */
 static bool integer_read(const struct petal_channel_field *field,
 			 const json_t *value, wide *ret_bits)
 {
 	const char *text = json_string_value(value);
 	uint32_t bits = 8 * field->item_bytes - (field->kind == 'i');
-	bool is_negative = json_integer_value(value) < 0;
-	char *end = NULL;
+	bool is_negative = text ? *text == '-' : json_integer_value(value) < 0;
 
-	errno = 0;
-	*ret_bits = text ? strtoull(text, &end, 10)
-			 : (wide)json_integer_value(value);
-	if (text ? errno || *end || *text < '0' || *text > '9'
+	*ret_bits = (wide)json_integer_value(value);
+	if (text ? !digits_read(text + is_negative, ret_bits)
 		 : !json_is_integer(value))
 		return false;
+	if (text && is_negative)
+		*ret_bits = -*ret_bits;
 	if (is_negative)
 		return field->kind == 'i' && !(~*ret_bits >> bits);
 	return bits == 128 || !(*ret_bits >> bits);
@@ -201,6 +206,9 @@ static bool float_read(const struct petal_channel_field *field,
 	memcpy(&narrow, &(float){ (float)number }, sizeof(narrow));
 	memcpy(&broad, &number, sizeof(broad));
 	*ret_bits = field->item_bytes == sizeof(float) ? narrow : broad;
+	if (field->item_bytes == sizeof(float) && isfinite(number) &&
+	    isinf((float)number))
+		return false;
 	return text ? *text && !*end : json_is_number(value);
 }
 
@@ -233,8 +241,8 @@ static const char *field_fill(const struct petal_channel_field *field,
 	uint32_t count = field->bytes / field->item_bytes;
 	const char *wrong = NULL;
 
-	if (field->kind == 'S') {
-		if (!json_is_string(value) || json_string_length(value) > count)
+	if (field->kind == 'S' && json_is_string(value)) {
+		if (json_string_length(value) > count)
 			return field->name;
 		memcpy(at, json_string_value(value), json_string_length(value));
 		return NULL;
@@ -276,8 +284,8 @@ int cli_script_struct(struct cli_script *script,
 		      size_t length, void *bytes)
 {
 	json_error_t error;
-	json_t *object =
-		json_loadb(text, length, JSON_REJECT_DUPLICATES, &error);
+	json_t *object = json_loadb(
+		text, length, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);
 	const char *wrong = object ? "it is an array" : error.text;
 
 	if (!json_is_object(object))

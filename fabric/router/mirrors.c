@@ -283,12 +283,10 @@ bool router_is_exported(const struct petal_router *router, const char *name)
 
 static uint32_t peers_count(struct router_mirror *mirror)
 {
-	int count;
-
 	if (!mirror->watch)
 		return 0;
-	count = petal_channel_peers(mirror->watch, 0, 0);
-	return count < 0 ? 0 : (uint32_t)count;
+	mirror->sittings = petal_far_sittings(mirror->watch);
+	return petal_far_peers_until(mirror->watch, mirror->sittings);
 }
 
 /* The stub's earlier mirror may not have noticed yet that its connection is dead. */
@@ -343,9 +341,13 @@ static void far_accept(struct router_mirror *mirror)
 		return;
 	mirror->peers = peers_count(mirror);
 	control_put(mirror,
-		    (struct petal_frame){ .type = PETAL_FRAME_ACCEPT,
-					  .number = mirror->peers,
-					  .offset = mirror->watch != NULL },
+		    (struct petal_frame){
+			    .type = PETAL_FRAME_ACCEPT,
+			    .number = mirror->peers,
+			    .value = mirror->kind == &router_broadcast
+					     ? records_key(mirror->watch, 0)
+					     : 0,
+			    .offset = mirror->watch != NULL },
 		    "");
 	if (mirror->watch)
 		terms_send(mirror, true);
@@ -450,6 +452,8 @@ static void accept_hear(struct router_mirror *mirror,
 			const struct petal_frame *frame)
 {
 	mirror->peers = (uint32_t)frame->number;
+	if (mirror->kind == &router_broadcast)
+		petal_far_set_source(mirror->watch, frame->value, false);
 	if (!frame->offset)
 		near_open(mirror);
 }
@@ -477,6 +481,16 @@ static void close_hear(struct router_mirror *mirror,
 
 	router_text_copy(text, sizeof(text), frame->payload, frame->length);
 	mirror->is_over |= !mirror->is_near && frame->value == 0;
+	/* A file that yields to its owner has had no publisher, so its end is no gap. */
+	if (mirror->is_near && mirror->kind == &router_broadcast &&
+	    err == -EAGAIN)
+		petal_far_forget_source(mirror->watch);
+	/* The next stub of that node may follow at once, and must find no kept seat. */
+	if (mirror->is_over && mirror->kind == &router_publishing &&
+	    mirror->end) {
+		mirror->kind->close(mirror, true);
+		mirror->end = NULL;
+	}
 	mirror->is_told = true;
 	mirror_fail(mirror, err, "%s", text);
 }
@@ -566,10 +580,8 @@ static bool held_offer(struct router_mirror *mirror)
 	return done > 0;
 }
 
-static void peers_tell(struct router_mirror *mirror)
+static void peers_tell(struct router_mirror *mirror, uint32_t peers)
 {
-	uint32_t peers = peers_count(mirror);
-
 	if (peers != mirror->peers)
 		control_put(mirror,
 			    (struct petal_frame){ .type = PETAL_FRAME_PEERS,
@@ -586,12 +598,20 @@ static bool is_working(const struct router_mirror *mirror)
 /* Tells the other router of the programs that have come or gone. */
 static void changes_tell(struct router_mirror *mirror)
 {
+	uint64_t before = mirror->sittings;
+	uint32_t peers;
+
 	mirror->changes = petal_far_changes(mirror->watch);
 	terms_send(mirror, false);
 	if (mirror->is_near)
 		return;
 	mirror_channel_tick(mirror, mirror->watch);
-	peers_tell(mirror);
+	peers = peers_count(mirror);
+	/* A program that has replaced another one shows as two changes. */
+	if (mirror->sittings != before)
+		peers_tell(mirror,
+			   petal_far_peers_until(mirror->watch, before));
+	peers_tell(mirror, peers);
 }
 
 static enum task_state mirror_run(struct router_task *task)

@@ -252,11 +252,21 @@ void network_stop(struct petal_router *router)
 	}
 }
 
-static void rejoin(struct petal_router *router)
+/* A router that @has_moved to another address still owes, and is owed, the recent broadcasts. */
+static void rejoin(struct petal_router *router, bool has_moved)
 {
+	struct router_network *network = router->network;
+	struct petal_overlay *earlier = has_moved ? network->overlay : NULL;
+
+	if (earlier)
+		network->overlay = NULL;
 	network_stop(router);
-	if (overlay_open(router))
+	if (overlay_open(router)) {
 		router_say(router, "there is no memory for the overlay");
+		petal_overlay_close(earlier);
+	} else if (earlier) {
+		petal_overlay_inherit(network->overlay, earlier);
+	}
 }
 
 static enum network_reach reach_of(const char *host)
@@ -279,7 +289,8 @@ static void address_learn(struct router_link *link)
 	struct sockaddr_storage own;
 	socklen_t bytes = sizeof(own);
 	const char *host = name;
-	bool is_six;
+	bool is_six, has_moved = network->reach == REACH_NONE &&
+				 network->learned.ss_family;
 
 	if (network->reach == REACH_NETWORK || network->reach == REACH_FIXED ||
 	    getsockname(link->stream->fd, (struct sockaddr *)&own, &bytes) ||
@@ -298,7 +309,7 @@ static void address_learn(struct router_link *link)
 			address);
 		network->reach = REACH_FIXED;
 		address[0] = '\0';
-		rejoin(link->router);
+		rejoin(link->router, false);
 	}
 	if (reach_of(host) <= network->reach ||
 	    (is_six &&
@@ -314,7 +325,7 @@ static void address_learn(struct router_link *link)
 	snprintf(port, sizeof(port), "%s", strrchr(address, ':'));
 	snprintf(address, sizeof(network->self.address), "%s%s%s%s",
 		 is_six ? "[" : "", host, is_six ? "]" : "", port);
-	rejoin(link->router);
+	rejoin(link->router, has_moved);
 }
 
 void network_redial(const struct router_link *link)

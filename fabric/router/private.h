@@ -241,13 +241,14 @@ struct router_mirror {
 	bool is_leaving; /* the router ends */
 	uint32_t lane;
 	uint32_t flags;                   /* of a far subscriber */
-	struct petal_far_options options; /* of a far program */
+	struct petal_far_options options; /* of the stub's programs */
 	struct router_terms terms;
 	uint64_t key;                /* the id of the stub */
 	struct petal_channel *watch; /* NULL in a node's router */
 	struct fault_line *line;     /* NULL: no rule has seen its messages */
 	struct router_socket socket;
 	uint32_t changes, peers;
+	uint64_t sittings; /* of the channel, when its peers were counted */
 	struct router_bytes held; /* frames for which the channel has no space */
 	size_t copy_bytes;        /* of a large message that is being sent */
 	int fault;       /* why the mirror must leave its link; 0: it is well */
@@ -537,6 +538,11 @@ uint32_t mirrors_patrol(struct petal_router *router);
 void mirrors_revoke(struct petal_router *router);
 /* Detaches or frees the mirrors that have a fault, or whose link has one. */
 void mirrors_reap(struct petal_router *router);
+
+/* ---- records.c ---- */
+
+/* The key under which the other host keeps the seat for a writer. */
+uint64_t records_key(const struct petal_channel *channel, uint32_t way);
 
 /* ---- memory.c ---- */
 

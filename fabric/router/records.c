@@ -6,6 +6,7 @@
 #include "fabric/router/private.h"
 
 #include "fabric/router/fault.h"
+#include "shm/crc32c.h"
 #include "shm/mix.h"
 
 #define WAYS PETAL_CHANNEL_PEERS_MAX
@@ -52,6 +53,11 @@ static bool is_source(const struct router_mirror *mirror)
 }
 
 /* ---- the source ---- */
+
+uint64_t records_key(const struct petal_channel *channel, uint32_t way)
+{
+	return petal_mix(petal_far_id(channel) + way) | 1;
+}
 
 /* The sink keeps the seat of a writer that has left, but its readers must see it go. */
 static void presence_tell(struct router_mirror *mirror, struct source *source,
@@ -104,8 +110,7 @@ static void ways_tell(struct router_mirror *mirror, struct source *source)
 					 .way = ROUTER_NOTE_GAP,
 					 .number = way },
 				 true);
-		frame.value = petal_mix(petal_far_id(source->channel) + way) |
-			      1;
+		frame.value = records_key(source->channel, way);
 		mirror_send(mirror, &frame);
 		source->is_told[way] = true;
 		source->ways[source->count++] = (uint8_t)way;
@@ -255,7 +260,9 @@ static bool source_pump(struct router_mirror *mirror, struct source *source)
 static void way_take(struct router_mirror *mirror, struct sink *sink,
 		     const struct petal_frame *frame)
 {
-	struct petal_channel_setup setup = { .flags = PETAL_CHANNEL_SHARED };
+	struct petal_channel_setup setup = { .flags = PETAL_CHANNEL_SHARED,
+					     .history =
+						     mirror->options.history };
 	struct petal_channel *seat;
 
 	if (sink->seats[frame->way] || frame->value == 0 ||
@@ -278,6 +285,11 @@ static void way_take(struct router_mirror *mirror, struct sink *sink,
 	sink->seats[frame->way] = seat;
 	petal_far_set_present(seat, !sink->is_absent[frame->way]);
 	sink->ways[sink->count++] = (uint8_t)frame->way;
+	if (mirror->kind == &router_publishing)
+		petal_far_set_stub(seat,
+				   petal_crc32c(0, mirror->link->node,
+						strlen(mirror->link->node)),
+				   mirror->key);
 	if (mirror->is_near && frame->way == 0) {
 		sink->source = frame->value;
 		petal_far_set_source(seat, sink->source, false);

@@ -28,11 +28,11 @@ static void terms_put(struct router_mirror *mirror, const void *type,
 				     .length = sizeof(struct head),
 				     .total = (uint32_t)sizeof(struct head) +
 					      length };
-	struct petal_far_options options = { 0 };
+	const struct petal_far_options options =
+		mirror->is_near ? mirror->options
+				: (struct petal_far_options){ 0 };
 	struct head head;
 
-	if (mirror->is_near)
-		petal_far_get_options(mirror->watch, &options);
 	head = (struct head){ .age_ns = htole64(options.age_ns),
 			      .nodes = htole64(options.nodes),
 			      .history = htole32(options.history),
@@ -52,7 +52,7 @@ static void terms_put(struct router_mirror *mirror, const void *type,
 void terms_send(struct router_mirror *mirror, bool is_first)
 {
 	struct router_terms *terms = &mirror->terms;
-	uint32_t length = 0;
+	uint32_t length = 0, history = mirror->options.history;
 	void *type = NULL;
 	int err;
 
@@ -62,7 +62,10 @@ void terms_send(struct router_mirror *mirror, bool is_first)
 		mirror_fail_by(mirror, mirror->watch, err);
 		return;
 	}
-	if (is_first || length != terms->sent_length ||
+	if (mirror->is_near)
+		petal_far_get_options(mirror->watch, &mirror->options);
+	if (is_first || history != mirror->options.history ||
+	    length != terms->sent_length ||
 	    (length && memcmp(type, terms->sent, length) != 0))
 		terms_put(mirror, type, length);
 	free(terms->sent);
@@ -93,6 +96,12 @@ bool terms_hear(struct router_mirror *mirror, const struct petal_frame *frame)
 		return false;
 	memcpy(&head, heard->at + heard->begin, sizeof(head));
 	bytes_drop(heard, sizeof(head));
+	if (mirror->is_near)
+		return true;
+	/* A seat gets its history when it is opened. */
+	if (mirror->end && le32toh(head.history) > mirror->options.history)
+		mirror_fail(mirror, -EAGAIN,
+			    "a publisher has a longer history");
 	mirror->options = (struct petal_far_options){
 		.age_ns = le64toh(head.age_ns),
 		.nodes = le64toh(head.nodes),

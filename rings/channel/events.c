@@ -19,6 +19,7 @@ struct known_peer {
 };
 
 struct channel_events {
+	uint64_t logged; /* the changes of "far_log" that are reported */
 	struct petal_channel_event next; /* "change" 0: none */
 	uint32_t peers;
 	/* The two counters at the last search that found nothing. */
@@ -42,6 +43,8 @@ static int events_open(struct petal_channel *channel)
 	if (!channel->events)
 		return -ENOMEM;
 	channel->events->patrols = channel->patrols - 1;
+	channel->events->logged =
+		petal_load(&channel_shared(channel)->far_log, PETAL_RELAXED);
 	channel_set_for_each (i, &channel_shared(channel)->made[side]) {
 		uint64_t sitting =
 			petal_load(&channel_seat(channel, side, i)->sitting,
@@ -128,12 +131,24 @@ uint32_t channel_far_peers(const struct petal_channel *channel)
 	       (CHANNEL_SEATS + 1);
 }
 
+/* Passes through the counts since the last call, so that a restart in between shows. */
 static void far_compare(struct petal_channel *channel)
 {
-	uint32_t peers = channel_far_peers(channel);
+	struct channel_events *events = channel->events;
+	uint64_t log = petal_load(&channel_shared(channel)->far_log,
+				  PETAL_ACQUIRE(SEATED));
+	uint32_t behind = (log - events->logged) % CHANNEL_LOG_CHANGES, peers;
 
-	if (peers != channel->events->peers)
-		event_make(channel->events, peers > channel->events->peers);
+	if (behind > CHANNEL_LOG_VALUES)
+		behind = CHANNEL_LOG_VALUES;
+	while (behind > 1 &&
+	       CHANNEL_LOG_VALUE(log, behind - 1) == events->peers)
+		behind--;
+	peers = behind > 1 ? CHANNEL_LOG_VALUE(log, behind - 1)
+			   : channel_far_peers(channel);
+	events->logged = behind > 1 ? log - behind : log;
+	if (peers != events->peers)
+		event_make(events, peers > events->peers);
 }
 
 int channel_event_find(struct petal_channel *channel)

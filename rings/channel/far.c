@@ -95,6 +95,25 @@ static void seat_begin(struct petal_channel *channel)
 	}
 }
 
+/* Moves a cursor back by the history, from the first message that is younger than the open. */
+static void history_prepend(struct petal_channel *channel,
+			    struct channel_way *way)
+{
+	uint64_t first = petal_load(&way->cursor->first, PETAL_RELAXED), older;
+
+	way->pos = 0;
+	channel_reader_skip(
+		channel, way,
+		(uint32_t)(petal_load(&way->seat->count, PETAL_RELAXED) -
+			   first) +
+			channel->history);
+	older = oldest_number(channel, way);
+	if (older >= first)
+		return;
+	petal_store(&way->cursor->first, older, PETAL_RELAXED);
+	petal_store(&way->cursor->pos, way->pos, PETAL_RELAXED);
+}
+
 /* A fast writer of release 0.3.0 notes no time. So many of its records may follow a long pause. */
 #define UNTIMED_MAX 16u
 
@@ -113,6 +132,9 @@ static bool way_seek(struct petal_channel *channel, struct channel_way *way,
 
 	if (channel_way_map(channel, way))
 		return start == 0;
+	if (channel->history)
+		start = channel_tail_pos(
+			petal_load(&way->seat->tail, PETAL_RELAXED));
 	way->pos = 0;
 	for (uint64_t i = 0; way->pos < start && i < way->area.bytes;
 	     i += sizeof(struct channel_record)) {
@@ -142,6 +164,8 @@ static bool way_seek(struct petal_channel *channel, struct channel_way *way,
 					numbers[first]),
 		    PETAL_RELAXED);
 	petal_store(&way->cursor->pos, positions[first], PETAL_RELAXED);
+	if (channel->history)
+		history_prepend(channel, way);
 	return has_older || positions[first] == 0;
 }
 
@@ -233,6 +257,29 @@ uint32_t petal_far_changes(const struct petal_channel *channel)
 			  PETAL_ACQUIRE(SEATED));
 }
 
+uint64_t petal_far_sittings(const struct petal_channel *channel)
+{
+	return petal_load(&channel_shared(channel)->sittings, PETAL_RELAXED);
+}
+
+uint32_t petal_far_peers_until(const struct petal_channel *channel,
+			       uint64_t sittings)
+{
+	enum channel_side side = channel_other_side(channel);
+	uint32_t count = 0;
+
+	channel_set_for_each (i, &channel_shared(channel)->present[side]) {
+		const struct channel_seat *seat =
+			channel_seat(channel, side, i);
+
+		count += petal_load(&seat->is_ready, PETAL_ACQUIRE(SEATED)) &&
+			 petal_load(&seat->sitting, PETAL_RELAXED) <=
+				 sittings &&
+			 channel_is_locked(channel, CHANNEL_LOCK_SEAT(side, i));
+	}
+	return count;
+}
+
 /* ---- a stub ---- */
 
 uint64_t petal_far_age_ns(const struct petal_channel *stub)
@@ -254,6 +301,14 @@ void petal_far_get_options(const struct petal_channel *stub,
 		ret_options->history = petal_load(
 			&channel_seat(stub, CHANNEL_READERS, 0)->history,
 			PETAL_RELAXED);
+	}
+	channel_set_for_each (i, &channel_shared(stub)->made[CHANNEL_WRITERS]) {
+		uint32_t history = petal_load(
+			&channel_seat(stub, CHANNEL_WRITERS, i)->history,
+			PETAL_RELAXED);
+
+		if (history > ret_options->history)
+			ret_options->history = history;
 	}
 	/* Unlike other channels, a queue with messages cannot be replaced for its receiver. */
 	if (stub->kind != CHANNEL_QUEUE ||
@@ -364,9 +419,14 @@ void petal_far_report(struct petal_channel *stub, int err, const char *text,
 
 void petal_far_report_peers(struct petal_channel *stub, uint32_t peers)
 {
-	if (petal_swap(&channel_shared(stub)->far_peers, peers,
-		       PETAL_RELAXED) != peers)
-		channel_announce(stub);
+	struct channel_shared *shared = channel_shared(stub);
+	uint64_t log = petal_load(&shared->far_log, PETAL_RELAXED);
+
+	if (petal_swap(&shared->far_peers, peers, PETAL_RELAXED) == peers)
+		return;
+	petal_store(&shared->far_log, CHANNEL_LOG_ADD(log, peers),
+		    PETAL_RELEASE(SEATED));
+	channel_announce(stub);
 }
 
 /* ---- a receiver or a subscriber ---- */
@@ -592,6 +652,33 @@ void petal_far_set_source(struct petal_channel *channel, uint64_t source,
 	if (before)
 		petal_far_gap(channel);
 	petal_store(word, source, PETAL_RELEASE(FILL));
+}
+
+void petal_far_forget_source(struct petal_channel *stub)
+{
+	if (channel_set_is_empty(&channel_shared(stub)->made[CHANNEL_WRITERS]))
+		petal_store(&channel_shared(stub)->far_source, 0,
+			    PETAL_RELAXED);
+}
+
+void petal_far_set_stub(struct petal_channel *channel, uint32_t node,
+			uint64_t stub)
+{
+	uint64_t own = (uint64_t)node << 32 | (uint32_t)stub;
+
+	petal_store(&channel->seat->far_stub, own, PETAL_RELAXED);
+	channel_set_for_each (i,
+			      &channel_shared(channel)->made[CHANNEL_WRITERS]) {
+		struct channel_seat *seat =
+			channel_seat(channel, CHANNEL_WRITERS, i);
+		uint64_t other = petal_load(&seat->far_stub, PETAL_RELAXED);
+
+		if (other == own || other >> 32 != node ||
+		    !petal_load(&seat->key, PETAL_RELAXED))
+			continue;
+		petal_far_gap(channel);
+		petal_store(&seat->far_stub, 0, PETAL_RELEASE(FILL));
+	}
 }
 
 void petal_far_set_present(struct petal_channel *channel, bool is_present)

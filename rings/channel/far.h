@@ -131,6 +131,10 @@ void petal_far_arm(struct petal_channel *channel, bool is_armed);
 uint64_t petal_far_id(const struct petal_channel *channel);
 /* A number that changes when a program comes or goes, or cancels a request for another host. */
 uint32_t petal_far_changes(const struct petal_channel *channel);
+/* The number of programs that have ever joined, and the peers that remain of the first so many. */
+uint64_t petal_far_sittings(const struct petal_channel *channel);
+uint32_t petal_far_peers_until(const struct petal_channel *channel,
+			       uint64_t sittings);
 
 /* ---- a stub ---- */
 
@@ -200,11 +204,16 @@ uint64_t petal_far_expected(const struct petal_channel *channel);
 void petal_far_expect(struct petal_channel *channel, uint64_t number);
 /* The same, but no subscriber counts a loss, and @number may be lower than before. */
 void petal_far_renumber(struct petal_channel *channel, uint64_t number);
-/* Gives the next message in a stub the field @after_gap. */
+/* Gives the next message the field @after_gap. */
 void petal_far_gap(struct petal_channel *channel);
 /* Notes which far file feeds a stub. If a message of another file @follows, that is a gap. */
 void petal_far_set_source(struct petal_channel *channel, uint64_t source,
 			  bool follows);
+/* Takes that note back, unless a publisher of the file has reached the stub. */
+void petal_far_forget_source(struct petal_channel *stub);
+/* Notes which stub feeds a seat. If another stub of that node has never closed, that is a gap. */
+void petal_far_set_stub(struct petal_channel *channel, uint32_t node,
+			uint64_t stub);
 /* Says whether the readers count this seat as a peer. */
 void petal_far_set_present(struct petal_channel *channel, bool is_present);
 /* Takes over what the flags of the next far record mean for the readers. */

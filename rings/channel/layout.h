@@ -178,7 +178,8 @@ struct channel_shared {
 		retained_ns; /* until when a stub stays without programs */
 	struct petal_u64
 		far_source; /* names the far file of a subscriber; 0: none yet */
-	uint8_t reserved5[16];
+	struct petal_u64 far_log; /* the last values of "far_peers" */
+	uint8_t reserved5[8];
 
 	struct petal_u64 buckets[CHANNEL_BUCKETS]; /* times in the channel */
 	struct petal_u32 patrol_next; /* the seat at which the patrol continues */
@@ -201,7 +202,9 @@ struct channel_seat {
 		origin; /* a writer: its far number less "count". A caller: next far ticket */
 	struct petal_u64
 		gap; /* 1 + "count" at the last loss of unknown size; 0: none */
-	uint8_t reserved0[16];
+	struct petal_u64
+		far_stub; /* a router's publisher: hashes of its node and its stub */
+	uint8_t reserved0[8];
 
 	/* The counters go on when the seat gets a new owner. */
 	struct petal_u64
@@ -264,6 +267,15 @@ struct channel_table {
 	struct channel_seat seats[CHANNEL_SEATS][2];
 	struct channel_cursor cursors[CHANNEL_SEATS][CHANNEL_SEATS];
 };
+
+/* The word "far_log": | six values of 9 bits, the newest last | number of changes, 10 bits | */
+#define CHANNEL_LOG_VALUES 6u
+#define CHANNEL_LOG_CHANGES 1024u
+#define CHANNEL_LOG_ADD(log, value)                 \
+	(((log) >> 10 << 9 | ((value)&511)) << 10 | \
+	 ((log) + 1) % CHANNEL_LOG_CHANGES)
+#define CHANNEL_LOG_VALUE(log, age) \
+	((uint32_t)((log) >> (10 + 9 * (age)) & 511))
 
 /* The word "taken" of a sender: a position, and the seat of a pool's member, from 1. */
 #define CHANNEL_TAKEN(pos, taker) ((pos) << 5 | (taker))

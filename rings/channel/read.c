@@ -222,11 +222,9 @@ static inline void losses_count(struct petal_channel *channel,
 		ret_message->lost = number - way->number;
 		channel_count(&channel->seat->lost, ret_message->lost);
 	}
-	if (unlikely(channel->is_far))
-		ret_message->after_gap =
-			petal_load(&way->seat->gap, PETAL_RELAXED) - 1 -
-				way->number <=
-			ret_message->lost;
+	ret_message->after_gap =
+		petal_load(&way->seat->gap, PETAL_RELAXED) - 1 - way->number <=
+		ret_message->lost;
 	way->number = number + 1;
 	way->is_counting = true;
 	way->is_lapped = false;

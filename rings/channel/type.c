@@ -340,6 +340,7 @@ static int part_merge(struct petal_channel *channel, enum part part,
 	struct petal_channel_type *stored = merged->types[part],
 				  *type = own->types[part];
 	struct channel_type_reason reason;
+	int err;
 
 	if (!type || (part == ANSWERS && channel->kind != CHANNEL_REQUESTS))
 		return 0;
@@ -350,6 +351,9 @@ static int part_merge(struct petal_channel *channel, enum part part,
 			(int)strcspn(channel->name, "@"), channel->name,
 			part == ANSWERS ? "answer " : "", stored->name,
 			reason.text);
+	err = stored ? channel_type_inherit(stored, type) : 0;
+	if (err)
+		return err;
 	if (!stored || channel_type_extends(stored, type))
 		merged->types[part] = type;
 	return fields_check(channel, part, merged->types[part],

@@ -37,6 +37,9 @@ int channel_type_copy(const struct petal_channel_type *given,
 bool channel_type_matches(const struct petal_channel_type *stored,
 			  const struct petal_channel_type *own,
 			  struct channel_type_reason *reason);
+/* Gives a matching copy the texts and bools of the stored type. Return: 0 or an error. */
+int channel_type_inherit(const struct petal_channel_type *stored,
+			 struct petal_channel_type *own);
 /* Whether a matching type says more than the stored one. */
 bool channel_type_extends(const struct petal_channel_type *stored,
 			  const struct petal_channel_type *own);

@@ -545,6 +545,29 @@ bool channel_type_matches(const struct petal_channel_type *stored,
 	       fail(reason, "its name is not '%s'", own->name);
 }
 
+static void kinds_inherit(const struct petal_channel_type *stored,
+			  const struct petal_channel_type *own)
+{
+	struct petal_channel_field *fields = owned(own->fields);
+
+	for (uint32_t i = 0; i < stored->field_count && i < own->field_count;
+	     i++) {
+		if (fields[i].type)
+			kinds_inherit(stored->fields[i].type, fields[i].type);
+		else if (stored->fields[i].kind != 'u')
+			fields[i].kind = stored->fields[i].kind;
+	}
+}
+
+int channel_type_inherit(const struct petal_channel_type *stored,
+			 struct petal_channel_type *own)
+{
+	struct channel_type_reason reason;
+
+	kinds_inherit(stored, own);
+	return own->fields ? schema_print(own, own, &reason) : 0;
+}
+
 static uint32_t texts_and_bools(const struct petal_channel_type *type)
 {
 	uint32_t count = 0;

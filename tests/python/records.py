@@ -34,6 +34,13 @@ class Records(Case):
         untyped.send(b"x")
         self.assertRaisesRegex(ValueError, "has 1 bytes", receiver.receive_record, 0)
 
+    def test_an_appended_field_changes_nothing_for_undeclared_programs(self):
+        receiver, untyped = self.open(Receiver, Sender)
+        self.open(Sender, message_type=QUOTE)
+        self.open(Sender, message_type=[("symbol", "u1", 5), ("price", "f8"), ("more", "i8")])
+        untyped.send_record(("ACME", 1.5))
+        self.assertEqual(receiver.receive_record(0).item(), (b"ACME", 1.5, 0))
+
     def test_another_type_fails_at_the_open(self):
         self.open(Sender, message_type=QUOTE)
         for other, words in (([("symbol", "S5"), ("price", "i8")], "'price' is float64 at byte 8"),
@@ -61,20 +68,43 @@ class Records(Case):
         lines = subprocess.check_output([os.environ["PETAL"], "channel", "receive", "test",
                                          "--count=2"]).splitlines()
         self.assertEqual(list(map(json.loads, lines)), [
-            {"text": '"\n\\z', "flag": True, "big": -2, "most": 2**64 - 1,
+            {"text": '"\n\\z', "flag": True, "big": -2, "most": str(2**64 - 1),
              "points": [{"x": 0.1}, {"x": "inf"}]}, {"text": "old"}])
 
         receiver, send = self.open(Receiver), [os.environ["PETAL"], "channel", "send", "test"]
-        subprocess.run([*send, json.dumps({**json.loads(lines[0]), "most": str(2**64 - 1)})],
-                       check=True)
-        sender.send_record(json.loads(lines[0]) | {"points": [(0.1,), (numpy.inf,)]})
+        subprocess.run([*send, lines[0]], check=True)
+        sender.send_record(json.loads(lines[0]) | {"most": 2**64 - 1})
         self.assertEqual(receiver.receive(0), receiver.receive(0))
         for wrong in ("text", "[]", '{"big": 32768}', '{"big": -32769}', '{"most": -1}',
                       '{"flag": 1}', '{"text": "12345"}', '{"points": [{"y": 1}]}',
-                      '{"points": [{}, {}, {}]}'):
+                      '{"points": [{}, {}, {}]}', '{"points": [{"x": 1e40}]}'):
             done = subprocess.run([*send, wrong], capture_output=True, text=True)
             self.assertEqual((done.returncode, done.stderr.count("message 1")), (1, 1), wrong)
         self.assertRaises(TimeoutError, receiver.receive, 0)
+
+    @unittest.skipUnless(os.environ.get("PETAL"), "this build has no petal")
+    def test_petal_channel_sends_what_it_has_printed(self):
+        fields = [("texts", "S3", 2), ("raw", "S2"), ("zero", "f8")]
+        sender, command = self.open(Sender, message_type=fields), [os.environ["PETAL"], "channel"]
+        for _ in range(2):
+            sender.send_record((["a", "\xe9"], b"\xff", -0.0))
+        line = subprocess.check_output([*command, "receive", "test", "--count=1"])
+        subprocess.run([*command, "send", "test"], input=line, check=True)
+        receiver = self.open(Receiver)
+        self.assertEqual(receiver.receive(0), receiver.receive(0))
+
+    def test_no_field_is_hidden_or_changed(self):
+        fields = [("size", "u1"), ("data", "S2"), ("item", [("max", "f4")]), ("all", "u8", 2)]
+        sender, receiver = self.open(Sender, Receiver, message_type=fields)
+        for wrong in ({"size": 300}, {"size": -1}, {"size": 1.7}, {"data": "abc"}, {"data": 1},
+                      {"item": (1e40,)}, {"all": [1, 2**64]}, {"other": 1}, (1,) * 5):
+            self.assertRaises(ValueError, sender.send_record, wrong)
+        sender.send_record((100, "ab", (2.5,), [1, 2**64 - 1]))
+        sender.send_record(receiver.receive_record(0))
+        got = receiver.receive_record(0)
+        self.assertEqual((got.size, got.data, got.item.max, got.all.tolist()),
+                         (100, b"ab", 2.5, [1, 2**64 - 1]))
+        self.assertIn("2.5", repr(got))
 
     def test_requests_and_answers(self):
         server = self.open(Server, message_type=QUOTE, answer_type=[("total", "f8")])

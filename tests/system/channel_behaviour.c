@@ -511,6 +511,26 @@ static void subscriber__that_is_late_gets_the_last_few_of_any_size(void **state)
 	assert_int_equal(take(subscriber, 7, 11), 0);
 }
 
+static void history__outlasts_the_ring_in_both_directions(void **state)
+{
+	const struct petal_channel_setup setup = { .history = 20 };
+	const char *far = setting == LOCAL ? "d" : "d@r";
+	struct petal_channel *publisher, *subscriber;
+
+	(void)state;
+	put(open_as(PETAL_CHANNEL_PUBLISH, setup), 0, 30, 60000);
+	subscriber = open_as(PETAL_CHANNEL_SUBSCRIBE, setup);
+	UNTIL(arrived(subscriber) >= 20);
+	assert_int_equal(take(subscriber, 10, 30), 0);
+	publisher = open_at(&writers, far, PETAL_CHANNEL_PUBLISH, setup);
+	put(publisher, 0, 30, 60000);
+	assert_ok(petal_channel_flush(publisher, WAIT_NS));
+	assert_int_equal(
+		take(open_at(&readers, "d", PETAL_CHANNEL_SUBSCRIBE, setup), 10,
+		     30),
+		0);
+}
+
 static void event_await(struct petal_channel *channel,
 			enum petal_channel_change change, uint32_t peers)
 {
@@ -537,6 +557,21 @@ static void events__show_peers_that_come_and_go(void **state)
 	event_await(publisher, PETAL_CHANNEL_JOINED, 1);
 	petal_channel_leave(subscriber, true);
 	event_await(publisher, PETAL_CHANNEL_LEFT, 0);
+}
+
+static void events__show_a_restart_between_two_calls(void **state)
+{
+	struct petal_channel *publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN);
+	struct petal_channel *subscriber =
+		open_as(PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+
+	(void)state;
+	event_await(subscriber, PETAL_CHANNEL_JOINED, 1);
+	petal_channel_leave(publisher, true);
+	put(open_as(PETAL_CHANNEL_PUBLISH, PLAIN), 0, 1, 4);
+	take(subscriber, 0, 1);
+	event_await(subscriber, PETAL_CHANNEL_LEFT, 0);
+	event_await(subscriber, PETAL_CHANNEL_JOINED, 1);
 }
 
 static void events__show_each_sender_to_its_receiver(void **state)
@@ -697,6 +732,45 @@ static void subscriber__learns_of_a_gap_before_its_first_link(void **state)
 	put(publisher, 1, 1000, 1000);
 	start(&writers);
 	take_after_gap(subscriber, 1000);
+}
+
+static void subscriber__learns_of_a_reboot_in_both_directions(void **state)
+{
+	struct petal_channel *far = open_as(PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	struct petal_channel *near =
+		open_at(&readers, "d", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	struct petal_channel *publisher = NULL;
+
+	(void)state;
+	UNTIL(petal_load(&channel_shared(far)->far_source, PETAL_RELAXED));
+	for (uint32_t i = 0; i < 5; i++) {
+		petal_channel_leave(publisher, true);
+		publisher =
+			open_at(&writers, "d@r", PETAL_CHANNEL_PUBLISH, PLAIN);
+		put(publisher, i, i + 1, 4);
+		take(near, i, i + 1);
+	}
+	stop(&writers);
+	boot(&writers);
+	start(&writers);
+	put(open_as(PETAL_CHANNEL_PUBLISH, PLAIN), 0, 2, 4);
+	put(open_at(&writers, "d@r", PETAL_CHANNEL_PUBLISH, PLAIN), 0, 2, 4);
+	take_after_gap(far, 2);
+	take_after_gap(near, 2);
+}
+
+static void history__counts_from_an_open_without_a_link(void **state)
+{
+	struct petal_channel *publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN),
+			     *subscriber;
+
+	(void)state;
+	put(publisher, 0, 20, 4);
+	stop(&writers);
+	subscriber = open_as(PETAL_CHANNEL_SUBSCRIBE, SETUP(.history = 3));
+	put(publisher, 20, 25, 4);
+	start(&writers);
+	assert_int_equal(take(subscriber, 17, 25), 0);
 }
 
 static void all__learns_of_a_gap_before_the_first_contact(void **state)
@@ -878,6 +952,8 @@ int main(int argc, char **argv)
 		TEST(subscriber__of_the_newest_skips_and_counts_the_rest),
 		TEST(subscriber__that_is_late_gets_the_last_few_of_any_size),
 		TEST(events__show_peers_that_come_and_go),
+		TEST(history__outlasts_the_ring_in_both_directions),
+		TEST(events__show_a_restart_between_two_calls),
 		TEST(events__show_each_sender_to_its_receiver),
 		TEST(type__refuses_a_changed_field_and_allows_an_appended_one),
 		TEST(type__of_a_queue_holds_for_the_later_program),
@@ -894,6 +970,8 @@ int main(int argc, char **argv)
 		TEST(subscriber__learns_of_a_gap_before_its_first_link),
 		TEST(all__learns_of_a_gap_before_the_first_contact),
 		TEST(all__learns_of_a_gap_when_a_publishing_host_reboots),
+		TEST(subscriber__learns_of_a_reboot_in_both_directions),
+		TEST(history__counts_from_an_open_without_a_link),
 		TEST(open__waits_for_a_node_that_starts_later),
 	};
 	int failed = 0;

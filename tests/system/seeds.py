@@ -97,7 +97,13 @@ def new_address():
     start("f", "--listen 10.0.0.1:7702 --seed 10.0.1.1:7701")
     has_neighbours("e", "f")
     passes("f", "e")
+    channel("moved", "subscribe --folder e moved@*")
+    until(lambda: run("channel publish --folder f moved@* before") and
+          "before" in pathlib.Path("moved.log").read_text(encoding="utf-8"), "a first broadcast")
     subprocess.run("ip addr del 10.0.1.1/32 dev lo", shell=True, check=True)
+    petal("channel publish --folder f moved@* meanwhile")
+    log_has("moved", "meanwhile")
+    running["moved"].kill()
     until(lambda: network("e")["address"] == "10.0.0.1:7701", "the new address")
     passes("f", "e")
 

@@ -83,6 +83,7 @@ int petal_overlay_open(const struct petal_overlay_options *options,
 	if (o == NULL)
 		return -ENOMEM;
 	o->options = with;
+	o->tree.self = with.self;
 	o->id = overlay_id(&with.self);
 	o->random = petal_mix(with.seed) + o->id;
 	o->wake_ns = o->tree.announce_ns = o->tree.graft_ns = PETAL_CLOCK_NEVER;
@@ -97,6 +98,16 @@ void petal_overlay_close(struct petal_overlay *o)
 	overlay_tree_fini(o);
 	free(o->links);
 	free(o);
+}
+
+void petal_overlay_inherit(struct petal_overlay *o,
+			   struct petal_overlay *earlier)
+{
+	o->tree = earlier->tree;
+	o->tree.is_inherited = true;
+	o->counters = earlier->counters;
+	earlier->tree = (struct overlay_tree){ 0 };
+	petal_overlay_close(earlier);
 }
 
 static int hear(struct petal_overlay *o, struct petal_overlay_event event)
@@ -139,7 +150,8 @@ static int run(struct petal_overlay *o, const struct petal_overlay_event *event)
 		o->wake_ns = PETAL_CLOCK_NEVER;
 		break;
 	case PETAL_OVERLAY_START:
-		o->tree.since_ns = o->now_ns;
+		if (!o->tree.is_inherited)
+			o->tree.since_ns = o->now_ns;
 		break;
 	case PETAL_OVERLAY_NEIGHBOURS:
 		o->options.neighbours = (uint32_t)event->number;

@@ -79,6 +79,8 @@ struct overlay_set {
 };
 
 struct overlay_tree {
+	struct petal_overlay_peer self; /* the origin of this node's broadcasts */
+	bool is_inherited;
 	struct overlay_origin *origins; /* the most recently used comes first */
 	struct overlay_kept *oldest, *newest;
 	uint32_t origin_count;

@@ -87,7 +87,7 @@ static struct overlay_origin *meet(struct petal_overlay *o,
 	if (t->origin_count == ORIGINS_MAX) {
 		struct overlay_origin **at = &t->origins;
 
-		find(t, origin_id(&o->options.self));
+		find(t, origin_id(&o->tree.self));
 		while ((*at)->older != NULL)
 			at = &(*at)->older;
 		if ((*at)->news_ns >= t->since_ns)
@@ -247,7 +247,7 @@ static int take(struct petal_overlay *o, struct overlay_origin *origin,
 int overlay_tree_broadcast(struct petal_overlay *o, const void *bytes,
 			   size_t length)
 {
-	const struct overlay_mark mark = { .origin = o->options.self };
+	const struct overlay_mark mark = { .origin = o->tree.self };
 	struct overlay_origin *origin = meet(o, &mark);
 
 	return origin != NULL
@@ -378,7 +378,7 @@ static int hear_mark(struct petal_overlay *o, uint8_t type,
 		     const struct overlay_mark *mark,
 		     struct overlay_reader rest)
 {
-	bool is_own = origin_id(&mark->origin) == origin_id(&o->options.self);
+	bool is_own = origin_id(&mark->origin) == origin_id(&o->tree.self);
 	bool is_news = !is_own &&
 		       (type == OVERLAY_PAYLOAD || type == OVERLAY_HAVE);
 	struct overlay_origin *origin =

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import ast
 import functools
-from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -60,6 +59,7 @@ def declared(given: Type | DTypeLike) -> Raw | None:
 def _dtype(raw: Raw | None, length: int | None = None) -> Any:
     """The fields within `length` bytes: a writer may have an earlier version of the struct."""
     import numpy
+    from ._record import Record
     if raw is None:
         raise ValueError("the channel has no type, expected a program that declares one")
     whole = Type(*raw).dtype
@@ -70,7 +70,7 @@ def _dtype(raw: Raw | None, length: int | None = None) -> Any:
         raise ValueError(f"the message has {length} bytes, expected {whole.itemsize} "
                          f"for the type '{raw[0]}'")
     layout = dict(zip(("names", "formats", "offsets"), zip(*fields)), itemsize=size)
-    return numpy.dtype((numpy.record, layout))
+    return numpy.dtype((Record, layout))
 
 
 def record_over(buffer: Any, raw: Raw | None) -> Any:
@@ -80,12 +80,7 @@ def record_over(buffer: Any, raw: Raw | None) -> Any:
 
 def record_bytes(values: Any, raw: Raw | None) -> bytes:
     import numpy
+    from ._record import fill
     record = numpy.zeros((), _dtype(raw))
-    if isinstance(values, numpy.void) and values.dtype.names:
-        values = {name: values[name] for name in values.dtype.names}
-    if isinstance(values, Mapping):
-        for name, value in values.items():
-            record[name] = value
-    else:
-        record[()] = tuple(values)
+    fill(record, values)
     return record.tobytes()

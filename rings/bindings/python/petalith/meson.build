@@ -7,6 +7,7 @@ python_sources = [
   '_look.py',
   '_queues.pyi',
   '_queuing.py',
+  '_record.py',
   '_roles.py',
   '_skipped.py',
   '_threads.py',

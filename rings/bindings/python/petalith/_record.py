@@ -1,0 +1,64 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Records whose values neither hide nor change. Only programs that use records import numpy."""
+
+from __future__ import annotations
+
+import operator
+from collections.abc import Mapping
+from typing import Any
+
+import numpy
+
+
+class Record(numpy.record):
+    """A field such as `size` or `flags` goes before numpy's attribute. Only `dtype` does not."""
+
+    def __getattribute__(self, name: str) -> Any:
+        if name != "dtype" and name in object.__getattribute__(self, "dtype").fields:
+            return self[name]
+        return super().__getattribute__(name)
+
+
+def _fits(kind: Any, value: Any) -> bool:
+    given = numpy.asarray(value)
+    if kind.kind == "S":
+        return given.dtype.kind == "S" and bool((given.astype(kind) == given).all())
+    if kind.kind == "f":
+        with numpy.errstate(over="ignore"):
+            return bool((numpy.isinf(given.astype(kind)) == numpy.isinf(given.astype(float))).all())
+    if kind.kind == "V" or given.dtype == kind:
+        return True
+    limits = (0, 1) if kind.kind == "b" else (numpy.iinfo(kind).min, numpy.iinfo(kind).max)
+    # A list with integers from 2^63 would become an array of floats.
+    numbers = ([int(given.min()), int(given.max())] if given.dtype.kind in "biu"
+               else map(operator.index, numpy.asarray(value, object).flat))
+    try:
+        return all(limits[0] <= number <= limits[1] for number in numbers)
+    except TypeError:
+        return False
+
+
+def fill(target: Any, value: Any, name: str = "") -> None:
+    """Assigns to an array, but refuses what numpy would silently cut, wrap or round down."""
+    kind = target.dtype
+    if not kind.names:
+        if kind.kind == "S" and numpy.asarray(value).dtype.kind == "U":
+            value = numpy.char.encode(value, "utf-8")
+        if not _fits(kind, value):
+            raise ValueError(f"the field '{name}' gets {value!r:.60}, expected a value of {kind}")
+        target[...] = value
+        return
+    if isinstance(value, (numpy.void, numpy.ndarray)) and value.dtype.names:
+        value = {field: value[field] for field in value.dtype.names}
+    if not isinstance(value, Mapping):
+        places, items = range(len(target)) if target.ndim else kind.names, list(value)
+        # Another writer may have appended fields to the outermost struct.
+        if len(items) > len(places) or (name and len(items) < len(places)):
+            raise ValueError(f"'{name or 'record'}' gets {len(items)} values, "
+                             f"expected {len(places)}")
+        value = dict(zip(places, items))
+    for place, item in value.items():
+        if isinstance(place, str):
+            fill(target[place], item, place)
+        else:
+            fill(target[place, ...], item, name)
