@@ -31,7 +31,8 @@ static void note(struct cli_script *script,
 			"an unknown number of messages may be lost before message %" PRIu64
 			", because their host has restarted or was cut off",
 			script->done + 1);
-	losses->has_gap |= message->after_gap;
+	/* A script may start before the other host does. */
+	losses->has_gap |= message->after_gap && script->done > 0;
 	losses->count += message->lost;
 	/* A line for each gap would make this subscriber slower still. */
 	if (message->lost == 0 ||

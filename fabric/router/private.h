@@ -609,6 +609,8 @@ void forward_ask(struct router_link *link, const char *node);
 void forward_join(struct router_link *link, const struct petal_frame *hello);
 void topic_add(struct petal_router *router, const char *file,
 	       const struct petal_far_name *name);
+/* A hash of the node's name and of this boot of its host. */
+uint32_t router_host_mark(const struct petal_router *router);
 /* As mirrors_patrol(). */
 uint32_t topics_patrol(struct petal_router *router);
 /* Leaves the stub @file, or with NULL each stub, if nobody needs it. */

@@ -410,6 +410,8 @@ static void records_open(struct router_mirror *mirror)
 					      NULL, 0)
 			: mirror_channel_open(mirror, PETAL_CHANNEL_SUBSCRIBE,
 					      &setup, mirror->key);
+	if (source->channel && !mirror->is_near)
+		petal_far_set_boot(source->channel, mirror->options.boot);
 }
 
 static bool records_pump(struct router_mirror *mirror)
@@ -485,9 +487,14 @@ static void records_tick(struct router_mirror *mirror)
 	struct sink *sink = mirror->end;
 
 	if (is_source(mirror)) {
-		mirror_channel_tick(mirror,
-				    ((struct source *)mirror->end)->channel);
-		((struct source *)mirror->end)->has_news = true;
+		struct source *source = mirror->end;
+
+		/* The link of an earlier boot may have ended only now. */
+		if (!mirror->is_near)
+			petal_far_set_boot(source->channel,
+					   mirror->options.boot);
+		mirror_channel_tick(mirror, source->channel);
+		source->has_news = true;
 		return;
 	}
 	if (!bytes_used(&mirror->held))

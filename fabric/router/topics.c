@@ -173,6 +173,7 @@ static bool has_gap(const struct topic *topic, const struct head *head,
 	if (petal_far_has_stream(topic->seat, head->stream, UINT64_MAX))
 		return false;
 	return petal_far_has_stream(topic->seat, head->stream, NODE_BITS) ||
+	       (first && petal_far_streams_are_late(topic->seat)) ||
 	       (first && head->quiet &&
 		age_ns - head->age_ns + quiet_ns <
 			petal_far_streams_age_ns(topic->seat));
@@ -183,7 +184,9 @@ static void subscriber_give(struct petal_router *router, struct topic *topic,
 			    const uint8_t *end)
 {
 	bool has_type = is_accepted(topic, head->type);
-	uint64_t open_ns = petal_far_age_ns(topic->watch);
+	uint64_t open_ns = petal_far_streams_are_late(topic->seat)
+				   ? petal_far_streams_age_ns(topic->seat)
+				   : petal_far_age_ns(topic->watch);
 	uint64_t age_ns = stream_age_ns(router->network, head);
 	/* A subscriber is owed all of a stream that is younger than itself. */
 	uint64_t next = age_ns > open_ns ? head->number : 0;
@@ -286,7 +289,7 @@ static bool is_crowded(struct petal_router *router, const char *name)
 }
 
 /* A file that a reboot has cut back, or a copy on another host, must continue no stream. */
-static uint32_t host_mark(const struct petal_router *router)
+uint32_t router_host_mark(const struct petal_router *router)
 {
 	char boot[64] = "";
 
@@ -308,7 +311,7 @@ static void origin_find(struct petal_router *router, struct topic *topic)
 {
 	struct router_network *network = router->network;
 	struct origin stored, *origin = &topic->origin;
-	uint32_t mark = host_mark(router);
+	uint32_t mark = router_host_mark(router);
 
 	if (network->origins_fd < 0)
 		network->origins_fd = router_file_open(router, ORIGINS_FILE);

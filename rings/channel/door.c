@@ -174,7 +174,7 @@ static void unlinked_wait(struct petal_channel *channel)
 	channel_wait_end(channel, &wait);
 }
 
-int channel_far_greet(struct petal_channel *channel)
+static int verdict_await(struct petal_channel *channel)
 {
 	uint32_t asked = petal_add(&channel_shared(channel)->far_asked, 1,
 				   PETAL_RELEASE(SEATED)) +
@@ -213,6 +213,19 @@ int channel_far_greet(struct petal_channel *channel)
 	err = reported_err(channel);
 	/* A link may break right after a good verdict. */
 	return err && err != -ENOLINK ? refuse_reported(channel, err) : 0;
+}
+
+int channel_far_greet(struct petal_channel *channel)
+{
+	int err = verdict_await(channel);
+	uint64_t none = 0;
+
+	/* Until the link is up, a publisher may come and go without a trace. */
+	if (!err && channel->mode == CHANNEL_SUBSCRIBER &&
+	    (reported_err(channel) || !is_answered(channel, 1)))
+		petal_cas(&channel_shared(channel)->far_source, &none,
+			  CHANNEL_UNLINKED, PETAL_RELAXED);
+	return err;
 }
 
 void channel_far_explain(struct petal_channel *channel, int err)

@@ -656,9 +656,46 @@ void petal_far_set_source(struct petal_channel *channel, uint64_t source,
 
 void petal_far_forget_source(struct petal_channel *stub)
 {
-	if (channel_set_is_empty(&channel_shared(stub)->made[CHANNEL_WRITERS]))
-		petal_store(&channel_shared(stub)->far_source, 0,
-			    PETAL_RELAXED);
+	struct channel_shared *shared = channel_shared(stub);
+
+	if (channel_set_is_empty(&shared->made[CHANNEL_WRITERS]) &&
+	    petal_load(&shared->far_source, PETAL_RELAXED) != CHANNEL_UNLINKED)
+		petal_store(&shared->far_source, 0, PETAL_RELAXED);
+}
+
+bool petal_far_is_older(const struct petal_channel *channel, uint64_t age_ns)
+{
+	uint64_t born_ns =
+		petal_load(&channel_shared(channel)->born_ns, PETAL_RELAXED);
+
+	return born_ns && shared_now_ns(channel) - born_ns >= age_ns;
+}
+
+void petal_far_set_only_source(struct petal_channel *stub, uint64_t source)
+{
+	uint64_t unlinked = CHANNEL_UNLINKED;
+
+	petal_far_set_source(stub, source, false);
+	petal_cas(&channel_shared(stub)->far_source, &unlinked, source,
+		  PETAL_RELAXED);
+}
+
+void petal_far_set_boot(struct petal_channel *channel, uint64_t boot)
+{
+	uint64_t sitting = petal_load(&channel->seat->sitting, PETAL_RELAXED);
+
+	if (petal_load(&channel->seat->far_stub, PETAL_RELAXED) != boot)
+		petal_store(&channel->seat->far_stub, boot, PETAL_RELAXED);
+	channel_set_for_each (
+		i, &channel_shared(channel)->present[CHANNEL_READERS]) {
+		struct channel_seat *seat =
+			channel_seat(channel, CHANNEL_READERS, i);
+		uint64_t other = petal_load(&seat->far_stub, PETAL_RELAXED);
+
+		if (other != boot && other >> 32 == boot >> 32 &&
+		    petal_load(&seat->sitting, PETAL_RELAXED) < sitting)
+			petal_store(&seat->kept_ns, 0, PETAL_RELAXED);
+	}
 }
 
 void petal_far_set_stub(struct petal_channel *channel, uint32_t node,
@@ -728,7 +765,8 @@ struct streams {
 	/* 1 + the index of the stream whose number is petal_far_expected(); 0: none. */
 	struct petal_u64 current;
 	struct petal_u64 opened_ns;
-	uint8_t reserved[8];
+	struct petal_u64
+		untracked; /* the messages that a router of 0.3.0 had delivered by then */
 	struct {
 		struct petal_u64 key, number;
 	} at[STREAMS_MAX];
@@ -750,9 +788,12 @@ int petal_far_streams_open(struct petal_channel *channel)
 
 	if (err)
 		return err;
-	if (!petal_load(&streams_of(channel)->opened_ns, PETAL_RELAXED))
+	if (!petal_load(&streams_of(channel)->opened_ns, PETAL_RELAXED)) {
+		petal_store(&streams_of(channel)->untracked, channel->count,
+			    PETAL_RELAXED);
 		petal_store(&streams_of(channel)->opened_ns,
-			    shared_now_ns(channel), PETAL_RELAXED);
+			    shared_now_ns(channel), PETAL_RELEASE(FILL));
+	}
 	/* The last router may have died within a batch. */
 	petal_far_stream_end(channel);
 	return 0;
@@ -762,6 +803,11 @@ uint64_t petal_far_streams_age_ns(const struct petal_channel *channel)
 {
 	return shared_now_ns(channel) -
 	       petal_load(&streams_of(channel)->opened_ns, PETAL_RELAXED);
+}
+
+bool petal_far_streams_are_late(const struct petal_channel *channel)
+{
+	return petal_load(&streams_of(channel)->untracked, PETAL_RELAXED);
 }
 
 bool petal_far_has_stream(const struct petal_channel *channel, uint64_t key,

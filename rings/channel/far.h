@@ -144,6 +144,7 @@ struct petal_far_options {
 	uint32_t history;
 	uint32_t memory_flags;
 	uint64_t nodes;
+	uint64_t boot; /* hashes of the node, and of its boot; 0: not known */
 };
 
 void petal_far_get_options(const struct petal_channel *stub,
@@ -211,6 +212,11 @@ void petal_far_set_source(struct petal_channel *channel, uint64_t source,
 			  bool follows);
 /* Takes that note back, unless a publisher of the file has reached the stub. */
 void petal_far_forget_source(struct petal_channel *stub);
+/* A far file that is older than a subscriber's open is the only one that it can have had. */
+bool petal_far_is_older(const struct petal_channel *channel, uint64_t age_ns);
+void petal_far_set_only_source(struct petal_channel *stub, uint64_t source);
+/* Notes a subscriber's option @boot, and stops keeping the seats of that host's earlier boots. */
+void petal_far_set_boot(struct petal_channel *channel, uint64_t boot);
 /* Notes which stub feeds a seat. If another stub of that node has never closed, that is a gap. */
 void petal_far_set_stub(struct petal_channel *channel, uint32_t node,
 			uint64_t stub);
@@ -230,6 +236,8 @@ int petal_far_streams_open(struct petal_channel *channel);
 uint64_t petal_far_stream_begin(struct petal_channel *channel, uint64_t key,
 				uint64_t first);
 void petal_far_stream_end(struct petal_channel *channel);
+/* Whether the subscriber has had messages before the table, from a router of 0.3.0. */
+bool petal_far_streams_are_late(const struct petal_channel *channel);
 /* Whether the table has a stream whose key equals @key in the bits of @mask. */
 bool petal_far_has_stream(const struct petal_channel *channel, uint64_t key,
 			  uint64_t mask);

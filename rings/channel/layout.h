@@ -203,7 +203,7 @@ struct channel_seat {
 	struct petal_u64
 		gap; /* 1 + "count" at the last loss of unknown size; 0: none */
 	struct petal_u64
-		far_stub; /* a router's publisher: hashes of its node and its stub */
+		far_stub; /* a router: hashes of the far node, and its stub or boot */
 	uint8_t reserved0[8];
 
 	/* The counters go on when the seat gets a new owner. */
@@ -267,6 +267,9 @@ struct channel_table {
 	struct channel_seat seats[CHANNEL_SEATS][2];
 	struct channel_cursor cursors[CHANNEL_SEATS][CHANNEL_SEATS];
 };
+
+/* The word "far_source" after an open without a link. The name of a far file is odd. */
+#define CHANNEL_UNLINKED UINT64_C(2)
 
 /* The word "far_log": | six values of 9 bits, the newest last | number of changes, 10 bits | */
 #define CHANNEL_LOG_VALUES 6u

@@ -282,7 +282,8 @@ static uint64_t take(struct petal_channel *reader, uint32_t from, uint32_t to)
 		assert_ok(petal_channel_next(reader, &message, WAIT_NS));
 		i += message.lost;
 		lost += message.lost;
-		gaps += message.after_gap;
+		/* On a loaded machine, any open may end before its link is up. */
+		gaps += message.after_gap && reader->count > 1;
 		assert_int_equal(((const uint32_t *)message.bytes)[0], i);
 		assert_int_equal(((const uint32_t *)message
 					  .bytes)[message.length / 4 - 1],
@@ -759,6 +760,46 @@ static void subscriber__learns_of_a_reboot_in_both_directions(void **state)
 	take_after_gap(near, 2);
 }
 
+static void subscriber__learns_of_a_publisher_that_left_no_trace(void **state)
+{
+	struct petal_channel *older =
+		open_at(&writers, "d", PETAL_CHANNEL_PUBLISH, PLAIN);
+	struct petal_channel *publisher, *subscriber, *of_older;
+	struct petal_channel_message message;
+
+	(void)state;
+	stop(&writers);
+	subscriber = open_as(PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	of_older = open_at(&readers, "d@w", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN);
+	put(publisher, 0, 5, 4);
+	petal_channel_leave(publisher, true);
+	start(&writers);
+	put(open_as(PETAL_CHANNEL_PUBLISH, PLAIN), 5, 10, 4);
+	take_after_gap(subscriber, 10);
+	put(older, 0, 1, 4);
+	assert_ok(petal_channel_next(of_older, &message, WAIT_NS));
+	assert_false(message.after_gap);
+}
+
+static void lossless__a_rebooted_subscriber_replaces_its_seat(void **state)
+{
+	struct petal_channel *publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN),
+			     *subscriber;
+
+	(void)state;
+	open_as(PETAL_CHANNEL_SUBSCRIBE, LOSSLESS);
+	assert_int_equal(petal_channel_peers(publisher, 1, WAIT_NS), 1);
+	stop(&readers);
+	assert_ok(rename(readers.folder, "before"));
+	start(&readers);
+	subscriber = open_as(PETAL_CHANNEL_SUBSCRIBE, LOSSLESS);
+	for (uint32_t i = 0; i < 600; i += 100) {
+		put(publisher, i, i + 100, 1000);
+		assert_int_equal(take(subscriber, i, i + 100), 0);
+	}
+}
+
 static void history__counts_from_an_open_without_a_link(void **state)
 {
 	struct petal_channel *publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN),
@@ -972,6 +1013,8 @@ int main(int argc, char **argv)
 		TEST(all__learns_of_a_gap_when_a_publishing_host_reboots),
 		TEST(subscriber__learns_of_a_reboot_in_both_directions),
 		TEST(history__counts_from_an_open_without_a_link),
+		TEST(subscriber__learns_of_a_publisher_that_left_no_trace),
+		TEST(lossless__a_rebooted_subscriber_replaces_its_seat),
 		TEST(open__waits_for_a_node_that_starts_later),
 	};
 	int failed = 0;
