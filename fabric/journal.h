@@ -436,6 +436,21 @@ int petal_journal_replay(struct petal_journal *journal,
 			 petal_journal_visit visit, void *arg);
 
 /**
+ * petal_journal_read() - read the durable batches of one ring from a journal that is in use
+ * @after_pos: batches that end at or before this position are skipped
+ * @visit: as for petal_journal_replay(). It must not call the journal
+ *
+ * @visit may get trimmed batches, but none from before a petal_journal_detach(). The call blocks
+ * while it reads. To read in steps, return a positive value from @visit, and call again with a
+ * later @after_pos. A failure does not affect appends. Since 0.4.0.
+ *
+ * Return: 0; -PETAL_ECORRUPT if a batch cannot be read; -ENOMEM; or the result of @visit.
+ */
+int petal_journal_read(struct petal_journal *journal, uint64_t ring,
+		       uint64_t after_pos, petal_journal_visit visit,
+		       void *arg);
+
+/**
  * petal_journal_damage() - find out which durable batch the replay could not read
  *
  * Return: 0, or -ENODATA when the replay found no damage.

@@ -182,6 +182,7 @@ const struct replica_world daemon_world = {
 	},
 	.journal = {
 		.replay = petal_journal_replay,
+		.read = petal_journal_read,
 		.dropped = petal_journal_dropped,
 		.attach = petal_journal_attach,
 		.attach_sparse = petal_journal_attach_sparse,

@@ -338,6 +338,9 @@ static void range_from_header(const struct journal_header *header,
 static int damage_found(struct petal_journal *journal, uint64_t sequence,
 			uint64_t offset, const struct journal_header *header)
 {
+	/* A journal in use still takes batches, which may replace the damaged one. */
+	if (journal->ready)
+		return -PETAL_ECORRUPT;
 	journal->damaged = true;
 	journal->damage = (struct petal_journal_damage){
 		.sequence = sequence,
@@ -653,7 +656,7 @@ static int batch_visit(struct replay *replay, const struct journal_entry *entry,
 	if (err)
 		return err;
 	range_from_header(&header, &range);
-	journal->stats.replayed_batches++;
+	journal->stats.replayed_batches += !journal->ready;
 	return visit(arg, &range, bytes);
 }
 
@@ -844,6 +847,25 @@ int petal_journal_replay(struct petal_journal *journal,
 	journal->ready = !err;
 	if (!err)
 		petal_journal_trail_begin(journal);
+	return err;
+}
+
+int petal_journal_read(struct petal_journal *journal, uint64_t ring,
+		       uint64_t after_pos, petal_journal_visit visit, void *arg)
+{
+	struct replay *replay = replay_alloc(journal);
+	int err = replay && replay->bytes && replay->bounce ? 0 : -ENOMEM;
+
+	for (uint64_t i = journal->first; !err && i < journal->durable; i++) {
+		const struct journal_entry *entry =
+			journal_entry_at(journal, i);
+
+		if (entry->ring != RING_NONE && entry->to_pos > after_pos &&
+		    journal->rings[entry->ring].id == ring &&
+		    entry->sequence >= journal->rings[entry->ring].freed_below)
+			err = batch_visit(replay, entry, visit, arg);
+	}
+	replay_free(replay);
 	return err;
 }
 

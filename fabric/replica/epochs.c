@@ -165,6 +165,8 @@ static void close_ring(struct daemon_ring *ring)
 	 */
 	if (ring->moved_fd >= 0)
 		d->world.programs.close(d, ring->moved_fd);
+	daemon_restore_cancel(ring);
+	daemon_restore_free_record(ring);
 	ring->used = false;
 	daemon_awake_skip(ring, NULL);
 	while (d->slots_end > 0 && !d->rings[d->slots_end - 1].used)
@@ -185,6 +187,17 @@ bool daemon_epochs_is_read(const struct daemon_ring *ring)
 	return ring->journaling && journal_is_busy(ring);
 }
 
+static void end_journaling(const struct daemon_ring *ring)
+{
+	struct replica *d = ring->daemon;
+
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		if (d->rings[i].used &&
+		    d->rings[i].config.id == ring->config.id)
+			d->rings[i].journaling = false;
+	}
+}
+
 void daemon_epochs_attach_journal(struct daemon_ring *ring)
 {
 	struct replica *d = ring->daemon;
@@ -192,11 +205,7 @@ void daemon_epochs_attach_journal(struct daemon_ring *ring)
 	if (ring->journaling || (journal_is_busy(ring) && !d->hang.is_hung) ||
 	    daemon_disks_move(ring) < 0)
 		return;
-	for (unsigned i = 0; i < d->slots_end; i++) {
-		if (d->rings[i].used &&
-		    d->rings[i].config.id == ring->config.id)
-			d->rings[i].journaling = false;
-	}
+	end_journaling(ring);
 	ring->journaling = true;
 }
 
@@ -581,6 +590,59 @@ static void recall_lost(struct daemon_ring *lost)
 	lost->unread = recall(lost) < 0;
 	if (lost->unread)
 		d->reopen_ns = d->now_ns + REOPEN_NS;
+}
+
+bool daemon_epochs_has_disk_log(const struct daemon_ring *ring)
+{
+	return is_disk_named(ring) &&
+	       daemon_restore_has_log(ring->daemon, ring->config.id);
+}
+
+/* The run goes on from the recalled log, so no other slot may write to it any more. */
+static int recall_again(struct daemon_ring *ring)
+{
+	if (!daemon_disks_retire(ring->daemon, ring->config.id))
+		return -EBUSY;
+	end_journaling(ring);
+	return recall(ring);
+}
+
+/*
+ * I10: older epochs name this node's memory. The promise keeps the disk's log out of them, even
+ * after a restart with a registry that is behind.
+ */
+static bool promise_epoch(const struct daemon_ring *ring)
+{
+	struct replica *d = ring->daemon;
+
+	return petal_promise_raise(&d->promise, ring->config.id,
+				   ring->config.epoch) >= 0 &&
+	       petal_promise_try(&d->promise) >= 0;
+}
+
+int daemon_epochs_reread(struct daemon_ring *ring)
+{
+	const struct daemon_ring *journaled = daemon_slots_journaled(ring);
+	struct replica *d = ring->daemon;
+	struct daemon_ring *useless = ring->older;
+	int err = 0;
+
+	if (d->hang.is_hung ||
+	    (journaled != NULL && journal_is_busy(journaled)) ||
+	    !promise_epoch(ring))
+		return -EBUSY;
+	ring->older = NULL;
+	if (daemon_epochs_has_disk_log(ring))
+		err = daemon_restore_again(ring, recall_again);
+	/* Without any older log, this member would answer that it has no record. */
+	if (err < 0) {
+		ring->older = useless;
+		return err;
+	}
+	ring->unread = false;
+	if (useless != NULL)
+		begin_closing(useless);
+	return 0;
 }
 
 /*

@@ -58,6 +58,15 @@ void daemon_epochs_fence(struct daemon_ring *ring, uint32_t heir);
  * does not fit into the ring's size; or another failure.
  */
 int daemon_epochs_inherit(struct daemon_ring *ring);
+/* Whether the journal has a log of the ring that would have a vote after a restart. */
+bool daemon_epochs_has_disk_log(const struct daemon_ring *ring);
+/*
+ * Replaces the older log, which may not speak, by the journal's. The registry must not name this
+ * node's memory, and @ring must have no record.
+ *
+ * Return: 0; -EINPROGRESS or -EBUSY: call it again soon; or a failure that may pass.
+ */
+int daemon_epochs_reread(struct daemon_ring *ring);
 /* Closes the older slot that has spoken for this ring, if there is one. */
 void daemon_epochs_drop_older(struct daemon_ring *ring);
 /* Whether a batch in flight is read from this slot's memory. */

@@ -44,6 +44,7 @@
 #define CALL_NS PETAL_MS(100)
 #define SELDOM_NS PETAL_S(1) /* the same with many rings */
 #define REMIND_NS PETAL_MS(300)
+#define READ_NS PETAL_US(100) /* between steps through the journal */
 #define LOST_SAID_NS PETAL_S(2)
 #define RETRY_NS PETAL_S(1) /* for an heir without memory for the ring */
 #define OWN_NS PETAL_S(1)   /* an heir waits so long for its own promise */
@@ -562,7 +563,7 @@ static void tell_fence(struct replica *d, struct daemon_ring *ring)
 
 		/*
 		 * A member without a log is asked again, because it may have
-		 * one after a restart.
+		 * one after it has read its journal.
 		 */
 		if (f->members[i].answered && !f->members[i].mute)
 			continue;
@@ -1022,6 +1023,9 @@ void daemon_failover_step(struct replica *d)
 	DAEMON_EACH_AWAKE (d, i) {
 		struct daemon_ring *ring = &d->rings[i];
 
+		if (daemon_slots_is_current(ring))
+			daemon_recover_step(d, ring);
+		/* A proposal may have begun the next epoch at once. */
 		if (!daemon_slots_is_current(ring))
 			continue;
 		if (ring->role == DAEMON_BACKUP || ring->role == DAEMON_LOST)
@@ -1060,6 +1064,8 @@ uint64_t daemon_failover_next_ns(const struct replica *d)
 
 		if (!daemon_slots_is_current(ring))
 			continue;
+		if (ring->reread.key != 0 && d->now_ns + READ_NS < next_ns)
+			next_ns = d->now_ns + READ_NS;
 		if (has_to_tell(d, ring) && ring->tell_ns < next_ns)
 			next_ns = ring->tell_ns;
 		if (ring->role != DAEMON_PRIMARY || ring->primary.deposed)

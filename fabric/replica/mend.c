@@ -4,7 +4,8 @@
  * asks the other members for each such record, part by part, whether they have
  * a vote or not. The parts are written over the damage, and checksums show
  * whether the record is right: see fabric/protocol/mend.h. Then the heir
- * becomes the primary.
+ * becomes the primary. A member whose memory lacks the record looks in its
+ * journal, and so does the heir if nobody else has it.
  *
  * Failures:
  * - An answer is lost. After a while the heir asks another member.
@@ -12,21 +13,26 @@
  *   it, it was never acknowledged, and the better one of these logs goes on.
  *   Otherwise the ring stays closed, and a log line names the record. Each
  *   member that comes back is asked for it.
+ * - All three are up, and the record has reached no disk. The heir's memory then
+ *   counts as lost, as after a power cut.
  */
 #include "fabric/replica/mend.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <stddef.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/space.h"
 #include "shm/clock.h"
 
 #define ASK_NS PETAL_MS(20)
+#define SEARCH_NS PETAL_S(1) /* between searches for a missing record */
 
 static uint64_t trim_of(const struct daemon_ring *speaker)
 {
@@ -45,6 +51,99 @@ static struct daemon_ring *holder_of(struct daemon_ring *ring)
 	if (holder == NULL && ring->role == DAEMON_BACKUP)
 		holder = ring;
 	return holder;
+}
+
+/* Returns false if the record at part->pos has no such part. */
+static bool fill(struct daemon_part *part, const uint8_t *record)
+{
+	uint64_t extent = part->of.want.end_pos - part->pos;
+
+	if (part->of.offset >= extent)
+		return false;
+	part->length = extent - part->of.offset < DAEMON_PART_BYTES
+			       ? (uint32_t)(extent - part->of.offset)
+			       : DAEMON_PART_BYTES;
+	memcpy(part->bytes, record + part->of.offset, part->length);
+	return true;
+}
+
+static int keep_record(struct daemon_found *found, uint64_t pos,
+		       const uint8_t *record)
+{
+	found->record = malloc(found->want.end_pos - pos);
+	if (found->record == NULL)
+		return -ENOMEM;
+	memcpy(found->record, record, found->want.end_pos - pos);
+	found->pos = pos;
+	return 1;
+}
+
+/* Batches have whole records, so only the first one visited can have it. Return: 1 if so. */
+static int search_batch(void *arg, const struct petal_journal_range *range,
+			const void *bytes)
+{
+	struct daemon_found *found = arg;
+	const struct petal_mend_want *want = &found->want;
+	struct petal_record_durable header;
+	uint64_t extent;
+
+	for (uint64_t pos = range->from_pos;
+	     pos + sizeof(header) <= want->end_pos; pos += extent) {
+		const uint8_t *record =
+			(const uint8_t *)bytes + (pos - range->from_pos);
+
+		memcpy((void *)&header, record, sizeof(header));
+		extent = petal_record_extent(header.record.length);
+		if (pos + extent == want->end_pos && header.lsn == want->lsn &&
+		    header.hdr_crc == want->crc)
+			return keep_record(found, pos, record);
+	}
+	return -ENOENT;
+}
+
+/* Any run will do, even one without a vote, because the heir checks the record. */
+static int search_runs(struct replica *d, uint64_t id,
+		       struct daemon_found *found)
+{
+	const struct daemon_disk *disk = daemon_space_find(d, id);
+	int status = -ENOENT;
+
+	if (d->hang.is_hung)
+		return -EBUSY;
+	for (unsigned i = 0; i < 2 && disk != NULL; i++) {
+		uint32_t run = i == 0 ? disk->runs.before : disk->runs.run;
+		int outcome;
+
+		if (run == 0)
+			continue;
+		outcome = d->world.journal.read(d->journal,
+						PETAL_RUNS_KEY(id, run),
+						found->want.end_pos - 1,
+						search_batch, found);
+		if (outcome == 1)
+			return 0;
+		if (outcome < 0 && outcome != -ENOENT)
+			status = outcome;
+	}
+	return status;
+}
+
+/* The result stays in ring->found, because a record may have thousands of parts. */
+static bool search_disk(struct daemon_ring *ring,
+			const struct petal_mend_want *want)
+{
+	struct daemon_found *found = &ring->found;
+	struct replica *d = ring->daemon;
+
+	if (memcmp(&found->want, want, sizeof(*want)) != 0 ||
+	    (found->record == NULL && d->now_ns >= found->retry_ns)) {
+		free(found->record);
+		*found = (struct daemon_found){
+			.want = *want, .retry_ns = d->now_ns + SEARCH_NS
+		};
+		found->status = search_runs(d, ring->config.id, found);
+	}
+	return found->record != NULL;
 }
 
 /*
@@ -67,16 +166,12 @@ static void asked(struct replica *d, uint32_t peer,
 		end = daemon_epochs_end(holder);
 	if (holder != NULL &&
 	    petal_mend_find(&holder->log, &end, &fetch->want, &part.pos) == 0) {
-		uint64_t extent = fetch->want.end_pos - part.pos;
-
-		if (fetch->offset >= extent)
+		if (!fill(&part, petal_log_at(&holder->log, part.pos)))
 			return;
-		part.length = extent - fetch->offset < DAEMON_PART_BYTES
-				      ? (uint32_t)(extent - fetch->offset)
-				      : DAEMON_PART_BYTES;
-		memcpy(part.bytes,
-		       petal_log_at(&holder->log, part.pos) + fetch->offset,
-		       part.length);
+	} else if (search_disk(ring, &fetch->want)) {
+		part.pos = ring->found.pos;
+		if (!fill(&part, ring->found.record))
+			return;
 	}
 	daemon_send_mend(d, peer, true, &part,
 			 (uint32_t)offsetof(struct daemon_part, bytes) +
@@ -200,21 +295,6 @@ void daemon_mend_begin(struct daemon_ring *ring)
 			    ring->config.name, ring->mend.want.lsn);
 }
 
-void daemon_mend_step(struct replica *d, struct daemon_ring *ring)
-{
-	if (!ring->mend.active || ring->older == NULL ||
-	    d->now_ns < ring->mend.ask_ns)
-		return;
-	if (nobody_has_it(d, ring)) {
-		if (is_nobodys(ring)) {
-			give_up(ring);
-			return;
-		}
-		say_damaged(d, ring);
-	}
-	ask(d, ring);
-}
-
 /*
  * All parts of a record have come from @member. If the record is still damaged,
  * that member does not have the right one. The next member is asked after a
@@ -240,8 +320,51 @@ static void mended(struct replica *d, struct daemon_ring *ring, unsigned member)
 			    "ring '%s': record lsn %" PRIu64 " is repaired",
 			    ring->config.name, lsn);
 	}
+	ring->older->unmendable = false;
 	ring->mend.active = outcome == 1;
 	ring->tell_ns = 0; /* go on at once, also with the next record */
+}
+
+/* Returns whether the heir's own journal had the record. */
+static bool mend_from_disk(struct replica *d, struct daemon_ring *ring)
+{
+	const struct daemon_found *found = &ring->found;
+
+	if (ring->mend.lacks[ring->self] ||
+	    daemon_epochs_is_read(ring->older) ||
+	    !search_disk(ring, &ring->mend.want) ||
+	    petal_mend_put(&ring->older->log, &found->want, found->pos, 0,
+			   found->record, found->want.end_pos - found->pos) < 0)
+		return false;
+	ring->older->mended = true;
+	mended(d, ring, ring->self);
+	return true;
+}
+
+void daemon_mend_step(struct replica *d, struct daemon_ring *ring)
+{
+	if (!ring->mend.active || ring->older == NULL ||
+	    d->now_ns < ring->mend.ask_ns)
+		return;
+	ring->older->unmendable = false;
+	if (nobody_has_it(d, ring)) {
+		if (is_nobodys(ring)) {
+			give_up(ring);
+			return;
+		}
+		if (mend_from_disk(d, ring))
+			return;
+		say_damaged(d, ring);
+		/*
+		 * No member is left to ask, and the log on this disk ends before the record. If
+		 * that lasts, recover.c falls back to that log, and the ring reports the loss.
+		 */
+		ring->older->unmendable = ring->mend.said_there ==
+						  PETAL_LOG_MEMBERS &&
+					  ring->found.status == -ENOENT &&
+					  daemon_epochs_has_disk_log(ring);
+	}
+	ask(d, ring);
 }
 
 static void take_part(struct replica *d, uint32_t peer,

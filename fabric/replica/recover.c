@@ -3,6 +3,11 @@
  * petal recover, for a ring without a primary. It tells an operator for what
  * the ring waits, and can let the ring go on with a loss. Then the best log of
  * the members that are up goes on, whichever of them is asked.
+ *
+ * A member may have no usable log in memory, and a good one on its disk: it has halted as the
+ * primary, or has dropped its log to catch up. If the ring stays closed, that member does for this
+ * ring what a restart would do. First it proposes an epoch that does not name its memory, so that
+ * nobody takes the shorter log for that memory (I10). In that epoch it reads the journal.
  */
 #include "fabric/replica/recover.h"
 
@@ -15,13 +20,96 @@
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/propose.h"
+#include "fabric/replica/restore.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/voices.h"
+#include "shm/clock.h"
 #include "shm/error.h"
 
-#define UNREAD_TEXT                                                       \
-	"node %" PRIu32 " has no log in its memory, but may have one on " \
-	"its disk: start its petald again"
+/* An ordinary failover gets this long, because it may prove that nothing is lost. */
+#define MUTE_NS PETAL_S(5)
+
+#define UNREAD_TEXT                                                        \
+	"node %" PRIu32 " has no log in its memory, and looks for one on " \
+	"its disk: wait ten seconds"
+
+/* A member that alone misses the primary may only be cut off from it. */
+static bool is_stalled(const struct replica *d, const struct daemon_ring *ring)
+{
+	if (ring->role != DAEMON_BACKUP)
+		return ring->role != DAEMON_NOT_MEMBER;
+	if (!daemon_voices_misses_primary(d, ring))
+		return ring->config.recovering && !ring->backup.started;
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (i != ring->self && d->peers[ring->config.members[i]].up &&
+		    ring->failover.members[i].suspects != ring->config.epoch)
+			return false;
+	}
+	return true;
+}
+
+/* If a primary has started this backup, it may be about to name its memory again. */
+static bool has_given_up(const struct daemon_ring *ring)
+{
+	return (ring->role == DAEMON_LOST ||
+		(ring->role == DAEMON_BACKUP && ring->start_ns == 0 &&
+		 ring->backup.cursor.lsn == 0)) &&
+	       strcmp(ring->config.incs[ring->self], DAEMON_LOST_INCARNATION) ==
+		       0;
+}
+
+static void give_memory_up(struct daemon_ring *ring)
+{
+	struct petal_ring_config config = ring->config;
+
+	daemon_propose_next(&config);
+	config.recovering = true;
+	strcpy(config.incs[ring->self], DAEMON_LOST_INCARNATION);
+	daemon_propose(ring, &config);
+}
+
+static void reread(struct replica *d, struct daemon_ring *ring)
+{
+	int err = daemon_epochs_reread(ring);
+
+	if (err == -EINPROGRESS || (err == -EBUSY && !d->hang.is_hung))
+		ring->mute_ns = 0; /* go on in the next round */
+	else
+		daemon_restore_cancel(ring);
+	if (err == 0 && ring->older != NULL)
+		replica_say(
+			d, DAEMON_WARNING,
+			"ring '%s' has no usable log in this node's memory, "
+			"so the node offers the log on its disk, up to lsn "
+			"%" PRIu64,
+			ring->config.name, daemon_epochs_end(ring->older).lsn);
+}
+
+void daemon_recover_step(struct replica *d, struct daemon_ring *ring)
+{
+	const struct daemon_ring *speaker = daemon_epochs_speaker(ring);
+	bool is_due =
+		ring->mute_ns != 0 &&
+		d->now_ns >= ring->mute_ns + MUTE_NS + ring->failover.leeway_ns;
+
+	if (ring->found.record != NULL && daemon_recover_serves(d, ring))
+		daemon_restore_free_record(ring);
+	if (daemon_epochs_may_speak(speaker) || ring->stands_in ||
+	    !(has_given_up(ring) || is_stalled(d, ring)) ||
+	    strcmp(ring->config.incs[ring->self], DAEMON_NO_INCARNATION) == 0 ||
+	    (speaker == NULL && !daemon_epochs_has_disk_log(ring))) {
+		ring->mute_ns = 0;
+		daemon_restore_cancel(ring);
+		return;
+	}
+	if (ring->mute_ns != 0 && !is_due)
+		return;
+	ring->mute_ns = d->now_ns;
+	if (has_given_up(ring))
+		reread(d, ring);
+	else if (is_due && !ring->swapping)
+		give_memory_up(ring);
+}
 
 bool daemon_recover_serves(const struct replica *d,
 			   const struct daemon_ring *ring)

@@ -26,4 +26,7 @@ int daemon_recover_chosen(const struct daemon_ring *ring);
 int daemon_recover(struct replica *d, struct daemon_ring *ring,
 		   bool accept_loss, char *message, size_t room);
 
+/* Lets a member without a usable log in memory vote by its disk, if the ring stays closed. */
+void daemon_recover_step(struct replica *d, struct daemon_ring *ring);
+
 #endif

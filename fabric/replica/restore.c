@@ -15,6 +15,10 @@
 #include "fabric/replica/say.h"
 #include "shm/error.h"
 
+/* A running node reads so much of a log in one round, because its other rings wait meanwhile. */
+#define STEP_BATCHES 8u
+#define STEP_BYTES (UINT64_C(4) << 20)
+
 static struct daemon_restored *find(struct replica *d, uint64_t key)
 {
 	for (unsigned i = 0; i < d->restored_end; i++) {
@@ -101,19 +105,13 @@ static void put_bytes(struct daemon_restored *r,
 	memcpy(r->data, (const uint8_t *)bytes + run, length - run);
 }
 
-static int visit(void *arg, const struct petal_journal_range *range,
-		 const void *bytes)
+static int add_batch(const struct replica *d, struct daemon_restored *r,
+		     const struct petal_journal_range *range, const void *bytes)
 {
-	struct replica *d = arg;
-	struct daemon_restored *r = find(d, range->ring);
 	int err = 0;
 
 	if (!range_is_good(range))
 		return -PETAL_ECORRUPT;
-	if (r == NULL)
-		r = find(d, 0);
-	if (r == NULL)
-		return -ENOSPC;
 	if (r->key == 0 || r->to_pos != range->from_pos ||
 	    r->data_bytes != range->data_bytes)
 		begin(d, r, range);
@@ -129,6 +127,17 @@ static int visit(void *arg, const struct petal_journal_range *range,
 	r->whole_pos = range->whole_pos;
 	r->whole |= range->to_pos >= range->whole_pos;
 	return 0;
+}
+
+static int visit(void *arg, const struct petal_journal_range *range,
+		 const void *bytes)
+{
+	struct replica *d = arg;
+	struct daemon_restored *r = find(d, range->ring);
+
+	if (r == NULL)
+		r = find(d, 0);
+	return r == NULL ? -ENOSPC : add_batch(d, r, range, bytes);
 }
 
 /*
@@ -383,6 +392,132 @@ void daemon_restore_adopt(struct replica *d, struct daemon_ring *ring)
 	forget(r);
 }
 
+/* The run that has all that this disk has acknowledged; 0: none. */
+static uint32_t speaking_run(const struct petal_runs *runs)
+{
+	return runs->whole || runs->run == 1 ? runs->run : runs->before;
+}
+
+bool daemon_restore_has_log(struct replica *d, uint64_t id)
+{
+	const struct daemon_disk *disk = daemon_disks_of(d, id);
+	uint32_t run;
+
+	if (disk == NULL || speaker_of(d, id) != NULL)
+		return false;
+	run = speaking_run(&disk->runs);
+	return disk->runs.highest == 0 ||
+	       (run > petal_promise_silent(&d->promise, id) &&
+		run != disk->bad_run);
+}
+
+struct step {
+	struct daemon_ring *ring;
+	unsigned batches;
+	uint64_t bytes;
+};
+
+static int visit_again(void *arg, const struct petal_journal_range *range,
+		       const void *bytes)
+{
+	struct step *step = arg;
+
+	if (step->batches == STEP_BATCHES || step->bytes >= STEP_BYTES)
+		return 1;
+	step->batches++;
+	step->bytes += range->to_pos - range->from_pos;
+	return add_batch(step->ring->daemon, &step->ring->reread, range, bytes);
+}
+
+/* The log joins d->restored only when all is read, so that no epoch adopts a part of it. */
+static int read_step(struct daemon_ring *ring, uint64_t key)
+{
+	struct daemon_restored *part = &ring->reread, *r;
+	struct step step = { .ring = ring };
+	struct replica *d = ring->daemon;
+	int err;
+
+	if (part->key != key)
+		forget(part);
+	err = d->world.journal.read(d->journal, key, part->to_pos, visit_again,
+				    &step);
+	if (err == 1)
+		return -EINPROGRESS;
+	/* Each step leaves a batch for the next. If that is gone, the whole run was trimmed. */
+	if (err < 0 || step.batches == 0)
+		return err;
+	r = find(d, 0);
+	if (r == NULL)
+		return -ENOMEM;
+	*r = *part;
+	*part = (struct daemon_restored){ 0 };
+	return 0;
+}
+
+void daemon_restore_cancel(struct daemon_ring *ring)
+{
+	if (ring->reread.key != 0)
+		forget(&ring->reread);
+}
+
+void daemon_restore_free_record(struct daemon_ring *ring)
+{
+	free(ring->found.record);
+	ring->found.record = NULL;
+}
+
+static int read_run(struct daemon_ring *ring, uint64_t key)
+{
+	struct replica *d = ring->daemon;
+	const struct daemon_restored *r;
+	int err = read_step(ring, key);
+
+	for (unsigned i = 0; err == 0 && i < DAEMON_RESTS_MAX; i++) {
+		if (d->rests.at[i].key == key)
+			err = add_rest(d, &d->rests.at[i]);
+	}
+	if (err < 0)
+		return err;
+	r = find(d, key);
+	if (r == NULL)
+		return -ENODATA;
+	return r->data == NULL ? -ENOMEM : 0;
+}
+
+int daemon_restore_again(struct daemon_ring *ring,
+			 int (*recall)(struct daemon_ring *ring))
+{
+	struct replica *d = ring->daemon;
+	uint64_t id = ring->config.id;
+	struct daemon_disk *disk = daemon_disks_of(d, id);
+	uint32_t latest = disk->runs.run, run = speaking_run(&disk->runs);
+	int err = run == 0 ? 0 : read_run(ring, PETAL_RUNS_KEY(id, run));
+	struct daemon_restored *r;
+
+	if (err == -EINPROGRESS)
+		return err;
+	if (err == 0) {
+		err = recall(ring);
+	} else if (err != -ENOMEM) {
+		replica_say(d, DAEMON_WARNING,
+			    "ring '%s': the journal has no usable log (%s), so "
+			    "this disk does not count in the recovery",
+			    ring->config.name, petal_strerror(err));
+		err = 0;
+	}
+	r = speaker_of(d, id);
+	if (r != NULL)
+		forget(r);
+	if (err == 0 && ring->older == NULL)
+		disk->bad_run = run;
+	/* A later run that was never completed is dropped, as in choose(). */
+	if (disk->runs.run != latest) {
+		d->world.journal.detach(d->journal, PETAL_RUNS_KEY(id, latest));
+		disk->trimmed_pos = 0;
+	}
+	return err;
+}
+
 void daemon_restore_pass(struct replica *d, uint64_t id)
 {
 	struct daemon_restored *r = speaker_of(d, id);
@@ -418,4 +553,8 @@ void daemon_restore_drop(struct replica *d)
 {
 	for (unsigned i = 0; i < d->restored_end; i++)
 		forget(&d->restored[i]);
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		daemon_restore_cancel(&d->rings[i]);
+		daemon_restore_free_record(&d->rings[i]);
+	}
 }

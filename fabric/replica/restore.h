@@ -16,6 +16,19 @@ void daemon_restore_adopt(struct replica *d, struct daemon_ring *ring);
  */
 uint64_t daemon_restore_bytes(struct replica *d,
 			      const struct petal_ring_config *config);
+/* Whether a restart would find a log by which this disk speaks, if only an empty one. */
+bool daemon_restore_has_log(struct replica *d, uint64_t id);
+/*
+ * Reads that log while the node runs, and calls @recall, which may adopt it. No batch of the ring
+ * may be in flight. Return: 0, also if the log is damaged; -EINPROGRESS: call it again for the
+ * next batches; or a failure that may pass.
+ */
+int daemon_restore_again(struct daemon_ring *ring,
+			 int (*recall)(struct daemon_ring *ring));
+/* Frees the batches that daemon_restore_again() has read so far. */
+void daemon_restore_cancel(struct daemon_ring *ring);
+/* Frees the record that a repair has read from the journal. */
+void daemon_restore_free_record(struct daemon_ring *ring);
 /* Frees all logs that were read from the journal. */
 void daemon_restore_drop(struct replica *d);
 /* Drops the logs of unknown rings, also in the journal. */

@@ -134,7 +134,7 @@
  * yet.
  */
 #define DAEMON_NO_INCARNATION "none"
-/* The incarnation of a former member that has come back, and may speak only by its disk. */
+/* The incarnation of a member that came back or gave up its memory: only its disk may speak. */
 #define DAEMON_LOST_INCARNATION "lost"
 
 struct replica;
@@ -242,6 +242,31 @@ static_assert(DAEMON_SLOTS_MAX < PETAL_KEEP_MAX,
 	      "the keeper has room for each log, and for the journal's trail");
 static_assert(sizeof(struct daemon_part) + 8 <= PETAL_WIRE_MESSAGE_MAX,
 	      "a part is one message");
+
+/* The records of a run that were read from the journal. */
+struct daemon_restored {
+	uint64_t key; /* PETAL_RUNS_KEY(); 0: free */
+	uint64_t data_bytes;
+	/* The oldest record that newer ones have not overwritten. */
+	uint64_t first_pos;
+	uint64_t to_pos;
+	uint64_t trim_pos;
+	uint64_t whole_pos; /* from its newest batch */
+	uint32_t epoch;
+	bool whole;
+	uint8_t *data; /* NULL: there was no memory for the records */
+	/* The end of a run without records (rests.h); lsn 0: it has records. */
+	struct petal_record_cursor rest;
+};
+
+/* The last search for a record in the journal: see mend.c. */
+struct daemon_found {
+	struct petal_mend_want want;
+	int status; /* 0; -ENOENT: it is not there; or why the journal cannot tell */
+	uint8_t *record;
+	uint64_t pos;
+	uint64_t retry_ns; /* after a failure */
+};
 
 struct daemon_mend {
 	bool active;
@@ -360,9 +385,13 @@ struct daemon_ring {
 	bool damaged;     /* a record is damaged: the next epoch repairs it */
 	/* A damaged record exists in no other log, so this log has no vote. */
 	bool unmendable;
+	uint64_t mute_ns; /* since when the ring is closed and no log speaks here; or 0 */
 	/* Other members have sent records that replaced damaged ones. */
 	bool mended;
 	struct daemon_mend mend;
+	struct daemon_found found;
+	/* The journal's log, as far as it is read: see recover.c. */
+	struct daemon_restored reread;
 	/* End of the recovered log with which this primary began its epoch. */
 	struct petal_record_cursor sealed;
 	struct petal_age ages[PETAL_LOG_QUEUES_MAX];
@@ -441,22 +470,6 @@ struct daemon_start {
 	struct petal_sessions sessions;
 };
 
-/* The records of a run that the journal held when petald started. */
-struct daemon_restored {
-	uint64_t key; /* PETAL_RUNS_KEY(); 0: free */
-	uint64_t data_bytes;
-	/* The oldest record that newer ones have not overwritten. */
-	uint64_t first_pos;
-	uint64_t to_pos;
-	uint64_t trim_pos;
-	uint64_t whole_pos; /* from its newest batch */
-	uint32_t epoch;
-	bool whole;
-	uint8_t *data; /* NULL: there was no memory for the records */
-	/* The end of a run without records (rests.h); lsn 0: it has records. */
-	struct petal_record_cursor rest;
-};
-
 /* A whole log in memory that has outlived the last petald. */
 struct daemon_kept {
 	struct petal_keep_item item; /* id 0: free, or in use by a slot */
@@ -471,6 +484,7 @@ struct daemon_disk {
 	struct petal_record_cursor
 		last;        /* the run's end, even if it cannot go on there */
 	uint64_t data_bytes; /* the ring's size in the batches of this run */
+	uint32_t bad_run;    /* a run that could not be read again; 0: none */
 	bool is_resized; /* this run began because the ring got another size */
 	const struct daemon_ring *reader; /* the last slot that was journaling */
 	bool has_left; /* the file "rests" has its end instead of a batch: see space.c */

@@ -110,6 +110,8 @@ struct replica_registry {
 struct replica_journal {
 	int (*replay)(struct petal_journal *journal, petal_journal_visit visit,
 		      void *arg);
+	int (*read)(struct petal_journal *journal, uint64_t ring,
+		    uint64_t after_pos, petal_journal_visit visit, void *arg);
 	int (*dropped)(const struct petal_journal *journal,
 		       const struct petal_journal_range **ret_ranges);
 	int (*attach)(struct petal_journal *journal, uint64_t ring,

@@ -100,6 +100,9 @@ static struct sim_copy memory_of(struct sim_ring *ring, unsigned i)
 				    : c->incs[i];
 	struct sim_copy copy = { .state = SIM_LOST };
 
+	/* Only a fault loses a copy. A member cannot excuse a loss by giving its memory up. */
+	if (ring->given_up[i][0] != '\0')
+		inc = ring->given_up[i];
 	if (node->d != NULL && is_named(node->d->inc, inc))
 		copy = sim_check_memory(node, ring);
 	else if (node->d == NULL && is_named(node->keeper.name, inc))

@@ -396,6 +396,7 @@ static void journal_wait(struct petal_journal *anew)
 
 const struct replica_journal sim_journal = {
 	.replay = journal_replay,
+	.read = petal_journal_read,
 	.dropped = petal_journal_dropped,
 	.attach = petal_journal_attach,
 	.attach_sparse = petal_journal_attach_sparse,

@@ -40,7 +40,7 @@ const struct history_mark history_marks[] = {
 	{ "stuck_journals", "is stuck" },
 	{ "grown_rings", "doubles its size" },
 	{ "stalls", "began to write and did not finish" },
-	{ "operator_restarts", "the operator restarts" },
+	{ "reread_logs", "offers the log on its disk" },
 	{ "halts", "is halted: its memory is damaged" },
 
 	{ NULL, NULL },
@@ -986,56 +986,21 @@ static bool has_removed_member(const struct sim *sim,
 	return false;
 }
 
-/* Only a start reads the journal, which a ring needs when two of its three copies are unusable. */
-static void restart(struct sim *sim, uint32_t node, bool drops_memory)
-{
-	sim_tell(sim, "* the operator restarts n%u", node);
-	if (drops_memory)
-		sim_kill(sim, node, SIM_POWER);
-	else
-		sim_node_term(&sim->nodes[node]);
-}
-
-/* The refusal may name a node that has to start again first. */
-static void accept_loss(struct sim *sim, uint32_t node,
-			const struct sim_ring *ring)
-{
-	char advice[64];
-	unsigned before;
-
-	snprintf(advice, sizeof(advice), "answers: node %u has no log", node);
-	before = sim_marks(sim, advice);
-	sim_ask(sim, node,
-		"{'op':'ring-recover','name':'r%u','accept_loss':true}",
-		ring->index);
-	if (sim_marks(sim, advice) > before)
-		restart(sim, node, false);
-}
-
 /* The operator follows the manual if a ring stays closed. */
 static void help(struct history *h, const struct sim_ring *ring)
 {
 	struct sim *sim = h->sim;
 	uint32_t node = ring->config.members[dice(h, PETAL_LOG_MEMBERS)];
-	const struct daemon_ring *slot = sim_slot(&sim->nodes[node], ring);
 	uint32_t any = any_node(h);
-	const struct daemon_ring *log =
-		slot == NULL || slot->role == DAEMON_PRIMARY ? slot
-							     : slot->older;
 
 	if (sim->leader == 0 && sim->nodes[any].drive.directory.joins)
 		sim_ask(sim, any,
 			"{'op':'registry-recover','accept_loss':true}");
-	else if (log != NULL &&
-		 (slot->mend.active ||
-		  (log->role == DAEMON_PRIMARY && log->primary.halted)))
-		restart(sim, node, true);
 	else if (sim_primary(sim, ring->index) == 0 &&
 		 (ring->lost_disks >= 2 || has_removed_member(sim, ring)))
-		accept_loss(sim, node, ring);
-	else if (sim_primary(sim, ring->index) == 0 && ring->lost_disks > 0 &&
-		 slot != NULL && slot->failover.members[slot->self].mute)
-		restart(sim, node, false); /* as petal recover advises */
+		sim_ask(sim, node,
+			"{'op':'ring-recover','name':'r%u','accept_loss':true}",
+			ring->index);
 }
 
 /* Another ring that stays closed may keep the oldest space of the journals. */

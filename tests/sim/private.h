@@ -325,6 +325,8 @@ struct sim_ring {
 	uint64_t deleted; /* the revision that has deleted it; 0: none */
 	struct petal_ring_config config; /* the registry's latest value */
 	uint32_t formers[PETAL_LOG_MEMBERS];
+	/* The incarnation that a member has itself replaced by "lost"; or empty. */
+	char given_up[PETAL_LOG_MEMBERS][PETAL_RING_CONFIG_INC_BYTES];
 	bool takes; /* its takers work */
 	uint64_t pace_ns;
 	struct sim_program programs[SIM_PROGRAMS];

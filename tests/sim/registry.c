@@ -195,6 +195,16 @@ static void check_warning(struct sim_ring *ring)
 	ring->warning = c->loss;
 }
 
+static void note_given_up(struct sim_ring *ring,
+			  const struct petal_ring_config *before, unsigned i)
+{
+	if (strcmp(ring->config.incs[i], DAEMON_LOST_INCARNATION) != 0 ||
+	    ring->config.members[i] != before->members[i])
+		ring->given_up[i][0] = '\0';
+	else if (strcmp(before->incs[i], DAEMON_LOST_INCARNATION) != 0)
+		strcpy(ring->given_up[i], before->incs[i]);
+}
+
 static void note_ring(struct sim *sim, const struct swap *swap)
 {
 	struct sim_ring *ring = &sim->rings[swap->key];
@@ -214,7 +224,9 @@ static void note_ring(struct sim *sim, const struct swap *swap)
 		   "a node writes a value of %s that nobody can read", name);
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		ring->formers[i] = daemon_former_of(c, i);
-		if (strcmp(c->incs[i], DAEMON_LOST_INCARNATION) == 0)
+		note_given_up(ring, &before, i);
+		if (strcmp(c->incs[i], DAEMON_LOST_INCARNATION) == 0 &&
+		    ring->given_up[i][0] == '\0')
 			sim->nodes[c->members[i]].returned[ring->index] =
 				c->epoch;
 	}

@@ -1,8 +1,8 @@
 #!/bin/bash
 # Records go bad in the memory of both backups, at different places, and then the
 # primary is lost: whoever follows has them of the other, and nothing is missing.
-# The same record on both: the ring is halted and names it, until the third is
-# back, whose disk has it. unit/fabric/damage_test.c shows that the ring stays closed until then.
+# The same record on both is repaired from a journal. If both journals are damaged, too, the ring
+# is halted and names the record, until the third member is back with its disk.
 #
 #   tests/system/mend.sh PETAL CLIENT
 
@@ -101,6 +101,43 @@ different_places_are_no_loss() {
 	await_primary whole
 }
 
+same_place_is_read_from_a_journal() {
+	local bad
+	load both
+	bad=$((last - 5))
+	signal_backups STOP
+	damage 2 "$bad"
+	damage 3 "$bad"
+	killed 1
+	signal_backups CONT
+	judge 2 3
+	grep -q "'both': record lsn $bad is repaired" "$sandbox"/[23].log ||
+		complain 'it was not repaired'
+	start 1
+	await_primary whole
+}
+
+# damage_journal NODE LSN: the same records as damage(), on disk.
+damage_journal() {
+	python3 - "$sandbox/$1/journal.0" "$2" <<'END2' ||
+import os
+import re
+import struct
+import sys
+
+with open(sys.argv[1], "r+b", buffering=0) as journal:
+    data = journal.read()
+    mark = re.escape(struct.pack("<QI", int(sys.argv[2]), 1))
+    places = [m.start() for m in re.finditer(mark, data)
+              if struct.unpack_from("<Q", data, m.start() + 16)[0] >> 31 == 1]
+    for at in places:
+        os.pwrite(journal.fileno(), bytes([data[at] ^ 1]), at)
+    os.fsync(journal.fileno())
+assert places
+END2
+		complain "nothing to damage in the journal of node $1"
+}
+
 same_place_is_named_and_waits() {
 	local heir bad
 	load same
@@ -108,6 +145,8 @@ same_place_is_named_and_waits() {
 	signal_backups STOP
 	damage 2 "$bad"
 	damage 3 "$bad"
+	damage_journal 2 "$bad"
+	damage_journal 3 "$bad"
 	killed 1
 	signal_backups CONT
 	mv "$sandbox/1/journal.0" "$sandbox/kept"
@@ -164,5 +203,6 @@ who_waits_is_mended() {
 start_all
 who_waits_is_mended
 different_places_are_no_loss
+same_place_is_read_from_a_journal
 same_place_is_named_and_waits
 end 1 2 3

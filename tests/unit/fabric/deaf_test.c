@@ -218,17 +218,15 @@ static void begin_catching_up(void)
 }
 
 /* All memory and one disk are lost while a member begins to catch up. Two disks are left. */
-static void learner__votes_by_its_disk_after_a_restart(void)
+static void learner__votes_by_its_disk(void)
 {
 	begin_catching_up();
 	sim_kill(sim, first, SIM_POWER);
 	sim_kill(sim, other, SIM_DISK);
 	sim_start(sim, first);
 	sim_start(sim, other);
-	assert_waits(first, -PETAL_EDATALOSS, "start its petald again");
-	sim_kill(sim, last, SIM_PROCESS);
-	sim_start(sim, last);
 	assert_whole(sim, RING);
+	assert_marked(sim, "offers the log on its disk");
 	assert_int_equal(sim_take(sim, RING), 3 * BATCH);
 }
 
@@ -242,10 +240,9 @@ static void learner__is_named_if_it_has_the_last_disk(void)
 	sim_lose_journal(sim, other);
 	sim_start(sim, first);
 	sim_start(sim, other);
-	assert_waits(first, -ENODATA, "start its petald again");
-	assert_waits(last, -ENODATA, "start its petald again");
-	sim_kill(sim, last, SIM_PROCESS);
-	sim_start(sim, last);
+	sim_run(sim, PETAL_S(3));
+	assert_outcome(sim_ask(sim, first, RECOVER), -ENODATA);
+	assert_marked(sim, "looks for one on its disk");
 	assert_waits(last, -PETAL_EDATALOSS, "--accept-loss goes on");
 	assert_ok(sim_ask(sim, last, ACCEPT_LOSS));
 	assert_whole(sim, RING);
@@ -281,7 +278,7 @@ int main(void)
 		SCENE(primary__confirms_no_deletion_that_it_does_not_hear),
 		SCENE(new_ring__loses_its_primary_at_once),
 		SCENE(new_ring__replaces_a_removed_member),
-		SCENE(learner__votes_by_its_disk_after_a_restart),
+		SCENE(learner__votes_by_its_disk),
 		SCENE(learner__is_named_if_it_has_the_last_disk),
 		SCENE(many_rings__allow_longer_silence_after_a_change),
 	};

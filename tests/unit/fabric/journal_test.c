@@ -40,6 +40,51 @@ static void replay__gives_back_random_ranges_in_order(void **state)
 	assert_int_equal(f->visited, rounds);
 }
 
+static int read_after(struct fixture *f, const struct ring_area *ring,
+		      uint64_t pos)
+{
+	int err;
+
+	f->visited = 0;
+	err = petal_journal_read(f->journal, ring->id, pos, visit, f);
+	assert_false(f->visit_bad);
+	return err ? err : (int)f->visited;
+}
+
+static void read__visits_one_ring_from_a_position(void **state)
+{
+	struct fixture *f = *state;
+	struct ring_area *ring = &f->rings[0];
+
+	open_expect(f, 0);
+	append_done(f, ring, 9000);
+	reopen_expect(f, 0);
+	append_done(f, ring, 100);
+	append_done(f, &f->rings[1], 20000);
+	assert_int_equal(read_after(f, ring, 8999), 2);
+	assert_int_equal(read_after(f, ring, 9000), 1);
+	assert_int_equal(read_after(f, ring, 9100), 0);
+	assert_ok(petal_journal_detach(f->journal, f->rings[1].id));
+	assert_int_equal(read_after(f, &f->rings[1], 0), 0);
+}
+
+static void read__damage_does_not_stop_appends(void **state)
+{
+	struct fixture *f = *state;
+	struct ring_area *ring = &f->rings[0];
+	uint8_t *image;
+
+	open_expect(f, 0);
+	append_done(f, ring, 9000);
+	image = image_take(f);
+	image[batch_offset(f, image, 0) + BLOCK] ^= 1;
+	image_put(f, image);
+	free(image);
+	assert_outcome(read_after(f, ring, 0), -PETAL_ECORRUPT);
+	append_done(f, ring, 100);
+	assert_int_equal(read_after(f, ring, 9000), 1);
+}
+
 static void append__takes_every_remainder_of_a_page(void **state)
 {
 	struct fixture *f = *state;
@@ -592,6 +637,8 @@ int main(int argc, char **argv)
 		journal_unit_test(
 			detach__frees_the_batches_of_a_ring_that_nobody_knows),
 		journal_unit_test(retire__keeps_the_batches),
+		journal_unit_test(read__visits_one_ring_from_a_position),
+		journal_unit_test(read__damage_does_not_stop_appends),
 		journal_unit_test(uuid__is_of_the_file),
 		journal_unit_test(trail__saves_the_search_of_the_file),
 		journal_unit_test(

@@ -290,6 +290,7 @@ static const struct replica_world world = {
 	},
 	.journal = {
 		.replay = petal_journal_replay,
+		.read = petal_journal_read,
 		.dropped = petal_journal_dropped,
 		.attach = petal_journal_attach,
 		.detach = petal_journal_detach,
