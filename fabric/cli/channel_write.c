@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "fabric/config/quote.h"
+#include "rings/channel/type.h"
 #include "rings/channel_type.h"
 
 /* Files in /proc and /sys have a wrong size, which is never above this. */
@@ -91,13 +92,30 @@ static int put_bytes(struct cli_script *script, const void *at, size_t length)
 	return code;
 }
 
+/* JSON that waits for its reader stays text, which a typed program must not take for a struct. */
+static int type_find(struct cli_script *script, const char *at, size_t length,
+		     const struct petal_channel_type **ret_type)
+{
+	int err = petal_channel_get_type(script->channel, false, ret_type);
+
+	while (length > 0 && (*at == ' ' || *at == '\t' || *at == '\n'))
+		at++, length--;
+	if (err != -ENODATA || length == 0 || *at != '{' || script->done > 0 ||
+	    script->role == PETAL_CHANNEL_PUBLISH ||
+	    petal_channel_peers(script->channel, 0, 0) != 0)
+		return err;
+	err = petal_far_type_mark_text(script->channel);
+	return err == 0 || err == -EPROTOTYPE
+		       ? petal_channel_get_type(script->channel, false,
+						ret_type)
+		       : err;
+}
+
 static int put(struct cli_script *script, const void *at, size_t length)
 {
 	const struct petal_channel_type *type;
-	int code, err = script->is_whole
-				? -ENODATA
-				: petal_channel_get_type(script->channel, false,
-							 &type);
+	int code, err = script->is_whole ? -ENODATA
+					 : type_find(script, at, length, &type);
 	void *bytes;
 
 	if (err == -ENODATA || (err == 0 && type->fields == NULL))

@@ -18,6 +18,8 @@
 #define PATIENCE_NS PETAL_S(10)
 /* Two programs that create one channel together both want its device, for a moment. */
 #define DEVICE_PATIENCE_NS PETAL_S(1)
+/* A router leaves a channel only when it has heard that its far programs have ended. */
+#define ROUTER_PATIENCE_NS PETAL_S(1)
 #define PAUSE_NS PETAL_MS(1)
 
 static const struct {
@@ -247,10 +249,40 @@ static int join(struct petal_channel *channel, const char *name,
 	return 0;
 }
 
+/* Whether only routers keep the file, and with it the kind, memory and type of earlier programs. */
+static bool has_only_routers(const struct petal_channel *channel)
+{
+	for (enum channel_side side = CHANNEL_WRITERS; side <= CHANNEL_READERS;
+	     side++) {
+		if (channel->is_far && side != channel->side)
+			continue;
+		channel_set_for_each (i,
+				      &channel_shared(channel)->present[side]) {
+			if (!petal_load(&channel_seat(channel, side, i)->key,
+					PETAL_RELAXED) &&
+			    channel_is_locked(channel,
+					      CHANNEL_LOCK_SEAT(side, i)))
+				return false;
+		}
+	}
+	return true;
+}
+
+/* Whether an open that conflicts with the file should try again. */
+static bool may_pass(struct petal_channel *channel, uint64_t begun_ns,
+		     uint32_t *evicted)
+{
+	if (channel_routers_evict(channel, evicted))
+		return true;
+	return !channel->is_routed && has_only_routers(channel) &&
+	       !petal_clock_has_come(begun_ns + ROUTER_PATIENCE_NS) &&
+	       channel_far_knock(channel);
+}
+
 static int open_try(const char *name, enum petal_channel_role role,
 		    const struct petal_channel_setup *setup,
-		    const struct channel_manner *manner, uint32_t *evicted,
-		    struct petal_channel **ret_channel)
+		    const struct channel_manner *manner, uint64_t begun_ns,
+		    uint32_t *evicted, struct petal_channel **ret_channel)
 {
 	uint32_t flags = setup->flags;
 	bool is_pooled = role == PETAL_CHANNEL_RECEIVE &&
@@ -272,7 +304,7 @@ static int open_try(const char *name, enum petal_channel_role role,
 	err = join(channel, name, setup, manner->is_seatless);
 	if ((err == -PETAL_EKIND || err == -PETAL_ECONFLICT ||
 	     err == -EPROTOTYPE) &&
-	    channel->table && channel_routers_evict(channel, evicted))
+	    channel->table && may_pass(channel, begun_ns, evicted))
 		err = -EAGAIN;
 	/* An embedded router can leave the file only in this thread. */
 	if (err == -EAGAIN && channel->host)
@@ -352,7 +384,7 @@ int channel_open(const char *name, enum petal_channel_role role,
 
 		channel_refuse(0, "%s", "");
 		err = open_try(is_far ? file : name, role, &setup, manner,
-			       &evicted, ret_channel);
+			       begun_ns, &evicted, ret_channel);
 		/* A router must not sleep, so it tries again later. */
 		if (manner->is_routed && (tries > 1 || err != -EAGAIN))
 			return err;

@@ -333,6 +333,17 @@ static int fields_check(const struct petal_channel *channel, enum part part,
 
 /* ---- joining ---- */
 
+static const struct petal_channel_type text = { .size = sizeof(text),
+						.name = "json_text",
+						.encoding = "json",
+						.schema = "" };
+
+static bool is_text(const struct petal_channel_type *type)
+{
+	return type && strcmp(type->name, text.name) == 0 &&
+	       strcmp(type->encoding, text.encoding) == 0;
+}
+
 /* Compares one part, and puts the type that the channel should remember into @merged. */
 static int part_merge(struct petal_channel *channel, enum part part,
 		      const struct description *own, struct description *merged)
@@ -344,6 +355,18 @@ static int part_merge(struct petal_channel *channel, enum part part,
 
 	if (!type || (part == ANSWERS && channel->kind != CHANNEL_REQUESTS))
 		return 0;
+	/* JSON text agrees with each type in that encoding, and gives way to it. */
+	if (stored && is_text(stored) != is_text(type) &&
+	    strcmp(stored->encoding, type->encoding) == 0) {
+		merged->types[part] = is_text(type) ? stored : type;
+		return 0;
+	}
+	if (is_text(stored) && !is_text(type))
+		return channel_refuse(
+			-EPROTOTYPE,
+			"the channel '%.*s' got JSON text from `petal channel` before it had a "
+			"type: receive that without a type, and start the typed program first",
+			(int)strcspn(channel->name, "@"), channel->name);
 	if (stored && !channel_type_matches(stored, type, &reason))
 		return channel_refuse(
 			-EPROTOTYPE,
@@ -429,6 +452,16 @@ int channel_type_store(struct petal_channel *channel,
 }
 
 /* ---- programs that declare nothing ---- */
+
+int petal_far_type_mark_text(struct petal_channel *channel)
+{
+	int err = setup_join(
+		channel, &(struct petal_channel_setup){ .type = &text }, true);
+
+	if (!err)
+		channel_announce(channel);
+	return err;
+}
 
 int petal_channel_get_type(struct petal_channel *channel, bool of_answers,
 			   const struct petal_channel_type **ret_type)

@@ -58,6 +58,9 @@ int channel_type_store(struct petal_channel *channel,
 		       const struct petal_channel_setup *setup);
 void channel_type_free(struct petal_channel *channel);
 
+/* For `petal channel`: marks a channel without a type as one of JSON text. Return: as an open. */
+int petal_far_type_mark_text(struct petal_channel *channel);
+
 /* A number that changes with the stored types; 0: there are none. */
 uint64_t petal_far_type_version(const struct petal_channel *channel);
 /* Describes the types, and the programs on the other side. The caller frees the bytes. */

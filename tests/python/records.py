@@ -49,6 +49,15 @@ class Records(Case):
                 Receiver("test", message_type=other)
             self.assertEqual(caught.exception.errno, errno.EPROTOTYPE)
 
+    def test_json_that_was_sent_before_any_type_is_no_record(self):
+        send = [os.environ["PETAL"], "channel", "send", "test", '{"price": 1.2500}']
+        for accepted in (None, Type("Quote", "json")):
+            subprocess.run(send, check=True)
+            self.assertRaisesRegex(OSError, "JSON text", Receiver, "test", message_type=QUOTE)
+            with Receiver("test", message_type=accepted) as receiver:
+                self.assertEqual(receiver.receive(0).decode(), send[-1])
+        self.open(Receiver, message_type=QUOTE)
+
     def test_a_large_record_is_read_in_place(self):
         subscriber = self.open(Subscriber)
         self.open(Publisher, message_type=[("pixels", "u1", LARGE)]).send_record({"pixels": 7})

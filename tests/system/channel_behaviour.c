@@ -638,6 +638,24 @@ type__refuses_a_changed_field_and_allows_an_appended_one(void **state)
 	assert_fields(untyped, 3);
 }
 
+static void type__changes_when_all_programs_restart_at_once(void **state)
+{
+	(void)state;
+	for (uint32_t i = 0; i < 4; i++) {
+		const struct petal_channel_type *type = i % 2 ? &changed_type
+							      : &quote_type;
+		struct petal_channel *publisher =
+			open_as(PETAL_CHANNEL_PUBLISH, SETUP(.type = type));
+		struct petal_channel *subscriber =
+			open_as(PETAL_CHANNEL_SUBSCRIBE, SETUP(.type = type));
+
+		put(publisher, i, i + 1, 8);
+		take(subscriber, i, i + 1);
+		petal_channel_leave(publisher, true);
+		petal_channel_leave(subscriber, true);
+	}
+}
+
 static void type__of_a_queue_holds_for_the_later_program(void **state)
 {
 	struct petal_channel *sender =
@@ -997,6 +1015,7 @@ int main(int argc, char **argv)
 		TEST(events__show_a_restart_between_two_calls),
 		TEST(events__show_each_sender_to_its_receiver),
 		TEST(type__refuses_a_changed_field_and_allows_an_appended_one),
+		TEST(type__changes_when_all_programs_restart_at_once),
 		TEST(type__of_a_queue_holds_for_the_later_program),
 	}, gossip[] = {
 		TEST(all__reaches_the_other_host_with_a_type),
