@@ -427,6 +427,9 @@ void petal_channel_publish(struct petal_channel *channel);
  * The routers deliver the messages even without this call, and after the program has ended. For a
  * channel of this host, the call returns at once. Since 0.3.0.
  *
+ * An embedded router ends with its program. So with one, a publisher of this host also waits for
+ * its subscribers on other hosts, and a server for its large answers. Since 0.4.0.
+ *
  * Return: 0, -ETIMEDOUT, -EINTR or -EIDRM; -EINVAL: a program with this role cannot send.
  */
 int petal_channel_flush(struct petal_channel *channel, uint64_t timeout_ns);

@@ -286,6 +286,50 @@ static uint32_t peers_count(const struct petal_channel *channel)
 	return channel_far_peers(channel);
 }
 
+/* Whether a caller still needs an answer in this server's arena. */
+static bool has_answers(const struct petal_channel *channel, uint32_t caller)
+{
+	const struct channel_way *way = channel->ways[CHANNEL_WRITERS][caller];
+
+	for (uint32_t i = 0; way && way->area.base && i < CHANNEL_SLOTS; i++) {
+		const struct channel_slot *slot = channel_slot(way, i);
+
+		if (petal_load(&slot->answer_kind, PETAL_RELAXED) ==
+			    (channel->index << 8 | CHANNEL_BUFFER) &&
+		    petal_load(&slot->answered, PETAL_RELAXED) ==
+			    petal_load(&slot->ticket, PETAL_RELAXED) &&
+		    petal_load(&slot->deadline_ns, PETAL_RELAXED) !=
+			    CHANNEL_UNWANTED)
+			return true;
+	}
+	return false;
+}
+
+/* An embedded router ends with its program, so its seats in a local channel count, too. */
+static bool is_flushed(const struct petal_channel *channel)
+{
+	enum channel_side side = channel_other_side(channel);
+
+	if (channel->is_far)
+		return CHANNEL_TAKEN_POS(petal_load(&channel->seat->taken,
+						    PETAL_ACQUIRE(DRAIN))) >=
+		       channel->own->pos;
+	channel_set_for_each (i, &channel_shared(channel)->present[side]) {
+		if (channel->kind == CHANNEL_QUEUE ||
+		    !petal_load(&channel_seat(channel, side, i)->key,
+				PETAL_RELAXED))
+			continue;
+		if (channel->mode == CHANNEL_SERVER
+			    ? has_answers(channel, i)
+			    : petal_load(&channel_cursor(channel,
+							 channel->index, i)
+						  ->pos,
+					 PETAL_RELAXED) < channel->own->pos)
+			return false;
+	}
+	return true;
+}
+
 int petal_channel_flush(struct petal_channel *channel, uint64_t timeout_ns)
 {
 	struct channel_wait wait = { .timeout_ns = timeout_ns };
@@ -294,15 +338,19 @@ int petal_channel_flush(struct petal_channel *channel, uint64_t timeout_ns)
 	if (channel->mode == CHANNEL_GONE)
 		return -EPERM;
 	if (channel->role != PETAL_CHANNEL_SEND &&
-	    channel->role != PETAL_CHANNEL_PUBLISH)
+	    channel->role != PETAL_CHANNEL_PUBLISH &&
+	    !(channel->role == PETAL_CHANNEL_SERVE && channel->host))
 		return -EINVAL;
-	while (!err && channel->is_far &&
-	       CHANNEL_TAKEN_POS(petal_load(&channel->seat->taken,
-					    PETAL_ACQUIRE(DRAIN))) <
-		       channel->own->pos)
+	if (!channel->is_far && !channel->host)
+		return 0;
+	if (!channel->is_far)
+		err = channel->host->wait(channel->host, 0);
+	while (!err && !is_flushed(channel))
 		err = channel_wait(channel, &wait);
-	if (channel->is_far)
-		channel_wait_end(channel, &wait);
+	channel_wait_end(channel, &wait);
+	/* The router may have brought requests meanwhile. */
+	if (channel->mode == CHANNEL_SERVER)
+		channel_fd_poke(channel);
 	return err;
 }
 

@@ -136,6 +136,55 @@ static void assert_text(const struct petal_channel_message *message,
 	assert_memory_equal(message->bytes, text, message->length);
 }
 
+static void *far_caller_run(void *fixture)
+{
+	struct petal_channel *viewer = far_open(fixture, "feed@near",
+						PETAL_CHANNEL_SUBSCRIBE,
+						PETAL_CHANNEL_LOSSLESS);
+	struct petal_channel *caller =
+		far_open(fixture, "large@near", PETAL_CHANNEL_CALL, 0);
+	struct petal_channel_message message;
+	int err = petal_channel_call(caller, "", 0, WAIT_NS, &message);
+
+	petal_channel_close(caller);
+	return err ? NULL : viewer;
+}
+
+static void flush__delivers_what_far_programs_read_from_this_host(void **state)
+{
+	static uint8_t large[5 << 20];
+	struct fixture *f = *state;
+	struct petal_channel *server =
+		near_open(f, "large", PETAL_CHANNEL_SERVE, 0);
+	struct petal_channel *feed =
+		near_open(f, "feed", PETAL_CHANNEL_PUBLISH, 0);
+	struct petal_channel_message message;
+	pthread_t thread;
+	void *viewer;
+
+	petal_router_interrupt(f->far);
+	pthread_join(f->thread, NULL);
+	assert_ok(petal_router_add_peer(f->far, "near",
+					petal_router_address(f->near, 0)));
+	assert_ok(pthread_create(&f->thread, NULL, far_run, f->far));
+	assert_ok(pthread_create(&thread, NULL, far_caller_run, f));
+	assert_int_equal(petal_channel_peers(feed, 1, WAIT_NS), 1);
+	assert_ok(petal_channel_next(server, &message, WAIT_NS));
+	assert_ok(petal_channel_answer(server, large, sizeof(large)));
+	assert_ok(petal_channel_flush(server, WAIT_NS));
+	pthread_join(thread, &viewer);
+	assert_non_null(viewer);
+	for (int i = 0; i < 50; i++)
+		assert_ok(petal_channel_send(feed, large, i == 1 ? 70000 : 8,
+					     WAIT_NS));
+	assert_ok(petal_channel_flush(feed, WAIT_NS));
+	for (int i = 0; i < 50; i++)
+		assert_ok(petal_channel_next(viewer, &message, 0));
+	petal_channel_close(viewer);
+	petal_channel_close(feed);
+	petal_channel_close(server);
+}
+
 static void *echo_run(void *server)
 {
 	struct petal_channel_message request;
@@ -755,6 +804,12 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			set__runs_the_embedded_router_while_it_waits, batching,
 			tear_down),
+		cmocka_unit_test_setup_teardown(
+			flush__delivers_what_far_programs_read_from_this_host,
+			with_tls, tear_down),
+		cmocka_unit_test_setup_teardown(
+			flush__delivers_what_far_programs_read_from_this_host,
+			batching, tear_down),
 		BOTH(send__a_full_channel_stops_its_sender_and_no_other_channel),
 		BOTH(send__channels_with_large_messages_get_connections_of_their_own),
 		BOTH(link__a_wrong_frame_gets_a_sentence_and_loses_nothing),
