@@ -348,6 +348,8 @@ int petal_channel_flush(struct petal_channel *channel, uint64_t timeout_ns)
 	while (!err && !is_flushed(channel))
 		err = channel_wait(channel, &wait);
 	channel_wait_end(channel, &wait);
+	channel->wants_flush = err == -ETIMEDOUT;
+	channel->was_rung = false;
 	/* The router may have brought requests meanwhile. */
 	if (channel->mode == CHANNEL_SERVER)
 		channel_fd_poke(channel);

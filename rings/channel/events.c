@@ -189,6 +189,11 @@ int channel_event_next(struct petal_channel *channel,
 			break;
 	}
 	channel_wait_end(channel, &wait);
+	/* This wait may have used up the wake-up for a flush. */
+	if (channel->wants_flush && channel->was_rung) {
+		channel->wants_flush = false;
+		channel_fd_poke(channel);
+	}
 	if (err)
 		return err;
 	*ret_event = channel->events->next;

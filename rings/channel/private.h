@@ -229,7 +229,8 @@ struct petal_channel {
 	uint32_t wish_changes; /* the word "changes" when no subscriber wanted more */
 	uint32_t small_bytes; /* the largest extent of a message in the ring */
 	uint32_t history;
-	bool is_first; /* the next record gets CHANNEL_FIRST */
+	bool wants_flush; /* a flush has timed out */
+	bool is_first;    /* the next record gets CHANNEL_FIRST */
 	bool wants_space; /* a claim has timed out: the next two fields describe it */
 	bool wanted_loan;
 	uint32_t wanted_length;

@@ -136,6 +136,30 @@ static void assert_text(const struct petal_channel_message *message,
 	assert_memory_equal(message->bytes, text, message->length);
 }
 
+static void flush__keeps_its_wake_up_through_a_look_for_events(void **state)
+{
+	struct fixture *f = *state;
+	const struct petal_channel_setup setup = { .size = sizeof(setup),
+						   .folder = f->folder };
+	struct petal_channel_event event = { .size = sizeof(event) };
+	struct pollfd ready = { .events = POLLIN };
+	struct petal_channel *sender;
+	pthread_t thread;
+
+	assert_ok(pthread_create(&thread, NULL, far_run, f->near));
+	assert_ok(petal_channel_open_with("q@far", PETAL_CHANNEL_SEND, &setup,
+					  &sender));
+	petal_router_interrupt(f->near);
+	pthread_join(thread, NULL);
+	ready.fd = petal_channel_fd(sender);
+	assert_ok(petal_channel_send(sender, "", 0, 0));
+	assert_outcome(petal_channel_flush(sender, 0), -ETIMEDOUT);
+	UNTIL(f, poll(&ready, 1, 0) == 1);
+	assert_outcome(petal_channel_next_event(sender, &event, 0), -ETIMEDOUT);
+	assert_int_equal(poll(&ready, 1, 0), 1);
+	petal_channel_close(sender);
+}
+
 static void *far_caller_run(void *fixture)
 {
 	struct petal_channel *viewer = far_open(fixture, "feed@near",
@@ -810,6 +834,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			flush__delivers_what_far_programs_read_from_this_host,
 			batching, tear_down),
+		BOTH(flush__keeps_its_wake_up_through_a_look_for_events),
 		BOTH(send__a_full_channel_stops_its_sender_and_no_other_channel),
 		BOTH(send__channels_with_large_messages_get_connections_of_their_own),
 		BOTH(link__a_wrong_frame_gets_a_sentence_and_loses_nothing),
