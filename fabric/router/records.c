@@ -24,7 +24,8 @@ struct source {
 	uint32_t count, turn;
 	uint8_t ways[WAYS];
 	bool is_told[WAYS];
-	bool is_absent[WAYS]; /* as the sink has heard */
+	bool is_absent[WAYS];    /* as the sink has heard */
+	uint64_t sittings[WAYS]; /* of the last writers that were present */
 	bool has_news; /* there may be ways that the sink does not know */
 	bool is_held;  /* a way has waited for another one in this round */
 	/* The large message that is under way. */
@@ -36,9 +37,10 @@ struct source {
 
 struct sink {
 	struct petal_channel *seats[WAYS];
-	bool is_absent[WAYS]; /* the far writer has left */
-	bool has_gap[WAYS];   /* before the number in its WAY */
-	uint64_t source;      /* the key of way 0, which names the far file */
+	bool is_absent[WAYS];     /* the far writer has left */
+	uint16_t histories[WAYS]; /* of the far publishers */
+	bool has_gap[WAYS];       /* before the number in its WAY */
+	uint64_t source; /* the key of way 0, which names the far file */
 	uint32_t count;
 	uint8_t ways[WAYS];
 	struct petal_channel *full; /* the seat that had no space */
@@ -59,21 +61,37 @@ uint64_t records_key(const struct petal_channel *channel, uint32_t way)
 	return petal_mix(petal_far_id(channel) + way) | 1;
 }
 
+static void note_put(struct router_mirror *mirror, uint16_t kind, uint32_t way,
+		     uint64_t value)
+{
+	link_put(mirror->link,
+		 &(struct petal_frame){ .type = PETAL_FRAME_NOTE,
+					.mirror = mirror->step.id,
+					.way = kind,
+					.number = way,
+					.value = value },
+		 true);
+}
+
 /* The sink keeps the seat of a writer that has left, but its readers must see it go. */
 static void presence_tell(struct router_mirror *mirror, struct source *source,
 			  uint32_t way)
 {
-	bool is_absent = !petal_far_way_is_present(source->channel, way);
+	uint64_t sitting = petal_far_way_sitting(source->channel, way),
+		 last = source->sittings[way];
 
-	if (is_absent != source->is_absent[way])
-		link_put(mirror->link,
-			 &(struct petal_frame){ .type = PETAL_FRAME_NOTE,
-						.mirror = mirror->step.id,
-						.way = ROUTER_NOTE_PRESENCE,
-						.number = way,
-						.value = !is_absent },
-			 true);
-	source->is_absent[way] = is_absent;
+	if (sitting && sitting == last)
+		return;
+	if (!source->is_absent[way] && (!sitting || last)) {
+		note_put(mirror, ROUTER_NOTE_PRESENCE, way, false);
+		source->is_absent[way] = true;
+	}
+	if (!sitting)
+		return;
+	if (source->is_absent[way])
+		note_put(mirror, ROUTER_NOTE_PRESENCE, way, true);
+	source->is_absent[way] = false;
+	source->sittings[way] = sitting;
 }
 
 static void ways_tell(struct router_mirror *mirror, struct source *source)
@@ -103,13 +121,11 @@ static void ways_tell(struct router_mirror *mirror, struct source *source)
 			return;
 		}
 		if (petal_far_way_has_gap(source->channel, way))
-			link_put(mirror->link,
-				 &(struct petal_frame){
-					 .type = PETAL_FRAME_NOTE,
-					 .mirror = mirror->step.id,
-					 .way = ROUTER_NOTE_GAP,
-					 .number = way },
-				 true);
+			note_put(mirror, ROUTER_NOTE_GAP, way, 0);
+		if (!mirror->is_near &&
+		    petal_far_way_history(source->channel, way))
+			note_put(mirror, ROUTER_NOTE_HISTORY, way,
+				 petal_far_way_history(source->channel, way));
 		frame.value = records_key(source->channel, way);
 		mirror_send(mirror, &frame);
 		source->is_told[way] = true;
@@ -257,6 +273,11 @@ static bool source_pump(struct router_mirror *mirror, struct source *source)
 
 /* ---- the sink ---- */
 
+static uint32_t node_hash(const struct router_mirror *mirror)
+{
+	return petal_crc32c(0, mirror->link->node, strlen(mirror->link->node));
+}
+
 static void way_take(struct router_mirror *mirror, struct sink *sink,
 		     const struct petal_frame *frame)
 {
@@ -271,6 +292,8 @@ static void way_take(struct router_mirror *mirror, struct sink *sink,
 		link_refuse(mirror->link, "a damaged announcement of a writer");
 		return;
 	}
+	if (sink->histories[frame->way] > setup.history)
+		setup.history = sink->histories[frame->way];
 	if (mirror->is_near) {
 		setup.bytes = frame->total < RING_BYTES_MAX ? frame->total
 							    : RING_BYTES_MAX;
@@ -286,10 +309,7 @@ static void way_take(struct router_mirror *mirror, struct sink *sink,
 	petal_far_set_present(seat, !sink->is_absent[frame->way]);
 	sink->ways[sink->count++] = (uint8_t)frame->way;
 	if (mirror->kind == &router_publishing)
-		petal_far_set_stub(seat,
-				   petal_crc32c(0, mirror->link->node,
-						strlen(mirror->link->node)),
-				   mirror->key);
+		petal_far_set_stub(seat, node_hash(mirror), mirror->key);
 	if (mirror->is_near && frame->way == 0) {
 		sink->source = frame->value;
 		petal_far_set_source(seat, sink->source, false);
@@ -467,6 +487,11 @@ static void records_note(struct router_mirror *mirror,
 	if (frame->type == PETAL_FRAME_NOTE && frame->way == ROUTER_NOTE_GAP &&
 	    !is_source(mirror) && frame->number < WAYS)
 		((struct sink *)mirror->end)->has_gap[frame->number] = true;
+	if (frame->type == PETAL_FRAME_NOTE &&
+	    frame->way == ROUTER_NOTE_HISTORY && !is_source(mirror) &&
+	    frame->number < WAYS && frame->value <= PETAL_CHANNEL_HISTORY_MAX)
+		((struct sink *)mirror->end)->histories[frame->number] =
+			(uint16_t)frame->value;
 	/* Only a source has marks. */
 	while (petal_mirror_confirmed(&mirror->step, &mark))
 		petal_far_confirm(source->channel, mark.way, mark.end);
@@ -514,6 +539,9 @@ static void records_close(struct router_mirror *mirror, bool is_final)
 				     is_final || mirror->is_near);
 		free(source->copy);
 	} else {
+		if (is_final && mirror->kind == &router_publishing)
+			petal_far_end_stub(mirror->watch, node_hash(mirror),
+					   mirror->key);
 		for (uint32_t i = 0; i < sink->count; i++)
 			mirror_channel_close(mirror, sink->seats[sink->ways[i]],
 					     is_final);

@@ -9,6 +9,7 @@
 
 #include <assert.h>
 #include <endian.h>
+#include <poll.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <sys/mman.h>
@@ -28,6 +29,8 @@
 /* A type precedes each batch. A larger one than this is repeated only after that time. */
 #define SMALL_TYPE_BYTES 1024u
 #define TYPE_NS PETAL_MS(100)
+/* Neighbours drop a router only after a longer silence than this. */
+#define PAUSE_NS PETAL_S(2)
 #define TYPES 8u
 /* These bits of a stream's key are a hash of its node, so that a subscriber notices a reboot. */
 #define NODE_BITS UINT64_C(0xfffffffe)
@@ -448,6 +451,28 @@ static void batch_send(struct petal_router *router, struct topic *topic,
 	network_broadcast(router, bytes, length);
 }
 
+/* An embedded router that has had no call for long may have been dropped without knowing it. */
+static bool is_dropped(const struct topic *topic)
+{
+	bool has_neighbour = false;
+
+	if (!topic->router->guests ||
+	    !petal_clock_has_come(topic->sent_ns + PAUSE_NS))
+		return false;
+	for (const struct router_link *link = topic->router->links; link;
+	     link = link->next) {
+		struct pollfd end = { .events = POLLRDHUP };
+
+		if (!link->gossip.is_neighbour || !link->stream)
+			continue;
+		end.fd = link->stream->fd;
+		if (!link->fault && poll(&end, 1, 0) <= 0)
+			return false;
+		has_neighbour = true;
+	}
+	return has_neighbour;
+}
+
 /* The messages stay in their stub while the router is cut off from its seeds. */
 static bool may_publish(const struct topic *topic)
 {
@@ -467,7 +492,7 @@ static enum task_state publisher_run(struct router_task *task)
 	/* The second half is for the type. */
 	if (!network->batch)
 		network->batch = malloc((size_t)2 * BATCH_BYTES);
-	if (!network->batch || !may_publish(topic))
+	if (!network->batch || !may_publish(topic) || is_dropped(topic))
 		return TASK_BLOCKED;
 	err = petal_channel_next(topic->seat, &message, 0);
 	topic->is_broken = err && err != -ETIMEDOUT;

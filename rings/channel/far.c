@@ -437,10 +437,23 @@ uint32_t petal_far_way_next(const struct petal_channel *channel, uint32_t way)
 				way);
 }
 
-bool petal_far_way_is_present(const struct petal_channel *channel, uint32_t way)
+uint64_t petal_far_way_sitting(const struct petal_channel *channel,
+			       uint32_t way)
 {
+	const struct channel_seat *seat =
+		channel_seat(channel, CHANNEL_WRITERS, way);
+
 	return channel_is_locked(channel,
-				 CHANNEL_LOCK_SEAT(CHANNEL_WRITERS, way));
+				 CHANNEL_LOCK_SEAT(CHANNEL_WRITERS, way))
+		       ? petal_load(&seat->sitting, PETAL_RELAXED)
+		       : 0;
+}
+
+uint32_t petal_far_way_history(const struct petal_channel *channel,
+			       uint32_t way)
+{
+	return petal_load(&channel_seat(channel, CHANNEL_WRITERS, way)->history,
+			  PETAL_RELAXED);
 }
 
 int petal_far_way_start(struct petal_channel *channel, uint32_t index,
@@ -715,6 +728,18 @@ void petal_far_set_stub(struct petal_channel *channel, uint32_t node,
 			continue;
 		petal_far_gap(channel);
 		petal_store(&seat->far_stub, 0, PETAL_RELEASE(FILL));
+	}
+}
+
+void petal_far_end_stub(struct petal_channel *channel, uint32_t node,
+			uint64_t stub)
+{
+	channel_set_for_each (i,
+			      &channel_shared(channel)->made[CHANNEL_WRITERS]) {
+		uint64_t own = (uint64_t)node << 32 | (uint32_t)stub;
+
+		petal_cas(&channel_seat(channel, CHANNEL_WRITERS, i)->far_stub,
+			  &own, 0, PETAL_RELAXED);
 	}
 }
 

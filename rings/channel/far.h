@@ -180,8 +180,11 @@ struct petal_far_record {
 
 /* The first writer from @way on; PETAL_CHANNEL_PEERS_MAX: there is none. */
 uint32_t petal_far_way_next(const struct petal_channel *channel, uint32_t way);
-bool petal_far_way_is_present(const struct petal_channel *channel,
-			      uint32_t way);
+/* The number of a way's writer among all programs that have joined; 0: it has left. */
+uint64_t petal_far_way_sitting(const struct petal_channel *channel,
+			       uint32_t way);
+uint32_t petal_far_way_history(const struct petal_channel *channel,
+			       uint32_t way);
 /* Goes to a writer's oldest unconfirmed record. @ret_first: the number at which the seat began. */
 int petal_far_way_start(struct petal_channel *channel, uint32_t way,
 			uint64_t *ret_first);
@@ -219,6 +222,9 @@ void petal_far_set_only_source(struct petal_channel *stub, uint64_t source);
 void petal_far_set_boot(struct petal_channel *channel, uint64_t boot);
 /* Notes which stub feeds a seat. If another stub of that node has never closed, that is a gap. */
 void petal_far_set_stub(struct petal_channel *channel, uint32_t node,
+			uint64_t stub);
+/* Notes that a stub has closed, also in its seats that no router has opened again. */
+void petal_far_end_stub(struct petal_channel *channel, uint32_t node,
 			uint64_t stub);
 /* Says whether the readers count this seat as a peer. */
 void petal_far_set_present(struct petal_channel *channel, bool is_present);

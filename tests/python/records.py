@@ -115,6 +115,15 @@ class Records(Case):
                          (100, b"ab", 2.5, [1, 2**64 - 1]))
         self.assertIn("2.5", repr(got))
 
+    def test_padding_bytes_and_arrays_of_structs(self):
+        fields = [("tag", "u1", 4), ("_r", "i4"), ("levels", [("size", "i4")], 2)]
+        sender, receiver = self.open(Sender, Receiver, message_type=fields)
+        for wrong in (b"ab", (b"ab",), {"tag": [1]}, {"tag": b"abcde"}):
+            self.assertRaises(ValueError, sender.send_record, wrong)
+        sender.send_record((b"ab", [(7,), (8,)]))
+        got = receiver.receive_record(0)
+        self.assertEqual((bytes(got.tag), got.levels[1].size), (b"ab\0\0", 8))
+
     def test_requests_and_answers(self):
         server = self.open(Server, message_type=QUOTE, answer_type=[("total", "f8")])
         answer = waiting(self.open(Caller).call_record, {"price": 2}, LIMIT_S)

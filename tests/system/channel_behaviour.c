@@ -516,6 +516,7 @@ static void history__outlasts_the_ring_in_both_directions(void **state)
 {
 	const struct petal_channel_setup setup = { .history = 20 };
 	const char *far = setting == LOCAL ? "d" : "d@r";
+	struct petal_channel_message message;
 	struct petal_channel *publisher, *subscriber;
 
 	(void)state;
@@ -523,6 +524,11 @@ static void history__outlasts_the_ring_in_both_directions(void **state)
 	subscriber = open_as(PETAL_CHANNEL_SUBSCRIBE, setup);
 	UNTIL(arrived(subscriber) >= 20);
 	assert_int_equal(take(subscriber, 10, 30), 0);
+	subscriber = open_as(PETAL_CHANNEL_SUBSCRIBE,
+			     SETUP(.flags = PETAL_CHANNEL_REPLAY));
+	UNTIL(arrived(subscriber) >= 20);
+	assert_ok(petal_channel_next(subscriber, &message, WAIT_NS));
+	assert_in_range(*(const uint32_t *)message.bytes, 0, 10);
 	publisher = open_at(&writers, far, PETAL_CHANNEL_PUBLISH, setup);
 	put(publisher, 0, 30, 60000);
 	assert_ok(petal_channel_flush(publisher, WAIT_NS));
@@ -763,7 +769,13 @@ static void subscriber__learns_of_a_reboot_in_both_directions(void **state)
 	(void)state;
 	UNTIL(petal_load(&channel_shared(far)->far_source, PETAL_RELAXED));
 	for (uint32_t i = 0; i < 5; i++) {
+		/* A close that its router has missed is no gap. */
+		if (i == 2) {
+			assert_ok(petal_channel_flush(publisher, WAIT_NS));
+			stop(&writers);
+		}
 		petal_channel_leave(publisher, true);
+		start(&writers);
 		publisher =
 			open_at(&writers, "d@r", PETAL_CHANNEL_PUBLISH, PLAIN);
 		put(publisher, i, i + 1, 4);

@@ -214,7 +214,7 @@ class Channel:
         return _types.record_over(buffer_of(taken), self._handle.type(self._role == _core.CALL))
 
     def _record_bytes(self, values: Any) -> bytes:
-        return _types.record_bytes(values, self._handle.type(False))
+        return _types.record_bytes(values, self._handle.type(False), bool(self._setup[8]))
 
     def look(self) -> Snapshot:
         """Take a snapshot of the channel's counters and programs."""

@@ -19,6 +19,17 @@ class Record(numpy.record):
         return super().__getattribute__(name)
 
 
+def nested(kind: Any) -> Any:
+    """The same dtype, in which each struct is a Record."""
+    if kind.subdtype:
+        return numpy.dtype((nested(kind.base), kind.shape))
+    if not kind.names:
+        return kind
+    kinds, offsets = zip(*(kind.fields[name] for name in kind.names))
+    return numpy.dtype((Record, {"names": kind.names, "formats": list(map(nested, kinds)),
+                                 "offsets": offsets, "itemsize": kind.itemsize}))
+
+
 def _fits(kind: Any, value: Any) -> bool:
     given = numpy.asarray(value)
     if kind.kind == "S":
@@ -38,24 +49,31 @@ def _fits(kind: Any, value: Any) -> bool:
         return False
 
 
-def fill(target: Any, value: Any, name: str = "") -> None:
+def fill(target: Any, value: Any, name: str = "record", may_be_short: bool = False) -> None:
     """Assigns to an array, but refuses what numpy would silently cut, wrap or round down."""
     kind = target.dtype
     if not kind.names:
         if kind.kind == "S" and numpy.asarray(value).dtype.kind == "U":
             value = numpy.char.encode(value, "utf-8")
+        if kind == numpy.uint8 and target.ndim == 1 and isinstance(value, bytes):
+            value = numpy.frombuffer(value.ljust(len(target), b"\0"), kind)
+        if numpy.shape(value) not in ((), target.shape):
+            raise ValueError(f"the field '{name}' gets the shape {numpy.shape(value)}, "
+                             f"expected {target.shape}")
         if not _fits(kind, value):
             raise ValueError(f"the field '{name}' gets {value!r:.60}, expected a value of {kind}")
         target[...] = value
         return
     if isinstance(value, (numpy.void, numpy.ndarray)) and value.dtype.names:
         value = {field: value[field] for field in value.dtype.names}
+    if isinstance(value, (str, bytes, bytearray, memoryview)):
+        raise ValueError(f"'{name}' gets text or bytes, expected a dict, a tuple or a record")
     if not isinstance(value, Mapping):
         places, items = range(len(target)) if target.ndim else kind.names, list(value)
-        # Another writer may have appended fields to the outermost struct.
-        if len(items) > len(places) or (name and len(items) < len(places)):
-            raise ValueError(f"'{name or 'record'}' gets {len(items)} values, "
-                             f"expected {len(places)}")
+        if not target.ndim and len(items) < len(places):
+            places = [field for field in kind.names if not field.startswith("_")]
+        if len(items) > len(places) or (len(items) < len(places) and not may_be_short):
+            raise ValueError(f"'{name}' gets {len(items)} values, expected {len(places)}")
         value = dict(zip(places, items))
     for place, item in value.items():
         if isinstance(place, str):

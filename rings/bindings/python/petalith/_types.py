@@ -59,7 +59,7 @@ def declared(given: Type | DTypeLike) -> Raw | None:
 def _dtype(raw: Raw | None, length: int | None = None) -> Any:
     """The fields within `length` bytes: a writer may have an earlier version of the struct."""
     import numpy
-    from ._record import Record
+    from ._record import nested
     if raw is None:
         raise ValueError("the channel has no type, expected a program that declares one")
     whole = Type(*raw).dtype
@@ -70,7 +70,7 @@ def _dtype(raw: Raw | None, length: int | None = None) -> Any:
         raise ValueError(f"the message has {length} bytes, expected {whole.itemsize} "
                          f"for the type '{raw[0]}'")
     layout = dict(zip(("names", "formats", "offsets"), zip(*fields)), itemsize=size)
-    return numpy.dtype((Record, layout))
+    return nested(numpy.dtype((numpy.record, layout)))
 
 
 def record_over(buffer: Any, raw: Raw | None) -> Any:
@@ -78,9 +78,10 @@ def record_over(buffer: Any, raw: Raw | None) -> Any:
     return numpy.ndarray((), _dtype(raw, len(memoryview(buffer))), buffer)[()]
 
 
-def record_bytes(values: Any, raw: Raw | None) -> bytes:
+def record_bytes(values: Any, raw: Raw | None, is_declared: bool = False) -> bytes:
+    """Unless the type is this program's own, another writer may have appended fields."""
     import numpy
     from ._record import fill
     record = numpy.zeros((), _dtype(raw))
-    fill(record, values)
+    fill(record, values, may_be_short=not is_declared)
     return record.tobytes()

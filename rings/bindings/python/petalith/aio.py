@@ -40,6 +40,7 @@ _AnyAsync = TypeVar("_AnyAsync", bound="_Async")
 # No descriptor reports the death of a program, or a new one on the other side.
 _CHECK_S = 0.5
 _PEERS_S = 0.02
+_FLUSH_S = 0.001
 # Other tasks get their turn after so many calls, even if no call has to wait.
 _BURST = 64
 
@@ -274,7 +275,17 @@ class _Writer(_Lender):
 
     async def flush(self, timeout: float | None = None) -> None:
         """For NAME@NODE: wait until the channel on that host has all messages."""
-        await self._retry(lambda wait: self._handle.flush(wait), timeout)
+        await self._opened()
+        end, pause = _end_of(timeout), _FLUSH_S
+        # A place in the line would hold up the sends of other tasks.
+        while left := _left_until(end):
+            try:
+                return self._handle.flush(...)
+            except BlockingIOError:
+                _wake(self._first)  # whose wake-up this attempt may have used
+            await asyncio.sleep(min(left, pause))
+            pause = min(2 * pause, _PEERS_S)
+        self._handle.flush(0)
 
     async def send_many(self, items: Iterable[Data], timeout: float | None = None) -> int:
         """Send bytes-like objects in batches, each as a message, and return how many were sent.
