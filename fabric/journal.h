@@ -284,6 +284,8 @@ struct petal_journal_stats {
 	uint64_t replayed_batches;
 	/** @by_trail: the replay has used the trail, and has not searched the file. */
 	bool by_trail;
+	/** @is_wrapped: the used space passes the end of the file. Since 0.4.0. */
+	bool is_wrapped;
 	/**
 	 * @dropped_batches: batches that the replay has dropped, because a crash had interrupted
 	 *	their write.

@@ -605,6 +605,8 @@ void petal_journal_stats(const struct petal_journal *journal,
 	ret_stats->engine = journal->engine->name;
 	ret_stats->capacity_bytes = journal_area_bytes(journal);
 	ret_stats->used_bytes = petal_journal_used_bytes(journal);
+	ret_stats->is_wrapped = ret_stats->used_bytes >
+				journal->head - AREA_OFFSET;
 	ret_stats->table_batches = journal->entries_max;
 	ret_stats->table_used = journal->end - journal->first;
 	ret_stats->range_bytes_max = journal->range_bytes_max;

@@ -611,6 +611,17 @@ static bool is_tight(struct replica *d, const struct petal_journal_stats *stats)
 		       all;
 }
 
+/* Free space in one piece needs no margin for the end of the file, but only room for headers. */
+static bool fits_exactly(const struct daemon_ring *ring,
+			 const struct petal_journal_stats *stats)
+{
+	uint64_t all = stats->capacity_bytes, bytes = live_bytes(ring);
+	uint64_t batches = 2 * (bytes / BATCH_BYTES(all) + 1);
+
+	return stats->is_wrapped &&
+	       bytes + batches * RENEW_BATCH_BYTES <= all - stats->used_bytes;
+}
+
 static bool is_worth_renewing(struct replica *d, const struct daemon_ring *ring,
 			      const struct petal_journal_stats *stats)
 {
@@ -618,6 +629,9 @@ static bool is_worth_renewing(struct replica *d, const struct daemon_ring *ring,
 
 	if (live + RESERVE_DONE(all) <= stats->used_bytes &&
 	    fits_again(ring, stats) && is_tight(d, stats))
+		return true;
+	if (d->journal_full && live + RENEW_DONE(all) <= stats->used_bytes &&
+	    fits_exactly(ring, stats))
 		return true;
 	return (is_table_full(stats) ||
 		live + RENEW_DONE(all) <= stats->used_bytes) &&
