@@ -129,8 +129,8 @@ struct petal_worker_options {
 	uint32_t queue; /* number of the first queue, from 1 on */
 	/*
 	 * Numbers of more queues; 0: none. When @queue is empty, the worker takes from the first of
-	 * these queues that has a message. At every eighth message, the worker begins with the last
-	 * queue, so that no queue waits for ever.
+	 * these queues that has a message. At every eighth message, the worker begins with one of
+	 * these queues, in turn, so that no queue waits for ever.
 	 */
 	uint32_t others[PETAL_WORKER_OTHERS_MAX];
 	/*

@@ -153,6 +153,15 @@ static int take_from(struct petal_worker *worker, unsigned at,
 	return err;
 }
 
+/* The less urgent queues take turns at being asked first, and the most urgent one comes last. */
+static unsigned next_by_turn(const struct petal_worker *worker, unsigned others,
+			     unsigned asked_count)
+{
+	uint64_t turn = worker->takes / TURN_EACH - 1 + asked_count;
+
+	return asked_count == others ? 0 : others - (unsigned)(turn % others);
+}
+
 /* Takes from the first queue that has a message, without waiting. */
 static int take_any(struct petal_worker *worker, unsigned others,
 		    struct petal_message *ret_message)
@@ -164,7 +173,7 @@ static int take_any(struct petal_worker *worker, unsigned others,
 
 	for (unsigned i = 0; err == 1 && i <= others; i++) {
 		unsigned at = by_share ? next_by_share(worker, others, asked)
-			      : turned ? others - i
+			      : turned ? next_by_turn(worker, others, i)
 				       : i;
 
 		err = take_from(worker, at, 0, ret_message);

@@ -191,8 +191,8 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 
 *take* = _QUEUE_, ...
 	Up to 4 queues. The worker takes from the first of these queues that has a message, so name
-	the most urgent queue first. Every eighth time, the worker begins with the last queue, so
-	that no queue waits for ever. Required.
+	the most urgent queue first. Every eighth time, the worker begins with one of the later
+	queues, in turn, so that no queue waits for ever. Required.
 
 *take* = _QUEUE_ _SHARE_, ...
 	Up to 4 queues with shares from 1 to 1000. The worker takes from each queue in proportion to

@@ -554,6 +554,13 @@ static bool may_take(const struct run *run, const struct crew *crew)
 	return true;
 }
 
+/* Whether queue @i goes before the more urgent ones. The later queues take turns at that. */
+static bool has_turn(uint64_t takes, unsigned i, unsigned others)
+{
+	return takes % TURN_EACH == 0 &&
+	       i <= others - takes / TURN_EACH % others;
+}
+
 static struct queue *choose_input(struct run *run, struct crew *crew)
 {
 	const struct petal_pipeline_worker *its = crew->its;
@@ -567,9 +574,10 @@ static struct queue *choose_input(struct run *run, struct crew *crew)
 			continue;
 		shares += its->input_shares[i];
 		if (chosen == NULL ||
-		    (shares == 0 ? crew->takes % TURN_EACH == 0
-				 : petal_kernel_random(run->kernel, shares) <
-					   its->input_shares[i]))
+		    (shares == 0
+			     ? has_turn(crew->takes, i, its->input_count - 1)
+			     : petal_kernel_random(run->kernel, shares) <
+				       its->input_shares[i]))
 			chosen = queue;
 	}
 	return chosen;

@@ -29,7 +29,7 @@ import wire  # noqa: E402
 from petals import NODES, READY_S, Failed, Petals, until  # noqa: E402
 
 RELEASE = "b481eaf4"
-BACKLOG = 200  # lines of a producer that are in flight at most
+BACKLOG = 50  # lines of a producer that are in flight at most
 # Release 3 needs ids for puts through a front, but not for clients with directories.
 PLAN = """[pipeline]
 ring = jobs
@@ -43,7 +43,7 @@ known_ids = 0
 [queue backup]
 known_ids = 0
 [worker copy]
-take = front, dirs, backup
+take = front 1, dirs 1, backup 1
 put = out
 kept = yes
 command = cat

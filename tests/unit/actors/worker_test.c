@@ -232,6 +232,16 @@ static void assert_turns(struct fixture *f, unsigned turns, unsigned a,
 				 expected[i]);
 }
 
+static void turn__starves_no_queue_in_the_middle(void **state)
+{
+	struct fixture *f = *state;
+
+	share(f, 0, 0, 0);
+	for (uint32_t queue = 3; queue <= 5; queue++)
+		fill(f, queue, 15);
+	assert_turns(f, 16, 14, 1, 1);
+}
+
 static void shares__are_exact_and_evenly_spread(void **state)
 {
 	struct fixture *f = *state;
@@ -890,6 +900,7 @@ int main(void)
 		TEST(turn__one_message_goes_through_alone),
 		TEST(turn__takes_a_batch_under_load),
 		TEST(turn__holds_no_message_that_it_is_not_working_on),
+		TEST(turn__starves_no_queue_in_the_middle),
 		TEST(turn__takes_from_others_when_a_queue_is_empty),
 		TEST(shares__are_exact_and_evenly_spread),
 		TEST(shares__of_an_empty_queue_go_to_the_others),
