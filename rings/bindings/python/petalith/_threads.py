@@ -18,7 +18,8 @@ class _Failures(threading.local):
         seen: list[bool] = []
         self.seen = seen
         thread = threading.current_thread()
-        if report := getattr(thread, "_invoke_excepthook", None):
+        report: Any = getattr(thread, "_invoke_excepthook", None)
+        if report:
             def note(*arguments: Any) -> None:
                 seen.append(True)
                 report(*arguments)
