@@ -24,6 +24,7 @@ struct asks {
 	struct client_list waiting;
 	struct client_timer timer; /* set while no node can be reached */
 	const unsigned *first;
+	unsigned skipped; /* rises when a node does not answer */
 	struct ask places[LINKS];
 };
 
@@ -69,9 +70,10 @@ static int connect_any(struct asks *asks, struct client_link *link)
 	int err = -ECONNREFUSED;
 
 	for (unsigned i = 0; err < 0 && i < settings->dir_count; i++)
-		err = client_link_open(client, link,
-				       settings->dirs[(*asks->first + i) %
-						      settings->dir_count]);
+		err = client_link_open(
+			client, link,
+			settings->dirs[(*asks->first + asks->skipped + i) %
+				       settings->dir_count]);
 	return err;
 }
 
@@ -138,8 +140,10 @@ static void asks_expire(struct client_backend *backend,
 			struct petal_client_call *call)
 {
 	for (unsigned i = 0; i < LINKS; i++) {
-		if (asks_of(backend)->places[i].call == call)
-			vacate(&asks_of(backend)->places[i]);
+		if (asks_of(backend)->places[i].call != call)
+			continue;
+		vacate(&asks_of(backend)->places[i]);
+		asks_of(backend)->skipped += !client_state(call)->is_cancelled;
 	}
 	client_give_up(backend->client, call);
 }

@@ -69,7 +69,8 @@ struct petal_client {
 	struct client_ring ring;
 	struct client_held held;            /* empty in a front */
 	struct client_heartbeat *heartbeat; /* NULL: no message had a key yet */
-	uint32_t owned; /* bit n: the client has acquired queue n + 1 */
+	bool awaits_passes; /* petald has not answered the last request for them */
+	uint32_t owned;     /* bit n: the client has acquired queue n + 1 */
 	uint32_t rounds[PETAL_LOG_QUEUES_MAX];
 	struct client_timer resumption;
 	struct petal_client_call look; /* of client_miss_ring() */
@@ -555,16 +556,42 @@ static void on_confirmed(struct petal_client *client,
 {
 	struct client_state *state = client_state(take);
 
+	client->awaits_passes = count < 0;
 	if (count > 0 && !client_is_closing(client)) {
 		client_end(client, take, count, NULL);
 		return;
 	}
 	take->messages = NULL;
+	take->flags &= ~CLIENT_AS_OWNER;
+	if (count < 0 && !client_is_closing(client) &&
+	    (state->is_cancelled ||
+	     petal_clock_now_ns() >= take->deadline_ns)) {
+		client_end(client, take, state->is_cancelled ? 0 : count,
+			   "petald does not answer");
+		return;
+	}
+	begin_as_holder(client, take);
 	memset(state->words, 0, sizeof(state->words));
 	state->place = 0;
 	state->stage = FRESH;
 	state->serial = ++client->serial;
 	client_list_move(&client->fresh, &state->link);
+}
+
+/* Whether a take has got leases whose heartbeats would end with this host's petald. */
+static bool lacks_passes(struct petal_client *client,
+			 const struct petal_client_call *call, int result)
+{
+	if (client->heartbeat == NULL || call->verb != PETAL_CLIENT_TAKE)
+		return false;
+	for (int i = 0; i < result; i++) {
+		const struct client_lease *lease = client_held_find(
+			&client->held, &call->messages[i]->receipt);
+
+		if (lease != NULL && lease->vouched_ns != 0)
+			return !client_heartbeat_has_passes(client->heartbeat);
+	}
+	return false;
 }
 
 void client_end(struct petal_client *client, struct petal_client_call *call,
@@ -575,19 +602,23 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 	bool needs_confirmation = state->is_unread &&
 				  client->settings.front == NULL &&
 				  has_keys(call, result);
+	bool needs_passes = false;
 
 	if (call->verb == PETAL_CLIENT_LOOK && result >= 0)
 		client_note_look(client, call->answer);
-	if (client->settings.front == NULL && state->stage != CONFIRMING)
+	if (client->settings.front == NULL && state->stage != CONFIRMING) {
 		end_as_holder(client, call, result);
+		needs_passes = lacks_passes(client, call, result);
+	}
 	if (call->verb == PETAL_CLIENT_FORWARD)
 		client_name_end(client, call);
 	client_list_remove(&state->link);
 	client_timer(client, &state->timer, PETAL_CLOCK_NEVER);
-	if (needs_confirmation) {
+	if (needs_confirmation || needs_passes) {
 		state->is_unread = false;
 		state->stage = CONFIRMING;
 		if (client_confirm(client, call, (unsigned)result,
+				   needs_passes ? client->heartbeat : NULL,
 				   on_confirmed))
 			return;
 		result = -ENOMEM;
@@ -742,6 +773,15 @@ static void hand_over(struct petal_client *client)
 		struct client_state *state = client_state(call);
 
 		client_list_remove(&state->link);
+		/* Each message that the take would get would have to go back. */
+		if (client->awaits_passes && call->verb == PETAL_CLIENT_TAKE &&
+		    (call->flags & (PETAL_CLIENT_DETACHED | CLIENT_AS_OWNER)) ==
+			    0 &&
+		    client_confirm(client, call, 0, client->heartbeat,
+				   on_confirmed)) {
+			state->stage = CONFIRMING;
+			continue;
+		}
 		state->stage = STARTED;
 		client->forwards += call->verb == PETAL_CLIENT_FORWARD;
 		client_postpone(client, call,

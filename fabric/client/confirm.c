@@ -5,6 +5,8 @@
 #include <stdlib.h>
 
 #include "fabric/client/kept.h"
+#include "fabric/client/spares.h"
+#include "shm/error.h"
 
 #define TIMEOUT_NS PETAL_S(1)
 
@@ -13,6 +15,9 @@ struct confirmation {
 	struct petal_client_call *take;
 	void (*done)(struct petal_client *client,
 		     struct petal_client_call *take, int count);
+	struct client_heartbeat *heartbeat;
+	struct petal_client_call ask;
+	char request[CLIENT_SPARES_REQUEST_BYTES];
 	unsigned count, pending;
 	struct check {
 		struct petal_client_call call;
@@ -51,59 +56,89 @@ static void release(struct petal_client *client,
 		free(one);
 }
 
-static void on_extended(struct petal_client_call *call)
+static void end(struct confirmation *all, bool has_passes)
 {
 	const struct petal_client_message *messages[PETAL_CLIENT_TAKE_MAX];
-	struct confirmation *all = call->context;
 	int count = 0;
 
-	if (call->result < 0 && call->result != -ESTALE)
-		release(all->client, call->receipts);
-	if (--all->pending > 0)
-		return;
 	for (unsigned i = 0; i < all->count; i++) {
-		if (all->checks[i].call.result == 0)
+		int result = all->checks[i].call.result;
+
+		if (result == 0)
 			messages[count++] = &all->checks[i].copy->message;
+		else if (result != -ESTALE)
+			release(all->client,
+				&all->checks[i].copy->message.receipt);
 	}
 	all->take->messages = count > 0 ? messages : NULL;
-	all->done(all->client, all->take, count);
+	all->done(all->client, all->take, has_passes ? count : -ETIMEDOUT);
 	for (unsigned i = 0; i < all->count; i++)
 		free(all->checks[i].copy);
 	free(all);
 }
 
-static bool add_check(struct confirmation *all,
-		      const struct petal_client_message *message)
+static void on_extended(struct petal_client_call *call)
 {
-	struct check *check = &all->checks[all->count];
+	struct confirmation *all = call->context;
+
+	if (--all->pending == 0)
+		end(all, true);
+}
+
+/* Returns false if no extension has begun. */
+static bool extend_all(struct confirmation *all)
+{
 	uint64_t for_ns = all->take->for_ns;
 
-	check->copy = client_copy_make(message);
-	if (check->copy == NULL)
-		return false;
 	if (for_ns == 0 && all->take->queue - 1 < PETAL_LOG_QUEUES_MAX)
 		for_ns =
 			client_ring(all->client)->lease_ns[all->take->queue - 1];
-	check->call = (struct petal_client_call){
-		.size = sizeof(check->call),
-		.verb = PETAL_CLIENT_EXTEND,
-		.deadline_ns = petal_clock_now_ns() + TIMEOUT_NS,
-		.done = on_extended,
-		.context = all,
-		.receipts = &check->copy->message.receipt,
-		.receipt_count = 1,
-		.for_ns = for_ns,
-	};
-	if (petal_client_start(all->client, &check->call) < 0) {
-		free(check->copy);
-		return false;
+	for (struct check *check = all->checks;
+	     check < all->checks + all->count; check++) {
+		check->call = (struct petal_client_call){
+			.size = sizeof(check->call),
+			.verb = PETAL_CLIENT_EXTEND,
+			.deadline_ns = petal_clock_now_ns() + TIMEOUT_NS,
+			.done = on_extended,
+			.context = all,
+			.receipts = &check->copy->message.receipt,
+			.receipt_count = 1,
+			.for_ns = for_ns,
+		};
+		check->call.result =
+			petal_client_start(all->client, &check->call);
+		all->pending += check->call.result == 0;
 	}
-	all->pending = ++all->count;
-	return true;
+	return all->pending > 0;
+}
+
+/* After a refusal the take goes on, because it finds out by itself what has become of the ring. */
+static void on_passes(struct petal_client_call *call)
+{
+	struct confirmation *all = call->context;
+	bool is_answered = call->result != -ETIMEDOUT &&
+			   call->result != -PETAL_EUNKNOWN &&
+			   call->result != -ECANCELED;
+
+	if (is_answered)
+		client_heartbeat_give_passes(all->heartbeat, call);
+	if (!is_answered || !extend_all(all))
+		end(all, is_answered);
+}
+
+static bool ask(struct confirmation *all)
+{
+	all->ask = client_passes_call(client_settings(all->client),
+				      all->request,
+				      petal_clock_now_ns() + TIMEOUT_NS);
+	all->ask.done = on_passes;
+	all->ask.context = all;
+	all->ask.flags = CLIENT_FOR_HOLDER;
+	return petal_client_start(all->client, &all->ask) == 0;
 }
 
 bool client_confirm(struct petal_client *client, struct petal_client_call *take,
-		    unsigned count,
+		    unsigned count, struct client_heartbeat *heartbeat,
 		    void (*done)(struct petal_client *client,
 				 struct petal_client_call *take, int count))
 {
@@ -114,13 +149,24 @@ bool client_confirm(struct petal_client *client, struct petal_client_call *take,
 		return false;
 	all->client = client;
 	all->take = take;
+	all->heartbeat = heartbeat;
 	all->done = done;
 	for (unsigned i = 0; i < count; i++) {
-		if (!add_check(all, take->messages[i]))
+		struct check *check = &all->checks[all->count];
+
+		check->call.result = -ETIMEDOUT;
+		check->copy = client_copy_make(take->messages[i]);
+		if (check->copy != NULL)
+			all->count++;
+		else
 			release(client, &take->messages[i]->receipt);
 	}
-	if (all->count > 0)
+	if (heartbeat != NULL ? ask(all) : extend_all(all))
 		return true;
+	for (unsigned i = 0; i < all->count; i++) {
+		release(client, &all->checks[i].copy->message.receipt);
+		free(all->checks[i].copy);
+	}
 	free(all);
 	return false;
 }

@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_CLIENT_CONFIRM_H
 #define PETAL_FABRIC_CLIENT_CONFIRM_H
 
-#include "fabric/client/private.h"
+#include "fabric/client/heartbeat.h"
 #include "shm/clock.h"
 
 /**
@@ -11,6 +11,9 @@
  * A program may start a take and then compute. The answer lies unread meanwhile, so its leases get
  * no heartbeats, and another worker may have their keys by now. The client therefore extends each
  * lease before it delivers such an answer, and drops the messages whose leases have ended.
+ *
+ * The heartbeats may also lack their passes (spares.h). Then the client asks petald for these first.
+ * If petald does not answer, the messages go back, and later takes wait for it before they begin.
  */
 
 /* A backend sets is_unread for a take whose answer may have waited for so long. */
@@ -18,10 +21,11 @@
 
 /*
  * Copies @count messages of @take, and later calls @done with those that are still leased; their
- * count may be 0. Returns false without memory.
+ * count may be 0. With @heartbeat, it gets passes first, and the count is -ETIMEDOUT if petald does
+ * not answer; only then may @count be 0. Returns false without memory.
  */
 bool client_confirm(struct petal_client *client, struct petal_client_call *take,
-		    unsigned count,
+		    unsigned count, struct client_heartbeat *heartbeat,
 		    void (*done)(struct petal_client *client,
 				 struct petal_client_call *take, int count));
 

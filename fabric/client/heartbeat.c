@@ -31,6 +31,8 @@ struct client_heartbeat {
 	uint64_t needed_ns;
 	bool is_unanswered; /* no heartbeat of that client has arrived since the last round */
 	struct client_spares spares;
+	/* Under the lock: the answer for the thread, if any, and the end of the newest passes. */
+	struct client_passes given;
 };
 
 struct beat {
@@ -49,6 +51,40 @@ void client_heartbeat_unlock(struct client_heartbeat *heartbeat)
 {
 	if (heartbeat != NULL)
 		pthread_mutex_unlock(&heartbeat->lock);
+}
+
+bool client_heartbeat_has_passes(struct client_heartbeat *heartbeat)
+{
+	uint64_t valid_ns;
+
+	if (heartbeat->settings->hosts != NULL)
+		return true;
+	client_heartbeat_lock(heartbeat);
+	valid_ns = heartbeat->given.valid_ns;
+	client_heartbeat_unlock(heartbeat);
+	return client_passes_are_fresh(valid_ns, petal_clock_now_ns());
+}
+
+void client_heartbeat_give_passes(struct client_heartbeat *heartbeat,
+				  const struct petal_client_call *call)
+{
+	client_heartbeat_lock(heartbeat);
+	client_passes_read(&heartbeat->given, call);
+	client_heartbeat_unlock(heartbeat);
+}
+
+/* Needs the lock. */
+static void exchange_passes(struct client_heartbeat *heartbeat)
+{
+	struct client_passes *own = &heartbeat->spares.passes;
+
+	if (heartbeat->given.valid_ns > own->valid_ns) {
+		json_decref(own->answer);
+		*own = heartbeat->given;
+	} else {
+		json_decref(heartbeat->given.answer);
+	}
+	heartbeat->given = (struct client_passes){ NULL, own->valid_ns };
 }
 
 static void on_done(struct petal_client_call *call)
@@ -157,6 +193,7 @@ static void beat(struct client_heartbeat *heartbeat, uint64_t now_ns)
 
 	client_heartbeat_lock(heartbeat);
 	one = gather(heartbeat->held, now_ns);
+	exchange_passes(heartbeat);
 	client_heartbeat_unlock(heartbeat);
 	if (one != NULL)
 		heartbeat->needed_ns = now_ns;
@@ -258,5 +295,6 @@ void client_heartbeat_close(struct client_heartbeat *heartbeat,
 	if (!is_inherited && write(heartbeat->stop_fd, &one, sizeof(one)) > 0)
 		pthread_join(heartbeat->thread, NULL);
 	close(heartbeat->stop_fd);
+	json_decref(heartbeat->given.answer);
 	free(heartbeat);
 }

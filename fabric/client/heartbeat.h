@@ -23,6 +23,12 @@ struct client_heartbeat *
 client_heartbeat_open(const struct client_settings *settings,
 		      const struct client_held *held);
 
+/* Whether the thread could go on if this host's petald hung now: see spares.h. */
+bool client_heartbeat_has_passes(struct client_heartbeat *heartbeat);
+/* Gives the thread the answer of a client_passes_call(). */
+void client_heartbeat_give_passes(struct client_heartbeat *heartbeat,
+				  const struct petal_client_call *call);
+
 /* These three accept NULL. A child of a fork has no thread to wait for. */
 void client_heartbeat_lock(struct client_heartbeat *heartbeat);
 void client_heartbeat_unlock(struct client_heartbeat *heartbeat);

@@ -12,21 +12,42 @@
  * A client with directories has no key, and only its petald can give it a pass for a front. So the
  * heartbeat thread keeps fresh passes for the fronts of the ring's other members, and connects to
  * them when its heartbeats get no answer. These fronts forward the heartbeats to the next primary.
+ *
+ * petald may hang at any time, so a take delivers no lease that needs heartbeats until the thread
+ * has such passes. If it has none, the client itself asks for them: see confirm.h.
  */
+
+#define CLIENT_SPARES_REQUEST_BYTES 96
+
+/* An answer of petald. Zeros: there is none. */
+struct client_passes {
+	json_t *answer; /* NULL: this petald makes no passes */
+	uint64_t valid_ns;
+};
 
 /* Zeros are the initial state. The caller steps each client that is not NULL. */
 struct client_spares {
 	struct petal_client *asker;
 	struct petal_client_call ask;
-	char request[96];
-	json_t *answer;
-	uint64_t ask_ns,
-		valid_ns; /* of the next request; the end of the passes */
+	char request[CLIENT_SPARES_REQUEST_BYTES];
+	struct client_passes passes;
+	bool is_asking;
 	struct client_spare {
 		struct petal_client *client;
 		bool is_lost;
 	} at[PETAL_LOG_MEMBERS];
 };
+
+/* Makes the call that asks for passes. It points to @request. */
+struct petal_client_call
+client_passes_call(const struct client_settings *settings,
+		   char request[CLIENT_SPARES_REQUEST_BYTES],
+		   uint64_t deadline_ns);
+/* Takes over the answer of such a call, if it has one. */
+void client_passes_read(struct client_passes *passes,
+			const struct petal_client_call *call);
+/* Whether the passes last until the connections that a hang from now on would need are open. */
+bool client_passes_are_fresh(uint64_t valid_ns, uint64_t now_ns);
 
 /* Renews the passes, and opens or closes the connections. Call it once a second. */
 void client_spares_tend(struct client_spares *spares,

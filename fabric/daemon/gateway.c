@@ -105,8 +105,6 @@ static json_t *make_way(struct daemon *d, uint32_t node, const char *address)
 int daemon_gateway_way(struct daemon *d, uint32_t node, json_t **ret_way,
 		       char *message, size_t room)
 {
-	char address[PETAL_HOST_ADDRESS_BYTES];
-
 	if (node != d->node.config.self &&
 	    (!d->node.peers[node].up || d->node.peers[node].inc[0] == '\0')) {
 		snprintf(message, room,
@@ -115,6 +113,14 @@ int daemon_gateway_way(struct daemon *d, uint32_t node, json_t **ret_way,
 			 node);
 		return -EAGAIN;
 	}
+	return daemon_gateway_spare(d, node, ret_way, message, room);
+}
+
+int daemon_gateway_spare(struct daemon *d, uint32_t node, json_t **ret_way,
+			 char *message, size_t room)
+{
+	char address[PETAL_HOST_ADDRESS_BYTES];
+
 	if (daemon_front_address(d, node)[0] == '\0') {
 		snprintf(message, room,
 			 "the ring's primary is node %" PRIu32 ", and [node "

@@ -13,6 +13,9 @@ void daemon_gateway_seal(struct daemon *d, const uint8_t cluster[16],
  */
 int daemon_gateway_way(struct daemon *d, uint32_t node, json_t **ret_way,
 		       char *message, size_t room);
+/* The same for a later use, so the node may be down now. */
+int daemon_gateway_spare(struct daemon *d, uint32_t node, json_t **ret_way,
+			 char *message, size_t room);
 /*
  * The ring's moved_fd, for a program that uses the ring at another host; -1: no
  * descriptor is left.

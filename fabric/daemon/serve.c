@@ -96,8 +96,8 @@ static void on_front_ways(struct daemon *d, struct daemon_client *client,
 		uint32_t node = ring->config.members[i];
 
 		if (node != 0 && node != d->node.config.self &&
-		    daemon_gateway_way(d, node, &way, message,
-				       sizeof(message)) == 0)
+		    daemon_gateway_spare(d, node, &way, message,
+					 sizeof(message)) == 0)
 			json_array_append_new(ways, way);
 	}
 	daemon_clients_answer(&d->node, client,

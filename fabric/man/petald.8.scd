@@ -967,8 +967,8 @@ Only a backup adds _backup_ to a ring:
 	_front_. The answer of *ring-open* for a ring on another host has the same keys.
 
 *{"op": "front-ways", "name": S}*
-	Get in _ways_ such an answer for each other member of the ring that is up. A client sends
-	its heartbeats there while this node is down.
+	Get in _ways_ such an answer for each other member of the ring. A client sends its
+	heartbeats there while this node is down.
 
 *{"op": "ring-bury"}*
 	End all openings of this connection, as if its process had died.

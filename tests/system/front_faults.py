@@ -183,7 +183,6 @@ def hung_primary():
     clients = [Client(f"hung@{dirs}", timeout=LIMIT_S) for dirs in ("d1,d2,d3", f"d{first}")]
     jobs = [client.queue("q").put("job", key=key) or client.queue("q").take(LIMIT_S)
             for key, client in enumerate(clients, 1)]
-    time.sleep(3)  # the heartbeats begin
     running[first].send_signal(signal.SIGSTOP)
     with Client(url("hung", [primary("hung", others)])) as rival:
         assert rival.queue("q").take(12) is None
