@@ -67,6 +67,8 @@ bool petal_queue_orphan(struct petal_queue *queue,
 		petal_queue_leave(queue, &absent);
 	/* [DUE] Release: the keeper then finds the slot. */
 	petal_store(&queue->shared->orphaned, 1, PETAL_RELEASE(DUE));
+	/* [DUE] The grace time begins with the keeper's next look, so that is due now. */
+	petal_swap(&queue->shared->due_ns, 1, PETAL_RELEASE(DUE));
 	return true;
 }
 

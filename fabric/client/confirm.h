@@ -12,7 +12,7 @@
  * no heartbeats, and another worker may have their keys by now. The client therefore extends each
  * lease before it delivers such an answer, and drops the messages whose leases have ended.
  *
- * The heartbeats may also lack their passes (spares.h). Then the client asks petald for these first.
+ * The heartbeats may also lack their passes (spares.h). The client then asks petald first.
  * If petald does not answer, the messages go back, and later takes wait for it before they begin.
  */
 

@@ -281,7 +281,7 @@ static bool note_leases(struct opening *opening, struct petal_client_call *call)
 		if (!petal_log_hands_out(&opening->ring.log,
 					 petal_clock_now_ns()) ||
 		    (count > 0 &&
-		     petal_ring_note(&opening->ring, messages, count,
+		     petal_ring_note(&opening->ring, messages, count, 0,
 				     &record->ticket.end_pos) != 0))
 			return false;
 		record->noted = (uint16_t)at;
@@ -535,8 +535,10 @@ static int change_one(struct opening *opening,
 	    petal_queue_orphan(&opening->ring.log.queues[message.queue - 1],
 			       &(struct petal_queue_lease){ message.ordinal,
 							    message.lease },
-			       call->reason == CLIENT_HOLDER_SILENT))
+			       call->reason == CLIENT_HOLDER_SILENT)) {
+		ring_wake_node(&opening->ring);
 		return 0;
+	}
 	if (call->verb == PETAL_CLIENT_RELEASE)
 		return petal_ring_release(
 			&opening->ring, &message, call->for_ns,
@@ -550,11 +552,74 @@ static int change_one(struct opening *opening,
 	return err;
 }
 
+/* Sets the slot of a lease from any epoch, without resuming it. Returns false if it has ended. */
+static bool find_lease(const struct petal_queue *queue,
+		       struct petal_message *message)
+{
+	uint64_t used = petal_queue_used(queue), end = petal_queue_end(queue),
+		 due_ns;
+	struct petal_queue_history history;
+	struct petal_queue_found found;
+
+	for (uint64_t n = 0; n <= used; n++) {
+		if (petal_queue_look(queue, n == 0 ? message->ordinal : end - n,
+				     &found) == -ENOENT ||
+		    found.item.lsn != message->lsn ||
+		    found.item.index != message->index)
+			continue;
+		message->ordinal = found.lease.ordinal;
+		message->lease = found.lease.word;
+		message->pos = found.item.pos;
+		return petal_queue_tries(queue, message->ordinal, &history,
+					 &due_ns) &&
+		       history.holder != 0 &&
+		       history.deliveries == message->redelivered + 1;
+	}
+	return false;
+}
+
+/* A report that finds no room is dropped, because the front repeats it. */
+static void report_silence(struct opening *opening,
+			   const struct petal_client_call *call)
+{
+	struct petal_message messages[PETAL_CLIENT_RECEIPTS_MAX];
+	const struct petal_queue *queues = opening->ring.log.queues;
+	unsigned count = 0;
+	uint64_t end_pos;
+
+	for (unsigned i = 0; i < call->receipt_count; i++) {
+		const struct receipt fields = fields_of(&call->receipts[i]);
+		const struct petal_message tenant = {
+			.queue = fields.queue, .index = PETAL_LASTING_TENANT
+		};
+
+		if (read_receipt(opening, &call->receipts[i], &messages[count]))
+			count += is_authentic(opening, call, &fields) &&
+				 find_lease(&queues[fields.queue - 1],
+					    &messages[count]);
+		else if (opening_has_queue(opening, fields.queue) &&
+			 petal_queue_is_tenant(&queues[fields.queue - 1],
+					       fields.lease,
+					       petal_clock_now_ns()))
+			petal_ring_note(&opening->ring, &tenant, 1,
+					call->for_ns, &end_pos);
+	}
+	if (count > 0)
+		petal_ring_note(&opening->ring, messages, count, call->for_ns,
+				&end_pos);
+}
+
 bool opening_change(struct opening *opening, struct petal_client_call *call)
 {
 	/* A call that is tried again goes on where it has stopped. */
 	uint32_t *next = &opening_record(call)->next;
 
+	if (client_is_heartbeat(call) && call->reason == CLIENT_HOLDER_SILENT) {
+		if (opening->has_dedup)
+			report_silence(opening, call);
+		opening_end(opening, call, -ESRCH, NULL);
+		return true;
+	}
 	if (*next == 0)
 		call->result = 0;
 	for (; *next < call->receipt_count; ++*next) {

@@ -17,6 +17,9 @@
 #define READ_BYTES 65536u
 #define SEAL_BYTES 262144u
 #define RECORD_BYTES 16384u
+/* The time before the first keepalive probe of a client, and of a front. */
+#define IDLE_S 5
+#define WATCHED_IDLE_S 2
 #define JIFFIES_NS \
 	PETAL_MS(50) /* more than the error of the times in tcp_info */
 #define EXPORTER "EXPORTER-petalith-front"
@@ -105,9 +108,9 @@ int line_greet(struct line *line, uint32_t flags)
 	static const int options[][3] = {
 		{ IPPROTO_TCP, TCP_NODELAY, 1 },
 		{ SOL_SOCKET, SO_KEEPALIVE, 1 },
-		{ IPPROTO_TCP, TCP_KEEPIDLE, LINE_DEAD_S / 2 },
+		{ IPPROTO_TCP, TCP_KEEPIDLE, IDLE_S },
 		{ IPPROTO_TCP, TCP_KEEPINTVL, 1 },
-		{ IPPROTO_TCP, TCP_KEEPCNT, LINE_DEAD_S / 2 },
+		{ IPPROTO_TCP, TCP_KEEPCNT, LINE_DEAD_S - WATCHED_IDLE_S },
 		/* Keeps the probes of a closed receive window frequent. */
 		{ IPPROTO_TCP, TCP_RTO_MAX_MS, 3000 },
 	};
@@ -121,6 +124,12 @@ int line_greet(struct line *line, uint32_t flags)
 	randombytes_buf(line->mine.nonce, sizeof(line->mine.nonce));
 	append(line, &line->wire, &line->mine, sizeof(line->mine));
 	return line_write(line) < 0 ? line->err : 0;
+}
+
+void line_watch_peer(const struct line *line)
+{
+	setsockopt(line->fd, IPPROTO_TCP, TCP_KEEPIDLE,
+		   &(int){ WATCHED_IDLE_S }, sizeof(int));
 }
 
 void line_end_by_reset(const struct line *line)
@@ -166,31 +175,35 @@ static bool has_input(const struct line *line)
 	       (ssize_t)sizeof(bytes);
 }
 
-bool line_is_dead(struct line *line, uint64_t now_ns)
+uint64_t line_silence_ns(struct line *line, uint64_t now_ns)
 {
 	struct tcp_info info = { 0 };
 	socklen_t size = sizeof(info);
 
 	if (getsockopt(line->fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0)
-		return false;
+		return 0;
 	if (info.tcpi_segs_in != line->segments) {
 		/* A probe is a segment that does not count as an acknowledgement. */
 		line->has_probes |=
 			PETAL_MS(info.tcpi_last_ack_recv) >
 				now_ns - line->checked_ns + JIFFIES_NS &&
-			info.tcpi_last_data_sent / 1000 - LINE_DEAD_S / 2 < 2;
+			info.tcpi_last_data_sent / 1000 - IDLE_S < 2;
 		line->segments = info.tcpi_segs_in;
 		line->segment_ns = now_ns;
 	}
 	line->checked_ns = now_ns;
-	if (info.tcpi_last_ack_recv < LINE_DEAD_S * 1000)
-		return false;
-	if (info.tcpi_retransmits > 1 || info.tcpi_probes > 1)
-		return true;
-	return info.tcpi_notsent_bytes > 0 &&
-	       (line->is_direct || line->has_probes) &&
-	       now_ns >= line->segment_ns + PETAL_S(LINE_DEAD_S - 1) &&
-	       !has_input(line);
+	if (info.tcpi_last_ack_recv < WATCHED_IDLE_S * 1000 + 500)
+		return 0;
+	/* One probe of a closed window may be in flight after a long pause. */
+	if (info.tcpi_retransmits > 1 ||
+	    info.tcpi_probes > (info.tcpi_notsent_bytes > 0))
+		return PETAL_MS(info.tcpi_last_ack_recv);
+	if (info.tcpi_notsent_bytes == 0 ||
+	    !(line->is_direct || line->has_probes) ||
+	    now_ns < line->segment_ns + PETAL_MS(IDLE_S * 1000 + 500) ||
+	    has_input(line))
+		return 0;
+	return now_ns - line->segment_ns;
 }
 
 /* Returns the number of bytes, which may be 0, or an error. */

@@ -47,15 +47,17 @@ void line_fini(struct line *line);
 /* Sends this end's preamble, and lets the kernel notice a peer that has vanished. */
 int line_greet(struct line *line, uint32_t flags);
 /*
- * Whether the peer's kernel has acknowledged nothing for LINE_DEAD_S, although it was asked to.
- * Keepalive ends an idle connection by then, but not one with unacknowledged data. TCP_USER_TIMEOUT
- * would, but it also ends the connection of a live program that is too busy to read.
+ * Returns for how long the peer's kernel has acknowledged nothing, although it was asked to; or 0.
+ * Keepalive ends an idle connection at LINE_DEAD_S, but not one with unacknowledged data.
+ * TCP_USER_TIMEOUT would, but it also ends the connection of a program that is too busy to read.
  *
  * Before Linux 6.15, the probes of a closed window become too rare for this. The peer's own
  * keepalive probes then show that it lives, if they are known to arrive. Call this once a second.
  */
-#define LINE_DEAD_S 10
-bool line_is_dead(struct line *line, uint64_t now_ns);
+#define LINE_DEAD_S 8
+uint64_t line_silence_ns(struct line *line, uint64_t now_ns);
+/* For a front, after line_greet(): asks an idle peer so often that its silence shows within 3 s. */
+void line_watch_peer(const struct line *line);
 /* A hash of the two addresses, which differs between the ends behind a proxy or NAT; 0: no TCP. */
 uint32_t line_ends(const struct line *line);
 /*

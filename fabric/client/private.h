@@ -151,7 +151,10 @@ client_list_first(const struct client_list *list)
 #define CLIENT_FOR_HOLDER 0x80u
 /* The "reason" of such a release if the holder may live. Keyed messages then wait for it. */
 #define CLIENT_HOLDER_ABSENT (-ENOLINK)
-/* The same, if its connection has been silent for the grace time already. */
+/*
+ * The same, if its connection has ended by silence. As the reason of a heartbeat, it reports that
+ * the holder's host has been silent for "for_ns"; with 0, that it answers again.
+ */
 #define CLIENT_HOLDER_SILENT (-EHOSTDOWN)
 
 /*

@@ -495,6 +495,7 @@ static void read_preamble(struct native_caller *caller)
 	} else {
 		if (has_tls)
 			line_secure(line, tls, session);
+		line_watch_peer(line);
 		caller->stage = NATIVE_HELLO;
 	}
 }
@@ -549,6 +550,19 @@ static void caller_late(struct front_timer *timer)
 }
 
 /* A worker may compute for hours without a call, so only its kernel is expected to answer. */
+static void check_host(struct native_caller *caller, uint64_t now_ns)
+{
+	uint64_t silent_ns =
+		now_ns < caller->read_ns + PATROL_NS
+			? 0
+			: line_silence_ns(&caller->line, petal_clock_now_ns());
+
+	if (silent_ns >= PETAL_S(LINE_DEAD_S))
+		caller_lose(caller, -ETIMEDOUT);
+	else if (silent_ns > 0 || caller->is_silent)
+		native_calls_report(caller, silent_ns);
+}
+
 static void patrol(struct front_timer *timer)
 {
 	struct native *native = FRONT_OF(timer, struct native, patrol);
@@ -559,10 +573,8 @@ static void patrol(struct front_timer *timer)
 		next = TAILQ_NEXT(caller, link);
 		if (caller->call_bytes > 0 && native_is_unconfirmed(caller))
 			refuse_unconfirmed(caller);
-		else if (caller->leases.count > 0 &&
-			 now_ns >= caller->read_ns + PATROL_NS &&
-			 line_is_dead(&caller->line, petal_clock_now_ns()))
-			caller_lose(caller, -ETIMEDOUT);
+		else if (caller->leases.count > 0)
+			check_host(caller, now_ns);
 	}
 	if (native->open_count > 0)
 		front_timer(native->front, timer, now_ns + PATROL_NS);

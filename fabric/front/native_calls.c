@@ -134,11 +134,11 @@ static void send_back(struct give_back *back)
 		free(back);
 }
 
-/* Adds a receipt to @back, which is NULL at first. Without memory, the lease runs out. */
-static struct give_back *give_back(struct native_caller *caller,
-				   struct give_back *back,
-				   const struct petal_receipt *receipt,
-				   int reason)
+/* Adds a receipt to @back, which is NULL at first, for a call that is like @model. */
+static struct give_back *gather(struct native_caller *caller,
+				struct give_back *back,
+				const struct petal_receipt *receipt,
+				const struct petal_client_call *model)
 {
 	if (!back) {
 		back = malloc(sizeof(*back));
@@ -147,12 +147,13 @@ static struct give_back *give_back(struct native_caller *caller,
 		back->caller = caller;
 		back->call = (struct petal_client_call){
 			.size = sizeof(back->call),
-			.verb = PETAL_CLIENT_RELEASE,
+			.verb = model->verb,
 			.flags = CLIENT_FOR_HOLDER |
 				 (may_lack_macs(caller) ? CLIENT_UNSIGNED : 0),
-			.lsn = epoch_of(caller),
-			.reason = reason,
-			.deadline_ns = PETAL_CLOCK_NEVER,
+			.lsn = model->lsn,
+			.reason = model->reason,
+			.for_ns = model->for_ns,
+			.deadline_ns = model->deadline_ns,
 			.done = given_back,
 			.receipts = back->receipts,
 		};
@@ -162,6 +163,43 @@ static struct give_back *give_back(struct native_caller *caller,
 		return back;
 	send_back(back);
 	return NULL;
+}
+
+/* Without memory, the lease runs out. */
+static struct give_back *give_back(struct native_caller *caller,
+				   struct give_back *back,
+				   const struct petal_receipt *receipt,
+				   int reason)
+{
+	const struct petal_client_call release = {
+		.verb = PETAL_CLIENT_RELEASE,
+		.lsn = epoch_of(caller),
+		.reason = reason,
+		.deadline_ns = PETAL_CLOCK_NEVER,
+	};
+
+	return gather(caller, back, receipt, &release);
+}
+
+void native_calls_report(struct native_caller *caller, uint64_t silent_ns)
+{
+	const struct client_held *leases = &caller->leases;
+	const struct petal_client_call report = {
+		.verb = PETAL_CLIENT_EXTEND,
+		.reason = CLIENT_HOLDER_SILENT,
+		.for_ns = silent_ns,
+		.deadline_ns = now_of(caller) + PETAL_S(1),
+	};
+	struct give_back *back = NULL;
+
+	caller->is_silent = silent_ns > 0;
+	for (uint32_t i = 0; i < leases->room; i++) {
+		if (leases->places[i].until_ns > now_of(caller) &&
+		    leases->places[i].epoch >= epoch_of(caller))
+			back = gather(caller, back, &leases->places[i].receipt,
+				      &report);
+	}
+	send_back(back);
 }
 
 static bool ends_leases(const struct petal_client_call *call)

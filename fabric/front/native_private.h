@@ -43,6 +43,7 @@ struct native_caller {
 	enum native_stage stage;
 	unsigned holds;
 	bool is_loopback, is_throttled, is_reaching, has_pass;
+	bool is_silent; /* the primary was told so */
 	struct line line;
 	struct front_watch watch;
 	struct front_task flush;
@@ -84,6 +85,8 @@ int native_call_begin(struct native_caller *caller, const struct frame *frame);
 void native_call_cancel(struct native_caller *caller, uint32_t tag);
 /* Cancels all calls, or only those that wait for messages. */
 void native_calls_cancel(struct native_caller *caller, bool only_waits);
+/* Tells the primary for how long the host of the connection's leases has been silent. */
+void native_calls_report(struct native_caller *caller, uint64_t silent_ns);
 /* Gives back the leases of a connection that has ended. */
 void native_calls_leave(struct native_caller *caller);
 

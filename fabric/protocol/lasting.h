@@ -31,6 +31,10 @@
  * - A holder that is too busy to resume it sends heartbeats (fabric/client/heartbeat.h).
  * - When its front dies or its connection breaks, the holder becomes ABSENT as in a new epoch.
  *
+ * A new epoch does not restart the grace time of a holder that was silent already. Fronts report
+ * silent hosts in notes, and the primary sees absent holders itself. It then writes since when, as
+ * a stamp in the bits above the holder, which older nodes ignore.
+ *
  * A new primary reserves a slot for each such lease, and puts older messages aside if it has to.
  *
  * Always true: a message has at most one lease in a table, and the ring accepts at most one
@@ -47,6 +51,8 @@
 #define PETAL_LASTING_SILENT_NS PETAL_MS(2500)
 /* The same for an owner. Without heartbeats, it renews within a quarter of the grace time. */
 #define PETAL_LASTING_SILENT_OWNER_NS PETAL_MS(3500)
+/* The index by which a note names the tenant of a queue. */
+#define PETAL_LASTING_TENANT UINT32_MAX
 
 static_assert(PETAL_LOG_OWNERS <= PETAL_QUEUE_ABSENT,
 	      "a number for each taker");
@@ -120,15 +126,17 @@ static inline uint32_t petal_lasting_note_bytes(unsigned count)
 
 /**
  * petal_lasting_note() - write and publish a note
+ * @silent_ns: for how long the holder's host has not answered; 0: it lives
  *
- * A note has no sequence, because nobody asks for its outcome. Its due_ns are ordinals.
+ * A note has no sequence, because nobody asks for its outcome. Its due_ns are ordinals, and its
+ * lsns are @silent_ns.
  *
  * Return: as petal_mpsc_publish().
  */
 static inline int petal_lasting_note(struct petal_log *log,
 				     const struct petal_mpsc_claim *claim,
 				     const struct petal_message *messages,
-				     unsigned count)
+				     unsigned count, uint64_t silent_ns)
 {
 	struct petal_record_durable *record = (void *)claim->record;
 	struct petal_memo_head *head = (void *)(record + 1);
@@ -139,7 +147,9 @@ static inline int petal_lasting_note(struct petal_log *log,
 	head->tries_count = (uint16_t)count;
 	for (unsigned n = 0; n < count; n++) {
 		tries[n].queue = messages[n].queue;
+		tries[n].index = messages[n].index;
 		tries[n].due_ns = messages[n].ordinal;
+		tries[n].lsn = silent_ns;
 	}
 	record->record.type = PETAL_RECORD_TYPE_MEMO;
 	record->session = record->sequence = 0;

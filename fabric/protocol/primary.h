@@ -228,6 +228,8 @@ struct petal_primary_slot {
 	/* When a message of an older epoch became ready; may be before 0. */
 	int64_t ready_ns;
 	uint64_t heard_ns; /* of an absent holder; 0: it was not absent */
+	uint32_t suspected; /* the stamp of a silence that a front has reported; 0: none */
+	uint32_t deliveries; /* of the lease in that report */
 };
 
 /* The state of fabric/protocol/memo.h. Times are monotonic. */
@@ -280,6 +282,10 @@ struct petal_primary_dedup {
 /* The state of actors/queue/tenancy.h. The masks have a bit for each queue. */
 struct petal_primary_tenants {
 	struct petal_queue_tenancy at[PETAL_LOG_QUEUES_MAX];
+	uint32_t silent
+		[PETAL_LOG_QUEUES_MAX]; /* stamps, as in the last record; 0: none */
+	uint32_t suspected
+		[PETAL_LOG_QUEUES_MAX]; /* stamps that fronts have reported */
 	uint32_t granted, changing, inherited;
 	uint64_t pos; /* the last record with the tenants is not before it */
 	uint64_t end_pos; /* of that record; UINT64_MAX: a new one is due */

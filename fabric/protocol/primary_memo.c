@@ -24,6 +24,12 @@
 /* The shortest pause between two looks at the tries. */
 #define LOOK_NS PETAL_MS(100)
 #define JUMP_NS INT64_C(1000000000)
+/* A stamp of silence has the ring's clock in quarters of a second, and wraps after 39 hours. */
+#define STAMP_SHIFT 28
+#define STAMP_IS_SET (UINT32_C(1) << 19)
+#define HOLDER_BITS 12
+/* Heartbeats and looks come once a second each. */
+#define SILENCE_NS PETAL_MS(2500)
 
 /* The ring's clock. */
 
@@ -112,6 +118,50 @@ primary_recall_tries(const struct petal_primary *p, unsigned i,
 	return &tries->history;
 }
 
+/* Silent holders: see fabric/protocol/lasting.h. */
+
+static uint32_t stamp_at(const struct petal_primary *p, uint64_t age_ns)
+{
+	uint64_t ns = ring_ns(p, (int64_t)(p->memos.now_ns - age_ns));
+
+	return (uint32_t)(ns >> STAMP_SHIFT) % STAMP_IS_SET | STAMP_IS_SET;
+}
+
+static uint64_t age_ns_of(const struct petal_primary *p, uint32_t stamp)
+{
+	return (uint64_t)((stamp_at(p, 0) - stamp) % STAMP_IS_SET)
+	       << STAMP_SHIFT;
+}
+
+uint32_t primary_silence_stamp(const struct petal_primary *p, uint64_t age_ns)
+{
+	return age_ns < SILENCE_NS || age_ns > INT64_MAX ? 0
+							 : stamp_at(p, age_ns);
+}
+
+uint32_t primary_silence_suspected(const struct petal_primary *p,
+				   uint32_t stamp)
+{
+	return stamp != 0 && age_ns_of(p, stamp) <= PETAL_LASTING_GRACE_NS
+		       ? stamp
+		       : 0;
+}
+
+uint64_t primary_silence_left_ns(const struct petal_primary *p, uint32_t stamp,
+				 uint64_t grace_ns, uint64_t least_ns)
+{
+	uint64_t age_ns = stamp == 0 ? 0 : age_ns_of(p, stamp);
+	/* A longer silence includes an outage, after which clients need time to come back. */
+	uint64_t left_ns = age_ns < grace_ns ? grace_ns - age_ns
+			   : age_ns > PETAL_LASTING_GRACE_NS
+				   ? age_ns - PETAL_LASTING_GRACE_NS
+				   : 0;
+
+	if (left_ns < least_ns)
+		left_ns = least_ns;
+	return left_ns < grace_ns ? left_ns : grace_ns;
+}
+
 /* The secret. A lease without one is of an older node, which gives out receipts without it. */
 
 void primary_recall_secret(struct petal_primary *p,
@@ -178,6 +228,31 @@ static struct petal_primary_slot *slot_of(const struct petal_primary *p,
 	return &p->memos.slots[i][ordinal & (p->log->queues[i].slot_count - 1)];
 }
 
+/* As petal_queue_tries(), with the stamp of a silent holder. */
+static bool tries_of(const struct petal_primary *p, unsigned i,
+		     uint64_t ordinal, struct petal_queue_history *ret_history,
+		     uint64_t *ret_due_ns)
+{
+	const struct petal_primary_slot *slot = slot_of(p, i, ordinal);
+	uint32_t stamp = 0;
+
+	static_assert(PETAL_QUEUE_HOLDER >> HOLDER_BITS == 0, "layout");
+	if (!petal_queue_tries(&p->log->queues[i], ordinal, ret_history,
+			       ret_due_ns))
+		return false;
+	if (ret_history->holder == 0 ||
+	    (ret_history->holder & PETAL_QUEUE_DETACHED) != 0)
+		return true;
+	if ((ret_history->holder & PETAL_QUEUE_TAKER) == PETAL_QUEUE_ABSENT &&
+	    slot->heard_ns != 0)
+		stamp = primary_silence_stamp(p,
+					      p->memos.now_ns - slot->heard_ns);
+	else if (slot->deliveries == ret_history->deliveries)
+		stamp = primary_silence_suspected(p, slot->suspected);
+	ret_history->holder |= stamp << HOLDER_BITS;
+	return true;
+}
+
 /*
  * Returns a hash of a message's tries. The name is a part of it, so a new
  * message need not clear its slot.
@@ -196,6 +271,7 @@ void primary_memo_slot(struct petal_primary *p, unsigned i, uint64_t ordinal,
 		       const struct petal_queue_history *noted)
 {
 	struct petal_primary_slot *slot = slot_of(p, i, ordinal);
+	uint64_t end_ns;
 
 	slot->noted = noted == NULL ? 0 : hash_of(item, noted);
 	slot->ready_ns = due_ns == 0 || due_ns > INT64_MAX
@@ -203,9 +279,13 @@ void primary_memo_slot(struct petal_primary *p, unsigned i, uint64_t ordinal,
 				 : (int64_t)due_ns;
 	if (noted == NULL || noted->holder == 0)
 		return;
-	slot->heard_ns = p->memos.now_ns;
-	if (p->absent_ns == 0)
-		p->absent_ns = slot->heard_ns + PETAL_LASTING_GRACE_NS;
+	end_ns = p->memos.now_ns +
+		 primary_silence_left_ns(p, noted->holder >> HOLDER_BITS,
+					 PETAL_LASTING_GRACE_NS,
+					 PETAL_LASTING_SILENT_NS);
+	slot->heard_ns = end_ns - PETAL_LASTING_GRACE_NS;
+	if (p->absent_ns == 0 || end_ns < p->absent_ns)
+		p->absent_ns = end_ns;
 }
 
 void primary_memo_lifted(struct petal_primary *p, unsigned i, uint64_t ordinal,
@@ -280,8 +360,7 @@ static void add_copy(const struct petal_primary *p, struct petal_memo *memo,
 		history = p->aside[i].messages[old->ordinal].history;
 		due_ns = p->aside[i].messages[old->ordinal].terms.due_ns;
 	} else {
-		petal_queue_tries(&p->log->queues[i], old->ordinal, &history,
-				  &due_ns);
+		tries_of(p, i, old->ordinal, &history, &due_ns);
 	}
 	if (history.deliveries > 0)
 		add_tries(p, memo, i, &item, due_ns, &history);
@@ -381,13 +460,23 @@ int primary_accept_note(struct petal_primary *p,
 	memo.secret.magic = 0;
 	for (unsigned n = 0; n < count; n++) {
 		uint64_t at = memo.tries[n].due_ns;
+		uint32_t stamp = primary_silence_stamp(p, memo.tries[n].lsn);
 		unsigned i = memo.tries[n].queue - 1;
 
-		if (i >= p->log->geometry.queue_count ||
-		    !petal_queue_tries(&p->log->queues[i], at, &history,
+		if (i >= p->log->geometry.queue_count)
+			continue;
+		if (memo.tries[n].index == PETAL_LASTING_TENANT) {
+			p->tenants.suspected[i] = stamp;
+			continue;
+		}
+		if (!petal_queue_tries(&p->log->queues[i], at, &history,
 				       &due_ns) ||
-		    history.holder == 0 ||
 		    petal_queue_look(&p->log->queues[i], at, &found) == -ENOENT)
+			continue;
+		slot_of(p, i, at)->suspected = stamp;
+		slot_of(p, i, at)->deliveries = history.deliveries;
+		if (!tries_of(p, i, at, &history, &due_ns) ||
+		    history.holder == 0)
 			continue;
 		add_tries(p, &memo, i, &found.item, due_ns, &history);
 		slot_of(p, i, at)->noted =
@@ -464,7 +553,7 @@ static bool look_at_slots(struct petal_primary *p, unsigned i,
 	for (uint64_t at = end - petal_queue_used(table); at < end; at++) {
 		struct petal_primary_slot *slot = slot_of(p, i, at);
 
-		if (!petal_queue_tries(table, at, &history, &due_ns) ||
+		if (!tries_of(p, i, at, &history, &due_ns) ||
 		    petal_queue_look(table, at, &found) == -ENOENT)
 			continue;
 		hash = hash_of(&found.item, &history);

@@ -281,6 +281,14 @@ void primary_close_memos(struct petal_primary *p);
 void primary_memo_begin(struct petal_primary *p);
 /* Returns the head of an empty memo, with the times of this step. */
 struct petal_memo_head primary_memo_head(const struct petal_primary *p);
+/* The stamp of a holder whose last sign of life was @age_ns ago; 0 if that is no silence yet. */
+uint32_t primary_silence_stamp(const struct petal_primary *p, uint64_t age_ns);
+/* Returns @stamp, or 0 if its front would have closed the silent connection by now. */
+uint32_t primary_silence_suspected(const struct petal_primary *p,
+				   uint32_t stamp);
+/* How much of @grace_ns a new epoch leaves to a holder with @stamp, which may be 0. */
+uint64_t primary_silence_left_ns(const struct petal_primary *p, uint32_t stamp,
+				 uint64_t grace_ns, uint64_t least_ns);
 /* Notes the time of the records that this step has accepted. */
 void primary_memo_puts(struct petal_primary *p);
 

@@ -141,10 +141,12 @@ static void expire_absent(struct petal_primary *p, unsigned i, uint64_t now_ns)
 		end_ns = *heard_ns + PETAL_LASTING_GRACE_NS;
 		if (end_ns < p->respite_ns)
 			end_ns = p->respite_ns;
-		if (now_ns >= end_ns)
+		if (now_ns >= end_ns) {
 			petal_queue_release(queue, &lease);
-		else if (p->absent_ns == 0 || end_ns < p->absent_ns)
+			*heard_ns = 0;
+		} else if (p->absent_ns == 0 || end_ns < p->absent_ns) {
 			p->absent_ns = end_ns;
+		}
 	}
 }
 

@@ -3,7 +3,9 @@
  * Replicates the ownership of queues (actors/queue/tenancy.h). Each change is a record MEMO with
  * the tenancies of all queues, which older nodes skip:
  *
- *    | memo's head 24 | magic 4 | count 4 | tenant 8, term 8: for each queue |
+ *    | memo's head 24 | magic 4 | count 4 | tenant 8, term 8: for each queue | stamp 4: for each |
+ *
+ * A stamp says since when the tenant is silent (fabric/protocol/lasting.h).
  *
  * While a queue has a tenant, the log is kept from the last such record on. The primary writes the
  * record again when it holds up others.
@@ -14,6 +16,7 @@
 #include "fabric/protocol/room.h"
 
 #define MAGIC UINT32_C(0x316e776f) /* "own1" */
+#define ENTRY_BYTES (sizeof(struct petal_queue_tenancy) + sizeof(uint32_t))
 #define SLACK_BYTES (32u << 10)
 /* A client finds the ring of a new epoch within this time. */
 #define FIND_NS PETAL_S(1)
@@ -37,9 +40,12 @@ void primary_recall_tenants(struct petal_primary *p,
 	memcpy(&about, at, sizeof(about));
 	if (about.magic != MAGIC ||
 	    about.count > p->log->geometry.queue_count ||
-	    about.count * sizeof(t->at[0]) > length - sizeof(about))
+	    about.count * ENTRY_BYTES > length - sizeof(about))
 		return;
-	memcpy(t->at, at + sizeof(about), about.count * sizeof(t->at[0]));
+	at += sizeof(about);
+	memcpy(t->at, at, about.count * sizeof(t->at[0]));
+	memcpy(t->silent, at + about.count * sizeof(t->at[0]),
+	       about.count * sizeof(t->silent[0]));
 	t->pos = view->pos;
 	p->carry.end_pos = view->end;
 }
@@ -67,6 +73,7 @@ static void change(struct petal_primary *p, unsigned i,
 	if ((t->granted | t->changing) == 0)
 		t->pos = p->accepted.pos;
 	t->at[i] = tenancy;
+	t->silent[i] = t->suspected[i] = 0;
 	t->granted &= ~(UINT32_C(1) << i);
 	t->changing |= UINT32_C(1) << i;
 	t->end_pos = UINT64_MAX;
@@ -122,18 +129,44 @@ static void follow_term(struct petal_primary *p, unsigned i)
 	p->tenants.end_pos = UINT64_MAX;
 }
 
+/* A tenant that renews or sends heartbeats keeps its whole term or grace time ahead. */
+static void follow_silence(struct petal_primary *p, unsigned i, uint64_t now_ns)
+{
+	struct petal_primary_tenants *t = &p->tenants;
+	uint64_t end_ns = petal_queue_tenancy_ns(&p->log->queues[i]);
+	uint64_t whole_ns = now_ns + first_ns(t->at[i].term_ns, false);
+	uint32_t stamp = primary_silence_suspected(p, t->suspected[i]);
+
+	t->suspected[i] = stamp;
+	if (stamp == 0 && end_ns < whole_ns)
+		stamp = primary_silence_stamp(p, whole_ns - end_ns);
+	if ((stamp == 0) == (t->silent[i] == 0))
+		return;
+	t->silent[i] = stamp;
+	t->end_pos = UINT64_MAX;
+}
+
 /* The change of queue @i cannot be lost any more. */
 static void complete(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
 	struct petal_primary_tenants *t = &p->tenants;
 	uint32_t bit = UINT32_C(1) << i;
+	uint64_t term_ns = t->at[i].term_ns;
+	/* Only a tenant with a long term sends heartbeats. */
+	uint64_t least_ns = term_ns > PETAL_LASTING_GRACE_NS
+				    ? PETAL_LASTING_SILENT_NS
+				    : PETAL_LASTING_SILENT_OWNER_NS;
 
 	if (t->at[i].tenant == 0) {
 		petal_queue_vacate(&p->log->queues[i]);
 	} else {
-		petal_queue_grant(&p->log->queues[i],
-				  now_ns + first_ns(t->at[i].term_ns,
-						    (t->inherited & bit) != 0));
+		petal_queue_grant(
+			&p->log->queues[i],
+			now_ns + primary_silence_left_ns(
+					 p, t->silent[i],
+					 first_ns(term_ns,
+						  (t->inherited & bit) != 0),
+					 least_ns));
 		t->granted |= bit;
 	}
 	t->changing &= ~bit;
@@ -156,7 +189,7 @@ static bool write_tenants(struct petal_primary *p)
 	struct petal_primary_tenants *t = &p->tenants;
 	uint32_t length =
 		(uint32_t)(PETAL_RECORD_ENVELOPE_BYTES + sizeof(head) +
-			   sizeof(about) + about.count * sizeof(t->at[0]));
+			   sizeof(about) + about.count * ENTRY_BYTES);
 	uint64_t fill = holds_up(p) ? p->log->geometry.data_bytes
 				    : petal_room_fill(p->log, length);
 	struct petal_mpsc_claim claim;
@@ -166,8 +199,9 @@ static bool write_tenants(struct petal_primary *p)
 		return false;
 	to = mempcpy((uint8_t *)claim.record + PETAL_RECORD_DURABLE_BYTES,
 		     &head, sizeof(head));
-	memcpy(mempcpy(to, &about, sizeof(about)), t->at,
-	       about.count * sizeof(t->at[0]));
+	to = mempcpy(to, &about, sizeof(about));
+	to = mempcpy(to, t->at, about.count * sizeof(t->at[0]));
+	memcpy(to, t->silent, about.count * sizeof(t->silent[0]));
 	t->pos = p->accepted.pos;
 	/* Nothing is trimmed until the members have this record: see carry.h. */
 	t->end_pos = p->carry.end_pos = claim.end;
@@ -188,6 +222,8 @@ bool primary_tenants(struct petal_primary *p, uint64_t now_ns)
 			change(p, i, (struct petal_queue_tenancy){ 0 });
 		else
 			follow_term(p, i);
+		if ((t->granted >> i & 1) != 0)
+			follow_silence(p, i, now_ns);
 	}
 	return (t->end_pos == UINT64_MAX || holds_up(p)) && !p->is_paused &&
 	       write_tenants(p);

@@ -819,18 +819,20 @@ int petal_ring_pass(struct petal_ring *ring, const struct petal_message *inputs,
 
 int petal_ring_note(struct petal_ring *ring,
 		    const struct petal_message *messages, unsigned count,
-		    uint64_t *ret_end_pos)
+		    uint64_t silent_ns, uint64_t *ret_end_pos)
 {
 	const struct petal_room_need need = {
 		.length = petal_lasting_note_bytes(count),
 		.inputs = messages,
-		.input_count = count,
+		.input_count =
+			messages[0].index == PETAL_LASTING_TENANT ? 0 : count,
 	};
 	struct petal_mpsc_claim room;
 	int err = claim_for(ring, &need, &room);
 
 	if (err == 0)
-		err = petal_lasting_note(&ring->log, &room, messages, count);
+		err = petal_lasting_note(&ring->log, &room, messages, count,
+					 silent_ns);
 	if (err != 0)
 		return err;
 	*ret_end_pos = room.end;

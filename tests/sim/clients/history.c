@@ -531,7 +531,8 @@ static bool try_lost_node(void)
 	if (!judge(await_delivery(holder, DEAD_HOST_NS), "stall",
 		   "a task is not handed out"))
 		return false;
-	sim_run(sim_current, PETAL_MS(20) + os_dice(PETAL_S(4)));
+	if (os_dice(2) == 0)
+		sim_run(sim_current, os_dice(PETAL_S(4)));
 	fault_set(fault, node, true);
 	judge(!await_delivery(hire(RIVAL, node), DEAD_HOST_NS), "key",
 	      "rival gets the key of holder after '%s' at n%u", fault->name,
@@ -540,12 +541,36 @@ static bool try_lost_node(void)
 	return finish_trial(TASKS);
 }
 
+/* Waits for a dead host's lease or queue. A failover on the way must not prolong that. */
+static bool await_return(const struct program *heir, uint64_t died_ns)
+{
+	uint64_t end_ns = died_ns + DEAD_HOST_NS;
+	uint64_t fails_ns = died_ns + os_dice(PETAL_S(12));
+
+	if (os_dice(3) != 0 && os_now_ns() < fails_ns &&
+	    !AWAIT(heir->held_count > 0 || heir->is_owner,
+		   fails_ns - os_now_ns())) {
+		uint32_t node = sim_primary(sim_current, 1);
+		const struct fault *fault =
+			find_fault(os_dice(2) == 0 ? "planned move"
+						   : "SIGKILL for petald");
+
+		fault_set(fault, node, true);
+		await_failover(node);
+		fault_set(fault, node, false);
+	}
+	return AWAIT(heir->held_count > 0 || heir->is_owner,
+		     end_ns - os_now_ns());
+}
+
 /* A worker's host loses power, while the worker has a message or waits for one. */
 static bool try_dead_host(void)
 {
 	struct program *holder = hire(HOLDER, 0);
 	bool is_waiting = os_dice(2) == 0;
 	uint32_t node = sim_primary(sim_current, 1);
+	struct program *rival;
+	uint64_t died_ns;
 
 	holder->address = os_dice(BY_DIRECTORY);
 	holder->compute_ns = HOUR_NS;
@@ -566,7 +591,11 @@ static bool try_dead_host(void)
 		sim_run(sim_current, os_dice(PETAL_S(8)));
 		feed(TASKS, 1, 0);
 	}
-	return judge(await_delivery(hire(RIVAL, 0), DEAD_HOST_NS), "dead host",
+	died_ns = os_now_ns();
+	rival = hire(RIVAL, 0);
+	rival->address = BY_LIST;
+	rival->compute_ns = PETAL_S(1);
+	return judge(await_return(rival, died_ns), "dead host",
 		     "the lease of a dead host does not return") &&
 	       finish_trial(TASKS);
 }
@@ -654,6 +683,8 @@ static bool try_owner(void)
 		return false;
 	standby = hire(RIVAL, node);
 	standby->work = program_own;
+	if (most_ns == DEAD_HOST_NS)
+		standby->address = BY_LIST;
 	sim_run(sim_current, PETAL_MS(500));
 	fail_over(node);
 	sim_run(sim_current, os_dice(most_ns));
@@ -661,7 +692,9 @@ static bool try_owner(void)
 		os_power_off(program_host(owner));
 	sim_tell(sim_current, "* the owner dies");
 	dismiss(owner);
-	if (!judge(AWAIT(standby->is_owner, most_ns), "owner",
+	if (!judge(most_ns == DEAD_HOST_NS ? await_return(standby, os_now_ns())
+					   : AWAIT(standby->is_owner, most_ns),
+		   "owner",
 		   "the standby does not get the queue of a dead owner"))
 		return false;
 	/* The message ends the standby's take, and the standby then closes its client. */

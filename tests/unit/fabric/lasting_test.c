@@ -309,7 +309,7 @@ static struct petal_message take_noted(struct fixture *f, uint64_t key)
 	message = take_lasting(f, false);
 	assert_ok(
 		trio_claim(&f->d.worker, petal_lasting_note_bytes(1), &claim));
-	assert_ok(petal_lasting_note(&f->d.worker.log, &claim, &message, 1));
+	assert_ok(petal_lasting_note(&f->d.worker.log, &claim, &message, 1, 0));
 	rest(f);
 	return message;
 }
@@ -365,6 +365,66 @@ static void dead_front__leaves_keyed_leases_for_the_grace_time(void **state)
 	assert_ok(ack(f, &f->d.source, busy));
 	run(f, PETAL_S(2));
 	assert_int_equal(take(f).lsn, dead.lsn);
+}
+
+static void report(struct fixture *f, struct petal_message message,
+		   uint64_t silent_ns)
+{
+	struct petal_mpsc_claim claim;
+
+	assert_ok(
+		trio_claim(&f->d.worker, petal_lasting_note_bytes(1), &claim));
+	assert_ok(petal_lasting_note(&f->d.worker.log, &claim, &message, 1,
+				     silent_ns));
+	rest(f);
+}
+
+static void failover__keeps_the_silence_that_a_front_has_reported(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_message back = take_noted(f, 1), dead = take_noted(f, 2);
+
+	report(f, back, PETAL_S(3));
+	report(f, dead, PETAL_S(3));
+	report(f, back, 0);
+	fail_over(f, PETAL_S(1));
+	run(f, PETAL_S(5));
+	assert_none(f);
+	run(f, PETAL_S(2));
+	assert_int_equal(take(f).lsn, dead.lsn);
+	run(f, PETAL_S(2));
+	assert_none(f);
+}
+
+static void second_epoch__restarts_no_grace_time(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_message busy = take_noted(f, 1), dead = take_noted(f, 2);
+
+	fail_over(f, PETAL_S(1));
+	for (unsigned n = 0; n < 9; n++) {
+		run(f, PETAL_S(1));
+		assert_ok(petal_lasting_vouch(&f->d.worker.log, f->d.t.now_ns,
+					      &busy));
+	}
+	plan(f);
+	run(f, PETAL_LASTING_SILENT_NS - NEAR_NS);
+	assert_none(f);
+	run(f, 2 * NEAR_NS);
+	assert_int_equal(take(f).lsn, dead.lsn);
+	run(f, PETAL_S(6));
+	assert_none(f);
+}
+
+static void
+long_outage__gives_a_silent_holder_the_whole_grace_time(void **state)
+{
+	struct fixture *f = *state;
+
+	report(f, take_noted(f, 1), PETAL_S(3));
+	fail_over(f, PETAL_S(30));
+	run(f, PETAL_LASTING_GRACE_NS - NEAR_NS);
+	assert_none(f);
 }
 
 #define TERM_NS PETAL_S(2)
@@ -443,6 +503,25 @@ static void dead_tenant__is_replaced_one_term_after_a_failover(void **state)
 	run(f, 2 * TERM_NS - NEAR_NS);
 	assert_int_equal(apply(f, 8), -EBUSY);
 	run(f, 2 * NEAR_NS);
+	acquire(f, 8);
+}
+
+static void silent_tenant__gets_no_new_grace_time_by_failovers(void **state)
+{
+	struct fixture *f = *state;
+
+	acquire(f, 7);
+	assert_ok(petal_queue_renew(queue_of(f), 7, f->d.t.now_ns, DAY_NS));
+	report(f,
+	       (struct petal_message){ .queue = DUO_WORK,
+				       .index = PETAL_LASTING_TENANT },
+	       PETAL_S(3));
+	fail_over(f, PETAL_S(1));
+	run(f, PETAL_S(1));
+	plan(f);
+	run(f, PETAL_S(4));
+	assert_int_equal(apply(f, 8), -EBUSY);
+	run(f, PETAL_S(2));
 	acquire(f, 8);
 }
 
@@ -531,6 +610,10 @@ int main(void)
 		TEST(purge__ends_messages_in_each_state),
 		TEST(noted_lease__survives_a_failover_at_once_with_its_secret),
 		TEST(heartbeats__keep_only_their_own_lease),
+		TEST(failover__keeps_the_silence_that_a_front_has_reported),
+		TEST(second_epoch__restarts_no_grace_time),
+		TEST(long_outage__gives_a_silent_holder_the_whole_grace_time),
+		TEST(silent_tenant__gets_no_new_grace_time_by_failovers),
 		TEST(dead_front__leaves_keyed_leases_for_the_grace_time),
 		TEST(hung_tenant__is_fenced_after_one_term),
 		TEST(tenancy__and_its_end_survive_epochs),
