@@ -207,6 +207,8 @@ struct petal_log_marks {
 	struct petal_u32 primary_tid;
 	/* For the kernel: see fabric/daemon/death.h. */
 	struct petal_u64 primary_link;
+	/* Not 0: a taker has found a wrong checksum, so nothing is handed out in this epoch. */
+	struct petal_u32 is_damaged;
 
 	/*
 	 * For each queue: the number of waiting messages that have no slot in the lease table yet
@@ -512,7 +514,7 @@ static inline bool petal_log_is_orphaned(const struct petal_log *log)
  * petal_log_hands_out() - whether this node may hand out messages
  *
  * A primary may hand out messages only while no other node can be the primary: see
- * fabric/protocol/tenure.h.
+ * fabric/protocol/tenure.h. A primary with a damaged message waits for the epoch that repairs it.
  */
 static inline bool petal_log_hands_out(const struct petal_log *log,
 				       uint64_t now_ns)
@@ -520,7 +522,8 @@ static inline bool petal_log_hands_out(const struct petal_log *log,
 	uint64_t tenure_ns = petal_load(&log->marks->tenure_ns, PETAL_RELAXED);
 
 	return (tenure_ns == 0 || now_ns < tenure_ns) &&
-	       !petal_log_is_orphaned(log);
+	       !petal_log_is_orphaned(log) &&
+	       petal_load(&log->marks->is_damaged, PETAL_RELAXED) == 0;
 }
 
 /**

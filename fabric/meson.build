@@ -47,6 +47,7 @@ node_sources = files(
   'ring/secret.c',
   'ring/sender.c',
   'ring/take.c',
+  'ring/verify.c',
 )
 
 node_headers = files(

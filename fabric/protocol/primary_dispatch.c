@@ -28,6 +28,7 @@
 #include <errno.h>
 #include <limits.h>
 
+#include "fabric/protocol/intact.h"
 #include "fabric/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -481,12 +482,16 @@ static int give_txn(struct petal_primary *p, const struct petal_mpsc_view *view,
  */
 static bool is_as_accepted(const struct petal_mpsc_view *view)
 {
-	const struct petal_record_durable *record = (void *)view->record;
-	struct petal_record_cursor cursor = { .lsn = record->lsn - 1,
-					      .epoch = record->epoch,
-					      .crc = record->prev_crc };
+	return petal_intact_check((void *)view->record,
+				  view->end - view->pos) == 0;
+}
 
-	return petal_record_check(record, view->end - view->pos, &cursor) == 0;
+/* A late queue reads old records. Takers verify the payload of a single message themselves. */
+static bool is_readable(const struct petal_mpsc_view *view)
+{
+	return view->type == PETAL_RECORD_TYPE_TXN
+		       ? is_as_accepted(view)
+		       : petal_intact_header((void *)view->record);
 }
 
 static int give_data(struct petal_primary *p,
@@ -522,7 +527,8 @@ static int pass_record(struct petal_primary *p, uint64_t *pos,
 	int err;
 
 	if (petal_mpsc_peek(&p->log->ring, *pos, &view) != 0 ||
-	    view.length < PETAL_RECORD_ENVELOPE_BYTES)
+	    view.length < PETAL_RECORD_ENVELOPE_BYTES ||
+	    (!is_new(p, &view) && !is_readable(&view)))
 		return -PETAL_ECORRUPT;
 	/*
 	 * The level counts bytes, and may end inside of a record. A record is

@@ -495,6 +495,8 @@ static int step_primary(struct replica *d, struct daemon_ring *ring)
 		daemon_space_note_damage(
 			ring, "while a waiting message was moved to the end "
 			      "of the ring");
+	if (petal_load(&ring->log.marks->is_damaged, PETAL_RELAXED) != 0)
+		daemon_space_note_damage(ring, "by a consumer");
 	look_at_ages(ring);
 	tell_trim(ring);
 	daemon_keep_tell(ring);

@@ -57,6 +57,7 @@ struct pool {
 
 struct petal_copies {
 	struct pool pools[POOLS];
+	struct ring_verified verified[PETAL_LOG_QUEUES_MAX];
 };
 
 /*
@@ -148,6 +149,14 @@ static unsigned shift_of(uint32_t length)
 void ring_copies_open(struct petal_ring *ring)
 {
 	ring->log.copies = calloc(1, sizeof(*ring->log.copies));
+}
+
+struct ring_verified *ring_copies_verified(struct petal_ring *ring,
+					   uint32_t queue)
+{
+	return ring->log.copies == NULL
+		       ? NULL
+		       : &ring->log.copies->verified[queue - 1];
 }
 
 void ring_copy(struct petal_ring *ring, struct petal_message *message)

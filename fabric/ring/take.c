@@ -93,12 +93,37 @@ static int message_of(struct petal_ring *ring, uint32_t queue,
 	return 0;
 }
 
-int petal_ring_lease(struct petal_ring *ring, uint32_t queue, uint32_t holder,
-		     struct petal_message *ret_message)
+/*
+ * Gives a damaged message back, and asks petald for the epoch that repairs it. Returns as
+ * petal_ring_lease().
+ */
+static int refuse_damaged(struct petal_ring *ring, uint32_t queue,
+			  const struct petal_queue_lease *lease)
 {
+	struct petal_queue *table = &ring->log.queues[queue - 1];
+	struct petal_log_marks *marks = ring->log.marks;
+
+	/* If the lease has ended meanwhile, the ring may have reused the bytes. */
+	if (!petal_queue_leave(table, lease))
+		return -ESTALE;
+	/* A petald before 0.4.0 would never look at the mark. */
+	if (petal_load(&marks->has_dedup, PETAL_RELAXED) == 0)
+		return -PETAL_ECORRUPT;
+	petal_store(&marks->is_damaged, 1, PETAL_RELAXED);
+	petal_queue_release(table, lease);
+	ring_wake_node(ring);
+	return 1;
+}
+
+static int lease_intact(struct petal_ring *ring, uint32_t queue,
+			uint32_t holder, struct petal_message *ret_message)
+{
+	struct ring_verified none = { 0 };
+	struct ring_verified *last = ring_copies_verified(ring, queue);
 	uint64_t now_ns = petal_clock_now_ns();
 	struct petal_queue_lease lease;
 	struct petal_queue_item item;
+	struct petal_message message;
 	uint32_t redelivered;
 	int err;
 
@@ -108,9 +133,27 @@ int petal_ring_lease(struct petal_ring *ring, uint32_t queue, uint32_t holder,
 		return 1;
 	err = petal_queue_take(&ring->log.queues[queue - 1], holder, now_ns,
 			       &item, &lease, &redelivered);
+	if (err == 0)
+		err = message_of(ring, queue, &item, &lease, redelivered,
+				 &message);
 	if (err != 0)
 		return err;
-	return message_of(ring, queue, &item, &lease, redelivered, ret_message);
+	if (!ring_verify(&ring->log, last != NULL ? last : &none, &item,
+			 now_ns))
+		return refuse_damaged(ring, queue, &lease);
+	*ret_message = message;
+	return 0;
+}
+
+int petal_ring_lease(struct petal_ring *ring, uint32_t queue, uint32_t holder,
+		     struct petal_message *ret_message)
+{
+	int err;
+
+	do
+		err = lease_intact(ring, queue, holder, ret_message);
+	while (err == -ESTALE);
+	return err;
 }
 
 static int take_now(struct petal_ring *ring, uint32_t queue,

@@ -381,7 +381,7 @@ static void damage(struct history *h, uint32_t node)
 	if (!ring->exists || ring->is_damaged || h->is_reckless ||
 	    !sim_is_whole(h->sim, ring->index))
 		return;
-	if (node != ring->config.primary && dice(h, 2) == 0)
+	if (dice(h, 2) == 0)
 		sim_damage(h->sim, ring->index, node);
 	else if (sim_scribble(h->sim, ring->index) && dice(h, 2) == 0)
 		suspend(h, sim_member(h->sim, ring->index, 2));

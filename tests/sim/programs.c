@@ -388,10 +388,7 @@ static uint32_t read_body(struct sim_program *p, const struct petal_message *m)
 		   number > 0 && number < ring->messages.count &&
 			   write_body(ring, number, p->queue, bytes) ==
 				   m->length &&
-			   memcmp(bytes + 1, (const uint8_t *)m->bytes + 1,
-				  m->length - 1) == 0 &&
-			   (bytes[0] == *(const uint8_t *)m->bytes ||
-			    ring->is_damaged),
+			   memcmp(bytes, m->bytes, m->length) == 0,
 		   "r%u hands out a message that nobody has put", ring->index);
 	SIM_EXPECT(ring->sim,
 		   sim_now_ns(ring->sim) + PETAL_MS(1) >=
@@ -493,6 +490,8 @@ static bool consume(struct sim_program *p)
 			read_body(p, &p->held[p->held_count]);
 		p->held_count++;
 	}
+	/* A taker that has found damage rings the bell, too. */
+	works = petal_load(&p->handle.log.marks->is_damaged, PETAL_RELAXED);
 	if (p->held_count > 0 && slips(p, 16)) {
 		uint64_t how = sim_dice(p->ring->sim, 4);
 

@@ -946,6 +946,48 @@ static void long_lease__others_go_on_beside_it(void **state)
 	petal_segment_close(&ring.shown);
 }
 
+/* A slot of a moved message does not name its record, so the taker has to find it. */
+static void moved_message__is_verified_by_its_taker(void **state)
+{
+	struct duo *f = *state;
+	struct petal_ring ring = ring_of(f);
+	struct petal_queue_found found;
+	struct petal_message message;
+
+	for (unsigned i = 0; i < 5; i++)
+		put(f, LATER, "a message that waits");
+	assert_true(work(f, 200));
+	assert_true(carried(f, LATER) >= 5);
+	for (unsigned i = 0; i < 4; i++)
+		assert_ok(petal_ring_take(&ring, LATER, 0, &message));
+	ring_copies_close(&ring);
+	assert_ok(petal_queue_look(&f->t.log.queues[LATER - 1],
+				   message.ordinal + 1, &found));
+	*petal_log_at(&f->t.log, found.item.pos + found.item.offset + 7) ^= 1;
+	assert_int_equal(petal_ring_take(&ring, LATER, 0, &message), 1);
+	assert_false(petal_log_hands_out(&f->t.log, 0));
+	assert_int_equal(counts_of(f, LATER).ready, 1);
+	petal_segment_close(&ring.shown);
+}
+
+/* With another queue's number, the late queue would skip its message. */
+static void late_queue__notices_a_damaged_header(void **state)
+{
+	struct duo *f = setup_sixteen(state);
+	struct petal_record_durable *record;
+	struct petal_message message;
+
+	put_many(f, LATER, 17, 0, 0);
+	record = (void *)petal_log_at(&f->t.log,
+				      f->t.primary.places[LATER - 1].pos);
+	record->queue ^= 1;
+	assert_ok(trio_take(&f->worker, LATER, &message));
+	assert_true(trio_forward(&f->worker, &message, 1, NULL, 0) > 0);
+	assert_int_equal(petal_primary_step(&f->t.primary, f->t.now_ns),
+			 -PETAL_ECORRUPT);
+	teardown(state);
+}
+
 /* A taker that finds no room gives its message back before the primary looks. */
 static void jam__is_seen_by_what_takers_give_back(void **state)
 {
@@ -1402,6 +1444,8 @@ int main(void)
 			full_table__what_expires_leaves_in_a_full_ring),
 		cmocka_unit_test(aside__what_nobody_takes_stops_no_other_queue),
 		TEST(long_lease__others_go_on_beside_it),
+		TEST(moved_message__is_verified_by_its_taker),
+		cmocka_unit_test(late_queue__notices_a_damaged_header),
 		cmocka_unit_test(long_lease__long_messages_stop_nobody),
 		TEST(long_lease__many_are_read_whole),
 		TEST(jam__is_seen_by_what_takers_give_back),

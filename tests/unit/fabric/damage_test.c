@@ -43,6 +43,16 @@ static void count_reads(uint32_t node)
 	sim->nodes[node].d->world.journal.read = read_counted;
 }
 
+/* The checker compares each byte that a taker gets. */
+static void waiting_message__is_repaired_before_a_taker_gets_it(void)
+{
+	begin(3, PETAL_RING_CONFIG_REPLACE, PETAL_LEVEL_MEM2);
+	put_and_damage(first);
+	assert_all_there(1);
+	assert_marked(sim, "is repaired");
+	assert_whole(sim, RING);
+}
+
 static void different_records__are_repaired_by_the_other_backup(void)
 {
 	begin(3, PETAL_RING_CONFIG_REPLACE, PETAL_LEVEL_MEM2);
@@ -192,6 +202,7 @@ static void halted_primary__tries_an_unreadable_disk_once(void)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		SCENE(waiting_message__is_repaired_before_a_taker_gets_it),
 		SCENE(different_records__are_repaired_by_the_other_backup),
 		SCENE(same_record__closes_the_ring_until_the_third_disk_is_back),
 		SCENE(same_record__is_repaired_from_either_disk),
