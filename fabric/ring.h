@@ -452,7 +452,9 @@ int petal_ring_outcome(struct petal_ring *ring, uint64_t sequence,
  *
  * After -ENOENT, the caller can safely send the record again, because the first copy can never
  * appear in the ring. For this guarantee, the call may have to wait until two members have written
- * to their disks.
+ * to their disks. If both these disks are lost, an operator may recover the ring from the third
+ * one, which can have the first copy. So ask again before you send the record in a later opening
+ * whose loss_epoch has grown. fabric/sender.h does so.
  *
  * The ring remembers the last PETAL_SESSIONS_MAX openings, and the last PETAL_SESSION_WINDOW
  * records of each.

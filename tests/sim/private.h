@@ -291,6 +291,8 @@ struct sim_put {
 	uint64_t session;  /* 0: it has to be put */
 	uint64_t found_by; /* a later session that has found it in the ring */
 	struct petal_ring_ticket ticket;
+	uint64_t missed_session; /* of the last try, which the ring lacked; or 0 */
+	uint32_t missed_epoch; /* in which the ring said so */
 };
 
 struct sim_program {

@@ -154,6 +154,7 @@ static void find(struct sim_program *p)
 	*handle = (struct petal_ring){
 		.owner = (uint32_t)answered(sim, "owner"),
 		.session = (uint64_t)answered(sim, "session"),
+		.loss_epoch = (uint32_t)answered(sim, "loss_epoch"),
 		.degraded_epoch = (uint32_t)answered(sim, "degraded_epoch"),
 		.bell_fd = -1,
 	};
@@ -222,6 +223,9 @@ static bool settle(struct sim_program *p, struct sim_put *put)
 	uint64_t lsn;
 	int outcome = 0;
 
+	/* petal_producer_outcome(): a later loss may take the answer "missing" with it. */
+	if (put->session == 0 && handle->loss_epoch > put->missed_epoch)
+		put->session = put->missed_session;
 	if (put->session == 0)
 		return false;
 	if (put->session == handle->session)
@@ -231,8 +235,11 @@ static bool settle(struct sim_program *p, struct sim_put *put)
 		outcome = ask_outcome(p, put);
 	if (outcome == -ENODATA)
 		return true;
-	if (outcome < 0)
+	if (outcome < 0) {
+		put->missed_session = outcome == -ENOENT ? put->session : 0;
+		put->missed_epoch = handle->log.geometry.epoch;
 		put->session = put->found_by = 0;
+	}
 	if (outcome != 0 || (level != PETAL_LEVEL_NONE &&
 			     petal_load(&handle->log.marks->level_pos[level],
 					PETAL_RELAXED) < put->ticket.end_pos))
