@@ -877,6 +877,79 @@ static void strike_at_hang(struct history *h)
 	}
 }
 
+/* Openings: loads and faults that some histories begin with, because chance seldom joins them. */
+
+/* Inputs fill a ring before its workers start. Their results are larger, and wait for a consumer. */
+static void backlog_first(struct history *h)
+{
+	struct sim_shape shape = draw_shape(h);
+	unsigned ring;
+
+	shape.data_bytes = PETAL_LOG_DATA_BYTES_MIN << dice(h, 2);
+	shape.message_bytes = 64;
+	shape.result_percent = 4000 + (uint32_t)dice(h, 4000);
+	shape.consumer_ns = PETAL_MS(5) << dice(h, 2);
+	ring = sim_create(h->sim, any_node(h), &shape);
+	sim_offer(h->sim, ring, 300, PETAL_LEVEL_MEM2);
+	sim_run(h->sim, PETAL_MS(500));
+	sim_take(h->sim, ring);
+	load(h, &h->sim->rings[ring]);
+}
+
+/* Producers repeat their last messages at a new primary, which has their ids only in its log. */
+static void repeats_first(struct history *h)
+{
+	struct sim_shape shape = draw_shape(h);
+	unsigned ring;
+
+	shape.has_ids = true;
+	shape.message_bytes = 64;
+	ring = sim_create(h->sim, any_node(h), &shape);
+	sim_put(h->sim, ring, 3 + (unsigned)dice(h, 20), PETAL_LEVEL_MEM2);
+	sim_kill(h->sim, sim_member(h->sim, ring, 0), SIM_PROCESS);
+	load(h, &h->sim->rings[ring]);
+	h->sim->rings[ring].takes = false;
+	mend_after(h, PETAL_S(1), TAKERS, ring, 0);
+}
+
+/* The last acknowledged batch is on two disks. One of them cannot read it, and starts first. */
+static void flip_first(struct history *h)
+{
+	struct sim *sim = h->sim;
+	struct sim_shape shape = draw_shape(h);
+	unsigned ring, side = (unsigned)dice(h, 2);
+
+	shape.least = PETAL_LEVEL_MEM2;
+	ring = sim_create(sim, any_node(h), &shape);
+	sim_put(sim, ring, 3, PETAL_LEVEL_DISK3);
+	sim_kill(sim, sim_member(sim, ring, 2), SIM_POWER);
+	sim_put(sim, ring, 1 + (unsigned)dice(h, 3), PETAL_LEVEL_DISK2);
+	cut_all_power(h, NULL, 0);
+	sim_flip(sim, sim_member(sim, ring, side),
+		 dice(h, 4) == 0 ? SIM_FLIP_RECORDS : SIM_FLIP_HEADER);
+	for (uint32_t id = 1; id <= sim->options.nodes; id++) {
+		if (id != sim_member(sim, ring, 1 - side))
+			sim_start(sim, id);
+	}
+	sim_run(sim, PETAL_S(4));
+	load(h, &sim->rings[ring]);
+}
+
+/* The seed chooses, so that each range of 100 seeds has each opening. */
+static void (*opening_of(uint64_t seed))(struct history *h)
+{
+	switch (seed % 32) {
+	case 3:
+		return backlog_first;
+	case 11:
+		return repeats_first;
+	case 19:
+		return flip_first;
+	default:
+		return NULL;
+	}
+}
+
 /* A history. */
 
 static struct sim_options draw_options(uint64_t seed)
@@ -910,6 +983,18 @@ static void draw_network(struct history *h)
 	}
 }
 
+static void create_rings(struct history *h)
+{
+	struct sim *sim = h->sim;
+
+	do {
+		struct sim_shape shape = draw_shape(h);
+
+		load(h, &sim->rings[sim_create(sim, any_node(h), &shape)]);
+	} while (h->is_crowded ? sim->ring_count < SIM_RINGS
+			       : sim->ring_count < 3 && dice(h, 3) == 0);
+}
+
 static void begin(struct history *h, uint64_t seed)
 {
 	const struct sim_options options = draw_options(seed);
@@ -917,12 +1002,10 @@ static void begin(struct history *h, uint64_t seed)
 
 	static_assert(COUNT(troubles) <= COUNT(h->weights), "one for each");
 	h->is_crowded = options.journal_bytes != 0;
-	do {
-		struct sim_shape shape = draw_shape(h);
-
-		load(h, &sim->rings[sim_create(sim, any_node(h), &shape)]);
-	} while (h->is_crowded ? sim->ring_count < SIM_RINGS
-			       : sim->ring_count < 3 && dice(h, 3) == 0);
+	if (opening_of(seed) != NULL && !h->is_crowded)
+		opening_of(seed)(h);
+	else
+		create_rings(h);
 	draw_network(h);
 	sim->memory_ns = dice(h, 4) == 0 ? PETAL_MS(300) : 0;
 	sim->is_careless = dice(h, 2) == 0;
