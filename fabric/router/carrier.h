@@ -96,8 +96,11 @@ struct router_carrier {
 	 */
 	unsigned (*poll)(struct router_stream *stream, unsigned wanted,
 			 bool will_sleep);
-	/* Optional. Whether the other host is gone, although the stream has not failed yet. */
-	bool (*is_dead)(struct router_stream *stream);
+	/*
+	 * Optional. Whether the other host is gone, although the stream has not failed yet.
+	 * @is_likely: the host seems to have rebooted, so a short silence is enough.
+	 */
+	bool (*is_dead)(struct router_stream *stream, bool is_likely);
 	/*
 	 * Frees a stream or a listener. Bytes that send() has taken should still arrive. The
 	 * streams of a listener are closed before it. @reason: 0, or the stream's error.

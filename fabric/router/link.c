@@ -220,7 +220,8 @@ void link_ping(struct router_link *link)
 	link->ping_ns = petal_clock_now_ns();
 	link_put(link,
 		 &(struct petal_frame){ .type = PETAL_FRAME_PING,
-					.number = link->ping_ns },
+					.number = link->ping_ns,
+					.value = link->router->boot },
 		 true);
 }
 
@@ -384,6 +385,7 @@ static void frame_hear(struct router_link *link,
 	} else if (frame->type == PETAL_FRAME_HELLO) {
 		hello_hear(link, frame);
 	} else if (frame->type == PETAL_FRAME_PING) {
+		boots_hear(link, frame->value);
 		link_put(link,
 			 &(struct petal_frame){ .type = PETAL_FRAME_PONG,
 						.number = frame->number },
@@ -393,6 +395,7 @@ static void frame_hear(struct router_link *link,
 					      link->lane != ROUTER_LANE_OVERLAY;
 		link->round_trip_ns = petal_clock_now_ns() - link->ping_ns;
 		link->ping_ns = 0;
+		link->is_superseded = false;
 	}
 }
 
@@ -500,8 +503,8 @@ void link_end(struct router_link *link)
 	link->state = LINK_DOWN;
 	link->ready = 0;
 	link->is_stuck = link->is_urgent = false;
-	link->ping_ns = link->round_trip_ns = 0;
-	link->is_reported = false;
+	link->ping_ns = link->round_trip_ns = link->boot = 0;
+	link->is_reported = link->is_superseded = false;
 	link->last_id = 0;
 	link->err = link->fault;
 	link->fault = 0;

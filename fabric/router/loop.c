@@ -141,8 +141,10 @@ static void tick(struct petal_router *router)
 	     link = link->next) {
 		link->is_urgent |= bytes_used(&link->out) > 0;
 		if (link->state == LINK_UP && link->stream->carrier->is_dead &&
-		    router->now_ns - link->heard_ns > PING_NS &&
-		    link->stream->carrier->is_dead(link->stream))
+		    (link->is_superseded ||
+		     router->now_ns - link->heard_ns > PING_NS) &&
+		    link->stream->carrier->is_dead(link->stream,
+						   link->is_superseded))
 			link_fail(link, -ENOLINK, "%s",
 				  strerrordesc_np(ETIMEDOUT));
 		if (!pings || link->state != LINK_UP || link->lane > 0 ||

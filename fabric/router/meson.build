@@ -1,5 +1,6 @@
 router_sources = files(
   'address.c',
+  'boots.c',
   'carriers.c',
   'cxl.c',
   'cxl_carrier.c',

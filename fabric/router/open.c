@@ -411,6 +411,7 @@ int petal_router_open(const struct petal_router_options *options,
 		petal_router_close(router);
 		return err;
 	}
+	router->boot = boot_of(router);
 	status_write(router);
 	router_chores_at(router, 0);
 	*ret_router = router;
@@ -466,6 +467,7 @@ void petal_router_close(struct petal_router *router)
 			    router->node);
 	}
 	mirrors_reap(router);
+	boots_free(router);
 	gates_close(router);
 	faults_close(router);
 	network_close(router);

@@ -28,6 +28,7 @@
  *    tasks.c      the ready list, which keeps idle channels out of a step
  *    terms.c      the type and the options of a mirror
  *    mirrors.c    opening and closing mirrors, credit and back-pressure
+ *    boots.c      frees the seats of subscribers whose host has rebooted
  *    memory.c     the limit for the memory that other routers occupy
  *    records.c    the kind of mirror for queues and broadcasts
  *    requests.c   the kind of mirror for calls
@@ -158,7 +159,9 @@ struct router_link {
 	bool is_urgent;   /* the frames in @out must not wait for more */
 	bool is_unavailable; /* the carrier has no such lane, or nobody needs it */
 	bool is_reported;    /* petald knows of its fault */
-	struct router_bytes in, out;           /* frames */
+	bool is_superseded; /* another boot of its router has linked since its last answer */
+	uint64_t boot;               /* of the other router; 0: not known */
+	struct router_bytes in, out; /* frames */
 	struct router_bytes wire_in, wire_out; /* records of TLS */
 	struct router_mirror *buckets[ROUTER_BUCKETS];
 	uint32_t mirror_count, last_id;
@@ -329,6 +332,10 @@ struct petal_router {
 	struct router_network *network; /* NULL in the router of a node */
 	struct router_guest
 		*guests; /* the channels of petal_router_open_channel() */
+
+	uint64_t boot; /* see boots.c; 0: not known */
+	struct router_orphan *orphans;
+	bool has_inherited; /* that list covers the seats of earlier routers */
 
 	size_t memory_max;
 	size_t grown; /* bytes that may have been added since the last count */
@@ -544,6 +551,14 @@ void mirrors_reap(struct petal_router *router);
 
 /* The key under which the other host keeps the seat for a writer. */
 uint64_t records_key(const struct petal_channel *channel, uint32_t way);
+
+/* ---- boots.c ---- */
+
+uint64_t boot_of(const struct petal_router *router);
+/* Notes that a channel keeps a seat for a subscriber of that boot, which has no mirror now. */
+void boots_note(struct petal_router *router, const char *file, uint64_t boot);
+void boots_hear(struct router_link *link, uint64_t boot);
+void boots_free(struct petal_router *router);
 
 /* ---- memory.c ---- */
 

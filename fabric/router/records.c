@@ -431,7 +431,7 @@ static void records_open(struct router_mirror *mirror)
 			: mirror_channel_open(mirror, PETAL_CHANNEL_SUBSCRIBE,
 					      &setup, mirror->key);
 	if (source->channel && !mirror->is_near)
-		petal_far_set_boot(source->channel, mirror->options.boot);
+		petal_far_set_boot(source->channel, mirror->link->boot);
 }
 
 static bool records_pump(struct router_mirror *mirror)
@@ -514,10 +514,6 @@ static void records_tick(struct router_mirror *mirror)
 	if (is_source(mirror)) {
 		struct source *source = mirror->end;
 
-		/* The link of an earlier boot may have ended only now. */
-		if (!mirror->is_near)
-			petal_far_set_boot(source->channel,
-					   mirror->options.boot);
 		mirror_channel_tick(mirror, source->channel);
 		source->has_news = true;
 		return;
@@ -535,8 +531,12 @@ static void records_close(struct router_mirror *mirror, bool is_final)
 
 	faults_leave(mirror->line);
 	if (is_source(mirror)) {
-		mirror_channel_close(mirror, source->channel,
-				     is_final || mirror->is_near);
+		is_final |= mirror->is_near || (mirror->link->fault &&
+						mirror->link->is_superseded);
+		if (!is_final && source->channel && mirror->link->boot)
+			boots_note(mirror->router, mirror->file,
+				   mirror->link->boot);
+		mirror_channel_close(mirror, source->channel, is_final);
 		free(source->copy);
 	} else {
 		if (is_final && mirror->kind == &router_publishing)

@@ -15,6 +15,7 @@
 #define IDLE_S 6
 #define PROBE_S 2
 #define SILENCE_MS 12000
+#define REBOOT_SILENCE_MS 1000
 
 static void option_set(int fd, int level, int name, int value)
 {
@@ -139,16 +140,17 @@ static ssize_t tcp_receive(struct router_stream *stream, void *bytes,
 }
 
 /* The kernel's timeout begins anew with the first send after the host's death. */
-static bool tcp_is_dead(struct router_stream *stream)
+static bool tcp_is_dead(struct router_stream *stream, bool is_likely)
 {
+	uint32_t silence_ms = is_likely ? REBOOT_SILENCE_MS : SILENCE_MS;
 	struct tcp_info info;
 	socklen_t bytes = sizeof(info);
 
 	return getsockopt(stream->fd, IPPROTO_TCP, TCP_INFO, &info, &bytes) ==
 		       0 &&
 	       (info.tcpi_retransmits || info.tcpi_probes) &&
-	       info.tcpi_last_ack_recv >= SILENCE_MS &&
-	       info.tcpi_last_data_recv >= SILENCE_MS;
+	       info.tcpi_last_ack_recv >= silence_ms &&
+	       info.tcpi_last_data_recv >= silence_ms;
 }
 
 static void tcp_close(struct router_stream *stream, int reason)

@@ -7,10 +7,8 @@
 #include "fabric/router/private.h"
 
 #include <endian.h>
-#include <sys/stat.h>
 
 #include "rings/channel/type.h"
-#include "shm/crc32c.h"
 
 #define TERMS_BYTES_MAX (sizeof(struct head) + PETAL_FAR_TYPE_BYTES)
 
@@ -18,24 +16,8 @@
 struct head {
 	uint64_t age_ns, nodes;
 	uint32_t history, memory_flags;
-	uint64_t boot;
-	uint8_t reserved[32];
+	uint8_t reserved[40];
 };
-
-/* The low half changes when all stubs have ended: with the host, or with the folder. */
-static uint64_t boot_of(const struct petal_router *router)
-{
-	uint32_t node = petal_crc32c(0, router->node, strlen(router->node));
-	struct stat folder;
-
-	if (fstat(router->folder_fd, &folder))
-		return 0;
-	return (uint64_t)petal_crc32c(node, router->folder,
-				      strlen(router->folder))
-		       << 32 |
-	       petal_crc32c(router_host_mark(router), &folder.st_ino,
-			    sizeof(folder.st_ino));
-}
 
 static void terms_put(struct router_mirror *mirror, const void *type,
 		      uint32_t length)
@@ -55,8 +37,6 @@ static void terms_put(struct router_mirror *mirror, const void *type,
 			      .nodes = htole64(options.nodes),
 			      .history = htole32(options.history),
 			      .memory_flags = htole32(options.memory_flags) };
-	if (mirror->is_near && mirror->kind == &router_broadcast)
-		head.boot = htole64(boot_of(mirror->router));
 	frame.payload = (const uint8_t *)&head;
 	link_put(mirror->link, &frame, true);
 	for (uint32_t done = 0; done < length; done += frame.length) {
@@ -126,7 +106,6 @@ bool terms_hear(struct router_mirror *mirror, const struct petal_frame *frame)
 		.age_ns = le64toh(head.age_ns),
 		.nodes = le64toh(head.nodes),
 		.history = le32toh(head.history),
-		.boot = le64toh(head.boot),
 		.memory_flags = le32toh(head.memory_flags) &
 				PETAL_CHANNEL_HUGE_PAGES,
 	};

@@ -695,20 +695,30 @@ void petal_far_set_only_source(struct petal_channel *stub, uint64_t source)
 
 void petal_far_set_boot(struct petal_channel *channel, uint64_t boot)
 {
-	uint64_t sitting = petal_load(&channel->seat->sitting, PETAL_RELAXED);
+	petal_store(&channel->seat->far_stub, boot, PETAL_RELAXED);
+}
 
-	if (petal_load(&channel->seat->far_stub, PETAL_RELAXED) != boot)
-		petal_store(&channel->seat->far_stub, boot, PETAL_RELAXED);
+bool petal_far_end_boots(struct petal_channel *channel, uint64_t boot)
+{
+	bool has_others = false;
+
 	channel_set_for_each (
 		i, &channel_shared(channel)->present[CHANNEL_READERS]) {
 		struct channel_seat *seat =
 			channel_seat(channel, CHANNEL_READERS, i);
-		uint64_t other = petal_load(&seat->far_stub, PETAL_RELAXED);
 
-		if (other != boot && other >> 32 == boot >> 32 &&
-		    petal_load(&seat->sitting, PETAL_RELAXED) < sitting)
+		if (!channel_seat_is_kept(seat) ||
+		    !channel_seat_is_described(seat) ||
+		    channel_is_locked(channel,
+				      CHANNEL_LOCK_SEAT(CHANNEL_READERS, i)))
+			continue;
+		if (petal_far_is_reboot(
+			    petal_load(&seat->far_stub, PETAL_RELAXED), boot))
 			petal_store(&seat->kept_ns, 0, PETAL_RELAXED);
+		else
+			has_others = true;
 	}
+	return has_others;
 }
 
 void petal_far_set_stub(struct petal_channel *channel, uint32_t node,

@@ -144,7 +144,6 @@ struct petal_far_options {
 	uint32_t history;
 	uint32_t memory_flags;
 	uint64_t nodes;
-	uint64_t boot; /* hashes of the node, and of its boot; 0: not known */
 };
 
 void petal_far_get_options(const struct petal_channel *stub,
@@ -218,8 +217,16 @@ void petal_far_forget_source(struct petal_channel *stub);
 /* A far file that is older than a subscriber's open is the only one that it can have had. */
 bool petal_far_is_older(const struct petal_channel *channel, uint64_t age_ns);
 void petal_far_set_only_source(struct petal_channel *stub, uint64_t source);
-/* Notes a subscriber's option @boot, and stops keeping the seats of that host's earlier boots. */
+/* The high half of a boot identifies its router. 0: not known. */
+static inline bool petal_far_is_reboot(uint64_t before, uint64_t boot)
+{
+	return before && before != boot && before >> 32 == boot >> 32;
+}
+
+/* Notes the boot of a far subscriber's host in its seat. */
 void petal_far_set_boot(struct petal_channel *channel, uint64_t boot);
+/* Stops keeping the seats of that host's other boots. Return: whether further ones are kept. */
+bool petal_far_end_boots(struct petal_channel *channel, uint64_t boot);
 /* Notes which stub feeds a seat. If another stub of that node has never closed, that is a gap. */
 void petal_far_set_stub(struct petal_channel *channel, uint32_t node,
 			uint64_t stub);

@@ -830,6 +830,28 @@ static void lossless__a_rebooted_subscriber_replaces_its_seat(void **state)
 	}
 }
 
+static void
+lossless__a_rebooted_host_that_only_links_blocks_nobody(void **state)
+{
+	struct petal_channel *publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN);
+
+	(void)state;
+	for (int i = 0; i < 3; i++) {
+		open_as(PETAL_CHANNEL_SUBSCRIBE, LOSSLESS);
+		assert_int_equal(petal_channel_peers(publisher, 1, WAIT_NS), 1);
+		stop(&readers);
+		/* The publisher's new router has never heard of the subscriber. */
+		if (i == 1)
+			stop(&writers);
+		start(&writers);
+		/* The overlay alone links the hosts. */
+		has_peers = i == 0;
+		boot(&readers);
+		start(&readers);
+		put(publisher, 0, 1000, 1000);
+	}
+}
+
 static void history__counts_from_an_open_without_a_link(void **state)
 {
 	struct petal_channel *publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN),
@@ -1046,6 +1068,7 @@ int main(int argc, char **argv)
 		TEST(history__counts_from_an_open_without_a_link),
 		TEST(subscriber__learns_of_a_publisher_that_left_no_trace),
 		TEST(lossless__a_rebooted_subscriber_replaces_its_seat),
+		TEST(lossless__a_rebooted_host_that_only_links_blocks_nobody),
 		TEST(open__waits_for_a_node_that_starts_later),
 	};
 	int failed = 0;
