@@ -344,9 +344,11 @@ static void far_accept(struct router_mirror *mirror)
 		    (struct petal_frame){
 			    .type = PETAL_FRAME_ACCEPT,
 			    .number = mirror->peers,
-			    .total = mirror->kind == &router_broadcast &&
-				     petal_far_is_older(mirror->watch,
-							mirror->options.age_ns),
+			    .total = mirror->kind == &router_broadcast
+					     ? petal_far_is_older(
+						       mirror->watch,
+						       mirror->options.age_ns)
+					     : records_lack_past(mirror),
 			    .value = mirror->kind == &router_broadcast
 					     ? records_key(mirror->watch, 0)
 					     : 0,
@@ -455,6 +457,7 @@ static void accept_hear(struct router_mirror *mirror,
 			const struct petal_frame *frame)
 {
 	mirror->peers = (uint32_t)frame->number;
+	mirror->wants_past = mirror->kind == &router_publishing && frame->total;
 	if (mirror->kind == &router_broadcast && frame->total)
 		petal_far_set_only_source(mirror->watch, frame->value);
 	else if (mirror->kind == &router_broadcast)

@@ -242,6 +242,7 @@ struct router_mirror {
 	bool is_bulk;   /* it may send large messages on its lane */
 	bool is_moving; /* it has a large message, and waits for another lane */
 	bool is_over;   /* its program has ended, so no seat is kept */
+	bool wants_past; /* the other host lacks the history of the stub's publishers */
 	bool is_leaving; /* the router ends */
 	uint32_t lane;
 	uint32_t flags;                   /* of a far subscriber */
@@ -551,6 +552,8 @@ void mirrors_reap(struct petal_router *router);
 
 /* The key under which the other host keeps the seat for a writer. */
 uint64_t records_key(const struct petal_channel *channel, uint32_t way);
+/* Whether a far mirror needs the history of its publishers. */
+bool records_lack_past(const struct router_mirror *mirror);
 
 /* ---- boots.c ---- */
 

@@ -120,6 +120,8 @@ static void ways_tell(struct router_mirror *mirror, struct source *source)
 			mirror_fail_by(mirror, source->channel, err);
 			return;
 		}
+		if (mirror->wants_past)
+			petal_far_way_rewind(source->channel, way);
 		if (petal_far_way_has_gap(source->channel, way))
 			note_put(mirror, ROUTER_NOTE_GAP, way, 0);
 		if (!mirror->is_near &&
@@ -132,6 +134,19 @@ static void ways_tell(struct router_mirror *mirror, struct source *source)
 		source->ways[source->count++] = (uint8_t)way;
 	}
 	source->has_news = false;
+}
+
+static uint64_t value_of(const struct petal_far_record *record)
+{
+	return (uint64_t)record->past << 32 | record->flags;
+}
+
+/* The field @past of a frame's message number @index. */
+static uint32_t past_of(const struct petal_frame *frame, uint32_t index)
+{
+	uint32_t past = (uint32_t)(frame->value >> 32);
+
+	return past > index ? past - index : 0;
 }
 
 static void large_send(struct router_mirror *mirror, struct source *source)
@@ -177,7 +192,7 @@ static void large_begin(struct router_mirror *mirror, struct source *source,
 	source->large = *record;
 	source->piece = (struct petal_frame){ .way = (uint16_t)way,
 					      .number = record->number,
-					      .value = record->flags,
+					      .value = value_of(record),
 					      .total = record->length };
 }
 
@@ -201,7 +216,8 @@ static bool way_send(struct router_mirror *mirror, struct source *source,
 			terms_send(mirror, false);
 		}
 		if (to && (record.number != frame.number + frame.total ||
-			   record.flags != frame.value ||
+			   record.flags != (uint32_t)frame.value ||
+			   record.past != past_of(&frame, frame.total) ||
 			   (uint64_t)frame.length + record.length >
 				   ROUTER_SMALL_BYTES))
 			break;
@@ -212,7 +228,7 @@ static bool way_send(struct router_mirror *mirror, struct source *source,
 		if (!to) {
 			to = link_space(mirror->link, ROUTER_SMALL_BYTES + 4);
 			frame.number = record.number;
-			frame.value = record.flags;
+			frame.value = value_of(&record);
 		}
 		if (!to)
 			return false;
@@ -278,6 +294,13 @@ static uint32_t node_hash(const struct router_mirror *mirror)
 	return petal_crc32c(0, mirror->link->node, strlen(mirror->link->node));
 }
 
+bool records_lack_past(const struct router_mirror *mirror)
+{
+	return mirror->kind == &router_publishing &&
+	       petal_far_lacks_past(mirror->watch, node_hash(mirror),
+				    mirror->key);
+}
+
 static void way_take(struct router_mirror *mirror, struct sink *sink,
 		     const struct petal_frame *frame)
 {
@@ -322,15 +345,20 @@ static void way_take(struct router_mirror *mirror, struct sink *sink,
 		petal_far_expect(seat, frame->number);
 }
 
-/* Return: whether the seat lacks this message. */
-static bool is_new(struct petal_channel *seat, uint64_t number)
+/* Return: whether the seat lacks a frame's message number @index. */
+static bool is_new(struct petal_channel *seat, const struct petal_frame *frame,
+		   uint32_t index)
 {
+	uint64_t number = frame->number + index;
 	enum petal_mirror_verdict verdict =
 		petal_mirror_judge(petal_far_expected(seat), number);
 
 	if (verdict == PETAL_MIRROR_JUMP)
 		petal_far_expect(seat, number);
-	return verdict != PETAL_MIRROR_REPEATED;
+	if (verdict == PETAL_MIRROR_REPEATED)
+		return false;
+	petal_far_set_past(seat, past_of(frame, index));
+	return true;
 }
 
 static bool sink_fail(struct router_mirror *mirror, struct sink *sink,
@@ -370,7 +398,7 @@ static bool batch_take(struct router_mirror *mirror, struct sink *sink,
 	for (; sink->done < frame->total; sink->done++) {
 		const uint8_t *at = frame->payload + sink->done_bytes;
 		uint32_t length = petal_batch_length(at);
-		int err = !is_new(seat, frame->number + sink->done) ? 0
+		int err = !is_new(seat, frame, sink->done) ? 0
 			  : mirror->router->has_rules
 				  ? faults_send(mirror, seat, at + 4, length)
 				  : petal_channel_send(seat, at + 4, length, 0);
@@ -390,7 +418,7 @@ static bool piece_take(struct router_mirror *mirror, struct sink *sink,
 
 	if (frame->offset == 0) {
 		void *claim = NULL;
-		int err = is_new(seat, frame->number)
+		int err = is_new(seat, frame, 0)
 				  ? petal_channel_claim(seat, frame->total, 0,
 							&claim)
 				  : 0;

@@ -99,8 +99,7 @@ static enum use record_use(const struct petal_channel *channel,
 		buffer->token - channel_extent(sizeof(struct channel_ref)));
 	uint32_t age;
 
-	if (channel->kind != CHANNEL_BROADCAST ||
-	    buffer->token <= channel->head)
+	if (!channel->retains || buffer->token <= channel->head)
 		return buffer->token > gate ? UNREAD : FINISHED;
 	age = (uint32_t)channel->count -
 	      petal_load(&record->number, PETAL_RELAXED);
@@ -177,7 +176,7 @@ static bool evict(struct petal_channel *channel)
 	struct channel_arena *arena = channel->arena;
 	struct buffer *oldest = NULL;
 
-	if (channel->kind != CHANNEL_BROADCAST)
+	if (!channel->retains)
 		return false;
 	for (uint32_t i = 0; i < arena->count; i++) {
 		struct buffer *buffer = &arena->buffers[i];

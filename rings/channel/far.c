@@ -477,6 +477,24 @@ int petal_far_way_start(struct petal_channel *channel, uint32_t index,
 	return 0;
 }
 
+void petal_far_way_rewind(struct petal_channel *stub, uint32_t index)
+{
+	struct channel_way *way = stub->ways[CHANNEL_WRITERS][index];
+	uint64_t count = petal_load(&way->seat->count, PETAL_ACQUIRE(FILL));
+	uint64_t head = channel_tail_pos(
+		petal_load(&way->seat->head, PETAL_ACQUIRE(LAP)));
+	struct channel_found found;
+
+	if (head >= way->pos || !channel_seat_is_described(way->seat) ||
+	    channel_way_map(stub, way))
+		return;
+	way->live_number = channel_record_read(way, way->pos, &found)
+				   ? count
+				   : channel_number_near(count, found.number);
+	way->live_pos = way->pos;
+	way->pos = head;
+}
+
 bool petal_far_way_has_gap(const struct petal_channel *channel, uint32_t way)
 {
 	const struct channel_cursor *cursor =
@@ -537,6 +555,22 @@ static uint64_t oldest_number(struct petal_channel *channel,
 	return number < way->number ? number : way->number;
 }
 
+/* The field @past of the record that a way has found. */
+static uint32_t past_of(const struct channel_way *way, uint64_t record_end)
+{
+	uint64_t end = petal_load(&way->seat->past_end, PETAL_RELAXED);
+
+	if (unlikely(record_end <= way->live_pos))
+		return way->live_number > way->number
+			       ? (uint32_t)(way->live_number - way->number)
+			       : 1;
+	if (likely(way->number >= end) ||
+	    way->number < petal_load(&way->seat->past_begin, PETAL_RELAXED) ||
+	    !channel_seat_is_described(way->seat))
+		return 0;
+	return (uint32_t)(end - way->number);
+}
+
 int petal_far_peek(struct petal_channel *channel, uint32_t index,
 		   struct petal_far_record *ret_record)
 {
@@ -546,18 +580,23 @@ int petal_far_peek(struct petal_channel *channel, uint32_t index,
 			  ? channel_way_map(channel, way)
 			  : 0;
 	struct channel_found found;
-	bool is_first;
+	bool is_first, is_queued;
 
 	if (unlikely(err))
 		return err;
-	if (channel->kind == CHANNEL_QUEUE) {
+	/* The router may have left the last record for later, and it may be gone now. */
+	unpin(channel, way);
+	/* A successor of release 0.3.0 overwrites the history without moving the head. */
+	if (unlikely(way->pos < way->live_pos) &&
+	    !channel_seat_is_described(way->seat))
+		way->pos = way->live_pos;
+	is_queued = channel->kind == CHANNEL_QUEUE && way->pos >= way->live_pos;
+	if (is_queued) {
 		err = channel_record_read(way, way->pos, &found);
 		if (!err)
 			err = channel_found_payload(channel, way, &found,
 						    &buffer);
 	} else {
-		/* The router may have left the last record for later, and it may be gone now. */
-		unpin(channel, way);
 		if (unlikely(channel->flags & PETAL_CHANNEL_NEWEST))
 			channel_reader_skip(channel, way, 1);
 		err = -EBUSY;
@@ -583,10 +622,10 @@ int petal_far_peek(struct petal_channel *channel, uint32_t index,
 		.length = found.length,
 		.flags = petal_load(&way->seat->flags, PETAL_RELAXED) |
 			 (is_first ? PETAL_FAR_FIRST : 0),
+		.past = past_of(way, found.end),
 		.number = way->number,
 		.end = found.end,
-		.is_stable = channel->kind == CHANNEL_QUEUE ||
-			     buffer.entry != CHANNEL_NONE,
+		.is_stable = is_queued || buffer.entry != CHANNEL_NONE,
 	};
 	return 0;
 }
@@ -611,11 +650,11 @@ void petal_far_confirm(struct petal_channel *channel, uint32_t index,
 {
 	struct channel_way *way = channel->ways[CHANNEL_WRITERS][index];
 
-	if (channel->kind == CHANNEL_QUEUE)
+	if (channel->kind != CHANNEL_QUEUE)
+		petal_store(&way->cursor->pos, end, PETAL_RELEASE(DRAIN));
+	else if (end > way->live_pos)
 		petal_store(&way->seat->taken, CHANNEL_TAKEN(end, 0),
 			    PETAL_RELEASE(DRAIN));
-	else
-		petal_store(&way->cursor->pos, end, PETAL_RELEASE(DRAIN));
 	petal_store(&channel->seat->count, channel->count, PETAL_RELAXED);
 	channel_ring(channel, &way->seat->bell);
 }
@@ -646,12 +685,33 @@ void petal_far_renumber(struct petal_channel *channel, uint64_t number)
 		    PETAL_RELEASE(FILL));
 }
 
+/* A first record never lies inside a batch, where nobody would compare its number. */
+static void batch_break(struct petal_channel *channel)
+{
+	channel->is_first = true;
+	channel->countdown = channel->weight = 1;
+}
+
 void petal_far_gap(struct petal_channel *channel)
 {
 	petal_store(&channel->seat->gap, channel->count + 1, PETAL_RELAXED);
-	/* A first record never lies inside a batch, where nobody would compare its number. */
-	channel->is_first = true;
-	channel->countdown = channel->weight = 1;
+	batch_break(channel);
+}
+
+void petal_far_set_past(struct petal_channel *channel, uint32_t count)
+{
+	struct channel_seat *seat = channel->seat;
+	bool has_begun = petal_load(&seat->past_end, PETAL_RELAXED) >
+			 channel->count;
+
+	if (likely(!count && !has_begun))
+		return;
+	if (!has_begun) {
+		petal_store(&seat->past_begin, channel->count, PETAL_RELAXED);
+		batch_break(channel);
+	}
+	petal_store(&seat->past_end, channel->count + count,
+		    PETAL_RELEASE(FILL));
 }
 
 void petal_far_set_source(struct petal_channel *channel, uint64_t source,
@@ -739,6 +799,28 @@ void petal_far_set_stub(struct petal_channel *channel, uint32_t node,
 		petal_far_gap(channel);
 		petal_store(&seat->far_stub, 0, PETAL_RELEASE(FILL));
 	}
+}
+
+bool petal_far_lacks_past(const struct petal_channel *channel, uint32_t node,
+			  uint64_t stub)
+{
+	bool has_seat = false;
+
+	channel_set_for_each (i,
+			      &channel_shared(channel)->made[CHANNEL_WRITERS]) {
+		const struct channel_seat *seat =
+			channel_seat(channel, CHANNEL_WRITERS, i);
+
+		if (petal_load(&seat->far_stub, PETAL_RELAXED) !=
+		    ((uint64_t)node << 32 | (uint32_t)stub))
+			continue;
+		if (petal_load(&seat->origin, PETAL_RELAXED) == NO_ORIGIN ||
+		    petal_load(&seat->past_end, PETAL_RELAXED) >
+			    petal_load(&seat->count, PETAL_RELAXED))
+			return true;
+		has_seat = true;
+	}
+	return !has_seat;
 }
 
 void petal_far_end_stub(struct petal_channel *channel, uint32_t node,

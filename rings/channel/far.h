@@ -36,6 +36,10 @@
  *    a subscriber   Its cursors stand behind the messages that the other host has confirmed.
  *    a caller       Its slots have the requests and the answers, each with its far ticket.
  *
+ * A publisher retains old messages in its stub, as it would in a broadcast. A host that has lost
+ * them by a reboot gets them again as the "past" of a seat. They are older than each subscriber, so
+ * only those with PETAL_CHANNEL_REPLAY or a history get them.
+ *
  * No call of a router waits. If it would have to, it returns -ETIMEDOUT or -EAGAIN.
  */
 
@@ -172,6 +176,7 @@ struct petal_far_record {
 	const void *bytes;
 	uint32_t length;
 	uint32_t flags; /* of its writer, and PETAL_FAR_FIRST */
+	uint32_t past; /* messages of a restored history from this one on; 0: it is none */
 	uint64_t number;
 	uint64_t end;
 	bool is_stable; /* false: only petal_far_advance() says whether a copy is whole */
@@ -187,6 +192,8 @@ uint32_t petal_far_way_history(const struct petal_channel *channel,
 /* Goes to a writer's oldest unconfirmed record. @ret_first: the number at which the seat began. */
 int petal_far_way_start(struct petal_channel *channel, uint32_t way,
 			uint64_t *ret_first);
+/* After that call: goes back to the oldest record that a stub's publisher retains. */
+void petal_far_way_rewind(struct petal_channel *stub, uint32_t way);
 /* After that call: whether the seat may have missed messages before its first number. */
 bool petal_far_way_has_gap(const struct petal_channel *channel, uint32_t way);
 /* Return: 0; -EAGAIN: the writer has no more records; -EBUSY: another writer is first; an error. */
@@ -207,6 +214,8 @@ uint64_t petal_far_expected(const struct petal_channel *channel);
 void petal_far_expect(struct petal_channel *channel, uint64_t number);
 /* The same, but no subscriber counts a loss, and @number may be lower than before. */
 void petal_far_renumber(struct petal_channel *channel, uint64_t number);
+/* Makes the next @count messages a restored history. 0 ends one. */
+void petal_far_set_past(struct petal_channel *channel, uint32_t count);
 /* Gives the next message the field @after_gap. */
 void petal_far_gap(struct petal_channel *channel);
 /* Notes which far file feeds a stub. If a message of another file @follows, that is a gap. */
@@ -230,6 +239,9 @@ bool petal_far_end_boots(struct petal_channel *channel, uint64_t boot);
 /* Notes which stub feeds a seat. If another stub of that node has never closed, that is a gap. */
 void petal_far_set_stub(struct petal_channel *channel, uint32_t node,
 			uint64_t stub);
+/* Whether the channel may lack messages that a stub has sent before. */
+bool petal_far_lacks_past(const struct petal_channel *channel, uint32_t node,
+			  uint64_t stub);
 /* Notes that a stub has closed, also in its seats that no router has opened again. */
 void petal_far_end_stub(struct petal_channel *channel, uint32_t node,
 			uint64_t stub);

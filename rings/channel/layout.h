@@ -204,7 +204,8 @@ struct channel_seat {
 		gap; /* 1 + "count" at the last loss of unknown size; 0: none */
 	struct petal_u64
 		far_stub; /* a router: hashes of the far node, and its stub or boot */
-	uint8_t reserved0[8];
+	struct petal_u64
+		past_end; /* a router: "count" behind a restored history; see far.h */
 
 	/* The counters go on when the seat gets a new owner. */
 	struct petal_u64
@@ -249,7 +250,8 @@ struct channel_seat {
 	struct petal_u32 uid;
 	char program[32];
 	char host[32];
-	uint8_t reserved3[16];
+	struct petal_u64 past_begin; /* "count" at the start of that history */
+	uint8_t reserved3[8];
 };
 
 /* How far one subscriber has come in the ring of one publisher. */

@@ -131,7 +131,10 @@ struct channel_way {
 	struct channel_view arena;
 	struct channel_entry *entries; /* of the arena, always writable */
 	enum channel_polling polling;
-	bool can_park;    /* its writer sets a bit in "active" */
+	bool has_gap; /* a subscriber has skipped the message with @after_gap */
+	uint64_t live_pos,
+		live_number; /* a router: the first record behind a stub's history */
+	bool can_park;       /* its writer sets a bit in "active" */
 	uint32_t blocker; /* the seat that has last held this way back */
 	struct channel_aligned *aligned; /* CHANNEL_SLOTS copies, or NULL */
 };
@@ -285,7 +288,8 @@ struct petal_channel {
 
 	enum petal_channel_role role;
 	enum channel_side side;
-	bool is_far;          /* a program has opened a name with a node */
+	bool is_far; /* a program has opened a name with a node */
+	bool retains; /* a publisher, also in a stub: old records stay until "head" passes them */
 	bool is_resumed;      /* a router has found its kept seat */
 	uint64_t key;         /* of the seat that a router wants; 0: any seat */
 	uint64_t wish_bytes;  /* the option that counts for the open */

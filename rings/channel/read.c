@@ -225,6 +225,9 @@ static inline void losses_count(struct petal_channel *channel,
 	ret_message->after_gap =
 		petal_load(&way->seat->gap, PETAL_RELAXED) - 1 - way->number <=
 		ret_message->lost;
+	if (unlikely(way->has_gap))
+		ret_message->after_gap = true;
+	way->has_gap = false;
 	way->number = number + 1;
 	way->is_counting = true;
 	way->is_lapped = false;
@@ -255,6 +258,46 @@ void channel_reader_skip(struct petal_channel *channel, struct channel_way *way,
 	}
 }
 
+/* Skips a restored history, as far as it is not asked for. Return: whether the way has moved. */
+static __attribute__((noinline)) bool past_skip(struct petal_channel *channel,
+						struct channel_way *way)
+{
+	const struct channel_seat *seat = way->seat;
+	uint64_t begin = petal_load(&seat->past_begin, PETAL_RELAXED);
+	uint64_t end = petal_load(&seat->past_end, PETAL_RELAXED);
+	uint64_t pos = way->pos, before = way->number;
+
+	if (channel->flags & PETAL_CHANNEL_REPLAY ||
+	    end <= begin + channel->history || !channel_seat_is_described(seat))
+		return false;
+	end -= channel->history;
+	for (uint64_t left = way->area.bytes / sizeof(struct channel_record);
+	     left; left--) {
+		struct channel_found found;
+		int err = channel_record_read(way, way->pos, &found);
+		uint64_t number;
+
+		if (is_lapped(way))
+			continue;
+		if (err)
+			break;
+		number = channel_number_near(end, found.number);
+		if (number >= end && way->number >= begin && way->number < end)
+			way->number = end;
+		if (number < begin || number >= end)
+			break;
+		/* Losses before the history still count. */
+		way->number = way->number < begin ? way->number + 1
+						  : number + 1;
+		way->pos = found.end;
+	}
+	way->has_gap |= way->number > before &&
+			petal_load(&seat->gap, PETAL_RELAXED) - 1 - before <
+				way->number - before;
+	cursor_store(channel, way);
+	return way->pos != pos;
+}
+
 /* Return: as a look; -EBUSY: the record was gone, so try the next one. */
 static inline int hear_try(struct petal_channel *channel,
 			   struct channel_way *way,
@@ -270,6 +313,11 @@ static inline int hear_try(struct petal_channel *channel,
 	if (err)
 		return err;
 	err = channel_record_read(way, way->pos, &found);
+	if (!err &&
+	    unlikely(way->number <
+		     petal_load(&way->seat->past_end, PETAL_RELAXED)) &&
+	    past_skip(channel, way))
+		return -EBUSY;
 	if (!err && copies) {
 		err = copy_fit(channel, found.length);
 		if (!err)

@@ -185,7 +185,9 @@ static void head_move(struct petal_channel *channel, uint64_t wanted)
 	uint64_t step = own->area.bytes / 8 < HEAD_STEP ? own->area.bytes / 8
 							: HEAD_STEP;
 	uint64_t head = channel->head, lost = 0,
-		 read_pos = slowest_pos(channel, wanted + step);
+		 read_pos = channel->kind == CHANNEL_QUEUE
+				    ? UINT64_MAX
+				    : slowest_pos(channel, wanted + step);
 
 	while (head < wanted + step && head < channel->gate) {
 		const struct channel_record *record =
@@ -261,7 +263,7 @@ static bool space_find(struct petal_channel *channel, uint64_t end)
 					     NULL);
 	if (channel->gate < wanted)
 		return false;
-	if (channel->kind == CHANNEL_QUEUE)
+	if (!channel->retains)
 		channel->head = channel->gate;
 	else
 		head_move(channel, wanted);
@@ -719,6 +721,11 @@ static int end_find(struct petal_channel *channel)
 		channel->head = channel_tail_pos(
 			petal_load(&seat->head, PETAL_RELAXED));
 	channel->gate = channel->head;
+	/* In a stub, a writer of release 0.3.0 may have overwritten records behind the head. */
+	if (channel->retains)
+		petal_store(&seat->head, channel->head, PETAL_RELEASE(LAP));
+	if (!channel->is_resumed)
+		petal_far_set_past(channel, 0);
 	return channel->head < oldest || channel->head > own->pos
 		       ? -PETAL_ECORRUPT
 		       : 0;
@@ -755,8 +762,14 @@ static int ring_open(struct petal_channel *channel)
 
 int channel_writer_open(struct petal_channel *channel)
 {
-	int err = ring_open(channel);
+	struct petal_far_name far;
+	int err;
 
+	channel->retains =
+		channel->kind == CHANNEL_BROADCAST ||
+		(channel->is_far && petal_far_name_parse(channel->name, &far) &&
+		 far.role == PETAL_CHANNEL_PUBLISH && !petal_far_is_all(&far));
+	err = ring_open(channel);
 	if (err)
 		return err;
 	limits_set(channel);

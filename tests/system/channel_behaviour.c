@@ -852,6 +852,62 @@ lossless__a_rebooted_host_that_only_links_blocks_nobody(void **state)
 	}
 }
 
+static void history__returns_to_a_rebooted_host_for_those_who_ask(void **state)
+{
+	const struct petal_channel_setup three = { .history = 3 }, replay = {
+		.flags = PETAL_CHANNEL_REPLAY
+	};
+	struct petal_channel *publisher = open_at(
+		&writers, "d@r", PETAL_CHANNEL_PUBLISH, SETUP(.history = 5));
+	struct petal_channel *plain =
+		open_at(&writers, "e@r", PETAL_CHANNEL_PUBLISH, PLAIN);
+	struct petal_channel_message message;
+	uint32_t end = 0;
+
+	(void)state;
+	put(plain, 0, 1000, 1000);
+	assert_ok(petal_channel_flush(plain, WAIT_NS));
+	for (uint32_t round = 0; round < 2; round++) {
+		struct petal_channel *fresh, *far, *early, *all;
+		unsigned before = channel_total;
+
+		far = open_at(&writers, "d@r", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+		put(publisher, end, end + 10, round ? LARGE : 4);
+		assert_int_equal(take(far, end, end + 10), 0);
+		end += 10;
+		assert_ok(petal_channel_flush(publisher, WAIT_NS));
+		stop(&readers);
+		boot(&readers);
+		if (round)
+			stop(&writers);
+		fresh = open_at(&readers, "d", PETAL_CHANNEL_SUBSCRIBE,
+				LOSSLESS);
+		early = open_at(&readers, "d", PETAL_CHANNEL_SUBSCRIBE, three);
+		all = open_at(&readers, "e", PETAL_CHANNEL_SUBSCRIBE, replay);
+		start(&readers);
+		start(&writers);
+		assert_outcome(petal_channel_next(fresh, &message, 0),
+			       -ETIMEDOUT);
+		assert_int_equal(take(early, end - 3, end), 0);
+		assert_int_equal(take(open_at(&readers, "d",
+					      PETAL_CHANNEL_SUBSCRIBE,
+					      SETUP(.history = 5)),
+				      end - 5, end),
+				 0);
+		assert_ok(petal_channel_next(all, &message, WAIT_NS));
+		assert_in_range(*(const uint32_t *)message.bytes, 700, 800);
+		take(all, *(const uint32_t *)message.bytes + 1, 1000);
+		UNTIL(petal_channel_peers(publisher, 0, 0) == 4);
+		put(publisher, end, end + 1, 4);
+		assert_int_equal(take(fresh, end, end + 1), 0);
+		assert_ok(petal_channel_next(far, &message, WAIT_NS));
+		assert_true(message.after_gap && !message.lost);
+		assert_int_equal(*(const uint32_t *)message.bytes, end++);
+		while (channel_total > before)
+			petal_channel_close(channels[--channel_total]);
+	}
+}
+
 static void history__counts_from_an_open_without_a_link(void **state)
 {
 	struct petal_channel *publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN),
@@ -1069,6 +1125,7 @@ int main(int argc, char **argv)
 		TEST(subscriber__learns_of_a_publisher_that_left_no_trace),
 		TEST(lossless__a_rebooted_subscriber_replaces_its_seat),
 		TEST(lossless__a_rebooted_host_that_only_links_blocks_nobody),
+		TEST(history__returns_to_a_rebooted_host_for_those_who_ask),
 		TEST(open__waits_for_a_node_that_starts_later),
 	};
 	int failed = 0;
