@@ -657,7 +657,8 @@ int petal_channel_next_event(struct petal_channel *channel,
  * enum petal_channel_interest - what a wait set watches in a channel
  * @PETAL_CHANNEL_READABLE: petal_channel_next() may have a result, or an error such as -EIDRM
  * @PETAL_CHANNEL_WRITABLE: SEND, PUBLISH: the last send or claim found the channel full, and should
- *	be repeated now. The set reports this once for each such call.
+ *	be repeated now. A batch that fit only in part counts, too. The set reports this once for
+ *	each such call.
  * @PETAL_CHANNEL_EVENTS: petal_channel_next_event() has a result
  */
 enum petal_channel_interest {

@@ -309,6 +309,13 @@ static inline int claim_try(struct petal_channel *channel, uint32_t length,
 	return channel->claim.bytes ? 0 : -EAGAIN;
 }
 
+static void full_note(struct petal_channel *channel)
+{
+	channel_full(channel,
+		     channel_gate(channel, channel->index, channel->head,
+				  channel->own->pos, false, NULL));
+}
+
 static __attribute__((noinline)) int claim_wait(struct petal_channel *channel,
 						uint32_t length,
 						uint64_t timeout_ns, bool loan)
@@ -317,10 +324,7 @@ static __attribute__((noinline)) int claim_wait(struct petal_channel *channel,
 	int err;
 
 	do {
-		channel_full(channel,
-			     channel_gate(channel, channel->index,
-					  channel->head, channel->own->pos,
-					  false, NULL));
+		full_note(channel);
 		err = channel_wait(channel, &wait);
 		if (!err)
 			err = claim_try(channel, length, loan);
@@ -659,6 +663,17 @@ static uint32_t append_run(struct petal_channel *channel,
 	return i;
 }
 
+/* The program may wait for space next. Its descriptor is not armed, so it is readable at once. */
+static __attribute__((noinline)) void batch_full(struct petal_channel *channel,
+						 uint32_t length)
+{
+	full_note(channel);
+	channel->wants_space = true;
+	channel->wanted_length = length;
+	channel->wanted_loan = false;
+	channel_fd_poke(channel);
+}
+
 int channel_writer_send_batch(struct petal_channel *channel,
 			      const struct iovec *messages, uint32_t count,
 			      uint64_t timeout_ns)
@@ -690,6 +705,8 @@ int channel_writer_send_batch(struct petal_channel *channel,
 	if (!sent)
 		return err;
 	channel_notify(channel);
+	if (unlikely(err == -EAGAIN))
+		batch_full(channel, (uint32_t)messages[sent].iov_len);
 	channel_chores(channel);
 	return (int)sent;
 }

@@ -604,6 +604,67 @@ static void set__reports_messages_space_and_events_in_turn(void **state)
 	}
 }
 
+static void set__reports_space_after_a_part_of_a_batch(void **state)
+{
+	static const uint8_t bytes[MIB];
+	struct iovec messages[64];
+
+	(void)state;
+	/* A set sleeps or spins, and the batch fills the ring or the arena. */
+	for (uint32_t i = 0; i < 4; i++) {
+		struct petal_channel *receiver = as(PETAL_CHANNEL_RECEIVE, 0),
+				     *sender = as(PETAL_CHANNEL_SEND,
+						  PETAL_CHANNEL_FIXED);
+		struct petal_channel_set *set;
+		void *ready;
+		int sent;
+
+		for (uint32_t j = 0; j < 64; j++)
+			messages[j] = (struct iovec){ (void *)bytes,
+						      i / 2 ? MIB : MIB / 64 };
+		assert_ok(petal_channel_set_open(i % 2 ? PETAL_CHANNEL_SPIN : 0,
+						 &set));
+		assert_ok(petal_channel_set_add(
+			set, sender, PETAL_CHANNEL_WRITABLE, sender));
+		assert_quiet(set);
+		sent = petal_channel_send_batch(sender, messages, 64, 0);
+		assert_in_range(sent, 1, 63);
+		assert_quiet(set);
+		while (sent--)
+			next_of(receiver);
+		assert_empty(receiver);
+		assert_int_equal(petal_channel_set_wait(set, 0, &ready),
+				 PETAL_CHANNEL_WRITABLE);
+		assert_quiet(set);
+		petal_channel_set_close(set);
+		CLOSE(sender, receiver);
+	}
+}
+
+static void fd__reports_space_after_a_part_of_a_batch(void **state)
+{
+	static const uint8_t bytes[MIB / 64];
+	struct petal_channel *receiver = as(PETAL_CHANNEL_RECEIVE, 0),
+			     *sender = as(PETAL_CHANNEL_SEND, 0);
+	struct pollfd poller = { petal_channel_fd(sender), POLLIN, 0 };
+	struct iovec messages[64];
+	char first;
+	int sent;
+
+	(void)state;
+	for (uint32_t i = 0; i < 64; i++)
+		messages[i] = (struct iovec){ (void *)bytes, sizeof(bytes) };
+	/* A new descriptor is readable once. */
+	assert_int_equal(read(poller.fd, &first, 1), 1);
+	sent = petal_channel_send_batch(sender, messages, 64, 0);
+	assert_in_range(sent, 1, 63);
+	while (sent--)
+		next_of(receiver);
+	assert_empty(receiver);
+	assert_int_equal(poll(&poller, 1, 0), 1);
+	CLOSE(sender, receiver);
+}
+
 static void set__reports_an_unfinished_message_once(void **state)
 {
 	(void)state;
@@ -733,6 +794,8 @@ int main(void)
 		TEST(event__reports_opens_closes_and_deaths),
 		TEST(pool__a_slow_server_finds_a_death_among_many_callers),
 		TEST(set__reports_messages_space_and_events_in_turn),
+		TEST(set__reports_space_after_a_part_of_a_batch),
+		TEST(fd__reports_space_after_a_part_of_a_batch),
 		TEST(set__reports_an_unfinished_message_once),
 		TEST(set__finds_a_death_beside_a_slow_backlog),
 		TEST(set__reports_requests_answers_and_timeouts),
