@@ -42,6 +42,29 @@ class Tasks(Case):
         self.assertEqual(sorted(got[300:]), datas)
 
     @run
+    async def test_sends_keep_the_order_in_which_their_tasks_start(self):
+        datas = [b"%4d" % number * 100 for number in range(300)]
+        for ring_bytes in 4096, 1 << 18:
+            sender, receiver = self.open(aio.Sender, aio.Receiver, ring_bytes=ring_bytes)
+            sending = asyncio.gather(*map(sender.send, datas))
+            self.assertEqual([await receiver.receive() for _ in datas], datas)
+            await sending
+            sender.close()
+            receiver.close()
+
+    @run
+    async def test_tasks_that_never_wait_take_turns(self):
+        publisher, turns = self.open(aio.Publisher), []
+
+        async def publish(name):
+            for _ in range(500):
+                await publisher.send(name)
+                turns.append(name)
+
+        await asyncio.gather(publish(b"a"), publish(b"b"))
+        self.assertEqual(set(turns[:200]), {b"a", b"b"})
+
+    @run
     async def test_frames_without_a_loss(self):
         publisher, subscriber = self.open(aio.Publisher, aio.Subscriber, lossless=True,
                                           arena_bytes=LARGE)

@@ -41,7 +41,7 @@ _AnyAsync = TypeVar("_AnyAsync", bound="_Async")
 _CHECK_S = 0.5
 _PEERS_S = 0.02
 _FLUSH_S = 0.001
-# Other tasks get their turn after so many calls, even if no call has to wait.
+# Other tasks get their turn after so many calls, or twice as many, even if no call has to wait.
 _BURST = 64
 
 
@@ -121,6 +121,7 @@ class _Async(Channel):
     def _begin(self, handle: Any) -> None:
         super()._begin(handle)
         self._calls = 0
+        self._burster: weakref.ref[asyncio.Task[Any]] | None = None
         self._fd = -1
         self._sleepers: set[asyncio.Future[None]] = set()
         # Tasks that must try again stand in line, and the descriptor wakes only the first.
@@ -161,6 +162,12 @@ class _Async(Channel):
                 if not self._sleepers:
                     loop.remove_reader(self._fd)
 
+    def _is_in_burst(self) -> bool:
+        """A task that has only just begun must not yield, or later tasks would overtake it."""
+        task, last = _current_task(), self._burster and self._burster()
+        self._burster = weakref.ref(task) if task else None
+        return task is last
+
     async def _retry(self, attempt: Callable[[Any], _T], timeout: float | None) -> _T:
         """Only the task itself makes attempts, so no cancellation can follow a successful one."""
         if self._fd < 0:
@@ -168,7 +175,7 @@ class _Async(Channel):
             self._fd = self.fileno()
         end = _end_of(timeout)
         self._calls += 1
-        if not self._calls % _BURST:
+        if not self._calls % _BURST and self._is_in_burst():
             await asyncio.sleep(0)
         if not self._in_line or not self._line:
             try:
