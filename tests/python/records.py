@@ -194,6 +194,22 @@ class Streams(Case):
             ready = waiting(channels.wait)
         self.assertRaises(petalith.ClosedError, ready.result, LIMIT_S)
 
+    def test_a_wait_set_reports_an_answer_that_another_request_has_collected(self):
+        caller, server = self.open(Caller, Server)
+        with Receiver("busy") as busy, Sender("busy") as sender:
+            channels = WaitSet([caller, busy])
+            for is_busy in False, True:
+                if is_busy:
+                    sender.send(b"x")
+                first, second = caller.ask(b"1"), caller.ask(b"2")
+                server.receive(0).reply(b"one")
+                self.assertFalse(second.done())
+                self.assertIn(caller, [channels.wait(0).channel for _ in range(1 + is_busy)])
+                self.assertEqual(first.result(0), b"one")
+                if not is_busy:
+                    self.assertRaises(TimeoutError, channels.wait, 0)
+                second.cancel()
+
     @run
     async def test_asyncio(self):
         publisher = self.open(aio.Publisher, message_type=QUOTE)

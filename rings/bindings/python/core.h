@@ -91,6 +91,8 @@ struct job {
  * @loan: the ticket of the library's one claim
  * @late_ids: messages to release as soon as the handle is not busy
  * @boxes: CALL: a dict from the number of each open request to the list that gets its result
+ * @has_collected: CALL: a box has got a result since a wait set has last reported that
+ * @interests: what the handle's wait set watches
  * @holds: RECEIVE: the unconfirmed messages of other workers, or NULL
  * @holders: for each hold, its worker and the facts about its message
  * @task: the asyncio task for which the next call runs; WORKER_NONE: the calling thread
@@ -126,6 +128,8 @@ struct handle {
 	uint32_t *late_ids;
 	size_t late_count;
 	PyObject *boxes;
+	bool has_collected;
+	uint32_t interests;
 	struct petal_channel_holds *holds;
 	struct holder {
 		unsigned long worker;

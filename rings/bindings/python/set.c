@@ -13,6 +13,8 @@ struct set {
 	PyObject ob_base;
 	struct petal_channel_set *set;
 	PyObject *handles; /* a list */
+	size_t turn;       /* among them, for collected_find() */
+	size_t waits;
 };
 
 static struct handle *member(const struct set *set, Py_ssize_t index)
@@ -81,6 +83,7 @@ static PyObject *set_add(struct set *set, PyObject *args)
 				    handle);
 	if (err)
 		return core_raise(handle->channel, err);
+	handle->interests = interests;
 	if (PyList_Append(set->handles, (PyObject *)handle) == 0)
 		Py_RETURN_NONE;
 	petal_channel_set_remove(set->set, handle->channel);
@@ -116,6 +119,28 @@ static int set_sleep(struct set *set, uint64_t wait_ns, void **ret_handle)
 	return ready;
 }
 
+/*
+ * A call for one request also collects the results of others, which the library then no longer
+ * reports. Return: as petal_channel_set_wait().
+ */
+static int collected_find(struct set *set, void **ret_handle)
+{
+	size_t count = (size_t)PyList_Size(set->handles);
+
+	for (size_t i = 0; i < count; i++) {
+		struct handle *handle =
+			member(set, (Py_ssize_t)(set->turn++ % count));
+
+		if (handle->has_collected &&
+		    handle->interests & PETAL_CHANNEL_READABLE) {
+			handle->has_collected = false;
+			*ret_handle = handle;
+			return PETAL_CHANNEL_READABLE;
+		}
+	}
+	return -ETIMEDOUT;
+}
+
 /* Return: a handle and its ready interests; None: the caller should try again. */
 static PyObject *set_wait(struct set *set, PyObject *seconds)
 {
@@ -125,9 +150,15 @@ static PyObject *set_wait(struct set *set, PyObject *seconds)
 
 	if (job_set_timeout(&job, seconds) || set_enter(set))
 		return NULL;
-	do
-		ready = petal_channel_set_wait(set->set, 0, &handle);
-	while (ready == -EINTR);
+	/* The two sources take turns, so that neither starves the other. */
+	ready = set->waits++ % 2 ? collected_find(set, &handle) : -ETIMEDOUT;
+	if (ready < 0) {
+		do
+			ready = petal_channel_set_wait(set->set, 0, &handle);
+		while (ready == -EINTR);
+	}
+	if (ready == -ETIMEDOUT)
+		ready = collected_find(set, &handle);
 	if (ready == -ETIMEDOUT && job.timeout_ns)
 		ready = set_sleep(set, job.timeout_ns, &handle);
 	if (ready == -ETIMEDOUT || ready == -EINTR)

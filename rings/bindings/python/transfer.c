@@ -625,6 +625,7 @@ static int collect_step(struct handle *handle, struct job *job,
 		Py_XDECREF(PyObject_CallMethod(box, "append", "(O)", result));
 	Py_XDECREF(result);
 	Py_DECREF(box);
+	handle->has_collected = true;
 	/* Python code may have run, and another thread may have begun to wait meanwhile. */
 	if (handle->is_busy)
 		petal_channel_interrupt(handle->channel);
