@@ -4,6 +4,9 @@
  * stub, and publishes what it hears in the stub of each subscriber. The messages that one router
  * sends under one name are a stream. Their numbers show a subscriber what it has lost. Its
  * positions lie in its stub, and so outlive the router.
+ *
+ * A batch has the messages of one publisher. A subscriber with PETAL_CHANNEL_NEWEST gets a ring
+ * for each publisher. Others get all in one ring, because a network may have hundreds.
  */
 #include "fabric/router/network.h"
 
@@ -32,8 +35,13 @@
 /* Neighbours drop a router only after a longer silence than this. */
 #define PAUSE_NS PETAL_S(2)
 #define TYPES 8u
-/* These bits of a stream's key are a hash of its node, so that a subscriber notices a reboot. */
-#define NODE_BITS UINT64_C(0xfffffffe)
+/*
+ * These bits of a stream's key are a hash of its node, so that a subscriber notices a reboot. The
+ * next ones are those of the host's mark, as in a key of release 0.3.0, so it notices a rollback.
+ */
+#define NODE_BITS UINT64_C(0x1fffffe)
+#define MARK_BITS (UINT64_C(0xffff) << 48)
+#define WAYS PETAL_CHANNEL_PEERS_MAX
 #define QUIET_BITS 10
 #define SENT_BITS 18
 
@@ -45,7 +53,7 @@ struct head {
 	uint32_t type; /* a hash of its description; 0: none */
 	uint64_t stream;
 	uint64_t number; /* of the first message, from 0 */
-	uint64_t age_ns; /* of the stream */
+	uint64_t age_ns; /* of the stream. If @quiet is known, the low byte is the publisher */
 };
 
 /* A stream of this router, and its record in ORIGINS_FILE. That file outlives the router. */
@@ -57,6 +65,13 @@ struct origin {
 
 static_assert(sizeof(struct origin) == 128, "layout");
 
+/* The seat of one publisher, in the stub of a subscriber with PETAL_CHANNEL_NEWEST. */
+struct voice {
+	struct voice *next;
+	struct petal_channel *seat;
+	uint64_t key;
+};
+
 struct topic {
 	struct router_task task;
 	struct petal_router *router;
@@ -65,6 +80,12 @@ struct topic {
 	struct origin origin; /* of a publisher, from its first message on */
 	uint64_t sent_ns;     /* its last message */
 	uint32_t slot;
+	uint32_t way; /* the publisher of the last batch */
+	struct voice *voices;
+	uint32_t voice_count;
+	struct petal_channel *last_seat; /* that has got a batch */
+	bool is_newest;
+	bool is_full; /* no further voice is tried until the next tick */
 	/* A publisher's type. */
 	void *type;
 	uint32_t type_length, type_hash, changes;
@@ -114,11 +135,62 @@ static uint64_t time_unpack(uint32_t packed, uint32_t bits, bool rounds_up)
 
 /* ---- subscribers ---- */
 
-static void skip(struct router_network *network, struct topic *topic,
+static void skip(struct router_network *network, struct petal_channel *seat,
 		 uint64_t count)
 {
-	petal_far_expect(topic->seat, petal_far_expected(topic->seat) + count);
+	petal_far_expect(seat, petal_far_expected(seat) + count);
 	network->lost += count;
+}
+
+/* The key stays in the seat, so that the next router gives the publisher the same one. */
+static int voice_add(struct topic *topic, uint64_t key)
+{
+	const struct petal_channel_setup setup = {
+		.size = sizeof(setup),
+		.flags = PETAL_CHANNEL_SHARED,
+		.folder = topic->router->folder
+	};
+	struct voice *voice = malloc(sizeof(*voice));
+	int err = voice ? petal_far_sit(topic->file, PETAL_CHANNEL_PUBLISH,
+					&setup, key, 0, &voice->seat)
+			: -ENOMEM;
+
+	if (err) {
+		free(voice);
+		return err;
+	}
+	voice->key = key;
+	voice->next = topic->voices;
+	topic->voices = voice;
+	topic->voice_count++;
+	return 0;
+}
+
+/* Publishers for which there is no further seat share the topic's own one. */
+static struct petal_channel *seat_for(struct topic *topic,
+				      const struct head *head)
+{
+	uint64_t key = (head->stream & NODE_BITS) | 1 |
+		       (head->quiet ? head->age_ns % WAYS << 32 : 0);
+	struct voice *voice = topic->voices;
+	struct petal_channel *seat;
+
+	if (!topic->is_newest)
+		return topic->seat;
+	while (voice && voice->key != key)
+		voice = voice->next;
+	if (!voice && !topic->is_full) {
+		topic->is_full = topic->voice_count + 2 >=
+					 PETAL_FAR_ALL_SEATS ||
+				 voice_add(topic, key);
+		voice = topic->is_full ? NULL : topic->voices;
+	}
+	seat = voice ? voice->seat : topic->seat;
+	/* A restarted publisher may have another seat, and must not overtake itself. */
+	if (seat != topic->last_seat)
+		petal_far_imitate(seat, PETAL_CHANNEL_SHARED | PETAL_FAR_FIRST);
+	topic->last_seat = seat;
+	return seat;
 }
 
 static bool is_accepted(const struct topic *topic, uint32_t hash)
@@ -176,6 +248,8 @@ static bool has_gap(const struct topic *topic, const struct head *head,
 	if (petal_far_has_stream(topic->seat, head->stream, UINT64_MAX))
 		return false;
 	return petal_far_has_stream(topic->seat, head->stream, NODE_BITS) ||
+	       (!head->quiet &&
+		petal_far_has_stream(topic->seat, head->stream, MARK_BITS)) ||
 	       (first && petal_far_streams_are_late(topic->seat)) ||
 	       (first && head->quiet &&
 		age_ns - head->age_ns + quiet_ns <
@@ -186,6 +260,7 @@ static void subscriber_give(struct petal_router *router, struct topic *topic,
 			    const struct head *head, const uint8_t *at,
 			    const uint8_t *end)
 {
+	struct petal_channel *seat = seat_for(topic, head);
 	bool has_type = is_accepted(topic, head->type);
 	uint64_t open_ns = petal_far_streams_are_late(topic->seat)
 				   ? petal_far_streams_age_ns(topic->seat)
@@ -195,22 +270,22 @@ static void subscriber_give(struct petal_router *router, struct topic *topic,
 	uint64_t next = age_ns > open_ns ? head->number : 0;
 
 	if (has_gap(topic, head, next, age_ns))
-		petal_far_gap(topic->seat);
-	next = petal_far_stream_begin(topic->seat, head->stream, next);
+		petal_far_gap(seat);
+	next = petal_far_stream_begin(seat, head->stream, next);
 	if (has_type && at < end)
 		topic->refusal[0] = '\0';
-	if (head->number > next)
-		skip(router->network, topic, head->number - next);
+	/* The ring of a quiet publisher would never show the count. */
+	if (head->number > next && (at < end || !topic->is_newest))
+		skip(router->network, seat, head->number - next);
 	for (uint32_t length; at < end && head->number >= next;
 	     at += 4 + length) {
 		length = petal_batch_length(at);
-		if (!has_type ||
-		    petal_channel_send(topic->seat, at + 4, length, 0))
-			skip(router->network, topic, 1);
+		if (!has_type || petal_channel_send(seat, at + 4, length, 0))
+			skip(router->network, seat, 1);
 		else
 			router->network->received++;
 	}
-	petal_far_stream_end(topic->seat);
+	petal_far_stream_end(seat);
 }
 
 /* A subscriber must know where a quiet stream stands, to count what it misses of it later. */
@@ -305,8 +380,13 @@ uint32_t router_host_mark(const struct petal_router *router)
 static uint64_t key_of(const struct petal_router *router, uint32_t mark,
 		       uint64_t begun_ns)
 {
-	return (uint64_t)petal_crc32c(mark, &begun_ns, sizeof(begun_ns)) << 32 |
-	       petal_crc32c(0, router->node, strlen(router->node)) | 1;
+	uint64_t own = (uint64_t)petal_crc32c(mark, &begun_ns, sizeof(begun_ns))
+		       << 25;
+
+	return ((uint64_t)mark << 32 & MARK_BITS) | (own & ~MARK_BITS) |
+	       (petal_crc32c(0, router->node, strlen(router->node)) &
+		NODE_BITS) |
+	       1;
 }
 
 /* Continues the stream of an earlier stub or router. Without the file, each stub has its own. */
@@ -391,7 +471,8 @@ static size_t batch_begin(struct topic *topic, uint8_t *bytes)
 		.name_length = (uint8_t)strlen(topic->name.name),
 		.stream = htole64(origin->key),
 		.number = htole64(origin->number),
-		.age_ns = htole64(now_ns - origin->begun_ns),
+		.age_ns = htole64((now_ns - origin->begun_ns) / WAYS * WAYS +
+				  topic->way),
 	};
 
 	memcpy(bytes, &head, sizeof(head));
@@ -424,7 +505,7 @@ static volatile uint64_t *origin_store(struct petal_router *router,
 
 /* A message that is too long still takes a number, so the subscribers count it. */
 static void batch_send(struct petal_router *router, struct topic *topic,
-		       struct petal_channel_message *message, uint8_t *bytes)
+		       struct petal_far_record *message, uint8_t *bytes)
 {
 	struct origin *origin = &topic->origin;
 	volatile uint64_t *stored;
@@ -435,18 +516,24 @@ static void batch_send(struct petal_router *router, struct topic *topic,
 	origin->sent = time_pack(now_ns - origin->begun_ns, SENT_BITS);
 	stored = origin_store(router, topic);
 	do {
-		/* The next take finishes this message, so a successor must know of it by then. */
+		bool fits = message->length <= PETAL_FAR_ALL_BYTES;
+
+		if (fits) {
+			petal_batch_set_length(bytes + length, message->length);
+			memcpy(bytes + length + 4, message->bytes,
+			       message->length);
+			length += 4 + message->length;
+			router->network->sent++;
+		}
+		/* A successor must know of the message by the time it is finished. */
 		origin->number++;
 		*stored = origin->number;
-		if (message->length > PETAL_FAR_ALL_BYTES)
+		petal_far_advance(topic->seat, topic->way, message);
+		petal_far_confirm(topic->seat, topic->way, message->end);
+		if (!fits)
 			break;
-		petal_batch_set_length(bytes + length, message->length);
-		memcpy(bytes + length + 4, message->bytes, message->length);
-		length += 4 + message->length;
-		router->network->sent++;
 	} while (length < PETAL_FAR_ALL_BYTES &&
-		 petal_channel_next(topic->seat, message, 0) == 0);
-	petal_channel_release(topic->seat, 0);
+		 petal_far_peek(topic->seat, topic->way, message) == 0);
 	type_send(router, topic, bytes);
 	network_broadcast(router, bytes, length);
 }
@@ -480,11 +567,39 @@ static bool may_publish(const struct topic *topic)
 	       !is_crowded(topic->router, topic->name.name);
 }
 
+/* Gives the publishers turns. Return: 0; -EAGAIN: none has a message; or another error. */
+static int publisher_find(struct topic *topic,
+			  struct petal_far_record *ret_message)
+{
+	uint32_t way = topic->way, first = WAYS;
+
+	for (uint32_t i = 0; i < WAYS; i++) {
+		uint64_t number;
+		int err;
+
+		way = petal_far_way_next(topic->seat, way + 1);
+		if (way == WAYS)
+			way = petal_far_way_next(topic->seat, 0);
+		if (way == first || way == WAYS)
+			return -EAGAIN;
+		if (first == WAYS)
+			first = way;
+		err = petal_far_way_start(topic->seat, way, &number);
+		if (!err)
+			err = petal_far_peek(topic->seat, way, ret_message);
+		if (!err)
+			topic->way = way;
+		if (err != -EAGAIN && err != -EBUSY)
+			return err;
+	}
+	return -EAGAIN;
+}
+
 static enum task_state publisher_run(struct router_task *task)
 {
 	struct topic *topic = (struct topic *)task;
 	struct router_network *network = topic->router->network;
-	struct petal_channel_message message;
+	struct petal_far_record message;
 	int err;
 
 	if (topic->is_broken)
@@ -494,8 +609,8 @@ static enum task_state publisher_run(struct router_task *task)
 		network->batch = malloc((size_t)2 * BATCH_BYTES);
 	if (!network->batch || !may_publish(topic) || is_dropped(topic))
 		return TASK_BLOCKED;
-	err = petal_channel_next(topic->seat, &message, 0);
-	topic->is_broken = err && err != -ETIMEDOUT;
+	err = publisher_find(topic, &message);
+	topic->is_broken = err && err != -EAGAIN;
 	if (err)
 		return TASK_IDLE;
 	if (!topic->origin.key)
@@ -518,27 +633,53 @@ static void seat_leave(struct petal_router *router, struct topic *topic)
 	if (topic->seat && is_publisher(topic))
 		router_unwatch(router, petal_channel_fd(topic->seat));
 	task_remove(router, &topic->task);
+	for (struct voice *voice; (voice = topic->voices) != NULL;
+	     free(voice)) {
+		topic->voices = voice->next;
+		petal_far_abandon(voice->seat);
+	}
+	topic->voice_count = 0;
 	petal_channel_abort(topic->seat);
-	topic->seat = NULL;
+	topic->seat = topic->last_seat = NULL;
 	topic->is_broken = false;
+}
+
+static int subscriber_seat(struct topic *topic,
+			   struct petal_channel_setup setup)
+{
+	int err = petal_far_streams_open(topic->watch);
+
+	topic->is_newest = petal_far_flags(topic->watch) & PETAL_CHANNEL_NEWEST;
+	setup.flags = topic->is_newest ? PETAL_CHANNEL_SHARED : 0;
+	for (uint32_t way = petal_far_way_next(topic->watch, 0);
+	     way < WAYS && topic->is_newest && !err;
+	     way = petal_far_way_next(topic->watch, way + 1)) {
+		uint64_t key = petal_far_way_key(topic->watch, way);
+
+		err = key ? voice_add(topic, key) : 0;
+	}
+	if (!err)
+		err = petal_far_sit(topic->file, PETAL_CHANNEL_PUBLISH, &setup,
+				    0, 0, &topic->seat);
+	if (err)
+		return err;
+	petal_far_stream_end(topic->seat);
+	positions_ask(topic->router, topic->name.name);
+	return 0;
 }
 
 static void seat_take(struct petal_router *router, struct topic *topic)
 {
 	const struct petal_channel_setup setup = { .size = sizeof(setup),
 						   .folder = router->folder };
-	int err = petal_far_sit(topic->file,
-				is_publisher(topic) ? PETAL_CHANNEL_RECEIVE
-						    : PETAL_CHANNEL_PUBLISH,
-				&setup, 0, 0, &topic->seat);
+	int err = is_publisher(topic)
+			  ? petal_far_sit(topic->file, PETAL_CHANNEL_RECEIVE,
+					  &setup, 0, 0, &topic->seat)
+			  : subscriber_seat(topic, setup);
 
-	if (!err)
-		err = is_publisher(topic)
-			      ? task_watch(router, &topic->task,
-					   petal_channel_fd(topic->seat))
-			      : petal_far_streams_open(topic->seat);
-	if (!err && !is_publisher(topic))
-		positions_ask(router, topic->name.name);
+	if (!err && is_publisher(topic))
+		err = task_watch(router, &topic->task,
+				 petal_channel_fd(topic->seat));
 	if (!err)
 		return;
 	if (err != -EAGAIN)
@@ -572,6 +713,7 @@ static void topic_check(struct petal_router *router, struct topic *topic)
 {
 	uint8_t *batch = router->network->batch;
 
+	topic->is_full = false;
 	if (topic->is_asked)
 		network_broadcast(router, batch, batch_begin(topic, batch));
 	if (topic->seat && (topic->is_broken || petal_far_tick(topic->seat, 0)))

@@ -449,6 +449,12 @@ uint64_t petal_far_way_sitting(const struct petal_channel *channel,
 		       : 0;
 }
 
+uint64_t petal_far_way_key(const struct petal_channel *channel, uint32_t way)
+{
+	return petal_load(&channel_seat(channel, CHANNEL_WRITERS, way)->key,
+			  PETAL_RELAXED);
+}
+
 uint32_t petal_far_way_history(const struct petal_channel *channel,
 			       uint32_t way)
 {
@@ -874,16 +880,14 @@ void petal_far_imitate(struct petal_channel *channel, uint32_t flags)
 
 /* A subscriber forgets a stream to make room for a further one. */
 #define STREAMS_MAX 4094u
-#define STREAMS_ROWS 4u
+#define STREAMS_ROWS (CHANNEL_SEATS - PETAL_FAR_ALL_SEATS)
 
-/* Such a stub has one publisher, so this table takes the cursors of the last seats. */
 struct streams {
 	struct petal_u64 count;
-	/* 1 + the index of the stream whose number is petal_far_expected(); 0: none. */
+	/* A seat << 32, and 1 + the index of the stream whose number that seat has; 0: none. */
 	struct petal_u64 current;
 	struct petal_u64 opened_ns;
-	struct petal_u64
-		untracked; /* the messages that a router of 0.3.0 had delivered by then */
+	struct petal_u64 is_late;
 	struct {
 		struct petal_u64 key, number;
 	} at[STREAMS_MAX];
@@ -898,21 +902,32 @@ static struct streams *streams_of(const struct petal_channel *channel)
 	return (void *)channel->table->cursors[CHANNEL_SEATS - STREAMS_ROWS];
 }
 
-int petal_far_streams_open(struct petal_channel *channel)
+int petal_far_streams_open(struct petal_channel *watch)
 {
-	int err = channel_table_allocate(channel, streams_of(channel),
-					 sizeof(struct streams));
+	struct streams *streams = streams_of(watch);
+	int err = channel_table_allocate(watch, streams, sizeof(*streams));
+	bool has_begun, is_late = false;
 
 	if (err)
 		return err;
-	if (!petal_load(&streams_of(channel)->opened_ns, PETAL_RELAXED)) {
-		petal_store(&streams_of(channel)->untracked, channel->count,
-			    PETAL_RELAXED);
-		petal_store(&streams_of(channel)->opened_ns,
-			    shared_now_ns(channel), PETAL_RELEASE(FILL));
+	has_begun = petal_load(&streams->opened_ns, PETAL_RELAXED);
+	/* A router of release 0.3.0 notes no positions, so the table would count its messages. */
+	channel_set_for_each (i,
+			      &channel_shared(watch)->made[CHANNEL_WRITERS]) {
+		const struct channel_seat *seat =
+			channel_seat(watch, CHANNEL_WRITERS, i);
+
+		is_late |=
+			!channel_seat_is_described(seat) &&
+			(has_begun || petal_load(&seat->count, PETAL_RELAXED));
 	}
-	/* The last router may have died within a batch. */
-	petal_far_stream_end(channel);
+	if (has_begun && !is_late)
+		return 0;
+	petal_store(&streams->current, 0, PETAL_RELAXED);
+	petal_store(&streams->count, 0, PETAL_RELAXED);
+	petal_store(&streams->is_late, is_late, PETAL_RELAXED);
+	petal_store(&streams->opened_ns, shared_now_ns(watch),
+		    PETAL_RELEASE(FILL));
 	return 0;
 }
 
@@ -924,7 +939,7 @@ uint64_t petal_far_streams_age_ns(const struct petal_channel *channel)
 
 bool petal_far_streams_are_late(const struct petal_channel *channel)
 {
-	return petal_load(&streams_of(channel)->untracked, PETAL_RELAXED);
+	return petal_load(&streams_of(channel)->is_late, PETAL_RELAXED);
 }
 
 bool petal_far_has_stream(const struct petal_channel *channel, uint64_t key,
@@ -959,17 +974,24 @@ uint64_t petal_far_stream_begin(struct petal_channel *channel, uint64_t key,
 	}
 	petal_far_renumber(channel,
 			   petal_load(&streams->at[i].number, PETAL_RELAXED));
-	petal_store(&streams->current, i + 1, PETAL_RELEASE(FILL));
+	petal_store(&streams->current, (uint64_t)channel->index << 32 | (i + 1),
+		    PETAL_RELEASE(FILL));
 	return petal_far_expected(channel);
 }
 
 void petal_far_stream_end(struct petal_channel *channel)
 {
 	struct streams *streams = streams_of(channel);
-	uint64_t i = petal_load(&streams->current, PETAL_RELAXED) - 1;
+	uint64_t current = petal_load(&streams->current, PETAL_RELAXED);
+	const struct channel_seat *seat =
+		channel_seat(channel, CHANNEL_WRITERS,
+			     (uint32_t)(current >> 32) % CHANNEL_SEATS);
+	uint32_t i = (uint32_t)current - 1;
 
 	if (i < STREAMS_MAX)
-		petal_store(&streams->at[i].number, petal_far_expected(channel),
+		petal_store(&streams->at[i].number,
+			    petal_load(&seat->origin, PETAL_RELAXED) +
+				    petal_load(&seat->count, PETAL_RELAXED),
 			    PETAL_RELAXED);
 	petal_store(&streams->current, 0, PETAL_RELEASE(FILL));
 }

@@ -187,6 +187,8 @@ uint32_t petal_far_way_next(const struct petal_channel *channel, uint32_t way);
 /* The number of a way's writer among all programs that have joined; 0: it has left. */
 uint64_t petal_far_way_sitting(const struct petal_channel *channel,
 			       uint32_t way);
+/* The key under which a way's seat was last kept, or 0. */
+uint64_t petal_far_way_key(const struct petal_channel *channel, uint32_t way);
 uint32_t petal_far_way_history(const struct petal_channel *channel,
 			       uint32_t way);
 /* Goes to a writer's oldest unconfirmed record. @ret_first: the number at which the seat began. */
@@ -252,21 +254,25 @@ void petal_far_imitate(struct petal_channel *channel, uint32_t flags);
 
 /* ---- the publisher in a stub of NAME@* ---- */
 
-/* Prepares the stub's table of positions, which outlives its routers. Return: 0 or an error. */
-int petal_far_streams_open(struct petal_channel *channel);
+/* The stub's table of positions takes the cursors of the seats behind these. */
+#define PETAL_FAR_ALL_SEATS (PETAL_CHANNEL_PEERS_MAX - 4u)
+
+/* Prepares that table, before the router takes a seat. Return: 0 or an error. */
+int petal_far_streams_open(struct petal_channel *watch);
 /*
  * Until petal_far_stream_end(), each sent or skipped message advances the stream @key. Return: the
  * number of its next message, which for a new stream is @first.
  */
 uint64_t petal_far_stream_begin(struct petal_channel *channel, uint64_t key,
 				uint64_t first);
+/* A new router calls this, too, when it has taken its seats: the last one may have died early. */
 void petal_far_stream_end(struct petal_channel *channel);
-/* Whether the subscriber has had messages before the table, from a router of 0.3.0. */
+/* Whether a router of 0.3.0 has served the subscriber, so that the table has begun late. */
 bool petal_far_streams_are_late(const struct petal_channel *channel);
 /* Whether the table has a stream whose key equals @key in the bits of @mask. */
 bool petal_far_has_stream(const struct petal_channel *channel, uint64_t key,
 			  uint64_t mask);
-/* The time since a router has first prepared the table, which ends the subscriber's open. */
+/* The time since the table has begun, which ends the subscriber's open unless it is late. */
 uint64_t petal_far_streams_age_ns(const struct petal_channel *channel);
 
 /* ---- the server of a stub ---- */

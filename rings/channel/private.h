@@ -132,6 +132,7 @@ struct channel_way {
 	struct channel_entry *entries; /* of the arena, always writable */
 	enum channel_polling polling;
 	bool has_gap; /* a subscriber has skipped the message with @after_gap */
+	uint64_t old_sitting; /* of the last router of 0.3.0 whose start a subscriber has passed */
 	uint64_t live_pos,
 		live_number; /* a router: the first record behind a stub's history */
 	bool can_park;       /* its writer sets a bit in "active" */

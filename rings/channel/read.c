@@ -208,6 +208,30 @@ int channel_reader_pin(struct petal_channel *channel, struct channel_way *way,
 	return pin(channel, way, found, ret_buffer);
 }
 
+/* Whether a router of release 0.3.0 has taken a stub's seat, and its first message is to come. */
+static inline bool has_old_router(const struct petal_channel *channel,
+				  const struct channel_way *way)
+{
+	return unlikely(channel->is_far) &&
+	       !channel_seat_is_described(way->seat) &&
+	       way->old_sitting !=
+		       petal_load(&way->seat->sitting, PETAL_RELAXED);
+}
+
+/* Such a router does not count the messages of NAME@* that have passed since its predecessor. */
+static __attribute__((noinline)) void
+old_router_note(const struct petal_channel *channel, struct channel_way *way,
+		uint64_t number)
+{
+	if (number < petal_load(&way->seat->count_before, PETAL_RELAXED))
+		return;
+	way->old_sitting = petal_load(&way->seat->sitting, PETAL_RELAXED);
+	way->has_gap |=
+		strchr(channel->name, '*') &&
+		way->old_sitting >
+			petal_load(&channel->seat->sitting, PETAL_RELAXED) + 1;
+}
+
 static inline void losses_count(struct petal_channel *channel,
 				struct channel_way *way, uint32_t low,
 				struct petal_channel_message *ret_message)
@@ -225,6 +249,8 @@ static inline void losses_count(struct petal_channel *channel,
 	ret_message->after_gap =
 		petal_load(&way->seat->gap, PETAL_RELAXED) - 1 - way->number <=
 		ret_message->lost;
+	if (has_old_router(channel, way))
+		old_router_note(channel, way, number);
 	if (unlikely(way->has_gap))
 		ret_message->after_gap = true;
 	way->has_gap = false;
@@ -746,7 +772,8 @@ uint32_t channel_reader_more(struct petal_channel *channel,
 	struct channel_way *way = hand->way;
 
 	if (hand->seat != CHANNEL_NONE || hand->entry != CHANNEL_NONE ||
-	    channel->flags & PETAL_CHANNEL_NEWEST)
+	    channel->flags & PETAL_CHANNEL_NEWEST ||
+	    has_old_router(channel, way))
 		return 0;
 	count = hand->bytes == channel->copy
 			? records_copy(channel, way, ret_messages, count)

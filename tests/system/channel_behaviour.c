@@ -47,6 +47,7 @@ static unsigned channel_total, disturbances;
 static unsigned gaps; /* that take() has seen, and the test has not claimed */
 static bool has_peers;
 static char *folder;
+static const char *new_program, *old_program; /* of the tests of a rollback */
 
 /* ---- hosts ---- */
 
@@ -191,6 +192,8 @@ static int set_up(void **state)
 		disturbances = 0;
 	gaps = 0;
 	has_peers = true;
+	if (new_program)
+		writers.program = readers.program = new_program;
 	boot(&writers);
 	boot(&readers);
 	start(&writers);
@@ -964,6 +967,110 @@ static void all__learns_of_a_gap_when_a_publishing_host_reboots(void **state)
 	take_after_gap(subscriber, 3);
 }
 
+static void all__gives_the_newest_message_of_each_publisher(void **state)
+{
+	struct petal_channel *newest =
+		open_at(&readers, "c@*", PETAL_CHANNEL_SUBSCRIBE,
+			SETUP(.flags = PETAL_CHANNEL_NEWEST));
+	struct petal_channel *all =
+		open_at(&readers, "c@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	struct petal_channel *publishers[] = {
+		open_at(&writers, "c@*", PETAL_CHANNEL_PUBLISH, PLAIN),
+		open_at(&writers, "c@*", PETAL_CHANNEL_PUBLISH, PLAIN),
+		open_at(&readers, "c@*", PETAL_CHANNEL_PUBLISH, PLAIN),
+	};
+	struct petal_channel_message message;
+	uint32_t peers[3];
+
+	(void)state;
+	/* The messages of the first round are still unread when the router restarts. */
+	for (uint32_t i = 0; i < 5; i++) {
+		if (i == 3) {
+			open_at(&readers, "d@*", PETAL_CHANNEL_SUBSCRIBE,
+				PLAIN);
+			stop(&readers);
+			start(&readers);
+			open_at(&readers, "e@*", PETAL_CHANNEL_SUBSCRIBE,
+				PLAIN);
+		}
+		put(publishers[i % 3], 10 * i, 10 * i + 10, 4);
+		take(all, 10 * i, 10 * i + 10);
+	}
+	/* The router answers an open only after it has served both subscribers. */
+	open_at(&readers, "f@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	for (uint32_t i = 0; i < 3; i++) {
+		assert_ok(petal_channel_next(newest, &message, WAIT_NS));
+		assert_int_equal(*(const uint32_t *)message.bytes, 29 + 10 * i);
+		assert_int_equal(message.lost, i ? 19 : 9);
+		assert_false(message.after_gap);
+		peers[i] = message.peer;
+	}
+	assert_true(peers[0] != peers[1] && peers[1] != peers[2]);
+	assert_outcome(petal_channel_next(newest, &message, 0), -ETIMEDOUT);
+}
+
+/* Starts a host's router again from another program, and waits until it has joined. */
+static void replace(struct host *host, const char *program)
+{
+	host->program = program;
+	start(host);
+	petal_channel_leave(
+		open_at(&readers, "d@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN), true);
+}
+
+static void all__learns_of_a_gap_at_a_rollback_of_its_router(void **state)
+{
+	struct petal_channel *publisher =
+		open_at(&writers, "c@*", PETAL_CHANNEL_PUBLISH, PLAIN);
+	struct petal_channel *subscriber =
+		open_at(&readers, "c@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	struct petal_channel_message messages[4];
+
+	(void)state;
+	put(publisher, 0, 2, 4);
+	UNTIL(arrived(subscriber) == 2);
+	stop(&readers);
+	put(publisher, 2, 4, 4);
+	assert_ok(petal_channel_flush(publisher, WAIT_NS));
+	/* The publisher's router forgets the messages, too. */
+	stop(&writers);
+	start(&writers);
+	replace(&readers, old_program);
+	put(publisher, 4, 6, 4);
+	UNTIL(arrived(subscriber) == 4);
+	/* A batch does not hide the gap. */
+	for (int got = 0, count; got < 4; got += count) {
+		count = petal_channel_next_batch(subscriber, messages + got,
+						 (uint32_t)(4 - got), WAIT_NS);
+		assert_true(count > 0);
+	}
+	for (int i = 0; i < 4; i++)
+		assert_int_equal(messages[i].after_gap, i == 2);
+	/* The next router counts nothing as lost that the old one has delivered. */
+	stop(&readers);
+	replace(&readers, new_program);
+	put(publisher, 6, 8, 4);
+	assert_int_equal(take(subscriber, 6, 8), 0);
+	gaps = 0;
+}
+
+static void
+all__learns_of_a_gap_at_a_rollback_of_a_publishing_router(void **state)
+{
+	struct petal_channel *subscriber =
+		open_at(&writers, "c@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	struct petal_channel *publisher =
+		open_at(&readers, "c@*", PETAL_CHANNEL_PUBLISH, PLAIN);
+
+	(void)state;
+	put(publisher, 0, 1, 4);
+	take(subscriber, 0, 1);
+	stop(&readers);
+	replace(&readers, old_program);
+	put(publisher, 1, 3, 4);
+	take_after_gap(subscriber, 3);
+}
+
 static void open__waits_for_a_node_that_starts_later(void **state)
 {
 	struct petal_channel *slow = open_as(PETAL_CHANNEL_PUBLISH, PLAIN);
@@ -1109,6 +1216,9 @@ int main(int argc, char **argv)
 		TEST(type__of_a_queue_holds_for_the_later_program),
 	}, gossip[] = {
 		TEST(all__reaches_the_other_host_with_a_type),
+	}, rollbacks[] = {
+		TEST(all__learns_of_a_gap_at_a_rollback_of_its_router),
+		TEST(all__learns_of_a_gap_at_a_rollback_of_a_publishing_router),
 	}, hosts[] = {
 		TEST(all__counts_messages_of_another_type_as_lost),
 		TEST(all__counts_what_passes_while_its_router_is_down),
@@ -1126,6 +1236,7 @@ int main(int argc, char **argv)
 		TEST(lossless__a_rebooted_subscriber_replaces_its_seat),
 		TEST(lossless__a_rebooted_host_that_only_links_blocks_nobody),
 		TEST(history__returns_to_a_rebooted_host_for_those_who_ask),
+		TEST(all__gives_the_newest_message_of_each_publisher),
 		TEST(open__waits_for_a_node_that_starts_later),
 	};
 	int failed = 0;
@@ -1146,8 +1257,11 @@ int main(int argc, char **argv)
 		failed += cmocka_run_group_tests(basic, NULL, NULL);
 		failed += cmocka_run_group_tests(gossip, NULL, NULL);
 	}
+	new_program = argv[1];
+	old_program = argv[2];
 	if (argc > 2)
-		return failed != 0;
+		return failed + cmocka_run_group_tests(rollbacks, NULL, NULL) !=
+		       0;
 	writers.program = readers.program = argv[1];
 	for (setting = LOCAL; setting <= REBOOTS; setting++) {
 		print_message("setting: %s\n", names[setting]);
