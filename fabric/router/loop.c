@@ -378,14 +378,24 @@ static int step(struct petal_router *router, uint64_t timeout_ns,
 	return 0;
 }
 
+/* Notes that the program waits, and so has time for a mirror's move. */
+static void attend(struct petal_router *router, uint64_t timeout_ns)
+{
+	router->waits = timeout_ns || router->waits ? 2 : 1;
+	if (router->has_movers && router_is_attended(router))
+		mirrors_move(router);
+}
+
 int petal_router_step(struct petal_router *router, uint64_t timeout_ns)
 {
-	int err =
-		step(router,
-		     router->flags & PETAL_ROUTER_SPIN || router->is_interrupted
-			     ? 0
-			     : timeout_ns,
-		     NULL);
+	int err;
+
+	attend(router, timeout_ns);
+	err = step(router,
+		   router->flags & PETAL_ROUTER_SPIN || router->is_interrupted
+			   ? 0
+			   : timeout_ns,
+		   NULL);
 
 	if (!err && router->is_removed)
 		return router_refuse(
@@ -461,6 +471,7 @@ static void host_leave(struct petal_far_host *host,
 	if (!guest)
 		return;
 	/* The channel's last requests or answers may not have left yet. */
+	router_of(host)->waits = 0;
 	host_send(router_of(host));
 	router_unwatch(router_of(host), petal_channel_fd(channel));
 	*at = guest->next;
@@ -475,6 +486,7 @@ static int host_wait(struct petal_far_host *host, uint64_t timeout_ns)
 	host->waiter = NULL;
 	/* The first message after a wait leaves at once. */
 	router->push_ns = 0;
+	attend(router, timeout_ns);
 	return step(router, router->flags & PETAL_ROUTER_SPIN ? 0 : timeout_ns,
 		    waiter);
 }
@@ -484,6 +496,7 @@ static void host_push(struct petal_far_host *host, bool is_urgent)
 	struct petal_router *router = router_of(host);
 	uint64_t now_ns;
 
+	router->waits = 0;
 	if (is_urgent && router->push_ns &&
 	    petal_clock_now_ns() - router->push_ns < BATCH_NS &&
 	    ++router->deferred < BATCH_SENDS) {

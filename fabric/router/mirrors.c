@@ -171,38 +171,74 @@ bool mirror_may_send(const struct router_mirror *mirror)
 	       !link_is_full(mirror->link);
 }
 
-/* A near mirror moves to the lane that the fewest mirrors use. */
-static void move(struct router_mirror *mirror)
+/* The lane that the fewest mirrors use. */
+static uint32_t lane_choose(const struct router_mirror *mirror)
 {
 	uint32_t counts[1 + PETAL_ROUTER_CONNECTIONS_MAX] = { 0 }, best = 1;
 
-	if (mirror->is_bulk)
-		return;
 	for (const struct router_mirror *other = mirror->router->mirrors; other;
 	     other = other->next)
-		counts[other->lane] += other->peer == mirror->peer;
+		counts[other->next_lane ? other->next_lane : other->lane] +=
+			other->peer == mirror->peer;
 	for (uint32_t lane = 2; lane <= mirror->router->connections; lane++) {
 		if (counts[lane] < counts[best])
 			best = lane;
 	}
-	mirror->lane = best;
-	mirror->is_bulk = true;
-	mirror_fail(mirror, -EINPROGRESS,
-		    "it moves to a lane for large messages");
+	return best;
 }
 
+static void move(struct router_mirror *mirror)
+{
+	if (mirror->is_bulk)
+		return;
+	if (mirror->is_near) {
+		mirror->lane = mirror->next_lane ? mirror->next_lane
+						 : lane_choose(mirror);
+		mirror->is_bulk = true;
+		mirror_fail(mirror, -EINPROGRESS,
+			    "it moves to a lane for large messages");
+	} else {
+		control_put(mirror,
+			    (struct petal_frame){ .type = PETAL_FRAME_MOVE },
+			    "");
+	}
+	mirror->next_lane = 0;
+	mirror->is_moving = true;
+}
+
+/* A move takes several round trips, for which a program that only sends makes no call. */
 bool mirror_admits(struct router_mirror *mirror, uint32_t length)
 {
 	if (length <= ROUTER_SMALL_BYTES || mirror->is_bulk)
 		return true;
-	if (mirror->is_near)
+	if (router_is_attended(mirror->router)) {
 		move(mirror);
-	else
-		control_put(mirror,
-			    (struct petal_frame){ .type = PETAL_FRAME_MOVE },
-			    "");
-	mirror->is_moving = true;
-	return false;
+		return false;
+	}
+	if (!mirror->next_lane)
+		mirror->next_lane = mirror->is_near ? lane_choose(mirror) : 1;
+	mirror->router->has_movers = true;
+	return true;
+}
+
+void mirrors_move(struct petal_router *router)
+{
+	router->has_movers = false;
+	for (struct router_mirror *mirror = router->mirrors; mirror;
+	     mirror = mirror->next) {
+		const struct router_link *link;
+
+		if (!mirror->next_lane)
+			continue;
+		link = mirror->is_near ? peer_lane(router, mirror->peer,
+						   mirror->next_lane)
+				       : mirror->link;
+		if (mirror->end && !mirror->fault && !mirror->step.mark_count &&
+		    link && (link->state == LINK_UP || link->is_unavailable))
+			move(mirror);
+		else
+			router->has_movers = true;
+	}
 }
 
 void mirror_send(struct router_mirror *mirror, struct petal_frame *frame)

@@ -245,7 +245,8 @@ struct router_mirror {
 	bool wants_past; /* the other host lacks the history of the stub's publishers */
 	bool is_leaving; /* the router ends */
 	uint32_t lane;
-	uint32_t flags;                   /* of a far subscriber */
+	uint32_t next_lane; /* to which it moves when its program waits; 0: none */
+	uint32_t flags;     /* of a far subscriber */
 	struct petal_far_options options; /* of the stub's programs */
 	struct router_terms terms;
 	uint64_t key;                /* the id of the stub */
@@ -307,6 +308,8 @@ struct petal_router {
 	uint64_t epoll_ns; /* the last epoll_wait() */
 	uint64_t push_ns;  /* the end of the last send of an embedded channel */
 	uint32_t deferred; /* sends since then */
+	uint32_t waits;  /* of the program since its last change of a channel */
+	bool has_movers; /* a mirror may have a @next_lane */
 	uint32_t spins;
 	struct router_link *hot; /* the link of the last message, or NULL */
 	char knock[256]; /* the part of a stub's name that has come so far */
@@ -534,6 +537,8 @@ void mirror_channel_close(struct router_mirror *mirror,
 bool mirror_may_send(const struct router_mirror *mirror);
 /* Whether a message of this length may use the mirror's lane. Otherwise the mirror moves. */
 bool mirror_admits(struct router_mirror *mirror, uint32_t length);
+/* Moves the idle mirrors that have sent a large message on their first lane. */
+void mirrors_move(struct petal_router *router);
 void mirror_send(struct router_mirror *mirror, struct petal_frame *frame);
 /* Sends the piece of a message from @frame->offset on, and advances that field. */
 void mirror_send_piece(struct router_mirror *mirror, struct petal_frame *frame,
@@ -652,6 +657,12 @@ int router_open_relay(struct router_relay *relay, const char *provider,
 		      struct petal_router **ret_router);
 
 /* ---- loop.c ---- */
+
+/* Whether further steps are likely to follow soon. One look without a timeout shows nothing. */
+static inline bool router_is_attended(const struct petal_router *router)
+{
+	return !router->guests || router->host.is_polled || router->waits > 1;
+}
 
 int router_watch(struct petal_router *router, int fd, uint64_t event);
 void router_unwatch(struct petal_router *router, int fd);

@@ -329,16 +329,67 @@ send__channels_with_large_messages_get_connections_of_their_own(void **state)
 		near_open(f, "a@far", PETAL_CHANNEL_SEND, 0),
 		near_open(f, "b@far", PETAL_CHANNEL_SEND, 0)
 	};
+	uint64_t sent;
 
+	for (int i = 0; i < 2; i++) {
+		assert_ok(petal_channel_send(senders[i], large, sizeof(large),
+					     WAIT_NS));
+		assert_ok(petal_channel_flush(senders[i], WAIT_NS));
+		UNTIL(f, f->near->peers->lanes[1 + i] &&
+				 f->near->peers->lanes[1 + i]->mirror_count);
+	}
+	sent = f->near->peers->lanes[0]->sent;
 	for (int i = 0; i < 2; i++) {
 		assert_ok(petal_channel_send(senders[i], large, sizeof(large),
 					     WAIT_NS));
 		assert_ok(petal_channel_flush(senders[i], WAIT_NS));
 		assert_true(f->near->peers->lanes[1 + i]->sent > sizeof(large));
 	}
-	assert_true(f->near->peers->lanes[0]->sent < sizeof(large) / 10);
+	assert_true(f->near->peers->lanes[0]->sent - sent < sizeof(large) / 10);
 	petal_channel_close(senders[0]);
 	petal_channel_close(senders[1]);
+}
+
+static void *far_viewer_open(void *fixture)
+{
+	return far_open(fixture, "feed@near", PETAL_CHANNEL_SUBSCRIBE,
+			PETAL_CHANNEL_LOSSLESS);
+}
+
+static void send__a_first_large_message_needs_no_further_call(void **state)
+{
+	static uint8_t large[ROUTER_SMALL_BYTES + 1];
+	struct fixture *f = *state;
+	struct petal_channel *writers[] = {
+		near_open(f, "a@far", PETAL_CHANNEL_SEND, 0),
+		near_open(f, "feed", PETAL_CHANNEL_PUBLISH, 0)
+	};
+	void *readers[] = { far_open(f, "a", PETAL_CHANNEL_RECEIVE, 0), NULL };
+	struct petal_channel_message message;
+	pthread_t thread;
+
+	petal_router_interrupt(f->far);
+	pthread_join(f->thread, NULL);
+	assert_ok(petal_router_add_peer(f->far, "near",
+					petal_router_address(f->near, 0)));
+	assert_ok(pthread_create(&f->thread, NULL, far_run, f->far));
+	assert_ok(pthread_create(&thread, NULL, far_viewer_open, f));
+	UNTIL(f, pthread_tryjoin_np(thread, &readers[1]) == 0);
+	for (int i = 0; i < 2; i++)
+		assert_int_equal(petal_channel_peers(writers[i], 1, WAIT_NS),
+				 1);
+	for (int i = 0; i < 8; i++) {
+		uint32_t length = i % 4 < 2 ? sizeof(large) : 4;
+
+		assert_ok(petal_channel_send(writers[i % 2], large, length, 0));
+		assert_ok(petal_channel_next(readers[i % 2], &message,
+					     WAIT_NS / 5));
+		assert_int_equal(message.length, length);
+	}
+	for (int i = 0; i < 2; i++) {
+		petal_channel_close(writers[i]);
+		petal_channel_close(readers[i]);
+	}
 }
 
 static void
@@ -837,6 +888,7 @@ int main(void)
 		BOTH(flush__keeps_its_wake_up_through_a_look_for_events),
 		BOTH(send__a_full_channel_stops_its_sender_and_no_other_channel),
 		BOTH(send__channels_with_large_messages_get_connections_of_their_own),
+		BOTH(send__a_first_large_message_needs_no_further_call),
 		BOTH(link__a_wrong_frame_gets_a_sentence_and_loses_nothing),
 		cmocka_unit_test_setup_teardown(
 			ask__a_pool_answers_in_any_order_and_gets_no_cancelled_request,
