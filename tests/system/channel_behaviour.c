@@ -1071,6 +1071,27 @@ all__learns_of_a_gap_at_a_rollback_of_a_publishing_router(void **state)
 	take_after_gap(subscriber, 3);
 }
 
+static void all__counts_nothing_as_lost_after_an_upgrade(void **state)
+{
+	struct petal_channel *publisher = open_at(&writers, "c@*",
+						  PETAL_CHANNEL_PUBLISH, PLAIN),
+			     *subscriber;
+
+	(void)state;
+	stop(&readers);
+	replace(&readers, old_program);
+	subscriber = open_at(&readers, "c@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	put(publisher, 0, 2, 4);
+	take(subscriber, 0, 2);
+	stop(&readers);
+	stop(&writers);
+	start(&writers);
+	replace(&readers, new_program);
+	put(publisher, 2, 4, 4);
+	take_after_gap(subscriber, 4);
+	assert_int_equal(petal_load(&subscriber->seat->lost, PETAL_RELAXED), 0);
+}
+
 static void open__waits_for_a_node_that_starts_later(void **state)
 {
 	struct petal_channel *slow = open_as(PETAL_CHANNEL_PUBLISH, PLAIN);
@@ -1217,6 +1238,7 @@ int main(int argc, char **argv)
 	}, gossip[] = {
 		TEST(all__reaches_the_other_host_with_a_type),
 	}, rollbacks[] = {
+		TEST(all__counts_nothing_as_lost_after_an_upgrade),
 		TEST(all__learns_of_a_gap_at_a_rollback_of_its_router),
 		TEST(all__learns_of_a_gap_at_a_rollback_of_a_publishing_router),
 	}, hosts[] = {

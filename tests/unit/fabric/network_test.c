@@ -2,8 +2,11 @@
 /* Embedded routers that find each other from seeds. One thread steps them all. */
 #include "tests/check.h"
 
+#include <fcntl.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "fabric/router/network.h"
 
@@ -358,6 +361,69 @@ static struct router_link *neighbour_of(const struct petal_router *router)
 	return link;
 }
 
+static void topic__a_paused_publisher_sends_into_no_closed_link(void **state)
+{
+	struct petal_router *a = start("a", "127.0.0.1:0", "", 0);
+	struct petal_router *b =
+		start("b", NULL, petal_router_address(a, 0), 0);
+	struct petal_channel *subscriber =
+				     open_at(a, "t@*", PETAL_CHANNEL_SUBSCRIBE),
+			     *publisher;
+	struct pollfd end = { .events = POLLRDHUP };
+	uint64_t lost = 0;
+
+	(void)state;
+	UNTIL(neighbour_of(a) && neighbour_of(b));
+	assert_ok(petal_router_open_channel(b, "t@*", PETAL_CHANNEL_PUBLISH,
+					    NULL, &publisher));
+	task_poll(b, (struct router_task *)b->network->topics);
+	/* The send is the program's first call after its neighbour has dropped it. */
+	tasks_disarm(b);
+	b->host.has_rung = false;
+	link_fail(neighbour_of(a), -ENOLINK, "it does not answer");
+	peers_reap(a);
+	end.fd = neighbour_of(b)->stream->fd;
+	assert_int_equal(poll(&end, 1, -1), 1);
+	put(publisher, 7, 4);
+	assert_int_equal(b->network->sent, 0);
+	assert_int_equal(take(subscriber, &lost), 7);
+	petal_channel_close(publisher);
+	petal_channel_close(subscriber);
+}
+
+static uint64_t stored_number;
+
+static void origin_read(int signal)
+{
+	(void)signal;
+	if (pread(f.routers[0]->network->origins_fd, &stored_number,
+		  sizeof(stored_number), 8) < 0)
+		stored_number = 0;
+}
+
+/* The signal comes where a kill would hurt: the batch's first message is finished, and unsent. */
+static void
+topic__a_router_notes_each_number_before_it_finishes_the_message(void **state)
+{
+	struct petal_router *a = start("a", "127.0.0.1:0", "", 0);
+	struct petal_channel *publisher =
+		open_at(a, "t@*", PETAL_CHANNEL_PUBLISH);
+	int fd = petal_channel_fd(publisher);
+
+	(void)state;
+	for (uint32_t i = 0; i < 3; i++)
+		put(publisher, i, 4);
+	while (read(fd, bytes, 1) == 1)
+		continue;
+	signal(SIGIO, origin_read);
+	assert_ok(fcntl(fd, F_SETOWN, getpid()));
+	assert_ok(fcntl(fd, F_SETFL, O_ASYNC | O_NONBLOCK));
+	petal_far_arm(publisher, true);
+	UNTIL(a->network->sent == 3);
+	assert_int_equal(stored_number, 1);
+	petal_channel_close(publisher);
+}
+
 static void peer__damaged_bytes_harm_nothing(void **state)
 {
 	struct petal_router *a = start("a", "127.0.0.1:0", "", 0);
@@ -434,6 +500,8 @@ int main(void)
 		TEST(topic__a_subscriber_counts_what_ended_with_a_router),
 		TEST(topic__a_slow_node_delays_nobody_and_counts_its_losses),
 		TEST(topic__a_delayed_batch_shows_no_loss_from_before_the_open),
+		TEST(topic__a_paused_publisher_sends_into_no_closed_link),
+		TEST(topic__a_router_notes_each_number_before_it_finishes_the_message),
 		TEST(name__stays_with_the_older_router),
 		TEST(name__stays_with_one_of_two_routers_of_one_age),
 		TEST(seed__is_dialled_again_after_it_was_this_router),

@@ -350,6 +350,37 @@ send__channels_with_large_messages_get_connections_of_their_own(void **state)
 	petal_channel_close(senders[1]);
 }
 
+static void events__show_a_killed_far_sender_that_returns_at_once(void **state)
+{
+	struct fixture *f = *state;
+	const struct petal_channel_setup setup = { .size = sizeof(setup),
+						   .folder = f->folder };
+	struct petal_channel_event event = { .size = sizeof(event) };
+	struct petal_channel *receiver =
+				     far_open(f, "q", PETAL_CHANNEL_RECEIVE, 0),
+			     *sender = NULL;
+	struct petal_channel_message message;
+
+	for (int i = 0; i < 2; i++) {
+		/* These calls do not wait for the router, which so never sees an empty seat. */
+		petal_far_abandon(sender);
+		assert_ok(petal_far_sit("q@far", PETAL_CHANNEL_SEND, &setup, 0,
+					0, &sender));
+		assert_ok(petal_channel_send(sender, "", 0, 0));
+		f->near->must_scan = true;
+		UNTIL(f, petal_channel_next(receiver, &message, 0) == 0);
+		for (int j = i; j >= 0; j--) {
+			assert_ok(
+				petal_channel_next_event(receiver, &event, 0));
+			assert_int_equal(event.change,
+					 j ? PETAL_CHANNEL_LEFT
+					   : PETAL_CHANNEL_JOINED);
+		}
+	}
+	petal_channel_close(sender);
+	petal_channel_close(receiver);
+}
+
 static void *far_viewer_open(void *fixture)
 {
 	return far_open(fixture, "feed@near", PETAL_CHANNEL_SUBSCRIBE,
@@ -889,6 +920,7 @@ int main(void)
 		BOTH(send__a_full_channel_stops_its_sender_and_no_other_channel),
 		BOTH(send__channels_with_large_messages_get_connections_of_their_own),
 		BOTH(send__a_first_large_message_needs_no_further_call),
+		BOTH(events__show_a_killed_far_sender_that_returns_at_once),
 		BOTH(link__a_wrong_frame_gets_a_sentence_and_loses_nothing),
 		cmocka_unit_test_setup_teardown(
 			ask__a_pool_answers_in_any_order_and_gets_no_cancelled_request,
