@@ -69,8 +69,11 @@ static void way_age(struct petal_channel *channel, struct channel_way *way)
 		way->polling = CHANNEL_QUIET;
 	} else if (channel_set_has(&shared->active, way->index)) {
 		petal_add(&shared->parkings, 1, PETAL_RELAXED);
-		channel->parkings_seen++;
 		channel_set_drop(&shared->active, way->index);
+		/* The writer may have set the bit anew, for a reader that had parked it. */
+		petal_add(&shared->parkings, 1, PETAL_RELAXED);
+		petal_add(&shared->activity, 1, PETAL_RELEASE(ACTIVE));
+		channel->parkings_seen += 2;
 		way->polling = CHANNEL_PARKING;
 	} else {
 		way->polling = way->polling == CHANNEL_QUIET ? CHANNEL_PARKING

@@ -161,7 +161,8 @@ struct channel_shared {
 	/* The writers that readers poll: see active.c. */
 	struct channel_set active;
 	struct petal_u32 activity; /* rises when a writer has set its bit */
-	struct petal_u32 parkings; /* rises before a reader clears bits */
+	struct petal_u32
+		parkings; /* rises before and after a reader clears a bit */
 	uint8_t reserved7[24];
 
 	struct petal_u64 patrol_ns; /* when a program last looked for dead ones */

@@ -259,14 +259,10 @@ static inline void losses_count(struct petal_channel *channel,
 	way->is_lapped = false;
 }
 
-void channel_reader_skip(struct petal_channel *channel, struct channel_way *way,
-			 uint32_t count)
+/* Moves on to the record with the number @first, but not beyond the last one before @tail. */
+static void skip_to(struct petal_channel *channel, struct channel_way *way,
+		    uint64_t tail, uint32_t first)
 {
-	uint64_t tail = channel_tail_pos(
-		petal_load(&way->seat->tail, PETAL_ACQUIRE(FILL)));
-	uint32_t first =
-		(uint32_t)petal_load(&way->seat->count, PETAL_RELAXED) - count;
-
 	if (channel_way_map(channel, way))
 		return;
 	for (uint64_t left = way->area.bytes / sizeof(struct channel_record);
@@ -322,6 +318,16 @@ static __attribute__((noinline)) bool past_skip(struct petal_channel *channel,
 				way->number - before;
 	cursor_store(channel, way);
 	return way->pos != pos;
+}
+
+void channel_reader_skip(struct petal_channel *channel, struct channel_way *way,
+			 uint32_t count)
+{
+	uint64_t tail = channel_tail_pos(
+		petal_load(&way->seat->tail, PETAL_ACQUIRE(FILL)));
+
+	skip_to(channel, way, tail,
+		(uint32_t)petal_load(&way->seat->count, PETAL_RELAXED) - count);
 }
 
 /* Return: as a look; -EBUSY: the record was gone, so try the next one. */
@@ -425,8 +431,10 @@ static void way_start(struct petal_channel *channel, struct channel_way *way,
 							 PETAL_ACQUIRE(LAP)));
 	/* Another ring may have got an older record since its start was chosen. */
 	way->is_lapped = is_older;
+	/* The history ends at this tail. A later one would skip messages that count as lost. */
 	if (is_older && channel->history)
-		channel_reader_skip(channel, way, channel->history);
+		skip_to(channel, way, tail,
+			(uint32_t)way->number - channel->history);
 	way->is_started = true;
 	cursor_store(channel, way);
 }

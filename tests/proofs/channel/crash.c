@@ -46,7 +46,7 @@
  *    N S    wait for a message, or for space      E     wait for a message by the descriptor
  *    b B    send a batch; take batches from now   p w   poll until writers are parked; use a set
  *    O      send the tail of a loan               H     put the last message or batch on hold
- *    f g    finish a hold; give it back
+ *    f g    finish a hold; give it back           v     check that no message is missing now
  *
  * Signs before an open are its options:
  *
@@ -123,12 +123,16 @@ static const struct scene scenes[] = {
 	{ "subscriber", LOSSLESS, "1W 2R", "Rd1slsl0nnknknrx", NULL },
 	{ "growth", LOSSLESS, "1R 2Wmmmx", "G[Fx", NULL },
 	{ "finder", LOSSLESS, "1R 2R", "Whh2n!1nnn0[thx", NULL },
+	{ "late-subscriber", LOSSLESS, "1Wss", "<R]nnnnnnnvx", "1sssss" },
 	{ "blocked", LOSSLESS, "1R", "WF[S]x", "1nnnnnn" },
 
 	{ "publisher", PUBLISHERS, "1Rd 2Wsl", "Wslmmmmx", NULL },
 	{ "subscriber", PUBLISHERS, "1W 2W", "R1sl2ls0nnknnx", NULL },
 	{ "poller", PUBLISHERS, "1W", "Rd[E]x", "2Ws" },
 	{ "joiner", PUBLISHERS, "1W 2Wx", "R]3s0nnnx", "1ss 3Ws" },
+	{ "parker", PUBLISHERS, "1Ws 2Ws 3Ws 4R", "R[p]4nv0x", "4p 1s" },
+	{ "late-subscriber", LOSSLESS_PUBLISHERS, "1Wss", "<R]nnnnnnnvx",
+	  "1sssss" },
 	{ "publisher", LOSSLESS_PUBLISHERS, "1Rd 2Wsl", "WslFx", NULL },
 	{ "subscriber", LOSSLESS_PUBLISHERS, "1W 2W", "R1sl2ls0nnknnx", NULL },
 
@@ -252,6 +256,8 @@ static void act(struct party *party, char letter)
 		party_use_set(party);
 	else if (letter == 'p')
 		poll_long(party);
+	else if (letter == 'v')
+		party_check(party);
 	else if (letter == 'd')
 		party_watch(party);
 	else if (letter == 'n' || letter == 'N')
