@@ -92,30 +92,35 @@ static int put_bytes(struct cli_script *script, const void *at, size_t length)
 	return code;
 }
 
-/* JSON that waits for its reader stays text, which a typed program must not take for a struct. */
-static int type_find(struct cli_script *script, const char *at, size_t length,
-		     const struct petal_channel_type **ret_type)
+static int try_server(struct cli_script *script, void *self,
+		      uint64_t timeout_ns)
 {
-	int err = petal_channel_get_type(script->channel, false, ret_type);
-
-	while (length > 0 && (*at == ' ' || *at == '\t' || *at == '\n'))
-		at++, length--;
-	if (err != -ENODATA || length == 0 || *at != '{' || script->done > 0 ||
-	    script->role == PETAL_CHANNEL_PUBLISH ||
-	    petal_channel_peers(script->channel, 0, 0) != 0)
-		return err;
-	err = petal_far_type_mark_text(script->channel);
-	return err == 0 || err == -EPROTOTYPE
-		       ? petal_channel_get_type(script->channel, false,
-						ret_type)
-		       : err;
+	(void)self;
+	return petal_far_server_await(script->channel, timeout_ns);
 }
 
-static int put(struct cli_script *script, const void *at, size_t length)
+static int try_text(struct cli_script *script, void *self, uint64_t timeout_ns)
+{
+	const struct timespec pause = petal_clock_timespec(PETAL_MS(1));
+	uint64_t end_ns =
+		petal_clock_after_ns(petal_clock_now_ns(), timeout_ns);
+	int err;
+
+	(void)self;
+	while ((err = petal_far_text_begin(script->channel)) == -EAGAIN) {
+		if (petal_clock_has_come(end_ns))
+			return -ETIMEDOUT;
+		if (nanosleep(&pause, NULL) != 0 || cli_script_signal() != 0)
+			return -EINTR;
+	}
+	return err;
+}
+
+/* Sends JSON as the channel's struct, if it has one. */
+static int put_typed(struct cli_script *script, const void *at, size_t length)
 {
 	const struct petal_channel_type *type;
-	int code, err = script->is_whole ? -ENODATA
-					 : type_find(script, at, length, &type);
+	int code, err = petal_channel_get_type(script->channel, false, &type);
 	void *bytes;
 
 	if (err == -ENODATA || (err == 0 && type->fields == NULL))
@@ -127,6 +132,27 @@ static int put(struct cli_script *script, const void *at, size_t length)
 	if (code == 0)
 		code = put_bytes(script, bytes, type->bytes);
 	free(bytes);
+	return code;
+}
+
+static int put(struct cli_script *script, const void *at, size_t length)
+{
+	const struct petal_channel_type *type;
+	int code, err = 0;
+
+	if (script->is_whole)
+		return put_bytes(script, at, length);
+	if (petal_channel_get_type(script->channel, false, &type) == 0 &&
+	    type->fields != NULL)
+		return put_typed(script, at, length);
+	/* A call waits for its server anyway, which may bring a type. */
+	if (script->role == PETAL_CHANNEL_CALL)
+		err = cli_script_wait(script, try_server, NULL);
+	if (err == 0)
+		err = cli_script_wait(script, try_text, NULL);
+	code = err < 0 ? cli_script_fail(script, err)
+		       : put_typed(script, at, length);
+	petal_far_text_end(script->channel);
 	return code;
 }
 

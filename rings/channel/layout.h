@@ -238,7 +238,10 @@ struct channel_seat {
 	struct petal_u64 hand;
 	struct petal_u32
 		hand_entry; /* of the buffer in that hand, or UINT32_MAX */
-	uint8_t reserved2[108];
+	uint8_t reserved4[4];
+	struct petal_u64
+		text_end; /* a publisher's records up to here precede the struct: see type.c */
+	uint8_t reserved2[96];
 
 	/* The owner, for people. */
 	struct petal_u64

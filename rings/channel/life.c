@@ -91,7 +91,7 @@ int channel_load(struct petal_channel *channel)
 }
 
 /* Unread requests do not count, because their callers are gone. */
-static bool has_unread(const struct petal_channel *channel)
+bool channel_has_unread(const struct petal_channel *channel)
 {
 	const struct channel_shared *shared = channel_shared(channel);
 
@@ -147,7 +147,8 @@ static bool retire(struct petal_channel *channel, int folder, const char *name,
 {
 	if (channel_must_yield(channel) ||
 	    channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK) ||
-	    has_unread(channel) || (!ignores_routers && has_kept_seat(channel)))
+	    channel_has_unread(channel) ||
+	    (!ignores_routers && has_kept_seat(channel)))
 		return false;
 	if (!has_name(channel, folder, name))
 		return false;
@@ -211,7 +212,7 @@ bool channel_routers_evict(struct petal_channel *channel, uint32_t *subscribers)
 
 	if (channel->is_routed ||
 	    !petal_load(&shared->is_provisional, PETAL_RELAXED) ||
-	    (wants_queue && has_unread(channel)) ||
+	    (wants_queue && channel_has_unread(channel)) ||
 	    has_old_program(channel, CHANNEL_WRITERS) ||
 	    has_old_program(channel, CHANNEL_READERS))
 		return false;
@@ -222,7 +223,7 @@ bool channel_routers_evict(struct petal_channel *channel, uint32_t *subscribers)
 	if (petal_swap(&shared->yield_ns, now_ns + CHANNEL_YIELD_NS,
 		       PETAL_RELAXED) < now_ns)
 		channel_announce(channel);
-	if (!wants_queue && has_unread(channel))
+	if (!wants_queue && channel_has_unread(channel))
 		return park(channel);
 	retire(channel, AT_FDCWD, channel->path, true);
 	return true;

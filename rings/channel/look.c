@@ -378,8 +378,10 @@ static int requests_add(struct look *look, uint32_t index)
 	for (uint32_t i = 0; i < CHANNEL_SLOTS && !err; i++)
 		slot_add(look, index, &slots->slots[i], word(&slots->takes[i]));
 	free(slots);
-	if (writer->is_alive && writer->behind)
+	if (writer->is_alive && (writer->behind || !any_reader(look)))
 		writer->waits_ns = full_ns(look, seat, word(&seat->taken));
+	if (!writer->behind)
+		hold_add(look, index, writer->waits_ns, NULL);
 	return err;
 }
 

@@ -268,6 +268,8 @@ struct petal_channel {
 	uint64_t unpark_ns; /* when a reader that never waits polls all writers again */
 	uint64_t servers_seen; /* a digest of the servers at the last survey */
 	struct channel_way *last; /* of the last message */
+	struct channel_way *
+		heard; /* a subscriber: the way of "hand", even if that is finished */
 	struct channel_way
 		*lone; /* the only polled way, if the short path may read it */
 	void *copy;    /* of a subscriber's last record */
@@ -1097,6 +1099,15 @@ void channel_pool_finish(struct petal_channel *channel, bool unpins);
 
 /* ---- read.c ---- */
 
+/* Whether a subscriber's record that ends at @end was published before the channel had a struct. */
+static inline bool channel_heard_text(const struct petal_channel *channel,
+				      uint64_t end)
+{
+	return channel->mode == CHANNEL_SUBSCRIBER && channel->heard &&
+	       end <= petal_load(&channel->heard->seat->text_end,
+				 PETAL_RELAXED);
+}
+
 int channel_reader_open(struct petal_channel *channel);
 /* Goes on with the oldest record if the publisher has given up the next one. */
 bool channel_reader_is_lapped(struct channel_way *way);
@@ -1186,6 +1197,8 @@ void channel_seat_leave(struct petal_channel *channel, bool finishes);
 
 #define CHANNEL_IS_OLD 1
 
+/* Whether a queue has messages that no receiver has finished. */
+bool channel_has_unread(const struct petal_channel *channel);
 /* Checks the beginning of the open file. Return: 0; CHANNEL_IS_OLD; or an error. */
 int channel_load(struct petal_channel *channel);
 /*

@@ -375,6 +375,7 @@ static inline int hear_try(struct petal_channel *channel,
 		return err;
 	channel_hand_take(channel, way, &found, buffer.entry, false,
 			  ret_message);
+	channel->heard = way;
 	losses_count(channel, way, found.number, ret_message);
 	return 0;
 }
@@ -413,7 +414,8 @@ static uint64_t tail_load(struct channel_way *way)
 static void way_start(struct petal_channel *channel, struct channel_way *way,
 		      bool is_older)
 {
-	uint64_t tail;
+	uint64_t tail,
+		text_end = petal_load(&way->seat->text_end, PETAL_RELAXED);
 
 	way->cursor = channel_cursor(channel, way->index, channel->index);
 	/* [JOIN] The seat's last owner may have read a record that the tail still lacks. */
@@ -429,6 +431,10 @@ static void way_start(struct petal_channel *channel, struct channel_way *way,
 			   ? tail
 			   : channel_tail_pos(petal_load(&way->seat->head,
 							 PETAL_ACQUIRE(LAP)));
+	if (is_older && way->pos < text_end) {
+		way->pos = channel_tail_pos(text_end);
+		way->number += text_end > tail;
+	}
 	/* Another ring may have got an older record since its start was chosen. */
 	way->is_lapped = is_older;
 	/* The history ends at this tail. A later one would skip messages that count as lost. */
@@ -786,6 +792,12 @@ uint32_t channel_reader_more(struct petal_channel *channel,
 	count = hand->bytes == channel->copy
 			? records_copy(channel, way, ret_messages, count)
 			: records_list(channel, way, ret_messages, count);
+	/* A batch has one type. */
+	if (unlikely(channel_heard_text(channel, hand->end)) &&
+	    !channel_heard_text(channel, way->pos)) {
+		way->pos = hand->end;
+		return 0;
+	}
 	if (!count)
 		return 0;
 	if (channel->mode == CHANNEL_RECEIVER)

@@ -311,7 +311,6 @@ int channel_seat_take(struct petal_channel *channel)
 	petal_pace_init(&channel->pace, channel->count);
 	channel->patrol_count = channel->count;
 	channel->patrol_ns = petal_clock_now_ns() + CHANNEL_PATROL_NS;
-	petal_store(&channel->seat->is_ready, 1, PETAL_RELEASE(SEATED));
 	return 0;
 }
 

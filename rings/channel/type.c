@@ -7,6 +7,11 @@
  * Which versions of a struct are in use is a fact about living programs, so locks record it. A
  * program with n fields has a read lock on byte n of a range for writers, or of one for readers.
  * It sets its lock before it tests the other range, so one of two conflicting programs finds out.
+ *
+ * `petal channel` turns JSON into the channel's struct. Without one it sends the text as it is, and
+ * first stores the type "json_text" as a mark. It holds a read lock on LOCK_TEXT from its look at
+ * the type until the message is sent. A struct replaces the mark under the write lock, if no text
+ * can reach its readers: a queue must be empty, and later subscribers begin at "text_end".
  */
 #include "rings/channel/type.h"
 
@@ -18,6 +23,7 @@
 
 enum part { MESSAGES, ANSWERS, PARTS };
 
+#define LOCK_TEXT 0xffffu
 #define LOCKS_START 0x10000u
 #define LOCKS_RANGE 0x4000u
 #define NUMBERS_BYTES 6u
@@ -331,7 +337,7 @@ static int fields_check(const struct petal_channel *channel, enum part part,
 		type->fields[written].name, type->name);
 }
 
-/* ---- joining ---- */
+/* ---- text that was sent without a type ---- */
 
 static const struct petal_channel_type text = { .size = sizeof(text),
 						.name = "json_text",
@@ -344,6 +350,82 @@ static bool is_text(const struct petal_channel_type *type)
 	       strcmp(type->encoding, text.encoding) == 0;
 }
 
+/* Whether text may be on its way from or to another host, where no boundary can stop it. */
+static bool is_routed(const struct petal_channel *channel)
+{
+	for (enum channel_side side = CHANNEL_WRITERS; side <= CHANNEL_READERS;
+	     side++) {
+		channel_set_for_each (i, &channel_shared(channel)->made[side]) {
+			if (petal_load(&channel_seat(channel, side, i)->key,
+				       PETAL_RELAXED))
+				return true;
+		}
+	}
+	return channel->is_routed || channel->is_far;
+}
+
+/* Return: 0; -EPROTOTYPE: a receiver must take the ring's text first; or another error. */
+static int ring_text_end(struct petal_channel *channel, uint32_t index)
+{
+	struct channel_way *way = channel_way(channel, CHANNEL_WRITERS, index);
+	int err = way ? channel_way_map(channel, way) : -ENOMEM;
+	struct channel_found found;
+	uint64_t end;
+
+	if (err)
+		return err == -EAGAIN ? 0 : err;
+	end = channel_tail_pos(
+		petal_load(&way->seat->tail, PETAL_ACQUIRE(FILL)));
+	/* A writer that has died may have left one record behind its tail. */
+	if (!channel_is_locked(channel,
+			       CHANNEL_LOCK_SEAT(CHANNEL_WRITERS, index)) &&
+	    channel_record_read(way, end, &found) == 0)
+		end = found.end;
+	if (channel->kind == CHANNEL_QUEUE)
+		return channel_gate(channel, index, 0, end, true, NULL) < end
+			       ? -EPROTOTYPE
+			       : 0;
+	petal_store(&way->seat->text_end, end, PETAL_RELAXED);
+	return 0;
+}
+
+/* Lets a struct replace the mark. No more text is sent until channel_type_store() has run. */
+static int text_end(struct petal_channel *channel)
+{
+	const struct channel_set *writers =
+		&channel_shared(channel)->made[CHANNEL_WRITERS];
+	int length = (int)strcspn(channel->name, "@"), err;
+
+	if (is_routed(channel))
+		return channel_refuse(
+			-EPROTOTYPE,
+			"the channel '%.*s' got JSON text or other text from `petal channel` "
+			"before it had a type, and spans hosts: end its programs, and start the "
+			"typed one first",
+			length, channel->name);
+	err = channel_lock(channel, LOCK_TEXT, F_WRLCK);
+	if (err == -EAGAIN)
+		return channel_refuse(
+			-EBUSY,
+			"`petal channel` is sending text to the channel '%.*s', which has no "
+			"type yet: end that command, and start the typed program first",
+			length, channel->name);
+	channel_set_for_each (i, writers) {
+		if (!err && channel->kind != CHANNEL_REQUESTS)
+			err = ring_text_end(channel, i);
+	}
+	if (err == -EPROTOTYPE || (!err && channel_has_unread(channel)))
+		return channel_refuse(
+			-EPROTOTYPE,
+			"the channel '%.*s' got JSON text or other text from `petal channel` "
+			"before it had a type: receive that without a type, and start the typed "
+			"program first",
+			length, channel->name);
+	return err;
+}
+
+/* ---- joining ---- */
+
 /* Compares one part, and puts the type that the channel should remember into @merged. */
 static int part_merge(struct petal_channel *channel, enum part part,
 		      const struct description *own, struct description *merged)
@@ -355,18 +437,15 @@ static int part_merge(struct petal_channel *channel, enum part part,
 
 	if (!type || (part == ANSWERS && channel->kind != CHANNEL_REQUESTS))
 		return 0;
-	/* JSON text agrees with each type in that encoding, and gives way to it. */
-	if (stored && is_text(stored) != is_text(type) &&
-	    strcmp(stored->encoding, type->encoding) == 0) {
-		merged->types[part] = is_text(type) ? stored : type;
+	/* `petal channel` sends its text unchanged to each type but a struct. */
+	if (stored && is_text(type) && !stored->fields)
 		return 0;
+	if (is_text(stored)) {
+		err = type->fields ? text_end(channel) : 0;
+		if (err)
+			return err;
+		stored = NULL;
 	}
-	if (is_text(stored) && !is_text(type))
-		return channel_refuse(
-			-EPROTOTYPE,
-			"the channel '%.*s' got JSON text from `petal channel` before it had a "
-			"type: receive that without a type, and start the typed program first",
-			(int)strcspn(channel->name, "@"), channel->name);
 	if (stored && !channel_type_matches(stored, type, &reason))
 		return channel_refuse(
 			-EPROTOTYPE,
@@ -448,31 +527,71 @@ int channel_type_check(struct petal_channel *channel,
 int channel_type_store(struct petal_channel *channel,
 		       const struct petal_channel_setup *setup)
 {
-	return setup_join(channel, setup, true);
+	int err = setup_join(channel, setup, true);
+
+	if (setup->type)
+		petal_far_text_end(channel);
+	return err;
 }
 
 /* ---- programs that declare nothing ---- */
 
-int petal_far_type_mark_text(struct petal_channel *channel)
+static bool has_file(const struct petal_channel *channel)
 {
-	int err = setup_join(
-		channel, &(struct petal_channel_setup){ .type = &text }, true);
+	return channel->mode != CHANNEL_OLD && channel->mode != CHANNEL_GONE;
+}
 
+int petal_far_server_await(struct petal_channel *channel, uint64_t timeout_ns)
+{
+	int err;
+
+	if (channel->mode != CHANNEL_CALLER)
+		return 0;
+	/* A snapshot then shows that this caller is held up. */
+	channel_full(channel, petal_load(&channel->seat->taken, PETAL_RELAXED));
+	err = petal_channel_peers(channel, 1, timeout_ns);
+	if (err < 0)
+		return err;
+	channel_not_full(channel);
+	return 0;
+}
+
+int petal_far_text_begin(struct petal_channel *channel)
+{
+	int err;
+
+	if (!has_file(channel))
+		return 0;
+	err = channel_lock(channel, LOCK_TEXT, F_RDLCK);
+	if (!err)
+		err = refresh(channel);
+	if (err || known(channel)->description.types[MESSAGES])
+		return err;
+	err = setup_join(channel,
+			 &(struct petal_channel_setup){ .type = &text }, true);
 	if (!err)
 		channel_announce(channel);
-	return err;
+	/* A struct has come first. */
+	return err == -EPROTOTYPE ? 0 : err;
+}
+
+void petal_far_text_end(struct petal_channel *channel)
+{
+	if (has_file(channel))
+		channel_lock(channel, LOCK_TEXT, F_UNLCK);
 }
 
 int petal_channel_get_type(struct petal_channel *channel, bool of_answers,
 			   const struct petal_channel_type **ret_type)
 {
-	bool has_file = channel->mode != CHANNEL_OLD &&
-			channel->mode != CHANNEL_GONE;
-	int err = has_file ? refresh(channel) : 0;
+	int err = has_file(channel) ? refresh(channel) : 0;
+	const struct petal_channel_type *type =
+		known(channel)->description.types[of_answers];
 
-	if (err || !known(channel)->description.types[of_answers])
+	if (err || !type || is_text(type) ||
+	    (type->fields && channel_heard_text(channel, channel->hand.end)))
 		return err ? err : -ENODATA;
-	*ret_type = known(channel)->description.types[of_answers];
+	*ret_type = type;
 	return 0;
 }
 
@@ -521,7 +640,8 @@ int petal_channel_look_type(const char *name, const char *folder,
 	if (!looker)
 		return -ENOMEM;
 	err = description_look(&description, looker, name, folder);
-	if (!err && description.types[of_answers]) {
+	if (!err && description.types[of_answers] &&
+	    !is_text(description.types[of_answers])) {
 		*ret_type = description.types[of_answers];
 		description.types[of_answers] = NULL;
 	} else if (!err) {
@@ -573,6 +693,13 @@ int petal_far_type_import(struct petal_channel *channel, const void *bytes,
 	uint64_t version = petal_far_type_version(channel);
 	int err = length ? description_decode(&far, bytes, length) : 0;
 
+	/* This router may bring text at any time. */
+	if (!err && is_text(far.types[MESSAGES]) &&
+	    channel_lock(channel, LOCK_TEXT, F_RDLCK))
+		err = channel_refuse(
+			-EPROTOTYPE,
+			"the channel '%.*s' is getting a struct as its type, and takes no text",
+			(int)strcspn(channel->name, "@"), channel->name);
 	if (!err && (length || version))
 		err = join(channel, &far, true);
 	description_fini(&far);

@@ -58,8 +58,14 @@ int channel_type_store(struct petal_channel *channel,
 		       const struct petal_channel_setup *setup);
 void channel_type_free(struct petal_channel *channel);
 
-/* For `petal channel`: marks a channel without a type as one of JSON text. Return: as an open. */
-int petal_far_type_mark_text(struct petal_channel *channel);
+/* Waits for a server, which may bring a type. Return: 0, or an error of petal_channel_peers(). */
+int petal_far_server_await(struct petal_channel *channel, uint64_t timeout_ns);
+/*
+ * `petal channel` calls these around a message that it may send as text. In between, a channel that
+ * has no struct gets none. Return: 0; -EAGAIN: a program is storing a struct; or as an open.
+ */
+int petal_far_text_begin(struct petal_channel *channel);
+void petal_far_text_end(struct petal_channel *channel);
 
 /* A number that changes with the stored types; 0: there are none. */
 uint64_t petal_far_type_version(const struct petal_channel *channel);

@@ -58,6 +58,41 @@ class Records(Case):
                 self.assertEqual(receiver.receive(0).decode(), send[-1])
         self.open(Receiver, message_type=QUOTE)
 
+    def test_text_is_no_record_whoever_was_there_and_whatever_came_first(self):
+        for words in (['{"price": 1.2500}'], ["sixteen letters!"], ["", '{"price": 1.2500}']):
+            with Receiver("test") as idle:
+                subprocess.run([os.environ["PETAL"], "channel", "send", "test", *words], check=True)
+                self.assertRaisesRegex(OSError, "text", Sender, "test", message_type=QUOTE)
+                for word in words:
+                    self.assertEqual(idle.receive(0).decode(), word)
+                self.assertRaises(TimeoutError, idle.receive, 0)
+                with Sender("test", message_type=QUOTE) as sender:
+                    sender.send_record({"price": 2})
+                self.assertEqual(idle.receive_record(0).price, 2)
+
+    def test_json_that_was_published_before_any_type_is_no_record(self):
+        slow, fast = self.open(Subscriber, Subscriber)
+        with subprocess.Popen([os.environ["PETAL"], "channel", "publish", "test"], bufsize=0,
+                              stdin=subprocess.PIPE) as feed:
+            feed.stdin.write(b'{"price": 1.2500}\n')
+            fast.receive(LIMIT_S)
+            late = [self.open(Subscriber, message_type=QUOTE, **options)
+                    for options in ({"replay": True}, {"history": 4}, {})]
+            feed.stdin.write(b'{"price": 2}\n')
+            for subscriber in (fast, *late):
+                self.assertEqual(subscriber.receive_record(LIMIT_S).price, 2)
+        self.assertRaisesRegex(ValueError, "no type", slow.receive_record, 0)
+        self.assertEqual(slow.receive_record(0).price, 2)
+
+    def test_a_call_waits_for_the_type_of_its_server(self):
+        with subprocess.Popen([os.environ["PETAL"], "channel", "call", "test", '{"price": 1.2500}'],
+                              stderr=subprocess.PIPE, stdout=subprocess.DEVNULL) as caller:
+            self.assertIn(b"still waiting", caller.stderr.readline())
+            request = self.open(Server, message_type=QUOTE).receive(LIMIT_S)
+            self.assertEqual(request.record.price, 1.25)
+            request.reply(b"")
+        self.assertEqual(caller.returncode, 0)
+
     def test_a_large_record_is_read_in_place(self):
         subscriber = self.open(Subscriber)
         self.open(Publisher, message_type=[("pixels", "u1", LARGE)]).send_record({"pixels": 7})

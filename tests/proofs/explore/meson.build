@@ -105,7 +105,8 @@ endforeach
 # The explored sources call these functions only on paths that no model takes.
 unreached = []
 foreach name : ['channel_file_close', 'channel_file_enlist', 'channel_file_fetch',
-  'channel_file_open', 'channel_load', 'channel_memory_join', 'channel_rename',
+  'channel_file_open', 'channel_has_unread', 'channel_load', 'channel_memory_join',
+  'channel_rename',
   'channel_rights_give', 'channel_routers_evict', 'channel_table_bytes', 'old_channel_answer',
   'old_channel_call', 'old_channel_claim', 'old_channel_fd', 'old_channel_leave',
   'old_channel_next', 'old_channel_open', 'old_channel_publish', 'old_channel_release',
