@@ -584,6 +584,32 @@ static void events__show_a_restart_between_two_calls(void **state)
 	event_await(subscriber, PETAL_CHANNEL_JOINED, 1);
 }
 
+static void events__show_a_killed_sender_that_returns_at_once(void **state)
+{
+	struct petal_channel *receiver = open_as(PETAL_CHANNEL_RECEIVE, PLAIN);
+	pid_t child = fork();
+
+	(void)state;
+	assert_true(child >= 0);
+	if (child == 0) {
+		prctl(PR_SET_PDEATHSIG, SIGKILL);
+		put(open_as(PETAL_CHANNEL_SEND, PLAIN), 0, 1, 4);
+		for (;;)
+			pause();
+	}
+	event_await(receiver, PETAL_CHANNEL_JOINED, 1);
+	take(receiver, 0, 1);
+	/* The second sender keeps the file of the far name. */
+	open_as(PETAL_CHANNEL_SEND, PLAIN);
+	event_await(receiver, PETAL_CHANNEL_JOINED, 2);
+	kill(child, SIGKILL);
+	assert_int_equal(waitpid(child, NULL, 0), child);
+	put(open_as(PETAL_CHANNEL_SEND, PLAIN), 1, 2, 4);
+	take(receiver, 1, 2);
+	event_await(receiver, PETAL_CHANNEL_LEFT, 1);
+	event_await(receiver, PETAL_CHANNEL_JOINED, 2);
+}
+
 static void events__show_each_sender_to_its_receiver(void **state)
 {
 	struct petal_channel *receiver = open_as(PETAL_CHANNEL_RECEIVE, PLAIN);
@@ -1231,6 +1257,7 @@ int main(int argc, char **argv)
 		TEST(events__show_peers_that_come_and_go),
 		TEST(history__outlasts_the_ring_in_both_directions),
 		TEST(events__show_a_restart_between_two_calls),
+		TEST(events__show_a_killed_sender_that_returns_at_once),
 		TEST(events__show_each_sender_to_its_receiver),
 		TEST(type__refuses_a_changed_field_and_allows_an_appended_one),
 		TEST(type__changes_when_all_programs_restart_at_once),
