@@ -210,6 +210,7 @@ struct petal_channel {
 	uint32_t quick_bytes; /* the largest extent */
 	uint32_t countdown;   /* messages until the next sample */
 	uint64_t stamp; /* of a message that is no sample, without flags */
+	time_t dense_s; /* the second in which a claim needs no other clock; 0: none */
 	uint32_t fresh_ticks; /* for so long, a claim need not read the clock */
 	uint32_t tick_stamp;  /* a stamp rises by at least so much in a tick */
 	uint64_t read_stamp;  /* at read_ticks */

@@ -22,6 +22,11 @@
  * takes microseconds, so a claim reads the CPU's counter, and the clock follows the message. That
  * works for pauses of a few milliseconds. A writer that spins also learns the counter's rate, and
  * estimates its stamps for pauses up to ESTIMATE_NS.
+ *
+ * Even the counter takes a quarter of a dense stream's time. So from one sample to the next, a
+ * dense sender only compares time(2), which is one load from a page of the kernel. That finds each
+ * pause of a second. After a shorter one, stamps are too old until the next sample, which harms
+ * only the age in a snapshot. Publishers keep the counter, because routers start at their stamps.
  */
 #define ESTIMATE_NS PETAL_MS(400)
 #define FRESH_TICKS (UINT32_C(1) << 23)
@@ -414,10 +419,22 @@ static __attribute__((noinline, hot)) int claim(struct petal_channel *channel,
 	return err;
 }
 
+static inline int claim_dense(struct petal_channel *channel, uint32_t length,
+			      uint64_t timeout_ns, void **ret_bytes)
+{
+	if (unlikely(time(NULL) != channel->dense_s))
+		channel->dense_s = 0;
+	else if (likely(claim_quick(channel, length, ret_bytes)))
+		return 0;
+	return claim(channel, length, timeout_ns, ret_bytes, false);
+}
+
 CHANNEL_HOT int channel_writer_claim(struct petal_channel *channel,
 				     uint32_t length, uint64_t timeout_ns,
 				     void **ret_bytes)
 {
+	if (channel->dense_s)
+		return claim_dense(channel, length, timeout_ns, ret_bytes);
 	if (likely(stamp_refresh(channel) &&
 		   claim_quick(channel, length, ret_bytes)))
 		return 0;
@@ -571,21 +588,24 @@ CHANNEL_HOT void channel_writer_publish(struct petal_channel *channel,
 					uint32_t length)
 {
 	struct channel_record *record = channel->quick;
-	uint64_t extent = channel_extent(length);
+	struct channel_seat *seat = channel->seat;
+	struct channel_way *own = channel->own;
+	uint64_t extent = channel_extent(length), count = channel->count,
+		 pos = own->pos + extent;
 
 	if (unlikely(!channel->quick_end || channel->countdown == 1)) {
 		publish_any(channel, length);
 		return;
 	}
 	channel->countdown--;
-	record_show(record, length, channel->count,
-		    channel->stamp | CHANNEL_RECORD,
+	record_show(record, length, count, channel->stamp | CHANNEL_RECORD,
 		    channel->quick_end - (uintptr_t)record);
 	channel->quick = record + extent / sizeof(*record);
 	channel->claim.bytes = NULL;
-	channel_count(&channel->seat->bytes, length);
-	channel->own->pos += extent;
-	tail_show(channel->seat, channel->own->pos, ++channel->count);
+	own->pos = pos;
+	channel->count = count + 1;
+	channel_count(&seat->bytes, length);
+	tail_show(seat, pos, count + 1);
 	if (unlikely(channel->is_due))
 		publish_end(channel);
 	else

@@ -305,6 +305,51 @@ static void send__finds_a_removal_in_the_pause_after_a_burst(void **state)
 	close_all(writers, 4);
 }
 
+static void
+send__finds_a_removal_in_the_pause_after_a_dense_stream(void **state)
+{
+	struct petal_channel *senders[2],
+		*receiver = as(PETAL_CHANNEL_RECEIVE, 0);
+	char path[128];
+
+	(void)state;
+	for (int i = 0; i < 2; i++) {
+		senders[i] = with(PETAL_CHANNEL_SEND,
+				  SETUP(.flags = i ? PETAL_CHANNEL_SPIN : 0,
+					.bytes = 4 * MIB));
+		for (int j = 0; j < 100000 && !senders[i]->dense_s; j++)
+			number_send(senders[i], 0);
+	}
+	petal_channel_close(receiver);
+	snprintf(path, sizeof(path), "%s/t", user_folder);
+	assert_int_equal(unlink(path), 0);
+	unlink(strcat(path, "+r0"));
+	usleep(1100000);
+	for (int i = 0; i < 2; i++)
+		assert_outcome(petal_channel_send(senders[i], "", 0, 0),
+			       -EIDRM);
+	close_all(senders, 2);
+}
+
+static void history__counts_losses_before_the_first_read(void **state)
+{
+	struct petal_channel *feed =
+		with(PETAL_CHANNEL_PUBLISH, SETUP(.bytes = 4096, .history = 2));
+	struct petal_channel_message first;
+	struct petal_channel *late;
+
+	(void)state;
+	for (uint64_t i = 0; i < 10; i++)
+		number_send(feed, i);
+	late = with(PETAL_CHANNEL_SUBSCRIBE, SETUP(.history = 2));
+	for (uint64_t i = 10; i < 1000; i++)
+		number_send(feed, i);
+	first = next_of(late);
+	assert_true(first.lost > 0);
+	assert_int_equal(first.lost, number_of(first) - 10);
+	CLOSE(feed, late);
+}
+
 static void send__stamps_a_message_after_a_pause_with_its_time(void **state)
 {
 	struct petal_channel *sender =
@@ -784,6 +829,8 @@ int main(void)
 		TEST(fixed__no_other_program_changes_the_memory),
 		TEST(fixed__no_message_allocates_or_maps),
 		TEST(send__finds_a_removal_in_the_pause_after_a_burst),
+		TEST(send__finds_a_removal_in_the_pause_after_a_dense_stream),
+		TEST(history__counts_losses_before_the_first_read),
 		TEST(send__stamps_a_message_after_a_pause_with_its_time),
 		TEST(next__a_sleep_makes_writers_fence_until_a_stream),
 		TEST(publish__grows_no_ring_for_a_subscriber_that_has_left),
