@@ -72,7 +72,7 @@ static void way_age(struct petal_channel *channel, struct channel_way *way)
 		channel_set_drop(&shared->active, way->index);
 		/* The writer may have set the bit anew, for a reader that had parked it. */
 		petal_add(&shared->parkings, 1, PETAL_RELAXED);
-		petal_add(&shared->activity, 1, PETAL_RELEASE(ACTIVE));
+		channel_activity_raise(shared);
 		channel->parkings_seen += 2;
 		way->polling = CHANNEL_PARKING;
 	} else {

@@ -241,10 +241,8 @@ static int join(struct petal_channel *channel, const char *name,
 		petal_store(&channel_shared(channel)->is_provisional, 0,
 			    PETAL_RELAXED);
 	/* A program that has waited for this one finds its type. */
-	if (!is_seatless) {
-		petal_store(&channel->seat->is_ready, 1, PETAL_RELEASE(SEATED));
-		channel_announce(channel);
-	}
+	if (!is_seatless)
+		channel_seat_show(channel);
 	if (!channel_fd_is_spare(channel->map_fd)) {
 		close(channel->map_fd);
 		channel->map_fd = 0;

@@ -897,6 +897,12 @@ channel_poll(struct petal_channel *channel,
 	return -EAGAIN;
 }
 
+/* Makes all readers look at the words "active" and "parkings". */
+static inline void channel_activity_raise(struct channel_shared *shared)
+{
+	petal_add(&shared->activity, 1, PETAL_RELEASE(ACTIVE));
+}
+
 /* Tells the readers that this writer has published something. */
 static inline void channel_notify(struct petal_channel *channel)
 {
@@ -908,7 +914,7 @@ static inline void channel_notify(struct petal_channel *channel)
 		       1))) {
 		petal_or(word, UINT64_C(1) << channel->index % 64,
 			 PETAL_RELAXED);
-		petal_add(&shared->activity, 1, PETAL_RELEASE(ACTIVE));
+		channel_activity_raise(shared);
 	}
 	channel_ring(channel, &shared->news);
 }
@@ -1191,6 +1197,8 @@ int channel_align(struct petal_channel *channel,
 /* ---- seat.c ---- */
 
 int channel_seat_take(struct petal_channel *channel);
+/* Ends the open: from now on, the other side counts this program. */
+void channel_seat_show(struct petal_channel *channel);
 /* @finishes: the program has done its work on the messages that it has. */
 void channel_seat_leave(struct petal_channel *channel, bool finishes);
 

@@ -314,6 +314,12 @@ int channel_seat_take(struct petal_channel *channel)
 	return 0;
 }
 
+void channel_seat_show(struct petal_channel *channel)
+{
+	petal_store(&channel->seat->is_ready, 1, PETAL_RELEASE(SEATED));
+	channel_announce(channel);
+}
+
 void channel_seat_leave(struct petal_channel *channel, bool finishes)
 {
 	if (channel->index == CHANNEL_NONE)
