@@ -395,9 +395,11 @@ static uint64_t stored_number;
 
 static void origin_read(int signal)
 {
+	int fd = f.routers[0]->network->origins_fd;
+
 	(void)signal;
-	if (pread(f.routers[0]->network->origins_fd, &stored_number,
-		  sizeof(stored_number), 8) < 0)
+	if (lseek(fd, 8, SEEK_SET) < 0 ||
+	    read(fd, &stored_number, sizeof(stored_number)) < 0)
 		stored_number = 0;
 }
 
