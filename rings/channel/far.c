@@ -486,17 +486,20 @@ int petal_far_way_start(struct petal_channel *channel, uint32_t index,
 void petal_far_way_rewind(struct petal_channel *stub, uint32_t index)
 {
 	struct channel_way *way = stub->ways[CHANNEL_WRITERS][index];
-	uint64_t count = petal_load(&way->seat->count, PETAL_ACQUIRE(FILL));
-	uint64_t head = channel_tail_pos(
-		petal_load(&way->seat->head, PETAL_ACQUIRE(LAP)));
+	/* Only confirmed records are of interest, and the word "taken" has made them visible. */
+	uint64_t head =
+		channel_tail_pos(petal_load(&way->seat->head, PETAL_RELAXED));
 	struct channel_found found;
 
 	if (head >= way->pos || !channel_seat_is_described(way->seat) ||
 	    channel_way_map(stub, way))
 		return;
-	way->live_number = channel_record_read(way, way->pos, &found)
-				   ? count
-				   : channel_number_near(count, found.number);
+	/* The writer's count alone may be ahead of the records that are visible here. */
+	channel_reader_tail(way);
+	way->live_number =
+		channel_record_read(way, way->pos, &found)
+			? way->number
+			: channel_number_near(way->number, found.number);
 	way->live_pos = way->pos;
 	way->pos = head;
 }

@@ -1116,6 +1116,8 @@ static inline bool channel_heard_text(const struct petal_channel *channel,
 }
 
 int channel_reader_open(struct petal_channel *channel);
+/* Loads the end of a writer's records, and puts the number of the next one into the way. */
+uint64_t channel_reader_tail(struct channel_way *way);
 /* Goes on with the oldest record if the publisher has given up the next one. */
 bool channel_reader_is_lapped(struct channel_way *way);
 /* Skips all but the last @count records of a publisher. */

@@ -395,8 +395,7 @@ static inline int hear(struct petal_channel *channel, struct channel_way *way,
 	return -EAGAIN;
 }
 
-/* Loads the end of a publisher's records, together with the number of the next one. */
-static uint64_t tail_load(struct channel_way *way)
+uint64_t channel_reader_tail(struct channel_way *way)
 {
 	uint64_t tail, before, after;
 	int tries = 1000;
@@ -421,7 +420,7 @@ static void way_start(struct petal_channel *channel, struct channel_way *way,
 	/* [JOIN] The seat's last owner may have read a record that the tail still lacks. */
 	petal_store(&way->cursor->pos, 0, PETAL_RELAXED);
 	petal_fence(PETAL_SEQ_CST(JOIN));
-	tail = is_older ? tail_load(way) : 0;
+	tail = is_older ? channel_reader_tail(way) : 0;
 	way->safe_pos = channel->flags & PETAL_CHANNEL_LOSSLESS ? tail
 								: UINT64_MAX;
 	way->is_counting =

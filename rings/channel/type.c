@@ -374,8 +374,8 @@ static int ring_text_end(struct petal_channel *channel, uint32_t index)
 
 	if (err)
 		return err == -EAGAIN ? 0 : err;
-	end = channel_tail_pos(
-		petal_load(&way->seat->tail, PETAL_ACQUIRE(FILL)));
+	/* The locks order this behind all text, and behind the records of a dead writer. */
+	end = channel_tail_pos(petal_load(&way->seat->tail, PETAL_RELAXED));
 	/* A writer that has died may have left one record behind its tail. */
 	if (!channel_is_locked(channel,
 			       CHANNEL_LOCK_SEAT(CHANNEL_WRITERS, index)) &&

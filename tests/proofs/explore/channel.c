@@ -765,10 +765,49 @@ static void router_restarts(void)
 		      101);
 }
 
+/* The other host has confirmed one message, and then has lost it by a reboot. */
+static void stub_confirmed(void)
+{
+	struct petal_far_record record;
+	struct petal_channel *router;
+	uint64_t first;
+
+	stub_empty();
+	router = state->channels[0];
+	put(state->channels[1], 1);
+	explore_check(petal_far_way_start(router, 0, &first) == 0 &&
+		      petal_far_peek(router, 0, &record) == 0);
+	petal_far_confirm(router, 0, record.end);
+}
+
+static void restore_history(void)
+{
+	struct petal_far_record record;
+	uint64_t first;
+
+	explore_check(petal_far_way_start(own(), 0, &first) == 0);
+	petal_far_way_rewind(own(), 0);
+	explore_check(petal_far_peek(own(), 0, &record) == 0);
+	explore_check(number_in(record.bytes) == 1 && record.past == 1);
+}
+
+/* The calls of subscriber_seat() in fabric/router/topics.c. The receiver serves as the watch. */
+static void streams_sit(uint64_t key)
+{
+	explore_check(petal_far_streams_open(state->channels[0]) == 0);
+	petal_far_stream_end(router_sit(PETAL_CHANNEL_SEND, key));
+}
+
 static void router_seated(void)
 {
 	receiver_alone();
-	router_sit(PETAL_CHANNEL_SEND, KEY);
+	streams_sit(KEY);
+}
+
+static void router_seated_without_key(void)
+{
+	receiver_alone();
+	streams_sit(0);
 }
 
 static void deliver_a_stream(void)
@@ -782,8 +821,7 @@ static void deliver_a_stream(void)
 static void stream_continues(void)
 {
 	channel_exit(state->channels[1]);
-	explore_check(petal_far_streams_open(
-			      router_sit(PETAL_CHANNEL_SEND, KEY)) == 0);
+	streams_sit(state->channels[1]->key);
 	get(state->channels[0], 0);
 	explore_check(petal_far_stream_begin(own(), KEY, 100) ==
 		      100 + state->last);
@@ -877,6 +915,9 @@ const struct explore_model *const explore_models[] = {
 	      router_restarts, visit_seats),
 	MODEL_WITH(1u << 1, "router-death", router_seated, stream_continues,
 		   receive_1, deliver_a_stream),
+	MODEL_WITH(1u << 1, "router-death-no-key", router_seated_without_key,
+		   stream_continues, receive_1, deliver_a_stream),
+	MODEL("rewind", stub_confirmed, NULL, restore_history, send_1),
 	NULL,
 };
 
