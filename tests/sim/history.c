@@ -879,7 +879,7 @@ static void strike_at_hang(struct history *h)
 
 /* Openings: loads and faults that some histories begin with, because chance seldom joins them. */
 
-/* Inputs fill a ring before its workers start. Their results are larger, and wait for a consumer. */
+/* Inputs fill a ring before its workers start. Their larger results wait for a consumer. */
 static void backlog_first(struct history *h)
 {
 	struct sim_shape shape = draw_shape(h);
