@@ -270,6 +270,13 @@ static void begin_watch(struct opening *opening, struct petal_client_call *call)
 
 /* Counts. */
 
+static bool is_offered(const struct opening *opening, uint64_t pos)
+{
+	/* [GIVEN] The next look at a queue finds these messages. */
+	return petal_load(&opening->ring.log.marks->offered_pos,
+			  PETAL_ACQUIRE(GIVEN)) >= pos;
+}
+
 static json_t *queue_json(const struct opening *opening, unsigned i,
 			  bool is_given,
 			  const struct petal_queue_counts *counts)
@@ -320,12 +327,20 @@ static bool look_at_counts(struct opening *opening,
 	struct petal_ring *ring = &opening->ring;
 	const struct petal_log_geometry *geometry = &ring->log.geometry;
 	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX];
+	const struct opening_record *record = opening_record(call);
+	bool is_behind = record->unseen_pos != 0 &&
+			 !is_offered(opening, record->unseen_pos);
 	struct petal_ring_depths depths;
 	json_t *queues, *answer;
 	char *text;
 
+	/* petald confirms a put before it counts the message. */
+	if (is_behind && petal_clock_now_ns() < record->answer_ns)
+		return false;
 	if (petal_ring_depths(ring, &depths, counts) < 0 || is_cut_off(opening))
 		return false;
+	if (is_behind)
+		depths.given = 0;
 	queues = json_array();
 	for (unsigned i = 0; i < geometry->queue_count; i++)
 		json_array_append_new(queues,
@@ -348,6 +363,20 @@ static bool look_at_counts(struct opening *opening,
 	opening_end(opening, call, text == NULL ? -ENOMEM : 0, NULL);
 	free(text);
 	return true;
+}
+
+static void begin_look(struct opening *opening, struct petal_client_call *call)
+{
+	opening_note_visible(opening, call);
+	opening_record(call)->answer_ns = petal_clock_now_ns() + LATE_NS;
+}
+
+/* At its deadline, a look gets the counts that there are. */
+static void expire_look(struct opening *opening, struct petal_client_call *call)
+{
+	opening_record(call)->answer_ns = 0;
+	if (opening->is_lost || !look_at_counts(opening, call))
+		client_give_up(opening->backend.client, call);
 }
 
 /* The backend. */
@@ -549,6 +578,8 @@ static void opening_start(struct client_backend *backend,
 	} else {
 		if (is_watch)
 			begin_watch(opening, call);
+		else if (call->verb == PETAL_CLIENT_LOOK)
+			begin_look(opening, call);
 		look_at_node(opening);
 		try_call(opening, call);
 	}
@@ -588,13 +619,6 @@ static bool postpone(struct opening *opening, struct petal_client_call *call)
 	client_postpone(opening->backend.client, call,
 			petal_clock_now_ns() + LATE_NS);
 	return true;
-}
-
-static bool is_offered(const struct opening *opening, uint64_t pos)
-{
-	/* [GIVEN] The next look at a queue finds these messages. */
-	return petal_load(&opening->ring.log.marks->offered_pos,
-			  PETAL_ACQUIRE(GIVEN)) >= pos;
 }
 
 void opening_note_visible(const struct opening *opening,
@@ -663,6 +687,8 @@ static void opening_expire(struct client_backend *backend,
 		client_end(backend->client, call, call->result, NULL);
 	else if (call->verb == PETAL_CLIENT_TAKE)
 		expire_take(opening, call);
+	else if (call->verb == PETAL_CLIENT_LOOK)
+		expire_look(opening, call);
 	else
 		client_give_up(backend->client, call);
 }

@@ -80,9 +80,12 @@ struct __attribute__((may_alias)) opening_record {
 	struct petal_ring_ticket ticket;
 	union {
 		uint64_t lsn; /* of such a record */
-		uint64_t unseen_pos; /* of a take: petald has yet to offer these messages */
+		uint64_t unseen_pos; /* of a take or look: petald has yet to offer these messages */
 	};
-	uint64_t after; /* the opening's last sequence when the wait began */
+	union {
+		uint64_t after; /* the opening's last sequence when the wait began */
+		uint64_t answer_ns; /* of a look: it waits no longer for that offer */
+	};
 	bool is_packed; /* the record has other calls, too */
 	bool is_alone; /* the ring has refused a record with this call and others */
 	bool is_late; /* its deadline was postponed */
@@ -122,7 +125,7 @@ static inline bool opening_may_have_copy(const struct opening *opening,
 		client_state(call)->is_doubtful);
 }
 
-/* A take that begins to wait must not call its queue empty before it has seen all earlier puts. */
+/* A take or a look must not call a queue empty before it has seen all earlier puts. */
 void opening_note_visible(const struct opening *opening,
 			  struct petal_client_call *call);
 

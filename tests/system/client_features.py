@@ -171,6 +171,15 @@ class Taking(Case):
         self.assertTrue(waiting.done())
         until(lambda: set(os.listdir("/proc/self/task")) <= threads, "a thread is left")
 
+    def test_look_counts_a_confirmed_put(self):
+        self.client().create("a", size=SIZE)
+        for address in self.ring, f"{self.ring}@{','.join(DIRS)}":
+            client = self.client(address)
+            before = client.look()["queues"][0]["ready"]
+            for number in range(1, 301):
+                client.queue("a").put("x")
+                self.assertEqual(client.look()["queues"][0]["ready"], before + number)
+
     def test_relative_directory_outlasts_chdir(self):
         client = self.client(f"{self.ring}@petalith/a")
         client.create("a", size=SIZE)
