@@ -549,6 +549,15 @@ static inline uint64_t channel_coarse_ns(void)
 	return PETAL_S(tick.tv_sec) + (uint64_t)tick.tv_nsec;
 }
 
+/*
+ * A value that changes each second, and is faster to read than any monotonic clock. It is only
+ * compared for equality, so a step of the time of day looks like a pause.
+ */
+static inline time_t channel_second_mark(void)
+{
+	return time(NULL);
+}
+
 /* A few microseconds. */
 #define CHANNEL_PAUSE_TICKS 16384u
 /* About 25 us. A store may stay in the store buffer of another CPU for more than 1 us. */

@@ -288,7 +288,7 @@ uint64_t channel_sample(struct petal_channel *channel)
 	/* The second comes first, so that it cannot hide a pause after the clock. */
 	time_t second = channel->weight == STRIDE_MAX &&
 					channel->kind == CHANNEL_QUEUE
-				? time(NULL)
+				? channel_second_mark()
 				: 0;
 	uint64_t now_ns = petal_clock_now_ns(),
 		 since_ns = now_ns - channel->sample_ns;

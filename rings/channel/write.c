@@ -422,7 +422,7 @@ static __attribute__((noinline, hot)) int claim(struct petal_channel *channel,
 static inline int claim_dense(struct petal_channel *channel, uint32_t length,
 			      uint64_t timeout_ns, void **ret_bytes)
 {
-	if (unlikely(time(NULL) != channel->dense_s))
+	if (unlikely(channel_second_mark() != channel->dense_s))
 		channel->dense_s = 0;
 	else if (likely(claim_quick(channel, length, ret_bytes)))
 		return 0;

@@ -17,6 +17,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # SQS (fabric/sqs/job.c) needs it for signatures, and for the times that its clients read.
 # The stamps of a data directory only have to differ between two starts from one copy. They rise
 # whatever the clock does (daemon_lineage_stamp()).
+# A dense sender only notices that channel_second_mark() changes, and then reads a monotonic clock.
 # The simulator (topology/sim/libc.c) makes a virtual one.
 # shellcheck disable=SC2016 # The dollars belong to perl.
 look='
@@ -30,6 +31,7 @@ look='
 		$text =~ s{daemon_lineage_stamp\([^;\{]*;}{}g;
 		# The table of a node only passes the time on, so its users are looked at.
 		$text =~ s{uint64_t day_ns\([^\}]*\}}{} if $file eq "fabric/daemon/world.c";
+		$text =~ s{time_t channel_second_mark\([^\}]*\}}{} if $file eq "rings/channel/private.h";
 		while ($text =~ /\b(petal_clock_realtime_ns|world\.day_ns|CLOCK_REALTIME\w*
 				|CLOCK_TAI|gettimeofday|timespec_get|ftime
 				|localtime\w*|gmtime\w*|mktime|uv_gettimeofday
