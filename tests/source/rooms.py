@@ -20,7 +20,7 @@ import sys
 
 HOUSES = ("shm", "rings", "actors", "topology", "fabric")
 # It may have memory, and look at bytes. assert() is not part of what is installed.
-FREE = re.compile(r"""(__)?(mem(cpy|move|set|cmp|r?chr)|str(len|cmp|ncmp|nlen)|
+FREE = re.compile(r"""(__)?(mem(p?cpy|move|set|cmp|r?chr)|str(len|cmp|ncmp|nlen)|
     malloc|calloc|realloc|free|aligned_alloc|abort|assert_fail|stack_chk_fail|
     explicit_bzero|snprintf|qsort|bsearch)(_chk)?$
     |_GLOBAL_OFFSET_TABLE_|__cpu_(model|features2|indicator_init)
