@@ -21,6 +21,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import urllib.parse
 
 from petals import NODES, until
 
@@ -164,7 +165,8 @@ def follow(ring, fault):
         client.queue("idle").put("wake up")
         print(f"{ring}: ms after the new primary:",
               {form: round((end.result() - begun) * 1000) for form, end in ends.items()})
-        assert client.look()["queues"][0]["ready"] == 2 * len(queues)
+        counts = client.look()["queues"][0]
+        assert counts["ready"] == 2 * len(queues), counts
     for queue in (idle, *queues.values()):
         queue.client.close()
 
@@ -319,17 +321,22 @@ def resident_mib(node):
 
 def unread_answers():
     address = sqs(1)("CreateQueue", QueueName="large")["QueueUrl"]
-    for _ in range(5):
-        sqs(1)("SendMessage", QueueUrl=address, MessageBody="x" * (1 << 20))
+    # In XML, a quotation mark has six bytes. So few answers fill the budget, long before the
+    # front would close their connections for being slow.
+    for _ in range(2):
+        sqs(1)("SendMessage", QueueUrl=address, MessageBody='"' * (1 << 20))
+    request = urllib.parse.urlencode({"Action": "ReceiveMessage", "QueueUrl": address,
+                                      "MaxNumberOfMessages": 10, "VisibilityTimeout": 0,
+                                      "WaitTimeSeconds": 5})
     # Otherwise the kernel would take the answers.
     shell("echo 4096 16384 65536 >/proc/sys/net/ipv4/tcp_wmem", 1)
     readers, evicted = [], status(1)["front"]["evicted"]
     while status(1)["front"]["evicted"] < evicted + 20:
         readers.append(sqs(1))
-        readers[-1].begin("ReceiveMessage", QueueUrl=address, MaxNumberOfMessages=10,
-                          VisibilityTimeout=0, WaitTimeSeconds=5)
+        readers[-1].post(request.encode(), {"content-type": "application/x-www-form-urlencoded"})
         readers[-1].line.sock.recv(1)
-        assert resident_mib(1) < 330 and len(readers) < 900
+        assert (resident := resident_mib(1)) < 330, resident
+        assert len(readers) < 900, status(1)["front"]
     print(f"unread: {resident_mib(1)} MiB for {len(readers)} answers")
     assert sqs(1)("ReceiveMessage", QueueUrl=address, WaitTimeSeconds=20)["Messages"]
     for reader in readers:
