@@ -8,6 +8,7 @@ worker, and this script is host 100. The pauses are printed, and not judged.
 """
 
 import concurrent.futures
+import fcntl
 import json
 import os
 import pathlib
@@ -254,6 +255,38 @@ def lost_answer():
     shell("nft flush chain ip faults in")
     put.result()
     assert client.look()["queues"][0]["ready"] == ready
+
+
+def forgotten_ack():
+    """petal take goes on after an acknowledgement whose outcome the ring has forgotten."""
+    first, others = make_ring("forgot", "other", size=1 << 17)
+    client = Client(url("forgot", others), timeout=LIMIT_S)
+    reader, writer = os.pipe()
+    fcntl.fcntl(writer, fcntl.F_SETPIPE_SZ, 4096)
+    taker = subprocess.Popen([*on(WORKER), PETAL, "take", url("forgot"), "q", "--follow"],
+                             stdout=writer)
+    os.close(writer)
+    with open(reader, "rb", buffering=0) as printed:
+        client.queue("q").put("x" * 12_000)
+        printed.read(1)  # the full pipe holds up the acknowledgement
+        drop(WORKER, "tcp sport 7301")
+        printed.readline()
+        until(lambda: client.look()["queues"][0]["done"] == 1, "no acknowledgement arrives")
+        taker.send_signal(signal.SIGSTOP)
+        for _ in range(400):
+            with Client(f"forgot@d{first}", timeout=LIMIT_S) as other:
+                other.queue("other").put(bytes(300))
+                other.queue("other").take(LIMIT_S).ack()
+        cut(first, [*others, ME, WORKER])
+        primary("forgot", others)
+        shell("nft flush chain ip faults in", WORKER)
+        taker.send_signal(signal.SIGCONT)
+        with Client(url("forgot", others), timeout=LIMIT_S) as fresh:
+            fresh.queue("q").put("next")
+        assert printed.readline() == b"next\n"
+        taker.terminate()
+        taker.wait()
+    client.close()
 
 
 def crowd():
