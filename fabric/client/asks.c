@@ -63,7 +63,8 @@ static void on_answer(struct client_link *link, struct client_answer *answer)
 	free(text);
 }
 
-static int connect_any(struct asks *asks, struct client_link *link)
+static int connect_any(struct asks *asks, struct client_link *link,
+		       unsigned skipped)
 {
 	struct petal_client *client = asks->backend.client;
 	const struct client_settings *settings = client_settings(client);
@@ -72,7 +73,7 @@ static int connect_any(struct asks *asks, struct client_link *link)
 	for (unsigned i = 0; err < 0 && i < settings->dir_count; i++)
 		err = client_link_open(
 			client, link,
-			settings->dirs[(*asks->first + asks->skipped + i) %
+			settings->dirs[(*asks->first + skipped + i) %
 				       settings->dir_count]);
 	return err;
 }
@@ -91,7 +92,11 @@ static bool send_request(struct ask *ask, struct petal_client_call *call)
 			   "the request is not a JSON object");
 		return true;
 	}
-	err = connect_any(ask->asks, &ask->link);
+	/* Any node can make passes, but some requests are only for the primary. */
+	err = connect_any(ask->asks, &ask->link,
+			  (call->flags & CLIENT_FOR_HOLDER) != 0
+				  ? ask->asks->skipped
+				  : 0);
 	if (err < 0) {
 		json_decref(request);
 		if (err != -EACCES)

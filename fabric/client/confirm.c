@@ -133,7 +133,6 @@ static bool ask(struct confirmation *all)
 				      petal_clock_now_ns() + TIMEOUT_NS);
 	all->ask.done = on_passes;
 	all->ask.context = all;
-	all->ask.flags = CLIENT_FOR_HOLDER;
 	return petal_client_start(all->client, &all->ask) == 0;
 }
 

@@ -21,6 +21,7 @@ client_passes_call(const struct client_settings *settings,
 	return (struct petal_client_call){
 		.size = sizeof(struct petal_client_call),
 		.verb = PETAL_CLIENT_ASK,
+		.flags = CLIENT_FOR_HOLDER,
 		.deadline_ns = deadline_ns,
 		.request = request,
 	};
