@@ -10,10 +10,9 @@
 
 #include "actors/port.h"
 #include "actors/supervisor.h"
+#include "fabric/client.h"
 #include "fabric/demo/census.h"
 #include "fabric/local/petals.h"
-#include "fabric/node.h"
-#include "fabric/ring.h"
 
 /**
  * DOC: demo - the main job, with every real part in place
@@ -78,6 +77,10 @@ struct demo_kill {
 	uint64_t at_results; /* how many results there were */
 };
 
+struct demo_counts {
+	uint64_t enqueued, done, redelivered, stale;
+};
+
 struct demo_price {
 	char name[32];
 	uint64_t p50_ns;
@@ -97,10 +100,7 @@ struct demo {
 	bool interrupted;
 	char self[PATH_MAX]; /* this program */
 	struct cli_petals petals;
-	struct petal_node node; /* of the primary, whichever that is */
-	struct petal_ring ring; /* to watch the job, and for the prices */
-	bool attached;
-	bool opened;
+	struct petal_client *client; /* to watch the job, and for the prices */
 	/* The job. */
 	struct petal_supervisor *job_supervisor;
 	uint32_t source, clerk, keeper;
@@ -123,8 +123,10 @@ struct demo {
 	bool petal_missed; /* and the others have noticed */
 	bool primary_killed;
 	uint64_t failover_ns; /* from that kill to the ring's next opening */
-	/* Of the primaries before this one. */
-	struct petal_queue_counts before[2];
+	/* Of the two queues: in all, and in the epochs before this one. */
+	struct demo_counts counts[2], before[2];
+	uint64_t epoch;
+	bool is_idle; /* both queues were empty at the last look */
 	uint64_t redelivered;
 	uint64_t stale;
 	uint64_t result_records;
@@ -164,7 +166,9 @@ void demo_dir_close(struct demo *demo);
 int demo_petals_open(struct demo *demo);
 int demo_petals_poll(struct demo *demo); /* one that ends is started again */
 int demo_petals_whole(struct demo *demo, bool *ret_whole);
-int demo_petals_follow(struct demo *demo); /* the primary was lost */
+int demo_petals_primary(struct demo *demo, struct cli_petal **ret_petal);
+/* Sets the counts. Waits for a primary. */
+int demo_petals_look(struct demo *demo);
 void demo_petals_close(struct demo *demo);
 
 int demo_job_run(struct demo *demo);

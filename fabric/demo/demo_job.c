@@ -240,26 +240,15 @@ static int kill_petal(struct demo *demo, uint64_t results)
 	return 0;
 }
 
-/* What the tables of a lost primary counted is still there to be read. */
-static void keep_counts(struct demo *demo)
-{
-	for (unsigned i = 0; i < 2; i++) {
-		struct petal_queue_counts counts;
-
-		petal_queue_counts(&demo->ring.log.queues[i], &counts);
-		demo->before[i].enqueued += counts.enqueued;
-		demo->before[i].done += counts.done;
-		demo->before[i].redelivered += counts.redelivered;
-		demo->before[i].stale += counts.stale;
-	}
-}
-
 /* With all its processes but the two that remember. */
 static int kill_primary(struct demo *demo, uint64_t results)
 {
-	struct cli_petal *petal = &demo->petals.at[demo->node.id - 1];
-	uint64_t begin_ns = petal_clock_now_ns();
+	uint64_t begin_ns, epoch = demo->epoch;
+	struct cli_petal *petal = NULL;
 
+	if (demo_petals_primary(demo, &petal) < 0)
+		return -1;
+	begin_ns = petal_clock_now_ns();
 	note_kill(demo, "primary petal", petal->name, petal->pid, results);
 	demo->primary_killed = true;
 	if (petal_supervisor_signal(demo->petals.supervisor, petal->child,
@@ -267,9 +256,10 @@ static int kill_primary(struct demo *demo, uint64_t results)
 		return demo_fail(demo, "cannot kill node '%s'", petal->name);
 	while (demo->worker_count > 0)
 		kill(demo->workers[--demo->worker_count], SIGKILL);
-	keep_counts(demo);
-	if (demo_petals_follow(demo) < 0)
-		return -1;
+	while (demo->epoch == epoch) {
+		if (demo_petals_look(demo) < 0)
+			return -1;
+	}
 	demo->failover_ns = petal_clock_now_ns() - begin_ns;
 	return 0;
 }
@@ -302,7 +292,7 @@ static void kill_points(const struct demo *demo, uint64_t points[2])
 	}
 }
 
-static int kill_some(struct demo *demo, const struct petal_queue_counts *in,
+static int kill_some(struct demo *demo, const struct demo_counts *in,
 		     uint64_t results)
 {
 	uint64_t points[2], rest = demo->input.records - demo->granted;
@@ -331,8 +321,8 @@ static int kill_some(struct demo *demo, const struct petal_queue_counts *in,
 
 /* Watching. */
 
-static void show(struct demo *demo, const struct petal_queue_counts *in,
-		 const struct petal_queue_counts *out)
+static void show(struct demo *demo, const struct demo_counts *in,
+		 const struct demo_counts *out)
 {
 	demo_progress(demo,
 		      "%" PRIu64 " of %" PRIu64 " records in, %" PRIu64
@@ -361,49 +351,35 @@ static int stalled(struct demo *demo, uint64_t done, uint64_t *last_done,
 			 done);
 }
 
-static void count(const struct demo *demo, struct petal_queue_counts counts[2])
+static bool is_drained(const struct demo *demo, uint32_t queue)
 {
-	for (unsigned i = 0; i < 2; i++) {
-		petal_queue_counts(&demo->ring.log.queues[i], &counts[i]);
-		counts[i].enqueued += demo->before[i].enqueued;
-		counts[i].done += demo->before[i].done;
-		counts[i].redelivered += demo->before[i].redelivered;
-		counts[i].stale += demo->before[i].stale;
-	}
+	struct petal_client_call drain = {
+		.size = sizeof(drain),
+		.verb = PETAL_CLIENT_DRAIN,
+		.deadline_ns = petal_clock_now_ns() + PROGRESS_NS,
+		.queue = queue,
+	};
+
+	return petal_client_run(demo->client, &drain) == 0;
 }
 
-/*
- * Whether everything has been through both queues. A new primary's tables count
- * from their own beginning, so it is not the numbers that tell.
- */
+/* A look is no snapshot of both queues, so only a drain of each in turn is certain. */
 static bool all_is_done(const struct demo *demo)
 {
-	uint64_t tail = petal_mpsc_tail(&demo->ring.log.ring);
-
-	if (!demo->source_done)
-		return false;
-	for (unsigned i = 0; i < 2; i++) {
-		struct petal_queue_counts counts;
-
-		if (!petal_log_is_given(&demo->ring.log, i + 1, tail))
-			return false;
-		petal_queue_counts(&demo->ring.log.queues[i], &counts);
-		if (counts.done != counts.enqueued)
-			return false;
-	}
-	return petal_mpsc_tail(&demo->ring.log.ring) == tail;
+	return demo->source_done && demo->is_idle && is_drained(demo, 1) &&
+	       is_drained(demo, 2);
 }
 
 static int watch(struct demo *demo)
 {
 	uint64_t last_done = 0, last_ns = petal_clock_now_ns(), shown_ns = 0;
-	struct petal_queue_counts counts[2];
-	const struct petal_queue_counts *in = &counts[0], *out = &counts[1];
+	const struct demo_counts *in = &demo->counts[0],
+				 *out = &demo->counts[1];
 
 	do {
-		if (demo_is_interrupted(demo) || poll_children(demo) < 0)
+		if (demo_is_interrupted(demo) || poll_children(demo) < 0 ||
+		    demo_petals_look(demo) < 0)
 			return -1;
-		count(demo, counts);
 		if (kill_some(demo, in, out->enqueued) < 0 ||
 		    stalled(demo, in->enqueued + in->done + out->done,
 			    &last_done, &last_ns) < 0)
@@ -415,7 +391,8 @@ static int watch(struct demo *demo)
 		demo_pause(demo, demo->keeper_fd, LOOK_NS);
 	} while (!all_is_done(demo));
 	demo->ended_ns = petal_clock_now_ns();
-	count(demo, counts);
+	if (demo_petals_look(demo) < 0)
+		return -1;
 	demo->redelivered = in->redelivered;
 	demo->stale = in->stale;
 	return 0;

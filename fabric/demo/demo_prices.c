@@ -20,27 +20,65 @@
 #define PRICE_RING "petal-spsc" /* the name of its row in bench/ */
 #define PRICE_ROUNDS 400u
 #define PRICE_NS PETAL_S(5) /* no level may take longer altogether */
+#define CALL_NS PETAL_S(10)
 
 extern char **environ;
 
-static int send_one(struct demo *demo, enum petal_level level, void *bytes,
-		    uint64_t *ret_ns)
+static void on_put(struct petal_client_call *call)
 {
-	uint64_t begin_ns = petal_clock_now_ns();
-	uint64_t end_ns = begin_ns + PETAL_S(10);
-	struct petal_ring_ticket ticket;
-	int err;
+	*(bool *)call->context = true;
+}
 
-	err = petal_ring_publish(&demo->ring, 0, bytes, PRICE_BYTES, &ticket);
-	if (err == 0)
-		err = petal_ring_wait(&demo->ring, &ticket, level, end_ns,
-				      NULL);
+/* Level none is a put that the program sends without waiting for its end. */
+static int put_one(struct demo *demo, enum petal_level level, const void *bytes,
+		   uint64_t *ret_ns)
+{
+	const struct petal_output output = { .queue = 1,
+					     .bytes = bytes,
+					     .length = PRICE_BYTES };
+	uint64_t begin_ns = petal_clock_now_ns();
+	bool is_over = false;
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_FORWARD,
+		.deadline_ns = begin_ns + CALL_NS,
+		.done = on_put,
+		.context = &is_over,
+		.outputs = &output,
+		.output_count = 1,
+		.level = level,
+	};
+	int err = petal_client_start(demo->client, &call);
+
+	if (err < 0)
+		return err;
+	petal_client_step(demo->client, 0);
 	*ret_ns = petal_clock_now_ns() - begin_ns;
-	/* The next one starts from rest, whatever this one waited for. */
-	if (err == 0)
-		err = petal_ring_wait(&demo->ring, &ticket, PETAL_LEVEL_DISK3,
-				      end_ns, NULL);
-	return err;
+	while (!is_over)
+		petal_client_step(demo->client, PETAL_CLOCK_NEVER);
+	if (level != PETAL_LEVEL_NONE)
+		*ret_ns = petal_clock_now_ns() - begin_ns;
+	return call.result;
+}
+
+/* Removes the message at disk3, so that the next put starts from rest. */
+static int remove_one(struct demo *demo)
+{
+	const struct petal_client_message *message;
+	struct petal_client_call ack = {
+		.size = sizeof(ack),
+		.verb = PETAL_CLIENT_FORWARD,
+		.deadline_ns = petal_clock_now_ns() + CALL_NS,
+		.receipt_count = 1,
+		.level = PETAL_LEVEL_DISK3,
+	};
+	int count = petal_client_take(demo->client, 1, 1, ack.deadline_ns,
+				      &message);
+
+	if (count <= 0)
+		return count == 0 ? -ETIMEDOUT : count;
+	ack.receipts = &message->receipt;
+	return petal_client_run(demo->client, &ack);
 }
 
 static int measure_level(struct demo *demo, enum petal_level level,
@@ -49,13 +87,15 @@ static int measure_level(struct demo *demo, enum petal_level level,
 	uint64_t begin_ns = petal_clock_now_ns();
 	struct demo_price *price = &demo->levels[level];
 	uint8_t bytes[PRICE_BYTES];
-	uint64_t ns;
+	uint64_t ns = 0;
 	int err;
 
 	petal_histogram_init(times);
 	for (unsigned i = 0; i < PRICE_ROUNDS; i++) {
 		memset(bytes, (int)i, sizeof(bytes));
-		err = send_one(demo, level, bytes, &ns);
+		err = put_one(demo, level, bytes, &ns);
+		if (err == 0)
+			err = remove_one(demo);
 		if (err < 0)
 			return demo_fail(demo, "level %s is not reached: %s",
 					 petal_level_name(level),
