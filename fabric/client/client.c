@@ -38,6 +38,9 @@
 /* So long a front looks for a ring that nobody calls. */
 #define FOLLOW_NS PETAL_S(60)
 
+/* A client serves a queue if one of so many latest takes was from it. */
+#define SERVED_TAKES 1024u
+
 enum stage { ENDED, FRESH, STARTED, CONFIRMING };
 
 struct due {
@@ -72,6 +75,11 @@ struct petal_client {
 	bool awaits_passes; /* petald has not answered the last request for them */
 	uint32_t owned;     /* bit n: the client has acquired queue n + 1 */
 	uint32_t rounds[PETAL_LOG_QUEUES_MAX];
+	uint64_t takes; /* that have begun */
+	struct {
+		uint64_t last; /* that count, after the queue's last take; 0: none */
+		uint32_t waiting; /* takes that have not ended */
+	} served[PETAL_LOG_QUEUES_MAX];
 	struct client_timer resumption;
 	struct petal_client_call look; /* of client_miss_ring() */
 	struct client_kept *kept;
@@ -504,6 +512,43 @@ static void begin_as_holder(struct petal_client *client,
 		call->lsn = client->settings.origin[0] | 1;
 }
 
+/* Returns the queues that the client serves, and from which it has no take and no other lease. */
+static uint32_t stalled_by(const struct petal_client *client,
+			   const struct petal_client_call *forward)
+{
+	const struct client_held *held = &client->held;
+	uint32_t queues = 0;
+
+	for (uint32_t i = 0; i < client->ring.queue_count; i++) {
+		if (client->served[i].last != 0 &&
+		    client->served[i].waiting == 0 &&
+		    client->takes - client->served[i].last < SERVED_TAKES)
+			queues |= bit_of(i + 1);
+	}
+	for (unsigned i = 0; i < forward->receipt_count; i++)
+		queues &= ~bit_of(petal_receipt_queue(&forward->receipts[i]));
+	for (uint32_t i = 0; queues != 0 && i < held->room; i++) {
+		if (held->places[i].until_ns != 0 &&
+		    !client_receipt_is_of_queue(&held->places[i].receipt))
+			queues &= ~bit_of(
+				petal_receipt_queue(&held->places[i].receipt));
+	}
+	return queues;
+}
+
+static void begin_as_server(struct petal_client *client,
+			    struct petal_client_call *call)
+{
+	if (call->verb == PETAL_CLIENT_TAKE && bit_of(call->queue) != 0) {
+		client->served[call->queue - 1].last = ++client->takes;
+		client->served[call->queue - 1].waiting++;
+	} else if (call->verb == PETAL_CLIENT_FORWARD) {
+		call->index = call->receipt_count > 0 && call->output_count > 0
+				      ? stalled_by(client, call)
+				      : 0;
+	}
+}
+
 static bool has_keys(const struct petal_client_call *call, int result)
 {
 	for (int i = 0; i < result && call->flags == 0; i++) {
@@ -626,6 +671,9 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 	}
 	client->forwards -= call->verb == PETAL_CLIENT_FORWARD &&
 			    state->stage == STARTED;
+	if (call->verb == PETAL_CLIENT_TAKE && bit_of(call->queue) != 0 &&
+	    client->settings.front == NULL)
+		client->served[call->queue - 1].waiting--;
 	client->ended += call->verb != CLIENT_OUTCOME && !is_own;
 	client->calls--;
 	state->stage = ENDED;
@@ -733,6 +781,8 @@ int petal_client_start(struct petal_client *client,
 	if (client->settings.front != NULL)
 		memcpy(fresh.name, state->name, sizeof(fresh.name));
 	*state = fresh;
+	if (client->settings.front == NULL)
+		begin_as_server(client, call);
 	if (call->verb == PETAL_CLIENT_FORWARD)
 		client_name_begin(call);
 	else if (client->settings.front == NULL)

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/worker.h"
 #include "fabric/client/kept.h"
 #include "shm/clock.h"
 #include "shm/mix.h"
@@ -21,11 +22,15 @@
 #define OWN_NS PETAL_MS(250)
 /* A forward at level none has no time to wait, but a client needs the ring's answer. */
 #define ANSWER_NS PETAL_MS(250)
+/* A worker asks each of its queues within so many takes. */
+#define DEFERRALS_MAX (2 * (1 + PETAL_WORKER_OTHERS_MAX))
 
 struct port_queue {
 	struct client_list held; /* copies that were taken as the owner */
 	uint32_t epoch;          /* of those; 0: none was taken */
 	bool is_owned, is_lost;
+	bool is_served; /* the port has looked for its messages */
+	uint64_t owed_bytes; /* of the port's own results there, less what it has taken */
 };
 
 struct client_port {
@@ -33,6 +38,8 @@ struct client_port {
 	size_t bucket_count, count;
 	struct client_list held; /* copies from other queues, oldest first */
 	unsigned held_count;
+	uint32_t owing;     /* bit n: queue n + 1 has had owed_bytes */
+	unsigned deferrals; /* in a row */
 	uint64_t pos; /* bytes taken so far, in place of the ring's positions */
 	struct port_queue queues[PETAL_LOG_QUEUES_MAX];
 };
@@ -315,6 +322,49 @@ static struct petal_message message_of(const struct client_copy *copy)
 	};
 }
 
+/*
+ * The ring lets results pass into a queue that their worker serves itself. So that they do not pile
+ * up there, the other queues look empty while the worker is far behind with them.
+ */
+static bool defers(struct petal_client *client, struct client_port *port,
+		   const struct port_queue *wanted)
+{
+	struct port_queue *most = NULL;
+	uint64_t most_bytes = petal_client_length_max(client);
+
+	for (uint32_t left = port->owing; left != 0; left &= left - 1) {
+		struct port_queue *queue = &port->queues[__builtin_ctz(left)];
+
+		if (queue->owed_bytes > most_bytes) {
+			most = queue;
+			most_bytes = queue->owed_bytes;
+		}
+	}
+	if (most != NULL && most != wanted &&
+	    ++port->deferrals <= DEFERRALS_MAX)
+		return true;
+	if (most != NULL && most != wanted) {
+		most->is_served = false;
+		most->owed_bytes = 0;
+	}
+	port->deferrals = 0;
+	return false;
+}
+
+static void owe(struct client_port *port, uint32_t from,
+		const struct petal_output *outputs, unsigned count)
+{
+	for (unsigned i = 0; i < count; i++) {
+		uint32_t at = outputs[i].queue - 1;
+
+		if (outputs[i].queue == from || at >= PETAL_LOG_QUEUES_MAX ||
+		    !port->queues[at].is_served)
+			continue;
+		port->queues[at].owed_bytes += outputs[i].length + RECORD_BYTES;
+		port->owing |= UINT32_C(1) << at;
+	}
+}
+
 static int port_take(void *self, uint32_t number, uint64_t deadline_ns,
 		     struct petal_message *ret_message)
 {
@@ -329,7 +379,14 @@ static int port_take(void *self, uint32_t number, uint64_t deadline_ns,
 	queue = &port->queues[number - 1];
 	if (queue->is_lost)
 		return -EPERM;
+	if (defers(self, port, queue))
+		return 1;
 	count = petal_client_take(self, number, 1, deadline_ns, &message);
+	queue->is_served = true;
+	queue->owed_bytes -=
+		count > 0 && queue->owed_bytes > message->length + RECORD_BYTES
+			? message->length + RECORD_BYTES
+			: queue->owed_bytes;
 	/* A worker goes on waiting while the ring is away, and after a refused message. */
 	if (count == 0 || count == -EINTR || count == -ETIMEDOUT ||
 	    count == -EBADMSG)
@@ -379,6 +436,9 @@ static int port_forward(void *self, const struct petal_message *inputs,
 	if (level == PETAL_LEVEL_NONE || level == PETAL_LEVEL_HELD)
 		call.level = PETAL_LEVEL_LOCAL;
 	err = petal_client_run(self, &call);
+	if (err == 0 && input_count > 0)
+		owe((*client_kept(self))->port, inputs[0].queue, outputs,
+		    output_count);
 	/* If one of several leases has ended, the others may be in force. */
 	if (err == 0 || (err == -ESTALE && input_count == 1 && !is_owned)) {
 		for (unsigned i = 0; i < input_count; i++)

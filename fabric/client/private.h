@@ -181,6 +181,11 @@ static inline bool client_is_owners_take(const struct petal_client_call *call)
 		       CLIENT_AS_OWNER;
 }
 
+/*
+ * Until it ends, a forward with receipts and outputs has in "index" the queues that its client
+ * serves, but leaves alone while it waits; bit n for queue n + 1. See petal_room_stalls().
+ */
+
 /* Returns the client's round for an owner's take; NULL for other calls, and in a front. */
 uint32_t *client_round(struct petal_client *client,
 		       const struct petal_client_call *call);

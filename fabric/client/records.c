@@ -402,6 +402,19 @@ static int publish(struct petal_ring *ring, const struct pack *pack,
 			       ret_ticket);
 }
 
+/* Returns whether a forward that has found no room keeps its client from other queues. */
+static bool note_stalls(struct opening *opening, const struct client_list *list,
+			const struct pack *pack)
+{
+	uint32_t queues = client_list_first(list)->index;
+
+	if (queues == 0 || pack->input_count == 0 || pack->output_count == 0 ||
+	    petal_ring_is_far(&opening->ring))
+		return false;
+	petal_room_stalls(&opening->ring.log, queues, &pack->inputs[0]);
+	return true;
+}
+
 static void note_sent(struct opening *opening, struct client_list *list,
 		      unsigned count, const struct petal_ring_ticket *ticket)
 {
@@ -455,6 +468,8 @@ static void send_list(struct opening *opening, struct client_list *list,
 		if (pack.call_count == 0)
 			return;
 		err = publish(&opening->ring, &pack, &ticket);
+		if (err == -EAGAIN && note_stalls(opening, list, &pack))
+			err = publish(&opening->ring, &pack, &ticket);
 		if (err == 0)
 			note_sent(opening, list, pack.call_count, &ticket);
 		else if (pack.call_count == 1)

@@ -587,6 +587,12 @@ static void execute(struct native_call *one)
 		finish(one, err, why[0] ? why : NULL);
 		return;
 	}
+	/* Only a consumer can stall a queue. Libraries before 0.4.0 send any index. */
+	if (call->verb == PETAL_CLIENT_FORWARD)
+		call->index &= !(one->caller->line.theirs.flags & FRAME_SCOUTS)
+				       ? 0
+			       : one->caller->has_pass ? UINT32_MAX
+						       : one->caller->may_take;
 	call->result = front_ring_start(one->ring, call);
 	if (call->result < 0) {
 		call->why = petal_client_why(front_ring_client(one->ring));

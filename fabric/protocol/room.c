@@ -191,6 +191,20 @@ static bool closes_cycle(struct petal_log *log, uint32_t from, uint32_t to)
 	return (reached & from) != 0;
 }
 
+void petal_room_stalls(struct petal_log *log, uint32_t queues,
+		       const struct petal_message *input)
+{
+	struct petal_u32 *waits_for = log->marks->waits_for;
+
+	for (unsigned i = 0; i < log->geometry.queue_count; i++) {
+		if ((queues >> i & 1) != 0)
+			petal_store(&waits_for[i],
+				    petal_load(&waits_for[i], PETAL_RELAXED) |
+					    UINT32_C(1) << (input->queue - 1),
+				    PETAL_RELAXED);
+	}
+}
+
 /* Returns the fill that the backlog allows for a record: all, none, or room for this one alone. */
 static uint64_t backlog_limit(struct petal_log *log,
 			      const struct petal_room_need *need)

@@ -142,6 +142,13 @@ uint64_t petal_room_share(const struct petal_log *log, uint32_t owner,
 			  unsigned input_count);
 
 /**
+ * petal_room_stalls() - note that a consumer takes nothing from @queues while its forward waits
+ * @input: of that forward. Its next try passes if it closes a cycle
+ */
+void petal_room_stalls(struct petal_log *log, uint32_t queues,
+		       const struct petal_message *input);
+
+/**
  * petal_room_ask() - tell the primary that a taker found no room
  *
  * The caller then wakes the primary. It asks again each time that it finds no

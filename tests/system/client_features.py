@@ -146,6 +146,26 @@ class Taking(Case):
                 self.assertIsNotNone(message)
                 message.ack()
 
+    def test_one_thread_serves_two_stages_whose_results_grow(self):
+        self.client().create("a", "b", size=SIZE)
+        for address in self.ring, f"{self.ring}@{','.join(DIRS)}":
+            client = self.client(address)
+            jobs, results = client.queue("a"), client.queue("b")
+            jobs.put_many(["x"] * 16)
+            self.assertEqual(results.take_many(16, 1), [])
+            for _ in range(16):
+                jobs.take(LIMIT_S).forward("b", bytes(SIZE // 28))
+            for _ in range(16):
+                self.take(results)
+
+    def test_worker_takes_its_own_results_before_they_fill_the_ring(self):
+        client = self.client()
+        client.create("a", "b", size=SIZE)
+        client.queue("a").put_many(["x"] * 100)
+        self.start(STANDBY, self.ring, "worker")
+        until(lambda: client.look()["queues"][1]["done"] == 800, "the worker waits", LIMIT_S)
+        self.assertEqual(client.look()["data_bytes"], SIZE)
+
     def test_forked_child_does_not_keep_the_leases_of_its_dead_parent(self):
         queue = self.client().queue("a")
         queue.client.create("a", size=SIZE, lease=10 * LIMIT_S)

@@ -5,6 +5,8 @@
  *    standby ADDRESS entity        answers each command with its count and its pid
  *    standby ADDRESS projection    prints the count after each of the entity's events
  *    standby ADDRESS clerk         prints the count after each message of "notes"
+ *    standby ADDRESS worker        turns each message of queue 1 into eight large ones in queue 2,
+ *                                  and takes these itself
  */
 #include <errno.h>
 #include <stdio.h>
@@ -14,6 +16,7 @@
 #include "actors/clerk.h"
 #include "actors/entity.h"
 #include "actors/projection.h"
+#include "actors/worker.h"
 #include "fabric/client.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -142,6 +145,43 @@ static int run_clerk(void)
 	return err < 0 ? err : petal_clerk_run(&clerk, NULL, PETAL_CLOCK_NEVER);
 }
 
+static int expand(void *state, const struct petal_message *message,
+		  struct petal_outputs *outputs)
+{
+	static const char result[2000];
+	int err = 0;
+
+	(void)state;
+	for (unsigned i = 0; i < 8 && message->queue == 1 && err == 0; i++)
+		err = petal_outputs_put(outputs, 2, result, sizeof(result));
+	return err;
+}
+
+static int run_worker(void)
+{
+	static struct petal_worker worker;
+	static uint64_t memory[4096];
+	const struct petal_worker_options options = {
+		.port = &petal_client_port,
+		.port_self = client,
+		.behave = expand,
+		.queue = 1,
+		.others = { 2 },
+		.level = PETAL_LEVEL_MEM2,
+		.batch = 1,
+		.forward_timeout_ns = LIMIT_NS,
+		.retry_ns = LIMIT_NS,
+		.outputs_max = 8,
+		.output_bytes_max = 16384,
+		.memory = memory,
+		.memory_bytes = sizeof(memory),
+	};
+	int err = petal_worker_init(&worker, &options);
+
+	return err < 0 ? err
+		       : petal_worker_run(&worker, NULL, PETAL_CLOCK_NEVER);
+}
+
 int main(int argc, char **argv)
 {
 	int err;
@@ -151,9 +191,10 @@ int main(int argc, char **argv)
 	err = petal_client_open(argv[1], NULL, petal_clock_now_ns() + LIMIT_NS,
 				&client);
 	if (err == 0)
-		err = strcmp(argv[2], "entity") == 0  ? run_entity()
-		      : strcmp(argv[2], "clerk") == 0 ? run_clerk()
-						      : run_projection();
+		err = strcmp(argv[2], "entity") == 0   ? run_entity()
+		      : strcmp(argv[2], "clerk") == 0  ? run_clerk()
+		      : strcmp(argv[2], "worker") == 0 ? run_worker()
+						       : run_projection();
 	fprintf(stderr, "standby: %s: %s; %s\n", argv[2], petal_strerror(err),
 		petal_client_why(client));
 	petal_client_close(client);
