@@ -144,8 +144,9 @@ struct channel_shared {
 	struct petal_u64 types;    /* offset of the area of type.c; 0: none */
 	/* Until this time, routers leave the file, so that a local program can replace it. */
 	struct petal_u64 yield_ns;
-	struct petal_u32 is_provisional; /* only routers have opened the file */
-	struct petal_u32 alignment;      /* the largest option, less 1; 0: 16 */
+	struct petal_u32
+		is_provisional; /* only routers have opened the file: 1, or the value below */
+	struct petal_u32 alignment; /* the largest option, less 1; 0: 16 */
 	uint8_t reserved2[64];
 
 	struct channel_set made[2]; /* seats that have memory */
@@ -273,6 +274,9 @@ struct channel_table {
 	struct channel_seat seats[CHANNEL_SEATS][2];
 	struct channel_cursor cursors[CHANNEL_SEATS][CHANNEL_SEATS];
 };
+
+/* The word "is_provisional" after a far publisher has joined with a type, which then holds. */
+#define CHANNEL_FAR_TYPED 2u
 
 /* The word "far_source" after an open without a link. The name of a far file is odd. */
 #define CHANNEL_UNLINKED UINT64_C(2)

@@ -212,6 +212,13 @@ static int old_join(struct petal_channel *channel,
 	return 0;
 }
 
+static bool has_far_type(const struct petal_channel *channel)
+{
+	return channel->table &&
+	       petal_load(&channel_shared(channel)->is_provisional,
+			  PETAL_RELAXED) == CHANNEL_FAR_TYPED;
+}
+
 static int join(struct petal_channel *channel, const char *name,
 		const struct petal_channel_setup *setup, bool is_seatless)
 {
@@ -222,6 +229,10 @@ static int join(struct petal_channel *channel, const char *name,
 		return folder;
 	err = channel_enter(channel, folder, roles[channel->role].kind, setup);
 	close(folder);
+	/* A wrong type must not replace the file by way of a wish for other memory. */
+	if (err == -PETAL_ECONFLICT && has_far_type(channel) &&
+	    channel_type_check(channel, setup) == -EPROTOTYPE)
+		return -EPROTOTYPE;
 	if (err)
 		return err == CHANNEL_IS_OLD ? old_join(channel, setup) : err;
 	/* A wish that this program cannot meet itself must not make the opens of others fail. */
@@ -270,10 +281,11 @@ static bool has_only_routers(const struct petal_channel *channel)
 }
 
 /* Whether an open that conflicts with the file should try again. */
-static bool may_pass(struct petal_channel *channel, uint64_t begun_ns,
+static bool may_pass(struct petal_channel *channel, int err, uint64_t begun_ns,
 		     uint32_t *evicted)
 {
-	if (channel_routers_evict(channel, evicted))
+	if (!(err == -EPROTOTYPE && has_far_type(channel)) &&
+	    channel_routers_evict(channel, evicted))
 		return true;
 	return !channel->is_routed && has_only_routers(channel) &&
 	       !petal_clock_has_come(begun_ns + ROUTER_PATIENCE_NS) &&
@@ -305,7 +317,7 @@ static int open_try(const char *name, enum petal_channel_role role,
 	err = join(channel, name, setup, manner->is_seatless);
 	if ((err == -PETAL_EKIND || err == -PETAL_ECONFLICT ||
 	     err == -EPROTOTYPE) &&
-	    channel->table && may_pass(channel, begun_ns, evicted))
+	    channel->table && may_pass(channel, err, begun_ns, evicted))
 		err = -EAGAIN;
 	/* An embedded router can leave the file only in this thread. */
 	if (err == -EAGAIN && channel->host)

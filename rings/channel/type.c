@@ -691,6 +691,7 @@ int petal_far_type_import(struct petal_channel *channel, const void *bytes,
 {
 	struct description far = { 0 };
 	uint64_t version = petal_far_type_version(channel);
+	uint32_t untyped = 1;
 	int err = length ? description_decode(&far, bytes, length) : 0;
 
 	/* This router may bring text at any time. */
@@ -702,6 +703,10 @@ int petal_far_type_import(struct petal_channel *channel, const void *bytes,
 			(int)strcspn(channel->name, "@"), channel->name);
 	if (!err && (length || version))
 		err = join(channel, &far, true);
+	if (!err && far.types[MESSAGES] &&
+	    channel->role == PETAL_CHANNEL_PUBLISH)
+		petal_cas(&channel_shared(channel)->is_provisional, &untyped,
+			  CHANNEL_FAR_TYPED, PETAL_RELAXED);
 	description_fini(&far);
 	/* Refused programs must not shut others out. */
 	for (enum part part = 0; part < PARTS && err; part++)

@@ -705,6 +705,36 @@ static void type__of_a_queue_holds_for_the_later_program(void **state)
 	assert_fields(open_as(PETAL_CHANNEL_RECEIVE, PLAIN), 2);
 }
 
+static void type__of_a_silent_publisher_holds_for_a_subscriber(void **state)
+{
+	const struct petal_channel_setup wrong[] = {
+		{ .type = &changed_type },
+		{ .type = &longer_type },
+		{ .type = &changed_type, .nodes = 1 },
+	};
+	struct petal_channel *publisher =
+		open_at(&writers, setting == LOCAL ? "c" : "c@r",
+			PETAL_CHANNEL_PUBLISH, SETUP(.type = &quote_type));
+	struct petal_channel *subscriber;
+
+	(void)state;
+	/* On a loaded machine, the open may end before its link is up. */
+	UNTIL(setting == LOCAL ||
+	      petal_load(&channel_shared(publisher)->far_answered,
+			 PETAL_RELAXED));
+	for (int i = 0; i < 3; i++) {
+		int err = open_try(&readers, "c", PETAL_CHANNEL_SUBSCRIBE,
+				   wrong[i]);
+
+		assert_true(err == -EPROTOTYPE || (err && wrong[i].nodes));
+	}
+	disturb();
+	subscriber = open_at(&readers, "c", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	put(publisher, 0, 1, 8);
+	take(subscriber, 0, 1);
+	assert_fields(subscriber, 2);
+}
+
 /* ---- only between hosts ---- */
 
 static void owner__decides_the_kind_of_its_channel(void **state)
@@ -1262,6 +1292,7 @@ int main(int argc, char **argv)
 		TEST(type__refuses_a_changed_field_and_allows_an_appended_one),
 		TEST(type__changes_when_all_programs_restart_at_once),
 		TEST(type__of_a_queue_holds_for_the_later_program),
+		TEST(type__of_a_silent_publisher_holds_for_a_subscriber),
 	}, gossip[] = {
 		TEST(all__reaches_the_other_host_with_a_type),
 	}, rollbacks[] = {
