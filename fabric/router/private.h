@@ -58,6 +58,7 @@
 #define ROUTER_NOTE_PRESENCE 257u /* and of records.c */
 #define ROUTER_NOTE_GAP 258u
 #define ROUTER_NOTE_HISTORY 259u
+#define ROUTER_NOTE_OLDER 260u
 #define ROUTER_PATROL \
 	16u /* mirrors, and topics, that get their ticks together */
 #define ROUTER_KEY_NAME_BYTES 17u

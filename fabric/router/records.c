@@ -40,6 +40,8 @@ struct sink {
 	bool is_absent[WAYS];     /* the far writer has left */
 	uint16_t histories[WAYS]; /* of the far publishers */
 	bool has_gap[WAYS];       /* before the number in its WAY */
+	uint64_t older
+		[WAYS]; /* messages from that number on that precede the subscriber */
 	uint64_t source; /* the key of way 0, which names the far file */
 	uint32_t count;
 	uint8_t ways[WAYS];
@@ -124,6 +126,9 @@ static void ways_tell(struct router_mirror *mirror, struct source *source)
 			petal_far_way_rewind(source->channel, way);
 		if (petal_far_way_has_gap(source->channel, way))
 			note_put(mirror, ROUTER_NOTE_GAP, way, 0);
+		if (petal_far_way_older(source->channel, way))
+			note_put(mirror, ROUTER_NOTE_OLDER, way,
+				 petal_far_way_older(source->channel, way));
 		if (!mirror->is_near &&
 		    petal_far_way_history(source->channel, way))
 			note_put(mirror, ROUTER_NOTE_HISTORY, way,
@@ -337,11 +342,13 @@ static void way_take(struct router_mirror *mirror, struct sink *sink,
 		sink->source = frame->value;
 		petal_far_set_source(seat, sink->source, false);
 	}
-	if (petal_far_expected(seat) == PETAL_FAR_UNKNOWN &&
-	    sink->has_gap[frame->way])
+	if (petal_far_expected(seat) != PETAL_FAR_UNKNOWN)
+		return;
+	if (sink->has_gap[frame->way])
 		petal_far_gap(seat);
-	if (petal_far_expected(seat) == PETAL_FAR_UNKNOWN &&
-	    frame->number != PETAL_MIRROR_UNKNOWN)
+	if (mirror->is_near)
+		petal_far_set_older(seat, sink->older[frame->way]);
+	if (frame->number != PETAL_MIRROR_UNKNOWN)
 		petal_far_expect(seat, frame->number);
 }
 
@@ -358,6 +365,8 @@ static bool is_new(struct petal_channel *seat, const struct petal_frame *frame,
 	if (verdict == PETAL_MIRROR_REPEATED)
 		return false;
 	petal_far_set_past(seat, past_of(frame, index));
+	if (frame->value & PETAL_FAR_GAP)
+		petal_far_gap(seat);
 	return true;
 }
 
@@ -520,6 +529,11 @@ static void records_note(struct router_mirror *mirror,
 	    frame->number < WAYS && frame->value <= PETAL_CHANNEL_HISTORY_MAX)
 		((struct sink *)mirror->end)->histories[frame->number] =
 			(uint16_t)frame->value;
+	if (frame->type == PETAL_FRAME_NOTE &&
+	    frame->way == ROUTER_NOTE_OLDER && !is_source(mirror) &&
+	    frame->number < WAYS)
+		((struct sink *)mirror->end)->older[frame->number] =
+			frame->value;
 	/* Only a source has marks. */
 	while (petal_mirror_confirmed(&mirror->step, &mark))
 		petal_far_confirm(source->channel, mark.way, mark.end);

@@ -92,7 +92,15 @@ static void seat_begin(struct petal_channel *channel)
 					     : oldest_number(channel, way),
 			    PETAL_RELAXED);
 		petal_store(&way->cursor->has_gap, 0, PETAL_RELAXED);
+		petal_store(&way->cursor->live, way->number, PETAL_RELAXED);
 	}
+}
+
+/* Notes that the message @number is younger than the open. */
+static void live_lower(struct channel_way *way, uint64_t number)
+{
+	if (number < petal_load(&way->cursor->live, PETAL_RELAXED))
+		petal_store(&way->cursor->live, number, PETAL_RELAXED);
 }
 
 /* Moves a cursor back by the history, from the first message that is younger than the open. */
@@ -125,14 +133,14 @@ static bool way_seek(struct petal_channel *channel, struct channel_way *way,
 		     uint64_t age_ns)
 {
 	uint64_t start = way->pos, now_ns = shared_now_ns(channel);
-	uint64_t positions[UNTIMED_MAX], count = 0, first;
+	uint64_t positions[UNTIMED_MAX], count = 0, first, number;
 	uint32_t numbers[UNTIMED_MAX];
 	bool has_older = false;
 	struct channel_found found;
 
 	if (channel_way_map(channel, way))
 		return start == 0;
-	if (channel->history)
+	if (!way->is_counting)
 		start = channel_tail_pos(
 			petal_load(&way->seat->tail, PETAL_RELAXED));
 	way->pos = 0;
@@ -158,12 +166,14 @@ static bool way_seek(struct petal_channel *channel, struct channel_way *way,
 	if (count == 0)
 		return true;
 	first = count < UNTIMED_MAX ? 0 : count % UNTIMED_MAX;
-	petal_store(&way->cursor->first,
-		    channel_number_near(petal_load(&way->seat->count,
-						   PETAL_RELAXED),
-					numbers[first]),
-		    PETAL_RELAXED);
-	petal_store(&way->cursor->pos, positions[first], PETAL_RELAXED);
+	number = channel_number_near(
+		petal_load(&way->seat->count, PETAL_RELAXED), numbers[first]);
+	live_lower(way, number);
+	/* A replay begins at the oldest record anyway. */
+	if (way->is_counting || channel->history) {
+		petal_store(&way->cursor->first, number, PETAL_RELAXED);
+		petal_store(&way->cursor->pos, positions[first], PETAL_RELAXED);
+	}
 	if (channel->history)
 		history_prepend(channel, way);
 	return has_older || positions[first] == 0;
@@ -188,14 +198,14 @@ static void ways_rewind(struct petal_channel *channel, uint64_t age_ns)
 			petal_store(&way->cursor->has_gap, 1, PETAL_RELAXED);
 		if (born_ns && now_ns - born_ns < age_ns)
 			first = 0;
-		else if (way->is_counting &&
-			 now_ns - petal_load(&way->seat->joined_ns,
+		else if (now_ns - petal_load(&way->seat->joined_ns,
 					     PETAL_RELAXED) <
-				 age_ns)
+			 age_ns)
 			first = petal_load(&way->seat->count_before,
 					   PETAL_RELAXED);
 		else
 			continue;
+		live_lower(way, first);
 		if (first >= petal_load(&way->cursor->first, PETAL_RELAXED))
 			continue;
 		petal_store(&way->cursor->first, first, PETAL_RELAXED);
@@ -513,6 +523,19 @@ bool petal_far_way_has_gap(const struct petal_channel *channel, uint32_t way)
 	       petal_load(&cursor->first, PETAL_RELAXED);
 }
 
+uint64_t petal_far_way_older(const struct petal_channel *channel, uint32_t way)
+{
+	const struct channel_cursor *cursor =
+		channel->ways[CHANNEL_WRITERS][way]->cursor;
+	uint64_t first, live;
+
+	if (!cursor)
+		return 0;
+	first = petal_load(&cursor->first, PETAL_RELAXED);
+	live = petal_load(&cursor->live, PETAL_RELAXED);
+	return live > first ? live - first : 0;
+}
+
 static void unpin(struct petal_channel *channel, struct channel_way *way)
 {
 	if (way->pinned)
@@ -580,6 +603,30 @@ static uint32_t past_of(const struct channel_way *way, uint64_t record_end)
 	return (uint32_t)(end - way->number);
 }
 
+/* Gives a way the number of the record that it has found, and notes a gap before that record. */
+static void way_number(struct channel_way *way,
+		       const struct channel_found *found)
+{
+	uint64_t from = way->number;
+
+	/* The writer changes its count all the time, so only a surprise loads that word. */
+	if (unlikely(!way->is_counting || way->is_lapped ||
+		     found->number != (uint32_t)way->number))
+		way->number = channel_number_near(petal_load(&way->seat->count,
+							     PETAL_RELAXED),
+						  found->number);
+	/* A resumed seat does not know how many records it has missed. */
+	if (unlikely(!way->is_counting && !way->is_started))
+		from = way->is_lapped && way->cursor
+			       ? petal_load(&way->cursor->first, PETAL_RELAXED)
+			       : way->number;
+	if (unlikely(petal_load(&way->seat->gap, PETAL_RELAXED) >
+		     (from < way->number ? from : way->number)))
+		way->has_gap |= channel_reader_has_gap(way, from, way->number,
+						       found->stamp);
+	way->is_counting = true;
+}
+
 int petal_far_peek(struct petal_channel *channel, uint32_t index,
 		   struct petal_far_record *ret_record)
 {
@@ -619,18 +666,13 @@ int petal_far_peek(struct petal_channel *channel, uint32_t index,
 	is_first = found.stamp & CHANNEL_FIRST || way->is_lapped;
 	if (unlikely(is_first) && channel_way_before(channel, way, found.stamp))
 		return -EBUSY;
-	/* The writer changes its count all the time, so only a surprise loads that word. */
-	if (unlikely(!way->is_counting || way->is_lapped ||
-		     found.number != (uint32_t)way->number))
-		way->number = channel_number_near(petal_load(&way->seat->count,
-							     PETAL_RELAXED),
-						  found.number);
-	way->is_counting = true;
+	way_number(way, &found);
 	*ret_record = (struct petal_far_record){
 		.bytes = found.payload,
 		.length = found.length,
 		.flags = petal_load(&way->seat->flags, PETAL_RELAXED) |
-			 (is_first ? PETAL_FAR_FIRST : 0),
+			 (is_first ? PETAL_FAR_FIRST : 0) |
+			 (way->has_gap ? PETAL_FAR_GAP : 0),
 		.past = past_of(way, found.end),
 		.number = way->number,
 		.end = found.end,
@@ -648,7 +690,7 @@ bool petal_far_advance(struct petal_channel *channel, uint32_t index,
 		return false;
 	unpin(channel, way);
 	way->pos = record->end;
-	way->is_lapped = false;
+	way->is_lapped = way->has_gap = false;
 	way->number = record->number + 1;
 	channel->count++;
 	return true;
@@ -703,8 +745,32 @@ static void batch_break(struct petal_channel *channel)
 
 void petal_far_gap(struct petal_channel *channel)
 {
-	petal_store(&channel->seat->gap, channel->count + 1, PETAL_RELAXED);
+	struct channel_seat *seat = channel->seat;
+	uint64_t gap = channel->count + 1, oldest = UINT64_MAX;
+	uint32_t index = 0;
+	bool is_noted = false;
+
+	for (uint32_t i = 0; i < CHANNEL_GAPS; i++) {
+		uint64_t other = petal_load(&seat->gaps[i], PETAL_RELAXED);
+
+		is_noted |= other == gap;
+		if (other < oldest) {
+			oldest = other;
+			index = i;
+		}
+	}
+	if (!is_noted) {
+		petal_store(&seat->gap_forgotten, oldest, PETAL_RELAXED);
+		petal_store(&seat->gaps[index], gap, PETAL_RELEASE(FILL));
+	}
+	petal_store(&seat->gap, gap, PETAL_RELAXED);
 	batch_break(channel);
+}
+
+void petal_far_set_older(struct petal_channel *channel, uint64_t count)
+{
+	if (channel->count == 0)
+		petal_store(&channel->seat->live, count, PETAL_RELAXED);
 }
 
 void petal_far_set_past(struct petal_channel *channel, uint32_t count)

@@ -49,6 +49,7 @@
 #define PETAL_FAR_UNKNOWN UINT64_MAX    /* a number of a message */
 #define PETAL_FAR_FIRST \
 	(1u << 31) /* a record follows the older ones of all writers */
+#define PETAL_FAR_GAP (1u << 30) /* a record follows a gap */
 #define PETAL_FAR_SUBSCRIBER_FLAGS \
 	(PETAL_CHANNEL_REPLAY | PETAL_CHANNEL_LOSSLESS | PETAL_CHANNEL_NEWEST)
 /*
@@ -175,7 +176,7 @@ bool petal_far_is_sought(const struct petal_channel *channel);
 struct petal_far_record {
 	const void *bytes;
 	uint32_t length;
-	uint32_t flags; /* of its writer, and PETAL_FAR_FIRST */
+	uint32_t flags; /* of its writer, PETAL_FAR_FIRST and PETAL_FAR_GAP */
 	uint32_t past; /* messages of a restored history from this one on; 0: it is none */
 	uint64_t number;
 	uint64_t end;
@@ -198,6 +199,8 @@ int petal_far_way_start(struct petal_channel *channel, uint32_t way,
 void petal_far_way_rewind(struct petal_channel *stub, uint32_t way);
 /* After that call: whether the seat may have missed messages before its first number. */
 bool petal_far_way_has_gap(const struct petal_channel *channel, uint32_t way);
+/* After that call: how many messages from the first number on precede the far subscriber's open. */
+uint64_t petal_far_way_older(const struct petal_channel *channel, uint32_t way);
 /* Return: 0; -EAGAIN: the writer has no more records; -EBUSY: another writer is first; an error. */
 int petal_far_peek(struct petal_channel *channel, uint32_t way,
 		   struct petal_far_record *ret_record);
@@ -218,6 +221,8 @@ void petal_far_expect(struct petal_channel *channel, uint64_t number);
 void petal_far_renumber(struct petal_channel *channel, uint64_t number);
 /* Makes the next @count messages a restored history. 0 ends one. */
 void petal_far_set_past(struct petal_channel *channel, uint32_t count);
+/* Says that the first @count messages of a stub's new seat precede the subscriber's open. */
+void petal_far_set_older(struct petal_channel *channel, uint64_t count);
 /* Gives the next message the field @after_gap. */
 void petal_far_gap(struct petal_channel *channel);
 /* Notes which far file feeds a stub. If a message of another file @follows, that is a gap. */

@@ -89,6 +89,7 @@
 #define CHANNEL_WORDS (CHANNEL_SEATS / 64)
 #define CHANNEL_DEVICE_BYTES 64u
 #define CHANNEL_TEXT_BYTES 320u
+#define CHANNEL_GAPS 11u
 
 enum channel_kind {
 	CHANNEL_QUEUE = 1,
@@ -242,7 +243,9 @@ struct channel_seat {
 	uint8_t reserved4[4];
 	struct petal_u64
 		text_end; /* a publisher's records up to here precede the struct: see type.c */
-	uint8_t reserved2[96];
+	/* The latest values of "gap", in any order, and the largest one that has been replaced. */
+	struct petal_u64 gaps[CHANNEL_GAPS];
+	struct petal_u64 gap_forgotten;
 
 	/* The owner, for people. */
 	struct petal_u64
@@ -256,7 +259,8 @@ struct channel_seat {
 	char program[32];
 	char host[32];
 	struct petal_u64 past_begin; /* "count" at the start of that history */
-	uint8_t reserved3[8];
+	struct petal_u64
+		live; /* a stub: "count" behind the messages that precede its subscriber */
 };
 
 /* How far one subscriber has come in the ring of one publisher. */
@@ -266,7 +270,10 @@ struct channel_cursor {
 		first; /* a router: the number of the message at which it has begun */
 	struct petal_u32
 		has_gap; /* a router: it may have missed messages before that one */
-	uint8_t reserved[44];
+	uint8_t reserved0[4];
+	struct petal_u64
+		live; /* a router: the first message since the far subscriber's open */
+	uint8_t reserved1[32];
 };
 
 struct channel_table {
@@ -387,6 +394,7 @@ static_assert(offsetof(struct channel_seat, tail) == 128, "layout");
 static_assert(offsetof(struct channel_seat, taken) == 256, "layout");
 static_assert(offsetof(struct channel_seat, sitting) == 384, "layout");
 static_assert(sizeof(struct channel_seat) == 512, "layout");
+static_assert(sizeof(struct channel_cursor) == 64, "layout");
 static_assert(sizeof(struct channel_record) == 16, "layout");
 static_assert(sizeof(struct channel_ref) == 16, "layout");
 static_assert(sizeof(struct channel_entry) == 64, "layout");

@@ -131,7 +131,7 @@ struct channel_way {
 	struct channel_view arena;
 	struct channel_entry *entries; /* of the arena, always writable */
 	enum channel_polling polling;
-	bool has_gap; /* a subscriber has skipped the message with @after_gap */
+	bool has_gap; /* a subscriber's next message follows a gap */
 	uint64_t old_sitting; /* of the last router of 0.3.0 whose start a subscriber has passed */
 	uint64_t live_pos,
 		live_number; /* a router: the first record behind a stub's history */
@@ -1125,6 +1125,9 @@ static inline bool channel_heard_text(const struct petal_channel *channel,
 }
 
 int channel_reader_open(struct petal_channel *channel);
+/* Whether a gap lies before one of the messages @from to @to. @stamp: that of the last one */
+bool channel_reader_has_gap(const struct channel_way *way, uint64_t from,
+			    uint64_t to, uint64_t stamp);
 /* Loads the end of a writer's records, and puts the number of the next one into the way. */
 uint64_t channel_reader_tail(struct channel_way *way);
 /* Goes on with the oldest record if the publisher has given up the next one. */

@@ -232,23 +232,57 @@ old_router_note(const struct petal_channel *channel, struct channel_way *way,
 			petal_load(&channel->seat->sitting, PETAL_RELAXED) + 1;
 }
 
+/*
+ * A record behind a gap has CHANNEL_FIRST. So a reader that is more than CHANNEL_GAPS gaps behind
+ * misses none of them, but may also take a loss or a publisher's restart for one.
+ */
+bool channel_reader_has_gap(const struct channel_way *way, uint64_t from,
+			    uint64_t to, uint64_t stamp)
+{
+	const struct channel_seat *seat = way->seat;
+
+	if (from > to)
+		from = to;
+	for (uint32_t i = 0; i < CHANNEL_GAPS; i++) {
+		if (petal_load(&seat->gaps[i], PETAL_ACQUIRE(FILL)) - 1 -
+			    from <=
+		    to - from)
+			return true;
+	}
+	return petal_load(&seat->gap_forgotten, PETAL_RELAXED) > from &&
+	       (from < to || stamp & CHANNEL_FIRST);
+}
+
+/* A subscriber does not count the messages before its open, until it has got one of them. */
+static uint64_t lost_before(const struct channel_way *way, uint64_t number)
+{
+	uint64_t from = way->number
+				? way->number
+				: petal_load(&way->seat->live, PETAL_RELAXED);
+
+	return number > from ? number - from : 0;
+}
+
 static inline void losses_count(struct petal_channel *channel,
-				struct channel_way *way, uint32_t low,
+				struct channel_way *way,
+				const struct channel_found *found,
 				struct petal_channel_message *ret_message)
 {
 	uint64_t near = way->number, number;
+	uint32_t low = found->number;
 
 	if (unlikely(way->is_lapped || !way->is_counting ||
 		     low != (uint32_t)near))
 		near = petal_load(&way->seat->count, PETAL_RELAXED);
 	number = channel_number_near(near, low);
 	if (unlikely(number > way->number)) {
-		ret_message->lost = number - way->number;
+		ret_message->lost = lost_before(way, number);
 		channel_count(&channel->seat->lost, ret_message->lost);
 	}
 	ret_message->after_gap =
-		petal_load(&way->seat->gap, PETAL_RELAXED) - 1 - way->number <=
-		ret_message->lost;
+		unlikely(petal_load(&way->seat->gap, PETAL_RELAXED) >
+			 (number < way->number ? number : way->number)) &&
+		channel_reader_has_gap(way, way->number, number, found->stamp);
 	if (has_old_router(channel, way))
 		old_router_note(channel, way, number);
 	if (unlikely(way->has_gap))
@@ -314,8 +348,8 @@ static __attribute__((noinline)) bool past_skip(struct petal_channel *channel,
 		way->pos = found.end;
 	}
 	way->has_gap |= way->number > before &&
-			petal_load(&seat->gap, PETAL_RELAXED) - 1 - before <
-				way->number - before;
+			channel_reader_has_gap(way, before, way->number - 1,
+					       CHANNEL_FIRST);
 	cursor_store(channel, way);
 	return way->pos != pos;
 }
@@ -376,7 +410,7 @@ static inline int hear_try(struct petal_channel *channel,
 	channel_hand_take(channel, way, &found, buffer.entry, false,
 			  ret_message);
 	channel->heard = way;
-	losses_count(channel, way, found.number, ret_message);
+	losses_count(channel, way, &found, ret_message);
 	return 0;
 }
 

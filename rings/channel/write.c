@@ -812,6 +812,9 @@ int channel_writer_open(struct petal_channel *channel)
 	limits_set(channel);
 	clock_open(channel);
 	channel_writer_follow(channel);
+	/* A router may have died between a gap and the record behind it. */
+	channel->is_first |= petal_load(&channel->seat->gap, PETAL_RELAXED) !=
+			     0;
 	if (channel->claim_mask) {
 		channel->bounce = channel_payload_new(channel->claim_mask,
 						      CHANNEL_BOUNCE_BYTES);

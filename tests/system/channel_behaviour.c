@@ -541,6 +541,39 @@ static void history__outlasts_the_ring_in_both_directions(void **state)
 		0);
 }
 
+static void history__that_is_missed_is_not_lost(void **state)
+{
+	const struct petal_channel_setup setups[] = {
+		{ .history = 3 },
+		{ .flags = PETAL_CHANNEL_REPLAY },
+		{ .flags = PETAL_CHANNEL_NEWEST, .history = 3 },
+		{ .flags = PETAL_CHANNEL_NEWEST | PETAL_CHANNEL_REPLAY },
+	};
+	struct petal_channel *publisher = open_as(
+		PETAL_CHANNEL_PUBLISH, SETUP(.bytes = 16384, .history = 3));
+
+	(void)state;
+	put(publisher, 0, 10, 1000);
+	for (uint32_t i = 0, end = 10; i < 4; i++, end += 100) {
+		struct petal_channel *subscriber =
+			open_as(PETAL_CHANNEL_SUBSCRIBE, setups[i]);
+
+		assert_int_equal(petal_channel_peers(subscriber, 1, WAIT_NS),
+				 1);
+		if (setting >= RESTARTS)
+			stop(&readers);
+		put(publisher, end, end + 100, 1000);
+		start(&readers);
+		UNTIL(petal_load(&channel_seat(subscriber, CHANNEL_WRITERS, 0)
+					  ->origin,
+				 PETAL_RELAXED) +
+			      arrived(subscriber) ==
+		      end + 100);
+		assert_true(take(subscriber, end, end + 100) > 0);
+		petal_channel_close(channels[--channel_total]);
+	}
+}
+
 static void event_await(struct petal_channel *channel,
 			enum petal_channel_change change, uint32_t peers)
 {
@@ -981,6 +1014,80 @@ static void history__counts_from_an_open_without_a_link(void **state)
 	assert_int_equal(take(subscriber, 17, 25), 0);
 }
 
+static void history__hides_no_loss_after_an_open_without_a_link(void **state)
+{
+	struct petal_channel *publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN);
+	struct petal_channel *older, *of_older[2], *of_younger[2];
+	const struct petal_channel_setup setups[] = {
+		{ .history = 3 }, { .flags = PETAL_CHANNEL_REPLAY }
+	};
+
+	(void)state;
+	older = open_at(&writers, "d", PETAL_CHANNEL_PUBLISH, PLAIN);
+	/* This subscriber keeps the file, whose first publisher has left. */
+	open_at(&writers, "c", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	put(publisher, 0, 10, 4);
+	petal_channel_leave(publisher, true);
+	put(older, 0, 10, 4);
+	stop(&writers);
+	usleep(100000);
+	for (int i = 0; i < 2; i++) {
+		of_younger[i] = open_as(PETAL_CHANNEL_SUBSCRIBE, setups[i]);
+		of_older[i] = open_at(&readers, "d@w", PETAL_CHANNEL_SUBSCRIBE,
+				      setups[i]);
+	}
+	put(open_as(PETAL_CHANNEL_PUBLISH, PLAIN), 10, 1000, 1000);
+	put(older, 10, 1000, 1000);
+	start(&writers);
+	for (int i = 0; i < 2; i++) {
+		assert_true(take(of_younger[i], 10, 1000) > 0);
+		take_after_gap(of_older[i], 1000);
+	}
+}
+
+static void subscriber__that_is_slow_learns_of_each_reboot(void **state)
+{
+	struct petal_channel *all =
+		open_at(&writers, "c@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	struct petal_channel_message message;
+
+	(void)state;
+	for (uint32_t i = 0; i < 6; i += 2) {
+		put(open_at(&readers, "c@*", PETAL_CHANNEL_PUBLISH, PLAIN), i,
+		    i + 2, 4);
+		UNTIL(arrived(all) == i + 2);
+		stop(&readers);
+		boot(&readers);
+		start(&readers);
+	}
+	for (uint32_t i = 0; i < 6; i++) {
+		assert_ok(petal_channel_next(all, &message, WAIT_NS));
+		assert_true(i == 0 || message.after_gap == (i % 2 == 0));
+	}
+}
+
+static void subscriber__learns_of_a_reboot_behind_the_other_host(void **state)
+{
+	struct host third = { .node = "t",
+			      .program = readers.program,
+			      .port = port_reserve() };
+	struct petal_channel *subscriber =
+		open_as(PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+
+	(void)state;
+	for (uint32_t i = 0; i < 6; i += 2) {
+		boot(&third);
+		start(&third);
+		put(open_at(&third, "c@w", PETAL_CHANNEL_PUBLISH, PLAIN), i,
+		    i + 2, 4);
+		if (i)
+			take_after_gap(subscriber, i + 2);
+		else
+			take(subscriber, 0, 2);
+		stop(&third);
+	}
+}
+
 static void all__learns_of_a_gap_before_the_first_contact(void **state)
 {
 	struct petal_channel *publisher = open_at(&writers, "c@*",
@@ -1286,6 +1393,7 @@ int main(int argc, char **argv)
 		TEST(subscriber__that_is_late_gets_the_last_few_of_any_size),
 		TEST(events__show_peers_that_come_and_go),
 		TEST(history__outlasts_the_ring_in_both_directions),
+		TEST(history__that_is_missed_is_not_lost),
 		TEST(events__show_a_restart_between_two_calls),
 		TEST(events__show_a_killed_sender_that_returns_at_once),
 		TEST(events__show_each_sender_to_its_receiver),
@@ -1312,6 +1420,9 @@ int main(int argc, char **argv)
 		TEST(all__learns_of_a_gap_when_a_publishing_host_reboots),
 		TEST(subscriber__learns_of_a_reboot_in_both_directions),
 		TEST(history__counts_from_an_open_without_a_link),
+		TEST(history__hides_no_loss_after_an_open_without_a_link),
+		TEST(subscriber__that_is_slow_learns_of_each_reboot),
+		TEST(subscriber__learns_of_a_reboot_behind_the_other_host),
 		TEST(subscriber__learns_of_a_publisher_that_left_no_trace),
 		TEST(lossless__a_rebooted_subscriber_replaces_its_seat),
 		TEST(lossless__a_rebooted_host_that_only_links_blocks_nobody),

@@ -827,6 +827,36 @@ static void stream_continues(void)
 		      100 + state->last);
 }
 
+/* The first message follows a gap, which the router's next one pushes out of the seat. */
+static void gaps_full(void)
+{
+	struct petal_channel *router;
+
+	begin();
+	join(PETAL_CHANNEL_SUBSCRIBE, 0);
+	router = router_sit(PETAL_CHANNEL_PUBLISH, KEY);
+	get(state->channels[0], 0);
+	petal_far_gap(router);
+	put(router, 1);
+	for (uint32_t i = 1; i < CHANNEL_GAPS; i++) {
+		petal_far_gap(router);
+		channel_writer_skip(router, 1);
+	}
+}
+
+static void note_a_gap(void)
+{
+	petal_far_gap(own());
+}
+
+static void find_the_gap(void)
+{
+	struct petal_channel_message message;
+
+	explore_check(petal_channel_next(own(), &message, 0) == 0 &&
+		      message.after_gap);
+}
+
 static void visit_seats(void)
 {
 	petal_channel_close(join(PETAL_CHANNEL_SEND, 0));
@@ -917,6 +947,7 @@ const struct explore_model *const explore_models[] = {
 		   receive_1, deliver_a_stream),
 	MODEL_WITH(1u << 1, "router-death-no-key", router_seated_without_key,
 		   stream_continues, receive_1, deliver_a_stream),
+	MODEL("gaps", gaps_full, NULL, find_the_gap, note_a_gap),
 	MODEL("rewind", stub_confirmed, NULL, restore_history, send_1),
 	NULL,
 };

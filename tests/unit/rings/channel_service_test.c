@@ -802,6 +802,59 @@ static void set__reports_requests_answers_and_timeouts(void **state)
 	petal_channel_set_close(set);
 }
 
+/* Each third message follows a gap, and a new router may come between the two. */
+static void gaps_send(struct petal_channel **router, uint64_t from, uint64_t to)
+{
+	for (uint64_t i = from; i < to; i++) {
+		if (i % 3 == 1)
+			petal_far_gap(*router);
+		if (i % 6 == 1) {
+			petal_far_abandon(*router);
+			assert_ok(petal_far_sit("t", PETAL_CHANNEL_PUBLISH,
+						SETUP(), 1, PATIENCE, router));
+		}
+		number_send(*router, i);
+	}
+}
+
+static void gap__each_one_marks_the_next_message_that_arrives(void **state)
+{
+	struct petal_channel *subscriber =
+		with(PETAL_CHANNEL_SUBSCRIBE, SETUP(.bytes = 4096));
+	struct petal_channel *newest =
+		as(PETAL_CHANNEL_SUBSCRIBE, PETAL_CHANNEL_NEWEST);
+	struct petal_channel_message messages[4];
+	struct petal_channel *router;
+
+	(void)state;
+	assert_ok(petal_far_sit("t", PETAL_CHANNEL_PUBLISH, SETUP(), 1,
+				PATIENCE, &router));
+	/* The later rounds have more gaps than a seat remembers, and the last one laps the ring. */
+	for (uint64_t next = 0, end = 9; end < 1000; end *= 10) {
+		gaps_send(&router, next, end);
+		while (next < end) {
+			int count = petal_channel_next_batch(subscriber,
+							     messages, 4, 0);
+
+			assert_true(count > 0);
+			for (int i = 0; i < count; i++, next++) {
+				next += messages[i].lost;
+				assert_int_equal(number_of(messages[i]), next);
+				assert_int_equal(messages[i].after_gap,
+						 next % 3 == 1 ||
+							 messages[i].lost);
+			}
+		}
+		assert_true(assert_next(newest, end - 1).after_gap);
+	}
+	/* An ordinary loss is no gap. */
+	for (uint64_t i = 0; i < 1000; i++)
+		number_send(router, i);
+	assert_false(next_of(subscriber).after_gap);
+	petal_channel_close(router);
+	CLOSE(subscriber, newest);
+}
+
 static void open__replaces_a_file_that_only_a_router_has_opened(void **state)
 {
 	struct petal_channel *receiver;
@@ -846,6 +899,7 @@ int main(void)
 		TEST(set__reports_an_unfinished_message_once),
 		TEST(set__finds_a_death_beside_a_slow_backlog),
 		TEST(set__reports_requests_answers_and_timeouts),
+		TEST(gap__each_one_marks_the_next_message_that_arrives),
 		TEST(open__replaces_a_file_that_only_a_router_has_opened),
 	};
 
