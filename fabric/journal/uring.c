@@ -514,9 +514,11 @@ static unsigned int uring_reap(struct petal_journal_io *io,
 	eventfd_t signals;
 
 	/*
-	 * Clear the signal before the work is done. A later completion signals
-	 * again.
+	 * The kernel signals once more while it does its part of a completion,
+	 * so that comes first. The signal is cleared before the last look. A
+	 * later completion signals again.
 	 */
+	completions_take(io);
 	eventfd_read(io->event_fd, &signals);
 	queue_flush(io);
 	completions_take(io);

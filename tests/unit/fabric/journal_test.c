@@ -215,6 +215,7 @@ static void poll__completion_wakes_a_sleeper_in_epoll(void **state)
 	struct epoll_event event = { .events = EPOLLIN };
 	int epoll = epoll_create1(EPOLL_CLOEXEC);
 	struct petal_journal_done done;
+	int left_over = 0;
 
 	open_expect(f, 0);
 	assert_ok(epoll_ctl(epoll, EPOLL_CTL_ADD, petal_journal_fd(f->journal),
@@ -229,8 +230,11 @@ static void poll__completion_wakes_a_sleeper_in_epoll(void **state)
 			got = petal_journal_poll(f->journal, &done, 1);
 		}
 		assert_outcome(done.status, 0);
+		left_over += epoll_sleep(epoll, 0);
 		petal_journal_trim(f->journal, done.ring, done.to_pos);
 	}
+	/* Only a race leaves a signal behind for a batch that was reported. */
+	assert_true(left_over < 50);
 	/* With nothing in flight, it sleeps. */
 	while (petal_journal_poll(f->journal, &done, 1))
 		;
