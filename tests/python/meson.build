@@ -1,5 +1,5 @@
 # The tests of the Python package. They import it from the build folder.
-foreach name : ['failures', 'records', 'roles', 'stubs', 'tasks', 'together', 'views']
+foreach name : ['failures', 'hosts', 'records', 'roles', 'stubs', 'tasks', 'together', 'views']
   test('python-' + name, python,
     args: ['-B', '-X', 'dev', files(name + '.py')],
     env: {'PYTHONPATH': python_path, 'PETAL': with_fabric ? petal.full_path() : ''},
