@@ -188,7 +188,10 @@ struct petal_client_call {
 	uint32_t until; /* enum petal_fate */
 	const char *request;
 
-	/* The first output of a forward is stored here, and the others have the next indexes. */
+	/*
+	 * The first output of a forward is stored here, and the others have the next indexes. After
+	 * a failover, lsn may be 0 if all outputs are done already. Then there is nothing to await.
+	 */
 	uint32_t index;
 	uint64_t lsn;
 

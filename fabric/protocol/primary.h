@@ -502,7 +502,7 @@ int petal_primary_outcome(const struct petal_primary *primary, uint64_t session,
  * @session, @sequence: petal_primary_outcome() has found the record
  *
  * Return: the lsn; 0 if the record was done, and not kept, when the epoch
- * began.
+ * began, and is not the last one of its session.
  */
 uint64_t petal_primary_lsn(const struct petal_primary *primary,
 			   uint64_t session, uint64_t sequence);

@@ -436,6 +436,8 @@ uint64_t petal_primary_lsn(const struct petal_primary *p, uint64_t session,
 {
 	int place = petal_sessions_place(&p->sessions, session);
 
+	if (place >= 0 && p->sessions.at[place].sequence == sequence)
+		return p->sessions.at[place].lsn;
 	return place >= 0 && p->last[place].session == session
 		       ? p->last[place].lsns[sequence % PETAL_SESSION_WINDOW]
 		       : 0;

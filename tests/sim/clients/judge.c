@@ -164,7 +164,10 @@ void judge_put(struct item *item, const struct petal_client_call *call,
 	       unsigned output)
 {
 	item->is_put = call->result == 0;
-	if (item->is_put)
+	if (item->is_put && call->lsn == 0)
+		judge(item->acks > 0, "once",
+		      "message %u has no lsn, and is not done", item->number);
+	else if (item->is_put)
 		note_place(item, call->lsn, call->index + output);
 	else if (judge_is_refusal(call->result))
 		item->refusal = call->result;

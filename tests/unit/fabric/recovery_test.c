@@ -441,6 +441,10 @@ static void lsn__is_known_without_the_log(void **state)
 		assert_true(lsn > 0);
 		assert_int_equal(lsn, petal_primary_lsn(before, session, n));
 	}
+	/* The table of sessions has the last one, even if its record was not kept. */
+	memset(p.last, 0, PETAL_SESSIONS_MAX * sizeof(p.last[0]));
+	assert_int_equal(petal_primary_lsn(&p, session, last),
+			 petal_primary_lsn(before, session, last));
 	petal_primary_close(&p);
 }
 
