@@ -4,12 +4,14 @@
 #include <getopt.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "fabric/cli/channel_script.h"
 #include "fabric/config.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/verb.h"
 #include "fabric/settings.h"
+#include "rings/channel/far.h"
 #include "rings/channel_look.h"
 
 #define COUNT(list) (sizeof(list) / sizeof((list)[0]))
@@ -366,6 +368,15 @@ static int drain(struct cli_script *script)
 	return 0;
 }
 
+/* Only a router's seat can take the messages that wait for another node. */
+static int stub_open(struct cli_script *script)
+{
+	int err = petal_far_sit(script->name, PETAL_CHANNEL_RECEIVE,
+				&script->setup, 0, 0, &script->channel);
+
+	return err < 0 ? cli_script_fail(script, err) : 0;
+}
+
 static int run_remove(int argc, char **argv)
 {
 	struct cli_script script =
@@ -385,7 +396,9 @@ static int run_remove(int argc, char **argv)
 	script.name = argv[optind];
 	code = inspect(&script);
 	if (code == 0)
-		code = cli_script_open(&script);
+		code = strchr(script.name, '@') != NULL
+			       ? stub_open(&script)
+			       : cli_script_open(&script);
 	if (code == 0)
 		code = drain(&script);
 	cli_script_close(&script, true);
