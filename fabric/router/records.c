@@ -42,6 +42,7 @@ struct sink {
 	bool has_gap[WAYS];       /* before the number in its WAY */
 	uint64_t older
 		[WAYS]; /* messages from that number on that precede the subscriber */
+	bool has_begun;  /* a far publisher's message has come */
 	uint64_t source; /* the key of way 0, which names the far file */
 	uint32_t count;
 	uint8_t ways[WAYS];
@@ -352,6 +353,17 @@ static void way_take(struct router_mirror *mirror, struct sink *sink,
 		petal_far_expect(seat, frame->number);
 }
 
+/* The gap of a reboot belongs to the first new message, whichever publisher sends it. */
+static void publishing_begin(struct router_mirror *mirror, struct sink *sink,
+			     struct petal_channel *seat)
+{
+	sink->has_begun = true;
+	petal_far_follow_stubs(seat, node_hash(mirror), mirror->key);
+	for (uint32_t i = 0; i < sink->count; i++)
+		petal_far_set_stub(sink->seats[sink->ways[i]],
+				   node_hash(mirror), mirror->key);
+}
+
 /* Return: whether the seat lacks a frame's message number @index. */
 static bool is_new(struct petal_channel *seat, const struct petal_frame *frame,
 		   uint32_t index)
@@ -492,6 +504,8 @@ static bool records_take(struct router_mirror *mirror,
 		way_take(mirror, sink, frame);
 		return true;
 	}
+	if (mirror->kind == &router_publishing && !sink->has_begun)
+		publishing_begin(mirror, sink, sink->seats[frame->way]);
 	if (sink->source)
 		petal_far_set_source(sink->seats[frame->way], sink->source,
 				     true);

@@ -77,7 +77,7 @@ struct topic {
 	struct petal_router *router;
 	struct topic *next, *next_in_bucket;
 	struct petal_channel *watch, *seat;
-	struct origin origin; /* of a publisher, from its first message on */
+	struct origin origin; /* of a publisher, from its first seat on */
 	uint64_t sent_ns;     /* its last message */
 	uint32_t slot;
 	uint32_t way; /* the publisher of the last batch */
@@ -269,8 +269,12 @@ static void subscriber_give(struct petal_router *router, struct topic *topic,
 	/* A subscriber is owed all of a stream that is younger than itself. */
 	uint64_t next = age_ns > open_ns ? head->number : 0;
 
-	if (has_gap(topic, head, next, age_ns))
+	if (has_gap(topic, head, next, age_ns)) {
+		/* Only a message says which publisher's ring can show the gap. */
+		if (at == end && topic->is_newest)
+			return;
 		petal_far_gap(seat);
+	}
 	next = petal_far_stream_begin(seat, head->stream, next);
 	if (has_type && at < end)
 		topic->refusal[0] = '\0';
@@ -613,8 +617,6 @@ static enum task_state publisher_run(struct router_task *task)
 	topic->is_broken = err && err != -EAGAIN;
 	if (err)
 		return TASK_IDLE;
-	if (!topic->origin.key)
-		origin_find(topic->router, topic);
 	batch_send(topic->router, topic, &message, network->batch);
 	return TASK_BUSY;
 }
@@ -680,6 +682,12 @@ static void seat_take(struct petal_router *router, struct topic *topic)
 	if (!err && is_publisher(topic))
 		err = task_watch(router, &topic->task,
 				 petal_channel_fd(topic->seat));
+	/* Subscribers notice a reboot only if they know the stream, even one without a message. */
+	if (!err && is_publisher(topic) && !topic->origin.key) {
+		origin_find(router, topic);
+		origin_store(router, topic);
+		topic->is_asked = true;
+	}
 	if (!err)
 		return;
 	if (err != -EAGAIN)
@@ -709,13 +717,18 @@ static void topic_free(struct petal_router *router, struct topic *topic)
 	free(topic);
 }
 
+static void position_tell(struct petal_router *router, struct topic *topic)
+{
+	uint8_t batch[sizeof(struct head) + PETAL_CHANNEL_NAME_MAX];
+
+	if (topic->is_asked && !seeds_problem(router)[0])
+		network_broadcast(router, batch, batch_begin(topic, batch));
+}
+
 static void topic_check(struct petal_router *router, struct topic *topic)
 {
-	uint8_t *batch = router->network->batch;
-
 	topic->is_full = false;
-	if (topic->is_asked)
-		network_broadcast(router, batch, batch_begin(topic, batch));
+	position_tell(router, topic);
 	if (topic->seat && (topic->is_broken || petal_far_tick(topic->seat, 0)))
 		seat_leave(router, topic);
 	if (topic->seat && is_publisher(topic))
@@ -802,6 +815,7 @@ void topics_chores(struct petal_router *router)
 			seat_take(router, topic);
 		if (!topic->seat)
 			continue;
+		position_tell(router, topic);
 		petal_far_report_peers(topic->watch, 1);
 		petal_far_report(topic->watch,
 				 router->network->is_refused ? -PETAL_ETAKEN

@@ -859,17 +859,29 @@ bool petal_far_end_boots(struct petal_channel *channel, uint64_t boot)
 void petal_far_set_stub(struct petal_channel *channel, uint32_t node,
 			uint64_t stub)
 {
+	uint64_t before = petal_load(&channel->seat->far_stub, PETAL_RELAXED);
+
+	if (before && before >> 32 == node)
+		return;
+	/* The stub of another node has never closed, and this is its last trace. */
+	if (before)
+		petal_far_gap(channel);
+	petal_store(&channel->seat->far_stub,
+		    (uint64_t)node << 32 | (uint32_t)stub, PETAL_RELEASE(FILL));
+}
+
+void petal_far_follow_stubs(struct petal_channel *channel, uint32_t node,
+			    uint64_t stub)
+{
 	uint64_t own = (uint64_t)node << 32 | (uint32_t)stub;
 
-	petal_store(&channel->seat->far_stub, own, PETAL_RELAXED);
 	channel_set_for_each (i,
 			      &channel_shared(channel)->made[CHANNEL_WRITERS]) {
 		struct channel_seat *seat =
 			channel_seat(channel, CHANNEL_WRITERS, i);
 		uint64_t other = petal_load(&seat->far_stub, PETAL_RELAXED);
 
-		if (other == own || other >> 32 != node ||
-		    !petal_load(&seat->key, PETAL_RELAXED))
+		if (!other || other == own || other >> 32 != node)
 			continue;
 		petal_far_gap(channel);
 		petal_store(&seat->far_stub, 0, PETAL_RELEASE(FILL));

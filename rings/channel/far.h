@@ -243,9 +243,12 @@ static inline bool petal_far_is_reboot(uint64_t before, uint64_t boot)
 void petal_far_set_boot(struct petal_channel *channel, uint64_t boot);
 /* Stops keeping the seats of that host's other boots. Return: whether further ones are kept. */
 bool petal_far_end_boots(struct petal_channel *channel, uint64_t boot);
-/* Notes which stub feeds a seat. If another stub of that node has never closed, that is a gap. */
+/* Notes which stub feeds a seat, unless the seat still has the note of that node's earlier stub. */
 void petal_far_set_stub(struct petal_channel *channel, uint32_t node,
 			uint64_t stub);
+/* Before a stub's first message: earlier stubs that never closed are a gap. Erases their notes. */
+void petal_far_follow_stubs(struct petal_channel *channel, uint32_t node,
+			    uint64_t stub);
 /* Whether the channel may lack messages that a stub has sent before. */
 bool petal_far_lacks_past(const struct petal_channel *channel, uint32_t node,
 			  uint64_t stub);

@@ -882,6 +882,98 @@ static void subscriber__learns_of_a_reboot_in_both_directions(void **state)
 	take_after_gap(near, 2);
 }
 
+static void reboot_writers(void)
+{
+	stop(&writers);
+	boot(&writers);
+	start(&writers);
+}
+
+/* Opens a publisher of another host, and waits until it has a seat at the subscriber. */
+static struct petal_channel *publisher_join(struct petal_channel *subscriber)
+{
+	uint64_t before = petal_far_sittings(subscriber);
+	struct petal_channel *publisher =
+		open_at(&writers, "d@r", PETAL_CHANNEL_PUBLISH,
+			SETUP(.flags = PETAL_CHANNEL_SHARED));
+
+	UNTIL(petal_far_sittings(subscriber) > before);
+	return publisher;
+}
+
+static void subscriber__learns_of_a_reboot_from_any_publisher(void **state)
+{
+	struct petal_channel *subscriber =
+		open_at(&readers, "d", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	struct petal_channel *silent;
+	struct petal_channel_message message;
+
+	(void)state;
+	publisher_join(subscriber);
+	reboot_writers();
+	silent = publisher_join(subscriber);
+	put(publisher_join(subscriber), 0, 1, 4);
+	take_after_gap(subscriber, 1);
+	put(silent, 1, 2, 4);
+	assert_ok(petal_channel_next(subscriber, &message, WAIT_NS));
+	assert_false(message.after_gap);
+}
+
+static void subscriber__learns_of_a_reboot_after_a_long_absence(void **state)
+{
+	struct petal_channel *subscriber =
+		open_at(&readers, "d", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+
+	(void)state;
+	for (uint32_t i = 0; i < 2; i++) {
+		put(publisher_join(subscriber), i, i + 1, 4);
+		take(subscriber, i, i + 1);
+		gaps = 0;
+		stop(&readers);
+		/* The time for which the seats are kept has passed. */
+		channel_set_for_each (
+			seat,
+			&channel_shared(subscriber)->made[CHANNEL_WRITERS])
+			petal_store(&channel_seat(subscriber, CHANNEL_WRITERS,
+						  seat)
+					     ->kept_ns,
+				    0, PETAL_RELAXED);
+		/* The second time, a local publisher uses the seat meanwhile. */
+		if (i == 1)
+			petal_channel_leave(open_at(&readers, "d",
+						    PETAL_CHANNEL_PUBLISH,
+						    PLAIN),
+					    true);
+		reboot_writers();
+		start(&readers);
+		put(publisher_join(subscriber), 0, 1, 4);
+		take_after_gap(subscriber, 1);
+	}
+}
+
+static void all__learns_of_a_reboot_before_the_first_message(void **state)
+{
+	struct petal_channel *subscriber =
+		open_at(&readers, "c@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	struct petal_channel *newest =
+		open_at(&readers, "c@*", PETAL_CHANNEL_SUBSCRIBE,
+			SETUP(.flags = PETAL_CHANNEL_NEWEST));
+	struct petal_channel *publisher =
+		open_at(&writers, "c@*", PETAL_CHANNEL_PUBLISH, PLAIN);
+
+	(void)state;
+	UNTIL(petal_far_has_stream(subscriber, 0, 0) &&
+	      petal_far_has_stream(newest, 0, 0));
+	stop(&writers);
+	put(publisher, 0, 1, 4);
+	reboot_writers();
+	/* The ring of a silent publisher must not swallow the gap. */
+	open_at(&writers, "c@*", PETAL_CHANNEL_PUBLISH, PLAIN);
+	put(open_at(&writers, "c@*", PETAL_CHANNEL_PUBLISH, PLAIN), 1, 2, 4);
+	take_after_gap(subscriber, 2);
+	take_after_gap(newest, 2);
+}
+
 static void subscriber__learns_of_a_publisher_that_left_no_trace(void **state)
 {
 	struct petal_channel *older =
@@ -1419,6 +1511,9 @@ int main(int argc, char **argv)
 		TEST(all__learns_of_a_gap_before_the_first_contact),
 		TEST(all__learns_of_a_gap_when_a_publishing_host_reboots),
 		TEST(subscriber__learns_of_a_reboot_in_both_directions),
+		TEST(subscriber__learns_of_a_reboot_from_any_publisher),
+		TEST(subscriber__learns_of_a_reboot_after_a_long_absence),
+		TEST(all__learns_of_a_reboot_before_the_first_message),
 		TEST(history__counts_from_an_open_without_a_link),
 		TEST(history__hides_no_loss_after_an_open_without_a_link),
 		TEST(subscriber__that_is_slow_learns_of_each_reboot),
