@@ -562,13 +562,18 @@ static void history__that_is_missed_is_not_lost(void **state)
 				 1);
 		if (setting >= RESTARTS)
 			stop(&readers);
-		put(publisher, end, end + 100, 1000);
+		put(publisher, end, end + 80, 1000);
 		start(&readers);
-		UNTIL(petal_load(&channel_seat(subscriber, CHANNEL_WRITERS, 0)
-					  ->origin,
-				 PETAL_RELAXED) +
-			      arrived(subscriber) ==
-		      end + 100);
+		/* A router may skip most of a burst, and then overwrites no history. */
+		for (uint32_t next = end + 80; next < end + 100; next++) {
+			put(publisher, next, next + 1, 1000);
+			UNTIL(petal_load(&channel_seat(subscriber,
+						       CHANNEL_WRITERS, 0)
+						  ->origin,
+					 PETAL_RELAXED) +
+				      arrived(subscriber) ==
+			      next + 1);
+		}
 		assert_true(take(subscriber, end, end + 100) > 0);
 		petal_channel_close(channels[--channel_total]);
 	}
