@@ -123,7 +123,7 @@ struct demo {
 	bool petal_missed; /* and the others have noticed */
 	bool primary_killed;
 	uint64_t failover_ns; /* from that kill to the ring's next opening */
-	/* Of the two queues: in all, and in the epochs before this one. */
+	/* The counts of the two queues: in all, and in the epochs before this one. */
 	struct demo_counts counts[2], before[2];
 	uint64_t epoch;
 	bool is_idle; /* both queues were empty at the last look */

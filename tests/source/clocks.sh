@@ -31,7 +31,8 @@ look='
 		$text =~ s{daemon_lineage_stamp\([^;\{]*;}{}g;
 		# The table of a node only passes the time on, so its users are looked at.
 		$text =~ s{uint64_t day_ns\([^\}]*\}}{} if $file eq "fabric/daemon/world.c";
-		$text =~ s{time_t channel_second_mark\([^\}]*\}}{} if $file eq "rings/channel/private.h";
+		$text =~ s{time_t channel_second_mark\([^\}]*\}}{}
+			if $file eq "rings/channel/private.h";
 		while ($text =~ /\b(petal_clock_realtime_ns|world\.day_ns|CLOCK_REALTIME\w*
 				|CLOCK_TAI|gettimeofday|timespec_get|ftime
 				|localtime\w*|gmtime\w*|mktime|uv_gettimeofday
