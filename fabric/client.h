@@ -140,8 +140,9 @@ enum petal_client_verb {
 	/*
 	 * Answer with JSON: {"ring", "id", "epoch", "data_bytes", "used_bytes", "length_max",
 	 * "record_max", "queues": [{"name", "slots", "lease_ns", "known_ids", "follows", "given",
-	 * "outside", and the fields of struct petal_queue_counts}]}. "outside" counts the messages
-	 * that wait for a slot. The counts include each put that was confirmed before the call,
+	 * "outside", "outside_delayed", and the fields of struct petal_queue_counts}]}. "outside"
+	 * counts the messages that wait for a slot, and "outside_delayed" those of them that petald
+	 * knows to be delayed. The counts include each put that was confirmed before the call,
 	 * unless "given" is false: then more may wait.
 	 */
 	PETAL_CLIENT_LOOK,

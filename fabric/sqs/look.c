@@ -170,9 +170,11 @@ static void say_attributes(struct sqs_job *job, const json_t *counts)
 	const json_int_t numbers[] = {
 		[VISIBLE] = number_at(counts, "ready") +
 			    number_at(counts, "behind") +
-			    number_at(counts, "outside"),
+			    number_at(counts, "outside") -
+			    number_at(counts, "outside_delayed"),
 		[IN_FLIGHT] = number_at(counts, "leased"),
-		[DELAYED] = number_at(counts, "delayed"),
+		[DELAYED] = number_at(counts, "delayed") +
+			    number_at(counts, "outside_delayed"),
 		[CREATED] = number_at(value, "created"),
 		[MODIFIED] = number_at(value, "modified"),
 	};

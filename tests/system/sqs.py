@@ -72,6 +72,14 @@ def actions():
     same(script.run(client(2)).others, [])
 
 
+def delays():
+    """Most of these messages wait without a slot."""
+    s = queue("delays", PetalSlots="16")
+    for _ in range(20):
+        s("SendMessage", MessageBody="later", DelaySeconds=900)
+    same(s.get(*script.COUNTS), ["0", "0", "20"])
+
+
 def any_node():
     s = queue("any")
     at(2, s)("SendMessage", MessageBody="a")
@@ -383,5 +391,5 @@ subprocess.run([petal, "certificate", f"{folder}/front.pem", "127.0.0.3"], check
 with cluster.Cluster(petal, folder, f"tls_certificate = {folder}/front.pem") as nodes:
     key = nodes.add_key("all")
     for case in [globals()[name] for name in chosen] or [
-            polls, any_node, query, rights, bad_requests]:
+            polls, delays, any_node, query, rights, bad_requests]:
         case()
