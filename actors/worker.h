@@ -130,7 +130,8 @@ struct petal_worker_options {
 	/*
 	 * Numbers of more queues; 0: none. When @queue is empty, the worker takes from the first of
 	 * these queues that has a message. At every eighth message, the worker begins with one of
-	 * these queues, in turn, so that no queue waits for ever.
+	 * these queues, in turn, so that no queue waits for ever. If the worker puts results into
+	 * one of them before it has ever looked there, that queue has the next turn.
 	 */
 	uint32_t others[PETAL_WORKER_OTHERS_MAX];
 	/*

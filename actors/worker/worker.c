@@ -24,6 +24,9 @@
 #define OTHERS_NS PETAL_MS(5)
 #define TURN_EACH 8u
 
+/* Without shares, the numbers in "waits" say what the worker has done with each queue. */
+enum { UNASKED, FED, ASKED };
+
 static_assert(PETAL_WORKER_OTHERS_MAX == 3 &&
 		      UINT64_C(1) * PETAL_ROUTE_SHARE_MAX *
 				      PETAL_ROUTE_SHARE_MAX *
@@ -143,8 +146,10 @@ static int take_from(struct petal_worker *worker, unsigned at,
 					      : options->others[at - 1],
 				      deadline_ns, ret_message);
 
-	if (options->shares[0] == 0)
+	if (options->shares[0] == 0) {
+		worker->waits[at] = ASKED;
 		return err;
+	}
 	for (unsigned i = 0; i <= PETAL_WORKER_OTHERS_MAX; i++)
 		worker->waits[i] -= worker->waits[i] < passed ? worker->waits[i]
 							      : passed;
@@ -171,6 +176,10 @@ static int take_any(struct petal_worker *worker, unsigned others,
 	unsigned asked = 0;
 	int err = 1;
 
+	for (unsigned i = 1; !by_share && err == 1 && i <= others; i++) {
+		if (worker->waits[i] == FED)
+			err = take_from(worker, i, 0, ret_message);
+	}
 	for (unsigned i = 0; err == 1 && i <= others; i++) {
 		unsigned at = by_share ? next_by_share(worker, others, asked)
 			      : turned ? next_by_turn(worker, others, i)
@@ -292,6 +301,25 @@ static int settle(struct petal_worker *worker, unsigned i)
 	}
 }
 
+/*
+ * A port learns from takes which queues a worker serves. Until then, results would wait for room in
+ * them. So the worker's first results for such a queue give it the next turn.
+ */
+static void note_fed(struct petal_worker *worker)
+{
+	const struct petal_outputs *outputs = &worker->batch.outputs;
+	const struct petal_worker_options *options = &worker->options;
+	unsigned others = options->shares[0] == 0 ? count_others(options) : 0;
+
+	for (unsigned i = 1; i <= others; i++) {
+		for (unsigned n = 0;
+		     worker->waits[i] == UNASKED && n < outputs->count; n++) {
+			if (outputs->list[n].queue == options->others[i - 1])
+				worker->waits[i] = FED;
+		}
+	}
+}
+
 static int forward(struct petal_worker *worker)
 {
 	const struct petal_batch_way way = way_of(worker);
@@ -300,6 +328,7 @@ static int forward(struct petal_worker *worker)
 	if (worker->batch.count == 0)
 		return 0;
 	worker->counts.batches++;
+	note_fed(worker);
 	petal_batch_forward(&worker->batch, &way);
 	for (unsigned i = 0; i < worker->batch.count; i++) {
 		int fatal = settle(worker, i);

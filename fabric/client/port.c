@@ -24,6 +24,8 @@
 #define ANSWER_NS PETAL_MS(250)
 /* A worker asks each of its queues within so many takes. */
 #define DEFERRALS_MAX (2 * (1 + PETAL_WORKER_OTHERS_MAX))
+/* A worker may leave this part of the longest message in its own queue. Later stages need room. */
+#define OWED_SHARE 8u
 
 struct port_queue {
 	struct client_list held; /* copies that were taken as the owner */
@@ -330,12 +332,12 @@ static bool defers(struct petal_client *client, struct client_port *port,
 		   const struct port_queue *wanted)
 {
 	struct port_queue *most = NULL;
-	uint64_t most_bytes = petal_client_length_max(client);
+	uint64_t most_bytes = petal_client_length_max(client) / OWED_SHARE;
 
 	for (uint32_t left = port->owing; left != 0; left &= left - 1) {
 		struct port_queue *queue = &port->queues[__builtin_ctz(left)];
 
-		if (queue->owed_bytes > most_bytes) {
+		if (queue->is_served && queue->owed_bytes > most_bytes) {
 			most = queue;
 			most_bytes = queue->owed_bytes;
 		}
@@ -357,8 +359,9 @@ static void owe(struct client_port *port, uint32_t from,
 	for (unsigned i = 0; i < count; i++) {
 		uint32_t at = outputs[i].queue - 1;
 
-		if (outputs[i].queue == from || at >= PETAL_LOG_QUEUES_MAX ||
-		    !port->queues[at].is_served)
+		/* A queue that only feeds itself must not starve the others. */
+		if (at >= PETAL_LOG_QUEUES_MAX ||
+		    (outputs[i].queue == from && (port->owing >> at & 1) == 0))
 			continue;
 		port->queues[at].owed_bytes += outputs[i].length + RECORD_BYTES;
 		port->owing |= UINT32_C(1) << at;
@@ -379,7 +382,8 @@ static int port_take(void *self, uint32_t number, uint64_t deadline_ns,
 	queue = &port->queues[number - 1];
 	if (queue->is_lost)
 		return -EPERM;
-	if (defers(self, port, queue))
+	/* An owner's state depends on the whole queue, so that must never look empty. */
+	if (!queue->is_owned && defers(self, port, queue))
 		return 1;
 	count = petal_client_take(self, number, 1, deadline_ns, &message);
 	queue->is_served = true;

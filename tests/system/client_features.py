@@ -166,6 +166,19 @@ class Taking(Case):
         until(lambda: client.look()["queues"][1]["done"] == 800, "the worker waits", LIMIT_S)
         self.assertEqual(client.look()["data_bytes"], SIZE)
 
+    def test_command_serves_three_stages_whose_results_grow(self):
+        Path("stages.sh").write_text("""case $(cut -c1) in
+            x) printf y%15000s;;
+            y) printf z%30000s;;
+            esac""")
+        client = self.client()
+        client.create("a", "b", size=SIZE)
+        client.queue("a").put_many(["x"] * 24)
+        petal("run", "--until-done", self.plan(
+            "queues = a, b\n[worker all]\ntake = a, b\nput = b\ncycle = yes\n"
+            f"command = sh {os.path.abspath('stages.sh')}"))
+        self.assertEqual(client.look()["queues"][1]["done"], 48)
+
     def test_forked_child_does_not_keep_the_leases_of_its_dead_parent(self):
         queue = self.client().queue("a")
         queue.client.create("a", size=SIZE, lease=10 * LIMIT_S)

@@ -196,6 +196,23 @@ static void turn__takes_from_others_when_a_queue_is_empty(void **state)
 	assert_int_equal(turn(f), 1);
 }
 
+static void turn__takes_its_first_result_for_a_queue_at_once(void **state)
+{
+	struct fixture *f = *state;
+
+	f->options.others[0] = OUT;
+	f->options.batch = 1;
+	assert_ok(petal_worker_init(&f->worker, &f->options));
+	for (unsigned i = 0; i < 5; i++)
+		array_put_u64(&f->array, IN, 1);
+	assert_ok(turn(f));
+	assert_ok(turn(f));
+	assert_int_equal(array_count(&f->array, OUT, ARRAY_DONE), 1);
+	for (unsigned i = 0; i < 4; i++)
+		assert_ok(turn(f));
+	assert_int_equal(array_count(&f->array, IN, ARRAY_DONE), 5);
+}
+
 /* Queues 3 to 5, with these shares. */
 static void share(struct fixture *f, uint32_t a, uint32_t b, uint32_t c)
 {
@@ -902,6 +919,7 @@ int main(void)
 		TEST(turn__holds_no_message_that_it_is_not_working_on),
 		TEST(turn__starves_no_queue_in_the_middle),
 		TEST(turn__takes_from_others_when_a_queue_is_empty),
+		TEST(turn__takes_its_first_result_for_a_queue_at_once),
 		TEST(shares__are_exact_and_evenly_spread),
 		TEST(shares__of_an_empty_queue_go_to_the_others),
 		TEST(shares__are_not_saved_up_by_an_empty_queue),
