@@ -162,6 +162,11 @@ enum petal_client_verb {
  * their receipts may use them.
  */
 #define PETAL_CLIENT_DETACHED 1u
+/*
+ * For a forward: this thread does nothing else until the call ends. So the results do not wait for
+ * room in a queue that the thread itself takes from. petal_client_run() implies it. Since 0.4.0.
+ */
+#define PETAL_CLIENT_BLOCKING 2u
 
 /*
  * A call under way. The caller owns the struct, and sets the fields that its verb does not use to

@@ -410,6 +410,8 @@ private:
 		call->receipts.push_back(its);
 		call->outputs = std::move(outputs);
 		call->raw.for_ns = time.ns();
+		if (verb == PETAL_CLIENT_FORWARD)
+			call->raw.flags = PETAL_CLIENT_BLOCKING;
 		Pending<void>(open_, std::move(call)).get();
 	}
 
@@ -615,7 +617,9 @@ public:
 	void forward(std::vector<Message> messages,
 		     std::vector<Output> outputs) const
 	{
-		start_forward(std::move(messages), std::move(outputs)).get();
+		start(messages.data(), messages.size(), std::move(outputs),
+		      PETAL_CLIENT_BLOCKING)
+			.get();
 	}
 	Pending<void> start_forward(std::vector<Message> messages,
 				    std::vector<Output> outputs) const
@@ -655,10 +659,12 @@ public:
 
 private:
 	Pending<void> start(Message *messages, std::size_t count,
-			    std::vector<Output> outputs) const
+			    std::vector<Output> outputs,
+			    std::uint32_t flags = 0) const
 	{
 		auto call = open_->call(PETAL_CLIENT_FORWARD);
 
+		call->raw.flags = flags;
 		for (std::size_t i = 0; i < count; i++)
 			call->receipts.push_back(messages[i].receipt());
 		call->outputs = std::move(outputs);

@@ -564,10 +564,10 @@ static bool read_call(struct call *call, PyObject *arguments)
 	uint64_t timeout_ns;
 	int verb;
 
-	if (!PyArg_ParseTuple(arguments, "iO&SO!IIO&S", &verb, to_u64,
+	if (!PyArg_ParseTuple(arguments, "iO&SO!IIO&SI", &verb, to_u64,
 			      &timeout_ns, &receipts, &PyTuple_Type, &outputs,
-			      &c->queue, &c->most, to_u64, &c->for_ns,
-			      &request))
+			      &c->queue, &c->most, to_u64, &c->for_ns, &request,
+			      &c->flags))
 		return false;
 	call->receipts = Py_NewRef(receipts);
 	call->outputs = Py_NewRef(outputs);
@@ -883,6 +883,7 @@ static bool add_constants(PyObject *module)
 		const char *name;
 		long value;
 	} constants[] = {
+		{ "BLOCKING", PETAL_CLIENT_BLOCKING },
 		{ "FORWARD", PETAL_CLIENT_FORWARD },
 		{ "TAKE", PETAL_CLIENT_TAKE },
 		{ "EXTEND", PETAL_CLIENT_EXTEND },

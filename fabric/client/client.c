@@ -79,6 +79,7 @@ struct petal_client {
 	struct {
 		uint64_t last; /* that count, after the queue's last take; 0: none */
 		uint32_t waiting; /* takes that have not ended */
+		pthread_t thread; /* of the last take */
 	} served[PETAL_LOG_QUEUES_MAX];
 	struct client_timer resumption;
 	struct petal_client_call look; /* of client_miss_ring() */
@@ -512,28 +513,35 @@ static void begin_as_holder(struct petal_client *client,
 		call->lsn = client->settings.origin[0] | 1;
 }
 
-/* Returns the queues that the client serves, and from which it has no take and no other lease. */
+/*
+ * Returns the queues that the client serves, but leaves alone while the forward waits: those of a
+ * thread that it blocks, and those from which the client has no take and no other lease.
+ */
 static uint32_t stalled_by(const struct petal_client *client,
 			   const struct petal_client_call *forward)
 {
 	const struct client_held *held = &client->held;
-	uint32_t queues = 0;
+	uint32_t queues = 0, blocked = 0, inputs = 0;
 
+	for (unsigned i = 0; i < forward->receipt_count; i++)
+		inputs |= bit_of(petal_receipt_queue(&forward->receipts[i]));
 	for (uint32_t i = 0; i < client->ring.queue_count; i++) {
-		if (client->served[i].last != 0 &&
-		    client->served[i].waiting == 0 &&
-		    client->takes - client->served[i].last < SERVED_TAKES)
+		if (client->served[i].last == 0 || (inputs >> i & 1) != 0 ||
+		    client->takes - client->served[i].last >= SERVED_TAKES)
+			continue;
+		if ((forward->flags & PETAL_CLIENT_BLOCKING) != 0 &&
+		    pthread_equal(client->served[i].thread, pthread_self()))
+			blocked |= bit_of(i + 1);
+		else if (client->served[i].waiting == 0)
 			queues |= bit_of(i + 1);
 	}
-	for (unsigned i = 0; i < forward->receipt_count; i++)
-		queues &= ~bit_of(petal_receipt_queue(&forward->receipts[i]));
 	for (uint32_t i = 0; queues != 0 && i < held->room; i++) {
 		if (held->places[i].until_ns != 0 &&
 		    !client_receipt_is_of_queue(&held->places[i].receipt))
 			queues &= ~bit_of(
 				petal_receipt_queue(&held->places[i].receipt));
 	}
-	return queues;
+	return queues | blocked;
 }
 
 static void begin_as_server(struct petal_client *client,
@@ -542,6 +550,7 @@ static void begin_as_server(struct petal_client *client,
 	if (call->verb == PETAL_CLIENT_TAKE && bit_of(call->queue) != 0) {
 		client->served[call->queue - 1].last = ++client->takes;
 		client->served[call->queue - 1].waiting++;
+		client->served[call->queue - 1].thread = pthread_self();
 	} else if (call->verb == PETAL_CLIENT_FORWARD) {
 		call->index = call->receipt_count > 0 && call->output_count > 0
 				      ? stalled_by(client, call)
@@ -730,10 +739,13 @@ static const char *fault_of(const struct petal_client *client,
 	if (call->verb < PETAL_CLIENT_FORWARD ||
 	    call->verb > PETAL_CLIENT_DISOWN)
 		return "the call has an unknown verb";
-	if ((call->flags & ~(PETAL_CLIENT_DETACHED | CLIENT_FOR_HOLDER |
-			     CLIENT_OWN | CLIENT_AS_OWNER | CLIENT_UNSIGNED)) !=
-	    0)
+	if ((call->flags & ~(PETAL_CLIENT_DETACHED | PETAL_CLIENT_BLOCKING |
+			     CLIENT_FOR_HOLDER | CLIENT_OWN | CLIENT_AS_OWNER |
+			     CLIENT_UNSIGNED)) != 0)
 		return "the call has an unknown flag";
+	if ((call->flags & PETAL_CLIENT_BLOCKING) != 0 &&
+	    call->verb != PETAL_CLIENT_FORWARD)
+		return "PETAL_CLIENT_BLOCKING is only for a forward";
 	if ((unsigned)call->level >= PETAL_LEVEL_COUNT)
 		return "the call has an unknown level";
 	if (call->receipt_count > PETAL_CLIENT_RECEIPTS_MAX)

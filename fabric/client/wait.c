@@ -182,6 +182,7 @@ int petal_client_run(struct petal_client *client,
 		     struct petal_client_call *call)
 {
 	struct waiter waiter;
+	uint32_t implied = 0;
 	int err;
 
 	if (call->size < sizeof(*call) || client_is_stepping(client))
@@ -198,7 +199,11 @@ int petal_client_run(struct petal_client *client,
 	waiter.why[0] = '\0';
 	call->done = on_done;
 	call->context = &waiter;
+	if (call->verb == PETAL_CLIENT_FORWARD)
+		implied = PETAL_CLIENT_BLOCKING & ~call->flags;
+	call->flags |= implied;
 	err = petal_client_start(client, call);
+	call->flags &= ~implied;
 	if (err < 0) {
 		call->done = waiter.done;
 		call->context = waiter.context;

@@ -13,9 +13,10 @@ import signal
 import subprocess
 import sys
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from petalith.queues import AsyncClient, Client, LeaseError, SealError
+from petalith.queues import AsyncClient, BusyError, Client, LeaseError, SealError
 from petals import until
 
 PETAL, STANDBY = sys.argv.pop(1), sys.argv.pop(1)
@@ -157,6 +158,30 @@ class Taking(Case):
                 jobs.take(LIMIT_S).forward("b", bytes(SIZE // 28))
             for _ in range(16):
                 self.take(results)
+
+    def test_one_thread_forwards_while_it_has_a_take_or_a_lease_of_the_next_stage(self):
+        self.client().create("a", "b", size=SIZE)
+        for address in self.ring, f"{self.ring}@{','.join(DIRS)}":
+            client = self.client(address)
+            jobs, results = client.queue("a"), client.queue("b")
+            jobs.put_many(["x"] * 16)
+            first = results.start_take(1, LIMIT_S)
+            for _ in range(16):
+                jobs.take(LIMIT_S).forward("b", bytes(SIZE // 28))
+            client.ack(first.result())
+            for _ in range(15):
+                self.take(results)
+
+    def test_forward_waits_for_another_thread_of_its_client(self):
+        self.client().create("a", "b", size=SIZE)
+        client = self.enterContext(Client(self.ring, timeout=3))
+        jobs, results = client.queue("a"), client.queue("b")
+        jobs.put_many(["x"] * 16)
+        results.put("x")
+        with ThreadPoolExecutor() as pool, pool.submit(results.take, LIMIT_S).result():
+            with self.assertRaises(BusyError):
+                for _ in range(16):
+                    jobs.take(LIMIT_S).forward("b", bytes(SIZE // 28))
 
     def test_worker_takes_its_own_results_before_they_fill_the_ring(self):
         client = self.client()

@@ -3,6 +3,7 @@ from __future__ import annotations
 
 from typing import Any, final
 
+BLOCKING: int
 FORWARD: int
 TAKE: int
 EXTEND: int
@@ -36,7 +37,7 @@ class Handle:
     # An output is (queue, data, delay_ns, expires_ns, key, id).
     def start(self, verb: int, timeout_ns: int, receipts: bytes,
               outputs: tuple[tuple[int, bytes, int, int, int, int], ...], queue: int, most: int,
-              for_ns: int, request: bytes, /) -> Call: ...
+              for_ns: int, request: bytes, flags: int, /) -> Call: ...
     def step(self) -> list[Call]: ...
     # A put or an acknowledgement that is under way.
     def unfinished(self) -> Call | None: ...

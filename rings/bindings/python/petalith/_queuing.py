@@ -208,11 +208,11 @@ class BaseClient:
 
     def _start(self, verb: int, *, timeout_ns: int | None = None, receipts: bytes = b"",
                outputs: tuple[Fields, ...] = (), queue: int = 0, most: int = 0, for_ns: int = 0,
-               request: bytes = b"") -> Call:
+               request: bytes = b"", flags: int = 0) -> Call:
         try:
             return (self._handle or self._open()).start(
                 verb, self._timeout_ns if timeout_ns is None else timeout_ns, receipts, outputs,
-                queue, most, for_ns, request)
+                queue, most, for_ns, request, flags)
         except OSError as error:
             raise translate(error) from None
 
@@ -277,9 +277,10 @@ class BaseClient:
                 for at in range(0, len(receipts), most)]
 
     def _start_forward(self, messages: Sequence[BaseMessage[Any]],
-                       outputs: Sequence[Output]) -> Call:
+                       outputs: Sequence[Output], flags: int = 0) -> Call:
         return self._start(
-            _queues.FORWARD, receipts=b"".join([each._own_receipt() for each in messages]),
+            _queues.FORWARD, flags=flags,
+            receipts=b"".join([each._own_receipt() for each in messages]),
             outputs=tuple([(self._find(each.queue, True), to_bytes(each.data), ns(each.delay),
                             ns(each.expires), to_number(each.key), to_number(each.id))
                            for each in outputs]))

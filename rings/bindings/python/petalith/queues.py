@@ -37,7 +37,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from ._core import ClosedError
 from ._queuing import (FOREVER, RETRY_S, BaseClient, BaseMessage, BusyError, Data, Key, LeaseError,
                        Output, Path, Process, SealError, check_taker, ns, result_of)
-from ._queues import ASK, DISOWN, DRAIN, EXTEND, FORWARD, LOOK, OWN, RELEASE, Call
+from ._queues import ASK, BLOCKING, DISOWN, DRAIN, EXTEND, FORWARD, LOOK, OWN, RELEASE, Call
 
 # The import of asyncio takes longer than that of this whole package.
 if TYPE_CHECKING:
@@ -315,7 +315,7 @@ class Client(BaseClient):
         """Finish up to 64 messages and put up to 256 others, all or nothing."""
         for name in {output.queue for output in outputs}:
             self._number(name)
-        self._wait([self._start_forward(messages, outputs)])
+        self._wait([self._start_forward(messages, outputs, BLOCKING)])
         for message in messages:
             message._is_open = False
 

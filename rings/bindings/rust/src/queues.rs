@@ -616,6 +616,15 @@ impl Client {
         messages: impl IntoIterator<Item = Message<'m>>,
         outputs: impl IntoIterator<Item = Output>,
     ) -> io::Result<Pending<'_, ()>> {
+        self.start_forward_with(messages, outputs, 0)
+    }
+
+    fn start_forward_with<'m>(
+        &self,
+        messages: impl IntoIterator<Item = Message<'m>>,
+        outputs: impl IntoIterator<Item = Output>,
+        flags: u32,
+    ) -> io::Result<Pending<'_, ()>> {
         let mut messages: Vec<_> = messages.into_iter().collect();
         let arguments = Arguments {
             receipts: messages
@@ -625,11 +634,11 @@ impl Client {
             outputs: outputs.into_iter().collect(),
             request: None,
         };
-        let pending = self.start(
-            raw_call(sys::PETAL_CLIENT_FORWARD, self.timeout),
-            arguments,
-            |_, _| (),
-        )?;
+        let raw = petal_client_call {
+            flags,
+            ..raw_call(sys::PETAL_CLIENT_FORWARD, self.timeout)
+        };
+        let pending = self.start(raw, arguments, |_, _| ())?;
         messages
             .iter_mut()
             .for_each(|message| message.is_open = false);
@@ -642,7 +651,8 @@ impl Client {
         messages: impl IntoIterator<Item = Message<'m>>,
         outputs: impl IntoIterator<Item = Output>,
     ) -> io::Result<()> {
-        self.start_forward(messages, outputs)?.wait()
+        self.start_forward_with(messages, outputs, sys::PETAL_CLIENT_BLOCKING)?
+            .wait()
     }
 
     /// Puts up to 256 messages with their options, all or nothing.
