@@ -8,6 +8,7 @@ router_sources = files(
   'fault_rules.c',
   'forward.c',
   'homes.c',
+  'latest.c',
   'letters.c',
   'link.c',
   'loop.c',

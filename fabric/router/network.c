@@ -190,7 +190,7 @@ static void act(void *context, const struct petal_overlay_action *action)
 		break;
 	case PETAL_OVERLAY_DELIVER:
 		if (action->length && bytes[0] >= NETWORK_MESSAGES &&
-		    bytes[0] <= NETWORK_SUBSCRIBED)
+		    bytes[0] <= NETWORK_AGAIN)
 			topics_hear(router, bytes, action->length);
 		else
 			names_hear(router, bytes, action->length);

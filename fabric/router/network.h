@@ -12,6 +12,7 @@
  *    names.c     finds the address of a node, and refuses a second holder of a name
  *    forward.c   joins two links, for a router that cannot listen
  *    topics.c    the channels NAME@*
+ *    latest.c    keeps their latest messages, for subscribers that have missed them
  *
  * The overlay knows a router by a random id, and never by its node's name. So a router that starts
  * again is a new member, and two holders of one name can tell each other apart.
@@ -30,6 +31,9 @@ enum network_kind {
 	NETWORK_MESSAGES,
 	NETWORK_TYPE,
 	NETWORK_SUBSCRIBED,
+	NETWORK_POSITIONS,
+	NETWORK_MISSED,
+	NETWORK_AGAIN,
 };
 
 /* How far an address of this router may reach. */
@@ -86,6 +90,8 @@ struct router_network {
 	uint8_t *batch;                /* space for one broadcast */
 	int origins_fd;                /* see topics.c */
 	struct origin *origins;        /* that file, mapped; NULL: not yet */
+	struct latest_file *latest;    /* NULL: not read yet */
+	uint64_t tell_ns;              /* the next NETWORK_POSITIONS */
 	uint64_t sent, received, lost; /* messages of topics */
 };
 

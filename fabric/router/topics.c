@@ -8,7 +8,7 @@
  * A batch has the messages of one publisher. A subscriber with PETAL_CHANNEL_NEWEST gets a ring
  * for each publisher. Others get all in one ring, because a network may have hundreds.
  */
-#include "fabric/router/network.h"
+#include "fabric/router/topics.h"
 
 #include <assert.h>
 #include <endian.h>
@@ -34,6 +34,8 @@
 #define TYPE_NS PETAL_MS(100)
 /* Neighbours drop a router only after a longer silence than this. */
 #define PAUSE_NS PETAL_S(2)
+/* A subscriber of the newest messages waits so long for a repetition. */
+#define HOLD_NS PETAL_S(1)
 #define TYPES 8u
 /*
  * These bits of a stream's key are a hash of its node, so that a subscriber notices a reboot. The
@@ -44,24 +46,6 @@
 #define WAYS PETAL_CHANNEL_PEERS_MAX
 #define QUIET_BITS 10
 #define SENT_BITS 18
-
-/* Little-endian. The name follows, and then the messages as in a BATCH, or a type. */
-struct head {
-	uint8_t kind;
-	uint8_t name_length;
-	uint16_t quiet; /* the packed time since the previous message; 0: not known */
-	uint32_t type; /* a hash of its description; 0: none */
-	uint64_t stream;
-	uint64_t number; /* of the first message, from 0 */
-	uint64_t age_ns; /* of the stream. If @quiet is known, the low byte is the publisher */
-};
-
-/* A stream of this router, and its record in ORIGINS_FILE. That file outlives the router. */
-struct origin {
-	uint64_t key, number, begun_ns;
-	char name[PETAL_CHANNEL_NAME_MAX + 1];
-	uint32_t sent : 24; /* the packed age at the last message */
-};
 
 static_assert(sizeof(struct origin) == 128, "layout");
 
@@ -84,6 +68,7 @@ struct topic {
 	struct voice *voices;
 	uint32_t voice_count;
 	struct petal_channel *last_seat; /* that has got a batch */
+	uint64_t hold_ns; /* the end of the wait for a repetition; 0: there is none */
 	bool is_newest;
 	bool is_full; /* no further voice is tried until the next tick */
 	/* A publisher's type. */
@@ -239,47 +224,73 @@ static uint64_t stream_age_ns(struct router_network *network,
 	return now_ns - start->ns;
 }
 
+/* Whether the message of the field @quiet has followed the subscriber's open. */
+static bool is_owed(const struct topic *topic, const struct head *head,
+		    uint64_t age_ns)
+{
+	uint64_t quiet_ns = time_unpack(le16toh(head->quiet), QUIET_BITS, true);
+
+	return head->quiet && age_ns - head->age_ns + quiet_ns <
+				      petal_far_streams_age_ns(topic->seat);
+}
+
 /* Whether a subscriber that first hears of a stream has missed messages that it cannot count. */
 static bool has_gap(const struct topic *topic, const struct head *head,
 		    uint64_t first, uint64_t age_ns)
 {
-	uint64_t quiet_ns = time_unpack(le16toh(head->quiet), QUIET_BITS, true);
-
-	if (petal_far_has_stream(topic->seat, head->stream, UINT64_MAX))
-		return false;
 	return petal_far_has_stream(topic->seat, head->stream, NODE_BITS) ||
 	       (!head->quiet &&
 		petal_far_has_stream(topic->seat, head->stream, MARK_BITS)) ||
 	       (first && petal_far_streams_are_late(topic->seat)) ||
-	       (first && head->quiet &&
-		age_ns - head->age_ns + quiet_ns <
-			petal_far_streams_age_ns(topic->seat));
+	       (first && is_owed(topic, head, age_ns));
+}
+
+/* How a subscriber stands to a batch. */
+struct standing {
+	uint64_t next;
+	bool has_gap;
+	bool is_behind; /* it lacks earlier messages, and their router can repeat some */
+	bool is_later; /* it has not heard of the stream, and is owed nothing so far */
+};
+
+static struct standing standing_of(const struct topic *topic,
+				   const struct head *head)
+{
+	struct standing standing = { .next = petal_far_stream_next(
+					     topic->seat, head->stream) };
+	uint64_t open_ns, age_ns;
+
+	if (standing.next == PETAL_FAR_UNKNOWN) {
+		open_ns = petal_far_streams_are_late(topic->seat)
+				  ? petal_far_streams_age_ns(topic->seat)
+				  : petal_far_age_ns(topic->watch);
+		age_ns = stream_age_ns(topic->router->network, head);
+		/* A subscriber is owed all of a stream that is younger than itself. */
+		standing.next = age_ns > open_ns ? head->number : 0;
+		standing.has_gap = has_gap(topic, head, standing.next, age_ns);
+		standing.is_later = age_ns > open_ns &&
+				    !is_owed(topic, head, age_ns);
+		standing.is_behind = standing.next && !standing.is_later;
+	}
+	standing.is_behind |= head->quiet && head->number > standing.next;
+	return standing;
 }
 
 static void subscriber_give(struct petal_router *router, struct topic *topic,
-			    const struct head *head, const uint8_t *at,
-			    const uint8_t *end)
+			    const struct head *head, struct standing standing,
+			    const uint8_t *at, const uint8_t *end)
 {
 	struct petal_channel *seat = seat_for(topic, head);
 	bool has_type = is_accepted(topic, head->type);
-	uint64_t open_ns = petal_far_streams_are_late(topic->seat)
-				   ? petal_far_streams_age_ns(topic->seat)
-				   : petal_far_age_ns(topic->watch);
-	uint64_t age_ns = stream_age_ns(router->network, head);
-	/* A subscriber is owed all of a stream that is younger than itself. */
-	uint64_t next = age_ns > open_ns ? head->number : 0;
+	uint64_t next;
 
-	if (has_gap(topic, head, next, age_ns)) {
-		/* Only a message says which publisher's ring can show the gap. */
-		if (at == end && topic->is_newest)
-			return;
+	if (standing.has_gap)
 		petal_far_gap(seat);
-	}
-	next = petal_far_stream_begin(seat, head->stream, next);
+	next = petal_far_stream_begin(seat, head->stream, standing.next);
 	if (has_type && at < end)
 		topic->refusal[0] = '\0';
-	/* The ring of a quiet publisher would never show the count. */
-	if (head->number > next && (at < end || !topic->is_newest))
+	/* Only a message can show the count. */
+	if (head->number > next && at < end)
 		skip(router->network, seat, head->number - next);
 	for (uint32_t length; at < end && head->number >= next;
 	     at += 4 + length) {
@@ -292,60 +303,176 @@ static void subscriber_give(struct petal_router *router, struct topic *topic,
 	petal_far_stream_end(seat);
 }
 
-/* A subscriber must know where a quiet stream stands, to count what it misses of it later. */
-static void positions_ask(struct petal_router *router, const char *name)
+/* Return: whether the subscriber needs a repetition. */
+static bool batch_hear(struct petal_router *router, struct topic *topic,
+		       const struct head *head, const uint8_t *at,
+		       const uint8_t *end)
 {
-	struct {
-		struct head head;
-		char name[PETAL_CHANNEL_NAME_MAX + 1];
-	} ask = { .head = { .kind = NETWORK_SUBSCRIBED,
-			    .name_length = (uint8_t)strlen(name),
-			    .stream = htole64(1) } };
+	struct standing standing = standing_of(topic, head);
+	bool is_first = !topic->hold_ns;
 
-	strcpy(ask.name, name);
-	network_broadcast(router, &ask,
-			  sizeof(ask.head) + ask.head.name_length);
+	if (at == end) {
+		/* Only a message says which publisher's ring can show the gap. */
+		if (standing.has_gap && topic->is_newest)
+			return standing.is_behind;
+		/* The subscriber begins with the repetition, which may be the stream's first message. */
+		if (standing.is_behind && standing.next == head->number)
+			standing.has_gap =
+				has_gap(topic, head, --standing.next,
+					stream_age_ns(router->network, head));
+		subscriber_give(router, topic, head, standing, at, end);
+		return standing.is_behind;
+	}
+	/* The missed messages may be the newest of other publishers, and must come first. */
+	if (standing.is_behind && topic->is_newest) {
+		if (is_first)
+			topic->hold_ns = router->now_ns + HOLD_NS;
+		if (router->now_ns < topic->hold_ns)
+			return is_first;
+		topic->hold_ns = 0;
+	}
+	subscriber_give(router, topic, head, standing, at, end);
+	return false;
+}
+
+/* The message ends at @type. Its type is old, so it concerns only those who get the message. */
+static void repetition_hear(struct petal_router *router, struct topic *topic,
+			    const struct head *head, const uint8_t *at,
+			    const uint8_t *type, const uint8_t *end)
+{
+	struct standing standing = standing_of(topic, head);
+
+	if (standing.is_later || head->number < standing.next)
+		return;
+	topic->hold_ns = 0;
+	type_hear(topic, head->type, type, end);
+	subscriber_give(router, topic, head, standing, at, type);
+}
+
+static void ask(struct petal_router *router, enum network_kind kind,
+		uint64_t stream, const void *name, size_t length)
+{
+	const struct head head = { .kind = (uint8_t)kind,
+				   .name_length = (uint8_t)length,
+				   .stream = htole64(stream) };
+	uint8_t bytes[TOPICS_HEAD_BYTES];
+
+	memcpy(mempcpy(bytes, &head, sizeof(head)), name, length);
+	network_broadcast(router, bytes, sizeof(head) + length);
+}
+
+/* Return: the end of the head's name; NULL: the bytes are damaged. */
+static const uint8_t *head_read(const uint8_t *at, const uint8_t *end,
+				struct head *head)
+{
+	if ((size_t)(end - at) < sizeof(*head))
+		return NULL;
+	memcpy(head, at, sizeof(*head));
+	at += sizeof(*head);
+	head->stream = le64toh(head->stream);
+	head->number = le64toh(head->number);
+	head->age_ns = le64toh(head->age_ns);
+	return head->name_length > end - at ||
+			       head->name_length > PETAL_CHANNEL_NAME_MAX ||
+			       head->stream == 0 ||
+			       head->number > PETAL_MIRROR_NUMBER_MAX
+		       ? NULL
+		       : at + head->name_length;
+}
+
+/* The subscriber of a name behind @topic, or with NULL the first one. */
+static struct topic *subscriber_next(struct petal_router *router,
+				     struct topic *topic, const void *name,
+				     size_t length)
+{
+	topic = topic ? topic->next_in_bucket
+		      : *bucket_of(router->network, name, length);
+	while (topic && (!topic->seat || !has_name(topic, name, length)))
+		topic = topic->next_in_bucket;
+	return topic;
+}
+
+/* Such a list may have waited in the overlay for long, so its times decide nothing. */
+static void positions_hear(struct petal_router *router, const uint8_t *at,
+			   const uint8_t *end)
+{
+	struct head head;
+
+	while ((at = head_read(at, end, &head)) != NULL) {
+		const uint8_t *name = at - head.name_length;
+		bool is_unknown = false, is_behind = false;
+
+		for (struct topic *topic = NULL;
+		     (topic = subscriber_next(router, topic, name,
+					      head.name_length)) != NULL;) {
+			uint64_t next =
+				petal_far_stream_next(topic->seat, head.stream);
+
+			is_unknown |= next == PETAL_FAR_UNKNOWN;
+			is_behind |= next < head.number;
+		}
+		if (is_unknown)
+			ask(router, NETWORK_SUBSCRIBED, 1, name,
+			    head.name_length);
+		if (is_behind)
+			ask(router, NETWORK_MISSED, head.stream, name,
+			    head.name_length);
+	}
+}
+
+static void question_hear(struct petal_router *router, const struct head *head,
+			  const uint8_t *name)
+{
+	bool has_publisher = false;
+
+	for (struct topic *topic = router->network->topics;
+	     topic && head->kind == NETWORK_SUBSCRIBED; topic = topic->next) {
+		if (!topic->origin.key ||
+		    !has_name(topic, name, head->name_length))
+			continue;
+		topic->is_asked = has_publisher = true;
+		router_chores_at(router, 0);
+	}
+	if (!has_publisher)
+		latest_hear(router, head, name);
 }
 
 void topics_hear(struct petal_router *router, const uint8_t *bytes,
 		 size_t length)
 {
-	const uint8_t *end = bytes + length, *name, *first, *at;
 	struct head head;
+	const uint8_t *end = bytes + length, *name = bytes + sizeof(head);
+	const uint8_t *first = head_read(bytes, end, &head), *at = first;
+	bool is_behind = false;
 
-	if (length < sizeof(head))
+	if (!first)
 		return;
-	memcpy(&head, bytes, sizeof(head));
-	head.stream = le64toh(head.stream);
-	head.number = le64toh(head.number);
-	head.age_ns = le64toh(head.age_ns);
-	if (head.name_length > length - sizeof(head) || head.stream == 0 ||
-	    head.number > PETAL_MIRROR_NUMBER_MAX)
+	if (head.kind == NETWORK_POSITIONS) {
+		positions_hear(router, bytes, end);
 		return;
-	name = bytes + sizeof(head);
-	if (head.kind == NETWORK_SUBSCRIBED) {
-		for (struct topic *topic = router->network->topics; topic;
-		     topic = topic->next)
-			topic->is_asked |=
-				topic->origin.key &&
-				has_name(topic, name, head.name_length);
+	}
+	if (head.kind == NETWORK_SUBSCRIBED || head.kind == NETWORK_MISSED) {
+		question_hear(router, &head, name);
 		return;
 	}
 	stream_age_ns(router->network, &head);
-	at = first = name + head.name_length;
-	while (end - at >= 4 &&
+	while ((head.kind != NETWORK_AGAIN || at == first) && end - at >= 4 &&
 	       petal_batch_length(at) <= (size_t)(end - at - 4))
 		at += 4 + petal_batch_length(at);
-	for (struct topic *topic =
-		     *bucket_of(router->network, name, head.name_length);
-	     topic; topic = topic->next_in_bucket) {
-		if (!topic->seat || !has_name(topic, name, head.name_length))
-			continue;
+	for (struct topic *topic = NULL;
+	     (topic = subscriber_next(router, topic, name, head.name_length)) !=
+	     NULL;) {
 		if (head.kind == NETWORK_TYPE)
 			type_hear(topic, head.type, first, end);
-		else if (at == end)
-			subscriber_give(router, topic, &head, first, end);
+		else if (head.kind == NETWORK_AGAIN && at > first)
+			repetition_hear(router, topic, &head, first, at, end);
+		else if (head.kind == NETWORK_MESSAGES && at == end)
+			is_behind |=
+				batch_hear(router, topic, &head, first, end);
 	}
+	if (is_behind)
+		ask(router, NETWORK_MISSED, head.stream, name,
+		    head.name_length);
 }
 
 /* ---- publishers ---- */
@@ -393,29 +520,50 @@ static uint64_t key_of(const struct petal_router *router, uint32_t mark,
 	       1;
 }
 
-/* Continues the stream of an earlier stub or router. Without the file, each stub has its own. */
-static void origin_find(struct petal_router *router, struct topic *topic)
+static bool origin_read(struct petal_router *router, uint32_t slot,
+			struct origin *ret_origin)
 {
 	struct router_network *network = router->network;
-	struct origin stored, *origin = &topic->origin;
-	uint32_t mark = router_host_mark(router);
 
 	if (network->origins_fd < 0)
 		network->origins_fd = router_file_open(router, ORIGINS_FILE);
-	for (topic->slot = 0;
-	     topic->slot < STREAMS_MAX &&
-	     pread(network->origins_fd, &stored, sizeof(stored),
-		   (off_t)(topic->slot * sizeof(stored))) == sizeof(stored);
+	return slot < STREAMS_MAX &&
+	       pread(network->origins_fd, ret_origin, sizeof(*ret_origin),
+		     (off_t)(slot * sizeof(*ret_origin))) ==
+		       sizeof(*ret_origin);
+}
+
+/* A key of release 0.3.0 begins with the mark. */
+static bool is_own(const struct petal_router *router, uint32_t mark,
+		   const struct origin *origin)
+{
+	return (origin->key == key_of(router, mark, origin->begun_ns) ||
+		origin->key >> 32 == mark) &&
+	       origin->key & 1 && origin->number < PETAL_MIRROR_NUMBER_MAX / 2;
+}
+
+bool topics_continue(struct petal_router *router, uint32_t slot, uint64_t key)
+{
+	struct origin stored;
+
+	return origin_read(router, slot, &stored) && stored.key == key &&
+	       is_own(router, router_host_mark(router), &stored);
+}
+
+/* Continues the stream of an earlier stub or router. Without the file, each stub has its own. */
+static void origin_find(struct petal_router *router, struct topic *topic)
+{
+	struct origin stored, *origin = &topic->origin;
+	uint32_t mark = router_host_mark(router);
+
+	for (topic->slot = 0; origin_read(router, topic->slot, &stored);
 	     topic->slot++) {
 		if (strncmp(stored.name, topic->name.name,
 			    sizeof(stored.name)) != 0)
 			continue;
-		/* A key of release 0.3.0 begins with the mark. */
-		if ((stored.key == key_of(router, mark, stored.begun_ns) ||
-		     stored.key >> 32 == mark) &&
-		    stored.key & 1 &&
-		    stored.number < PETAL_MIRROR_NUMBER_MAX / 2) {
+		if (is_own(router, mark, &stored)) {
 			*origin = stored;
+			latest_count(router, origin);
 			topic->sent_ns =
 				stored.begun_ns +
 				time_unpack(stored.sent, SENT_BITS, false);
@@ -430,13 +578,10 @@ static void origin_find(struct petal_router *router, struct topic *topic)
 		topic->slot = randombytes_uniform(STREAMS_MAX);
 }
 
-/* Broadcasts the type of a batch that is complete, and enters its hash in the batch's head. */
-static void type_send(struct petal_router *router, struct topic *topic,
-		      uint8_t *batch)
+/* A writer stores its type before its first message. */
+static void type_update(struct topic *topic)
 {
-	size_t before = sizeof(struct head) + strlen(topic->name.name);
 	uint32_t changes = petal_far_changes(topic->watch);
-	uint8_t *bytes = batch + BATCH_BYTES;
 	void *old = topic->type;
 
 	if (changes != topic->changes &&
@@ -450,6 +595,15 @@ static void type_send(struct petal_router *router, struct topic *topic,
 							topic->type_length) |
 					   1;
 	}
+}
+
+/* Broadcasts the type of a batch that is complete, and enters its hash in the batch's head. */
+static void type_send(struct petal_router *router, struct topic *topic,
+		      uint8_t *batch)
+{
+	size_t before = sizeof(struct head) + strlen(topic->name.name);
+	uint8_t *bytes = batch + BATCH_BYTES;
+
 	if (!topic->type)
 		return;
 	memcpy(batch + offsetof(struct head, type), &topic->type_hash,
@@ -463,26 +617,33 @@ static void type_send(struct petal_router *router, struct topic *topic,
 	network_broadcast(router, bytes, before + topic->type_length);
 }
 
-/* Writes an empty batch. Return: its length. */
-static size_t batch_begin(struct topic *topic, uint8_t *bytes)
+size_t topics_head_put(uint8_t *bytes, enum network_kind kind,
+		       const struct origin *origin, uint64_t sent_ns,
+		       uint32_t way)
 {
-	const struct origin *origin = &topic->origin;
 	uint64_t now_ns = petal_clock_now_ns();
 	const struct head head = {
-		.kind = NETWORK_MESSAGES,
-		.quiet = htole16((uint16_t)time_pack(
-			(now_ns - topic->sent_ns) | 1, QUIET_BITS)),
-		.name_length = (uint8_t)strlen(topic->name.name),
+		.kind = (uint8_t)kind,
+		.quiet = htole16((uint16_t)time_pack((now_ns - sent_ns) | 1,
+						     QUIET_BITS)),
+		.name_length = (uint8_t)strlen(origin->name),
 		.stream = htole64(origin->key),
 		.number = htole64(origin->number),
 		.age_ns = htole64((now_ns - origin->begun_ns) / WAYS * WAYS +
-				  topic->way),
+				  way),
 	};
 
 	memcpy(bytes, &head, sizeof(head));
-	memcpy(bytes + sizeof(head), topic->name.name, head.name_length);
-	topic->is_asked = false;
+	memcpy(bytes + sizeof(head), origin->name, head.name_length);
 	return sizeof(head) + head.name_length;
+}
+
+/* Writes an empty batch. Return: its length. */
+static size_t batch_begin(struct topic *topic, uint8_t *bytes)
+{
+	topic->is_asked = false;
+	return topics_head_put(bytes, NETWORK_MESSAGES, &topic->origin,
+			       topic->sent_ns, topic->way);
 }
 
 /* Writes a stream's record. Return: its number in the mapped file, or after an error in memory. */
@@ -507,6 +668,25 @@ static volatile uint64_t *origin_store(struct petal_router *router,
 	return &topic->origin.number;
 }
 
+static void message_retain(struct petal_router *router, struct topic *topic,
+			   const struct petal_far_record *message)
+{
+	type_update(topic);
+	latest_store(router,
+		     (struct latest_record){
+			     .way = topic->way,
+			     .length = message->length,
+			     .type_length = topic->type ? topic->type_length
+							: 0,
+			     .type_hash = topic->type ? topic->type_hash : 0,
+			     .origin_slot = topic->slot,
+			     .sent_ns = topic->sent_ns,
+			     .stub = petal_far_id(topic->seat),
+			     .end = message->end,
+			     .origin = topic->origin },
+		     topic->type, message->bytes);
+}
+
 /* A message that is too long still takes a number, so the subscribers count it. */
 static void batch_send(struct petal_router *router, struct topic *topic,
 		       struct petal_far_record *message, uint8_t *bytes)
@@ -519,25 +699,28 @@ static void batch_send(struct petal_router *router, struct topic *topic,
 	topic->sent_ns = now_ns;
 	origin->sent = time_pack(now_ns - origin->begun_ns, SENT_BITS);
 	stored = origin_store(router, topic);
-	do {
-		bool fits = message->length <= PETAL_FAR_ALL_BYTES;
+	for (bool has_more = true; has_more;) {
+		const struct petal_far_record sent = *message;
+		bool fits = sent.length <= PETAL_FAR_ALL_BYTES;
 
 		if (fits) {
-			petal_batch_set_length(bytes + length, message->length);
-			memcpy(bytes + length + 4, message->bytes,
-			       message->length);
-			length += 4 + message->length;
+			petal_batch_set_length(bytes + length, sent.length);
+			memcpy(bytes + length + 4, sent.bytes, sent.length);
+			length += 4 + sent.length;
 			router->network->sent++;
 		}
+		petal_far_advance(topic->seat, topic->way, &sent);
+		has_more = fits && length < PETAL_FAR_ALL_BYTES &&
+			   petal_far_peek(topic->seat, topic->way, message) ==
+				   0;
+		if (fits &&
+		    (!has_more || message->length > PETAL_FAR_ALL_BYTES))
+			message_retain(router, topic, &sent);
 		/* A successor must know of the message by the time it is finished. */
 		origin->number++;
 		*stored = origin->number;
-		petal_far_advance(topic->seat, topic->way, message);
-		petal_far_confirm(topic->seat, topic->way, message->end);
-		if (!fits)
-			break;
-	} while (length < PETAL_FAR_ALL_BYTES &&
-		 petal_far_peek(topic->seat, topic->way, message) == 0);
+		petal_far_confirm(topic->seat, topic->way, sent.end);
+	}
 	type_send(router, topic, bytes);
 	network_broadcast(router, bytes, length);
 }
@@ -617,7 +800,13 @@ static enum task_state publisher_run(struct router_task *task)
 	topic->is_broken = err && err != -EAGAIN;
 	if (err)
 		return TASK_IDLE;
-	batch_send(topic->router, topic, &message, network->batch);
+	if (latest_has(topic->router, &topic->origin, topic->way,
+		       petal_far_id(topic->seat), message.end)) {
+		petal_far_advance(topic->seat, topic->way, &message);
+		petal_far_confirm(topic->seat, topic->way, message.end);
+	} else {
+		batch_send(topic->router, topic, &message, network->batch);
+	}
 	return TASK_BUSY;
 }
 
@@ -666,7 +855,9 @@ static int subscriber_seat(struct topic *topic,
 	if (err)
 		return err;
 	petal_far_stream_end(topic->seat);
-	positions_ask(topic->router, topic->name.name);
+	/* A subscriber must know where a quiet stream stands, to count what it misses of it. */
+	ask(topic->router, NETWORK_SUBSCRIBED, 1, topic->name.name,
+	    strlen(topic->name.name));
 	return 0;
 }
 
@@ -719,7 +910,7 @@ static void topic_free(struct petal_router *router, struct topic *topic)
 
 static void position_tell(struct petal_router *router, struct topic *topic)
 {
-	uint8_t batch[sizeof(struct head) + PETAL_CHANNEL_NAME_MAX];
+	uint8_t batch[TOPICS_HEAD_BYTES];
 
 	if (topic->is_asked && !seeds_problem(router)[0])
 		network_broadcast(router, batch, batch_begin(topic, batch));
@@ -824,6 +1015,7 @@ void topics_chores(struct petal_router *router)
 							     : 0,
 				 problem[0] ? problem : topic->refusal, true);
 	}
+	latest_chores(router);
 }
 
 void topics_close(struct petal_router *router)
@@ -837,6 +1029,7 @@ void topics_close(struct petal_router *router)
 		topic_free(router, topic);
 	}
 	free(network->batch);
+	latest_close(network);
 	if (network->origins)
 		munmap(network->origins, ORIGINS_BYTES);
 	if (network->origins_fd >= 0)

@@ -1036,6 +1036,19 @@ bool petal_far_has_stream(const struct petal_channel *channel, uint64_t key,
 	return false;
 }
 
+uint64_t petal_far_stream_next(const struct petal_channel *channel,
+			       uint64_t key)
+{
+	const struct streams *streams = streams_of(channel);
+	uint64_t count = petal_load(&streams->count, PETAL_RELAXED);
+
+	for (uint64_t i = 0; i < count && i < STREAMS_MAX; i++)
+		if (petal_load(&streams->at[i].key, PETAL_RELAXED) == key)
+			return petal_load(&streams->at[i].number,
+					  PETAL_RELAXED);
+	return PETAL_FAR_UNKNOWN;
+}
+
 uint64_t petal_far_stream_begin(struct petal_channel *channel, uint64_t key,
 				uint64_t first)
 {

@@ -280,6 +280,9 @@ bool petal_far_streams_are_late(const struct petal_channel *channel);
 /* Whether the table has a stream whose key equals @key in the bits of @mask. */
 bool petal_far_has_stream(const struct petal_channel *channel, uint64_t key,
 			  uint64_t mask);
+/* The number of a stream's next message, or PETAL_FAR_UNKNOWN. */
+uint64_t petal_far_stream_next(const struct petal_channel *channel,
+			       uint64_t key);
 /* The time since the table has begun, which ends the subscriber's open unless it is late. */
 uint64_t petal_far_streams_age_ns(const struct petal_channel *channel);
 

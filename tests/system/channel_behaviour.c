@@ -1432,6 +1432,39 @@ static void all__counts_what_passes_while_its_router_is_down(void **state)
 	take(late, 10, 30);
 }
 
+static void all__catches_up_with_a_quiet_feed_after_restarts(void **state)
+{
+	const struct petal_channel_setup typed = { .type = &quote_type };
+	struct petal_channel *plain =
+		open_at(&readers, "c@*", PETAL_CHANNEL_SUBSCRIBE, typed);
+	struct petal_channel *newest =
+		open_at(&readers, "c@*", PETAL_CHANNEL_SUBSCRIBE,
+			SETUP(.flags = PETAL_CHANNEL_NEWEST));
+
+	(void)state;
+	/* Bit 0: the publisher's router restarts, too. Bit 1: the publisher has ended. */
+	for (uint32_t i = 0; i < 4; i++) {
+		struct petal_channel *publisher;
+
+		stop(&readers);
+		publisher =
+			open_at(&writers, "c@*", PETAL_CHANNEL_PUBLISH, typed);
+		put(publisher, 10 * i, 10 * i + 10, 8);
+		assert_ok(petal_channel_flush(publisher, WAIT_NS));
+		if (i & 2)
+			petal_channel_close(channels[--channel_total]);
+		if (i & 1)
+			stop(&writers);
+		start(&readers);
+		start(&writers);
+		take(plain, 10 * i, 10 * i + 10);
+		take(newest, 10 * i, 10 * i + 10);
+		assert_fields(newest, 2);
+		if (!(i & 2))
+			petal_channel_close(channels[--channel_total]);
+	}
+}
+
 static void reload__a_change_of_key_loses_nothing(void **state)
 {
 	static const char *const keys[] = { "12", "21", "2" };
@@ -1507,6 +1540,7 @@ int main(int argc, char **argv)
 	}, hosts[] = {
 		TEST(all__counts_messages_of_another_type_as_lost),
 		TEST(all__counts_what_passes_while_its_router_is_down),
+		TEST(all__catches_up_with_a_quiet_feed_after_restarts),
 		TEST(reload__a_change_of_key_loses_nothing),
 		TEST(reload__withdraws_and_restores_an_export),
 		TEST(owner__decides_the_kind_of_its_channel),

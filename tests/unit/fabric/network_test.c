@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "fabric/router/network.h"
+#include "rings/channel/private.h"
 
 #define ROUTERS 4
 #define LARGE (1u << 20)
@@ -227,6 +228,83 @@ static void topic__a_subscriber_counts_what_a_split_has_lost(void **state)
 	petal_channel_close(far);
 }
 
+static struct petal_channel *newest_open(const struct petal_router *router)
+{
+	const struct petal_channel_setup setup = {
+		.size = sizeof(setup), .flags = PETAL_CHANNEL_NEWEST
+	};
+	struct petal_channel *channel;
+
+	assert_ok(petal_far_open_hosted("t@*", PETAL_CHANNEL_SUBSCRIBE, &setup,
+					router->folder, &f.host, &channel));
+	return channel;
+}
+
+/* Makes the overlay forget all earlier broadcasts, as it does after 30 s. */
+static void overlay_flood(struct petal_router *router)
+{
+	memset(bytes, 0, sizeof(bytes));
+	for (int i = 0; i < 9; i++)
+		network_broadcast(router, bytes, sizeof(bytes));
+}
+
+static void topic__quiet_publishers_outlast_a_long_split(void **state)
+{
+	struct petal_router *a = start("a", "127.0.0.1:0", "", 0);
+	struct petal_router *b = start("b", "127.0.0.1:0", "", 0);
+	struct petal_channel *quiet = open_at(a, "t@*", PETAL_CHANNEL_PUBLISH);
+	struct petal_channel *busy = open_at(a, "t@*", PETAL_CHANNEL_PUBLISH);
+	struct petal_channel *newest = newest_open(b), *late;
+	struct petal_channel *plain =
+		open_at(b, "t@*", PETAL_CHANNEL_SUBSCRIBE);
+	struct petal_channel_message message;
+	uint64_t lost = 0;
+	char seeds[100];
+
+	(void)state;
+	snprintf(seeds, sizeof(seeds), "%s,%s", petal_router_address(a, 0),
+		 petal_router_address(b, 0));
+	network_choose(a, PETAL_OVERLAY_SEEDS);
+	network_choose(b, PETAL_OVERLAY_SEEDS);
+	/* The first split precedes any contact. After the last one, a new message comes first. */
+	for (uint32_t i = 0; i < 30; i += 10) {
+		UNTIL(!network_is_joined(a) && !network_is_joined(b));
+		put(quiet, i, 4);
+		put(quiet, i + 1, 4);
+		assert_ok(petal_channel_flush(quiet, PETAL_CLOCK_NEVER));
+		overlay_flood(a);
+		overlay_flood(b);
+		a->network->tell_ns = PETAL_CLOCK_NEVER;
+		network_choose(start("bridge", NULL, seeds, 0),
+			       PETAL_OVERLAY_SEEDS);
+		UNTIL(petal_overlay_count(f.routers[2]->network->overlay) == 2);
+		if (i == 20)
+			put(busy, i + 2, 4);
+		else
+			a->network->tell_ns = 0;
+		assert_int_equal(take(newest, &lost), i + 1);
+		assert_int_equal(take(i < 20 ? plain : newest, &lost),
+				 i < 20 ? i + 1 : i + 2);
+		petal_router_close(f.routers[--f.count]);
+	}
+	assert_int_equal(take(plain, &lost), 22);
+	/* A gap stands for the first loss. */
+	assert_int_equal(lost, 2 + 3);
+	/* No message comes twice, or from before the open. */
+	late = newest_open(a);
+	a->network->tell_ns = 0;
+	UNTIL(petal_far_has_stream(late, 0, 0));
+	put(busy, 30, 4);
+	assert_int_equal(take(late, &lost), 30);
+	assert_int_equal(petal_channel_next(late, &message, 0), -ETIMEDOUT);
+	assert_int_equal(lost, 2 + 3);
+	petal_channel_close(late);
+	petal_channel_close(plain);
+	petal_channel_close(newest);
+	petal_channel_close(busy);
+	petal_channel_close(quiet);
+}
+
 /* Makes the links to a node look slow, but alive. Return: whether one of them lags. */
 static bool links_refresh(const struct petal_router *router, const char *node)
 {
@@ -327,14 +405,17 @@ static void topic__a_subscriber_counts_what_ended_with_a_router(void **state)
 	publish_and_end(0, subscriber, &lost);
 	start("b", "127.0.0.1:0", "", 0);
 	publish_and_end(1, NULL, NULL);
+	start("b", "127.0.0.1:0", "", 0);
+	publish_and_end(2, NULL, NULL);
 	start("b", NULL, seed, 0);
-	publish_and_end(2, subscriber, &lost);
+	assert_int_equal(take(subscriber, &lost), 2);
+	publish_and_end(3, subscriber, &lost);
 	assert_int_equal(lost, 1);
 	/* The folder of b holds no numbers for another node. */
 	start("b", "127.0.0.1:0", "", 0);
-	publish_and_end(3, NULL, NULL);
+	publish_and_end(4, NULL, NULL);
 	start("c", NULL, seed, 0);
-	publish_and_end(4, subscriber, &lost);
+	publish_and_end(5, subscriber, &lost);
 	assert_int_equal(lost, 1);
 	petal_channel_close(subscriber);
 }
@@ -426,6 +507,33 @@ topic__a_router_notes_each_number_before_it_finishes_the_message(void **state)
 	petal_channel_close(publisher);
 }
 
+static void topic__a_stored_message_is_not_sent_twice(void **state)
+{
+	struct petal_router *a = start("a", "127.0.0.1:0", "", 0);
+	struct petal_channel *subscriber =
+		open_at(a, "t@*", PETAL_CHANNEL_SUBSCRIBE);
+	struct petal_channel *publisher =
+		open_at(a, "t@*", PETAL_CHANNEL_PUBLISH);
+	uint64_t lost = 0;
+
+	(void)state;
+	put(publisher, 0, 4);
+	assert_int_equal(take(subscriber, &lost), 0);
+	/* The router ends between the store and the steps that finish the message. */
+	assert_int_equal(pwrite(a->network->origins_fd, &lost, sizeof(lost), 8),
+			 sizeof(lost));
+	petal_router_close(f.routers[--f.count]);
+	petal_store(&publisher->seat->taken, 0, PETAL_RELAXED);
+	start("a", "127.0.0.1:0", "", 0);
+	petal_channel_close(
+		open_at(f.routers[0], "u@*", PETAL_CHANNEL_SUBSCRIBE));
+	put(publisher, 1, 4);
+	assert_int_equal(take(subscriber, &lost), 1);
+	assert_int_equal(lost, 0);
+	petal_channel_close(publisher);
+	petal_channel_close(subscriber);
+}
+
 static void peer__damaged_bytes_harm_nothing(void **state)
 {
 	struct petal_router *a = start("a", "127.0.0.1:0", "", 0);
@@ -444,8 +552,12 @@ static void peer__damaged_bytes_harm_nothing(void **state)
 	UNTIL(neighbour_of(b));
 	for (size_t length = 0; length <= sizeof(batch); length++)
 		network_broadcast(b, batch, length);
+	for (batch[0] = NETWORK_POSITIONS; batch[0] <= NETWORK_AGAIN;
+	     batch[0]++)
+		for (size_t length = 1; length <= sizeof(batch); length++)
+			network_broadcast(b, batch, length);
 	memset(notice, 'a', sizeof(notice));
-	for (notice[0] = 0; notice[0] <= NETWORK_MESSAGES + 1; notice[0]++)
+	for (notice[0] = 0; notice[0] <= NETWORK_AGAIN + 1; notice[0]++)
 		network_broadcast(b, notice, sizeof(notice));
 	link_put(neighbour_of(b),
 		 &(struct petal_frame){ .type = PETAL_FRAME_PIECE,
@@ -504,6 +616,8 @@ int main(void)
 		TEST(topic__a_delayed_batch_shows_no_loss_from_before_the_open),
 		TEST(topic__a_paused_publisher_sends_into_no_closed_link),
 		TEST(topic__a_router_notes_each_number_before_it_finishes_the_message),
+		TEST(topic__quiet_publishers_outlast_a_long_split),
+		TEST(topic__a_stored_message_is_not_sent_twice),
 		TEST(name__stays_with_the_older_router),
 		TEST(name__stays_with_one_of_two_routers_of_one_age),
 		TEST(seed__is_dialled_again_after_it_was_this_router),
