@@ -475,6 +475,12 @@ static void open_hear(struct router_link *link, const struct petal_frame *frame)
 	far_open(mirror, frame);
 }
 
+bool mirror_lacks_seat(const struct router_mirror *mirror)
+{
+	return mirror->is_near && mirror->kind == &router_publishing &&
+	       !mirror->step.confirmed;
+}
+
 static void near_open(struct router_mirror *mirror)
 {
 	if (mirror->watch)
@@ -486,7 +492,7 @@ static void near_open(struct router_mirror *mirror)
 	mirror->text[0] = '\0';
 	stub_check(mirror);
 	petal_far_report_peers(mirror->watch, mirror->peers);
-	petal_far_report(mirror->watch, 0, "", true);
+	petal_far_report(mirror->watch, 0, "", !mirror_lacks_seat(mirror));
 }
 
 static void accept_hear(struct router_mirror *mirror,
@@ -571,6 +577,7 @@ void mirrors_hear(struct router_link *link, const struct petal_frame *frame)
 	struct router_mirror *mirror =
 		link->buckets[frame->mirror % ROUTER_BUCKETS];
 	const char *why;
+	bool lacked_seat;
 
 	if (frame->type == PETAL_FRAME_OPEN) {
 		open_hear(link, frame);
@@ -582,6 +589,7 @@ void mirrors_hear(struct router_link *link, const struct petal_frame *frame)
 	if (!mirror || mirror->fault)
 		return;
 	task_wake(link->router, &mirror->task);
+	lacked_seat = mirror->end && mirror_lacks_seat(mirror);
 	if (petal_mirror_hear(&mirror->step, frame, &why))
 		link_refuse(link, why);
 	else if (frame->type == PETAL_FRAME_ACCEPT)
@@ -603,6 +611,8 @@ void mirrors_hear(struct router_link *link, const struct petal_frame *frame)
 		petal_far_report_peers(mirror->watch, (uint32_t)frame->number);
 	else
 		mirror->kind->note(mirror, frame);
+	if (lacked_seat && !mirror_lacks_seat(mirror))
+		petal_far_report(mirror->watch, 0, "", true);
 }
 
 /* Return: whether the channel has taken a frame. */

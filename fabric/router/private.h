@@ -535,6 +535,8 @@ void mirror_channel_tick(struct router_mirror *mirror,
 			 struct petal_channel *channel);
 void mirror_channel_close(struct router_mirror *mirror,
 			  struct petal_channel *channel, bool is_final);
+/* Whether an open must wait until the other host has a seat, which notices a reboot of this one. */
+bool mirror_lacks_seat(const struct router_mirror *mirror);
 bool mirror_may_send(const struct router_mirror *mirror);
 /* Whether a message of this length may use the mirror's lane. Otherwise the mirror moves. */
 bool mirror_admits(struct router_mirror *mirror, uint32_t length);

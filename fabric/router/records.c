@@ -106,6 +106,8 @@ static void ways_tell(struct router_mirror *mirror, struct source *source)
 	     way = petal_far_way_next(source->channel, way + 1)) {
 		struct petal_frame frame = {
 			.type = PETAL_FRAME_WAY,
+			.flags = mirror_lacks_seat(mirror) ? PETAL_FRAME_URGENT
+							   : 0,
 			.way = (uint16_t)way,
 			.total = (uint32_t)memory.bytes,
 			.offset = (uint32_t)(memory.arena_bytes >> ARENA_SHIFT)

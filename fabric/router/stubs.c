@@ -109,7 +109,8 @@ static void silence_report(const struct router_mirror *mirror, bool is_verdict)
 		return;
 	}
 	if (mirror->end)
-		petal_far_report(mirror->watch, 0, "", is_verdict);
+		petal_far_report(mirror->watch, 0, "",
+				 is_verdict && !mirror_lacks_seat(mirror));
 	if (link->ping_ns)
 		router_chores_at(mirror->router, mirror->router->now_ns +
 							 SILENCE_NS -

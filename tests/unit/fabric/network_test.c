@@ -420,6 +420,25 @@ static void topic__a_subscriber_counts_what_ended_with_a_router(void **state)
 	petal_channel_close(subscriber);
 }
 
+/* Without that seat, a reboot of the publisher's host would leave no trace. */
+static void publisher__has_its_far_seat_when_its_open_ends(void **state)
+{
+	struct petal_router *a = start("a", "127.0.0.1:0", "", 0);
+	struct petal_router *b =
+		start("b", NULL, petal_router_address(a, 0), 0);
+	struct petal_channel *subscriber =
+		open_at(a, "t", PETAL_CHANNEL_SUBSCRIBE);
+	struct petal_channel *publisher =
+		open_at(b, "t@a", PETAL_CHANNEL_PUBLISH);
+
+	(void)state;
+	/* On a loaded machine, the open may end before its link is up. */
+	if (!petal_load(&channel_shared(publisher)->far_errno, PETAL_RELAXED))
+		assert_int_equal(petal_channel_peers(subscriber, 0, 0), 1);
+	petal_channel_close(publisher);
+	petal_channel_close(subscriber);
+}
+
 /* A load balancer may lead the first dial of a seed back to the dialler. */
 static void seed__is_dialled_again_after_it_was_this_router(void **state)
 {
@@ -618,6 +637,7 @@ int main(void)
 		TEST(topic__a_router_notes_each_number_before_it_finishes_the_message),
 		TEST(topic__quiet_publishers_outlast_a_long_split),
 		TEST(topic__a_stored_message_is_not_sent_twice),
+		TEST(publisher__has_its_far_seat_when_its_open_ends),
 		TEST(name__stays_with_the_older_router),
 		TEST(name__stays_with_one_of_two_routers_of_one_age),
 		TEST(seed__is_dialled_again_after_it_was_this_router),
