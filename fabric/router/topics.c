@@ -315,7 +315,7 @@ static bool batch_hear(struct petal_router *router, struct topic *topic,
 		/* Only a message says which publisher's ring can show the gap. */
 		if (standing.has_gap && topic->is_newest)
 			return standing.is_behind;
-		/* The subscriber begins with the repetition, which may be the stream's first message. */
+		/* The subscriber begins with the repetition, which may have the number 0. */
 		if (standing.is_behind && standing.next == head->number)
 			standing.has_gap =
 				has_gap(topic, head, --standing.next,
