@@ -374,11 +374,29 @@ static int stub_open(struct cli_script *script)
 	int err = petal_far_sit(script->name, PETAL_CHANNEL_RECEIVE,
 				&script->setup, 0, 0, &script->channel);
 
-	return err < 0 ? cli_script_fail(script, err) : 0;
+	if (err < 0)
+		return cli_script_fail(script, err);
+	petal_far_retain(script->channel, 0);
+	return 0;
+}
+
+/* The messages of a far publisher wait under a longer name, which is written to @file. */
+static void stub_choose(struct cli_script *script, char *file, size_t size)
+{
+	struct petal_channel_snapshot *snapshot = NULL;
+	int err = petal_channel_look(script->name, script->setup.folder,
+				     &snapshot);
+
+	snprintf(file, size, "%s@publish", script->name);
+	if (err == -ENOENT &&
+	    petal_channel_look(file, script->setup.folder, &snapshot) == 0)
+		script->name = file;
+	petal_channel_snapshot_free(snapshot);
 }
 
 static int run_remove(int argc, char **argv)
 {
+	char file[256];
 	struct cli_script script =
 		make_script("petal channel remove", PETAL_CHANNEL_RECEIVE);
 	const struct cli_option options[] = {
@@ -394,6 +412,8 @@ static int run_remove(int argc, char **argv)
 		return 2;
 	}
 	script.name = argv[optind];
+	if (strchr(script.name, '@') != NULL)
+		stub_choose(&script, file, sizeof(file));
 	code = inspect(&script);
 	if (code == 0)
 		code = strchr(script.name, '@') != NULL

@@ -149,6 +149,10 @@ def main():
     log_has("n1", "no link to the node 'n2'")
     petal("channel send --folder n1 orders@n2 dropped --timeout 0.1", "will deliver", status=1)
     petal("channel remove --folder n1 orders@n2", "unread messages: 1")
+    petal("channel publish --folder n1 prices.us@n2 dropped --timeout 0.1", "will deliver",
+          status=1)
+    petal("channel remove --folder n1 prices.us@n2", "unread messages: 1")
+    until(lambda: not list(pathlib.Path("n1").glob("prices.us@n2*")))
     petal("channel send --folder n1 orders@n2 two --timeout 0.1", "no link", "will deliver",
           status=1)
     until(lambda: link("n1")["waiting"] == 1 and not link("n1")["up"])
