@@ -490,6 +490,10 @@ static void near_open(struct router_mirror *mirror)
 	if (mirror->fault || !mirror->watch)
 		return;
 	mirror->text[0] = '\0';
+	/* A CLOSE frees only the seats of the writers that this mirror has announced. */
+	if (mirror->kind != &router_requests &&
+	    !petal_far_is_wanted(mirror->watch))
+		mirror->kind->pump(mirror);
 	stub_check(mirror);
 	petal_far_report_peers(mirror->watch, mirror->peers);
 	petal_far_report(mirror->watch, 0, "", !mirror_lacks_seat(mirror));

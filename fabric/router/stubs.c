@@ -15,16 +15,15 @@
 /*
  * The other host keeps a subscriber's seat, for which its publishers may wait. So the stub outlives
  * its program and its router until a CLOSE can say that the subscriber has ended. Without the
- * CLOSE of a publisher's stub, the other host would report a gap.
+ * CLOSE of a writer's stub, its kept seats would hold the channel's type there, and those of a
+ * publisher would be reported as a gap.
  */
 void stub_check(struct router_mirror *mirror)
 {
 	bool is_there = petal_far_tick(mirror->watch, 0) == 0;
 	bool is_wanted = is_there && petal_far_is_wanted(mirror->watch);
 
-	if ((mirror->kind == &router_broadcast ||
-	     mirror->kind == &router_publishing) &&
-	    mirror->end && !mirror->link->fault && !mirror->is_told)
+	if (mirror->end && !mirror->link->fault && !mirror->is_told)
 		petal_far_retain(mirror->watch,
 				 is_wanted ? mirror->router->patience_ns : 0);
 	if (is_wanted || (is_there && petal_far_is_retained(mirror->watch)))

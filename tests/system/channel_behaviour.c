@@ -831,6 +831,37 @@ static void type__that_differs_after_the_open_ends_each_wait(void **state)
 	take(open_at(&writers, "d", PETAL_CHANNEL_RECEIVE, PLAIN), 0, 1);
 }
 
+static void type__ends_with_a_writer_whose_router_was_down(void **state)
+{
+	static const enum petal_channel_role roles[][2] = {
+		{ PETAL_CHANNEL_SEND, PETAL_CHANNEL_RECEIVE },
+		{ PETAL_CHANNEL_PUBLISH, PETAL_CHANNEL_SUBSCRIBE },
+		{ PETAL_CHANNEL_CALL, PETAL_CHANNEL_SERVE },
+	};
+
+	(void)state;
+	for (uint32_t i = 0; i < 6; i++) {
+		const enum petal_channel_role *role = roles[i / 2];
+		struct host *host = i % 2 ? &readers : &writers;
+		struct petal_channel *reader = open_at(
+			&readers, "c", role[1], SETUP(.type = &quote_type));
+		struct petal_channel *writer = open_at(
+			&writers, "c@r", role[0], SETUP(.type = &quote_type));
+
+		assert_int_equal(petal_channel_peers(reader, 1, WAIT_NS), 1);
+		assert_int_equal(petal_channel_peers(writer, 1, WAIT_NS), 1);
+		stop(host);
+		if (host == &readers)
+			UNTIL(petal_channel_peers(writer, 0, 0) == 0);
+		while (channel_total)
+			petal_channel_close(channels[--channel_total]);
+		start(host);
+		UNTIL(open_try(&readers, "c", role[1],
+			       SETUP(.type = &changed_type)) == 0);
+		petal_channel_close(channels[--channel_total]);
+	}
+}
+
 /* Checks that a subscriber gets the messages up to @to, and learns that earlier ones are gone. */
 static void take_after_gap(struct petal_channel *subscriber, uint32_t to)
 {
@@ -1546,6 +1577,7 @@ int main(int argc, char **argv)
 		TEST(owner__decides_the_kind_of_its_channel),
 		TEST(owner__parks_the_messages_of_a_sender_with_a_wrong_role),
 		TEST(type__that_differs_after_the_open_ends_each_wait),
+		TEST(type__ends_with_a_writer_whose_router_was_down),
 		TEST(subscriber__learns_of_a_gap_before_its_first_link),
 		TEST(all__learns_of_a_gap_before_the_first_contact),
 		TEST(all__learns_of_a_gap_when_a_publishing_host_reboots),
