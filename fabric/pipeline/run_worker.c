@@ -76,6 +76,9 @@ struct hand {
 	uint64_t forward_ns; /* how long its outcome may wait for room */
 	/* In a cycle: the bytes that it may put before it looks at the ring's memory again. */
 	int64_t credit;
+	/* Bit n is for queue n + 1. */
+	uint32_t asked; /* it has looked for messages there */
+	uint32_t growing; /* the results of its last message from there were larger */
 };
 
 static petal_flag stop;
@@ -517,6 +520,8 @@ static int behave(void *state, const struct petal_message *message,
 {
 	struct hand *hand = state;
 	struct petal_outputs_mark mark = petal_outputs_mark(outputs);
+	uint32_t bit = UINT32_C(1) << (message->queue - 1);
+	int64_t put_bytes = 0;
 	int err;
 
 	cli_pulse_begin(&hand->pulse);
@@ -527,7 +532,11 @@ static int behave(void *state, const struct petal_message *message,
 	if (err == 0)
 		err = finish(hand, outputs, mark);
 	for (unsigned i = mark.count; i < outputs->count; i++)
-		hand->credit -= (int64_t)outputs->list[i].length + PUT_BYTES;
+		put_bytes += (int64_t)outputs->list[i].length + PUT_BYTES;
+	hand->credit -= put_bytes;
+	hand->growing &= ~bit;
+	if (put_bytes > (int64_t)message->length + PUT_BYTES)
+		hand->growing |= bit;
 	if (err < 0)
 		cli_secrets_forget(&hand->secrets, message);
 	cli_pulse_end(&hand->pulse, err == 0);
@@ -598,13 +607,14 @@ static unsigned place_of(const struct hand *hand)
 	return (unsigned)(hand->worker - hand->plan.pipeline.workers);
 }
 
-/* Whether a worker that closes a cycle must leave its messages in their queues: see cycle.h. */
-static bool pauses(struct hand *hand)
+/* Whether a worker that closes a cycle must leave the messages of a queue alone: see cycle.h. */
+static bool pauses(struct hand *hand, uint32_t queue)
 {
 	const struct cli_look *look = &hand->link.look;
 	int err;
 
-	if (!hand->plan.pipeline.cycles[place_of(hand)] || hand->credit > 0)
+	if (!hand->plan.pipeline.cycles[place_of(hand)] || hand->credit > 0 ||
+	    (hand->growing >> (queue - 1) & 1) == 0)
 		return false;
 	err = cli_link_look(&hand->link, petal_clock_now_ns() + PAUSE_NS);
 	if (err < 0)
@@ -612,6 +622,32 @@ static bool pauses(struct hand *hand)
 	if (cli_cycle_pauses(look->used_bytes, look->data_bytes))
 		return true;
 	hand->credit = (int64_t)(look->data_bytes / 16 / hand->worker->most);
+	return false;
+}
+
+static bool feeds(const struct petal_pipeline_worker *worker, uint32_t queue)
+{
+	for (unsigned i = 0; i < worker->output_count; i++) {
+		if (worker->outputs[i] == queue)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * The client learns from takes which queues its thread serves, and until then lets results wait for
+ * room there. So a worker first looks at the queues that it feeds itself.
+ */
+static bool postpones(struct hand *hand, uint32_t queue)
+{
+	const struct petal_pipeline_worker *worker = hand->worker;
+
+	for (unsigned i = 0; i < worker->input_count; i++) {
+		if ((hand->asked >> (worker->inputs[i] - 1) & 1) == 0 &&
+		    feeds(worker, worker->inputs[i]) && !feeds(worker, queue))
+			return true;
+	}
+	hand->asked |= UINT32_C(1) << (queue - 1);
 	return false;
 }
 
@@ -632,11 +668,13 @@ static int take(void *self, uint32_t queue, uint64_t deadline_ns,
 
 	if (hand->program->once)
 		cli_board_say_busy(&hand->board, place_of(hand), false);
-	if (pauses(hand)) {
+	if (pauses(hand, queue)) {
 		if (deadline_ns != 0)
 			nanosleep(&pause, NULL);
 		return 1;
 	}
+	if (postpones(hand, queue))
+		return 1;
 	err = petal_client_port.take(hand->link.client, queue, deadline_ns,
 				     ret_message);
 	if (err >= 0 &&

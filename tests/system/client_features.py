@@ -16,7 +16,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from petalith.queues import AsyncClient, BusyError, Client, LeaseError, SealError
+from petalith.queues import AsyncClient, BusyError, Client, LeaseError, Output, SealError
 from petals import until
 
 PETAL, STANDBY = sys.argv.pop(1), sys.argv.pop(1)
@@ -203,6 +203,27 @@ class Taking(Case):
             "queues = a, b\n[worker all]\ntake = a, b\nput = b\ncycle = yes\n"
             f"command = sh {os.path.abspath('stages.sh')}"))
         self.assertEqual(client.look()["queues"][1]["done"], 48)
+
+    def test_command_starts_while_its_later_stage_is_full(self):
+        Path("stages.sh").write_text('case $(cut -c1) in x) printf y%15000s;; esac')
+        client = self.client()
+        client.create("a", "b", size=SIZE)
+        client.queue("a").put_many(["x"] * 20)
+        for job in client.queue("a").take_many(17, LIMIT_S):
+            job.forward("b", "y".ljust(15000))
+        petal("run", "--until-done", self.plan(
+            "queues = a, b\n[worker all]\ntake = a, b\nput = b\ncycle = yes\n"
+            f"command = sh {os.path.abspath('stages.sh')}"))
+        self.assertEqual(client.look()["queues"][1]["done"], 20)
+
+    def test_leases_outlast_the_growth_of_a_jammed_ring(self):
+        client = self.client()
+        client.create("a", "b", size=SIZE)
+        jobs, results = client.queue("a"), client.queue("b")
+        jobs.put_many(["x"] * 100)
+        while client.look()["data_bytes"] < 4 * SIZE:
+            client.forward([jobs.take(LIMIT_S)], [Output("b", bytes(SIZE // 28))] * 4)
+            results.take(LIMIT_S).ack()
 
     def test_forked_child_does_not_keep_the_leases_of_its_dead_parent(self):
         queue = self.client().queue("a")
