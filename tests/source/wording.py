@@ -79,7 +79,7 @@ def offences(path, lines, changed):
 def changes(root):
     """Path -> numbers of the lines that are new since BASE."""
     text = subprocess.run(
-        ["git", "diff", "-U0", "-M", "--diff-filter=d", BASE],
+        ["git", "diff", "-U0", "-M30%", "--diff-filter=d", BASE],
         cwd=root, stdout=subprocess.PIPE, check=True).stdout.decode(errors="replace")
     found, path = {}, None
     for line in text.splitlines():
