@@ -112,10 +112,9 @@ static uint32_t time_pack(uint64_t ns, uint32_t bits)
 	return shift << bits | (uint32_t)(ns >> shift);
 }
 
-static uint64_t time_unpack(uint32_t packed, uint32_t bits, bool rounds_up)
+static uint64_t time_unpack(uint32_t packed, uint32_t bits)
 {
-	return ((uint64_t)packed % (1u << bits) + rounds_up)
-	       << (packed >> bits);
+	return (uint64_t)(packed % (1u << bits)) << (packed >> bits);
 }
 
 /* ---- subscribers ---- */
@@ -224,11 +223,11 @@ static uint64_t stream_age_ns(struct router_network *network,
 	return now_ns - start->ns;
 }
 
-/* Whether the message of the field @quiet has followed the subscriber's open. */
+/* Whether the message of the field @quiet may have followed the subscriber's open. */
 static bool is_owed(const struct topic *topic, const struct head *head,
 		    uint64_t age_ns)
 {
-	uint64_t quiet_ns = time_unpack(le16toh(head->quiet), QUIET_BITS, true);
+	uint64_t quiet_ns = time_unpack(le16toh(head->quiet), QUIET_BITS);
 
 	return head->quiet && age_ns - head->age_ns + quiet_ns <
 				      petal_far_streams_age_ns(topic->seat);
@@ -564,9 +563,8 @@ static void origin_find(struct petal_router *router, struct topic *topic)
 		if (is_own(router, mark, &stored)) {
 			*origin = stored;
 			latest_count(router, origin);
-			topic->sent_ns =
-				stored.begun_ns +
-				time_unpack(stored.sent, SENT_BITS, false);
+			topic->sent_ns = stored.begun_ns +
+					 time_unpack(stored.sent, SENT_BITS);
 			return;
 		}
 		break;
