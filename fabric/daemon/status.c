@@ -218,14 +218,12 @@ static json_t *primary_json(const struct petal_primary_counts *c)
 			 (json_int_t)c->write_bytes);
 }
 
-/* The queues of a ring. Only its primary has them, once it has counted the earlier messages. */
+/* The queues of a ring. Only its primary has them. */
 static json_t *queues_json(struct daemon_ring *ring)
 {
 	json_t *queues = json_array();
 
-	if (ring->role != DAEMON_PRIMARY ||
-	    (ring->config.recovering &&
-	     ring->primary.dispatched_pos < ring->primary.start_pos))
+	if (ring->role != DAEMON_PRIMARY)
 		return queues;
 	for (unsigned i = 0; i < ring->config.queue_count; i++) {
 		json_t *queue = queue_json(&ring->primary, i);
