@@ -242,6 +242,7 @@ static int try_find(struct cli_link *link, uint64_t deadline_ns)
 int cli_link_find(struct cli_link *link, uint64_t deadline_ns)
 {
 	const struct timespec pause = petal_clock_timespec(AGAIN_NS);
+	char why[sizeof(link->why)];
 	int known = -ETIMEDOUT, err;
 
 	while ((err = try_find(link, deadline_ns)) < 0 && err != -ETIMEDOUT) {
@@ -250,9 +251,12 @@ int cli_link_find(struct cli_link *link, uint64_t deadline_ns)
 		    petal_clock_now_ns() + 2 * AGAIN_NS >= deadline_ns)
 			return err;
 		known = err;
+		memcpy(why, link->why, sizeof(why));
 		nanosleep(&pause, NULL);
 	}
 	/* The deadline may have cut the last of many tries short. */
+	if (err < 0 && known != -ETIMEDOUT)
+		memcpy(link->why, why, sizeof(why));
 	return err < 0 ? known : 0;
 }
 
