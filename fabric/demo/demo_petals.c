@@ -9,6 +9,7 @@
 #define START_NS PETAL_S(300) /* only ends a hang */
 #define LOOK_NS PETAL_MS(20)
 #define TRY_NS PETAL_MS(500)
+#define LONGEST_TRY_NS PETAL_S(16)
 #define DATA_BYTES (UINT64_C(16) << 20)
 #define LEASE_NS PETAL_S(5)
 
@@ -74,16 +75,19 @@ static int create_ring(struct demo *demo)
 		.queue_count = 2,
 		.flags = PETAL_SPEC_NO_DEAD,
 	};
-	uint64_t end_ns = petal_clock_now_ns() + START_NS;
+	uint64_t end_ns = petal_clock_now_ns() + START_NS, try_ns = TRY_NS;
 	int err;
 
 	do {
 		if (demo_petals_poll(demo) < 0 || demo_is_interrupted(demo))
 			return -1;
 		err = petal_client_create(demo->client, &spec,
-					  petal_clock_now_ns() + TRY_NS);
+					  petal_clock_now_ns() + try_ns);
 		if (err == 0)
 			return 0;
+		/* A refusal may take some seconds. */
+		if (try_ns < LONGEST_TRY_NS)
+			try_ns *= 2;
 		pause_for_petals(demo);
 	} while (is_temporary(err) && petal_clock_now_ns() < end_ns);
 	return fail_ring(demo);
