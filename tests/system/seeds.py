@@ -161,12 +161,12 @@ def main():
     assert "does not find the node 'z'" in unknown.communicate(timeout=LIMIT_S)[1]
     assert unknown.returncode == 1
 
-    # A router without seeds is alone, so its message is lost. Its successor's numbers show that.
+    # A router without seeds is alone, so its successor repeats only the latest message.
     running["b"].kill()
     running["b"].wait()
     start("b", "--listen 127.0.0.3:0")
     log_has("b", "listening")
-    petal("channel publish --folder b news@* lost")
+    petal("channel publish --folder b news@* lost late")
     running["b"].send_signal(signal.SIGHUP)
     assert running["b"].wait(LIMIT_S) == 0
     log_has("b", "SIGHUP has ended")
