@@ -727,6 +727,23 @@ static bool try_lost_take(void)
 	return is_done;
 }
 
+/* A proxy closes the connection of a worker that computes. The worker keeps its key. */
+static bool try_proxy(void)
+{
+	struct program *holder = hire(HOLDER, 0);
+
+	holder->address = BY_LIST;
+	holder->compute_ns = PETAL_S(3);
+	program_host(holder)->is_proxied = true;
+	feed(TASKS, 2, 0);
+	if (!judge(await_delivery(holder, DEAD_HOST_NS), "stall",
+		   "a task is not handed out"))
+		return false;
+	hire(RIVAL, 0);
+	fault_set(find_fault("reset connections"), HOLDER, true);
+	return finish_trial(TASKS);
+}
+
 /* All nodes restart from their disks, while a put lies in the primary's memory. */
 static bool try_restart(void)
 {
@@ -813,6 +830,8 @@ void clients_history_run(uint64_t seed, unsigned steps)
 		try_restart();
 	if (!judge_has_failed() && os_dice(4) == 0 && await_health())
 		try_lost_take();
+	if (!judge_has_failed() && os_dice(4) == 0 && await_health())
+		try_proxy();
 	met->steps += sim_current->steps;
 	met->hash ^= petal_kernel_hash(sim_current->kernel);
 }
