@@ -34,8 +34,9 @@
 #define TYPE_NS PETAL_MS(100)
 /* Neighbours drop a router only after a longer silence than this. */
 #define PAUSE_NS PETAL_S(2)
-/* A subscriber of the newest messages waits so long for a repetition. */
+/* A subscriber of the newest messages waits so long for a repetition, if further batches come. */
 #define HOLD_NS PETAL_S(1)
+#define QUIET_HOLD_NS PETAL_S(4)
 #define TYPES 8u
 /*
  * These bits of a stream's key are a hash of its node, so that a subscriber notices a reboot. The
@@ -56,6 +57,15 @@ struct voice {
 	uint64_t key;
 };
 
+/* A publisher's last batch, while such a subscriber waits for the repetition of earlier ones. */
+struct held {
+	struct held *next;
+	struct head head;
+	uint64_t since_ns; /* the start of the wait for its stream */
+	size_t length;
+	uint8_t bytes[];
+};
+
 struct topic {
 	struct router_task task;
 	struct petal_router *router;
@@ -68,7 +78,7 @@ struct topic {
 	struct voice *voices;
 	uint32_t voice_count;
 	struct petal_channel *last_seat; /* that has got a batch */
-	uint64_t hold_ns; /* the end of the wait for a repetition; 0: there is none */
+	struct held *held;
 	bool is_newest;
 	bool is_full; /* no further voice is tried until the next tick */
 	/* A publisher's type. */
@@ -302,13 +312,69 @@ static void subscriber_give(struct petal_router *router, struct topic *topic,
 	petal_far_stream_end(seat);
 }
 
+/* Gives the held batches that follow no loss any more, or have waited for long enough. */
+static void held_give(struct petal_router *router, struct topic *topic,
+		      uint64_t busy_stream)
+{
+	for (struct held **at = &topic->held, *held; (held = *at) != NULL;) {
+		struct standing standing = standing_of(topic, &held->head);
+		uint64_t end_ns =
+			held->since_ns + (held->head.stream == busy_stream
+						  ? HOLD_NS
+						  : QUIET_HOLD_NS);
+
+		if (standing.is_behind && router->now_ns < end_ns) {
+			router_chores_at(router, end_ns);
+			at = &held->next;
+			continue;
+		}
+		subscriber_give(router, topic, &held->head, standing,
+				held->bytes, held->bytes + held->length);
+		*at = held->next;
+		free(held);
+	}
+}
+
+/* Return: whether the wait for this stream begins. */
+static bool batch_hold(struct petal_router *router, struct topic *topic,
+		       const struct head *head, const uint8_t *bytes,
+		       size_t length)
+{
+	struct held *held = malloc(sizeof(*held) + length), **at = &topic->held;
+	bool is_first = true;
+
+	if (!held)
+		return true;
+	*held = (struct held){ .head = *head,
+			       .since_ns = router->now_ns,
+			       .length = length };
+	memcpy(held->bytes, bytes, length);
+	for (struct held *other; (other = *at) != NULL;) {
+		bool is_same = other->head.stream == head->stream;
+
+		if (is_same) {
+			held->since_ns = other->since_ns;
+			is_first = false;
+		}
+		if (is_same &&
+		    other->head.age_ns % WAYS == head->age_ns % WAYS) {
+			*at = other->next;
+			free(other);
+		} else {
+			at = &other->next;
+		}
+	}
+	*at = held;
+	held_give(router, topic, head->stream);
+	return is_first;
+}
+
 /* Return: whether the subscriber needs a repetition. */
 static bool batch_hear(struct petal_router *router, struct topic *topic,
 		       const struct head *head, const uint8_t *at,
 		       const uint8_t *end)
 {
 	struct standing standing = standing_of(topic, head);
-	bool is_first = !topic->hold_ns;
 
 	if (at == end) {
 		/* Only a message says which publisher's ring can show the gap. */
@@ -323,13 +389,8 @@ static bool batch_hear(struct petal_router *router, struct topic *topic,
 		return standing.is_behind;
 	}
 	/* The missed messages may be the newest of other publishers, and must come first. */
-	if (standing.is_behind && topic->is_newest) {
-		if (is_first)
-			topic->hold_ns = router->now_ns + HOLD_NS;
-		if (router->now_ns < topic->hold_ns)
-			return is_first;
-		topic->hold_ns = 0;
-	}
+	if (standing.is_behind && topic->is_newest)
+		return batch_hold(router, topic, head, at, (size_t)(end - at));
 	subscriber_give(router, topic, head, standing, at, end);
 	return false;
 }
@@ -343,9 +404,9 @@ static void repetition_hear(struct petal_router *router, struct topic *topic,
 
 	if (standing.is_later || head->number < standing.next)
 		return;
-	topic->hold_ns = 0;
 	type_hear(topic, head->type, type, end);
 	subscriber_give(router, topic, head, standing, at, type);
+	held_give(router, topic, 0);
 }
 
 static void ask(struct petal_router *router, enum network_kind kind,
@@ -828,6 +889,8 @@ static void seat_leave(struct petal_router *router, struct topic *topic)
 		petal_far_abandon(voice->seat);
 	}
 	topic->voice_count = 0;
+	for (struct held *held; (held = topic->held) != NULL; free(held))
+		topic->held = held->next;
 	petal_channel_abort(topic->seat);
 	topic->seat = topic->last_seat = NULL;
 	topic->is_broken = false;
@@ -1005,6 +1068,7 @@ void topics_chores(struct petal_router *router)
 		if (!topic->seat)
 			continue;
 		position_tell(router, topic);
+		held_give(router, topic, 0);
 		petal_far_report_peers(topic->watch, 1);
 		petal_far_report(topic->watch,
 				 router->network->is_refused ? -PETAL_ETAKEN

@@ -6,6 +6,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "fabric/router/network.h"
@@ -557,6 +558,26 @@ static void topic__a_stored_message_is_not_sent_twice(void **state)
 	petal_channel_close(subscriber);
 }
 
+static void topic__a_newest_message_outlasts_a_missing_repetition(void **state)
+{
+	struct petal_router *a = start("a", "127.0.0.1:0", "", 0);
+	const char *seed = petal_router_address(a, 0);
+	struct petal_channel *newest = newest_open(a);
+	uint64_t lost = 0;
+
+	(void)state;
+	/* These routers can keep no message. */
+	assert_ok(mkdirat(start("b", NULL, seed, 0)->folder_fd,
+			  "+router.latest", 0700));
+	publish_and_end(0, newest, &lost);
+	start("b", "127.0.0.1:0", "", 0);
+	publish_and_end(1, NULL, NULL);
+	start("b", NULL, seed, 0);
+	publish_and_end(2, newest, &lost);
+	assert_int_equal(lost, 1);
+	petal_channel_close(newest);
+}
+
 static void peer__damaged_bytes_harm_nothing(void **state)
 {
 	struct petal_router *a = start("a", "127.0.0.1:0", "", 0);
@@ -641,6 +662,7 @@ int main(void)
 		TEST(topic__a_router_notes_each_number_before_it_finishes_the_message),
 		TEST(topic__quiet_publishers_outlast_a_long_split),
 		TEST(topic__a_stored_message_is_not_sent_twice),
+		TEST(topic__a_newest_message_outlasts_a_missing_repetition),
 		TEST(publisher__has_its_far_seat_when_its_open_ends),
 		TEST(name__stays_with_the_older_router),
 		TEST(name__stays_with_one_of_two_routers_of_one_age),
