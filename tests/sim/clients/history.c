@@ -830,7 +830,7 @@ void clients_history_run(uint64_t seed, unsigned steps)
 		try_restart();
 	if (!judge_has_failed() && os_dice(4) == 0 && await_health())
 		try_lost_take();
-	if (!judge_has_failed() && os_dice(4) == 0 && await_health())
+	else if (!judge_has_failed() && os_dice(3) == 0 && await_health())
 		try_proxy();
 	met->steps += sim_current->steps;
 	met->hash ^= petal_kernel_hash(sim_current->kernel);
