@@ -8,7 +8,9 @@
 #include "fabric/router/topics.h"
 
 #include <assert.h>
+#include <fcntl.h>
 #include <stdio.h>
+#include <sys/statvfs.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -19,6 +21,9 @@
 /* A further publisher takes the slot of the one that has been quiet for longest. */
 #define SLOTS 4096u
 #define SLOT_BYTES (128u << 10)
+/* The same happens above this budget, or above this part of the file system. */
+#define BUDGET_BYTES (UINT64_C(32) << 20)
+#define BUDGET_PART 8u
 /* The overlay offers a new neighbour only recent broadcasts, and one of these is always recent. */
 #define TELL_NS PETAL_S(10)
 /* The repetitions pause after so many bytes. */
@@ -46,6 +51,8 @@ struct latest_file {
 	uint64_t answer_ns;
 	struct latest *buckets[NETWORK_BUCKETS]; /* by their names */
 	struct latest *slots[SLOTS];
+	uint32_t taken[SLOTS]; /* bytes of the file's pages */
+	uint64_t taken_bytes;
 	uint8_t bytes[SLOT_BYTES];
 };
 
@@ -134,6 +141,27 @@ static bool slot_read(int fd, uint32_t slot, struct latest_record *record,
 				      1));
 }
 
+static uint32_t pages_of(const struct latest_record *record)
+{
+	uint32_t page = (uint32_t)getpagesize();
+	uint32_t bytes = (uint32_t)sizeof(*record) + record->type_length +
+			 record->length;
+
+	return (bytes + page - 1) / page * page;
+}
+
+/* Frees the pages of a slot behind its first @bytes. */
+static void slot_cut(struct latest_file *file, uint32_t slot, uint32_t bytes)
+{
+	if (bytes < SLOT_BYTES)
+		(void)fallocate(file->fd,
+				FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+				(off_t)slot * SLOT_BYTES + bytes,
+				SLOT_BYTES - bytes);
+	file->taken_bytes = file->taken_bytes - file->taken[slot] + bytes;
+	file->taken[slot] = bytes;
+}
+
 static void inherit(struct petal_router *router, struct latest_file *file)
 {
 	off_t size = lseek(file->fd, 0, SEEK_END);
@@ -148,6 +176,7 @@ static void inherit(struct petal_router *router, struct latest_file *file)
 				? malloc(sizeof(*latest))
 				: NULL;
 
+		slot_cut(file, i, latest ? pages_of(&record) : 0);
 		if (!latest)
 			continue;
 		*latest = (struct latest){ .slot = i,
@@ -188,6 +217,54 @@ static uint32_t slot_free(struct latest_file *file)
 	}
 	forget(file, file->slots[oldest]);
 	return oldest;
+}
+
+static uint64_t budget_of(int fd)
+{
+	struct statvfs system;
+	uint64_t part;
+
+	if (fstatvfs(fd, &system) < 0 || system.f_blocks == 0)
+		return BUDGET_BYTES;
+	part = (uint64_t)system.f_blocks * system.f_frsize / BUDGET_PART;
+	return part < BUDGET_BYTES ? part : BUDGET_BYTES;
+}
+
+/* Returns another slot with pages: an unused one, or that of the oldest message. SLOTS: none. */
+static uint32_t victim_of(const struct latest_file *file, uint32_t spared)
+{
+	uint32_t victim = SLOTS;
+
+	for (uint32_t i = 0; i < SLOTS; i++) {
+		if (i == spared || !file->taken[i])
+			continue;
+		if (!file->slots[i])
+			return i;
+		if (victim == SLOTS ||
+		    file->slots[i]->record.sent_ns <
+			    file->slots[victim]->record.sent_ns)
+			victim = i;
+	}
+	return victim;
+}
+
+static void slot_reserve(struct latest_file *file, uint32_t slot,
+			 uint32_t bytes)
+{
+	uint32_t victim;
+	uint64_t budget;
+
+	if (bytes <= file->taken[slot])
+		return;
+	budget = budget_of(file->fd);
+	file->taken_bytes += bytes - file->taken[slot];
+	file->taken[slot] = bytes;
+	while (file->taken_bytes > budget &&
+	       (victim = victim_of(file, slot)) != SLOTS) {
+		if (file->slots[victim])
+			forget(file, file->slots[victim]);
+		slot_cut(file, victim, 0);
+	}
 }
 
 static int slot_write(int fd, struct latest *latest, const void *type,
@@ -236,6 +313,8 @@ void latest_store(struct petal_router *router, struct latest_record record,
 		latest->slot = slot_free(file);
 	if (file->fd < 0)
 		file->fd = router_file_open(router, LATEST_FILE);
+	if (file->fd >= 0)
+		slot_reserve(file, latest->slot, pages_of(&record));
 	err = file->fd < 0 ? file->fd
 			   : slot_write(file->fd, latest, type, message);
 	if (!err) {

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "fabric/router/network.h"
+#include "fabric/router/topics.h"
 #include "rings/channel/private.h"
 
 #define ROUTERS 4
@@ -578,6 +578,25 @@ static void topic__a_newest_message_outlasts_a_missing_repetition(void **state)
 	petal_channel_close(newest);
 }
 
+static void topic__latest_messages_have_a_budget(void **state)
+{
+	struct petal_router *a = start("a", "127.0.0.1:0", "", 0);
+	static const uint8_t message[60000];
+	struct stat status;
+
+	(void)state;
+	for (unsigned i = 1; i <= 1000; i++) {
+		struct latest_record record = { .length = sizeof(message),
+						.sent_ns = i };
+
+		snprintf(record.origin.name, sizeof(record.origin.name), "t%u",
+			 i);
+		latest_store(a, record, NULL, message);
+	}
+	assert_ok(fstatat(a->folder_fd, "+router.latest", &status, 0));
+	assert_in_range(status.st_blocks * 512, sizeof(message), 33 << 20);
+}
+
 static void peer__damaged_bytes_harm_nothing(void **state)
 {
 	struct petal_router *a = start("a", "127.0.0.1:0", "", 0);
@@ -667,6 +686,7 @@ int main(void)
 		TEST(name__stays_with_the_older_router),
 		TEST(name__stays_with_one_of_two_routers_of_one_age),
 		TEST(seed__is_dialled_again_after_it_was_this_router),
+		TEST(topic__latest_messages_have_a_budget),
 		TEST(peer__damaged_bytes_harm_nothing),
 	};
 
