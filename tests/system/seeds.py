@@ -177,10 +177,11 @@ def main():
     log_has("b", "other hosts cannot dial 127.0.0.3")
     until(lambda: {"a", "b"} <= {each["node"] for each in network("d").get("neighbours", [])}, "d")
     assert network("d")["address"] == "10.0.0.1:7601"
+    log_has("news", "late")
     petal("channel publish --folder b news@* last")
     log_has("news", "last")
     running["news"].terminate()
-    log_has("news", "1 messages were lost, and 2 have arrived (a larger --size")
+    log_has("news", "1 messages were lost, and 3 have arrived (a larger --size")
     passes("d", "b")
     new_address()
 
