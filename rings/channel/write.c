@@ -262,7 +262,8 @@ static bool space_find(struct petal_channel *channel, uint64_t end)
 			return true;
 		channel->refused_bytes = wish;
 	}
-	if (channel->gate < wanted)
+	/* A subscriber that asks for the history starts before the last gate. */
+	if (channel->gate < wanted || channel->history)
 		channel->gate = channel_gate(channel, channel->index,
 					     channel->head, own->pos, false,
 					     NULL);

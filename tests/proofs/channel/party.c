@@ -430,6 +430,22 @@ static uint32_t history_of(const struct party *party, uint32_t writer)
 					       : HISTORY;
 }
 
+/*
+ * Whether the messages between @previous and @note are older than the subscriber, and their
+ * publisher did not have to retain them: it has no history, or has ended.
+ */
+static bool is_gap_in_history(const struct party *party, uint32_t previous,
+			      const struct note *note, uint64_t lost)
+{
+	const struct note *last = &book->notes[previous];
+
+	return party->options & PARTY_HISTORY && previous && lost &&
+	       lost < HISTORY && last->number <= party->after[last->writer] &&
+	       note->number <= party->after[note->writer] + 1 &&
+	       (last->writer != note->writer ||
+		!(book->parties[note->writer].options & PARTY_HISTORY));
+}
+
 static void take_broadcast(struct party *party, uint32_t index,
 			   const struct petal_channel_message *message)
 {
@@ -449,12 +465,14 @@ static void take_broadcast(struct party *party, uint32_t index,
 			       sender->is_dead || !sender->channel,
 		       "a late subscriber lacks the history before message %u",
 		       index);
-	if (is_lossless())
+	if (is_lossless() &&
+	    !is_gap_in_history(party, previous, note, message->lost))
 		EXPECT(!message->lost &&
 			       note->number <=
 				       (seen ? seen : party->after[writer]) + 1,
-		       "a lossless subscriber has missed messages before %u",
-		       index);
+		       "a lossless subscriber has missed messages before %u: it is number %u of its writer, the last one was %u, and `lost` is %" PRIu64,
+		       index, note->number, seen ? seen : party->after[writer],
+		       message->lost);
 	if (previous && book->notes[previous].writer == writer)
 		EXPECT(message->lost == note->number - seen - 1,
 		       "%u messages are missing before %u, but `lost` is %" PRIu64,

@@ -460,6 +460,31 @@ static void history__has_the_last_messages_at_any_size(void **state)
 	}
 }
 
+/* The subscriber opens at each distance from the publisher's last look at its subscribers. */
+static void history__stays_for_a_slow_lossless_subscriber(void **state)
+{
+	(void)state;
+	for (uint64_t sent = 20; sent < 600; sent += 7) {
+		uint32_t own = sent % 2 ? PETAL_CHANNEL_LOSSLESS : 0;
+		struct petal_channel *feed =
+			with(PETAL_CHANNEL_PUBLISH,
+			     SETUP(.flags = own, .history = 20, .bytes = 4096));
+		struct petal_channel *late;
+		uint64_t end;
+
+		for (uint64_t i = 0; i < sent; i++)
+			number_send(feed, i);
+		late = with(PETAL_CHANNEL_SUBSCRIBE,
+			    SETUP(.flags = own ^ PETAL_CHANNEL_LOSSLESS,
+				  .history = 20));
+		assert_next(late, sent - 20);
+		end = fill(feed, sent);
+		for (uint64_t i = sent - 19; i < end; i++)
+			assert_int_equal(assert_next(late, i).lost, 0);
+		CLOSE(feed, late);
+	}
+}
+
 static void alignment__holds_whether_or_not_the_writer_knows_it(void **state)
 {
 	static const enum petal_channel_role roles[][2] = {
@@ -889,6 +914,7 @@ int main(void)
 		TEST(publish__grows_no_ring_for_a_subscriber_that_has_left),
 		TEST(open__a_default_is_no_wish),
 		TEST(history__has_the_last_messages_at_any_size),
+		TEST(history__stays_for_a_slow_lossless_subscriber),
 		TEST(alignment__holds_whether_or_not_the_writer_knows_it),
 		TEST(subscribe__cannot_write_to_a_payload),
 		TEST(event__reports_opens_closes_and_deaths),
