@@ -24,6 +24,7 @@
 
 #include <stddef.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "fabric/registry/craft.h"
 
@@ -111,12 +112,38 @@ static void take_entries(struct raft_append_entries *message)
 		message->leader_commit = message->prev_log_index;
 }
 
+/*
+ * Removes the applied entries from a message that begins with the first entry of the log. C-Raft
+ * 0.15 checks nothing before such a message. If a snapshot has replaced those entries, it appends
+ * them at the end of its log, and then corrupts its memory.
+ */
+static void skip_applied(struct raft_append_entries *message,
+			 raft_index applied)
+{
+	unsigned count = applied < message->n_entries ? (unsigned)applied
+						      : message->n_entries;
+
+	if (message->prev_log_index != 0 || count == 0)
+		return;
+	message->prev_log_index = count;
+	message->prev_log_term = message->entries[count - 1].term;
+	if (count == message->n_entries) {
+		take_entries(message);
+		return;
+	}
+	message->n_entries -= count;
+	memmove(message->entries, message->entries + count,
+		message->n_entries * sizeof(*message->entries));
+}
+
 bool registry_truncate_admits(struct petal_registry *registry,
 			      struct raft_message *message)
 {
 	struct raft_append_entries *append = &message->append_entries;
 	struct raft_install_snapshot *install = &message->install_snapshot;
 
+	if (message->type == RAFT_APPEND_ENTRIES)
+		skip_applied(append, raft_last_applied(&registry->raft));
 	if (message->type == RAFT_APPEND_ENTRIES &&
 	    registry->snapshots_writing > 0 && append->n_entries > 0 &&
 	    append->prev_log_index < raft_last_index(&registry->raft))

@@ -15,12 +15,19 @@
 static raft_io_snapshot_put_cb snapshot_done;
 static struct raft_io_snapshot_put *snapshot_req;
 static int snapshots_heard;
+static raft_index applied;
 
 /* Is called instead of C-Raft's. */
 raft_index raft_last_index(struct raft *raft)
 {
 	(void)raft;
 	return LAST_INDEX;
+}
+
+raft_index raft_last_applied(struct raft *raft)
+{
+	(void)raft;
+	return applied;
 }
 
 static int truncate_now(struct raft_io *io, raft_index index)
@@ -77,6 +84,9 @@ static struct raft_message entries_after(raft_index previous)
 	message.append_entries.entries =
 		raft_calloc(2, sizeof(struct raft_entry));
 	message.append_entries.entries[0].batch = raft_malloc(8);
+	message.append_entries.entries[0].term = 3;
+	message.append_entries.entries[1] = message.append_entries.entries[0];
+	message.append_entries.entries[1].term = 4;
 	return message;
 }
 
@@ -166,6 +176,31 @@ static void truncation__keeps_snapshots_away(void **state)
 	raft_free(message.install_snapshot.data.base);
 }
 
+static void whole_log__loses_the_applied_entries(void **state)
+{
+	struct raft_message message = entries_after(0);
+	const struct raft_append_entries *append = &message.append_entries;
+
+	assert_true(registry_truncate_admits(*state, &message));
+	assert_int_equal(append->n_entries, 2);
+
+	applied = 1;
+	assert_true(registry_truncate_admits(*state, &message));
+	assert_int_equal(append->prev_log_index, 1);
+	assert_int_equal(append->prev_log_term, 3);
+	assert_int_equal(append->n_entries, 1);
+	assert_int_equal(append->entries[0].term, 4);
+	entries_free(&message);
+
+	for (applied = 2; applied <= LAST_INDEX; applied++) {
+		message = entries_after(0);
+		assert_true(registry_truncate_admits(*state, &message));
+		assert_int_equal(append->prev_log_index, 2);
+		assert_int_equal(append->prev_log_term, 4);
+		assert_int_equal(append->n_entries, 0);
+	}
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -174,6 +209,7 @@ int main(void)
 		TEST(snapshot__keeps_overlapping_entries_away),
 		TEST(snapshot__that_does_not_begin_holds_nothing_up),
 		TEST(truncation__keeps_snapshots_away),
+		TEST(whole_log__loses_the_applied_entries),
 	};
 
 	return cmocka_run_group_tests_name("registry_truncate", tests, NULL,
