@@ -325,9 +325,10 @@ static void take_members(struct petal_registry *registry,
 	transport->last_node = list->last;
 	registry->member_count = registry->begin.member_count = list->count;
 	registry->generation = list->generation;
+	/* An operator's word that has had no effect yet holds for the new members, too. */
+	registry->trusted &= registry->asking || registry->floor != 0;
 	registry->floor = 0;
 	registry->links_doubted = 0;
-	registry->trusted = false;
 	registry->sealed = false;
 	memset(registry->reports, 0, sizeof(registry->reports));
 	registry_unlock(registry);

@@ -8,9 +8,24 @@
  */
 #include "tests/unit/fabric/voters.h"
 
+#include <sys/syscall.h>
+
 #include "fabric/registry/stored.h"
 
 #define NEW VOTERS /* the place of the member that comes later */
+
+/* A voter that is started with this socket reports each new base, and waits for an answer. */
+static int base_fd = -1;
+
+int renameat(int from_fd, const char *from, int to_fd, const char *to)
+{
+	char byte = 0;
+
+	if (base_fd >= 0 && strncmp(to, "base.", 5) == 0 &&
+	    (write(base_fd, &byte, 1) != 1 || read(base_fd, &byte, 1) != 1))
+		return -1;
+	return (int)syscall(SYS_renameat2, from_fd, from, to_fd, to, 0);
+}
 
 /* The list of the first members, each in a domain of its own. */
 static struct petal_nodes list_of(const struct cluster *c, unsigned count)
@@ -238,6 +253,36 @@ static void lost_directory__joins_the_present_generation(void **state)
 	start(c, (lost + 1) % VOTERS);
 }
 
+/* The operator accepts the loss while the new directory learns the present generation. */
+static void lost_directory__keeps_the_word_of_an_operator(void **state)
+{
+	struct cluster *c = *state;
+	struct petal_nodes list = list_of(c, VOTERS);
+	uint64_t version;
+	char *dir, byte;
+	int fds[2];
+
+	list.generation = 2;
+	change_surely(c, &list);
+	version = cas_surely(c, "before", "1");
+	assert_key(c, 1, "before", version, "1");
+	kill_hard(c, 0);
+	kill_hard(c, 2);
+	assert_true(asprintf(&dir, "%s/0", c->dir) > 0);
+	petal_test_tmpdir_remove(dir);
+	assert_ok(socketpair(AF_UNIX, SOCK_STREAM, 0, fds));
+	base_fd = fds[1];
+	start(c, 0);
+	base_fd = -1;
+	close(fds[1]);
+	assert_int_equal(read(fds[0], &byte, 1), 1);
+	assert_ok(ask(c, 0, (struct order){ .type = ORDER_TRUST }).status);
+	assert_int_equal(write(fds[0], &byte, 1), 1);
+	vote_await(c, 0);
+	assert_key(c, 0, "before", version, "1");
+	close(fds[0]);
+}
+
 /* Its options name only itself, so it begins as a cluster of one. */
 static void lost_directory_without_other_members__asks_all(void **state)
 {
@@ -444,6 +489,7 @@ int main(void)
 		THREE(new_member__votes_when_a_list_says_so),
 		THREE(member_that_was_away__follows),
 		THREE(lost_directory__joins_the_present_generation),
+		THREE(lost_directory__keeps_the_word_of_an_operator),
 		THREE(lost_directory_without_other_members__asks_all),
 		THREE(moved_member__is_found_at_its_new_address),
 		THREE(stopped_members__keep_new_addresses),
