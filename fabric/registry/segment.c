@@ -418,21 +418,58 @@ static int find_copy(int log_fd, struct dirent **names, int count)
 	return copy;
 }
 
-/* Returns the last index of a snapshot; 0: @name is no snapshot that has both of its files. */
-static uint64_t snapshot_index(int log_fd, const char *name)
+/* The last entry of a snapshot or a log. */
+struct last_entry {
+	uint64_t term; /* 0: unknown */
+	uint64_t index;
+};
+
+/* Whether @name is a snapshot that has both of its files. */
+static bool read_snapshot(int log_fd, const char *name,
+			  struct last_entry *ret_last)
 {
 	char meta[NAME_MAX + sizeof(".meta")];
-	uint64_t index = 0;
 	struct stat file;
 	int length = 0;
 
 	snprintf(meta, sizeof(meta), "%s.meta", name);
-	if (sscanf(name, "snapshot-%*[0-9]-%" SCNu64 "-%*[0-9]%n", &index,
-		   &length) != 1 ||
-	    name[length] != '\0' || faccessat(log_fd, meta, F_OK, 0) < 0 ||
-	    fstatat(log_fd, name, &file, 0) < 0 || file.st_size == 0)
-		return 0;
-	return index;
+	return sscanf(name, "snapshot-%" SCNu64 "-%" SCNu64 "-%*[0-9]%n",
+		      &ret_last->term, &ret_last->index, &length) == 2 &&
+	       name[length] == '\0' && faccessat(log_fd, meta, F_OK, 0) == 0 &&
+	       fstatat(log_fd, name, &file, 0) == 0 && file.st_size > 0;
+}
+
+/* A damaged file has no term. */
+static struct last_entry read_closed(int log_fd, const char *name)
+{
+	struct reader reader = { 0 };
+	struct range range = { 0 };
+	bool is_read = reader_open(&reader, log_fd, name);
+	uint64_t term = 0;
+	size_t at = WORD_BYTES, end;
+
+	read_range(name, &range);
+	while (is_read && reader.size - at >= 2 * WORD_BYTES &&
+	       is_whole(reader, at, &end)) {
+		uint64_t count = word_at(&reader, at + WORD_BYTES);
+
+		term = word_at(&reader,
+			       at + 2 * WORD_BYTES + (count - 1) * HEAD_BYTES);
+		at = end;
+	}
+	free(reader.bytes);
+	return (struct last_entry){ at == reader.size ? term : 0, range.last };
+}
+
+/* Whether no entry of the log after the snapshot's end can be committed. */
+static bool replaces(const struct last_entry *snapshot,
+		     const struct last_entry *log)
+{
+	if (log->index < snapshot->index)
+		return true;
+	return log->term != 0 &&
+	       (log->index == snapshot->index ? log->term != snapshot->term
+					      : log->term < snapshot->term);
 }
 
 /* Whether an open file may have an entry. */
@@ -452,17 +489,17 @@ static bool is_used(int log_fd, const char *name)
 	return used;
 }
 
-/* Whether a snapshot has more entries than the log, whose last closed file is @last. */
+/* Whether a snapshot replaces the log, whose last closed file is @last. */
 static bool is_overtaken(int log_fd, const char *last)
 {
 	struct dirent **names = NULL;
 	int count = scandirat(log_fd, ".", &names, NULL, NULL);
 	bool is_behind = false, goes_on = false;
-	struct range range = { 0 };
+	struct last_entry log = read_closed(log_fd, last), snapshot;
 
-	read_range(last, &range);
 	for (int i = 0; i < count; i++)
-		if (snapshot_index(log_fd, names[i]->d_name) > range.last)
+		if (read_snapshot(log_fd, names[i]->d_name, &snapshot) &&
+		    replaces(&snapshot, &log))
 			is_behind = true;
 	for (int i = 0; i < count; i++) {
 		if (is_behind && is_open(names[i]) &&

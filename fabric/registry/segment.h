@@ -26,6 +26,8 @@
  * between these steps leaves closed files that end before the snapshot. C-Raft would number the
  * entries of a later open file from their end, and so refuse the log or apply the wrong entries.
  * The snapshot has all that those files have, so they are removed while no open file has an entry.
+ * The same holds for longer files that end in an earlier term than the snapshot. They come from a
+ * deposed leader, and C-Raft would send their entries to other members.
  *
  * C-Raft cuts an open file at the first batch with a wrong checksum. This is right only if the
  * write of that batch was not finished. An open file is made of zeros, and a disk writes whole

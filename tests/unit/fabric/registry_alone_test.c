@@ -931,6 +931,34 @@ static void open__takes_a_snapshot_beside_older_and_unused_files(void **state)
 	assert_ok(petal_registry_get(a->registry, "k", NULL, 0, NULL, NULL));
 }
 
+/* The log is longer than the snapshot, but comes from an earlier leader. */
+static void open__drops_a_log_that_a_snapshot_contradicts(void **state)
+{
+	struct alone *a = *state;
+	char path[600];
+	glob_t found;
+
+	alone_start(a);
+	while (!has_snapshot(a))
+		put_and_wait(a, "k");
+	put_and_wait(a, "uncommitted");
+	alone_stop(a);
+	snprintf(path, sizeof(path), "%s/log/snapshot-*", a->dir);
+	assert_ok(glob(path, 0, NULL, &found));
+	for (size_t i = 0; i < found.gl_pathc; i++) {
+		snprintf(path, sizeof(path), "%s", found.gl_pathv[i]);
+		strrchr(path, '/')[strlen("/snapshot-")] = '9';
+		assert_ok(rename(found.gl_pathv[i], path));
+	}
+	globfree(&found);
+	alone_start(a);
+	put_and_wait(a, "after");
+	assert_ok(petal_registry_get(a->registry, "k", NULL, 0, NULL, NULL));
+	assert_outcome(petal_registry_get(a->registry, "uncommitted", NULL, 0,
+					  NULL, NULL),
+		       -ENOENT);
+}
+
 /* C-Raft would number the entries of the open file from the end of the older files. */
 static void open__keeps_the_entries_after_such_a_snapshot(void **state)
 {
@@ -1006,6 +1034,7 @@ int main(void)
 		ALONE(open__refuses_a_gap_instead_of_forgetting),
 		ALONE(open__takes_a_snapshot_beside_older_and_unused_files),
 		ALONE(open__keeps_the_entries_after_such_a_snapshot),
+		ALONE(open__drops_a_log_that_a_snapshot_contradicts),
 		ALONE(get__says_what_is_missing_or_too_small),
 		ALONE(close__ends_well_with_changes_under_way),
 		ALONE(disk_error__stops_the_voter_and_says_so),
