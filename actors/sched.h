@@ -294,7 +294,7 @@ struct petal_sched_counts {
  * With the option home, the call may also return one of these:
  *
  *    -EADDRINUSE      another process uses the path
- *    -EAGAIN          another process kept the directory of home locked for a second: see flock(2)
+ *    -EAGAIN          another process kept the directory of home locked for 10 s: see flock(2)
  *    -ENAMETOOLONG    the path is too long
  *    -ENOSYS          the kernel is older than Linux 5.16
  *    another error    a negated error of open(2), socket(2), bind(2) or connect(2)

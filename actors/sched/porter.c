@@ -40,6 +40,8 @@
 #define PATIENCE_NS PETAL_S(1)
 /* A router gives its verdict sooner. */
 #define FAR_PATIENCE_NS PETAL_S(10)
+/* The holder of the directory's lock creates a file, which takes seconds on a busy disk. */
+#define LOCK_PATIENCE_NS PETAL_S(10)
 #define NAP_NS PETAL_US(100)
 #define BREATHER_NS PETAL_MS(10) /* pause when there are no file descriptors */
 
@@ -680,10 +682,11 @@ static int behave(struct petal_actor *actor, void *state,
  * Only one process at a time may open its socket in the directory. Between
  * bind(2) and listen(2), the socket looks like that of a dead process.
  */
-static int lock_directory(const struct sched_gates *gates, int *ret_fd)
+static int lock_directory(const struct sched_gates *gates, uint64_t patience_ns,
+			  int *ret_fd)
 {
 	const struct timespec nap = petal_clock_timespec(NAP_NS);
-	uint64_t until_ns = petal_clock_now_ns() + PATIENCE_NS;
+	uint64_t until_ns = petal_clock_now_ns() + patience_ns;
 	char path[sizeof(gates->home) + 1];
 	int fd, err;
 
@@ -746,7 +749,7 @@ static int take_home(struct sched_gates *gates)
 
 static int settle_down(struct sched_gates *gates)
 {
-	int fd, err = lock_directory(gates, &fd);
+	int fd, err = lock_directory(gates, LOCK_PATIENCE_NS, &fd);
 
 	if (err < 0)
 		return err;
@@ -762,7 +765,7 @@ static void leave_home(const struct sched_gates *gates)
 {
 	int fd;
 
-	if (gates->socket == 0 || lock_directory(gates, &fd) < 0)
+	if (gates->socket == 0 || lock_directory(gates, PATIENCE_NS, &fd) < 0)
 		return;
 	if (inode_at(gates->home) == gates->socket)
 		unlink(gates->home);

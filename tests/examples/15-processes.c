@@ -186,7 +186,7 @@ static int run_both(void)
 	if (market == 0)
 		keep_store(parent);
 	err = market < 0 ? -errno : trade(market);
-	if (market > 0)
+	if (market > 0 && kill(market, SIGKILL) == 0)
 		waitpid(market, NULL, 0);
 	clean_up();
 	return err;

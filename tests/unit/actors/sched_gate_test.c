@@ -1001,11 +1001,8 @@ static void *open_and_close(void *home)
 	const struct petal_sched_options options = { .threads = 1,
 						     .home = home };
 	struct petal_sched *own;
-	int err;
+	int err = petal_sched_open(&options, &own);
 
-	do
-		err = petal_sched_open(&options, &own);
-	while (err == -EAGAIN);
 	if (err == 0)
 		petal_sched_close(own);
 	return (void *)(intptr_t)err;
@@ -1013,7 +1010,8 @@ static void *open_and_close(void *home)
 
 static void open__waits_for_who_is_settling_down(void **state)
 {
-	const struct timespec nap = petal_clock_timespec(PETAL_MS(20));
+	/* As on a busy disk. */
+	const struct timespec nap = petal_clock_timespec(PETAL_MS(1200));
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
 	int fd = socket(AF_UNIX, SOCK_SEQPACKET, 0);
 	int lock = open(directory, O_RDONLY | O_DIRECTORY);
