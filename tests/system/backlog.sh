@@ -25,10 +25,19 @@ holds() {
 	status_is 1 "(lambda full: $1)([sorted(r.get('full_journals', [])) for r in s['rings']])"
 }
 
-# all_come RING
-all_come() {
+# more_come RING COUNT
+more_come() {
 	called take "$sandbox/$1" out >>"$sandbox/$1.taken" 2>"$sandbox/$1.errors"
-	(($(wc -l <"$sandbox/$1.taken") >= LINES_EACH))
+	(($(wc -l <"$sandbox/$1.taken") > $2))
+}
+
+# all_come RING: a busy disk makes this slow, so the limit applies to each step.
+all_come() {
+	local count=0
+	while ((count < LINES_EACH)); do
+		until_true "$LIMIT_S" more_come "$1" "$count" || return
+		count=$(wc -l <"$sandbox/$1.taken")
+	done
 }
 
 make_key "$sandbox/key"
@@ -61,7 +70,7 @@ grep -q 'warning: .* node [23] can fill its journal' "$sandbox/r$RINGS.said" ||
 } >"$sandbox/lines"
 producers=()
 for ((i = 1; i <= RINGS; i++)); do
-	called put "$sandbox/r$i" in <"$sandbox/lines" 2>"$sandbox/r$i.said" &
+	(inside "$petal" put "$sandbox/r$i" in) <"$sandbox/lines" 2>"$sandbox/r$i.said" &
 	producers+=($!)
 done
 until_true "$LIMIT_S" holds "full == [[2, 3]] * $RINGS and not s['journal']['refuses']" ||
@@ -74,7 +83,7 @@ takers=()
 for ((i = 1; i <= RINGS; i++)); do
 	(inside "$petal" run "$sandbox/r$i") 2>"$sandbox/r$i.run" &
 	workers+=($!)
-	until_true "$LIMIT_S" all_come "r$i" &
+	all_come "r$i" &
 	takers+=($!)
 done
 for ((i = 1; i <= RINGS; i++)); do

@@ -21,8 +21,49 @@ ROUND_S=600 # until a journal is full, however busy the disk is
 	exit 77
 }
 
-# load RING: at work at node 1, and then at rest; its last lsn in $last.
+# in_memory NODE newest|damage LSN...: the records of programs in the first epoch, at a petald.
+#   newest: prints the last lsns of the ring that ends nearest to LSN, the newest one first.
+#   damage: flips a bit in these records, in any ring.
+in_memory() {
+	python3 - "${pid_of[$1]}" "${@:2}" <<'END2'
+import struct
+import sys
+
+pid, verb, lsns = sys.argv[1], sys.argv[2], [int(lsn) for lsn in sys.argv[3:]]
+rings = []
+with open(f"/proc/{pid}/maps", encoding="ascii") as maps, \
+        open(f"/proc/{pid}/mem", "r+b", buffering=0) as mem:
+    for line in maps:
+        where, mode = line.split()[:2]
+        if "memfd:" not in line or not mode.startswith("rw"):
+            continue
+        begin, end = (int(n, 16) for n in where.split("-"))
+        mem.seek(begin)
+        data = mem.read(end - begin)
+        found = set()
+        for at in range(0, len(data) - 64, 64):
+            lsn, epoch = struct.unpack_from("<QI", data, at + 16)
+            session, sequence = struct.unpack_from("<QQ", data, at + 32)
+            if epoch != 1 or session >> 31 != 1 or not sequence:
+                continue
+            found.add(lsn)
+            if verb == "damage" and lsn in lsns:
+                mem.seek(begin + at + 64)
+                mem.write(bytes([data[at + 64] ^ 1]))
+        if found:
+            rings.append(found)
+if verb == "newest":
+    ring = min(rings, key=lambda found: abs(max(found) - lsns[0]))
+    print(*sorted(ring, reverse=True)[:16])
+else:
+    assert all(any(lsn in ring for ring in rings) for lsn in lsns), f"not there: {lsns}"
+END2
+}
+
+# load RING: at work at node 1, and then at rest. The array newest gets the last lsns of the
+# program's records, between which the primary may have put memos.
 load() {
+	local last
 	ring=$1
 	await_made inside "$client" make "$sandbox/1" "$ring"
 	await 1 whole
@@ -37,35 +78,12 @@ load() {
 	wait "$client_pid" 2>/dev/null || :
 	await 1 'r["levels"]["disk3"] == r["levels"]["local"]'
 	last=$(status_of 1 "{r['name']: r for r in s['rings']}['$ring']['counts']['accepted']")
+	read -ra newest < <(in_memory 1 newest "$last")
 }
 
-# damage NODE LSN...: of the first epoch, in all memory of its petald: of any ring.
+# damage NODE LSN...
 damage() {
-	python3 - "${pid_of[$1]}" "${@:2}" <<'END2' ||
-import struct
-import sys
-
-pid, lsns = sys.argv[1], {int(lsn) for lsn in sys.argv[2:]}
-found = set()
-with open(f"/proc/{pid}/maps", encoding="ascii") as maps, \
-        open(f"/proc/{pid}/mem", "r+b", buffering=0) as mem:
-    for line in maps:
-        where, mode = line.split()[:2]
-        if "memfd:" not in line or not mode.startswith("rw"):
-            continue
-        begin, end = (int(n, 16) for n in where.split("-"))
-        mem.seek(begin)
-        data = mem.read(end - begin)
-        for at in range(0, len(data) - 64, 64):
-            lsn, epoch = struct.unpack_from("<QI", data, at + 16)
-            session, sequence = struct.unpack_from("<QQ", data, at + 32)
-            if lsn in lsns and epoch == 1 and session >> 31 == 1 and sequence:
-                mem.seek(begin + at + 64)
-                mem.write(bytes([data[at + 64] ^ 1]))
-                found.add(lsn)
-assert found == lsns, f"not there: {lsns - found}"
-END2
-		complain "nothing to damage at node $1"
+	in_memory "$1" damage "${@:2}" || complain "nothing to damage at node $1"
 }
 
 # A backup that renews its journal finds damage, and a living primary would repair it at once.
@@ -87,8 +105,8 @@ judge() {
 different_places_are_no_loss() {
 	load apart
 	signal_backups STOP
-	damage 2 $((last - 3)) $((last - 11)) $((last - 12)) "$last"
-	damage 3 $((last - 4)) $((last - 7)) $((last - 8)) $((last - 9))
+	damage 2 "${newest[3]}" "${newest[11]}" "${newest[12]}" "${newest[0]}"
+	damage 3 "${newest[4]}" "${newest[7]}" "${newest[8]}" "${newest[9]}"
 	killed 1
 	signal_backups CONT
 	judge 2 3
@@ -104,7 +122,7 @@ different_places_are_no_loss() {
 same_place_is_read_from_a_journal() {
 	local bad
 	load both
-	bad=$((last - 5))
+	bad=${newest[5]}
 	signal_backups STOP
 	damage 2 "$bad"
 	damage 3 "$bad"
@@ -141,7 +159,7 @@ END2
 same_place_is_named_and_waits() {
 	local heir bad
 	load same
-	bad=$((last - 5))
+	bad=${newest[5]}
 	signal_backups STOP
 	damage 2 "$bad"
 	damage 3 "$bad"
@@ -178,8 +196,8 @@ same_place_is_named_and_waits() {
 who_waits_is_mended() {
 	local busy node
 	load waits
-	damage 1 $((last - 3))
-	damage 2 $((last - 5))
+	damage 1 "${newest[3]}"
+	damage 2 "${newest[5]}"
 	(inside "$client" make "$sandbox/1" busy) || complain 'cannot make a ring'
 	(inside timeout "$ROUND_S" "$client" load busy disk2 1 \
 		"$sandbox"/[1-3]) >"$sandbox/busy" 2>"$sandbox/errors" &

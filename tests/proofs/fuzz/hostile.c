@@ -363,6 +363,7 @@ static void run_case(uint32_t variant, bool fresh)
 {
 	clockid_t clock = options.mode >= FUZZ_FLIP ? CLOCK_THREAD_CPUTIME_ID
 						    : CLOCK_MONOTONIC;
+	uint64_t limit = VISIT_NS * (1 + options.subject->kernel_ms);
 	uint64_t longest, refused = fuzz_refusals;
 
 	fuzz_seed(options.seed, status->number);
@@ -370,7 +371,7 @@ static void run_case(uint32_t variant, bool fresh)
 	status->refused += fuzz_refusals - refused;
 	/* Too long by a clock that runs while we do not: again, by our own. */
 	for (int i = 0; i < REPLAYS && options.mode < FUZZ_FLIP &&
-			longest > VISIT_NS && longest != UINT64_MAX;
+			longest > limit && longest != UINT64_MAX;
 	     i++) {
 		uint64_t before = status->calls;
 
@@ -380,9 +381,9 @@ static void run_case(uint32_t variant, bool fresh)
 	}
 	if (longest == UINT64_MAX)
 		tell(fuzz_call.failure);
-	else if (longest > VISIT_NS && options.mode < FUZZ_FLIP)
-		tell("a call takes more than 1 ms");
-	else if (longest > VISIT_NS)
+	else if (longest > limit && options.mode < FUZZ_FLIP)
+		tell("a call takes too long");
+	else if (longest > limit)
 		status->slow++;
 }
 

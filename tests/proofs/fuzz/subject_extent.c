@@ -132,6 +132,8 @@ const struct fuzz_subject fuzz_extent = {
 	.variants = 1,
 	.cost = 8,
 	.accesses_max = 5000,
+	/* A new extent reads the limits of memory from about ten files. */
+	.kernel_ms = 20,
 	.sizes = sizes,
 	.make = make,
 	.step = step,
