@@ -432,18 +432,18 @@ static uint32_t history_of(const struct party *party, uint32_t writer)
 
 /*
  * Whether the messages between @previous and @note are older than the subscriber, and their
- * publisher did not have to retain them: it has no history, or has ended.
+ * publisher did not have to retain them: it has no history, or has a successor.
  */
 static bool is_gap_in_history(const struct party *party, uint32_t previous,
 			      const struct note *note, uint64_t lost)
 {
 	const struct note *last = &book->notes[previous];
+	const struct party *sender = &book->parties[last->writer];
 
 	return party->options & PARTY_HISTORY && previous && lost &&
 	       lost < HISTORY && last->number <= party->after[last->writer] &&
 	       note->number <= party->after[note->writer] + 1 &&
-	       (last->writer != note->writer ||
-		!(book->parties[note->writer].options & PARTY_HISTORY));
+	       (sender->is_dead || !(sender->options & PARTY_HISTORY));
 }
 
 static void take_broadcast(struct party *party, uint32_t index,
