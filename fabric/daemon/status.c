@@ -218,6 +218,13 @@ static json_t *primary_json(const struct petal_primary_counts *c)
 			 (json_int_t)c->write_bytes);
 }
 
+static bool is_counted(const struct daemon_ring *ring)
+{
+	return ring->role == DAEMON_PRIMARY &&
+	       (!ring->config.recovering ||
+		ring->primary.dispatched_pos >= ring->primary.start_pos);
+}
+
 /* The queues of a ring. Only its primary has them. */
 static json_t *queues_json(struct daemon_ring *ring)
 {
@@ -263,8 +270,9 @@ static void add_room(const struct petal_primary *primary, json_t *object)
 			  (int)PETAL_LOG_OWNERS - 1));
 }
 
+/* @needs_names: list the queues even before their messages are counted. */
 static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
-			 uint64_t asked_ns)
+			 uint64_t asked_ns, bool needs_names)
 {
 	json_t *members = json_array();
 	json_t *object;
@@ -351,14 +359,16 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 		json_object_set_new(object, "pages",
 				    json_string(petal_segment_pages_name(
 					    ring->log.segment.pages)));
-	json_object_set_new(object, "queues", queues_json(ring));
+	json_object_set_new(object, "queues",
+			    needs_names || is_counted(ring) ? queues_json(ring)
+							    : json_array());
 	return object;
 }
 
 json_t *daemon_status_ring(struct daemon *d, struct daemon_ring *ring,
 			   unsigned first_queue)
 {
-	json_t *object = ring_json(d, ring, 0), *part = json_array();
+	json_t *object = ring_json(d, ring, 0, false), *part = json_array();
 	const json_t *queues = json_object_get(object, "queues");
 	size_t end = (size_t)first_queue + QUEUES_TOLD;
 
@@ -413,7 +423,9 @@ void daemon_status_add_rings(struct daemon *d, const json_t *request,
 				json_string(rings[i - 1]->config.name));
 			break;
 		}
-		json_array_append_new(list, ring_json(d, rings[i], asked_ns));
+		/* petal run asks for one ring, to learn which queues it has. */
+		json_array_append_new(list, ring_json(d, rings[i], asked_ns,
+						      only != NULL));
 	}
 	json_object_set_new(answer, "rings", list);
 }

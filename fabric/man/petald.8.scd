@@ -682,7 +682,8 @@ Only the primary adds these keys to a ring:
 |  _counts_
 :  numbers of records: see below
 |  _queues_
-:  an object for each queue: see below
+:  an object for each queue: see below. Unless the request has _only_, the list is empty until
+   a new primary has counted the messages.
 
 The _counts_ of a ring are:
 

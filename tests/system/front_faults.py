@@ -236,6 +236,21 @@ def unknown():
     assert [str(one.result()) for one in asked] == ["ServiceUnavailable"] * 2
 
 
+def recovering():
+    """The next primary gives no count until it has counted the messages of its log."""
+    first, others = make_ring("count", size=16 << 20)
+    with Client(url("count"), timeout=LIMIT_S) as client:
+        client.queue("q").put_many(["x"] * 1000)
+    cut(first, others)
+    state, end = None, time.monotonic() + LIMIT_S
+    while state != "open":
+        assert time.monotonic() < end, "no primary"
+        for ring in (one for n in others for one in status(n)["rings"] if one["name"] == "count"):
+            if ring["queues"] and state != "open":
+                state = ring["state"]
+                assert state == "open" or ring["queues"][0]["ready"] == 1000, ring
+
+
 def lost_answer():
     """A put takes effect, its answer is lost, and the next primary finds the ring full."""
     first, others = make_ring("lost")
