@@ -470,7 +470,8 @@ static void take_broadcast(struct party *party, uint32_t index,
 		EXPECT(!message->lost &&
 			       note->number <=
 				       (seen ? seen : party->after[writer]) + 1,
-		       "a lossless subscriber has missed messages before %u: it is number %u of its writer, the last one was %u, and `lost` is %" PRIu64,
+		       "a lossless subscriber has missed messages before %u: "
+		       "number %u follows %u, and `lost` is %" PRIu64,
 		       index, note->number, seen ? seen : party->after[writer],
 		       message->lost);
 	if (previous && book->notes[previous].writer == writer)

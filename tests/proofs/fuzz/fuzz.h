@@ -33,7 +33,7 @@ struct fuzz_subject {
 	unsigned cost;
 	/* How many shared words one call may touch, hostile peer or not. */
 	uint64_t accesses_max;
-	/* What the kernel may add to the time of one call, which is 1 ms. */
+	/* One call may take 1 ms, and this much more in the kernel. */
 	unsigned kernel_ms;
 	void (*sizes)(uint32_t variant, uint64_t bytes[FUZZ_REGIONS]);
 	/* The memory is zeroed. */
