@@ -1300,13 +1300,23 @@ static void all__gives_the_newest_message_of_each_publisher(void **state)
 	assert_outcome(petal_channel_next(newest, &message, 0), -ETIMEDOUT);
 }
 
-/* Starts a host's router again from another program, and waits until it has joined. */
+/*
+ * Starts a host's router again from another program, and waits until a broadcast passes. A router
+ * of 0.3.0 drops what it hears before it serves a subscriber, and never asks for it again.
+ */
 static void replace(struct host *host, const char *program)
 {
+	struct petal_channel *subscriber, *publisher;
+	struct petal_channel_message message;
+
 	host->program = program;
 	start(host);
-	petal_channel_leave(
-		open_at(&readers, "d@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN), true);
+	subscriber = open_at(&readers, "d@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	publisher = open_at(&writers, "d@*", PETAL_CHANNEL_PUBLISH, PLAIN);
+	UNTIL(petal_channel_send(publisher, "ping", 4, WAIT_NS) == 0 &&
+	      petal_channel_next(subscriber, &message, PETAL_MS(50)) == 0);
+	petal_channel_leave(publisher, true);
+	petal_channel_leave(subscriber, true);
 }
 
 static void all__learns_of_a_gap_at_a_rollback_of_its_router(void **state)
@@ -1315,28 +1325,39 @@ static void all__learns_of_a_gap_at_a_rollback_of_its_router(void **state)
 		open_at(&writers, "c@*", PETAL_CHANNEL_PUBLISH, PLAIN);
 	struct petal_channel *subscriber =
 		open_at(&readers, "c@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	const struct channel_seat *seat =
+		channel_seat(subscriber, CHANNEL_WRITERS, 0);
 	struct petal_channel_message messages[4];
+	uint64_t sitting;
 
 	(void)state;
 	put(publisher, 0, 2, 4);
 	UNTIL(arrived(subscriber) == 2);
 	stop(&readers);
+	sitting = petal_load(&seat->sitting, PETAL_RELAXED);
 	put(publisher, 2, 4, 4);
 	assert_ok(petal_channel_flush(publisher, WAIT_NS));
-	/* The publisher's router forgets the messages, too. */
+	/* The publisher's router usually forgets the messages, too. Its successor may send them. */
 	stop(&writers);
 	start(&writers);
 	replace(&readers, old_program);
+	UNTIL(petal_load(&seat->sitting, PETAL_RELAXED) != sitting);
 	put(publisher, 4, 6, 4);
-	UNTIL(arrived(subscriber) == 4);
+	UNTIL(arrived(subscriber) >= 4);
 	/* A batch does not hide the gap. */
-	for (int got = 0, count; got < 4; got += count) {
-		count = petal_channel_next_batch(subscriber, messages + got,
-						 (uint32_t)(4 - got), WAIT_NS);
+	for (uint32_t got = 0, next = 0; next < 6;) {
+		int count = petal_channel_next_batch(subscriber, messages, 4,
+						     WAIT_NS);
+
 		assert_true(count > 0);
+		for (int i = 0; i < count; i++, got++) {
+			uint32_t number = *(const uint32_t *)messages[i].bytes;
+
+			assert_int_equal(messages[i].after_gap, got == 2);
+			assert_in_range(number, next, got == 2 ? 4 : next);
+			next = number + 1;
+		}
 	}
-	for (int i = 0; i < 4; i++)
-		assert_int_equal(messages[i].after_gap, i == 2);
 	/* The next router counts nothing as lost that the old one has delivered. */
 	stop(&readers);
 	replace(&readers, new_program);
