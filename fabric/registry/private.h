@@ -151,6 +151,9 @@ struct petal_registry {
 	int (*set_term)(struct raft_io *io, raft_term term);
 	int (*set_vote)(struct raft_io *io, raft_id node);
 	/* See truncate.c: C-Raft's functions, and what is in progress. */
+	int (*load)(struct raft_io *io, raft_term *term, raft_id *vote,
+		    struct raft_snapshot **snapshot, raft_index *start,
+		    struct raft_entry *entries[], size_t *count);
 	int (*truncate)(struct raft_io *io, raft_index index);
 	int (*snapshot_put)(struct raft_io *io, unsigned trailing,
 			    struct raft_io_snapshot_put *req,

@@ -90,8 +90,37 @@ static int snapshot_watched(struct raft_io *io, unsigned trailing,
 	return err;
 }
 
+/*
+ * Gives each loaded entry its own memory. C-Raft loads the entries of a file into one buffer. After
+ * a snapshot has dropped them, it frees that buffer at the end of a send to one follower, although
+ * a send to another follower may still use it, and will free it again.
+ */
+static int load_separately(struct raft_io *io, raft_term *term, raft_id *vote,
+			   struct raft_snapshot **snapshot, raft_index *start,
+			   struct raft_entry *entries[], size_t *count)
+{
+	int err = registry_of(io)->load(io, term, vote, snapshot, start,
+					entries, count);
+
+	for (size_t i = 0; err == 0 && i < *count; i++) {
+		struct raft_entry *entry = &(*entries)[i];
+		void *copy = raft_malloc(entry->buf.len + 1);
+
+		/* Without memory, the other entries stay as C-Raft loaded them. */
+		if (copy == NULL)
+			break;
+		memcpy(copy, entry->buf.base, entry->buf.len);
+		if (i + 1 == *count || entry[1].batch != entry->batch)
+			raft_free(entry->batch);
+		entry->batch = entry->buf.base = copy;
+	}
+	return err;
+}
+
 void registry_truncate_watch(struct petal_registry *registry)
 {
+	registry->load = registry->io.load;
+	registry->io.load = load_separately;
 	registry->truncate = registry->io.truncate;
 	registry->io.truncate = truncate_watched;
 	registry->snapshot_put = registry->io.snapshot_put;

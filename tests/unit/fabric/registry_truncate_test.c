@@ -6,6 +6,7 @@
 #include "tests/check.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "fabric/registry/craft.h"
 #include "fabric/registry/private.h"
@@ -56,10 +57,32 @@ static void snapshot_heard(struct raft_io_snapshot_put *req, int status)
 	snapshots_heard++;
 }
 
+/* Returns the entries "a" and "b" from one file, and "c" and "d" from the next one. */
+static int load_two_files(struct raft_io *io, raft_term *term, raft_id *vote,
+			  struct raft_snapshot **snapshot, raft_index *start,
+			  struct raft_entry *entries[], size_t *count)
+{
+	(void)io;
+	*term = *vote = *start = 1;
+	*snapshot = NULL;
+	*count = 4;
+	*entries = raft_calloc(*count, sizeof(**entries));
+	for (size_t i = 0; i < *count; i++) {
+		struct raft_entry *entry = &(*entries)[i];
+
+		entry->batch = i % 2 == 0 ? raft_malloc(2) : entry[-1].batch;
+		entry->buf.base = (char *)entry->batch + i % 2;
+		entry->buf.len = 1;
+		memset(entry->buf.base, 'a' + (int)i, 1);
+	}
+	return 0;
+}
+
 static int setup(void **state)
 {
 	struct petal_registry *registry = calloc(1, sizeof(*registry));
 
+	registry->io.load = load_two_files;
 	registry->io.truncate = truncate_now;
 	registry->io.snapshot_put = snapshot_begin;
 	registry_truncate_watch(registry);
@@ -201,6 +224,29 @@ static void whole_log__loses_the_applied_entries(void **state)
 	}
 }
 
+static void loaded_entries__can_be_freed_one_by_one(void **state)
+{
+	struct raft_io *io = &((struct petal_registry *)*state)->io;
+	struct raft_snapshot *snapshot;
+	struct raft_entry *entries;
+	raft_index start;
+	raft_term term;
+	raft_id vote;
+	size_t count;
+
+	assert_int_equal(io->load(io, &term, &vote, &snapshot, &start, &entries,
+				  &count),
+			 0);
+	assert_int_equal(count, 4);
+	for (size_t i = 0; i < count; i++) {
+		assert_ptr_equal(entries[i].batch, entries[i].buf.base);
+		assert_int_equal(entries[i].buf.len, 1);
+		assert_memory_equal(entries[i].buf.base, &"abcd"[i], 1);
+		raft_free(entries[i].batch);
+	}
+	raft_free(entries);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -210,6 +256,7 @@ int main(void)
 		TEST(snapshot__that_does_not_begin_holds_nothing_up),
 		TEST(truncation__keeps_snapshots_away),
 		TEST(whole_log__loses_the_applied_entries),
+		TEST(loaded_entries__can_be_freed_one_by_one),
 	};
 
 	return cmocka_run_group_tests_name("registry_truncate", tests, NULL,
