@@ -41,15 +41,6 @@ static int fail_ring(struct demo *demo)
 				 : petal_client_why(demo->client));
 }
 
-/* The node refuses only the request that has created the ring, whose try may have timed out. */
-static bool is_unopened(const struct demo *demo)
-{
-	char error[CLI_PETAL_ERROR_BYTES];
-
-	cli_petal_last_error(&demo->petals.at[0], error);
-	return strstr(error, "cannot open ring") != NULL;
-}
-
 /* Opens the client anew, for the first @count nodes. */
 static int open_client(struct demo *demo, unsigned count)
 {
@@ -98,8 +89,7 @@ static int create_ring(struct demo *demo)
 		if (try_ns < LONGEST_TRY_NS)
 			try_ns *= 2;
 		pause_for_petals(demo);
-	} while (is_temporary(err) && !is_unopened(demo) &&
-		 petal_clock_now_ns() < end_ns);
+	} while (is_temporary(err) && petal_clock_now_ns() < end_ns);
 	return fail_ring(demo);
 }
 

@@ -45,6 +45,21 @@ static bool is_unopened(struct replica *d, const struct daemon_swap *swap)
 				     NULL) == 0;
 }
 
+/* Whether this node is the primary of the ring that has the key. */
+static bool is_primary(struct replica *d, const char *key)
+{
+	char value[PETAL_REGISTRY_VALUE_MAX];
+	struct petal_ring_config config;
+	uint64_t version;
+	uint32_t length;
+
+	return d->world.registry.get(d->registry, key, value, sizeof(value),
+				     &length, &version) == 0 &&
+	       petal_ring_config_parse(key + strlen(PETAL_RING_CONFIG_PREFIX),
+				       value, length, version, &config) == 0 &&
+	       config.primary == d->config.self;
+}
+
 /* If the key exists, the ring was made while there was more memory. */
 static void refuse_room(struct replica *d, struct daemon_client *client,
 			const struct daemon_swap *swap)
@@ -87,7 +102,10 @@ static void decided(struct replica *d, const struct daemon_swap *swap,
 		return;
 	daemon_epochs_reconcile(d);
 	daemon_epochs_fetch(d, swap->key + strlen(PETAL_RING_CONFIG_PREFIX));
-	if (status == 0 && is_unopened(d, swap))
+	/* A repeated request has a conflict. A ring with another primary may work without us. */
+	if (is_unopened(d, swap) &&
+	    (status == 0 ||
+	     (status == -PETAL_ECONFLICT && is_primary(d, swap->key))))
 		daemon_clients_refuse(
 			d, client, -ENOMEM,
 			"the ring was created, but this node could not open "
@@ -339,6 +357,11 @@ static void missed(struct replica *d, const struct daemon_swap *swap,
 						"there is no such ring", "sure",
 						1),
 				      NULL, 0);
+	else if (status == 0 && d->reopen_ns != 0 && !d->is_behind &&
+		 daemon_slots_find(d, swap->value) == NULL)
+		daemon_clients_refuse(d, client, -EAGAIN,
+				      "this node could not open the ring, and "
+				      "tries again: petald's log says why");
 	else
 		daemon_clients_refuse(d, client, -EAGAIN,
 				      "this node does not know the ring yet");

@@ -129,6 +129,12 @@ names_limit() {
 		"$sandbox"/?.log | grep -q "$LOCKED_KIB KiB (RLIMIT_MEMLOCK)"
 }
 
+is_refused_again() {
+	(inside "$petal" ring create large --size 4M --dir "$sandbox/4") \
+		>"$sandbox/made" 2>&1 || true
+	grep -q "this node could not open it" "$sandbox/made"
+}
+
 ring_beyond_the_limit_is_refused() {
 	local node maker ordinary=(env)
 	((EUID != 0)) ||
@@ -149,6 +155,9 @@ ring_beyond_the_limit_is_refused() {
 	until_true "$LIMIT_S" names_limit ||
 		complain "the limit is not named: $(cat "$sandbox"/?.log)"
 	end "$maker"
+	# The first request may have timed out, so each later one gets the reason, too.
+	until_true "$LIMIT_S" is_refused_again ||
+		complain "a repeated create: $(cat "$sandbox/made")"
 	stop_all
 }
 
