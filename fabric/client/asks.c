@@ -10,6 +10,9 @@
 
 #define LINKS 16u
 #define AGAIN_NS PETAL_MS(100)
+/* An idempotent request then goes to the next node. This doubles, because all may be slow. */
+#define PATIENCE_NS PETAL_S(2)
+#define DOUBLINGS_MAX 4u
 
 struct asks;
 
@@ -78,6 +81,20 @@ static int connect_any(struct asks *asks, struct client_link *link,
 	return err;
 }
 
+static void limit_try(struct asks *asks, struct petal_client_call *call)
+{
+	struct petal_client *client = asks->backend.client;
+	unsigned doublings = asks->skipped < DOUBLINGS_MAX ? asks->skipped
+							   : DOUBLINGS_MAX;
+	uint64_t end_ns = petal_clock_now_ns() + (PATIENCE_NS << doublings);
+
+	if (client_state(call)->is_idempotent &&
+	    !client_state(call)->is_cancelled &&
+	    client_settings(client)->dir_count > 1 &&
+	    end_ns < call->deadline_ns)
+		client_postpone(client, call, end_ns);
+}
+
 /* Returns false if the call has to wait for a node. */
 static bool send_request(struct ask *ask, struct petal_client_call *call)
 {
@@ -92,9 +109,10 @@ static bool send_request(struct ask *ask, struct petal_client_call *call)
 			   "the request is not a JSON object");
 		return true;
 	}
-	/* Any node can make passes, but some requests are only for the primary. */
+	/* Any node can make passes and rings, but some requests are only for the primary. */
 	err = connect_any(ask->asks, &ask->link,
-			  (call->flags & CLIENT_FOR_HOLDER) != 0
+			  (call->flags & CLIENT_FOR_HOLDER) != 0 ||
+					  client_state(call)->is_idempotent
 				  ? ask->asks->skipped
 				  : 0);
 	if (err < 0) {
@@ -106,6 +124,7 @@ static bool send_request(struct ask *ask, struct petal_client_call *call)
 	}
 	client_list_remove(&client_state(call)->link);
 	ask->call = call;
+	limit_try(ask->asks, call);
 	err = client_link_ask(&ask->link, request);
 	if (err < 0)
 		client_end(client, vacate(ask), err, NULL);
@@ -150,7 +169,12 @@ static void asks_expire(struct client_backend *backend,
 		vacate(&asks_of(backend)->places[i]);
 		asks_of(backend)->skipped += !client_state(call)->is_cancelled;
 	}
-	client_give_up(backend->client, call);
+	if (!client_state(call)->is_cancelled &&
+	    petal_clock_now_ns() < call->deadline_ns)
+		client_end(backend->client, call, -PETAL_EUNKNOWN,
+			   "petald does not answer");
+	else
+		client_give_up(backend->client, call);
 }
 
 static void asks_close(struct client_backend *backend,

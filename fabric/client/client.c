@@ -9,6 +9,7 @@
  * earlier time, because most calls end long before their deadlines.
  */
 #include <errno.h>
+#include <jansson.h>
 #include <poll.h>
 #include <pthread.h>
 #include <sodium.h>
@@ -604,6 +605,15 @@ const char *client_words(int err)
 	}
 }
 
+static void restart(struct petal_client *client, struct client_state *state)
+{
+	memset(state->words, 0, sizeof(state->words));
+	state->place = 0;
+	state->stage = FRESH;
+	state->serial = ++client->serial;
+	client_list_move(&client->fresh, &state->link);
+}
+
 /* A take that has lost all its messages begins again. */
 static void on_confirmed(struct petal_client *client,
 			 struct petal_client_call *take, int count)
@@ -625,11 +635,7 @@ static void on_confirmed(struct petal_client *client,
 		return;
 	}
 	begin_as_holder(client, take);
-	memset(state->words, 0, sizeof(state->words));
-	state->place = 0;
-	state->stage = FRESH;
-	state->serial = ++client->serial;
-	client_list_move(&client->fresh, &state->link);
+	restart(client, state);
 }
 
 /* Whether a take has got leases whose heartbeats would end with this host's petald. */
@@ -658,6 +664,13 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 				  has_keys(call, result);
 	bool needs_passes = false;
 
+	if (result == -PETAL_EUNKNOWN && state->is_idempotent &&
+	    !state->is_cancelled && !client_is_closing(client) &&
+	    petal_clock_now_ns() < call->deadline_ns) {
+		client_timer(client, &state->timer, PETAL_CLOCK_NEVER);
+		restart(client, state);
+		return;
+	}
 	if (call->verb == PETAL_CLIENT_LOOK && result >= 0)
 		client_note_look(client, call->answer);
 	if (client->settings.front == NULL && state->stage != CONFIRMING) {
@@ -767,6 +780,18 @@ static const char *fault_of(const struct petal_client *client,
 		       : NULL;
 }
 
+/* Whether the request creates a ring unless it exists. */
+static bool is_idempotent(const char *text)
+{
+	json_t *request = json_loads(text, 0, NULL);
+	const char *op = json_string_value(json_object_get(request, "op"));
+	bool is = op != NULL && strcmp(op, "ring-create") == 0 &&
+		  json_is_true(json_object_get(request, "may_exist"));
+
+	json_decref(request);
+	return is;
+}
+
 int petal_client_start(struct petal_client *client,
 		       struct petal_client_call *call)
 {
@@ -792,6 +817,8 @@ int petal_client_start(struct petal_client *client,
 		return err;
 	if (client->settings.front != NULL)
 		memcpy(fresh.name, state->name, sizeof(fresh.name));
+	else if (call->verb == PETAL_CLIENT_ASK)
+		fresh.is_idempotent = is_idempotent(call->request);
 	*state = fresh;
 	if (client->settings.front == NULL)
 		begin_as_server(client, call);

@@ -105,6 +105,7 @@ struct __attribute__((may_alias)) client_state {
 	uint8_t stage;  /* for client.c */
 	bool is_cancelled;
 	bool has_own_name : 1, needs_ids : 1; /* for names.c */
+	bool is_idempotent : 1; /* a request that may be repeated */
 	bool is_unread;                       /* see confirm.h */
 	/* A front may have got this forward. */
 	bool is_doubtful;

@@ -284,7 +284,7 @@ static bool begin_round(struct petal_client *client,
 	return round != NULL;
 }
 
-/* Its calls wait again. A request to petald may have taken effect, so it is not repeated. */
+/* Its calls wait again. A request to petald may have taken effect, so client_end() decides. */
 static void session_end(struct session *session)
 {
 	struct remote *remote = session->remote;
@@ -567,14 +567,17 @@ bool client_remote_is_stalled(struct client_backend *backend)
 	       petal_clock_now_ns();
 }
 
-/* A request to petald cannot be repeated, so a front that answers may finish it. */
+/* Most requests to petald cannot be repeated, so a front that answers may finish them. */
 static bool may_leave(const struct session *session)
 {
 	const struct client_list *asks = &session->sent[FRAME_ASKS];
 
 	for (struct client_list *link = asks->next; link != asks;
 	     link = link->next) {
-		if (client_call_of(link)->verb == PETAL_CLIENT_ASK)
+		struct petal_client_call *call = client_call_of(link);
+
+		if (call->verb == PETAL_CLIENT_ASK &&
+		    !client_state(call)->is_idempotent)
 			return session->silent_ns != 0 &&
 			       petal_clock_now_ns() >
 				       session->silent_ns + STALL_NS;

@@ -196,6 +196,26 @@ def hung_primary():
         client.close()
 
 
+def lost_create():
+    """A create() of a ring that exists goes on when its node hangs, and when it dies."""
+    first, others = make_ring("again")
+    nodes = [first, *others]
+    forms = (url("again", nodes), "again@" + ",".join(f"d{n}" for n in nodes), f"again@d{first}")
+    clients = [Client(address, timeout=LIMIT_S) for address in forms]
+    for client in clients:
+        client.look()
+    running[first].send_signal(signal.SIGSTOP)
+    calls = [pool.submit(client.create, "q") for client in reversed(clients)]
+    for call in calls[1:]:
+        call.result()
+    running[first].kill()
+    running[first].wait()
+    start(first)
+    calls[0].result()
+    for client in clients:
+        client.close()
+
+
 def large_packets():
     follow("large", lambda first, others: [
         drop(n, f"ip saddr 10.98.0.{first} ip length > 1000") for n in others])
