@@ -199,6 +199,9 @@ static void beat(struct client_heartbeat *heartbeat, uint64_t now_ns)
 		heartbeat->needed_ns = now_ns;
 	if (one != NULL && heartbeat->client == NULL)
 		heartbeat->client = open_like(heartbeat);
+	heartbeat->is_unanswered |=
+		one != NULL &&
+		client_spares_are_expiring(&heartbeat->spares, now_ns);
 	client_spares_tend(&heartbeat->spares, heartbeat->settings,
 			   heartbeat->is_unanswered, now_ns);
 	heartbeat->is_unanswered = one != NULL;

@@ -48,6 +48,13 @@ bool client_passes_are_fresh(uint64_t valid_ns, uint64_t now_ns)
 	return valid_ns >= now_ns + FRESH_NS;
 }
 
+bool client_spares_are_expiring(const struct client_spares *spares,
+				uint64_t now_ns)
+{
+	return !client_passes_are_fresh(spares->passes.valid_ns,
+					now_ns + RENEW_NS - TIMEOUT_NS);
+}
+
 static void on_ways(struct petal_client_call *call)
 {
 	struct client_spares *spares =
@@ -80,37 +87,103 @@ static void on_lose(void *context, int err, const char *why)
 }
 
 static void open_spare(struct client_spare *spare,
-		       const struct client_settings *settings, json_t *offer)
+		       const struct client_settings *settings)
 {
 	struct client_way way = { .relay_fd = -1,
 				  .lose = on_lose,
 				  .context = spare };
 
-	if (json_unpack(offer, "{s:s, s:{s:s, s:s}}", "address", &way.address,
-			"front", "id", &way.key_id, "secret",
+	if (json_unpack(spare->way, "{s:s, s:{s:s, s:s}}", "address",
+			&way.address, "front", "id", &way.key_id, "secret",
 			&way.key_secret) == 0)
 		spare->client =
 			client_open_second(settings->ring, settings, &way);
+}
+
+static void close_spare(struct client_spare *spare)
+{
+	petal_client_close(spare->client);
+	spare->client = NULL;
+	spare->is_lost = false;
+}
+
+static json_int_t node_of(const json_t *way)
+{
+	return json_integer_value(json_object_get(way, "node"));
+}
+
+/* Returns the place of the node, or else the one with the oldest pass. */
+static struct client_spare *place_of(struct client_spares *spares,
+				     json_int_t node)
+{
+	struct client_spare *oldest = &spares->at[0];
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (node_of(spares->at[i].way) == node)
+			return &spares->at[i];
+		if (spares->at[i].valid_ns < oldest->valid_ns)
+			oldest = &spares->at[i];
+	}
+	return oldest;
+}
+
+static void adopt(struct client_spares *spares,
+		  const struct client_passes *passes)
+{
+	const json_t *ways = json_object_get(passes->answer, "ways");
+
+	for (size_t i = 0; i < json_array_size(ways); i++) {
+		json_t *way = json_array_get(ways, i);
+		struct client_spare *spare = place_of(spares, node_of(way));
+
+		if (spare->valid_ns >= passes->valid_ns)
+			continue;
+		if (node_of(spare->way) != node_of(way))
+			close_spare(spare);
+		json_decref(spare->way);
+		spare->way = json_incref(way);
+		spare->valid_ns = passes->valid_ns;
+	}
+}
+
+static void on_other_ways(struct petal_client_call *call)
+{
+	struct client_spare *spare = CLIENT_OF(call, struct client_spare, ask);
+
+	client_passes_read(&spare->passes, call);
+	spare->ask_ns = call->result < 0 ? 0 : petal_clock_now_ns() + RENEW_NS;
+}
+
+static void ask_spare(struct client_spares *spares, struct client_spare *spare,
+		      const struct client_settings *settings, uint64_t now_ns)
+{
+	spare->ask = client_passes_call(settings, spares->request,
+					now_ns + TIMEOUT_NS);
+	spare->ask.done = on_other_ways;
+	if (petal_client_start(spare->client, &spare->ask) == 0)
+		spare->ask_ns = PETAL_CLOCK_NEVER;
 }
 
 void client_spares_tend(struct client_spares *spares,
 			const struct client_settings *settings, bool are_needed,
 			uint64_t now_ns)
 {
-	const json_t *ways = json_object_get(spares->passes.answer, "ways");
-
 	if (settings->hosts != NULL)
 		return;
+	adopt(spares, &spares->passes);
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+		adopt(spares, &spares->at[i].passes);
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		struct client_spare *spare = &spares->at[i];
 
-		if (spare->client != NULL && (spare->is_lost || !are_needed)) {
-			petal_client_close(spare->client);
-			*spare = (struct client_spare){ 0 };
-		}
+		if (spare->is_lost || !are_needed)
+			close_spare(spare);
 		if (are_needed && spare->client == NULL &&
-		    now_ns < spares->passes.valid_ns)
-			open_spare(spare, settings, json_array_get(ways, i));
+		    now_ns < spare->valid_ns)
+			open_spare(spare, settings);
+		if (spare->client != NULL && now_ns >= spare->ask_ns &&
+		    client_spares_are_expiring(spares, now_ns))
+			ask_spare(spares, spare, settings, now_ns);
 	}
 	if (!spares->is_asking &&
 	    !client_passes_are_fresh(spares->passes.valid_ns,
@@ -120,8 +193,11 @@ void client_spares_tend(struct client_spares *spares,
 
 void client_spares_close(struct client_spares *spares)
 {
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-		petal_client_close(spares->at[i].client);
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		close_spare(&spares->at[i]);
+		json_decref(spares->at[i].way);
+		json_decref(spares->at[i].passes.answer);
+	}
 	petal_client_close(spares->asker);
 	json_decref(spares->passes.answer);
 }

@@ -15,6 +15,9 @@
  *
  * petald may hang at any time, so a take delivers no lease that needs heartbeats until the thread
  * has such passes. If it has none, the client itself asks for them: see confirm.h.
+ *
+ * A pass lasts 30 s, and petald may be away for longer. So the thread also connects before its last
+ * passes expire, and each front then gets it new passes for the other members.
  */
 
 #define CLIENT_SPARES_REQUEST_BYTES 96
@@ -35,6 +38,12 @@ struct client_spares {
 	struct client_spare {
 		struct petal_client *client;
 		bool is_lost;
+		json_t *way; /* the newest pass for this member; NULL: the place is free */
+		uint64_t valid_ns;
+		/* The request for the passes of the others, and its answer. */
+		struct petal_client_call ask;
+		uint64_t ask_ns; /* when the next one is due */
+		struct client_passes passes;
 	} at[PETAL_LOG_MEMBERS];
 };
 
@@ -48,6 +57,10 @@ void client_passes_read(struct client_passes *passes,
 			const struct petal_client_call *call);
 /* Whether the passes last until the connections that a hang from now on would need are open. */
 bool client_passes_are_fresh(uint64_t valid_ns, uint64_t now_ns);
+
+/* Whether petald has failed to renew the passes. */
+bool client_spares_are_expiring(const struct client_spares *spares,
+				uint64_t now_ns);
 
 /* Renews the passes, and opens or closes the connections. Call it once a second. */
 void client_spares_tend(struct client_spares *spares,

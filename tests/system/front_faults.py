@@ -196,6 +196,22 @@ def hung_primary():
         client.close()
 
 
+def long_outage():
+    """A worker keeps its key if a front dies after its own petald was away for a pass's time."""
+    first, others = make_ring("away")
+    with Client(f"away@d{others[0]}", timeout=LIMIT_S) as client, Client(url("away")) as rival:
+        client.queue("q").put("job", key=1)
+        job = client.queue("q").take(LIMIT_S)
+        assert rival.queue("q").take(4) is None
+        running[others[0]].terminate()
+        running[others[0]].wait()
+        assert rival.queue("q").take(32) is None
+        os.kill(status(first)["front"]["process"], signal.SIGKILL)
+        assert rival.queue("q").take(14) is None
+        start(others[0])
+        job.ack()
+
+
 def lost_create():
     """A create() of a ring that exists goes on when its node hangs, and when it dies."""
     first, others = make_ring("again")
