@@ -92,8 +92,8 @@ static uint64_t keep_ns(const struct router_mirror *mirror)
 	uint64_t patience_ns = mirror->router->patience_ns;
 	bool holds_up = mirror->kind == &router_broadcast && !mirror->is_near;
 
-	return holds_up || patience_ns > ROUTER_KEEP_NS ? patience_ns
-							: ROUTER_KEEP_NS;
+	return holds_up || patience_ns > PETAL_FAR_KEEP_NS ? patience_ns
+							   : PETAL_FAR_KEEP_NS;
 }
 
 struct petal_channel *

@@ -65,8 +65,6 @@
 #define ROUTER_TICK_NS PETAL_MS(500)
 /* A longer message moves its mirror to a lane for large messages. */
 #define ROUTER_SMALL_BYTES (64u << 10)
-/* The least time for which the seat of a far sender or caller waits for its router. */
-#define ROUTER_KEEP_NS PETAL_S(3600)
 #define ROUTER_MEMORY_MAX (512u << 20)
 /* The state of a mirror counts so much towards that limit. */
 #define ROUTER_MIRROR_BYTES (32u << 10)

@@ -57,6 +57,9 @@
  * the time at which the open began, so this is the margin for coarse stamps and the link's delay.
  */
 #define PETAL_FAR_UNLINKED_NS PETAL_MS(400)
+/* A writer's seat is kept for at least the first time, but holds a type only for the second. */
+#define PETAL_FAR_KEEP_NS PETAL_S(3600)
+#define PETAL_FAR_TYPE_NS PETAL_S(60)
 /* The report of a node that may still join. Only the library of 0.3.0 fails an open for it. */
 #define PETAL_FAR_ESOUGHT (1 << 16 | EHOSTUNREACH)
 

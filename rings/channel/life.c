@@ -156,6 +156,70 @@ static bool retire(struct petal_channel *channel, int folder, const char *name,
 	return unlinkat(folder, name, 0) == 0;
 }
 
+/* Whether a server may still get a request of this caller. */
+static bool has_request(struct petal_channel *channel, uint32_t index)
+{
+	struct channel_way *way = channel_way(channel, CHANNEL_WRITERS, index);
+	uint64_t now_ns = channel_coarse_ns() - channel_clock_offset_ns();
+	int err = way ? channel_way_map(channel, way) : -ENOMEM;
+
+	for (uint32_t i = 0; i < CHANNEL_SLOTS && !err; i++) {
+		const struct channel_slot *slot = channel_slot(way, i);
+
+		if (petal_load(&slot->ticket, PETAL_RELAXED) >
+			    petal_load(&slot->done, PETAL_RELAXED) &&
+		    petal_load(&slot->deadline_ns, PETAL_RELAXED) > now_ns)
+			return true;
+	}
+	return err && err != -EAGAIN;
+}
+
+/* Whether the file stays only for far writers that have been cut off for long, and may be gone. */
+static bool is_forsaken(struct petal_channel *channel)
+{
+	const struct channel_set *made = channel_shared(channel)->made;
+	uint64_t limit_ns = petal_clock_now_ns() - channel_clock_offset_ns() +
+			    PETAL_FAR_KEEP_NS - PETAL_FAR_TYPE_NS;
+	bool has_writer = false;
+
+	channel_set_for_each (i, &made[CHANNEL_READERS]) {
+		if (channel_seat_is_kept(
+			    channel_seat(channel, CHANNEL_READERS, i)))
+			return false;
+	}
+	channel_set_for_each (i, &made[CHANNEL_WRITERS]) {
+		const struct channel_seat *seat =
+			channel_seat(channel, CHANNEL_WRITERS, i);
+
+		if (!channel_seat_is_kept(seat))
+			continue;
+		if (petal_load(&seat->kept_ns, PETAL_RELAXED) > limit_ns ||
+		    (channel->kind == CHANNEL_REQUESTS &&
+		     has_request(channel, i)))
+			return false;
+		has_writer = true;
+	}
+	return has_writer && !channel_has_unread(channel);
+}
+
+/*
+ * The seats of senders and callers stay, because they prevent duplicates if their programs return.
+ * A broadcast has old messages, and no subscriber that could get one twice.
+ */
+bool channel_type_release(struct petal_channel *channel)
+{
+	bool is_free;
+
+	if (channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK))
+		return false;
+	is_free = !strchr(channel->name, '@') && is_forsaken(channel) &&
+		  (channel->kind == CHANNEL_BROADCAST
+			   ? retire(channel, AT_FDCWD, channel->path, true)
+			   : channel_type_erase(channel) == 0);
+	channel_lock(channel, CHANNEL_LOCK_MEMBER, F_RDLCK);
+	return is_free;
+}
+
 void channel_exit(struct petal_channel *channel)
 {
 	/* If two programs leave together, the one that unlocks later gets the write lock. */

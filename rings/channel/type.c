@@ -253,6 +253,13 @@ static int replace(struct petal_channel *channel,
 	return -EAGAIN;
 }
 
+int channel_type_erase(struct petal_channel *channel)
+{
+	int err = refresh(channel);
+
+	return err ? err : replace(channel, &(struct description){ 0 });
+}
+
 void channel_type_free(struct petal_channel *channel)
 {
 	while (channel->types) {
@@ -703,6 +710,8 @@ int petal_far_type_import(struct petal_channel *channel, const void *bytes,
 			(int)strcspn(channel->name, "@"), channel->name);
 	if (!err && (length || version))
 		err = join(channel, &far, true);
+	if (err == -EPROTOTYPE && channel_type_release(channel))
+		err = -EIDRM;
 	if (!err && far.types[MESSAGES] &&
 	    channel->role == PETAL_CHANNEL_PUBLISH)
 		petal_cas(&channel_shared(channel)->is_provisional, &untyped,

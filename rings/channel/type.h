@@ -56,7 +56,11 @@ int channel_type_check(struct petal_channel *channel,
 /* Compares again and stores them, so that a program without a seat leaves no type behind. */
 int channel_type_store(struct petal_channel *channel,
 		       const struct petal_channel_setup *setup);
+/* Removes the stored types. No other program may have the channel open. */
+int channel_type_erase(struct petal_channel *channel);
 void channel_type_free(struct petal_channel *channel);
+/* In life.c: ends types that only lost far writers hold. Return: whether to open again. */
+bool channel_type_release(struct petal_channel *channel);
 
 /* Waits for a server, which may bring a type. Return: 0, or an error of petal_channel_peers(). */
 int petal_far_server_await(struct petal_channel *channel, uint64_t timeout_ns);
@@ -74,7 +78,8 @@ int petal_far_type_export(struct petal_channel *channel, void **ret_bytes,
 			  uint32_t *ret_length);
 /*
  * Makes this router stand for the programs of a description, instead of those of an earlier one.
- * Return: 0; -EPROTOTYPE; -EBADMSG: the bytes are no description; or another error.
+ * Return: 0; -EPROTOTYPE; -EIDRM: open the channel again; -EBADMSG: the bytes are no description;
+ * or another error.
  */
 int petal_far_type_import(struct petal_channel *channel, const void *bytes,
 			  uint32_t length);

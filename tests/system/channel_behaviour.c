@@ -862,6 +862,80 @@ static void type__ends_with_a_writer_whose_router_was_down(void **state)
 	}
 }
 
+/* Lets time pass for the seats that a router keeps in the readers' channel. */
+static void seats_age(enum petal_channel_role role, uint64_t ns)
+{
+	const struct petal_channel_setup setup = { .size = sizeof(setup),
+						   .folder = readers.folder };
+	struct petal_channel *watch;
+
+	assert_ok(petal_far_watch("c", role, &setup, &watch));
+	channel_set_for_each (i, &channel_shared(watch)->made[CHANNEL_WRITERS])
+		petal_add(&channel_seat(watch, CHANNEL_WRITERS, i)->kept_ns,
+			  -ns, PETAL_RELAXED);
+	petal_channel_close(watch);
+}
+
+static void type__ends_with_a_writer_that_never_says_so(void **state)
+{
+	static const enum petal_channel_role roles[][2] = {
+		{ PETAL_CHANNEL_SEND, PETAL_CHANNEL_RECEIVE },
+		{ PETAL_CHANNEL_PUBLISH, PETAL_CHANNEL_SUBSCRIBE },
+		{ PETAL_CHANNEL_CALL, PETAL_CHANNEL_SERVE },
+	};
+	const struct petal_channel_setup before = { .type = &quote_type },
+					 after = {
+						 .type = &changed_type,
+						 .flags = PETAL_CHANNEL_REPLAY
+					 };
+
+	(void)state;
+	for (uint32_t i = 0; i < 6; i++) {
+		const enum petal_channel_role *role = roles[i / 2];
+		struct petal_channel *reader =
+			open_at(&readers, "c", role[1], before);
+		struct petal_channel *writer =
+			open_at(&writers, "c@r", role[0], before);
+		uint32_t words[2] = { 0 }, id;
+
+		assert_ok(role[0] == PETAL_CHANNEL_CALL
+				  ? petal_channel_ask(writer, words, 8, 0,
+						      WAIT_NS, &id)
+				  : petal_channel_send(writer, words, 8, 0));
+		take(reader, 0, 1);
+		stop(&readers);
+		stop(&writers);
+		while (channel_total)
+			petal_channel_close(channels[--channel_total]);
+		/* A short cut lets no wrong program in. */
+		if (i == 2)
+			assert_outcome(open_try(&readers, "c", role[1], after),
+				       -EPROTOTYPE);
+		seats_age(role[1], PETAL_FAR_TYPE_NS);
+		boot(&writers);
+		start(&writers);
+		start(&readers);
+		reader = i % 2 ? open_at(&readers, "c", role[1], after) : NULL;
+		writer = open_at(&writers, "c@r", role[0], after);
+		if (!reader)
+			reader = open_at(&readers, "c", role[1], after);
+		words[0] = words[1] = 1;
+		assert_ok(role[0] == PETAL_CHANNEL_CALL
+				  ? petal_channel_ask(writer, words, 8, 0,
+						      WAIT_NS, &id)
+				  : petal_channel_send(writer, words, 8, 0));
+		take(reader, 1, 2);
+		stop(&readers);
+		stop(&writers);
+		while (channel_total)
+			petal_channel_close(channels[--channel_total]);
+		boot(&readers);
+		boot(&writers);
+		start(&writers);
+		start(&readers);
+	}
+}
+
 /* Checks that a subscriber gets the messages up to @to, and learns that earlier ones are gone. */
 static void take_after_gap(struct petal_channel *subscriber, uint32_t to)
 {
@@ -1599,6 +1673,7 @@ int main(int argc, char **argv)
 		TEST(owner__parks_the_messages_of_a_sender_with_a_wrong_role),
 		TEST(type__that_differs_after_the_open_ends_each_wait),
 		TEST(type__ends_with_a_writer_whose_router_was_down),
+		TEST(type__ends_with_a_writer_that_never_says_so),
 		TEST(subscriber__learns_of_a_gap_before_its_first_link),
 		TEST(all__learns_of_a_gap_before_the_first_contact),
 		TEST(all__learns_of_a_gap_when_a_publishing_host_reboots),
