@@ -33,6 +33,7 @@ rings_sources = files(
   'channel/serve.c',
   'channel/set.c',
   'channel/type.c',
+  'channel/type_json.c',
   'channel/type_schema.c',
   'channel/wait.c',
   'channel/way.c',

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "rings/channel_type.h"
+#include "rings/channel/type.h"
 
 __extension__ typedef unsigned __int128 wide;
 
@@ -160,148 +160,36 @@ int cli_script_fields(struct cli_script *script,
 
 /* ---- from JSON to a struct ---- */
 
-static bool digits_read(const char *text, wide *ret_number)
-{
-	wide number = 0;
-
-	do {
-		wide digit = (wide)(*text - '0');
-
-		if (digit > 9 || number > (~(wide)0 - digit) / 10)
-			return false;
-		number = number * 10 + digit;
-	} while (*++text);
-	*ret_number = number;
-	return true;
-}
-
-/* A string stands for a number that JSON or its parser cannot express. */
-static bool integer_read(const struct petal_channel_field *field,
-			 const json_t *value, wide *ret_bits)
-{
-	const char *text = json_string_value(value);
-	uint32_t bits = 8 * field->item_bytes - (field->kind == 'i');
-	bool is_negative = text ? *text == '-' : json_integer_value(value) < 0;
-
-	*ret_bits = (wide)json_integer_value(value);
-	if (text ? !digits_read(text + is_negative, ret_bits)
-		 : !json_is_integer(value))
-		return false;
-	if (text && is_negative)
-		*ret_bits = -*ret_bits;
-	if (is_negative)
-		return field->kind == 'i' && !(~*ret_bits >> bits);
-	return bits == 128 || !(*ret_bits >> bits);
-}
-
-static bool float_read(const struct petal_channel_field *field,
-		       const json_t *value, wide *ret_bits)
-{
-	const char *text = json_string_value(value);
-	char *end = NULL;
-	double number = text ? strtod(text, &end) : json_number_value(value);
-	uint32_t narrow;
-	uint64_t broad;
-
-	memcpy(&narrow, &(float){ (float)number }, sizeof(narrow));
-	memcpy(&broad, &number, sizeof(broad));
-	*ret_bits = field->item_bytes == sizeof(float) ? narrow : broad;
-	if (field->item_bytes == sizeof(float) && isfinite(number) &&
-	    isinf((float)number))
-		return false;
-	return text ? *text && !*end : json_is_number(value);
-}
-
-/* These functions return the name of the first field that is unknown or does not fit, or NULL. */
-static const char *struct_fill(const struct petal_channel_type *type,
-			       json_t *object, uint8_t *at);
-
-static const char *item_fill(const struct petal_channel_field *field,
-			     json_t *value, uint8_t *at)
-{
-	wide bits = json_is_true(value);
-
-	if (field->kind == 'T')
-		return json_is_object(value)
-			       ? struct_fill(field->type, value, at)
-			       : field->name;
-	if (!(field->kind == 'b'   ? json_is_boolean(value)
-	      : field->kind == 'f' ? float_read(field, value, &bits)
-				   : integer_read(field, value, &bits)))
-		return field->name;
-	for (uint32_t i = 0; i < field->item_bytes; i++, bits >>= 8)
-		at[is_little_endian(field) ? i : field->item_bytes - 1 - i] =
-			(uint8_t)bits;
-	return NULL;
-}
-
-static const char *field_fill(const struct petal_channel_field *field,
-			      json_t *value, uint8_t *at)
-{
-	uint32_t count = field->bytes / field->item_bytes;
-	const char *wrong = NULL;
-
-	if (field->kind == 'S' && json_is_string(value)) {
-		if (json_string_length(value) > count)
-			return field->name;
-		memcpy(at, json_string_value(value), json_string_length(value));
-		return NULL;
-	}
-	if (count == 1)
-		return item_fill(field, value, at);
-	if (!json_is_array(value) || json_array_size(value) > count)
-		return field->name;
-	for (size_t i = 0; i < json_array_size(value) && !wrong; i++)
-		wrong = item_fill(field, json_array_get(value, i),
-				  at + i * field->item_bytes);
-	return wrong;
-}
-
-static const char *struct_fill(const struct petal_channel_type *type,
-			       json_t *object, uint8_t *at)
-{
-	for (void *pair = json_object_iter(object); pair;
-	     pair = json_object_iter_next(object, pair)) {
-		const char *name = json_object_iter_key(pair), *wrong = name;
-
-		for (uint32_t i = 0; i < type->field_count; i++) {
-			const struct petal_channel_field *field =
-				&type->fields[i];
-
-			if (strcmp(field->name, name) == 0)
-				wrong = field_fill(field,
-						   json_object_iter_value(pair),
-						   at + field->offset);
-		}
-		if (wrong)
-			return wrong;
-	}
-	return NULL;
-}
-
 int cli_script_struct(struct cli_script *script,
 		      const struct petal_channel_type *type, const char *text,
 		      size_t length, void *bytes)
 {
+	char wrong[PETAL_CHANNEL_TYPE_NAME_MAX + 1];
+	int err = petal_far_json_read(type, text, length, false, bytes, wrong);
 	json_error_t error;
-	json_t *object = json_loadb(
-		text, length, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);
-	const char *wrong = object ? "it is an array" : error.text;
+	json_t *value;
 
-	if (!json_is_object(object))
+	if (!err)
+		return 0;
+	/* This parser explains a mistake in the syntax. */
+	value = json_loadb(text, length,
+			   JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);
+	if (!json_is_object(value))
 		cli_script_say(script,
 			       "message %" PRIu64
 			       " is no JSON object (%s), expected "
 			       "the fields of '%s', or --whole for raw bytes",
-			       script->done + 1, wrong, type->name);
-	else if ((wrong = struct_fill(type, object, bytes)) != NULL)
+			       script->done + 1,
+			       value ? "it is an array" : error.text,
+			       type->name);
+	else
 		cli_script_say(
 			script,
 			"in message %" PRIu64 ", the field '%s' is unknown or "
 			"does not fit; petal channel type lists the fields",
 			script->done + 1, wrong);
-	json_decref(object);
-	return wrong != NULL;
+	json_decref(value);
+	return 1;
 }
 
 /* ---- the type ---- */

@@ -107,7 +107,7 @@ int cli_script_fields(struct cli_script *script,
 
 /**
  * cli_script_struct() - fill a struct from a JSON object; returns the exit code
- * @bytes: zeroed space for the struct
+ * @bytes: space for the struct
  */
 int cli_script_struct(struct cli_script *script,
 		      const struct petal_channel_type *type, const char *text,

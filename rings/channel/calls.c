@@ -3,6 +3,7 @@
 #include "rings/channel/private.h"
 
 #include "rings/channel/old/calls.h"
+#include "rings/channel/type.h"
 
 /* The error of a call that this program cannot make. */
 static int refusal(const struct petal_channel *channel)
@@ -121,6 +122,8 @@ next_aligned(struct petal_channel *channel,
 	else
 		err = next(channel, ret_message, timeout_ns);
 	channel->undelivered.bytes = NULL;
+	if (!err && channel->text_type)
+		err = channel_text_convert(channel, ret_message);
 	if (err)
 		return err;
 	err = channel_align(channel, ret_message);
@@ -136,7 +139,7 @@ CHANNEL_HOT int petal_channel_next(struct petal_channel *channel,
 	if (likely(channel->lone))
 		return channel_reader_next_lone(channel, ret_message,
 						timeout_ns);
-	return unlikely(channel->read_mask)
+	return unlikely(channel->read_mask || channel->text_type)
 		       ? next_aligned(channel, ret_message, timeout_ns)
 		       : next(channel, ret_message, timeout_ns);
 }
@@ -151,7 +154,8 @@ int petal_channel_next_batch(struct petal_channel *channel,
 	if (err)
 		return err;
 	/* The batch of a dead receiver comes singly, so that one bad message stops no others. */
-	if (!reads_records(channel) || ret_messages->again)
+	if (!reads_records(channel) || ret_messages->again ||
+	    channel->text_type)
 		return 1;
 	return 1 + (int)channel_reader_more(
 			   channel, ret_messages + 1,

@@ -242,6 +242,8 @@ static int join(struct petal_channel *channel, const char *name,
 		err = channel_seat_take(channel);
 	if (!err)
 		err = channel_type_store(channel, setup);
+	if (!err)
+		err = channel_text_open(channel);
 	if (err)
 		return err;
 	wish_raise(&channel_shared(channel)->bytes, setup->bytes);

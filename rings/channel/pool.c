@@ -178,6 +178,11 @@ void channel_pool_hand_over(struct petal_channel *channel, uint32_t index,
 		    PETAL_RELEASE(TAKE));
 }
 
+bool channel_pool_is_overtaken(const struct channel_way *way, uint64_t taken)
+{
+	return is_overtaken(way, taken);
+}
+
 /* ---- the hands of dead members ---- */
 
 /*

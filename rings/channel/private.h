@@ -273,6 +273,8 @@ struct petal_channel {
 		heard; /* a subscriber: the way of "hand", even if that is finished */
 	struct channel_way
 		*lone; /* the only polled way, if the short path may read it */
+	/* The struct into which a receiver converts older JSON, or NULL. */
+	const struct petal_channel_type *text_type;
 	void *copy;    /* of a subscriber's last record */
 	uint32_t copy_bytes;
 	uint32_t adopted; /* seat of a dead receiver whose lock we have, or CHANNEL_NONE */
@@ -285,6 +287,7 @@ struct petal_channel {
 	struct channel_member member;
 	/* A message that is taken, but whose aligned copy has failed; "bytes" NULL: none. */
 	struct petal_channel_message undelivered;
+	void *converted; /* space for a struct of "text_type" */
 	struct old_channel *old;
 	struct channel_way *polled[CHANNEL_SEATS];
 	struct channel_way *busy[CHANNEL_SEATS];
@@ -1111,17 +1114,21 @@ int channel_pool_take(struct petal_channel *channel, struct channel_way *way,
 int channel_pool_adopt(struct petal_channel *channel,
 		       struct petal_channel_message *ret_message);
 /* @unpins: false: the pin of this program stays, because it keeps the buffer. */
+/* Whether a receiver has moved on since the word "taken" was @taken. Orders earlier reads. */
+bool channel_pool_is_overtaken(const struct channel_way *way, uint64_t taken);
 void channel_pool_finish(struct petal_channel *channel, bool unpins);
 
 /* ---- read.c ---- */
 
-/* Whether a subscriber's record that ends at @end was published before the channel had a struct. */
+/* Whether the last message's ring has text, which stays text, in the record that ends at @end. */
 static inline bool channel_heard_text(const struct petal_channel *channel,
 				      uint64_t end)
 {
-	return channel->mode == CHANNEL_SUBSCRIBER && channel->heard &&
-	       end <= petal_load(&channel->heard->seat->text_end,
-				 PETAL_RELAXED);
+	const struct channel_way *way = channel->heard;
+
+	if (channel->role == PETAL_CHANNEL_RECEIVE && !channel->converted)
+		way = channel->hand.way ? channel->hand.way : channel->last;
+	return way && end <= petal_load(&way->seat->text_end, PETAL_RELAXED);
 }
 
 int channel_reader_open(struct petal_channel *channel);

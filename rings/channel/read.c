@@ -919,7 +919,7 @@ int channel_reader_keep(struct petal_channel *channel,
 	keep = keep_find_unused(channel->keeps);
 	if (!keep)
 		return -ENOBUFS;
-	if (hand->entry == CHANNEL_NONE ||
+	if (hand->entry == CHANNEL_NONE || hand->bytes == channel->converted ||
 	    (uintptr_t)hand->bytes & channel->read_mask) {
 		copy = channel_payload_new(channel->read_mask, hand->length);
 		if (!copy)

@@ -10,8 +10,9 @@
  *
  * `petal channel` turns JSON into the channel's struct. Without one it sends the text as it is, and
  * first stores the type "json_text" as a mark. It holds a read lock on LOCK_TEXT from its look at
- * the type until the message is sent. A struct replaces the mark under the write lock, if no text
- * can reach its readers: a queue must be empty, and later subscribers begin at "text_end".
+ * the type until the message is sent. A struct replaces the mark under the write lock, and notes
+ * "text_end" in each ring. Later subscribers begin there. Later receivers convert the text before
+ * it, as the command would have done, so all unread text of a queue must fit the struct.
  */
 #include "rings/channel/type.h"
 
@@ -262,6 +263,7 @@ int channel_type_erase(struct petal_channel *channel)
 
 void channel_type_free(struct petal_channel *channel)
 {
+	free(channel->converted);
 	while (channel->types) {
 		struct channel_types *types = channel->types;
 
@@ -360,6 +362,9 @@ static bool is_text(const struct petal_channel_type *type)
 /* Whether text may be on its way from or to another host, where no boundary can stop it. */
 static bool is_routed(const struct petal_channel *channel)
 {
+	/* Routers only write to such a queue, and have LOCK_TEXT while they may bring text. */
+	if (channel->kind == CHANNEL_QUEUE && !strchr(channel->name, '@'))
+		return false;
 	for (enum channel_side side = CHANNEL_WRITERS; side <= CHANNEL_READERS;
 	     side++) {
 		channel_set_for_each (i, &channel_shared(channel)->made[side]) {
@@ -371,8 +376,51 @@ static bool is_routed(const struct petal_channel *channel)
 	return channel->is_routed || channel->is_far;
 }
 
-/* Return: 0; -EPROTOTYPE: a receiver must take the ring's text first; or another error. */
-static int ring_text_end(struct petal_channel *channel, uint32_t index)
+/* Return: 0; -EPROTOTYPE: an unread message before @end is no JSON of the type; or an error. */
+static int unread_check(struct petal_channel *channel, struct channel_way *way,
+			uint64_t end, const struct petal_channel_type *type)
+{
+	uint64_t taken = petal_load(&way->seat->taken, PETAL_RELAXED);
+	char wrong[PETAL_CHANNEL_TYPE_NAME_MAX + 1];
+	void *bytes = malloc(type->bytes);
+	int err = bytes ? 0 : -ENOMEM;
+	struct channel_buffer buffer;
+	struct channel_found found;
+
+	for (uint64_t pos = CHANNEL_TAKEN_POS(taken); pos < end && !err;) {
+		err = channel_record_read(way, pos, &found);
+		if (!err)
+			err = channel_found_payload(channel, way, &found,
+						    &buffer);
+		if (!err &&
+		    petal_far_json_read(type, found.payload, found.length,
+					false, bytes, wrong))
+			err = -EPROTOTYPE;
+		if (!err)
+			pos = found.end;
+	}
+	free(bytes);
+	/* A sender may have overwritten what a receiver has taken meanwhile. */
+	return CHANNEL_TAKEN_POS(taken) < end &&
+			       channel_pool_is_overtaken(way, taken)
+		       ? -EAGAIN
+		       : err;
+}
+
+static bool has_hand(const struct petal_channel *channel)
+{
+	channel_set_for_each (i,
+			      &channel_shared(channel)->made[CHANNEL_READERS]) {
+		if (petal_load(&channel_seat(channel, CHANNEL_READERS, i)->hand,
+			       PETAL_RELAXED))
+			return true;
+	}
+	return false;
+}
+
+/* Return: as unread_check(). */
+static int ring_text_end(struct petal_channel *channel, uint32_t index,
+			 const struct petal_channel_type *type)
 {
 	struct channel_way *way = channel_way(channel, CHANNEL_WRITERS, index);
 	int err = way ? channel_way_map(channel, way) : -ENOMEM;
@@ -389,15 +437,15 @@ static int ring_text_end(struct petal_channel *channel, uint32_t index)
 	    channel_record_read(way, end, &found) == 0)
 		end = found.end;
 	if (channel->kind == CHANNEL_QUEUE)
-		return channel_gate(channel, index, 0, end, true, NULL) < end
-			       ? -EPROTOTYPE
-			       : 0;
-	petal_store(&way->seat->text_end, end, PETAL_RELAXED);
-	return 0;
+		err = unread_check(channel, way, end, type);
+	if (!err)
+		petal_store(&way->seat->text_end, end, PETAL_RELAXED);
+	return err;
 }
 
 /* Lets a struct replace the mark. No more text is sent until channel_type_store() has run. */
-static int text_end(struct petal_channel *channel)
+static int text_end(struct petal_channel *channel,
+		    const struct petal_channel_type *type)
 {
 	const struct channel_set *writers =
 		&channel_shared(channel)->made[CHANNEL_WRITERS];
@@ -419,16 +467,80 @@ static int text_end(struct petal_channel *channel)
 			length, channel->name);
 	channel_set_for_each (i, writers) {
 		if (!err && channel->kind != CHANNEL_REQUESTS)
-			err = ring_text_end(channel, i);
+			err = ring_text_end(channel, i, type);
 	}
-	if (err == -EPROTOTYPE || (!err && channel_has_unread(channel)))
+	if (err == -EPROTOTYPE ||
+	    (!err && channel->kind == CHANNEL_QUEUE && has_hand(channel)))
 		return channel_refuse(
 			-EPROTOTYPE,
-			"the channel '%.*s' got JSON text or other text from `petal channel` "
-			"before it had a type: receive that without a type, and start the typed "
-			"program first",
-			length, channel->name);
+			"the channel '%.*s' has text from `petal channel` that %s: "
+			"finish that text by a receiver without a type",
+			length, channel->name,
+			err ? "is no JSON of this struct"
+			    : "a receiver of a pool has taken");
 	return err;
+}
+
+/* Whether this receiver may still get a message from before the struct. */
+static bool has_text(const struct petal_channel *channel)
+{
+	bool has_had = false;
+
+	channel_set_for_each (i,
+			      &channel_shared(channel)->made[CHANNEL_WRITERS]) {
+		const struct channel_seat *seat =
+			channel_seat(channel, CHANNEL_WRITERS, i);
+		uint64_t end = petal_load(&seat->text_end, PETAL_RELAXED);
+
+		if (end >
+		    CHANNEL_TAKEN_POS(petal_load(&seat->taken, PETAL_RELAXED)))
+			return true;
+		has_had |= end > 0;
+	}
+	return has_had &&
+	       (channel->mode == CHANNEL_POOLED || has_hand(channel));
+}
+
+int channel_text_open(struct petal_channel *channel)
+{
+	const struct petal_channel_type *type;
+	int err;
+
+	if (channel->role != PETAL_CHANNEL_RECEIVE || channel->is_routed ||
+	    !has_text(channel))
+		return 0;
+	err = refresh(channel);
+	type = known(channel)->description.types[MESSAGES];
+	if (err || !type || !type->fields)
+		return err;
+	channel->converted =
+		channel_payload_new(channel->read_mask, type->bytes);
+	if (!channel->converted)
+		return -ENOMEM;
+	channel->text_type = type;
+	channel->lone = NULL;
+	return 0;
+}
+
+int channel_text_convert(struct petal_channel *channel,
+			 struct petal_channel_message *message)
+{
+	const struct petal_channel_type *type = channel->text_type;
+	char wrong[PETAL_CHANNEL_TYPE_NAME_MAX + 1];
+	struct channel_hand *hand = &channel->hand;
+
+	if (hand->end > petal_load(&hand->way->seat->text_end, PETAL_RELAXED)) {
+		if (channel->mode != CHANNEL_POOLED && !has_text(channel))
+			channel->text_type = NULL;
+		return 0;
+	}
+	if (petal_far_json_read(type, message->bytes, message->length, true,
+				channel->converted, wrong))
+		return -PETAL_ECORRUPT;
+	message->bytes = hand->bytes = channel->converted;
+	message->length = hand->length = type->bytes;
+	message->in_buffer = false;
+	return 0;
 }
 
 /* ---- joining ---- */
@@ -448,7 +560,7 @@ static int part_merge(struct petal_channel *channel, enum part part,
 	if (stored && is_text(type) && !stored->fields)
 		return 0;
 	if (is_text(stored)) {
-		err = type->fields ? text_end(channel) : 0;
+		err = type->fields ? text_end(channel, type) : 0;
 		if (err)
 			return err;
 		stored = NULL;
@@ -710,6 +822,8 @@ int petal_far_type_import(struct petal_channel *channel, const void *bytes,
 			(int)strcspn(channel->name, "@"), channel->name);
 	if (!err && (length || version))
 		err = join(channel, &far, true);
+	if (far.types[MESSAGES] && far.types[MESSAGES]->fields)
+		petal_far_text_end(channel);
 	if (err == -EPROTOTYPE && channel_type_release(channel))
 		err = -EIDRM;
 	if (!err && far.types[MESSAGES] &&

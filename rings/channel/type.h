@@ -44,6 +44,17 @@ int channel_type_inherit(const struct petal_channel_type *stored,
 bool channel_type_extends(const struct petal_channel_type *stored,
 			  const struct petal_channel_type *own);
 
+/* ---- type_json.c ---- */
+
+/*
+ * Fills a struct from a JSON object. @is_lenient: a byte may have become a bool or text since the
+ * JSON was checked. Return: 0; -EBADMSG: it is no JSON object; -ERANGE: the field @wrong is unknown
+ * or does not fit.
+ */
+int petal_far_json_read(const struct petal_channel_type *type, const char *text,
+			size_t length, bool is_lenient, void *bytes,
+			char wrong[PETAL_CHANNEL_TYPE_NAME_MAX + 1]);
+
 /* ---- type.c ---- */
 
 /* Checks the options. @ret_alignment: what the types need; 0: nothing. */
@@ -61,6 +72,12 @@ int channel_type_erase(struct petal_channel *channel);
 void channel_type_free(struct petal_channel *channel);
 /* In life.c: ends types that only lost far writers hold. Return: whether to open again. */
 bool channel_type_release(struct petal_channel *channel);
+
+/* Ends a receiver's open: prepares for JSON that is older than the channel's struct. */
+int channel_text_open(struct petal_channel *channel);
+/* Turns such a receiver's message into the struct, if it is that JSON. Return: 0 or an error. */
+int channel_text_convert(struct petal_channel *channel,
+			 struct petal_channel_message *message);
 
 /* Waits for a server, which may bring a type. Return: 0, or an error of petal_channel_peers(). */
 int petal_far_server_await(struct petal_channel *channel, uint64_t timeout_ns);

@@ -61,12 +61,21 @@ class Hosts(Case):
         receiver = self.open(Receiver, folder=self.far)
         self.assertEqual([receiver.receive(0), receiver.receive(0)], [b"1", b"2"])
 
-    def test_text_that_has_arrived_keeps_a_struct_out(self):
+    def test_json_that_has_arrived_becomes_the_later_struct(self):
         self.start_far()
         self.assertEqual(self.petal("channel", "send", "test@far", TEXT), 0)
-        with self.assertRaisesRegex(OSError, "JSON text"):
-            self.open(Receiver, folder=self.far, message_type=FIELDS)
-        self.assertEqual(self.open(Receiver, folder=self.far).receive(0), TEXT.encode())
+        receiver = self.open(Receiver, folder=self.far, message_type=FIELDS)
+        self.assertEqual(receiver.receive_record(0).item(), (1, 2))
+
+    def test_json_becomes_the_struct_of_a_later_far_sender(self):
+        self.start_far()
+        self.assertEqual(self.petal("channel", "send", "test", TEXT, "--folder", self.far), 0)
+        with Sender("test@far", message_type=FIELDS) as sender:
+            sender.send_record({"a": 3})
+            sender.flush(LIMIT_S)
+            self.assertEqual(self.petal("channel", "send", "test", TEXT, "--folder", self.far), 0)
+        receiver = self.open(Receiver, folder=self.far)
+        self.assertEqual([receiver.receive_record(0).a for _ in range(3)], [1, 3, 1])
 
     def test_text_that_has_not_left_waits_for_a_receiver_without_a_struct(self):
         self.assertEqual(self.petal("channel", "send", "test@far", TEXT, "--timeout", "0.1"), 1)

@@ -6,6 +6,7 @@ import faulthandler
 import json
 import os
 import resource
+import struct
 import subprocess
 import unittest
 
@@ -49,26 +50,53 @@ class Records(Case):
                 Receiver("test", message_type=other)
             self.assertEqual(caught.exception.errno, errno.EPROTOTYPE)
 
-    def test_json_that_was_sent_before_any_type_is_no_record(self):
-        send = [os.environ["PETAL"], "channel", "send", "test", '{"price": 1.2500}']
-        for accepted in (None, Type("Quote", "json")):
-            subprocess.run(send, check=True)
-            self.assertRaisesRegex(OSError, "JSON text", Receiver, "test", message_type=QUOTE)
-            with Receiver("test", message_type=accepted) as receiver:
-                self.assertEqual(receiver.receive(0).decode(), send[-1])
-        self.open(Receiver, message_type=QUOTE)
+    def command(self, *words):
+        return subprocess.run([os.environ["PETAL"], "channel", "send", "test", *words],
+                              stderr=subprocess.DEVNULL).returncode
 
-    def test_text_is_no_record_whoever_was_there_and_whatever_came_first(self):
-        for words in (['{"price": 1.2500}'], ["sixteen letters!"], ["", '{"price": 1.2500}']):
-            with Receiver("test") as idle:
-                subprocess.run([os.environ["PETAL"], "channel", "send", "test", *words], check=True)
-                self.assertRaisesRegex(OSError, "text", Sender, "test", message_type=QUOTE)
-                for word in words:
-                    self.assertEqual(idle.receive(0).decode(), word)
-                self.assertRaises(TimeoutError, idle.receive, 0)
-                with Sender("test", message_type=QUOTE) as sender:
-                    sender.send_record({"price": 2})
-                self.assertEqual(idle.receive_record(0).price, 2)
+    def test_json_gives_the_same_structs_in_any_order_of_starts(self):
+        texts = ['{"price": 1.2500}', '{"symbol": "\\u00e9\\n"}', " " * 100000 + '{"price": -2e3}']
+        wanted = [(b"", 1.25), ("\xe9\n".encode(), 0), (b"", -2000), (b"", 4)]
+        for options in ({}, {"shared": True}, {"message_type": QUOTE}, {"alignment": 256}):
+            for place in range(len(texts) + 1):
+                self.assertEqual([self.command(text) for text in texts[:place]], [0] * place)
+                with Sender("test", message_type=QUOTE):
+                    self.assertFalse(any(self.command(text) for text in texts[place:]))
+                    with Sender("test") as last:
+                        last.send_record({"price": 4})
+                with Receiver("test", **options) as receiver:
+                    got = [receiver.receive_record(0) for _ in wanted]
+                    self.assertEqual([record.item() for record in got], wanted)
+                    del got
+
+    def test_a_typed_receiver_converts_earlier_json_in_batches_and_again(self):
+        self.command('{"price": 1}', '{"price": 2}', '{"price": 3}')
+        if (child := os.fork()) == 0:
+            receiver = Receiver("test", message_type=QUOTE, shared=True)
+            os._exit(len(receiver.receive(0)))
+        os.waitpid(child, 0)
+        receiver, got = self.open(Receiver, message_type=QUOTE), []
+        while len(got) < 3:
+            got += receiver.receive_many(8, LIMIT_S)
+        self.assertEqual(sorted(struct.unpack("d", each[-8:])[0] for each in got), [1, 2, 3])
+
+    def test_other_text_is_refused_in_any_order_of_starts(self):
+        for text in ("sixteen letters!", "", '{"size": 1}', '{"price": 1,}', '{"price": 01}',
+                     '{"price": 1} x', '{"price": 1, "price": 1}', '{"symbol": "\\ud800"}',
+                     '{"price": 1e999}', '{"symbol": "a'):
+            with Receiver("test", message_type=QUOTE):
+                self.assertEqual(self.command(text), 1, text)
+            self.command("{}", text)
+            self.assertRaisesRegex(OSError, "no JSON of", Receiver, "test", message_type=QUOTE)
+            with Receiver("test", message_type=Type("Quote", "json")) as receiver:
+                self.assertEqual([receiver.receive(0), receiver.receive(0)], [b"{}", text.encode()])
+
+    def test_text_is_no_record_for_a_receiver_that_was_there_before_the_type(self):
+        idle = self.open(Receiver)
+        self.command('{"price": 1.2500}')
+        self.open(Sender, message_type=QUOTE).send_record({"price": 2})
+        self.assertRaisesRegex(ValueError, "no type", idle.receive_record, 0)
+        self.assertEqual(idle.receive_record(0).price, 2)
 
     def test_json_that_was_published_before_any_type_is_no_record(self):
         slow, fast = self.open(Subscriber, Subscriber)
