@@ -87,6 +87,7 @@ struct topic {
 	uint64_t type_ns; /* its next repetition */
 	/* The hashes of the types that a subscriber has accepted, and its last refusal. */
 	uint32_t types[TYPES], type_count;
+	uint32_t text_hash; /* marks the text of `petal channel` */
 	char refusal[ROUTER_TEXT_BYTES];
 	bool is_asked; /* a new subscriber does not know the publisher's position */
 	bool is_broken;
@@ -196,12 +197,49 @@ static bool is_accepted(const struct topic *topic, uint32_t hash)
 	return hash == 0;
 }
 
+/* The struct that a subscriber needs in place of a batch's text, or NULL. */
+static const struct petal_channel_type *struct_for(const struct topic *topic,
+						   uint32_t hash)
+{
+	const struct petal_channel_type *type;
+
+	if (!hash || hash != topic->text_hash ||
+	    petal_channel_get_type(topic->watch, false, &type))
+		return NULL;
+	return type->fields ? type : NULL;
+}
+
+static int json_send(struct topic *topic, struct petal_channel *seat,
+		     const struct petal_channel_type *type, const void *text,
+		     uint32_t length)
+{
+	char wrong[PETAL_CHANNEL_TYPE_NAME_MAX + 1];
+	void *bytes = malloc(type->bytes);
+	int err = bytes ? petal_far_json_read(type, text, length, false, bytes,
+					      wrong)
+			: -ENOMEM;
+
+	if (!err)
+		err = petal_channel_send(seat, bytes, type->bytes, 0);
+	else if (bytes)
+		snprintf(topic->refusal, sizeof(topic->refusal),
+			 "`petal channel` has published text that is no JSON "
+			 "of the struct '%.64s'",
+			 type->name);
+	free(bytes);
+	return err;
+}
+
 static void type_hear(struct topic *topic, uint32_t hash, const uint8_t *at,
 		      const uint8_t *end)
 {
 	int err;
 
 	if (is_accepted(topic, hash))
+		return;
+	if (petal_far_type_is_text(at, (uint32_t)(end - at)))
+		topic->text_hash = hash;
+	if (struct_for(topic, hash))
 		return;
 	err = petal_far_type_import(topic->watch, at, (uint32_t)(end - at));
 	if (!err) {
@@ -290,7 +328,8 @@ static void subscriber_give(struct petal_router *router, struct topic *topic,
 			    const uint8_t *at, const uint8_t *end)
 {
 	struct petal_channel *seat = seat_for(topic, head);
-	bool has_type = is_accepted(topic, head->type);
+	const struct petal_channel_type *type = struct_for(topic, head->type);
+	bool has_type = type || is_accepted(topic, head->type);
 	uint64_t next;
 
 	if (standing.has_gap)
@@ -304,7 +343,9 @@ static void subscriber_give(struct petal_router *router, struct topic *topic,
 	for (uint32_t length; at < end && head->number >= next;
 	     at += 4 + length) {
 		length = petal_batch_length(at);
-		if (!has_type || petal_channel_send(seat, at + 4, length, 0))
+		if (!has_type ||
+		    (type ? json_send(topic, seat, type, at + 4, length)
+			  : petal_channel_send(seat, at + 4, length, 0)))
 			skip(router->network, seat, 1);
 		else
 			router->network->received++;

@@ -365,6 +365,10 @@ static bool is_routed(const struct petal_channel *channel)
 	/* Routers only write to such a queue, and have LOCK_TEXT while they may bring text. */
 	if (channel->kind == CHANNEL_QUEUE && !strchr(channel->name, '@'))
 		return false;
+	/* The router of a subscriber of NAME@* converts all later text. */
+	if (channel->is_routed && channel->role == PETAL_CHANNEL_PUBLISH &&
+	    strstr(channel->name, "@*"))
+		return false;
 	for (enum channel_side side = CHANNEL_WRITERS; side <= CHANNEL_READERS;
 	     side++) {
 		channel_set_for_each (i, &channel_shared(channel)->made[side]) {
@@ -837,6 +841,16 @@ int petal_far_type_import(struct petal_channel *channel, const void *bytes,
 	if (!err && petal_far_type_version(channel) != version)
 		channel_announce(channel);
 	return err;
+}
+
+bool petal_far_type_is_text(const void *bytes, uint32_t length)
+{
+	struct description far = { 0 };
+	bool is_mark = description_decode(&far, bytes, length) == 0 &&
+		       is_text(far.types[MESSAGES]);
+
+	description_fini(&far);
+	return is_mark;
 }
 
 const char *petal_far_type_refusal(void)

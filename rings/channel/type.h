@@ -100,6 +100,8 @@ int petal_far_type_export(struct petal_channel *channel, void **ret_bytes,
  */
 int petal_far_type_import(struct petal_channel *channel, const void *bytes,
 			  uint32_t length);
+/* Whether a description stands for the text of `petal channel`. */
+bool petal_far_type_is_text(const void *bytes, uint32_t length);
 /* The sentence about this thread's last -EPROTOTYPE. */
 const char *petal_far_type_refusal(void);
 

@@ -9,7 +9,7 @@ import unittest
 
 from common import LIMIT_S, Case
 
-from petalith import Receiver, Sender, aio
+from petalith import Publisher, Receiver, Sender, Subscriber, aio
 
 FIELDS = [("a", "i8"), ("b", "i8")]
 TEXT = '{"a": 1, "b": 2}'  # as long as the struct
@@ -76,6 +76,25 @@ class Hosts(Case):
             self.assertEqual(self.petal("channel", "send", "test", TEXT, "--folder", self.far), 0)
         receiver = self.open(Receiver, folder=self.far)
         self.assertEqual([receiver.receive_record(0).a for _ in range(3)], [1, 3, 1])
+
+    def test_json_for_all_nodes_becomes_the_struct_of_each_subscriber(self):
+        self.start_far()
+        self.assertEqual(self.petal("channel", "send", "up@far", "x"), 0)
+        publish = ("channel", "publish", "test@*", "--folder", self.far)
+        typed = Subscriber("test@*", folder=self.far, message_type=FIELDS)
+        plain = Subscriber("test@*", folder=self.far)
+        with typed, plain:
+            self.assertEqual(self.petal(*publish, TEXT, TEXT), 0)
+            self.assertEqual(plain.receive(LIMIT_S), TEXT.encode())
+            with Publisher("test@*", folder=self.far, message_type=FIELDS) as publisher:
+                publisher.send_record((3, 4))
+                publisher.flush(LIMIT_S)
+            self.assertEqual(self.petal(*publish, '{"a": 5, "b": 6}'), 0)
+            self.assertEqual([typed.receive_record(LIMIT_S).a for _ in range(4)], [1, 1, 3, 5])
+            self.assertRaisesRegex(ValueError, "no type", plain.receive_record, LIMIT_S)
+            self.assertEqual([plain.receive_record(LIMIT_S).a for _ in range(2)], [3, 5])
+            self.assertEqual(self.petal(*publish, "sixteen letters!", TEXT), 0)
+            self.assertEqual((typed.receive_record(LIMIT_S).a, typed.lost), (1, 1))
 
     def test_text_that_has_not_left_waits_for_a_receiver_without_a_struct(self):
         self.assertEqual(self.petal("channel", "send", "test@far", TEXT, "--timeout", "0.1"), 1)
