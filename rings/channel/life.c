@@ -202,24 +202,6 @@ static bool is_forsaken(struct petal_channel *channel)
 	return has_writer && !channel_has_unread(channel);
 }
 
-/*
- * The seats of senders and callers stay, because they prevent duplicates if their programs return.
- * A broadcast has old messages, and no subscriber that could get one twice.
- */
-bool channel_type_release(struct petal_channel *channel)
-{
-	bool is_free;
-
-	if (channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK))
-		return false;
-	is_free = !strchr(channel->name, '@') && is_forsaken(channel) &&
-		  (channel->kind == CHANNEL_BROADCAST
-			   ? retire(channel, AT_FDCWD, channel->path, true)
-			   : channel_type_erase(channel) == 0);
-	channel_lock(channel, CHANNEL_LOCK_MEMBER, F_RDLCK);
-	return is_free;
-}
-
 void channel_exit(struct petal_channel *channel)
 {
 	/* If two programs leave together, the one that unlocks later gets the write lock. */
@@ -256,6 +238,36 @@ static bool park(struct petal_channel *channel)
 	snprintf(parked, sizeof(parked), "%s" PARKED_SUFFIX, channel->path);
 	channel_fifos_remove(channel);
 	return channel_rename(AT_FDCWD, channel->path, parked) == 0;
+}
+
+/*
+ * The seats of senders and callers stay, because they prevent duplicates if their programs return.
+ * A broadcast has old messages, and no subscriber that could get one twice.
+ */
+static bool forsaken_yield(struct petal_channel *channel, int conflict)
+{
+	if (channel->kind == CHANNEL_BROADCAST)
+		return retire(channel, AT_FDCWD, channel->path, true);
+	if (conflict == -EPROTOTYPE)
+		return channel_type_erase(channel) == 0;
+	if (conflict != -PETAL_EKIND)
+		return false;
+	/* A time in the past makes other opens check the file's name. */
+	petal_store(&channel_shared(channel)->yield_ns, 1, PETAL_RELAXED);
+	return park(channel);
+}
+
+bool channel_forsaken_release(struct petal_channel *channel, int conflict)
+{
+	bool is_free;
+
+	if ((channel->kind == CHANNEL_REQUESTS && conflict != -EPROTOTYPE) ||
+	    channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK))
+		return false;
+	is_free = !strchr(channel->name, '@') && is_forsaken(channel) &&
+		  forsaken_yield(channel, conflict);
+	channel_lock(channel, CHANNEL_LOCK_MEMBER, F_RDLCK);
+	return is_free;
 }
 
 static bool unpark(const struct petal_channel *channel, int folder)

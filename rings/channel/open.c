@@ -286,7 +286,7 @@ static bool has_only_routers(const struct petal_channel *channel)
 static bool may_pass(struct petal_channel *channel, int err, uint64_t begun_ns,
 		     uint32_t *evicted)
 {
-	if (err == -EPROTOTYPE && channel_type_release(channel))
+	if (channel_forsaken_release(channel, err))
 		return true;
 	if (!(err == -EPROTOTYPE && has_far_type(channel)) &&
 	    channel_routers_evict(channel, evicted))

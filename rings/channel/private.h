@@ -1229,6 +1229,8 @@ void channel_seat_leave(struct petal_channel *channel, bool finishes);
 
 /* Whether a queue has messages that no receiver has finished. */
 bool channel_has_unread(const struct petal_channel *channel);
+/* Ends a conflict with a file that only lost far writers keep. Return: whether to open again. */
+bool channel_forsaken_release(struct petal_channel *channel, int conflict);
 /* Checks the beginning of the open file. Return: 0; CHANNEL_IS_OLD; or an error. */
 int channel_load(struct petal_channel *channel);
 /*

@@ -828,7 +828,7 @@ int petal_far_type_import(struct petal_channel *channel, const void *bytes,
 		err = join(channel, &far, true);
 	if (far.types[MESSAGES] && far.types[MESSAGES]->fields)
 		petal_far_text_end(channel);
-	if (err == -EPROTOTYPE && channel_type_release(channel))
+	if (err == -EPROTOTYPE && channel_forsaken_release(channel, err))
 		err = -EIDRM;
 	if (!err && far.types[MESSAGES] &&
 	    channel->role == PETAL_CHANNEL_PUBLISH)

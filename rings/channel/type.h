@@ -70,8 +70,6 @@ int channel_type_store(struct petal_channel *channel,
 /* Removes the stored types. No other program may have the channel open. */
 int channel_type_erase(struct petal_channel *channel);
 void channel_type_free(struct petal_channel *channel);
-/* In life.c: ends types that only lost far writers hold. Return: whether to open again. */
-bool channel_type_release(struct petal_channel *channel);
 
 /* Ends a receiver's open: prepares for JSON that is older than the channel's struct. */
 int channel_text_open(struct petal_channel *channel);

@@ -936,6 +936,27 @@ static void type__ends_with_a_writer_that_never_says_so(void **state)
 	}
 }
 
+static void owner__changes_the_kind_that_a_lost_sender_holds(void **state)
+{
+	struct petal_channel *receiver = open_as(PETAL_CHANNEL_RECEIVE, PLAIN);
+	struct petal_channel *sender = open_as(PETAL_CHANNEL_SEND, PLAIN);
+
+	(void)state;
+	put(sender, 0, 2, 4);
+	take(receiver, 0, 2);
+	stop(&readers);
+	petal_channel_leave(receiver, true);
+	seats_age(PETAL_CHANNEL_RECEIVE, PETAL_FAR_TYPE_NS);
+	petal_channel_leave(
+		open_at(&readers, "c", PETAL_CHANNEL_PUBLISH, PLAIN), true);
+	/* The sender's seat has waited, so nothing comes twice. */
+	receiver = open_as(PETAL_CHANNEL_RECEIVE, PLAIN);
+	assert_int_equal(arrived(receiver), 2);
+	start(&readers);
+	put(sender, 2, 3, 4);
+	take(receiver, 2, 3);
+}
+
 /* Checks that a subscriber gets the messages up to @to, and learns that earlier ones are gone. */
 static void take_after_gap(struct petal_channel *subscriber, uint32_t to)
 {
@@ -1670,6 +1691,7 @@ int main(int argc, char **argv)
 		TEST(reload__a_change_of_key_loses_nothing),
 		TEST(reload__withdraws_and_restores_an_export),
 		TEST(owner__decides_the_kind_of_its_channel),
+		TEST(owner__changes_the_kind_that_a_lost_sender_holds),
 		TEST(owner__parks_the_messages_of_a_sender_with_a_wrong_role),
 		TEST(type__that_differs_after_the_open_ends_each_wait),
 		TEST(type__ends_with_a_writer_whose_router_was_down),

@@ -106,7 +106,7 @@ endforeach
 unreached = []
 foreach name : ['channel_file_close', 'channel_file_enlist', 'channel_file_fetch',
   'channel_file_open', 'channel_has_unread', 'channel_load', 'channel_memory_join',
-  'channel_rename', 'channel_type_release', 'petal_far_json_read',
+  'channel_rename', 'channel_forsaken_release', 'petal_far_json_read',
   'channel_rights_give', 'channel_routers_evict', 'channel_table_bytes', 'old_channel_answer',
   'old_channel_call', 'old_channel_claim', 'old_channel_fd', 'old_channel_leave',
   'old_channel_next', 'old_channel_open', 'old_channel_publish', 'old_channel_release',
