@@ -1359,7 +1359,7 @@ if with_tests and with_fabric and with_python and sanitize == 'none'
   foreach name, cases : {
     'progress': ['partition', 'silent_host', 'large_packets', 'blocked_port', 'dead_host', 'crowd'],
     'answers': ['secrets', 'revoked_key', 'unknown', 'lost_answer', 'hung_primary',
-                'forgotten_ack', 'recovering', 'lost_create'],
+                'forgotten_ack', 'recovering', 'lost_create', 'create_at_backup'],
     'passes': ['long_outage'],
     'memory': ['unread_answers', 'stuck_puts'],
   }

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fabric/config/shape.h"
 #include "fabric/front/native_private.h"
+#include "fabric/ring_config.h"
 #include "shm/clock.h"
 
 /* An answer gets no more messages when the connection has so many unsent bytes. */
@@ -392,51 +392,16 @@ static int refuse_request(const struct front_key *key, const json_t *request,
 	return -EACCES;
 }
 
-/* Judges a request to create @ring, an entry of the list of rings, as petald would. */
-static int compare_ring(const json_t *ring, const json_t *wish,
-			char why[PETAL_SHAPE_WHY])
-{
-	struct petal_ring_config has = { 0 },
-				 wanted = { .level.least = PETAL_LEVEL_NONE };
-	const json_t *queues = json_object_get(ring, "queues");
-
-	if (petal_shape_read(wish, &wanted, why) < 0)
-		return -EINVAL;
-	if (json_object_get(wish, "level") &&
-	    petal_ring_config_level_parse(text_of(wish, "level"),
-					  &wanted.level.least) < 0) {
-		snprintf(why, PETAL_SHAPE_WHY,
-			 "expected the level mem2, mem3, disk2 or disk3");
-		return -EINVAL;
-	}
-	snprintf(has.name, sizeof(has.name), "%s", text_of(ring, "name"));
-	petal_ring_config_level_parse(text_of(json_object_get(ring, "level"),
-					      "least"),
-				      &has.level.least);
-	for (unsigned i = 0;
-	     i < json_array_size(queues) && i < PETAL_LOG_QUEUES_MAX; i++)
-		snprintf(has.queues[has.queue_count++].name,
-			 sizeof(has.queues[0].name), "%s",
-			 text_of(json_array_get(queues, i), "name"));
-	return petal_shape_match(&has, &wanted, why);
-}
-
-static void finish_wish(struct native_call *one, const json_t *rings)
+/* The ring does not exist, and the caller may not create it. */
+static void refuse_wish(struct native_call *one)
 {
 	json_t *wish = json_loads(one->wish, 0, NULL);
 	char why[FRAME_NOTE_MAX];
-	int err;
+	int err = refuse_request(one->caller->key, wish, why);
 
-	static_assert(FRAME_NOTE_MAX >= PETAL_SHAPE_WHY,
-		      "room for the sentence");
-	err = json_array_size(rings) == 1
-		      ? compare_ring(json_array_get(rings, 0), wish, why)
-		      : refuse_request(one->caller->key, wish, why);
-	if (err == -EACCES)
-		front_count(one->caller->native->parts->counts, FRONT_DENIED,
-			    1);
+	front_count(one->caller->native->parts->counts, FRONT_DENIED, 1);
 	json_decref(wish);
-	finish(one, err, err < 0 ? why : "{\"ok\":true}");
+	finish(one, err, why);
 }
 
 static void finish_ask(struct native_call *one)
@@ -447,11 +412,6 @@ static void finish_ask(struct native_call *one)
 
 	if (json)
 		front_rights_filter(key->rights, json);
-	if (json && one->wish) {
-		finish_wish(one, json_object_get(json, "rings"));
-		json_decref(json);
-		return;
-	}
 	text = json ? json_dumps(json, JSON_COMPACT) : NULL;
 	finish(one, text ? one->call.result : -ENOMEM, text);
 	free(text);
@@ -470,8 +430,10 @@ static void done(struct petal_client_call *call)
 		snprintf(why, sizeof(why), "%s", call->why ? call->why : "");
 		text = why;
 	}
-	if (call->verb == PETAL_CLIENT_ASK && call->result >= 0 &&
-	    !(key && key->is_pass))
+	if (one->wish && key && call->result == -ENOENT)
+		refuse_wish(one);
+	else if (call->verb == PETAL_CLIENT_ASK && call->result >= 0 &&
+		 !(key && key->is_pass))
 		finish_ask(one);
 	else
 		finish(one, call->result, text);
@@ -504,8 +466,8 @@ static int check_queue(const struct native_caller *caller, unsigned right,
 	return -EACCES;
 }
 
-/* Any right allows "create unless it exists" for an existing ring. The front only reads it then. */
-static bool look_instead(struct native_call *one, const json_t *request)
+/* Any right allows "create unless it exists" for an existing ring. petald only compares it then. */
+static bool look_instead(struct native_call *one, json_t *request)
 {
 	const char *ring = text_of(request, "name");
 
@@ -515,9 +477,8 @@ static bool look_instead(struct native_call *one, const json_t *request)
 	    !front_rights_allow_ring(one->caller->key->rights, ring))
 		return false;
 	one->wish = one->call.request;
-	if (asprintf(&one->look, "{\"op\":\"rings\",\"only\":\"%s\"}", ring) <
-	    0)
-		one->look = NULL;
+	if (json_object_set_new(request, "op", json_string("ring-match")) == 0)
+		one->look = json_dumps(request, JSON_COMPACT);
 	one->call.request = one->look;
 	return one->look != NULL;
 }

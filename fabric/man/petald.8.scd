@@ -898,6 +898,10 @@ Only a backup adds _backup_ to a ring:
 	- EINVAL: the ring has no record _lsn_, or its primary runs release 0.2.0.
 	- EAGAIN: the ring is getting another primary or epoch.
 
+*{"op": "ring-match", "name": S, "data_bytes": N, "queues": [Q, ...]}*
+	As *ring-create* with _may_exist_, but the error is ENOENT if the ring does not exist.
+	A front sends this for a key that may not create the ring. Since 0.4.0.
+
 *{"op": "ring-delete", "name": S}*
 	Delete a ring with all its messages, at all nodes. With _force_: true, programs may have it
 	open at this node, too.

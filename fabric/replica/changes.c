@@ -280,7 +280,7 @@ static void create(struct replica *d, struct daemon_client *client,
 /* A request to create a ring. */
 struct wish {
 	struct petal_ring_config config;
-	bool may_exist;
+	bool may_exist, must_exist;
 };
 
 static void grant(struct replica *d, struct daemon_client *client,
@@ -290,7 +290,10 @@ static void grant(struct replica *d, struct daemon_client *client,
 		daemon_slots_find(d, wish->config.name);
 	char why[PETAL_SHAPE_WHY];
 
-	if (ring == NULL || !wish->may_exist) {
+	if (ring == NULL && wish->must_exist) {
+		daemon_clients_refuse(d, client, -ENOENT,
+				      "there is no such ring");
+	} else if (ring == NULL || !(wish->may_exist || wish->must_exist)) {
 		if (wish->config.level.least == PETAL_LEVEL_NONE)
 			wish->config.level.least = PETAL_LEVEL_MEM2;
 		create(d, client, &wish->config);
@@ -397,7 +400,9 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 {
 	const json_t *out = json_object_get(request, "when_out");
 	const json_t *level = json_object_get(request, "level");
+	const char *op = json_string_value(json_object_get(request, "op"));
 	struct wish wish = {
+		.must_exist = op != NULL && strcmp(op, "ring-match") == 0,
 		.may_exist =
 			json_is_true(json_object_get(request, "may_exist")),
 	};
@@ -432,7 +437,7 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 	}
 	if (petal_shape_read(request, config, why) < 0)
 		daemon_clients_refuse(d, client, -EINVAL, why);
-	else if (daemon_slots_find(d, name) == NULL ||
+	else if ((daemon_slots_find(d, name) == NULL && !wish.must_exist) ||
 		 !refresh(d, client, &wish))
 		grant(d, client, &wish);
 }

@@ -454,7 +454,9 @@ static void serve(struct replica *d, struct daemon_client *client,
 	}
 	if (strcmp(op, "hello") == 0)
 		on_hello(d, client, request);
-	else if (strcmp(op, "ring-create") == 0 && name != NULL)
+	else if ((strcmp(op, "ring-create") == 0 ||
+		  strcmp(op, "ring-match") == 0) &&
+		 name != NULL)
 		daemon_changes_create(d, client, name, request);
 	else if (strcmp(op, "ring-delete") == 0 && name != NULL)
 		daemon_changes_delete(
@@ -506,6 +508,7 @@ static bool is_change(const json_t *request)
 	const char *op = json_string_value(json_object_get(request, "op"));
 
 	return op != NULL && (strcmp(op, "ring-create") == 0 ||
+			      strcmp(op, "ring-match") == 0 ||
 			      strcmp(op, "ring-delete") == 0 ||
 			      strcmp(op, "ring-move") == 0 ||
 			      strcmp(op, "ring-resize") == 0 ||

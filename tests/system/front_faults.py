@@ -8,6 +8,7 @@ worker, and this script is host 100. The pauses are printed, and not judged.
 """
 
 import concurrent.futures
+import errno
 import fcntl
 import json
 import os
@@ -210,6 +211,21 @@ def long_outage():
         assert rival.queue("q").take(14) is None
         start(others[0])
         job.ack()
+
+
+def create_at_backup():
+    """Each front lets a key without the right to manage compare a ring, but not make one."""
+    make_ring("shop")
+    key = json.loads(petal(1, "client", "add", "shop", "--put", "shop*", "--json").stdout)
+    for node in NODES:
+        for ring, queue, error in (("shop", "q", None), ("shop", "other", errno.EINVAL),
+                                   ("shop2", "q", errno.EACCES)):
+            with Client(url("", [node]), key_id=key["id"], key_secret=key["secret"]) as client:
+                got = outcome(client.ask, {
+                    "op": "ring-create", "name": ring, "may_exist": True, "data_bytes": 1 << 20,
+                    "queues": [{"name": queue, "slots": 64, "lease_ns": 10**9}]})
+            assert getattr(got, "errno", None) == error, (node, ring, queue, got)
+    assert "shop2" not in [ring["name"] for ring in status(1)["rings"]]
 
 
 def lost_create():
