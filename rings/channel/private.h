@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/types.h>
+#include <time.h>
 
 #include "rings/channel/far.h"
 #include "rings/channel/layout.h"
@@ -52,8 +53,11 @@
 
 #define likely(condition) __builtin_expect(!!(condition), 1)
 #define unlikely(condition) __builtin_expect(!!(condition), 0)
-/* The linker puts these functions together, so that a rare message touches few pages of code. */
-#define CHANNEL_HOT __attribute__((hot))
+/*
+ * These functions lie together, so that a rare message touches one page of code. They need a
+ * section of their own, because only some linkers gather .text.hot.
+ */
+#define CHANNEL_HOT __attribute__((hot, section("petal_hot")))
 
 /* A longer message with an alignment lies in a buffer. */
 #define CHANNEL_BOUNCE_BYTES 65536u
@@ -552,6 +556,11 @@ static inline uint64_t channel_coarse_ns(void)
 	return PETAL_S(tick.tv_sec) + (uint64_t)tick.tv_nsec;
 }
 
+/* A jump through the PLT would cost each message of a dense stream. */
+#if __has_attribute(noplt)
+extern __typeof__(time) time __attribute__((noplt));
+#endif
+
 /*
  * A value that changes each second, and is faster to read than any monotonic clock. It is only
  * compared for equality, so a step of the time of day looks like a pause.
@@ -919,13 +928,12 @@ static inline void channel_activity_raise(struct channel_shared *shared)
 static inline void channel_notify(struct petal_channel *channel)
 {
 	struct channel_shared *shared = channel_shared(channel);
-	struct petal_u64 *word = &shared->active.words[channel->index / 64];
+	uint32_t index = channel->index;
+	struct petal_u64 *word = &shared->active.words[index / 64];
 
 	petal_compiler_fence(PETAL_SEQ_CST(WAKE));
-	if (unlikely(!(petal_load(word, PETAL_RELAXED) >> channel->index % 64 &
-		       1))) {
-		petal_or(word, UINT64_C(1) << channel->index % 64,
-			 PETAL_RELAXED);
+	if (unlikely(!(petal_load(word, PETAL_RELAXED) >> index % 64 & 1))) {
+		petal_or(word, UINT64_C(1) << index % 64, PETAL_RELAXED);
 		channel_activity_raise(shared);
 	}
 	channel_ring(channel, &shared->news);

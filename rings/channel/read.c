@@ -13,7 +13,8 @@
 #define LAPS 2048u
 /* The same for looks that have found only records behind older ones. */
 #define HELD_TRIES 16u
-#define WATCH_LOOKS 64
+/* A message that arrives between two watches takes the long path. */
+#define WATCH_LOOKS 512
 /* A reader with so many empty looks in one tick of the clock omits it from the next FREE_LOOKS. */
 #define BUSY_LOOKS 16u
 #define FREE_LOOKS 7u
@@ -641,16 +642,16 @@ static inline void lone_watch(struct petal_channel *channel)
 		/* The payload's second line then travels together with the first. */
 		__builtin_prefetch(record + 4);
 		if (petal_load(&record->stamp, PETAL_RELAXED) ||
-		    channel_has_activity(channel))
+		    !is_lone(channel))
 			break;
 		petal_waiter_pause();
 	}
 	__builtin_prefetch(record + 4);
 }
 
-CHANNEL_HOT int channel_reader_next(struct petal_channel *channel,
-				    struct petal_channel_message *ret_message,
-				    uint64_t timeout_ns)
+int channel_reader_next(struct petal_channel *channel,
+			struct petal_channel_message *ret_message,
+			uint64_t timeout_ns)
 {
 	struct channel_wait wait = { .timeout_ns = timeout_ns };
 	int err = 0;

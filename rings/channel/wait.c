@@ -253,8 +253,7 @@ static inline void stamp_set(struct petal_channel *channel)
 	channel->stamp = ns << CHANNEL_STAMP_TIME;
 }
 
-CHANNEL_HOT void channel_tick_note(struct petal_channel *channel,
-				   uint64_t now_ns)
+void channel_tick_note(struct petal_channel *channel, uint64_t now_ns)
 {
 	uint64_t shared_ns = now_ns - channel->clock_offset_ns;
 

@@ -420,22 +420,32 @@ static __attribute__((noinline, hot)) int claim(struct petal_channel *channel,
 	return err;
 }
 
-static inline int claim_dense(struct petal_channel *channel, uint32_t length,
-			      uint64_t timeout_ns, void **ret_bytes)
+/* The space is claimed first, so that few registers must outlive the call of time(2). */
+static __attribute__((noinline)) CHANNEL_HOT int
+claim_confirm(struct petal_channel *channel, void **ret_bytes)
 {
-	if (unlikely(channel_second_mark() != channel->dense_s))
-		channel->dense_s = 0;
-	else if (likely(claim_quick(channel, length, ret_bytes)))
+	if (likely(channel_second_mark() == channel->dense_s)) {
+		*ret_bytes = channel->claim.bytes;
 		return 0;
-	return claim(channel, length, timeout_ns, ret_bytes, false);
+	}
+	channel->dense_s = 0;
+	return claim(channel, channel->claim.length, 0, ret_bytes, false);
 }
 
 CHANNEL_HOT int channel_writer_claim(struct petal_channel *channel,
 				     uint32_t length, uint64_t timeout_ns,
 				     void **ret_bytes)
 {
+	void *bytes;
+
 	if (channel->dense_s)
-		return claim_dense(channel, length, timeout_ns, ret_bytes);
+		return likely(claim_quick(channel, length, &bytes))
+			       ? claim_confirm(channel, ret_bytes)
+			       : claim(channel, length, timeout_ns, ret_bytes,
+				       false);
+	/* The lines of the record travel while the CPU reads its counter. */
+	line_own(channel->quick);
+	line_own((void *)((uintptr_t)channel->quick + 64));
 	if (likely(stamp_refresh(channel) &&
 		   claim_quick(channel, length, ret_bytes)))
 		return 0;
@@ -589,21 +599,22 @@ CHANNEL_HOT void channel_writer_publish(struct petal_channel *channel,
 					uint32_t length)
 {
 	struct channel_record *record = channel->quick;
-	struct channel_seat *seat = channel->seat;
-	struct channel_way *own = channel->own;
-	uint64_t extent = channel_extent(length), count = channel->count,
-		 pos = own->pos + extent;
+	uint64_t extent = channel_extent(length), count = channel->count, pos;
+	struct channel_seat *seat;
 
 	if (unlikely(!channel->quick_end || channel->countdown == 1)) {
 		publish_any(channel, length);
 		return;
 	}
-	channel->countdown--;
 	record_show(record, length, count, channel->stamp | CHANNEL_RECORD,
 		    channel->quick_end - (uintptr_t)record);
+	/* The way lies in another page. An earlier load from it would hold the stamp back. */
+	pos = channel->own->pos + extent;
+	seat = channel->seat;
+	channel->countdown--;
 	channel->quick = record + extent / sizeof(*record);
 	channel->claim.bytes = NULL;
-	own->pos = pos;
+	channel->own->pos = pos;
 	channel->count = count + 1;
 	channel_count(&seat->bytes, length);
 	tail_show(seat, pos, count + 1);
