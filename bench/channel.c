@@ -56,6 +56,9 @@
 						  .is_peer = true, __VA_ARGS__ \
 	}
 #define PACED(ns) .shape = CHANNEL_PACED, .think_ns = (ns)
+#define WARM(ns)                                                      \
+	QUEUE("warm", "the sender repeats its claim while it pauses", \
+	      .flags = SPIN, PACED(ns), .is_warm = true)
 #define HUNDRED PACED(PETAL_US(50)), .lanes = 100
 
 struct channel_case {
@@ -121,11 +124,13 @@ static struct channel_case cases[] = {
 	{ "paced", .ways = {
 		BARE(PACED(PETAL_MS(1))),
 		QUEUE("queue", "one way, 1,000 a second", .flags = SPIN, PACED(PETAL_MS(1))),
+		WARM(PETAL_MS(1)),
 		AERON(PACED(PETAL_MS(1))),
 	} },
 	{ "silence", .is_slow = true, .ways = {
 		BARE(PACED(PETAL_MS(100))),
 		QUEUE("queue", "one way, after 100 ms", .flags = SPIN, PACED(PETAL_MS(100))),
+		WARM(PETAL_MS(100)),
 		AERON(PACED(PETAL_MS(100))),
 	} },
 	{ "hundred", .ways = {

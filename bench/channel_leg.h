@@ -60,6 +60,7 @@ struct channel_way {
 	uint32_t lanes; /* channels that one thread reads; 0: one */
 	bool is_batch;
 	bool has_set; /* the reader uses a wait set */
+	bool is_warm; /* the sender repeats its claim during a pause */
 	bool is_peer;
 	bool is_traced; /* the system calls of the parties are counted */
 };

@@ -7,6 +7,7 @@
 static struct petal_channel *ins[LOAD_LANES_MAX],
 	*outs[PETAL_CHANNEL_PEERS_MAX];
 static struct petal_channel_set *set;
+static bool is_warm;
 
 static int lanes_open(struct load *load)
 {
@@ -32,6 +33,7 @@ static int lanes_open(struct load *load)
 	}
 	if (err)
 		return err;
+	is_warm = leg->way->is_warm && load->writes;
 	/* The first look maps the senders' rings. */
 	load_meet(load);
 	for (uint32_t i = 0; i < load->lanes && load->reads; i++)
@@ -113,8 +115,13 @@ ALWAYS int lanes_poll(struct load *load)
 	return result;
 }
 
+/* A claim keeps the sender's code and data in the cache, as the driver's work does for Aeron. */
 static void lanes_idle(void)
 {
+	void *bytes;
+
+	if (is_warm)
+		petal_channel_claim(outs[0], CHANNEL_SMALL, 0, &bytes);
 }
 
 static void lanes_close(void)

@@ -85,7 +85,9 @@ def peers(sheet: Sheet) -> Lines:
     for title, case, impl, other in (
         ("round trip", "echo", "queue", "aeron"),
         ("one way, 1,000 a second", "paced", "queue", "aeron"),
+        ("the same, with a warm sender", "paced", "warm", "aeron"),
         ("one way, after 100 ms of silence", "silence", "queue", "aeron"),
+        ("the same, with a warm sender", "silence", "warm", "aeron"),
         ("one way, 100 channels in a wait set", "hundred", "wait-set", "aeron"),
         ("the same, polled in turn", "hundred", "in-turn", "aeron"),
         ("stream", "senders", "alone", "aeron"),
