@@ -239,9 +239,18 @@ void petal_wire_ready(struct petal_wire *wire, int fd)
 
 uint64_t petal_wire_sleep_ns(const struct petal_wire *wire, uint64_t now_ns)
 {
-	if (wire->lazy_ns == 0)
+	uint64_t due_ns = UINT64_MAX;
+
+	for (unsigned i = 0; i < wire->link_count; i++) {
+		const struct wire_link *link = wire->links[i];
+
+		if (link != NULL && link->lazy_ns != 0 &&
+		    link->lazy_ns < due_ns)
+			due_ns = link->lazy_ns;
+	}
+	if (due_ns == UINT64_MAX)
 		return UINT64_MAX;
-	return wire->lazy_ns > now_ns ? wire->lazy_ns - now_ns : 0;
+	return due_ns > now_ns ? due_ns - now_ns : 0;
 }
 
 int wire_thread_start(pthread_t *thread, void *(*run)(void *), void *arg)
@@ -698,12 +707,14 @@ static void wire_look(struct petal_wire *wire)
 
 static void wire_end_lazy(struct petal_wire *wire, uint64_t now_ns)
 {
-	if (petal_wire_sleep_ns(wire, now_ns) > 0)
-		return;
-	wire->lazy_ns = 0;
 	for (unsigned i = 0; i < wire->link_count; i++) {
-		if (wire->links[i] != NULL && wire->links[i]->is_lazy)
-			wire->links[i]->armed = false;
+		struct wire_link *link = wire->links[i];
+
+		if (link == NULL || link->lazy_ns == 0 ||
+		    link->lazy_ns > now_ns)
+			continue;
+		link->lazy_ns = 0;
+		link->armed = false;
 	}
 }
 
@@ -759,7 +770,7 @@ int petal_wire_arm(struct petal_wire *wire)
 		return 1;
 	}
 	wire_timer(wire);
-	if (wire->lazy_ns != 0)
+	if (wire->joined_fd >= 0)
 		wire_end_lazy(wire, petal_clock_now_ns());
 	for (unsigned i = 0; i < wire->link_count; i++) {
 		int err = wire->links[i] == NULL

@@ -110,7 +110,7 @@ struct wire_op {
  * @ready: its descriptor was readable at the last look
  * @injected: a short message was sent since the last poll, without a buffer
  * @armed: fi_trywait() has returned 0, and the link was not used after that
- * @is_lazy: it counts as armed, although short writes were posted: see link_post_short()
+ * @lazy_ns: until then it counts as armed, in spite of short writes: see link_post_short(); or 0
  * @posted_ns: the time of the last short write
  * @token: the token that was sent, to check the answer
  * @rdm: what a link needs if the provider has no connections; else NULL. Such a
@@ -140,7 +140,7 @@ struct wire_link {
 	bool ready;
 	bool injected;
 	bool armed;
-	bool is_lazy;
+	uint64_t lazy_ns;
 	uint64_t posted_ns;
 	struct wire_op receives[WIRE_RECEIVES];
 	struct wire_op sends[PETAL_WIRE_SENDS_MAX];
@@ -187,7 +187,6 @@ struct petal_wire_region {
  * @timer_ns: the time for which the timer is set; UINT64_MAX: none
  * @joined_fd: the epoll set of petal_wire_join() that has each descriptor, too; -1: none
  * @is_told: that set has reported what is readable, so the next poll need not look
- * @lazy_ns: when the lazy links have to be armed; 0: there is none
  * @ends_aside: threads close the endpoints: see petal_wire_end_aside()
  * @lingering: retired links whose endpoints these threads still close
  * @lock: protects @regions and @ends
@@ -211,7 +210,6 @@ struct petal_wire {
 	int joined_fd;
 	uint8_t joined_tag;
 	bool is_told;
-	uint64_t lazy_ns;
 	bool eq_hot;
 	bool eq_ready;
 	bool wakes;

@@ -270,17 +270,19 @@ int petal_wire_write(struct petal_wire *wire, uint32_t peer,
  * tcp sends a short write inside its call unless the socket is full, so the fi_trywait() after it
  * nearly always finds nothing to do. While such writes follow each other closely, the link counts
  * as armed for up to LAZY_NS. Arriving bytes still wake the caller.
+ *
+ * If the socket was full, libfabric 1.17 asks epoll for room only in tcpx_update_epoll(). Each
+ * fi_trywait() calls that, for all earlier writes, so it ends the link's time. A link on which
+ * answers keep coming thus needs no wake-up of its own.
  */
 static void link_post_short(struct wire_link *link)
 {
-	struct petal_wire *wire = link->wire;
 	uint64_t now_ns = petal_clock_now_ns();
 
 	link->armed &= now_ns < link->posted_ns + LAZY_NS;
 	link->posted_ns = now_ns;
-	link->is_lazy = link->armed;
-	if (link->is_lazy && wire->lazy_ns == 0)
-		wire->lazy_ns = now_ns + LAZY_NS;
+	if (link->armed && link->lazy_ns == 0)
+		link->lazy_ns = now_ns + LAZY_NS;
 }
 
 /*
@@ -582,7 +584,7 @@ int wire_link_arm(struct wire_link *link)
 	fid = &link->cq->fid;
 	err = fi_trywait(link->wire->fabric, &fid, 1);
 	link->armed = err == 0;
-	link->is_lazy = false;
+	link->lazy_ns = 0;
 	return err;
 }
 

@@ -5,6 +5,9 @@
  */
 #include "tests/unit/fabric/wire.h"
 
+#include <sys/epoll.h>
+#include <unistd.h>
+
 /*
  * Writes.
  */
@@ -219,6 +222,41 @@ static void push__wakes_a_peer_that_sleeps(void **state)
 		}
 		assert_true(wakes_for(&f->b, value));
 	}
+}
+
+static void put__limits_the_sleep_until_an_answer_comes(void **state)
+{
+	struct fixture *f = *state;
+	int epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+	uint64_t end_ns = petal_clock_now_ns() + WAIT_NS;
+	const uint8_t byte = 1;
+
+	if (strcmp(wire_provider(), "tcp") != 0 || is_rdm()) {
+		close(epoll_fd);
+		skip();
+	}
+	assert_ok(petal_wire_join(f->a.wire, epoll_fd, 0));
+	connect_parties(f);
+	/* Only a put that closely follows another one leaves the link unarmed. */
+	while (petal_wire_sleep_ns(f->a.wire, 0) == UINT64_MAX) {
+		assert_true(petal_clock_now_ns() < end_ns);
+		party_poll(&f->b);
+		party_poll(&f->a);
+		assert_in_range(petal_wire_arm(f->a.wire), 0, 1);
+		assert_ok(petal_wire_put(f->a.wire, 2, &byte, 1, &f->b.key, 0));
+	}
+	assert_true(petal_wire_sleep_ns(f->a.wire, petal_clock_now_ns()) <=
+		    PETAL_MS(1));
+	assert_ok(petal_wire_put(f->b.wire, 1, &byte, 1, &f->a.key, 0));
+	while (f->a.memory[0] != byte) {
+		assert_true(petal_clock_now_ns() < end_ns);
+		party_poll(&f->b);
+		party_poll(&f->a);
+	}
+	assert_in_range(petal_wire_arm(f->a.wire), 0, 1);
+	assert_true(petal_wire_sleep_ns(f->a.wire, 0) == UINT64_MAX);
+	party_close(&f->a);
+	close(epoll_fd);
 }
 
 static void put__has_taken_a_copy(void **state)
@@ -527,6 +565,7 @@ int main(void)
 		wire_unit_test(push__has_landed_when_a_later_message_comes),
 		wire_unit_test(push__wakes_a_peer_that_sleeps),
 		wire_unit_test(put__has_taken_a_copy),
+		wire_unit_test(put__limits_the_sleep_until_an_answer_comes),
 		wire_unit_test(push_and_put__outside_of_a_region_are_einval),
 		wire_unit_test(
 			push_and_put__with_a_wrong_key_end_the_connection),
