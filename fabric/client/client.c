@@ -7,6 +7,9 @@
  *
  * One heap has all timers, and one timerfd stands for the earliest. The timerfd is only set to an
  * earlier time, because most calls end long before their deadlines.
+ *
+ * A client of one front has only that timerfd and a socket. Its sleep also polls the socket, so an
+ * answer is read without a look into the epoll set.
  */
 #include <errno.h>
 #include <jansson.h>
@@ -69,6 +72,11 @@ struct petal_client {
 	int fd;
 	struct epoll_event events[EVENTS];
 	uint64_t polled_ns;
+	unsigned watches; /* with the clock */
+	struct client_watch
+		*latest; /* had the last event, apart from the clock; or NULL */
+	int joined_fd;   /* of client_join(); -1: none */
+	void *joined_data;
 
 	struct client_ring ring;
 	struct client_held held;            /* empty in a front */
@@ -219,10 +227,17 @@ int client_watch(struct petal_client *client, struct client_watch *watch,
 
 	if (watch->events == events)
 		return 0;
-	if (epoll_ctl(client->fd,
+	if (watch->events == 0)
+		watch->set_fd = watch->ready == NULL && client->joined_fd >= 0
+					? client->joined_fd
+					: client->fd;
+	if (watch->set_fd != client->fd)
+		event.data.ptr = client->joined_data;
+	if (epoll_ctl(watch->set_fd,
 		      watch->events == 0 ? EPOLL_CTL_ADD : EPOLL_CTL_MOD, fd,
 		      &event) < 0)
 		return -errno;
+	client->watches += watch->events == 0;
 	watch->fd = fd;
 	watch->events = events;
 	return 0;
@@ -234,22 +249,34 @@ void client_unwatch(struct petal_client *client, struct client_watch *watch)
 		return;
 	/* A child shares the epoll set with its parent. */
 	if (!client_is_inherited(client))
-		epoll_ctl(client->fd, EPOLL_CTL_DEL, watch->fd, NULL);
+		epoll_ctl(watch->set_fd, EPOLL_CTL_DEL, watch->fd, NULL);
 	watch->events = 0;
+	client->watches--;
+	if (client->latest == watch)
+		client->latest = NULL;
 	for (int i = 0; i < EVENTS; i++) {
 		if (client->events[i].data.ptr == watch)
 			client->events[i].data.ptr = NULL;
 	}
 }
 
-static void serve_descriptors(struct petal_client *client)
+void client_join(struct petal_client *client, int epoll_fd, void *data)
 {
-	int count = epoll_wait(client->fd, client->events, EVENTS, 0);
+	client->joined_fd = epoll_fd;
+	client->joined_data = data;
+}
 
+/* @count: the events that the last sleep has found; 0: the epoll set is asked. */
+static void serve_descriptors(struct petal_client *client, int count)
+{
+	if (count == 0)
+		count = epoll_wait(client->fd, client->events, EVENTS, 0);
 	client->polled_ns = petal_clock_now_ns();
 	for (int i = 0; i < count; i++) {
 		struct client_watch *watch = client->events[i].data.ptr;
 
+		if (watch != NULL && watch != &client->clock)
+			client->latest = watch;
 		if (watch != NULL && watch->ready != NULL)
 			watch->ready(client, watch, client->events[i].events);
 	}
@@ -888,13 +915,13 @@ void client_try(struct petal_client *client)
 	client->is_stepping = false;
 }
 
-static void work(struct petal_client *client, bool polls)
+static void work(struct petal_client *client, bool polls, int found)
 {
 	bool has_more = true;
 
 	client->is_stepping = true;
 	if (polls)
-		serve_descriptors(client);
+		serve_descriptors(client, found);
 	for (unsigned round = 0; has_more && round < ROUNDS; round++) {
 		hand_over(client);
 		client->backend->operations->flush(client->backend);
@@ -911,7 +938,7 @@ static void work(struct petal_client *client, bool polls)
 void client_push(struct petal_client *client)
 {
 	client->ended = 0;
-	work(client, false);
+	work(client, false, 0);
 }
 
 /* Just after a poll, new calls go out without another, unless an answer could be left unread. */
@@ -926,26 +953,55 @@ static bool polls_first(const struct petal_client *client, uint64_t deadline_ns)
 	       now_ns - client->polled_ns > POLL_NS;
 }
 
-/* Unlike epoll_wait(), ppoll() goes on after SIGSTOP and SIGCONT. */
-static int sleep_until(const struct petal_client *client, uint64_t deadline_ns)
+/* Returns the only watch beside the clock, if poll(2) says of it what epoll would; or NULL. */
+static struct client_watch *only_watch(const struct petal_client *client)
 {
-	struct pollfd any = { .fd = client->fd, .events = POLLIN };
+	struct client_watch *watch = client->latest;
+
+	static_assert(POLLIN == EPOLLIN && POLLOUT == EPOLLOUT &&
+			      POLLERR == EPOLLERR && POLLHUP == EPOLLHUP,
+		      "both report the same bits");
+	if (client->watches != 2 || watch == NULL ||
+	    (watch->events & ~(uint32_t)(EPOLLIN | EPOLLOUT)) != 0)
+		return NULL;
+	return watch;
+}
+
+/*
+ * Unlike epoll_wait(), ppoll() goes on after SIGSTOP and SIGCONT. The epoll set is always polled,
+ * and keeps each event that is not served. So a wake-up cannot be lost.
+ *
+ * @ret_found: 1 if client->events has the only event; 0 if the epoll set has to be asked
+ */
+static int sleep_until(struct petal_client *client, uint64_t deadline_ns,
+		       int *ret_found)
+{
+	struct client_watch *only = only_watch(client);
+	struct pollfd fds[2] = { { .fd = client->fd, .events = POLLIN } };
 	uint64_t now_ns = deadline_ns == 0 ? 0 : petal_clock_now_ns();
 	struct timespec left;
 
 	if (now_ns >= deadline_ns)
 		return 0;
 	left = petal_clock_timespec(deadline_ns - now_ns);
-	return ppoll(&any, 1, deadline_ns == PETAL_CLOCK_NEVER ? NULL : &left,
-		     NULL) < 0
-		       ? -errno
-		       : 1;
+	if (only != NULL)
+		fds[1] = (struct pollfd){ only->fd, (short)only->events, 0 };
+	if (ppoll(fds, only != NULL ? 2 : 1,
+		  deadline_ns == PETAL_CLOCK_NEVER ? NULL : &left, NULL) < 0)
+		return -errno;
+	client->events[0] = (struct epoll_event){
+		.events = (uint16_t)fds[1].revents,
+		.data.ptr = only,
+	};
+	*ret_found = fds[1].revents != 0 &&
+		     petal_clock_now_ns() < client->clock_ns;
+	return 1;
 }
 
 int petal_client_step(struct petal_client *client, uint64_t deadline_ns)
 {
 	bool polls = polls_first(client, deadline_ns);
-	int err;
+	int err, found = 0;
 
 	if (client->forks != forks)
 		return refuse_child(client);
@@ -955,11 +1011,11 @@ int petal_client_step(struct petal_client *client, uint64_t deadline_ns)
 			"the client is not open, or is inside of done()");
 	client->ended = 0;
 	do {
-		work(client, polls);
+		work(client, polls, found);
 		polls = true;
 		if (client->ended > 0)
 			return (int)client->ended;
-		err = sleep_until(client, deadline_ns);
+		err = sleep_until(client, deadline_ns, &found);
 	} while (err > 0);
 	return err;
 }
@@ -990,7 +1046,7 @@ static int make(const char *address, const struct petal_client_options *options,
 	*ret_client = client;
 	if (client == NULL)
 		return -ENOMEM;
-	client->fd = client->clock.fd = -1;
+	client->fd = client->clock.fd = client->joined_fd = -1;
 	client->pid = getpid();
 	client->forks = forks;
 	client->clock.ready = on_clock;

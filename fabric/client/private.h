@@ -90,6 +90,7 @@ struct client_watch {
 	void (*ready)(struct petal_client *client, struct client_watch *watch,
 		      uint32_t events);
 	int fd;
+	int set_fd;      /* the epoll set that has it: see client_join() */
 	uint32_t events; /* 0: not watched */
 };
 
@@ -334,6 +335,13 @@ void client_try(struct petal_client *client);
 
 /* A step that only sends what was begun, without polling the descriptors. */
 void client_push(struct petal_client *client);
+
+/*
+ * From now on, watches without a ready() go into the caller's epoll set, with @data as data.ptr.
+ * The caller answers such an event with client_push(). That saves the look into the client's own
+ * set, whose descriptor the caller still watches.
+ */
+void client_join(struct petal_client *client, int epoll_fd, void *data);
 
 bool client_has_calls(const struct petal_client *client);
 bool client_is_stepping(const struct petal_client *client);

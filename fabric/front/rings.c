@@ -22,6 +22,8 @@ struct front_ring {
 	uint64_t dropped_ns; /* when the last reference ended */
 	LIST_ENTRY(front_ring) link;
 	struct front_watch watch;
+	/* The client sets this one. Only a timer closes a ring, so no event of it is left then. */
+	struct front_watch signal;
 	bool is_readable; /* the client's descriptor, in this round */
 	struct front_task step;
 	struct front_timer idle;
@@ -100,6 +102,14 @@ static void ring_ready(struct front_watch *watch, uint32_t events)
 	front_soon(ring->front, &ring->step);
 }
 
+static void ring_signalled(struct front_watch *watch, uint32_t events)
+{
+	struct front_ring *ring = FRONT_OF(watch, struct front_ring, signal);
+
+	(void)events;
+	front_soon(ring->front, &ring->step);
+}
+
 static int ring_open(struct front *front, const char *name,
 		     struct front_ring **ret_ring)
 {
@@ -111,6 +121,7 @@ static int ring_open(struct front *front, const char *name,
 	ring->front = front;
 	strcpy(ring->name, name);
 	ring->watch.ready = ring_ready;
+	ring->signal.ready = ring_signalled;
 	ring->step.run = ring_step;
 	ring->idle.fire = ring_idle;
 	err = client_open_shared(front->dir, name, &ring->route, &ring->client);
@@ -122,6 +133,7 @@ static int ring_open(struct front *front, const char *name,
 		free(ring);
 		return err;
 	}
+	client_join(ring->client, front->epoll_fd, &ring->signal);
 	front_soon(front, &ring->step);
 	front_timer(front, &ring->idle, front->now_ns + IDLE_NS);
 	front_count(front->counts, FRONT_RINGS_OPEN, 1);
