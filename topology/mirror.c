@@ -9,6 +9,9 @@
 #include "shm/crc32c.h"
 
 #define FRAME_MAX (PETAL_MIRROR_HEAD_BYTES + PETAL_MIRROR_PAYLOAD_MAX)
+/* Behind so many marks, small frames share one. So the window fills before the marks run out. */
+#define EXACT_MARKS (PETAL_MIRROR_MARKS / 4)
+#define MARK_BYTES (PETAL_MIRROR_WINDOW / (PETAL_MIRROR_MARKS - EXACT_MARKS))
 
 /* Little-endian. */
 struct head {
@@ -221,7 +224,15 @@ void petal_mirror_send(struct petal_mirror *mirror, struct petal_frame *frame)
 
 void petal_mirror_mark(struct petal_mirror *mirror, uint32_t way, uint64_t end)
 {
+	uint32_t next = mirror->first_mark + mirror->mark_count;
+	const struct petal_mirror_mark
+		*last = &mirror->marks[(next - 1) % PETAL_MIRROR_MARKS],
+		*before = &mirror->marks[(next - 2) % PETAL_MIRROR_MARKS];
+
 	assert(mirror->mark_count < PETAL_MIRROR_MARKS);
+	if (mirror->mark_count >= EXACT_MARKS && last->way == way &&
+	    last->sent - before->sent < MARK_BYTES)
+		mirror->mark_count--;
 	mirror->marks[(mirror->first_mark + mirror->mark_count++) %
 		      PETAL_MIRROR_MARKS] = (struct petal_mirror_mark){
 		.sent = mirror->sent, .end = end, .way = way

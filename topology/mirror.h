@@ -142,7 +142,11 @@ bool petal_mirror_may_send(const struct petal_mirror *mirror);
 /** petal_mirror_send() - count a data frame that is about to be sent, and set its mirror */
 void petal_mirror_send(struct petal_mirror *mirror, struct petal_frame *frame);
 
-/** petal_mirror_mark() - note that the last frame has completed a way's records up to @end */
+/**
+ * petal_mirror_mark() - note that the last frame has completed a way's records up to @end
+ *
+ * If many marks wait, the new one may replace the last one of the same way.
+ */
 void petal_mirror_mark(struct petal_mirror *mirror, uint32_t way, uint64_t end);
 
 /** petal_mirror_confirmed() - remove the oldest mark if it is confirmed; false: there is none */

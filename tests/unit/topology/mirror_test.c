@@ -310,6 +310,43 @@ mirror__each_message_arrives_once_whenever_connections_break(void **state)
 	assert_true(world.repetitions > 0 && world.stalls > 0);
 }
 
+static void mark__small_frames_of_one_way_can_fill_the_window(void **state)
+{
+	static struct petal_mirror source;
+	struct petal_mirror_mark mark = { 0 };
+	uint64_t count = 0;
+
+	(void)state;
+	source = (struct petal_mirror){ .id = 1, .is_open = true };
+	while (petal_mirror_may_send(&source)) {
+		petal_mirror_send(&source,
+				  &(struct petal_frame){ .length = 52 });
+		petal_mirror_mark(&source, 3, ++count);
+	}
+	assert_true(source.sent > PETAL_MIRROR_WINDOW * 9 / 10);
+	for (uint64_t i = 1; i <= count; i++) {
+		source.confirmed = 100 * i;
+		while (petal_mirror_confirmed(&source, &mark))
+			assert_int_equal(mark.end, i);
+		assert_true(i - mark.end < 1000);
+	}
+	assert_int_equal(mark.end, count);
+}
+
+static void mark__never_replaces_that_of_another_way(void **state)
+{
+	static struct petal_mirror source;
+	uint32_t count = 0;
+
+	(void)state;
+	source = (struct petal_mirror){ .id = 1, .is_open = true };
+	for (; petal_mirror_may_send(&source); count++) {
+		petal_mirror_send(&source, &(struct petal_frame){ 0 });
+		petal_mirror_mark(&source, count % 2, count);
+	}
+	assert_int_equal(source.mark_count, count);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -318,6 +355,9 @@ int main(void)
 		cmocka_unit_test(
 			read__a_frame_that_contradicts_itself_is_refused),
 		cmocka_unit_test(hear__a_frame_out_of_place_is_refused),
+		cmocka_unit_test(
+			mark__small_frames_of_one_way_can_fill_the_window),
+		cmocka_unit_test(mark__never_replaces_that_of_another_way),
 		cmocka_unit_test(
 			mirror__each_message_arrives_once_whenever_connections_break),
 	};
