@@ -102,6 +102,12 @@ struct router_carrier {
 	 */
 	bool (*is_dead)(struct router_stream *stream, bool is_likely);
 	/*
+	 * Optional. While @is_on, bytes may wait for the acknowledgement of earlier ones, and leave
+	 * together without a further call. Switching it off sends them now.
+	 * Return: whether it is on. It stays off if a round trip is long.
+	 */
+	bool (*coalesce)(struct router_stream *stream, bool is_on);
+	/*
 	 * Frees a stream or a listener. Bytes that send() has taken should still arrive. The
 	 * streams of a listener are closed before it. @reason: 0, or the stream's error.
 	 */

@@ -57,6 +57,7 @@ void forward_join(struct router_link *link, const struct petal_frame *hello)
 		link->peer = NULL;
 		link->lane = hello->way;
 		link->token = 0;
+		link->is_forwarded = true;
 		link_rise(link, NULL);
 		return;
 	}

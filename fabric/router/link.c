@@ -24,6 +24,8 @@
 /* A payload of this size is sent from its place. */
 #define DIRECT_BYTES (32u << 10)
 #define HELLO_IN_CLEAR 1u
+/* So many dense sends take several round trips, so a shorter burst is faster without coalescing. */
+#define BURST_SENDS 16u
 
 void link_fail(struct router_link *link, int err, const char *format, ...)
 {
@@ -61,11 +63,29 @@ static void events_watch(struct router_link *link)
 					       (link->is_stuck ? EPOLLOUT : 0),
 				     .data.ptr = link };
 
-	if (link->stream->carrier->poll || event.events == link->watched)
+	if (link->stream->carrier->poll || event.events == link->watched ||
+	    link == link->router->direct)
 		return;
 	epoll_ctl(link->router->epoll_fd, EPOLL_CTL_MOD, link->stream->fd,
 		  &event);
 	link->watched = event.events;
+}
+
+void link_set_direct(struct petal_router *router, struct router_link *link)
+{
+	struct router_link *old = router->direct;
+
+	router->direct = link;
+	if (old) {
+		int err = router_watch(router, old->stream->fd, (uintptr_t)old);
+
+		if (err)
+			carrier_fail(old, err);
+		old->watched = EPOLLIN;
+		events_watch(old);
+	}
+	if (link)
+		router_unwatch(router, link->stream->fd);
 }
 
 /* Return: the bytes that the carrier has taken. */
@@ -102,6 +122,33 @@ static void out_seal(struct router_link *link)
 	bytes_drop(&link->out, bytes_used(&link->out));
 }
 
+void link_end_burst(struct router_link *link)
+{
+	if (link->is_coalescing)
+		link->stream->carrier->coalesce(link->stream, false);
+	link->is_coalescing = false;
+	link->burst = 0;
+}
+
+/*
+ * A program that does nothing but send would pay for a segment with each message. So in a burst,
+ * the carrier may hold bytes until the earlier ones are acknowledged. All frames of a burst ask for
+ * credit, which a router of any release sends as soon as its channel has them. That credit carries
+ * the ACK, so only a receiver that does not read meets a delayed ACK. Any other frame ends the
+ * burst, so a full channel delays no other one.
+ */
+static void burst_count(struct router_link *link)
+{
+	if (!link->router->is_dense || link->is_mixed || link->is_stuck)
+		link_end_burst(link);
+	else if (++link->burst == BURST_SENDS && !link->is_coalescing &&
+		 link->stream->carrier->coalesce && !link->is_forwarded &&
+		 !(link->peer && link->peer->is_forwarded))
+		link->is_coalescing =
+			link->stream->carrier->coalesce(link->stream, true);
+	link->is_mixed = false;
+}
+
 void link_flush(struct router_link *link)
 {
 	if (!link->stream)
@@ -111,6 +158,7 @@ void link_flush(struct router_link *link)
 	if (!bytes_used(&link->wire_out))
 		bytes_send(link, &link->out);
 	link->is_urgent = link->is_stuck;
+	burst_count(link);
 	events_watch(link);
 	if (link->twin)
 		events_watch(link->twin);
@@ -166,9 +214,14 @@ void link_put(struct router_link *link, const struct petal_frame *frame,
 	      bool is_urgent)
 {
 	uint8_t *to = link->fault ? NULL : link_space(link, frame->length);
+	bool asks = frame->type == PETAL_FRAME_BATCH &&
+		    frame->flags & PETAL_FRAME_URGENT &&
+		    frame->mirror != ROUTER_GATE_MIRROR;
 
 	if (!to)
 		return;
+	link->is_mixed |= !asks || frame->mirror != link->burst_mirror;
+	link->burst_mirror = asks ? frame->mirror : 0;
 	petal_frame_write(frame, link->tls != NULL,
 			  to - PETAL_MIRROR_HEAD_BYTES);
 	link->out.end += PETAL_MIRROR_HEAD_BYTES;
@@ -473,6 +526,8 @@ void link_end(struct router_link *link)
 {
 	if (link->router->hot == link)
 		link->router->hot = NULL;
+	if (link->router->direct == link)
+		link->router->direct = NULL;
 	link->key_name[0] = '\0';
 	gates_leave(link);
 	if (link->lane == ROUTER_LANE_OVERLAY)
@@ -490,6 +545,7 @@ void link_end(struct router_link *link)
 	if (link->stream) {
 		/* The peer should learn the reason. */
 		link_flush(link);
+		link_end_burst(link);
 		router_unwatch(link->router, link->stream->fd);
 		link->stream->carrier->close(link->stream, link->fault);
 	}

@@ -24,6 +24,10 @@
 #define SPIN_NS PETAL_US(50)
 /* A waiting program has nothing to send, so its router reads several times in a row. */
 #define SPIN_READS 4u
+/* Each arrival at a socket in epoll takes some locks. So a link leaves it after so many reads. */
+#define DIRECT_READS 64u
+/* A program that sends again so soon spends most of its time in the kernel. */
+#define DENSE_NS PETAL_US(2)
 /* PETAL_ROUTER_BATCH: sends that follow each other so closely leave together. */
 #define BATCH_NS PETAL_US(50)
 #define BATCH_SENDS 512u
@@ -329,6 +333,8 @@ static bool spin(struct petal_router *router)
 	for (uint32_t left = router->guests ? SPIN_READS : 1;
 	     left && link->received == received && !link->fault; left--)
 		link_receive(link);
+	if (link->received != received && ++router->hot_reads == DIRECT_READS)
+		link_set_direct(router, link);
 	/* The program gets its message first, unless the other router waits for something. */
 	if (link->is_urgent || link->fault)
 		work(router, false);
@@ -340,6 +346,7 @@ static int step(struct petal_router *router, uint64_t timeout_ns,
 		struct petal_channel *waiter)
 {
 	struct epoll_event events[EVENTS];
+	const struct router_link *hot = router->hot;
 	int count;
 
 	if (timeout_ns == 0) {
@@ -370,7 +377,15 @@ static int step(struct petal_router *router, uint64_t timeout_ns,
 			petal_far_arm(waiter, false);
 	}
 	carriers_poll(router, false);
+	if (router->direct)
+		router->direct->ready |=
+			ROUTER_READABLE |
+			(router->direct->is_stuck ? ROUTER_WRITABLE : 0);
 	events_serve(router);
+	if (router->hot != hot) {
+		router->hot_reads = 0;
+		link_set_direct(router, NULL);
+	}
 	if (!router->host.is_polled)
 		work(router, false);
 	else if (!sleep_prepare(router))
@@ -378,10 +393,14 @@ static int step(struct petal_router *router, uint64_t timeout_ns,
 	return 0;
 }
 
-/* Notes that the program waits, and so has time for a mirror's move. */
+/* Notes that the program waits: its burst is over, and it has time for a mirror's move. */
 static void attend(struct petal_router *router, uint64_t timeout_ns)
 {
 	router->waits = timeout_ns || router->waits ? 2 : 1;
+	for (struct router_link *link = router->links; link && router->dense_ns;
+	     link = link->next)
+		link_end_burst(link);
+	router->dense_ns = 0;
 	if (router->has_movers && router_is_attended(router))
 		mirrors_move(router);
 }
@@ -414,6 +433,7 @@ int petal_router_step(struct petal_router *router, uint64_t timeout_ns)
 int petal_router_fd(struct petal_router *router)
 {
 	router->host.is_polled = true;
+	link_set_direct(router, NULL);
 	wake_at(router, 0);
 	return router->epoll_fd;
 }
@@ -504,17 +524,25 @@ static void host_push(struct petal_far_host *host, bool is_urgent)
 			wake_at(router, 0);
 		return;
 	}
-	/* The message leaves before the router reads a clock, or does any chore. */
-	if (is_urgent)
+	/* The message leaves before any chore. The first one after a wait reads no clock either. */
+	if (is_urgent) {
+		router->is_dense = router->dense_ns &&
+				   petal_clock_now_ns() < router->dense_ns;
 		host_send(router);
+		router->is_dense = false;
+	}
 	now_ns = petal_clock_now_ns();
 	if (now_ns - router->now_ns > LOOK_NS) {
 		step(router, 0, NULL);
 		host_send(router);
+		now_ns = petal_clock_now_ns();
 	}
 	if (!is_urgent)
 		return;
 	router->deferred = 0;
+	router->dense_ns = now_ns + DENSE_NS;
+	/* No answer can be here yet, so this is the best time to ask epoll. */
+	router->spins = SPINS - 1;
 	if (router->flags & PETAL_ROUTER_BATCH)
 		router->push_ns = now_ns;
 	/* A carrier may need a wake-up for what was just sent. */

@@ -156,6 +156,12 @@ struct router_link {
 	bool is_stuck;    /* the carrier has refused bytes */
 	uint32_t watched; /* the events that epoll reports */
 	bool is_urgent;   /* the frames in @out must not wait for more */
+	bool is_forwarded; /* it has called back a seed, which passes its frames on */
+	/* See burst_count() in link.c. */
+	uint32_t burst_mirror; /* of the last frame, if that asks for credit; otherwise 0 */
+	uint32_t burst; /* dense sends with only such frames */
+	bool is_mixed;  /* another frame has come since the last send */
+	bool is_coalescing;
 	bool is_unavailable; /* the carrier has no such lane, or nobody needs it */
 	bool is_reported;    /* petald knows of its fault */
 	bool is_superseded; /* another boot of its router has linked since its last answer */
@@ -307,10 +313,14 @@ struct petal_router {
 	uint64_t epoll_ns; /* the last epoll_wait() */
 	uint64_t push_ns;  /* the end of the last send of an embedded channel */
 	uint32_t deferred; /* sends since then */
+	uint64_t dense_ns; /* a send before this time continues a burst; 0: none does */
+	bool is_dense;   /* the router is inside such a send */
 	uint32_t waits;  /* of the program since its last change of a channel */
 	bool has_movers; /* a mirror may have a @next_lane */
 	uint32_t spins;
 	struct router_link *hot; /* the link of the last message, or NULL */
+	uint32_t hot_reads; /* that have brought bytes, since it became that link */
+	struct router_link *direct; /* the hot link, if epoll does not watch it */
 	char knock[256]; /* the part of a stub's name that has come so far */
 	uint32_t knock_length;
 
@@ -441,6 +451,10 @@ void link_begin(struct router_link *link, struct router_stream *stream);
 void link_rise(struct router_link *link, const char *answer);
 void link_receive(struct router_link *link);
 void link_flush(struct router_link *link);
+/* Sends what the carrier holds back for a burst. */
+void link_end_burst(struct router_link *link);
+/* Takes a link out of epoll, and puts the earlier one back. NULL: epoll watches all links. */
+void link_set_direct(struct petal_router *router, struct router_link *link);
 /* Asks for a sign of life, unless the link is down or such a question is open. */
 void link_ping(struct router_link *link);
 /* For how long the peer has owed an answer, and has sent nothing. */

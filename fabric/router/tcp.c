@@ -3,9 +3,9 @@
 #include "fabric/router/carrier.h"
 
 #include <errno.h>
+#include <linux/tcp.h>
 #include <netdb.h>
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -16,6 +16,8 @@
 #define PROBE_S 2
 #define SILENCE_MS 12000
 #define REBOOT_SILENCE_MS 1000
+/* Nagle's algorithm delays the end of a burst by up to one round trip. */
+#define COALESCE_TRIP_US 250
 
 static void option_set(int fd, int level, int name, int value)
 {
@@ -153,6 +155,19 @@ static bool tcp_is_dead(struct router_stream *stream, bool is_likely)
 	       info.tcpi_last_data_recv >= silence_ms;
 }
 
+static bool tcp_coalesce(struct router_stream *stream, bool is_on)
+{
+	struct tcp_info info = { .tcpi_min_rtt = UINT32_MAX };
+	socklen_t bytes = sizeof(info);
+
+	if (is_on &&
+	    (getsockopt(stream->fd, IPPROTO_TCP, TCP_INFO, &info, &bytes) ||
+	     info.tcpi_min_rtt > COALESCE_TRIP_US))
+		return false;
+	option_set(stream->fd, IPPROTO_TCP, TCP_NODELAY, !is_on);
+	return is_on;
+}
+
 static void tcp_close(struct router_stream *stream, int reason)
 {
 	(void)reason;
@@ -170,5 +185,6 @@ const struct router_carrier router_tcp = {
 	.send = tcp_send,
 	.receive = tcp_receive,
 	.is_dead = tcp_is_dead,
+	.coalesce = tcp_coalesce,
 	.close = tcp_close,
 };

@@ -7,9 +7,11 @@
 
 #include <fcntl.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <sys/epoll.h>
 #include <unistd.h>
 
 #include "fabric/router/private.h"
@@ -544,6 +546,116 @@ static void batch__sends_the_first_at_once_and_the_rest_together(void **state)
 	petal_channel_close(receiver);
 }
 
+static bool has_nagle(const struct router_link *link)
+{
+	socklen_t bytes = sizeof(int);
+	int no_delay = 0;
+
+	assert_ok(getsockopt(link->stream->fd, IPPROTO_TCP, TCP_NODELAY,
+			     &no_delay, &bytes));
+	return !no_delay;
+}
+
+/* Sends as if no time had passed since the last send. */
+static void dense_send(struct fixture *f, struct petal_channel *sender,
+		       int number)
+{
+	f->near->dense_ns = PETAL_CLOCK_NEVER;
+	assert_ok(petal_channel_send(sender, &number, sizeof(number), 0));
+}
+
+static void burst__arrives_without_a_later_call(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_channel *receiver =
+		far_open(f, "a", PETAL_CHANNEL_RECEIVE, 0);
+	struct petal_channel *sender =
+		near_open(f, "a@far", PETAL_CHANNEL_SEND, 0);
+	struct petal_channel_message message;
+
+	assert_int_equal(petal_channel_peers(sender, 1, WAIT_NS), 1);
+	/* No credit comes during the burst. */
+	petal_router_interrupt(f->far);
+	pthread_join(f->thread, NULL);
+	for (int i = 0; i < 400; i++)
+		dense_send(f, sender, i);
+	assert_true(f->near->mirrors->step.sent >=
+		    400 * PETAL_MIRROR_HEAD_BYTES);
+	assert_ok(pthread_create(&f->thread, NULL, far_run, f->far));
+	for (int i = 0; i < 400; i++) {
+		assert_ok(petal_channel_next(receiver, &message, WAIT_NS));
+		assert_int_equal(*(const int *)message.bytes, i);
+	}
+	petal_channel_close(sender);
+	petal_channel_close(receiver);
+}
+
+static void burst__ends_by_a_pause_a_wait_or_another_channel(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_channel *sender = near_open(f, "a@far", PETAL_CHANNEL_SEND,
+						 0),
+			     *other = near_open(f, "b@far", PETAL_CHANNEL_SEND,
+						0);
+	const struct router_link *link = f->near->peers->lanes[0];
+
+	for (int end = 0; end < 3; end++) {
+		dense_send(f, sender, 0);
+		assert_false(has_nagle(link));
+		while (!has_nagle(link))
+			dense_send(f, sender, 0);
+		if (end == 0) {
+			f->near->dense_ns = 1;
+			assert_ok(petal_channel_send(sender, "", 0, 0));
+		} else if (end == 1) {
+			assert_ok(petal_router_step(f->near, 0));
+		} else {
+			dense_send(f, other, 0);
+		}
+		assert_false(has_nagle(link));
+	}
+	petal_channel_close(other);
+	petal_channel_close(sender);
+}
+
+static void spin__serves_a_link_outside_epoll_and_puts_it_back(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_channel *publisher = far_open(f, "prices",
+						   PETAL_CHANNEL_PUBLISH, 0),
+			     *subscriber = near_open(f, "prices@far",
+						     PETAL_CHANNEL_SUBSCRIBE,
+						     0),
+			     *sender;
+	struct router_link *link = f->near->peers->lanes[0];
+	struct petal_channel_message message;
+	struct epoll_event event = { .events = EPOLLIN, .data.ptr = link };
+
+	assert_ok(petal_channel_send(publisher, "1", 1, 0));
+	assert_ok(petal_channel_next(subscriber, &message, WAIT_NS));
+	link_set_direct(f->near, link);
+	assert_ok(petal_channel_send(publisher, "2", 1, 0));
+	/* Each step is a whole one. */
+	do
+		f->near->epoll_ns = 0;
+	while (petal_channel_next(subscriber, &message, 0) != 0);
+	assert_text(&message, "2");
+	/* Another link brings a message. */
+	assert_ok(petal_router_add_peer(f->near, "near",
+					petal_router_address(f->near, 0)));
+	sender = near_open(f, "a@near", PETAL_CHANNEL_SEND, 0);
+	assert_ok(petal_channel_send(sender, "", 0, 0));
+	assert_ok(petal_channel_flush(sender, WAIT_NS));
+	assert_ok(epoll_ctl(f->near->epoll_fd, EPOLL_CTL_MOD, link->stream->fd,
+			    &event));
+	link_set_direct(f->near, link);
+	assert_ok(epoll_ctl(petal_router_fd(f->near), EPOLL_CTL_MOD,
+			    link->stream->fd, &event));
+	petal_channel_close(sender);
+	petal_channel_close(subscriber);
+	petal_channel_close(publisher);
+}
+
 static void subscribe__replays_by_the_routers_descriptor(void **state)
 {
 	struct fixture *f = *state;
@@ -903,6 +1015,15 @@ int main(void)
 			tear_down),
 		cmocka_unit_test_setup_teardown(
 			batch__sends_the_first_at_once_and_the_rest_together,
+			batching, tear_down),
+		cmocka_unit_test_setup_teardown(
+			burst__arrives_without_a_later_call, in_clear,
+			tear_down),
+		cmocka_unit_test_setup_teardown(
+			burst__ends_by_a_pause_a_wait_or_another_channel,
+			with_tls, tear_down),
+		cmocka_unit_test_setup_teardown(
+			spin__serves_a_link_outside_epoll_and_puts_it_back,
 			batching, tear_down),
 		cmocka_unit_test_setup_teardown(
 			set__runs_the_embedded_router_while_it_waits, with_tls,
