@@ -68,7 +68,8 @@ static const struct {
 		      .spin = true,
 		      .for_ns = PETAL_MS(200) },
 		    5,
-		    { &rpc_tcp, &rpc_embedded, &rpc_embedded_batch } },
+		    { &rpc_tcp, &rpc_tcp_each, &rpc_tcp_cork, &rpc_embedded,
+		      &rpc_embedded_batch } },
 	[DELAYED] = { "20ms",
 		      { .bytes = LARGE,
 			.answer_bytes = 8,
@@ -107,6 +108,8 @@ static const struct rpc_way *const all_ways[] = {
 	&rpc_nats,
 	&rpc_embedded_batch,
 	&rpc_embedded_crowd,
+	&rpc_tcp_each,
+	&rpc_tcp_cork,
 	NULL,
 };
 
@@ -220,7 +223,11 @@ static pid_t open_network(enum question question, int cpu,
 static int ask(struct rpc_caller *caller, enum question question)
 {
 	const struct petal_options *options = caller->options;
-	unsigned count = 0, rounds = questions[question].rounds_max;
+	unsigned count = 0, most = questions[question].rounds_max;
+	/* A move of a virtual CPU costs a call more than a router does. Short legs meet fewer. */
+	bool is_split = question == SPIN && options->only;
+	unsigned rounds = is_split || options->rounds < most ? options->rounds
+							     : most;
 	struct rpc_address address;
 	pid_t far = open_network(question, options->cpus[1], &address);
 	int err;
@@ -243,15 +250,16 @@ static int ask(struct rpc_caller *caller, enum question question)
 		entry->leg.way = *way;
 		entry->leg.window = 1;
 		entry->leg.for_ns /= options->quick ? 2 : 1;
+		if (rounds > most)
+			entry->leg.for_ns = entry->leg.for_ns * most / rounds;
 		entry->leg.warm_ns = entry->leg.for_ns / 4;
 		strcpy(entry->leg.provider, "tcp");
 		count++;
 	}
 	err = rpc_caller_open(caller, &address);
 	if (err == 0)
-		err = rpc_caller_compare(
-			caller, entries[question], count,
-			options->rounds < rounds ? options->rounds : rounds);
+		err = rpc_caller_compare(caller, entries[question], count,
+					 rounds);
 	close(caller->fd);
 	kill(far, SIGKILL);
 	waitpid(far, NULL, 0);
@@ -408,7 +416,8 @@ int main(int argc, char **argv)
 	static const struct petal_options_form form = {
 		.rounds = 9,
 		.quick_rounds = 2,
-		.rounds_help = "rounds of the case trip",
+		.rounds_help =
+			"rounds of the case trip, and of spin with --only",
 		.cases = true,
 	};
 	struct petal_options options;

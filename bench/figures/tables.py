@@ -443,8 +443,8 @@ def hosts(sheet: Sheet) -> Lines:
 
 @table
 def embedded(sheet: Sheet) -> Lines:
-    def ratio(impl: str) -> str:
-        for line in sheet.lines("embedded-call"):
+    def ratio(run: str, impl: str) -> str:
+        for line in sheet.lines(run):
             target = line.get("target")
             if target and target["impl"] == impl and target["rounds"]:
                 median, low, high = (number(target[key]) for key in ("figure", "low", "high"))
@@ -453,17 +453,23 @@ def embedded(sheet: Sheet) -> Lines:
 
     time, rate = scaled("p50_ns", 1e3, " us"), scaled("msgs_per_s", 1e6, " million/s")
     yield ["work", "Petalith", "compared with", "its figure", "ratio of the times"]
-    for title, impl, name, other in (
-        ("call", "petal-embedded", "bare TCP", "tcp"),
-        ("call beside 1,000 idle channels", "petal-1000-idle", "without them", "petal-embedded"),
+    for title, run, impl, name, other in (
+        ("call", "embedded-call", "petal-embedded", "bare TCP", "tcp"),
+        ("call beside 1,000 idle channels", "embedded-crowd", "petal-1000-idle", "without them",
+         "petal-embedded"),
     ):
-        yield [title, sheet.cell(time, "embedded-call", impl=impl), name,
-               sheet.cell(time, "embedded-call", impl=other), ratio(impl)]
-    for title, impl in (("stream with `PETAL_ROUTER_BATCH`", "petal-batch"),
-                        ("stream without it", "petal-embedded")):
-        yield [title, sheet.cell(rate, "embedded-stream", impl=impl), "bare TCP, in large writes",
-               sheet.cell(rate, "embedded-stream", impl="tcp"),
-               sheet.cell(RATIO, "embedded-stream", impl=impl)]
+        yield [title, sheet.cell(time, run, impl=impl), name, sheet.cell(time, run, impl=other),
+               ratio(run, impl)]
+    for title, impl, name, other in (
+        ("stream with `PETAL_ROUTER_BATCH`", "petal-batch", "bare TCP, in large writes", "tcp"),
+        ("stream without it", "petal-embedded", "bare TCP, a `send()` for each", "tcp-each"),
+        ("stream without it", "petal-embedded", "the same with `TCP_CORK`", "tcp-cork"),
+    ):
+        rates = [(sheet.find("embedded-stream", impl=one) or {}).get("msgs_per_s")
+                 for one in (impl, other)]
+        yield [title, sheet.cell(rate, "embedded-stream", impl=impl), name,
+               sheet.cell(rate, "embedded-stream", impl=other),
+               number(rates[1] / rates[0]) if rates[0] and rates[1] else ""]
 
 
 @table

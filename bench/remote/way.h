@@ -143,6 +143,7 @@ struct rpc_way {
 };
 
 extern const struct rpc_way rpc_tcp, rpc_tls, rpc_grpc, rpc_ofi, rpc_perftest;
+extern const struct rpc_way rpc_tcp_each, rpc_tcp_cork;
 extern const struct rpc_way rpc_channel, rpc_embedded, rpc_embedded_tls,
 	rpc_router, rpc_router_tls;
 extern const struct rpc_way rpc_embedded_rdma, rpc_router_rdma,

@@ -5,6 +5,8 @@
  * request under way blocks in recv(). The first byte of a connection says whether it is the bulk.
  */
 #include <gnutls/gnutls.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -19,7 +21,7 @@
 #define PRIORITY \
 	"NORMAL:-VERS-ALL:+VERS-TLS1.3:-CIPHER-ALL:+AES-128-GCM:-KX-ALL:+ECDHE-PSK"
 
-enum { CLEAR, TLS };
+enum { CLEAR, TLS, CORK };
 
 struct buffer {
 	uint8_t *bytes;
@@ -328,6 +330,64 @@ static int tcp_await(struct rpc_end *end, uint64_t deadline_ns,
 	return rpc_check(end, in->bytes + in->begin - leg->answer_bytes,
 			 leg->answer_bytes, ret_sequence);
 }
+
+/* ---- streams with one system call for each message ---- */
+
+static int cork_set(const struct link *link, int is_on)
+{
+	return setsockopt(link->fd, IPPROTO_TCP, TCP_CORK, &is_on,
+			  sizeof(is_on)) < 0
+		       ? -errno
+		       : 0;
+}
+
+/* Sends the partial segment that a cork holds, and puts the cork back. */
+static int each_await(struct rpc_end *end, uint64_t deadline_ns,
+		      uint64_t *ret_sequence)
+{
+	int err = cork_set(end->state, false);
+
+	if (err == 0)
+		err = cork_set(end->state, end->leg->way->variant == CORK);
+	return err < 0 ? err : tcp_await(end, deadline_ns, ret_sequence);
+}
+
+static int each_connect(struct rpc_end *end)
+{
+	int err = tcp_connect(end);
+
+	return err < 0 ? err
+		       : cork_set(end->state, end->leg->way->variant == CORK);
+}
+
+static int each_post(struct rpc_end *end, uint64_t sequence)
+{
+	int err = tcp_post(end, sequence);
+
+	return err < 0 ? err : flush(end->state, true);
+}
+
+#define EACH_CALLS                                                      \
+	.serve = tcp_serve, .connect = each_connect, .post = each_post, \
+	.await = each_await
+
+const struct rpc_way rpc_tcp_each = {
+	.name = "tcp-each",
+	.remark =
+		"a bare socket with TCP_NODELAY, and one send() for each message",
+	.floor = true,
+	EACH_CALLS,
+};
+
+const struct rpc_way rpc_tcp_cork = {
+	.name = "tcp-cork",
+	.remark = "the same with TCP_CORK, so that only full segments leave",
+	.variant = CORK,
+	.floor = true,
+	EACH_CALLS,
+};
+
+/* ---- all that waits in one system call ---- */
 
 #define CALLS                                                         \
 	.serve = tcp_serve, .connect = tcp_connect, .post = tcp_post, \
