@@ -9,7 +9,7 @@
 #include "shm/crc32c.h"
 
 #define FRAME_MAX (PETAL_MIRROR_HEAD_BYTES + PETAL_MIRROR_PAYLOAD_MAX)
-/* Behind so many marks, small frames share one. So the window fills before the marks run out. */
+/* Behind so many marks, a way gets only one for each block of MARK_BYTES, so that they last. */
 #define EXACT_MARKS (PETAL_MIRROR_MARKS / 4)
 #define MARK_BYTES (PETAL_MIRROR_WINDOW / (PETAL_MIRROR_MARKS - EXACT_MARKS))
 
@@ -222,19 +222,33 @@ void petal_mirror_send(struct petal_mirror *mirror, struct petal_frame *frame)
 	mirror->sent += bytes_of(frame);
 }
 
+static struct petal_mirror_mark *mark_at(struct petal_mirror *mirror,
+					 uint32_t index)
+{
+	return &mirror->marks[(mirror->first_mark + index) % PETAL_MIRROR_MARKS];
+}
+
+/* Removes a way's mark from the current block of MARK_BYTES, if it has one there. */
+static void mark_drop(struct petal_mirror *mirror, uint32_t way)
+{
+	uint64_t block = mirror->sent - mirror->sent % MARK_BYTES;
+	uint32_t i = mirror->mark_count - 1;
+
+	while (i >= EXACT_MARKS && mark_at(mirror, i)->sent >= block &&
+	       mark_at(mirror, i)->way != way)
+		i--;
+	if (i < EXACT_MARKS || mark_at(mirror, i)->sent < block)
+		return;
+	for (mirror->mark_count--; i < mirror->mark_count; i++)
+		*mark_at(mirror, i) = *mark_at(mirror, i + 1);
+}
+
 void petal_mirror_mark(struct petal_mirror *mirror, uint32_t way, uint64_t end)
 {
-	uint32_t next = mirror->first_mark + mirror->mark_count;
-	const struct petal_mirror_mark
-		*last = &mirror->marks[(next - 1) % PETAL_MIRROR_MARKS],
-		*before = &mirror->marks[(next - 2) % PETAL_MIRROR_MARKS];
-
 	assert(mirror->mark_count < PETAL_MIRROR_MARKS);
-	if (mirror->mark_count >= EXACT_MARKS && last->way == way &&
-	    last->sent - before->sent < MARK_BYTES)
-		mirror->mark_count--;
-	mirror->marks[(mirror->first_mark + mirror->mark_count++) %
-		      PETAL_MIRROR_MARKS] = (struct petal_mirror_mark){
+	if (mirror->mark_count > EXACT_MARKS)
+		mark_drop(mirror, way);
+	*mark_at(mirror, mirror->mark_count++) = (struct petal_mirror_mark){
 		.sent = mirror->sent, .end = end, .way = way
 	};
 }

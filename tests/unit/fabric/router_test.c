@@ -569,24 +569,32 @@ static void burst__arrives_without_a_later_call(void **state)
 	struct fixture *f = *state;
 	struct petal_channel *receiver =
 		far_open(f, "a", PETAL_CHANNEL_RECEIVE, 0);
-	struct petal_channel *sender =
-		near_open(f, "a@far", PETAL_CHANNEL_SEND, 0);
+	struct petal_channel *senders[2];
 	struct petal_channel_message message;
+	int counts[2] = { 0 };
 
-	assert_int_equal(petal_channel_peers(sender, 1, WAIT_NS), 1);
+	for (int i = 0; i < 2; i++) {
+		senders[i] = near_open(f, "a@far", PETAL_CHANNEL_SEND, 0);
+		assert_int_equal(petal_channel_peers(senders[i], 1, WAIT_NS),
+				 1);
+	}
 	/* No credit comes during the burst. */
 	petal_router_interrupt(f->far);
 	pthread_join(f->thread, NULL);
 	for (int i = 0; i < 400; i++)
-		dense_send(f, sender, i);
+		dense_send(f, senders[i % 2], i);
+	assert_ok(pthread_create(&f->thread, NULL, far_run, f->far));
 	assert_true(f->near->mirrors->step.sent >=
 		    400 * PETAL_MIRROR_HEAD_BYTES);
-	assert_ok(pthread_create(&f->thread, NULL, far_run, f->far));
 	for (int i = 0; i < 400; i++) {
+		int number;
+
 		assert_ok(petal_channel_next(receiver, &message, WAIT_NS));
-		assert_int_equal(*(const int *)message.bytes, i);
+		number = *(const int *)message.bytes;
+		assert_int_equal(number / 2, counts[number % 2]++);
 	}
-	petal_channel_close(sender);
+	petal_channel_close(senders[0]);
+	petal_channel_close(senders[1]);
 	petal_channel_close(receiver);
 }
 

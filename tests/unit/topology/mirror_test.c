@@ -333,18 +333,37 @@ static void mark__small_frames_of_one_way_can_fill_the_window(void **state)
 	assert_int_equal(mark.end, count);
 }
 
-static void mark__never_replaces_that_of_another_way(void **state)
+static void mark__ways_that_take_turns_share_only_their_own(void **state)
 {
 	static struct petal_mirror source;
-	uint32_t count = 0;
+	const uint64_t count = 6000;
 
 	(void)state;
-	source = (struct petal_mirror){ .id = 1, .is_open = true };
-	for (; petal_mirror_may_send(&source); count++) {
-		petal_mirror_send(&source, &(struct petal_frame){ 0 });
-		petal_mirror_mark(&source, count % 2, count);
+	for (uint32_t ways = 2; ways <= 8; ways++) {
+		struct petal_mirror_mark mark;
+		uint64_t ends[8] = { 0 };
+
+		source = (struct petal_mirror){ .id = 1,
+						.is_open = true,
+						.first_mark = 180 };
+		for (uint64_t i = 1; i <= count; i++) {
+			assert_true(petal_mirror_may_send(&source));
+			petal_mirror_send(
+				&source, &(struct petal_frame){ .length = 52 });
+			petal_mirror_mark(&source, (uint32_t)(i % ways), i);
+		}
+		for (uint64_t i = 1; i <= count; i++) {
+			source.confirmed = 100 * i;
+			while (petal_mirror_confirmed(&source, &mark)) {
+				assert_int_equal(mark.end, i);
+				assert_int_equal(mark.way, i % ways);
+				ends[mark.way] = i;
+			}
+			assert_true(i - ends[i % ways] < 1000);
+		}
+		for (uint64_t i = count - ways + 1; i <= count; i++)
+			assert_int_equal(ends[i % ways], i);
 	}
-	assert_int_equal(source.mark_count, count);
 }
 
 int main(void)
@@ -357,7 +376,8 @@ int main(void)
 		cmocka_unit_test(hear__a_frame_out_of_place_is_refused),
 		cmocka_unit_test(
 			mark__small_frames_of_one_way_can_fill_the_window),
-		cmocka_unit_test(mark__never_replaces_that_of_another_way),
+		cmocka_unit_test(
+			mark__ways_that_take_turns_share_only_their_own),
 		cmocka_unit_test(
 			mirror__each_message_arrives_once_whenever_connections_break),
 	};
