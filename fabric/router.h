@@ -191,11 +191,12 @@ int petal_router_set_keys(struct petal_router *router, const char *key_file);
  * @name: NAME@NODE, NAME@*, or a name of this host, in any role
  * @setup: as for petal_channel_open_with(); the folder is always that of the router
  *
- * A message or an answer leaves in the call that sends it, as far as the link has space. A request
- * of petal_channel_ask() leaves at the next wait. While four requests of one caller wait for a
- * server, its answers leave together, at its first call after a millisecond. Nothing moves while
- * the program makes no call, so a sender calls petal_channel_flush() before it ends. The program
- * must use petal_router_fd() instead of petal_channel_fd().
+ * A message or an answer leaves in the call that sends it, as far as the link has space. The kernel
+ * may hold the end of a dense burst for one round trip, and then sends it without a further call. A
+ * request of petal_channel_ask() leaves at the next wait. While four requests of one caller wait
+ * for a server, its answers leave together, at its first call after a millisecond. Nothing else
+ * moves while the program makes no call, so a sender calls petal_channel_flush() before it ends.
+ * The program must use petal_router_fd() instead of petal_channel_fd().
  *
  * Return: as petal_channel_open_with().
  */
