@@ -5,9 +5,11 @@
 
 #include "fabric/protocol/primary_private.h"
 
-/* A snapshot takes at most this part of the ring, and so do the finished records behind it. */
+/* A snapshot may take this part of the ring, and so may the finished records behind it. */
 #define RING_PART 32u
 #define ENTRIES_MAX 32768u
+/* A few clients have so many calls in flight, however small their ring is. */
+#define ENTRIES_MIN 256u
 #define SLACK_BYTES (32u << 10)
 /* Most older entries are of clients that have ended, so they get only a part of a snapshot. */
 #define OLD_NS PETAL_S(900)
@@ -202,6 +204,8 @@ static uint64_t entries_max(const struct petal_primary *p)
 {
 	uint64_t most = share_bytes(p) / sizeof(struct petal_dedup_copy);
 
+	if (most < ENTRIES_MIN)
+		return ENTRIES_MIN;
 	return most < ENTRIES_MAX ? most : ENTRIES_MAX;
 }
 

@@ -207,6 +207,21 @@ static void burst__does_not_push_an_idle_producer_out(void **state)
 	assert_int_equal(find(f, 2, 0, DAY_NS), -ENODATA);
 }
 
+static void smallest_ring__knows_256_unanswered_calls(void **state)
+{
+	struct fixture *f = *state;
+
+	f->data_bytes = PETAL_LOG_DATA_BYTES_MIN;
+	plan(f);
+	for (uint32_t n = 0; n < 256; n++) {
+		assert_true(put_calls(f, 1, 0, n, 1) > 0);
+		work_off(f, n, n + 1);
+	}
+	reboot(f, 0);
+	for (uint32_t n = 0; n < 256; n++)
+		assert_true(find(f, 1, n, PETAL_S(2)) > 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -220,6 +235,7 @@ int main(void)
 		TEST(default_ring__knows_ten_thousand_producers),
 		TEST(small_ring__never_takes_a_forgotten_call_for_new),
 		TEST(burst__does_not_push_an_idle_producer_out),
+		TEST(smallest_ring__knows_256_unanswered_calls),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
