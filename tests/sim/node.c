@@ -353,6 +353,8 @@ void sim_suspend(struct sim *sim, uint32_t id, bool is_suspended)
 	sim_tell(sim, "* n%u is %s", id,
 		 is_suspended ? "suspended" : "continued");
 	node->is_suspended = is_suspended;
+	/* watch_backup() counts only the time in which a node runs. */
+	memset(node->forgotten_ns, 0, sizeof(node->forgotten_ns));
 	step_by(node, 0);
 }
 
