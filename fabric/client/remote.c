@@ -270,6 +270,8 @@ static void announce_end(const struct petal_client *client, struct line *line)
 		   !client_is_inherited(client)) {
 		line_frame(line, FRAME_LEAVE, 0);
 		line_write(line);
+		/* With unread bytes, close() resets the connection, and may lose that frame. */
+		line_read(line);
 	}
 }
 
@@ -863,8 +865,12 @@ static bool must_repeat(const struct petal_client *client,
 	/* A front cannot give a take a newer round. */
 	if (client_is_owners_take(call) && client_settings(client)->front)
 		return false;
+	/* A take that a move has recalled still has to look at its queue. */
 	return errand_of(call)->kind == FRAME_WAITS &&
-	       is_unfinished(call, result) && now_ns < call->deadline_ns &&
+	       is_unfinished(call, result) &&
+	       (now_ns < call->deadline_ns ||
+		(call->verb == PETAL_CLIENT_TAKE &&
+		 errand_of(call)->is_recalled)) &&
 	       !client_state(call)->is_cancelled;
 }
 
@@ -924,6 +930,11 @@ static int on_answer(struct session *session, const struct frame *frame,
 	if (errand_of(call)->is_repeated &&
 	    is_inconclusive(call, answer->result)) {
 		client_remote_refuse(client, call, answer->result, text);
+		return 0;
+	}
+	if (call->verb == PETAL_CLIENT_TAKE && answer->result == -ETIMEDOUT &&
+	    client_state(call)->is_cancelled) {
+		client_give_up(client, call);
 		return 0;
 	}
 	/* A front of 0.3.0 also calls a queue empty that it cannot see. */

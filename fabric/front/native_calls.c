@@ -316,6 +316,10 @@ static void answer(struct native_call *one, int result, const char *text)
 		count = pack(one, (unsigned)result, &length);
 		result = (int)count;
 	}
+	/* A take that was cut short says nothing about its queue. */
+	if (one->call.verb == PETAL_CLIENT_TAKE && result == 0 &&
+	    client_state(&one->call)->is_cancelled)
+		result = -ETIMEDOUT;
 	/* Programs of 0.3.0 expect no error from a take during a failover. STATE tells them. */
 	if (one->call.verb == PETAL_CLIENT_TAKE && result == -ETIMEDOUT &&
 	    !(caller->line.theirs.flags & FRAME_SCOUTS))

@@ -312,7 +312,8 @@ static struct frame raw_expect(struct line *line, enum frame_type type)
 			raw_send(line);
 		} else {
 			need(frame.type == FRAME_RING ||
-			     frame.type == FRAME_STATE);
+			     frame.type == FRAME_STATE ||
+			     frame.type == FRAME_FRONTS);
 		}
 	}
 }
@@ -344,12 +345,15 @@ static void raw_preamble(struct line *line)
 	need(result == 0 && line->theirs.version == FRAME_VERSION);
 }
 
+/* 0: raw connections speak like those of 0.3.0. */
+static uint32_t raw_flags;
+
 static struct frame_hello *raw_greet(struct line *line, unsigned node)
 {
 	struct frame_hello *hello;
 
 	raw_connect(line, node);
-	need(line_greet(line, 0) == 0);
+	need(line_greet(line, raw_flags) == 0);
 	raw_preamble(line);
 	hello = line_frame(line, FRAME_HELLO, sizeof(*hello));
 	*hello = (struct frame_hello){ .ring = "jobs", .key_id = ALL_ID };
@@ -882,6 +886,20 @@ static void a_crowd_is_served_in_turn(struct petal_client *client)
 	}
 }
 
+static void a_recalled_take_calls_no_queue_empty(void)
+{
+	struct petal_client_call call = call_of(PETAL_CLIENT_TAKE, KNOWN);
+	struct line line;
+
+	raw_flags = FRAME_SCOUTS;
+	raw_open(&line, primary());
+	raw_flags = 0;
+	raw_start(&line, &call, 0, NULL);
+	line_note(&line, FRAME_CANCEL, 0, 0, "");
+	need(raw_answer(&line, NULL).result == -ETIMEDOUT);
+	line_fini(&line);
+}
+
 static struct {
 	struct petal_client_call calls[STREAM];
 	struct petal_output outputs[STREAM];
@@ -1136,6 +1154,7 @@ int main(int argc, char **argv)
 	bad_input_is_refused(client);
 	a_client_that_does_not_read_is_not_read(client);
 	a_crowd_is_served_in_turn(client);
+	a_recalled_take_calls_no_queue_empty();
 	finish(client);
 	is_empty(patient, PLAIN);
 	finish(patient);
