@@ -718,6 +718,28 @@ static void wire_end_lazy(struct petal_wire *wire, uint64_t now_ns)
 	}
 }
 
+/*
+ * From libfabric 1.18 on, tcp has one epoll set for all sockets of a domain, and each queue's
+ * descriptor contains that set. So arriving bytes also make the event queue readable, and each
+ * read of that queue needs a look of the gate. fi_trywait() moves no bytes there (xnet_trywait()).
+ * A read of no entries from any link moves the bytes of all (xnet_cq_progress()), so the event
+ * queue is quiet again. That read takes no completion and resets no signal, so it loses no wake-up.
+ */
+static void wire_move_bytes(struct petal_wire *wire)
+{
+	if (!wire->wakes || wire->door != NULL ||
+	    fi_version() < FI_VERSION(1, 18))
+		return;
+	for (unsigned i = 0; i < wire->link_count; i++) {
+		const struct wire_link *link = wire->links[i];
+
+		if (link != NULL && link->ready && link->state == WIRE_UP) {
+			fi_cq_read(link->cq, NULL, 0);
+			return;
+		}
+	}
+}
+
 int petal_wire_poll(struct petal_wire *wire, struct petal_wire_event *events,
 		    unsigned max)
 {
@@ -732,6 +754,7 @@ int petal_wire_poll(struct petal_wire *wire, struct petal_wire_event *events,
 	wire->is_told = false;
 	now_ns = petal_clock_now_ns();
 	wire_end_lazy(wire, now_ns);
+	wire_move_bytes(wire);
 	if (wire->eq_ready || wire->eq_hot ||
 	    now_ns >= wire_cm_deadline_ns(wire))
 		wire_cm_step(wire, now_ns);

@@ -659,7 +659,9 @@ bool wire_cm_more(struct petal_wire *wire, uint64_t now_ns)
 		return true;
 	if (wire->door != NULL)
 		return false;
-	if (!cm_readable(wire) || !cm_guard(wire, now_ns))
+	/* A later event makes the descriptor readable, so petal_wire_arm() need not look again. */
+	wire->eq_ready = cm_readable(wire);
+	if (!wire->eq_ready || !cm_guard(wire, now_ns))
 		return false;
 	fid = &wire->eq->fid;
 	/*

@@ -16,7 +16,8 @@
  *
  * If the descriptor of a link is readable, fi_trywait() finds out why. It moves
  * bytes like fi_cq_read(). If there is no completion, it arms the link again.
- * Then only bytes have come, or a push has gone.
+ * Then only bytes have come, or a push has gone. For tcp from libfabric 1.18
+ * on, see wire_move_bytes().
  *
  * If anything fails, the link ends, because with FI_EP_MSG no connection can be
  * used after an error. Writes that did not end before are reported before DOWN.
