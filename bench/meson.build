@@ -339,13 +339,14 @@ if with_bench
   endif
 
   if with_fabric
-    porch_sources = files('porch.c', 'method/trial.c', 'method/trio.c',
+    porch_sources = files('porch.c', 'method/tally.c', 'method/trial.c', 'method/trio.c',
       '../fabric/front/certificate.c')
     porch_deps = [bench_dep, client_dep, gnutls_dep, nettle_dep]
     bench_fronts = []
     foreach name, sources : {
       'front': ['queue_front.c', 'queue_ring.c', 'peers/nats.c', 'peers/queue_nats.c'],
       'crowd': 'queue_front.c',
+      'calls': 'queue_front.c',
       'python': ['peers/redis.c', rabbit_dep.found() ? rabbit_sources : []],
       'sqs': [sqs_pure_sources, rabbit_sources, rabbit_dep.found() ? 'peers/sqs_rabbit.c' : []],
     }

@@ -34,6 +34,7 @@ extern struct trial_system queue_ring_local;
 extern struct trial_system queue_front;
 extern struct trial_system queue_front_keyed;
 extern struct trial_system queue_front_crowded;
+extern struct trial_system queue_front_counted;
 extern struct trial_system queue_nats_three;
 
 #endif

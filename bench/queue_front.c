@@ -18,9 +18,11 @@
 
 #include "bench/method/note.h"
 #include "bench/method/payload.h"
+#include "bench/method/tally.h"
 #include "bench/porch.h"
 #include "bench/queue.h"
 #include "shm/clock.h"
+#include "shm/error.h"
 
 #define CROWD 10000u
 #define CROWD_A_PROCESS 1000u
@@ -56,11 +58,20 @@ static struct {
 	uint64_t bytes; /* in the fronts, for each client */
 } crowd;
 
+enum { CLIENT, FRONTS, PRIMARY, BACKUPS, PARTIES };
+
+/* The system calls during the legs of queue_front_counted. */
+static struct {
+	struct petal_tally tallies[PARTIES];
+	uint64_t before[PARTIES], sums[PARTIES];
+	int err; /* why the kernel does not count */
+} calls;
+
 static struct user *of(const struct trial_system *system)
 {
 	if (system == &queue_front_keyed)
 		return &keyed;
-	return system == &queue_front ? &alone : &crowded;
+	return system == &queue_front_crowded ? &crowded : &alone;
 }
 
 static uint64_t soon(void)
@@ -335,6 +346,74 @@ static void front_close(struct trial_system *system)
 	user->payloads = NULL;
 }
 
+static int counted_open(struct trial_system *system, struct petal_nest *nest)
+{
+	const struct porch *porch = &of(system)->porch;
+	int err = front_open(system, nest);
+
+	if (err < 0)
+		return err;
+	err = petal_tally_add(&calls.tallies[CLIENT], getpid());
+	for (unsigned n = 0; err == 0 && n < PETAL_TRIO; n++) {
+		err = petal_tally_add(
+			&calls.tallies[n == 0 ? PRIMARY : BACKUPS],
+			nest->children[porch->trio.first + n]);
+		if (err == 0)
+			err = petal_tally_add(&calls.tallies[FRONTS],
+					      porch->fronts[n]);
+	}
+	calls.err = err;
+	return 0;
+}
+
+static int counted_begin(struct trial_system *system,
+			 const struct trial_leg *leg)
+{
+	for (unsigned i = 0; i < PARTIES; i++)
+		calls.before[i] = petal_tally_read(&calls.tallies[i]);
+	return front_begin(system, leg);
+}
+
+static int counted_end(struct trial_system *system)
+{
+	(void)system;
+	for (unsigned i = 0; i < PARTIES; i++)
+		calls.sums[i] +=
+			petal_tally_read(&calls.tallies[i]) - calls.before[i];
+	return 0;
+}
+
+static void counted_tell(struct trial_system *system,
+			 const struct trial_leg *leg, char *note, size_t size)
+{
+	uint64_t messages = of(system)->answered;
+	double each[PARTIES], all = 0;
+
+	(void)leg;
+	if (calls.err < 0)
+		petal_note_add(note, size,
+			       "; no count, which needs root and tracefs: %s",
+			       petal_strerror(calls.err));
+	if (calls.err < 0 || messages == 0)
+		return;
+	for (unsigned i = 0; i < PARTIES; i++) {
+		each[i] = (double)calls.sums[i] / (double)messages;
+		all += each[i];
+	}
+	petal_note_add(note, size,
+		       "; %.1f system calls a message: client %.1f, "
+		       "fronts %.1f, primary %.1f, backups %.1f",
+		       all, each[CLIENT], each[FRONTS], each[PRIMARY],
+		       each[BACKUPS]);
+}
+
+static void counted_close(struct trial_system *system)
+{
+	for (unsigned i = 0; i < PARTIES; i++)
+		petal_tally_close(&calls.tallies[i]);
+	front_close(system);
+}
+
 struct trial_system queue_front = {
 	.impl = "petal-front",
 	.levels = 1u << PETAL_LEVEL_MEM2,
@@ -362,4 +441,19 @@ struct trial_system queue_front_crowded = {
 	.more_cpu_ns = front_cpu_ns,
 	.tell = crowd_tell,
 	TRIAL_CALLS(front),
+};
+
+struct trial_system queue_front_counted = {
+	.impl = "petal-counted",
+	.levels = 1u << PETAL_LEVEL_MEM2,
+	.ours = true,
+	.remark = "a client with TLS at the primary's front, three petald",
+	.more_cpu_ns = front_cpu_ns,
+	.open = counted_open,
+	.begin = counted_begin,
+	.post = front_post,
+	.await = front_await,
+	.end = counted_end,
+	.tell = counted_tell,
+	.close = counted_close,
 };

@@ -42,6 +42,7 @@ static const struct cli_bench_program programs[] = {
 	  false },
 	{ "sqs", "the same by SQS, in batches of 10 on 64 connections", false },
 	{ "crowd", "a front with 10,000 clients that wait", false },
+	{ "calls", "system calls for a message through a front", false },
 	{ "python", "queues from Python, beside Redis and RabbitMQ", false },
 	{ "pullers", "one queue from which 1 to 64 processes take", false },
 	{ "ladder", "time until a record or a message reaches each level",

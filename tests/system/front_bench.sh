@@ -25,5 +25,8 @@ measure sqs w64:mem2 petal-sqs
 measure crowd w1 petal-crowded
 grep -q '; 20 clients wait, with [0-9.]* KiB each' "$sandbox/rows" ||
 	fail "expected the memory of the crowd: $(cat "$sandbox/rows")"
+measure calls w1 petal-counted
+grep -Eq '; ([1-9][0-9.]+ system calls a message|no count, which needs root)' "$sandbox/rows" ||
+	fail "expected the system calls: $(cat "$sandbox/rows")"
 [[ ${2-} != python ]] || measure python w64 petalith
 nothing_left 'the benches'
