@@ -135,7 +135,8 @@ static int put_typed(struct cli_script *script, const void *at, size_t length)
 	return code;
 }
 
-static int put(struct cli_script *script, const void *at, size_t length)
+static int put(struct cli_script *script, const void *at, size_t length,
+	       bool is_claimed)
 {
 	const struct petal_channel_type *type;
 	int code, err = 0;
@@ -148,6 +149,11 @@ static int put(struct cli_script *script, const void *at, size_t length)
 	/* A call waits for its server anyway, which may bring a type. */
 	if (script->role == PETAL_CHANNEL_CALL)
 		err = cli_script_wait(script, try_server, NULL);
+	/* A wait for space must not keep out the typed receiver that would make some. */
+	else if (!is_claimed && length <= PETAL_CHANNEL_LENGTH_MAX)
+		err = cli_script_wait(
+			script, try_claim,
+			&(struct bytes){ .length = (uint32_t)length });
 	if (err == 0)
 		err = cli_script_wait(script, try_text, NULL);
 	code = err < 0 ? cli_script_fail(script, err)
@@ -186,7 +192,7 @@ static int put_direct(struct cli_script *script, int fd, const char *path,
 			return say_unreadable(script, path, -errno);
 		got += more < 0 ? 0 : (size_t)more;
 	}
-	return put(script, bytes.claimed, got);
+	return put(script, bytes.claimed, got, true);
 }
 
 static void open_input(struct cli_script *script, int fd,
@@ -215,7 +221,7 @@ static int put_whole(struct cli_script *script, int fd, const char *path)
 	open_input(script, fd, &input);
 	err = cli_input_whole(&input, &bytes, &length);
 	code = err < 0 ? say_unreadable(script, path, err)
-		       : put(script, bytes, length);
+		       : put(script, bytes, length, false);
 	cli_input_close(&input);
 	return code;
 }
@@ -245,7 +251,7 @@ static int put_lines(struct cli_script *script)
 	open_input(script, STDIN_FILENO, &input);
 	while (code == 0 && script->done < script->count &&
 	       (more = cli_input_line(&input, &line, &length)) > 0)
-		code = put(script, line, length);
+		code = put(script, line, length, false);
 	if (input.has_grown)
 		cli_script_say(script, "the input has grown meanwhile, and its "
 				       "new lines were not read");
@@ -267,7 +273,7 @@ static int put_all(struct cli_script *script)
 			code = put_file(script, script->files.at[i]);
 		else if (script->files.count == 0 && script->words[i] != NULL)
 			code = put(script, script->words[i],
-				   strlen(script->words[i]));
+				   strlen(script->words[i]), false);
 		else
 			break;
 	}

@@ -98,6 +98,7 @@ struct router_terms {
 	void *sent; /* the last description of the types */
 	uint32_t sent_length;
 	uint64_t version; /* of that description */
+	bool is_text; /* the other end may send the text of `petal channel` */
 };
 
 struct router_key {
@@ -574,6 +575,8 @@ void mirrors_reap(struct petal_router *router);
 uint64_t records_key(const struct petal_channel *channel, uint32_t way);
 /* Whether a far mirror needs the history of its publishers. */
 bool records_lack_past(const struct router_mirror *mirror);
+/* Whether this end of a queue or a broadcast gets the messages from the other one. */
+bool records_is_sink(const struct router_mirror *mirror);
 
 /* ---- boots.c ---- */
 

@@ -6,6 +6,7 @@
 #include "fabric/router/private.h"
 
 #include "fabric/router/fault.h"
+#include "rings/channel/type.h"
 #include "shm/crc32c.h"
 #include "shm/mix.h"
 
@@ -55,6 +56,11 @@ struct sink {
 static bool is_source(const struct router_mirror *mirror)
 {
 	return mirror->is_near == (mirror->kind != &router_broadcast);
+}
+
+bool records_is_sink(const struct router_mirror *mirror)
+{
+	return !is_source(mirror);
 }
 
 /* ---- the source ---- */
@@ -223,6 +229,12 @@ static bool way_send(struct router_mirror *mirror, struct source *source,
 				break;
 			terms_send(mirror, false);
 		}
+		err = petal_far_text_convert(mirror->watch, way, &record);
+		/* The next mirror finds out whether the text was overwritten. */
+		if (err == -EBADMSG && !record.is_stable)
+			err = -EIDRM;
+		if (err)
+			break;
 		if (to && (record.number != frame.number + frame.total ||
 			   record.flags != (uint32_t)frame.value ||
 			   record.past != past_of(&frame, frame.total) ||
@@ -490,8 +502,8 @@ static bool records_pump(struct router_mirror *mirror)
 	return is_source(mirror) && source_pump(mirror, mirror->end);
 }
 
-static bool records_take(struct router_mirror *mirror,
-			 const struct petal_frame *frame)
+static bool frame_take(struct router_mirror *mirror,
+		       const struct petal_frame *frame)
 {
 	struct sink *sink = mirror->end;
 
@@ -519,6 +531,30 @@ static bool records_take(struct router_mirror *mirror,
 	return frame->type == PETAL_FRAME_BATCH
 		       ? batch_take(mirror, sink, frame)
 		       : piece_take(mirror, sink, frame);
+}
+
+/* If this channel has a struct, the next mirror tells the source, which converts its text. */
+static bool records_take(struct router_mirror *mirror,
+			 const struct petal_frame *frame)
+{
+	const struct petal_channel_type *type;
+	bool is_taken = false;
+	int err;
+
+	if (!mirror->terms.is_text)
+		return frame_take(mirror, frame);
+	err = petal_far_text_begin(mirror->watch);
+	if (!err && !petal_channel_get_type(mirror->watch, false, &type) &&
+	    type->fields)
+		err = -EAGAIN;
+	if (err)
+		mirror_fail_by(mirror, mirror->watch, err);
+	else
+		is_taken = frame_take(mirror, frame);
+	/* A rule may have delayed the text. */
+	if (!mirror->router->has_rules)
+		petal_far_text_end(mirror->watch);
+	return is_taken;
 }
 
 static void records_note(struct router_mirror *mirror,

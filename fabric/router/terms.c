@@ -115,13 +115,24 @@ bool terms_hear(struct router_mirror *mirror, const struct petal_frame *frame)
 void terms_apply(struct router_mirror *mirror)
 {
 	struct router_bytes *heard = &mirror->terms.heard;
-	int err = petal_far_type_import(
-		mirror->watch, heard->at ? heard->at + heard->begin : NULL,
-		(uint32_t)bytes_used(heard));
+	const uint8_t *type = heard->at ? heard->at + heard->begin : NULL;
+	uint32_t length = (uint32_t)bytes_used(heard);
+	bool is_text = mirror->kind != &router_requests && length &&
+		       petal_far_type_is_text(type, length);
+	int err = 0;
 
+	/* Terms overtake held frames. The next mirror gets their text as structs. */
+	if (mirror->terms.is_text && !is_text)
+		mirror_fail(mirror, -EAGAIN, "its channel has got a type");
+	else
+		err = petal_far_type_import(mirror->watch, type,
+					    is_text ? 0 : length);
+	mirror->terms.is_text = is_text && records_is_sink(mirror);
 	bytes_free(heard);
 	if (err == -EPROTOTYPE)
 		mirror_fail(mirror, err, "%s", petal_far_type_refusal());
+	else if (err == -EBUSY && mirror->kind != &router_requests)
+		mirror_fail(mirror, -EAGAIN, "its channel is getting text");
 	else if (err)
 		mirror_fail_by(mirror, mirror->watch, err);
 }

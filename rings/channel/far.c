@@ -476,6 +476,7 @@ int petal_far_way_start(struct petal_channel *channel, uint32_t index,
 			uint64_t *ret_first)
 {
 	struct channel_way *way = channel_way(channel, CHANNEL_WRITERS, index);
+	uint64_t text_begin;
 
 	if (!way)
 		return -ENOMEM;
@@ -489,6 +490,13 @@ int petal_far_way_start(struct petal_channel *channel, uint32_t index,
 	way->cursor = channel_cursor(channel, index, channel->index);
 	way->pos =
 		channel_tail_pos(petal_load(&way->cursor->pos, PETAL_RELAXED));
+	/* A rewound cursor passes text that fits no struct as after a lap, so it counts as lost. */
+	text_begin = petal_load(&way->seat->text_begin, PETAL_RELAXED);
+	if (way->pos < text_begin) {
+		way->pos = channel_tail_pos(text_begin);
+		way->is_lapped = true;
+		petal_store(&way->cursor->pos, way->pos, PETAL_RELEASE(DRAIN));
+	}
 	*ret_first = petal_load(&way->cursor->first, PETAL_RELAXED);
 	return 0;
 }

@@ -277,7 +277,7 @@ struct petal_channel {
 		heard; /* a subscriber: the way of "hand", even if that is finished */
 	struct channel_way
 		*lone; /* the only polled way, if the short path may read it */
-	/* The struct into which a receiver converts older JSON, or NULL. */
+	/* The struct into which a reader converts older JSON, or NULL. */
 	const struct petal_channel_type *text_type;
 	void *copy;    /* of a subscriber's last record */
 	uint32_t copy_bytes;
@@ -1134,7 +1134,9 @@ static inline bool channel_heard_text(const struct petal_channel *channel,
 {
 	const struct channel_way *way = channel->heard;
 
-	if (channel->role == PETAL_CHANNEL_RECEIVE && !channel->converted)
+	if (channel->converted)
+		return false;
+	if (channel->role == PETAL_CHANNEL_RECEIVE)
 		way = channel->hand.way ? channel->hand.way : channel->last;
 	return way && end <= petal_load(&way->seat->text_end, PETAL_RELAXED);
 }

@@ -449,7 +449,7 @@ static void way_start(struct petal_channel *channel, struct channel_way *way,
 		      bool is_older)
 {
 	uint64_t tail,
-		text_end = petal_load(&way->seat->text_end, PETAL_RELAXED);
+		text_begin = petal_load(&way->seat->text_begin, PETAL_RELAXED);
 
 	way->cursor = channel_cursor(channel, way->index, channel->index);
 	/* [JOIN] The seat's last owner may have read a record that the tail still lacks. */
@@ -465,9 +465,9 @@ static void way_start(struct petal_channel *channel, struct channel_way *way,
 			   ? tail
 			   : channel_tail_pos(petal_load(&way->seat->head,
 							 PETAL_ACQUIRE(LAP)));
-	if (is_older && way->pos < text_end) {
-		way->pos = channel_tail_pos(text_end);
-		way->number += text_end > tail;
+	if (is_older && way->pos < text_begin) {
+		way->pos = channel_tail_pos(text_begin);
+		way->number += text_begin > tail;
 	}
 	/* Another ring may have got an older record since its start was chosen. */
 	way->is_lapped = is_older;

@@ -10,9 +10,12 @@
  *
  * `petal channel` turns JSON into the channel's struct. Without one it sends the text as it is, and
  * first stores the type "json_text" as a mark. It holds a read lock on LOCK_TEXT from its look at
- * the type until the message is sent. A struct replaces the mark under the write lock, and notes
- * "text_end" in each ring. Later subscribers begin there. Later receivers convert the text before
- * it, as the command would have done, so all unread text of a queue must fit the struct.
+ * the type until the message is sent. A router that brings text from another host does the same.
+ *
+ * A struct replaces the mark under the write lock, and notes "text_end" in each ring. A receiver,
+ * subscriber or router that knows the struct converts the text before that end as it reads. So all
+ * text that it can reach must fit. A queue refuses the struct otherwise, and a broadcast lets new
+ * subscribers start at "text_begin", behind the last text that does not fit.
  */
 #include "rings/channel/type.h"
 
@@ -362,8 +365,7 @@ static bool is_text(const struct petal_channel_type *type)
 /* Whether text may be on its way from or to another host, where no boundary can stop it. */
 static bool is_routed(const struct petal_channel *channel)
 {
-	/* Routers only write to such a queue, and have LOCK_TEXT while they may bring text. */
-	if (channel->kind == CHANNEL_QUEUE && !strchr(channel->name, '@'))
+	if (channel->kind != CHANNEL_REQUESTS && !strstr(channel->name, "@*"))
 		return false;
 	/* The router of a subscriber of NAME@* converts all later text. */
 	if (channel->is_routed && channel->role == PETAL_CHANNEL_PUBLISH &&
@@ -380,35 +382,107 @@ static bool is_routed(const struct petal_channel *channel)
 	return channel->is_routed || channel->is_far;
 }
 
-/* Return: 0; -EPROTOTYPE: an unread message before @end is no JSON of the type; or an error. */
+/* Return: 0; -EPROTOTYPE: the record is no JSON of the type; or another error. */
+static int record_check(struct petal_channel *channel, struct channel_way *way,
+			struct channel_found *found,
+			const struct petal_channel_type *type)
+{
+	char wrong[PETAL_CHANNEL_TYPE_NAME_MAX + 1];
+	struct channel_buffer buffer;
+	void *bytes = malloc(type->bytes);
+	int err = bytes ? channel_found_payload(channel, way, found, &buffer)
+			: -ENOMEM;
+
+	if (!err && petal_far_json_read(type, found->payload, found->length,
+					false, bytes, wrong))
+		err = -EPROTOTYPE;
+	free(bytes);
+	return err;
+}
+
+/* Return: as record_check(), for the unread messages of a queue before @end. */
 static int unread_check(struct petal_channel *channel, struct channel_way *way,
 			uint64_t end, const struct petal_channel_type *type)
 {
 	uint64_t taken = petal_load(&way->seat->taken, PETAL_RELAXED);
-	char wrong[PETAL_CHANNEL_TYPE_NAME_MAX + 1];
-	void *bytes = malloc(type->bytes);
-	int err = bytes ? 0 : -ENOMEM;
-	struct channel_buffer buffer;
+	uint64_t pos = CHANNEL_TAKEN_POS(taken);
 	struct channel_found found;
+	int err = 0;
 
-	for (uint64_t pos = CHANNEL_TAKEN_POS(taken); pos < end && !err;) {
+	/* A router sends the history of a stub again after a reboot of the other host. */
+	if (petal_load(&way->seat->history, PETAL_RELAXED))
+		pos = channel_tail_pos(
+			petal_load(&way->seat->head, PETAL_RELAXED));
+	while (pos < end && !err) {
 		err = channel_record_read(way, pos, &found);
 		if (!err)
-			err = channel_found_payload(channel, way, &found,
-						    &buffer);
-		if (!err &&
-		    petal_far_json_read(type, found.payload, found.length,
-					false, bytes, wrong))
-			err = -EPROTOTYPE;
+			err = record_check(channel, way, &found, type);
 		if (!err)
 			pos = found.end;
 	}
-	free(bytes);
 	/* A sender may have overwritten what a receiver has taken meanwhile. */
 	return CHANNEL_TAKEN_POS(taken) < end &&
 			       channel_pool_is_overtaken(way, taken)
 		       ? -EAGAIN
 		       : err;
+}
+
+/* The same for the message that a member of a pool holds, or has held at its death. */
+static int hand_check(struct petal_channel *channel, uint32_t index,
+		      const struct petal_channel_type *type)
+{
+	const struct petal_u64 *word =
+		&channel_seat(channel, CHANNEL_READERS, index)->hand;
+	uint64_t hand = petal_load(word, PETAL_ACQUIRE(TAKE));
+	struct channel_way *member, *way;
+	struct channel_found found;
+	int err;
+
+	if (!hand)
+		return 0;
+	member = channel_way(channel, CHANNEL_READERS, index);
+	way = channel_way(channel, CHANNEL_WRITERS, CHANNEL_HAND_WRITER(hand));
+	err = member && way ? channel_way_map(channel, member) : -ENOMEM;
+	if (!err)
+		err = channel_record_read(member, 0, &found);
+	if (!err)
+		err = record_check(channel, way, &found, type);
+	/* A member that has moved on holds nothing, or what was unread and has been checked. */
+	return petal_load(word, PETAL_RELAXED) == hand ? err : 0;
+}
+
+/* The same for a broadcast. Only text that a router has still to read stands in the way. */
+static int history_check(struct petal_channel *channel, struct channel_way *way,
+			 uint64_t end, const struct petal_channel_type *type)
+{
+	const struct channel_shared *shared = channel_shared(channel);
+	uint64_t pos = channel_tail_pos(
+			 petal_load(&way->seat->head, PETAL_RELAXED)),
+		 begin = 0;
+	struct channel_found found;
+
+	for (; pos < end; pos = found.end) {
+		if (channel_record_read(way, pos, &found)) {
+			begin = end;
+			break;
+		}
+		if (record_check(channel, way, &found, type))
+			begin = found.end;
+	}
+	channel_set_for_each (i, &shared->made[CHANNEL_READERS]) {
+		const struct channel_seat *seat =
+			channel_seat(channel, CHANNEL_READERS, i);
+
+		if (petal_load(&seat->key, PETAL_RELAXED) &&
+		    (channel_seat_is_kept(seat) ||
+		     channel_set_has(&shared->present[CHANNEL_READERS], i)) &&
+		    petal_load(&channel_cursor(channel, way->index, i)->pos,
+			       PETAL_RELAXED) < begin)
+			return -EPROTOTYPE;
+	}
+	petal_store(&way->seat->text_begin, begin < end ? begin : end,
+		    PETAL_RELAXED);
+	return 0;
 }
 
 static bool has_hand(const struct petal_channel *channel)
@@ -440,8 +514,9 @@ static int ring_text_end(struct petal_channel *channel, uint32_t index,
 			       CHANNEL_LOCK_SEAT(CHANNEL_WRITERS, index)) &&
 	    channel_record_read(way, end, &found) == 0)
 		end = found.end;
-	if (channel->kind == CHANNEL_QUEUE)
-		err = unread_check(channel, way, end, type);
+	err = channel->kind == CHANNEL_QUEUE
+		      ? unread_check(channel, way, end, type)
+		      : history_check(channel, way, end, type);
 	if (!err)
 		petal_store(&way->seat->text_end, end, PETAL_RELAXED);
 	return err;
@@ -473,19 +548,21 @@ static int text_end(struct petal_channel *channel,
 		if (!err && channel->kind != CHANNEL_REQUESTS)
 			err = ring_text_end(channel, i, type);
 	}
-	if (err == -EPROTOTYPE ||
-	    (!err && channel->kind == CHANNEL_QUEUE && has_hand(channel)))
+	channel_set_for_each (i,
+			      &channel_shared(channel)->made[CHANNEL_READERS]) {
+		if (!err && channel->kind == CHANNEL_QUEUE)
+			err = hand_check(channel, i, type);
+	}
+	if (err == -EPROTOTYPE)
 		return channel_refuse(
-			-EPROTOTYPE,
-			"the channel '%.*s' has text from `petal channel` that %s: "
-			"finish that text by a receiver without a type",
-			length, channel->name,
-			err ? "is no JSON of this struct"
-			    : "a receiver of a pool has taken");
+			err,
+			"the channel '%.*s' has text from `petal channel` that is no JSON of this "
+			"struct: finish that text by a reader without a type",
+			length, channel->name);
 	return err;
 }
 
-/* Whether this receiver may still get a message from before the struct. */
+/* Whether this reader may still get a message from before the struct. */
 static bool has_text(const struct petal_channel *channel)
 {
 	bool has_had = false;
@@ -495,11 +572,16 @@ static bool has_text(const struct petal_channel *channel)
 		const struct channel_seat *seat =
 			channel_seat(channel, CHANNEL_WRITERS, i);
 		uint64_t end = petal_load(&seat->text_end, PETAL_RELAXED);
+		const struct channel_way *way =
+			channel->ways[CHANNEL_WRITERS][i];
 
-		if (end >
-		    CHANNEL_TAKEN_POS(petal_load(&seat->taken, PETAL_RELAXED)))
+		if (end > (channel->kind == CHANNEL_QUEUE
+				   ? CHANNEL_TAKEN_POS(petal_load(
+					     &seat->taken, PETAL_RELAXED))
+			   : way ? way->pos
+				 : 0))
 			return true;
-		has_had |= end > 0;
+		has_had |= end > 0 && channel->kind == CHANNEL_QUEUE;
 	}
 	return has_had &&
 	       (channel->mode == CHANNEL_POOLED || has_hand(channel));
@@ -510,7 +592,8 @@ int channel_text_open(struct petal_channel *channel)
 	const struct petal_channel_type *type;
 	int err;
 
-	if (channel->role != PETAL_CHANNEL_RECEIVE || channel->is_routed ||
+	if (channel->side != CHANNEL_READERS ||
+	    channel->kind == CHANNEL_REQUESTS || channel->is_routed ||
 	    !has_text(channel))
 		return 0;
 	err = refresh(channel);
@@ -544,6 +627,30 @@ int channel_text_convert(struct petal_channel *channel,
 	message->bytes = hand->bytes = channel->converted;
 	message->length = hand->length = type->bytes;
 	message->in_buffer = false;
+	return 0;
+}
+
+int petal_far_text_convert(struct petal_channel *watch, uint32_t way,
+			   struct petal_far_record *record)
+{
+	const struct petal_channel_type *type =
+		known(watch)->description.types[MESSAGES];
+	char wrong[PETAL_CHANNEL_TYPE_NAME_MAX + 1];
+
+	if (!type || !type->fields ||
+	    record->end > petal_load(&channel_seat(watch, CHANNEL_WRITERS, way)
+					      ->text_end,
+				     PETAL_RELAXED))
+		return 0;
+	free(watch->converted);
+	watch->converted = malloc(type->bytes);
+	if (!watch->converted)
+		return -ENOMEM;
+	if (petal_far_json_read(type, record->bytes, record->length, true,
+				watch->converted, wrong))
+		return -EBADMSG;
+	record->bytes = watch->converted;
+	record->length = type->bytes;
 	return 0;
 }
 

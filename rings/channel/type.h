@@ -71,17 +71,24 @@ int channel_type_store(struct petal_channel *channel,
 int channel_type_erase(struct petal_channel *channel);
 void channel_type_free(struct petal_channel *channel);
 
-/* Ends a receiver's open: prepares for JSON that is older than the channel's struct. */
+/* Ends a reader's open: prepares for JSON that is older than the channel's struct. */
 int channel_text_open(struct petal_channel *channel);
-/* Turns such a receiver's message into the struct, if it is that JSON. Return: 0 or an error. */
+/* Turns such a reader's message into the struct, if it is that JSON. Return: 0 or an error. */
 int channel_text_convert(struct petal_channel *channel,
 			 struct petal_channel_message *message);
+struct petal_far_record;
+/*
+ * The same for a router, by the type that @watch has last exported. The struct stays until the next
+ * call. Return: 0; -EBADMSG: the text does not fit, or was overwritten; or -ENOMEM.
+ */
+int petal_far_text_convert(struct petal_channel *watch, uint32_t way,
+			   struct petal_far_record *record);
 
 /* Waits for a server, which may bring a type. Return: 0, or an error of petal_channel_peers(). */
 int petal_far_server_await(struct petal_channel *channel, uint64_t timeout_ns);
 /*
- * `petal channel` calls these around a message that it may send as text. In between, a channel that
- * has no struct gets none. Return: 0; -EAGAIN: a program is storing a struct; or as an open.
+ * `petal channel` and routers call these around what they may send as text. In between, a channel
+ * without a struct gets none. Return: 0; -EAGAIN: a program is storing a struct; or as an open.
  */
 int petal_far_text_begin(struct petal_channel *channel);
 void petal_far_text_end(struct petal_channel *channel);

@@ -7,7 +7,7 @@ import socket
 import subprocess
 import unittest
 
-from common import LIMIT_S, Case
+from common import LIMIT_S, Case, until
 
 from petalith import Publisher, Receiver, Sender, Subscriber, aio
 
@@ -96,8 +96,65 @@ class Hosts(Case):
             self.assertEqual(self.petal(*publish, "sixteen letters!", TEXT), 0)
             self.assertEqual((typed.receive_record(LIMIT_S).a, typed.lost), (1, 1))
 
+    def feed(self, *words):
+        command = self.enterContext(subprocess.Popen(
+            [os.environ["PETAL"], "channel", *words], bufsize=0, stdin=subprocess.PIPE,
+            stderr=subprocess.DEVNULL))
+        self.addCleanup(command.kill)
+        return command.stdin
+
+    def test_json_that_has_not_left_becomes_the_far_struct(self):
+        for verb in ("send", "publish"):
+            self.assertEqual(self.petal("channel", verb, verb + "@far", TEXT, " " * 100000 + TEXT,
+                                        "--timeout", "0.1"), 1)
+        readers = [self.open_far(Receiver, "send"), self.open_far(Subscriber, "publish")]
+        self.start_far()
+        for reader in readers:
+            self.assertEqual([reader.receive_record(LIMIT_S).item() for _ in range(2)],
+                             [(1, 2)] * 2)
+
+    def open_far(self, role, name):
+        return self.enterContext(role(name, folder=self.far, message_type=FIELDS))
+
+    def test_a_running_far_command_switches_to_the_struct(self):
+        self.start_far()
+        plain = self.open(Subscriber, folder=self.far)
+        feed = self.feed("publish", "test@far")
+        feed.write(TEXT.encode() + b"\n")
+        self.assertEqual(plain.receive(LIMIT_S), TEXT.encode())
+        typed = self.open_far(Subscriber, "test")
+        feed.write(b'{"a": 3, "b": 4}\n')
+        for subscriber in (typed, plain):
+            self.assertEqual(subscriber.receive_record(LIMIT_S).item(), (3, 4))
+
+    def test_far_subscribers_get_the_struct_of_a_running_command(self):
+        self.start_far()
+        local = self.open(Subscriber, folder=self.far)
+        plain = self.enterContext(Subscriber("test@far", replay=True))
+        feed = self.feed("publish", "test", "--folder", self.far)
+        feed.write(TEXT.encode() + b"\n")
+        for subscriber in (local, plain):
+            self.assertEqual(subscriber.receive(LIMIT_S), TEXT.encode())
+        typed = self.enterContext(Subscriber("test@far", message_type=FIELDS, replay=True))
+        self.assertEqual(typed.receive_record(LIMIT_S).item(), (1, 2))
+        feed.write(b'{"a": 3, "b": 4}\n')
+        for subscriber in (typed, plain):
+            self.assertEqual((subscriber.receive_record(LIMIT_S).a, subscriber.lost), (3, 0))
+
+    def test_a_subscriber_that_was_cut_off_reads_no_text_as_a_struct(self):
+        typed = self.enterContext(Subscriber("test@far", message_type=FIELDS))
+        local = self.open(Subscriber, folder=self.far)
+        self.assertEqual(self.petal("channel", "publish", "test", "sixteen letters!", TEXT,
+                                    "--folder", self.far), 0)
+        with Publisher("test", folder=self.far, message_type=FIELDS) as publisher:
+            publisher.send_record((3, 4))
+            self.start_far()
+            self.assertEqual([typed.receive_record(LIMIT_S).a for _ in range(2)], [1, 3])
+        self.assertEqual((typed.lost, local.lost), (1, 0))
+
     def test_text_that_has_not_left_waits_for_a_receiver_without_a_struct(self):
-        self.assertEqual(self.petal("channel", "send", "test@far", TEXT, "--timeout", "0.1"), 1)
+        text = "sixteen letters!"
+        self.assertEqual(self.petal("channel", "send", "test@far", text, "--timeout", "0.1"), 1)
         typed = self.open(Receiver, folder=self.far, message_type=FIELDS)
         self.start_far()
         with self.assertRaises(OSError) as refusal, Sender("test@far") as sender:
@@ -105,7 +162,9 @@ class Hosts(Case):
         self.assertEqual(refusal.exception.errno, errno.EPROTOTYPE)
         self.assertRaises(TimeoutError, typed.receive, 0)
         typed.close()
-        self.assertEqual(self.open(Receiver, folder=self.far).receive(LIMIT_S), TEXT.encode())
+        # The far router keeps the type until it has heard of the refusal.
+        until(lambda: self.petal("channel", "type", "test", "--folder", self.far) != 0)
+        self.assertEqual(self.open(Receiver, folder=self.far).receive(LIMIT_S), text.encode())
 
 
 if __name__ == "__main__":

@@ -80,6 +80,35 @@ class Records(Case):
             got += receiver.receive_many(8, LIMIT_S)
         self.assertEqual(sorted(struct.unpack("d", each[-8:])[0] for each in got), [1, 2, 3])
 
+    def test_text_in_the_hand_of_a_pool_is_like_unread_text(self):
+        for text in ("sixteen letters!", '{"price": 1.2500}', " " * 100000 + '{"price": 1.25}'):
+            self.command(text)
+            if (child := os.fork()) == 0:
+                receiver = Receiver("test", shared=True)
+                os._exit(len(receiver.receive(0)))
+            os.waitpid(child, 0)
+            if "price" in text:
+                with Receiver("test", message_type=QUOTE) as receiver:
+                    self.assertEqual(receiver.receive_record(0).price, 1.25)
+                continue
+            self.assertRaisesRegex(OSError, "no JSON of", Receiver, "test", message_type=QUOTE)
+            with Receiver("test") as receiver:
+                self.assertEqual(receiver.receive(0), text.encode())
+
+    def test_a_command_that_waits_for_space_lets_the_struct_in(self):
+        with Sender("test", ring_bytes=4096), subprocess.Popen(
+                [os.environ["PETAL"], "channel", "send", "test",
+                 *(f'{{"price": {i}}}' for i in range(1000))], stderr=subprocess.PIPE) as command:
+            self.addCleanup(command.kill)
+            self.assertIn(b"waiting", command.stderr.readline())
+            try:
+                receiver = self.open(Receiver, message_type=QUOTE)
+            except OSError:
+                command.kill()
+                raise
+            for i in range(1000):
+                self.assertEqual(receiver.receive_record(LIMIT_S).price, i)
+
     def test_other_text_is_refused_in_any_order_of_starts(self):
         for text in ("sixteen letters!", "", '{"size": 1}', '{"price": 1,}', '{"price": 01}',
                      '{"price": 1} x', '{"price": 1, "price": 1}', '{"symbol": "\\ud800"}',
@@ -98,18 +127,22 @@ class Records(Case):
         self.assertRaisesRegex(ValueError, "no type", idle.receive_record, 0)
         self.assertEqual(idle.receive_record(0).price, 2)
 
-    def test_json_that_was_published_before_any_type_is_no_record(self):
+    def test_json_that_was_published_before_any_type_is_converted_or_no_record(self):
         slow, fast = self.open(Subscriber, Subscriber)
         with subprocess.Popen([os.environ["PETAL"], "channel", "publish", "test"], bufsize=0,
                               stdin=subprocess.PIPE) as feed:
-            feed.stdin.write(b'{"price": 1.2500}\n')
+            feed.stdin.write(b'sixteen letters!\n{"price": 1.2500}\n')
+            fast.receive(LIMIT_S)
             fast.receive(LIMIT_S)
             late = [self.open(Subscriber, message_type=QUOTE, **options)
-                    for options in ({"replay": True}, {"history": 4}, {})]
+                    for options in ({"replay": True}, {"history": 4, "lossless": True}, {})]
+            for subscriber in late[:2]:
+                self.assertEqual((subscriber.receive_record(0).price, subscriber.lost), (1.25, 0))
             feed.stdin.write(b'{"price": 2}\n')
             for subscriber in (fast, *late):
                 self.assertEqual(subscriber.receive_record(LIMIT_S).price, 2)
-        self.assertRaisesRegex(ValueError, "no type", slow.receive_record, 0)
+        for _ in range(2):
+            self.assertRaisesRegex(ValueError, "no type", slow.receive_record, 0)
         self.assertEqual(slow.receive_record(0).price, 2)
 
     def test_a_call_waits_for_the_type_of_its_server(self):
