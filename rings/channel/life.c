@@ -5,6 +5,7 @@
  *
  * If only routers have filled a queue, and a local program needs its name for another kind, the
  * file is parked under another name. It returns when somebody next opens the free name as a queue.
+ * The same happens to a queue or a request channel that only lost far writers keep.
  */
 #include "rings/channel/private.h"
 
@@ -26,6 +27,7 @@
 /* A folder with at most so many files is swept at each creation. */
 #define FEW_FILES 16u
 #define PARKED_SUFFIX "~parked"
+#define PARKED_CALLS_SUFFIX "~called"
 #define HALF_SUFFIX "~new~"
 
 static const char *const kind_names[] = {
@@ -227,6 +229,14 @@ static bool has_old_program(const struct petal_channel *channel,
 	return false;
 }
 
+static const char *parked_suffix(const struct petal_channel *channel)
+{
+	static_assert(sizeof(PARKED_CALLS_SUFFIX) == sizeof(PARKED_SUFFIX),
+		      "one size of buffer");
+	return channel->kind == CHANNEL_REQUESTS ? PARKED_CALLS_SUFFIX
+						 : PARKED_SUFFIX;
+}
+
 /* Return: false: the file cannot be parked, even when the routers have left it. */
 static bool park(struct petal_channel *channel)
 {
@@ -235,7 +245,8 @@ static bool park(struct petal_channel *channel)
 	if (channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK) ||
 	    !has_name(channel, AT_FDCWD, channel->path))
 		return true;
-	snprintf(parked, sizeof(parked), "%s" PARKED_SUFFIX, channel->path);
+	snprintf(parked, sizeof(parked), "%s%s", channel->path,
+		 parked_suffix(channel));
 	channel_fifos_remove(channel);
 	return channel_rename(AT_FDCWD, channel->path, parked) == 0;
 }
@@ -261,8 +272,7 @@ bool channel_forsaken_release(struct petal_channel *channel, int conflict)
 {
 	bool is_free;
 
-	if ((channel->kind == CHANNEL_REQUESTS && conflict != -EPROTOTYPE) ||
-	    channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK))
+	if (channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK))
 		return false;
 	is_free = !strchr(channel->name, '@') && is_forsaken(channel) &&
 		  forsaken_yield(channel, conflict);
@@ -274,7 +284,8 @@ static bool unpark(const struct petal_channel *channel, int folder)
 {
 	char parked[CHANNEL_FILE_MAX + sizeof(PARKED_SUFFIX)];
 
-	snprintf(parked, sizeof(parked), "%s" PARKED_SUFFIX, channel->name);
+	snprintf(parked, sizeof(parked), "%s%s", channel->name,
+		 parked_suffix(channel));
 	return channel_rename(folder, parked, channel->name) == 0;
 }
 
@@ -524,7 +535,8 @@ int channel_enter(struct petal_channel *channel, int folder,
 	int err = channel_file_open(channel, folder, channel->name, O_RDWR);
 
 	channel->kind = kind;
-	if (err == -ENOENT && kind == CHANNEL_QUEUE && unpark(channel, folder))
+	if (err == -ENOENT && kind != CHANNEL_BROADCAST &&
+	    unpark(channel, folder))
 		return -EAGAIN;
 	if (err == -ENOENT)
 		return create(channel, folder, setup);

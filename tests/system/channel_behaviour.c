@@ -957,6 +957,28 @@ static void owner__changes_the_kind_that_a_lost_sender_holds(void **state)
 	take(receiver, 2, 3);
 }
 
+static void owner__changes_the_kind_that_a_lost_caller_holds(void **state)
+{
+	struct petal_channel *server = open_as(PETAL_CHANNEL_SERVE, PLAIN);
+	struct petal_channel *caller = open_as(PETAL_CHANNEL_CALL, PLAIN);
+	const uint32_t number = 0;
+	uint32_t id;
+
+	(void)state;
+	assert_ok(petal_channel_ask(caller, &number, 4, 0, WAIT_NS, &id));
+	take(server, 0, 1);
+	stop(&readers);
+	petal_channel_leave(server, true);
+	seats_age(PETAL_CHANNEL_SERVE, PETAL_FAR_TYPE_NS);
+	petal_channel_leave(open_as(PETAL_CHANNEL_RECEIVE, PLAIN), true);
+	/* The caller's seat has waited, so its request does not come twice. */
+	server = open_as(PETAL_CHANNEL_SERVE, PLAIN);
+	start(&readers);
+	assert_ok(petal_channel_ask(caller, &(uint32_t){ 1 }, 4, 0, WAIT_NS,
+				    &id));
+	take(server, 1, 2);
+}
+
 /* Checks that a subscriber gets the messages up to @to, and learns that earlier ones are gone. */
 static void take_after_gap(struct petal_channel *subscriber, uint32_t to)
 {
@@ -1692,6 +1714,7 @@ int main(int argc, char **argv)
 		TEST(reload__withdraws_and_restores_an_export),
 		TEST(owner__decides_the_kind_of_its_channel),
 		TEST(owner__changes_the_kind_that_a_lost_sender_holds),
+		TEST(owner__changes_the_kind_that_a_lost_caller_holds),
 		TEST(owner__parks_the_messages_of_a_sender_with_a_wrong_role),
 		TEST(type__that_differs_after_the_open_ends_each_wait),
 		TEST(type__ends_with_a_writer_whose_router_was_down),
