@@ -1361,6 +1361,7 @@ if with_tests and with_fabric and with_python and sanitize == 'none'
     'answers': ['secrets', 'revoked_key', 'unknown', 'lost_answer', 'hung_primary',
                 'forgotten_ack', 'recovering', 'lost_create', 'create_at_backup'],
     'passes': ['long_outage'],
+    'creations': ['create_in_doubt', 'many_hangs'],
     'memory': ['unread_answers', 'stuck_puts'],
   }
     test('front-' + name, python,

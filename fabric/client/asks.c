@@ -20,6 +20,7 @@ struct ask {
 	struct client_link link;
 	struct asks *asks;
 	struct petal_client_call *call; /* NULL: the place is free */
+	unsigned dir;                   /* of the link */
 };
 
 struct asks {
@@ -27,7 +28,9 @@ struct asks {
 	struct client_list waiting;
 	struct client_timer timer; /* set while no node can be reached */
 	const unsigned *first;
-	unsigned skipped; /* rises when a node does not answer */
+	unsigned after; /* the last directory whose node did not answer, plus 1; 0: none */
+	unsigned doublings; /* of the patience, since the last answer */
+	bool has_doubt; /* the client waits because a node could not decide */
 	struct ask places[LINKS];
 };
 
@@ -57,6 +60,16 @@ static void on_answer(struct client_link *link, struct client_answer *answer)
 			   "petald has ended before its answer");
 		return;
 	}
+	ask->asks->doublings = 0;
+	if (answer->err == -PETAL_EUNKNOWN &&
+	    client_state(call)->is_idempotent) {
+		ask->asks->after = ask->dir + 1;
+		ask->asks->has_doubt = true;
+		client_wait_for(client, -ETIMEDOUT, link->node.error);
+	} else if (ask->asks->has_doubt) {
+		ask->asks->has_doubt = false;
+		client_wait_for(client, 0, NULL);
+	}
 	json_object_del(answer->object, "id");
 	call->answer = text = json_dumps(answer->object, JSON_COMPACT);
 	if (text == NULL)
@@ -66,27 +79,25 @@ static void on_answer(struct client_link *link, struct client_answer *answer)
 	free(text);
 }
 
-static int connect_any(struct asks *asks, struct client_link *link,
-		       unsigned skipped)
+static int connect_any(struct ask *ask, unsigned first)
 {
-	struct petal_client *client = asks->backend.client;
+	struct petal_client *client = ask->asks->backend.client;
 	const struct client_settings *settings = client_settings(client);
 	int err = -ECONNREFUSED;
 
-	for (unsigned i = 0; err < 0 && i < settings->dir_count; i++)
-		err = client_link_open(
-			client, link,
-			settings->dirs[(*asks->first + skipped + i) %
-				       settings->dir_count]);
+	for (unsigned i = 0; err < 0 && i < settings->dir_count; i++) {
+		ask->dir = (first + i) % settings->dir_count;
+		err = client_link_open(client, &ask->link,
+				       settings->dirs[ask->dir]);
+	}
 	return err;
 }
 
 static void limit_try(struct asks *asks, struct petal_client_call *call)
 {
 	struct petal_client *client = asks->backend.client;
-	unsigned doublings = asks->skipped < DOUBLINGS_MAX ? asks->skipped
-							   : DOUBLINGS_MAX;
-	uint64_t end_ns = petal_clock_now_ns() + (PATIENCE_NS << doublings);
+	uint64_t end_ns =
+		petal_clock_now_ns() + (PATIENCE_NS << asks->doublings);
 
 	if (client_state(call)->is_idempotent &&
 	    !client_state(call)->is_cancelled &&
@@ -101,6 +112,9 @@ static bool send_request(struct ask *ask, struct petal_client_call *call)
 	struct petal_client *client = ask->asks->backend.client;
 	json_t *request =
 		json_loads(call->request, JSON_REJECT_DUPLICATES, NULL);
+	/* Any node can make passes and rings, but some requests are only for the primary. */
+	bool is_for_any = (call->flags & CLIENT_FOR_HOLDER) != 0 ||
+			  client_state(call)->is_idempotent;
 	int err;
 
 	if (!json_is_object(request)) {
@@ -109,12 +123,9 @@ static bool send_request(struct ask *ask, struct petal_client_call *call)
 			   "the request is not a JSON object");
 		return true;
 	}
-	/* Any node can make passes and rings, but some requests are only for the primary. */
-	err = connect_any(ask->asks, &ask->link,
-			  (call->flags & CLIENT_FOR_HOLDER) != 0 ||
-					  client_state(call)->is_idempotent
-				  ? ask->asks->skipped
-				  : 0);
+	err = connect_any(ask, is_for_any && ask->asks->after != 0
+				       ? ask->asks->after
+				       : *ask->asks->first);
 	if (err < 0) {
 		json_decref(request);
 		if (err != -EACCES)
@@ -163,11 +174,18 @@ static void asks_start(struct client_backend *backend,
 static void asks_expire(struct client_backend *backend,
 			struct petal_client_call *call)
 {
-	for (unsigned i = 0; i < LINKS; i++) {
-		if (asks_of(backend)->places[i].call != call)
+	struct asks *asks = asks_of(backend);
+
+	for (struct ask *ask = asks->places; ask < asks->places + LINKS;
+	     ask++) {
+		if (ask->call != call)
 			continue;
-		vacate(&asks_of(backend)->places[i]);
-		asks_of(backend)->skipped += !client_state(call)->is_cancelled;
+		vacate(ask);
+		if (client_state(call)->is_cancelled)
+			continue;
+		asks->doublings += asks->doublings < DOUBLINGS_MAX &&
+				   asks->after != ask->dir + 1;
+		asks->after = ask->dir + 1;
 	}
 	if (!client_state(call)->is_cancelled &&
 	    petal_clock_now_ns() < call->deadline_ns)

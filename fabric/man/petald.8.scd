@@ -808,6 +808,7 @@ Only a backup adds _backup_ to a ring:
 	- EEXIST: a ring has this name already, or another program has just created it.
 	- EINVAL: a value is wrong. The message says which values are valid.
 	- -5006: fewer than three nodes are running.
+	- -5003, with _may_exist_: this node neither knows the ring nor reaches a majority.
 	- ENOTUNIQ: the running nodes are in fewer than three domains.
 	- EUSERS: the cluster has 1,024 rings. Or the ring is sparse, or would be beyond 64 rings or
 	  512 queues, and a node has not said that it runs 0.3.0 or later.

@@ -45,18 +45,28 @@ static bool is_unopened(struct replica *d, const struct daemon_swap *swap)
 				     NULL) == 0;
 }
 
-/* Whether this node is the primary of the ring that has the key. */
-static bool is_primary(struct replica *d, const char *key)
+/* The registry also has the rings that this node could not open. */
+static bool is_registered(struct replica *d, const char *name,
+			  struct petal_ring_config *ret_config)
 {
-	char value[PETAL_REGISTRY_VALUE_MAX];
-	struct petal_ring_config config;
+	char key[PETAL_REGISTRY_KEY_MAX + 1], value[PETAL_REGISTRY_VALUE_MAX];
 	uint64_t version;
 	uint32_t length;
 
+	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%.31s", name);
 	return d->world.registry.get(d->registry, key, value, sizeof(value),
 				     &length, &version) == 0 &&
-	       petal_ring_config_parse(key + strlen(PETAL_RING_CONFIG_PREFIX),
-				       value, length, version, &config) == 0 &&
+	       petal_ring_config_parse(name, value, length, version,
+				       ret_config) == 0;
+}
+
+/* Whether this node is the primary of the ring that has the key. */
+static bool is_primary(struct replica *d, const char *key)
+{
+	struct petal_ring_config config;
+
+	return is_registered(d, key + strlen(PETAL_RING_CONFIG_PREFIX),
+			     &config) &&
 	       config.primary == d->config.self;
 }
 
@@ -283,21 +293,38 @@ struct wish {
 	bool may_exist, must_exist;
 };
 
+/* Whether this node would refuse a request that other nodes may be able to grant. */
+static bool needs_leader(struct replica *d, const struct wish *wish)
+{
+	struct petal_ring_config trial = wish->config;
+	uint32_t small;
+
+	return daemon_slots_find(d, trial.name) == NULL &&
+	       (wish->must_exist ||
+		(wish->may_exist &&
+		 daemon_place_ring(d, &trial, &small) == -PETAL_ENOQUORUM));
+}
+
 static void grant(struct replica *d, struct daemon_client *client,
 		  struct wish *wish)
 {
 	const struct daemon_ring *ring =
 		daemon_slots_find(d, wish->config.name);
+	const struct petal_ring_config *has = ring ? &ring->config : NULL;
+	struct petal_ring_config registered;
 	char why[PETAL_SHAPE_WHY];
 
-	if (ring == NULL && wish->must_exist) {
+	if (has == NULL && wish->must_exist &&
+	    is_registered(d, wish->config.name, &registered))
+		has = &registered;
+	if (has == NULL && wish->must_exist) {
 		daemon_clients_refuse(d, client, -ENOENT,
 				      "there is no such ring");
-	} else if (ring == NULL || !(wish->may_exist || wish->must_exist)) {
+	} else if (has == NULL || !(wish->may_exist || wish->must_exist)) {
 		if (wish->config.level.least == PETAL_LEVEL_NONE)
 			wish->config.level.least = PETAL_LEVEL_MEM2;
 		create(d, client, &wish->config);
-	} else if (petal_shape_match(&ring->config, &wish->config, why) < 0) {
+	} else if (petal_shape_match(has, &wish->config, why) < 0) {
 		daemon_clients_refuse(d, client, -EINVAL, why);
 	} else {
 		daemon_clients_agree(d, client);
@@ -313,12 +340,18 @@ static void refreshed(struct replica *d, const struct daemon_swap *swap,
 	struct daemon_client *client = daemon_swaps_client(swap);
 	struct wish wish;
 
-	(void)status; /* without an answer, our own registry has to do */
 	if (client == NULL)
 		return;
 	memcpy(&wish, swap->value, sizeof(wish));
 	daemon_epochs_reconcile(d);
-	grant(d, client, &wish);
+	/* Without an answer, our own registry has to do for a ring that it has. */
+	if (status < 0 && needs_leader(d, &wish))
+		daemon_clients_refuse(
+			d, client, -PETAL_EUNKNOWN,
+			"this node does not reach a majority of the nodes, so "
+			"it does not know whether the ring exists");
+	else
+		grant(d, client, &wish);
 }
 
 /*
@@ -328,11 +361,10 @@ static void refreshed(struct replica *d, const struct daemon_swap *swap,
 static bool refresh(struct replica *d, struct daemon_client *client,
 		    const struct wish *wish)
 {
-	struct daemon_swap *swap = NULL;
+	struct daemon_swap *swap = daemon_swaps_add(d, DAEMON_SWAP_BARRIER,
+						    refreshed, "barrier",
+						    UINT64_MAX, "", 0);
 
-	if (d->world.registry.leader(d->registry) != 0)
-		swap = daemon_swaps_add(d, DAEMON_SWAP_BARRIER, refreshed,
-					"barrier", UINT64_MAX, "", 0);
 	if (swap == NULL)
 		return false;
 	/* The length of the value is 0, so these bytes are not sent. */
@@ -435,11 +467,17 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 			"mem3, disk2 or disk3");
 		return;
 	}
-	if (petal_shape_read(request, config, why) < 0)
+	if (petal_shape_read(request, config, why) < 0) {
 		daemon_clients_refuse(d, client, -EINVAL, why);
-	else if ((daemon_slots_find(d, name) == NULL && !wish.must_exist) ||
-		 !refresh(d, client, &wish))
+	} else if (needs_leader(d, &wish)) {
+		if (!refresh(d, client, &wish))
+			daemon_clients_refuse(d, client, -EAGAIN,
+					      "too many changes are under way");
+	} else if (daemon_slots_find(d, name) == NULL ||
+		   d->world.registry.leader(d->registry) == 0 ||
+		   !refresh(d, client, &wish)) {
 		grant(d, client, &wish);
+	}
 }
 
 /*

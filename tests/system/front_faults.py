@@ -37,6 +37,7 @@ from petalith.queues import Client  # noqa: E402
 
 ME, WORKER = 100, 4
 LIMIT_S = 60  # ends a hang only
+SHAPE = {"data_bytes": 1 << 20, "queues": [{"name": "q", "slots": 64, "lease_ns": 10**9}]}
 running = {}
 pool = concurrent.futures.ThreadPoolExecutor(16)
 
@@ -222,10 +223,51 @@ def create_at_backup():
                                    ("shop2", "q", errno.EACCES)):
             with Client(url("", [node]), key_id=key["id"], key_secret=key["secret"]) as client:
                 got = outcome(client.ask, {
-                    "op": "ring-create", "name": ring, "may_exist": True, "data_bytes": 1 << 20,
+                    "op": "ring-create", "name": ring, "may_exist": True, **SHAPE,
                     "queues": [{"name": queue, "slots": 64, "lease_ns": 10**9}]})
             assert getattr(got, "errno", None) == error, (node, ring, queue, got)
     assert "shop2" not in [ring["name"] for ring in status(1)["rings"]]
+
+
+def create_in_doubt():
+    """A node that is cut off, or has no memory for a ring, does not deny that the ring exists."""
+    key = json.loads(petal(1, "client", "add", "doubt", "--put", "doubt*", "--json").stdout)
+
+    def compare(ring, timeout):
+        with Client(url(ring, [3]), key_id=key["id"], key_secret=key["secret"],
+                    timeout=timeout) as client:
+            return outcome(client.create, "q")
+
+    cut(3, [1, 2])
+    until(lambda: sum(node["up"] for node in status(3)["nodes"]) == 1, "no cut", LIMIT_S)
+    with Client("doubt@d3", timeout=2) as client:
+        got = outcome(client.create, "q", size=1 << 20)
+        assert isinstance(got, TimeoutError) or "does not reach" in str(got), got
+    with Client("doubt@d3", timeout=LIMIT_S) as client:
+        got = outcome(client.ask, {"op": "ring-match", "name": "doubt", **SHAPE})
+        assert "does not reach" in str(got), got
+    got = compare("doubt", 2)
+    assert isinstance(got, OSError) and got.errno != errno.EACCES, got
+    heal()
+    pid = running[3].pid
+    pages = int(pathlib.Path(f"/proc/{pid}/statm").read_text().split()[0])
+    limits = resource.prlimit(pid, resource.RLIMIT_AS)
+    resource.prlimit(pid, resource.RLIMIT_AS,
+                     (pages * resource.getpagesize() + (4 << 20), limits[1]))
+    with Client(url("doubt", [1]), timeout=LIMIT_S) as client:
+        client.create("q", size=8 << 20)
+    assert compare("doubt", LIMIT_S) is None
+    resource.prlimit(pid, resource.RLIMIT_AS, limits)
+
+
+def many_hangs():
+    """A client's patience with a hung node does not grow with the hangs that it has seen."""
+    make_ring("often")
+    with Client("@d1,d2,d3", timeout=30) as client:
+        for node in (1, 2, 3, 1, 2):
+            running[node].send_signal(signal.SIGSTOP)
+            client.ask({"op": "ring-create", "name": "often", "may_exist": True, **SHAPE})
+            running[node].send_signal(signal.SIGCONT)
 
 
 def lost_create():
