@@ -1121,9 +1121,9 @@ int channel_pool_take(struct petal_channel *channel, struct channel_way *way,
 		      struct petal_channel_message *ret_message);
 int channel_pool_adopt(struct petal_channel *channel,
 		       struct petal_channel_message *ret_message);
-/* @unpins: false: the pin of this program stays, because it keeps the buffer. */
 /* Whether a receiver has moved on since the word "taken" was @taken. Orders earlier reads. */
 bool channel_pool_is_overtaken(const struct channel_way *way, uint64_t taken);
+/* @unpins: false: the pin of this program stays, because it keeps the buffer. */
 void channel_pool_finish(struct petal_channel *channel, bool unpins);
 
 /* ---- read.c ---- */

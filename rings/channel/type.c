@@ -420,9 +420,12 @@ static int unread_check(struct petal_channel *channel, struct channel_way *way,
 		if (!err)
 			pos = found.end;
 	}
-	/* A sender may have overwritten what a receiver has taken meanwhile. */
-	return CHANNEL_TAKEN_POS(taken) < end &&
-			       channel_pool_is_overtaken(way, taken)
+	/*
+	 * A sender may have overwritten what a receiver has taken meanwhile. The fence in this call
+	 * also lets hand_check() see the hand and the copy of each take up to "taken".
+	 */
+	return channel_pool_is_overtaken(way, taken) &&
+			       CHANNEL_TAKEN_POS(taken) < end
 		       ? -EAGAIN
 		       : err;
 }
@@ -433,7 +436,7 @@ static int hand_check(struct petal_channel *channel, uint32_t index,
 {
 	const struct petal_u64 *word =
 		&channel_seat(channel, CHANNEL_READERS, index)->hand;
-	uint64_t hand = petal_load(word, PETAL_ACQUIRE(TAKE));
+	uint64_t hand = petal_load(word, PETAL_RELAXED);
 	struct channel_way *member, *way;
 	struct channel_found found;
 	int err;
