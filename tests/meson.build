@@ -1330,7 +1330,7 @@ if with_tests and with_fabric
   }
     test(name, find_program('apart'),
       args: arguments,
-      depends: [petald, petal_front],
+      depends: [petal, petald, petal_front],
       suite: 'long',
       priority: 300,
       timeout: patience * 300)

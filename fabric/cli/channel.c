@@ -363,6 +363,7 @@ static int drain(struct cli_script *script)
 	}
 	if (err < 0 && err != -ETIMEDOUT)
 		return cli_script_fail(script, err);
+	petal_far_remove(script->channel);
 	printf("removed channel %s; unread messages: %" PRIu64 "\n",
 	       script->name, script->done);
 	return 0;

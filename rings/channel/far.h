@@ -132,6 +132,8 @@ static inline int petal_far_sit(const char *name, enum petal_channel_role role,
 
 /* Closes a channel, and leaves its seat kept. petal_channel_close() frees the seat. */
 void petal_far_abandon(struct petal_channel *channel);
+/* Removes the file if only this program and lost far writers keep it. The caller then closes. */
+void petal_far_remove(struct petal_channel *channel);
 /* Patrols, and keeps the seat for another @keep_ns. Return: 0 or -EIDRM. */
 int petal_far_tick(struct petal_channel *channel, uint64_t keep_ns);
 /* Asks for a byte in the descriptor at the next change, or takes that wish back. */

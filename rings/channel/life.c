@@ -261,8 +261,15 @@ static bool forsaken_yield(struct petal_channel *channel, int conflict)
 		return retire(channel, AT_FDCWD, channel->path, true);
 	if (conflict == -EPROTOTYPE)
 		return channel_type_erase(channel) == 0;
-	if (conflict != -PETAL_EKIND)
+	if (conflict == -PETAL_ECONFLICT) {
+		channel_refuse(
+			conflict,
+			"the channel '%s' has other memory options, and stays for up to an hour "
+			"for a writer on a lost host: run `petal channel remove %s`, after which "
+			"that writer's unconfirmed messages may come twice",
+			channel->name, channel->name);
 		return false;
+	}
 	/* A time in the past makes other opens check the file's name. */
 	petal_store(&channel_shared(channel)->yield_ns, 1, PETAL_RELAXED);
 	return park(channel);
@@ -278,6 +285,15 @@ bool channel_forsaken_release(struct petal_channel *channel, int conflict)
 		  forsaken_yield(channel, conflict);
 	channel_lock(channel, CHANNEL_LOCK_MEMBER, F_RDLCK);
 	return is_free;
+}
+
+void petal_far_remove(struct petal_channel *channel)
+{
+	if (channel->mode != CHANNEL_OLD && channel->mode != CHANNEL_GONE &&
+	    !strchr(channel->name, '@') &&
+	    !channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK) &&
+	    is_forsaken(channel))
+		retire(channel, AT_FDCWD, channel->path, true);
 }
 
 static bool unpark(const struct petal_channel *channel, int folder)

@@ -979,6 +979,45 @@ static void owner__changes_the_kind_that_a_lost_caller_holds(void **state)
 	take(server, 1, 2);
 }
 
+/* Runs `petal channel remove` on the readers' host. Return: whether the file is gone. */
+static bool is_removed(void)
+{
+	char text[2 * PATH_MAX];
+
+	snprintf(text, sizeof(text),
+		 "\"$(dirname '%s')/petal\" channel remove c --folder '%s'",
+		 readers.program, readers.folder);
+	assert_int_equal(system(text), 0);
+	snprintf(text, sizeof(text), "%s/c", readers.folder);
+	return access(text, F_OK) != 0;
+}
+
+static void owner__removes_the_channel_that_a_lost_sender_holds(void **state)
+{
+	struct petal_channel *receiver = open_as(PETAL_CHANNEL_RECEIVE, PLAIN);
+	struct petal_channel *sender = open_as(PETAL_CHANNEL_SEND, PLAIN);
+	int err;
+
+	(void)state;
+	put(sender, 0, 2, 4);
+	take(receiver, 0, 2);
+	assert_ok(petal_channel_flush(sender, WAIT_NS));
+	stop(&readers);
+	petal_channel_leave(receiver, true);
+	seats_age(PETAL_CHANNEL_RECEIVE, PETAL_FAR_TYPE_NS);
+	err = open_try(&readers, "c", PETAL_CHANNEL_RECEIVE,
+		       (struct petal_channel_setup){
+			       .flags = PETAL_CHANNEL_HUGE_PAGES });
+	assert_outcome(err, -PETAL_ECONFLICT);
+	assert_true(is_removed());
+	assert_non_null(strstr(petal_channel_explain(NULL, err),
+			       "petal channel remove c"));
+	receiver = open_as(PETAL_CHANNEL_RECEIVE, PLAIN);
+	start(&readers);
+	put(sender, 2, 3, 4);
+	take(receiver, 2, 3);
+}
+
 /* Checks that a subscriber gets the messages up to @to, and learns that earlier ones are gone. */
 static void take_after_gap(struct petal_channel *subscriber, uint32_t to)
 {
@@ -1715,6 +1754,7 @@ int main(int argc, char **argv)
 		TEST(owner__decides_the_kind_of_its_channel),
 		TEST(owner__changes_the_kind_that_a_lost_sender_holds),
 		TEST(owner__changes_the_kind_that_a_lost_caller_holds),
+		TEST(owner__removes_the_channel_that_a_lost_sender_holds),
 		TEST(owner__parks_the_messages_of_a_sender_with_a_wrong_role),
 		TEST(type__that_differs_after_the_open_ends_each_wait),
 		TEST(type__ends_with_a_writer_whose_router_was_down),
