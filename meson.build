@@ -69,23 +69,18 @@ endif
 
 ofi = get_option('ofi')
 uring = get_option('uring')
+petald_option = get_option('petald').disable_auto_if(ofi.disabled())
 
-# The oldest that works, and the first that nobody has tried: Debian 12 has
-# libfabric 1.17 and C-Raft 0.15, Debian 13 has 2.1 and 0.22.
-foreach name, range : {'libfabric': ['1.17', '2.2'], 'raft': ['0.15', '0.23']}
-  found = dependency(name, required: ofi)
-  version = found.found() ? found.version() : range[0]
-  if version.version_compare('<' + range[0])
-    error(('@0@ @1@ is too old: the fabric needs @2@ or later, as Debian 12 has. ' +
-      '-Dofi=disabled builds without the fabric.').format(name, version, range[0]))
-  elif version.version_compare('>=' + range[1])
-    warning('@0@ @1@ was never tried with the fabric, only @2@ up to before @3@.'.format(
-      name, version, range[0], range[1]))
+# The oldest versions that work are those of Debian 12.
+libfabric_dep = dependency('libfabric', version: '>= 1.17', required: ofi)
+raft_dep = dependency('raft', version: '>= 0.15', required: petald_option)
+uv_dep = dependency('libuv', required: petald_option)
+foreach name, untried : {'libfabric': [libfabric_dep, '2.7'], 'C-Raft': [raft_dep, '0.23']}
+  if untried[0].found() and untried[0].version().version_compare('>=' + untried[1])
+    warning('@0@ @1@ is untested: Petalith was tested with versions before @2@.'.format(
+      name, untried[0].version(), untried[1]))
   endif
 endforeach
-libfabric_dep = dependency('libfabric', required: ofi)
-raft_dep = dependency('raft', required: ofi)
-uv_dep = dependency('libuv', required: ofi)
 jansson_dep = dependency('jansson', required: ofi)
 inih_dep = dependency('inih', required: ofi)
 gnutls_dep = dependency('gnutls', version: '>= 3.6.5', required: ofi)
@@ -104,9 +99,12 @@ jemalloc_dep = cc.find_library('jemalloc_pic',
   required: get_option('arena'))
 with_arena = jemalloc_dep.found()
 
-with_fabric = (libfabric_dep.found() and raft_dep.found() and uv_dep.found()
-  and jansson_dep.found() and inih_dep.found() and gnutls_dep.found()
-  and nettle_dep.found() and http_dep.found())
+# The fabric is petal, routers and the client of queues. Only petald also needs C-Raft.
+with_fabric = (libfabric_dep.found() and jansson_dep.found() and inih_dep.found()
+  and gnutls_dep.found() and nettle_dep.found() and http_dep.found())
+with_petald = petald_option.require(with_fabric,
+  error_message: 'petald needs the fabric; -Dofi=enabled names the missing library').allowed()
+with_petald = with_petald and raft_dep.found() and uv_dep.found()
 with_uring = uring_dep.found()
 
 subdir('rings/socket')
@@ -224,7 +222,8 @@ meson.add_install_script('sh', files('fabric/packaging/installed.sh'),
   skip_if_destdir: true)
 
 summary({
-  'fabric (libfabric, C-Raft)': with_fabric,
+  'petal, routers, client (libfabric)': with_fabric,
+  'petald (C-Raft, libuv)': with_petald,
   'journal by io_uring': with_fabric and with_uring,
   'metrics by HTTP (libmicrohttpd)': with_fabric and microhttpd_dep.found(),
   'arena (jemalloc)': with_arena,

@@ -129,23 +129,6 @@ fabric_sources = journal_sources + journal_engines + files(
   'protocol/sessions.c',
   'protocol/shrink.c',
   'protocol/times.c',
-  'registry/ask.c',
-  'registry/fsm.c',
-  'registry/generation.c',
-  'registry/identity.c',
-  'registry/join.c',
-  'registry/linger.c',
-  'registry/match.c',
-  'registry/nodes.c',
-  'registry/queues.c',
-  'registry/raft.c',
-  'registry/registry.c',
-  'registry/segment.c',
-  'registry/store.c',
-  'registry/thread.c',
-  'registry/ticks.c',
-  'registry/transport.c',
-  'registry/truncate.c',
   'replica/promise.c',
   'router/rdma.c',
   'router/tunnel.c',
@@ -164,26 +147,50 @@ fabric_sources = journal_sources + journal_engines + files(
 fabric_headers = files(
   'journal.h',
   'probe.h',
-  'registry.h',
   'wire.h',
+)
+
+# Only the registry calls C-Raft, and only petald has a registry.
+registry_sources = files(
+  'registry/ask.c',
+  'registry/fsm.c',
+  'registry/generation.c',
+  'registry/identity.c',
+  'registry/join.c',
+  'registry/linger.c',
+  'registry/match.c',
+  'registry/nodes.c',
+  'registry/queues.c',
+  'registry/raft.c',
+  'registry/registry.c',
+  'registry/segment.c',
+  'registry/store.c',
+  'registry/thread.c',
+  'registry/ticks.c',
+  'registry/transport.c',
+  'registry/truncate.c',
 )
 
 # What this C-Raft can do: registry/craft.h.
 craft_args = []
-foreach name, has : {
-  'SHORT_NAMES': cc.has_header_symbol('raft.h', 'RAFT_APPEND_ENTRIES',
-    dependencies: raft_dep),
-  'KEEPS_TO_RAFT': cc.has_member('struct raft_uv_transport', 'version',
-    prefix: '#include <raft.h>\n#include <raft/uv.h>', dependencies: raft_dep),
-  'SAYS_VERSIONS': cc.has_member('struct raft_append_entries_result', 'version',
-    prefix: '#include <raft.h>', dependencies: raft_dep),
-  'MINDS_ROOM': cc.has_header_symbol('raft.h', 'raft_set_capacity_threshold',
-    dependencies: raft_dep),
-}
-  if has
-    craft_args += '-DCRAFT_' + name
-  endif
-endforeach
+if with_petald
+  fabric_sources += registry_sources
+  fabric_headers += files('registry.h')
+  foreach name, has : {
+    'SHORT_NAMES': cc.has_header_symbol('raft.h', 'RAFT_APPEND_ENTRIES',
+      dependencies: raft_dep),
+    'KEEPS_TO_RAFT': cc.has_member('struct raft_uv_transport', 'version',
+      prefix: '#include <raft.h>\n#include <raft/uv.h>', dependencies: raft_dep),
+    'SAYS_VERSIONS': cc.has_member('struct raft_append_entries_result', 'version',
+      prefix: '#include <raft.h>', dependencies: raft_dep),
+    'MINDS_ROOM': cc.has_header_symbol('raft.h', 'raft_set_capacity_threshold',
+      dependencies: raft_dep),
+  }
+    if has
+      craft_args += '-DCRAFT_' + name
+    endif
+  endforeach
+endif
 
 fabric_deps = node_deps + [libfabric_dep, raft_dep, uring_dep, uv_dep]
 
@@ -522,17 +529,19 @@ absent = [
     install_dir: absent_dir),
 ]
 
-petald = executable('petald',
-  petald_sources,
-  c_args: program_args,
-  dependencies: [replica_dep, fabric_dep, router_dep],
-  link_args: ['-Wl,--no-as-needed', absent[0].full_path(), absent[1].full_path(),
-    '-Wl,--as-needed'],
-  # petald starts the front, so a build of petald includes it.
-  link_depends: absent + [petal_front],
-  # The second folder serves an installed copy that was moved.
-  install_rpath: ':'.join([absent_dir, '$ORIGIN/../libexec/petalith', bin_rpath]).strip(':'),
-  install: true)
+if with_petald
+  petald = executable('petald',
+    petald_sources,
+    c_args: program_args,
+    dependencies: [replica_dep, fabric_dep, router_dep],
+    link_args: ['-Wl,--no-as-needed', absent[0].full_path(), absent[1].full_path(),
+      '-Wl,--as-needed'],
+    # petald starts the front, so a build of petald includes it.
+    link_depends: absent + [petal_front],
+    # The second folder serves an installed copy that was moved.
+    install_rpath: ':'.join([absent_dir, '$ORIGIN/../libexec/petalith', bin_rpath]).strip(':'),
+    install: true)
+endif
 
 petal = executable('petal',
   petal_sources,

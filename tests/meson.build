@@ -706,7 +706,7 @@ if with_tests
     timeout: patience * 120)
 
   # The objects of another build type call other functions.
-  if with_fabric and get_option('b_sanitize') == 'none'
+  if with_petald and get_option('b_sanitize') == 'none'
     test('rooms', find_program('source/rooms.py'),
       args: [meson.project_source_root(), meson.project_build_root()],
       suite: 'system',
@@ -745,7 +745,7 @@ if with_tests
 
   subdir('bindings')
 
-  if with_fabric and with_arena and sanitize == 'none'
+  if with_petald and with_arena and sanitize == 'none'
     test('pages', find_program('source/pages.py'),
       args: [
         meson.project_source_root(),
@@ -761,7 +761,7 @@ if with_tests
       timeout: patience * 120)
   endif
 
-  if with_fabric and with_arena
+  if with_petald and with_arena
     test('headers', find_program('source/headers.sh'),
       args: [
         meson.project_source_root(),
@@ -785,7 +785,7 @@ if with_tests
       timeout: patience * 300)
   endif
 
-  if with_fabric
+  if with_petald
     test('registry-stored', find_program('apart'),
       args: [
         executable('registry-stored', 'compat/registry.c',
@@ -816,7 +816,7 @@ if with_tests
   endif
 
   # gRPC and libfabric are not built for the sanitizers.
-  if with_bench and with_fabric and sanitize == 'none'
+  if with_bench and with_petald and sanitize == 'none'
     test('rpc-bench', find_program('apart'),
       args: [files('system/rpc_bench.sh'), petal],
       depends: bench_rpc_hosts,
@@ -846,7 +846,7 @@ if with_tests
   endif
 
   # It links programs as their users do, who have no sanitizer.
-  if with_fabric and with_arena and with_bench and sanitize == 'none'
+  if with_petald and with_arena and with_bench and sanitize == 'none'
     foreach name, release : {'compat': '1', 'compat-2': '2', 'compat-3': '3'}
       test(name, find_program('apart'),
         args: [files('compat/compat.sh'), meson.project_build_root(), release],
@@ -856,7 +856,7 @@ if with_tests
     endforeach
   endif
 
-  if with_fabric and with_arena and with_bench and microhttpd_dep.found() and sanitize == 'none'
+  if with_petald and with_arena and with_bench and microhttpd_dep.found() and sanitize == 'none'
     foreach walk : ['channels', 'clusters', 'embedding', 'hosts', 'others', 'pipelines', 'readme',
                     'schedulers', 'sources', 'native', 'actors', 'sqs', 'exec', 'simulator',
                     'networks', 'types']
@@ -868,11 +868,18 @@ if with_tests
     endforeach
   endif
 
-  if with_fabric and sanitize == 'none'
+  if with_petald and sanitize == 'none'
     test('slips-system', find_program('apart'),
       args: [files('system/slips.sh'), meson.project_build_root()],
       suite: 'install',
       timeout: patience * 300)
+  endif
+
+  if with_fabric
+    test('without_petald', find_program('apart'),
+      args: [files('source/without_petald.sh'), petal, libpetalith_client, petal_router],
+      suite: 'install',
+      timeout: patience * 120)
   endif
 
   test('linkage', find_program('source/linkage.sh'),
@@ -883,13 +890,13 @@ if with_tests
       get_option('b_sanitize'),
       with_arena ? libpetalith_arena : 'none',
       with_fabric ? libpetalith_node : 'none',
-      with_fabric ? petald : 'none',
+      with_petald ? petald : 'none',
     ],
     suite: 'system',
     timeout: patience * 60)
 endif
 
-if with_tests and with_fabric
+if with_tests and with_petald
   trio = static_library('trio',
     'sim/trio.c', 'sim/trio_actor.c', 'sim/trio_check.c',
     dependencies: [fabric_static_dep, cmocka_dep])
@@ -1084,7 +1091,7 @@ if with_tests
   endforeach
 endif
 
-if with_tests and with_fabric
+if with_tests and with_petald
   disk_sources = files(
     '../fabric/auth/seal.c',
     '../fabric/config/replace.c',
@@ -1102,7 +1109,7 @@ if with_tests and with_fabric
   endforeach
 endif
 
-if with_tests and with_fabric
+if with_tests and with_petald
   subdir('sim/clients')
   prove_sim = executable('prove-sim', 'sim/prove.c', 'sim/voters.c',
     'sim/world.c',
@@ -1138,7 +1145,7 @@ if with_tests
 endif
 
 # The real petald, with what lets it go on writing after it was deposed.
-if with_tests and with_fabric
+if with_tests and with_petald
   rogue_wrapped = [
     'petal_wire_poll', 'petal_wire_arm', 'petal_wire_close',
     'petal_wire_write', 'petal_wire_push', 'petal_wire_put',
@@ -1162,7 +1169,7 @@ if with_tests
 endif
 
 # Each of these runs whole fabrics, in namespaces of its own (apart).
-if with_tests and with_fabric
+if with_tests and with_petald
   jump = shared_module('jump', 'doubles/jump.c', name_prefix: 'lib')
   consistency = [
     jump,
@@ -1316,7 +1323,7 @@ if with_tests and with_fabric
 endif
 
 # Channels through routers, and queue clients through failures and upgrades.
-if with_tests and with_fabric
+if with_tests and with_petald
   channel_behaviour = executable('channel_behaviour', 'system/channel_behaviour.c',
     dependencies: [libpetalith_dep, cmocka_dep])
   busy_workers = executable('busy_workers', 'system/busy_workers.c',
@@ -1345,7 +1352,7 @@ if with_tests and with_fabric
   endif
 endif
 
-if with_tests and with_fabric and with_python and sanitize == 'none'
+if with_tests and with_petald and with_python and sanitize == 'none'
   standby = executable('standby', 'system/standby.c', dependencies: client_dep)
   foreach subject : ['Creation', 'Sealing', 'Taking', 'Ownership']
     test('client-' + subject.to_lower(), find_program('apart'),

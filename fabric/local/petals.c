@@ -121,7 +121,7 @@ int cli_petals_open(struct cli_petals *petals, const char *dir,
 				petals, "the path '%.300s' is too long", dir);
 	}
 	if (!cli_program_beside("petald", petals->petald))
-		return cli_petals_fail(petals, "the program '%s' is missing",
+		return cli_petals_fail(petals, CLI_PROGRAM_NO_PETALD,
 				       petals->petald);
 	if (cli_petals_settle(petals) < 0)
 		return -1;

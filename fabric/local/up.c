@@ -349,7 +349,8 @@ int cli_up(int argc, char **argv)
 	if (code >= 0)
 		return code;
 	if (!cli_program_beside("petald", up.petald)) {
-		fprintf(stderr, "petal up: there is no '%s'\n", up.petald);
+		fprintf(stderr, "petal up: " CLI_PROGRAM_NO_PETALD "\n",
+			up.petald);
 		return 1;
 	}
 	if (!cli_cluster_open(dir, &up.cluster))

@@ -13,6 +13,11 @@
  */
 bool cli_program_beside(const char *name, char path[PATH_MAX]);
 
+/* The error of a command that needs petald. It takes the path of cli_program_beside(). */
+#define CLI_PROGRAM_NO_PETALD                                            \
+	"this command needs petald, but '%.300s' is missing: petald is " \
+	"built only if C-Raft and libuv are installed"
+
 /**
  * cli_program_find() - where a program is that petal leaves work to
  * @folder: in which it is built

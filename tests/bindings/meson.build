@@ -40,7 +40,7 @@ test('languages', find_program('../apart'),
   suite: 'system',
   timeout: patience * 120)
 
-if with_fabric
+if with_petald
   queue_programs = []
   if add_languages('cpp', native: false, required: false)
     queue_programs += executable('queues-cpp', 'queues.cc',

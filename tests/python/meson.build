@@ -9,7 +9,7 @@ foreach name : ['failures', 'hosts', 'records', 'roles', 'stubs', 'tasks', 'toge
 endforeach
 
 test('pages-python', find_program('../apart'),
-  args: [files('../pages/run.py'), 'python', with_fabric ? meson.project_build_root() : []],
+  args: [files('../pages/run.py'), 'python', with_petald ? meson.project_build_root() : []],
   suite: 'install',
   priority: 300,
   timeout: patience * 300)
