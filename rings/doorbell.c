@@ -10,6 +10,7 @@
 
 #include "rings/waiter.h"
 #include "shm/clock.h"
+#include "shm/kernel/calls.h"
 
 /*
  * Arm makes armed odd. A ringer that sees this advances the sequence, and wakes
@@ -35,6 +36,15 @@
 
 /* The longest sleep if the kernel has refused the heavy half. */
 #define RECHECK_NS PETAL_MS(1)
+
+/* An entry of futex_waitv(2), which the headers of Linux before 5.16 lack. */
+#define FUTEX_WAIT_32_BITS 2
+struct futex_wait {
+	uint64_t val;
+	uint64_t uaddr;
+	uint32_t flags;
+	uint32_t reserved;
+};
 
 struct petal_u32 petal_doorbell_recheck;
 
@@ -267,7 +277,7 @@ int petal_doorbell_wait_many(struct petal_doorbell *const *doorbells,
 			     const uint32_t *seen, unsigned count,
 			     uint64_t deadline_ns)
 {
-	struct futex_waitv waits[PETAL_DOORBELL_MANY_MAX];
+	struct futex_wait waits[PETAL_DOORBELL_MANY_MAX];
 	const struct timespec *until;
 	struct timespec moment;
 	bool is_nap = false;
@@ -277,10 +287,10 @@ int petal_doorbell_wait_many(struct petal_doorbell *const *doorbells,
 		return -EINVAL;
 	for (unsigned i = 0; i < count; i++) {
 		is_nap = is_nap || (seen[i] & NAP);
-		waits[i] = (struct futex_waitv){
+		waits[i] = (struct futex_wait){
 			.val = seen[i] & ~NAP,
 			.uaddr = (uintptr_t)&doorbells[i]->sequence,
-			.flags = FUTEX_32,
+			.flags = FUTEX_WAIT_32_BITS,
 		};
 	}
 	ours = bound(deadline_ns, is_nap, &moment, &until);

@@ -20,11 +20,12 @@
 #include <sched.h>
 #include <signal.h>
 #include <sys/epoll.h>
-#include <sys/pidfd.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include "shm/kernel/calls.h"
 
 /* ---- between clone and exec: only async-signal-safe calls ---- */
 
@@ -200,7 +201,7 @@ void supervisor_wait(struct petal_supervisor *supervisor, struct child *child)
 {
 	siginfo_t info;
 
-	while (waitid(P_PIDFD, (id_t)child->pidfd, &info, WEXITED) < 0 &&
+	while (waitid(PETAL_P_PIDFD, (id_t)child->pidfd, &info, WEXITED) < 0 &&
 	       errno == EINTR)
 		;
 	supervisor_forget(supervisor, child);
@@ -212,7 +213,7 @@ void supervisor_send(const struct child *child, int signal)
 	 * This fails only if the process has ended already, which is the aim.
 	 */
 	if (child->pidfd >= 0)
-		pidfd_send_signal(child->pidfd, signal, NULL, 0);
+		petal_pidfd_signal(child->pidfd, signal);
 }
 
 int supervisor_spawn(struct petal_supervisor *supervisor, struct child *child)
@@ -243,7 +244,8 @@ bool supervisor_has_ended(const struct child *child, int *ret_status,
 
 	*ret_status = 0;
 	*ret_signal = 0;
-	if (waitid(P_PIDFD, (id_t)child->pidfd, &info, WEXITED | WNOHANG) < 0) {
+	if (waitid(PETAL_P_PIDFD, (id_t)child->pidfd, &info,
+		   WEXITED | WNOHANG) < 0) {
 		/* The status is lost, but the process has ended. */
 		*ret_status = -errno;
 		return true;

@@ -33,9 +33,10 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
-#include <sys/pidfd.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
+
+#include "shm/kernel/calls.h"
 
 /*
  * READY_MAX: the most ends in one poll. In the epoll, each pidfd has the index
@@ -767,7 +768,7 @@ int petal_supervisor_signal(struct petal_supervisor *supervisor, uint32_t id,
 		return -ENOENT;
 	if (child->pidfd < 0)
 		return -ESRCH;
-	if (pidfd_send_signal(child->pidfd, signal, NULL, 0) < 0)
+	if (petal_pidfd_signal(child->pidfd, signal) < 0)
 		return -errno;
 	return 0;
 }

@@ -21,6 +21,7 @@
 #include <sys/epoll.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -134,7 +135,9 @@ static int wait_ready(struct daemon *d, uint64_t timeout_ns)
 	};
 	int count;
 
-	count = epoll_pwait2(d->epoll_fd, events, EVENTS_MAX, &timeout, NULL);
+	/* glibc has a function for this call only from 2.35 on. */
+	count = (int)syscall(SYS_epoll_pwait2, d->epoll_fd, events, EVENTS_MAX,
+			     &timeout, NULL, 0);
 	if (count < 0)
 		return errno == EINTR ? 0 : -errno;
 	d->node.now_ns = petal_clock_now_ns();

@@ -12,13 +12,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/pidfd.h>
 #include <sys/prctl.h>
 #include <sys/random.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "shm/clock.h"
+#include "shm/kernel/calls.h"
 
 #define VARIABLE "PETAL_RUN"
 #define RUN_DIGITS 16
@@ -211,7 +211,7 @@ static bool is_meant(const struct mark *mark, enum cli_remains whose,
 /* By its pidfd: the number may have gone to another process since we looked. */
 static void end_one(int pid, const struct mark *expected, uint64_t end_ns)
 {
-	struct pollfd ended = { .fd = pidfd_open(pid, 0), .events = POLLIN };
+	struct pollfd ended = { .fd = petal_pidfd_open(pid), .events = POLLIN };
 	uint64_t now_ns = petal_clock_now_ns();
 	struct timespec left =
 		petal_clock_timespec(now_ns < end_ns ? end_ns - now_ns : 0);
@@ -221,7 +221,7 @@ static void end_one(int pid, const struct mark *expected, uint64_t end_ns)
 		return;
 	if (read_mark(pid, end_ns, &mark) && mark.worker == expected->worker &&
 	    mark.start == expected->start &&
-	    pidfd_send_signal(ended.fd, SIGKILL, NULL, 0) == 0)
+	    petal_pidfd_signal(ended.fd, SIGKILL) == 0)
 		ppoll(&ended, 1, &left, NULL);
 	close(ended.fd);
 }

@@ -9,11 +9,11 @@
 #include <signal.h>
 #include <sodium.h>
 #include <stdio.h>
-#include <sys/pidfd.h>
 #include <sys/stat.h>
 
 #include "fabric/router/gates.h"
 #include "rings/channel_look.h"
+#include "shm/kernel/calls.h"
 #include "shm/packet.h"
 
 #define DEFAULT_NS PETAL_S(60)
@@ -65,7 +65,7 @@ static void process_kill(struct petal_router *router, struct fault_rule *rule,
 			 const struct petal_peer *process)
 {
 	if (process->id.pid == (uint32_t)getpid() || petal_peer_dead(process) ||
-	    pidfd_send_signal(petal_peer_fd(process), SIGKILL, NULL, 0))
+	    petal_pidfd_signal(petal_peer_fd(process), SIGKILL))
 		return;
 	rule->hits++;
 	router_say(router, "rule %" PRIu32 " has killed the process %" PRIu32,

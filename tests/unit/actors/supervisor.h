@@ -16,11 +16,11 @@
 #include <linux/close_range.h>
 #include <poll.h>
 #include <signal.h>
-#include <sys/pidfd.h>
 #include <sys/wait.h>
 
 #include "actors/supervisor.h"
 #include "shm/clock.h"
+#include "shm/kernel/calls.h"
 
 enum { EVENTS = 16, WAIT_MS = 60000 };
 
@@ -238,7 +238,7 @@ static const char *read_line(int fd)
 
 static inline void wait_ended(pid_t pid)
 {
-	int pidfd = pidfd_open(pid, 0);
+	int pidfd = petal_pidfd_open(pid);
 
 	assert_true(pidfd >= 0);
 	wait_readable(pidfd);

@@ -560,7 +560,7 @@ static void kill_a_supervisor(void)
 	wait_readable(tell[0]);
 	assert_int_equal(read(tell[0], pids, sizeof(pids)), sizeof(pids));
 	for (int i = 0; i < 3; i++) {
-		pidfds[i] = pidfd_open(pids[i], 0);
+		pidfds[i] = petal_pidfd_open(pids[i]);
 		assert_true(pidfds[i] >= 0);
 		assert_false(is_readable(pidfds[i]));
 	}
@@ -589,7 +589,7 @@ static void close__leaves_no_process_behind(void **state)
 	(void)state;
 	assert_ok(petal_supervisor_open(&options, &f.supervisor));
 	start_sleep(&f, "a", quick);
-	pidfd = pidfd_open(expect(&f, PETAL_SUPERVISOR_STARTED, "a"), 0);
+	pidfd = petal_pidfd_open(expect(&f, PETAL_SUPERVISOR_STARTED, "a"));
 	assert_true(pidfd >= 0);
 	petal_supervisor_close(f.supervisor);
 	assert_true(is_readable(pidfd));
