@@ -446,6 +446,21 @@ bool client_holds(const struct petal_client *client)
 	       client->held.until_ns > petal_clock_now_ns();
 }
 
+unsigned client_receipts(const struct petal_client *client,
+			 struct petal_receipt to[PETAL_CLIENT_RECEIPTS_MAX])
+{
+	const struct client_held *held = &client->held;
+	uint64_t now_ns = petal_clock_now_ns();
+	unsigned count = 0;
+
+	for (uint32_t i = 0;
+	     i < held->room && count < PETAL_CLIENT_RECEIPTS_MAX; i++) {
+		if (held->places[i].until_ns > now_ns)
+			to[count++] = held->places[i].receipt;
+	}
+	return count;
+}
+
 bool client_has_lease(const struct petal_client *client,
 		      const struct petal_receipt *receipt)
 {

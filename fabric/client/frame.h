@@ -76,7 +76,11 @@ enum frame_type {
 	FRAME_FRONTS, /* frame_note: "HOST:PORT,..." of other fronts; only with FRAME_SCOUTS */
 	/* Sent by the client, only with FRAME_SCOUTS: */
 	FRAME_ENDS, /* frame_note: "value" is line_ends() */
-	FRAME_LEAVE, /* nothing; the program works on no message of this connection any more */
+	/*
+	 * The program works on no message of this connection any more. A client that closes with
+	 * leases adds 1 to PETAL_CLIENT_RECEIPTS_MAX of their receipts.
+	 */
+	FRAME_LEAVE,
 };
 
 struct frame_head {

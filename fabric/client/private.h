@@ -289,6 +289,9 @@ int client_reach(struct petal_client *client, const struct client_ring *ring);
 
 /* Whether the program may have leases that the client has to resume in the next epoch. */
 bool client_holds(const struct petal_client *client);
+/* Returns how many of their receipts it has copied. */
+unsigned client_receipts(const struct petal_client *client,
+			 struct petal_receipt to[PETAL_CLIENT_RECEIPTS_MAX]);
 /* Resumes them at @at_ns, in the epoch that the client has reached by then. */
 void client_resume(struct petal_client *client, uint64_t at_ns);
 /* A backend has lost the ring. A client with leases looks for it, also without calls. */

@@ -268,7 +268,13 @@ static void announce_end(const struct petal_client *client, struct line *line)
 	} else if ((line->theirs.flags & FRAME_SCOUTS) &&
 		   line_backlog(line) == 0 && !client_settings(client)->front &&
 		   !client_is_inherited(client)) {
-		line_frame(line, FRAME_LEAVE, 0);
+		struct petal_receipt receipts[PETAL_CLIENT_RECEIPTS_MAX];
+		size_t length =
+			client_receipts(client, receipts) * sizeof(receipts[0]);
+		void *to = line_frame(line, FRAME_LEAVE, length);
+
+		if (to)
+			memcpy(to, receipts, length);
 		line_write(line);
 		/* With unread bytes, close() resets the connection, and may lose that frame. */
 		line_read(line);

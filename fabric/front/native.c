@@ -382,6 +382,8 @@ static int on_frame(struct native_caller *caller, const struct frame *frame)
 						 line_ends(&caller->line);
 		return note ? 0 : -EBADMSG;
 	case FRAME_LEAVE:
+		if (native_calls_inherit(caller, frame) < 0)
+			return -EBADMSG;
 		caller_close(caller);
 		return 0;
 	case FRAME_REACH:

@@ -532,6 +532,36 @@ static int check(struct native_call *one, char why[FRAME_NOTE_MAX])
 	return err;
 }
 
+int native_calls_inherit(struct native_caller *caller,
+			 const struct frame *leave)
+{
+	const struct petal_receipt *receipts = leave->body;
+	size_t count = leave->length / sizeof(*receipts);
+	struct client_held *leases = &caller->leases;
+	char why[FRAME_NOTE_MAX];
+
+	if (leave->length % sizeof(*receipts) != 0 ||
+	    count > PETAL_CLIENT_RECEIPTS_MAX)
+		return -EBADMSG;
+	if (count == 0 || !caller->ring)
+		return 0;
+	for (uint32_t i = 0; i < leases->room; i++)
+		leases->places[i].epoch = epoch_of(caller);
+	for (size_t i = 0; i < count; i++) {
+		const struct client_lease lease = {
+			.receipt = receipts[i],
+			.until_ns = PETAL_CLOCK_NEVER,
+			.epoch = epoch_of(caller),
+		};
+
+		if (caller->key->is_pass ||
+		    check_queue(caller, FRONT_TAKE,
+				petal_receipt_queue(&receipts[i]), why) == 0)
+			client_held_add(leases, &lease, now_of(caller));
+	}
+	return 0;
+}
+
 /* Beginning and cancelling. */
 
 static void execute(struct native_call *one)

@@ -87,6 +87,9 @@ void native_call_cancel(struct native_caller *caller, uint32_t tag);
 void native_calls_cancel(struct native_caller *caller, bool only_waits);
 /* Tells the primary for how long the host of the connection's leases has been silent. */
 void native_calls_report(struct native_caller *caller, uint64_t silent_ns);
+/* Makes all leases of a client that has closed those of its connection. Return: 0 or -EBADMSG. */
+int native_calls_inherit(struct native_caller *caller,
+			 const struct frame *leave);
 /* Gives back the leases of a connection that has ended. */
 void native_calls_leave(struct native_caller *caller);
 

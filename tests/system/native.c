@@ -708,6 +708,26 @@ static void leases_outlast_their_epochs(void)
 	finish(witnesses[1].client);
 }
 
+/* Without word of the close, the queue would wait 10 s for its owner. */
+static void a_close_frees_the_leases_of_earlier_epochs(void)
+{
+	const char *address = address_of(primary(), "jobs");
+	struct petal_client *owner = open_at(address, ALL_ID, NULL), *heir;
+
+	need(petal_client_own(owner, PLAIN, HOUR_NS, late()) == 0);
+	reshape("ring-move", "jobs", "primary", (int)(primary() + 1) % 3 + 1,
+		NULL, 0);
+	heir = open_at(address, ALL_ID, NULL);
+	need(petal_client_own(heir, PLAIN, 0,
+			      petal_clock_now_ns() + PETAL_MS(500)) < 0);
+	finish(owner);
+	talker = heir;
+	need(petal_client_own(heir, PLAIN, 0,
+			      petal_clock_now_ns() + PETAL_S(7)) == 0);
+	need(petal_client_disown(heir, PLAIN, late()) == 0);
+	finish(heir);
+}
+
 static void a_name_is_executed_once(struct petal_client *client)
 {
 	const struct petal_output output = { .queue = PLAIN,
@@ -1163,6 +1183,7 @@ int main(int argc, char **argv)
 	     i++)
 		;
 	leases_outlast_their_epochs();
+	a_close_frees_the_leases_of_earlier_epochs();
 	raw_is_refused(&slow[0], -ETIMEDOUT);
 	raw_is_refused(&slow[1], -ETIMEDOUT);
 	a_level_out_of_reach_delays_nobody();
