@@ -23,6 +23,9 @@
 #include "shm/mix.h"
 
 #define MIB (UINT64_C(1) << 20)
+#define STRIDE_MIB 10u
+#define OFFSET_DIGITS 12u
+#define EACH "expected a device or an offset for each pair of routers"
 
 static_assert(PETAL_CXL_BYTES > 8 * MIB && PETAL_CXL_BYTES <= 9 * MIB,
 	      "the sentences say 9 MiB");
@@ -32,8 +35,12 @@ struct device {
 	struct device *next;
 	const char *node; /* stands for the router */
 	char address[ROUTER_ADDRESS_BYTES];
+	char path[ROUTER_ADDRESS_BYTES];
+	uint64_t offset;
 	int fd;
-	void *memory;
+	struct stat status;
+	void *memory; /* the mapping, which begins up to one page before @offset */
+	uint64_t skipped_bytes;
 	size_t mapped_bytes;
 	unsigned users;
 	uint64_t round, now_ns;
@@ -62,17 +69,17 @@ static const char *reason_of(int err)
 	case -EMEDIUMTYPE:
 		return "it is neither a DAX device nor a regular file";
 	case -PETAL_EGEOMETRY:
-		return "it is too small, expected at least 9 MiB";
+		return "it is too small, expected at least 9 MiB from the offset";
 	case -ENOTEMPTY:
 		return "it holds other data, which only --overwrite destroys";
 	case -EOPNOTSUPP:
 		return "this CPU cannot write cache lines back";
 	case -PETAL_ETAKEN:
-		return "another router of this host uses this router's side, "
-		       "expected one device for each pair of routers";
+		return "another router of this host uses this router's side, " EACH;
 	case -EBUSY:
-		return "another program writes to this router's side, "
-		       "expected one device for each pair of routers";
+		return "another program writes to this router's side, " EACH;
+	case -EADDRINUSE:
+		return "this router uses it under another address, " EACH;
 	case -EMLINK:
 		return "this router has dialled on all of its 8 lanes";
 	case -ETIMEDOUT:
@@ -97,50 +104,102 @@ static int explain(const char *address, int err, char why[ROUTER_WHY_BYTES])
 
 /* Devices. */
 
-static int find_size(int fd, size_t *ret_bytes)
+static int find_range(struct device *device)
 {
-	struct petal_dax dax = { .align_bytes = 1 };
-	struct stat status;
-	int err = fstat(fd, &status) < 0 ? -errno : 0;
+	struct petal_dax dax = { .align_bytes =
+					 (uint64_t)sysconf(_SC_PAGESIZE) };
+	int err = fstat(device->fd, &device->status) < 0 ? -errno : 0;
+	bool is_file = S_ISREG(device->status.st_mode);
 
-	if (err == 0 && S_ISREG(status.st_mode))
-		dax.bytes = (uint64_t)status.st_size;
+	if (err == 0 && is_file)
+		dax.bytes = (uint64_t)device->status.st_size;
 	else if (err == 0)
-		err = petal_dax_look(fd, &dax);
+		err = petal_dax_look(device->fd, &dax);
 	if (err != 0)
 		return err;
-	if (dax.bytes < PETAL_CXL_BYTES)
+	if (dax.bytes < device->offset + PETAL_CXL_BYTES)
 		return -PETAL_EGEOMETRY;
 	/* Otherwise a hole in a file of a full file system would cause SIGBUS. */
-	if (S_ISREG(status.st_mode) &&
-	    fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, PETAL_CXL_BYTES) < 0 &&
+	if (is_file &&
+	    fallocate(device->fd, FALLOC_FL_KEEP_SIZE, (off_t)device->offset,
+		      PETAL_CXL_BYTES) < 0 &&
 	    errno == ENOSPC)
 		return -ENOSPC;
-	*ret_bytes = (PETAL_CXL_BYTES + dax.align_bytes - 1) / dax.align_bytes *
-		     dax.align_bytes;
+	device->skipped_bytes = device->offset % dax.align_bytes;
+	device->mapped_bytes = (device->skipped_bytes + PETAL_CXL_BYTES +
+				dax.align_bytes - 1) /
+			       dax.align_bytes * dax.align_bytes;
 	return 0;
+}
+
+/* A router may be side 0 for one peer and side 1 for another, which no lock excludes. */
+static bool is_used(const struct device *device)
+{
+	const struct device *other;
+
+	pthread_mutex_lock(&lock);
+	other = devices;
+	while (other != NULL &&
+	       (other->node != device->node ||
+		other->offset != device->offset ||
+		other->status.st_dev != device->status.st_dev ||
+		other->status.st_ino != device->status.st_ino))
+		other = other->next;
+	pthread_mutex_unlock(&lock);
+	return other != NULL;
 }
 
 static int device_map(struct device *device, unsigned side)
 {
-	struct flock byte = { .l_type = F_WRLCK, .l_start = side, .l_len = 1 };
-	int err, fd = open(strchr(device->address, '/'),
+	struct flock byte = { .l_type = F_WRLCK,
+			      .l_start = (off_t)(device->offset + side),
+			      .l_len = 1 };
+	int err, fd = open(device->path,
 			   O_RDWR | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
 	void *memory;
 
 	device->fd = petal_descriptor_raise(fd);
 	if (device->fd < 0)
 		return device->fd;
-	err = find_size(device->fd, &device->mapped_bytes);
+	err = find_range(device);
 	if (err != 0)
 		return err;
+	if (is_used(device))
+		return -EADDRINUSE;
 	if (fcntl(device->fd, F_OFD_SETLK, &byte) < 0)
 		return errno == EAGAIN ? -PETAL_ETAKEN : -errno;
 	memory = mmap(NULL, device->mapped_bytes, PROT_READ | PROT_WRITE,
-		      MAP_SHARED, device->fd, 0);
+		      MAP_SHARED, device->fd,
+		      (off_t)(device->offset - device->skipped_bytes));
 	if (memory == MAP_FAILED)
 		return -errno;
 	device->memory = memory;
+	return 0;
+}
+
+/* Splits the address into path and offset. A file that has the whole name has no offset. */
+static int find_offset(struct device *device, char why[ROUTER_WHY_BYTES])
+{
+	char *at, *unit;
+	uint64_t mib;
+
+	strcpy(device->path, strchr(device->address, '/'));
+	at = strrchr(strrchr(device->path, '/'), '@');
+	if (at == NULL || at[1] < '0' || at[1] > '9' ||
+	    access(device->path, F_OK) == 0)
+		return 0;
+	mib = strtoull(at + 1, &unit, 10);
+	if (unit > at + 1 + OFFSET_DIGITS || mib % STRIDE_MIB != 0 ||
+	    (strcmp(unit, "M") != 0 && (mib != 0 || unit[0] != '\0'))) {
+		snprintf(
+			why, ROUTER_WHY_BYTES,
+			"the offset is '%.40s', expected a multiple of 10M, so "
+			"that no two pairs of routers overlap",
+			at + 1);
+		return -EINVAL;
+	}
+	*at = '\0';
+	device->offset = mib * MIB;
 	return 0;
 }
 
@@ -209,10 +268,17 @@ static int device_open(const struct router_address *address,
 	device->node = address->node;
 	device->now_ns = petal_clock_now_ns();
 	snprintf(device->address, sizeof(device->address), "%s", address->text);
+	err = find_offset(device, why);
+	if (err != 0) {
+		free(device);
+		return err;
+	}
 	err = device_map(device, options.side);
 	if (err == 0)
-		err = petal_cxl_init(&device->cxl, device->memory, &options,
-				     petal_clock_now_ns());
+		err = petal_cxl_init(&device->cxl,
+				     (uint8_t *)device->memory +
+					     device->skipped_bytes,
+				     &options, petal_clock_now_ns());
 	if (err != 0) {
 		device_free(device);
 		return explain(address->text, err, why);
