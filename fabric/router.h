@@ -31,6 +31,10 @@ extern "C" {
  *
  * Threads: only one thread at a time may use a router and the channels that it has opened, except
  * for petal_router_interrupt(). A router starts a short thread for each look-up of a host name.
+ * Over RDMA, it may also start one for each dial, and for the end of each connection.
+ *
+ * Process: a router changes no variable of the environment, and no limit. Over RDMA, each
+ * connection locks 3 MiB, so the program should raise its RLIMIT_MEMLOCK.
  *
  * Fork: a child must not use its parent's router. Until the child ends or calls execve(2), it keeps
  * the router's folder and connections taken.
@@ -128,6 +132,8 @@ struct petal_router;
  * -EINVAL: an option is not valid.
  * -PETAL_ETAKEN: the folder has a router already.
  * -EADDRNOTAVAIL: the host of @advertise has no address.
+ * -ENETDOWN: the RDMA adapter or its address is not up. libfabric lists adapters only once, so a
+ * later try needs a new process. New in 0.4.0.
  * Other errors come from the key's file, the folder or a carrier.
  */
 int petal_router_open(const struct petal_router_options *options,

@@ -134,11 +134,10 @@ extern "C" {
  * should reset these signals at the beginning of main(). The wire itself does not change the
  * handling of signals, and never causes SIGPIPE.
  *
- * Environment: before main() begins, the wire's library sets the variable FI_MR_CACHE_MONITOR to
- * "disabled", unless the user has set it. Otherwise libfabric would cache the registrations of
- * memory, and peers could still write into memory after petal_wire_unregister(). The library also
- * sets FI_OFI_RXM_BUFFER_SIZE to 1024 and FI_UNIVERSE_SIZE to 4, unless the user has set them.
- * FI_OFI_RXM_BUFFER_SIZE must be the same at all nodes.
+ * Environment: the library changes no variable and no limit of its process. With verbs, it bypasses
+ * libfabric's registration cache. With ofi_rxm, all nodes need the same FI_OFI_RXM_BUFFER_SIZE.
+ * Petalith's programs set it to 1024, and FI_UNIVERSE_SIZE to 4, unless the user has set them.
+ * Before 0.4.0, the library set both, and also FI_MR_CACHE_MONITOR.
  *
  * Threads: the caller must use a wire, with its regions and peers, from one thread only. Different
  * wires are independent. petal_wire_shares_regions() names an exception.

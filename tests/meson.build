@@ -210,6 +210,7 @@ unit_fabric = {
     'views': 30,
     'waits': 60,
     'window': 30,
+    'router_rdma': 120,
     'wire': 120,
     'wire_adapter': 120,
     'wire_close': 120,
@@ -337,6 +338,7 @@ disk_link_args = [
 unit_link_args = {
   'relay_older': ['-Wl,--wrap=daemon_say'],
   'relay_stream': ['-Wl,--undefined=petal_rdma_carrier'],
+  'router_rdma': ['-Wl,--undefined=petal_rdma_carrier,--wrap=epoll_wait'],
   'bench_change': '-lm',
   'predict': '-lm',
   # The stock lies below the node's table, so its test holds back the library.
@@ -940,7 +942,7 @@ if with_tests and with_petald
 
   # A provider that lies, as libfabric looks for one, and who asks for it.
   liar = shared_module('liar-fi', 'doubles/liar.c', dependencies: libfabric_dep)
-  unit_liar = ['probe', 'wire_adapter', 'wire_close']
+  unit_liar = ['carrier', 'probe', 'router_rdma', 'wire_adapter', 'wire_close']
 
   # Some providers have no connections, and some of these have no descriptors,
   # so that nobody can sleep.
@@ -984,7 +986,7 @@ if with_tests and with_petald
         link_args: unit_link_args.get(unit, []),
         dependencies: [replica_dep, fabric_static_dep, cmocka_dep,
           unit == 'sqs' ? nettle_dep : [],
-          unit == 'relay_stream' ? router_static_dep : [],
+          unit in ['relay_stream', 'router_rdma'] ? router_static_dep : [],
           unit in ['far', 'client_keys', 'native'] ? front_dep : []])
       other = []
       if unit in unit_liar
@@ -1225,7 +1227,7 @@ if with_tests and with_petald
     foreach client : clients_node.get(name, [])
       example += clients[client]
     endforeach
-    if name in ['adapter', 'probe', 'tight']
+    if name in ['adapter', 'carriers', 'probe', 'tight']
       example += liar
     endif
     if name == 'rules'
@@ -1332,7 +1334,7 @@ if with_tests and with_petald
     'busy_workers-system': [files('system/handle.sh'), petal, examples['28-queue'], busy_workers],
     'channel_behaviour-system':
       [files('system/channel_behaviour.sh'), channel_behaviour, petal_router],
-    'routers-compat': [files('compat/routers.sh'), channel_behaviour, petal_router],
+    'routers-compat': [files('compat/routers.sh'), channel_behaviour, petal_router, petal],
     'secrets-compat': [files('compat/secrets.sh'), petal],
   }
     test(name, find_program('apart'),

@@ -25,6 +25,7 @@
 #include "fabric/program/begin.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
+#include "fabric/program/provider.h"
 #include "fabric/program/signals.h"
 #include "fabric/seal.h"
 #include "shm/clock.h"
@@ -499,6 +500,7 @@ int main(int argc, char **argv)
 {
 	petal_begin();
 	petal_signals_reset();
+	petal_provider_prepare("");
 	if (sodium_init() < 0) {
 		fputs("petal probe: cannot start libsodium\n", stderr);
 		return 1;

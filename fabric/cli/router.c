@@ -8,11 +8,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
 #include "fabric/cli/router_view.h"
 #include "fabric/program/begin.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
+#include "fabric/program/provider.h"
 #include "fabric/program/signals.h"
 #include "fabric/router.h"
 #include "fabric/router/report.h"
@@ -20,6 +22,9 @@
 #include "fabric/settings.h"
 
 #define PATIENCE_MAX_S 86400u
+/* In the environment of a router that has started again: the reason that it has already said. */
+#define WAITS "PETAL_ROUTER_WAITS"
+#define WAIT_S 2u
 
 /* A setting has the same name as an option, and in the file. */
 enum setting {
@@ -57,6 +62,7 @@ struct wishes {
 };
 
 static struct cli_texts arguments[IN_CLEAR];
+static char program[PATH_MAX], **command;
 static struct petal_router *volatile running;
 static volatile sig_atomic_t has_ended, must_reload;
 
@@ -320,6 +326,35 @@ static void process_prepare(bool has_file)
 		sigaction(SIGHUP, &end, NULL);
 }
 
+/*
+ * libfabric lists the adapters and their addresses once for each process. So the router runs its
+ * program again for each try. Return: the exit code.
+ */
+static int adapter_await(bool has_file)
+{
+	const char *why = petal_router_explain(), *said = getenv(WAITS);
+
+	if (said == NULL || strcmp(said, why) != 0)
+		fprintf(stderr,
+			"petal router: waiting for the adapter, and trying again every %u s: %s\n",
+			WAIT_S, why);
+	setenv(WAITS, why, 1);
+	signal(SIGUSR1, SIG_IGN);
+	if (has_file)
+		signal(SIGHUP, SIG_IGN);
+	if (!has_ended)
+		sleep(WAIT_S);
+	/* From here on, no handler may swallow a request to end. */
+	signal(SIGINT, SIG_DFL);
+	signal(SIGTERM, SIG_DFL);
+	if (has_ended)
+		return 0;
+	execv(program, command);
+	fprintf(stderr, "petal router: cannot start '%s' again: %s\n", program,
+		petal_strerror(-errno));
+	return 1;
+}
+
 static int serve(const struct petal_router_options *options, const char *file)
 {
 	struct petal_router *router;
@@ -327,7 +362,10 @@ static int serve(const struct petal_router_options *options, const char *file)
 	int err;
 
 	process_prepare(file != NULL);
+	petal_provider_prepare(options->provider ? options->provider : "verbs");
 	err = petal_router_open(options, &router);
+	if (err == -ENETDOWN)
+		return adapter_await(file != NULL);
 	if (err < 0) {
 		say(NULL, petal_router_explain());
 		return err == -EINVAL ? 2 : 1;
@@ -406,6 +444,10 @@ static int run_router(int argc, char **argv)
 	struct wishes wishes = { 0 };
 	int code = wishes_read(argc, argv, &wishes);
 
+	command = argv;
+	/* The path also finds an upgraded program, and keeps the name of the process. */
+	if (readlink("/proc/self/exe", program, sizeof(program) - 1) < 0)
+		strcpy(program, "/proc/self/exe");
 	if (code < 0)
 		code = wishes_serve(&wishes);
 	wishes_free(&wishes);

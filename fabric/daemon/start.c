@@ -44,11 +44,13 @@
 #include "fabric/daemon/tunnel.h"
 #include "fabric/daemon/watch.h"
 #include "fabric/daemon/world.h"
+#include "fabric/program/provider.h"
 #include "fabric/program/service.h"
 #include "fabric/replica/join.h"
 #include "fabric/replica/replica.h"
 #include "fabric/replica/witness.h"
 #include "fabric/seal.h"
+#include "fabric/wire/service.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -149,9 +151,7 @@ static int open_wire(struct daemon *d, const uint8_t cluster[16],
 	int err;
 
 	memcpy(options.cluster, cluster, sizeof(options.cluster));
-	err = petal_wire_open(&options, &d->node.wire);
-	if (err == 0)
-		petal_wire_set_keyring(d->node.wire, keyring);
+	err = petal_wire_start(&options, keyring, &d->node.wire);
 	if (err == -ENODATA)
 		daemon_say(DAEMON_ERROR,
 			   "libfabric has no provider '%s' for '%s' "
@@ -389,6 +389,7 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 	}
 	if (error[0] != '\0')
 		daemon_say(DAEMON_WARNING, "%s", error);
+	petal_provider_prepare(d->node.config.provider);
 	d->node.config.allow_same_host |= call->allow_same_host;
 	daemon_own_find(d);
 	err = daemon_access_find(d, call->config);

@@ -478,7 +478,6 @@ void daemon_stock_step(struct daemon *d)
 
 void daemon_stock_open(struct daemon *d)
 {
-	petal_wire_end_aside(d->node.wire);
 	d->stock.is_open = true;
 }
 

@@ -73,7 +73,10 @@ struct router_carrier {
 	/* Optional. Checks the address of a peer at the start, without its socket. As listen(). */
 	int (*check)(const struct router_address *address,
 		     char why[ROUTER_WHY_BYTES]);
-	/* These two return 0 or -errno. After an error, @why may have the reason. */
+	/*
+	 * These two return 0 or -errno. After an error, @why may have the reason.
+	 * -ENETDOWN: the adapter or its address is missing, and may still come.
+	 */
 	int (*listen)(const struct router_address *address,
 		      struct router_stream **ret_listener,
 		      char why[ROUTER_WHY_BYTES]);
@@ -112,6 +115,11 @@ struct router_carrier {
 	 * streams of a listener are closed before it. @reason: 0, or the stream's error.
 	 */
 	void (*close)(struct router_stream *stream, int reason);
+	/*
+	 * Optional, and it may wait. Frees what the carrier has kept for the router with this
+	 * @node of struct router_address. The router has closed all its streams of this carrier.
+	 */
+	void (*leave)(const char *node);
 };
 
 extern const struct router_carrier router_tcp;

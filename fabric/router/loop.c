@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "fabric/router/fault.h"
+#include "fabric/router/network.h"
 #include "fabric/router/report.h"
 
 #define EVENTS 64
@@ -341,13 +342,54 @@ static bool spin(struct petal_router *router)
 	return true;
 }
 
+/* Whether each message arrives in memory, where a step finds it without epoll. */
+static bool is_all_in_memory(const struct petal_router *router)
+{
+	bool has_link = false;
+
+	if (router->ready_count < router->mirror_count ||
+	    (router->network && router->network->topics))
+		return false;
+	for (const struct router_link *link = router->links; link;
+	     link = link->next) {
+		if (!link->stream || link->lane == ROUTER_LANE_OVERLAY)
+			continue;
+		if (!link->stream->carrier->poll)
+			return false;
+		has_link = true;
+	}
+	return has_link;
+}
+
+/*
+ * A router that spins on RDMA or CXL asks epoll by the clock, and not in each step. Beside a busy
+ * link, a parked channel or a TCP link waits for at most SPIN_NS.
+ */
+static bool spins_in_memory(struct petal_router *router)
+{
+	const struct router_link *hot = router->hot;
+	uint64_t limit_ns = LOOK_NS;
+
+	if (!(router->flags & PETAL_ROUTER_SPIN) || router->host.is_polled ||
+	    router->host.has_rung)
+		return false;
+	if (!is_all_in_memory(router)) {
+		if (!hot || !hot->stream->carrier->poll ||
+		    router->now_ns - hot->heard_ns > SPIN_NS)
+			return false;
+		limit_ns = SPIN_NS;
+	}
+	router->now_ns = petal_clock_now_ns();
+	return router->now_ns - router->epoll_ns < limit_ns;
+}
+
 /* @waiter: the channel at which the program looks after this step, or NULL */
 static int step(struct petal_router *router, uint64_t timeout_ns,
 		struct petal_channel *waiter)
 {
 	struct epoll_event events[EVENTS];
 	const struct router_link *hot = router->hot;
-	int count;
+	int count = 0;
 
 	if (timeout_ns == 0) {
 		work(router, false);
@@ -362,12 +404,15 @@ static int step(struct petal_router *router, uint64_t timeout_ns,
 		 */
 		wake_at(router, petal_clock_now_ns() + timeout_ns);
 	}
-	count = epoll_wait(router->epoll_fd, events, EVENTS,
-			   timeout_ns ? -1 : 0);
-	if (count < 0 && errno != EINTR)
-		return router_refuse(-errno, "the router cannot wait: %s",
-				     petal_strerror(-errno));
-	router->now_ns = router->epoll_ns = petal_clock_now_ns();
+	if (timeout_ns || !spins_in_memory(router)) {
+		count = epoll_wait(router->epoll_fd, events, EVENTS,
+				   timeout_ns ? -1 : 0);
+		if (count < 0 && errno != EINTR)
+			return router_refuse(-errno,
+					     "the router cannot wait: %s",
+					     petal_strerror(-errno));
+		router->now_ns = router->epoll_ns = petal_clock_now_ns();
+	}
 	router->host.has_rung = count == EVENTS;
 	for (int i = 0; i < count; i++)
 		event_note(router, &events[i]);

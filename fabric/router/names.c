@@ -4,6 +4,9 @@
  * node answers with HERE. A router that joins broadcasts CLAIM. The older of two holders of a name
  * answers the younger one with TAKEN. Only TAKEN ends a router, because any other notice may be a
  * late one of its dead predecessor.
+ *
+ * HERE also has the node's address for RDMA, if it listens at one. Routers of 0.3.0 pass the longer
+ * notice on, and read only its first part.
  */
 #include "fabric/router/network.h"
 
@@ -11,6 +14,7 @@
 #include <stdio.h>
 
 #include "fabric/router/gates.h"
+#include "fabric/router/rdma.h"
 
 /* Programs hear that a node is unknown after so long. The search goes on. */
 #define SEARCH_NS PETAL_MS(1800)
@@ -34,6 +38,37 @@ struct notice {
 	char address[PETAL_OVERLAY_ADDRESS_BYTES];
 };
 
+/* Follows a notice of the kind HERE. */
+struct offer {
+	char provider[32];
+	char address[96]; /* with its prefix; "": the router has no RDMA */
+};
+
+struct here {
+	struct notice notice;
+	struct offer offer;
+};
+
+/* The first listener for RDMA whose address others can dial. */
+static struct offer offer_of(const struct petal_router *router)
+{
+	static const char prefix[] = ROUTER_RDMA_NAME "://";
+	struct offer offer = { 0 };
+
+	for (uint32_t i = router->listener_count; i-- > 0;) {
+		const char *address = router->addresses[i];
+
+		if (strncmp(address, prefix, strlen(prefix)) == 0 &&
+		    !strstr(address, "//0.0.0.0:") &&
+		    !strstr(address, "//[::]:"))
+			snprintf(offer.address, sizeof(offer.address), "%s",
+				 address);
+	}
+	snprintf(offer.provider, sizeof(offer.provider), "%s",
+		 router->provider ? router->provider : "verbs");
+	return offer;
+}
+
 static void tell(struct petal_router *router, enum network_kind kind,
 		 const char *node, uint64_t rival)
 {
@@ -42,6 +77,7 @@ static void tell(struct petal_router *router, enum network_kind kind,
 				 .age_ns = htole64(petal_clock_now_ns() -
 						   router->network->born_ns),
 				 .rival = htole64(rival) };
+	struct here here = { .offer = offer_of(router) };
 
 	strcpy(notice.node, node);
 	strcpy(notice.address, router->network->self.address);
@@ -51,7 +87,11 @@ static void tell(struct petal_router *router, enum network_kind kind,
 			strcpy(notice.address, link->gossip.card.address);
 		notice.is_forwarded = true;
 	}
-	network_broadcast(router, &notice, sizeof(notice));
+	here.notice = notice;
+	network_broadcast(router, &here,
+			  kind == NETWORK_HERE && here.offer.address[0]
+				  ? sizeof(here)
+				  : sizeof(notice));
 }
 
 /* ---- this router's name ---- */
@@ -115,15 +155,71 @@ static bool is_answering(const struct router_link *link)
 	return link->state == LINK_UP && link_silence_ns(link) < SILENCE_NS;
 }
 
-static void here_hear(struct router_peer *peer, const struct notice *notice)
+/* Return: whether both routers listen for RDMA with one provider. */
+static bool offer_read(const struct petal_router *router, const void *bytes,
+		       size_t length, struct router_place *ret_place)
 {
+	const struct offer own = offer_of(router);
+	struct offer offer;
+
+	if (length < sizeof(struct here) || !own.address[0])
+		return false;
+	memcpy(&offer, (const char *)bytes + offsetof(struct here, offer),
+	       sizeof(offer));
+	offer.provider[sizeof(offer.provider) - 1] = '\0';
+	offer.address[sizeof(offer.address) - 1] = '\0';
+	return strcmp(offer.provider, own.provider) == 0 &&
+	       router_is_word(offer.address) &&
+	       place_parse(offer.address, strlen(offer.address), ret_place) ==
+		       0 &&
+	       ret_place->carrier == &router_rdma;
+}
+
+static bool is_at(const struct router_peer *peer,
+		  const struct router_place *place)
+{
+	return place->carrier == peer->place.carrier &&
+	       strcmp(place->text, peer->place.text) == 0;
+}
+
+/*
+ * Two adapters may be in different networks, and then the link must use TCP. But a dial also fails
+ * while the node is down. So a trial of RDMA counts only between two answers of the same router.
+ * @rdma: NULL if one of the routers has none.
+ */
+static void here_hear(struct router_peer *peer, const struct notice *notice,
+		      const struct router_place *rdma)
+{
+	struct router_link *link = peer->lanes[0];
 	struct router_place place;
 
-	if (is_answering(peer->lanes[0]) ||
+	if (is_answering(link) ||
 	    place_parse(notice->address, strlen(notice->address), &place) ||
 	    place.carrier != &router_tcp)
 		return;
-	if (strcmp(place.text, peer->place.text) != 0 ||
+	if (peer->trial_id != notice->id ||
+	    (peer->trial == TRIAL_FAILED && link->has_failed_dial))
+		peer->trial = TRIAL_NONE;
+	peer->trial_id = notice->id;
+	/* A busy router is silent, too. Its link stays. */
+	if (rdma && link->state == LINK_UP &&
+	    (is_at(peer, rdma) || is_at(peer, &place)))
+		return;
+	if (rdma && peer->trial == TRIAL_NONE) {
+		peer->trial = TRIAL_RUNNING;
+		peer->is_forwarded = false;
+		peer_move(peer, rdma);
+	}
+	if (rdma && peer->trial == TRIAL_RUNNING) {
+		if (!link->has_failed_dial)
+			return;
+		peer->trial = TRIAL_FAILED;
+		router_say(
+			link->router,
+			"RDMA does not reach the node '%s' at %s, so its link uses TCP",
+			peer->node, rdma->text);
+	}
+	if (!is_at(peer, &place) ||
 	    peer->is_forwarded != (notice->is_forwarded != 0)) {
 		peer->is_forwarded = notice->is_forwarded;
 		peer_move(peer, &place);
@@ -132,6 +228,7 @@ static void here_hear(struct router_peer *peer, const struct notice *notice)
 
 void names_hear(struct petal_router *router, const void *bytes, size_t length)
 {
+	struct router_place rdma;
 	struct router_peer *peer;
 	struct notice notice;
 
@@ -155,7 +252,9 @@ void names_hear(struct petal_router *router, const void *bytes, size_t length)
 	if (!peer || !peer->is_sought)
 		return;
 	if (notice.kind == NETWORK_HERE) {
-		here_hear(peer, &notice);
+		here_hear(peer, &notice,
+			  offer_read(router, bytes, length, &rdma) ? &rdma
+								   : NULL);
 	} else if (notice.kind == NETWORK_CLAIM) {
 		link_ping(peer->lanes[0]);
 		peer->ask_ns = peer->ask_pause_ns = 0;

@@ -84,7 +84,8 @@ void peer_move(struct router_peer *peer, const struct router_place *place)
 			continue;
 		if (link->state != LINK_DOWN)
 			link_fail(link, -ENOLINK, "it has got another address");
-		link->is_unavailable = false;
+		link->is_moved = link->fault != 0;
+		link->is_unavailable = link->has_failed_dial = false;
 		link->due_ns = link->pause_ns = 0;
 		link->err = 0;
 		router_chores_at(link->router, 0);
@@ -295,6 +296,8 @@ void peers_chores(struct petal_router *router)
 		link->err = 0;
 		peer_say(link, "");
 		if (link->lane == 0)
+			link->peer->trial = TRIAL_NONE;
+		if (link->lane == 0)
 			router_say(router,
 				   "linked to the node '%s' %s %s, by %s%s",
 				   link->node, peer_at(link->peer),
@@ -372,6 +375,7 @@ void peers_rekey(struct petal_router *router)
 		router->listeners[i]->carrier->close(router->listeners[i], 0);
 		router->listeners[i] = NULL;
 	}
+	router_rdma.leave(router->node);
 }
 
 const char *petal_router_address(const struct petal_router *router,
@@ -476,6 +480,9 @@ void peers_reap(struct petal_router *router)
 			at = &link->next;
 		} else if (link->peer && !link->peer->is_passing) {
 			link->dials += link->state != LINK_UP;
+			link->has_failed_dial = link->state != LINK_UP &&
+						!link->is_moved;
+			link->is_moved = false;
 			peer_say(link, link->text);
 			link_end(link);
 			link->pause_ns = link->pause_ns ? 2 * link->pause_ns
@@ -513,4 +520,5 @@ void peers_free(struct petal_router *router)
 				router->listeners[i], 0);
 		free(router->addresses[i]);
 	}
+	router_rdma.leave(router->node);
 }

@@ -164,6 +164,8 @@ struct router_link {
 	bool is_mixed;  /* another frame has come since the last send */
 	bool is_coalescing;
 	bool is_unavailable; /* the carrier has no such lane, or nobody needs it */
+	bool is_moved;       /* its fault is that its peer has another place */
+	bool has_failed_dial; /* the last dial of this place has failed */
 	bool is_reported;    /* petald knows of its fault */
 	bool is_superseded; /* another boot of its router has linked since its last answer */
 	uint64_t boot;               /* of the other router; 0: not known */
@@ -188,6 +190,9 @@ struct router_link {
 	uint32_t token; /* of a link that waits for its twin */
 };
 
+/* Whether RDMA reaches a node that the overlay has found. See here_hear() in names.c. */
+enum peer_trial { TRIAL_NONE, TRIAL_RUNNING, TRIAL_FAILED };
+
 struct router_peer {
 	struct router_peer *next;
 	char node[ROUTER_NODE_BYTES];
@@ -197,6 +202,8 @@ struct router_peer {
 	bool is_passing; /* it is in no list, and ends with its links */
 	bool is_sought; /* the overlay gives its place, which is empty at first */
 	bool is_forwarded; /* the place is that of its seed */
+	enum peer_trial trial;
+	uint64_t trial_id; /* of the router that the trial concerns */
 	uint64_t sought_ns, needed_ns;
 	uint64_t ask_ns, ask_pause_ns; /* the next question for its place */
 };

@@ -7,12 +7,14 @@
  *
  * A stream lives until the router has closed it and its connection has ended,
  * in either order. So a closed stream still delivers its last bytes, and the
- * router can still read what came before the end of a connection.
+ * router can still read what came before the end of a connection. Its memory
+ * stays until the wire's thread has closed the endpoint.
  */
 #include "fabric/router/rdma.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <ifaddrs.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,6 +23,7 @@
 
 #include <sodium.h>
 
+#include "fabric/router.h"
 #include "fabric/router/parts.h"
 #include "fabric/router/tunnel.h"
 #include "fabric/wire/ofi.h"
@@ -61,7 +64,7 @@ struct stream {
 struct hub {
 	struct hub *next;
 	const char *node;      /* stands for the router */
-	char host[TEXT_BYTES]; /* the local address, with the port 0 */
+	struct sockaddr_storage host; /* the local address, with the port 0 */
 	struct petal_wire *wire;
 	struct router_member *member; /* or NULL */
 	uint64_t keys_ns;             /* the next look at its key files */
@@ -70,6 +73,8 @@ struct hub {
 	struct stream *peers[PETAL_WIRE_PEER_MAX];
 	uint64_t round, now_ns, wake_ns;
 	bool is_armed;
+	bool spins; /* the router has PETAL_ROUTER_SPIN */
+	bool has_listened;
 	struct petal_wire_counters
 		told; /* the refusals that accept() has reported */
 };
@@ -283,7 +288,8 @@ static void step_streams(struct hub *hub)
 	struct stream **at = &hub->streams, *s;
 
 	while ((s = *at) != NULL) {
-		if (s->owner == OWNER_NO_MORE && s->peer == 0) {
+		if (s->owner == OWNER_NO_MORE && s->peer == 0 &&
+		    !petal_wire_is_closing(hub->wire, s->tunnel.peer)) {
 			*at = s->next;
 			petal_tunnel_close(&s->tunnel);
 			free(s);
@@ -306,7 +312,9 @@ static void hub_step(struct hub *hub, bool will_sleep)
 	hub->wake_ns = PETAL_CLOCK_NEVER;
 	if (hub->member != NULL && hub->now_ns >= hub->keys_ns)
 		follow_keys(hub);
-	count = petal_wire_poll(hub->wire, events, EVENTS);
+	count = hub->spins && !will_sleep
+			? petal_wire_spin(hub->wire, events, EVENTS)
+			: petal_wire_poll(hub->wire, events, EVENTS);
 	for (int i = 0; i < count; i++)
 		on_event(hub, &events[i]);
 	step_streams(hub);
@@ -322,28 +330,157 @@ static void hub_step(struct hub *hub, bool will_sleep)
 	}
 }
 
-/* Hubs. */
+/* Local addresses. */
 
-static void write_host(const struct sockaddr_storage *address,
-		       char host[TEXT_BYTES])
+static struct sockaddr_storage without_port(struct sockaddr_storage address)
 {
-	struct sockaddr_storage copy = *address;
-
-	if (copy.ss_family == AF_INET6)
-		((struct sockaddr_in6 *)&copy)->sin6_port = 0;
+	if (address.ss_family == AF_INET6)
+		((struct sockaddr_in6 *)&address)->sin6_port = 0;
 	else
-		((struct sockaddr_in *)&copy)->sin_port = 0;
-	wire_address_format((struct sockaddr *)&copy, host, TEXT_BYTES);
+		((struct sockaddr_in *)&address)->sin_port = 0;
+	return address;
 }
+
+/* Whether two addresses agree in all bits of @mask; NULL: in all bits. */
+static bool is_like(const void *a, const void *b, const void *mask)
+{
+	sa_family_t family = ((const struct sockaddr *)a)->sa_family;
+	size_t at = family == AF_INET6
+			    ? offsetof(struct sockaddr_in6, sin6_addr)
+			    : offsetof(struct sockaddr_in, sin_addr);
+	size_t end = at + (family == AF_INET6 ? sizeof(struct in6_addr)
+					      : sizeof(struct in_addr));
+	const uint8_t *x = a, *y = b, *bits = mask;
+
+	if (family != ((const struct sockaddr *)b)->sa_family)
+		return false;
+	while (at < end && ((x[at] ^ y[at]) & (bits ? bits[at] : 0xff)) == 0)
+		at++;
+	return at == end;
+}
+
+static bool is_wildcard(const struct sockaddr_storage *host)
+{
+	return is_like(host,
+		       &(struct sockaddr_storage){ .ss_family =
+							   host->ss_family },
+		       NULL);
+}
+
+/* Whether @peer is in the subnet of the local address @host. */
+static bool is_near(const struct ifaddrs *list,
+		    const struct sockaddr_storage *host,
+		    const struct sockaddr_storage *peer)
+{
+	for (; list != NULL; list = list->ifa_next) {
+		if (list->ifa_addr != NULL && list->ifa_netmask != NULL &&
+		    is_like(host, list->ifa_addr, list->ifa_netmask) &&
+		    is_like(host, peer, list->ifa_netmask))
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Asks the kernel for a route from @host, and sends no packet. If @host is all 0, it becomes the
+ * address that the kernel prefers.
+ */
+static int route(const struct router_address *to, struct sockaddr_storage *host)
+{
+	int fd = socket(to->socket.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	struct sockaddr *own = (struct sockaddr *)host;
+	socklen_t own_bytes = sizeof(*host);
+	int err = 0;
+
+	if (fd < 0)
+		return -errno;
+	if ((host->ss_family != 0 && bind(fd, own, to->socket_bytes) < 0) ||
+	    connect(fd, (const struct sockaddr *)&to->socket,
+		    to->socket_bytes) < 0 ||
+	    getsockname(fd, own, &own_bytes) < 0)
+		err = -errno;
+	close(fd);
+	*host = without_port(*host);
+	return err;
+}
+
+/*
+ * A router dials from an address at which it listens, as petald does, because the route of a rail
+ * may hold only for that source. Among the listeners and the kernel's choice, an address in the
+ * peer's subnet comes first. A member has only its listener.
+ */
+static int find_host(const struct router_address *to,
+		     struct sockaddr_storage *ret_host)
+{
+	struct sockaddr_storage usual = { 0 };
+	struct ifaddrs *list = NULL;
+	int err = route(to, &usual), best = -1;
+
+	if (getifaddrs(&list) < 0)
+		list = NULL;
+	if (err == 0 && to->member == NULL)
+		best = 4 * is_near(list, &usual, &to->socket);
+	*ret_host = usual;
+	pthread_mutex_lock(&lock);
+	for (const struct hub *hub = hubs; hub != NULL; hub = hub->next) {
+		struct sockaddr_storage host = hub->host;
+		int rank;
+
+		if (hub->node != to->node || hub->listener == NULL ||
+		    (to->member == NULL &&
+		     (is_wildcard(&host) || route(to, &host) != 0)))
+			continue;
+		rank = 4 * is_near(list, &host, &to->socket) + 2 +
+		       is_like(&host, &usual, NULL);
+		/* The list ends with the first listener. */
+		if (rank >= best) {
+			best = rank;
+			*ret_host = host;
+		}
+	}
+	pthread_mutex_unlock(&lock);
+	if (list != NULL)
+		freeifaddrs(list);
+	return best >= 0 ? 0 : err;
+}
+
+/* Hubs. */
 
 static const char *provider_of(const struct router_address *address)
 {
 	return address->provider != NULL ? address->provider : "verbs";
 }
 
-static int explain(int err, const char *provider, const char *host,
+/* libfabric lists these providers only while the host has such an adapter. */
+static bool needs_adapter(const char *provider)
+{
+	return strncmp(provider, "verbs", 5) == 0 ||
+	       strcmp(provider, "efa") == 0 || strcmp(provider, "opx") == 0;
+}
+
+/* @host: NULL if no address is chosen yet. Return: the error for the router. */
+static int explain(int err, const char *provider,
+		   const struct sockaddr_storage *host,
 		   char why[ROUTER_WHY_BYTES])
 {
+	char text[TEXT_BYTES] = ":";
+	bool is_loopback;
+
+	if (host != NULL)
+		wire_address_format((const struct sockaddr *)host, text,
+				    sizeof(text));
+	*strrchr(text, ':') = '\0';
+	is_loopback = strncmp(text, "127.", 4) == 0 ||
+		      strcmp(text, "[::1]") == 0;
+	if (host != NULL && strncmp(provider, "verbs", 5) == 0 &&
+	    (is_loopback || is_wildcard(host))) {
+		snprintf(why, ROUTER_WHY_BYTES,
+			 "the provider '%.60s' cannot use %s, expected the IP "
+			 "address of one RDMA adapter (`rdma link` names their "
+			 "interfaces)",
+			 provider, text);
+		return -EINVAL;
+	}
 	if (err == -ENODATA || err == -EOPNOTSUPP)
 		snprintf(why, ROUTER_WHY_BYTES,
 			 "libfabric has no provider '%.60s' with one-sided "
@@ -352,28 +489,34 @@ static int explain(int err, const char *provider, const char *host,
 			 provider);
 	else if (err == -EADDRNOTAVAIL)
 		snprintf(why, ROUTER_WHY_BYTES,
-			 "the provider '%.60s' cannot use the address %.*s, "
+			 "the provider '%.60s' cannot use the address %s, "
 			 "expected the address of one of its adapters",
-			 provider, (int)(strrchr(host, ':') - host), host);
+			 provider, text);
 	else
 		snprintf(why, ROUTER_WHY_BYTES, "the provider '%.60s': %s",
 			 provider, petal_wire_strerror(err));
-	return err;
+	if (err == -ENODATA && needs_adapter(provider))
+		return -ENETDOWN;
+	return err == -EADDRNOTAVAIL && host != NULL && !is_wildcard(host)
+		       ? -ENETDOWN
+		       : err;
 }
 
-static int hub_open(const struct router_address *address, const char *listen,
-		    const char *host, struct hub **ret_hub,
+static int hub_open(const struct router_address *address,
+		    const struct sockaddr_storage *at, struct hub **ret_hub,
 		    char why[ROUTER_WHY_BYTES])
 {
+	char text[TEXT_BYTES];
 	struct petal_wire_options options = {
 		.provider = provider_of(address),
-		.listen = listen,
+		.listen = text,
 	};
 	struct hub *hub = calloc(1, sizeof(*hub));
-	int err;
+	int err, explained;
 
 	if (hub == NULL)
 		return -ENOMEM;
+	wire_address_format((const struct sockaddr *)at, text, sizeof(text));
 	petal_seal_key_derive(address->key, "router rdma", options.key);
 	hub->member = address->member;
 	if (hub->member != NULL) {
@@ -381,17 +524,20 @@ static int hub_open(const struct router_address *address, const char *listen,
 		memcpy(options.cluster, hub->member->cluster,
 		       sizeof(options.cluster));
 	}
-	err = petal_wire_open(&options, &hub->wire);
+	err = petal_wire_start(&options,
+			       hub->member ? &hub->member->keyring : NULL,
+			       &hub->wire);
 	sodium_memzero(options.key, sizeof(options.key));
 	if (err != 0) {
 		free(hub);
-		return explain(err, options.provider, host, why);
+		explained = explain(err, options.provider, at, why);
+		/* petald describes the wire's own error. */
+		return address->member != NULL ? err : explained;
 	}
 	petal_wire_set_nameless(hub->wire);
-	if (hub->member != NULL)
-		petal_wire_set_keyring(hub->wire, &hub->member->keyring);
 	hub->node = address->node;
-	snprintf(hub->host, sizeof(hub->host), "%s", host);
+	hub->host = without_port(*at);
+	hub->spins = address->flags & PETAL_ROUTER_SPIN;
 	pthread_mutex_lock(&lock);
 	hub->next = hubs;
 	hubs = hub;
@@ -400,8 +546,9 @@ static int hub_open(const struct router_address *address, const char *listen,
 	return 0;
 }
 
-/* A member dials from the address at which it listens. */
-static struct hub *hub_find(const char *node, const char *host)
+/* @host: NULL: any hub of the router. */
+static struct hub *hub_find(const char *node,
+			    const struct sockaddr_storage *host)
 {
 	struct hub *hub;
 
@@ -409,22 +556,17 @@ static struct hub *hub_find(const char *node, const char *host)
 	hub = hubs;
 	while (hub != NULL &&
 	       (hub->node != node ||
-		(hub->member == NULL && strcmp(hub->host, host) != 0)))
+		(host != NULL && !is_like(&hub->host, host, NULL))))
 		hub = hub->next;
 	pthread_mutex_unlock(&lock);
 	return hub;
 }
 
-/* Frees a hub of which the router has no stream, because no poll() would come. */
-static void hub_leave(struct hub *hub)
+static void hub_free(struct hub *hub)
 {
 	struct hub **at = &hubs;
 	struct stream *s;
 
-	for (s = hub->streams; s != NULL; s = s->next) {
-		if (s->owner == OWNER_ROUTER)
-			return;
-	}
 	pthread_mutex_lock(&lock);
 	while (*at != hub)
 		at = &(*at)->next;
@@ -439,6 +581,25 @@ static void hub_leave(struct hub *hub)
 		free(s);
 	}
 	free(hub);
+}
+
+/*
+ * Ends a hub of which the router has no stream, because no poll() would come. If its close would
+ * wait for an endpoint, it stays for the next dial or for leave(). A listener must free its port.
+ */
+static void hub_leave(struct hub *hub)
+{
+	struct stream *s;
+
+	for (s = hub->streams; s != NULL; s = s->next) {
+		if (s->owner == OWNER_ROUTER)
+			return;
+	}
+	for (s = hub->streams; s != NULL; s = s->next)
+		stream_end(s, -ECANCELED);
+	if (hub->has_listened ||
+	    !petal_wire_is_closing(hub->wire, PETAL_WIRE_ANY))
+		hub_free(hub);
 }
 
 /* The carrier. */
@@ -491,23 +652,19 @@ static int rdma_check(const struct router_address *address,
 	const char *provider = provider_of(address);
 	int err = petal_wire_look(provider);
 
-	return err == 0 ? 0 : explain(err, provider, ":", why);
+	return err == 0 ? 0 : explain(err, provider, NULL, why);
 }
 
 static int rdma_listen(const struct router_address *address,
 		       struct router_stream **ret_listener,
 		       char why[ROUTER_WHY_BYTES])
 {
-	char text[TEXT_BYTES], host[TEXT_BYTES];
 	struct hub *hub;
-	int err;
+	int err = hub_open(address, &address->socket, &hub, why);
 
-	wire_address_format((const struct sockaddr *)&address->socket, text,
-			    sizeof(text));
-	write_host(&address->socket, host);
-	err = hub_open(address, text, host, &hub, why);
 	if (err != 0)
 		return err;
+	hub->has_listened = true;
 	err = stream_open(hub, 0, petal_wire_address(hub->wire),
 			  &hub->listener);
 	if (err == 0)
@@ -517,42 +674,21 @@ static int rdma_listen(const struct router_address *address,
 	return err;
 }
 
-/* Asks the kernel for the local address of the route. No packet is sent. */
-static int find_host(const struct router_address *address,
-		     char host[TEXT_BYTES])
-{
-	int fd =
-		socket(address->socket.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-	struct sockaddr_storage own = { 0 };
-	socklen_t own_bytes = sizeof(own);
-	int err = 0;
-
-	if (fd < 0)
-		return -errno;
-	if (connect(fd, (const struct sockaddr *)&address->socket,
-		    address->socket_bytes) < 0 ||
-	    getsockname(fd, (struct sockaddr *)&own, &own_bytes) < 0)
-		err = -errno;
-	close(fd);
-	write_host(&own, host);
-	return err;
-}
-
 static int rdma_dial(const struct router_address *address,
 		     struct router_stream **ret_stream,
 		     char why[ROUTER_WHY_BYTES])
 {
-	char text[TEXT_BYTES], host[TEXT_BYTES];
+	struct sockaddr_storage host;
+	char text[TEXT_BYTES];
 	struct stream *s = NULL;
 	struct hub *hub;
 	uint32_t peer;
-	int err = find_host(address, host);
+	int err = find_host(address, &host);
 
 	if (err != 0)
 		return err;
-	hub = hub_find(address->node, host);
-	if (hub == NULL &&
-	    (err = hub_open(address, host, host, &hub, why)) != 0)
+	hub = hub_find(address->node, &host);
+	if (hub == NULL && (err = hub_open(address, &host, &hub, why)) != 0)
 		return err;
 	wire_address_format((const struct sockaddr *)&address->socket, text,
 			    sizeof(text));
@@ -677,6 +813,14 @@ static unsigned rdma_poll(struct router_stream *stream, unsigned wanted,
 	return readiness(s) & wanted;
 }
 
+static void rdma_leave(const char *node)
+{
+	struct hub *hub;
+
+	while ((hub = hub_find(node, NULL)) != NULL)
+		hub_free(hub);
+}
+
 const struct router_carrier petal_rdma_carrier = {
 	.name = ROUTER_RDMA_NAME,
 	.has_hosts = true,
@@ -688,4 +832,5 @@ const struct router_carrier petal_rdma_carrier = {
 	.receive = rdma_receive,
 	.poll = rdma_poll,
 	.close = rdma_close,
+	.leave = rdma_leave,
 };

@@ -98,6 +98,17 @@ static int load_and_dial(const struct router_address *address,
 	return carrier ? carrier->dial(address, ret_stream, why) : -ELIBACC;
 }
 
+static void leave_if_loaded(const char *node)
+{
+	const struct router_carrier *carrier;
+
+	pthread_mutex_lock(&lock);
+	carrier = loaded;
+	pthread_mutex_unlock(&lock);
+	if (carrier != NULL)
+		carrier->leave(node);
+}
+
 /* The streams name the loaded carrier, which has the other functions. */
 const struct router_carrier router_rdma = {
 	.name = ROUTER_RDMA_NAME,
@@ -105,4 +116,5 @@ const struct router_carrier router_rdma = {
 	.check = load_and_check,
 	.listen = load_and_listen,
 	.dial = load_and_dial,
+	.leave = leave_if_loaded,
 };

@@ -34,6 +34,17 @@
 #define OFI_KEY_DRAWS 8
 
 /*
+ * The registration cache of verbs would keep memory open to peers after its close. This flag
+ * bypasses it without a variable of the process. It is OFI_MR_NOCACHE in libfabric 1.17 to 2.6,
+ * but in no installed header, so the check P2 of fabric/probe.h tests its effect. efa has no such
+ * cache for a program that accepts FI_MR_LOCAL.
+ */
+#define OFI_VERBS_NO_CACHE (UINT64_C(1) << 60)
+
+/* A caller that spins learns of new and ended connections after so long. */
+#define OFI_LOOK_NS PETAL_MS(1)
+
+/*
  * Opening.
  */
 
@@ -47,22 +58,6 @@ struct ofi_needs {
 };
 
 static const struct ofi_needs ofi_all = { PETAL_WIRE_PUT_MAX, 4 };
-
-/*
- * libfabric's cache of registrations would keep memory open to peers after it
- * was closed to them. And ofi_rxm would clear 32 MiB of buffers for each
- * connection, which the wire does not use. It would also make room for 256
- * peers of each endpoint, which soft-RoCE refuses, but each endpoint has one.
- * libfabric reads these variables in its first call. They are set before
- * main(), because later another thread may read the environment. A value that
- * the user has set stays.
- */
-__attribute__((constructor)) static void ofi_begin(void)
-{
-	setenv("FI_MR_CACHE_MONITOR", "disabled", 0);
-	setenv("FI_OFI_RXM_BUFFER_SIZE", "1024", 0);
-	setenv("FI_UNIVERSE_SIZE", "4", 0);
-}
 
 static struct fi_info *ofi_hints(const char *provider,
 				 const struct ofi_needs *needs)
@@ -465,6 +460,20 @@ void petal_wire_set_keyring(struct petal_wire *wire,
 	petal_keyring_narrow(&wire->keyring, "wire");
 }
 
+int petal_wire_start(const struct petal_wire_options *options,
+		     const struct petal_keyring *keyring,
+		     struct petal_wire **ret_wire)
+{
+	int err = petal_wire_open(options, ret_wire);
+
+	if (err != 0)
+		return err;
+	if (keyring != NULL)
+		petal_wire_set_keyring(*ret_wire, keyring);
+	petal_wire_end_aside(*ret_wire);
+	return 0;
+}
+
 static void close_fid(fid_t fid)
 {
 	if (fid != NULL)
@@ -559,7 +568,7 @@ void petal_wire_counters(const struct petal_wire *wire,
  * Memory.
  */
 
-uint64_t wire_key_draw(const struct petal_wire *wire)
+static uint64_t wire_key_draw(const struct petal_wire *wire)
 {
 	size_t key_bytes = wire->info->domain_attr->mr_key_size;
 	uint64_t key;
@@ -570,17 +579,25 @@ uint64_t wire_key_draw(const struct petal_wire *wire)
 	return key;
 }
 
-static int region_open(struct petal_wire_region *region, uint64_t access,
-		       struct fid_mr **ret_mr)
+int wire_mr_open(struct petal_wire *wire, void *base, uint64_t bytes,
+		 uint64_t access, struct fid_mr **ret_mr)
 {
-	struct petal_wire *wire = region->wire;
+	uint64_t flags = strncmp(petal_wire_provider(wire), "verbs", 5) == 0
+				 ? OFI_VERBS_NO_CACHE
+				 : 0;
 	int err = -FI_ENOKEY;
 
 	for (unsigned i = 0; err == -FI_ENOKEY && i < OFI_KEY_DRAWS; i++)
-		err = fi_mr_reg(wire->domain, region->base, region->bytes,
-				access, 0, wire_key_draw(wire), 0, ret_mr,
-				NULL);
+		err = fi_mr_reg(wire->domain, base, bytes, access, 0,
+				wire_key_draw(wire), flags, ret_mr, NULL);
 	return err;
+}
+
+static int region_open(struct petal_wire_region *region, uint64_t access,
+		       struct fid_mr **ret_mr)
+{
+	return wire_mr_open(region->wire, region->base, region->bytes, access,
+			    ret_mr);
 }
 
 int petal_wire_register(struct petal_wire *wire, void *base, uint64_t bytes,
@@ -740,8 +757,8 @@ static void wire_move_bytes(struct petal_wire *wire)
 	}
 }
 
-int petal_wire_poll(struct petal_wire *wire, struct petal_wire_event *events,
-		    unsigned max)
+static int wire_poll(struct petal_wire *wire, struct petal_wire_event *events,
+		     unsigned max, bool spins)
 {
 	unsigned count = 0;
 	uint64_t now_ns;
@@ -749,10 +766,13 @@ int petal_wire_poll(struct petal_wire *wire, struct petal_wire_event *events,
 	wire_links_reap(wire, false);
 	for (unsigned i = 0; i < wire->link_count; i++)
 		wire_link_take_back(wire->links[i]);
-	if (!wire->is_told)
-		wire_look(wire);
-	wire->is_told = false;
 	now_ns = petal_clock_now_ns();
+	if (!wire->is_told && (!spins || now_ns >= wire->look_ns)) {
+		wire_look(wire);
+		wire->look_ns = now_ns + OFI_LOOK_NS;
+	}
+	wire->is_told = false;
+	wire->spins = spins;
 	wire_end_lazy(wire, now_ns);
 	wire_move_bytes(wire);
 	if (wire->eq_ready || wire->eq_hot ||
@@ -767,6 +787,19 @@ int petal_wire_poll(struct petal_wire *wire, struct petal_wire_event *events,
 	}
 	wire->turn++;
 	return (int)count;
+}
+
+int petal_wire_poll(struct petal_wire *wire, struct petal_wire_event *events,
+		    unsigned max)
+{
+	return wire_poll(wire, events, max, false);
+}
+
+/* Over sockets, one look at all descriptors is cheaper than a read of each queue. */
+int petal_wire_spin(struct petal_wire *wire, struct petal_wire_event *events,
+		    unsigned max)
+{
+	return wire_poll(wire, events, max, !wire->wakes && wire->door == NULL);
 }
 
 /*
@@ -787,6 +820,7 @@ static bool wire_busy(const struct petal_wire *wire)
 
 int petal_wire_arm(struct petal_wire *wire)
 {
+	wire->look_ns = 0;
 	if (wire_busy(wire) || wire->relief || wire->eq_hot ||
 	    (wire->eq_ready && wire_cm_more(wire, petal_clock_now_ns()))) {
 		wire->relief = false;

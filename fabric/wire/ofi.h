@@ -16,6 +16,7 @@
 #include "fabric/wire.h"
 #include "fabric/wire/gate.h"
 #include "fabric/wire/nameless.h"
+#include "fabric/wire/service.h"
 
 /**
  * DOC: wire_ofi - the declarations that the files of the wire share
@@ -187,6 +188,8 @@ struct petal_wire_region {
  * @timer_ns: the time for which the timer is set; UINT64_MAX: none
  * @joined_fd: the epoll set of petal_wire_join() that has each descriptor, too; -1: none
  * @is_told: that set has reported what is readable, so the next poll need not look
+ * @spins: this poll reads each queue, and arms none: see petal_wire_spin()
+ * @look_ns: when such a poll next looks at the descriptors
  * @ends_aside: threads close the endpoints: see petal_wire_end_aside()
  * @lingering: retired links whose endpoints these threads still close
  * @lock: protects @regions and @ends
@@ -210,6 +213,8 @@ struct petal_wire {
 	int joined_fd;
 	uint8_t joined_tag;
 	bool is_told;
+	bool spins;
+	uint64_t look_ns;
 	bool eq_hot;
 	bool eq_ready;
 	bool wakes;
@@ -259,11 +264,9 @@ static inline uint32_t wire_link_called(const struct wire_link *link)
 
 /* ofi.c */
 
-/*
- * Returns a key for fi_mr_reg(). It is random if the provider lets us choose
- * it.
- */
-uint64_t wire_key_draw(const struct petal_wire *wire);
+/* Registers memory. Its key is random if the provider lets us choose it. */
+int wire_mr_open(struct petal_wire *wire, void *base, uint64_t bytes,
+		 uint64_t access, struct fid_mr **ret_mr);
 
 /*
  * Asks libfabric for providers, and frees the hints. @address is NULL: at any

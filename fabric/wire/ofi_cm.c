@@ -175,8 +175,8 @@ static int link_open_buffers(struct wire_link *link)
 	 * This memory is only for send and receive, so no peer ever gets its
 	 * key.
 	 */
-	return fi_mr_reg(wire->domain, link->buffers, bytes, FI_SEND | FI_RECV,
-			 0, wire_key_draw(wire), 0, &link->buffers_mr, NULL);
+	return wire_mr_open(wire, link->buffers, bytes, FI_SEND | FI_RECV,
+			    &link->buffers_mr);
 }
 
 /*
@@ -305,6 +305,26 @@ void wire_link_retire(struct wire_link *link)
 static bool link_lingers(const struct wire_link *link)
 {
 	return link->rdm != NULL && link->rdm->ended_ep != NULL;
+}
+
+static bool link_is_closing(const struct wire_link *link, uint32_t peer)
+{
+	return link != NULL && (peer == PETAL_WIRE_ANY || link->peer == peer) &&
+	       link_lingers(link) && !link->rdm->is_closed;
+}
+
+bool petal_wire_is_closing(const struct petal_wire *wire, uint32_t peer)
+{
+	const struct wire_link *link;
+	bool found = false;
+
+	for (unsigned i = 0; i < wire->link_count; i++)
+		found |= link_is_closing(wire->links[i], peer);
+	for (link = wire->dead; link != NULL; link = link->next_dead)
+		found |= link_is_closing(link, peer);
+	for (link = wire->lingering; link != NULL; link = link->next_dead)
+		found |= link_is_closing(link, peer);
+	return found;
 }
 
 /* Frees the links whose endpoints a thread has closed. */

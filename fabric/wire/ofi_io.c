@@ -591,14 +591,16 @@ int wire_link_arm(struct wire_link *link)
 
 /*
  * Whether the queue has nothing to collect. A link that is new, or that ends,
- * is always looked at.
+ * is always looked at. So is each link while the caller spins, because arming an
+ * adapter's queue costs a system call, and an interrupt for the next completion.
  */
 static bool link_rests(struct wire_link *link)
 {
 	if (link->ready)
 		link->armed = false;
 	link->ready = false;
-	return link->state == WIRE_UP && wire_link_arm(link) == 0;
+	return link->state == WIRE_UP && !link->wire->spins &&
+	       wire_link_arm(link) == 0;
 }
 
 unsigned wire_link_step(struct wire_link *link, struct petal_wire_event *events,

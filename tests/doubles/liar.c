@@ -15,6 +15,8 @@
  *    taken   a port in use is "no data", as with verbs, and all but port 0 are;
  *            so is an address that is not of the adapter, which has 127.*
  *    foreign the adapter has no loopback address
+ *    late    the adapter has no address if the file PETAL_LIAR_HOLD existed at
+ *            the first call of this process, as verbs lists addresses once
  *    astray  the adapter listens at 127.0.0.9, whatever the address is
  *    short   the adapter sends no more than 48 bytes inline
  *    iwarp   the adapter cannot notify, and sends no more than 48 bytes inline
@@ -329,12 +331,15 @@ static int liar_fabric(struct fi_fabric_attr *attr, struct fid_fabric **fabric,
 
 static bool is_no_data(const char *node, const char *service)
 {
+	static int is_late = -1;
 	bool is_loopback;
 
+	if (lies("late") && is_late < 0)
+		is_late = access(getenv("PETAL_LIAR_HOLD"), F_OK) == 0;
 	if (node == NULL || service == NULL)
 		return false;
 	is_loopback = strncmp(node, "127.", 4) == 0;
-	return (lies("foreign") && is_loopback) ||
+	return (lies("late") && is_late) || (lies("foreign") && is_loopback) ||
 	       (lies("taken") && (strcmp(service, "0") != 0 || !is_loopback));
 }
 

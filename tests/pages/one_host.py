@@ -145,4 +145,4 @@ def others(shell, architecture, front, guarantees, latency, overlays, performanc
     performance.leave(MEASURES, "petal bench --report")
 
     rdma.leave("it needs an adapter; `./dev prove rdma` has guests with soft-RoCE",
-               "--provider verbs", "rdma link add", "arp_ignore")
+               "--provider verbs", "rdma link add", "arp_ignore", "default_roce_tos")

@@ -140,7 +140,9 @@ ring_beyond_the_limit_is_refused() {
 	((EUID != 0)) ||
 		ordinary=(setpriv --bounding-set=-ipc_lock --inh-caps=-ipc_lock)
 	export PETAL_LIAR=locks
-	ulimit -S -l "$LOCKED_KIB"
+	# petald raises its soft limit to the hard one.
+	ulimit -S -l 64
+	ulimit -H -l "$LOCKED_KIB"
 	for node in 2 3 4; do
 		# A process of the petald that has ended may still write there.
 		until_true "$LIMIT_S" rm -rf "${sandbox:?}/$node" ||

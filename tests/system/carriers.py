@@ -1,11 +1,12 @@
 """Two routers carry channels over each carrier, while first one and then the other is killed.
 
-    carriers.py PETAL
+    carriers.py PETAL LIAR
 """
 import contextlib
 import json
 import os
 import pathlib
+import resource
 import signal
 import socket
 import subprocess
@@ -122,6 +123,32 @@ def refuse(base, words, *options):
     assert words in ended.stderr.decode(), ended
 
 
+def await_adapter(base, address):
+    """The adapter comes up while one router waits for it. Another router is ended before that."""
+    down = base / "down"
+    down.touch()
+    hosts = [Host(base, node, "--listen", address, "--provider", "liar") for node in "de"]
+    hard = resource.getrlimit(resource.RLIMIT_MEMLOCK)[1]
+    try:
+        for host in hosts:
+            host.env.update(FI_PROVIDER_PATH=os.path.dirname(os.path.abspath(sys.argv[2])),
+                            PETAL_LIAR="late", PETAL_LIAR_HOLD=str(down))
+            host.router = host.start(
+                *host.words, stderr=subprocess.PIPE,
+                preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_MEMLOCK, (0, hard)))
+            said = host.router.stderr.readline()
+            assert b"waiting for the adapter" in said and b"127.0.0.1" in said, said
+        hosts[1].router.terminate()
+        assert hosts[1].router.wait(LIMIT_S) in (0, -signal.SIGTERM)
+        down.unlink()
+        said = hosts[0].router.stderr.readline()
+        assert b"listening at rdma://" in said, said
+        assert resource.prlimit(hosts[0].router.pid, resource.RLIMIT_MEMLOCK) == (hard, hard)
+    finally:
+        for host in hosts:
+            host.end()
+
+
 def free_port():
     """Below the ports that the kernel chooses, so no dial can take it while its router is down."""
     for port in range(7601, 7701):
@@ -144,6 +171,7 @@ def main():
         memory.write_bytes(bytes(9 << 20))
         carry(base, "cxl", f"cxl://a{memory}", f"cxl://b{memory}")
         carry(base, "rdma", address, address)
+        await_adapter(base, address)
 
 
 main()

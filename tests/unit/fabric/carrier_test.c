@@ -10,6 +10,7 @@
 #include <fcntl.h>
 #include <poll.h>
 
+#include "fabric/program/provider.h"
 #include "fabric/router.h"
 #include "fabric/router/cxl.h"
 #include "fabric/router/cxl_carrier.h"
@@ -228,6 +229,18 @@ static int setup_rxm(void **state)
 	return 0;
 }
 
+/* The same, but the close of an endpoint waits while a file exists. */
+static int setup_slow(void **state)
+{
+	setup_rdma(state);
+	t.folder = petal_test_tmpdir();
+	snprintf(t.path, sizeof(t.path), "%s/hold", t.folder);
+	setenv("PETAL_LIAR", "mute", 1);
+	setenv("PETAL_LIAR_HOLD", t.path, 1);
+	t.addresses[0].provider = t.addresses[1].provider = "liar";
+	return 0;
+}
+
 static int setup_cxl(void **state)
 {
 	int fd;
@@ -253,6 +266,8 @@ static int teardown(void **state)
 		if (t.streams[i] != NULL)
 			hang_up(t.streams[i]);
 	}
+	for (unsigned i = 0; i < 2 && t.carrier->leave != NULL; i++)
+		t.carrier->leave(nodes[i]);
 	assert_int_equal(petal_test_fds(), t.fds);
 	if (t.folder != NULL)
 		petal_test_tmpdir_remove(t.folder);
@@ -357,6 +372,54 @@ static void rdma__does_not_replace_a_missing_provider(void **state)
 	assert_says(t.why, "no provider 'none'");
 }
 
+static void set_host(struct router_address *address, const char *host)
+{
+	inet_pton(AF_INET, host,
+		  &((struct sockaddr_in *)&address->socket)->sin_addr);
+}
+
+/* The kernel would choose 127.0.0.1. */
+static void rdma__dials_from_the_address_of_its_listener(void **state)
+{
+	struct router_stream *ends[2];
+
+	(void)state;
+	set_host(&t.addresses[0], "127.0.0.5");
+	set_host(&t.addresses[1], "127.0.0.6");
+	assert_true(listen_at(0) == 0 && listen_at(1) == 0);
+	set_host(&t.addresses[0], "127.0.0.6");
+	join(0, 0, ends);
+	assert_says(ends[1]->address, "127.0.0.5:");
+}
+
+static void rdma__names_the_addresses_that_verbs_cannot_use(void **state)
+{
+	(void)state;
+	t.addresses[0].provider = "verbs";
+	set_host(&t.addresses[0], "0.0.0.0");
+	assert_outcome(listen_at(0), -EINVAL);
+	assert_says(t.why, "0.0.0.0, expected the IP address of one RDMA");
+}
+
+/* A close that has waited removes the file. The dialler loses its last stream, with no listener. */
+static void rdma__waits_for_no_slow_close(void **state)
+{
+	struct router_stream *ends[2];
+
+	(void)state;
+	assert_ok(listen_at(1));
+	close(open(t.path, O_CREAT | O_WRONLY | O_CLOEXEC, 0600));
+	for (unsigned i = 0; i < 3; i++) {
+		join(0, 0, ends);
+		carry(ends[0], ends[1], 1000);
+		/* The provider still has these bytes. */
+		fill(ends[0]);
+		hang_up(ends[i % 2]);
+		hang_up(ends[!(i % 2)]);
+	}
+	assert_ok(unlink(t.path));
+}
+
 static void cxl__refuses_what_it_cannot_use(void **state)
 {
 	static const struct {
@@ -367,6 +430,11 @@ static void cxl__refuses_what_it_cannot_use(void **state)
 		{ "n2", "name of the other router", -EINVAL },
 		{ "n1/dev/null", "name of the other router", -EINVAL },
 		{ "n2/dev/null/x", "'/dev/null/x'", -ENOTDIR },
+		{ "n2/dev/null@9M", "multiple of 10M", -EINVAL },
+		{ "n2/dev/null@10", "multiple of 10M", -EINVAL },
+		{ "n2/dev/null@10485760000000000000M", "multiple of 10M",
+		  -EINVAL },
+		{ "n2/dev/null@home", "does not exist", -ENOENT },
 		{ "n2/dev/null", "neither a DAX device", -EMEDIUMTYPE },
 	};
 
@@ -387,6 +455,43 @@ static void cxl__refuses_what_it_cannot_use(void **state)
 	assert_ok(unlink(t.path));
 	assert_outcome(t.carrier->check(t.addresses, t.why), -ENOENT);
 	assert_says(t.why, "does not exist");
+}
+
+static void set_offset(const char *offset)
+{
+	for (unsigned i = 0; i < 2; i++)
+		snprintf(t.texts[i], sizeof(t.texts[i]), "%s%s%s", nodes[!i],
+			 t.path, offset);
+}
+
+static void cxl__pairs_share_a_device_by_offsets(void **state)
+{
+	static const char *const offsets[] = { "", "@10M", "@20M" };
+	struct router_stream *ends[3][2];
+	uint64_t sent[3];
+
+	(void)state;
+	set_offset("@10M");
+	assert_outcome(listen_at(1), -PETAL_EGEOMETRY);
+	assert_ok(truncate(t.path, 29 << 20));
+	for (unsigned i = 0; i < 3; i++) {
+		set_offset(offsets[i]);
+		assert_ok(listen_at(1));
+		join(0, 0, ends[i]);
+		sent[i] = fill(ends[i][0]);
+	}
+	for (unsigned i = 0; i < 3; i++)
+		drain(ends[i][1], 0, sent[i], CHUNK);
+}
+
+/* n1 is side 0 beside n10, and side 1 beside n0. So no lock keeps it from meeting itself. */
+static void cxl__refuses_one_offset_for_two_pairs(void **state)
+{
+	(void)state;
+	assert_ok(listen_at(0));
+	snprintf(t.texts[0], sizeof(t.texts[0]), "n0%s@0M", t.path);
+	assert_outcome(listen_at(0), -EADDRINUSE);
+	assert_says(t.why, "an offset for each pair");
 }
 
 static void cxl__overwrites_only_if_asked(void **state)
@@ -411,7 +516,7 @@ static void cxl__overwrites_only_if_asked(void **state)
 	}
 #define EACH(name) TEST(name, rdma), TEST(name, cxl)
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		EACH(streams__carry_bytes_whoever_has_dialled),
@@ -421,10 +526,22 @@ int main(void)
 		EACH(router_that_ends__ends_its_streams_and_may_return),
 		TEST(rdma__tells_both_sides_of_a_wrong_key, rdma),
 		TEST(rdma__does_not_replace_a_missing_provider, rdma),
+		TEST(rdma__dials_from_the_address_of_its_listener, rdma),
+		TEST(rdma__names_the_addresses_that_verbs_cannot_use, rdma),
+		TEST(rdma__waits_for_no_slow_close, slow),
 		TEST(cxl__refuses_what_it_cannot_use, cxl),
+		TEST(cxl__pairs_share_a_device_by_offsets, cxl),
+		TEST(cxl__refuses_one_offset_for_two_pairs, cxl),
 		TEST(cxl__overwrites_only_if_asked, cxl),
 	};
 
+	if (argc != 2) {
+		fprintf(stderr,
+			"carrier_test: expected the liar's directory\n");
+		return 2;
+	}
+	setenv("FI_PROVIDER_PATH", argv[1], 1);
+	petal_provider_prepare("");
 	for (unsigned i = 0; i < sizeof(pattern); i++)
 		pattern[i] = (uint8_t)(i % 251);
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,6 +14,7 @@
 #include <sys/wait.h>
 
 #include "fabric/probe/private.h"
+#include "fabric/program/provider.h"
 #include "fabric/seal.h"
 #include "shm/clock.h"
 #include "shm/crc32c.h"
@@ -677,5 +678,6 @@ int main(int argc, char **argv)
 		return 2;
 	}
 	setenv("FI_PROVIDER_PATH", argv[1], 1);
+	petal_provider_prepare("");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

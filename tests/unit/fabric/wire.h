@@ -16,6 +16,7 @@
 #include <signal.h>
 #include <sys/mman.h>
 
+#include "fabric/program/provider.h"
 #include "fabric/wire.h"
 #include "shm/clock.h"
 
@@ -250,11 +251,15 @@ static inline void fill(uint8_t *bytes, uint64_t length, uint32_t seed)
 	}
 }
 
-/* libfabric's dependencies install handlers that hide where we died. */
+/*
+ * libfabric's dependencies install handlers that hide where we died. The process also gets
+ * the variables of our programs.
+ */
 static inline void signals_reset(void)
 {
 	for (int number = 1; number < 32; number++)
 		signal(number, SIG_DFL);
+	petal_provider_prepare("");
 }
 
 #define wire_unit_test(name) \

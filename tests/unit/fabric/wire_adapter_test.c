@@ -65,30 +65,45 @@ static void open__names_what_an_adapter_lacks(void **state)
 	assert_non_null(strstr(petal_wire_strerror(err), "iWARP"));
 }
 
-/*
- * Runs this program again, with or without a value of the user's, and reads the
- * value that libfabric would find in its first call.
- */
-static void expect_monitor(const char *set, const char *expected)
+/* The test's environment may have any of them, so this program runs again without them. */
+static void library__sets_no_variable_of_libfabric(void **state)
 {
-	char path[PATH_MAX] = "", command[PATH_MAX + 64], found[32] = "";
-	FILE *answer;
+	char path[PATH_MAX] = "", command[PATH_MAX + 128];
 
+	(void)state;
 	assert_true(readlink("/proc/self/exe", path, sizeof(path) - 1) > 0);
-	snprintf(command, sizeof(command), "env %s '%s' monitor", set, path);
-	answer = popen(command, "re");
-	assert_non_null(answer);
-	assert_non_null(fgets(found, sizeof(found), answer));
-	assert_ok(pclose(answer));
-	assert_string_equal(found, expected);
+	snprintf(command, sizeof(command),
+		 "env -u FI_MR_CACHE_MONITOR -u FI_OFI_RXM_BUFFER_SIZE "
+		 "-u FI_UNIVERSE_SIZE '%s' variables",
+		 path);
+	assert_ok(system(command));
 }
 
-static void
-cache_of_registrations__is_off_unless_the_user_wants_it(void **state)
+static int check_variables(void)
+{
+	struct petal_wire *wire;
+
+	if (petal_wire_open(
+		    &(struct petal_wire_options){ .provider = "tcp",
+						  .listen = "127.0.0.1:0" },
+		    &wire) != 0)
+		return 2;
+	petal_wire_close(wire);
+	return getenv("FI_MR_CACHE_MONITOR") || getenv("FI_UNIVERSE_SIZE") ||
+	       getenv("FI_OFI_RXM_BUFFER_SIZE");
+}
+
+static void program__leaves_opx_and_the_user_their_monitor(void **state)
 {
 	(void)state;
-	expect_monitor("-u FI_MR_CACHE_MONITOR", "disabled");
-	expect_monitor("FI_MR_CACHE_MONITOR=memhooks", "memhooks");
+	unsetenv("FI_MR_CACHE_MONITOR");
+	petal_provider_prepare("opx");
+	assert_null(getenv("FI_MR_CACHE_MONITOR"));
+	petal_provider_prepare("verbs");
+	assert_string_equal(getenv("FI_MR_CACHE_MONITOR"), "disabled");
+	setenv("FI_MR_CACHE_MONITOR", "memhooks", 1);
+	petal_provider_prepare("verbs");
+	assert_string_equal(getenv("FI_MR_CACHE_MONITOR"), "memhooks");
 }
 
 /*
@@ -392,8 +407,9 @@ int main(int argc, char **argv)
 		cmocka_unit_test(
 			open__provider_that_listens_elsewhere_is_refused),
 		cmocka_unit_test(open__names_what_an_adapter_lacks),
+		cmocka_unit_test(library__sets_no_variable_of_libfabric),
 		cmocka_unit_test(
-			cache_of_registrations__is_off_unless_the_user_wants_it),
+			program__leaves_opx_and_the_user_their_monitor),
 		silent_test(connect__silent_host_holds_nobody_up),
 		silent_test(connect__silent_host_is_etimedout),
 		silent_test(connect__call_of_the_peer_does_for_one_that_looks),
@@ -413,17 +429,13 @@ int main(int argc, char **argv)
 		locks_test(region__that_cannot_be_opened_can_be_later),
 	};
 
+	if (argc == 2 && strcmp(argv[1], "variables") == 0)
+		return check_variables();
 	signals_reset();
 	if (argc != 2) {
 		fprintf(stderr,
 			"wire_adapter_test: expected the liar's directory\n");
 		return 2;
-	}
-	if (strcmp(argv[1], "monitor") == 0) {
-		const char *value = getenv("FI_MR_CACHE_MONITOR");
-
-		fputs(value == NULL ? "unset" : value, stdout);
-		return 0;
 	}
 	setenv("FI_PROVIDER_PATH", argv[1], 1);
 	atomic_flag_test_and_set(&thread_is_on_time);

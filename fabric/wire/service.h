@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_WIRE_SERVICE_H
+#define PETAL_FABRIC_WIRE_SERVICE_H
+
+#include "fabric/auth/keyring.h"
+#include "fabric/wire.h"
+
+/**
+ * DOC: service - the wire of a loop that must never block
+ *
+ * petald, its relay and each router open their wires by petal_wire_start(). Such a wire dials from
+ * the address at which it listens. Threads look for other hosts and close endpoints, where the
+ * provider may wait.
+ */
+
+#define PETAL_WIRE_ANY UINT32_MAX
+
+/**
+ * petal_wire_start() - petal_wire_open(), and then petal_wire_end_aside()
+ * @keyring: replaces the key of @options; or NULL
+ */
+int petal_wire_start(const struct petal_wire_options *options,
+		     const struct petal_keyring *keyring,
+		     struct petal_wire **ret_wire);
+
+/**
+ * petal_wire_is_closing() - whether a thread still closes an endpoint
+ * @peer: the peer of the ended connection, or PETAL_WIRE_ANY
+ *
+ * While it does, the caller must keep the memory that the connection has used, and
+ * petal_wire_close() would wait.
+ */
+bool petal_wire_is_closing(const struct petal_wire *wire, uint32_t peer);
+
+/**
+ * petal_wire_spin() - petal_wire_poll() for a caller that will call again at once
+ *
+ * With an adapter that has connections, the call only reads the completion queues in memory. It
+ * makes one system call in each millisecond, to find new and ended connections.
+ */
+int petal_wire_spin(struct petal_wire *wire, struct petal_wire_event *events,
+		    unsigned max);
+
+#endif
