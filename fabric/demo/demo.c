@@ -81,7 +81,7 @@ static void usage(FILE *to)
 	      "workers. Meanwhile, the demo kills a worker and nodes. At the end, the demo\n"
 	      "checks that no record was lost or counted twice.\n\n"
 	      "  --input FILE      file of records, separated by empty lines; - is standard\n"
-	      "                    input (default: the output of apt-cache dumpavail)\n"
+	      "                    input (default: Debian's packages, or generated records)\n"
 	      "  --level LEVEL     level that each record must reach: none, local, mem2\n"
 	      "                    (default), mem3, disk2 or disk3\n"
 	      "  --workers N       number of worker processes, 1 to 32 (default 4)\n"

@@ -15,6 +15,7 @@
 #include "fabric/demo/demo.h"
 
 #define PACKAGES_MIN 1000u
+#define PACKAGES_GENERATED 20000u
 #define DPKG_STATUS "/var/lib/dpkg/status"
 
 extern char **environ;
@@ -152,29 +153,76 @@ static void uncount(struct demo *demo)
 	census_close(&input->reference);
 }
 
+/* Writes records in the format of Debian's lists, the same ones in each run. */
+static int generate(struct demo *demo, const char *path)
+{
+	static const char *const sections[] = { "admin", "devel", "doc",
+						"libs",  "net",   "science",
+						"utils" };
+	FILE *file = fopen(path, "we");
+	bool is_written = file != NULL;
+
+	for (unsigned i = 0; is_written && i < PACKAGES_GENERATED; i++) {
+		const uint32_t hash = (i + 1) * 2654435761u >> 8;
+
+		fprintf(file,
+			"Package: example-%u\nSection: %s\n"
+			"Installed-Size: %u\nDepends: base",
+			i,
+			sections[hash % (sizeof(sections) / sizeof(*sections))],
+			1 + hash % 10000);
+		for (unsigned k = 0; k < hash % 9; k++)
+			fprintf(file, ", example-%u",
+				(hash >> k) % PACKAGES_GENERATED);
+		fputs("\nDescription: a record that petal demo has generated\n\n",
+		      file);
+		is_written = !ferror(file);
+	}
+	if (file != NULL && fclose(file) != 0)
+		is_written = false;
+	return is_written ? 0
+			  : demo_fail(demo, "cannot write '%s': %s", path,
+				      strerrordesc_np(errno));
+}
+
+/* Whether the file at input.path has enough records. If not, nothing of it is kept. */
+static bool open_if_enough(struct demo *demo, const char *what)
+{
+	struct demo_input *input = &demo->input;
+
+	snprintf(input->what, sizeof(input->what), "%s", what);
+	if (map(demo) == 0 && count(demo) == 0 &&
+	    input->records >= PACKAGES_MIN)
+		return true;
+	demo->error[0] = '\0';
+	uncount(demo);
+	return false;
+}
+
+static void name_own_file(struct demo *demo)
+{
+	snprintf(demo->input.path, sizeof(demo->input.path), "%.*s/input",
+		 (int)sizeof(demo->input.path) - 8, demo->dir);
+}
+
 static int open_packages(struct demo *demo)
 {
 	struct demo_input *input = &demo->input;
 	int outcome;
 
-	snprintf(input->path, sizeof(input->path), "%.*s/input",
-		 (int)sizeof(input->path) - 8, demo->dir);
-	snprintf(input->what, sizeof(input->what), "apt-cache dumpavail");
+	name_own_file(demo);
 	outcome = spool_apt(demo, input->path);
 	if (outcome < 0)
 		return outcome;
-	if (outcome == 0 && map(demo) == 0 && count(demo) == 0 &&
-	    input->records >= PACKAGES_MIN)
+	if (outcome == 0 && open_if_enough(demo, "apt-cache dumpavail"))
 		return 0;
-	if (demo->interrupted)
-		return -1;
-	snprintf(input->what, sizeof(input->what),
-		 DPKG_STATUS " (apt-cache dumpavail has only %" PRIu64
-			     " records)",
-		 input->records);
-	demo->error[0] = '\0';
-	uncount(demo);
 	strcpy(input->path, DPKG_STATUS);
+	if (!demo->interrupted && open_if_enough(demo, DPKG_STATUS))
+		return 0;
+	name_own_file(demo);
+	strcpy(input->what, "generated package records");
+	if (demo->interrupted || generate(demo, input->path) < 0)
+		return -1;
 	return map(demo) < 0 ? -1 : count(demo);
 }
 
@@ -187,8 +235,7 @@ int demo_input_open(struct demo *demo)
 	if (from == NULL)
 		return open_packages(demo);
 	if (strcmp(from, "-") == 0) {
-		snprintf(input->path, sizeof(input->path), "%.*s/input",
-			 (int)sizeof(input->path) - 8, demo->dir);
+		name_own_file(demo);
 		strcpy(input->what, "standard input");
 		if (spool(demo, STDIN_FILENO, input->path) < 0)
 			return -1;

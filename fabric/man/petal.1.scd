@@ -1582,8 +1582,9 @@ ring. The demo takes about half a minute, and removes all its processes and file
 
 *--input* _FILE_
 	A file of records, which are separated by empty lines. _-_ means standard input. A truncated
-	or binary record counts as a parse error. Default: the output of *apt-cache dumpavail*, or
-	the file _/var/lib/dpkg/status_ if that output has fewer than 1000 records.
+	or binary record counts as a parse error. Default: the output of *apt-cache dumpavail* or
+	the file _/var/lib/dpkg/status_, whichever first has 1000 records. On other hosts, the demo
+	generates 20,000 records.
 
 *--level* _LEVEL_
 	The level at which the ring acknowledges each record: see *LEVELS*. Default: _mem2_.

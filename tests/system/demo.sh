@@ -12,6 +12,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/sandbox.sh
 source "$here/sandbox.sh"
 
+launcher=()
 input=$sandbox/input
 "$here/../stanzas" "$records" >"$input"
 
@@ -58,13 +59,26 @@ END
 # Runs the demo to its end and judges what it says.
 demo() {
 	local status=0
-	(inside "$petal" demo --json --input "$input" "$@") \
+	(inside "${launcher[@]}" "$petal" demo --json ${input:+--input "$input"} "$@") \
 		>"$sandbox/answer" 2>"$sandbox/errors" || status=$?
 	((status == 0)) || {
 		cat "$sandbox/answer" "$sandbox/errors" >&2
 		fail "exit $status"
 	}
 	judge "$sandbox/answer" "$@" || fail "the answer is wrong"
+}
+
+# The demo generates its input on a host without Debian's lists, which only root can hide.
+demo_without_packages() {
+	if unshare --mount true 2>/dev/null; then
+		# shellcheck disable=SC2016 # the dollars are the inner shell's
+		local input='' records=20000 launcher=(unshare --mount sh -ec '
+			for folder in /var/lib/dpkg /var/lib/apt /var/cache/apt; do
+				[ ! -d $folder ] || mount -t tmpfs empty $folder
+			done
+			exec "$@"' sh)
+	fi
+	demo --no-prices
 }
 
 three_petals_and_a_worker_run() {
@@ -107,7 +121,7 @@ kill_leaves_no_process_and_the_next_one_clears_up() {
 	wait "$demo_pid" 2>/dev/null || :
 	until_true 120 nobody_runs ||
 		fail "outlive the demo: $(leftovers)"
-	demo --no-prices
+	demo_without_packages
 	nothing_left "SIGKILL and the next demo"
 }
 
