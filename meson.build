@@ -107,6 +107,21 @@ with_petald = petald_option.require(with_fabric,
 with_petald = with_petald and raft_dep.found() and uv_dep.found()
 with_uring = uring_dep.found()
 
+if with_fabric
+  libfabric_headers = libfabric_dep.partial_dependency(compile_args: true, includes: true)
+  libfabric_loader = static_library('petalith-libfabric-loader', 'fabric/packaging/libfabric.c',
+    dependencies: libfabric_headers,
+    gnu_symbol_visibility: 'hidden',
+    pic: true,
+    build_by_default: false)
+  libfabric_loader_dep = declare_dependency(
+    link_with: libfabric_loader,
+    dependencies: [libfabric_headers, dependency('dl')])
+  if get_option('dist')
+    libfabric_dep = libfabric_loader_dep
+  endif
+endif
+
 subdir('rings/socket')
 subdir('actors')
 subdir('topology')

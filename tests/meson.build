@@ -882,6 +882,10 @@ if with_tests
       args: [files('source/without_petald.sh'), petal, libpetalith_client, petal_router],
       suite: 'install',
       timeout: patience * 120)
+    test('dist', find_program('source/dist.sh'),
+      args: [libfabric_loader, libpetalith_fabric],
+      suite: 'system',
+      timeout: patience * 60)
   endif
 
   test('linkage', find_program('source/linkage.sh'),

@@ -55,6 +55,9 @@ static int find_petald(char path[PETAL_NEST_PATH])
 	directory = (int)(strrchr(self, '/') - self);
 	snprintf(path, PETAL_NEST_PATH, "%.*s/../fabric/petald", directory,
 		 self);
+	if (access(path, X_OK) != 0)
+		snprintf(path, PETAL_NEST_PATH, "%.*s/../../bin/petald",
+			 directory, self);
 	if (access(path, X_OK) == 0 || petal_nest_find("petald", path))
 		return 0;
 	return -ENOENT;
