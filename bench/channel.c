@@ -171,6 +171,12 @@ static struct channel_case cases[] = {
 		{ "pipe", "multiprocessing.Pipe", PYTHON("pipe"), .is_peer = true },
 		{ "pyzmq", "over ipc", PYTHON("zmq"), .is_peer = true },
 	} },
+	{ "python-pause", .is_slow = true, .ways = {
+		{ "petalith", "a pause of 100 us before each call, which is not counted",
+		  PYTHON("petal-pause") },
+		{ "pipe", "multiprocessing.Pipe", PYTHON("pipe-pause"), .is_peer = true },
+		{ "pyzmq", "over ipc", PYTHON("zmq-pause"), .is_peer = true },
+	} },
 	{ "numpy", .is_slow = true, .ways = {
 		{ "array-64", "to three subscribers", PYTHON("frame-64") },
 		{ "array-64m", "not counting its filling", PYTHON("frame-64m"),

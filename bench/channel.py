@@ -9,6 +9,8 @@
     frame-64    a numpy array of 64 B to three subscribers, until each has reported its two ends
     frame-64m   the same with 64 MiB. The publisher writes only the two ends.
 
+With the ending -pause, the client sleeps for 100 us before each round, which is not counted.
+
 The output is one line: N P50_NS P99_NS P999_NS MAX_NS VERSION TEXT. Each time includes one reading
 of the clock. The status is 77 if a module is missing.
 """
@@ -31,6 +33,7 @@ PAYLOAD = bytes(range(64))
 SUBSCRIBERS = 3
 PR_SET_PDEATHSIG = 1
 START_S = 60
+PAUSE_S = 100e-6
 
 # A way starts its peers, and yields a function for one round, and the version of its library.
 Way = Iterator[tuple[Callable[[], bool], str]]
@@ -142,7 +145,7 @@ WAYS: dict[str, Callable[[str], Way]] = {
 }
 
 
-def measure(once: Callable[[], bool], leg_ns: int) -> list[int]:
+def measure(once: Callable[[], bool], leg_ns: int, pauses: bool) -> list[int]:
     """The times of at least eight rounds, which let a publisher allocate all its buffers."""
     now, times = time.perf_counter_ns, list[int]()
     end = now() + leg_ns
@@ -151,17 +154,20 @@ def measure(once: Callable[[], bool], leg_ns: int) -> list[int]:
         times.append(now() - begin)
         if not is_right:
             sys.exit("channel.py: other bytes came back")
+        if pauses:
+            time.sleep(PAUSE_S)
     return sorted(times)
 
 
 def main() -> None:
-    if len(sys.argv) != 3 or sys.argv[1] not in WAYS or not sys.argv[2].isdecimal():
+    way = sys.argv[1].removesuffix("-pause") if len(sys.argv) == 3 else ""
+    if way not in WAYS or not sys.argv[2].isdecimal():
         sys.exit(f"channel.py: expected one of {', '.join(WAYS)}, and milliseconds")
     leg_ns, parent = int(sys.argv[2]) * 10**6, os.environ.get("PETAL_CHANNEL_DIR", "/dev/shm")
     with tempfile.TemporaryDirectory(prefix="python.", dir=parent) as folder, \
-            contextlib.contextmanager(WAYS[sys.argv[1]])(folder) as (once, version):
-        measure(once, leg_ns // 8)
-        times = measure(once, leg_ns)
+            contextlib.contextmanager(WAYS[way])(folder) as (once, version):
+        measure(once, leg_ns // 8, False)
+        times = measure(once, leg_ns, way != sys.argv[1])
     quantiles = [times[int(len(times) * share)] for share in (0.5, 0.99, 0.999)]
     print(len(times), *quantiles, times[-1], version)
 

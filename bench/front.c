@@ -18,6 +18,7 @@ static struct trial_system *const systems[] = {
 static const struct trial_leg legs[] = {
 	{ .question = "w1", .level = PETAL_LEVEL_MEM2, .window = 1 },
 	{ .question = "w64", .level = PETAL_LEVEL_MEM2, .window = 64 },
+	TRIAL_PAUSED(PETAL_LEVEL_MEM2),
 };
 
 int main(int argc, char **argv)

@@ -26,13 +26,23 @@
 #include "fabric/report/table.h"
 #include "shm/error.h"
 
-#define WAYS_MAX 10u
+#define WAYS_MAX 11u
 #define LARGE (UINT32_C(8) << 20)
 /* The namespaces have no other interfaces, so these addresses reach nobody else. */
 #define NEAR "10.77.0.1"
 #define FAR "10.77.0.2"
 
-enum question { TRIP, SPIN, STREAM, BATCH, DELAYED, BESIDE, IDLE, QUESTIONS };
+enum question {
+	TRIP,
+	PAUSE,
+	SPIN,
+	STREAM,
+	BATCH,
+	DELAYED,
+	BESIDE,
+	IDLE,
+	QUESTIONS
+};
 
 static const struct {
 	const char *name;
@@ -47,8 +57,18 @@ static const struct {
 		     .for_ns = PETAL_MS(200) },
 		   PETAL_OPTIONS_ROUNDS_MAX,
 		   { &rpc_tcp, &rpc_embedded, &rpc_router, &rpc_tls,
-		     &rpc_embedded_tls, &rpc_router_tls, &rpc_grpc, &rpc_erlang,
-		     &rpc_zmq, &rpc_nats } },
+		     &rpc_embedded_tls, &rpc_router_tls, &rpc_grpc,
+		     &rpc_grpc_stream, &rpc_erlang, &rpc_zmq, &rpc_nats } },
+	[PAUSE] = { PETAL_ROW_PAUSE,
+		    { .bytes = 64,
+		      .answer_bytes = 64,
+		      .pairs = 1,
+		      .pause_ns = PETAL_US(PETAL_ROW_PAUSE_US),
+		      .for_ns = PETAL_MS(100) },
+		    PETAL_OPTIONS_ROUNDS_MAX,
+		    { &rpc_tcp, &rpc_embedded, &rpc_router, &rpc_tls,
+		      &rpc_embedded_tls, &rpc_router_tls, &rpc_grpc,
+		      &rpc_grpc_stream, &rpc_zmq, &rpc_nats } },
 	[STREAM] = { "stream",
 		     { .bytes = 64, .pairs = 1, .for_ns = PETAL_MS(300) },
 		     5,
@@ -103,6 +123,7 @@ static const struct rpc_way *const all_ways[] = {
 	&rpc_router_tls,
 	&rpc_idle,
 	&rpc_grpc,
+	&rpc_grpc_stream,
 	&rpc_erlang,
 	&rpc_zmq,
 	&rpc_nats,
@@ -124,6 +145,8 @@ static const struct target {
 	{ TRIP, TIME, &rpc_embedded_tls, &rpc_tls, 1.3 },
 	{ TRIP, SPEED, &rpc_embedded, &rpc_grpc, 3 },
 	{ TRIP, SPEED, &rpc_embedded_tls, &rpc_grpc, 3 },
+	{ TRIP, SPEED, &rpc_embedded, &rpc_grpc_stream, 1 },
+	{ TRIP, SPEED, &rpc_router, &rpc_grpc_stream, 1 },
 	{ TRIP, SPEED, &rpc_embedded, &rpc_erlang, 1.3 },
 	{ TRIP, TIME, &rpc_router, &rpc_tcp, 2.5 },
 	{ TRIP, TIME, &rpc_router_tls, &rpc_tls, 2.5 },
@@ -395,7 +418,9 @@ static int run(const struct petal_options *options)
 	if (err < 0)
 		return err;
 	petal_row_finish(&sink);
-	if (!options->json)
+	/* The case with pauses has no targets. */
+	if (!options->json &&
+	    (is_asked(options, TRIP) || !is_asked(options, PAUSE)))
 		printf("\n %-6s %-18s %-41s %s\n", "case", "name",
 		       "median (range of the rounds)", "target");
 	for (size_t i = 0; i < sizeof(targets) / sizeof(*targets); i++)
@@ -417,7 +442,7 @@ int main(int argc, char **argv)
 		.rounds = 9,
 		.quick_rounds = 2,
 		.rounds_help =
-			"rounds of the case trip, and of spin with --only",
+			"rounds of trip and pause, and of spin with --only",
 		.cases = true,
 	};
 	struct petal_options options;
@@ -432,7 +457,7 @@ int main(int argc, char **argv)
 		is_known |= is_asked(&options, question);
 	if (!is_known) {
 		fprintf(stderr,
-			"hosts: --case is '%s', expected trip, spin, stream, batch, 20ms, "
+			"hosts: --case is '%s', expected trip, pause, spin, stream, batch, 20ms, "
 			"beside or idle\n",
 			options.question);
 		return 2;

@@ -4,6 +4,7 @@ bench_support_sources = files(
   '../fabric/program/begin.c',
   '../fabric/report/headline.c',
   '../fabric/report/table.c',
+  '../fabric/report/topic.c',
   'method/contest.c',
   'method/contest_rows.c',
   'method/duplex.c',
@@ -37,10 +38,6 @@ bench_programs = [
 # Those that measure beside the rings of Concurrency Kit and DPDK.
 bench_ck_sources = files('peers/fanin_ck.c', 'peers/stream_ck.c')
 bench_rte_sources = files('peers/channel_rte.c', 'peers/fanin_rte.c', 'peers/stream_rte.c')
-
-# What others would cost on the same machine. `petal demo` runs these for its
-# price list, so they are installed where it looks for them.
-bench_peers = ['rpc']
 
 # Transports beside which rtt measures: a file each, and the library it needs.
 bench_peer_libraries = {
@@ -100,10 +97,6 @@ if with_bench
   if not peers.disabled() and add_languages('cpp', native: false, required: bench)
     grpc_dep = dependency('grpc++', required: bench)
     with_grpc = grpc_dep.found()
-    if with_grpc
-      bench_peer_sources += files('peers/peers_grpc.cc')
-      bench_peer_deps += grpc_dep
-    endif
     iceoryx_dep = dependency('iceoryx_posh',
       method: 'cmake',
       modules: ['iceoryx_posh::iceoryx_posh'],
@@ -211,10 +204,17 @@ if with_bench
     c_args: zmq_dep.found() ? ['-DFANOUT_HAVE_ZMQ'] : [],
     dependencies: [bench_dep, zmq_dep], kwargs: bench_install)
 
-  foreach name : bench_peers
-    executable(name, name + '.c',
-      dependencies: bench_dep, kwargs: bench_install)
-  endforeach
+  bench_grpc_dep = declare_dependency(
+    link_with: static_library('petalith-bench-grpc',
+      with_grpc ? 'peers/peers_grpc.cc' : 'peers/peers_grpc_absent.c',
+      include_directories: root_inc,
+      dependencies: grpc_dep,
+      build_by_default: false),
+    dependencies: grpc_dep)
+
+  # `petal demo` runs it for its price list.
+  bench_rpc = executable('rpc', 'rpc.c', 'rpc_channel.c',
+    dependencies: [bench_grpc_dep, bench_dep], kwargs: bench_install)
 
   # Other people's transports, each where its library is: rtt says of the rest
   # which package they come from.
@@ -225,15 +225,33 @@ if with_bench
     build_by_default: false)
   bench_peers_dep = declare_dependency(
     link_whole: bench_peers_lib,
-    dependencies: bench_peer_deps + [bench_dep])
+    dependencies: bench_peer_deps + [bench_grpc_dep, bench_dep])
 
   executable('stream', 'stream.c', 'peers/stream_ipc.c',
     dependencies: [bench_rings_dep, bench_peers_dep], kwargs: bench_install)
 
   if with_grpc
-    executable('rpc_grpc', 'rpc_grpc.c', 'peers/peers_grpc.cc',
-      dependencies: [bench_dep, grpc_dep], kwargs: bench_install)
+    executable('rpc_grpc', 'rpc_grpc.c',
+      dependencies: [bench_grpc_dep, bench_dep], kwargs: bench_install)
   endif
+
+  # Without its library, a row of Redis or NATS says what is missing.
+  hiredis_dep = dependency('hiredis', required: peers_wanted, include_type: 'system')
+  libnats_dep = dependency('libnats', required: peers_wanted, include_type: 'system')
+  bench_servers = {}
+  foreach peer, library : {'redis': hiredis_dep, 'nats': libnats_dep}
+    bench_servers += {peer: declare_dependency(
+      link_with: static_library('petalith-bench-' + peer,
+        library.found()
+          ? [f'peers/@peer@.c', f'peers/queue_@peer@.c', f'peers/replicate_@peer@.c']
+          : f'peers/@peer@_absent.c',
+        include_directories: root_inc,
+        dependencies: library,
+        build_by_default: false),
+      dependencies: library)}
+  endforeach
+  redis_dep = bench_servers['redis']
+  nats_dep = bench_servers['nats']
 
   if with_fabric
     bench_remote_deps = [bench_dep, router_dep, libfabric_dep, sodium_dep, gnutls_dep,
@@ -260,10 +278,10 @@ if with_bench
       'method/delay.c',
       'peers/erl.c',
       'remote/way_erlang.c',
-      'remote/way_nats.c',
+      libnats_dep.found() ? 'remote/way_nats.c' : 'remote/way_nats_absent.c',
       zmq_dep.found() ? 'remote/way_zmq.c' : 'remote/way_zmq_absent.c',
       link_with: bench_remote,
-      dependencies: [bench_remote_deps, zmq_dep], kwargs: bench_install)
+      dependencies: [nats_dep, bench_remote_deps, zmq_dep], kwargs: bench_install)
   endif
 
   # Without the library, a row of RabbitMQ says that it is missing.
@@ -281,17 +299,14 @@ if with_bench
     executable('replicate',
       rabbit_sources,
       replicate_rabbit,
-      'peers/nats.c',
-      'peers/redis.c',
       'replicate.c',
       'replicate_device.c',
       with_grpc ? 'peers/replicate_etcd.c' : 'peers/etcd_absent.c',
-      'peers/replicate_nats.c',
       'replicate_petal.c',
-      'peers/replicate_redis.c',
       'method/trial.c',
       'method/trio.c',
-      dependencies: [bench_dep, star_dep, rabbit_dep, with_grpc ? grpc_dep : []],
+      dependencies: [redis_dep, nats_dep, bench_dep, star_dep, rabbit_dep,
+        with_grpc ? grpc_dep : []],
       kwargs: bench_install)
   endif
 
@@ -313,29 +328,23 @@ if with_bench
   if with_fabric
     executable('polls',
       'polls.c',
-      'peers/redis.c',
-      'peers/replicate_redis.c',
       'replicate_petal.c',
       'method/trial.c',
       'method/trio.c',
-      dependencies: [bench_dep, star_dep], kwargs: bench_install)
+      dependencies: [redis_dep, bench_dep, star_dep], kwargs: bench_install)
   endif
 
   if with_fabric
-    executable('queue',
+    bench_queue = executable('queue',
       rabbit_sources,
       queue_rabbit,
-      'peers/nats.c',
       'queue.c',
       'peers/queue_beanstalk.c',
-      'peers/queue_nats.c',
       'queue_petal.c',
-      'peers/queue_redis.c',
       'queue_ring.c',
       'method/trial.c',
       'method/trio.c',
-      'peers/redis.c',
-      dependencies: [bench_dep, rabbit_dep], kwargs: bench_install)
+      dependencies: [redis_dep, nats_dep, bench_dep, rabbit_dep], kwargs: bench_install)
   endif
 
   if with_fabric
@@ -344,15 +353,17 @@ if with_bench
     porch_deps = [bench_dep, client_dep, gnutls_dep, nettle_dep]
     bench_fronts = []
     foreach name, sources : {
-      'front': ['queue_front.c', 'queue_ring.c', 'peers/nats.c', 'peers/queue_nats.c'],
+      'front': ['queue_front.c', 'queue_ring.c'],
       'crowd': 'queue_front.c',
       'calls': 'queue_front.c',
-      'python': ['peers/redis.c', rabbit_dep.found() ? rabbit_sources : []],
+      'python': rabbit_dep.found() ? rabbit_sources : [],
       'sqs': [sqs_pure_sources, rabbit_sources, rabbit_dep.found() ? 'peers/sqs_rabbit.c' : []],
     }
       bench_fronts += executable(name, name + '.c', sources, porch_sources,
         c_args: rabbit_dep.found() ? '-DWITH_RABBIT' : [],
-        dependencies: [porch_deps, rabbit_dep], kwargs: bench_install)
+        dependencies: [{'front': nats_dep, 'python': redis_dep}.get(name, []), porch_deps,
+          rabbit_dep],
+        kwargs: bench_install)
     endforeach
     fs.copyfile('python.py', install: true, install_dir: bench_install['install_dir'])
   endif

@@ -17,6 +17,7 @@ static struct trial_system *const systems[] = {
 static const struct trial_leg legs[] = {
 	{ .question = "w1", .level = REPLICATE_MEM2, .window = 1 },
 	{ .question = "w1", .level = REPLICATE_MEM3, .window = 1 },
+	TRIAL_PAUSED(REPLICATE_MEM2),
 };
 
 int main(int argc, char **argv)

@@ -225,6 +225,7 @@ int main(int argc, char **argv)
 	static const struct trial_leg legs[] = {
 		{ .question = "w1", .window = 1 },
 		{ .question = "w64", .window = 64 },
+		TRIAL_PAUSED(0),
 	};
 	static const struct trial trial = {
 		.bench = "python",

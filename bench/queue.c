@@ -30,6 +30,7 @@ static const struct trial_leg legs[] = {
 	  .level = QUEUE_DISK,
 	  .window = 64,
 	  .p99_ns = PETAL_MS(10) },
+	TRIAL_PAUSED(QUEUE_MEMORY),
 };
 
 int main(int argc, char **argv)

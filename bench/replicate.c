@@ -30,6 +30,7 @@ static const struct trial_leg legs[] = {
 	  .level = REPLICATE_MEM2,
 	  .window = 4,
 	  .bytes = TRIAL_BYTES_MAX },
+	TRIAL_PAUSED(REPLICATE_MEM2),
 };
 
 int main(int argc, char **argv)

@@ -1,10 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * rpc_grpc - the round trip of rpc.c as a gRPC unary call
- *
- * The question: what does the same exchange cost through gRPC, which is what
- * most people mean by RPC? rtt.c asks it too, beside others; `petal demo` runs
- * this one for its price list.
+ * rpc_grpc - only the rows of gRPC from rpc.c, for scripts that call this name
  */
 #include "bench/peers/peers_grpc.h"
 

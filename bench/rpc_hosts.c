@@ -29,8 +29,9 @@ static const struct rpc_way *const ways[] = {
 	&rpc_tcp,      &rpc_tls,          &rpc_ofi,           &rpc_perftest,
 	&rpc_embedded, &rpc_embedded_tls, &rpc_embedded_rdma, &rpc_embedded_cxl,
 	&rpc_router,   &rpc_router_tls,   &rpc_router_rdma,   &rpc_router_cxl,
-	&rpc_grpc,     &rpc_channel,      &rpc_local,         &rpc_mem2,
-	&rpc_mem3,     &rpc_disk2,        &rpc_disk3,         NULL,
+	&rpc_grpc,     &rpc_grpc_stream,  &rpc_channel,       &rpc_local,
+	&rpc_mem2,     &rpc_mem3,         &rpc_disk2,         &rpc_disk3,
+	NULL,
 };
 
 #define WAYS (sizeof(ways) / sizeof(*ways) - 1)
@@ -42,6 +43,7 @@ struct plan {
 	struct rpc_leg leg; /* what all legs have in common */
 	uint64_t sizes[SIZES_MAX];
 	unsigned size_count;
+	bool busy, paused; /* the cases */
 };
 
 static int refuse(const char *option, const char *value, const char *why)
@@ -99,6 +101,19 @@ static int parse_load(struct plan *plan)
 	return 0;
 }
 
+static int parse_case(struct plan *plan)
+{
+	const char *name = plan->options.question;
+
+	plan->busy = !name || strcmp(name, "busy") == 0;
+	plan->paused = (!name || strcmp(name, PETAL_ROW_PAUSE) == 0) &&
+		       plan->leg.window == 1 && !plan->leg.due_per_s;
+	return plan->busy || plan->paused
+		       ? 0
+		       : refuse("case", name,
+				"expected busy, or pause without --window and --rate");
+}
+
 static int parse_sizes(struct plan *plan)
 {
 	const char *sizes = plan->values[RPC_SIZES];
@@ -136,7 +151,8 @@ static int check_role(const struct plan *plan)
 	}
 	if (values[RPC_LISTEN] &&
 	    (values[RPC_SIZES] || values[RPC_WINDOW] || values[RPC_RATE] ||
-	     values[RPC_PROVIDER] || values[RPC_DIR] || plan->options.bytes)) {
+	     values[RPC_PROVIDER] || values[RPC_DIR] || plan->options.bytes ||
+	     plan->options.question)) {
 		fputs("rpc: --listen takes only --cpus and --cxl; give the other options to --to\n",
 		      stderr);
 		return -EINVAL;
@@ -153,6 +169,8 @@ static int parse(struct plan *plan, int argc, char **argv)
 		.rounds = 10,
 		.quick_rounds = 3,
 		.places = true,
+		.cases = true,
+		.cases_help = "only the case busy, or only the case pause",
 		.extras = rpc_options,
 		.extra_values = plan->values,
 	};
@@ -163,6 +181,8 @@ static int parse(struct plan *plan, int argc, char **argv)
 		err = check_role(plan);
 	if (err == 0)
 		err = parse_load(plan);
+	if (err == 0)
+		err = parse_case(plan);
 	if (err == 0)
 		err = parse_sizes(plan);
 	if (err != 0)
@@ -228,7 +248,7 @@ static bool joins(const struct plan *plan, const struct rpc_way *way, bool spin)
 }
 
 static int compare(struct rpc_caller *caller, const struct plan *plan,
-		   uint32_t bytes, bool spin)
+		   uint32_t bytes, bool spin, bool paused)
 {
 	struct rpc_entry *entries = calloc(WAYS, sizeof(*entries));
 	char question[32] = "";
@@ -245,17 +265,35 @@ static int compare(struct rpc_caller *caller, const struct plan *plan,
 	for (size_t i = 0; i < WAYS; i++) {
 		struct rpc_entry *entry = &entries[count];
 
-		if (!joins(plan, ways[i], spin))
+		/* A way with its own case or its own loop has no pauses. */
+		if (!joins(plan, ways[i], spin) ||
+		    (paused && (ways[i]->question || ways[i]->run)))
 			continue;
-		entry->question = question;
+		entry->question = paused ? PETAL_ROW_PAUSE : question;
 		entry->leg = plan->leg;
 		entry->leg.way = ways[i];
 		entry->leg.bytes = entry->leg.answer_bytes = bytes;
 		entry->leg.spin = spin;
+		if (paused) {
+			entry->leg.pause_ns = PETAL_US(PETAL_ROW_PAUSE_US);
+			entry->leg.for_ns /= 2;
+		}
 		count++;
 	}
 	err = rpc_caller_compare(caller, entries, count, plan->options.rounds);
 	free(entries);
+	return err;
+}
+
+static int compare_case(struct rpc_caller *caller, const struct plan *plan,
+			uint32_t bytes, bool paused)
+{
+	int err = 0;
+
+	if (plan->options.sleep)
+		err = compare(caller, plan, bytes, false, paused);
+	if (plan->options.spin && err == 0)
+		err = compare(caller, plan, bytes, true, paused);
 	return err;
 }
 
@@ -279,12 +317,12 @@ static int call(const struct plan *plan)
 		return -EIO;
 	}
 	for (unsigned i = 0; i < plan->size_count && err == 0; i++) {
-		if (plan->options.sleep)
-			err = compare(&caller, plan, (uint32_t)plan->sizes[i],
-				      false);
-		if (plan->options.spin && err == 0)
-			err = compare(&caller, plan, (uint32_t)plan->sizes[i],
-				      true);
+		uint32_t bytes = (uint32_t)plan->sizes[i];
+
+		if (plan->busy)
+			err = compare_case(&caller, plan, bytes, false);
+		if (plan->paused && err == 0)
+			err = compare_case(&caller, plan, bytes, true);
 	}
 	if (err < 0 || !caller.has_failed)
 		return err;

@@ -284,7 +284,7 @@ static int run_bout(struct bout *bout, const struct rtt_play *floor,
 static bool is_wanted(const struct petal_contest *contest,
 		      const struct rtt_play *play)
 {
-	if (!petal_options_want(contest->only, play->impl))
+	if (!contest->busy || !petal_options_want(contest->only, play->impl))
 		return false;
 	return strcmp(play->wait, "spin") == 0 ? contest->spin : contest->sleep;
 }
@@ -357,7 +357,7 @@ int main(int argc, char **argv)
 {
 	struct petal_contest contest;
 	struct bout bout = { 0 };
-	int err = petal_contest_parse(&contest, "rtt", argc, argv);
+	int err = petal_contest_parse(&contest, "rtt", true, argc, argv);
 
 	if (err != 0)
 		return err > 0 ? 0 : 2;

@@ -220,7 +220,7 @@ int main(int argc, char **argv)
 {
 	struct petal_contender contenders[WAYS] = { 0 };
 	struct petal_contest contest;
-	int err = petal_contest_parse(&contest, "wake", argc, argv);
+	int err = petal_contest_parse(&contest, "wake", false, argc, argv);
 
 	if (err != 0)
 		return err > 0 ? 0 : 2;

@@ -510,6 +510,7 @@ petal_sources = doctor_sources + figures_sources + files(
   'report/bench_run.c',
   'report/headline.c',
   'report/table.c',
+  'report/topic.c',
 )
 
 # Loaded before libfabric, although petald calls nothing of them: absent/absent.h.

@@ -821,12 +821,12 @@ if with_tests
   if with_bench and with_petald and sanitize == 'none'
     test('rpc-bench', find_program('apart'),
       args: [files('system/rpc_bench.sh'), petal],
-      depends: bench_rpc_hosts,
+      depends: [bench_rpc, bench_rpc_hosts],
       suite: 'long',
       timeout: patience * 300)
     test('front-bench', find_program('apart'),
       args: [files('system/front_bench.sh'), petal, with_python ? 'python' : []],
-      depends: [bench_fronts, with_python ? [python_module, python_queues] : []],
+      depends: [bench_fronts, bench_queue, with_python ? [python_module, python_queues] : []],
       suite: 'long',
       timeout: patience * 300)
   endif

@@ -136,6 +136,17 @@ static int warm_up(struct contest_entry *entry, uint64_t end_ns)
 	return err;
 }
 
+static void pause_client(const struct petal_pair *pair)
+{
+	uint64_t until_ns = petal_clock_now_ns() + PETAL_US(PETAL_ROW_PAUSE_US);
+	const struct timespec until = petal_clock_timespec(until_ns);
+
+	if (!petal_pair_spinning(pair))
+		clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &until, NULL);
+	while (petal_clock_now_ns() < until_ns)
+		continue;
+}
+
 static int count_trips(struct contest_run *run, struct contest_entry *entry,
 		       uint64_t leg_ns)
 {
@@ -147,7 +158,10 @@ static int count_trips(struct contest_run *run, struct contest_entry *entry,
 		uint64_t now_ns;
 		int err;
 
-		if (think_ns > 0) {
+		if (run->paused) {
+			pause_client(&entry->who->pair);
+			last_ns = petal_clock_now_ns();
+		} else if (think_ns > 0) {
 			petal_pair_think(&entry->who->pair);
 			last_ns = petal_clock_now_ns();
 		}
@@ -235,7 +249,8 @@ static int run_turn(struct contest_run *run, struct contest_entry *entry,
 	double p50_ns;
 	int err;
 
-	if (entry->fault || (entry->who->polls && !spin))
+	if (entry->fault || (entry->who->polls && !spin) ||
+	    !contest_entry_waits(entry, spin))
 		return 0;
 	entry->fault = run_leg(run, entry, spin, run->contest->leg_ns);
 	p50_ns = leg_p50_ns(run);
@@ -254,10 +269,11 @@ static int run_rounds(struct contest_run *run, bool spin)
 	int err = 0;
 
 	for (unsigned round = 0; round < run->contest->rounds; round++) {
-		petal_note_progress("%s, %s: round %u of %u",
+		petal_note_progress("%s, %s%s: round %u of %u",
 				    run->contest->bench,
-				    spin ? "spin" : "sleep", round + 1,
-				    run->contest->rounds);
+				    spin ? "spin" : "sleep",
+				    run->paused ? " with pauses" : "",
+				    round + 1, run->contest->rounds);
 		err = run_floor(run, spin, &floor_ns);
 		for (size_t i = 0; i < run->count && err == 0; i++)
 			err = run_turn(run, &run->entries[i], spin, &floor_ns);
@@ -369,6 +385,7 @@ static int run_wait(struct contest_run *run, bool spin)
 	bool crowded = spin && contest->cpus[0] == contest->cpus[1];
 	int err = 0;
 
+	entry_reset(&run->floors[spin]);
 	for (size_t i = 0; i < run->count; i++)
 		entry_reset(&run->entries[i]);
 	if (!crowded || contest->crowd)
@@ -381,6 +398,16 @@ static int run_wait(struct contest_run *run, bool spin)
 	for (size_t i = 0; i < run->count; i++)
 		keep_fault(run, &run->entries[i]);
 	return err;
+}
+
+static int run_case(struct contest_run *run, bool paused)
+{
+	int err = 0;
+
+	run->paused = paused;
+	if (run->contest->sleep)
+		err = run_wait(run, false);
+	return err == 0 && run->contest->spin ? run_wait(run, true) : err;
 }
 
 static void run_init(struct contest_run *run,
@@ -419,10 +446,10 @@ static int run_all(struct contest_run *run, struct petal_contender *contenders,
 	if (err == 0)
 		err = open_all(run);
 	run->clock_ns = measure_clock();
-	if (err == 0 && contest->sleep)
-		err = run_wait(run, false);
-	if (err == 0 && contest->spin)
-		err = run_wait(run, true);
+	if (err == 0 && contest->busy)
+		err = run_case(run, false);
+	if (err == 0 && contest->paused)
+		err = run_case(run, true);
 	return err;
 }
 
@@ -485,13 +512,15 @@ int petal_contest_run(const struct petal_contest *contest,
 /* The command line. */
 
 int petal_contest_parse(struct petal_contest *contest, const char *bench,
-			int argc, char **argv)
+			bool cases, int argc, char **argv)
 {
-	static const struct petal_options_form form = {
+	const struct petal_options_form form = {
 		.bytes_max = BYTES_MAX,
 		.bytes_help = "bytes of payload each way, 1 to 1048576 "
 			      "(default 256)",
 		.places = true,
+		.cases = cases,
+		.cases_help = "only the case busy, or only the case pause",
 	};
 	struct petal_options options;
 	int err = petal_options_parse(&form, argc, argv, &options);
@@ -505,19 +534,28 @@ int petal_contest_parse(struct petal_contest *contest, const char *bench,
 		.rounds = options.rounds,
 		.leg_ns = options.leg_ns,
 		.cpus = { options.cpus[0], options.cpus[1] },
+		.busy = !options.question ||
+			strcmp(options.question, "busy") == 0,
+		.paused = cases &&
+			  (!options.question ||
+			   strcmp(options.question, PETAL_ROW_PAUSE) == 0),
 		.sleep = options.sleep,
 		.spin = options.spin,
 		.crowd = options.crowd,
 		.json = options.json,
 	};
-	return 0;
+	if (contest->busy || contest->paused)
+		return 0;
+	fprintf(stderr, "%s: --case is '%s', expected busy or pause\n",
+		program_invocation_short_name, options.question);
+	return -EINVAL;
 }
 
 int petal_contest_main(const char *bench, struct petal_contender *contenders,
 		       size_t count, int argc, char **argv)
 {
 	struct petal_contest contest;
-	int err = petal_contest_parse(&contest, bench, argc, argv);
+	int err = petal_contest_parse(&contest, bench, true, argc, argv);
 
 	if (err != 0)
 		return err > 0 ? 0 : 2;

@@ -29,6 +29,9 @@ extern "C" {
  * Where both sides think before they call the other (@think_ns), that is not
  * part of it: so one is asleep for sure when the other calls.
  *
+ * The busy case has no name in the rows. In the case "pause", the client waits PETAL_ROW_PAUSE_US
+ * before each round trip, so a server that spins only briefly has fallen asleep.
+ *
  * A contender's ratio in a round is its p50 over the mean of the p50s of the
  * two floor legs around it; floor_ratio is the median over the rounds, and
  * the note gives the spread. For spinning rows, a floor leg slower than 1.8
@@ -47,6 +50,7 @@ struct petal_contest;
  * @impl: its name in the row
  * @version: of what it runs on; the caller's memory; NULL: the kernel's
  * @remark: ends the note of its rows; the caller's memory, "" if none
+ * @wait: "spin" or "sleep": it has no rows for the other way to wait; NULL: both
  * @peer: something that a user could take instead of us
  * @polls: it cannot sleep, and is measured only where it spins
  * @bytes: of payload that a trip moves each way; 0 for none
@@ -63,6 +67,7 @@ struct petal_contender {
 	const char *impl;
 	const char *version;
 	const char *remark;
+	const char *wait;
 	bool peer;
 	bool polls;
 	uint64_t bytes;
@@ -85,6 +90,8 @@ struct petal_contender {
  * @leg_ns: of a contender; the floor's are half as long
  * @think_ns: before each call; the floor does, other servers as they are made
  * @cpus: of the client and of the servers
+ * @busy: measure round trips without pauses
+ * @paused: measure the case "pause"
  * @sleep: measure sides that block
  * @spin: measure sides that spin
  * @crowd: spin even if there is only one CPU
@@ -98,6 +105,8 @@ struct petal_contest {
 	uint64_t leg_ns;
 	uint32_t think_ns;
 	int cpus[2];
+	bool busy;
+	bool paused;
 	bool sleep;
 	bool spin;
 	bool crowd;
@@ -108,6 +117,7 @@ struct petal_contest {
  * petal_contest_parse() - read the command line
  * @contest: the caller's memory
  * @bench: the question
+ * @cases: --case chooses "busy" or "pause"; false: there is only the busy case
  * @argc: of main
  * @argv: of main
  *
@@ -116,7 +126,7 @@ struct petal_contest {
  * Return: 0: run; 1: the usage was all; -EINVAL: not understood.
  */
 int petal_contest_parse(struct petal_contest *contest, const char *bench,
-			int argc, char **argv);
+			bool cases, int argc, char **argv);
 
 /**
  * petal_contest_run() - measure and print the rows on stdout

@@ -2,6 +2,8 @@
 #ifndef PETAL_BENCH_METHOD_CONTEST_PRIVATE_H
 #define PETAL_BENCH_METHOD_CONTEST_PRIVATE_H
 
+#include <string.h>
+
 #include "bench/method/contest.h"
 #include "bench/method/ratios.h"
 #include "bench/method/row.h"
@@ -31,10 +33,19 @@ struct contest_run {
 	size_t count;
 	struct petal_histogram leg;
 	struct petal_row_sink sink;
+	bool paused;         /* the present case */
 	uint64_t clock_ns;   /* what reading the clock adds to a sample */
 	const char *culprit; /* whom to name when the run fails */
 	int fault;           /* of a contender that broke on the way */
 };
+
+/** contest_entry_waits() - whether a contender has a row for this way to wait */
+static inline bool contest_entry_waits(const struct contest_entry *entry,
+				       bool spin)
+{
+	return !entry->who->wait ||
+	       strcmp(entry->who->wait, spin ? "spin" : "sleep") == 0;
+}
 
 /**
  * contest_rows_print() - the rows of the floor and of all contenders

@@ -26,6 +26,11 @@ static void write_note(const struct contest_run *run,
 		petal_ratios_note(&entry->ratios, spin, note, size);
 	if (*entry->who->remark)
 		petal_note_add(note, size, "; %s", entry->who->remark);
+	if (floor && run->paused)
+		petal_note_add(
+			note, size,
+			"; the client pauses for %u us before each request",
+			PETAL_ROW_PAUSE_US);
 	if (floor)
 		petal_note_add(note, size,
 			       "; reading the clock is %u ns of each sample",
@@ -57,6 +62,7 @@ static int print_row(struct contest_run *run, struct contest_entry *entry,
 	char note[512];
 
 	petal_row_init(&row, run->contest->bench);
+	row.question = run->paused ? PETAL_ROW_PAUSE : "";
 	row.impl = entry->who->impl;
 	row.version = entry->who->version;
 	row.peer = entry->who->peer;
@@ -100,8 +106,9 @@ int contest_rows_print(struct contest_run *run, bool spin)
 			refusal_of(run, &run->floors[spin], spin, text,
 				   sizeof(text)));
 	for (size_t i = 0; i < run->count && err == 0; i++)
-		err = print_row(run, &run->entries[i], spin,
-				refusal_of(run, &run->entries[i], spin, text,
-					   sizeof(text)));
+		if (contest_entry_waits(&run->entries[i], spin))
+			err = print_row(run, &run->entries[i], spin,
+					refusal_of(run, &run->entries[i], spin,
+						   text, sizeof(text)));
 	return err;
 }

@@ -73,7 +73,9 @@ static unsigned rounds_of(const struct petal_options_form *form, bool quick)
 static void print_help(const struct petal_options_form *form,
 		       const struct line *line)
 {
-	if (line->help)
+	if (line->letter == 'a' && form->cases_help)
+		puts(form->cases_help);
+	else if (line->help)
 		puts(line->help);
 	else if (line->letter == 'r')
 		printf("%s, 1 to 1000 (default %u, or %u with --quick)\n",

@@ -36,6 +36,7 @@ struct petal_options_extra {
  * @places: --wait, --cpus and --one-cpu are understood
  * @stores: --dir is understood
  * @cases: --case is understood
+ * @cases_help: what --case means here; NULL: the usual text
  * @extras: up to PETAL_OPTIONS_EXTRAS_MAX, and then one without a name; may be NULL
  * @extra_values: gets the value of each extra option that is given, at its index
  */
@@ -48,6 +49,7 @@ struct petal_options_form {
 	bool places;
 	bool stores;
 	bool cases;
+	const char *cases_help;
 	const struct petal_options_extra *extras;
 	const char **extra_values;
 };

@@ -20,6 +20,12 @@
 #define PATIENCE_NS PETAL_S(10)
 #define LOOK_MS 100
 
+/* Bytes that are there without waiting. */
+static size_t ready(const struct petal_talk *talk)
+{
+	return talk->in_end - talk->in_start;
+}
+
 static int connect_once(struct petal_talk *talk, uint16_t port)
 {
 	struct timeval look = { .tv_usec = LOOK_MS * 1000 };
@@ -122,8 +128,7 @@ static int fill(struct petal_talk *talk, uint64_t end_ns)
 	if (talk->in_start == talk->in_end)
 		talk->in_start = talk->in_end = 0;
 	if (talk->in_end == PETAL_TALK_BYTES) {
-		memmove(talk->in, talk->in + talk->in_start,
-			petal_talk_ready(talk));
+		memmove(talk->in, talk->in + talk->in_start, ready(talk));
 		talk->in_end -= talk->in_start;
 		talk->in_start = 0;
 	}
@@ -148,7 +153,7 @@ int petal_talk_need(struct petal_talk *talk, size_t length, uint8_t **ret_bytes)
 {
 	uint64_t end_ns = 0;
 
-	while (petal_talk_ready(talk) < length) {
+	while (ready(talk) < length) {
 		int err;
 
 		if (end_ns == 0)
@@ -173,8 +178,7 @@ int petal_talk_line(struct petal_talk *talk, char **ret_line)
 
 	while (true) {
 		uint8_t *start = talk->in + talk->in_start;
-		uint8_t *end = memchr(start + seen, '\n',
-				      petal_talk_ready(talk) - seen);
+		uint8_t *end = memchr(start + seen, '\n', ready(talk) - seen);
 		int err;
 
 		if (end) {
@@ -185,7 +189,7 @@ int petal_talk_line(struct petal_talk *talk, char **ret_line)
 			*ret_line = (char *)start;
 			return 0;
 		}
-		seen = petal_talk_ready(talk);
+		seen = ready(talk);
 		err = fill(talk, end_ns);
 		if (err < 0)
 			return err;

@@ -70,10 +70,4 @@ void petal_talk_skip(struct petal_talk *talk, size_t length);
  */
 int petal_talk_line(struct petal_talk *talk, char **ret_line);
 
-/** petal_talk_ready() - bytes that are there without waiting */
-static inline size_t petal_talk_ready(const struct petal_talk *talk)
-{
-	return talk->in_end - talk->in_start;
-}
-
 #endif

@@ -90,6 +90,7 @@ static void sleep_until(uint64_t at_ns)
 struct course {
 	struct trial_system *system;
 	unsigned window;
+	uint64_t pause_ns;
 	uint64_t stamps[TRIAL_WINDOW_MAX];
 	uint64_t posted;
 	uint64_t answered;
@@ -105,6 +106,8 @@ static int post_some(struct run *run, struct course *course, unsigned count)
 {
 	int err = 0;
 
+	if (course->pause_ns)
+		sleep_until(petal_clock_now_ns() + course->pause_ns);
 	for (unsigned i = 0; i < count && err == 0; i++)
 		err = post_one(run, course, petal_clock_now_ns());
 	return err;
@@ -172,7 +175,8 @@ static int run_leg(struct run *run, unsigned s, unsigned l,
 	struct trial_system *system = system_of(run, s);
 	struct entry *entry = &run->entries[s][l];
 	struct course course = { .system = system,
-				 .window = run->legs[l].window };
+				 .window = run->legs[l].window,
+				 .pause_ns = run->legs[l].pause_ns };
 	uint64_t leg_ns = run->options.leg_ns / (s == 0 ? 2 : 1);
 	uint64_t before_ns, before_uj;
 	int err = system->begin(system, &run->legs[l]);

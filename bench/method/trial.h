@@ -7,6 +7,8 @@
 #include <stdint.h>
 
 #include "bench/method/nest.h"
+#include "fabric/report/row.h"
+#include "shm/clock.h"
 
 /**
  * DOC: trial - services that take records and answer, measured beside each other
@@ -43,6 +45,7 @@
  * @window: records on their way at most; 1 to TRIAL_WINDOW_MAX
  * @bytes: of a record; 0: what the command line says
  * @p99_ns: the bound; 0: none
+ * @pause_ns: a sleep before each record, which is not counted; for a window of 1
  */
 struct trial_leg {
 	const char *question;
@@ -50,7 +53,15 @@ struct trial_leg {
 	unsigned window;
 	uint64_t bytes;
 	uint64_t p99_ns;
+	uint64_t pause_ns;
 };
+
+/* A leg whose pauses outlast the polling of any server. */
+#define TRIAL_PAUSED(its_level)                                    \
+	{                                                          \
+		.question = PETAL_ROW_PAUSE, .level = (its_level), \
+		.window = 1, .pause_ns = PETAL_MS(2)               \
+	}
 
 /**
  * struct trial_system - one of them

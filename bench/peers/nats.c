@@ -2,14 +2,20 @@
 #include "bench/peers/nats.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
+#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "shm/clock.h"
 
 #define NODES 3u
+#define LOOK_MS 100
+#define BUFFER_BYTES (256 << 10)
 
 int petal_nats_start(struct petal_nest *nest, const char *name,
 		     const char *config)
@@ -26,146 +32,220 @@ int petal_nats_start(struct petal_nest *nest, const char *name,
 	return err == 0 ? petal_nest_start(nest, name, argv, NULL) : err;
 }
 
-static void read_version(struct trial_system *system, const char *info)
+void petal_nats_version(char *version, size_t size)
 {
-	static const char key[] = "\"version\":\"";
-	const char *at = strstr(info, key);
+	char program[PETAL_NEST_PATH], line[64] = "";
+	char *const argv[] = { program, (char *)"--version", NULL };
+	posix_spawn_file_actions_t actions;
+	const char *number;
+	int ends[2];
+	pid_t pid;
 
-	at = at ? at + sizeof(key) - 1 : "";
-	snprintf(system->version, sizeof(system->version), "nats %.*s",
-		 (int)strcspn(at, "\""), at);
+	/* libnats does not tell the version of its server. */
+	if (petal_nest_find("nats-server", program) &&
+	    pipe2(ends, O_CLOEXEC) == 0) {
+		posix_spawn_file_actions_init(&actions);
+		posix_spawn_file_actions_adddup2(&actions, ends[1], 1);
+		if (posix_spawn(&pid, program, &actions, NULL, argv, environ) ==
+		    0)
+			waitpid(pid, NULL, 0);
+		posix_spawn_file_actions_destroy(&actions);
+		close(ends[1]);
+		if (read(ends[0], line, sizeof(line) - 1) < 0)
+			*line = '\0';
+		close(ends[0]);
+	}
+	number = line + strcspn(line, "0123456789");
+	snprintf(version, size, "nats %.*s, libnats %s",
+		 (int)strcspn(number, "\n"), number, nats_GetVersion());
 }
 
-int petal_nats_open(struct petal_nats *nats, struct trial_system *system,
-		    uint16_t port, unsigned seconds)
-{
-	char *line;
-	int err = petal_talk_open(&nats->talk, port, seconds);
+/* The event loop that libnats sees. */
 
-	if (err == 0)
-		err = petal_talk_line(&nats->talk, &line);
-	if (err < 0)
-		return err;
-	read_version(system, line);
-	err = petal_talk_print(
-		&nats->talk,
-		"CONNECT {\"verbose\":false,\"pedantic\":false,"
-		"\"lang\":\"c\",\"version\":\"1\",\"protocol\":1,"
-		"\"headers\":true,\"no_responders\":true}\r\n"
-		"SUB %s 1\r\n",
-		nats->inbox);
-	return err == 0 ? petal_talk_flush(&nats->talk) : err;
+static natsStatus on_attach(void **ret_data, void *loop,
+			    natsConnection *connection, natsSock fd)
+{
+	struct petal_nats *nats = loop;
+
+	(void)connection;
+	nats->fd = fd;
+	fcntl(fd, F_SETFD, FD_CLOEXEC);
+	*ret_data = nats;
+	return NATS_OK;
 }
 
-/* Waits for the first line of a message; who asks whether we live is told. */
-static int read_head(struct petal_talk *talk, char **ret_line)
+static natsStatus on_read(void *data, bool add)
 {
-	char *line;
-	int err;
+	(void)data;
+	(void)add;
+	return NATS_OK;
+}
 
-	do {
-		err = petal_talk_line(talk, &line);
-		if (err == 0 && strncmp(line, "PING", 4) == 0) {
-			err = petal_talk_print(talk, "PONG\r\n");
-			if (err == 0)
-				err = petal_talk_flush(talk);
-		}
-		if (err == 0 && strncmp(line, "-ERR", 4) == 0)
-			err = -EPROTO;
+static natsStatus on_write(void *data, bool add)
+{
+	((struct petal_nats *)data)->has_output = add;
+	return NATS_OK;
+}
+
+static natsStatus on_detach(void *data)
+{
+	(void)data;
+	return NATS_OK;
+}
+
+/* @nats: the connection's event loop; NULL: libnats uses its threads */
+static natsStatus dial(struct petal_nats *nats, const char *host, uint16_t port,
+		       natsConnection **ret_connection)
+{
+	natsOptions *options;
+	natsStatus status = natsOptions_Create(&options);
+	char url[96];
+
+	if (status != NATS_OK)
+		return status;
+	snprintf(url, sizeof(url), "nats://%s:%u", host, port);
+	natsOptions_SetURL(options, url);
+	natsOptions_SetAllowReconnect(options, false);
+	natsOptions_SetSendAsap(options, true);
+	natsOptions_SetIOBufSize(options, BUFFER_BYTES);
+	/* A ping would come from another thread. The server's own pings are answered. */
+	natsOptions_SetPingInterval(options, 0);
+	if (nats)
+		natsOptions_SetEventLoop(options, nats, on_attach, on_read,
+					 on_write, on_detach);
+	status = natsConnection_Connect(ret_connection, options);
+	natsOptions_Destroy(options);
+	return status;
+}
+
+static int wait_for(struct petal_nats *nats, short events, uint64_t end_ns)
+{
+	struct pollfd one = { .fd = nats->fd, .events = events };
+
+	while (!natsConnection_IsClosed(nats->connection)) {
+		if (poll(&one, 1, LOOK_MS) > 0)
+			return 0;
+		if (petal_nest_stopped())
+			return -EINTR;
+		if (petal_clock_has_come(end_ns))
+			return -ETIMEDOUT;
+	}
+	return -ENOTCONN;
+}
+
+int petal_nats_flush(struct petal_nats *nats)
+{
+	int err = 0;
+
+	while (err == 0 && nats->has_output) {
+		natsConnection_ProcessWriteEvent(nats->connection);
+		if (nats->has_output)
+			err = wait_for(nats, POLLOUT,
+				       petal_clock_now_ns() +
+					       PETAL_S(TRIAL_ANSWER_S));
+	}
+	return err;
+}
+
+bool petal_nats_has_message(struct petal_nats *nats)
+{
+	int count = 0;
+
+	natsSubscription_GetPending(nats->subscription, &count, NULL);
+	return count > 0;
+}
+
+static void destroy_kept(struct petal_nats *nats)
+{
+	while (nats->kept_count > 0)
+		natsMsg_Destroy(nats->kept[--nats->kept_count]);
+}
+
+int petal_nats_read(struct petal_nats *nats, natsMsg **ret_message)
+{
+	while (!petal_nats_has_message(nats)) {
+		int err = petal_nats_flush(nats);
+
+		if (err == 0)
+			err = wait_for(nats, POLLIN,
+				       petal_clock_now_ns() +
+					       PETAL_S(TRIAL_ANSWER_S));
 		if (err < 0)
 			return err;
-	} while (strncmp(line, "MSG ", 4) != 0 &&
-		 strncmp(line, "HMSG ", 5) != 0);
-	*ret_line = line;
-	return 0;
-}
-
-/* MSG subject 1 [reply] length */
-static void read_words(const char *line, struct petal_nats_message *message)
-{
-	const char *last = strrchr(line, ' ');
-	const char *at = line;
-
-	for (unsigned i = 0; i < 3 && at < last; i++)
-		at = strchr(at + 1, ' ');
-	message->length = strtoul(last, NULL, 10);
-	message->reply[0] = '\0';
-	if (at < last)
-		snprintf(message->reply, sizeof(message->reply), "%.*s",
-			 (int)(last - at - 1), at + 1);
-}
-
-/* One with headers (HMSG) is a refusal. */
-int petal_nats_read(struct petal_nats *nats,
-		    struct petal_nats_message *ret_message)
-{
-	uint8_t *bytes;
-	char *line;
-	bool refused;
-	int err = read_head(&nats->talk, &line);
-
-	if (err < 0)
-		return err;
-	refused = line[0] == 'H';
-	read_words(line, ret_message);
-	err = petal_talk_need(&nats->talk, ret_message->length + 2, &bytes);
-	if (err < 0)
-		return err;
-	petal_talk_skip(&nats->talk, ret_message->length + 2);
-	ret_message->bytes = bytes;
-	return refused ? -EAGAIN : 0;
-}
-
-int petal_nats_ask(struct petal_nats *nats, const char *request,
-		   const char *body, json_t **ret_answer)
-{
-	struct petal_nats_message message;
-	json_t *answer;
-	int err = petal_talk_print(&nats->talk,
-				   "PUB $JS.API.%s." PETAL_NATS_STREAM
-				   " %s %zu\r\n%s\r\n",
-				   request, nats->inbox, strlen(body), body);
-
-	if (err == 0)
-		err = petal_talk_flush(&nats->talk);
-	if (err == 0)
-		err = petal_nats_read(nats, &message);
-	if (err < 0)
-		return err;
-	answer = json_loadb((const char *)message.bytes, message.length, 0,
-			    NULL);
-	if (!answer)
-		return -EPROTO;
-	if (json_object_get(answer, "error")) {
-		json_decref(answer);
-		return -EAGAIN;
+		natsConnection_ProcessReadEvent(nats->connection);
 	}
-	*ret_answer = answer;
+	if (nats->kept_count == PETAL_NATS_KEPT)
+		destroy_kept(nats);
+	if (natsSubscription_NextMsg(ret_message, nats->subscription, 1) !=
+	    NATS_OK)
+		return -ENOTCONN;
+	nats->kept[nats->kept_count++] = *ret_message;
 	return 0;
+}
+
+int petal_nats_publish(struct petal_nats *nats, const char *subject,
+		       const char *reply, const void *bytes, size_t length)
+{
+	natsStatus status =
+		reply ? natsConnection_PublishRequest(nats->connection, subject,
+						      reply, bytes, (int)length)
+		      : natsConnection_Publish(nats->connection, subject, bytes,
+					       (int)length);
+
+	if (status == NATS_MAX_PAYLOAD)
+		return -EMSGSIZE;
+	return status == NATS_OK ? 0 : -ENOTCONN;
+}
+
+int petal_nats_open(struct petal_nats *nats, const char *host, uint16_t port,
+		    unsigned seconds)
+{
+	uint64_t end_ns = petal_clock_now_ns() + PETAL_S(seconds);
+	natsMsg *echo = NULL;
+	int err;
+
+	while (dial(nats, host, port, &nats->connection) != NATS_OK) {
+		if (petal_nest_stopped())
+			return -EINTR;
+		if (petal_clock_has_come(end_ns))
+			return -ECONNREFUSED;
+		poll(NULL, 0, 20);
+	}
+	if (natsConnection_SubscribeSync(&nats->subscription, nats->connection,
+					 nats->inbox) != NATS_OK)
+		return -ENOTCONN;
+	/* The echo of a message proves that the server has the subscription. */
+	err = petal_nats_publish(nats, nats->inbox, NULL, "", 0);
+	if (err == 0)
+		err = petal_nats_read(nats, &echo);
+	return err;
+}
+
+void petal_nats_close(struct petal_nats *nats)
+{
+	destroy_kept(nats);
+	natsSubscription_Destroy(nats->subscription);
+	natsConnection_Destroy(nats->connection);
+	*nats = (struct petal_nats){ .inbox = nats->inbox };
 }
 
 int petal_nats_post(struct petal_nats *nats, const void *bytes, size_t length)
 {
-	int err = petal_talk_print(&nats->talk,
-				   "PUB " PETAL_NATS_SUBJECT " %s %zu\r\n",
-				   nats->inbox, length);
-
-	if (err == 0)
-		err = petal_talk_put(&nats->talk, bytes, length);
-	return err == 0 ? petal_talk_put(&nats->talk, "\r\n", 2) : err;
+	return petal_nats_publish(nats, PETAL_NATS_SUBJECT, nats->inbox, bytes,
+				  length);
 }
 
 int petal_nats_confirm(struct petal_nats *nats)
 {
-	static const char key[] = "\"seq\":";
-	struct petal_nats_message message;
-	int err = petal_nats_read(nats, &message);
+	natsMsg *answer;
+	int err = petal_nats_read(nats, &answer);
 
 	if (err < 0)
 		return err;
-	return memmem(message.bytes, message.length, key, sizeof(key) - 1)
-		       ? 0
-		       : -EREMOTEIO;
+	if (natsMsg_GetDataLength(answer) == 0 ||
+	    strstr(natsMsg_GetData(answer), "\"error\""))
+		err = -EREMOTEIO;
+	return err;
 }
 
 static int start_node(struct petal_nest *nest, const uint16_t *ports,
@@ -185,70 +265,70 @@ static int start_node(struct petal_nest *nest, const uint16_t *ports,
 	return petal_nats_start(nest, name, config);
 }
 
-/* The server that leads the stream, once there is one; -EAGAIN before. */
-static int find_leader(struct petal_nats *nats, unsigned *ret_leader)
+static bool find_leader(const jsStreamInfo *info, unsigned *ret_leader)
 {
-	const char *leader;
-	json_t *answer;
-	int err = petal_nats_ask(nats, "STREAM.INFO", "", &answer);
-
-	if (err < 0)
-		return err;
-	leader = json_string_value(
-		json_object_get(json_object_get(answer, "cluster"), "leader"));
-	err = leader && sscanf(leader, "n%u", ret_leader) == 1 &&
-			      *ret_leader < NODES
-		      ? 0
-		      : -EAGAIN;
-	json_decref(answer);
-	return err;
+	return info->Cluster && info->Cluster->Leader &&
+	       sscanf(info->Cluster->Leader, "n%u", ret_leader) == 1 &&
+	       *ret_leader < NODES;
 }
 
-static int create_stream(struct petal_nats *nats, const char *settings,
-			 unsigned *ret_leader)
+static bool try_create(uint16_t port, jsStreamConfig *stream,
+		       jsConsumerConfig *consumer, unsigned *ret_leader)
 {
-	char config[512];
+	natsConnection *connection = NULL;
+	jsStreamInfo *info = NULL;
+	jsCtx *js = NULL;
+	bool is_made =
+		dial(NULL, "127.0.0.1", port, &connection) == NATS_OK &&
+		natsConnection_JetStream(&js, connection,
+					 &(jsOptions){ .Wait = 2000 }) ==
+			NATS_OK &&
+		js_AddStream(NULL, js, stream, NULL, NULL) == NATS_OK &&
+		js_GetStreamInfo(&info, js, stream->Name, NULL, NULL) ==
+			NATS_OK &&
+		(!ret_leader || find_leader(info, ret_leader)) &&
+		(!consumer || js_AddConsumer(NULL, js, stream->Name, consumer,
+					     NULL, NULL) == NATS_OK);
+
+	jsStreamInfo_Destroy(info);
+	jsCtx_Destroy(js);
+	natsConnection_Destroy(connection);
+	return is_made;
+}
+
+int petal_nats_create(uint16_t port, jsStreamConfig *stream,
+		      jsConsumerConfig *consumer, unsigned *ret_leader)
+{
+	static const char *subjects[] = { PETAL_NATS_SUBJECT };
 	uint64_t end_ns = petal_clock_now_ns() + PETAL_S(TRIAL_START_S);
-	json_t *answer;
-	int err;
 
-	snprintf(config, sizeof(config),
-		 "{\"name\":\"" PETAL_NATS_STREAM
-		 "\",\"subjects\":[\"" PETAL_NATS_SUBJECT "\"],"
-		 "\"storage\":\"memory\",\"num_replicas\":3,%s}",
-		 settings);
-	/* The servers must meet first, and elect one that makes streams. */
-	do {
-		err = petal_nats_ask(nats, "STREAM.CREATE", config, &answer);
-		if (err == 0)
-			json_decref(answer);
-		if (err == 0)
-			err = find_leader(nats, ret_leader);
-		if (err == 0 || petal_nest_stopped())
-			return err;
+	stream->Name = PETAL_NATS_STREAM;
+	stream->Subjects = subjects;
+	stream->SubjectsLen = 1;
+	while (!try_create(port, stream, consumer, ret_leader)) {
+		if (petal_nest_stopped())
+			return -EINTR;
+		if (petal_clock_has_come(end_ns))
+			return -ETIMEDOUT;
 		poll(NULL, 0, 100);
-	} while ((err == -EAGAIN || err == -ETIMEDOUT) &&
-		 petal_clock_now_ns() < end_ns);
-	return err;
+	}
+	return 0;
 }
 
-int petal_nats_three(struct petal_nats *nats, struct trial_system *system,
-		     struct petal_nest *nest, const char *settings,
-		     uint16_t *ret_port)
+int petal_nats_three(struct petal_nest *nest, jsStreamConfig *stream,
+		     jsConsumerConfig *consumer, uint16_t *ret_port)
 {
 	uint16_t ports[2 * NODES];
 	unsigned leader = 0;
 	int err = petal_nest_ports(ports, 2 * NODES);
 
+	stream->Storage = js_MemoryStorage;
+	stream->Replicas = NODES;
 	for (unsigned i = 0; i < NODES && err == 0; i++)
 		err = start_node(nest, ports, i);
 	if (err == 0)
-		err = petal_nats_open(nats, system, ports[0], TRIAL_START_S);
+		err = petal_nats_create(ports[0], stream, consumer, &leader);
 	if (err == 0)
-		err = create_stream(nats, settings, &leader);
-	if (err < 0)
-		return err;
-	petal_talk_close(&nats->talk);
-	*ret_port = ports[2 * leader];
-	return petal_nats_open(nats, system, *ret_port, TRIAL_START_S);
+		*ret_port = ports[2 * leader];
+	return err;
 }

@@ -15,9 +15,8 @@ extern struct petal_duplex petal_duplex_ofi __attribute__((weak));
 extern struct petal_duplex petal_duplex_ucx __attribute__((weak));
 extern struct petal_duplex petal_duplex_zmq __attribute__((weak));
 
-/* The same functions, which may be missing here. */
+/* The same function, which may be missing here. */
 extern __typeof__(petal_peers_capnp) petal_peers_capnp __attribute__((weak));
-extern __typeof__(petal_peers_grpc) petal_peers_grpc __attribute__((weak));
 
 struct peer {
 	struct petal_duplex *duplex;
@@ -42,16 +41,6 @@ static struct petal_contender absent(const struct peer *peer)
 		.peer = true,
 		.open = open_absent,
 	};
-}
-
-static size_t grpc_peers(struct petal_contender *contenders)
-{
-	static const struct peer missing = { NULL, "grpc", "libgrpc++-dev" };
-
-	if (petal_peers_grpc)
-		return petal_peers_grpc(contenders);
-	contenders[0] = absent(&missing);
-	return 1;
 }
 
 static size_t capnp_peers(struct petal_contender *contenders)
@@ -86,6 +75,6 @@ size_t petal_peers(struct petal_contender *contenders)
 			peers[i].duplex
 				? petal_duplex_contender(peers[i].duplex)
 				: absent(&peers[i]);
-	count += grpc_peers(contenders + count);
+	count += petal_peers_grpc(contenders + count);
 	return count + capnp_peers(contenders + count);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * gRPC: a unary call, over one channel to one server on 127.0.0.1, and over one
- * on a unix socket (of the abstract kind, so that no file is left).
+ * gRPC: unary calls, and messages on one bidirectional stream. Each has one channel to one server
+ * on 127.0.0.1, or on a unix socket (of the abstract kind, so that no file is left).
  *
  * The messages are gRPC's own byte buffers in generic calls: no protobuf is
  * encoded or decoded, which favours gRPC. As its documents advise for latency,
@@ -38,12 +38,18 @@ constexpr auto patience = std::chrono::seconds(2);
 /* A call that the server has asked for ahead: one served, one waiting. */
 constexpr unsigned calls_ahead = 2;
 
+const std::string method = "/petalith.Bench/Trip";
+
 struct Peer {
 	bool over_unix;
+	bool streams;
 	std::size_t bytes;
 	std::string address;
 	std::unique_ptr<grpc::CompletionQueue> queue;
 	std::unique_ptr<grpc::GenericStub> stub;
+	std::unique_ptr<grpc::ClientContext> context;
+	std::unique_ptr<grpc::GenericClientAsyncReaderWriter> stream;
+	grpc::ByteBuffer answer;
 };
 
 /* Waits for the next event as the pair is told to. False: shut down. */
@@ -59,6 +65,19 @@ bool next_event(grpc::CompletionQueue &queue, const petal_pair *pair,
 			return status == grpc::CompletionQueue::GOT_EVENT;
 	}
 	return queue.Next(tag, ok);
+}
+
+/* Waits until @count operations of a stream have ended. */
+int complete(grpc::CompletionQueue &queue, const petal_pair *pair,
+	     unsigned count)
+{
+	void *tag;
+	bool ok;
+
+	while (count-- > 0)
+		if (!next_event(queue, pair, &tag, &ok) || !ok)
+			return -ECONNRESET;
+	return 0;
 }
 
 grpc::ByteBuffer filled(std::size_t bytes, std::uint64_t sequence)
@@ -156,6 +175,30 @@ int serve_calls(petal_pair *pair, Peer &peer,
 	return err < 0 ? err : -ESHUTDOWN;
 }
 
+[[noreturn]] void serve_stream(petal_pair *pair, Peer &peer,
+			       grpc::AsyncGenericService &service,
+			       grpc::ServerCompletionQueue &queue)
+{
+	grpc::GenericServerContext context;
+	grpc::GenericServerAsyncReaderWriter stream(&context);
+	grpc::ByteBuffer request;
+
+	service.RequestCall(&context, &stream, &queue, &queue, &context);
+	int err = complete(queue, pair, 1);
+	for (std::uint64_t sequence = 1; err == 0; sequence++) {
+		stream.Read(&request, &request);
+		/* The previous answer's write ends, too. */
+		err = complete(queue, pair, sequence > 1 ? 2 : 1);
+		if (err == 0)
+			err = check(request, peer.bytes, sequence);
+		if (err == 0)
+			stream.Write(filled(peer.bytes,
+					    PETAL_PAYLOAD_ANSWER(sequence)),
+				     &stream);
+	}
+	petal_pair_fail(pair, err);
+}
+
 int serve(petal_pair *pair, void *arg)
 {
 	Peer &peer = *static_cast<Peer *>(arg);
@@ -174,6 +217,8 @@ int serve(petal_pair *pair, void *arg)
 	if (!server || port <= 0)
 		petal_pair_fail(pair, -EADDRNOTAVAIL);
 	petal_pair_tell(pair, static_cast<std::uint32_t>(port));
+	if (peer.streams)
+		serve_stream(pair, peer, service, *queue);
 	/* Only a broken payload ends it; then nothing needs to be undone. */
 	petal_pair_fail(pair, serve_calls(pair, peer, service, *queue));
 }
@@ -184,7 +229,8 @@ int open_peer(petal_contender *contender, const petal_contest *contest)
 
 	peer.bytes = contest->bytes;
 	peer.address = peer.over_unix ? "unix-abstract:petalith-rpc-" +
-						std::to_string(getpid())
+						std::to_string(getpid()) +
+						contender->impl
 				      : "127.0.0.1:0";
 	return petal_pair_open(&contender->pair, contest->cpus[1], serve,
 			       &peer);
@@ -214,12 +260,29 @@ int join_peer(petal_contender *contender, const petal_contest *)
 		return -ETIMEDOUT;
 	peer.queue = std::make_unique<grpc::CompletionQueue>();
 	peer.stub = std::make_unique<grpc::GenericStub>(channel);
-	return 0;
+	if (!peer.streams)
+		return 0;
+	peer.context = std::make_unique<grpc::ClientContext>();
+	peer.stream = peer.stub->PrepareCall(peer.context.get(), method,
+					     peer.queue.get());
+	peer.stream->StartCall(&peer);
+	return complete(*peer.queue, &contender->pair, 1);
+}
+
+int trip_stream(petal_contender *contender, std::uint64_t sequence)
+{
+	Peer &peer = *static_cast<Peer *>(contender->arg);
+
+	peer.stream->Write(filled(peer.bytes, sequence), &peer);
+	peer.stream->Read(&peer.answer, &peer.answer);
+	int err = complete(*peer.queue, &contender->pair, 2);
+	return err < 0 ? err
+		       : check(peer.answer, peer.bytes,
+			       PETAL_PAYLOAD_ANSWER(sequence));
 }
 
 int trip(petal_contender *contender, std::uint64_t sequence)
 {
-	static const std::string method = "/petalith.Bench/Trip";
 	Peer &peer = *static_cast<Peer *>(contender->arg);
 	grpc::ClientContext context;
 	grpc::ByteBuffer answer;
@@ -245,13 +308,18 @@ void close_peer(petal_contender *contender)
 	void *tag;
 	bool ok;
 
-	peer.stub.reset();
 	if (!peer.queue)
 		return;
+	if (peer.context)
+		peer.context->TryCancel();
 	/* A queue must be empty before it is destroyed. */
 	peer.queue->Shutdown();
 	while (peer.queue->Next(&tag, &ok))
 		;
+	peer.answer.Clear();
+	peer.stream.reset();
+	peer.context.reset();
+	peer.stub.reset();
 	peer.queue.reset();
 }
 
@@ -261,12 +329,16 @@ petal_contender contender_of(const char *impl, const char *version, Peer *peer)
 
 	contender.impl = impl;
 	contender.version = version;
-	contender.remark = "unary generic call, no protobuf, minimal "
-			   "stack, a completion queue and a thread a side";
+	contender.remark =
+		peer->streams
+			? "one bidirectional stream, no protobuf, minimal "
+			  "stack, a completion queue and a thread a side"
+			: "unary generic call, no protobuf, minimal "
+			  "stack, a completion queue and a thread a side";
 	contender.peer = true;
 	contender.open = open_peer;
 	contender.join = join_peer;
-	contender.trip = trip;
+	contender.trip = peer->streams ? trip_stream : trip;
 	contender.close = close_peer;
 	contender.arg = peer;
 	return contender;
@@ -277,11 +349,14 @@ petal_contender contender_of(const char *impl, const char *version, Peer *peer)
 size_t petal_peers_grpc(struct petal_contender *contenders)
 {
 	static const std::string version = "gRPC C++ " + grpc::Version();
-	static Peer over_tcp;
-	static Peer over_unix;
+	static const char *const names[] = { PETAL_PEERS_GRPC_NAMES };
+	static Peer peers[PETAL_PEERS_GRPC];
 
-	over_unix.over_unix = true;
-	contenders[0] = contender_of("grpc-tcp", version.c_str(), &over_tcp);
-	contenders[1] = contender_of("grpc-unix", version.c_str(), &over_unix);
+	for (unsigned i = 0; i < PETAL_PEERS_GRPC; i++) {
+		peers[i].over_unix = i % 2 == 1;
+		peers[i].streams = i >= 2;
+		contenders[i] =
+			contender_of(names[i], version.c_str(), &peers[i]);
+	}
 	return PETAL_PEERS_GRPC;
 }

@@ -10,11 +10,15 @@
 extern "C" {
 #endif
 
-#define PETAL_PEERS_GRPC 2u
+#define PETAL_PEERS_GRPC 4u
+#define PETAL_PEERS_GRPC_NAMES \
+	"grpc-tcp", "grpc-unix", "grpc-stream-tcp", "grpc-stream-unix"
 
 /**
- * petal_peers_grpc() - a gRPC unary call, over TCP and over a unix socket
+ * petal_peers_grpc() - unary calls and a stream of gRPC, over TCP and over a unix socket
  * @contenders: room for PETAL_PEERS_GRPC
+ *
+ * In a build without gRPC, their rows name the package.
  *
  * Return: how many.
  */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * NATS JetStream: a stream that drops what was acknowledged. One connection
+ * NATS JetStream by libnats: a stream that drops what was acknowledged. One connection
  * puts; to another the server pushes what comes, for asking it for batches was
  * no faster. On disk it syncs its files at each write.
  */
@@ -58,8 +58,7 @@ static int connect_first(struct trial_system *system, struct petal_nest *nest,
 	int err;
 
 	do {
-		petal_talk_close(&putter->talk);
-		err = petal_nats_open(putter, system, port, 1);
+		err = petal_nats_open(putter, "127.0.0.1", port, 1);
 		if (err == -ECONNREFUSED &&
 		    petal_nest_check(nest, nest->count - 1, 1) < 0) {
 			petal_nest_words(nest, system->impl, system->reason,
@@ -70,64 +69,49 @@ static int connect_first(struct trial_system *system, struct petal_nest *nest,
 	return err;
 }
 
-static int ask(struct petal_nats *nats, const char *request, const char *body)
+static int open_servers(struct trial_system *system, struct petal_nest *nest,
+			uint16_t *ret_port)
 {
-	json_t *answer;
-	int err = petal_nats_ask(nats, request, body, &answer);
-
-	if (err == 0)
-		json_decref(answer);
-	return err;
-}
-
-static const char consumer[] =
-	"{\"stream_name\":\"" PETAL_NATS_STREAM "\",\"config\":{"
-	"\"deliver_subject\":\"" TAKER "\",\"ack_policy\":\"explicit\","
-	"\"ack_wait\":60000000000}}";
-
-static int create(const struct trial_system *system)
-{
-	struct nats *nats = of(system);
-	char stream[256];
+	jsConsumerConfig consumer;
+	jsStreamConfig stream;
 	int err;
 
-	snprintf(stream, sizeof(stream),
-		 "{\"name\":\"" PETAL_NATS_STREAM
-		 "\",\"subjects\":[\"" PETAL_NATS_SUBJECT "\"],"
-		 "\"retention\":\"workqueue\",\"storage\":\"%s\"}",
-		 system == &queue_nats ? "memory" : "file");
-	err = ask(&nats->putter, "STREAM.CREATE", stream);
-	return err == 0 ? ask(&nats->putter, "CONSUMER.CREATE", consumer) : err;
-}
-
-static int open_three(struct trial_system *system, struct petal_nest *nest)
-{
-	uint16_t port = 0;
-	int err = petal_nats_three(&three.putter, system, nest,
-				   "\"retention\":\"workqueue\"", &port);
-
+	jsStreamConfig_Init(&stream);
+	stream.Retention = js_WorkQueuePolicy;
+	stream.Storage = system == &queue_nats_disk ? js_FileStorage
+						    : js_MemoryStorage;
+	jsConsumerConfig_Init(&consumer);
+	consumer.DeliverSubject = TAKER;
+	consumer.AckPolicy = js_AckExplicit;
+	consumer.AckWait = PETAL_S(60);
+	consumer.InactiveThreshold = PETAL_S(TRIAL_START_S);
+	if (system == &queue_nats_three) {
+		err = petal_nats_three(nest, &stream, &consumer, ret_port);
+		return err < 0 ? err
+			       : petal_nats_open(&three.putter, "127.0.0.1",
+						 *ret_port, TRIAL_START_S);
+	}
+	err = petal_nest_ports(ret_port, 1);
 	if (err == 0)
-		err = petal_nats_open(&three.taker, system, port, 1);
-	return err == 0 ? ask(&three.putter, "CONSUMER.CREATE", consumer) : err;
+		err = start(system, nest, *ret_port);
+	if (err == 0)
+		err = connect_first(system, nest, *ret_port);
+	return err < 0 ? err
+		       : petal_nats_create(*ret_port, &stream, &consumer, NULL);
 }
 
 static int nats_open(struct trial_system *system, struct petal_nest *nest)
 {
 	struct nats *nats = of(system);
-	uint16_t port;
+	uint16_t port = 0;
 	int err;
 
+	petal_nats_version(system->version, sizeof(system->version));
 	nats->payload = malloc(TRIAL_BYTES_MAX);
-	if (nats->payload && nats == &three)
-		return open_three(system, nest);
-	err = nats->payload ? petal_nest_ports(&port, 1) : -ENOMEM;
-	if (err == 0)
-		err = start(system, nest, port);
-	if (err == 0)
-		err = connect_first(system, nest, port);
-	if (err == 0)
-		err = petal_nats_open(&nats->taker, system, port, 1);
-	return err == 0 ? create(system) : err;
+	err = nats->payload ? open_servers(system, nest, &port) : -ENOMEM;
+	return err < 0 ? err
+		       : petal_nats_open(&nats->taker, "127.0.0.1", port,
+					 TRIAL_START_S);
 }
 
 static int nats_begin(struct trial_system *system, const struct trial_leg *leg)
@@ -147,31 +131,35 @@ static int nats_post(struct trial_system *system, uint64_t sequence)
 /* An empty answer to a message acknowledges it, and has none itself. */
 static int take_one(struct nats *nats)
 {
-	struct petal_nats_message message;
+	const char *bytes;
+	natsMsg *message;
 	int err = petal_nats_read(&nats->taker, &message);
 
-	if (err == 0 && message.length != nats->bytes)
+	if (err < 0)
+		return err;
+	bytes = natsMsg_GetData(message);
+	if ((uint64_t)natsMsg_GetDataLength(message) != nats->bytes)
 		err = -EPROTO;
 	if (err == 0)
-		err = petal_payload_check(
-			message.bytes, nats->bytes,
-			petal_payload_sequence(message.bytes));
-	return err == 0 ? petal_talk_print(&nats->taker.talk,
-					   "PUB %s 0\r\n\r\n", message.reply)
-			: err;
+		err = petal_payload_check(bytes, nats->bytes,
+					  petal_payload_sequence(bytes));
+	if (err == 0)
+		err = petal_nats_publish(
+			&nats->taker, natsMsg_GetReply(message), NULL, "", 0);
+	return err;
 }
 
 static int nats_await(struct trial_system *system, unsigned least)
 {
 	struct nats *nats = of(system);
-	int err = petal_talk_flush(&nats->putter.talk);
+	int err = petal_nats_flush(&nats->putter);
 
 	for (unsigned i = 0; err == 0 && i < least; i++)
 		err = petal_nats_confirm(&nats->putter);
 	for (unsigned i = 0; err == 0 && i < least; i++)
 		err = take_one(nats);
 	if (err == 0)
-		err = petal_talk_flush(&nats->taker.talk);
+		err = petal_nats_flush(&nats->taker);
 	return err < 0 ? err : (int)least;
 }
 
@@ -179,8 +167,8 @@ static void nats_close(struct trial_system *system)
 {
 	struct nats *nats = of(system);
 
-	petal_talk_close(&nats->putter.talk);
-	petal_talk_close(&nats->taker.talk);
+	petal_nats_close(&nats->putter);
+	petal_nats_close(&nats->taker);
 	free(nats->payload);
 	nats->payload = NULL;
 }

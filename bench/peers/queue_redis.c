@@ -1,26 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Redis streams: XADD, XREADGROUP, XACK. One connection puts, another takes. What
- * has to be on disk is so on two of three servers: each syncs its log before it
- * answers, and a WAIT for one replica follows what was put or acknowledged.
+ * Redis streams by hiredis: XADD, XREADGROUP, XACK. One pipeline has the new puts, the
+ * acknowledgements of messages that were read ahead, and the next read. So a busy queue costs one
+ * round trip for each batch. On disk, each of three servers syncs its log before it answers, and
+ * one WAIT for a replica ends the pipeline.
  */
 #include <errno.h>
-#include <inttypes.h>
+#include <hiredis/hiredis.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "bench/method/payload.h"
-#include "bench/method/talk.h"
 #include "bench/peers/redis.h"
 #include "bench/queue.h"
 
 #define ID_BYTES 48u
 
 struct redis {
-	struct petal_talk putter, taker;
-	unsigned posted; /* and not confirmed */
-	unsigned ready;  /* confirmed, and not taken */
+	redisContext *link;
+	unsigned posted;                      /* in the pipeline */
+	unsigned taken;                       /* read, and not acknowledged */
+	char ids[TRIAL_WINDOW_MAX][ID_BYTES]; /* of the taken messages */
 	uint64_t bytes;
 	uint8_t *payload;
 };
@@ -36,7 +37,6 @@ static int redis_open(struct trial_system *system, struct petal_nest *nest)
 {
 	struct redis *redis = of(system);
 	unsigned count = redis == &disk ? PETAL_REDIS_NODES_MAX : 1;
-	char *line;
 	uint16_t port;
 	int err;
 
@@ -45,15 +45,11 @@ static int redis_open(struct trial_system *system, struct petal_nest *nest)
 						 redis == &disk, &port)
 			     : -ENOMEM;
 	if (err == 0)
-		err = petal_talk_open(&redis->putter, port, TRIAL_START_S);
-	if (err == 0)
-		err = petal_talk_open(&redis->taker, port, TRIAL_START_S);
-	if (err == 0)
-		err = petal_redis_ask(&redis->taker,
-				      "XGROUP CREATE q g $ MKSTREAM", &line);
-	if (err == 0 && strcmp(line, "+OK") != 0)
-		err = -EPROTO;
-	return err;
+		err = petal_redis_open(port, &redis->link);
+	if (err < 0)
+		return err;
+	redisAppendCommand(redis->link, "XGROUP CREATE q g $ MKSTREAM");
+	return petal_redis_reply(redis->link, REDIS_REPLY_STATUS, NULL);
 }
 
 static int redis_begin(struct trial_system *system, const struct trial_leg *leg)
@@ -65,165 +61,106 @@ static int redis_begin(struct trial_system *system, const struct trial_leg *leg)
 static int redis_post(struct trial_system *system, uint64_t sequence)
 {
 	struct redis *redis = of(system);
-	int err = petal_talk_print(&redis->putter,
-				   "*8\r\n$4\r\nXADD\r\n$1\r\nq\r\n"
-				   "$6\r\nMAXLEN\r\n$1\r\n~\r\n$5\r\n10000\r\n"
-				   "$1\r\n*\r\n$1\r\nm\r\n$%" PRIu64 "\r\n",
-				   redis->bytes);
+	const char *words[] = { "XADD",   "q",
+				"MAXLEN", "~",
+				"10000",  "*",
+				"m",      (const char *)redis->payload };
+	const size_t lengths[] = { 4, 1, 6, 1, 5, 1, 1, redis->bytes };
 
 	petal_payload_fill(redis->payload, redis->bytes, sequence);
-	if (err == 0)
-		err = petal_talk_put(&redis->putter, redis->payload,
-				     redis->bytes);
 	redis->posted++;
-	return err == 0 ? petal_talk_put(&redis->putter, "\r\n", 2) : err;
+	return redisAppendCommandArgv(redis->link, 8, words, lengths) ==
+			       REDIS_OK
+		       ? 0
+		       : -ENOMEM;
 }
 
-/* The answer to XADD: "$15", and the id. */
-static int skip_ids(struct petal_talk *talk, unsigned count)
+/* Returns element @at of an array, or NULL. */
+static const redisReply *part(const redisReply *reply, size_t at)
 {
-	char *line;
-	int err = petal_talk_flush(talk);
+	return reply && reply->type == REDIS_REPLY_ARRAY && at < reply->elements
+		       ? reply->element[at]
+		       : NULL;
+}
 
-	for (unsigned i = 0; err == 0 && i < count; i++) {
-		err = petal_talk_line(talk, &line);
-		if (err == 0 && line[0] != '$')
-			err = -EPROTO;
-		if (err == 0)
-			err = petal_talk_line(talk, &line);
-	}
+/* An entry is [id, [field, payload]]. */
+static int take_entry(struct redis *redis, const redisReply *entry)
+{
+	const redisReply *id = part(entry, 0), *value = part(part(entry, 1), 1);
+
+	if (!id || !id->str || !value || !value->str ||
+	    value->len != redis->bytes || redis->taken == TRIAL_WINDOW_MAX)
+		return -EPROTO;
+	snprintf(redis->ids[redis->taken++], ID_BYTES, "%s", id->str);
+	return petal_payload_check(value->str, redis->bytes,
+				   petal_payload_sequence(value->str));
+}
+
+/* The reply is [[stream, entries]]. */
+static int take_entries(struct redis *redis, unsigned count)
+{
+	redisReply *reply;
+	int err = petal_redis_reply(redis->link, REDIS_REPLY_ARRAY, &reply);
+
+	if (err < 0)
+		return err;
+	for (unsigned i = 0; i < count && err == 0; i++)
+		err = take_entry(redis, part(part(part(reply, 0), 1), i));
+	freeReplyObject(reply);
 	return err;
 }
 
-/* A line that has to begin so; what follows is a number. */
-static int read_head(struct petal_talk *talk, char kind, unsigned *ret_number)
+static void append_acks(struct redis *redis, unsigned count)
 {
-	char *line;
-	int err = petal_talk_line(talk, &line);
+	const char *words[3 + TRIAL_WINDOW_MAX] = { "XACK", "q", "g" };
 
-	if (err == 0 && line[0] != kind)
-		err = -EPROTO;
-	if (err == 0)
-		*ret_number = (unsigned)strtoul(line + 1, NULL, 10);
-	return err;
+	for (unsigned i = 0; i < count; i++)
+		words[3 + i] = redis->ids[i];
+	redisAppendCommandArgv(redis->link, 3 + (int)count, words, NULL);
+	redis->taken -= count;
+	memmove(redis->ids, redis->ids + count,
+		(size_t)redis->taken * ID_BYTES);
 }
 
-/* One WAIT stands for all that was sent before it on this connection. */
-static int ask_replica(const struct redis *redis, struct petal_talk *talk)
+static int expect_count(struct redis *redis, unsigned least)
 {
-	return redis == &disk ? petal_talk_print(talk, "WAIT 1 0\r\n") : 0;
+	int count = petal_redis_count(redis->link);
+
+	return count < 0 ? count : count < (int)least ? -EPROTO : 0;
 }
 
-static int hear_replica(const struct redis *redis, struct petal_talk *talk)
+/* One round trip: the posted puts, @acks acknowledgements, and a read of what was put. */
+static int exchange(struct redis *redis, unsigned acks)
 {
-	unsigned synced = 1;
-	int err = redis == &disk ? read_head(talk, ':', &synced) : 0;
+	bool waits = redis == &disk && acks > 0;
+	unsigned puts = redis->posted;
+	int err = 0;
 
-	return err == 0 && synced == 0 ? -EPROTO : err;
-}
-
-/* All that was posted has gone out together, and so it is waited for. */
-static int confirm(struct redis *redis)
-{
-	int err = ask_replica(redis, &redis->putter);
-
-	if (err == 0)
-		err = skip_ids(&redis->putter, redis->posted);
-	if (err == 0)
-		err = hear_replica(redis, &redis->putter);
-	redis->ready += redis->posted;
 	redis->posted = 0;
-	return err;
-}
-
-/* *2 $ID id *2 $1 m $BYTES payload */
-static int read_entry(struct redis *redis, char id[ID_BYTES])
-{
-	struct petal_talk *talk = &redis->taker;
-	unsigned number;
-	uint8_t *bytes;
-	char *line;
-	int err = read_head(talk, '*', &number);
-
-	if (err == 0)
-		err = read_head(talk, '$', &number);
-	if (err == 0)
-		err = petal_talk_line(talk, &line);
-	if (err == 0)
-		snprintf(id, ID_BYTES, "%s", line);
-	if (err == 0)
-		err = read_head(talk, '*', &number);
-	if (err == 0)
-		err = read_head(talk, '$', &number);
-	if (err == 0)
-		err = petal_talk_line(talk, &line);
-	if (err == 0)
-		err = read_head(talk, '$', &number);
-	if (err == 0)
-		err = petal_talk_need(talk, redis->bytes + 2, &bytes);
-	if (err == 0)
-		err = petal_payload_check(bytes, redis->bytes,
-					  petal_payload_sequence(bytes));
-	if (err == 0)
-		petal_talk_skip(talk, redis->bytes + 2);
-	return err;
-}
-
-/* *1 *2 $1 q *COUNT, and so many entries */
-static int read_some(struct redis *redis, unsigned least,
-		     char ids[TRIAL_WINDOW_MAX][ID_BYTES])
-{
-	struct petal_talk *talk = &redis->taker;
-	unsigned count = 0;
-	char *line;
-	int err = petal_talk_print(talk,
-				   "XREADGROUP GROUP g c COUNT %u BLOCK 10000 "
-				   "STREAMS q >\r\n",
-				   least);
-
-	if (err == 0)
-		err = petal_talk_flush(talk);
-	for (unsigned i = 0; err == 0 && i < 2; i++)
-		err = read_head(talk, '*', &count);
-	if (err == 0)
-		err = read_head(talk, '$', &count);
-	if (err == 0)
-		err = petal_talk_line(talk, &line);
-	if (err == 0)
-		err = read_head(talk, '*', &count);
-	if (err == 0 && count != least)
-		err = -EPROTO;
-	for (unsigned i = 0; err == 0 && i < count; i++)
-		err = read_entry(redis, ids[i]);
-	return err;
+	if (acks > 0)
+		append_acks(redis, acks);
+	if (puts > 0)
+		redisAppendCommand(redis->link,
+				   "XREADGROUP GROUP g c COUNT %u STREAMS q >",
+				   puts);
+	if (waits)
+		redisAppendCommand(redis->link, "WAIT 1 0");
+	for (unsigned i = 0; i < puts && err == 0; i++)
+		err = petal_redis_reply(redis->link, REDIS_REPLY_STRING, NULL);
+	if (err == 0 && acks > 0)
+		err = expect_count(redis, acks);
+	if (err == 0 && puts > 0)
+		err = take_entries(redis, puts);
+	return err == 0 && waits ? expect_count(redis, 1) : err;
 }
 
 static int redis_await(struct trial_system *system, unsigned least)
 {
 	struct redis *redis = of(system);
-	static char ids[TRIAL_WINDOW_MAX][ID_BYTES];
-	unsigned acknowledged = 0;
-	int err = redis->ready < least ? confirm(redis) : 0;
+	int err = redis->taken < least ? exchange(redis, 0) : 0;
 
-	redis->ready -= least;
 	if (err == 0)
-		err = read_some(redis, least, ids);
-	if (err == 0)
-		err = petal_talk_print(&redis->taker, "XACK q g");
-	for (unsigned i = 0; err == 0 && i < least; i++)
-		err = petal_talk_print(&redis->taker, " %s", ids[i]);
-	if (err == 0)
-		err = petal_talk_print(&redis->taker, "\r\n");
-	if (err == 0)
-		err = ask_replica(redis, &redis->taker);
-	if (err == 0)
-		err = petal_talk_flush(&redis->taker);
-	if (err == 0)
-		err = read_head(&redis->taker, ':', &acknowledged);
-	if (err == 0)
-		err = hear_replica(redis, &redis->taker);
-	if (err == 0 && acknowledged != least)
-		err = -EPROTO;
+		err = exchange(redis, least);
 	return err < 0 ? err : (int)least;
 }
 
@@ -231,8 +168,8 @@ static void redis_close(struct trial_system *system)
 {
 	struct redis *redis = of(system);
 
-	petal_talk_close(&redis->putter);
-	petal_talk_close(&redis->taker);
+	redisFree(redis->link);
+	redis->link = NULL;
 	free(redis->payload);
 	redis->payload = NULL;
 }
@@ -242,7 +179,7 @@ struct trial_system queue_redis = {
 	.package = "redis-server",
 	.levels = 1u << QUEUE_MEMORY,
 	.peer = true,
-	.remark = "XADD, XREADGROUP, XACK",
+	.remark = "hiredis; one pipeline of XADD, XACK and XREADGROUP",
 	TRIAL_CALLS(redis),
 };
 
@@ -251,7 +188,7 @@ struct trial_system queue_redis_disk = {
 	.package = "redis-server",
 	.levels = 1u << QUEUE_DISK,
 	.peer = true,
-	.remark =
-		"XADD, XREADGROUP, XACK, WAIT 1; appendfsync always on all three",
+	.remark = "hiredis; one pipeline of XADD, XACK, XREADGROUP and WAIT 1; "
+		  "appendfsync always on all three",
 	TRIAL_CALLS(redis),
 };

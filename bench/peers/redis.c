@@ -2,38 +2,83 @@
 #include "bench/peers/redis.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <hiredis/hiredis.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "shm/clock.h"
 
-int petal_redis_ask(struct petal_talk *talk, const char *command,
-		    char **ret_line)
+int petal_redis_open(uint16_t port, redisContext **ret_link)
 {
-	int err = petal_talk_print(talk, "%s\r\n", command);
+	uint64_t end_ns = petal_clock_now_ns() + PETAL_S(TRIAL_START_S);
+	redisContext *link;
 
-	if (err == 0)
-		err = petal_talk_flush(talk);
-	return err == 0 ? petal_talk_line(talk, ret_line) : err;
+	while ((link = redisConnect("127.0.0.1", port)) && link->err) {
+		redisFree(link);
+		if (petal_nest_stopped())
+			return -EINTR;
+		if (petal_clock_has_come(end_ns))
+			return -ECONNREFUSED;
+		poll(NULL, 0, 20);
+	}
+	if (!link)
+		return -ENOMEM;
+	fcntl(link->fd, F_SETFD, FD_CLOEXEC);
+	redisSetTimeout(link, (struct timeval){ .tv_sec = TRIAL_ANSWER_S });
+	/* By default, hiredis frees a large input buffer whenever it is empty. */
+	link->reader->maxbuf = 0;
+	*ret_link = link;
+	return 0;
 }
 
-/* INFO says more than is read here, so it has a connection of its own. */
-static int read_version(struct trial_system *system, uint16_t port)
+int petal_redis_reply(redisContext *link, int type, redisReply **ret_reply)
 {
-	struct petal_talk talk;
-	char *line;
-	int err = petal_talk_open(&talk, port, 1);
+	void *any;
+	redisReply *reply;
+	int err;
 
-	if (err == 0)
-		err = petal_redis_ask(&talk, "INFO server", &line);
-	while (err == 0 && strncmp(line, "redis_version:", 14) != 0)
-		err = petal_talk_line(&talk, &line);
-	if (err == 0)
-		snprintf(system->version, sizeof(system->version),
-			 "redis %.32s", line + 14);
-	petal_talk_close(&talk);
+	if (redisGetReply(link, &any) != REDIS_OK)
+		return -ENOTCONN;
+	reply = any;
+	err = reply->type == type ? 0 : -EPROTO;
+	if (err == 0 && ret_reply)
+		*ret_reply = reply;
+	else
+		freeReplyObject(reply);
 	return err;
+}
+
+int petal_redis_count(redisContext *link)
+{
+	redisReply *reply;
+	int result = petal_redis_reply(link, REDIS_REPLY_INTEGER, &reply);
+
+	if (result < 0)
+		return result;
+	result = (int)reply->integer;
+	freeReplyObject(reply);
+	return result;
+}
+
+static int read_version(struct trial_system *system, redisContext *link)
+{
+	static const char key[] = "redis_version:";
+	redisReply *reply;
+	const char *at;
+	int err;
+
+	redisAppendCommand(link, "INFO server");
+	err = petal_redis_reply(link, REDIS_REPLY_STRING, &reply);
+	if (err < 0)
+		return err;
+	at = strstr(reply->str, key);
+	at = at ? at + strlen(key) : "";
+	snprintf(system->version, sizeof(system->version), "redis %.*s",
+		 (int)strcspn(at, "\r\n"), at);
+	freeReplyObject(reply);
+	return 0;
 }
 
 static int start_node(struct petal_nest *nest, const uint16_t *ports,
@@ -61,27 +106,23 @@ static int start_node(struct petal_nest *nest, const uint16_t *ports,
 }
 
 /* All replicas answer, or it is too early. */
-static int wait_replicas(uint16_t port, unsigned replicas)
+static int wait_replicas(redisContext *link, unsigned replicas)
 {
 	uint64_t end_ns = petal_clock_now_ns() + PETAL_S(TRIAL_START_S);
-	struct petal_talk talk;
-	char *line = NULL, wait[32], all[16];
-	int err = petal_talk_open(&talk, port, TRIAL_START_S);
 
-	snprintf(wait, sizeof(wait), "WAIT %u 1000", replicas);
-	snprintf(all, sizeof(all), ":%u", replicas);
-	while (err == 0) {
-		err = petal_redis_ask(&talk, "SET ready 1", &line);
-		if (err == 0)
-			err = petal_redis_ask(&talk, wait, &line);
-		if (err < 0 || strcmp(line, all) == 0)
-			break;
-		if (petal_clock_now_ns() >= end_ns)
-			err = -ETIMEDOUT;
+	while (!petal_clock_has_come(end_ns) && !petal_nest_stopped()) {
+		int err, count;
+
+		redisAppendCommand(link, "SET ready 1");
+		redisAppendCommand(link, "WAIT %u 1000", replicas);
+		err = petal_redis_reply(link, REDIS_REPLY_STATUS, NULL);
+		count = petal_redis_count(link);
+		/* A server that is still loading answers with an error. */
+		if (count == -ENOTCONN || (err == 0 && count == (int)replicas))
+			return count < 0 ? count : 0;
 		poll(NULL, 0, 50);
 	}
-	petal_talk_close(&talk);
-	return err;
+	return -ETIMEDOUT;
 }
 
 int petal_redis_start(struct trial_system *system, struct petal_nest *nest,
@@ -89,6 +130,7 @@ int petal_redis_start(struct trial_system *system, struct petal_nest *nest,
 {
 	uint16_t ports[PETAL_REDIS_NODES_MAX];
 	char program[PETAL_NEST_PATH];
+	redisContext *link = NULL;
 	int err;
 
 	if (!petal_nest_find("redis-server", program))
@@ -97,7 +139,12 @@ int petal_redis_start(struct trial_system *system, struct petal_nest *nest,
 	for (unsigned i = 0; i < count && err == 0; i++)
 		err = start_node(nest, ports, program, i, durable);
 	if (err == 0)
-		err = wait_replicas(ports[0], count - 1);
+		err = petal_redis_open(ports[0], &link);
+	if (err == 0)
+		err = wait_replicas(link, count - 1);
+	if (err == 0)
+		err = read_version(system, link);
+	redisFree(link);
 	*ret_port = ports[0];
-	return err == 0 ? read_version(system, ports[0]) : err;
+	return err;
 }

@@ -2,10 +2,12 @@
 #ifndef PETAL_BENCH_PEERS_REDIS_H
 #define PETAL_BENCH_PEERS_REDIS_H
 
-#include "bench/method/talk.h"
 #include "bench/method/trial.h"
 
-/** DOC: redis - what the benches that run Redis servers ask of them */
+/** DOC: redis - Redis servers, and connections of hiredis to them */
+
+struct redisContext;
+struct redisReply;
 
 #define PETAL_REDIS_NODES_MAX 3u
 
@@ -18,18 +20,30 @@
  *
  * Also names the server in system->version.
  *
- * Return: 0, or -errno: -ENOENT when it is not installed.
+ * Return: 0, or -errno: -ENOENT when it is not installed, -ENOPKG in a build without hiredis.
  */
 int petal_redis_start(struct trial_system *system, struct petal_nest *nest,
 		      unsigned count, bool durable, uint16_t *ret_port);
 
 /**
- * petal_redis_ask() - send a command without values that need quotes
- * @ret_line: the first line of its answer; valid until the next call
+ * petal_redis_open() - connect, and try again while nobody listens
+ * @ret_link: for redisFree()
  *
- * Return: 0 or an error of bench/method/talk.h.
+ * Return: 0, -ECONNREFUSED, -ENOMEM or -EINTR.
  */
-int petal_redis_ask(struct petal_talk *talk, const char *command,
-		    char **ret_line);
+int petal_redis_open(uint16_t port, struct redisContext **ret_link);
+
+/**
+ * petal_redis_reply() - send the commands that were appended, and wait for the next reply
+ * @type: the expected REDIS_REPLY_...
+ * @ret_reply: for freeReplyObject(); NULL: the reply is dropped
+ *
+ * Return: 0; -ENOTCONN; -EPROTO: the reply has another type.
+ */
+int petal_redis_reply(struct redisContext *link, int type,
+		      struct redisReply **ret_reply);
+
+/** petal_redis_count() - the same for an integer. Return: the integer, or an error. */
+int petal_redis_count(struct redisContext *link);
 
 #endif

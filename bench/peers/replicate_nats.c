@@ -18,15 +18,19 @@ static struct {
 
 static int nats_open(struct trial_system *system, struct petal_nest *nest)
 {
-	uint16_t port;
+	jsStreamConfig stream;
+	uint16_t port = 0;
+	int err;
 
+	jsStreamConfig_Init(&stream);
+	stream.MaxBytes = 64 << 20;
+	petal_nats_version(system->version, sizeof(system->version));
 	nats.payload = malloc(TRIAL_BYTES_MAX);
-	if (!nats.payload)
-		return -ENOMEM;
-	return petal_nats_three(&nats.leader, system, nest,
-				"\"retention\":\"limits\",\"discard\":\"old\","
-				"\"max_bytes\":67108864",
-				&port);
+	err = nats.payload ? petal_nats_three(nest, &stream, NULL, &port)
+			   : -ENOMEM;
+	return err < 0 ? err
+		       : petal_nats_open(&nats.leader, "127.0.0.1", port,
+					 TRIAL_START_S);
 }
 
 static int nats_begin(struct trial_system *system, const struct trial_leg *leg)
@@ -45,12 +49,12 @@ static int nats_post(struct trial_system *system, uint64_t sequence)
 
 static int nats_await(struct trial_system *system, unsigned least)
 {
-	int err = petal_talk_flush(&nats.leader.talk);
+	int err = petal_nats_flush(&nats.leader);
 	int done = 0;
 
 	(void)system;
 	while (err == 0 &&
-	       (done < (int)least || petal_talk_ready(&nats.leader.talk) > 0)) {
+	       (done < (int)least || petal_nats_has_message(&nats.leader))) {
 		err = petal_nats_confirm(&nats.leader);
 		done += err == 0;
 	}
@@ -60,7 +64,7 @@ static int nats_await(struct trial_system *system, unsigned least)
 static void nats_close(struct trial_system *system)
 {
 	(void)system;
-	petal_talk_close(&nats.leader.talk);
+	petal_nats_close(&nats.leader);
 	free(nats.payload);
 	nats.payload = NULL;
 }

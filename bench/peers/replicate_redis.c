@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Redis: a primary and two replicas; SET, and WAIT for one replica or both.
+ * Redis by hiredis: a primary and two replicas; SET, and WAIT for one replica or both.
  * Without a file that is a record in two or three memories; with appendfsync
  * always on all three, on two or three disks: a replica answers after its
  * write. WAIT holds up its connection, so a window is two batches on two
  * connections, each of SETs and one WAIT.
  */
 #include <errno.h>
+#include <hiredis/hiredis.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,14 +15,13 @@
 #include "bench/method/payload.h"
 #include "bench/replicate.h"
 #include "bench/peers/redis.h"
-#include "bench/method/talk.h"
 
 #define LINKS 2u
 /* Values are overwritten, so that the memory stays the same. */
 #define KEYS 4096u
 
 struct redis {
-	struct petal_talk links[LINKS];
+	redisContext *links[LINKS];
 	unsigned pending[LINKS];
 	unsigned put;   /* where the next record goes */
 	unsigned taken; /* where the next answer comes from */
@@ -50,7 +50,7 @@ static int redis_open(struct trial_system *system, struct petal_nest *nest)
 					  redis->durable, &port)
 		      : -ENOMEM;
 	for (unsigned i = 0; i < LINKS && err == 0; i++)
-		err = petal_talk_open(&redis->links[i], port, TRIAL_START_S);
+		err = petal_redis_open(port, &redis->links[i]);
 	return err;
 }
 
@@ -63,53 +63,54 @@ static int redis_begin(struct trial_system *system, const struct trial_leg *leg)
 	return 0;
 }
 
+static int replicas(const struct redis *redis)
+{
+	return redis->leg.level == REPLICATE_MEM3 ||
+			       redis->leg.level == REPLICATE_DISK3
+		       ? 2
+		       : 1;
+}
+
 static int end_batch(struct redis *redis)
 {
-	struct petal_talk *talk = &redis->links[redis->put];
-	bool all = redis->leg.level == REPLICATE_MEM3 ||
-		   redis->leg.level == REPLICATE_DISK3;
-	int err = petal_talk_print(
-		talk, "*3\r\n$4\r\nWAIT\r\n$1\r\n%u\r\n$1\r\n0\r\n",
-		all ? 2 : 1);
+	redisContext *link = redis->links[redis->put];
+	int is_sent = 0;
 
+	redisAppendCommand(link, "WAIT %d 0", replicas(redis));
 	redis->put = (redis->put + 1) % LINKS;
-	return err == 0 ? petal_talk_flush(talk) : err;
+	while (!is_sent)
+		if (redisBufferWrite(link, &is_sent) != REDIS_OK)
+			return -ENOTCONN;
+	return 0;
 }
 
 static int redis_post(struct trial_system *system, uint64_t sequence)
 {
 	struct redis *redis = redis_of(system);
-	struct petal_talk *talk = &redis->links[redis->put];
-	uint64_t bytes = redis->leg.bytes;
-	int err;
+	uint16_t key = sequence % KEYS;
+	const char *words[] = { "SET", (const char *)&key,
+				(const char *)redis->payload };
+	const size_t lengths[] = { 3, sizeof(key), redis->leg.bytes };
 
-	petal_payload_fill(redis->payload, bytes, sequence);
-	err = petal_talk_print(talk, "*3\r\n$3\r\nSET\r\n$4\r\n%04u\r\n$%u\r\n",
-			       (unsigned)(sequence % KEYS), (unsigned)bytes);
-	if (err == 0)
-		err = petal_talk_put(talk, redis->payload, bytes);
-	if (err == 0)
-		err = petal_talk_put(talk, "\r\n", 2);
-	if (err == 0 && ++redis->pending[redis->put] == redis->batch)
-		err = end_batch(redis);
-	return err;
+	petal_payload_fill(redis->payload, redis->leg.bytes, sequence);
+	if (redisAppendCommandArgv(redis->links[redis->put], 3, words,
+				   lengths) != REDIS_OK)
+		return -ENOMEM;
+	return ++redis->pending[redis->put] == redis->batch ? end_batch(redis)
+							    : 0;
 }
 
 static int take_batch(struct redis *redis)
 {
-	struct petal_talk *talk = &redis->links[redis->taken];
+	redisContext *link = redis->links[redis->taken];
 	unsigned count = redis->pending[redis->taken];
-	char *line;
 	int err = 0;
 
-	for (unsigned i = 0; i < count && err == 0; i++) {
-		err = petal_talk_line(talk, &line);
-		if (err == 0 && strcmp(line, "+OK") != 0)
-			err = -EBADMSG;
-	}
+	for (unsigned i = 0; i < count && err == 0; i++)
+		err = petal_redis_reply(link, REDIS_REPLY_STATUS, NULL);
 	if (err == 0)
-		err = petal_talk_line(talk, &line);
-	if (err == 0 && (line[0] != ':' || line[1] == '0'))
+		err = petal_redis_count(link);
+	if (err >= 0 && err < replicas(redis))
 		err = -EBADMSG;
 	redis->pending[redis->taken] = 0;
 	redis->taken = (redis->taken + 1) % LINKS;
@@ -135,8 +136,10 @@ static void redis_close(struct trial_system *system)
 {
 	struct redis *redis = redis_of(system);
 
-	for (unsigned i = 0; i < LINKS; i++)
-		petal_talk_close(&redis->links[i]);
+	for (unsigned i = 0; i < LINKS; i++) {
+		redisFree(redis->links[i]);
+		redis->links[i] = NULL;
+	}
 	free(redis->payload);
 	redis->payload = NULL;
 }
@@ -146,7 +149,7 @@ struct trial_system replicate_redis = {
 	.package = "redis-server",
 	.levels = 1u << REPLICATE_MEM2 | 1u << REPLICATE_MEM3,
 	.peer = true,
-	.remark = "SET and WAIT, nothing on disk",
+	.remark = "hiredis; pipelines of SET and WAIT, nothing on disk",
 	TRIAL_CALLS(redis),
 };
 
@@ -155,6 +158,7 @@ struct trial_system replicate_redis_aof = {
 	.package = "redis-server",
 	.levels = 1u << REPLICATE_DISK2 | 1u << REPLICATE_DISK3,
 	.peer = true,
-	.remark = "SET and WAIT, appendfsync always on all three",
+	.remark =
+		"hiredis; pipelines of SET and WAIT, appendfsync always on all three",
 	TRIAL_CALLS(redis),
 };

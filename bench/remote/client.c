@@ -97,6 +97,15 @@ static int await(struct driver *driver, uint64_t deadline_ns,
 		poll(NULL, 0, 1);
 		*ret_now_ns = petal_clock_now_ns();
 	}
+	if (driver->end.leg->pause_ns) {
+		uint64_t until_ns = *ret_now_ns + driver->end.leg->pause_ns;
+
+		if (!driver->end.leg->spin)
+			rpc_poll(-1, 0, until_ns);
+		do
+			*ret_now_ns = petal_clock_now_ns();
+		while (*ret_now_ns < until_ns);
+	}
 	return 0;
 }
 

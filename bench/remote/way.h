@@ -58,6 +58,7 @@ struct rpc_leg {
 	char provider[RPC_NAME_BYTES]; /* of libfabric */
 	uint8_t key[RPC_KEY_BYTES];
 	uint64_t due_per_s; /* 0: a request follows each answer */
+	uint64_t pause_ns; /* after each answer, and not counted; for a window of 1 */
 	uint64_t for_ns;
 	uint64_t warm_ns; /* runs before @for_ns, and does not count */
 };
@@ -143,7 +144,7 @@ struct rpc_way {
 };
 
 extern const struct rpc_way rpc_tcp, rpc_tls, rpc_grpc, rpc_ofi, rpc_perftest;
-extern const struct rpc_way rpc_tcp_each, rpc_tcp_cork;
+extern const struct rpc_way rpc_tcp_each, rpc_tcp_cork, rpc_grpc_stream;
 extern const struct rpc_way rpc_channel, rpc_embedded, rpc_embedded_tls,
 	rpc_router, rpc_router_tls;
 extern const struct rpc_way rpc_embedded_rdma, rpc_router_rdma,

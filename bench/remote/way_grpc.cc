@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * gRPC: unary calls in clear, set up for latency as in bench/peers/peers_grpc.cc. The messages are
- * byte buffers without protobuf, and each side has one thread that polls one completion queue.
+ * gRPC: unary calls, or one bidirectional stream, in plaintext. Both are set up for latency as in
+ * bench/peers/peers_grpc.cc. The messages are byte buffers without protobuf, and each side has one
+ * thread that polls one completion queue.
  */
 #include <chrono>
+#include <deque>
 #include <memory>
 #include <string>
 
@@ -17,6 +19,10 @@
 
 namespace
 {
+
+const std::string method = "/petalith.Bench/Trip";
+
+enum Variant : unsigned { UNARY, STREAM };
 
 /* Returns 0 for an event, 1 at the deadline, or -errno. */
 int next_event(const rpc_end *end, grpc::CompletionQueue &queue,
@@ -63,6 +69,94 @@ grpc::Slice slice_of(const grpc::ByteBuffer &buffer)
 	    buffer.DumpToSingleSlice(&slice).ok())
 		return slice;
 	return grpc::Slice();
+}
+
+/* One side of a stream. gRPC allows one read and one write at a time, so later writes wait here. */
+template <class Stream> struct Duplex {
+	Stream *stream = nullptr;
+	std::deque<grpc::ByteBuffer> unsent; /* the first is being written */
+	grpc::ByteBuffer received;
+	bool is_reading = false;
+
+	void write_first()
+	{
+		grpc::WriteOptions options;
+
+		/* Messages that wait behind this one share its system call. */
+		if (unsent.size() > 1)
+			options.set_buffer_hint();
+		stream->Write(unsent.front(), options, &unsent);
+	}
+
+	void send(grpc_slice raw)
+	{
+		unsent.push_back(buffer_of(raw));
+		if (unsent.size() == 1)
+			write_first();
+	}
+
+	/* Returns 0 for a message in @received, 1 at the deadline, or -errno. */
+	int receive(const rpc_end *end, grpc::CompletionQueue &queue,
+		    std::uint64_t deadline_ns)
+	{
+		void *tag;
+		bool ok;
+
+		if (!is_reading)
+			stream->Read(&received, &received);
+		is_reading = true;
+		while (true) {
+			int err =
+				next_event(end, queue, deadline_ns, &tag, &ok);
+
+			if (err != 0 || !ok)
+				return err != 0 ? err : -ECONNRESET;
+			if (tag == &received)
+				break;
+			unsent.pop_front();
+			if (!unsent.empty())
+				write_first();
+		}
+		is_reading = false;
+		return 0;
+	}
+};
+
+/* Waits for the one operation that starts a stream. */
+int started(const rpc_end *end, grpc::CompletionQueue &queue)
+{
+	void *tag;
+	bool ok;
+	int err = next_event(end, queue, PETAL_CLOCK_NEVER, &tag, &ok);
+
+	return err == 0 && !ok ? -ECONNRESET : err;
+}
+
+[[noreturn]] void serve_stream(rpc_end *end, grpc::AsyncGenericService &service,
+			       grpc::ServerCompletionQueue &queue)
+{
+	grpc::GenericServerContext context;
+	grpc::GenericServerAsyncReaderWriter stream(&context);
+	Duplex<grpc::GenericServerAsyncReaderWriter> duplex;
+
+	duplex.stream = &stream;
+	service.RequestCall(&context, &stream, &queue, &queue, &context);
+	rpc_ready(end);
+	int err = started(end, queue);
+	while (err == 0 &&
+	       (err = duplex.receive(end, queue, PETAL_CLOCK_NEVER)) == 0) {
+		grpc_slice raw = grpc_slice_malloc(end->leg->answer_bytes);
+		grpc::Slice request = slice_of(duplex.received);
+
+		err = rpc_work(end, request.begin(), request.size(),
+			       GRPC_SLICE_START_PTR(raw));
+		/* A client must not fill the memory with answers that it never reads. */
+		if (duplex.unsent.size() > 2 * end->leg->window + 2)
+			err = -ENOBUFS;
+		if (err == 0)
+			duplex.send(raw);
+	}
+	rpc_exit(end, err);
 }
 
 /* One call at the server. */
@@ -118,6 +212,8 @@ int serve(rpc_end *end)
 
 	if (!server || port <= 0)
 		rpc_exit(end, -EADDRNOTAVAIL);
+	if (end->leg->way->variant == STREAM)
+		serve_stream(end, service, *queue);
 	for (unsigned i = 0; i <= end->leg->window; i++)
 		expect();
 	rpc_ready(end);
@@ -143,6 +239,8 @@ int serve(rpc_end *end)
 struct Client {
 	grpc::CompletionQueue queue;
 	std::unique_ptr<grpc::GenericStub> stub;
+	grpc::ClientContext context;
+	Duplex<grpc::GenericClientAsyncReaderWriter> duplex;
 };
 
 /* One call at the client. */
@@ -172,12 +270,39 @@ int dial(rpc_end *end)
 
 	end->state = client;
 	client->stub = std::make_unique<grpc::GenericStub>(channel);
+	if (end->leg->way->variant == UNARY)
+		return 0;
+	client->duplex.stream =
+		client->stub
+			->PrepareCall(&client->context, method, &client->queue)
+			.release();
+	client->duplex.stream->StartCall(client);
+	return started(end, client->queue);
+}
+
+int post_stream(rpc_end *end, std::uint64_t sequence)
+{
+	grpc_slice raw = grpc_slice_malloc(end->bytes);
+
+	petal_payload_fill(GRPC_SLICE_START_PTR(raw), end->bytes, sequence);
+	static_cast<Client *>(end->state)->duplex.send(raw);
 	return 0;
+}
+
+int await_stream(rpc_end *end, std::uint64_t deadline_ns,
+		 std::uint64_t *ret_sequence)
+{
+	auto *client = static_cast<Client *>(end->state);
+	int err = client->duplex.receive(end, client->queue, deadline_ns);
+
+	if (err != 0)
+		return err;
+	grpc::Slice slice = slice_of(client->duplex.received);
+	return rpc_check(end, slice.begin(), slice.size(), ret_sequence);
 }
 
 int post(rpc_end *end, std::uint64_t sequence)
 {
-	static const std::string method = "/petalith.Bench/Trip";
 	auto *client = static_cast<Client *>(end->state);
 	grpc_slice raw = grpc_slice_malloc(end->bytes);
 	auto *call = new Asked;
@@ -223,6 +348,21 @@ constexpr rpc_way way()
 	return way;
 }
 
+constexpr rpc_way stream_way()
+{
+	rpc_way stream = way();
+
+	stream.name = "grpc-stream";
+	stream.remark =
+		"one bidirectional stream in plaintext, without protobuf, with the "
+		"minimal stack; asleep, its timers count whole milliseconds";
+	stream.variant = STREAM;
+	stream.post = post_stream;
+	stream.await = await_stream;
+	return stream;
+}
+
 } // namespace
 
 const rpc_way rpc_grpc = way();
+const rpc_way rpc_grpc_stream = stream_way();

@@ -10,3 +10,7 @@ static int lack(struct rpc_end *end)
 const struct rpc_way rpc_grpc = {
 	.name = "grpc", .peer = true, .serve = lack, .run = lack
 };
+
+const struct rpc_way rpc_grpc_stream = {
+	.name = "grpc-stream", .peer = true, .serve = lack, .run = lack
+};

@@ -23,7 +23,7 @@
  *    demo_petals.c    three petald (petals.h), and the ring
  *    demo_job.c       source, workers, clerk: start, watch, kill, end
  *    demo_roles.c     what these processes do
- *    demo_prices.c    a round trip through a ring, beside network RPC; the
+ *    demo_prices.c    a call through a channel, beside sockets and gRPC; the
  *                     price of each level
  *    demo_report.c    what it all came to
  *
@@ -43,7 +43,7 @@
 #define DEMO_QUEUE_IN "stanzas"
 #define DEMO_QUEUE_OUT "results"
 #define DEMO_WORKERS_MAX 32u
-#define DEMO_PEERS_MAX 8u
+#define DEMO_TRIPS 11u
 #define DEMO_ERROR_BYTES 512u
 #define DEMO_CREDIT_CHUNK 256u
 
@@ -87,6 +87,14 @@ struct demo_price {
 	uint64_t p99_ns;
 	char note[160];
 	bool measured;
+};
+
+/* A call between two processes, without and with a pause before it. */
+struct demo_trip {
+	const char *wait;    /* as in the rows of bench/ */
+	const char *heading; /* of the trips from here on; NULL: as before */
+	const char *what;
+	struct demo_price busy, paused;
 };
 
 struct demo {
@@ -133,10 +141,9 @@ struct demo {
 	uint64_t started_ns;
 	uint64_t ended_ns;
 	uint64_t catch_up_ns;
-	/* Round trips between two processes: through a ring, and by RPC. */
-	struct demo_price rings[1];
-	struct demo_price peers[DEMO_PEERS_MAX];
-	unsigned peer_count;
+	struct demo_trip trips[DEMO_TRIPS];
+	struct demo_price
+		ring; /* a round trip through a bare ring; only for --json */
 	/* From the call to the acknowledgement of each level. */
 	struct demo_price levels[PETAL_LEVEL_COUNT];
 	char error[DEMO_ERROR_BYTES];

@@ -116,36 +116,50 @@ static int measure_level(struct demo *demo, enum petal_level level,
 
 /* Round trips, measured by the programs of bench/. */
 
-static struct demo_price *trip_named(struct demo *demo, const char *name)
-{
-	struct demo_price *price;
+/* clang-format off */
+#define PEERS(wait) \
+	{ wait, NULL, "a Unix socket", .busy.name = "af_unix" }, \
+	{ wait, NULL, "TCP on the loopback", .busy.name = "tcp" }, \
+	{ wait, NULL, "a gRPC stream over TCP", .busy.name = "grpc-stream-tcp" }, \
+	{ wait, NULL, "a unary gRPC call over TCP", .busy.name = "grpc-tcp" }
 
-	if (strcmp(name, PRICE_RING) == 0) {
-		price = &demo->rings[0];
-		strcpy(price->name, PRICE_RING);
-		return price;
+static const struct demo_trip trips[DEMO_TRIPS] = {
+	{ "spin", "both sides spin", "a channel", .busy.name = "petal-channel" },
+	PEERS("spin"),
+	{ "sleep", "both sides sleep", "a channel, in poll(2)", .busy.name = "petal-channel-fd" },
+	PEERS("sleep"),
+	{ "sleep", "spin 20 us, then sleep", "a channel by default",
+	  .busy.name = "petal-channel" },
+};
+/* clang-format on */
+
+static const char *text_of(const json_t *row, const char *key)
+{
+	const char *text = json_string_value(json_object_get(row, key));
+
+	return text != NULL ? text : "";
+}
+
+static struct demo_price *price_of(struct demo *demo, const json_t *row)
+{
+	if (strcmp(text_of(row, "impl"), PRICE_RING) == 0)
+		return &demo->ring;
+	for (unsigned i = 0; i < DEMO_TRIPS; i++) {
+		struct demo_trip *trip = &demo->trips[i];
+
+		if (strcmp(text_of(row, "impl"), trip->busy.name) == 0 &&
+		    strcmp(text_of(row, "wait"), trip->wait) == 0)
+			return *text_of(row, "case") ? &trip->paused
+						     : &trip->busy;
 	}
-	for (unsigned i = 0; i < demo->peer_count; i++) {
-		if (strcmp(demo->peers[i].name, name) == 0)
-			return &demo->peers[i];
-	}
-	if (demo->peer_count == DEMO_PEERS_MAX)
-		return NULL;
-	price = &demo->peers[demo->peer_count++];
-	snprintf(price->name, sizeof(price->name), "%s", name);
-	return price;
+	return NULL;
 }
 
 static void take_row(struct demo *demo, const char *line)
 {
 	json_t *row = json_loads(line, 0, NULL);
-	const char *impl = json_string_value(json_object_get(row, "impl"));
-	const char *note = json_string_value(json_object_get(row, "note"));
-	struct demo_price *price = NULL;
+	struct demo_price *price = price_of(demo, row);
 
-	if (impl != NULL && !json_is_true(json_object_get(row, "floor")) &&
-	    strcmp(impl, "grpc-unix") != 0)
-		price = trip_named(demo, impl);
 	if (price != NULL) {
 		price->p50_ns = (uint64_t)json_integer_value(
 			json_object_get(row, "p50_ns"));
@@ -154,25 +168,13 @@ static void take_row(struct demo *demo, const char *line)
 		price->measured =
 			json_integer_value(json_object_get(row, "n")) > 0;
 		snprintf(price->note, sizeof(price->note), "%.150s",
-			 price->measured || note == NULL ? "" : note);
+			 price->measured ? "" : text_of(row, "note"));
 	}
 	json_decref(row);
 }
 
-/* @only: part of the name of the rows to measure; NULL: all rows */
-static int spawn(const char *program, const char *only, int *ret_fd,
-		 pid_t *ret_pid)
+static int spawn(const char *const *argv, int *ret_fd, pid_t *ret_pid)
 {
-	char *argv[] = { (char *)program,
-			 (char *)"--json",
-			 (char *)"--quick",
-			 (char *)"--wait",
-			 (char *)"sleep",
-			 (char *)"--bytes",
-			 (char *)PRICE_BYTES_TEXT,
-			 only == NULL ? NULL : (char *)"--only",
-			 (char *)only,
-			 NULL };
 	posix_spawn_file_actions_t actions;
 	int ends[2], err;
 
@@ -181,7 +183,8 @@ static int spawn(const char *program, const char *only, int *ret_fd,
 	posix_spawn_file_actions_init(&actions);
 	posix_spawn_file_actions_adddup2(&actions, ends[1], 1);
 	posix_spawn_file_actions_addopen(&actions, 2, "/dev/null", O_WRONLY, 0);
-	err = posix_spawn(ret_pid, program, &actions, NULL, argv, environ);
+	err = posix_spawn(ret_pid, argv[0], &actions, NULL, (char *const *)argv,
+			  environ);
 	posix_spawn_file_actions_destroy(&actions);
 	close(ends[1]);
 	*ret_fd = ends[0];
@@ -190,14 +193,14 @@ static int spawn(const char *program, const char *only, int *ret_fd,
 	return -err;
 }
 
-static int run_bench(struct demo *demo, const char *program, const char *only)
+static int run_bench(struct demo *demo, const char *const *argv)
 {
 	char line[4096];
 	int fd = -1, err, status;
 	FILE *rows;
 	pid_t pid;
 
-	err = spawn(program, only, &fd, &pid);
+	err = spawn(argv, &fd, &pid);
 	if (err < 0)
 		return err;
 	rows = fdopen(fd, "r");
@@ -209,31 +212,52 @@ static int run_bench(struct demo *demo, const char *program, const char *only)
 	return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? 0 : -EIO;
 }
 
-static void measure_trips(struct demo *demo, const char *name, const char *only,
-			  const char *const *rows, const char *missing)
+static void excuse(struct demo_price *price, int err)
+{
+	if (!price->measured && price->note[0] == '\0')
+		snprintf(price->note, sizeof(price->note), "not run: %s",
+			 err == -ENOENT ? "this build has no programs of bench/"
+					: "the program failed");
+}
+
+static void measure_trips(struct demo *demo)
 {
 	char path[PATH_MAX];
+	const char *const argv[] = {
+		path, "--json",  "--quick",        "--rounds",
+		"3",  "--bytes", PRICE_BYTES_TEXT, NULL
+	};
 	int err = -ENOENT;
 
-	if (cli_program_find("bench", name, path))
-		err = run_bench(demo, path, only);
-	for (unsigned i = 0; rows[i] != NULL; i++) {
-		struct demo_price *price = trip_named(demo, rows[i]);
-
-		if (price == NULL || price->measured || price->note[0] != '\0')
-			continue;
-		snprintf(price->note, sizeof(price->note), "not run: %s",
-			 err == -ENOENT ? missing : "the program failed");
+	for (unsigned i = 0; i < DEMO_TRIPS; i++) {
+		demo->trips[i] = trips[i];
+		demo->trips[i].paused = trips[i].busy;
 	}
+	if (cli_program_find("bench", "rpc", path))
+		err = run_bench(demo, argv);
+	for (unsigned i = 0; i < DEMO_TRIPS; i++) {
+		excuse(&demo->trips[i].busy, err);
+		excuse(&demo->trips[i].paused, err);
+	}
+}
+
+static void measure_ring(struct demo *demo)
+{
+	char path[PATH_MAX];
+	const char *const argv[] = {
+		path,      "--json",         "--quick",  "--rounds", "3",
+		"--bytes", PRICE_BYTES_TEXT, "--wait",   "sleep",    "--case",
+		"busy",    "--only",         PRICE_RING, NULL
+	};
+
+	strcpy(demo->ring.name, PRICE_RING);
+	excuse(&demo->ring, cli_program_find("bench", "rtt", path)
+				    ? run_bench(demo, argv)
+				    : -ENOENT);
 }
 
 int demo_prices_measure(struct demo *demo)
 {
-	static const char *const no_bench =
-		"this build has no programs of bench/";
-	static const char *const rings[] = { PRICE_RING, NULL };
-	static const char *const sockets[] = { "af_unix", "tcp", NULL };
-	static const char *const grpc[] = { "grpc-tcp", NULL };
 	struct petal_histogram *times = malloc(sizeof(*times));
 	int err = 0;
 
@@ -247,12 +271,9 @@ int demo_prices_measure(struct demo *demo)
 	free(times);
 	if (err < 0)
 		return err;
-	demo_progress(demo, "measuring a ring between two processes");
-	measure_trips(demo, "rtt", PRICE_RING, rings, no_bench);
-	demo_progress(demo, "measuring AF_UNIX and TCP");
-	measure_trips(demo, "rpc", NULL, sockets, no_bench);
-	demo_progress(demo, "measuring gRPC");
-	measure_trips(demo, "rpc_grpc", NULL, grpc,
-		      "this build has no gRPC (libgrpc++-dev)");
+	demo_progress(demo, "measuring a channel, sockets and gRPC");
+	measure_trips(demo);
+	if (demo->options.json && !demo_is_interrupted(demo))
+		measure_ring(demo);
 	return demo_is_interrupted(demo) ? -1 : 0;
 }

@@ -48,28 +48,59 @@ static struct verdict judge(const struct demo *demo, const json_t *reference)
 
 /* For programs. */
 
+static json_t *time_json(const struct demo_price *p, uint64_t ns)
+{
+	return p->measured ? json_integer((json_int_t)ns) : json_null();
+}
+
+static json_t *price_json(const struct demo_price *p, const char *key)
+{
+	return json_pack("{s:s, s:s, s:o, s:o}", key, p->name, "note", p->note,
+			 "p50_ns", time_json(p, p->p50_ns), "p99_ns",
+			 time_json(p, p->p99_ns));
+}
+
 static json_t *prices_json(const struct demo_price *prices, unsigned count,
 			   const char *key)
 {
 	json_t *list = json_array();
 
-	for (unsigned i = 0; i < count; i++) {
-		const struct demo_price *p = &prices[i];
-		json_t *row =
-			json_pack("{s:s, s:s}", key, p->name, "note", p->note);
+	for (unsigned i = 0; i < count; i++)
+		json_array_append_new(list, price_json(&prices[i], key));
+	return list;
+}
 
-		if (p->measured) {
-			json_object_set_new(
-				row, "p50_ns",
-				json_integer((json_int_t)p->p50_ns));
-			json_object_set_new(
-				row, "p99_ns",
-				json_integer((json_int_t)p->p99_ns));
-		} else {
-			json_object_set_new(row, "p50_ns", json_null());
-			json_object_set_new(row, "p99_ns", json_null());
-		}
+static json_t *trips_json(const struct demo *demo)
+{
+	json_t *list = json_array();
+
+	for (unsigned i = 0; demo->options.prices && i < 2 * DEMO_TRIPS; i++) {
+		const struct demo_trip *trip = &demo->trips[i / 2];
+		json_t *row =
+			price_json(i % 2 ? &trip->paused : &trip->busy, "impl");
+
+		json_object_set_new(row, "wait", json_string(trip->wait));
+		json_object_set_new(row, "case",
+				    json_string(i % 2 ? "pause" : "busy"));
 		json_array_append_new(list, row);
+	}
+	return list;
+}
+
+/* The key "rpc" has three of the trips, asleep and busy. */
+static json_t *rpc_json(const struct demo *demo)
+{
+	json_t *list = json_array();
+
+	for (unsigned i = 0; demo->options.prices && i < DEMO_TRIPS; i++) {
+		const struct demo_trip *trip = &demo->trips[i];
+		const char *name = trip->busy.name;
+
+		if (strcmp(trip->wait, "sleep") == 0 &&
+		    (strcmp(name, "af_unix") == 0 || strcmp(name, "tcp") == 0 ||
+		     strcmp(name, "grpc-tcp") == 0))
+			json_array_append_new(list,
+					      price_json(&trip->busy, "impl"));
 	}
 	return list;
 }
@@ -94,7 +125,7 @@ static void print_json(const struct demo *demo, const struct verdict *v)
 	bool priced = demo->options.prices;
 	json_t *answer = json_pack(
 		"{s:I, s:I, s:I, s:I, s:I, s:s, s:s, s:o, s:f, s:o, s:o, s:I, "
-		"s:I, s:I, s:f, s:f, s:s, s:O, s:o}",
+		"s:I, s:I, s:f, s:f, s:s, s:O, s:o, s:o}",
 		"input_records", (json_int_t)demo->input.records,
 		"result_records", (json_int_t)demo->result_records, "lost",
 		(json_int_t)v->lost, "duplicated", (json_int_t)v->duplicated,
@@ -103,15 +134,16 @@ static void print_json(const struct demo *demo, const struct verdict *v)
 		kills_json(demo), "seconds", v->seconds, "levels",
 		prices_json(demo->levels, priced ? PETAL_LEVEL_COUNT : 0,
 			    "level"),
-		"rpc", prices_json(demo->peers, demo->peer_count, "impl"),
-		"parse_errors", (json_int_t)v->parse_errors, "stale_refused",
+		"rpc", rpc_json(demo), "parse_errors",
+		(json_int_t)v->parse_errors, "stale_refused",
 		(json_int_t)demo->stale, "workers_restarted",
 		(json_int_t)demo->worker_restarts, "catch_up_seconds",
 		(double)demo->catch_up_ns / 1e9, "failover_seconds",
 		(double)demo->failover_ns / 1e9, "level",
 		petal_level_name(demo->options.level), "sections",
 		json_object_get(demo->census, "sections"), "ring",
-		prices_json(demo->rings, priced ? 1 : 0, "impl"));
+		prices_json(&demo->ring, priced ? 1 : 0, "impl"), "trips",
+		trips_json(demo));
 
 	json_dumpf(answer, stdout, JSON_COMPACT | JSON_PRESERVE_ORDER);
 	putchar('\n');
@@ -194,6 +226,21 @@ static void print_price(const struct demo_price *p, const char *what)
 		printf("  %-24s %12s %12s   %s\n", p->name, "-", "-", p->note);
 }
 
+static void print_trip(const struct demo_trip *trip)
+{
+	const struct demo_price *busy = &trip->busy, *paused = &trip->paused;
+
+	if (trip->heading != NULL)
+		printf("\n  %-24s %12s %12s %16s\n", trip->heading, "p50 [us]",
+		       "p99 [us]", "p50 after pause");
+	if (busy->measured && paused->measured)
+		printf("  %-24s %12.1f %12.1f %16.1f   %s\n", busy->name,
+		       (double)busy->p50_ns / 1e3, (double)busy->p99_ns / 1e3,
+		       (double)paused->p50_ns / 1e3, trip->what);
+	else
+		print_price(busy->measured ? paused : busy, "");
+}
+
 static void print_prices(const struct demo *demo)
 {
 	static const char *const promise[PETAL_LEVEL_COUNT] = {
@@ -205,11 +252,11 @@ static void print_prices(const struct demo *demo)
 		"survives a power cut and two lost disks",
 	};
 
-	printf("\nThe price of one message of 256 bytes, one at a time\n\n");
-	printf("  %-24s %12s %12s\n", "round trip", "p50 [us]", "p99 [us]");
-	print_price(&demo->rings[0], "a ring in shared memory");
-	for (unsigned i = demo->peer_count; i-- > 0;)
-		print_price(&demo->peers[i], "network RPC");
+	printf("\nThe price of a call of 256 bytes and its answer, "
+	       "between two processes of this host\n");
+	for (unsigned i = 0; i < DEMO_TRIPS; i++)
+		print_trip(&demo->trips[i]);
+	printf("\nThe price of one record of 256 bytes, one at a time\n");
 	printf("\n  %-24s %12s %12s   %s\n", "level of a durable ring",
 	       "p50 [us]", "p99 [us]", "promise");
 	for (unsigned i = 0; i < PETAL_LEVEL_COUNT; i++)

@@ -1576,8 +1576,9 @@ which parse them. A last process counts the results. While the workers run, the 
 that has a message, and then a backup. When the backup is back, the demo kills the primary together
 with all workers. With *--level* _none_ or _local_, the demo does not kill the primary, because
 records could be lost. At the end, the command shows that no record was lost or counted twice. The
-command also compares a round trip through a ring in shared memory with network RPC, both with 256
-bytes. Then the command shows how long a record of 256 bytes takes to reach each level of a durable
+command also compares a call of 256 bytes through a channel with a Unix socket, TCP and gRPC. All of
+them spin, and then all of them sleep, without and with pauses between the calls.
+Then the command shows how long a record of 256 bytes takes to reach each level of a durable
 ring. The demo takes about half a minute, and removes all its processes and files at the end.
 
 *--input* _FILE_
@@ -1626,9 +1627,9 @@ ring. The demo takes about half a minute, and removes all its processes and file
 	- _killed_: an object for each killed process: _what_, _name_, _pid_, and _at_results_, the
 	  number of results at that moment
 	- _seconds_: how long the workers took for all records
-	- _levels_, _rpc_: an object for each level, and for each kind of network RPC, with the
-	  latencies _p50_ns_ and _p99_ns_. If there was no measurement, both values are null, and
-	  _note_ gives the reason
+	- _levels_, _rpc_: an object for each level, and for a Unix socket, TCP and unary gRPC
+	  between sleeping processes, with the latencies _p50_ns_ and _p99_ns_. If there was
+	  no measurement, both values are null, and _note_ gives the reason
 	- _parse_errors_: records that the workers could not parse
 	- _stale_refused_: acknowledgements that were refused, because the lease had ended
 	- _workers_restarted_: how many workers were restarted
@@ -1638,6 +1639,8 @@ ring. The demo takes about half a minute, and removes all its processes and file
 	- _sections_: the results: the packages of each section
 	- _ring_: a list with one object, the round trip through a ring in shared memory, with the
 	  same keys as in _rpc_
+	- _trips_: all calls of the price list, with these keys, _wait_ (_spin_ or _sleep_) and
+	  _case_ (_busy_ or _pause_)
 
 # BENCH
 
@@ -1648,6 +1651,7 @@ _wake_, _bell_, _errands_, _gather_, _queue_, _front_, _sqs_, _crowd_, _python_,
 _simulate_, _pullers_, _ladder_, _entity_, _replicate_, _polls_,
 _distance_, _afar_, _engines_, _failover_, _idle_, _many_, _seal_, _rpc_, _hosts_ and _rpc_grpc_.
 
+*petal bench rpc* compares a channel with a Unix socket, TCP and gRPC on this host.
 *petal bench rpc --listen* _ADDRESS_ on one host, and *petal bench rpc --to* _ADDRESS_ on another
 one, compare channels across these hosts with TCP, TLS, gRPC and libfabric. The listener uses the
 TCP ports 7620 and 7621, unless _ADDRESS_ names another port. It asks for no key, and serves only

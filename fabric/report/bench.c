@@ -61,14 +61,15 @@ static const struct cli_bench_program programs[] = {
 	{ "many", "1,000 queues, while idle and when nodes fail", false },
 	{ "seal", "what it costs to seal a message, beside bare libsodium",
 	  false },
-	{ "rpc", "a request and its answer, on one host or between two",
+	{ "rpc",
+	  "a call by channel, socket and gRPC, on one host or between two",
 	  false },
 	{ "hosts",
 	  "channels between two network namespaces, beside their targets",
 	  false },
 	{ "exec", "unchanged programs under petal exec, beside plain TCP",
 	  false },
-	{ "rpc_grpc", "round trip of a gRPC call", false },
+	{ "rpc_grpc", "only the rows of gRPC from rpc", false },
 };
 
 #define PROGRAMS (sizeof(programs) / sizeof(*programs))

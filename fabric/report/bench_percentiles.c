@@ -2,7 +2,8 @@
 /*
  * The percentiles of rows, as a plot and as files of HdrHistogram. The plot has the nines of a
  * percentile on x, and the latency on y, on a logarithmic scale. A plot has only rows of one size
- * that wait in the same way, and that have equally many messages under way.
+ * that wait in the same way, and that have equally many messages under way. Rows with pauses
+ * have their own plots.
  */
 #include <ctype.h>
 #include <errno.h>
@@ -35,10 +36,16 @@ struct plot {
 	double low, high; /* logarithms of the nanoseconds at the edges */
 };
 
+static bool is_paused(const struct petal_row *row)
+{
+	return strcmp(row->question, PETAL_ROW_PAUSE) == 0;
+}
+
 static bool belongs(const struct petal_row *row, const struct petal_row *like)
 {
 	return row->percentile_count > 2 && row->bytes == like->bytes &&
 	       row->window == like->window &&
+	       is_paused(row) == is_paused(like) &&
 	       strcmp(row->wait, like->wait) == 0;
 }
 
@@ -121,7 +128,8 @@ static const struct petal_row *namesake_of(const struct petal_table *table,
 	const struct petal_row *first = table->rows;
 
 	while (strcmp(first->impl, row->impl) != 0 ||
-	       strcmp(first->question, row->question) != 0 ||
+	       (!is_paused(row) &&
+		strcmp(first->question, row->question) != 0) ||
 	       strcmp(first->level, row->level) != 0)
 		first++;
 	return first;
@@ -170,6 +178,8 @@ static void line_write(FILE *svg, const struct plot *plot, unsigned at)
 	cli_bench_html(svg, row->impl);
 	fputs(" <tspan fill='#888'>", svg);
 	cli_bench_html(svg, label);
+	if (petal_table_spins_first(row))
+		fputs(" (spins first)", svg);
 	fputs("</tspan></text>\n", svg);
 }
 
@@ -183,14 +193,14 @@ static void plot_write(FILE *svg, const struct plot *plot)
 		"<rect width='100%%' height='100%%' fill='white'/>\n"
 		"<text x='%d' y='26' font-size='14' font-weight='bold'>%s "
 		"processes, %" PRIu64
-		" B, %u under way (lower is better)</text>\n"
+		" B, %u under way%s (lower is better)</text>\n"
 		"<text x='%d' y='26' text-anchor='end'>median</text>\n"
 		"<text x='%d' y='%d' text-anchor='middle'>share of the messages "
 		"that took at most this time</text>\n",
 		WIDTH, BOTTOM + 50, LEFT,
 		strcmp(row->wait, "spin") == 0 ? "Spinning" : "Sleeping",
-		row->bytes, row->window, RIGHT + 106, (LEFT + RIGHT) / 2,
-		BOTTOM + 38);
+		row->bytes, row->window, is_paused(row) ? ", with pauses" : "",
+		RIGHT + 106, (LEFT + RIGHT) / 2, BOTTOM + 38);
 	grid_write(svg, plot);
 	for (unsigned i = 0; i < plot->count; i++)
 		line_write(svg, plot, i);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "fabric/report/bench_page.h"
+#include "fabric/report/topic.h"
 
 const char *cli_bench_text(const json_t *line, const char *key)
 {
@@ -77,10 +78,16 @@ void cli_bench_row(const json_t *line, struct petal_row *ret_row)
 	}
 }
 
-static bool is_warning(const char *note)
+/* A warning, or a figure that a headline quotes. */
+static bool has_needed_note(const struct petal_row *row)
 {
-	return strstr(note, "failed") || strstr(note, "too slow") ||
-	       strstr(note, "unlike the floors");
+	for (const struct petal_topic *topic = petal_topics; topic->bench;
+	     topic++)
+		if (topic->noted && strcmp(topic->bench, row->bench) == 0 &&
+		    strstr(row->note, topic->noted))
+			return true;
+	return strstr(row->note, "failed") || strstr(row->note, "too slow") ||
+	       strstr(row->note, "unlike ");
 }
 
 int cli_bench_table(const json_t *rows, FILE *out, struct petal_table *table)
@@ -100,7 +107,7 @@ int cli_bench_table(const json_t *rows, FILE *out, struct petal_table *table)
 			continue;
 		cli_bench_row(line, &row);
 		/* On a terminal, only some notes are worth their lines. */
-		if (out && row.n > 0 && !is_warning(row.note))
+		if (out && row.n > 0 && !has_needed_note(&row))
 			row.note = row.version = "";
 		err = petal_table_add(table, out, &row);
 		if (err < 0)

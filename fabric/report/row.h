@@ -13,6 +13,11 @@
 
 #define PETAL_ROW_PERCENTILES_MAX 48u
 
+/* The case in which the client pauses before each request. The pause is not part of a sample. */
+#define PETAL_ROW_PAUSE "pause"
+/* The pause of a transport: longer than any contender spins before it sleeps. */
+#define PETAL_ROW_PAUSE_US 100u
+
 /** struct petal_percentile - so many millionths of the samples took at most so long */
 struct petal_percentile {
 	uint32_t ppm;

@@ -232,6 +232,11 @@ bool petal_table_alike(const struct petal_row *one,
 	       one->consumers == other->consumers;
 }
 
+bool petal_table_spins_first(const struct petal_row *row)
+{
+	return strstr(row->note, "it spins for up to");
+}
+
 static void print_notes(const struct petal_table *table, FILE *out)
 {
 	unsigned number = 0;
@@ -259,6 +264,7 @@ void petal_table_finish(struct petal_table *table, FILE *out)
 	for (unsigned i = 0; petal_headline(table, i, text); i++) {
 		fputc('\n', out);
 		petal_table_wrap(out, "", text);
+		petal_headline_draw(table, i, out);
 	}
 	if (table->busy && table->count > 0)
 		fputs("\n" PETAL_HEADLINE_BUSY "\n", out);

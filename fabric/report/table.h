@@ -60,17 +60,24 @@ int petal_table_add(struct petal_table *table, FILE *out,
 bool petal_table_alike(const struct petal_row *one,
 		       const struct petal_row *other);
 
+/** petal_table_spins_first() - whether the note of a sleeping row says that it spins first */
+bool petal_table_spins_first(const struct petal_row *row);
+
 /**
  * petal_headline() - say the result in plain words
- * @index: 0 for the first way to wait that has figures, 1 for the second one
+ * @index: of the paragraph, from 0
  *
- * The text is about the first case that Petalith has answered. It compares Petalith's fastest row
- * of this case with the fastest peer and the fastest floor that wait in the same way.
+ * Each paragraph answers one of the program's topics (topic.h). It compares Petalith's row with the
+ * fastest peer and the fastest floor that wait in the same way. Times are medians.
  *
  * Return: false if there is no such text.
  */
 bool petal_headline(const struct petal_table *table, unsigned index,
 		    char text[PETAL_HEADLINE_BYTES]);
+
+/** petal_headline_draw() - print a bar for each contender of a paragraph, if its topic has bars */
+void petal_headline_draw(const struct petal_table *table, unsigned index,
+			 FILE *out);
 
 /** petal_table_finish() - print the notes and the headline, and forget the rows */
 void petal_table_finish(struct petal_table *table, FILE *out);

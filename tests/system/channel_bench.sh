@@ -30,6 +30,7 @@ grep -qE 'at most 0 system calls .* and 0 in the ask|not run: ' "$sandbox/rows" 
 	fail "a call pays for idle callers: $(cat "$sandbox/rows")"
 rows 2 --only call-256k
 rows 3 --case language
+rows 3 --case python-pause
 rows 1 --case count --only queue
 grep -qE ' 0 allocations,|not run: ' "$sandbox/rows" ||
 	fail "small messages allocate memory: $(cat "$sandbox/rows")"

@@ -44,6 +44,11 @@ claims = {
 claims |= {} if sys.argv[3:] else {
     "six levels have a price": len(answer["levels"]) == 6,
     "three peers have a row": len(answer["rpc"]) == 3,
+    "a channel and its peers wait in both ways, busy and with pauses": all(
+        any(trip["impl"].startswith(impl) and (trip["wait"], trip["case"]) == (wait, case)
+            and (trip["p50_ns"] or trip["note"]) for trip in answer["trips"])
+        for impl in ("petal-channel", "af_unix", "tcp", "grpc-stream")
+        for wait in ("spin", "sleep") for case in ("busy", "pause")),
     "the ring has a price, or a reason why not":
         answer["ring"][0]["p50_ns"] or answer["ring"][0]["note"],
 }

@@ -28,5 +28,13 @@ grep -q '; 20 clients wait, with [0-9.]* KiB each' "$sandbox/rows" ||
 measure calls w1 petal-counted
 grep -Eq '; ([1-9][0-9.]+ system calls a message|no count, which needs root)' "$sandbox/rows" ||
 	fail "expected the system calls: $(cat "$sandbox/rows")"
+# The clients of Redis and NATS have figures, or their rows say what this machine lacks.
+for peer in redis-stream nats; do
+	(inside "$petal" bench queue --json --quick --rounds 1 --only "$peer" \
+		--case w1:memory,w64:memory,pause) >"$sandbox/rows" ||
+		fail "$peer has failed: $(cat "$sandbox/rows")"
+	(($(grep -cE "\"impl\":\"$peer\".*(\"n\":[1-9]|--peers installs)" "$sandbox/rows") == 3)) ||
+		fail "expected three rows of $peer: $(cat "$sandbox/rows")"
+done
 [[ ${2-} != python ]] || measure python w64 petalith
 nothing_left 'the benches'

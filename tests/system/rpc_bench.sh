@@ -49,12 +49,16 @@ measure() {
 }
 
 measure --report "$sandbox/report"
+grep -q '"case":"pause","impl":"petal-router".*"n":[1-9]' "$sandbox/report/rpc.jsonl" ||
+	fail "no case with pauses: $(cat "$sandbox/out")"
 for impl in tcp tls libfabric petal-{embedded,router}{,-tls} petal-channel; do
 	grep -qE "\"impl\":\"$impl\".*\"n\":[1-9].*\"percentiles\"" "$sandbox/report/rpc.jsonl" ||
 		fail "$impl has no figures: $(cat "$sandbox/out")"
 done
-grep -qE '"impl":"grpc".*("n":[1-9]|has no gRPC)' "$sandbox/report/rpc.jsonl" ||
-	fail "gRPC has no figures: $(cat "$sandbox/out")"
+for impl in grpc grpc-stream; do
+	grep -qE "\"impl\":\"$impl\".*(\"n\":[1-9]|has no gRPC)" "$sandbox/report/rpc.jsonl" ||
+		fail "$impl has no figures: $(cat "$sandbox/out")"
+done
 grep -q '^With sleeping processes and 64 B, petal-' "$sandbox/out" ||
 	fail "no headline: $(cat "$sandbox/out")"
 ! grep -v '/index.html$' "$sandbox/out" | grep -E '.{101}' || fail 'a line is too wide'
@@ -67,6 +71,27 @@ grep -q 'Total count' "$sandbox/report/rpc.1.tcp.hgrm" || fail 'the .hgrm has no
 measure --json --rate 1000 --sizes 8,70000 --only embedded-tls
 (($(grep -c '"n":40,.*"due_per_s":1000,' "$sandbox/out") == 4)) ||
 	fail "expected four rows of 40 requests: $(cat "$sandbox/out")"
+
+measure --json --window 64 --only grpc-stream
+grep -qE '"impl":"grpc-stream".*("n":[1-9]|has no gRPC)' "$sandbox/out" ||
+	fail "the stream has no figures with a window: $(cat "$sandbox/out")"
+
+# On one host, each contender has a row for each case and each way to wait.
+(inside "$petal" bench rpc --quick --rounds 1 --one-cpu --report "$sandbox/one") >"$sandbox/out" ||
+	fail "one host: $(cat "$sandbox/out")"
+for impl in af_unix tcp grpc-{,stream-}{tcp,unix} petal-channel; do
+	rows=$(grep -cE "\"$impl\".*(\"n\":[1-9]|libgrpc)" "$sandbox/one/rpc.jsonl") || true
+	((rows == 4)) || fail "$impl has $rows rows, expected 4: $(cat "$sandbox/out")"
+done
+(($(grep -c 'a call through a channel takes' "$sandbox/out") == 4)) ||
+	fail "expected four headlines: $(cat "$sandbox/out")"
+grep -qE '^  af_unix .* \|' "$sandbox/out" || fail "no bars: $(cat "$sandbox/out")"
+grep -q 'with pauses' "$sandbox/one/rpc_percentiles.4.svg" || fail 'the pauses have no plot'
+
+for name in $("$petal" bench | sed -n 's/^  \([a-z_]\+\) .*/\1/p'); do
+	grep -q "OF(\"$name\")" "$here/../../fabric/report/topic.c" ||
+		fail "the bench $name has no topic for its headline"
+done
 
 kill "$listener"
 wait "$listener" || true

@@ -209,6 +209,95 @@ static void finish__headline_takes_the_best_peer_that_waits_alike(void **state)
 	assert_null(strstr(f->text, "as spinner"));
 }
 
+/* Prints a row with a time, a rate and a CPU time that all grow or fall with @ns. */
+static void print_case(struct fixture *f, const char *question,
+		       const char *impl, const char *level, unsigned parties,
+		       uint64_t ns)
+{
+	f->sink.json = false;
+	f->row.question = question;
+	f->row.impl = impl;
+	f->row.level = level;
+	f->row.consumers = parties;
+	f->row.n = 1;
+	f->row.p50_ns = ns;
+	f->row.cpu_ns_per_msg = (double)ns;
+	f->row.msgs_per_s = 1e9 / (double)ns;
+	printed(f);
+}
+
+/* Returns all that was printed since the last call, in one line. */
+static const char *finished(struct fixture *f, size_t *at)
+{
+	char *text;
+
+	assert_int_equal(petal_row_finish(&f->sink), 0);
+	text = f->text + *at;
+	*at = f->size;
+	for (char *end = text; (end = strchr(end, '\n'));)
+		*end = ' ';
+	return text;
+}
+
+static void finish__headline_answers_the_question_of_its_bench(void **state)
+{
+	/* Each bench prints a faster row first, which does not answer its question. */
+	static const struct {
+		const char *bench;
+		const char *first[3], *second[3]; /* case, name, level */
+		const char *expected;
+	} benches[] = {
+		/* clang-format off */
+		{ "failover", { "idle", "petal", "none" }, { "primary", "petal", "mem2" },
+		  "of the primary, the ring acknowledges again in 8.00 us." },
+		{ "failover", { "primary-16M", "petal", "mem2" },
+		  { "primary-512M", "petal", "mem2" },
+		  "acknowledges again in 8.00 us." },
+		{ "idle", { "", "petal-patient", "none" }, { "", "petal", "none" },
+		  "idle node uses 8.00 us of CPU time" },
+		{ "queue", { "w1", "petal", "memory" }, { "w1", "petal-worker", "memory" },
+		  "petal-worker takes 8.00 us" },
+		{ "front", { "w1", "petal-local", "mem2" }, { "w1", "petal-front", "mem2" },
+		  "petal-front takes 8.00 us" },
+		{ "crowd", { "w1", "petal-front", "mem2" }, { "w1", "petal-crowded", "mem2" },
+		  "While 9 clients wait, a message of another client takes 8.00 us. That is 4.0 " },
+		{ "ladder", { "w1", "put", "none" }, { "w1", "put", "mem2" }, "mem2 in 8.00 us" },
+		{ "load", { "peak", "petal-spsc", "none" }, { "90%", "petal-spsc", "none" },
+		  "is 8.00 us late" },
+		{ "pullers", { "sleep-mem2", "petal-ring", "mem2" },
+		  { "sleep-mem2", "petal-ring", "mem2" },
+		  "64 processes that need 1 ms for a message take 125 k messages a second. That is "
+		  "4.0 times as slow as one process" },
+		{ "afar", { "put", "same host", "mem2" }, { "put", "relay", "mem2" },
+		  "relays, a put at mem2 takes 8.00 us" },
+		{ "engines", { "w1", "posix", "disk2" }, { "w1", "io_uring", "disk2" },
+		  "io_uring takes 8.00 us in the median. That is 4.0 times as slow as posix" },
+		{ "wake", { "", "eventfd", "none" }, { "", "petal-doorbell", "none" },
+		  "doorbells in 8.00 us" },
+		{ "rpc", { "", "petal-channel", "none" }, { "", "petal-channel-fd", "none" },
+		  "sleeping processes, a call through a channel takes 8.00 us" },
+		/* clang-format on */
+	};
+	struct fixture *f = *state;
+	size_t at = 0;
+
+	f->row.wait = "sleep";
+	f->row.note = "one; 9 clients wait; three";
+	for (size_t i = 0; i < sizeof(benches) / sizeof(*benches); i++) {
+		const char *const *first = benches[i].first,
+				  *const *second = benches[i].second;
+		const char *text;
+
+		f->row.bench = benches[i].bench;
+		print_case(f, first[0], first[1], first[2], 1, 2000);
+		print_case(f, second[0], second[1], second[2], 64, 8000);
+		text = finished(f, &at);
+		if (!strstr(text, benches[i].expected) ||
+		    strstr(text, "takes 2.00 us"))
+			fail_msg("%s: %s", benches[i].bench, text);
+	}
+}
+
 static void finish__no_line_is_wider_than_100_columns(void **state)
 {
 	struct fixture *f = *state;
@@ -320,6 +409,7 @@ int main(void)
 		TEST(print__numbers_that_json_lacks_become_zero),
 		TEST(print__text_has_one_heading_and_a_dash_for_what_did_not_run),
 		TEST(finish__headline_takes_the_best_peer_that_waits_alike),
+		TEST(finish__headline_answers_the_question_of_its_bench),
 		TEST(finish__no_line_is_wider_than_100_columns),
 		TEST(print__full_disk_is_reported),
 		TEST(take__histogram_gives_the_percentiles),

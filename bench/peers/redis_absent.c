@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The rows of a build without libhiredis say what is missing. */
+#include <errno.h>
+#include <string.h>
+
+#include "bench/peers/redis.h"
+#include "bench/queue.h"
+#include "bench/replicate.h"
+
+#define REASON \
+	"this build has no libhiredis-dev; ./dev bench --peers installs it"
+#define ABSENT(name, its_levels)                                      \
+	{                                                             \
+		.impl = (name), .levels = (its_levels), .peer = true, \
+		.reason = REASON, .open = absent_open                 \
+	}
+
+static int absent_open(struct trial_system *system, struct petal_nest *nest)
+{
+	(void)system;
+	(void)nest;
+	return -ENOPKG;
+}
+
+int petal_redis_start(struct trial_system *system, struct petal_nest *nest,
+		      unsigned count, bool durable, uint16_t *ret_port)
+{
+	(void)count;
+	(void)durable;
+	(void)ret_port;
+	strcpy(system->reason, REASON);
+	return absent_open(system, nest);
+}
+
+struct trial_system queue_redis = ABSENT("redis-stream", 1u << QUEUE_MEMORY);
+struct trial_system queue_redis_disk =
+	ABSENT("redis-stream-aof", 1u << QUEUE_DISK);
+struct trial_system replicate_redis =
+	ABSENT("redis-wait", 1u << REPLICATE_MEM2 | 1u << REPLICATE_MEM3);
+struct trial_system replicate_redis_aof =
+	ABSENT("redis-aof", 1u << REPLICATE_DISK2 | 1u << REPLICATE_DISK3);
