@@ -39,6 +39,7 @@ struct init {
 	const char *clients; /* names of the nodes with that role; NULL: none */
 	const char *numa_node; /* NULL: none */
 	const char *shared;    /* a host name of all nodes; NULL: none */
+	const char *provider;  /* NULL: the default of petald */
 	bool has_pairs;
 	struct cli_layout layout;
 };
@@ -56,6 +57,9 @@ static void usage(FILE *to)
 	      "  --shared-name NAME\n"
 	      "                  with --nodes: a host name that you give the addresses of all\n"
 	      "                  nodes, so that clients of SQS go on when a node is down\n"
+	      "  --provider NAME libfabric's provider between the nodes: tcp (default), verbs\n"
+	      "                  for RoCE and InfiniBand, efa, opx or psm3. With verbs, give\n"
+	      "                  --nodes the addresses of the adapters\n"
 	      "  --client-nodes LIST\n"
 	      "                  names of the nodes that get no vote and no copies, such as d,e\n"
 	      "  --numa-node N   NUMA node on which the other nodes keep their rings\n"
@@ -121,6 +125,40 @@ static int check_keys(const char *value)
 		       : complain("--keys", value, "pairs or cluster");
 }
 
+/* The list is fixed, because the nodes' hosts may have another libfabric than this one. */
+static int check_provider(const char *value)
+{
+	static const char *const known[] = { "tcp",          "verbs",
+					     "efa",          "opx",
+					     "psm3",         "tcp;ofi_rxm",
+					     "verbs;ofi_rxm" };
+
+	for (unsigned i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
+		if (strcmp(value, known[i]) == 0)
+			return 0;
+	}
+	return complain(
+		"--provider", value,
+		"tcp, verbs (for RoCE and InfiniBand), efa, opx or psm3");
+}
+
+static bool has_verbs(const struct init *init)
+{
+	return init->provider != NULL &&
+	       strncmp(init->provider, "verbs", strlen("verbs")) == 0;
+}
+
+static int check_adapters(const struct init *init)
+{
+	return has_verbs(init) &&
+			       cli_ports_is_loopback(init->layout.nodes[0].host)
+		       ? complain(
+				 "--provider", init->provider,
+				 "--nodes with the addresses of RDMA adapters "
+				 "beside it, because RDMA does not work over the loopback address")
+		       : 0;
+}
+
 static int check_shared(const struct init *init)
 {
 	char host[CLI_PORTS_HOST_BYTES];
@@ -150,6 +188,7 @@ static int read_options(int argc, char **argv, struct init *init)
 		{ "client-nodes", .text = &init->clients },
 		{ "numa-node", .text = &init->numa_node },
 		{ "shared-name", .text = &init->shared },
+		{ "provider", .text = &init->provider },
 		{ 0 },
 	};
 	uint64_t numa_node;
@@ -166,6 +205,7 @@ static int read_options(int argc, char **argv, struct init *init)
 	    check_cluster(init->layout.cluster) != 0 ||
 	    check_journal(init->journal) != 0 ||
 	    (init->shared != NULL && check_shared(init) != 0) ||
+	    (init->provider != NULL && check_provider(init->provider) != 0) ||
 	    (init->keys != NULL && check_keys(init->keys) != 0))
 		return 2;
 	if (init->numa_node != NULL &&
@@ -330,8 +370,11 @@ static int write_config(const struct init *init, unsigned self,
 {
 	const char *name = init->layout.nodes[self].name;
 	bool is_here = init->list == NULL;
-	char keys[CLI_PAIRS_LINES_BYTES], numa[32] = "";
+	char keys[CLI_PAIRS_LINES_BYTES], numa[32] = "", provider[32] = "";
 
+	if (init->provider != NULL)
+		snprintf(provider, sizeof(provider), "provider = %s\n",
+			 init->provider);
 	if (init->numa_node != NULL && !init->layout.nodes[self].is_client)
 		snprintf(numa, sizeof(numa), "numa_node = %lu\n",
 			 strtoul(init->numa_node, NULL, 10));
@@ -350,10 +393,10 @@ static int write_config(const struct init *init, unsigned self,
 		       "\n");
 	return cli_layout_write(
 		&init->layout, self, path,
-		"dir = %s\n%s%s%s"
+		"dir = %s\n%s%s%s%s"
 		"# At least four times the memory of all rings.\n"
 		"journal_bytes = %s\n",
-		is_here ? name : CLI_HOST_DIR, keys, numa,
+		is_here ? name : CLI_HOST_DIR, keys, provider, numa,
 		is_here ? "allow_same_host = yes\n"
 			  "# A node that gets no CPU for some seconds "
 			  "keeps its connections.\n" CLI_LAYOUT_PATIENT
@@ -477,6 +520,8 @@ static void print_hosts(const struct init *init)
 	printf("Clients on other hosts need a key of petal client add, and a copy of %s/ca.pem.\n"
 	       "Keep %s/ca.key secret: petal certificate needs it for further certificates.\n",
 	       init->dir, init->dir);
+	if (init->provider != NULL && strncmp(init->provider, "tcp", 3) != 0)
+		puts("Before step 3, run petal doctor: it checks the adapter and locked memory.");
 	if (init->shared != NULL)
 		printf("Give the name %s the addresses of all hosts, in your DNS.\n",
 		       init->shared);
@@ -490,6 +535,8 @@ int cli_init(int argc, char **argv)
 	if (code >= 0)
 		return code;
 	code = init.list != NULL ? read_hosts(&init) : choose_ports(&init);
+	if (code == 0)
+		code = check_adapters(&init);
 	if (code == 0 && init.clients != NULL)
 		code = mark_clients(&init);
 	if (code == 0)

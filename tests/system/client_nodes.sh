@@ -48,6 +48,11 @@ pid_of() {
 refused 'three other nodes remain' init -n 4 --client-nodes a,d
 refused "is 'x', expected that of a node" init -n 4 --client-nodes x
 refused 'a number from 0 to 63' init --numa-node 64
+refused "is 'roce', expected tcp, verbs (for RoCE" init --provider roce
+refused 'addresses of RDMA adapters' init --provider verbs
+refused 'addresses of RDMA' init --provider verbs --nodes a=127.0.0.1,b=127.0.0.2,c=127.0.0.3
+must init --provider verbs --nodes a=10.0.0.1,b=10.0.0.2,c=10.0.0.3 rdma
+(($(cat rdma/?.conf | grep -cx 'provider = verbs') == 3)) || fail 'expected 3 providers'
 refused 'expected server or client' node role a guest
 
 # A container may forbid mbind(2). Then the rest of the test runs without a NUMA node.
