@@ -390,6 +390,7 @@ doctor_sources = files(
   'doctor/memory.c',
   'doctor/network.c',
   'doctor/rdma.c',
+  'doctor/router.c',
   'doctor/service.c',
   'doctor/setup.c',
   'journal/superblock.c',

@@ -13,6 +13,7 @@
 
 struct call {
 	const char *config;
+	const char *router;
 	const char *root;
 	bool json;
 	bool verbose;
@@ -26,13 +27,15 @@ static const char *const states[DOCTOR_STATES] = {
 
 static void usage(FILE *to)
 {
-	fputs("Usage: petal doctor [--config FILE] [--verbose | --json]\n\n"
+	fputs("Usage: petal doctor [--config FILE] [--router FILE] [--verbose | --json]\n\n"
 	      "Finds faults of this host and of a node's configuration, and names a command\n"
 	      "that repairs each fault. The check changes nothing. It needs neither root nor a\n"
 	      "running petald.\n\n"
 	      "  --config FILE  petald.conf of the node (default: the file that the systemd\n"
 	      "                 service names, or /etc/petald.conf, or\n"
 	      "                 /etc/petalith/petald.conf)\n"
+	      "  --router FILE  configuration of a router, for its RDMA and CXL addresses\n"
+	      "                 (default without --config: the file of its systemd service)\n"
 	      "  --verbose      list all checks, also those that found no fault\n"
 	      "  --json         print all checks as one JSON object\n"
 	      "  --root DIR     for tests: read the files in DIR/proc, DIR/sys and DIR/etc\n",
@@ -44,6 +47,7 @@ static int read_options(int argc, char **argv, struct call *call)
 {
 	const struct cli_option options[] = {
 		{ "config", .text = &call->config },
+		{ "router", .text = &call->router },
 		{ "root", .text = &call->root },
 		{ "json", .flag = &call->json },
 		{ "verbose", .flag = &call->verbose },
@@ -135,7 +139,7 @@ int cli_doctor(int argc, char **argv)
 
 	if (code >= 0)
 		return code;
-	doctor_host_open(call.root, call.config, &host);
+	doctor_host_open(call.root, call.config, call.router, &host);
 	count = doctor_examine(&host, findings);
 	for (unsigned i = 0; i < count; i++)
 		counts[findings[i].state]++;

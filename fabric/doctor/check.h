@@ -34,6 +34,7 @@ extern const struct doctor_check doctor_network[];
 extern const struct doctor_check doctor_front[];
 extern const struct doctor_check doctor_firewall[];
 extern const struct doctor_check doctor_rdma[];
+extern const struct doctor_check doctor_router[];
 extern const struct doctor_check doctor_cpu[];
 extern const struct doctor_check doctor_service[];
 
@@ -90,8 +91,24 @@ const char *doctor_next(DIR *list);
 bool doctor_setting(const struct doctor_host *host, const char *key,
 		    char ret_value[DOCTOR_TEXT_BYTES]);
 
-/** doctor_service_find() - fill in host->service, host->service_file and host->uid */
-void doctor_service_find(struct doctor_host *host);
+/**
+ * doctor_service_find() - fill in host->service, host->service_file and host->uid
+ * @command: how ExecStart begins after its folder, such as "petald"
+ */
+void doctor_service_find(struct doctor_host *host, const char *command);
+
+/**
+ * doctor_router_read() - fill in has_config, said, addresses and the provider of a router
+ * @path: router->file, perhaps below the root
+ */
+void doctor_router_read(struct doctor_host *router, const char *path);
+
+/** doctor_router_locks() - whether a router uses an RDMA adapter, which locks memory */
+bool doctor_router_locks(const struct doctor_host *router);
+
+/** doctor_dax_of_node() - the DAX device whose memory would be this NUMA node, if any */
+bool doctor_dax_of_node(const struct doctor_host *host, int node,
+			char ret_name[NAME_MAX + 1]);
 
 /** doctor_service_config() - the path behind --config of a service, if any has one */
 bool doctor_service_config(const struct doctor_host *host,

@@ -11,7 +11,8 @@
 static const struct doctor_check *const topics[] = {
 	doctor_setup,    doctor_service, doctor_kernel,  doctor_limits,
 	doctor_memory,   doctor_disk,    doctor_network, doctor_front,
-	doctor_firewall, doctor_rdma,    doctor_cpu,     doctor_logout,
+	doctor_firewall, doctor_rdma,    doctor_router,  doctor_cpu,
+	doctor_logout,
 };
 
 static void examine(const struct doctor_host *host,

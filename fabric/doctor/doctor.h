@@ -89,6 +89,11 @@ struct doctor_finding {
  * @uring_error: what the kernel answers to io_uring_setup(); 0 if it works
  * @clock_runs_free: nothing synchronises the clock
  * @disk_free: bytes that the node's user may still write into its directory
+ * @is_slurm_job: this process runs in a job of Slurm
+ * @router: the same host for its router, or NULL if that has no configuration.
+ * There, @file, @has_config, @said, @uid, @service, @service_file and the
+ * provider in @config describe the router
+ * @addresses: in @router, its keys "listen" and "peer" as one list, or NULL
  */
 struct doctor_host {
 	const char *root;
@@ -117,6 +122,9 @@ struct doctor_host {
 	int uring_error;
 	bool clock_runs_free;
 	uint64_t disk_free;
+	bool is_slurm_job;
+	struct doctor_host *router;
+	char *addresses;
 };
 
 /**
@@ -124,9 +132,11 @@ struct doctor_host {
  * @root: "", or a folder with another /proc, /sys and /etc
  * @file: a petald.conf(5); NULL for the one that the service names, or
  * /etc/petald.conf if it exists
+ * @router_file: the configuration of a router. If both files are NULL: the one
+ * that the router's service names, if it exists
  */
 void doctor_host_open(const char *root, const char *file,
-		      struct doctor_host *ret_host);
+		      const char *router_file, struct doctor_host *ret_host);
 
 void doctor_host_close(struct doctor_host *host);
 

@@ -211,8 +211,36 @@ static void read_config(struct doctor_host *host, bool is_below_root)
 	free(path);
 }
 
+/* @host has only the facts that do not depend on a program. */
+static struct doctor_host *open_router(const struct doctor_host *host,
+				       const char *file)
+{
+	struct doctor_host *router = malloc(sizeof(*router));
+	char path[2 * PATH_MAX];
+	struct stat there;
+
+	if (router == NULL)
+		return NULL;
+	*router = *host;
+	if (file != NULL)
+		name_file(router, file);
+	doctor_service_find(router, "petal router");
+	/* The package brings the unit also to hosts that run no router. */
+	if (file == NULL &&
+	    (!doctor_service_config(router, router->file) ||
+	     doctor_stat(router, &there, "%s", router->file) < 0)) {
+		free(router->service);
+		free(router);
+		return NULL;
+	}
+	snprintf(path, sizeof(path), "%s%s", file == NULL ? host->root : "",
+		 router->file);
+	doctor_router_read(router, path);
+	return router;
+}
+
 void doctor_host_open(const char *root, const char *file,
-		      struct doctor_host *ret_host)
+		      const char *router_file, struct doctor_host *ret_host)
 {
 	memset(ret_host, 0, sizeof(*ret_host));
 	ret_host->root = root;
@@ -230,9 +258,12 @@ void doctor_host_open(const char *root, const char *file,
 	ret_host->clock_runs_free = runs_free();
 	if (getifaddrs(&ret_host->interfaces) < 0)
 		ret_host->interfaces = NULL;
+	ret_host->is_slurm_job = getenv("SLURM_JOB_ID") != NULL;
+	if (router_file != NULL || file == NULL)
+		ret_host->router = open_router(ret_host, router_file);
 	if (file != NULL)
 		name_file(ret_host, file);
-	doctor_service_find(ret_host);
+	doctor_service_find(ret_host, "petald");
 	if (file == NULL)
 		find_file(ret_host);
 	if (ret_host->file[0] != '\0')
@@ -248,4 +279,9 @@ void doctor_host_close(struct doctor_host *host)
 	freeifaddrs(host->interfaces);
 	free(host->service);
 	json_decref(host->front);
+	if (host->router != NULL) {
+		free(host->router->service);
+		free(host->router->addresses);
+		free(host->router);
+	}
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The kernel's limits for petald. They are those of the petald that
- * runs, else those of its service, and otherwise those of this process.
+ * runs, else those of its service, and otherwise those of this process. A
+ * router's limit of locked memory is found in the same way.
  */
 #include "fabric/doctor/check.h"
 
@@ -13,6 +14,10 @@
 #include "fabric/config/locked.h"
 
 #define SERVICE_LOCKED_BYTES (UINT64_C(8) << 20) /* systemd-system.conf(5) */
+
+/* A connection of a router locks 3 MiB, and two routers that dial each other have up to ten. */
+#define ROUTER_LOCKED_BYTES (UINT64_C(3) << 20)
+#define ROUTER_PEER_CONNECTIONS 10u
 
 /* With 32 descriptors petald starts, and with 24 it does not. */
 #define FILES_LEAST 64u
@@ -125,10 +130,19 @@ static void mend_limit(const struct doctor_host *host,
 			    strcmp(value, "unlimited") == 0 ? "infinity"
 							    : value,
 			    host->service_file);
+	else if (host->is_slurm_job && limit == &locked)
+		doctor_mend(finding, "LimitMEMLOCK=infinity below [Service] in "
+				     "slurmd.service, and restart slurmd");
 	else if (doctor_is_container(host) && limit == &locked)
 		doctor_mend(finding,
 			    "docker run --ulimit memlock=-1, or in Kubernetes "
 			    "the capability IPC_LOCK");
+	else if (limit == &locked)
+		doctor_mend(
+			finding,
+			"the line 'USER - memlock unlimited' in "
+			"/etc/security/limits.conf, and log in again (as root: "
+			"ulimit -l unlimited)");
 	else
 		doctor_mend(finding, "ulimit -%s %s", limit->of_shell, value);
 }
@@ -175,11 +189,20 @@ static bool process_may_lock(const struct doctor_host *host)
 	return (capabilities >> CAP_IPC_LOCK & 1) != 0;
 }
 
+/* petald and routers raise their soft limit to the hard one when they start. */
+static uint64_t read_locked(const struct doctor_host *host)
+{
+	if (asks_service(host) ? service_may_lock(host)
+			       : process_may_lock(host))
+		return UINT64_MAX;
+	return read_limit(host, &locked, host->petald > 0 ? SOFT : HARD);
+}
+
 static void look_locked(const struct doctor_host *host,
 			struct doctor_finding *finding)
 {
 	const struct petal_config *config = &host->config;
-	uint64_t has = read_limit(host, &locked, SOFT);
+	uint64_t has = read_locked(host);
 	uint64_t least =
 		petal_locked_bytes(config->node_count, DOCTOR_RING_BYTES);
 	/* The journal is meant for rings of a quarter of its size. */
@@ -193,9 +216,7 @@ static void look_locked(const struct doctor_host *host,
 	}
 	if (is_hidden(host, finding))
 		return;
-	if (has == UINT64_MAX || has >= most ||
-	    (asks_service(host) ? service_may_lock(host)
-				: process_may_lock(host))) {
+	if (has >= most && has >= least) {
 		doctor_say(finding, DOCTOR_HEALTHY,
 			   "petald may lock the memory of its rings");
 		return;
@@ -210,6 +231,34 @@ static void look_locked(const struct doctor_host *host,
 		      "petald refuses rings",
 		      config->provider);
 	mend_limit(host, &locked, "unlimited", finding);
+}
+
+static void look_router_locked(const struct doctor_host *host,
+			       struct doctor_finding *finding)
+{
+	uint64_t has, most = ROUTER_PEER_CONNECTIONS * ROUTER_LOCKED_BYTES;
+
+	if (host->router == NULL || !doctor_router_locks(host->router)) {
+		doctor_say(finding, DOCTOR_IDLE,
+			   "no router uses an RDMA adapter");
+		return;
+	}
+	has = read_locked(host->router);
+	if (has >= most) {
+		doctor_say(finding, DOCTOR_HEALTHY,
+			   has == UINT64_MAX
+				   ? "the router may lock any amount of memory"
+				   : "the router may lock %s of memory",
+			   doctor_size(has).text);
+		return;
+	}
+	doctor_say(
+		finding,
+		has < ROUTER_LOCKED_BYTES ? DOCTOR_FAULT : DOCTOR_WARNING,
+		"the router may lock %s of memory, and needs up to %s for each peer",
+		doctor_size(has).text, doctor_size(most).text);
+	doctor_effect(finding, "connections over RDMA fail");
+	mend_limit(host->router, &locked, "unlimited", finding);
 }
 
 static void look_files(const struct doctor_host *host,
@@ -255,6 +304,7 @@ static void look_file_size(const struct doctor_host *host,
 
 const struct doctor_check doctor_limits[] = {
 	{ "locked-memory", look_locked, true },
+	{ "router-memory", look_router_locked, false },
 	{ "descriptors", look_files, false },
 	{ "file-size", look_file_size, true },
 	{ NULL, NULL, false },

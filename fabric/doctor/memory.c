@@ -307,6 +307,7 @@ static void look_numa(const struct doctor_host *host,
 		      struct doctor_finding *finding)
 {
 	uint64_t bytes = host->numa_node < 0 ? 0 : numa_bytes(host);
+	char dax[NAME_MAX + 1];
 
 	if (host->numa_node < 0) {
 		doctor_say(finding, DOCTOR_IDLE,
@@ -321,9 +322,16 @@ static void look_numa(const struct doctor_host *host,
 			"numa_node is %d, but this host has no such NUMA node with memory",
 			host->numa_node);
 		doctor_effect(finding, "petald does not start");
-		doctor_mend(
-			finding,
-			"choose a number in /sys/devices/system/node/has_memory");
+		if (doctor_dax_of_node(host, host->numa_node, dax))
+			doctor_mend(
+				finding,
+				"daxctl reconfigure-device --mode=system-ram %s, "
+				"if no other host maps this memory",
+				dax);
+		else
+			doctor_mend(
+				finding,
+				"choose a number in /sys/devices/system/node/has_memory");
 	}
 }
 

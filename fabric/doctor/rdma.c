@@ -7,14 +7,17 @@
 #include "fabric/doctor/check.h"
 
 #include <arpa/inet.h>
+#include <inttypes.h>
 #include <net/if.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "fabric/config/host.h"
+#include "shm/numa.h"
 
 #define CLASS "/sys/class/infiniband"
+#define NODES "/sys/devices/system/node"
 #define GIDS_MAX 256 /* places in the table of a port */
 #define PORTS_MAX 64u
 
@@ -474,6 +477,76 @@ static void look_roce(const struct doctor_host *host,
 		    port.number);
 }
 
+/* Whether the host has this NUMA node, with CPUs. */
+static bool has_cpus(const struct doctor_host *host, uint64_t node)
+{
+	char cpus[8];
+
+	return doctor_line(host, cpus, sizeof(cpus),
+			   NODES "/node%" PRIu64 "/cpulist", node) &&
+	       cpus[0] != '\0';
+}
+
+static unsigned count_sockets(const struct doctor_host *host)
+{
+	unsigned count = 0;
+
+	for (unsigned node = 0; node < PETAL_NUMA_NODES_MAX; node++)
+		count += has_cpus(host, node);
+	return count;
+}
+
+static void look_rdma_numa(const struct doctor_host *host,
+			   struct doctor_finding *finding)
+{
+	struct port port;
+	uint64_t its;
+
+	if (strcmp(host->config.provider, "tcp") == 0 ||
+	    !find_own(host, &port)) {
+		say_idle(finding);
+		return;
+	}
+	/* The file has -1 if the firmware does not tell, and soft-RoCE has none. */
+	if (!doctor_number(host, &its, CLASS "/%s/device/numa_node",
+			   port.device) ||
+	    count_sockets(host) < 2) {
+		doctor_say(finding, DOCTOR_IDLE,
+			   "no NUMA node is closer to %s than another",
+			   port.device);
+		return;
+	}
+	if (host->numa_node >= 0 && (uint64_t)host->numa_node == its) {
+		doctor_say(finding, DOCTOR_HEALTHY,
+			   "%s and the rings are on NUMA node %" PRIu64,
+			   port.device, its);
+		return;
+	}
+	/* Memory without CPUs, such as CXL memory, was chosen for its size. */
+	if (host->numa_node >= 0 &&
+	    !has_cpus(host, (uint64_t)host->numa_node)) {
+		doctor_say(finding, DOCTOR_IDLE,
+			   "the rings are on a NUMA node without CPUs");
+		return;
+	}
+	if (host->numa_node < 0)
+		doctor_say(finding, DOCTOR_ADVICE,
+			   "%s is on NUMA node %" PRIu64
+			   ", and numa_node is not set",
+			   port.device, its);
+	else
+		doctor_say(finding, DOCTOR_WARNING,
+			   "%s is on NUMA node %" PRIu64
+			   ", and numa_node is %d",
+			   port.device, its, host->numa_node);
+	doctor_effect(
+		finding,
+		"the adapter %s the rings through the link between NUMA nodes",
+		host->numa_node < 0 ? "may reach" : "reaches");
+	doctor_mend(finding, "numa_node = %" PRIu64 " below [petal] in %s", its,
+		    host->file);
+}
+
 static void look_unused(const struct doctor_host *host,
 			struct doctor_finding *finding)
 {
@@ -506,6 +579,7 @@ const struct doctor_check doctor_rdma[] = {
 	{ "rdma-address", look_rdma_address, true },
 	{ "rdma-port", look_rdma_port, true },
 	{ "roce", look_roce, true },
+	{ "rdma-numa", look_rdma_numa, true },
 	{ "rdma-unused", look_unused, true },
 	{ NULL, NULL, false },
 };

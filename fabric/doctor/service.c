@@ -7,6 +7,7 @@
  */
 #include "fabric/doctor/check.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <limits.h>
 #include <pwd.h>
@@ -170,17 +171,18 @@ bool doctor_service_config(const struct doctor_host *host,
 	return ret_path[0] == '/';
 }
 
-/* Whether the service runs petald, with our configuration if there is one. */
-static bool is_ours(const struct doctor_host *host)
+/* Whether the service runs the command, with our configuration if there is one. */
+static bool is_ours(const struct doctor_host *host, const char *command)
 {
 	char call[DOCTOR_TEXT_BYTES], path[PATH_MAX];
 	const char *name;
 
 	if (!doctor_setting(host, "ExecStart", call))
 		return false;
-	call[strcspn(call, " \t")] = '\0';
-	name = strrchr(call, '/');
-	return name != NULL && strcmp(name, "/petald") == 0 &&
+	name = memrchr(call, '/', strcspn(call, " \t"));
+	return name != NULL &&
+	       strncmp(name + 1, command, strlen(command)) == 0 &&
+	       isblank((unsigned char)name[1 + strlen(command)]) &&
 	       doctor_service_config(host, path) &&
 	       (host->file[0] == '\0' || strcmp(host->file, path) == 0);
 }
@@ -215,7 +217,8 @@ static uid_t find_user(const struct doctor_host *host)
 	return uid;
 }
 
-static bool look_in(struct doctor_host *host, const char *folder)
+static bool look_in(struct doctor_host *host, const char *folder,
+		    const char *command)
 {
 	DIR *list = doctor_list(host, "%s", folder);
 	const char *name;
@@ -225,7 +228,7 @@ static bool look_in(struct doctor_host *host, const char *folder)
 		if (!ends_in(name, ".service"))
 			continue;
 		host->service = read_unit(host, folder, name);
-		found = is_ours(host);
+		found = is_ours(host, command);
 		if (found) {
 			snprintf(host->service_file, PATH_MAX, "%s/%s", folder,
 				 name);
@@ -239,7 +242,7 @@ static bool look_in(struct doctor_host *host, const char *folder)
 	return found;
 }
 
-void doctor_service_find(struct doctor_host *host)
+void doctor_service_find(struct doctor_host *host, const char *command)
 {
 	struct stat running;
 
@@ -247,7 +250,7 @@ void doctor_service_find(struct doctor_host *host)
 	if (doctor_stat(host, &running, "/run/systemd/system") < 0)
 		return;
 	for (unsigned i = 0; i < FOLDERS; i++) {
-		if (look_in(host, folders[i])) {
+		if (look_in(host, folders[i], command)) {
 			host->uid = find_user(host);
 			return;
 		}

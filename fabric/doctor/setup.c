@@ -24,6 +24,11 @@ static void look_config(const struct doctor_host *host,
 {
 	const struct petal_config_node *self;
 
+	if (host->file[0] == '\0' && host->router != NULL) {
+		doctor_say(finding, DOCTOR_IDLE,
+			   "this host has a router, and no petald.conf");
+		return;
+	}
 	if (host->file[0] == '\0') {
 		doctor_say(finding, DOCTOR_WARNING, "/etc has no petald.conf");
 		doctor_effect(finding, "only the host itself was looked at");

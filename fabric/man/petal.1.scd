@@ -7,7 +7,7 @@ petal - run pipelines of durable queues, look at a Petalith cluster, and use cha
 # SYNOPSIS
 
 *petal* *init* [*-n* _N_ | *--nodes* _NAME_=_ADDRESS_,...] [*--cluster* _NAME_] [*--journal*
-_SIZE_] [*--keys* _KIND_] [*--shared-name* _NAME_] [_DIR_]
+_SIZE_] [*--keys* _KIND_] [*--shared-name* _NAME_] [*--provider* _NAME_] [_DIR_]
 
 *petal* *up* [_DIR_]++
 *petal* *down* [_DIR_]
@@ -74,7 +74,7 @@ _NAME_++
 *petal* *recover* [*--dir* _DIR_] *--confirm-loss* [_RING_]++
 *petal* *recover* [*--dir* _DIR_] [*--accept-loss*] *--registry*
 
-*petal* *doctor* [*--config* _FILE_] [*--verbose* | *--json*]
+*petal* *doctor* [*--config* _FILE_] [*--router* _FILE_] [*--verbose* | *--json*]
 
 *petal* *probe* *--config* _FILE_ [*--peer* _NODE_] *--listen* _ADDRESS_ [*--seconds* _N_]++
 *petal* *probe* *--config* _FILE_ [*--peer* _NODE_] [*--provider* _NAME_]... [*--json*] _ADDRESS_
@@ -199,6 +199,12 @@ command writes nothing.
 
 *--shared-name* _NAME_
 	With *--nodes*: a host name of all nodes, for their certificates. See *CERTIFICATE*.
+
+*--provider* _NAME_
+	libfabric's provider between the nodes: _tcp_, _verbs_ for RoCE and InfiniBand, _efa_, _opx_
+	or _psm3_; for tests also _tcp;ofi_rxm_ or _verbs;ofi_rxm_. With _verbs_, *--nodes* must
+	have the addresses of the adapters. For any other provider, write *provider* into the files.
+	Default: _tcp_.
 
 *--keys* _KIND_
 	_pairs_: write a secret key _NAME.node.key_ for each node, and all public keys to
@@ -1191,9 +1197,13 @@ These are the names of the checks, and the faults that they find:
    port. The link is down, or too slow for the time-outs. ufw or firewalld blocks connections from
    other nodes.
 |  *provider*, *rdma-adapter*, *rdma-access*, *rdma-driver*, *rdma-address*, *rdma-port*, *roce*,
-   *rdma-unused*
+   *rdma-numa*, *rdma-unused*
 :  libfabric's provider cannot be used. The adapter is missing, belongs to another network
-   namespace, has no IP address, or is not active.
+   namespace, has no IP address, is not active, or is on another NUMA node than *numa_node*.
+|  *router*, *router-memory*, *cxl*
+:  The router's configuration cannot be read. The router may lock too little memory for RDMA. A
+   device of its _cxl://_ addresses is missing, is system RAM instead of devdax, is closed to the
+   router's user, or is open to all users.
 |  *frequency*, *sleep-states*, *shared-cores*, *stolen-time*, *cpu-quota*, *clock-source*
 :  Settings of the CPUs that cost latency: advice only.
 
@@ -1208,6 +1218,11 @@ test the network, use *petal probe*.
 	If systemd starts *petald* with this file, *petal doctor* checks the limits of the service,
 	for example for locked memory. Otherwise *petal doctor* checks its own limits, so run it as
 	the user who runs *petald*, or as root.
+
+*--router* _FILE_
+	The configuration of a router, as for *petal router --config*. Limits and the user are found
+	as for *petald*. Default without *--config*: the file that the router's systemd service
+	names, if it exists.
 
 *--verbose*
 	List all checks.

@@ -30,6 +30,11 @@
 #define CPU "/sys/devices/system/cpu"
 #define CALL "ExecStart=/usr/bin/petald --config " CONFIG "\n"
 #define SERVICE "[Service]\n" CALL
+#define ROUTER "/etc/petalith/router.conf"
+#define ROUTER_UNIT "/etc/systemd/system/petal-router.service"
+#define ROUTER_SERVICE \
+	"[Service]\nExecStart=/usr/bin/petal router --config " ROUTER "\n"
+#define DAX "/sys/bus/dax/devices/dax0.0"
 #define INTERFACES 4u
 #define FILES 5u /* that a row changes */
 
@@ -220,7 +225,8 @@ static void set_interface(struct fixture *f, unsigned at, const char *name,
 /* Reads the folder, and makes the rest healthy. */
 static void open_host(struct fixture *f)
 {
-	doctor_host_open(f->root, NULL, &f->host);
+	unsetenv("SLURM_JOB_ID");
+	doctor_host_open(f->root, NULL, NULL, &f->host);
 	freeifaddrs(f->host.interfaces);
 	f->host.lacks_call = NULL;
 	f->host.fi_provider = "";
@@ -583,6 +589,45 @@ static void hide_provider(struct fixture *f)
 	f->host.fi_provider = "^udp,tcp";
 }
 
+static void be_slurm_job(struct fixture *f)
+{
+	f->host.is_slurm_job = true;
+}
+
+static void bind_dax(struct fixture *f, const char *driver)
+{
+	char path[PATH_MAX];
+
+	put_file(f, DAX "/size", "268435456\n");
+	snprintf(path, sizeof(path), "%s" DAX "/driver", f->root);
+	unlink(path);
+	assert_int_equal(symlink(driver, path), 0);
+}
+
+static void make_system_ram(struct fixture *f)
+{
+	bind_dax(f, "../../bus/dax/drivers/kmem");
+}
+
+static void make_devdax(struct fixture *f)
+{
+	bind_dax(f, "../../bus/dax/drivers/device_dax");
+	put_file(f, "/dev/dax0.0", "");
+	set_mode(f, "/dev/dax0.0", 0600);
+}
+
+static void close_dax(struct fixture *f)
+{
+	make_devdax(f);
+	f->host.router->uid = geteuid() + 7;
+}
+
+static void open_dax(struct fixture *f)
+{
+	make_devdax(f);
+	set_mode(f, "/dev/dax0.0", 0666);
+}
+
 struct plant {
 	const char *check;
 	enum doctor_state state;
@@ -607,6 +652,25 @@ struct plant {
 		{                                      \
 			"/proc/self/limits", rest "\n" \
 		}                                      \
+	}
+
+#define WITH_ROUTER(lines, settings)                 \
+	{ ROUTER, "[router]\n" lines "\n" },         \
+	{                                            \
+		ROUTER_UNIT, ROUTER_SERVICE settings \
+	}
+#define WITH_CXL                                                                  \
+	WITH_ROUTER(                                                              \
+		"listen = 0.0.0.0, cxl://n2/dev/dax0.0, cxl://n3/dev/dax0.0@10M", \
+		"")
+#define TWO_SOCKETS                                                   \
+	{ NUMA "0/cpulist", "0-3\n" }, { NUMA "1/cpulist", "4-7\n" }, \
+	{                                                             \
+		ADAPTER "/device/numa_node", "1\n"                    \
+	}
+#define MEMORY(node)                                                    \
+	{                                                               \
+		NUMA #node "/meminfo", "Node 0 MemTotal: 16000000 kB\n" \
 	}
 
 static const struct plant plants[] = {
@@ -672,6 +736,17 @@ static const struct plant plants[] = {
 	  "journal_bytes = 4G",
 	  .files = { { UNIT, SERVICE "CapabilityBoundingSet=\n"
 				     "LimitMEMLOCK=100M\n" } } },
+	{ "locked-memory", FAULT, "slurmd.service",
+	  .files = LIMITS("Max locked memory  65536  65536  bytes"),
+	  .change = be_slurm_job, .is_alone = true },
+	{ "router-memory", WARNING,
+	  "LimitMEMLOCK=infinity below [Service] in " ROUTER_UNIT,
+	  .files = { WITH_ROUTER("listen = rdma://10.0.0.1",
+				 "CapabilityBoundingSet=\n") } },
+	{ "router-memory", FAULT, "LimitMEMLOCK=infinity",
+	  .files = { WITH_ROUTER(
+		  "peer = b=rdma://10.0.0.2",
+		  "CapabilityBoundingSet=\nLimitMEMLOCK=64K\n") } },
 	{ "descriptors", FAULT, "ulimit -n 4096",
 	  .files = LIMITS("Max open files  16  16  files"), .is_alone = true },
 	{ "descriptors", WARNING, "LimitNOFILE=4096",
@@ -701,6 +776,8 @@ static const struct plant plants[] = {
 	{ "memory", WARNING, "end other programs",
 	  .setting = "journal_bytes = 100G" },
 	{ "numa", FAULT, "has_memory", .setting = "numa_node = 5" },
+	{ "numa", FAULT, "--mode=system-ram dax0.0", "numa_node = 2",
+	  .files = { { DAX "/target_node", "2\n" } } },
 	{ "huge-pages", ADVICE, "node1/hugepages",
 	  .files = { { "/proc/meminfo", "MemAvailable: 16000000 kB\n"
 					"HugePages_Total: 512\n"
@@ -845,6 +922,25 @@ static const struct plant plants[] = {
 	  .files = { { PORT "/gid_attrs/types/1", "IB/RoCE v1\n" } } },
 	{ "rdma-unused", ADVICE, "provider = verbs",
 	  .setting = "provider = tcp" },
+	{ "rdma-numa", ADVICE, "numa_node = 1 below",
+	  .files = { TWO_SOCKETS } },
+	{ "rdma-numa", WARNING, "numa_node = 1 below", "numa_node = 0",
+	  .files = { TWO_SOCKETS, MEMORY(0) } },
+
+	/* A router. */
+	{ "router", FAULT, "petal router --help",
+	  .files = { WITH_ROUTER("listen", "") } },
+	{ "cxl", FAULT, "daxctl list", .files = { WITH_CXL } },
+	{ "cxl", FAULT, "--mode=devdax --force dax0.0", .files = { WITH_CXL },
+	  .change = make_system_ram },
+	{ "cxl", FAULT, "--mode=devdax dax0.0",
+	  .files = { WITH_CXL, { DAX "/size", "268435456\n" } } },
+	{ "cxl", FAULT, "KERNEL==\"dax0.0\", OWNER=", .files = { WITH_CXL },
+	  .change = close_dax },
+	{ "cxl", WARNING, "MODE=\"0600\"", .files = { WITH_CXL },
+	  .change = open_dax },
+	{ "cxl", FAULT, "truncate -s",
+	  .files = { WITH_ROUTER("peer = n2=cxl://n2/srv/memory", "") } },
 
 	/* CPUs. */
 	{ "frequency", ADVICE, "performance",
@@ -887,7 +983,8 @@ static void plant_one(const struct plant *plant)
 	found = find(f, plant->check);
 	if (found->state != plant->state ||
 	    strstr(found->command, plant->command) == NULL ||
-	    found->what[0] == '\0' || found->effect[0] == '\0')
+	    found->what[0] == '\0' ||
+	    (found->effect[0] == '\0' && plant->state <= DOCTOR_ADVICE))
 		fail_msg("%s is in state %d, expected %d and '%s': %s; %s; %s",
 			 plant->check, found->state, plant->state,
 			 plant->command, found->what, found->effect,
@@ -902,6 +999,43 @@ static void examine__each_planted_fault_is_found_and_no_other(void **state)
 	(void)state;
 	for (unsigned i = 0; i < sizeof(plants) / sizeof(plants[0]); i++)
 		plant_one(&plants[i]);
+}
+
+/* Each row is a setting that is right, and a check that has to see it. */
+static void
+examine__numa_nodes_limits_and_cxl_raise_no_false_alarm(void **state)
+{
+	static const struct plant fine[] = {
+		{ "rdma-numa", DOCTOR_HEALTHY, "", "numa_node = 1",
+		  .files = { TWO_SOCKETS, MEMORY(1) } },
+		{ "rdma-numa", DOCTOR_IDLE, "", "numa_node = 2",
+		  .files = { TWO_SOCKETS, MEMORY(2) } },
+		{ "rdma-numa", DOCTOR_IDLE, "",
+		  .files = { TWO_SOCKETS,
+			     { ADAPTER "/device/numa_node", "-1\n" } } },
+		{ "rdma-numa", DOCTOR_IDLE, "",
+		  .files = { TWO_SOCKETS, { NUMA "0/cpulist", "\n" } } },
+		{ "locked-memory", DOCTOR_HEALTHY, "",
+		  .files = LIMITS("Max locked memory  65536  unlimited  bytes"),
+		  .is_alone = true },
+		{ "router-memory", DOCTOR_HEALTHY, "",
+		  .files = { WITH_ROUTER(
+			  "listen = rdma://10.0.0.1",
+			  "CapabilityBoundingSet=\nLimitMEMLOCK=64K:infinity\n") } },
+		{ "router-memory", DOCTOR_IDLE, "",
+		  .files = { WITH_ROUTER(
+			  "listen = rdma://10.0.0.1\nprovider = tcp",
+			  "CapabilityBoundingSet=\n") } },
+		{ "router", DOCTOR_IDLE, "",
+		  .files = { { ROUTER_UNIT, ROUTER_SERVICE } } },
+		{ "cxl", DOCTOR_IDLE, "", .change = make_system_ram },
+		{ "cxl", DOCTOR_HEALTHY, "", .files = { WITH_CXL },
+		  .change = make_devdax },
+	};
+
+	(void)state;
+	for (unsigned i = 0; i < sizeof(fine) / sizeof(fine[0]); i++)
+		plant_one(&fine[i]);
 }
 
 /* A firewall that may let the other nodes in is no fault. */
@@ -1129,6 +1263,8 @@ int main(void)
 		TEST(examine__a_key_of_root_needs_a_group_of_petald),
 		TEST(examine__an_unknown_user_raises_no_alarm),
 		TEST(examine__open_ports_of_a_firewall_are_seen),
+		cmocka_unit_test(
+			examine__numa_nodes_limits_and_cxl_raise_no_false_alarm),
 		cmocka_unit_test(
 			examine__each_planted_fault_is_found_and_no_other),
 	};
