@@ -227,15 +227,43 @@ def clusters(shell, clusters, install, operations, formats):
     lose_two_hosts([a, b, d], operations)
 
 
+def kubernetes(hosts, page):
+    """Plays the kubelet: lays the secret out as in a pod, and runs the containers' commands."""
+    page.leave("it needs Docker", "docker build")
+    *files, secret = page.block("kubectl create secret").replace("verbs", "tcp").splitlines()
+    hosts[0].do("\n".join(files) + f"\n{PATIENT} secret/*.conf")
+    source = hosts[0].folder / secret.split("--from-file=")[1]
+    manifest = page.block("kind: DaemonSet")
+    node, probe, router = (words.replace(",", "").replace("$(HOST_IP)", "$HOST_IP")
+                           for words in re.findall(r"command: \[(.*)]", manifest))
+    channels = "export PETAL_CHANNEL_DIR=/dev/shm/channels\n"
+    jobs = []
+    for number, host in enumerate(hosts, 1):
+        host.do(f"ip address add 10.1.0.{number}/24 dev eth0\n"
+                "mkdir -p /etc/petalith/hosts/..data; cd /etc/petalith/hosts\n"
+                f"install -m 400 {source}/* ..data; ln -s ..data/* .; cp -p petalith.key ..")
+        jobs += [host.start(f"{channels}HOST_IP=10.0.0.{number}; exec {command}")
+                 for command in (node, router)]
+    for number, host in enumerate(hosts, 1):
+        host.until(probe)
+        host.until(f"petal doctor --verbose --config /etc/petalith/hosts/10.0.0.{number}.conf",
+                   "healthy certificate")
+        host.until(channels + "petal router status")
+    hosts[1].do(channels + "petal channel send orders@c 'buy 5'")
+    hosts[2].do(channels + "petal channel receive orders --count 1", "buy 5\n")
+    for job in jobs:
+        job.interrupt()
+
+
 def schedulers(shell, schedulers):
     page = schedulers
-    first = make_hosts(shell.folder.parent, {f"n{number}.hpc.example": f"10.0.0.{number}"
-                                             for number in (1, 2, 3)})[0]
-    page.leave("it needs Docker", "docker build")
-    init, secret = page.lines("kubectl create secret")
-    first.do(init + "\nls " + " ".join(re.findall(r"--from-file=(?:\S+=)?(\S+)", secret)))
+    hosts = make_hosts(shell.folder.parent, {f"n{number}.hpc.example": f"10.0.0.{number}"
+                                             for number in (1, 2, 3)})
+    kubernetes(hosts, page)
 
+    first = hosts[0]
     first.write("job.sh", page.block("#SBATCH"))
     first.write("input.txt", Page("README.md").block("# words.pipeline"))
-    first.do("SLURM_JOB_ID=7 bash job.sh\n"
-             "diff <(sort words.txt) <(tr -cs a-zA-Z '\\n' <input.txt | grep . | sort)")
+    first.do(f"SLURM_JOB_ID=7 SLURMD_NODENAME={first.name} bash job.sh tcp eth0\n"
+             "diff <(sort words.txt) <(tr -cs a-zA-Z '\\n' <input.txt | grep . | sort)",
+             "n1 is done", "n2 is done", "n3 is done")

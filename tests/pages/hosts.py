@@ -9,7 +9,7 @@ import uuid
 from page import ROOT
 from shell import Shell, Skipped, until
 
-STAND_INS = ["gzip", "scancel", "scontrol", "scp", "srun", "ssh", "systemctl"]
+STAND_INS = ["gzip", "scancel", "scp", "srun", "ssh", "systemctl"]
 # The folders that all hosts share stay visible, also if they lie in /tmp.
 SET_UP = """
 mkdir -p changes lib backups tmp
