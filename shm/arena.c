@@ -27,9 +27,12 @@
  * forbids dlopen().
  */
 
-#define PAGE_BYTES 4096u
+/* of the range, and of each buffer above LARGE_BYTES */
+#define ALIGN_BYTES 4096u
+/* the largest page of any supported kernel */
+#define GUARD_BYTES 65536u
 #define FEED_PARTS 64u
-/* the largest size class that jemalloc calls small */
+/* the largest size class that jemalloc calls small, if its pages have 4 KiB */
 #define LARGE_BYTES (UINT64_C(14) << 10)
 
 /*
@@ -52,6 +55,20 @@ extern const char *malloc_conf_2_conf_harder;
 
 const char *malloc_conf = SETTINGS;
 const char *malloc_conf_2_conf_harder = SETTINGS;
+
+static void say_nothing(void *context, const char *text)
+{
+	(void)context, (void)text;
+}
+
+/*
+ * A jemalloc that was built without profiling complains about "prof", and a library never prints.
+ * This runs before jemalloc's own constructor.
+ */
+__attribute__((constructor(101))) static void silence_jemalloc(void)
+{
+	malloc_message = say_nothing;
+}
 
 /*
  * The argument of experimental.arenas_create_ext, which jemalloc's headers
@@ -78,9 +95,14 @@ struct backing {
 /*
  * The addresses of the range, which jemalloc gets from the front. It keeps
  * them, and never returns them here.
+ *
+ * jemalloc needs addresses that are aligned to its own page, which may be larger than the kernel's.
+ * So it sees the range moved down to such an address. It takes only whole pages, so the moved
+ * ranges of two arenas do not overlap either.
  */
 struct space {
 	unsigned char *base;
+	unsigned char *moved_base; /* as jemalloc sees it */
 	uint64_t bytes;
 	uint64_t used_bytes;
 };
@@ -111,7 +133,7 @@ struct petal_arena {
 
 static struct guard *guard_of(const struct petal_arena *arena)
 {
-	return (void *)((uintptr_t)arena - PAGE_BYTES);
+	return (void *)((uintptr_t)arena - GUARD_BYTES);
 }
 
 static bool is_owner(const struct petal_arena *arena)
@@ -125,12 +147,19 @@ static bool is_owner(const struct petal_arena *arena)
  */
 static void *space_take(struct space *space, size_t bytes, size_t alignment)
 {
-	uint64_t at = (space->used_bytes + alignment - 1) & ~(alignment - 1);
+	uintptr_t next = (uintptr_t)space->moved_base + space->used_bytes;
+	uint64_t at = space->used_bytes + (-next & (alignment - 1));
 
 	if (at > space->bytes || bytes > space->bytes - at)
 		return NULL;
 	space->used_bytes = at + bytes;
-	return space->base + at;
+	return space->moved_base + at;
+}
+
+/* Turns an address of jemalloc into the real one. */
+static void *space_real(const struct space *space, const void *moved)
+{
+	return space->base + ((const unsigned char *)moved - space->moved_base);
 }
 
 static void *hook_alloc(extent_hooks_t *hooks, void *wanted, size_t bytes,
@@ -141,7 +170,8 @@ static void *hook_alloc(extent_hooks_t *hooks, void *wanted, size_t bytes,
 	void *extent;
 
 	(void)index;
-	if (wanted && wanted != arena->space.base + arena->space.used_bytes)
+	if (wanted &&
+	    wanted != arena->space.moved_base + arena->space.used_bytes)
 		return NULL;
 	extent = space_take(&arena->space, bytes, alignment);
 	if (!extent)
@@ -150,7 +180,7 @@ static void *hook_alloc(extent_hooks_t *hooks, void *wanted, size_t bytes,
 	 * Other processes may have written here, so the memory may not be zero.
 	 */
 	if (*zero)
-		memset(extent, 0, bytes);
+		memset(space_real(&arena->space, extent), 0, bytes);
 	*commit = true;
 	return extent;
 }
@@ -201,8 +231,13 @@ static int make_jemalloc_arena(struct petal_arena *arena)
 		.extent_hooks = &arena->hooks,
 		.metadata_use_hooks = false,
 	};
-	size_t bytes = sizeof(arena->index);
+	size_t page, bytes = sizeof(page);
 
+	if (mallctl("arenas.page", &page, &bytes, NULL, 0))
+		return -ENOMEM;
+	arena->space.moved_base =
+		arena->space.base - (uintptr_t)arena->space.base % page;
+	bytes = sizeof(arena->index);
 	arena->hooks.alloc = hook_alloc;
 	arena->hooks.split = hook_split;
 	arena->hooks.merge = hook_merge;
@@ -235,7 +270,7 @@ static uint64_t round_up(uint64_t value, uint64_t unit)
 static void feed(struct petal_arena *arena)
 {
 	int flags = MALLOCX_ARENA(arena->index) | MALLOCX_TCACHE_NONE |
-		    MALLOCX_ALIGN(PAGE_BYTES);
+		    MALLOCX_ALIGN(ALIGN_BYTES);
 	uint64_t bytes = arena->space.bytes - arena->space.used_bytes;
 	void *parts[FEED_PARTS];
 	uint32_t count = 0;
@@ -258,22 +293,21 @@ static void feed(struct petal_arena *arena)
  */
 static struct petal_arena *map_arena(uint32_t entries, uint64_t extents)
 {
-	uint64_t backing_at = PAGE_BYTES + sizeof(struct petal_arena);
+	uint64_t backing_at = GUARD_BYTES + sizeof(struct petal_arena);
 	uint64_t notes_at = backing_at + extents * sizeof(struct backing);
 	uint64_t unused_at = notes_at + entries * sizeof(struct note);
-	uint64_t bytes =
-		round_up(unused_at + entries * sizeof(uint32_t), PAGE_BYTES);
+	uint64_t bytes = unused_at + entries * sizeof(uint32_t);
 	unsigned char *memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE,
 				     MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	struct petal_arena *arena;
 
 	if (memory == MAP_FAILED)
 		return NULL;
-	if (madvise(memory, PAGE_BYTES, MADV_WIPEONFORK)) {
+	if (madvise(memory, GUARD_BYTES, MADV_WIPEONFORK)) {
 		munmap(memory, bytes);
 		return NULL;
 	}
-	arena = (void *)(memory + PAGE_BYTES);
+	arena = (void *)(memory + GUARD_BYTES);
 	arena->mapped_bytes = bytes;
 	arena->backing = (void *)(memory + backing_at);
 	arena->notes = (void *)(memory + notes_at);
@@ -294,7 +328,7 @@ static int check_options(const struct petal_arena_options *options)
 {
 	const struct petal_ledger *ledger = options->ledger;
 
-	if (!options->base || (uintptr_t)options->base % PAGE_BYTES ||
+	if (!options->base || (uintptr_t)options->base % ALIGN_BYTES ||
 	    options->bytes == 0 || options->bytes > ledger->range_bytes ||
 	    UINT64_C(1) << ledger->granule_shift >
 		    PETAL_ARENA_GRANULE_BYTES_MAX ||
@@ -429,7 +463,7 @@ int petal_arena_open(const struct petal_arena_options *options,
 static int flags_of(const struct petal_arena *arena, uint64_t bytes)
 {
 	uint64_t granule = UINT64_C(1) << arena->ledger->granule_shift;
-	uint64_t alignment = bytes > LARGE_BYTES ? PAGE_BYTES : granule;
+	uint64_t alignment = bytes > LARGE_BYTES ? ALIGN_BYTES : granule;
 
 	return MALLOCX_ARENA(arena->index) | MALLOCX_TCACHE(arena->cache) |
 	       MALLOCX_ALIGN(alignment);
@@ -446,7 +480,8 @@ static void take_back(struct petal_arena *arena, uint32_t entry)
 	struct note *note = &arena->notes[entry];
 
 	petal_ledger_retire(arena->ledger, entry);
-	dallocx(arena->space.base + note->offset, flags_of(arena, note->bytes));
+	dallocx(arena->space.moved_base + note->offset,
+		flags_of(arena, note->bytes));
 	unback(arena, note->offset, whole_granules(arena, note->bytes));
 	arena->usage.loaned_buffers--;
 	arena->usage.loaned_bytes -= note->bytes;
@@ -618,7 +653,8 @@ int petal_arena_loan(struct petal_arena *arena, uint64_t bytes,
 		err = try_loan(arena, bytes, &buffer);
 	}
 	if (!err) {
-		err = furnish(arena, bytes, buffer, ret_ref);
+		err = furnish(arena, bytes, space_real(&arena->space, buffer),
+			      ret_ref);
 		if (err)
 			dallocx(buffer, flags_of(arena, bytes));
 	}
@@ -626,7 +662,7 @@ int petal_arena_loan(struct petal_arena *arena, uint64_t bytes,
 		count_refusal(arena, err, bytes);
 		return err;
 	}
-	*ret_buffer = buffer;
+	*ret_buffer = space_real(&arena->space, buffer);
 	return 0;
 }
 

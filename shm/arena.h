@@ -45,9 +45,11 @@ extern "C" {
  *
  * Sizes: a buffer has at least 1 byte, and is at least one page smaller than
  * the range. The allocator rounds each size up to a size class, which is at
- * most a quarter larger. A buffer of more than 14 KiB begins at a page
- * boundary, and takes one additional page. A smaller buffer begins at the start
- * of a granule, the unit into which the ledger divides the range.
+ * most a quarter larger. A buffer of more than 14 KiB is aligned to 4 KiB. A
+ * smaller buffer begins at the start of a granule, the unit into which the
+ * ledger divides the range. A buffer of four pages or more takes one additional
+ * page, and smaller ones lie in slabs of a few pages. These are jemalloc's
+ * pages, which have 64 KiB in Debian's build for aarch64.
  *
  * Old contents: a new buffer may still contain bytes of an earlier buffer, and
  * the receivers of the new buffer can read these bytes. If the option "clear"

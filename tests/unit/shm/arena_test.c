@@ -172,6 +172,30 @@ static void open__each_wrong_option_has_its_own_error(void **state)
 	assert_null(arena);
 }
 
+/* jemalloc's page may have 64 KiB, whatever the kernel's has. */
+static void open__takes_a_range_at_any_multiple_of_4_kib(void **state)
+{
+	struct fixture *f = *state;
+
+	for (uint64_t at = 0; at < 65536; at += 4096) {
+		struct petal_arena_options options = options_of(f);
+		unsigned char *base = f->range + at;
+		struct petal_ref ref;
+		void *buffer;
+
+		petal_arena_close(f->arena);
+		memset(f->memory, 0, f->ledger_bytes);
+		assert_ok(petal_ledger_format(f->memory, &f->geometry));
+		assert_ok(petal_ledger_attach(f->memory, f->ledger_bytes, 0,
+					      &f->ledger));
+		options.base = base;
+		options.bytes = MIB(8) + 65536;
+		assert_ok(petal_arena_open(&options, &f->arena));
+		assert_ok(petal_arena_loan(f->arena, MIB(8), &ref, &buffer));
+		assert_in_range((unsigned char *)buffer - base, 0, 65536);
+	}
+}
+
 static void range__no_word_of_the_allocator_is_in_it(void **state)
 {
 	struct fixture *f = *state;
@@ -665,6 +689,7 @@ int main(void)
 		WITH_ARENA(loan__sizes_from_a_byte_to_the_range),
 		WITH_ARENA(loan__each_refusal_has_its_own_error),
 		WITH_ARENA(open__each_wrong_option_has_its_own_error),
+		WITH_ARENA(open__takes_a_range_at_any_multiple_of_4_kib),
 		WITH_ARENA(range__no_word_of_the_allocator_is_in_it),
 		cmocka_unit_test(process__malloc_is_still_libcs),
 		WITH_ARENA(slack__what_a_receiver_may_read_is_nobodys_secret),
