@@ -296,8 +296,8 @@ struct petal_sched_counts {
  *    -EADDRINUSE      another process uses the path
  *    -EAGAIN          another process kept the directory of home locked for 10 s: see flock(2)
  *    -ENAMETOOLONG    the path is too long
- *    -ENOSYS          the kernel is older than Linux 5.16
- *    another error    a negated error of open(2), socket(2), bind(2) or connect(2)
+ *    another error    a negated error of open(2), socket(2), bind(2) or connect(2), or an error of
+ *                     petal_segment_open()
  */
 int petal_sched_open(const struct petal_sched_options *options,
 		     struct petal_sched **ret_sched);

@@ -34,7 +34,7 @@
  *   not answered, and runs the heavy half.
  */
 
-/* The longest sleep if the kernel has refused the heavy half. */
+/* The longest sleep if the kernel has refused the heavy half, or futex_waitv(2). */
 #define RECHECK_NS PETAL_MS(1)
 
 /* An entry of futex_waitv(2), which the headers of Linux before 5.16 lack. */
@@ -273,6 +273,37 @@ int petal_doorbell_wait(struct petal_doorbell *doorbell, uint32_t seen,
 		     ours);
 }
 
+/*
+ * Without futex_waitv(2), a thread can sleep on only one word. So it sleeps at the first doorbell,
+ * and checks the others between short sleeps. Return: as that call.
+ */
+static long wait_in_turns(struct petal_doorbell *const *doorbells,
+			  const uint32_t *seen, unsigned count,
+			  const struct timespec *until)
+{
+	uint64_t end_ns = until ? PETAL_S((uint64_t)until->tv_sec) +
+					  (uint64_t)until->tv_nsec
+				: UINT64_MAX;
+
+	for (;;) {
+		uint64_t soon_ns = count > 1 ? petal_clock_now_ns() + RECHECK_NS
+					     : end_ns;
+		struct timespec soon = petal_clock_timespec(soon_ns);
+		long outcome;
+
+		for (unsigned i = 1; i < count; i++) {
+			if (petal_load(&doorbells[i]->sequence,
+				       PETAL_RELAXED) != (seen[i] & ~NAP))
+				return 0;
+		}
+		outcome = futex(&doorbells[0]->sequence, FUTEX_WAIT_BITSET,
+				seen[0] & ~NAP,
+				soon_ns < end_ns ? &soon : until);
+		if (outcome >= 0 || errno != ETIMEDOUT || soon_ns >= end_ns)
+			return outcome;
+	}
+}
+
 int petal_doorbell_wait_many(struct petal_doorbell *const *doorbells,
 			     const uint32_t *seen, unsigned count,
 			     uint64_t deadline_ns)
@@ -281,6 +312,7 @@ int petal_doorbell_wait_many(struct petal_doorbell *const *doorbells,
 	const struct timespec *until;
 	struct timespec moment;
 	bool is_nap = false;
+	long outcome;
 	bool ours;
 
 	if (count == 0 || count > PETAL_DOORBELL_MANY_MAX)
@@ -294,9 +326,11 @@ int petal_doorbell_wait_many(struct petal_doorbell *const *doorbells,
 		};
 	}
 	ours = bound(deadline_ns, is_nap, &moment, &until);
-	return slept(syscall(SYS_futex_waitv, waits, count, 0, until,
-			     CLOCK_MONOTONIC),
-		     ours);
+	outcome = syscall(SYS_futex_waitv, waits, count, 0, until,
+			  CLOCK_MONOTONIC);
+	if (outcome < 0 && (errno == ENOSYS || errno == EPERM))
+		outcome = wait_in_turns(doorbells, seen, count, until);
+	return slept(outcome, ours);
 }
 
 void petal_doorbell_wake(struct petal_doorbell *doorbell, uint32_t count)

@@ -158,12 +158,12 @@ int petal_doorbell_wait(struct petal_doorbell *doorbell, uint32_t seen,
  * @count: 1 to PETAL_DOORBELL_MANY_MAX
  * @deadline_ns: as for petal_doorbell_wait()
  *
+ * Before Linux 5.16, only the first doorbell wakes at once; the others are checked each 1 ms.
+ *
  * Return: 0: one of the doorbells rang, a nap has ended, or the thread got a signal. The caller
  * must test all conditions again.
  * 1: the deadline has passed.
  * -EINVAL: @count is out of range.
- * -ENOSYS: the kernel is older than Linux 5.16. On these kernels, use an eventfd for each doorbell:
- * see petal_doorbell_ring_fd().
  * Other errors come from futex_waitv(2).
  */
 int petal_doorbell_wait_many(struct petal_doorbell *const *doorbells,

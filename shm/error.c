@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <locale.h>
 #include <stddef.h>
 #include <string.h>
 
@@ -38,6 +39,64 @@ static const struct error_text error_texts[] = {
 };
 
 #define ERROR_COUNT ((int)(sizeof(error_texts) / sizeof(error_texts[0])))
+
+/* As strerrorname_np(), which glibc has only from 2.32 on. */
+#define NAME(code) [code] = #code
+/* clang-format off */
+static const char *const kernel_names[] = {
+	NAME(EPERM), NAME(ENOENT), NAME(ESRCH), NAME(EINTR), NAME(EIO),
+	NAME(ENXIO), NAME(E2BIG), NAME(ENOEXEC), NAME(EBADF), NAME(ECHILD),
+	NAME(EAGAIN), NAME(ENOMEM), NAME(EACCES), NAME(EFAULT), NAME(ENOTBLK),
+	NAME(EBUSY), NAME(EEXIST), NAME(EXDEV), NAME(ENODEV), NAME(ENOTDIR),
+	NAME(EISDIR), NAME(EINVAL), NAME(ENFILE), NAME(EMFILE), NAME(ENOTTY),
+	NAME(ETXTBSY), NAME(EFBIG), NAME(ENOSPC), NAME(ESPIPE), NAME(EROFS),
+	NAME(EMLINK), NAME(EPIPE), NAME(EDOM), NAME(ERANGE), NAME(EDEADLK),
+	NAME(ENAMETOOLONG), NAME(ENOLCK), NAME(ENOSYS), NAME(ENOTEMPTY),
+	NAME(ELOOP), NAME(ENOMSG), NAME(EIDRM), NAME(ECHRNG), NAME(EL2NSYNC),
+	NAME(EL3HLT), NAME(EL3RST), NAME(ELNRNG), NAME(EUNATCH), NAME(ENOCSI),
+	NAME(EL2HLT), NAME(EBADE), NAME(EBADR), NAME(EXFULL), NAME(ENOANO),
+	NAME(EBADRQC), NAME(EBADSLT), NAME(EBFONT), NAME(ENOSTR), NAME(ENODATA),
+	NAME(ETIME), NAME(ENOSR), NAME(ENONET), NAME(ENOPKG), NAME(EREMOTE),
+	NAME(ENOLINK), NAME(EADV), NAME(ESRMNT), NAME(ECOMM), NAME(EPROTO),
+	NAME(EMULTIHOP), NAME(EDOTDOT), NAME(EBADMSG), NAME(EOVERFLOW),
+	NAME(ENOTUNIQ), NAME(EBADFD), NAME(EREMCHG), NAME(ELIBACC),
+	NAME(ELIBBAD), NAME(ELIBSCN), NAME(ELIBMAX), NAME(ELIBEXEC),
+	NAME(EILSEQ), NAME(ERESTART), NAME(ESTRPIPE), NAME(EUSERS),
+	NAME(ENOTSOCK), NAME(EDESTADDRREQ), NAME(EMSGSIZE), NAME(EPROTOTYPE),
+	NAME(ENOPROTOOPT), NAME(EPROTONOSUPPORT), NAME(ESOCKTNOSUPPORT),
+	NAME(EOPNOTSUPP), NAME(EPFNOSUPPORT), NAME(EAFNOSUPPORT),
+	NAME(EADDRINUSE), NAME(EADDRNOTAVAIL), NAME(ENETDOWN),
+	NAME(ENETUNREACH), NAME(ENETRESET), NAME(ECONNABORTED),
+	NAME(ECONNRESET), NAME(ENOBUFS), NAME(EISCONN), NAME(ENOTCONN),
+	NAME(ESHUTDOWN), NAME(ETOOMANYREFS), NAME(ETIMEDOUT),
+	NAME(ECONNREFUSED), NAME(EHOSTDOWN), NAME(EHOSTUNREACH), NAME(EALREADY),
+	NAME(EINPROGRESS), NAME(ESTALE), NAME(EUCLEAN), NAME(ENOTNAM),
+	NAME(ENAVAIL), NAME(EISNAM), NAME(EREMOTEIO), NAME(EDQUOT),
+	NAME(ENOMEDIUM), NAME(EMEDIUMTYPE), NAME(ECANCELED), NAME(ENOKEY),
+	NAME(EKEYEXPIRED), NAME(EKEYREVOKED), NAME(EKEYREJECTED),
+	NAME(EOWNERDEAD), NAME(ENOTRECOVERABLE), NAME(ERFKILL), NAME(EHWPOISON),
+};
+/* clang-format on */
+
+#define KERNEL_COUNT ((int)(sizeof(kernel_names) / sizeof(kernel_names[0])))
+
+static const char *kernel_name(int err)
+{
+	return err < KERNEL_COUNT ? kernel_names[err] : NULL;
+}
+
+/* Unlike strerror(), this needs no buffer and ignores the locale. Return: NULL: unknown. */
+static const char *kernel_text(int err)
+{
+#if __GLIBC_PREREQ(2, 32)
+	return strerrordesc_np(err);
+#else
+	/* For "C", glibc returns a static object. The text of a known code is static, too. */
+	return err == 0 || kernel_name(err)
+		       ? strerror_l(err, newlocale(LC_ALL_MASK, "C", NULL))
+		       : NULL;
+#endif
+}
 
 /*
  * The absolute value of an error. INT_MIN has none, so it becomes INT_MAX,
@@ -108,8 +167,7 @@ const char *petal_strerror(int err)
 	if (error_reworded(err))
 		return error_reworded(err);
 
-	/* Unlike strerror(), this function needs no buffer and no locale. */
-	theirs = strerrordesc_np(err);
+	theirs = kernel_text(err);
 	return theirs ? theirs : "Unknown error";
 }
 
@@ -124,6 +182,6 @@ const char *petal_error_name(int err)
 	ours = error_find(err);
 	if (ours)
 		return ours->name;
-	theirs = strerrorname_np(err);
+	theirs = kernel_name(err);
 	return theirs ? theirs : "UNKNOWN";
 }

@@ -24,6 +24,7 @@
 #include <unistd.h>
 
 #include "shm/error.h"
+#include "shm/kernel/calls.h"
 #include "shm/numa.h"
 #include "shm/segment_check.h"
 

@@ -103,7 +103,7 @@ int petal_numa_slow(uint64_t *ret_nodes)
 		outcome = load_list(SYSFS "/has_cpu", &with_cpus);
 	if (outcome)
 		return outcome;
-	if (getcpu(NULL, &here))
+	if (syscall(SYS_getcpu, NULL, &here, NULL))
 		return -errno;
 	for (unsigned node = 0; node < PETAL_NUMA_NODES_MAX; node++) {
 		unsigned long far;

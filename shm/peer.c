@@ -34,6 +34,7 @@
 #include <unistd.h>
 
 #include "shm/error.h"
+#include "shm/kernel/calls.h"
 #include "shm/text.h"
 
 /* The headers of Debian 12 lack this constant. */

@@ -25,6 +25,7 @@
 #include <unistd.h>
 
 #include "shm/error.h"
+#include "shm/kernel/calls.h"
 #include "shm/packet.h"
 #include "shm/peer.h"
 

@@ -44,6 +44,7 @@
 #include "shm/cgroup.h"
 #include "shm/dax.h"
 #include "shm/error.h"
+#include "shm/kernel/calls.h"
 #include "shm/kernel/descriptor.h"
 #include "shm/numa.h"
 #include "shm/segment_check.h"

@@ -24,6 +24,7 @@
 #include "shm/crc32c.h"
 #include "shm/dax.h"
 #include "shm/error.h"
+#include "shm/kernel/calls.h"
 
 uint64_t segment_page_bytes(void)
 {
@@ -190,13 +191,32 @@ static bool size_ok(const struct petal_segment_header *header,
 	return header->total_bytes == file->bytes;
 }
 
+/*
+ * The page size for which a segment was made. A file may come from a kernel with other pages. That
+ * matters only for extents, which must consist of whole pages of this kernel.
+ */
+static uint64_t maker_unit(const struct petal_segment_header *header,
+			   const struct file_facts *file)
+{
+	uint64_t unit = header->page_bytes;
+
+	if (file->backing != PETAL_SEGMENT_FILE ||
+	    file->pages != PETAL_SEGMENT_PAGES_PLAIN ||
+	    (unit != 4096 && unit != 16384 && unit != 65536) ||
+	    (header->extent_bytes && header->fixed_bytes % file->unit))
+		return file->unit;
+	return unit;
+}
+
 static int check_geometry(const struct petal_segment_header *header,
 			  const struct file_facts *file)
 {
+	uint64_t unit = maker_unit(header, file);
+
 	if (!size_ok(header, file) || header->backing != file->backing ||
-	    header->pages != file->pages || header->page_bytes != file->unit ||
-	    header->total_bytes % file->unit != 0 ||
-	    header->fixed_bytes % file->unit != 0 ||
+	    header->pages != file->pages || header->page_bytes != unit ||
+	    header->total_bytes % unit != 0 ||
+	    header->fixed_bytes % unit != 0 ||
 	    header->fixed_bytes <= header->header_bytes ||
 	    !growth_ok(header, file->unit))
 		return -PETAL_EGEOMETRY;

@@ -1171,12 +1171,13 @@ endif
 
 # Refuses system calls to a command, as the profile of a container does.
 if with_tests
-  deny = executable('deny', 'surroundings/deny.c')
+  deny = executable('deny', 'surroundings/deny.c', include_directories: root_inc)
 endif
 
 # Each of these runs whole fabrics, in namespaces of its own (apart).
 if with_tests and with_petald
   jump = shared_module('jump', 'doubles/jump.c', name_prefix: 'lib')
+  shared_module('pages', 'doubles/pages.c', name_prefix: 'lib')
   consistency = [
     jump,
     executable('consistency-client',

@@ -50,7 +50,7 @@ static void say(struct petal_sched *sched, struct thread *t,
 static void send_away(struct petal_sched *sched, struct thread *t)
 {
 	petal_store(&t->is_away, 1, PETAL_RELAXED);
-	petal_doorbell_ring(&sched->bell, 1);
+	petal_doorbell_ring(sched->bell, 1);
 }
 
 static void look_at(struct petal_sched *sched, struct thread *t,

@@ -287,7 +287,7 @@ static void send_waiting(struct thread *t, struct gate *gate)
 	 * these letters again soon.
 	 */
 	if (gate->holds_out && !held)
-		petal_doorbell_ring(&t->sched->bell, 1);
+		petal_doorbell_ring(t->sched->bell, 1);
 	t->talks |= has_sent;
 	if (has_sent)
 		wake_other(gate);

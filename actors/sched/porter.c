@@ -35,6 +35,7 @@
 #include <unistd.h>
 
 #include "actors/sched/gate.h"
+#include "shm/kernel/calls.h"
 #include "shm/packet.h"
 
 #define PATIENCE_NS PETAL_S(1)
@@ -788,8 +789,8 @@ static int set_home(struct sched_gates *gates, const char *home)
 }
 
 /*
- * Threads have to sleep at two doorbells, which old kernels do not support. So
- * try that first.
+ * Threads sleep at two doorbells, so that a stray write of another process cannot hold up local
+ * work. If the kernel cannot wait for two, the shared doorbell serves for both.
  */
 static int open_bells(struct petal_sched *sched)
 {
@@ -797,12 +798,11 @@ static int open_bells(struct petal_sched *sched)
 		.name = "petalith bell",
 		.body_bytes = sizeof(struct petal_doorbell),
 	};
-	struct petal_doorbell *bell = &sched->bell;
-	uint32_t seen = petal_doorbell_arm(bell);
-	int err = petal_doorbell_wait_many(&bell, &seen, 1, 1);
+	int err = petal_segment_open(&options, &sched->gates->bells);
 
-	return err < 0 ? err
-		       : petal_segment_open(&options, &sched->gates->bells);
+	if (err == 0 && !petal_futex_has_waitv())
+		sched->bell = sched_gates_bell(sched);
+	return err;
 }
 
 static int make_gates(struct petal_sched *sched, const char *home)
@@ -865,6 +865,7 @@ void sched_close_gates(struct petal_sched *sched)
 		pthread_mutex_destroy(&gates->gates[i].out_lock);
 		pthread_mutex_destroy(&gates->gates[i].in_lock);
 	}
+	sched->bell = &sched->own_bell;
 	petal_segment_close(&gates->bells);
 	pthread_mutex_destroy(&gates->questions_lock);
 	free(gates);

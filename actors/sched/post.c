@@ -78,7 +78,7 @@ static void call_for_letters(struct thread *t)
 	if (now_ns - t->called_ns < CALL_NS)
 		return;
 	t->called_ns = now_ns;
-	petal_doorbell_ring(&sched->bell, PETAL_DOORBELL_ALL);
+	petal_doorbell_ring(sched->bell, PETAL_DOORBELL_ALL);
 }
 
 struct petal_letter *sched_find_letter(struct thread *t, uint32_t length)

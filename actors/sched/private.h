@@ -164,12 +164,14 @@ struct thread {
 
 struct petal_sched {
 	struct petal_sched_options options;
+	/* rings when there is work; own_bell, but see open_bells() */
+	struct petal_doorbell *bell;
 	struct petal_letter_pool letters;
 	struct petal_letter_pool cells;
 	struct petal_runq_common common;
 	struct petal_runq_common slow; /* slow actors; all others go first */
-	struct petal_doorbell bell;    /* rings when there is work */
-	struct petal_doorbell quiet;   /* rings when there is none */
+	struct petal_doorbell own_bell;
+	struct petal_doorbell quiet; /* rings when there is no work */
 	struct petal_u64 guard_ns; /* when the guard of the timers wakes up */
 	struct petal_u32 asleep;
 	/* threads that work, from the first on; others rest */
@@ -293,7 +295,7 @@ static inline void stand_in_line(struct thread *t, struct cell *cell)
 static inline void line_up(struct thread *t, struct cell *cell)
 {
 	stand_in_line(t, cell);
-	petal_doorbell_ring(&t->sched->bell, 1);
+	petal_doorbell_ring(t->sched->bell, 1);
 }
 
 /* The actor was idle, and has got a letter. A thread has to give it a turn. */

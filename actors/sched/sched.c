@@ -355,7 +355,7 @@ static struct cell *find(struct thread *t)
 		stand_in_line(t, next);
 	/* An idle thread may take the slow actor. */
 	if (waits != NULL && cell != waits)
-		petal_doorbell_ring(&t->sched->bell, 1);
+		petal_doorbell_ring(t->sched->bell, 1);
 	if (cell != NULL || next != NULL)
 		return cell != NULL ? cell : next;
 	look_outside(t);
@@ -387,7 +387,7 @@ static void hand_over(struct thread *t)
 		line_up(t, next);
 	if (t->later != NULL) {
 		line_up_later(t);
-		petal_doorbell_ring(&t->sched->bell, 1);
+		petal_doorbell_ring(t->sched->bell, 1);
 	}
 	sched_go_away(t);
 }
@@ -423,17 +423,22 @@ static uint64_t next_ns(const struct thread *t)
 /* The scheduler's own doorbell, and the one that other processes ring. */
 enum { OWN, OTHERS, BELLS };
 
+static bool has_two_bells(const struct petal_sched *sched)
+{
+	return sched->gates != NULL && sched->bell == &sched->own_bell;
+}
+
 static void arm(struct petal_sched *sched, uint32_t ret_seen[BELLS])
 {
-	ret_seen[OWN] = petal_doorbell_arm(&sched->bell);
-	if (sched->gates != NULL)
+	ret_seen[OWN] = petal_doorbell_arm(sched->bell);
+	if (has_two_bells(sched))
 		ret_seen[OTHERS] = petal_doorbell_arm(sched_gates_bell(sched));
 }
 
 static void await_bells(struct petal_sched *sched, const uint32_t seen[BELLS],
 			uint64_t until_ns)
 {
-	struct petal_doorbell *bells[BELLS] = { &sched->bell };
+	struct petal_doorbell *bells[BELLS] = { sched->bell };
 
 	if (sched->gates != NULL) {
 		bells[OTHERS] = sched_gates_bell(sched);
@@ -441,8 +446,8 @@ static void await_bells(struct petal_sched *sched, const uint32_t seen[BELLS],
 	}
 	if (until_ns == PETAL_CLOCK_NEVER)
 		until_ns = 0;
-	if (sched->gates == NULL)
-		petal_doorbell_wait(&sched->bell, seen[OWN], until_ns);
+	if (!has_two_bells(sched))
+		petal_doorbell_wait(sched->bell, seen[OWN], until_ns);
 	else
 		petal_doorbell_wait_many(bells, seen, BELLS, until_ns);
 }
@@ -790,6 +795,7 @@ int petal_sched_open(const struct petal_sched_options *options,
 		return -ENOMEM;
 	memset(sched, 0, bytes);
 	sched->options = *options;
+	sched->bell = &sched->own_bell;
 	sched->lines = lines;
 	set_defaults(&sched->options);
 	err = open_memory(sched);
@@ -837,7 +843,7 @@ void petal_sched_close(struct petal_sched *sched)
 		pthread_join(sched->watchdog, NULL);
 	}
 	for (unsigned i = 0; i < sched->started; i++) {
-		petal_doorbell_ring(&sched->bell, PETAL_DOORBELL_ALL);
+		petal_doorbell_ring(sched->bell, PETAL_DOORBELL_ALL);
 		pthread_join(sched->threads[i].id, NULL);
 	}
 	if (sched->options.stack_signal != 0)

@@ -129,7 +129,7 @@ static uint64_t left_ns(const struct petal_sched *sched)
 void sched_call_guard(struct petal_sched *sched)
 {
 	if (left_ns(sched) < petal_load(&sched->guard_ns, PETAL_RELAXED))
-		petal_doorbell_ring(&sched->bell, 1);
+		petal_doorbell_ring(sched->bell, 1);
 }
 
 void sched_go_away(struct thread *t)

@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "shm/dax.h"
+#include "shm/kernel/calls.h"
 #include "shm/numa.h"
 #include "shm/segment.h"
 #include "shm/segment_check.h"

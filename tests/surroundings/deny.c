@@ -7,10 +7,14 @@
  *   deny SYSCALL[,SYSCALL...] ERRNO COMMAND [ARGUMENT...]
  *   deny io_uring_setup EPERM petald DIR
  *   deny futex_waitv,449 38 ./program
+ *   deny --linux-5.14 COMMAND [ARGUMENT...]
  *
  * Each SYSCALL is a name of the table below or a number, and each ERRNO a name
  * or a number. The children of COMMAND are refused the same calls. Two filters
  * add up: `deny mbind EPERM deny membarrier ENOSYS COMMAND`.
+ *
+ * --linux-5.14 refuses all later calls, and the later flags of the calls that
+ * Petalith makes, with the errors of that kernel.
  *
  * The exit status is that of COMMAND; 125 for bad arguments, 126 if COMMAND
  * cannot be run, and 77 if this kernel takes no filter, so that a test that
@@ -29,6 +33,8 @@
 #include <linux/seccomp.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
+
+#include "shm/kernel/calls.h"
 
 enum {
 	CALLS_MAX = 64,
@@ -130,6 +136,17 @@ static long errno_parse(const char *text)
 	return number_parse(text, ERRNO_MAX);
 }
 
+static int filter_install(const struct sock_fprog *program)
+{
+	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) ||
+	    prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, program)) {
+		printf("skipped: this kernel takes no seccomp filter: %s\n",
+		       strerror(errno));
+		return EXIT_SKIPPED;
+	}
+	return 0;
+}
+
 /* Refuse the calls named in @names, which is cut up, from now on. */
 static int calls_deny(char *names, uint32_t error)
 {
@@ -157,20 +174,66 @@ static int calls_deny(char *names, uint32_t error)
 	}
 	code[program.len++] = (struct sock_filter)BPF_STMT(BPF_RET | BPF_K,
 							   SECCOMP_RET_ALLOW);
-	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) ||
-	    prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program)) {
-		printf("skipped: this kernel takes no seccomp filter: %s\n",
-		       strerror(errno));
-		return EXIT_SKIPPED;
+	return filter_install(&program);
+}
+
+#define LOAD(field) \
+	BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, field))
+#define IF(test, value, length) \
+	BPF_JUMP(BPF_JMP | (test) | BPF_K, value, 0, length)
+#define FAIL(error) BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | (error))
+#define FAIL_IF(call, n, test, value, error)                 \
+	LOAD(nr), IF(BPF_JEQ, SYS_##call, 3), LOAD(args[n]), \
+		IF(test, value, 1), FAIL(error)
+
+static int later_calls_deny(void)
+{
+	struct sock_filter code[] = {
+		/* the calls after memfd_secret */
+		LOAD(nr),
+		IF(BPF_JGT, 447, 1),
+		FAIL(ENOSYS),
+		/* the advice after MADV_POPULATE_WRITE */
+		FAIL_IF(madvise, 2, BPF_JGT, 23, EINVAL),
+		/* MFD_NOEXEC_SEAL and MFD_EXEC */
+		FAIL_IF(memfd_create, 1, BPF_JSET, 0x18, EINVAL),
+		/* SO_PASSPIDFD and SO_PEERPIDFD */
+		FAIL_IF(setsockopt, 2, BPF_JEQ, 76, ENOPROTOOPT),
+		FAIL_IF(getsockopt, 2, BPF_JEQ, 77, ENOPROTOOPT),
+		/* PIDFD_THREAD */
+		FAIL_IF(pidfd_open, 1, BPF_JSET, O_EXCL, EINVAL),
+		/* MEMBARRIER_CMD_GET_REGISTRATIONS */
+		FAIL_IF(membarrier, 0, BPF_JGE, 1 << 9, EINVAL),
+		/* RHEL 9 switches io_uring off, and a filter cannot see its later flags. */
+		LOAD(nr),
+		IF(BPF_JEQ, SYS_io_uring_setup, 1),
+		FAIL(EPERM),
+		BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+	};
+
+	return filter_install(
+		&(struct sock_fprog){ sizeof(code) / sizeof(code[0]), code });
+}
+
+/* Runs @command, unless the filter has failed with @status. */
+static int command_run(int status, char **command)
+{
+	if (status) {
+		fflush(stdout);
+		return status;
 	}
-	return 0;
+	execvp(command[0], command);
+	fprintf(stderr, "deny: cannot run '%s': %s\n", command[0],
+		strerror(errno));
+	return EXIT_NOT_RUN;
 }
 
 int main(int argc, char **argv)
 {
 	long error;
-	int status;
 
+	if (argc > 2 && !strcmp(argv[1], "--linux-5.14"))
+		return command_run(later_calls_deny(), argv + 2);
 	if (argc < 4 || !argv[1][strspn(argv[1], ",")]) {
 		fputs("usage: deny SYSCALL[,SYSCALL...] ERRNO COMMAND...\n",
 		      stderr);
@@ -182,13 +245,5 @@ int main(int argc, char **argv)
 			argv[2]);
 		return EXIT_USAGE;
 	}
-	status = calls_deny(argv[1], (uint32_t)error);
-	if (status) {
-		fflush(stdout);
-		return status;
-	}
-	execvp(argv[3], argv + 3);
-	fprintf(stderr, "deny: cannot run '%s': %s\n", argv[3],
-		strerror(errno));
-	return EXIT_NOT_RUN;
+	return command_run(calls_deny(argv[1], (uint32_t)error), argv + 3);
 }

@@ -319,8 +319,8 @@ void handle_settle(struct handle *handle)
 /* Without memory for the copies, the seat stays taken until the last view has gone. */
 static void leave(struct handle *handle)
 {
-	/* A larger page also has the words in which the library gives its buffers back. */
-	bool is_early = handle->page_bytes == 4096;
+	/* A huge page also has the words in which the library gives its buffers back. */
+	bool is_early = handle->page_bytes <= 65536;
 
 	if (!pages_copy(handle, is_early))
 		return;

@@ -97,6 +97,29 @@ static void file__outlives_its_maker_and_is_attached_by_path(void **state)
 	petal_segment_close(&other);
 }
 
+static void file__of_a_kernel_with_other_pages_is_attached(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_segment s = open_file(f), other;
+	struct petal_segment_header *header = s.base;
+
+	for (uint32_t page = 4096; page <= 65536; page *= 4) {
+		header->page_bytes = page;
+		header->total_bytes = header->fixed_bytes = 3 * page;
+		header->header_crc = petal_crc32c(
+			0, header,
+			offsetof(struct petal_segment_header, header_crc));
+		assert_int_equal(ftruncate(s.fd, 3 * page), 0);
+		assert_int_equal(fallocate(s.fd, 0, 0, 3 * page), 0);
+		assert_ok(petal_segment_attach_path(f->path, true, geteuid(),
+						    &other));
+		memset(petal_segment_body(&other), 1,
+		       petal_segment_body_bytes(&other));
+		petal_segment_close(&other);
+	}
+	petal_segment_close(&s);
+}
+
 static void file__that_exists_is_not_overwritten(void **state)
 {
 	struct fixture *f = *state;
@@ -287,8 +310,7 @@ static void open__growth_that_makes_no_sense_is_refused(void **state)
 	o.write_sealed = true;
 	assert_refused(&o, -EINVAL);
 	o = good;
-	o.extent_bytes = 4096;
-	o.reserve_bytes = (PETAL_SEGMENT_EXTENTS_MAX + 2) * 4096;
+	o.reserve_bytes = (PETAL_SEGMENT_EXTENTS_MAX + 2) * o.extent_bytes;
 	assert_refused(&o, -EFBIG);
 	o.reserve_bytes = UINT64_MAX;
 	assert_refused(&o, -EFBIG);
@@ -512,6 +534,7 @@ int main(void)
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		TEST(file__outlives_its_maker_and_is_attached_by_path),
+		TEST(file__of_a_kernel_with_other_pages_is_attached),
 		TEST(file__that_exists_is_not_overwritten),
 		TEST(file__needs_an_owner_who_is_trusted),
 		TEST(file__truncated_or_with_a_hole_is_refused),

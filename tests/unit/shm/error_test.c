@@ -68,6 +68,12 @@ static void strerror__speaks_for_the_kernel_too(void **state)
 	(void)state;
 	assert_string_equal(petal_strerror(-ENOSPC), strerrordesc_np(ENOSPC));
 	assert_string_equal(petal_strerror(0), "Success");
+	for (int err = 1; err <= EHWPOISON; err++) {
+		const char *name = strerrorname_np(err);
+
+		assert_string_equal(petal_error_name(-err),
+				    name ? name : "UNKNOWN");
+	}
 }
 
 static void strerror__names_no_connection_or_device_for_our_calls(void **state)

@@ -138,7 +138,8 @@ static void reserve__costs_addresses_and_no_memory(void **state)
 	struct fixture *f = *state;
 
 	assert_int_equal(f->extents.count, 8);
-	assert_int_equal(petal_segment_body_bytes(&f->segment), 2 * PAGE);
+	assert_in_range(petal_segment_body_bytes(&f->segment), 2 * PAGE,
+			2 * PAGE + (uint64_t)getpagesize() - 1);
 	assert_int_equal(allocated(&f->segment), f->segment.fixed_bytes);
 	assert_int_equal(ftruncate(f->segment.fd, 0), -1);
 	assert_int_equal(petal_extent_live_bytes(&f->extents), 0);

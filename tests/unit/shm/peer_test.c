@@ -338,7 +338,7 @@ static pid_t start_child_as(pid_t pid)
 	if (child == 0) {
 		/* Directly, for the C library has not seen this fork. */
 		syscall(SYS_prctl, PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0);
-		syscall(SYS_pause);
+		syscall(SYS_ppoll, NULL, 0, NULL, NULL, 0);
 		syscall(SYS_exit_group, 0);
 	}
 	return child;
