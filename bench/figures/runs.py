@@ -19,15 +19,20 @@ TOTAL_S = 1160
 # A program that has reached its limit gets so long to end its servers.
 GRACE_S = 5
 
+# The cases of `hosts` that have targets, and no table of their own.
+HOSTS_CASES = ("stream", "20ms", "beside", "idle")
+
 # Name: limit in seconds, rounds, and the arguments of `petal bench`.
 # The headline figures come first.
 RUNS: dict[str, tuple[int, int, str]] = {
-    "rtt": (80, 10, "rtt --quick --bytes 8"),
+    "rpc": (40, 10, "rpc --quick --bytes 64"),
+    "rtt": (80, 10, "rtt --quick --bytes 8 --case busy"),
     "peers": (100, 20, "channel --quick --case senders,batch,echo,paced,silence,hundred"),
     "channel": (100, 10, "channel --quick --case "
-                         "trip,epoll,epoll-busy,stream,large,count,open,language,python,numpy"),
+                         "trip,epoll,epoll-busy,stream,large,count,open,language,numpy"),
+    "python-calls": (30, 14, "channel --quick --case python,python-pause"),
     "stream": (45, 10, "stream --quick --bytes 64"),
-    "queue": (120, 10, "queue --quick --case w1:memory,w64:disk --dir {disk}"),
+    "queue": (120, 10, "queue --quick --case w1:memory,pause,w64:disk --dir {disk}"),
     "ladder": (30, 10, "ladder --quick --case w1 --dir {disk}"),
     "rates": (60, 10, "replicate --only petal --case w256:mem2,1MiB --dir /dev/shm"),
     "disks": (70, 8, "replicate --only petal --case w256:disk2,1MiB --dir {disk}"),
@@ -47,7 +52,9 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "entity": (20, 1, "entity --quick --dir /dev/shm"),
     "fanin": (70, 5, "fanin --quick"),
     "large-ring": (60, 5, "failover --quick --bytes 536870912 --only primary --dir {disk}"),
-    "hosts": (240, 15, "hosts"),
+    "trip": (60, 9, "hosts --quick --case trip"),
+    "pause": (40, 9, "hosts --quick --case pause"),
+    **{f"hosts-{case}": (60, 5, f"hosts --case {case}") for case in HOSTS_CASES},
     "embedded-call": (30, 41, "hosts --case spin --only petal-embedded"),
     "embedded-crowd": (40, 5, "hosts --case spin"),
     "embedded-stream": (30, 5, "hosts --case batch"),

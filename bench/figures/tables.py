@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 
 from cells import (CPU_US, MILLIONS, P99_US, RATE, RATIO, SHARE, US, Sheet, Show, noted, number,
                    paragraph, scaled)
-from runs import COUNTS, Row, Run
+from runs import COUNTS, HOSTS_CASES, Row, Run
 
 Lines = Iterator[list[str]]
 TABLES: dict[str, Callable[[Sheet], Lines]] = {}
@@ -45,19 +45,25 @@ def machine(sheet: Sheet) -> Lines:
     yield ["other systems", "; ".join(versions) or "none"]
 
 
+def lead(sheet: Sheet, language: str, run: str, ours: str, name: str, peer: str,
+         rate: Show) -> Lines:
+    """The recommended interface beside the best measured peer, with a range."""
+    against = noted(rf"against {peer}: rate x ([\d.]+ \(.*?\))")
+    figure, ratio = sheet.cells([rate, against], run, impl=ours, case="w64")
+    yield ["work", "Petalith", "best peer", "Petalith / peer"]
+    yield [f"replicated queue over TCP from {language}, 256 B, 64 in flight: messages/s",
+           figure, f"{name} {sheet.cell(rate, run, impl=peer, case='w64')}", ratio]
+
+
 @table
 def headline(sheet: Sheet) -> Lines:
-    """Each row has the recommended interface beside the best measured peer, with a range."""
-    yield ["work", "Petalith", "best peer", "Petalith / peer"]
-    for language, run, ours, name, peer, rate in (
-        ("C", "front", "petal-front", "NATS JetStream", "nats-r3", RATE),
-        ("Python", "python", "petalith", "Redis streams", "redis-stream",
-         scaled("msgs_per_s", 0.1)),
-    ):
-        against = noted(rf"against {peer}: rate x ([\d.]+ \(.*?\))")
-        figure, ratio = sheet.cells([rate, against], run, impl=ours, case="w64")
-        yield [f"replicated queue over TCP from {language}, 256 B, 64 in flight: messages/s",
-               figure, f"{name} {sheet.cell(rate, run, impl=peer, case='w64')}", ratio]
+    return lead(sheet, "C", "front", "petal-front", "NATS JetStream", "nats-r3", RATE)
+
+
+@table
+def headline_python(sheet: Sheet) -> Lines:
+    return lead(sheet, "Python", "python", "petalith", "Redis streams", "redis-stream",
+                scaled("msgs_per_s", 0.1))
 
 
 def beside(sheet: Sheet, case: str, ours: str, other: str) -> list[str]:
@@ -97,6 +103,50 @@ def peers(sheet: Sheet) -> Lines:
     ):
         ours, *rest = beside(sheet, case, impl, other)
         yield [title, ours, names[other], *rest]
+
+
+@table
+def headline_rpc(sheet: Sheet) -> Lines:
+    yield ["call of 64 B on one host, us", "channel", "Unix socket", "TCP",
+           "gRPC stream, Unix socket"]
+    for title, ours, wait, case in (("both sides spin", "petal-channel", "spin", ""),
+                                    ("both sides sleep", "petal-channel-fd", "sleep", ""),
+                                    ("default options, busy", "petal-channel", "sleep", ""),
+                                    ("default options, after a pause", "petal-channel", "sleep",
+                                     "pause")):
+        yield [title, *(sheet.cell(US, "rpc", impl=impl, wait=wait, case=case)
+                        for impl in (ours, "af_unix", "tcp", "grpc-stream-unix"))]
+
+
+@table
+def rpc(sheet: Sheet) -> Lines:
+    def figures(impl: str, wait: str) -> list[str]:
+        return [cell for case in ("", "pause")
+                for cell in sheet.cells([US, P99_US, RATIO], "rpc", impl=impl, wait=wait,
+                                        case=case)]
+
+    peers = (("Unix socket", "af_unix"), ("TCP", "tcp"),
+             ("gRPC stream, Unix socket", "grpc-stream-unix"),
+             ("gRPC stream, TCP", "grpc-stream-tcp"), ("gRPC unary, Unix socket", "grpc-unix"),
+             ("gRPC unary, TCP", "grpc-tcp"))
+    yield ["transport", "wait", "busy, p50", "p99", "x floor", "pauses, p50", "p99", "x floor"]
+    for wait, floor, ours in (
+        ("spin", ("floor: a cache line", "line-floor"), ("channel", "petal-channel")),
+        ("sleep", ("floor: a futex", "futex-floor"), ("channel, in poll(2)", "petal-channel-fd")),
+    ):
+        for title, impl in (floor, ours, *peers):
+            yield [title, wait, *figures(impl, wait)]
+    yield ["channel, default options", "spin, then sleep", *figures("petal-channel", "sleep")]
+
+
+@table
+def python_calls(sheet: Sheet) -> Lines:
+    yield ["64 B there and back in Python", "busy, us", "x the channel", "pauses, us",
+           "x the channel"]
+    for title, impl in (("a channel, default options", "petalith"),
+                        ("`multiprocessing.Pipe`", "pipe"), ("pyzmq over ipc", "pyzmq")):
+        yield [title, *(cell for case in ("python", "python-pause")
+                        for cell in sheet.cells([US, RATIO], "python-calls", impl=impl, case=case))]
 
 
 @table
@@ -161,13 +211,10 @@ def channel(sheet: Sheet) -> Lines:
          "250 channels"),
         ("language", "c++", "one call in C++; a thread sends and receives 64 B", ns, "C"),
         ("language", "rust", "the same in Rust", ns, "C"),
-        ("python", "petalith", "64 B there and back in Python, default options", us, ""),
-        ("python", "pipe", "the same by `multiprocessing.Pipe`", us, "Petalith in Python"),
-        ("python", "pyzmq", "the same by pyzmq over ipc", us, "Petalith in Python"),
         ("numpy", "array-64m", "an array of 64 MiB to three subscribers", us, "an array of 64 B"),
     ):
         figure, ratio = sheet.cells([show, RATIO], "channel", case=case, impl=impl)
-        yield [f"`{case}`", work, figure, floor, ratio if floor else ""]
+        yield [f"`{case}`", work, figure, floor, ratio]
     for impl, kind in (("queue", "a queue"), ("lossless", "a lossless broadcast"),
                        ("call", "calls")):
         yield ["`count`", f"all messages of {kind} after the first; both sides spin",
@@ -221,7 +268,7 @@ def misses(sheet: Sheet) -> Lines:
 
 @table
 def queue(sheet: Sheet) -> Lines:
-    yield ["system", "in memory, one at a time, us",
+    yield ["system", "in memory, one at a time, us", "the same after a pause",
            "on two of three disks, 64 at a time, a second"]
     for title, memory, disk in (
         ("Petalith: `mpmc`, and a durable ring", "petal", "petal-ring"),
@@ -232,43 +279,57 @@ def queue(sheet: Sheet) -> Lines:
         ("beanstalkd", "beanstalkd", ""),
     ):
         yield [title, sheet.cell(US, "queue", impl=memory, case="w1", level="memory"),
+               sheet.cell(US, "queue", impl=memory, case="pause"),
                disk and sheet.cell(RATE, "queue", impl=disk, case="w64", level="disk")]
+
+
+def judged(show: Show, side: str, bound: float) -> list[Show]:
+    def verdict(row: Row) -> str:
+        found = re.match(r"[\d.]+", show(row).replace(",", ""))
+        if not found:
+            return ""
+        is_met = float(found[0]) >= bound if side == "at least" else float(found[0]) <= bound
+        return "holds" if is_met else "missed"
+    return [show, lambda row: f"{side} {bound:g}", verdict]
+
+
+def client_rate(sheet: Sheet, run: str, impl: str) -> str:
+    # A record of the benches python and sqs is 10 messages.
+    shows = [scaled("msgs_per_s", 0.1), scaled("cpu_ns_per_msg", 1e4)] if run != "front" \
+        else [RATE, CPU_US]
+    return sheet.cell(lambda row: f"{shows[0](row)} a second, {shows[1](row)} us of CPU each",
+                      run, impl=impl, case="w64")
+
+
+CLIENTS = ["client", "Petalith", "other", "its figure", "Petalith / other", "target", ""]
+
+
+def client_line(sheet: Sheet, client: str, run: str, ours: str, title: str, other: str,
+                bound: float) -> list[str]:
+    against = noted(rf"against {other}: rate x ([\d.]+ \(.*?\))")
+    return [client, client_rate(sheet, run, ours), title, client_rate(sheet, run, other),
+            *sheet.cells(judged(against, "at least", bound), run, impl=ours, case="w64")]
 
 
 @table
 def fronts(sheet: Sheet) -> Lines:
-    def judged(show: Show, side: str, bound: float) -> list[Show]:
-        def verdict(row: Row) -> str:
-            found = re.match(r"[\d.]+", show(row).replace(",", ""))
-            if not found:
-                return ""
-            is_met = float(found[0]) >= bound if side == "at least" else float(found[0]) <= bound
-            return "holds" if is_met else "missed"
-        return [show, lambda row: f"{side} {bound:g}", verdict]
-
-    def rate(run: str, impl: str) -> str:
-        # A record of the benches python and sqs is 10 messages.
-        shows = [scaled("msgs_per_s", 0.1), scaled("cpu_ns_per_msg", 1e4)] if run != "front" \
-            else [RATE, CPU_US]
-        return sheet.cell(lambda row: f"{shows[0](row)} a second, {shows[1](row)} us of CPU each",
-                          run, impl=impl, case="w64")
-
-    yield ["client", "Petalith", "other", "its figure", "Petalith / other", "target", ""]
-    yield ["C", rate("front", "petal-front"), "a program on the primary's host",
-           rate("front", "petal-local"),
+    local = client_rate(sheet, "front", "petal-local")
+    yield CLIENTS
+    yield ["C", client_rate(sheet, "front", "petal-front"), "a program on the primary's host",
+           local,
            *sheet.cells(judged(SHARE, "at least", 0.5), "front", impl="petal-front", case="w64")]
-    yield ["C, each message with a key", rate("front", "petal-keyed"), "that program, without keys",
-           rate("front", "petal-local"),
+    yield ["C, each message with a key", client_rate(sheet, "front", "petal-keyed"),
+           "that program, without keys", local,
            sheet.cell(SHARE, "front", impl="petal-keyed", case="w64"), "", ""]
-    for client, run, ours, title, other, bound in (
-        ("C", "front", "petal-front", "NATS JetStream", "nats-r3", 3),
-        ("Python", "python", "petalith", "Redis streams", "redis-stream", 3),
-        ("Python", "python", "petalith", "RabbitMQ", "rabbitmq", 3),
-        ("SQS", "sqs", "petal-sqs", "RabbitMQ", "rabbitmq", 2),
-    ):
-        against = noted(rf"against {other}: rate x ([\d.]+ \(.*?\))")
-        yield [client, rate(run, ours), title, rate(run, other),
-               *sheet.cells(judged(against, "at least", bound), run, impl=ours, case="w64")]
+    yield client_line(sheet, "C", "front", "petal-front", "NATS JetStream", "nats-r3", 3)
+
+
+@table
+def clients(sheet: Sheet) -> Lines:
+    yield CLIENTS
+    yield client_line(sheet, "Python", "python", "petalith", "Redis streams", "redis-stream", 3)
+    yield client_line(sheet, "Python", "python", "petalith", "RabbitMQ", "rabbitmq", 3)
+    yield client_line(sheet, "SQS", "sqs", "petal-sqs", "RabbitMQ", "rabbitmq", 2)
     crowd = sheet.cell(noted(r"(\d+) clients wait", r"C, beside \1 clients that wait"), "crowd",
                        impl="petal-crowded")
     p50 = scaled("p50_ns", 1e3, " us")
@@ -348,15 +409,15 @@ def engines(sheet: Sheet) -> Lines:
 
 @table
 def polls(sheet: Sheet) -> Lines:
-    yield ["system", "`mem2`", "x floor", "`mem3`", "x floor"]
+    yield ["system", "`mem2`", "x floor", "`mem3`", "x floor", "`mem2` after a pause", "x floor"]
     for title, impl, wait in (("floor: the bare star, polling", "bare-star", "spin"),
                               ("`poll_us = 1000`", "petal-polls", "spin"),
                               ("`poll_us = auto`", "petal", "sleep"),
                               ("`poll_us = 0`", "petal-sleeps", "sleep"),
                               ("Redis with WAIT, in memory", "redis-wait", "sleep")):
-        yield [title, *(cell for level in ("mem2", "mem3")
+        yield [title, *(cell for case, level in (("w1", "mem2"), ("w1", "mem3"), ("pause", "mem2"))
                         for cell in sheet.cells([US, RATIO], "polls", impl=impl, wait=wait,
-                                                level=level))]
+                                                case=case, level=level))]
 
 
 @table
@@ -418,14 +479,14 @@ def seal(sheet: Sheet) -> Lines:
                         sheet.cells([US, RATIO], "seal", impl="petalith", case=case, bytes=length))]
 
 
-def targets(sheet: Sheet, run: str) -> Lines:
+def targets(sheet: Sheet, *runs: str) -> Lines:
     """The table of a program that prints lines {"target": ...}, as bench/hosts.c does."""
     def figure(target: Row, prefix: str) -> str:
         median, low, high = (number(target[prefix + key]) for key in ("figure", "low", "high"))
         return f"{median} ({low} to {high})" if target["rounds"] > 1 else median
 
     yield ["case", "Petalith", "measured", "", "target", "", "the floor in its place"]
-    for line in sheet.lines(run):
+    for line in (line for run in runs for line in sheet.lines(run)):
         if "impl" in line:
             sheet.gap(line)
         if target := line.get("target"):
@@ -438,7 +499,12 @@ def targets(sheet: Sheet, run: str) -> Lines:
 
 @table
 def hosts(sheet: Sheet) -> Lines:
-    return targets(sheet, "hosts")
+    return targets(sheet, *(f"hosts-{case}" for case in HOSTS_CASES))
+
+
+@table
+def trip_targets(sheet: Sheet) -> Lines:
+    return targets(sheet, "trip")
 
 
 @table
@@ -474,10 +540,11 @@ def embedded(sheet: Sheet) -> Lines:
 
 @table
 def trips(sheet: Sheet) -> Lines:
-    yield ["contender", "p50", "p99", "CPU time of both hosts"]
+    yield ["contender", "p50", "p99", "CPU time of both hosts", "p50 after a pause"]
     for impl in ("tcp", "tls", "petal-embedded", "petal-embedded-tls", "petal-router",
-                 "petal-router-tls", "erlang", "zeromq", "nats", "grpc"):
-        yield [f"`{impl}`", *sheet.cells([US, P99_US, CPU_US], "hosts", case="trip", impl=impl)]
+                 "petal-router-tls", "erlang", "zeromq", "nats", "grpc-stream", "grpc"):
+        yield [f"`{impl}`", *sheet.cells([US, P99_US, CPU_US], "trip", impl=impl),
+               sheet.cell(US, "pause", impl=impl) if impl != "erlang" else ""]
 
 
 @table

@@ -141,6 +141,7 @@ def others(shell, architecture, front, guarantees, latency, overlays, performanc
 
     shell.do(latency.block("before.jsonl") + "grep -c petal-doorbell before.jsonl")
     latency.leave(MEASURES, "--wait spin")
+    latency.leave(MEASURES, "on one host, for about")
     latency.leave("it needs two hosts; the test rpc-bench runs both commands", "rpc --listen")
     performance.leave(MEASURES, "petal bench --report")
 

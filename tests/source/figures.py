@@ -92,7 +92,7 @@ def main(work):
                                        json.dumps({"target": target}))
     before, after = page.split("<!-- figures: hosts -->")
     _, page = measure(work, "--only", "hosts")
-    assert (work / "fabric/calls").read_text() == "hosts\n"
+    assert (work / "fabric/calls").read_text() == "hosts\n" * 4
     assert page.startswith(before) and page.endswith(after.split("<!-- end -->", 1)[1])
     assert "| 2.50 (2.00 to 3.25) | x as fast as `grpc` | at least 3 | missed |" in page
     assert "separate run on 3 CPUs of Abacus" in page and "**Other" in page
