@@ -9,7 +9,7 @@
 
 #include "fabric/program/outlet.h"
 
-enum { PIPE_BYTES = 8192, UNREAD = 3 };
+enum { PIPE_BYTES = 131072, UNREAD = 3 };
 
 static void stream__waits_for_no_reader(void **state)
 {

@@ -13,7 +13,7 @@
 
 #include "fabric/daemon/say.h"
 
-enum { PIPE_BYTES = 4096, UNREAD = 3 };
+enum { PIPE_BYTES = 65536, UNREAD = 3 };
 
 static int reader, standard_error;
 

@@ -168,7 +168,7 @@ static void file__truncated_or_with_a_hole_is_refused(void **state)
 	struct petal_segment other;
 	off_t bytes = (off_t)s.total_bytes;
 
-	assert_int_equal(ftruncate(s.fd, bytes - 4096), 0);
+	assert_int_equal(ftruncate(s.fd, bytes - getpagesize()), 0);
 	assert_outcome(petal_segment_attach_path(f->path, false, geteuid(),
 						 &other),
 		       -PETAL_EGEOMETRY);

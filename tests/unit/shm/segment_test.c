@@ -25,6 +25,7 @@
 #include "tests/unit/shm/passed_fd.h"
 
 #define BODY_BYTES 100000u
+#define PAGE ((uint64_t)getpagesize())
 #define ALL_SEALS (F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL)
 
 static struct petal_segment open_segment(bool write_sealed)
@@ -558,14 +559,14 @@ static void assert_forged(const struct petal_segment_header *header,
 
 static void attach__a_forgery_without_fault_is_taken(void **state)
 {
-	struct petal_segment_header header = good_header(8192);
+	struct petal_segment_header header = good_header(2 * PAGE);
 	struct petal_segment s;
 	int fd;
 
 	(void)state;
 	/* So that the refusals below are for the fault that each one has. */
 	sign(&header);
-	fd = forge(&header, 8192, ALL_SEALS);
+	fd = forge(&header, 2 * PAGE, ALL_SEALS);
 	assert_ok(petal_segment_attach(fd, true, &s));
 	petal_segment_close(&s);
 	close(fd);
@@ -593,111 +594,112 @@ static void attach__what_is_no_memfd_is_einval(void **state)
 
 static void attach__a_memfd_without_a_header_is_einval(void **state)
 {
-	struct petal_segment_header header = good_header(8192);
+	struct petal_segment_header header = good_header(2 * PAGE);
 	int fd = memfd_create("empty", MFD_CLOEXEC | MFD_ALLOW_SEALING);
 
 	(void)state;
 	assert_int_equal(fcntl(fd, F_ADD_SEALS, ALL_SEALS), 0);
 	assert_attach(fd, -EINVAL);
 	header.magic ^= 1;
-	assert_forged(&header, 8192, -EINVAL);
+	assert_forged(&header, 2 * PAGE, -EINVAL);
 }
 
 static void attach__unsealed_is_eperm(void **state)
 {
-	struct petal_segment_header header = good_header(8192);
+	struct petal_segment_header header = good_header(2 * PAGE);
 
 	(void)state;
 	sign(&header);
-	assert_attach(forge(&header, 8192, 0), -EPERM);
-	assert_attach(forge(&header, 8192, F_SEAL_GROW | F_SEAL_SEAL), -EPERM);
+	assert_attach(forge(&header, 2 * PAGE, 0), -EPERM);
+	assert_attach(forge(&header, 2 * PAGE, F_SEAL_GROW | F_SEAL_SEAL),
+		      -EPERM);
 }
 
 static void attach__another_layout_is_eversion(void **state)
 {
-	struct petal_segment_header header = good_header(8192);
+	struct petal_segment_header header = good_header(2 * PAGE);
 
 	(void)state;
 	header.layout = PETAL_SEGMENT_LAYOUT + 1;
-	assert_forged(&header, 8192, -PETAL_EVERSION);
+	assert_forged(&header, 2 * PAGE, -PETAL_EVERSION);
 	header.layout = 0;
-	assert_forged(&header, 8192, -PETAL_EVERSION);
+	assert_forged(&header, 2 * PAGE, -PETAL_EVERSION);
 }
 
 static void attach__damaged_or_reserved_is_ecorrupt(void **state)
 {
-	struct petal_segment_header header = good_header(8192);
+	struct petal_segment_header header = good_header(2 * PAGE);
 
 	(void)state;
 	sign(&header);
 	header.generation[3] ^= 0x10;
-	assert_attach(forge(&header, 8192, ALL_SEALS), -PETAL_ECORRUPT);
-	header = good_header(8192);
+	assert_attach(forge(&header, 2 * PAGE, ALL_SEALS), -PETAL_ECORRUPT);
+	header = good_header(2 * PAGE);
 	header.reserved[12] = 1;
-	assert_forged(&header, 8192, -PETAL_ECORRUPT);
-	header = good_header(8192);
+	assert_forged(&header, 2 * PAGE, -PETAL_ECORRUPT);
+	header = good_header(2 * PAGE);
 	header.coherence = PETAL_SEGMENT_NONCOHERENT + 1;
-	assert_forged(&header, 8192, -PETAL_ECORRUPT);
+	assert_forged(&header, 2 * PAGE, -PETAL_ECORRUPT);
 }
 
 static void attach__sizes_that_lie_are_egeometry(void **state)
 {
-	struct petal_segment_header h = good_header(8192);
+	struct petal_segment_header h = good_header(2 * PAGE);
 
 	(void)state;
 	assert_forged(&h, 4096, -PETAL_EGEOMETRY);
-	assert_forged(&h, 16384, -PETAL_EGEOMETRY);
+	assert_forged(&h, 4 * PAGE, -PETAL_EGEOMETRY);
 	h = good_header(UINT64_MAX);
-	assert_forged(&h, 8192, -PETAL_EGEOMETRY);
+	assert_forged(&h, 2 * PAGE, -PETAL_EGEOMETRY);
 	h = good_header(4096);
 	assert_forged(&h, 4096, -PETAL_EGEOMETRY);
 	h = good_header(8200);
 	assert_forged(&h, 8200, -PETAL_EGEOMETRY);
-	h = good_header(8192);
+	h = good_header(2 * PAGE);
 	h.header_bytes = 64;
-	assert_forged(&h, 8192, -PETAL_EGEOMETRY);
-	h = good_header(8192);
+	assert_forged(&h, 2 * PAGE, -PETAL_EGEOMETRY);
+	h = good_header(2 * PAGE);
 	h.pages = PETAL_SEGMENT_PAGES_HUGE_2M;
-	assert_forged(&h, 8192, -PETAL_EGEOMETRY);
-	h = good_header(8192);
+	assert_forged(&h, 2 * PAGE, -PETAL_EGEOMETRY);
+	h = good_header(2 * PAGE);
 	h.page_bytes = 2u << 20;
-	assert_forged(&h, 8192, -PETAL_EGEOMETRY);
-	h = good_header(8192);
+	assert_forged(&h, 2 * PAGE, -PETAL_EGEOMETRY);
+	h = good_header(2 * PAGE);
 	h.backing = PETAL_SEGMENT_FILE;
-	assert_forged(&h, 8192, -PETAL_EGEOMETRY);
-	h = good_header(16384);
-	h.fixed_bytes = 12288;
-	assert_forged(&h, 16384, -PETAL_EGEOMETRY);
+	assert_forged(&h, 2 * PAGE, -PETAL_EGEOMETRY);
+	h = good_header(4 * PAGE);
+	h.fixed_bytes = 3 * PAGE;
+	assert_forged(&h, 4 * PAGE, -PETAL_EGEOMETRY);
 }
 
 /* One that can grow: header, table, a page of body and four extents. */
 static void attach__room_for_extents_that_lies_is_egeometry(void **state)
 {
-	struct petal_segment_header good = good_header(28672);
+	struct petal_segment_header good = good_header(7 * PAGE);
 	struct petal_segment_header h;
 
 	(void)state;
 	good.header_bytes = 8192;
-	good.fixed_bytes = 12288;
-	good.extent_bytes = 4096;
-	assert_forged(&good, 28672, 0);
+	good.fixed_bytes = 3 * PAGE;
+	good.extent_bytes = PAGE;
+	assert_forged(&good, 7 * PAGE, 0);
 	h = good;
-	h.extent_bytes = 12288;
-	assert_forged(&h, 28672, -PETAL_EGEOMETRY);
+	h.extent_bytes = 3 * PAGE;
+	assert_forged(&h, 7 * PAGE, -PETAL_EGEOMETRY);
 	h.extent_bytes = 2048;
-	assert_forged(&h, 28672, -PETAL_EGEOMETRY);
+	assert_forged(&h, 7 * PAGE, -PETAL_EGEOMETRY);
 	h.extent_bytes = UINT64_C(1) << 63;
-	assert_forged(&h, 28672, -PETAL_EGEOMETRY);
+	assert_forged(&h, 7 * PAGE, -PETAL_EGEOMETRY);
 	h = good;
 	h.header_bytes = 4096;
-	assert_forged(&h, 28672, -PETAL_EGEOMETRY);
+	assert_forged(&h, 7 * PAGE, -PETAL_EGEOMETRY);
 	h = good;
-	h.fixed_bytes = 28672;
-	assert_forged(&h, 28672, -PETAL_EGEOMETRY);
+	h.fixed_bytes = 7 * PAGE;
+	assert_forged(&h, 7 * PAGE, -PETAL_EGEOMETRY);
 	h.fixed_bytes = 8192;
-	assert_forged(&h, 28672, -PETAL_EGEOMETRY);
+	assert_forged(&h, 7 * PAGE, -PETAL_EGEOMETRY);
 	h.fixed_bytes = UINT64_MAX - 4095;
-	assert_forged(&h, 28672, -PETAL_EGEOMETRY);
+	assert_forged(&h, 7 * PAGE, -PETAL_EGEOMETRY);
 }
 
 static void attach__a_hole_that_we_would_pay_for_is_enodata(void **state)
@@ -721,10 +723,10 @@ static void attach__a_punched_segment_is_enodata(void **state)
 	struct petal_segment other;
 
 	(void)state;
-	((char *)petal_segment_body(&s))[0] = 'x';
+	((char *)s.base)[PAGE] = 'x';
 	assert_int_equal(fallocate(s.fd,
 				   FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
-				   4096, 4096),
+				   PAGE, PAGE),
 			 0);
 	assert_outcome(petal_segment_attach(s.fd, false, &other), -ENODATA);
 	/* Who has mapped it before reads zeroes, and no signal comes. */
