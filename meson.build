@@ -88,6 +88,7 @@ nettle_dep = dependency('nettle', required: ofi)
 http_dep = dependency('libmicrohttpd', required: ofi)
 sodium_dep = dependency('libsodium')
 threads_dep = dependency('threads')
+dl_dep = dependency('dl') # part of libc from glibc 2.34 on
 microhttpd_dep = dependency('libmicrohttpd', required: get_option('metrics'))
 uring_dep = dependency('liburing', version: '>= 2.3', required: uring)
 
@@ -131,14 +132,14 @@ subdir('topology')
 core_static = static_library('petalith-core',
   shm_sources + rings_sources + actors_sources + topology_sources,
   include_directories: root_inc,
-  dependencies: [sodium_dep, threads_dep],
+  dependencies: [sodium_dep, threads_dep, dl_dep],
   pic: true,
   build_by_default: false)
 
 libpetalith = shared_library('petalith',
   link_whole: core_static,
   include_directories: root_inc,
-  dependencies: [sodium_dep, threads_dep],
+  dependencies: [sodium_dep, threads_dep, dl_dep],
   link_args: exports,
   link_depends: exports_file,
   version: soversion,
@@ -161,7 +162,7 @@ libpetalith_dep = declare_dependency(
 core_static_dep = declare_dependency(
   link_with: core_static,
   include_directories: root_inc,
-  dependencies: [sodium_dep, threads_dep])
+  dependencies: [sodium_dep, threads_dep, dl_dep])
 
 foreach folder, headers : {
   'shm': shm_headers,
@@ -178,7 +179,7 @@ pkgconfig.generate(libpetalith,
   name: 'petalith',
   filebase: 'petalith',
   description: 'Lock-free rings, queues and actors in shared memory',
-  libraries_private: ['-lsodium', '-pthread'],
+  libraries_private: ['-lsodium', '-pthread', '-ldl'],
   subdirs: 'petalith')
 
 libpetalith_cpp_dep = declare_dependency(

@@ -683,6 +683,12 @@ if with_tests
     endif
   endif
 
+  # For platforms/check.
+  foreach name : ['pages', 'populate']
+    shared_module(name, 'doubles' / name + '.c', name_prefix: 'lib', include_directories: root_inc,
+      override_options: ['b_sanitize=none'])
+  endforeach
+
   test('layers', find_program('source/layers.sh'),
     suite: 'system',
     timeout: patience * 60)
@@ -1177,7 +1183,6 @@ endif
 # Each of these runs whole fabrics, in namespaces of its own (apart).
 if with_tests and with_petald
   jump = shared_module('jump', 'doubles/jump.c', name_prefix: 'lib')
-  shared_module('pages', 'doubles/pages.c', name_prefix: 'lib')
   consistency = [
     jump,
     executable('consistency-client',
