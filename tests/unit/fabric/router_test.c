@@ -605,8 +605,16 @@ static void burst__ends_by_a_pause_a_wait_or_another_channel(void **state)
 						 0),
 			     *other = near_open(f, "b@far", PETAL_CHANNEL_SEND,
 						0);
-	const struct router_link *link = f->near->peers->lanes[0];
+	struct petal_channel *receivers[] = {
+		far_open(f, "a", PETAL_CHANNEL_RECEIVE, 0),
+		far_open(f, "b", PETAL_CHANNEL_RECEIVE, 0),
+	};
+	const struct router_link *link;
 
+	/* Until the other router has answered, the sends would only fill the channel. */
+	assert_int_equal(petal_channel_peers(sender, 1, WAIT_NS), 1);
+	assert_int_equal(petal_channel_peers(other, 1, WAIT_NS), 1);
+	link = f->near->peers->lanes[0];
 	for (int end = 0; end < 3; end++) {
 		dense_send(f, sender, 0);
 		assert_false(has_nagle(link));
@@ -624,6 +632,8 @@ static void burst__ends_by_a_pause_a_wait_or_another_channel(void **state)
 	}
 	petal_channel_close(other);
 	petal_channel_close(sender);
+	petal_channel_close(receivers[0]);
+	petal_channel_close(receivers[1]);
 }
 
 static void spin__serves_a_link_outside_epoll_and_puts_it_back(void **state)
