@@ -13,6 +13,7 @@
 
 #include "bench/method/payload.h"
 #include "bench/remote/way_channel.h"
+#include "fabric/program/provider.h"
 #include "fabric/router.h"
 
 #define IDLE_PEERS 50u
@@ -57,6 +58,8 @@ static int router_open(struct rpc_end *end, const char *node,
 
 	if (carrier == CXL && !end->device)
 		return rpc_fail(end, -ENODEV, "the option --cxl is missing");
+	if (carrier == RDMA)
+		petal_provider_prepare(leg->provider ? leg->provider : "verbs");
 	if (carrier == CXL)
 		snprintf(address, sizeof(address), "cxl://%s%s",
 			 is_server ? "near" : "far", end->device);
