@@ -356,6 +356,7 @@ if with_bench
       'front': ['queue_front.c', 'queue_ring.c'],
       'crowd': 'queue_front.c',
       'calls': 'queue_front.c',
+      'mirror': [],
       'python': rabbit_dep.found() ? rabbit_sources : [],
       'sqs': [sqs_pure_sources, rabbit_sources, rabbit_dep.found() ? 'peers/sqs_rabbit.c' : []],
     }

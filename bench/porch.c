@@ -50,10 +50,11 @@ static int make_key(const struct porch *porch, struct petal_node *node)
 {
 	json_t *answer,
 		*request = json_pack(
-			"{s:s, s:s, s:i, s:{s:s, s:s, s:i, s:[s], s:[s], s:[s]}}",
+			"{s:s, s:s, s:i, s:{s:s, s:s, s:i, s:[s], s:[s], s:[s], s:[s]}}",
 			"op", "store-swap", "key", "key/bench", "version", 0,
 			"value", "id", PORCH_KEY_ID, "secret", porch->secret,
-			"created", 0, "put", "*", "take", "*", "manage", "*");
+			"created", 0, "put", "*", "take", "*", "manage", "*",
+			"backup", "*");
 	int err = petal_node_request(node, request, NULL, 0, &answer);
 
 	json_decref(request);

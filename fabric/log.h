@@ -68,6 +68,9 @@ extern "C" {
  *              @aside, then stores given_pos (release)
  *              -> a reader that needs all messages loads given_pos (acquire), then the lease table
  *              and the counter. Without this order, the reader could miss messages
+ *    [TRIM]    the replicator stores level_pos, then trim_pos (release)
+ *              -> a backup loads trim_pos (acquire), then level_pos. Without this order, its cut
+ *              could lack the copy of a message that was trimmed (fabric/client/cut.h)
  *    [WAKE]    an owner stores what it waits for, then loads level_pos; the replicator stores
  *              level_pos, then loads what the owner waits for. The owner and the replicator each
  *              execute a memory fence between their store and their load. So at least one of them

@@ -276,6 +276,7 @@ replica_sources = files(
   'replica/had.c',
   'replica/hang.c',
   'replica/idle.c',
+  'replica/import.c',
   'replica/intake.c',
   'replica/join.c',
   'replica/keep.c',
@@ -354,6 +355,7 @@ petald_sources = files(
   'daemon/scribe.c',
   'daemon/serve.c',
   'daemon/socket.c',
+  'daemon/stage.c',
   'daemon/start.c',
   'daemon/status.c',
   'daemon/stock.c',
@@ -404,6 +406,12 @@ doctor_sources = files(
 )
 subdir('predict')
 petal_sources = doctor_sources + figures_sources + files(
+  'backup/catalog.c',
+  'backup/chain.c',
+  'backup/command.c',
+  'backup/fetch.c',
+  'backup/file.c',
+  'backup/restore.c',
   'cli/channel.c',
   'cli/channel_child.c',
   'cli/channel_fields.c',

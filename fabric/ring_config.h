@@ -76,6 +76,9 @@ extern "C" {
  * sparse    true: the ring takes memory only for its records, and none for its next epoch. Other
  *           rings do not have this key.
  *
+ * restoring true: `petal restore` has made the ring, and has not finished it. No program can open
+ *           it. Other rings do not have this key.
+ *
  * members   inc: the incarnation of the member, which is a random name for its memory. disk: the
  *           uuid of its journal, the file in which the node stores the records of all its rings. If
  *           a member comes back with empty memory or with another journal, its inc or disk is new,
@@ -156,6 +159,7 @@ struct petal_ring_config {
 	bool recovering;        /* the state is not "open" */
 	bool is_sparse;         /* since 0.3.0 */
 	bool is_loss_confirmed; /* since 0.4.0, in former padding */
+	bool is_restoring;      /* the same */
 	enum petal_ring_config_source source; /* valid if recovering */
 	struct petal_record_cursor sealed;    /* see rings/record.h */
 	struct petal_ring_config_loss loss;

@@ -123,6 +123,7 @@ unit_fabric = {
     'access': 30,
     'aside': 30,
     'about': 30,
+    'backup_file': 60,
     'begin': 30,
     'carried': 30,
     'sqs': 30,
@@ -276,6 +277,7 @@ lone_sources = files(
 
 # What a unit test shares with others, or is too long to be one file.
 unit_sources = {
+  'backup_file': files('../fabric/backup/chain.c', '../fabric/backup/file.c'),
   'access': files(
     '../fabric/daemon/access.c',
     '../fabric/daemon/say.c',
@@ -1365,6 +1367,14 @@ if with_tests and with_petald
 endif
 
 if with_tests and with_petald and with_python and sanitize == 'none'
+  test('backups-system', find_program('apart'),
+    args: [files('system/backups.sh'), petal, python.full_path()],
+    env: {'PYTHONPATH': python_path},
+    depends: [petald, python_module, python_queues],
+    suite: 'system',
+    priority: 300,
+    timeout: patience * 300)
+
   standby = executable('standby', 'system/standby.c', dependencies: client_dep)
   foreach subject : ['Creation', 'Sealing', 'Taking', 'Ownership']
     test('client-' + subject.to_lower(), find_program('apart'),

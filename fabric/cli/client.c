@@ -13,7 +13,7 @@
 #include "fabric/settings.h"
 
 #define COMMAND "petal client"
-#define RIGHTS 3u
+#define RIGHTS FRONT_RIGHTS
 #define NAME_CHARS                                             \
 	"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" \
 	"0123456789-_."
@@ -26,7 +26,7 @@ struct order {
 
 static void usage(FILE *to)
 {
-	fputs("Usage: petal client add NAME [--put|--take|--manage|--all PATTERN]...\n"
+	fputs("Usage: petal client add NAME [--put|--take|--manage|--all|--backup PATTERN]...\n"
 	      "       petal client list\n"
 	      "       petal client revoke NAME\n\n"
 	      "  add     make a key for clients of the fronts, and print its variables\n"
@@ -35,7 +35,8 @@ static void usage(FILE *to)
 	      "  --put PATTERN     the key may put messages into these queues\n"
 	      "  --take PATTERN    the key may take and acknowledge their messages\n"
 	      "  --manage PATTERN  the key may create, change, purge and delete them\n"
-	      "  --all PATTERN     all three rights\n"
+	      "  --all PATTERN     these three rights\n"
+	      "  --backup PATTERN  the key may read these whole rings with petal backup\n"
 	      "  --json            print JSON\n"
 	      "  --dir DIR         directory of this host's node (default " CLI_DIR_DEFAULT
 	      ")\n\n"
@@ -55,6 +56,7 @@ static int read_order(int argc, char **argv, int names, bool has_rights,
 		{ "put", .texts = &order->patterns[0] },
 		{ "take", .texts = &order->patterns[1] },
 		{ "manage", .texts = &order->patterns[2] },
+		{ "backup", .texts = &order->patterns[3] },
 		{ 0 },
 	};
 	int code;
@@ -102,10 +104,14 @@ static bool read_rights(const struct order *order, json_t *key)
 	size_t count = 0;
 
 	for (unsigned i = 0; i < RIGHTS; i++) {
-		json_t *list = json_array();
+		bool is_backup = 1u << i == FRONT_BACKUP;
+		json_t *list;
 
+		if (is_backup && order->patterns[i].count == 0)
+			continue;
+		list = json_array();
 		json_object_set_new(key, front_right_names[i], list);
-		if (!add_patterns(list, &order->all) ||
+		if ((!is_backup && !add_patterns(list, &order->all)) ||
 		    !add_patterns(list, &order->patterns[i]))
 			return false;
 		count += json_array_size(list);

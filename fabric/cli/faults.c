@@ -201,6 +201,11 @@ static void judge_ring(struct verdict *v, const json_t *ring)
 		    "ring %s refuses further programs, because %lld have it "
 		    "open",
 		    name, number(programs, "open"));
+	if (is_true(ring, "restoring"))
+		say(v, CLI_FAULTS_OTHER,
+		    "ring %s is closed until 'petal restore' has finished it: "
+		    "if that has ended, run it again",
+		    name);
 	if (is_true(ring, "loss_unconfirmed"))
 		say(v, CLI_FAULTS_OTHER,
 		    "ring %s may have lost records: confirm that with "

@@ -25,6 +25,7 @@
 #include <unistd.h>
 
 #include "fabric/client/confirm.h"
+#include "fabric/client/cut.h"
 #include "fabric/client/heartbeat.h"
 #include "fabric/client/names.h"
 #include "fabric/client/remote.h"
@@ -713,7 +714,8 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 		restart(client, state);
 		return;
 	}
-	if (call->verb == PETAL_CLIENT_LOOK && result >= 0)
+	if (call->verb == PETAL_CLIENT_LOOK && result >= 0 &&
+	    (call->flags & CLIENT_CUT) == 0)
 		client_note_look(client, call->answer);
 	if (client->settings.front == NULL && state->stage != CONFIRMING) {
 		end_as_holder(client, call, result);
@@ -794,9 +796,11 @@ static const char *fault_of(const struct petal_client *client,
 	if (call->verb < PETAL_CLIENT_FORWARD ||
 	    call->verb > PETAL_CLIENT_DISOWN)
 		return "the call has an unknown verb";
-	if ((call->flags & ~(PETAL_CLIENT_DETACHED | PETAL_CLIENT_BLOCKING |
-			     CLIENT_FOR_HOLDER | CLIENT_OWN | CLIENT_AS_OWNER |
-			     CLIENT_UNSIGNED)) != 0)
+	if ((call->flags &
+	     ~(PETAL_CLIENT_DETACHED | PETAL_CLIENT_BLOCKING |
+	       CLIENT_FOR_HOLDER | CLIENT_OWN | CLIENT_AS_OWNER |
+	       CLIENT_UNSIGNED |
+	       (call->verb == PETAL_CLIENT_LOOK ? CLIENT_CUT : 0))) != 0)
 		return "the call has an unknown flag";
 	if ((call->flags & PETAL_CLIENT_BLOCKING) != 0 &&
 	    call->verb != PETAL_CLIENT_FORWARD)

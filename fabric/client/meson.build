@@ -5,6 +5,7 @@ client_sources = files(
   'client.c',
   'confirm.c',
   'create.c',
+  'cut.c',
   'frame.c',
   'heartbeat.c',
   'held.c',

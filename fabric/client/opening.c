@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 
+#include "fabric/client/cut.h"
 #include "fabric/client/remote.h"
 #include "fabric/ring/private.h"
 #include "fabric/ring/remote.h"
@@ -335,6 +336,8 @@ static bool look_at_counts(struct opening *opening,
 	json_t *queues, *answer;
 	char *text;
 
+	if ((call->flags & CLIENT_CUT) != 0)
+		return opening_cut(opening, call);
 	/* petald confirms a put before it counts the message. */
 	if (is_behind && petal_clock_now_ns() < record->answer_ns)
 		return false;
@@ -769,6 +772,7 @@ static void opening_close(struct client_backend *backend,
 	client_timer(client, &opening->alive, PETAL_CLOCK_NEVER);
 	client_unwatch(client, &opening->signal);
 	show_log(client, NULL);
+	opening_drop_copy(opening);
 	close_ring(opening);
 	client_link_close(client, &opening->link);
 	free(opening);

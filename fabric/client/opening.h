@@ -12,6 +12,7 @@
  *    opening.c    open, lose and close; outcomes, fates and counts
  *    records.c    forwards: pack them into records, and wait for their levels
  *    inquiry.c    the outcomes of forwards that may have run before
+ *    cut.c        the log, for a backup
  *    leases.c     take, extend and release; receipts
  *
  * petald signals one eventfd when a record has reached its level, or when a queue has a message
@@ -72,6 +73,8 @@ struct opening {
 	uint64_t asked_id;
 	struct client_list inquiries; /* named forwards, in their order */
 	bool is_inquiring;            /* the last request was for these */
+
+	struct opening_copy *copy; /* of a long cut; NULL: none */
 };
 
 /* The words of a call that waits for a level. */
@@ -167,6 +170,12 @@ json_t *opening_inquiry(struct opening *opening);
 void opening_inquired(struct opening *opening, const json_t *answer);
 /* Lets the calls go on that wait for no answer any more. */
 void opening_pass_inquired(struct opening *opening);
+
+/* cut.c */
+
+/* Serves a look with CLIENT_CUT. Returns false if the call has to be tried again. */
+bool opening_cut(struct opening *opening, struct petal_client_call *call);
+void opening_drop_copy(struct opening *opening);
 
 /* leases.c */
 

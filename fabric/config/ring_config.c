@@ -186,6 +186,8 @@ int petal_shape_read(const json_t *object, struct petal_ring_config *config,
 		return -EINVAL;
 	config->data_bytes = bytes;
 	config->is_sparse = json_is_true(json_object_get(object, "sparse"));
+	config->is_restoring =
+		json_is_true(json_object_get(object, "restoring"));
 	config->queue_count = (unsigned)json_array_size(queues);
 	for (unsigned i = 0; i < config->queue_count; i++) {
 		if (parse_queue(json_array_get(queues, i), i, config, why) < 0)
@@ -565,7 +567,7 @@ json_t *petal_ring_config_json(const struct petal_ring_config *config)
 	for (unsigned i = 0; i < config->queue_count; i++)
 		json_array_append_new(queues, queue_json(&config->queues[i]));
 	return json_pack(
-		"{s:I, s:I, s:i, s:s, s:o, s:o, s:s, s:o, s:o, s:I, s:o, s:o, s:o*, s:o*}",
+		"{s:I, s:I, s:i, s:s, s:o, s:o, s:s, s:o, s:o, s:I, s:o, s:o, s:o*, s:o*, s:o*}",
 		"id", (json_int_t)config->id, "epoch",
 		(json_int_t)config->epoch, "primary", (int)config->primary,
 		"state", petal_ring_config_state(config), "sealed",
@@ -576,7 +578,8 @@ json_t *petal_ring_config_json(const struct petal_ring_config *config)
 		(json_int_t)config->data_bytes, "members", members, "queues",
 		queues, "known_ms",
 		config->known_ms == 0 ? NULL : json_integer(config->known_ms),
-		"sparse", config->is_sparse ? json_true() : NULL);
+		"sparse", config->is_sparse ? json_true() : NULL, "restoring",
+		config->is_restoring ? json_true() : NULL);
 }
 
 struct petal_log_geometry

@@ -13,6 +13,7 @@
 #include "fabric/daemon/keys.h"
 #include "fabric/daemon/load.h"
 #include "fabric/daemon/reach.h"
+#include "fabric/daemon/stage.h"
 #include "fabric/daemon/status.h"
 #include "fabric/daemon/store.h"
 #include "fabric/daemon/tunnel.h"
@@ -188,6 +189,11 @@ bool daemon_serve(struct replica *node, struct daemon_client *client,
 		on_primary(d, client, daemon_slots_find(node, name));
 	else if (strcmp(op, "ring-bury") == 0)
 		on_bury(d, client);
+	else if (strcmp(op, "restore-open") == 0)
+		daemon_stage_open(d, client, request);
+	else if (strcmp(op, "restore-step") == 0 && name != NULL)
+		daemon_stage_step(d, client, daemon_slots_find(node, name),
+				  request);
 	else if (strcmp(op, "keys") == 0)
 		daemon_keys_tell(d, client);
 	else if (strcmp(op, "key-revoke") == 0)

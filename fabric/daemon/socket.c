@@ -22,6 +22,7 @@
 #include "fabric/config/local.h"
 #include "fabric/daemon/access.h"
 #include "fabric/daemon/front.h"
+#include "fabric/daemon/stage.h"
 #include "fabric/daemon/watch.h"
 #include "fabric/node.h"
 #include "fabric/replica/clients.h"
@@ -55,6 +56,7 @@ static bool end_socket(struct daemon *d, struct daemon_client *client)
 		daemon_unwatch(d, connection_of(d, client)->fd);
 		close(connection_of(d, client)->fd);
 	}
+	daemon_stage_close(d, client);
 	return replica_hang_up(&d->node, client);
 }
 

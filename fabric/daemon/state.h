@@ -57,6 +57,7 @@
  *    keys.c            follows the key files, and revokes keys
  *    load.c            the room and the work of this node, for petal place
  *    status.c          the state of the node as JSON
+ *    stage.c           the memory into which petal restore writes a log
  *    serve.c           requests that decide nothing about rings
  *    access.c          which users of this host may connect
  *    socket.c          the socket for processes of this host
@@ -184,6 +185,7 @@ struct daemon {
 	struct daemon_tunnel tunnel;
 	uint64_t refusals_ns; /* the next look at the counters of refusals */
 	uint64_t refusals[DAEMON_REFUSALS]; /* at the last look */
+	struct daemon_stage *stage;         /* NULL: no restore is at work */
 	struct daemon_scribe *scribe;
 	struct daemon_files files;
 	struct daemon_connection connections[DAEMON_CLIENTS_MAX];

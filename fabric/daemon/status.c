@@ -307,6 +307,10 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 		object, "served",
 		json_boolean(daemon_recover_serves(&d->node, ring)));
 	daemon_quota_add_json(&d->node, ring, object);
+	json_object_set_new(object, "known_ms",
+			    json_integer(ring->config.known_ms));
+	if (ring->config.is_restoring)
+		json_object_set_new(object, "restoring", json_true());
 	if (ring->config.is_sparse)
 		json_object_set_new(object, "sparse", json_true());
 	if (ring->role != DAEMON_NOT_MEMBER && daemon_stock_state(ring) != NULL)

@@ -1,4 +1,5 @@
 front_sources = files(
+  'backup.c',
   'budget.c',
   'certificate.c',
   'front.c',

@@ -8,6 +8,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
+#include "fabric/front/backup.h"
 #include "fabric/front/native_private.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -290,7 +291,9 @@ static void welcome(struct native_caller *caller, struct front_key *key)
 		return;
 	}
 	if (!key->is_pass && hello->ring[0] &&
-	    !front_rights_allow_ring(key->rights, hello->ring)) {
+	    !front_rights_allow_ring(key->rights, hello->ring) &&
+	    !front_backup_allows(native->parts->store, key->rights,
+				 hello->ring)) {
 		snprintf(why, sizeof(why),
 			 "the key '%s' has no right for the ring '%s'",
 			 key->name, hello->ring);

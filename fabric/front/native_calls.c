@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/client/cut.h"
+#include "fabric/front/backup.h"
 #include "fabric/front/native_private.h"
 #include "fabric/ring_config.h"
 #include "shm/clock.h"
@@ -414,7 +416,8 @@ static void finish_ask(struct native_call *one)
 	json_t *json = key ? json_loads(one->call.answer, 0, NULL) : NULL;
 	char *text;
 
-	if (json)
+	if (json && !front_backup_filter(one->caller->native->parts->store,
+					 key->rights, one->call.request, json))
 		front_rights_filter(key->rights, json);
 	text = json ? json_dumps(json, JSON_COMPACT) : NULL;
 	finish(one, text ? one->call.result : -ENOMEM, text);
@@ -487,6 +490,15 @@ static bool look_instead(struct native_call *one, json_t *request)
 	return one->look != NULL;
 }
 
+static int refuse_backup(const struct front_key *key, const char *ring,
+			 char why[FRAME_NOTE_MAX])
+{
+	snprintf(why, FRAME_NOTE_MAX,
+		 "the key '%s' lacks the right 'backup' for %s", key->name,
+		 ring);
+	return -EACCES;
+}
+
 static int check_request(struct native_call *one, char why[FRAME_NOTE_MAX])
 {
 	const struct front_key *key = one->caller->key;
@@ -496,6 +508,10 @@ static int check_request(struct native_call *one, char why[FRAME_NOTE_MAX])
 
 	if (err < 0)
 		snprintf(why, FRAME_NOTE_MAX, "the request is no JSON object");
+	else if (front_backup_is_list(json))
+		err = front_backup_has_right(key->rights)
+			      ? 0
+			      : refuse_backup(key, "any ring", why);
 	else if (!front_rights_allow_request(key->rights, json) &&
 		 !look_instead(one, json))
 		err = refuse_request(key, json, why);
@@ -518,6 +534,10 @@ static int check(struct native_call *one, char why[FRAME_NOTE_MAX])
 	}
 	if (call->verb == PETAL_CLIENT_ASK)
 		return check_request(one, why);
+	if ((call->flags & CLIENT_CUT) != 0 &&
+	    !front_backup_allows(caller->native->parts->store,
+				 caller->key->rights, caller->hello.ring))
+		return refuse_backup(caller->key, caller->hello.ring, why);
 	if (call->verb == PETAL_CLIENT_TAKE)
 		return check_queue(caller, FRONT_TAKE, call->queue, why);
 	if (call->verb == PETAL_CLIENT_AWAIT ||

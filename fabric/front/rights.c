@@ -9,7 +9,8 @@
 	"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" \
 	"0123456789-_.*"
 
-const char *const front_right_names[3] = { "put", "take", "manage" };
+const char *const front_right_names[FRONT_RIGHTS] = { "put", "take", "manage",
+						      "backup" };
 
 /* A queue of a ring, or of SQS if @ring is NULL. */
 struct subject {
@@ -80,7 +81,7 @@ static bool covers(const char *pattern, const struct subject *subject)
 static bool allow(const json_t *rights, unsigned wanted,
 		  const struct subject *subject)
 {
-	for (unsigned right = 0; right < 3; right++) {
+	for (unsigned right = 0; right < FRONT_RIGHTS; right++) {
 		const json_t *list =
 			json_object_get(rights, front_right_names[right]);
 

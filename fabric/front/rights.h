@@ -8,8 +8,9 @@
 /**
  * DOC: rights - what the key of a client may do
  *
- * The rights are a JSON object with a list of patterns for each of "put", "take" and "manage". No
- * right includes another one. In a pattern, a star stands for any characters of one name.
+ * The rights are a JSON object with a list of patterns for each of "put", "take", "manage" and
+ * "backup". No right includes another one. In a pattern, a star stands for any characters of one
+ * name.
  *
  *    RING/QUEUE    these queues, for the native protocol
  *    RING          all queues of these rings
@@ -30,10 +31,13 @@ enum front_right {
 	FRONT_TAKE = 2,   /* also acknowledge, extend and release */
 	FRONT_MANAGE = 4, /* create, change, purge and delete */
 	FRONT_ANY = 7,    /* enough to see a queue, and its counts */
+	FRONT_BACKUP = 8, /* read the whole log of a ring: see backup.h */
 };
 
-/* "put", "take" and "manage", in the order of their bits. */
-extern const char *const front_right_names[3];
+#define FRONT_RIGHTS 4u
+
+/* "put", "take", "manage" and "backup", in the order of their bits. */
+extern const char *const front_right_names[FRONT_RIGHTS];
 
 /* Whether a pattern has one of the four forms. */
 bool front_rights_is_pattern(const char *pattern);

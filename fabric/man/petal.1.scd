@@ -61,8 +61,8 @@ _NAME_=_ADDRESS_++
 *petal* *node* *move* *--stopped* [*--config* _FILE_] [_NAME_=_ADDRESS_,...]++
 *petal* *node* *remove* [*--dir* _DIR_] _NAME_
 
-*petal* *client* *add* [*--put*|*--take*|*--manage*|*--all* _PATTERN_]... [*--json*] [*--dir* _DIR_]
-_NAME_++
+*petal* *client* *add* [*--put*|*--take*|*--manage*|*--all*|*--backup* _PATTERN_]... [*--json*]
+\[*--dir* _DIR_] _NAME_++
 *petal* *client* *list* [*--json*] [*--dir* _DIR_]++
 *petal* *client* *revoke* [*--json*] [*--dir* _DIR_] _NAME_
 
@@ -73,6 +73,11 @@ _NAME_++
 *petal* *recover* [*--dir* _DIR_] [*--json*] [*--accept-loss*] _RING_++
 *petal* *recover* [*--dir* _DIR_] *--confirm-loss* [_RING_]++
 *petal* *recover* [*--dir* _DIR_] [*--accept-loss*] *--registry*
+
+*petal* *backup* *--key* _FILE_ [_OPTION_]... _FOLDER_ [_RING_]...++
+*petal* *backup* *--verify*|*--list* *--signers* _FILE_ _FOLDER_ [_RING_]...
+
+*petal* *restore* *--key* _FILE_ [*--at* _TIME_] [*--as* _NAME_] [_OPTION_]... _FOLDER_ [_RING_]...
 
 *petal* *doctor* [*--config* _FILE_] [*--router* _FILE_] [*--verbose* | *--json*]
 
@@ -1049,10 +1054,13 @@ encrypted in the registry and between the nodes, once all nodes run 0.4.0.
 	sqs:_NAME_ for a queue of SQS. In a name, \* stands for any characters. A \* alone
 	stands for all queues.
 
+*--backup* _PATTERN_
+	Let the key read whole rings with *petal backup*. *--all* does not include this right.
+
 *--json*
 	Print JSON. A key has _name_, _id_, _created_ in seconds since 1970, and the lists _put_,
-	_take_ and _manage_. *add* also prints _secret_ and _variables_, *list* prints the list
-	_keys_, and *revoke* prints _name_ and _id_.
+	_take_, _manage_ and perhaps _backup_. *add* also prints _secret_ and _variables_, *list*
+	prints the list _keys_, and *revoke* prints _name_ and _id_.
 
 *--dir* _DIR_
 	The directory of a node that runs on this host. Default: _/var/lib/petalith_.
@@ -1131,6 +1139,73 @@ node.
 	Print the ring as one JSON object, in the form of *petal rings --json*.
 
 If the ring has a primary, the command changes nothing, and ends with status 0.
+
+# BACKUP
+
+Add a restore point of each _RING_, or of all rings, to _FOLDER_, while the cluster runs. A _RING_
+may be sqs:_QUEUE_, which includes its dead-letter queue. The command copies only the records that
+_FOLDER_ lacks, and never changes or removes a file. The exit status is 1 if a ring has got no
+point.
+
+*--key* _FILE_
+	A file of *petal key*. Its first key signs the files, and can decrypt them.
+
+*--to* _FILE_
+	Encrypt for the one line of *petal key --signer* in _FILE_, so that this host cannot read
+	the backup.
+
+*--signers* _FILE_
+	Lines of *petal key --signer*, whose signatures are accepted beside those of *--key*.
+
+*--full*
+	Copy everything again, so that the new points need no older file. Use it if *--verify* finds
+	damage. If the head of a ring's newest file is damaged, use a new _FOLDER_.
+
+*--timeout-s* _N_
+	Give a ring up after _N_ seconds without progress. Default: 60.
+
+*--follow*
+	Keep running as a mirror, and try again after any error. Print the highest lag each minute,
+	or each second on a terminal. The lag is the age of the state in a ring's last point.
+
+*--interval-ms* _MS_
+	The time between two points of a mirror. Each point is a file, and an idle ring gets none.
+	Default: 250.
+
+*--metrics* _FILE_
+	Replace _FILE_ each second with the mirror's lag and written bytes for each ring, and the
+	present time, in the text format of Prometheus.
+
+*--verify*
+	Check the signature, hash and order of all files, and that the last point has its files. It
+	needs no secret and no cluster. Only the printed time shows whether newer files are missing.
+
+*--list*
+	Show each point with its time, its size and the files that it needs. Older files may be
+	deleted.
+
+*--url* _URL_, *--dir* _DIR_[,_DIR_]...
+	The fronts of the cluster, or the directories of nodes on this host. Default: _PETAL_URL_,
+	or else _/var/lib/petalith_. A front needs a client key with the right *--backup*.
+
+# RESTORE
+
+Create each _RING_, or all rings that existed at the time, from _FOLDER_. The command runs on the
+host of a node, which becomes the primary. It changes no ring that exists. A ring stays closed until
+it is whole and on two disks. After a failure or a kill, run the command again.
+
+*--key* _FILE_, *--signers* _FILE_
+	The key for which the backup is encrypted, and further accepted signers.
+
+*--at* _TIME_
+	Use the last point up to _TIME_, such as 2027-01-31T12:00:00Z. Without the Z, it is local
+	time. Default: the last point.
+
+*--as* _NAME_
+	Another name for the one _RING_. Consumers can open sealed messages only under the old name.
+
+*--dir* _DIR_
+	The directory of the node. Default: _/var/lib/petalith_.
 
 # DOCTOR
 

@@ -595,6 +595,10 @@ Each ring has:
    *coming* or *lacking*
 |  _sparse_
 :  true for a sparse ring; otherwise missing
+|  _restoring_
+:  true until *petal restore* has finished the ring; otherwise missing
+|  _known_ms_
+:  how long the queues remember an id; 0: no limit
 |  _role_
 :  role of this node: see below
 |  _level_
@@ -898,6 +902,10 @@ Only a backup adds _backup_ to a ring:
 	- ENOENT: there is no such ring, or no such queue.
 	- EINVAL: the ring has no record _lsn_, or its primary runs release 0.2.0.
 	- EAGAIN: the ring is getting another primary or epoch.
+
+*{"op": "restore-open", "data_bytes": N}*, *{"op": "restore-step", "name": S, ...}*
+	For *petal restore* only. The first answer has a descriptor of memory for a log. The second
+	request gives that log to a ring that was created with _restoring_. Since 0.4.0.
 
 *{"op": "ring-match", "name": S, "data_bytes": N, "queues": [Q, ...]}*
 	As *ring-create* with _may_exist_, but the error is ENOENT if the ring does not exist.

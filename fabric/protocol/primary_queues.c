@@ -379,7 +379,8 @@ int primary_trim(struct petal_primary *p)
 	if (trim_pos > p->sessions_pos)
 		primary_note_sessions(p);
 	p->trim_pos = trim_pos;
-	petal_store(&p->log->marks->trim_pos, trim_pos, PETAL_RELAXED);
+	/* [TRIM] A backup that sees this trim also sees the level that allows it. */
+	petal_store(&p->log->marks->trim_pos, trim_pos, PETAL_RELEASE(TRIM));
 	return 0;
 }
 

@@ -14,6 +14,7 @@
 #include "fabric/config/shape.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/epochs.h"
+#include "fabric/replica/import.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/place.h"
 #include "fabric/replica/propose.h"
@@ -280,6 +281,17 @@ static void create(struct replica *d, struct daemon_client *client,
 		     DAEMON_OLD_QUEUES_MAX) &&
 	    refuse_for_old(d, client))
 		return;
+	if (config->is_restoring && !daemon_import_is_known(d)) {
+		daemon_clients_refuse(d, client, -PETAL_EVERSION,
+				      DAEMON_IMPORT_OLD);
+		return;
+	}
+	if (config->is_restoring && daemon_nodes_is_client(d, d->config.self)) {
+		daemon_clients_refuse(
+			d, client, -EINVAL,
+			"this node keeps no rings: restore at one that does");
+		return;
+	}
 	if (!place(d, client, config))
 		return;
 	if (!daemon_nodes_is_client(d, d->config.self) && !config->is_sparse)

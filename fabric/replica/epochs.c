@@ -433,6 +433,25 @@ static int open_backup(struct daemon_ring *ring, bool busy)
 	return 0;
 }
 
+/* Puts the log of a backup in the place of an empty ring's log: see import.h. */
+static void take_import(const struct daemon_ring *ring,
+			struct petal_recovery *recovery)
+{
+	const struct daemon_import *import = &ring->daemon->import;
+
+	if (!ring->config.is_restoring || import->ring != ring->config.id ||
+	    import->epoch != ring->config.epoch)
+		return;
+	recovery->log = import->log;
+	recovery->base = import->base;
+	recovery->end = import->end;
+	/* The sessions come from the records, and the ring's clock from the time of day. */
+	recovery->exact = false;
+	recovery->is_ahead = true;
+	recovery->clock = (struct petal_memo_clock){ 0 };
+	petal_recovery_anew(recovery);
+}
+
 int daemon_epochs_inherit(struct daemon_ring *ring)
 {
 	struct petal_sessions sessions;
@@ -442,6 +461,8 @@ int daemon_epochs_inherit(struct daemon_ring *ring)
 	if (ring->daemon->world.memory.is_coming(ring->daemon, &ring->config))
 		return -EINPROGRESS;
 	err = daemon_epochs_leaves(ring->older, &recovery);
+	if (err == 0)
+		take_import(ring, &recovery);
 	if (err == 0 && !fit(ring, &recovery))
 		return -EMSGSIZE;
 	if (err == 0 && (ring->config.source != PETAL_RING_CONFIG_MEMORY ||
@@ -909,6 +930,7 @@ static void update_ring(struct replica *d, struct daemon_ring *ring,
 	ring->config.loss = config->loss;
 	ring->config.loss_back = config->loss_back;
 	ring->config.is_loss_confirmed = config->is_loss_confirmed;
+	ring->config.is_restoring = config->is_restoring;
 	ring->config.degraded = config->degraded;
 	ring->config.level = config->level;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {

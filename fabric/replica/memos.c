@@ -48,15 +48,20 @@ uint32_t daemon_memos_tag(void *self)
 }
 
 /* The same nodes count. Deduplication came with the release that tells its lineage. */
-bool daemon_memos_all_have_dedup(void *self)
+bool daemon_memos_all_are_new(const struct replica *d)
 {
-	const struct daemon_ring *ring = self;
-
 	for (unsigned i = 0; i < PETAL_WIRE_PEER_MAX; i++) {
-		const struct daemon_peer *peer = &ring->daemon->peers[i];
+		const struct daemon_peer *peer = &d->peers[i];
 
 		if (peer->lacks_stamps || peer->lineage.revision == UINT64_MAX)
 			return false;
 	}
 	return true;
+}
+
+bool daemon_memos_all_have_dedup(void *self)
+{
+	const struct daemon_ring *ring = self;
+
+	return daemon_memos_all_are_new(ring->daemon);
 }

@@ -78,14 +78,26 @@ static uint32_t random_id(struct replica *d)
 	return id;
 }
 
+/* A restore needs the primary here. The first member is of this node's domain anyway. */
+static void put_self_first(const struct replica *d,
+			   struct petal_ring_config *config)
+{
+	int i = petal_ring_config_member(config, d->config.self);
+
+	if (i > 0)
+		config->members[i] = config->members[0];
+	config->members[0] = d->config.self;
+}
+
 int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 		      uint32_t *ret_small)
 {
 	struct petal_place_node nodes[PETAL_MEMBER_MAX];
 	struct petal_place_policy policy = {
 		.allow_same_host = d->config.allow_same_host,
-		.primary = config->is_sparse || daemon_nodes_is_client(
-							d, d->config.self)
+		.primary = (config->is_sparse && !config->is_restoring) ||
+					   daemon_nodes_is_client(
+						   d, d->config.self)
 				   ? 0
 				   : d->config.self,
 	};
@@ -106,6 +118,8 @@ int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 		*ret_small = small;
 		return -EINVAL;
 	}
+	if (config->is_restoring)
+		put_self_first(d, config);
 	config->epoch = 1;
 	config->primary = config->members[0];
 	petal_ring_config_promise(config, 0);

@@ -111,6 +111,10 @@ static void on_ring_open(struct replica *d, struct daemon_client *client,
 	} else if (ring == NULL) {
 		daemon_clients_refuse(d, client, -ENOENT,
 				      "there is no such ring");
+	} else if (ring->config.is_restoring) {
+		daemon_clients_refuse(
+			d, client, -EAGAIN,
+			"petal restore has not finished the ring");
 	} else if (ring->role == DAEMON_PRIMARY && ring->primary.halted) {
 		daemon_clients_refuse(
 			d, client, -PETAL_ECORRUPT,

@@ -86,6 +86,7 @@
  *    queues.c     adds a queue to a ring that exists
  *    replace.c    replaces a member by another node
  *    reshape.c    gives a ring another size, primary or member, on request
+ *    import.c     gives a ring that is being restored the log of a backup
  *    out.c        applies when_out to a member that stays away
  *    idle.c       decides which rings need no steps
  *    recover.c    petal recover: why a ring waits, and how an operator lets it go on
@@ -753,6 +754,14 @@ struct daemon_counts {
 	uint64_t swaps_given_up;
 };
 
+/* The log of a backup, with which one epoch of one ring begins: see import.h. */
+struct daemon_import {
+	uint64_t ring; /* 0: none */
+	uint32_t epoch;
+	const struct petal_log *log;
+	struct petal_record_cursor base, end;
+};
+
 /* A node. */
 struct replica {
 	struct replica_world world;
@@ -877,6 +886,7 @@ struct replica {
 	unsigned clients_end; /* no client from here on was ever used */
 	struct daemon_witness witness;
 	struct daemon_rejoin rejoin;
+	struct daemon_import import;
 	struct daemon_swap swaps[DAEMON_SWAPS_MAX];
 	unsigned swaps_end; /* no swap from here on is used */
 	struct daemon_counts counts;

@@ -172,26 +172,25 @@ def change_network(hosts, page):
 def back_up(hosts, page):
     a, b, d = hosts
     a.do("echo saved | petal put orders.pipeline orders")
+    a.do(page.block("--verify"))
+    a.do(page.block("--as orders-old"))
+    a.do("petal ring delete --yes orders-old")
+    a.do("(" + page.block("--follow").rstrip() + " >/dev/null & until [ -e mirror.prom ]; "
+         "do sleep 0.1; done; kill $!; wait $!) && grep -q petal_mirror_lag_seconds mirror.prom")
+
+    # An older copy of all directories is a loss.
     each(hosts, "systemctl stop petald")
-    each(hosts, page.block("tar -C /var/lib -czf"))
+    each(hosts, "tar -C /var/lib -czf /var/backups/petalith.tar.gz petalith")
     each(hosts, "systemctl start petald")
     settle(hosts)
     b.do("petal take orders.pipeline orders", "saved\n")
     each(hosts, "systemctl stop petald")
-    each(hosts, page.block("tar -C /var/lib -xzf") + "systemctl start petald")
+    each(hosts, "rm -rf /var/lib/petalith\ntar -C /var/lib -xzf /var/backups/petalith.tar.gz\n"
+                "systemctl start petald")
     a.until("petal recover --confirm-loss && petal")
     a.do(page.block("petal recover --confirm-loss orders"))
     settle(hosts)
     d.do("petal take orders.pipeline orders", "saved\n")
-
-    a.write("shop.pipeline", page.block("[worker keep]"))
-    job = a.pipeline("petal run shop.pipeline")
-    a.do("seq 3 | petal put shop.pipeline orders\npetal take shop.pipeline orders")
-    a.until("[ $(wc -l <orders.copy) = 3 ]")
-    a.do(page.block("petal put shop.pipeline orders"))
-    expect(a.do("petal take shop.pipeline orders").split() == ["1", "2", "3"], "three orders")
-    job.interrupt()
-    a.do("petal ring delete --yes shop")
 
 
 def lose_two_hosts(hosts, page):

@@ -48,7 +48,7 @@ offences() (
 	find fabric topology actors rings -name '*.[ch]' \
 		! -path fabric/daemon/say.c ! -path fabric/sqs/job.c ! -path topology/sim/libc.c \
 		! -path fabric/front/certificate.c ! -path fabric/doctor/front.c |
-		grep -Ev '^fabric/(cli|demo|local|pipeline|report)/' | sort |
+		grep -Ev '^fabric/(backup|cli|demo|local|pipeline|report)/' | sort |
 		xargs -r -d '\n' perl -e "$look"
 )
 

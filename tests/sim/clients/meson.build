@@ -22,7 +22,8 @@ sim_clients_sources = front_sources + files(
   'absent.c', 'faults.c', 'file.c', 'front.c', 'history.c', 'judge.c', 'petald.c', 'process.c',
   'programs.c', 'prove.c', 'socket.c', 'tls.c',
 )
-foreach name : ['child', 'front', 'gateway', 'reach', 'serve', 'socket', 'store', 'view', 'watch']
+foreach name : ['child', 'front', 'gateway', 'reach', 'serve', 'socket',
+                'stage', 'store', 'view', 'watch']
   sim_clients_sources += files('../../../fabric/daemon' / name + '.c')
 endforeach
 

@@ -1,0 +1,528 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/backup/chain.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <sodium.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "fabric/client/cut.h"
+
+#define DIGITS 12
+#define SUFFIX ".petal"
+
+static void name_file(const struct backup_chain *chain, uint64_t number,
+		      char path[PATH_MAX])
+{
+	snprintf(path, PATH_MAX, "%s/%0*" PRIu64 SUFFIX, chain->path, DIGITS,
+		 number);
+}
+
+/* Puts the path of a file before the part of a sentence in @why. */
+static int blame(const struct backup_chain *chain, uint64_t number, char *why)
+{
+	char path[PATH_MAX], part[BACKUP_WHY_BYTES];
+
+	name_file(chain, number, path);
+	strcpy(part, why);
+	return backup_fail(why, "'%s' %s", path, part);
+}
+
+json_t *backup_chain_names(const char *folder, char why[BACKUP_WHY_BYTES])
+{
+	struct dirent **entries;
+	int count = scandir(folder, &entries, NULL, alphasort);
+	json_t *names;
+
+	if (count < 0) {
+		backup_fail(why, "cannot read the folder '%s': %s", folder,
+			    strerror(errno));
+		return NULL;
+	}
+	names = json_array();
+	for (int i = 0; i < count; i++) {
+		char *name = entries[i]->d_name;
+		bool is_folder = entries[i]->d_type != DT_REG;
+
+		/* Some file systems refuse a colon. */
+		if (strncmp(name, "sqs.", strlen("sqs.")) == 0)
+			name[strlen("sqs")] = ':';
+		if (is_folder && backup_is_name(name))
+			json_array_append_new(names, json_string(name));
+		free(entries[i]);
+	}
+	free((void *)entries);
+	return names;
+}
+
+int backup_chain_scan(struct backup_chain *chain,
+		      const struct backup_keys *keys, const char *folder,
+		      const char *name, char why[BACKUP_WHY_BYTES])
+{
+	const struct dirent *entry;
+	DIR *dir;
+	int err;
+
+	*chain = (struct backup_chain){ .keys = keys };
+	snprintf(chain->name, sizeof(chain->name), "%s", name);
+	if (snprintf(chain->path, sizeof(chain->path), "%s/%s", folder, name) >=
+	    (int)sizeof(chain->path))
+		return backup_fail(why, "the path of the folder is too long");
+	if (strchr(name, ':') != NULL)
+		*strrchr(chain->path, ':') = '.';
+	dir = opendir(chain->path);
+	if (dir == NULL && errno == ENOENT)
+		return 0;
+	while (dir != NULL && (errno = 0, entry = readdir(dir)) != NULL) {
+		uint64_t number;
+
+		if (strspn(entry->d_name, "0123456789") != DIGITS ||
+		    strcmp(entry->d_name + DIGITS, SUFFIX) != 0)
+			continue;
+		number = strtoull(entry->d_name, NULL, 10);
+		if (number != 0 && (chain->first == 0 || number < chain->first))
+			chain->first = number;
+		if (number > chain->last)
+			chain->last = number;
+	}
+	err = errno;
+	if (dir != NULL)
+		closedir(dir);
+	return err == 0 ? 0
+			: backup_fail(why, "cannot read the folder '%s': %s",
+				      chain->path, strerror(err));
+}
+
+static int read_all(int fd, void *to, size_t length, char *why)
+{
+	for (size_t done = 0; done < length;) {
+		ssize_t got = read(fd, (uint8_t *)to + done, length - done);
+
+		if (got <= 0)
+			return backup_fail(why, "cannot be read: %s",
+					   got == 0 ? "it has become shorter"
+						    : strerror(errno));
+		done += (size_t)got;
+	}
+	return 0;
+}
+
+static int read_file(const struct backup_chain *chain, int fd, uint64_t number,
+		     struct backup_head *head, uint8_t **ret_body, char *why)
+{
+	struct stat about;
+	uint8_t *body;
+
+	if (fstat(fd, &about) < 0 || !S_ISREG(about.st_mode))
+		return backup_fail(why, "is no regular file");
+	if ((uint64_t)about.st_size < sizeof(*head))
+		return backup_fail(
+			why,
+			"is truncated: it has %jd bytes, expected more than %zu",
+			(intmax_t)about.st_size, sizeof(*head));
+	if (read_all(fd, head, sizeof(*head), why) < 0 ||
+	    backup_head_check(chain->keys, head, chain->name, number, why) < 0)
+		return -1;
+	if ((uint64_t)about.st_size != sizeof(*head) + head->body_bytes)
+		return backup_fail(
+			why, "is %s: it has %jd bytes, expected %" PRIu64,
+			(uint64_t)about.st_size <
+					sizeof(*head) + head->body_bytes
+				? "truncated"
+				: "too long",
+			(intmax_t)about.st_size,
+			sizeof(*head) + head->body_bytes);
+	if (ret_body == NULL)
+		return 0;
+	body = malloc(head->body_bytes);
+	if (body == NULL)
+		return backup_fail(why, "does not fit into memory");
+	if (read_all(fd, body, head->body_bytes, why) < 0 ||
+	    backup_body_check(head, body, why) < 0) {
+		free(body);
+		return -1;
+	}
+	*ret_body = body;
+	return 0;
+}
+
+int backup_chain_read(const struct backup_chain *chain, uint64_t number,
+		      struct backup_head *ret_head, uint8_t **ret_body,
+		      char why[BACKUP_WHY_BYTES])
+{
+	char path[PATH_MAX];
+	int fd, err = -1;
+
+	name_file(chain, number, path);
+	fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+	if (fd >= 0) {
+		err = read_file(chain, fd, number, ret_head, ret_body, why);
+		close(fd);
+	} else if (errno == ENOENT) {
+		backup_fail(why, "is missing");
+	} else {
+		backup_fail(why, "cannot be read: %s", strerror(errno));
+	}
+	if (err < 0)
+		blame(chain, number, why);
+	return err;
+}
+
+int backup_chain_base(const struct backup_chain *chain,
+		      const struct backup_head *head,
+		      struct backup_head *ret_base, char why[BACKUP_WHY_BYTES])
+{
+	struct backup_head at = *head, previous;
+
+	while (at.from_pos > head->trim_pos) {
+		if ((at.flags & BACKUP_BEGINS) != 0 || at.number == 1) {
+			backup_fail(why, "needs records that no file has");
+			return blame(chain, head->number, why);
+		}
+		if (backup_chain_read(chain, at.number - 1, &previous, NULL,
+				      why) < 0)
+			return -1;
+		if (backup_head_follows(&previous, &at, why) < 0)
+			return blame(chain, at.number, why);
+		at = previous;
+	}
+	*ret_base = at;
+	return 0;
+}
+
+int backup_chain_find(const struct backup_chain *chain, uint64_t at_ms,
+		      uint32_t flags, struct backup_head *ret_head,
+		      char why[BACKUP_WHY_BYTES])
+{
+	uint64_t low = chain->first, high = chain->last;
+
+	/* Times never go back, so a bisection leaves most later files unread. */
+	while (at_ms != UINT64_MAX && low < high) {
+		uint64_t middle = low + (high - low + 1) / 2, number = middle;
+		int err;
+
+		while ((err = backup_chain_read(chain, number, ret_head, NULL,
+						why)) < 0 &&
+		       number > low && middle - number < 1000)
+			number--;
+		if (err == 0 && ret_head->time_ms > at_ms)
+			high = number - 1;
+		else if (err == 0 && ret_head->time_ms == at_ms &&
+			 number < middle)
+			high = number;
+		else
+			low = middle;
+	}
+	for (; high != 0 && high >= chain->first; high--) {
+		if (backup_chain_read(chain, high, ret_head, NULL, why) < 0)
+			return -1;
+		if (ret_head->time_ms <= at_ms &&
+		    (ret_head->flags & flags) != 0)
+			return 0;
+	}
+	*ret_head = (struct backup_head){ 0 };
+	return 0;
+}
+
+static bool write_all(int fd, const void *bytes, size_t length)
+{
+	for (size_t done = 0; done < length;) {
+		ssize_t put =
+			write(fd, (const uint8_t *)bytes + done, length - done);
+
+		if (put < 0)
+			return false;
+		done += (size_t)put;
+	}
+	return true;
+}
+
+static bool fill(int fd, const struct backup_head *head, const uint8_t *body)
+{
+	return write_all(fd, head, sizeof(*head)) &&
+	       write_all(fd, body, head->body_bytes) && fsync(fd) == 0;
+}
+
+/* A file without a name leaves nothing that would have to be deleted. Returns 0, or errno. */
+static int put_unnamed(const char *folder, const char *path,
+		       const struct backup_head *head, const uint8_t *body)
+{
+	int fd = open(folder, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0644), err = 0;
+	char own[32];
+
+	if (fd < 0)
+		return errno == EISDIR ? EOPNOTSUPP : errno;
+	snprintf(own, sizeof(own), "/proc/self/fd/%d", fd);
+	if (!fill(fd, head, body))
+		err = errno;
+	else if (linkat(AT_FDCWD, own, AT_FDCWD, path, AT_SYMLINK_FOLLOW) < 0)
+		err = errno == ENOENT ? EOPNOTSUPP : errno;
+	close(fd);
+	return err;
+}
+
+/* For file systems without O_TMPFILE, such as NFS. */
+static int put_renamed(const char *folder, const char *path,
+		       const struct backup_head *head, const uint8_t *body)
+{
+	char part[PATH_MAX];
+	int fd, err = 0;
+
+	snprintf(part, sizeof(part), "%s/.part-%08" PRIx32, folder,
+		 randombytes_random());
+	fd = open(part, O_CREAT | O_EXCL | O_WRONLY | O_CLOEXEC, 0644);
+	if (fd < 0)
+		return errno;
+	if (!fill(fd, head, body))
+		err = errno;
+	if (close(fd) < 0 && err == 0)
+		err = errno;
+	if (err == 0 && link(part, path) < 0 &&
+	    (errno == EEXIST || access(path, F_OK) == 0 ||
+	     rename(part, path) < 0))
+		err = errno;
+	unlink(part);
+	return err;
+}
+
+static int flush_folder(const char *folder, const char *relative)
+{
+	char path[PATH_MAX];
+	int fd, err;
+
+	snprintf(path, sizeof(path), "%s/%s", folder, relative);
+	fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (fd < 0)
+		return errno;
+	err = fsync(fd) == 0 || errno == EINVAL ? 0 : errno;
+	close(fd);
+	return err;
+}
+
+int backup_chain_add(struct backup_chain *chain, const struct backup_head *last,
+		     struct backup_head *head, const char *settings,
+		     const void *records, size_t length,
+		     char why[BACKUP_WHY_BYTES])
+{
+	char path[PATH_MAX];
+	uint8_t *body;
+	int err = 0;
+
+	head->number = last->number + 1;
+	if (head->time_ms < last->time_ms)
+		head->time_ms = last->time_ms;
+	memcpy(head->name, chain->name, sizeof(head->name));
+	if (last->number != 0)
+		backup_head_hash(last, head->previous);
+	else if (mkdir(chain->path, 0777) < 0 && errno != EEXIST)
+		err = errno;
+	else
+		err = flush_folder(chain->path, "..");
+	name_file(chain, head->number, path);
+	body = backup_file_seal(chain->keys, head, settings, records, length);
+	if (err == 0)
+		err = body == NULL ? ENOMEM
+				   : put_unnamed(chain->path, path, head, body);
+	if (err == EOPNOTSUPP && body != NULL)
+		err = put_renamed(chain->path, path, head, body);
+	if (err == 0)
+		err = flush_folder(chain->path, ".");
+	free(body);
+	if (err != 0)
+		return backup_fail(why, "cannot write '%s': %s", path,
+				   strerror(err));
+	chain->last = head->number;
+	if (chain->first == 0)
+		chain->first = head->number;
+	return 0;
+}
+
+int backup_chain_verify(const struct backup_chain *chain,
+			void (*progress)(uint64_t bytes),
+			struct backup_head *ret_point,
+			char why[BACKUP_WHY_BYTES])
+{
+	struct backup_head head, previous = { 0 };
+	uint8_t *body;
+
+	*ret_point = previous;
+	for (uint64_t n = chain->first; n != 0 && n <= chain->last; n++) {
+		if (backup_chain_read(chain, n, &head, &body, why) < 0)
+			return -1;
+		free(body);
+		if (n > chain->first &&
+		    backup_head_follows(&previous, &head, why) < 0)
+			return blame(chain, n, why);
+		if ((head.flags & BACKUP_POINT) != 0)
+			*ret_point = head;
+		progress(sizeof(head) + head.body_bytes);
+		previous = head;
+	}
+	if (ret_point->number == 0)
+		return backup_fail(why, "'%s' has no finished backup",
+				   chain->path);
+	return backup_chain_base(chain, ret_point, &head, why);
+}
+
+static uint8_t *open_file(const struct backup_chain *chain, uint64_t number,
+			  struct backup_head *head, size_t *ret_length,
+			  char *why)
+{
+	uint8_t *body, *plain;
+
+	if (backup_chain_read(chain, number, head, &body, why) < 0)
+		return NULL;
+	plain = backup_body_open(chain->keys, head, body, ret_length, why);
+	free(body);
+	if (plain == NULL)
+		blame(chain, number, why);
+	return plain;
+}
+
+json_t *backup_chain_settings(const struct backup_chain *chain,
+			      const struct backup_head *point,
+			      char why[BACKUP_WHY_BYTES])
+{
+	struct backup_head head;
+	size_t length;
+	uint8_t *plain = open_file(chain, point->number, &head, &length, why);
+	json_t *settings;
+
+	if (plain == NULL)
+		return NULL;
+	settings = json_loadb((char *)plain, head.settings_bytes, 0, NULL);
+	free(plain);
+	if (json_is_object(settings))
+		return settings;
+	json_decref(settings);
+	backup_fail(why, "is damaged: it has no settings");
+	blame(chain, point->number, why);
+	return NULL;
+}
+
+/* Where a cut goes, and how far it has come. */
+struct load {
+	uint8_t *data;
+	uint64_t data_bytes;
+	struct petal_record_cursor at; /* lsn 0: no record yet */
+};
+
+static bool load_records(struct load *load, uint64_t pos, const uint8_t *bytes,
+			 size_t length)
+{
+	struct petal_record_durable head;
+
+	while (length >= sizeof(head)) {
+		uint64_t offset = pos & (load->data_bytes - 1), size, extent;
+
+		memcpy((void *)&head, bytes, sizeof(head));
+		size = client_cut_bytes(&head.record);
+		extent = petal_record_extent(head.record.length);
+		if (size > length)
+			return false;
+		if (pos >= load->at.pos) {
+			if (pos != load->at.pos ||
+			    extent > load->data_bytes - offset)
+				return false;
+			if (load->at.lsn == 0)
+				load->at = client_cut_before(&head, pos);
+			memcpy(load->data + offset, bytes, size);
+			if (client_cut_next(load->data + offset, size,
+					    &load->at) == 0)
+				return false;
+		}
+		pos += extent;
+		bytes += size;
+		length -= size;
+	}
+	return length == 0 && pos == load->at.pos;
+}
+
+int backup_chain_load(const struct backup_chain *chain,
+		      const struct backup_head *point, uint8_t *data,
+		      uint64_t data_bytes, void (*progress)(uint64_t bytes),
+		      char why[BACKUP_WHY_BYTES])
+{
+	struct load load = { data, data_bytes, { .pos = point->trim_pos } };
+	struct backup_head head, previous;
+	bool is_valid = point->to.pos - point->trim_pos <= data_bytes;
+	uint64_t first, n;
+
+	if (backup_chain_base(chain, point, &head, why) < 0)
+		return -1;
+	first = head.number;
+	for (n = first; is_valid && n <= point->number; n++) {
+		size_t length;
+		uint8_t *plain;
+
+		previous = head;
+		plain = open_file(chain, n, &head, &length, why);
+		if (plain == NULL)
+			return -1;
+		is_valid = (n == first ||
+			    backup_head_follows(&previous, &head, why) == 0) &&
+			   load_records(&load, head.from_pos,
+					plain + head.settings_bytes,
+					length - head.settings_bytes);
+		free(plain);
+		progress(sizeof(head) + head.body_bytes);
+	}
+	if (is_valid && load.at.pos == point->to.pos &&
+	    (load.at.lsn == 0 || load.at.crc == point->to.crc))
+		return 0;
+	backup_fail(why, "is damaged: its records are no valid log");
+	return blame(chain, n > first ? n - 1 : point->number, why);
+}
+
+uint64_t backup_now_ms(void)
+{
+	struct timespec now;
+
+	clock_gettime(CLOCK_REALTIME, &now);
+	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+const char *backup_time_text(uint64_t ms, char ret_text[BACKUP_TIME_BYTES])
+{
+	time_t seconds = (time_t)(ms / 1000);
+	struct tm fields;
+	size_t length = 0;
+
+	if (gmtime_r(&seconds, &fields) != NULL)
+		length = strftime(ret_text, BACKUP_TIME_BYTES - 6, "%FT%T",
+				  &fields);
+	snprintf(ret_text + length, 6, ".%03uZ", (unsigned)(ms % 1000));
+	return ret_text;
+}
+
+bool backup_time_parse(const char *text, uint64_t *ret_ms)
+{
+	struct tm fields = { .tm_isdst = -1 };
+	const char *at = strptime(text, "%F", &fields);
+	unsigned ms = 0;
+	time_t seconds;
+
+	if (at == NULL || (*at != 'T' && *at != ' '))
+		return false;
+	at = strptime(at + 1, "%R", &fields);
+	if (at != NULL && *at == ':')
+		at = strptime(at + 1, "%S", &fields);
+	if (at != NULL && *at == '.') {
+		for (unsigned unit = 100; *++at >= '0' && *at <= '9';
+		     unit /= 10)
+			ms += unit * (unsigned)(*at - '0');
+	}
+	if (at == NULL || (*at != '\0' && strcmp(at, "Z") != 0))
+		return false;
+	seconds = *at == 'Z' ? timegm(&fields) : mktime(&fields);
+	if (seconds < 0)
+		return false;
+	*ret_ms = (uint64_t)seconds * 1000 + ms;
+	return true;
+}

@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_BACKUP_CHAIN_H
+#define PETAL_FABRIC_BACKUP_CHAIN_H
+
+#include <jansson.h>
+#include <limits.h>
+
+#include "fabric/backup/file.h"
+
+/**
+ * DOC: backup_chain - the numbered files of one ring
+ *
+ *    FOLDER/orders/000000000001.petal      FOLDER/sqs.jobs/000000000001.petal
+ *
+ *    [1 begins][2][3 point][4 point][5 begins, point][6 point]
+ *                  ^------- 4 needs these, back to the one that has its trim
+ *
+ * Files are only added. Each appears whole or not at all, and is on disk before the next one. So a
+ * killed backup leaves at most files without a point, which the next one continues. The oldest
+ * files may be removed, as long as no wanted point needs them.
+ *
+ * Functions return 0, or -1 with a whole sentence in @why.
+ */
+
+#define BACKUP_TIME_BYTES 32u
+
+struct backup_chain {
+	const struct backup_keys *keys;
+	char name[BACKUP_NAME_BYTES];
+	char path[PATH_MAX - 64];
+	uint64_t first, last; /* the numbers of its files; 0: it has none */
+};
+
+/* Returns the sorted names of the rings in a folder; or NULL. */
+json_t *backup_chain_names(const char *folder, char why[BACKUP_WHY_BYTES]);
+
+/* Finds the files of a ring. Its folder need not exist. */
+int backup_chain_scan(struct backup_chain *chain,
+		      const struct backup_keys *keys, const char *folder,
+		      const char *name, char why[BACKUP_WHY_BYTES]);
+
+/* Reads and checks a file. With @ret_body NULL, it checks only the head and the length. */
+int backup_chain_read(const struct backup_chain *chain, uint64_t number,
+		      struct backup_head *ret_head, uint8_t **ret_body,
+		      char why[BACKUP_WHY_BYTES]);
+
+/* Finds the oldest file that the cut of @head needs, and checks all heads on the way. */
+int backup_chain_base(const struct backup_chain *chain,
+		      const struct backup_head *head,
+		      struct backup_head *ret_base, char why[BACKUP_WHY_BYTES]);
+
+/*
+ * Finds the last file up to the time @at_ms that has one of the @flags. Its number is 0 if there is
+ * none. A bad file is an error, unless an earlier one has the time @at_ms or a later one.
+ */
+int backup_chain_find(const struct backup_chain *chain, uint64_t at_ms,
+		      uint32_t flags, struct backup_head *ret_head,
+		      char why[BACKUP_WHY_BYTES]);
+
+/* Adds a file behind @last, whose number is 0 if there is none. Arguments: backup_file_seal(). */
+int backup_chain_add(struct backup_chain *chain, const struct backup_head *last,
+		     struct backup_head *head, const char *settings,
+		     const void *records, size_t length,
+		     char why[BACKUP_WHY_BYTES]);
+
+/* Checks all files, and that the last point has all that it needs. */
+int backup_chain_verify(const struct backup_chain *chain,
+			void (*progress)(uint64_t bytes),
+			struct backup_head *ret_point,
+			char why[BACKUP_WHY_BYTES]);
+
+/* Returns the settings of a point; or NULL. */
+json_t *backup_chain_settings(const struct backup_chain *chain,
+			      const struct backup_head *point,
+			      char why[BACKUP_WHY_BYTES]);
+
+/* Writes the cut of a point into the zeroed memory of a ring, and checks each record. */
+int backup_chain_load(const struct backup_chain *chain,
+		      const struct backup_head *point, uint8_t *data,
+		      uint64_t data_bytes, void (*progress)(uint64_t bytes),
+		      char why[BACKUP_WHY_BYTES]);
+
+uint64_t backup_now_ms(void);
+/* Such as 2027-01-31T12:00:00.250Z. */
+const char *backup_time_text(uint64_t ms, char ret_text[BACKUP_TIME_BYTES]);
+/* Also accepts a blank for the T, and no fraction or no seconds. Without Z, the time is local. */
+bool backup_time_parse(const char *text, uint64_t *ret_ms);
+
+#endif

@@ -1,0 +1,330 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* petal backup: the command line, and the listing and verifying of a folder. */
+#include <errno.h>
+#include <fcntl.h>
+#include <getopt.h>
+#include <inttypes.h>
+#include <sodium.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "fabric/backup/fetch.h"
+#include "fabric/program/cli.h"
+#include "fabric/program/option.h"
+#include "fabric/program/size.h"
+#include "shm/clock.h"
+
+#define SCHEME "petal://"
+
+static void usage(FILE *to)
+{
+	fputs("Usage: petal backup FOLDER [RING]... --key FILE [--to FILE] [--full] [--follow]\n"
+	      "       petal backup FOLDER [RING]... --verify|--list --signers FILE\n\n"
+	      "Adds a consistent, encrypted and signed copy of running rings to FOLDER.\n"
+	      "A RING may be sqs:QUEUE. Without one, the command takes all.\n\n"
+	      "  --key FILE        key of petal key that signs the files, and can read them\n"
+	      "  --to FILE         encrypt for this line of petal key --signer instead\n"
+	      "  --full            copy everything, even if FOLDER has a part of it\n"
+	      "  --timeout-s N     give a ring up after N seconds without progress (default 60)\n"
+	      "  --follow          keep copying, as a mirror, and show the lag\n"
+	      "  --interval-ms MS  time between the points of a mirror (default 250)\n"
+	      "  --metrics FILE    write the mirror's lag to FILE, for Prometheus\n"
+	      "  --verify          check all files of FOLDER\n"
+	      "  --list            show the points to which petal restore can return\n"
+	      "  --signers FILE    lines of petal key --signer, whose signatures count, too\n"
+	      "  --url URL         fronts of the cluster, "
+	      "as petal://HOST,... (default $PETAL_URL)\n"
+	      "  --dir DIR,...     or directories of nodes (default " CLI_DIR_DEFAULT
+	      ")\n",
+	      to);
+}
+
+void backup_progress(uint64_t bytes)
+{
+	static uint64_t sum, next_ns;
+	uint64_t now_ns = petal_clock_now_ns();
+	char size[CLI_SIZE_BYTES];
+
+	sum += bytes;
+	if (next_ns != 0 && now_ns >= next_ns)
+		fprintf(stderr, "petal: %s so far\n",
+			cli_size_text((int64_t)sum, size));
+	if (now_ns >= next_ns)
+		next_ns = now_ns + PETAL_S(2);
+}
+
+json_t *backup_read_names(int count, char **words)
+{
+	json_t *names = json_array();
+
+	for (int i = 0; i < count; i++) {
+		if (!backup_is_name(words[i])) {
+			fprintf(stderr,
+				"petal: '%s' is no name of a ring: expected 1 to 31 letters, "
+				"digits, '-' or '_', or sqs:QUEUE\n",
+				words[i]);
+			json_decref(names);
+			return NULL;
+		}
+		json_array_append_new(names, json_string(words[i]));
+	}
+	return names;
+}
+
+static int verify(const struct backup_chain *chain, char *why)
+{
+	char time[BACKUP_TIME_BYTES];
+	struct backup_head point;
+
+	if (backup_chain_verify(chain, backup_progress, &point, why) < 0)
+		return -1;
+	printf("%s: files %" PRIu64 " to %" PRIu64
+	       " are intact; last point %s\n",
+	       chain->name, chain->first, chain->last,
+	       backup_time_text(point.time_ms, time));
+	return 0;
+}
+
+/* The oldest file that a point needs, among the @count files that begin at these positions. */
+static size_t find_base(const uint64_t *from, size_t count, uint64_t trim_pos)
+{
+	size_t low = 0, high = count;
+
+	while (low < high) {
+		size_t middle = low + (high - low) / 2;
+
+		if (from[middle] <= trim_pos)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+/* Goes on after a bad file, because the other points may still be of use. */
+static int list(const struct backup_chain *chain, char *why)
+{
+	char time[BACKUP_TIME_BYTES], size[CLI_SIZE_BYTES],
+		later[BACKUP_WHY_BYTES];
+	size_t count = 0, room = 0, base;
+	uint64_t *from = NULL; /* of the files since the last beginning */
+	struct backup_head head;
+	int bad = 0, err = 0;
+
+	for (uint64_t n = chain->first; n <= chain->last && bad < 1000; n++) {
+		if (backup_chain_read(chain, n, &head, NULL,
+				      err == 0 ? why : later) < 0) {
+			err = -1;
+			bad++;
+			count = 0;
+			continue;
+		}
+		if ((head.flags & BACKUP_BEGINS) != 0)
+			count = 0;
+		if (count == room) {
+			uint64_t *more = reallocarray(
+				from, room = 2 * room + 64, sizeof(*from));
+
+			if (more == NULL) {
+				err = backup_fail(
+					why, "there is no memory for the list");
+				break;
+			}
+			from = more;
+		}
+		from[count++] = head.from_pos;
+		base = find_base(from, count, head.trim_pos);
+		if ((head.flags & BACKUP_GONE) != 0)
+			printf("%s  %s  deleted\n", chain->name,
+			       backup_time_text(head.time_ms, time));
+		else if ((head.flags & BACKUP_POINT) != 0 && base > 0)
+			printf("%s  %s  %s  files %" PRIu64 " to %" PRIu64 "\n",
+			       chain->name,
+			       backup_time_text(head.time_ms, time),
+			       cli_size_text(
+				       (int64_t)(head.to.pos - head.trim_pos),
+				       size),
+			       n - (count - base), n);
+	}
+	free(from);
+	return err;
+}
+
+static int inspect(const struct backup_order *order,
+		   int (*look)(const struct backup_chain *chain, char *why))
+{
+	bool is_all = json_array_size(order->names) == 0;
+	char why[BACKUP_WHY_BYTES];
+	json_t *names = is_all ? backup_chain_names(order->folder, why)
+			       : json_incref(order->names);
+	unsigned found = 0, bad = 0;
+	struct backup_chain chain;
+	const json_t *name;
+	size_t i;
+
+	json_array_foreach (names, i, name) {
+		int err = backup_chain_scan(&chain, order->keys, order->folder,
+					    json_string_value(name), why);
+
+		if (err == 0 && chain.last == 0 && is_all)
+			continue;
+		found++;
+		if (err == 0)
+			err = chain.last != 0
+				      ? look(&chain, why)
+				      : backup_fail(
+						why,
+						"'%s' has no backup of '%s'",
+						order->folder, chain.name);
+		if (err < 0)
+			fprintf(stderr, "petal backup: %s\n", why);
+		bad += err < 0;
+	}
+	if (names != NULL && found == 0)
+		backup_fail(why, "'%s' has no backup", order->folder);
+	if (found == 0)
+		fprintf(stderr, "petal backup: %s\n", why);
+	json_decref(names);
+	return found == 0 || bad > 0;
+}
+
+/* If the file system has no locks, an existing file is still never replaced. */
+static int fetch(const struct backup_order *order)
+{
+	int fd, code;
+
+	if (mkdir(order->folder, 0777) < 0 && errno != EEXIST)
+		fd = -1;
+	else
+		fd = open(order->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (fd < 0) {
+		fprintf(stderr,
+			"petal backup: cannot use the folder '%s': %s\n",
+			order->folder, strerror(errno));
+		return 1;
+	}
+	if (flock(fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK) {
+		fprintf(stderr,
+			"petal backup: another backup is writing into '%s'\n",
+			order->folder);
+		code = 1;
+	} else {
+		code = backup_fetch(order);
+	}
+	close(fd);
+	return code;
+}
+
+static int misuse(const char *sentence)
+{
+	fprintf(stderr, "petal backup: %s\n", sentence);
+	return 2;
+}
+
+/* Returns 0 if @text is no number from 1 to 86,400,000. */
+static uint64_t read_number(const char *text)
+{
+	char *end;
+	uint64_t number = strtoull(text, &end, 10);
+
+	return text[0] >= '0' && text[0] <= '9' && *end == '\0' &&
+			       number <= 86400000
+		       ? number
+		       : 0;
+}
+
+/* A ring in the URL is the default. Returns false if the URL is not valid. */
+static bool read_url(struct backup_order *order, const char *url,
+		     char hosts[PATH_MAX])
+{
+	char *ring;
+
+	if (strncmp(url, SCHEME, strlen(SCHEME)) != 0 ||
+	    strlen(url) >= PATH_MAX)
+		return false;
+	order->url = strcpy(hosts, url);
+	ring = strchr(hosts + strlen(SCHEME), '/');
+	if (ring == NULL)
+		return true;
+	*ring++ = '\0';
+	if (*ring != '\0' && json_array_size(order->names) == 0)
+		json_array_append_new(order->names, json_string(ring));
+	return *ring == '\0' || backup_is_name(ring);
+}
+
+int cli_backup(int argc, char **argv)
+{
+	static struct backup_keys keys;
+	struct backup_order order = { .keys = &keys };
+	const char *key = NULL, *reader = NULL, *signers = NULL, *url = NULL;
+	const char *interval = NULL, *timeout = "60";
+	bool follows = false, verifies = false, lists = false;
+	const struct cli_option options[] = {
+		{ "key", .text = &key },
+		{ "to", .text = &reader },
+		{ "full", .flag = &order.is_full },
+		{ "timeout-s", .text = &timeout },
+		{ "follow", .flag = &follows },
+		{ "interval-ms", .text = &interval },
+		{ "metrics", .text = &order.metrics },
+		{ "verify", .flag = &verifies },
+		{ "list", .flag = &lists },
+		{ "signers", .text = &signers },
+		{ "url", .text = &url },
+		{ "dir", .text = &order.dirs },
+		{ 0 },
+	};
+	char why[BACKUP_WHY_BYTES], hosts[PATH_MAX];
+	int code = cli_option_read(argc, argv, options, usage);
+
+	if (code >= 0)
+		return code;
+	if (optind == argc ||
+	    strncmp(argv[optind], SCHEME, strlen(SCHEME)) == 0)
+		return misuse(
+			"expected the FOLDER of the backup first; --url names the cluster");
+	if (follows + verifies + lists > 1 ||
+	    (url != NULL && order.dirs != NULL))
+		return misuse("expected at most one of --follow, --verify "
+			      "and --list, and one of --url and --dir");
+	if (!follows && (interval != NULL || order.metrics != NULL))
+		return misuse("--interval-ms and --metrics need --follow");
+	if (key == NULL && !verifies && !lists)
+		return misuse(
+			"expected --key FILE, which petal key FILE makes");
+	if (key == NULL && signers == NULL)
+		return misuse("expected --signers FILE with the line "
+			      "of petal key --signer, or --key FILE");
+	order.timeout_ns = PETAL_S(read_number(timeout));
+	order.interval_ns =
+		follows ? PETAL_MS(read_number(interval != NULL ? interval
+								: "250"))
+			: 0;
+	if (order.timeout_ns == 0 || (follows && order.interval_ns == 0))
+		return misuse(
+			"expected --timeout-s and --interval-ms to be numbers from 1 to 86400000");
+	order.folder = argv[optind];
+	order.names = backup_read_names(argc - optind - 1, argv + optind + 1);
+	if (order.names == NULL)
+		return 2;
+	if (url == NULL && order.dirs == NULL && !verifies && !lists)
+		url = getenv("PETAL_URL");
+	if (order.dirs == NULL && (url == NULL || url[0] == '\0'))
+		order.dirs = CLI_DIR_DEFAULT;
+	if (order.dirs == NULL && !read_url(&order, url, hosts)) {
+		code = misuse(
+			"expected the URL to be petal://HOST[:PORT],...[/RING]");
+	} else if (backup_keys_load(&keys, key, signers, reader, why) < 0) {
+		fprintf(stderr, "petal backup: %s\n", why);
+		code = 1;
+	} else {
+		code = verifies || lists
+			       ? inspect(&order, verifies ? verify : list)
+			       : fetch(&order);
+	}
+	sodium_memzero(&keys, sizeof(keys));
+	json_decref(order.names);
+	return code;
+}

@@ -1,0 +1,799 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Copies cuts (fabric/client/cut.h) into chains of files. Each ring has a client of its own, and
+ * one loop serves them all, so a closed ring delays no other. A backup wants one cut that begins
+ * after its start. A mirror wants one after each interval.
+ *
+ * SQS moves a dead letter by a put into one ring, and then an acknowledgement in another. So a
+ * queue's point is held back until its queue of dead letters has a later one. A restore may then
+ * find the message in both queues, but never in neither.
+ */
+#include "fabric/backup/fetch.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/queue.h>
+#include <unistd.h>
+
+#include "fabric/backup/catalog.h"
+#include "fabric/client/cut.h"
+#include "fabric/program/ask.h"
+#include "fabric/program/signals.h"
+#include "fabric/program/size.h"
+#include "shm/clock.h"
+
+#define TICK_MS 25
+#define LIST_NS PETAL_S(2)
+#define RETRY_NS PETAL_MS(500)
+#define SAY_NS PETAL_S(2)
+#define ANSWER_NS PETAL_S(20)
+#define OPEN_MAX 16u /* rings that a backup reads at a time */
+/* The size of an answer follows the speed of the link. */
+#define UNITS_FIRST 32u
+#define UNITS_MOST PETAL_CLIENT_TAKE_MAX
+
+/* An answer that is not in a file yet. */
+struct piece {
+	struct backup_head head;
+	char *settings; /* NULL: there is no piece */
+	uint8_t *records;
+	size_t length;
+	uint64_t came_ns;
+};
+
+struct source {
+	TAILQ_ENTRY(source) link;
+	struct fetch *fetch;
+	char name[BACKUP_NAME_BYTES];
+	json_t *settings;    /* from the catalog */
+	struct source *dead; /* has its dead letters; or NULL */
+
+	struct backup_chain chain;
+	struct backup_head last;
+	bool is_scanned;
+	bool begins;       /* the next answer need not continue the last file */
+	uint64_t base_pos; /* the files have the log from here on */
+
+	struct petal_client *client;
+	struct petal_client_call call;
+	bool is_asking, is_stale;
+	uint32_t units;
+	struct piece piece;
+	uint64_t end_pos; /* of the cut under way; 0: none */
+
+	uint64_t asked_ns; /* of the call */
+	uint64_t cut_ns;   /* the cut under way is at least so new */
+	uint64_t safe_ns; /* the same for the last point; 0: none in this run */
+	uint64_t wanted_ns; /* a point must be at least so new */
+	uint64_t age_ns;    /* of the last point at the start */
+	uint64_t progress_ns, retry_ns;
+	uint64_t lag_ns; /* the highest since the last report */
+	uint64_t bytes;  /* written in this run */
+	bool has_failed, has_said;
+};
+
+struct fetch {
+	const struct backup_order *order;
+	TAILQ_HEAD(, source) sources;
+	struct backup_catalog catalog;
+	int epoll_fd;
+	unsigned open_count;
+	uint64_t start_ns, list_ns, report_ns, line_ns;
+	uint64_t lag_ns; /* the highest since the last line */
+	bool has_list, has_said, has_said_metrics;
+	int code;
+};
+
+static bool is_mirror(const struct fetch *f)
+{
+	return f->order->interval_ns != 0;
+}
+
+static uint64_t number_of(const json_t *object, const char *key)
+{
+	return (uint64_t)json_integer_value(json_object_get(object, key));
+}
+
+static int open_client(struct fetch *f, const char *ring,
+		       struct petal_client **ret_client, char *why)
+{
+	const struct backup_order *order = f->order;
+	char address[PATH_MAX + 64];
+	struct epoll_event event = { .events = EPOLLIN };
+	int err;
+
+	if (order->url != NULL)
+		snprintf(address, sizeof(address), "%s/%s", order->url, ring);
+	else
+		snprintf(address, sizeof(address), "%s@%s", ring, order->dirs);
+	err = petal_client_open(address, NULL, 0, ret_client);
+	event.data.ptr = *ret_client;
+	if (err == 0 && epoll_ctl(f->epoll_fd, EPOLL_CTL_ADD,
+				  petal_client_fd(*ret_client), &event) == 0)
+		return 0;
+	backup_fail(why, "%s",
+		    err == 0              ? strerror(errno)
+		    : *ret_client == NULL ? strerror(-err)
+					  : petal_client_why(*ret_client));
+	petal_client_close(*ret_client);
+	*ret_client = NULL;
+	return -1;
+}
+
+/* One ring. */
+
+static void drop_piece(struct source *s)
+{
+	free(s->piece.settings);
+	free(s->piece.records);
+	s->piece = (struct piece){ 0 };
+}
+
+static void close_source(struct source *s)
+{
+	if (s->client == NULL)
+		return;
+	s->fetch->open_count--;
+	petal_client_close(s->client);
+	s->client = NULL;
+	s->is_stale = false;
+}
+
+static void say_once(struct source *s, const char *what, const char *why)
+{
+	if (!s->has_said)
+		fprintf(stderr, "petal backup: %s %s: %s\n", s->name, what,
+			why);
+	s->has_said = true;
+}
+
+/* A mirror tries again after any error. */
+static void fail(struct source *s, const char *why)
+{
+	drop_piece(s);
+	s->is_stale = true;
+	s->retry_ns = petal_clock_now_ns() + RETRY_NS;
+	if (is_mirror(s->fetch)) {
+		say_once(s, "falls behind", why);
+		return;
+	}
+	fprintf(stderr, "petal backup: %s has no new point: %s\n", s->name,
+		why);
+	s->has_failed = true;
+	s->fetch->code = 1;
+}
+
+static int scan(struct source *s, char *why)
+{
+	const struct backup_order *order = s->fetch->order;
+	struct backup_head base;
+	uint8_t *body = NULL;
+
+	s->last = (struct backup_head){ 0 };
+	if (backup_chain_scan(&s->chain, order->keys, order->folder, s->name,
+			      why) < 0 ||
+	    (s->chain.last != 0 && backup_chain_read(&s->chain, s->chain.last,
+						     &s->last, NULL, why) < 0))
+		return -1;
+	s->is_scanned = true;
+	/* One key must be able to read all files of a point. */
+	s->begins = order->is_full || s->last.to.lsn == 0 ||
+		    memcmp(s->last.reader, order->keys->reader,
+			   sizeof(s->last.reader)) != 0;
+	if (s->last.number != 0 && s->safe_ns == 0 &&
+	    backup_now_ms() > s->last.time_ms)
+		s->age_ns = PETAL_MS(backup_now_ms() - s->last.time_ms);
+	if (s->begins)
+		return 0;
+	s->begins = backup_chain_read(&s->chain, s->chain.last, &base, &body,
+				      why) < 0 ||
+		    backup_chain_base(&s->chain, &s->last, &base, why) < 0;
+	free(body);
+	if (s->begins)
+		fprintf(stderr,
+			"petal backup: %s is copied in full, because %s\n",
+			s->name, why);
+	else
+		s->base_pos = base.from_pos;
+	return 0;
+}
+
+/* Checks the records of an answer, and completes the piece's head. */
+static bool check_records(const struct source *s, struct piece *piece)
+{
+	struct backup_head *head = &piece->head;
+	bool begins = (head->flags & BACKUP_BEGINS) != 0;
+
+	head->to =
+		begins ? (struct petal_record_cursor){ .pos = head->from_pos }
+		       : s->last.to;
+	if (begins && piece->length >= PETAL_RECORD_DURABLE_BYTES)
+		head->to = client_cut_before(piece->records, head->from_pos);
+	if (head->to.pos != head->from_pos || head->trim_pos > head->from_pos ||
+	    (head->trim_pos | head->from_pos) % PETAL_RECORD_ALIGN != 0 ||
+	    head->from_pos > INT64_MAX / 8 ||
+	    (begins && head->trim_pos != head->from_pos) ||
+	    (!begins && (s->begins || head->trim_pos < s->base_pos)))
+		return false;
+	for (size_t at = 0, bytes; at < piece->length; at += bytes) {
+		bytes = client_cut_next(piece->records + at, piece->length - at,
+					&head->to);
+		if (bytes == 0)
+			return false;
+	}
+	return true;
+}
+
+static int read_answer(struct source *s, const char *text)
+{
+	const char *records = strchrnul(text, '\n');
+	json_t *line = json_loadb(text, (size_t)(records - text), 0, NULL);
+	json_t *settings = json_copy(s->settings);
+	size_t length = *records == '\0' ? 0 : strlen(++records);
+	struct piece *piece = &s->piece;
+
+	piece->head = (struct backup_head){
+		.flags = (json_is_true(json_object_get(line, "continues"))
+				  ? 0
+				  : BACKUP_BEGINS) |
+			 (json_is_true(json_object_get(line, "more"))
+				  ? 0
+				  : BACKUP_POINT),
+		.trim_pos = number_of(line, "trim"),
+		.from_pos = number_of(line, "from"),
+	};
+	if (number_of(line, "end") != s->end_pos)
+		s->cut_ns = s->asked_ns;
+	s->end_pos = number_of(line, "end");
+	if (json_object_set(settings, "queues",
+			    json_object_get(line, "queues")) == 0 &&
+	    json_object_set(settings, "data_bytes",
+			    json_object_get(line, "data_bytes")) == 0)
+		piece->settings =
+			json_dumps(settings, JSON_COMPACT | JSON_SORT_KEYS);
+	json_decref(settings);
+	json_decref(line);
+	piece->records = aligned_alloc(PETAL_RECORD_ALIGN,
+				       (length | (PETAL_RECORD_ALIGN - 1)) + 1);
+	if (piece->settings == NULL || piece->records == NULL)
+		return -1;
+	piece->length = client_cut_unstuff(records, length, piece->records);
+	return piece->length < BACKUP_BODY_MAX - (1u << 20) ? 0 : -1;
+}
+
+static void adapt(struct source *s, uint64_t took_ns)
+{
+	if (took_ns > PETAL_S(2) && s->units > 1)
+		s->units /= 2;
+	else if (took_ns < PETAL_MS(500) && s->units < UNITS_MOST &&
+		 (s->piece.head.flags & BACKUP_POINT) == 0)
+		s->units *= 2;
+}
+
+static void on_answer(struct petal_client_call *call)
+{
+	struct source *s = call->context;
+	uint64_t now_ns = petal_clock_now_ns();
+
+	s->is_asking = false;
+	if (call->result == -ECANCELED)
+		return;
+	if (call->result == -ETIMEDOUT) {
+		adapt(s, now_ns - s->asked_ns);
+		s->retry_ns = now_ns + PETAL_MS(TICK_MS);
+	} else if (call->result == -EINVAL) {
+		fail(s, "a backup needs release 0.4.0 on the ring's "
+			"primary, and on the front that leads there");
+	} else if (call->result == -ENOENT &&
+		   json_array_size(s->fetch->order->names) == 0 &&
+		   !is_mirror(s->fetch)) {
+		printf("%s: deleted meanwhile\n", s->name);
+		s->has_failed = true;
+	} else if (call->result < 0) {
+		fail(s, call->why);
+	} else if (read_answer(s, call->answer) < 0) {
+		fail(s, "the answer is malformed, or does not fit into memory");
+	} else if (check_records(s, &s->piece)) {
+		s->piece.came_ns = s->progress_ns = now_ns;
+		adapt(s, now_ns - s->asked_ns);
+	} else if (s->begins) {
+		fail(s, "the answer has damaged records");
+	} else {
+		/* A new primary may have an older trim than the files. */
+		drop_piece(s);
+		s->begins = true;
+	}
+}
+
+static void ask(struct source *s, uint64_t now_ns)
+{
+	char why[BACKUP_WHY_BYTES];
+
+	if (s->client == NULL) {
+		if ((!s->is_scanned && scan(s, why) < 0) ||
+		    open_client(s->fetch, cli_ask_text(s->settings, "ring"),
+				&s->client, why) < 0) {
+			fail(s, why);
+			return;
+		}
+		s->fetch->open_count++;
+		s->progress_ns = now_ns;
+	}
+	s->call = (struct petal_client_call){
+		.size = sizeof(s->call),
+		.verb = PETAL_CLIENT_LOOK,
+		.flags = CLIENT_CUT,
+		.deadline_ns = now_ns + ANSWER_NS,
+		.done = on_answer,
+		.context = s,
+		.lsn = s->begins ? 0 : s->last.to.pos,
+		.index = s->last.to.crc,
+		.for_ns = s->end_pos,
+		.most = s->units,
+	};
+	s->asked_ns = now_ns;
+	s->is_asking = petal_client_start(s->client, &s->call) == 0;
+	if (s->is_asking)
+		petal_client_step(s->client, 0);
+	else
+		fail(s, petal_client_why(s->client));
+}
+
+/* An idle mirror writes nothing. A backup always writes its point, which has its time. */
+static bool is_news(const struct source *s)
+{
+	const struct piece *piece = &s->piece;
+	uint8_t hash[BACKUP_HASH_BYTES];
+
+	if (!is_mirror(s->fetch) || s->safe_ns == 0 || piece->length > 0 ||
+	    (s->last.flags & BACKUP_POINT) == 0 ||
+	    ((piece->head.flags & BACKUP_BEGINS) != 0 &&
+	     s->last.trim_pos != s->last.to.pos))
+		return true;
+	backup_hash_settings(s->chain.keys, piece->settings, hash);
+	return memcmp(hash, s->last.settings, sizeof(hash)) != 0;
+}
+
+static void note_lag(struct source *s, uint64_t now_ns)
+{
+	uint64_t lag_ns = s->safe_ns != 0
+				  ? now_ns - s->safe_ns
+				  : now_ns - s->fetch->start_ns + s->age_ns;
+
+	if (lag_ns > s->lag_ns)
+		s->lag_ns = lag_ns;
+}
+
+static int write_piece(struct source *s)
+{
+	struct piece *piece = &s->piece;
+	char why[BACKUP_WHY_BYTES];
+
+	piece->head.time_ms = backup_now_ms();
+	if (backup_chain_add(&s->chain, &s->last, &piece->head, piece->settings,
+			     piece->records, piece->length, why) < 0) {
+		s->is_scanned = false;
+		fail(s, why);
+		return -1;
+	}
+	s->last = piece->head;
+	s->begins = s->last.to.lsn == 0;
+	if ((s->last.flags & BACKUP_BEGINS) != 0)
+		s->base_pos = s->last.from_pos;
+	s->bytes += sizeof(s->last) + s->last.body_bytes;
+	if (!is_mirror(s->fetch))
+		backup_progress(sizeof(s->last) + s->last.body_bytes);
+	return 0;
+}
+
+static void store(struct source *s)
+{
+	bool is_point = (s->piece.head.flags & BACKUP_POINT) != 0;
+	bool has_news = is_news(s);
+	struct source *dead = s->dead;
+
+	if (is_point && has_news && dead != NULL && !dead->has_failed &&
+	    dead->safe_ns < s->piece.came_ns) {
+		if (dead->wanted_ns < s->piece.came_ns)
+			dead->wanted_ns = s->piece.came_ns;
+		return;
+	}
+	if (has_news && write_piece(s) < 0)
+		return;
+	drop_piece(s);
+	if (!is_point)
+		return;
+	if (s->safe_ns != 0)
+		note_lag(s, petal_clock_now_ns());
+	if (s->has_said && is_mirror(s->fetch))
+		fprintf(stderr, "petal backup: %s has caught up\n", s->name);
+	s->has_said = false;
+	s->safe_ns = s->cut_ns;
+	s->end_pos = 0;
+}
+
+static void watch(struct source *s, uint64_t now_ns)
+{
+	uint64_t since_ns = s->safe_ns > s->progress_ns ? s->safe_ns
+							: s->progress_ns;
+	const char *why = petal_client_waits(s->client) != 0
+				  ? petal_client_why(s->client)
+				  : "its primary has not answered yet";
+
+	if (now_ns > since_ns + s->fetch->order->interval_ns + SAY_NS)
+		say_once(s, is_mirror(s->fetch) ? "falls behind" : "waits",
+			 why);
+	if (!is_mirror(s->fetch) &&
+	    now_ns > since_ns + s->fetch->order->timeout_ns)
+		fail(s, why);
+}
+
+/* Returns whether the ring still has work. */
+static bool step_source(struct source *s)
+{
+	struct fetch *f = s->fetch;
+	uint64_t now_ns;
+
+	if (s->piece.settings != NULL)
+		store(s);
+	now_ns = petal_clock_now_ns();
+	if (s->is_asking)
+		watch(s, now_ns);
+	if (is_mirror(f) && now_ns >= s->safe_ns + f->order->interval_ns &&
+	    s->wanted_ns <= s->safe_ns)
+		s->wanted_ns = s->safe_ns + 1;
+	if (s->is_stale || s->has_failed ||
+	    (!is_mirror(f) &&
+	     (s->safe_ns >= s->wanted_ns || s->piece.settings != NULL)))
+		close_source(s);
+	if (s->has_failed ||
+	    (s->safe_ns >= s->wanted_ns && s->piece.settings == NULL))
+		return false;
+	if (!s->is_asking && s->piece.settings == NULL &&
+	    now_ns >= s->retry_ns &&
+	    (is_mirror(f) || s->client != NULL || f->open_count < OPEN_MAX ||
+	     s->wanted_ns > f->start_ns))
+		ask(s, now_ns);
+	return true;
+}
+
+/* The list of rings. */
+
+static struct source *find_source(const struct fetch *f, const char *name)
+{
+	struct source *s;
+
+	TAILQ_FOREACH(s, &f->sources, link)
+	{
+		if (strcmp(s->name, name) == 0)
+			break;
+	}
+	return s;
+}
+
+static void free_source(struct source *s)
+{
+	TAILQ_REMOVE(&s->fetch->sources, s, link);
+	close_source(s);
+	drop_piece(s);
+	json_decref(s->settings);
+	free(s);
+}
+
+/* Adds or updates a ring, and the rings of its dead letters. A cycle of these is cut. */
+static struct source *enter(struct fetch *f, json_t *list, const char *name)
+{
+	json_t *settings = json_object_get(list, name);
+	struct source *s = find_source(f, name), *dead;
+	char dead_name[BACKUP_NAME_BYTES];
+
+	if (settings == NULL || (s != NULL && s->settings == settings))
+		return settings == NULL ? NULL : s;
+	if (s == NULL) {
+		s = calloc(1, sizeof(*s));
+		if (s == NULL) {
+			fprintf(stderr,
+				"petal backup: there is no memory for %s\n",
+				name);
+			f->code = 1;
+			return NULL;
+		}
+		s->fetch = f;
+		s->units = UNITS_FIRST;
+		s->wanted_ns = f->start_ns;
+		snprintf(s->name, sizeof(s->name), "%s", name);
+		TAILQ_INSERT_TAIL(&f->sources, s, link);
+	}
+	s->is_stale |= strcmp(cli_ask_text(s->settings, "ring"),
+			      cli_ask_text(settings, "ring")) != 0;
+	json_decref(s->settings);
+	s->settings = json_incref(settings);
+	if (backup_catalog_dead(settings, dead_name))
+		s->dead = enter(f, list, dead_name);
+	for (dead = s->dead; dead != NULL && dead != s;)
+		dead = dead->dead;
+	if (dead == s)
+		s->dead = NULL;
+	return s;
+}
+
+/* Notes that a ring was deleted, so that a restore of all rings leaves it out. */
+static void bury(struct fetch *f, const char *name)
+{
+	struct backup_head last, head = { .flags = BACKUP_BEGINS | BACKUP_GONE,
+					  .time_ms = backup_now_ms() };
+	struct backup_chain chain;
+	char why[BACKUP_WHY_BYTES];
+	int err = backup_chain_scan(&chain, f->order->keys, f->order->folder,
+				    name, why);
+
+	if (err == 0 && chain.last == 0)
+		return;
+	if (err == 0)
+		err = backup_chain_read(&chain, chain.last, &last, NULL, why);
+	if (err == 0 && (last.flags & BACKUP_GONE) != 0)
+		return;
+	if (err == 0)
+		err = backup_chain_add(&chain, &last, &head, "", NULL, 0, why);
+	if (err == 0)
+		printf("%s: the cluster no longer has it\n", name);
+	else
+		fprintf(stderr, "petal backup: %s\n", why);
+	f->code |= err < 0;
+}
+
+static void bury_missing(struct fetch *f, const json_t *list)
+{
+	char why[BACKUP_WHY_BYTES];
+	json_t *names = backup_chain_names(f->order->folder, why), *name;
+	size_t i;
+
+	json_array_foreach (names, i, name) {
+		if (json_object_get(list, json_string_value(name)) == NULL)
+			bury(f, json_string_value(name));
+	}
+	json_decref(names);
+}
+
+static void take_list(struct fetch *f, json_t *list)
+{
+	bool is_all = json_array_size(f->order->names) == 0;
+	struct source *s, *next;
+	const char *name;
+	json_t *value;
+	size_t i;
+
+	TAILQ_FOREACH(s, &f->sources, link)
+	s->dead = NULL;
+	json_object_foreach(is_all ? list : NULL, name, value)
+		enter(f, list, name);
+	json_array_foreach (f->order->names, i, value) {
+		if (enter(f, list, json_string_value(value)) != NULL ||
+		    f->has_list)
+			continue;
+		fprintf(stderr, "petal backup: there is no ring '%s'%s\n",
+			json_string_value(value),
+			f->order->url != NULL
+				? " for which the key has the right 'backup'"
+				: "");
+		f->code = 1;
+	}
+	for (s = TAILQ_FIRST(&f->sources); s != NULL; s = next) {
+		next = TAILQ_NEXT(s, link);
+		if (s->settings == json_object_get(list, s->name))
+			continue;
+		if (json_object_get(list, s->name) == NULL)
+			bury(f, s->name);
+		free_source(s);
+	}
+	if (is_all && !f->has_list)
+		bury_missing(f, list);
+}
+
+/* Returns false if the program has to end. */
+static bool step_list(struct fetch *f, uint64_t now_ns)
+{
+	struct backup_catalog *c = &f->catalog;
+	bool is_first = !f->has_list;
+
+	if (c->result != NULL) {
+		take_list(f, c->result);
+		json_decref(c->result);
+		c->result = NULL;
+		f->has_list = true;
+		f->has_said = false;
+		f->list_ns = is_mirror(f) ? now_ns + LIST_NS
+					  : PETAL_CLOCK_NEVER;
+		return !(is_first && is_mirror(f) && f->code != 0);
+	}
+	if (is_first && c->is_asking && now_ns > f->start_ns + SAY_NS &&
+	    c->err == 0)
+		backup_fail(c->why, "cannot list the rings: %s",
+			    petal_client_waits(c->client) != 0
+				    ? petal_client_why(c->client)
+				    : "no node has answered yet");
+	if (is_first &&
+	    (c->err == -EACCES || c->err == -EINVAL || c->err == -EOPNOTSUPP ||
+	     (!is_mirror(f) && now_ns > f->start_ns + f->order->timeout_ns))) {
+		fprintf(stderr, "petal backup: %s\n", c->why);
+		f->code = 1;
+		return false;
+	}
+	if ((is_first || c->err != 0) && !f->has_said &&
+	    now_ns > f->start_ns + SAY_NS) {
+		fprintf(stderr, "petal backup: waiting: %s\n", c->why);
+		f->has_said = true;
+	}
+	if (!c->is_asking && now_ns >= f->list_ns) {
+		f->list_ns = now_ns + RETRY_NS;
+		backup_catalog_ask(c);
+		petal_client_step(c->client, 0);
+	}
+	return true;
+}
+
+/* Reports. */
+
+static void print_metrics(const struct fetch *f, FILE *to)
+{
+	const struct source *s;
+
+	fprintf(to,
+		"# HELP petal_mirror_time_seconds When the mirror wrote this file.\n"
+		"# TYPE petal_mirror_time_seconds gauge\n"
+		"petal_mirror_time_seconds %.3f\n"
+		"# HELP petal_mirror_lag_seconds Highest age "
+		"of the last point, in the last second.\n"
+		"# TYPE petal_mirror_lag_seconds gauge\n",
+		(double)backup_now_ms() / 1e3);
+	TAILQ_FOREACH(s, &f->sources, link)
+	fprintf(to, "petal_mirror_lag_seconds{ring=\"%s\"} %.3f\n", s->name,
+		(double)s->lag_ns / 1e9);
+	fputs("# HELP petal_mirror_written_bytes_total Bytes of the added files.\n"
+	      "# TYPE petal_mirror_written_bytes_total counter\n",
+	      to);
+	TAILQ_FOREACH(s, &f->sources, link)
+	fprintf(to,
+		"petal_mirror_written_bytes_total{ring=\"%s\"} %" PRIu64 "\n",
+		s->name, s->bytes);
+}
+
+static void write_metrics(struct fetch *f)
+{
+	char path[PATH_MAX];
+	FILE *file;
+
+	snprintf(path, sizeof(path), "%s.new", f->order->metrics);
+	file = fopen(path, "we");
+	if (file != NULL)
+		print_metrics(f, file);
+	if (file != NULL && fclose(file) == 0 &&
+	    rename(path, f->order->metrics) == 0) {
+		f->has_said_metrics = false;
+	} else if (!f->has_said_metrics) {
+		fprintf(stderr, "petal backup: cannot write '%s': %s\n",
+			f->order->metrics, strerror(errno));
+		f->has_said_metrics = true;
+	}
+}
+
+static void report_lag(struct fetch *f, uint64_t now_ns)
+{
+	char size[CLI_SIZE_BYTES];
+	uint64_t bytes = 0;
+	unsigned count = 0;
+	struct source *s;
+
+	if (now_ns < f->report_ns || !f->has_list)
+		return;
+	f->report_ns = now_ns + PETAL_S(1);
+	TAILQ_FOREACH(s, &f->sources, link)
+	note_lag(s, now_ns);
+	if (f->order->metrics != NULL)
+		write_metrics(f);
+	TAILQ_FOREACH(s, &f->sources, link)
+	{
+		f->lag_ns = s->lag_ns > f->lag_ns ? s->lag_ns : f->lag_ns;
+		s->lag_ns = 0;
+		bytes += s->bytes;
+		count++;
+	}
+	if (now_ns < f->line_ns)
+		return;
+	printf("mirror of %u ring%s: lag at most %.2f s, %s written\n", count,
+	       count == 1 ? "" : "s", (double)f->lag_ns / 1e9,
+	       cli_size_text((int64_t)bytes, size));
+	fflush(stdout);
+	f->line_ns = now_ns + (isatty(STDOUT_FILENO) ? 0 : PETAL_S(60));
+	f->lag_ns = 0;
+}
+
+static void report_points(const struct fetch *f)
+{
+	char size[CLI_SIZE_BYTES], time[BACKUP_TIME_BYTES];
+	const struct source *s;
+
+	TAILQ_FOREACH(s, &f->sources, link)
+	{
+		if (!s->has_failed)
+			printf("%s: point %s, %s added\n", s->name,
+			       backup_time_text(s->last.time_ms, time),
+			       cli_size_text((int64_t)s->bytes, size));
+	}
+	if (TAILQ_EMPTY(&f->sources) && f->code == 0)
+		puts("there is no ring to back up");
+}
+
+/* Returns false after a signal. */
+static bool await_events(struct fetch *f)
+{
+	struct epoll_event events[64];
+	int count = epoll_wait(f->epoll_fd, events, 64, TICK_MS);
+
+	for (int i = 0; i < count; i++) {
+		if (events[i].data.ptr == NULL)
+			return false;
+		petal_client_step(events[i].data.ptr, 0);
+	}
+	return true;
+}
+
+static void run(struct fetch *f)
+{
+	while (step_list(f, petal_clock_now_ns())) {
+		bool has_work = is_mirror(f) || !f->has_list;
+		struct source *s;
+
+		/* The second pass serves rings for which the first one has made work. */
+		for (unsigned pass = 0; pass < 2; pass++) {
+			TAILQ_FOREACH(s, &f->sources, link)
+			has_work |= step_source(s);
+		}
+		if (is_mirror(f))
+			report_lag(f, petal_clock_now_ns());
+		if (!has_work) {
+			report_points(f);
+			return;
+		}
+		if (await_events(f))
+			continue;
+		if (!is_mirror(f))
+			fputs("petal backup: interrupted; the next backup goes on from here\n",
+			      stderr);
+		f->code = !is_mirror(f);
+		return;
+	}
+}
+
+int backup_fetch(const struct backup_order *order)
+{
+	struct fetch f = { .order = order,
+			   .epoll_fd = epoll_create1(EPOLL_CLOEXEC) };
+	struct epoll_event event = { .events = EPOLLIN };
+	int signal_fd = petal_signals_open();
+	char why[BACKUP_WHY_BYTES];
+
+	TAILQ_INIT(&f.sources);
+	f.start_ns = petal_clock_now_ns();
+	f.report_ns = f.start_ns + PETAL_S(1);
+	if (epoll_ctl(f.epoll_fd, EPOLL_CTL_ADD, signal_fd, &event) < 0) {
+		fprintf(stderr, "petal backup: cannot wait for events: %s\n",
+			strerror(errno));
+		return 1;
+	}
+	if (open_client(&f, "", &f.catalog.client, why) < 0) {
+		fprintf(stderr, "petal backup: %s\n", why);
+		return 1;
+	}
+	run(&f);
+	while (!TAILQ_EMPTY(&f.sources))
+		free_source(TAILQ_FIRST(&f.sources));
+	petal_client_close(f.catalog.client);
+	json_decref(f.catalog.result);
+	close(signal_fd);
+	close(f.epoll_fd);
+	return f.code;
+}

@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/replica/import.h"
+
+#include <errno.h>
+
+#include "fabric/replica/memos.h"
+#include "fabric/replica/propose.h"
+#include "fabric/replica/views.h"
+
+bool daemon_import_is_known(const struct replica *d)
+{
+	return daemon_memos_all_are_new(d);
+}
+
+static bool is_settled(const struct daemon_ring *ring)
+{
+	return ring->role == DAEMON_PRIMARY && !ring->config.recovering &&
+	       !ring->swapping && !ring->primary.deposed &&
+	       !ring->primary.halted;
+}
+
+static bool has_company(const struct daemon_ring *ring)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (i != ring->self &&
+		    daemon_views_see(ring->daemon, ring, i) == DAEMON_VIEW_IN)
+			return true;
+	}
+	return false;
+}
+
+static int begin(struct daemon_ring *ring, const struct petal_log *log,
+		 uint64_t trim_pos, const struct petal_record_cursor *end)
+{
+	struct petal_recovery cut = { .log = log, .end = *end };
+	struct petal_ring_config config = ring->config;
+
+	if (log->geometry.data_bytes != config.data_bytes ||
+	    trim_pos <= ring->primary.accepted.pos || trim_pos >= end->pos ||
+	    end->epoch > INT32_MAX || end->pos > INT64_MAX / 2 ||
+	    end->lsn > INT64_MAX / 512 ||
+	    petal_recovery_begin(&cut, trim_pos) < 0)
+		return -EINVAL;
+	config.epoch =
+		1 + (end->epoch > config.epoch ? end->epoch : config.epoch);
+	config.recovering = true;
+	ring->daemon->import = (struct daemon_import){
+		config.id, config.epoch, log, cut.base, cut.end,
+	};
+	daemon_propose(ring, &config);
+	return 1;
+}
+
+int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
+		       uint64_t trim_pos, const struct petal_record_cursor *end,
+		       const char **ret_why)
+{
+	const struct daemon_import *import = &ring->daemon->import;
+	struct petal_ring_config config = ring->config;
+	bool has_begun = import->ring == config.id &&
+			 config.epoch >= import->epoch;
+
+	if (!config.is_restoring)
+		return 0;
+	*ret_why = "the ring has had a failover during the restore";
+	if (config.primary != ring->daemon->config.self ||
+	    (has_begun && config.epoch != import->epoch))
+		return -ESTALE;
+	if (!is_settled(ring))
+		return 1;
+	*ret_why =
+		"expected a log that fits into the ring, and begins with a valid record";
+	if (!has_begun && trim_pos != end->pos)
+		return has_company(ring) ? begin(ring, log, trim_pos, end) : 1;
+	config.is_restoring = false;
+	if (petal_load(&ring->log.marks->level_pos[PETAL_LEVEL_DISK2],
+		       PETAL_RELAXED) >= ring->primary.start_pos)
+		daemon_propose(ring, &config);
+	return 1;
+}
+
+void daemon_import_end(struct replica *d)
+{
+	d->import = (struct daemon_import){ 0 };
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_IMPORT_H
+#define PETAL_FABRIC_REPLICA_IMPORT_H
+
+#include "fabric/replica/state.h"
+
+/**
+ * DOC: import - give a new ring the log of a backup
+ *
+ *    created, "restoring"  -->  an epoch that begins with the log  -->  not "restoring"
+ *
+ * The ring is created empty, and no program can open it. Its primary follows itself, and copies the
+ * backup's log in place of its own, like any recovered log (fabric/protocol/recovery.h). The epoch
+ * is higher than that of any record, so no record changes. The log lies beyond the end of the empty
+ * one, so the backups get all of it, like members that were away. When it is at disk2, the primary
+ * removes the mark from the registry.
+ *
+ * Always true: a ring without the mark has the whole log. After any other epoch, the mark stays,
+ * and the ring has to be created again.
+ */
+
+#define DAEMON_IMPORT_OLD \
+	"a restore needs release 0.4.0 on all nodes: upgrade or start the others"
+
+/* Whether all nodes keep the mark, and refuse programs while it is there. */
+bool daemon_import_is_known(const struct replica *d);
+
+/*
+ * Does the next step, if it is due. Call it until the result is not 1.
+ * @log: its data has the records from @trim_pos to @end, and is not trusted. It must stay valid
+ *	until daemon_import_end()
+ *
+ * Return: 0: the ring is whole; 1: not yet; -ESTALE: it has to be created again; or -EINVAL.
+ */
+int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
+		       uint64_t trim_pos, const struct petal_record_cursor *end,
+		       const char **ret_why);
+
+void daemon_import_end(struct replica *d);
+
+#endif

@@ -1,0 +1,348 @@
+"""The cases of backups.sh. Rings of the cluster `old` are restored into the cluster `new`."""
+
+import itertools
+import os
+import pathlib
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import threading
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
+import cluster  # noqa: E402
+import script  # noqa: E402
+import wire  # noqa: E402
+from cluster import LIMIT_S, until  # noqa: E402
+from petalith.queues import Client, LeaseError, Output  # noqa: E402
+
+PETAL, *chosen = sys.argv[1:]
+
+
+def same(found, expected):
+    assert found == expected, f"{found!r:.2000}, expected {expected!r:.2000}"
+
+
+def petal(*words, status=0, key=None):
+    more = {"PETAL_KEY_ID": key[0], "PETAL_KEY_SECRET": key[1]} if key else {}
+    ran = subprocess.run([PETAL, *words], text=True, capture_output=True, timeout=LIMIT_S,
+                         env=os.environ | more, check=False)
+    assert ran.returncode == status, ran
+    return ran.stdout if status == 0 else ran.stderr
+
+
+def dirs(nodes):
+    return ",".join(f"{nodes.folder}/{n}" for n in cluster.NODES)
+
+
+def url(nodes, *numbers):
+    return "petal://" + ",".join(f"127.0.0.{n}:{nodes.port}" for n in numbers or cluster.NODES)
+
+
+def client(nodes, ring, **options):
+    return Client(f"{ring}@{dirs(nodes)}", timeout=LIMIT_S, **options)
+
+
+def backup(folder, *words, **options):
+    return petal("backup", folder, "--key", "key", "--dir", dirs(old), *words, **options)
+
+
+def restore(folder, *words, **options):
+    return petal("restore", folder, "--key", "key", "--dir", "new/1", *words, **options)
+
+
+def ring_of(nodes, name, node=1):
+    return next(iter(nodes.ask(node, op="rings", only=name)["rings"]), None)
+
+
+def drain(one, queue, **options):
+    """Takes and acknowledges all ready messages. Returns their bytes and deliveries."""
+    found, queue = [], one.queue(queue, **options)
+    while messages := queue.take_many(64, 0):
+        found += [(bytes(each.data), each.redelivered) for each in messages]
+        one.ack(messages)
+    return found
+
+
+def texts(one, queue, **options):
+    return [data for data, _ in drain(one, queue, **options)]
+
+
+def counts(one, queue):
+    return next(each for each in one.look()["queues"] if each["name"] == queue)
+
+
+def files(folder):
+    return {path: path.read_bytes() for path in sorted(pathlib.Path(folder).rglob("*.petal"))}
+
+
+def state():
+    """Acknowledgements, groups, keys, ids, delays, tries and seals survive, and so do settings."""
+    petal("key", "queue.key")
+    with client(old, "shop") as shop:
+        shop.create("jobs", "audit:follows=jobs", "later", "sealed", size=1 << 20, level="disk2")
+        jobs = shop.queue("jobs")
+        for text in "done", "tried", "fresh":
+            jobs.put(text, id=text)
+        jobs.take(LIMIT_S).ack()
+        jobs.take(LIMIT_S).release()
+        shop.queue("later").put("tomorrow", delay=86400)
+        shop.queue("later").put_many(["first", "second"], key="k")
+        shop.queue("sealed", key_file="queue.key").put("whisper")
+        # A new epoch notes all tries at once.
+        petal("ring", "resize", "shop", "--size", "2M", "--dir", "old/1")
+        first = re.search(r"point (\S+),", backup("state", "shop"))[1]
+        before = files("state")
+        jobs.put("newer")
+    backup("state", "shop")
+    after = files("state")
+    assert before.items() < after.items(), "a file has changed, or none was added"
+    assert not any(b"tomorrow" in data or b"audit" in data for data in after.values())
+    assert len(list(after.values())[-1]) < 2000, "the second backup is not incremental"
+
+    assert "sealed messages" not in restore("state")
+    assert "exists already" in restore("state", status=1)
+    restore("state", "shop", "--as", "before", "--at", first)
+    # The restored log is on the other members, and on the disks.
+    for node in cluster.NODES:
+        new.kill(node)
+    new.start(*cluster.NODES)
+    with client(new, "shop") as shop:
+        shop.queue("jobs").put("done again", id="done")
+        same(drain(shop, "jobs"), [(b"tried", 1), (b"fresh", 0), (b"newer", 0)])
+        same(texts(shop, "audit"), [b"done", b"tried", b"fresh", b"newer"])
+        same([bytes(each.data) for each in shop.queue("later").take_many(9, 0)], [b"first"])
+        same(counts(shop, "later")["delayed"], 1)
+        same(texts(shop, "sealed", key_file="queue.key"), [b"whisper"])
+    ring = ring_of(new, "shop")
+    same((ring["data_bytes"], ring["level"]["least"]), (2 << 20, "disk2"))
+    with client(new, "before") as earlier:
+        same(texts(earlier, "jobs"), [b"tried", b"fresh"])
+
+
+def keys():
+    """The writer needs no key that reads, and a verifier no secret. A front wants the right."""
+    with client(old, "guarded") as one:
+        one.create(size=1 << 19)
+        one.queue().put("kept")
+    for name in "key", "reader.key":
+        pathlib.Path(name + ".pub").write_text(petal("key", "--signer", "backups", name))
+    words = "backup", "keys", "guarded", "--key", "key", "--to", "reader.key.pub", "--url"
+    taker = old.add_key("taker", "--all", "*")
+    other = old.add_key("other", "--backup", "another")
+    right = old.add_key("right", "--backup", "guard*")
+    assert "lacks the right 'backup'" in petal(*words, url(old), key=taker, status=1)
+    assert "there is no ring 'guarded'" in petal(*words, url(old), key=other, status=1)
+    for node in cluster.NODES:
+        petal(*words, url(old, node), key=right)
+    with Client(url(old) + "/guarded", key_id=right[0], key_secret=right[1]) as one:
+        try:
+            raise AssertionError(one.queue().take(0))
+        except PermissionError:
+            pass
+    assert "intact" in petal("backup", "keys", "--verify", "--signers", "key.pub")
+    same(len(petal("backup", "keys", "--list", "--signers", "key.pub").splitlines()), 3)
+    assert "was signed by" in petal("backup", "keys", "--verify", "--key", "reader.key", status=1)
+    assert "is encrypted for" in restore("keys", status=1)
+
+    shutil.copytree("keys", "bad")
+    os.truncate(min(files("bad")), 500)
+    reader = "--key", "reader.key", "--signers", "key.pub"
+    assert re.fullmatch(r"[^\n]*001.petal' is truncated[^\n]*\n", restore("bad", *reader, status=1))
+    same(ring_of(new, "guarded"), None)
+    restore("keys", *reader)
+    with client(new, "guarded") as one:
+        same(texts(one, "guarded"), [b"kept"])
+
+
+def sqs():
+    def at(nodes, key):
+        return script.Script(wire.Client("127.0.0.2", nodes.port, key))
+
+    key = old.add_key("sqs", "--all", "*")
+    dead, work = at(old, key), at(old, key)
+    until("the key is known", lambda: dead("ListQueues") == {})
+    dead.create("failed")
+    policy = '{"deadLetterTargetArn":"%s","maxReceiveCount":1}' % dead.get("QueueArn")[0]
+    work.create("work", RedrivePolicy=policy, VisibilityTimeout="77")
+    work("TagQueue", Tags={"team": "blue"})
+    work("SendMessage", MessageBody="poison")
+    work.change(work.take(1)[0], 0)
+    until("it is a dead letter", lambda: work("ReceiveMessage") == {} and
+          dead.get(script.COUNTS[0]) == ["1"])
+    work("SendMessage", MessageBody="good", MessageAttributes=script.ATTRIBUTES)
+    said = petal("backup", "sqs", "sqs:work", "--key", "key", "--url", url(old),
+                 key=old.add_key("sqs-backup", "--backup", "sqs:*"))
+    same(re.findall(r"^\S+", said, re.M), ["sqs:work:", "sqs:failed:"])
+    restore("sqs", "sqs:work")
+    restore("sqs", "sqs:work", "--as", "sqs:" + "long" * 20)
+
+    there = at(new, new.add_key("sqs", "--all", "*"))
+    for name, body in ("failed", "poison"), ("long" * 20, "good"), ("work", "good"):
+        there.url = until("the queue is known", lambda name=name: isinstance(
+            answer := there("GetQueueUrl", QueueName=name), dict) and answer)["QueueUrl"]
+        same([one["Body"] for one in there.take(1)], [body])
+    same(there.get("VisibilityTimeout", "RedrivePolicy"), ["77", policy])
+    same(there("ListQueueTags"), {"Tags": {"team": "blue"}})
+
+
+def killed():
+    """A cut of several files. Killed backups and restores are run again, and a deletion counts."""
+    messages = [b"%06d" % n * 2000 for n in range(400)]
+    for name in "big", "brief":
+        with client(old, name) as one:
+            one.create()
+            one.queue().put_many(messages if name == "big" else ["x"])
+    backup("killed", "big", "brief")
+    *_, last = (path for path in files("killed") if path.parent.name == "big")
+    last.unlink()  # as if the backup had been killed
+    assert "no finished backup" in restore("killed", "big", status=1)
+    backup("killed", "big")
+    assert sum(map(len, files("killed").values())) < 1.1 * sum(map(len, messages))
+
+    # A restore that was killed right after it had created the ring.
+    assert new.ask(1, op="ring-create", name="big", data_bytes=1 << 20, restoring=True)["ok"]
+    assert "has not finished" in new.ask(1, op="ring-open", name="big")["message"]
+    for steps in range(0, 60, 12):
+        job = subprocess.Popen([PETAL, "restore", "killed", "--key", "key", "--dir", "new/1"],
+                               stdout=subprocess.DEVNULL)
+        earlier = ring_of(new, "big")
+        while job.poll() is None and (ring_of(new, "big") or earlier or {}).get("id") == \
+                (earlier or {}).get("id"):
+            pass
+        for _ in range(steps):
+            ring_of(new, "big")
+        job.kill()
+        job.wait()
+        if "restoring" not in (ring_of(new, "big") or {"restoring": True}):
+            break
+    else:
+        restore("killed")
+    # The notes are gone when a restore has come to its end.
+    new.ask(1, op="store-sync")
+    if new.ask(1, op="store-list", prefix="restore/big")["entries"]:
+        restore("killed", "big")
+    with client(new, "big") as one:
+        assert texts(one, "big") == messages
+
+    assert old.ask(1, op="ring-delete", name="brief", force=True)["ok"]
+    shutil.rmtree("killed/big")
+    petal("backup", "killed", "--key", "key", "--url", url(old, 1),
+          key=old.add_key("brief", "--backup", "brief"))
+    assert "no backup to restore" in restore("killed", status=1)
+    restore("killed", "brief", "--as", "undeleted")
+
+
+class Load(threading.Thread):
+    """Puts numbers into `in`, and forwards each of the oldest to both `left` and `right`."""
+
+    def __init__(self):
+        super().__init__(daemon=True)
+        self.put = self.forwarded = 0
+        self.ends = False
+
+    def run(self):
+        with client(old, "flow", level="disk2") as one:
+            for first in itertools.count(0, 10):
+                one.queue("in").put_many([b"%0200d" % n for n in range(first, first + 10)])
+                self.put = first + 10
+                for message in one.queue("in").take_many(9, 0):
+                    try:
+                        one.forward([message], [Output(side, b"%d" % int(bytes(message.data)))
+                                                for side in ("left", "right")])
+                        self.forwarded += 1
+                    except LeaseError:
+                        pass
+                if self.ends:
+                    return
+
+    def go_on(self):
+        goal = self.put + 100
+        until("the load goes on", lambda: self.put >= goal)
+        return self.put, self.forwarded
+
+
+def check_cut(name, put, forwarded):
+    def is_drained(queue, found):
+        found += map(int, texts(one, queue))
+        state = counts(one, queue)
+        return state["given"] and not any(
+            state[key] for key in ("ready", "leased", "delayed", "behind", "outside"))
+
+    waiting, left, right = [], [], []
+    with client(new, name) as one:
+        # A message that was leased at the cut may wait 10 s for its holder.
+        for pair in ("in", waiting), ("left", left), ("right", right):
+            until("the queue is empty", lambda pair=pair: is_drained(*pair))
+    same(left, right)
+    same(set(waiting + left) ^ set(range(len(waiting + left))), set())
+    assert len(waiting + left) >= put and len(left) >= forwarded, (name, put, forwarded)
+
+
+def failover():
+    """Backups and a mirror under load, through a resize and the death of the primary."""
+    def lag():
+        path = pathlib.Path("lag.prom")
+        return path.exists() and re.search(r'lag_seconds{ring="flow"} (\S+)', path.read_text())
+
+    with client(old, "flow") as one:
+        one.create("in", "left", "right", size=8 << 20, known_ids=0)
+    key = old.add_key("mirror", "--backup", "flow")
+    mirror = subprocess.Popen(
+        [PETAL, "backup", "mirror", "--follow", "--key", "key", "--url", url(old), "--metrics",
+         "lag.prom", "--interval-ms", "20"], stdout=subprocess.PIPE, text=True,
+        env=os.environ | {"PETAL_KEY_ID": key[0], "PETAL_KEY_SECRET": key[1]})
+    until("the mirror has a point", lambda: files("mirror"))
+    assert "another backup" in backup("mirror", status=1)
+    load, points = Load(), []
+    load.start()
+
+    def cut():
+        confirmed = load.go_on()
+        points.append((re.search(r"point (\S+),", backup("flow", "flow"))[1], confirmed))
+
+    cut()
+    mirror.send_signal(signal.SIGSTOP)  # the source must not wait for it
+    petal("ring", "resize", "flow", "--size", "16M", "--dir", "old/1")
+    cut()
+    mirror.send_signal(signal.SIGCONT)
+    until("all members are in", lambda: subprocess.run(
+        [PETAL, "rings", "--dir", "old/1"], capture_output=True, check=False).returncode == 0)
+    confirmed = load.go_on()
+    old.kill(ring_of(old, "flow")["primary"])
+    points.append((re.search(r"point (\S+),", backup("flow", "flow"))[1], confirmed))
+    cut()
+    load.ends = True
+    load.join()
+    # Two more points: the second one began after the last forward.
+    with client(old, "flow") as one:
+        for _ in range(2):
+            count = len(os.listdir("mirror/flow"))
+            one.queue("dead").put("mark")
+            until("the mirror goes on", lambda count=count: len(os.listdir("mirror/flow")) > count)
+    until("the mirror shows its lag", lag)
+    mirror.terminate()
+    assert "lag at most" in mirror.communicate()[0] and mirror.returncode == 0
+    petal("backup", "mirror", "--verify", "--key", "key")
+
+    for number, (time, confirmed) in enumerate(points):
+        restore("flow", "flow", "--at", time, "--as", f"cut{number}")
+    listed = [line.split()[1] for line in
+              petal("backup", "mirror", "--list", "--key", "key").splitlines()]
+    restore("mirror", "flow", "--at", listed[len(listed) // 2], "--as", "halfway")
+    restore("mirror")
+    for number, (_, confirmed) in enumerate(points):
+        check_cut(f"cut{number}", *confirmed)
+    check_cut("halfway", 0, 0)
+    check_cut("flow", load.put, load.forwarded)
+
+
+for each in "old", "new":
+    os.mkdir(each)
+petal("key", "key")
+with cluster.Cluster(PETAL, os.path.abspath("old")) as old, \
+        cluster.Cluster(PETAL, os.path.abspath("new")) as new:
+    for case in chosen or ["state", "keys", "sqs", "killed", "failover"]:
+        print(case, flush=True)
+        globals()[case]()
