@@ -236,8 +236,10 @@ if with_bench
   endif
 
   # Without its library, a row of Redis or NATS says what is missing.
-  hiredis_dep = dependency('hiredis', required: peers_wanted, include_type: 'system')
-  libnats_dep = dependency('libnats', required: peers_wanted, include_type: 'system')
+  # Packages have both, as they have gRPC.
+  servers_wanted = bench.enabled() ? false : peers_wanted
+  hiredis_dep = dependency('hiredis', required: servers_wanted, include_type: 'system')
+  libnats_dep = dependency('libnats', required: servers_wanted, include_type: 'system')
   bench_servers = {}
   foreach peer, library : {'redis': hiredis_dep, 'nats': libnats_dep}
     bench_servers += {peer: declare_dependency(
