@@ -61,6 +61,9 @@ extern "C" {
  * @PETAL_ROUTER_BATCH: messages of embedded channels that follow each other within 50 us share a
  *	system call. The first one leaves at once, and the last ones at the program's next wait,
  *	petal_channel_flush() or petal_router_step(). New in 0.4.0.
+ * @PETAL_ROUTER_PREFER_RDMA: links to nodes that the overlay has found use RDMA, which encrypts
+ *	nothing. Both routers of a link need this flag, and an address for RDMA in @listen.
+ *	New in 0.4.0.
  */
 enum petal_router_flag {
 	PETAL_ROUTER_IN_CLEAR = 1 << 0,
@@ -68,6 +71,7 @@ enum petal_router_flag {
 	PETAL_ROUTER_OVERWRITE = 1 << 2,
 	PETAL_ROUTER_FAULTS = 1 << 3,
 	PETAL_ROUTER_BATCH = 1 << 4,
+	PETAL_ROUTER_PREFER_RDMA = 1 << 5,
 };
 
 /**

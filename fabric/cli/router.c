@@ -44,15 +44,16 @@ enum setting {
 	IN_CLEAR,
 	SPIN,
 	FAULTS,
+	PREFER_RDMA,
 	OVERWRITE, /* switches */
 	SETTINGS,
 };
 
 static const char *const names[SETTINGS] = {
-	"node",       "key",       "folder",      "homes",    "provider",
-	"neighbours", "advertise", "connections", "patience", "listen",
-	"peer",       "seed",      "export",      "in-clear", "spin",
-	"faults",     "overwrite",
+	"node",       "key",         "folder",      "homes",    "provider",
+	"neighbours", "advertise",   "connections", "patience", "listen",
+	"peer",       "seed",        "export",      "in-clear", "spin",
+	"faults",     "prefer-rdma", "overwrite",
 };
 
 struct wishes {
@@ -95,6 +96,8 @@ static void usage(FILE *to)
 	      "  --spin               wait in a loop, which uses a whole CPU\n"
 	      "  --faults             allow petal fault to drop messages and kill programs\n"
 	      "  --provider NAME      libfabric's provider for rdma:// addresses\n"
+	      "  --prefer-rdma        use RDMA, which encrypts nothing, to nodes that a seed\n"
+	      "                       finds, if they have this option, too\n"
 	      "  --overwrite          a cxl:// device may have other contents\n"
 	      "  --config FILE        read these options from the section [router] of FILE;\n"
 	      "                       SIGHUP reloads export, neighbours and the key file\n\n"
@@ -149,7 +152,8 @@ static int file_set(struct petal_settings *settings, const char *section,
 		return petal_settings_unknown(
 			settings, "[router]", name,
 			"node, key, folder, homes, provider, neighbours, advertise, connections, "
-			"patience, listen, peer, seed, export, in-clear, spin, faults, overwrite");
+			"patience, listen, peer, seed, export, in-clear, spin, faults, "
+			"prefer-rdma, overwrite");
 	if (setting >= IN_CLEAR)
 		return petal_settings_bool(settings, name, value,
 					   &wishes->switches[setting]);
@@ -399,6 +403,9 @@ static int wishes_serve(const struct wishes *wishes)
 		.flags = (wishes->switches[IN_CLEAR] ? PETAL_ROUTER_IN_CLEAR
 						     : 0) |
 			 (wishes->switches[FAULTS] ? PETAL_ROUTER_FAULTS : 0) |
+			 (wishes->switches[PREFER_RDMA]
+				  ? PETAL_ROUTER_PREFER_RDMA
+				  : 0) |
 			 (wishes->switches[SPIN] ? PETAL_ROUTER_SPIN : 0) |
 			 (wishes->switches[OVERWRITE] ? PETAL_ROUTER_OVERWRITE
 						      : 0),

@@ -917,6 +917,10 @@ subscribers of _NAME_@\* meet across all nodes. The page docs/networks.md has th
 *--provider* _NAME_
 	libfabric's provider, for the carrier RDMA.
 
+*--prefer-rdma*
+	Links to nodes that a seed finds use RDMA, which encrypts nothing. Both routers of a link
+	need this option, and an address with rdma:// in *--listen*.
+
 *--overwrite*
 	The carrier CXL may overwrite a device that has other contents.
 

@@ -5,8 +5,9 @@
  * answers the younger one with TAKEN. Only TAKEN ends a router, because any other notice may be a
  * late one of its dead predecessor.
  *
- * HERE also has the node's address for RDMA, if it listens at one. Routers of 0.3.0 pass the longer
- * notice on, and read only its first part.
+ * HERE also has the node's address for RDMA, if it prefers RDMA. A listener alone does not allow
+ * plaintext to all nodes, because it may be meant for one fixed peer. Routers of 0.3.0 pass the
+ * longer notice on, and read only its first part.
  */
 #include "fabric/router/network.h"
 
@@ -41,7 +42,7 @@ struct notice {
 /* Follows a notice of the kind HERE. */
 struct offer {
 	char provider[32];
-	char address[96]; /* with its prefix; "": the router has no RDMA */
+	char address[96]; /* with its prefix; "": the router offers no RDMA */
 };
 
 struct here {
@@ -55,6 +56,8 @@ static struct offer offer_of(const struct petal_router *router)
 	static const char prefix[] = ROUTER_RDMA_NAME "://";
 	struct offer offer = { 0 };
 
+	if (!(router->flags & PETAL_ROUTER_PREFER_RDMA))
+		return offer;
 	for (uint32_t i = router->listener_count; i-- > 0;) {
 		const char *address = router->addresses[i];
 
@@ -67,6 +70,17 @@ static struct offer offer_of(const struct petal_router *router)
 	snprintf(offer.provider, sizeof(offer.provider), "%s",
 		 router->provider ? router->provider : "verbs");
 	return offer;
+}
+
+int names_check(const struct petal_router *router)
+{
+	if (!(router->flags & PETAL_ROUTER_PREFER_RDMA) ||
+	    offer_of(router).address[0])
+		return 0;
+	return router_refuse(
+		-EINVAL,
+		"the router prefers RDMA, but others cannot dial it there: expected "
+		"--listen rdma://ADDRESS with the address of one adapter");
 }
 
 static void tell(struct petal_router *router, enum network_kind kind,
@@ -155,7 +169,7 @@ static bool is_answering(const struct router_link *link)
 	return link->state == LINK_UP && link_silence_ns(link) < SILENCE_NS;
 }
 
-/* Return: whether both routers listen for RDMA with one provider. */
+/* Return: whether both routers offer RDMA with one provider. */
 static bool offer_read(const struct petal_router *router, const void *bytes,
 		       size_t length, struct router_place *ret_place)
 {

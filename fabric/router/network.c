@@ -495,6 +495,8 @@ int network_open(struct petal_router *router,
 		err = petal_router_set_neighbours(router, options->neighbours);
 	if (!err)
 		err = address_set(router, options->advertise);
+	if (!err)
+		err = names_check(router);
 	if (!err && overlay_open(router))
 		err = router_refuse(-ENOMEM,
 				    "there is no memory for the overlay");

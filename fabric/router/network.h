@@ -123,6 +123,8 @@ const char *seeds_problem(const struct petal_router *router);
 
 /* ---- names.c ---- */
 
+/* Return: 0; -EINVAL: the router prefers RDMA, but has no address to offer. */
+int names_check(const struct petal_router *router);
 void names_hear(struct petal_router *router, const void *bytes, size_t length);
 void names_chores(struct petal_router *router);
 

@@ -32,7 +32,7 @@ def main(base, started):
     seed = router("old", OLD)
     for node in "ab":
         router(node, PETAL, "router", "--seed", seed, "--provider", "tcp",
-               "--listen", "rdma://127.0.0.1:0")
+               "--listen", "rdma://127.0.0.1:0", "--prefer-rdma")
     for near, far, carrier in (("a", "b", "rdma"), ("a", "old", "tcp"), ("old", "b", "tcp")):
         started.append(subprocess.Popen([PETAL, "channel", "receive", "lines", "--count", "1"],
                                         env=env(far), stdout=subprocess.PIPE))

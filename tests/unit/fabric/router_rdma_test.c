@@ -71,6 +71,7 @@ static int set_up(void **state)
 	(void)state;
 	memset(&f, 0, sizeof(f));
 	f.folder = petal_test_tmpdir();
+	f.flags = PETAL_ROUTER_PREFER_RDMA;
 	f.host = (struct petal_far_host){ .join = host_join,
 					  .leave = host_leave,
 					  .wait = host_wait,
@@ -94,7 +95,7 @@ static struct petal_router *start(unsigned index, const char *listen,
 	char folder[300], node[8];
 	const struct petal_router_options options = {
 		.size = sizeof(options),
-		.flags = f.flags,
+		.flags = strstr(listen, "rdma") ? f.flags : 0,
 		.node = node,
 		.listen = listen,
 		.exports = "*",
@@ -167,6 +168,40 @@ static void seed__leads_to_rdma_only_if_both_have_it(void **state)
 	}
 }
 
+/* A listener for RDMA may be meant for one fixed peer in a safe network. */
+static void seed__keeps_tls_unless_both_prefer_rdma(void **state)
+{
+	for (unsigned prefers = 0; prefers < ROUTERS; prefers++) {
+		for (unsigned i = 0; i < ROUTERS; i++) {
+			f.flags = i == prefers ? PETAL_ROUTER_PREFER_RDMA : 0;
+			start(i, BOTH, "tcp");
+		}
+		expect_carrier("tcp");
+		assert_non_null(peer_find(f.routers[1], "n2")->lanes[0]->tls);
+		tear_down(state);
+		set_up(state);
+	}
+}
+
+static void open__refuses_to_prefer_rdma_without_an_address(void **state)
+{
+	static const char *const lists[] = { NULL, TCP };
+	struct petal_router_options options = {
+		.size = sizeof(options),
+		.flags = PETAL_ROUTER_PREFER_RDMA,
+		.key = key,
+		.folder = f.folder,
+	};
+
+	(void)state;
+	for (unsigned i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
+		options.listen = lists[i];
+		assert_outcome(petal_router_open(&options, &f.routers[0]),
+			       -EINVAL);
+		assert_non_null(strstr(petal_router_explain(), "rdma://"));
+	}
+}
+
 /* First n2 offers a port at which its adapter does not listen. Then it starts again, twice. */
 static void seed__leads_to_tcp_only_while_rdma_fails(void **state)
 {
@@ -203,7 +238,7 @@ static void spin__asks_epoll_by_the_clock_and_not_for_a_message(void **state)
 	uint64_t begin_ns;
 
 	(void)state;
-	f.flags = PETAL_ROUTER_SPIN;
+	f.flags |= PETAL_ROUTER_SPIN;
 	start(0, BOTH, "liar");
 	start(1, BOTH, "liar");
 	receiver = open_at(0, "a", PETAL_CHANNEL_RECEIVE);
@@ -227,6 +262,8 @@ int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(seed__leads_to_rdma_only_if_both_have_it),
+		TEST(seed__keeps_tls_unless_both_prefer_rdma),
+		TEST(open__refuses_to_prefer_rdma_without_an_address),
 		TEST(seed__leads_to_tcp_only_while_rdma_fails),
 		TEST(spin__asks_epoll_by_the_clock_and_not_for_a_message),
 	};
