@@ -556,6 +556,19 @@ static bool has_nagle(const struct router_link *link)
 	return !no_delay;
 }
 
+/* A link coalesces only if it knows its round trip. qemu-user returns 4 bytes of TCP_INFO. */
+static bool has_tcp_info(const struct router_link *link)
+{
+	struct tcp_info info;
+	socklen_t bytes = sizeof(info);
+
+	assert_ok(getsockopt(link->stream->fd, IPPROTO_TCP, TCP_INFO, &info,
+			     &bytes));
+	if (bytes < sizeof(info))
+		print_message("skipped: TCP_INFO has no round trip here\n");
+	return bytes == sizeof(info);
+}
+
 /* Sends as if no time had passed since the last send. */
 static void dense_send(struct fixture *f, struct petal_channel *sender,
 		       int number)
@@ -610,12 +623,14 @@ static void burst__ends_by_a_pause_a_wait_or_another_channel(void **state)
 		far_open(f, "b", PETAL_CHANNEL_RECEIVE, 0),
 	};
 	const struct router_link *link;
+	bool can_coalesce;
 
 	/* Until the other router has answered, the sends would only fill the channel. */
 	assert_int_equal(petal_channel_peers(sender, 1, WAIT_NS), 1);
 	assert_int_equal(petal_channel_peers(other, 1, WAIT_NS), 1);
 	link = f->near->peers->lanes[0];
-	for (int end = 0; end < 3; end++) {
+	can_coalesce = has_tcp_info(link);
+	for (int end = 0; can_coalesce && end < 3; end++) {
 		dense_send(f, sender, 0);
 		assert_false(has_nagle(link));
 		while (!has_nagle(link))
@@ -634,6 +649,8 @@ static void burst__ends_by_a_pause_a_wait_or_another_channel(void **state)
 	petal_channel_close(sender);
 	petal_channel_close(receivers[0]);
 	petal_channel_close(receivers[1]);
+	if (!can_coalesce)
+		skip();
 }
 
 static void spin__serves_a_link_outside_epoll_and_puts_it_back(void **state)
