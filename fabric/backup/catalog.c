@@ -3,7 +3,9 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
+#include "fabric/front/rights.h"
 #include "fabric/program/ask.h"
 #include "fabric/ring_config.h"
 #include "shm/clock.h"
@@ -108,6 +110,9 @@ static void take_page(struct backup_catalog *catalog, const json_t *page)
 	const json_t *entry;
 	size_t i;
 
+	json_decref(catalog->rights);
+	catalog->rights =
+		json_pack("{s:O}", "backup", json_object_get(page, "backup"));
 	json_array_foreach (json_object_get(page, "entries"), i, entry) {
 		add_queue(catalog->partial, json_object_get(entry, "value"));
 		if (json_is_true(json_object_get(page, "more")) &&
@@ -151,6 +156,18 @@ void backup_catalog_ask(struct backup_catalog *catalog)
 	catalog->is_asking = true;
 	catalog->has_rings = false;
 	ask_page(catalog, "");
+}
+
+bool backup_catalog_covers(const struct backup_catalog *catalog,
+			   const char *name)
+{
+	const char *colon = strchr(name, ':');
+
+	return catalog->rights == NULL ||
+	       (colon != NULL ? front_rights_allow_sqs(catalog->rights,
+						       FRONT_BACKUP, colon + 1)
+			      : front_rights_allow(catalog->rights,
+						   FRONT_BACKUP, name, NULL));
 }
 
 bool backup_catalog_dead(const json_t *settings,

@@ -18,6 +18,7 @@ struct backup_catalog {
 	struct petal_client_call call;
 	char *request;
 	json_t *partial;
+	json_t *rights; /* of the client key, or NULL; the caller releases them */
 	bool is_asking, has_rings;
 	/* After is_asking: the result, which the caller takes; or NULL, an error and why. */
 	json_t *result;
@@ -26,6 +27,10 @@ struct backup_catalog {
 };
 
 void backup_catalog_ask(struct backup_catalog *catalog);
+
+/* Whether the result would have a ring of this name, if the cluster had one. */
+bool backup_catalog_covers(const struct backup_catalog *catalog,
+			   const char *name);
 
 /* The name of the ring that has the dead letters of a ring with these settings. */
 bool backup_catalog_dead(const json_t *settings,

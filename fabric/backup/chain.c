@@ -16,6 +16,7 @@
 
 #define DIGITS 12
 #define SUFFIX ".petal"
+#define SKIPS_MAX 1000u /* bad files in a row, in a search for a good one */
 
 static void name_file(const struct backup_chain *chain, uint64_t number,
 		      char path[PATH_MAX])
@@ -174,6 +175,36 @@ int backup_chain_read(const struct backup_chain *chain, uint64_t number,
 	return err;
 }
 
+int backup_chain_last(const struct backup_chain *chain,
+		      struct backup_head *ret_head, char why[BACKUP_WHY_BYTES])
+{
+	char earlier[BACKUP_WHY_BYTES];
+	uint64_t time_ms = 0;
+
+	*ret_head = (struct backup_head){ 0 };
+	if (chain->last == 0 ||
+	    backup_chain_read(chain, chain->last, ret_head, NULL, why) == 0)
+		return 0;
+	for (uint64_t n = chain->last;
+	     n >= chain->first && chain->last - n < SKIPS_MAX; n--) {
+		struct backup_head head = { 0 };
+
+		backup_chain_read(chain, n, &head, NULL, earlier);
+		if (!backup_head_is_whole(&head))
+			continue;
+		if (backup_head_check(chain->keys, &head, chain->name, n,
+				      earlier) < 0) {
+			strcpy(why, earlier);
+			return blame(chain, n, why);
+		}
+		time_ms = head.time_ms;
+		break;
+	}
+	*ret_head = (struct backup_head){ .number = chain->last,
+					  .time_ms = time_ms };
+	return 1;
+}
+
 int backup_chain_base(const struct backup_chain *chain,
 		      const struct backup_head *head,
 		      struct backup_head *ret_base, char why[BACKUP_WHY_BYTES])
@@ -209,7 +240,7 @@ int backup_chain_find(const struct backup_chain *chain, uint64_t at_ms,
 
 		while ((err = backup_chain_read(chain, number, ret_head, NULL,
 						why)) < 0 &&
-		       number > low && middle - number < 1000)
+		       number > low && middle - number < SKIPS_MAX)
 			number--;
 		if (err == 0 && ret_head->time_ms > at_ms)
 			high = number - 1;
@@ -318,7 +349,7 @@ int backup_chain_add(struct backup_chain *chain, const struct backup_head *last,
 	if (head->time_ms < last->time_ms)
 		head->time_ms = last->time_ms;
 	memcpy(head->name, chain->name, sizeof(head->name));
-	if (last->number != 0)
+	if (last->version != 0)
 		backup_head_hash(last, head->previous);
 	else if (mkdir(chain->path, 0777) < 0 && errno != EEXIST)
 		err = errno;
@@ -368,6 +399,23 @@ int backup_chain_verify(const struct backup_chain *chain,
 		return backup_fail(why, "'%s' has no finished backup",
 				   chain->path);
 	return backup_chain_base(chain, ret_point, &head, why);
+}
+
+bool backup_chain_is_usable(const struct backup_chain *chain,
+			    void (*progress)(uint64_t bytes))
+{
+	struct backup_chain part = *chain;
+	struct backup_head point, base;
+	char why[BACKUP_WHY_BYTES];
+
+	if (backup_chain_find(chain, UINT64_MAX, BACKUP_POINT, &point, why) <
+		    0 ||
+	    point.number == 0 ||
+	    backup_chain_base(chain, &point, &base, why) < 0)
+		return false;
+	part.first = base.number;
+	part.last = point.number;
+	return backup_chain_verify(&part, progress, &point, why) == 0;
 }
 
 static uint8_t *open_file(const struct backup_chain *chain, uint64_t number,

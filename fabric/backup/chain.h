@@ -44,6 +44,14 @@ int backup_chain_read(const struct backup_chain *chain, uint64_t number,
 		      struct backup_head *ret_head, uint8_t **ret_body,
 		      char why[BACKUP_WHY_BYTES]);
 
+/*
+ * Finds the head behind which the next file is added. Returns 1 with a sentence if the newest file
+ * is damaged: @ret_head then has only a number and a time. A whole head that belongs to another
+ * key, ring or release is an error.
+ */
+int backup_chain_last(const struct backup_chain *chain,
+		      struct backup_head *ret_head, char why[BACKUP_WHY_BYTES]);
+
 /* Finds the oldest file that the cut of @head needs, and checks all heads on the way. */
 int backup_chain_base(const struct backup_chain *chain,
 		      const struct backup_head *head,
@@ -68,6 +76,10 @@ int backup_chain_verify(const struct backup_chain *chain,
 			void (*progress)(uint64_t bytes),
 			struct backup_head *ret_point,
 			char why[BACKUP_WHY_BYTES]);
+
+/* Whether there is a point, and all files that the last one needs are intact. */
+bool backup_chain_is_usable(const struct backup_chain *chain,
+			    void (*progress)(uint64_t bytes));
 
 /* Returns the settings of a point; or NULL. */
 json_t *backup_chain_settings(const struct backup_chain *chain,

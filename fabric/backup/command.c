@@ -7,6 +7,7 @@
 #include <sodium.h>
 #include <stdlib.h>
 #include <sys/file.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -78,8 +79,14 @@ static int verify(const struct backup_chain *chain, char *why)
 	char time[BACKUP_TIME_BYTES];
 	struct backup_head point;
 
-	if (backup_chain_verify(chain, backup_progress, &point, why) < 0)
+	if (backup_chain_verify(chain, backup_progress, &point, why) < 0) {
+		size_t length = strlen(why);
+
+		if (backup_chain_is_usable(chain, backup_progress))
+			snprintf(why + length, BACKUP_WHY_BYTES - length,
+				 "; the last point is intact");
 		return -1;
+	}
 	printf("%s: files %" PRIu64 " to %" PRIu64
 	       " are intact; last point %s\n",
 	       chain->name, chain->first, chain->last,
@@ -193,8 +200,14 @@ static int inspect(const struct backup_order *order,
 /* If the file system has no locks, an existing file is still never replaced. */
 static int fetch(const struct backup_order *order)
 {
+	struct rlimit limit;
 	int fd, code;
 
+	/* A mirror needs several descriptors for each ring. */
+	if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
+		limit.rlim_cur = limit.rlim_max;
+		setrlimit(RLIMIT_NOFILE, &limit);
+	}
 	if (mkdir(order->folder, 0777) < 0 && errno != EEXIST)
 		fd = -1;
 	else

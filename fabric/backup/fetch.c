@@ -54,8 +54,7 @@ struct source {
 	struct backup_chain chain;
 	struct backup_head last;
 	bool is_scanned;
-	bool begins;       /* the next answer need not continue the last file */
-	uint64_t base_pos; /* the files have the log from here on */
+	bool begins; /* the next answer need not continue the last file */
 
 	struct petal_client *client;
 	struct petal_client_call call;
@@ -171,24 +170,24 @@ static int scan(struct source *s, char *why)
 	const struct backup_order *order = s->fetch->order;
 	struct backup_head base;
 	uint8_t *body = NULL;
+	int damage;
 
-	s->last = (struct backup_head){ 0 };
 	if (backup_chain_scan(&s->chain, order->keys, order->folder, s->name,
 			      why) < 0 ||
-	    (s->chain.last != 0 && backup_chain_read(&s->chain, s->chain.last,
-						     &s->last, NULL, why) < 0))
+	    (damage = backup_chain_last(&s->chain, &s->last, why)) < 0)
 		return -1;
 	s->is_scanned = true;
 	/* One key must be able to read all files of a point. */
 	s->begins = order->is_full || s->last.to.lsn == 0 ||
 		    memcmp(s->last.reader, order->keys->reader,
 			   sizeof(s->last.reader)) != 0;
-	if (s->last.number != 0 && s->safe_ns == 0 &&
+	if (s->last.time_ms != 0 && s->safe_ns == 0 &&
 	    backup_now_ms() > s->last.time_ms)
 		s->age_ns = PETAL_MS(backup_now_ms() - s->last.time_ms);
-	if (s->begins)
+	if (s->begins && damage == 0)
 		return 0;
-	s->begins = backup_chain_read(&s->chain, s->chain.last, &base, &body,
+	s->begins = damage > 0 ||
+		    backup_chain_read(&s->chain, s->chain.last, &base, &body,
 				      why) < 0 ||
 		    backup_chain_base(&s->chain, &s->last, &base, why) < 0;
 	free(body);
@@ -196,8 +195,6 @@ static int scan(struct source *s, char *why)
 		fprintf(stderr,
 			"petal backup: %s is copied in full, because %s\n",
 			s->name, why);
-	else
-		s->base_pos = base.from_pos;
 	return 0;
 }
 
@@ -216,7 +213,7 @@ static bool check_records(const struct source *s, struct piece *piece)
 	    (head->trim_pos | head->from_pos) % PETAL_RECORD_ALIGN != 0 ||
 	    head->from_pos > INT64_MAX / 8 ||
 	    (begins && head->trim_pos != head->from_pos) ||
-	    (!begins && (s->begins || head->trim_pos < s->base_pos)))
+	    (!begins && (s->begins || head->trim_pos < s->last.trim_pos)))
 		return false;
 	for (size_t at = 0, bytes; at < piece->length; at += bytes) {
 		bytes = client_cut_next(piece->records + at, piece->length - at,
@@ -302,7 +299,7 @@ static void on_answer(struct petal_client_call *call)
 	} else if (s->begins) {
 		fail(s, "the answer has damaged records");
 	} else {
-		/* A new primary may have an older trim than the files. */
+		/* A new primary may have an older trim, whose files may be deleted by now. */
 		drop_piece(s);
 		s->begins = true;
 	}
@@ -381,8 +378,6 @@ static int write_piece(struct source *s)
 	}
 	s->last = piece->head;
 	s->begins = s->last.to.lsn == 0;
-	if ((s->last.flags & BACKUP_BEGINS) != 0)
-		s->base_pos = s->last.from_pos;
 	s->bytes += sizeof(s->last) + s->last.body_bytes;
 	if (!is_mirror(s->fetch))
 		backup_progress(sizeof(s->last) + s->last.body_bytes);
@@ -533,10 +528,10 @@ static void bury(struct fetch *f, const char *name)
 	if (err == 0 && chain.last == 0)
 		return;
 	if (err == 0)
-		err = backup_chain_read(&chain, chain.last, &last, NULL, why);
+		err = backup_chain_last(&chain, &last, why);
 	if (err == 0 && (last.flags & BACKUP_GONE) != 0)
 		return;
-	if (err == 0)
+	if (err >= 0)
 		err = backup_chain_add(&chain, &last, &head, "", NULL, 0, why);
 	if (err == 0)
 		printf("%s: the cluster no longer has it\n", name);
@@ -552,7 +547,8 @@ static void bury_missing(struct fetch *f, const json_t *list)
 	size_t i;
 
 	json_array_foreach (names, i, name) {
-		if (json_object_get(list, json_string_value(name)) == NULL)
+		if (json_object_get(list, json_string_value(name)) == NULL &&
+		    backup_catalog_covers(&f->catalog, json_string_value(name)))
 			bury(f, json_string_value(name));
 	}
 	json_decref(names);
@@ -793,6 +789,7 @@ int backup_fetch(const struct backup_order *order)
 		free_source(TAILQ_FIRST(&f.sources));
 	petal_client_close(f.catalog.client);
 	json_decref(f.catalog.result);
+	json_decref(f.catalog.rights);
 	close(signal_fd);
 	close(f.epoll_fd);
 	return f.code;

@@ -186,6 +186,13 @@ static bool makes_sense(const struct backup_head *head)
 		head->trim_pos == head->from_pos);
 }
 
+bool backup_head_is_whole(const struct backup_head *head)
+{
+	return crypto_sign_verify_detached(head->signature,
+					   (const uint8_t *)head, SIGNED_BYTES,
+					   head->signer) == 0;
+}
+
 int backup_head_check(const struct backup_keys *keys,
 		      const struct backup_head *head, const char *name,
 		      uint64_t number, char why[BACKUP_WHY_BYTES])
@@ -200,8 +207,7 @@ int backup_head_check(const struct backup_keys *keys,
 			"has format %" PRIu32
 			", expected %u: it is damaged, or needs a later release",
 			head->version, BACKUP_VERSION);
-	if (crypto_sign_verify_detached(head->signature, (const uint8_t *)head,
-					SIGNED_BYTES, head->signer) != 0)
+	if (!backup_head_is_whole(head))
 		return backup_fail(why, "is damaged: its signature is wrong");
 	if (find_pair(keys, head->signer) < 0 &&
 	    petal_roster_owner(&keys->signers, head->signer) == NULL)
@@ -233,6 +239,9 @@ int backup_head_follows(const struct backup_head *previous,
 {
 	uint8_t expected[BACKUP_HASH_BYTES];
 
+	if ((head->flags & BACKUP_BEGINS) != 0 &&
+	    sodium_is_zero(head->previous, sizeof(head->previous)))
+		return 0;
 	backup_head_hash(previous, expected);
 	if (memcmp(expected, head->previous, sizeof(expected)) != 0 ||
 	    ((head->flags & BACKUP_BEGINS) == 0 &&

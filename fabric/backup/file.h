@@ -59,7 +59,8 @@ struct backup_head {
 		to; /* lsn 0: no record since the last beginning */
 	uint64_t reserved;
 	char name[BACKUP_NAME_BYTES];        /* RING, or sqs:QUEUE */
-	uint8_t previous[BACKUP_HASH_BYTES]; /* zeros in the first file */
+	uint8_t previous
+		[BACKUP_HASH_BYTES]; /* zeros if that is missing or damaged */
 	uint8_t body[BACKUP_HASH_BYTES];
 	uint8_t settings
 		[BACKUP_HASH_BYTES]; /* a keyed hash, by which the writer sees changes */
@@ -104,6 +105,9 @@ void backup_head_hash(const struct backup_head *head,
 uint8_t *backup_file_seal(const struct backup_keys *keys,
 			  struct backup_head *head, const char *settings,
 			  const void *records, size_t length);
+
+/* Whether the head is as its signer wrote it, whoever that is. */
+bool backup_head_is_whole(const struct backup_head *head);
 
 /* Checks a head's format and signature, and that it is this file of this ring. Return: 0, or -1. */
 int backup_head_check(const struct backup_keys *keys,

@@ -106,7 +106,12 @@ static int ask(struct restore *r, json_t *request, int *ret_fd,
 		say_wait(begun_ns, &has_said, r->node.error);
 	}
 	json_decref(request);
-	if (err < 0)
+	if (err == -EPIPE || err == -ECONNRESET)
+		backup_fail(
+			r->why,
+			"the petald of '%s' has ended: start it, and restore again",
+			r->dir);
+	else if (err < 0)
 		backup_fail(r->why, "%s",
 			    r->node.error[0] != '\0' ? r->node.error
 						     : petal_strerror(err));
@@ -310,6 +315,7 @@ static int create(struct restore *r, const struct target *t, json_int_t *ret_id)
 static int import(struct restore *r, const struct target *t, json_int_t id)
 {
 	const struct petal_record_cursor *to = &t->point.to;
+	uint64_t trim_pos = t->point.trim_pos + t->data_bytes;
 	uint64_t begun_ns = petal_clock_now_ns();
 	bool has_said = false, is_done = false;
 	json_t *answer;
@@ -319,9 +325,7 @@ static int import(struct restore *r, const struct target *t, json_int_t id)
 		err = ask(r,
 			  json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I}",
 				    "op", "restore-step", "name", t->ring,
-				    "ring", id, "trim",
-				    (json_int_t)(t->point.trim_pos +
-						 t->data_bytes),
+				    "ring", id, "trim", (json_int_t)trim_pos,
 				    "pos",
 				    (json_int_t)(to->pos + t->data_bytes),
 				    "lsn", (json_int_t)to->lsn, "epoch",
@@ -440,12 +444,18 @@ static int choose_point(struct restore *r, struct target *t, const char *name,
 	char time[BACKUP_TIME_BYTES];
 	struct petal_ring_config config = { 0 };
 
-	if (backup_chain_scan(&t->chain, &r->keys, r->folder, name, r->why) <
-		    0 ||
-	    backup_chain_find(&t->chain, r->at_ms,
-			      BACKUP_POINT | (is_named ? 0 : BACKUP_GONE),
-			      &t->point, r->why) < 0)
+	if (backup_chain_scan(&t->chain, &r->keys, r->folder, name, r->why) < 0)
 		return -1;
+	if (backup_chain_find(&t->chain, r->at_ms,
+			      BACKUP_POINT | (is_named ? 0 : BACKUP_GONE),
+			      &t->point, r->why) < 0) {
+		size_t length = strlen(r->why);
+
+		if (!backup_head_is_whole(&t->point))
+			snprintf(r->why + length, sizeof(r->why) - length,
+				 "; give --at a time of petal backup --list");
+		return -1;
+	}
 	if (!is_named && t->chain.last == 0)
 		return 1;
 	if (t->point.number == 0 && (is_named || r->at_ms == UINT64_MAX))

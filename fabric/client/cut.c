@@ -22,6 +22,7 @@
 struct cut {
 	uint64_t trim_pos, from_pos, end_pos;
 	bool continues;
+	uint32_t crc; /* of the caller's last record */
 };
 
 struct opening_copy {
@@ -134,6 +135,7 @@ static bool resume_cut(struct opening *opening,
 	*cut = copy->cut;
 	cut->from_pos = call->lsn;
 	cut->continues = true;
+	cut->crc = call->index;
 	return true;
 }
 
@@ -168,11 +170,10 @@ struct piece {
 	bool has_more;
 };
 
-/* Whether the header of a record that is longer than a header has a good checksum. */
-static bool is_header(const struct petal_record_durable *head)
+/* Whether the header of a record that is longer than a header is the one at @at. */
+static bool is_header(const struct petal_record_durable *head,
+		      struct petal_record_cursor at)
 {
-	struct petal_record_cursor at = client_cut_before(head, 0);
-
 	return petal_record_check(head, sizeof(*head), &at) < 0;
 }
 
@@ -190,11 +191,16 @@ static int read_piece(const struct opening *opening, const struct cut *cut,
 
 		read_bytes(opening, piece->to_pos, sizeof(head), &head);
 		bytes = client_cut_bytes(&head.record);
-		/* A level may end inside a record, which is then not visible yet. */
-		if (petal_record_extent(head.record.length) > left)
-			return is_header(&head) ? 0 : -PETAL_ECORRUPT;
 		if (piece->bytes == NULL) {
 			at = client_cut_before(&head, piece->to_pos);
+			/* The record of a later lap looks valid, too. */
+			if (cut->continues)
+				at.crc = cut->crc;
+		}
+		/* A level may end inside a record, which is then not visible yet. */
+		if (petal_record_extent(head.record.length) > left)
+			return is_header(&head, at) ? 0 : -PETAL_ECORRUPT;
+		if (piece->bytes == NULL) {
 			room = room < bytes ? bytes : room < left ? room : left;
 			room -= room % PETAL_RECORD_ALIGN;
 			piece->bytes = aligned_alloc(PETAL_RECORD_ALIGN, room);
@@ -259,7 +265,7 @@ bool opening_cut(struct opening *opening, struct petal_client_call *call)
 	uint64_t room = (call->most == 0 ? 1 : call->most) * CLIENT_CUT_UNIT;
 	bool is_resumed, has_copy;
 	struct piece piece;
-	struct cut cut;
+	struct cut cut = { .crc = call->index };
 	char *text = NULL;
 	int err;
 

@@ -80,6 +80,7 @@ bool front_backup_filter(const struct front_store *store, const json_t *rights,
 	json_decref(parsed);
 	if (!is_list)
 		return false;
+	json_object_set(answer, "backup", json_object_get(rights, "backup"));
 	for (size_t i = json_array_size(rings); i-- > 0;) {
 		if (!front_backup_allows(store, rights,
 					 text_of(json_array_get(rings, i),

@@ -17,7 +17,10 @@ bool front_backup_allows(const struct front_store *store, const json_t *rights,
 /* Whether a request is one of the two by which a backup lists the rings and the queues of SQS. */
 bool front_backup_is_list(const json_t *request);
 
-/* Keeps only what the key may back up. Returns false if @request is no such list. */
+/*
+ * Keeps only what the key may back up, and adds its patterns as "backup". Returns false if @request
+ * is no such list.
+ */
 bool front_backup_filter(const struct front_store *store, const json_t *rights,
 			 const char *request, json_t *answer);
 

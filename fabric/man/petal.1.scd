@@ -1163,7 +1163,7 @@ point.
 
 *--full*
 	Copy everything again, so that the new points need no older file. Use it if *--verify* finds
-	damage. If the head of a ring's newest file is damaged, use a new _FOLDER_.
+	damage. If a ring's newest file is damaged, the next backup does this by itself.
 
 *--timeout-s* _N_
 	Give a ring up after _N_ seconds without progress. Default: 60.

@@ -227,11 +227,57 @@ def killed():
         assert texts(one, "big") == messages
 
     assert old.ask(1, op="ring-delete", name="brief", force=True)["ok"]
+    # A ring that the key may not see is not deleted.
+    same(petal("backup", "killed", "--key", "key", "--url", url(old, 1),
+               key=old.add_key("brief", "--backup", "brief")).splitlines()[:-1],
+         ["brief: the cluster no longer has it"])
     shutil.rmtree("killed/big")
-    petal("backup", "killed", "--key", "key", "--url", url(old, 1),
-          key=old.add_key("brief", "--backup", "brief"))
     assert "no backup to restore" in restore("killed", status=1)
     restore("killed", "brief", "--as", "undeleted")
+
+
+def damaged():
+    """Backups go on behind a damaged newest file, but not behind those of another key."""
+    petal("key", "wrong.key")
+    with client(old, "hurt") as one:
+        one.create(size=1 << 19)
+        one.queue().put("first")
+        backup("hurt", "hurt")
+        for size in 0, 100, 420, None:
+            newest = max(files("hurt"))
+            data = newest.read_bytes()
+            newest.write_bytes(data[:30] + b"?" + data[31:] if size is None else data[:size])
+            one.queue().put("more")
+            backup("hurt", "hurt")
+            backup("hurt", "hurt")
+    newest = max(files("hurt"))
+    os.truncate(newest, 0)
+    assert "was signed by" in petal("backup", "hurt", "hurt", "--key", "wrong.key", "--dir",
+                                    dirs(old), status=1)
+    assert "--at" in restore("hurt", status=1)
+    backup("hurt", "hurt")
+    restore("hurt")
+    with client(new, "hurt") as one:
+        same(texts(one, "hurt"), [b"first"] + [b"more"] * 4)
+    assert "the last point is intact" in petal("backup", "hurt", "--verify", "--key", "key",
+                                               status=1)
+    for path in files("hurt"):
+        if path <= newest:
+            path.unlink()
+    petal("backup", "hurt", "--verify", "--key", "key")
+
+
+def crowd():
+    """A mirror has more rings than its soft limit of descriptors allows."""
+    names = [f"crowd{n}" for n in range(4)]
+    for name in names:
+        assert old.ask(1, op="ring-create", name=name, data_bytes=1 << 16, sparse=True)["ok"]
+    with subprocess.Popen(["prlimit", "--nofile=20:", PETAL, "backup", "crowd", *names, "--follow",
+                           "--key", "key", "--dir", dirs(old)], stdout=subprocess.DEVNULL) as job:
+        try:
+            until("all rings have a point", lambda: len(files("crowd")) >= len(names))
+        finally:
+            job.terminate()
 
 
 class Load(threading.Thread):
@@ -343,6 +389,6 @@ for each in "old", "new":
 petal("key", "key")
 with cluster.Cluster(PETAL, os.path.abspath("old")) as old, \
         cluster.Cluster(PETAL, os.path.abspath("new")) as new:
-    for case in chosen or ["state", "keys", "sqs", "killed", "failover"]:
+    for case in chosen or ["state", "keys", "sqs", "killed", "damaged", "crowd", "failover"]:
         print(case, flush=True)
         globals()[case]()
