@@ -142,6 +142,7 @@ struct demo {
 	uint64_t ended_ns;
 	uint64_t catch_up_ns;
 	struct demo_trip trips[DEMO_TRIPS];
+	bool is_machine_busy; /* as a program of bench/ has found it */
 	struct demo_price
 		ring; /* a round trip through a bare ring; only for --json */
 	/* From the call to the acknowledgement of each level. */

@@ -160,6 +160,8 @@ static void take_row(struct demo *demo, const char *line)
 	json_t *row = json_loads(line, 0, NULL);
 	struct demo_price *price = price_of(demo, row);
 
+	demo->is_machine_busy |= json_is_true(
+		json_object_get(json_object_get(row, "machine"), "busy"));
 	if (price != NULL) {
 		price->p50_ns = (uint64_t)json_integer_value(
 			json_object_get(row, "p50_ns"));

@@ -125,7 +125,7 @@ static void print_json(const struct demo *demo, const struct verdict *v)
 	bool priced = demo->options.prices;
 	json_t *answer = json_pack(
 		"{s:I, s:I, s:I, s:I, s:I, s:s, s:s, s:o, s:f, s:o, s:o, s:I, "
-		"s:I, s:I, s:f, s:f, s:s, s:O, s:o, s:o}",
+		"s:I, s:I, s:f, s:f, s:s, s:O, s:o, s:o, s:b}",
 		"input_records", (json_int_t)demo->input.records,
 		"result_records", (json_int_t)demo->result_records, "lost",
 		(json_int_t)v->lost, "duplicated", (json_int_t)v->duplicated,
@@ -143,7 +143,7 @@ static void print_json(const struct demo *demo, const struct verdict *v)
 		petal_level_name(demo->options.level), "sections",
 		json_object_get(demo->census, "sections"), "ring",
 		prices_json(&demo->ring, priced ? 1 : 0, "impl"), "trips",
-		trips_json(demo));
+		trips_json(demo), "machine_busy", demo->is_machine_busy);
 
 	json_dumpf(answer, stdout, JSON_COMPACT | JSON_PRESERVE_ORDER);
 	putchar('\n');
@@ -261,6 +261,9 @@ static void print_prices(const struct demo *demo)
 	       "p50 [us]", "p99 [us]", "promise");
 	for (unsigned i = 0; i < PETAL_LEVEL_COUNT; i++)
 		print_price(&demo->levels[i], promise[i]);
+	if (demo->is_machine_busy)
+		puts("\nOther programs kept this machine too busy to be measured, "
+		     "so do not quote these prices.");
 }
 
 int demo_report(struct demo *demo)

@@ -1735,6 +1735,7 @@ ring. The demo takes about half a minute, and removes all its processes and file
 	  same keys as in _rpc_
 	- _trips_: all calls of the price list, with these keys, _wait_ (_spin_ or _sleep_) and
 	  _case_ (_busy_ or _pause_)
+	- _machine_busy_: whether other programs used so much CPU time that the prices mean little
 
 # BENCH
 

@@ -49,6 +49,7 @@ claims |= {} if sys.argv[3:] else {
             and (trip["p50_ns"] or trip["note"]) for trip in answer["trips"])
         for impl in ("petal-channel", "af_unix", "tcp", "grpc-stream")
         for wait in ("spin", "sleep") for case in ("busy", "pause")),
+    "it says whether the machine was too busy": isinstance(answer.get("machine_busy"), bool),
     "the ring has a price, or a reason why not":
         answer["ring"][0]["p50_ns"] or answer["ring"][0]["note"],
 }
