@@ -28,6 +28,12 @@ def follow(path, start):
             yield None
 
 
+def torn(keepers):
+    """The charges whose leaves are at several keepers, as they are during a move."""
+    return {leaf // LEAVES for leaf, pid in keepers.items()
+            if pid != keepers[leaf - leaf % LEAVES]}
+
+
 def kept(path, start, gone):
     keepers = {}
     begun_ms = 0
@@ -39,16 +45,16 @@ def kept(path, start, gone):
                 keepers[int(leaf)] = pid
                 if turn == "1":
                     begun_ms = int(at_ms)
-        elif len(keepers) == CHARGES * LEAVES:
-            break
-        else:
+        elif len(keepers) < CHARGES * LEAVES:
             assert time.monotonic() < deadline, f"only {len(keepers)} work"
             time.sleep(0.02)
+        elif charges := torn(keepers):
+            assert time.monotonic() < deadline, f"the charges {charges} stay torn"
+            time.sleep(0.02)
+        else:
+            break
     for charge in range(CHARGES):
-        first = charge * LEAVES
-        pids = {keepers[leaf] for leaf in range(first, first + LEAVES)}
-        assert len(pids) == 1, f"charge {charge} is torn: {pids}"
-        print(charge, *pids)
+        print(charge, keepers[charge * LEAVES])
     print(begun_ms)
 
 
