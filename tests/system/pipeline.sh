@@ -468,7 +468,8 @@ killed=
 for ((i = 0; i < 6; i++)); do
 	until_true "$LIMIT_S" is_back || fail "a is not back: $(cat "$sandbox/errors")"
 	killed=$pid
-	kill -KILL "$killed"
+	# The chaos may have been faster.
+	kill -KILL "$killed" 2>/dev/null || :
 done
 kill -INT "$run_pid"
 wait "$run_pid" || fail "behind a dead letter: exit $?"
