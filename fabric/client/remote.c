@@ -66,6 +66,8 @@
 /* A client resumes its leases at the primary's front, if it gets there in this time. */
 #define RESUME_NS PETAL_S(2)
 #define EXPIRE_AGAIN_NS PETAL_MS(100)
+/* client.h lets a call end 4 s late. */
+#define LATE_NS PETAL_MS(3500)
 
 /* The backend's words of a call. */
 struct __attribute__((may_alias)) errand {
@@ -1326,6 +1328,16 @@ static void remote_start(struct client_backend *backend,
 	}
 }
 
+/* A front may be late itself before it falls silent, and then gets no whole patience. */
+static void lose_patience(struct session *session, uint64_t now_ns)
+{
+	if (session->silent_ns == 0 || now_ns < session->silent_ns + STALL_NS ||
+	    now_ns >= session->silent_ns + PATIENCE_NS)
+		return;
+	session->silent_ns = now_ns - PATIENCE_NS;
+	session_arm(session);
+}
+
 static void remote_expire(struct client_backend *backend,
 			  struct petal_client_call *call)
 {
@@ -1344,6 +1356,10 @@ static void remote_expire(struct client_backend *backend,
 	}
 	if (is_cancelled)
 		recall(call);
+	if (errand_of(call)->session &&
+	    now_ns >= errand_of(call)->sent_ns + LATE_NS &&
+	    now_ns >= petal_clock_after_ns(call->deadline_ns, LATE_NS))
+		lose_patience(errand_of(call)->session, now_ns);
 	client_postpone(backend->client, call, now_ns + EXPIRE_AGAIN_NS);
 }
 
