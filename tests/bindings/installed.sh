@@ -42,7 +42,9 @@ quietly cc -static -Wl,--fatal-warnings core.c \
 	-Wl,--whole-archive "$lib/libpetalith.a" -Wl,--no-whole-archive "${flags[@]}" -o whole
 quietly cc -static core.c "${flags[@]}" -o static
 quietly ./static
-extra=$(printf '%s\n' "${flags[@]}" | grep '^-l' | grep -vxE -- '-l(petalith|sodium|pthread)' || :)
+# pthread and dl are parts of glibc, with files of their own before 2.34.
+extra=$(printf '%s\n' "${flags[@]}" | grep '^-l' |
+	grep -vxE -- '-l(petalith|sodium|pthread|dl)' || :)
 [[ -z $extra ]] || fail "a static program needs $extra"
 extra=$(nm -g --defined-only "$lib/libpetalith.a" | awk 'NF == 3 && $3 !~ /^(petal_|__)/')
 [[ -z $extra ]] || fail "these names of libpetalith.a may collide with a program's: $extra"
