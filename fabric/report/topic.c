@@ -110,6 +110,8 @@ const struct petal_topic petal_topics[] = {
 	{ OF("polls"), PAUSE, "petal-polls", .against = "petal-sleeps" },
 	{ OF("distance"), "20ms", RATE,
 	  .text = "With a round trip of 20 ms, a ring replicates # records of 256 KiB a second." },
+	{ OF("mirror"), "20000/s", TIME,
+	  .text = "At 20,000 messages a second, a mirror behind 50 ms lags by #." },
 	{ OF("afar"), "put", "relay", .against = "tcp gateway",
 	  .text = "Through the relays, a put at mem2 takes #." },
 	{ OF("engines"), "w1", "io_uring", .against = "posix" },
