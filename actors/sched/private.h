@@ -172,7 +172,7 @@ struct petal_sched {
 	struct petal_runq_common slow; /* slow actors; all others go first */
 	struct petal_doorbell own_bell;
 	struct petal_doorbell quiet; /* rings when there is no work */
-	struct petal_u64 guard_ns; /* when the guard of the timers wakes up */
+	struct petal_u64 guard_ns;   /* when the guard of the timers wakes up */
 	struct petal_u32 asleep;
 	/* threads that work, from the first on; others rest */
 	struct petal_u32 working;

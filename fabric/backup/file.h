@@ -58,7 +58,7 @@ struct backup_head {
 	struct petal_record_cursor
 		to; /* lsn 0: no record since the last beginning */
 	uint64_t reserved;
-	char name[BACKUP_NAME_BYTES];        /* RING, or sqs:QUEUE */
+	char name[BACKUP_NAME_BYTES]; /* RING, or sqs:QUEUE */
 	uint8_t previous
 		[BACKUP_HASH_BYTES]; /* zeros if that is missing or damaged */
 	uint8_t body[BACKUP_HASH_BYTES];

@@ -319,6 +319,7 @@ static int import(struct restore *r, const struct target *t, json_int_t id)
 	uint64_t begun_ns = petal_clock_now_ns();
 	bool has_said = false, is_done = false;
 	json_t *answer;
+	uint64_t end_pos = to->pos + t->data_bytes;
 	int err = 0;
 
 	while (err == 0 && !is_done) {
@@ -326,9 +327,8 @@ static int import(struct restore *r, const struct target *t, json_int_t id)
 			  json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I}",
 				    "op", "restore-step", "name", t->ring,
 				    "ring", id, "trim", (json_int_t)trim_pos,
-				    "pos",
-				    (json_int_t)(to->pos + t->data_bytes),
-				    "lsn", (json_int_t)to->lsn, "epoch",
+				    "pos", (json_int_t)end_pos, "lsn",
+				    (json_int_t)to->lsn, "epoch",
 				    (json_int_t)to->epoch, "crc",
 				    (json_int_t)to->crc),
 			  NULL, &answer);

@@ -107,7 +107,7 @@ struct __attribute__((may_alias)) client_state {
 	bool is_cancelled;
 	bool has_own_name : 1, needs_ids : 1; /* for names.c */
 	bool is_idempotent : 1; /* a request that may be repeated */
-	bool is_unread;                       /* see confirm.h */
+	bool is_unread;         /* see confirm.h */
 	/* A front may have got this forward. */
 	bool is_doubtful;
 	uint8_t place; /* for near.c */

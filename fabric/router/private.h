@@ -166,7 +166,7 @@ struct router_link {
 	bool is_unavailable; /* the carrier has no such lane, or nobody needs it */
 	bool is_moved;       /* its fault is that its peer has another place */
 	bool has_failed_dial; /* the last dial of this place has failed */
-	bool is_reported;    /* petald knows of its fault */
+	bool is_reported;     /* petald knows of its fault */
 	bool is_superseded; /* another boot of its router has linked since its last answer */
 	uint64_t boot;               /* of the other router; 0: not known */
 	struct router_bytes in, out; /* frames */

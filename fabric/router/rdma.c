@@ -63,7 +63,7 @@ struct stream {
 
 struct hub {
 	struct hub *next;
-	const char *node;      /* stands for the router */
+	const char *node;             /* stands for the router */
 	struct sockaddr_storage host; /* the local address, with the port 0 */
 	struct petal_wire *wire;
 	struct router_member *member; /* or NULL */

@@ -279,7 +279,7 @@ struct petal_channel {
 		*lone; /* the only polled way, if the short path may read it */
 	/* The struct into which a reader converts older JSON, or NULL. */
 	const struct petal_channel_type *text_type;
-	void *copy;    /* of a subscriber's last record */
+	void *copy; /* of a subscriber's last record */
 	uint32_t copy_bytes;
 	uint32_t adopted; /* seat of a dead receiver whose lock we have, or CHANNEL_NONE */
 
