@@ -292,9 +292,16 @@ int petal_options_parse(const struct petal_options_form *form, int argc,
 	return 0;
 }
 
+/* Names that were held against --only, and those among them that it chose. */
+static unsigned offered, chosen;
+
 bool petal_options_want(const char *only, const char *impl)
 {
-	return !only || strstr(impl, only);
+	bool is_wanted = !only || strstr(impl, only);
+
+	offered++;
+	chosen += is_wanted;
+	return is_wanted;
 }
 
 int petal_options_main(const char *bench, const struct petal_options_form *form,
@@ -309,10 +316,16 @@ int petal_options_main(const char *bench, const struct petal_options_form *form,
 	if (err != 0)
 		return err > 0 ? 0 : 2;
 	sink.json = options.json;
+	offered = chosen = 0;
 	err = petal_row_machine_print(&sink);
 	if (err == 0)
 		err = run(&sink, &options);
 	if (err < 0)
 		fprintf(stderr, "%s: %s\n", bench, petal_strerror(err));
+	if (err == 0 && offered > 0 && chosen == 0) {
+		complain("--only expects a part of a row's name, and none has",
+			 options.only);
+		return 2;
+	}
 	return err < 0;
 }

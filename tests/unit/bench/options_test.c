@@ -157,6 +157,31 @@ static void want__holds_the_text_or_there_is_none(void **state)
 	assert_false(petal_options_want("nng", "zeromq"));
 }
 
+static int offer_zeromq(struct petal_row_sink *sink,
+			const struct petal_options *options)
+{
+	(void)sink;
+	petal_options_want(options->only, "zeromq");
+	return 0;
+}
+
+static int status_with_only(const char *only)
+{
+	char words[3][16] = { "bench", "--only" };
+	char *argv[] = { words[0], words[1], words[2], NULL };
+
+	snprintf(words[2], sizeof(words[2]), "%s", only);
+	optind = 0;
+	return petal_options_main("bench", &plain, 3, argv, offer_zeromq);
+}
+
+static void main__refuses_an_only_that_chooses_no_row(void **state)
+{
+	(void)state;
+	assert_int_equal(status_with_only("mq"), 0);
+	assert_int_equal(status_with_only("nng"), 2);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -169,6 +194,7 @@ int main(void)
 		cmocka_unit_test(parse__a_directory_is_for_those_who_store),
 		cmocka_unit_test(parse__leftovers_and_the_unknown_are_refused),
 		cmocka_unit_test(want__holds_the_text_or_there_is_none),
+		cmocka_unit_test(main__refuses_an_only_that_chooses_no_row),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
