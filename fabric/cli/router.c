@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "fabric/cli/router_view.h"
@@ -287,13 +288,26 @@ static void reload_say(const char *what, int err)
 		fprintf(stderr, "petal router: reloaded the %s\n", what);
 }
 
+/* A pipe gives its text once, and would then pass for an empty file. */
+static bool can_read_again(const char *file)
+{
+	struct stat about;
+
+	if (file == NULL || stat(file, &about) != 0 || S_ISREG(about.st_mode))
+		return true;
+	fprintf(stderr,
+		"petal router: cannot read --config '%s' again, expected a regular file\n",
+		file);
+	return false;
+}
+
 /* A wrong file changes nothing. */
 static void reload(struct petal_router *router, const char *file)
 {
 	struct wishes wishes = { .file = file };
 
 	must_reload = 0;
-	if (file != NULL && !file_read(&wishes)) {
+	if (file != NULL && (!can_read_again(file) || !file_read(&wishes))) {
 		say(NULL, "the router goes on as before");
 		wishes_free(&wishes);
 		return;
@@ -368,7 +382,7 @@ static int serve(const struct petal_router_options *options, const char *file)
 	process_prepare(file != NULL);
 	petal_provider_prepare(options->provider ? options->provider : "verbs");
 	err = petal_router_open(options, &router);
-	if (err == -ENETDOWN)
+	if (err == -ENETDOWN && can_read_again(file))
 		return adapter_await(file != NULL);
 	if (err < 0) {
 		say(NULL, petal_router_explain());

@@ -83,7 +83,8 @@ void peer_move(struct router_peer *peer, const struct router_place *place)
 		if (!link)
 			continue;
 		if (link->state != LINK_DOWN)
-			link_fail(link, -ENOLINK, "it has got another address");
+			link_fail(link, -ENOLINK,
+				  "its link moves to another address");
 		link->is_moved = link->fault != 0;
 		link->is_unavailable = link->has_failed_dial = false;
 		link->due_ns = link->pause_ns = 0;

@@ -149,6 +149,27 @@ def await_adapter(base, address):
             host.end()
 
 
+def piped_settings(base, address):
+    """Settings from a pipe are never replaced by the empty text of a second reading."""
+    host = Host(base, "f", "--config", "/dev/stdin")
+    try:
+        router = host.start(*host.words, stdin=subprocess.PIPE, stderr=subprocess.PIPE)
+        router.stdin.write(b"[router]\nlisten = 127.0.0.1:0\nexport = lines\n")
+        router.stdin.close()
+        assert b"listening at" in router.stderr.readline()
+        router.send_signal(signal.SIGHUP)
+        said = router.stderr.readline()
+        assert b"expected a regular file" in said, said
+    finally:
+        host.end()
+    (base / "down").touch()
+    host = Host(base, "g", "--config", "/dev/stdin", "--provider", "liar")
+    host.env.update(FI_PROVIDER_PATH=os.path.dirname(os.path.abspath(sys.argv[2])),
+                    PETAL_LIAR="late", PETAL_LIAR_HOLD=str(base / "down"))
+    ended = host.run(*host.words, feed=f"[router]\nlisten = {address}\n".encode())
+    assert ended.returncode == 1 and b"expected a regular file" in ended.stderr, ended
+
+
 def free_port():
     """Below the ports that the kernel chooses, so no dial can take it while its router is down."""
     for port in range(7601, 7701):
@@ -172,6 +193,7 @@ def main():
         carry(base, "cxl", f"cxl://a{memory}", f"cxl://b{memory}")
         carry(base, "rdma", address, address)
         await_adapter(base, address)
+        piped_settings(base, address)
 
 
 main()
