@@ -1367,13 +1367,15 @@ if with_tests and with_petald
 endif
 
 if with_tests and with_petald and with_python and sanitize == 'none'
-  test('backups-system', find_program('apart'),
-    args: [files('system/backups.sh'), petal, python.full_path()],
-    env: {'PYTHONPATH': python_path},
-    depends: [petald, python_module, python_queues],
-    suite: 'system',
-    priority: 300,
-    timeout: patience * 300)
+  foreach name : ['backups', 'sqs_sealed']
+    test(name + '-system', find_program('apart'),
+      args: [files('system' / name + '.sh'), petal, python.full_path()],
+      env: {'PYTHONPATH': python_path},
+      depends: [petald, python_module, python_queues],
+      suite: 'system',
+      priority: 300,
+      timeout: patience * 300)
+  endforeach
 
   standby = executable('standby', 'system/standby.c', dependencies: client_dep)
   foreach subject : ['Creation', 'Sealing', 'Taking', 'Ownership']

@@ -54,6 +54,10 @@ struct petal_keyring_files {
 	char public_keys[PATH_MAX];
 	char tls_certificate[PATH_MAX]; /* these two are for the front */
 	char tls_key[PATH_MAX];
+	/* The front's settings for SQS, which reach it together with the files. */
+	char sqs_key[PATH_MAX];
+	char sqs_level[8];
+	char sqs_url[256]; /* SCHEME://HOST[:PORT] */
 };
 
 struct petal_keyring {

@@ -279,8 +279,13 @@ static int stage(struct restore *r, const struct target *t)
 		      : backup_chain_load(&t->chain, &t->point, data,
 					  t->data_bytes, backup_progress,
 					  r->why);
-	if (err == 0 && strcmp(t->name, t->chain.name) != 0 &&
-	    has_sealed(t, data))
+	if (err == 0 && t->queue_key[0] != '\0' && has_sealed(t, data))
+		fprintf(stderr,
+			"petal restore: %s has encrypted messages: the file sqs_key of "
+			"each node needs the keys of the cluster that stored them\n",
+			t->name);
+	else if (err == 0 && strcmp(t->name, t->chain.name) != 0 &&
+		 has_sealed(t, data))
 		fprintf(stderr,
 			"petal restore: warning: %s has sealed messages, which consumers "
 			"can only open in a ring with the name '%s'\n",

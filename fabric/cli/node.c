@@ -365,8 +365,28 @@ static void print_settings(const struct order *order, const json_t *answer,
 	}
 }
 
+/* All nodes need the same settings for SQS. */
+static void print_sqs(struct order *order)
+{
+	static const char *const keys[] = { "sqs_key", "sqs_level", "sqs_url" };
+	json_t *status = NULL;
+
+	if (cli_ask_attach(order->dir, &order->node) < 0)
+		return;
+	petal_node_status(&order->node, &status);
+	petal_node_detach(&order->node);
+	for (unsigned i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+		const char *value =
+			cli_ask_text(json_object_get(status, "front"), keys[i]);
+
+		if (*value != '\0')
+			printf("%s = %s\n", keys[i], value);
+	}
+	json_decref(status);
+}
+
 /* The petald.conf of a new node. */
-static void print_config(const struct order *order, const json_t *answer,
+static void print_config(struct order *order, const json_t *answer,
 			 const char *key_lines)
 {
 	bool is_here = json_is_true(json_object_get(answer, "allow_same_host"));
@@ -404,6 +424,7 @@ static void print_config(const struct order *order, const json_t *answer,
 		printf("%s = %" JSON_INTEGER_FORMAT "\n", key,
 		       json_integer_value(value));
 	print_settings(order, answer, is_here);
+	print_sqs(order);
 	if (order->numa_node != NULL)
 		printf("numa_node = %s\n", order->numa_node);
 	json_array_foreach (json_object_get(answer, "nodes"), i, node)

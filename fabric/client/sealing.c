@@ -357,7 +357,9 @@ int petal_client_secret(struct petal_client *client, uint32_t queue,
 {
 	const struct client_features *features = client_features(client);
 	const struct client_ring *ring = client_ring(client);
+	const char *name;
 	uint32_t followed;
+	bool is_sqs;
 	int err;
 
 	if (features == NULL)
@@ -372,10 +374,13 @@ int petal_client_secret(struct petal_client *client, uint32_t queue,
 		return client_fail(client, -EAGAIN,
 				   "the client has not looked at its ring yet");
 	followed = features->follows[queue - 1];
+	name = ring->names[(followed != 0 ? followed : queue) - 1];
+	/* All queues of SQS seal for one ring name: see fabric/sqs/sealing.h. */
+	is_sqs = strncmp(petal_client_ring(client), "sqs-", 4) == 0 &&
+		 strcmp(name, "messages") == 0;
 	err = petal_secret_load_named(
-		key_file, petal_client_ring(client),
-		ring->names[(followed != 0 ? followed : queue) - 1], followed,
-		seen, ret_secret);
+		key_file, is_sqs ? "sqs" : petal_client_ring(client), name,
+		followed, seen, ret_secret);
 	return err < 0 ? refuse_file(client, "key file", key_file, err) : 0;
 }
 

@@ -221,6 +221,39 @@ static int read_path(struct petal_settings *settings, const char *name,
 	return petal_settings_text(settings, name, value, to, size);
 }
 
+static int read_sqs_level(struct petal_settings *settings, const char *name,
+			  const char *value, struct petal_keyring_files *files)
+{
+	enum petal_level level;
+
+	if (petal_level_parse(value, &level) < 0 || level < PETAL_LEVEL_MEM2)
+		return petal_settings_complain(settings, name, value,
+					       "mem2, mem3, disk2 or disk3");
+	strcpy(files->sqs_level, petal_level_name(level));
+	return 1;
+}
+
+/* The URL has no path, because clients sign the path that they send. */
+static int read_sqs_url(struct petal_settings *settings, const char *name,
+			const char *value, struct petal_keyring_files *files)
+{
+	size_t host = strncmp(value, "https://", 8) == 0  ? 8
+		      : strncmp(value, "http://", 7) == 0 ? 7
+							  : 0;
+	size_t end = host;
+
+	while (isalnum((unsigned char)value[end]) ||
+	       (value[end] != '\0' && strchr("-_.:[]", value[end]) != NULL))
+		end++;
+	if (host == 0 || end == host || end >= sizeof(files->sqs_url) ||
+	    value[end + (value[end] == '/')] != '\0')
+		return petal_settings_complain(
+			settings, name, value,
+			"a URL without a path, such as https://sqs.example.org:7301");
+	snprintf(files->sqs_url, end + 1, "%s", value);
+	return 1;
+}
+
 static int read_petal(struct petal_settings *settings, const char *name,
 		      const char *value)
 {
@@ -251,6 +284,13 @@ static int read_petal(struct petal_settings *settings, const char *name,
 	if (strcmp(name, "tls_key") == 0)
 		return read_path(settings, name, value, files->tls_key,
 				 PATH_MAX);
+	if (strcmp(name, "sqs_key") == 0)
+		return read_path(settings, name, value, files->sqs_key,
+				 PATH_MAX);
+	if (strcmp(name, "sqs_level") == 0)
+		return read_sqs_level(settings, name, value, files);
+	if (strcmp(name, "sqs_url") == 0)
+		return read_sqs_url(settings, name, value, files);
 	if (strcmp(name, "provider") == 0)
 		return petal_settings_text(settings, name, value, c->provider,
 					   sizeof(c->provider));
@@ -293,7 +333,7 @@ static int read_petal(struct petal_settings *settings, const char *name,
 	return petal_settings_unknown(
 		settings, "a key of [petal]", name,
 		"node, dir, key, node_key, public_keys, old_key, "
-		"tls_certificate, tls_key, "
+		"tls_certificate, tls_key, sqs_key, sqs_level, sqs_url, "
 		"cluster, provider, journal_bytes, "
 		"journal_engine, poll_us, heartbeat_ms, suspect_beats, dial_ms, "
 		"election_ms, stall_ms, when_out, member_out_ms, "

@@ -259,6 +259,15 @@ json_t *daemon_front_json(const struct daemon *d)
 	for (unsigned i = 0; i < FRONT_COUNTS; i++)
 		json_object_set_new(object, keys[i],
 				    json_integer(counted(&c->counts[i])));
+	json_object_set_new(object, "sqs_key",
+			    json_string(d->keys.files.sqs_key));
+	json_object_set_new(object, "sqs_key_refusal",
+			    json_string(copy_text(refusal, c->sqs_key_refusal,
+						  sizeof(c->sqs_key_refusal))));
+	json_object_set_new(object, "sqs_level",
+			    json_string(d->keys.files.sqs_level));
+	json_object_set_new(object, "sqs_url",
+			    json_string(d->keys.files.sqs_url));
 	json_object_set_new(object, "unreachable", daemon_reach_json(d));
 	json_object_set_new(
 		object, "keys_stale",

@@ -223,6 +223,8 @@ void daemon_view_step(struct daemon *d)
 	if (front == NULL)
 		return;
 	list_fronts(d, &front->view);
+	petal_store(&front->view.older_front, daemon_view_older_front(d, false),
+		    PETAL_RELAXED);
 	if (d->node.checked)
 		renew(d, front);
 }

@@ -125,8 +125,30 @@ static void look_certificate(const struct doctor_host *host,
 	}
 }
 
+static void look_sqs_key(const struct doctor_host *host,
+			 struct doctor_finding *finding)
+{
+	const char *refusal = text_of(host, "sqs_key_refusal");
+
+	if (host->keys.sqs_key[0] == '\0') {
+		doctor_say(finding, DOCTOR_IDLE,
+			   "the node has no sqs_key, so SQS encrypts no queue");
+	} else if (!is_seen(host, finding)) {
+		return;
+	} else if (refusal[0] == '\0') {
+		doctor_say(finding, DOCTOR_HEALTHY, "the front has the key");
+	} else {
+		doctor_say(finding, DOCTOR_WARNING, "cannot use %s: %s",
+			   PETAL_QUOTED(host->keys.sqs_key), refusal);
+		doctor_effect(finding, "this node serves no encrypted queue of "
+				       "SQS, and encrypts no new one");
+		doctor_mend(finding, "copy the file from another node");
+	}
+}
+
 const struct doctor_check doctor_front[] = {
 	{ "front", look_front, true },
 	{ "certificate", look_certificate, true },
+	{ "sqs_key", look_sqs_key, true },
 	{ NULL, NULL, false },
 };

@@ -19,7 +19,7 @@
 #define FRONT_PROGRAM "petal-front"
 
 /* The files of a newer release may have replaced the program while petald runs. */
-#define FRONT_SEED_VERSION "petal-front 2"
+#define FRONT_SEED_VERSION "petal-front 3"
 
 /* The purposes of the tokens of released.h, and of the passes of keys.h, for the keyring. */
 #define FRONT_TOKEN_PURPOSE "clients"
@@ -112,6 +112,7 @@ struct front_counts {
 	struct petal_u64 revision; /* see front_store_revision() */
 	struct front_gateway_counts gateway;
 	struct front_certificate_counts certificate;
+	char sqs_key_refusal[256]; /* why that file is not in use, or "" */
 	char failure[256]; /* why the last front has ended by itself, or "" */
 };
 
@@ -119,7 +120,9 @@ struct front_counts {
 struct front_view {
 	/* Monotonic time from which the front's client keys may include a revoked one. */
 	struct petal_u64 keys_until_ns;
-	char fronts[512]; /* "HOST:PORT,..." of this and other nodes */
+	struct petal_u64
+		older_front; /* a node whose front is of 0.3.0; 0: none */
+	char fronts[512];    /* "HOST:PORT,..." of this and other nodes */
 };
 
 struct front_shared {

@@ -15,6 +15,7 @@
  *
  *    DIR/petalith.key    the key                                by petal init
  *                        (or a.node.key ... and nodes.pub: pairs.h)
+ *    DIR/sqs.key         the key of the messages of SQS
  *    DIR/a.conf ...      a petald.conf(5) for each node
  *    DIR/a/ ...          the directory of the node              by petal up
  *    DIR/a.log ...       all that its petald has said
@@ -24,6 +25,7 @@
  */
 
 #define CLI_CLUSTER_KEY "petalith.key"
+#define CLI_CLUSTER_SQS_KEY "sqs.key"
 #define CLI_CLUSTER_ENV "client.env"
 
 /* Where a node with a host of its own has its files. */

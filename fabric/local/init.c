@@ -334,10 +334,10 @@ static int mark_clients(struct init *init)
 
 /* The files. */
 
-/* The configurations, any secret keys, and the file that all nodes share. */
+/* The configurations, any secret keys, and the two files that all nodes share. */
 static unsigned count_plain(const struct init *init)
 {
-	return init->layout.count * (init->has_pairs ? 2 : 1) + 1;
+	return init->layout.count * (init->has_pairs ? 2 : 1) + 2;
 }
 
 /* Several hosts then get a certificate each, and the two files of their authority. */
@@ -349,20 +349,21 @@ static unsigned count_files(const struct init *init)
 
 static void name_file(const struct init *init, unsigned i, char path[PATH_MAX])
 {
-	const char *const shared[] = { init->has_pairs ? CLI_PAIRS_PUBLIC
+	const char *const shared[] = { CLI_CLUSTER_SQS_KEY,
+				       init->has_pairs ? CLI_PAIRS_PUBLIC
 						       : CLI_CLUSTER_KEY,
 				       "ca.pem", "ca.key" };
-	unsigned count = init->layout.count, first = count_plain(init) - 1;
+	unsigned count = init->layout.count, first = count_plain(init) - 2;
 
 	if (i < first)
 		snprintf(path, PATH_MAX, "%s/%s.%s", init->dir,
 			 init->layout.nodes[i < count ? i : i - count].name,
 			 i < count ? "conf" : CLI_PAIRS_SECRET);
-	else if (i < first + 3)
+	else if (i < first + 4)
 		snprintf(path, PATH_MAX, "%s/%s", init->dir, shared[i - first]);
 	else
 		snprintf(path, PATH_MAX, "%s/%s." CLI_PAIRS_TLS, init->dir,
-			 init->layout.nodes[i - first - 3].name);
+			 init->layout.nodes[i - first - 4].name);
 }
 
 static int write_config(const struct init *init, unsigned self,
@@ -394,6 +395,8 @@ static int write_config(const struct init *init, unsigned self,
 	return cli_layout_write(
 		&init->layout, self, path,
 		"dir = %s\n%s%s%s%s"
+		"sqs_key = %s" CLI_CLUSTER_SQS_KEY "\n"
+		"sqs_level = disk2\n"
 		"# At least four times the memory of all rings.\n"
 		"journal_bytes = %s\n",
 		is_here ? name : CLI_HOST_DIR, keys, provider, numa,
@@ -402,7 +405,7 @@ static int write_config(const struct init *init, unsigned self,
 			  "keeps its connections.\n" CLI_LAYOUT_PATIENT
 			: "tls_certificate = " CLI_PAIRS_HOST_DIR CLI_PAIRS_TLS
 			  "\n",
-		init->journal);
+		is_here ? "" : CLI_PAIRS_HOST_DIR, init->journal);
 }
 
 static int write_public_keys(const struct init *init, const char *path)
@@ -508,9 +511,11 @@ static void print_hosts(const struct init *init)
 	printf(", over a connection that you trust.\n"
 	       "   Move its %s/NAME." CLI_PAIRS_TLS
 	       " to " CLI_PAIRS_HOST_DIR CLI_PAIRS_TLS ", too.\n"
+	       "   Copy %s/" CLI_CLUSTER_SQS_KEY " to " CLI_PAIRS_HOST_DIR
+	       ", and keep it with your backups.\n"
 	       "   These keys must belong to the user of petald, with mode 0600.\n"
 	       "2. Copy the configuration to " CLI_HOST_CONFIG ":\n\n",
-	       init->dir);
+	       init->dir, init->dir);
 	for (unsigned i = 0; i < init->layout.count; i++)
 		printf("     %-16s %s/%s.conf\n", init->layout.nodes[i].host,
 		       init->dir, init->layout.nodes[i].name);

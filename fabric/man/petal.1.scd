@@ -1267,6 +1267,8 @@ These are the names of the checks, and the faults that they find:
 |  *front*, *certificate*
 :  The front of the running node does not start. Its certificate cannot be used, is for other hosts,
    or ends within 14 days.
+|  *sqs_key*
+:  The front of the running node cannot use this key file.
 |  *answer*
 :  *petald* runs, but is suspended or does not answer.
 |  *membership*, *moved*, *names*, *address*, *port*, *outgoing-ports*, *link*, *time-outs*,

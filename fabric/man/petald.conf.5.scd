@@ -65,6 +65,19 @@ Each section consists of lines _key_ = _value_, with these rules:
 	The front reads changed files within a second. If they cannot be used, *petald* logs the
 	reason, and the front keeps its certificate.
 
+*sqs_key* = _FILE_
+	The key file of *petal key* with which the front encrypts messages of SQS. All nodes need
+	the same keys, outside *dir*. With this file, new queues have *SqsManagedSseEnabled*. The
+	front reads a changed file within a second. New in 0.4.0.
+
+*sqs_level* = *mem2* | *mem3* | *disk2* | *disk3*
+	The level of the queues of SQS that clients create at this node without *PetalLevel*.
+	Default: *mem2*. *petal init* writes *disk2*. New in 0.4.0.
+
+*sqs_url* = _URL_
+	The beginning of all queue URLs, such as _https://sqs.example.org_, without a path.
+	Default: the scheme and the header *Host* of each request. New in 0.4.0.
+
 *public_keys* = _FILE_
 	The file with the public keys of all nodes, including this node. Required with *node_key*.
 	Each line has the number of a node, its key, and optionally its name, as *petal key --node*

@@ -27,6 +27,7 @@ struct sqs_envelope {
 	json_t *attributes, *system;
 	const char *body;
 	size_t length;
+	bool was_sealed; /* in the queue from which it came */
 };
 
 void sqs_envelope_write(const struct sqs_envelope *envelope,

@@ -28,6 +28,8 @@
 struct sqs_jobs {
 	struct front *front;
 	const struct front_parts *parts;
+	struct petal_secret *secret; /* of sealing.h; NULL: no usable key */
+	struct front_timer key_timer;
 	size_t random_left;
 	uint8_t random[4096];
 };

@@ -11,9 +11,15 @@
 static const char *url_of(const struct sqs_job *job, const char *name,
 			  char ret_url[URL_BYTES])
 {
-	snprintf(ret_url, URL_BYTES, "%s://%s/" SQS_ACCOUNT "/%s",
-		 job->is_tls ? "https" : "http", job->answered ? job->host : "",
-		 name);
+	const char *public = job->jobs->parts->seed->keys.sqs_url;
+
+	if (*public != '\0')
+		snprintf(ret_url, URL_BYTES, "%s/" SQS_ACCOUNT "/%s", public,
+			 name);
+	else
+		snprintf(ret_url, URL_BYTES, "%s://%s/" SQS_ACCOUNT "/%s",
+			 job->is_tls ? "https" : "http",
+			 job->answered ? job->host : "", name);
 	return ret_url;
 }
 

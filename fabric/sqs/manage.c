@@ -15,6 +15,7 @@
 #include <strings.h>
 
 #include "fabric/sqs/actions.h"
+#include "fabric/sqs/sealing.h"
 #include "shm/error.h"
 
 #define UNMADE_S 60
@@ -245,6 +246,8 @@ static bool check_value(struct sqs_job *job, const json_t *value)
 			"The attributes and tags of a queue may have about 3700 bytes together.");
 		return false;
 	}
+	if (!sqs_sealing_allow(job, value))
+		return false;
 	if (*dead == '\0' || json_object_get(given, "RedrivePolicy") == NULL)
 		return true;
 	if (!sqs_actions_allow(job, FRONT_PUT, dead))
@@ -311,6 +314,17 @@ static void compare(struct sqs_job *job, const json_t *value)
 		sqs_get_url(job);
 }
 
+/* The queue stores its level, so a later change of the default does not affect it. */
+static void default_level(const struct sqs_job *job, json_t *value)
+{
+	const char *level = job->jobs->parts->seed->keys.sqs_level;
+	json_t *attributes = json_object_get(value, "attributes");
+
+	if (*level != '\0' && json_object_get(attributes, "PetalLevel") == NULL)
+		json_object_set_new(attributes, "PetalLevel",
+				    json_string(level));
+}
+
 static void create(struct sqs_job *job);
 
 static void create_swapped(struct sqs_job *job)
@@ -367,6 +381,8 @@ static void create(struct sqs_job *job)
 				    ring_made);
 	} else if ((value = wish(job)) != NULL) {
 		stpcpy(managing->own, text_of(value, "ring"));
+		sqs_sealing_default(job->jobs, value);
+		default_level(job, value);
 		json_object_set_new(
 			value, "gone",
 			json_deep_copy(json_object_get(old, "gone")));

@@ -18,6 +18,7 @@ sqs_sources = sqs_pure_sources + files(
   'manage.c',
   'receipts.c',
   'receive.c',
+  'sealing.c',
   'send.c',
   'sqs.c',
 )

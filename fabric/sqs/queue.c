@@ -39,7 +39,7 @@ static const struct attribute {
 	  CHOICE, true },
 	{ "FifoThroughputLimit", "perQueue",
 	  .choices = "perQueue perMessageGroupId ", CHOICE, true },
-	{ "SqsManagedSseEnabled", "false", .choices = "false ",
+	{ "SqsManagedSseEnabled", "false", .choices = "true false ",
 	  .kind = CHOICE },
 	{ "KmsMasterKeyId", .kind = POLICY },
 	{ "KmsDataKeyReusePeriodSeconds", NULL, 60, .most = 86400 },
@@ -155,6 +155,8 @@ bool sqs_queue_read(const json_t *value, struct sqs_queue *ret_queue)
 	q->length_max = (uint32_t)sqs_queue_number(value, "MaximumMessageSize");
 	petal_level_parse(text_of(set, "PetalLevel"), &q->level);
 	q->is_fifo = sqs_queue_is_fifo_name(name);
+	q->is_sealed = strcmp(text_of(set, "SqsManagedSseEnabled"), "true") ==
+		       0;
 	q->hashes_bodies =
 		strcmp(text_of(set, "ContentBasedDeduplication"), "true") == 0;
 	q->has_ids_by_group =
@@ -281,14 +283,11 @@ static bool set_one(json_t *value, const char *name, const char *text,
 			       "Only a FIFO queue has the attribute %s. The name of such a "
 			       "queue ends with .fifo.",
 			       name);
-	if ((strcmp(name, "KmsMasterKeyId") == 0 && *text != '\0') ||
-	    (strcmp(name, "SqsManagedSseEnabled") == 0 &&
-	     strcmp(text, "true") == 0))
+	if (strcmp(name, "KmsMasterKeyId") == 0 && *text != '\0')
 		return SQS_FAULT(
 			fault, BAD_ATTRIBUTE,
-			"Petalith does not encrypt the stored messages of SQS, so it refuses "
-			"this %s.",
-			name);
+			"Petalith cannot use a key of KMS: set SqsManagedSseEnabled in place "
+			"of KmsMasterKeyId.");
 	if (attribute->kind == POLICY || attribute->kind == REDRIVE)
 		return set_policy(value, attribute, text, fault);
 	if (attribute->kind == CHOICE)

@@ -40,6 +40,7 @@ struct sqs_queue {
 	uint32_t delay_s, wait_s, visibility_s, retention_s, length_max;
 	enum petal_level level;
 	bool is_fifo;
+	bool is_sealed;     /* SqsManagedSseEnabled */
 	bool hashes_bodies; /* ContentBasedDeduplication */
 	bool has_ids_by_group;
 };

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "fabric/sqs/actions.h"
+#include "fabric/sqs/sealing.h"
 
 #define MOVE_LEASE_NS (2 * SQS_HOLD_NS)
 /* While the ring is out of reach, each further take waits so long. */
@@ -25,6 +26,7 @@ struct receiving {
 	struct petal_receipt receipts[SQS_BATCH_MAX];
 	unsigned moving;
 	bool has_failed_move;
+	bool has_sealed; /* job->fault says why a message could not be opened */
 	char dead_ring[SQS_RING_BYTES];
 	enum petal_level dead_level;
 };
@@ -184,7 +186,7 @@ static void move(struct sqs_job *job, const struct sqs_queue *dead,
 				    json_string(envelope->id));
 	group = json_string_value(
 		json_object_get(envelope->system, "MessageGroupId"));
-	sqs_envelope_write(envelope, &text);
+	sqs_sealing_write(job->jobs, dead, envelope, &text);
 	if (!text.has_failed)
 		errand = calloc(1, sizeof(*errand) + text.length);
 	if (errand == NULL) {
@@ -320,16 +322,23 @@ static void say_message(struct sqs_job *job,
 	sqs_answer_close(answer);
 }
 
-static void deal(struct sqs_job *job,
-		 const struct petal_client_message *message)
+static void deal(struct sqs_job *job, const struct petal_client_message *stored)
 {
+	struct petal_client_message opened = *stored, *message = &opened;
 	struct receiving *receiving = job->work;
-	struct sqs_text base64 = { 0 };
-	struct sqs_envelope envelope;
+	struct sqs_text base64 = { 0 }, plain = { 0 };
+	struct sqs_envelope envelope = { 0 };
 	struct sqs_queue dead;
+	/* A message that stays sealed keeps its lease, so the next take gets others. */
+	bool is_open =
+		sqs_sealing_read(job->jobs, message, &plain, &job->fault);
+	bool is_read = is_open && unwrap(message, &envelope, &base64);
 
+	envelope.was_sealed = plain.bytes != NULL;
 	/* As in SQS, a message stays if its queue for dead letters was deleted. */
-	if (!unwrap(message, &envelope, &base64)) {
+	if (!is_open) {
+		receiving->has_sealed = true;
+	} else if (!is_read) {
 		receiving->has_failed_move = true;
 	} else if (job->queue.dead[0] != '\0' &&
 		   message->redelivered >= job->queue.receives_max &&
@@ -342,6 +351,7 @@ static void deal(struct sqs_job *job,
 	}
 	sqs_envelope_fini(&envelope);
 	free(base64.bytes);
+	free(plain.bytes);
 }
 
 static void taken(struct sqs_call *call)
@@ -383,6 +393,8 @@ static void taken(struct sqs_call *call)
 		if (receiving->visibility_s == 0)
 			release_all(job);
 		sqs_job_answer(job);
+	} else if (receiving->has_sealed) {
+		sqs_job_fail(job);
 	}
 	go_on(job);
 }
@@ -413,6 +425,7 @@ void sqs_receive(struct sqs_job *job)
 	if (job->key->is_revoked)
 		SQS_FAIL(job, DENIED, SQS_REVOKED, job->key->name);
 	if (job->answered == NULL || job->is_answered ||
+	    !sqs_sealing_admit(job) ||
 	    (receiving = sqs_job_work(job, sizeof(*receiving))) == NULL)
 		return;
 	receiving->most = 1;

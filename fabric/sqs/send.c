@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "fabric/sqs/actions.h"
+#include "fabric/sqs/sealing.h"
 
 #define TRACE "AWSTraceHeader"
 
@@ -260,7 +261,8 @@ static size_t wrap(struct sqs_job *job, unsigned i, uint64_t now_ms)
 		sqs_jobs_uuid(job->jobs, letter->id);
 		stpcpy(envelope.id, letter->id);
 		stpcpy(envelope.sender, job->key->name);
-		sqs_envelope_write(&envelope, &job->bytes);
+		sqs_sealing_write(job->jobs, &job->queue, &envelope,
+				  &job->bytes);
 		output->length = (uint32_t)(job->bytes.length - before);
 		job->call.call.output_count++;
 	} else {
@@ -277,7 +279,7 @@ static void send_entries(struct sqs_job *job, const json_t *entries)
 	uint64_t now_ms = sqs_day_ms();
 	size_t size = 0, at = 0;
 
-	if (sending == NULL)
+	if (sending == NULL || !sqs_sealing_admit(job))
 		return;
 	*call = (struct petal_client_call){ .verb = PETAL_CLIENT_FORWARD,
 					    .outputs = sending->outputs,

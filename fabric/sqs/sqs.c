@@ -6,6 +6,7 @@
 
 #include "fabric/sqs/actions.h"
 #include "fabric/sqs/http.h"
+#include "fabric/sqs/sealing.h"
 
 #define SWEEP_NS SQS_SECONDS(2)
 
@@ -72,6 +73,7 @@ int sqs_open(struct front *front, const struct front_parts *parts)
 	err = front_keys_watch(parts->keys, sqs_servers_revoke, &sqs->servers);
 	if (err < 0)
 		return err;
+	sqs_sealing_open(&sqs->jobs);
 	front_serve(front, FRONT_HTTP, adopt_http, &sqs->servers);
 	front_serve(front, FRONT_HTTPS, adopt_https, &sqs->servers);
 	sweep_soon(sqs);

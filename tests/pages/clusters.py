@@ -76,6 +76,7 @@ def grow(hosts, page):
     each(hosts[:3], "nft delete table inet petalith")
     a.do("ssh 10.0.0.4 mkdir /etc/petalith\n"
          "for host in 2 3 4; do scp /etc/petalith/nodes.pub 10.0.0.$host:/etc/petalith/; done\n"
+         "scp -p /etc/petalith/sqs.key 10.0.0.4:/etc/petalith/\n"
          "scp d.tls.pem 10.0.0.4:/etc/petalith/tls.pem\n"
          f"scp d.node.key 10.0.0.4:/etc/petalith/node.key\nscp d.conf 10.0.0.4:{CONF}")
     d.do("systemctl start petald")

@@ -438,6 +438,13 @@ static void report_front(struct fixture *f, bool is_down, int days,
 		"certificate_names_node", names_node);
 }
 
+static void lack_sqs_key(struct fixture *f)
+{
+	report_front(f, false, 100, true);
+	json_object_set_new(f->host.front, "sqs_key_refusal",
+			    json_string("No such file or directory"));
+}
+
 static void fill_journal(struct fixture *f)
 {
 	f->host.is_journal_full = true;
@@ -852,6 +859,8 @@ static const struct plant plants[] = {
 	  .change = age_certificate },
 	{ "certificate", WARNING, "petal certificate",
 	  .change = misname_certificate },
+	{ "sqs_key", WARNING, "from another node", "sqs_key = /etc/sqs.key",
+	  .change = lack_sqs_key },
 	{ "relay", FAULT, "'clients'", .setting = "relay_port = 7601" },
 	{ "port", FAULT, "ss -ltnp sport = :7601", "relay_port = 7601",
 	  .files = { { "/proc/net/tcp",

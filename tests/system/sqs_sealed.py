@@ -1,0 +1,214 @@
+"""The cases of sqs_sealed.sh. Each node has a key file of its own, and node 3 begins without it."""
+
+import json
+import pathlib
+import shutil
+import subprocess
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
+import cluster  # noqa: E402
+import wire  # noqa: E402
+from cluster import until  # noqa: E402
+from petalith.queues import Client  # noqa: E402
+
+petal, folder = sys.argv[1], pathlib.Path(sys.argv[2])
+SSE = "SqsManagedSseEnabled"
+
+
+def same(found, expected):
+    assert found == expected, f"{found!r}, expected {expected!r}"
+
+
+def run(*words, status=0):
+    done = subprocess.run([petal, *words], check=False, capture_output=True, text=True, cwd=folder)
+    assert done.returncode == status, done
+    return done.stdout + done.stderr
+
+
+def call(node, action, queue=None, **values):
+    """Returns the answer, or the error's code and text."""
+    client = wire.Client(f"127.0.0.{node}", nodes.port, key)
+    try:
+        return client(action, **({"QueueUrl": queue} if queue else {}), **values)
+    except wire.Refused as refused:
+        return f"{refused.args[0]} {refused.__notes__[0]}"
+    finally:
+        client.line.close()
+
+
+def refused(answer, *parts):
+    assert isinstance(answer, str) and all(part in answer for part in parts), answer
+
+
+def create(node, name, **attributes):
+    answer = call(node, "CreateQueue", QueueName=name, Attributes=attributes)
+    assert "QueueUrl" in answer, answer
+
+
+def get(node, queue, name):
+    return call(node, "GetQueueAttributes", queue, AttributeNames=[name])["Attributes"][name]
+
+
+def send(node, queue, text):
+    answer = call(node, "SendMessage", queue, MessageBody=f"body-{text}", MessageAttributes={
+        f"name-{text}": {"DataType": "String", "StringValue": f"value-{text}"}})
+    assert "MessageId" in answer, answer
+
+
+def receive(node, queue, **more):
+    return call(node, "ReceiveMessage", queue, MessageAttributeNames=["All"], **more)
+
+
+def take(node, queue, text):
+    [message] = until(f"{text} comes", lambda: isinstance(
+        answer := receive(node, queue, WaitTimeSeconds=1), dict) and answer)["Messages"]
+    same((message["Body"], message["MessageAttributes"][f"name-{text}"]["StringValue"]),
+         (f"body-{text}", f"value-{text}"))
+    same(call(node, "DeleteMessage", queue, ReceiptHandle=message["ReceiptHandle"]), {})
+
+
+def stored(pattern):
+    """The matches in the files of the nodes, which have all that was confirmed at disk2."""
+    return subprocess.run(["grep", "-raohE", "-D", "skip", pattern, "1", "2", "3"], cwd=folder,
+                          env={"LC_ALL": "C"}, check=False, capture_output=True).stdout.split()
+
+
+def copy_key(*others):
+    for n in others:
+        shutil.copy(folder / "sqs1.key", folder / "new.key")
+        (folder / "new.key").rename(folder / f"sqs{n}.key")
+
+
+def defaults():
+    create(1, "sealed")
+    same([get(2, "sealed", name) for name in (SSE, "PetalLevel")], ["true", "disk2"])
+    create(1, "plain", **{SSE: "false"})
+    create(1, "fast", PetalLevel="mem2")
+    # The defaults do not count as a difference from a queue that exists.
+    create(1, "plain")
+    create(1, "fast")
+    same([get(1, "plain", SSE), get(1, "fast", "PetalLevel")], ["false", "mem2"])
+    refused(call(1, "SetQueueAttributes", "plain", Attributes={"KmsMasterKeyId": "a"}),
+            "InvalidAttributeValue", SSE)
+    send(1, "sealed", "hidden1")
+    send(1, "plain", "shown")
+
+
+def lacking_node():
+    create(3, "third")
+    same(get(3, "third", SSE), "false")
+    refused(call(3, "CreateQueue", QueueName="no", Attributes={SSE: "true"}),
+            "InvalidAttributeValue", "sqs_key", "No such file")
+    refused(call(3, "SetQueueAttributes", "third", Attributes={SSE: "true"}), "sqs_key")
+    refused(call(3, "SendMessage", "sealed", MessageBody="body-hidden2"), "503", "sqs_key")
+    refused(receive(3, "sealed"), "503", "sqs_key")
+    doctor = subprocess.run([petal, "doctor", "--config", folder / "3.conf"], check=False,
+                            capture_output=True, text=True).stdout
+    assert "warning sqs_key" in doctor, doctor
+
+    shutil.copy(folder / "sqs1.key", folder / "3/inside.key")
+    (folder / "sqs3.key").symlink_to(folder / "3/inside.key")
+    until("it refuses a key beside the data",
+          lambda: "directory" in nodes.front(3)["sqs_key_refusal"])
+    copy_key(3)
+    take(3, "sealed", "hidden1")
+
+
+def dead_letters():
+    """The copy is sealed if either queue is."""
+    take(2, "plain", "shown")
+    for source, dead, text in ("sealed", "plain", "hidden3"), ("third", "sealed", "once"):
+        policy = json.dumps({"deadLetterTargetArn": get(1, dead, "QueueArn"), "maxReceiveCount": 1})
+        same(call(1, "SetQueueAttributes", source, Attributes={"RedrivePolicy": policy}), {})
+        send(1, source, text)
+        until("it is a dead letter", lambda: receive(1, source, VisibilityTimeout=0) == {} and
+              get(1, dead, "ApproximateNumberOfMessages") == "1")
+        take(2, dead, text)
+        same(call(1, "SetQueueAttributes", source, Attributes={"RedrivePolicy": ""}), {})
+
+
+def switched():
+    for now, text in ("true", "hidden4"), ("false", "again"):
+        same(call(1, "SetQueueAttributes", "plain", Attributes={SSE: now}), {})
+        send(1, "plain", text)
+    take(2, "plain", "hidden4")
+    take(2, "plain", "again")
+
+
+def rotation():
+    """Node 2 gets the new key late, so it must keep that message and serve the others."""
+    send(1, "sealed", "hidden5")
+    run("key", "--add", "sqs1.key")
+    run("key", "--next", "sqs1.key")
+    take(1, "sealed", "hidden5")
+
+    def meets_new_key():
+        send(1, "sealed", "hidden6")
+        answer = receive(2, "sealed", WaitTimeSeconds=20, VisibilityTimeout=2)
+        for message in answer["Messages"] if isinstance(answer, dict) else []:
+            call(2, "DeleteMessage", "sealed", ReceiptHandle=message["ReceiptHandle"])
+        return isinstance(answer, str) and answer
+
+    refused(until("node 1 uses the new key", meets_new_key), "503", "key file lacks")
+    send(2, "sealed", "hidden7")
+    take(2, "sealed", "hidden7")
+    copy_key(2, 3)
+    take(2, "sealed", "hidden6")
+
+
+def backup():
+    send(1, "sealed", "hidden8")
+    run("key", "backup.key")
+    run("backup", "saved", "sqs:sealed", "--key", "backup.key", "--dir", "1")
+    said = run("restore", "saved", "sqs:sealed", "--as", "sqs:restored", "--key", "backup.key",
+               "--dir", "1")
+    assert "sqs_key" in said, said
+    take(2, "restored", "hidden8")
+    take(2, "sealed", "hidden8")
+    same(get(2, "restored", SSE), "true")
+
+
+def native():
+    """A native client uses the same key file."""
+    send(1, "sealed", "hidden9")
+    with Client(f"{get(1, 'sealed', 'PetalRing')}@{folder}/1", timeout=cluster.LIMIT_S) as client:
+        queue = client.queue("messages", key_file=str(folder / "sqs1.key"))
+        message = queue.take(cluster.LIMIT_S)
+        assert bytes(message.data).endswith(b"\nbody-hidden9"), message.data
+        client.ack([message])
+        queue.put(b"body-hidden9")
+    same(receive(2, "sealed", WaitTimeSeconds=20)["Messages"][0]["Body"], "body-hidden9")
+
+
+def files():
+    run("init", "local")
+    run("init", "--nodes", "a=10.0.0.1,b=10.0.0.2,c=10.0.0.3", "hosts")
+    for name, path in ("local", "sqs.key"), ("hosts", "/etc/petalith/sqs.key"):
+        assert f"sqs_key = {path}\nsqs_level = disk2\n" in (folder / name / "c.conf").read_text()
+        same((folder / name / "sqs.key").stat().st_mode & 0o777, 0o600)
+    text = (folder / "local/a.conf").read_text()
+    for line in ("sqs_level = local", "sqs_level = Disk", "sqs_url = sqs.example.org",
+                 "sqs_url = https://", "sqs_url = https://a/b", "sqs_url = https://" + "a" * 250):
+        (folder / "bad.conf").write_text(text.replace("sqs_level = disk2", line))
+        done = subprocess.run([pathlib.Path(petal).with_name("petald"), "--config", "bad.conf"],
+                              cwd=folder, check=False, capture_output=True, text=True)
+        assert done.returncode != 0 and "bad.conf" in done.stderr, done
+    added = nodes.must("node", "add", "d=127.0.0.4")
+    assert f"sqs_key = {folder}/sqs1.key\nsqs_level = disk2\n" in added, added
+
+
+run("key", "sqs1.key")
+copy_key(2)
+nodes = cluster.Cluster(petal, folder, "sqs_key = KEY_FILE\nsqs_level = disk2")
+for n in cluster.NODES:
+    conf = folder / f"{n}.conf"
+    conf.write_text(conf.read_text().replace("KEY_FILE", f"{folder}/sqs{n}.key")
+                    .replace("128M", "64M"))
+with nodes:
+    key = nodes.add_key("all")
+    for case in defaults, lacking_node, dead_letters, switched, rotation, backup, native, files:
+        case()
+    # Only the copy of a dead letter has a source.
+    same({*stored("(body|name|value)-(hidden|shown)|DeadLetterQueueSourceArn")},
+         {b"body-shown", b"name-shown", b"value-shown"})
