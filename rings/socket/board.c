@@ -17,7 +17,15 @@ bool board_is_common;
 static struct petal_socket_board *board;
 static uint64_t capacity;
 static struct own_fd file;
+static char program[sizeof(board->rows->program)];
 static uint64_t next_free; /* no row before this one is free */
+
+/* nginx and PostgreSQL later write their title over the name. */
+__attribute__((constructor)) static void note_program(void)
+{
+	memcpy(program, program_invocation_short_name,
+	       strnlen(program_invocation_short_name, sizeof(program)));
+}
 
 void board_join(const char *path)
 {
@@ -91,8 +99,7 @@ void board_add(struct slot *slot, int fd, const struct ends *ends)
 					  .remote_port = ends->remote_port };
 	memcpy(row->local, ends->local, sizeof(row->local));
 	memcpy(row->remote, ends->remote, sizeof(row->remote));
-	memcpy(row->program, program_invocation_short_name,
-	       strnlen(program_invocation_short_name, sizeof(row->program)));
+	memcpy(row->program, program, sizeof(row->program));
 
 	/* The kernel knows the bytes of the calls before this row. */
 	if (petal_load(&slot->calls, PETAL_SEQ_CST(MEET)) &&
