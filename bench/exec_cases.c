@@ -124,7 +124,7 @@ static const struct exec_client lean = {
 	"exec $RUN pgbench -h $HOST -p 7000 -U bench -n -S -M prepared " \
 	"postgres "
 #define LEAN(what) "exec $RUN \"$SELF\" --lean ask " what " $N $UNIX"
-#define NO_HARM .rate_min = 0.9, .cpu_max = 1.15
+#define NO_HARM .rate_min = 0.95, .cpu_max = 1.15
 
 /* clang-format off */
 const struct exec_case exec_cases[] = {
@@ -173,6 +173,12 @@ const struct exec_case exec_cases[] = {
 	  NO_HARM },
 	{ "one-cpu", "Redis and its client on one CPU",
 	  { { &redis }, &redis_benchmark, REDIS "-c 1", 10000, .place = EXEC_ONE_CPU },
+	  NO_HARM },
+	{ "busy", "Redis, beside a busy loop on each of two CPUs",
+	  { { &redis }, &redis_benchmark, REDIS "-c 1", 7000, .place = EXEC_BUSY },
+	  NO_HARM },
+	{ "busy-chain", "wrk on 16 connections, an nginx proxy and nginx, beside those loops",
+	  { { &nginx, &proxy }, &wrk, WRK "-c 16 http://$HOST:7001/", .place = EXEC_BUSY },
 	  NO_HARM },
 	{ "quota", "Redis and its client may use half of a CPU together",
 	  { { &redis }, &redis_benchmark, REDIS "-c 1", 7000, .place = EXEC_QUOTA },

@@ -32,7 +32,8 @@ struct play {
 	struct petal_nest nest;
 	uint64_t end_ns;
 	char group[PATH_MAX]; /* the cgroup with the quota, or "" */
-	cpu_set_t cpus;       /* all that we may use */
+	unsigned loops; /* the first children, which only keep CPUs busy */
+	cpu_set_t cpus; /* all that we may use */
 };
 
 /* The start of a file, or "". The next call overwrites it. */
@@ -201,6 +202,8 @@ static int start(struct play *play, const char *name, const char *command,
 	CPU_ZERO(&one);
 	CPU_SET((size_t)play->site->cpus[place == EXEC_ONE_CPU ? 0 : side],
 		&one);
+	if (place == EXEC_BUSY && play->loops == 2)
+		CPU_SET((size_t)play->site->cpus[!side], &one);
 	if (place != EXEC_FREE)
 		sched_setaffinity(0, sizeof(one), &one);
 	err = petal_nest_start(&play->nest, name, argv, NULL);
@@ -271,7 +274,7 @@ static double cpu_ns(const struct play *play)
 {
 	double ticks = 0;
 
-	for (unsigned i = 0; i < play->nest.count; i++) {
+	for (unsigned i = play->loops; i < play->nest.count; i++) {
 		const char *stat =
 			text_of_process(play->nest.children[i], "stat");
 		const char *at = strrchr(stat, ')');
@@ -283,7 +286,8 @@ static double cpu_ns(const struct play *play)
 				ticks += strtod(at, NULL);
 		}
 	}
-	return (double)petal_nest_cpu_ns(&play->nest, 0, play->nest.count) +
+	return (double)petal_nest_cpu_ns(&play->nest, play->loops,
+					 play->nest.count - play->loops) +
 	       ticks * 1e9 / (double)sysconf(_SC_CLK_TCK);
 }
 
@@ -394,6 +398,9 @@ static int play_all(struct play *play)
 		err = -errno;
 	if (err == 0 && work->place == EXEC_QUOTA)
 		err = open_quota(play);
+	for (; work->place == EXEC_BUSY && play->loops < 2 && err == 0;
+	     play->loops++)
+		err = start(play, "loop", "while :; do :; done", play->loops);
 	for (unsigned i = 0; i < 2 && work->servers[i] && err == 0; i++)
 		err = serve(play, i);
 	if (err == 0 && work->place == EXEC_VETH)

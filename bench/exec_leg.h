@@ -29,7 +29,8 @@ enum exec_way { EXEC_TCP, EXEC_RINGS, EXEC_UNIX, EXEC_WAYS };
 enum exec_place {
 	EXEC_APART, /* the client has one CPU, and the server has another one */
 	EXEC_ONE_CPU,
-	EXEC_FREE,  /* the kernel chooses the CPUs */
+	EXEC_FREE, /* the kernel chooses the CPUs */
+	EXEC_BUSY, /* the kernel chooses among two CPUs, each of which has a busy loop */
 	EXEC_QUOTA, /* apart, and both together may use half of a CPU */
 	EXEC_VETH,  /* apart, in two network namespaces */
 };
