@@ -31,30 +31,46 @@ static const struct {
 	[PETAL_SOCKET_YOUNG] = { "young", "too few messages for rings" },
 	[PETAL_SOCKET_RING] = { "ring", "the start, and a reader that slept" },
 	[PETAL_SOCKET_NO_SPIN] = { "no-spin",
-				   "a CPU quota or a single CPU forbids spinning" },
+				   "no CPU to spin on: allow two, and lift CPUQuota= or --cpus" },
 	[PETAL_SOCKET_NO_PEER] = { "no-peer",
-				   "no peer under petal exec has the other end" },
+				   "no peer under petal exec has the other end: set its "
+				   "LD_PRELOAD, or see its reason" },
 	[PETAL_SOCKET_ELSEWHERE] = { "elsewhere",
 				     "the peer is on another host, or needs --folder" },
 	[PETAL_SOCKET_STRANGER] = { "stranger",
-				    "another user came; a folder for two users needs mode 0770" },
-	[PETAL_SOCKET_FOLDER] = { "folder", "the folder cannot be used" },
+				    "another user came: match User= with the socket's "
+				    "owner, or give --folder mode 0770" },
+	[PETAL_SOCKET_FOLDER] = { "folder",
+				  "--folder must be writable (ReadWritePaths=), absolute, "
+				  "and at most 80 bytes" },
 	[PETAL_SOCKET_NO_DIAG] = { "no-diag",
-				   "the kernel does not name the peer's user" },
+				   "the peer's user is unknown: add AF_NETLINK to "
+				   "RestrictAddressFamilies=" },
+	[PETAL_SOCKET_UNMAPPED] = { "unmapped",
+				    "a user namespace hides the peer's user: set PrivateUsers=no" },
 	[PETAL_SOCKET_LIMIT] = { "limit",
-				 "out of rings, descriptors, memory or threads" },
-	[PETAL_SOCKET_SHARED] = { "shared", "the socket has a second holder" },
+				 "out of rings, or of LimitNOFILE=, TasksMax=, "
+				 "LimitMEMLOCK=, LimitAS= or LimitFSIZE=" },
+	[PETAL_SOCKET_SHARED] = { "shared",
+				  "the socket has a second holder, after dup, fork or "
+				  "exec; no setting helps" },
 	[PETAL_SOCKET_UNSEEN] = { "unseen",
-				  "the program uses stdio, splice or raw calls" },
+				  "stdio, splice or raw calls; for RTLD_DEEPBIND, add the "
+				  "client library to LD_PRELOAD" },
 	[PETAL_SOCKET_OPTION] = { "option",
-				  "an option of the socket needs the kernel" },
+				  "a socket option needs the kernel: unset SO_RCVLOWAT, "
+				  "tcp_notsent_lowat or kernel TLS" },
 	[PETAL_SOCKET_EPOLL] = { "epoll",
-				 "the program uses EPOLLONESHOT or two epoll sets" },
-	[PETAL_SOCKET_IO_URING] = { "io-uring", "the program uses io_uring" },
+				 "EPOLLONESHOT or two epoll sets (MariaDB: "
+				 "thread_handling=one-thread-per-connection)" },
+	[PETAL_SOCKET_IO_URING] = { "io-uring",
+				    "the program uses io_uring: turn it off (MariaDB: "
+				    "innodb_use_native_aio=0)" },
 	[PETAL_SOCKET_SECCOMP] = { "seccomp",
-				   "the program has a seccomp filter" },
+				   "a seccomp filter: allow @system-service in "
+				   "SystemCallFilter=, unless the program sets it" },
 	[PETAL_SOCKET_PEER_LEFT] = { "peer-left",
-				     "the peer has left the rings" },
+				     "the peer has left the rings: see the reason at its end" },
 	[PETAL_SOCKET_FAULTY] = { "faulty", "RESET: the peer damaged a ring" },
 	[PETAL_SOCKET_HOLE] = { "hole",
 				"RESET: bytes would have been lost or reordered" },

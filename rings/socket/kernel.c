@@ -192,10 +192,21 @@ bool kernel_ends(int fd, struct ends *ret_ends)
 			&ret_ends->local_port);
 }
 
-/* Asks sock_diag for the other end. Returns -ENOENT if it is not in this namespace. */
-int kernel_owner(const struct ends *ends, struct owner *ret_owner)
+static bool is_four(const uint8_t *address)
 {
-	size_t skip = memcmp(ends->local, mapped_prefix, 12) ? 0 : 12;
+	return !memcmp(address, mapped_prefix, sizeof(mapped_prefix));
+}
+
+bool kernel_is_loopback(const uint8_t *address)
+{
+	return is_four(address) ? address[12] == 127
+				: !memcmp(address, &in6addr_loopback, 16);
+}
+
+/* Asks sock_diag for the other end. Returns -ENOENT if it is not in this namespace. */
+int kernel_diag(const struct ends *ends, struct owner *ret_owner)
+{
+	size_t skip = is_four(ends->local) ? 12 : 0;
 	struct {
 		struct nlmsghdr head;
 		struct inet_diag_req_v2 body;
@@ -243,6 +254,20 @@ int kernel_owner(const struct ends *ends, struct owner *ret_owner)
 				     .user = answer.body.idiag_uid,
 				     .unread = answer.body.idiag_rqueue };
 	return 0;
+}
+
+/* The same, but may take milliseconds in a process without netlink. */
+int kernel_owner(const struct ends *ends, struct owner *ret_owner)
+{
+	int error = kernel_diag(ends, ret_owner);
+	struct lookup one = { .ends = *ends };
+
+	if (error != -ENOSYS || !kernel_is_loopback(ends->remote))
+		return error;
+	table_scan(&(struct lookup *){ &one }, 1);
+	if (!one.error)
+		*ret_owner = one.owner;
+	return one.error;
 }
 
 /*

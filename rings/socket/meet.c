@@ -8,7 +8,7 @@
  * who listens, and sends a sealed memfd. The first end checks who has come at
  * one of its later calls.
  *
- * In one network namespace the name is abstract, and sock_diag says which user
+ * In one network namespace the name is abstract, and the kernel says which user
  * the other end must have. Between namespaces the name is a file in the shared
  * folder, and the folder's permissions are the trust.
  */
@@ -16,6 +16,7 @@
 #include <fcntl.h>
 #include <linux/magic.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <sys/stat.h>
 #include <sys/un.h>
 #include <sys/vfs.h>
@@ -31,6 +32,7 @@ struct place {
 	socklen_t size;
 	bool in_folder;
 	bool only_own_user;
+	bool by_table; /* the check of a peer is slow */
 };
 
 static struct offer {
@@ -38,6 +40,7 @@ static struct offer {
 	struct own_fd listener, guest;
 	struct ends ends;
 	struct place place;
+	struct lookup peer; /* from a scan since the offer was made */
 	uint64_t cookie;
 	uint64_t since;      /* ns */
 	uint32_t first_call; /* the slot's calls at the start */
@@ -56,15 +59,6 @@ static struct ends mirrored(const struct ends *ends)
 	memcpy(other.local, ends->remote, sizeof(other.local));
 	memcpy(other.remote, ends->local, sizeof(other.remote));
 	return other;
-}
-
-static bool is_loopback(const uint8_t *address)
-{
-	struct in6_addr six;
-
-	memcpy(&six, address, sizeof(six));
-	return IN6_IS_ADDR_LOOPBACK(&six) ||
-	       (IN6_IS_ADDR_V4MAPPED(&six) && address[12] == 127);
 }
 
 /* Two connections may get one name. The hello tells them apart. */
@@ -97,15 +91,20 @@ static int find_place(int fd, const struct ends *ends, struct place *place)
 	struct stat status = { 0 };
 	uint64_t space = 0;
 	socklen_t size = sizeof(space);
-	int error = kernel_owner(ends, &owner);
+	int error = kernel_diag(ends, &owner);
+	bool by_table = error == -ENOSYS && !process.folder &&
+			table_covers(ends);
 
-	*place = (struct place){ .in_folder = error };
+	if (by_table)
+		error = 0;
+	*place = (struct place){ .in_folder = error, .by_table = by_table };
 	if (error == -EMFILE)
 		return PETAL_SOCKET_LIMIT;
 	if (error && !process.folder)
-		return error != -ENOENT            ? PETAL_SOCKET_NO_DIAG
-		       : is_loopback(ends->remote) ? PETAL_SOCKET_NO_PEER
-						   : PETAL_SOCKET_ELSEWHERE;
+		return error != -ENOENT ? PETAL_SOCKET_NO_DIAG
+		       : kernel_is_loopback(ends->remote)
+			       ? PETAL_SOCKET_NO_PEER
+			       : PETAL_SOCKET_ELSEWHERE;
 	if (error) {
 		if (process.folder[0] != '/' ||
 		    strlen(process.folder) > PETAL_SOCKET_FOLDER_MAX ||
@@ -116,7 +115,7 @@ static int find_place(int fd, const struct ends *ends, struct place *place)
 				       (status.st_mode & (S_IWGRP | S_IXGRP)) ==
 					       S_IXGRP;
 		/* Each namespace has the loopback addresses for itself. */
-		if (is_loopback(ends->remote) &&
+		if (kernel_is_loopback(ends->remote) &&
 		    KERNEL(getsockopt, fd, SOL_SOCKET, SO_NETNS_COOKIE, &space,
 			   &size))
 			return PETAL_SOCKET_NO_DIAG;
@@ -125,21 +124,36 @@ static int find_place(int fd, const struct ends *ends, struct place *place)
 	return 0;
 }
 
-/* Says whether the process behind the unix socket @fd may be the other end. */
-static bool is_trusted(int fd, const struct place *place,
-		       const struct ends *ends)
+/*
+ * Returns 0 if the process behind the unix socket @fd may be the other end.
+ * @known has the answer of a scan, or is NULL.
+ */
+static int find_doubt(int fd, const struct place *place,
+		      const struct ends *ends, const struct lookup *known)
 {
 	struct ucred peer = { 0 };
 	socklen_t size = sizeof(peer);
-	struct owner owner;
+	struct owner owner = { .accepted = true };
+	int error = 0;
 
 	if (KERNEL(getsockopt, fd, SOL_SOCKET, SO_PEERCRED, &peer, &size))
-		return false;
+		return PETAL_SOCKET_STRANGER;
+	if (place->in_folder && !place->only_own_user)
+		return 0;
+	if (!machine_knows_user(peer.uid))
+		return PETAL_SOCKET_UNMAPPED;
 	if (place->in_folder)
-		return !place->only_own_user ||
-		       (peer.uid == geteuid() && machine_knows_user(peer.uid));
-	return !kernel_owner(ends, &owner) && owner.accepted &&
-	       owner.user == peer.uid && machine_knows_user(peer.uid);
+		owner.user = geteuid();
+	else if (!known)
+		error = kernel_owner(ends, &owner);
+	else if (!(error = known->error))
+		owner = known->owner;
+	if (error)
+		return error == -ENOENT   ? PETAL_SOCKET_NO_PEER
+		       : error == -EMFILE ? PETAL_SOCKET_LIMIT
+					  : PETAL_SOCKET_NO_DIAG;
+	return owner.accepted && owner.user == peer.uid ? 0
+							: PETAL_SOCKET_STRANGER;
 }
 
 /* Returns 0, or the reason why this end can never have rings. */
@@ -304,20 +318,49 @@ void meet_withdraw_all(bool inherited)
 			withdraw(offer, inherited);
 }
 
+/* Says whether a guest can be checked now. */
+static bool is_prepared(struct offer *offer)
+{
+	struct pollfd door = { .fd = offer->listener.fd, .events = POLLIN };
+	struct lookup *list[OFFERS];
+	int count = 0;
+
+	if (!offer->place.by_table ||
+	    (!offer->peer.error && offer->peer.owner.accepted))
+		return true;
+	if (!table_is_affordable() ||
+	    KERNEL(ppoll, &door, 1, &(struct timespec){ 0 }) != 1)
+		return false;
+	for (struct offer *each = offers; each < offers + OFFERS; each++) {
+		if (!each->slot || !each->place.by_table)
+			continue;
+		each->peer.ends = each->ends;
+		list[count++] = &each->peer;
+	}
+	table_scan(list, count);
+	return true;
+}
+
 /* Looks whether somebody has come. Returns 0 while the offer stands. */
 static int tend(struct offer *offer, int fd)
 {
 	long guest;
+	int reason;
 
 	if (!own_valid(&offer->listener) || kernel_cookie(fd) != offer->cookie)
 		return PETAL_SOCKET_NO_PEER;
 	if (!own_valid(&offer->guest)) {
+		if (!is_prepared(offer))
+			return 0;
 		guest = KERNEL(accept4, offer->listener.fd, 0, 0, SOCK_CLOEXEC);
 		if (guest < 0)
 			return 0;
-		if (!is_trusted((int)guest, &offer->place, &offer->ends)) {
+		reason =
+			find_doubt((int)guest, &offer->place, &offer->ends,
+				   offer->place.by_table ? &offer->peer : NULL);
+		if (reason) {
 			KERNEL(close, guest);
-			return PETAL_SOCKET_STRANGER;
+			return reason;
 		}
 		if (!own_keep(&offer->guest, (int)guest))
 			return PETAL_SOCKET_LIMIT;
@@ -372,11 +415,14 @@ static int arrive(struct slot *slot, int fd, const struct ends *ends)
 	if (own < 0)
 		return PETAL_SOCKET_LIMIT;
 
-	error = KERNEL(connect, own, &place.name, place.size);
+	/* A visit needs a scan at once, but an offer can wait for the next one. */
+	error = place.by_table && !table_is_affordable()
+			? -EAGAIN
+			: KERNEL(connect, own, &place.name, place.size);
 	if (!error) {
-		reason = is_trusted(own, &place, ends)
-				 ? visit(slot, fd, ends, own)
-				 : PETAL_SOCKET_STRANGER;
+		reason = find_doubt(own, &place, ends, NULL);
+		if (!reason)
+			reason = visit(slot, fd, ends, own);
 	} else if ((offer = free_offer(now))) {
 		/* A killed process has left its file. */
 		if (place.in_folder && error == -ECONNREFUSED)

@@ -111,10 +111,25 @@ uint64_t kernel_cookie(int fd);
 int kernel_queued(int fd);
 bool kernel_stream(int fd, struct stream *ret_stream);
 bool kernel_ends(int fd, struct ends *ret_ends);
+bool kernel_is_loopback(const uint8_t *address);
+int kernel_diag(const struct ends *ends, struct owner *ret_owner);
 int kernel_owner(const struct ends *ends, struct owner *ret_owner);
 bool own_keep(struct own_fd *own, int fd);
 bool own_valid(const struct own_fd *own);
 void own_close(struct own_fd *own);
+
+/* table.c: the owner of a socket, without netlink */
+
+struct lookup {
+	struct ends ends;
+	int error; /* -ENOENT: no such socket; -ENOSYS: the table cannot tell */
+	struct owner owner;
+	uint64_t inode;
+};
+
+bool table_covers(const struct ends *ends);
+bool table_is_affordable(void);
+void table_scan(struct lookup *const *list, int count);
 
 /* lock.c: locks that signal handlers and longjmp() cannot leave stuck */
 

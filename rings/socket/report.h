@@ -78,6 +78,7 @@ enum petal_socket_reason {
 	PETAL_SOCKET_PEER_LEFT, /* the other end went back to TCP */
 	PETAL_SOCKET_FAULTY,    /* reset: the other end damaged a ring */
 	PETAL_SOCKET_HOLE, /* reset: bytes would have been lost or reordered */
+	PETAL_SOCKET_UNMAPPED, /* this user namespace does not map the peer's user */
 	PETAL_SOCKET_REASONS
 };
 

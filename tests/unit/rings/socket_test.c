@@ -9,7 +9,9 @@
 
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <linux/filter.h>
 #include <linux/io_uring.h>
+#include <linux/seccomp.h>
 #include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -19,6 +21,7 @@
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/select.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
@@ -898,6 +901,49 @@ static void a_squatter_gets_no_memory(void **state)
 	expect(reader, "one");
 }
 
+/* As systemd's RestrictAddressFamilies= does. The library does not see this filter. */
+static void forbid_netlink(void)
+{
+	struct sock_filter rules[] = {
+		BPF_STMT(BPF_LD | BPF_W | BPF_ABS,
+			 offsetof(struct seccomp_data, nr)),
+		BPF_JUMP(BPF_JMP | BPF_JEQ, SYS_socket, 0, 3),
+		BPF_STMT(BPF_LD | BPF_W | BPF_ABS,
+			 offsetof(struct seccomp_data, args)),
+		BPF_JUMP(BPF_JMP | BPF_JEQ, AF_NETLINK, 0, 1),
+		BPF_STMT(BPF_RET, SECCOMP_RET_ERRNO | EAFNOSUPPORT),
+		BPF_STMT(BPF_RET, SECCOMP_RET_ALLOW),
+	};
+
+	if (unseen(SYS_prctl, PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L) ||
+	    unseen(SYS_prctl, PR_SET_SECCOMP, (long)SECCOMP_MODE_FILTER,
+		   &(struct sock_fprog){ sizeof(rules) / sizeof(*rules),
+					 rules }))
+		_exit(0);
+	assert_int_equal(socket(AF_NETLINK, SOCK_DGRAM, 0), -1);
+}
+
+static void peers_are_checked_without_netlink(void **state)
+{
+	pid_t child = fork();
+
+	if (!child) {
+		fail_alone();
+		forbid_netlink();
+		start();
+		expect(reader, "one ");
+		hang_up(state);
+		if (has_stranger()) {
+			another_user_cannot_pose_as_the_peer(state);
+			hang_up(state);
+			a_squatter_gets_no_memory(state);
+		}
+		_exit(0);
+	}
+	writer = reader = -1;
+	expect_exit(child, 0);
+}
+
 #define BOARD_BYTES (sizeof(*board) + ROWS * sizeof(*board->rows))
 #define BOARD_FD 100
 
@@ -948,6 +994,7 @@ int main(int argc, char **argv)
 		CASE(memory_that_may_shrink_is_refused),
 		CASE(another_user_cannot_pose_as_the_peer),
 		CASE(a_squatter_gets_no_memory),
+		CASE(peers_are_checked_without_netlink),
 		CASE(a_faulty_peer_writes_anything),
 	};
 	struct sockaddr_in loopback = {
