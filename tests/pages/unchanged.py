@@ -23,8 +23,10 @@ def walk(shell, **pages):
     # The test has no containers, so a shell stands in for one.
     find, run = page.lines("docker run")
     variable = re.search(r'-e ("[^"]+")', run)[1]
-    name = page.block("Environment=").strip().rpartition("/")[2]
-    shell.do(f"{find}\nenv {variable} cat /proc/self/maps | grep {name}")
+    shell.do(f"{find}\nenv {variable} cat /proc/self/maps | grep libpetalith-socket.so")
+    page.leave("the proof `recipes` runs it under systemd", "preload()", "preload memcached",
+               "preload redis-server", "preload nginx", "postgresql@", "preload mariadb",
+               "query.php")
 
 
 def sqs(shell, **pages):

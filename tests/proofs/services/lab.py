@@ -1,4 +1,4 @@
-"""Runs the proofs `slurm` and `units` on the hosts of tests/pages/hosts.py.
+"""Runs the proofs `slurm`, `units` and `recipes` on the hosts of tests/pages/hosts.py.
 
 All processes are in namespaces that end with the proof, so no daemon listens on this machine.
 """
