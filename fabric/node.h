@@ -143,7 +143,7 @@ struct petal_node_queue {
  *    -EUSERS               the cluster has as many rings or queues as it can have
  *    -ENOMEM               one of the three nodes lacks memory for the ring. If node->error says
  *                          that the ring was created, the caller must delete it
- *    -PETAL_ENOQUORUM      fewer than three nodes are running
+ *    -PETAL_ENOQUORUM      fewer than three nodes keep copies, or only one of them is running
  *    -ENOTUNIQ             the running nodes are in fewer than three failure domains
  *    -EAGAIN               the node has not read the list of rings yet, or is making too many
  *                          changes: retry later

@@ -944,6 +944,7 @@ if with_tests and with_petald
     'reshape',
     'roles',
     'sim',
+    'sizes',
     'survivor',
   ]
     test(unit,

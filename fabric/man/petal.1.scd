@@ -452,12 +452,14 @@ a client key with the right _manage_ for the ring. The other commands ask a node
 	A slot takes up to 116 bytes on each of the three nodes. Default: 4096.
 
 *petal ring resize* _NAME_ *--slots* _N_ changes this number for each queue of the ring, or for
-the queues that *--queue* names. All three members must be up, and have the memory.
+the queues that *--queue* names. The members must have the memory.
 
 *petal ring resize* _NAME_ *--size* _SIZE_ gives a ring more or less memory, and keeps its messages.
 The command refuses the change, and says why, unless all of this is true:
 
-- All three members are up, their disks work, and none of them runs release 0.1.0.
+- The members' disks work, and no member runs release 0.1.0.
+- All three members are up. Two are enough for a larger size or other slots, unless the ring's least
+  level needs all three.
 - Each member has free memory for the new size, in addition to the ring's present memory.
 - Each member may lock enough memory for the new size, if its provider locks memory.
 - Each member's journal is more than twice as large as the new size, and has room for a second copy

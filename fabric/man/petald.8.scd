@@ -765,7 +765,9 @@ Only a backup adds _backup_ to a ring:
 
 *{"op": "ring-create", "name": S, "data_bytes": N, "queues": [Q, ...]}*
 	Create a ring. The ring's primary is this node, or another node of the same domain that is
-	the primary of fewer rings.
+	the primary of fewer rings. If no third node is running, one that is away becomes the third
+	member, and joins when it is back. Until then, the levels mem3 and disk3 wait as in any ring
+	that lacks a member.
 
 	_name_: 1 to 31 letters, digits, - or \_.
 
@@ -813,9 +815,9 @@ Only a backup adds _backup_ to a ring:
 
 	- EEXIST: a ring has this name already, or another program has just created it.
 	- EINVAL: a value is wrong. The message says which values are valid.
-	- -5006: fewer than three nodes are running.
+	- -5006: fewer than three nodes keep copies, or fewer than two of them are running.
 	- -5003, with _may_exist_: this node neither knows the ring nor reaches a majority.
-	- ENOTUNIQ: the running nodes are in fewer than three domains.
+	- ENOTUNIQ: the running nodes, with one that is away, are in fewer than three domains.
 	- EUSERS: the cluster has 1,024 rings. Or the ring is sparse, or would be beyond 64 rings or
 	  512 queues, and a node has not said that it runs 0.3.0 or later.
 	- ENOMEM: the host or the control group of a member has not enough memory. The message says
@@ -854,7 +856,7 @@ Only a backup adds _backup_ to a ring:
 	- ENOENT: there is no such ring.
 	- EINVAL: the size or a node cannot be used. The message says why.
 	- EAGAIN: the change has to wait, or is in progress. The message says why.
-	- EHOSTDOWN: a member is away.
+	- EHOSTDOWN: a member is away, and the change needs all three.
 	- -5011: the disk of a member has failed.
 	- ENOMEM: a member has too little memory.
 	- ENOSPC, EMSGSIZE: the waiting messages are too many, or too long, for the smaller size.

@@ -236,8 +236,9 @@ static bool place(struct replica *d, struct daemon_client *client,
 			"the nodes that are up lie in fewer than three failure "
 			"domains, and allow_same_host is no");
 	else if (err < 0)
-		daemon_clients_refuse(d, client, err,
-				      "fewer than three nodes are up");
+		daemon_clients_refuse(
+			d, client, err,
+			"a ring needs three nodes that keep copies, and two of them must be up");
 	return err == 0;
 }
 

@@ -3,6 +3,9 @@
  * Chooses the nodes that keep a ring. topology/place.h chooses among the nodes
  * that are up, by their failure domains and by the rings that they have. A ring
  * counts by its size, so a large one counts like many small ones.
+ *
+ * If no third node is up, a node that is away gets the third place. The registry names neither its
+ * memory nor its disk, so it counts for no level until it has joined as a learner (I10).
  */
 #include "fabric/replica/place.h"
 
@@ -12,7 +15,16 @@
 #include "fabric/replica/former.h"
 #include "fabric/replica/roles.h"
 #include "fabric/replica/slots.h"
+#include "shm/clock.h"
 #include "topology/place.h"
+
+#define MEET_NS PETAL_S(2) /* nodes that start together have met by then */
+
+static bool is_there(const struct replica *d, uint32_t node)
+{
+	return node == d->config.self ||
+	       (d->peers[node].up && d->peers[node].inc[0] != '\0');
+}
 
 static uint32_t list_nodes(struct replica *d, struct petal_place_node *nodes)
 {
@@ -21,14 +33,12 @@ static uint32_t list_nodes(struct replica *d, struct petal_place_node *nodes)
 	for (uint32_t i = 0; petal_member_at(&d->members, i) != NULL; i++) {
 		const struct petal_member_node *line =
 			petal_member_at(&d->members, i);
-		const struct daemon_peer *peer = &d->peers[line->node];
 		struct petal_place_node *node = &nodes[count++];
 
 		*node = (struct petal_place_node){ .node = line->node };
 		memcpy(node->domain, line->domain, sizeof(node->domain));
 		node->up = !daemon_nodes_is_client(d, line->node) &&
-			   (line->node == d->config.self ||
-			    (peer->up && peer->inc[0] != '\0'));
+			   is_there(d, line->node);
 		for (unsigned r = 0; r < d->slots_end; r++) {
 			const struct daemon_ring *ring = &d->rings[r];
 
@@ -89,6 +99,56 @@ static void put_self_first(const struct replica *d,
 	config->members[0] = d->config.self;
 }
 
+bool daemon_place_is_early(const struct replica *d)
+{
+	unsigned count = 0;
+
+	for (uint32_t i = 0; petal_member_at(&d->members, i) != NULL; i++) {
+		uint32_t node = petal_member_at(&d->members, i)->node;
+
+		count += !daemon_nodes_is_client(d, node) && is_there(d, node);
+	}
+	return count < PETAL_LOG_MEMBERS && d->now_ns < d->started_ns + MEET_NS;
+}
+
+/* Lets one node that is away take part in the choice, if that gives three members. */
+static bool add_absent(const struct replica *d, struct petal_place_node *nodes,
+		       uint32_t count, const struct petal_place_policy *policy,
+		       struct petal_ring_config *config)
+{
+	for (uint32_t i = 0; i < count; i++) {
+		if (nodes[i].up || daemon_nodes_is_client(d, nodes[i].node))
+			continue;
+		nodes[i].up = true;
+		if (petal_place_ring(nodes, count, config->id, policy,
+				     config->members) == 0)
+			return true;
+		nodes[i].up = false;
+	}
+	return false;
+}
+
+/* The primary must be up. Its place goes to the member that leads the fewest rings. */
+static void choose_primary(const struct replica *d,
+			   const struct petal_place_node *nodes, uint32_t count,
+			   uint32_t members[PETAL_LOG_MEMBERS])
+{
+	uint32_t absent = members[0], least = UINT32_MAX;
+	unsigned best = 0;
+
+	for (uint32_t i = 0; !is_there(d, absent) && i < count; i++) {
+		for (unsigned n = 1; n < PETAL_LOG_MEMBERS; n++) {
+			if (nodes[i].node != members[n] ||
+			    nodes[i].primaries >= least)
+				continue;
+			least = nodes[i].primaries;
+			best = n;
+		}
+	}
+	members[0] = members[best];
+	members[best] = absent;
+}
+
 int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 		      uint32_t *ret_small)
 {
@@ -110,7 +170,7 @@ int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 	} while (config->id == 0 || daemon_slots_by_id(d, config->id) != NULL);
 	err = petal_place_ring(nodes, count, config->id, &policy,
 			       config->members);
-	if (err < 0)
+	if (err < 0 && !add_absent(d, nodes, count, &policy, config))
 		return err;
 	small = shut_out_small(d, nodes, count, config->data_bytes, NULL);
 	if (small != 0 && petal_place_ring(nodes, count, config->id, &policy,
@@ -118,6 +178,7 @@ int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 		*ret_small = small;
 		return -EINVAL;
 	}
+	choose_primary(d, nodes, count, config->members);
 	if (config->is_restoring)
 		put_self_first(d, config);
 	config->epoch = 1;
@@ -129,6 +190,10 @@ int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 
 		strcpy(config->incs[i], is_self ? d->inc : peer->inc);
 		strcpy(config->disks[i], is_self ? d->disk : peer->disk);
+		if (is_there(d, config->members[i]))
+			continue;
+		strcpy(config->incs[i], DAEMON_NO_INCARNATION);
+		strcpy(config->disks[i], DAEMON_NO_INCARNATION);
 	}
 	return 0;
 }

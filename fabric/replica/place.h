@@ -4,8 +4,10 @@
 
 #include "fabric/replica/state.h"
 
+/* Whether this node has just started, and a new ring should wait a moment for a third member. */
+bool daemon_place_is_early(const struct replica *d);
 /*
- * Chooses the id and the members of a new ring.
+ * Chooses the id and the members of a new ring. One backup may be away.
  *
  * @ret_small: a node that the ring would need, but whose journal is too small
  *	for the ring; 0: there is none

@@ -18,6 +18,7 @@
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/join.h"
 #include "fabric/replica/opens.h"
+#include "fabric/replica/place.h"
 #include "fabric/replica/proxy.h"
 #include "fabric/replica/recover.h"
 #include "fabric/replica/rings.h"
@@ -521,18 +522,32 @@ static bool is_change(const json_t *request)
 			      strcmp(op, "ring-replace") == 0);
 }
 
+static bool is_op(const json_t *request, const char *op)
+{
+	const char *has = json_string_value(json_object_get(request, "op"));
+
+	return has != NULL && strcmp(has, op) == 0;
+}
+
+static bool may_change(const struct replica *d, const json_t *request)
+{
+	return d->checked &&
+	       !(is_op(request, "ring-create") && daemon_place_is_early(d));
+}
+
 /* Whether a held request can be served, as far as it needs others. */
 static bool is_ready(const struct replica *d, const json_t *request,
 		     uint64_t held_ns)
 {
-	return is_change(request) ? d->checked
+	return is_change(request) ? may_change(d, request)
 				  : daemon_views_are_told(d, held_ns);
 }
 
 void daemon_requests_take(struct replica *d, struct daemon_client *client,
 			  json_t *request)
 {
-	bool waits = is_change(request) ? !d->checked : asks_primaries(request);
+	bool waits = is_change(request) ? !may_change(d, request)
+					: asks_primaries(request);
 
 	if (!waits) {
 		serve(d, client, request);

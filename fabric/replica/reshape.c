@@ -219,16 +219,32 @@ static int check_size(const struct petal_ring_config *config, char *ret_why)
 	return 0;
 }
 
+/*
+ * A ring grows without a member that is away, which learns the size as one does that fails during a
+ * resize. But the next epoch of a ring that waits for all three members would not open.
+ */
+static bool may_lack_one(const struct daemon_ring *ring, uint64_t data_bytes)
+{
+	return data_bytes >= ring->config.data_bytes &&
+	       ring->config.level.epoch == 0;
+}
+
 static int check_members(const struct daemon_ring *ring, uint64_t data_bytes,
 			 char *ret_why)
 {
+	bool may_lack = may_lack_one(ring, data_bytes);
 	int err = 0;
 
 	for (unsigned i = 0; err == 0 && i < PETAL_LOG_MEMBERS; i++) {
 		uint32_t node = ring->config.members[i];
 
 		err = check_copy(ring, i, ret_why);
-		if (err == 0)
+		if (err == -EHOSTDOWN && may_lack) {
+			may_lack = false;
+			err = 0;
+		}
+		if (err == 0 && (ring->daemon->peers[node].up ||
+				 ring->daemon->peers[node].release[0] != '\0'))
 			err = check_release(ring->daemon, node, ret_why);
 		if (err == 0 && data_bytes > ring->config.data_bytes)
 			err = check_journal(ring->daemon, node, data_bytes,

@@ -94,8 +94,12 @@ uint32_t daemon_slots_old_node(const struct replica *d)
 {
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		uint32_t node = d->config.nodes[i].member.node;
+		const struct daemon_peer *peer = &d->peers[node];
 
-		if (node != d->config.self && !d->peers[node].is_current)
+		/* Only 0.3.0 and later show marks, and this node has them from before its start. */
+		if (node != d->config.self && !peer->is_current &&
+		    (peer->release[0] != '\0' ||
+		     d->witness.marks.seen[node].count == 0))
 			return node;
 	}
 	return 0;

@@ -935,12 +935,29 @@ static void flip_first(struct history *h)
 	load(h, &sim->rings[ring]);
 }
 
+/* A ring is created while one of three nodes is down, and the faults begin before it joins. */
+static void absence_first(struct history *h)
+{
+	struct sim *sim = h->sim;
+	struct sim_shape shape = draw_shape(h);
+
+	sim_kill(sim, 3, SIM_POWER);
+	hold(h, 3, PETAL_S(3) + a_while_ns(h));
+	sim_run(sim, PETAL_S(2));
+	sim_errand_create(sim, 1 + (uint32_t)dice(h, 2), &shape);
+	sim_run(sim, PETAL_S(1));
+	load(h, &sim->rings[0]);
+}
+
 /* The seed chooses, so that each range of 100 seeds has each opening. */
 static void (*opening_of(uint64_t seed))(struct history *h)
 {
 	switch (seed % 32) {
 	case 3:
 		return backlog_first;
+	case 7:
+	case 23:
+		return absence_first;
 	case 11:
 		return repeats_first;
 	case 19:

@@ -34,7 +34,7 @@ static void resize__is_refused_while_a_member_cannot_follow(void)
 	assert_marked(sim, "has too little memory");
 	sim_kill(sim, last, SIM_PROCESS);
 	sim_run(sim, PETAL_S(1));
-	assert_true(sim_order(sim, first, RESIZE, 256u << 10) < 0);
+	assert_true(sim_order(sim, first, RESIZE, 64u << 10) < 0);
 	assert_marked(sim, "is away: start it first");
 	assert_int_equal(config()->data_bytes, 128u << 10);
 	assert_all_there(3);
