@@ -41,9 +41,15 @@ uint64_t petal_keys_hash(const void *bytes, size_t length);
 
 /* For the keeper of a queue. */
 
+#define PETAL_KEYS_NEWEST (UINT32_C(1) << 31)
+
 struct petal_keys_link {
-	uint64_t key;   /* 0: none */
-	uint32_t newer; /* slot of the next message of this key, + 1; 0: none */
+	uint64_t key; /* 0: none */
+	/*
+	 * slot of the next message of this key, + 1. The newest of several messages has that of the
+	 * oldest one, with PETAL_KEYS_NEWEST. 0: the key has no other message
+	 */
+	uint32_t newer;
 	/* slot of the next key in the same bucket, + 1; 0: none */
 	uint32_t chain;
 };
@@ -79,6 +85,15 @@ bool petal_keys_add(const struct petal_keys *keys, uint32_t slot, uint64_t key);
 uint32_t petal_keys_find(const struct petal_keys *keys, uint64_t key);
 
 /**
+ * petal_keys_oldest() - find the oldest message of a key
+ *
+ * Since 0.4.0.
+ *
+ * Return: the message's slot, plus 1; 0: the table has no message of this key.
+ */
+uint32_t petal_keys_oldest(const struct petal_keys *keys, uint64_t key);
+
+/**
  * petal_keys_of() - get the key of a message
  * @ret_is_last: whether the message is the newest of its key
  *
@@ -90,7 +105,7 @@ static inline uint64_t petal_keys_of(const struct petal_keys *keys,
 	const struct petal_keys_link *link =
 		&keys->links[slot & (keys->slot_count - 1)];
 
-	*ret_is_last = link->newer == 0;
+	*ret_is_last = link->newer == 0 || link->newer >= PETAL_KEYS_NEWEST;
 	return link->key;
 }
 
@@ -106,14 +121,16 @@ static inline bool petal_keys_next(const struct petal_keys *keys, uint32_t slot,
 	uint32_t newer = keys->links[slot & (keys->slot_count - 1)].newer;
 
 	*ret_next = (newer - 1) & (keys->slot_count - 1);
-	return newer != 0;
+	return newer != 0 && newer < PETAL_KEYS_NEWEST;
 }
 
 /**
- * petal_keys_remove() - remove a message that is done, and that is the oldest of its key
- * @ret_next: slot of the next message of this key, which becomes the oldest
+ * petal_keys_remove() - remove a message that is done
+ * @ret_next: slot of the oldest message that this key still has
  *
- * Return: whether the key has a next message; false if the slot has no key.
+ * The call walks through the older messages of the key.
+ *
+ * Return: whether the key has another message; false if the slot has no key.
  */
 bool petal_keys_remove(const struct petal_keys *keys, uint32_t slot,
 		       uint32_t *ret_next);

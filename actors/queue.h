@@ -50,7 +50,8 @@ extern "C" {
  * Delay: while a message is delayed, it has the state LEASED and the owner 0, which is no taker.
  *
  * Keys: only the oldest message of a key is READY or LEASED, and all newer messages of the key are
- * BEHIND. When the oldest message is done, the keeper makes the next message of the key READY.
+ * BEHIND. When the oldest message is done, the keeper makes the next message of the key READY. Only
+ * a receive of SQS may lease the next messages together with the oldest one.
  *
  * Expiry: if no taker has a message when it expires, the message gets the state LAPSED, and the
  * keeper settles it.

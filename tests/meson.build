@@ -69,6 +69,7 @@ unit_core = {
     'pipeline': 30,
     'projection': 60,
     'queue': 120,
+    'queue_batch': 30,
     'queue_fate': 30,
     'queue_step': 30,
     'queue_time': 30,

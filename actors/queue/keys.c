@@ -70,6 +70,19 @@ uint32_t petal_keys_find(const struct petal_keys *keys, uint64_t key)
 	return *find(keys, key);
 }
 
+/* Both are slots, plus 1. */
+static uint32_t oldest_of(const struct petal_keys *keys, uint32_t newest)
+{
+	uint32_t newer = newest == 0 ? 0 : link_at(keys, newest - 1)->newer;
+
+	return newer == 0 ? newest : newer & ~PETAL_KEYS_NEWEST;
+}
+
+uint32_t petal_keys_oldest(const struct petal_keys *keys, uint64_t key)
+{
+	return oldest_of(keys, *find(keys, key));
+}
+
 bool petal_keys_add(const struct petal_keys *keys, uint32_t slot, uint64_t key)
 {
 	struct petal_keys_link *link = link_at(keys, slot);
@@ -81,6 +94,7 @@ bool petal_keys_add(const struct petal_keys *keys, uint32_t slot, uint64_t key)
 	if (!only) {
 		struct petal_keys_link *older = link_at(keys, *at - 1);
 
+		link->newer = PETAL_KEYS_NEWEST | oldest_of(keys, *at);
 		older->newer = name;
 		link->chain = older->chain;
 	}
@@ -88,19 +102,50 @@ bool petal_keys_add(const struct petal_keys *keys, uint32_t slot, uint64_t key)
 	return only;
 }
 
+/* Returns the slot, plus 1, whose link names @name. The links of a key form a circle. */
+static uint32_t before(const struct petal_keys *keys, uint32_t newest,
+		       uint32_t name)
+{
+	uint32_t at = newest;
+
+	for (uint32_t n = 0; n < keys->slot_count; n++) {
+		uint32_t next = link_at(keys, at - 1)->newer &
+				~PETAL_KEYS_NEWEST;
+
+		if (next == name)
+			break;
+		at = next;
+	}
+	return at;
+}
+
 bool petal_keys_remove(const struct petal_keys *keys, uint32_t slot,
 		       uint32_t *ret_next)
 {
-	struct petal_keys_link *link = link_at(keys, slot);
-	uint32_t newer = link->newer;
+	struct petal_keys_link *link = link_at(keys, slot), *older;
+	const struct petal_keys_link gone = *link;
+	uint32_t name = (slot & (keys->slot_count - 1)) + 1, *at, older_name;
 
-	if (link->key == 0)
+	if (gone.key == 0)
 		return false;
-	if (newer == 0)
-		*find(keys, link->key) = link->chain;
+	at = find(keys, gone.key);
 	*link = (struct petal_keys_link){ 0 };
-	if (newer == 0)
+	if (gone.newer == 0) {
+		*at = gone.chain;
 		return false;
-	*ret_next = (newer - 1) & (keys->slot_count - 1);
+	}
+	if (*at == name) {
+		older_name =
+			before(keys, gone.newer & ~PETAL_KEYS_NEWEST, name);
+		link_at(keys, older_name - 1)->chain = gone.chain;
+		*at = older_name;
+	} else {
+		older_name = before(keys, *at, name);
+	}
+	older = link_at(keys, older_name - 1);
+	older->newer = gone.newer | (older->newer & PETAL_KEYS_NEWEST);
+	if (older->newer == (PETAL_KEYS_NEWEST | older_name))
+		older->newer = 0;
+	*ret_next = (oldest_of(keys, *at) - 1) & (keys->slot_count - 1);
 	return true;
 }

@@ -115,7 +115,7 @@ static uint64_t resumed(const struct petal_queue *queue, uint64_t word,
 	uint32_t present = taker_of(queue, owner_of(word));
 	bool takes_over = (taker & PETAL_QUEUE_TAKES_OVER) != 0;
 
-	taker &= ~PETAL_QUEUE_TAKES_OVER;
+	taker &= ~(PETAL_QUEUE_TAKES_OVER | PETAL_QUEUE_IN_TIME);
 	if (state_of(word) == PETAL_QUEUE_READY && missed <= 1 &&
 	    is_detached(queue, lease))
 		return word_of(PETAL_QUEUE_LEASED, mark | PETAL_QUEUE_ABSENT,
@@ -165,7 +165,9 @@ static int resume_at(struct petal_queue *queue, uint64_t at, uint32_t taker,
 		lease.word = resumed(queue, word, message->lease,
 				     message->redelivered + 1 - deliveries,
 				     taker);
-		if (lease.word == 0)
+		if (lease.word == 0 || ((taker & PETAL_QUEUE_IN_TIME) != 0 &&
+					(state_of(word) == PETAL_QUEUE_READY ||
+					 is_over(slot, word, now_ns))))
 			return -ESTALE;
 	} while (!petal_cas(&slot->word, &word, lease.word,
 			    PETAL_ACQUIRE(OFFER)));

@@ -50,6 +50,8 @@ bool petal_queue_is_for(const struct petal_queue *queue,
 
 /* A flag in the taker of a resume: the holder itself asks, so another taker has to yield. */
 #define PETAL_QUEUE_TAKES_OVER (UINT32_C(1) << 31)
+/* Another one: a detached lease does not go on after its end. */
+#define PETAL_QUEUE_IN_TIME (UINT32_C(1) << 30)
 
 /**
  * petal_queue_resume() - find a lasting lease by its message's name

@@ -171,7 +171,7 @@ bool petal_queue_tries(const struct petal_queue *queue, uint64_t ordinal,
 	}
 	*ret_due_ns = 0;
 	if (state != PETAL_QUEUE_READY && owner_of(word) == NOBODY &&
-	    deadline_is_of(deadline, word)) {
+	    deadline_is_of(deadline, word) && !is_returning(word, deadline)) {
 		int reason = queue_reason(queue, ordinal, generation_of(word));
 
 		if (history.ends >> END_RETURNED < UINT16_MAX)
@@ -264,10 +264,10 @@ static void lapse_behind(struct petal_queue *queue, uint64_t ordinal,
 	word = petal_load(&slot_at(queue, next)->word, PETAL_RELAXED);
 	if (state_of(word) == PETAL_QUEUE_BEHIND && lapse_ns != 0 &&
 	    lapse_ns <= now_ns)
-		petal_store(&slot_at(queue, next)->word,
-			    word_of(PETAL_QUEUE_LAPSED, NOBODY,
-				    generation_of(word)),
-			    PETAL_RELAXED);
+		petal_cas(&slot_at(queue, next)->word, &word,
+			  word_of(PETAL_QUEUE_LAPSED, NOBODY,
+				  generation_of(word)),
+			  PETAL_RELAXED);
 }
 
 int petal_queue_lapse(struct petal_queue *queue, uint64_t ordinal,

@@ -7,6 +7,7 @@
 #include <stddef.h>
 
 #include "actors/queue.h"
+#include "actors/queue/batch.h"
 #include "actors/queue/lasting.h"
 #include "actors/queue/tenancy.h"
 #include "shm/atomic.h"
@@ -130,6 +131,7 @@ struct petal_queue_shared {
 	 * do not need.
 	 */
 	alignas(64) struct petal_u64 settled;
+	struct petal_u32 batched; /* 1: see batch.h; also written by takers */
 
 	/*
 	 * Written by the keeper once in each step. A process that looks often
@@ -245,6 +247,20 @@ static inline bool is_untouched(const struct petal_queue_slot *slot,
 	       owner_of(word) == NOBODY &&
 	       (uint32_t)generation_of(word) ==
 		       petal_load(&slot->put_generation, PETAL_RELAXED);
+}
+
+/* Whether the rules of batch.h apply to a message. */
+static inline bool is_batched(const struct petal_queue *queue, uint64_t ordinal)
+{
+	return petal_queue_key(queue, ordinal) != 0 &&
+	       petal_load(&queue->shared->batched, PETAL_RELAXED) != 0;
+}
+
+static inline bool is_returning(uint64_t word, uint64_t deadline)
+{
+	return state_of(word) == PETAL_QUEUE_LEASED &&
+	       owner_of(word) == NOBODY && deadline_is_of(deadline, word) &&
+	       (deadline & ~DEADLINE_MASK) == DEADLINE_MASK + 1;
 }
 
 static inline bool allows_lasting(const struct petal_queue *queue)

@@ -322,11 +322,98 @@ static bool return_slot(struct petal_queue *queue,
 	return true;
 }
 
+/* Ends a lease of a batched queue. Return: false if its word has changed. */
+static bool return_to_keeper(struct petal_queue *queue,
+			     const struct petal_queue_lease *lease)
+{
+	uint64_t word = lease->word;
+	const struct petal_queue_lease nobodys = {
+		lease->ordinal,
+		word_of(PETAL_QUEUE_LEASED, NOBODY, generation_of(word)),
+	};
+
+	/* [BACK] Release: the holder has finished with the message. */
+	if (!petal_cas(&slot_at(queue, lease->ordinal)->word, &word,
+		       nobodys.word, PETAL_RELEASE(BACK)))
+		return false;
+	queue_set_deadline(queue, &nobodys, PETAL_QUEUE_RETURNING_NS);
+	return true;
+}
+
+bool petal_queue_is_returning(const struct petal_queue *queue, uint64_t ordinal)
+{
+	const struct petal_queue_slot *slot = slot_at(queue, ordinal);
+
+	return is_returning(petal_load(&slot->word, PETAL_RELAXED),
+			    petal_load(&slot->deadline, PETAL_RELAXED));
+}
+
+/* Whether a message is BEHIND, and neither delayed nor expired. */
+static bool may_follow(const struct petal_queue *queue, uint32_t at,
+		       uint64_t word, uint64_t now_ns)
+{
+	uint64_t deadline =
+		petal_load(&slot_at(queue, at)->deadline, PETAL_RELAXED);
+
+	return state_of(word) == PETAL_QUEUE_BEHIND &&
+	       (!deadline_is_of(deadline, word) ||
+		(deadline & ~DEADLINE_MASK) <= now_ns) &&
+	       lapse_of(queue, at) - 1 >= now_ns;
+}
+
+/*
+ * The keeper changes the links meanwhile, and may end the older lease. So both are checked again
+ * after the swap. A wrong lease only holds up its key until it is given back.
+ */
+int petal_queue_follow(struct petal_queue *queue,
+		       const struct petal_queue_lease *older, uint64_t now_ns,
+		       struct petal_queue_item *ret_item,
+		       struct petal_queue_lease *ret_lease,
+		       uint32_t *ret_redelivered)
+{
+	struct petal_queue_lease lease;
+	struct petal_queue_slot *slot;
+	uint64_t word, held = older->word;
+	uint32_t next, again;
+
+	if (!is_batched(queue, older->ordinal))
+		petal_store(&queue->shared->batched, 1, PETAL_RELAXED);
+	if (!petal_keys_next(&queue->keys, (uint32_t)older->ordinal, &next) ||
+	    !petal_queue_is_held(queue, older))
+		return 1;
+	slot = slot_at(queue, next);
+	/* [OFFER] Acquire: the slot has the terms that belong to the word. */
+	word = petal_load(&slot->word, PETAL_ACQUIRE(OFFER));
+	lease.ordinal = next;
+	lease.word = word_of(PETAL_QUEUE_LEASED, owner_of(held),
+			     generation_of(word) + 1);
+	/* [OFFER] [BACK] Acquire: as in lease_slot(). */
+	if (!may_follow(queue, next, word, now_ns) ||
+	    !petal_cas(&slot->word, &word, lease.word, PETAL_ACQUIRE(OFFER)))
+		return 1;
+	deadline_set(slot, lease.word, now_ns + queue->lease_ns);
+	/* [BACK] Release: a keeper that ends the older lease sees the new one. */
+	if (!petal_cas(&slot_at(queue, older->ordinal)->word, &held, held,
+		       PETAL_RELEASE(BACK)) ||
+	    !petal_keys_next(&queue->keys, (uint32_t)older->ordinal, &again) ||
+	    again != next ||
+	    !describe(slot, lease.word, ret_item, &lease.ordinal,
+		      ret_redelivered)) {
+		return_to_keeper(queue, &lease);
+		return 1;
+	}
+	*ret_lease = lease;
+	return 0;
+}
+
 int petal_queue_release(struct petal_queue *queue,
 			const struct petal_queue_lease *lease)
 {
 	if (state_of(lease->word) != PETAL_QUEUE_LEASED ||
-	    !return_slot(queue, slot_at(queue, lease->ordinal), lease->word))
+	    !(is_batched(queue, lease->ordinal)
+		      ? return_to_keeper(queue, lease)
+		      : return_slot(queue, slot_at(queue, lease->ordinal),
+				    lease->word)))
 		return -ESTALE;
 	petal_add(&queue->shared->released, 1, PETAL_RELAXED);
 	petal_doorbell_ring(&queue->shared->bell, 1);
@@ -555,10 +642,14 @@ put_on_terms(struct petal_queue *queue, uint64_t ordinal, uint64_t generation,
 							  : PETAL_QUEUE_LEASED;
 	uint64_t word;
 
-	if (terms->key != 0) {
+	if (terms->key != 0)
 		petal_store(&queue->shared->keyed, 1, PETAL_RELAXED);
-		if (!petal_keys_add(&queue->keys, (uint32_t)ordinal,
-				    terms->key))
+	if (terms->key != 0 &&
+	    !petal_keys_add(&queue->keys, (uint32_t)ordinal, terms->key)) {
+		/* Only a batch of an earlier table can have had this message. */
+		if (deliveries > 0)
+			petal_store(&queue->shared->batched, 1, PETAL_RELAXED);
+		if (deliveries == 0 || terms->due_ns == 0)
 			state = PETAL_QUEUE_BEHIND;
 	}
 	if (terms->lapse_ns != 0)
@@ -622,15 +713,16 @@ int petal_queue_put_tried(struct petal_queue *queue,
 {
 	uint64_t end = petal_load(&queue->shared->end, PETAL_RELAXED);
 	uint64_t word = petal_load(&slot_at(queue, end)->word, PETAL_RELAXED);
-	uint32_t holder = history->holder == 0 || !allows_lasting(queue)
-				  ? NOBODY
-				  : (history->holder & PETAL_QUEUE_HOLDER) |
-					    PETAL_QUEUE_LASTING |
-					    PETAL_QUEUE_ABSENT;
+	bool is_due = terms->due_ns <= PETAL_QUEUE_RETURNING_NS;
+	uint32_t holder =
+		history->holder == 0 || is_due || !allows_lasting(queue)
+			? NOBODY
+			: (history->holder & PETAL_QUEUE_HOLDER) |
+				  PETAL_QUEUE_LASTING | PETAL_QUEUE_ABSENT;
 
 	if (state_of(word) != PETAL_QUEUE_FREE)
 		return -EAGAIN;
-	if (terms->due_ns == 0 || holder != NOBODY)
+	if (is_due || holder != NOBODY)
 		queue_set_history(queue, end, history);
 	else
 		queue_set_delayed(queue, end, generation_of(word) + 1, history);
@@ -718,10 +810,11 @@ static void offer(struct petal_queue *queue, struct petal_queue_slot *slot)
 	 * [BACK] Release: nobody had this message, but the holder of the one
 	 * before has finished.
 	 */
-	petal_store(&slot->word,
-		    word_of(is_due ? PETAL_QUEUE_READY : PETAL_QUEUE_LEASED,
-			    NOBODY, generation_of(word)),
-		    PETAL_RELEASE(BACK));
+	if (!petal_cas(&slot->word, &word,
+		       word_of(is_due ? PETAL_QUEUE_READY : PETAL_QUEUE_LEASED,
+			       NOBODY, generation_of(word)),
+		       PETAL_RELEASE(BACK)))
+		return;
 	if (!is_due) {
 		tell_due(queue, deadline & ~DEADLINE_MASK);
 		return;
@@ -730,13 +823,44 @@ static void offer(struct petal_queue *queue, struct petal_queue_slot *slot)
 	petal_doorbell_ring(&queue->shared->bell, 1);
 }
 
+/* Whether a batch still has a message of a key. @at: the key's oldest slot */
+static bool is_in_batch(const struct petal_queue *queue, uint32_t at)
+{
+	if (!is_batched(queue, at))
+		return false;
+	for (unsigned n = 1; n < PETAL_QUEUE_BATCH_MAX &&
+			     petal_keys_next(&queue->keys, at, &at);
+	     n++) {
+		enum petal_queue_state state = state_of(
+			petal_load(&slot_at(queue, at)->word, PETAL_RELAXED));
+
+		if (state == PETAL_QUEUE_LEASED || state == PETAL_QUEUE_SETTLED)
+			return true;
+	}
+	return false;
+}
+
+bool petal_queue_wants_more(const struct petal_queue *queue, uint64_t key)
+{
+	uint32_t at = petal_keys_oldest(&queue->keys, key) - 1, count = 1;
+
+	if (!is_batched(queue, at) ||
+	    petal_queue_undone(queue) >= queue->slot_count / 4 * 3)
+		return false;
+	while (count < PETAL_QUEUE_BATCH_MAX &&
+	       petal_keys_next(&queue->keys, at, &at))
+		count++;
+	return count < PETAL_QUEUE_BATCH_MAX;
+}
+
 /* Offers the next message of a key, when the oldest one is done for good. */
 static void pass(struct petal_queue *queue, uint64_t ordinal)
 {
 	uint32_t next;
 
 	if (petal_load(&queue->shared->keyed, PETAL_RELAXED) != 0 &&
-	    petal_keys_remove(&queue->keys, (uint32_t)ordinal, &next))
+	    petal_keys_remove(&queue->keys, (uint32_t)ordinal, &next) &&
+	    !is_in_batch(queue, next))
 		offer(queue, slot_at(queue, next));
 }
 
@@ -855,6 +979,24 @@ static void find_stray(struct petal_queue *queue)
 	}
 }
 
+/* Lets a message wait for the rest of its batch. The last one makes the oldest one READY. */
+static void return_to_batch(struct petal_queue *queue, uint64_t ordinal,
+			    uint64_t generation)
+{
+	struct petal_queue_slot *slot = slot_at(queue, ordinal);
+	uint32_t oldest = petal_keys_oldest(&queue->keys,
+					    petal_queue_key(queue, ordinal)) -
+			  1;
+
+	petal_store(&slot->deadline, 0, PETAL_RELAXED);
+	/* [BACK] Release: the next holder sees how this lease has ended. */
+	petal_store(&slot->word,
+		    word_of(PETAL_QUEUE_BEHIND, NOBODY, generation),
+		    PETAL_RELEASE(BACK));
+	if (!is_in_batch(queue, oldest))
+		offer(queue, slot_at(queue, oldest));
+}
+
 /*
  * Ends a lease, or a delay, for the keeper, and notes how it ended for the next
  * holder. First the slot gets no owner. Until then the holder may end the lease
@@ -868,14 +1010,20 @@ static bool end_lease(struct petal_queue *queue, uint64_t ordinal,
 	uint64_t nobodys = word_of(PETAL_QUEUE_LEASED, NOBODY, generation);
 
 	if (word != nobodys) {
-		if (!petal_cas(&slot->word, &word, nobodys, PETAL_RELAXED))
+		/* [BACK] Acquire: the holder may just have leased the next message. */
+		if (!petal_cas(&slot->word, &word, nobodys,
+			       PETAL_ACQUIRE(BACK)))
 			return false;
 		queue_note_end(queue, ordinal, kind, 0);
-	} else if (!is_untouched(slot, word)) {
+	} else if (!is_untouched(slot, word) &&
+		   !petal_queue_is_returning(queue, ordinal)) {
 		queue_note_end(queue, ordinal, PETAL_END_RETURNED,
 			       queue_reason(queue, ordinal, generation));
 	}
-	return return_slot(queue, slot, nobodys);
+	if (!is_batched(queue, ordinal))
+		return return_slot(queue, slot, nobodys);
+	return_to_batch(queue, ordinal, generation);
+	return true;
 }
 
 unsigned petal_queue_expire(struct petal_queue *queue, uint64_t now_ns,

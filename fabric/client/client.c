@@ -799,7 +799,7 @@ static const char *fault_of(const struct petal_client *client,
 	if ((call->flags &
 	     ~(PETAL_CLIENT_DETACHED | PETAL_CLIENT_BLOCKING |
 	       CLIENT_FOR_HOLDER | CLIENT_OWN | CLIENT_AS_OWNER |
-	       CLIENT_UNSIGNED |
+	       CLIENT_UNSIGNED | CLIENT_FIFO |
 	       (call->verb == PETAL_CLIENT_LOOK ? CLIENT_CUT : 0))) != 0)
 		return "the call has an unknown flag";
 	if ((call->flags & PETAL_CLIENT_BLOCKING) != 0 &&

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/queue/batch.h"
 #include "actors/queue/tenancy.h"
 #include "actors/trace.h"
 #include "fabric/client/confirm.h"
@@ -236,6 +237,8 @@ int opening_lease(struct opening *opening, const struct petal_client_call *call,
 	/* A front may have resumed the lease, for a call that the client had sent there. */
 	if (client_has_lease(opening->backend.client, opaque))
 		taker |= PETAL_QUEUE_TAKES_OVER;
+	if ((call->flags & CLIENT_FIFO) != 0)
+		taker |= PETAL_QUEUE_IN_TIME;
 	return petal_lasting_resume(log, taker, petal_clock_now_ns(),
 				    ret_message);
 }
@@ -609,6 +612,26 @@ static void report_silence(struct opening *opening,
 				&end_pos);
 }
 
+/* Whether a take would miss a message that a release has given back. */
+static bool is_returning(const struct opening *opening,
+			 const struct petal_client_call *call)
+{
+	bool waits = false;
+
+	if (call->verb != PETAL_CLIENT_RELEASE ||
+	    (call->flags & CLIENT_FIFO) == 0 || !opening->has_dedup)
+		return false;
+	for (unsigned i = 0; i < call->receipt_count; i++) {
+		const struct receipt fields = fields_of(&call->receipts[i]);
+
+		waits |= opening_has_queue(opening, fields.queue) &&
+			 petal_queue_is_returning(
+				 &opening->ring.log.queues[fields.queue - 1],
+				 fields.ordinal);
+	}
+	return waits;
+}
+
 bool opening_change(struct opening *opening, struct petal_client_call *call)
 {
 	/* A call that is tried again goes on where it has stopped. */
@@ -636,6 +659,8 @@ bool opening_change(struct opening *opening, struct petal_client_call *call)
 	if (opening->has_dedup && call->verb == PETAL_CLIENT_EXTEND &&
 	    (call->flags & CLIENT_FOR_HOLDER) == 0)
 		return note_leases(opening, call);
+	if (is_returning(opening, call))
+		return false;
 	opening_end(opening, call, call->result, NULL);
 	return true;
 }
@@ -709,9 +734,36 @@ static int fill(struct opening *opening, const struct petal_client_call *call,
 		       : err;
 }
 
+/* The messages of one key in a take. */
+struct batch {
+	unsigned count; /* 0: the next message begins a batch */
+	struct petal_message newest;
+};
+
+static int lease_next(struct opening *opening,
+		      const struct petal_client_call *call, struct batch *batch,
+		      struct petal_message *ret_message)
+{
+	int err = 1;
+
+	if (batch->count > 0 && batch->count < PETAL_QUEUE_BATCH_MAX)
+		err = petal_ring_follow(&opening->ring, &batch->newest,
+					ret_message);
+	if (err != 0) {
+		batch->count = 0;
+		err = lease(opening, call, ret_message);
+	}
+	if (err == 0 && ret_message->key != 0 && opening->has_dedup &&
+	    (call->flags & CLIENT_FIFO) != 0) {
+		batch->newest = *ret_message;
+		batch->count++;
+	}
+	return err;
+}
+
 /* Returns as petal_ring_take(). */
 static int take_one(struct opening *opening,
-		    const struct petal_client_call *call,
+		    const struct petal_client_call *call, struct batch *batch,
 		    struct copy **ret_copy)
 {
 	struct petal_message message;
@@ -719,7 +771,7 @@ static int take_one(struct opening *opening,
 	int err;
 
 	do {
-		err = lease(opening, call, &message);
+		err = lease_next(opening, call, batch, &message);
 		if (err != 0)
 			return err;
 		copy = malloc(sizeof(*copy) + message.length);
@@ -760,12 +812,13 @@ static bool serve(struct opening *opening, struct petal_client_call *call)
 {
 	struct copy *copies[PETAL_CLIENT_TAKE_MAX];
 	uint64_t bytes = 0, for_ns = call->for_ns;
+	struct batch batch = { 0 };
 	bool has_key = false;
 	unsigned count = 0;
 	int err = 0;
 
 	while (count < call->most && bytes < TAKE_BYTES &&
-	       (err = take_one(opening, call, &copies[count])) == 0) {
+	       (err = take_one(opening, call, &batch, &copies[count])) == 0) {
 		has_key |= copies[count]->message.key != 0;
 		bytes += copies[count++]->message.length;
 	}

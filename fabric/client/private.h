@@ -169,6 +169,12 @@ client_list_first(const struct client_list *list)
 #define CLIENT_AS_OWNER 0x20u
 /* A front's flag for a node's program of 0.3.0, whose library makes receipts without a MAC. */
 #define CLIENT_UNSIGNED 0x10u
+/*
+ * The rules of a FIFO queue of SQS, for detached leases. A take gets a batch of each key
+ * (actors/queue/batch.h). Other calls refuse a lease whose time is over. Nodes of 0.3.0 do not get
+ * the flag.
+ */
+#define CLIENT_FIFO 0x04u
 
 /*
  * An owner's take has its round in "index" (actors/queue/tenancy.h). A front that has lost such a

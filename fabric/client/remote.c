@@ -1130,7 +1130,7 @@ static bool send_call(struct session *session, struct petal_client_call *call,
 	if (round)
 		head->index = *round;
 	if (!(session->dial.line.theirs.flags & FRAME_SCOUTS))
-		head->flags &= (uint8_t)~CLIENT_UNSIGNED;
+		head->flags &= (uint8_t) ~(CLIENT_UNSIGNED | CLIENT_FIFO);
 	for (unsigned i = 0; is_forward && i < call->output_count; i++) {
 		struct petal_output output =
 			client_output(remote->backend.client, call, i);

@@ -39,11 +39,14 @@ static void copy_keys(const struct petal_aside *from, struct petal_aside *to)
 {
 	for (uint32_t place = 0; place < from->end; place++) {
 		const struct petal_keys_link *link = &from->keys.links[place];
+		bool is_newest;
 
-		if (link->key != 0 && link->newer == 0)
+		if (petal_keys_of(&from->keys, place, &is_newest) == 0)
+			continue;
+		if (is_newest)
 			petal_keys_add(&to->keys, place, link->key);
-		else if (link->key != 0)
-			to->keys.links[place] = *link;
+		to->keys.links[place].key = link->key;
+		to->keys.links[place].newer = link->newer;
 	}
 }
 

@@ -28,6 +28,7 @@
 #include <errno.h>
 #include <limits.h>
 
+#include "actors/queue/batch.h"
 #include "fabric/protocol/intact.h"
 #include "fabric/txn.h"
 #include "shm/clock.h"
@@ -112,13 +113,15 @@ struct entry {
 	const struct petal_aside_message *aside;
 	/* The end of its delay, also if that is over and not in the terms. */
 	uint64_t due_ns;
+	/* An older epoch has handed it out, and a batch may still have others of its key. */
+	bool is_returning;
 };
 
 /* Whether the message keeps its lease of an older epoch: see fabric/protocol/lasting.h. */
 static bool is_kept(const struct entry *e)
 {
 	return e->history != NULL && e->history->holder != 0 &&
-	       e->terms->due_ns != 0;
+	       e->terms->due_ns != 0 && !e->is_returning;
 }
 
 /*
@@ -153,7 +156,7 @@ static int find_slot(struct petal_primary *p, unsigned i, struct turn *turn,
 	uint32_t turns = 0;
 	int err;
 
-	if (reserved_slots(p, i) > 0 && !is_kept(e) &&
+	if (reserved_slots(p, i) > 0 && !is_kept(e) && !e->is_returning &&
 	    petal_queue_used(table) + reserved_slots(p, i) >= table->slot_count)
 		return -EAGAIN;
 	err = put_into(table, e);
@@ -189,7 +192,11 @@ static bool put_slot(struct petal_primary *p, unsigned i, struct turn *turn,
 	slot = petal_queue_end(&p->log->queues[i]) - 1;
 	primary_unhold(p, i, slot);
 	primary_hold(p, &p->holds[i], slot, pos, primary_cost(item));
-	petal_holds_follow(&p->holds[i], slot, behind);
+	if (behind != 0 &&
+	    petal_queue_wants_more(&p->log->queues[i], e->terms->key))
+		petal_aside_let(&p->aside[i], behind - 1);
+	else
+		petal_holds_follow(&p->holds[i], slot, behind);
 	turn->woken[i] += err == 0;
 	if (e->terms != NULL)
 		primary_lapse_at(p, e->terms->lapse_ns);
@@ -264,6 +271,24 @@ static void purge(struct entry *e, struct petal_queue_terms *terms)
 	e->terms = terms;
 }
 
+/*
+ * Keeps the slot of a keyed message whose lease has ended. Later messages of its batch may still be
+ * leased, and cannot pass it on their way into the table. See also primary_expire().
+ */
+static bool put_returning(struct petal_primary *p, unsigned i,
+			  struct turn *turn, struct entry e)
+{
+	struct petal_queue_terms terms = *e.terms;
+
+	if (terms.key == 0 || terms.due_ns != 0 || reserved_slots(p, i) == 0 ||
+	    (e.history->holder == 0 && e.due_ns != 0))
+		return false;
+	terms.due_ns = PETAL_QUEUE_RETURNING_NS;
+	e.terms = &terms;
+	e.is_returning = true;
+	return put_slot(p, i, turn, &e);
+}
+
 /* Puts a message into a slot, or aside. Returns false if there is no slot. */
 static bool put(struct petal_primary *p, unsigned i, struct turn *turn,
 		const struct petal_queue_item *item,
@@ -280,6 +305,8 @@ static bool put(struct petal_primary *p, unsigned i, struct turn *turn,
 	if (item->lsn <= p->lapse.purged_lsn[i])
 		purge(&e, &resumed);
 	if (is_kept(&e) && !is_behind && put_slot(p, i, turn, &e))
+		return true;
+	if (e.history != NULL && !is_behind && put_returning(p, i, turn, e))
 		return true;
 	if ((has_to ||
 	     (!is_kept(&e) &&

@@ -82,6 +82,11 @@ struct json_t *petal_ring_unmap(struct petal_ring *ring);
 int petal_ring_lease(struct petal_ring *ring, uint32_t queue, uint32_t holder,
 		     struct petal_message *ret_message);
 
+/* The same for the next message of a key: see actors/queue/batch.h. May also return -ESTALE. */
+int petal_ring_follow(struct petal_ring *ring,
+		      const struct petal_message *older,
+		      struct petal_message *ret_message);
+
 /* As petal_ring_pass() for a ring of this host, with @trailer_bytes behind the last put. */
 int petal_ring_pass_with(struct petal_ring *ring,
 			 const struct petal_message *inputs,

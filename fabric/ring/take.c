@@ -7,6 +7,7 @@
  */
 #include <errno.h>
 
+#include "actors/queue/batch.h"
 #include "fabric/ring/private.h"
 #include "fabric/ring/remote.h"
 #include "fabric/txn.h"
@@ -116,8 +117,10 @@ static int refuse_damaged(struct petal_ring *ring, uint32_t queue,
 }
 
 static int lease_intact(struct petal_ring *ring, uint32_t queue,
-			uint32_t holder, struct petal_message *ret_message)
+			uint32_t holder, const struct petal_queue_lease *older,
+			struct petal_message *ret_message)
 {
+	struct petal_queue *table = &ring->log.queues[queue - 1];
 	struct ring_verified none = { 0 };
 	struct ring_verified *last = ring_copies_verified(ring, queue);
 	uint64_t now_ns = petal_clock_now_ns();
@@ -131,8 +134,12 @@ static int lease_intact(struct petal_ring *ring, uint32_t queue,
 		return -PETAL_EUNKNOWN;
 	if (!petal_log_hands_out(&ring->log, now_ns))
 		return 1;
-	err = petal_queue_take(&ring->log.queues[queue - 1], holder, now_ns,
-			       &item, &lease, &redelivered);
+	if (older == NULL)
+		err = petal_queue_take(table, holder, now_ns, &item, &lease,
+				       &redelivered);
+	else
+		err = petal_queue_follow(table, older, now_ns, &item, &lease,
+					 &redelivered);
 	if (err == 0)
 		err = message_of(ring, queue, &item, &lease, redelivered,
 				 &message);
@@ -151,9 +158,18 @@ int petal_ring_lease(struct petal_ring *ring, uint32_t queue, uint32_t holder,
 	int err;
 
 	do
-		err = lease_intact(ring, queue, holder, ret_message);
+		err = lease_intact(ring, queue, holder, NULL, ret_message);
 	while (err == -ESTALE);
 	return err;
+}
+
+int petal_ring_follow(struct petal_ring *ring,
+		      const struct petal_message *older,
+		      struct petal_message *ret_message)
+{
+	const struct petal_queue_lease lease = { older->ordinal, older->lease };
+
+	return lease_intact(ring, older->queue, 0, &lease, ret_message);
 }
 
 static int take_now(struct petal_ring *ring, uint32_t queue,

@@ -155,6 +155,9 @@ static void cast_pipeline(void)
 		p->growth = growth;
 		p->lease_ns = PETAL_S(DRAW(leases_s));
 		p->pause_ns = PETAL_MS(DRAW(pauses_ms));
+		/* Detached leases outlive a killed worker, so they must be short. */
+		p->is_fifo = p->lease_ns == PETAL_S(2) &&
+			     sim_current->options.seed % 2 == 0;
 		p->is_careless = os_dice(2) == 0;
 	}
 	for (unsigned i = INSPECTOR; i < PROBE; i++) {
@@ -664,6 +667,33 @@ static bool try_full_table(void)
 	return finish_trial(TASKS);
 }
 
+/* A batch keeps its key through a failover, although only its last message is still leased. */
+static bool try_batch(void)
+{
+	uint32_t node = sim_primary(sim_current, 1);
+	struct program *holder, *rival;
+
+	feed(TASKS, os_dice(2) == 0 ? HELD_MAX + 2 : SLOTS, 0);
+	assert_true(AWAIT(!program_runs(&programs[FEEDER]), STALL_NS));
+	holder = hire(HOLDER, node);
+	holder->work = program_keep_last;
+	holder->is_fifo = true;
+	holder->compute_ns = PETAL_S(5);
+	/* A release that the next primary misses holds up the key for so long. */
+	holder->lease_ns = PETAL_S(20);
+	if (!judge(await_delivery(holder, DEAD_HOST_NS) &&
+			   holder->held_count == HELD_MAX,
+		   "stall", "a batch is not handed out"))
+		return false;
+	rival = hire(RIVAL, node);
+	rival->is_fifo = os_dice(2) == 0;
+	rival->lease_ns = PETAL_S(20);
+	sim_run(sim_current,
+		os_dice(os_dice(2) == 0 ? PETAL_MS(20) : PETAL_S(2)));
+	fail_over(node);
+	return finish_trial(TASKS);
+}
+
 /* An owner keeps its queue through a failover, and a standby gets it soon after its death. */
 static bool try_owner(void)
 {
@@ -832,6 +862,8 @@ void clients_history_run(uint64_t seed, unsigned steps)
 		try_lost_take();
 	else if (!judge_has_failed() && os_dice(3) == 0 && await_health())
 		try_proxy();
+	else if (!judge_has_failed() && await_health())
+		try_batch();
 	met->steps += sim_current->steps;
 	met->hash ^= petal_kernel_hash(sim_current->kernel);
 }

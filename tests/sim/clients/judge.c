@@ -14,10 +14,9 @@
 /* docs/front.md: a revoked key stops working within this time. */
 #define REVOCATION_NS PETAL_S(10)
 
-#define EACH(item)                                                      \
-	for (struct item *item = first; item != NULL;                   \
-	     item = item->number < items.count ? items.at[item->number] \
-					       : NULL)
+#define EACH(it)                                  \
+	for (struct item *it = first; it != NULL; \
+	     it = it->number < items.count ? items.at[it->number] : NULL)
 
 static SIM_LIST(struct item *) items;
 static struct item *first;
@@ -195,14 +194,18 @@ static bool is_exclusive(const struct program *p, const struct lease *lease)
 	       p->cut_off_ns < lease->cut_off_ns + SILENCE_NS;
 }
 
-static void check_rivals(const struct program *p, const struct item *item)
+static void check_rivals(const struct program *p, const struct lease *lease)
 {
+	const struct item *item = lease->item;
+
 	for (const struct program *q = programs; q < programs + PROGRAMS; q++) {
 		for (unsigned i = 0; i < q->held_count; i++) {
 			const struct item *other = q->held[i].item;
 
 			judge(other->queue != item->queue ||
 				      other->key != item->key ||
+				      (lease->batch != 0 &&
+				       lease->batch == q->held[i].batch) ||
 				      !is_exclusive(q, &q->held[i]),
 			      "key",
 			      "%s gets message %u, while %s has message %u of that key",
@@ -211,14 +214,27 @@ static void check_rivals(const struct program *p, const struct item *item)
 	}
 }
 
+/* Each older message of the key is done, or came earlier in the same batch. */
 static void check_turn(struct item *item)
 {
 	struct item **last = &last_of_key[item->queue][item->key];
 
-	if (*last != NULL && *last != item)
-		judge((*last)->place < item->place && (*last)->acks > 0,
-		      "order", "message %u comes after message %u of its key",
+	EACH(older)
+	{
+		if (older->queue == item->queue && older->key == item->key &&
+		    older->place != 0 && older->place < item->place)
+			judge(older->acks > 0 || (item->batch != 0 &&
+						  older->batch == item->batch),
+			      "order",
+			      "message %u comes before message %u of its key",
+			      item->number, older->number);
+	}
+	if (*last != NULL && *last != item && (*last)->batch == 0)
+		judge((*last)->place < item->place, "order",
+		      "message %u comes after message %u of its key",
 		      item->number, (*last)->number);
+	met->batches += *last != NULL && item->batch != 0 &&
+			(*last)->batch == item->batch;
 	*last = item;
 }
 
@@ -256,9 +272,10 @@ void judge_delivery(const struct program *p, struct lease *lease,
 	      item->number);
 	met->redeliveries += item->taken_ns != 0;
 	item->taken_ns = os_now_ns();
+	item->batch = lease->batch;
 	if (!is_exclusive(p, lease))
 		return;
-	check_rivals(p, item);
+	check_rivals(p, lease);
 	check_turn(item);
 }
 

@@ -27,7 +27,7 @@ enum queue { JOBS, RESULTS, STOCK, TASKS, QUEUES };
 #define SITUATIONS(X) \
 	X(client_messages) X(unknown_outcomes) X(full_rings) X(stale_leases) X(redeliveries) \
 	X(counts) X(drains) X(dead_fronts) X(lost_answers) X(timed_failovers) X(lasting_leases) \
-	X(dead_hosts) X(revoked_keys)
+	X(dead_hosts) X(revoked_keys) X(batches)
 /* clang-format on */
 
 struct counts {
@@ -51,7 +51,8 @@ struct item {
 	uint64_t put_ns;     /* since when it is known to exist */
 	uint64_t taken_ns;   /* of the last delivery */
 	uint64_t done_ns;    /* since when it is known to be acknowledged */
-	unsigned acks; /* that have begun, and have not failed definitely */
+	unsigned acks;  /* that have begun, and have not failed definitely */
+	uint64_t batch; /* of the last delivery */
 	bool is_put, is_acked; /* a program was told so */
 };
 
@@ -61,6 +62,7 @@ struct lease {
 	uint64_t until_ns;   /* the earliest time at which it may expire */
 	uint64_t cut_off_ns; /* of its program, before the take */
 	bool is_ending;      /* its program may have ended it */
+	uint64_t batch; /* the same for the leases of a take with CLIENT_FIFO; 0: another take */
 };
 
 struct access_key {
@@ -85,6 +87,7 @@ struct program {
 	unsigned wanted; /* messages that it has yet to put */
 	unsigned burst;  /* so many of them go without a pause */
 	unsigned growth; /* results have up to so many times the length of a job */
+	bool is_fifo; /* it takes as SQS does, and finishes a batch in any order */
 	bool is_careless; /* it also cancels, extends and releases */
 	bool is_ending;
 
@@ -111,6 +114,8 @@ struct os_host *program_host(const struct program *p);
 void program_start(struct program *p);
 void program_produce(struct program *p);
 void program_consume(struct program *p);
+/* Ends the leases of its first take at once, and computes only for the last one. */
+void program_keep_last(struct program *p);
 /* Takes messages, and lets their leases expire. */
 void program_sample(struct program *p);
 /* Owns an empty queue, with lease_ns as the term. */

@@ -2,6 +2,8 @@
 /* The users of fabric/client.h. Each is a process, and shows all its answers to the judge. */
 #include "tests/sim/clients/private.h"
 
+#include "fabric/client/private.h"
+
 #define WINDOW 48u /* puts of a producer in flight */
 #define BATCH 3u   /* messages of a put */
 
@@ -177,12 +179,15 @@ static void on_take(struct petal_client_call *call)
 {
 	struct take *take = (struct take *)call;
 	struct program *p = call->context;
+	static uint64_t batches;
 
 	take->has_ended = true;
+	batches++;
 	for (int i = 0; i < call->result; i++) {
 		struct lease lease = { .receipt = call->messages[i]->receipt,
 				       .until_ns = take->begun_ns + p->lease_ns,
-				       .cut_off_ns = take->cut_off_ns };
+				       .cut_off_ns = take->cut_off_ns,
+				       .batch = p->is_fifo ? batches : 0 };
 
 		judge_delivery(p, &lease, call->messages[i], take->begun_ns);
 		TRACE(p, "gets message %u, key %" PRIu64 ", lsn %" PRIu64,
@@ -213,7 +218,8 @@ static void take(struct program *p)
 			     .cut_off_ns = p->cut_off_ns };
 
 	take.call.queue = number_of(p->queue);
-	take.call.most = slips(p, 4) ? HELD_MAX : 1;
+	take.call.most = p->is_fifo || slips(p, 4) ? HELD_MAX : 1;
+	take.call.flags = p->is_fifo ? PETAL_CLIENT_DETACHED | CLIENT_FIFO : 0;
 	take.call.for_ns = p->lease_ns;
 	take.call.done = on_take;
 	if (p->unread_ns != 0)
@@ -229,6 +235,7 @@ static int run_for_lease(struct program *p, struct petal_client_call *call)
 
 	call->receipts = &lease->receipt;
 	call->receipt_count = 1;
+	call->flags = p->is_fifo ? CLIENT_FIFO : 0;
 	lease->is_ending |= call->verb != PETAL_CLIENT_EXTEND;
 	TRACE(p, "begins verb %d for message %u", call->verb,
 	      lease->item->number);
@@ -302,6 +309,14 @@ static void finish(struct program *p)
 	uint64_t compute_ns = p->compute_ns;
 	int err;
 
+	if (p->is_fifo) {
+		struct lease *other = &p->held[os_dice(p->held_count)];
+		struct lease oldest = p->held[0];
+
+		p->held[0] = *other;
+		*other = oldest;
+		end = os_dice(4) == 0 ? release : forward;
+	}
 	if (slips(p, 8))
 		extend(p);
 	p->compute_ns = 0;
@@ -321,6 +336,19 @@ void program_consume(struct program *p)
 		while (p->held_count > 0)
 			finish(p);
 	}
+}
+
+void program_keep_last(struct program *p)
+{
+	while (p->held_count == 0)
+		take(p);
+	while (p->held_count > 1) {
+		(os_dice(2) == 0 ? release : forward)(p);
+		memmove(p->held, p->held + 1,
+			--p->held_count * sizeof(p->held[0]));
+	}
+	finish(p);
+	program_consume(p);
 }
 
 void program_sample(struct program *p)

@@ -119,13 +119,17 @@ static void keys__each_has_a_line_of_its_own(void **state)
 			line->slots[line->count++] = slot;
 			used[slot] = true;
 		} else if (line->count > 0) {
-			slot = line->slots[0];
+			unsigned at = n % 2 ? 0 : slot % line->count;
+
+			assert_int_equal(petal_keys_oldest(&f->keys, key),
+					 line->slots[0] + 1);
+			slot = line->slots[at];
 			assert_int_equal(petal_keys_remove(&f->keys, slot,
 							   &next),
 					 line->count > 1);
 			used[slot] = false;
-			memmove(line->slots, line->slots + 1,
-				--line->count * sizeof(slot));
+			memmove(line->slots + at, line->slots + at + 1,
+				(--line->count - at) * sizeof(slot));
 			if (line->count > 0)
 				assert_int_equal(next, line->slots[0]);
 		}

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_ACTORS_QUEUE_BATCH_H
+#define PETAL_ACTORS_QUEUE_BATCH_H
+
+#include "actors/queue.h"
+
+/**
+ * DOC: queue_batch - one taker leases several messages of a key
+ *
+ * A taker that has just leased the oldest message of a key may lease the next ones, too. Each has
+ * a lease of its own, and the leases may end in any order.
+ *
+ *                 follow             release or expire               keeper
+ *    BEHIND ----------------> LEASED -----------------> returning -----------> BEHIND
+ *
+ * The first such call makes the queue batched. From then on, only the keeper makes a keyed message
+ * READY: it must be the oldest of its key, and no other one may be leased, or wait for its
+ * acknowledgement to become final. A returning message is a delayed one that is due at once.
+ *
+ * Always true: all leases of a key that takers have got come from one batch.
+ *
+ * Crash: the leases of a batch end like any others.
+ */
+
+#define PETAL_QUEUE_BATCH_MAX 10u
+/* The due time of a returning message, also for petal_queue_put_tried(). */
+#define PETAL_QUEUE_RETURNING_NS UINT64_C(1)
+
+/**
+ * petal_queue_follow() - lease the next message of a key
+ * @older: the taker's newest lease of this key, which it has not passed on yet. A batch may have
+ *	PETAL_QUEUE_BATCH_MAX leases
+ *
+ * The other parameters are those of petal_queue_take().
+ *
+ * Return: 0; or 1 if the key has no next message that is due, or @older has ended.
+ */
+int petal_queue_follow(struct petal_queue *queue,
+		       const struct petal_queue_lease *older, uint64_t now_ns,
+		       struct petal_queue_item *ret_item,
+		       struct petal_queue_lease *ret_lease,
+		       uint32_t *ret_redelivered);
+
+/** petal_queue_is_returning() - whether the keeper has yet to see that a lease was given back */
+bool petal_queue_is_returning(const struct petal_queue *queue,
+			      uint64_t ordinal);
+
+/**
+ * petal_queue_wants_more() - for the keeper: whether a key has too few slots for a whole batch
+ *
+ * Return: false also if the queue is not batched, or three quarters of its slots are in use.
+ */
+bool petal_queue_wants_more(const struct petal_queue *queue, uint64_t key);
+
+#endif
