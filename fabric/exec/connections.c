@@ -31,7 +31,7 @@ static const struct {
 	[PETAL_SOCKET_YOUNG] = { "young", "too few messages for rings" },
 	[PETAL_SOCKET_RING] = { "ring", "the start, and a reader that slept" },
 	[PETAL_SOCKET_NO_SPIN] = { "no-spin",
-				   "no CPU to spin on: allow two, and lift CPUQuota= or --cpus" },
+				   "a CPU quota forbids spinning: lift CPUQuota= or --cpus" },
 	[PETAL_SOCKET_NO_PEER] = { "no-peer",
 				   "no peer under petal exec has the other end: set its "
 				   "LD_PRELOAD, or see its reason" },

@@ -51,7 +51,7 @@ static void make_room(void)
 void gate_heat(struct link *link)
 {
 	POKE(link->idle, 0);
-	if (link_in(gate_hot, link))
+	if (link_in(gate_hot, link) || (!link->heir && spin_is_dormant()))
 		return;
 	if ((int)petal_load(&gate_hot_count, PETAL_SEQ_CST(MEMBERS)) >=
 	    PETAL_SOCKET_GATES)

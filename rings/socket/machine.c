@@ -74,9 +74,6 @@ static bool finds_spare_cpu(void)
 	cpu_set_t allowed = { 0 };
 	long cpus;
 
-	if (read_text("/sys/devices/system/cpu/online", text, sizeof(text)) &&
-	    !strpbrk(text, ",-"))
-		return false;
 	if (!read_text("/proc/self/cgroup", text, sizeof(text)))
 		return true;
 
@@ -158,4 +155,17 @@ bool machine_knows_user(uid_t user)
 	return user != overflow ||
 	       (read_text("/proc/self/uid_map", text, sizeof(text)) &&
 		strstr(text, " 4294967295\n"));
+}
+
+/* Returns this thread's times, or zeros. It needs no lock. */
+struct cpu_times machine_cpu_times(void)
+{
+	struct cpu_times times = { 0 };
+	char line[64], *rest;
+
+	if (read_text("/proc/thread-self/schedstat", line, sizeof(line))) {
+		times.ran = strtoull(line, &rest, 10);
+		times.queued = strtoull(rest, NULL, 10);
+	}
+	return times;
 }

@@ -188,6 +188,12 @@ bool machine_may_spin(void);
 bool machine_has_io_uring(void);
 bool machine_knows_user(uid_t user);
 
+struct cpu_times {
+	uint64_t ran, queued; /* ns */
+};
+
+struct cpu_times machine_cpu_times(void);
+
 /* slot.c: the state of each descriptor */
 
 enum slot_kind {
@@ -475,7 +481,10 @@ static inline int link_reason(void)
 		       : PETAL_SOCKET_NO_SPIN;
 }
 
-bool spin_wanted(void);
+bool spin_wanted(int watched);
+bool spin_falls_dormant(int watched);
+bool spin_is_dormant(void);
+void spin_step(void);
 void spin_ended(bool found);
 bool spin_count(int events);
 

@@ -300,7 +300,8 @@ static void spin(struct reading *r)
 			found = in_kernel = KERNEL(ppoll, &one, 1, &zero);
 			probe = now + PROBE_NS;
 		}
-		spin_pause();
+		if (!found)
+			spin_step();
 		now = kernel_now();
 	}
 	spin_ended(found && now - start < 2 * SPIN_NS);
@@ -391,7 +392,7 @@ static enum next without_ring(struct reading *r, uint64_t word)
 		return r->done ? NEXT_RETURN : NEXT_EMPTY;
 	if (signal_ends_transfer(link->fd, SO_RCVTIMEO, r->done))
 		return r->done ? NEXT_RETURN : NEXT_SIGNAL;
-	if (r->has_spun || !spin_wanted())
+	if (r->has_spun || !spin_wanted(1))
 		return NEXT_KERNEL;
 	r->has_spun = true;
 	spin(r);
@@ -529,7 +530,7 @@ static ssize_t by_link(struct reading *r)
 		if (r->is_wait && r->done)
 			r->reopen |= spin_count(1);
 		if (r->is_wait && !r->has_spun && !r->reopen)
-			spin_wanted();
+			spin_wanted(1);
 		if (r->reopen || process.force)
 			gate_open(r->link);
 		link_unlock(r->link);

@@ -60,9 +60,9 @@
 
 /* Why a connection uses TCP. New reasons go to the end. */
 enum petal_socket_reason {
-	PETAL_SOCKET_YOUNG, /* too few calls for a meeting */
-	PETAL_SOCKET_RING,  /* has rings; TCP only wakes a sleeping reader */
-	PETAL_SOCKET_NO_SPIN, /* has rings, but a CPU quota or one CPU forbids spinning */
+	PETAL_SOCKET_YOUNG,   /* too few calls for a meeting */
+	PETAL_SOCKET_RING,    /* has rings; TCP only wakes a sleeping reader */
+	PETAL_SOCKET_NO_SPIN, /* has rings, but a CPU quota forbids spinning */
 	PETAL_SOCKET_NO_PEER, /* the other end has not come to the meeting */
 	PETAL_SOCKET_ELSEWHERE, /* the other end is in another namespace, and no folder is set */
 	PETAL_SOCKET_STRANGER, /* a process that does not own the other end came */

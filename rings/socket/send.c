@@ -280,7 +280,7 @@ static bool await_room(struct link *link, uint64_t word)
 	while (PEEK(spin_allowed) && kernel_now() < until) {
 		if (ring_word(link->out) != word)
 			return true;
-		spin_pause();
+		spin_step();
 	}
 	send_penalize(link);
 	link_read_options(link);

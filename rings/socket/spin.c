@@ -7,7 +7,14 @@
  * meanwhile. So a thread spins while it gets 4,000 events a second, and while
  * most of its spins find something. Otherwise its waits go straight to the
  * kernel, and cost what they cost without the library.
+ *
+ * Two cases differ. A thread that is bound to one CPU may share it with its
+ * peer, so it yields instead of spinning, while that pays. And a thread with
+ * many connections does not spin while it has to queue for a CPU: its share is
+ * better spent on the batches that gather during a sleep.
  */
+
+#include <sched.h>
 
 #include "rings/socket/private.h"
 
@@ -16,7 +23,16 @@
 #define BATCH 4              /* events of one wait that prove a busy thread */
 #define MISS 4               /* the debt of a failed spin; a good one pays 1 */
 #define DEBT_LIMIT (3 * MISS)
-#define LONGEST_REST 1024 /* waits */
+#define SHORT_REST 1024 /* waits; only failures in a row give longer ones */
+#define LONGEST_REST 16384
+
+#define LONE_YIELD (2 * US)   /* a shorter yield has run nobody else */
+#define LONE_YIELDS 16        /* in a row; they prove that the CPU is ours */
+#define LOST_YIELD (500 * US) /* a longer one has run a third program */
+#define YIELD_GAIN (2 * US)   /* the least that a good one saves */
+#define MOST_CREDIT (20 * MS)
+#define BAN 64                 /* times the loss, without yields */
+#define QUEUE_PERIOD (50 * MS) /* between two looks at the run queue */
 
 struct petal_u32 spin_allowed;
 
@@ -27,14 +43,39 @@ static _Thread_local struct {
 	int debt;
 	int rest,
 		resting; /* waits without a spin: last time, and still to go */
+	bool is_dormant; /* its links stay cold for most of a long rest */
+
+	int yields;      /* lone yields that are left; 0: it does not yield */
+	uint64_t credit; /* ns that yields have saved */
+	uint64_t banned_until; /* ns */
+
+	bool is_crowded;
+	struct cpu_times times; /* at the last look */
+	uint64_t next_look;     /* ns */
 } thread;
 
-/* Each call stands for one wait that found nothing at once. */
-bool spin_wanted(void)
+/* Says whether the thread has lately queued for a CPU half as long as it ran. */
+static bool is_crowded(void)
+{
+	struct cpu_times now;
+
+	if (thread.since < thread.next_look)
+		return thread.is_crowded;
+	now = machine_cpu_times();
+	thread.is_crowded = now.queued - thread.times.queued >
+			    (now.ran - thread.times.ran) / 2;
+	thread.times = now;
+	thread.next_look = thread.since + QUEUE_PERIOD;
+	return thread.is_crowded;
+}
+
+/* Each call stands for one wait for @watched links that found nothing at once. */
+bool spin_wanted(int watched)
 {
 	if (process.force)
 		return true;
-	if (!thread.dense || !PEEK(spin_allowed))
+	if (!thread.dense || !PEEK(spin_allowed) ||
+	    (watched >= BATCH && is_crowded()))
 		return false;
 	if (!thread.resting)
 		return true;
@@ -42,9 +83,67 @@ bool spin_wanted(void)
 	return false;
 }
 
+/*
+ * Says whether a wait should cool its @watched links, so that later waits skip
+ * them. Many links stay hot, because batches need no spin.
+ */
+bool spin_falls_dormant(int watched)
+{
+	if (thread.resting <= SHORT_REST || watched >= BATCH)
+		return false;
+	return thread.is_dormant = true;
+}
+
+/* Each call stands for one read of a cold link. */
+bool spin_is_dormant(void)
+{
+	if (thread.is_dormant && thread.resting > SHORT_REST)
+		thread.resting--;
+	else
+		thread.is_dormant = false;
+	return thread.is_dormant;
+}
+
+/* Passes the time between two looks of a spin. */
+void spin_step(void)
+{
+	uint64_t start, spent;
+
+	if (!thread.yields) {
+		spin_pause();
+		return;
+	}
+	start = kernel_now();
+	KERNEL(sched_yield);
+	spent = kernel_now() - start;
+	if (spent < LONE_YIELD) {
+		thread.yields--;
+	} else if (spent < LOST_YIELD) {
+		thread.yields = LONE_YIELDS;
+		thread.credit = LEAST(thread.credit + YIELD_GAIN, MOST_CREDIT);
+	} else if (spent <= thread.credit) {
+		thread.credit -= spent;
+	} else {
+		thread.banned_until =
+			start + LEAST(BAN * (spent - thread.credit), SECOND);
+		thread.yields = 0;
+		thread.credit = 0;
+	}
+}
+
+static bool may_yield(void)
+{
+	cpu_set_t allowed = { 0 };
+
+	return thread.since >= thread.banned_until &&
+	       KERNEL(sched_getaffinity, 0, sizeof(allowed), &allowed) > 0 &&
+	       CPU_COUNT(&allowed) == 1;
+}
+
 void spin_ended(bool found)
 {
 	if (found) {
+		thread.rest = LEAST(thread.rest, SHORT_REST);
 		if (thread.debt && !--thread.debt)
 			thread.rest = 0;
 		return;
@@ -52,6 +151,8 @@ void spin_ended(bool found)
 	thread.debt = LEAST(thread.debt + MISS, DEBT_LIMIT);
 	if (thread.debt < DEBT_LIMIT)
 		return;
+	if (!thread.yields && may_yield())
+		thread.yields = LONE_YIELDS;
 	thread.rest = thread.rest ? LEAST(2 * thread.rest, LONGEST_REST) : 2;
 	thread.resting = thread.rest;
 }

@@ -86,7 +86,8 @@ static bool count_idle(struct wait *wait)
 		uint32_t idle = PEEK(link->idle) + 1;
 
 		POKE(link->idle, idle);
-		if (idle > IDLE_WAITS && !process.force &&
+		if (!process.force &&
+		    (idle > IDLE_WAITS || spin_falls_dormant(wait->count)) &&
 		    (link = link_lock(wait->watched[i].slot))) {
 			if (!link->heir && !ring_held(gate_shut(link)))
 				gate_cool(link);
@@ -146,7 +147,7 @@ static int spin(struct wait *wait)
 			found = ask(wait);
 			probe = now + PROBE_NS;
 		} else {
-			spin_pause();
+			spin_step();
 		}
 		now = kernel_now();
 	}
@@ -178,7 +179,8 @@ static int doze(struct wait *wait, bool has_asked)
 int wait_run(struct wait *wait)
 {
 	bool is_open = count_idle(wait), ready = look(wait, true);
-	bool spins = !ready && !wait->instant && wait->count && spin_wanted();
+	bool spins = !ready && !wait->instant && wait->count &&
+		     spin_wanted(wait->count);
 	bool asks = ready || spins || (is_open && !wait->instant);
 	int found = 0;
 
