@@ -33,7 +33,7 @@ extern "C" {
  *    key = /etc/petalith.key     a file with the cluster's key: 64 hexadecimal digits, mode 0600
  *                                (or node_key and public_keys, for a key pair of each node)
  *    provider = tcp              the libfabric provider between the nodes
- *    journal_bytes = 64M         the size of the journal
+ *    journal_bytes = 80M         the size of the journal
  *    journal_engine = auto       or io_uring, or posix
  *    poll_us = auto              how long to poll for the next event before a sleep
  *    allow_same_host = no        yes: for a trial, nodes of different domains may run on one host

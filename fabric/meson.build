@@ -1,9 +1,12 @@
 # The journal has two engines and chooses one when it is opened. The proofs link
 # one of their own, hence the list of what all have in common.
 journal_sources = files(
+  'journal/bases.c',
   'journal/batch.c',
   'journal/file.c',
   'journal/journal.c',
+  'journal/pass.c',
+  'journal/pool.c',
   'journal/replay.c',
   'journal/space.c',
   'journal/stall.c',

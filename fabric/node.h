@@ -124,7 +124,7 @@ struct petal_node_queue {
  * petal_ring_create() - create a durable ring on three nodes
  * @name: 1 to 31 letters, digits, '-' or '_'
  * @data_bytes: memory for records on each of the three nodes, in bytes. The size must be a power of
- *	two, at least 64 KiB, and less than half of journal_bytes in the configuration of @node
+ *	two, and at least 64 KiB
  * @queues: up to 24 queues, numbered from 1 in this order
  *
  * @node becomes the ring's primary, unless another node of the same failure domain

@@ -430,7 +430,6 @@ clients_node = {
   'parted': ['distant'],
   'register': ['register'],
   'relay': ['successor', 'distant'],
-  'brim': ['rude'],
   'full': ['rude'],
   'handle': ['handle'],
   'pullers': ['rude'],
@@ -1123,6 +1122,13 @@ if with_tests and with_petald
       link_args: disk_link_args,
       dependencies: [core_static_dep, sodium_dep])
   endforeach
+  executable('prove-bases', 'disk/bases.c', 'disk/recorder.c', journal_sources,
+    include_directories: root_inc,
+    link_args: [
+      '-Wl,--wrap=pwrite,--wrap=fsync,--wrap=fdatasync',
+      '-Wl,--wrap=posix_fallocate,--wrap=pthread_create',
+    ],
+    dependencies: core_static_dep)
 endif
 
 if with_tests and with_petald
@@ -1406,6 +1412,13 @@ if with_tests and with_petald and with_python and sanitize == 'none'
   endforeach
 
   if microhttpd_dep.found()
+    foreach number, script : {'1': 'stored', '2': 'stored-2', '3': 'stored-3'}
+      test('compat-' + number + '-rough', find_program('apart'),
+        args: [files('compat/rough.sh', 'compat' / script + '.sh'), petal, python.full_path()],
+        env: {'PYTHONPATH': python_path},
+        suite: 'install',
+        timeout: patience * 300)
+    endforeach
     test('compat-3-stored', find_program('apart'),
       args: [files('compat/stored-3.sh'), petal, python.full_path()],
       env: {'PYTHONPATH': python_path},

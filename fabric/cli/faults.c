@@ -253,7 +253,7 @@ static void judge_journal(struct verdict *v, const json_t *node)
 	else if (is_true(journal, "refuses"))
 		say(v, CLI_FAULTS_CROWD | copies_of(v, node),
 		    "the journal of node %s is full, so new messages wait "
-		    "until takers have finished others, or journal_bytes is larger",
+		    "until takers have finished others, or its disk has more room",
 		    name);
 	if (is_true(journal, "damaged_kept"))
 		say(v, CLI_FAULTS_OTHER,

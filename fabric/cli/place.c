@@ -162,7 +162,9 @@ static void read_loads(struct place *p, struct petal_balance_node *node,
 	uint64_t ns = number(last, "now_ns") - number(first, "now_ns");
 
 	node->may_lead = is(last, "clients");
-	node->ring_bytes_max = number(last, "journal_bytes") / 2;
+	node->ring_bytes_max = number(last, "ring_bytes_max");
+	if (node->ring_bytes_max == 0)
+		node->ring_bytes_max = number(last, "journal_bytes") / 2;
 	node->memory_bytes = number(last, "free_bytes") +
 			     petal_balance_use(&p->balance, node->node).bytes;
 	p->balance.allow_same_host &= is(last, "allow_same_host");

@@ -324,7 +324,8 @@ static int check_copy(struct cli_reshape *r, const json_t *ring, uint32_t from,
 			   "memory, expected at least %" JSON_INTEGER_FORMAT,
 			   target, number(load, "free_bytes") >> 10,
 			   bytes >> 10);
-	else if (number(load, "journal_bytes") / 2 < bytes)
+	else if (number(load, "journal_bytes") / 2 < bytes &&
+		 number(load, "ring_bytes_max") < bytes)
 		err = tell(name,
 			   "node '%s' has a journal of %" JSON_INTEGER_FORMAT
 			   " KiB, expected at least %" JSON_INTEGER_FORMAT

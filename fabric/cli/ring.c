@@ -455,21 +455,6 @@ static void print_plan(const struct change *c)
 	}
 }
 
-static void warn_of_journal(const struct change *c, const json_t *ring)
-{
-	const json_t *node =
-		json_array_get(json_object_get(ring, "small_journals"), 0);
-
-	if (node != NULL)
-		fprintf(stderr,
-			"petal ring: warning: with ring '%s', the rings of "
-			"node %" JSON_INTEGER_FORMAT
-			" can fill its journal, and all their producers wait "
-			"then: expected journal_bytes of four times their "
-			"memory\n",
-			c->name, json_integer_value(node));
-}
-
 static void print_made(struct change *c)
 {
 	json_t *ring = ask_ring(c), *member;
@@ -484,7 +469,6 @@ static void print_made(struct change *c)
 				: " and ",
 		       json_integer_value(json_object_get(member, "node")));
 	putchar('\n');
-	warn_of_journal(c, ring);
 	json_decref(ring);
 	print_plan(c);
 }
@@ -707,8 +691,6 @@ static int reshape(struct change *c,
 
 static int act_resize(const struct change *c, struct cli_reshape *r)
 {
-	json_t *ring;
-
 	for (unsigned i = 0; c->slots != 0 && (i == 0 || i < c->queue_count);
 	     i++) {
 		if (cli_reshape_slots(r, c->name, c->queues[i], c->slots) < 0)
@@ -723,9 +705,6 @@ static int act_resize(const struct change *c, struct cli_reshape *r)
 	if (cli_reshape_size(r, c->name, c->bytes) < 0)
 		return 1;
 	printf("ring %s has %" PRIu64 " KiB\n", c->name, c->bytes >> 10);
-	ring = cli_ask_ring(&r->node, c->name);
-	warn_of_journal(c, ring);
-	json_decref(ring);
 	return 0;
 }
 

@@ -472,6 +472,13 @@ static void print_remedy(const json_t *answer, const json_t *journal)
 {
 	const json_t *fullest = find_fullest(answer);
 
+	if (number(journal, "bases_lack_bytes") > 0) {
+		printf("         the disk lacks room for waiting messages: free %" PRId64
+		       " MiB on it, or take messages\n",
+		       ((number(journal, "bases_lack_bytes") - 1) >> 20) + 1);
+		return;
+	}
+	/* The rest is for a petald before 0.4.0. */
 	if (is_true(journal, "full") && text(journal, "oldest_ring")[0] != '\0')
 		printf("         take the messages of ring '%s', which has the "
 		       "oldest ones, or delete that ring\n",
@@ -486,8 +493,7 @@ static void print_remedy(const json_t *answer, const json_t *journal)
 		       " MiB more on its disk, and restart the node\n",
 		       ((number(journal, "disk_lacks_bytes") - 1) >> 20) + 1);
 	else
-		puts("         for more room, raise journal_bytes in petald.conf, and "
-		     "restart the node");
+		puts("         for more room, upgrade the node");
 }
 
 static void print_journal(const json_t *answer)
@@ -501,6 +507,9 @@ static void print_journal(const json_t *answer)
 	       number(journal, "used_bytes") >> 20,
 	       number(journal, "capacity_bytes") >> 20,
 	       number(journal, "batches"));
+	if (number(journal, "bases_used_bytes") >= 1 << 20)
+		printf(", %" PRId64 " MiB in bases",
+		       number(journal, "bases_used_bytes") >> 20);
 	if (is_true(journal, "full"))
 		printf(", FULL: levels disk2 and disk3 wait");
 	else if (is_true(journal, "refuses"))

@@ -514,7 +514,7 @@ static const char *why_full(const struct petal_ring *ring)
 	if (petal_ring_is_far(ring) || !petal_room_is_journal_full(&ring->log))
 		return "the ring is full";
 	return "a node's journal is full, which all its rings share: take "
-	       "waiting messages, or raise journal_bytes";
+	       "waiting messages, or free space on that disk";
 }
 
 void opening_send(struct opening *opening)

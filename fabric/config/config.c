@@ -21,7 +21,8 @@
 #include "shm/numa.h"
 #include "topology/place.h"
 
-#define JOURNAL_BYTES_DEFAULT (UINT64_C(64) << 20)
+/* Four of the longest records fit, so it limits no ring. */
+#define JOURNAL_BYTES_DEFAULT (UINT64_C(80) << 20)
 #define DIAL_NS_DEFAULT PETAL_S(1)
 #define STALL_NS_DEFAULT PETAL_S(1)
 #define MEMBER_OUT_NS_DEFAULT PETAL_S(30)

@@ -132,6 +132,17 @@ static void describe(const struct daemon *d,
 			 range->from_pos, range->to_pos);
 }
 
+/* The new journal would overwrite the older records of the damaged one. */
+static void set_bases_aside(const struct daemon *d)
+{
+	char from[PATH_MAX + 16], to[PATH_MAX + 16];
+
+	snprintf(from, sizeof(from), "%s/bases.0", d->node.config.dir);
+	snprintf(to, sizeof(to), "%s/bases.damaged", d->node.config.dir);
+	if (petal_journal_bases_are_marked(d->node.journal))
+		rename(from, to);
+}
+
 /*
  * The damaged file is kept as it is, because nobody knows yet which records the
  * other members have. They fill a new journal, which has no vote until then.
@@ -146,6 +157,7 @@ static int set_aside(struct daemon *d,
 	snprintf(to, sizeof(to), "%s/" DAEMON_JOURNAL_DAMAGED,
 		 d->node.config.dir);
 	if (renameat2(AT_FDCWD, from, AT_FDCWD, to, RENAME_NOREPLACE) == 0) {
+		set_bases_aside(d);
 		daemon_say(DAEMON_WARNING,
 			   "%s; nothing was written: it is kept as '%s', and "
 			   "the other members fill a new one",
@@ -242,14 +254,10 @@ static int open_as_it_is(struct daemon *d,
 	return open_file(d, options);
 }
 
-/*
- * Writes the journal into a new file, if it is full or has the wrong size, and
- * reads its logs again.
- */
-static int tidy_journal(struct daemon *d, struct petal_journal_options *options)
+/* Reads the logs again if daemon_tidy() or the like has returned 1 as @err. */
+static int reopen(struct daemon *d, struct petal_journal_options *options,
+		  int err)
 {
-	int err = daemon_tidy(&d->node, options);
-
 	if (err <= 0)
 		return err;
 	replica_unrestore(&d->node);
@@ -261,7 +269,28 @@ static int tidy_journal(struct daemon *d, struct petal_journal_options *options)
 	return err == 0 ? replica_restore(&d->node) : err;
 }
 
-int daemon_journal_open(struct daemon *d, const uint8_t cluster[16])
+/* Returns 1 if older releases can read the journal now. */
+static int merge(struct daemon *d, struct petal_journal_options *options)
+{
+	bool is_needed = petal_journal_bases_are_marked(d->node.journal);
+	char path[PATH_MAX + 16];
+	int err = is_needed ? daemon_tidy_merge(&d->node, options) : 0;
+
+	if (is_needed && err == 0)
+		return -ENOSPC;
+	err = reopen(d, options, err);
+	if (err < 0)
+		return say_journal(d, err);
+	snprintf(path, sizeof(path), "%s/bases.0", d->node.config.dir);
+	unlink(path);
+	daemon_say(
+		DAEMON_NOTICE,
+		"the journal has all records, and older releases can read it");
+	return 1;
+}
+
+int daemon_journal_open(struct daemon *d, const uint8_t cluster[16],
+			bool merges)
 {
 	struct petal_journal_options options = {
 		.dir = d->node.config.dir,
@@ -305,9 +334,11 @@ int daemon_journal_open(struct daemon *d, const uint8_t cluster[16])
 			err = replica_restore(&d->node);
 	}
 	if (err == 0)
-		err = tidy_journal(d, &options);
+		err = reopen(d, &options, daemon_tidy(&d->node, &options));
 	if (err < 0)
 		return say_journal(d, err);
+	if (merges)
+		return merge(d, &options);
 	d->scribe = daemon_scribe_open(&d->node.promise);
 	say_engine(d);
 	return 0;

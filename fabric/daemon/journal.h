@@ -4,8 +4,13 @@
 
 #include "fabric/daemon/state.h"
 
-/* Opens and reads the journal and the file of promises. Logs a failure. */
-int daemon_journal_open(struct daemon *d, const uint8_t cluster[16]);
+/*
+ * Opens and reads the journal and the file of promises. Logs a failure.
+ *
+ * @merges: write the bases back into the journal, for an older release, and return 1
+ */
+int daemon_journal_open(struct daemon *d, const uint8_t cluster[16],
+			bool merges);
 
 /*
  * Whether another petald has this directory. If so, logs which process that is.

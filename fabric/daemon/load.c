@@ -7,6 +7,7 @@
 #include "fabric/replica/awake.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/space.h"
 
 /* An unknown amount is told as this one, which JSON and all readers can hold. */
 /* So many rings fit into one message. With more, the answer omits the idle ones. */
@@ -65,10 +66,11 @@ json_t *daemon_load_json(const struct daemon *d)
 					  "used_here", is_used_here(d, ring)));
 	}
 	petal_journal_stats(d->node.journal, &stats);
-	return json_pack("{s:b, s:I, s:I, s:I, s:b, s:b, s:o}", "ok", 1,
+	return json_pack("{s:b, s:I, s:I, s:I, s:I, s:b, s:b, s:o}", "ok", 1,
 			 "now_ns", (json_int_t)d->node.now_ns, "free_bytes",
 			 (json_int_t)free_bytes(d), "journal_bytes",
-			 (json_int_t)stats.capacity_bytes, "clients",
-			 has_clients(d), "allow_same_host",
+			 (json_int_t)stats.capacity_bytes, "ring_bytes_max",
+			 (json_int_t)daemon_space_journal_kib(&d->node) << 9,
+			 "clients", has_clients(d), "allow_same_host",
 			 d->node.config.allow_same_host, "rings", rings);
 }

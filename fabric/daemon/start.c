@@ -290,12 +290,12 @@ static void watch_all(struct daemon *d)
 
 /* Opens everything that reads files, while a thread wakes libfabric. */
 static int open_disks(struct daemon *d, const uint8_t cluster[16],
-		      const struct petal_keyring *keyring)
+		      const struct petal_keyring *keyring, bool merges)
 {
 	pthread_t waking;
 	int err, alone = pthread_create(&waking, NULL, wake_libfabric, d);
 
-	err = daemon_journal_open(d, cluster);
+	err = daemon_journal_open(d, cluster, merges);
 	if (err == 0)
 		err = find_kept(d);
 	if (err == 0)
@@ -305,7 +305,7 @@ static int open_disks(struct daemon *d, const uint8_t cluster[16],
 	return err;
 }
 
-static int open_parts(struct daemon *d)
+static int open_parts(struct daemon *d, bool merges)
 {
 	struct petal_keyring keyring;
 	uint8_t cluster[16];
@@ -336,13 +336,13 @@ static int open_parts(struct daemon *d)
 	if (err == 0)
 		daemon_gateway_seal(d, cluster, &keyring);
 	if (err == 0)
-		err = open_disks(d, cluster, &keyring);
+		err = open_disks(d, cluster, &keyring, merges);
 	if (err == 0)
 		err = open_wire(d, cluster, &keyring);
 	petal_keyring_fini(&keyring);
 	if (err == 0)
 		err = daemon_tunnel_await(d);
-	if (err < 0)
+	if (err != 0)
 		return err;
 	daemon_locks_begin(d);
 	daemon_stock_open(d);
@@ -429,7 +429,7 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 	d->signal_fd = petal_service_open();
 	if (d->signal_fd < 0)
 		return daemon_say_failed("start", "signalfd", d->signal_fd);
-	return open_parts(d);
+	return open_parts(d, call->merges);
 }
 
 void daemon_start_close(struct daemon *d)

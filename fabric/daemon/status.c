@@ -548,19 +548,21 @@ static uint64_t disk_lacks(const struct daemon *d)
 static json_t *journal_json(const struct daemon *d)
 {
 	struct petal_journal_stats stats;
-	uint64_t refused, hung_ns;
+	struct petal_journal_bases_stats bases;
+	uint64_t hung_ns;
 
+	petal_journal_bases_stats(d->node.journal, &bases);
 	petal_journal_stats(d->node.journal, &stats);
-	refused = stats.refused_full + d->node.refused_reserve;
 	hung_ns = d->node.hang.is_hung ? d->node.now_ns - d->node.hang.since_ns
 				       : 0;
 	return json_pack(
 		"{s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-		"s:b, s:b, s:b, s:b, s:b, s:I, s:b, s:s, s:s, s:I}",
+		"s:b, s:b, s:b, s:b, s:b, s:I, s:b, s:s, s:s, s:I, s:I, s:I, s:I, s:I}",
 		"engine", stats.engine, "direct", stats.direct, "memory_only",
-		stats.memory_only, "refused_full", (json_int_t)refused,
-		"capacity_bytes", (json_int_t)stats.capacity_bytes,
-		"used_bytes", (json_int_t)stats.used_bytes, "batches",
+		stats.memory_only, "refused_full",
+		(json_int_t)stats.refused_full, "capacity_bytes",
+		(json_int_t)stats.capacity_bytes, "used_bytes",
+		(json_int_t)stats.used_bytes, "batches",
 		(json_int_t)stats.batches, "copied_bytes",
 		(json_int_t)stats.copied_bytes, "direct_bytes",
 		(json_int_t)stats.direct_bytes, "replayed_batches",
@@ -570,7 +572,11 @@ static json_t *journal_json(const struct daemon *d)
 		d->node.hang.is_hung, "hung_ns", (json_int_t)hung_ns,
 		"damaged_kept", keeps_damaged(d), "engine_reason",
 		d->journal_why, "oldest_ring", daemon_space_oldest(&d->node),
-		"disk_lacks_bytes", (json_int_t)disk_lacks(d));
+		"disk_lacks_bytes", (json_int_t)disk_lacks(d), "bases_bytes",
+		(json_int_t)bases.file_bytes, "bases_used_bytes",
+		(json_int_t)bases.used_bytes, "bases_lack_bytes",
+		(json_int_t)bases.lacking_bytes, "moved_bytes",
+		(json_int_t)bases.moved_bytes);
 }
 
 static json_t *wire_json(const struct daemon *d)
@@ -636,7 +642,7 @@ static json_t *counts_json(const struct daemon *d)
 		{ "finds", c->finds },
 		{ "failovers", c->failovers },
 		{ "stalls", c->stalls },
-		{ "renewals", c->renewals },
+		{ "renewals", 0 },
 		{ "degraded", c->degraded },
 		{ "replaced", c->replaced },
 		{ "mended", c->mended },

@@ -273,10 +273,8 @@ static void say_full(const struct doctor_host *host,
 		   "the journal, which all rings of the node share, is full");
 	doctor_effect(finding, "new messages wait");
 	doctor_mend(finding,
-		    "take waiting messages (petal names a ring), or raise "
-		    "journal_bytes in %s and restart petald, on one node after "
-		    "the other",
-		    host->file);
+		    "free space on the disk of %s, or take waiting messages",
+		    host->config.dir);
 }
 
 static void look_journal(const struct doctor_host *host,
@@ -288,13 +286,7 @@ static void look_journal(const struct doctor_host *host,
 	int err = doctor_stat(host, &journal, "%s/journal.0", dir);
 	bool resizes = err == 0 && (uint64_t)journal.st_size != wanted;
 
-	if (host->is_journal_full && resizes &&
-	    (uint64_t)journal.st_size < wanted && host->disk_free < wanted) {
-		say_no_room(host, finding, DOCTOR_FAULT, wanted);
-		doctor_effect(
-			finding,
-			"the journal is full, and cannot grow to journal_bytes at the next start");
-	} else if (host->is_journal_full) {
+	if (host->is_journal_full) {
 		say_full(host, finding);
 	} else if (err == -ENOENT &&
 		   host->disk_free < wanted + REGISTRY_BYTES) {

@@ -132,6 +132,7 @@ static void header_fill(const struct petal_journal *journal,
 	header->prev_crc = journal->last_crc;
 	header->durable_upto = journal->durable_sequence;
 	header->oldest_needed = petal_journal_oldest_sequence(journal);
+	header->root = journal->bases.root;
 }
 
 static void header_describe(struct journal_header *header,
@@ -188,6 +189,7 @@ static void chain_submit(struct petal_journal *journal,
 	journal->last_crc = header->crc;
 	journal->last_oldest = header->oldest_needed;
 	journal->last_is_note = ring == RING_NONE;
+	journal->bases.is_note_due = false;
 	petal_journal_trail_step(journal, header->sequence,
 				 header->file_offset);
 	journal->slots[write->cookie].write = *write;

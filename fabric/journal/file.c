@@ -190,6 +190,9 @@ static int superblock_repair(struct petal_journal *journal,
 		err = file_write(journal->fd, good, BLOCK, i * BLOCK);
 		if (err)
 			return err;
+		/* These copies may be good ones of the other version. */
+		if (fsync(journal->fd))
+			return -errno;
 		journal->stats.superblocks_repaired++;
 	}
 	return fsync(journal->fd) ? -errno : 0;
@@ -239,9 +242,30 @@ static int file_identify(struct petal_journal *journal,
 			copies, options, (uint64_t)status.st_size, &good);
 	if (!err) {
 		memcpy(journal->uuid, good->uuid, sizeof(journal->uuid));
+		journal->superblock = *good;
 		err = superblock_repair(journal, copies, good);
 	}
 	petal_journal_pages_free(copies, SUPERBLOCK_COPIES * BLOCK);
+	return err;
+}
+
+/* Each copy is flushed by itself, so that a crash tears only one. */
+int petal_journal_file_mark_bases(struct petal_journal *journal)
+{
+	struct superblock *copy = petal_journal_pages_alloc(BLOCK);
+	int err = copy ? 0 : -ENOMEM;
+
+	if (!err)
+		petal_journal_superblock_with_bases(copy, &journal->superblock);
+	for (unsigned int i = 0;
+	     !err && journal->superblock.version != copy->version &&
+	     i < SUPERBLOCK_COPIES;
+	     i++) {
+		err = file_write(journal->fd, copy, BLOCK, i * BLOCK);
+		if (!err && fsync(journal->fd))
+			err = -errno;
+	}
+	petal_journal_pages_free(copy, BLOCK);
 	return err;
 }
 
@@ -304,6 +328,7 @@ static int file_fill(struct petal_journal *journal,
 	}
 	petal_journal_superblock_fill((struct superblock *)(void *)chunk,
 				      journal->uuid, options);
+	memcpy(&journal->superblock, chunk, BLOCK);
 	for (unsigned int i = 0; !err && i < SUPERBLOCK_COPIES; i++)
 		err = file_write(journal->fd, chunk, BLOCK, i * BLOCK);
 	petal_journal_pages_free(chunk, CHUNK_BYTES);
@@ -316,7 +341,7 @@ static int file_fill(struct petal_journal *journal,
  * ext4 takes all free space before fallocate() fails, and other programs would
  * find the disk full. Some file systems do not tell their size.
  */
-static bool disk_lacks(int fd, uint64_t bytes)
+bool petal_journal_disk_lacks(int fd, uint64_t bytes)
 {
 	struct statfs disk;
 
@@ -330,7 +355,7 @@ static bool disk_lacks(int fd, uint64_t bytes)
  * On btrfs, each write needs new blocks, so a full disk would freeze the
  * journal. Only an empty file can be told to overwrite in place.
  */
-static void file_keep_blocks(int fd)
+void petal_journal_file_keep_blocks(int fd)
 {
 	int flags = 0;
 
@@ -346,9 +371,9 @@ static int file_reserve(struct petal_journal *journal, uint64_t bytes)
 	/* Remove what a crash has left of an earlier try. */
 	if (ftruncate(journal->fd, 0))
 		return -errno;
-	if (disk_lacks(journal->fd, bytes))
+	if (petal_journal_disk_lacks(journal->fd, bytes))
 		return -ENOSPC;
-	file_keep_blocks(journal->fd);
+	petal_journal_file_keep_blocks(journal->fd);
 	if (!fallocate(journal->fd, 0, 0, (off_t)bytes))
 		return 0;
 	/*
@@ -378,7 +403,7 @@ static int file_format(struct petal_journal *journal,
  * Beyond this limit the kernel sends a signal, and a library should not catch
  * signals.
  */
-static int file_limit_check(uint64_t bytes)
+int petal_journal_file_limit_check(uint64_t bytes)
 {
 	struct rlimit limit;
 
@@ -501,7 +526,7 @@ static bool file_in_memory(int fd)
 int petal_journal_file_open(struct petal_journal *journal,
 			    const struct petal_journal_options *options)
 {
-	int err = file_limit_check(options->bytes);
+	int err = petal_journal_file_limit_check(options->bytes);
 
 	if (!err && journal->anew)
 		err = file_create_anew(journal, options);

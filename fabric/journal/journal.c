@@ -112,6 +112,7 @@ static int file_open(struct petal_journal *journal,
 
 static void journal_free(struct petal_journal *journal)
 {
+	petal_journal_bases_close(journal);
 	if (journal->io)
 		journal->engine->close(journal->io);
 	petal_journal_file_close(journal);
@@ -227,7 +228,7 @@ int petal_journal_fd(const struct petal_journal *journal)
 
 static bool ring_known(const struct journal_ring *ring)
 {
-	return ring->attached || ring->batches;
+	return ring->attached || ring->batches || ring->base;
 }
 
 static struct journal_ring *ring_find(struct petal_journal *journal,
@@ -402,9 +403,14 @@ int petal_journal_append(struct petal_journal *journal,
 				      (uint64_t)shape.block_count * BLOCK, true,
 				      &offset)) {
 		journal->stats.refused_full++;
+		journal->bases.is_awaited = true;
+		journal->bases.is_short |= journal->oldest == journal->first &&
+					   !journal->bases.is_passing;
 		space_ask(journal);
+		petal_journal_bases_step(journal);
 		return -EAGAIN;
 	}
+	journal->bases.is_awaited = false;
 	petal_journal_batch_submit(journal, ring, range, &shape, offset);
 	return 0;
 }
@@ -504,6 +510,7 @@ int petal_journal_poll(struct petal_journal *journal,
 	while (count < max && report_due(journal))
 		count += entry_report(journal, &done[count]);
 	petal_journal_oldest_advance(journal);
+	petal_journal_bases_step(journal);
 	return (int)count;
 }
 
@@ -561,7 +568,11 @@ int petal_journal_detach(struct petal_journal *journal, uint64_t ring_id)
 	 * old batches are known by their sequence.
 	 */
 	ring->trim_pos = 0;
+	ring->is_lost = false;
 	ring->freed_below = journal->next_sequence;
+	/* A detached ring keeps its entry until its batches are freed. */
+	journal->bases.is_short |= journal->rings_used >=
+				   PETAL_JOURNAL_RINGS_MAX / 4 * 3;
 	space_returned(journal);
 	return 0;
 }

@@ -9,6 +9,7 @@
 
 #include "fabric/journal.h"
 #include "fabric/journal/io.h"
+#include "fabric/journal/pass.h"
 #include "fabric/journal/superblock.h"
 #include "shm/atomic.h"
 
@@ -24,6 +25,9 @@
  *    batch.c    puts a batch together
  *    stall.c    writes a batch again whose first write has hung
  *    trail.c    notes where each batch is
+ *    bases.c    plans the passes that move old batches out of the file
+ *    pass.c     writes and reads these batches
+ *    pool.c     has their file, and the thread of a pass
  *
  * This header has the format of the file, and the state in memory. A change of
  * the format needs another PETAL_JOURNAL_VERSION.
@@ -81,7 +85,8 @@ struct journal_header {
 	uint32_t tail_bytes;
 	uint32_t bounce_blocks;
 	uint32_t drop_id; /* with HEADER_DROPPED; 0 before release 0.4.0 */
-	uint8_t reserved[76];
+	struct base_root root;
+	uint8_t reserved[64];
 	uint32_t crc;
 };
 
@@ -113,11 +118,13 @@ struct journal_ring {
 	uint64_t freed_below;
 	const uint8_t *data;
 	uint64_t data_bytes;
+	const struct base *base; /* in the present table; NULL: none */
 	/* How many entries of the table belong to this ring. */
 	uint32_t batches;
 	bool attached;
 	bool fixed;
 	bool in_flight;
+	bool is_lost; /* its base is damaged, and it is not detached yet */
 };
 
 struct journal_entry {
@@ -126,6 +133,7 @@ struct journal_entry {
 	uint64_t to_pos;
 	uint64_t oldest_needed;
 	uint32_t block_count;
+	uint32_t length; /* of the records */
 	/* The ring's index, or RING_NONE for a note. */
 	uint16_t ring;
 	uint16_t slot;
@@ -204,6 +212,8 @@ struct petal_journal {
 	struct petal_journal_range dropped[SLOTS];
 	int dropped_count; /* or -ENODATA */
 	struct petal_journal_stats stats;
+	struct journal_bases bases;
+	struct superblock superblock; /* as it was when the file was opened */
 };
 
 static inline uint64_t min_u64(uint64_t a, uint64_t b)
@@ -220,6 +230,17 @@ static inline struct journal_entry *
 journal_entry_at(const struct petal_journal *journal, uint64_t index)
 {
 	return &journal->entries[index & (journal->entries_max - 1)];
+}
+
+/* Whether the caller has trimmed or detached a batch with records. */
+static inline bool
+journal_entry_is_given_up(const struct petal_journal *journal,
+			  const struct journal_entry *entry)
+{
+	const struct journal_ring *ring = &journal->rings[entry->ring];
+
+	return entry->sequence < ring->freed_below ||
+	       entry->to_pos <= ring->trim_pos;
 }
 
 /* Returns aligned memory with zeros. */
@@ -268,6 +289,21 @@ uint64_t petal_journal_file_marked(struct petal_journal *journal);
 int petal_journal_file_read(int fd, void *bytes, uint64_t length,
 			    uint64_t offset);
 
+/* Gives the superblock the version SUPERBLOCK_BASES_VERSION, durably. */
+int petal_journal_file_mark_bases(struct petal_journal *journal);
+/* For both files: their limit, the room of the disk, and overwriting in place. */
+int petal_journal_file_limit_check(uint64_t bytes);
+bool petal_journal_disk_lacks(int fd, uint64_t bytes);
+void petal_journal_file_keep_blocks(int fd);
+
+/* In replay.c: reads single batches, in any thread. NULL: no memory is left. */
+struct replay *petal_journal_reader_alloc(struct petal_journal *journal);
+void petal_journal_reader_free(struct replay *reader);
+/* Fills in the range and bytes_crc of @batch, by its sequence. -ENODATA: it is damaged. */
+int petal_journal_reader_get(struct replay *reader, uint64_t offset,
+			     struct base_batch *batch,
+			     const uint8_t **ret_bytes);
+
 /* In journal.c: adds a ring during the replay; NULL: the table is full. */
 struct journal_ring *petal_journal_ring_add(struct petal_journal *journal,
 					    uint64_t id);
@@ -294,6 +330,10 @@ uint64_t petal_journal_oldest_sequence(const struct petal_journal *journal);
  */
 uint64_t petal_journal_used_bytes(const struct petal_journal *journal);
 uint64_t petal_journal_reclaimable_bytes(const struct petal_journal *journal);
+
+/* The space of the batches from @index on. */
+uint64_t petal_journal_bytes_from(const struct petal_journal *journal,
+				  uint64_t index);
 
 /* Finds room for @length bytes, and for a note behind them if @keep_note. */
 bool petal_journal_space_find(const struct petal_journal *journal,

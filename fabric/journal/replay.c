@@ -66,6 +66,7 @@ struct replay {
 	uint64_t sequence_max;
 	/* A header says that all batches up to here were durable. */
 	uint64_t durable_upto;
+	struct base_root root; /* of the chain's newest header */
 };
 
 static bool header_shape_valid(const struct petal_journal *journal,
@@ -492,6 +493,7 @@ static void chain_continue(struct replay *replay,
 	journal->oldest = journal->first;
 	journal->reported = journal->end;
 	journal->durable = journal->end;
+	replay->root = top ? top->root : (struct base_root){ 0 };
 	if (!top)
 		return;
 	journal->head = top->file_offset + (uint64_t)top->block_count * BLOCK;
@@ -660,6 +662,29 @@ static int batch_visit(struct replay *replay, const struct journal_entry *entry,
 	return visit(arg, &range, bytes);
 }
 
+/* The bases have the older batches, so they come first. */
+static int bases_visit(struct replay *replay, petal_journal_visit visit,
+		       void *arg)
+{
+	struct petal_journal *journal = replay->journal;
+	int err = petal_journal_table_load(journal, replay->root);
+
+	if (err == -ENODATA)
+		return damage_found(journal, journal->last_sequence, 0, NULL);
+	for (unsigned int i = 0; !err && i < journal->rings_used; i++) {
+		struct journal_ring *ring = &journal->rings[i];
+
+		if (ring->base)
+			err = petal_journal_base_visit(journal, ring->base, 0,
+						       replay->bytes, visit,
+						       arg);
+		ring->is_lost = err == -EBADMSG;
+		if (ring->is_lost)
+			err = 0;
+	}
+	return err;
+}
+
 static int chain_visit(struct replay *replay, petal_journal_visit visit,
 		       void *arg)
 {
@@ -670,7 +695,8 @@ static int chain_visit(struct replay *replay, petal_journal_visit visit,
 		const struct journal_entry *entry =
 			journal_entry_at(journal, i);
 
-		if (entry->ring != RING_NONE)
+		if (entry->ring != RING_NONE &&
+		    !journal->rings[entry->ring].is_lost)
 			err = batch_visit(replay, entry, visit, arg);
 	}
 	return err;
@@ -778,6 +804,35 @@ static void replay_free(struct replay *replay)
 	free(replay);
 }
 
+struct replay *petal_journal_reader_alloc(struct petal_journal *journal)
+{
+	struct replay *reader = replay_alloc(journal);
+
+	if (reader && reader->bytes && reader->bounce)
+		return reader;
+	replay_free(reader);
+	return NULL;
+}
+
+void petal_journal_reader_free(struct replay *reader)
+{
+	replay_free(reader);
+}
+
+int petal_journal_reader_get(struct replay *reader, uint64_t offset,
+			     struct base_batch *batch,
+			     const uint8_t **ret_bytes)
+{
+	struct journal_header header;
+	int err = header_read(reader, offset, &header);
+
+	if (err || header.sequence != batch->sequence)
+		return err ? err : -ENODATA;
+	range_from_header(&header, &batch->range);
+	batch->bytes_crc = header.bytes_crc;
+	return batch_read(reader, &header, ret_bytes);
+}
+
 /*
  * Makes sure that replay reads what the disk has. A process that died may have
  * left bytes in the page cache only. After a failed write, they might stay
@@ -820,6 +875,8 @@ static int replay_run(struct replay *replay, petal_journal_visit visit,
 	if (!err)
 		err = mark_check(replay->journal);
 	if (!err)
+		err = bases_visit(replay, visit, arg);
+	if (!err)
 		err = chain_visit(replay, visit, arg);
 	if (!err)
 		replay->journal->dropped_count = drop_list(replay);
@@ -841,6 +898,9 @@ int petal_journal_replay(struct petal_journal *journal,
 		replay = replay_alloc(journal);
 		err = replay_run(replay, visit, arg);
 		replay_free(replay);
+	} else {
+		err = petal_journal_table_load(journal,
+					       (struct base_root){ 0 });
 	}
 	if (err)
 		chain_forget(journal);
@@ -853,20 +913,30 @@ int petal_journal_replay(struct petal_journal *journal,
 int petal_journal_read(struct petal_journal *journal, uint64_t ring,
 		       uint64_t after_pos, petal_journal_visit visit, void *arg)
 {
-	struct replay *replay = replay_alloc(journal);
-	int err = replay && replay->bytes && replay->bounce ? 0 : -ENOMEM;
+	struct replay *replay = petal_journal_reader_alloc(journal);
+	int err = replay ? 0 : -ENOMEM;
 
+	for (unsigned int i = 0; !err && i < journal->rings_used; i++) {
+		const struct base *base = journal->rings[i].base;
+
+		if (base && base->ring == ring &&
+		    base->last_sequence >= journal->rings[i].freed_below)
+			err = petal_journal_base_visit(journal, base, after_pos,
+						       replay->bytes, visit,
+						       arg);
+	}
 	for (uint64_t i = journal->first; !err && i < journal->durable; i++) {
 		const struct journal_entry *entry =
 			journal_entry_at(journal, i);
 
 		if (entry->ring != RING_NONE && entry->to_pos > after_pos &&
+		    entry->sequence >= journal->bases.moved_below &&
 		    journal->rings[entry->ring].id == ring &&
 		    entry->sequence >= journal->rings[entry->ring].freed_below)
 			err = batch_visit(replay, entry, visit, arg);
 	}
 	replay_free(replay);
-	return err;
+	return err == -EBADMSG ? -PETAL_ECORRUPT : err;
 }
 
 int petal_journal_damage(const struct petal_journal *journal,

@@ -38,6 +38,7 @@ void petal_journal_entry_add(struct petal_journal *journal,
 	entry->to_pos = header->to_pos;
 	entry->oldest_needed = header->oldest_needed;
 	entry->block_count = header->block_count;
+	entry->length = (uint32_t)(header->to_pos - header->from_pos);
 	entry->ring = ring;
 	entry->slot = (uint16_t)slot;
 }
@@ -45,17 +46,19 @@ void petal_journal_entry_add(struct petal_journal *journal,
 static bool entry_unneeded(const struct petal_journal *journal, uint64_t index)
 {
 	const struct journal_entry *entry = journal_entry_at(journal, index);
-	const struct journal_ring *ring;
 
-	if (entry->ring == RING_NONE)
+	if (entry->ring == RING_NONE ||
+	    entry->sequence < journal->bases.moved_below)
 		return true;
-	ring = &journal->rings[entry->ring];
-	return entry->sequence < ring->freed_below ||
-	       entry->to_pos <= ring->trim_pos;
+	/* Without this batch, a replay would take the end of a base for the end of the log. */
+	return !journal->rings[entry->ring].base &&
+	       journal_entry_is_given_up(journal, entry);
 }
 
 void petal_journal_oldest_advance(struct petal_journal *journal)
 {
+	if (journal->bases.is_passing && journal->bases.pass.table)
+		return;
 	while (journal->oldest < journal->reported &&
 	       entry_unneeded(journal, journal->oldest))
 		journal->oldest++;
@@ -88,15 +91,24 @@ uint64_t petal_journal_used_bytes(const struct petal_journal *journal)
 		       : taken_upto(journal, journal->head);
 }
 
+uint64_t petal_journal_bytes_from(const struct petal_journal *journal,
+				  uint64_t index)
+{
+	uint64_t used = petal_journal_used_bytes(journal);
+
+	if (index == journal->end)
+		return 0;
+	return index == journal->first
+		       ? used
+		       : used - taken_upto(journal,
+					   journal_entry_at(journal, index)
+						   ->offset);
+}
+
 uint64_t petal_journal_reclaimable_bytes(const struct petal_journal *journal)
 {
-	if (journal->oldest == journal->first)
-		return 0;
-	return journal->oldest == journal->end
-		       ? petal_journal_used_bytes(journal)
-		       : taken_upto(journal,
-				    journal_entry_at(journal, journal->oldest)
-					    ->offset);
+	return petal_journal_used_bytes(journal) -
+	       petal_journal_bytes_from(journal, journal->oldest);
 }
 
 /*

@@ -69,7 +69,8 @@ bool petal_journal_progress(const struct petal_journal *journal,
 			    uint64_t *ret_bytes)
 {
 	*ret_bytes = journal->ended_bytes;
-	return journal->slots_used > 0;
+	return journal->slots_used > 0 ||
+	       (journal->bases.is_passing && journal->bases.is_awaited);
 }
 
 void petal_journal_slot_end(struct petal_journal *journal,

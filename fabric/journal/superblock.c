@@ -52,6 +52,35 @@ static bool superblock_valid(const struct superblock *superblock)
 	       superblock->crc == superblock_crc(superblock);
 }
 
+void petal_journal_superblock_with_bases(struct superblock *to,
+					 const struct superblock *from)
+{
+	*to = *from;
+	to->version = SUPERBLOCK_BASES_VERSION;
+	to->crc = superblock_crc(to);
+}
+
+/*
+ * Finds a copy with SUPERBLOCK_BASES_VERSION that a copy of the version before confirms.
+ * A crash has then interrupted the change of the version.
+ */
+static const struct superblock *changed_find(const struct superblock *copies)
+{
+	struct superblock changed;
+
+	for (unsigned int i = 0; i < SUPERBLOCK_COPIES; i++) {
+		if (!superblock_valid(&copies[i]) ||
+		    copies[i].version != PETAL_JOURNAL_VERSION)
+			continue;
+		petal_journal_superblock_with_bases(&changed, &copies[i]);
+		for (unsigned int n = 0; n < SUPERBLOCK_COPIES; n++) {
+			if (!memcmp(&copies[n], &changed, sizeof(changed)))
+				return &copies[n];
+		}
+	}
+	return NULL;
+}
+
 static unsigned int copies_like(const struct superblock *copies,
 				const struct superblock *like)
 {
@@ -71,6 +100,9 @@ static int superblock_elect(const struct superblock *copies,
 {
 	const struct superblock *elected = NULL;
 
+	*ret_elected = changed_find(copies);
+	if (*ret_elected)
+		return 0;
 	for (unsigned int i = 0; i < SUPERBLOCK_COPIES; i++) {
 		if (!superblock_valid(&copies[i]) ||
 		    copies_like(copies, &copies[i]) < SUPERBLOCK_AGREE)
@@ -89,7 +121,8 @@ static int superblock_check(const struct superblock *superblock,
 			    const struct petal_journal_options *options,
 			    uint64_t file_bytes)
 {
-	if (superblock->version != PETAL_JOURNAL_VERSION)
+	if (superblock->version != PETAL_JOURNAL_VERSION &&
+	    superblock->version != SUPERBLOCK_BASES_VERSION)
 		return -PETAL_EVERSION;
 	if (memcmp(superblock->cluster, options->cluster,
 		   sizeof(superblock->cluster)) ||

@@ -16,6 +16,8 @@
 
 enum {
 	SUPERBLOCK_COPIES = 4,
+	/* The version of a journal that may have moved batches: see bases.h. */
+	SUPERBLOCK_BASES_VERSION = 3,
 	AREA_OFFSET = 8 * PETAL_JOURNAL_BLOCK_BYTES,
 };
 
@@ -49,6 +51,10 @@ static_assert(offsetof(struct superblock, crc) == PETAL_JOURNAL_BLOCK_BYTES - 4,
 void petal_journal_superblock_fill(struct superblock *superblock,
 				   const uint8_t uuid[16],
 				   const struct petal_journal_options *options);
+
+/* Copies a superblock, and gives the copy SUPERBLOCK_BASES_VERSION. */
+void petal_journal_superblock_with_bases(struct superblock *to,
+					 const struct superblock *from);
 
 /*
  * Finds the superblock among its SUPERBLOCK_COPIES, and compares it with

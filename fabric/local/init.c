@@ -66,8 +66,7 @@ static void usage(FILE *to)
 	      "  --cluster NAME  name of the cluster (default petalith)\n"
 	      "  --keys KIND     'pairs' for a key pair for each node (default with --nodes),\n"
 	      "                  or 'cluster' for one key that all nodes share\n"
-	      "  --journal SIZE  size of each node's journal, which should be at least four\n"
-	      "                  times the memory of all rings (default " JOURNAL_DEFAULT
+	      "  --journal SIZE  size of each node's journal (default " JOURNAL_DEFAULT
 	      ")\n",
 	      to);
 }
@@ -397,7 +396,6 @@ static int write_config(const struct init *init, unsigned self,
 		"dir = %s\n%s%s%s%s"
 		"sqs_key = %s" CLI_CLUSTER_SQS_KEY "\n"
 		"sqs_level = disk2\n"
-		"# At least four times the memory of all rings.\n"
 		"journal_bytes = %s\n",
 		is_here ? name : CLI_HOST_DIR, keys, provider, numa,
 		is_here ? "allow_same_host = yes\n"

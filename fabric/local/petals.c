@@ -25,8 +25,8 @@
 #define RESTARTS 30u
 #define AGAIN_NS PETAL_S(10) /* after that */
 #define JOURNAL_BYTES_LEAST (UINT64_C(64) << 20)
-/* A ring whose messages wait is written again, beside what it was. */
-#define JOURNAL_RINGS 4u
+/* This journal limits no ring. The smaller one takes rings of less than half its size. */
+#define JOURNAL_BYTES_MOST (UINT64_C(80) << 20)
 
 int cli_petals_fail(struct cli_petals *petals, const char *format, ...)
 {
@@ -90,10 +90,10 @@ int cli_petals_open(struct cli_petals *petals, const char *dir,
 		.provider = provider,
 		.address = address,
 		.has_fronts = has_fronts,
-		.journal_bytes = JOURNAL_RINGS * ring_bytes,
+		.journal_bytes = ring_bytes < JOURNAL_BYTES_LEAST / 2
+					 ? JOURNAL_BYTES_LEAST
+					 : JOURNAL_BYTES_MOST,
 	};
-	if (petals->journal_bytes < JOURNAL_BYTES_LEAST)
-		petals->journal_bytes = JOURNAL_BYTES_LEAST;
 	/* petald goes there first, and so needs the path from / on. */
 	if (dir[0] != '/' && realpath(dir, petals->dir) == NULL)
 		return cli_petals_fail(petals, "cannot find '%s': %s", dir,

@@ -106,11 +106,8 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 	The value applies only when the ring is created. *petal ring resize* changes the size of an
 	existing ring. Default: 16M. *MEMORY* below says how much a pipeline needs.
 
-	With *nodes*, the size must be less than half of the *journal_bytes* of these nodes. Without
-	*nodes*, the first *petal run* creates three nodes. The journal of each node is four times
-	as large as *memory*, and at least 64M. If you raise *memory*, the next *petal run* enlarges
-	the journals, and prints the command that resizes the ring. The disk needs room for the new
-	journals beside the old ones. The journals do not shrink.
+	Each of three nodes reserves twice this size on its disk. If you raise *memory*, the next
+	*petal run* prints the command that resizes the ring.
 
 *within_ms* = _N_
 	The longest time that a message, and the results that workers make from it, may take through
@@ -154,8 +151,7 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 	bytes of *memory* at most. Beyond that, a queue forgets its oldest ids early, and *petal
 	rings* shows how many.
 
-	The queue may also forget ids early while the journal of a node is full or nearly full. A
-	larger *journal_bytes* avoids this: see *petald.conf*(5).
+	The queue may also forget ids early while the disk of a node is full.
 
 *follows* = _QUEUE_
 	This queue also gets all messages of _QUEUE_: see *GROUPS*. _QUEUE_ itself must not follow

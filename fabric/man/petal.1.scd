@@ -424,8 +424,8 @@ a client key with the right _manage_ for the ring. The other commands ask a node
 
 *--size* _SIZE_
 	The memory for all messages that are not done, on each of three nodes. The size must be a
-	power of two from 64K to 64G, and less than half of *journal_bytes* in *petald.conf*(5).
-	Default: 16M. The command warns if all rings of a node can fill its journal.
+	power of two from 64K to 64G. Each of these nodes reserves twice the size on its disk, or
+	refuses the ring. Default: 16M.
 
 *--queue* _QUEUE_
 	The name of a queue. Give the option once for each queue, up to 23 times. Default: one queue
@@ -462,8 +462,7 @@ The command refuses the change, and says why, unless all of this is true:
   level needs all three.
 - Each member has free memory for the new size, in addition to the ring's present memory.
 - Each member may lock enough memory for the new size, if its provider locks memory.
-- Each member's journal is more than twice as large as the new size, and has room for a second copy
-  of the waiting messages.
+- Each member has room on its disk for twice the new size.
 - For a smaller size, the waiting messages fill at most a quarter of that size, and each message
   fits into the smaller ring.
 - The new size is at least 64 bytes times the largest *known_ids* of the ring's queues (see

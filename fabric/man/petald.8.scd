@@ -8,6 +8,8 @@ petald - run one node of a Petalith cluster
 
 *petald* *--config* _FILE_ [*--directory* _DIR_] [*--ready-fd* _N_] [*--allow-same-host*]
 
+*petald* *--config* _FILE_ *--merge-journal*
+
 *petald* *--help* | *--version*
 
 # DESCRIPTION
@@ -70,6 +72,11 @@ manager should run *petald*, because *petald* must be started again after a cras
 *--allow-same-host*
 	Let nodes of different domains run on one host, to try a cluster. *allow_same_host* = _yes_
 	in the configuration does the same.
+
+*--merge-journal*
+	Write the records of _DIR/bases.0_ back into the journal, so that releases before 0.4.0 can
+	read it, and exit. The node must be stopped. The disk needs room for a second journal, and
+	the waiting messages must fit into three quarters of *journal_bytes*.
 
 # START
 
@@ -184,27 +191,19 @@ _ring 'R': the primary in epoch E is node P; this node is ..._ (info, notice)
 	failover, the severity is _notice_, and the line names the former primary.
 
 _the journal is full for new messages, ..._ (warning)
-	Waiting messages have taken about three tenths of the journal for some seconds. Producers of
-	this node's rings wait, and takers go on.
+	The disk lacks room for more waiting messages. Producers of this node's rings wait, and
+	takers go on.
 
 _the journal takes new messages again_ (notice)
 	The producers go on.
 
 _the journal is full, ..._ (warning)
 	No record reaches disk2 or disk3 until the journal has room. Records still reach the other
-	levels, until the memory of their ring is full, too. The line names the ring with the oldest
-	messages, which keep the space of all later ones.
+	levels, until the memory of their ring is full, too. The line says how much space the disk
+	lacks.
 
-_the journal has room again: ..._ (notice)
+_the journal has room again_ (notice)
 	Records reach disk2 and disk3 again.
-
-_the journal has N of M MiB in use, most of it for messages that are done: ..._ (notice)
-	*petald* writes this line when it starts. *petald* then copies the records that are still
-	needed into a second file of the same size, which replaces the first file.
-
-_ring 'R' may fill the journal, ..._ (warning)
-	The node's rings have so much memory that waiting messages may fill the journal before they
-	fill the rings.
 
 _ring 'R' is deleted_ (info)
 
@@ -416,6 +415,12 @@ _journal_:
 :  true if the journal is so full that new messages wait, while takers go on
 |  _disk_lacks_bytes_
 :  since 0.3.0: the free disk space that is missing for a raised *journal_bytes*; 0 if none
+|  _bases_bytes_, _bases_used_bytes_
+:  since 0.4.0: the size of the file _bases.0_, and how much of it is in use
+|  _bases_lack_bytes_
+:  since 0.4.0: the part of that file's reserve for which the disk has no room
+|  _moved_bytes_
+:  since 0.4.0: the records that were moved into that file
 |  _oldest_ring_
 :  the ring that has the oldest batch, and so keeps the space of all later ones; "" if none
 |  _frozen_
@@ -543,8 +548,7 @@ _counts_ says how often some events have happened since the start of this *petal
 |  _no_spare_
 :  how often a ring needed a new member, but no node could become this member
 |  _renewals_
-:  how often the waiting messages of a ring were written to the journal again, to free the space of
-   older records
+:  always 0 since 0.4.0
 |  _mended_
 :  records that were damaged in memory, and that another member has sent again
 |  _given_up_
@@ -622,8 +626,6 @@ Each ring has:
    that no other node has
 |  _full_journals_
 :  only if there are any: the members whose journal refuses new messages, by their numbers
-|  _small_journals_
-:  only if there are any: the members whose rings have enough memory to fill their journal
 |  _damaged_lsn_
 :  only if this node is an *heir*: the lsn of the damaged record that it requests from the other
    members
@@ -778,8 +780,8 @@ Only a backup adds _backup_ to a ring:
 	has all these queues, and the least level if the request names one. Otherwise the error is
 	EINVAL, and the message names the difference.
 
-	_data_bytes_: the size of the ring's memory: a power of two, at least 65536, and less than
-	half of *journal_bytes* at this node and at each node that keeps the ring.
+	_data_bytes_: the size of the ring's memory: a power of two, at least 65536. If a member's
+	disk has no room for twice that, the answer is ENOSPC.
 
 	_queues_: up to 24 queues. Each queue is an object
 	with these keys:
@@ -869,6 +871,7 @@ Only a backup adds _backup_ to a ring:
 	- _now_ns_: the monotonic time of that node.
 	- _free_bytes_: the memory that the node could still get for rings.
 	- _journal_bytes_: the capacity of its journal.
+	- _ring_bytes_max_: since 0.4.0, the largest ring that this journal allows.
 	- _clients_, _allow_same_host_: whether its configuration sets these keys.
 	- _rings_: the rings whose primary is that node. Each ring has its _name_, and the _lsn_ of
 	  its last record. _used_here_ says whether a program of that host has the ring open.

@@ -135,19 +135,19 @@ Each section consists of lines _key_ = _value_, with these rules:
 *journal_bytes* = _SIZE_
 	The size of the journal, from 1M to 1T, and a multiple of 4K. The size is a number of bytes,
 	or a number followed by _K_, _M_, _G_ or _T_, for 2^10, 2^20, 2^30 or 2^40 bytes. You may
-	also write _64 MiB_ for _64M_. Default: _64M_.
+	also write _64 MiB_ for _64M_. Default: _80M_.
 
-	All rings share the journal. So the journal should be at least four times as large as the
-	memory of all rings together. The memory of each ring must be less than half of the journal.
-	When waiting messages take about three tenths of the journal, it refuses new ones.
+	You need not set it, because *petald* moves older messages into _DIR/bases.0_. Only a
+	journal below 65M, which is too small for the longest message, limits each ring to less than
+	half of its size.
 
 	At the first start, *petald* fills the whole journal with zeros, which may take some time.
 
 	To change the size, change this key, and restart the node. *petald* copies all unfinished
 	records into a new file, which then replaces the old one. A kill or a power cut meanwhile
-	loses nothing. The disk needs room for both files. A smaller journal must be more than twice
-	as large as each ring, and four times as large as the waiting messages. Otherwise *petald*
-	logs a warning, and runs with the old size.
+	loses nothing. The disk needs room for both files. A smaller journal must allow each ring,
+	and be four times as large as the waiting messages. Otherwise *petald* logs a warning, and
+	runs with the old size.
 
 *numa_node* = _N_
 	The NUMA node, from 0 to 63, on which this node keeps the memory of its rings, also that for
@@ -354,8 +354,12 @@ _DIR_ is the value of *dir*.
 _DIR/journal.0_
 	The journal of all rings.
 
-_DIR/journal.damaged_
-	A damaged journal, which *petald* has renamed and not changed: see *petald*(8).
+_DIR/bases.0_
+	Older records of the journal, and the space that is reserved for them.
+
+_DIR/journal.damaged_, _DIR/bases.damaged_
+	A damaged journal and its bases, which *petald* has renamed and not changed: see
+	*petald*(8).
 
 _DIR/ended_
 	For each ring, the number of the last record that was in memory when *petald* ended. At the
@@ -440,7 +444,6 @@ cluster = orders
 dir = /var/lib/petalith
 node_key = /etc/petalith/node.key
 public_keys = /etc/petalith/nodes.pub
-journal_bytes = 4G
 
 [node 1]
 name = a

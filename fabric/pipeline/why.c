@@ -179,11 +179,12 @@ static void explain_journal(const json_t *ring, const json_t *status,
 		json_array_get(json_object_get(ring, "full_journals"), 0));
 
 	if (node != 0)
-		snprintf(text, CLI_WHY_BYTES,
-			 "the journal of node %d '%s' is full, and has room "
-			 "again when takers have finished messages, or with a "
-			 "larger journal_bytes",
-			 node, text_of(find_node(status, node), "name"));
+		snprintf(
+			text, CLI_WHY_BYTES,
+			"the journal of node %d '%s' is full, and has room "
+			"again when takers have finished messages, or its disk "
+			"has more room",
+			node, text_of(find_node(status, node), "name"));
 }
 
 /* Why a member does not help to reach a level, or NULL. */

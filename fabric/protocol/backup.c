@@ -469,34 +469,6 @@ void petal_backup_unjournal(struct petal_backup *b, bool busy)
 		petal_renewal_begin(&b->renewal, left.base.pos, b->cursor.pos);
 }
 
-int petal_backup_renew(struct petal_backup *b)
-{
-	struct petal_recovery left;
-	int err;
-
-	if ((!b->whole && !b->remembers) || b->fenced || b->journal_busy ||
-	    petal_renewal_goes_on(&b->renewal) ||
-	    b->journaled_to.pos != b->disk_pos)
-		return -EBUSY;
-	if (b->journal_frozen)
-		return -PETAL_EDISK;
-	err = petal_backup_leaves(b, &left);
-	if (err < 0)
-		return err;
-	if (left.base.pos >= b->disk_pos)
-		return -ENODATA;
-	/*
-	 * The renewed run would replace the previous one. If a record is
-	 * damaged in memory, that run still has it undamaged.
-	 */
-	err = petal_recovery_check(&left, NULL);
-	if (err < 0)
-		return err;
-	b->journaled_to = left.base;
-	petal_renewal_begin(&b->renewal, left.base.pos, b->cursor.pos);
-	return 0;
-}
-
 void petal_backup_thaw(struct petal_backup *b)
 {
 	struct petal_recovery left;
@@ -510,19 +482,6 @@ void petal_backup_thaw(struct petal_backup *b)
 	petal_renewal_begin(&b->renewal, b->journaled_to.pos, b->cursor.pos);
 	/* A run needs a record, and all may be done. */
 	if (b->trim_pos == b->cursor.pos)
-		b->asks_pos = b->cursor.pos;
-}
-
-void petal_backup_refresh(struct petal_backup *b)
-{
-	if (b->started && b->trim_pos == b->cursor.pos &&
-	    b->disk_pos == b->cursor.pos)
-		b->asks_pos = b->cursor.pos;
-}
-
-void petal_backup_forget(struct petal_backup *b)
-{
-	if (b->started && b->trim_pos < b->cursor.pos)
 		b->asks_pos = b->cursor.pos;
 }
 

@@ -257,16 +257,6 @@ void petal_backup_journaled(struct petal_backup *backup, uint64_t end_pos,
 void petal_backup_unjournal(struct petal_backup *backup, bool busy);
 
 /**
- * petal_backup_renew() - journal again what is not done: see fabric/protocol/renewal.h
- *
- * Return: 0, and the next step begins with it; -EBUSY while a batch is in
- * flight or waits, or if the log does not count or is fenced; -ENODATA if
- * everything on the disk is done; -PETAL_EDISK if the journal is frozen;
- * -PETAL_ECORRUPT.
- */
-int petal_backup_renew(struct petal_backup *backup);
-
-/**
  * petal_backup_thaw() - use the disk again after a hang
  *
  * If the log still has all records that the disk lacks, the journal goes on
@@ -277,20 +267,5 @@ int petal_backup_renew(struct petal_backup *backup);
  * The call does nothing while a batch is in flight, or if the log is damaged.
  */
 void petal_backup_thaw(struct petal_backup *backup);
-
-/**
- * petal_backup_refresh() - ask for a record, if all is done and on disk
- *
- * Then the journal can free its last batch: see fabric/protocol/renewal.h.
- */
-void petal_backup_refresh(struct petal_backup *backup);
-
-/**
- * petal_backup_forget() - ask the primary to forget ids that keep the log
- *
- * The primary calls petal_primary_forget(). Each trim of the log answers the
- * request.
- */
-void petal_backup_forget(struct petal_backup *backup);
 
 #endif

@@ -360,34 +360,6 @@ void petal_primary_unjournal(struct petal_primary *p, bool busy)
 				    p->accepted.pos);
 }
 
-int petal_primary_renew(struct petal_primary *p)
-{
-	struct petal_recovery left;
-	int err;
-
-	if (p->halted || p->journal_busy ||
-	    petal_renewal_goes_on(&p->renewal) ||
-	    p->journaled_to.pos != p->disk_pos)
-		return -EBUSY;
-	if (p->journal_frozen)
-		return -PETAL_EDISK;
-	err = petal_primary_leaves(p, &left);
-	if (err < 0)
-		return err;
-	if (left.base.pos >= p->disk_pos)
-		return -ENODATA;
-	/*
-	 * The renewed run would replace the previous one. If a record is
-	 * damaged in memory, that run still has it undamaged.
-	 */
-	err = petal_recovery_check(&left, NULL);
-	if (err < 0)
-		return err;
-	p->journaled_to = left.base;
-	petal_renewal_begin(&p->renewal, left.base.pos, p->accepted.pos);
-	return 0;
-}
-
 /* Levels. */
 
 static void sort3(uint64_t v[3])

@@ -712,15 +712,6 @@ void petal_primary_journaled(struct petal_primary *primary, uint64_t end_pos,
 void petal_primary_unjournal(struct petal_primary *primary, bool busy);
 
 /**
- * petal_primary_renew() - journal again what is not done: see renewal.h
- *
- * Return: 0, and the next step begins with it; -EBUSY while a batch is in
- * flight or waits; -ENODATA if everything on the disk is done; -PETAL_EDISK if
- * the journal is frozen; -PETAL_ECORRUPT.
- */
-int petal_primary_renew(struct petal_primary *primary);
-
-/**
  * petal_primary_thaw() - use our disk again after a hang: see petal_backup_thaw()
  */
 void petal_primary_thaw(struct petal_primary *primary);
@@ -728,16 +719,15 @@ void petal_primary_thaw(struct petal_primary *primary);
 /**
  * petal_primary_refresh() - add a record if everything is done and on our disk
  *
- * Then the journals of all members can free the last batch: see
- * fabric/protocol/renewal.h. If something is not done, no record is needed:
- * more will come, or a renewal frees the space.
+ * A backup asks for it if a new run needs a record. A backup before 0.4.0 also asks so that its
+ * journal can free the last batch.
  */
 void petal_primary_refresh(struct petal_primary *primary);
 
 /**
  * petal_primary_forget() - copy or forget the older half of the ids that keep the log
- * @trim_pos: the start of the log in a journal that is short of space. Another
- *	call with the same position forgets nothing more.
+ * @trim_pos: the start of the log in a journal before 0.4.0 that is short of space.
+ *	Another call with the same position forgets nothing more.
  *
  * A message that is not done keeps the log in any case, so the ids behind it
  * stay.

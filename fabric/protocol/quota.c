@@ -26,13 +26,6 @@ static enum petal_quota_stage stage_of(const struct petal_quota_journal *j)
 		       : PETAL_QUOTA_ROOMY;
 }
 
-bool petal_quota_is_small(uint64_t capacity_bytes, uint64_t memory_bytes,
-			  uint64_t largest_bytes)
-{
-	return (2 * memory_bytes + largest_bytes) / 8 * 3 >=
-	       FULL_BYTES(capacity_bytes);
-}
-
 bool petal_quota_has_room(const struct petal_quota *quota,
 			  uint64_t capacity_bytes, uint64_t kept_bytes)
 {

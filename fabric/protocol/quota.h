@@ -14,10 +14,10 @@
  * and must reach the disk in their order. So primaries have to refuse new
  * messages early, for the sake of each member's journal.
  *
- * A journal frees space by writing unfinished records again
- * (fabric/protocol/renewal.h). Its load is the space for these records, and for
- * one copy of them. Up to a load of 7/8, the journal can always free space
- * (fabric/replica/space.h). The stages keep the load below that:
+ * A node gives a quota only while its disk lacks the journal's reserve (fabric/replica/space.h).
+ * Its load is then the space that unfinished records may take. A node of release 0.3.0 always
+ * gives one, because it frees space by writing these records again. The stages keep the load
+ * below 7/8:
  *
  *    load   stage      the primaries of this journal's rings
  *    0      ROOMY      limit new work to a window, if the rings can fill the journal
@@ -41,7 +41,7 @@
  * The functions do no I/O. Threads: the loop of petald.
  *
  * Rejected: a fixed share of the journal for each ring, because idle rings would take the room of
- * busy ones. Price: waiting messages get only three tenths of a journal.
+ * busy ones.
  */
 
 enum petal_quota_stage {
@@ -70,14 +70,6 @@ struct petal_quota_journal {
 
 /** petal_quota_of() - the quota that a journal gives to each of its rings */
 struct petal_quota petal_quota_of(const struct petal_quota_journal *journal);
-
-/**
- * petal_quota_is_small() - whether new messages may fill a journal before they fill its rings
- * @memory_bytes: of all its rings
- * @largest_bytes: of the largest one
- */
-bool petal_quota_is_small(uint64_t capacity_bytes, uint64_t memory_bytes,
-			  uint64_t largest_bytes);
 
 /**
  * petal_quota_has_room() - whether a journal can always free space with more rings

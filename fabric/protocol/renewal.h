@@ -6,41 +6,18 @@
 #include <stdint.h>
 
 /**
- * DOC: renewal - journal a log again, to free the space behind it
+ * DOC: renewal - journal a log again, as a new run
  *
- * The journal frees its space from the oldest batch on. If one message of a
- * ring waits, the journal keeps everything that all rings have written since,
- * although it is done:
- *
- *    [ring 1: one waits][ring 2, done][ring 2, done][ring 2][ free ]
- *     ^ oldest
- *    [ free ........................................][ring 2][ring 1 again]
- *
- * So the rest of this ring's log, from its trim to its end, is written once
- * more. It becomes a run of its own (fabric/protocol/runs.h). Until that run is
- * complete, the previous run speaks for this disk, and D does not move. The
- * cost is the size of the rest, so a renewal begins only if it frees more.
- *
- * If everything in a ring is done, its last batch stays, because it tells the
- * disk after a power cut how far the log went. To free that batch, the ring
- * needs one more record. The primary adds it, and a backup asks for it in its
- * acknowledgement.
- *
- * A log may be kept only for the ids of finished messages
- * (fabric/protocol/known.h). A renewal has to write that part, too. If it is so
- * large that a renewal would win nothing, or find no room, the primary forgets
- * some ids early. A backup asks for that, too.
+ * A disk that has hung may lack records that the ring has trimmed, and a new epoch may leave the
+ * journal's run behind. So the rest of the log, from its trim to its end, is written once more. It
+ * becomes a run of its own (fabric/protocol/runs.h). Until that run is complete, the previous run
+ * speaks for this disk, and D does not move. petald checks each record of the new run first, so
+ * damaged memory never replaces a good run (fabric/replica/disks.c).
  *
  * Always true: memory that has yet to be journaled again is not overwritten,
  * although this disk has its records, and they may be done.
  *
- * Source: the cleaning of log-structured file systems (Rosenblum, Ousterhout,
- * SOSP 1991), with whole logs as segments.
- *
  * The functions do no I/O. Threads: one. If all is zero, no renewal goes on.
- *
- * Rejected: writing only the oldest batches again, because a replay would then
- * need an index to find their order.
  */
 
 struct petal_renewal {

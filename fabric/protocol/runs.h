@@ -96,17 +96,6 @@ uint32_t petal_runs_durable(struct petal_runs *runs, uint32_t run,
 			    uint64_t to_pos);
 
 /**
- * petal_runs_give_up() - drop a run, because there is no room for two
- *
- * @begins: the first batch of a new run found no room
- *
- * Until the next run is complete, this disk has lost what it had acknowledged.
- *
- * Return: the run that spoke until then, so the caller detaches it; or 0.
- */
-uint32_t petal_runs_give_up(struct petal_runs *runs, bool begins);
-
-/**
  * petal_runs_trim() - note which messages are done, and set trim_pos
  * @done_pos: all messages before it are done
  * @seen_pos: the records that say so end before it

@@ -17,7 +17,6 @@ static void wake(struct replica *d, unsigned slot)
 	if (d->awake.sleepers[slot].until_ns == 0)
 		return;
 	d->awake.sleepers[slot] = (struct daemon_sleeper){ 0 };
-	d->awake.has_load = false;
 }
 
 bool daemon_awake_sleeps(const struct daemon_ring *ring)
@@ -74,7 +73,6 @@ void daemon_awake_skip(struct daemon_ring *ring,
 	if (sleeper == NULL)
 		return;
 	awake->sleepers[slot] = *sleeper;
-	awake->has_load = false;
 	if (sleeper->until_ns < awake->next_ns)
 		awake->next_ns = sleeper->until_ns;
 }

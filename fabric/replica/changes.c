@@ -80,6 +80,16 @@ static void refuse_room(struct replica *d, struct daemon_client *client,
 					     NULL, NULL) == 0;
 	char message[256];
 
+	if (swap->lacks_journal) {
+		snprintf(
+			message, sizeof(message),
+			"the disk of node '%s' is too full for this ring, which "
+			"reserves twice its memory there: ask for less memory, "
+			"or free disk space; the ring was not created",
+			name);
+		daemon_clients_refuse(d, client, -ENOSPC, message);
+		return;
+	}
 	snprintf(message, sizeof(message),
 		 swap->kind == DAEMON_SWAP_EPOCH
 			 ? "node '%s' has too little memory for the new "
@@ -205,9 +215,11 @@ static void refuse_size(struct replica *d, struct daemon_client *client,
 	snprintf(message, sizeof(message),
 		 "the ring's memory is %" PRIu64
 		 " KiB, expected at most half of the journal of node '%s', "
-		 "which has %" PRIu64 " KiB (journal_bytes)",
+		 "which has %" PRIu64 " KiB: a journal_bytes of %dM "
+		 "or more limits no ring since 0.4.0",
 		 config->data_bytes >> 10,
-		 petal_member_find(&d->members, node)->name, journal_kib);
+		 petal_member_find(&d->members, node)->name, journal_kib,
+		 DAEMON_SPACE_JOURNAL_MIB);
 	daemon_clients_refuse(d, client, -EINVAL, message);
 }
 
@@ -215,15 +227,12 @@ static void refuse_size(struct replica *d, struct daemon_client *client,
 static bool place(struct replica *d, struct daemon_client *client,
 		  struct petal_ring_config *config)
 {
-	struct petal_journal_stats stats;
-	uint32_t small;
+	uint32_t small, journal_kib = daemon_space_journal_kib(d);
 	int err;
 
-	d->world.journal.stats(d->journal, &stats);
 	if (!daemon_nodes_is_client(d, d->config.self) &&
-	    config->data_bytes > stats.capacity_bytes / 2) {
-		refuse_size(d, client, config, d->config.self,
-			    stats.capacity_bytes >> 10);
+	    config->data_bytes >> 10 > journal_kib / 2) {
+		refuse_size(d, client, config, d->config.self, journal_kib);
 		return false;
 	}
 	err = daemon_place_ring(d, config, &small);
@@ -295,8 +304,6 @@ static void create(struct replica *d, struct daemon_client *client,
 	}
 	if (!place(d, client, config))
 		return;
-	if (!daemon_nodes_is_client(d, d->config.self) && !config->is_sparse)
-		daemon_space_warn(d, config->name, config->data_bytes);
 	submit(d, client, DAEMON_SWAP_CREATE, config);
 }
 

@@ -18,25 +18,12 @@
 #include "fabric/replica/keep.h"
 #include "fabric/replica/restore.h"
 #include "fabric/replica/slots.h"
-#include "fabric/replica/space.h"
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/tie.h"
 
 static bool is_member(struct replica *d, uint64_t id)
 {
 	return daemon_tie_of(d, id) == DAEMON_TIE_MEMBER;
-}
-
-/*
- * A journal that is half full may keep records of a deleted ring for a while.
- * This promise tells the next start that they may be dropped. But half of the
- * places for promises stay free, because each new ring needs one.
- */
-static bool is_note_needed(const struct replica *d, uint32_t at)
-{
-	return d->promise.rings[at].silent_run != 0 &&
-	       d->promise.count <= daemon_disks_notes_max(d) &&
-	       daemon_space_is_half_full(d);
 }
 
 /*
@@ -52,8 +39,7 @@ static void sweep_promises(struct replica *d)
 		 * Another node may have told us of a new ring that our registry
 		 * lacks.
 		 */
-		if (!is_note_needed(d, i) &&
-		    daemon_slots_by_id(d, ring) == NULL &&
+		if (daemon_slots_by_id(d, ring) == NULL &&
 		    daemon_tie_of(d, ring) == DAEMON_TIE_NONE)
 			petal_promise_forget(&d->promise, ring);
 	}

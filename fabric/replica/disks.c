@@ -4,13 +4,9 @@
  * decides what is kept, and this file does it. At any time the journal reads a
  * ring from the memory of one slot, and one batch of the ring is in flight.
  *
- * Failure: the journal is full. Normally it drops records when they are
- * finished, and this disk has the record that says so. If a log has begun
- * again, it also keeps the older one until the new one is whole. But a ring
- * must not wait for space forever. So if the journal stays full, the older log
- * is dropped, and this disk has no vote until the new one is whole. If there is
- * no older log, finished records are dropped at once. space.h frees space in
- * time, so that this is rare.
+ * The journal drops records when they are finished, and this disk has the record that says so. If
+ * a log has begun again, it also keeps the older one until the new one is whole. A batch that finds
+ * no room waits until the journal has moved older ones (fabric/journal/bases.h).
  */
 #include "fabric/replica/disks.h"
 
@@ -19,16 +15,42 @@
 #include "fabric/replica/had.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
-#include "fabric/replica/space.h"
 #include "fabric/replica/tie.h"
 #include "shm/error.h"
 
+struct daemon_disk *daemon_disks_find(struct replica *d, uint64_t id)
+{
+	uint16_t *hint = &d->disk_hints[daemon_slots_hint(id)];
+
+	if (id != 0 && d->disks[*hint].ring == id)
+		return &d->disks[*hint];
+	for (unsigned i = 0; i < d->disk_count; i++) {
+		if (d->disks[i].ring == id) {
+			*hint = (uint16_t)i;
+			return &d->disks[i];
+		}
+	}
+	return NULL;
+}
+
+/* Notes it only once, because each look at the log reads all of it. */
+void daemon_disks_note_damage(struct daemon_ring *ring, const char *when)
+{
+	if (ring->damaged)
+		return;
+	ring->damaged = true;
+	replica_say(ring->daemon, DAEMON_WARNING,
+		    "ring '%s': a record is damaged in this node's memory, "
+		    "found %s: the next epoch repairs it",
+		    ring->config.name, when);
+}
+
 struct daemon_disk *daemon_disks_of(struct replica *d, uint64_t id)
 {
-	struct daemon_disk *disk = daemon_space_find(d, id);
+	struct daemon_disk *disk = daemon_disks_find(d, id);
 
 	if (disk == NULL)
-		disk = daemon_space_find(d, 0);
+		disk = daemon_disks_find(d, 0);
 	if (disk == NULL && d->disk_count < DAEMON_RESTORED_MAX)
 		disk = &d->disks[d->disk_count++];
 	if (disk != NULL && disk->ring != id)
@@ -60,14 +82,13 @@ int daemon_disks_move(struct daemon_ring *ring)
 {
 	struct daemon_disk *disk =
 		daemon_disks_of(ring->daemon, ring->config.id);
-	int err;
 
 	if (disk == NULL)
 		return -ENOSPC;
-	err = disk->runs.run == 0 ? 0 : attach(ring, disk->runs.run);
-	if (err == 0)
-		disk->reader = ring;
-	return err;
+	if (disk->open_bytes != ring->config.data_bytes)
+		ring->daemon->journal_look_ns = 0; /* for the reserve */
+	disk->open_bytes = ring->config.data_bytes;
+	return disk->runs.run == 0 ? 0 : attach(ring, disk->runs.run);
 }
 
 /*
@@ -111,7 +132,7 @@ bool daemon_disks_goes_on(const struct daemon_ring *ring,
 			  const struct petal_record_cursor *journaled_to)
 {
 	const struct daemon_disk *disk =
-		daemon_space_find(ring->daemon, ring->config.id);
+		daemon_disks_find(ring->daemon, ring->config.id);
 	uint32_t next;
 
 	if (disk == NULL)
@@ -125,47 +146,13 @@ void daemon_disks_trim(struct daemon_ring *ring, uint64_t done_pos,
 		       uint64_t seen_pos, uint64_t disk_pos)
 {
 	struct daemon_disk *disk =
-		daemon_space_find(ring->daemon, ring->config.id);
+		daemon_disks_find(ring->daemon, ring->config.id);
 
 	if (disk == NULL || disk->runs.run == 0 ||
 	    !is_of_run(ring, &disk->runs))
 		return;
 	petal_runs_trim(&disk->runs, done_pos, seen_pos, disk_pos);
 	trim(ring->daemon, disk);
-}
-
-static uint64_t refused_full(const struct replica *d)
-{
-	struct petal_journal_stats stats;
-
-	d->world.journal.stats(d->journal, &stats);
-	return stats.refused_full;
-}
-
-/*
- * Drops the last batch of the ring that keeps the oldest space, if all its
- * records are finished. Without a primary, a ring at rest gets no other record
- * that could replace this batch, and other rings cannot wait. So a file
- * tells this disk from now on how far the log went: see rests.h.
- */
-static void let_last_go(struct replica *d)
-{
-	struct petal_journal_stats stats;
-	struct daemon_disk *disk;
-
-	d->world.journal.stats(d->journal, &stats);
-	disk = daemon_space_find(d, PETAL_RUNS_KEY_RING(stats.oldest_ring));
-	if (stats.oldest_ring == 0 || disk == NULL ||
-	    disk->runs.run != PETAL_RUNS_KEY_RUN(stats.oldest_ring) ||
-	    disk->runs.trim_pos < disk->runs.end.pos)
-		return;
-	if (disk->runs.whole &&
-	    !daemon_rests_note(d, &(struct daemon_rest){ stats.oldest_ring,
-							 disk->data_bytes,
-							 disk->last }))
-		return;
-	disk->trimmed_pos = disk->runs.end.pos;
-	d->world.journal.trim(d->journal, stats.oldest_ring, disk->trimmed_pos);
 }
 
 /*
@@ -176,102 +163,6 @@ static bool silence(struct replica *d, uint64_t id, uint32_t run)
 {
 	return petal_promise_silence(&d->promise, id, run) == 0 &&
 	       petal_promise_flush(&d->promise) == 0;
-}
-
-/*
- * Whether the log was restored from this disk, and no primary has completed it
- * yet. It must not be dropped.
- */
-static bool is_cold(const struct daemon_ring *ring)
-{
-	return ring->role == DAEMON_BACKUP && ring->backup.remembers &&
-	       !ring->backup.whole;
-}
-
-/*
- * Makes room in a full journal, as described above, so that the next try may
- * find some. -PETAL_EDISK: nothing can be promised any more, so nobody may wait
- * for this disk.
- */
-static int make_room(struct daemon_ring *ring, struct daemon_disk *disk,
-		     uint32_t run)
-{
-	const struct petal_runs runs = disk->runs;
-	struct replica *d = ring->daemon;
-	uint32_t before = 0;
-
-	if (!is_cold(ring))
-		before = petal_runs_give_up(&disk->runs, run != disk->runs.run);
-	/*
-	 * A renewal usually begins when a batch has ended, but there may be no
-	 * batch in flight.
-	 */
-	daemon_space_renew(d);
-	let_last_go(d);
-	if (before == 0) {
-		disk->runs.next_seen_pos = 0;
-		disk->runs.trim_pos = disk->runs.next_trim_pos;
-		trim(d, disk);
-		return d->promise.failed;
-	}
-	if (!silence(d, disk->ring, before)) {
-		disk->runs = runs;
-		return -PETAL_EDISK;
-	}
-	replica_say(d, DAEMON_WARNING,
-		    "ring '%s': the journal has no room for the old log beside "
-		    "the new one: until the new one is complete, this disk "
-		    "does not count after a power cut",
-		    ring->config.name);
-	d->world.journal.detach(d->journal, PETAL_RUNS_KEY(disk->ring, before));
-	return 0;
-}
-
-/* Unlike make_room(), this gives up no record. */
-static void wait_for_reserve(struct replica *d, struct daemon_disk *disk)
-{
-	d->refused_reserve += !daemon_space_is_waiting(d, disk);
-	daemon_space_note_waiting(d, disk);
-	if (d->now_ns - disk->waits_ns >= DAEMON_SPACE_FULL_NS)
-		let_last_go(d);
-	d->world.journal.reclaim(d->journal);
-}
-
-static int append(struct daemon_ring *ring, struct daemon_disk *disk,
-		  const struct petal_journal_range *range)
-{
-	struct replica *d = ring->daemon;
-	int err;
-
-	if (!daemon_space_leaves_room(ring, range))
-		return -EAGAIN;
-	if (!daemon_space_leaves_reserve(ring, disk, range)) {
-		wait_for_reserve(d, disk);
-		return -EAGAIN;
-	}
-	err = d->world.journal.append(d->journal, range);
-	if (err == 0) {
-		disk->full_ns = 0;
-		disk->waits_ns = 0;
-		d->journaled_bytes += range->to_pos - range->from_pos +
-				      PETAL_JOURNAL_BLOCK_BYTES;
-		disk->batch_at = d->journaled_bytes;
-		disk->has_left = false;
-	}
-	if (err != -EAGAIN || refused_full(d) == d->refused_full)
-		return err;
-	d->refused_full = refused_full(d);
-	daemon_space_note_waiting(d, disk);
-	/*
-	 * Usually the journal only has to write a note first that says what is
-	 * free.
-	 */
-	if (disk->full_ns == 0)
-		disk->full_ns = d->now_ns;
-	else if (d->now_ns - disk->full_ns >= DAEMON_SPACE_FULL_NS &&
-		 make_room(ring, disk, PETAL_RUNS_KEY_RUN(range->ring)) < 0)
-		return -PETAL_EDISK;
-	return err;
 }
 
 /*
@@ -329,7 +220,7 @@ int daemon_disks_journal(struct daemon_ring *ring,
 			 uint64_t whole_pos)
 {
 	struct replica *d = ring->daemon;
-	struct daemon_disk *disk = daemon_space_find(d, ring->config.id);
+	struct daemon_disk *disk = daemon_disks_find(d, ring->config.id);
 	struct petal_journal_range range = {
 		.from_pos = from->pos,
 		.to_pos = to->pos,
@@ -350,7 +241,7 @@ int daemon_disks_journal(struct daemon_ring *ring,
 	if (disk->data_bytes != ring->config.data_bytes)
 		disk->runs.end.lsn = UINT64_MAX;
 	if (is_damaged(ring, &disk->runs, from, to)) {
-		daemon_space_note_damage(ring, "before it was written to disk");
+		daemon_disks_note_damage(ring, "before it was written to disk");
 		return -EAGAIN;
 	}
 	before = disk->runs.run;
@@ -367,16 +258,13 @@ int daemon_disks_journal(struct daemon_ring *ring,
 	if (run != before)
 		err = attach(ring, run);
 	if (err == 0)
-		err = append(ring, disk, &range);
+		err = d->world.journal.append(d->journal, &range);
 	if (err < 0 && run != before)
 		d->world.journal.detach(d->journal, range.ring);
 	if (err < 0)
 		return err;
-	if (run != before) {
+	if (run != before)
 		disk->trimmed_pos = 0;
-		disk->is_resized |= disk->data_bytes != ring->config.data_bytes;
-		d->has_resized |= disk->is_resized;
-	}
 	disk->data_bytes = ring->config.data_bytes;
 	disk->last = *to;
 	put_away(d, disk, before,
@@ -388,21 +276,20 @@ void daemon_disks_durable(struct replica *d,
 			  const struct petal_journal_done *done)
 {
 	struct daemon_disk *disk =
-		daemon_space_find(d, PETAL_RUNS_KEY_RING(done->ring));
+		daemon_disks_find(d, PETAL_RUNS_KEY_RING(done->ring));
 
 	if (disk == NULL || done->status < 0)
 		return;
 	put_away(d, disk, 0,
 		 petal_runs_durable(&disk->runs, PETAL_RUNS_KEY_RUN(done->ring),
 				    done->to_pos));
-	disk->is_resized &= !disk->runs.whole;
 	/* The batch before this one may be dropped. */
 	trim(d, disk);
 }
 
 bool daemon_disks_retire(struct replica *d, uint64_t id)
 {
-	const struct daemon_disk *disk = daemon_space_find(d, id);
+	const struct daemon_disk *disk = daemon_disks_find(d, id);
 
 	return disk == NULL || disk->runs.run == 0 ||
 	       d->world.journal.retire(d->journal,
@@ -410,16 +297,9 @@ bool daemon_disks_retire(struct replica *d, uint64_t id)
 		       -EBUSY;
 }
 
-uint32_t daemon_disks_notes_max(const struct replica *d)
-{
-	return (daemon_slots_are_beyond_old(d) ? PETAL_PROMISE_RINGS_MAX
-					       : PETAL_PROMISE_NARROW_MAX) /
-	       2;
-}
-
 bool daemon_disks_forget(struct replica *d, uint64_t id)
 {
-	struct daemon_disk *disk = daemon_space_find(d, id);
+	struct daemon_disk *disk = daemon_disks_find(d, id);
 	enum daemon_tie tie = daemon_tie_of(d, id);
 	uint64_t keys[2];
 
@@ -432,13 +312,6 @@ bool daemon_disks_forget(struct replica *d, uint64_t id)
 	 */
 	if (tie != DAEMON_TIE_NONE && !silence(d, id, disk->runs.highest))
 		return false;
-	/*
-	 * The journal keeps the records for a while, and the next start has to
-	 * know that they may be dropped.
-	 */
-	if (tie == DAEMON_TIE_NONE && daemon_space_is_half_full(d) &&
-	    d->promise.count < daemon_disks_notes_max(d))
-		silence(d, id, disk->runs.highest);
 	keys[0] = PETAL_RUNS_KEY(id, disk->runs.before);
 	keys[1] = PETAL_RUNS_KEY(id, disk->runs.run);
 	for (unsigned i = 0; i < 2; i++) {

@@ -46,7 +46,13 @@ bool daemon_disks_retire(struct replica *d, uint64_t id);
  */
 bool daemon_disks_forget(struct replica *d, uint64_t id);
 
-/* While the file of promises has fewer entries, it gets one for each deleted ring. */
-uint32_t daemon_disks_notes_max(const struct replica *d);
+/* Finds the entry of a ring. NULL: the ring has none. */
+struct daemon_disk *daemon_disks_find(struct replica *d, uint64_t id);
+/*
+ * Notes a damaged record in this memory. The ring then gets a new epoch, which repairs the record.
+ *
+ * @when: how the damage was found
+ */
+void daemon_disks_note_damage(struct daemon_ring *ring, const char *when);
 
 #endif

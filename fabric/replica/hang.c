@@ -7,7 +7,6 @@
 #include "fabric/replica/awake.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
-#include "fabric/replica/space.h"
 #include "shm/clock.h"
 
 /*
@@ -15,6 +14,15 @@
  * suspended, and so were the threads that write.
  */
 #define GAP_NS_MAX PETAL_MS(1200)
+
+/* A long batch leaves a long gap at the end of the journal's file. */
+static uint64_t batch_bytes_max(const struct replica *d)
+{
+	struct petal_journal_stats stats;
+
+	d->world.journal.stats(d->journal, &stats);
+	return stats.capacity_bytes / 16;
+}
 
 static void measure(struct replica *d)
 {
@@ -36,8 +44,8 @@ static void measure(struct replica *d)
 						 h->journal_wait_ns);
 		h->journal_wait_ns = 0;
 	}
-	if (h->batch_bytes > daemon_space_batch_bytes(d))
-		h->batch_bytes = daemon_space_batch_bytes(d);
+	if (h->batch_bytes > batch_bytes_max(d))
+		h->batch_bytes = batch_bytes_max(d);
 	h->promise_wait_ns = promise_waits && h->promise_waits
 				     ? h->promise_wait_ns + gap_ns
 				     : 0;

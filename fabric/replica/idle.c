@@ -6,7 +6,6 @@
 #include "fabric/replica/out.h"
 #include "fabric/replica/rings.h"
 #include "fabric/replica/slots.h"
-#include "fabric/replica/space.h"
 #include "shm/clock.h"
 
 /* Programs give a ring up after 2 s without a sign of its primary: see rings.c. */
@@ -135,7 +134,6 @@ void daemon_idle_step(struct replica *d)
 		if (sleeper.until_ns <= d->now_ns)
 			continue;
 		daemon_rings_note_tenure(ring, &sleeper);
-		daemon_space_note_load(ring, &sleeper);
 		daemon_awake_skip(ring, &sleeper);
 	}
 }

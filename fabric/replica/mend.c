@@ -24,11 +24,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/replica/disks.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
-#include "fabric/replica/space.h"
 #include "shm/clock.h"
 
 #define ASK_NS PETAL_MS(20)
@@ -105,7 +105,7 @@ static int search_batch(void *arg, const struct petal_journal_range *range,
 static int search_runs(struct replica *d, uint64_t id,
 		       struct daemon_found *found)
 {
-	const struct daemon_disk *disk = daemon_space_find(d, id);
+	const struct daemon_disk *disk = daemon_disks_find(d, id);
 	int status = -ENOENT;
 
 	if (d->hang.is_hung)

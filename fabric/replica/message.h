@@ -71,7 +71,7 @@ struct message_hello {
 	char disk[PETAL_RING_CONFIG_INC_BYTES];
 	uint8_t answers_room;
 	uint8_t knows;        /* MESSAGE_KNOWS_* */
-	uint32_t journal_kib; /* size of its journal; 0: unknown */
+	uint32_t journal_kib; /* see daemon_space_journal_kib(); 0: unknown */
 	uint64_t host;        /* a hash of its boot; 0: unknown */
 	char address[PETAL_MEMBER_ADDRESS_BYTES]; /* where it listens */
 };
@@ -233,8 +233,12 @@ struct message_room {
 	struct message_head head;
 	uint64_t cookie;
 	uint64_t bytes;
-	int32_t err;
-	uint32_t resized; /* the ring that is to get another size; 0: none */
+	union {
+		int32_t err;
+		/* In the question: the ring gets 2^order bytes; 0 before 0.4.0. */
+		uint32_t order;
+	};
+	uint32_t resized; /* the ring that is to come, or to get another size; 0: none */
 };
 
 /* A request of a program, or the answer. A JSON object follows: see proxy.h. */

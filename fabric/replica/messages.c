@@ -24,6 +24,7 @@
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/space.h"
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/tie.h"
 #include "fabric/replica/views.h"
@@ -365,11 +366,22 @@ static bool on_room(struct replica *d, uint32_t peer, enum message_type type,
 	memcpy(&message, bytes, sizeof(message));
 	if (type == MESSAGE_ROOM_ANSWER) {
 		daemon_swaps_room(d, peer, message.cookie, message.err);
+		daemon_replace_room(d, peer, message.cookie, message.err);
 		return true;
 	}
-	daemon_send_room_answer(d, peer, message.cookie, message.bytes,
-				daemon_room_check(d, message.bytes,
-						  message.resized));
+	if (message.order > (uint32_t)__builtin_ctzll(PETAL_LOG_DATA_BYTES_MAX))
+		return false;
+	daemon_space_claim(
+		d, &(struct daemon_claim){
+			   .ring = message.resized,
+			   .data_bytes = message.order == 0
+						 ? 0
+						 : UINT64_C(1) << message.order,
+			   .cookie = message.cookie,
+			   .node = peer,
+			   .answer = daemon_room_check(d, message.bytes,
+						       message.resized),
+		   });
 	return true;
 }
 

@@ -231,6 +231,8 @@ bool daemon_place_has_room(const struct replica *d,
 	const struct daemon_peer *peer = &d->peers[node];
 	uint64_t own_bytes = 0, coming_bytes = 0;
 
+	if (d->now_ns < peer->no_room_ns)
+		return false;
 	/* The load of a former member has this ring already. */
 	if (!peer->knows_quota || daemon_former_find(config, node) >= 0)
 		return true;

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "fabric/replica/awake.h"
-#include "fabric/replica/doze.h"
 #include "fabric/replica/message.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
@@ -99,16 +98,6 @@ static void pass_turn(struct replica *d)
 	d->turn_ns = d->now_ns;
 }
 
-/* A dozing ring gets its full window with its next record. */
-static void narrow(struct petal_quota quotas[PETAL_LOG_MEMBERS])
-{
-	for (unsigned n = 0; n < PETAL_LOG_MEMBERS; n++) {
-		if (quotas[n].stage == PETAL_QUOTA_ROOMY &&
-		    quotas[n].window_bytes >= DAEMON_SPACE_DOZING)
-			quotas[n].window_bytes /= DAEMON_SPACE_DOZING;
-	}
-}
-
 void daemon_quota_step(struct replica *d)
 {
 	look(d);
@@ -125,8 +114,6 @@ void daemon_quota_step(struct replica *d)
 			continue;
 		for (unsigned n = 0; n < PETAL_LOG_MEMBERS; n++)
 			quotas[n] = quota_of(d, ring->config.members[n]);
-		if (daemon_space_is_crowded(d) && daemon_doze_is_agreed(ring))
-			narrow(quotas);
 		petal_primary_limit(&ring->primary, quotas, i == d->turn_slot);
 		/* The next step may have to carry messages. */
 		if (ring->primary.quota.stage != stage)
@@ -179,7 +166,5 @@ void daemon_quota_add_json(struct replica *d, const struct daemon_ring *ring,
 
 		if (daemon_quota_refuses(d, node))
 			add_node(object, "full_journals", node);
-		if (!ring->config.is_sparse && daemon_space_is_small(d, node))
-			add_node(object, "small_journals", node);
 	}
 }

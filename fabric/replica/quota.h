@@ -28,7 +28,7 @@ bool daemon_quota_heard(struct replica *d, uint32_t peer, const void *bytes,
 /* Whether a node's journal refuses new messages, as far as this node knows. */
 bool daemon_quota_refuses(const struct replica *d, uint32_t node);
 
-/* Adds the keys full_journals and small_journals to the status of a ring. */
+/* Adds the key full_journals to the status of a ring. */
 void daemon_quota_add_json(struct replica *d, const struct daemon_ring *ring,
 			   json_t *object);
 

@@ -222,6 +222,14 @@ int daemon_rejoin_open(struct replica *d)
 
 /* Stamps. */
 
+static uint64_t journaled_bytes(const struct replica *d)
+{
+	struct petal_journal_stats stats;
+
+	d->world.journal.stats(d->journal, &stats);
+	return stats.copied_bytes + stats.direct_bytes;
+}
+
 static void stamp(struct replica *d)
 {
 	struct daemon_rejoin *r = &d->rejoin;
@@ -229,7 +237,7 @@ static void stamp(struct replica *d)
 	daemon_lineage_stamp(&r->known.at[0], d->world.day_ns(d),
 			     !r->is_living);
 	r->stamp_ns = d->now_ns;
-	r->journaled_bytes = d->journaled_bytes;
+	r->journaled_bytes = journaled_bytes(d);
 	r->is_dirty = true;
 }
 
@@ -269,9 +277,9 @@ static void step_life(struct replica *d)
 	    (d->checked && revision != r->known.revision)) {
 		r->known.revision = revision;
 		stamp(d);
-	} else if (r->journaled_bytes != d->journaled_bytes &&
-		   d->now_ns >= r->stamp_ns + (is_any_away(d) ? STAMP_SOON_NS
-							      : STAMP_NS)) {
+	} else if (d->now_ns >= r->stamp_ns + STAMP_SOON_NS &&
+		   r->journaled_bytes != journaled_bytes(d) &&
+		   (is_any_away(d) || d->now_ns >= r->stamp_ns + STAMP_NS)) {
 		stamp(d);
 	}
 }

@@ -28,12 +28,16 @@
 #include "fabric/replica/propose.h"
 #include "fabric/replica/roles.h"
 #include "fabric/replica/say.h"
+#include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/voices.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
 #define GIVE_UP_NS PETAL_S(30)
+#define ROOM_NS PETAL_S(1) /* no answer by then counts as yes */
+#define NO_ROOM_NS \
+	PETAL_S(2) /* a node that has refused is not asked for so long */
 
 /* Whether a node is in the failure domain of a member that stays. */
 static bool shares_domain(const struct replica *d,
@@ -58,6 +62,7 @@ int daemon_replace_begin(struct replica *d, struct daemon_ring *ring,
 			 uint32_t from, uint32_t to, const char **ret_why)
 {
 	int i = petal_ring_config_member(&ring->config, from);
+	bool is_lost;
 
 	*ret_why = "";
 	if (ring->role != DAEMON_PRIMARY || ring->primary.deposed) {
@@ -86,13 +91,12 @@ int daemon_replace_begin(struct replica *d, struct daemon_ring *ring,
 	if (**ret_why != '\0')
 		return -EINVAL;
 	/* If a copy is lost, a new one that is only in memory is better than none. */
-	if (ring->primary.members[i].attached &&
-	    !ring->primary.members[i].disk_failed &&
-	    !daemon_place_has_room(d, &ring->config, to)) {
+	is_lost = !ring->primary.members[i].attached ||
+		  ring->primary.members[i].disk_failed;
+	if (!is_lost && !daemon_place_has_room(d, &ring->config, to)) {
 		*ret_why =
-			"the journal of the new node has no room for "
-			"the waiting messages: "
-			"let workers take them first, or raise its journal_bytes";
+			"the disk or the journal of the new node has no room "
+			"for the ring: free space there";
 		return -ENOSPC;
 	}
 	if (ring->replace_to != 0 ||
@@ -104,7 +108,33 @@ int daemon_replace_begin(struct replica *d, struct daemon_ring *ring,
 	ring->replace_to = to;
 	ring->replace_ns = d->now_ns;
 	ring->replace_pos = 0;
+	ring->replace_cookie = 0;
+	if (!is_lost && d->peers[to].answers_room &&
+	    daemon_send_room(d, to, ++d->next_cookie, 0, &ring->config) == 0)
+		ring->replace_cookie = d->next_cookie;
 	return 0;
+}
+
+void daemon_replace_room(struct replica *d, uint32_t node, uint64_t cookie,
+			 int err)
+{
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		struct daemon_ring *ring = &d->rings[i];
+
+		if (!ring->used || ring->replace_to != node ||
+		    ring->replace_cookie != cookie || cookie == 0)
+			continue;
+		daemon_awake_ring(ring)->replace_cookie = 0;
+		if (err != -ENOSPC)
+			return;
+		ring->replace_to = 0;
+		d->peers[node].no_room_ns = d->now_ns + NO_ROOM_NS;
+		replica_say(d, DAEMON_WARNING,
+			    "node %" PRIu32
+			    " of ring '%s' is not replaced: the "
+			    "disk of node %" PRIu32 " is too full for the ring",
+			    ring->replace_from, ring->config.name, node);
+	}
 }
 
 /* Whether the backup that stays has all records. An epoch takes two such members. */
@@ -200,6 +230,9 @@ static void step(struct replica *d, struct daemon_ring *ring)
 	}
 	if (ring->replace_pos == 0)
 		ring->replace_pos = petal_primary_probe(&ring->primary);
+	if (ring->replace_cookie != 0 && d->now_ns < ring->replace_ns + ROOM_NS)
+		return;
+	ring->replace_cookie = 0;
 	if (!ring->swapping && !do_disks_work(d, ring, i))
 		return;
 	petal_primary_exclude(&ring->primary, i);

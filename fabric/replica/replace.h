@@ -19,6 +19,9 @@ int daemon_replace_begin(struct replica *d, struct daemon_ring *ring,
  * caller repeats the call until no ring has the node.
  */
 void daemon_replace_leaver(struct replica *d, uint32_t node);
+/* Takes an answer to the question ROOM. Without disk space, the replacement ends. */
+void daemon_replace_room(struct replica *d, uint32_t node, uint64_t cookie,
+			 int err);
 void daemon_replace_step(struct replica *d);
 
 #endif

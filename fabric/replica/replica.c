@@ -128,6 +128,7 @@ int replica_join(struct replica *d)
 
 void replica_begin(struct replica *d)
 {
+	d->world.journal.bases_enable(d->journal);
 	d->wire_ready = d->journal_ready = true;
 	d->join_say_ns = d->world.now_ns(d) + WAIT_SAID_NS;
 	daemon_peers_start(d);
@@ -140,7 +141,6 @@ void replica_begin(struct replica *d)
 static void poll_journal(struct replica *d)
 {
 	struct petal_journal_done done[PETAL_JOURNAL_INFLIGHT_MAX];
-	bool any = false;
 	int count;
 
 	/*
@@ -152,10 +152,7 @@ static void poll_journal(struct replica *d)
 					      PETAL_JOURNAL_INFLIGHT_MAX);
 		for (int i = 0; i < count; i++)
 			daemon_rings_journaled(d, &done[i]);
-		any |= count > 0;
 	} while (count == PETAL_JOURNAL_INFLIGHT_MAX);
-	if (any)
-		daemon_space_renew(d);
 }
 
 void replica_poll_registry(struct replica *d)
@@ -243,6 +240,7 @@ bool replica_step(struct replica *d)
 	if (d->journal_ready)
 		poll_journal(d);
 	d->journal_ready = false;
+	daemon_space_answer(d);
 	daemon_swaps_step(d);
 	daemon_epochs_reopen(d);
 	/* The registry's wait for a vote can end without a change of a key. */

@@ -170,19 +170,20 @@ static int check_release(const struct replica *d, uint32_t node, char *ret_why)
 static int check_journal(const struct replica *d, uint32_t node,
 			 uint64_t data_bytes, char *ret_why)
 {
-	uint64_t journal_kib = d->peers[node].journal_kib;
-	struct petal_journal_stats stats;
+	uint64_t journal_kib = node == d->config.self
+				       ? daemon_space_journal_kib(d)
+				       : d->peers[node].journal_kib;
 
-	d->world.journal.stats(d->journal, &stats);
-	if (node == d->config.self)
-		journal_kib = stats.capacity_bytes >> 10;
 	if (journal_kib == 0 || data_bytes >> 10 <= journal_kib / 2)
 		return 0;
-	return refuse(
-		ret_why, -EINVAL,
-		"a ring of %" PRIu64 " KiB needs a journal of more than twice "
-		"that size, but node '%s' has %" PRIu64 " KiB (journal_bytes)",
-		data_bytes >> 10, name_of(d, node), journal_kib);
+	return refuse(ret_why, -EINVAL,
+		      "a ring of %" PRIu64
+		      " KiB needs a journal of more than twice "
+		      "that size, but node '%s' has %" PRIu64
+		      " KiB: a journal_bytes of %dM "
+		      "or more limits no ring since 0.4.0",
+		      data_bytes >> 10, name_of(d, node), journal_kib,
+		      DAEMON_SPACE_JOURNAL_MIB);
 }
 
 static void pause_ring(struct daemon_ring *ring)
@@ -296,9 +297,9 @@ static int check_memory(struct daemon_ring *ring, uint64_t data_bytes,
 	if (is_journal)
 		return refuse(
 			ret_why, -ENOSPC,
-			"the journal of node '%s' has no room for a second "
-			"copy of the waiting messages: let workers take them first",
-			name_of(ring->daemon, node));
+			"the disk of node '%s' is too full for a ring of %" PRIu64
+			" KiB, which reserves twice that there: free disk space",
+			name_of(ring->daemon, node), data_bytes >> 10);
 	return refuse(ret_why, -ENOMEM,
 		      "node '%s' has too little memory for %" PRIu64 " KiB "
 		      "beside the ring's present memory, or its limits "
@@ -355,9 +356,6 @@ static int propose_size(struct daemon_ring *ring,
 	ring->reshape.data_bytes = config->data_bytes;
 	if (config->data_bytes < ring->config.data_bytes)
 		pause_ring(ring);
-	else if (config->data_bytes > ring->config.data_bytes)
-		daemon_space_warn(ring->daemon, config->name,
-				  config->data_bytes - ring->config.data_bytes);
 	/* Each member opens the new epoch's log beside the old one. */
 	daemon_swaps_ask_room(ring->daemon, swap, config);
 	return 1;
@@ -429,7 +427,7 @@ static int check_second_copy(struct daemon_ring *ring, char *ret_why)
 	if (daemon_space_has_room(ring))
 		return 0;
 	return refuse(ret_why, -EAGAIN,
-		      "the journal of node '%s' has no room for a second "
+		      "the disk of node '%s' has no room for a second "
 		      "copy of the waiting messages",
 		      name_of(ring->daemon, ring->config.primary));
 }

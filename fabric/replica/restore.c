@@ -8,6 +8,7 @@
 #include "fabric/replica/restore.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -245,10 +246,41 @@ static int choose(struct replica *d)
 	return 0;
 }
 
+/*
+ * The disk gives up each run whose base is damaged, and all earlier ones, which may be incomplete.
+ * It has no vote in that ring until the other members have filled a new run.
+ */
+static int silence_lost(struct replica *d)
+{
+	uint64_t key;
+
+	while ((key = d->world.journal.bases_lost(d->journal)) != 0) {
+		int err = petal_promise_silence(&d->promise,
+						PETAL_RUNS_KEY_RING(key),
+						PETAL_RUNS_KEY_RUN(key));
+
+		if (err == 0)
+			err = petal_promise_flush(&d->promise);
+		if (err == 0)
+			err = d->world.journal.detach(d->journal, key);
+		if (err < 0)
+			return err;
+		replica_say(
+			d, DAEMON_WARNING,
+			"'%.900s/bases.0' has damaged records of ring id %" PRIu64
+			": this disk does not count for that ring until the "
+			"other members have sent its log again",
+			d->config.dir, PETAL_RUNS_KEY_RING(key));
+	}
+	return 0;
+}
+
 int daemon_restore(struct replica *d)
 {
 	int err = d->world.journal.replay(d->journal, visit, d);
 
+	if (err == 0)
+		err = silence_lost(d);
 	if (err == 0)
 		err = daemon_rests_read(d);
 	for (unsigned i = 0; err == 0 && i < DAEMON_RESTS_MAX; i++) {

@@ -10,10 +10,10 @@
 /**
  * DOC: rests - where the logs ended of which the journal has no batch any more
  *
- * A full journal may drop the last batch of a ring whose records are all finished (disks.c). The
- * disk still has to vote with the end of that log. Otherwise an older log of another member would
- * win, and finished messages would come again. So a file gets the end before the batch goes.
- * With many rings, the last batches of sleeping rings go in the same way (space.c).
+ * Releases without bases dropped the last batch of a ring whose records were all finished, and
+ * wrote the end of its log to a file. The disk still has to vote with that end. Otherwise an older
+ * log of another member would win, and finished messages would come again. This release only reads
+ * the file.
  *
  * An entry is a whole run without records (fabric/protocol/runs.h). It counts only if the journal
  * has no whole run of the ring. An older release ignores the file, and may write such a run.
@@ -51,18 +51,5 @@ struct daemon_rests {
  * Return: 0; or an error, with a log line, if the file is there and cannot be read.
  */
 int daemon_rests_read(struct replica *d);
-
-/* Notes the end of a ring's log, and waits for the disk. False: the last batch has to stay. */
-bool daemon_rests_note(struct replica *d, const struct daemon_rest *rest);
-
-/*
- * The same in steps, for many rings: free the entries of rings that have left the journal, put the
- * ends, and write the file. Then the last batch of a ring may go if the file has its end.
- */
-void daemon_rests_sweep(struct replica *d);
-void daemon_rests_put(struct replica *d, const struct daemon_rest *rest);
-bool daemon_rests_write(struct replica *d);
-bool daemon_rests_have(struct replica *d, uint64_t id,
-		       const struct petal_record_cursor *end);
 
 #endif

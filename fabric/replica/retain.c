@@ -33,16 +33,6 @@ static void flush(struct daemon_ring *log)
 	petal_backup_flush(backup);
 }
 
-static bool blocks_journal(struct replica *d, const struct daemon_ring *ring)
-{
-	struct petal_journal_stats stats;
-
-	if (!d->journal_full || d->renewing == ring->config.id)
-		return false;
-	d->world.journal.stats(d->journal, &stats);
-	return PETAL_RUNS_KEY_RING(stats.oldest_ring) == ring->config.id;
-}
-
 void daemon_retain_step(struct replica *d, struct daemon_ring *ring)
 {
 	if (ring->older != NULL) {
@@ -61,15 +51,5 @@ void daemon_retain_step(struct replica *d, struct daemon_ring *ring)
 				    "ring '%s': the new member has the log on "
 				    "its disk, so this node drops its copy",
 				    ring->config.name);
-	} else if (blocks_journal(d, ring) &&
-		   d->peers[ring->config.primary].up) {
-		release(d, ring);
-		if (!ring->retains)
-			replica_say(
-				d, DAEMON_WARNING,
-				"ring '%s': this node drops its copy before "
-				"the new member has the log on its disk, "
-				"because the journal is full",
-				ring->config.name);
 	}
 }

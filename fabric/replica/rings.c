@@ -19,7 +19,6 @@
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
-#include "fabric/replica/space.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -492,11 +491,11 @@ static int step_primary(struct replica *d, struct daemon_ring *ring)
 	if (more > 0)
 		disarm_bell(ring);
 	if (ring->primary.damaged)
-		daemon_space_note_damage(
+		daemon_disks_note_damage(
 			ring, "while a waiting message was moved to the end "
 			      "of the ring");
 	if (petal_load(&ring->log.marks->is_damaged, PETAL_RELAXED) != 0)
-		daemon_space_note_damage(ring, "by a consumer");
+		daemon_disks_note_damage(ring, "by a consumer");
 	look_at_ages(ring);
 	tell_trim(ring);
 	daemon_keep_tell(ring);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A member must refuse a resize that it cannot carry out. Without locked memory, the ring would
- * stay closed. Without room in the journal, the member would give up its only complete run.
+ * stay closed. Without room on its disk, it could not write the ring's log again.
  */
 #include "fabric/replica/room.h"
 
@@ -16,7 +16,7 @@ int daemon_room_check(struct replica *d, uint64_t bytes, uint64_t resized)
 		resized == 0 ? NULL : daemon_slots_by_id(d, resized);
 	int err = d->world.memory.room(d, bytes);
 
-	if (err < 0 || ring == NULL)
+	if (err < 0 || ring == NULL || ring->role == DAEMON_NOT_MEMBER)
 		return err;
 	if (bytes > ring->config.data_bytes &&
 	    !d->world.memory.may_lock(d, bytes - ring->config.data_bytes))

@@ -8,7 +8,7 @@
  * daemon_room_check() - whether this node can open a log of @bytes, as the message ROOM asks
  * @resized: the id of the ring that is to get this size; 0: no ring changes its size
  *
- * Return: 0; 1 if a failover would not fit beside a new ring; -ENOMEM; or -ENOSPC if the journal
+ * Return: 0; 1 if a failover would not fit beside a new ring; -ENOMEM; or -ENOSPC if the disk
  * has no room to write the ring's records again.
  */
 int daemon_room_check(struct replica *d, uint64_t bytes, uint64_t resized);

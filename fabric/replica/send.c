@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "fabric/replica/message.h"
+#include "fabric/replica/space.h"
 #include "shm/clock.h"
 
 static struct message_head head_of(enum message_type type)
@@ -55,9 +56,7 @@ uint64_t daemon_send_again_ns(const struct daemon_ring *ring, uint64_t pause_ns,
 void daemon_send_hello(struct replica *d, uint32_t peer)
 {
 	struct message_hello message = { .head = head_of(MESSAGE_HELLO) };
-	struct petal_journal_stats journal;
 
-	d->world.journal.stats(d->journal, &journal);
 	memcpy(message.inc, d->inc, sizeof(message.inc));
 	memcpy(message.disk, d->disk, sizeof(message.disk));
 	message.host = d->host;
@@ -67,7 +66,7 @@ void daemon_send_hello(struct replica *d, uint32_t peer)
 	message.knows |= MESSAGE_KNOWS_QUOTA;
 	if (d->relay_port != 0)
 		message.knows |= MESSAGE_KNOWS_ROUTER;
-	message.journal_kib = (uint32_t)(journal.capacity_bytes >> 10);
+	message.journal_kib = daemon_space_journal_kib(d);
 	message.knows |= MESSAGE_KNOWS_RESHAPE;
 	strcpy(message.address,
 	       petal_member_find(&d->members, d->config.self)->address);
@@ -85,11 +84,14 @@ void daemon_send_tunnel(struct replica *d, uint32_t peer)
 }
 
 int daemon_send_room(struct replica *d, uint32_t peer, uint64_t cookie,
-		     uint64_t bytes, uint64_t resized)
+		     uint64_t bytes, const struct petal_ring_config *sized)
 {
 	const struct message_room message = {
 		.head = head_of(MESSAGE_ROOM),
-		.resized = (uint32_t)resized,
+		.order = sized == NULL
+				 ? 0
+				 : (uint32_t)__builtin_ctzll(sized->data_bytes),
+		.resized = sized == NULL ? 0 : (uint32_t)sized->id,
 		.cookie = cookie,
 		.bytes = bytes,
 	};
@@ -98,12 +100,11 @@ int daemon_send_room(struct replica *d, uint32_t peer, uint64_t cookie,
 }
 
 void daemon_send_room_answer(struct replica *d, uint32_t peer, uint64_t cookie,
-			     uint64_t bytes, int err)
+			     int err)
 {
 	const struct message_room message = {
 		.head = head_of(MESSAGE_ROOM_ANSWER),
 		.cookie = cookie,
-		.bytes = bytes,
 		.err = err,
 	};
 

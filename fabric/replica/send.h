@@ -8,11 +8,12 @@ void daemon_send_hello(struct replica *d, uint32_t peer);
 /* REFUSED: the peer is not the node that it claims to be, or is no node at all. */
 void daemon_send_refused(struct replica *d, uint32_t peer);
 /* Asks whether a node has memory for @bytes. */
+/* @sized: the ring that is to come, or to get another size; NULL: none */
 int daemon_send_room(struct replica *d, uint32_t peer, uint64_t cookie,
-		     uint64_t bytes, uint64_t resized);
+		     uint64_t bytes, const struct petal_ring_config *sized);
 /* Answers whether this node has the memory. */
 void daemon_send_room_answer(struct replica *d, uint32_t peer, uint64_t cookie,
-			     uint64_t bytes, int err);
+			     int err);
 /* Asks for the views of a node's rings; with @views it is the answer. */
 void daemon_send_members(struct replica *d, uint32_t peer, uint64_t asked_ns,
 			 const struct daemon_views *views, unsigned count);

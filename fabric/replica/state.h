@@ -285,7 +285,7 @@ struct daemon_mend {
 struct daemon_reshape {
 	uint64_t data_bytes; /* the size that was proposed last */
 	uint32_t lacks;      /* a member without the memory for it; 0: none */
-	bool lacks_journal;  /* that member lacks room in its journal instead */
+	bool lacks_journal;  /* that member lacks disk space instead */
 	uint32_t heir;       /* the member that is to be the primary; 0: none */
 	uint64_t asked_ns;   /* the last request for a smaller size */
 	uint64_t pause_ns;   /* the primary accepts records again then */
@@ -374,8 +374,9 @@ struct daemon_ring {
 	bool swapping;  /* our change of its epoch or state is under way */
 	/* The member that leaves, and the node that follows it; 0: none. */
 	uint32_t replace_from, replace_to;
-	uint64_t replace_ns;  /* when that was asked for */
-	uint64_t replace_pos; /* end of the record that tests the disks */
+	uint64_t replace_ns;     /* when that was asked for */
+	uint64_t replace_pos;    /* end of the record that tests the disks */
+	uint64_t replace_cookie; /* of the open question for disk space; 0: none */
 	struct daemon_reshape reshape;
 	struct daemon_out out[PETAL_LOG_MEMBERS];
 	uint64_t out_again_ns; /* the next search for a spare node */
@@ -417,8 +418,6 @@ struct daemon_ring {
 /* All that the loop reads of a slot that is not awake, so that it touches little memory. */
 struct daemon_sleeper {
 	uint64_t until_ns; /* its next step; 0: the slot is awake or free */
-	uint64_t kept_bytes;
-	uint64_t data_bytes; /* 0: the journal does not have the ring */
 	struct petal_u64
 		*tenure;    /* of a primary that programs have open, or NULL */
 	uint64_t tenure_ns; /* as it was told last */
@@ -427,24 +426,13 @@ struct daemon_sleeper {
 	bool may_go_alone;
 };
 
-/* Sums over the rings that the journal keeps: see space.c. */
-struct daemon_load {
-	uint64_t live_bytes, live_gap;
-	uint64_t quota_bytes, quota_gap;
-	uint64_t memory_bytes;
-	unsigned count;
-	unsigned dozing; /* of these rings */
-};
-
 /* See awake.h. */
 struct daemon_awake {
 	uint64_t skipped[DAEMON_SLOTS_MAX /
 			 64]; /* a bit for each slot that sleeps, or was closed */
 	unsigned count; /* of the slots that were awake when this round began */
 	uint64_t next_ns; /* no sleeper needs a step before; 0: unknown */
-	bool has_load;    /* load is up to date */
 	bool has_beat;    /* a heartbeat has come since the tenures were told */
-	struct daemon_load load; /* of the sleepers */
 	struct daemon_sleeper sleepers[DAEMON_SLOTS_MAX];
 };
 
@@ -485,18 +473,22 @@ struct daemon_disk {
 	struct petal_record_cursor
 		last;        /* the run's end, even if it cannot go on there */
 	uint64_t data_bytes; /* the ring's size in the batches of this run */
+	uint64_t open_bytes; /* its size in the slot that was opened last */
 	uint32_t bad_run;    /* a run that could not be read again; 0: none */
-	bool is_resized; /* this run began because the ring got another size */
-	const struct daemon_ring *reader; /* the last slot that was journaling */
-	bool has_left; /* the file "rests" has its end instead of a batch: see space.c */
 	/* The trim position that the journal knows for this run. */
 	uint64_t trimmed_pos;
-	uint64_t batch_at; /* daemon.journaled_bytes at its last batch */
-	/* Since when the journal has had no room for it; 0: it has room. */
-	uint64_t full_ns;
-	/* Since when its batches wait for room or for the reserve; 0: none waits. */
-	uint64_t waits_ns;
-	uint64_t refused_ns; /* the last try of such a batch */
+};
+
+#define DAEMON_CLAIMS_MAX 128u
+
+/* Disk space for a ring that is about to come or to grow: see space.h. */
+struct daemon_claim {
+	uint64_t ring;
+	uint64_t data_bytes;
+	uint64_t cookie; /* of the question */
+	uint64_t asked_ns;
+	uint32_t node; /* that waits for the answer; 0: it has got it */
+	int answer;    /* if the disk has room */
 };
 
 struct daemon_open {
@@ -574,7 +566,7 @@ struct daemon_swap {
 	/* Members that have not answered yet whether they have the memory. */
 	unsigned asked;
 	uint32_t lacks;     /* node without the memory; 0: none */
-	bool lacks_journal; /* that node lacks room in its journal instead */
+	bool lacks_journal; /* that node lacks disk space instead */
 	uint32_t tight; /* node without the memory for a failover; 0: none */
 	struct daemon_ring *ring;
 	uint32_t ring_generation;
@@ -607,7 +599,7 @@ struct daemon_peer {
 	bool answers_room;   /* it knows the message ROOM */
 	bool answers_members; /* it knows the message MEMBERS */
 	bool follows_nodes;   /* it follows changes of the list of nodes */
-	uint32_t journal_kib; /* size of its journal; 0: unknown */
+	uint32_t journal_kib; /* see daemon_space_journal_kib(); 0: unknown */
 	bool has_relay;       /* it has the key relay_port */
 	bool has_older_relay; /* instead: that of 0.2.0, which ours cannot use */
 	uint16_t relay_port;  /* 0 until its message TUNNEL */
@@ -625,9 +617,8 @@ struct daemon_peer {
 	bool has_marks; /* it runs 0.3.0 or later: see marks.h */
 	/* The same by its last ABOUT, also while it is away or connects again. */
 	bool is_current;
+	uint64_t no_room_ns; /* until then, its disk counts as too full for a further ring */
 	uint64_t busy_ns; /* the last round in which the wire had no room for a message to it */
-	bool is_small; /* its journal, at small_ns: see space.h */
-	uint64_t small_ns;
 	int call_err;            /* error of the last connection, or attempt */
 	uint64_t clock_refusals; /* its calls refused for its clock */
 	char inc[33];            /* incarnation; "" until its HELLO */
@@ -740,8 +731,6 @@ struct daemon_counts {
 	uint64_t failovers; /* epochs that this node began as a new primary */
 	/* Epochs begun to go on without the claim of a stopped producer. */
 	uint64_t stalls;
-	/* Logs written to the journal again: see fabric/protocol/renewal.h. */
-	uint64_t renewals;
 	uint64_t degraded; /* epochs begun here without one member */
 	uint64_t replaced; /* epochs begun here with another member */
 	uint64_t mended;   /* damaged records repaired from another member */
@@ -848,13 +837,13 @@ struct replica {
 	struct daemon_disk disks[DAEMON_RESTORED_MAX];
 	unsigned disk_count;
 	uint16_t disk_hints[1u << DAEMON_HINT_BITS];
+	struct daemon_claim claims[DAEMON_CLAIMS_MAX];
+	unsigned claim_count;
+	bool has_open_claims;    /* a node waits for an answer */
 	uint64_t waiting_end_ns; /* no batch waits for room from then on */
-	bool has_resized; /* an entry of disks may be that of a resized ring */
 	struct daemon_rests rests;
-	bool are_rests_dirty; /* the file lacks a change of them */
 	/* Batches that the journal had refused as full at the last look. */
 	uint64_t refused_full;
-	uint64_t refused_reserve; /* batches that the reserve has held back */
 	uint64_t journal_look_ns; /* the next look whether it is full */
 	struct petal_quota quota; /* of this journal: see quota.h */
 	uint64_t quota_ns;        /* when it has changed */
@@ -865,11 +854,6 @@ struct replica {
 	bool said_refuses;        /* a log line says so */
 	uint64_t journal_full_ns; /* since when it is full; 0: it has room */
 	bool journal_full;        /* a log line says that it is full */
-	uint64_t journaled_bytes; /* bytes of all rings since the start */
-	/* The last ring whose log was written to the journal again; 0: none. */
-	uint64_t renewing;
-	uint64_t leave_ns; /* the next try to write "rests" for sleeping rings */
-	uint64_t forget_ns; /* rings forget ids at this time, at the earliest */
 	struct daemon_peer peers[PETAL_WIRE_PEER_MAX];
 	struct daemon_ring rings[DAEMON_SLOTS_MAX];
 	unsigned slots_end;  /* no slot from here on is used */

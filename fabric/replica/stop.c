@@ -11,7 +11,6 @@
 #include "fabric/replica/rings.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
-#include "fabric/replica/space.h"
 #include "shm/clock.h"
 
 #define LEAVE_NS PETAL_MS(250) /* a longer wait closes the registry */
@@ -116,7 +115,6 @@ static void take_ended(struct replica *d)
 	d->now_ns = d->world.now_ns(d);
 	for (int i = 0; i < count; i++)
 		daemon_rings_journaled(d, &done[i]);
-	daemon_space_renew(d);
 	daemon_hang_step(d);
 }
 

@@ -13,6 +13,7 @@
 
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/space.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -223,22 +224,29 @@ void daemon_swaps_ask_room(struct replica *d, struct daemon_swap *swap,
 			   const struct petal_ring_config *config)
 {
 	uint64_t bytes = daemon_slots_bytes(config), cookie = swap->cookie;
-	bool resizes = swap->ring != NULL &&
-		       swap->ring->config.data_bytes != config->data_bytes;
+	bool is_member = petal_ring_config_member(config, d->config.self) >= 0;
+	bool is_sized = swap->ring == NULL ||
+			swap->ring->config.data_bytes != config->data_bytes;
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		uint32_t node = config->members[i];
 
 		if (node != d->config.self && d->peers[node].answers_room &&
 		    daemon_send_room(d, node, cookie, bytes,
-				     resizes ? config->id : 0) == 0)
+				     is_sized ? config : NULL) == 0)
 			swap->asked++;
 	}
 	/* This node answers, too, so that there is at least one answer. */
 	swap->asked++;
 	swap->retry_ns = d->now_ns + ROOM_NS;
-	daemon_swaps_room(d, d->config.self, cookie,
-			  d->world.memory.room(d, bytes));
+	daemon_space_claim(d, &(struct daemon_claim){
+				      .ring = is_sized && is_member ? config->id
+								    : 0,
+				      .data_bytes = config->data_bytes,
+				      .cookie = cookie,
+				      .node = d->config.self,
+				      .answer = d->world.memory.room(d, bytes),
+			      });
 }
 
 void daemon_swaps_step(struct replica *d)

@@ -1,15 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes the journal into a new file when petald starts, if it is nearly full
- * or if journal_bytes has changed.
- *
- *    before  [ring 1][ring 2, deleted][ring 1, done][ring 3][ring 2, deleted]
- *    after   [ring 1][ring 3][ free ........................................]
- *
- * The journal frees space from the oldest batch on. If a ring has the oldest
- * batch, it can be renewed only if there is room (fabric/protocol/renewal.h).
- * Without room the journal would stay full forever, even if most of it is
- * finished.
+ * Writes the journal into a new file when petald starts, if journal_bytes has changed, or for an
+ * older release. The new file has no bases (fabric/journal/bases.h).
  *
  * At the start, all logs are in memory, and nobody waits for this node yet. So
  * petald writes the unfinished records of each log to a new file, which then
@@ -28,14 +20,9 @@
 #include <string.h>
 
 #include "fabric/replica/say.h"
+#include "fabric/replica/space.h"
 #include "shm/error.h"
 
-/*
- * A new file is written if so much of the journal is in use, and so much would
- * be freed. A full journal still has the reserve of space.h.
- */
-#define TIDY_USED(capacity) ((capacity) / 8 * 5)
-#define TIDY_WON(capacity) ((capacity) / 8)
 /* The size of a batch, if no record is longer. */
 #define TIDY_BATCH_BYTES (UINT64_C(1) << 20)
 #define TIDY_HEAD_BYTES (UINT64_C(3) * PETAL_JOURNAL_BLOCK_BYTES)
@@ -205,24 +192,6 @@ static int rewrite(struct replica *d,
 	return 0;
 }
 
-static int rewrite_if_full(struct replica *d,
-			   const struct petal_journal_options *options)
-{
-	struct petal_journal_stats stats;
-	struct left left;
-
-	d->world.journal.stats(d->journal, &stats);
-	if (stats.used_bytes < TIDY_USED(stats.capacity_bytes) ||
-	    !measure(d, &left) ||
-	    left.bytes + TIDY_WON(stats.capacity_bytes) > stats.used_bytes)
-		return 0;
-	replica_say(d, DAEMON_NOTICE,
-		    "the journal has %" PRIu64 " of %" PRIu64 " MiB in use, "
-		    "most of it for messages that are done: petald rewrites it",
-		    stats.used_bytes >> 20, stats.capacity_bytes >> 20);
-	return rewrite(d, options);
-}
-
 /* Why the journal cannot get this size; NULL: it can. */
 static const char *why_not(const struct replica *d, uint64_t old_bytes,
 			   uint64_t bytes)
@@ -231,9 +200,11 @@ static const char *why_not(const struct replica *d, uint64_t old_bytes,
 
 	if (!measure(d, &left))
 		return "petald cannot read all its rings into memory";
-	if (bytes > old_bytes)
+	/* Bases may have more than either file. */
+	if (bytes >= old_bytes && left.bytes <= bytes / 4 * 3)
 		return NULL;
-	if (left.ring_bytes >= bytes / 2)
+	if (left.ring_bytes >= bytes / 2 &&
+	    bytes >> 20 < DAEMON_SPACE_JOURNAL_MIB)
 		return "each ring must be smaller than half of the journal";
 	return left.bytes > bytes / 4
 		       ? "the waiting messages would fill more than a quarter of it"
@@ -269,8 +240,21 @@ int daemon_tidy(struct replica *d, struct petal_journal_options *options)
 
 	if (err > 0)
 		options->bytes = bytes;
-	if (err == 0)
-		err = rewrite_if_full(d, options);
 	d->config.journal_bytes = options->bytes;
 	return err;
+}
+
+int daemon_tidy_merge(struct replica *d,
+		      const struct petal_journal_options *options)
+{
+	const char *why = why_not(d, options->bytes, options->bytes);
+
+	if (why == NULL)
+		return rewrite(d, options);
+	replica_say(
+		d, DAEMON_ERROR,
+		"the journal of %" PRIu64 " KiB cannot take all records, "
+		"because %s: raise journal_bytes, or let takers finish messages",
+		options->bytes >> 10, why);
+	return 0;
 }

@@ -5,13 +5,17 @@
 #include "fabric/replica/state.h"
 
 /*
- * Writes the journal into a new file, if journal_bytes has changed, or if the journal is nearly
- * full and a new file would need less. Call it right after replica_restore().
+ * Writes the journal into a new file, if journal_bytes has changed. Call it right after
+ * replica_restore().
  *
  * @options: those of the open journal. Afterwards they and d->config have the size of the file.
  *
  * Return: 1: open the journal again; 0: the old file stays; negative: the start has to end.
  */
 int daemon_tidy(struct replica *d, struct petal_journal_options *options);
+
+/* Writes all logs into a file of the same size, for an older release. Return: as above. */
+int daemon_tidy_merge(struct replica *d,
+		      const struct petal_journal_options *options);
 
 #endif

@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "fabric/config/host.h"
-#include "fabric/journal.h"
+#include "fabric/journal/bases.h"
 #include "fabric/log.h"
 #include "fabric/registry.h"
 #include "fabric/replica/kept.h"
@@ -133,6 +133,13 @@ struct replica_journal {
 	void (*uuid)(const struct petal_journal *journal, uint8_t ret_uuid[16]);
 	void (*stats)(const struct petal_journal *journal,
 		      struct petal_journal_stats *ret_stats);
+	void (*bases_enable)(struct petal_journal *journal);
+	void (*bases_reserve)(struct petal_journal *journal, uint64_t bytes,
+			      uint64_t offer_bytes);
+	uint64_t (*bases_lost)(const struct petal_journal *journal);
+	void (*bases_look)(struct petal_journal *journal);
+	void (*bases_stats)(const struct petal_journal *journal,
+			    struct petal_journal_bases_stats *ret_stats);
 	/* For a new file at the start: see tidy.h. */
 	int (*open_anew)(const struct petal_journal *journal,
 			 const struct petal_journal_options *options,

@@ -44,6 +44,7 @@ shows() {
 cd "$sandbox"
 tar --no-same-owner -xJf "$here/stored-2.tar.xz"
 sed -i "s#^nodes = .*#nodes = $PWD/c/a, $PWD/c/b, $PWD/c/c, $PWD/c/d#" ./*.pipeline
+"$here/rough.sh" --start "$petal" "$sandbox"/c/*.conf
 ask up "$sandbox/c" >/dev/null || fail "the cluster does not start: $(cat errors)"
 
 expect p.pipeline sealed "$(seq -f 'sealed %g äöü' 60)"

@@ -22,6 +22,7 @@ tar --no-same-owner -xJf "$here/stored-3.tar.xz"
 # shellcheck source=/dev/null
 source c/client.env
 export AWS_EC2_METADATA_DISABLED=true no_proxy='*'
+"$here/rough.sh" --start "$petal" "$sandbox"/c/*.conf
 (inside "$petal" up "$sandbox/c") >said 2>&1 || fail "the cluster does not start: $(cat said)"
 (inside "$python" -B "$here/stored-3.py") || fail 'the cluster differs from the stored one'
 (inside "$petal" down "$sandbox/c") >said 2>&1 || fail "the cluster does not stop: $(cat said)"

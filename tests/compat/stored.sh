@@ -43,6 +43,7 @@ is_open() {
 
 tar -C "$sandbox" -xJf "$here/stored-1.tar.xz"
 sed -i "s#@DIR@/#$sandbox/#g" "$plan".petals/*.conf
+"$here/rough.sh" --start "$petal" "$plan".petals/*.conf
 (inside "$petal" run "$plan") 2>"$sandbox/run" &
 run_pid=$!
 until_true "$LIMIT_S" is_open ||

@@ -17,8 +17,8 @@
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/message.h"
 #include "fabric/replica/replace.h"
+#include "fabric/replica/disks.h"
 #include "fabric/replica/slots.h"
-#include "fabric/replica/space.h"
 #include "fabric/replica/voices.h"
 
 #define FORGOTTEN_NS PETAL_S(4) /* a backup asks its primary once a second */
@@ -107,8 +107,6 @@ static struct sim_copy memory_of(struct sim_ring *ring, unsigned i)
 		copy = sim_check_memory(node, ring);
 	else if (node->d == NULL && is_named(node->keeper.name, inc))
 		copy = node->keeper.copies[ring->index];
-	if (copy.state == SIM_MUTE && is_former && node->was_full)
-		copy.state = SIM_LOST;
 	/* A recovery from disks names the old memory of a former member, which is not that copy. */
 	if (copy.state == SIM_SPEAKS &&
 	    copy.end.epoch < node->returned[ring->index])
@@ -151,8 +149,6 @@ static struct sim_copy disk_of(struct sim_ring *ring, unsigned i)
 	if (ring->sim->list.generation > 1 &&
 	    petal_nodes_find(&ring->sim->list, node->id) == NULL)
 		copy.state = SIM_MUTE;
-	if (copy.state == SIM_MUTE && node->was_full)
-		copy.state = SIM_LOST;
 	return copy;
 }
 
@@ -375,30 +371,6 @@ static void check_promises(struct sim_ring *ring,
 		   config->epoch, ring->index);
 }
 
-/* The quota of a member that is away does not count, and it gets the records later. */
-static void count_unruled(struct sim_ring *ring, const struct daemon_ring *slot)
-{
-	const struct petal_primary *p = &slot->primary;
-	uint64_t before_pos = ring->end_pos;
-
-	if (slot->config.epoch != ring->config.epoch)
-		return;
-	ring->end_pos = p->accepted.pos;
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		const struct petal_primary_member *member = &p->members[i];
-		bool counts = i == p->self
-				      ? !p->journal_frozen
-				      : member->attached && member->whole &&
-						!member->disk_failed;
-		uint64_t *bytes = &ring->unruled_bytes[slot->config.members[i]];
-
-		if (!counts && ring->end_pos > before_pos)
-			*bytes += ring->end_pos - before_pos;
-		if (*bytes > ring->end_pos - p->trim_pos)
-			*bytes = ring->end_pos - p->trim_pos;
-	}
-}
-
 /*
  * Two members without their memory cannot tell whether the third one still has its own. They wait
  * for it only if they have seen that memory since their start.
@@ -422,7 +394,8 @@ static void watch_primary(struct sim_ring *ring, const struct daemon_ring *slot)
 		check_promises(ring, slot);
 		ring->lacks_third |= lacks_third(slot);
 	}
-	count_unruled(ring, slot);
+	if (slot->config.epoch == ring->config.epoch)
+		ring->end_pos = slot->primary.accepted.pos;
 	for (enum petal_level level = PETAL_LEVEL_MEM2;
 	     level < PETAL_LEVEL_COUNT; level++) {
 		uint64_t pos = petal_load(&slot->log.marks->level_pos[level],
@@ -475,23 +448,11 @@ static void watch_deleted(struct sim_node *node, const struct sim_ring *ring)
 		*life = node->life;
 }
 
-/* Takers go on beside a full journal, so its load may grow later. */
 static void watch_quota(struct sim_node *node)
 {
-	struct petal_quota_journal journal;
-	uint64_t unruled_bytes = 0;
-
 	node->looked_ns = node->d->now_ns;
 	if (node->d->quota.stage != PETAL_QUOTA_OVERFULL)
 		node->roomy_ns = node->looked_ns;
-	node->kept_quota &= node->d->journal_full;
-	if (!node->d->journal_full || node->kept_quota)
-		return;
-	journal = daemon_space_load(node->d);
-	for (unsigned i = 0; i < node->sim->ring_count; i++)
-		unruled_bytes += node->sim->rings[i].unruled_bytes[node->id];
-	node->kept_quota = journal.load_bytes <=
-			   journal.capacity_bytes + 3 * unruled_bytes;
 }
 
 static bool is_heir_unproven(const struct sim_ring *ring,
@@ -613,9 +574,7 @@ void sim_check_node(struct sim_node *node)
 
 		if (ring == NULL)
 			continue;
-		ring->is_tight |=
-			node->d->forget_ns != 0 ||
-			node->d->refused_full + node->d->refused_reserve != 0;
+		ring->is_tight |= node->d->quota.stage != PETAL_QUOTA_ROOMY;
 		if (daemon_awake_sleeps(slot))
 			watch_sleeper(node, slot);
 		if (slot->role == DAEMON_PRIMARY) {
@@ -659,7 +618,7 @@ void sim_check_restored(struct sim_node *node)
 	for (unsigned i = 0; i < node->sim->ring_count; i++) {
 		const struct sim_ring *ring = &node->sim->rings[i];
 		const struct daemon_disk *disk =
-			daemon_space_find(node->d, ring->config.id);
+			daemon_disks_find(node->d, ring->config.id);
 
 		SIM_EXPECT(
 			node->sim,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The directory of a node, in memory. The journal is the real one. This file takes the place of its
- * file.c and engine.c, which make system calls.
+ * file.c, pool.c and engine.c, which make system calls.
  *
  * Writes end in order, after a random time. A power cut leaves any sectors of those in flight.
  */
@@ -14,7 +14,6 @@
 #include "fabric/replica/tidy.h"
 
 #define SECTOR 512u
-#define RUNS_MAX 64u
 
 static struct sim_node *node_of(struct petal_journal_io *io)
 {
@@ -135,6 +134,26 @@ static void end_promise(struct sim_drive *drive)
 	drive->is_read = drive->is_promise_read = false;
 }
 
+static void end_pass(struct sim_node *node)
+{
+	struct sim_drive *drive = &node->drive;
+	struct sim_node *local = node->sim->local;
+
+	if (drive->is_tearing)
+		sim_tell(node->sim, "n%u ends in the middle of a pass",
+			 node->id);
+	else if (drive->journal->bases.pass.move_count > 0)
+		sim_tell(node->sim, "n%u moves batches into its bases",
+			 node->id);
+	node->sim->local = node;
+	petal_journal_pass_work(drive->journal);
+	node->sim->local = local;
+	drive->is_passing = drive->is_tearing = false;
+	/* A pass must not change what a start would find, so the checker reads all again. */
+	drive->is_read = false;
+	drive->based_crc = 0;
+}
+
 static void work(void *arg, const void *bytes, size_t length);
 
 static void spin(struct sim_node *node)
@@ -146,7 +165,7 @@ static void spin(struct sim_node *node)
 	if (node->d == NULL || drive->is_busy ||
 	    drive->state == SIM_DISK_HUNG ||
 	    (drive->write_count == 0 && drive->promise_offset < 0 &&
-	     drive->replaced.name == NULL))
+	     drive->replaced.name == NULL && !drive->is_passing))
 		return;
 	drive->is_busy = true;
 	sim_after(node->sim, PETAL_US(100) + sim_dice(node->sim, most_ns), work,
@@ -171,6 +190,10 @@ static void work(void *arg, const void *bytes, size_t length)
 		drive->replace_status = files_replace(
 			node->d, file->name, file->bytes, file->length);
 	file->name = NULL;
+	if (drive->is_passing && sim_dice(node->sim, 3) == 0) {
+		end_pass(node);
+		node->d->journal_ready = true;
+	}
 	if (drive->write_count > 0)
 		end_write(node);
 	spin(node);
@@ -352,6 +375,98 @@ int petal_journal_file_read(int fd, void *bytes, uint64_t length,
 	return 0;
 }
 
+/* The file of the bases. */
+
+int64_t petal_journal_pool_open(struct petal_journal *journal)
+{
+	return (int64_t)node_of(journal->io)->drive.directory.pool_bytes;
+}
+
+void petal_journal_pool_close(struct petal_journal *journal)
+{
+	(void)journal;
+}
+
+int petal_journal_pool_resize(struct petal_journal *journal, uint64_t bytes)
+{
+	struct sim_node *node = node_of(journal->io);
+	struct sim_directory *directory = &node->drive.directory;
+	uint8_t *pool;
+
+	if (node->drive.state == SIM_DISK_FAILS)
+		return -EIO;
+	if (node->drive.state == SIM_DISK_FULL &&
+	    bytes > directory->pool_bytes) {
+		sim_tell(node->sim, "n%u has no room for the reserve",
+			 node->id);
+		return -ENOSPC;
+	}
+	pool = calloc(1, bytes);
+	if (pool == NULL)
+		abort();
+	if (directory->pool != NULL)
+		memcpy(pool, directory->pool,
+		       min_u64(bytes, directory->pool_bytes));
+	free(directory->pool);
+	directory->pool = pool;
+	directory->pool_bytes = bytes;
+	return 0;
+}
+
+int petal_journal_pool_read(struct petal_journal *journal, void *bytes,
+			    uint64_t length, uint64_t offset)
+{
+	const struct sim_directory *directory =
+		&node_of(journal->io)->drive.directory;
+
+	if (offset + length > directory->pool_bytes)
+		return -EIO;
+	memcpy(bytes, directory->pool + offset, length);
+	return 0;
+}
+
+int petal_journal_pool_write(struct petal_journal *journal, const void *bytes,
+			     uint64_t length, uint64_t offset)
+{
+	struct sim_node *node = node_of(journal->io);
+	struct sim_drive *drive = &node->drive;
+	bool fails = drive->state == SIM_DISK_FAILS;
+
+	SIM_EXPECT(node->sim, offset + length <= drive->directory.pool_bytes,
+		   "n%u writes to space that it has not reserved", node->id);
+	for (uint64_t at = 0, piece; at < length; at += piece) {
+		piece = min_u64(length - at, SECTOR - (offset + at) % SECTOR);
+		if ((!fails && !drive->is_tearing) ||
+		    sim_dice(node->sim, 2) == 0)
+			memcpy(drive->directory.pool + offset + at,
+			       (const uint8_t *)bytes + at, piece);
+	}
+	return fails ? -EIO : 0;
+}
+
+int petal_journal_pool_flush(struct petal_journal *journal)
+{
+	(void)journal;
+	return 0;
+}
+
+void petal_journal_pool_start(struct petal_journal *journal)
+{
+	node_of(journal->io)->drive.is_passing = true;
+	spin(node_of(journal->io));
+}
+
+bool petal_journal_pool_ended(struct petal_journal *journal, bool wait)
+{
+	struct sim_node *node = node_of(journal->io);
+
+	if (wait && node->drive.is_passing) {
+		node->drive.is_tearing = true;
+		end_pass(node);
+	}
+	return !node->drive.is_passing;
+}
+
 static int journal_stall(struct petal_journal *journal)
 {
 	struct sim_drive *drive = &node_of(journal->io)->drive;
@@ -411,6 +526,11 @@ const struct replica_journal sim_journal = {
 	.is_stalled = petal_journal_is_stalled,
 	.uuid = petal_journal_uuid,
 	.stats = petal_journal_stats,
+	.bases_enable = petal_journal_bases_enable,
+	.bases_reserve = petal_journal_bases_reserve,
+	.bases_lost = petal_journal_bases_lost,
+	.bases_look = petal_journal_bases_look,
+	.bases_stats = petal_journal_bases_stats,
 	.open_anew = journal_open_anew,
 	.wait = journal_wait,
 	.replace = petal_journal_replace,
@@ -653,6 +773,7 @@ void sim_disk_wipe(struct sim_directory *directory)
 {
 	free(directory->journal);
 	free(directory->epochs);
+	free(directory->pool);
 	memset(directory, 0, sizeof(*directory));
 }
 
@@ -695,8 +816,11 @@ static void copy_directory(struct sim *sim, struct sim_directory *to,
 	*to = *from;
 	to->journal = malloc(bytes);
 	to->epochs = calloc(bytes / BLOCK, sizeof(uint32_t));
-	if (to->journal == NULL || to->epochs == NULL)
+	to->pool = malloc(from->pool_bytes + 1);
+	if (to->journal == NULL || to->epochs == NULL || to->pool == NULL)
 		abort();
+	if (from->pool != NULL)
+		memcpy(to->pool, from->pool, from->pool_bytes);
 	memcpy(to->journal, from->journal, bytes);
 	memcpy(to->epochs, from->epochs, bytes / BLOCK * sizeof(uint32_t));
 }
@@ -745,15 +869,100 @@ sim_disk_lineages(const struct sim_directory *directory)
 	return NULL;
 }
 
-struct run {
-	uint64_t key, first_pos;
-	struct sim_spot end;
-	bool is_whole, is_broken;
-};
+static void read_base(const struct sim_directory *directory,
+		      const struct base_chunk *chunks, uint64_t at, void *bytes,
+		      size_t length)
+{
+	for (size_t i = 0; i < length; i++, at++)
+		((uint8_t *)bytes)[i] =
+			directory->pool[chunks[at / BASE_CHUNK].number *
+						BASE_CHUNK +
+					at % BASE_CHUNK];
+}
+
+static struct sim_log run_of_base(const struct sim_directory *directory,
+				  const struct base *base,
+				  const struct base_chunk *chunks)
+{
+	struct petal_record_durable record = { .epoch = 0 };
+	struct sim_log run = { .key = base->ring };
+	struct base_batch batch;
+	uint64_t at = 0, length;
+
+	while (chunks[at / BASE_CHUNK].start == BASE_NO_START &&
+	       at + BASE_CHUNK < base->end)
+		at += BASE_CHUNK;
+	for (at += chunks[at / BASE_CHUNK].start; at < base->end;
+	     at += length) {
+		read_base(directory, chunks, at, &batch, sizeof(batch));
+		at += sizeof(batch);
+		length = batch.range.to_pos - batch.range.from_pos;
+		if (run.end_pos != batch.range.from_pos) {
+			run.first_pos = batch.range.from_pos;
+			run.is_whole = false;
+		}
+		run.end_pos = batch.range.to_pos;
+		run.is_whole |= batch.range.to_pos >= batch.range.whole_pos;
+		for (uint64_t i = 0; at + length == base->end && i < length;
+		     i += petal_record_extent(record.record.length))
+			read_base(directory, chunks, at + i, (void *)&record,
+				  sizeof(record));
+		run.end = (struct sim_spot){ record.epoch, batch.range.to_lsn };
+	}
+	return run;
+}
+
+/* Adds the bases that the newest header names, and returns the new count. */
+static unsigned add_bases(struct sim_node *node, struct sim_log runs[SIM_LOGS],
+			  unsigned count)
+{
+	struct sim_drive *drive = &node->drive;
+	const struct sim_directory *directory = &drive->directory;
+	struct base_root root = { 0 };
+
+	if (directory->newest != 0)
+		root = header_at(directory, directory->newest).root;
+	if (root.bytes == 0)
+		return count;
+	if (root.crc != drive->based_crc) {
+		struct base_table *table = malloc(root.bytes);
+
+		assert_in_range(root.bytes, 0, BASE_TABLE_PART);
+		memcpy(table,
+		       directory->pool + root.chunk * BASE_CHUNK +
+			       sizeof(uint32_t),
+		       root.bytes);
+		assert_in_range(table->base_count, 0, SIM_LOGS);
+		for (unsigned i = 0; i < table->base_count; i++)
+			drive->based[i] = run_of_base(
+				directory, &table->bases[i],
+				base_chunks(table) + table->bases[i].first);
+		drive->based_count = table->base_count;
+		drive->based_crc = root.crc;
+		free(table);
+	}
+	for (unsigned i = 0; i < drive->based_count; i++) {
+		const struct sim_log *base = &drive->based[i];
+		struct sim_log *run = runs;
+
+		while (run < runs + count && run->key != base->key)
+			run++;
+		if (base->end_pos == 0)
+			continue;
+		if (run == runs + count && count < SIM_LOGS) {
+			runs[count++] = *base;
+		} else if (run < runs + count && !run->is_broken &&
+			   run->first_pos == base->end_pos) {
+			run->first_pos = base->first_pos;
+			run->is_whole |= base->is_whole;
+		}
+	}
+	return count;
+}
 
 /* Follows the chain of headers back, as far as a replay would. */
 static unsigned find_runs(const struct sim_directory *directory,
-			  struct run runs[RUNS_MAX])
+			  struct sim_log runs[SIM_LOGS])
 {
 	uint64_t offset = directory->newest;
 	uint64_t oldest =
@@ -763,13 +972,13 @@ static unsigned find_runs(const struct sim_directory *directory,
 	while (offset != 0) {
 		const struct journal_header *h =
 			(const void *)(directory->journal + offset);
-		struct run *run = runs;
+		struct sim_log *run = runs;
 
 		while (run < runs + count && run->key != h->ring)
 			run++;
 		if (!(h->flags & HEADER_NOTE) && run == runs + count &&
-		    count < RUNS_MAX)
-			runs[count++] = (struct run){
+		    count < SIM_LOGS)
+			runs[count++] = (struct sim_log){
 				.key = h->ring,
 				.first_pos = h->to_pos,
 				.end = { directory->epochs[offset / BLOCK],
@@ -788,8 +997,8 @@ static unsigned find_runs(const struct sim_directory *directory,
 }
 
 /* Adds the runs of fabric/replica/rests.h, and returns the new count. */
-static unsigned add_rests(struct sim_drive *drive, struct run runs[RUNS_MAX],
-			  unsigned count)
+static unsigned add_rests(struct sim_drive *drive,
+			  struct sim_log runs[SIM_LOGS], unsigned count)
 {
 	const struct sim_file *file = find_file(drive, DAEMON_RESTS_FILE);
 	const struct daemon_rests *rests;
@@ -803,7 +1012,7 @@ static unsigned add_rests(struct sim_drive *drive, struct run runs[RUNS_MAX],
 	for (unsigned i = 0;
 	     offsetof(struct daemon_rests, at) + i * sizeof(rests->at[0]) <
 		     file->length &&
-	     count < RUNS_MAX;
+	     count < SIM_LOGS;
 	     i++) {
 		const struct daemon_rest *rest = &rests->at[i];
 		bool is_known = rest->key == 0;
@@ -811,7 +1020,7 @@ static unsigned add_rests(struct sim_drive *drive, struct run runs[RUNS_MAX],
 		for (unsigned n = 0; n < count; n++)
 			is_known |= runs[n].key == rest->key;
 		if (!is_known)
-			runs[count++] = (struct run){
+			runs[count++] = (struct sim_log){
 				.key = rest->key,
 				.first_pos = rest->end.pos,
 				.end = { rest->end.epoch, rest->end.lsn },
@@ -825,7 +1034,7 @@ static unsigned add_rests(struct sim_drive *drive, struct run runs[RUNS_MAX],
 void sim_disk_read(struct sim_node *node)
 {
 	struct sim_drive *drive = &node->drive;
-	struct run runs[RUNS_MAX];
+	struct sim_log runs[SIM_LOGS];
 	unsigned count;
 
 	if (drive->is_read)
@@ -837,16 +1046,17 @@ void sim_disk_read(struct sim_node *node)
 				   sizeof(drive->directory.promise));
 		drive->is_promise_read = true;
 	}
-	count = find_runs(&drive->directory, runs);
+	count = add_bases(node, runs, find_runs(&drive->directory, runs));
 	drive->has_part = count > 1 && !runs[0].is_whole &&
 			  PETAL_RUNS_KEY_RUN(runs[0].key) > 1;
 	count = add_rests(drive, runs, count);
 	for (unsigned n = 0; n < node->sim->ring_count; n++) {
 		uint64_t id = node->sim->rings[n].config.id;
 		uint32_t silent = petal_promise_silent(&drive->promised, id);
-		const struct run *best = NULL;
+		const struct sim_log *best = NULL;
 
-		for (const struct run *run = runs; run < runs + count; run++) {
+		for (const struct sim_log *run = runs; run < runs + count;
+		     run++) {
 			if (PETAL_RUNS_KEY_RING(run->key) == id &&
 			    PETAL_RUNS_KEY_RUN(run->key) > silent &&
 			    (best == NULL || run->is_whole > best->is_whole ||

@@ -4,7 +4,6 @@
 #include "tests/sim/private.h"
 
 #include "fabric/replica/slots.h"
-#include "fabric/replica/space.h"
 
 #define NODES_MAX 5u /* at a time */
 #define CROWDED_BYTES \
@@ -33,11 +32,11 @@ const struct history_mark history_marks[] = {
 	{ "stops", "ends with status 0" },
 	{ "hung_disks", "hangs: no write has ended" },
 	{ "failed_disks", "the journal failed" },
-	{ "full_journals", "the journal is full" },
+	{ "moved_batches", "moves batches into its bases" },
 	{ "lasting_faults", "one fault lasts" },
 
-	{ "rewritten_journals", "petald rewrites it" },
-	{ "stuck_journals", "is stuck" },
+	{ "cut_passes", "ends in the middle of a pass" },
+	{ "refused_reserves", "has no room for the reserve" },
 	{ "grown_rings", "doubles its size" },
 	{ "stalls", "began to write and did not finish" },
 	{ "reread_logs", "offers the log on its disk" },
@@ -1103,54 +1102,6 @@ static void help(struct history *h, const struct sim_ring *ring)
 			ring->index);
 }
 
-/* Another ring that stays closed may keep the oldest space of the journals. */
-static void help_others(struct history *h, const struct sim_ring *ring)
-{
-	for (unsigned i = 0; i < h->sim->ring_count; i++) {
-		const struct sim_ring *other = &h->sim->rings[i];
-
-		if (other != ring && other->exists &&
-		    sim_primary(h->sim, i) == 0)
-			help(h, other);
-	}
-}
-
-/*
- * petald leaves sparse rings out of its warning, but the manual's four times count them. They
- * excuse a full journal only beyond the load up to which it can always free space (quota.h).
- */
-static bool is_small(struct sim_node *node)
-{
-	struct petal_quota_journal journal = daemon_space_load(node->d);
-
-	return daemon_space_is_small(node->d, node->id) ||
-	       (journal.capacity_bytes < 4 * journal.memory_bytes &&
-		journal.load_bytes > journal.capacity_bytes / 8 * 7);
-}
-
-/*
- * A journal below the size that petald asks for may stay full, although it has kept its quota. The
- * operator then raises journal_bytes, and starts petald again. Returns whether there was one.
- */
-static bool grow_journals(struct history *h)
-{
-	bool any = false;
-
-	for (uint32_t id = 1; id <= SIM_NODES; id++) {
-		struct sim_node *node = &h->sim->nodes[id];
-
-		if (node->d == NULL || !node->d->journal_full ||
-		    !is_small(node) || !node->kept_quota ||
-		    node->drive.state != SIM_DISK_WELL)
-			continue;
-		sim_tell(h->sim, "* the small journal of n%u is stuck", id);
-		node->doublings++;
-		sim_node_term(node);
-		any = true;
-	}
-	return any;
-}
-
 /* A node goes on with a deletion for some seconds after the operator has given up waiting. */
 static void take_unless_deleted(struct sim *sim, const struct sim_ring *ring)
 {
@@ -1171,8 +1122,7 @@ static void drain(struct history *h, struct sim_ring *ring)
 {
 	if (!ring->exists)
 		return;
-	while (!sim_programs_drain(ring) && grow_journals(h))
-		continue;
+	sim_programs_drain(ring);
 	take_unless_deleted(h->sim, ring);
 }
 
@@ -1185,10 +1135,6 @@ static void settle(struct history *h, const struct sim_ring *ring)
 		sim_run(sim, PETAL_MS(100));
 		if (n >= 100 && n % 20 == 0)
 			help(h, ring);
-		if (n >= 300 && n % 20 == 0)
-			help_others(h, ring);
-		if (n == 600 && grow_journals(h))
-			n = 0;
 	}
 	if (!ring->exists)
 		return;
@@ -1262,24 +1208,6 @@ static bool is_gone(const struct sim *sim, unsigned ring)
 	return true;
 }
 
-/* Whether a journal is full behind a ring that cannot trim, because its primary is out of reach. */
-static bool has_pinned_journal(const struct sim *sim)
-{
-	for (uint32_t id = 1; id <= SIM_NODES; id++) {
-		for (unsigned i = 0; i < sim->ring_count; i++) {
-			const struct daemon_ring *slot =
-				sim_slot(&sim->nodes[id], &sim->rings[i]);
-
-			if (slot != NULL && slot->daemon->journal_full &&
-			    slot->role == DAEMON_BACKUP &&
-			    petal_link_is_cut(
-				    sim->links[id][slot->config.primary]))
-				return true;
-		}
-	}
-	return false;
-}
-
 /* One fault that lasts stops neither mem2 nor disk2, whatever the operator tries meanwhile. */
 static void outlast(struct history *h, struct sim_ring *ring)
 {
@@ -1311,9 +1239,8 @@ static void outlast(struct history *h, struct sim_ring *ring)
 	sim_run(sim, dice(h, PETAL_MS(200)));
 	sim_offer(sim, ring->index, 60,
 		  dice(h, 2) == 0 ? PETAL_LEVEL_MEM2 : PETAL_LEVEL_DISK2);
-	if (sim_programs_drain(ring) ||
-	    !(grow_journals(h) || has_pinned_journal(sim)))
-		take_unless_deleted(sim, ring);
+	sim_programs_drain(ring);
+	take_unless_deleted(sim, ring);
 	end_faults(h);
 	SIM_EXPECT(sim, ring->exists || sim_await(sim, is_gone, ring->index),
 		   "r%u is deleted, and a node keeps it", ring->index);

@@ -128,8 +128,6 @@ static void world_say(const struct replica *d, enum daemon_level level,
 
 	(void)level;
 	sim_tell(node->sim, "n%u: %s", node->id, text);
-	node->was_full |= strstr(text, "no room for the old log") != NULL ||
-			  strstr(text, "drops its copy before") != NULL;
 	/* The wire of 0.2.0 may send an answer by a new connection, before its HELLO. */
 	if (node->sim->has_old_wire &&
 	    strstr(text, "a message of node") != NULL)
@@ -405,7 +403,7 @@ static void configure(struct sim_node *node, struct petal_config *config)
 	strcpy(config->cluster, "sim");
 	strcpy(config->dir, node->place.member.name);
 	config->self = node->id;
-	config->journal_bytes = sim->options.journal_bytes << node->doublings;
+	config->journal_bytes = sim->options.journal_bytes;
 	config->heartbeat_ns = sim->options.heartbeat_ns;
 	config->suspect_beats = 5;
 	config->dial_timeout_ns = PETAL_MS(500);

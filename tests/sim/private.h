@@ -128,6 +128,8 @@ struct sim_directory {
 	uint32_t *epochs; /* for each block: of the last record in the batch that begins there */
 	uint64_t newest; /* offset of the newest durable batch; 0: there is none */
 	uint64_t mark;
+	uint8_t *pool; /* the file of the bases */
+	uint64_t pool_bytes;
 	bool has_promise;
 	uint8_t promise[2 * PETAL_PROMISE_BLOCK_BYTES];
 	struct sim_file files[SIM_FILES];
@@ -145,6 +147,15 @@ struct sim_write {
 	struct iovec pages; /* of a ring, which must not change; length 0: none */
 };
 
+#define SIM_LOGS 64u
+
+/* A log on a disk. */
+struct sim_log {
+	uint64_t key, first_pos, end_pos;
+	struct sim_spot end;
+	bool is_whole, is_broken;
+};
+
 struct sim_drive {
 	enum sim_disk state;
 	struct sim_directory directory, backup;
@@ -157,6 +168,12 @@ struct sim_drive {
 	} ended[SIM_WRITES];
 	bool has_failed; /* a write of this process */
 	bool is_busy;    /* an event will end a write */
+	bool is_passing; /* a pass waits for the disk */
+	bool is_tearing; /* the writes of a pass reach the disk only in part */
+	/* The logs in the bases, by the table with this checksum. */
+	struct sim_log based[SIM_LOGS];
+	unsigned based_count;
+	uint32_t based_crc;
 	/* A block of promises, and a small file, on their way to the disk. */
 	int64_t promise_offset; /* -1: none */
 	uint8_t promise_block[PETAL_PROMISE_BLOCK_BYTES];
@@ -236,11 +253,8 @@ struct sim_node {
 	uint64_t closed_life[SIM_RINGS];
 	uint64_t forgotten_ns
 		[SIM_RINGS]; /* since when it has joined a primary that lacks it */
-	bool was_full; /* it has given up a log, because its journal was full */
-	bool kept_quota; /* its load has fitted, at some time since its journal is full */
 	uint64_t roomy_ns; /* when its journal was last below the stage OVERFULL */
 	uint64_t looked_ns; /* when the checker last looked at that */
-	unsigned doublings; /* of its journal_bytes, by the operator */
 };
 
 /* The meaning of a record that a program has published. */
@@ -339,8 +353,6 @@ struct sim_ring {
 	struct sim_spot acked[PETAL_LEVEL_COUNT];
 	uint64_t done_pos; /* a primary has needed no record before it */
 	uint64_t end_pos;  /* of the log that was looked at last */
-	/* For each node: unfinished bytes that its quota could not stop. */
-	uint64_t unruled_bytes[SIM_NODES + 1];
 	/* So many memories, and disks, were lost at a time since the ring was last safe. */
 	unsigned lost_memories, lost_disks;
 	bool accepts_loss; /* an operator has said so since then */

@@ -427,19 +427,6 @@ static void drop_held(struct sim_program *p, unsigned count)
 		p->held_count * sizeof(p->numbers[0]));
 }
 
-/* A full journal does not stop results that are as long as their inputs. */
-static void count_results(struct sim_ring *ring, uint64_t bytes)
-{
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		struct sim_node *node =
-			&ring->sim->nodes[ring->config.members[i]];
-
-		if (node->d != NULL &&
-		    node->d->quota.stage == PETAL_QUOTA_OVERFULL)
-			ring->unruled_bytes[node->id] += bytes;
-	}
-}
-
 static bool finish(struct sim_program *p)
 {
 	unsigned count =
@@ -464,8 +451,6 @@ static bool finish(struct sim_program *p)
 			      p->queue == SIM_WORK ? count : 0, 0, &ticket);
 	if (err == 0)
 		note_deed(p, deed);
-	for (unsigned i = 0; err == 0 && p->queue == SIM_WORK && i < count; i++)
-		count_results(p->ring, outputs[i].length);
 	drop_held(p, err == 0 ? count : 1);
 	/* There may be room only for another one of its messages. */
 	if (err == -EAGAIN) {

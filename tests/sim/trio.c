@@ -119,12 +119,31 @@ bool trio_disk_end(struct trio *t, unsigned i, int status)
 
 int trio_renew(struct trio *t, unsigned i)
 {
-	int err = i == 0 ? petal_primary_renew(&t->primary)
-			 : petal_backup_renew(&t->members[i].backup);
+	struct petal_primary *p = &t->primary;
+	struct petal_backup *b = &t->members[i].backup;
+	struct petal_renewal *renewal = i == 0 ? &p->renewal : &b->renewal;
+	struct petal_record_cursor *to = i == 0 ? &p->journaled_to
+						: &b->journaled_to;
+	uint64_t disk_pos = i == 0 ? p->disk_pos : b->disk_pos;
+	struct petal_recovery left;
+	int err;
 
-	if (err == 0)
-		t->disks[i].renewed = 0;
-	return err;
+	if (petal_renewal_goes_on(renewal) || to->pos != disk_pos ||
+	    (i == 0 ? p->halted || p->journal_busy
+		    : (!b->whole && !b->remembers) || b->fenced ||
+			      b->journal_busy))
+		return -EBUSY;
+	if (i == 0 ? p->journal_frozen : b->journal_frozen)
+		return -PETAL_EDISK;
+	err = i == 0 ? petal_primary_leaves(p, &left)
+		     : petal_backup_leaves(b, &left);
+	if (err < 0 || left.base.pos >= disk_pos)
+		return err < 0 ? err : -ENODATA;
+	*to = left.base;
+	petal_renewal_begin(renewal, to->pos,
+			    i == 0 ? p->accepted.pos : b->cursor.pos);
+	t->disks[i].renewed = 0;
+	return 0;
 }
 
 static void disk_wipe(struct trio *t, unsigned i)

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Producers at disk2 fill more rings than two of the three journals have room for, all at once. The
+# Producers at disk2 fill more rings than two of the three disks have room for, all at once. The
 # producers are stopped and told why. Workers can still empty all queues at disk2, although their
 # results are longer.
 #
@@ -59,9 +59,24 @@ for ((i = 1; i <= RINGS; i++)); do
 		command = sed -u 's/.*/&&/'
 	END
 done
-[[ ! -s $sandbox/r1.said ]] || complain "one ring gets a warning: $(cat "$sandbox/r1.said")"
-grep -q 'warning: .* node [23] can fill its journal' "$sandbox/r$RINGS.said" ||
-	complain 'petal ring create does not warn'
+
+# As after an upgrade on a full disk, the bases get only a part of their reserve.
+for node in 2 3; do
+	stops "$node"
+	rm "$sandbox/$node/bases.0"
+	(
+		inside prlimit --fsize=$((6 << 20)):unlimited "$petald" \
+			--config "$sandbox/$node.conf" --allow-same-host
+	) 2>>"$sandbox/$node.log" </dev/null &
+	pid_of[$node]=$!
+	until_true "$READY_S" status_is "$node" 's["journal"]["bases_lack_bytes"] > 0' ||
+		complain "node $node lacks nothing"
+	until_true "$READY_S" all_are_up || complain "node 1 does not see node $node"
+done
+called ring create more --size 1M --queue in --dir "$sandbox/1" 2>"$sandbox/errors" &&
+	complain 'a ring is created without its reserve'
+grep -q "the disk of node 'n[23]' is too full for this ring" "$sandbox/errors" ||
+	complain "the refusal names no disk: $(cat "$sandbox/errors")"
 
 # The last ones are so long that the rings have to take turns.
 {
@@ -77,6 +92,9 @@ until_true "$LIMIT_S" holds "full == [[2, 3]] * $RINGS and not s['journal']['ref
 	complain 'the rings do not name the full journals'
 until_true "$LIMIT_S" grep -q 'put: waits: the journal of node [23]' "$sandbox"/r*.said ||
 	complain 'no producer names a journal'
+called --dir "$sandbox/2" >"$sandbox/status" && complain 'petal ends with 0'
+grep -q 'the disk lacks room for waiting messages' "$sandbox/status" ||
+	complain "petal does not name the disk: $(cat "$sandbox/status")"
 
 workers=()
 takers=()
@@ -94,6 +112,13 @@ for ((i = 1; i <= RINGS; i++)); do
 		complain "ring $i has other results"
 done
 until_true "$LIMIT_S" holds 'not any(full)' || complain 'the journals stay full'
+
+# No restart is needed when the disks have room again.
+for node in 2 3; do
+	prlimit --pid "${pid_of[$node]}" --fsize=unlimited
+done
+called ring create more --size 1M --queue in --dir "$sandbox/1" >/dev/null ||
+	complain 'the disks have room, and a ring is refused'
 
 kill -INT "${workers[@]}"
 wait "${workers[@]}"

@@ -379,6 +379,11 @@ opens_elsewhere() {
 	[[ $(ask 2 "$open_ring")$(ask 3 "$open_ring") == *'"ok":true'* ]]
 }
 
+# The registry of node 1 may hear of the new epoch later than the others.
+names_the_primary() {
+	[[ $(ask 1 "$open_ring") == *'primary is node'* ]]
+}
+
 primary_without_its_memory_is_followed_by_another() {
 	stop 1
 	start 1
@@ -386,7 +391,7 @@ primary_without_its_memory_is_followed_by_another() {
 		complain "nobody followed: $(cat "$sandbox"/?.log)"
 	until_true "$READY_S" members 1 kept self up up ||
 		complain "the ring is not known: $(cat "$sandbox/answer")"
-	answers 1 "$open_ring" 'primary is node'
+	until_true "$READY_S" names_the_primary || complain "node 1 says $(ask 1 "$open_ring")"
 	answers 1 '{"op": "ring-delete", "name": "kept"}' '"ok":true'
 	answers 1 '{"op": "ring-delete", "name": "kept"}' 'no such ring'
 	example_runs

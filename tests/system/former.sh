@@ -69,13 +69,14 @@ await 1 '[m.get("disk") for m in r["members"] if m["node"] == 4] in (["catching 
 until_true "$READY_S" grep -q "waiting, because .*node 'n4'" "$sandbox/errors.move" ||
 	complain 'petal ring move does not say for whom it waits'
 
-# The kept log is the oldest in the journal, so it has to be written again.
+# The kept log is the oldest in the journal, so it has to be moved.
 for restarts in 0 1; do
 	for ((i = 0; i < 16; i++)); do
 		seq -f '%031999g' 32 | use 1 busy put || complain 'the kept log stops another ring'
 		use 1 busy take >/dev/null || complain 'cannot take'
 	done
-	(($(counted 3 renewals) > 0)) || complain 'the journal was never renewed'
+	status_is 3 's["journal"]["bases_used_bytes"] > 0' ||
+		complain 'the journal has moved nothing'
 	((restarts == 0)) || break
 	killed 3
 	start 3

@@ -13,7 +13,7 @@ from collections.abc import Callable
 
 # A failure has to come first. Other tests look for these where it does.
 AFTER_FAILURE = {"awaits", "damaged_lsn", "degraded", "full_journals", "loss", "lsn", "most",
-                 "out_ns", "restoring", "small_journals"}
+                 "out_ns", "restoring"}
 LEVELS = {"none", "local", "mem2", "mem3", "disk2", "disk3"}
 
 

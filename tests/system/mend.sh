@@ -86,7 +86,7 @@ damage() {
 	in_memory "$1" damage "${@:2}" || complain "nothing to damage at node $1"
 }
 
-# A backup that renews its journal finds damage, and a living primary would repair it at once.
+# A backup that journals its log again finds damage, and a living primary would repair it at once.
 signal_backups() { kill "-$1" "${pid_of[2]}" "${pid_of[3]}"; }
 
 # judge NODE...: what is there beside what was told.
@@ -191,9 +191,9 @@ same_place_is_named_and_waits() {
 	await_primary whole
 }
 
-# Messages that wait are journalled again, for the space behind them: what went bad
-# since is found then, at a backup and at the primary, and is no loss.
-who_waits_is_mended() {
+# Messages that wait go into the bases from the journal, and not from memory. So what went bad in
+# memory since, at a backup and at the primary, is no loss.
+who_waits_is_safe_on_disk() {
 	local busy node
 	load waits
 	damage 1 "${newest[3]}"
@@ -202,24 +202,20 @@ who_waits_is_mended() {
 	(inside timeout "$ROUND_S" "$client" load busy disk2 1 \
 		"$sandbox"/[1-3]) >"$sandbox/busy" 2>"$sandbox/errors" &
 	busy=$!
-	READY_S=$ROUND_S await_primary 'r["epoch"] > 1 and whole'
 	for node in 1 2 3; do
-		until_true "$ROUND_S" eval "((\$(counted $node renewals) > 0))" ||
-			complain "node $node renews nothing"
+		until_true "$ROUND_S" status_is "$node" 's["journal"]["moved_bytes"] > 0' ||
+			complain "node $node moves nothing"
 	done
 	kill -TERM "$busy" 2>/dev/null || :
 	wait "$busy" 2>/dev/null || :
-	(($(counted 1 mended) == 1)) || complain 'the primary is not mended'
-	for node in 1 2; do
-		(($(grep -c "'waits': a record is damaged" \
-			"$sandbox/$node.log") <= 1)) ||
-			complain "node $node says it again and again"
-	done
+	killed 1 2 3
+	start_all
+	await_primary whole
 	judge 1 2 3
 }
 
 start_all
-who_waits_is_mended
+who_waits_is_safe_on_disk
 different_places_are_no_loss
 same_place_is_read_from_a_journal
 same_place_is_named_and_waits

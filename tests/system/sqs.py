@@ -6,6 +6,7 @@ import errno
 import os
 import pathlib
 import re
+import resource
 import signal
 import socket
 import ssl
@@ -348,42 +349,30 @@ def patience():
 
 
 def journal():
-    """The journals take 40 MiB of backlog, and each of these rings would take 12 MiB."""
-    queues = [queue(f"heap{i}", PetalMemory="33554432") for i in range(5)]
-    [ring] = queues[1].get("PetalRing")
+    """The backlog of several queues takes more than half of the journals, which have 128 MiB."""
+    queues = [queue(f"heap{i}", PetalMemory="33554432") for i in range(7)]
+    for s in queues * 20:
+        assert "MessageId" in s("SendMessage", MessageBody="x" * 500000)
+    until("the journals move batches", lambda: all(
+        nodes.ask(n, op="status")["journal"]["moved_bytes"] for n in cluster.NODES))
+    # The journal limits no ring, but the disk does. A limit for files stands for a full one.
+    vast, node = script.Script(client(1)), nodes.running[2].pid
+    wish = {"QueueName": "vast", "Attributes": {"PetalMemory": str(512 << 20)}}
+    limits = resource.prlimit(node, resource.RLIMIT_FSIZE)
+    resource.prlimit(node, resource.RLIMIT_FSIZE,
+                     (os.path.getsize(f"{folder}/2/bases.0"), limits[1]))
     try:
-        for s in [queues[0]] + [queues[1]] * 4 + queues * 19:
-            s.client("SendMessage", QueueUrl=s.url, MessageBody="x" * 500000)
-        raise AssertionError("no journal becomes full")
+        vast.client("CreateQueue", **wish)
+        raise AssertionError("a queue is created without its reserve")
     except wire.Refused as refused:
-        same(refused.args[0], "RequestThrottled")
-        assert "raise journal_bytes" in refused.__notes__[0], refused.__notes__
-
-    node = until("a node refuses", lambda: next(
-        (n for n in cluster.NODES if nodes.ask(n, op="status")["journal"]["refuses"]), None))
-    until("petal names the ring", lambda: re.search(
-        f"ring '{ring}' has the largest backlog.*\n.*raise journal_bytes",
-        nodes.run(node, "status").stdout))
-    until("petal doctor finds the fault", lambda: re.search(
-        "fault journal: .*raise journal_bytes",
-        subprocess.run([petal, "doctor", "--config", f"{folder}/{node}.conf"], check=False,
-                       capture_output=True, text=True).stdout))
-    with subprocess.Popen([petal, "put", f"petal://127.0.0.1:{nodes.port}/{ring}", "messages"],
-                          env={"PETAL_KEY_ID": key[0], "PETAL_KEY_SECRET": key[1]}, text=True,
-                          stdin=subprocess.PIPE, stderr=subprocess.PIPE) as put:
-        put.stdin.write("x" * 500000 + "\n")
-        put.stdin.close()
-        said = []
-        for line in put.stderr:
-            said.append(line)
-            if "raise journal_bytes" in line:
-                break
-        put.kill()
-    assert "raise journal_bytes" in said[-1], said
-    for s in queues[1:]:
+        same(refused.args[0], "OverLimit")
+        assert "the disk of node 'n2' is too full" in refused.__notes__[0], refused.__notes__
+    assert "MessageId" in queues[0]("SendMessage", MessageBody="more")
+    resource.prlimit(node, resource.RLIMIT_FSIZE, limits)
+    queues.append(queue("vast", **wish["Attributes"]))
+    assert "MessageId" in queues[-1]("SendMessage", MessageBody="first")
+    for s in queues:
         s("DeleteQueue")
-    until("the journals have room", lambda: "MessageId" in queues[0]("SendMessage",
-                                                                     MessageBody="x" * 500000))
 
 
 subprocess.run([petal, "certificate", f"{folder}/front.pem", "127.0.0.3"], check=True,

@@ -11,7 +11,7 @@ FLAGS = ["-std=gnu17", "-g", "-D_GNU_SOURCE", "-I", ".", "-Wall", "-Wextra",
 HOSTILE = ["-O1", "-fsanitize=address,undefined", "-fno-sanitize-recover=all",
            '-DPETAL_ATOMIC_HOOKS="tests/proofs/fuzz/hook.h"']
 HOSTILE_LINK = ["-fsanitize=address,undefined"]
-DISK = ("disk", "corrupt")
+DISK = ("disk", "corrupt", "bases")
 # All that reaches the file, or takes memory for it, goes through platter.c.
 DISK_LINK = ["-Wl,--wrap=pread,--wrap=pwrite,--wrap=fsync",
              "-Wl,--wrap=mmap,--wrap=munmap,--wrap=renameat", "-lsodium"]
@@ -93,6 +93,16 @@ def objects(root, place, cc, flags, sources, how=translate):
 def program(place, name, cc, made, link=()):
     subprocess.run([cc, *made, *link, "-o", place / name], check=True)
     return place / name
+
+
+def bases(root, place):
+    """The program tests/disk/bases.c, which sees the system calls of a pass."""
+    made = objects(root, place, "gcc", ["-O2"],
+                   [*journal(root), "shm/crc32c.c", "shm/error.c",
+                    "tests/disk/bases.c", "tests/disk/recorder.c"])
+    return program(place, "bases", "gcc", made,
+                   ["-Wl,--wrap=pwrite,--wrap=fsync,--wrap=fdatasync",
+                    "-Wl,--wrap=posix_fallocate,--wrap=pthread_create"])
 
 
 def disk(root, name):

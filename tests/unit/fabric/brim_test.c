@@ -1,23 +1,45 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Small journals. Waiting messages fill them, and give the room back when they are taken or their
- * ring is deleted. A few waiting messages do not keep the room that another ring has used since.
+ * Small journals, with more waiting messages than they have room for. They move old batches into
+ * their bases, so no ring waits for another one. Only a full disk stops producers.
  */
-#include "fabric/replica/space.h"
+#include "fabric/journal/private.h"
+#include "fabric/replica/disks.h"
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"
 
-#define MANY 400u /* messages, of 500 bytes on average */
+#define MANY 400u /* messages */
+
+static uint64_t moved_bytes(uint32_t node)
+{
+	struct petal_journal_bases_stats stats;
+
+	petal_journal_bases_stats(sim->nodes[node].d->journal, &stats);
+	return stats.moved_bytes;
+}
+
+static void set_disks(enum sim_disk state)
+{
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_disk(sim, node, state);
+}
+
+static void add_rings(unsigned count)
+{
+	for (unsigned i = 0; i < count; i++)
+		sim_create(sim, 1,
+			   &(struct sim_shape){ .data_bytes = 512 << 10,
+						.slots = 512,
+						.message_bytes = 2000,
+						.is_sparse = i % 2 ==
+							     seed % 2 });
+}
 
 static void begin_rings(unsigned count)
 {
 	sim = sim_open(&(struct sim_options){ .seed = seed,
 					      .journal_bytes = 1088 << 10 });
-	for (unsigned i = 0; i < count; i++)
-		sim_create(sim, 1,
-			   &(struct sim_shape){ .data_bytes = 512 << 10,
-						.slots = 512,
-						.message_bytes = 1000 });
+	add_rings(count);
 }
 
 static unsigned unanswered(void)
@@ -30,15 +52,19 @@ static unsigned unanswered(void)
 }
 
 /* Ring 0 gets the oldest messages. */
-static void fill(void)
+static void offer_many(void)
 {
-	begin_rings(SIM_RINGS);
 	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
 	for (unsigned ring = 1; ring < SIM_RINGS; ring++)
 		sim_offer(sim, ring, MANY, PETAL_LEVEL_DISK2);
 	sim_run(sim, LONG_NS);
-	assert_marked(sim, "the journal is full");
-	assert_true(unanswered() > 0);
+}
+
+static void fill(void)
+{
+	begin_rings(SIM_RINGS);
+	offer_many();
+	assert_true(moved_bytes(1) > 0);
 }
 
 static void assert_room_again(void)
@@ -47,9 +73,112 @@ static void assert_room_again(void)
 	assert_all_there(2);
 }
 
+static void reserve__outlasts_a_full_disk(void)
+{
+	begin_rings(SIM_RINGS);
+	set_disks(SIM_DISK_FULL);
+	offer_many();
+	assert_int_equal(sim_marks(sim, "the journal is full"), 0);
+	for (unsigned ring = 1; ring < SIM_RINGS; ring++)
+		assert_int_equal(sim_take(sim, ring), MANY);
+	assert_room_again();
+}
+
+static void full_disk__refuses_a_new_or_larger_ring(void)
+{
+	const char *create = "{'op':'ring-create','name':'more',"
+			     "'data_bytes':524288,'sparse':true}";
+	const char *resize =
+		"{'op':'ring-resize','name':'r0','data_bytes':524288}";
+
+	sim = sim_open(&(struct sim_options){ .seed = seed,
+					      .journal_bytes = 1088 << 10 });
+	sim_create(sim, 1, &(struct sim_shape){ .data_bytes = 128 << 10 });
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	sim_disk(sim, 1 + seed % 3, SIM_DISK_FULL);
+	assert_outcome(sim_order(sim, 1, "%s", create), -ENOSPC);
+	assert_marked(sim, "is too full for this ring");
+	assert_outcome(sim_order(sim, 1, "%s", resize), -ENOSPC);
+	assert_marked(sim, "is too full for a ring of 512 KiB");
+	assert_int_equal(config()->epoch, 1);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	assert_int_equal(sim->nodes[1 + seed % 3].d->quota.window_bytes, 0);
+	set_disks(SIM_DISK_WELL);
+	assert_ok(sim_order(sim, 1, "%s", resize));
+	assert_all_there(2);
+}
+
+static void full_disk__refuses_a_ring_that_moves(void)
+{
+	const char *move = "{'op':'ring-move','name':'r0','from':%u,'to':%u}";
+
+	begin(4, PETAL_RING_CONFIG_BLOCK, PETAL_LEVEL_MEM2);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	sim_disk(sim, spares[0], SIM_DISK_FULL);
+	assert_outcome(sim_order(sim, first, move, last, spares[0]), -ENOSPC);
+	assert_true(is_member(last));
+	sim_disk(sim, spares[0], SIM_DISK_WELL);
+	sim_run(sim, PETAL_S(3));
+	assert_ok(sim_order(sim, first, move, last, spares[0]));
+	assert_all_there(1);
+}
+
+/* A large journal has more room than entries for short batches. */
+static void full_table__stops_no_ring(void)
+{
+	begin_rings(0);
+	for (uint32_t node = 1; node <= 3; node++)
+		sim->nodes[node].d->journal->entries_max = 32;
+	add_rings(2);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	for (unsigned n = 0; n < 100; n++)
+		sim_put(sim, 1, 1, PETAL_LEVEL_DISK3);
+	assert_true(moved_bytes(1) > 0);
+	assert_int_equal(sim_take(sim, 1), 100);
+	assert_all_there(1);
+}
+
+/* The disks have had room for only a small part of the reserve. */
+static void take_reserves(void)
+{
+	sim_run(sim, PETAL_S(2));
+	set_disks(SIM_DISK_FULL);
+	for (uint32_t node = 1; node <= 3; node++) {
+		sim->nodes[node].drive.directory.pool_bytes = 18 * BASE_CHUNK;
+		assert_ok(petal_journal_bases_size(sim->nodes[node].d->journal,
+						   18 * BASE_CHUNK));
+	}
+}
+
+static void lacking_reserve__stops_only_producers(void)
+{
+	const struct sim_shape shape = { .data_bytes = 512 << 10,
+					 .slots = 512,
+					 .message_bytes = 4000,
+					 .is_sparse = true };
+
+	begin_rings(0);
+	for (unsigned ring = 0; ring < SIM_RINGS; ring++)
+		sim_create(sim, 1, &shape);
+	take_reserves();
+	offer_many();
+	assert_marked(sim, "the journal is full for new messages");
+	assert_true(unanswered() > 0);
+	/* The messages of each ring keep the producers of the others waiting. */
+	for (unsigned ring = 1; ring < SIM_RINGS; ring++) {
+		sim->rings[ring].takes = true;
+		sim_programs_wake(&sim->rings[ring]);
+	}
+	for (unsigned ring = 1; ring < SIM_RINGS; ring++)
+		assert_int_equal(sim_take(sim, ring), MANY);
+	set_disks(SIM_DISK_WELL);
+	assert_room_again();
+}
+
 static void taken_messages__give_their_room_back(void)
 {
 	fill();
+	assert_int_equal(sim_marks(sim, "the journal is full"), 0);
 	for (unsigned ring = 1; ring < SIM_RINGS; ring++)
 		assert_int_equal(sim_take(sim, ring), MANY);
 	assert_room_again();
@@ -73,13 +202,13 @@ static void full_journals__let_rings_open_after_a_failover(void)
 	assert_all_there(1);
 }
 
-/* The journals write the waiting messages again, so two disks have them after many laps. */
+/* The journals move the waiting messages, so two disks have them after many laps. */
 static void waiting_messages__keep_no_room_of_another_ring(void)
 {
 	begin_rings(2);
 	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK2);
 	for (unsigned node = 1; node <= 3; node++) {
-		while (sim->nodes[node].d->counts.renewals < 3) {
+		while (moved_bytes(node) == 0) {
 			assert_true(sim_now_ns(sim) < SIM_PATIENCE_NS);
 			sim_offer(sim, 1, BATCH, PETAL_LEVEL_DISK2);
 			sim_take(sim, 1);
@@ -115,6 +244,7 @@ static void sleeping_ring__gives_up_its_turn(void)
 			sim, 1, "{'op':'ring-move','name':'r%u','primary':1}",
 			ring));
 	}
+	take_reserves();
 	for (unsigned n = 0; d->quota.stage < PETAL_QUOTA_FULL; n++) {
 		unsigned slot = d->turn_slot;
 
@@ -143,6 +273,19 @@ static void pass_one(void)
 	sim_take(sim, 1);
 }
 
+/* The journal of node 1 goes round twice. */
+static void pass_laps(void)
+{
+	const struct replica *d = sim->nodes[1].d;
+	struct petal_journal_stats stats;
+
+	do {
+		pass_one();
+		d->world.journal.stats(d->journal, &stats);
+	} while (stats.copied_bytes + stats.padding_bytes <
+		 2 * stats.capacity_bytes);
+}
+
 static void begin_two(unsigned nodes, enum petal_level least)
 {
 	sim = sim_open(&(struct sim_options){
@@ -155,25 +298,24 @@ static void begin_two(unsigned nodes, enum petal_level least)
 	sim_create(sim, 1, &(struct sim_shape){ .message_bytes = 1000 });
 }
 
-/* Ring 0 keeps the oldest batch of node 1, and cannot renew it without its other members. */
-static void closed_ring__keeps_the_room_for_its_renewal(void)
+/* Ring 0 keeps the oldest batch of node 1, and cannot trim it without its other members. */
+static void closed_ring__keeps_no_room(void)
 {
 	uint32_t members[PETAL_LOG_MEMBERS];
 	unsigned count;
 
 	begin_two(5, PETAL_LEVEL_DISK3);
 	count = put_up_to(180 << 10);
-	while (sim->nodes[1].d->counts.renewals == 0)
-		pass_one();
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		members[i] = sim_member(sim, RING, i);
 		sim_kill(sim, members[i], SIM_POWER);
 	}
 	sim_start(sim, 1);
 	assert_whole(sim, 1);
-	while (sim->nodes[1].d->refused_reserve == 0)
-		pass_one();
+	pass_laps();
 	assert_closed(sim, RING);
+	assert_true(sim->nodes[1].d->journal->bases.reserve_bytes >
+		    petal_journal_bases_ring_bytes(512 << 10));
 	sim_start(sim, members[1]);
 	sim_start(sim, members[2]);
 	assert_int_equal(sim_take(sim, RING), count);
@@ -196,10 +338,7 @@ static void start_at(uint32_t node, uint64_t revision)
 		sim_kill(sim, node, SIM_POWER);
 }
 
-/*
- * Node 1 first opens a past epoch of ring 0, which gets no log. The journal has more than four
- * times the memory of both rings, so the waiting messages must not stop ring 1.
- */
+/* Node 1 first opens a past epoch of ring 0, which gets no log. */
 static void past_epoch__hides_no_log_of_a_closed_ring(void)
 {
 	uint32_t members[PETAL_LOG_MEMBERS];
@@ -222,8 +361,7 @@ static void past_epoch__hides_no_log_of_a_closed_ring(void)
 		sim_kill(sim, members[i], SIM_POWER);
 	start_at(1, revision);
 	assert_whole(sim, 1);
-	while (sim->nodes[1].d->refused_reserve == 0)
-		pass_one();
+	pass_laps();
 	assert_closed(sim, RING);
 	sim_start(sim, members[1]);
 	sim_start(sim, members[2]);
@@ -232,19 +370,7 @@ static void past_epoch__hides_no_log_of_a_closed_ring(void)
 	assert_int_equal(sim_take(sim, RING), count + 1);
 }
 
-/* Node 3 has the smallest journal. */
-static void begin_unequal(void)
-{
-	sim = sim_open(&(struct sim_options){ .seed = seed,
-					      .journal_bytes = 1088 << 10 });
-	for (uint32_t node = 1; node <= 2; node++) {
-		sim->nodes[node].doublings = 2;
-		assert_int_equal(sim_stop(sim, node), 0);
-		sim_start(sim, node);
-	}
-}
-
-/* Creates a ring, and fills it while node 3 is away, so that its quota does not count. */
+/* Creates a ring, and fills it while node 3 is away, which then gets all at once. */
 static void overload(uint64_t bytes, uint32_t message_bytes)
 {
 	unsigned ring = sim_create(
@@ -261,71 +387,15 @@ static void overload(uint64_t bytes, uint32_t message_bytes)
 	assert_whole(sim, ring);
 }
 
-/*
- * No renewal fits on node 3, and only the acknowledgements of ring 0 can free its oldest batch.
- * Without node 2, they need that journal.
- */
-static void takers_of_the_oldest_ring__use_the_reserve(void)
+/* Without node 2, acknowledgements need the journal of node 3. */
+static void burst__stops_no_taker(void)
 {
-	begin_unequal();
+	begin_rings(0);
 	for (unsigned ring = 0; ring < SIM_RINGS; ring++)
-		overload(150 << 10, 12000);
+		overload(180 << 10, 12000);
 	sim_kill(sim, 2, SIM_POWER);
-	sim_take(sim, RING);
-}
-
-/* Node 3 gets many records at once. Its journal has room for them, or for a renewal. */
-static void long_batch__leaves_the_room_for_its_renewal(void)
-{
-	const struct replica *d;
-
-	begin_unequal();
-	d = sim->nodes[3].d;
-	overload(130 << 10, 4000);
-	for (unsigned ring = 1; ring < SIM_RINGS; ring++)
-		overload(ring == 3 ? 185 << 10 : 150 << 10, 4000);
-	sim_run(sim, PETAL_S(1));
-	assert_ok(sim_order(sim, 2, "{'op':'ring-delete','name':'r3'}"));
-	sim_run(sim, PETAL_S(1));
-	sim_isolate(sim, 3, true);
-	sim_run(sim, PETAL_S(1));
-	while (sim->rings[RING].end_pos < 180 << 10)
-		sim_put(sim, RING, 1, PETAL_LEVEL_DISK2);
-	assert_int_equal(d->counts.renewals, 0);
-	sim_isolate(sim, 3, false);
-	assert_whole(sim, RING);
-	sim_run(sim, PETAL_S(2));
-	assert_true(d->counts.renewals > 0);
-}
-
-/* After an overload, node 3 has room for a copy of ring 0 and a gap, but not for two copies. */
-static void renewal__needs_no_room_for_a_second_copy(void)
-{
-	struct petal_journal_stats stats;
-	const struct replica *d;
-
-	begin_unequal();
-	d = sim->nodes[3].d;
-	overload(185 << 10, 4000);
-	for (unsigned ring = 1; ring < SIM_RINGS; ring++) {
-		sim_run(sim, PETAL_S(1));
-		d->world.journal.stats(d->journal, &stats);
-		overload((stats.capacity_bytes - stats.used_bytes -
-			  (395 << 10)) /
-				 (SIM_RINGS - ring),
-			 4000);
-	}
-	sim_run(sim, PETAL_S(1));
-	d->world.journal.stats(d->journal, &stats);
-	assert_in_range(stats.capacity_bytes - stats.used_bytes, 355 << 10,
-			390 << 10);
-	assert_int_equal(d->counts.renewals, 0);
-	for (unsigned ring = 1; ring < SIM_RINGS; ring++)
-		assert_ok(sim_order(sim, 2, "{'op':'ring-delete','name':'r%u'}",
-				    ring));
-	sim_run(sim, PETAL_S(3));
-	d->world.journal.stats(d->journal, &stats);
-	assert_true(stats.used_bytes < stats.capacity_bytes / 2);
+	for (unsigned ring = SIM_RINGS; ring-- > 0;)
+		sim_take(sim, ring);
 }
 
 /* The disk of node 3 pauses, and then lacks more than the journal takes in one batch. */
@@ -345,7 +415,7 @@ static void long_backlog__does_not_fail_the_disk(void)
 	sim_disk(sim, 3, SIM_DISK_WELL);
 	sim_put(sim, RING, 1, PETAL_LEVEL_DISK3);
 	/* After a failure, the log would begin again. */
-	assert_int_equal(daemon_space_find(d, config()->id)->runs.run, 1);
+	assert_int_equal(daemon_disks_find(d, config()->id)->runs.run, 1);
 }
 
 int main(void)
@@ -355,12 +425,15 @@ int main(void)
 		SCENE(deleted_rings__give_their_room_back),
 		SCENE(full_journals__let_rings_open_after_a_failover),
 		SCENE(waiting_messages__keep_no_room_of_another_ring),
-		SCENE(sleeping_ring__gives_up_its_turn),
-		SCENE(closed_ring__keeps_the_room_for_its_renewal),
+		SCENE(reserve__outlasts_a_full_disk),
+		SCENE(full_disk__refuses_a_new_or_larger_ring),
+		SCENE(full_disk__refuses_a_ring_that_moves),
+		SCENE(full_table__stops_no_ring),
+		SCENE(lacking_reserve__stops_only_producers),
+		SCENE(closed_ring__keeps_no_room),
 		SCENE(past_epoch__hides_no_log_of_a_closed_ring),
-		SCENE(long_batch__leaves_the_room_for_its_renewal),
-		SCENE(takers_of_the_oldest_ring__use_the_reserve),
-		SCENE(renewal__needs_no_room_for_a_second_copy),
+		SCENE(sleeping_ring__gives_up_its_turn),
+		SCENE(burst__stops_no_taker),
 		SCENE(long_backlog__does_not_fail_the_disk),
 	};
 

@@ -118,7 +118,7 @@ static void load__what_is_not_said_has_a_default(void **state)
 	assert_ok(load(f, "[petal]\nnode = 1\ndir = d\nkey = k\n", nodes, ""));
 	assert_string_equal(f->config.cluster, "petalith");
 	assert_string_equal(f->config.provider, "tcp");
-	assert_int_equal(f->config.journal_bytes, 64 << 20);
+	assert_int_equal(f->config.journal_bytes, 80 << 20);
 	assert_int_equal(f->config.journal_engine, PETAL_JOURNAL_AUTO);
 	assert_int_equal(f->config.poll_us, PETAL_CONFIG_POLL_AUTO);
 	assert_false(f->config.allow_same_host);

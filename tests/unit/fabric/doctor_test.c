@@ -850,7 +850,7 @@ static const struct plant plants[] = {
 	  .files = { { "/var/lib/petalith/marks", "damaged" } } },
 	{ "membership", FAULT, "petal node add",
 	  .files = { { "/var/lib/petalith/removed", "" } } },
-	{ "journal", FAULT, "raise journal_bytes", .change = fill_journal },
+	{ "journal", FAULT, "free space on the disk", .change = fill_journal },
 	{ "journal", FAULT, "free space", .change = lack_room_when_full },
 	{ "front", FAULT, "log of petald", .change = fail_front },
 	{ "certificate", FAULT, "petal certificate",

@@ -12,7 +12,6 @@
 
 #include "fabric/replica/end.h"
 #include "fabric/replica/stop.h"
-#include "fabric/replica/space.h"
 
 #define OTHER 2u /* a node that leads the ring */
 #define EXTENT 1024u
@@ -461,20 +460,6 @@ static void heir__after_an_unfinished_epoch_keeps_its_log_on_disk(void **state)
 	assert_int_equal(lacks(f, 1, 10), 0);
 }
 
-/* Other rings must leave the room to write this log again, when its ring opens. */
-static void lost__primary_counts_its_log_for_the_journal(void **state)
-{
-	struct fixture *f = *state;
-
-	restart_with_log(f);
-	assert_int_equal(learn_as_another(f, 2, SELF)->role, DAEMON_LOST);
-	assert_true(daemon_space_load(f->d).load_bytes >= 2 * 2 * EXTENT);
-	assert_int_equal(daemon_space_load(f->d).ring_count, 1);
-	learn(f, 3, OTHER, true);
-	daemon_rings_step(f->d);
-	assert_int_equal(daemon_space_load(f->d).ring_count, 1);
-}
-
 static void
 kill__adds_no_file_to_a_directory_that_is_being_removed(void **state)
 {
@@ -530,7 +515,6 @@ int main(void)
 	cmocka_unit_test_setup_teardown(name, setup_alone, teardown_alone)
 		TEST(start__again_leaves_a_whole_log_its_vote),
 		TEST(heir__after_an_unfinished_epoch_keeps_its_log_on_disk),
-		TEST(lost__primary_counts_its_log_for_the_journal),
 		TEST(primary__that_was_never_stepped_has_all_on_disk),
 		TEST(heir__that_follows_and_ends_at_once_has_all_on_disk),
 		TEST(heir__that_began_with_less_does_not_know),

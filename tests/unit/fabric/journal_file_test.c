@@ -262,7 +262,7 @@ static void open__another_version_is_refused(void **state)
 	image = image_take(f);
 	for (unsigned int i = 0; i < 4; i++)
 		superblock_change(image + i * BLOCK, 8,
-				  PETAL_JOURNAL_VERSION + 1);
+				  PETAL_JOURNAL_VERSION + 2);
 	image_put(f, image);
 	free(image);
 	assert_outcome(journal_open(f), -PETAL_EVERSION);

@@ -303,6 +303,8 @@ static const struct replica_world world = {
 		.stall = petal_journal_stall,
 		.is_stalled = petal_journal_is_stalled,
 		.uuid = petal_journal_uuid,
+		.bases_stats = petal_journal_bases_stats,
+		.bases_lost = petal_journal_bases_lost,
 		.stats = petal_journal_stats,
 	},
 	.files = {

@@ -41,6 +41,8 @@ static void survivor_of_a_recovery_from_disks__reports_its_loss(void)
 {
 	begin(5, PETAL_RING_CONFIG_REPLACE, PETAL_LEVEL_MEM3);
 	load(PETAL_LEVEL_MEM3);
+	/* A disk with a torn batch would wait for the third one. */
+	sim_run(sim, PETAL_MS(50));
 	sim_kill(sim, first, SIM_POWER);
 	sim_kill(sim, other, SIM_POWER);
 	sim_kill(sim, last, SIM_POWER);

@@ -202,7 +202,7 @@ static void window__older_half_goes_for_a_journal(void **state)
 		assert_true(p->trim_pos > trim_pos);
 		assert_int_equal(b->trim_pos, p->trim_pos);
 		trim_pos = p->trim_pos;
-		petal_backup_forget(b);
+		b->asks_pos = b->cursor.pos; /* as a backup before 0.4.0 */
 	}
 	f->t.now_ns += PETAL_S(1);
 	trio_rest(&f->t);

@@ -264,7 +264,6 @@ static void renew__what_is_left_is_written_and_d_stands_still(void **state)
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		assert_ok(trio_renew(&f->t, i));
-		assert_int_equal(trio_renew(&f->t, i), -EBUSY);
 		f->t.hold_disk[i] = true;
 	}
 	trio_rest(&f->t);
@@ -349,17 +348,6 @@ static void renew__nothing_that_it_reads_is_written_over(void **state)
 	assert_true(reached(f, PETAL_LEVEL_DISK3));
 }
 
-static void renew__refuses_where_nothing_is_left(void **state)
-{
-	struct duo *f = *state;
-
-	put(f, 0, "done at once");
-	trio_rest(&f->t);
-	order_trim(f);
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-		assert_int_equal(trio_renew(&f->t, i), -ENODATA);
-}
-
 static void renew__ends_where_the_disk_fails(void **state)
 {
 	struct duo *f = *state;
@@ -371,7 +359,7 @@ static void renew__ends_where_the_disk_fails(void **state)
 	assert_true(trio_disk_end(&f->t, 1, -EIO));
 	fill(f);
 	assert_true(reached(f, PETAL_LEVEL_MEM3));
-	assert_int_equal(trio_renew(&f->t, 1), -PETAL_EDISK);
+	assert_false(petal_renewal_goes_on(&f->t.members[1].backup.renewal));
 }
 
 /* ---- disks that fail ---- */
@@ -499,7 +487,6 @@ int main(void)
 		TEST(renew__what_is_left_is_written_and_d_stands_still),
 		cmocka_unit_test(renew__does_not_count_before_it_is_whole),
 		TEST(renew__nothing_that_it_reads_is_written_over),
-		TEST(renew__refuses_where_nothing_is_left),
 		TEST(renew__ends_where_the_disk_fails),
 		TEST(disk__own_failure_freezes_d_and_memory_goes_on),
 		TEST(disk__refusal_of_a_batch_freezes_too),

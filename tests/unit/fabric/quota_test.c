@@ -25,12 +25,8 @@ static void large_journal__sets_no_limit(void **state)
 	const uint64_t memory_bytes = JOURNAL_BYTES / 4;
 
 	(void)state;
-	assert_false(petal_quota_is_small(JOURNAL_BYTES, memory_bytes,
-					  memory_bytes));
 	assert_int_equal(
 		quota_at(3 * memory_bytes / 2, memory_bytes).window_bytes, 0);
-	assert_true(petal_quota_is_small(JOURNAL_BYTES, JOURNAL_BYTES,
-					 memory_bytes));
 }
 
 /* All rings use their window twice, because the news of the first time come late. */

@@ -267,26 +267,6 @@ static void cut__what_a_renewed_disk_has_counts(void **state)
 	assert_int_equal(r.disk_pos, r.base.pos);
 }
 
-/* The run before has it whole, and stays. */
-static void renew__does_not_journal_what_went_bad(void **state)
-{
-	struct fixture *f = *state;
-
-	work(f);
-	for (unsigned i = 0; i < 2; i++) {
-		struct petal_log *log = i == 0 ? &f->d.t.log
-					       : &f->d.t.members[1].log;
-		uint64_t end = i == 0 ? f->d.t.primary.accepted.pos
-				      : f->d.t.members[1].backup.cursor.pos;
-		uint8_t *bytes = petal_log_at(log, end - 64);
-
-		bytes[1] ^= 0x10;
-		assert_outcome(trio_renew(&f->d.t, i), -PETAL_ECORRUPT);
-		bytes[1] ^= 0x10;
-		assert_ok(trio_renew(&f->d.t, i));
-	}
-}
-
 /* I9. */
 static void cut__nothing_is_left_beyond_the_seal(void **state)
 {
@@ -1177,7 +1157,6 @@ int main(void)
 		TEST(copy__equal_bytes_at_equal_positions),
 		TEST(check__any_flipped_byte_is_found),
 		TEST(copy__damage_is_not_copied),
-		WORKING(renew__does_not_journal_what_went_bad),
 		TEST(cut__nothing_is_left_beyond_the_seal),
 		WORKING(cut__what_a_renewed_disk_has_counts),
 		TEST(open__hands_out_what_was_not_acknowledged),

@@ -193,24 +193,6 @@ static void heir__goes_on_only_with_a_size_that_fits(void **state)
 	assert_speaks(f, LARGE, lsn + 1);
 }
 
-static void
-room__is_refused_if_the_journal_cannot_have_the_log_twice(void **state)
-{
-	struct fixture *f = *state;
-	struct petal_journal_stats stats;
-	uint64_t bytes;
-
-	petal_journal_stats(f->d->journal, &stats);
-	for (bytes = LARGE; bytes < stats.capacity_bytes;)
-		bytes *= 2;
-	begin_ring(f, bytes, FEW);
-	assert_ok(daemon_room_check(f->d, 2 * bytes, RING));
-	while (ring_of(f)->primary.accepted.pos < stats.capacity_bytes / 5 * 2)
-		fill(f, 100);
-	assert_outcome(daemon_room_check(f->d, 2 * bytes, RING), -ENOSPC);
-	assert_ok(daemon_room_check(f->d, 2 * bytes, 0));
-}
-
 static bool may_lock(const struct replica *d, uint64_t more_bytes)
 {
 	return daemon_locks_allow(daemon_of(d), more_bytes);
@@ -252,7 +234,6 @@ int main(void)
 		TEST(backup__takes_its_log_along_if_it_fits),
 		TEST(backup__begins_empty_if_its_log_does_not_fit),
 		TEST(heir__goes_on_only_with_a_size_that_fits),
-		TEST(room__is_refused_if_the_journal_cannot_have_the_log_twice),
 		/* This test is the last one, because it lowers the limits of the process. */
 		TEST(room__is_refused_if_the_adapter_may_not_lock_it),
 	};

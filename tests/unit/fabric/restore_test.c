@@ -21,7 +21,6 @@
 #include "fabric/replica/restore.h"
 #include "fabric/replica/rings.h"
 #include "fabric/replica/slots.h"
-#include "fabric/replica/space.h"
 #include "fabric/replica/swaps.h"
 #include "shm/clock.h"
 #include "tests/unit/fabric/lone.h"
@@ -315,7 +314,36 @@ static int port_journal(void *self, const struct petal_record_cursor *from,
 				    ring->backup.renewal.end_pos);
 }
 
-/* Or what it has would keep the space of all others. */
+static void renew__does_not_journal_what_went_bad(void **state)
+{
+	static struct daemon_ring ring;
+	struct fixture *f = *state;
+
+	adopt_other(f, &ring);
+	ring.journaling = true;
+	ring.backup.port.self = &ring;
+	ring.backup.port.journal = port_journal;
+	petal_log_at(&ring.log, TO - EXTENT / 2)[0] ^= 0x10;
+	petal_backup_unjournal(&ring.backup, false);
+	while (!ring.damaged) {
+		struct petal_journal_done done;
+
+		assert_true(petal_renewal_goes_on(&ring.backup.renewal));
+		petal_backup_step(&ring.backup);
+		if (!ring.backup.journal_busy)
+			continue;
+		while (petal_journal_poll(f->d->journal, &done, 1) == 0)
+			;
+		daemon_disks_durable(f->d, &done);
+		petal_backup_journaled(&ring.backup, done.to_pos, done.status);
+	}
+	petal_log_close(&ring.log);
+	adopt(f, &ring);
+	assert_true(ring.backup.remembers);
+	assert_int_equal(ring.backup.cursor.pos, TO);
+	petal_log_close(&ring.log);
+}
+
 static void renew__goes_without_a_primary(void **state)
 {
 	static struct daemon_ring ring;
@@ -328,7 +356,7 @@ static void renew__goes_without_a_primary(void **state)
 	ring.journaling = true;
 	ring.backup.port.self = &ring;
 	ring.backup.port.journal = port_journal;
-	assert_ok(petal_backup_renew(&ring.backup));
+	petal_backup_unjournal(&ring.backup, false);
 	while (petal_renewal_goes_on(&ring.backup.renewal)) {
 		petal_backup_step(&ring.backup);
 		assert_true(ring.backup.journal_busy);
@@ -369,11 +397,8 @@ static void fill(struct fixture *f, uint64_t ring)
 	}
 }
 
-/*
- * Where a log begins anew, and there is no room for both, the one before goes. Of
- * its batches some may be left, and are read again at the next start.
- */
-static void journal__a_log_that_was_given_up_is_silent(void **state)
+/* A log begins anew, and there is no room for both. */
+static void journal__gives_no_log_up(void **state)
 {
 	static struct daemon_ring ring;
 	struct petal_record_cursor from = adopt_other(*state, &ring), to;
@@ -394,40 +419,9 @@ static void journal__a_log_that_was_given_up_is_silent(void **state)
 	}
 	petal_log_close(&ring.log);
 	adopt(f, &ring);
-	assert_false(ring.backup.remembers);
-	assert_int_equal(ring.backup.cursor.pos, 0);
+	assert_true(ring.backup.remembers);
+	assert_int_equal(ring.backup.cursor.pos, TO);
 	petal_log_close(&ring.log);
-}
-
-/* Or the resized ring would find no room, and give up its only complete log. */
-static void journal__keeps_room_for_a_resized_ring(void **state)
-{
-	static struct daemon_ring other;
-	struct fixture *f = *state;
-	struct daemon_ring *ring = &f->d->rings[0];
-	struct petal_record_cursor from = adopt_other(f, ring), to;
-	struct petal_journal_range range = { .to_pos = BATCH };
-	struct daemon_disk *disk = daemon_disks_of(f->d, ring->config.id);
-
-	f->d->slots_end = 1;
-	ring->used = ring->journaling = true;
-	petal_backup_start(&ring->backup, &from, from.pos, NULL);
-	other = (struct daemon_ring){ .daemon = f->d, .config.id = RING };
-	assert_true(daemon_space_leaves_room(&other, &range));
-	disk->data_bytes *= 2;
-	to = from;
-	make_batch(ring->log.data, &to);
-	assert_ok(daemon_disks_journal(ring, &from, &to,
-				       to.pos + PETAL_JOURNAL_BYTES_MIN / 2));
-	assert_false(daemon_space_leaves_room(&other, &range));
-	assert_false(daemon_space_has_room(&other));
-	assert_true(daemon_space_leaves_room(ring, &range));
-	petal_backup_stop(&ring->backup);
-	assert_true(daemon_space_leaves_room(&other, &range));
-	while (petal_journal_poll(f->d->journal,
-				  &(struct petal_journal_done){ 0 }, 1) == 0)
-		;
-	petal_log_close(&ring->log);
 }
 
 /* What a node had as a member that was replaced says nothing when it is one again. */
@@ -451,38 +445,6 @@ static void forget__a_deleted_ring_leaves_no_promise(void **state)
 	say_value(NULL);
 	assert_true(daemon_disks_forget(f->d, RING));
 	assert_int_equal(f->d->promise.count, 0);
-}
-
-/* The oldest batch is of another ring, so the file keeps what was deleted. */
-static void checked__a_full_file_keeps_the_note_of_a_deleted_ring(void **state)
-{
-	struct fixture *f = *state;
-
-	say_value(VALUE("3"));
-	fill(f, OTHER);
-	restart(f);
-	for (unsigned i = 0; i < 3; i++) {
-		check(f->d);
-		assert_int_equal(petal_promise_silent(&f->d->promise, OTHER),
-				 1);
-		restart(f);
-		assert_int_equal(f->d->restored[0].key,
-				 PETAL_RUNS_KEY(RING, 1));
-		assert_int_equal(f->d->restored[1].key, 0);
-	}
-}
-
-/* Or a new ring would find no place. */
-static void checked__notes_leave_half_of_the_places(void **state)
-{
-	struct fixture *f = *state;
-
-	say_value(VALUE("3"));
-	fill(f, OTHER);
-	for (unsigned i = 0; i < PETAL_PROMISE_NARROW_MAX; i++)
-		assert_ok(petal_promise_silence(&f->d->promise, 100 + i, 1));
-	check(f->d);
-	assert_int_equal(f->d->promise.count, PETAL_PROMISE_NARROW_MAX / 2);
 }
 
 /* ---- what memory had at the end ---- */
@@ -636,15 +598,13 @@ int main(void)
 		TEST(checked__a_ring_in_which_we_were_replaced_goes),
 		TEST(checked__the_log_of_a_former_member_stays),
 		TEST(checked__what_cannot_be_read_may_be_ours),
-		TEST(journal__keeps_room_for_a_resized_ring),
 		TEST(adopt__what_a_lap_lies_over_was_done),
 		TEST(trim__log_that_began_anew_leaves_the_run_before),
+		TEST(renew__does_not_journal_what_went_bad),
 		TEST(renew__goes_without_a_primary),
-		TEST(journal__a_log_that_was_given_up_is_silent),
+		TEST(journal__gives_no_log_up),
 		TEST(forget__what_a_replaced_member_had_is_silent),
 		TEST(forget__a_deleted_ring_leaves_no_promise),
-		TEST(checked__a_full_file_keeps_the_note_of_a_deleted_ring),
-		TEST(checked__notes_leave_half_of_the_places),
 		TEST(end__next_start_knows_what_memory_had),
 		TEST(end__epoch_that_began_with_all_is_told_before_it_opens),
 		TEST(end__second_one_remembers_the_first),

@@ -112,7 +112,7 @@ static void log__outlasts_power_cuts(void **state)
 static void assert_dropped(struct fixture *f)
 {
 	assert_null(ring_of(f)->older);
-	assert_null(daemon_space_find(f->d, RING));
+	assert_null(daemon_disks_find(f->d, RING));
 	assert_int_not_equal(petal_promise_silent(&f->d->promise, RING), 0);
 }
 
@@ -138,21 +138,6 @@ static void log__goes_if_the_copy_has_ended_meanwhile(void **state)
 	strcpy(f->lone.rings[0].disks[0], "disk");
 	f->lone.rings[0].version = ++f->lone.revision;
 	restart(f, false);
-	assert_dropped(f);
-}
-
-static void log__frees_a_full_journal_only_beside_a_primary(void **state)
-{
-	struct fixture *f = *state;
-
-	leave(f);
-	f->d->journal_full = true;
-	step(f);
-	assert_non_null(ring_of(f)->older);
-	f->d->peers[2].up = true;
-	step(f);
-	f->d->peers[2].up = false;
-	step(f);
 	assert_dropped(f);
 }
 
@@ -221,7 +206,6 @@ int main(void)
 		TEST(log__goes_if_the_copy_has_ended_meanwhile),
 		TEST(log__outlasts_an_old_end_of_the_copy),
 		TEST(log__outlasts_old_epochs_without_this_node),
-		TEST(log__frees_a_full_journal_only_beside_a_primary),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_JOURNAL_BASES_H
+#define PETAL_FABRIC_JOURNAL_BASES_H
+
+#include "fabric/journal.h"
+
+/**
+ * DOC: journal_bases - keeps a journal from staying full
+ *
+ * A journal frees its space from the oldest batch on. So when it is half full, a pass moves the
+ * oldest batches that are still needed into the file bases.0. The moved batches of one ring are
+ * its base. A pass reads only the journal's file. It needs no memory of a ring and no other node,
+ * so closed, sleeping, resized and former rings are no special cases.
+ *
+ *    journal.0   [ moved ][ batch ][ batch ][ header ]
+ *                                               | root
+ *    bases.0     [ ring 1 ][ ring 2 ][ ring 1 ][ table ][ free ]     chunks of 64 KiB
+ *
+ * The table lists the chunks of each base. A pass writes the batches and a new table, and flushes
+ * the file. From then on, the journal's headers name the new table, and call the moved batches not
+ * needed. So one header commits both, and a replay uses the table that its newest header names.
+ *
+ * Always true:
+ *
+ * - A replay gives each ring an unbroken row of its batches, up to the newest one.
+ * - A pass changes no byte that the table of a durable header needs, unless a later header with
+ *   another table is durable.
+ * - A pass writes only to space that was allocated before it was planned.
+ * - Before a header names a table, the superblock has a version that older releases refuse.
+ *
+ * Space: the caller says how much the file shall reserve. If the disk has no room for that, the
+ * file grows with its contents, as far as it can.
+ *
+ * Failure: if a pass cannot read or write, the journal is frozen. If a replay cannot read a moved
+ * batch, only that ring is lost. If it cannot read the table, it reports damage of the journal.
+ *
+ * Rejected: a file for each ring, with a head of its own. A pass would flush many files, and a lost
+ * file or head would look like a shorter log.
+ */
+
+struct petal_journal_bases_stats {
+	uint64_t file_bytes;
+	uint64_t used_bytes;
+	/* The part of the reserve for which the disk had no room. */
+	uint64_t lacking_bytes;
+	uint64_t moved_bytes; /* since the journal was opened */
+	/* The reserve and the offer: 0: both are allocated; -EINPROGRESS; or why they are not. */
+	int offer_status;
+};
+
+/* Lets the journal reserve space, and move batches. A replay reads bases in any case. */
+void petal_journal_bases_enable(struct petal_journal *journal);
+
+/* The reserve of a ring with this much memory. A node keeps two logs while it replaces one. */
+uint64_t petal_journal_bases_ring_bytes(uint64_t data_bytes);
+
+/*
+ * Sets the size of the reserve, and begins to allocate it.
+ *
+ * @offer_bytes: further space, which is allocated whole or not at all, and never counts as lacking
+ */
+void petal_journal_bases_reserve(struct petal_journal *journal, uint64_t bytes,
+				 uint64_t offer_bytes);
+
+/*
+ * Returns a ring whose base the replay has found damaged; 0: there is no further one. The replay
+ * may have visited its first batches. The caller must discard these, and detach the ring.
+ */
+uint64_t petal_journal_bases_lost(const struct petal_journal *journal);
+
+/* Frees the trimmed parts of bases, and asks a full disk again. Call it about once a second. */
+void petal_journal_bases_look(struct petal_journal *journal);
+
+/* Whether older releases refused the journal when it was opened. */
+bool petal_journal_bases_are_marked(const struct petal_journal *journal);
+
+void petal_journal_bases_stats(const struct petal_journal *journal,
+			       struct petal_journal_bases_stats *ret_stats);
+
+#endif
