@@ -51,13 +51,15 @@ def by_boto3():
 
 
 def by_celery():
+    import botocore.httpsession
     import celery
+    botocore.httpsession.where = lambda: os.environ["AWS_CA_BUNDLE"]
     key = ":".join(urllib.parse.quote(os.environ[name], safe="")
                    for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"))
-    app = celery.Celery(broker=endpoint.replace("http://", f"sqs://{key}@"))
+    app = celery.Celery(broker=endpoint.replace("https://", f"sqs://{key}@"))
     app.conf.update(task_acks_late=True, worker_prefetch_multiplier=50,
                     worker_redirect_stdouts=False, broker_connection_max_retries=None,
-                    broker_transport_options={"visibility_timeout": VISIBILITY_S,
+                    broker_transport_options={"is_secure": True, "visibility_timeout": VISIBILITY_S,
                                               "polling_interval": 0.01})
 
     @app.task(name="job")
