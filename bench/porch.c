@@ -14,6 +14,7 @@
 #include "bench/method/trial.h"
 #include "fabric/front/certificate.h"
 #include "fabric/node.h"
+#include "fabric/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -39,11 +40,21 @@ static int write_certificate(struct porch *porch, const struct petal_nest *nest)
 	front_certificate_free(&made);
 	snprintf(name, sizeof(name), "%sfront.pem", porch->trio.name);
 	petal_nest_path(nest, name, porch->ca_file);
-	snprintf(porch->config, sizeof(porch->config),
-		 CLI_LAYOUT_PATIENT "tls_certificate = %s\ntls_key = %s\n",
-		 porch->ca_file, porch->ca_file);
 	return code == 0 ? petal_nest_write(nest, name, text, 0600)
 			 : -EOPNOTSUPP;
+}
+
+static int configure(struct porch *porch, struct petal_nest *nest)
+{
+	char name[64], sqs_key[PETAL_NEST_PATH];
+	int err = write_certificate(porch, nest);
+
+	snprintf(name, sizeof(name), "%ssqs.key", porch->trio.name);
+	petal_nest_path(nest, name, sqs_key);
+	snprintf(porch->config, sizeof(porch->config),
+		 CLI_LAYOUT_PATIENT "tls_certificate = %s\nsqs_key = %s\n",
+		 porch->ca_file, sqs_key);
+	return err < 0 ? err : petal_seal_key_create(sqs_key);
 }
 
 static int make_key(const struct porch *porch, struct petal_node *node)
@@ -97,7 +108,7 @@ int porch_start(struct porch *porch, struct petal_nest *nest, char *reason,
 	const struct cli_layout_node *nodes = porch->trio.layout.nodes;
 	uint64_t end_ns = petal_clock_now_ns() + PETAL_S(TRIAL_START_S);
 	uint8_t secret[20];
-	int err = write_certificate(porch, nest);
+	int err = configure(porch, nest);
 
 	randombytes_buf(secret, sizeof(secret));
 	sodium_bin2hex(porch->secret, sizeof(porch->secret), secret,

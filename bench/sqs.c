@@ -5,6 +5,7 @@
  * The question: how many batches a second can 64 connections send, receive and delete? A record of
  * the rows is one batch. The connections use all three fronts in turn, so two of three requests go
  * on to another front. Each request is signed JSON over HTTP. The peer has no TLS either.
+ * In the rows "sealed", our queue has SqsManagedSseEnabled. The peer encrypts nothing there.
  */
 #include <errno.h>
 #include <netinet/in.h>
@@ -31,7 +32,7 @@ enum stage { IDLE, SENDS, RECEIVES, DELETES };
 static struct {
 	struct porch porch;
 	int epoll_fd;
-	const char *queue;
+	char queue[32];
 	char message[16384];
 	size_t bytes;
 	uint64_t posted, done;
@@ -220,8 +221,9 @@ static int petal_open(struct trial_system *system, struct petal_nest *nest)
 /* Each leg has new connections, because a front closes idle ones. */
 static int petal_begin(struct trial_system *system, const struct trial_leg *leg)
 {
-	const char *body;
-	char create[128];
+	const char *level = petal_level_name((enum petal_level)leg->level),
+		   *body;
+	char create[160];
 	int err = 0;
 
 	(void)system;
@@ -230,11 +232,12 @@ static int petal_begin(struct trial_system *system, const struct trial_leg *leg)
 	ours.bytes = leg->bytes;
 	for (size_t i = 0; i < ours.bytes; i++)
 		ours.message[i] = (char)('a' + i % 26);
-	ours.queue = petal_level_name((enum petal_level)leg->level);
-	snprintf(
-		create, sizeof(create),
-		"{\"QueueName\":\"%s\",\"Attributes\":{\"PetalLevel\":\"%s\"}}",
-		ours.queue, ours.queue);
+	snprintf(ours.queue, sizeof(ours.queue), "%s-%s", leg->question, level);
+	snprintf(create, sizeof(create),
+		 "{\"QueueName\":\"%s\",\"Attributes\":{\"PetalLevel\":\"%s\","
+		 "\"SqsManagedSseEnabled\":\"%s\"}}",
+		 ours.queue, level,
+		 strcmp(leg->question, "sealed") == 0 ? "true" : "false");
 	ours.body.length = 0;
 	sqs_text_say(&ours.body, create);
 	for (unsigned i = 0; i < LINES && err == 0; i++) {
@@ -320,6 +323,8 @@ static struct trial_system *const systems[] = { &sqs_petal, &sqs_rabbit };
 static const struct trial_leg legs[] = {
 	{ .question = "w64", .level = PETAL_LEVEL_MEM2, .window = LINES },
 	{ .question = "w64", .level = PETAL_LEVEL_DISK2, .window = LINES },
+	{ .question = "sealed", .level = PETAL_LEVEL_MEM2, .window = LINES },
+	{ .question = "sealed", .level = PETAL_LEVEL_DISK2, .window = LINES },
 };
 
 int main(int argc, char **argv)
