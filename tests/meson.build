@@ -538,6 +538,7 @@ system_tests = {
   'sender': 120,
   'shop': 300,
   'sqs': 300,
+  'sqs_http': 300,
   'traced': 240,
   'users': 180,
   'waits': 600,

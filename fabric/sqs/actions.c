@@ -23,6 +23,7 @@ static const struct action {
 	{ "ChangeMessageVisibility", sqs_change, URL, FRONT_TAKE },
 	{ "GetQueueUrl", sqs_get_url, NAME, FRONT_ANY },
 	{ "GetQueueAttributes", sqs_get_attributes, URL, FRONT_ANY },
+	{ "GetCallerIdentity", sqs_get_identity, NOTHING, 0 },
 	{ "ListQueues", sqs_list, NOTHING, 0 },
 	{ "ListDeadLetterSourceQueues", sqs_list_sources, URL, FRONT_ANY },
 	{ "ListQueueTags", sqs_list_tags, URL, FRONT_ANY },

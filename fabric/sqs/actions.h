@@ -35,6 +35,9 @@ sqs_step sqs_delete, sqs_delete_batch, sqs_change, sqs_change_batch;
 sqs_step sqs_get_url, sqs_get_attributes, sqs_list, sqs_list_sources,
 	sqs_list_tags;
 
+/* The only action of STS. Terraform asks it for the account. */
+sqs_step sqs_get_identity;
+
 /* manage.c */
 sqs_step sqs_create, sqs_delete_queue, sqs_purge, sqs_set_attributes, sqs_tag,
 	sqs_untag;

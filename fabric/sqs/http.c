@@ -8,6 +8,9 @@
  *
  * The library does not watch a suspended connection, and its time limit begins again with each
  * byte. So this file watches for the end of a long poll's client, and has its own timers.
+ *
+ * The library also takes a connection for ready during its whole handshake, and would never let the
+ * loop sleep. So a connection is suspended, too, while its handshake waits for the peer.
  */
 #include "fabric/sqs/http.h"
 
@@ -16,12 +19,14 @@
 #include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <strings.h>
 #include <sys/epoll.h>
 #include <unistd.h>
 
 #include "fabric/front/budget.h"
 #include "fabric/front/trust.h"
 #include "fabric/sqs/actions.h"
+#include "fabric/sqs/sealing.h"
 
 #define LINKS_MAX 128u    /* of a daemon */
 #define HEAD_BYTES 16384u /* the library's memory for a connection */
@@ -41,6 +46,7 @@
 struct sqs_server {
 	struct sqs_servers *servers;
 	LIST_ENTRY(sqs_server) entry;
+	LIST_HEAD(, link) shaking; /* in their handshakes, and not suspended */
 	unsigned count;
 	bool is_tls;
 	struct MHD_Daemon *daemon;
@@ -55,9 +61,11 @@ struct link {
 	int fd;
 	bool is_loopback;
 	gnutls_session_t session;
+	bool is_shaking; /* the peer's last message of the handshake is missing */
+	LIST_ENTRY(link) shake;
 	struct front_proof *proof;
 	struct front_timer timer;
-	struct front_watch watch;     /* for the end of the client */
+	struct front_watch watch; /* for a handshake, or the end of the client */
 	struct front_account account; /* for the body and the answer */
 
 	/* The present request. */
@@ -81,12 +89,46 @@ static void count(const struct sqs_server *server, enum front_count which,
 	front_count(server->servers->jobs->parts->counts, which, by);
 }
 
+static int on_finished(gnutls_session_t session, unsigned type, unsigned when,
+		       unsigned is_incoming, const gnutls_datum_t *message)
+{
+	struct link *link = gnutls_session_get_ptr(session);
+
+	(void)type;
+	(void)when;
+	(void)message;
+	if (is_incoming && link->is_shaking) {
+		LIST_REMOVE(link, shake);
+		link->is_shaking = false;
+	}
+	return 0;
+}
+
+static void pause_handshake(struct link *link)
+{
+	uint32_t events = gnutls_record_get_direction(link->session) == 0
+				  ? EPOLLIN
+				  : EPOLLOUT;
+
+	LIST_REMOVE(link, shake);
+	if (front_watch(front_of(link->server), &link->watch, link->fd,
+			events) < 0) {
+		link->is_shaking = false;
+		shutdown(link->fd, SHUT_RDWR);
+		return;
+	}
+	link->is_suspended = true;
+	MHD_suspend_connection(link->connection);
+}
+
 static void run(struct front_task *task)
 {
 	struct sqs_server *server = FRONT_OF(task, struct sqs_server, task);
 	MHD_UNSIGNED_LONG_LONG ms;
 
 	MHD_run(server->daemon);
+	while (!LIST_EMPTY(&server->shaking))
+		pause_handshake(LIST_FIRST(&server->shaking));
 	/* The library reads once from each connection. The next round reads more. */
 	if (MHD_get_timeout(server->daemon, &ms) == MHD_YES)
 		front_timer(front_of(server), &server->timer,
@@ -210,13 +252,17 @@ static void end_request(struct link *link, bool has_answer)
 	link->has_head = link->is_discarded = false;
 }
 
-static void hung_up(struct front_watch *watch, uint32_t events)
+static void link_ready(struct front_watch *watch, uint32_t events)
 {
 	struct link *link = FRONT_OF(watch, struct link, watch);
 
 	(void)events;
-	link->is_gone = true;
-	end_request(link, false);
+	if (link->is_shaking) {
+		LIST_INSERT_HEAD(&link->server->shaking, link, shake);
+	} else {
+		link->is_gone = true;
+		end_request(link, false);
+	}
 	resume(link);
 }
 
@@ -327,6 +373,16 @@ static enum MHD_Result respond(struct link *link)
 	return result;
 }
 
+/* A false header only misleads its own sender, so any caller may set it. */
+static bool came_by_tls(const struct link *link, const struct sqs_http *http)
+{
+	const char *scheme = sqs_http_header(http, "X-Forwarded-Proto");
+
+	if (scheme == NULL || strncasecmp(scheme, "http", 4) != 0)
+		return link->server->is_tls;
+	return scheme[4] == 's' || scheme[4] == 'S';
+}
+
 static struct sqs_job *begin_job(struct link *link, const struct sqs_http *http)
 {
 	struct sqs_job *job = sqs_job_new(link->server->servers->jobs);
@@ -341,7 +397,7 @@ static struct sqs_job *begin_job(struct link *link, const struct sqs_http *http)
 	job->waits = waits;
 	job->account.evict = evict_job;
 	job->host = sqs_is_word(host, 270, "-_.:[]") ? host : "localhost";
-	job->is_tls = link->server->is_tls;
+	job->is_tls = came_by_tls(link, http);
 	job->answer.is_json = sqs_http_header(http, "X-Amz-Target") != NULL;
 	return job;
 }
@@ -411,6 +467,35 @@ static size_t json_bytes(json_t *value)
 	return bytes;
 }
 
+/* Return: NULL if this node can serve. */
+static const char *why_unfit(const struct sqs_jobs *jobs)
+{
+	if (front_store_revision(jobs->parts->store) == 0)
+		return "this node has not read the registry yet\n";
+	if (front_keys_are_stale(jobs->parts, front_now_ns(jobs->front)))
+		return FRONT_KEYS_STALE "\n";
+	if (!sqs_sealing_is_ready(jobs))
+		return "this node lacks the key file sqs_key for encrypted queues\n";
+	return NULL;
+}
+
+static enum MHD_Result respond_health(struct link *link)
+{
+	const char *why = why_unfit(link->server->servers->jobs);
+	const char *text = why != NULL ? why : "ok\n";
+	struct MHD_Response *response = MHD_create_response_from_buffer(
+		strlen(text), (void *)text, MHD_RESPMEM_PERSISTENT);
+	enum MHD_Result result;
+
+	if (response == NULL)
+		return MHD_NO;
+	MHD_add_response_header(response, "Content-Type", "text/plain");
+	result = MHD_queue_response(link->connection, why != NULL ? 503 : 200,
+				    response);
+	MHD_destroy_response(response);
+	return result;
+}
+
 static enum MHD_Result on_end(struct link *link, const char *method)
 {
 	bool has_certificate = front_trust_has_certificate(
@@ -418,6 +503,8 @@ static enum MHD_Result on_end(struct link *link, const char *method)
 	struct sqs_http http;
 	struct sqs_job *job;
 
+	if (strcmp(link->target, "/health") == 0 && link->arrived == 0)
+		return respond_health(link);
 	describe(link, method, &http);
 	job = begin_job(link, &http);
 	if (job == NULL)
@@ -525,7 +612,7 @@ static struct link *link_open(struct sqs_server *server,
 	link->fd = fd;
 	link->is_loopback = peer->sin_addr.s_addr != 0;
 	link->timer.fire = too_slow;
-	link->watch.ready = hung_up;
+	link->watch.ready = link_ready;
 	link->account.evict = evict;
 	if (server->is_tls) {
 		link->session =
@@ -534,6 +621,14 @@ static struct link *link_open(struct sqs_server *server,
 				->tls_session;
 		link->proof = front_trust_lend(
 			server->servers->jobs->parts->trust, link->session);
+		/* The library needs this pointer only for pre-shared keys. */
+		gnutls_session_set_ptr(link->session, link);
+		gnutls_handshake_set_hook_function(link->session,
+						   GNUTLS_HANDSHAKE_FINISHED,
+						   GNUTLS_HOOK_POST,
+						   on_finished);
+		link->is_shaking = true;
+		LIST_INSERT_HEAD(&server->shaking, link, shake);
 	}
 	server->count++;
 	count(server, FRONT_HTTP_OPEN, 1);
@@ -554,6 +649,10 @@ static void on_connection(void *arg, struct MHD_Connection *connection,
 	}
 	if (link == NULL)
 		return;
+	if (link->is_shaking) {
+		LIST_REMOVE(link, shake);
+		count(server, FRONT_TLS_FAILURES, 1);
+	}
 	end_request(link, false);
 	front_timer(front_of(server), &link->timer, PETAL_CLOCK_NEVER);
 	front_trust_return(link->proof);

@@ -32,6 +32,19 @@ void sqs_get_url(struct sqs_job *job)
 	sqs_job_answer(job);
 }
 
+void sqs_get_identity(struct sqs_job *job)
+{
+	struct sqs_answer *answer = sqs_job_begin(job);
+	char arn[SQS_ARN_BYTES];
+
+	snprintf(arn, sizeof(arn), "arn:aws:iam::" SQS_ACCOUNT ":user/%s",
+		 job->key->name);
+	sqs_answer_field(answer, "Arn", arn);
+	sqs_answer_field(answer, "UserId", job->key->id);
+	sqs_answer_field(answer, "Account", SQS_ACCOUNT);
+	sqs_job_answer(job);
+}
+
 struct listing {
 	const struct sqs_job *job;
 	const char *prefix, *after, *dead;

@@ -95,7 +95,8 @@ static bool parse_credential(struct sqs_signature *signature, const char *text)
 		return false;
 	region = day + DAY_CHARS + 2;
 	end = strchrnul(region, '/');
-	return strcmp(end, SCOPE_END) == 0 &&
+	signature->is_for_sts = strcmp(end, "/sts/aws4_request") == 0;
+	return (signature->is_for_sts || strcmp(end, SCOPE_END) == 0) &&
 	       copy(signature->key_id, sizeof(signature->key_id), text,
 		    (size_t)(day - text)) &&
 	       copy(signature->region, sizeof(signature->region), region,
@@ -336,6 +337,7 @@ bool sqs_signature_make(const struct sqs_signature *signature,
 			char ret_hex[SQS_SIGNATURE_BYTES],
 			struct sqs_fault *fault)
 {
+	const char *service = signature->is_for_sts ? "sts" : "sqs";
 	char text[256];
 	uint8_t key[32];
 
@@ -348,10 +350,11 @@ bool sqs_signature_make(const struct sqs_signature *signature,
 	mac(text, strlen(text), signature->time, DAY_CHARS, key);
 	mac(key, sizeof(key), signature->region, strlen(signature->region),
 	    key);
-	mac(key, sizeof(key), "sqs", strlen("sqs"), key);
+	mac(key, sizeof(key), service, strlen(service), key);
 	mac(key, sizeof(key), "aws4_request", strlen("aws4_request"), key);
-	snprintf(text, sizeof(text), ALGORITHM "\n%s\n%.8s/%s" SCOPE_END "\n%s",
-		 signature->time, signature->time, signature->region, ret_hex);
+	snprintf(text, sizeof(text),
+		 ALGORITHM "\n%s\n%.8s/%s/%s/aws4_request\n%s", signature->time,
+		 signature->time, signature->region, service, ret_hex);
 	mac(key, sizeof(key), text, strlen(text), key);
 	sqs_hex(key, sizeof(key), ret_hex);
 	return true;
@@ -363,6 +366,7 @@ bool sqs_signature_check(const struct sqs_signature *signature,
 {
 	uint64_t lasts_s = signature->expires_s ? signature->expires_s
 						: SQS_SKEW_S;
+	const char *host = sqs_http_header(http, "Host");
 	char hex[SQS_SIGNATURE_BYTES];
 
 	if (!sqs_signature_make(signature, http, secret, hex, fault))
@@ -370,8 +374,9 @@ bool sqs_signature_check(const struct sqs_signature *signature,
 	if (!memeql_sec(hex, signature->hex, sizeof(hex)))
 		return SQS_FAULT(
 			fault, WRONG_SIGNATURE,
-			"The signature does not match the request. Check the secret of the key %s.",
-			signature->key_id);
+			"The signature does not match the request. Check the secret of the key %s. "
+			"The request arrived with Host '%.120s': a proxy must not change that.",
+			signature->key_id, host != NULL ? host : "");
 	if (signature->time_s > now_s + SQS_SKEW_S ||
 	    now_s > signature->time_s + lasts_s)
 		return SQS_FAULT(

@@ -20,6 +20,7 @@ struct sqs_signature {
 	char time[17]; /* such as 20150830T123600Z */
 	char headers[1024]; /* the names of the signed headers, with ; between them */
 	char hex[SQS_SIGNATURE_BYTES];
+	bool is_for_sts; /* the scope names that service, and not SQS */
 	uint64_t time_s; /* since 1970 */
 	uint64_t expires_s; /* how long a presigned URL is valid; 0: not presigned */
 };

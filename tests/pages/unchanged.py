@@ -36,3 +36,4 @@ def sqs(shell, **pages):
         raise Skipped("a client of SQS needs a network that has only loopback")
     shell.do("export AWS_EC2_METADATA_DISABLED=true\n" + pages["sqs"].block("import boto3"),
              "\nhello\n")
+    pages["sqs"].leave("tests/prove/sqs runs Celery with these settings", "is_secure")

@@ -14,7 +14,7 @@ class Refused(Exception):
     """The argument is the error's code, as the Query encoding has it."""
 
 
-def sign(key, method, target, headers, body, age_s=0):
+def sign(key, method, target, headers, body, age_s=0, service="sqs"):
     """Adds the headers of a signature. A query in the target must be canonical."""
     now = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(time.time() - age_s))
     headers["x-amz-date"] = now
@@ -22,7 +22,7 @@ def sign(key, method, target, headers, body, age_s=0):
     names = ";".join(sorted(headers))
     request = "\n".join([method, path, query, *(f"{n}:{headers[n]}" for n in sorted(headers)), "",
                          names, hashlib.sha256(body).hexdigest()])
-    scope = f"{now[:8]}/us-east-1/sqs/aws4_request"
+    scope = f"{now[:8]}/us-east-1/{service}/aws4_request"
     text = f"AWS4-HMAC-SHA256\n{now}\n{scope}\n{hashlib.sha256(request.encode()).hexdigest()}"
     mac = f"AWS4{key[1]}".encode()
     for part in [*scope.split("/"), text]:
